@@ -45,7 +45,7 @@ bench:
 
 help:
 	@echo 'make test     every package, with fixed seeds'
-	@echo 'make check    all that CI runs; docs/ci.md lists the steps, each a target of its own'
+	@echo 'make check    all that CI runs; docs/internals/ci.md lists the steps, each a target of its own'
 	@echo 'make nightly  every step in its long form; takes hours, and resumes after an interruption'
 	@echo 'make long     the random tests with more seeds; run it after a change of replicated behavior'
 	@echo 'make dist     archives and packages for all platforms, in dist/'

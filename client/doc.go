@@ -1,4 +1,4 @@
-// Package client connects a Go program to a LedgerKV cluster. For a guide, see docs/client.md.
+// Package client connects a Go program to a LedgerKV cluster. For a guide, see docs/guides/client.md.
 //
 //	c, err := client.Open(client.Options{Endpoints: []string{"127.0.0.1:7411"}})
 //	defer c.Close()

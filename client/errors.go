@@ -29,7 +29,7 @@ var (
 	ErrRestored       = model.ErrRestored
 )
 
-// The client's errors; see docs/errors.md. Check for ErrUncertain first, because an error can match
+// The client's errors; see docs/reference/errors.md. Check for ErrUncertain first, because an error can match
 // both ErrUncertain and another of these errors. If an error does not match ErrUncertain, the
 // request had no effect.
 var (

@@ -199,12 +199,12 @@ func (c *Client) Compact(ctx context.Context, revision Revision) error {
 // RaiseRevision advances the store's revision, and returns the new revision. The new revision is at
 // least the server's time in microseconds since 1970, and at least the given minimum. Restores and
 // imports call RaiseRevision so that revisions do not decrease when a store is replaced. The
-// fencing tokens of locks (docs/coordination.md) depend on increasing revisions.
+// fencing tokens of locks (docs/guides/coordination.md) depend on increasing revisions.
 //
 // The call changes no key. All earlier revisions are compacted, so running watches end with
 // ErrCompacted. Every lease is renewed. The client's user needs the admin right. The client retries
 // the request if the outcome is unknown. RaiseRevision raises the store's entry format
-// (docs/upgrading.md) to 7 if necessary. If the format can't be raised because a member is
+// (docs/operations/upgrading.md) to 7 if necessary. If the format can't be raised because a member is
 // unreachable or runs too old a release, the call returns an *InvalidError that wraps
 // ErrUnsupported.
 func (c *Client) RaiseRevision(ctx context.Context, minimum Revision) (Revision, error) {

@@ -73,7 +73,7 @@ type NodeStatus struct {
 	Peer    string
 	Admin   string
 	Dir     string
-	// Format is the highest entry format (docs/upgrading.md) that the node supports.
+	// Format is the highest entry format (docs/operations/upgrading.md) that the node supports.
 	Format uint32
 	// Unready lists the node-wide reasons why the node fails its readiness check (/readyz), one per
 	// line. Reasons that concern one group are in GroupStatus.Unready. A node whose release is too
@@ -115,7 +115,7 @@ type GroupStatus struct {
 	Machine   string
 	Revision  Revision
 	Compacted Revision
-	// Format is the group's active entry format (docs/upgrading.md).
+	// Format is the group's active entry format (docs/operations/upgrading.md).
 	Format uint32
 	// Unready explains why the replica fails the node's readiness check (/readyz). It is empty if
 	// the replica passes. A healthy follower passes that check, although its Ready field is false.
@@ -129,7 +129,7 @@ func (c *Client) Transfer(ctx context.Context, group, to string) error {
 	return c.do(ctx, newRequest(group, rpc.VerbTransfer, &rpc.TransferArgs{To: to}, &rpc.Empty{}))
 }
 
-// RaiseFormat permanently raises a group's entry format (docs/upgrading.md), and returns the active
+// RaiseFormat permanently raises a group's entry format (docs/operations/upgrading.md), and returns the active
 // format once the change is committed. The argument "to" is the new format, or 0 for the highest
 // format that the leader supports. The call is idempotent, and waits for any membership change in
 // progress.

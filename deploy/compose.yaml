@@ -1,4 +1,4 @@
-# Three nodes on one machine, without TLS. See docs/deploy.md.
+# Three nodes on one machine, without TLS. See docs/operations/deploy.md.
 #
 #   docker compose --file deploy/compose.yaml up --detach
 #   ledgerkv status --endpoints 127.0.0.1:7411,127.0.0.1:7421,127.0.0.1:7431

@@ -27,7 +27,7 @@ func (s *Store) Access(ctx context.Context) (*access.State, error) {
 // rights apply only to clients that connect over the network, not to the program that embeds the
 // store.
 //
-// ChangeAccess raises the store's entry format (docs/upgrading.md) if necessary. If a member
+// ChangeAccess raises the store's entry format (docs/operations/upgrading.md) if necessary. If a member
 // prevents that, the error is a *node.FormatRefusedError. Every change needs at least format 4.
 // User quotas need format 5, and so do passwords with a random salt. [access.DisableAuth] and
 // [access.EnableAuth] need format 7.

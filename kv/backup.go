@@ -25,7 +25,7 @@ var ErrNotEmpty = backup.ErrNotEmpty
 // leases that the keys are attached to. It does not include streams: if the store has any, Backup
 // logs a warning, and so does a later Restore. To back up streams too, use package kv/archive.
 //
-// Automatic compaction waits for a backup, within the limits in docs/limits.md. Beyond those, or after
+// Automatic compaction waits for a backup, within the limits in docs/reference/limits.md. Beyond those, or after
 // [Store.Compact], Backup can fail with ErrCompacted.
 func (s *Store) Backup(ctx context.Context, w io.Writer) error {
 	state, err := s.Access(ctx)

@@ -20,7 +20,7 @@
 //   - [Store.Host] leads to the node's metrics, health checks, members and backups.
 //   - [ErrNotFound] reports a missing key. After [ErrUncertain], a write may or may not take effect.
 //
-// [Store] lists the other errors. For a guide, see docs/embedding.md.
+// [Store] lists the other errors. For a guide, see docs/guides/embedding.md.
 //
 // # Going further
 //

@@ -40,7 +40,7 @@ const (
 //
 // A zero keep means DefaultKeepHistory, and a zero bytes means DefaultHistoryBytes. A negative keep
 // disables automatic compaction. The space of compacted values may not be freed until a snapshot in
-// progress is complete. A range that is being read in pages delays compaction (docs/limits.md).
+// progress is complete. A range that is being read in pages delays compaction (docs/reference/limits.md).
 //
 // While KeepHistory is running, this node uses keep and bytes as its history limits. The node
 // ignores the limits in Options or AttachOptions, and the limits that other members have set. If

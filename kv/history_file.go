@@ -13,7 +13,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 )
 
-// The history file (docs/format/directory.md, "History file").
+// The history file (docs/internals/format/directory.md, "History file").
 const (
 	historyFileName = "HISTORY"
 	historyMagic    = "LKVHIS\x00\x01"

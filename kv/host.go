@@ -18,7 +18,7 @@ import (
 
 // Host runs one node of a cluster: its groups, its ports and its background jobs. [NewHost] binds
 // the ports, [Host.Open] loads the groups, and [Host.Close] transfers leadership and shuts
-// everything down. All methods are safe for concurrent use. See docs/hosting.md.
+// everything down. All methods are safe for concurrent use. See docs/guides/hosting.md.
 type Host struct {
 	opts     HostOptions // with defaults; fixed once NewHost returns
 	log      *slog.Logger

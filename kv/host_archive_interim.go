@@ -18,7 +18,7 @@ import (
 )
 
 // A restored cluster can't tell at first whether the archive's owner is lost or only idle. With RestoreIfEmpty, it
-// meanwhile writes an interim archive in a subdirectory, which does not affect the owner (docs/adr/0012).
+// meanwhile writes an interim archive in a subdirectory, which does not affect the owner (docs/internals/adr/0012).
 
 const (
 	interimDir = "interim"

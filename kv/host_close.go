@@ -28,7 +28,7 @@ const (
 // and closes the node. A failure of that backup is only logged. Later reads and writes fail with ErrClosed.
 //
 // The waits for WhileOpen calls, leadership transfers, requests, writes and the backup each have a timeout;
-// see docs/hosting.md. Unless a timeout expires or a group loses its quorum, Close makes no write fail
+// see docs/guides/hosting.md. Unless a timeout expires or a group loses its quorum, Close makes no write fail
 // with ErrUncertain, on this node or any other.
 //
 // Close interrupts a running [Host.Open]. Further calls of Close wait for the first call and return

@@ -12,7 +12,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/store/errcode"
 )
 
-// Collector returns the host's metrics (docs/metrics.md), for the program's own Prometheus
+// Collector returns the host's metrics (docs/reference/metrics.md), for the program's own Prometheus
 // registry. To add several hosts to one registry, label each host's collector with
 // prometheus.WrapRegistererWith. A scrape waits at most a second for replicas to report their
 // status.

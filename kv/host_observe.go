@@ -14,7 +14,7 @@ import (
 )
 
 // ObserveOptions select what a host records about requests. They apply both to requests that arrive
-// at the host's ports and to your program's direct calls. See docs/logging.md.
+// at the host's ports and to your program's direct calls. See docs/operations/logging.md.
 type ObserveOptions struct {
 	// SlowRequest is the duration after which a request counts as slow and is logged. The log
 	// message shows how long each phase of the request took. Default 500 ms. A negative value
@@ -52,7 +52,7 @@ type Trace struct {
 }
 
 // TracePhase is a timed stage in the handling of a request. For example, the phase "flush" is the
-// wait for the leader's disk. docs/logging.md lists the phases.
+// wait for the leader's disk. docs/operations/logging.md lists the phases.
 type TracePhase struct {
 	Name       string
 	Start, End time.Time

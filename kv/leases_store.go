@@ -205,7 +205,7 @@ const (
 )
 
 // RaiseFormat raises the store's entry format. The entry format is a version number that determines
-// which kinds of entries the store's Raft log may hold (docs/upgrading.md). It does nothing if the
+// which kinds of entries the store's Raft log may hold (docs/operations/upgrading.md). It does nothing if the
 // given format or a higher one is already active. It returns a *node.FormatRefusedError if it can't
 // activate the format because a member is unreachable or runs too old a release.
 func (s *Store) RaiseFormat(ctx context.Context, format uint32) error {

@@ -41,7 +41,7 @@ var (
 )
 
 // Log is a node's replica of a log. It has the methods of the remote client.Log, except Follow.
-// Both types implement model.Log. See docs/logs.md.
+// Both types implement model.Log. See docs/guides/logs.md.
 //
 // A replica that is not the leader forwards appends and trims to the leader. The methods are safe
 // for concurrent use and block until they have a result or ctx is done. Don't modify a slice

@@ -60,7 +60,7 @@ type Options struct {
 	Rejoin bool
 	// AllowJoin lets new nodes join through Seeds. Set it on every member. Without AllowJoin, a new
 	// node can join through Seeds only if its certificate permits joining; see
-	// docs/security/tls.md.
+	// docs/operations/security/tls.md.
 	AllowJoin bool
 	// Listen is the address (host:port) of the peer port, to which the other nodes connect.
 	// Default: this node's address in Peers.
@@ -75,7 +75,7 @@ type Options struct {
 	Lease time.Duration
 	// KeepHistory and HistoryBytes limit how long old revisions stay readable; see
 	// Store.KeepHistory. A negative KeepHistory keeps old revisions until Compact is called. With
-	// entry format 7 or higher (docs/upgrading.md), the members share these settings. For each
+	// entry format 7 or higher (docs/operations/upgrading.md), the members share these settings. For each
 	// setting, the largest value among the members applies. A running call of Store.KeepHistory on
 	// the leader overrides both settings.
 	KeepHistory  time.Duration

@@ -15,7 +15,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/node"
 )
 
-// This file implements ArchiveOptions.RestoreIfEmpty (docs/adr/0012).
+// This file implements ArchiveOptions.RestoreIfEmpty (docs/internals/adr/0012).
 
 func (o *ArchiveOptions) validateRestore(p *problems) {
 	if o.RestoreIfEmpty && o.Storage == nil {

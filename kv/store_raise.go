@@ -16,14 +16,14 @@ import (
 // lower than minimum, and no lower than the current Unix time in microseconds.
 //
 // RaiseRevision keeps revisions from going backwards when a new store replaces an old one. The
-// fencing tokens of locks rely on increasing revisions (docs/coordination.md). If you copy data
+// fencing tokens of locks rely on increasing revisions (docs/guides/coordination.md). If you copy data
 // into a replacement store with your own code, call RaiseRevision before you copy.
 //
 // The call changes no key. All earlier revisions are compacted, so running watches end with
 // ErrCompacted. Every lease is renewed. After ErrUncertain the call can be repeated.
 //
 // RaiseRevision needs entry format 7 or later. The entry format is the version of the store's Raft
-// log entries (docs/upgrading.md). If the format is lower, RaiseRevision first upgrades it. If the
+// log entries (docs/operations/upgrading.md). If the format is lower, RaiseRevision first upgrades it. If the
 // upgrade is refused because a member is unreachable or runs an older version, RaiseRevision
 // returns an *InvalidError that wraps ErrUnsupported. It also returns an *InvalidError if minimum
 // is above 8.9e15.

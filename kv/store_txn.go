@@ -21,7 +21,7 @@ import (
 // whether the comparisons held. A read-only transaction is served like any other read, at the
 // [ReadLevel] in txn.Level.
 //
-// The store's entry format is the version of its Raft log entries (docs/upgrading.md). A
+// The store's entry format is the version of its Raft log entries (docs/operations/upgrading.md). A
 // transaction that writes may need a newer format than the store uses. Txn then upgrades the format
 // first. If a member of the group does not support the new format, Txn returns a
 // *node.FormatRefusedError.

@@ -15,7 +15,7 @@ import (
 )
 
 // Stream returns a handle to the named stream, a sequence of messages in the store. The stream need
-// not exist. The call does not block. See docs/streams.md.
+// not exist. The call does not block. See docs/guides/streams.md.
 func (s *Store) Stream(name string) *Stream { return model.NewStream(s, name) }
 
 // ReadStream reads a page of a stream's messages from this replica. It fails with ErrNoStream if

@@ -15,7 +15,7 @@ const (
 	baseConfAt = 8 + 8 + 8 + 8 + 4 + 4 + 8 + 4
 )
 
-// encodeBase returns the contents of a base file (docs/format/log.md, "Base").
+// encodeBase returns the contents of a base file (docs/internals/format/log.md, "Base").
 func encodeBase(b raft.Base) []byte {
 	le := binary.LittleEndian
 	conf := raft.AppendConfiguration(nil, b.Configuration)

@@ -1,5 +1,5 @@
 // Package ledger stores a replica's log on disk. It implements records, segments, recovery and
-// readers; docs/format/log.md specifies the files.
+// readers; docs/internals/format/log.md specifies the files.
 //
 // Each entry is stored as a [Record]. The log is divided into segments of a fixed size, with one
 // file for each segment. A record that does not fit into the rest of a segment starts the next

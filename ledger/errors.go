@@ -42,7 +42,7 @@ type CorruptionError struct {
 func (e *CorruptionError) Error() string {
 	return fmt.Sprintf("ledger: corruption in %s at offset %d, entry %d: %v; nothing was removed: "+
 		"keep the directory as it is; 'ledgerkv ledger verify' shows the extent, "+
-		`and "A file is damaged" in docs/recovery.md says what to do`,
+		`and "A file is damaged" in docs/operations/recovery.md says what to do`,
 		e.Path, e.Offset, e.Index, e.Err)
 }
 

@@ -23,7 +23,7 @@ const (
 	lossCRCAt = groupCRCAt + 8 + 8 + 1
 )
 
-// groupState is the content of a slot of the group file (docs/format/directory.md, "Group file").
+// groupState is the content of a slot of the group file (docs/internals/format/directory.md, "Group file").
 type groupState struct {
 	generation  uint64
 	id          Identity

@@ -83,7 +83,7 @@ func decodeSpecial(id raft.EntryID, k raft.Kind, body []byte) (p specialEntry, e
 	return p, nil
 }
 
-// extend adds the record that follows the tip. segmentSize is S in docs/format.md.
+// extend adds the record that follows the tip. segmentSize is S in docs/internals/format.md.
 func (x *index) extend(r *Record, p specialEntry, segmentSize uint64) {
 	number := segmentOf(r.Position, segmentSize)
 	n := len(x.segs)

@@ -18,7 +18,7 @@ type Ledger struct {
 	// Set by Open and never changed.
 	opts        Options
 	names       layout
-	segmentSize uint64         // S in docs/format.md
+	segmentSize uint64         // S in docs/internals/format.md
 	hard        raft.HardState // as recovered by Open
 
 	mu sync.Mutex

@@ -111,7 +111,7 @@ func (l *Ledger) syncNames() error {
 
 // syncLengths changes the length of each file that holds space for the log, and changes it back, so
 // that the next flush makes it durable. An earlier flush may have failed before the process exited,
-// and the kernel considers a length durable if it has not changed since (docs/format/directory.md, assumption
+// and the kernel considers a length durable if it has not changed since (docs/internals/format/directory.md, assumption
 // 4).
 func (l *Ledger) syncLengths(r *recovery) error {
 	for number := r.lastSegment(); ; number++ {

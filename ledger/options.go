@@ -18,7 +18,7 @@ import (
 const (
 	pageSize   = 4096
 	sectorSize = 512
-	// minSegmentSize is the smallest S that docs/format.md allows.
+	// minSegmentSize is the smallest S that docs/internals/format.md allows.
 	minSegmentSize = 64 << 10
 	maxSegmentSize = 1 << 40
 	// firstChunk is how much space a new ledger begins with, so that ten thousand groups fit a small
@@ -56,7 +56,7 @@ type Identity struct {
 	Directory [16]byte
 }
 
-// seed returns the checksum that the log's first record chains to (docs/format/log.md, "Record").
+// seed returns the checksum that the log's first record chains to (docs/internals/format/log.md, "Record").
 func (id Identity) seed() uint32 {
 	var b [32]byte
 	copy(b[:], id.Cluster[:])
@@ -188,7 +188,7 @@ func (o Options) withDefaults() Options {
 	return o
 }
 
-// layout names the files of a group's directory (docs/format/directory.md, "A replica's directory").
+// layout names the files of a group's directory (docs/internals/format/directory.md, "A replica's directory").
 type layout struct{ dir string }
 
 func (d layout) group() string { return path.Join(d.dir, "GROUP") }

@@ -12,7 +12,7 @@ import (
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// Offsets of the record header's fields (docs/format/log.md, "Record").
+// Offsets of the record header's fields (docs/internals/format/log.md, "Record").
 const (
 	offVersion  = 2
 	offKind     = 3
@@ -262,7 +262,7 @@ func (r *Record) follows(prev Tip, size uint32, segmentSize uint64) error {
 }
 
 // place returns where a record of size bytes begins if the previous record ends at end
-// (docs/format/log.md, "Positions and segments").
+// (docs/internals/format/log.md, "Positions and segments").
 func place(end raft.Position, size uint32, segmentSize uint64) raft.Position {
 	left := segmentSize - uint64(end)%segmentSize
 	if uint64(size) <= left {

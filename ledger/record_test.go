@@ -21,7 +21,7 @@ func sampleRecord() Record {
 		Body: body, BodyCRC: BodyChecksum(body), PrevChecksum: 0xdeadbeef}
 }
 
-// TestRecordBytes pins the encoding of a record, byte for byte (docs/format/log.md, "Record").
+// TestRecordBytes pins the encoding of a record, byte for byte (docs/internals/format/log.md, "Record").
 func TestRecordBytes(t *testing.T) {
 	t.Parallel()
 	r := sampleRecord()

@@ -11,7 +11,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
-// recovery reads a ledger from the disk (docs/format/log.md, "Durable mark and recovery"). It writes
+// recovery reads a ledger from the disk (docs/internals/format/log.md, "Durable mark and recovery"). It writes
 // nothing.
 type recovery struct {
 	fs    fs.FS

@@ -12,7 +12,7 @@ import (
 
 // Repair restores the damaged files of a ledger by copying from other replicas, whose logs hold the
 // same bytes. Package node runs repairs automatically. The design is described in
-// docs/adr/0013-repair.md. A Repair is not safe for concurrent use.
+// docs/internals/adr/0013-repair.md. A Repair is not safe for concurrent use.
 //
 // Call Step until it reports that the repair is done. Whenever Request returns a request, send it
 // to the other replicas. Each replica answers with AnswerRepair; pass the answers to Receive. If

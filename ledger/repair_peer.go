@@ -9,7 +9,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/vfs"
 )
 
-// The request of a Repair and its answer (docs/format/peer-protocol.md, "Calls").
+// The request of a Repair and its answer (docs/internals/format/peer-protocol.md, "Calls").
 
 type repairRequest struct {
 	// want is the missing record. It is zero if the log's end is missing.

@@ -8,7 +8,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
-// The local page of a segment file (docs/format/log.md, "Segment file").
+// The local page of a segment file (docs/internals/format/log.md, "Segment file").
 const (
 	segmentMagic  = "LKVSEG\x00\x01"
 	markMagic     = "MARK"

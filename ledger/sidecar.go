@@ -117,7 +117,7 @@ func (s *segment) add(r *Record) {
 	s.tip = r.tip()
 }
 
-// encodeSidecar returns the contents of a segment's sidecar (docs/format/log.md, "Sidecar").
+// encodeSidecar returns the contents of a segment's sidecar (docs/internals/format/log.md, "Sidecar").
 func (s *segment) encodeSidecar() []byte {
 	le := binary.LittleEndian
 	b := append([]byte(nil), sidecarMagic...)

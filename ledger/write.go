@@ -60,7 +60,7 @@ func (l *Ledger) write(w Write) error {
 	return nil
 }
 
-// lowerMark prepares the files for a truncation (docs/format/log.md, "Durable mark and recovery").
+// lowerMark prepares the files for a truncation (docs/internals/format/log.md, "Durable mark and recovery").
 // Before anything after to is overwritten, it durably writes a mark that is not above the new end
 // to both slots of the segment that holds that end.
 func (l *Ledger) lowerMark(to Tip) error {

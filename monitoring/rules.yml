@@ -1,4 +1,4 @@
-# Prometheus alerts for the metrics of the admin port; see docs/monitoring.md.
+# Prometheus alerts for the metrics of the admin port; see docs/operations/monitoring.md.
 groups:
   - name: ledgerkv
     rules:
@@ -11,14 +11,14 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} can't be scraped."
-          runbook_url: https://github.com/ledgerkv/ledgerkv/blob/main/docs/troubleshooting.md#alerts
+          runbook_url: https://github.com/ledgerkv/ledgerkv/blob/main/docs/operations/troubleshooting.md#alerts
 
       - alert: LedgerKVReplicaStopped
         expr: ledgerkv_replica_up == 0
         labels: {severity: critical}
         annotations:
           summary: "The replica of {{ $labels.group }} on {{ $labels.instance }} has stopped."
-          runbook_url: https://github.com/ledgerkv/ledgerkv/blob/main/docs/troubleshooting.md#alerts
+          runbook_url: https://github.com/ledgerkv/ledgerkv/blob/main/docs/operations/troubleshooting.md#alerts
 
       - alert: LedgerKVNoLeader
         expr: ledgerkv_replica_has_leader == 0
@@ -26,7 +26,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} knows no leader of {{ $labels.group }}."
-          runbook_url: https://github.com/ledgerkv/ledgerkv/blob/main/docs/troubleshooting.md#alerts
+          runbook_url: https://github.com/ledgerkv/ledgerkv/blob/main/docs/operations/troubleshooting.md#alerts
 
       - alert: LedgerKVClusterSplit
         expr: ledgerkv_cluster_conflicts > 0
@@ -34,7 +34,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} and another node disagree about their cluster."
-          runbook_url: https://github.com/ledgerkv/ledgerkv/blob/main/docs/troubleshooting.md#alerts
+          runbook_url: https://github.com/ledgerkv/ledgerkv/blob/main/docs/operations/troubleshooting.md#alerts
 
       - alert: LedgerKVClusterIDsDiffer
         expr: count without (cluster_id) (count without (instance, pod) (ledgerkv_cluster_info)) > 1
@@ -42,7 +42,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "The nodes of {{ $labels.cluster }} are in {{ $value }} different clusters."
-          runbook_url: https://github.com/ledgerkv/ledgerkv/blob/main/docs/troubleshooting.md#alerts
+          runbook_url: https://github.com/ledgerkv/ledgerkv/blob/main/docs/operations/troubleshooting.md#alerts
 
       - alert: LedgerKVTooFewVoters
         expr: ledgerkv_group_voters < ledgerkv_group_intended_voters
@@ -50,7 +50,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} reports that {{ $labels.group }} has fewer voters than intended."
-          runbook_url: https://github.com/ledgerkv/ledgerkv/blob/main/docs/troubleshooting.md#alerts
+          runbook_url: https://github.com/ledgerkv/ledgerkv/blob/main/docs/operations/troubleshooting.md#alerts
 
       - alert: LedgerKVCatalogUnavailable
         expr: ledgerkv_catalog_available == 0
@@ -58,14 +58,14 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} can't reach a quorum of the cluster's catalog."
-          runbook_url: https://github.com/ledgerkv/ledgerkv/blob/main/docs/troubleshooting.md#alerts
+          runbook_url: https://github.com/ledgerkv/ledgerkv/blob/main/docs/operations/troubleshooting.md#alerts
 
       - alert: LedgerKVLoopStalled
         expr: ledgerkv_loop_stalled_seconds > 0
         labels: {severity: critical}
         annotations:
           summary: "The loop {{ $labels.loop }} of {{ $labels.instance }} hangs."
-          runbook_url: https://github.com/ledgerkv/ledgerkv/blob/main/docs/troubleshooting.md#alerts
+          runbook_url: https://github.com/ledgerkv/ledgerkv/blob/main/docs/operations/troubleshooting.md#alerts
 
       - alert: LedgerKVNodeHasProblems
         expr: ledgerkv_problems > 0
@@ -73,7 +73,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} fails the check {{ $labels.check }}."
-          runbook_url: https://github.com/ledgerkv/ledgerkv/blob/main/docs/troubleshooting.md#alerts
+          runbook_url: https://github.com/ledgerkv/ledgerkv/blob/main/docs/operations/troubleshooting.md#alerts
 
       - alert: LedgerKVNodeRolledBack
         # A rollback that is found at the start does not show as a change of the counter.
@@ -83,14 +83,14 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The directory of {{ $labels.instance }} was reset to an older copy."
-          runbook_url: https://github.com/ledgerkv/ledgerkv/blob/main/docs/troubleshooting.md#alerts
+          runbook_url: https://github.com/ledgerkv/ledgerkv/blob/main/docs/operations/troubleshooting.md#alerts
 
       - alert: LedgerKVDiskFull
         expr: ledgerkv_replica_disk_full == 1
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} refuses writes to {{ $labels.group }} because its disk is full."
-          runbook_url: https://github.com/ledgerkv/ledgerkv/blob/main/docs/troubleshooting.md#alerts
+          runbook_url: https://github.com/ledgerkv/ledgerkv/blob/main/docs/operations/troubleshooting.md#alerts
 
       - alert: LedgerKVDiskLow
         expr: ledgerkv_disk_free_bytes / ledgerkv_disk_size_bytes < 0.1
@@ -98,7 +98,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The disk of {{ $labels.instance }} has {{ $value | humanizePercentage }} free."
-          runbook_url: https://github.com/ledgerkv/ledgerkv/blob/main/docs/troubleshooting.md#alerts
+          runbook_url: https://github.com/ledgerkv/ledgerkv/blob/main/docs/operations/troubleshooting.md#alerts
 
       - alert: LedgerKVDiskFillingUp
         expr: |-
@@ -108,7 +108,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The disk of {{ $labels.instance }} will be full within four hours."
-          runbook_url: https://github.com/ledgerkv/ledgerkv/blob/main/docs/troubleshooting.md#alerts
+          runbook_url: https://github.com/ledgerkv/ledgerkv/blob/main/docs/operations/troubleshooting.md#alerts
 
       - alert: LedgerKVDiskSlow
         expr: histogram_quantile(0.99, rate(ledgerkv_flush_seconds_bucket[5m])) > 0.1
@@ -116,7 +116,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Flushes of {{ $labels.group }} on {{ $labels.instance }} take {{ $value | humanizeDuration }}."
-          runbook_url: https://github.com/ledgerkv/ledgerkv/blob/main/docs/troubleshooting.md#alerts
+          runbook_url: https://github.com/ledgerkv/ledgerkv/blob/main/docs/operations/troubleshooting.md#alerts
 
       - alert: LedgerKVReplicaDamaged
         expr: ledgerkv_replica_damaged_pieces > 0
@@ -124,7 +124,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "Files of {{ $labels.group }} on {{ $labels.instance }} are damaged and not repaired."
-          runbook_url: https://github.com/ledgerkv/ledgerkv/blob/main/docs/troubleshooting.md#alerts
+          runbook_url: https://github.com/ledgerkv/ledgerkv/blob/main/docs/operations/troubleshooting.md#alerts
 
       - alert: LedgerKVFilesRepaired
         expr: |-
@@ -133,7 +133,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Files of {{ $labels.group }} on {{ $labels.instance }} were damaged and repaired."
-          runbook_url: https://github.com/ledgerkv/ledgerkv/blob/main/docs/troubleshooting.md#alerts
+          runbook_url: https://github.com/ledgerkv/ledgerkv/blob/main/docs/operations/troubleshooting.md#alerts
 
       - alert: LedgerKVFormatsDiffer
         expr: |-
@@ -146,7 +146,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The replicas of {{ $labels.group }} in {{ $labels.cluster }} use different entry formats."
-          runbook_url: https://github.com/ledgerkv/ledgerkv/blob/main/docs/troubleshooting.md#alerts
+          runbook_url: https://github.com/ledgerkv/ledgerkv/blob/main/docs/operations/troubleshooting.md#alerts
 
       - alert: LedgerKVApplyingLags
         expr: ledgerkv_replica_commit_index - ledgerkv_replica_applied_index > 10000
@@ -154,7 +154,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} has {{ $value }} entries of {{ $labels.group }} to apply."
-          runbook_url: https://github.com/ledgerkv/ledgerkv/blob/main/docs/troubleshooting.md#alerts
+          runbook_url: https://github.com/ledgerkv/ledgerkv/blob/main/docs/operations/troubleshooting.md#alerts
 
       - alert: LedgerKVFollowerLags
         expr: ledgerkv_replica_last_index - ignoring (peer) group_right () ledgerkv_peer_match_index > 10000
@@ -162,7 +162,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.peer }} is {{ $value }} entries of {{ $labels.group }} behind {{ $labels.instance }}."
-          runbook_url: https://github.com/ledgerkv/ledgerkv/blob/main/docs/troubleshooting.md#alerts
+          runbook_url: https://github.com/ledgerkv/ledgerkv/blob/main/docs/operations/troubleshooting.md#alerts
 
       - alert: LedgerKVPeerMessagesDropped
         expr: rate(ledgerkv_peer_messages_dropped_total[2m]) > 0
@@ -170,14 +170,14 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} drops messages to or from {{ $labels.peer }}."
-          runbook_url: https://github.com/ledgerkv/ledgerkv/blob/main/docs/troubleshooting.md#alerts
+          runbook_url: https://github.com/ledgerkv/ledgerkv/blob/main/docs/operations/troubleshooting.md#alerts
 
       - alert: LedgerKVFrequentSnapshots
         expr: increase(ledgerkv_snapshots_sent_total[1h]) > 3
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} keeps sending snapshots of {{ $labels.group }}."
-          runbook_url: https://github.com/ledgerkv/ledgerkv/blob/main/docs/troubleshooting.md#alerts
+          runbook_url: https://github.com/ledgerkv/ledgerkv/blob/main/docs/operations/troubleshooting.md#alerts
 
       - alert: LedgerKVFrequentElections
         expr: rate(ledgerkv_role_changes_total[5m]) > 0.1
@@ -185,7 +185,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The leader of {{ $labels.group }} changes often, as {{ $labels.instance }} sees it."
-          runbook_url: https://github.com/ledgerkv/ledgerkv/blob/main/docs/troubleshooting.md#alerts
+          runbook_url: https://github.com/ledgerkv/ledgerkv/blob/main/docs/operations/troubleshooting.md#alerts
 
       # Raise the threshold if archive.interval is over a minute.
       - alert: LedgerKVBackupOverdue
@@ -194,14 +194,14 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} knows of no recent backup."
-          runbook_url: https://github.com/ledgerkv/ledgerkv/blob/main/docs/troubleshooting.md#alerts
+          runbook_url: https://github.com/ledgerkv/ledgerkv/blob/main/docs/operations/troubleshooting.md#alerts
 
       - alert: LedgerKVArchiveLostFiles
         expr: ledgerkv_archive_damaged == 1
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} found files of the archive missing or damaged."
-          runbook_url: https://github.com/ledgerkv/ledgerkv/blob/main/docs/troubleshooting.md#alerts
+          runbook_url: https://github.com/ledgerkv/ledgerkv/blob/main/docs/operations/troubleshooting.md#alerts
 
       - alert: LedgerKVArchiveNotOwned
         expr: ledgerkv_archive_refused == 1
@@ -209,7 +209,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "The archive refuses {{ $labels.instance }}. If this cluster replaces its owner, run: ledgerkv backup create --take-over ARCHIVE"
-          runbook_url: https://github.com/ledgerkv/ledgerkv/blob/main/docs/troubleshooting.md#alerts
+          runbook_url: https://github.com/ledgerkv/ledgerkv/blob/main/docs/operations/troubleshooting.md#alerts
 
       - alert: LedgerKVGroupNotArchived
         expr: ledgerkv_archive_group_behind == 1
@@ -217,14 +217,14 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} knows of no recent backup of group {{ $labels.group }}."
-          runbook_url: https://github.com/ledgerkv/ledgerkv/blob/main/docs/troubleshooting.md#alerts
+          runbook_url: https://github.com/ledgerkv/ledgerkv/blob/main/docs/operations/troubleshooting.md#alerts
 
       - alert: LedgerKVArchiveHasGap
         expr: increase(ledgerkv_archive_gaps_total[1h]) > 0
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} trimmed entries before they were archived."
-          runbook_url: https://github.com/ledgerkv/ledgerkv/blob/main/docs/troubleshooting.md#alerts
+          runbook_url: https://github.com/ledgerkv/ledgerkv/blob/main/docs/operations/troubleshooting.md#alerts
 
       # Raise the offsets to the longest retention of your streams.
       - alert: LedgerKVStreamKeepsLog
@@ -234,7 +234,7 @@ groups:
         labels: {severity: info}
         annotations:
           summary: "A stream keeps the log of {{ $labels.group }} on {{ $labels.instance }} from being trimmed."
-          runbook_url: https://github.com/ledgerkv/ledgerkv/blob/main/docs/troubleshooting.md#alerts
+          runbook_url: https://github.com/ledgerkv/ledgerkv/blob/main/docs/operations/troubleshooting.md#alerts
 
       - alert: LedgerKVConsumerFailing
         expr: ledgerkv_stream_consumers_failing > 0
@@ -242,7 +242,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "A consumer in {{ $labels.group }} is failing, as {{ $labels.instance }} sees it."
-          runbook_url: https://github.com/ledgerkv/ledgerkv/blob/main/docs/troubleshooting.md#alerts
+          runbook_url: https://github.com/ledgerkv/ledgerkv/blob/main/docs/operations/troubleshooting.md#alerts
 
       # Choose the threshold for your message rate.
       - alert: LedgerKVConsumerLags
@@ -251,7 +251,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "A consumer in {{ $labels.group }} is {{ $value }} messages behind, as {{ $labels.instance }} sees it."
-          runbook_url: https://github.com/ledgerkv/ledgerkv/blob/main/docs/troubleshooting.md#alerts
+          runbook_url: https://github.com/ledgerkv/ledgerkv/blob/main/docs/operations/troubleshooting.md#alerts
 
       - alert: LedgerKVDeadLetters
         expr: ledgerkv_stream_consumer_messages{state="dead"} > 0
@@ -259,7 +259,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.consumer }} in {{ $labels.group }} has dead letters, as {{ $labels.instance }} sees it."
-          runbook_url: https://github.com/ledgerkv/ledgerkv/blob/main/docs/troubleshooting.md#alerts
+          runbook_url: https://github.com/ledgerkv/ledgerkv/blob/main/docs/operations/troubleshooting.md#alerts
 
       - alert: LedgerKVConsumersNotMonitored
         expr: ledgerkv_stream_consumers_truncated == 1
@@ -267,7 +267,7 @@ groups:
         labels: {severity: info}
         annotations:
           summary: "{{ $labels.group }} has more consumers than a scrape of {{ $labels.instance }} reads."
-          runbook_url: https://github.com/ledgerkv/ledgerkv/blob/main/docs/troubleshooting.md#alerts
+          runbook_url: https://github.com/ledgerkv/ledgerkv/blob/main/docs/operations/troubleshooting.md#alerts
 
       - alert: LedgerKVRequestsFail
         expr: rate(ledgerkv_port_errors_total{code=~"busy|uncertain|disk full|failed"}[5m]) > 0
@@ -275,14 +275,14 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: 'Requests at the {{ $labels.port }} port of {{ $labels.instance }} fail with "{{ $labels.code }}".'
-          runbook_url: https://github.com/ledgerkv/ledgerkv/blob/main/docs/troubleshooting.md#alerts
+          runbook_url: https://github.com/ledgerkv/ledgerkv/blob/main/docs/operations/troubleshooting.md#alerts
 
       - alert: LedgerKVTooManyClients
         expr: rate(ledgerkv_client_connections_refused_total[5m]) > 0
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} refuses client connections."
-          runbook_url: https://github.com/ledgerkv/ledgerkv/blob/main/docs/troubleshooting.md#alerts
+          runbook_url: https://github.com/ledgerkv/ledgerkv/blob/main/docs/operations/troubleshooting.md#alerts
 
       - alert: LedgerKVPortRefusesCallers
         expr: rate(ledgerkv_port_refusals_total[5m]) > 0
@@ -290,7 +290,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The {{ $labels.port }} port of {{ $labels.instance }} refuses callers."
-          runbook_url: https://github.com/ledgerkv/ledgerkv/blob/main/docs/troubleshooting.md#alerts
+          runbook_url: https://github.com/ledgerkv/ledgerkv/blob/main/docs/operations/troubleshooting.md#alerts
 
       - alert: LedgerKVOpenFilesNearLimit
         expr: process_open_fds / process_max_fds > 0.8 and on (job, instance) ledgerkv_node_info
@@ -298,11 +298,11 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of its open-file limit."
-          runbook_url: https://github.com/ledgerkv/ledgerkv/blob/main/docs/troubleshooting.md#alerts
+          runbook_url: https://github.com/ledgerkv/ledgerkv/blob/main/docs/operations/troubleshooting.md#alerts
 
       - alert: LedgerKVLogLinesDropped
         expr: rate(ledgerkv_log_lines_dropped_total[5m]) > 0
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} drops log lines."
-          runbook_url: https://github.com/ledgerkv/ledgerkv/blob/main/docs/troubleshooting.md#alerts
+          runbook_url: https://github.com/ledgerkv/ledgerkv/blob/main/docs/operations/troubleshooting.md#alerts

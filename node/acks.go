@@ -10,7 +10,7 @@ import (
 )
 
 // Ack selects which nodes must flush an entry before it is acknowledged. See "Acknowledgement of
-// appends" in docs/guarantees.md.
+// appends" in docs/reference/guarantees.md.
 type Ack uint8
 
 const (

@@ -17,7 +17,7 @@ import (
 // knownNodes are the nodes that this process has met, each with its directory. Under each id a
 // process accepts one directory as long as it runs: the one that a configuration or a pin names, or
 // else the first that it meets. So all votes and acknowledgements counted for an id come from one
-// directory (docs/adr/0005). A pin is the directory that the node file records for a peer.
+// directory (docs/internals/adr/0005). A pin is the directory that the node file records for a peer.
 type knownNodes struct {
 	mu sync.Mutex
 	// nodes only grows. It begins with the pins.
@@ -205,7 +205,7 @@ func (n *Node) pinMember(h transport.Hello) error {
 
 // wipedAdvice ends the refusal of a node that is known by another directory.
 const wipedAdvice = "start it with an empty directory and Rejoin (--rejoin), or choose a new id; " +
-	`see "A node lost its disk" in docs/recovery.md`
+	`see "A node lost its disk" in docs/operations/recovery.md`
 
 // checkDirectory returns an error if a node's directory is not the one known for its id. If
 // remember is set, it adds the node to the known ones.

@@ -12,7 +12,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
-// This file registers and starts replicas, which begin dormant (docs/adr/0015).
+// This file registers and starts replicas, which begin dormant (docs/internals/adr/0015).
 
 // ErrGroupDropped means that a group was dropped, or that it is no longer placed on this node.
 var ErrGroupDropped = errors.New("node: the group was dropped, or has moved to other nodes")

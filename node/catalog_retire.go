@@ -11,7 +11,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/cluster/identity"
 )
 
-// This file closes, retires and deletes the replica of a group that was dropped or has moved (docs/adr/0015).
+// This file closes, retires and deletes the replica of a group that was dropped or has moved (docs/internals/adr/0015).
 
 // hasMoved reports whether both the catalog and the replica say that the group no longer needs this node.
 // A node that leaves the cluster keeps its data.

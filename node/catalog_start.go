@@ -15,7 +15,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
-// This file gives a cluster its catalog, and spreads the founding record (docs/adr/0015).
+// This file gives a cluster its catalog, and spreads the founding record (docs/internals/adr/0015).
 
 const (
 	// kindCluster is the kind of frame that carries a clusterMessage.

@@ -11,7 +11,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
 )
 
-// closeState tracks the closing of a replica (docs/threads.md, "Closing one replica"). Any goroutine.
+// closeState tracks the closing of a replica (docs/internals/threads.md, "Closing one replica"). Any goroutine.
 type closeState struct {
 	// requested is set by closeReplica, after the replica has stopped.
 	requested atomic.Bool

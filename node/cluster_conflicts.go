@@ -15,7 +15,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/vfs"
 )
 
-// This file handles the nodes of other clusters that this one meets (docs/adr/0015).
+// This file handles the nodes of other clusters that this one meets (docs/internals/adr/0015).
 
 // ErrOtherCluster means that a directory or a node belongs to another cluster than expected.
 var ErrOtherCluster = datadir.ErrOtherCluster

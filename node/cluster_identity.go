@@ -15,7 +15,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
-// This file binds a directory to its cluster, and keeps other clusters out (docs/adr/0015).
+// This file binds a directory to its cluster, and keeps other clusters out (docs/internals/adr/0015).
 
 // catalogFormat is the entry format that every release with a catalog supports. With a lower
 // Options.Format, a node acts as a release without one.
@@ -66,7 +66,7 @@ func (n *Node) loadCluster() error {
 	case f.Stopped != "":
 		return stoppedError(n.opts.Dir, f.Stopped)
 	case f.ID.IsZero() && n.identity.needsCatalog:
-		return fmt.Errorf(`node: %s has lost its file %s; nothing was changed; see docs/recovery.md, "A file is damaged"`,
+		return fmt.Errorf(`node: %s has lost its file %s; nothing was changed; see docs/operations/recovery.md, "A file is damaged"`,
 			n.opts.Dir, identity.FileName)
 	case f.Matches(n.home.expected):
 	case !f.ID.IsZero():

@@ -15,7 +15,7 @@
 // After [ErrUncertain] a write may or may not have been committed. After any other error the write
 // was not committed.
 //
-// The package has no third-party dependencies. docs/threads.md describes a node's event loops and
+// The package has no third-party dependencies. docs/internals/threads.md describes a node's event loops and
 // the state that each loop owns.
 package node
 

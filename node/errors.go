@@ -10,7 +10,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
-// The errors of a group. docs/errors.md says what to do about each.
+// The errors of a group. docs/reference/errors.md says what to do about each.
 var (
 	// ErrBusy means that too many requests are in progress. Nothing was done; retry later.
 	ErrBusy = raft.ErrBusy

@@ -12,7 +12,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
-// An entry's format is set by the last Format entry before it (docs/format.md, "Format entries"). A
+// An entry's format is set by the last Format entry before it (docs/internals/format.md, "Format entries"). A
 // leader appends one on request, and only if every member has announced support for the format.
 // From then on only nodes that support it are added, so every member can read every entry. A new
 // group may start at a higher format (format_start.go).

@@ -10,7 +10,7 @@ import (
 )
 
 // A replica forwards a membership change to its leader as a call, like a write. These calls are
-// rare, so their bodies are JSON (docs/format/peer-protocol.md, "Membership calls").
+// rare, so their bodies are JSON (docs/internals/format/peer-protocol.md, "Membership calls").
 
 // maxChangeBytes bounds the body of a forwarded membership change.
 const maxChangeBytes = 256 << 10

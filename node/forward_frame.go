@@ -9,7 +9,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )
 
-// Kinds of calls and of answers (docs/format/peer-protocol.md, "Calls").
+// Kinds of calls and of answers (docs/internals/format/peer-protocol.md, "Calls").
 const (
 	callPropose   = 1
 	callDone      = 2

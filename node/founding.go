@@ -16,7 +16,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
-// An empty node asks all its peers and seeds (docs/adr/0015). If one of them has a cluster, the node joins
+// An empty node asks all its peers and seeds (docs/internals/adr/0015). If one of them has a cluster, the node joins
 // that, under a new ID if the cluster knows its name (rejoin.go). If all of them answer, are empty and
 // have the same list, they found a cluster. Otherwise the node waits.
 

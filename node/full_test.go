@@ -156,7 +156,7 @@ func TestATrimMakesSpaceOnAFullDisk(t *testing.T) {
 	require.NoError(t, h.Close())
 
 	g := handLog()
-	g.KeepBytes = 2 << 16 // as docs/disk-space.md says
+	g.KeepBytes = 2 << 16 // as docs/operations/disk-space.md says
 	h.open(1, g, false)
 	h.lead()
 	for h.r.space.full.Load() || h.r.ledger.Base().ID.Index == 0 {

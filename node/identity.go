@@ -34,7 +34,7 @@ func ClusterID(name string) [16]byte {
 }
 
 // Identity records which node and cluster a data directory belongs to. It is stored in the
-// directory's node file (docs/format/directory.md, "Node file").
+// directory's node file (docs/internals/format/directory.md, "Node file").
 type Identity struct {
 	// Cluster is the ClusterID of the cluster's name.
 	Cluster [16]byte

@@ -43,7 +43,7 @@ func TestTheNodeFileIsChecked(t *testing.T) {
 			return binary.LittleEndian.AppendUint32(body, crc32.Checksum(body, crc32.MakeTable(crc32.Castagnoli)))
 		}, want: "version 3: format not supported by this version; use one that supports it"},
 		"a flipped byte":  {bytes: func(b []byte) []byte { b[30] ^= 1; return b }, want: "is damaged: checksum"},
-		"a lost end":      {bytes: func(b []byte) []byte { return b[:20] }, want: "see docs/recovery.md"},
+		"a lost end":      {bytes: func(b []byte) []byte { return b[:20] }, want: "see docs/operations/recovery.md"},
 		"another node":    {change: func(o *node.Options) { o.ID = "n2" }, want: "is the directory of node n1, not of n2"},
 		"another cluster": {change: func(o *node.Options) { o.Cluster = "d" }, want: "belongs to another cluster"},
 	} {

@@ -1,6 +1,6 @@
 package node
 
-// The messages of a node that joins by itself (docs/format/peer-protocol.md, "Join queries"). They are JSON.
+// The messages of a node that joins by itself (docs/internals/format/peer-protocol.md, "Join queries"). They are JSON.
 
 // maxJoinBytes bounds a joinQuery and a joinAnswer.
 const maxJoinBytes = 1 << 20

@@ -54,7 +54,7 @@ func (j *joiner) describe(led map[GroupID]joinProgress, refusals []string) strin
 	switch {
 	case !hasLeader && j.newGroupsOnly && waiting[0].progress.synced.Load() == 0:
 		state = "waiting for this new group to start, which takes a majority of the initial members with their " +
-			`first directories; see docs/membership.md, "Add a group"`
+			`first directories; see docs/operations/membership.md, "Add a group"`
 	case !hasLeader:
 		state = strings.Join(append([]string{"waiting for a leader that lets this node join"}, refusals...), "; ")
 	case p.Problem != "":

@@ -77,7 +77,7 @@ func (w *directoryWatch) checkIfDue(n *Node) {
 		problem := w.problem(n.opts.Dir)
 		if problem != "" && w.suspect {
 			err := fmt.Errorf("node: the directory %s %s while the node was running; put it back and restart the node, "+
-				`or see docs/recovery.md, "A node lost its disk"`, n.opts.Dir, problem)
+				`or see docs/operations/recovery.md, "A node lost its disk"`, n.opts.Dir, problem)
 			n.opts.Logger.Error("the node's directory is gone; all its replicas stop", "err", err)
 			w.lost.Store(&err)
 		}

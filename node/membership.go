@@ -34,7 +34,7 @@ func cloneEntry(e raft.ConfigurationEntry) raft.ConfigurationEntry {
 // that node answers at MemberChange.Address.
 //
 // A member ID belongs to one data directory forever, so a node that has lost its directory rejoins
-// under a new ID (docs/adr/0005). In a change, you can identify a rejoined member either by its new
+// under a new ID (docs/internals/adr/0005). In a change, you can identify a rejoined member either by its new
 // ID or by its Options.ID.
 //
 // To make the changes conditional, set "seen" to the entry ID of a configuration from

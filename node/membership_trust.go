@@ -126,7 +126,7 @@ func (mc *memberChanges) missingDirectories(current raft.Configuration) (naming 
 // withoutVoteRequests removes vote requests from a replica's messages if this node joined the
 // cluster and no configuration in its log has ever named its directory: a vote under its id then
 // belongs to another directory. A member that was named and is being removed may still ask for
-// votes, as its log may keep every other candidate from winning (docs/safety.md).
+// votes, as its log may keep every other candidate from winning (docs/internals/safety.md).
 func (mt *memberTrust) withoutVoteRequests(messages []raft.Message) []raft.Message {
 	if !mt.node.joined.Load() || mt.status.directoryNamed.Load() {
 		return messages

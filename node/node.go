@@ -25,7 +25,7 @@ import (
 
 // HighestFormat is the highest entry format that this release supports. An entry format is a
 // version number that determines which kinds of entries a Raft log can contain. Each group's log
-// records which format is active (docs/format.md, "Format entries").
+// records which format is active (docs/internals/format.md, "Format entries").
 const HighestFormat = datadir.HighestFormat
 
 // ProtocolVersion is the lowest version of the node-to-node protocol that this release supports.
@@ -134,7 +134,7 @@ type groupTable struct {
 
 // Open opens a node's directory and peer port, and starts the node's event loops. Use OpenGroup to
 // open the node's groups. An initial member (see Options.Peers) with a new directory takes part in
-// no group until all other initial members have accepted it (docs/format/directory.md, "Node
+// no group until all other initial members have accepted it (docs/internals/format/directory.md, "Node
 // file").
 //
 // Open fails without changing any data if the directory is in use, belongs to another node or
@@ -528,7 +528,7 @@ func (n *Node) Close() error {
 	return n.closeErr
 }
 
-// close stops the parts in the order described in docs/threads.md, "Shutdown".
+// close stops the parts in the order described in docs/internals/threads.md, "Shutdown".
 func (n *Node) close() error {
 	n.groupsMu.Lock()
 	n.closed = true

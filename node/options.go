@@ -276,7 +276,7 @@ type GroupOptions struct {
 	ImageEveryEntries uint64
 	// KeepImages is how many snapshots are kept on disk. Default 2. If KeepImages is left at 0, the
 	// older snapshot may be removed early to free disk space. That happens when a store's data has
-	// shrunk to a quarter of its peak size (docs/disk-space.md). A large store on Pebble then also keeps
+	// shrunk to a quarter of its peak size (docs/operations/disk-space.md). A large store on Pebble then also keeps
 	// one checkpoint in place of its snapshots (statemachine.Checkpointer). Set KeepImages to prevent that.
 	KeepImages int
 	// KeepBytes is how much of the log to keep. For stores and your own state machines, KeepBytes is

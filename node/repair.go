@@ -18,7 +18,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )
 
-// A node repairs damaged files by itself (docs/adr/0013-repair.md):
+// A node repairs damaged files by itself (docs/internals/adr/0013-repair.md):
 //
 //   - A log gets the identical bytes from the peers (repair_log.go). If OpenGroup finds the damage,
 //     the group stays closed until then. An open replica keeps running, as it knows its log's extent.
@@ -59,7 +59,7 @@ type RepairingError struct {
 // Error describes the replica's damage, or what its repair waits for.
 func (e *RepairingError) Error() string {
 	if e.Missing != "" {
-		return fmt.Sprintf(`node: the repair of this replica waits: %s; see "A file is damaged" in docs/recovery.md`,
+		return fmt.Sprintf(`node: the repair of this replica waits: %s; see "A file is damaged" in docs/operations/recovery.md`,
 			e.Missing)
 	}
 	if corrupt, ok := errors.AsType[*ledger.CorruptionError](e.Err); ok {

@@ -162,7 +162,7 @@ func (x *repairer) pause(p *logRepair, missing string) {
 	}
 	if p.resumeAt = now.Add(failurePause); p.loggedAt == 0 || now.Sub(p.loggedAt) >= time.Minute {
 		p.loggedAt = now
-		p.log.Error(`the repair can't proceed; see "A file is damaged" in docs/recovery.md`, "missing", missing)
+		p.log.Error(`the repair can't proceed; see "A file is damaged" in docs/operations/recovery.md`, "missing", missing)
 	}
 }
 

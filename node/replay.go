@@ -109,7 +109,7 @@ func (g *Group) awaitApplyProgress(ctx context.Context) bool {
 	return g.WaitApplied(ctx, next) == nil
 }
 
-// The applied file (docs/format/directory.md, "Applied file").
+// The applied file (docs/internals/format/directory.md, "Applied file").
 const (
 	appliedFile  = "APPLIED"
 	appliedMagic = "LKVAPP\x00\x01"

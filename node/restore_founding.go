@@ -17,7 +17,7 @@ import (
 
 // With Options.Restore, the seed that would found an empty cluster fills its open replicas from a backup instead
 // (restore_replica.go). It then checks the seeds again, and makes them the voters of a new timeline
-// (docs/adr/0012). All of it runs on the joiner's goroutine.
+// (docs/internals/adr/0012). All of it runs on the joiner's goroutine.
 
 // loadedBackup is a backup that is in the logs, and has no members yet.
 type loadedBackup struct {

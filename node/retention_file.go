@@ -17,7 +17,7 @@ import (
 )
 
 // The ages file of a log with KeepFor holds the ages of its entries as they were when it was
-// written (docs/format/directory.md, "Ages file"). The next process counts on from there. A file that is
+// written (docs/internals/format/directory.md, "Ages file"). The next process counts on from there. A file that is
 // stale, damaged or missing only makes entries stay longer.
 const (
 	agesFileName = "AGES"

@@ -8,7 +8,7 @@ import (
 )
 
 // mover is a Maintainer that can raise its machine's floor, by copying the retained data to the end of
-// the log (docs/adr/0010-streams.md).
+// the log (docs/internals/adr/0010-streams.md).
 type mover interface {
 	// Allowance returns how many bytes of log the machine may hold back. It must not block.
 	Allowance() uint64

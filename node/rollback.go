@@ -9,7 +9,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
-const rollbackManual = `see docs/recovery.md, "A node was reset to an older copy"`
+const rollbackManual = `see docs/operations/recovery.md, "A node was reset to an older copy"`
 
 // Rollbacks returns how many times this process has detected a rollback. In a rollback, the data
 // directory loses state that the node had already reported to its peers, for example because the

@@ -48,7 +48,7 @@ func decodeRunMark(b transport.Mark) runMark {
 	return runMark{directory: UUID(b[:16]), run: le.Uint64(b[16:]), process: le.Uint64(b[24:]), step: le.Uint64(b[32:])}
 }
 
-// runsFile is the content of the runs file (docs/format/directory.md, "Runs file").
+// runsFile is the content of the runs file (docs/internals/format/directory.md, "Runs file").
 type runsFile struct {
 	// own has the last mark of each recent run, oldest first.
 	own []runMark

@@ -12,7 +12,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
-// See docs/format/directory.md, "Terms file".
+// See docs/internals/format/directory.md, "Terms file".
 const (
 	termsFileName = "TERMS"
 	termsMagic    = "LKVTRM\x00\x01"

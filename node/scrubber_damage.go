@@ -138,7 +138,7 @@ func (s *scrubber) reportDamage() {
 			}
 			r.repairDamage(d.err)
 		}
-		log.Error(`a file is damaged or missing; see "A file is damaged" in docs/recovery.md`, "err", d.err)
+		log.Error(`a file is damaged or missing; see "A file is damaged" in docs/operations/recovery.md`, "err", d.err)
 		if d.scope == nil {
 			s.node.repairOwnFile(d.err)
 		}

@@ -10,7 +10,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )
 
-// A snapshot that only serves to trim the log may be a checkpoint (docs/adr/0017-checkpoints.md). It
+// A snapshot that only serves to trim the log may be a checkpoint (docs/internals/adr/0017-checkpoints.md). It
 // is read like any other, but can't be sent, and may share damage with the engine.
 
 const (

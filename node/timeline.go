@@ -16,7 +16,7 @@ import (
 // Restore and Recover begin a new timeline: a cluster that continues a prefix of a lost cluster's
 // logs. A timeline is named by its first term, which is above all terms of the lost cluster. A
 // cluster that was never restored or recovered has timeline 0. Nodes of different timelines refuse
-// each other (docs/adr/0012).
+// each other (docs/internals/adr/0012).
 
 // ErrSuperseded means that [Recover] was run on another member's directory, and has created a new
 // cluster that excludes this node. This node has stopped, and Open refuses its directory until
@@ -25,10 +25,10 @@ var ErrSuperseded = errors.New("node: the cluster was recovered without this nod
 
 // rejoinAdvice says what to do with a node of an earlier timeline.
 const rejoinAdvice = "start it with an empty directory and let it join the new cluster through --seeds " +
-	`(docs/recovery.md, "The majority is lost")`
+	`(docs/operations/recovery.md, "The majority is lost")`
 
 // lostMajorityAdvice ends an error that a missing majority may have caused.
-const lostMajorityAdvice = `if the majority is lost for good, see docs/recovery.md, "The majority is lost"`
+const lostMajorityAdvice = `if the majority is lost for good, see docs/operations/recovery.md, "The majority is lost"`
 
 // timelineState is the timeline of a running node. Any goroutine may read it.
 type timelineState struct {

@@ -22,7 +22,7 @@ const (
 	trimBytes            = 8
 )
 
-// AppendConfiguration appends the encoding of a configuration (docs/format/log.md, "Configuration")
+// AppendConfiguration appends the encoding of a configuration (docs/internals/format/log.md, "Configuration")
 // to dst and returns the extended slice. It panics if c fails [Configuration.Validate], unless c is
 // the empty configuration (no members, and Joint is false).
 func AppendConfiguration(dst []byte, c Configuration) []byte {

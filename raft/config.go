@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// The defaults of Config. docs/safety.md ("Times") explains how they were chosen.
+// The defaults of Config. docs/internals/safety.md ("Times") explains how they were chosen.
 const (
 	DefaultElectionTimeout     = 500 * time.Millisecond
 	DefaultHeartbeatInterval   = 75 * time.Millisecond
@@ -39,7 +39,7 @@ type Config struct {
 	// third of ElectionTimeout. Default 75 ms.
 	HeartbeatInterval time.Duration
 	// MaxAppendBytes limits the total size of the encoded entries in one append message. The size is
-	// an estimate (docs/safety.md, "Sizes"), and a single entry may exceed the limit. Default 1 MiB.
+	// an estimate (docs/internals/safety.md, "Sizes"), and a single entry may exceed the limit. Default 1 MiB.
 	MaxAppendBytes uint64
 	// MaxInflightBytes and MaxInflightMessages limit the total size and the number of the append
 	// messages that one peer has not acknowledged. At either limit, the leader pauses sending entries
@@ -85,7 +85,7 @@ type Config struct {
 	// QuietAfter, if not 0, is how long a group must be idle before it becomes quiet, which means
 	// that it stops sending heartbeats. For the group to become quiet, all peers must also be caught
 	// up, and no voter may have a higher priority than the leader. A quiet group has no heartbeats or
-	// election timers, so the caller must detect dead nodes itself; see docs/safety.md, "Quiet
+	// election timers, so the caller must detect dead nodes itself; see docs/internals/safety.md, "Quiet
 	// groups". QuietAfter must be 0 or at least HeartbeatInterval.
 	QuietAfter time.Duration
 }

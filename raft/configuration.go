@@ -49,7 +49,7 @@ type Member struct {
 	// Directory is the UUID of the member's data directory. A node with the same ID and another
 	// directory is not this member, because that node may have lost votes and entries. Directory is
 	// zero in a cluster's first configuration. Until Directory is set, each node remembers the first
-	// directory that it sees for the member's ID (docs/adr/0005).
+	// directory that it sees for the member's ID (docs/internals/adr/0005).
 	Directory [16]byte
 }
 

@@ -16,7 +16,7 @@
 //
 // A Core is not safe for concurrent use. A panic means that the core or its caller has broken an
 // invariant. Not even a malicious message causes a panic. Comments refer to the invariants in
-// docs/safety.md by number, as in "Law 7".
+// docs/internals/safety.md by number, as in "Law 7".
 //
 // The package also defines the project's basic types, such as [Index], [Term], [EntryID], [Entry],
 // [Configuration] and [Base]. Package raft/rafttest runs several cores on one goroutine, driven by

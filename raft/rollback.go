@@ -6,7 +6,7 @@ import (
 )
 
 // A replica's disk can lose what the replica has promised to keep: entries that it acknowledged, or
-// its term and vote as well. docs/safety.md, "A replica that lost data", says why these rules are safe.
+// its term and vote as well. docs/internals/safety.md, "A replica that lost data", says why these rules are safe.
 //
 //   - With HardState.VotesLost it takes no part in the group. It queries every other voter, adopts
 //     the highest term, abstains in that term, and sets its vote floor to the highest last entry.

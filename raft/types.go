@@ -6,7 +6,7 @@ import (
 )
 
 // RecordHeaderSize is the size in bytes of a record's header. The log stores each entry as a
-// record: a header followed by the entry's body (docs/format/log.md, "Record").
+// record: a header followed by the entry's body (docs/internals/format/log.md, "Record").
 const RecordHeaderSize = 64
 
 // Index numbers the entries of a group's log. The first entry has index 1; 0 refers to no entry.

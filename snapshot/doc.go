@@ -8,7 +8,7 @@
 // bytes. Files and transfers are therefore identified by the digest, not only by the entry. A
 // transfer can resume from another sender only if both senders' snapshots have the same digest.
 //
-// On disk (docs/format/snapshots.md, "Snapshot file"):
+// On disk (docs/internals/format/snapshots.md, "Snapshot file"):
 //
 //   - [Store] is a directory with the snapshots of one group. [View] opens a Store read-only.
 //   - [Writer] creates a snapshot. [Receiver] stores a snapshot from a peer, chunk by chunk, and
@@ -16,7 +16,7 @@
 //   - [Reader] reads and verifies a snapshot.
 //   - [Store.CreateCheckpoint] stores a snapshot as links to an engine's files; see Meta.Checkpoint.
 //
-// Between nodes (docs/format/snapshots.md, "Snapshot transfer"):
+// Between nodes (docs/internals/format/snapshots.md, "Snapshot transfer"):
 //
 //   - [Offers] is a node's sending side, for all groups and peers. It enforces limits, bandwidth
 //     and timeouts.

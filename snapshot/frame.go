@@ -7,7 +7,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
-// Frame is a message of the transfer protocol (docs/format/snapshots.md, "Snapshot transfer"). The
+// Frame is a message of the transfer protocol (docs/internals/format/snapshots.md, "Snapshot transfer"). The
 // caller owns the slices of a returned Frame.
 type Frame struct {
 	To   raft.NodeID

@@ -26,7 +26,7 @@ type sink struct {
 	digest   digester
 	hdr      [chunkHeaderBytes]byte
 	// failed is set by a failed flush, after which none of the written data can be trusted
-	// (docs/format/directory.md, assumption 4).
+	// (docs/internals/format/directory.md, assumption 4).
 	failed error
 }
 

@@ -136,7 +136,7 @@ replace github.com/ledgerkv/ledgerkv => ../..
 
 replace github.com/ledgerkv/ledgerkv/kv/etcd => ../../kv/etcd
 
-// Avoids ambiguous imports; see docs/dependencies.md.
+// Avoids ambiguous imports; see docs/internals/dependencies.md.
 exclude (
 	google.golang.org/genproto v0.0.0-20180518175338-11a468237815
 	google.golang.org/genproto v0.0.0-20180817151627-c66870c02cf8

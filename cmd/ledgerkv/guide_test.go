@@ -33,10 +33,10 @@ func shellSteps(page string) []shellStep {
 	return steps
 }
 
-// TestCommandLineGuide runs the commands of docs/cli.md in a shell and compares their output.
+// TestCommandLineGuide runs the commands of docs/guides/cli.md in a shell and compares their output.
 func TestCommandLineGuide(t *testing.T) {
 	t.Parallel()
-	page, err := os.ReadFile("../../docs/cli.md")
+	page, err := os.ReadFile("../../docs/guides/cli.md")
 	require.NoError(t, err)
 	steps := shellSteps(string(page))
 	require.NotEmpty(t, steps)

@@ -168,7 +168,7 @@ func TestLedgerBackupTakesOneStore(t *testing.T) {
 	require.Contains(t, r.err, "expected one store, found none")
 }
 
-// TestLostMajority is the way out of it that docs/recovery.md describes.
+// TestLostMajority is the way out of it that docs/operations/recovery.md describes.
 func TestLostMajority(t *testing.T) {
 	t.Parallel()
 	dir, base := t.TempDir(), freeBase(t)

@@ -33,22 +33,22 @@ const regenerate = "go test ./cmd/ledgerkv -run Reference -update"
 func checkGenerated(t *testing.T, name, generated string) {
 	t.Helper()
 	const marker = "<!-- The rest of this page is generated: " + regenerate + " -->\n"
-	path := "../../docs/" + name
+	path := "../../docs/reference/" + name
 	page, err := os.ReadFile(path)
 	require.NoError(t, err)
 	intro, rest, found := strings.Cut(string(page), marker)
-	require.True(t, found, "docs/%s lacks the line %s", name, marker)
+	require.True(t, found, "docs/reference/%s lacks the line %s", name, marker)
 	if *update {
 		require.NoError(t, os.WriteFile(path, []byte(intro+marker+generated), 0o644))
 		return
 	}
-	require.Equal(t, generated, rest, "docs/%s is out of date; run: %s", name, regenerate)
+	require.Equal(t, generated, rest, "docs/reference/%s is out of date; run: %s", name, regenerate)
 }
 
 // escapeMarkdown keeps plain help text from being read as markup.
 var escapeMarkdown = strings.NewReplacer(`\`, `\\`, "|", `\|`, "*", `\*`, "<", `\<`, "$", `\$`).Replace
 
-// commandPages are the pages in docs/commands. Each lists the first words of its commands.
+// commandPages are the pages in docs/reference/commands. Each lists the first words of its commands.
 var commandPages = []struct{ file, title, words string }{
 	{"server.md", "Running nodes", "dev server"},
 	{"keys.md", "Keys and transactions", "put get del range watch txn cas compact"},
@@ -117,9 +117,9 @@ func TestCommandReferenceIsCurrent(t *testing.T) {
 		checkGenerated(t, "commands/"+page.file, b.String())
 	}
 	require.Equal(t, len(p.Verbs), written, "each command must be on one of commandPages")
-	files, err := filepath.Glob("../../docs/commands/*.md")
+	files, err := filepath.Glob("../../docs/reference/commands/*.md")
 	require.NoError(t, err)
-	require.Len(t, files, len(commandPages), "docs/commands has a page that is not in commandPages")
+	require.Len(t, files, len(commandPages), "docs/reference/commands has a page that is not in commandPages")
 
 	fmt.Fprintf(&index, "\n%s\n\n## Shared flags\n\nEach command links to the sets of flags that it accepts.\n",
 		escapeMarkdown(p.Epilogue))
@@ -220,7 +220,7 @@ func TestConfigurationReferenceIsCurrent(t *testing.T) {
 	checkGenerated(t, "configuration.md", r.page.String())
 }
 
-// configReference builds the tables of docs/configuration.md.
+// configReference builds the tables of docs/reference/configuration.md.
 type configReference struct {
 	t       *testing.T
 	structs map[string]*ast.StructType

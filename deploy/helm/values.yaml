@@ -1,4 +1,4 @@
-# docs/kubernetes.md explains these values.
+# docs/operations/kubernetes.md explains these values.
 
 image:
   repository: ledgerkv
@@ -20,7 +20,7 @@ storage:
   size: 20Gi
   className: ""            # empty: the default class
 
-# The groups and their retention, as in docs/configuration.md.
+# The groups and their retention, as in docs/reference/configuration.md.
 groups:
   - {id: 1, name: kv, kind: kv}
   - {id: 2, name: log, kind: log, keep_for: 168h}

@@ -1,3 +1,3 @@
-// Package guide holds the code of docs/embedding.md as tests and examples, so that it is compiled and
+// Package guide holds the code of docs/guides/embedding.md as tests and examples, so that it is compiled and
 // run.
 package guide

@@ -1,4 +1,4 @@
-# Three nodes of LedgerKV. docs/kubernetes.md explains the settings, and the Helm chart that offers more.
+# Three nodes of LedgerKV. docs/operations/kubernetes.md explains the settings, and the Helm chart that offers more.
 #
 #   kubectl apply --namespace NAMESPACE --filename ledgerkv.yaml
 apiVersion: v1
@@ -18,7 +18,7 @@ kind: ConfigMap
 metadata:
   name: ledgerkv
 data:
-  # Retention, and any other key of docs/configuration.md. The arguments below take precedence.
+  # Retention, and any other key of docs/reference/configuration.md. The arguments below take precedence.
   config.json: |
     {
       "groups": [

@@ -35,7 +35,7 @@ func listOf(t *testing.T, exported, table string, edit func(map[string]any)) str
 	return path
 }
 
-// TestMoveFromRocketMQ follows "Move the data" in docs/rocketmq.md under load.
+// TestMoveFromRocketMQ follows "Move the data" in docs/guides/rocketmq.md under load.
 func TestMoveFromRocketMQ(t *testing.T) {
 	c, old := startRocketMQ(t)
 	j := c.startJVM("-Drocketmq.client.rebalance.waitInterval=300", "-Drocketmq.client.rebalance.minInterval=100")

@@ -21,7 +21,7 @@ const (
 	KindRole  Kind = 2
 	KindToken Kind = 3
 	KindQuota Kind = 4
-	// KindUserQuota is the record of a UserQuota. It needs entry format 5 (docs/upgrading.md, "Entry
+	// KindUserQuota is the record of a UserQuota. It needs entry format 5 (docs/operations/upgrading.md, "Entry
 	// formats").
 	KindUserQuota Kind = 5
 	// KindAuthDisabled is the record that DisableAuth sets. It needs entry format 7.
@@ -45,7 +45,7 @@ type Change struct {
 	// Name identifies the record. For a user or a user quota, it is the user's name. For a role, it
 	// is the role's name. For a token, it is the token's hash. For a quota, it is the key prefix.
 	Name string
-	// Record is the encoded record (docs/format/state.md, "Access records"). If Record is nil, the
+	// Record is the encoded record (docs/internals/format/state.md, "Access records"). If Record is nil, the
 	// change removes the record.
 	Record []byte
 }
@@ -73,7 +73,7 @@ func (c Change) Validate() error {
 }
 
 // Format returns the lowest entry format that supports the change: 4, 5 or 7. See
-// docs/upgrading.md, "Entry formats".
+// docs/operations/upgrading.md, "Entry formats".
 func (c Change) Format() uint32 {
 	if c.Kind == KindAuthDisabled {
 		return 7

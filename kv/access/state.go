@@ -73,7 +73,7 @@ type Token struct {
 const passwordCreated = 1
 
 // Password returns the record of a password. To compute the hash argument, first derive a key from
-// the password and the salt (docs/format/state.md, "Passwords"). Then pass that key, in lowercase
+// the password and the salt (docs/internals/format/state.md, "Passwords"). Then pass that key, in lowercase
 // hexadecimal, to [HashToken].
 func Password(user string, hash TokenHash, salt [16]byte) Token {
 	return Token{Hash: hash, User: user, Created: time.Unix(passwordCreated, 0).UTC(), Salt: salt}

@@ -80,7 +80,7 @@ var (
 	// ErrNoMajority means that a group has no leader, so the replica to be backed up may lack
 	// acknowledged writes. See BackupOptions.AllowUnconfirmed.
 	ErrNoMajority = errors.New("archive: no majority has confirmed the state; start more nodes, or allow an " +
-		`unconfirmed backup of a survivor (docs/recovery.md, "The majority is lost")`)
+		`unconfirmed backup of a survivor (docs/operations/recovery.md, "The majority is lost")`)
 	// ErrConflict means that Backup or Prune gave up after repeated conflicts with other writers of
 	// the archive.
 	ErrConflict = errors.New("archive: another process keeps writing to it")

@@ -10,7 +10,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
-// The types in this file are stored as JSON (docs/format/backups.md, "Archive"). Times are nanoseconds since
+// The types in this file are stored as JSON (docs/internals/format/backups.md, "Archive"). Times are nanoseconds since
 // the Unix epoch.
 
 // manifest lists everything in an archive, directly or through index files.

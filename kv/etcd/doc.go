@@ -9,6 +9,6 @@
 //
 // etcd's clients read and write the same keys as the store's other clients. The revisions that
 // etcd's clients see are one higher than the store's, because etcd's revisions start at 1.
-// docs/etcd-compatibility.md lists the supported methods. The package is a separate Go module
+// docs/reference/etcd-compatibility.md lists the supported methods. The package is a separate Go module
 // because it depends on gRPC.
 package etcd

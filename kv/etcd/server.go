@@ -47,7 +47,7 @@ type Options struct {
 	// etcd does. A client then enables authentication with etcd's AuthEnable RPC, and an
 	// administrator can disable it with AuthDisable. Enabling or disabling authentication is a
 	// replicated change, and applies to all ports. ExplicitAuth needs version 7 or later of the
-	// store's log entry format; see docs/upgrading.md.
+	// store's log entry format; see docs/operations/upgrading.md.
 	ExplicitAuth bool
 	// Server is the node's server for LedgerKV's own protocol. The etcd port uses it to
 	// authenticate clients and check their rights; see package kv/access.

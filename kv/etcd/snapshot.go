@@ -93,7 +93,7 @@ func (m *maintenance) backUpSurvivor(ctx context.Context, out io.Writer) error {
 	all, streams, err := replay.WriteBackup(ctx, store.Machine, out)
 	if err == nil {
 		m.opts.Logger.Warn("an etcd snapshot was taken without a majority; it may lack acknowledged writes, "+
-			`and have some that were never committed; see docs/recovery.md, "The majority is lost"`,
+			`and have some that were never committed; see docs/operations/recovery.md, "The majority is lost"`,
 			"revision", all.Revision, "streams_omitted", streams)
 	}
 	return err

@@ -59,7 +59,7 @@ func (f *factory) create() (Machine, error) {
 func (f *factory) Drop(statemachine.Place) error           { return nil }
 func (f *factory) Epochs(uint64, string) ([]uint64, error) { return nil, nil }
 
-// The values of statemachine.Result.Value (docs/format/snapshots.md, "State machines of package fsm").
+// The values of statemachine.Result.Value (docs/internals/format/snapshots.md, "State machines of package fsm").
 const (
 	outcomeApplied  = 0 // Data is the result
 	outcomeRejected = 1 // Data is the error's text

@@ -22,7 +22,7 @@
 //
 // An error or a panic in a method of the machine stops the group's replica on that node. To refuse
 // an entry without stopping the replica, return [ErrRejected] from Apply. For a guide, see
-// docs/state-machines.md.
+// docs/guides/state-machines.md.
 //
 // To run a machine without package kv, put the result of [Factory] in node.GroupOptions.
 package fsm

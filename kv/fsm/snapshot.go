@@ -10,7 +10,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )
 
-// snapshotMagic precedes the machine's bytes (docs/format/snapshots.md, "State machines of package fsm").
+// snapshotMagic precedes the machine's bytes (docs/internals/format/snapshots.md, "State machines of package fsm").
 const snapshotMagic = "LKVFSM\x00\x01"
 
 var (

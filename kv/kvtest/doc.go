@@ -11,7 +11,7 @@
 //
 // Cluster.RunFaults injects random faults while the caller's workload runs. The type Processes is a
 // cluster of operating system processes, in which a crash is a SIGKILL.
-// For a guide, see docs/testing-your-service.md.
+// For a guide, see docs/guides/testing-your-service.md.
 //
 // The methods of Cluster and Processes fail the test with Fatalf if an operation fails. So call a
 // method on the test's goroutine, unless the method is documented as safe for concurrent use.

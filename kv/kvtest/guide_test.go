@@ -16,7 +16,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv/kvtest"
 )
 
-// This file has the code of docs/testing-your-service.md.
+// This file has the code of docs/guides/testing-your-service.md.
 
 // NextID returns a number that it has never returned before.
 func NextID(ctx context.Context, store kv.DB) (int, error) {

@@ -20,7 +20,7 @@ var (
 	ErrDuplicateWrite = errors.New("written twice in one transaction")
 	// ErrUnsupported means that the request uses a feature that is not available. For example, a
 	// node runs an older release, or the store's Raft log uses an older entry format
-	// (docs/upgrading.md). See InvalidError.
+	// (docs/operations/upgrading.md). See InvalidError.
 	ErrUnsupported = errors.New("not supported in this format")
 	// ErrQuota means that the request would exceed a quota, or the limit on the number of streams
 	// ([MaxStreams]). See InvalidError.

@@ -30,7 +30,7 @@ type Log interface {
 	Trim(ctx context.Context, first Index) error
 }
 
-// Kind is the type of a log entry. Its values are stored in the log (docs/format/log.md).
+// Kind is the type of a log entry. Its values are stored in the log (docs/internals/format/log.md).
 type Kind uint8
 
 // The kinds of entries. The entries that you append are KindData. The other kinds are internal to

@@ -14,7 +14,7 @@ type NodeStatus struct {
 	Admin   string        `json:"admin"`
 	Dir     string        `json:"dir"`
 	Groups  []GroupStatus `json:"groups"`
-	// Format is the highest entry format (docs/upgrading.md) that the node supports.
+	// Format is the highest entry format (docs/operations/upgrading.md) that the node supports.
 	Format uint32 `json:"format,omitempty"`
 	// Unready lists why the node is not ready, one reason per line. Each group's own reasons are in
 	// GroupStatus.Unready.
@@ -71,7 +71,7 @@ type GroupStatus struct {
 	Revision  uint64   `json:"revision,omitempty"`
 	Compacted uint64   `json:"compacted,omitempty"`
 	Members   []Member `json:"-"`
-	// Format is the group's active entry format (docs/upgrading.md).
+	// Format is the group's active entry format (docs/operations/upgrading.md).
 	Format uint32 `json:"format,omitempty"`
 	// Unready lists why the replica fails the admin port's /readyz check. Unlike the field Ready,
 	// that check does not require the replica to be the leader. Warning lists problems that do not

@@ -38,7 +38,7 @@ type AdminAccess struct {
 	// Data applies to the console's pages under /console/, which show keys, values and messages.
 	// Unlike the other fields, Data defaults to AccessOff. While the cluster has authentication
 	// enabled, a viewer must log in as a user, even with AccessOpen. The viewer sees only what that
-	// user may read. See docs/console.md.
+	// user may read. See docs/operations/console.md.
 	Data Access `json:"data,omitempty"`
 }
 

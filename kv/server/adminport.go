@@ -20,7 +20,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/secure"
 )
 
-// The limits of the admin port (docs/limits.md, "Ports"). maxAdminConns bounds
+// The limits of the admin port (docs/reference/limits.md, "Ports"). maxAdminConns bounds
 // the connections.
 const (
 	// maxHeaderBytes allows for the cookies of other web applications on the same host.

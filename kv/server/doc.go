@@ -13,5 +13,5 @@
 // If the node knows no leader, a request that needs the leader waits only briefly
 // ([Options.LeaderWait]). A client of a partitioned node can therefore soon try another node. A
 // node's client, admin and etcd ports share the node's users, quotas and memory budget; see
-// docs/security.md and docs/limits.md.
+// docs/operations/security.md and docs/reference/limits.md.
 package server

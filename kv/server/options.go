@@ -90,7 +90,7 @@ type Options struct {
 	// election.
 	LeaderWait time.Duration
 	// MemoryBudget limits the memory for the requests and responses of all clients, in bytes. The
-	// budget is shared by the client, etcd and admin ports (docs/memory.md). Default 192 MiB; at
+	// budget is shared by the client, etcd and admin ports (docs/operations/memory.md). Default 192 MiB; at
 	// least 64 MiB.
 	MemoryBudget int64
 	// QuietInterval is how often a client that follows an idle log gets a keep-alive message. It is

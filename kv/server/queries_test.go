@@ -121,7 +121,7 @@ func TestShippedQueriesMatchTheSeriesOfANode(t *testing.T) {
 
 // checkRules also checks that each alert has a unit test and a row on the page that it links to.
 func checkRules(t *testing.T, all scraped) {
-	page, tests := repositoryFile(t, "docs/troubleshooting.md"), repositoryFile(t, "monitoring/rules_test.yml")
+	page, tests := repositoryFile(t, "docs/operations/troubleshooting.md"), repositoryFile(t, "monitoring/rules_test.yml")
 	alerts := strings.Split(repositoryFile(t, "monitoring/rules.yml"), "- alert: ")[1:]
 	require.NotEmpty(t, alerts)
 	require.Contains(t, page, "\n## Alerts\n")
@@ -131,8 +131,8 @@ func checkRules(t *testing.T, all scraped) {
 		query := regexp.MustCompile(`expr: (.*(?:\n {10}.*)*)`).FindStringSubmatch(alert)
 		require.NotNil(t, query, name)
 		require.NoError(t, all.check(query[1], alert), name)
-		require.Regexp(t, `runbook_url: \S+/docs/troubleshooting.md#alerts\n`, alert)
-		require.True(t, strings.Contains(page, "\n| `"+name+"` |"), "%s is not in docs/troubleshooting.md", name)
+		require.Regexp(t, `runbook_url: \S+/docs/operations/troubleshooting.md#alerts\n`, alert)
+		require.True(t, strings.Contains(page, "\n| `"+name+"` |"), "%s is not in docs/operations/troubleshooting.md", name)
 		require.True(t, strings.Contains(tests, `alertname="`+name+`"`), "%s has no test", name)
 	}
 }

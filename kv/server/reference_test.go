@@ -13,15 +13,15 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-var update = flag.Bool("update", false, "rewrite the generated part of docs/metrics.md")
+var update = flag.Bool("update", false, "rewrite the generated part of docs/reference/metrics.md")
 
-// TestMetricsReferenceIsCurrent generates the table of docs/metrics.md from a scrape of a leader,
+// TestMetricsReferenceIsCurrent generates the table of docs/reference/metrics.md from a scrape of a leader,
 // which has a series of every metric.
 func TestMetricsReferenceIsCurrent(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		const (
-			path       = "../../docs/metrics.md"
+			path       = "../../docs/reference/metrics.md"
 			regenerate = "go test ./kv/server -run Reference -update"
 			marker     = "<!-- The rest of this page is generated: " + regenerate + " -->\n"
 		)
@@ -50,11 +50,11 @@ func TestMetricsReferenceIsCurrent(t *testing.T) {
 		page, err := os.ReadFile(path)
 		require.NoError(t, err)
 		intro, rest, found := strings.Cut(string(page), marker)
-		require.True(t, found, "docs/metrics.md lacks the line %s", marker)
+		require.True(t, found, "docs/reference/metrics.md lacks the line %s", marker)
 		if *update {
 			require.NoError(t, os.WriteFile(path, []byte(intro+marker+table), 0o644))
 			return
 		}
-		require.Equal(t, table, rest, "docs/metrics.md is out of date; run: %s", regenerate)
+		require.Equal(t, table, rest, "docs/reference/metrics.md is out of date; run: %s", regenerate)
 	})
 }

@@ -128,7 +128,7 @@ func (s *Server) SetNode(n *node.Node) {
 func (s *Server) Serve(l net.Listener) error {
 	if s.opts.TLS.OpenToClients() && !s.svc.HadUsers() && listen.Reachable(l) {
 		s.opts.Logger.Warn("other machines can reach this port, it needs no certificate (open_to_clients), "+
-			"and this node knows of no users: add some (docs/security.md)",
+			"and this node knows of no users: add some (docs/operations/security.md)",
 			"port", "client", "address", l.Addr())
 	}
 	l = s.opts.TLS.Listener(l, secure.ForClients, func() { s.monitor.Refused(monitor.Client) })

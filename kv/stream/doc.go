@@ -17,8 +17,8 @@
 // [Consumers] reports each consumer's lag (the number of unhandled messages) and current error.
 //
 // For handlers that call other systems, use [Typed.Work]. It handles messages in parallel on all
-// instances, with retries, delays and dead letters; see docs/workers.md.
+// instances, with retries, delays and dead letters; see docs/guides/workers.md.
 //
 // To append or read messages without a consumer, use DB.Stream of package kv. To append in a
-// transaction, use Tx.Append. docs/streams.md is the guide.
+// transaction, use Tx.Append. docs/guides/streams.md is the guide.
 package stream

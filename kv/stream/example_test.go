@@ -13,7 +13,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv/stream"
 )
 
-// This file has the code of docs/streams.md.
+// This file has the code of docs/guides/streams.md.
 
 // exampleStore opens a store in a temporary directory, and appends messages to the stream "orders".
 // done cancels ctx and removes the directory.

@@ -10,7 +10,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv/stream"
 )
 
-// This file has the code of docs/workers.md.
+// This file has the code of docs/guides/workers.md.
 
 type Email struct{ To, Text string }
 

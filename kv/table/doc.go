@@ -33,5 +33,5 @@
 //
 // A table's keys in the store start with its name and a slash. Write them only through the table.
 //
-// docs/tables.md is the guide, and docs/format/keys.md describes the keys.
+// docs/guides/tables.md is the guide, and docs/internals/format/keys.md describes the keys.
 package table

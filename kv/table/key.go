@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-// The encoding of keys preserves their order and is printable. See "Tables" in docs/format/keys.md.
+// The encoding of keys preserves their order and is printable. See "Tables" in docs/internals/format/keys.md.
 const (
 	// terminator ends a field. It sorts before every byte that a terminated field can contain.
 	terminator = ' '

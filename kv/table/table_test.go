@@ -99,7 +99,7 @@ func TestRowOperations(t *testing.T) {
 	})
 }
 
-// This layout is stored, and docs/format.md describes it.
+// This layout is stored, and docs/internals/format.md describes it.
 func TestTableFormat(t *testing.T) {
 	onStore(t, func(t *testing.T, ctx context.Context, store *kv.Store) {
 		users := newUsers()

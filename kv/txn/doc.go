@@ -14,5 +14,5 @@
 // The function passed to Update reads the store at one revision, and its writes are buffered. The
 // writes are committed together if the data that the function read is still unchanged. Otherwise
 // the function is called again, so it must have no side effects outside the transaction. Use
-// [Tx.OnCommit] for side effects. The guide is docs/transactions.md.
+// [Tx.OnCommit] for side effects. The guide is docs/guides/transactions.md.
 package txn

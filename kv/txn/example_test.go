@@ -16,7 +16,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv/txn"
 )
 
-// This file has the code of docs/transactions.md.
+// This file has the code of docs/guides/transactions.md.
 
 // exampleStore opens a store in a temporary directory, which done removes.
 func exampleStore() (ctx context.Context, db kv.DB, done func()) {

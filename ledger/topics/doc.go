@@ -29,7 +29,7 @@
 // # Memory and files
 //
 // The newest part of the index is in memory. That part is written to an immutable file
-// (docs/format/log.md, "Topic index file") once it covers Options.FileBytes bytes of the log. It is
+// (docs/internals/format/log.md, "Topic index file") once it covers Options.FileBytes bytes of the log. It is
 // written earlier if it holds about half a million messages or a million keys. At startup, the
 // index reads only the part of the log that its files do not cover. A file is deleted when the log
 // has been trimmed past the entries that the file covers.

@@ -13,7 +13,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
-// A file (docs/format/log.md, "Topic index file") is a head, padded to a page boundary, then pages of
+// A file (docs/internals/format/log.md, "Topic index file") is a head, padded to a page boundary, then pages of
 // rows, then pages of keys.
 const (
 	fileMagic   = "LKVTOP\x00\x02"

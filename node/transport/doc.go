@@ -5,7 +5,7 @@
 // do not queue behind large appends. Such a connection is called a link. A link carries frames in
 // one direction only, from the node that dialed it. Every connection starts with a handshake, in
 // which both sides check the protocol and format versions, the cluster, the node IDs and the UUID
-// of the peer's data directory (docs/format/peer-protocol.md, "Handshake"). A node that fails a
+// of the peer's data directory (docs/internals/format/peer-protocol.md, "Handshake"). A node that fails a
 // check is refused with a reason that both sides can log.
 //
 // Frames are never modified, and stay in order within a link. When a connection breaks, the frames

@@ -13,7 +13,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/secure"
 )
 
-// The transport's own kinds of frames (docs/format/peer-protocol.md, "Handshake").
+// The transport's own kinds of frames (docs/internals/format/peer-protocol.md, "Handshake").
 const (
 	kindHello   uint8 = 240
 	kindWelcome uint8 = 241

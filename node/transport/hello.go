@@ -126,7 +126,7 @@ func (h *Hello) validate() error {
 	return fmt.Errorf("%w: %w", ErrHello, errors.Join(faults...))
 }
 
-// appendHello appends a hello's encoding (docs/format/peer-protocol.md, "Handshake").
+// appendHello appends a hello's encoding (docs/internals/format/peer-protocol.md, "Handshake").
 func appendHello(dst []byte, h Hello) []byte {
 	for _, v := range [...]uint32{h.Protocol.Min, h.Protocol.Max, h.Format.Min, h.Format.Max} {
 		dst = binary.LittleEndian.AppendUint32(dst, v)

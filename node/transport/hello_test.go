@@ -27,7 +27,7 @@ func sampleHello() transport.Hello {
 	}
 }
 
-// TestHelloBytes pins the encoding that docs/format.md draws. Older nodes end with the flags.
+// TestHelloBytes pins the encoding that docs/internals/format.md draws. Older nodes end with the flags.
 func TestHelloBytes(t *testing.T) {
 	want := []byte{1, 0, 0, 0, 2, 0, 0, 0, 3, 0, 0, 0, 4, 0, 0, 0}
 	want = append(want, 5, 6, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0)

@@ -29,7 +29,7 @@ const (
 var ErrMessage = errors.New("transport: bad message frame")
 
 // AppendMessage appends the encoding of m, a message of group g, to dst, and returns the extended
-// slice. dst is the head of a frame (docs/format/peer-protocol.md, "Messages"). fingerprint is a
+// slice. dst is the head of a frame (docs/internals/format/peer-protocol.md, "Messages"). fingerprint is a
 // hash that distinguishes the group from another group with the same ID. recordBytes is the total
 // size of the records (encoded log entries) that m carries. The caller puts those records in the
 // frame's body, after the records of earlier messages. m.From and m.To are not encoded, because the

@@ -91,7 +91,7 @@ func TestMessagesComeBackAsTheyWere(t *testing.T) {
 	require.Empty(t, none)
 }
 
-// TestMessageBytes pins the encoding that docs/format.md draws.
+// TestMessageBytes pins the encoding that docs/internals/format.md draws.
 func TestMessageBytes(t *testing.T) {
 	m := raft.Message{
 		Type: raft.MsgAppend, Term: 2, Prev: raft.EntryID{Index: 3, Term: 4}, Last: raft.EntryID{Index: 5, Term: 6},

@@ -6,7 +6,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
-// checker records everything that happened and checks it against the laws (docs/safety.md). Its
+// checker records everything that happened and checks it against the laws (docs/internals/safety.md). Its
 // methods return an error for a violation.
 type checker struct {
 	// leaders is the leader of each term, votes what each node voted in each term.

@@ -8,7 +8,7 @@
 // [Simulate] runs a random sequence of events, determined by a seed. Messages are lost, duplicated
 // and reordered, disks flush late or stall, processes crash and lose unsynced data, clocks drift,
 // and the membership changes. The clients sometimes pause, so that the idle group stops its
-// heartbeats. Each output of a core is checked against the invariants of docs/safety.md, and the
+// heartbeats. Each output of a core is checked against the invariants of docs/internals/safety.md, and the
 // replicas' logs are compared at random steps. [Schedule.Run] runs the same simulation with any
 // implementation of [Core]. For example, the module in interop/etcd/raft runs package raft together
 // with etcd's Raft library.

@@ -1,4 +1,4 @@
-// Package image encodes an engine's state as a snapshot, a stream of chunks (docs/format/snapshots.md,
+// Package image encodes an engine's state as a snapshot, a stream of chunks (docs/internals/format/snapshots.md,
 // "Snapshot encoding"). The same state produces the same bytes on every engine and replica, no
 // matter how much compacted history the engine has physically removed.
 //

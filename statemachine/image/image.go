@@ -12,7 +12,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )
 
-// Sizes in bytes, and the tags that items begin with (docs/format/snapshots.md, "Snapshot encoding").
+// Sizes in bytes, and the tags that items begin with (docs/internals/format/snapshots.md, "Snapshot encoding").
 const (
 	headerBytes  = 32
 	keyBytes     = 5

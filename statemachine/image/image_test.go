@@ -127,7 +127,7 @@ func texts(events ...statemachine.Event) []string {
 
 var head = image.Header{Applied: 77, Revision: 9, Compacted: 5}
 
-// TestBytes holds the encoding to what docs/format.md draws.
+// TestBytes holds the encoding to what docs/internals/format.md draws.
 func TestBytes(t *testing.T) {
 	chunks := chunksOf(t, image.New(head, &versions{left: []statemachine.Event{put("k", 6, 6, 1), del("k", 8)}}))
 	require.Len(t, chunks, 1)

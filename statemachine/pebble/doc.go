@@ -3,7 +3,7 @@
 //
 // Open a [Store] once per directory. [Store.Engine] returns the engine for a group and epoch (see
 // statemachine.Place). Each engine keeps its data under its own key prefix in the database, called
-// a namespace. docs/adr/0001-pebble-layout.md explains the layout.
+// a namespace. docs/internals/adr/0001-pebble-layout.md explains the layout.
 //
 // # Durability
 //

@@ -38,7 +38,7 @@ type CorruptionError struct {
 
 func (e *CorruptionError) Error() string {
 	return fmt.Sprintf("%s is damaged: %v; no log data is lost, and a running node rebuilds "+
-		`its stores from snapshots and logs (docs/recovery.md, "A file is damaged")`, e.Path, e.Err)
+		`its stores from snapshots and logs (docs/operations/recovery.md, "A file is damaged")`, e.Path, e.Err)
 }
 
 // Is reports whether target is statemachine.ErrDamaged.

@@ -17,7 +17,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )
 
-// The layouts that docs/adr/0001-pebble-layout.md compares, bare: what they write and read for each
+// The layouts that docs/internals/adr/0001-pebble-layout.md compares, bare: what they write and read for each
 // operation and nothing else. Run: go test -run '^$' -bench Layouts ./statemachine/pebble/
 //
 //	indexed  key ‖ ^revision → value, and for every put a record revision → key

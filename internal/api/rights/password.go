@@ -48,7 +48,7 @@ func DeriveKey(password string, salt []byte) PasswordKey {
 }
 
 // PasswordKey is the secret that is derived from a password. The access state has only its Hash.
-// docs/format/state.md ("Passwords") specifies both, and the login tokens.
+// docs/internals/format/state.md ("Passwords") specifies both, and the login tokens.
 type PasswordKey [sha256.Size]byte
 
 // Token returns the key as a token, which is valid until the password changes.

@@ -31,7 +31,7 @@ func (c Credentials) WithToken(token string) Credentials {
 	return c
 }
 
-// Login is a token that a node issues for a password (docs/format/state.md, "Passwords").
+// Login is a token that a node issues for a password (docs/internals/format/state.md, "Passwords").
 type Login struct {
 	User string
 	// Expires is in seconds since the Unix epoch.
@@ -96,7 +96,7 @@ func checkToken(conn net.Conn, token string) error {
 // AccessArgs asks for the access state.
 type AccessArgs struct{}
 
-// AccessResult is the access state as records (docs/format/state.md, "Access records"), and the usage of
+// AccessResult is the access state as records (docs/internals/format/state.md, "Access records"), and the usage of
 // the prefixes that have a quota.
 type AccessResult struct {
 	Version uint64

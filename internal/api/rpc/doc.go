@@ -1,4 +1,4 @@
-// Package rpc implements the protocol of the client port, which docs/format/client-protocol.md, "Client port",
+// Package rpc implements the protocol of the client port, which docs/internals/format/client-protocol.md, "Client port",
 // specifies.
 //
 // A connection multiplexes many requests, and answers arrive in any order. Frames come from

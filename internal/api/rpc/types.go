@@ -142,7 +142,7 @@ type LogGetArgs struct {
 	Index uint64
 }
 
-// Record is an entry of a log. Kind's numbers are those of the record header (docs/format.md).
+// Record is an entry of a log. Kind's numbers are those of the record header (docs/internals/format.md).
 type Record struct {
 	Index    uint64
 	Term     uint64

@@ -8,5 +8,5 @@
 // The scheduler keeps a window of unfinished messages in memory, and stores only their offsets. A
 // message that has to wait is parked: it is copied into keys, and no longer depends on the stream.
 //
-// docs/adr/0016-workers.md has the reasons, and docs/format/keys.md the keys.
+// docs/internals/adr/0016-workers.md has the reasons, and docs/internals/format/keys.md the keys.
 package workers

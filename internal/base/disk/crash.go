@@ -254,7 +254,7 @@ func spaceUsed(n *inode) uint64 {
 }
 
 // KillProcess returns the disk as a killed process leaves it to the next one: everything it wrote
-// is there, but unsynced data is still unsynced (assumption 5 of docs/format/directory.md), so a later power
+// is there, but unsynced data is still unsynced (assumption 5 of docs/internals/format/directory.md), so a later power
 // cut may lose it. As with Crash the Disk itself does not change, and the new one starts without
 // open files, locks, faults, hook and crash point, counting from 0.
 func (d *Disk) KillProcess() *Disk {

@@ -25,7 +25,7 @@ type Fault struct {
 	// Evict, for a Datasync: the kernel drops what it could not write, and reads show what is on the
 	// disk. Otherwise it goes on showing what was written. In both cases the file counts as clean: the
 	// next Datasync succeeds and makes nothing of it durable (the lying kernel, assumption 4 of
-	// docs/format.md).
+	// docs/internals/format.md).
 	Evict bool
 }
 

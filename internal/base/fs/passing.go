@@ -84,7 +84,7 @@ func (p temporaryError) Unwrap() error { return p.error }
 // LateSpace explains a flush that ran out of space, and what to do about it.
 const LateSpace = "this file system accepts writes before it allocates space, so written data may be lost; " +
 	"free some space and restart the node, which rewrites the data " +
-	`(docs/disk-space.md, "When a flush runs out of space")`
+	`(docs/operations/disk-space.md, "When a flush runs out of space")`
 
 // Lost converts the error of a failed flush whose data can't be written again. The result never
 // matches ErrNoSpace, because the failure is permanent whatever its cause: the kernel may have

@@ -18,7 +18,7 @@ func Open(name, address string, plain bool, log *slog.Logger) (net.Listener, err
 	}
 	if plain && Reachable(l) {
 		log.Warn("other machines can reach this port, and it accepts connections without TLS: "+
-			"set up TLS (docs/security.md), or listen on 127.0.0.1; until then keep it on a private network",
+			"set up TLS (docs/operations/security.md), or listen on 127.0.0.1; until then keep it on a private network",
 			"port", name, "address", address)
 	}
 	return l, nil

@@ -1,4 +1,4 @@
-// Package catalog is a cluster's replicated record of its nodes and groups (docs/adr/0015).
+// Package catalog is a cluster's replicated record of its nodes and groups (docs/internals/adr/0015).
 //
 // A [State] changes only by [Command]s, which a [Machine] applies. [State.Plan] says which membership
 // changes bring a group closer to the catalog. The package has no clock, goroutine or I/O; package node

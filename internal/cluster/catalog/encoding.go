@@ -5,7 +5,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
-// The methods of this file define the formats of docs/format/cluster.md.
+// The methods of this file define the formats of docs/internals/format/cluster.md.
 
 // formatVersion is the first byte of an entry and of a snapshot.
 const formatVersion = 1

@@ -77,7 +77,7 @@ func ReadIdentity(fsys fs.FS, dir string) (*Identity, error) {
 		return nil, fmt.Errorf("node: %s: %w; nothing was changed", name, err)
 	case err != nil:
 		return nil, fmt.Errorf("node: %s is damaged: %w; nothing was changed: "+
-			`do not replace it with an older copy; see docs/recovery.md, "A file is damaged"`, name, err)
+			`do not replace it with an older copy; see docs/operations/recovery.md, "A file is damaged"`, name, err)
 	}
 	return id, nil
 }

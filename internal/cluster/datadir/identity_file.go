@@ -47,7 +47,7 @@ func (id *Identity) Save(fsys fs.FS, dir string) error {
 	return fs.WriteFileAtomic(fsys, dir, path.Join(dir, NodeFile), id.encode())
 }
 
-// encode returns the content of the node file (docs/format/directory.md, "Node file").
+// encode returns the content of the node file (docs/internals/format/directory.md, "Node file").
 func (id *Identity) encode() []byte {
 	le := binary.LittleEndian
 	b := append([]byte(nil), identityMagic...)

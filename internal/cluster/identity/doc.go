@@ -1,3 +1,3 @@
-// Package identity says which cluster a data directory belongs to (docs/adr/0015). It has the cluster's
+// Package identity says which cluster a data directory belongs to (docs/internals/adr/0015). It has the cluster's
 // ID and ancestors, the part of the handshake that carries them, and the file that stores them.
 package identity

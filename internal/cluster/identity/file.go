@@ -156,7 +156,7 @@ func Load(fsys fs.FS, dir string, directory [16]byte) (*File, error) {
 		f, err = decodeFile(raw[len(raw)/2:])
 	}
 	if err != nil {
-		return nil, fmt.Errorf(`%s is damaged: %w; see docs/recovery.md, "A file is damaged"`, name, err)
+		return nil, fmt.Errorf(`%s is damaged: %w; see docs/operations/recovery.md, "A file is damaged"`, name, err)
 	}
 	if f.Directory != directory { // It is left over from an earlier node.
 		return &File{Directory: directory}, nil

@@ -4,7 +4,7 @@
 //
 //	go run ./internal/harness/chaos -for 10m
 //
-// docs/testing.md has the commands, and says how to read a failure and how to add a fault.
+// docs/internals/testing.md has the commands, and says how to read a failure and how to add a fault.
 //
 // # A run
 //

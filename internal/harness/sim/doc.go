@@ -1,5 +1,5 @@
 // Package sim runs a whole cluster and its clients on one goroutine, in virtual time, and checks
-// the laws (invariants) of docs/safety.md after each step. All random choices come from one seed:
+// the laws (invariants) of docs/internals/safety.md after each step. All random choices come from one seed:
 // the same seed produces the same run, event by event, with or without the race detector.
 //
 // Each cluster has two groups, a key-value store and a log. The nodes run production code, with
@@ -10,8 +10,8 @@
 //   - the clocks run at different speeds and can jump;
 //   - the clients retry by the same code as package client (internal/api/retry).
 //
-// The command is internal/harness/sim/cmd/sim. docs/simulator.md says how to use it, and
-// docs/testing.md how to add a fault or a check.
+// The command is internal/harness/sim/cmd/sim. docs/internals/simulator.md says how to use it, and
+// docs/internals/testing.md how to add a fault or a check.
 //
 // # A run
 //
@@ -64,7 +64,7 @@
 //
 // # Laws
 //
-// The laws of docs/safety.md are checked after each turn of a loop (laws.go, watch.go, members.go,
+// The laws of docs/internals/safety.md are checked after each turn of a loop (laws.go, watch.go, members.go,
 // reads.go), and at the end against the clients' history (package check). A run also fails when
 //
 //   - a leader stays leader although it hears from no quorum or commits nothing;

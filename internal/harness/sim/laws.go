@@ -469,7 +469,7 @@ func (k *laws) checkLeaderComplete(l *host, at int, term raft.Term) {
 // checkLeaderReady checks that a leader that reports itself ready has applied everything committed in earlier
 // terms, and is a voter. A non-voter may be elected, because its log may be what keeps the others
 // from electing a leader. It transfers leadership once a configuration that is not joint is
-// committed (docs/safety.md).
+// committed (docs/internals/safety.md).
 func (k *laws) checkLeaderReady(l *host, at int, term raft.Term) {
 	if c := l.node.Group(groupName(at)).Members(); l.node.Group(groupName(at)).Committed() >= c.ID.Index &&
 		!c.Configuration.Joint && !c.Configuration.IsVoter(l.id) {

@@ -150,7 +150,7 @@ func NewWorld(p Plan, record bool, logger *slog.Logger) *World {
 const (
 	// worldSegment is the size of the segments of both groups, in bytes, the smallest there is.
 	worldSegment = 1 << 16
-	// localPage is the part of a segment file before the log's bytes (docs/format/log.md, "Segment file").
+	// localPage is the part of a segment file before the log's bytes (docs/internals/format/log.md, "Segment file").
 	localPage = 4096
 	// electionTimeout is the nodes' own default.
 	electionTimeout = 500 * time.Millisecond

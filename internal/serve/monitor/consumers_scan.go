@@ -10,13 +10,13 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
-// The limits of what one scrape reads from a store; see docs/limits.md.
+// The limits of what one scrape reads from a store; see docs/reference/limits.md.
 const (
 	maxConsumerKeys  = 10_000
 	maxConsumerBytes = 4 << 20
 )
 
-// Package stream writes the keys of consumers (docs/format.md), and this package may not import it.
+// Package stream writes the keys of consumers (docs/internals/format.md), and this package may not import it.
 // Its TestMetricsAgreeWithTheListOfConsumers checks that both read them alike.
 var consumerRecordKey = regexp.MustCompile(`^` + consumerkeys.Prefix + `([^@]+)@([\w.-]{1,128})/offset$`)
 

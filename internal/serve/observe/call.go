@@ -13,7 +13,7 @@ import (
 // Phase is a part of a request. Those that a request has follow each other in this order.
 type Phase uint8
 
-// The phases; see docs/logging.md. Package node divides Write further.
+// The phases; see docs/operations/logging.md. Package node divides Write further.
 const (
 	Memory Phase = iota
 	Earlier

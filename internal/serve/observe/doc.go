@@ -1,4 +1,4 @@
-// Package observe follows requests for the slow log, traces and the audit log (docs/logging.md).
+// Package observe follows requests for the slow log, traces and the audit log (docs/operations/logging.md).
 //
 // A host has one [Observer]. Each request has a [Call], which notes when its phases begin and what
 // it has changed. Package service begins and ends the calls of all ports, and package kv those of

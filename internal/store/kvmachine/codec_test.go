@@ -16,7 +16,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
-// entries are log entries as docs/format.md draws them, with what they say. The format is frozen:
+// entries are log entries as docs/internals/format.md draws them, with what they say. The format is frozen:
 // if one of these has to be changed, every log that exists becomes unreadable.
 var entries = []struct {
 	name, hex string
@@ -143,7 +143,7 @@ func TestEntriesAreAsDrawn(t *testing.T) {
 
 func TestTheFormatPageShowsTheseEntries(t *testing.T) {
 	t.Parallel()
-	page, err := os.ReadFile("../../../docs/format.md")
+	page, err := os.ReadFile("../../../docs/internals/format.md")
 	require.NoError(t, err)
 	for _, e := range entries {
 		if e.command.kind != commandTxn && e.name != "delete range" {

@@ -1,5 +1,5 @@
 // Package kvmachine is the replicated state machine of a key-value group, with the encodings of its
-// entries and results (docs/format/commands.md, "Entry envelope" and "KV commands").
+// entries and results (docs/internals/format/commands.md, "Entry envelope" and "KV commands").
 //
 // The Append functions encode a write as a log entry. Once the node has committed it, Machine applies
 // it to a statemachine.Engine and returns the result. The state is a function of the entries alone:

@@ -8,7 +8,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
-// Commands and their parts (docs/format/commands.md, "KV commands"). Operations are numbered by
+// Commands and their parts (docs/internals/format/commands.md, "KV commands"). Operations are numbered by
 // model.OpKind.
 const (
 	commandPut         = uint8(model.OpPut)

@@ -9,7 +9,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
-// The entry envelope (docs/format/commands.md, "Entry envelope") is the body of a data entry: header,
+// The entry envelope (docs/internals/format/commands.md, "Entry envelope") is the body of a data entry: header,
 // session, payload lengths, command, payloads.
 const (
 	envelopeVersion    = 1

@@ -225,7 +225,7 @@ func (m *Machine) commit(s *applier, applied statemachine.Index) error {
 }
 
 // checkOrder fails if an entry would be applied twice or out of order: law 4 of
-// docs/safety.md.
+// docs/internals/safety.md.
 func (m *Machine) checkOrder(
 	entries []statemachine.Entry, applied statemachine.Index, results []statemachine.Result,
 ) error {

@@ -89,7 +89,7 @@ func (m *Machine) metadata(ctx context.Context) (*metadata, error) {
 	})
 }
 
-// hash is specified in docs/format.md. Nodes of different versions must agree on it.
+// hash is specified in docs/internals/format.md. Nodes of different versions must agree on it.
 func (s *metadata) hash() []byte {
 	sum := sha256.New()
 	slices.SortFunc(s.leases, func(a, b leaseCopy) int { return cmp.Compare(a.id, b.id) })

@@ -8,7 +8,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
-// Results of entries, as snapshots and messages between nodes hold them (docs/format/commands.md, "KV
+// Results of entries, as snapshots and messages between nodes hold them (docs/internals/format/commands.md, "KV
 // results").
 const (
 	resultVersion = 1

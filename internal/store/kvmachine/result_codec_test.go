@@ -17,7 +17,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/statemachine/btree"
 )
 
-// results are the encoded results of entries, as docs/format.md specifies them. Snapshots hold
+// results are the encoded results of entries, as docs/internals/format.md specifies them. Snapshots hold
 // them, so changing one of these makes existing snapshots unreadable.
 var results = []struct {
 	name, hex string
@@ -75,7 +75,7 @@ func TestResultsAreAsDrawn(t *testing.T) {
 }
 
 func TestTheFormatPageShowsTheseResults(t *testing.T) {
-	page, err := os.ReadFile("../../../docs/format.md")
+	page, err := os.ReadFile("../../../docs/internals/format.md")
 	require.NoError(t, err)
 	for _, r := range results {
 		if r.name == "deleted" || r.name == "refused" {

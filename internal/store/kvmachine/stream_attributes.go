@@ -9,7 +9,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )
 
-// The attributes of streams, besides the journal's pages (docs/format/streams.md, "Streams").
+// The attributes of streams, besides the journal's pages (docs/internals/format/streams.md, "Streams").
 const (
 	streamAttribute = 's' // name → optional extension, generation (8), retention (16), tree, segments
 	tableAttribute  = 't' // → highest generation (8), clock (8), first pending row (8), default retention (16)

@@ -9,7 +9,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
-// Operations on streams, and messages (docs/format/streams.md, "Streams").
+// Operations on streams, and messages (docs/internals/format/streams.md, "Streams").
 const (
 	streamOpHeaderSize = 8  // kind, name length, 0 (2), argument length 4; then the name and the argument
 	retentionSize      = 16 // nanoseconds 8, bytes 8

@@ -19,7 +19,7 @@ import (
 // maxConsumers is part of the format: a stream with more consumers keeps its messages.
 const maxConsumers = 4096
 
-// consumerPosition matches the records that package stream writes (docs/format/keys.md).
+// consumerPosition matches the records that package stream writes (docs/internals/format/keys.md).
 var consumerPosition = regexp.MustCompile(`^\{"generation":(\d+),"offset":(\d+)[,}]`)
 
 // firstItem returns the first item in [from, to). Its key is nil if there is none.

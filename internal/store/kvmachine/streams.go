@@ -11,7 +11,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )
 
-// streamTable is the replicated state of a machine's streams (docs/adr/0010-streams.md). It has no
+// streamTable is the replicated state of a machine's streams (docs/internals/adr/0010-streams.md). It has no
 // message bytes, and only a bounded number of rows. Guarded by Machine.changing: other goroutines use
 // committed.
 type streamTable struct {

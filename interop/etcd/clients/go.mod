@@ -97,7 +97,7 @@ replace github.com/ledgerkv/ledgerkv => ../../..
 
 replace github.com/ledgerkv/ledgerkv/kv/etcd => ../../../kv/etcd
 
-// Avoids ambiguous imports; see docs/dependencies.md.
+// Avoids ambiguous imports; see docs/internals/dependencies.md.
 exclude google.golang.org/genproto v0.0.0-20230410155749-daa745c078e1
 
 // Pebble imports this module. With the workspace's version, Pebble and LedgerKV come from the build cache.

@@ -209,7 +209,7 @@ func (g *generator) op(depth int) *pb.RequestOp {
 	switch n := g.IntN(100); {
 	case n < 35:
 		r := g.rangeRequest()
-		if depth > 0 { // see "conflicts within a transaction" in docs/etcd-compatibility.md
+		if depth > 0 { // see "conflicts within a transaction" in docs/reference/etcd-compatibility.md
 			r.Revision = 0
 		}
 		return &pb.RequestOp{Request: &pb.RequestOp_RequestRange{RequestRange: r}}

@@ -124,7 +124,7 @@ sign certificates with ca.key. Anyone who has ca.key can impersonate any node or
 that file off the nodes.
 
 Instead of running this command, you can use your own certificate authority; see
-docs/security/tls.md.`,
+docs/operations/security/tls.md.`,
 		Examples: [][2]string{
 			{"@ cert ca --cluster prod", "create a CA in ./certs"},
 		},

@@ -25,7 +25,7 @@ ca.key. If ca.crl does not exist, the command creates it, even with nothing to r
 Copy ca.crl to every node, and save it at the path given in the node's tls.crl setting. Within a few
 seconds, the nodes refuse the revoked certificates and disconnect the clients and peers that
 presented them. If a node was started without tls.crl, add the setting and restart the node. See
-docs/security/tls.md.`,
+docs/operations/security/tls.md.`,
 		Examples: [][2]string{
 			{"@ cert revoke", "create an empty list in certs/ca.crl"},
 			{"@ cert revoke certs/alice.crt", "revoke a certificate"},

@@ -226,7 +226,7 @@ holds the users. The limits apply while authentication is enabled. If the store'
 below 5, setting a user quota raises the format permanently; see "ledgerkv format".
 
 A request that is refused because of --rate or --write-rate can be retried. See
-docs/security/quotas.md for how each limit is counted.`,
+docs/operations/security/quotas.md for how each limit is counted.`,
 		Examples: [][2]string{
 			{"@ quota set tenants/a/ --bytes 2GiB --keys 100000", "limit one tenant's data"},
 			{"@ quota set --all --bytes 50GiB", "limit the whole store"},

@@ -114,7 +114,7 @@ func backupVerifyVerb() cli.Verb {
 		Short: "check a backup archive for damage",
 		Long: `Verifies the checksums of the archive's backups, and checks that no log entries are missing within
 the ranges that "backup list" shows. The command lists damaged or missing files, up to the limit in
-docs/limits.md. Any other error stops the command. If an .index file is damaged or missing, the
+docs/reference/limits.md. Any other error stops the command. If an .index file is damaged or missing, the
 files that it lists are not checked. No cluster is needed.
 
 With --identity, the command also checks that your private key decrypts the archive's files. If an
@@ -204,7 +204,7 @@ func backupPruneVerb() cli.Verb {
 		Long: `Removes old backups. The command keeps the latest backup that includes all groups. It also keeps the
 files needed to restore the cluster to earlier times, going back the --keep duration from that
 backup. An interrupted backup's data files are removed if they exceed the age limit in
-docs/limits.md.
+docs/reference/limits.md.
 
 The command needs neither a cluster nor a decryption key, and may run during a backup. A concurrent
 restore or verification fails if it needs a file that this command has removed.`,

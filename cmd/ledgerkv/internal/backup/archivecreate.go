@@ -80,7 +80,7 @@ func backupCreateVerb() cli.Verb {
 			flags.DurationVar(&opts.SnapshotEvery, "snapshot-every", 0,
 				"archive a new snapshot of a store if the store has changed and its last archived snapshot\n"+
 					"is this old; 0 turns this off. Newer snapshots let \"backup prune\" remove more old data.\n"+
-					"Log growth also triggers snapshots (see \"Archived snapshots\" in docs/configuration.md)")
+					"Log growth also triggers snapshots (see \"Archived snapshots\" in docs/reference/configuration.md)")
 			return func(ctx context.Context, call *cli.Call) error {
 				if opts.SnapshotEvery < 0 {
 					return cli.Misuse("--snapshot-every can't be %v: expected 0 or more", opts.SnapshotEvery)

@@ -37,7 +37,7 @@ clock, and raises each store to at least that revision. The computed revision is
 every revision of the original cluster. It may be too low if the clock is wrong, or if that
 cluster's revisions were raised past the clock-based value. In those cases, set --min-revision above
 the original revisions. Every lease restarts with its full TTL. "After a restore" in
-docs/coordination.md describes the effects on watches, locks and log readers.
+docs/guides/coordination.md describes the effects on watches, locks and log readers.
 
 The archive does not contain the nodes' settings, such as TLS and log retention. To keep those
 settings, put the old config.json into --dir first, or name it with --config. The command creates or

@@ -110,7 +110,7 @@ type VerifiedJSON struct {
 // Advice says what to do about a damaged directory.
 const Advice = `Leave the directory as it is: nothing in it may be removed, recreated or taken from an older copy.
 Start the node: it repairs its logs from its peers, and rebuilds snapshots and engines. If a directory was moved, put
-it back first. For a node without peers, or a damaged NODE or JOURNAL, see "A file is damaged" in docs/recovery.md.
+it back first. For a node without peers, or a damaged NODE or JOURNAL, see "A file is damaged" in docs/operations/recovery.md.
 Keep engines if a log has lost entries or a group has no intact snapshot: it may be the only copy of the data.`
 
 func newFaultJSON(err error) faultJSON {
@@ -134,9 +134,9 @@ or the parent of several data directories. For each group, the command checks th
 their checksum chain, the GROUP file, the base file (which records where the log begins), the
 segment indexes and the snapshots. For a node, it checks the NODE and CLUSTER files, the catalog,
 the journal, the syntax of config.json, and Pebble's files if the node uses that engine.
-docs/format.md describes these files. A dropped group is checked only if --group names it.
+docs/internals/format.md describes these files. A dropped group is checked only if --group names it.
 
-The command prints the problems that it finds; docs/recovery.md explains the repairs. One problem
+The command prints the problems that it finds; docs/operations/recovery.md explains the repairs. One problem
 can hide others. After a crash, the command can mistake damage in a recently written record for the
 end of the log. Nonzero bytes past the end of the log do not count as damage, because power
 failures, truncations and reused files leave such bytes. Stop the nodes first, or pass --live.`,

@@ -18,7 +18,7 @@ import (
 const FileName = "config.json"
 
 // Config is a node's configuration. The field comments of Config and the types it contains are
-// published as docs/configuration.md, so write them for operators, with the default last.
+// published as docs/reference/configuration.md, so write them for operators, with the default last.
 type Config struct {
 	// The node's permanent ID, unique in its cluster. Default: `n1`.
 	ID string `json:"id"`
@@ -33,7 +33,7 @@ type Config struct {
 	Client string `json:"client"`
 	// The address to listen on for other nodes. Default: see [default addresses](#default-addresses).
 	Peer string `json:"peer"`
-	// The address to listen on for [the admin pages](security/ports.md#the-admin-port), such as
+	// The address to listen on for [the admin pages](../operations/security/ports.md#the-admin-port), such as
 	// health checks and metrics. Default: see [default addresses](#default-addresses).
 	Admin string `json:"admin"`
 	// The address to listen on for etcd clients. Default: off.
@@ -42,7 +42,7 @@ type Config struct {
 	// `etcd`; a wildcard host such as `0.0.0.0` is replaced by the host of the client address.
 	EtcdAdvertise string `json:"etcd_advertise,omitempty"`
 	// If set, adding the first user through the etcd port does not enable
-	// [authentication](etcd.md#users); you enable it with `etcdctl auth enable`. The setting also
+	// [authentication](../guides/etcd.md#users); you enable it with `etcdctl auth enable`. The setting also
 	// allows `etcdctl auth disable`. Requires `etcd`. Default: `false`.
 	EtcdExplicitAuth bool `json:"etcd_explicit_auth,omitempty"`
 	// Accepts TLS 1.2 as well as 1.3 at the etcd port. Requires `tls` and `etcd`. Default: `false`.
@@ -70,14 +70,14 @@ type Config struct {
 	Seeds []string `json:"seeds,omitempty"`
 	// The ID of a lost member that this node replaces when it joins through `seeds`. Default: none.
 	Replace string `json:"replace,omitempty"`
-	// Lets the node [rejoin the cluster under the same name](membership.md#rejoin-with-an-empty-disk)
+	// Lets the node [rejoin the cluster under the same name](../operations/membership.md#rejoin-with-an-empty-disk)
 	// after it has lost its directory. A node that keeps its peer address does so without this setting.
 	// Requires `seeds`, or other nodes in `peers`. Default: `false`.
 	Rejoin bool `json:"rejoin,omitempty"`
 	// Lets new nodes join through `seeds` without a certificate from `cert node --join`. Set it on
 	// every member. Default: `false`.
 	AllowJoin bool `json:"allow_join,omitempty"`
-	// Serves no data until [authentication](security/users.md#require-authentication) is enabled.
+	// Serves no data until [authentication](../operations/security/users.md#require-authentication) is enabled.
 	// Default: `false`.
 	RequireAuth bool `json:"require_auth,omitempty"`
 	// The storage engine of this node's stores: `pebble` (on disk) or `btree` (in memory).
@@ -99,20 +99,20 @@ type Config struct {
 	// Enables TLS on all ports. Relative paths in this object are resolved from the configuration
 	// file's directory. Default: no TLS.
 	TLS *TLS `json:"tls,omitempty"`
-	// Who can see [the admin pages](security/ports.md#the-admin-port): an object with the keys
-	// `profiles`, `metrics`, `status` and `data` (the [console](console.md)). Each value is `open`,
+	// Who can see [the admin pages](../operations/security/ports.md#the-admin-port): an object with the keys
+	// `profiles`, `metrics`, `status` and `data` (the [console](../operations/console.md)). Each value is `open`,
 	// `identity` (authenticated clients only; needs `tls`) or `off`. Default: `off` for `data`, and
 	// `open` for the other keys.
 	AdminAccess server.AdminAccess `json:"admin_access,omitzero"`
 	// The log level: `debug`, `info`, `warn` or `error`. Default: `info`.
 	LogLevel string `json:"log_level,omitempty"`
-	// The format of [the node's log messages](logging.md#the-log): `text` or `json`. Default:
+	// The format of [the node's log messages](../operations/logging.md#the-log): `text` or `json`. Default:
 	// `text`.
 	LogFormat string `json:"log_format,omitempty"`
-	// The threshold for [logging a request as slow](logging.md#slow-requests). `"0s"` disables this
+	// The threshold for [logging a request as slow](../operations/logging.md#slow-requests). `"0s"` disables this
 	// logging. Default: `"500ms"`.
 	SlowRequest *Duration `json:"slow_request,omitempty"`
-	// The [audit log](logging.md#audit-log) file. A relative path in the configuration file is resolved
+	// The [audit log](../operations/logging.md#audit-log) file. A relative path in the configuration file is resolved
 	// from the data directory. Default: off.
 	AuditLog string `json:"audit_log,omitempty"`
 }
@@ -136,7 +136,7 @@ type Archive struct {
 	// Public keys from `age-keygen`, with which to encrypt snapshots and logs. The node needs no
 	// private key. Default: no encryption.
 	Recipients []string `json:"recipients,omitempty"`
-	// [Restore the latest backup](backup.md#restore-automatically) when all peers and seeds start empty.
+	// [Restore the latest backup](../operations/backup.md#restore-automatically) when all peers and seeds start empty.
 	// Default: `false`.
 	RestoreIfEmpty bool `json:"restore_if_empty,omitempty"`
 	// The file with the private key, which `restore_if_empty` needs for an encrypted archive. A relative
@@ -153,7 +153,7 @@ type TLS struct {
 	// The certificate authorities that sign the certificates of nodes and clients, a PEM file.
 	// Required.
 	CA string `json:"ca"`
-	// The [certificate revocation lists](security/tls.md#revoke-a-certificate), a PEM or DER file. Default:
+	// The [certificate revocation lists](../operations/security/tls.md#revoke-a-certificate), a PEM or DER file. Default:
 	// none.
 	CRL string `json:"crl,omitempty"`
 	// Also accepts connections without TLS, and connects to peers that have no TLS. Set it while a
@@ -189,7 +189,7 @@ type Peer struct {
 	// The member's node ID. Required.
 	ID string `json:"id"`
 	// The address at which other nodes reach the member. To change it, see [how to move a
-	// node](membership.md#other-changes). Required.
+	// node](../operations/membership.md#other-changes). Required.
 	Peer string `json:"peer"`
 	// The address at which clients reach the member. If the member announces its own client address,
 	// that address overrides this setting. Default: see [default addresses](#default-addresses).
@@ -219,7 +219,7 @@ type Group struct {
 	// The least amount of log that [automatic trimming](#retention) keeps, unless `trim_any_age_from`
 	// applies. In a store, only the log before the latest snapshot counts toward this amount.
 	// Default: 64 MiB for a store, or less
-	// [after a large delete](disk-space.md#after-a-large-delete); off for a log.
+	// [after a large delete](../operations/disk-space.md#after-a-large-delete); off for a log.
 	KeepBytes uint64 `json:"keep_bytes,omitempty" unit:"bytes"`
 	// Logs only. The age after which entries [can be trimmed](#retention), such as `"24h"`. Default:
 	// off.
@@ -275,7 +275,7 @@ type Limits struct {
 	// Memory for Pebble's caches, at least 1 MiB. Pebble's memtables use additional memory. Default:
 	// 80 MiB.
 	CacheBytes int64 `json:"cache_bytes,omitempty" unit:"bytes"`
-	// The [memory budget](memory.md#memory-budget) for requests and responses, at least 64 MiB.
+	// The [memory budget](../operations/memory.md#memory-budget) for requests and responses, at least 64 MiB.
 	// Default: 192 MiB.
 	MemoryBudget int64 `json:"memory_budget,omitempty" unit:"bytes"`
 	// The limit on the total rate at which the node sends snapshots to its peers, at least 64 KiB per

@@ -46,7 +46,7 @@ func TestEveryKeyIsReloadedOrNeedsARestart(t *testing.T) {
 		require.Len(t, slices.Concat(applied, text.ChangedFields(next, file)), 1, "value %d", i)
 		reloaded = append(reloaded, applied...)
 	}
-	// docs/reload.md lists these, and kv.Host.Reload has to apply them.
+	// docs/operations/reload.md lists these, and kv.Host.Reload has to apply them.
 	require.ElementsMatch(t, []string{
 		"log_level", "archive.keep", "limits.memory_budget", "limits.scrub_bytes_per_second",
 		"limits.snapshot_bytes_per_second", "limits.image_bytes_per_second",

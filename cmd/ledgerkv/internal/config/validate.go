@@ -25,7 +25,7 @@ func CheckID(id string) error {
 	return text.CheckName(id)
 }
 
-// maxIDBytes is how long the id of a node may be (docs/format/directory.md, "Node file").
+// maxIDBytes is how long the id of a node may be (docs/internals/format/directory.md, "Node file").
 const maxIDBytes = 64
 
 // Validate reports every fault at once. REQUIRES: defaults are filled in.

@@ -233,4 +233,4 @@ func (c *Flags) checkAddresses() error {
 
 // lostMajorityHint ends an error that a missing majority may have caused.
 const lostMajorityHint = `if the majority is lost for good, see ledgerkv recover --help ` +
-	`and docs/recovery.md, "The majority is lost"`
+	`and docs/operations/recovery.md, "The majority is lost"`

@@ -21,11 +21,11 @@ func (r *ReadFlags) Define(flags *flag.FlagSet, conn *Flags) {
 		"read the contacted node's state, even if it is stale; the read may still need a leader if "+
 			"the node has restarted after a crash, or if authentication is enabled")
 	flags.BoolVar(&r.lease, "lease", false,
-		"if the leader holds a leader lease, let it answer without contacting a quorum; see docs/configuration.md")
+		"if the leader holds a leader lease, let it answer without contacting a quorum; see docs/reference/configuration.md")
 	flags.Uint64Var(&r.atLeast, "at-least", 0,
 		"accept stale data, but wait until the contacted node has reached this `revision`")
 	flags.DurationVar(&r.staleness, "max-staleness", 0,
-		"accept data that is stale by at most this `duration`; see docs/guarantees.md")
+		"accept data that is stale by at most this `duration`; see docs/reference/guarantees.md")
 	flags.BoolVar(&conn.nearest, "nearest", false,
 		"prefer to read from the first endpoint listed, even if it is not the leader; consistency is not affected")
 }

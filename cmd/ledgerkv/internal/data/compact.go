@@ -129,7 +129,7 @@ func compact(
 	}
 	if errors.Is(err, client.ErrDiskFull) {
 		err = fmt.Errorf("%w; not even the log's reserve can be written, "+
-			"so free some space by other means first (docs/disk-space.md)", err)
+			"so free some space by other means first (docs/operations/disk-space.md)", err)
 	}
 	return result, err
 }

@@ -126,7 +126,7 @@ func delVerb() cli.Verb {
 		Short: "delete keys",
 		Long: `Deletes KEY. With --prefix, deletes every key that starts with KEY. Prints the number of deleted
 keys and the store's revision. A large delete is split over several revisions and is not atomic; see
-docs/limits.md.
+docs/reference/limits.md.
 
 An empty KEY is an error, which guards against an unset shell variable. To delete every key, use
 --all.`,

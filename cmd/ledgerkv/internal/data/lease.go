@@ -262,7 +262,7 @@ type leaseFlags struct {
 
 func (l *leaseFlags) define(flags *flag.FlagSet) {
 	flags.DurationVar(&l.ttl, "ttl", 0,
-		"attach the key to a new lease with this `TTL`; docs/limits.md gives the valid range")
+		"attach the key to a new lease with this `TTL`; docs/reference/limits.md gives the valid range")
 	flags.Uint64Var(&l.lease, "lease", 0, "attach the key to this `lease`; when a lease ends, its keys are deleted")
 }
 

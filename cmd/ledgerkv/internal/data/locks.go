@@ -28,7 +28,7 @@ each name before comparing, so the prefix "jobs/" matches both "jobs/billing" an
 whose keys you may read are listed.
 
 The command prints the host, process, user and lease of each lock's holder and waiters. A dash marks
-an unknown or empty field. For the maximum number of waiters shown, see docs/limits.md. The column
+an unknown or empty field. For the maximum number of waiters shown, see docs/reference/limits.md. The column
 SINCE shows when the holder acquired the lock. For a waiter, and for a holder whose acquisition time
 is unknown, SINCE shows when the client asked for the lock.
 

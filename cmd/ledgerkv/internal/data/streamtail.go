@@ -99,7 +99,7 @@ headers.
 
 If a node fails, the command continues on another node. --timeout does not limit the wait for new
 messages. The command fails if the store is restored to a state that lacks messages that the command
-has already printed. "After a restore" in docs/coordination.md says when such a loss is detected.
+has already printed. "After a restore" in docs/guides/coordination.md says when such a loss is detected.
 
 With --follow=false, the command stops at the end of the stream, and --timeout applies to each
 request. The command finds the end of the stream once, when it starts, with a linearizable read.`,

@@ -32,7 +32,7 @@ of every key in its Then and Else branches. A request for a range of keys is lis
 range's start key. The command requires admin rights.
 
 A redirected request counts on each node that it reaches. Long keys are truncated to the length
-given in docs/limits.md. If the requests involve many different keys or clients, the reported counts
+given in docs/reference/limits.md. If the requests involve many different keys or clients, the reported counts
 can be too low. The output then states the largest possible undercount.`,
 		Examples: [][2]string{
 			{"@ top", "show the busiest keys and clients"},

@@ -18,7 +18,7 @@ type valueFormat struct{ msgpack bool }
 
 func (f *valueFormat) define(flags *flag.FlagSet) {
 	flags.BoolVar(&f.msgpack, "msgpack", false,
-		"print MessagePack values as JSON, within the limits in docs/limits.md; "+
+		"print MessagePack values as JSON, within the limits in docs/reference/limits.md; "+
 			"a value that is a single printable ASCII character is not decoded, because it could be plain text")
 }
 

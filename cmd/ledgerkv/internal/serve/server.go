@@ -31,10 +31,10 @@ a majority of its voting members to run. With the same --seeds, a node that has 
 rejoins, and a new node joins if the members have --allow-join.
 
 The default client and admin ports can depend on the peer port; see "Default addresses" in
-docs/configuration.md.
+docs/reference/configuration.md.
 
 The node prints its addresses to standard output once it has started, and logs to standard error.
-docs/deploy.md explains how to run a cluster.`
+docs/operations/deploy.md explains how to run a cluster.`
 
 func serverVerb(version string) cli.Verb {
 	return cli.Verb{

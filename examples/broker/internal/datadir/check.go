@@ -83,7 +83,7 @@ func checkNoCommitLog(dir, key string) error {
 	for _, e := range entries {
 		if len(e.Name()) == 20 && strings.Trim(e.Name(), "0123456789") == "" && !e.IsDir() {
 			return fmt.Errorf("%s holds a commit log of RocketMQ (%s), which this broker can't read: name another "+
-				`directory in %s, and see "Move the data" in docs/rocketmq.md`, dir, e.Name(), key)
+				`directory in %s, and see "Move the data" in docs/guides/rocketmq.md`, dir, e.Name(), key)
 		}
 	}
 	return err

@@ -10,7 +10,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv/mirror"
 )
 
-// The keys of the store. docs/format.md describes their values.
+// The keys of the store. docs/internals/format.md describes their values.
 const (
 	headerKeys = "pending/"
 	partKeys   = "pending-parts/"

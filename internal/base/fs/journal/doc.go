@@ -4,7 +4,7 @@
 // file. FS.Sync instead copies the files' writes since their last flush to one more file, the
 // journal, and flushes only that. The writes also go to the files themselves, in the page cache.
 // When the journal is full, the files are flushed and the journal starts over (a checkpoint). Open
-// replays the journal into the files. docs/format/directory.md, "Journal", specifies the format.
+// replays the journal into the files. docs/internals/format/directory.md, "Journal", specifies the format.
 //
 // After Open, each file is in a state that a power failure could have left without a journal:
 // flushed writes are present, and unflushed ones may be partly present. These rules ensure that a

@@ -11,7 +11,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/base/fs"
 )
 
-// A record begins at a page boundary and takes whole pages (docs/format/directory.md, "Journal").
+// A record begins at a page boundary and takes whole pages (docs/internals/format/directory.md, "Journal").
 const (
 	pageSize   = 4096
 	sectorSize = 512

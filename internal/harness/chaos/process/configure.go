@@ -11,7 +11,7 @@ import (
 )
 
 // Limits override settings of the nodes, so that a test reaches with little data what normally
-// takes much. Sizes are in bytes; 0 is the node's default (docs/configuration.md).
+// takes much. Sizes are in bytes; 0 is the node's default (docs/reference/configuration.md).
 type Limits struct {
 	// SegmentSize and KeepBytes are those of both groups.
 	SegmentSize, KeepBytes uint64

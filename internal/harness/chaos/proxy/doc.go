@@ -4,7 +4,7 @@
 // can be reset.
 //
 // All peers know a node by the address of its front. The proxy identifies the caller by the first
-// frame of a connection, the hello (docs/format/peer-protocol.md, "Handshake"). So each direction of each pair
+// frame of a connection, the hello (docs/internals/format/peer-protocol.md, "Handshake"). So each direction of each pair
 // can fail independently.
 //
 // A cut behaves as in a real network: nothing arrives and neither side gets an error. Data that was

@@ -143,7 +143,7 @@ func (p *pair) reset() {
 	reset(p.called)
 }
 
-// The layout of a hello frame (docs/format.md): the length of the header, the offset of the head's
+// The layout of a hello frame (docs/internals/format.md): the length of the header, the offset of the head's
 // length in it, and the offset of the caller's length-prefixed name in the head.
 const (
 	headerBytes   = 24

@@ -15,7 +15,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/harness/chaos/proxy"
 )
 
-// hello is the first frame of a connection, as far as a proxy looks at it (docs/format/peer-protocol.md,
+// hello is the first frame of a connection, as far as a proxy looks at it (docs/internals/format/peer-protocol.md,
 // "Handshake").
 func hello(from string) []byte {
 	head := append(make([]byte, 4*4+16+16+1), byte(len(from)))

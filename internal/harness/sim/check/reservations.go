@@ -7,7 +7,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
-// Reservations is a model of a store's queue of reservations, as docs/format.md specifies it, without
+// Reservations is a model of a store's queue of reservations, as docs/internals/format.md specifies it, without
 // the limits on its length. It is told of entries in the order of the log. The zero value is empty.
 type Reservations struct {
 	clock uint64

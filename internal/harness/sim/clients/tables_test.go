@@ -171,7 +171,7 @@ func (a *actor) queryIndex(p people) (indexQuery, bool) {
 	return q, true
 }
 
-// tableState is the table at one revision. It is decoded as docs/format.md describes, without
+// tableState is the table at one revision. It is decoded as docs/internals/format.md describes, without
 // package table.
 type tableState struct {
 	items   map[string]model.Item

@@ -1,5 +1,5 @@
 // Package clusters simulates the life of a cluster: its founding, its changing nodes and groups, and its
-// meetings with another cluster of the same name (docs/adr/0015). Package sim examines two fixed groups in
+// meetings with another cluster of the same name (docs/internals/adr/0015). Package sim examines two fixed groups in
 // depth; this package has simple groups, and examines the cluster's ID and catalog.
 //
 // [Draw] makes a [Plan] from a seed, and [Run] carries it out on one goroutine, in virtual time. An operator

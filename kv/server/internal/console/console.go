@@ -25,7 +25,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv/server/internal/web"
 )
 
-// The limits of a page (docs/limits.md, "Console").
+// The limits of a page (docs/reference/limits.md, "Console").
 const (
 	pageRows = 100
 	// readBytes is about how much a page reads of values for their previews.
