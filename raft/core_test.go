@@ -430,10 +430,10 @@ func TestChangesKeepTheRest(t *testing.T) {
 }
 
 func TestChangeKindsHaveNames(t *testing.T) {
-	for kind := raft.AddLearner; kind <= raft.SetDirectory; kind++ {
+	for kind := raft.AddLearner; kind <= raft.StopMember; kind++ {
 		require.NotContains(t, kind.String(), "change(")
 	}
-	require.Equal(t, "change(9)", (raft.SetDirectory + 1).String())
+	require.Equal(t, "change(10)", (raft.StopMember + 1).String())
 }
 
 // TestJointConfigurationMayBeTooLarge: those that leave are members until they have.

@@ -105,3 +105,13 @@ func TestOnlyAQuorumOfTwoSkipsTheRound(t *testing.T) {
 	stepFromAll(t, core, config, firstEntry)
 	require.False(t, answersWithoutRound(t, core, "n2"), "two of four")
 }
+
+func TestRoundsInProgressAreBounded(t *testing.T) {
+	const most = 64
+	for _, core := range []*raft.Core{newLeader(t), newFollower(t)} {
+		for i := range uint64(most + 1) {
+			require.NoError(t, core.ForwardRead(raft.ReadID{Counter: i}))
+			require.Equal(t, i < most, len(carryOut(core).Send) > 0, "read %d", i)
+		}
+	}
+}

@@ -399,7 +399,7 @@ func TestRaiseRevisionOfARunningCluster(t *testing.T) {
 		floor := model.Revision(time.Now().UnixMicro())
 		read := make(chan error, 1)
 		go func() {
-			_, err := c.Store(2).Range(ctx, model.RangeOptions{Level: model.AtLeastRevision(floor)})
+			_, err := c.Store(2).Range(ctx, model.RangeOptions{Level: model.AtLeastRevision(floor - 1)})
 			read <- err
 		}()
 		synctest.Wait()
@@ -407,7 +407,7 @@ func TestRaiseRevisionOfARunningCluster(t *testing.T) {
 		require.NoError(t, err)
 		require.GreaterOrEqual(t, raised, floor)
 		require.ErrorIs(t, watch(), model.ErrCompacted)
-		require.NoError(t, <-read)
+		require.ErrorIs(t, <-read, model.ErrRestored, "the revision was skipped")
 
 		higher, err := c.Store(1).RaiseRevision(ctx, 2*raised)
 		require.NoError(t, err)
