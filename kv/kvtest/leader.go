@@ -105,7 +105,13 @@ func (c *Cluster) SetLeader(i int) {
 			if leader == i {
 				return nil
 			}
-			err := c.Host(leader).Group(g.Name()).Transfer(ctx, c.ID(i))
+			group := c.Host(leader).Group(g.Name())
+			// A wiped node's name still means its predecessor, and transfers to that would delay the replacement.
+			id := c.Host(i).Node().ID()
+			if !group.Members().Configuration.IsVoter(id) {
+				return fmt.Errorf("%s is not a voter", id)
+			}
+			err := group.Transfer(ctx, id)
 			return errors.Join(err, fmt.Errorf("%s leads", c.ID(leader)))
 		})
 	}
