@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"os"
 	"strings"
 	"syscall"
 	"testing"
@@ -245,4 +246,16 @@ func TestAFullDiskKeepsPebbleFromFlushing(t *testing.T) {
 			requireValue(t, c.Store(0), fmt.Sprint(i))
 		}
 	})
+}
+
+func TestAClusterLeavesARealDataDirectoryAlone(t *testing.T) {
+	t.Chdir(t.TempDir())
+	require.NoError(t, os.Mkdir("data", 0o700))
+	synctest.Test(t, func(t *testing.T) {
+		put(t, kvtest.New(t, 1).Store(0), "value")
+		time.Sleep(3 * time.Second)
+	})
+	files, err := os.ReadDir("data")
+	require.NoError(t, err)
+	require.Empty(t, files)
 }

@@ -32,3 +32,11 @@ func (s *Server) watchDirectory() {
 		}
 	}
 }
+
+// realDir returns Dir, or "" if the node's disk is in memory. A real directory of that name is another node's.
+func (o *Options) realDir() string {
+	if o.inMemory {
+		return ""
+	}
+	return o.Dir
+}

@@ -147,6 +147,7 @@ func (p PortOptions) newFrontend(h *kv.Host, n node.Options, groups []kv.HostedG
 		Identify: p.Identify, Metrics: p.Metrics, ClientOf: p.ClientOf, Version: p.Version,
 		MemoryBudget: p.MemoryBudget, RequireAuth: p.RequireAuth,
 	}
+	_, opts.inMemory = n.FS.(interface{ InMemory() })
 	f := &frontend{host: h, serving: p.Serving}
 	opts.Tables = func(ctx context.Context) []overview.Table {
 		if p.Tables == nil || !f.opened.Load() {

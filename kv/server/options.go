@@ -111,6 +111,8 @@ type Options struct {
 
 	// host is set for the server of a Frontend.
 	host *kv.Host
+	// inMemory is set if Dir is on a simulated disk.
+	inMemory bool
 }
 
 // Validate checks the options, and returns an error that lists all problems found.

@@ -184,7 +184,7 @@ const recoverWait = 5 * time.Second
 // left in place, as it may not be ours.
 func (s *Server) recoverAdmin() error {
 	name := filepath.Join(s.opts.Dir, recoverFile)
-	if s.opts.Dir == "" {
+	if s.opts.realDir() == "" {
 		return nil
 	}
 	r, err := readRecovery(name)

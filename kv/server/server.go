@@ -87,7 +87,7 @@ func New(opts Options) (*Server, error) {
 			opts.Users = g.Name
 		}
 	}
-	s.svc = service.New(service.Options{Lookup: s.lookup, Users: opts.Users, Dir: opts.Dir, TLS: opts.TLS != nil,
+	s.svc = service.New(service.Options{Lookup: s.lookup, Users: opts.Users, Dir: opts.realDir(), TLS: opts.TLS != nil,
 		LeaderWait: opts.LeaderWait, MemoryBudget: opts.MemoryBudget, Monitor: s.monitor, Logger: opts.Logger,
 		Host: opts.host, Node: s.node.Load, RequireAuth: opts.RequireAuth})
 	s.serviceHolder = service.Hold(s.svc)

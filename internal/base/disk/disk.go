@@ -217,3 +217,6 @@ func (d *Disk) end(op Op, dying bool, err error) error {
 func pathError(op Op, err error) error {
 	return fs.WrapTemporary(&iofs.PathError{Op: op.Kind.String(), Path: op.Path, Err: err})
 }
+
+// InMemory marks a file system whose paths must not be passed to the operating system.
+func (*Disk) InMemory() {}
