@@ -34,7 +34,7 @@ type catalogLoop struct {
 	inbox   mailbox[clusterMessage]
 	// closing maps the ID of a replica that is to be retired to whether it is closed.
 	closing sync.Map
-	// requests numbers the calls of Node.SubmitCreateGroup.
+	// requests numbers the calls of catalogWrites.CreateGroup.
 	requests atomic.Uint64
 
 	// Loop only from here on. now is the tick of this turn, and next that of the next one, or 0.

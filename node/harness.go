@@ -101,22 +101,27 @@ func (g *Group) SubmitFormat(to uint32) (*Pending, error) {
 	return g.r.submitFormat(to, nil), nil
 }
 
-// SubmitCreateGroup starts the catalog write of [Node.CreateGroup] without waiting. If the catalog refuses
-// the write, the Data of its result is the error.
-func (n *Node) SubmitCreateGroup(g NewGroup) (*Pending, error) {
-	request := (n.boot + n.catalog.requests.Add(2)) | 1
-	return n.submitCommand(n.createCommand(n.catalog.state(), g, request))
+// catalogWrites is the result of catalog.Submit. If the catalog refuses a write, the Data of its result is
+// the error.
+type catalogWrites struct{ n *Node }
+
+type catalogSubmitter = catalog.Submitter[catalogWrites]
+
+// CreateGroup starts the catalog write of [Node.CreateGroup].
+func (w catalogWrites) CreateGroup(g NewGroup) (*Pending, error) {
+	request := (w.n.boot + w.n.catalog.requests.Add(2)) | 1
+	return w.n.submitCommand(w.n.createCommand(w.n.catalog.state(), g, request))
 }
 
-// SubmitDropGroup is like [Node.SubmitCreateGroup], for [Node.DropGroup].
-func (n *Node) SubmitDropGroup(name string) (*Pending, error) {
-	return n.submitCommand(dropCommand(n.catalog.state(), name))
+// DropGroup starts the catalog write of [Node.DropGroup].
+func (w catalogWrites) DropGroup(name string) (*Pending, error) {
+	return w.n.submitCommand(dropCommand(w.n.catalog.state(), name))
 }
 
-// SubmitChangeMembers is like [Node.SubmitCreateGroup], for [Node.ChangeMembers]. It does not check the
-// changes in any group. To add a node, invite it first.
-func (n *Node) SubmitChangeMembers(changes []MemberChange) (*Pending, error) {
-	return n.submitCommand(n.changeCommand(n.catalog.state(), changes))
+// ChangeMembers starts the catalog write of [Node.ChangeMembers]. It does not check the changes in any
+// group. To add a node, invite it first.
+func (w catalogWrites) ChangeMembers(changes []MemberChange) (*Pending, error) {
+	return w.n.submitCommand(w.n.changeCommand(w.n.catalog.state(), changes))
 }
 
 func (n *Node) submitCommand(c catalog.Command, invalid error) (*Pending, error) {

@@ -36,6 +36,7 @@ const ProtocolVersion = transport.ProtocolVersion
 // their work (see Loop).
 type Node struct {
 	authViewer
+	catalogSubmitter
 	opts Options
 	// boot is a random number that names this run of the process.
 	boot      uint64
@@ -216,6 +217,7 @@ func open(opts Options, foundsWithSeeds bool, lock io.Closer, flushLog func()) (
 		recognisedBy: map[raft.NodeID]bool{}, flushLog: flushLog,
 		pendings: new(sync.Pool), ticker: newTicker(&opts)}
 	n.authViewer = n.authView
+	n.catalogSubmitter = func() catalogWrites { return catalogWrites{n} }
 	n.id.Store(new(id.MemberID()))
 	n.joined.Store(id.Joined || opts.Join && !id.Admitted) // with Rejoin, the file says so only later
 	if err := n.loadCluster(); err != nil {

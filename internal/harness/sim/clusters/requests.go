@@ -3,6 +3,7 @@ package clusters
 import (
 	"errors"
 
+	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
 	"github.com/ledgerkv/ledgerkv/node"
 )
 
@@ -45,7 +46,7 @@ func (w *world) changeCluster(change node.MemberChange) {
 		if _, met := n.Met(change.ID); !met && change.Address != "" {
 			return nil, errors.Join(errNoAnswer, n.StartInvite(change.ID, change.Address))
 		}
-		return n.SubmitChangeMembers([]node.MemberChange{change})
+		return catalog.Submit(n).ChangeMembers([]node.MemberChange{change})
 	})
 	if refusal != nil {
 		violate("the catalog refuses %+v: %w", change, refusal)
