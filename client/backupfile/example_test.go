@@ -33,8 +33,11 @@ func Example() {
 
 	var file bytes.Buffer
 	written := must(backupfile.Write(ctx, c, &file, backupfile.WriteOptions{}))
-	must(c.Delete(ctx, []byte("topics/orders")))
-	opts := backupfile.RestoreOptions{MinRevision: 1000} // above every revision that clients have seen
+	must(c.Put(ctx, []byte("topics/orders"), []byte("a mistake")))
+	opts := backupfile.RestoreOptions{
+		Overwrite:   true, // the store is not empty
+		MinRevision: 1000, // above every revision that clients have seen
+	}
 	restored := must(backupfile.Restore(ctx, c, &file, opts))
 	fmt.Println(written.Keys, restored.Keys, string(must(c.Get(ctx, []byte("topics/orders"))).Value))
 	fmt.Println("streams omitted:", restored.StreamsOmitted)

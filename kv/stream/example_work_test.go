@@ -59,6 +59,10 @@ func ExampleDeadLetters() {
 			})
 	}
 	workOnce(func(context.Context, stream.Job[Email]) error { return errors.New("mailbox full") })
+	for c, err := range stream.Consumers(ctx, db, "emails") {
+		check(err)
+		fmt.Println("delayed:", c.Delayed, "retrying:", c.Retrying, "dead:", c.Dead)
+	}
 
 	for dead, err := range stream.DeadLetters(ctx, db, "emails", "sender") {
 		check(err)
@@ -76,6 +80,7 @@ func ExampleDeadLetters() {
 	check(err)
 	fmt.Printf("sent: %s\n", sent.Value)
 	// Output:
+	// delayed: 0 retrying: 0 dead: 1
 	// 0 1 mailbox full
 	// sent: 1
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log"
+	"maps"
 	"os"
 	"time"
 
@@ -82,6 +83,31 @@ func ExampleTable_On() {
 	// Output:
 	// true
 	// 10 <nil>
+}
+
+// On a client, this transaction needs a few round trips, instead of one for each row.
+func ExampleTable_PutAll() {
+	ctx, store, closeStore := openStore()
+	defer closeStore()
+	check(credit.On(store).Put(ctx, "ann", 10))
+	check(credit.On(store).Put(ctx, "bob", 5))
+
+	owners := []string{"ann", "bob"}
+	check(kv.Update(ctx, store, func(tx *kv.Tx) error {
+		credit.Prefetch(tx, owners...)
+		doubled := map[string]int{}
+		for _, owner := range owners {
+			balance, err := credit.Get(tx, owner)
+			if err != nil {
+				return err
+			}
+			doubled[owner] = 2 * balance
+		}
+		credit.PutAll(tx, maps.All(doubled))
+		return nil
+	}))
+	fmt.Println(credit.On(store).Get(ctx, "bob"))
+	// Output: 10 <nil>
 }
 
 func ExampleNewWith() {

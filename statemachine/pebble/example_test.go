@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"log"
 	"os"
+	"path/filepath"
 
 	"github.com/ledgerkv/ledgerkv/statemachine"
 	"github.com/ledgerkv/ledgerkv/statemachine/pebble"
@@ -71,4 +72,50 @@ func Example() {
 	// revision 2: 8 partitions, version 2
 	// applied 8 durable 0
 	// applied 8 durable 8
+}
+
+// These are the calls with which a factory implements statemachine.Checkpointer.
+func ExampleEngine_Checkpoint() {
+	dir, err := os.MkdirTemp("", "pebble")
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer os.RemoveAll(dir)
+	store, err := pebble.Open(filepath.Join(dir, "store"), pebble.Options{})
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer store.Close()
+	engine, err := store.Engine(1, 0)
+	if err != nil {
+		log.Fatal(err)
+	}
+	if err := engine.Begin().Commit(8); err != nil {
+		log.Fatal(err)
+	}
+
+	checkpoint, err := os.MkdirTemp(dir, "checkpoint")
+	if err != nil {
+		log.Fatal(err)
+	}
+	if _, _, err := engine.Checkpoint(checkpoint); err != nil {
+		log.Fatal(err)
+	}
+	scrub := pebble.ScrubCheckpoint(checkpoint, pebble.Options{})
+	for {
+		n, err := scrub()
+		if err != nil {
+			log.Fatal(err)
+		}
+		if n == 0 {
+			break
+		}
+	}
+	snapshot, err := pebble.OpenCheckpoint(checkpoint, pebble.Options{})
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer snapshot.Close()
+	fmt.Println("intact, and ends with entry", snapshot.Applied())
+	// Output: intact, and ends with entry 8
 }
