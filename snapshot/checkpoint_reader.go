@@ -7,6 +7,7 @@ import (
 	"io"
 	iofs "io/fs"
 	"path"
+	"syscall"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/fs"
 	"github.com/ledgerkv/ledgerkv/statemachine"
@@ -121,7 +122,10 @@ func (r *Reader) checkpointError(err error) error {
 		return fmt.Errorf("snapshot: reading %s: %w: %v", r.path, ErrNoSpace, err)
 	}
 	fault := corrupt(r.path, 0, "%v", err)
-	if errors.Is(err, iofs.ErrPermission) { // The files may be intact, so a recovery must not give them up.
+	// After an error of the system the files may be intact, so a recovery must not give them up.
+	if errno, ok := errors.AsType[syscall.Errno](err); ok && !errors.Is(errno, iofs.ErrNotExist) {
+		fault = fmt.Errorf("snapshot: reading %s: %w: %v", r.path, errno, err)
+	} else if errors.Is(err, iofs.ErrPermission) {
 		fault = fmt.Errorf("snapshot: reading %s: %w: %v", r.path, iofs.ErrPermission, err)
 	}
 	if _, err := r.store.fsys.Stat(path.Join(r.path, baseFileName)); errors.Is(err, fs.ErrNotExist) {

@@ -356,6 +356,28 @@ func TestACheckpointReportsAMissingPermission(t *testing.T) {
 	}
 }
 
+// A recovery gives up what is corrupt, but stops at an error that may pass.
+func TestAnIOErrorInACheckpointIsNotCorruption(t *testing.T) {
+	mem := vfs.NewMem()
+	e := engine(t, openAt(t, mem, 0), 1, 1)
+	putLarge(t, e)
+	meta, err := openImages(t, mem, e).CreateCheckpoint(nil, baseAt)
+	require.NoError(t, err)
+	for _, failing := range []string{".sst", "MANIFEST"} {
+		for _, kinds := range [][]errorfs.OpKind{{errorfs.OpOpen}, {errorfs.OpFileRead, errorfs.OpFileReadAt}} {
+			files := errorfs.Wrap(mem, errorfs.InjectorFunc(func(op errorfs.Op) error {
+				if slices.Contains(kinds, op.Kind) && strings.Contains(op.Path, failing) {
+					return syscall.EIO
+				}
+				return nil
+			}))
+			err := openImages(t, files, nil).Verify(meta)
+			require.ErrorIs(t, err, syscall.EIO, failing)
+			require.NotErrorAs(t, err, new(*snapshot.CorruptionError), failing)
+		}
+	}
+}
+
 func scrubCheckpoint(t *testing.T, files vfs.FS, meta snapshot.Meta) (damage []error) {
 	images := openImages(t, files, nil)
 	next := images.ScrubCheckpoint(meta)
