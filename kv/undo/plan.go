@@ -24,6 +24,8 @@ type plan struct {
 	cluster cluster
 	opts    *Options
 	file    *os.File
+	// size is how many bytes were written to file.
+	size int64
 	// alive caches whether leases exist.
 	alive  map[model.LeaseID]bool
 	result Result
@@ -70,7 +72,11 @@ func (p *plan) compare(ctx context.Context, store paging.Store, revision model.R
 	if err := p.comparePrefix(ctx, store, p.opts.Prefix, changes); err != nil {
 		return err
 	}
-	return out.Flush()
+	if err := out.Flush(); err != nil {
+		return err
+	}
+	p.size, err = p.file.Seek(0, io.SeekCurrent)
+	return err
 }
 
 func isDenied(err error) bool { return errors.Is(err, client.ErrDenied) }
@@ -228,7 +234,7 @@ func (p *plan) each(visit func(*Change) error) error {
 	for changes := gob.NewDecoder(bufio.NewReader(p.file)); ; {
 		change := new(Change)
 		if err := changes.Decode(change); err == io.EOF {
-			return nil
+			return p.checkEnd()
 		} else if err != nil {
 			return fmt.Errorf("undo: reading the saved differences: %w", err)
 		}
@@ -236,6 +242,16 @@ func (p *plan) each(visit func(*Change) error) error {
 			return err
 		}
 	}
+}
+
+// checkEnd fails if reading has ended before all that was written.
+func (p *plan) checkEnd() error {
+	end, err := p.file.Seek(0, io.SeekCurrent)
+	if err == nil && end < p.size {
+		return fmt.Errorf("undo: the saved differences end after %d of %d bytes; check the disk of %s",
+			end, p.size, os.TempDir())
+	}
+	return err
 }
 
 // cursor reads a prefix in pages. Unlike package paging, it reads each page of the latest state at

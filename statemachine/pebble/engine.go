@@ -92,6 +92,9 @@ func (e *Engine) load() error {
 	if !e.used && iter.First() {
 		return fmt.Errorf("%w: group %d, epoch %d", statemachine.ErrIncomplete, e.at.group, e.at.epoch)
 	}
+	if err := iter.Error(); err != nil {
+		return s.health.check(err) // the next seek would clear the error
+	}
 	e.drained.Store(uint64(e.state.revision))
 	e.hasAttributes.Store(iter.SeekGE(e.ns.table(tableAttributes)) &&
 		bytes.HasPrefix(iter.Key(), e.ns.table(tableAttributes)))

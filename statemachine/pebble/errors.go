@@ -44,8 +44,13 @@ func (e *CorruptionError) Error() string {
 // Is reports whether target is statemachine.ErrDamaged.
 func (e *CorruptionError) Is(target error) bool { return target == statemachine.ErrDamaged }
 
-// Unwrap returns Err.
-func (e *CorruptionError) Unwrap() error { return e.Err }
+// Unwrap returns Err, or io.ErrUnexpectedEOF in place of io.EOF, which would mean the end of the data.
+func (e *CorruptionError) Unwrap() error {
+	if errors.Is(e.Err, io.EOF) {
+		return io.ErrUnexpectedEOF
+	}
+	return e.Err
+}
 
 // shortageError is ErrNoSpace with its cause, which is not necessarily a full disk.
 type shortageError struct {

@@ -65,7 +65,7 @@ func TestASnapshotFailsIfItsTableIsTruncated(t *testing.T) {
 			for err == nil {
 				_, err = image.Next()
 			}
-			require.NotEqual(t, io.EOF, err, "the snapshot ended as if it were complete")
+			require.NotErrorIs(t, err, io.EOF, "the snapshot ended as if it were complete")
 			require.ErrorIs(t, err, statemachine.ErrDamaged)
 		})
 	}

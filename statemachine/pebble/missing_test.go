@@ -87,5 +87,5 @@ func TestATableTruncatedWhileOpenIsDamage(t *testing.T) {
 	}
 	_, _, err = v.Get([]byte{keys / 2})
 	require.ErrorIs(t, err, statemachine.ErrDamaged)
-	require.ErrorIs(t, err, io.EOF)
+	require.ErrorIs(t, err, io.ErrUnexpectedEOF)
 }

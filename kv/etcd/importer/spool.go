@@ -146,7 +146,8 @@ func (s *sorter) writeRun() (err error) {
 func (s *sorter) sorted() iter.Seq2[change, error] {
 	return func(yield func(change, error) bool) {
 		runs, err := s.openRuns()
-		for err == nil && runs.Len() > 0 {
+		missing := s.count
+		for ; err == nil && runs.Len() > 0; missing-- {
 			first := runs.all[0]
 			if !yield(first.head, nil) {
 				return
@@ -158,6 +159,9 @@ func (s *sorter) sorted() iter.Seq2[change, error] {
 				heap.Fix(runs, 0)
 				err = spoolError(err)
 			}
+		}
+		if err == nil && missing > 0 { // A truncated run also ends with io.EOF.
+			err = spoolError(io.ErrUnexpectedEOF)
 		}
 		if err != nil {
 			yield(change{}, err)
