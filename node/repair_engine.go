@@ -49,7 +49,7 @@ func (r *replica) repairEngine(err error) bool {
 		return false
 	}
 	for _, other := range r.node.replicasOn(&r.opts) {
-		if other.snapshots.newestFull() < other.ledger.BaseID().Index && !other.hasPeers() {
+		if other.snapshots.newestFull() < other.ledger.BaseID().Index && !other.hasOtherVoter() {
 			return false
 		}
 	}
