@@ -26,6 +26,23 @@ import (
 type tightDisk struct {
 	fs.FS
 	tight atomic.Bool
+	// free, unless 0, is the reported free space, and snapshots fail at their end. attempts counts those.
+	free, attempts atomic.Uint64
+}
+
+func (d *tightDisk) Space(dir string) (free, total uint64, err error) {
+	if free := d.free.Load(); free != 0 {
+		return free, 2 * free, nil
+	}
+	return d.FS.Space(dir)
+}
+
+func (d *tightDisk) Rename(from, to string) error {
+	if d.free.Load() != 0 && filepath.Ext(to) == ".img" {
+		d.attempts.Add(1)
+		return fs.ErrNoSpace
+	}
+	return d.FS.Rename(from, to)
 }
 
 func (d *tightDisk) Create(name string) (fs.File, error) {
@@ -230,6 +247,52 @@ func TestAPeerGetsAFullSnapshotInPlaceOfACheckpoint(t *testing.T) {
 		c.keys = backedUp
 		c.start(0)
 		c.requireData(0)
+	})
+}
+
+func TestALeaderWithACheckpointDoesNotKeepFillingItsDisk(t *testing.T) {
+	withCheckpoints(t, nil, func(t *testing.T, c *checkpointCluster) {
+		c.stop(2)
+		c.fill(14)
+		c.disk.free.Store(200 << 10)
+		c.start(2)
+		time.Sleep(5 * time.Second)
+		require.Zero(t, c.disk.attempts.Load(), "the snapshot is known not to fit")
+
+		c.disk.free.Store(2 << 20)
+		time.Sleep(40 * time.Second)
+		require.InDelta(t, 5, c.disk.attempts.Load(), 1)
+		base := c.stores[0].Group().Ledger().BaseID().Index
+		c.fill(14)
+		require.Greater(t, c.stores[0].Group().Ledger().BaseID().Index, base, "trimmed during the pause")
+
+		c.disk.free.Store(0)
+		time.Sleep(5 * time.Second)
+		require.Equal(t, c.stores[0].Group().Applied(), c.stores[2].Group().Applied(), "more space ends the pause")
+	})
+}
+
+// A learner never sends a snapshot, so the repair would not end.
+func TestTheOnlyVoterWithACheckpointKeepsItsDamagedEngine(t *testing.T) {
+	withCheckpoints(t, nil, func(t *testing.T, c *checkpointCluster) {
+		c.disk.tight.Store(true)
+		for _, id := range []kv.NodeID{"n3", "n2"} {
+			_, err := c.stores[0].ChangeMembers(testContext(t), []kv.MemberChange{{Kind: kv.DemoteMember, ID: id}}, nil)
+			require.NoError(t, err)
+		}
+		c.stop(0)
+		c.opts[0].NodeOptions.Transport = c.network.Transport("n1")
+		s, err := kv.Open(c.opts[0])
+		require.NoError(t, err)
+		defer s.Close() // It reports the damage again.
+		time.Sleep(3 * time.Second)
+		tables := c.files(0, "engines/*.sst")
+		c.damageTables(0)
+		c.disk.tight.Store(false) // The full snapshot finds the damage.
+		time.Sleep(5 * time.Second)
+		require.Equal(t, tables, c.files(0, "engines/*.sst"))
+		_, err = s.Put(testContext(t), []byte("k"), nil)
+		require.ErrorContains(t, err, "is damaged")
 	})
 }
 

@@ -48,6 +48,7 @@ type snapshotState struct {
 	exports atomic.Int32
 	// notBefore is when the next snapshot may begin after one has failed, a raft.Monotonic, or 0.
 	notBefore atomic.Int64
+	space     snapshotSpace
 	// installing: a snapshot is being installed. The owner sets it, and the loop that ends the
 	// installation clears it.
 	installing atomic.Bool
@@ -387,6 +388,7 @@ func (m *snapshots) writeNext(k *snapshotInProgress) (more bool) {
 		if err != nil {
 			k.replica.repairEngine(err)
 			k.replica.snapshots.noteFailure(err)
+			k.replica.snapshots.space.noteFailure(err, clock.Monotonic())
 			m.endWriting(k)
 			return false
 		}
@@ -463,6 +465,7 @@ func (m *snapshots) snapshotDurable(k *snapshotInProgress) {
 		m.removeLargeSnapshots(r)
 	} else {
 		r.snapshots.wanted.Store(false)
+		r.snapshots.space = snapshotSpace{}
 	}
 	for i := range m.delayedReports { // the cores that wait for a snapshot are told at once
 		if d := &m.delayedReports[i]; d.sendFailed && d.replica == r {
@@ -479,6 +482,11 @@ func (m *snapshots) snapshotDurable(k *snapshotInProgress) {
 // snapshots loop.
 func (s *snapshotState) noteFailure(err error) {
 	s.log.Error("a snapshot could not be made; the log is kept", "err", err)
+	s.postpone()
+}
+
+// postpone is noteFailure without the log message.
+func (s *snapshotState) postpone() {
 	s.failed.Store(true)
 	s.notBefore.Store(int64(s.clock.Monotonic().Add(failurePause)))
 }
@@ -511,6 +519,11 @@ func (m *snapshots) startWriting(
 	}
 	if mayCheckpoint && m.checkpoint(k) {
 		m.inProgress = append(m.inProgress, k)
+		return
+	}
+	if !r.snapshots.space.admit(r, mayCheckpoint) {
+		r.snapshots.postpone()
+		m.endWriting(k)
 		return
 	}
 	var err error

@@ -1,0 +1,60 @@
+package node
+
+import (
+	"errors"
+	"time"
+
+	"github.com/ledgerkv/ledgerkv/raft"
+	"github.com/ledgerkv/ledgerkv/snapshot"
+)
+
+// maxSpacePause limits the pause after a full snapshot has filled the disk.
+const maxSpacePause = 5 * time.Minute
+
+// snapshotSpace keeps a replica that uses checkpoints from filling its disk again and again with a
+// full snapshot. It never delays a checkpoint. Snapshots loop.
+type snapshotSpace struct {
+	// free is the disk's free bytes when the last attempt began.
+	free uint64
+	// pause doubles with each attempt that fills the disk, and ends at retryAt.
+	pause   time.Duration
+	retryAt raft.Monotonic
+	// quietUntil is when the next refusal is logged, or 0.
+	quietUntil raft.Monotonic
+}
+
+// admit reports whether a full snapshot may begin, and logs why not. triedCheckpoint means that a
+// checkpoint could not be made in its place.
+func (s *snapshotSpace) admit(r *replica, triedCheckpoint bool) bool {
+	newest, _ := r.snapshots.store.Newest()
+	if !newest.Checkpoint {
+		return true
+	}
+	// A checkpoint's size is an estimate, so it must not prevent a snapshot that frees space.
+	neededToTrim := triedCheckpoint || !r.hasOtherVoter() || !r.opts.defaultKeepImages
+	freesSpace := neededToTrim || r.snapshots.shrinking.Load() != nil
+	free, total, err := r.node.Space()
+	tooLarge := err == nil && total > 0 && free < newest.Bytes && !freesSpace
+
+	now := r.node.opts.Clock.Monotonic()
+	gainedSpace := free-free/4 > s.free
+	pausing := s.pause != 0 && now < s.retryAt && !gainedSpace
+	if !tooLarge && !pausing || freesSpace && r.relieving() {
+		s.free = free
+		return true
+	}
+	if s.quietUntil == 0 || now >= s.quietUntil {
+		s.quietUntil = now.Add(time.Minute)
+		r.log.Error("no room for a full snapshot, which a peer that is far behind needs; free disk space, "+
+			"or transfer leadership to a node that has more", "estimated_bytes", newest.Bytes, "free_bytes", free)
+	}
+	return false
+}
+
+// noteFailure begins a pause if err means that a snapshot has filled the disk.
+func (s *snapshotSpace) noteFailure(err error, now raft.Monotonic) {
+	if errors.Is(err, snapshot.ErrNoSpace) {
+		s.pause = min(max(2*s.pause, failurePause), maxSpacePause)
+		s.retryAt = now.Add(s.pause)
+	}
+}
