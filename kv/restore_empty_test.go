@@ -410,3 +410,28 @@ func TestAProgramRestoresMoreOftenThanItsLineageIsLong(t *testing.T) {
 		requireNoInterim(t, storage)
 	})
 }
+
+func TestEveryNodeNamesTheSettingThatHoldsUpARestore(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		storage := archive.Dir(t.TempDir())
+		var replaced kv.NodeID
+		c := kvtest.NewWith(t, 3, kvtest.Options{Configure: func(i int, opts *kv.HostOptions) {
+			opts.Archive = kv.ArchiveOptions{Storage: storage, RestoreIfEmpty: true}
+			if i == 2 && replaced != "" {
+				for _, peer := range opts.Node.Peers {
+					opts.Node.Seeds = append(opts.Node.Seeds, peer.Address)
+				}
+				opts.Node.Listen = opts.Node.Peers[i].Address
+				opts.Node.Peers = nil
+				opts.Node.Replace = replaced
+			}
+		}})
+		replaced = "lost"
+		restoring := selfRestoring{Cluster: c, t: t}
+		restoring.loseAllDisks()
+		for i := range c.Size() {
+			require.ErrorContains(t, c.Host(i).WaitJoined(restoring.within(5*time.Second)), "without join, replace")
+		}
+	})
+}

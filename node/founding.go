@@ -169,11 +169,12 @@ func (j *joiner) meetFounders(answers []joinAnswer) {
 func (j *joiner) foundWithSeeds(ctx context.Context, asked []string, answers []joinAnswer) error {
 	n := j.node
 	n.join.found.Store(nil)
+	if i := slices.IndexFunc(answers, func(a joinAnswer) bool { return a.Seed == nil }); i >= 0 {
+		return fmt.Errorf("the node at %s is empty, but is not set up to found a cluster with its seeds; "+
+			"to found or restore one, start it with seeds, and without join, replace or peers", asked[i])
+	}
 	var founders raft.Configuration
 	for i, a := range answers {
-		if a.Seed == nil {
-			return fmt.Errorf("the node at %s is empty, but is not set up to found a cluster with its seeds", asked[i])
-		}
 		if a.Seed.Restores != n.restoresFrom() {
 			return fmt.Errorf("the node at %s differs in whether it restores an empty cluster, or in its ClusterID", asked[i])
 		}
