@@ -43,7 +43,7 @@ type Options struct {
 	// Join makes a new node wait until it is added to a running cluster. To add the node, call
 	// Store.ChangeMembers on any member. With Join, Peers may be empty if Listen is set.
 	Join bool
-	// Seeds are the peer addresses (see Listen) of some nodes, and can be the same on every node forever.
+	// Seeds are the peer addresses (see Listen) of some nodes, and can be the same on every node.
 	// An empty node asks them all. If they have a cluster, it joins as a voter; see Host.WaitJoined. If
 	// they are all empty and have the same Seeds, they found a cluster, unless Peers, Join, Replace or
 	// ClusterID is set. A node in Peers founds that cluster once all seeds have answered and are empty.
