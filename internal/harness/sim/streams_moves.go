@@ -109,6 +109,9 @@ func (w *World) outgrowStreams() error {
 		kvmachine.StreamTotals(w.streams.machine).Bytes > sparseTotal {
 		return nil
 	}
+	if err := w.removeLostMembers(); err != nil {
+		return err
+	}
 	hosts := w.healthy()
 	if err := w.awaitTrim(hosts, w.streams.oldestRetained()); err != nil {
 		return err
@@ -117,4 +120,32 @@ func (w *World) outgrowStreams() error {
 		return err
 	}
 	return w.compareStreams(w.members(kvAt))
+}
+
+// removeLostMembers does what an operator must do if the store's format is too low for moves, because
+// raising it needs all members.
+func (w *World) removeLostMembers() error {
+	if w.laws.formatAt(kvAt, raft.Index(len(w.laws.committed[kvAt]))) >= kvmachine.FormatMoves {
+		return nil
+	}
+	for _, l := range w.hosts {
+		if l.isHealthy() || !w.laws.members[kvAt].named(l.id) {
+			continue
+		}
+		x := &memberRequest{at: kvAt, changes: []raft.MemberChange{{Kind: raft.RemoveMember, ID: l.id}}, force: true}
+		w.memberRequests = append(w.memberRequests, x)
+		next := w.Now()
+		removed := func() bool {
+			_, member := w.laws.members[kvAt].last().Configuration.Member(l.id)
+			if member && w.Now() >= next && !w.changeSucceeded(x) {
+				next = w.Now() + pollEvery
+				w.submitMemberRequest(x)
+			}
+			return !member
+		}
+		if err := w.run(fmt.Sprintf("the removal of %s", l.id), convergeWithin, removed); err != nil {
+			return err
+		}
+	}
+	return nil
 }
