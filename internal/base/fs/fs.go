@@ -35,10 +35,11 @@ func ReadFile(fsys FS, name string) ([]byte, error) {
 		return nil, err
 	}
 	buf := make([]byte, size)
-	if _, err := f.ReadAt(buf, 0); err != nil && err != io.EOF {
+	n, err := f.ReadAt(buf, 0)
+	if err != nil && err != io.EOF {
 		return nil, err
 	}
-	return buf, nil
+	return buf[:n], nil
 }
 
 // WriteFileAtomic replaces the contents of name with data, or leaves the file unchanged. It writes
