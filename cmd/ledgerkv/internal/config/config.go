@@ -236,7 +236,7 @@ type Group struct {
 	TrimAnyAgeFrom float64 `json:"trim_any_age_from,omitempty"`
 	// Stores only. The store takes a snapshot once its log has grown by this many bytes since the
 	// last snapshot. If the last snapshot is larger than this value, the log must grow by that
-	// snapshot's size. Default: 256 MiB.
+	// snapshot's size. A checkpoint counts with at most `keep_bytes`. Default: 256 MiB.
 	SnapshotBytes uint64 `json:"snapshot_every_bytes,omitempty" unit:"bytes"`
 	// Stores only. Also takes a snapshot when this many entries have been applied since the last
 	// snapshot. Default: off.
