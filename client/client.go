@@ -23,6 +23,7 @@ type remoteDB = txscope.Remote
 
 // Client is a connection to a cluster. It is safe for concurrent use.
 type Client struct {
+	//lint:ignore U1000 txscope finds the mark by its method.
 	remoteDB
 	opts Options
 	// ctx is canceled when the client is closed.

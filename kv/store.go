@@ -48,6 +48,7 @@ import (
 // If no majority of the voters is reachable, a write can block until ctx is done, so give ctx a
 // deadline.
 type Store struct {
+	//lint:ignore U1000 txscope finds the mark by its method.
 	embeddedDB
 	replica    replica
 	group      *node.Group
