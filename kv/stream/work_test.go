@@ -488,6 +488,26 @@ func TestWorkFitsTheSmallestEntries(t *testing.T) {
 	})
 }
 
+func TestWorkLeavesRoomBesideItsClaims(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		small := func(_ int, o *kv.HostOptions) { o.Groups[0].SegmentSize = 64 << 10 }
+		f := fixture{t, t.Context(), kvtest.NewWith(t, 1, kvtest.Options{Configure: small}).Store(0)}
+		for i := range 6 {
+			f.enqueue(200*i, 200*(i+1))
+		}
+		f.work(stream.WorkOptions{Concurrency: 1200, MaxAttempts: 1}, func(_ context.Context, job intJob) error {
+			time.Sleep(100 * time.Millisecond)
+			if job.Value == 0 {
+				return errors.New(strings.Repeat("e", 5000))
+			}
+			time.Sleep(100 * time.Millisecond)
+			return nil
+		})
+		f.await(caughtUp)
+		require.Len(f, f.deadJobs(), 1)
+	})
+}
+
 func TestWorkGetsThroughAFullQuota(t *testing.T) {
 	for _, quota := range []access.Quota{{MaxKeys: 60}, {MaxKeys: 61}, {MaxBytes: 11_000}} {
 		embedded(t, func(f fixture) {

@@ -88,6 +88,7 @@ func (s *scheduler) makeReady(j *job) {
 
 // assign gives the ready jobs to the executors that have room.
 func (s *scheduler) assign() {
+	s.atMaxClaims = false
 	if slices.ContainsFunc(s.gone, func(j *job) bool { return j.owner != nil }) {
 		return // A message is running whose key is unknown.
 	}
@@ -148,7 +149,8 @@ func (s *scheduler) choose(j *job, reserved *member) *member {
 			best = m
 		}
 	}
-	if claims >= max(32, s.maxBytes/2/claimBytes) { // All lists have to fit into one round.
+	if claims >= s.maxClaims() {
+		s.atMaxClaims = best != nil || failedOn != nil
 		return nil
 	}
 	return cmp.Or(best, failedOn)

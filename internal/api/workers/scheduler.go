@@ -41,6 +41,9 @@ type term struct {
 	clock   storeClock
 	// maxBytes shrinks if the store has a low limit on the size of an entry.
 	maxBytes int
+	// entryBytes is an entry size that the store is known to accept. No larger one is tried before probeAfter.
+	entryBytes int
+	probeAfter time.Time
 	// overQuota is set until quotaUntil. Afterwards maxParts, the limit of round.bodies, grows again.
 	overQuota  error
 	quotaUntil time.Time
@@ -82,13 +85,15 @@ type scheduler struct {
 
 	ready   readyJobs
 	members []*member
+	// atMaxClaims is set if only maxClaims keeps a ready job from an executor.
+	atMaxClaims bool
 	// acks has the claims that were acknowledged by a handler's transaction.
 	acks map[uint64]bool
 }
 
 // schedule runs schedulers until the instance is no longer elected, or an error is permanent.
 func schedule(ctx context.Context, config *Config, elected model.Compare) error {
-	t := &term{Config: config, elected: elected, maxBytes: roundBytes, maxParts: roundOps}
+	t := &term{Config: config, elected: elected, maxBytes: roundBytes, entryBytes: smallestEntry, maxParts: roundOps}
 	for failures := 0; ; failures++ {
 		began := time.Now()
 		s := &scheduler{term: t, round: newRound(), dueFrom: t.Keys.key(dueDir),
@@ -211,6 +216,9 @@ func (s *scheduler) turn(ctx context.Context) error {
 	s.admit()
 	passed, gap := s.passGap()
 	s.assign()
+	for s.atMaxClaims && s.probeEntrySize(ctx) {
+		s.assign()
+	}
 	s.parkEarly()
 	s.parkBlocked()
 	s.keepReserve()
