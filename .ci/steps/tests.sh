@@ -66,7 +66,8 @@ step_race() {
 	omitted+='|cmd/ledgerkv/internal/(cli|config|script|tracing|units)'
 	if [ -z "$long" ]; then
 		omitted+='|cmd|examples|kv/etcd|kv/archive/remote|internal/harness|statemachine/smtest'
-		skip+='|PowerCut|FlipEveryByte|NoFailedIO|Rejoin|Successor|Recover|Founding|Trial'
+		omitted+='|internal/api/rowcodec|internal/base/(msgpackscan|text|wire)|internal/store/streamindex'
+		skip+='|PowerCut|FlipEveryByte|NoFailedIO|Rejoin|Successor|Recover|Founding|Trial|Restor|Checkpoint'
 		shuffle=1
 	fi
 	packages=$(go list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' work |
