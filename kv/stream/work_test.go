@@ -495,16 +495,20 @@ func TestWorkLeavesRoomBesideItsClaims(t *testing.T) {
 		for i := range 6 {
 			f.enqueue(200*i, 200*(i+1))
 		}
+		release := time.Now().Add(20 * time.Second)
 		f.work(stream.WorkOptions{Concurrency: 1200, MaxAttempts: 1}, func(_ context.Context, job intJob) error {
 			time.Sleep(100 * time.Millisecond)
 			if job.Value == 0 {
 				return errors.New(strings.Repeat("e", 5000))
 			}
-			time.Sleep(100 * time.Millisecond)
+			time.Sleep(time.Until(release))
 			return nil
 		})
+		time.Sleep(10 * time.Second)
+		dead := f.deadJobs()
+		time.Sleep(time.Until(release))
 		f.await(caughtUp)
-		require.Len(f, f.deadJobs(), 1)
+		require.Len(f, dead, 1, "while the other handlers run")
 	})
 }
 
