@@ -57,6 +57,9 @@ func (w *World) checkPauses(hosts []*host, l *host, asked, granted time.Duration
 		return err
 	}
 	entries := int(group.Applied() - first)
+	if w.streams != nil { // A snapshot can start a move, which has nothing to do with the lease.
+		entries -= w.streams.log.countMoves(first, group.Applied())
+	}
 	if err := w.outliveTTL(hosts, longLease+1, model.MinLeaseTTL); err != nil {
 		return err
 	}

@@ -38,6 +38,20 @@ func (l modelLog) at(pos raft.Position) *statemachine.Entry {
 	return &l[max(sort.Search(len(l), func(i int) bool { return l[i].Position > pos }), 1)-1]
 }
 
+// countMoves returns the number of copy and move entries after one index, up to another.
+func (l modelLog) countMoves(after, upTo raft.Index) (n int) {
+	const commandAt, copyCommand, moveCommand = 8, 25, 26 // See docs/internals/format/commands.md.
+	for _, e := range l {
+		if e.Index <= after || e.Index > upTo || len(e.Body) <= commandAt {
+			continue
+		}
+		if command := e.Body[commandAt]; command == copyCommand || command == moveCommand {
+			n++
+		}
+	}
+	return n
+}
+
 func (modelLog) Peek([]byte, raft.Position) bool { return false }
 
 func (l modelLog) ReadAt(pos raft.Position, length int) ([]byte, error) {
