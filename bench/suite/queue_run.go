@@ -51,10 +51,7 @@ func onQueue(
 		defer fail(nil)
 		q := &queueRun{cell: c, point: p, cluster: cluster, queue: queue, body: make([]byte, smallValue), fail: fail}
 		_, _ = rand.NewChaCha8([32]byte{}).Read(q.body) // It never fails.
-		err = c.profile(p, "", func() (err error) {
-			m, err = measure(q, ctx)
-			return err
-		})
+		m, err = measure(q, ctx)
 		return m, cmp.Or(context.Cause(ctx), err)
 	}
 }
@@ -110,6 +107,15 @@ func (q *queueRun) drain(ctx context.Context, before uint64, window time.Duratio
 	return m, err
 }
 
+// drainForWindow is the part of a workload that is measured and profiled.
+func (q *queueRun) drainForWindow(ctx context.Context, before uint64) (m load.Measure, err error) {
+	err = q.profile(q.point, "", func() error {
+		m, err = q.drain(ctx, before, q.Window)
+		return err
+	})
+	return m, err
+}
+
 func (q *queueRun) slowHandlers(ctx context.Context) (load.Measure, error) {
 	enough := idealRate(q.point.Workers) * (q.WarmUp + q.Window + time.Second).Seconds()
 	if err := q.fill(ctx, int(enough), stepTimeout); err != nil {
@@ -121,7 +127,7 @@ func (q *queueRun) slowHandlers(ctx context.Context) (load.Measure, error) {
 	if err != nil {
 		return load.Measure{}, err
 	}
-	return q.drain(ctx, before, q.Window)
+	return q.drainForWindow(ctx, before)
 }
 
 // emptyHandlers measures from the first call of a handler. A warm-up could use up the messages.
@@ -137,7 +143,7 @@ func (q *queueRun) emptyHandlers(ctx context.Context) (load.Measure, error) {
 	defer started()
 	defer q.startWorkers(ctx, sync.OnceFunc(started))()
 	<-starting.Done()
-	m, err := q.drain(ctx, before, q.Window)
+	m, err := q.drainForWindow(ctx, before)
 	if resident, ok := load.ResidentMemory(); ok {
 		m.Values = map[string]float64{string(report.Resident): float64(resident)}
 	}
@@ -179,7 +185,7 @@ func (q *queueRun) setAside(ctx context.Context) error {
 	return err
 }
 
-func (q *queueRun) idle(ctx context.Context) (load.Measure, error) {
+func (q *queueRun) idle(ctx context.Context) (m load.Measure, err error) {
 	ready := make(chan struct{}, q.point.Size)
 	defer q.background(ctx, cap(ready), func(ctx context.Context, number int) error {
 		return q.queue.(load.WaitingQueue).Idle(ctx, number, sync.OnceFunc(func() { ready <- struct{}{} }))
@@ -193,10 +199,14 @@ func (q *queueRun) idle(ctx context.Context) (load.Measure, error) {
 	}
 	load.ResidentMemory() // Otherwise the garbage of the start is collected in the window.
 	rest(ctx, max(q.WarmUp, idleSettle))
-	used := load.Meter(q.cluster, q.Dir)
-	began := time.Now()
-	rest(ctx, q.Window)
-	return load.Measure{Began: began, Window: time.Since(began), Usage: used()}, nil
+	err = q.profile(q.point, "", func() error {
+		used := load.Meter(q.cluster, q.Dir)
+		began := time.Now()
+		rest(ctx, q.Window)
+		m = load.Measure{Began: began, Window: time.Since(began), Usage: used()}
+		return nil
+	})
+	return m, err
 }
 
 // rest waits for d, or until ctx ends.
