@@ -102,6 +102,9 @@ func pebbleOptions(o Options, fs vfs.FS, logger pebble.Logger, listener *pebble.
 	}
 	p.MaxOpenFiles = tableFiles()
 	p.CompactionConcurrencyRange = func() (lower, upper int) { return 1, 1 }
+	// A flushed table spans most keys, so compacting it early rewrites up to 40 times its size. At the
+	// default of 0.1, the deletes of a busy stream cause that after almost every flush.
+	setOption(&p.Experimental.TombstoneDenseCompactionThreshold, 0.5)
 	// The first levels have tables of 2 and 4 MiB by default. Larger ones need fewer syncs, and a run of
 	// lookups opens fewer of them. Each further level doubles the size.
 	for i := range 3 {
@@ -111,4 +114,15 @@ func pebbleOptions(o Options, fs vfs.FS, logger pebble.Logger, listener *pebble.
 		p.Levels[i].FilterPolicy = bloom.FilterPolicy(10)
 	}
 	return p
+}
+
+// setOption sets an option that is a value or a function, depending on the version of Pebble. For an
+// unknown type, Pebble keeps its default.
+func setOption[T any](option any, value T) {
+	switch option := option.(type) {
+	case *T:
+		*option = value
+	case *func() T:
+		*option = func() T { return value }
+	}
 }

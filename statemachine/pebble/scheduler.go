@@ -21,16 +21,8 @@ type scheduler struct {
 	stopped bool
 }
 
-// install sets Pebble's option CompactionScheduler, whose type depends on the version of Pebble. For
-// an unknown type, Pebble keeps its default.
-func (s *scheduler) install(option any) {
-	switch option := option.(type) {
-	case *pebble.CompactionScheduler:
-		*option = s
-	case *func() pebble.CompactionScheduler:
-		*option = func() pebble.CompactionScheduler { return s }
-	}
-}
+// install sets Pebble's option CompactionScheduler.
+func (s *scheduler) install(option any) { setOption[pebble.CompactionScheduler](option, s) }
 
 func (s *scheduler) Register(_ int, db pebble.DBForCompaction) { s.db = db }
 
