@@ -3,10 +3,11 @@ package client
 import (
 	"context"
 	"errors"
-	"math/rand/v2"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/retry"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
+	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -24,17 +25,25 @@ func (c *Client) ReadStream(ctx context.Context, name string, opts StreamReadOpt
 		return StreamPage{}, err
 	}
 	// A node that waits must not look like a slow one, nor use up the time for retries.
-	longest := min(rpc.MaxStreamWait, c.opts.AttemptTimeout/2, c.opts.RetryTimeout/2)
+	briefly := min(briefWait, c.opts.AttemptTimeout/2, c.opts.RetryTimeout/2)
 	args := rpc.ReadStreamArgs{Stream: name, StreamReadOptions: opts, AnyReplica: c.opts.ReadFrom == Any}
-	for began, left := time.Now(), opts.Wait; ; {
-		if left > 0 {
-			args.Wait = max(min(left, untilRenewal(longest)), time.Millisecond) // the unit on the wire
+	began := time.Now()
+	limitWait := func(limit time.Duration) {
+		if opts.Wait > 0 {
+			args.Wait = max(min(opts.Wait-time.Since(began), limit), time.Millisecond) // the unit on the wire
 		}
+	}
+	for idle := false; ; idle = true {
 		var page rpc.StreamPage
-		if err := c.do(ctx, c.newRead(args.Level, rpc.VerbReadStream, &args, &page)); err != nil {
-			return StreamPage{}, streamsUnknownToNode(err)
+		read := c.newRead(args.Level, rpc.VerbReadStream, &args, &page)
+		limitWait(rpc.MaxStreamWait)
+		if !idle || !c.awaitMessages(ctx, read, args.Wait) {
+			limitWait(briefly)
+			if err := c.do(ctx, read); err != nil {
+				return StreamPage{}, streamsUnknownToNode(err)
+			}
 		}
-		if left = opts.Wait - time.Since(began); len(page.Messages) > 0 || left <= 0 {
+		if len(page.Messages) > 0 || time.Since(began) >= opts.Wait {
 			return StreamPage(page), nil
 		}
 		// The next request continues this read, in the same generation and from a state at least as
@@ -44,14 +53,32 @@ func (c *Client) ReadStream(ctx context.Context, name string, opts StreamReadOpt
 	}
 }
 
-// renewalPhase keeps different processes from renewing their waits at the same moment.
-var renewalPhase = rand.N(rpc.MaxStreamWait)
+// briefWait is the longest wait of a read that is retried and hedged like any other.
+const briefWait = 2 * time.Second
 
-// untilRenewal returns how long a request should wait, at most period. The waiting reads of a process
-// end together, so that their renewals share system calls.
-func untilRenewal(period time.Duration) time.Duration {
-	elapsed := (time.Duration(time.Now().UnixNano()) + renewalPhase) % max(period, 1)
-	return period - elapsed.Truncate(time.Millisecond)
+// awaitMessages lets a read of an idle stream wait at one node for as long as that node is alive. It
+// reports whether the read was served. Otherwise, an ordinary read finds another node or the error.
+func (c *Client) awaitMessages(ctx context.Context, r request, wait time.Duration) bool {
+	call := retry.Call{Request: r.Request}
+	e := c.target(&call)
+	if e == nil {
+		return false
+	}
+	conn := e.usable()
+	if conn == nil {
+		return false
+	}
+	refresh := func() error {
+		c.refreshMembersForStream(e)
+		return nil
+	}
+	err := fault.Guard(ctx, refreshInterval, refresh, func(ctx context.Context) error {
+		timeouts := rpc.Timeouts{Silence: c.opts.AttemptTimeout, Total: wait + c.opts.AttemptTimeout}
+		group := rpc.Target{Name: r.Group, ID: c.storeID.Load()}
+		return conn.AwaitAt(ctx, timeouts, false, group, r.verb, r.args, r.result)
+	})
+	_, err = c.nextStep(&call, e, err)
+	return err == nil
 }
 
 // Streams returns a page of the store's streams, sorted by name. Rights on keys also apply to

@@ -37,6 +37,8 @@ type Server struct {
 	profiles chan struct{}
 	// watches holds the watches of all clients.
 	watches watches
+	// waitingReads is a set of *waitingRead.
+	waitingReads sync.Map
 	// ctx is canceled when the server stops, which ends all waits for a log to grow.
 	ctx   context.Context
 	stop  context.CancelFunc

@@ -1,10 +1,12 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"errors"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/budget"
+	"github.com/ledgerkv/ledgerkv/internal/api/rights"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/internal/serve/service"
 	"github.com/ledgerkv/ledgerkv/kv"
@@ -42,14 +44,35 @@ func (h handler) awaitMessages(
 		return model.StreamPage{}, err
 	}
 	r.Waited = true
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	defer context.AfterFunc(h.accepting, cancel)()
-	page, err := g.Store.ReadStream(ctx, stream, opts)
-	if err != nil && h.accepting.Err() != nil {
-		err = kv.ErrClosed
+	waiting, end := context.WithCancelCause(ctx)
+	defer end(nil)
+	defer context.AfterFunc(h.accepting, func() { end(kv.ErrClosed) })()
+	w := &waitingRead{group: g, permission: h.svc.Stream(r), end: end}
+	h.waitingReads.Store(w, nil)
+	defer h.waitingReads.Delete(w)
+	page, err := g.Store.ReadStream(waiting, stream, opts)
+	if err != nil {
+		err = cmp.Or(context.Cause(waiting), err)
 	}
 	return page, err
+}
+
+// waitingRead is a read that waits for messages.
+type waitingRead struct {
+	group      service.Group
+	permission *rights.Stream
+	end        context.CancelCauseFunc
+}
+
+// checkWaitingReads ends the reads that are no longer allowed, or have to continue at another node.
+func (s *Server) checkWaitingReads() {
+	for key := range s.waitingReads.Range {
+		w := key.(*waitingRead)
+		_, gone := s.stateOf(w.group)
+		if err := cmp.Or(gone, w.group.Replica.KeepingUp(), w.permission.Check()); err != nil {
+			w.end(err)
+		}
+	}
 }
 
 func listStreams(ctx context.Context, store *kv.Store, args *rpc.StreamsArgs) (rpc.Message, error) {

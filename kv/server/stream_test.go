@@ -3,6 +3,7 @@ package server_test
 import (
 	"context"
 	"fmt"
+	"regexp"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -17,9 +18,9 @@ import (
 
 func doing(ops ...model.Op) *rpc.TxnArgs { return &rpc.TxnArgs{Txn: model.Do(ops...)} }
 
-// awaitingAt is a read of the stream a/s that would wait for an hour.
+// awaitingAt is a read of the stream a/s that would wait for a day.
 func awaitingAt(offset uint64) *rpc.ReadStreamArgs {
-	opts := model.StreamReadOptions{Offset: offset, Wait: time.Hour}
+	opts := model.StreamReadOptions{Offset: offset, Wait: 24 * time.Hour}
 	return &rpc.ReadStreamArgs{Stream: "a/s", StreamReadOptions: opts}
 }
 
@@ -27,7 +28,7 @@ func awaitingAt(offset uint64) *rpc.ReadStreamArgs {
 func (c *testCluster) beginRead(n *testNode, args *rpc.ReadStreamArgs) <-chan error {
 	ctx, ended := c.context(), make(chan error, 1)
 	go func() { ended <- n.conn.Call(ctx, "kv", rpc.VerbReadStream, args, &rpc.StreamPage{}) }()
-	time.Sleep(rpc.MaxStreamWait / 10)
+	time.Sleep(200 * time.Millisecond)
 	synctest.Wait()
 	return ended
 }
@@ -111,14 +112,16 @@ func TestAWaitForMessagesIsBounded(t *testing.T) {
 		c := newCluster(t, 1)
 		n := c.nodes[0]
 		began := time.Now()
-		require.Empty(t, call[rpc.StreamPage](c, n, "kv", rpc.VerbReadStream, awaitingAt(0)).Messages)
-		require.InDelta(t, rpc.MaxStreamWait, time.Since(began), float64(rpc.MaxStreamWait/4))
+		var empty rpc.StreamPage
+		require.NoError(t, n.conn.Call(t.Context(), "kv", rpc.VerbReadStream, awaitingAt(0), &empty))
+		require.Empty(t, empty.Messages)
+		require.InDelta(t, rpc.MaxStreamWait, time.Since(began), float64(time.Second/2))
 
 		began = time.Now()
 		page, err := c.Client().ReadStream(c.context(), "a/s", model.StreamReadOptions{Wait: 5 * time.Second})
 		require.NoError(t, err)
 		require.Empty(t, page.Messages)
-		require.InDelta(t, 5*time.Second, time.Since(began), float64(rpc.MaxStreamWait/4))
+		require.InDelta(t, 5*time.Second, time.Since(began), float64(time.Second/2))
 
 		ended := c.beginRead(n, awaitingAt(0))
 		_, _, metrics := fetch(t, n, "/metrics")
@@ -145,6 +148,43 @@ func TestAWaitingReaderLosesItsRight(t *testing.T) {
 	})
 }
 
+func TestAnIdleReaderDoesNotPoll(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1)
+		remote := c.Client()
+		ended := make(chan error, 1)
+		go func() {
+			_, err := remote.ReadStream(t.Context(), "s", model.StreamReadOptions{Wait: time.Hour})
+			ended <- err
+		}()
+		time.Sleep(3 * time.Minute)
+		_, _, metrics := fetch(t, c.nodes[0], "/metrics")
+		answered := regexp.MustCompile(`(?m)^ledgerkv_requests_total{verb="read stream",code="ok"} (\d+)$`)
+		require.Equal(t, "1", answered.FindStringSubmatch(metrics)[1])
+
+		_, err := c.Store(0).Stream("s").Append(c.context(), nil)
+		require.NoError(t, err)
+		time.Sleep(100 * time.Millisecond)
+		require.Len(t, ended, 1)
+		require.NoError(t, <-ended)
+	})
+}
+
+func TestAnIdleReaderLearnsThatItHasLostItsRight(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1)
+		root, alice := c.addUsers(c.nodes[0], "read kv:a/*")
+		ended := c.beginRead(alice, awaitingAt(0))
+		call[rpc.ChangeAccessResult](c, root, "kv", rpc.VerbChangeAccess,
+			toAccess(access.SetUser(access.User{Name: "alice"})))
+		time.Sleep(3 * time.Second)
+		require.Len(t, ended, 1)
+		require.ErrorContains(t, <-ended, `the user alice may not read the stream "a/s"`)
+	})
+}
+
 func TestQuotasCoverStreams(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -167,14 +207,16 @@ func TestQuotasCoverStreams(t *testing.T) {
 		for range most {
 			go func() { ended <- alice.conn.Call(ctx, "kv", rpc.VerbReadStream, awaitingAt(1), &rpc.StreamPage{}) }()
 		}
-		time.Sleep(rpc.MaxStreamWait / 10)
+		time.Sleep(200 * time.Millisecond)
 		require.Equal(t, rpc.CodeQuota, refused(c, alice, "kv", rpc.VerbReadStream, awaitingAt(1)).Code)
 		require.Len(t, call[rpc.StreamPage](c, alice, "kv", rpc.VerbReadStream, awaitingAt(0)).Messages, 1)
 		call[rpc.TxnResult](c, root, "kv", rpc.VerbTxn, doing(model.Append("a/s", nil)))
 		for range most {
 			require.NoError(t, <-ended)
 		}
-		require.Empty(t, call[rpc.StreamPage](c, alice, "kv", rpc.VerbReadStream, awaitingAt(2)).Messages)
+		brief := awaitingAt(2)
+		brief.Wait = time.Second
+		require.Empty(t, call[rpc.StreamPage](c, alice, "kv", rpc.VerbReadStream, brief).Messages)
 	})
 }
 

@@ -301,9 +301,9 @@ func (w *remoteWatch) endTurn(more bool, err error) {
 	}
 }
 
-// monitorWatches ends the watches on replicas that don't keep up, so that their clients continue at
-// another node. It also reports progress: otherwise a watch that has had no event for long could not
-// continue elsewhere, as the history would begin after its revision.
+// monitorWatches ends the watches and waiting reads on replicas that don't keep up, so that their clients
+// continue at another node. It also reports progress: otherwise a watch that has had no event for long
+// could not continue elsewhere, as the history would begin after its revision.
 func (s *Server) monitorWatches() {
 	ticker := time.NewTicker(s.opts.QuietInterval)
 	defer ticker.Stop()
@@ -320,6 +320,7 @@ func (s *Server) monitorWatches() {
 			continue
 		case <-ticker.C:
 		}
+		s.checkWaitingReads()
 		cut := map[*served]error{}
 		half := map[*served]kv.Revision{} // the middle of the history
 		for _, g := range s.all() {

@@ -7,8 +7,8 @@ import (
 )
 
 // MaxStreamWait is the longest that a node lets one VerbReadStream wait. A client that wants to wait
-// longer asks again, so that its rights and the node's health are checked again.
-const MaxStreamWait = 2 * time.Second
+// longer asks again. Older nodes answer after 2 s.
+const MaxStreamWait = time.Hour
 
 // ReadStreamArgs reads a page of a store's stream. AnyReplica is as in GetArgs.
 type ReadStreamArgs struct {
