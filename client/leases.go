@@ -1,5 +1,7 @@
 package client
 
+//lint:file-ignore SA1019 The lease helpers of package model are exported for this file.
+
 import (
 	"context"
 	"errors"

@@ -95,6 +95,7 @@ func (o HostOptions) Validate() error {
 	if !o.lenient {
 		p = append(p, o.validateMembers())
 	}
+	//lint:ignore SA1019 A Host refuses this option.
 	if o.Node.Manual {
 		p.addf("Options.NodeOptions.Manual or HostOptions.Node.Manual is set: use node.Open and AttachWith")
 	}

@@ -86,6 +86,8 @@ func (m *knownNodes) needsRedial(id raft.NodeID) bool {
 // StartInvite starts connecting to a node that you intend to add to groups. Unlike [Node.Invite],
 // it does not wait for a response. Call [Node.Met] with the same id to learn whether the invited
 // node has responded.
+//
+// Deprecated: It is exported only for LedgerKV's simulator. Use [Node.Invite].
 func (n *Node) StartInvite(id NodeID, address string) error {
 	if err := id.Validate(); err != nil {
 		return err

@@ -14,14 +14,20 @@ import (
 // Woken returns the number of the node's event loops that have been woken since their last call of
 // [Loop.Turn]. Without Options.Manual, Woken returns 0. The count can include loops that
 // [Node.Loops] no longer returns because their peer was removed.
+//
+// Deprecated: It is exported only for LedgerKV's simulator. Test with package kv/kvtest.
 func (n *Node) Woken() int { return int(n.woken.Load()) }
 
 // Ready reports whether the loop may have work to do: that is, whether it has been woken since the
 // last call of [Loop.Turn] began.
+//
+// Deprecated: It is exported only for LedgerKV's simulator. Test with package kv/kvtest.
 func (l *Loop) Ready() bool { return len(l.wake) > 0 }
 
 // Turn does a bounded amount of the loop's pending work, and reports whether work remains. Turn is
 // safe to call when there is no work.
+//
+// Deprecated: It is exported only for LedgerKV's simulator. Test with package kv/kvtest.
 func (l *Loop) Turn() bool {
 	select {
 	case <-l.wake:
@@ -38,6 +44,8 @@ func (l *Loop) Turn() bool {
 // Met returns the UUID of the given peer's data directory, or the zero UUID if this node does not
 // know it. The second result reports whether this node has an open connection to that peer, for
 // example after [Node.StartInvite].
+//
+// Deprecated: It is exported only for LedgerKV's simulator. Use [Node.Invite].
 func (n *Node) Met(id NodeID) (UUID, bool) {
 	n.knownNodes.mu.Lock()
 	defer n.knownNodes.mu.Unlock()
@@ -48,6 +56,8 @@ func (n *Node) Met(id NodeID) (UUID, bool) {
 // StartTransfer starts transferring the group's leadership to another voter. Unlike
 // [Group.Transfer], it does not wait. Identify the voter by its [Node.ID], which can differ from
 // its Options.ID. Use [Group.Role] to see whether leadership has moved.
+//
+// Deprecated: It is exported only for LedgerKV's simulator. Use [Group.Transfer].
 func (g *Group) StartTransfer(to NodeID) error {
 	if err := g.usable(); err != nil {
 		return err
@@ -62,6 +72,8 @@ func (g *Group) StartTransfer(to NodeID) error {
 
 // Poll returns the outcome of the membership change. The second result, known, is false while the
 // change is in progress. Do not call Poll again once it has returned the outcome. It never blocks.
+//
+// Deprecated: It is exported only for LedgerKV's simulator. Use [PendingChange.Wait].
 func (p *PendingChange) Poll() (entry raft.ConfigurationEntry, known bool, err error) {
 	if p.forwarded != nil {
 		out, known, err := p.forwarded.Poll()
@@ -79,6 +91,8 @@ func (p *PendingChange) Poll() (entry raft.ConfigurationEntry, known bool, err e
 // JoinRound sends one round of join requests to Options.Seeds and to the members that this node
 // knows. Joining takes several rounds. A test harness calls it instead of [Node.StartJoin]. It does
 // nothing if the node has already joined.
+//
+// Deprecated: It is exported only for LedgerKV's simulator. Use [Node.StartJoin].
 func (n *Node) JoinRound() {
 	if j := n.join.joiner; j != nil && (!j.begin() || j.round(context.Background())) {
 		n.join.joiner = nil
@@ -88,12 +102,16 @@ func (n *Node) JoinRound() {
 // SubmitChangeAnywhere starts a change of the group's membership without waiting. Unlike
 // [Group.SubmitChange], it works on any member. It sends the change to the currently known leader,
 // and does not retry.
+//
+// Deprecated: It is exported only for LedgerKV's simulator. Use [Group.ChangeMembers].
 func (g *Group) SubmitChangeAnywhere(changes []MemberChange, seen *raft.EntryID) (*PendingChange, error) {
 	return g.submitChangeAnywhere(changeRequest{changes: changes, seen: cloneID(seen)}, 0)
 }
 
 // SubmitFormat starts raising the group's entry format. Unlike [Group.RaiseFormat], it works only
 // on the leader, needs a nonzero format, and does not wait.
+//
+// Deprecated: It is exported only for LedgerKV's simulator. Use [Group.RaiseFormat].
 func (g *Group) SubmitFormat(to uint32) (*Pending, error) {
 	if err := g.usable(); err != nil {
 		return nil, err

@@ -376,6 +376,8 @@ const retryTicks = 16
 
 // Tick wakes each of the node's event loops (see [Loop]) whose timer is due. Call Tick only with
 // Options.Manual. Without that option, the node wakes its loops itself.
+//
+// Deprecated: It is exported only for LedgerKV's simulator. Test with package kv/kvtest.
 func (n *Node) Tick() { n.runTicks(1) }
 
 // runTicks does the work of the ticks that have passed since the last call. Ticker.
@@ -432,6 +434,8 @@ func (n *Node) admit() {
 
 // Loops returns the node's current event loops, for use with Options.Manual. The set changes when
 // peers are added or removed.
+//
+// Deprecated: It is exported only for LedgerKV's simulator. Test with package kv/kvtest.
 func (n *Node) Loops() []*Loop {
 	return append(slices.Clone(n.loops), n.peers.table.Load().loops...)
 }

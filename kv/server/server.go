@@ -1,5 +1,7 @@
 package server
 
+//lint:file-ignore SA1019 overview.Watcher is exported for this file.
+
 import (
 	"context"
 	"errors"

@@ -57,6 +57,7 @@ func (tx *Tx) grant(ttl time.Duration) (model.LeaseID, error) {
 // Revoke for a key's old lease when you attach the key to a new one. The revocation is not part of
 // the commit: if the revocation fails, the lease is left to expire.
 func (tx *Tx) Revoke(id model.LeaseID) {
+	//lint:ignore SA1019 It is exported for this call.
 	if tx.writable(model.ValidateLease(id)) {
 		tx.revokes = append(tx.revokes, id)
 	}

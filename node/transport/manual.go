@@ -14,6 +14,8 @@ import (
 
 // ManualFaults are the probabilities, from 0 to 1, of the faults that a ManualNetwork injects when
 // it delivers a frame. KindCall frames are exempt from these faults.
+//
+// Deprecated: It is exported only for LedgerKV's simulator. Test with package kv/kvtest.
 type ManualFaults struct {
 	// Drop is the probability that a frame is lost while its link stays up.
 	Drop float64
@@ -24,6 +26,8 @@ type ManualFaults struct {
 
 // Waiting identifies a link (a one-way connection) of a [ManualNetwork], and holds the number of
 // undelivered frames on it.
+//
+// Deprecated: It is exported only for LedgerKV's simulator. Test with package kv/kvtest.
 type Waiting struct {
 	From, To raft.NodeID
 	Class    Class
@@ -44,6 +48,8 @@ var errStalled = errors.New("transport: the peer read nothing and too much is qu
 // Neither the network nor its transports are safe for concurrent use. No link is up until Dial is
 // called. A Handler must not call any method of the network or its transports, except Send and
 // Disconnect.
+//
+// Deprecated: It is exported only for LedgerKV's simulator. Test with package kv/kvtest.
 type ManualNetwork struct {
 	random *rand.Rand
 	faults [Image + 1]ManualFaults
@@ -82,6 +88,8 @@ type inFlightFrame struct {
 }
 
 // NewManualNetwork returns a network whose random choices are determined by seed.
+//
+// Deprecated: It is exported only for LedgerKV's simulator. Test with package kv/kvtest.
 func NewManualNetwork(seed uint64) *ManualNetwork {
 	return &ManualNetwork{
 		random: rand.New(rand.NewPCG(seed, 0)),

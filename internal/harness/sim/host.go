@@ -1,5 +1,7 @@
 package sim
 
+//lint:file-ignore SA1019 The calls that drive a node by hand are exported for the simulator.
+
 import (
 	"fmt"
 	"slices"
@@ -429,3 +431,6 @@ func (l *host) before(op disk.Op) error {
 	}
 	return nil
 }
+
+// woken reports whether a loop of the host may have been woken.
+func (l *host) woken() bool { return l.up() && l.node.Woken() > 0 }

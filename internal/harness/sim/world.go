@@ -1,5 +1,7 @@
 package sim
 
+//lint:file-ignore SA1019 The calls that drive a node by hand are exported for the simulator.
+
 import (
 	"fmt"
 	"log/slog"
@@ -357,9 +359,6 @@ func (w *World) skip(wait, next time.Duration, travelling bool) {
 		w.Cluster.clock.now = max(w.Now(), wait-eventTime)
 	}
 }
-
-// woken reports whether a loop of the host may have been woken.
-func (l *host) woken() bool { return l.up() && l.node.Woken() > 0 }
 
 // turn runs one turn of a loop.
 func (w *World) turn(r readyLoop) {

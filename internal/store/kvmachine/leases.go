@@ -276,6 +276,7 @@ func (m *Machine) LeaseStatus(id model.LeaseID) (model.LeaseStatus, error) {
 	defer t.mu.RUnlock()
 	l := t.byID[id]
 	if l == nil {
+		//lint:ignore SA1019 It is exported for this call.
 		return model.LeaseStatus{}, model.NoLease(id)
 	}
 	status := t.status(l)
@@ -291,6 +292,7 @@ func LeaseSummary(m *Machine, id model.LeaseID) (status model.LeaseStatus, keys,
 	defer m.leases.mu.RUnlock()
 	l := m.leases.byID[id]
 	if l == nil {
+		//lint:ignore SA1019 It is exported for this call.
 		return status, 0, 0, model.NoLease(id)
 	}
 	for key := range l.keys {

@@ -65,6 +65,7 @@ func (s *applier) leaseCommand(c *command) (data any, err error) {
 	case commandRevoke:
 		l := t.byID[c.lease]
 		if l == nil {
+			//lint:ignore SA1019 It is exported for this call.
 			return model.NoLease(c.lease), nil
 		}
 		return nil, s.end(l)
@@ -119,6 +120,7 @@ func (s *applier) refuseLeases(ops ...model.Op) error {
 		}
 		l := s.leases.byID[ops[i].Lease]
 		if l == nil {
+			//lint:ignore SA1019 It is exported for this call.
 			return model.NoLease(ops[i].Lease)
 		}
 		more := len(ops)

@@ -36,6 +36,8 @@ type Member struct {
 }
 
 // Options are the settings of a Watcher. Cluster, Node, Members and Status are required.
+//
+// Deprecated: It is exported only for package kv/server. Use its Server.Look.
 type Options struct {
 	// Cluster is the cluster's name. Node is the ID of the local node, which runs the Watcher.
 	Cluster, Node string
@@ -55,6 +57,8 @@ type Options struct {
 }
 
 // Watcher polls a cluster's nodes on demand. It is safe for concurrent use.
+//
+// Deprecated: It is exported only for package kv/server. Use its Server.Look.
 type Watcher struct {
 	opts Options
 	ctx  context.Context
@@ -71,6 +75,8 @@ type Watcher struct {
 }
 
 // New returns a Watcher, which starts polling on first use.
+//
+// Deprecated: It is exported only for package kv/server. Use its Server.Look.
 func New(opts Options) *Watcher {
 	w := &Watcher{opts: opts, first: make(chan struct{}), history: newHistory()}
 	w.ctx, w.stop = context.WithCancel(context.Background())
