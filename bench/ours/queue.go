@@ -22,12 +22,12 @@ func (c *cluster) replica(number int) *kv.Store {
 	return c.seats[number%len(c.seats)].local.Load().groups[0].store
 }
 
-// Enqueue implements load.Queue.
+// Enqueue implements workqueue.Queue.
 func (c *cluster) Enqueue(ctx context.Context, n int, body []byte) error {
 	return c.EnqueueDelayed(ctx, n, body, 0)
 }
 
-// EnqueueDelayed implements load.WaitingQueue.
+// EnqueueDelayed implements workqueue.Waiting.
 func (c *cluster) EnqueueDelayed(ctx context.Context, n int, body []byte, delay time.Duration) error {
 	db, err := c.calls.store(ctx, 0)
 	if err != nil {
@@ -42,7 +42,7 @@ func (c *cluster) EnqueueDelayed(ctx context.Context, n int, body []byte, delay 
 	})
 }
 
-// Work implements load.Queue.
+// Work implements workqueue.Queue.
 func (c *cluster) Work(ctx context.Context, node, concurrency int, handle func()) error {
 	db := c.replica(node)
 	if err := db.Stream(queueName).SetRetention(ctx, kv.Retention{RemoveConsumed: true}); err != nil {
@@ -59,7 +59,7 @@ func work(ctx context.Context, db kv.DB, s *stream.Typed[[]byte], concurrency in
 	})
 }
 
-// Backlog implements load.Queue.
+// Backlog implements workqueue.Queue.
 func (c *cluster) Backlog(ctx context.Context) (uint64, error) {
 	db, err := c.calls.store(ctx, 0)
 	if err != nil {
@@ -74,7 +74,7 @@ func (c *cluster) Backlog(ctx context.Context) (uint64, error) {
 	return info.Next, err
 }
 
-// Idle implements load.WaitingQueue. Even numbers use Work, and odd numbers use Consume.
+// Idle implements workqueue.Waiting. Even numbers use Work, and odd numbers use Consume.
 func (c *cluster) Idle(ctx context.Context, number int, ready func()) error {
 	db := c.replica(number)
 	name := fmt.Sprint("idle-", number)

@@ -10,6 +10,7 @@ import (
 	"strconv"
 
 	"github.com/ledgerkv/ledgerkv/bench/internal/delay"
+	"github.com/ledgerkv/ledgerkv/bench/internal/workqueue"
 	"github.com/ledgerkv/ledgerkv/bench/load"
 	"github.com/ledgerkv/ledgerkv/internal/benchclient"
 	"github.com/ledgerkv/ledgerkv/kv"
@@ -48,7 +49,7 @@ func (s *System) Info() load.Info {
 			load.ThreeProcessesRemote, load.ThreeProcessesRemoteTLS, load.OneNode, load.OneNodeRemote,
 		},
 		Kinds: slices.Concat(benchclient.Kinds, rowKinds, streamKinds, coordinating,
-			[]load.Kind{load.Backup, load.Count, load.DeletePrefix, load.Work, load.Wait}),
+			[]load.Kind{load.Backup, load.Count, load.DeletePrefix, workqueue.Work, workqueue.Wait}),
 		Groups: true, Operable: true, Delays: true,
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/bench/internal/workqueue"
 	"github.com/ledgerkv/ledgerkv/bench/load"
 	"github.com/ledgerkv/ledgerkv/bench/report"
 )
@@ -27,7 +28,7 @@ func (s *Settings) plan(systems []load.System, round int) []*cell {
 				if slices.ContainsFunc(w.kinds, func(k load.Kind) bool { return slices.Contains(info.Weaker, k) }) {
 					continue
 				}
-				if s.Delay+w.setup.Delay > 0 && !info.Delays {
+				if s.delay+w.setup.Delay > 0 && !info.Delays {
 					continue
 				}
 				points := points // The next system may have groups.
@@ -37,12 +38,12 @@ func (s *Settings) plan(systems []load.System, round int) []*cell {
 					}
 				}
 				out = append(out, &cell{System: info.Name, Workload: w.Name, Shape: shape, Points: points,
-					Round: round, Rounds: s.Runs, Window: s.Window, WarmUp: s.WarmUp, Delay: s.Delay, History: s.History,
+					Round: round, Rounds: s.Runs, Window: s.Window, WarmUp: s.WarmUp, Delay: s.delay, History: s.history,
 					Scale: s.Scale, Profiles: s.Profiles, Repeats: s.Repeats, Seed: s.Seed + uint64(round)<<32})
 			}
 		}
 	}
-	if s.Headline || s.Speed {
+	if s.Headline || s.speed {
 		for _, c := range out {
 			c.includeSweeping()
 		}
@@ -57,7 +58,7 @@ func (s *Settings) plan(systems []load.System, round int) []*cell {
 }
 
 // onlyTargets reports whether the run measures only what a set of targets compares.
-func (s *Settings) onlyTargets() bool { return s.Streams || s.Backups || s.Queues || s.Speed }
+func (s *Settings) onlyTargets() bool { return s.Streams || s.Backups || s.queues || s.speed }
 
 // targets are those of the first system.
 func (s *Settings) targets(systems []load.System) []report.Target {
@@ -69,10 +70,10 @@ func (s *Settings) targets(systems []load.System) []report.Target {
 
 // targetsOf returns the targets that the settings choose, and otherwise all but those of queues.
 func (s *Settings) targetsOf(system string) (targets []report.Target) {
-	if s.Queues {
+	if s.queues {
 		return queueTargets(system, s.Scale)
 	}
-	if s.Speed {
+	if s.speed {
 		return speedTargets()
 	}
 	if !s.Backups {
@@ -193,7 +194,7 @@ func estimate(cells []*cell) time.Duration {
 			switch {
 			case w.Axis == report.ByLabel:
 				sum += time.Duration(max(c.Repeats, 1)) * episode
-			case slices.Contains(w.kinds, load.Work):
+			case slices.Contains(w.kinds, workqueue.Work):
 				sum += 2*c.Window + time.Duration(p.Size/fillRate)*time.Second
 			case w.Axis == report.BySize:
 				sum += start + time.Duration(float64(p.Size)/fillRate*float64(1+max(c.Repeats, 1)))*time.Second

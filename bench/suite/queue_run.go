@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/bench/internal/workqueue"
 	"github.com/ledgerkv/ledgerkv/bench/load"
 	"github.com/ledgerkv/ledgerkv/bench/report"
 )
@@ -25,7 +26,7 @@ type queueRun struct {
 	*cell
 	point   report.Point
 	cluster load.Cluster
-	queue   load.Queue
+	queue   workqueue.Queue
 	body    []byte
 	// fail ends the measurement's context.
 	fail context.CancelCauseFunc
@@ -41,7 +42,7 @@ func onQueue(
 			return m, err
 		}
 		defer func() { err = errors.Join(err, c.stop(cluster)) }()
-		queue, ok := cluster.(load.Queue)
+		queue, ok := cluster.(workqueue.Queue)
 		if !ok {
 			return m, load.ErrUnsupported
 		}
@@ -172,7 +173,7 @@ func (q *queueRun) setAside(ctx context.Context) error {
 		return err
 	}
 	for n := int(q.point.Size); n > 0; n -= enqueueBatch {
-		err := q.queue.(load.WaitingQueue).EnqueueDelayed(ctx, min(n, enqueueBatch), q.body, 24*time.Hour)
+		err := q.queue.(workqueue.Waiting).EnqueueDelayed(ctx, min(n, enqueueBatch), q.body, 24*time.Hour)
 		if err != nil {
 			return err
 		}
@@ -188,7 +189,7 @@ func (q *queueRun) setAside(ctx context.Context) error {
 func (q *queueRun) idle(ctx context.Context) (m load.Measure, err error) {
 	ready := make(chan struct{}, q.point.Size)
 	defer q.background(ctx, cap(ready), func(ctx context.Context, number int) error {
-		return q.queue.(load.WaitingQueue).Idle(ctx, number, sync.OnceFunc(func() { ready <- struct{}{} }))
+		return q.queue.(workqueue.Waiting).Idle(ctx, number, sync.OnceFunc(func() { ready <- struct{}{} }))
 	})()
 	for range cap(ready) {
 		select {

@@ -3,6 +3,7 @@ package suite
 import (
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/bench/internal/workqueue"
 	"github.com/ledgerkv/ledgerkv/bench/load"
 	"github.com/ledgerkv/ledgerkv/bench/report"
 )
@@ -24,21 +25,21 @@ func queues() []workload {
 	return []workload{
 		{Workload: describe("work-50ms", "Workers, 50 ms handlers", about+"A handler sleeps for 50 ms.",
 			report.ByWorkers, report.Rate),
-			kinds: []load.Kind{load.Work}, shapes: embedded, points: workers(queueWorkers),
+			kinds: []load.Kind{workqueue.Work}, shapes: embedded, points: workers(queueWorkers),
 			fresh: true, long: true, measure: onQueue((*queueRun).slowHandlers)},
 		{Workload: describe("work-empty", "Workers, empty handlers", about+"A handler returns at once.",
 			report.ByWorkers, report.Rate),
-			kinds: []load.Kind{load.Work}, shapes: embedded, points: workers(queueWorkers),
+			kinds: []load.Kind{workqueue.Work}, shapes: embedded, points: workers(queueWorkers),
 			fresh: true, long: true, measure: onQueue((*queueRun).emptyHandlers)},
 		{Workload: describe("work-delayed", "Workers, with delayed messages",
 			about+"A handler returns at once, and this many other messages are due in a day.",
 			report.BySize, report.Rate),
-			kinds: []load.Kind{load.Work, load.Wait}, shapes: embedded, points: sizes(fewDelayed, manyDelayed),
+			kinds: []load.Kind{workqueue.Work, workqueue.Wait}, shapes: embedded, points: sizes(fewDelayed, manyDelayed),
 			fresh: true, long: true, allRounds: true, measure: onQueue((*queueRun).withDelayed)},
 		{Workload: describe("idle-consumers", "Idle consumers",
 			"This many consumers, half with Work and half with Consume, each wait on a stream of their own. "+
 				"The CPU time includes that of the three nodes.", report.BySize, report.CPUShare),
-			kinds: []load.Kind{load.Work, load.Wait}, shapes: embedded, points: sizes(idleConsumers),
+			kinds: []load.Kind{workqueue.Work, workqueue.Wait}, shapes: embedded, points: sizes(idleConsumers),
 			fresh: true, long: true, measure: onQueue((*queueRun).idle)},
 	}
 }

@@ -39,14 +39,6 @@ type Settings struct {
 	Streams bool
 	// Backups does the same for the targets of backups, by default on Pebble.
 	Backups bool
-	// Queues does the same for the targets of workers.
-	Queues bool
-	// Speed does the same for the targets with delay, contention, large values and a large store.
-	Speed bool
-	// Delay is added to every round trip between two nodes. Systems that don't support it are skipped.
-	Delay time.Duration
-	// History is how long LedgerKV keeps old versions. 0 leaves it to the workload.
-	History time.Duration
 	// Headline chooses the short comparison with other stores, and also writes Out.md and Out.svg.
 	Headline bool
 	// Baseline is the path of the benchmark program of another commit, whose engines are measured too.
@@ -69,6 +61,14 @@ type Settings struct {
 	// List prints the available choices.
 	List bool
 
+	// queues is like Streams, for the targets of workers.
+	queues bool
+	// speed does the same for the targets with delay, contention, large values and a large store.
+	speed bool
+	// delay is added to every round trip between two nodes. Systems that don't support it are skipped.
+	delay time.Duration
+	// history is how long LedgerKV keeps old versions. 0 leaves it to the workload.
+	history time.Duration
 	command []string
 }
 
@@ -146,10 +146,10 @@ func Define(flags *flag.FlagSet, running bool) *Settings {
 	flags.BoolVar(&s.Full, "full", false, "include long workloads, such as a store of ten million keys")
 	flags.BoolVar(&s.Streams, "streams", false, "measure only what the targets of streams compare")
 	flags.BoolVar(&s.Backups, "backups", false, "measure only what the targets of backups compare")
-	flags.BoolVar(&s.Queues, "queues", false, "measure only what the targets of work queues compare")
-	flags.BoolVar(&s.Speed, "speed", false, "measure only what the targets of delay, contention and size compare")
-	flags.DurationVar(&s.Delay, "delay", 0, "add this to every round trip between two nodes, at most 100ms")
-	flags.DurationVar(&s.History, "history", 0, "how long LedgerKV keeps old versions (default depends on the run)")
+	flags.BoolVar(&s.queues, "queues", false, "measure only what the targets of work queues compare")
+	flags.BoolVar(&s.speed, "speed", false, "measure only what the targets of delay, contention and size compare")
+	flags.DurationVar(&s.delay, "delay", 0, "add this to every round trip between two nodes, at most 100ms")
+	flags.DurationVar(&s.history, "history", 0, "how long LedgerKV keeps old versions (default depends on the run)")
 	flags.BoolVar(&s.Headline, "headline", false, "run the headline comparison, and also write .md and .svg reports")
 	flags.StringVar(&s.Baseline, "baseline", "", "also measure the engines in another commit's benchmark `program`")
 	flags.BoolVar(&s.Audit, "audit", false, "also count each system's flushes with strace, in extra runs at the end")
@@ -174,7 +174,7 @@ func (s *Settings) finish(flags map[string]bool, systems []load.System) error {
 		setUnless(flags["window"], &s.Window, 15*time.Second) // three backups of continuous archiving
 		setUnless(flags["systems"], &s.Systems, []string{"ledgerkv-pebble"})
 	}
-	if s.Headline || s.Queues || s.Speed {
+	if s.Headline || s.queues || s.speed {
 		setUnless(flags["window"], &s.Window, 3*time.Second)
 		setUnless(flags["warm-up"], &s.WarmUp, 500*time.Millisecond)
 	}
@@ -186,14 +186,14 @@ func (s *Settings) finish(flags map[string]bool, systems []load.System) error {
 	}
 	fault(s.Quick && s.Full, "-quick and -full exclude each other")
 	fault(s.Streams && s.Backups, "-streams and -backups exclude each other")
-	fault(s.Queues && (s.Quick || s.Streams || s.Backups || s.Headline),
+	fault(s.queues && (s.Quick || s.Streams || s.Backups || s.Headline),
 		"-queues excludes -quick, -streams, -backups and -headline")
 	fault(s.Headline && (s.Quick || s.Streams || s.Backups || len(s.Shapes)+len(s.Workers)+len(s.Rates) > 0),
 		"-headline excludes -quick, -streams, -backups, -shapes, -workers and -rates")
-	fault(s.Speed && (s.Quick || s.Streams || s.Backups || s.Queues || s.Headline),
+	fault(s.speed && (s.Quick || s.Streams || s.Backups || s.queues || s.Headline),
 		"-speed excludes -quick, -streams, -backups, -queues and -headline")
-	fault(s.Delay < 0 || s.Delay > 100*time.Millisecond, "-delay is %v, expected 0 to 100ms", s.Delay)
-	fault(s.History < 0, "-history is %v, expected at least 0", s.History)
+	fault(s.delay < 0 || s.delay > 100*time.Millisecond, "-delay is %v, expected 0 to 100ms", s.delay)
+	fault(s.history < 0, "-history is %v, expected at least 0", s.history)
 	if s.Baseline != "" {
 		var err error
 		s.Baseline, err = exec.LookPath(s.Baseline)

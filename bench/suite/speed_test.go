@@ -13,7 +13,7 @@ import (
 
 func TestSpeedFillsTheLargeStoreOnceAndIncludesSweeping(t *testing.T) {
 	t.Parallel()
-	s := Settings{Speed: true, Baseline: "old", Scale: 1, Window: time.Second}
+	s := Settings{speed: true, Baseline: "old", Scale: 1, Window: time.Second}
 	planned := func(round int) (cells []string) {
 		for _, c := range s.plan(s.measured(systems()), round) {
 			cells = append(cells, c.Workload+" "+c.System)
@@ -67,11 +67,11 @@ func TestAWriteTakesAtLeastTheDelay(t *testing.T) {
 
 func TestNothingIsMeasuredWithoutTheRequestedDelay(t *testing.T) {
 	t.Parallel()
-	s := Settings{Workloads: []string{"put"}, Delay: time.Millisecond}
+	s := Settings{Workloads: []string{"put"}, delay: time.Millisecond}
 	require.Empty(t, s.plan([]load.System{peer("undelayed")}, 0))
 
 	x := session{report: &report.Report{}, terminal: report.NewTerminal(io.Discard)}
-	x.take(&cell{System: baselineOf(onDisk), Delay: s.Delay}, message{Measure: &load.Measure{}})
+	x.take(&cell{System: baselineOf(onDisk), Delay: s.delay}, message{Measure: &load.Measure{}})
 	require.Empty(t, x.report.Results)
 	require.Len(t, x.report.Problems, 1)
 }

@@ -414,7 +414,7 @@ func requireTargetsPlanned(t *testing.T, s Settings) {
 
 func TestQueuesMeasureWhatTheirTargetsCompare(t *testing.T) {
 	t.Parallel()
-	s := Settings{Queues: true, Baseline: "old", Scale: 1}
+	s := Settings{queues: true, Baseline: "old", Scale: 1}
 	planned := func(round int) (cells []string) {
 		for _, c := range s.plan(s.measured(systems()), round) {
 			cells = append(cells, c.Workload+" "+c.System)

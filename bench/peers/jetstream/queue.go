@@ -18,7 +18,7 @@ const (
 	prefetch = 1024
 )
 
-// workQueue is the state of the load.Queue.
+// workQueue is the state of the workqueue.Queue.
 type workQueue struct {
 	created bool
 	backlog atomic.Int64
@@ -37,7 +37,7 @@ func createQueue(ctx context.Context, js api.JetStream) error {
 	return err
 }
 
-// Enqueue implements load.Queue.
+// Enqueue implements workqueue.Queue.
 func (e *embedded) Enqueue(ctx context.Context, n int, body []byte) error {
 	s, err := e.Lead(0)
 	if err != nil {
@@ -69,7 +69,7 @@ func (e *embedded) Enqueue(ctx context.Context, n int, body []byte) error {
 	return nil
 }
 
-// Work implements load.Queue. As in LedgerKV, the next handler does not wait for the confirmation.
+// Work implements workqueue.Queue. As in LedgerKV, the next handler does not wait for the confirmation.
 func (e *embedded) Work(ctx context.Context, node, concurrency int, handle func()) error {
 	s, ok := e.Member(node)
 	if !ok {
@@ -116,7 +116,7 @@ func (e *embedded) Work(ctx context.Context, node, concurrency int, handle func(
 	return context.Cause(ctx)
 }
 
-// Backlog implements load.Queue.
+// Backlog implements workqueue.Queue.
 func (e *embedded) Backlog(context.Context) (uint64, error) {
 	return uint64(max(e.queue.backlog.Load(), 0)), nil
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/ledgerkv/ledgerkv/bench/internal/workqueue"
 	"github.com/ledgerkv/ledgerkv/bench/load"
 	"github.com/ledgerkv/ledgerkv/bench/peers/trio"
 )
@@ -59,7 +60,7 @@ func (s System) Info() load.Info {
 				"and has as many confirmed acknowledgements (DoubleAck) in flight",
 		},
 		Shapes:   shapes,
-		Kinds:    []load.Kind{load.Put, load.GetLocal, load.Append, load.LogGet, load.Work},
+		Kinds:    []load.Kind{load.Put, load.GetLocal, load.Append, load.LogGet, workqueue.Work},
 		Groups:   true,
 		Operable: true,
 	}

@@ -1,19 +1,21 @@
-package load
+package workqueue
 
 import (
 	"context"
 	"time"
+
+	"github.com/ledgerkv/ledgerkv/bench/load"
 )
 
-// These kinds are not operations of Do. They say which interface a system's clusters implement.
+// These kinds are not operations of load.Cluster. They say which interface a system's clusters implement.
 const (
 	// Work stands for Queue.
-	Work Kind = "work"
-	// Wait stands for WaitingQueue.
-	Wait Kind = "wait"
+	Work load.Kind = "work"
+	// Wait stands for Waiting.
+	Wait load.Kind = "wait"
 )
 
-// Queue is a Cluster in the shape ThreeNodes with a work queue, which removes acknowledged messages.
+// Queue is a load.Cluster in the shape ThreeNodes with a work queue, which removes acknowledged messages.
 type Queue interface {
 	// Enqueue adds n messages durably. It is not called concurrently.
 	Enqueue(ctx context.Context, n int, body []byte) error
@@ -23,8 +25,8 @@ type Queue interface {
 	Backlog(ctx context.Context) (uint64, error)
 }
 
-// WaitingQueue is a Queue with delayed messages and idle consumers.
-type WaitingQueue interface {
+// Waiting is a Queue with delayed messages and idle consumers.
+type Waiting interface {
 	Queue
 	// EnqueueDelayed is like Enqueue. Its messages leave the backlog when workers have set them aside.
 	EnqueueDelayed(ctx context.Context, n int, body []byte, delay time.Duration) error

@@ -1,0 +1,2 @@
+// Package workqueue declares what a system implements to run the workloads of work queues.
+package workqueue
