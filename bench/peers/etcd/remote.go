@@ -7,6 +7,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
@@ -99,12 +100,5 @@ func call(ctx context.Context, c *clientv3.Client, op *load.Op) (load.Done, erro
 }
 
 func readClient(found *clientv3.GetResponse, err error) (load.Done, error) {
-	if err != nil {
-		return load.Done{}, err
-	}
-	done := load.Done{Items: len(found.Kvs)}
-	for _, kv := range found.Kvs {
-		done.Bytes += len(kv.Value)
-	}
-	return done, nil
+	return read((*pb.RangeResponse)(found), err)
 }

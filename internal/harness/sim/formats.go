@@ -35,10 +35,7 @@ type formatRequest struct {
 	// follower needs a snapshot.
 	feed time.Duration
 	done bool
-	// pending is the outstanding request. It was sent to host of, during the given life.
-	pending *node.Pending
-	of      *host
-	life    int
+	outstanding[*node.Pending, node.Proposed]
 }
 
 // cutOff selects the node to isolate while a format is raised.
@@ -154,18 +151,10 @@ func (w *World) cutApart(x *formatRequest, leader *host) {
 
 // raised polls the pending request, and reports whether the format is active.
 func (w *World) raised(x *formatRequest) bool {
-	if x.pending == nil {
-		return false
-	}
-	if x.of.life != x.life {
-		x.pending = nil // the node has gone down since
-		return false
-	}
-	_, known, err := x.pending.Poll()
+	known, err := x.poll()
 	if !known {
 		return false
 	}
-	x.pending = nil
 	var refused *node.FormatRefusedError
 	if errors.As(err, &refused) &&
 		slices.ContainsFunc(refused.Laggards, func(l node.Laggard) bool { return l.Knows > 0 }) {

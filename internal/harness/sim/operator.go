@@ -26,10 +26,7 @@ type memberRequest struct {
 	force bool
 	// absent are the hosts that can't have passed the leader's check of the pending request.
 	absent absences
-	// pending is the outstanding request. It was sent to host of, during the given life.
-	pending *node.PendingChange
-	of      *host
-	life    int
+	outstanding[*node.PendingChange, raft.ConfigurationEntry]
 }
 
 const (
@@ -200,23 +197,42 @@ func (w *World) pollMemberRequest(i int) {
 	}
 }
 
+// pollable is a call in progress, whose result is an R.
+type pollable[R any] interface {
+	comparable
+	Poll() (R, bool, error)
+}
+
+// outstanding is an operator's pending request, if any. It was sent to host of, during the given life.
+type outstanding[P pollable[R], R any] struct {
+	pending P
+	of      *host
+	life    int
+}
+
+// poll returns the request's outcome. It forgets the request once that is known, or the node has gone down.
+func (x *outstanding[P, R]) poll() (known bool, err error) {
+	var none P
+	if x.pending == none || x.of.life != x.life {
+		x.pending = none
+		return false, nil
+	}
+	_, known, err = x.pending.Poll()
+	if known {
+		x.pending = none
+	}
+	return known, err
+}
+
 // waits reports whether the node that was asked for the change still runs and has not answered.
 func (x *memberRequest) waits() bool { return x.pending != nil && x.of.life == x.life }
 
 // changeSucceeded polls the pending request, and reports whether the change was made.
 func (w *World) changeSucceeded(x *memberRequest) bool {
-	if x.pending == nil {
-		return false
-	}
-	if x.of.life != x.life {
-		x.pending = nil // the node has gone down since
-		return false
-	}
-	_, known, err := x.pending.Poll()
+	known, err := x.poll()
 	if !known {
 		return false
 	}
-	x.pending = nil
 	if errors.Is(err, raft.ErrConfigurationPending) && !x.of.groups[x.at].Role().Ready {
 		w.coverage.add(changeRefusedEarly)
 	}

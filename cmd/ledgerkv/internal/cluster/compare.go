@@ -45,9 +45,7 @@ comparison of keys. If the command succeeds, it lists any nodes that run such a 
 					if err != nil {
 						return err
 					}
-					if !conn.Named() { // of the default endpoints, keep only those in the cluster that was found
-						nodes = slices.DeleteFunc(nodes, func(n NodeJSON) bool { return n.ID == "" })
-					}
+					nodes = withoutUnusedDefaults(&conn, nodes)
 					result, err := compareReplicas(ctx, c, nodes)
 					if err != nil {
 						return err

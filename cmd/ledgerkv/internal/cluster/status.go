@@ -57,9 +57,7 @@ The cluster's ID and any problems follow the table.`,
 					if err != nil && len(nodesByCluster(printed)) < 2 { // Both sides of a split are printed.
 						return err
 					}
-					if !conn.Named() { // of the default endpoints, keep only those in the cluster that was found
-						printed = slices.DeleteFunc(printed, func(n NodeJSON) bool { return n.ID == "" })
-					}
+					printed = withoutUnusedDefaults(&conn, printed)
 					split := splitOf(printed)
 					if out == output.JSON {
 						return errors.Join(output.WriteJSON(call.Out, map[string][]NodeJSON{"nodes": printed}), split)
@@ -69,6 +67,14 @@ The cluster's ID and any problems follow the table.`,
 			}
 		},
 	}
+}
+
+// withoutUnusedDefaults removes the default endpoints that are not in the cluster that was found.
+func withoutUnusedDefaults(conn *connect.Flags, nodes []NodeJSON) []NodeJSON {
+	if conn.Named() {
+		return nodes
+	}
+	return slices.DeleteFunc(nodes, func(n NodeJSON) bool { return n.ID == "" })
 }
 
 // askNodes returns the nodes' status for printing, with one group or all. It fails if no node has
