@@ -7,6 +7,7 @@ import (
 	"log"
 	"log/slog"
 	"os"
+	"slices"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/kv"
@@ -75,4 +76,18 @@ func ExampleHost_Cluster() {
 	// acme has 1 of 1 voters, and keeps 1h0m0s
 	// creating a group needs a majority of [n1]
 	// restored: false conflicts: []
+}
+
+// A deployment waits until the cluster has settled, before it restarts the next node.
+func ExampleHost_Cluster_settled() {
+	store, done := exampleStore()
+	defer done()
+	lacksVoters := func(g kv.GroupInfo) bool { return g.Starting || len(g.Voters) < g.IntendedVoters }
+	settled := func(c kv.ClusterInfo) bool {
+		return c.Waiting == "" && c.Unavailable == "" && !slices.ContainsFunc(c.Groups, lacksVoters)
+	}
+
+	cluster, err := store.Host().Cluster(context.Background())
+	fmt.Println(settled(cluster), err)
+	// Output: true <nil>
 }

@@ -4,9 +4,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log"
 	"os"
 	"path/filepath"
 
+	"github.com/ledgerkv/ledgerkv/internal/base/disk"
 	"github.com/ledgerkv/ledgerkv/internal/base/fs"
 	"github.com/ledgerkv/ledgerkv/ledger"
 	"github.com/ledgerkv/ledgerkv/raft"
@@ -107,4 +109,57 @@ func ExampleInspect() {
 	digest, faults, err := in.Walk(func(ledger.Record) error { return nil })
 	fmt.Println(digest.Records, digest.Last, len(faults), err)
 	// Output: 0 0(t0) 0 <nil>
+}
+
+// A replica can be created before its group's first members are chosen.
+func ExampleLedger_SetFirstMembers() {
+	o, cleanup := exampleOptions()
+	defer cleanup()
+	if err := ledger.Create(o, raft.Configuration{}); err != nil {
+		log.Fatal(err)
+	}
+	l, err := ledger.Open(o)
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer l.Close()
+
+	first := raft.Configuration{Members: []raft.Member{{ID: "n1", Address: "127.0.0.1:7412", Voter: true}}}
+	if err := l.SetFirstMembers(first); err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println(l.Base().Configuration.Voters()) // They are durable, so tell raft.Core.SetFirstMembers.
+	// Output: [n1]
+}
+
+// With headroom, a ledger reports a shortage while there is still space for a snapshot.
+func ExampleLedger_KeepHeadroom() {
+	device := disk.New(1)
+	device.SetCapacity(16 << 20)
+	o := ledger.Options{
+		FS: device, Dir: "log", SegmentSize: 64 << 10, Identity: ledger.Identity{Group: 1, Incarnation: 1, Node: "n1"},
+	}
+	if err := ledger.Create(o, raft.Configuration{}); err != nil {
+		log.Fatal(err)
+	}
+	l, err := ledger.Open(o)
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer l.Close()
+	l.KeepHeadroom()
+
+	if err := fs.WriteFileAtomic(device, ".", "other", make([]byte, 14<<20)); err != nil {
+		log.Fatal(err)
+	}
+	body := make([]byte, 8<<10)
+	entry := raft.Entry{ID: raft.EntryID{Index: 1, Term: 1}, Kind: raft.KindData, Body: body}
+	if _, err := l.Append(entry, ledger.BodyChecksum(body), 0); err != nil {
+		log.Fatal(err)
+	}
+	for more := true; more && err == nil; {
+		more, err = l.Provision()
+	}
+	fmt.Println("shortage:", l.Shortage() != nil, "with", (device.Capacity()-device.Used())>>20, "MiB free")
+	// Output: shortage: true with 1 MiB free
 }

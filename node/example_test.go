@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log"
 	"log/slog"
 	"os"
 
@@ -102,4 +103,35 @@ func ExampleGroup_AwaitRole() {
 		}
 	}
 	// Output: master: true, term 1
+}
+
+// Start an empty node from a backup of your own. For archives, use kv.ArchiveOptions.RestoreIfEmpty.
+func ExampleRestore() {
+	dir, err := os.MkdirTemp("", "node-example-")
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer os.RemoveAll(dir)
+	backup := node.RestoreOptions{
+		Dir:     dir,
+		Lineage: []string{"5f0c91ab1d2e4f308a4b5c6d7e8f9012"}, // from Node.Lineage, at the time of the backup
+		Replicas: []node.ReplicaData{ // Logs that are not empty also have Records.
+			{Group: node.HeldGroup{ID: 1, Name: "orders", SegmentSize: 1 << 20}},
+			{Group: node.HeldGroup{ID: 2, Name: "events", SegmentSize: 1 << 20}, Placement: &node.Placement{Replicas: 1}},
+		},
+	}
+
+	opts := node.Options{Dir: dir, Logger: slog.New(slog.DiscardHandler)}
+	if opts.RestoresAsFounder() { // With peers or seeds, the nodes choose one that restores, after Node.StartJoin.
+		opts.Restore = func(_ context.Context, load func(node.RestoreOptions) error) error { return load(backup) }
+	} else if _, err := node.Restore(context.Background(), backup); err != nil {
+		log.Fatal(err)
+	}
+	n, err := node.Open(opts)
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer n.Close()
+	fmt.Println(len(n.Cluster().Groups), "groups from", n.Lineage()[1], "rehearsal:", n.Rehearsal())
+	// Output: 2 groups from 5f0c91ab1d2e4f308a4b5c6d7e8f9012 rehearsal: false
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"slices"
 
 	"github.com/ledgerkv/ledgerkv/client"
 	"github.com/ledgerkv/ledgerkv/client/backupfile"
@@ -37,11 +38,24 @@ func Example() {
 	opts := backupfile.RestoreOptions{
 		Overwrite:   true, // the store is not empty
 		MinRevision: 1000, // above every revision that clients have seen
+		KeysOnly:    true, // leave the users and quotas as they are
+		Progress:    func(keys uint64) { slog.Debug("restoring", "keys", keys) },
 	}
 	restored := must(backupfile.Restore(ctx, c, &file, opts))
-	fmt.Println(written.Keys, restored.Keys, string(must(c.Get(ctx, []byte("topics/orders"))).Value))
-	fmt.Println("streams omitted:", restored.StreamsOmitted)
+	summarize(written, restored)
+	fmt.Println(string(must(c.Get(ctx, []byte("topics/orders"))).Value))
 	// Output:
-	// 1 1 3 partitions
+	// 1 of 1 keys of revision 1, 0 leases, 0 access records
 	// streams omitted: false
+	// 3 partitions
+}
+
+// summarize tells the operator what came back, and what did not.
+func summarize(w backupfile.Written, r backupfile.Restored) {
+	fmt.Printf("%d of %d keys of revision %d, %d leases, %d access records\n",
+		r.Keys, w.Keys, w.Revision, r.Leases, r.Records)
+	fmt.Println("streams omitted:", r.StreamsOmitted)
+	for _, warning := range slices.Concat(w.Warnings, r.Warnings) {
+		fmt.Println("warning:", warning)
+	}
 }

@@ -7,6 +7,7 @@ import (
 	"os"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/mirror"
@@ -155,4 +156,35 @@ func Example_initialWatch() {
 	// Output:
 	// 2 routes/billing host-b
 	// 2 routes/orders host-a
+}
+
+// Each pass holds its expiry date. The mirror hides it from then on, even while the store is unreachable.
+func ExampleCodec_deadlines() {
+	ctx := context.Background()
+	db, cleanUp := openStore("passes/ann", "2200-01-01", "passes/bob", "2000-01-01")
+	defer cleanUp()
+
+	passes := mirror.NewTyped(ctx, db, mirror.Options{Prefix: []byte("passes/")}, mirror.Codec[string, string]{
+		EncodeKey: func(key string) ([]byte, error) { return []byte(key), nil },
+		Decode:    func(item kv.Item) (string, string, error) { return string(item.Key), string(item.Value), nil },
+		Deadlines: func(_ context.Context, items []kv.Item) (deadlines []time.Time, _ error) {
+			for _, item := range items {
+				expiry, err := time.Parse(time.DateOnly, string(item.Value))
+				if err != nil {
+					expiry = time.Unix(1, 0) // an unreadable pass has expired
+				}
+				deadlines = append(deadlines, expiry)
+			}
+			return deadlines, nil
+		},
+	})
+	defer passes.Close()
+	snapshot, err := passes.Snapshot(ctx)
+	if err != nil {
+		log.Fatal(err)
+	}
+	for entry, err := range snapshot.All() {
+		fmt.Println(entry.Key, entry.Value, err)
+	}
+	// Output: passes/ann 2200-01-01 <nil>
 }

@@ -3,6 +3,7 @@ package model_test
 import (
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
@@ -63,4 +64,40 @@ func ExampleAdd() {
 	// 42 <nil>
 	// 2 <nil>
 	// true kv: invalid request: add to "visits": expected a decimal 64-bit integer, found "many"; nothing was done
+}
+
+// A wrapper of a DB can inspect operations, here to log those that remove messages.
+func ExampleOp() {
+	txn := model.Do(model.Append("audit", []byte("cleanup")), model.TrimStream("orders", 100))
+	for _, op := range txn.Success {
+		switch op.Kind {
+		case model.OpTrimStream:
+			fmt.Println(op.Stream, "loses the messages before", op.Offset)
+		case model.OpDeleteStream:
+			fmt.Println(op.Stream, "loses all messages")
+		}
+	}
+	// Output: orders loses the messages before 100
+}
+
+// Check a definition without a cluster.
+func ExampleNewGroup_Validate() {
+	group := model.NewGroup{Name: "events", Log: true, KeepFor: time.Hour, Replicas: 1, Nodes: []string{"n1", "n2"}}
+	fmt.Println(group.Validate())
+	// Output: kv: invalid request: replicas: expected at least 2, found 1; nothing was done
+}
+
+// Choose the seeds for a new node. Host.Cluster and Client.Cluster return a ClusterInfo.
+func ExampleClusterInfo() {
+	cluster := model.ClusterInfo{Nodes: []model.NodeInfo{
+		{ID: "n1", Peer: "host-a:7412", Voter: true},
+		{ID: "n2", Peer: "host-b:7412", Voter: true, ReplacedBy: "n3"},
+		{ID: "n3", Peer: "host-c:7412"},
+	}}
+	for _, n := range cluster.Nodes {
+		if n.Voter && n.ReplacedBy == "" {
+			fmt.Println(n.Peer)
+		}
+	}
+	// Output: host-a:7412
 }

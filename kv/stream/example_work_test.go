@@ -61,7 +61,9 @@ func ExampleDeadLetters() {
 	workOnce(func(context.Context, stream.Job[Email]) error { return errors.New("mailbox full") })
 	for c, err := range stream.Consumers(ctx, db, "emails") {
 		check(err)
-		fmt.Println("delayed:", c.Delayed, "retrying:", c.Retrying, "dead:", c.Dead)
+		if c.Workers { // only workers have these numbers
+			fmt.Println("delayed:", c.Delayed, "retrying:", c.Retrying, "dead:", c.Dead)
+		}
 	}
 
 	for dead, err := range stream.DeadLetters(ctx, db, "emails", "sender") {

@@ -18,7 +18,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/fs"
-	"github.com/ledgerkv/ledgerkv/raft"
 	"github.com/ledgerkv/ledgerkv/snapshot"
 	"github.com/ledgerkv/ledgerkv/statemachine"
 	"github.com/ledgerkv/ledgerkv/statemachine/btree"
@@ -98,36 +97,11 @@ func (f imagesFile) Size() (int64, error) {
 	return info.Size(), nil
 }
 
-// checkpointer makes the checkpoints of one engine.
-type checkpointer struct {
-	engine *pebble.Engine
-	opts   pebble.Options
-}
-
-func (checkpointer) PrefersCheckpoint(statemachine.Machine) bool { return true }
-
-func (c checkpointer) Checkpoint(_ statemachine.Machine, dir string) (statemachine.Index, uint64, error) {
-	return c.engine.Checkpoint(dir)
-}
-
-func (c checkpointer) OpenCheckpoint(dir string) (statemachine.Image, error) {
-	return pebble.OpenCheckpoint(dir, c.opts)
-}
-
-func (c checkpointer) ScrubCheckpoint(dir string) func() (int, error) {
-	return pebble.ScrubCheckpoint(dir, c.opts)
-}
-
 func openImages(t *testing.T, files vfs.FS, e *pebble.Engine) *snapshot.Store {
 	images, err := snapshot.Open(imagesDisk{files: files}, imagesDir, snapshot.Identity{Group: 1})
 	require.NoError(t, err)
 	images.SetCheckpointer(checkpointer{e, pebble.Options{FS: files}})
 	return images
-}
-
-func baseAt(index raft.Index) (raft.Base, error) {
-	members := raft.Configuration{Members: []raft.Member{{ID: "n1", Voter: true}}}
-	return raft.Base{ID: raft.EntryID{Index: index, Term: 1}, Configuration: members}, nil
 }
 
 // restoredHash returns the hash of the state in a snapshot.

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"log"
 	"os"
-	"path/filepath"
 
 	"github.com/ledgerkv/ledgerkv/statemachine"
 	"github.com/ledgerkv/ledgerkv/statemachine/pebble"
@@ -27,6 +26,7 @@ func Example() {
 
 	// What entries 7 and 8 of the log say, as one batch of two revisions.
 	batch := engine.Begin()
+	engine.Prefetch([][]byte{[]byte("topics/orders")}) // optional; it speeds up a batch of many keys
 	batch.Advance()
 	if _, err := batch.Put([]byte("topics/orders"), []byte("4 partitions"), 0); err != nil {
 		log.Fatal(err)
@@ -74,48 +74,27 @@ func Example() {
 	// applied 8 durable 8
 }
 
-// These are the calls with which a factory implements statemachine.Checkpointer.
-func ExampleEngine_Checkpoint() {
-	dir, err := os.MkdirTemp("", "pebble")
+// These are the calls with which a factory implements statemachine.Discarder.
+func ExampleSetAside() {
+	parent, err := os.MkdirTemp("", "pebble")
 	if err != nil {
 		log.Fatal(err)
 	}
-	defer os.RemoveAll(dir)
-	store, err := pebble.Open(filepath.Join(dir, "store"), pebble.Options{})
+	defer os.RemoveAll(parent)
+	dir, err := os.MkdirTemp(parent, "store") // stands for a damaged database
 	if err != nil {
-		log.Fatal(err)
-	}
-	defer store.Close()
-	engine, err := store.Engine(1, 0)
-	if err != nil {
-		log.Fatal(err)
-	}
-	if err := engine.Begin().Commit(8); err != nil {
 		log.Fatal(err)
 	}
 
-	checkpoint, err := os.MkdirTemp(dir, "checkpoint")
-	if err != nil {
+	if err := pebble.SetAside(dir, pebble.Options{}); err != nil {
 		log.Fatal(err)
 	}
-	if _, _, err := engine.Checkpoint(checkpoint); err != nil {
+	fmt.Println("kept during the rebuild:", pebble.HasAside(dir, pebble.Options{}))
+	if err := pebble.RemoveAside(dir, pebble.Options{}); err != nil {
 		log.Fatal(err)
 	}
-	scrub := pebble.ScrubCheckpoint(checkpoint, pebble.Options{})
-	for {
-		n, err := scrub()
-		if err != nil {
-			log.Fatal(err)
-		}
-		if n == 0 {
-			break
-		}
-	}
-	snapshot, err := pebble.OpenCheckpoint(checkpoint, pebble.Options{})
-	if err != nil {
-		log.Fatal(err)
-	}
-	defer snapshot.Close()
-	fmt.Println("intact, and ends with entry", snapshot.Applied())
-	// Output: intact, and ends with entry 8
+	fmt.Println("kept afterwards:", pebble.HasAside(dir, pebble.Options{}))
+	// Output:
+	// kept during the rebuild: true
+	// kept afterwards: false
 }

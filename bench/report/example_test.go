@@ -1,0 +1,38 @@
+package report_test
+
+import (
+	"fmt"
+	"log"
+	"strings"
+
+	"github.com/ledgerkv/ledgerkv/bench/load"
+	"github.com/ledgerkv/ledgerkv/bench/report"
+)
+
+// A target compares a figure with a constant, or with another result.
+func ExampleTarget() {
+	ours := report.Subject{System: "ours", Workload: "put"}
+	r := &report.Report{Targets: []report.Target{
+		{Title: "aim: entries", Of: ours, Figure: report.EntriesPerOp, Constant: 1, AtMost: 2},
+		{Title: "aim: disk", Of: ours, Figure: report.NodeDisk, Against: ours, AgainstShape: load.OneNode, AtMost: 1.3},
+	}}
+	r.Add("ours", "put", load.OneNode, report.Point{}, load.Measure{
+		Values: map[string]float64{string(report.NodeDisk): 100 << 20},
+	})
+	r.Add("ours", "put", load.ThreeNodes, report.Point{}, load.Measure{
+		Values: map[string]float64{string(report.NodeDisk): 150 << 20, string(report.EntriesPerOp): 1.5},
+	})
+
+	var table strings.Builder
+	if err := report.Table(&table, r); err != nil {
+		log.Fatal(err)
+	}
+	for line := range strings.Lines(table.String()) {
+		if strings.HasPrefix(line, "aim:") && strings.Contains(line, "three-nodes") {
+			fmt.Print(line)
+		}
+	}
+	// Output:
+	// aim: entries  three-nodes  1.50    1.00     1.50×  1.50× to 1.50×  at most 2.00×  met
+	// aim: disk     three-nodes  157 MB  105 MB   1.50×  1.50× to 1.50×  at most 1.30×  MISSED
+}
