@@ -13,6 +13,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/output"
+	basefs "github.com/ledgerkv/ledgerkv/internal/base/fs"
 	"github.com/ledgerkv/ledgerkv/secure"
 )
 
@@ -104,7 +105,7 @@ func (c *Certificates) writeFile(path string, text []byte, mode fs.FileMode) err
 	if err != nil {
 		return errors.Join(err, os.Remove(temporary.Name()))
 	}
-	return nil
+	return basefs.OS.SyncDir(c.Dir)
 }
 
 // checkCertificateName refuses names that are not valid file names, and the authority's name.

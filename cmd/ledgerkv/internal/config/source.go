@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/ledgerkv/ledgerkv/internal/base/fs"
 	"github.com/ledgerkv/ledgerkv/internal/base/text"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
 )
@@ -110,6 +111,9 @@ func (s Source) Save(c *Config) error {
 	}
 	if err == nil {
 		err = os.Rename(aside, s.Path())
+	}
+	if err == nil {
+		err = fs.OS.SyncDir(filepath.Dir(s.Path()))
 	}
 	return err
 }
