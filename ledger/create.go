@@ -20,7 +20,8 @@ const firstEpoch = 1
 //
 // Create returns ErrExists if o.Dir already holds a group file. It returns a *CorruptionError if
 // the group file is missing, but other files show that the ledger has been in use. Creating a new
-// group file there would lose the replica's Raft vote.
+// group file there would lose the replica's Raft vote. Create also fails on a file system that can't
+// sync directories.
 func Create(o Options, boot raft.Configuration) error {
 	if o.SegmentSize == 0 {
 		o.SegmentSize = DefaultSegmentSize
@@ -46,6 +47,9 @@ func Create(o Options, boot raft.Configuration) error {
 	}
 	if err := checkUnused(o.FS, names); err != nil {
 		return err
+	}
+	if err := fs.RequireDirSync(o.FS, o.Dir); err != nil {
+		return fmt.Errorf("ledger: create: %w", err)
 	}
 	for _, leftover := range []string{names.ledger(firstEpoch), names.base(firstEpoch)} {
 		if err := o.FS.RemoveAll(leftover); err != nil {

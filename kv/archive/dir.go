@@ -9,12 +9,14 @@ import (
 	iofs "io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/fs"
 )
 
 // Dir returns a Storage that keeps its files in the directory dir. The first Put creates the
-// directory if necessary. On Unix, only the owner can read the files.
+// directory if necessary. On Unix, only the owner can read the files. Put refuses to begin a new archive
+// on a file system that can't sync directories.
 func Dir(dir string) Storage { return directory{fs.OS, dir} }
 
 type directory struct {
@@ -33,9 +35,26 @@ func (d directory) path(ctx context.Context, name string) (string, error) {
 	return filepath.Join(d.root, name), ctx.Err()
 }
 
+// prepare creates and checks the directory for a file, unless an earlier Put has used it.
+func (d directory) prepare(name string) error {
+	top, _, _ := strings.Cut(name, "/")
+	for _, used := range []string{dataDir, top} {
+		if _, err := d.fs.Stat(filepath.Join(d.root, used)); err == nil {
+			return nil
+		}
+	}
+	if err := d.fs.MkdirAll(d.root); err != nil {
+		return err
+	}
+	return fs.RequireDirSync(d.fs, d.root)
+}
+
 func (d directory) Put(ctx context.Context, name string, data []byte) error {
 	file, err := d.path(ctx, name)
 	if err != nil {
+		return err
+	}
+	if err := d.prepare(name); err != nil {
 		return err
 	}
 	if err := d.fs.MkdirAll(filepath.Dir(file)); err != nil {

@@ -3,7 +3,9 @@ package fs
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
+	"runtime"
 	"sync"
 )
 
@@ -32,6 +34,7 @@ func DirSynced(dir string, err error) error {
 	switch {
 	case err == nil:
 		dirSyncs.able[device] = true
+		delete(dirSyncs.lacks, device) // Another mount has the number now.
 	case dirSyncs.able[device]:
 		return err
 	default:
@@ -49,6 +52,40 @@ func noSuchOperation(err error) bool {
 		}
 	}
 	return false
+}
+
+// RequireDirSync fails if the directory dir is on a file system that can't sync directories. Call it before
+// creating data that has to survive a power failure. There is no substitute: on such file systems, syncfs(2)
+// may succeed without reaching the server or host that has the disk.
+//
+// On OS it syncs dir. It does nothing on wrappers of OS and on other implementations.
+func RequireDirSync(fsys FS, dir string) error {
+	if checked, ok := fsys.(interface{ CheckDirSync(string) error }); ok {
+		return checked.CheckDirSync(dir)
+	}
+	return nil
+}
+
+// Unchecked returns a file system that RequireDirSync accepts.
+func Unchecked(fsys FS) FS { return struct{ FS }{fsys} }
+
+// CheckDirSync implements RequireDirSync. Windows is exempt, as it promises the operation on no file system.
+func (s osFS) CheckDirSync(dir string) error {
+	if err := s.SyncDir(dir); err != nil || runtime.GOOS == "windows" {
+		return err
+	}
+	device, err := deviceOf(dir)
+	if err != nil {
+		return err
+	}
+	dirSyncs.Lock()
+	lack := dirSyncs.lacks[device]
+	dirSyncs.Unlock()
+	if lack == nil {
+		return nil
+	}
+	return fmt.Errorf("the file system (%s) can't sync directories, so a power failure could lose data (%w); "+
+		"use a directory on a local disk or block volume", typeOf(dir), lack)
 }
 
 // WarnIfNoDirSync warns, once for each file system, when the one that holds dir can't sync directories.

@@ -105,8 +105,9 @@ func backupTo(args []string, out io.Writer, write func(io.Writer) (backup.Found,
 	if err := os.Rename(f.Name(), name); err != nil {
 		return errors.Join(err, os.Remove(f.Name()))
 	}
-	if err := fs.OS.SyncDir(filepath.Dir(name)); err != nil {
-		return err
+	// This comes last, because a backup that may not last is better than none.
+	if err := fs.RequireDirSync(fs.OS, filepath.Dir(name)); err != nil {
+		return fmt.Errorf("%s is complete, but not durable: %w", name, err)
 	}
 	_, err = fmt.Fprintf(out, "wrote %s: %d keys at revision %d\n", name, all.Count, all.Revision)
 	return err

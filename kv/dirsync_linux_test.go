@@ -1,0 +1,63 @@
+package kv_test
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/ledgerkv/ledgerkv/internal/base/disk"
+	"github.com/ledgerkv/ledgerkv/internal/base/fs"
+	"github.com/ledgerkv/ledgerkv/kv"
+	"github.com/ledgerkv/ledgerkv/ledger"
+	"github.com/ledgerkv/ledgerkv/node"
+	"github.com/ledgerkv/ledgerkv/raft"
+)
+
+// noDirSync is checked as /proc is, which can't sync directories.
+type noDirSync struct{ fs.FS }
+
+func (noDirSync) CheckDirSync(string) error { return fs.RequireDirSync(fs.OS, "/proc") }
+
+func TestNewDataNeedsDirectorySync(t *testing.T) {
+	t.Parallel()
+	for name, create := range map[string]func(fs.FS) error{
+		"node": func(fsys fs.FS) error {
+			n, err := node.Open(node.Options{FS: fsys, Dir: "d", Logger: quiet})
+			if err != nil {
+				return err
+			}
+			return n.Close()
+		},
+		"restore": func(fsys fs.FS) error {
+			log := node.ReplicaData{Group: node.HeldGroup{ID: 1, Name: "log", SegmentSize: 64 << 10}}
+			opts := node.RestoreOptions{FS: fsys, Dir: "d", Replicas: []node.ReplicaData{log}}
+			_, err := node.Restore(t.Context(), opts)
+			return err
+		},
+		"ledger": func(fsys fs.FS) error {
+			id := ledger.Identity{Group: 1, Incarnation: 1, Node: "n1"}
+			return ledger.Create(ledger.Options{FS: fsys, Dir: "d", Identity: id}, raft.Configuration{})
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			files := disk.New(1)
+			for range 2 {
+				require.ErrorContains(t, create(noDirSync{files}), "(proc) can't sync directories")
+			}
+			require.NoError(t, create(files))
+		})
+	}
+}
+
+func TestExistingDataNeedsNoDirectorySync(t *testing.T) {
+	t.Parallel()
+	opts := kv.Options{Dir: t.TempDir(), Engine: kv.BTree, Logger: quiet}
+	s := openSurvivor(t, opts)
+	putRevision(t, s, "k")
+	require.NoError(t, s.Close())
+	opts.NodeOptions.FS = noDirSync{fs.OS}
+	_, err := node.Recover(t.Context(), node.RecoverOptions{Dir: opts.Dir, FS: opts.NodeOptions.FS})
+	require.NoError(t, err)
+	s = openSurvivor(t, opts)
+	putRevision(t, s, "k")
+}
