@@ -350,6 +350,7 @@ func (k *snapshotInProgress) wrote(bytes int, began, now raft.Monotonic) {
 	k.bytes += bytes
 	k.spent += now.Sub(began)
 	k.pace += uint64(bytes)
+	k.replica.snapshots.space.written += int64(bytes)
 	if k.bytes >= stretchBytes {
 		if k.replica.snapshots.exports.Load() == 0 || k.nodeApplied != k.replica.node.appliedBytes() {
 			k.resume = now.Add(pauseFactor * k.spent)

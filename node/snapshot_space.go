@@ -11,11 +11,15 @@ import (
 // maxSpacePause limits the pause after a full snapshot has filled the disk.
 const maxSpacePause = 5 * time.Minute
 
-// snapshotSpace keeps a replica that uses checkpoints from filling its disk again and again with a
-// full snapshot. It never delays a checkpoint. Snapshots loop.
+// snapshotSpace keeps a replica from filling its disk again and again with a full snapshot.
+// It never delays a checkpoint. Snapshots loop.
 type snapshotSpace struct {
 	// free is the disk's free bytes when the last attempt began.
 	free uint64
+	// shrinking is snapshotState.shrinking at that time.
+	shrinking *shrinkage
+	// written is how many bytes that attempt has written.
+	written int64
 	// pause doubles with each attempt that fills the disk, and ends at retryAt.
 	pause   time.Duration
 	retryAt raft.Monotonic
@@ -27,23 +31,26 @@ type snapshotSpace struct {
 // checkpoint could not be made in its place.
 func (s *snapshotSpace) admit(r *replica, triedCheckpoint bool) bool {
 	newest, _ := r.snapshots.store.Newest()
-	if !newest.Checkpoint {
-		return true
-	}
+	shrinking := r.snapshots.shrinking.Load()
 	// A checkpoint's size is an estimate, so it must not prevent a snapshot that frees space.
-	neededToTrim := triedCheckpoint || !r.hasOtherVoter() || !r.opts.defaultKeepImages
-	freesSpace := neededToTrim || r.snapshots.shrinking.Load() != nil
+	neededToTrim := !newest.Checkpoint || triedCheckpoint || !r.hasOtherVoter() || !r.opts.defaultKeepImages
+	freesSpace := neededToTrim || shrinking != nil
 	free, total, err := r.node.Space()
 	tooLarge := err == nil && total > 0 && free < newest.Bytes && !freesSpace
 
 	now := r.node.opts.Clock.Monotonic()
 	gainedSpace := free-free/4 > s.free
-	pausing := s.pause != 0 && now < s.retryAt && !gainedSpace
+	shrunk := shrinking != nil && shrinking != s.shrinking
+	// An attempt that fails at once harms nothing, and may only have lacked a file descriptor.
+	harmless := !newest.Checkpoint && s.written < stretchBytes
+	pausing := s.pause != 0 && now < s.retryAt && !gainedSpace && !shrunk && !harmless
 	if !tooLarge && !pausing || freesSpace && r.relieving() {
 		s.free = free
+		s.shrinking = shrinking
+		s.written = 0
 		return true
 	}
-	if s.quietUntil == 0 || now >= s.quietUntil {
+	if newest.Checkpoint && (s.quietUntil == 0 || now >= s.quietUntil) {
 		s.quietUntil = now.Add(time.Minute)
 		r.log.Error("no room for a full snapshot, which a peer that is far behind needs; free disk space, "+
 			"or transfer leadership to a node that has more", "estimated_bytes", newest.Bytes, "free_bytes", free)
