@@ -2,6 +2,7 @@ package kv_test
 
 import (
 	"bytes"
+	"context"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -110,6 +111,14 @@ func (c *checkpointCluster) lead(i int) {
 			require.NoError(c.t, s.Transfer(testContext(c.t), c.opts[i].Node))
 		}
 	}
+}
+
+// change changes the members through the first node.
+func (c *checkpointCluster) change(changes ...kv.MemberChange) error {
+	ctx, cancel := context.WithTimeout(c.t.Context(), 20*time.Second)
+	defer cancel()
+	_, err := c.stores[0].ChangeMembers(ctx, changes, nil)
+	return err
 }
 
 func checkpointItem(n int) (key, value []byte) {
@@ -277,8 +286,7 @@ func TestTheOnlyVoterWithACheckpointKeepsItsDamagedEngine(t *testing.T) {
 	withCheckpoints(t, nil, func(t *testing.T, c *checkpointCluster) {
 		c.disk.tight.Store(true)
 		for _, id := range []kv.NodeID{"n3", "n2"} {
-			_, err := c.stores[0].ChangeMembers(testContext(t), []kv.MemberChange{{Kind: kv.DemoteMember, ID: id}}, nil)
-			require.NoError(t, err)
+			require.NoError(t, c.change(kv.MemberChange{Kind: kv.DemoteMember, ID: id, Force: true}))
 		}
 		c.stop(0)
 		c.opts[0].NodeOptions.Transport = c.network.Transport("n1")
@@ -300,11 +308,10 @@ func TestTheLastReplicaDoesNotRelyOnACheckpoint(t *testing.T) {
 	withCheckpoints(t, nil, func(t *testing.T, c *checkpointCluster) {
 		c.stop(2)
 		c.disk.tight.Store(true)
-		for _, id := range []kv.NodeID{"n3", "n2"} {
-			require.Equal(t, ".ckpt", c.kinds(0))
-			_, err := c.stores[0].ChangeMembers(testContext(t), []kv.MemberChange{{Kind: kv.RemoveMember, ID: id}}, nil)
-			require.NoError(t, err)
-		}
+		require.NoError(t, c.change(kv.MemberChange{Kind: kv.RemoveMember, ID: "n3"}))
+		require.Error(t, c.change(kv.MemberChange{Kind: kv.RemoveMember, ID: "n2"}))
+		require.Equal(t, ".ckpt", c.kinds(0))
+		require.NoError(t, c.change(kv.MemberChange{Kind: kv.RemoveMember, ID: "n2", Force: true}))
 		time.Sleep(3 * time.Second)
 		c.disk.tight.Store(false) // No write follows.
 		time.Sleep(3 * time.Second)
@@ -323,6 +330,82 @@ func TestTheLastReplicaDoesNotRelyOnACheckpoint(t *testing.T) {
 		require.NoError(t, err)
 		c.start(2)
 		repairsItself(2)
+	})
+}
+
+func TestShrinkingToOneVoterWaitsForItsFullSnapshot(t *testing.T) {
+	for last, leaving := range []kv.NodeID{"n2", "n1"} {
+		withCheckpoints(t, nil, func(t *testing.T, c *checkpointCluster) {
+			c.disk.tight.Store(true)
+			require.NoError(t, c.change(kv.MemberChange{Kind: kv.RemoveMember, ID: "n3"}))
+			c.stop(2, last) // The restart empties its caches.
+			c.start(last)
+			c.lead(0)
+			remove := kv.MemberChange{Kind: kv.RemoveMember, ID: leaving}
+			require.ErrorIs(t, c.change(remove), context.DeadlineExceeded)
+
+			// The snapshot finds damage while the other voter can still repair it.
+			c.damageTables(last)
+			c.disk.tight.Store(false)
+			require.NoError(t, c.change(remove))
+			require.Contains(t, c.kinds(last), ".img")
+			c.stop(1 - last)
+			c.requireData(last)
+		})
+	}
+}
+
+func TestTheOnlyVoterKeepsAnOutdatedEngineThatNothingReplaces(t *testing.T) {
+	withCheckpoints(t, nil, func(t *testing.T, c *checkpointCluster) {
+		require.NoError(t, c.change(
+			kv.MemberChange{Kind: kv.RemoveMember, ID: "n3"}, kv.MemberChange{Kind: kv.DemoteMember, ID: "n2"}))
+		c.stop(2, 0)
+		c.opts[0].Engine = kv.BTree // Pebble's files fall behind the log.
+		c.start(0)
+		c.fill(30)
+		c.stop(0)
+		require.NoError(t, os.RemoveAll(c.files(0, "groups/*/images")[0]))
+		c.opts[0].Engine = kv.Pebble
+		for range 2 {
+			c.opts[0].NodeOptions.Transport = c.network.Transport("n1")
+			_, err := kv.Open(c.opts[0])
+			require.ErrorContains(t, err, "promote a learner")
+		}
+
+		require.NoError(t, os.RemoveAll(filepath.Join(c.opts[0].Dir, "engines")))
+		c.start(0)
+		promote := []kv.MemberChange{{Kind: kv.PromoteMember, ID: "n2"}}
+		_, err := c.stores[0].Group().ChangeMembers(testContext(t), promote, nil)
+		require.NoError(t, err)
+		c.requireData(0)
+	})
+}
+
+func TestFullSnapshotsDoNotKeepFillingTheDisk(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		files := &tightDisk{FS: fs.OS}
+		files.free.Store(64 << 20)
+		opts := kv.Options{Dir: t.TempDir(), Engine: kv.BTree, Logger: quiet}
+		opts.NodeOptions.FS = files
+		opts.NodeOptions.Clock = bubbleClock{time.Now()}
+		opts.GroupOptions.ImageEveryBytes = 1 << 20
+		s := openSurvivor(t, opts)
+		for _, key := range []string{"a", "b"} {
+			_, err := s.Put(t.Context(), []byte(key), make([]byte, 600<<10))
+			require.NoError(t, err)
+		}
+		write := func(seconds int) {
+			for range seconds {
+				putRevision(t, s, "k")
+				time.Sleep(time.Second)
+			}
+		}
+		write(40)
+		require.InDelta(t, 6, files.attempts.Load(), 1)
+		before := files.attempts.Load()
+		files.free.Store(128 << 20)
+		write(2)
+		require.Greater(t, files.attempts.Load(), before, "more space ends the pause")
 	})
 }
 

@@ -135,7 +135,7 @@ func newChangeAnswer(out changeOutcome) changeAnswer {
 		return changeAnswer{Refusal: "seen", Seen: wireEntry(e.Seen), Entry: wireEntry(e.InForce)}
 	}
 	a := changeAnswer{Refusal: "other", Text: out.err.Error()}
-	if _, ok := errors.AsType[invitingError](out.err); ok {
+	if _, ok := errors.AsType[waitingError](out.err); ok {
 		a.Refusal = "inviting"
 	}
 	for name, kind := range refusalKinds {
@@ -167,7 +167,7 @@ func decodeChangeAnswer(body []byte) (Proposed, error) {
 	case "seen":
 		err = &raft.ConfigurationChangedError{Seen: EntryID(a.Seen), InForce: entry.ID}
 	case "inviting":
-		err = invitingError(a.Text)
+		err = waitingError(a.Text)
 	default:
 		err = &remoteError{a.Text, refusalKinds[a.Refusal]}
 	}

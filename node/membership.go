@@ -44,7 +44,8 @@ func cloneEntry(e raft.ConfigurationEntry) raft.ConfigurationEntry {
 // If the voters change, the leader first checks that a majority of the resulting voters answers and
 // can store entries. The check takes one round trip. If the check has not passed after twice
 // Options.ElectionTimeout, the call fails with ErrNoMajority. See [raft.Core.ChangeChecked] for the
-// exact conditions. The check is skipped if any of the changes has Force set.
+// exact conditions. If the group uses checkpoints and one voter remains, the call also waits until that
+// voter leads and has a full snapshot. Both are skipped if any of the changes has Force set.
 //
 // ErrUncertain means that the outcome is unknown; the same request may be repeated on any node.
 // After any other error nothing was done. Those errors include *raft.ChangeError,
@@ -175,6 +176,8 @@ type memberChanges struct {
 
 	// pending are the changes whose outcome is not known yet.
 	pending []changeWait
+	// nextHandover is when prepareLastVoter may transfer leadership again, or 0.
+	nextHandover raft.Monotonic
 }
 
 // begin has the core check a change, or appends it if it needs no check.
@@ -252,6 +255,9 @@ func (mc *memberChanges) proceed() {
 	mc.pending = slices.Delete(mc.pending, i, i+1)
 	if err == nil {
 		err = mc.checkFormatsOfAdded(request.changes)
+	}
+	if err == nil && !request.checkOnly {
+		err = mc.prepareLastVoter(request.changes)
 	}
 	if err == nil {
 		err = mc.appendChange(request)

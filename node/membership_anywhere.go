@@ -110,11 +110,11 @@ func (g *Group) requestChange(ctx context.Context, request changeRequest) (Confi
 // mayRepeatChange reports whether a change was refused for a temporary reason.
 func mayRepeatChange(err error) bool {
 	_, old := errors.AsType[*oldLeaderError](err)
-	_, inviting := errors.AsType[invitingError](err)
+	_, waiting := errors.AsType[waitingError](err)
 	if old || errors.Is(err, ErrUncertain) || errors.Is(err, errOutsider) {
 		return false
 	}
-	return inviting || errors.Is(err, ErrNotLeader) || errors.Is(err, raft.ErrConfigurationPending) ||
+	return waiting || errors.Is(err, ErrNotLeader) || errors.Is(err, raft.ErrConfigurationPending) ||
 		errors.Is(err, ErrNotAdmitted)
 }
 
@@ -201,10 +201,10 @@ func (g *Group) submitChangeAnywhere(request changeRequest, attempt int) (*Pendi
 	return nil, &raft.NotLeaderError{Leader: g.Role().Leader}
 }
 
-// invitingError reports that a node that is to be added has not answered the leader yet.
-type invitingError string
+// waitingError reports that a change waits for something that the leader has started, such as an invitation.
+type waitingError string
 
-func (e invitingError) Error() string { return string(e) }
+func (e waitingError) Error() string { return string(e) }
 
 // inviteAdded dials the nodes that changes would add, to learn their directories and formats. It
 // returns nil once all have answered.
@@ -219,7 +219,7 @@ func (mc *memberChanges) inviteAdded(changes []MemberChange) (waiting error) {
 			return err
 		}
 		if _, _, refusal := mc.node.invited(c.ID, c.Address); refusal != "" && waiting == nil {
-			waiting = invitingError(fmt.Sprintf("node: %s at %s could not be invited: %s; nothing was done",
+			waiting = waitingError(fmt.Sprintf("node: %s at %s could not be invited: %s; nothing was done",
 				c.ID, c.Address, refusal))
 		}
 	}

@@ -42,7 +42,13 @@ func (ms *machineSet) load(dir string) error {
 		return err
 	}
 	applied, last := raft.Index(machine.Applied()), ms.ledger.Last().Index
-	if applied == 0 || applied < base.ID.Index && ms.r.hasPeers() { // The log can't continue such a state.
+	behind := applied > 0 && applied < base.ID.Index // The log can't continue such a state.
+	if behind && ms.r.hasPeers() {
+		if err := ms.checkReplaceable(applied); err != nil {
+			return errors.Join(err, machine.Close())
+		}
+	}
+	if applied == 0 || behind && ms.r.hasPeers() {
 		if machine, applied, err = ms.rebuild(machine, place, stored); err != nil {
 			return err
 		}
@@ -85,6 +91,23 @@ func (ms *machineSet) load(dir string) error {
 		}
 	}
 	return nil
+}
+
+// checkReplaceable fails if neither a snapshot nor a leader could replace an outdated state, which may
+// then be the only copy of most data.
+func (ms *machineSet) checkReplaceable(applied raft.Index) error {
+	all := ms.ledger.Configurations()
+	mayLead := func(m raft.Member) bool { return m.Voter && m.ID != ms.r.node.ID() }
+	if c := all[len(all)-1].Configuration; c.Joint || slices.ContainsFunc(c.Members, mayLead) {
+		return nil
+	}
+	fitting, err := ms.usableSnapshots()
+	if err != nil || len(fitting) > 0 {
+		return err
+	}
+	return fmt.Errorf("the machine has applied entry %d, the log begins after %d, and there is no snapshot and no "+
+		"other voter: move the engine's files away, start again, and promote a learner in this group (--group)",
+		applied, ms.ledger.BaseID().Index)
 }
 
 // openAt opens the machine at a place. If an earlier process ended while it was filling the machine
