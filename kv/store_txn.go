@@ -70,7 +70,7 @@ func (s *Store) txnInTurn(ctx context.Context, ticket turns.Ticket, txn Txn) (re
 	case readOnly:
 		s.turns.Wait(ctx, ticket)
 	case txn.Reservation.ID == 0 || len(txn.Failure) > 0: // A wrapper has replaced the commit.
-	case s.turns.Begin(ticket, &txn):
+	case s.turns.Begin(turns.Caller(ctx), ticket, &txn):
 		defer func() { s.turns.End(ticket, err == nil && !result.Succeeded) }()
 	default:
 		return TxnResult{Applied: max(Index(s.group.Applied()), 1)}, nil // see turns.Deferred

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -63,7 +64,7 @@ func swap(ctx context.Context, r *service.Request, store *kv.Store, args *rpc.Sw
 
 func txn(ctx context.Context, r *service.Request, store *kv.Store, args *rpc.TxnArgs) (rpc.Message, error) {
 	txn := args.Txn
-	ctx = turns.With(ctx, turns.Ticket(args.Ticket))
+	ctx = turns.WithCaller(ctx, turns.Ticket(args.Ticket), cmp.Or(r.User(), r.Address))
 	r.Waited = r.Level != nil && args.Ticket != 0
 	args.Ticket = 0 // The service may repeat the call.
 	if r.Level != nil {

@@ -24,7 +24,8 @@ const (
 	maxPasses = 8
 	// maxSearched limits the claims on a key that are considered when it becomes free.
 	maxSearched = 64
-	// Commits beyond maxClaims take no turns, nor do the keys of a commit beyond maxKeys.
+	// A caller's commits beyond maxClaims take no turns, nor do the keys of a commit beyond maxKeys. There is
+	// no shared limit, which one caller could use up: a claim outlasts its request by at most MaxHold.
 	maxClaims = 4096
 	maxKeys   = 16
 )
@@ -36,6 +37,8 @@ type Queue struct {
 
 	mu     sync.Mutex
 	claims map[Ticket]*claim
+	// places counts the claims of each caller that has any.
+	places map[string]int
 	// lines has the keys that are held or awaited, by their hash.
 	lines map[uint64]*line
 }
@@ -50,6 +53,7 @@ type line struct {
 // claim is the place of one Update.
 type claim struct {
 	ticket Ticket
+	caller string
 	lines  []*line
 	// granted is closed when the turn begins. It is nil if the claim has never waited.
 	granted chan struct{}
@@ -68,12 +72,14 @@ func (c *claim) blocksOthers() bool {
 
 // NewQueue returns an empty queue.
 func NewQueue() *Queue {
-	return &Queue{seed: maphash.MakeSeed(), claims: map[Ticket]*claim{}, lines: map[uint64]*line{}}
+	return &Queue{
+		seed: maphash.MakeSeed(), claims: map[Ticket]*claim{}, places: map[string]int{}, lines: map[uint64]*line{},
+	}
 }
 
 // Begin reports whether to propose a commit, after which the caller must call End. Otherwise the
 // commit is deferred, and the ticket is queued.
-func (q *Queue) Begin(ticket Ticket, t *model.Txn) bool {
+func (q *Queue) Begin(caller string, ticket Ticket, t *model.Txn) bool {
 	keys := q.appendKeys(make([]uint64, 0, maxKeys), t)
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -86,11 +92,12 @@ func (q *Queue) Begin(ticket Ticket, t *model.Txn) bool {
 		return true
 	}
 	// A commit that reserves keys has its place in the replicated queue.
-	if len(keys) == 0 || len(q.claims) >= maxClaims || t.Reservation.TTL > 0 {
+	if len(keys) == 0 || q.places[caller] >= maxClaims || t.Reservation.TTL > 0 {
 		return true
 	}
-	c := &claim{ticket: ticket, lines: make([]*line, len(keys))}
+	c := &claim{ticket: ticket, caller: caller, lines: make([]*line, len(keys))}
 	q.claims[ticket] = c
+	q.places[caller]++
 	contended := false
 	for i, hash := range keys {
 		if q.lines[hash] == nil {
@@ -197,6 +204,10 @@ func (q *Queue) grant(c *claim) {
 func (q *Queue) remove(c *claim) {
 	c.stopExpiry()
 	delete(q.claims, c.ticket)
+	q.places[c.caller]--
+	if q.places[c.caller] == 0 {
+		delete(q.places, c.caller)
+	}
 	for _, l := range c.lines {
 		l.drop(c)
 	}

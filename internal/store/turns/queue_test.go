@@ -23,7 +23,7 @@ func commitOf(keys ...string) *model.Txn {
 func takeTurn(t *testing.T, q *Queue, keys ...string) time.Duration {
 	began := time.Now()
 	ticket := NewTicket()
-	for !q.Begin(ticket, commitOf(keys...)) {
+	for !q.Begin("", ticket, commitOf(keys...)) {
 		q.Wait(t.Context(), ticket)
 	}
 	q.End(ticket, false)
@@ -33,15 +33,15 @@ func takeTurn(t *testing.T, q *Queue, keys ...string) time.Duration {
 func TestTheUpdatesOfALostClientExpireTogether(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		q := NewQueue()
-		require.True(t, q.Begin(1, commitOf("a")))
+		require.True(t, q.Begin("", 1, commitOf("a")))
 		for i := range 300 {
 			ticket := NewTicket()
-			require.False(t, q.Begin(ticket, commitOf("a")))
+			require.False(t, q.Begin("", ticket, commitOf("a")))
 			switch i % 3 {
 			case 1:
 				go q.Wait(t.Context(), ticket)
 			case 2:
-				require.False(t, q.Begin(ticket, commitOf("a")))
+				require.False(t, q.Begin("", ticket, commitOf("a")))
 			}
 		}
 		q.End(1, false)
@@ -54,9 +54,9 @@ func TestTheUpdatesOfALostClientExpireTogether(t *testing.T) {
 func TestALongLineDoesNotDelayOtherKeys(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		q := NewQueue()
-		require.True(t, q.Begin(1, commitOf("a")))
-		require.False(t, q.Begin(2, commitOf("a")))
-		require.False(t, q.Begin(3, commitOf("a", "b")))
+		require.True(t, q.Begin("", 1, commitOf("a")))
+		require.False(t, q.Begin("", 2, commitOf("a")))
+		require.False(t, q.Begin("", 3, commitOf("a", "b")))
 		time.AfterFunc(maxWait, func() { q.End(1, false) })
 		for range 2 * maxPasses {
 			require.Zero(t, takeTurn(t, q, "b"))
@@ -64,8 +64,23 @@ func TestALongLineDoesNotDelayOtherKeys(t *testing.T) {
 
 		// Once it is next on both keys, nothing passes it.
 		q.End(1, false)
-		require.False(t, q.Begin(4, commitOf("b")))
+		require.False(t, q.Begin("", 4, commitOf("b")))
 		q.End(2, false)
-		require.True(t, q.Begin(3, commitOf("a", "b")))
+		require.True(t, q.Begin("", 3, commitOf("a", "b")))
+	})
+}
+
+func TestOneCallerCannotTakeThePlacesOfOthers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		q := NewQueue()
+		for i := range Ticket(maxClaims + 1) {
+			require.Equal(t, i == 0 || i == maxClaims, q.Begin("greedy", 10+i, commitOf("a")))
+		}
+		require.True(t, q.Begin("other", 1, commitOf("b")))
+		require.False(t, q.Begin("other", 2, commitOf("b")), "it still takes turns")
+		time.Sleep(2 * MaxHold)
+		q.End(1, false)
+		q.End(10, false)
+		require.Empty(t, q.places)
 	})
 }

@@ -19,6 +19,7 @@ type carrierKey struct{}
 type carrier struct {
 	context.Context
 	ticket atomic.Uint64
+	caller string
 }
 
 // Value returns the carrier for carrierKey.
@@ -30,13 +31,24 @@ func (c *carrier) Value(key any) any {
 }
 
 // With returns a context for one call of Txn with a ticket.
-func With(ctx context.Context, ticket Ticket) context.Context {
+func With(ctx context.Context, ticket Ticket) context.Context { return WithCaller(ctx, ticket, "") }
+
+// WithCaller is With for a remote caller, which gets its own places in the queue.
+func WithCaller(ctx context.Context, ticket Ticket, caller string) context.Context {
 	if ticket == 0 {
 		return ctx
 	}
-	c := &carrier{Context: ctx}
+	c := &carrier{Context: ctx, caller: caller}
 	c.ticket.Store(uint64(ticket))
 	return c
+}
+
+// Caller returns the caller that WithCaller has named, or "".
+func Caller(ctx context.Context) string {
+	if c, ok := ctx.Value(carrierKey{}).(*carrier); ok {
+		return c.caller
+	}
+	return ""
 }
 
 // Take returns the ticket of ctx, only once. A resent commit must have none: an earlier copy may have
