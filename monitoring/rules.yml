@@ -253,6 +253,14 @@ groups:
           summary: "A consumer in {{ $labels.group }} is {{ $value }} messages behind, as {{ $labels.instance }} sees it."
           runbook_url: https://github.com/ledgerkv/ledgerkv/blob/main/docs/operations/troubleshooting.md#alerts
 
+      - alert: LedgerKVStreamHeld
+        expr: ledgerkv_streams_held > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Delayed messages suspend the retention of a stream in {{ $labels.group }}, as {{ $labels.instance }} sees it."
+          runbook_url: https://github.com/ledgerkv/ledgerkv/blob/main/docs/operations/troubleshooting.md#alerts
+
       - alert: LedgerKVDeadLetters
         expr: ledgerkv_stream_consumer_messages{state="dead"} > 0
         for: 5m

@@ -350,6 +350,16 @@ tests:
         eval_time: 15m
         exp_samples: [{labels: '{instance="bad"}', value: 1}]
 
+  - name: LedgerKVStreamHeld
+    interval: 1m
+    input_series:
+      - {series: 'ledgerkv_streams_held{instance="bad", group="kv"}', values: '1x20'}
+      - {series: 'ledgerkv_streams_held{instance="good", group="kv"}', values: '1x9 0 1x9'}
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="LedgerKVStreamHeld", alertstate="firing"})
+        eval_time: 15m
+        exp_samples: [{labels: '{instance="bad"}', value: 1}]
+
   - name: LedgerKVDeadLetters
     interval: 1m
     input_series:

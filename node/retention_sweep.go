@@ -80,6 +80,6 @@ func (s *sweeps) finish(entry []byte, err error) {
 	}
 	if err != nil && s.checkedAt >= s.quietUntil {
 		s.quietUntil = s.checkedAt.Add(moveWarningPause)
-		s.d.r.log.Warn("consumed messages can't be removed now", "err", err)
+		s.d.r.log.Warn("old messages can't be removed now", "err", err)
 	}
 }

@@ -110,6 +110,10 @@ func TestADelayedMessageWaitsForWorkersUnderAnyRetention(t *testing.T) {
 			cluster.Stop(0)
 			cluster.Restart(0)
 			f.requireFirstSoon(0)
+			if r.KeepBytes > 0 {
+				require.HTTPBodyContains(t, cluster.Store(0).Host().Handler().ServeHTTP, "GET", "/metrics", nil,
+					`ledgerkv_streams_held{group="kv"} 1`)
+			}
 			f.work(stream.WorkOptions{}, commitJob)
 			time.Sleep(time.Until(began.Add(29 * time.Second)))
 			require.Equal(t, numbers(0, 1), f.bodies("out"))

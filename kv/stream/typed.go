@@ -115,7 +115,8 @@ func Header(name, value string) AppendOption {
 //
 // A delayed message does not hold up later messages of its key, and never overtakes earlier ones that
 // have no delay. Workers copy it out of the stream when they reach it. KeepFor and KeepBytes remove
-// neither it nor later messages until the stream has workers, and all of them have done so.
+// neither it nor later messages until the stream has workers, and all of them have done so. Meanwhile,
+// appends fail with ErrQuota once the stream has twice what those limits allow, and 64 MiB more than they allow.
 //
 // The delay ends by the clocks of both the store's leader and the instance that ConsumerInfo.Active
 // names. If no message has arrived lately, that instance reads the leader's clock through a temporary

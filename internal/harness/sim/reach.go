@@ -129,6 +129,7 @@ const (
 	streamsDrained
 	streamMoved
 	streamTrimmed
+	heldStreamRefused
 	situations
 )
 
@@ -251,6 +252,7 @@ var situationNames = [situations]string{
 	"runs with a trim after all messages were removed",
 	"runs with a moved stream",
 	"runs with a trimmed stream",
+	"append to a held stream refused",
 }
 
 // Reached counts the situations that runs have been in, and the faults that were injected.

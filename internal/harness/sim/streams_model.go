@@ -71,6 +71,8 @@ type streamState struct {
 	// reconfigured: the retention was set after the first append.
 	reconfigured bool
 	moves        uint64
+	// delayed has the offsets of all delayed messages of this generation.
+	delayed []uint64
 }
 
 // modelMessage is a message with its entry, and with the time at which its client began to send it.
@@ -187,6 +189,12 @@ func (s *streamModel) judge(write *streamWrite, e *statemachine.Entry, got *stat
 	if supported && !write.refused {
 		write.refused = slices.ContainsFunc(taken, func(t takenOp) bool { return t.op.Lease == missingLease })
 	}
+	if supported && !write.refused {
+		write.refused = errors.Is(refusal, model.ErrQuota)
+		if err := s.judgeHeld(taken, write.refused, pending); err != nil {
+			return err
+		}
+	}
 	if !supported || write.refused {
 		if !refused {
 			return fmt.Errorf("expected a refusal, found %+v", got.Data)
@@ -296,6 +304,9 @@ func (s *streamModel) append(op *model.Op, e *statemachine.Entry, began time.Dur
 	now := s.create(op.Stream)
 	m := model.Message{Stream: op.Stream, Offset: now.Next, Revision: s.revision + 1, Time: time.Unix(0, e.Time),
 		Key: op.Key, Headers: op.Headers, Body: op.Value}
+	if e.Format >= kvmachine.FormatMoves && slices.Contains(op.Headers, delayHeader) {
+		now.delayed = append(now.delayed, m.Offset)
+	}
 	s.lastAppend = raft.Index(e.Index)
 	now.messages = append(now.messages, modelMessage{m, s.lastAppend, began, s.lastAppend})
 	now.Next, now.Bytes = now.Next+1, now.Bytes+uint64(m.Size())
@@ -341,7 +352,7 @@ func (s *streamModel) observe(x *modelStream, index raft.Index) error {
 		return fmt.Errorf("expected %+v, found %+v", now.StreamInfo, got)
 	}
 	if keep := now.Retention.KeepBytes; keep > 0 && !now.reconfigured && s.pendingRows() == 0 &&
-		now.Bytes > keep+keep/4+largestMessage {
+		len(now.delayed) == 0 && now.Bytes > keep+keep/4+largestMessage {
 		return fmt.Errorf("expected retention to remove messages that are indexed, found %+v", got)
 	}
 	if got != x.past[len(x.past)-1].StreamInfo {
@@ -357,6 +368,9 @@ func (s *streamModel) observe(x *modelStream, index raft.Index) error {
 // remove moves the first offset, which one of the stream's limits has to allow. Ages are in true
 // time, so the time of day does not matter.
 func (s *streamModel) remove(now *streamState, first uint64) error {
+	if offset := now.firstDelayed(); offset < first {
+		return fmt.Errorf("retention removes the delayed message at offset %d", offset)
+	}
 	for ; now.First < first; now.First++ {
 		now.Bytes -= uint64(now.messages[now.First].Size())
 	}

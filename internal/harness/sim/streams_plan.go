@@ -26,6 +26,8 @@ type StreamPlan struct {
 	Drain bool
 	// Sparse: the messages are a small part of the log, so that they are moved. The clients also trim.
 	Sparse bool
+	// Delays: some messages of the last stream are delayed. No workers release them.
+	Delays bool
 }
 
 // longestWithStreams bounds Plan.Length with streams, whose checks take time of their own.
@@ -77,6 +79,10 @@ func (p *Plan) addStreams(r *rand.Rand) {
 	p.Streams.Tuning.MoveMessages = 4 << own.IntN(5)
 	if p.Streams.Sparse && own.IntN(2) == 0 {
 		p.Streams.Retention = false
+	}
+	if p.Streams.Retention && !p.Streams.Drain && own.IntN(2) == 0 {
+		p.Streams.Delays = true
+		p.Streams.Tuning.HeldAllowance = 250 << own.IntN(6)
 	}
 }
 

@@ -13,7 +13,7 @@ import (
 var streamSituations = []situation{
 	streamIndexed, appendRepeated, appendRefused, appendPushedBack, streamRecreated, removedBySize, removedByAge,
 	trimmedBelowMessages, installedWithRetainedLog, membersReplacedWithMessages, streamsDrained,
-	streamMoved, streamTrimmed,
+	streamMoved, streamTrimmed, heldStreamRefused,
 }
 
 // The test runs seeds until each situation has occurred, so it survives a change of what the seeds

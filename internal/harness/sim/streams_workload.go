@@ -153,7 +153,11 @@ func (c *client) appendBranch(depth int) (ops []model.Op) {
 		for i := range r.IntN(3) * r.IntN(2) {
 			m.Headers = append(m.Headers, model.Header{Name: "h", Value: string(bytes.Repeat([]byte{'v'}, i))})
 		}
-		ops = append(ops, model.AppendMessage(c.stream().name, m))
+		x := c.stream()
+		if plan := &c.world.Plan.Streams; plan.Delays && x == c.world.streams.streams[plan.Count-1] && r.IntN(5) == 0 {
+			m.Headers = append(m.Headers, delayHeader)
+		}
+		ops = append(ops, model.AppendMessage(x.name, m))
 	}
 	if depth < 2 && r.IntN(5) == 0 {
 		ops = append(ops, model.Nested(c.appendTxn(depth+1)))

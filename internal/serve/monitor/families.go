@@ -138,6 +138,8 @@ var families = []family{
 		func(s *kvmachine.Stats) uint64 { return s.Watches }),
 
 	ofStreams("streams", "Streams in the store.", func(s kvmachine.StreamSummary) uint64 { return s.Streams }),
+	metric("streams_held", "group",
+		"Streams that exceed their retention because a delayed message waits for workers, up to 1,000.", heldStreams),
 	ofStreams("stream_messages", "Messages that the store's streams retain.",
 		func(s kvmachine.StreamSummary) uint64 { return s.Messages }),
 	ofStreams("stream_bytes",
@@ -270,6 +272,14 @@ func ofStreams(name, help string, value func(kvmachine.StreamSummary) uint64) fa
 			}
 		}
 	})
+}
+
+func heldStreams(at *scrape) {
+	for _, s := range at.statuses {
+		if g := s.Group.Group; g != nil && kvmachine.Runs(g) {
+			at.add(float64(kvmachine.HeldStreams(kvmachine.Of(g))), s.Group.Name)
+		}
+	}
 }
 
 func (m *Monitor) budgetStats() (stats budget.Stats) {

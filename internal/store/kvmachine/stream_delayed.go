@@ -1,6 +1,7 @@
 package kvmachine
 
 import (
+	"fmt"
 	"slices"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/consumerkeys"
@@ -9,6 +10,14 @@ import (
 
 // Workers copy a delayed message into keys when they reach it. Until then the stream has the only copy, so
 // KeepFor and KeepBytes wait. The leader's sweep (stream_sweeper.go) notices when the workers have passed.
+// A stream that is held far beyond its limits refuses appends, so that it can't fill the disk.
+
+const (
+	// heldAllowance is how many bytes any stream may hold beyond its limits. It is part of the format.
+	heldAllowance = 64 << 20
+	// maxHeldCounted limits the work of HeldStreams.
+	maxHeldCounted = 1000
+)
 
 // delayedRange has the offsets [from, to), which include all delayed messages that workers may not have
 // reached. It is zero if there are none.
@@ -59,6 +68,73 @@ func (v *stream) awaitsWorkers(segment int) bool {
 		end = v.segments[segment+1].offset
 	}
 	return v.delayed.to != 0 && end > v.delayed.from
+}
+
+// heldFrom returns the reading of the stream clock from which only a delayed message keeps the first
+// segment, or 0 for never.
+func (v *stream) heldFrom() uint64 {
+	if len(v.segments) == 0 || !v.awaitsWorkers(0) {
+		return 0
+	}
+	if v.displaced(0) {
+		return 1
+	}
+	return v.agesOut(0)
+}
+
+// heldBytes returns by how much a delayed message makes the stream exceed its limits.
+func (v *stream) heldBytes(clock uint64) (held uint64) {
+	if len(v.segments) == 0 || !v.awaitsWorkers(0) {
+		return 0
+	}
+	_, before := v.start()
+	if size, keep := v.appended-before, v.retention.KeepBytes; keep > 0 && size > keep {
+		held = size - keep
+	}
+	for i := range v.segments {
+		if at := v.agesOut(i); at == 0 || at > clock {
+			break
+		}
+		held = max(held, v.end(i)-before)
+	}
+	return held
+}
+
+// refuseHeld returns the refusal of an append to a stream that is held far beyond its limits, or nil.
+func (t *streamTable) refuseHeld(name string) error {
+	v := t.byName[name]
+	if v == nil {
+		return nil
+	}
+	held := v.heldBytes(t.clock)
+	if held <= t.tuning.HeldAllowance || held <= v.info().Bytes-held {
+		return nil
+	}
+	return &model.InvalidError{Field: "stream", Err: model.ErrQuota, Problem: v.delayed.explainHold(name)}
+}
+
+func (r *delayedRange) explainHold(stream string) string {
+	return fmt.Sprintf("%q exceeds its retention, because delayed messages in offsets %d to %d wait for workers: "+
+		"run the stream's workers, delete abandoned ones, trim it or raise its retention", stream, r.from, r.to-1)
+}
+
+// isHeld reports whether the clock has reached a result of heldFrom. REQUIRES: mu.
+func (c *committedStreams) isHeld(from uint64) bool { return from != 0 && from <= max(c.clock, 1) }
+
+// HeldStreams counts the streams that a delayed message keeps beyond their limits, up to maxHeldCounted.
+// Safe from any goroutine.
+func HeldStreams(m *Machine) (count int) {
+	c := &m.streams.committed
+	c.mu.RLock()
+	defer c.mu.RUnlock()
+	c.byHeldFrom.tree.Ascend(func(r ranked) bool {
+		if !c.isHeld(r.rank) {
+			return false
+		}
+		count++
+		return count < maxHeldCounted
+	})
+	return count
 }
 
 // releaseDelayed lets retention remove the delayed messages that all workers have passed.

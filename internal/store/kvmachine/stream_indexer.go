@@ -21,6 +21,8 @@ type StreamTuning struct {
 	// Appends are refused while MaxPending rows are pending, or if they would make more than MaxStreams
 	// streams. These two must be the same on all replicas.
 	MaxPending, MaxStreams int
+	// HeldAllowance replaces heldAllowance, and must be the same on all replicas too.
+	HeldAllowance uint64
 	// MoveMessages is the most messages that one step of a move copies. Each may take a read from the disk.
 	MoveMessages int
 }
@@ -30,7 +32,7 @@ const maxPending = 1 << 17
 
 var defaultTuning = StreamTuning{
 	IndexRows: 2048, IndexDelay: time.Second, IndexBytes: 1 << 20, MaxPending: maxPending, MaxStreams: model.MaxStreams,
-	MoveMessages: 4096,
+	MoveMessages: 4096, HeldAllowance: heldAllowance,
 }
 
 // TuneStreams replaces the thresholds that are not zero in tuning. Call it before the machine is used.
@@ -41,6 +43,7 @@ func TuneStreams(m *Machine, tuning StreamTuning) {
 	t.IndexRows = min(cmp.Or(tuning.IndexRows, t.IndexRows), t.MaxPending)
 	t.IndexDelay = cmp.Or(tuning.IndexDelay, t.IndexDelay)
 	t.IndexBytes = cmp.Or(tuning.IndexBytes, t.IndexBytes)
+	t.HeldAllowance = cmp.Or(tuning.HeldAllowance, t.HeldAllowance)
 	t.MoveMessages = cmp.Or(tuning.MoveMessages, t.MoveMessages)
 }
 

@@ -35,6 +35,8 @@ type committedStreams struct {
 	totals   StreamSummary
 	// consumable has the streams that a streamSweeper visits.
 	consumable orderedSet[namedStream]
+	// byHeldFrom orders streams by stream.heldFrom.
+	byHeldFrom ranking
 	// first and rows are those of the journal. expiry is the lowest rank of byExpiry.
 	first         uint64
 	rows          []journalRow
@@ -85,6 +87,8 @@ type StreamView struct {
 
 	copies  streamindex.Tree
 	delayed delayedRange
+	// held: a delayed message keeps the stream beyond its limits.
+	held bool
 	// entry is the first one that the indexed messages need, or 0.
 	entry model.Index
 }
@@ -94,6 +98,7 @@ func (c *committedStreams) init() {
 	less := func(a, b namedStream) bool { return a.name < b.name }
 	c.byName = btree.NewG(32, less)
 	c.consumable = btree.NewG(32, less)
+	c.byHeldFrom = newRanking()
 }
 
 // publish shows readers the state that the engine has just committed.
@@ -107,6 +112,9 @@ func (t *streamTable) publish(revision statemachine.Revision, applied statemachi
 		v.committed.index.Pending = slices.Clip(v.index.Pending)
 		v.committed.copies = v.copies
 		v.committed.delayed = v.delayed
+		heldFrom := v.heldFrom()
+		c.byHeldFrom.move(v, v.committed.heldFrom, heldFrom)
+		v.committed.heldFrom = heldFrom
 		c.moves += v.moves - v.committed.moves
 		v.committed.moves = v.moves
 		v.committed.entry = statemachine.Index(v.entry)
@@ -183,6 +191,7 @@ func (c *committedStreams) find(name string) StreamView {
 		view.Moves = found.stream.committed.moves
 		view.copies = found.stream.committed.copies
 		view.delayed = found.stream.committed.delayed
+		view.held = c.isHeld(found.stream.committed.heldFrom)
 		view.entry = found.stream.committed.entry
 	}
 	return view

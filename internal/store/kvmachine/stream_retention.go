@@ -59,10 +59,18 @@ func (v *stream) end(segment int) uint64 {
 	return sizeBefore(v.index.End)
 }
 
-// expires returns the reading at which a segment is old enough to be removed, 0 for never. Readings
-// and the limit are rounded down, so it adds a millisecond for each.
+// expires is agesOut, but 0 for a segment that waits for workers.
 func (v *stream) expires(segment int) uint64 {
-	if v.retention.KeepFor == 0 || v.awaitsWorkers(segment) {
+	if v.awaitsWorkers(segment) {
+		return 0
+	}
+	return v.agesOut(segment)
+}
+
+// agesOut returns the reading at which a segment is old enough to be removed, 0 for never. Readings
+// and the limit are rounded down, so it adds a millisecond for each.
+func (v *stream) agesOut(segment int) uint64 {
+	if v.retention.KeepFor == 0 {
 		return 0
 	}
 	return v.segments[segment].newest + uint64(v.retention.KeepFor/time.Millisecond) + 2
@@ -73,9 +81,11 @@ func (v *stream) removable(segment int, clock uint64) bool {
 	if at := v.expires(segment); at != 0 && at <= clock || v.end(segment) <= v.trimmed.before {
 		return true
 	}
-	if v.awaitsWorkers(segment) {
-		return false
-	}
+	return !v.awaitsWorkers(segment) && v.displaced(segment)
+}
+
+// displaced reports whether the messages after a segment add up to KeepBytes.
+func (v *stream) displaced(segment int) bool {
 	return v.retention.KeepBytes > 0 && v.appended-v.end(segment) >= v.retention.KeepBytes
 }
 

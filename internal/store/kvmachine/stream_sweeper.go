@@ -1,7 +1,9 @@
 package kvmachine
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"sync/atomic"
 
@@ -21,6 +23,8 @@ type streamSweeper struct {
 	after string
 	// began is the revision at which this pass began, or 0 once it has found something.
 	began model.Revision
+	// held describes a stream of the last step that waits for workers beyond its limits, or is nil.
+	held error
 }
 
 // Swept reports whether no stream has consumed messages to remove.
@@ -29,7 +33,8 @@ func (x *Indexer) Swept() bool { return x.sweeper.swept(Of(x.group)) }
 // Sweep returns an entry that removes the consumed messages of the next streams, or nil. An error
 // concerns one stream, and may come with an entry for others. It reads the engine and the log.
 func (x *Indexer) Sweep() (entry []byte, err error) {
-	return x.sweeper.step(Of(x.group), x.group.Ledger(), x.group.MaxBody())
+	entry, err = x.sweeper.step(Of(x.group), x.group.Ledger(), x.group.MaxBody())
+	return entry, cmp.Or(err, x.sweeper.held)
 }
 
 func (w *streamSweeper) swept(m *Machine) bool {
@@ -45,6 +50,7 @@ func (w *streamSweeper) step(m *Machine, log streamindex.Log, maxBody int) (entr
 	if w.after == "" {
 		w.began = m.Revision()
 	}
+	w.held = nil
 	var trims []byte
 	for reads := 0; reads < sweepReads && moveHeaderSize+len(trims)+maxTrimBytes <= maxBody; reads++ {
 		view, err := nextConsumable(m, w.after)
@@ -58,6 +64,9 @@ func (w *streamSweeper) step(m *Machine, log streamindex.Log, maxBody int) (entr
 		}
 		offset, due, err := sweepTarget(m, &view, &reads)
 		if err == nil && !due {
+			if view.held && w.held == nil {
+				w.held = errors.New(view.delayed.explainHold(w.after))
+			}
 			continue
 		}
 		w.began = 0

@@ -72,6 +72,8 @@ type stream struct {
 		moves   uint64
 		entry   statemachine.Index
 		delayed delayedRange
+		// heldFrom is the stream's rank in committedStreams.byHeldFrom.
+		heldFrom uint64
 	}
 }
 
@@ -168,14 +170,19 @@ func (t *streamTable) created(ops []model.Op) (names []string) {
 	return slices.Compact(names)
 }
 
-// refuseStreams returns the refusal of a branch that would create too many streams or has a wrong trim, or nil.
+// refuseStreams returns the refusal of a branch that would create too many streams, has a wrong trim, or
+// appends to a stream that is held too far beyond its limits. Otherwise it returns nil.
 func (s *applier) refuseStreams(ops []model.Op) error {
 	t := s.streams
 	for i := range ops {
-		if ops[i].Kind != model.OpTrimStream {
-			continue
+		var refusal error
+		switch ops[i].Kind {
+		case model.OpTrimStream:
+			refusal = t.refuseTrim(&ops[i])
+		case model.OpAppend:
+			refusal = t.refuseHeld(ops[i].Stream)
 		}
-		if refusal := t.refuseTrim(&ops[i]); refusal != nil {
+		if refusal != nil {
 			return refusal
 		}
 	}
