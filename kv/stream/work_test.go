@@ -152,7 +152,7 @@ func TestWorkRetriesInKeyOrderAndKeepsDeadLetters(t *testing.T) {
 		f.enqueue(3, 4, stream.Key("a"))
 		f.enqueue(9, 10, stream.Key("b"))
 		f.publish("\xc1")
-		f.enqueue(8, 9, stream.Header("ledgerkv-after", "soon"))
+		f.enqueue(8, 9, stream.Header("@ledgerkv/delay", "soon"))
 		require.EqualValues(f, 3, f.await(caughtUp).Dead)
 		require.Equal(f, []int{0, 9, 0, 0, 1, 2, 3}, log.all())
 		stop()

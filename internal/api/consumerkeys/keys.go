@@ -19,8 +19,8 @@ const Prefix = "@consumers/"
 
 // These headers delay a message for workers: by a Go duration from its Time, or until a time in RFC 3339.
 const (
-	AfterHeader = "ledgerkv-after"
-	AtHeader    = "ledgerkv-at"
+	AfterHeader = "@ledgerkv/delay"
+	AtHeader    = "@ledgerkv/due"
 )
 
 // recordName follows a consumer's prefix in the key whose presence means that the consumer exists.

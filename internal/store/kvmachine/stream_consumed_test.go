@@ -81,7 +81,7 @@ func TestASweepReachesEveryStreamAfterALostEntry(t *testing.T) {
 
 func TestLimitsWaitUntilAllWorkersHavePassedADelayedMessage(t *testing.T) {
 	t.Parallel()
-	delayed := model.AppendMessage("s", model.Message{Headers: []model.Header{{Name: "ledgerkv-at"}}})
+	delayed := model.AppendMessage("s", model.Message{Headers: []model.Header{{Name: "@ledgerkv/due"}}})
 	workersAt := func(name string, offset int) model.Op {
 		return model.Put([]byte("@consumers/s@"+name+"/offset"),
 			fmt.Appendf(nil, `{"generation":0,"offset":%d,"work":{}}`, offset))

@@ -86,7 +86,7 @@ func TestOnlyACommittedTransactionPublishes(t *testing.T) {
 			})
 		}
 		require.Error(f, update(errors.New("no"), plain("rolled back")))
-		for _, name := range []string{"_watermill_message_uuid", "ledgerkv-after", delay.DelayedUntilKey} {
+		for _, name := range []string{"_watermill_message_uuid", "@ledgerkv/delay", delay.DelayedUntilKey} {
 			require.ErrorContains(f, update(nil, plain("valid"), with("invalid", name, "soon")), name)
 		}
 		require.NoError(f, update(nil, plain("committed")))
