@@ -10,7 +10,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/ledgerkv/ledgerkv/internal/serve/monitor"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -34,7 +33,9 @@ func BenchmarkCountingAGet(b *testing.B) {
 	}
 	const run = 200
 	var times [2][]time.Duration
-	stores := [2]*Store{counted, monitor.Uncounted(counted)}
+	attached, err := Attach(counted.Group()) // It has no host that could count.
+	require.NoError(b, err)
+	stores := [2]*Store{counted, attached}
 	for i := range 2 * max(b.N, 1) {
 		which, start := (i+i*run/len(keys))%2, time.Now() // each gets all keys in turn
 		for _, key := range keys[i*run%len(keys):][:run] {

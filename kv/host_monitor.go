@@ -7,9 +7,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/internal/serve/monitor"
-	"github.com/ledgerkv/ledgerkv/internal/store/errcode"
 )
 
 // Collector returns the host's metrics (docs/reference/metrics.md), for the program's own Prometheus
@@ -54,26 +52,4 @@ func (h *Host) startMonitor() {
 	h.monitor = monitor.New(opts)
 	n.Hooks = h.monitor.Hooks(n.Hooks)
 	h.monitor.Start()
-}
-
-// count records an embedded call. It reads no clock, which would slow down a local read.
-func (s *Store) count(verb rpc.Verb, err *error) {
-	switch {
-	case s.counters == nil:
-	case *err == nil:
-		s.counters.Request(monitor.Embedded, verb, rpc.CodeOK)
-	case errors.Is(*err, ErrNotFound): // too common for the whole table
-		s.counters.Request(monitor.Embedded, verb, rpc.CodeNotFound)
-	default:
-		s.counters.Request(monitor.Embedded, verb, errcode.Of(*err))
-	}
-}
-
-type uncountedHolder = monitor.UncountedHolder[*Store]
-
-// countCalls makes a new store count its calls as embedded ones. Ports use a copy that does not.
-func (s *Store) countCalls(counters *monitor.Counters) {
-	uncounted := *s
-	s.uncountedHolder = monitor.HoldUncounted(&uncounted)
-	s.counters = counters
 }

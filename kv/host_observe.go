@@ -3,14 +3,10 @@ package kv
 import (
 	"cmp"
 	"context"
-	"errors"
 	"path/filepath"
 	"time"
 
-	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
-	"github.com/ledgerkv/ledgerkv/internal/serve/monitor"
 	"github.com/ledgerkv/ledgerkv/internal/serve/observe"
-	"github.com/ledgerkv/ledgerkv/internal/store/errcode"
 )
 
 // ObserveOptions select what a host records about requests. They apply both to requests that arrive
@@ -98,106 +94,4 @@ func (t Tracer) begin(ctx context.Context, op string, start time.Time) func(*obs
 		}
 		end(Trace{Port: r.Port, Group: r.Group, Outcome: r.Outcome, End: r.End, Phases: phases})
 	}
-}
-
-// call is a call of a Store's method. It lives on the caller's stack.
-type call struct {
-	// own records the call, unless it is part of a write that arrived at a port. port then records
-	// that write.
-	own  observe.Call
-	port *observe.Call
-}
-
-// record returns the observe.Call that collects the call's phases and effects.
-func (c *call) record() *observe.Call {
-	if c.port != nil {
-		return c.port
-	}
-	return &c.own
-}
-
-// beginRead begins a call that changes nothing. Ports record their reads themselves.
-func (s *Store) beginRead(ctx context.Context, c *call, verb rpc.Verb) {
-	if c.own.Verb = verb; s.counters != nil {
-		c.own.Begin(ctx, s.host.observer, 0)
-	}
-}
-
-// beginWrite begins a call that proposes entries.
-func (s *Store) beginWrite(ctx context.Context, c *call, verb rpc.Verb) {
-	if c.own.Verb = verb; s.host == nil {
-		return
-	}
-	if s.counters == nil {
-		c.port = observe.From(ctx)
-	}
-	if c.port == nil {
-		c.own.Begin(ctx, s.host.observer, 0)
-	}
-}
-
-// beginChange is beginWrite for a call that the audit log records. It returns the Effects to fill
-// in, or nil.
-func (s *Store) beginChange(ctx context.Context, c *call, verb rpc.Verb) *observe.Effects {
-	s.beginWrite(ctx, c, verb)
-	c.record().Audit()
-	return c.record().Effects()
-}
-
-// end counts a call and reports it. key is the call's first key, or nil.
-func (s *Store) end(c *call, key []byte, err *error) {
-	s.count(c.own.Verb, err)
-	if c.own.End() {
-		reportEmbedded(&c.own, s.group.Name(), key, *err)
-	}
-}
-
-func reportEmbedded(c *observe.Call, group string, key []byte, err error) {
-	code := rpc.CodeNotFound
-	if !errors.Is(err, ErrNotFound) {
-		code = errcode.Of(err)
-	}
-	c.Report(&observe.Report{Port: monitor.Embedded.String(), Group: group, Key: observe.ShortKey(key), Code: code})
-}
-
-// waitForReadLevelTimed calls waitForReadLevel, and records the wait as a phase of the read.
-func (s *Store) waitForReadLevelTimed(ctx context.Context, c *call, level ReadLevel) error {
-	c.own.Enter(observe.Round)
-	err := s.waitForReadLevel(ctx, level)
-	if err == nil {
-		c.own.Enter(observe.Read)
-	}
-	return err
-}
-
-// administer runs and records an administrative change that the embedding program makes, other than
-// a store's entry. h may be nil.
-func (h *Host) administer(ctx context.Context, verb rpc.Verb, group, what string, change func() error) error {
-	if h == nil || observe.From(ctx) != nil {
-		return change()
-	}
-	return h.recordChange(ctx, verb, group, what, func(c *observe.Call) error {
-		if err := c.Admit(); err != nil {
-			return err
-		}
-		return change()
-	})
-}
-
-// recordChange is administer for a change that decides itself whether a full audit log refuses it.
-func (h *Host) recordChange(
-	ctx context.Context, verb rpc.Verb, group, what string, change func(*observe.Call) error,
-) error {
-	c := observe.Call{Verb: verb, Waits: true}
-	c.Begin(ctx, h.observer, 0)
-	c.Audit()
-	c.Enter(observe.Serve)
-	err := change(&c)
-	if e := c.Effects(); e.Note(0, err) {
-		e.What = what
-	}
-	if c.End() {
-		reportEmbedded(&c, group, nil, err)
-	}
-	return err
 }

@@ -150,7 +150,6 @@ func (h *Host) openGroup(n *node.Node, opts GroupOptions) (group *node.Group, st
 			return nil, nil, err
 		}
 		store.host = h
-		store.countCalls(h.monitor.Counters)
 		h.Go("record the settings", store.recordSettings)
 	}
 	h.Go("log leader changes", func(ctx context.Context) error { return h.logLeaders(ctx, group) })

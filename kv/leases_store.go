@@ -32,7 +32,7 @@ func (s *Store) PutWith(ctx context.Context, key, value []byte, opts PutOptions)
 	var c call
 	effects := s.beginChange(ctx, &c, rpc.VerbPut)
 	defer s.end(&c, key, &err)
-	s.sampleKey(key, rpc.OneKey, true)
+	s.sampleKey(&c, key, rpc.OneKey, true)
 	if err := model.ValidateKey(key); err != nil {
 		return 0, err
 	}
@@ -85,7 +85,7 @@ func (s *Store) GrantID(ctx context.Context, id LeaseID, ttl time.Duration) (err
 	defer s.end(&c, nil, &err)
 	defer func() {
 		if err == nil {
-			s.noteGranted(id)
+			s.noteGranted(&c, id)
 		}
 	}()
 	if err := errors.Join(model.ValidateLease(id), model.ValidateTTL(ttl)); err != nil {
@@ -139,7 +139,7 @@ func (s *Store) KeepAliveAll(ctx context.Context, ids ...LeaseID) (missing []Lea
 	}
 	missing, _ = result.Data.(kvmachine.MissingLeases)
 	if err == nil { // This replica has applied the renewal.
-		s.noteRenewed(ctx, ids, missing)
+		s.noteRenewed(&c, ids, missing, session.PlacesOf(ctx))
 		revisions.Report(ctx, kvmachine.Gaps(s.replica.Current()))
 	}
 	return missing, err

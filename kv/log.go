@@ -10,7 +10,6 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/serve/monitor"
 	"github.com/ledgerkv/ledgerkv/internal/serve/observe"
 	"github.com/ledgerkv/ledgerkv/internal/store/commitlog"
-	"github.com/ledgerkv/ledgerkv/internal/store/errcode"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/node"
 )
@@ -103,9 +102,9 @@ func (l *Log) AppendWith(ctx context.Context, body []byte, opts AppendOptions) (
 	if l.err != nil {
 		return Appended{}, l.err
 	}
-	c := observe.Call{Verb: rpc.VerbAppend}
+	c := l.newCall(rpc.VerbAppend)
 	c.Begin(ctx, l.host.observer, 0)
-	defer l.end(&c, &err)
+	defer endCall(&c, l.group.Name(), nil, &err)
 	return commitlog.Append(ctx, l.group, opts.Ack, body, c.BeginWrite())
 }
 
@@ -116,9 +115,9 @@ func (l *Log) AppendBatch(ctx context.Context, bodies [][]byte, opts AppendOptio
 	if l.err != nil {
 		return nil, l.err
 	}
-	c := observe.Call{Verb: rpc.VerbAppendBatch}
+	c := l.newCall(rpc.VerbAppendBatch)
 	c.Begin(ctx, l.host.observer, 0)
-	defer l.end(&c, &err)
+	defer endCall(&c, l.group.Name(), nil, &err)
 	return commitlog.AppendBatch(ctx, l.group, opts.Ack, bodies, c.BeginWrite())
 }
 
@@ -226,14 +225,13 @@ func (l *Log) Trim(ctx context.Context, first Index) (err error) {
 		func() error { return commitlog.Trim(ctx, l.group, first) })
 }
 
-// end counts an append and reports it.
-func (l *Log) end(c *observe.Call, err *error) {
-	if l.count(c.Verb, err); c.End() {
-		reportEmbedded(c, l.group.Name(), nil, *err)
-	}
+// newCall returns the record of a call.
+func (l *Log) newCall(verb rpc.Verb) observe.Call {
+	return observe.Call{Port: monitor.Embedded, Verb: verb, Counters: l.host.monitor.Counters}
 }
 
-// count records an embedded call.
+// count records a call that is not timed.
 func (l *Log) count(verb rpc.Verb, err *error) {
-	l.host.monitor.Counters.Request(monitor.Embedded, verb, errcode.Of(*err))
+	c := l.newCall(verb)
+	endCall(&c, l.group.Name(), nil, err)
 }

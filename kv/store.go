@@ -13,7 +13,6 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/api/session"
 	"github.com/ledgerkv/ledgerkv/internal/api/txscope"
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
-	"github.com/ledgerkv/ledgerkv/internal/serve/monitor"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/internal/store/turns"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -59,9 +58,6 @@ type Store struct {
 	implicit *once.Implicit
 	// turns orders the Updates that contend on this node.
 	turns *turns.Queue
-	// counters is nil unless calls count as embedded ones. Ports count their requests themselves.
-	counters *monitor.Counters
-	uncountedHolder
 	// host is nil for an attached store. ownsHost is set for the store that Open returned.
 	host     *Host
 	ownsHost bool
@@ -88,7 +84,7 @@ func (s *Store) Put(ctx context.Context, key, value []byte) (_ Revision, err err
 	var c call
 	effects := s.beginChange(ctx, &c, rpc.VerbPut)
 	defer s.end(&c, key, &err)
-	s.sampleKey(key, rpc.OneKey, true)
+	s.sampleKey(&c, key, rpc.OneKey, true)
 	if err := model.ValidateKey(key); err != nil {
 		return 0, err
 	}
@@ -129,7 +125,7 @@ const maxPooledBody = 4 << 10
 // Delete removes key. Deleting a missing key is not an error; the result's Deleted is then 0.
 func (s *Store) Delete(ctx context.Context, key []byte) (DeleteResult, error) {
 	if err := model.ValidateKey(key); err != nil {
-		s.count(rpc.VerbDelete, &err)
+		s.count(ctx, rpc.VerbDelete, err)
 		return DeleteResult{}, err
 	}
 	return s.delete(ctx, model.Delete(key))
@@ -161,10 +157,10 @@ func (s *Store) delete(ctx context.Context, op model.Op) (result DeleteResult, e
 	if err := op.Validate(); err != nil {
 		return DeleteResult{}, err
 	}
-	if s.sampling() {
+	if s.sampling(&c) {
 		s.sample(true, inspect.AppendOp(nil, &op)...)
 	}
-	if session.Of(ctx).ID != 0 { // a session's write has a single result, so it deletes all keys or none
+	if c.session.ID != 0 { // a session's write has a single result, so it deletes all keys or none
 		r, err := s.txn(ctx, &c, model.Do(op))
 		if err != nil {
 			return DeleteResult{}, err
@@ -217,11 +213,11 @@ func (s *Store) deleteInSteps(ctx context.Context, c *call, op model.Op) (Delete
 // if the key exists.
 func (s *Store) CompareAndSwap(ctx context.Context, key []byte, expected Revision, value []byte) (SwapResult, error) {
 	txn := model.If(model.ModRevision(key).Equals(expected)).Then(model.Put(key, value)).Else(model.Get(key))
-	if s.sampling() {
-		s.sample(true, inspect.AppendTxn(nil, &txn)...)
-	}
 	var c call
 	s.beginChange(ctx, &c, rpc.VerbSwap)
+	if s.sampling(&c) {
+		s.sample(true, inspect.AppendTxn(nil, &txn)...)
+	}
 	r, err := s.txn(ctx, &c, txn)
 	s.end(&c, key, &err)
 	if err != nil {
@@ -256,10 +252,10 @@ func (s *Store) propose(ctx context.Context, c *call, entry []byte) (result stat
 	if err := c.record().Admit(); err != nil {
 		return statemachine.Result{}, err
 	}
-	if w := session.Of(ctx); w != (session.Write{}) {
+	if c.session != (session.Write{}) {
 		stamped := bodies.Get().(*body)
 		defer func() { stamped.recycle(err) }()
-		stamped.bytes = kvmachine.StampInto(stamped.bytes, entry, w)
+		stamped.bytes = kvmachine.StampInto(stamped.bytes, entry, c.session)
 		entry = stamped.bytes
 		if err := s.checkEntrySize("request", len(entry)); err != nil {
 			return statemachine.Result{}, err
@@ -306,12 +302,13 @@ func (s *Store) GetWith(ctx context.Context, key []byte, opts GetOptions) (GetRe
 // is too small, GetInto allocates new memory.
 func (s *Store) GetInto(ctx context.Context, buf, key []byte, opts GetOptions) (result GetResult, err error) {
 	var c call
+	s.begin(ctx, &c, rpc.VerbGet)
 	// A local get is so fast that even timing it for the slow log would add noticeable overhead.
-	if c.own.Verb = rpc.VerbGet; opts.Level != Local || s.counters != nil && s.host.opts.Observe.Tracer != nil {
-		s.beginRead(ctx, &c, rpc.VerbGet)
+	if c.embedded() && (opts.Level != Local || s.host.opts.Observe.Tracer != nil) {
+		c.own.Begin(ctx, s.host.observer, 0)
 	}
 	defer s.end(&c, key, &err)
-	s.sampleKey(key, rpc.OneKey, false)
+	s.sampleKey(&c, key, rpc.OneKey, false)
 	if err := errors.Join(model.ValidateKey(key), opts.Validate()); err != nil {
 		return GetResult{}, err
 	}
@@ -334,7 +331,7 @@ func (s *Store) Range(ctx context.Context, opts RangeOptions) (_ RangeResult, er
 	var c call
 	s.beginRead(ctx, &c, rpc.VerbRange)
 	defer s.end(&c, first, &err)
-	s.sampleKey(first, rpc.KeyRange, false)
+	s.sampleKey(&c, first, rpc.KeyRange, false)
 	if err := opts.Validate(); err != nil {
 		return RangeResult{}, err
 	}

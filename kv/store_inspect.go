@@ -1,32 +1,27 @@
 package kv
 
 import (
-	"context"
-
 	"github.com/ledgerkv/ledgerkv/internal/api/inspect"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/internal/api/session"
 	"github.com/ledgerkv/ledgerkv/internal/serve/monitor"
 )
 
-// embedded reports whether calls of s come from the embedding program, and not from a port.
-func (s *Store) embedded() bool { return s.counters != nil && s.host != nil }
-
-// sampling reports whether embedded calls are being counted by key, for "ledgerkv top".
-func (s *Store) sampling() bool { return s.embedded() && s.host.monitor.Activity.Sampling() }
+// sampling reports whether c is an embedded call that has to be counted by key, for "ledgerkv top".
+func (s *Store) sampling(c *call) bool { return c.embedded() && s.host.monitor.Activity.Sampling() }
 
 func embeddedClient() rpc.Client {
 	return rpc.Client{Port: monitor.Embedded.String(), Process: rpc.ThisProcess()}
 }
 
-// sample counts an embedded call. REQUIRES: s.sampling().
+// sample counts an embedded call. REQUIRES: s.sampling.
 func (s *Store) sample(write bool, accesses ...inspect.Access) {
 	s.host.monitor.Activity.Count(s.group.Name(), embeddedClient(), write, accesses)
 }
 
 // sampleKey counts an embedded call that names one key, range or stream, if calls are being counted.
-func (s *Store) sampleKey(key []byte, kind rpc.KeyKind, write bool) {
-	if s.sampling() {
+func (s *Store) sampleKey(c *call, key []byte, kind rpc.KeyKind, write bool) {
+	if s.sampling(c) {
 		s.sample(write, inspect.NewAccess(key, kind, write))
 	}
 }
@@ -41,24 +36,24 @@ func (s *Store) noteJoin(txn *Txn, revision Revision) {
 
 // noteGranted records a grant or renewal by the embedding program. The service records those that
 // arrive at a port.
-func (s *Store) noteGranted(id LeaseID) {
-	if s.sampling() {
+func (s *Store) noteGranted(c *call, id LeaseID) {
+	if s.sampling(c) {
 		s.sample(true)
 	}
-	if s.embedded() {
+	if c.embedded() {
 		s.host.monitor.Holders.NoteClient(s.group.Name(), id, embeddedClient())
 	}
 }
 
 // noteRenewed records a renewal, and the places in lock queues that a session has reported with it.
-func (s *Store) noteRenewed(ctx context.Context, ids, missing []LeaseID) {
+func (s *Store) noteRenewed(c *call, ids, missing []LeaseID, places []session.Place) {
 	if s.host == nil || len(missing) > 0 {
 		return
 	}
-	if places := session.PlacesOf(ctx); len(places) > 0 && len(ids) == 1 {
+	if len(places) > 0 && len(ids) == 1 {
 		s.host.monitor.Holders.NotePlaces(s.group.Name(), ids[0], places...)
 	}
 	for _, id := range ids {
-		s.noteGranted(id)
+		s.noteGranted(c, id)
 	}
 }

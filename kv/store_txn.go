@@ -10,7 +10,6 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/api/inspect"
 	"github.com/ledgerkv/ledgerkv/internal/api/once"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
-	"github.com/ledgerkv/ledgerkv/internal/api/session"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/internal/store/turns"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -56,7 +55,7 @@ func (s *Store) Txn(ctx context.Context, txn Txn) (_ TxnResult, err error) {
 	if err != nil {
 		return TxnResult{}, err
 	}
-	if s.sampling() {
+	if s.sampling(&c) {
 		s.sample(!txn.ReadOnly(), inspect.AppendTxn(nil, &txn)...)
 	}
 	return s.validTxn(ctx, &c, txn)
@@ -121,7 +120,7 @@ func (s *Store) executeTxn(ctx context.Context, c *call, txn Txn) (TxnResult, er
 			return m.ReadTxn(ctx, txn)
 		})
 	}
-	if budget.From(ctx) != nil {
+	if c.hold != nil {
 		_, err := read(ctx, s.replica, func(m *kvmachine.Machine, hold *budget.Hold) (struct{}, error) {
 			return struct{}{}, kvmachine.ChargeResults(m, hold, &txn)
 		})
@@ -151,9 +150,9 @@ func (s *Store) executeTxn(ctx context.Context, c *call, txn Txn) (TxnResult, er
 		}
 		return *carriedOut, nil
 	}
-	if w := session.Of(ctx); w.ID != 0 {
+	if c.session.ID != 0 {
 		return TxnResult{}, &InvalidError{Field: "session", Err: model.ErrMalformed, Problem: fmt.Sprintf(
-			"expected a sequence for each write, found %d used for another one before", w.Sequence)}
+			"expected a sequence for each write, found %d used for another one before", c.session.Sequence)}
 	}
 	// Only the leader, on another node, can have produced such a result.
 	return TxnResult{}, fmt.Errorf(

@@ -45,8 +45,8 @@ func (s *Store) ReadStreamInto(
 	s.beginRead(ctx, &c, rpc.VerbReadStream)
 	defer s.end(&c, nil, &err)
 	c.own.Waits = opts.Wait > 0
-	if s.sampling() {
-		s.sampleKey([]byte(name), rpc.OneStream, false)
+	if s.sampling(&c) {
+		s.sampleKey(&c, []byte(name), rpc.OneStream, false)
 	}
 	readPage := streamread.Page
 	if buf != nil {

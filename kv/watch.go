@@ -46,7 +46,7 @@ func (s *Store) Watch(ctx context.Context, opts WatchOptions) iter.Seq2[WatchBat
 			opts.Revision = s.replica.Current().Revision() + 1
 		}
 	}
-	s.count(rpc.VerbWatch, &err)
+	s.count(ctx, rpc.VerbWatch, err)
 	return func(yield func(WatchBatch, error) bool) {
 		ended := err
 		if ended == nil {

@@ -7,6 +7,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/budget"
 	"github.com/ledgerkv/ledgerkv/internal/serve/service"
 	"github.com/ledgerkv/ledgerkv/kv"
 )
@@ -74,7 +75,7 @@ func (s *Server) members(ctx context.Context) []Member {
 	if s.opts.Members == nil {
 		return []Member{{Name: s.opts.Node, Address: own}}
 	}
-	all := slices.Clone(s.opts.Members(ctx))
+	all := slices.Clone(s.opts.Members(budget.Without(ctx)))
 	for i := range all {
 		if all[i].Name == s.opts.Node {
 			all[i].Address = own

@@ -17,6 +17,7 @@ import (
 	"google.golang.org/grpc/health"
 	"google.golang.org/grpc/health/grpc_health_v1"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/budget"
 	"github.com/ledgerkv/ledgerkv/internal/base/fs"
 	"github.com/ledgerkv/ledgerkv/internal/base/listen"
 	"github.com/ledgerkv/ledgerkv/internal/serve/monitor"
@@ -120,7 +121,6 @@ func New(opts Options) (*Server, error) {
 	opts.inheritFromHost()
 	opts.Node, opts.Cluster = cmp.Or(opts.Node, "n1"), cmp.Or(opts.Cluster, "ledgerkv")
 	opts.Logger = cmp.Or(opts.Logger, slog.Default())
-	opts.Store = monitor.Uncounted(opts.Store)
 	spare, _ := fs.SpareFiles(len(opts.Store.Members().Configuration.Members), 1)
 	share := 0
 	if opts.Server != nil {
@@ -129,7 +129,7 @@ func New(opts Options) (*Server, error) {
 	}
 	opts.MaxConns = cmp.Or(opts.MaxConns, min(cmp.Or(share, max(spare/2, 4)), maxConns))
 	s := &Server{opts: opts, store: opts.Store, group: opts.Store.Group(), health: health.NewServer()}
-	s.ctx, s.stop = context.WithCancel(context.Background())
+	s.ctx, s.stop = context.WithCancel(budget.Unlimited(context.Background()))
 	s.useService()
 	s.monitor = s.svc.Monitor()
 	s.refused = func() { s.monitor.Refused(monitor.Etcd) }

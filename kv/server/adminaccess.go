@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"strings"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/budget"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/internal/serve/monitor"
 	"github.com/ledgerkv/ledgerkv/internal/serve/service"
@@ -110,7 +111,7 @@ func (s *Server) guard(key string, access Access, verb rpc.Verb, page http.Handl
 // certificate, as it does at the client port.
 func (s *Server) identifyCaller(r *http.Request) (user string, err error) {
 	if s.opts.Identify != nil {
-		return s.opts.Identify(r)
+		return s.opts.Identify(r.WithContext(budget.Without(r.Context())))
 	}
 	var who rpc.Credentials
 	if given := r.Header.Get("Authorization"); given == "" {

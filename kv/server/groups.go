@@ -79,9 +79,6 @@ func newGroupTable(all []*served) *groupTable {
 }
 
 func (s *Server) newServed(g Group) *served {
-	if g.Store != nil {
-		g.Store = monitor.Uncounted(g.Store)
-	}
 	if s.ownsMonitor {
 		s.monitor.SetGroup(monitor.Group{ID: g.ID, Name: g.Name, Group: g.Group, Err: g.Err})
 	}

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/budget"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/internal/base/listen"
 	"github.com/ledgerkv/ledgerkv/internal/base/logqueue"
@@ -79,7 +80,7 @@ func New(opts Options) (*Server, error) {
 	opts.Logger, flushLog = logqueue.Wrap(opts.Logger)
 	s := &Server{opts: opts, flushLog: flushLog,
 		profiles: make(chan struct{}, maxProfiles), adminTimeouts: defaultAdminTimeouts}
-	s.ctx, s.stop = context.WithCancel(context.Background())
+	s.ctx, s.stop = context.WithCancel(budget.Unlimited(context.Background()))
 	s.accepting, s.stopAccepting = context.WithCancel(s.ctx)
 	s.watches.translate = s.translate
 	s.startMonitor()

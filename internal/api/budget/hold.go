@@ -39,15 +39,6 @@ func (c *Conn) Hold(copies int) Hold { return Hold{conn: c, read: reading{copies
 // Sibling returns an empty hold of the same connection.
 func (h *Hold) Sibling() Hold { return h.conn.Hold(h.read.copies) }
 
-// Key is the context key whose value is the request's *Hold.
-type Key struct{}
-
-// From returns the hold of a request, or nil if the call does not come from a port.
-func From(ctx context.Context) *Hold {
-	h, _ := ctx.Value(Key{}).(*Hold)
-	return h
-}
-
 func (h *Hold) lock() *Budget {
 	h.conn.budget.mu.Lock()
 	return h.conn.budget

@@ -1,7 +1,6 @@
 package monitor
 
 import (
-	"cmp"
 	"sync/atomic"
 	"time"
 	"unsafe"
@@ -56,24 +55,6 @@ func (p Port) known(verb rpc.Verb) rpc.Verb {
 	}
 	return verb
 }
-
-// UncountedHolder is embedded in kv.Store, under an unexported name, for Uncounted. S is *kv.Store.
-// It is zero in a store that counts no calls.
-type UncountedHolder[S any] struct{ store S }
-
-// HoldUncounted returns a holder of a store that counts no calls.
-func HoldUncounted[S any](store S) UncountedHolder[S] { return UncountedHolder[S]{store} }
-
-func (h UncountedHolder[S]) uncounted() S { return h.store }
-
-type holdsUncounted[S any] interface {
-	comparable
-	uncounted() S
-}
-
-// Uncounted returns a handle of a *kv.Store whose calls don't count as Embedded. A port uses it, as
-// it counts its requests itself.
-func Uncounted[S holdsUncounted[S]](store S) S { return cmp.Or(store.uncounted(), store) }
 
 // requests counts the traffic of all ports.
 type requests struct {

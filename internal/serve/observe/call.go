@@ -31,7 +31,10 @@ var phaseNames = [phases]string{"memory", "earlier", "rights", "leader", "round"
 // Call is the record of one request. It belongs to the request's goroutine. The zero value records
 // nothing.
 type Call struct {
-	// Verb is the request's operation.
+	// Counters, if not nil, count the request.
+	Counters *monitor.Counters
+	// Port is where the request arrived, and Verb is its operation.
+	Port monitor.Port
 	Verb rpc.Verb
 	// Waits is set for a request that is expected to take long. It is never logged as slow.
 	Waits bool
@@ -59,7 +62,8 @@ func From(ctx context.Context) *Call {
 	return c
 }
 
-// Begin starts to record a call. queued is how long the request has already waited for memory.
+// Begin starts to time a call, which is otherwise only counted. queued is how long the request has
+// already waited for memory.
 func (c *Call) Begin(ctx context.Context, o *Observer, queued time.Duration) {
 	if o == nil {
 		return
@@ -158,9 +162,18 @@ func addsData(ops []model.Op) bool {
 	return false
 }
 
-// End reports whether the call is slow, traced or audited. If so, the caller must call Report.
-func (c *Call) End() bool {
-	return c.observer != nil && (c.endTrace != nil || c.effects != nil || c.slow())
+// Recording reports whether End has anything to do.
+func (c *Call) Recording() bool { return c.Counters != nil || c.observer != nil }
+
+// End counts a request, and passes it to the audit log, the slow log and the tracer. It calls describe
+// only if one of these three wants the request.
+func (c *Call) End(code rpc.Code, describe func() *Report) {
+	if c.Counters != nil {
+		c.Counters.Request(c.Port, c.Verb, code)
+	}
+	if c.observer != nil && (c.endTrace != nil || c.effects != nil || c.slow()) {
+		c.report(code, describe())
+	}
 }
 
 func (c *Call) slow() bool {
@@ -170,12 +183,12 @@ func (c *Call) slow() bool {
 
 // Report describes a request that has ended.
 type Report struct {
-	// The caller of Call.Report sets these. Key is the first key of the request, from ShortKey.
-	Port, Group, User, Address, Key string
-	Code                            rpc.Code
+	// The caller of Call.End sets these. Key is the first key of the request, from ShortKey.
+	Group, User, Address, Key string
 
-	Op, Outcome string
-	Start, End  time.Time
+	Code              rpc.Code
+	Port, Op, Outcome string
+	Start, End        time.Time
 	// Phases cover the time from Start to End.
 	Phases []Span
 }
@@ -186,9 +199,11 @@ type Span struct {
 	Start, End time.Time
 }
 
-// Report completes r, and passes it to the audit log, the slow log and the tracer.
-func (c *Call) Report(r *Report) {
+// report completes r, and passes it to the audit log, the slow log and the tracer.
+func (c *Call) report(code rpc.Code, r *Report) {
 	o := c.observer
+	r.Code = code
+	r.Port = c.Port.String()
 	r.Op, r.Outcome, r.Start, r.End = monitor.VerbName(c.Verb), r.Code.String(), o.clock.origin.Add(c.start), time.Now()
 	// A refused request may name any group, and invalid UTF-8 fails the export of a whole batch of spans.
 	r.Group = printable(truncate(r.Group))

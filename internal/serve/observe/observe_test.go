@@ -85,6 +85,8 @@ func auditTo(t *testing.T, file auditFile) (*AuditLog, *Observer) {
 	return a, New(Options{Audit: a, Logger: discard})
 }
 
+func emptyReport() *Report { return new(Report) }
+
 // beginPut returns the function that ends an admitted put with a long key.
 func beginPut(t *testing.T, o *Observer) (end func(), err error) {
 	c := Call{Verb: rpc.VerbPut}
@@ -93,7 +95,7 @@ func beginPut(t *testing.T, o *Observer) (end func(), err error) {
 	return func() {
 		c.Effects().Note(1, nil)
 		c.Effects().AddPut([]byte(strings.Repeat("k", 8<<10)), 0)
-		c.Report(&Report{})
+		c.End(rpc.CodeOK, emptyReport)
 	}, c.Admit()
 }
 
@@ -153,7 +155,7 @@ func TestOmittedDenialsAndFailedFlushesAreRecorded(t *testing.T) {
 			c := Call{Verb: rpc.VerbPut}
 			c.Begin(t.Context(), o, 0)
 			c.Audit()
-			c.Report(&Report{Code: rpc.CodeDenied})
+			c.End(rpc.CodeDenied, emptyReport)
 		}
 		time.Sleep(3 * syncInterval)
 		require.Equal(t, map[string]int{"start": 1, "request": maxDenials, "denials_omitted": 23, "flush_failed": 1},
@@ -191,9 +193,8 @@ func TestPhasesOfARepeatedRequestThatWaitedForMemory(t *testing.T) {
 			c.Enter(p)
 			time.Sleep(time.Second)
 		}
-		require.True(t, c.End())
 		var r Report
-		c.Report(&r)
+		c.End(rpc.CodeOK, func() *Report { return &r })
 		var got []string
 		for _, p := range r.Phases {
 			got = append(got, p.Name+" "+p.End.Sub(p.Start).String())
@@ -209,7 +210,7 @@ func TestATraceHasAShortAndValidGroup(t *testing.T) {
 	}})
 	c := Call{Verb: rpc.VerbGet}
 	c.Begin(t.Context(), o, 0)
-	c.Report(&Report{Group: "\xff" + strings.Repeat("g", 4000)})
+	c.End(rpc.CodeOK, func() *Report { return &Report{Group: "\xff" + strings.Repeat("g", 4000)} })
 	require.Equal(t, `\xff`+strings.Repeat("g", maxShort-1), group)
 }
 
@@ -232,7 +233,7 @@ func TestAFullDiskStillAdmitsTheDeletesThatFreeIt(t *testing.T) {
 			require.ErrorIs(t, c.CheckTxn(new(model.Do(put))), node.ErrBusy)
 			c.Effects().Note(1, nil)
 			c.Effects().What = "freed"
-			c.Report(&Report{})
+			c.End(rpc.CodeOK, emptyReport)
 			admitted++
 		}
 		file.change(func() { file.room = 1 << 30 })

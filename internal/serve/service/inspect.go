@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/budget"
 	"github.com/ledgerkv/ledgerkv/internal/api/inspect"
 	"github.com/ledgerkv/ledgerkv/internal/api/lockqueue"
 	"github.com/ledgerkv/ledgerkv/internal/api/rights"
@@ -59,7 +60,7 @@ func (r *Request) client() rpc.Client {
 // ListLocks is the call of OpLocks. It lists the locks of this replica of which the caller may read all
 // keys, with what this node knows about their waiters.
 func (s *Service) ListLocks(ctx context.Context, r *Request, g Group, a *rpc.LocksArgs) (*rpc.LocksResult, error) {
-	ctx = withoutValues{ctx}
+	ctx = budget.Unlimited(ctx) // It keeps none of the small pages that it reads.
 	m := kvmachine.Of(g.Replica)
 	leased := func(yield func(model.LeaseID, []byte) bool) {
 		for _, l := range m.Leases() {
@@ -89,7 +90,7 @@ func (s *Service) ListLocks(ctx context.Context, r *Request, g Group, a *rpc.Loc
 func (s *Service) DescribeHolders(
 	ctx context.Context, r *Request, g Group, a *rpc.HoldersArgs,
 ) (_ *rpc.HoldersResult, err error) {
-	ctx = withoutValues{ctx}
+	ctx = budget.Unlimited(ctx) // It keeps none of the small pages that it reads.
 	waiters := make([]rpc.Waiter, len(a.Keys))
 	for i, k := range a.Keys {
 		if waiters[i], err = inspect.ReadWaiter(ctx, g.Store, k.Key); err != nil {
@@ -105,10 +106,3 @@ func (s *Service) describeWaiter(r *Request, g Group, w *rpc.Waiter) {
 		w.Client.User, _ = kvmachine.LeaseOwner(kvmachine.Of(g.Replica), model.LeaseID(w.Lease))
 	}
 }
-
-// withoutValues is a context whose reads don't add up in the request's memory reservation. It is for
-// calls that read many small pages, keep none, and bound their answer.
-type withoutValues struct{ context.Context }
-
-// Value implements context.Context.
-func (withoutValues) Value(any) any { return nil }

@@ -14,7 +14,6 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/base/clock"
 	"github.com/ledgerkv/ledgerkv/internal/serve/monitor"
 	"github.com/ledgerkv/ledgerkv/internal/serve/observe"
-	"github.com/ledgerkv/ledgerkv/internal/store/errcode"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/fsm"
 	"github.com/ledgerkv/ledgerkv/node"
@@ -234,45 +233,6 @@ func (op Op) logAction() string {
 		return "trim"
 	}
 	return "append to"
-}
-
-// record counts a request that has ended, and logs refusals and administrative changes.
-func (s *Service) record(r *Request, start time.Time, err error) {
-	m, label, code := s.opts.Monitor, operations[r.Op].label, errcode.Of(err)
-	s.noteActivity(r, err)
-	if r.Port != monitor.Client { // That port counts answers as they leave, including its own refusals.
-		m.Request(r.Port, label, code)
-	}
-	if !r.Op.has(streams) && !r.Waited {
-		m.Latency(r.Port, label, time.Since(start))
-	}
-	r.endCall(code, err)
-	switch {
-	case code == rpc.CodeDenied:
-		if r.user == nil {
-			m.Refused(r.Port)
-		}
-		s.Warn(r.Caller, Denied, r.Op.String(), errcode.Wire(err).Message)
-	case code == rpc.CodeQuota, code == rpc.CodeBusy:
-		s.Warn(r.Caller, "a request was refused", r.Op.String(), errcode.Wire(err).Message)
-	case r.Op.has(audited) && code == rpc.CodeOK:
-		s.audit(r, "done")
-	case r.Op.has(audited) && code == rpc.CodeUncertain:
-		s.audit(r, "unknown")
-	}
-}
-
-// Denied is the log message for a request that is not allowed.
-const Denied = "a request was denied"
-
-// Warn logs a refusal, at a bounded rate for each host.
-func (s *Service) Warn(c Caller, message, verb, reason string) {
-	s.warnings.Warn(s.opts.Logger, c.Address, message, "port", c.Port.String(), "verb", verb, "reason", reason)
-}
-
-func (s *Service) audit(r *Request, outcome string) {
-	s.opts.Logger.Info("administration", "user", r.User(), "address", r.Address, "group", r.Group,
-		"verb", r.Op.String(), "what", r.Change, "outcome", outcome)
 }
 
 // Holder is embedded in a public type, under an unexported name, so that other packages of the

@@ -67,7 +67,7 @@ func (v *visit) admit(w http.ResponseWriter, r *http.Request) bool {
 		return false
 	}
 	if v.c.Identify != nil {
-		user, err := v.c.Identify(r)
+		user, err := v.c.Identify(r.WithContext(budget.Without(r.Context())))
 		if err != nil {
 			return refuse(http.StatusUnauthorized, err.Error())
 		}

@@ -3,12 +3,15 @@ package service
 import (
 	"cmp"
 	"context"
+	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/budget"
 	"github.com/ledgerkv/ledgerkv/internal/api/rights"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/internal/api/session"
+	"github.com/ledgerkv/ledgerkv/internal/serve/monitor"
 	"github.com/ledgerkv/ledgerkv/internal/serve/observe"
+	"github.com/ledgerkv/ledgerkv/internal/store/errcode"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/access"
 	"github.com/ledgerkv/ledgerkv/node"
@@ -21,13 +24,16 @@ func observerOf(h *kv.Host) *observe.Observer {
 	return observe.Of(h)
 }
 
-// beginCall begins to record a request for the slow log, traces and the audit log.
+// beginCall begins to record a request.
 func (s *Service) beginCall(ctx context.Context, r *Request, g Group) {
 	observer := s.observer
 	if observer == nil && g.Store != nil { // The port was made before the host, or beside it.
 		observer = observerOf(g.Store.Host())
 	}
-	r.call = observe.Call{Verb: operations[r.Op].label, Waits: r.Op.has(lengthy)}
+	r.call = observe.Call{Port: r.Port, Verb: operations[r.Op].label, Waits: r.Op.has(lengthy)}
+	if r.Port != monitor.Client { // That port counts answers as they leave, including its own refusals.
+		r.call.Counters = s.opts.Monitor.Counters
+	}
 	if r.Op.has(streams) {
 		return
 	}
@@ -59,25 +65,59 @@ func (c *writeContext) Value(key any) any {
 	return c.Context.Value(key)
 }
 
-// endCall passes a request that has ended to the slow log, the tracer and the audit log.
-func (r *Request) endCall(code rpc.Code, err error) {
-	if r.call.Waits = r.call.Waits || r.Waited; !r.call.End() {
-		return
+// record records a request that has ended, and logs refusals and administrative changes.
+func (s *Service) record(r *Request, start time.Time, err error) {
+	m, label, code := s.opts.Monitor, operations[r.Op].label, errcode.Of(err)
+	s.noteActivity(r, err)
+	if !r.Op.has(streams) && !r.Waited {
+		m.Latency(r.Port, label, time.Since(start))
 	}
+	r.call.Waits = r.call.Waits || r.Waited
+	r.call.End(code, func() *observe.Report { return r.report(code, err) })
+	switch {
+	case code == rpc.CodeDenied:
+		if r.user == nil {
+			m.Refused(r.Port)
+		}
+		s.Warn(r.Caller, Denied, r.Op.String(), errcode.Wire(err).Message)
+	case code == rpc.CodeQuota, code == rpc.CodeBusy:
+		s.Warn(r.Caller, "a request was refused", r.Op.String(), errcode.Wire(err).Message)
+	case r.Op.has(audited) && code == rpc.CodeOK:
+		s.audit(r, "done")
+	case r.Op.has(audited) && code == rpc.CodeUncertain:
+		s.audit(r, "unknown")
+	}
+}
+
+// Denied is the log message for a request that is not allowed.
+const Denied = "a request was denied"
+
+// Warn logs a refusal, at a bounded rate for each host.
+func (s *Service) Warn(c Caller, message, verb, reason string) {
+	s.warnings.Warn(s.opts.Logger, c.Address, message, "port", c.Port.String(), "verb", verb, "reason", reason)
+}
+
+func (s *Service) audit(r *Request, outcome string) {
+	s.opts.Logger.Info("administration", "user", r.User(), "address", r.Address, "group", r.Group,
+		"verb", r.Op.String(), "what", r.Change, "outcome", outcome)
+}
+
+// report describes a request that has ended, for the slow log, the tracer and the audit log.
+func (r *Request) report(code rpc.Code, err error) *observe.Report {
 	// A store notes the effects of its entries itself.
 	if e := r.call.Effects(); e != nil && r.Op.has(audited) && e.Note(0, err) {
 		e.What = cmp.Or(r.Change, e.What, r.Op.String())
 	} else if e != nil && code == rpc.CodeDenied && len(e.Changes) == 0 {
 		e.Changes = deniedChanges(r.Needs())
 	}
-	report := observe.Report{Port: r.Port.String(), Group: r.Group, User: r.User(), Address: r.Address, Code: code}
+	report := &observe.Report{Group: r.Group, User: r.User(), Address: r.Address}
 	for _, need := range r.Needs() {
 		if from, _, _ := need.Extent(); len(from) > 0 {
 			report.Key = observe.ShortKey(from)
 			break
 		}
 	}
-	r.call.Report(&report)
+	return report
 }
 
 // maxDeniedChanges bounds the audit line of a denied request, which any client can cause.

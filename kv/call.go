@@ -1,0 +1,146 @@
+package kv
+
+import (
+	"context"
+	"errors"
+
+	"github.com/ledgerkv/ledgerkv/internal/api/budget"
+	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
+	"github.com/ledgerkv/ledgerkv/internal/api/session"
+	"github.com/ledgerkv/ledgerkv/internal/serve/monitor"
+	"github.com/ledgerkv/ledgerkv/internal/serve/observe"
+	"github.com/ledgerkv/ledgerkv/internal/store/errcode"
+)
+
+// call is a call of a Store's method. It lives on the caller's stack. The methods that begin it read
+// the context's values, so that the rest of the call has them as fields.
+type call struct {
+	// hold is the memory of a port's request. Nil means no limit.
+	hold *budget.Hold
+	// session has the session of a write, and the rights that allowed it.
+	session session.Write
+	// own records the call, unless it is part of a port's request. port is that request, if it writes.
+	own  observe.Call
+	port *observe.Call
+}
+
+// record returns the observe.Call that collects the call's phases and effects.
+func (c *call) record() *observe.Call {
+	if c.port != nil {
+		return c.port
+	}
+	return &c.own
+}
+
+// embedded reports whether the call comes from the program that embeds a host, and not from a port.
+func (c *call) embedded() bool { return c.own.Counters != nil }
+
+// begin begins a call that is counted, but not timed. It reads no clock.
+func (s *Store) begin(ctx context.Context, c *call, verb rpc.Verb) {
+	hold, fromPort := budget.Lookup(ctx)
+	c.hold = hold
+	c.own.Verb = verb
+	c.own.Port = monitor.Embedded
+	if !fromPort && s.host != nil {
+		c.own.Counters = s.host.monitor.Counters
+	}
+}
+
+// beginRead begins a call that changes nothing.
+func (s *Store) beginRead(ctx context.Context, c *call, verb rpc.Verb) {
+	s.begin(ctx, c, verb)
+	if c.embedded() {
+		c.own.Begin(ctx, s.host.observer, 0)
+	}
+}
+
+// beginWrite begins a call that proposes entries. A write that a port makes on its own, as when it
+// recovers an administrator, has no request to belong to, and so is traced and audited by itself.
+func (s *Store) beginWrite(ctx context.Context, c *call, verb rpc.Verb) {
+	s.begin(ctx, c, verb)
+	c.session = session.Of(ctx)
+	if s.host == nil {
+		return
+	}
+	if !c.embedded() {
+		c.port = observe.From(ctx)
+	}
+	if c.port == nil {
+		c.own.Begin(ctx, s.host.observer, 0)
+	}
+}
+
+// beginChange is beginWrite for a call that the audit log records. It returns the Effects to fill
+// in, or nil.
+func (s *Store) beginChange(ctx context.Context, c *call, verb rpc.Verb) *observe.Effects {
+	s.beginWrite(ctx, c, verb)
+	c.record().Audit()
+	return c.record().Effects()
+}
+
+// end ends a call. key is its first key, or nil.
+func (s *Store) end(c *call, key []byte, err *error) {
+	if c.own.Recording() {
+		endCall(&c.own, s.group.Name(), key, err)
+	}
+}
+
+// count begins and ends a call that is not timed.
+func (s *Store) count(ctx context.Context, verb rpc.Verb, err error) {
+	var c call
+	s.begin(ctx, &c, verb)
+	s.end(&c, nil, &err)
+}
+
+// endCall records a call of a store, a log or a host.
+func endCall(c *observe.Call, group string, key []byte, err *error) {
+	code := rpc.CodeOK
+	switch {
+	case *err == nil:
+	case errors.Is(*err, ErrNotFound): // too common for the whole table
+		code = rpc.CodeNotFound
+	default:
+		code = errcode.Of(*err)
+	}
+	c.End(code, func() *observe.Report { return &observe.Report{Group: group, Key: observe.ShortKey(key)} })
+}
+
+// waitForReadLevelTimed calls waitForReadLevel, and records the wait as a phase of the read.
+func (s *Store) waitForReadLevelTimed(ctx context.Context, c *call, level ReadLevel) error {
+	c.own.Enter(observe.Round)
+	err := s.waitForReadLevel(ctx, level)
+	if err == nil {
+		c.own.Enter(observe.Read)
+	}
+	return err
+}
+
+// administer runs and records an administrative change that the embedding program makes, other than
+// a store's entry. h may be nil.
+func (h *Host) administer(ctx context.Context, verb rpc.Verb, group, what string, change func() error) error {
+	if h == nil || observe.From(ctx) != nil {
+		return change()
+	}
+	return h.recordChange(ctx, verb, group, what, func(c *observe.Call) error {
+		if err := c.Admit(); err != nil {
+			return err
+		}
+		return change()
+	})
+}
+
+// recordChange is administer for a change that decides itself whether a full audit log refuses it.
+func (h *Host) recordChange(
+	ctx context.Context, verb rpc.Verb, group, what string, change func(*observe.Call) error,
+) error {
+	c := observe.Call{Port: monitor.Embedded, Verb: verb, Waits: true}
+	c.Begin(ctx, h.observer, 0)
+	c.Audit()
+	c.Enter(observe.Serve)
+	err := change(&c)
+	if e := c.Effects(); e.Note(0, err) {
+		e.What = what
+	}
+	endCall(&c, group, nil, &err)
+	return err
+}
