@@ -53,8 +53,8 @@ func (c *Client) grant(ctx context.Context, id LeaseID, ttl time.Duration, repea
 	if err := errors.Join(model.ValidateLease(id), model.ValidateTTL(ttl)); err != nil {
 		return err
 	}
-	args := &rpc.GrantArgs{Lease: uint64(id), TTL: ttl, HasOwner: session.HasOwner(ctx), Owner: session.OwnerOf(ctx).User}
-	args.Revival = session.IsRevival(ctx)
+	g := session.GrantOf(ctx)
+	args := &rpc.GrantArgs{Lease: uint64(id), TTL: ttl, HasOwner: g.HasOwner, Owner: g.Owner.User, Revival: g.Revival}
 	r := newRequest(c.opts.Group, rpc.VerbGrant, args, &rpc.Empty{})
 	r.Repeatable = repeatable
 	return c.do(ctx, r)

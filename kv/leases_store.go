@@ -93,14 +93,16 @@ func (s *Store) GrantID(ctx context.Context, id LeaseID, ttl time.Duration) (err
 	}
 	// Recording an owner raises the format only if the owner has a lease limit, so that a cluster
 	// that merely grants leases can still be downgraded.
-	owner, format := session.OwnerOf(ctx), uint32(kvmachine.FormatLeases)
+	grant := session.GrantOf(ctx)
+	owner := grant.Owner
+	format := uint32(kvmachine.FormatLeases)
 	if owner.MaxLeases > 0 {
 		format = kvmachine.FormatOwners
 	}
 	if err := s.raiseFormat(ctx, format); err != nil {
 		return err
 	}
-	if session.IsRevival(ctx) && s.group.Format() >= kvmachine.FormatExactLeases {
+	if grant.Revival && s.group.Format() >= kvmachine.FormatExactLeases {
 		_, err := s.propose(ctx, &c, kvmachine.AppendRevival(nil, id, ttl, owner))
 		return err
 	}

@@ -176,6 +176,8 @@ func describe(r *service.Request, args rpc.Message) error {
 		for _, entry := range a.Bodies {
 			r.Entries, r.EntryBytes = r.Entries+1, r.EntryBytes+len(entry.Body)
 		}
+	case *rpc.GrantArgs:
+		r.Grant = grantOf(a)
 	case *rpc.RenewArgs:
 		for _, l := range a.Leases {
 			r.Leases = append(r.Leases, kv.LeaseID(l.ID))
@@ -232,7 +234,7 @@ func (h handler) call(
 	case *rpc.HashArgs:
 		return hash(ctx, g.Store, a)
 	case *rpc.GrantArgs:
-		return &rpc.Empty{}, r.Grant(ctx, g, a)
+		return &rpc.Empty{}, grant(ctx, r, g.Store, a)
 	case *rpc.RenewArgs:
 		return renew(session.WithPlaces(ctx, inspect.DecodePlaces(a.Places)), g.Store, r.Leases)
 	case *rpc.RevokeArgs:

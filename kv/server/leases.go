@@ -5,9 +5,27 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/api/revisions"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
+	"github.com/ledgerkv/ledgerkv/internal/api/session"
 	"github.com/ledgerkv/ledgerkv/internal/serve/service"
 	"github.com/ledgerkv/ledgerkv/kv"
+	"github.com/ledgerkv/ledgerkv/kv/access"
 )
+
+func grantOf(args *rpc.GrantArgs) session.Grant {
+	g := session.Grant{HasOwner: args.HasOwner, Revival: args.Revival}
+	if args.HasOwner {
+		g.Owner.User = args.Owner
+	}
+	return g
+}
+
+func grant(ctx context.Context, r *service.Request, store *kv.Store, args *rpc.GrantArgs) error {
+	if len(args.Owner) > access.MaxNameBytes {
+		return rpc.BadRequest("owner", "expected at most %d bytes, found %d", access.MaxNameBytes, len(args.Owner))
+	}
+	r.Granted = kv.LeaseID(args.Lease)
+	return store.GrantID(ctx, r.Granted, args.TTL)
+}
 
 func renew(ctx context.Context, store *kv.Store, ids []kv.LeaseID) (rpc.Message, error) {
 	var gaps revisions.Gaps

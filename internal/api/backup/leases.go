@@ -188,7 +188,8 @@ type reviver struct {
 // not in the backup. So GrantID acknowledges all of its writes, and the store refuses their retries. A
 // lease that the store still has, with keys, keeps its results.
 func (v reviver) GrantID(ctx context.Context, id model.LeaseID, ttl time.Duration) error {
-	owned := session.WithOwner(session.WithRevival(ctx), session.Owner{User: v.owners[id]})
+	owned := session.WithGrant(ctx,
+		session.Grant{Owner: session.Owner{User: v.owners[id]}, HasOwner: true, Revival: true})
 	err := retryUntilCertain(ctx, func() error { return v.Store.GrantID(owned, id, ttl) })
 	switch {
 	case errors.Is(err, model.ErrLeaseExists):

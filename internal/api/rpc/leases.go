@@ -14,7 +14,7 @@ type GrantArgs struct {
 	// It is ignored unless the caller is an administrator.
 	HasOwner bool
 	Owner    string
-	// Revival is as for session.WithRevival.
+	// Revival is as in session.Grant.
 	Revival bool
 }
 

@@ -1,4 +1,4 @@
-// Package session carries the identity of an exactly-once write, its session and sequence number,
-// through the layers that send it. It uses a context, because the layers in between (a store's
-// methods, the client's attempts, the server's handlers) don't need to know about it.
+// Package session has the arguments that the public methods of a store or client have no parameters
+// for: the [Write] of an exactly-once session, a lease's [Grant], a renewal's [Place] list and a [Login].
+// They travel in the context, which also takes them through a user's wrapper of the store.
 package session

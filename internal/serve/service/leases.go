@@ -7,7 +7,6 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/api/budget"
 	"github.com/ledgerkv/ledgerkv/internal/api/rights"
-	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/internal/api/session"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv"
@@ -103,19 +102,14 @@ func (r *Request) decideLeases(m *kvmachine.Machine) (certain bool, err error) {
 	return certain, err
 }
 
-// Grant is the client port's call of OpGrant. An administrator may name the lease's owner, as a restore does.
-func (r *Request) Grant(ctx context.Context, g Group, a *rpc.GrantArgs) error {
-	if len(a.Owner) > access.MaxNameBytes {
-		return rpc.BadRequest("owner", "expected at most %d bytes, found %d", access.MaxNameBytes, len(a.Owner))
+// allowedGrant returns the options of a new lease. It belongs to the caller, but an administrator may
+// name another owner, as a restore does.
+func (r *Request) allowedGrant() session.Grant {
+	if r.user == nil || r.Grant.HasOwner && r.user.Has(access.Admin, r.Group) {
+		return r.Grant
 	}
-	if a.HasOwner && (r.user == nil || r.user.Has(access.Admin, r.Group)) {
-		ctx = session.WithOwner(ctx, session.Owner{User: a.Owner})
-	}
-	if a.Revival {
-		ctx = session.WithRevival(ctx)
-	}
-	r.Granted = model.LeaseID(a.Lease)
-	return g.Store.GrantID(ctx, r.Granted, a.TTL)
+	caller := session.Owner{User: r.user.Name, MaxLeases: r.user.Quota.MaxLeases}
+	return session.Grant{Owner: caller, HasOwner: true, Revival: r.Grant.Revival}
 }
 
 // InspectLease is the call of OpInspectLease. It returns the lease's keys only if asked to.

@@ -1,7 +1,6 @@
 package service
 
 import (
-	"context"
 	"fmt"
 	"maps"
 	"slices"
@@ -10,7 +9,6 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/api/rights"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
-	"github.com/ledgerkv/ledgerkv/internal/api/session"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv/access"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -133,14 +131,6 @@ func (r *rates) take(charges []charge) error {
 
 func busy(format string, args ...any) error {
 	return &rpc.Error{Code: rpc.CodeBusy, Message: fmt.Sprintf(format, args...)}
-}
-
-// withOwner returns the context for a call. A lease that it grants belongs to the caller.
-func (r *Request) withOwner(ctx context.Context) context.Context {
-	if r.Op != OpGrant || r.user == nil {
-		return ctx
-	}
-	return session.WithOwner(ctx, session.Owner{User: r.user.Name, MaxLeases: r.user.Quota.MaxLeases})
 }
 
 // spareStreams is how many streams a user may have besides one for each watch and lease of its quota.

@@ -55,6 +55,8 @@ type Request struct {
 	Entries, EntryBytes int
 	// Session is set for a write of a session.
 	Session session.Write
+	// Grant is what the caller of OpGrant asks for.
+	Grant session.Grant
 
 	// Level, if not nil, is what the replica has to reach before the call, which then reads locally.
 	Level *model.ReadLevel

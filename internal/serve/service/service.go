@@ -189,7 +189,10 @@ func (s *Service) attempt(ctx context.Context, r *Request, g Group, call func(co
 	if r.Session.Allowed = r.allowed; r.Session != (session.Write{}) || r.Op.has(onStore|audited) && r.writes() {
 		ctx = &writeContext{ctx, r.Session, &r.call}
 	}
-	return s.route(r.withOwner(ctx), r, g, call)
+	if r.Op == OpGrant {
+		ctx = session.WithGrant(ctx, r.allowedGrant())
+	}
+	return s.route(ctx, r, g, call)
 }
 
 // checkGroup fails if the group can't serve the operation.

@@ -35,7 +35,7 @@ func AppendOwnedGrant(dst []byte, id model.LeaseID, ttl time.Duration, owner ses
 	return append(dst, owner.User...)
 }
 
-// AppendRevival is AppendOwnedGrant for session.WithRevival. owner may be zero. It needs FormatExactLeases.
+// AppendRevival is AppendOwnedGrant for session.Grant.Revival. owner may be zero. It needs FormatExactLeases.
 func AppendRevival(dst []byte, id model.LeaseID, ttl time.Duration, owner session.Owner) []byte {
 	kind := len(dst) + envelopeHeaderSize
 	dst = AppendOwnedGrant(dst, id, ttl, owner)

@@ -13,7 +13,8 @@ import (
 type ownerless struct{ Store }
 
 func (o ownerless) GrantID(ctx context.Context, id model.LeaseID, ttl time.Duration) error {
-	return o.Store.GrantID(session.WithOwner(ctx, session.Owner{}), id, ttl)
+	grant := session.Grant{HasOwner: true, Revival: session.GrantOf(ctx).Revival}
+	return o.Store.GrantID(session.WithGrant(ctx, grant), id, ttl)
 }
 
 // warnOfOwner warns if the store has given the leases an owner nevertheless.

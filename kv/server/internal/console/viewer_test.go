@@ -1,6 +1,7 @@
 package console_test
 
 import (
+	"context"
 	"errors"
 	"net/http"
 	"net/url"
@@ -120,8 +121,11 @@ func TestATenantSeesOnlyItsData(t *testing.T) {
 	s.put("a/1", "a/x/1", "b/mine/1", "b/secret", "secret", "z")
 	s.apply(model.Append("a/s", nil), model.Append("b/secret", nil), model.Append("secret", nil), model.Append("z", nil))
 	s.addUsers("a/", "a/x/", "b/mine/", "z")
-	require.NoError(t, s.store.GrantID(session.WithOwner(t.Context(), session.Owner{User: "root"}), 1, time.Hour))
-	require.NoError(t, s.store.GrantID(session.WithOwner(t.Context(), session.Owner{User: "alice"}), 2, time.Hour))
+	ownedBy := func(user string) context.Context {
+		return session.WithGrant(t.Context(), session.Grant{Owner: session.Owner{User: user}})
+	}
+	require.NoError(t, s.store.GrantID(ownedBy("root"), 1, time.Hour))
+	require.NoError(t, s.store.GrantID(ownedBy("alice"), 2, time.Hour))
 	holder, err := coord.NewSession(t.Context(), s.store, coord.SessionOptions{TTL: time.Hour})
 	require.NoError(t, err)
 	defer holder.Close(t.Context())
