@@ -176,9 +176,9 @@ func (s *Store) LeaseStatus(ctx context.Context, id LeaseID) (_ LeaseStatus, err
 	if err := errors.Join(model.ValidateLease(id), s.waitForReadLevelTimed(ctx, &c, Linearizable)); err != nil {
 		return LeaseStatus{}, err
 	}
-	return budget.Read(ctx, func(hold *budget.Hold) (LeaseStatus, error) {
+	return budget.Read(ctx, c.hold, func() (LeaseStatus, error) {
 		m := s.replica.Current()
-		if _, keys, keyBytes, err := kvmachine.LeaseSummary(m, id); err != nil || !hold.Charge(keys, keyBytes) {
+		if _, keys, keyBytes, err := kvmachine.LeaseSummary(m, id); err != nil || !c.hold.Charge(keys, keyBytes) {
 			return LeaseStatus{}, err
 		}
 		return m.LeaseStatus(id)
@@ -193,9 +193,9 @@ func (s *Store) Leases(ctx context.Context) (_ []LeaseStatus, err error) {
 	if err := s.waitForReadLevelTimed(ctx, &c, Linearizable); err != nil {
 		return nil, err
 	}
-	return budget.Load(ctx, func(hold *budget.Hold) ([]LeaseStatus, error) {
+	return budget.Load(ctx, c.hold, func() ([]LeaseStatus, error) {
 		all := s.replica.Current().Leases()
-		hold.Charge(len(all), 0)
+		c.hold.Charge(len(all), 0)
 		return all, nil
 	})
 }

@@ -185,7 +185,7 @@ func (l *Log) follow(ctx context.Context, opts FollowOptions, yield func(Record,
 	if err := commitlog.CheckStart(ctx, l.host.Node(), l.group, opts.From, opts.Term); err != nil {
 		return err
 	}
-	cursor := commitlog.NewCursor(l.group, opts.From, opts.Term, commitlog.BatchBytes)
+	cursor := commitlog.NewCursor(l.group, nil, opts.From, opts.Term, commitlog.BatchBytes)
 	wait := func(ctx context.Context, end Index) (bool, error) { return true, l.group.WaitApplied(ctx, end+1) }
 	for {
 		if err := l.check(ctx); err != nil {

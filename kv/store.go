@@ -315,8 +315,8 @@ func (s *Store) GetInto(ctx context.Context, buf, key []byte, opts GetOptions) (
 	if err := s.waitForReadLevelTimed(ctx, &c, opts.Level); kvmachine.StopsRead(err, opts.Level, opts.Revision) {
 		return GetResult{}, err
 	}
-	_, err = read(ctx, s.replica, func(m *kvmachine.Machine, hold *budget.Hold) (struct{}, error) {
-		return struct{}{}, kvmachine.GetInto(m, hold, buf, key, opts.Revision, &result)
+	_, err = read(ctx, c.hold, s.replica, func(m *kvmachine.Machine) (struct{}, error) {
+		return struct{}{}, kvmachine.GetInto(m, c.hold, buf, key, opts.Revision, &result)
 	})
 	return result, err
 }
@@ -338,24 +338,22 @@ func (s *Store) Range(ctx context.Context, opts RangeOptions) (_ RangeResult, er
 	if err := s.waitForReadLevelTimed(ctx, &c, opts.Level); kvmachine.StopsRead(err, opts.Level, opts.Revision) {
 		return RangeResult{}, err
 	}
-	page, err := readRange(ctx, s.replica, opts)
+	page, err := readRange(ctx, c.hold, s.replica, opts)
 	if err == nil && s.maintainer != nil {
 		s.maintainer.scans.note(&opts, &page)
 	}
 	return page, err
 }
 
-func readRange(ctx context.Context, r kvmachine.Replica, opts RangeOptions) (RangeResult, error) {
-	return read(ctx, r, func(m *kvmachine.Machine, _ *budget.Hold) (RangeResult, error) { return m.Range(ctx, opts) })
+func readRange(ctx context.Context, hold *budget.Hold, r kvmachine.Replica, opts RangeOptions) (RangeResult, error) {
+	return read(ctx, hold, r, func(m *kvmachine.Machine) (RangeResult, error) { return m.Range(ctx, opts) })
 }
 
-// read reads from the current machine. If a port makes the call, it stays within the memory budget.
+// read reads from the current machine, within the memory budget if there is a hold.
 func read[T any](
-	ctx context.Context, r kvmachine.Replica, ask func(*kvmachine.Machine, *budget.Hold) (T, error),
+	ctx context.Context, hold *budget.Hold, r kvmachine.Replica, ask func(*kvmachine.Machine) (T, error),
 ) (T, error) {
-	return budget.Read(ctx, func(hold *budget.Hold) (T, error) {
-		return kvmachine.Read(r, func(m *kvmachine.Machine) (T, error) { return ask(m, hold) })
-	})
+	return budget.Read(ctx, hold, func() (T, error) { return kvmachine.Read(r, ask) })
 }
 
 // waitForReadLevel blocks until the machine is new enough for level.

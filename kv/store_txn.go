@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/ledgerkv/ledgerkv/internal/api/budget"
 	"github.com/ledgerkv/ledgerkv/internal/api/inspect"
 	"github.com/ledgerkv/ledgerkv/internal/api/once"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
@@ -116,13 +115,13 @@ func (s *Store) executeTxn(ctx context.Context, c *call, txn Txn) (TxnResult, er
 		if err := s.waitForReadLevelTimed(ctx, c, txn.Level); err != nil {
 			return TxnResult{}, err
 		}
-		return read(ctx, s.replica, func(m *kvmachine.Machine, _ *budget.Hold) (TxnResult, error) {
+		return read(ctx, c.hold, s.replica, func(m *kvmachine.Machine) (TxnResult, error) {
 			return m.ReadTxn(ctx, txn)
 		})
 	}
 	if c.hold != nil {
-		_, err := read(ctx, s.replica, func(m *kvmachine.Machine, hold *budget.Hold) (struct{}, error) {
-			return struct{}{}, kvmachine.ChargeResults(m, hold, &txn)
+		_, err := read(ctx, c.hold, s.replica, func(m *kvmachine.Machine) (struct{}, error) {
+			return struct{}{}, kvmachine.ChargeResults(m, c.hold, &txn)
 		})
 		if err != nil {
 			return TxnResult{}, err

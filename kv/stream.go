@@ -59,8 +59,8 @@ func (s *Store) ReadStreamInto(
 		return StreamPage{}, err
 	}
 	for began := time.Now(); ; {
-		page, err := budget.Read(ctx, func(hold *budget.Hold) (StreamPage, error) {
-			return readPage(s.replica, streamread.Log(ctx, s.group), hold, name, opts)
+		page, err := budget.Read(ctx, c.hold, func() (StreamPage, error) {
+			return readPage(s.replica, streamread.Log(ctx, s.group), c.hold, name, opts)
 		})
 		if err != nil {
 			return StreamPage{}, err
@@ -121,11 +121,11 @@ func (s *Store) Streams(ctx context.Context, opts StreamListOptions) (_ StreamLi
 		return StreamList{}, err
 	}
 	limit := min(cmp.Or(opts.Limit, model.MaxPageStreams), model.MaxPageStreams)
-	return read(ctx, s.replica, func(m *kvmachine.Machine, hold *budget.Hold) (list StreamList, err error) {
+	return read(ctx, c.hold, s.replica, func(m *kvmachine.Machine) (list StreamList, err error) {
 		list.Streams, list.More, err = kvmachine.Streams(m, opts.Prefix, opts.After, limit)
 		list.DefaultRetention = kvmachine.StreamTotals(m).Default
 		for _, info := range list.Streams {
-			hold.Charge(1, len(info.Name)) // If this fails, read drops the list and calls again.
+			c.hold.Charge(1, len(info.Name)) // If this fails, read drops the list and calls again.
 		}
 		return list, err
 	})

@@ -3,6 +3,7 @@ package kv
 import (
 	"context"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/budget"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
@@ -74,5 +75,5 @@ func (v *View) Range(ctx context.Context, opts RangeOptions) (RangeResult, error
 		return RangeResult{Applied: v.applied}, nil
 	}
 	opts.Revision = v.revision
-	return readRange(ctx, v.replica, opts)
+	return readRange(ctx, budget.From(ctx), v.replica, opts)
 }

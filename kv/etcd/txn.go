@@ -8,7 +8,6 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
-	"github.com/ledgerkv/ledgerkv/internal/api/budget"
 	"github.com/ledgerkv/ledgerkv/internal/serve/service"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv"
@@ -38,10 +37,9 @@ func (s *Server) execute(
 	ctx context.Context, request *service.Request, r *pb.TxnRequest, decide bool,
 ) (*pb.TxnResponse, error) {
 	reads := request.Level != nil // the service has already waited for the read level
-	hold := budget.From(ctx)
-	defer hold.Accumulate(false)
+	defer request.Hold.Accumulate(false)
 	for {
-		hold.Accumulate(true) // the answer has the results of all reads
+		request.Hold.Accumulate(true) // the answer has the results of all reads
 		t := translation{server: s, ctx: ctx, level: *levelOf(reads)}
 		t.machineKeeps = s.group.Format() >= kvmachine.FormatKeep
 		if decide {

@@ -235,9 +235,10 @@ func (s *watchStream) serve(w *watcher, upTo kv.Revision) error {
 	if s.all[w.id] != w {
 		return nil
 	}
-	defer budget.From(s.stream.Context()).Drop()
+	hold := budget.From(s.stream.Context())
+	defer hold.Drop()
 	for range maxBatches {
-		events, more, err := w.next(s.stream.Context(), upTo)
+		events, more, err := w.next(s.stream.Context(), hold, upTo)
 		if err == nil {
 			err = w.allowed() // the right may have been revoked before these events were written
 		}

@@ -45,9 +45,11 @@ func (w *watcher) begun() bool { return w.sent+1 >= w.start }
 
 // next returns the next events up to a revision, and advances sent past them. If more is false,
 // there are none for now, and the watcher is woken when some arrive.
-func (w *watcher) next(ctx context.Context, upTo kv.Revision) (events []kv.Event, more bool, err error) {
+func (w *watcher) next(
+	ctx context.Context, hold *budget.Hold, upTo kv.Revision,
+) (events []kv.Event, more bool, err error) {
 	if len(w.unsent.Events) == 0 {
-		w.unsent, err = budget.Load(ctx, func(hold *budget.Hold) (kv.WatchBatch, error) {
+		w.unsent, err = budget.Load(ctx, hold, func() (kv.WatchBatch, error) {
 			batch, _, _, err := kvmachine.NextCharged(w.changes, hold)
 			return batch, err
 		})

@@ -32,8 +32,8 @@ func (h handler) export(ctx context.Context, r *service.Request, call *rpc.Call,
 	for _, g := range h.all() {
 		source.Groups = append(source.Groups, export.Group{ID: g.ID, Name: g.Name, Replica: g.Group.Group, Err: g.Err})
 	}
-	e := exporter{source: source, call: call, permission: h.svc.Stream(r)}
-	if err := e.reserve(ctx, 0); err != nil {
+	e := exporter{source: source, call: call, hold: r.Hold, permission: h.svc.Stream(r)}
+	if err := e.reserve(0); err != nil {
 		return err
 	}
 	switch args.Kind {
@@ -54,15 +54,16 @@ func (h handler) export(ctx context.Context, r *service.Request, call *rpc.Call,
 type exporter struct {
 	source     *export.Source
 	call       *rpc.Call
+	hold       *budget.Hold
 	permission *rights.Stream
 	// largest is the size of the largest chunk so far, which a snapshot's reader keeps as its buffer.
 	largest int
 }
 
 // reserve charges a chunk to the memory budget for long-running requests.
-func (e *exporter) reserve(ctx context.Context, chunkBytes int) error {
+func (e *exporter) reserve(chunkBytes int) error {
 	e.largest = max(e.largest, chunkBytes)
-	return budget.From(ctx).Keep(budget.Overhead + e.largest)
+	return e.hold.Keep(budget.Overhead + e.largest)
 }
 
 func (e *exporter) send(ctx context.Context, part *rpc.ExportPart) error {
@@ -149,12 +150,12 @@ func (e *exporter) sendRecords(ctx context.Context, args *rpc.ExportArgs) error 
 
 // sendChunk reads a chunk and sends it in pieces.
 func (e *exporter) sendChunk(ctx context.Context, read func() ([]byte, error)) error {
-	chunk, err := budget.Load(ctx, func(*budget.Hold) ([]byte, error) {
+	chunk, err := budget.Load(ctx, e.hold, func() ([]byte, error) {
 		chunk, err := read()
 		if err != nil {
 			return nil, err
 		}
-		return chunk, e.reserve(ctx, len(chunk))
+		return chunk, e.reserve(len(chunk))
 	})
 	for partial := true; partial && err == nil; {
 		n := min(len(chunk), exportPieceBytes)

@@ -36,7 +36,8 @@ func (h handler) follow(
 		return err
 	}
 	partBytes := cmp.Or(int(min(args.MaxBytes, maxFollowBytes)), commitlog.BatchBytes)
-	f := follower{cursor: commitlog.NewCursor(group, kv.Index(args.From), args.Term, partBytes), client: call,
+	cursor := commitlog.NewCursor(group, r.Hold, kv.Index(args.From), args.Term, partBytes)
+	f := follower{cursor: cursor, hold: r.Hold, client: call,
 		wait: func(ctx context.Context, end kv.Index) (bool, error) {
 			grown, err := g.progress.await(ctx, h.ctx, end, h.opts.QuietInterval)
 			if err == nil {
@@ -51,6 +52,7 @@ func (h handler) follow(
 // follower sends a log to a client. If the log does not grow for a while, it sends an empty part.
 type follower struct {
 	cursor logCursor
+	hold   *budget.Hold
 	wait   commitlog.Wait
 	client partSender
 	// permission detects revoked rights. It is nil if there can be no users.
@@ -89,7 +91,7 @@ func (f *follower) run(ctx context.Context) error {
 		if err := f.client.Send(ctx, logPart(records, end, f.cursor.Term())); err != nil {
 			return err
 		}
-		budget.From(ctx).Drop()
+		f.hold.Drop()
 	}
 }
 

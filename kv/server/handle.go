@@ -232,7 +232,7 @@ func (h handler) call(
 	case *rpc.RaiseRevisionArgs:
 		return raiseRevision(ctx, g.Store, a)
 	case *rpc.HashArgs:
-		return hash(ctx, g.Store, a)
+		return hash(ctx, r.Hold, g.Store, a)
 	case *rpc.GrantArgs:
 		return &rpc.Empty{}, grant(ctx, r, g.Store, a)
 	case *rpc.RenewArgs:

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/budget"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv"
@@ -16,10 +17,10 @@ const metadataWait = time.Second
 
 // hash returns hashes of this replica's own state: of its keys at a revision, and of its current
 // metadata. It contacts no other node.
-func hash(ctx context.Context, store *kv.Store, args *rpc.HashArgs) (rpc.Message, error) {
+func hash(ctx context.Context, hold *budget.Hold, store *kv.Store, args *rpc.HashArgs) (rpc.Message, error) {
 	var out rpc.HashResult
 	metadata := func(ctx context.Context) error {
-		sum, applied, err := kvmachine.MetadataHash(ctx, store.Group())
+		sum, applied, err := kvmachine.MetadataHash(ctx, hold, store.Group())
 		out.Metadata, out.MetadataApplied = sum, uint64(applied)
 		return err
 	}

@@ -62,9 +62,9 @@ func (h handler) logGet(
 	if err := commitlog.Await(g.Replica, index, barrier); err != nil {
 		return nil, err
 	}
-	return budget.Load(ctx, func(hold *budget.Hold) (rpc.Message, error) {
+	return budget.Load(ctx, r.Hold, func() (rpc.Message, error) {
 		record, err := commitlog.Get(g.Replica, index)
-		hold.Charge(1, len(record.Body))
+		r.Hold.Charge(1, len(record.Body))
 		out := recordOf(&record)
 		return &out, err
 	})

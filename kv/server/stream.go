@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 
-	"github.com/ledgerkv/ledgerkv/internal/api/budget"
 	"github.com/ledgerkv/ledgerkv/internal/api/rights"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/internal/serve/service"
@@ -38,7 +37,7 @@ func (h handler) awaitMessages(
 	release, err := h.svc.OpenStream(r.Who)
 	defer release()
 	if err == nil {
-		err = budget.From(ctx).KeepMore(0) // Waiting readers must not fill the pool of requests.
+		err = r.Hold.KeepMore(0) // Waiting readers must not fill the pool of requests.
 	}
 	if err != nil {
 		return model.StreamPage{}, err

@@ -40,7 +40,7 @@ func (h handler) watch(
 	}
 	w := &remoteWatch{all: &h.watches, group: g, ctx: ctx, call: call, permission: h.svc.Stream(r),
 		wantsProgress: args.Progress, sentRevision: opts.Revision - 1, release: release}
-	w.hold = budget.From(ctx)
+	w.hold = r.Hold
 	w.changes = chargedWatcher{kvmachine.NewWatcher(w.group.Group.Group, opts, w.wake), w.hold}
 	h.watches.add(w)
 	call.Keep(w.wake)

@@ -40,7 +40,8 @@ func (c *client) request() (context.Context, *budget.Hold) {
 
 // read charges bytes in pieces, as a range does.
 func read(ctx context.Context, bytes int) error {
-	_, err := budget.Read(ctx, func(h *budget.Hold) (struct{}, error) {
+	h := budget.From(ctx)
+	_, err := budget.Read(ctx, h, func() (struct{}, error) {
 		for left := bytes; left > 0 && !h.Hopeless(); left -= mib / 4 {
 			h.Charge(0, min(left, mib/4))
 		}

@@ -26,16 +26,15 @@ type reading struct {
 	refusal    error
 }
 
-// Read calls read with the hold of ctx, which may be nil. read must call Charge before it copies
+// Read calls read within the hold h, which may be nil. read must call h.Charge before it copies
 // anything. If a charge fails, Read drops the result, waits for all the memory that was charged, and
 // calls read again. It fails with read's error or as Await does.
 //
 // The result takes the place of the request's previous one, so reading in pages needs memory for one
 // page. See Accumulate.
-func Read[T any](ctx context.Context, read func(*Hold) (T, error)) (T, error) {
-	h := From(ctx)
+func Read[T any](ctx context.Context, h *Hold, read func() (T, error)) (T, error) {
 	if h == nil {
-		return read(nil)
+		return read()
 	}
 	earlier := 0
 	if h.read.accumulate {
@@ -43,7 +42,7 @@ func Read[T any](ctx context.Context, read func(*Hold) (T, error)) (T, error) {
 	}
 	for {
 		h.read.charged, h.read.short = earlier, false
-		if result, err := read(h); err != nil || !h.read.short {
+		if result, err := read(); err != nil || !h.read.short {
 			return result, err
 		}
 		if err := h.await(ctx, earlier > smallAnswer); err != nil {
@@ -56,8 +55,8 @@ func Read[T any](ctx context.Context, read func(*Hold) (T, error)) (T, error) {
 // Load is Read for a source that can't tell its size in advance. load charges after it has read, and
 // must leave the source as it was if that fails. Only a few loads run at once, so load must not
 // wait for other nodes or for clients.
-func Load[T any](ctx context.Context, load func(*Hold) (T, error)) (T, error) {
-	return Read(ctx, func(h *Hold) (none T, _ error) {
+func Load[T any](ctx context.Context, h *Hold, load func() (T, error)) (T, error) {
+	return Read(ctx, h, func() (none T, _ error) {
 		if h != nil {
 			select {
 			case h.conn.budget.loads <- struct{}{}:
@@ -66,7 +65,7 @@ func Load[T any](ctx context.Context, load func(*Hold) (T, error)) (T, error) {
 				return none, ctx.Err()
 			}
 		}
-		return load(h)
+		return load()
 	})
 }
 

@@ -141,7 +141,8 @@ func largeAnswers(ctx context.Context, call *rpc.Call) (rpc.Message, error) {
 	const size = 400 << 10
 	switch call.Verb {
 	case rpc.VerbGet:
-		return budget.Read(ctx, func(hold *budget.Hold) (rpc.Message, error) {
+		hold := budget.From(ctx)
+		return budget.Read(ctx, hold, func() (rpc.Message, error) {
 			if !hold.Charge(1, size) {
 				return nil, nil
 			}

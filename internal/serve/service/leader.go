@@ -5,7 +5,6 @@ import (
 	"errors"
 	"time"
 
-	"github.com/ledgerkv/ledgerkv/internal/api/budget"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/internal/base/clock"
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
@@ -85,6 +84,11 @@ func (s *Service) roleWithLeader(ctx context.Context, g Group) (node.RoleState, 
 // WaitForReadLevel waits until this replica has applied what a read of a level has to see. Do calls it for
 // Request.Level; a call that learns only later that it needs a level calls it itself.
 func (s *Service) WaitForReadLevel(ctx context.Context, r *Request, g Group, level kv.ReadLevel) error {
+	// A client can name a revision that never comes. That must not keep memory from others.
+	if r.Hold != nil && level.OfReplica() && level != kv.Local {
+		r.Hold.BeginTransfer()
+		defer r.Hold.EndTransfer()
+	}
 	switch {
 	case r.Forward:
 		return s.waitForLevelUnlessBehind(ctx, g, level)
@@ -105,11 +109,6 @@ func (s *Service) waitForLevelUnlessBehind(ctx context.Context, g Group, level k
 
 // waitForLevel waits for a read level, on a leader or a follower.
 func (s *Service) waitForLevel(ctx context.Context, g Group, level kv.ReadLevel) error {
-	// A client can name a revision that never comes. That must not keep memory from others.
-	if hold := budget.From(ctx); hold != nil && level.OfReplica() && level != kv.Local {
-		hold.BeginTransfer()
-		defer hold.EndTransfer()
-	}
 	for try := 1; ; try++ {
 		if !level.OfReplica() {
 			if _, err := s.roleWithLeader(ctx, g); err != nil {

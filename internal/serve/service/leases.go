@@ -138,9 +138,9 @@ func (r *Request) ListLeases(ctx context.Context, g Group) (all []model.LeaseSta
 	if r.Level == nil {
 		all, err = g.Store.Leases(ctx)
 	} else { // Do has reached the level.
-		all, err = budget.Load(ctx, func(hold *budget.Hold) ([]model.LeaseStatus, error) {
+		all, err = budget.Load(ctx, r.Hold, func() ([]model.LeaseStatus, error) {
 			all := kvmachine.Of(g.Replica).Leases()
-			hold.Charge(len(all), 0)
+			r.Hold.Charge(len(all), 0)
 			return all, nil
 		})
 	}

@@ -5,7 +5,6 @@ import (
 	"context"
 	"time"
 
-	"github.com/ledgerkv/ledgerkv/internal/api/budget"
 	"github.com/ledgerkv/ledgerkv/internal/api/rights"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/internal/api/session"
@@ -37,7 +36,7 @@ func (s *Service) beginCall(ctx context.Context, r *Request, g Group) {
 	if r.Op.has(streams) {
 		return
 	}
-	r.call.Begin(ctx, observer, budget.From(ctx).TakeWait())
+	r.call.Begin(ctx, observer, r.Hold.TakeWait())
 	if r.Op.has(audited) || r.Op.has(changesKeys) && r.writes() {
 		r.call.Audit()
 	}

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/budget"
 	"github.com/ledgerkv/ledgerkv/internal/api/rights"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/internal/api/session"
@@ -70,6 +71,8 @@ type Request struct {
 	// for clients that don't retry by themselves.
 	RetryFor time.Duration
 
+	// Hold is the request's memory, or nil. Do takes it from its context.
+	Hold *budget.Hold
 	// Change describes what an audited operation changed. The call sets it.
 	Change string
 	// Granted is the lease of OpGrant. The call sets it.

@@ -99,6 +99,7 @@ func Do[T any](ctx context.Context, s *Service, r *Request, call func(context.Co
 	var err error
 	start, repeats := time.Now(), 0
 	g := s.groupOf(r)
+	r.Hold = budget.From(ctx)
 	s.beginCall(ctx, r, g)
 	for again := true; again; {
 		err = s.attempt(ctx, r, g, func(ctx context.Context) (err error) {

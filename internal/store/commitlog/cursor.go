@@ -31,6 +31,8 @@ type Cursor struct {
 	expected raft.EntryID
 	// oldest is set until the first read, if that is to begin wherever the log does.
 	oldest bool
+	// hold is charged for each batch. It may be nil.
+	hold *budget.Hold
 }
 
 // reader is a *ledger.Reader.
@@ -52,11 +54,11 @@ type committed interface {
 type Wait func(ctx context.Context, end model.Index) (grown bool, err error)
 
 // NewCursor returns a cursor that reads about batchBytes at a time. from and term are as in
-// model.FollowOptions.
-func NewCursor(g *node.Group, from model.Index, term uint64, batchBytes int) *Cursor {
+// model.FollowOptions. The entries are charged to hold, which may be nil.
+func NewCursor(g *node.Group, hold *budget.Hold, from model.Index, term uint64, batchBytes int) *Cursor {
 	first := max(from, 1)
 	return &Cursor{
-		reader: g.Ledger().Reader(first), log: g, limit: batchBytes, oldest: from == 0,
+		reader: g.Ledger().Reader(first), log: g, hold: hold, limit: batchBytes, oldest: from == 0,
 		termAt: g.Ledger().TermAt, expected: raft.EntryID{Index: first - 1, Term: node.Term(term)},
 	}
 }
@@ -109,14 +111,14 @@ func (c *Cursor) verify(end node.Index) error {
 
 // Next returns the next entries of any kind, and the last committed index that it saw. At the end
 // of the log it calls wait, and returns no entries if that returns false. The bodies must not be
-// modified, and are valid until the next call. They are charged to the memory budget in ctx, if any.
+// modified, and are valid until the next call.
 func (c *Cursor) Next(ctx context.Context, wait Wait) (records []model.Record, end model.Index, err error) {
 	for {
 		end = c.log.Applied()
 		if err := c.verify(end); err != nil {
 			return nil, end, err
 		}
-		records, err = budget.Load(ctx, func(hold *budget.Hold) ([]model.Record, error) { return c.batch(hold, end) })
+		records, err = budget.Load(ctx, c.hold, func() ([]model.Record, error) { return c.batch(end) })
 		if removed, ok := errors.AsType[*ledger.CompactedError](err); ok && c.oldest {
 			c.reader.Seek(removed.FirstIndex)
 			continue
@@ -131,8 +133,8 @@ func (c *Cursor) Next(ctx context.Context, wait Wait) (records []model.Record, e
 	}
 }
 
-// batch reads the next records up to end, or puts them back if hold has no memory for them.
-func (c *Cursor) batch(hold *budget.Hold, end node.Index) ([]model.Record, error) {
+// batch reads the next records up to end, or puts them back if c.hold has no memory for them.
+func (c *Cursor) batch(end node.Index) ([]model.Record, error) {
 	if next := c.reader.Index(); next < c.log.First() { // the reader may still see trimmed entries
 		_, err := c.log.Record(next)
 		return nil, err
@@ -147,11 +149,11 @@ func (c *Cursor) batch(hold *budget.Hold, end node.Index) ([]model.Record, error
 		records[i] = recordOf(&read[i])
 		bytes += len(read[i].Body)
 	}
-	if !hold.Charge(len(records), bytes) {
+	if !c.hold.Charge(len(records), bytes) {
 		c.reader.Seek(records[0].Index)
 		return nil, nil
 	}
-	if hold != nil && bytes < BatchBytes {
+	if c.hold != nil && bytes < BatchBytes {
 		copyBodies(records, bytes)
 	}
 	return records, nil

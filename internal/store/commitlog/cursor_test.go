@@ -68,7 +68,7 @@ func TestACursorKeepsNoMemoryOutsideTheBudget(t *testing.T) {
 	for _, size := range []int{1, BatchBytes / 2, BatchBytes + 1} {
 		hold := budget.New(64 << 20).Conn(func() {}).Hold(1)
 		l := &scriptedLog{next: 1, end: 2, body: buffer[:size]}
-		records, _, err := (&Cursor{reader: l, log: l}).Next(context.WithValue(t.Context(), budget.Key{}, &hold), nil)
+		records, _, err := (&Cursor{reader: l, log: l, hold: &hold}).Next(t.Context(), nil)
 		require.NoError(t, err)
 		require.Len(t, records[0].Body, size)
 		require.Equal(t, size, cap(records[0].Body), "the record refers to the read buffer")

@@ -21,9 +21,11 @@ import (
 // hash. For keys see View.Hash.
 //
 // It waits for the batch that is being applied. Errors: ErrClosed, ctx's error.
-func MetadataHash(ctx context.Context, group *node.Group) (hash []byte, applied model.Index, err error) {
-	state, err := budget.Read(ctx, func(*budget.Hold) (*metadata, error) {
-		return Read(Group{group}, func(m *Machine) (*metadata, error) { return m.metadata(ctx) })
+func MetadataHash(
+	ctx context.Context, hold *budget.Hold, group *node.Group,
+) (hash []byte, applied model.Index, err error) {
+	state, err := budget.Read(ctx, hold, func() (*metadata, error) {
+		return Read(Group{group}, func(m *Machine) (*metadata, error) { return m.metadata(ctx, hold) })
 	})
 	if err != nil {
 		return nil, 0, err
@@ -63,7 +65,7 @@ func Freeze(ctx context.Context, m *Machine) (thaw func(), err error) {
 }
 
 // metadata copies the state between two calls of Apply.
-func (m *Machine) metadata(ctx context.Context) (*metadata, error) {
+func (m *Machine) metadata(ctx context.Context, hold *budget.Hold) (*metadata, error) {
 	thaw, err := Freeze(ctx, m)
 	if err != nil {
 		return nil, err
@@ -72,7 +74,7 @@ func (m *Machine) metadata(ctx context.Context) (*metadata, error) {
 	if m.failed != nil {
 		return nil, m.failed
 	}
-	if !budget.From(ctx).Charge(len(m.leases.byID)+len(m.streams.byName), 0) {
+	if !hold.Charge(len(m.leases.byID)+len(m.streams.byName), 0) {
 		return nil, nil
 	}
 	state := &metadata{clock: m.leases.clock, access: m.Access(), uses: m.quotaUse(0), streams: m.streams.copy()}

@@ -14,7 +14,7 @@ import (
 )
 
 func (f fed) metadataHash() string {
-	state, err := f.metadata(f.t.Context())
+	state, err := f.metadata(f.t.Context(), nil)
 	require.NoError(f.t, err)
 	require.EqualValues(f.t, f.Applied(), state.applied)
 	return fmt.Sprintf("%x", state.hash())
@@ -89,6 +89,6 @@ func TestTheMetadataHashDoesNotOutwaitItsContext(t *testing.T) {
 	m.changing <- struct{}{} // Apply hangs
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	_, err := m.metadata(ctx)
+	_, err := m.metadata(ctx, nil)
 	require.ErrorIs(t, err, context.Canceled)
 }

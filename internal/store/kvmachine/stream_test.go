@@ -454,7 +454,7 @@ func describeStreams(t *testing.T, m *Machine) []any {
 	hash, err := image.Hash(snapshot)
 	require.NoError(t, err)
 	require.NoError(t, snapshot.Close())
-	state, err := m.metadata(t.Context())
+	state, err := m.metadata(t.Context(), nil)
 	require.NoError(t, err)
 	list, _, err := Streams(m, "", "", 100)
 	require.NoError(t, err)

@@ -86,7 +86,8 @@ func (l *changeList) readInterval(
 		if !deadline.IsZero() && time.Now().After(deadline) {
 			return nil, errOutOfTime
 		}
-		batch, err := budget.Load(ctx, func(hold *budget.Hold) (model.WatchBatch, error) {
+		hold := budget.From(ctx)
+		batch, err := budget.Load(ctx, hold, func() (model.WatchBatch, error) {
 			batch, _, _, err := kvmachine.NextCharged(watcher, hold)
 			return batch, err
 		})

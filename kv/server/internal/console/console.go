@@ -280,7 +280,8 @@ func timeText(t time.Time) string { return t.UTC().Format("2006-01-02 15:04:05.0
 func (v *visit) render(w http.ResponseWriter, status int, name string) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(v.ctx), pageTimeout) // it may report a timeout
 	defer cancel()
-	html, err := budget.Load(ctx, func(hold *budget.Hold) ([]byte, error) {
+	hold := budget.From(ctx)
+	html, err := budget.Load(ctx, hold, func() ([]byte, error) {
 		var b bytes.Buffer
 		t := templates()
 		err := errors.Join(t.ExecuteTemplate(&b, "top", v), t.ExecuteTemplate(&b, name, v),

@@ -94,7 +94,8 @@ func readEntry(ctx context.Context, g service.Group, index uint64) (kv.Record, e
 	if !g.Log { // a store's log has the hashes of passwords
 		return kv.Record{}, rpc.BadRequest(rpc.FieldGroup, "expected a log, found a store")
 	}
-	return budget.Load(ctx, func(hold *budget.Hold) (kv.Record, error) {
+	hold := budget.From(ctx)
+	return budget.Load(ctx, hold, func() (kv.Record, error) {
 		record, err := commitlog.Get(g.Replica, kv.Index(index))
 		hold.Charge(1, len(record.Body))
 		return record, err
