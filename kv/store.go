@@ -309,8 +309,8 @@ func (s *Store) GetInto(ctx context.Context, buf, key []byte, opts GetOptions) (
 	}
 	defer s.end(&c, key, &err)
 	s.sampleKey(&c, key, rpc.OneKey, false)
-	if err := errors.Join(model.ValidateKey(key), opts.Validate()); err != nil {
-		return GetResult{}, err
+	if model.ValidateKey(key) != nil || opts.Validate() != nil { // Join would slow down a valid get.
+		return GetResult{}, errors.Join(model.ValidateKey(key), opts.Validate())
 	}
 	if err := s.waitForReadLevelTimed(ctx, &c, opts.Level); kvmachine.StopsRead(err, opts.Level, opts.Revision) {
 		return GetResult{}, err
@@ -353,6 +353,9 @@ func readRange(ctx context.Context, hold *budget.Hold, r kvmachine.Replica, opts
 func read[T any](
 	ctx context.Context, hold *budget.Hold, r kvmachine.Replica, ask func(*kvmachine.Machine) (T, error),
 ) (T, error) {
+	if hold == nil { // saves a local get two calls
+		return kvmachine.Read(r, ask)
+	}
 	return budget.Read(ctx, hold, func() (T, error) { return kvmachine.Read(r, ask) })
 }
 

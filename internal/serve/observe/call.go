@@ -93,9 +93,12 @@ func (c *Call) now() time.Duration {
 // Enter notes that a phase begins. If it has begun before, the request is making another attempt or
 // step, and all that it has done so far becomes the phase Earlier.
 func (c *Call) Enter(p Phase) {
-	if c.observer == nil {
-		return
+	if c.observer != nil { // This check is inlined, for a local get.
+		c.enter(p)
 	}
+}
+
+func (c *Call) enter(p Phase) {
 	if c.begins[p] != 0 {
 		for q := Earlier; c.begins[Earlier] == 0; q++ {
 			c.begins[Earlier] = c.begins[q]
