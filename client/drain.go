@@ -100,7 +100,8 @@ func (c *Client) revertDrain(ctx context.Context, before *NodeStatus, refusal er
 	ctx, cancel := c.statusContext(context.WithoutCancel(ctx))
 	defer cancel()
 	if err := c.callNode(ctx, before, rpc.VerbDrain, &rpc.DrainArgs{}, &rpc.Empty{}); err != nil {
-		return fmt.Errorf("%w; %s may still be drained, so undrain it: %w", fault.Reason(refusal), before.ID, fault.Reason(err))
+		return fmt.Errorf("%w; %s may still be drained, so undrain it: %w",
+			fault.Reason(refusal), before.ID, fault.Reason(err))
 	}
 	return refusal
 }

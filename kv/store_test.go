@@ -321,7 +321,8 @@ type otherResults struct{ *transport.TCP }
 
 func (x otherResults) Send(to kv.NodeID, class transport.Class, frames []transport.Frame) error {
 	for i, f := range frames {
-		if f.Kind == transport.KindCall && bytes.HasPrefix(f.Body[0], []byte{1, 3}) { // docs/internals/format/commands.md, "KV results"
+		// See docs/internals/format/commands.md, "KV results".
+		if f.Kind == transport.KindCall && bytes.HasPrefix(f.Body[0], []byte{1, 3}) {
 			frames[i].Body = [][]byte{{1, 1, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0}}
 		}
 	}

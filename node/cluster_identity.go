@@ -66,7 +66,8 @@ func (n *Node) loadCluster() error {
 	case f.Stopped != "":
 		return stoppedError(n.opts.Dir, f.Stopped)
 	case f.ID.IsZero() && n.identity.needsCatalog:
-		return fmt.Errorf(`node: %s has lost its file %s; nothing was changed; see docs/operations/recovery.md, "A file is damaged"`,
+		return fmt.Errorf(`node: %s has lost its file %s; nothing was changed; `+
+			`see docs/operations/recovery.md, "A file is damaged"`,
 			n.opts.Dir, identity.FileName)
 	case f.Matches(n.home.expected):
 	case !f.ID.IsZero():

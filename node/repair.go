@@ -59,7 +59,8 @@ type RepairingError struct {
 // Error describes the replica's damage, or what its repair waits for.
 func (e *RepairingError) Error() string {
 	if e.Missing != "" {
-		return fmt.Sprintf(`node: the repair of this replica waits: %s; see "A file is damaged" in docs/operations/recovery.md`,
+		return fmt.Sprintf(`node: the repair of this replica waits: %s; `+
+			`see "A file is damaged" in docs/operations/recovery.md`,
 			e.Missing)
 	}
 	if corrupt, ok := errors.AsType[*ledger.CorruptionError](e.Err); ok {

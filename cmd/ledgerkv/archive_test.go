@@ -66,7 +66,8 @@ func TestArchiveCommands(t *testing.T) {
 	require.Regexp(t, `(?s)^cluster dev, .*, encrypted\n.*\nkv +store +\S+Z +\S+Z +1-2 `,
 		succeed(t, "backup", "list", dir))
 	require.Contains(t, succeed(t, "backup", "verify", dir), "checked only by checksum")
-	verified := decode[backup.VerificationJSON](t, succeed(t, "backup", "verify", dir, "--identity", identity, "-o", "json"))
+	verified := decode[backup.VerificationJSON](t,
+		succeed(t, "backup", "verify", dir, "--identity", identity, "-o", "json"))
 	require.True(t, verified.OK && verified.Files >= 4 && verified.Undecrypted == 0, "%+v", verified)
 
 	require.Contains(t, s.run("restore", dir).err, `use "backup restore"`)
@@ -205,7 +206,8 @@ func (m *members) startRestored(restored backup.RestoreJSON, size int, more ...s
 	for i := 1; i <= size; i++ {
 		name, command := "new"+m.name(i)[1:], restored.Start
 		if i > 1 {
-			command = strings.NewReplacer(" DIR ", " "+output.ShellQuoted(filepath.Join(m.dir, name))+" ", " NAME ", " "+name+" ",
+			command = strings.NewReplacer(" DIR ", " "+output.ShellQuoted(filepath.Join(m.dir, name))+" ",
+				" NAME ", " "+name+" ",
 				"HOST:PORT", m.port(i, 2)+" --client "+m.port(i, 1)+" --admin "+m.port(i, 3)).Replace(restored.Join)
 		}
 		script := `exec "$0"` + strings.TrimPrefix(command, "ledgerkv") + ` "$@"`

@@ -90,7 +90,8 @@ func TestDrill(t *testing.T) {
 	takeover := d.createBackup(d.url, "--take-over", "--recipient", d.archiving[3])
 	require.Zero(t, takeover.status, takeover.err)
 	d.awaitArchive(time.Now())
-	verified := decode[backup.VerificationJSON](t, succeed(t, "backup", "verify", d.url, "--identity", d.identity, "-o", "json"))
+	verified := decode[backup.VerificationJSON](t,
+		succeed(t, "backup", "verify", d.url, "--identity", d.identity, "-o", "json"))
 	require.Len(t, verified.Catalog.Series, 2)
 	for _, node := range d.nodes {
 		require.NotContains(t, node.errs.String(), s3test.Secret)

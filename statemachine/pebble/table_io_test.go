@@ -16,10 +16,11 @@ import (
 func TestTablesAreWrittenAndScannedWithFewCalls(t *testing.T) {
 	t.Parallel()
 	calls := map[errorfs.OpKind]int{}
-	d := disk{health: newHealth("", Options{}), FS: errorfs.Wrap(vfs.NewMem(), errorfs.InjectorFunc(func(op errorfs.Op) error {
-		calls[op.Kind]++
-		return nil
-	}))}
+	d := disk{health: newHealth("", Options{}),
+		FS: errorfs.Wrap(vfs.NewMem(), errorfs.InjectorFunc(func(op errorfs.Op) error {
+			calls[op.Kind]++
+			return nil
+		}))}
 	data := make([]byte, 1<<20-100)
 	_, _ = rand.NewChaCha8([32]byte{}).Read(data)
 	w, err := d.Create("1.sst", vfs.WriteCategoryUnspecified)

@@ -1,5 +1,5 @@
-// Package rpc implements the protocol of the client port, which docs/internals/format/client-protocol.md, "Client port",
-// specifies.
+// Package rpc implements the protocol of the client port, which docs/internals/format/client-protocol.md,
+// "Client port", specifies.
 //
 // A connection multiplexes many requests, and answers arrive in any order. Frames come from
 // internal/base/wire. Heads and bodies are msgpack arrays, so that a client in another language is easy

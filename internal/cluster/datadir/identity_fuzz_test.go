@@ -18,7 +18,10 @@ func FuzzIdentity(f *testing.F) {
 	f.Add(id.encode())
 	id.Pins = []Pin{{"n2", UUID{2}}, {"n3", UUID{3}}}
 	id.Admitted = true
-	id.Groups = []Group{{ID: 1, Name: "kv", Machine: true, SegmentSize: 16 << 20}, {ID: 2, Name: "log", SegmentSize: 64 << 20}}
+	id.Groups = []Group{
+		{ID: 1, Name: "kv", Machine: true, SegmentSize: 16 << 20},
+		{ID: 2, Name: "log", SegmentSize: 64 << 20},
+	}
 	f.Add(id.encode())
 	f.Add([]byte(identityMagic))
 	f.Fuzz(fuzz.Deep(func(t *testing.T, b []byte) {

@@ -46,9 +46,10 @@ func Old(fs.FS) {}
 		"internal/x/a.go": "package x\nimport \"m.org/m/internal/base/fs\"\nfunc Open(fs.FS) {}\n",
 	}, []string{"kv/a.go:3: the public API has the internal type fs.FS", "a.go:5:", "a.go:10:", "a.go:11:", "a.go:12:", "a.go:13:"}},
 	{"ForbiddenImports", "arrows that are drawn", map[string]string{
-		"raft/a.go":                     imports("raft", "raft/quorum", "std:/fmt"),
-		"ledger/a.go":                   imports("ledger", "raft", "internal/base/fs"),
-		"ledger/b_test.go":              imports("ledger_test", "internal/base/disk", "internal/base/fs/fstest", "github.com/stretchr/testify/require"),
+		"raft/a.go":   imports("raft", "raft/quorum", "std:/fmt"),
+		"ledger/a.go": imports("ledger", "raft", "internal/base/fs"),
+		"ledger/b_test.go": imports("ledger_test", "internal/base/disk", "internal/base/fs/fstest",
+			"github.com/stretchr/testify/require"),
 		"kv/store/a.go":                 imports("store", "kv", "node", "github.com/vmihailenco/msgpack/v5"),
 		"kv/store/b_test.go":            imports("store", "ledger", "statemachine/smtest", "github.com/cockroachdb/pebble/v2/vfs"),
 		"node/transport/memtest/kit.go": imports("memtest", "internal/harness/sim", "github.com/stretchr/testify/require", "raft/rafttest"),

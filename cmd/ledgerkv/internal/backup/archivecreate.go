@@ -152,7 +152,8 @@ func reportBackup(call *cli.Call, out output.Format, result archive.Result) erro
 		}
 		text.WriteString("\n")
 	}
-	fmt.Fprintf(&text, "wrote %s; backup as of %s\n", output.DescribeBytes(result.Bytes), describeInstant(result.Time, false))
+	fmt.Fprintf(&text, "wrote %s; backup as of %s\n",
+		output.DescribeBytes(result.Bytes), describeInstant(result.Time, false))
 	_, err := io.WriteString(call.Out, text.String())
 	return err
 }

@@ -110,7 +110,8 @@ type VerifiedJSON struct {
 // Advice says what to do about a damaged directory.
 const Advice = `Leave the directory as it is: nothing in it may be removed, recreated or taken from an older copy.
 Start the node: it repairs its logs from its peers, and rebuilds snapshots and engines. If a directory was moved, put
-it back first. For a node without peers, or a damaged NODE or JOURNAL, see "A file is damaged" in docs/operations/recovery.md.
+it back first. For a node without peers, or a damaged NODE or JOURNAL, see "A file is damaged" in
+docs/operations/recovery.md.
 Keep engines if a log has lost entries or a group has no intact snapshot: it may be the only copy of the data.`
 
 func newFaultJSON(err error) faultJSON {

@@ -148,7 +148,9 @@ unreachable or outdated, the error names that member. The command stops at the f
 }
 
 // raiseFormats raises the format of groups, and prints their active formats.
-func raiseFormats(ctx context.Context, c *client.Client, call *cli.Call, groups []string, to uint32, out output.Format) error {
+func raiseFormats(
+	ctx context.Context, c *client.Client, call *cli.Call, groups []string, to uint32, out output.Format,
+) error {
 	raised := []ActiveFormatJSON{}
 	for i, g := range groups {
 		f, err := c.RaiseFormat(ctx, g, to)

@@ -27,7 +27,8 @@ func (c *Flags) explainDenied(err error) error {
 	case errors.As(err, &byNode) && !certified:
 		return fmt.Errorf("%w: pass your certificate with --tls-cert and --tls-key", err)
 	case errors.As(err, &byNode):
-		return fmt.Errorf("%w: it does not accept %s; was it issued by this cluster's certificate authority?", err, c.TLS.Cert)
+		return fmt.Errorf("%w: it does not accept %s; was it issued by this cluster's certificate authority?",
+			err, c.TLS.Cert)
 	case errors.As(err, &authority) && c.TLS.CA == "":
 		return errors.New("this machine does not trust the issuer of the node's certificate: pass the CA with --tls-ca")
 	case errors.As(err, &authority):

@@ -31,7 +31,8 @@ func inMinute(t *testing.T) context.Context {
 }
 
 func locksOf(t *testing.T, c *client.Client) []LockJSON {
-	locks, _, err := listLocks(t.Context(), c, &connect.Flags{Group: "kv", Timeout: time.Minute}, rpc.LocksArgs{Limit: 10}, io.Discard)
+	locks, _, err := listLocks(t.Context(), c, &connect.Flags{Group: "kv", Timeout: time.Minute},
+		rpc.LocksArgs{Limit: 10}, io.Discard)
 	require.NoError(t, err)
 	return describeLocks(locks)
 }
@@ -145,7 +146,8 @@ func TestTopCountsAllNodesAndEmbeddedCalls(t *testing.T) {
 		require.Equal(t, []busyKeyJSON{{Key: new("c"), Kind: "range", Count: 3, name: "c"}}, top.Reads.Keys)
 		require.Equal(t, busyKeyJSON{Key: new("hot"), Kind: "key", Count: 3, name: "hot"}, top.Writes.Keys[0])
 		busiest, next := top.Writes.Clients[0], top.Writes.Clients[1]
-		require.Equal(t, "embedded 4, client 2", fmt.Sprintf("%s %d, %s %d", busiest.Port, busiest.Count, next.Port, next.Count))
+		require.Equal(t, "embedded 4, client 2",
+			fmt.Sprintf("%s %d, %s %d", busiest.Port, busiest.Count, next.Port, next.Count))
 	})
 }
 

@@ -54,7 +54,8 @@ ID, offset, attempts, the time and error of the last attempt, and body.`,
 
 func printDeadLetter(w io.Writer, d *stream.DeadJob, out output.Format, values valueFormat) error {
 	if out == output.JSON {
-		return output.WriteJSONLine(w, DeadLetterJSON{d.ID, d.Attempts, d.Time.UTC(), d.Error, newMessageJSON(&d.Message, values)})
+		return output.WriteJSONLine(w,
+			DeadLetterJSON{d.ID, d.Attempts, d.Time.UTC(), d.Error, newMessageJSON(&d.Message, values)})
 	}
 	_, err := fmt.Fprintf(w, "%d\t%d\t%d\t%s\t%s\t%s\n", d.ID, d.Message.Offset, d.Attempts,
 		d.Time.UTC().Format(time.RFC3339), text.OnLine([]byte(d.Error)), values.onLine(d.Message.Body))

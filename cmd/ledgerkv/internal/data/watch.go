@@ -67,7 +67,8 @@ Before watching, the command reads the store's current revision. That read requi
 }
 
 func watchKeys(
-	ctx context.Context, call *cli.Call, conn connect.Flags, out output.Format, values valueFormat, opts client.WatchOptions,
+	ctx context.Context, call *cli.Call, conn connect.Flags, out output.Format, values valueFormat,
+	opts client.WatchOptions,
 ) error {
 	c, limited, cancel, err := conn.Open(ctx)
 	if err != nil {

@@ -42,7 +42,8 @@ func TestAnEmptyMasterUnderstandsAnOfficialNameServer(t *testing.T) {
 	t.Parallel()
 	servers := officialNameServer(t, caller.Identity{}, "c", serveBody(t, remoting.Success, `{"table":{"term":"3"}}`))
 	require.NoError(t, datadir.CheckNoSlaveHasData(t.Context(), config.Config{Name: "a"}, servers))
-	require.ErrorContains(t, datadir.CheckNoSlaveHasData(t.Context(), config.Config{Name: "b"}, servers), "has the data of b")
+	require.ErrorContains(t, datadir.CheckNoSlaveHasData(t.Context(), config.Config{Name: "b"}, servers),
+		"has the data of b")
 }
 
 func TestRepliesKeepPlainAddressesWhileAnOlderBrokerRemains(t *testing.T) {
