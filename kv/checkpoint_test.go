@@ -23,7 +23,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/node/transport"
 )
 
-// tightDisk is a real disk that may have no room for a full snapshot.
+// tightDisk is a real disk that may have no space for a full snapshot.
 type tightDisk struct {
 	fs.FS
 	tight atomic.Bool

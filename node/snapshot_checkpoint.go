@@ -75,7 +75,7 @@ func (s *applyState) mayCheckpoint(base raft.Base, wanted bool) bool {
 	if base.Format < checkpointFormat || !r.opts.defaultKeepImages || !r.hasOtherVoter() {
 		return false
 	}
-	if s.snapshots.failed.Load() { // A disk without room for a full snapshot must still trim its log.
+	if s.snapshots.failed.Load() { // A disk without space for a full snapshot must still trim its log.
 		return true
 	}
 	until := s.snapshots.peerWaitsUntil.Load()

@@ -52,7 +52,7 @@ func (s *snapshotSpace) admit(r *replica, triedCheckpoint bool) bool {
 	}
 	if newest.Checkpoint && (s.quietUntil == 0 || now >= s.quietUntil) {
 		s.quietUntil = now.Add(time.Minute)
-		r.log.Error("no room for a full snapshot, which a peer that is far behind needs; free disk space, "+
+		r.log.Error("no space for a full snapshot, which a peer that is far behind needs; free disk space, "+
 			"or transfer leadership to a node that has more", "estimated_bytes", newest.Bytes, "free_bytes", free)
 	}
 	return false

@@ -136,7 +136,7 @@ func (tx *Tx) callValidated(fn func(*Tx) error) (err error) {
 	return err
 }
 
-// mustRestart reports whether the attempt has failed in a way that another attempt mends.
+// mustRestart reports whether the attempt has failed in a way that a retry can fix.
 func (tx *Tx) mustRestart() bool {
 	return tx.compacted || tx.err == errStale || errors.Is(tx.err, txscope.ErrRestart)
 }

@@ -143,7 +143,7 @@ func (c *Call) Admit() error {
 	return err
 }
 
-// CheckTxn refuses a transaction that adds data, while the audit log has room only for deletes.
+// CheckTxn refuses a transaction that adds data, while the audit log has space only for deletes.
 func (c *Call) CheckTxn(txn *model.Txn) error {
 	if c.effects != nil && c.observer.opts.Audit.isBehind() && (addsData(txn.Success) || addsData(txn.Failure)) {
 		return errAuditBehind

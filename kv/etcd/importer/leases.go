@@ -9,7 +9,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
-// ownerless grants leases without an owner, as etcd's are, so that whoever may write their keys can renew them.
+// ownerless grants leases without an owner, as etcd's are, so that anyone who may write their keys can renew them.
 type ownerless struct{ Store }
 
 func (o ownerless) GrantID(ctx context.Context, id model.LeaseID, ttl time.Duration) error {
