@@ -113,8 +113,10 @@ func Header(name, value string) AppendOption {
 // After keeps workers from handling the message until delay has passed since its Message.Time. Other
 // readers, including Consume, see the message at once.
 //
-// A delayed message does not hold up later messages of its key, and never overtakes earlier ones that
-// have no delay. Workers copy it out of the stream when they reach it. KeepFor and KeepBytes remove
+// Until it is due, a delayed message does not hold up later messages of its key. It never overtakes earlier
+// ones that have no delay. It runs before those appended after it was due, unless a quota refuses its copy.
+//
+// Workers copy a delayed message out of the stream when they reach it. KeepFor and KeepBytes remove
 // neither it nor later messages until the stream has workers, and all of them have done so. Meanwhile,
 // appends fail with ErrQuota once the stream has twice what those limits allow, and 64 MiB more than they allow.
 //

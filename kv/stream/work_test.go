@@ -231,6 +231,26 @@ func TestWorkKeepsADelayedMessageBehindEarlierOnes(t *testing.T) {
 	})
 }
 
+func TestWorkRunsAnOverdueMessageBeforeLaterOnes(t *testing.T) {
+	for _, parked := range []bool{false, true} {
+		embedded(t, func(f fixture) {
+			var log jobLog
+			f.enqueue(-600, 0, stream.After(time.Second)) // more than one round loads
+			f.enqueue(0, 2, stream.Key("a"), stream.After(2*time.Second))
+			if parked {
+				stop := f.work(stream.WorkOptions{}, log.handle)
+				f.await(caughtUp)
+				stop()
+			}
+			time.Sleep(3 * time.Second)
+			f.enqueue(2, 4, stream.Key("a"))
+			f.work(stream.WorkOptions{}, log.handle)
+			f.awaitDrained()
+			require.Equal(f, []int{0, 1, 2, 3}, slices.DeleteFunc(log.all(), func(n int) bool { return n < 0 }))
+		})
+	}
+}
+
 // slowClockDB is a store whose clock is an hour behind the caller's.
 type slowClockDB struct{ kv.DB }
 

@@ -113,6 +113,7 @@ func (s *scheduler) loadDue(ctx context.Context) error {
 			break
 		}
 		s.dueFrom = append(item.Key, 0)
+		s.nextDue = max(s.nextDue, j.Due)
 		if s.loaded[j.ID] == nil {
 			jobs = append(jobs, j)
 			size += j.Size

@@ -62,6 +62,9 @@ type scheduler struct {
 	// reserved is set while the keys of reserveDir exist.
 	reserved bool
 
+	// unread is the part of the last page that has yet to enter the window, and unreadSince is when it came.
+	unread      []*job
+	unreadSince int64
 	// window is ordered by offset. It includes jobs that have left it in this round.
 	window     []*job
 	windowSize int
@@ -160,14 +163,14 @@ func (s *scheduler) run(ctx context.Context) error {
 
 // receive takes in what has arrived. If idle is set, it first waits for something to do.
 func (s *scheduler) receive(ctx context.Context, pages <-chan page, changes <-chan model.WatchBatch, idle bool) error {
-	if s.windowFull() || len(s.gone) > 0 {
+	if s.windowFull() || len(s.gone) > 0 || len(s.unread) > 0 {
 		pages = nil
 	}
 	var err error
 	if idle {
 		select {
 		case p := <-pages:
-			err = s.addPage(ctx, p)
+			s.addPage(p)
 			pages = nil
 		case batch := <-changes:
 			err = s.observe(batch)
@@ -180,7 +183,7 @@ func (s *scheduler) receive(ctx context.Context, pages <-chan page, changes <-ch
 		err = s.observe(<-changes)
 	}
 	if len(pages) > 0 && err == nil {
-		err = s.addPage(ctx, <-pages)
+		s.addPage(<-pages)
 	}
 	return err
 }
@@ -207,6 +210,9 @@ func (s *scheduler) turn(ctx context.Context) error {
 		s.overQuota = nil
 	}
 	if err := s.loadDue(ctx); err != nil {
+		return err
+	}
+	if err := s.fillWindow(ctx); err != nil {
 		return err
 	}
 	s.settle()

@@ -61,15 +61,15 @@ func (c Consumer) follow(ctx context.Context, opts model.StreamReadOptions, to c
 	return ctx.Err()
 }
 
-func (s *scheduler) addPage(ctx context.Context, p page) error {
+func (s *scheduler) addPage(p page) {
 	if p.gap {
 		s.gap = p.Info
 		s.ended = true
-		return nil
+		return
 	}
 	s.round.changed = s.round.changed || p.Next != s.state.Next || p.Info.Generation != s.state.Generation
 	s.state.Generation = p.Info.Generation
-	s.state.Next = p.Next
+	s.state.Next = p.Next - uint64(len(p.Messages))
 	s.seen = max(s.seen, p.Revision)
 	jobs := make([]*job, len(p.Messages))
 	for i, m := range p.Messages {
@@ -78,7 +78,51 @@ func (s *scheduler) addPage(ctx context.Context, p page) error {
 	if n := len(jobs); n > 0 {
 		s.clock.observe(p.Messages[n-1].Time, p.readAt, p.fresh)
 	}
-	return s.addJobs(ctx, jobs)
+	s.unread = jobs
+	s.unreadSince = s.clock.now()
+}
+
+// fillWindow moves unread jobs into the window. REQUIRES: the round has changed no lane.
+func (s *scheduler) fillWindow(ctx context.Context) error {
+	if len(s.unread) == 0 {
+		return nil
+	}
+	n := len(s.unread)
+	if s.overQuota == nil { // Otherwise the delayed messages may be unable to enter their lanes.
+		n = s.firstOvertaker()
+	}
+	s.state.Next += uint64(n)
+	s.round.changed = s.round.changed || n > 0
+	err := s.addJobs(ctx, s.unread[:n])
+	s.unread = slices.Delete(s.unread, 0, n)
+	return err
+}
+
+// firstOvertaker returns the index of the first unread job that could overtake a delayed message of its key
+// which was due when the job was appended, or len(s.unread).
+func (s *scheduler) firstOvertaker() int {
+	outside := map[string]int64{} // the earliest due time for each lane
+	note := func(j *job) {
+		if due, ok := outside[j.Lane]; !ok || j.Due < due {
+			outside[j.Lane] = j.Due
+		}
+	}
+	for _, j := range slices.Concat(s.early, s.arriving) {
+		note(j)
+	}
+	// Without this limit, a slow local clock would make all keys wait for the backoff of one.
+	latest := min(s.unreadSince, s.clock.now())
+	for i, j := range s.unread {
+		if j.Outside {
+			note(j)
+		} else if j.Lane != "" {
+			appended := min(j.message.Time.UnixMicro()+1, latest)
+			if due, ok := outside[j.Lane]; ok && due <= appended || s.nextDue <= appended {
+				return i
+			}
+		}
+	}
+	return len(s.unread)
 }
 
 // newJob returns a job for the window. m is nil if the message is gone.
