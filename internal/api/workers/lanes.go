@@ -7,6 +7,13 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
+// maxQueued is the value of state.Queued from which messages behind a slow key stay in the stream. Otherwise a
+// backlog with few keys would be copied whole into the store's keys, which may be in memory.
+const maxQueued = 64 << 20
+
+// queuedSize has a minimum, so that maxQueued also limits the number of messages.
+func (t *ticket) queuedSize() int64 { return int64(max(t.Size, 64)) }
+
 // lane orders the messages of one key. Only the first may run. Parked messages come first: one with
 // its ticket in dueDir, and then a queue. The messages in the window follow.
 type lane struct {
@@ -66,6 +73,7 @@ func (s *scheduler) enqueue(l *lane, j *job) (first bool) {
 	} else {
 		s.round.write(model.Put(s.Keys.queued(l.name, l.queue.Tail), encode(&j.ticket)))
 		l.queue.Tail++
+		s.state.Queued += j.queuedSize()
 		s.unload(j)
 	}
 	s.saveLane(l)
@@ -110,6 +118,7 @@ func (s *scheduler) advanceLanes(ctx context.Context) error {
 		l.queue.Head++
 		s.saveLane(l)
 		j := &job{ticket: tickets[i]}
+		s.state.Queued -= j.queuedSize()
 		j.Due = now
 		if !othersDue && !s.loadedFull() {
 			s.keepLoaded(j)
@@ -149,6 +158,7 @@ func (s *scheduler) admit() {
 // has nothing to do, it also parks the longest lanes. It forgets the lanes without a job in memory.
 func (s *scheduler) parkBlocked() {
 	starved := s.windowFull() && s.ready.empty() && slices.ContainsFunc(s.members, (*member).underused)
+	starved = starved && s.state.Queued < maxQueued
 	var blocked []*lane
 	for name, l := range s.lanes {
 		switch {
