@@ -33,7 +33,7 @@ type sharedLease struct {
 	// opening is a lock whose waiters can give up. It guards current.
 	opening chan struct{}
 	current *coord.Session
-	// trial is held while a handler has a message that may crash the process.
+	// trial is held while a handler has a message that may crash the process. The leases of a DB share it.
 	trial chan struct{}
 }
 
@@ -48,6 +48,11 @@ func shareLease(db model.DB, ttl time.Duration) *sharedLease {
 	l := sharedLeases.byKey[key]
 	if l == nil {
 		l = &sharedLease{key: key, opening: make(chan struct{}, 1), trial: make(chan struct{}, 1)}
+		for _, other := range sharedLeases.byKey {
+			if other.key.db == key.db {
+				l.trial = other.trial
+			}
+		}
 		sharedLeases.byKey[key] = l
 	}
 	l.users++

@@ -141,6 +141,7 @@ func (s *Typed[T]) Work(
 		lease := shareLease(db, cmp.Or(opts.TTL, defaultTTL))
 		defer lease.release(ctx)
 		config.Session = lease.session
+		config.Trial = lease.trial
 		return workers.Run(ctx, config)
 	}
 	if embedded, ok := db.(closingDB); ok {

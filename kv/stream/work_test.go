@@ -69,7 +69,7 @@ func (f fixture) countKeys(dir string) int {
 func (f fixture) awaitDrained() {
 	f.Helper()
 	f.await(func(c stream.ConsumerInfo) bool { return caughtUp(c) && c.Delayed+c.Dead == 0 })
-	for _, dir := range []string{"body", "due", "lane", "dead", "live/ack"} {
+	for _, dir := range []string{"body", "due", "lane", "dead", "live/ack", "live/trial"} {
 		require.Zero(f, f.countKeys("work/"+dir), dir)
 	}
 }
@@ -354,6 +354,29 @@ func TestWorkBlamesOnlyTheMessageThatCrashes(t *testing.T) {
 			require.ElementsMatch(f, []string{"0", "1", "2", "4", "5"}, f.bodies("out"))
 		})
 	}
+}
+
+func TestWorkIsNotBlamedForTheCrashesOfAnotherConsumer(t *testing.T) {
+	embedded(t, func(f fixture) {
+		f.enqueue(0, 1)
+		opts := stream.WorkOptions{MaxAttempts: 3, Logger: quiet}
+		f.work(opts, func(ctx context.Context, job intJob) error {
+			time.Sleep(3 * time.Second)
+			return commitJob(ctx, job)
+		})
+		crash := func(_ context.Context, _ intJob) error {
+			time.Sleep(2500 * time.Millisecond)
+			f.expel()
+			_, err := f.db.DeletePrefix(f.ctx, []byte("@consumers/in@fatal/work/live/member/"))
+			time.Sleep(500 * time.Millisecond)
+			return err
+		}
+		opts.TTL = time.Minute
+		f.background(func(ctx context.Context) error { return ints.Work(ctx, f.db, "fatal", opts, crash) })
+		time.Sleep(30 * time.Second)
+		require.Equal(f, numbers(0, 1), f.bodies("out"))
+		require.EqualValues(f, 1, f.consumers("in")[1].Dead)
+	})
 }
 
 func TestWorkCommitsOnce(t *testing.T) {

@@ -16,6 +16,8 @@ type member struct {
 	id     uint64
 	alive  bool
 	report report
+	// inTrial is set while the executor has a key in trialDir.
+	inTrial bool
 	// outcomes are those of the report, by claim.
 	outcomes map[uint64]outcome
 	// jobs are ordered by claim. changed is set if the stored list differs.

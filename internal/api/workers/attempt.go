@@ -22,7 +22,7 @@ const (
 )
 
 var (
-	errInDoubt = errors.New("stream: the outcome of a handler's commit is unknown")
+	errInDoubt = errors.New("stream: the outcome of a job's write is unknown")
 	errOver    = errors.New("stream: the job's attempt is over; nothing was written")
 	errTwice   = errors.New("stream: Commit was already called for this job; nothing was written")
 	errExited  = errors.New("the handler has ended its goroutine")
@@ -35,6 +35,7 @@ type Attempt struct {
 	Number int
 
 	executor *executor
+	alone    bool
 	// seen is the revision of the claim, and ctx is the handler's context.
 	seen model.Revision
 	ctx  context.Context
@@ -60,8 +61,18 @@ const (
 	committed
 )
 
-// run calls the handler, sets the results, and returns a.
-func (a *Attempt) run(membership context.Context) *Attempt {
+// execute makes the attempt, and returns a.
+func (a *Attempt) execute(membership context.Context) *Attempt {
+	if a.alone {
+		a.runTrial(membership)
+	} else {
+		a.run(membership)
+	}
+	return a
+}
+
+// run calls the handler, and sets the results.
+func (a *Attempt) run(membership context.Context) {
 	e := a.executor
 	began := time.Now()
 	ctx, cancel := context.WithTimeout(membership, e.Timeout)
@@ -100,7 +111,6 @@ func (a *Attempt) run(membership context.Context) *Attempt {
 			a.outcome.Result = excused
 		}
 	}
-	return a
 }
 
 // call calls the handler, and turns a panic into an error.

@@ -99,8 +99,8 @@ func (e *executor) run(ctx context.Context) error {
 			}
 			e.accept(d)
 		case a := <-finished:
-			if a.inDoubt { // Only the end of the membership keeps the commit from arriving later.
-				return errInDoubt
+			if a.inDoubt { // Only the end of the membership keeps the write from arriving later.
+				return cmp.Or(context.Cause(ctx), errInDoubt)
 			}
 			e.finish(a)
 			stalled.Reset(maxQueueTime)
@@ -126,7 +126,7 @@ func (e *executor) run(ctx context.Context) error {
 		}
 		for ; len(e.queue) > 0 && e.running < e.Concurrency && ctx.Err() == nil; e.running++ {
 			a := pop(&e.queue)
-			tasks.Go(func() { finished <- a.run(ctx) })
+			tasks.Go(func() { finished <- a.execute(ctx) })
 		}
 		if e.unsent && !sending && ctx.Err() == nil {
 			sending = true
@@ -297,7 +297,7 @@ func (e *executor) prepare(ctx context.Context, seen model.Revision, list claimL
 	parked, err := e.readParked(ctx, seen, tickets)
 	attempts := make([]*Attempt, len(list.Claims))
 	for i, c := range list.Claims {
-		a := &Attempt{Number: c.Attempt, executor: e, seen: seen}
+		a := &Attempt{Number: c.Attempt, executor: e, seen: seen, alone: c.Alone}
 		if c.ID == 0 {
 			a.Message = inStream[c.Offset]
 			a.outcome = outcome{Claim: c.Number, Result: unreadable}

@@ -36,6 +36,7 @@ const (
 	memberDir  = liveDir + "member/"
 	reportDir  = liveDir + "report/"
 	reserveDir = liveDir + "reserve/"
+	trialDir   = liveDir + "trial/"
 	wakeName   = liveDir + "wake"
 )
 
@@ -130,7 +131,7 @@ type claim struct {
 	Size               int
 	Due                int64
 	Attempt            int
-	// Alone means that the executor has no other claim, so that a crash is due to this one.
+	// Alone means that the executor has no other claim, and runs this one as a trial.
 	Alone bool
 }
 

@@ -27,6 +27,8 @@ type Config struct {
 	Handle func(context.Context, *Attempt) error
 	// Session returns a live session, which other instances may share.
 	Session func(context.Context, model.DB) (*coord.Session, error)
+	// Trial has an element while a handler of any consumer has a message that may crash the process.
+	Trial chan struct{}
 	// Gap describes the gap at a position, or returns nil.
 	Gap func(generation, offset uint64, info model.StreamInfo) error
 	// Update is txn.Update, and also reports whether an error is the store's fault.

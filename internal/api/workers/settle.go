@@ -42,6 +42,8 @@ func (s *scheduler) observeKey(event model.Event) error {
 	switch dir, n := s.Keys.parse(event.Item.Key); {
 	case dir == memberDir:
 		s.member(n).alive = !event.Deleted
+	case dir == trialDir:
+		s.member(n).inTrial = !event.Deleted
 	case dir == reserveDir:
 		s.reserved = !event.Deleted
 	case event.Deleted:
@@ -73,6 +75,7 @@ func (s *scheduler) settle() {
 		}
 		s.round.write(model.Delete(s.Keys.numbered(claimsDir, m.id)))
 		s.round.write(model.Delete(s.Keys.numbered(reportDir, m.id)))
+		s.round.write(model.Delete(s.Keys.numbered(trialDir, m.id)))
 		return true
 	})
 }
@@ -84,7 +87,7 @@ func (s *scheduler) settleClaim(m *member, j *job) bool {
 	case s.acks[j.claim]:
 		o.Result = succeeded
 	case reported:
-	case m.report.Left:
+	case m.report.Left, !m.alive && j.alone && !m.inTrial:
 		o.Result = returned
 	case !m.alive:
 		o = outcome{Result: crashed, Error: crashText}

@@ -1,0 +1,43 @@
+package workers
+
+import (
+	"context"
+	"time"
+
+	"github.com/ledgerkv/ledgerkv/kv/model"
+)
+
+// markTimeout limits the write of a key in trialDir.
+const markTimeout = 10 * time.Second
+
+// runTrial is run for a message that may crash the process. A crash makes suspects in all consumers of the
+// process, so they take turns, and a key tells the scheduler whose turn it was.
+func (a *Attempt) runTrial(membership context.Context) {
+	e := a.executor
+	a.outcome = outcome{Claim: a.outcome.Claim, Result: returned}
+	select {
+	case e.Trial <- struct{}{}:
+		defer func() { <-e.Trial }()
+	case <-time.After(e.Timeout): // The other handler may hang.
+	case <-e.stop:
+		return
+	case <-membership.Done():
+		return
+	}
+	key := e.Keys.numbered(trialDir, e.id)
+	a.markTrial(membership, model.Put(key, nil))
+	if a.inDoubt {
+		return
+	}
+	a.run(membership)
+	a.markTrial(membership, model.Delete(key))
+}
+
+// markTrial writes the trial's key, or sets inDoubt.
+func (a *Attempt) markTrial(membership context.Context, op model.Op) {
+	ctx, cancel := context.WithTimeout(membership, markTimeout)
+	defer cancel()
+	if a.executor.send(ctx, model.If(a.executor.member).Then(op)) != nil {
+		a.inDoubt = true
+	}
+}
