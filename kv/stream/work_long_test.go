@@ -3,13 +3,17 @@
 package stream_test
 
 import (
+	"context"
 	"os"
 	"strconv"
+	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/internal/harness/tier"
+	"github.com/ledgerkv/ledgerkv/kv/stream"
 )
 
 // KVTEST_SEED sets the first of the seeds.
@@ -24,3 +28,19 @@ func TestWorkUnderRandomFaults(t *testing.T) {
 }
 
 func TestWorkPassesAMillionMessagesBehindASlowKey(t *testing.T) { passSlowKey(t, 1_000_000) }
+
+func TestWorkLeavesALargeBacklogInTheStream(t *testing.T) {
+	embedded(t, func(f fixture) {
+		const size = 16 << 10
+		padding := stream.Header("padding", strings.Repeat("x", size))
+		for n := 0; n < 9000; n += 15 {
+			f.enqueue(n, n+15, stream.Key("slow"), padding)
+		}
+		f.work(stream.WorkOptions{}, func(context.Context, intJob) error {
+			time.Sleep(2 * time.Second)
+			return nil
+		})
+		time.Sleep(time.Second)
+		require.InDelta(f, 64<<20, size*f.countKeys("work/lane/"), 2<<20)
+	})
+}

@@ -199,22 +199,6 @@ func passSlowKey(t *testing.T, n int) {
 	})
 }
 
-func TestWorkLeavesALargeBacklogInTheStream(t *testing.T) {
-	embedded(t, func(f fixture) {
-		const size = 16 << 10
-		padding := stream.Header("padding", strings.Repeat("x", size))
-		for n := 0; n < 9000; n += 15 {
-			f.enqueue(n, n+15, stream.Key("slow"), padding)
-		}
-		f.work(stream.WorkOptions{}, func(context.Context, intJob) error {
-			time.Sleep(2 * time.Second)
-			return nil
-		})
-		time.Sleep(time.Second)
-		require.InDelta(f, 64<<20, size*f.countKeys("work/lane/"), 2<<20)
-	})
-}
-
 func TestWorkDelaysOutliveRetentionAndTheWorker(t *testing.T) {
 	both(t, func(f fixture) {
 		began := time.Now()
