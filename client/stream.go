@@ -7,6 +7,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/api/retry"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
+	"github.com/ledgerkv/ledgerkv/internal/api/txscope"
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
@@ -24,6 +25,7 @@ func (c *Client) ReadStream(ctx context.Context, name string, opts StreamReadOpt
 	if err := errors.Join(model.ValidateStream(name), opts.Validate()); err != nil {
 		return StreamPage{}, err
 	}
+	txscope.NoteStreamRead(name)
 	// A node that waits must not look like a slow one, nor use up the time for retries.
 	briefly := min(briefWait, c.opts.AttemptTimeout/2, c.opts.RetryTimeout/2)
 	args := rpc.ReadStreamArgs{Stream: name, StreamReadOptions: opts, AnyReplica: c.opts.ReadFrom == Any}

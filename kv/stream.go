@@ -9,6 +9,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/api/budget"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
+	"github.com/ledgerkv/ledgerkv/internal/api/txscope"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/internal/store/streamread"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -41,6 +42,7 @@ type StreamBuffer struct{ buffer streamread.Buffer }
 func (s *Store) ReadStreamInto(
 	ctx context.Context, buf *StreamBuffer, name string, opts StreamReadOptions,
 ) (_ StreamPage, err error) {
+	txscope.NoteStreamRead(name)
 	var c call
 	s.beginRead(ctx, &c, rpc.VerbReadStream)
 	defer s.end(&c, nil, &err)

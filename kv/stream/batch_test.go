@@ -101,6 +101,20 @@ func TestGuardedAppendsSeeTheEarlierMessages(t *testing.T) {
 	})
 }
 
+func TestAReadOfAStreamSeesTheEarlierMessages(t *testing.T) {
+	both(t, func(f fixture) {
+		f.publish("a", "a", "b", "a", "b", "c")
+		f.start(stream.Options{}, func(tx *kv.Tx, msg stream.Message) error {
+			if !slices.Contains(f.bodies("out"), string(msg.Body)) {
+				tx.Append("out", msg.Body)
+			}
+			return nil
+		})
+		f.await(caughtUp)
+		require.Equal(f, []string{"a", "b", "c"}, f.bodies("out"))
+	})
+}
+
 func TestIndependentConditionsAndUpdatesOfOneKeyShareACommit(t *testing.T) {
 	embedded(t, func(f fixture) {
 		f.publish(numbers(0, 100)...)

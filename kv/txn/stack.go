@@ -76,12 +76,19 @@ func (t *attemptTable) remove(number uint64, reuse bool) {
 	}
 }
 
-// enclosing returns the innermost attempt that is running on the caller's goroutine, or nil. inner is
-// the caller's attempt, whose function has returned.
+// enclosing is current for a caller whose own attempt is inner. The function of inner has returned.
 func (t *attemptTable) enclosing(inner *Tx) *Tx {
 	// An enclosing function began before inner and still runs. Few others outlast a whole commit, so
 	// most Updates never read their stack.
 	if oldest := t.oldest.Load(); oldest == 0 || oldest > inner.ticket {
+		return nil
+	}
+	return t.current()
+}
+
+// current returns the innermost attempt that is running on the caller's goroutine, or nil.
+func (t *attemptTable) current() *Tx {
+	if t.oldest.Load() == 0 {
 		return nil
 	}
 	stack := make([]uintptr, 64)

@@ -3,6 +3,7 @@ package txscope
 import (
 	"context"
 	"errors"
+	"sync/atomic"
 
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
@@ -22,6 +23,19 @@ type Steps interface {
 	// after the first is undone if it has failed or needs the earlier ones to be committed; repeat it
 	// in the next transaction. If the first step is not kept, the transaction must not commit.
 	End(failed bool) (kept, more bool)
+}
+
+var streamReadObserver atomic.Pointer[func(stream string)]
+
+// ObserveStreamReads sets the function that NoteStreamRead calls.
+func ObserveStreamReads(observe func(stream string)) { streamReadObserver.Store(&observe) }
+
+// NoteStreamRead must be called on the goroutine that reads a stream. A Tx can't read streams, so this is
+// how a step is found to miss the appends of earlier ones.
+func NoteStreamRead(stream string) {
+	if observe := streamReadObserver.Load(); observe != nil {
+		(*observe)(stream)
+	}
 }
 
 // Reader controls the reads of an attempt.
