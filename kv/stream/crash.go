@@ -4,8 +4,8 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/workers"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/kv/txn"
 )
@@ -57,12 +57,11 @@ func (in *instance) suspected() bool {
 }
 
 // trial is commit for one suspected message. Consumers take turns, so that one's message is not
-// blamed for another's crash. They wait for at most a TTL, since a handler may hang.
+// blamed for another's crash.
 func (in *instance) trial(ctx context.Context, generation uint64, batch []Message) (int, error) {
 	select {
 	case in.lease.trial <- struct{}{}:
-		defer func() { <-in.lease.trial }()
-	case <-time.After(in.opts.TTL):
+		defer workers.HoldTurn(in.lease.trial, in.patience())()
 	case <-ctx.Done():
 	}
 	err := in.update(ctx, in.db, func(_ *txn.Tx, r *record) error {

@@ -106,6 +106,46 @@ func TestMessageThatKillsItsProcessIsDeadLettered(t *testing.T) {
 	})
 }
 
+func TestSuspectsOfManyConsumersRunOneAtATimeBehindAHungOne(t *testing.T) {
+	embedded(t, func(f fixture) {
+		f.publish("a")
+		opts := stream.Options{TTL: time.Second, OnFailure: stream.Skip, Logger: quiet}
+		startAll := func(db kv.DB, handle func(*kv.Tx, stream.Message) error) (stops []func()) {
+			for _, name := range numbers(0, 6) {
+				stops = append(stops, f.background(func(ctx context.Context) error {
+					return stream.ConsumeWith(ctx, db, "in", name, opts, handle)
+				}))
+			}
+			return stops
+		}
+		hang := func(tx *kv.Tx, _ stream.Message) error {
+			<-tx.Context().Done()
+			return tx.Context().Err()
+		}
+		_, crashing := f.inProcess()
+		stops := startAll(crashing, hang)
+		time.Sleep(time.Second)
+		crashing.cutOff.Store(true)
+		for _, stop := range stops {
+			stop()
+		}
+		var calls, running atomic.Int64
+		startAll(f.db, func(tx *kv.Tx, msg stream.Message) error {
+			if calls.Add(1) == 1 {
+				return hang(tx, msg)
+			}
+			if running.Add(1) > 1 {
+				f.Error("two suspects run at the same time")
+			}
+			time.Sleep(time.Second)
+			running.Add(-1)
+			return forward(tx, msg)
+		})
+		time.Sleep(15 * time.Second)
+		require.Len(f, f.bodies("out"), 5)
+	})
+}
+
 func TestStopsOutagesAndStrayCrashesCostNoMessage(t *testing.T) {
 	embedded(t, func(f fixture) {
 		f.publish("a", "b", "c")

@@ -7,8 +7,23 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
-// markTimeout limits the write of a key in trialDir.
-const markTimeout = 10 * time.Second
+const (
+	// markTimeout limits the write of a key in trialDir.
+	markTimeout = 10 * time.Second
+	// longestTurn is how long a trial may hold up those of other consumers.
+	longestTurn = time.Minute
+)
+
+// HoldTurn is called after a send to Config.Trial. The turn lasts until end is called, or for a limited time,
+// since a handler may hang. If the waiters gave up instead, all those in a long queue would run together.
+func HoldTurn(trial chan struct{}, limit time.Duration) (end func()) {
+	expiry := time.AfterFunc(min(limit, longestTurn), func() { <-trial })
+	return func() {
+		if expiry.Stop() {
+			<-trial
+		}
+	}
+}
 
 // runTrial is run for a message that may crash the process. A crash makes suspects in all consumers of the
 // process, so they take turns, and a key tells the scheduler whose turn it was.
@@ -17,8 +32,7 @@ func (a *Attempt) runTrial(membership context.Context) {
 	a.outcome = outcome{Claim: a.outcome.Claim, Result: returned}
 	select {
 	case e.Trial <- struct{}{}:
-		defer func() { <-e.Trial }()
-	case <-time.After(e.Timeout): // The other handler may hang.
+		defer HoldTurn(e.Trial, longestTurn)()
 	case <-e.stop:
 		return
 	case <-membership.Done():
