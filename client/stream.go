@@ -37,11 +37,11 @@ func (c *Client) ReadStream(ctx context.Context, name string, opts StreamReadOpt
 	}
 	for idle := false; ; idle = true {
 		var page rpc.StreamPage
-		read := c.newRead(args.Level, rpc.VerbReadStream, &args, &page)
 		limitWait(rpc.MaxStreamWait)
-		if !idle || !c.awaitMessages(ctx, read, args.Wait) {
+		if !idle || !c.awaitMessages(ctx, args, &page) {
+			page = rpc.StreamPage{}
 			limitWait(briefly)
-			if err := c.do(ctx, read); err != nil {
+			if err := c.do(ctx, c.newRead(args.Level, rpc.VerbReadStream, &args, &page)); err != nil {
 				return StreamPage{}, streamsUnknownToNode(err)
 			}
 		}
@@ -60,7 +60,12 @@ const briefWait = 2 * time.Second
 
 // awaitMessages lets a read of an idle stream wait at one node for as long as that node is alive. It
 // reports whether the read was served. Otherwise, an ordinary read finds another node or the error.
-func (c *Client) awaitMessages(ctx context.Context, r request, wait time.Duration) bool {
+// REQUIRES: args.Level is from AtLeastIndex.
+func (c *Client) awaitMessages(ctx context.Context, args rpc.ReadStreamArgs, page *rpc.StreamPage) bool {
+	// A node that is cut off would spend the whole wait on reaching the level. So the page is checked instead.
+	applied := Index(args.Level.Bound)
+	args.Level = Local
+	r := c.newRead(args.Level, rpc.VerbReadStream, &args, page)
 	call := retry.Call{Request: r.Request}
 	e := c.target(&call)
 	if e == nil {
@@ -75,12 +80,12 @@ func (c *Client) awaitMessages(ctx context.Context, r request, wait time.Duratio
 		return nil
 	}
 	err := fault.Guard(ctx, refreshInterval, refresh, func(ctx context.Context) error {
-		timeouts := rpc.Timeouts{Silence: c.opts.AttemptTimeout, Total: wait + c.opts.AttemptTimeout}
+		timeouts := rpc.Timeouts{Silence: c.opts.AttemptTimeout, Total: args.Wait + c.opts.AttemptTimeout}
 		group := rpc.Target{Name: r.Group, ID: c.storeID.Load()}
 		return conn.AwaitAt(ctx, timeouts, false, group, r.verb, r.args, r.result)
 	})
 	_, err = c.nextStep(&call, e, err)
-	return err == nil
+	return err == nil && page.Applied >= applied
 }
 
 // Streams returns a page of the store's streams, sorted by name. Rights on keys also apply to

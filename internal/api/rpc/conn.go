@@ -414,7 +414,7 @@ func (c *Conn) abandon(id uint64, call *pendingCall, err error) error {
 	delete(c.calls, id)
 	failure := c.failure
 	if sent && errors.Is(err, context.DeadlineExceeded) {
-		c.noteTimeout(call)
+		c.noteTimeout(call, err)
 	}
 	c.mu.Unlock()
 	c.closeIfDrained()
@@ -429,7 +429,11 @@ func (c *Conn) abandon(id uint64, call *pendingCall, err error) error {
 
 // noteTimeout drains the connection if calls have run out of time for maxSilence without any
 // answer. REQUIRES: mu.
-func (c *Conn) noteTimeout(call *pendingCall) {
+func (c *Conn) noteTimeout(call *pendingCall, err error) {
+	// A long call has seen answers before the node went silent.
+	if silence, ok := errors.AsType[*silentError](err); ok && silence.after >= maxSilence {
+		c.draining.Store(true)
+	}
 	if call.heard != c.heard {
 		return // other calls got answers meanwhile
 	}
