@@ -48,6 +48,9 @@ func (s *applier) executeBranch(t *model.Txn, taken *branch) (data any, err erro
 	if refusal := s.refuseStreams(ops); refusal != nil {
 		return refusal, nil
 	}
+	if refusal, err := s.refuseHeld(ops); refusal != nil || err != nil {
+		return refusal, err
+	}
 	ops, refusal, err = s.resolveAdds(ops)
 	if refusal != nil || err != nil {
 		return refusal, err

@@ -98,26 +98,19 @@ func (r *cursor) consumedCommand() (trims []model.Op) {
 // removeConsumed executes the trims that all consumers still allow. Like all retention, it leaves the
 // revision as it is.
 func (s *applier) removeConsumed(trims []model.Op) error {
-	first := func(from, to []byte) (found model.Item, err error) {
-		err = s.scan(from, to, func(item statemachine.Item) bool {
-			found = model.Item{Key: bytes.Clone(item.Key), Value: bytes.Clone(item.Value)}
-			return false
-		})
-		return found, err
-	}
 	for i := range trims {
 		op := &trims[i]
 		v := s.streams.byName[op.Stream]
 		if v == nil {
 			continue
 		}
-		if err := s.releaseDelayed(v, first); err != nil {
+		if err := s.releaseDelayed(v); err != nil {
 			return err
 		}
 		if !v.retention.RemoveConsumed {
 			continue
 		}
-		offset, _, err := consumedOffset(first, v.info(), allConsumers)
+		offset, _, err := consumedOffset(s.firstItem, v.info(), allConsumers)
 		if err != nil {
 			return err
 		}
@@ -126,4 +119,12 @@ func (s *applier) removeConsumed(trims []model.Op) error {
 		}
 	}
 	return nil
+}
+
+func (s *applier) firstItem(from, to []byte) (found model.Item, err error) {
+	err = s.scan(from, to, func(item statemachine.Item) bool {
+		found = model.Item{Key: bytes.Clone(item.Key), Value: bytes.Clone(item.Value)}
+		return false
+	})
+	return found, err
 }

@@ -82,35 +82,55 @@ func (v *stream) heldFrom() uint64 {
 	return v.agesOut(0)
 }
 
-// heldBytes returns by how much a delayed message makes the stream exceed its limits.
-func (v *stream) heldBytes(clock uint64) (held uint64) {
-	if len(v.segments) == 0 || !v.awaitsWorkers(0) {
-		return 0
+// heldTooFar reports whether a delayed range keeps the stream far beyond its limits.
+func (t *streamTable) heldTooFar(v *stream, delayed delayedRange) bool {
+	if !delayed.holdsBack(v.retention) || len(v.segments) == 0 || delayed.from >= v.index.End.Offset {
+		return false
 	}
-	_, before := v.start()
-	if size, keep := v.appended-before, v.retention.KeepBytes; keep > 0 && size > keep {
-		held = size - keep
+	first := 0
+	for first+1 < len(v.segments) && v.segments[first+1].offset <= delayed.from {
+		first++
 	}
-	for i := range v.segments {
-		if at := v.agesOut(i); at == 0 || at > clock {
+	before := v.segments[first].before
+	size := v.appended - before
+	var excess uint64
+	if keep := v.retention.KeepBytes; keep > 0 && size > keep {
+		excess = size - keep
+	}
+	for i := first; i < len(v.segments); i++ {
+		if at := v.agesOut(i); at == 0 || at > t.clock {
 			break
 		}
-		held = max(held, v.end(i)-before)
+		excess = max(excess, v.end(i)-before)
 	}
-	return held
+	return excess > t.tuning.HeldAllowance && excess > size-excess
 }
 
-// refuseHeld returns the refusal of an append to a stream that is held far beyond its limits, or nil.
-func (t *streamTable) refuseHeld(name string) error {
-	v := t.byName[name]
-	if v == nil {
-		return nil
+// refuseHeld refuses a branch that appends to a stream that is held far beyond its limits.
+func (s *applier) refuseHeld(ops []model.Op) (refusal any, err error) {
+	t := s.streams
+	var checked []*stream
+	for i := range ops {
+		if ops[i].Kind != model.OpAppend {
+			continue
+		}
+		v := t.byName[ops[i].Stream]
+		if v == nil || !t.heldTooFar(v, v.delayed) || slices.Contains(checked, v) {
+			continue
+		}
+		// The workers may have advanced since the last sweep.
+		passed, _, err := consumedOffset(s.firstItem, v.info(), onlyWorkers)
+		if err != nil {
+			return nil, err
+		}
+		waiting := v.delayed
+		waiting.dropBefore(passed)
+		if t.heldTooFar(v, waiting) {
+			return &model.InvalidError{Field: "stream", Err: model.ErrQuota, Problem: waiting.explainHold(v.name)}, nil
+		}
+		checked = append(checked, v)
 	}
-	held := v.heldBytes(t.clock)
-	if held <= t.tuning.HeldAllowance || held <= v.info().Bytes-held {
-		return nil
-	}
-	return &model.InvalidError{Field: "stream", Err: model.ErrQuota, Problem: v.delayed.explainHold(name)}
+	return nil, nil
 }
 
 func (r *delayedRange) explainHold(stream string) string {
@@ -138,11 +158,11 @@ func HeldStreams(m *Machine) (count int) {
 }
 
 // releaseDelayed lets retention remove the delayed messages that all workers have passed.
-func (s *applier) releaseDelayed(v *stream, first firstItem) error {
+func (s *applier) releaseDelayed(v *stream) error {
 	if !v.delayed.holdsBack(v.retention) {
 		return nil
 	}
-	offset, _, err := consumedOffset(first, v.info(), onlyWorkers)
+	offset, _, err := consumedOffset(s.firstItem, v.info(), onlyWorkers)
 	if err != nil {
 		return err
 	}

@@ -48,3 +48,24 @@ func TestAStreamThatIsHeldFarBeyondItsLimitsRefusesAppends(t *testing.T) {
 		}
 	}
 }
+
+// A sweep may be minutes away, and there is none while the stream has no limit.
+func TestAStreamWhoseWorkersKeepUpAcceptsAppendsBeforeTheSweep(t *testing.T) {
+	t.Parallel()
+	delayed := model.AppendMessage("s", model.Message{
+		Headers: []model.Header{{Name: consumerkeys.AtHeader}}, Body: make([]byte, 1000),
+	})
+	for passed, accepted := range map[string]bool{"3": false, "18": true, "20": true} {
+		l := newLogged(t)
+		l.format = FormatMoves
+		TuneStreams(l.Machine, StreamTuning{HeldAllowance: 5000})
+		for range 20 {
+			l.ops(delayed)
+		}
+		l.index(1)
+		l.ops(model.Put([]byte("@consumers/s@w/offset"), []byte(`{"generation":0,"offset":`+passed+`,"work":{}}`)))
+		l.ops(model.SetRetention("s", model.Retention{KeepBytes: 1}))
+		_, refused := l.do(entryOf(delayed)).(error)
+		require.Equal(t, accepted, !refused, passed)
+	}
+}

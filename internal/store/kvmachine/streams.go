@@ -170,19 +170,14 @@ func (t *streamTable) created(ops []model.Op) (names []string) {
 	return slices.Compact(names)
 }
 
-// refuseStreams returns the refusal of a branch that would create too many streams, has a wrong trim, or
-// appends to a stream that is held too far beyond its limits. Otherwise it returns nil.
+// refuseStreams returns the refusal of a branch that would create too many streams or has a wrong trim, or nil.
 func (s *applier) refuseStreams(ops []model.Op) error {
 	t := s.streams
 	for i := range ops {
-		var refusal error
-		switch ops[i].Kind {
-		case model.OpTrimStream:
-			refusal = t.refuseTrim(&ops[i])
-		case model.OpAppend:
-			refusal = t.refuseHeld(ops[i].Stream)
+		if ops[i].Kind != model.OpTrimStream {
+			continue
 		}
-		if refusal != nil {
+		if refusal := t.refuseTrim(&ops[i]); refusal != nil {
 			return refusal
 		}
 	}
