@@ -40,7 +40,8 @@ func (mc *memberChanges) prepareLastVoter(changes []MemberChange) error {
 		}
 	}
 	return waitingError(fmt.Sprintf("node: %s has to lead and write a full snapshot before it becomes the only voter; "+
-		"make sure that it has disk space and wait, or override the check with --force (MemberChange.Force)", last.ID))
+		"make sure that it has disk space and is not drained, and wait, "+
+		"or override the check with --force (MemberChange.Force)", last.ID))
 }
 
 // hasOwnCopy reports whether the replica could rebuild its engine without a peer or a checkpoint.
