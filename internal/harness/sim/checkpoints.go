@@ -128,12 +128,8 @@ func (l *host) damageSnapshot(name string, r *rand.Rand) {
 // that the only voter has a full snapshot from which its log continues.
 func (w *World) checkCheckpoints(hosts []*host) error {
 	for _, l := range hosts {
-		var checkpoints, full []string
-		l.disk.Peek(func() {
-			checkpoints = l.snapshotPaths(".ckpt")
-			full = l.snapshotPaths(".img")
-		})
-		if len(checkpoints) == 0 {
+		checkpoint, full := l.snapshotKinds()
+		if !checkpoint {
 			continue
 		}
 		g := l.groups[kvAt]
@@ -142,10 +138,34 @@ func (w *World) checkCheckpoints(hosts []*host) error {
 		}
 		alone := !slices.ContainsFunc(g.Members().Configuration.Members,
 			func(m raft.Member) bool { return m.Voter && m.ID != l.node.ID() })
-		base := fmt.Sprintf("%s/images/%016x", groupDir(kvAt), uint64(g.Ledger().BaseID().Index))
-		if alone && (len(full) == 0 || full[len(full)-1] < base) {
+		if alone && !full {
 			return fmt.Errorf("%s is the only voter, and has no full snapshot that its log continues", l.id)
 		}
 	}
 	return nil
+}
+
+// snapshotKinds reports whether the store has a checkpoint, and a full snapshot from which its log continues.
+func (l *host) snapshotKinds() (checkpoint, full bool) {
+	base := fmt.Sprintf("%s/images/%016x", groupDir(kvAt), uint64(l.groups[kvAt].Ledger().BaseID().Index))
+	l.disk.Peek(func() {
+		checkpoint = len(l.snapshotPaths(".ckpt")) > 0
+		full = slices.ContainsFunc(l.snapshotPaths(".img"), func(path string) bool { return path >= base })
+	})
+	return checkpoint, full
+}
+
+// checkLastVoter requires that a leader does not depend on a checkpoint when it makes itself the store's
+// only voter, unless the operator has forced that.
+func (w *World) checkLastVoter(leader *host, from, to *raft.Configuration) {
+	if len(from.Voters()) == 1 || !slices.Equal(to.Voters(), []raft.NodeID{leader.node.ID()}) {
+		return
+	}
+	forced := slices.ContainsFunc(w.memberRequests, func(x *memberRequest) bool {
+		return x.waits() && x.of == leader && x.at == kvAt && x.force
+	})
+	trimmed := leader.groups[kvAt].Ledger().BaseID().Index > 0
+	if checkpoint, full := leader.snapshotKinds(); checkpoint && !full && trimmed && !forced {
+		w.violate(fmt.Errorf("%s proposes to be the only voter, and has no full snapshot that its log continues", leader.id))
+	}
 }

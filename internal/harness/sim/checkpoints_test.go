@@ -1,6 +1,11 @@
 package sim
 
-import "testing"
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+)
 
 // The test runs seeds until the situation has occurred, so it survives a change of what the seeds
 // produce.
@@ -14,4 +19,20 @@ func TestReplicasStartFromCheckpoints(t *testing.T) {
 		}
 	}
 	t.Fatalf("no state was restored from a checkpoint in %d seeds", mostSeeds)
+}
+
+func TestGroupsWithCheckpointsShrinkToOneVoter(t *testing.T) {
+	t.Parallel()
+	for seed := uint64(1); seed <= 50; seed++ {
+		p := Draw(seed)
+		if !p.Checkpoints || p.Nodes != 3 || p.Streams.Turnover {
+			continue
+		}
+		p.MinorityFull = false // A full node may become the whole quorum.
+		for i := range 8 {
+			at := p.Length/2 + time.Duration(i)*p.Length/20
+			p.Faults = append(p.Faults, Fault{Kind: DemoteNode, At: at, For: p.Length - at, Draw: seed + uint64(i)})
+		}
+		require.NoError(t, Run(p, RunOptions{}).Violation, "seed %d", seed)
+	}
 }

@@ -130,6 +130,9 @@ func (k *laws) checkProposedConfiguration(l *host, at int, before raft.EntryID, 
 			l.id, c.Configuration, c.ID, at+1, from.Configuration))
 	}
 	k.world.checkReachable(l, at, &k.members[at].at(before.Index).Configuration, c)
+	if at == kvAt {
+		k.world.checkLastVoter(l, &k.members[at].at(before.Index).Configuration, &c.Configuration)
+	}
 }
 
 // commitsConfiguration records a committed configuration. Other proposals at or before its index
