@@ -38,7 +38,10 @@ type parents struct{ onStack, inContext *Tx }
 
 // parents finds the parents of an attempt whose function has returned.
 func (tx *Tx) parents() parents {
-	p := parents{onStack: running.enclosing(tx)}
+	var p parents
+	if outer := txscope.Of(tx).Enclosing(); outer != nil {
+		p.onStack = (*Tx)(outer.Stepper.(*stepper))
+	}
 	p.inContext, _ = tx.ctx.Value(attemptKey{}).(*Tx)
 	if p != (parents{}) && txscope.IsMaintenance(tx.ctx) {
 		return parents{}

@@ -146,7 +146,7 @@ func (tx *Tx) call(fn func(*Tx) error) error {
 	shared.Stepper = (*stepper)(tx)
 	tx.derived = attemptContext{tx.ctx, tx}
 	defer tx.reportNested()
-	return running.call(tx, fn)
+	return shared.Call(func() error { return fn(tx) })
 }
 
 // finish acts on the outcome of the last attempt.

@@ -48,15 +48,13 @@ type stepper Tx
 // Steps divides the rest of the attempt into steps.
 func (s *stepper) Steps() txscope.Steps {
 	s.steps = &steps{tx: (*Tx)(s)}
-	txscope.ObserveStreamReads(noteStreamRead)
 	return s.steps
 }
 
-// noteStreamRead makes the caller's step, if it is in one, depend on the earlier appends to a stream.
-func noteStreamRead(stream string) {
-	tx := running.current()
-	if tx != nil && tx.steps != nil && tx.steps.writtenEarlier(model.NextOffset(stream).Equals(0)) {
-		tx.steps.dependent = true
+// NoteStreamRead implements txscope.Stepper.
+func (s *stepper) NoteStreamRead(stream string) {
+	if s.steps != nil && s.steps.writtenEarlier(model.NextOffset(stream).Equals(0)) {
+		s.steps.dependent = true
 	}
 }
 

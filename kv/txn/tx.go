@@ -80,8 +80,6 @@ type Tx struct {
 
 	derived attemptContext
 	nesting nesting
-	// ticket orders the attempts of all Updates by their start.
-	ticket uint64
 
 	// These are passed on from one attempt to the next.
 	contention contention

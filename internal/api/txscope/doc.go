@@ -1,3 +1,3 @@
-// Package txscope is the part of a transaction that kv/table and kv/stream need, and that kv/txn does
+// Package txscope is the part of a transaction that tables, consumers and stores need, and that kv/txn does
 // not export.
 package txscope

@@ -3,7 +3,6 @@ package txscope
 import (
 	"context"
 	"errors"
-	"sync/atomic"
 
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
@@ -25,17 +24,12 @@ type Steps interface {
 	End(failed bool) (kept, more bool)
 }
 
-var streamReadObserver atomic.Pointer[func(stream string)]
-
-// ObserveStreamReads sets the function that NoteStreamRead calls.
-func ObserveStreamReads(observe func(stream string)) { streamReadObserver.Store(&observe) }
-
-// NoteStreamRead must be called on the goroutine that reads a stream. A Tx can't read streams, so this is
-// how a step is found to miss the appends of earlier ones.
-func NoteStreamRead(stream string) {
-	if observe := streamReadObserver.Load(); observe != nil {
-		(*observe)(stream)
-	}
+// Stepper divides an attempt of Update into steps.
+type Stepper interface {
+	// Steps divides the rest of the attempt.
+	Steps() Steps
+	// NoteStreamRead makes the current step, if there is one, depend on the earlier appends to a stream.
+	NoteStreamRead(stream string)
 }
 
 // Reader controls the reads of an attempt.
@@ -61,8 +55,8 @@ type Attempt struct {
 	Restarts int
 	// Buffer has the attempt's writes.
 	Buffer interface{ Wrote(key []byte) bool }
-	// Stepper divides an attempt of Update into steps.
-	Stepper interface{ Steps() Steps }
+	// Stepper is nil in Read.
+	Stepper Stepper
 	Reader  Reader
 
 	// Related is taken by the next call of Tx.Range, which then prefetches the keys that it returns for
@@ -79,6 +73,9 @@ type Attempt struct {
 	LeaseLost func() bool
 	// Tables is the state that kv/table keeps for the attempt.
 	Tables any
+
+	// ticket orders the attempts of all Updates by their start.
+	ticket uint64
 }
 
 func (s *Scope) scopeAttempt() *Attempt { return &s.attempt }

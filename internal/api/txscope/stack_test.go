@@ -1,4 +1,4 @@
-package txn
+package txscope
 
 import (
 	"testing"
@@ -11,11 +11,11 @@ func TestPanicsLeaveNothingBehind(t *testing.T) {
 	for range 100 {
 		require.Panics(t, func() {
 			defer func() {
-				other := table.add(new(Tx))
+				other := table.add(new(Attempt))
 				defer table.remove(other, true)
-				require.Nil(t, table.enclosing(&Tx{ticket: table.tickets}), "the frames of the panic match no attempt")
+				require.Nil(t, table.enclosing(&Attempt{ticket: table.tickets}), "the frames of the panic match no attempt")
 			}()
-			_ = table.call(new(Tx), func(*Tx) error { panic("bug") })
+			_ = table.call(new(Attempt), func() error { panic("bug") })
 		})
 	}
 	require.Empty(t, table.byNumber)

@@ -1,4 +1,4 @@
-package txn
+package txscope
 
 import (
 	"container/list"
@@ -15,13 +15,27 @@ import (
 // running has the attempts of Update whose function has not returned.
 var running attemptTable
 
+// Call calls the function of an attempt of Update, so that calls on its goroutine can find the attempt.
+func (a *Attempt) Call(fn func() error) error { return running.call(a, fn) }
+
+// Enclosing returns the innermost attempt on the caller's goroutine, or nil. REQUIRES: a.Call has returned.
+func (a *Attempt) Enclosing() *Attempt { return running.enclosing(a) }
+
+// NoteStreamRead must be called on the goroutine that reads a stream. A Tx can't read streams, so this is
+// how a step is found to miss the appends of earlier ones.
+func NoteStreamRead(stream string) {
+	if a := running.current(); a != nil {
+		a.Stepper.NoteStreamRead(stream)
+	}
+}
+
 // attemptTable numbers attempts from 1. It reuses numbers to keep them short.
 type attemptTable struct {
 	// oldest is the ticket of the attempt that has been running longest, or 0.
 	oldest atomic.Uint64
 
 	mu sync.Mutex
-	// attempts has each running *Tx, in the order of their tickets. byNumber has its elements.
+	// attempts has each running *Attempt, in the order of their tickets. byNumber has its elements.
 	attempts list.List
 	byNumber map[uint64]*list.Element
 	free     []uint64
@@ -29,19 +43,19 @@ type attemptTable struct {
 	numbers, tickets uint64
 }
 
-// call calls fn so that enclosing finds tx.
-func (t *attemptTable) call(tx *Tx, fn func(*Tx) error) error {
-	number := t.add(tx)
+// call calls fn so that current finds the attempt.
+func (t *attemptTable) call(a *Attempt, fn func() error) error {
+	number := t.add(a)
 	returned := false
 	// After a panic the frames stay on the stack while the callers' deferred functions run, so their
 	// number must never refer to another attempt.
 	defer func() { t.remove(number, returned) }()
-	err := pushBits(number, tx, fn)
+	err := pushBits(number, fn)
 	returned = true
 	return err
 }
 
-func (t *attemptTable) add(tx *Tx) (number uint64) {
+func (t *attemptTable) add(a *Attempt) (number uint64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.byNumber == nil {
@@ -55,9 +69,9 @@ func (t *attemptTable) add(tx *Tx) (number uint64) {
 		number = t.numbers
 	}
 	t.tickets++
-	tx.ticket = t.tickets
-	t.byNumber[number] = t.attempts.PushBack(tx)
-	t.oldest.CompareAndSwap(0, tx.ticket)
+	a.ticket = t.tickets
+	t.byNumber[number] = t.attempts.PushBack(a)
+	t.oldest.CompareAndSwap(0, a.ticket)
 	return number
 }
 
@@ -68,7 +82,7 @@ func (t *attemptTable) remove(number uint64, reuse bool) {
 	delete(t.byNumber, number)
 	var oldest uint64
 	if first := t.attempts.Front(); first != nil {
-		oldest = first.Value.(*Tx).ticket
+		oldest = first.Value.(*Attempt).ticket
 	}
 	t.oldest.Store(oldest)
 	if reuse {
@@ -77,7 +91,7 @@ func (t *attemptTable) remove(number uint64, reuse bool) {
 }
 
 // enclosing is current for a caller whose own attempt is inner. The function of inner has returned.
-func (t *attemptTable) enclosing(inner *Tx) *Tx {
+func (t *attemptTable) enclosing(inner *Attempt) *Attempt {
 	// An enclosing function began before inner and still runs. Few others outlast a whole commit, so
 	// most Updates never read their stack.
 	if oldest := t.oldest.Load(); oldest == 0 || oldest > inner.ticket {
@@ -87,7 +101,7 @@ func (t *attemptTable) enclosing(inner *Tx) *Tx {
 }
 
 // current returns the innermost attempt that is running on the caller's goroutine, or nil.
-func (t *attemptTable) current() *Tx {
+func (t *attemptTable) current() *Attempt {
 	if t.oldest.Load() == 0 {
 		return nil
 	}
@@ -113,7 +127,7 @@ func (t *attemptTable) current() *Tx {
 		attempt := t.byNumber[number]
 		t.mu.Unlock()
 		if attempt != nil {
-			return attempt.Value.(*Tx)
+			return attempt.Value.(*Attempt)
 		}
 	}
 	return nil
@@ -122,7 +136,7 @@ func (t *attemptTable) current() *Tx {
 // bitAddresses returns the return addresses in pushZero and pushOne.
 var bitAddresses = sync.OnceValues(func() (zero, one uintptr) {
 	var stack [4]uintptr // pushBits, pushOne, pushBits, pushZero
-	_ = pushBits(0b10, nil, func(*Tx) error {
+	_ = pushBits(0b10, func() error {
 		runtime.Callers(2, stack[:])
 		return nil
 	})
@@ -130,18 +144,18 @@ var bitAddresses = sync.OnceValues(func() (zero, one uintptr) {
 })
 
 //go:noinline
-func pushBits(bits uint64, tx *Tx, fn func(*Tx) error) error {
+func pushBits(bits uint64, fn func() error) error {
 	switch {
 	case bits == 0:
-		return fn(tx)
+		return fn()
 	case bits&1 == 0:
-		return pushZero(bits>>1, tx, fn)
+		return pushZero(bits>>1, fn)
 	}
-	return pushOne(bits>>1, tx, fn)
+	return pushOne(bits>>1, fn)
 }
 
 //go:noinline
-func pushZero(rest uint64, tx *Tx, fn func(*Tx) error) error { return pushBits(rest, tx, fn) }
+func pushZero(rest uint64, fn func() error) error { return pushBits(rest, fn) }
 
 //go:noinline
-func pushOne(rest uint64, tx *Tx, fn func(*Tx) error) error { return pushBits(rest, tx, fn) }
+func pushOne(rest uint64, fn func() error) error { return pushBits(rest, fn) }
