@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/consumerkeys"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/kv/txn"
 )
@@ -22,6 +23,7 @@ func Skip(*txn.Tx, Message, error) error { return nil }
 // named stream, which must not be the stream being consumed. The function adds the headers
 // "dead-letter-stream" (the original stream), "dead-letter-offset" (the original offset, in
 // decimal) and "dead-letter-error" (the error's text), as far as the limits on headers allow.
+// It removes the delay of [After] or [At], which would suspend the retention of the dead letters.
 //
 // A message that is too large to commit together with the consumer's offset becomes two dead letters.
 // Each has half of the body, and the header "dead-letter-part" with the value "1/2" or "2/2".
@@ -56,6 +58,9 @@ func partHeader(part string) model.Header { return model.Header{Name: "dead-lett
 
 func (l letter) append(tx *txn.Tx, body []byte, headers ...model.Header) {
 	m := Message{Key: l.msg.Key, Headers: slices.Clone(l.msg.Headers), Body: body}
+	m.Headers = slices.DeleteFunc(m.Headers, func(h model.Header) bool {
+		return h.Name == consumerkeys.AfterHeader || h.Name == consumerkeys.AtHeader
+	})
 	headers = append(headers,
 		model.Header{Name: "dead-letter-stream", Value: l.msg.Stream},
 		model.Header{Name: "dead-letter-offset", Value: strconv.FormatUint(l.msg.Offset, 10)},

@@ -125,3 +125,21 @@ func TestADelayedMessageWaitsForWorkersUnderAnyRetention(t *testing.T) {
 		})
 	}
 }
+
+func TestDeadLettersOfDelayedMessagesExpire(t *testing.T) {
+	embedded(t, func(f fixture) {
+		require.NoError(f, kv.Update(f.ctx, f.db, func(tx *kv.Tx) error {
+			stream.New[int]("in").Append(tx, 1, stream.After(time.Second), stream.At(time.Now()), stream.Header("a", "b"))
+			return nil
+		}))
+		f.start(stream.Options{MaxAttempts: 1, OnFailure: stream.DeadLetter("dead")}, failOn(f.bodies("in")[0]))
+		f.await(caughtUp)
+		require.Contains(f, f.messages("dead")[0].Headers, kv.Header{Name: "a", Value: "b"})
+		dead := f.db.Stream("dead")
+		require.NoError(f, dead.SetRetention(f.ctx, kv.Retention{KeepFor: time.Second}))
+		time.Sleep(time.Minute)
+		info, err := dead.Info(f.ctx)
+		require.NoError(f, err)
+		require.EqualValues(f, 1, info.First)
+	})
+}
