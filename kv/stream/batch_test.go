@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"math/rand/v2"
 	"slices"
 	"sync/atomic"
@@ -85,6 +86,52 @@ func TestBatchingDoesNotChangeResults(t *testing.T) {
 	require.Equal(t, run(1), run(0))
 }
 
+func TestALaterMessageDoesNotHideTheEffectOfAnEarlierOne(t *testing.T) {
+	type handlers []func(*kv.Tx)
+	key := []byte("k")
+	up := func(tx *kv.Tx) { tx.Add(key, 1) }
+	down := func(tx *kv.Tx) { tx.Add(key, -1) }
+	get := func(tx *kv.Tx) { _, _ = tx.Get(key) }
+	put := func(tx *kv.Tx) { tx.Put(key, nil) }
+	deadLease := func(tx *kv.Tx) { tx.PutWith(key, nil, kv.PutOptions{Lease: 9}) }
+	deleteKey := func(tx *kv.Tx) { tx.Delete(key) }
+	deletePrefix := func(tx *kv.Tx) { tx.DeletePrefix(key) }
+	guarded := func(tx *kv.Tx) {
+		tx.Require(model.Version(key).Less(3))
+		put(tx)
+	}
+	for name, test := range map[string]struct {
+		stored           int64
+		messages         handlers
+		skipped, version uint64
+	}{
+		"overflow":               {math.MaxInt64, handlers{up, down}, 1, 2},
+		"underflow":              {math.MinInt64, handlers{down, up}, 1, 2},
+		"overwritten overflow":   {math.MaxInt64, handlers{get, up, put}, 1, 2},
+		"overwritten dead lease": {0, handlers{deadLease, put}, 1, 2},
+		"deleted dead lease":     {0, handlers{deadLease, deletePrefix, put}, 1, 1},
+		"recreated key":          {0, handlers{deleteKey, put}, 0, 1},
+		"recreated range":        {0, handlers{deletePrefix, up}, 0, 1},
+		"compared version":       {0, handlers{guarded, guarded, guarded}, 1, 3},
+	} {
+		t.Run(name, func(t *testing.T) {
+			both(t, func(f fixture) {
+				_, err := f.db.Put(f.ctx, key, fmt.Append(nil, test.stored))
+				require.NoError(f, err)
+				f.publish(numbers(0, len(test.messages))...)
+				f.start(stream.Options{MaxAttempts: 1, OnFailure: stream.Skip}, func(tx *kv.Tx, msg stream.Message) error {
+					test.messages[msg.Offset](tx)
+					return nil
+				})
+				require.Equal(f, test.skipped, f.await(caughtUp).Skipped)
+				item, err := f.db.Get(f.ctx, key)
+				require.NoError(f, err)
+				require.Equal(f, test.version, item.Version)
+			})
+		})
+	}
+}
+
 func TestGuardedAppendsSeeTheEarlierMessages(t *testing.T) {
 	both(t, func(f fixture) {
 		f.publish("open", "close", "close", "open", "open")
@@ -121,6 +168,7 @@ func TestIndependentConditionsAndUpdatesOfOneKeyShareACommit(t *testing.T) {
 		f.start(stream.Options{}, func(tx *kv.Tx, msg stream.Message) error {
 			tx.Require(model.Version(msg.Body).Equals(0), coord.Fence(tx.Context()))
 			tx.Put(msg.Body, nil)
+			tx.Add([]byte("balance"), int64(msg.Offset%3)-1)
 			all, _ := tx.Get([]byte("all"))
 			tx.Put([]byte("all"), append(all.Value, '.'))
 			return forward(tx, msg)

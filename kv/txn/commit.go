@@ -23,6 +23,9 @@ func (tx *Tx) commit() (model.Revision, error) {
 		}
 		return tx.revision, err
 	}
+	if err := tx.checkSwings(); err != nil {
+		return 0, err
+	}
 	if err := tx.refuseNested(); err != nil {
 		return 0, err
 	}

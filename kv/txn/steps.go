@@ -27,11 +27,15 @@ type steps struct {
 	replaced []replacedWrite
 	granted  int
 	before   savepoint
+	// swings has the counters that one step has added to, and a later one has written.
+	swings map[*entry]swing
 }
 
 type replacedWrite struct {
 	entry *entry
 	write write
+	// first is set for the step's first write to the entry.
+	first bool
 }
 
 // savepoint is the state of a Tx when a step began.
@@ -47,7 +51,7 @@ type stepper Tx
 
 // Steps divides the rest of the attempt into steps.
 func (s *stepper) Steps() txscope.Steps {
-	s.steps = &steps{tx: (*Tx)(s)}
+	s.steps = &steps{tx: (*Tx)(s), swings: map[*entry]swing{}}
 	return s.steps
 }
 
@@ -80,6 +84,7 @@ func (s *steps) End(failed bool) (kept, more bool) {
 	ops := len(tx.buffer.entries) + len(tx.buffer.cleared) + len(tx.appends)
 	required := tx.required[s.before.required:]
 	failed = failed || tx.err != nil
+	s.dependent = s.dependent || slices.ContainsFunc(s.replaced, s.hidesEffect)
 	dependent := s.dependent || slices.ContainsFunc(required, s.writtenEarlier)
 	switch {
 	case tx.mustRestart(), failed && s.number == 1:
@@ -116,6 +121,21 @@ func (s *steps) undo() {
 	tx.revokes = nil
 	tx.err = nil
 	tx.storeFailed = false
+}
+
+// hidesEffect reports whether the step has replaced a write of an earlier one that the store has to see.
+func (s *steps) hidesEffect(r replacedWrite) bool {
+	e := r.entry
+	switch {
+	case !r.first:
+		return false
+	case r.write.lease != 0 && r.write.lease != e.lease:
+		// The put fails if its lease has ended, unless that is from Grant and would be replaced.
+		return !slices.ContainsFunc(s.tx.grants, func(g grant) bool { return g.id == r.write.lease })
+	}
+	// A delete resets the version and the create revision of a stored key.
+	deleted := r.write.kind == model.OpDelete || r.write.kind == 0 && s.before.cleared.contain(e.key)
+	return deleted && e.kind == model.OpPut && (!e.read || e.stored.ModRevision != 0)
 }
 
 // writtenEarlier reports whether an earlier step has written what c compares. The commit would
@@ -156,9 +176,13 @@ func (tx *Tx) set(e *entry, w write) {
 			e.firstStep = s.number
 			s.bytes += len(e.key)
 		}
+		first := e.lastStep < s.number
+		if first && e.kind == model.OpAdd {
+			s.swings[e] = s.swings[e].including(e.delta)
+		}
 		e.lastStep = s.number
 		s.bytes += len(w.value) - len(e.value)
-		s.replaced = append(s.replaced, replacedWrite{e, e.write})
+		s.replaced = append(s.replaced, replacedWrite{e, e.write, first})
 	}
 	e.write = w
 }
