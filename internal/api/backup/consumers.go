@@ -21,7 +21,7 @@ func checkEmpty(ctx context.Context, store Store) error {
 	return nil
 }
 
-// findLostConsumers sets r.lost.
+// findLostConsumers sets r.lost and r.result.ParkedOmitted.
 func (r *restore) findLostConsumers(ctx context.Context, all *survey) error {
 	if all.isExport() && all.consumerKeys == all.items {
 		return nil
@@ -29,7 +29,13 @@ func (r *restore) findLostConsumers(ctx context.Context, all *survey) error {
 	r.lost = consumerkeys.Lost{}
 	for _, record := range all.consumers {
 		err := r.step(ctx, func(ctx context.Context) error {
-			return r.lost.Consider(ctx, r.store, model.Item{Key: record.key, Value: record.value})
+			past := model.Item{Key: record.key, Value: record.value}
+			omitted, err := all.parked.WithoutStream(ctx, r.store, past)
+			if err != nil {
+				return err
+			}
+			r.result.ParkedOmitted += omitted
+			return r.lost.Consider(ctx, r.store, past)
 		})
 		if err != nil {
 			return err

@@ -3,6 +3,7 @@ package backup_test
 import (
 	"bytes"
 	"context"
+	"errors"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/client/backupfile"
 	"github.com/ledgerkv/ledgerkv/internal/api/consumerkeys"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/kvtest"
@@ -88,4 +90,37 @@ func TestConsumersStayWithTheirStreams(t *testing.T) {
 			require.Equal(t, strings.HasPrefix(steps, "replace"), err != nil, steps)
 		})
 	}
+}
+
+func TestARestoreCountsTheParkedMessagesThatItOmits(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		jobs := stream.New[int](consumed)
+		// park leaves one dead and two delayed messages.
+		park := func(s *kv.Store) {
+			ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+			defer cancel()
+			require.NoError(t, kv.Update(ctx, s, func(tx *kv.Tx) error {
+				for n := range 3 {
+					jobs.Append(tx, n, stream.After(time.Duration(n)*time.Hour))
+				}
+				return nil
+			}))
+			_ = jobs.Work(ctx, s, "w", stream.WorkOptions{MaxAttempts: 1}, // It ends with ctx.
+				func(context.Context, stream.Job[int]) error { return errors.New("bad") })
+		}
+		original := kvtest.New(t, 1)
+		park(original.Store(0))
+		file := fileOf(t, original.Store(0))
+		warnings := func(c *kvtest.Cluster) string {
+			done, err := backupfile.Restore(t.Context(), c.Client(), strings.NewReader(file), backupfile.RestoreOptions{})
+			require.NoError(t, err)
+			return strings.Join(done.Warnings, "\n")
+		}
+		require.Empty(t, warnings(original))
+		replacement := kvtest.New(t, 1)
+		require.Regexp(t, "^3 delayed, ", warnings(replacement))
+		park(replacement.Store(0))
+		require.Regexp(t, "^3 delayed, ", warnings(replacement), "a new stream has the same name")
+	})
 }

@@ -70,6 +70,8 @@ type Restored struct {
 	Records int
 	// StreamsOmitted and WithoutMajority are those of Extras.
 	StreamsOmitted, WithoutMajority bool
+	// ParkedOmitted is the number of messages that workers had parked, and whose streams the store lacks.
+	ParkedOmitted uint64
 	// RaiseRefused and LeasesRefused are the errors for which Options.Refused held.
 	RaiseRefused, LeasesRefused error
 	// ClockBehind means that the cluster's clock is not set, or is not ahead of the backup's revision.
@@ -92,6 +94,10 @@ func (r *Restored) Warnings() (all []string) {
 	const permanent = "were restored without their leases and never expire, except that locks and elections were omitted"
 	if r.WithoutMajority {
 		all = append(all, "the backup was taken from one node without a majority, so it may lack acknowledged writes")
+	}
+	if r.ParkedOmitted > 0 {
+		all = append(all, fmt.Sprintf("%d delayed, waiting, retrying or dead messages of workers were not restored, "+
+			"because the store lacks their streams; to keep them, restore an archive instead", r.ParkedOmitted))
 	}
 	if r.RaiseRefused != nil {
 		all = append(all, fmt.Sprintf("the revision was not raised, so revisions and fencing tokens may have gone back; "+

@@ -103,6 +103,7 @@ type survey struct {
 	// consumers are the consumers' records, and consumerKeys is the number of all their keys.
 	consumers    []readItem
 	consumerKeys uint64
+	parked       consumerkeys.Parked
 	parsedExtras
 }
 
@@ -111,7 +112,7 @@ func (s *survey) isExport() bool { return s.more != "" || s.revision == 0 && !s.
 
 // check reads the whole backup, and returns an error if anything is wrong with it.
 func (s *source) check(ctx context.Context, opts *Options) (survey, error) {
-	all := survey{parsedExtras: parsedExtras{withAccess: opts.Access != nil}}
+	all := survey{parked: consumerkeys.Parked{}, parsedExtras: parsedExtras{withAccess: opts.Access != nil}}
 	used := map[model.LeaseID]bool{}
 	var last []byte
 	var misread text.Misread
@@ -135,6 +136,7 @@ func (s *source) check(ctx context.Context, opts *Options) (survey, error) {
 		}
 		if consumerkeys.Has(item.key) {
 			all.consumerKeys++
+			all.parked.Add(model.Item{Key: item.key, Value: item.value})
 		} else if !waiter && item.size() > all.largest.size() {
 			all.largest = item
 		}

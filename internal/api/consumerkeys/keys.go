@@ -60,26 +60,42 @@ type Lost map[string]bool
 
 // Consider adds a consumer if past is its record in an earlier state, and the consumer is lost.
 func (l Lost) Consider(ctx context.Context, db model.DB, past model.Item) error {
-	var at struct{ Generation, Offset uint64 }
-	if !IsRecord(past.Key) || json.Unmarshal(past.Value, &at) != nil {
+	at, ok := positionOf(past)
+	if !ok {
 		return nil
-	}
-	match := consumerPrefix.FindSubmatch(past.Key)
-	stream, err := url.PathUnescape(string(match[1]))
-	if err != nil || model.ValidateStream(stream) != nil {
-		return nil // No consumer has written this key.
 	}
 	if _, err := db.Get(ctx, past.Key); !errors.Is(err, model.ErrNotFound) {
 		return err
 	}
-	info, err := db.Stream(stream).Info(ctx)
-	if errors.Is(err, model.ErrNoStream) || errors.Is(err, model.ErrUnsupported) {
-		return nil
-	}
-	if err == nil && info.Generation == at.Generation && at.Offset <= info.Next {
-		l[string(match[0])] = true
+	exists, err := at.existsIn(ctx, db)
+	if exists {
+		l[string(consumerPrefix.Find(past.Key))] = true
 	}
 	return err
+}
+
+// position is a consumer's place in its stream.
+type position struct {
+	stream             string
+	Generation, Offset uint64
+}
+
+// positionOf decodes a record. ok is false if no consumer has written the item.
+func positionOf(record model.Item) (at position, ok bool) {
+	if !IsRecord(record.Key) || json.Unmarshal(record.Value, &at) != nil {
+		return at, false
+	}
+	stream, err := url.PathUnescape(string(consumerPrefix.FindSubmatch(record.Key)[1]))
+	at.stream = stream
+	return at, err == nil && model.ValidateStream(stream) == nil
+}
+
+func (at position) existsIn(ctx context.Context, db model.DB) (bool, error) {
+	info, err := db.Stream(at.stream).Info(ctx)
+	if errors.Is(err, model.ErrNoStream) || errors.Is(err, model.ErrUnsupported) {
+		return false, nil
+	}
+	return err == nil && info.Generation == at.Generation && at.Offset <= info.Next, err
 }
 
 // Needs reports whether a past key is part of a lost consumer. A key with a lease is not, since it

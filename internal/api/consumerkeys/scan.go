@@ -100,3 +100,28 @@ func (c *Counts) Add(item model.Item) {
 func (c *Counts) Lag(fromOffset uint64) uint64 {
 	return fromOffset - min(c.ahead, fromOffset) + c.Waiting + c.Retrying
 }
+
+// Parked has the number of parked messages of each consumer in an earlier state of a store.
+type Parked map[string]uint64
+
+// Add takes in a key of a consumer, in any order.
+func (p Parked) Add(item model.Item) {
+	var c Counts
+	c.Add(item)
+	p[c.consumer] += c.Delayed + c.Waiting + c.Retrying + c.Dead
+}
+
+// WithoutStream returns the number for the consumer with the given record, or 0 if db still has its stream.
+func (p Parked) WithoutStream(ctx context.Context, db model.DB, record model.Item) (uint64, error) {
+	consumer, _ := split(record.Key)
+	n := p[string(consumer)]
+	at, ok := positionOf(record)
+	if n == 0 || !ok {
+		return n, nil
+	}
+	exists, err := at.existsIn(ctx, db)
+	if exists || err != nil {
+		return 0, err
+	}
+	return n, nil
+}
