@@ -5,9 +5,9 @@ go 1.26.0
 require (
 	filippo.io/age v1.3.2
 	github.com/go-logr/logr v1.4.4
-	github.com/ledgerkv/ledgerkv v0.0.0-20261230003937-1af90c0c0f49
-	github.com/ledgerkv/ledgerkv/kv/archive/remote v0.0.0-20261230003946-6a2f42b77b42
-	github.com/ledgerkv/ledgerkv/kv/etcd v0.0.0-20261230003946-44a61426f657
+	github.com/ledgerkv/ledgerkv v0.0.0-20261230035123-716bce6e039a
+	github.com/ledgerkv/ledgerkv/kv/archive/remote v0.0.0-20261230035236-b1324784f7cb
+	github.com/ledgerkv/ledgerkv/kv/etcd v0.0.0-20261230035235-18a81674d5ba
 	github.com/spf13/cobra v1.10.2
 	github.com/spf13/pflag v1.0.10
 	github.com/stretchr/testify v1.12.1
