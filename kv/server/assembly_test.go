@@ -115,9 +115,9 @@ func idleFamilies() []string {
 	idle = append(idle, "store_compacted_revision", "store_leases", "store_watches")
 	idle = append(idle, "store_bytes")                                // The applier updates it after it has answered.
 	idle = append(idle, "cluster_conflicts", "group_intended_voters") // These need several nodes.
-	// These need a consumer. The tests of kv/stream move them.
+	// These need a consumer or a delay. The tests of kv/stream move them.
 	idle = append(idle, "stream_consumers", "stream_consumer_max_lag_messages", "stream_consumers_failing",
-		"stream_consumers_truncated")
+		"stream_consumers_truncated", "streams_held")
 	idle = append(idle, "archive_damaged", "archive_refused", "archive_group_behind") // These need a faulty archive.
 	// These need an archive. The tests of internal/harness/conformance move them.
 	idle = append(idle, "archive_enabled", "archive_active", "archive_last_backup_time_seconds",
