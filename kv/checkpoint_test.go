@@ -362,7 +362,12 @@ func TestTheOnlyVoterKeepsAnOutdatedEngineThatNothingReplaces(t *testing.T) {
 		c.stop(2, 0)
 		c.opts[0].Engine = kv.BTree // Pebble's files fall behind the log.
 		c.start(0)
-		c.fill(30)
+		log := c.stores[0].Group().Ledger()
+		for inPebble := log.Last().Index; log.BaseID().Index <= inPebble; {
+			require.Less(t, c.keys, 200, "the log is not trimmed")
+			c.fill(1)
+		}
+		c.requireData(1) // After the trim, the learner may need a snapshot.
 		c.stop(0)
 		require.NoError(t, os.RemoveAll(c.files(0, "groups/*/images")[0]))
 		c.opts[0].Engine = kv.Pebble
