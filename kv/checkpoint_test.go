@@ -180,6 +180,7 @@ func TestACheckpointServesEveryLocalReader(t *testing.T) {
 		undone, err := undo.Prefix(ctx, c.stores[0], undo.Options{Prefix: []byte("k"), Time: before})
 		require.NoError(t, err)
 		require.EqualValues(t, "log", undone.Origin)
+		time.Sleep(time.Second) // The undo makes a snapshot due, which is a checkpoint only on Pebble.
 
 		// One node is copied without its engine, and another changes its engine.
 		c.stop(2, 1)
