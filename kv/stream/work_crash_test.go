@@ -57,3 +57,22 @@ func TestWorkIsNotBlamedForTheCrashesOfAnotherConsumer(t *testing.T) {
 		require.EqualValues(f, 1, f.consumers("in")[1].Dead)
 	})
 }
+
+func TestWorkDoesNotBlameTheNextSuspectForACrashAfterACommit(t *testing.T) {
+	embedded(t, func(f fixture) {
+		f.enqueue(0, 2)
+		f.work(stream.WorkOptions{MaxAttempts: 2}, func(ctx context.Context, job intJob) (err error) {
+			if job.Attempt > 1 {
+				err = commitJob(ctx, job)
+			}
+			time.Sleep(time.Second)
+			if job.Value == 0 {
+				f.expel()
+			}
+			time.Sleep(time.Second)
+			return err
+		})
+		require.Zero(f, f.await(caughtUp).Dead)
+		require.Equal(f, numbers(0, 2), f.bodies("out"))
+	})
+}

@@ -84,6 +84,8 @@ func (s *scheduler) settle() {
 func (s *scheduler) settleClaim(m *member, j *job) bool {
 	o, reported := m.outcomes[j.claim]
 	switch {
+	case m.alive && m.inTrial: // The handler may still crash after its commit, and the next claim would be blamed.
+		return false
 	case s.acks[j.claim]:
 		o.Result = succeeded
 	case reported:
