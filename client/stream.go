@@ -25,9 +25,12 @@ func (c *Client) ReadStream(ctx context.Context, name string, opts StreamReadOpt
 	if err := errors.Join(model.ValidateStream(name), opts.Validate()); err != nil {
 		return StreamPage{}, err
 	}
-	txscope.NoteStreamRead(name)
+	cannotWait := txscope.NoteStreamRead(name)
 	// A node that waits must not look like a slow one, nor use up the time for retries.
 	briefly := min(briefWait, c.opts.AttemptTimeout/2, c.opts.RetryTimeout/2)
+	if cannotWait != nil {
+		briefly = 0
+	}
 	args := rpc.ReadStreamArgs{Stream: name, StreamReadOptions: opts, AnyReplica: c.opts.ReadFrom == Any}
 	began := time.Now()
 	limitWait := func(limit time.Duration) {
@@ -47,6 +50,9 @@ func (c *Client) ReadStream(ctx context.Context, name string, opts StreamReadOpt
 		}
 		if len(page.Messages) > 0 || time.Since(began) >= opts.Wait {
 			return StreamPage(page), nil
+		}
+		if cannotWait != nil {
+			return StreamPage{}, cannotWait
 		}
 		// The next request continues this read, in the same generation and from a state at least as
 		// new.

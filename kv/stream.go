@@ -42,7 +42,7 @@ type StreamBuffer struct{ buffer streamread.Buffer }
 func (s *Store) ReadStreamInto(
 	ctx context.Context, buf *StreamBuffer, name string, opts StreamReadOptions,
 ) (_ StreamPage, err error) {
-	txscope.NoteStreamRead(name)
+	cannotWait := txscope.NoteStreamRead(name)
 	var c call
 	s.beginRead(ctx, &c, rpc.VerbReadStream)
 	defer s.end(&c, nil, &err)
@@ -73,6 +73,9 @@ func (s *Store) ReadStreamInto(
 		left := opts.Wait - time.Since(began)
 		if len(page.Messages) > 0 || left <= 0 {
 			return page, nil
+		}
+		if cannotWait != nil {
+			return StreamPage{}, cannotWait
 		}
 		if err := s.awaitStream(ctx, page.Info, left); err != nil {
 			return StreamPage{}, err

@@ -162,6 +162,24 @@ func TestAReadOfAStreamSeesTheEarlierMessages(t *testing.T) {
 	})
 }
 
+func TestAHandlerCanWaitForTheAppendOfAnEarlierMessage(t *testing.T) {
+	both(t, func(f fixture) {
+		f.publish("a", "b", "c")
+		f.start(stream.Options{MaxAttempts: 1, OnFailure: stream.Skip}, func(tx *kv.Tx, msg stream.Message) error {
+			if msg.Offset == 0 {
+				return forward(tx, msg)
+			}
+			for previous, err := range f.db.Stream("out").Follow(tx.Context(), msg.Offset-1) {
+				tx.Append("out", slices.Concat(previous.Body, msg.Body))
+				return err
+			}
+			return nil
+		})
+		time.Sleep(time.Second)
+		require.Equal(f, []string{"a", "ab", "abc"}, f.bodies("out"))
+	})
+}
+
 func TestIndependentConditionsAndUpdatesOfOneKeyShareACommit(t *testing.T) {
 	embedded(t, func(f fixture) {
 		f.publish(numbers(0, 100)...)

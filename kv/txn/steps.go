@@ -56,10 +56,12 @@ func (s *stepper) Steps() txscope.Steps {
 }
 
 // NoteStreamRead implements txscope.Stepper.
-func (s *stepper) NoteStreamRead(stream string) {
-	if s.steps != nil && s.steps.writtenEarlier(model.NextOffset(stream).Equals(0)) {
+func (s *stepper) NoteStreamRead(stream string) bool {
+	missed := s.steps != nil && s.steps.writtenEarlier(model.NextOffset(stream).Equals(0))
+	if missed {
 		s.steps.dependent = true
 	}
+	return missed
 }
 
 // Begin implements txscope.Steps.

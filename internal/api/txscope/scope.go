@@ -29,7 +29,8 @@ type Stepper interface {
 	// Steps divides the rest of the attempt.
 	Steps() Steps
 	// NoteStreamRead makes the current step, if there is one, depend on the earlier appends to a stream.
-	NoteStreamRead(stream string)
+	// It reports whether there are any.
+	NoteStreamRead(stream string) bool
 }
 
 // Reader controls the reads of an attempt.

@@ -2,6 +2,7 @@ package txscope
 
 import (
 	"container/list"
+	"errors"
 	"runtime"
 	"sync"
 	"sync/atomic"
@@ -22,11 +23,14 @@ func (a *Attempt) Call(fn func() error) error { return running.call(a, fn) }
 func (a *Attempt) Enclosing() *Attempt { return running.enclosing(a) }
 
 // NoteStreamRead must be called on the goroutine that reads a stream. A Tx can't read streams, so this is
-// how a step is found to miss the appends of earlier ones.
-func NoteStreamRead(stream string) {
-	if a := running.current(); a != nil {
-		a.Stepper.NoteStreamRead(stream)
+// how a step is found to miss the appends of earlier ones. The result is then an error, which the read must
+// return instead of waiting: those appends commit only after the step has ended.
+func NoteStreamRead(stream string) error {
+	if a := running.current(); a != nil && a.Stepper.NoteStreamRead(stream) {
+		return errors.New("stream: the read would wait for appends of its own batch; " +
+			"the handler is called again once they are committed")
 	}
+	return nil
 }
 
 // attemptTable numbers attempts from 1. It reuses numbers to keep them short.
