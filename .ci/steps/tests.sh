@@ -92,6 +92,12 @@ step_upgrade() {
 	done
 }
 
+step_baseline() {
+	say "the benchmark builds with the library of $last_release"
+	need_history || return 0
+	bench/build-baseline "$last_release" "$tmp/baseline"
+}
+
 step_installation() {
 	say "LedgerKV can be installed and imported"
 	need_history || return 0

@@ -15,7 +15,7 @@ jobs:
       matrix:
         run:
           - fmt tidy workflows monitoring vet staticcheck api cross modules
-          - test race library long mutants-short
+          - test race library baseline long mutants-short
           - upgrade clients page etcd interop package installation memory drill deploy
           - mutants
           - simulator
