@@ -115,6 +115,7 @@ func Header(name, value string) AppendOption {
 //
 // Until it is due, a delayed message does not hold up later messages of its key. It never overtakes earlier
 // ones that have no delay. It runs before those appended after it was due, unless a quota refuses its copy.
+// So a backlog of overdue messages goes ahead of newer messages with any key.
 //
 // Workers copy a delayed message out of the stream when they reach it. KeepFor and KeepBytes remove
 // neither it nor later messages until the stream has workers, and all of them have done so. Meanwhile,
