@@ -106,7 +106,7 @@ func (h *Host) definitionOf(g NewGroup) node.NewGroup {
 	return d
 }
 
-// awaitServing waits until a new group is open here and has a leader, and a store has the newest entry format.
+// awaitServing waits until a new group is open here and has a leader, and a store has its entry format.
 func (h *Host) awaitServing(ctx context.Context, created node.HeldGroup) error {
 	var g HostedGroup
 	var open bool
@@ -125,7 +125,8 @@ func (h *Host) awaitServing(ctx context.Context, created node.HeldGroup) error {
 	if err != nil || g.Store == nil {
 		return err
 	}
-	err = g.Store.raiseFormatWithin(ctx, h.Node().Format(), connectTimeout)
+	// Every release that can create groups has this format. A newer one would end downgrades to them.
+	err = g.Store.raiseFormatWithin(ctx, min(h.Node().Format(), kvmachine.FormatMoves), connectTimeout)
 	if errors.As(err, new(*node.FormatRefusedError)) {
 		return nil // A member is down, so the store keeps the format of the cluster's other groups.
 	}

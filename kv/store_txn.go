@@ -2,7 +2,6 @@ package kv
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 
@@ -108,7 +107,8 @@ func (s *Store) validTxn(ctx context.Context, c *call, txn Txn) (TxnResult, erro
 }
 
 func (s *Store) executeTxn(ctx context.Context, c *call, txn Txn) (TxnResult, error) {
-	if txn.Reservation.ID != 0 && !s.hasReservations(ctx, txn.Reservation.TTL > 0) {
+	// A transaction works without its reservation, so that is no reason to raise the format and end downgrades.
+	if txn.Reservation.ID != 0 && s.group.Format() < kvmachine.FormatCounts {
 		txn.Reservation = model.Reservation{}
 	}
 	if txn.ReadOnly() {
@@ -135,10 +135,6 @@ func (s *Store) executeTxn(ctx context.Context, c *call, txn Txn) (TxnResult, er
 		txn = *located
 	}
 	result, err := s.proposeTxn(ctx, c, &txn)
-	if txn.Reservation.ID != 0 && errors.Is(err, ErrUnsupported) { // The raise of the format was not committed.
-		txn.Reservation = model.Reservation{}
-		result, err = s.proposeTxn(ctx, c, &txn)
-	}
 	if err != nil {
 		return TxnResult{}, err
 	}
@@ -157,20 +153,6 @@ func (s *Store) executeTxn(ctx context.Context, c *call, txn Txn) (TxnResult, er
 	return TxnResult{}, fmt.Errorf(
 		"%w: the transaction was committed, but the leader returned an unexpected result (%T)",
 		ErrUncertain, result.Data)
-}
-
-// hasReservations reports whether the active entry format supports reservations. If raise is set,
-// it tries once to raise the format. A transaction works without reservations, so it neither waits
-// nor fails for them.
-func (s *Store) hasReservations(ctx context.Context, raise bool) bool {
-	if s.group.Format() >= kvmachine.FormatCounts {
-		return true
-	}
-	if !raise {
-		return false
-	}
-	_, err := s.group.RaiseFormat(ctx, kvmachine.FormatCounts)
-	return err == nil
 }
 
 // proposeTxn commits the entry of a transaction.

@@ -98,6 +98,7 @@ func (n *Node) editIdentity(edit func(*Identity)) error {
 		return fmt.Errorf("node %s could not write its node file: %w", n.ID(), err)
 	}
 	n.identity = &next
+	n.needsCatalog.Store(next.needsCatalog)
 	return nil
 }
 

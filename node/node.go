@@ -104,6 +104,8 @@ type Node struct {
 	// identityMu is held while the node file is written.
 	identityMu sync.Mutex
 	identity   *Identity
+	// needsCatalog is that field of identity, for callers that must not wait for the disk.
+	needsCatalog atomic.Bool
 	// recognisedBy are the peers that have accepted a connection from this node. tryAdmit needs all
 	// initial members.
 	recognisedBy map[raft.NodeID]bool
@@ -224,6 +226,7 @@ func open(opts Options, foundsWithSeeds bool, lock io.Closer, flushLog func()) (
 		return nil, errors.Join(err, files.Close())
 	}
 	n.loadTimeline(n.identity)
+	n.needsCatalog.Store(n.identity.needsCatalog)
 	n.join.foundsWithSeeds = foundsWithSeeds && !n.actsAsOlderRelease()
 	n.watchdog = watchdog{Log: opts.Logger, Excused: n.waitsForSpace}
 	if !opts.Manual {

@@ -53,6 +53,7 @@ type provisionState struct {
 
 	shortage spaceWatch
 	ages     agesFile
+	upgraded agesFile
 	// diskUseUnknown: the last attempt to measure the disk failed. cleanupFailed: files that the log no
 	// longer needs could not be removed the last time.
 	diskUseUnknown, cleanupFailed bool
@@ -83,6 +84,10 @@ func (p *provisionState) turn() (more, full bool) {
 		}
 	}
 	p.ages.write()
+	p.upgraded.write()
+	if r.space.roomWanted.Swap(false) {
+		p.measureRoom()
+	}
 	if r.reliefNeedsSnapshot() { // No further entry may come to wake the applier.
 		r.node.applier.work.add(r)
 	}

@@ -31,7 +31,8 @@ const (
 	maxAgesSaveInterval = 5 * time.Minute
 )
 
-// agesFile passes the content of the ages file from the owner to the provisioner, which writes it.
+// agesFile passes the content of the ages file, or of the upgraded file, from the owner to the provisioner,
+// which writes it.
 type agesFile struct {
 	fs   fs.FS
 	path string
@@ -85,7 +86,7 @@ func (t *ageTracker) queue(now raft.Monotonic) bool {
 	return true
 }
 
-// write writes the ages file if the owner has prepared one. Provisioner, Close.
+// write writes the file if the owner has prepared one. Provisioner, Close.
 func (f *agesFile) write() {
 	data := f.pending.Swap(nil)
 	if data == nil {
@@ -93,7 +94,8 @@ func (f *agesFile) write() {
 	}
 	err := fs.WriteFileAtomic(f.fs, path.Dir(f.path), f.path, *data)
 	if err != nil && !f.failed {
-		f.log.Warn("could not save the ages of the log's entries; after a restart they may be kept longer", "err", err)
+		f.log.Warn("could not save the time that has passed; after a restart the log's entries may be kept longer",
+			"file", f.path, "err", err)
 	}
 	f.failed = err != nil
 }

@@ -73,18 +73,26 @@ func (m *moves) check(limit raft.Index) {
 	if !m.heldBack || source == nil || r.node.opts.Format < moveFormat {
 		return
 	}
-	end := r.snapshots.newest().end
-	end -= min(end, m.d.retention.keepBytes())
-	end -= min(end, source.Allowance())
-	below := min(limit, r.ledger.IndexAt(raft.Position(end)))
+	below := m.allowedFloor(source, limit)
 	full := r.space.lacking.Load() || r.relieving()
 	if full {
 		below = limit
+	} else if r.committedFormat() < moveFormat {
+		return // Raising the format ends downgrades, so formatWait decides when.
 	}
 	m.needed = floor < below
 	if m.needed && !m.preparing && m.checkedAt >= m.notBefore && r.roles.load().Ready {
 		m.step(source, below, full)
 	}
+}
+
+// allowedFloor returns the lowest floor that needs no move, if the log could otherwise be trimmed up to limit.
+func (m *moves) allowedFloor(source mover, limit raft.Index) raft.Index {
+	r := m.d.r
+	end := r.snapshots.newest().end
+	end -= min(end, m.d.retention.keepBytes())
+	end -= min(end, source.Allowance())
+	return min(limit, r.ledger.IndexAt(raft.Position(end)))
 }
 
 func (r *replica) mover() mover {
@@ -114,11 +122,7 @@ func (m *moves) step(source mover, below raft.Index, full bool) {
 		}
 		previous = outcome
 	}
-	raise := r.committedFormat() < moveFormat
-	if raise && !full { // A full disk is a reason only if a move would help.
-		m.proposed = r.submitFormat(moveFormat, nil)
-		return
-	}
+	raise := r.committedFormat() < moveFormat // The disk is full, which is a reason only if a move would help.
 	if m.raising {
 		previous = Proposed{}
 	}

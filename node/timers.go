@@ -91,13 +91,14 @@ func (o *owner) runDueReplicas() {
 }
 
 // checkIdleLogs checks retention on the leaders of quiet groups whose entries are removed by age,
-// or as the disk fills up. Every replica also saves the ages of its entries.
+// or as the disk fills up. Every replica also saves the ages of its entries, and checks its formatWait.
 func (o *owner) checkIdleLogs() {
 	for _, r := range o.node.ownedBy(o) {
 		if r.life.loading.Load() {
 			continue
 		}
 		r.driver.retention.ages.update()
+		r.driver.formatWait.check()
 		opts := r.driver.retention.opts
 		if d := r.driver; !d.active && d.leading && (opts.KeepFor > 0 || opts.watchesDisk()) && !r.failed() {
 			r.runOnOwner(func(d *driver) { d.retention.apply() })

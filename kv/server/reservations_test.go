@@ -31,6 +31,10 @@ func TestAUserReservesOnlyWhatItMayWrite(t *testing.T) {
 		txn.Reservation = model.Reservation{ID: 1, TTL: time.Second, Spans: []model.Span{
 			{From: b("own/a"), To: b("own/b")}, {From: b("config"), To: b("config\x00")}, {From: b("own/z")},
 		}}
+		call[rpc.TxnResult](c, root, "kv", rpc.VerbTxn, &rpc.TxnArgs{Txn: txn})
+		require.EqualValues(t, 4, group.Format(), "nor does a reservation, because a commit works without it")
+		_, err := group.RaiseFormat(c.context(), 5)
+		require.NoError(t, err)
 		ctx := session.With(c.context(), session.Write{ID: 7, Sequence: 1, Acknowledged: 1})
 		require.NoError(t, alice.conn.Call(ctx, "kv", rpc.VerbTxn, &rpc.TxnArgs{Txn: txn}, &rpc.TxnResult{}))
 		require.Equal(t, []int{1, 0, 0}, []int{ahead("own/a"), ahead("config"), ahead("zzz")})

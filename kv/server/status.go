@@ -45,7 +45,9 @@ func (s *Server) Report(ctx context.Context) model.NodeStatus {
 		to[f.Group] = strings.TrimPrefix(to[f.Group]+"\n"+f.Text, "\n")
 	}
 	out.Unready, out.Warning = reasons[""], warnings[""]
+	allOpen := true
 	for _, r := range s.monitor.Statuses(ctx) {
+		allOpen = allOpen && r.Group.Group != nil
 		g := s.group(r.Group.Name)
 		if g == nil {
 			continue // a host's group that this server doesn't serve
@@ -57,6 +59,9 @@ func (s *Server) Report(ctx context.Context) model.NodeStatus {
 			st.Problem = st.Unready
 		}
 		out.Groups = append(out.Groups, st)
+	}
+	if n := s.node.Load(); n != nil && allOpen { // The format of any other group is unknown.
+		out.Downgrade = new(model.Downgrade(n.Downgrade()))
 	}
 	return out
 }

@@ -343,6 +343,15 @@ func (n *NodeStatus) fields(c *codec) {
 	c.string(&n.Etcd)
 	optionalAs(c, &n.Cluster, func(i *model.ClusterInfo) Message { return (*ClusterInfo)(i) })
 	c.bool(&n.Auth)
+	optionalAs(c, &n.Downgrade, func(d *model.Downgrade) Message { return (*downgrade)(d) })
+}
+
+type downgrade model.Downgrade
+
+func (d *downgrade) fields(c *codec) {
+	c.string(&d.To)
+	c.string(&d.Reason)
+	c.strings(&d.EndedBy)
 }
 
 func (g *groupStatus) fields(c *codec) {

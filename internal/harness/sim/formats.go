@@ -10,6 +10,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/ledger"
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/raft"
@@ -104,9 +105,13 @@ func (w *World) pollFormatRequest(i int) {
 		if x.apart != nobody && w.allKnow(x) {
 			w.cutApart(x, l)
 		}
-		if p, err := l.groups[x.at].SubmitFormat(x.format); err == nil {
-			x.pending, x.of, x.life = p, l, l.life
-		}
+		x.submit(l)
+	}
+}
+
+func (x *formatRequest) submit(leader *host) {
+	if p, err := leader.groups[x.at].SubmitFormat(x.format); err == nil {
+		x.pending, x.of, x.life = p, leader, leader.life
 	}
 }
 
@@ -237,8 +242,22 @@ func (k *laws) commitsFormat(l *host, at int, rec *ledger.Record) {
 			"format: %s takes %s of group %d for committed, which puts format %d in force after %d",
 			l.id, rec.ID, at+1, to, from))
 	}
+	if !k.world.mayRaise(at, to) {
+		k.world.violate(fmt.Errorf("format: %s of group %d raises the format to %d, which nobody has asked for",
+			rec.ID, at+1, to))
+	}
 	k.formats[at] = append(k.formats[at], formatEntry{rec.ID.Index, to})
 	k.world.coverage.add(formatRaised)
+}
+
+// mayRaise reports whether a group has a reason to raise its format, which ends downgrades. No run lasts for
+// the seven days after which a store needs none.
+func (w *World) mayRaise(at int, to uint32) bool {
+	asked := func(x *formatRequest) bool { return x.at == at && x.format == to }
+	if slices.ContainsFunc(w.raises, asked) || worldGroups(w.Plan)[at].NewestFormat {
+		return true
+	}
+	return at == kvAt && to == kvmachine.FormatMoves && w.diskWasLimited
 }
 
 // formatAt returns the format that is active after a committed entry.

@@ -123,7 +123,7 @@ func (w *World) outgrowStreams() error {
 		kvmachine.StreamTotals(w.streams.machine).Bytes > sparseTotal {
 		return nil
 	}
-	if err := w.removeLostMembers(); err != nil {
+	if err := w.raiseForMoves(); err != nil {
 		return err
 	}
 	hosts := w.healthy()
@@ -136,12 +136,29 @@ func (w *World) outgrowStreams() error {
 	return w.compareStreams(w.members(kvAt))
 }
 
-// removeLostMembers does what an operator must do if the store's format is too low for moves, because
-// raising it needs all members.
-func (w *World) removeLostMembers() error {
+// raiseForMoves does what an operator must do if the store's format is too low for moves.
+func (w *World) raiseForMoves() error {
 	if w.laws.formatAt(kvAt, raft.Index(len(w.laws.committed[kvAt]))) >= kvmachine.FormatMoves {
 		return nil
 	}
+	if err := w.removeLostMembers(); err != nil {
+		return err
+	}
+	x := &formatRequest{at: kvAt, format: kvmachine.FormatMoves}
+	w.raises = append(w.raises, x)
+	next := w.Now()
+	return w.run("the format for moves", convergeWithin, func() bool {
+		x.done = x.done || w.raised(x)
+		if l := w.leader(w.healthy(), kvAt); l != nil && !x.done && x.pending == nil && w.Now() >= next {
+			next = w.Now() + pollEvery
+			x.submit(l)
+		}
+		return x.done
+	})
+}
+
+// removeLostMembers lets the store raise its format, which needs all members.
+func (w *World) removeLostMembers() error {
 	for _, l := range w.hosts {
 		if l.isHealthy() || !w.laws.members[kvAt].named(l.id) {
 			continue

@@ -29,7 +29,7 @@ func (p *Plan) drawUsers(r *rand.Rand) { p.Users = !p.Rough && r.IntN(4) == 0 }
 // storeFormat is the entry format that the clients need in the store, 0 for any.
 func (p *Plan) storeFormat() uint32 {
 	switch {
-	case p.Streams.Sparse && !p.Streams.RaiseLate: // Otherwise the first move raises it.
+	case p.Streams.Sparse && !p.Streams.RaiseLate: // Otherwise raiseForMoves does.
 		return kvmachine.FormatMoves
 	case p.Keeps:
 		return kvmachine.FormatKeep

@@ -77,6 +77,8 @@ type World struct {
 	// requests to activate a format.
 	program uint32
 	raises  []*formatRequest
+	// diskWasLimited: a disk has had a capacity or a fault, or a node has lacked space.
+	diskWasLimited bool
 	// cuts, holds and appendHolds count the active faults in each direction.
 	cuts, holds, appendHolds map[way]int
 	events                   uint64

@@ -37,7 +37,9 @@ entries in the replica's log, the byte position of the log's end, and a checksum
 entries up to that end. To check that the replicas of an idle group agree, compare the columns LAST,
 POSITION and CHECKSUM. A member that is contacted but does not respond is listed as unreachable.
 
-The cluster's ID and any problems follow the table.`,
+The table is followed by the cluster's ID, the oldest release to which the nodes can be downgraded,
+what would end that possibility, and any problems. In JSON, each node has the field
+"downgrade":{"to","reason","ended_by"}.`,
 		Examples: [][2]string{
 			{"@ status", "print a table"},
 			{"@ status -o json",
@@ -124,7 +126,7 @@ func describeNodes(nodes []client.NodeStatus, group string) []NodeJSON {
 func printNodes(w io.Writer, nodes []NodeJSON) error {
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(t, "NODE\tPID\tCLIENT\tGROUP\tROLE\tTERM\tLEADER\tCOMMIT\tAPPLIED\tSYNCED\tFIRST\tLAST\tPOSITION\tCHECKSUM")
-	problems := clusterLines(nodes)
+	problems := append(clusterLines(nodes), downgradeLines(nodes)...)
 	for _, n := range nodes {
 		if !n.Reachable {
 			fmt.Fprintf(t, "%s\t-\t%s\t-\tunreachable%s\n", output.OrDash(n.ID), n.Client, strings.Repeat("\t-", 9))

@@ -1,0 +1,95 @@
+package node
+
+import (
+	"fmt"
+	"slices"
+	"time"
+)
+
+// release is an earlier release of LedgerKV, with what it can open.
+type release struct {
+	name string
+	// format is its highest entry format.
+	format uint32
+	// timelines: it opens rejoined, recovered and restored directories. catalog: it reads the cluster file.
+	timelines, catalog bool
+}
+
+// releases are listed oldest first, as in docs/operations/upgrading.md.
+var releases = []release{
+	{name: "0.1", format: 1},
+	{name: "0.2", format: 4},
+	{name: "0.3", format: 7, timelines: true},
+	{name: "0.4", format: 8, timelines: true, catalog: true},
+}
+
+// Downgrade says how far back a node can be downgraded. Its texts are for people, and may change.
+type Downgrade struct {
+	// To is the oldest release that can open the node's directory, such as "0.3". It is empty if no earlier
+	// release can.
+	To string
+	// Reason says what rules out older releases, if there are any.
+	Reason string
+	// EndedBy lists the events that would rule out To.
+	EndedBy []string
+}
+
+// Downgrade reports whether the node can still return to an earlier release, and what will end that. It
+// considers the groups that are open, and does not block.
+func (n *Node) Downgrade() Downgrade {
+	var d Downgrade
+	for _, to := range releases {
+		obstacle := n.downgradeObstacle(to)
+		if obstacle == "" {
+			d.To = to.name
+			d.EndedBy = n.downgradeEnds(to)
+			break
+		}
+		d.Reason = obstacle
+	}
+	return d
+}
+
+// downgradeObstacle returns why a release would refuse the directory, or "".
+func (n *Node) downgradeObstacle(to release) string {
+	for _, r := range n.dataReplicas() {
+		// A release refuses a Format entry that it does not know even before that is committed.
+		if format := r.ledger.Format(); format > to.format {
+			return fmt.Sprintf("group %q has entry format %d", r.opts.Name, format)
+		}
+	}
+	switch {
+	case !to.catalog && n.needsCatalog.Load():
+		return "a group was created at run time or dropped, or the node has stopped because of another cluster"
+	case !to.timelines && n.ID() != n.ID().Name():
+		return "the node has rejoined"
+	case !to.timelines && n.timeline.current() != 0:
+		return "the cluster was recovered or restored"
+	}
+	return ""
+}
+
+// downgradeEnds returns the events that would rule out a release.
+func (n *Node) downgradeEnds(to release) (events []string) {
+	if to.format < n.opts.Format {
+		events = append(events,
+			fmt.Sprintf(`"ledgerkv format raise", or a request that needs an entry format above %d`, to.format))
+	}
+	if !to.catalog {
+		events = append(events, "creating or dropping a group")
+	}
+	if !to.timelines {
+		events = append(events, "a rejoin, a recovery or a restore")
+	}
+	var left []time.Duration
+	for _, r := range n.dataReplicas() {
+		if to.format < moveFormat && r.awaitsMoveFormat() {
+			left = append(left, downgradePeriod-time.Duration(r.status.upgradedFor.Load()))
+		}
+	}
+	if len(left) > 0 {
+		events = append(events, fmt.Sprintf("old messages that hold back a store's log, once all members have run "+
+			"this release for seven days (%d h left) or a disk would otherwise fill", max(0, slices.Min(left)/time.Hour)))
+	}
+	return events
+}
