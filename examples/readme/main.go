@@ -1,4 +1,4 @@
-// Command readme is the program in the repository's README. Its tests have the README's other code.
+// Command readme is the program in the repository's README. Its tests add a stream and a log.
 package main
 
 import (
@@ -21,7 +21,7 @@ func main() {
 		log.Fatal(err)
 	}
 	defer store.Close()
-	err = kv.Update(ctx, store, func(tx *kv.Tx) error { // retried on conflict, applied exactly once
+	err = kv.Update(ctx, store, func(tx *kv.Tx) error { // runs again on a conflict, commits at most once
 		topics.Put(tx, "orders", Topic{Queues: 8})
 		return nil
 	})
