@@ -34,7 +34,7 @@ type Options struct {
 	// Cluster names the cluster; nodes of different clusters refuse each other. Default "ledgerkv".
 	Cluster string
 	// ClusterID, if set, is the ID of the only cluster that the node may belong to, besides those restored
-	// or recovered from it; see [Host.Cluster]. The node then never founds a cluster, even if all disks are lost.
+	// or recovered from it; see [Host.Cluster]. The node then never forms a cluster, even if all disks are lost.
 	ClusterID string
 	// Peers are the initial members, including this node. The list must be the same on every node.
 	// If none of Peers, Join and Seeds is set, the node forms a one-node cluster. It then listens
@@ -45,8 +45,8 @@ type Options struct {
 	Join bool
 	// Seeds are the peer addresses (see Listen) of some nodes, and can be the same on every node.
 	// An empty node asks them all. If they have a cluster, it joins as a voter; see Host.WaitJoined. If
-	// they are all empty and have the same Seeds, they found a cluster, unless Peers, Join, Replace or
-	// ClusterID is set. A node in Peers founds that cluster once all seeds have answered and are empty.
+	// they are all empty and have the same Seeds, they form a cluster, unless Peers, Join, Replace or
+	// ClusterID is set. A node in Peers forms that cluster once all seeds have answered and are empty.
 	// Seeds requires Node and Listen.
 	Seeds []string
 	// Replace names a member that is permanently lost. When this node joins through Seeds, it takes

@@ -13,8 +13,8 @@ import (
 
 // Cluster is what a node knows about its cluster.
 type Cluster struct {
-	// ID is the cluster's random ID. It is empty until the node has founded or joined a cluster, and while
-	// a cluster that an older release has founded still has a member that runs such a release.
+	// ID is the cluster's random ID. It is empty until the node has formed or joined a cluster, and while
+	// a cluster that an older release has formed still has a member that runs such a release.
 	ID string
 	// Nodes are the members. Groups are the groups, including those that have no replica on this node.
 	// While Unavailable is set, they may be outdated or incomplete.
@@ -29,7 +29,7 @@ type Cluster struct {
 	// Failed is a *FailedError if this node's replica of the catalog has stopped, for example after a failed
 	// flush. As for any other replica, restart the node once the cause is fixed.
 	Failed error
-	// Waiting says whom an empty node waits for to found a cluster or to join one, or is nil.
+	// Waiting says whom an empty node waits for to form a cluster or to join one, or is nil.
 	Waiting error
 	// Conflicts describes the nodes that have recently disagreed with this one about their cluster.
 	Conflicts []string

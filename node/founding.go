@@ -54,7 +54,7 @@ func (n *Node) foundingVeto() error {
 		return nil
 	}
 	if !n.home.expected.IsZero() && n.opts.Restore == nil {
-		return fmt.Errorf("%s expects cluster %s, and founds no new one", n.opts.ID, n.home.expected)
+		return fmt.Errorf("%s expects cluster %s, and forms no new one", n.opts.ID, n.home.expected)
 	}
 	if calls, _ := n.conflicts(); len(calls) > 0 {
 		return fmt.Errorf("%s; to rejoin that cluster, add the address to the seeds", calls[0])
@@ -170,8 +170,8 @@ func (j *joiner) foundWithSeeds(ctx context.Context, asked []string, answers []j
 	n := j.node
 	n.join.found.Store(nil)
 	if i := slices.IndexFunc(answers, func(a joinAnswer) bool { return a.Seed == nil }); i >= 0 {
-		return fmt.Errorf("the node at %s is empty, but is not set up to found a cluster with its seeds; "+
-			"to found or restore one, start it with seeds, and without join, replace or peers", asked[i])
+		return fmt.Errorf("the node at %s is empty, but is not set up to form a cluster with its seeds; "+
+			"to form or restore one, start it with seeds, and without join, replace or peers", asked[i])
 	}
 	var founders raft.Configuration
 	for i, a := range answers {
@@ -183,12 +183,12 @@ func (j *joiner) foundWithSeeds(ctx context.Context, asked []string, answers []j
 	}
 	slices.SortFunc(founders.Members, func(a, b raft.Member) int { return cmp.Compare(a.ID, b.ID) })
 	if m, _ := founders.Member(n.ID()); m.Directory != n.directory {
-		return errors.New("the seeds are empty; they found a cluster if each has the same list, with its own address")
+		return errors.New("the seeds are empty; they form a cluster if each has the same list, with its own address")
 	}
 	listed := n.opts.Restore != nil && asked[0] == cmp.Or(n.opts.Peers[0].Address, n.opts.Listen)
 	if len(asked) == 1 && asked[0] != n.address() && !listed {
 		return fmt.Errorf("the only seed %s may be a load balancer, as this node's address is %s; "+
-			"to found a cluster of one, list the node in Peers with the seed's address", asked[0], n.address())
+			"to form a cluster of one, list the node in Peers with the seed's address", asked[0], n.address())
 	}
 	if err := founders.Validate(); err != nil {
 		return fmt.Errorf("each seed must lead to another node: %w", err)
@@ -200,7 +200,7 @@ func (j *joiner) foundWithSeeds(ctx context.Context, asked []string, answers []j
 	}
 	first := founders.Members[0].ID
 	if first != n.ID() || n.opts.Clock.Monotonic().Sub(j.began) < n.opts.foundingDelay() {
-		return fmt.Errorf("all seeds are empty, and %s is about to found the cluster", first)
+		return fmt.Errorf("all seeds are empty, and %s is about to form the cluster", first)
 	}
 	if !n.admitted.Load() {
 		return j.becomeJoiner(false)

@@ -117,7 +117,7 @@ func (n *Node) checkJoin(h transport.Hello, mayJoin, enrolls bool, q *joinQuery)
 	}
 	if n.join.foundsWithSeeds && n.isBound() && !n.hasCatalog() && !n.hasMember(n.ID()) {
 		return refusedForNow, fmt.Errorf("%s has no data, and waits for the node that has invited it; "+
-			"if that was lost while it founded the cluster, empty the directories of all seeds", n.ID())
+			"if that was lost while it formed the cluster, empty the directories of all seeds", n.ID())
 	}
 	if !n.admitted.Load() || !slices.ContainsFunc(n.replicas(), (*replica).isMember) {
 		return refusedForNow, fmt.Errorf("%s is not a member of a running cluster", n.ID())

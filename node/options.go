@@ -78,7 +78,7 @@ type Options struct {
 	// Cluster names the cluster; nodes of different clusters refuse each other. Default "ledgerkv".
 	Cluster string
 	// ClusterID, if set, is the ID of the only cluster that the node may belong to, besides the successors of
-	// that cluster; see [Node.Lineage]. The node then never founds a cluster, even if all disks are lost.
+	// that cluster; see [Node.Lineage]. The node then never forms a cluster, even if all disks are lost.
 	ClusterID string
 	// Peers are the initial members, including this node. If the list is empty, and neither Join
 	// nor Seeds is set, the node forms a cluster of one. Such a node opens no port unless Listen is
@@ -91,8 +91,8 @@ type Options struct {
 	Join bool
 	// Seeds are the peer addresses of up to 64 nodes, and can be the same on every node forever. An empty
 	// node asks them all; see [Node.StartJoin]. If they have a cluster, it joins as a voter. If they are all
-	// empty and have the same Seeds, they found a cluster, unless Peers, Join, Replace or ClusterID is set.
-	// If Peers lists the node, it founds the cluster of Peers once all seeds have answered and are empty.
+	// empty and have the same Seeds, they form a cluster, unless Peers, Join, Replace or ClusterID is set.
+	// If Peers lists the node, it forms the cluster of Peers once all seeds have answered and are empty.
 	Seeds []string
 	// Replace names a permanently lost member. This node takes that member's place when joining
 	// through Seeds. The lost member is removed from each group when this node becomes a voter in
@@ -110,7 +110,7 @@ type Options struct {
 	// A node that comes back at its old address rejoins even without this option. Rejoin can stay set,
 	// because a member that still has its directory keeps its ID.
 	Rejoin bool
-	// Restore, if set, founds the cluster from a backup; kv.ArchiveOptions.RestoreIfEmpty sets it. All Peers and
+	// Restore, if set, forms the cluster from a backup; kv.ArchiveOptions.RestoreIfEmpty sets it. All Peers and
 	// Seeds need it, and [Node.StartJoin]. Once they have all answered and are empty, the one with the lowest name
 	// calls Restore. That passes the backup to load, or returns nil if there is none, and then the cluster starts
 	// empty unless ClusterID is set. load uses Replicas, Lineage, Begin and TrustClock. After an error the call is

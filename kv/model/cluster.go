@@ -59,8 +59,8 @@ func (g NewGroup) Validate() error {
 
 // ClusterInfo is what a node knows about its cluster.
 type ClusterInfo struct {
-	// ID is the cluster's random ID. It is empty until the node has founded or joined a cluster, and while
-	// a cluster that an older release has founded still has a member that runs such a release.
+	// ID is the cluster's random ID. It is empty until the node has formed or joined a cluster, and while
+	// a cluster that an older release has formed still has a member that runs such a release.
 	ID string `json:"id"`
 	// Lineage is ID, followed by the IDs of the clusters that this one was restored or recovered from, the
 	// latest first.
@@ -72,7 +72,7 @@ type ClusterInfo struct {
 	CatalogVoters []string `json:"catalog_voters,omitempty"`
 	// Unavailable says why such changes can't be made through this node. Nodes and Groups may then be outdated.
 	Unavailable string `json:"unavailable,omitempty"`
-	// Waiting says whom an empty node waits for to found a cluster or to join one.
+	// Waiting says whom an empty node waits for to form a cluster or to join one.
 	Waiting string `json:"waiting,omitempty"`
 	// Conflicts describes the nodes that have recently disagreed with this one about their cluster.
 	Conflicts []string `json:"conflicts,omitempty"`

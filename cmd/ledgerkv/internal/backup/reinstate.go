@@ -14,7 +14,7 @@ func reinstateVerb() cli.Verb {
 		Name:  "reinstate",
 		Short: "let a node serve again that another cluster has stopped",
 		Long: `A node stops, and refuses to start again, when it learns that its cluster was recovered without it,
-or that it has founded a second cluster after losing its disk. This command removes that mark from a
+or that it has formed a second cluster after losing its disk. This command removes that mark from a
 stopped node's directory, and changes no data. The same cluster can't stop the node again.
 
 Use it only if the other cluster was a trial or has been given up, and stop that cluster first.

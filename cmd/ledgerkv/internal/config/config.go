@@ -26,7 +26,7 @@ type Config struct {
 	// `ledgerkv`.
 	Cluster string `json:"cluster"`
 	// The ID of the only cluster that the node may belong to, as `ledgerkv status` shows it. A cluster that was
-	// restored or recovered from that one counts, too. The node then never founds a cluster, even if all disks
+	// restored or recovered from that one counts, too. The node then never forms a cluster, even if all disks
 	// are lost. Default: any cluster with the right name.
 	ClusterID string `json:"cluster_id,omitempty"`
 	// The address to listen on for clients. Default: see [default addresses](#default-addresses).
@@ -66,7 +66,7 @@ type Config struct {
 	// the existing members; `peers` is not needed. Default: `false`.
 	Join bool `json:"join,omitempty"`
 	// The peer addresses of some nodes, the same on every node. An empty node joins or rejoins their cluster.
-	// If all of them answer and are empty, they found one. Default: none.
+	// If all of them answer and are empty, they form one. Default: none.
 	Seeds []string `json:"seeds,omitempty"`
 	// The ID of a lost member that this node replaces when it joins through `seeds`. Default: none.
 	Replace string `json:"replace,omitempty"`

@@ -61,7 +61,7 @@ func (f *Flags) Define(flags *flag.FlagSet) {
 	flags.StringVar(&f.id, "id", "", "`ID` of this node (default n1)")
 	flags.StringVar(&f.cluster, "cluster", "", "`name` of the cluster (default ledgerkv)")
 	flags.StringVar(&f.clusterID, "cluster-id", "",
-		"`ID` of the only cluster that the node may belong to; the node then never founds one")
+		"`ID` of the only cluster that the node may belong to; the node then never forms one")
 	flags.DurationVar(&f.keepDropped, "keep-dropped", 0,
 		"how long to keep the files of a group that was dropped or has moved (default 1h)")
 	flags.StringVar(&f.client, "client", "",
@@ -81,7 +81,7 @@ func (f *Flags) Define(flags *flag.FlagSet) {
 	flags.Var(&f.join, "join", "start a new node that will be added to an existing cluster")
 	flags.StringVar(&f.seeds, "seeds", "",
 		"peer `addresses` of some nodes, as host:port,..., the same on every node; an empty node\n"+
-			"joins or rejoins their cluster, and if all of them are empty, they found one")
+			"joins or rejoins their cluster, and if all of them are empty, they form one")
 	flags.StringVar(&f.replace, "replace", "", "`ID` of a lost member that this node replaces; needs --seeds")
 	flags.Var(&f.rejoin, "rejoin", "if the data directory was lost, rejoin the cluster under the same ID")
 	flags.Var(&f.requireAuth, "require-auth", "serve no data until authentication is enabled")
