@@ -26,7 +26,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv/table"
 )
 
-// TestDataOfAReleasedEmbeddedStoreOpens opens what commit 5f15072 wrote with each engine: a node's
+// TestDataOfAReleasedEmbeddedStoreOpens opens what release 0.3 wrote with each engine: a node's
 // directory, its backup archive, and a directory that was restored from the archive. All three hold
 // what contents.txt lists. The Pebble node was closed, and the B-tree node was not.
 func TestDataOfAReleasedEmbeddedStoreOpens(t *testing.T) {

@@ -97,7 +97,7 @@ func (k indexKeys) references() string { return string(k) + "row/" }
 // marks is the prefix of the keys that mark pending rows. It is as long as that of references.
 func (k indexKeys) marks() string { return string(k) + "new/" }
 
-// progress holds the position of a build, and releasedProgress that of a build by release 5f15072.
+// progress holds the position of a build, and releasedProgress that of a build by release 0.3.
 func (k indexKeys) progress() []byte         { return []byte(k + "scan") }
 func (k indexKeys) releasedProgress() []byte { return []byte(k + "build") }
 

@@ -117,7 +117,7 @@ func (t *core) declare(x *index, name string, err error) {
 	}
 }
 
-// versionMark separates an index's name from its version. Release 5f15072 accepts it in a name.
+// versionMark separates an index's name from its version. Release 0.3 accepts it in a name.
 const versionMark = "..v"
 
 // Version sets the version of the index, which is 1 by default, and returns x. Call it once, as part of

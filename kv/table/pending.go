@@ -27,7 +27,7 @@ var emptyProgress = []byte{0x80}
 
 // markPending replaces a row's entries with a mark.
 //
-// Release 5f15072 knows no marks. To its programs the index looks like one whose build has just begun,
+// Release 0.3 knows no marks. To its programs the index looks like one whose build has just begun,
 // so they maintain it but don't query it.
 func (t *core) markPending(tx *txn.Tx, change entryChange, lease model.LeaseID) error {
 	if change.indexed {
@@ -87,7 +87,7 @@ func replacePrefix(items []model.Item, old, new string) [][]byte {
 func (t *core) refresh(from source, x *index, r indexRecord) (restarted bool, err error) {
 	ctx, db := from.store()
 	b := builder{table: t, index: x, db: db, generation: r.Generation}
-	// Release 5f15072 drops Marks and Lagging when it rewrites the catalog.
+	// Release 0.3 drops Marks and Lagging when it rewrites the catalog.
 	if r.State == tablecatalog.Building && !r.Marks && !r.Lagging && !r.Rebuild {
 		reset, _, err := from.untracked().get(b.keys().releasedProgress())
 		if err != nil {

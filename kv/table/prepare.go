@@ -82,7 +82,7 @@ func (t *core) prepare(ctx context.Context, db model.DB, opts PrepareOptions) er
 	return err
 }
 
-// allowMarks registers the table, and lets programs write that lack an index which release 5f15072 has
+// allowMarks registers the table, and lets programs write that lack an index which release 0.3 has
 // recorded.
 func (t *core) allowMarks(tx *txn.Tx) error {
 	c, err := t.register(tx)

@@ -165,7 +165,7 @@ func (v *view) scan(from source, expected int, related relatedKeys) iter.Seq2[[]
 			if n > 0 {
 				items = slices.Concat(items, pending[:n])
 				slices.SortFunc(items, v.compare)
-				// Release 5f15072 leaves the mark when it indexes a row.
+				// Release 0.3 leaves the mark when it indexes a row.
 				items = slices.CompactFunc(items, func(a, b model.Item) bool { return bytes.Equal(a.Key, b.Key) })
 				pending = pending[n:]
 			}

@@ -1,4 +1,4 @@
-// This program serves etcd's API on an embedded store, using only what commit c73c0b5 released.
+// This program serves etcd's API on an embedded store, using only the API of release 0.2.
 package main
 
 import (

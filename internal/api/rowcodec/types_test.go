@@ -49,7 +49,7 @@ func requireReads(t *testing.T, f format, data []byte, want any) {
 	require.Equal(t, pointerTo(want), got, "%s", f)
 }
 
-// libraryMarshal and libraryUnmarshal are the codecs of release 5f15072.
+// libraryMarshal and libraryUnmarshal are the codecs of release 0.3.
 func libraryMarshal(f format, pointer any) (_ []byte, err error) {
 	defer catchPanic(&err)
 	if f == jsonFormat {

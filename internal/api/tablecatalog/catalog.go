@@ -18,7 +18,7 @@ const (
 // Catalog records what every writer of a table has to maintain. Each write reads it, so a change
 // conflicts with all writes in flight.
 //
-// Release 5f15072 drops the fields that it does not know when it rewrites a catalog: Encoding, Marks,
+// Release 0.3 drops the fields that it does not know when it rewrites a catalog: Encoding, Marks,
 // Lagging, Rebuild and Invalid. So their absence must always be safe.
 type Catalog struct {
 	Format int `json:"format"`
@@ -66,7 +66,7 @@ type Index struct {
 	// Rebuild means that a restore or an undo has invalidated the index. Its next user builds it.
 	Rebuild bool `json:"rebuild,omitempty"`
 	// Invalid means that a Building index has to start over, as if it were Unbuilt. Its state only keeps
-	// the writers of release 5f15072 checking uniqueness. Newer writers put the index's guard key.
+	// the writers of release 0.3 checking uniqueness. Newer writers put the index's guard key.
 	Invalid bool `json:"invalid,omitempty"`
 }
 

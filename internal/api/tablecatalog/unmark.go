@@ -69,7 +69,7 @@ func (g *Guard) unmark(ctx context.Context, name string, t *table) error {
 }
 
 // unmarkInSteps stores next as the catalog of a table that no transaction can compare as a whole. It first
-// makes the indexes Invalid. From then on a writer either maintains them, as release 5f15072 does, or puts
+// makes the indexes Invalid. From then on a writer either maintains them, as release 0.3 does, or puts
 // their guard keys, so comparing those is enough. The indexes stay marked until the last step.
 func (g *Guard) unmarkInSteps(ctx context.Context, name string, t *table, next Catalog, found content) error {
 	key := catalogKey(name)

@@ -89,7 +89,7 @@ func checkReleasedOrders(t *testing.T, c *cluster) {
 	require.ElementsMatch(t, orders[20:], consumed)
 }
 
-// The directory is that of a slave that 5f15072 has promoted by copying. The topic orders got
+// The directory is that of a slave that release 0.3 has promoted by copying. The topic orders got
 // "before" from the lost master, and "after" from the promoted one.
 func TestAStoreThatTheReleasedBrokerPromotedOpens(t *testing.T) {
 	t.Parallel()

@@ -36,7 +36,7 @@ func TestASlowClockDropsNoMessageOfATopicThatWasCreatedAgain(t *testing.T) {
 	}, patience, 5*time.Millisecond)
 }
 
-// Brokers up to c73c0b5 did not store the settings of retry topics.
+// Brokers up to release 0.2 did not store the settings of retry topics.
 func TestDeletingARetryTopicOfAnOlderBrokerHidesItsMessages(t *testing.T) {
 	t.Parallel()
 	o := startOne(t)
