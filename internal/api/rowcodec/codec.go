@@ -37,6 +37,18 @@ func newCodec(t reflect.Type, f format) *Codec {
 func (c *Codec) Marshal(pointer any) ([]byte, error) {
 	p := c.plan()
 	v := reflect.ValueOf(pointer).Elem()
+	data, err := p.marshal(v)
+	if err != nil {
+		data, err = p.marshalWithNulls(v, err)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%w (or use another Codec)", err)
+	}
+	return data, nil
+}
+
+// marshal encodes v, which is addressable, and checks that it reads back equal.
+func (p *plan) marshal(v reflect.Value) ([]byte, error) {
 	data, verify, err := p.encode(v)
 	if err == nil && verify {
 		err = p.readBack(data, v)
@@ -96,7 +108,7 @@ func (p *plan) encode(v reflect.Value) (data []byte, verify bool, err error) {
 	if p.format == jsonFormat {
 		return encodeJSON(p, v)
 	}
-	return encodeMsgpack(p, v)
+	return encodeMsgpack(p, v, false)
 }
 
 func (p *plan) decode(data []byte, v reflect.Value) (unknown bool, err error) {
@@ -110,7 +122,13 @@ func (p *plan) decode(data []byte, v reflect.Value) (unknown bool, err error) {
 // readBack fails unless data decodes to a value that equals v.
 func (p *plan) readBack(data []byte, v reflect.Value) error {
 	read := p.zero()
-	if _, err := p.decode(data, read); err != nil {
+	var err error
+	if p.format == jsonFormat {
+		err = decodeCurrentJSON(p, data, read) // Earlier releases read no former encodings, so none may be written.
+	} else {
+		_, err = decodeMsgpack(p, data, read)
+	}
+	if err != nil {
 		return fmt.Errorf("%w; the value could not be read back: %s", err, p.format.remedy())
 	}
 	return compare(p, v, read)

@@ -74,8 +74,8 @@ func TestEquivalentValuesAreAccepted(t *testing.T) {
 	message := &dto.Metric{Gauge: &dto.Gauge{}}
 	message.ProtoReflect()
 	for _, value := range []any{
-		locked, message, boxed(Decimal{}), boxed(net.IP{192, 0, 2, 1}), boxed(big.NewFloat(0.1)), Stamp{time.Now()},
-		boxed[any](map[string]int{"a": 1 << 40}), []any{1, uint8(2), float32(0.1), nil, time.Second, json.Number("1")},
+		locked, message, boxed(Decimal{}), boxed(net.IP{192, 0, 2, 1}), boxed(big.NewFloat(0.5)), Stamp{time.Now()},
+		boxed[any](map[string]int{"a": 1 << 40}), []any{1, uint8(200), float32(0.1), nil, -time.Hour, json.Number("1")},
 		boxed(json.RawMessage(nil)), Sparse{B: []int{}}, boxed("\ufffd \\ufffd"),
 	} {
 		for _, f := range formats {
@@ -130,22 +130,30 @@ func TestLossyValuesAreRefused(t *testing.T) {
 	var loop any
 	loop = &loop
 	both := []any{
-		boxed(Secret{1}), boxed(struct{ Secret }{Secret{1}}), boxed[fmt.Stringer](Level(1)), boxed[any](Base{1}),
-		boxed[any](map[int]int{1: 2}), boxed(Shadowed{Base{1}, 2}), boxed(Redacted("a")), boxed(Forgetful{1}),
+		boxed(Secret{1}), boxed(struct{ Secret }{Secret{1}}), boxed[fmt.Stringer](Level(1)), boxed[any](Secret{1}),
+		boxed(big.NewFloat(0.1)), boxed(Shadowed{Base{1}, 2}), boxed(Redacted("a")), boxed(Forgetful{1}),
 		boxed(cycle), boxed(loop), boxed(make(chan int)), boxed(1i), boxed(new(*int)),
+		boxed[any](Shadowed{Base{1}, 2}), boxed[any](boxed(Secret{1})), boxed[any](errors.New("failed")),
+		boxed[any](struct{ Secret }{Secret{1}}),
 	}
 	for f, values := range map[format][]any{
-		msgpackFormat: {boxed(uintptr(1)), boxed(map[any]int{int8(1): 1, 1: 2}), boxed(msgpack.RawMessage{})},
+		msgpackFormat: {
+			boxed(uintptr(1)), boxed(map[any]int{int8(1): 1, 1: 2}), boxed(msgpack.RawMessage{}),
+			boxed[any](map[int]int{1: 2}),
+		},
 		jsonFormat: {
 			boxed("\xff"), boxed(map[string]int{"\xff": 1}), boxed(math.NaN()), boxed[any](int64(1<<53 + 1)),
 			boxed(Payment{noon, 1}), boxed(Date(noon)), boxed(noon.In(time.FixedZone("", 3601))),
 			boxed(url.URL{User: url.User("a")}), boxed(errors.New("failed")), boxed(struct{ *base }{&base{1}}),
+			boxed[any](boxed(int64(1<<53 + 1))), boxed[any](json.RawMessage("[9007199254740993]")),
+			boxed[any](*big.NewInt(1)), boxed[any](Payment{noon, 1}), boxed[any](boxed("\xff")),
 		},
 	} {
 		for _, value := range append(values, both...) {
 			_, err := marshal(f, value)
 			require.ErrorContains(t, err, "field V", "%s %T", f, value)
 			require.ErrorContains(t, err, "; ", "a remedy")
+			require.ErrorContains(t, err, "Codec")
 			t.Log(err)
 		}
 	}

@@ -5,17 +5,19 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"math/big"
 	"reflect"
 	"slices"
-	"strconv"
 	"unicode/utf8"
 )
 
 // compare fails unless read equals written, as the package comment defines it. Both are addressable.
 func compare(p *plan, written, read reflect.Value) error {
-	var equal bool
+	equal, decided := p.askEqual(written, read)
 	switch kind := written.Kind(); {
+	case decided && !equal:
+		return fmt.Errorf("this %v would read back as a value that its Equal or Cmp method finds different; "+
+			"use a type whose marshaling methods store all of it", p.typ)
+	case decided:
 	case p.selfCoded || p.opaque && p.privateKey == jsonKey:
 		return compareSelfCoded(p, written, read)
 	case p.typ == timeType || p.opaque && isTime(p.typ):
@@ -50,6 +52,20 @@ func compare(p *plan, written, read reflect.Value) error {
 		return differs(p, written)
 	}
 	return nil
+}
+
+// askEqual compares by the type's own Equal or Cmp method. It leaves types that are stored field by field
+// undecided, because their method may look only at an ID, or at fields that are excluded.
+func (p *plan) askEqual(written, read reflect.Value) (equal, decided bool) {
+	if p.equal == nil || (p.form != formCustom && !p.opaque) {
+		return false, false
+	}
+	defer func() { _ = recover() }() // The method may panic on an unset value, which decides nothing.
+	// Some methods normalize their receiver, so it must not be the caller's value.
+	if reflect.DeepEqual(written.Addr().Interface(), read.Addr().Interface()) || p.equal(read, written) {
+		return true, true
+	}
+	return false, p.equal(read, copyOf(read)) // A NaN or an SQL null differs even from itself.
 }
 
 func isNaN(v reflect.Value) bool { return v.CanFloat() && math.IsNaN(v.Float()) }
@@ -208,84 +224,4 @@ func mayHoldMap(t reflect.Type, seen map[reflect.Type]bool) bool {
 		}
 	}
 	return false
-}
-
-// compareDynamic compares the contents of interfaces, whose types are not stored.
-func compareDynamic(f format, written, read reflect.Value) error {
-	written = unwrap(written)
-	read = unwrap(read)
-	if !written.IsValid() || !read.IsValid() {
-		if !read.IsValid() && (!written.IsValid() || nilable(written.Type()) && written.IsNil()) {
-			return nil
-		}
-		return fmt.Errorf("the interface would not read back as written; %s", f.remedy())
-	}
-	p := planFor(written.Type(), f)
-	switch {
-	case written.Type() == read.Type():
-		return compare(p, copyOf(written), copyOf(read))
-	case p.form == formList && read.Kind() == reflect.Slice && written.Len() == read.Len():
-		for i := range written.Len() {
-			if err := compareDynamic(f, written.Index(i), read.Index(i)); err != nil {
-				return inElement(i, err)
-			}
-		}
-		return nil
-	case p.form == formMap && read.Type() == reflect.TypeFor[map[string]any]() && written.Len() == read.Len():
-		for key, elem := range written.Seq2() {
-			name := unwrap(key)
-			if name.Kind() != reflect.String {
-				return errors.New("a map in an interface reads back with string keys; use a concrete type")
-			}
-			if err := compareDynamic(f, elem, read.MapIndex(reflect.ValueOf(name.String()))); err != nil {
-				return inElement(key, err)
-			}
-		}
-		return nil
-	case sameScalar(p, written, read):
-		return nil
-	}
-	return fmt.Errorf("this %v in an interface would read back as a different %v; use a concrete type",
-		p.typ, read.Type())
-}
-
-// unwrap follows interfaces and pointers. The result is invalid if one is nil.
-func unwrap(v reflect.Value) reflect.Value {
-	for v.Kind() == reflect.Interface || v.Kind() == reflect.Pointer {
-		v = v.Elem()
-	}
-	return v
-}
-
-// sameScalar reports whether values of different types have the same content.
-func sameScalar(p *plan, written, read reflect.Value) bool {
-	switch kind := written.Kind(); {
-	case p.form == formBytes:
-		content, ok := read.Interface().([]byte)
-		return ok && bytes.Equal(copyOf(written).Bytes(), content)
-	case kind == read.Kind() && (kind == reflect.String || kind == reflect.Bool):
-		return written.Convert(read.Type()).Equal(read)
-	case isNaN(written) || isNaN(read):
-		return isNaN(written) && isNaN(read)
-	case kind == reflect.Float32 && read.CanFloat():
-		return float32(written.Float()) == float32(read.Float())
-	case p.typ == numberType && read.CanFloat():
-		_, err := strconv.ParseFloat(written.String(), 64)
-		return err == nil && fitsFloat(written.String(), 64)
-	}
-	a := exactNumber(written)
-	b := exactNumber(read)
-	return a != nil && b != nil && a.Cmp(b) == 0
-}
-
-func exactNumber(v reflect.Value) *big.Float {
-	switch {
-	case v.CanInt():
-		return new(big.Float).SetInt64(v.Int())
-	case v.CanUint():
-		return new(big.Float).SetUint64(v.Uint())
-	case v.CanFloat():
-		return big.NewFloat(v.Float())
-	}
-	return nil
 }

@@ -193,6 +193,9 @@ func (d *decoder) custom(p *plan, v reflect.Value) (err error) {
 	}
 	d.unknown = d.unknown || p.indirect().isCustomContainer()
 	if err := d.borrow().DecodeValue(v); err != nil {
+		if d.former(p, v) {
+			return nil
+		}
 		return err
 	}
 	detachCustom(p, v)

@@ -9,9 +9,14 @@
 //   - Fields tagged "-", locks, and private fields beside exported ones are ignored.
 //   - A nil slice or map equals an empty one, and a nil embedded pointer equals a pointer to a zero value.
 //   - Times are compared as instants, and errors by their messages.
-//   - In an interface, numbers, strings, lists and maps may change their Go type, but not their content.
-//   - A type with its own pair of marshaling methods must encode the same again, and must not lose an
-//     exported field.
+//   - In an interface, a value may change its Go type, but not its content. A struct becomes a map, and a type
+//     with a marshaling method becomes what that method writes.
+//   - A type with marshaling methods or only private fields is compared by its Equal or Cmp method.
+//   - Without those, a type with its own pair of marshaling methods must encode the same again, and must not
+//     lose an exported field.
+//
+// A zero value that its own methods can't store is written as null, or left out. Data that was written before
+// its type had marshaling methods is decoded without them.
 //
 // Unmarshaling methods do their own range checks. Unknown fields are kept for them only if they write a struct
 // as a map, or the elements of a slice or map in the default way.

@@ -38,19 +38,23 @@ type encoder struct {
 	inAlias bool
 	// noIntern is set after a field with an alias, because readers disagree on how many strings it has.
 	noIntern bool
+	// inInterface is set while the content of an interface is written.
+	inInterface bool
+	// nulls makes the encoder write nil for a zero value that its own methods can't store.
+	nulls bool
 }
 
 var buffers = sync.Pool{New: func() any { return new(bytes.Buffer) }}
 
-func encodeMsgpack(p *plan, v reflect.Value) (data []byte, verify bool, err error) {
+func encodeMsgpack(p *plan, v reflect.Value, nulls bool) (data []byte, verify bool, err error) {
 	defer catchPanic(&err)
-	e := encoder{out: buffers.Get().(*bytes.Buffer), lib: msgpack.GetEncoder()}
+	e := encoder{out: buffers.Get().(*bytes.Buffer), lib: msgpack.GetEncoder(), nulls: nulls}
 	defer buffers.Put(e.out)
 	defer msgpack.PutEncoder(e.lib)
 	e.out.Reset()
 	e.lib.Reset(e.out)
 	e.lib.UseCompactInts(true)
-	if p.form == formCustom && v.Kind() != reflect.Pointer {
+	if p.form == formCustom && v.Kind() != reflect.Pointer && !nulls {
 		err = e.custom(v.Addr())
 	} else {
 		err = e.value(p, v)
@@ -62,10 +66,8 @@ func (e *encoder) value(p *plan, v reflect.Value) error {
 	switch p.form {
 	case formBool:
 		return e.lib.EncodeBool(v.Bool())
-	case formInt:
-		return e.lib.EncodeInt(v.Int())
-	case formUint:
-		return e.lib.EncodeUint(v.Uint())
+	case formInt, formUint:
+		return e.integer(v)
 	case formFloat:
 		if v.Kind() == reflect.Float32 {
 			return e.lib.EncodeFloat32(float32(v.Float()))
@@ -78,6 +80,9 @@ func (e *encoder) value(p *plan, v reflect.Value) error {
 	case formTime:
 		return e.lib.EncodeTime(*timeIn(v))
 	case formCustom:
+		if e.nulls && !e.inInterface && p.needsNull(v) {
+			return e.lib.EncodeNil()
+		}
 		return e.custom(v)
 	}
 	if nilable(p.typ) && v.IsNil() {
@@ -98,6 +103,20 @@ func (e *encoder) value(p *plan, v reflect.Value) error {
 	}
 	e.depth--
 	return err
+}
+
+func (e *encoder) integer(v reflect.Value) error {
+	switch {
+	case e.inInterface && v.Kind() != reflect.Int8:
+		// The stored width selects the Go type that is read back. The shortest form of an int8 already does,
+		// and keeps the bytes of a small int the same when it is read and written again.
+		e.lib.UseCompactInts(false)
+		defer e.lib.UseCompactInts(true)
+		return e.lib.EncodeValue(v)
+	case v.CanInt():
+		return e.lib.EncodeInt(v.Int())
+	}
+	return e.lib.EncodeUint(v.Uint())
 }
 
 func (e *encoder) container(p *plan, v reflect.Value) (err error) {
@@ -155,6 +174,9 @@ func (e *encoder) dynamic(p *plan, v reflect.Value) error {
 	if p.typ == errorType {
 		return e.custom(v)
 	}
+	outer := e.inInterface
+	e.inInterface = true
+	defer func() { e.inInterface = outer }()
 	held := planFor(v.Elem().Type(), msgpackFormat)
 	if v.NumMethod() == 0 && (held.exact() || held.form == formFloat) {
 		return e.value(held, v.Elem()) // Scalars need no address.

@@ -14,6 +14,8 @@ type field struct {
 	// behindPointer is set if index leads through an embedded pointer.
 	behindPointer     bool
 	omitEmpty, intern bool
+	// quoted is set if the JSON option "string" applies.
+	quoted bool
 }
 
 // of returns the field of the addressable struct v. It is invalid if an embedded pointer is nil.

@@ -15,6 +15,8 @@ const (
 	maxJSONDepth = 10_000
 	// maxBlameDepth limits the search for the field that caused an error.
 	maxBlameDepth = 8
+	// maxPartDepth limits how deep a value that encoding/json fails on is encoded or decoded part by part.
+	maxPartDepth = 100
 )
 
 func callJSONMarshal(v reflect.Value) (_ []byte, err error) {
@@ -73,6 +75,15 @@ func blameValue(p *plan, v reflect.Value, depth int) error {
 }
 
 func decodeJSON(p *plan, data []byte, v reflect.Value) error {
+	err := decodeCurrentJSON(p, data, v)
+	if err != nil && json.Valid(data) && decodeFormerJSON(p, jsonFormat.parse(data), v, maxPartDepth) {
+		return nil
+	}
+	return err
+}
+
+// decodeCurrentJSON decodes what encoding/json accepts for the type as it is now.
+func decodeCurrentJSON(p *plan, data []byte, v reflect.Value) error {
 	if err := callJSONUnmarshal(data, v); err != nil {
 		if !json.Valid(data) {
 			return err

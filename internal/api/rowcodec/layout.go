@@ -184,6 +184,8 @@ func (b *planner) jsonCandidates(l *layout, t reflect.Type, outer []reflect.Type
 			name = ""
 		}
 		f := &field{plan: b.plan(sf.Type), goName: sf.Name, name: cmp.Or(name, sf.Name), index: sf.Index}
+		f.omitEmpty = strings.Contains(options, "omitempty") || strings.Contains(options, "omitzero")
+		f.quoted = slices.Contains(strings.Split(options, ","), "string") && scalarTypes[base.Kind()] != nil
 		asksIsZero := strings.Contains(options, "omitzero") && sf.Type != timeType &&
 			reflect.PointerTo(base).Implements(reflect.TypeFor[zeroer]())
 		unexportedPointer := !sf.IsExported() && base != sf.Type

@@ -60,6 +60,8 @@ type plan struct {
 	selfCoded bool
 	// hasIsZero is set if the type has an IsZero method.
 	hasIsZero bool
+	// equal calls the type's Equal or Cmp method, if it has one.
+	equal func(a, b reflect.Value) bool
 
 	// members are the direct fields of a struct that must read back equal, and private the unexported ones.
 	members, private []*field
@@ -123,7 +125,7 @@ func (b *planner) plan(t reflect.Type) *plan {
 	if p := b.plans[t]; p != nil {
 		return p
 	}
-	p := &plan{typ: t, format: b.format, hasIsZero: t.Implements(reflect.TypeFor[zeroer]())}
+	p := &plan{typ: t, format: b.format, hasIsZero: t.Implements(reflect.TypeFor[zeroer]()), equal: equalityOf(t)}
 	b.plans[t] = p
 	b.classify(p)
 	switch t.Kind() {
@@ -175,11 +177,17 @@ func (b *planner) classify(p *plan) {
 		} else {
 			p.form = formCustom
 		}
-	case isMsgpack && isTime(t):
-		p.privateKey = timeKey
-	case isMsgpack && p.form == formStruct && hasPrivateField(t) && marshalJSON.declaredBy(t) && unmarshalJSON.in(t):
-		p.privateKey = jsonKey
+	default:
+		p.privateKey = b.format.privateKey(t)
 	}
+}
+
+// withoutMethods returns the plan that the type would have without its marshaling methods.
+func (p *plan) withoutMethods() *plan {
+	plain := *p
+	plain.form = (&planner{format: p.format}).formOfKind(p.typ)
+	plain.privateKey = p.format.privateKey(p.typ)
+	return &plain
 }
 
 func (b *planner) formOfKind(t reflect.Type) form {

@@ -14,6 +14,19 @@ const (
 	jsonKey = "$json" // for a type with JSON methods
 )
 
+// privateKey returns the key for a type without marshaling methods, or "" if no private content is stored.
+func (f format) privateKey(t reflect.Type) string {
+	switch {
+	case f != msgpackFormat || t.Kind() != reflect.Struct:
+		return ""
+	case isTime(t):
+		return timeKey
+	case hasPrivateField(t) && marshalJSON.declaredBy(t) && unmarshalJSON.in(t):
+		return jsonKey
+	}
+	return ""
+}
+
 func (p *plan) hasPrivateContent(v reflect.Value) bool {
 	return slices.ContainsFunc(p.private, func(f *field) bool { return !f.of(v).IsZero() })
 }

@@ -31,7 +31,7 @@ var leaves = []any{
 	math.Pi, 1e20 / 3, "text", "\xff", []byte{1}, [2]byte{1, 2}, noon, Date(noon), Money{1}, Price{"EUR", 1},
 	Payment{noon, 1}, Payment{Cents: 1}, Stamp{noon}, Secret{1}, Shadowed{Base{1}, 2}, Tuple{A: 1}, Sparse{A: 1},
 	UUID{1}, Redacted("a"), Forgetful{1}, Registered{1}, Level(1), Extension{1}, Mapped{1}, Event[int]{noon, 1},
-	boxed[any]("a"), boxed[any](Base{1}), optional[any]{false}, boxed[fmt.Stringer](Level(1)),
+	boxed[any]("a"), boxed[any](Secret{1}), optional[any]{false}, boxed[fmt.Stringer](Level(1)),
 	struct{ *base }{&base{1}}, big.NewInt(5), big.NewRat(1, 3), &Decimal{big.NewInt(15), -1},
 	sql.NullInt64{Int64: 1, Valid: true}, netip.MustParseAddr("192.0.2.1"), &dto.LabelPair{Name: new("a")},
 	url.URL{Scheme: "https", Host: "example.com", User: url.User("a")},
@@ -179,6 +179,10 @@ func checkDamagedRow(t *testing.T, r *rand.Rand, f format, value any, data []byt
 	stored := bytes.Clone(data)
 	stored[r.IntN(len(stored))] ^= 1 << r.IntN(8)
 	merged, err := newCodec(reflect.TypeOf(value), f).KeepUnknown(stored, data)
+	if err != nil && f == jsonFormat {
+		require.ErrorContains(t, err, "differ only in case") // For example, "b" became "f" beside "F".
+		return
+	}
 	if err != nil {
 		require.ErrorIs(t, err, errInterned)
 		return

@@ -162,6 +162,42 @@ func detachCustom(p *plan, v reflect.Value) bool {
 	return move(undecided, func(at time.Time) *time.Location { return fixedZone(at.Local()) })
 }
 
+// MoveTimes moves the times in a decoded value, at pointer, to zone. It leaves zero times, and those that would
+// then be encoded differently, so that writing the value back changes neither the row nor its index entries.
+func (c *Codec) MoveTimes(pointer any, zone *time.Location) {
+	always := func(at time.Time) *time.Location {
+		if at.IsZero() {
+			return nil
+		}
+		return zone
+	}
+	ifSameOffset := func(at time.Time) *time.Location {
+		_, stored := at.Zone()
+		if _, offset := at.In(zone).Zone(); offset != stored {
+			return nil
+		}
+		return always(at)
+	}
+	w := zoneWalk{zone: always, custom: func(p *plan, v reflect.Value) bool {
+		return moveCustom(p, v, always) || moveCustom(p, v, ifSameOffset)
+	}}
+	if c.format == jsonFormat {
+		w.zone = ifSameOffset
+	}
+	w.walk(c.plan(), reflect.ValueOf(pointer).Elem())
+}
+
+// moveCustom moves the times in v if its methods then write the same, and reports whether it did.
+func moveCustom(p *plan, v reflect.Value, zone func(time.Time) *time.Location) bool {
+	before := encodingOf(p, v)
+	trial := p.zero()
+	if _, err := p.decode(before, trial); err != nil {
+		return false
+	}
+	move := func(v reflect.Value) bool { return (&zoneWalk{zone: zone}).walk(p, v) }
+	return move(trial) && sameEncoding(p.typ, before, encodingOf(p, trial)) && move(v)
+}
+
 // hasOddOffset reports whether a time in v has seconds in its offset, which RFC 3339 drops.
 func hasOddOffset(p *plan, v reflect.Value) (found bool) {
 	w := zoneWalk{
