@@ -2,9 +2,11 @@ package table
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"reflect"
 	"strings"
+	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/rowcodec"
 )
@@ -68,6 +70,20 @@ func newRowCodec(codec Codec, t reflect.Type) (rowCodec, string, error) {
 	return customCodec{codec}, "custom:" + nameOf(codec), nil
 }
 
+// newLocalizer returns the function for core.localize.
+func newLocalizer(codec rowCodec, zone *time.Location) (func(any) any, error) {
+	builtin, ok := codec.(*rowcodec.Codec)
+	if zone != nil && !ok {
+		return nil, errors.New("expected no Location with a custom Codec; set the zone in its Unmarshal method")
+	}
+	return func(value any) any {
+		if zone != nil && value != nil {
+			builtin.MoveTimes(value, zone)
+		}
+		return value
+	}, nil
+}
+
 // nameOf omits type arguments, because they usually name the row's type, which may be renamed.
 func nameOf(codec Codec) string {
 	if named, ok := codec.(interface{ CodecName() string }); ok {
@@ -87,7 +103,7 @@ func (c customCodec) Marshal(pointer any) ([]byte, error) {
 		return nil, err
 	}
 	if err := c.codec.Unmarshal(data, reflect.New(value.Type()).Interface()); err != nil {
-		return nil, fmt.Errorf("it cannot be read back: %w", err)
+		return nil, fmt.Errorf("it cannot be read back by its Codec: %w", err)
 	}
 	return data, nil
 }

@@ -22,6 +22,9 @@ type core struct {
 	newValue func() any
 	parseKey func(rowKey []byte) (any, error)
 	encoding func() encoding
+	// localize applies Options.Location to a value, which may be nil, and returns it. Index functions must not
+	// see the result, or programs in different zones would disagree on a row's entries.
+	localize func(value any) any
 
 	// parsed saves parsing the same catalog on every write.
 	parsed atomic.Pointer[parsedCatalog]

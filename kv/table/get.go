@@ -21,7 +21,7 @@ func (t *core) get(tx *txn.Tx, storeKey []byte) (any, error) {
 	if unknown {
 		noteUnknown(tx, storeKey)
 	}
-	return value, err
+	return t.localize(value), err
 }
 
 // getOn returns the value of a row in a store.
@@ -31,7 +31,7 @@ func (t *core) getOn(ctx context.Context, db model.DB, storeKey []byte) (any, er
 		return nil, &rowError{storeKey, cmp.Or(err, model.ErrNotFound)}
 	}
 	value, _, err := t.decodeValue(storeKey, item.Value)
-	return value, err
+	return t.localize(value), err
 }
 
 // getRow reads a row. One that has expired is not found.

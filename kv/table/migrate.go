@@ -91,7 +91,7 @@ func (t *core) migrateRow(tx *txn.Tx, m migration, item model.Item) error {
 	if row.err != nil {
 		return row.err
 	}
-	if err := m.change(row.key, row.value); err != nil {
+	if err := m.change(row.key, t.localize(row.value)); err != nil {
 		return &rowError{item.Key, err}
 	}
 	var stored []byte

@@ -27,6 +27,11 @@ type Options struct {
 	// Codec encodes the values. The default is MessagePack, with struct fields encoded by name, so
 	// you can add and remove fields later. The codec can't change while the table has rows.
 	Codec Codec
+	// Location is the time zone of the times in the values that the table returns and migrates. The default
+	// is UTC. A time that is stored with its offset, as in JSON, keeps that offset, and is in Location if the
+	// offsets agree. Zero times, keys and the values that index functions get don't depend on Location, so it
+	// can differ between programs. NewWith panics if it is set along with a Codec other than JSON.
+	Location *time.Location
 }
 
 // PutOptions control when a row and its index entries expire. Set at most one field. By default the
@@ -64,13 +69,15 @@ func New[K, V any](name string) *Table[K, V] { return NewWith[K, V](name, Option
 func NewWith[K, V any](name string, opts Options) *Table[K, V] {
 	keys, keyErr := newKeyCodec[K](true)
 	codec, codecName, codecErr := newRowCodec(opts.Codec, reflect.TypeFor[V]())
-	if err := errors.Join(tablecatalog.CheckTableName(name), keyErr, codecErr); err != nil {
+	localize, zoneErr := newLocalizer(codec, opts.Location)
+	if err := errors.Join(tablecatalog.CheckTableName(name), keyErr, codecErr, zoneErr); err != nil {
 		panic(fmt.Sprintf("table %q: %v", name, err))
 	}
 	return &Table[K, V]{keys: keys, core: &core{
 		name: name, rows: name + "/row/", ttls: name + "/ttl/", deadlines: name + "/due/",
 		catalogKey: []byte(name + "/catalog"),
 		codec:      codec,
+		localize:   localize,
 		newValue:   func() any { return new(V) },
 		parseKey:   func(rowKey []byte) (any, error) { return keys.decode(rowKey) },
 		encoding: sync.OnceValue(func() encoding {
@@ -213,10 +220,10 @@ func typedValue[V any](pointer any, err error) (value V, _ error) {
 	return value, err
 }
 
-func typedRow[K, V any](d decoded) (row Row[K, V], err error) {
+func typedRow[K, V any](t *core, d decoded) (row Row[K, V], err error) {
 	row.Key, _ = d.key.(K)
 	row.Revision = d.revision
-	row.Value, err = typedValue[V](d.value, d.err)
+	row.Value, err = typedValue[V](t.localize(d.value), d.err)
 	return row, err
 }
 

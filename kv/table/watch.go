@@ -116,10 +116,10 @@ func (t *Table[K, V]) decodeEvent(raw model.Event) (e Event[K, V]) {
 		row = t.core.decode(raw.Item)
 	}
 	e.Deleted = raw.Deleted
-	e.Row, e.Err = typedRow[K, V](row)
+	e.Row, e.Err = typedRow[K, V](t.core, row)
 	if raw.Previous != nil {
 		if previous, _, err := t.core.decodeValue(raw.Item.Key, raw.Previous.Value); err == nil {
-			e.Previous = previous.(*V)
+			e.Previous = t.core.localize(previous).(*V)
 		}
 	}
 	return e
@@ -132,7 +132,7 @@ func (t *Table[K, V]) Mirror(ctx context.Context, db model.DB) *mirror.Mirror[K,
 	return mirror.NewTyped(ctx, db, mirror.Options{Prefix: []byte(t.core.rows)}, mirror.Codec[K, V]{
 		EncodeKey: t.storeKey,
 		Decode: func(item model.Item) (K, V, error) {
-			row, err := typedRow[K, V](t.core.decode(item))
+			row, err := typedRow[K, V](t.core, t.core.decode(item))
 			return row.Key, row.Value, err
 		},
 		Deadlines: func(ctx context.Context, rows []model.Item) ([]time.Time, error) {

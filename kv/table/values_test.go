@@ -1,0 +1,73 @@
+package table_test
+
+import (
+	"context"
+	"log/slog"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/ledgerkv/ledgerkv/kv"
+	"github.com/ledgerkv/ledgerkv/kv/table"
+)
+
+func TestLocationAppliesToValuesButNotToIndexes(t *testing.T) {
+	onStore(t, func(t *testing.T, ctx context.Context, store *kv.Store) {
+		east := time.FixedZone("east", 9*3600)
+		midnight := time.Date(2026, 3, 2, 0, 0, 0, 0, east)
+		check := func(at time.Time, err error) {
+			t.Helper()
+			require.NoError(t, err)
+			require.Equal(t, midnight, at)
+		}
+		days := table.NewWith[int, time.Time]("days", table.Options{Location: east})
+		written := table.Index(days, "written", time.Time.Day)
+		require.NoError(t, days.On(store).Put(ctx, 1, midnight))
+		built := table.Index(days, "built", time.Time.Day)
+		var migrated time.Time
+		days.Migrate("look", func(_ int, at *time.Time) error {
+			migrated = *at
+			return nil
+		})
+		require.NoError(t, table.Prepare(ctx, store, days))
+		check(migrated, nil)
+		check(days.On(store).Get(ctx, 1))
+		row, err := written.Where(midnight.UTC().Day()).First(ctx, store)
+		check(row.Value, err)
+		row, err = built.Where(midnight.UTC().Day()).First(ctx, store)
+		check(row.Value, err)
+		require.NoError(t, kv.Update(ctx, store, func(tx *kv.Tx) error {
+			check(days.Get(tx, 1))
+			days.Put(tx, 1, midnight)
+			return nil
+		}))
+		for batch, err := range days.Watch(ctx, store, table.WatchOptions{Revision: row.Revision + 1, Previous: true}) {
+			require.NoError(t, err)
+			if len(batch.Events) > 0 {
+				check(batch.Events[0].Value, nil)
+				check(*batch.Events[0].Previous, nil)
+				break
+			}
+		}
+		at, err := table.New[int, time.Time]("days").On(store).Get(ctx, 1)
+		require.NoError(t, err)
+		require.Equal(t, midnight.UTC(), at)
+	})
+	require.Panics(t, func() { table.NewWith[int, int]("t", table.Options{Codec: constant{}, Location: time.UTC}) })
+}
+
+func TestAValueTypeCanGainMarshalingMethods(t *testing.T) {
+	for _, codec := range []table.Codec{nil, table.JSON{}} {
+		onStore(t, func(t *testing.T, ctx context.Context, store *kv.Store) {
+			opts := table.Options{Codec: codec}
+			require.NoError(t, table.NewWith[int, int]("levels", opts).On(store).Put(ctx, 1, int(slog.LevelWarn)))
+			levels := table.NewWith[int, slog.Level]("levels", opts)
+			require.NoError(t, table.Prepare(ctx, store, levels))
+			level, err := levels.On(store).Get(ctx, 1)
+			require.NoError(t, err)
+			require.Equal(t, slog.LevelWarn, level)
+			require.NoError(t, levels.On(store).Put(ctx, 2, level))
+		})
+	}
+}
