@@ -1,9 +1,10 @@
 package pebble
 
 import (
-	"crypto/rand"
+	"encoding/binary"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -136,9 +137,14 @@ func fillFile(fs vfs.FS, name string, size int) error {
 	if err != nil {
 		return err
 	}
+	// No two blocks or files may be equal, because a file system may deduplicate them. The data is
+	// no secret, and crypto/rand would take longer than the writes.
+	random := rand.NewPCG(rand.Uint64(), rand.Uint64())
 	block := make([]byte, 256<<10)
 	for n := 0; n < size && err == nil; n += len(block) {
-		rand.Read(block)
+		for i := 0; i < len(block); i += 8 {
+			binary.LittleEndian.PutUint64(block[i:], random.Uint64())
+		}
 		_, err = f.Write(block)
 	}
 	if err == nil {
