@@ -305,6 +305,21 @@ func TestTheOnlyVoterWithACheckpointKeepsItsDamagedEngine(t *testing.T) {
 	})
 }
 
+// A learner can't lead, so it can't repair the only voter.
+func TestTheOnlyVoterMakesNoCheckpointsDespiteALearner(t *testing.T) {
+	withCheckpoints(t, nil, func(t *testing.T, c *checkpointCluster) {
+		require.NoError(t, c.change(
+			kv.MemberChange{Kind: kv.RemoveMember, ID: "n3"}, kv.MemberChange{Kind: kv.DemoteMember, ID: "n2"}))
+		c.stop(2)
+		c.fill(30)
+		require.NotContains(t, c.kinds(0), ".ckpt")
+		c.stop(0)
+		c.damageTables(0)
+		c.start(0)
+		c.requireData(0)
+	})
+}
+
 func TestTheLastReplicaDoesNotRelyOnACheckpoint(t *testing.T) {
 	withCheckpoints(t, nil, func(t *testing.T, c *checkpointCluster) {
 		c.stop(2)
