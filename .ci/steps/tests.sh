@@ -51,7 +51,8 @@ step_library() {
 	export GOWORK=off
 	go build ./...
 	go_test -short -skip '^TestEveryOrder$' \
-		./client/... ./kv/... ./statemachine/... ./internal/store/kvmachine ./internal/base/text/... ./internal/api/backup/...
+		./client/... ./kv/... ./statemachine/... ./internal/store/kvmachine ./internal/base/text/... ./internal/api/backup/... \
+		./internal/integration
 }
 
 # Both forms omit code with one goroutine (the core, the simulator, parsers), the benchmark, and the

@@ -1,4 +1,4 @@
-package coord
+package coord_test
 
 import (
 	"errors"
@@ -9,14 +9,13 @@ import (
 
 // A refusal of the second attempt does not show that the first one did nothing.
 func TestRepeatRemembersAnUncertainAttempt(t *testing.T) {
-	busy := errors.New("busy; nothing was done")
-	outcomes := []error{errUncertain, busy}
-	err := retryUncertain(t.Context(), func() error {
-		next := outcomes[0]
-		outcomes = outcomes[1:]
-		return next
+	withStore(t, func(t *testing.T, f *fixture) {
+		busy := errors.New("busy; nothing was done")
+		s, p := f.session()
+		p.on("KeepAlive", refuse(errUncertain), refuse(busy), pass)
+		err := s.KeepAlive(f.ctx, s.ID())
+		require.ErrorIs(t, err, errUncertain)
+		require.ErrorIs(t, err, busy)
+		require.NotContains(t, err.Error(), "nothing was done")
 	})
-	require.ErrorIs(t, err, errUncertain)
-	require.ErrorIs(t, err, busy)
-	require.NotContains(t, err.Error(), "nothing was done")
 }

@@ -23,6 +23,22 @@ func imports(pkg string, paths ...string) string {
 }
 
 var bites = []bite{
+	{"Recompiled", "dependents of a package with in-package tests", map[string]string{
+		"kv/a.go":               imports("kv", "mixed", "external", "kv/archive"),
+		"kv/server/a.go":        imports("server", "kv"),
+		"kv/server/in_test.go":  imports("server"),
+		"kv/server/x_test.go":   imports("server_test", "kv/server", "kv/kvtest"),
+		"kv/kvtest/a.go":        imports("kvtest", "kv/server"),
+		"kv/archive/in_test.go": imports("archive"),
+		"kv/archive/x_test.go":  imports("archive_test", "kv", "kv/server"),
+		"external/a.go":         imports("external"),
+		"external/x_test.go":    imports("external_test", "kv/kvtest"),
+		"mixed/in_test.go":      imports("mixed"),
+		"mixed/x_test.go":       imports("mixed_test", "mixed", "external", "kv/kvtest"),
+	}, []string{
+		"kv/archive/x_test.go:3: makes Go compile kv/server again",
+		"mixed/x_test.go:4: makes Go compile kv/server, kv again, because mixed/in_test.go",
+	}},
 	{"Exposed", "internal types in the API", map[string]string{
 		"kv/a.go": `package kv
 import "m.org/m/internal/base/fs"

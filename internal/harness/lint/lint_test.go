@@ -48,6 +48,7 @@ var rules = map[string]func(*lint.Tree) ([]lint.Finding, error){
 	"Sections":         (*lint.Tree).Sections,
 	"Snippets":         (*lint.Tree).Snippets,
 	"Linked":           func(t *lint.Tree) ([]lint.Finding, error) { return t.Linked(), nil },
+	"Recompiled":       func(t *lint.Tree) ([]lint.Finding, error) { return t.Recompiled(), nil },
 	"LongFunctions":    func(t *lint.Tree) ([]lint.Finding, error) { return t.LongFunctions(), nil },
 }
 

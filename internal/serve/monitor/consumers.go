@@ -68,6 +68,15 @@ func (m *Monitor) scanConsumers(r *replica) *call[ConsumerSummary] {
 	return r.consumers.start(func() (ConsumerSummary, error) { return m.summarize(kvmachine.Of(g)) })
 }
 
+// BeforeConsumerScan makes every later scan call f first, so that a test can stall it. It must not
+// be called during a scrape.
+func BeforeConsumerScan(m *Monitor, f func()) {
+	m.summarize = func(machine *kvmachine.Machine) (ConsumerSummary, error) {
+		f()
+		return summarizeConsumers(machine)
+	}
+}
+
 // ofConsumers returns a family with a series for each store that was scanned. The others have none,
 // because 0 would claim that all is well.
 func ofConsumers(name, help string, value func(*ConsumerSummary) uint64) family {

@@ -1,4 +1,4 @@
-package monitor_test
+package integration_test
 
 import (
 	"net/http/httptest"
@@ -22,7 +22,7 @@ func TestScrapesShareAStalledScanAndWaitOnlyASecond(t *testing.T) {
 			handler.ServeHTTP(page, httptest.NewRequest("GET", "/metrics", nil))
 			return page.Body.String()
 		}
-		host.Collector().(*monitor.Monitor).BeforeConsumerScan(func() {
+		monitor.BeforeConsumerScan(host.Collector().(*monitor.Monitor), func() {
 			scans <- struct{}{}
 			<-resume
 		})

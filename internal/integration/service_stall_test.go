@@ -1,4 +1,4 @@
-package service_test
+package integration_test
 
 import (
 	"context"
@@ -16,6 +16,14 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/access"
 )
+
+// requestOfAlice returns a request about the key k, in the store with the users.
+func requestOfAlice(op service.Op) service.Request {
+	caller := service.Caller{Who: rpc.Credentials{Name: "alice"}}
+	r := service.Request{Caller: caller, Op: op, Group: "kv", Key: []byte("k"), From: []byte("k")}
+	r.Users = true
+	return r
+}
 
 // withStuckFollower calls test with a cluster whose first node follows, and a function that makes
 // that node's state machine hang.
@@ -39,11 +47,12 @@ func TestAStalledReplicaDoesNotHonorARevokedRight(t *testing.T) {
 		s := service.New(service.Options{Lookup: func(string) service.Group { return g }, Users: g.Name,
 			LeaderWait: time.Second, Monitor: m, Logger: slog.New(slog.DiscardHandler)})
 		readLocally := func() error {
-			r := request(service.OpGet)
+			r := requestOfAlice(service.OpGet)
 			r.Level = &kv.Local
 			_, err := service.Do(ctx, s, &r, func(context.Context, service.Group) (any, error) { return nil, nil })
 			return err
 		}
+		root := access.SetUser(access.User{Name: "root", Roles: []string{access.AdminRole}})
 		_, err := leader.ChangeAccess(ctx, 0, root, access.SetUser(access.User{Name: "alice", Roles: []string{access.AdminRole}}))
 		require.NoError(t, err)
 		time.Sleep(time.Second)
@@ -87,7 +96,7 @@ func TestAWriteWhoseRightsKeepChangingEnds(t *testing.T) {
 		put := func(timeout time.Duration) (attempts int, err error) {
 			ctx, cancel := context.WithTimeout(t.Context(), timeout)
 			defer cancel()
-			r := request(service.OpPut)
+			r := requestOfAlice(service.OpPut)
 			r.Forward = true
 			_, err = service.Do(ctx, s, &r, func(context.Context, service.Group) (any, error) {
 				attempts++

@@ -1,4 +1,4 @@
-package behind_test
+package conformance_test
 
 import (
 	"context"

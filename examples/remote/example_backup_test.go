@@ -1,17 +1,14 @@
-package archive_test
+package remote_test
 
 import (
 	"context"
 	"fmt"
-	"log/slog"
+	"log"
 	"os"
-	"path/filepath"
 	"slices"
 
 	"github.com/ledgerkv/ledgerkv/client"
-	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
-	"github.com/ledgerkv/ledgerkv/kv/server"
 )
 
 // withoutScratch is a Source that leaves out scratch groups: those that were created with one replica.
@@ -31,27 +28,31 @@ func (s withoutScratch) Describe(ctx context.Context) (archive.Cluster, error) {
 }
 
 // Wrap a source to choose what is backed up.
-func ExampleSource() {
+func Example_backupSource() {
 	ctx := context.Background()
-	dir := must(os.MkdirTemp("", "archive"))
+	c, stop := connect()
+	defer stop()
+	if _, err := c.CreateGroup(ctx, client.NewGroup{Name: "cache", Replicas: 1}); err != nil {
+		log.Fatal(err)
+	}
+	dir, err := os.MkdirTemp("", "archive")
+	if err != nil {
+		log.Fatal(err)
+	}
 	defer os.RemoveAll(dir)
-	store := must(kv.Open(kv.Options{
-		Dir:       filepath.Join(dir, "data"),
-		Frontends: []kv.Frontend{server.Frontend(server.PortOptions{Client: "127.0.0.1:0"})},
-		Logger:    slog.New(slog.DiscardHandler),
-	}))
-	defer store.Close()
-	c := must(client.Open(client.Options{Endpoints: []string{store.Host().Addr("client")}}))
-	defer c.Close()
-	must(c.CreateGroup(ctx, client.NewGroup{Name: "cache", Replicas: 1}))
 
 	source := c.Source()
 	defer source.Close()
-	backups := archive.New(archive.Dir(filepath.Join(dir, "backups")), archive.Options{})
-	for _, g := range must(backups.Backup(ctx, withoutScratch{source}, archive.BackupOptions{})).Groups {
+	backups := archive.New(archive.Dir(dir), archive.Options{})
+	result, err := backups.Backup(ctx, withoutScratch{source}, archive.BackupOptions{})
+	if err != nil {
+		log.Fatal(err)
+	}
+	for _, g := range result.Groups {
 		fmt.Println("copied", g.Name)
 	}
 	// Output:
-	// copying 1 of 2 groups
+	// copying 2 of 3 groups
 	// copied kv
+	// copied log
 }

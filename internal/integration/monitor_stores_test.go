@@ -1,4 +1,4 @@
-package monitor_test
+package integration_test
 
 import (
 	"bytes"
@@ -15,8 +15,8 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv/kvtest"
 )
 
-// value returns the sum of the series of a host's gauge or counter, or -1 if it has none.
-func value(t *testing.T, host *kv.Host, name string) (sum float64) {
+// metricValue returns the sum of the series of a host's gauge or counter, or -1 if it has none.
+func metricValue(t *testing.T, host *kv.Host, name string) (sum float64) {
 	t.Helper()
 	registry := prometheus.NewPedanticRegistry()
 	require.NoError(t, registry.Register(host.Collector()))
@@ -59,8 +59,8 @@ func TestTheKeyCountSurvivesRestartsSnapshotsAndRestores(t *testing.T) {
 					t.Helper()
 					time.Sleep(5 * time.Second)
 					for i := range c.Size() {
-						require.EqualValues(t, n, value(t, c.Host(i), "store_keys"), "node %d", i)
-						require.Greater(t, value(t, c.Host(i), "store_bytes"), float64(10*n), "node %d", i)
+						require.EqualValues(t, n, metricValue(t, c.Host(i), "store_keys"), "node %d", i)
+						require.Greater(t, metricValue(t, c.Host(i), "store_bytes"), float64(10*n), "node %d", i)
 					}
 				}
 				putKeys(t, store, "a", 5000) // more than one step of a count
@@ -68,7 +68,7 @@ func TestTheKeyCountSurvivesRestartsSnapshotsAndRestores(t *testing.T) {
 				requireKeys(c, 5000)
 
 				c.Restart(1)
-				require.EqualValues(t, -1, value(t, c.Host(1), "store_keys"), "a scrape does not count")
+				require.EqualValues(t, -1, metricValue(t, c.Host(1), "store_keys"), "a scrape does not count")
 				_, err := store.DeletePrefix(ctx, []byte("a000")) // before the count
 				require.NoError(t, err)
 				requireKeys(c, 4900)
@@ -84,7 +84,7 @@ func TestTheKeyCountSurvivesRestartsSnapshotsAndRestores(t *testing.T) {
 				}
 				c.Restart(2)
 				requireKeys(c, 4911)
-				require.Positive(t, value(t, c.Host(2), "snapshots_installed_total"))
+				require.Positive(t, metricValue(t, c.Host(2), "snapshots_installed_total"))
 
 				var backup bytes.Buffer
 				require.NoError(t, store.Backup(ctx, &backup))
@@ -109,9 +109,9 @@ func TestKeysAreNotCountedUntilMetricsAreExposed(t *testing.T) {
 		require.NoError(t, err)
 		defer store.Close()
 		time.Sleep(time.Minute)
-		require.EqualValues(t, -1, value(t, store.Host(), "store_keys"))
+		require.EqualValues(t, -1, metricValue(t, store.Host(), "store_keys"))
 		time.Sleep(5 * time.Second)
-		require.EqualValues(t, 300, value(t, store.Host(), "store_keys"))
+		require.EqualValues(t, 300, metricValue(t, store.Host(), "store_keys"))
 	})
 }
 
@@ -123,7 +123,7 @@ func TestStoreMetricsFollowLeasesWatchesAndCompaction(t *testing.T) {
 			t.Helper()
 			synctest.Wait()
 			for name, n := range want {
-				require.Equal(t, n, value(t, host, "store_"+name), name)
+				require.Equal(t, n, metricValue(t, host, "store_"+name), name)
 			}
 		}
 		ctx, stop := context.WithCancel(t.Context())
@@ -148,9 +148,9 @@ func TestStoreMetricsFollowLeasesWatchesAndCompaction(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		requireValues(map[string]float64{"keys": 2, "leases": 0, "watches": 0, "revision": 4, "compacted_revision": 2})
 
-		require.Positive(t, value(t, host, "disk_free_bytes"))
+		require.Positive(t, metricValue(t, host, "disk_free_bytes"))
 		c.FillDisk(0)
-		require.Zero(t, value(t, host, "disk_free_bytes"))
+		require.Zero(t, metricValue(t, host, "disk_free_bytes"))
 		c.FreeDisk(0)
 	})
 }

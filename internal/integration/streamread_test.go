@@ -1,4 +1,4 @@
-package streamread_test
+package integration_test
 
 import (
 	"bytes"
@@ -23,16 +23,16 @@ import (
 
 const segmentSize = 1 << 16
 
-// node is a store with small segments, which trims its log as soon as it may.
-type node struct {
+// streamNode is a store with small segments, which trims its log as soon as it may.
+type streamNode struct {
 	*testing.T
 	cluster *kvtest.Cluster
 	fs      vfs.FS
 }
 
-func withNode(t *testing.T, test func(n node)) {
+func withNode(t *testing.T, test func(n streamNode)) {
 	synctest.Test(t, func(t *testing.T) {
-		n := node{T: t}
+		n := streamNode{T: t}
 		n.cluster = kvtest.NewWith(t, 1, kvtest.Options{Configure: func(_ int, opts *kv.HostOptions) {
 			g := &opts.Groups[0]
 			g.SegmentSize, g.ImageEveryBytes, g.KeepBytes, n.fs = segmentSize, segmentSize, 1, opts.Node.FS
@@ -47,7 +47,7 @@ func body(stream string, offset uint64) []byte {
 
 // fill appends the messages [from, to) to each stream in turn. It pauses, so that they are indexed in
 // many blocks.
-func (n node) fill(from, to uint64, streams ...string) {
+func (n streamNode) fill(from, to uint64, streams ...string) {
 	for offset := from; offset < to; offset++ {
 		for _, name := range streams {
 			_, err := n.cluster.Store(0).Stream(name).Append(n.Context(), body(name, offset))
@@ -59,14 +59,14 @@ func (n node) fill(from, to uint64, streams ...string) {
 	}
 }
 
-func (n node) ledger() *ledger.Ledger { return n.cluster.Host(0).Group("kv").Ledger() }
+func (n streamNode) ledger() *ledger.Ledger { return n.cluster.Host(0).Group("kv").Ledger() }
 
-func (n node) page(log streamindex.Log, opts kv.StreamReadOptions) (kv.StreamPage, error) {
+func (n streamNode) page(log streamindex.Log, opts kv.StreamReadOptions) (kv.StreamPage, error) {
 	return streamread.Page(kvmachine.Group{Group: n.cluster.Host(0).Group("kv")}, log, nil, "a", opts)
 }
 
 func TestInterleavedStreamsAreReadAfterARestart(t *testing.T) {
-	withNode(t, func(n node) {
+	withNode(t, func(n streamNode) {
 		n.fill(0, 200, "a", "b", "c")
 		n.cluster.Crash(0)
 		n.cluster.Restart(0)
@@ -112,7 +112,7 @@ func (l *overtaken) Peek(dst []byte, pos raft.Position) bool {
 
 func TestATrimThatOvertakesAReadIsReportedWithItsCause(t *testing.T) {
 	race := func(op kv.Op, opts kv.StreamReadOptions) (page kv.StreamPage, err error) {
-		withNode(t, func(n node) {
+		withNode(t, func(n streamNode) {
 			n.fill(0, 300, "a")
 			info, infoErr := n.cluster.Store(0).Stream("a").Info(n.Context())
 			require.NoError(n, infoErr)
@@ -146,7 +146,7 @@ func (emptied) Peek([]byte, raft.Position) bool           { return false }
 func (emptied) ReadAt(raft.Position, int) ([]byte, error) { return nil, &ledger.CompactedError{} }
 
 func TestAReplicaWithoutTheLogSendsReadersElsewhere(t *testing.T) {
-	withNode(t, func(n node) {
+	withNode(t, func(n streamNode) {
 		n.fill(0, 1, "a")
 		_, err := n.page(emptied{}, kv.StreamReadOptions{})
 		require.ErrorIs(n, err, kv.ErrStateLost)
@@ -155,7 +155,7 @@ func TestAReplicaWithoutTheLogSendsReadersElsewhere(t *testing.T) {
 }
 
 func TestADamagedMessageIsReported(t *testing.T) {
-	withNode(t, func(n node) {
+	withNode(t, func(n streamNode) {
 		n.fill(0, 200, "a")
 		time.Sleep(time.Minute) // An idle log leaves memory.
 		require.True(n, n.damage("data", body("a", 5)))
@@ -166,7 +166,7 @@ func TestADamagedMessageIsReported(t *testing.T) {
 }
 
 func TestClosingAStoreEndsAWaitingRead(t *testing.T) {
-	withNode(t, func(n node) {
+	withNode(t, func(n streamNode) {
 		store, ended := n.cluster.Store(0), make(chan error)
 		go func() {
 			_, err := store.ReadStream(n.Context(), "a", kv.StreamReadOptions{Wait: time.Hour})
@@ -179,7 +179,7 @@ func TestClosingAStoreEndsAWaitingRead(t *testing.T) {
 }
 
 // damage changes the first byte of content in the segment below dir that holds it.
-func (n node) damage(dir string, content []byte) (done bool) {
+func (n streamNode) damage(dir string, content []byte) (done bool) {
 	if path.Ext(dir) == ".seg" {
 		f, err := n.fs.Open(dir)
 		require.NoError(n, err)
