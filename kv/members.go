@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
+	"github.com/ledgerkv/ledgerkv/internal/base/clock"
+	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 	"github.com/ledgerkv/ledgerkv/internal/store/clusterinfo"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/node"
@@ -157,8 +159,10 @@ var ErrJoinRefused = node.ErrJoinRefused
 // WaitJoined blocks until this node has joined its cluster. If the node joins through
 // Options.Seeds, the wait ends when the node is a voter in every group. If the node started with
 // Options.Rejoin and an empty directory, the wait ends when the node has rejoined. That wait also
-// ends if the node forms a new cluster with the other initial members. On any other node, or on a
-// node that has already joined, WaitJoined returns at once.
+// ends if the node forms a new cluster with the other initial members. Any other node counts as joined.
+//
+// WaitJoined then waits for the replicas that are catching up, as after a restore, until they can serve. It
+// does not wait for an election, so a program may call it before it opens the cluster's next node.
 //
 // An error from WaitJoined wraps ErrJoinRefused, ErrClosed or ctx's error. After an error the node
 // keeps trying to join, unless it was removed from the cluster. Call WaitJoined after Open.
@@ -167,7 +171,42 @@ func (h *Host) WaitJoined(ctx context.Context) error {
 	if n == nil {
 		return errors.New("kv: Host.WaitJoined was called before Host.Open")
 	}
-	return n.WaitJoined(ctx)
+	if err := n.WaitJoined(ctx); err != nil {
+		return err
+	}
+	for {
+		groups := h.Groups()
+		i := slices.IndexFunc(groups, h.isCatchingUp)
+		if i < 0 {
+			return nil
+		}
+		if err := clock.Sleep(ctx, catchUpPoll); err != nil {
+			return fmt.Errorf("kv: group %q is catching up (gave up waiting: %w)", groups[i].Name, err)
+		}
+		if h.closing.ctx.Err() != nil {
+			return ErrClosed
+		}
+	}
+}
+
+// catchUpPoll is how often WaitJoined looks at the replicas.
+const catchUpPoll = 20 * time.Millisecond
+
+// isCatchingUp reports whether a replica can't serve yet, but will without an operator's help.
+func (h *Host) isCatchingUp(hosted HostedGroup) bool {
+	g := hosted.Group
+	if g == nil || g.Role().Err != nil || g.Removed() {
+		return false
+	}
+	if _, stuck := g.NoSpace(); stuck || g.AppendError() != nil {
+		return false
+	}
+	if err := g.Serving(); err != nil {
+		return errors.Is(err, fault.ErrCatchingUp)
+	}
+	// Until a read has succeeded, the leader may yet send a snapshot that interrupts the service.
+	_, member := g.Self()
+	return member && g.Role().Leader != "" && !h.monitor.CaughtUp(hosted.Name)
 }
 
 // Invite contacts the nodes that the given changes would add, and learns the UUIDs of their data

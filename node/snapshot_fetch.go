@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math"
 
+	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
 	"github.com/ledgerkv/ledgerkv/raft"
 	"github.com/ledgerkv/ledgerkv/snapshot"
@@ -36,7 +37,7 @@ func (e fetchingError) Error() string {
 }
 
 // Unwrap makes it an ErrStateLost, and an ErrBehind because it is temporary.
-func (e fetchingError) Unwrap() []error { return []error{ErrStateLost, ErrBehind} }
+func (e fetchingError) Unwrap() []error { return []error{ErrStateLost, ErrBehind, fault.ErrCatchingUp} }
 
 // logStart returns the entry after which the log of a peer has to begin, if the peer is sent a
 // snapshot that ends at the given entry. Any goroutine.

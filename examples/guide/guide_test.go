@@ -186,7 +186,7 @@ func Example_join() {
 		log.Fatal(err)
 	}
 	defer store.Close()
-	err = store.Host().WaitJoined(ctx) // returns once this node votes
+	err = store.Host().WaitJoined(ctx) // returns once this node votes and has caught up
 	fmt.Println(err)
 }
 

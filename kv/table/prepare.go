@@ -4,7 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/base/clock"
+	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/kv/txn"
 )
@@ -27,6 +30,7 @@ type PrepareOptions struct {
 // Prepare runs the tables' pending migrations, and then builds their indexes. Call it when your program
 // starts. All replicas may call it at the same time, while others read and write. It blocks until the
 // work is done, which takes a few reads if nothing is pending. A later call resumes interrupted work.
+// If the replica is catching up, as after a restore, Prepare waits for it until ctx is done.
 //
 // A row that can't be migrated or indexed causes an error that names it, such as a *DuplicateError.
 // Prepare then continues with the next index, or after a migration with the next table. Replace or delete
@@ -41,9 +45,24 @@ func Prepare(ctx context.Context, db model.DB, tables ...Any) error {
 func PrepareWith(ctx context.Context, db model.DB, opts PrepareOptions, tables ...Any) error {
 	var errs []error
 	for _, t := range tables {
-		errs = append(errs, t.untyped().prepare(ctx, db, opts))
+		errs = append(errs, t.untyped().prepareWhenServing(ctx, db, opts))
 	}
 	return errors.Join(errs...)
+}
+
+// catchUpPause is the time between attempts on a replica that is catching up.
+const catchUpPause = 50 * time.Millisecond
+
+func (t *core) prepareWhenServing(ctx context.Context, db model.DB, opts PrepareOptions) error {
+	for {
+		err := t.prepare(ctx, db, opts) // Each step records its progress, so none is applied twice.
+		if !errors.Is(err, fault.ErrCatchingUp) {
+			return err
+		}
+		if ended := clock.Sleep(ctx, catchUpPause); ended != nil {
+			return fmt.Errorf("%w (gave up waiting: %w)", err, ended)
+		}
+	}
 }
 
 func (t *core) prepare(ctx context.Context, db model.DB, opts PrepareOptions) error {
