@@ -1,13 +1,16 @@
 package kv_test
 
 import (
+	"cmp"
 	"testing"
+	"testing/synctest"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/disk"
 	"github.com/ledgerkv/ledgerkv/internal/base/fs"
 	"github.com/ledgerkv/ledgerkv/kv"
+	"github.com/ledgerkv/ledgerkv/kv/kvtest"
 	"github.com/ledgerkv/ledgerkv/ledger"
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/raft"
@@ -16,9 +19,11 @@ import (
 // noDirSync is checked as /proc is, which can't sync directories.
 type noDirSync struct{ fs.FS }
 
-func (noDirSync) CheckDirSync(string) error { return fs.RequireDirSync(fs.OS, "/proc") }
+func (noDirSync) MissingDirSync(string) error {
+	return cmp.Or(fs.OS.SyncDir("/proc"), fs.MissingDirSync(fs.OS, "/proc"))
+}
 
-func TestNewDataNeedsDirectorySync(t *testing.T) {
+func TestNewDataNeedsNoDirectorySync(t *testing.T) {
 	t.Parallel()
 	for name, create := range map[string]func(fs.FS) error{
 		"node": func(fsys fs.FS) error {
@@ -40,11 +45,7 @@ func TestNewDataNeedsDirectorySync(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			files := disk.New(1)
-			for range 2 {
-				require.ErrorContains(t, create(noDirSync{files}), "(proc) can't sync directories")
-			}
-			require.NoError(t, create(files))
+			require.NoError(t, create(noDirSync{disk.New(1)}))
 		})
 	}
 }
@@ -60,4 +61,16 @@ func TestExistingDataNeedsNoDirectorySync(t *testing.T) {
 	require.NoError(t, err)
 	s = openSurvivor(t, opts)
 	putRevision(t, s, "k")
+}
+
+func TestStatusWarnsOfAMissingDirectorySync(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := kvtest.NewWith(t, 1, kvtest.Options{Configure: func(_ int, opts *kv.HostOptions) {
+			opts.Node.FS = noDirSync{opts.Node.FS}
+		}})
+		putRevision(t, c.Store(0), "k")
+		require.Contains(t, statusWarnings(t, c), "(proc) can't sync directories")
+		require.NoError(t, c.Host(0).Healthy())
+	})
 }

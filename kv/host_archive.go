@@ -37,7 +37,8 @@ type ArchiveOptions struct {
 	Encrypt func(plain []byte) ([]byte, error)
 	KeyID   string
 	// Interval is the time from the start of one backup to the start of the next. Default 5 s; at
-	// least 100 ms. While no group changes, a backup is taken only every three minutes.
+	// least 100 ms. While no group changes, a backup is taken only every three minutes. Lease renewals
+	// don't count as changes, because a restore renews all leases.
 	Interval time.Duration
 	// SnapshotEvery is how old a group's last archived snapshot may get before a backup takes a new
 	// one. In between, backups copy the group's new log entries. For details, see
@@ -56,7 +57,8 @@ type ArchiveOptions struct {
 	// never does so if the old one has made a backup since the restore. Until either happens, backups go to a
 	// subdirectory of "interim", where the next automatic restore finds them.
 	RestoreIfEmpty bool
-	// Decrypt reverses Encrypt, for RestoreIfEmpty.
+	// Decrypt reverses Encrypt, for RestoreIfEmpty. Each node also tries it in the background when it starts,
+	// and warns in its log and status if it fails.
 	Decrypt func(stored []byte) ([]byte, error)
 }
 
@@ -157,6 +159,7 @@ func (a *archiver) start() {
 	a.host.Go("archive", func(ctx context.Context) error {
 		defer close(a.done)
 		defer a.state.Active.Store(false)
+		a.startSettingsCheck()
 		for open := a.host.closing.ctx; open.Err() == nil; {
 			a.runInRole(open)
 		}
@@ -177,6 +180,7 @@ func (a *archiver) start() {
 func (a *archiver) runInRole(ctx context.Context) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer a.state.PruneProblem.Store(nil)
+	defer a.state.DeleteProblem.Store(nil)
 	defer a.tasks.Wait()
 	defer a.discardPending()
 	defer cancel()
@@ -235,6 +239,7 @@ func (a *archiver) step(ctx context.Context) error {
 	}
 	a.state.Active.Store(len(source.assigned) > 0)
 	if len(source.assigned) == 0 {
+		a.state.DeleteProblem.Store(nil)
 		a.discardPending()
 		return nil
 	}
@@ -275,6 +280,9 @@ func (a *archiver) backup(ctx context.Context, source *archiverSource) error {
 		}
 	}
 	a.reportDamage(result)
+	if len(result.Groups) > 0 && ctx.Err() == nil {
+		a.warn(&a.state.DeleteProblem, "replaced files can't be removed from the archive", result.Undeleted)
+	}
 	if len(result.Groups) > 0 && len(result.Groups) == len(source.cluster.Groups) {
 		a.state.Last.Store(result.Time.UnixNano())
 	}
@@ -318,7 +326,7 @@ func (a *archiver) follow(ctx context.Context) error {
 		if foreign || s.Unconfirmed || s.Timeline != uint64(a.host.Node().Timeline()) {
 			continue
 		}
-		a.idle.changed = s.Changed
+		a.idle.noteChanges(s)
 		if !s.Until.IsZero() {
 			last = s.Until.UnixNano()
 		}
@@ -367,5 +375,14 @@ func (a *archiver) report(problem *atomic.Pointer[string], what string, err erro
 		}
 	case problem.Swap(nil) != nil:
 		a.log.Info("an archive task has recovered", "task", what)
+	}
+}
+
+// warn publishes a problem that fails no backup, and logs when it begins. An empty reason ends it.
+func (a *archiver) warn(problem *atomic.Pointer[string], message, reason string) {
+	if reason == "" {
+		problem.Store(nil)
+	} else if problem.Swap(new(strings.ReplaceAll(reason, "\n", "; "))) == nil {
+		a.log.Warn(message, "err", reason)
 	}
 }

@@ -3,8 +3,10 @@ package kv
 import (
 	"context"
 	"reflect"
+	"slices"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
 	"github.com/ledgerkv/ledgerkv/node"
 )
@@ -23,10 +25,45 @@ type idleState struct {
 	// backedUp is the time of this node's last backup, or zero if that has failed. cluster is what it copied.
 	backedUp time.Time
 	cluster  archive.Cluster
-	// changed is the time of the archive's newest entry, as of the last call of follow.
-	changed time.Time
+	// changed is the time of the archive's newest change, and positions has each group's revision or last
+	// index there. Both are as of the last call of follow.
+	changed   time.Time
+	positions []uint64
 	// allQuiet means that no group needed a backup at the last call of noteQuiet.
 	allQuiet bool
+}
+
+// noteChanges records the time that the backups of all groups have to reach. It goes by the revisions of stores,
+// or else two writers would keep answering each other's lease renewals with backups.
+func (s *idleState) noteChanges(series *archive.Series) {
+	var positions []uint64
+	var newest time.Time
+	for _, g := range series.Groups {
+		end := g.Ranges[len(g.Ranges)-1]
+		if g.Kind == archive.Store {
+			positions = append(positions, uint64(end.LastRevision))
+		} else {
+			positions = append(positions, uint64(end.LastIndex))
+		}
+		if end.Until.After(newest) {
+			newest = end.Until
+		}
+	}
+	if slices.Equal(positions, s.positions) {
+		return
+	}
+	s.positions = positions
+	s.changed = series.Changed
+	if s.changed.After(newest) { // A renewal during a backup must not make that backup look outdated.
+		s.changed = newest
+	}
+}
+
+// onlyRenewed reports whether a store has done nothing but keep leases alive since its last backup.
+func (h *heldLog) onlyRenewed() bool {
+	m, ok := h.group.Machine().(*kvmachine.Machine)
+	// A replica that is behind can't tell what the entries that it has yet to apply will change.
+	return ok && h.group.KeepingUp() == nil && kvmachine.LastChange(m) <= h.archived
 }
 
 // isQuiet reports whether a group needs no backup, as far as this node can see.
@@ -36,7 +73,10 @@ func (a *archiver) isQuiet(id node.GroupID) bool {
 		return false
 	}
 	h := a.holds[id]
-	return h == nil || h.group.Role().Leader != "" && h.group.Committed() <= h.archived
+	if h == nil {
+		return true
+	}
+	return h.group.Role().Leader != "" && (h.group.Committed() <= h.archived || h.onlyRenewed())
 }
 
 // noteQuiet counts the backups of quiet groups as current, so that nobody steps in or raises an alert.
@@ -75,5 +115,14 @@ func (a *archiver) isIdle(ctx context.Context, source *archiverSource) bool {
 		}
 	}
 	c, err := source.describeAssigned(ctx)
-	return err == nil && reflect.DeepEqual(c, a.idle.cluster)
+	if err != nil || len(c.Groups) != len(a.idle.cluster.Groups) {
+		return false
+	}
+	for i, g := range c.Groups {
+		// Describe has waited for the replica to apply all acknowledged writes, so this check misses none.
+		if h := a.holds[g.ID]; h != nil && h.onlyRenewed() {
+			c.Groups[i].Commit = a.idle.cluster.Groups[i].Commit
+		}
+	}
+	return reflect.DeepEqual(c, a.idle.cluster)
 }

@@ -45,7 +45,9 @@ func (h *Host) problems(level monitor.Level) error {
 // startMonitor creates the host's monitor and adds its hooks to the user's.
 func (h *Host) startMonitor() {
 	n := &h.opts.Node
-	opts := monitor.Options{ID: n.ID, Cluster: n.Cluster, Peer: h.opts.peerAddress(), TLS: n.TLS, Logger: h.log}
+	opts := monitor.Options{
+		ID: n.ID, Cluster: n.Cluster, Peer: h.opts.peerAddress(), Dir: n.Dir, FS: n.FS, TLS: n.TLS, Logger: h.log,
+	}
 	for _, g := range h.opts.Groups {
 		opts.Groups = append(opts.Groups, monitor.Group{ID: g.ID, Name: g.Name})
 	}

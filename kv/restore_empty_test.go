@@ -191,15 +191,18 @@ func TestOnlyAWhollyEmptyClusterWithAReadableArchiveRestores(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newSelfRestoring(t, 3, archive.Dir(t.TempDir()), true)
 		c.write("a")
+		lineage := c.Host(0).Node().Lineage()
 		c.Wipe(0)
 		c.Crash(1)
 		c.Crash(2)
 		c.Restart(0)
+		c.decrypted.Store(0)
 		time.Sleep(5 * time.Second)
+		require.LessOrEqual(t, c.decrypted.Load(), int64(1), "only the sample of the startup check")
 		c.Restart(1)
 		c.Restart(2)
 		c.requireWords("a.")
-		require.Zero(t, c.decrypted.Load())
+		require.Equal(t, lineage, c.Host(0).Node().Lineage())
 
 		c.keyLost.Store(true)
 		c.loseAllDisks()
@@ -433,5 +436,6 @@ func TestEveryNodeNamesTheSettingThatHoldsUpARestore(t *testing.T) {
 		for i := range c.Size() {
 			require.ErrorContains(t, c.Host(i).WaitJoined(restoring.within(5*time.Second)), "without join, replace")
 		}
+		require.Contains(t, statusWarnings(t, c), "this one is set to join or replace")
 	})
 }

@@ -20,8 +20,7 @@ const firstEpoch = 1
 //
 // Create returns ErrExists if o.Dir already holds a group file. It returns a *CorruptionError if
 // the group file is missing, but other files show that the ledger has been in use. Creating a new
-// group file there would lose the replica's Raft vote. Create also fails on a file system that can't
-// sync directories.
+// group file there would lose the replica's Raft vote.
 func Create(o Options, boot raft.Configuration) error {
 	if o.SegmentSize == 0 {
 		o.SegmentSize = DefaultSegmentSize
@@ -48,9 +47,6 @@ func Create(o Options, boot raft.Configuration) error {
 	if err := checkUnused(o.FS, names); err != nil {
 		return err
 	}
-	if err := fs.RequireDirSync(o.FS, o.Dir); err != nil {
-		return fmt.Errorf("ledger: create: %w", err)
-	}
 	for _, leftover := range []string{names.ledger(firstEpoch), names.base(firstEpoch)} {
 		if err := o.FS.RemoveAll(leftover); err != nil {
 			return fmt.Errorf("ledger: create: %w", err)
@@ -64,6 +60,9 @@ func Create(o Options, boot raft.Configuration) error {
 		ledgerEpoch: firstEpoch, baseEpoch: firstEpoch, engineEpoch: firstEpoch}
 	if err := fs.WriteFileAtomic(o.FS, o.Dir, names.group(), newGroupFile(&g)); err != nil {
 		return fmt.Errorf("ledger: create: %w", err)
+	}
+	if o.FS == fs.OS && o.Logger != nil {
+		fs.WarnIfNoDirSync(o.Logger, o.Dir)
 	}
 	return nil
 }

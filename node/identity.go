@@ -171,9 +171,6 @@ func loadIdentity(
 		case !errors.Is(err, fs.ErrNotExist):
 			return nil, fmt.Errorf("node: looking for groups in %s: %w; nothing was changed", dir, err)
 		}
-		if err := fs.RequireDirSync(fsys, dir); err != nil {
-			return nil, fmt.Errorf("node: creating %s: %w", dir, err)
-		}
 		id := &Identity{Cluster: cluster, Node: self, Directory: newUUID(), Joined: join}
 		return id, id.save(fsys, dir)
 	}

@@ -60,6 +60,8 @@ type Result struct {
 	// Damage names a missing or damaged file for each group that had one. Those of these groups that are in
 	// Groups can be restored to their latest state again, but perhaps not to earlier times.
 	Damage []string `json:"damage,omitempty"`
+	// Undeleted is empty unless the storage failed to delete a replaced manifest. The backup is still complete.
+	Undeleted string `json:"undeleted,omitempty"`
 }
 
 // GroupResult describes the backup of one group.
@@ -275,6 +277,9 @@ func (r *run) attempt(ctx context.Context, l *loaded) (Result, error) {
 	result := Result{Time: r.until(), Unconfirmed: cluster.Unconfirmed, Groups: groups}
 	if l.damage != nil {
 		result.Repaired = l.damage.Error()
+	}
+	if l.undeleted != nil {
+		result.Undeleted = l.undeleted.Error()
 	}
 	return result, failed
 }

@@ -15,8 +15,7 @@ import (
 )
 
 // Dir returns a Storage that keeps its files in the directory dir. The first Put creates the
-// directory if necessary. On Unix, only the owner can read the files. Put refuses to begin a new archive
-// on a file system that can't sync directories.
+// directory if necessary. On Unix, only the owner can read the files.
 func Dir(dir string) Storage { return directory{fs.OS, dir} }
 
 type directory struct {
@@ -35,26 +34,29 @@ func (d directory) path(ctx context.Context, name string) (string, error) {
 	return filepath.Join(d.root, name), ctx.Err()
 }
 
-// prepare creates and checks the directory for a file, unless an earlier Put has used it.
-func (d directory) prepare(name string) error {
-	top, _, _ := strings.Cut(name, "/")
-	for _, used := range []string{dataDir, top} {
-		if _, err := d.fs.Stat(filepath.Join(d.root, used)); err == nil {
-			return nil
-		}
+// CheckLocation returns a warning if backups in this directory may be gone when they are needed. nodeDir is the
+// data directory that they protect, or empty.
+func (d directory) CheckLocation(nodeDir string) error {
+	switch {
+	case strings.Contains(d.root, "://"):
+		return errors.New("archive.Dir was given a URL, so backups go to a local directory of that name; use remote.Open")
+	case nodeDir != "" && isInside(d.root, nodeDir):
+		return fmt.Errorf("the archive %s is inside the data directory, and would be lost with it", d.root)
 	}
-	if err := d.fs.MkdirAll(d.root); err != nil {
-		return err
-	}
-	return fs.RequireDirSync(d.fs, d.root)
+	_ = d.fs.SyncDir(d.root) // The directory may not exist yet, and Put reports other failures.
+	return fs.MissingDirSync(d.fs, d.root)
+}
+
+func isInside(dir, parent string) bool {
+	dir, dirErr := filepath.Abs(dir)
+	parent, parentErr := filepath.Abs(parent)
+	relative, err := filepath.Rel(parent, dir)
+	return errors.Join(dirErr, parentErr, err) == nil && filepath.IsLocal(relative)
 }
 
 func (d directory) Put(ctx context.Context, name string, data []byte) error {
 	file, err := d.path(ctx, name)
 	if err != nil {
-		return err
-	}
-	if err := d.prepare(name); err != nil {
 		return err
 	}
 	if err := d.fs.MkdirAll(filepath.Dir(file)); err != nil {

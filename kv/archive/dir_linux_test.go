@@ -1,8 +1,7 @@
 package archive
 
 import (
-	"os"
-	"path/filepath"
+	"cmp"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -13,15 +12,19 @@ import (
 // noDirSync is checked as /proc is, which can't sync directories.
 type noDirSync struct{ fs.FS }
 
-func (noDirSync) CheckDirSync(string) error { return fs.RequireDirSync(fs.OS, "/proc") }
+func (noDirSync) MissingDirSync(string) error {
+	return cmp.Or(fs.OS.SyncDir("/proc"), fs.MissingDirSync(fs.OS, "/proc"))
+}
 
-func TestOnlyANewArchiveNeedsDirectorySync(t *testing.T) {
+func TestANewArchiveWithoutDirectorySyncWorksAndWarns(t *testing.T) {
 	d := directory{noDirSync{fs.OS}, t.TempDir()}
-	require.NoError(t, os.Mkdir(filepath.Join(d.root, "lost+found"), 0o700))
-	for range 2 {
-		require.ErrorContains(t, d.Put(t.Context(), dataDir+"/a", nil), "can't sync directories")
-	}
-	require.NoError(t, Dir(d.root).Put(t.Context(), dataDir+"/a", nil))
-	require.NoError(t, d.Put(t.Context(), dataDir+"/b", nil))
-	require.NoError(t, d.Put(t.Context(), "other/c", nil))
+	require.NoError(t, d.Put(t.Context(), dataDir+"/a", nil))
+	require.ErrorContains(t, d.CheckLocation(""), "can't sync directories")
+}
+
+func TestALocationThatProtectsNothingIsReported(t *testing.T) {
+	data := t.TempDir()
+	require.ErrorContains(t, directory{fs.OS, data + "/backups"}.CheckLocation(data), "inside the data directory")
+	require.ErrorContains(t, directory{fs.OS, "s3://backups"}.CheckLocation(data), "use remote.Open")
+	require.NoError(t, directory{fs.OS, data + "-backups"}.CheckLocation(data))
 }

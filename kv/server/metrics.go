@@ -39,7 +39,7 @@ func (s *Server) startMonitor() {
 		}
 	}
 	settings := monitor.Options{ID: opts.ID, Cluster: opts.Cluster, Peer: opts.member(opts.ID).Peer,
-		TLS: opts.TLS, Logger: opts.Logger, Counters: &opts.Metrics.counters}
+		Dir: opts.Dir, TLS: opts.TLS, Logger: opts.Logger, Counters: &opts.Metrics.counters}
 	if host != nil { // the program has opened further groups on the host's node
 		settings.Counters = s.monitor.Counters
 	}

@@ -54,29 +54,20 @@ func noSuchOperation(err error) bool {
 	return false
 }
 
-// RequireDirSync fails if the directory dir is on a file system that can't sync directories. Call it before
-// creating data that has to survive a power failure. There is no substitute: on such file systems, syncfs(2)
-// may succeed without reaching the server or host that has the disk.
-//
-// On OS it syncs dir. It does nothing on wrappers of OS and on other implementations.
-func RequireDirSync(fsys FS, dir string) error {
-	if checked, ok := fsys.(interface{ CheckDirSync(string) error }); ok {
-		return checked.CheckDirSync(dir)
+// MissingDirSync returns a warning for the operator if an earlier sync has shown that the file system of dir
+// can't sync directories, and otherwise nil. It returns nil for wrappers of OS and for other implementations.
+func MissingDirSync(fsys FS, dir string) error {
+	if checked, ok := fsys.(interface{ MissingDirSync(string) error }); ok {
+		return checked.MissingDirSync(dir)
 	}
 	return nil
 }
 
-// Unchecked returns a file system that RequireDirSync accepts.
-func Unchecked(fsys FS) FS { return struct{ FS }{fsys} }
-
-// CheckDirSync implements RequireDirSync. Windows is exempt, as it promises the operation on no file system.
-func (s osFS) CheckDirSync(dir string) error {
-	if err := s.SyncDir(dir); err != nil || runtime.GOOS == "windows" {
-		return err
-	}
+// MissingDirSync exempts Windows, which promises the operation on no file system.
+func (osFS) MissingDirSync(dir string) error {
 	device, err := deviceOf(dir)
-	if err != nil {
-		return err
+	if err != nil || runtime.GOOS == "windows" {
+		return nil
 	}
 	dirSyncs.Lock()
 	lack := dirSyncs.lacks[device]
@@ -84,8 +75,8 @@ func (s osFS) CheckDirSync(dir string) error {
 	if lack == nil {
 		return nil
 	}
-	return fmt.Errorf("the file system (%s) can't sync directories, so a power failure could lose data (%w); "+
-		"use a directory on a local disk or block volume", typeOf(dir), lack)
+	return fmt.Errorf("the file system of %s (%s) can't sync directories, so a power failure could lose data (%w); "+
+		"use a directory on a local disk or block volume", dir, typeOf(dir), lack)
 }
 
 // WarnIfNoDirSync warns, once for each file system, when the one that holds dir can't sync directories.

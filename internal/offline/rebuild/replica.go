@@ -59,7 +59,6 @@ func (d *Dir) SoleConfiguration() raft.Configuration {
 // Build durably creates a replica in dir, which does not exist, and returns the end of its log.
 func (d *Dir) Build(ctx context.Context, dir string, data *Replica, engine uint64) (ledger.Tip, error) {
 	lo := d.ledgerOptions(dir, data.Group)
-	lo.FS = fs.Unchecked(lo.FS) // An existing data directory can be recovered wherever it is.
 	if err := ledger.Create(lo, d.SoleConfiguration()); err != nil {
 		return ledger.Tip{}, err
 	}

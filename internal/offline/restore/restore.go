@@ -39,9 +39,6 @@ func Run(ctx context.Context, d *rebuild.Dir, backup Backup, start rebuild.Timel
 	if err := checkVacant(d); err != nil {
 		return 0, err
 	}
-	if err := fs.RequireDirSync(d.FS, d.Path); err != nil {
-		return 0, fmt.Errorf("node: creating %s: %w", d.Path, err)
-	}
 	timeline, err = fill(ctx, d, backup, start)
 	if err != nil {
 		return 0, errors.Join(err, abandon(d))

@@ -1,6 +1,7 @@
 package monitor
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"sync/atomic"
@@ -20,6 +21,8 @@ type Archive struct {
 	Gaps     atomic.Uint64
 	// Problem is why the latest attempt has failed, and PruneProblem the same for pruning.
 	Problem, PruneProblem atomic.Pointer[string]
+	// DeleteProblem is why the latest backup has left files behind, and SettingsProblem why a restore would fail.
+	DeleteProblem, SettingsProblem atomic.Pointer[string]
 	// Refused is true while backups fail because the archive has another owner.
 	Refused atomic.Bool
 	// Behind names the groups whose backups are overdue.
@@ -86,8 +89,15 @@ func archiveFailing(m *Monitor) string {
 		return `the archive has lost files, so earlier times may not be restorable; run "ledgerkv backup verify", ` +
 			"and check what else removes files there: " + text
 	}
-	if problem := a.PruneProblem.Load(); problem != nil {
+	if problem := cmp.Or(a.PruneProblem.Load(), a.DeleteProblem.Load()); problem != nil {
 		return "old backups can't be removed from the archive: " + *problem
+	}
+	return ""
+}
+
+func archiveMisconfigured(m *Monitor) string {
+	if problem := m.Archive.SettingsProblem.Load(); problem != nil {
+		return "a restore from the archive may fail: " + *problem
 	}
 	return ""
 }

@@ -37,6 +37,13 @@ func loopsStalled(m *Monitor) string {
 // certificateEnds returns a line for each certificate or revocation list that needs attention.
 func certificateEnds(m *Monitor) string { return strings.Join(m.opts.TLS.Warnings(), "\n") }
 
+func lacksDirSync(m *Monitor) string {
+	if text := m.noDirSync.Load(); text != nil {
+		return *text
+	}
+	return ""
+}
+
 func isStopping(m *Monitor) string {
 	if m.ctx.Err() == nil {
 		return ""

@@ -63,6 +63,8 @@ var checks = []Check{
 	{Name: "repair", Level: Warning, group: repairProblem},
 	{Name: "certificate", Level: Warning, node: certificateEnds},
 	{Name: "archive", Level: Warning, node: archiveFailing},
+	{Name: "archive_settings", Level: Warning, node: archiveMisconfigured},
+	{Name: "directory_sync", Level: Warning, node: lacksDirSync},
 	{Name: "split", Level: Warning, cluster: isSplit},
 	{Name: "voters", Level: Warning, cluster: lacksVoters},
 	{Name: "catalog", Level: Warning, cluster: lacksCatalog},

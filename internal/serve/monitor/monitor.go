@@ -10,6 +10,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/api/budget"
 	"github.com/ledgerkv/ledgerkv/internal/api/inspect"
+	"github.com/ledgerkv/ledgerkv/internal/base/fs"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/secure"
@@ -21,6 +22,9 @@ type Options struct {
 	Cluster string
 	// Peer is the address at which other nodes reach this one, for messages.
 	Peer string
+	// Dir is the data directory, on FS. Default: fs.OS.
+	Dir string
+	FS  fs.FS
 	// Groups are the groups that the node starts with, open or not. Their names must be distinct.
 	Groups []Group
 	// TLS is the identity whose certificates are checked; nil without TLS.
@@ -50,6 +54,8 @@ type Monitor struct {
 	// node is nil while it is being opened.
 	node       atomic.Pointer[node.Node]
 	clientPort atomic.Pointer[clientPort]
+	// noDirSync is set if the data directory can't be synced.
+	noDirSync atomic.Pointer[string]
 	// budget is nil on a node without ports.
 	budget atomic.Pointer[budget.Budget]
 	// metricsCheck is nil if anyone may see the metrics.
@@ -91,7 +97,12 @@ func New(opts Options) *Monitor {
 func (m *Monitor) Start() { m.run(m.logHealth) }
 
 // SetNode records that the node is open.
-func (m *Monitor) SetNode(n *node.Node) { m.node.Store(n) }
+func (m *Monitor) SetNode(n *node.Node) {
+	if err := fs.MissingDirSync(cmp.Or(m.opts.FS, fs.OS), m.opts.Dir); err != nil {
+		m.noDirSync.Store(new(err.Error()))
+	}
+	m.node.Store(n)
+}
 
 // SetClientPort adds the server's version, its connections and their limit to the metrics.
 func (m *Monitor) SetClientPort(version string, conns func() int, maxConns int) {

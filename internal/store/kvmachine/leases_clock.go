@@ -105,3 +105,7 @@ func countedStep(step time.Duration) time.Duration {
 // HasLeases reports whether m has any leases, and whether one of them is overdue. Safe from any
 // goroutine.
 func HasLeases(m *Machine) (some, overdue bool) { return m.leases.any() }
+
+// LastChange returns an index after which m has applied only renewals, and readings of the clock that ended no
+// lease. Safe from any goroutine.
+func LastChange(m *Machine) node.Index { return node.Index(m.lastChange.Load()) }

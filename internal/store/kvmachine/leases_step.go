@@ -71,6 +71,9 @@ func (s *applier) leaseCommand(c *command) (data any, err error) {
 		return nil, s.end(l)
 	case commandClock:
 		ended := t.advance(c.number, s.format)
+		if len(ended) > 0 {
+			s.noteChange()
+		}
 		if err := setAttribute(s.batch, []byte{clockAttribute}, binary.LittleEndian.AppendUint64(nil, t.clock)); err != nil {
 			return nil, err
 		}

@@ -85,12 +85,18 @@ func (s *applier) apply(e *statemachine.Entry, result *statemachine.Result) (err
 	if err != nil {
 		return err
 	}
+	if c.kind != commandRenew && c.kind != commandClock {
+		s.noteChange()
+	}
 	if s.noWaiter && !e.Unheard && data == nil && c.kind == commandTxn {
 		data = errNotReturned
 	}
 	result.Value, result.Data = uint64(revision), data
 	return nil
 }
+
+// noteChange records the current entry for LastChange.
+func (s *applier) noteChange() { s.machine.lastChange.Store(uint64(s.entry.Index)) }
 
 // execute executes the current command.
 func (s *applier) execute() (data any, err error) {

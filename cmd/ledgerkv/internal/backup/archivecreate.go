@@ -11,6 +11,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/connect"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/output"
+	"github.com/ledgerkv/ledgerkv/internal/base/fs"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
 	"github.com/ledgerkv/ledgerkv/kv/archive/remote"
 )
@@ -130,6 +131,12 @@ func reportBackup(call *cli.Call, out output.Format, result archive.Result) erro
 	}
 	if result.Repaired != "" {
 		fmt.Fprintln(call.Err, "warning: replaced a damaged copy of the manifest: "+result.Repaired)
+	}
+	if result.Undeleted != "" {
+		fmt.Fprintln(call.Err, "warning: "+result.Undeleted)
+	}
+	if err := fs.MissingDirSync(fs.OS, call.Args[0]); err != nil {
+		fmt.Fprintln(call.Err, "warning:", err)
 	}
 	for _, damage := range result.Damage {
 		fmt.Fprintln(call.Err, "warning: earlier backups have lost files: "+damage)

@@ -54,7 +54,7 @@ to each page, not to the whole backup.`,
 				defer cancel()
 				defer c.Close()
 				opts := backupfile.WriteOptions{Level: level, AllowMissingLeases: *allowMissing}
-				err = backupTo(call.Args, call.Out, func(w io.Writer) (backup.Found, error) {
+				err = backupTo(call.Args, call.Out, call.Err, func(w io.Writer) (backup.Found, error) {
 					written, err := backupfile.Write(ctx, c, w, opts)
 					for _, warning := range written.Warnings {
 						fmt.Fprintln(call.Err, warning)
@@ -77,7 +77,7 @@ const StreamsNote = backup.StreamsNote
 // backupTo calls write for the file that args names, or for out if there is none or it is "-". A
 // regular file is renamed into place once it is complete and durable, and then a summary is printed
 // to out.
-func backupTo(args []string, out io.Writer, write func(io.Writer) (backup.Found, error)) error {
+func backupTo(args []string, out, warnings io.Writer, write func(io.Writer) (backup.Found, error)) error {
 	if len(args) == 0 || args[0] == "-" {
 		_, err := write(out)
 		return err
@@ -105,9 +105,11 @@ func backupTo(args []string, out io.Writer, write func(io.Writer) (backup.Found,
 	if err := os.Rename(f.Name(), name); err != nil {
 		return errors.Join(err, os.Remove(f.Name()))
 	}
-	// This comes last, because a backup that may not last is better than none.
-	if err := fs.RequireDirSync(fs.OS, filepath.Dir(name)); err != nil {
+	if err := fs.OS.SyncDir(filepath.Dir(name)); err != nil {
 		return fmt.Errorf("%s is complete, but not durable: %w", name, err)
+	}
+	if err := fs.MissingDirSync(fs.OS, filepath.Dir(name)); err != nil {
+		fmt.Fprintln(warnings, "warning:", err)
 	}
 	_, err = fmt.Fprintf(out, "wrote %s: %d keys at revision %d\n", name, all.Count, all.Revision)
 	return err

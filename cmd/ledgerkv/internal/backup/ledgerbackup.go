@@ -99,7 +99,7 @@ func backupFromDisk(ctx context.Context, call *cli.Call, p ledgerLocation, in *l
 	}
 	fmt.Fprintf(call.Err, "%s: everything up to entry %d of term %d; the last entries may never have been committed\n",
 		p.named(in), s.Last.Index, s.Last.Term)
-	err = backupTo(call.Args[1:], call.Out, func(w io.Writer) (backup.Found, error) {
+	err = backupTo(call.Args[1:], call.Out, call.Err, func(w io.Writer) (backup.Found, error) {
 		all, streams, err := replay.WriteBackup(ctx, s.Machine.(*kvmachine.Machine), w)
 		if streams {
 			fmt.Fprintln(call.Err, StreamsNote)
