@@ -311,7 +311,12 @@ func TestTheOnlyVoterMakesNoCheckpointsDespiteALearner(t *testing.T) {
 		require.NoError(t, c.change(
 			kv.MemberChange{Kind: kv.RemoveMember, ID: "n3"}, kv.MemberChange{Kind: kv.DemoteMember, ID: "n2"}))
 		c.stop(2)
-		c.fill(30)
+		time.Sleep(15 * time.Second) // For some seconds after the change, every snapshot is a full one.
+		log := c.stores[0].Group().Ledger()
+		for changed := log.Last().Index; log.BaseID().Index <= changed; {
+			require.Less(t, c.keys, 200, "the log is not trimmed")
+			c.fill(1)
+		}
 		require.NotContains(t, c.kinds(0), ".ckpt")
 		c.stop(0)
 		c.damageTables(0)
