@@ -146,7 +146,7 @@ func (b *Broker) heartbeat(r request) *remoting.Command {
 			answer = illegal(err)
 		} else if isNew, err := b.groups.join(m); err != nil {
 			answer = refusal(err)
-		} else if _, refused := b.useGroup(r.ctx, m.group); isNew && refused == nil { // else its pulls are refused
+		} else if _, refused := b.useGroup(m.group); isNew && refused == nil { // else its pulls are refused
 			b.registrar.Update() // the group has a retry topic
 		}
 	}

@@ -7,7 +7,6 @@ import (
 	"fmt"
 
 	"github.com/ledgerkv/ledgerkv/examples/broker/internal/names"
-	"github.com/ledgerkv/ledgerkv/examples/broker/internal/share"
 	"github.com/ledgerkv/ledgerkv/examples/broker/message"
 	"github.com/ledgerkv/ledgerkv/examples/broker/remoting"
 	"github.com/ledgerkv/ledgerkv/kv"
@@ -99,7 +98,7 @@ func (b *Broker) disconnected(conn *remoting.Conn) {
 }
 
 func (b *Broker) handle(ctx context.Context, from *remoting.Conn, command *remoting.Command) *remoting.Command {
-	r := request{command, from, share.WithClient(ctx, from)}
+	r := request{command, from, ctx}
 	if command.Code == checkReplyAccounts {
 		return done()
 	}

@@ -199,19 +199,19 @@ func TestTopicLimits(t *testing.T) {
 	require.Equal(t, topicCounts{topics: 1, queues: 4}, s.used)
 
 	s.used.topics = maxAutoTopics - 1
-	require.NoError(t, s.reserve(t.Context(), topic("a", 1), maxAutoTopics))
-	require.ErrorContains(t, s.reserve(t.Context(), topic("b", 1), maxAutoTopics), "16000 topics")
-	require.NoError(t, s.reserve(t.Context(), topic("a", 1), maxAutoTopics), "a second send to the same new topic")
+	require.NoError(t, s.reserve(topic("a", 1), maxAutoTopics))
+	require.ErrorContains(t, s.reserve(topic("b", 1), maxAutoTopics), "16000 topics")
+	require.NoError(t, s.reserve(topic("a", 1), maxAutoTopics), "a second send to the same new topic")
 	s.release(topic("a", 1))
 	s.release(topic("a", 1))
-	require.NoError(t, s.reserve(t.Context(), topic("b", 1), maxAutoTopics))
-	require.NoError(t, s.reserve(t.Context(), topic("c", 1), maxTopics))
+	require.NoError(t, s.reserve(topic("b", 1), maxAutoTopics))
+	require.NoError(t, s.reserve(topic("c", 1), maxTopics))
 
 	s.used = topicCounts{topics: maxTopics + 1, groupTopics: maxGroupTopics - 1, queues: maxAllQueues + 1}
-	require.ErrorContains(t, s.reserve(t.Context(), topic("old", 5), maxTopics), "queues")
-	require.NoError(t, s.reserve(t.Context(), topic("old", 4), maxTopics))
-	require.NoError(t, s.reserve(t.Context(), topic("%DLQ%g", 1), maxAutoTopics))
-	require.ErrorContains(t, s.reserve(t.Context(), topic("%DLQ%h", 1), maxAutoTopics), "dead-letter topics")
+	require.ErrorContains(t, s.reserve(topic("old", 5), maxTopics), "queues")
+	require.NoError(t, s.reserve(topic("old", 4), maxTopics))
+	require.NoError(t, s.reserve(topic("%DLQ%g", 1), maxAutoTopics))
+	require.ErrorContains(t, s.reserve(topic("%DLQ%h", 1), maxAutoTopics), "dead-letter topics")
 }
 
 func TestManySmallMessagesAreSplitIntoBatchesThatTheLogAccepts(t *testing.T) {

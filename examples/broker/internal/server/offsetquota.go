@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"sync/atomic"
 
-	"github.com/ledgerkv/ledgerkv/examples/broker/internal/share"
 	"github.com/ledgerkv/ledgerkv/kv"
 )
 
@@ -25,8 +24,6 @@ type offsetQuota struct {
 	// lower is the last count, and upper includes all reservations since then.
 	lower int64
 	upper atomic.Int64
-	// shares is guarded by deciding too.
-	shares share.Tally
 	// writing counts the reserved keys that may not have been written yet.
 	writing atomic.Int64
 	// shrunk is set if keys were deleted after the last count, which invalidates lower.
@@ -70,18 +67,13 @@ func (q *offsetQuota) reserve(ctx context.Context, n, limit int64) (fits bool, e
 	if q.shrunk.Swap(false) {
 		q.lower = 0
 	}
-	// A host is refused only in the last quarter, and must not be refused for deleted keys.
-	outdated := q.lower == 0 && q.upper.Load() >= limit/4*3
-	if outdated || q.lower+n <= limit && q.upper.Load()+n > limit {
+	if q.lower+n <= limit && q.upper.Load()+n > limit {
 		if err := q.count(ctx); err != nil {
 			return false, err
 		}
 	}
 	if q.upper.Load()+n > limit {
 		return false, nil
-	}
-	if err := q.shares.Add(ctx, int(n), int(q.upper.Load()), int(limit)); err != nil {
-		return false, fmt.Errorf("%w: too many consumer offsets: %w; delete unused groups", errForbidden, err)
 	}
 	q.upper.Add(n)
 	q.writing.Add(n)

@@ -47,7 +47,7 @@ func (m *master) updateOffset(r request) *remoting.Command {
 		return illegal(fmt.Errorf("expected an offset of 0 or more for commitOffset, found %.40q", text))
 	}
 	group := r.Get("consumerGroup")
-	if _, refused := m.useGroup(r.ctx, group); refused != nil {
+	if _, refused := m.useGroup(group); refused != nil {
 		return refused
 	}
 	commit := m.progress.commit

@@ -201,7 +201,7 @@ func (m *master) cloneOffsets(r request) *remoting.Command {
 	if err := cmp.Or(names.Group(from), names.Group(to), names.Topic(cmp.Or(topic, "all"))); err != nil {
 		return illegal(err)
 	}
-	if _, refused := m.useGroup(r.ctx, to); refused != nil {
+	if _, refused := m.useGroup(to); refused != nil {
 		return refused
 	}
 	offsets, err := m.allOffsets(r.ctx, from, topic)

@@ -1,7 +1,6 @@
 package server
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -10,7 +9,6 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/examples/broker/internal/catalog"
 	"github.com/ledgerkv/ledgerkv/examples/broker/internal/names"
-	"github.com/ledgerkv/ledgerkv/examples/broker/internal/share"
 	"github.com/ledgerkv/ledgerkv/examples/broker/namesrv"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/mirror"
@@ -114,8 +112,6 @@ type settings struct {
 	counted *mirror.Snapshot[string, topicEntry]
 	// storing counts the requests that are storing the same settings, as many first sends do.
 	storing map[namesrv.Topic]int
-	// The shares apply to the topics that messages create, not to those of an operator.
-	topicShares, groupTopicShares share.Tally
 }
 
 func newSettings(store *kv.Store, all *mirror.Mirror[string, topicEntry], master func() *master) *settings {
@@ -188,7 +184,7 @@ func (s *settings) deletedBefore(t time.Time) (found []topicEntry) {
 
 // configure stores a topic's settings. They apply when it returns.
 func (s *settings) configure(ctx context.Context, c catalog.Config) error {
-	if err := s.reserve(ctx, c.Topic, maxTopics); err != nil {
+	if err := s.reserve(c.Topic, maxTopics); err != nil {
 		return err
 	}
 	defer s.release(c.Topic)
@@ -200,7 +196,7 @@ func (s *settings) configure(ctx context.Context, c catalog.Config) error {
 
 // create stores the settings of a topic for its first message, unless it has some by now.
 func (s *settings) create(ctx context.Context, t namesrv.Topic) error {
-	if err := s.reserve(ctx, t, maxAutoTopics); err != nil {
+	if err := s.reserve(t, maxAutoTopics); err != nil {
 		return err
 	}
 	defer s.release(t)
@@ -269,7 +265,7 @@ func (s *settings) createForGroup(ctx context.Context, name string) error {
 
 // reserve counts a topic until release, so that concurrent requests cannot exceed a limit together.
 // A change that adds nothing is allowed even in a store that is over the limits.
-func (s *settings) reserve(ctx context.Context, t namesrv.Topic, topicLimit int) error {
+func (s *settings) reserve(t namesrv.Topic, topicLimit int) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.storing[t] > 0 {
@@ -293,15 +289,6 @@ func (s *settings) reserve(ctx context.Context, t namesrv.Topic, topicLimit int)
 	// A group's first queue is exempt, so that large topics cannot prevent retries.
 	case after.queues > max(s.used.queues+after.groupTopics-s.used.groupTopics, maxAllQueues):
 		return exceeded("queues", maxAllQueues)
-	}
-	if topicLimit == maxAutoTopics {
-		err := cmp.Or(
-			s.topicShares.Add(ctx, after.topics-s.used.topics, s.used.topics, maxAutoTopics),
-			s.groupTopicShares.Add(ctx, after.groupTopics-s.used.groupTopics, s.used.groupTopics, maxGroupTopics),
-		)
-		if err != nil {
-			return fmt.Errorf("%w: too many topics: %w; create %s with mqadmin updateTopic", errForbidden, err, t.Name)
-		}
 	}
 	s.storing[t] = 1
 	s.used.add(t, 1)

@@ -60,16 +60,16 @@ func (b *Broker) findGroup(name string) (subgroups.Group, *remoting.Command) {
 
 // useGroup is findGroup for a group that consumes. A master creates the group if it is new, unless
 // the remaining offsets are kept for existing groups.
-func (b *Broker) useGroup(ctx context.Context, name string) (subgroups.Group, *remoting.Command) {
+func (b *Broker) useGroup(name string) (subgroups.Group, *remoting.Command) {
 	if m := b.master.Load(); m != nil && !b.current().NoAutoCreateGroups && !m.offsetQuota.crowded() {
-		m.groupWriter.Want(ctx, name)
+		m.groupWriter.Want(name)
 	}
 	return b.findGroup(name)
 }
 
 // admitPull returns the answer to a pull that its group's settings do not allow.
 func (b *Broker) admitPull(r request, group string) *remoting.Command {
-	g, refused := b.useGroup(r.ctx, group)
+	g, refused := b.useGroup(group)
 	switch {
 	case refused != nil:
 		return refused
@@ -252,7 +252,7 @@ func (m *master) adoptGroups(ctx context.Context) error {
 		for _, item := range found.Items {
 			group, _ := groupAndTopic(string(item.Key))
 			if group != "" && !(hasStandard && names.Standard(group)) {
-				m.groupWriter.Want(ctx, group)
+				m.groupWriter.Want(group)
 			}
 		}
 		if !found.More {

@@ -11,7 +11,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/ledgerkv/ledgerkv/examples/broker/internal/share"
 	"github.com/ledgerkv/ledgerkv/examples/broker/internal/sleep"
 	"github.com/ledgerkv/ledgerkv/kv"
 )
@@ -47,7 +46,6 @@ type Writer struct {
 	mu sync.Mutex
 	// wanted are the groups that Run has yet to store.
 	wanted map[string]struct{}
-	shares share.Tally
 }
 
 // NewWriter returns a Writer that changes the store only while fence holds.
@@ -130,19 +128,15 @@ func (w *Writer) Delete(ctx context.Context, name string) error {
 	return w.catalog.await(ctx, result.Revision)
 }
 
-// Want asks Run to create a group with the default settings, unless it exists, MaxAutoGroups is
-// reached, or the client of ctx has its share. It does not block.
-func (w *Writer) Want(ctx context.Context, name string) {
+// Want asks Run to create a group with the default settings, unless it exists or MaxAutoGroups is
+// reached. It does not block.
+func (w *Writer) Want(name string) {
 	if _, ok := w.catalog.Find(name); ok {
 		return
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	used := w.catalog.size() + len(w.wanted)
-	if _, ok := w.wanted[name]; ok || used >= MaxAutoGroups {
-		return
-	}
-	if err := w.shares.Add(ctx, 1, used, MaxAutoGroups); err == nil {
+	if w.catalog.size()+len(w.wanted) < MaxAutoGroups {
 		w.wanted[strings.Clone(name)] = struct{}{} // the name is part of a larger request
 		select {
 		case w.wake <- struct{}{}:
