@@ -47,6 +47,8 @@ var errStalled = fmt.Errorf("the server did not complete the request within %v",
 type s3 struct {
 	s3Location
 	transport *http.Transport
+	// local are the addresses of this machine.
+	local []net.Addr
 	// core is replaced when the server names the bucket's region.
 	core atomic.Pointer[minio.Core]
 }
@@ -57,7 +59,8 @@ func newS3(at s3Location) (archive.Storage, error) {
 		return nil, err
 	}
 	transport.ResponseHeaderTimeout = headerTimeout
-	s := &s3{s3Location: at, transport: transport}
+	local, _ := net.InterfaceAddrs() // Without them, IPv4 is assumed.
+	s := &s3{s3Location: at, transport: transport, local: local}
 	if err := s.useRegion(at.region); err != nil {
 		return nil, err
 	}
@@ -73,6 +76,7 @@ func (s *s3) useRegion(region string) error {
 	if err != nil {
 		return fmt.Errorf("the S3 endpoint: %w", err)
 	}
+	core.SetS3EnableDualstack(usesDualStack(s.host, s.local))
 	s.core.Store(core)
 	return nil
 }

@@ -23,9 +23,11 @@ const maxPrefixBytes = 512
 //
 //	s3://BUCKET/PREFIX?endpoint=URL&region=NAME&addressing=virtual&credentials=role
 //
-// of which only the bucket is required. Open does no I/O.
+// of which only the bucket is required. Open sends no request.
 //
-//   - endpoint defaults to $AWS_ENDPOINT_URL_S3, then $AWS_ENDPOINT_URL, then Amazon S3.
+//   - endpoint defaults to $AWS_ENDPOINT_URL_S3, then $AWS_ENDPOINT_URL, then Amazon S3. Amazon's dual-stack
+//     names are used if the endpoint is one, if $AWS_USE_DUALSTACK_ENDPOINT is true, or if that is unset and the
+//     machine has only IPv6.
 //   - region defaults to $AWS_REGION, then $AWS_DEFAULT_REGION. If the server answers that the bucket is
 //     in another region, that one is used.
 //   - addressing is virtual (BUCKET.HOST) or path (HOST/BUCKET). The default is virtual for Amazon,
