@@ -79,18 +79,32 @@ step_race() {
 }
 
 step_upgrade() {
-	[ -n "$long" ] || releases=("$last_release")
-	say "released data opens, clusters of ${releases[*]} are upgraded, and commands behave as in $last_release"
+	say "released data opens, clusters are upgraded and rolled back, and commands behave as in $last_release"
 	go_test -tags "$all_tags" ./cmd/ledgerkv -run TestDataOfReleasedCommitsOpens
 	need_history || return 0
-	local release tree tests
+	local release tree tests minor=0 orders=$PWD/cmd/ledgerkv/testdata/orders/main.go
+	go build -ldflags=-s -o "$tmp/orders" "$orders"
 	for release in "${releases[@]}"; do
+		minor=$((minor + 1))
+		[ -n "$long" ] || [ "$release" = "$last_release" ] || continue
 		tree=$(released_tree "$release")
 		go build -C "$tree" -ldflags=-s -o "$tmp/ledgerkv-$release" ./cmd/ledgerkv
 		tests='TestAClusterIsClosed|TestRollingUpgrade'
+		if [ -d "$tree/kv/table" ]; then
+			go build -C "$tree" -ldflags=-s -o "$tmp/orders-$release" "$orders"
+			tests+='|TestRollback$'
+		fi
 		[ "$release" != "$last_release" ] || tests+='|TestCommandsMatchTheRelease'
-		go_test -tags "$all_tags" ./cmd/ledgerkv -run "$tests" -released "$tmp/ledgerkv-$release"
+		go_test -tags "$all_tags" ./cmd/ledgerkv -run "$tests" -released "$tmp/ledgerkv-$release" \
+			-released-number "0.$minor" -released-orders "$tmp/orders-$release" -orders "$tmp/orders"
 	done
+}
+
+step_released() {
+	say "the external tests of $last_release pass with this library"
+	need_history || return 0
+	build_programs
+	.ci/released-tests
 }
 
 step_baseline() {
@@ -145,6 +159,13 @@ step_interop() {
 	cd interop/etcd/raft
 	go test -count=1 ./...
 	[ -z "$long" ] || go_test -v ./...
+}
+
+step_values() {
+	say "tables accept popular value types, and return them as the releases did"
+	need_history || return 0
+	cd interop/values
+	go_test ./...
 }
 
 step_etcd() {

@@ -15,8 +15,8 @@ jobs:
       matrix:
         run:
           - fmt tidy workflows monitoring vet staticcheck api cross modules
-          - test race library baseline long mutants-short
-          - upgrade clients page etcd interop package installation memory drill deploy
+          - test race library released baseline long mutants-short
+          - upgrade clients page etcd interop values package installation memory drill deploy
           - mutants
           - simulator
           - chaos broker

@@ -39,7 +39,11 @@ func (c releasedCluster) checkStreams() {
 		got = append(got,
 			[]any{s["name"], s["generation"], s["first"], s["next"], keep["keep_for_seconds"], keep["keep_bytes"]})
 	}
-	for _, name := range []string{"orders", "topics/events", "again"} {
+	names := []string{"orders", "topics/events", "again"}
+	if strings.Contains(c.read("streams.txt"), `"trimmed"`) {
+		names = append(names, "trimmed")
+	}
+	for _, name := range names {
 		for _, m := range c.objects(root.good("stream", "tail", name, "--all", "--follow=false", "-o", "json")) {
 			at, err := time.Parse(time.RFC3339Nano, m["time"].(string))
 			require.NoError(c.t, err)

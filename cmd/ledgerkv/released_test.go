@@ -69,8 +69,9 @@ func (c releasedCluster) as(user string) session {
 
 func TestDataOfReleasedCommitsOpens(t *testing.T) {
 	t.Parallel()
-	for _, name := range tier.Pick([]string{"5f15072-pebble"}, []string{
+	for _, name := range tier.Pick([]string{"4583a7c-pebble"}, []string{
 		"900c330-btree", "900c330-pebble", "c73c0b5-btree", "c73c0b5-pebble", "5f15072-btree", "5f15072-pebble",
+		"4583a7c-btree", "4583a7c-pebble",
 	}) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -94,10 +95,14 @@ func TestDataOfReleasedCommitsOpens(t *testing.T) {
 			var last struct{ Revision int }
 			require.NoError(t, json.Unmarshal([]byte(c.read("range.json")), &last))
 			require.Equal(t, fmt.Sprintln("revision", last.Revision+1), s.good("put", "new", "key"))
-			if strings.HasPrefix(name, "5f15072") {
+			commit, engine, _ := strings.Cut(name, "-")
+			if commit == "4583a7c" {
+				c.checkCatalog()
+			}
+			if commit == "5f15072" || commit == "4583a7c" {
 				c.checkStreams()
 				c.checkOwners()
-				c.checkArchive(strings.TrimPrefix(name, "5f15072-"))
+				c.checkArchive(engine)
 			}
 			c.checkBackup()
 		})
@@ -110,6 +115,14 @@ func (c releasedCluster) checkUsers() {
 	require.Equal(c.t, cli.ExitFailed, reader.run("get", "outer").status)
 	require.Equal(c.t, cli.ExitFailed, c.run("get", "topics/t1").status)
 	require.Contains(c.t, root.good("quota", "list"), "topics/")
+}
+
+// checkCatalog checks the cluster's ID, a store that was created at run time, and one that was dropped.
+func (c releasedCluster) checkCatalog() {
+	root := c.as("root")
+	require.Contains(c.t, root.good("status"), "cluster ID "+c.read("cluster-id"))
+	require.Equal(c.t, "gold", root.good("get", "--group", "acme", "plan"))
+	require.NotContains(c.t, root.good("group", "list"), "gone")
 }
 
 func checkReleasedLease(t *testing.T, c *client.Client) {
