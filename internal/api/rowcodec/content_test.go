@@ -164,3 +164,16 @@ func TestMovingTimesKeepsTheEncoding(t *testing.T) {
 		require.Equal(t, data, mustMarshal(t, f, read), f)
 	}
 }
+
+func TestUnknownFieldsAreKeptBesideAValueStoredAsNull(t *testing.T) {
+	type row[T any] struct {
+		Unset grade
+		Item  T
+	}
+	type newer struct{ ID, Added int }
+	merged, err := Msgpack(reflect.TypeFor[row[checkedBase]]()).KeepUnknown(
+		mustMarshal(t, msgpackFormat, row[newer]{Item: newer{1, 2}}),
+		mustMarshal(t, msgpackFormat, row[checkedBase]{Item: checkedBase{3}}))
+	require.NoError(t, err)
+	requireReads(t, msgpackFormat, merged, row[newer]{Item: newer{3, 2}})
+}

@@ -78,13 +78,15 @@ func (d *decoder) value(p *plan, v reflect.Value) error {
 	switch {
 	case len(d.rest) == 0:
 		return io.ErrUnexpectedEOF
+	case p.wrapsInlinable():
+		return d.promoted(p, v)
 	case p.form == formCustom:
 		return d.custom(p, v)
 	case d.rest[0] == msgpcode.Nil:
 		d.rest = d.rest[1:]
 		v.SetZero()
 		return nil
-	case p.form == formInterface, p.form == formPointer && p.elem.form == formCustom:
+	case p.form == formInterface, p.form == formPointer && p.elem.form == formCustom && !p.elem.wrapsInlinable():
 		return d.custom(p, v)
 	case p.form == formPointer:
 		v.Set(reflect.New(p.elem.typ))
@@ -98,6 +100,10 @@ func (d *decoder) value(p *plan, v reflect.Value) error {
 }
 
 func (d *decoder) plain(p *plan, v reflect.Value) error {
+	if p.hasInlinable {
+		stored, _ := parseMsgpack(d.rest)
+		p = p.withInlined(stored)
+	}
 	var t msgpackscan.Token
 	if err := d.next(&t); err != nil {
 		return err
@@ -215,7 +221,7 @@ func (d *decoder) inheriting(p *plan, v reflect.Value) error {
 	}
 	// These methods can write a map too.
 	if !slices.ContainsFunc(stored.children, func(n *node) bool { return p.isInherited(p.byName[n.name]) }) {
-		return d.custom(p, v)
+		return d.promoted(p, v)
 	}
 	err := d.plain(p, v)
 	if failed, ok := err.(*fieldError); ok && failed.path == "."+p.inherits.Name {

@@ -16,6 +16,8 @@ type field struct {
 	omitEmpty, intern bool
 	// quoted is set if the JSON option "string" applies.
 	quoted bool
+	// inlinable is set for an embedded struct whose fields would be inlined if it had no marshaling methods.
+	inlinable bool
 }
 
 // of returns the field of the addressable struct v. It is invalid if an embedded pointer is nil.

@@ -18,10 +18,13 @@ type layout struct {
 	extra []*field
 	// lossy is set if a field may be dropped, for example because another has its name.
 	lossy bool
+	// hasInlinable is set if one of the fields is inlinable.
+	hasInlinable bool
 }
 
 func (l *layout) add(f *field) {
 	l.fields = append(l.fields, f)
+	l.hasInlinable = l.hasInlinable || f.inlinable
 	l.bind(f.name, f)
 }
 
@@ -123,7 +126,11 @@ func (b *planner) inline(l *layout, embedded *field, forced bool, outer []reflec
 	p := b.plan(t)
 	inner := b.msgpackLayout(t, outer)
 	shadowed := func(f *field) bool { return l.byName[f.name] != nil }
-	if !forced && (p.form != formStruct || p.inherits != nil || slices.ContainsFunc(inner.fields, shadowed)) {
+	if !forced && slices.ContainsFunc(inner.fields, shadowed) {
+		return false
+	}
+	if !forced && (p.form != formStruct || p.inherits != nil) {
+		embedded.inlinable = len(inner.fields) > 0 && !embedsItself(t, nil)
 		return false
 	}
 	for _, f := range inner.extra {

@@ -69,6 +69,8 @@ type plan struct {
 	opaque bool
 	// inherits is the embedded field whose promoted methods would store only a part of the struct.
 	inherits *reflect.StructField
+	// wraps is set if the promoted methods of an embedded field store the struct.
+	wraps bool
 	// privateKey is the map key under which private fields are stored, if they are.
 	privateKey string
 	layout
@@ -176,6 +178,7 @@ func (b *planner) classify(p *plan) {
 			p.inherits = m.source(t)
 		} else {
 			p.form = formCustom
+			p.wraps = true
 		}
 	default:
 		p.privateKey = b.format.privateKey(t)

@@ -32,6 +32,10 @@ func (c *Codec) KeepUnknown(stored, updated []byte) ([]byte, error) {
 	}
 	knownTree, err := p.tree(encodingOf(p, value), p.zero())
 	if err != nil {
+		known, _ := p.marshalWithNulls(value, err) // If there is no data, tree fails again.
+		knownTree, err = p.tree(known, p.zero())
+	}
+	if err != nil {
 		knownTree = storedTree
 	}
 	var m merger
@@ -154,6 +158,7 @@ func hasUnknown(p *plan, stored, known *node) bool {
 }
 
 func (m *merger) mergeStruct(p *plan, stored, known, updated *node) (kept bool) {
+	p = p.withInlined(stored)
 	var unknown []*node
 	for _, child := range stored.children {
 		if p.lookup(child.name) == nil && (p.privateKey == "" || child.name != p.privateKey) {
