@@ -140,30 +140,36 @@ func (m *knownNodes) noteCaller(id raft.NodeID, tick uint64) (first bool) {
 // An unknown node of the same cluster may connect, too, as its configuration may be newer than any here.
 func (v receiver) Admit(h transport.Hello, dialed bool) error {
 	n := v.node
-	proven, err := n.admitCluster(h, dialed)
+	proven, err := n.identity.admitCluster(h, dialed)
 	if err != nil {
 		return err
 	}
-	n.identityMu.Lock()
-	defer n.identityMu.Unlock()
+	return n.identity.admitNode(h, dialed, proven)
+}
+
+// admitNode is the part of Admit that follows admitCluster, from which proven comes.
+func (ni *nodeIdentity) admitNode(h transport.Hello, dialed, proven bool) error {
+	n := ni.node
+	ni.mu.Lock()
+	defer ni.mu.Unlock()
 	if !proven {
-		if err := n.checkStranger(h); err != nil {
+		if err := ni.checkStranger(h); err != nil {
 			return err
 		}
 	}
-	if err := n.checkDirectory(h, false); err != nil {
+	if err := ni.checkDirectory(h, false); err != nil {
 		return err
 	}
 	if err := n.checkPeerFormat(h); err != nil {
 		return err
 	}
-	if err := n.checkProcess(h); err != nil {
+	if err := ni.checkProcess(h); err != nil {
 		return err
 	}
-	if err := n.pinMember(h); err != nil {
+	if err := ni.pinMember(h); err != nil {
 		return err
 	}
-	if err := n.checkDirectory(h, true); err != nil {
+	if err := ni.checkDirectory(h, true); err != nil {
 		return err
 	}
 	n.runs.checkHello(h)
@@ -181,16 +187,17 @@ func (v receiver) Admit(h transport.Hello, dialed bool) error {
 	return nil
 }
 
-// pinMember durably records the directory of a member that has no pin. identityMu is held.
+// pinMember durably records the directory of a member that has no pin. ni.mu is held.
 //
 // A node that connected before it became a member keeps those connections without a pin. So it may
 // also replace them while there is no space for one. Otherwise a leader could keep its quorum by
 // heartbeats, and be unable to send entries to any successor.
-func (n *Node) pinMember(h transport.Hello) error {
-	if _, pinned := n.identity.pinned(h.Node); pinned || !n.isMember(h.Node) {
+func (ni *nodeIdentity) pinMember(h transport.Hello) error {
+	n := ni.node
+	if _, pinned := ni.stored.pinned(h.Node); pinned || !n.isMember(h.Node) {
 		return nil
 	}
-	next := n.identity.withPin(h.Node, UUID(h.Directory))
+	next := ni.stored.withPin(h.Node, UUID(h.Directory))
 	err := next.save(n.opts.FS, n.opts.Dir)
 	if _, met := n.knownNodes.directory(h.Node); met && fs.Shortage(err) != "" {
 		return nil
@@ -199,7 +206,7 @@ func (n *Node) pinMember(h transport.Hello) error {
 	if err != nil {
 		return fmt.Errorf("node %s could not record the directory of %s: %w", n.ID(), h.Node, err)
 	}
-	n.identity = next
+	ni.stored = next
 	return nil
 }
 
@@ -213,7 +220,8 @@ const wipedAdvice = "start it with an empty directory and Rejoin (--rejoin), or 
 // It reads the configurations and remembers the node under one lock. An owner that activates a
 // configuration publishes it first and then checks the known nodes (memberTrust.checkDirectories).
 // So if a node and a configuration contradict each other, one of the two checks detects it.
-func (n *Node) checkDirectory(h transport.Hello, remember bool) error {
+func (ni *nodeIdentity) checkDirectory(h transport.Hello, remember bool) error {
+	n := ni.node
 	directory := UUID(h.Directory)
 	n.knownNodes.mu.Lock()
 	defer n.knownNodes.mu.Unlock()
@@ -246,13 +254,13 @@ func (n *Node) checkDirectory(h transport.Hello, remember bool) error {
 }
 
 // isInitialMember reports whether a node is one of the cluster's initial members.
-func (n *Node) isInitialMember(id raft.NodeID) bool {
-	return !n.joined.Load() && slices.ContainsFunc(n.opts.Peers, func(p Peer) bool { return p.ID == id })
+func (ni *nodeIdentity) isInitialMember(id raft.NodeID) bool {
+	return !ni.joined() && slices.ContainsFunc(ni.node.opts.Peers, func(p Peer) bool { return p.ID == id })
 }
 
 // isMember reports whether a node is an initial member, or is in an active configuration here.
 func (n *Node) isMember(id raft.NodeID) bool {
-	if n.isInitialMember(id) {
+	if n.identity.isInitialMember(id) {
 		return true
 	}
 	for _, r := range n.replicas() {
@@ -265,9 +273,10 @@ func (n *Node) isMember(id raft.NodeID) bool {
 
 // isAlone reports whether this node is the only voter of each of its open groups, so that their
 // membership cannot have changed without it. An unknown node then belongs to another cluster, even
-// if that has the same name, and could overwrite this node's entries and state. identityMu is held.
-func (n *Node) isAlone() bool {
-	for _, g := range n.identity.Groups {
+// if that has the same name, and could overwrite this node's entries and state. ni.mu is held.
+func (ni *nodeIdentity) isAlone() bool {
+	n := ni.node
+	for _, g := range ni.stored.Groups {
 		// A damaged log may not list the current members, and its repair may need a leader that it
 		// doesn't name.
 		if n.replica(g.ID) == nil && errors.As(n.Repairing(g.ID), new(*ledger.CorruptionError)) {
@@ -276,7 +285,7 @@ func (n *Node) isAlone() bool {
 	}
 	replicas := slices.DeleteFunc(slices.Clone(n.replicas()), func(r *replica) bool { return r.life.dormant.Load() })
 	if len(replicas) == 0 {
-		return len(n.identity.Groups) > 0 || !n.joined.Load() && len(n.opts.Peers) == 1
+		return len(ni.stored.Groups) > 0 || !ni.joined() && len(n.opts.Peers) == 1
 	}
 	return !slices.ContainsFunc(replicas, func(r *replica) bool {
 		members := r.configuration.Load().Configuration.Members
@@ -315,10 +324,15 @@ func (v receiver) Connected(peer raft.NodeID, c transport.Class) {
 	for _, r := range n.replicas() {
 		r.mismatchedPeers.Delete(peer) // it may have been restarted with other groups
 	}
-	n.identityMu.Lock()
-	defer n.identityMu.Unlock()
-	n.recognisedBy[peer] = true
-	n.tryAdmit()
+	n.identity.noteRecognised(peer)
+}
+
+// noteRecognised records that a peer has accepted this directory, which may be the last thing that tryAdmit needs.
+func (ni *nodeIdentity) noteRecognised(peer raft.NodeID) {
+	ni.mu.Lock()
+	defer ni.mu.Unlock()
+	ni.recognisedBy[peer] = true
+	ni.tryAdmit()
 }
 
 // Refused notes why a handshake failed, and logs each new reason once, within a bound.

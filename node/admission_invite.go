@@ -27,7 +27,7 @@ func (n *Node) Invite(ctx context.Context, id NodeID, address string) (UUID, err
 		return UUID{}, err
 	}
 	for {
-		directory, changed, refusal := n.invited(id, address)
+		directory, changed, refusal := n.join.invited(id, address)
 		if refusal == "" {
 			return directory, nil
 		}
@@ -43,13 +43,14 @@ func (n *Node) Invite(ctx context.Context, id NodeID, address string) (UUID, err
 
 // invited returns the directory of a node that has answered at an address. Otherwise it returns why
 // the node can't be added yet, and a channel that is closed when that may have changed.
-func (n *Node) invited(id NodeID, address string) (directory UUID, changed <-chan struct{}, refusal string) {
+func (js *joinState) invited(id NodeID, address string) (directory UUID, changed <-chan struct{}, refusal string) {
+	n := js.node
 	m := n.knownNodes
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	x := m.nodes[id]
 	switch {
-	case id == n.ID(), x.answered && (x.at == "" || x.at == address || n.memberAt(id, address)):
+	case id == n.ID(), x.answered && (x.at == "" || x.at == address || js.memberAt(id, address)):
 		return x.directory, nil, ""
 	case x.answered:
 		return UUID{}, m.changed, "it answers at " + x.at + " and not there"
@@ -60,7 +61,8 @@ func (n *Node) invited(id NodeID, address string) (directory UUID, changed <-cha
 }
 
 // memberAt reports whether some group has the node as a member at this address.
-func (n *Node) memberAt(id NodeID, address string) bool {
+func (js *joinState) memberAt(id NodeID, address string) bool {
+	n := js.node
 	return slices.ContainsFunc(n.replicas(), func(r *replica) bool {
 		m, member := r.configuration.Load().Configuration.Member(id)
 		return member && n.addressOf(m) == address

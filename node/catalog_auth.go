@@ -13,9 +13,10 @@ func (n *Node) authView() (v catalog.AuthView) {
 	if recorded := n.catalog.auth.Load(); recorded != nil {
 		v = *recorded
 	}
-	v.Joined = n.joined.Load()
+	v.Joined = n.identity.joined()
 	v.Restored = n.Timeline() != 0
-	v.Pending = !v.Known && (n.hasCatalog() || v.Joined) && !n.actsAsOlderRelease() && n.olderMember() == raft.None
+	v.Pending = !v.Known && (n.identity.hasCatalog() || v.Joined) && !n.actsAsOlderRelease() &&
+		n.catalog.olderMember() == raft.None
 	return v
 }
 

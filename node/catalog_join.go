@@ -13,9 +13,10 @@ import (
 // This file has both sides of a join through the catalog.
 
 // enroll writes a joining node to the catalog, if it asks for that. An error without a refusal is a delay.
-func (n *Node) enroll(h transport.Hello, mayJoin bool, q *joinQuery) (joinRefusal, error) {
+func (js *joinState) enroll(h transport.Hello, mayJoin bool, q *joinQuery) (joinRefusal, error) {
+	n := js.node
 	n.catalog.demand()
-	if err := n.catalogProblem(); err != nil {
+	if err := n.catalog.catalogProblem(); err != nil {
 		return "", err
 	}
 	s := n.catalog.state()
@@ -34,7 +35,7 @@ func (n *Node) enroll(h transport.Hello, mayJoin bool, q *joinQuery) (joinRefusa
 		return refusedNameTaken, err
 	case err != nil:
 		return refusedSettings, err
-	case needed && q.Enroll == n.clusterFile().ID.String():
+	case needed && q.Enroll == n.identity.clusterFile().ID.String():
 		_, err = n.catalog.submit(catalog.Command{Join: j}) // The node asks until it has succeeded.
 	}
 	return "", err
@@ -47,10 +48,11 @@ func (n *Node) isVoter(id NodeID) bool {
 }
 
 // awaitedRole says what keeps a node that joins through the catalog from having its role, or "" if it has it.
-func (n *Node) awaitedRole() string {
+func (js *joinState) awaitedRole() string {
+	n := js.node
 	s := n.catalog.state()
 	self := s.Node(n.ID())
-	if !self.Stays() || !self.Enrolled && !n.votesEverywhere() || s.Node(s.Resolve(n.opts.Replace)).Stays() {
+	if !self.Stays() || !self.Enrolled && !js.votesEverywhere() || s.Node(s.Resolve(n.opts.Replace)).Stays() {
 		return "waiting to be added"
 	}
 	for _, r := range n.dataReplicas() {

@@ -105,7 +105,7 @@ func (c *catalogLoop) hopefulPeers() catalog.Peers {
 		CaughtUp: func(id NodeID) bool { return n.announcedProtocol(id) >= catalogProtocol },
 		Lost: func(id NodeID) bool {
 			c.wakeBy(c.after(n.opts.ElectionTimeout / 2))
-			return !n.isAlive(id)
+			return !n.join.isAlive(id)
 		},
 	}
 }
@@ -189,7 +189,7 @@ func (d *driver) steps(x *reconciliation) []catalog.Step {
 					p.Match >= max(x.target, status.Configuration.ID.Index)
 			})
 		},
-		Lost: func(id NodeID) bool { return !d.r.node.isAlive(id) },
+		Lost: func(id NodeID) bool { return !d.r.node.join.isAlive(id) },
 	})
 }
 

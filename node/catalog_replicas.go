@@ -49,34 +49,35 @@ type lifecycle struct {
 
 func (r *replica) definition() catalog.Definition { return catalog.Definition(r.opts.heldGroup()) }
 
-func (n *Node) heldGroups() []HeldGroup {
-	n.identityMu.Lock()
-	defer n.identityMu.Unlock()
-	return n.identity.Groups
+func (ni *nodeIdentity) heldGroups() []HeldGroup {
+	ni.mu.Lock()
+	defer ni.mu.Unlock()
+	return ni.stored.Groups
 }
 
 // prepareReplica records that a new replica is dormant, if it has to be. groupsMu is held.
-func (n *Node) prepareReplica(g HeldGroup) (created bool, err error) {
+func (c *catalogLoop) prepareReplica(g HeldGroup) (created bool, err error) {
+	n := c.node
 	d := catalog.Definition(g)
-	record := n.clusterFile().Group(g.ID)
-	if _, closing := n.catalog.closing.Load(g.ID); closing || record.Dropped && record.Definition == d {
+	record := n.identity.clusterFile().Group(g.ID)
+	if _, closing := c.closing.Load(g.ID); closing || record.Dropped && record.Definition == d {
 		return false, ErrGroupDropped
 	}
-	if record.Definition != d && (record.Dropped || record.Placement != nil) && !slices.ContainsFunc(n.heldGroups(),
-		func(held HeldGroup) bool { return held.ID == g.ID }) {
+	if record.Definition != d && (record.Dropped || record.Placement != nil) &&
+		!slices.ContainsFunc(n.identity.heldGroups(), func(held HeldGroup) bool { return held.ID == g.ID }) {
 		return false, fmt.Errorf("the ID %d belongs to the dropped or run-time group %q; choose another", g.ID, record.Name)
 	}
-	if held, err := n.holdsGroup(g); held || err != nil || !n.needsClaims() {
+	if held, err := n.identity.holdsGroup(g); held || err != nil || !n.identity.needsClaims() {
 		return false, err
 	}
 	if record.Retired != 0 {
-		if err := n.deleteReplica(record); err != nil {
+		if err := c.deleteReplica(record); err != nil {
 			return false, err
 		}
 	}
-	n.catalog.demand()
+	c.demand()
 	claim := max(n.rng.Uint64()^uint64(n.opts.Clock.Wall()), unclaimed+1) // Options.Seed may be fixed.
-	return true, n.updateCluster(func(f *identity.File) {
+	return true, n.identity.updateCluster(func(f *identity.File) {
 		f.Edit(d, func(g *identity.Group) {
 			g.Claim = claim
 			g.Dropped = false
@@ -85,26 +86,28 @@ func (n *Node) prepareReplica(g HeldGroup) (created bool, err error) {
 }
 
 // needsClaims reports whether a new replica must wait for the catalog.
-func (n *Node) needsClaims() bool {
-	n.identityMu.Lock()
-	defer n.identityMu.Unlock()
-	if !n.hasCatalog() {
-		return !n.actsAsOlderRelease() && len(n.identity.Groups) > 0 &&
-			(!n.joined.Load() && n.peersAreOutdated() || n.mayHaveMissedCatalog())
+func (ni *nodeIdentity) needsClaims() bool {
+	n := ni.node
+	ni.mu.Lock()
+	defer ni.mu.Unlock()
+	if !ni.hasCatalog() {
+		return !n.actsAsOlderRelease() && len(ni.stored.Groups) > 0 &&
+			(!ni.joined() && ni.peersAreOutdated() || ni.mayHaveMissedCatalog())
 	}
 	// A node that was invited while it opened its groups is no member of the catalog yet.
 	r := n.catalog.replica()
-	return !n.joined.Load() || !n.home.startedEmpty || n.Rollbacks() > 0 || r != nil && r.progress.synced.Load() > 0
+	return !ni.joined() || !ni.home.startedEmpty || n.Rollbacks() > 0 || r != nil && r.progress.synced.Load() > 0
 }
 
 // mayHaveMissedCatalog reports whether the other members may have a catalog. Once a directory has run with others,
-// it may have crashed before it stored the catalog, or be a copy from before then. identityMu is held.
-func (n *Node) mayHaveMissedCatalog() bool {
-	if n.joined.Load() {
-		return n.home.restarted && (n.isBound() || n.runs.remembersPeers())
+// it may have crashed before it stored the catalog, or be a copy from before then. ni.mu is held.
+func (ni *nodeIdentity) mayHaveMissedCatalog() bool {
+	n := ni.node
+	if ni.joined() {
+		return ni.home.restarted && (ni.isBound() || n.runs.remembersPeers())
 	}
-	return len(n.opts.Peers) > 1 && (n.home.restarted && (n.identity.Admitted || n.isBound()) ||
-		n.isBound() && slices.ContainsFunc(n.dataReplicas(), (*replica).runsAsMember))
+	return len(n.opts.Peers) > 1 && (ni.home.restarted && (ni.stored.Admitted || ni.isBound()) ||
+		ni.isBound() && slices.ContainsFunc(n.dataReplicas(), (*replica).runsAsMember))
 }
 
 // hasOtherFirstMembers reports whether a message comes from a candidate that has begun the group with other
@@ -118,21 +121,22 @@ func (r *replica) hasOtherFirstMembers(m *raft.Message) bool {
 }
 
 // peersAreOutdated reports whether Options.Peers must not start a group: others have joined the only initial
-// member, or the initial members that remain are no majority. identityMu is held.
-func (n *Node) peersAreOutdated() bool {
+// member, or the initial members that remain are no majority. ni.mu is held.
+func (ni *nodeIdentity) peersAreOutdated() bool {
+	n := ni.node
 	if len(n.opts.Peers) == 1 {
-		return len(n.identity.Pins) > 0 || n.hasOtherMembers() || n.runs.remembersPeers()
+		return len(ni.stored.Pins) > 0 || n.hasOtherMembers() || n.runs.remembersPeers()
 	}
 	if !n.hasOtherMembers() { // No group is open yet, but a pin shows who has rejoined.
 		return !isMajority(n.opts.members(), func(id NodeID) bool {
-			return !slices.ContainsFunc(n.identity.Pins, func(p Pin) bool { return p.Node != id && p.Node.Name() == id })
+			return !slices.ContainsFunc(ni.stored.Pins, func(p Pin) bool { return p.Node != id && p.Node.Name() == id })
 		})
 	}
-	return !isMajority(n.opts.members(), n.isInDataGroup)
+	return !isMajority(n.opts.members(), n.catalog.isInDataGroup)
 }
 
-func (n *Node) isInDataGroup(id NodeID) bool {
-	return slices.ContainsFunc(n.dataReplicas(), func(r *replica) bool {
+func (c *catalogLoop) isInDataGroup(id NodeID) bool {
+	return slices.ContainsFunc(c.node.dataReplicas(), func(r *replica) bool {
 		_, member := r.configuration.Load().Configuration.Member(id)
 		return member
 	})
@@ -141,7 +145,7 @@ func (n *Node) isInDataGroup(id NodeID) bool {
 // register claims this node's replicas, and releases the claims on those that it has dropped.
 func (c *catalogLoop) register(s *catalog.State) {
 	n := c.node
-	self, held, file := s.Node(n.ID()), n.heldGroups(), n.clusterFile()
+	self, held, file := s.Node(n.ID()), n.identity.heldGroups(), n.identity.clusterFile()
 	add := func(x catalog.Register) {
 		x.Node = n.ID()
 		if s.Lacks(&x) {
@@ -153,7 +157,7 @@ func (c *catalogLoop) register(s *catalog.State) {
 		x := catalog.Register{Definition: catalog.Definition(g), Placement: record.Placement}
 		x.Number = cmp.Or(record.Claim, unclaimed)
 		x.Inherited = self.Unlisted && record.Claim == 0
-		x.Founder = !n.joined.Load()
+		x.Founder = !n.identity.joined()
 		if r := n.replica(g.ID); r != nil {
 			x.Members = r.configuration.Load().Configuration
 			x.Started = len(x.Members.Members) > 0 || r.progress.synced.Load() > 0
@@ -172,7 +176,7 @@ func (c *catalogLoop) register(s *catalog.State) {
 		c.commands = append(c.commands, catalog.Command{Listed: n.ID()})
 	}
 	// As long as a node is alone, its settings say where others will reach it.
-	if address := n.addressOf(raft.Member{ID: n.ID()}); len(s.Nodes) == 1 && !n.joined.Load() &&
+	if address := n.addressOf(raft.Member{ID: n.ID()}); len(s.Nodes) == 1 && !n.identity.joined() &&
 		self.Address == "" && address != "" {
 		change := MemberChange{Kind: SetAddress, ID: n.ID(), Address: address}
 		c.commands = append(c.commands, catalog.Command{Change: &catalog.Change{Changes: []MemberChange{change}}})
@@ -206,23 +210,29 @@ func (c *catalogLoop) updateReplicas(s *catalog.State) error {
 // copyGroups brings the cluster file up to date, and records that the waking replicas are no longer dormant.
 func (c *catalogLoop) copyGroups(s *catalog.State, waking []*replica) error {
 	n := c.node
-	if len(waking) == 0 && c.copiedFrom == s && c.copiedTo == n.clusterFile() {
+	if len(waking) == 0 && c.copiedFrom == s && c.copiedTo == n.identity.clusterFile() {
 		return nil
 	}
-	n.identityMu.Lock()
-	defer n.identityMu.Unlock()
-	err := n.editCluster(func(f *identity.File) {
+	file, err := n.identity.recordGroups(s, waking)
+	if err == nil {
+		c.copiedFrom = s
+		c.copiedTo = file
+	}
+	return err
+}
+
+// recordGroups does the writing for catalogLoop.copyGroups, and returns the cluster file that results.
+func (ni *nodeIdentity) recordGroups(s *catalog.State, waking []*replica) (*identity.File, error) {
+	ni.mu.Lock()
+	defer ni.mu.Unlock()
+	err := ni.editCluster(func(f *identity.File) {
 		for _, r := range waking {
 			f.Edit(r.definition(), func(g *identity.Group) { g.Claim = 0 })
 		}
-		n.retireUnlisted(f, s)
-		f.CopyGroups(s, func(d catalog.Definition) bool { return slices.Contains(n.identity.Groups, HeldGroup(d)) })
+		ni.retireUnlisted(f, s)
+		f.CopyGroups(s, func(d catalog.Definition) bool { return slices.Contains(ni.stored.Groups, HeldGroup(d)) })
 	})
-	if err == nil {
-		c.copiedFrom = s
-		c.copiedTo = n.clusterFile()
-	}
-	return err
+	return ni.clusterFile(), err
 }
 
 // mayWake reports whether a dormant replica of an active group may take part.
@@ -230,7 +240,7 @@ func (c *catalogLoop) mayWake(r *replica, g *catalog.Group) bool {
 	switch g.Claim(c.node.ID()) {
 	case 0:
 		return false
-	case c.node.clusterFile().Group(g.ID).Claim:
+	case c.node.identity.clusterFile().Group(g.ID).Claim:
 		return true
 	}
 	if !r.life.forgetting {

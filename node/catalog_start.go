@@ -79,8 +79,8 @@ func (c *catalogLoop) receive(from NodeID, head []byte) error {
 func (c *catalogLoop) send(to NodeID, m clusterMessage) {
 	n := c.node
 	if p := n.peers.find(to); p != nil && n.announcedProtocol(to) >= catalogProtocol {
-		m.lineage = n.clusterFile().Lineage
-		m.founding = n.clusterFile().Catalog
+		m.lineage = n.identity.clusterFile().Lineage
+		m.founding = n.identity.clusterFile().Catalog
 		p.control.cluster.pushBelow(maxClusterMessages, transport.Frame{Kind: kindCluster, Head: codec.Encode(m.code)})
 		p.control.clusterDue.Store(true)
 		p.control.loop.notify()
@@ -109,22 +109,22 @@ func (c *catalogLoop) startCatalog() {
 	}
 	switch {
 	case c.replica() != nil:
-	case n.hasCatalog():
+	case n.identity.hasCatalog():
 		// A node that has opened no group changes nothing at first, as its settings may be wrong.
-		if len(n.dataReplicas()) > 0 || len(n.heldGroups()) == 0 || c.reached(c.openingEnds()) {
-			c.withFiles(func() error { return n.withGroupsLocked(n.openCatalog) })
+		if len(n.dataReplicas()) > 0 || len(n.identity.heldGroups()) == 0 || c.reached(c.openingEnds()) {
+			c.withFiles(func() error { return c.withGroupsLocked(c.openCatalog) })
 		}
-	case founding != nil && lowest.roles.load().Ready && !n.isOutsideLowerGroup(lowest):
+	case founding != nil && lowest.roles.load().Ready && !c.isOutsideLowerGroup(lowest):
 		c.propose(founding)
-	case n.isBound() || lowest != nil:
+	case n.identity.isBound() || lowest != nil:
 		c.ask(clusterMessage{question: true})
 	}
 }
 
 // isOutsideLowerGroup reports whether a group with a lower ID may run without this node. Its leader starts the
 // catalog. The two groups may share no member that could object to a second one.
-func (n *Node) isOutsideLowerGroup(own *replica) bool {
-	return slices.ContainsFunc(n.dataReplicas(), func(r *replica) bool {
+func (c *catalogLoop) isOutsideLowerGroup(own *replica) bool {
+	return slices.ContainsFunc(c.node.dataReplicas(), func(r *replica) bool {
 		return r.opts.ID < own.opts.ID && !r.isMember() && !r.life.dormant.Load()
 	})
 }
@@ -137,7 +137,7 @@ func (c *catalogLoop) view() (lowest *replica, f *catalog.Founding, p proposal) 
 	n := c.node
 	replicas := n.dataReplicas()
 	i := slices.IndexFunc(replicas, (*replica).runsAsMember)
-	if n.hasCatalog() || i < 0 {
+	if n.identity.hasCatalog() || i < 0 {
 		return nil, nil, proposal{group: math.MaxUint64}
 	}
 	lowest = replicas[i]
@@ -161,7 +161,7 @@ func (c *catalogLoop) view() (lowest *replica, f *catalog.Founding, p proposal) 
 
 func (c *catalogLoop) handle(m clusterMessage) {
 	n := c.node
-	mine := n.clusterFile().ID
+	mine := n.identity.clusterFile().ID
 	switch {
 	case !mine.IsZero() && !m.lineage.ID.IsZero() && mine != m.lineage.ID:
 		// The two have connected before either had an ID.
@@ -170,22 +170,23 @@ func (c *catalogLoop) handle(m clusterMessage) {
 		}
 	case m.question:
 		var answer clusterMessage
-		if m.round != 0 && !n.hasCatalog() && (m.proposal == c.start.proposal || m.proposal.group < c.start.proposal.group) {
+		if m.round != 0 && !n.identity.hasCatalog() &&
+			(m.proposal == c.start.proposal || m.proposal.group < c.start.proposal.group) {
 			answer.round = m.round
 			if m.proposal != c.start.proposal {
 				c.start.restart(n, c.start.proposal)
 			}
 		}
-		if answer.round != 0 || n.hasCatalog() {
+		if answer.round != 0 || n.identity.hasCatalog() {
 			c.send(m.from, answer)
 		}
 	case m.founding != nil:
-		if !n.hasCatalog() && !m.lineage.ID.IsZero() && (mine == m.lineage.ID || n.hasMember(m.from)) {
-			c.withFiles(func() error { return n.adoptCatalog(m.lineage, m.founding) })
+		if !n.identity.hasCatalog() && !m.lineage.ID.IsZero() && (mine == m.lineage.ID || n.hasMember(m.from)) {
+			c.withFiles(func() error { return c.adoptCatalog(m.lineage, m.founding) })
 		}
 	case mine.IsZero() && !m.lineage.ID.IsZero(): // Its handshake has not bound this node, which must not derive an ID.
 		if n.hasMember(m.from) {
-			c.withFiles(func() error { return n.bindInTimeline(m.lineage) })
+			c.withFiles(func() error { return n.identity.bindInTimeline(m.lineage) })
 		}
 	case m.round == c.start.round && !slices.Contains(c.start.agreed, m.from):
 		c.start.agreed = append(c.start.agreed, m.from)
@@ -209,7 +210,7 @@ func (c *catalogLoop) ask(m clusterMessage) {
 func (c *catalogLoop) propose(f *catalog.Founding) {
 	n := c.node
 	// A group that is not open yet may have more members. One that stays closed is given up on.
-	if len(n.dataReplicas()) < len(n.heldGroups()) && !c.reached(c.openingEnds()) {
+	if len(n.dataReplicas()) < len(n.identity.heldGroups()) && !c.reached(c.openingEnds()) {
 		return
 	}
 	for _, r := range n.dataReplicas() {
@@ -219,21 +220,21 @@ func (c *catalogLoop) propose(f *catalog.Founding) {
 			return
 		}
 	}
-	lineage := n.clusterFile().Lineage
+	lineage := n.identity.clusterFile().Lineage
 	if lineage.ID.IsZero() {
-		lineage.ID = identity.Of(f.Members, n.timeline.current())
+		lineage.ID = identity.Of(f.Members, n.identity.timeline.current())
 	}
-	if !lineage.Matches(n.home.expected) {
-		n.stopReplicas(n.checkBind(lineage))
+	if !lineage.Matches(n.identity.home.expected) {
+		n.identity.stopReplicas(n.identity.checkBind(lineage))
 		return
 	}
 	c.withFiles(func() error {
-		if len(c.start.agreed) > 0 || c.wanted.Load() || len(n.clusterFile().Groups) > 0 {
-			return n.adoptCatalog(lineage, n.withOtherMembers(f))
+		if len(c.start.agreed) > 0 || c.wanted.Load() || len(n.identity.clusterFile().Groups) > 0 {
+			return c.adoptCatalog(lineage, c.withOtherMembers(f))
 		}
-		return n.bindInTimeline(lineage)
+		return n.identity.bindInTimeline(lineage)
 	})
-	if n.hasCatalog() {
+	if n.identity.hasCatalog() {
 		for _, id := range c.start.agreed {
 			c.send(id, clusterMessage{})
 		}
@@ -243,12 +244,13 @@ func (c *catalogLoop) propose(f *catalog.Founding) {
 // withOtherMembers adds the members of the other groups to a founding record, as learners. A group that has never
 // changed does not name their directories, so no report could add them. Two proposers may differ in the learners,
 // which count for no quorum.
-func (n *Node) withOtherMembers(f *catalog.Founding) *catalog.Founding {
+func (c *catalogLoop) withOtherMembers(f *catalog.Founding) *catalog.Founding {
+	n := c.node
 	all := slices.Clone(f.Members.Members)
 	for _, r := range n.dataReplicas() {
-		c := r.configuration.Load().Configuration
-		mayRun := r.runsAsMember() || r.isMember() && isMajority(c, f.Members.IsVoter)
-		for _, m := range c.Members {
+		members := r.configuration.Load().Configuration
+		mayRun := r.runsAsMember() || r.isMember() && isMajority(members, f.Members.IsVoter)
+		for _, m := range members.Members {
 			directory, met := n.knownNodes.directory(m.ID)
 			listed := slices.ContainsFunc(all, func(x raft.Member) bool { return x.ID == m.ID })
 			if mayRun && met && !listed && len(all) < catalog.MaxNodes {
@@ -260,45 +262,52 @@ func (n *Node) withOtherMembers(f *catalog.Founding) *catalog.Founding {
 	return &catalog.Founding{Members: raft.Configuration{Members: all}}
 }
 
-func (n *Node) bindInTimeline(l identity.Lineage) error {
-	n.identityMu.Lock()
-	defer n.identityMu.Unlock()
-	return n.bind(l, n.timeline.current())
+func (ni *nodeIdentity) bindInTimeline(l identity.Lineage) error {
+	ni.mu.Lock()
+	defer ni.mu.Unlock()
+	return ni.bind(l, ni.timeline.current())
 }
 
 // adoptCatalog creates this node's replica of the catalog. The cluster file is the commit point. Groups
 // that are created from then on begin dormant.
-func (n *Node) adoptCatalog(l identity.Lineage, f *catalog.Founding) error {
-	return n.withGroupsLocked(func() error {
-		if err := n.checkBind(l); err != nil || n.hasCatalog() {
+func (c *catalogLoop) adoptCatalog(l identity.Lineage, f *catalog.Founding) error {
+	n := c.node
+	return c.withGroupsLocked(func() error {
+		if err := n.identity.checkBind(l); err != nil || n.identity.hasCatalog() {
 			return err
 		}
 		var first raft.Configuration
 		if m, _ := f.Members.Member(n.ID()); m.Directory == n.directory {
 			first = f.Configuration()
 		}
-		if err := n.createCatalogLog(first); err != nil {
+		if err := c.createCatalogLog(first); err != nil {
 			return err
 		}
-		n.identityMu.Lock()
-		defer n.identityMu.Unlock()
-		if err := n.checkBind(l); err != nil { // A handshake may have bound it meanwhile.
-			return err
+		return n.identity.recordCatalog(l, f)
+	})
+}
+
+// recordCatalog binds the directory, and writes the founding record to the cluster file.
+func (ni *nodeIdentity) recordCatalog(l identity.Lineage, f *catalog.Founding) error {
+	ni.mu.Lock()
+	defer ni.mu.Unlock()
+	if err := ni.checkBind(l); err != nil { // A handshake may have bound it meanwhile.
+		return err
+	}
+	return ni.editCluster(func(file *identity.File) {
+		file.Lineage = l
+		file.Timeline = ni.timeline.current()
+		file.Catalog = f
+		if f.Empty {
+			file.Format = catalogFormat
 		}
-		return n.editCluster(func(file *identity.File) {
-			file.Lineage = l
-			file.Timeline = n.timeline.current()
-			file.Catalog = f
-			if f.Empty {
-				file.Format = catalogFormat
-			}
-		})
 	})
 }
 
 // createCatalogLog creates the log, or reuses that of an interrupted attempt.
-func (n *Node) createCatalogLog(first raft.Configuration) error {
-	lo := n.ledgerOptions(n.catalog.groupOptions(), n.opts.Logger)
+func (c *catalogLoop) createCatalogLog(first raft.Configuration) error {
+	n := c.node
+	lo := n.ledgerOptions(c.groupOptions(), n.opts.Logger)
 	if err := ledger.Create(lo, first); !errors.Is(err, ledger.ErrExists) {
 		return err
 	}
@@ -313,12 +322,13 @@ func (n *Node) createCatalogLog(first raft.Configuration) error {
 }
 
 // openCatalog opens this node's replica of the catalog. groupsMu is held.
-func (n *Node) openCatalog() error {
-	r, err := n.openOrRepair(n.catalog.groupOptions())
+func (c *catalogLoop) openCatalog() error {
+	n := c.node
+	r, err := n.openOrRepair(c.groupOptions())
 	if err != nil {
 		return fmt.Errorf("opening the catalog: %w", err)
 	}
-	n.settleTimeline()
+	n.identity.settleTimeline()
 	n.startReplica(r)
 	return nil
 }

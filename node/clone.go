@@ -33,7 +33,7 @@ var errOtherProcess = errors.New("another process of the peer has answered")
 
 // cloneWatch tracks the processes of peers, and the refusals of second ones.
 type cloneWatch struct {
-	// processes has the process that each peer's connections belong to. Guarded by identityMu.
+	// processes has the process that each peer's connections belong to. Guarded by nodeIdentity.mu.
 	processes map[raft.NodeID]uint64
 
 	mu sync.Mutex
@@ -52,8 +52,9 @@ func newCloneWatch() *cloneWatch {
 		refusing: map[raft.NodeID]refusalSpan{}, refusedBy: map[raft.NodeID]refusalSpan{}}
 }
 
-// checkProcess refuses a second process of a peer. identityMu is held.
-func (n *Node) checkProcess(h transport.Hello) error {
+// checkProcess refuses a second process of a peer. ni.mu is held.
+func (ni *nodeIdentity) checkProcess(h transport.Hello) error {
+	n := ni.node
 	known, met := n.clones.processes[h.Node]
 	if met && known != h.Process {
 		if n.knownNodes.get(h.Node).answered {

@@ -73,7 +73,7 @@ var ErrNoCatalog = errors.New("node: the cluster's catalog is not available")
 
 // Lineage returns the cluster's ID, followed by the IDs of up to 16 clusters that it was restored or
 // recovered from, the latest first. It returns nil if the node has no cluster ID; see Cluster.ID.
-func (n *Node) Lineage() []string { return n.clusterFile().Strings() }
+func (n *Node) Lineage() []string { return n.identity.clusterFile().Strings() }
 
 // ClusterChanged returns a channel that is closed when the ID, nodes or groups of [Node.Cluster] may have
 // changed. Call it before Cluster.
@@ -82,9 +82,9 @@ func (n *Node) ClusterChanged() <-chan struct{} { return *n.catalog.changed.Load
 // Cluster returns what this node knows about its cluster, without asking other nodes.
 func (n *Node) Cluster() Cluster {
 	s := n.catalog.state()
-	c := Cluster{ID: n.clusterFile().ID.String(), Groups: n.clusterGroups(s)}
-	c.Conflicts, _ = n.conflicts()
-	if status := n.join.status.Load(); status != nil && (!n.admitted.Load() || n.Joining() != nil) {
+	c := Cluster{ID: n.identity.clusterFile().ID.String(), Groups: n.catalog.clusterGroups(s)}
+	c.Conflicts, _ = n.identity.conflicts()
+	if status := n.join.status.Load(); status != nil && (!n.identity.admitted() || n.Joining() != nil) {
 		c.Waiting = *status
 	}
 	if r := n.catalog.replica(); r != nil {
@@ -93,8 +93,8 @@ func (n *Node) Cluster() Cluster {
 			c.Failed = r.failure.Load()
 		}
 	}
-	if n.hasCatalog() || n.hasOtherMembers() {
-		c.Unavailable = n.catalogProblem()
+	if n.identity.hasCatalog() || n.hasOtherMembers() {
+		c.Unavailable = n.catalog.catalogProblem()
 	}
 	for _, x := range s.Nodes {
 		if x.Role != catalog.Removed {
@@ -107,18 +107,19 @@ func (n *Node) Cluster() Cluster {
 // ReadCluster is like [Node.Cluster], but its result includes all changes that were committed before the
 // call. It fails with ErrNoCatalog if ctx is done before the catalog has a quorum.
 func (n *Node) ReadCluster(ctx context.Context) (Cluster, error) {
-	if !n.hasCatalog() {
+	if !n.identity.hasCatalog() {
 		return n.Cluster(), nil
 	}
-	_, err := n.readCatalog(ctx)
+	_, err := n.catalog.readCatalog(ctx)
 	return n.Cluster(), err
 }
 
 // clusterGroups merges the groups of the catalog, the cluster file and the node file.
-func (n *Node) clusterGroups(s *catalog.State) (all []ClusterGroup) {
-	held, file := map[string]HeldGroup{}, n.clusterFile()
+func (c *catalogLoop) clusterGroups(s *catalog.State) (all []ClusterGroup) {
+	n := c.node
+	held, file := map[string]HeldGroup{}, n.identity.clusterFile()
 	known := map[HeldGroup]bool{}
-	for _, g := range n.heldGroups() {
+	for _, g := range n.identity.heldGroups() {
 		held[g.Name] = g
 		known[g] = true
 	}
@@ -129,7 +130,7 @@ func (n *Node) clusterGroups(s *catalog.State) (all []ClusterGroup) {
 		known[HeldGroup(g.Definition)] = true
 	}
 	for d, exists := range known {
-		_, closing := n.catalog.closing.Load(d.ID)
+		_, closing := c.closing.Load(d.ID)
 		x := ClusterGroup{HeldGroup: d, Local: held[d.Name] == d && !closing}
 		// A dropped replica is listed until it was opened, so that the state of its machine is dropped, too.
 		if !exists || s.IsDropped(catalog.Definition(d)) && (!x.Local || n.replica(d.ID) != nil) {
@@ -161,25 +162,26 @@ func (n *Node) clusterGroups(s *catalog.State) (all []ClusterGroup) {
 func (n *Node) hasOtherMembers() bool {
 	return slices.ContainsFunc(n.dataReplicas(), func(r *replica) bool {
 		c := r.configuration.Load().Configuration
-		return n.hasOthers(c) || len(c.Members) == 0 && n.joined.Load()
+		return n.hasOthers(c) || len(c.Members) == 0 && n.identity.joined()
 	})
 }
 
 // catalogProblem returns why the catalog can't be changed through this node now, or nil.
-func (n *Node) catalogProblem() error {
+func (c *catalogLoop) catalogProblem() error {
+	n := c.node
 	var why string
-	r := n.catalog.replica()
-	self := n.catalog.state().Node(n.ID())
-	switch problem := n.catalog.problem.Load(); {
-	case n.actsAsOlderRelease() || n.olderMember() != raft.None:
-		why = fmt.Sprintf("%s runs an older release; upgrade it", cmp.Or(n.olderMember(), n.ID()))
+	r := c.replica()
+	self := c.state().Node(n.ID())
+	switch problem := c.problem.Load(); {
+	case n.actsAsOlderRelease() || c.olderMember() != raft.None:
+		why = fmt.Sprintf("%s runs an older release; upgrade it", cmp.Or(c.olderMember(), n.ID()))
 	case r == nil && problem != nil:
 		why = (*problem).Error()
 	case r == nil:
 		why = "it begins once all members run and can reach each other"
 	case r.failed():
 		why = r.failure.Load().Error()
-	case n.catalogIsOutdated():
+	case c.catalogIsOutdated():
 		why = "most of its voters have left the groups; if an older release has replaced them, stop all nodes, " +
 			"and remove CLUSTER and catalog from their directories, which gives the cluster a new ID"
 	case !r.isMember():
@@ -217,5 +219,5 @@ func (g *Group) Starting() error {
 	case x == nil && s.CheckDeclare(r.definition()) != nil:
 		return fmt.Errorf("node: %w", s.CheckDeclare(r.definition()))
 	}
-	return cmp.Or(n.catalogProblem(), errors.New("node: the replica is being registered in the cluster's catalog"))
+	return cmp.Or(n.catalog.catalogProblem(), errors.New("node: the replica is being registered in the cluster's catalog"))
 }

@@ -64,12 +64,12 @@ func (c *conflicts) clear() {
 }
 
 // conflicts describes the current conflicts, and reports whether one is with a successor.
-func (n *Node) conflicts() (texts []string, successor bool) {
-	c := &n.home.conflicts
+func (ni *nodeIdentity) conflicts() (texts []string, successor bool) {
+	c := &ni.home.conflicts
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for id, x := range c.nodes {
-		if x.until <= n.opts.Clock.Monotonic() {
+		if x.until <= ni.node.opts.Clock.Monotonic() {
 			delete(c.nodes, id)
 			continue
 		}
@@ -81,57 +81,61 @@ func (n *Node) conflicts() (texts []string, successor bool) {
 }
 
 // abstains reports whether a message is a request for a vote, and this cluster has a successor.
-func (n *Node) abstains(m *raft.Message) bool {
+func (ni *nodeIdentity) abstains(m *raft.Message) bool {
 	if m.Type != raft.MsgPreVote && m.Type != raft.MsgVote {
 		return false
 	}
-	_, successor := n.conflicts()
+	_, successor := ni.conflicts()
 	return successor
 }
 
 // refuseCluster acts on the hello of a node that checkCluster has refused, and returns the reason.
-func (n *Node) refuseCluster(h transport.Hello, theirs identity.Greeting, dialed, empty bool, reason error) error {
+func (ni *nodeIdentity) refuseCluster(
+	h transport.Hello, theirs identity.Greeting, dialed, empty bool, reason error,
+) error {
+	n := ni.node
 	claimsMe := theirs.Member && theirs.Expects != [16]byte{} && theirs.Expects != n.directory
 	if empty && claimsMe && !theirs.ID.IsZero() {
-		n.noteConflict(h, false, "%s of cluster %s at %s expects %s as a member", h.Node, theirs.ID, h.Address, n.opts.ID)
+		ni.noteConflict(h, false, "%s of cluster %s at %s expects %s as a member", h.Node, theirs.ID, h.Address, n.opts.ID)
 	}
 	if empty || h.Blank || h.Newcomer && theirs.ID.IsZero() && !claimsMe {
 		return reason
 	}
-	mine := n.clusterFile()
-	relation := mine.RelationOf(theirs.Lineage, n.timeline.current(), h.Timeline)
+	mine := ni.clusterFile()
+	relation := mine.RelationOf(theirs.Lineage, ni.timeline.current(), h.Timeline)
 	switch atMember := dialed && n.hasMember(h.Node); {
 	case relation == identity.Successor && atMember && h.Timeline > mine.IgnoredTimeline:
-		n.noteConflict(h, true, "%s is in cluster %s, which replaces this one, so %s takes no part in elections; "+
+		ni.noteConflict(h, true, "%s is in cluster %s, which replaces this one, so %s takes no part in elections; "+
 			"if %[1]s is a trial, stop it; otherwise stop %[3]s, then %[4]s", h.Node, theirs.ID, n.ID(), rejoinAdvice)
 	case !theirs.ID.IsZero() && (atMember || theirs.Member):
-		n.noteConflict(h, false, "%s is in cluster %s, and %s is in cluster %s", h.Node, theirs.ID, n.ID(), mine.ID)
+		ni.noteConflict(h, false, "%s is in cluster %s, and %s is in cluster %s", h.Node, theirs.ID, n.ID(), mine.ID)
 	}
 	switch {
 	case relation == identity.Predecessor || theirs.Rehearsal:
 	case claimsMe:
-		n.stopIfAlone(theirs.ID, fmt.Sprintf(
+		ni.stopIfAlone(theirs.ID, fmt.Sprintf(
 			"%s knows %s as a member with another directory, so it has lost its disk and started a second cluster",
 			h.Node, n.opts.ID))
 	case relation == identity.Unrelated && theirs.Member:
-		n.stopIfReset(h, theirs)
+		ni.stopIfReset(h, theirs)
 	}
-	if stopped := n.timeline.superseded.Load(); stopped != nil {
+	if stopped := ni.timeline.superseded.Load(); stopped != nil {
 		reason = *stopped
 	} else if relation != identity.Unrelated {
-		reason = cmp.Or(n.admitTimeline(h, dialed), reason)
+		reason = cmp.Or(ni.admitTimeline(h, dialed), reason)
 	}
-	return n.withHello(theirs, reason)
+	return ni.withHello(theirs, reason)
 }
 
-func (n *Node) noteConflict(h transport.Hello, successor bool, format string, args ...any) {
+func (ni *nodeIdentity) noteConflict(h transport.Hello, successor bool, format string, args ...any) {
+	n := ni.node
 	until := n.opts.Clock.Monotonic().Add(conflictTimeouts * n.opts.ElectionTimeout)
-	n.home.conflicts.note(h.Node, conflict{fmt.Sprintf(format, args...), until, successor})
+	ni.home.conflicts.note(h.Node, conflict{fmt.Sprintf(format, args...), until, successor})
 }
 
 // withHello makes a refusal a showHello if the two nodes have different cluster IDs.
-func (n *Node) withHello(theirs identity.Greeting, reason error) error {
-	if mine := n.clusterFile().ID; !mine.IsZero() && !theirs.ID.IsZero() && mine != theirs.ID {
+func (ni *nodeIdentity) withHello(theirs identity.Greeting, reason error) error {
+	if mine := ni.clusterFile().ID; !mine.IsZero() && !theirs.ID.IsZero() && mine != theirs.ID {
 		return showHello{reason}
 	}
 	return reason
@@ -144,34 +148,35 @@ type showHello struct{ error }
 func (e showHello) Unwrap() []error { return []error{e.error, transport.ErrOldTimeline} }
 
 // refuseIfOutgrown refuses a member that a sole voter does not know, as their logs may have diverged.
-func (n *Node) refuseIfOutgrown(h transport.Hello, theirs identity.Greeting) error {
-	if theirs.ID.IsZero() || !theirs.Member || n.isMember(h.Node) || !n.votesSomewhere() {
+func (ni *nodeIdentity) refuseIfOutgrown(h transport.Hello, theirs identity.Greeting) error {
+	if theirs.ID.IsZero() || !theirs.Member || ni.node.isMember(h.Node) || !ni.votesSomewhere() {
 		return nil
 	}
-	n.identityMu.Lock()
-	stranger := n.checkStranger(h)
-	n.identityMu.Unlock()
+	ni.mu.Lock()
+	stranger := ni.checkStranger(h)
+	ni.mu.Unlock()
 	if stranger != nil {
-		n.stopIfReset(h, theirs)
+		ni.stopIfReset(h, theirs)
 	}
 	return stranger
 }
 
 // votesSomewhere reports whether the node has founded its groups, or has a vote in one.
-func (n *Node) votesSomewhere() bool { return !n.joined.Load() || n.isVoter(n.ID()) }
+func (ni *nodeIdentity) votesSomewhere() bool { return !ni.joined() || ni.node.isVoter(ni.node.ID()) }
 
 // stopIfReset stops a sole voter that was reset to a copy from before its cluster grew.
-func (n *Node) stopIfReset(h transport.Hello, theirs identity.Greeting) {
-	if n.runs.isForgotten(h.PeerMark) || theirs.ID == n.clusterFile().ID && n.hasNoRecordOf(h) {
-		n.stopIfAlone(theirs.ID, fmt.Sprintf("it was reset to a copy from before %s joined", h.Node))
+func (ni *nodeIdentity) stopIfReset(h transport.Hello, theirs identity.Greeting) {
+	if ni.node.runs.isForgotten(h.PeerMark) || theirs.ID == ni.clusterFile().ID && ni.hasNoRecordOf(h) {
+		ni.stopIfAlone(theirs.ID, fmt.Sprintf("it was reset to a copy from before %s joined", h.Node))
 	}
 }
 
 // hasNoRecordOf reports whether a node of this cluster has never been a member, as far as this one knows. A member
 // that was removed without learning of it has left a trace.
-func (n *Node) hasNoRecordOf(h transport.Hello) bool {
+func (ni *nodeIdentity) hasNoRecordOf(h transport.Hello) bool {
+	n := ni.node
 	s := n.catalog.state()
-	if n.hasCatalog() && len(s.Nodes) == 0 || s.Node(h.Node) != nil || n.runs.remembers(h.Directory) {
+	if ni.hasCatalog() && len(s.Nodes) == 0 || s.Node(h.Node) != nil || n.runs.remembers(h.Directory) {
 		return false
 	}
 	for _, r := range n.replicas() {
@@ -185,13 +190,14 @@ func (n *Node) hasNoRecordOf(h transport.Hello) bool {
 }
 
 // stopIfAlone stops a node that is the only voter of its groups.
-func (n *Node) stopIfAlone(by identity.ID, why string) {
-	n.identityMu.Lock()
-	stops := len(n.dataReplicas()) >= len(n.identity.Groups) && n.isAlone() && n.isBound() && n.votesSomewhere() &&
-		!slices.Contains(n.clusterFile().Ignored, by)
-	n.identityMu.Unlock()
-	if stops && n.stopReplicas(stoppedError(n.opts.Dir, why)) {
-		err := n.updateCluster(func(f *identity.File) {
+func (ni *nodeIdentity) stopIfAlone(by identity.ID, why string) {
+	n := ni.node
+	ni.mu.Lock()
+	stops := len(n.dataReplicas()) >= len(ni.stored.Groups) && ni.isAlone() && ni.isBound() && ni.votesSomewhere() &&
+		!slices.Contains(ni.clusterFile().Ignored, by)
+	ni.mu.Unlock()
+	if stops && ni.stopReplicas(stoppedError(n.opts.Dir, why)) {
+		err := ni.updateCluster(func(f *identity.File) {
 			f.Stopped = why
 			f.StoppedBy = by
 		})

@@ -23,7 +23,7 @@ const catalogFormat = 8
 
 // clusterState is what a node knows about its cluster. Any goroutine may read it.
 type clusterState struct {
-	// file is the content of the cluster file. It is immutable, and replaced under identityMu.
+	// file is the content of the cluster file. It is immutable, and replaced under nodeIdentity.mu.
 	file atomic.Pointer[identity.File]
 	// expected is Options.ClusterID. startedEmpty: the directory had no cluster when this process began.
 	expected     identity.ID
@@ -35,134 +35,138 @@ type clusterState struct {
 
 func (n *Node) actsAsOlderRelease() bool { return n.opts.Format < catalogFormat }
 
-func (n *Node) clusterFile() *identity.File { return n.home.file.Load() }
+func (ni *nodeIdentity) clusterFile() *identity.File { return ni.home.file.Load() }
 
-func (n *Node) isBound() bool { return !n.clusterFile().ID.IsZero() }
+func (ni *nodeIdentity) isBound() bool { return !ni.clusterFile().ID.IsZero() }
 
-func (n *Node) hasCatalog() bool { return n.clusterFile().Catalog != nil }
+func (ni *nodeIdentity) hasCatalog() bool { return ni.clusterFile().Catalog != nil }
 
 // loadCluster reads the cluster file, and completes what a crash has left undone in the node file.
-func (n *Node) loadCluster() error {
-	n.home.file.Store(&identity.File{Directory: n.directory})
+func (ni *nodeIdentity) loadCluster() error {
+	n := ni.node
+	ni.home.file.Store(&identity.File{Directory: n.directory})
 	if n.actsAsOlderRelease() {
 		return nil
 	}
-	if err := n.discardLoaded(); err != nil {
+	if err := ni.discardLoaded(); err != nil {
 		return err
 	}
 	f, err := identity.Load(n.opts.FS, n.opts.Dir, n.directory)
 	if err != nil {
 		return fmt.Errorf("node: %w", err)
 	}
-	if !f.ID.IsZero() && f.Timeline < n.identity.Timeline { // An older release has recovered the directory.
-		d := rebuild.Dir{FS: n.opts.FS, Path: n.opts.Dir, ID: n.identity.file()}
-		if f, err = d.BeginCluster(f, n.identity.Timeline, false); err != nil {
+	if !f.ID.IsZero() && f.Timeline < ni.stored.Timeline { // An older release has recovered the directory.
+		d := rebuild.Dir{FS: n.opts.FS, Path: n.opts.Dir, ID: ni.stored.file()}
+		if f, err = d.BeginCluster(f, ni.stored.Timeline, false); err != nil {
 			return fmt.Errorf("node: %w", err)
 		}
 	}
-	n.home.expected, _ = identity.Parse(n.opts.ClusterID)
-	alone := len(n.opts.Peers) == 1 && len(n.opts.Seeds) == 0 && !n.joined.Load()
+	ni.home.expected, _ = identity.Parse(n.opts.ClusterID)
+	alone := len(n.opts.Peers) == 1 && len(n.opts.Seeds) == 0 && !ni.joined()
 	switch {
 	case f.Stopped != "":
 		return stoppedError(n.opts.Dir, f.Stopped)
-	case f.ID.IsZero() && n.identity.needsCatalog:
+	case f.ID.IsZero() && ni.stored.needsCatalog:
 		return fmt.Errorf(`node: %s has lost its file %s; nothing was changed; `+
 			`see docs/operations/recovery.md, "A file is damaged"`,
 			n.opts.Dir, identity.FileName)
-	case f.Matches(n.home.expected):
+	case f.Matches(ni.home.expected):
 	case !f.ID.IsZero():
 		return fmt.Errorf("%w: %s belongs to cluster %s, expected %s; nothing was changed",
-			ErrOtherCluster, n.opts.Dir, f.ID, n.home.expected)
-	case alone && len(n.identity.Pins) == 0:
+			ErrOtherCluster, n.opts.Dir, f.ID, ni.home.expected)
+	case alone && len(ni.stored.Pins) == 0:
 		return fmt.Errorf("%w: %s has no data of cluster %s, and no seeds to join it through; "+
-			"mount the right disk, or restore a backup", ErrOtherCluster, n.opts.Dir, n.home.expected)
+			"mount the right disk, or restore a backup", ErrOtherCluster, n.opts.Dir, ni.home.expected)
 	}
-	n.home.file.Store(f)
-	n.home.restarted = len(n.identity.Groups) > 0
-	n.home.startedEmpty = f.ID.IsZero()
+	ni.home.file.Store(f)
+	ni.home.restarted = len(ni.stored.Groups) > 0
+	ni.home.startedEmpty = f.ID.IsZero()
 	retired := func(g HeldGroup) bool { return f.Group(g.ID).Retired != 0 }
-	if f.Timeline <= n.identity.Timeline && !slices.ContainsFunc(n.identity.Groups, retired) {
+	if f.Timeline <= ni.stored.Timeline && !slices.ContainsFunc(ni.stored.Groups, retired) {
 		return nil
 	}
-	return n.editIdentity(func(id *Identity) {
+	return ni.editIdentity(func(id *Identity) {
 		id.Timeline = max(id.Timeline, f.Timeline)
 		id.Groups = slices.DeleteFunc(slices.Clone(id.Groups), retired)
 	})
 }
 
-// editIdentity durably changes the node file. identityMu is held.
-func (n *Node) editIdentity(edit func(*Identity)) error {
-	next := *n.identity
+// editIdentity durably changes the node file. ni.mu is held.
+func (ni *nodeIdentity) editIdentity(edit func(*Identity)) error {
+	n := ni.node
+	next := *ni.stored
 	edit(&next)
 	if err := next.save(n.opts.FS, n.opts.Dir); err != nil {
 		return fmt.Errorf("node %s could not write its node file: %w", n.ID(), err)
 	}
-	n.identity = &next
-	n.needsCatalog.Store(next.needsCatalog)
+	ni.stored = &next
+	ni.needsCatalog.Store(next.needsCatalog)
 	return nil
 }
 
-// editCluster durably changes the cluster file. identityMu is held.
-func (n *Node) editCluster(edit func(*identity.File)) error {
-	next := n.clusterFile().Clone()
+// editCluster durably changes the cluster file. ni.mu is held.
+func (ni *nodeIdentity) editCluster(edit func(*identity.File)) error {
+	n := ni.node
+	next := ni.clusterFile().Clone()
 	edit(next)
-	if bytes.Equal(codec.Encode(next.Code), codec.Encode(n.clusterFile().Code)) {
+	if bytes.Equal(codec.Encode(next.Code), codec.Encode(ni.clusterFile().Code)) {
 		return nil
 	}
 	// An older release would ignore a placement, a tombstone or a stop.
-	if (next.HasManagedGroups() || next.Stopped != "") && !n.identity.needsCatalog {
-		if err := n.editIdentity(func(id *Identity) { id.needsCatalog = true }); err != nil {
+	if (next.HasManagedGroups() || next.Stopped != "") && !ni.stored.needsCatalog {
+		if err := ni.editIdentity(func(id *Identity) { id.needsCatalog = true }); err != nil {
 			return err
 		}
 	}
 	if err := next.Save(n.opts.FS, n.opts.Dir); err != nil {
 		return fmt.Errorf("node %s could not write its cluster file: %w", n.ID(), err)
 	}
-	n.home.file.Store(next)
+	ni.home.file.Store(next)
 	n.catalog.announce()
 	return nil
 }
 
-// updateCluster is editCluster for a caller that does not hold identityMu.
-func (n *Node) updateCluster(edit func(*identity.File)) error {
-	n.identityMu.Lock()
-	defer n.identityMu.Unlock()
-	return n.editCluster(edit)
+// updateCluster is editCluster for a caller that does not hold ni.mu.
+func (ni *nodeIdentity) updateCluster(edit func(*identity.File)) error {
+	ni.mu.Lock()
+	defer ni.mu.Unlock()
+	return ni.editCluster(edit)
 }
 
 // checkBind returns an error unless the directory belongs, or may belong, to a cluster.
-func (n *Node) checkBind(l identity.Lineage) error {
-	mine := n.clusterFile().ID
-	if mine == l.ID || mine.IsZero() && l.Matches(n.home.expected) {
+func (ni *nodeIdentity) checkBind(l identity.Lineage) error {
+	mine := ni.clusterFile().ID
+	if mine == l.ID || mine.IsZero() && l.Matches(ni.home.expected) {
 		return nil
 	}
 	return fmt.Errorf("%w: node %s expects cluster %s, found %s",
-		ErrOtherCluster, n.ID(), cmp.Or(mine, n.home.expected), l.ID)
+		ErrOtherCluster, ni.node.ID(), cmp.Or(mine, ni.home.expected), l.ID)
 }
 
-// bind ties the directory to a cluster for good. identityMu is held.
-func (n *Node) bind(l identity.Lineage, timeline Term) error {
-	if err := n.checkBind(l); err != nil || n.isBound() {
+// bind ties the directory to a cluster for good. ni.mu is held.
+func (ni *nodeIdentity) bind(l identity.Lineage, timeline Term) error {
+	if err := ni.checkBind(l); err != nil || ni.isBound() {
 		return err
 	}
-	err := n.editCluster(func(f *identity.File) {
+	err := ni.editCluster(func(f *identity.File) {
 		f.Lineage = l
 		f.Timeline = timeline
-		f.Format = n.foundingFormat.Load()
+		f.Format = ni.foundingFormat.Load()
 	})
 	if err == nil {
-		n.opts.Logger.Debug("the directory belongs to a cluster now", "cluster_id", l.ID.String())
+		ni.node.opts.Logger.Debug("the directory belongs to a cluster now", "cluster_id", l.ID.String())
 	}
 	return err
 }
 
-// isEmpty reports whether the node has taken part in no cluster. identityMu is held.
-func (n *Node) isEmpty() bool { return !n.isBound() && (!n.admitted.Load() || n.isBlank()) }
+// isEmpty reports whether the node has taken part in no cluster. ni.mu is held.
+func (ni *nodeIdentity) isEmpty() bool { return !ni.isBound() && (!ni.admitted() || ni.isBlank()) }
 
 // recordedDirectory returns the directory that a pin or a configuration has for an ID, or zero. member
-// reports whether that ID shares a group with this node. identityMu is held.
-func (n *Node) recordedDirectory(id NodeID) (directory [16]byte, member bool) {
-	directory, _ = n.identity.pinned(id)
+// reports whether that ID shares a group with this node. ni.mu is held.
+func (ni *nodeIdentity) recordedDirectory(id NodeID) (directory [16]byte, member bool) {
+	n := ni.node
+	directory, _ = ni.stored.pinned(id)
 	for _, r := range n.replicas() {
 		if m, ok := r.configuration.Load().Configuration.Member(id); ok {
 			directory = cmp.Or(directory, m.Directory)
@@ -177,14 +181,15 @@ func (n *Node) recordedDirectory(id NodeID) (directory [16]byte, member bool) {
 	return directory, member
 }
 
-// greetCluster adds the cluster's identity to a hello. identityMu is held.
-func (n *Node) greetCluster(h *transport.Hello) {
+// greetCluster adds the cluster's identity to a hello. ni.mu is held.
+func (ni *nodeIdentity) greetCluster(h *transport.Hello) {
+	n := ni.node
 	if h.Protocol.Max < catalogProtocol {
 		return
 	}
-	g := identity.Greeting{Lineage: n.clusterFile().Lineage, Invites: n.knownNodes.isInvited(h.To)}
-	g.Expects, g.Member = n.recordedDirectory(h.To)
-	if !n.admitted.Load() && !n.joined.Load() {
+	g := identity.Greeting{Lineage: ni.clusterFile().Lineage, Invites: n.knownNodes.isInvited(h.To)}
+	g.Expects, g.Member = ni.recordedDirectory(h.To)
+	if !ni.admitted() && !ni.joined() {
 		g.Founders = identity.Of(n.opts.members(), 0)
 	}
 	h.Identity = string(codec.Encode(g.Code))
@@ -192,8 +197,8 @@ func (n *Node) greetCluster(h *transport.Hello) {
 }
 
 // greetingOf returns what a hello says about its sender's cluster.
-func (n *Node) greetingOf(h transport.Hello) (g identity.Greeting, err error) {
-	if h.Identity == "" || n.actsAsOlderRelease() {
+func (ni *nodeIdentity) greetingOf(h transport.Hello) (g identity.Greeting, err error) {
+	if h.Identity == "" || ni.node.actsAsOlderRelease() {
 		g.Expects = decodeRunMark(h.PeerMark).directory
 		g.Member = g.Expects != [16]byte{}
 		return g, nil
@@ -207,34 +212,35 @@ func (n *Node) greetingOf(h transport.Hello) (g identity.Greeting, err error) {
 
 // admitCluster refuses a node of another cluster. It binds this node if the peer may ask for that.
 // proven reports whether both nodes have the same cluster ID.
-func (n *Node) admitCluster(h transport.Hello, dialed bool) (proven bool, err error) {
-	theirs, err := n.greetingOf(h)
+func (ni *nodeIdentity) admitCluster(h transport.Hello, dialed bool) (proven bool, err error) {
+	theirs, err := ni.greetingOf(h)
 	if err != nil {
 		return false, err
 	}
-	if err := n.timeline.superseded.Load(); err != nil {
-		return false, n.withHello(theirs, *err)
+	if err := ni.timeline.superseded.Load(); err != nil {
+		return false, ni.withHello(theirs, *err)
 	}
-	n.identityMu.Lock()
-	err = n.checkCluster(h, theirs)
-	empty := n.isEmpty()
-	n.identityMu.Unlock()
+	ni.mu.Lock()
+	err = ni.checkCluster(h, theirs)
+	empty := ni.isEmpty()
+	ni.mu.Unlock()
 	if err != nil {
-		return false, n.refuseCluster(h, theirs, dialed, empty, err)
+		return false, ni.refuseCluster(h, theirs, dialed, empty, err)
 	}
-	if err := n.admitTimeline(h, dialed); err != nil {
+	if err := ni.admitTimeline(h, dialed); err != nil {
 		return false, err
 	}
 	if !theirs.ID.IsZero() {
-		n.settleTimeline()
+		ni.settleTimeline()
 	}
-	n.home.conflicts.forget(h.Node)
-	return !theirs.ID.IsZero(), n.refuseIfOutgrown(h, theirs)
+	ni.home.conflicts.forget(h.Node)
+	return !theirs.ID.IsZero(), ni.refuseIfOutgrown(h, theirs)
 }
 
-// checkCluster compares the clusters of two nodes. identityMu is held.
-func (n *Node) checkCluster(h transport.Hello, theirs identity.Greeting) error {
-	mine := n.clusterFile().ID
+// checkCluster compares the clusters of two nodes. ni.mu is held.
+func (ni *nodeIdentity) checkCluster(h transport.Hello, theirs identity.Greeting) error {
+	n := ni.node
+	mine := ni.clusterFile().ID
 	switch {
 	case n.join.loading.Load():
 		return fmt.Errorf("node %s is restoring its cluster from a backup", n.ID())
@@ -249,25 +255,27 @@ func (n *Node) checkCluster(h transport.Hello, theirs identity.Greeting) error {
 		}
 		return err
 	case !mine.IsZero():
-		return n.checkUnboundPeer(h, theirs)
+		return ni.checkUnboundPeer(h, theirs)
 	case !theirs.ID.IsZero():
-		return n.acceptCluster(h, theirs)
-	case n.isBlank() && !n.home.expected.IsZero():
-		return fmt.Errorf("%w: node %s expects cluster %s, and %s has no ID", ErrOtherCluster, n.ID(), n.home.expected, h.Node)
-	case n.admitted.Load() || n.joined.Load() || theirs.Founders.IsZero():
+		return ni.acceptCluster(h, theirs)
+	case ni.isBlank() && !ni.home.expected.IsZero():
+		return fmt.Errorf("%w: node %s expects cluster %s, and %s has no ID",
+			ErrOtherCluster, n.ID(), ni.home.expected, h.Node)
+	case ni.admitted() || ni.joined() || theirs.Founders.IsZero():
 		return nil
 	case theirs.Founders != identity.Of(n.opts.members(), 0):
 		return fmt.Errorf("nodes %s and %s have different lists of initial members (Peers); %s has %q",
 			h.Node, n.ID(), n.ID(), n.opts.members().Voters())
 	}
-	return n.foundingVeto() // Otherwise the other founders would go ahead without this one.
+	return ni.foundingVeto() // Otherwise the other founders would go ahead without this one.
 }
 
 // acceptCluster binds this node to a peer's cluster, if that cluster has recorded this directory or invites
-// an empty one. identityMu is held.
-func (n *Node) acceptCluster(h transport.Hello, theirs identity.Greeting) error {
+// an empty one. ni.mu is held.
+func (ni *nodeIdentity) acceptCluster(h transport.Hello, theirs identity.Greeting) error {
+	n := ni.node
 	recorded := theirs.Expects == n.directory
-	blank := n.isBlank()
+	blank := ni.isBlank()
 	switch {
 	case !recorded && theirs.Expects != [16]byte{}:
 		return fmt.Errorf("node %s is known to %s by the directory %s and now comes with %s: "+
@@ -275,18 +283,18 @@ func (n *Node) acceptCluster(h transport.Hello, theirs identity.Greeting) error 
 			wipedAdvice, n.ID(), h.Node, UUID(theirs.Expects), n.directory)
 	case h.To != n.ID() && h.To != raft.None:
 		return fmt.Errorf("node %s has not taken the ID %s", n.ID(), h.To)
-	case !recorded && !n.admitted.Load() && !n.joined.Load() && theirs.Founders == identity.Of(n.opts.members(), 0):
-		return n.foundingVeto() // The peer has its ID from a third founder, and meets this one only now.
-	case !blank && (!recorded || h.Timeline != n.timeline.current()), !recorded && !theirs.Invites:
+	case !recorded && !ni.admitted() && !ni.joined() && theirs.Founders == identity.Of(n.opts.members(), 0):
+		return ni.foundingVeto() // The peer has its ID from a third founder, and meets this one only now.
+	case !blank && (!recorded || h.Timeline != ni.timeline.current()), !recorded && !theirs.Invites:
 		return fmt.Errorf("%w: node %s does not belong to the cluster of %s; %s", ErrOtherCluster, n.ID(), h.Node, joinAdvice)
 	}
-	err := n.bind(theirs.Lineage, h.Timeline)
+	err := ni.bind(theirs.Lineage, h.Timeline)
 	if err == nil {
-		n.home.conflicts.clear()
+		ni.home.conflicts.clear()
 	}
 	switch {
 	case blank && err == nil:
-		n.disconnectOthers(ErrOtherCluster)
+		ni.disconnectOthers(ErrOtherCluster)
 	case !blank && fs.Shortage(err) != "": // A member with a full disk keeps its place, and binds later.
 		return nil
 	}
@@ -296,11 +304,12 @@ func (n *Node) acceptCluster(h transport.Hello, theirs identity.Greeting) error 
 const joinAdvice = "to add a node to a cluster, start it with an empty directory and Join (--join)"
 
 // checkUnboundPeer refuses a peer without a cluster ID, unless its directory is recorded here, or it is
-// invited and empty. identityMu is held.
-func (n *Node) checkUnboundPeer(h transport.Hello, theirs identity.Greeting) error {
-	directory, _ := n.recordedDirectory(h.Node)
+// invited and empty. ni.mu is held.
+func (ni *nodeIdentity) checkUnboundPeer(h transport.Hello, theirs identity.Greeting) error {
+	n := ni.node
+	directory, _ := ni.recordedDirectory(h.Node)
 	mayBeEmpty := h.Blank || h.Protocol.Max < recoveryProtocol && !h.Newcomer
-	founding := !n.admitted.Load() && n.isInitialMember(h.Node)
+	founding := !ni.admitted() && ni.isInitialMember(h.Node)
 	if directory == h.Directory || theirs.Expects == n.directory || founding ||
 		mayBeEmpty && n.knownNodes.isInvited(h.Node) {
 		return nil
@@ -308,6 +317,6 @@ func (n *Node) checkUnboundPeer(h transport.Hello, theirs identity.Greeting) err
 	if met, _ := n.knownNodes.directory(h.Node); met == h.Directory {
 		return nil
 	}
-	return cmp.Or(n.checkDirectory(h, false), n.checkStranger(h),
+	return cmp.Or(ni.checkDirectory(h, false), ni.checkStranger(h),
 		fmt.Errorf("%w: node %s is not a member of the cluster of %s; %s", ErrOtherCluster, h.Node, n.ID(), joinAdvice))
 }

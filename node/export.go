@@ -37,7 +37,7 @@ func (g *Group) Export(ctx context.Context) (*Export, error) {
 		if _, stopped := errors.AsType[*FailedError](err); stopped || err == nil && !trimming {
 			return e, nil
 		}
-		if err = cmp.Or(err, e.g.r.node.pause(ctx)); err != nil {
+		if err = cmp.Or(err, e.g.r.node.catalog.pause(ctx)); err != nil {
 			e.Close()
 			return nil, err
 		}
@@ -118,7 +118,7 @@ func (e *Export) NewSnapshot(ctx context.Context) (*snapshot.Reader, error) {
 			s.wanted.Store(true)
 			r.node.applier.work.add(r)
 		}
-		if err := e.g.r.node.pause(ctx); err != nil {
+		if err := e.g.r.node.catalog.pause(ctx); err != nil {
 			return nil, err
 		}
 	}

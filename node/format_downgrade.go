@@ -59,11 +59,11 @@ func (n *Node) downgradeObstacle(to release) string {
 		}
 	}
 	switch {
-	case !to.catalog && n.needsCatalog.Load():
+	case !to.catalog && n.identity.needsCatalog.Load():
 		return "a group was created at run time or dropped, or the node has stopped because of another cluster"
 	case !to.timelines && n.ID() != n.ID().Name():
 		return "the node has rejoined"
-	case !to.timelines && n.timeline.current() != 0:
+	case !to.timelines && n.identity.timeline.current() != 0:
 		return "the cluster was recovered or restored"
 	}
 	return ""

@@ -21,8 +21,8 @@ type formatState struct {
 
 // needsStartFormat reports whether the group is new, or its first start was interrupted.
 func (r *replica) needsStartFormat() bool {
-	f := r.node.clusterFile()
-	isNew := r.ledger.Last().Index == 0 && (!r.node.joined.Load() || r.life.dormant.Load())
+	f := r.node.identity.clusterFile()
+	isNew := r.ledger.Last().Index == 0 && (!r.node.identity.joined() || r.life.dormant.Load())
 	interrupted := r.ledger.Format() == ledger.FormatInitial && (f.Format > 0 || f.Group(r.opts.ID).Placement != nil)
 	return r.opts.NewestFormat && (isNew || interrupted)
 }
@@ -56,13 +56,13 @@ func (s *formatState) startFormat() uint32 {
 		return 0
 	}
 	n := s.r.node
-	format := max(n.foundingFormat.Load(), n.clusterFile().Format)
+	format := max(n.identity.foundingFormat.Load(), n.identity.clusterFile().Format)
 	for _, other := range n.replicas() { // in an older cluster, don't exclude a release that still works
 		format = max(format, other.committedFormat())
 	}
 	for _, m := range s.core.Configuration().Configuration.Members {
 		known := n.lastFormat(m.ID)
-		if known == 0 && n.isBound() { // It has been down since this process began.
+		if known == 0 && n.identity.isBound() { // It has been down since this process began.
 			known = catalogFormat
 		}
 		format = min(format, known)
@@ -72,12 +72,13 @@ func (s *formatState) startFormat() uint32 {
 
 // noteFounding records the newest format that all initial members know, when this process takes
 // part in starting a cluster. Members that are upgraded later don't change it.
-func (n *Node) noteFounding() {
+func (ni *nodeIdentity) noteFounding() {
+	n := ni.node
 	format := n.opts.Format
 	for _, p := range n.opts.Peers {
 		format = min(format, n.lastFormat(p.ID))
 	}
-	n.foundingFormat.Store(max(format, ledger.FormatInitial))
+	ni.foundingFormat.Store(max(format, ledger.FormatInitial))
 }
 
 // lastFormat returns the highest format that a node knew when it last connected; 0 if this process

@@ -49,53 +49,70 @@ func (o *Options) otherSeeds() []string {
 }
 
 // foundingVeto returns why an empty node knows that its cluster exists, or nil.
-func (n *Node) foundingVeto() error {
-	if n.isBound() { // Another founder has finished first.
+func (ni *nodeIdentity) foundingVeto() error {
+	n := ni.node
+	if ni.isBound() { // Another founder has finished first.
 		return nil
 	}
-	if !n.home.expected.IsZero() && n.opts.Restore == nil {
-		return fmt.Errorf("%s expects cluster %s, and forms no new one", n.opts.ID, n.home.expected)
+	if !ni.home.expected.IsZero() && n.opts.Restore == nil {
+		return fmt.Errorf("%s expects cluster %s, and forms no new one", n.opts.ID, ni.home.expected)
 	}
-	if calls, _ := n.conflicts(); len(calls) > 0 {
+	if calls, _ := ni.conflicts(); len(calls) > 0 {
 		return fmt.Errorf("%s; to rejoin that cluster, add the address to the seeds", calls[0])
 	}
 	return nil
 }
 
 // tryAdmit founds the cluster of Options.Peers once every other initial member has recorded this
-// directory, and no seed objects. identityMu is held.
-func (n *Node) tryAdmit() {
-	if n.admitted.Load() || n.joined.Load() || n.foundingVeto() != nil ||
-		len(n.opts.otherSeeds()) > 0 && !n.join.seedsAgree && !n.isBound() {
+// directory, and no seed objects. ni.mu is held.
+func (ni *nodeIdentity) tryAdmit() {
+	n := ni.node
+	if ni.admitted() || ni.joined() || ni.foundingVeto() != nil ||
+		len(n.opts.otherSeeds()) > 0 && !ni.seedsAgree && !ni.isBound() {
 		return
 	}
 	founders := n.opts.members()
-	binds := !n.actsAsOlderRelease() && !n.isBound()
-	wasAdmitted := n.isBound() && n.Rollbacks() > 0 // It is a copy from before then, and a founder may be gone.
+	binds := !n.actsAsOlderRelease() && !ni.isBound()
+	wasAdmitted := ni.isBound() && n.Rollbacks() > 0 // It is a copy from before then, and a founder may be gone.
 	for i, m := range founders.Members {
 		known := n.knownNodes.get(m.ID)
-		if m.ID != n.ID() && !n.recognisedBy[m.ID] && !wasAdmitted {
+		if m.ID != n.ID() && !ni.recognisedBy[m.ID] && !wasAdmitted {
 			return
 		}
 		founders.Members[i].Directory = known.directory
 		binds = binds && !known.older
 	}
-	n.noteFounding()
+	ni.noteFounding()
 	var err error
 	if binds {
-		err = n.bind(identity.Lineage{ID: identity.Of(founders, 0)}, 0)
-	} else if n.isBound() {
-		err = n.editCluster(func(f *identity.File) { f.Format = n.foundingFormat.Load() })
+		err = ni.bind(identity.Lineage{ID: identity.Of(founders, 0)}, 0)
+	} else if ni.isBound() {
+		err = ni.editCluster(func(f *identity.File) { f.Format = ni.foundingFormat.Load() })
 	}
 	if err == nil {
-		err = n.editIdentity(func(id *Identity) { id.Admitted = true })
+		err = ni.editIdentity(func(id *Identity) { id.Admitted = true })
 	}
 	if err != nil {
 		n.opts.Logger.Error("could not record that this node is admitted; "+
 			"it takes part in no group until a retry succeeds", "err", err)
 		return
 	}
-	n.admit()
+	ni.admit()
+}
+
+// retryAdmit is tryAdmit for a caller that does not hold ni.mu.
+func (ni *nodeIdentity) retryAdmit() {
+	ni.mu.Lock()
+	defer ni.mu.Unlock()
+	ni.tryAdmit()
+}
+
+// noteSeeds records whether all seeds agree to a new cluster, and tries to found it.
+func (ni *nodeIdentity) noteSeeds(agree bool) {
+	ni.mu.Lock()
+	defer ni.mu.Unlock()
+	ni.seedsAgree = agree
+	ni.tryAdmit()
 }
 
 // probe asks all known nodes whether they have a cluster, and acts on the answers. It reports whether the
@@ -113,7 +130,7 @@ func (j *joiner) probe(ctx context.Context) (joins bool) {
 	for i, a := range answers {
 		maps.Copy(j.members, a.Members)
 		old := slices.Index(asked, a.OldAddress)
-		lost = lost || a.Refusal == refusedNameTaken && n.mayRejoin(a.SameAddress || old >= 0 && answers[old].Self)
+		lost = lost || a.Refusal == refusedNameTaken && n.join.mayRejoin(a.SameAddress || old >= 0 && answers[old].Self)
 		outsider = outsider || a.Refusal == refusedOutsider && (n.opts.Rejoin || len(n.opts.Seeds) > 0)
 		running = running || a.Refusal != "" && a.Refusal != refusedForNow || a.Cluster != nil || len(a.Members) > 0
 		if a.Refusal != "" {
@@ -121,32 +138,29 @@ func (j *joiner) probe(ctx context.Context) (joins bool) {
 			seedsAgree = seedsAgree && !slices.Contains(n.opts.otherSeeds(), asked[i])
 		}
 	}
-	err := n.foundingVeto()
+	err := n.identity.foundingVeto()
 	switch {
 	case running && j.loaded != nil:
-		err = n.stopRestore(errors.New("a seed belongs to a cluster now"))
+		err = j.stopRestore(errors.New("a seed belongs to a cluster now"))
 	// A member that has not been asked yet may know a directory that the leader does not.
-	case lost || j.recorded || outsider && !n.admitted.Load() && slices.Equal(asked, j.addresses()):
+	case lost || j.recorded || outsider && !n.identity.admitted() && slices.Equal(asked, j.addresses()):
 		if err := j.becomeJoiner(lost); err != nil {
 			j.report(false, err.Error())
 		}
 		return false
-	case running && n.admitted.Load() && n.joined.Load():
+	case running && n.identity.admitted() && n.identity.joined():
 		return slices.Equal(asked, j.addresses())
-	case n.joined.Load() && err == nil && waiting == nil:
+	case n.identity.joined() && err == nil && waiting == nil:
 		err = j.foundWithSeeds(ctx, asked, answers)
 	default:
 		j.meetFounders(answers)
 		n.join.found.Store(nil)
-		n.identityMu.Lock()
-		n.join.seedsAgree = seedsAgree
-		n.tryAdmit()
-		n.identityMu.Unlock()
+		n.identity.noteSeeds(seedsAgree)
 	}
 	if err != nil {
 		waiting = append(waiting, err.Error())
 	}
-	if n.isUndecided() || n.joined.Load() && !n.isBound() {
+	if n.identity.isUndecided() || n.identity.joined() && !n.identity.isBound() {
 		j.report(false, strings.Join(append([]string{"waiting to learn whether the cluster has run before, " +
 			"as a new cluster needs all its peers and seeds"}, waiting...), "; "))
 	}
@@ -158,7 +172,8 @@ func (j *joiner) probe(ctx context.Context) (joins bool) {
 func (j *joiner) meetFounders(answers []joinAnswer) {
 	n := j.node
 	founded := slices.ContainsFunc(answers, func(a joinAnswer) bool { return a.Refusal == "" && a.Cluster != nil })
-	if t, ok := n.transport.(transport.Reconnector); ok && founded && !j.reconnected && !n.isBound() && !n.joined.Load() {
+	t, ok := n.transport.(transport.Reconnector)
+	if ok && founded && !j.reconnected && !n.identity.isBound() && !n.identity.joined() {
 		j.reconnected = true
 		t.Reconnect()
 	}
@@ -175,7 +190,7 @@ func (j *joiner) foundWithSeeds(ctx context.Context, asked []string, answers []j
 	}
 	var founders raft.Configuration
 	for i, a := range answers {
-		if a.Seed.Restores != n.restoresFrom() {
+		if a.Seed.Restores != n.join.restoresFrom() {
 			return fmt.Errorf("the node at %s differs in whether it restores an empty cluster, or in its ClusterID", asked[i])
 		}
 		founders.Members = append(founders.Members,
@@ -202,7 +217,7 @@ func (j *joiner) foundWithSeeds(ctx context.Context, asked []string, answers []j
 	if first != n.ID() || n.opts.Clock.Monotonic().Sub(j.began) < n.opts.foundingDelay() {
 		return fmt.Errorf("all seeds are empty, and %s is about to form the cluster", first)
 	}
-	if !n.admitted.Load() {
+	if !n.identity.admitted() {
 		return j.becomeJoiner(false)
 	}
 	if n.opts.Restore != nil {
@@ -210,21 +225,27 @@ func (j *joiner) foundWithSeeds(ctx context.Context, asked []string, answers []j
 			return err
 		}
 	}
-	return n.adoptCatalog(identity.Lineage{ID: id}, &catalog.Founding{Members: founders, Empty: true})
+	return n.catalog.adoptCatalog(identity.Lineage{ID: id}, &catalog.Founding{Members: founders, Empty: true})
+}
+
+// probeFacts reports, as of one moment, whether the caller's directory is pinned, whether a held group is not
+// open, and whether this node is empty.
+func (ni *nodeIdentity) probeFacts(h transport.Hello) (pinned, unopened, empty bool) {
+	ni.mu.Lock()
+	defer ni.mu.Unlock()
+	pin, ok := ni.stored.pinned(h.Node)
+	return ok && pin == UUID(h.Directory), len(ni.node.dataReplicas()) < len(ni.stored.Groups), ni.isEmpty()
 }
 
 // answerProbe tells an empty node what this one knows of its name. An answer without a refusal
 // means that this node does not object if the other founds a cluster.
-func (n *Node) answerProbe(h transport.Hello) joinAnswer {
-	n.identityMu.Lock()
-	pin, pinned := n.identity.pinned(h.Node)
-	unopened := len(n.dataReplicas()) < len(n.identity.Groups)
-	empty := n.isEmpty()
-	n.identityMu.Unlock()
+func (js *joinState) answerProbe(h transport.Hello) joinAnswer {
+	n := js.node
+	pinned, unopened, empty := n.identity.probeFacts(h)
 	a := joinAnswer{Members: map[NodeID]string{}, Self: UUID(h.Directory) == n.directory}
-	if empty && n.join.foundsWithSeeds && !n.hasRejoined() {
-		a.Seed = &emptySeed{Name: n.ID(), Directory: n.directory, Restores: n.restoresFrom()}
-		if id := n.join.found.Load(); id != nil {
+	if empty && js.foundsWithSeeds && !n.identity.hasRejoined() {
+		a.Seed = &emptySeed{Name: n.ID(), Directory: n.directory, Restores: js.restoresFrom()}
+		if id := js.found.Load(); id != nil {
 			a.Seed.Found = id.String()
 		}
 	}
@@ -238,7 +259,7 @@ func (n *Node) answerProbe(h transport.Hello) joinAnswer {
 		m, member := c.Member(h.Node)
 		initial = initial || member && m.Directory == [16]byte{}
 		named = named || m.Directory == h.Directory
-		running = running || n.admitted.Load() && r.progress.synced.Load() > 0
+		running = running || n.identity.admitted() && r.progress.synced.Load() > 0
 		leads = leads || r.roles.load().Ready
 		old, _ := c.Find(h.Node.Name())
 		a.SameAddress = a.SameAddress || h.Address != "" && n.addressOf(old) == h.Address
@@ -246,7 +267,7 @@ func (n *Node) answerProbe(h transport.Hello) joinAnswer {
 		r.addMemberAddresses(a.Members, h.Node)
 	}
 	s := n.catalog.state()
-	founding := n.clusterFile().Catalog
+	founding := n.identity.clusterFile().Catalog
 	if old := s.Node(s.Latest(h.Node.Name())); old != nil {
 		a.SameAddress = a.SameAddress || old.Address == h.Address
 		a.OldAddress = old.Address
@@ -255,18 +276,18 @@ func (n *Node) answerProbe(h transport.Hello) joinAnswer {
 		a.Refusal = r
 		a.Text = fmt.Sprintf(format, args...)
 	}
-	switch known := n.knowsAnotherDirectory(h); {
+	switch known := js.knowsAnotherDirectory(h); {
 	case known && running:
 		refuse(refusedNameTaken, "%s knows %s by another directory", n.ID(), h.Node)
 	case known:
 		refuse(refusedForNow, "%s knows %s by another directory, and has no entries yet", n.ID(), h.Node)
-	case pinned && pin == UUID(h.Directory) && n.isInitialMember(h.Node):
-	case leads && !initial, named && (founding != nil && founding.Empty || n.timeline.current() != 0):
+	case pinned && n.identity.isInitialMember(h.Node):
+	case leads && !initial, named && (founding != nil && founding.Empty || n.identity.timeline.current() != 0):
 		refuse(refusedOutsider, "%s is in a cluster that began without %s among its Peers", n.ID(), h.Node)
-	case !named && (running || unopened || n.isBound() || n.hasRejoined()):
+	case !named && (running || unopened || n.identity.isBound() || n.identity.hasRejoined()):
 		refuse(refusedForNow, "%s has data and is not the leader", n.ID())
-	case empty && n.foundingVeto() != nil:
-		refuse(refusedForNow, "%v", n.foundingVeto())
+	case empty && n.identity.foundingVeto() != nil:
+		refuse(refusedForNow, "%v", n.identity.foundingVeto())
 	}
 	return a
 }
@@ -275,7 +296,7 @@ func (n *Node) answerProbe(h transport.Hello) joinAnswer {
 // clusters remain, it reports that and returns false.
 func (j *joiner) ask(ctx context.Context, addresses []string, q joinQuery) (answers []joinAnswer, ok bool) {
 	n := j.node
-	answers = n.askAll(ctx, addresses, q)
+	answers = n.join.askAll(ctx, addresses, q)
 	if ctx.Err() != nil || n.actsAsOlderRelease() {
 		return answers, ctx.Err() == nil
 	}
@@ -283,7 +304,7 @@ func (j *joiner) ask(ctx context.Context, addresses []string, q joinQuery) (answ
 	for _, a := range answers {
 		replaced = append(replaced, a.Cluster[min(1, len(a.Cluster)):]...)
 	}
-	bound, expected := n.clusterFile().ID.String(), n.home.expected.String()
+	bound, expected := n.identity.clusterFile().ID.String(), n.identity.home.expected.String()
 	j.cluster = ""
 	for i, a := range answers {
 		switch {

@@ -56,7 +56,7 @@ func (g *Group) usable() error {
 	if g.r.node.stopping() {
 		return ErrClosed
 	}
-	if !g.r.node.admitted.Load() {
+	if !g.r.node.identity.admitted() {
 		return ErrNotAdmitted
 	}
 	return nil

@@ -128,24 +128,24 @@ type catalogSubmitter = catalog.Submitter[catalogWrites]
 // CreateGroup starts the catalog write of [Node.CreateGroup].
 func (w catalogWrites) CreateGroup(g NewGroup) (*Pending, error) {
 	request := (w.n.boot + w.n.catalog.requests.Add(2)) | 1
-	return w.n.submitCommand(w.n.createCommand(w.n.catalog.state(), g, request))
+	return w.n.catalog.submitCommand(w.n.catalog.createCommand(w.n.catalog.state(), g, request))
 }
 
 // DropGroup starts the catalog write of [Node.DropGroup].
 func (w catalogWrites) DropGroup(name string) (*Pending, error) {
-	return w.n.submitCommand(dropCommand(w.n.catalog.state(), name))
+	return w.n.catalog.submitCommand(dropCommand(w.n.catalog.state(), name))
 }
 
 // ChangeMembers starts the catalog write of [Node.ChangeMembers]. It does not check the changes in any
 // group. To add a node, invite it first.
 func (w catalogWrites) ChangeMembers(changes []MemberChange) (*Pending, error) {
-	return w.n.submitCommand(w.n.changeCommand(w.n.catalog.state(), changes))
+	return w.n.catalog.submitCommand(w.n.catalog.changeCommand(w.n.catalog.state(), changes))
 }
 
-func (n *Node) submitCommand(c catalog.Command, invalid error) (*Pending, error) {
-	n.catalog.demand()
-	if err := cmp.Or(n.catalogProblem(), invalid); err != nil {
+func (c *catalogLoop) submitCommand(command catalog.Command, invalid error) (*Pending, error) {
+	c.demand()
+	if err := cmp.Or(c.catalogProblem(), invalid); err != nil {
 		return nil, err
 	}
-	return n.catalog.submit(c)
+	return c.submit(command)
 }

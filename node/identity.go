@@ -262,11 +262,11 @@ func (e *MembersMismatchError) Error() string {
 
 // checkInitialMembers checks that a group whose members were never changed has the members that the
 // options name. Once they have been changed, the options no longer count.
-func (n *Node) checkInitialMembers(c raft.Configuration) error {
-	if n.joined.Load() || !isFromSettings(c) {
+func (ni *nodeIdentity) checkInitialMembers(c raft.Configuration) error {
+	if ni.joined() || !isFromSettings(c) {
 		return nil
 	}
-	if asked := n.opts.members(); !slices.Equal(c.Voters(), asked.Voters()) {
+	if asked := ni.node.opts.members(); !slices.Equal(c.Voters(), asked.Voters()) {
 		return &MembersMismatchError{Made: c.Voters(), Asked: asked.Voters()}
 	}
 	return nil
@@ -280,18 +280,18 @@ func isFromSettings(c raft.Configuration) bool {
 
 // holdsGroup reports whether the node file lists a group. It returns an error if the group is
 // listed with different settings.
-func (n *Node) holdsGroup(asked HeldGroup) (bool, error) {
+func (ni *nodeIdentity) holdsGroup(asked HeldGroup) (bool, error) {
 	if asked == catalogGroup {
-		return n.hasCatalog(), nil
+		return ni.hasCatalog(), nil
 	}
-	n.identityMu.Lock()
-	defer n.identityMu.Unlock()
-	for _, g := range n.identity.Groups {
+	ni.mu.Lock()
+	defer ni.mu.Unlock()
+	for _, g := range ni.stored.Groups {
 		if g == asked {
 			return true, nil
 		}
 		if g.ID == asked.ID || g.Name == asked.Name {
-			return false, &GroupMismatchError{Path: path.Join(n.opts.Dir, datadir.NodeFile), Held: g, Asked: asked}
+			return false, &GroupMismatchError{Path: path.Join(ni.node.opts.Dir, datadir.NodeFile), Held: g, Asked: asked}
 		}
 	}
 	return false, nil
@@ -299,14 +299,15 @@ func (n *Node) holdsGroup(asked HeldGroup) (bool, error) {
 
 // recordGroup lists a group in the node file. Its files are complete and durable. REQUIRES:
 // holdsGroup returned false for it.
-func (n *Node) recordGroup(g HeldGroup) error {
-	n.identityMu.Lock()
-	defer n.identityMu.Unlock()
-	next := n.identity.withGroup(g)
+func (ni *nodeIdentity) recordGroup(g HeldGroup) error {
+	n := ni.node
+	ni.mu.Lock()
+	defer ni.mu.Unlock()
+	next := ni.stored.withGroup(g)
 	if err := next.save(n.opts.FS, n.opts.Dir); err != nil {
 		return fmt.Errorf("could not record that the directory holds the group: %w", err)
 	}
-	n.identity = next
+	ni.stored = next
 	return nil
 }
 
@@ -315,11 +316,11 @@ func (n *Node) recordGroup(g HeldGroup) error {
 // that is listed but missing was lost, with its votes and acknowledged entries, and is not
 // recreated.
 func (n *Node) openLedger(lo ledger.Options, g HeldGroup) (*ledger.Ledger, error) {
-	held, err := n.holdsGroup(g)
+	held, err := n.identity.holdsGroup(g)
 	if err != nil {
 		return nil, err
 	}
-	learnsMembers := n.joined.Load() || n.clusterFile().Group(g.ID).Claim != 0
+	learnsMembers := n.identity.joined() || n.identity.clusterFile().Group(g.ID).Claim != 0
 	exists, err := ledger.Exists(lo)
 	switch {
 	case err != nil:
@@ -346,7 +347,7 @@ func (n *Node) openLedger(lo ledger.Options, g HeldGroup) (*ledger.Ledger, error
 		err = l.ForgetMembers()
 	}
 	if err == nil && !held {
-		err = n.recordGroup(g)
+		err = n.identity.recordGroup(g)
 	}
 	if err != nil {
 		return nil, errors.Join(err, l.Close())

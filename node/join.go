@@ -79,15 +79,13 @@ func joinFile(dir string) string { return path.Join(dir, datadir.JoinedFile) }
 
 // joinState tracks this node's own join, and the joins of other nodes.
 type joinState struct {
+	node *Node
 	// joiner is nil if the node need not join, and once StartJoin has taken it. groupsMu guards it.
 	joiner *joiner
 	// status is what Joining returns.
 	status atomic.Pointer[error]
 	// problems holds a joinProblem for each group in which this node has failed to add another.
 	problems sync.Map
-	// seedsAgree: in an undecided node's last probe, every seed has answered and none has objected to a
-	// new cluster. identityMu guards it.
-	seedsAgree bool
 	// foundsWithSeeds is Options.foundsWithSeeds, and found is emptySeed.Found or nil.
 	foundsWithSeeds bool
 	found           atomic.Pointer[identity.ID]
@@ -129,15 +127,18 @@ type joiner struct {
 }
 
 // joinsByItself reports whether the node asks the members to add it, until it has finished.
-func (n *Node) joinsByItself() bool {
-	return n.joined.Load() && (len(n.opts.Seeds) > 0 || n.hasRejoined() || n.opts.Rejoin && !n.opts.Join)
+func (js *joinState) joinsByItself() bool {
+	n := js.node
+	return n.identity.joined() && (len(n.opts.Seeds) > 0 || n.identity.hasRejoined() || n.opts.Rejoin && !n.opts.Join)
 }
 
 // prepareJoin decides, when the node is opened, whether it still has to join.
-func (n *Node) prepareJoin() error {
-	undecided := !n.identity.Admitted && !n.identity.Joined && (len(n.opts.Peers) > 1 || len(n.opts.Seeds) > 0)
+func (js *joinState) prepareJoin() error {
+	n := js.node
+	stored := n.identity.stored
+	undecided := !stored.Admitted && !stored.Joined && (len(n.opts.Peers) > 1 || len(n.opts.Seeds) > 0)
 	_, queries := n.opts.Transport.(transport.Querier)
-	if !undecided && !n.joinsByItself() || !queries && (n.opts.Transport != nil || n.opts.Listen == "") {
+	if !undecided && !js.joinsByItself() || !queries && (n.opts.Transport != nil || n.opts.Listen == "") {
 		return nil
 	}
 	content, err := fs.ReadFile(n.opts.FS, joinFile(n.opts.Dir))
@@ -148,10 +149,10 @@ func (n *Node) prepareJoin() error {
 		node: n, members: map[NodeID]string{}, progress: map[GroupID]joinProgress{}, began: n.opts.Clock.Monotonic(),
 	}
 	if string(content) != n.directory.String() {
-		n.join.joiner = j
-		n.join.status.Store(new(errNotAsked))
-	} else if n.hasRejoined() && !n.hasCatalog() {
-		n.join.joiner, j.newGroupsOnly = j, true
+		js.joiner = j
+		js.status.Store(new(errNotAsked))
+	} else if n.identity.hasRejoined() && !n.identity.hasCatalog() {
+		js.joiner, j.newGroupsOnly = j, true
 	}
 	return nil
 }
@@ -194,11 +195,11 @@ func (n *Node) untilClosed() context.Context {
 // block.
 func (n *Node) Joining() error {
 	status := n.join.status.Load()
-	if status == nil || errors.Is(*status, ErrJoinRefused) && n.votesEverywhere() { // an operator has added it
+	if status == nil || errors.Is(*status, ErrJoinRefused) && n.join.votesEverywhere() { // an operator has added it
 		return nil
 	}
 	// A program may wait for an initial member before it opens the next node. See Cluster.Waiting instead.
-	if !n.joined.Load() && (n.admitted.Load() || !n.opts.Rejoin) { // It is, or expects to be, an initial member.
+	if !n.identity.joined() && (n.identity.admitted() || !n.opts.Rejoin) { // It is, or expects to be, an initial member.
 		return nil
 	}
 	return *status
@@ -230,19 +231,17 @@ func (n *Node) WaitJoined(ctx context.Context) error {
 // round asks every member once, and reports whether joining has ended.
 func (j *joiner) round(ctx context.Context) (ended bool) {
 	n := j.node
-	n.identityMu.Lock()
-	empty := n.isEmpty() && !n.hasRejoined()
-	n.identityMu.Unlock()
-	enrolls := j.enrolls || n.hasCatalog() && n.usesCatalog()
+	empty := n.identity.needsProbe()
+	enrolls := j.enrolls || n.identity.hasCatalog() && n.catalog.usesCatalog()
 	switch {
-	case n.join.loading.Load() && n.timeline.superseded.Load() != nil:
-		j.report(false, (*n.timeline.superseded.Load()).Error())
+	case n.join.loading.Load() && n.identity.timeline.superseded.Load() != nil:
+		j.report(false, (*n.identity.timeline.superseded.Load()).Error())
 		return true
-	case n.isUndecided() || !n.joined.Load():
+	case n.identity.isUndecided() || !n.identity.joined():
 		return j.decide(ctx)
 	case empty && !j.probe(ctx):
 		return false
-	case enrolls && n.awaitedRole() == "", !enrolls && j.isDone():
+	case enrolls && n.join.awaitedRole() == "", !enrolls && j.isDone():
 		return j.end(nil)
 	}
 	return j.askToJoin(ctx)
@@ -288,15 +287,15 @@ func (j *joiner) askToJoin(ctx context.Context) (ended bool) {
 	case !accepted:
 		j.report(lasting, strings.Join(refusals, "; "))
 	case j.enrolls:
-		j.report(false, cmp.Or(delay, j.node.awaitedRole(), "recording that this node has joined"))
+		j.report(false, cmp.Or(delay, j.node.join.awaitedRole(), "recording that this node has joined"))
 	default:
 		j.report(false, j.describe(led, refusals))
 	}
 	return false
 }
 
-func (n *Node) votesEverywhere() bool {
-	replicas := n.dataReplicas()
+func (js *joinState) votesEverywhere() bool {
+	replicas := js.node.dataReplicas()
 	return len(replicas) > 0 && !slices.ContainsFunc(replicas, (*replica).lacksVote)
 }
 
@@ -312,7 +311,7 @@ func (r *replica) lacksVote() bool {
 func (j *joiner) addresses() []string {
 	all := slices.Concat(j.node.opts.Seeds, slices.Collect(maps.Values(j.members)))
 	for _, p := range j.node.opts.Peers {
-		if p.ID != j.node.opts.ID && (j.node.opts.Rejoin || j.node.hasRejoined() || j.node.isUndecided()) {
+		if p.ID != j.node.opts.ID && (j.node.opts.Rejoin || j.node.identity.hasRejoined() || j.node.identity.isUndecided()) {
 			all = append(all, p.Address)
 		}
 	}
@@ -323,7 +322,8 @@ func (j *joiner) addresses() []string {
 }
 
 // askAll sends a query to all addresses at once. No answer counts as a temporary refusal.
-func (n *Node) askAll(ctx context.Context, addresses []string, q joinQuery) []joinAnswer {
+func (js *joinState) askAll(ctx context.Context, addresses []string, q joinQuery) []joinAnswer {
+	n := js.node
 	query, answers := mustJSON(q), make([]joinAnswer, len(addresses))
 	ctx, cancel := context.WithTimeout(ctx, queryTimeouts*n.opts.ElectionTimeout)
 	defer cancel()
@@ -380,7 +380,7 @@ func (j *joiner) end(removed error) bool {
 		n.join.status.Store(&removed)
 		return true
 	}
-	if n.votesEverywhere() {
+	if n.join.votesEverywhere() {
 		n.opts.Logger.Info("this node has joined the cluster and votes in every group")
 	} else {
 		n.opts.Logger.Info("this node has rejoined the cluster, with the votes that it had before")

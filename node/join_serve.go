@@ -23,35 +23,36 @@ func (v receiver) Respond(h transport.Hello, mayJoin bool, query []byte) []byte 
 	if err := decodeJSON(query, maxJoinBytes, &q); err != nil {
 		return mustJSON(joinAnswer{Refusal: refusedSettings, Text: "the request to join can't be read: " + err.Error()})
 	}
-	theirs, err := n.greetingOf(h)
+	theirs, err := n.identity.greetingOf(h)
 	var a joinAnswer
-	switch mine := n.clusterFile().ID; {
-	case n.timeline.superseded.Load() != nil: // It must not veto the cluster that has stopped it.
+	switch mine := n.identity.clusterFile().ID; {
+	case n.identity.timeline.superseded.Load() != nil: // It must not veto the cluster that has stopped it.
 		return mustJSON(joinAnswer{Refusal: refusedForNow, Text: fmt.Sprintf("%s has stopped serving", n.ID())})
 	case err != nil || !mine.IsZero() && !theirs.ID.IsZero() && mine != theirs.ID:
 		a = joinAnswer{Refusal: refusedSettings, Text: fmt.Sprintf("%s belongs to another cluster", h.Node)}
 	case q.Probe:
-		a = n.answerProbe(h)
+		a = n.join.answerProbe(h)
 	default:
-		a = n.answerJoin(h, mayJoin || n.opts.AllowJoin, &q)
+		a = n.join.answerJoin(h, mayJoin || n.opts.AllowJoin, &q)
 	}
 	a.Cluster = n.Lineage()
-	a.Restored = n.restoredState()
+	a.Restored = n.join.restoredState()
 	return mustJSON(a)
 }
 
-func (n *Node) answerJoin(h transport.Hello, mayJoin bool, q *joinQuery) joinAnswer {
+func (js *joinState) answerJoin(h transport.Hello, mayJoin bool, q *joinQuery) joinAnswer {
+	n := js.node
 	a := joinAnswer{
-		Members: map[NodeID]string{}, Leads: map[GroupID]joinProgress{}, Catalog: h.Identity != "" && n.usesCatalog(),
+		Members: map[NodeID]string{}, Leads: map[GroupID]joinProgress{}, Catalog: h.Identity != "" && n.catalog.usesCatalog(),
 	}
-	refusal, err := n.checkJoin(h, mayJoin, a.Catalog, q)
+	refusal, err := js.checkJoin(h, mayJoin, a.Catalog, q)
 	if err == nil && a.Catalog {
-		refusal, err = n.enroll(h, mayJoin, q)
+		refusal, err = js.enroll(h, mayJoin, q)
 	}
 	switch {
 	case refusal != "":
 		if refusal != refusedForNow {
-			n.logJoinRefusal(h.Node, err)
+			js.logJoinRefusal(h.Node, err)
 		}
 		return joinAnswer{Refusal: refusal, Text: err.Error()}
 	case err != nil:
@@ -72,7 +73,7 @@ func (n *Node) answerJoin(h transport.Hello, mayJoin bool, q *joinQuery) joinAns
 
 // isDeclared reports whether the group comes from the nodes' settings, and has started here.
 func (r *replica) isDeclared() bool {
-	record := r.node.clusterFile().Group(r.opts.ID)
+	record := r.node.identity.clusterFile().Group(r.opts.ID)
 	return r.opts.ID != catalog.GroupID && record.Placement == nil && record.Claim == 0 && r.closedError() == nil
 }
 
@@ -81,19 +82,21 @@ func (r *replica) isDeclared() bool {
 func (r *replica) addMemberAddresses(addresses map[NodeID]string, caller NodeID) {
 	for _, m := range r.configuration.Load().Configuration.Members {
 		if name := m.ID.Name(); name != r.node.ID().Name() && name != caller.Name() {
-			addresses[name] = cmp.Or(addresses[name], r.node.reachedAt(m))
+			addresses[name] = cmp.Or(addresses[name], r.node.join.reachedAt(m))
 		}
 	}
 }
 
 // reachedAt returns the address at which this node is connected to a member, or else the one it dials.
-func (n *Node) reachedAt(m raft.Member) string {
+func (js *joinState) reachedAt(m raft.Member) string {
+	n := js.node
 	return cmp.Or(n.knownNodes.get(m.ID).at, n.addressOf(m))
 }
 
 // logJoinRefusal logs a refusal if it differs from the last one, subject to the rate limit for all
 // refusals.
-func (n *Node) logJoinRefusal(id NodeID, reason error) {
+func (js *joinState) logJoinRefusal(id NodeID, reason error) {
+	n := js.node
 	m, line := n.knownNodes, string(id)+": "+reason.Error()
 	m.mu.Lock()
 	log := m.lastJoinRefusal != line && m.mayLogRefusal(n.opts.Clock.Monotonic())
@@ -105,21 +108,22 @@ func (n *Node) logJoinRefusal(id NodeID, reason error) {
 }
 
 // checkJoin returns why this node refuses a joining one, or a nil error.
-func (n *Node) checkJoin(h transport.Hello, mayJoin, enrolls bool, q *joinQuery) (joinRefusal, error) {
+func (js *joinState) checkJoin(h transport.Hello, mayJoin, enrolls bool, q *joinQuery) (joinRefusal, error) {
+	n := js.node
 	if UUID(h.Directory) == n.directory {
 		return refusedForNow, errors.New("it is this node itself")
 	}
-	if refusal, err := n.checkJoinTimeline(h); err != nil {
+	if refusal, err := js.checkJoinTimeline(h); err != nil {
 		return refusal, err
 	}
-	if err := n.checkDirectory(h, false); err != nil {
+	if err := n.identity.checkDirectory(h, false); err != nil {
 		return refusedNameTaken, err
 	}
-	if n.join.foundsWithSeeds && n.isBound() && !n.hasCatalog() && !n.hasMember(n.ID()) {
+	if js.foundsWithSeeds && n.identity.isBound() && !n.identity.hasCatalog() && !n.hasMember(n.ID()) {
 		return refusedForNow, fmt.Errorf("%s has no data, and waits for the node that has invited it; "+
 			"if that was lost while it formed the cluster, empty the directories of all seeds", n.ID())
 	}
-	if !n.admitted.Load() || !slices.ContainsFunc(n.replicas(), (*replica).isMember) {
+	if !n.identity.admitted() || !slices.ContainsFunc(n.replicas(), (*replica).isMember) {
 		return refusedForNow, fmt.Errorf("%s is not a member of a running cluster", n.ID())
 	}
 	for _, r := range n.replicas() {
@@ -127,12 +131,12 @@ func (n *Node) checkJoin(h transport.Hello, mayJoin, enrolls bool, q *joinQuery)
 			return refusal, err
 		}
 	}
-	if err := n.checkReplacedAreLost(h, q.Replace); err != nil {
+	if err := js.checkReplacedAreLost(h, q.Replace); err != nil {
 		return refusedAlive, err
 	}
 	switch {
 	case n.opts.Restore != nil && !enrolls && n.isVoter(h.Node): // A restore has made it a voter.
-	case !mayJoin && !n.isRejoining(h) && !(q.Accepted && hasRejoinID(h)) && !(enrolls && n.hasMember(h.Node)):
+	case !mayJoin && !js.isRejoining(h) && !(q.Accepted && hasRejoinID(h)) && !(enrolls && n.hasMember(h.Node)):
 		return refusedSettings, fmt.Errorf("%s does not let nodes join by themselves: set AllowJoin (--allow-join) on every "+
 			"member, give %s a certificate that permits joining, or add it with ChangeMembers (ledgerkv member add)",
 			n.ID(), h.Node)
@@ -143,12 +147,15 @@ func (n *Node) checkJoin(h transport.Hello, mayJoin, enrolls bool, q *joinQuery)
 		return refusedSettings, fmt.Errorf("%s is not a member, so it can't be replaced: correct Replace (--replace)",
 			q.Replace)
 	}
-	return n.checkJoinGroups(h, mayJoin, enrolls, q.Groups)
+	return js.checkJoinGroups(h, mayJoin, enrolls, q.Groups)
 }
 
 // checkJoinGroups checks that a joining node has the groups of this one and knows the formats of
 // those that it will be added to. Without mayJoin, those are the groups that have its name.
-func (n *Node) checkJoinGroups(h transport.Hello, mayJoin, enrolls bool, theirs []joinGroup) (joinRefusal, error) {
+func (js *joinState) checkJoinGroups(
+	h transport.Hello, mayJoin, enrolls bool, theirs []joinGroup,
+) (joinRefusal, error) {
+	n := js.node
 	for _, r := range n.replicas() {
 		if !r.isDeclared() {
 			continue
@@ -166,7 +173,7 @@ func (n *Node) checkJoinGroups(h transport.Hello, mayJoin, enrolls bool, theirs 
 	}
 	for _, g := range theirs {
 		// A group that is damaged here must not block the others. One that is missing may be created soon.
-		if held, _ := n.holdsGroup(g.held()); !held && !enrolls {
+		if held, _ := n.identity.holdsGroup(g.held()); !held && !enrolls {
 			return refusedForNow, fmt.Errorf("%s has %v, and %s does not: open the same groups on every node",
 				h.Node, g.held(), n.ID())
 		}
@@ -184,7 +191,8 @@ func (n *Node) hasMember(id NodeID) bool {
 
 // checkReplacedAreLost returns an error while a member that a joining node would replace may be
 // running: one of its predecessors, or the one that it names.
-func (n *Node) checkReplacedAreLost(h transport.Hello, replace NodeID) error {
+func (js *joinState) checkReplacedAreLost(h transport.Hello, replace NodeID) error {
+	n := js.node
 	for _, r := range n.replicas() {
 		c := r.configuration.Load().Configuration
 		replaced := predecessors(c, h)
@@ -192,7 +200,7 @@ func (n *Node) checkReplacedAreLost(h transport.Hello, replace NodeID) error {
 			replaced = append(replaced, m)
 		}
 		for _, m := range replaced {
-			if n.isAlive(m.ID) {
+			if js.isAlive(m.ID) {
 				return fmt.Errorf("%s is replaced only once it is lost, and %s has been in contact with it in the last %s",
 					m.ID, n.ID(), lostAfterTimeouts*n.opts.ElectionTimeout)
 			}
@@ -203,7 +211,8 @@ func (n *Node) checkReplacedAreLost(h transport.Hello, replace NodeID) error {
 
 // isAlive reports whether this node is connected to a member, or has heard from it lately. After a
 // start, every member counts as just heard.
-func (n *Node) isAlive(id NodeID) bool {
+func (js *joinState) isAlive(id NodeID) bool {
+	n := js.node
 	if _, connected := n.Met(id); connected {
 		return true
 	}
@@ -237,7 +246,8 @@ func (r *replica) checkFormerMember(h transport.Hello) (joinRefusal, error) {
 
 // knowsAnotherDirectory reports whether this node has met, or has in a configuration, a node with the
 // caller's name and another directory.
-func (n *Node) knowsAnotherDirectory(h transport.Hello) bool {
+func (js *joinState) knowsAnotherDirectory(h transport.Hello) bool {
+	n := js.node
 	other := func(id NodeID, directory UUID) bool {
 		return id.Name() == h.Node.Name() && directory != UUID{} && directory != UUID(h.Directory)
 	}
@@ -284,6 +294,6 @@ func predecessors(c raft.Configuration, h transport.Hello) (found []raft.Member)
 
 // isRejoining reports whether the caller has, or has already taken, the place of a predecessor in
 // some group.
-func (n *Node) isRejoining(h transport.Hello) bool {
-	return hasRejoinID(h) && n.hasMember(h.Node.Name())
+func (js *joinState) isRejoining(h transport.Hello) bool {
+	return hasRejoinID(h) && js.node.hasMember(h.Node.Name())
 }

@@ -100,7 +100,7 @@ func (r *replica) advanceJoin(h transport.Hello, g joinGroup, replace NodeID, ma
 	case len(predecessors(active.Configuration, h)) > 0:
 		changes = rejoinStep(active.Configuration, h, g.CaughtUp)
 	case m.Voter || m.Promote:
-	case !mayJoin || member && !replaces && n.isRejoining(h):
+	case !mayJoin || member && !replaces && n.join.isRejoining(h):
 		progress.Settled = !member || g.CaughtUp // its predecessor was a learner here, or no member
 	case !member:
 		// A learner that replaces a member is promoted by a later step, as that member may come back.
@@ -119,7 +119,7 @@ func (r *replica) advanceJoin(h transport.Hello, g joinGroup, replace NodeID, ma
 		changes: changes, seen: &active.ID, invite: true,
 		recheck: func() error { // checkJoin may have seen an older log, and a member may have come back
 			_, err := r.checkFormerMember(h)
-			return cmp.Or(err, n.checkReplacedAreLost(h, replace))
+			return cmp.Or(err, n.join.checkReplacedAreLost(h, replace))
 		},
 		finish: func(out changeOutcome) { r.noteJoinStep(h, changes, out.err) },
 	})

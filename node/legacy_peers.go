@@ -13,7 +13,8 @@ import (
 // This file is for clusters with a member that runs a release without the cluster's ID and catalog.
 
 // olderMember returns a member that ran such a release when it last connected, or None.
-func (n *Node) olderMember() NodeID {
+func (c *catalogLoop) olderMember() NodeID {
+	n := c.node
 	for _, p := range n.peers.table.Load().order {
 		if n.knownNodes.get(p.id).older && n.hasMember(p.id) {
 			return p.id
@@ -23,31 +24,34 @@ func (n *Node) olderMember() NodeID {
 }
 
 // usesCatalog reports whether changes of the whole cluster go through the catalog.
-func (n *Node) usesCatalog() bool {
-	return !n.actsAsOlderRelease() && n.olderMember() == raft.None && (n.hasCatalog() || !n.hasOtherMembers()) &&
-		!n.catalogIsOutdated()
+func (c *catalogLoop) usesCatalog() bool {
+	n := c.node
+	return !n.actsAsOlderRelease() && c.olderMember() == raft.None && (n.identity.hasCatalog() || !n.hasOtherMembers()) &&
+		!c.catalogIsOutdated()
 }
 
 // catalogIsOutdated reports whether the catalog has no leader, and the groups' members are no majority of its
 // voters. That happens if an older release replaces them after a downgrade.
-func (n *Node) catalogIsOutdated() bool {
-	own := n.catalog.replica()
-	if own == nil || own.roles.load().Leader != raft.None || n.clusterFile().HasManagedGroups() ||
+func (c *catalogLoop) catalogIsOutdated() bool {
+	n := c.node
+	own := c.replica()
+	if own == nil || own.roles.load().Leader != raft.None || n.identity.clusterFile().HasManagedGroups() ||
 		!slices.ContainsFunc(n.dataReplicas(), (*replica).runsAsMember) {
 		return false
 	}
 	members := own.configuration.Load().Configuration
 	if len(members.Members) == 0 {
-		members = n.clusterFile().Catalog.Members
+		members = n.identity.clusterFile().Catalog.Members
 	}
-	return !isMajority(members, n.isInDataGroup)
+	return !isMajority(members, c.isInDataGroup)
 }
 
 // changeEachGroup is Node.ChangeMembers without the catalog.
-func (n *Node) changeEachGroup(ctx context.Context, changes []MemberChange) error {
-	file := n.clusterFile()
+func (c *catalogLoop) changeEachGroup(ctx context.Context, changes []MemberChange) error {
+	n := c.node
+	file := n.identity.clusterFile()
 	for _, g := range file.Groups {
-		own := n.catalog.replica()
+		own := c.replica()
 		if g.Placement != nil && g.Placement.Replicas > 0 && !g.Dropped && (own == nil || !own.hasLeft()) {
 			return fmt.Errorf("%w, and group %q is not on all nodes; change the groups one by one", ErrNoCatalog, g.Name)
 		}
@@ -58,43 +62,50 @@ func (n *Node) changeEachGroup(ctx context.Context, changes []MemberChange) erro
 }
 
 // checkStranger guesses whether an unknown node without a cluster ID belongs to another cluster. It does if
-// it was started to begin a new one, or if this node is a cluster of its own. identityMu is held.
-func (n *Node) checkStranger(h transport.Hello) error {
-	_, pinned := n.identity.pinned(h.Node)
+// it was started to begin a new one, or if this node is a cluster of its own. ni.mu is held.
+func (ni *nodeIdentity) checkStranger(h transport.Hello) error {
+	n := ni.node
+	_, pinned := ni.stored.pinned(h.Node)
 	switch {
 	case n.isMember(h.Node):
 		return nil
-	case h.Newcomer && !n.joined.Load():
+	case h.Newcomer && !ni.joined():
 		return fmt.Errorf("node %s is not a member of this cluster as %s knows it, "+
 			"but was started as an initial member: "+
 			"to add it to a running cluster, start it with Join (--join)", h.Node, n.ID())
-	case pinned || n.knownNodes.isInvited(h.Node) || !n.isAlone():
+	case pinned || n.knownNodes.isInvited(h.Node) || !ni.isAlone():
 		return nil
-	case len(n.dataReplicas()) < len(n.identity.Groups):
+	case len(n.dataReplicas()) < len(ni.stored.Groups):
 		return fmt.Errorf("node %s is opening its groups, and can't tell yet whether %s is a member of one",
 			n.ID(), h.Node)
 	}
 	return fmt.Errorf("node %s is a cluster of its own, which does not know %s; %s", n.ID(), h.Node, joinAdvice)
 }
 
+// hasOutdatedPeers reports whether this is an initial member whose Options.Peers must not start a group.
+func (ni *nodeIdentity) hasOutdatedPeers() bool {
+	ni.mu.Lock()
+	defer ni.mu.Unlock()
+	return !ni.joined() && ni.peersAreOutdated()
+}
+
 // startWithoutCatalog wakes the dormant replicas once an older member shows that the cluster has no catalog. Their
 // groups begin with Options.Peers, as they do on that member.
 func (c *catalogLoop) startWithoutCatalog() {
 	n := c.node
-	if n.hasCatalog() || len(n.clusterFile().Groups) == 0 || n.olderMember() == raft.None || n.Rollbacks() > 0 {
+	if n.identity.hasCatalog() || len(n.identity.clusterFile().Groups) == 0 ||
+		c.olderMember() == raft.None || n.Rollbacks() > 0 {
 		return
 	}
-	n.identityMu.Lock()
-	outdated := !n.joined.Load() && n.peersAreOutdated()
-	n.identityMu.Unlock()
+	outdated := n.identity.hasOutdatedPeers()
 	for _, r := range n.dataReplicas() {
 		switch {
 		case outdated || !r.life.dormant.Load() || r.failed():
-		case !n.joined.Load() && len(r.configuration.Load().Configuration.Members) == 0:
+		case !n.identity.joined() && len(r.configuration.Load().Configuration.Members) == 0:
 			c.setFirstMembers(r, n.opts.members())
 		default:
 			c.withFiles(func() error {
-				err := n.updateCluster(func(f *identity.File) {
+				err := n.identity.updateCluster(func(f *identity.File) {
 					f.Edit(r.definition(), func(g *identity.Group) { g.Claim = 0 })
 				})
 				r.life.dormant.Store(err != nil)

@@ -59,7 +59,7 @@ func (g *Group) ChangeMembers(
 	entry, err := g.requestChange(ctx, changeRequest{changes: changes, seen: cloneID(seen)})
 	takesVote := func(c MemberChange) bool { return c.Kind == RemoveMember || c.Kind == DemoteMember }
 	if err == nil && slices.ContainsFunc(changes, takesVote) {
-		g.r.node.awaitCatalogMembers(ctx, []*replica{g.r})
+		g.r.node.catalog.awaitCatalogMembers(ctx, []*replica{g.r})
 	}
 	return entry, err
 }

@@ -102,7 +102,7 @@ func (g *Group) requestChange(ctx context.Context, request changeRequest) (Confi
 		default:
 			return ConfigurationEntry{}, err
 		}
-		_ = g.r.node.pause(ctx) // The next attempt reports the error.
+		_ = g.r.node.catalog.pause(ctx) // The next attempt reports the error.
 	}
 	return ConfigurationEntry{}, fmt.Errorf("%w (gave up waiting: %w)", refusal, ctx.Err())
 }
@@ -124,7 +124,7 @@ func (g *Group) awaitConfiguration(ctx context.Context, id EntryID) {
 	ctx, cancel := context.WithTimeout(ctx, g.r.node.opts.ElectionTimeout)
 	defer cancel()
 	for g.Committed() < id.Index && !g.r.hasLeft() {
-		if g.r.node.pause(ctx) != nil {
+		if g.r.node.catalog.pause(ctx) != nil {
 			return
 		}
 	}
@@ -133,7 +133,7 @@ func (g *Group) awaitConfiguration(ctx context.Context, id EntryID) {
 // hasLeft reports whether this replica knows that its node was removed from the group. A node that
 // joins also sees configurations without itself, until it has caught up with the one that adds it.
 func (r *replica) hasLeft() bool {
-	wasMember := !r.node.joined.Load() || r.status.directoryNamed.Load() || r.status.removed.Load()
+	wasMember := !r.node.identity.joined() || r.status.directoryNamed.Load() || r.status.removed.Load()
 	return wasMember && len(r.configuration.Load().Configuration.Members) > 0 && !r.isMember()
 }
 
@@ -218,7 +218,7 @@ func (mc *memberChanges) inviteAdded(changes []MemberChange) (waiting error) {
 		if err := mc.node.StartInvite(c.ID, c.Address); err != nil {
 			return err
 		}
-		if _, _, refusal := mc.node.invited(c.ID, c.Address); refusal != "" && waiting == nil {
+		if _, _, refusal := mc.node.join.invited(c.ID, c.Address); refusal != "" && waiting == nil {
 			waiting = waitingError(fmt.Sprintf("node: %s at %s could not be invited: %s; nothing was done",
 				c.ID, c.Address, refusal))
 		}

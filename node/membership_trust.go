@@ -128,7 +128,7 @@ func (mc *memberChanges) missingDirectories(current raft.Configuration) (naming 
 // belongs to another directory. A member that was named and is being removed may still ask for
 // votes, as its log may keep every other candidate from winning (docs/internals/safety.md).
 func (mt *memberTrust) withoutVoteRequests(messages []raft.Message) []raft.Message {
-	if !mt.node.joined.Load() || mt.status.directoryNamed.Load() {
+	if !mt.node.identity.joined() || mt.status.directoryNamed.Load() {
 		return messages
 	}
 	return slices.DeleteFunc(messages, func(m raft.Message) bool {

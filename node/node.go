@@ -81,34 +81,14 @@ type Node struct {
 	runs           runLog
 	clones         *cloneWatch
 	directoryWatch directoryWatch
-	// admitted is set once the node takes part in its groups. See Open.
-	admitted atomic.Bool
 	// ticks counts the ticks since admission, ticksBeforeAdmission those before.
 	ticks, ticksBeforeAdmission atomic.Uint64
 
-	// foundingFormat is the newest format that all initial members knew when this process started the
-	// cluster with them; 0 if the cluster is older.
-	foundingFormat atomic.Uint32
-
-	// id is the node's ID as a member, and joined says that the directory was made to be added to a
-	// running cluster. Both are fixed once a cluster has accepted the node. Options.ID is only the name.
-	id         atomic.Pointer[NodeID]
-	joined     atomic.Bool
+	identity   nodeIdentity
 	join       joinState
-	home       clusterState
 	knownNodes *knownNodes
-	timeline   timelineState
 	// dialErrors maps an address to the reason why the last attempt to reach it failed.
 	dialErrors sync.Map
-
-	// identityMu is held while the node file is written.
-	identityMu sync.Mutex
-	identity   *Identity
-	// needsCatalog is that field of identity, for callers that must not wait for the disk.
-	needsCatalog atomic.Bool
-	// recognisedBy are the peers that have accepted a connection from this node. tryAdmit needs all
-	// initial members.
-	recognisedBy map[raft.NodeID]bool
 
 	groupsMu sync.Mutex
 	groups   atomic.Pointer[groupTable] // replaced as a whole by changeGroups
@@ -187,7 +167,7 @@ func Open(opts Options) (*Node, error) {
 	if opts.FS == fs.OS {
 		fs.WarnIfNoDirSync(opts.Logger, opts.Dir)
 	}
-	if err := n.watchRivals(); err != nil {
+	if err := n.join.watchRivals(); err != nil {
 		return nil, errors.Join(err, n.Close())
 	}
 	return n, nil
@@ -214,19 +194,17 @@ func open(opts Options, foundsWithSeeds bool, lock io.Closer, flushLog func()) (
 		return nil, err
 	}
 	n = &Node{files: files, opts: opts, boot: rng.Uint64(), rng: rng, lock: lock,
-		cluster: id.Cluster, directory: id.Directory, identity: id, transport: opts.Transport,
-		stop: make(chan struct{}), knownNodes: newKnownNodes(id),
-		recognisedBy: map[raft.NodeID]bool{}, flushLog: flushLog,
+		cluster: id.Cluster, directory: id.Directory, transport: opts.Transport,
+		stop: make(chan struct{}), knownNodes: newKnownNodes(id), flushLog: flushLog,
 		pendings: new(sync.Pool), ticker: newTicker(&opts)}
 	n.authViewer = n.authView
 	n.catalogSubmitter = func() catalogWrites { return catalogWrites{n} }
-	n.id.Store(new(id.MemberID()))
-	n.joined.Store(id.Joined || opts.Join && !id.Admitted) // with Rejoin, the file says so only later
-	if err := n.loadCluster(); err != nil {
+	n.join.node = n
+	n.identity.init(n, id)
+	if err := n.identity.loadCluster(); err != nil {
 		return nil, errors.Join(err, files.Close())
 	}
-	n.loadTimeline(n.identity)
-	n.needsCatalog.Store(n.identity.needsCatalog)
+	n.identity.loadTimeline(n.identity.stored)
 	n.join.foundsWithSeeds = foundsWithSeeds && !n.actsAsOlderRelease()
 	n.watchdog = watchdog{Log: opts.Logger, Excused: n.waitsForSpace}
 	if !opts.Manual {
@@ -239,20 +217,20 @@ func open(opts Options, foundsWithSeeds bool, lock io.Closer, flushLog func()) (
 	}
 	n.directoryWatch.begin(&n.opts)
 	n.makeLoops()
-	if err := n.prepareJoin(); err != nil {
+	if err := n.join.prepareJoin(); err != nil {
 		return nil, errors.Join(err, files.Close())
 	}
-	n.admitted.Store(id.Admitted || id.Joined) // The first handshake must not take it for an empty node.
+	if id.Admitted || id.Joined {
+		n.identity.takePart() // The first handshake must not take it for an empty node.
+	}
 	if err := n.connect(); err != nil {
 		return nil, errors.Join(err, files.Close())
 	}
 	switch {
 	case id.Admitted || id.Joined:
-		n.admit()
+		n.identity.admit()
 	case len(opts.Peers) == 1:
-		n.identityMu.Lock()
-		n.tryAdmit() // it is the only member; on a full disk this is retried
-		n.identityMu.Unlock()
+		n.identity.retryAdmit() // it is the only member; on a full disk this is retried
 	default:
 		opts.Logger.Info("new directory: waiting to be recognised by every initial member",
 			"members", len(opts.Peers)-1)
@@ -299,7 +277,7 @@ func (n *Node) connect() error {
 		Format:   transport.Range{Min: ledger.FormatInitial, Max: n.opts.Format},
 		Cluster:  n.cluster, ClusterName: n.opts.Cluster, Node: n.ID(), Directory: n.directory,
 		Address: n.address(), Client: n.opts.Client,
-		Newcomer: !n.identity.Admitted && !n.joined.Load() && len(n.opts.Peers) > 1,
+		Newcomer: !n.identity.stored.Admitted && !n.identity.joined() && len(n.opts.Peers) > 1,
 	}
 	if n.actsAsOlderRelease() {
 		hello.Protocol.Max = recoveryProtocol
@@ -385,12 +363,10 @@ func (n *Node) Tick() { n.runTicks(1) }
 
 // runTicks does the work of the ticks that have passed since the last call. Ticker.
 func (n *Node) runTicks(ticks int) {
-	if !n.admitted.Load() {
+	if !n.identity.admitted() {
 		n.ticker.wakeAtNextTick()
 		if n.ticksBeforeAdmission.Add(1)%admissionTicks == 0 { // the disk may have been full at the last attempt
-			n.identityMu.Lock()
-			n.tryAdmit()
-			n.identityMu.Unlock()
+			n.identity.retryAdmit()
 		}
 		return
 	}
@@ -427,14 +403,6 @@ func (n *Node) runPeriodic(t uint64) {
 	}
 }
 
-// admit lets the node take part in its groups.
-func (n *Node) admit() {
-	n.admitted.Store(true)
-	for _, l := range n.Loops() {
-		l.notify()
-	}
-}
-
 // Loops returns the node's current event loops, for use with Options.Manual. The set changes when
 // peers are added or removed.
 //
@@ -446,7 +414,7 @@ func (n *Node) Loops() []*Loop {
 // ID returns the ID under which the node is a member of its groups. That ID is Options.ID, unless
 // the node has rejoined the cluster with a new data directory. A rejoined node's ID has a suffix,
 // as in "n2~5f0c91ab". The ID does not change once the node is a member of a running group.
-func (n *Node) ID() NodeID { return *n.id.Load() }
+func (n *Node) ID() NodeID { return *n.identity.id.Load() }
 
 // Directory returns the UUID of the node's directory.
 func (n *Node) Directory() UUID { return n.directory }
@@ -468,7 +436,7 @@ func (n *Node) Addr() string {
 
 // Admitted reports whether the node takes part in its groups. An initial member (see Options.Peers)
 // with a new directory is admitted once all other initial members have accepted it.
-func (n *Node) Admitted() bool { return n.admitted.Load() }
+func (n *Node) Admitted() bool { return n.identity.admitted() }
 
 func (n *Node) replica(id raft.GroupID) *replica { return n.groups.Load().byID[id] }
 
@@ -510,7 +478,7 @@ func (n *Node) Groups() []*Group {
 func (n *Node) WaitAdmitted(ctx context.Context) error {
 	t := time.NewTicker(n.opts.TickInterval)
 	defer t.Stop()
-	for !n.admitted.Load() {
+	for !n.identity.admitted() {
 		select {
 		case <-t.C:
 		case <-n.stop:

@@ -93,15 +93,15 @@ func (n *Node) openReplica(opts GroupOptions) (*replica, error) {
 	if err != nil {
 		return nil, err
 	}
-	if r.life.created, err = n.prepareReplica(opts.heldGroup()); err != nil {
+	if r.life.created, err = n.catalog.prepareReplica(opts.heldGroup()); err != nil {
 		return nil, err
 	}
-	r.life.dormant.Store(n.clusterFile().Group(opts.ID).Claim != 0)
+	r.life.dormant.Store(n.identity.clusterFile().Group(opts.ID).Claim != 0)
 	if r.ledger, err = n.openLedger(lo, opts.heldGroup()); err != nil {
 		return nil, err
 	}
 	tip, err := r.ledger.BaseAt(r.ledger.Last().Index)
-	if err = errors.Join(err, n.checkInitialMembers(tip.Configuration)); err != nil {
+	if err = errors.Join(err, n.identity.checkInitialMembers(tip.Configuration)); err != nil {
 		return nil, errors.Join(err, r.ledger.Close())
 	}
 	r.connectParts(dir)
@@ -168,9 +168,9 @@ func (r *replica) openCore(ages *ageTracker) error {
 		return err
 	}
 	if at.State.Term > 0 {
-		r.node.settleTimeline()
+		r.node.identity.settleTimeline()
 	}
-	core.EnterTimeline(r.node.timeline.current())
+	core.EnterTimeline(r.node.identity.timeline.current())
 	r.driver = newDriver(r, core, ages)
 	r.driver.formatWait.load()
 	core.DiskStalled(r.snapshots.lostState.Load() != nil || r.node.declines.Load()) // then others should lead

@@ -66,7 +66,7 @@ func newPeers(n *Node) *peers {
 func (p *peers) linkGrace() uint64 {
 	// A node that has just decided to join need not keep its links to the initial members. If they
 	// ended later, that could break the leader's first transfer.
-	if p.node.joined.Load() && !p.node.admitted.Load() {
+	if p.node.identity.joined() && !p.node.identity.admitted() {
 		return 0
 	}
 	return uint64(4 * p.node.opts.ElectionTimeout / p.node.opts.TickInterval)
@@ -177,10 +177,10 @@ func (p peerAddresses) add(id raft.NodeID, address string) {
 func (p *peers) wanted(now uint64) (addresses peerAddresses, temporary bool) {
 	n := p.node
 	members := peerAddresses{}
-	needsInitial := len(n.replicas()) == 0 || !n.admitted.Load()
+	needsInitial := len(n.replicas()) == 0 || !n.identity.admitted()
 	for _, r := range n.replicas() {
 		c := r.configuration.Load()
-		needsInitial = needsInitial || len(c.Configuration.Members) == 0 && !n.hasCatalog()
+		needsInitial = needsInitial || len(c.Configuration.Members) == 0 && !n.identity.hasCatalog()
 		if !r.takesPart(c) {
 			continue
 		}
@@ -197,7 +197,7 @@ func (p *peers) wanted(now uint64) (addresses peerAddresses, temporary bool) {
 	}
 	for _, m := range n.opts.Peers {
 		// A node that joins is called by the members.
-		if needsInitial && !n.joined.Load() {
+		if needsInitial && !n.identity.joined() {
 			members.add(m.ID, m.Address)
 		}
 		for id := range members {
@@ -220,7 +220,7 @@ func (p *peers) wanted(now uint64) (addresses peerAddresses, temporary bool) {
 	}
 	// The address of a predecessor usually leads to this node.
 	maps.DeleteFunc(addresses, func(id raft.NodeID, _ []string) bool {
-		return id == n.ID() || n.hasRejoined() && id.Name() == n.opts.ID
+		return id == n.ID() || n.identity.hasRejoined() && id.Name() == n.opts.ID
 	})
 	return addresses, temporary
 }

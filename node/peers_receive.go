@@ -34,11 +34,11 @@ func (v receiver) Disconnected(peer raft.NodeID, c transport.Class, dialed bool,
 // malformed, the rest of it is ignored and the peer is disconnected.
 func (v receiver) Receive(from raft.NodeID, c transport.Class, kind uint8, head, body []byte) {
 	n := v.node
-	if !n.admitted.Load() {
+	if !n.identity.admitted() {
 		return
 	}
 	if kind != transport.KindBeat && kind != kindCluster { // Neither node may have met the cluster yet.
-		n.settleTimeline()
+		n.identity.settleTimeline()
 	}
 	n.peers.noteContact(from)
 	var err error

@@ -37,34 +37,42 @@ func (o *Options) validateRejoin(fault func(format string, args ...any)) {
 }
 
 // isUndecided reports whether the node has yet to learn which ID it has, and whether it joins.
-func (n *Node) isUndecided() bool { return !n.admitted.Load() }
+func (ni *nodeIdentity) isUndecided() bool { return !ni.admitted() }
 
 // mayRejoin reports whether the node may take the place of the member with its name. atOldAddress shows that
 // it is not a second node with that name.
-func (n *Node) mayRejoin(atOldAddress bool) bool {
+func (js *joinState) mayRejoin(atOldAddress bool) bool {
+	n := js.node
 	_, reconnects := n.transport.(transport.Reconnector)
 	fits := len(n.opts.ID.WithDirectory(n.directory)) <= datadir.MaxNodeIDBytes && n.opts.ID.Name() == n.opts.ID
 	return n.opts.Rejoin || atOldAddress && reconnects && fits
 }
 
 // hasRejoined reports whether the node has an ID for a directory that replaces a lost one.
-func (n *Node) hasRejoined() bool { return n.ID() != n.opts.ID }
+func (ni *nodeIdentity) hasRejoined() bool { return ni.node.ID() != ni.node.opts.ID }
+
+// needsProbe reports whether the node is empty, and may still have to take a new ID.
+func (ni *nodeIdentity) needsProbe() bool {
+	ni.mu.Lock()
+	defer ni.mu.Unlock()
+	return ni.isEmpty() && !ni.hasRejoined()
+}
 
 // decide runs one round for an undecided node. It reports whether the node has nothing left to ask.
 func (j *joiner) decide(ctx context.Context) (ended bool) {
 	n := j.node
 	switch {
-	case !n.isUndecided():
+	case !n.identity.isUndecided():
 	case !j.restarting:
 		j.probe(ctx)
 	case j.oldCores.Load() == 0:
 		n.transport.(transport.Reconnector).Reconnect()
-		n.admit()
+		n.identity.admit()
 		j.recorded = false
 		j.restarting = false
 		j.report(false, "the members have not been asked to add this node yet")
 	}
-	if n.isUndecided() || n.joinsByItself() {
+	if n.identity.isUndecided() || n.join.joinsByItself() {
 		return false
 	}
 	n.join.status.Store(nil)
@@ -76,7 +84,7 @@ func (j *joiner) decide(ctx context.Context) (ended bool) {
 func (j *joiner) becomeJoiner(lost bool) error {
 	n := j.node
 	if !j.recorded {
-		if err := n.recordJoining(lost); err != nil {
+		if err := n.identity.recordJoining(lost); err != nil {
 			return err
 		}
 		j.recorded = true
@@ -102,30 +110,30 @@ func (j *joiner) becomeJoiner(lost bool) error {
 }
 
 // recordJoining writes to the node file that the node joins, and assigns its final ID.
-func (n *Node) recordJoining(lost bool) error {
-	n.identityMu.Lock()
-	defer n.identityMu.Unlock()
+func (ni *nodeIdentity) recordJoining(lost bool) error {
+	n := ni.node
+	ni.mu.Lock()
+	defer ni.mu.Unlock()
 	if _, reconnects := n.transport.(transport.Reconnector); !reconnects {
 		return errors.New("the cluster runs without this node; " + joinAdvice)
 	}
-	if n.admitted.Load() && !n.isEmpty() {
+	if ni.admitted() && !ni.isEmpty() {
 		return errors.New("the members have accepted this node")
 	}
-	next := *n.identity
+	next := *ni.stored
 	// It may have pinned another node that had just lost its directory, too.
 	next.Joined, next.Rejoined, next.Pins = true, lost, nil
 	if err := next.save(n.opts.FS, n.opts.Dir); err != nil {
 		return fmt.Errorf("recording that this node joins: %w", err)
 	}
-	n.identity = &next
-	n.admitted.Store(false)
+	ni.stored = &next
+	ni.setState(stateTurning)
 	n.knownNodes.mu.Lock()
 	defer n.knownNodes.mu.Unlock()
 	n.knownNodes.nodes = newKnownNodes(&next).nodes
 	clear(n.knownNodes.refusals)
-	n.timeline.undecided.Store(!n.isBound())
-	n.joined.Store(true)
-	n.id.Store(new(next.MemberID()))
+	ni.timeline.undecided.Store(!ni.isBound())
+	ni.id.Store(new(next.MemberID()))
 	if lost {
 		n.opts.Logger.Warn("the cluster knows this node by another directory; it rejoins under a new ID", "id", n.ID())
 	}

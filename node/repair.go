@@ -210,7 +210,7 @@ func (x *repairer) beginClosed(opts GroupOptions, cause *ledger.CorruptionError)
 	if n.transport == nil || !strings.HasPrefix(cause.Path, n.groupDir(opts.ID)) {
 		return false
 	}
-	damage := ledger.RepairOptions{Member: n.ID(), Path: cause.Path, Joined: n.joined.Load()}
+	damage := ledger.RepairOptions{Member: n.ID(), Path: cause.Path, Joined: n.identity.joined()}
 	if strings.HasPrefix(path.Base(cause.Path), datadir.EnginePrefix) { // The machine is ahead of the log.
 		damage.Applied = cause.Index
 	}
@@ -225,7 +225,7 @@ func (x *repairer) beginClosed(opts GroupOptions, cause *ledger.CorruptionError)
 		return false
 	}
 	members := work.Members()
-	if !n.mayHavePeers(members) {
+	if !n.identity.mayHavePeers(members) {
 		return false
 	}
 	p := &logRepair{key: repairKey{group: opts.ID}, group: opts.heldGroup(), log: log, work: work}
@@ -238,13 +238,14 @@ func (x *repairer) beginClosed(opts GroupOptions, cause *ledger.CorruptionError)
 
 // mayHavePeers reports whether a damaged log has other replicas, given the newest configuration that
 // can be read in it.
-func (n *Node) mayHavePeers(c raft.ConfigurationEntry) bool {
-	if len(c.Configuration.Members) > 0 && c.ID.Index > 0 && c.ID.Term >= n.timeline.current() {
+func (ni *nodeIdentity) mayHavePeers(c raft.ConfigurationEntry) bool {
+	n := ni.node
+	if len(c.Configuration.Members) > 0 && c.ID.Index > 0 && c.ID.Term >= ni.timeline.current() {
 		return n.hasOthers(c.Configuration)
 	}
-	n.identityMu.Lock()
-	defer n.identityMu.Unlock()
-	return len(n.opts.Peers) > 1 || len(n.identity.Pins) > 0 || n.joined.Load()
+	ni.mu.Lock()
+	defer ni.mu.Unlock()
+	return len(n.opts.Peers) > 1 || len(ni.stored.Pins) > 0 || ni.joined()
 }
 
 func (n *Node) hasOthers(c raft.Configuration) bool {

@@ -173,9 +173,7 @@ func (x *repairer) continueEngine(e *engineRepair, now raft.Monotonic) (ended bo
 // old files and reports true.
 func (x *repairer) finishEngine(e *engineRepair) bool {
 	n := x.node
-	n.identityMu.Lock()
-	groups := n.identity.Groups
-	n.identityMu.Unlock()
+	groups := n.identity.heldGroups()
 	complete := true
 	for _, g := range groups {
 		switch r := n.replica(g.ID); {

@@ -228,13 +228,11 @@ func (x *repairer) receive(from NodeID, h callHead, body []byte) {
 // answer returns the answer to a peer's request, or nil if this node has none.
 func (x *repairer) answer(from NodeID, h *callHead, request []byte) []byte {
 	n := x.node
-	n.identityMu.Lock()
-	held := slices.ContainsFunc(n.identity.Groups, func(g HeldGroup) bool {
+	held := slices.ContainsFunc(n.identity.heldGroups(), func(g HeldGroup) bool {
 		return g.ID == h.group && g.fingerprint() == h.fingerprint
 	})
-	n.identityMu.Unlock()
-	isCatalog := h.group == catalog.GroupID && n.hasCatalog()
-	if !held && !isCatalog || n.clusterFile().Group(h.group).Claim != 0 {
+	isCatalog := h.group == catalog.GroupID && n.identity.hasCatalog()
+	if !held && !isCatalog || n.identity.clusterFile().Group(h.group).Claim != 0 {
 		return nil
 	}
 	source, r := ledger.RepairSource{FS: n.opts.FS, Dir: n.groupDir(h.group)}, n.replica(h.group)

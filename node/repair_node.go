@@ -17,17 +17,18 @@ func (n *Node) repairOwnFile(damage error) {
 		n.snapshots.runOnLoop(func() { n.finishOwnFile(damage, n.files.Repair()) })
 		return
 	}
-	err := n.rewriteNodeFile()
+	err := n.identity.rewriteNodeFile()
 	n.snapshots.runOnLoop(func() { n.finishOwnFile(damage, err) })
 }
 
-func (n *Node) rewriteNodeFile() error {
-	n.identityMu.Lock()
-	defer n.identityMu.Unlock()
+func (ni *nodeIdentity) rewriteNodeFile() error {
+	n := ni.node
+	ni.mu.Lock()
+	defer ni.mu.Unlock()
 	if found, err := ReadIdentity(n.opts.FS, n.opts.Dir); err == nil && found.Directory != n.directory {
 		return errors.New("the node file is that of another directory")
 	}
-	return n.identity.save(n.opts.FS, n.opts.Dir)
+	return ni.stored.save(n.opts.FS, n.opts.Dir)
 }
 
 // finishOwnFile reports the outcome of repairOwnFile. Snapshots loop.

@@ -159,7 +159,7 @@ func Restore(ctx context.Context, opts RestoreOptions) (timeline Term, err error
 }
 
 // Rehearsal reports whether the cluster was restored or recovered as a rehearsal; see RestoreOptions.Rehearsal.
-func (n *Node) Rehearsal() bool { return n.clusterFile().Rehearsal }
+func (n *Node) Rehearsal() bool { return n.identity.clusterFile().Rehearsal }
 
 // parent returns what the options say about the cluster that was backed up.
 func (o *RestoreOptions) parent() *identity.File {

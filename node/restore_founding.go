@@ -55,18 +55,19 @@ func (o *Options) founderAddresses() []string {
 }
 
 // restoresFrom returns emptySeed.Restores.
-func (n *Node) restoresFrom() string {
+func (js *joinState) restoresFrom() string {
+	n := js.node
 	if n.opts.Restore == nil {
 		return ""
 	}
-	return cmp.Or(n.home.expected.String(), "any")
+	return cmp.Or(n.identity.home.expected.String(), "any")
 }
 
 // foundFromBackup takes the next step of a restore. It returns false if a new cluster is to be founded instead.
 func (j *joiner) foundFromBackup(ctx context.Context, founders raft.Configuration) (restores bool, err error) {
 	n := j.node
 	if j.loaded != nil {
-		return true, n.stopRestore(n.beginRestored(ctx, j.loaded, founders))
+		return true, j.stopRestore(j.beginRestored(ctx, j.loaded, founders))
 	}
 	if n.opts.Clock.Monotonic() < j.restoreAt && j.restoreErr != nil {
 		return true, j.restoreErr
@@ -74,16 +75,16 @@ func (j *joiner) foundFromBackup(ctx context.Context, founders raft.Configuratio
 	began := n.opts.Clock.Monotonic()
 	err = n.opts.Restore(ctx, func(backup RestoreOptions) (err error) {
 		j.report(false, "restoring the cluster from its backup")
-		j.loaded, err = n.loadBackup(ctx, &backup)
+		j.loaded, err = j.loadBackup(ctx, &backup)
 		return err
 	})
 	switch {
 	case n.join.loading.Load():
-		return true, n.stopRestore(err)
-	case err == nil && n.home.expected.IsZero():
+		return true, j.stopRestore(err)
+	case err == nil && n.identity.home.expected.IsZero():
 		return false, nil
 	case err == nil:
-		err = fmt.Errorf("there is no backup of the expected cluster %s", n.home.expected)
+		err = fmt.Errorf("there is no backup of the expected cluster %s", n.identity.home.expected)
 	}
 	now := n.opts.Clock.Monotonic()
 	j.restoreAt = now.Add(max(now.Sub(began), restoreTimeouts*n.opts.ElectionTimeout))
@@ -96,28 +97,30 @@ func (j *joiner) foundFromBackup(ctx context.Context, founders raft.Configuratio
 const restoreTimeouts = 20
 
 // stopRestore stops the node if a restore has failed after it changed the logs.
-func (n *Node) stopRestore(cause error) error {
+func (j *joiner) stopRestore(cause error) error {
 	if cause != nil {
-		n.stopReplicas(fmt.Errorf("node: the restore has failed; restart the node: %w", cause))
+		j.node.identity.stopReplicas(fmt.Errorf("node: the restore has failed; restart the node: %w", cause))
 	}
 	return cause
 }
 
 // loadBackup writes a backup to the logs. Unless it has set joinState.loading, it has changed nothing.
-func (n *Node) loadBackup(ctx context.Context, backup *RestoreOptions) (*loadedBackup, error) {
+func (j *joiner) loadBackup(ctx context.Context, backup *RestoreOptions) (*loadedBackup, error) {
+	n := j.node
 	backup.Dir = n.opts.Dir
 	if err := backup.Validate(); err != nil {
 		return nil, err
 	}
 	b := &loadedBackup{parent: backup.parent(), start: newTimeline(n.opts.Clock, backup.TrustClock, backup.Begin)}
-	if !b.parent.Successor(identity.ID{}, false).Matches(n.home.expected) {
-		return nil, fmt.Errorf("%w: expected a backup of %s, found one of %q", ErrOtherCluster, n.home.expected, b.parent.ID)
+	if !b.parent.Successor(identity.ID{}, false).Matches(n.identity.home.expected) {
+		return nil, fmt.Errorf("%w: expected a backup of %s, found one of %q",
+			ErrOtherCluster, n.identity.home.expected, b.parent.ID)
 	}
 	var err error
-	if b.groups, err = n.matchGroups(backup.Replicas); err != nil {
+	if b.groups, err = j.matchGroups(backup.Replicas); err != nil {
 		return nil, err
 	}
-	if b.dir, err = n.markLoading(); err != nil {
+	if b.dir, err = n.identity.markLoading(); err != nil {
 		return nil, err
 	}
 	for i := range b.groups {
@@ -135,9 +138,10 @@ func (n *Node) loadBackup(ctx context.Context, backup *RestoreOptions) (*loadedB
 }
 
 // matchGroups pairs a backup's groups with the open replicas. A group that the backup lacks begins empty.
-func (n *Node) matchGroups(backup []ReplicaData) (groups []loadedGroup, err error) {
+func (j *joiner) matchGroups(backup []ReplicaData) (groups []loadedGroup, err error) {
+	n := j.node
 	for _, data := range backup {
-		if _, err := n.holdsGroup(data.Group); err != nil {
+		if _, err := n.identity.holdsGroup(data.Group); err != nil {
 			return nil, fmt.Errorf("the backup has %v, which conflicts with the settings", data.Group)
 		}
 		r := n.replica(data.Group.ID)
@@ -156,41 +160,44 @@ func (n *Node) matchGroups(backup []ReplicaData) (groups []loadedGroup, err erro
 }
 
 // markLoading keeps other nodes away, and makes the next start discard the logs.
-func (n *Node) markLoading() (*rebuild.Dir, error) {
-	n.identityMu.Lock()
-	defer n.identityMu.Unlock()
-	if !n.isEmpty() {
+func (ni *nodeIdentity) markLoading() (*rebuild.Dir, error) {
+	n := ni.node
+	ni.mu.Lock()
+	defer ni.mu.Unlock()
+	if !ni.isEmpty() {
 		return nil, errors.New("a cluster has added this node meanwhile")
 	}
 	n.join.loading.Store(true)
-	err := n.editIdentity(func(id *Identity) { id.restoring = true })
-	return &rebuild.Dir{FS: n.opts.FS, Path: n.opts.Dir, ID: n.identity.file()}, err
+	err := ni.editIdentity(func(id *Identity) { id.restoring = true })
+	return &rebuild.Dir{FS: n.opts.FS, Path: n.opts.Dir, ID: ni.stored.file()}, err
 }
 
 // discardLoaded empties a directory in which a founder's restore was interrupted.
-func (n *Node) discardLoaded() error {
-	if !n.identity.restoring {
+func (ni *nodeIdentity) discardLoaded() error {
+	n := ni.node
+	if !ni.stored.restoring {
 		return nil
 	}
 	d := rebuild.Dir{FS: n.opts.FS, Path: n.opts.Dir}
 	if err := errors.Join(d.FS.RemoveAll(path.Join(d.Path, identity.FileName)), d.RemoveGroups()); err != nil {
 		return fmt.Errorf("node: discarding an interrupted restore: %w", err)
 	}
-	return n.editIdentity(func(id *Identity) {
+	return ni.editIdentity(func(id *Identity) {
 		id.restoring = false
 		id.Groups = nil
 	})
 }
 
 // beginRestored makes the founders the voters of the loaded groups, and starts those.
-func (n *Node) beginRestored(ctx context.Context, b *loadedBackup, founders raft.Configuration) error {
+func (j *joiner) beginRestored(ctx context.Context, b *loadedBackup, founders raft.Configuration) error {
+	n := j.node
 	for i, g := range b.groups {
 		g.cut.Members = restoredVoters(founders, g.Placement, i)
 		if err := g.begin(b.dir, b.start); err != nil {
 			return fmt.Errorf("group %q: %w", g.Group.Name, err)
 		}
 	}
-	if err := n.publishLoaded(b); err != nil {
+	if err := n.identity.publishLoaded(b); err != nil {
 		return err
 	}
 	// The machines come after the commit point, because discardLoaded can't reach them.
@@ -216,10 +223,11 @@ func restoredVoters(founders raft.Configuration, p *Placement, i int) raft.Confi
 }
 
 // publishLoaded writes the cluster file and then the node file, which is the commit point.
-func (n *Node) publishLoaded(b *loadedBackup) error {
-	n.identityMu.Lock()
-	defer n.identityMu.Unlock()
-	next := *n.identity
+func (ni *nodeIdentity) publishLoaded(b *loadedBackup) error {
+	n := ni.node
+	ni.mu.Lock()
+	defer ni.mu.Unlock()
+	next := *ni.stored
 	next.restoring = false
 	next.Timeline = b.start.Term
 	for _, g := range b.groups {
@@ -231,13 +239,13 @@ func (n *Node) publishLoaded(b *loadedBackup) error {
 	d := rebuild.Dir{FS: n.opts.FS, Path: n.opts.Dir, ID: next.file()}
 	f, err := d.BeginCluster(b.parent, next.Timeline, false)
 	if err == nil {
-		err = n.editIdentity(func(id *Identity) { *id = next })
+		err = ni.editIdentity(func(id *Identity) { *id = next })
 	}
 	if err != nil {
 		return err
 	}
-	n.timeline.term.Store(uint64(next.Timeline))
-	n.timeline.undecided.Store(false)
-	n.home.file.Store(f)
+	ni.timeline.term.Store(uint64(next.Timeline))
+	ni.timeline.undecided.Store(false)
+	ni.home.file.Store(f)
 	return nil
 }

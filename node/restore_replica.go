@@ -95,7 +95,7 @@ func (g *loadedGroup) resume(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	core.EnterTimeline(r.node.timeline.current())
+	core.EnterTimeline(r.node.identity.timeline.current())
 	next.afterRestore = func(d *driver) {
 		d.restart(core)
 		d.writer.unsynced = nil

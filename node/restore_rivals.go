@@ -18,19 +18,21 @@ import (
 const rivalAdvice = "restore or recover on one node only, and let the others join it with empty directories"
 
 // mayHaveRival reports whether this node began its timeline, and no other has joined it.
-func (n *Node) mayHaveRival() bool {
-	n.identityMu.Lock()
-	defer n.identityMu.Unlock()
+func (ni *nodeIdentity) mayHaveRival() bool {
+	n := ni.node
+	ni.mu.Lock()
+	defer ni.mu.Unlock()
 	_, queries := n.transport.(transport.Querier)
-	return queries && !n.opts.Manual && len(n.timeline.formerPeers) > 0 && n.isBound() && !n.Rehearsal() &&
-		len(n.identity.Pins) == 0 && !n.runs.remembersPeers() && n.timeline.superseded.Load() == nil
+	return queries && !n.opts.Manual && len(ni.timeline.formerPeers) > 0 && ni.isBound() && !n.Rehearsal() &&
+		len(ni.stored.Pins) == 0 && !n.runs.remembersPeers() && ni.timeline.superseded.Load() == nil
 }
 
 // findRival returns a rival's cluster and describes it, or returns a zero ID. A node that is already serving
 // yields only to a rival that has grown or is older, so that one of them continues and a trial stops no live node.
-func (n *Node) findRival(ctx context.Context, serving bool) (rival identity.ID, why string) {
+func (js *joinState) findRival(ctx context.Context, serving bool) (rival identity.ID, why string) {
+	n := js.node
 	mine := n.Lineage()
-	for i, a := range n.askAll(ctx, n.timeline.formerPeers, joinQuery{Probe: true}) {
+	for i, a := range js.askAll(ctx, n.identity.timeline.formerPeers, joinQuery{Probe: true}) {
 		if a.Restored == nil || len(a.Cluster) == 0 || a.Cluster[0] == mine[0] {
 			continue
 		}
@@ -41,9 +43,9 @@ func (n *Node) findRival(ctx context.Context, serving bool) (rival identity.ID, 
 		older := cmp.Or(cmp.Compare(a.Restored.Timeline, n.Timeline()), cmp.Compare(a.Cluster[0], mine[0])) < 0
 		id, _ := identity.Parse(a.Cluster[0])
 		yields := !serving || a.Restored.Grown || a.Restored.Serving && older
-		if yields && !slices.Contains(n.clusterFile().Ignored, id) {
+		if yields && !slices.Contains(n.identity.clusterFile().Ignored, id) {
 			return id, fmt.Sprintf("its peer at %s was restored or recovered separately, as cluster %s; %s",
-				n.timeline.formerPeers[i], id, rivalAdvice)
+				n.identity.timeline.formerPeers[i], id, rivalAdvice)
 		}
 	}
 	return identity.ID{}, ""
@@ -56,29 +58,31 @@ type restoredState struct {
 	Timeline Term `json:"timeline"`
 }
 
-func (n *Node) restoredState() *restoredState {
-	if n.timeline.current() == 0 || n.Rehearsal() {
+func (js *joinState) restoredState() *restoredState {
+	n := js.node
+	if n.identity.timeline.current() == 0 || n.Rehearsal() {
 		return nil
 	}
 	return &restoredState{Serving: len(n.dataReplicas()) > 0, Grown: n.hasOtherMembers(), Timeline: n.Timeline()}
 }
 
 // watchRivals returns an error if there is a rival. Otherwise it keeps looking for one that was unreachable.
-func (n *Node) watchRivals() error {
-	if !n.mayHaveRival() {
+func (js *joinState) watchRivals() error {
+	n := js.node
+	if !n.identity.mayHaveRival() {
 		return nil
 	}
 	ctx := n.untilClosed()
-	if rival, why := n.findRival(ctx, false); !rival.IsZero() {
+	if rival, why := js.findRival(ctx, false); !rival.IsZero() {
 		return fmt.Errorf("%w: the node in %s does not start, because %s", ErrOtherCluster, n.opts.Dir, why)
 	}
 	n.stopped.Go(func() {
-		for n.mayHaveRival() {
+		for n.identity.mayHaveRival() {
 			if clock.Sleep(ctx, 2*n.opts.ElectionTimeout) != nil {
 				return
 			}
-			if rival, why := n.findRival(ctx, true); !rival.IsZero() {
-				n.stopIfAlone(rival, why)
+			if rival, why := js.findRival(ctx, true); !rival.IsZero() {
+				n.identity.stopIfAlone(rival, why)
 			}
 		}
 	})

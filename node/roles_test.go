@@ -113,7 +113,7 @@ func TestAwaitLeaderSaysWhyThereIsNone(t *testing.T) {
 	require.ErrorAs(t, err, &leaderless)
 	require.ErrorIs(t, err, context.Canceled)
 
-	h.admitted.Store(false)
+	h.identity.setState(stateUndecided)
 	_, err = g.AwaitLeader(done, 0)
 	require.ErrorIs(t, err, ErrNotAdmitted)
 	require.ErrorIs(t, err, context.Canceled)

@@ -99,7 +99,7 @@ func (h *termHistory) path() string { return path.Join(h.r.node.groupDir(h.r.opt
 func (h *termHistory) header() []byte {
 	b := append([]byte(termsMagic), h.r.node.directory[:]...)
 	b = binary.LittleEndian.AppendUint64(b, uint64(h.r.opts.ID))
-	return binary.LittleEndian.AppendUint64(b, uint64(h.r.node.timeline.current()))
+	return binary.LittleEndian.AppendUint64(b, uint64(h.r.node.identity.timeline.current()))
 }
 
 // save has the provisioner write the file.

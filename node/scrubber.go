@@ -104,7 +104,7 @@ func (s *scrubber) tick(now uint64) {
 func (s *scrubber) turn() (more bool) {
 	defer s.reportDamage()
 	perTick := int(s.perTick.Load())
-	if perTick == 0 || !s.node.admitted.Load() || s.node.closeBegun.Load() {
+	if perTick == 0 || !s.node.identity.admitted() || s.node.closeBegun.Load() {
 		return false
 	}
 	now := s.node.ticks.Load()

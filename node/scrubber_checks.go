@@ -27,7 +27,7 @@ func (c *replicaChecks) forScope(scope scrubScope) func() []scrubCheck {
 		return func() []scrubCheck { return []scrubCheck{scope.Scrub()} }
 	}
 	n := c.r.node // the target outlives the replica
-	return func() []scrubCheck { return []scrubCheck{once(n.checkNodeFile), once(n.checkJournal)} }
+	return func() []scrubCheck { return []scrubCheck{once(n.identity.checkNodeFile), once(n.checkJournal)} }
 }
 
 // once makes a check that ends after one call of f, not counting calls that could not read.
@@ -43,7 +43,8 @@ func once(f scrubCheck) scrubCheck {
 	}
 }
 
-func (n *Node) checkNodeFile() (int, error) {
+func (ni *nodeIdentity) checkNodeFile() (int, error) {
+	n := ni.node
 	id, err := ReadIdentity(n.opts.FS, n.opts.Dir)
 	if err == nil && id.Directory != n.directory {
 		err = fmt.Errorf("node: %s belongs to the directory %v, expected %v",

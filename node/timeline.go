@@ -32,7 +32,7 @@ const lostMajorityAdvice = `if the majority is lost for good, see docs/operation
 
 // timelineState is the timeline of a running node. Any goroutine may read it.
 type timelineState struct {
-	// term is the timeline in the node file. It is written under identityMu.
+	// term is the timeline in the node file. It is written under nodeIdentity.mu.
 	term atomic.Uint64
 	// undecided: the node joins, and has received nothing from any cluster yet.
 	undecided atomic.Bool
@@ -47,7 +47,7 @@ func (t *timelineState) current() Term { return Term(t.term.Load()) }
 // Timeline returns the Raft term in which the cluster began after its latest [Restore] or
 // [Recover]. It returns 0 if the cluster was never restored or recovered. A node that joins learns
 // that term from its peers.
-func (n *Node) Timeline() Term { return n.timeline.current() }
+func (n *Node) Timeline() Term { return n.identity.timeline.current() }
 
 // describeTimeline names a timeline in messages.
 func describeTimeline(t Term) string {
@@ -78,17 +78,18 @@ func (id *Identity) checkUsable(dir string) error {
 
 // loadTimeline takes the timeline from the node file. The node that began a timeline is its only
 // initial member, whatever Options.Peers still lists.
-func (n *Node) loadTimeline(id *Identity) {
-	n.timeline.term.Store(uint64(id.Timeline))
-	n.timeline.undecided.Store(id.Joined && id.Timeline == 0 && !n.isBound())
-	if n.opts.Restore != nil && n.joined.Load() && !n.isBound() { // The peers are only seeds, and are not dialed.
+func (ni *nodeIdentity) loadTimeline(id *Identity) {
+	n := ni.node
+	ni.timeline.term.Store(uint64(id.Timeline))
+	ni.timeline.undecided.Store(id.Joined && id.Timeline == 0 && !ni.isBound())
+	if n.opts.Restore != nil && ni.joined() && !ni.isBound() { // The peers are only seeds, and are not dialed.
 		n.opts.Peers = slices.DeleteFunc(n.opts.Peers, func(other Peer) bool { return other.ID != n.opts.ID })
 	}
 	if id.Timeline != 0 && !id.Joined {
-		n.timeline.formerPeers = slices.Clone(n.opts.Seeds)
+		ni.timeline.formerPeers = slices.Clone(n.opts.Seeds)
 		for _, p := range n.opts.Peers {
 			if p.ID != n.opts.ID {
-				n.timeline.formerPeers = append(n.timeline.formerPeers, p.Address)
+				ni.timeline.formerPeers = append(ni.timeline.formerPeers, p.Address)
 			}
 		}
 		n.opts.Peers = slices.DeleteFunc(n.opts.Peers, func(p Peer) bool { return p.ID != n.opts.ID })
@@ -97,29 +98,32 @@ func (n *Node) loadTimeline(id *Identity) {
 
 // settleTimeline ties the node to the timeline that it has. It is called for each frame that arrives,
 // and for each replica that has heard from a peer in an earlier run.
-func (n *Node) settleTimeline() {
-	if n.timeline.undecided.Load() {
-		n.identityMu.Lock()
-		defer n.identityMu.Unlock()
-		n.timeline.undecided.Store(false)
+func (ni *nodeIdentity) settleTimeline() {
+	if ni.timeline.undecided.Load() {
+		ni.mu.Lock()
+		defer ni.mu.Unlock()
+		ni.timeline.undecided.Store(false)
 	}
 }
 
 // isBlank reports whether the node may adopt any timeline. It can't tell before its groups are open.
-// identityMu is held.
-func (n *Node) isBlank() bool {
-	return n.timeline.undecided.Load() && len(n.dataReplicas()) >= len(n.identity.Groups)
+// ni.mu is held.
+func (ni *nodeIdentity) isBlank() bool {
+	return ni.timeline.undecided.Load() && len(ni.node.dataReplicas()) >= len(ni.stored.Groups)
 }
 
 // Greet adds the node's current ID, timeline and process to its hello, and what it remembers of the peer.
-func (v receiver) Greet(h *transport.Hello) {
-	v.node.identityMu.Lock()
-	defer v.node.identityMu.Unlock()
-	h.Node, h.Newcomer = v.node.ID(), h.Newcomer && !v.node.joined.Load() // it may have been undecided
-	h.Timeline, h.Blank = v.node.timeline.current(), v.node.isBlank()
-	h.Adopted = h.Timeline != 0 && v.node.identity.Joined
-	h.Process, h.PeerMark = v.node.boot, v.node.runs.markOf(h.To)
-	v.node.greetCluster(h)
+func (v receiver) Greet(h *transport.Hello) { v.node.identity.greet(h) }
+
+func (ni *nodeIdentity) greet(h *transport.Hello) {
+	n := ni.node
+	ni.mu.Lock()
+	defer ni.mu.Unlock()
+	h.Node, h.Newcomer = n.ID(), h.Newcomer && !ni.joined() // it may have been undecided
+	h.Timeline, h.Blank = ni.timeline.current(), ni.isBlank()
+	h.Adopted = h.Timeline != 0 && ni.stored.Joined
+	h.Process, h.PeerMark = n.boot, n.runs.markOf(h.To)
+	ni.greetCluster(h)
 }
 
 // admitTimeline refuses a node of another timeline, unless one of the two is blank and adopts the
@@ -129,19 +133,19 @@ func (v receiver) Greet(h *transport.Hello) {
 // directory in a later timeline that the member began itself. Only Recover has that effect. A
 // restored node has a new directory, and may be a trial, even under a member's name and address. So
 // may a caller, or the node from which a new member adopted its timeline.
-func (n *Node) admitTimeline(h transport.Hello, dialed bool) error {
-	adopted, err := n.adoptTimeline(h)
-	mine := n.timeline.current()
+func (ni *nodeIdentity) admitTimeline(h transport.Hello, dialed bool) error {
+	adopted, err := ni.adoptTimeline(h)
+	mine := ni.timeline.current()
 	switch {
 	case adopted || err != nil || h.Blank || h.Timeline == mine:
 		return err
-	case h.Timeline > max(mine, n.clusterFile().IgnoredTimeline) && dialed && !h.Adopted &&
-		n.admitted.Load() && n.isMemberDirectory(h):
-		return n.supersede(h.Timeline)
+	case h.Timeline > max(mine, ni.clusterFile().IgnoredTimeline) && dialed && !h.Adopted &&
+		ni.admitted() && ni.isMemberDirectory(h):
+		return ni.supersede(h.Timeline)
 	case h.Timeline > mine:
 		return fmt.Errorf("node %[1]s is in %[2]s, and %[3]s is not; if %[1]s is a trial restore, stop it; "+
 			"if it replaces this cluster, stop %[3]s, then %[4]s",
-			h.Node, describeTimeline(h.Timeline), n.ID(), rejoinAdvice)
+			h.Node, describeTimeline(h.Timeline), ni.node.ID(), rejoinAdvice)
 	}
 	reason := transport.ErrOldTimeline
 	if h.Protocol.Max < recoveryProtocol { // it would mistake this node's hello for a welcome
@@ -151,11 +155,11 @@ func (n *Node) admitTimeline(h transport.Hello, dialed bool) error {
 }
 
 // isMemberDirectory reports whether a hello comes from the directory that a current member is known by.
-func (n *Node) isMemberDirectory(h transport.Hello) bool {
-	n.identityMu.Lock()
-	pin, pinned := n.identity.pinned(h.Node)
-	n.identityMu.Unlock()
-	return slices.ContainsFunc(n.replicas(), func(r *replica) bool {
+func (ni *nodeIdentity) isMemberDirectory(h transport.Hello) bool {
+	ni.mu.Lock()
+	pin, pinned := ni.stored.pinned(h.Node)
+	ni.mu.Unlock()
+	return slices.ContainsFunc(ni.node.replicas(), func(r *replica) bool {
 		m, member := r.configuration.Load().Configuration.Member(h.Node)
 		return member && (m.Directory == h.Directory || pinned && pin == UUID(h.Directory))
 	})
@@ -163,27 +167,29 @@ func (n *Node) isMemberDirectory(h transport.Hello) bool {
 
 // adoptTimeline durably sets a blank node's timeline to a peer's. The nodes that it has met so far
 // belong to the lost cluster, and are forgotten.
-func (n *Node) adoptTimeline(h transport.Hello) (adopted bool, err error) {
-	n.identityMu.Lock()
-	defer n.identityMu.Unlock()
-	if h.Timeline == 0 || !n.isBlank() || n.isBound() && h.Timeline != n.clusterFile().Timeline {
+func (ni *nodeIdentity) adoptTimeline(h transport.Hello) (adopted bool, err error) {
+	n := ni.node
+	ni.mu.Lock()
+	defer ni.mu.Unlock()
+	if h.Timeline == 0 || !ni.isBlank() || ni.isBound() && h.Timeline != ni.clusterFile().Timeline {
 		return false, nil
 	}
-	next := *n.identity
+	next := *ni.stored
 	next.Timeline, next.Pins = h.Timeline, nil
 	if err := next.save(n.opts.FS, n.opts.Dir); err != nil {
 		return false, fmt.Errorf("node %s could not record the cluster's timeline: %w", n.ID(), err)
 	}
-	n.identity = &next
-	n.timeline.term.Store(uint64(h.Timeline))
-	n.timeline.undecided.Store(false)
-	n.disconnectOthers(transport.ErrOldTimeline)
+	ni.stored = &next
+	ni.timeline.term.Store(uint64(h.Timeline))
+	ni.timeline.undecided.Store(false)
+	ni.disconnectOthers(transport.ErrOldTimeline)
 	n.opts.Logger.Info("the cluster that this node joins was restored or recovered", "timeline", uint64(h.Timeline))
 	return true, nil
 }
 
 // disconnectOthers forgets the nodes that an empty node has met so far.
-func (n *Node) disconnectOthers(reason error) {
+func (ni *nodeIdentity) disconnectOthers(reason error) {
+	n := ni.node
 	for _, id := range n.knownNodes.forgetOthers(n.ID()) {
 		for _, class := range transport.Classes {
 			n.transport.Disconnect(id, class, reason)
@@ -204,16 +210,17 @@ func (m *knownNodes) forgetOthers(self NodeID) []NodeID {
 
 // supersede stops every replica, and keeps the directory from being opened again. Otherwise the old
 // members could form a majority of their own. It returns the reason.
-func (n *Node) supersede(by Term) error {
+func (ni *nodeIdentity) supersede(by Term) error {
+	n := ni.node
 	reason := supersededError(n.opts.Dir, by)
-	if !n.stopReplicas(reason) {
+	if !ni.stopReplicas(reason) {
 		return reason
 	}
-	n.identityMu.Lock()
-	defer n.identityMu.Unlock()
-	next := *n.identity
+	ni.mu.Lock()
+	defer ni.mu.Unlock()
+	next := *ni.stored
 	next.SupersededBy = by
-	n.identity = &next // a later write of the node file records it, if this one fails
+	ni.stored = &next // a later write of the node file records it, if this one fails
 	if err := next.save(n.opts.FS, n.opts.Dir); err != nil {
 		n.opts.Logger.Error("could not record that this node is superseded; do not start it again", "err", err)
 	}
@@ -221,11 +228,11 @@ func (n *Node) supersede(by Term) error {
 }
 
 // stopReplicas stops all replicas, present and future. It returns false if they were stopped before.
-func (n *Node) stopReplicas(reason error) bool {
-	if !n.timeline.superseded.CompareAndSwap(nil, &reason) {
+func (ni *nodeIdentity) stopReplicas(reason error) bool {
+	if !ni.timeline.superseded.CompareAndSwap(nil, &reason) {
 		return false
 	}
-	for _, r := range n.replicas() {
+	for _, r := range ni.node.replicas() {
 		r.fail(reason)
 	}
 	return true
@@ -233,16 +240,17 @@ func (n *Node) stopReplicas(reason error) bool {
 
 // stopIfSuperseded stops a replica that was being opened when the node was superseded.
 func (r *replica) stopIfSuperseded() {
-	if err := r.node.timeline.superseded.Load(); err != nil {
+	if err := r.node.identity.timeline.superseded.Load(); err != nil {
 		r.fail(*err)
 	}
 }
 
 // checkJoinTimeline refuses the query of a node from another timeline.
-func (n *Node) checkJoinTimeline(h transport.Hello) (joinRefusal, error) {
-	mine := n.timeline.current()
+func (js *joinState) checkJoinTimeline(h transport.Hello) (joinRefusal, error) {
+	n := js.node
+	mine := n.identity.timeline.current()
 	switch {
-	case n.timeline.superseded.Load() != nil || h.Timeline > mine: // it must not veto the new cluster
+	case n.identity.timeline.superseded.Load() != nil || h.Timeline > mine: // it must not veto the new cluster
 		return refusedForNow, fmt.Errorf("%s belongs to an earlier timeline", n.ID())
 	case h.Timeline < mine && !h.Blank:
 		return refusedNameTaken, fmt.Errorf("node %s is not in %s; %s", h.Node, describeTimeline(mine), rejoinAdvice)
@@ -258,7 +266,7 @@ func (r *replica) timelineConfigurations() []raft.ConfigurationEntry {
 		return make([]raft.ConfigurationEntry, 1)
 	}
 	for i := range all {
-		if all[i].ID.Term < r.node.timeline.current() {
+		if all[i].ID.Term < r.node.identity.timeline.current() {
 			all[i].Configuration = raft.Configuration{}
 		}
 	}

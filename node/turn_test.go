@@ -85,7 +85,7 @@ func (h *handNode) open(size int, g GroupOptions, join bool) {
 	}
 	group, err := n.OpenGroup(g)
 	require.NoError(t, err)
-	n.admit()
+	n.identity.admit()
 	h.Node, h.r = n, group.r
 }
 

@@ -1,0 +1,107 @@
+package node
+
+import (
+	"sync"
+	"sync/atomic"
+
+	"github.com/ledgerkv/ledgerkv/raft"
+)
+
+// memberState is how far a node has come in becoming a member of its cluster. These are all transitions:
+//
+//	stateUndecided -> stateFounder  tryAdmit; or Open, if the node file says Admitted
+//	stateUndecided -> stateTurning  recordJoining
+//	stateTurning   -> stateJoiner   joiner.decide; or Open, if the node file says Joined
+//	stateJoiner    -> stateTurning  recordJoining, only while the node is empty
+type memberState uint32
+
+const (
+	// stateUndecided: the directory is new. The node takes part in no group until it knows whether it is an
+	// initial member.
+	stateUndecided memberState = iota
+	// stateFounder: every other initial member has recorded this directory. This state is final.
+	stateFounder
+	// stateTurning: the node will join a running cluster. It takes part in no group yet, as its cores may still
+	// have the members and the ID from its settings.
+	stateTurning
+	// stateJoiner: the node takes part in its groups, and learns their members from the cluster. It stays in
+	// this state after the members have added it.
+	stateJoiner
+)
+
+// nodeIdentity is who a running node is: its ID, its state, its cluster and its timeline. It writes the node file
+// and the cluster file, and decides which peers may connect. Any goroutine may use it.
+type nodeIdentity struct {
+	node *Node
+
+	// mu is held while either file is written, and while a decision depends on them. Only the methods of
+	// this type take it.
+	mu sync.Mutex
+	// stored is the content of the node file. It is immutable, and replaced under mu.
+	stored *Identity
+	// recognisedBy are the peers that have accepted a connection from this node. tryAdmit needs all
+	// initial members.
+	recognisedBy map[raft.NodeID]bool
+	// seedsAgree: in an undecided node's last probe, every seed has answered and none has objected to a
+	// new cluster.
+	seedsAgree bool
+
+	// The fields from here on can be read without mu, and so without waiting for the disk.
+
+	// current is the memberState.
+	current atomic.Uint32
+	// id is the node's ID as a member. It is fixed once a cluster has accepted the node. Options.ID is only
+	// the name.
+	id atomic.Pointer[NodeID]
+	// needsCatalog is that field of stored.
+	needsCatalog atomic.Bool
+	// foundingFormat is the newest format that all initial members knew when this process started the
+	// cluster with them; 0 if the cluster is older.
+	foundingFormat atomic.Uint32
+	home           clusterState
+	timeline       timelineState
+}
+
+// init begins with the node file that Open has read. The node takes part in no group yet.
+func (ni *nodeIdentity) init(n *Node, stored *Identity) {
+	ni.node = n
+	ni.stored = stored
+	ni.recognisedBy = map[raft.NodeID]bool{}
+	ni.id.Store(new(stored.MemberID()))
+	ni.needsCatalog.Store(stored.needsCatalog)
+	if stored.Joined || (n.opts.Join && !stored.Admitted) { // With Rejoin, the file says so only later.
+		ni.setState(stateTurning)
+	}
+}
+
+func (ni *nodeIdentity) state() memberState { return memberState(ni.current.Load()) }
+
+func (ni *nodeIdentity) setState(s memberState) { ni.current.Store(uint32(s)) }
+
+// admitted reports whether the node takes part in its groups. See Open.
+func (ni *nodeIdentity) admitted() bool {
+	s := ni.state()
+	return s == stateFounder || s == stateJoiner
+}
+
+// joined reports whether the directory was made to be added to a running cluster. The result is fixed once a
+// cluster has accepted the node.
+func (ni *nodeIdentity) joined() bool {
+	s := ni.state()
+	return s == stateTurning || s == stateJoiner
+}
+
+// takePart moves on to the state in which the node takes part in its groups.
+func (ni *nodeIdentity) takePart() {
+	if !ni.current.CompareAndSwap(uint32(stateUndecided), uint32(stateFounder)) {
+		ni.current.CompareAndSwap(uint32(stateTurning), uint32(stateJoiner))
+	}
+}
+
+// admit lets the node take part in its groups, and wakes the loops.
+func (ni *nodeIdentity) admit() {
+	ni.takePart()
+	for _, l := range ni.node.Loops() {
+		l.notify()
+	}
+}
