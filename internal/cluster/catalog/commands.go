@@ -20,6 +20,9 @@ type Command struct {
 	// Listed names a node that has registered all groups that it had before the catalog began.
 	Listed raft.NodeID
 	Auth   *AuthReport
+	// Announce and Assign need catalog format 2.
+	Announce *Announce
+	Assign   *Assign
 }
 
 // Founding is the record with which a catalog begins. It is immutable.
@@ -119,6 +122,10 @@ func (s *State) apply(c *Command, now uint64) error {
 		s.register(c.Register)
 	case c.Report != nil:
 		s.report(c.Report)
+	case c.Announce != nil:
+		s.announce(c.Announce)
+	case c.Assign != nil:
+		s.assign(c.Assign)
 	case c.Auth != nil && s.LacksAuth(c.Auth):
 		s.Group(c.Auth.Definition).Auth = c.Auth.Auth
 	case s.Node(c.Listed) != nil:

@@ -7,30 +7,59 @@ import (
 
 // The methods of this file define the formats of docs/internals/format/cluster.md.
 
-// formatVersion is the first byte of an entry and of a snapshot.
-const formatVersion = 1
+// The format is the first byte of an entry and of a snapshot. Each has the lowest format that can hold it, so that
+// a cluster without Voters and Zone can be downgraded.
+const (
+	basicFormat    = 1
+	extendedFormat = 2
+)
+
+func (x *Command) format() uint8 {
+	if x.Announce != nil || x.Assign != nil {
+		return extendedFormat
+	}
+	return basicFormat
+}
+
+func (s *State) format() uint8 {
+	if s.Extended {
+		return extendedFormat
+	}
+	return basicFormat
+}
 
 // Entry returns the body of an entry with as many of the commands as fit in limit bytes, but at least one.
 func Entry(commands []Command, limit int) (body []byte, used int) {
+	var format uint8 = basicFormat
+	for i := range commands {
+		format = max(format, commands[i].format())
+	}
 	for size := 8; used < len(commands); used++ {
-		size += len(codec.Encode(commands[used].Code))
+		size += len(encode(format, commands[used].Code)) - 1
 		if size > limit && used > 0 {
 			break
 		}
 	}
 	commands = commands[:used]
-	return encode(func(c *codec.Coder) { codec.Records(c, &commands) }), used
+	return encode(format, func(c *codec.Coder) { codec.Records(c, &commands) }), used
 }
 
-func encode(code func(*codec.Coder)) []byte {
-	return append([]byte{formatVersion}, codec.Encode(code)...)
+func encode(format uint8, code func(*codec.Coder)) []byte {
+	return append([]byte{format}, codec.Encode(inFormat(format, code))...)
 }
 
 func decode(b []byte, code func(*codec.Coder)) error {
-	if len(b) == 0 || b[0] != formatVersion {
+	if len(b) == 0 || b[0] < basicFormat || b[0] > extendedFormat {
 		return codec.ErrMalformed
 	}
-	return codec.Decode(b[1:], code)
+	return codec.Decode(b[1:], inFormat(b[0], code))
+}
+
+func inFormat(format uint8, code func(*codec.Coder)) func(*codec.Coder) {
+	return func(c *codec.Coder) {
+		c.Format = format
+		code(c)
+	}
 }
 
 func codeChange(c *codec.Coder, x *raft.MemberChange) {
@@ -54,6 +83,35 @@ func (x *Command) Code(c *codec.Coder) {
 	codec.Optional(c, &x.Report)
 	codec.String(c, &x.Listed)
 	codec.Optional(c, &x.Auth)
+	if c.Format >= extendedFormat {
+		codec.Optional(c, &x.Announce)
+		codec.Optional(c, &x.Assign)
+	}
+}
+
+// Code codes the fields.
+func (a *Announce) Code(c *codec.Coder) {
+	codec.String(c, &a.Node)
+	codeAnnouncement(c, &a.Announcement)
+}
+
+func codeAnnouncement(c *codec.Coder, a *Announcement) {
+	codec.Uint(c, &a.Voters)
+	codec.String(c, &a.Zone)
+	codec.Flags(c, &a.Leaving, &a.Able)
+}
+
+// Code codes the fields.
+func (a *Assign) Code(c *codec.Coder) {
+	codec.Uint(c, &a.Basis)
+	codec.Records(c, &a.Nodes)
+}
+
+// Code codes the fields.
+func (a *Assignment) Code(c *codec.Coder) {
+	codec.String(c, &a.ID)
+	codec.Uint(c, &a.Role)
+	codec.Flags(c, &a.Absent)
 }
 
 // Code codes the fields.
@@ -125,6 +183,10 @@ func (s *State) Code(c *codec.Coder) {
 	codec.Records(c, &s.Groups)
 	codec.Uint(c, &s.LastID)
 	codec.List(c, &s.Dropped, codec.Uint)
+	if c.Format >= extendedFormat {
+		codec.Uint(c, &s.Target)
+		codec.Flags(c, &s.Extended)
+	}
 }
 
 // Code codes the fields.
@@ -136,6 +198,11 @@ func (n *Node) Code(c *codec.Coder) {
 	codec.Uint(c, &n.Role)
 	codec.String(c, &n.ReplacedBy)
 	codec.Flags(c, &n.Enrolled, &n.Unlisted, &n.IfLost, &n.Unreachable)
+	if c.Format >= extendedFormat {
+		codeAnnouncement(c, &n.Announcement)
+		codec.Uint(c, &n.Fixed)
+		codec.Flags(c, &n.Announced, &n.Absent, &n.Forgotten)
+	}
 }
 
 // Code codes the fields.

@@ -57,7 +57,7 @@ func TestGoldenSnapshot(t *testing.T) {
 	var restored Machine
 	require.NoError(t, restored.Restore(image))
 	require.Equal(t, m.State().Nodes, restored.State().Nodes)
-	require.Equal(t, golden, hex.EncodeToString(encode(restored.State().Code)))
+	require.Equal(t, golden, hex.EncodeToString(encode(restored.State().format(), restored.State().Code)))
 }
 
 func TestMalformedEntriesNeverPanic(t *testing.T) {
@@ -69,7 +69,7 @@ func TestMalformedEntriesNeverPanic(t *testing.T) {
 			changed := slices.Clone(body)
 			changed[i] ^= mask
 			m, _ := machineAfter(changed) // It may be another valid entry.
-			require.NoError(t, decode(encode(m.State().Code), new(State).Code))
+			require.NoError(t, decode(encode(m.State().format(), m.State().Code), new(State).Code))
 		}
 	}
 }

@@ -78,7 +78,8 @@ func (*Machine) Close() error { return nil }
 
 // Image implements statemachine.Machine.
 func (m *Machine) Image() (statemachine.Image, error) {
-	return &snapshot{applied: m.applied, rest: encode(m.State().Code)}, nil
+	s := m.State()
+	return &snapshot{applied: m.applied, rest: encode(s.format(), s.Code)}, nil
 }
 
 // Restore implements statemachine.Machine.

@@ -25,14 +25,26 @@ func (s *State) CheckJoin(j *Join) (needed bool, err error) {
 	switch {
 	case n == nil && !j.Permitted && len(s.replacedByJoin(j)) == 0:
 		return false, fmt.Errorf("%s takes no member's place, and has no permission to join (--allow-join)", j.ID)
+	case s.hasLostItsName(j):
+		return false, fmt.Errorf("%s %w", j.ID, ErrNameTaken)
 	case n == nil:
 		return true, s.checkCapacity()
 	case n.Directory != j.Directory:
 		return false, fmt.Errorf("%s %w", j.ID, ErrNameTaken)
+	case n.Forgotten:
+		return true, s.checkCapacity()
 	case !n.Stays():
 		return false, fmt.Errorf("%s %w", j.ID, ErrRemoved)
 	}
 	return !n.Enrolled || len(s.replacedByJoin(j)) > 0 || j.Address != "" && j.Address != n.Address, nil
+}
+
+// hasLostItsName reports whether another directory runs under the name of a node that may have been forgotten.
+func (s *State) hasLostItsName(j *Join) bool {
+	n := s.Node(j.ID)
+	forgotten := n != nil && n.Forgotten
+	unrecorded := n == nil && s.Extended && len(s.replacedByJoin(j)) == 0
+	return (forgotten || unrecorded) && s.Node(s.Latest(j.ID.Name())).Stays()
 }
 
 func checkAddress(address string) error {
@@ -76,17 +88,23 @@ func (s *State) join(j *Join) error {
 		s.Nodes = append(s.Nodes, Node{ID: j.ID, Directory: j.Directory, Address: j.Address})
 	}
 	n := s.Node(j.ID)
+	n.welcome()
 	// A node that was added group by group keeps its role. If that is Voter, it gets the other groups, too.
 	addEverywhere := n.Role == Removed || !n.Enrolled && j.Permitted && n.Role == Voter && n.ID == n.ID.Name()
 	for _, old := range s.replacedByJoin(j) {
 		addEverywhere = old.ID.Name() != n.ID.Name()
 		n.Role = max(n.Role, old.Role)
 		n.Priority = max(n.Priority, old.Priority)
+		n.Fixed = old.Fixed
 		s.replace(old.ID, n.ID, true)
 	}
 	n.Enrolled = true
 	if addEverywhere {
-		n.Role = Voter
+		if s.Automatic() {
+			n.Role = max(n.Role, Learner)
+		} else {
+			n.Role = Voter
+		}
 		s.setGoals(addition(n))
 	}
 	if j.Address != "" && j.Address != n.Address {
@@ -94,6 +112,23 @@ func (s *State) join(j *Join) error {
 		s.setGoals(raft.MemberChange{Kind: raft.SetAddress, ID: n.ID, Address: n.Address})
 	}
 	return nil
+}
+
+// welcome discards the outdated state of a forgotten node that returns.
+func (n *Node) welcome() {
+	if n.Forgotten {
+		n.Forgotten = false
+		n.Absent = false
+		n.Announced = false
+		n.Able = false
+	}
+}
+
+// fix keeps the policy from undoing an operator's choice of a role.
+func (s *State) fix(n *Node) {
+	if s.Automatic() {
+		n.Fixed = n.Role
+	}
 }
 
 // addition returns the change that adds a node to a group in its intended role.
@@ -173,8 +208,10 @@ func (s *State) changeNode(c raft.MemberChange) error {
 		return errors.New("it is not a member; add it first")
 	case c.Kind == raft.PromoteMember:
 		n.Role = Voter
+		s.fix(n)
 	case c.Kind == raft.DemoteMember:
 		n.Role = Learner
+		s.fix(n)
 	case c.Kind == raft.SetAddress:
 		n.Address = c.Address
 	case c.Kind == raft.SetPriority:
@@ -188,6 +225,8 @@ func (s *State) changeNode(c raft.MemberChange) error {
 
 func (s *State) removeNode(n *Node) {
 	n.Role = Removed
+	n.Forgotten = false
+	n.IfLost = n.IfLost && !s.Automatic() // Its record then counts as an operator's removal.
 	s.cancelJoin(n.ID)
 	s.releaseDropped(n.ID)
 	for g := range s.running { // A successor can't take over a vote that is gone.
@@ -222,9 +261,12 @@ func (s *State) addNode(c raft.MemberChange) error {
 	n.Address = cmp.Or(c.Address, n.Address)
 	n.Enrolled = true
 	n.ReplacedBy = raft.None
+	n.welcome()
 	n.Role = Learner
+	s.fix(n)
 	if c.Kind == raft.AddVoter || c.Promote {
 		n.Role = Voter
+		n.Fixed = Removed
 	}
 	if s.role(c.Replaces) != Removed {
 		s.replace(c.Replaces, c.ID, false)

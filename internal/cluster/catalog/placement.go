@@ -20,6 +20,9 @@ func (s *State) settle() {
 			lost[n.ID] = true
 		}
 	}
+	if s.Automatic() {
+		s.updateTarget()
+	}
 	listed := s.Unlisted() == raft.None
 	load := &load{state: s}
 	for i := range s.Groups {
@@ -35,6 +38,8 @@ func (s *State) settle() {
 			for _, id := range s.missingVoters(g, load) {
 				s.setGoal(g, addition(s.Node(id)))
 			}
+		case s.Automatic() && !g.Imported:
+			s.alignRoles(g)
 		}
 	}
 	s.prune()
@@ -184,15 +189,22 @@ func (s *State) prune() {
 		return gone
 	})
 	s.Dropped = s.Dropped[max(0, len(s.Dropped)-maxDroppedGroups):]
-	if len(s.Nodes) <= MaxNodes+maxRemovedNodes {
+	departed := s.pruneDeparted()
+	if len(s.Nodes)-departed <= MaxNodes+maxRemovedNodes {
 		return
 	}
-	oldest := slices.IndexFunc(s.Nodes, func(n Node) bool { return max(n.Role, s.highestRole(n.ID)) == Removed })
-	if oldest < 0 {
-		return
+	oldest := slices.IndexFunc(s.Nodes, func(n Node) bool {
+		return max(n.Role, s.highestRole(n.ID)) == Removed && !s.departed(&n)
+	})
+	if oldest >= 0 {
+		s.deleteNode(oldest)
 	}
+}
+
+// deleteNode deletes the record at an index of Nodes.
+func (s *State) deleteNode(i int) {
 	for g := range s.running {
-		g.Claims = slices.DeleteFunc(g.Claims, func(c Claim) bool { return c.Node == s.Nodes[oldest].ID })
+		g.Claims = slices.DeleteFunc(g.Claims, func(c Claim) bool { return c.Node == s.Nodes[i].ID })
 	}
-	s.Nodes = slices.Delete(s.Nodes, oldest, oldest+1)
+	s.Nodes = slices.Delete(s.Nodes, i, i+1)
 }

@@ -21,6 +21,10 @@ type Step []raft.MemberChange
 // that keeps failing does not hold up the others.
 func (s *State) Plan(g *Group, peers Peers) (steps []Step) {
 	c := g.Members
+	automatic := s.Automatic() && g.Everywhere()
+	if automatic {
+		steps = append(steps, s.planVotes(g, peers))
+	}
 	for _, m := range c.Members {
 		if by := s.successor(m.ID); by != m.ID && s.predecessors(c, by)[0].ID == m.ID {
 			steps = append(steps, s.replacement(c, by, peers))
@@ -29,7 +33,8 @@ func (s *State) Plan(g *Group, peers Peers) (steps []Step) {
 	var version uint64
 	for _, goal := range g.Goals {
 		change, needed := s.changeFor(goal, c)
-		if !needed || s.mustWait(g, goal, peers) {
+		movesVote := change.Kind == raft.PromoteMember || change.Kind == raft.DemoteMember
+		if !needed || (automatic && movesVote) || s.mustWait(g, goal, peers) {
 			continue
 		}
 		if goal.Kind == raft.AddLearner && !g.Everywhere() { // A node that is down must not hold up a removal.
@@ -168,6 +173,9 @@ func removal(members []raft.Member) (step Step) {
 // PlanOwn is Plan for the catalog's own group, whose members are c. A node stays a member as long as it
 // belongs to any group, because it may have to reconcile that group.
 func (s *State) PlanOwn(c raft.Configuration, peers Peers) (steps []Step) {
+	if s.Automatic() {
+		return s.planOwnAutomatically(c, peers)
+	}
 	var votes Step
 	for i := range s.Nodes {
 		n := &s.Nodes[i]

@@ -41,6 +41,7 @@ func (s *State) report(r *Report) {
 			s.Node(id).Enrolled = true // so that its own request to join does not undo the change
 		}
 	}
+	before, imported := g.Members, g.Imported
 	resized := !g.Imported && !g.Everywhere() && len(unasked) > 0
 	g.Goals = s.openGoals(g, r.Members, r.Version)
 	// Otherwise two leaders that each omit the other's group would report in turn forever.
@@ -53,7 +54,12 @@ func (s *State) report(r *Report) {
 		x.Omitted = x != g && (x.Omitted || marksOmitted && slices.Contains(r.Omitted, x.ID))
 	}
 	for _, id := range unasked {
-		s.adoptRole(g, s.Node(id))
+		switch n := s.Node(id); {
+		case !s.Automatic():
+			s.adoptRole(g, n)
+		case g.Everywhere() && (!imported || n.Role == Removed):
+			s.adoptEverywhere(n, roleIn(before, id), roleIn(g.Members, id))
+		}
 	}
 	if resized {
 		g.Placement = &Placement{Replicas: uint16(max(1, len(s.plannedVoters(g)))), Settings: g.Placement.Settings}
@@ -109,11 +115,14 @@ func (s *State) learnNodes(before, after raft.Configuration) {
 			continue
 		}
 		n := s.Node(m.ID)
+		old, wasMember := before.Member(m.ID)
 		if n == nil {
-			s.Nodes = append(s.Nodes, Node{ID: m.ID, Directory: m.Directory, Address: m.Address, Priority: m.Priority})
+			s.Nodes = append(s.Nodes, Node{
+				ID: m.ID, Directory: m.Directory, Address: m.Address, Priority: m.Priority,
+				Forgotten: wasMember && s.MayHaveForgotten(),
+			})
 			continue
 		}
-		old, wasMember := before.Member(m.ID)
 		if wasMember && old.Address != m.Address || !wasMember && n.Role == Removed {
 			n.Address = m.Address
 		}

@@ -43,6 +43,10 @@ type State struct {
 	LastID raft.GroupID
 	// Dropped are the tombstones of groups that were created at run time and have no replica any more.
 	Dropped []raft.GroupID
+	// Target is the number of voters that the policy maintains, or 0 if operators manage the members.
+	Target uint8
+	// Extended is set from the first Announce on. The state then needs catalog format 2.
+	Extended bool
 }
 
 // Node is a node with one data directory.
@@ -61,6 +65,16 @@ type Node struct {
 	IfLost     bool
 	// Unreachable is set if the node was down at the last Change.
 	Unreachable bool
+
+	// Announcement is the node's last one, if Announced is set.
+	Announcement
+	Announced bool
+	// Fixed is the role that an operator has chosen over the policy, or Removed for none.
+	Fixed Role
+	// Absent is set from when the catalog's leader has lost contact with the node until it hears from it again.
+	Absent bool
+	// Forgotten is set if the policy has removed the node, and no operator. It may join again.
+	Forgotten bool
 }
 
 // Definition is the part of a group's settings that never changes.

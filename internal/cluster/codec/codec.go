@@ -12,6 +12,9 @@ var ErrMalformed = errors.New("the record is malformed, or comes from a later re
 
 // Coder writes fields or reads them. Encoding never modifies a field.
 type Coder struct {
+	// Format is for records whose fields depend on a version. The Coder only carries it.
+	Format uint8
+
 	b        []byte
 	decoding bool
 	failed   bool
