@@ -40,8 +40,10 @@ const (
 	catalogProtocol = recoveryProtocol + 1
 	// orderProtocol is the first one in which a call can carry an appendOrder.
 	orderProtocol = catalogProtocol + 1
+	// policyProtocol is the first one whose nodes read catalog format 2.
+	policyProtocol = orderProtocol + 1
 	// highestProtocol is the newest version of the peer protocol that this program speaks.
-	highestProtocol = orderProtocol
+	highestProtocol = policyProtocol
 )
 
 // errCallLost is the reason why a call's outcome is unknown.

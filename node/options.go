@@ -94,6 +94,13 @@ type Options struct {
 	// empty and have the same Seeds, they form a cluster, unless Peers, Join, Replace or ClusterID is set.
 	// If Peers lists the node, it forms the cluster of Peers once all seeds have answered and are empty.
 	Seeds []string
+	// Voters, from 1 to 9, turns on automatic membership: that many nodes vote, and the others are spares.
+	// The cluster moves the vote of a node that leaves ([Node.Leave]) or is silent to a spare, and forgets
+	// nodes that stay away. Set the same value on every node. Default 0: operators manage the members.
+	Voters int
+	// Zone names the node's failure domain, such as a rack or an availability zone, in up to 64 bytes. The
+	// cluster spreads the voters that it chooses, and the replicas of placed groups, over the zones. Optional.
+	Zone string
 	// Replace names a permanently lost member. This node takes that member's place when joining
 	// through Seeds. The lost member is removed from each group when this node becomes a voter in
 	// that group. This node joins only after every reachable member has gone ten ElectionTimeouts
@@ -406,6 +413,12 @@ func (o Options) Validate() error {
 	}
 	o.validateJoin(fault)
 	o.validateRejoin(fault)
+	if o.Voters < 0 || o.Voters > catalog.MaxVoters {
+		fault("Options.Voters is %d, expected 0 to %d", o.Voters, catalog.MaxVoters)
+	}
+	if err := catalog.CheckZone(o.Zone); err != nil {
+		fault("Options.Zone: %w", err)
+	}
 	if o.Owners < 1 || o.Owners > 64 {
 		fault("Options.Owners is %d, expected 1 to 64", o.Owners)
 	}
