@@ -50,7 +50,11 @@ func (js *joinState) invited(id NodeID, address string) (directory UUID, changed
 	defer m.mu.Unlock()
 	x := m.nodes[id]
 	switch {
-	case id == n.ID(), x.answered && (x.at == "" || x.at == address || js.memberAt(id, address)):
+	case id == n.ID():
+		return x.directory, nil, ""
+	case x.answered && (x.at == "" || x.at == address): // A transport need not report where it has connected.
+		return x.directory, nil, ""
+	case x.answered && js.memberAt(id, address): // A group has recorded that address already.
 		return x.directory, nil, ""
 	case x.answered:
 		return UUID{}, m.changed, "it answers at " + x.at + " and not there"

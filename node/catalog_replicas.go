@@ -90,13 +90,27 @@ func (ni *nodeIdentity) needsClaims() bool {
 	n := ni.node
 	ni.mu.Lock()
 	defer ni.mu.Unlock()
-	if !ni.hasCatalog() {
-		return !n.actsAsOlderRelease() && len(ni.stored.Groups) > 0 &&
-			(!ni.joined() && ni.peersAreOutdated() || ni.mayHaveMissedCatalog())
+	switch {
+	case ni.hasCatalog():
+		return !ni.isFreshJoiner()
+	case n.actsAsOlderRelease():
+		return false // No catalog would ever wake the replica.
+	case len(ni.stored.Groups) == 0:
+		return false // A catalog is built from running groups, so the first one can't wait for it.
+	case !ni.joined() && ni.peersAreOutdated():
+		return true // Starting from Peers could give the group a second majority.
 	}
-	// A node that was invited while it opened its groups is no member of the catalog yet.
-	r := n.catalog.replica()
-	return !ni.joined() || !ni.home.startedEmpty || n.Rollbacks() > 0 || r != nil && r.progress.synced.Load() > 0
+	return ni.mayHaveMissedCatalog()
+}
+
+// isFreshJoiner reports whether the node was invited while it opened its groups, and is no member of the catalog
+// yet. It can't have had a replica that voted.
+func (ni *nodeIdentity) isFreshJoiner() bool {
+	if !ni.joined() || !ni.home.startedEmpty || ni.node.Rollbacks() > 0 {
+		return false // The directory may have a past in this cluster.
+	}
+	r := ni.node.catalog.replica()
+	return r == nil || r.progress.synced.Load() == 0
 }
 
 // mayHaveMissedCatalog reports whether the other members may have a catalog. Once a directory has run with others,
@@ -106,8 +120,14 @@ func (ni *nodeIdentity) mayHaveMissedCatalog() bool {
 	if ni.joined() {
 		return ni.home.restarted && (ni.isBound() || n.runs.remembersPeers())
 	}
-	return len(n.opts.Peers) > 1 && (ni.home.restarted && (ni.stored.Admitted || ni.isBound()) ||
-		ni.isBound() && slices.ContainsFunc(n.dataReplicas(), (*replica).runsAsMember))
+	switch {
+	case len(n.opts.Peers) <= 1:
+		return false // peersAreOutdated detects that others have joined the only initial member.
+	case ni.home.restarted:
+		return ni.stored.Admitted || ni.isBound() // An earlier process may have run with the others.
+	}
+	// In its first run, the node can have missed a catalog only once a group runs.
+	return ni.isBound() && slices.ContainsFunc(n.dataReplicas(), (*replica).runsAsMember)
 }
 
 // hasOtherFirstMembers reports whether a message comes from a candidate that has begun the group with other
@@ -191,7 +211,8 @@ func (c *catalogLoop) updateReplicas(s *catalog.State) error {
 		switch g := s.Group(r.definition()); {
 		case s.IsDropped(r.definition()) || c.hasMoved(r, s, g):
 			c.close(r)
-		case g != nil && g.Active && !r.failed() && r.life.dormant.Load() && c.mayWake(r, g):
+		case g == nil || !g.Active: // The group's first members are not fixed yet.
+		case !r.failed() && r.life.dormant.Load() && c.mayWake(r, g):
 			waking = append(waking, r)
 		}
 	}
@@ -254,11 +275,12 @@ func (c *catalogLoop) mayWake(r *replica, g *catalog.Group) bool {
 
 // boot gives a replica the members with which its group begins. No entry has them.
 func (c *catalogLoop) boot(r *replica, g *catalog.Group) {
-	if g == nil || !g.Initial || g.Dropped || r.failed() || r.life.dormant.Load() ||
-		len(r.configuration.Load().Configuration.Members) > 0 {
-		return
+	switch {
+	case g == nil || !g.Initial || g.Dropped: // The catalog has no first members to give.
+	case r.failed() || r.life.dormant.Load(): // A dormant replica may replace one that has voted.
+	case len(r.configuration.Load().Configuration.Members) == 0:
+		c.setFirstMembers(r, g.Members)
 	}
-	c.setFirstMembers(r, g.Members)
 }
 
 // setFirstMembers starts to write the first members of a replica that has none.

@@ -98,7 +98,9 @@ func (ni *nodeIdentity) refuseCluster(
 	if empty && claimsMe && !theirs.ID.IsZero() {
 		ni.noteConflict(h, false, "%s of cluster %s at %s expects %s as a member", h.Node, theirs.ID, h.Address, n.opts.ID)
 	}
-	if empty || h.Blank || h.Newcomer && theirs.ID.IsZero() && !claimsMe {
+	// A node without data has no history that could conflict with the other's.
+	peerIsNew := h.Newcomer && theirs.ID.IsZero() && !claimsMe
+	if empty || h.Blank || peerIsNew {
 		return reason
 	}
 	mine := ni.clusterFile()
@@ -193,8 +195,10 @@ func (ni *nodeIdentity) hasNoRecordOf(h transport.Hello) bool {
 func (ni *nodeIdentity) stopIfAlone(by identity.ID, why string) {
 	n := ni.node
 	ni.mu.Lock()
-	stops := len(n.dataReplicas()) >= len(ni.stored.Groups) && ni.isAlone() && ni.isBound() && ni.votesSomewhere() &&
-		!slices.Contains(ni.clusterFile().Ignored, by)
+	allOpen := len(n.dataReplicas()) >= len(ni.stored.Groups) // A group that is not open may have other voters.
+	soleVoter := allOpen && ni.isAlone() && ni.votesSomewhere()
+	reinstated := slices.Contains(ni.clusterFile().Ignored, by) // The operator has overruled that cluster.
+	stops := soleVoter && ni.isBound() && !reinstated
 	ni.mu.Unlock()
 	if stops && ni.stopReplicas(stoppedError(n.opts.Dir, why)) {
 		err := ni.updateCluster(func(f *identity.File) {

@@ -276,6 +276,9 @@ func (ni *nodeIdentity) acceptCluster(h transport.Hello, theirs identity.Greetin
 	n := ni.node
 	recorded := theirs.Expects == n.directory
 	blank := ni.isBlank()
+	// Data may enter only the cluster that it comes from, which an invitation does not prove.
+	belongs := recorded && h.Timeline == ni.timeline.current()
+	mayEnter := blank && (recorded || theirs.Invites)
 	switch {
 	case !recorded && theirs.Expects != [16]byte{}:
 		return fmt.Errorf("node %s is known to %s by the directory %s and now comes with %s: "+
@@ -285,7 +288,7 @@ func (ni *nodeIdentity) acceptCluster(h transport.Hello, theirs identity.Greetin
 		return fmt.Errorf("node %s has not taken the ID %s", n.ID(), h.To)
 	case !recorded && !ni.admitted() && !ni.joined() && theirs.Founders == identity.Of(n.opts.members(), 0):
 		return ni.foundingVeto() // The peer has its ID from a third founder, and meets this one only now.
-	case !blank && (!recorded || h.Timeline != ni.timeline.current()), !recorded && !theirs.Invites:
+	case !belongs && !mayEnter:
 		return fmt.Errorf("%w: node %s does not belong to the cluster of %s; %s", ErrOtherCluster, n.ID(), h.Node, joinAdvice)
 	}
 	err := ni.bind(theirs.Lineage, h.Timeline)
@@ -310,9 +313,13 @@ func (ni *nodeIdentity) checkUnboundPeer(h transport.Hello, theirs identity.Gree
 	directory, _ := ni.recordedDirectory(h.Node)
 	mayBeEmpty := h.Blank || h.Protocol.Max < recoveryProtocol && !h.Newcomer
 	founding := !ni.admitted() && ni.isInitialMember(h.Node)
-	if directory == h.Directory || theirs.Expects == n.directory || founding ||
-		mayBeEmpty && n.knownNodes.isInvited(h.Node) {
-		return nil
+	switch {
+	case directory == h.Directory || theirs.Expects == n.directory:
+		return nil // One of the two has recorded the other's directory, so they have run together.
+	case founding:
+		return nil // The initial members take the cluster's ID at different times.
+	case mayBeEmpty && n.knownNodes.isInvited(h.Node):
+		return nil // It brings no data of another cluster.
 	}
 	if met, _ := n.knownNodes.directory(h.Node); met == h.Directory {
 		return nil

@@ -26,8 +26,13 @@ func (c *catalogLoop) olderMember() NodeID {
 // usesCatalog reports whether changes of the whole cluster go through the catalog.
 func (c *catalogLoop) usesCatalog() bool {
 	n := c.node
-	return !n.actsAsOlderRelease() && c.olderMember() == raft.None && (n.identity.hasCatalog() || !n.hasOtherMembers()) &&
-		!c.catalogIsOutdated()
+	switch {
+	case n.actsAsOlderRelease() || c.olderMember() != raft.None:
+		return false // An older release would not follow the catalog.
+	case !n.identity.hasCatalog() && n.hasOtherMembers():
+		return false // Only a node that is alone can start a catalog on demand.
+	}
+	return !c.catalogIsOutdated()
 }
 
 // catalogIsOutdated reports whether the catalog has no leader, and the groups' members are no majority of its
@@ -52,7 +57,8 @@ func (c *catalogLoop) changeEachGroup(ctx context.Context, changes []MemberChang
 	file := n.identity.clusterFile()
 	for _, g := range file.Groups {
 		own := c.replica()
-		if g.Placement != nil && g.Placement.Replicas > 0 && !g.Dropped && (own == nil || !own.hasLeft()) {
+		onSomeNodes := g.Placement != nil && g.Placement.Replicas > 0 && !g.Dropped // This node may not have it.
+		if onSomeNodes && (own == nil || !own.hasLeft()) {
 			return fmt.Errorf("%w, and group %q is not on all nodes; change the groups one by one", ErrNoCatalog, g.Name)
 		}
 	}

@@ -23,8 +23,15 @@ func (ni *nodeIdentity) mayHaveRival() bool {
 	ni.mu.Lock()
 	defer ni.mu.Unlock()
 	_, queries := n.transport.(transport.Querier)
-	return queries && !n.opts.Manual && len(ni.timeline.formerPeers) > 0 && ni.isBound() && !n.Rehearsal() &&
-		len(ni.stored.Pins) == 0 && !n.runs.remembersPeers() && ni.timeline.superseded.Load() == nil
+	switch {
+	case !queries || n.opts.Manual || len(ni.timeline.formerPeers) == 0:
+		return false // It can't ask, or has nobody to ask.
+	case !ni.isBound() || n.Rehearsal():
+		return false // It has no cluster that claims to replace the lost one.
+	case len(ni.stored.Pins) > 0 || n.runs.remembersPeers():
+		return false // A cluster that has grown never yields.
+	}
+	return ni.timeline.superseded.Load() == nil
 }
 
 // findRival returns a rival's cluster and describes it, or returns a zero ID. A node that is already serving

@@ -136,11 +136,13 @@ func (ni *nodeIdentity) greet(h *transport.Hello) {
 func (ni *nodeIdentity) admitTimeline(h transport.Hello, dialed bool) error {
 	adopted, err := ni.adoptTimeline(h)
 	mine := ni.timeline.current()
+	later := h.Timeline > max(mine, ni.clusterFile().IgnoredTimeline) // Reinstate has overruled those up to there.
+	// A caller, or the source of an adopted timeline, may be a trial.
+	firstHand := dialed && !h.Adopted
 	switch {
 	case adopted || err != nil || h.Blank || h.Timeline == mine:
 		return err
-	case h.Timeline > max(mine, ni.clusterFile().IgnoredTimeline) && dialed && !h.Adopted &&
-		ni.admitted() && ni.isMemberDirectory(h):
+	case later && firstHand && ni.admitted() && ni.isMemberDirectory(h):
 		return ni.supersede(h.Timeline)
 	case h.Timeline > mine:
 		return fmt.Errorf("node %[1]s is in %[2]s, and %[3]s is not; if %[1]s is a trial restore, stop it; "+
