@@ -338,7 +338,7 @@ func meetWhileNamed(t *testing.T, together func(...func())) {
 	c.Configuration.Members = append(c.Configuration.Members, raft.Member{ID: "n9", Directory: [16]byte{1}})
 	var refused error
 	together(func() {
-		refused = h.checkDirectory(transport.Hello{Node: "n9", Directory: [16]byte{9}}, true)
+		refused = h.identity.checkDirectory(transport.Hello{Node: "n9", Directory: [16]byte{9}}, true)
 	}, func() {
 		h.r.configuration.Store(&c)
 		h.r.driver.trust.checkDirectories()
