@@ -11,6 +11,7 @@ require (
 	github.com/ledgerkv/ledgerkv v0.0.0
 	github.com/oklog/ulid/v2 v2.1.0
 	github.com/rs/xid v1.6.0
+	github.com/samber/mo v1.16.0
 	github.com/segmentio/ksuid v1.0.4
 	github.com/shopspring/decimal v1.4.0
 	github.com/stretchr/testify v1.12.1

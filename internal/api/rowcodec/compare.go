@@ -7,6 +7,7 @@ import (
 	"math"
 	"reflect"
 	"slices"
+	"strings"
 	"unicode/utf8"
 )
 
@@ -65,7 +66,31 @@ func (p *plan) askEqual(written, read reflect.Value) (equal, decided bool) {
 	if reflect.DeepEqual(written.Addr().Interface(), read.Addr().Interface()) || p.equal(read, written) {
 		return true, true
 	}
+	if p.holdsEqualValues(written, read) {
+		return true, true
+	}
 	return false, p.equal(read, copyOf(read)) // A NaN or an SQL null differs even from itself.
+}
+
+// holdsEqualValues reports whether p is a generic struct whose fields, private ones included, are all equal.
+// The Equal method of a type such as Option[T] can't know the rules of T, so it compares representations, and
+// would refuse a time for its monotonic reading.
+func (p *plan) holdsEqualValues(written, read reflect.Value) bool {
+	if p.typ.Kind() != reflect.Struct || !strings.Contains(p.typ.Name(), "[") {
+		return false
+	}
+	for _, f := range slices.Concat(p.members, p.private) {
+		value := f.of(written)
+		held := planFor(value.Type(), p.format)
+		// These fields may lead into a cycle, which compare would follow forever.
+		if indirect(held.typ) == p.typ || encodingOf(held, value) == nil {
+			return false
+		}
+		if compare(held, value, f.of(read)) != nil {
+			return false
+		}
+	}
+	return true
 }
 
 func isNaN(v reflect.Value) bool { return v.CanFloat() && math.IsNaN(v.Float()) }
@@ -158,6 +183,11 @@ func compareMaps(p *plan, written, read reflect.Value) error {
 func compareSelfCoded(p *plan, written, read reflect.Value) error {
 	if reflect.DeepEqual(written.Addr().Interface(), read.Addr().Interface()) {
 		return nil
+	}
+	if written.CanInt() || written.CanUint() {
+		// An enum's methods often give all unnamed values one name, so the encodings would agree.
+		return fmt.Errorf("this %v would read back as another number; make its marshaling methods store it, "+
+			"or give it an Equal method that allows the change", p.typ)
 	}
 	if err := findDropped(p, p, written, read); err != nil {
 		return err

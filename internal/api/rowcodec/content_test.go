@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math/big"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -67,6 +68,32 @@ func (d *day) UnmarshalText(b []byte) (err error) {
 	return err
 }
 
+// level has one name for all values but 1.
+type level int
+
+func (l level) MarshalText() ([]byte, error) { return fmt.Append(nil, l == 1), nil }
+func (l *level) UnmarshalText(b []byte) error {
+	if string(b) == "true" {
+		*l = 1
+	}
+	return nil
+}
+
+// option compares representations, as generic containers do.
+type option[T any] struct{ value T }
+
+func (o option[T]) Equal(p option[T]) bool      { return reflect.DeepEqual(o, p) }
+func (o option[T]) MarshalText() ([]byte, error)  { return json.Marshal(&o.value) }
+func (o *option[T]) UnmarshalText(b []byte) error { return json.Unmarshal(b, &o.value) }
+
+// unordered writes its elements in another order each time, like a set.
+type unordered struct{ elements []int }
+
+func (u *unordered) MarshalJSON() ([]byte, error) {
+	slices.Reverse(u.elements)
+	return json.Marshal(u.elements)
+}
+
 type places[T comparable] struct {
 	Field   T
 	Pointer *T
@@ -89,6 +116,28 @@ func TestEqualMethodDecides(t *testing.T) {
 	}
 }
 
+func TestAGenericContainerIsComparedByWhatItHolds(t *testing.T) {
+	now := time.Now()
+	for _, f := range formats {
+		var read option[time.Time]
+		require.NoError(t, unmarshal(f, mustMarshal(t, f, option[time.Time]{now}), &read))
+		require.True(t, now.Equal(read.value))
+		mustMarshal(t, f, option[[]amount]{[]amount{{cents: 200}}})
+		_, err := marshal(f, option[[]amount]{[]amount{{cents: 250}}})
+		require.ErrorContains(t, err, "Equal")
+	}
+}
+
+func TestAnEnumValueWithoutItsOwnNameIsRefused(t *testing.T) {
+	for _, f := range formats {
+		requireReads(t, f, mustMarshal(t, f, inPlaces(level(1))), inPlaces(level(1)))
+		for _, value := range []any{boxed(level(7)), map[level]int{7: 1}} {
+			_, err := marshal(f, value)
+			require.ErrorContains(t, err, "another number")
+		}
+	}
+}
+
 func TestZeroValuesThatTheirMethodsRefuseAreStored(t *testing.T) {
 	for _, f := range formats {
 		for _, value := range []any{grade(0), inPlaces(grade(2)), boxed(sealed(""))} {
@@ -107,6 +156,7 @@ func TestInterfacesReadBackAsTheLibrariesReturnThem(t *testing.T) {
 			int64(300), int32(1), int8(1), uint8(1), uint64(1), 300, time.Second, []int16{1}, boxed(int64(300)),
 			&Base{1}, Tuple{A: 1}, Sparse{A: 1}, UUID{1}, map[UUID]Base{{1}: {2}}, Redacted("a"), big.NewInt(1),
 			[]byte{1}, json.RawMessage(`{"a": 1}`), json.RawMessage("null"), Secret{}, Mapped{1}, grade(1),
+			new([]int), new(map[string]int), new(*Base),
 		} {
 			value := map[string]any{"a": held}
 			data, err := encode(value)
@@ -119,6 +169,13 @@ func TestInterfacesReadBackAsTheLibrariesReturnThem(t *testing.T) {
 	}
 	data := mustMarshal(t, msgpackFormat, map[any]int{1: 1, int64(2): 2})
 	requireReads(t, msgpackFormat, data, map[any]int{int8(1): 1, int64(2): 2})
+}
+
+func TestASetInAnInterfaceIsStoredIfItsMethodIsCalled(t *testing.T) {
+	set := unordered{[]int{1, 2}}
+	mustMarshal(t, jsonFormat, boxed[any](&set))
+	_, err := marshal(jsonFormat, boxed[any](set))
+	require.ErrorContains(t, err, "private fields")
 }
 
 func TestRowsFromBeforeATypeHadMethodsDecode(t *testing.T) {

@@ -12,8 +12,9 @@
 //   - In an interface, a value may change its Go type, but not its content. A struct becomes a map, and a type
 //     with a marshaling method becomes what that method writes.
 //   - A type with marshaling methods or only private fields is compared by its Equal or Cmp method.
+//     A generic struct, such as an optional value, is also equal if all its fields are.
 //   - Without those, a type with its own pair of marshaling methods must encode the same again, and must not
-//     lose an exported field.
+//     lose an exported field. An integer must stay the same.
 //
 // A zero value that its own methods can't store is written as null, or left out. Data that was written before
 // its type had marshaling methods is decoded without them.

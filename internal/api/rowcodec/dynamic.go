@@ -56,11 +56,11 @@ func compareMarshaled(p *plan, written, read reflect.Value) error {
 	if err != nil {
 		return err
 	}
-	if m != nil && !p.typ.Implements(m.iface) {
-		// encoding/json skips a method with a pointer receiver if the value has no address.
-		var content any
-		err := callJSONUnmarshal(data, reflect.ValueOf(&content).Elem())
-		if err != nil || !reflect.DeepEqual(content, read.Interface()) {
+	if m != nil && !p.typ.Implements(m.iface) && !decodesTo(data, read) {
+		// encoding/json skips a method with a pointer receiver if the value has no address. The difference alone
+		// doesn't show that it did, because a method may write a set in another order each time.
+		plain, err := callJSONMarshal(reflect.ValueOf(new(written.Interface())).Elem())
+		if err == nil && decodesTo(plain, read) {
 			return compareContent(p.withoutMethods(), written, read)
 		}
 	}
@@ -68,6 +68,13 @@ func compareMarshaled(p *plan, written, read reflect.Value) error {
 		return changesContent(p, read)
 	}
 	return nil
+}
+
+// decodesTo reports whether JSON has the content that was read into an interface.
+func decodesTo(data []byte, read reflect.Value) bool {
+	var content any
+	err := callJSONUnmarshal(data, reflect.ValueOf(&content).Elem())
+	return err == nil && reflect.DeepEqual(content, read.Interface())
 }
 
 // losesDigits reports whether JSON has an integer that a float64 can't hold.

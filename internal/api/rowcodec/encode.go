@@ -158,7 +158,8 @@ func (e *encoder) pointer(p *plan, v reflect.Value) error {
 	if p.elem.form == formCustom {
 		return e.custom(v)
 	}
-	if !nilable(p.elem.typ) || !v.Elem().IsNil() {
+	// An interface keeps no pointers, so a pointer to nil has the content nil there.
+	if e.inInterface || !nilable(p.elem.typ) || !v.Elem().IsNil() {
 		return e.value(p.elem, v.Elem())
 	}
 	switch p.elem.typ.Kind() {
