@@ -113,6 +113,10 @@ func TestLeaseRenewalsAloneCauseNoBackups(t *testing.T) {
 		service.Go(func() {
 			_ = coord.WhileLeader(ctx, c.Store(2), "cron", func(ctx context.Context, _ coord.Token) { <-ctx.Done() })
 		})
+		service.Go(func() {
+			handle := func(context.Context, stream.Job[int]) error { return nil }
+			_ = stream.New[int]("jobs").Work(ctx, c.Store(0), "mail", stream.WorkOptions{}, handle)
+		})
 		backupsIn := func(d time.Duration) int64 {
 			bucket.backups.Store(0)
 			bucket.reads.Store(0)
@@ -208,4 +212,23 @@ func TestAServiceStartsOnEveryReplicaAfterAnAutomaticRestore(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestAJoiningSeedIsReportedByTheAddressThatItAdvertises(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		storage := archive.Dir(t.TempDir())
+		joins := false
+		c := kvtest.NewWith(t, 1, kvtest.Options{Configure: func(_ int, opts *kv.HostOptions) {
+			opts.Archive = kv.ArchiveOptions{Storage: storage, RestoreIfEmpty: true}
+			opts.Node.Seeds = []string{opts.Node.Peers[0].Address}
+			opts.Node.Join = joins
+		}})
+		putRevision(t, c.Store(0), "k")
+		require.Empty(t, statusWarnings(t, c))
+		joins = true
+		c.Restart(0)
+		time.Sleep(time.Second)
+		require.Contains(t, statusWarnings(t, c), "this one is set to join or replace")
+	})
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/base/clock"
 	"github.com/ledgerkv/ledgerkv/internal/base/fs"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
+	"github.com/ledgerkv/ledgerkv/node"
 )
 
 // This file finds the settings with which backups succeed and a restore fails. They cause only a warning,
@@ -66,8 +67,9 @@ func (a *archiver) checkLocation() error {
 // checkJoin reports a node that a restore would wait for in vain. One that is no seed may join afterwards.
 func (a *archiver) checkJoin() error {
 	n := &a.host.opts.Node
-	joinsAsSeed := n.Join && slices.Contains(n.Seeds, n.Listen)
-	if a.opts.RestoreIfEmpty && (joinsAsSeed || n.Replace != "") {
+	advertisesSeed := func(p node.Peer) bool { return p.ID == n.ID && slices.Contains(n.Seeds, p.Address) }
+	isSeed := slices.Contains(n.Seeds, n.Listen) || slices.ContainsFunc(n.Peers, advertisesSeed)
+	if a.opts.RestoreIfEmpty && ((n.Join && isSeed) || n.Replace != "") {
 		return errors.New("an automatic restore needs all seeds, but this one is set to join or replace; " +
 			"remove that setting once the node has joined")
 	}
