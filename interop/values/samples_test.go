@@ -142,7 +142,9 @@ var samples = []sample{
 	of(null.Int.Equal, null.IntFrom(0), null.IntFrom(math.MinInt64)),
 	of(null.Time.Equal, null.TimeFrom(east), null.TimeFrom(time.Time{})),
 	of(sameJSON, mo.Some(price), mo.Some(decimal.Decimal{})),
-	of(func(a, b mo.Option[time.Time]) bool { return a.IsSome() == b.IsSome() && a.OrEmpty().Equal(b.OrEmpty()) },
+	of(func(a, b mo.Option[time.Time]) bool {
+		return a.IsSome() == b.IsSome() && a.OrEmpty().Equal(b.OrEmpty())
+	},
 		mo.Some(east), mo.Some(time.Now())),
 	of(printAlike, language.BritishEnglish, language.MustParse("zh-Hant-TW-u-co-stroke-x-private")),
 	of(func(a, b bitset.BitSet) bool { return a.Equal(&b) }, *bitset.New(8).Set(3), *bitset.New(0).Set(10_000)),

@@ -82,7 +82,7 @@ func (l *level) UnmarshalText(b []byte) error {
 // option compares representations, as generic containers do.
 type option[T any] struct{ value T }
 
-func (o option[T]) Equal(p option[T]) bool      { return reflect.DeepEqual(o, p) }
+func (o option[T]) Equal(p option[T]) bool        { return reflect.DeepEqual(o, p) }
 func (o option[T]) MarshalText() ([]byte, error)  { return json.Marshal(&o.value) }
 func (o *option[T]) UnmarshalText(b []byte) error { return json.Unmarshal(b, &o.value) }
 
