@@ -16,14 +16,16 @@ import (
 
 // Time limits of the steps of Close.
 const (
+	leaveTimeout    = 5 * time.Second
 	callerTimeout   = 2 * time.Second
 	handOverTimeout = 2 * time.Second
 	requestTimeout  = 3 * time.Second
 	drainTimeout    = 2 * time.Second
 )
 
-// Close shuts the host down gracefully. It cancels the running calls of [Store.WhileOpen], and
-// transfers leadership to other nodes ([Host.HandOver]). It then lets client requests and writes in
+// Close shuts the host down gracefully. It cancels the running calls of [Store.WhileOpen]. With
+// [Options.Voters], it hands this node's vote to a spare, within five seconds ([node.Node.Leave]).
+// It transfers leadership to other nodes ([Host.HandOver]). It then lets client requests and writes in
 // flight finish, takes a last backup if it archives continuously, stops the background jobs ([Host.Go]),
 // and closes the node. A failure of that backup is only logged. Later reads and writes fail with ErrClosed.
 //
@@ -60,6 +62,7 @@ func (h *Host) close() error {
 
 	callersDue := time.Now().Add(callerTimeout)
 	if n != nil && h.graceful.ctx.Err() == nil {
+		h.leave(n)
 		h.awaitCallers(h.graceful.ctx, callersDue)
 		confirmed := h.confirmReplicas()
 		h.HandOver(h.graceful.ctx)
@@ -162,6 +165,15 @@ func (h *Host) closeSessions() {
 		}
 	}
 	closing.Wait()
+}
+
+// leave comes first, so that the votes have moved before a deployer loses patience with a later step.
+func (h *Host) leave(n *node.Node) {
+	ctx, cancel := context.WithTimeout(h.graceful.ctx, leaveTimeout)
+	defer cancel()
+	if err := n.Leave(ctx); err != nil {
+		h.log.Warn("this node stops before its votes have moved; the others continue if they are a majority", "err", err)
+	}
 }
 
 func (h *Host) drain(n *node.Node) {

@@ -16,6 +16,9 @@ import (
 func (js *joinState) enroll(h transport.Hello, mayJoin bool, q *joinQuery) (joinRefusal, error) {
 	n := js.node
 	n.catalog.demand()
+	if err := n.catalog.checkRelease(h); err != nil {
+		return refusedSettings, err
+	}
 	if err := n.catalog.catalogProblem(); err != nil {
 		return "", err
 	}

@@ -25,6 +25,8 @@ type reconciliation struct {
 	problem  string
 	// target is the index that a learner must have to count as caught up.
 	target Index
+	// transferred: this leader has tried to transfer leadership instead of demoting itself.
+	transferred bool
 }
 
 var (
@@ -157,8 +159,16 @@ func (c *catalogLoop) beginChange(r *replica) {
 			return
 		}
 		step := steps[x.failures%len(steps)]
+		changes := step
+		if x.state.Automatic() && !x.transferred {
+			changes = d.spareLeader(x.state, step)
+		}
+		if changes == nil {
+			finish(changeOutcome{err: errHandingOver})
+			return
+		}
 		request := &changeRequest{
-			changes: step, seen: new(d.core.Configuration().ID), exact: true, invite: true, finish: finish,
+			changes: changes, seen: new(d.core.Configuration().ID), exact: true, invite: true, finish: finish,
 			recheck: func() error { // A lost member may have come back during the check.
 				if !slices.ContainsFunc(d.steps(&x), func(now catalog.Step) bool { return slices.Equal(now, step) }) {
 					return errOvertaken
@@ -182,7 +192,13 @@ func (d *driver) steps(x *reconciliation) []catalog.Step {
 	if status.State.Term != x.term || !status.Configuration.Configuration.Equal(d.r.configuration.Load().Configuration) {
 		return nil
 	}
-	return d.r.plan(x.state, catalog.Peers{
+	s := x.state
+	// The catalog's own group has no goals, for which a leaving node could wait. So its leader must not promote
+	// a node after it has applied that node's announcement.
+	if d.r.opts.ID == catalog.GroupID && s.Automatic() {
+		s = d.r.node.catalog.state()
+	}
+	return d.r.plan(s, catalog.Peers{
 		CaughtUp: func(id NodeID) bool {
 			return slices.ContainsFunc(status.Peers, func(p raft.PeerStatus) bool {
 				return p.ID == id && p.State == raft.Replicate && !p.Full &&
@@ -210,6 +226,10 @@ func (c *catalogLoop) finishChange(r *replica) bool {
 	x.failures++
 	x.target = Index(r.progress.commit.load())
 	x.call.until = min(c.now+uint64(x.failures), c.after(c.node.opts.ElectionTimeout))
+	if err == errHandingOver {
+		x.transferred = true
+		return true
+	}
 	passing := err == errNoStep || err == errOvertaken || mayRepeatChange(err) && x.failures < quickRounds
 	if !passing && err.Error() != x.problem {
 		x.problem = err.Error()

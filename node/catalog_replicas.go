@@ -44,6 +44,9 @@ type lifecycle struct {
 	// Catalog loop only from here on.
 	forgetting bool
 	bootAt     uint64
+	// hasRead is set once firstRead has succeeded; see catalogLoop.readOnce.
+	hasRead   bool
+	firstRead catalogCall
 	reconciliation
 }
 

@@ -170,8 +170,12 @@ func (s *formatState) raise(p *Pending, to uint32) error {
 // laggards returns the members of the active configuration that have not announced support for a
 // format.
 func (s *formatState) laggards(format uint32) (behind []Laggard) {
+	automatic := s.r.node.catalog.policy.active.Load()
 	for _, m := range s.core.Configuration().Configuration.Members {
-		if knows := s.r.node.announcedFormat(m.ID); knows < format {
+		knows := s.r.node.announcedFormat(m.ID)
+		// No quorum needs a departed spare. If it returns with an older release, checkPeerFormat refuses it.
+		departed := automatic && knows == 0 && !m.Voter && !m.Promote
+		if knows < format && !departed {
 			behind = append(behind, Laggard{m.ID, knows})
 		}
 	}
@@ -232,7 +236,7 @@ func (n *Node) checkPeerFormat(h transport.Hello) error {
 				r.opts.Name, f, h.Node, h.Format.Max)
 		}
 	}
-	return nil
+	return n.catalog.checkRelease(h)
 }
 
 // announcedFormat returns the highest format that a node, possibly this one, has announced. It

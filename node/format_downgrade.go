@@ -59,6 +59,8 @@ func (n *Node) downgradeObstacle(to release) string {
 		}
 	}
 	switch {
+	case n.catalog.isExtended():
+		return "the cluster has adopted Voters or Zone"
 	case !to.catalog && n.identity.needsCatalog.Load():
 		return "a group was created at run time or dropped, or the node has stopped because of another cluster"
 	case !to.timelines && n.ID() != n.ID().Name():
@@ -74,6 +76,11 @@ func (n *Node) downgradeEnds(to release) (events []string) {
 	if to.format < n.opts.Format {
 		events = append(events,
 			fmt.Sprintf(`"ledgerkv format raise", or a request that needs an entry format above %d`, to.format))
+	}
+	if n.opts.announces() {
+		events = append(events, "the upgrade of the last member, because this node has Voters or Zone")
+	} else {
+		events = append(events, "setting Voters or Zone")
 	}
 	if !to.catalog {
 		events = append(events, "creating or dropping a group")

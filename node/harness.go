@@ -142,6 +142,12 @@ func (w catalogWrites) ChangeMembers(changes []MemberChange) (*Pending, error) {
 	return w.n.catalog.submitCommand(w.n.catalog.changeCommand(w.n.catalog.state(), changes))
 }
 
+// StartLeave starts [Node.Leave].
+func (w catalogWrites) StartLeave() { w.n.catalog.startLeave() }
+
+// Leaving returns nil once [Node.Leave] would return.
+func (w catalogWrites) Leaving() error { return w.n.catalog.delaysStop() }
+
 func (c *catalogLoop) submitCommand(command catalog.Command, invalid error) (*Pending, error) {
 	c.demand()
 	if err := cmp.Or(c.catalogProblem(), invalid); err != nil {

@@ -193,14 +193,17 @@ func (n *Node) untilClosed() context.Context {
 // Joining returns an error while a node with Options.Seeds or Options.Rejoin has yet to join its
 // cluster. The error says what the node is waiting for or why it was refused. Joining does not
 // block.
+//
+// With [Options.Voters], Joining also returns an error after each start, until the cluster can do without
+// any one other node: the votes that have to move have moved, and a spare could take one.
 func (n *Node) Joining() error {
 	status := n.join.status.Load()
 	if status == nil || errors.Is(*status, ErrJoinRefused) && n.join.votesEverywhere() { // an operator has added it
-		return nil
+		return n.catalog.delaysReadiness()
 	}
 	// A program may wait for an initial member before it opens the next node. See Cluster.Waiting instead.
 	if !n.identity.joined() && (n.identity.admitted() || !n.opts.Rejoin) { // It is, or expects to be, an initial member.
-		return nil
+		return n.catalog.delaysReadiness()
 	}
 	return *status
 }

@@ -46,7 +46,8 @@ func (r *replica) wakeIfQuiet() {
 func (p *peers) heartbeat(now uint64) {
 	o := &p.node.opts
 	every := max(1, uint64(o.HeartbeatInterval/o.TickInterval))
-	if o.QuietAfter < 0 || now%every != 0 {
+	needed := o.QuietAfter >= 0 || p.node.catalog.policy.active.Load()
+	if !needed || now%every != 0 {
 		return
 	}
 	timeout := uint64(o.ElectionTimeout / o.TickInterval)

@@ -1,0 +1,152 @@
+package node
+
+import (
+	"maps"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
+	"github.com/ledgerkv/ledgerkv/ledger"
+)
+
+// This file runs the policy of automatic membership on the catalog's leader (docs/internals/adr/0018).
+
+// goneAfterTimeouts is how many ElectionTimeouts a member must be silent to count as gone: longer than a reboot.
+const goneAfterTimeouts = 600
+
+// policyState is the catalog loop's part of automatic membership.
+type policyState struct {
+	// active is set while the cluster chooses its voters. Loop to ticker.
+	active atomic.Bool
+	// leaving is set by Node.Leave, and ready once Node.Joining has first returned nil.
+	leaving, ready atomic.Bool
+	// sample is the last result of catalogLoop.sample. Ticker only.
+	sample uint64
+
+	// Loop only from here on. caughtUp: this process has caught up in every group that is on all nodes.
+	caughtUp bool
+	// silentSince has the tick from which this node has missed another one, as the leader of term.
+	silentSince map[NodeID]uint64
+	term        Term
+	write       catalogCall
+}
+
+// reaches reports whether a node is connected, and was heard within an ElectionTimeout. Any goroutine.
+func (c *catalogLoop) reaches(id NodeID) bool { return c.isConnected(id) && !c.node.peers.dead(id) }
+
+// watchPeers wakes the loop if a peer has appeared or fallen silent, or this node's fitness has changed. An idle
+// cluster thus needs no turns of the loop. Ticker.
+func (c *catalogLoop) watchPeers(tick uint64) {
+	o := &c.node.opts
+	if !c.policy.active.Load() || tick%max(1, uint64(o.ElectionTimeout/o.TickInterval/2)) != 0 {
+		return
+	}
+	if sample := c.sample(); sample != c.policy.sample {
+		c.policy.sample = sample
+		c.loop.notify()
+	}
+}
+
+// sample returns a hash of the inputs of the policy and of this node's announcement that no event reports.
+func (c *catalogLoop) sample() (hash uint64) {
+	if c.isFit() {
+		hash = 1
+	}
+	for _, p := range c.node.peers.table.Load().order {
+		hash *= 3
+		if c.reaches(p.id) {
+			hash++
+		}
+	}
+	return hash
+}
+
+// decide writes the policy's next decision, if this node leads the catalog.
+func (c *catalogLoop) decide(own *replica, s *catalog.State) {
+	p := &c.policy
+	if p.write.pending != nil {
+		c.advance(&p.write, nil)
+		c.wakeBy(c.now + 1)
+		return
+	}
+	role := own.roles.load()
+	// A leader that is new, was paused or is cut off misses healthy nodes too, so it starts to count anew.
+	trustsEvidence := role.Ready && hasQuorum(own.configuration.Load().Configuration, c.reaches)
+	if !trustsEvidence || p.term != role.Term {
+		p.silentSince = nil
+		p.term = role.Term
+	}
+	if !trustsEvidence || !s.Automatic() {
+		return
+	}
+	c.noteSilence(s)
+	decision := s.Decide(c.contact)
+	if decision == nil {
+		return
+	}
+	c.advance(&p.write, func() (*Pending, error) {
+		c.logDecision(s, decision)
+		g := &Group{own}
+		body, _ := catalog.Entry([]catalog.Command{{Assign: decision}}, g.MaxBody())
+		// It is not forwarded, because a deposed leader's evidence is worthless.
+		return g.start(AppendOptions{}, nil, body, ledger.BodyChecksum(body), nil)
+	})
+	c.wakeBy(c.now + 1)
+}
+
+// hasQuorum reports whether counts is true for a majority of the voters, in both halves of a joint configuration.
+func hasQuorum(c Configuration, counts func(NodeID) bool) bool {
+	outgoing := c.Outgoing()
+	missing := len(slices.DeleteFunc(c.Outgoing(), counts))
+	return isMajority(c, counts) && (!c.Joint || 2*missing < len(outgoing))
+}
+
+func (c *catalogLoop) noteSilence(s *catalog.State) {
+	p := &c.policy
+	if p.silentSince == nil {
+		p.silentSince = map[NodeID]uint64{}
+	}
+	maps.DeleteFunc(p.silentSince, func(id NodeID, _ uint64) bool { return !s.Node(id).Stays() || c.reaches(id) })
+	for i := range s.Nodes {
+		x := &s.Nodes[i]
+		if _, noted := p.silentSince[x.ID]; !noted && x.Stays() && !c.reaches(x.ID) {
+			p.silentSince[x.ID] = c.now
+		}
+	}
+}
+
+// contact classifies a node's silence, and asks for a turn when that will change.
+func (c *catalogLoop) contact(id NodeID) catalog.Contact {
+	o := &c.node.opts
+	since, silent := c.policy.silentSince[id]
+	lasted := func(timeouts time.Duration) bool {
+		return c.reached(since + uint64(timeouts*o.ElectionTimeout/o.TickInterval))
+	}
+	switch {
+	case !silent:
+		return catalog.Answers
+	case !lasted(lostAfterTimeouts):
+		return catalog.Silent
+	case !lasted(goneAfterTimeouts):
+		return catalog.Lost
+	}
+	return catalog.Gone
+}
+
+func (c *catalogLoop) logDecision(s *catalog.State, decision *catalog.Assign) {
+	log := c.node.opts.Logger
+	for _, x := range decision.Nodes {
+		switch was := s.Node(x.ID); {
+		case x.Role == was.Role && x.Absent && !was.Leaving:
+			log.Warn("a node does not answer", "member", x.ID)
+		case x.Role == was.Role:
+		case x.Role == catalog.Voter:
+			log.Info("making a spare a voter", "member", x.ID)
+		case x.Role == catalog.Learner:
+			log.Info("making a voter a spare", "member", x.ID, "leaving", was.Leaving, "absent", x.Absent)
+		default:
+			log.Info("forgetting a node that has departed; it may join again", "member", x.ID)
+		}
+	}
+}

@@ -1,0 +1,164 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
+	"github.com/ledgerkv/ledgerkv/raft"
+)
+
+// This file has a node's arrival and departure with automatic membership (docs/internals/adr/0018).
+
+// Leave tells a cluster with [Options.Voters] that this node is about to stop, and blocks until spares have taken
+// its votes. It returns nil at once in any other cluster. It also returns nil as soon as no running node can take
+// the votes; the node then keeps them until it is back or a spare appears. The node keeps serving, but gets no new
+// vote until it is opened again. Leave fails if ctx is done first, and says what it was waiting for.
+//
+// kv.Host.Close calls Leave.
+func (n *Node) Leave(ctx context.Context) error {
+	n.catalog.startLeave()
+	for {
+		delay := n.catalog.delaysStop()
+		if delay == nil {
+			return nil
+		}
+		if err := n.catalog.pause(ctx); err != nil {
+			return fmt.Errorf("%w (gave up waiting: %w)", delay, err)
+		}
+	}
+}
+
+func (c *catalogLoop) startLeave() {
+	c.policy.leaving.Store(true)
+	if c.policy.active.Load() {
+		c.loop.notify()
+	}
+}
+
+// delaysStop returns what a leaving node has to wait for, or nil. Any goroutine.
+func (c *catalogLoop) delaysStop() error {
+	n := c.node
+	own := c.replica()
+	if own == nil || own.failed() || !own.isMember() || own.noSpace() || n.DirectoryLost() != nil {
+		return nil
+	}
+	// A connection counts even if it is silent, as a busy machine must not cut a handover short.
+	view := c.localView(own, c.isConnected)
+	if !hasQuorum(view.Own, view.Reaches) {
+		return nil // Nothing can move any more.
+	}
+	if n.opts.Voters > 0 && !c.current.Load() {
+		return errors.New("node: leaving: reading the cluster's catalog")
+	}
+	if delay := c.state().DelaysStop(view); delay != "" {
+		return errors.New("node: leaving: " + delay)
+	}
+	return nil
+}
+
+func (c *catalogLoop) localView(own *replica, reaches func(NodeID) bool) catalog.View {
+	n := c.node
+	// Until the last configuration is committed, the one before it may come back.
+	members := own.configuration.Load()
+	committed := members.Configuration
+	if _, settled := own.settledMembers(); !settled && !committed.Joint {
+		for _, e := range own.ledger.Configurations() {
+			if e.ID.Index < members.ID.Index {
+				committed = e.Configuration
+			}
+		}
+	}
+	return catalog.View{Self: n.ID(), Own: committed, Reaches: reaches, Holds: func(d catalog.Definition) bool {
+		r := n.replica(d.ID)
+		return r != nil && r.definition() == d
+	}}
+}
+
+// delaysReadiness returns why the deployer must not stop another node yet, or nil. Once it has returned nil it
+// always does, so that one failure can't take all nodes out of service. Any goroutine.
+func (c *catalogLoop) delaysReadiness() error {
+	if c.node.opts.Voters == 0 || c.policy.ready.Load() {
+		return nil
+	}
+	if delay := c.awaitedVotes(); delay != "" {
+		return errors.New("node: joining: " + delay)
+	}
+	c.policy.ready.Store(true)
+	return nil
+}
+
+func (c *catalogLoop) awaitedVotes() string {
+	n := c.node
+	s := c.state()
+	// A rolling upgrade must get past the first node, although the policy begins only after the last.
+	if !n.identity.hasCatalog() && n.identity.home.restarted || n.actsAsOlderRelease() || c.olderMember() != raft.None {
+		return ""
+	}
+	if err := c.catalogProblem(); err != nil {
+		return c.missingVoters() + err.Error()
+	}
+	own := c.replica()
+	switch {
+	case own.noSpace(): // The catalog can't record anything, and a rolling restart may be the cure.
+		return ""
+	case !s.Automatic() && (s.Extended || c.mayExtend(s) || n.identity.home.startedEmpty && !n.identity.joined()):
+		return "turning on automatic membership"
+	}
+	return s.DelaysReadiness(c.localView(own, c.reaches))
+}
+
+// missingVoters names the voters that a node without a quorum waits for, as the start of a sentence.
+func (c *catalogLoop) missingVoters() string {
+	own := c.replica()
+	if own == nil {
+		return ""
+	}
+	members := own.configuration.Load().Configuration
+	if hasQuorum(members, c.reaches) {
+		return ""
+	}
+	var missing []string
+	for _, m := range members.Members {
+		if (m.Voter || m.WasVoter) && !c.reaches(m.ID) {
+			missing = append(missing, fmt.Sprintf("%s at %s", m.ID, m.Address))
+		}
+	}
+	if missing == nil {
+		return ""
+	}
+	return fmt.Sprintf("waiting for the voters %q; ", missing)
+}
+
+var errHandingOver = errors.New("leadership is being transferred first")
+
+// spareLeader keeps a leader from demoting itself, which would leave its last writes uncertain and could cost an
+// election. It starts a transfer to a voter that stays, and returns nil. If no voter stays, it returns the step
+// without its own demotion, so that one does next time. Owner.
+func (d *driver) spareLeader(s *catalog.State, step catalog.Step) catalog.Step {
+	self := d.r.node.ID()
+	demotesSelf := func(c MemberChange) bool { return c.Kind == DemoteMember && c.ID == self }
+	if !slices.ContainsFunc(step, demotesSelf) {
+		return step
+	}
+	status := d.core.Status()
+	members := status.Configuration.Configuration
+	voters := votersAfter(members, step)
+	var next *raft.PeerStatus
+	for i, p := range status.Peers {
+		x := s.Node(p.ID)
+		stays := members.IsVoter(p.ID) && slices.Contains(voters, p.ID) && x.Stays() && !x.Leaving
+		if stays && d.r.node.catalog.reaches(p.ID) && (next == nil || p.Match > next.Match) {
+			next = &status.Peers[i]
+		}
+	}
+	switch {
+	case next != nil && d.core.Transfer(next.ID) == nil:
+		return nil
+	case len(voters) < 3 || len(step) == 1: // The interim voters could not commit without this node.
+		return step
+	}
+	return slices.DeleteFunc(slices.Clone(step), demotesSelf)
+}
