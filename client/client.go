@@ -68,6 +68,9 @@ func Open(opts Options) (*Client, error) {
 	if err := opts.Validate(); err != nil {
 		return nil, err
 	}
+	if err := opts.loadSecret(); err != nil {
+		return nil, err
+	}
 	c := &Client{opts: opts.withDefaults(), opened: clock.System().Now(), extendRetries: opts.RetryTimeout == 0}
 	c.streamTimeout = max(streamTimeoutAttempts*c.opts.AttemptTimeout, minStreamTimeout)
 	c.ctx, c.stop = context.WithCancel(context.Background())

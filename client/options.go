@@ -51,12 +51,16 @@ type Options struct {
 	MinPause time.Duration
 	MaxPause time.Duration
 	// Token authenticates the client, and takes precedence over the client's certificate. If
-	// neither TLS nor Dial is set, connections are unencrypted, so the client sends the token only
+	// none of Secret, TLS and Dial is set, connections are unencrypted, so the client sends the token only
 	// to loopback addresses.
 	Token string
+	// Secret is the cluster's shared secret; see kv.Options.Secret. It is short for a TLS with only
+	// secure.Options.Secret, and can't be set with TLS or Dial. With authentication, the client is the user
+	// of Token, or else the user "cluster-secret".
+	Secret string `json:"-"`
 	// TLS secures the connections. It is ignored if Dial is set.
 	TLS *secure.Identity
-	// Dial opens connections. By default the client uses TCP, unencrypted unless TLS is set.
+	// Dial opens connections. By default the client uses TCP, unencrypted unless Secret or TLS is set.
 	Dial func(ctx context.Context, address string) (net.Conn, error)
 }
 
@@ -77,7 +81,7 @@ const (
 
 // Validate returns an error that lists all invalid options, or nil.
 func (o Options) Validate() error {
-	var faults []error
+	faults := []error{o.loadSecret()}
 	if len(o.Endpoints) == 0 {
 		faults = append(faults, errors.New("client: Options.Endpoints: expected at least one host:port, found none"))
 	}
@@ -116,6 +120,21 @@ func (o Options) Validate() error {
 			o.MaxPause, o.MinPause))
 	}
 	return errors.Join(faults...)
+}
+
+// loadSecret replaces Secret by TLS.
+func (o *Options) loadSecret() (err error) {
+	if o.Secret == "" {
+		return nil
+	}
+	if o.TLS != nil || o.Dial != nil {
+		return errors.New("client: Options.Secret is set with TLS or Dial: put the secret into secure.Options instead")
+	}
+	if o.TLS, err = secure.Load(secure.Options{Secret: o.Secret}); err != nil {
+		return fmt.Errorf("client: Options.Secret: %w", err)
+	}
+	o.Secret = ""
+	return nil
 }
 
 func (o Options) withDefaults() Options {

@@ -117,6 +117,10 @@ func NewHost(opts HostOptions) (*Host, error) {
 		return nil, err
 	}
 	opts.setDefaults()
+	if err := opts.loadIdentity(); err != nil {
+		closeListeners(opts.Frontends)
+		return nil, err
+	}
 	h := &Host{
 		opts: opts, listeners: map[string]net.Listener{}, addrs: map[string]string{}, failed: make(chan error, 1),
 		closing: newPhase(), graceful: newPhase(), running: newPhase(), callerReturned: make(chan struct{}, 1),
@@ -130,6 +134,7 @@ func NewHost(opts HostOptions) (*Host, error) {
 	for _, g := range opts.Groups {
 		h.groups = append(h.groups, h.unopened(g.ID, g.Name, g.Store))
 	}
+	h.warnUnsecured()
 	h.newObserver()
 	h.startMonitor()
 	if err := h.startFrontends(); err != nil {

@@ -2,6 +2,7 @@ package kv
 
 import (
 	"cmp"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -19,6 +20,9 @@ type HostOptions struct {
 	// Node.Dir is required, and a cluster of several nodes also requires Node.ID. Node.TLS also
 	// applies to the ports of Frontends.
 	Node node.Options
+	// Secret secures all ports, and lets the nodes that have it join; see [Options.Secret]. The host turns it
+	// into Node.TLS, so [Host.Options] does not return it.
+	Secret string `json:"-"`
 	// Groups lists the host's stores, logs and state machines, in the order in which they are
 	// opened. At least one is required. All nodes of a cluster must list groups with the same IDs,
 	// names and kinds.
@@ -42,6 +46,8 @@ type HostOptions struct {
 	// Node.Logger, which is already queued.
 	lenient  bool
 	flushLog func()
+	// secretSum is the SHA-256 of the Secret that Node.TLS was made from, or zero.
+	secretSum [sha256.Size]byte
 }
 
 // GroupOptions configure one group of a Host. Start from StoreGroup, LogGroup or MachineGroup.
@@ -91,7 +97,8 @@ func (p *problems) addf(format string, args ...any) {
 
 // Validate checks the options, and returns the problems that it finds as one error.
 func (o HostOptions) Validate() error {
-	p := problems{o.Node.Validate(), cmp.Or(o.Engine, BTree).Validate()}
+	p := problems{o.validateAdmission(), o.loadSecret()} // The other checks need Node.TLS.
+	p = append(p, o.Node.Validate(), cmp.Or(o.Engine, BTree).Validate())
 	if !o.lenient {
 		p = append(p, o.validateMembers())
 	}

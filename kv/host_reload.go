@@ -39,6 +39,7 @@ func (h *Host) Reload(opts HostOptions) (restart []string, err error) {
 	opts.setDefaults()
 	opts.Node.Client = cmp.Or(opts.Node.Client, h.addrs["client"])
 	next := h.Options()
+	opts.reuseIdentity(&next)
 	next.takeReloadable(&opts)
 	if err := next.Validate(); err != nil {
 		return nil, err

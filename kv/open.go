@@ -35,6 +35,10 @@ func Open(opts Options) (*Store, error) {
 	settings := opts.host()
 	tolerated := settings.validateMembers() // before the node gets its default name
 	settings.setDefaults()
+	if err := settings.loadIdentity(); err != nil { // before Serve, whose port needs it too
+		closeListeners(opts.Frontends)
+		return nil, err
+	}
 	log, flushLog := logqueue.Wrap(settings.Node.Logger) // before Serve, whose port logs too
 	defer flushLog()
 	if tolerated != nil {

@@ -26,6 +26,29 @@ const (
 type Options struct {
 	// Dir is the node's directory, created if necessary. Required.
 	Dir string
+	// Listen is the address (host:port) of the peer port, to which the other nodes connect.
+	// Default: this node's address in Peers.
+	Listen string
+	// Seeds are the peer addresses (see Listen) of some nodes, and can be the same on every node.
+	// An empty node asks them all. If they have a cluster, it joins as a voter; see Host.WaitJoined. If
+	// they are all empty and have the same Seeds, they form a cluster, unless Peers, Join, Replace or
+	// ClusterID is set. A node in Peers forms that cluster once all seeds have answered and are empty.
+	// Seeds requires Node and Listen.
+	Seeds []string
+	// Voters, from 1 to 9, turns on automatic membership: that many nodes vote, and the others are spares,
+	// which serve reads and writes too. Close hands this node's vote to a spare. Set the same value on every
+	// node. With a peer port, Voters needs Secret, NodeOptions.TLS or AllowJoin. Default 0: operators manage
+	// the members.
+	Voters int
+	// Secret secures all ports with mutual TLS, and lets the nodes that have it join. It needs at least 32
+	// random characters, as from "ledgerkv secret" or "openssl rand -base64 32". Whoever has it can act as
+	// any node. To rotate it, deploy "OLD,NEW" and then "NEW". For further settings, put it into
+	// secure.Options for NodeOptions.TLS instead. Default: no TLS.
+	Secret string `json:"-"`
+	// Zone names the node's failure domain, such as a rack or an availability zone, in up to 64 bytes. The
+	// cluster spreads the voters that it chooses, and the replicas of placed groups, over the zones. Optional.
+	Zone string
+
 	// Node names this node in its cluster. Default "n1", which is meant for a single node. In a
 	// cluster of several nodes, always set Node. Leaving it empty in such a cluster is an error if
 	// Seeds, AllowJoin, Rejoin or Frontends is set. If none of them is set, Open only logs a
@@ -43,12 +66,6 @@ type Options struct {
 	// Join makes a new node wait until it is added to a running cluster. To add the node, call
 	// Store.ChangeMembers on any member. With Join, Peers may be empty if Listen is set.
 	Join bool
-	// Seeds are the peer addresses (see Listen) of some nodes, and can be the same on every node.
-	// An empty node asks them all. If they have a cluster, it joins as a voter; see Host.WaitJoined. If
-	// they are all empty and have the same Seeds, they form a cluster, unless Peers, Join, Replace or
-	// ClusterID is set. A node in Peers forms that cluster once all seeds have answered and are empty.
-	// Seeds requires Node and Listen.
-	Seeds []string
 	// Replace names a member that is permanently lost. When this node joins through Seeds, it takes
 	// that member's place. The lost member is removed when this node becomes a voter. If the named
 	// member is still reachable, the join waits.
@@ -59,12 +76,9 @@ type Options struct {
 	// node.Options.Rejoin and Host.WaitJoined.
 	Rejoin bool
 	// AllowJoin lets new nodes join through Seeds. Set it on every member. Without AllowJoin, a new
-	// node can join through Seeds only if its certificate permits joining; see
+	// node can join through Seeds only if it has the Secret, or its certificate permits joining; see
 	// docs/operations/security/tls.md.
 	AllowJoin bool
-	// Listen is the address (host:port) of the peer port, to which the other nodes connect.
-	// Default: this node's address in Peers.
-	Listen string
 	// Engine is BTree (the default) or Pebble. The nodes of one cluster may use different engines.
 	Engine EngineKind
 	// CacheBytes is the memory for Pebble's caches; see pebble.Options. Default 80 MiB; at least 1 MiB.
@@ -125,7 +139,8 @@ type Options struct {
 func (o Options) Validate() error {
 	host := o.host()
 	// No released program sets these.
-	host.lenient = len(o.Seeds) == 0 && !o.AllowJoin && !o.Rejoin && len(o.Frontends) == 0
+	host.lenient = len(o.Seeds) == 0 && o.Voters == 0 && o.Secret == "" &&
+		!o.AllowJoin && !o.Rejoin && len(o.Frontends) == 0
 	p := problems{host.Validate(), o.validateUnset()}
 	for _, g := range o.Logs {
 		if g.Factory != nil {
@@ -150,6 +165,8 @@ func (o *Options) validateUnset() error {
 		{n.Peers != nil, "NodeOptions.Peers", "set Options.Peers"},
 		{n.Join, "NodeOptions.Join", "set Options.Join"},
 		{n.Seeds != nil, "NodeOptions.Seeds", "set Options.Seeds"},
+		{n.Voters != 0, "NodeOptions.Voters", "set Options.Voters"},
+		{n.Zone != "", "NodeOptions.Zone", "set Options.Zone"},
 		{n.Replace != "", "NodeOptions.Replace", "set Options.Replace"},
 		{n.Rejoin, "NodeOptions.Rejoin", "set Options.Rejoin"},
 		{n.AllowJoin, "NodeOptions.AllowJoin", "set Options.AllowJoin"},
@@ -174,8 +191,10 @@ func (o *Options) host() HostOptions {
 	n.ClusterID = o.ClusterID
 	n.Join, n.Listen, n.Logger = o.Join, o.Listen, o.Logger
 	n.Seeds, n.Replace, n.Rejoin, n.AllowJoin = o.Seeds, o.Replace, o.Rejoin, o.AllowJoin
+	n.Voters, n.Zone = o.Voters, o.Zone
 	h := HostOptions{Node: n, Engine: o.Engine, CacheBytes: o.CacheBytes, Frontends: o.Frontends, lenient: true}
 	h.Archive, h.Observe = o.Archive, o.Observe
+	h.Secret = o.Secret
 	own := o.GroupOptions
 	own.ID, own.Name, own.Lease = groupID, groupName, o.Lease
 	attach := AttachOptions{KeepHistory: o.KeepHistory, HistoryBytes: o.HistoryBytes, LeaderOnly: o.LeaderOnly}

@@ -155,6 +155,9 @@ func Open(opts Options) (*Node, error) {
 	if err != nil {
 		return nil, fmt.Errorf("node: locking %s: %w", opts.Dir, err)
 	}
+	if opts.TLS, err = opts.TLS.ForNode(string(opts.ID.Name())); err != nil {
+		return nil, errors.Join(err, lock.Close())
+	}
 	if opts.FS == fs.OS {
 		if err := opts.TLS.RememberRevocations(opts.Dir); err != nil {
 			return nil, errors.Join(err, lock.Close())

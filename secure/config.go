@@ -29,13 +29,20 @@ func detach(c *tls.Config) *tls.Config {
 }
 
 // source names the origin of this identity's certificate, for error messages.
-func (o *Options) source() string { return cmp.Or(o.Cert, "Options.Config") }
+func (o *Options) source() string {
+	if o.Cert == "" && o.hasSecret() {
+		return "the certificate from the secret"
+	}
+	return cmp.Or(o.Cert, "Options.Config")
+}
 
 // fromConfig reads the certificates from Options.Config instead of from files.
 func (o *Options) fromConfig() (*material, error) {
 	c := detach(o.Config.Clone())
 	switch {
-	case o.files() != [3]string{} || o.CRL != "":
+	case o.hasSecret():
+		return nil, errors.New("secure: expected a secret or Options.Config, found both")
+	case o.files() != [4]string{} || o.CRL != "":
 		return nil, errors.New("secure: expected files or Options.Config, found both")
 	case c.InsecureSkipVerify || c.GetConfigForClient != nil:
 		return nil, errors.New("secure: Options.Config can't have InsecureSkipVerify or GetConfigForClient, " +

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"io"
 	"net"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -30,6 +31,8 @@ type Conn struct {
 	secured atomic.Pointer[tls.Conn]
 	// watcher is the identity that closes the connection if its certificate is revoked, or nil.
 	watcher atomic.Pointer[Identity]
+	// hasSecret is true if this side's identity has a secret.
+	hasSecret bool
 }
 
 // rawConn is the connection below TLS. Read first returns the bytes that were read ahead.
@@ -91,6 +94,9 @@ func (e *HandshakeError) Error() string {
 	if e.Plain() {
 		return "TLS: the other side does not use TLS"
 	}
+	if explained, ok := errors.AsType[*secretError](e.Err); ok {
+		return "TLS: " + explained.advice
+	}
 	var remote *net.OpError
 	if errors.As(e.Err, &remote) && remote.Op == remoteError {
 		return "TLS: the other side refuses: " + strings.TrimPrefix(remote.Err.Error(), "tls: ")
@@ -118,13 +124,20 @@ func (c *Conn) Read(b []byte) (int, error) {
 	}
 	n, err := inner.Read(b)
 	if err != nil && c.refused(err) {
-		err = &HandshakeError{err}
+		err = c.handshakeError(err)
 		if c.refusedHook != nil {
 			c.refusedHook()
 			c.refusedHook = nil
 		}
 	}
 	return n, err
+}
+
+func (c *Conn) handshakeError(err error) *HandshakeError {
+	if c.hasSecret {
+		err = blameSecret(err)
+	}
+	return &HandshakeError{err}
 }
 
 // refused reports whether err is a rejected handshake rather than a broken connection.
@@ -258,7 +271,7 @@ func (l *listener) Accept() (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &Conn{raw: &rawConn{Conn: conn}, refusedHook: l.refused}
+	c := &Conn{raw: &rawConn{Conn: conn}, refusedHook: l.refused, hasSecret: l.id.opts.hasSecret()}
 	c.accept = func() error { return l.id.accept(c, l.port) }
 	return c, nil
 }
@@ -296,6 +309,9 @@ func (i *Identity) serverConfig(m *material, p Port) *tls.Config {
 	}
 	if p == ForPeers {
 		config.ClientCAs, config.VerifyConnection = m.pool, m.verifyNode
+	} else if m.self != nil {
+		config.Certificates = nil
+		config.GetCertificate = m.self.forCaller
 	}
 	if p == ForHTTP2WithTLS12 {
 		config.MinVersion, config.CipherSuites = tls.VersionTLS12, tls12Suites
@@ -309,14 +325,19 @@ func (i *Identity) serverConfig(m *material, p Port) *tls.Config {
 
 // Dial connects to a node as a client. The node's certificate must be valid for the host in
 // address. If Options.Config sets a ServerName, the certificate must be valid for that name
-// instead.
+// instead. A certificate from a secret is valid for every host.
 func (i *Identity) Dial(ctx context.Context, address string) (net.Conn, error) {
 	host, _, err := net.SplitHostPort(address)
 	if err != nil {
 		return nil, err
 	}
-	c := i.current().config()
+	m := i.current()
+	c := m.config()
 	c.ServerName = cmp.Or(c.ServerName, host)
+	if slices.ContainsFunc(m.authorities, isFromSecret) {
+		c.InsecureSkipVerify = true // verifyServer does the verification instead
+		c.VerifyConnection = func(s tls.ConnectionState) error { return m.verifyServer(s, host) }
+	}
 	return i.dial(ctx, address, c)
 }
 
@@ -344,12 +365,17 @@ func (m *material) verifyNode(s tls.ConnectionState) error {
 
 // verify checks that a chain leads to a trusted authority, and is valid now for the usage.
 func (m *material) verify(chain []*x509.Certificate, usage x509.ExtKeyUsage) error {
+	_, err := m.chains(chain, usage)
+	return err
+}
+
+// chains is verify that also returns the paths to trusted authorities.
+func (m *material) chains(chain []*x509.Certificate, usage x509.ExtKeyUsage) ([][]*x509.Certificate, error) {
 	opts := x509.VerifyOptions{Roots: m.pool, Intermediates: x509.NewCertPool(), KeyUsages: []x509.ExtKeyUsage{usage}}
 	for _, shown := range chain[1:] {
 		opts.Intermediates.AddCert(shown)
 	}
-	_, err := chain[0].Verify(opts)
-	return err
+	return chain[0].Verify(opts)
 }
 
 // peerConfig returns the configuration with which a node connects to another.
@@ -381,14 +407,14 @@ func (i *Identity) dial(ctx context.Context, address string, config *tls.Config)
 	if err != nil {
 		return nil, err
 	}
-	c := &Conn{raw: &rawConn{Conn: conn}}
+	c := &Conn{raw: &rawConn{Conn: conn}, hasSecret: i.opts.hasSecret()}
 	i.refuseRevoked(config, c)
 	secured := tls.Client(c.raw, config)
 	c.secured.Store(secured)
 	if err := secured.HandshakeContext(ctx); err != nil {
 		_ = c.Close()
 		if ctx.Err() == nil && c.refused(err) {
-			err = &HandshakeError{err}
+			err = c.handshakeError(err)
 		}
 		return nil, err
 	}

@@ -14,9 +14,20 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/base/fs"
 )
 
-// Options name the PEM files of an [Identity], and select which connections the identity's
+// Options name the secret or the PEM files of an [Identity], and select which connections the identity's
 // listeners accept.
 type Options struct {
+	// Secret is a cluster's shared secret: at least 32 random characters, as from "ledgerkv secret". Load
+	// refuses a weak one. The identity trusts an authority that is derived from the secret, and issues its
+	// own certificate, which never expires. A client's certificate names the user "cluster-secret". Whoever
+	// has the secret can act as any node or user.
+	//
+	// During a rotation, give two secrets in any order, separated by a comma or white space. The identity
+	// then works with everyone who has either one. With CA, it also trusts those authorities. With Cert and
+	// Key, it presents that certificate instead of its own.
+	Secret string `json:"-"`
+	// SecretFile is a file with the value of Secret. It is reloaded when it changes.
+	SecretFile string `json:",omitempty"`
 	// Cert is the file with the certificate, followed by its intermediate certificates. Key is the
 	// file with the certificate's private key. A client can omit Cert and Key if the nodes do not
 	// require client certificates.
@@ -55,6 +66,8 @@ type Options struct {
 // concurrent use.
 type Identity struct {
 	opts Options
+	// node is the argument of ForNode, or "".
+	node string
 
 	// updating is held while files are read and written, and guards savedIn and saved: the directory of
 	// revokedFile, and the number of its lines.
@@ -66,7 +79,7 @@ type Identity struct {
 	// Guarded by mu: the loaded certificates, the versions of their files, the time of the last
 	// check for changes, and the error of the last reload.
 	now      *material
-	versions [3]version
+	versions [4]version
 	lookedAt time.Time
 	failure  error
 	// reloading is closed when the running check of the files ends. It is nil if none is running.
@@ -94,6 +107,8 @@ type material struct {
 	// authorities are the certificates of pool. issuer is the one that signed one of own, or nil.
 	authorities []*x509.Certificate
 	issuer      *x509.Certificate
+	// self has issued chain, or is nil if chain does not come from a secret.
+	self *selfIssuer
 }
 
 // version identifies the state of a file, to detect changes.
@@ -109,10 +124,12 @@ const reloadInterval = time.Second
 const reloadWait = 100 * time.Millisecond
 
 // Load returns the Identity that o describes. It fails if a file is missing or invalid, if the key
-// does not match the certificate, or if the certificate has expired.
-func Load(o Options) (*Identity, error) {
-	i := &Identity{opts: o, versions: o.versions(), crlVersion: versionOf(o.CRL), lookedAt: time.Now()}
-	m, err := o.read()
+// does not match the certificate, if the certificate has expired, or if the secret is weak.
+func Load(o Options) (*Identity, error) { return load(o, "") }
+
+func load(o Options, node string) (*Identity, error) {
+	i := &Identity{opts: o, node: node, versions: o.versions(), crlVersion: versionOf(o.CRL), lookedAt: time.Now()}
+	m, err := o.read(node)
 	if err != nil {
 		return nil, err
 	}
@@ -134,10 +151,10 @@ func (o *Options) checkExpiry(m *material) error {
 		o.source(), m.expires.UTC().Format(time.DateOnly))
 }
 
-func (o *Options) files() [3]string { return [3]string{o.Cert, o.Key, o.CA} }
+func (o *Options) files() [4]string { return [4]string{o.Cert, o.Key, o.CA, o.SecretFile} }
 
 // versions returns the versions of the files. A file that can't be examined has the zero version.
-func (o *Options) versions() (v [3]version) {
+func (o *Options) versions() (v [4]version) {
 	for i, name := range o.files() {
 		v[i] = versionOf(name)
 	}
@@ -153,10 +170,19 @@ func versionOf(name string) version {
 	return version{}
 }
 
-func (o *Options) read() (*material, error) {
+// read returns the material of the given node, or of a client if node is "".
+func (o *Options) read(node string) (*material, error) {
 	if o.Config != nil {
 		return o.fromConfig()
 	}
+	m, err := o.readFiles()
+	if err == nil && o.hasSecret() {
+		err = m.addSecrets(o, node)
+	}
+	return m, err
+}
+
+func (o *Options) readFiles() (*material, error) {
 	m := &material{}
 	if (o.Cert == "") != (o.Key == "") {
 		return nil, errors.New("secure: expected a certificate and its key, found one of them")
@@ -260,7 +286,7 @@ func (i *Identity) reload(done chan struct{}) {
 	var failure, crlFailure error
 	if v := i.opts.versions(); v != versions {
 		var next *material
-		if next, failure = i.opts.read(); failure == nil && i.opts.checkExpiry(m) == nil {
+		if next, failure = i.opts.read(i.node); failure == nil && i.opts.checkExpiry(m) == nil {
 			failure = i.opts.checkExpiry(next)
 		}
 		if failure == nil {

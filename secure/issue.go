@@ -120,6 +120,10 @@ func (a *Authority) sign(c *x509.Certificate, validFor time.Duration) (Pair, err
 	if err != nil {
 		return Pair{}, err
 	}
+	return encodePair(der, key)
+}
+
+func encodePair(der []byte, key *ecdsa.PrivateKey) (Pair, error) {
 	secret, err := x509.MarshalPKCS8PrivateKey(key)
 	if err != nil {
 		return Pair{}, err

@@ -8,15 +8,15 @@ import (
 	"strings"
 )
 
-// CheckFiles returns an error if the identity lacks something that a node needs. A node needs a
-// certificate of its own, and certificate authorities from Options.CA or Options.Config. A node
+// CheckFiles returns an error if the identity lacks something that a node needs. A node needs a secret,
+// or a certificate of its own and certificate authorities from Options.CA or Options.Config. A node
 // cannot use the system's authorities, because they would admit anyone with a web site certificate.
 // CheckFiles returns nil for a nil Identity.
 func (i *Identity) CheckFiles() error {
 	if i != nil && i.opts.Config != nil {
 		return checkNodeConfig(i.current().given)
 	}
-	if i != nil && (i.opts.Cert == "" || i.opts.CA == "") {
+	if i != nil && !i.opts.hasSecret() && (i.opts.Cert == "" || i.opts.CA == "") {
 		return fmt.Errorf("secure: a node needs Options.Cert, Options.Key and Options.CA, "+
 			"found the certificate %q and the authorities %q", i.opts.Cert, i.opts.CA)
 	}

@@ -13,8 +13,8 @@ import (
 // CheckSelf returns an error if a peer would not accept this identity as the given node of a
 // cluster. It assumes that the peer has the same authorities and revocation list as this identity.
 // CheckSelf also checks that the certificate is valid for each of the given hosts, as clients
-// require. Certificates that come from callbacks in Options.Config are not checked. CheckSelf does
-// not use the network. It returns nil for a nil Identity.
+// require. Certificates that come from a secret or from callbacks in Options.Config are not checked.
+// CheckSelf does not use the network. It returns nil for a nil Identity.
 func (i *Identity) CheckSelf(node, cluster string, hosts ...string) error {
 	if err := i.CheckFiles(); err != nil || i == nil {
 		return err
@@ -22,6 +22,9 @@ func (i *Identity) CheckSelf(node, cluster string, hosts ...string) error {
 	m := i.current()
 	if len(m.own) == 0 {
 		return nil // Callbacks of Options.Config supply the certificates.
+	}
+	if m.self != nil {
+		return nil // The node issues a certificate for its name and for any host.
 	}
 	faults := []error{m.checkChain(), i.admit(nil, m.own), checkNodeNames(m.own[0], node, cluster)}
 	if errors.Join(faults...) == nil {

@@ -59,7 +59,7 @@ var commandPages = []struct{ file, title, words string }{
 	{"backup.md", "Backup and restore", "backup restore"},
 	{"recovery.md", "Recovery and import", "undo deletes recover reinstate import-etcd"},
 	{"ledger.md", "Files of stopped nodes", "ledger"},
-	{"certificates.md", "Certificates", "cert"},
+	{"certificates.md", "Secrets and certificates", "secret cert"},
 	{"access.md", "Users, roles and quotas", "user auth role token quota"},
 	{"program.md", "Version and shell setup", "version manual completion"},
 }

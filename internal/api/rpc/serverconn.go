@@ -147,7 +147,7 @@ func (c *serverConn) explainTLS(err error) {
 		w := Welcome{
 			Protocol: Protocol,
 			Cluster:  c.server.opts.Cluster,
-			Refused:  "this port accepts only TLS connections: configure TLS with the node's CA certificate",
+			Refused:  "this port accepts only TLS connections: give the cluster's secret or its CA certificate",
 		}
 		_ = writeFirst(wire.NewWriter(secured.NetConn(), helloLimits), kindWelcome, &w) // it is closed anyway
 	}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
+	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/config"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/output"
 	basefs "github.com/ledgerkv/ledgerkv/internal/base/fs"
 	"github.com/ledgerkv/ledgerkv/secure"
@@ -128,12 +129,20 @@ Instead of running this command, you can use your own certificate authority; see
 docs/operations/security/tls.md.`,
 		Examples: [][2]string{
 			{"@ cert ca --cluster prod", "create a CA in ./certs"},
+			{"@ cert ca --secret-file orders.secret",
+				"write the CA of a cluster with a secret, to issue certificates for its clients"},
 		},
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
 			var c Certificates
 			c.define(flags, 10*365)
 			cluster := flags.String("cluster", "ledgerkv", "`name` of the cluster, as in the nodes' settings")
+			derive := flags.Bool("from-secret", false, "write the CA that nodes derive from their secret, not a new one")
+			var secret config.SecretFlag
+			secret.Define(flags, "the flag implies --from-secret")
 			return func(_ context.Context, call *cli.Call) error {
+				if *derive || call.AnyGiven("secret-file") {
+					return c.exportAuthority(&secret, call)
+				}
 				validFor, err := c.validFor()
 				if err != nil {
 					return err

@@ -180,6 +180,10 @@ func (a *Command) printAdded(call *cli.Call, added AddedJSON, admin, where strin
 		return err
 	}
 	fmt.Fprintf(call.Err, "added %s. Authentication is now enabled%s.\n", strings.Join(added.Users, ", "), where)
+	if token.text == "" && a.conn.TLS.Cert == "" {
+		fmt.Fprintf(call.Err, "%s is authenticated by the secret\n", admin)
+		return nil
+	}
 	if token.text == "" {
 		fmt.Fprintf(call.Err, "%s is authenticated by the certificate %s\n", admin, a.conn.TLS.Cert)
 		return nil

@@ -387,6 +387,9 @@ func (r *RestoreJSON) print(w io.Writer, c *config.Config, file string) error {
 		if hasGroupSettings(c) || c.TLS != nil {
 			fmt.Fprintf(&text, "Its config.json needs the \"groups\" and any \"tls\" settings of %s.\n", file)
 		}
+		if c.SecretFile != "" {
+			text.WriteString("It also needs the secret, with --secret-file.\n")
+		}
 		text.WriteString(takeOverText)
 	}
 	_, err := io.WriteString(w, text.String())

@@ -21,7 +21,9 @@ func (p *Program) noteHidden(failure error, args []string, s Streams) {
 		note(fmt.Sprintf("the argument %.60q", a), a)
 	}
 	for _, v := range os.Environ() {
-		if name, value, _ := strings.Cut(v, "="); strings.HasPrefix(name, strings.ToUpper(p.Name)+"_") {
+		name, value, _ := strings.Cut(v, "=")
+		// A note would quote the secret, which has a check of its own.
+		if strings.HasPrefix(name, strings.ToUpper(p.Name)+"_") && !strings.HasSuffix(name, "_SECRET") {
 			note("the variable "+name, value)
 		}
 	}

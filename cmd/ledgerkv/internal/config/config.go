@@ -11,7 +11,6 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/base/listen"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/server"
-	"github.com/ledgerkv/ledgerkv/secure"
 )
 
 // FileName is the configuration's name in a node's directory.
@@ -45,7 +44,7 @@ type Config struct {
 	// [authentication](../guides/etcd.md#users); you enable it with `etcdctl auth enable`. The setting also
 	// allows `etcdctl auth disable`. Requires `etcd`. Default: `false`.
 	EtcdExplicitAuth bool `json:"etcd_explicit_auth,omitempty"`
-	// Accepts TLS 1.2 as well as 1.3 at the etcd port. Requires `tls` and `etcd`. Default: `false`.
+	// Accepts TLS 1.2 as well as 1.3 at the etcd port. Requires `etcd`, and a secret or `tls`. Default: `false`.
 	EtcdTLS12 bool `json:"etcd_tls12,omitempty"`
 	// Limits transactions at the etcd port, like etcd's `--max-txn-ops`. A transaction can have at
 	// most this many comparisons, and each of its branches can have at most this many operations. The
@@ -68,13 +67,23 @@ type Config struct {
 	// The peer addresses of some nodes, the same on every node. An empty node joins or rejoins their cluster.
 	// If all of them answer and are empty, they form one. Default: none.
 	Seeds []string `json:"seeds,omitempty"`
+	// Turns on [automatic membership](../operations/membership.md): this many nodes vote, from 1 to 9, and the
+	// others are spares. Set the same value on every node. Requires a secret, `tls` or `allow_join`. Default: off.
+	Voters int `json:"voters,omitempty"`
+	// The node's failure domain, such as a rack or an availability zone, in up to 64 bytes. Automatic voters and
+	// the replicas of placed groups are spread over the zones. Default: none.
+	Zone string `json:"zone,omitempty"`
+	// The file with [the cluster's secret](../operations/security.md#secure-a-cluster-with-a-secret), which
+	// enables TLS on all ports and admits new nodes. It is reread when it changes. A relative path is resolved from
+	// the configuration file's directory. Default: the secret in `$LEDGERKV_SECRET`, if any.
+	SecretFile string `json:"secret_file,omitempty"`
 	// The ID of a lost member that this node replaces when it joins through `seeds`. Default: none.
 	Replace string `json:"replace,omitempty"`
 	// Lets the node [rejoin the cluster under the same name](../operations/membership.md#rejoin-with-an-empty-disk)
 	// after it has lost its directory. A node that keeps its peer address does so without this setting.
 	// Requires `seeds`, or other nodes in `peers`. Default: `false`.
 	Rejoin bool `json:"rejoin,omitempty"`
-	// Lets new nodes join through `seeds` without a certificate from `cert node --join`. Set it on
+	// Lets new nodes join through `seeds` without the secret or a certificate from `cert node --join`. Set it on
 	// every member. Default: `false`.
 	AllowJoin bool `json:"allow_join,omitempty"`
 	// Serves no data until [authentication](../operations/security/users.md#require-authentication) is enabled.
@@ -97,11 +106,11 @@ type Config struct {
 	// Continuous backups of all groups. Use the same settings on every node. Default: off.
 	Archive Archive `json:"archive,omitzero"`
 	// Enables TLS on all ports. Relative paths in this object are resolved from the configuration
-	// file's directory. Default: no TLS.
+	// file's directory. Default: no TLS, unless the node has a secret.
 	TLS *TLS `json:"tls,omitempty"`
 	// Who can see [the admin pages](../operations/security/ports.md#the-admin-port): an object with the keys
 	// `profiles`, `metrics`, `status` and `data` (the [console](../operations/console.md)). Each value is `open`,
-	// `identity` (authenticated clients only; needs `tls`) or `off`. Default: `off` for `data`, and
+	// `identity` (authenticated clients only; needs a secret or `tls`) or `off`. Default: `off` for `data`, and
 	// `open` for the other keys.
 	AdminAccess server.AdminAccess `json:"admin_access,omitzero"`
 	// The log level: `debug`, `info`, `warn` or `error`. Default: `info`.
@@ -146,12 +155,12 @@ type Archive struct {
 
 // TLS holds the settings of secure.Options.
 type TLS struct {
-	// The node's certificate, a PEM file. Required.
+	// The node's certificate, a PEM file. Required without a secret.
 	Cert string `json:"cert"`
-	// The certificate's private key, a PEM file. Required.
+	// The certificate's private key, a PEM file. Required with `cert`.
 	Key string `json:"key"`
 	// The certificate authorities that sign the certificates of nodes and clients, a PEM file.
-	// Required.
+	// Required without a secret.
 	CA string `json:"ca"`
 	// The [certificate revocation lists](../operations/security/tls.md#revoke-a-certificate), a PEM or DER file. Default:
 	// none.
@@ -163,25 +172,19 @@ type TLS struct {
 	OpenToClients bool `json:"open_to_clients,omitempty"`
 }
 
-// Identity loads the TLS files. It returns nil if TLS is not configured.
-func (c *Config) Identity(dir string) (*secure.Identity, error) {
-	if c.TLS == nil {
-		return nil, nil
-	}
-	t := c.TLS.in(dir)
-	return secure.Load(secure.Options{
-		Cert: t.Cert, Key: t.Key, CA: t.CA, CRL: t.CRL, AcceptPlain: t.AcceptPlain, OpenToClients: t.OpenToClients,
-	})
-}
-
 // in returns t with its relative paths joined to dir.
 func (t TLS) in(dir string) TLS {
 	for _, path := range []*string{&t.Cert, &t.Key, &t.CA, &t.CRL} {
-		if *path != "" && !filepath.IsAbs(*path) {
-			*path = filepath.Join(dir, *path)
-		}
+		*path = pathIn(dir, *path)
 	}
 	return t
+}
+
+func pathIn(dir, path string) string {
+	if path == "" || filepath.IsAbs(path) {
+		return path
+	}
+	return filepath.Join(dir, path)
 }
 
 // Peer is an initial member of the cluster.

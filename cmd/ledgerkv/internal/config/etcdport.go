@@ -44,7 +44,7 @@ func (c *Config) checkEtcdPort() (faults []error) {
 		faults = append(faults,
 			errors.New("etcd: etcd_advertise, etcd_explicit_auth and etcd_tls12 need the etcd port"))
 	}
-	if c.EtcdTLS12 && c.TLS == nil {
+	if c.EtcdTLS12 && !c.UsesTLS() {
 		faults = append(faults, errors.New("etcd_tls12: expected tls to be set, found a node without TLS"))
 	}
 	if n := c.EtcdMaxTxnOps; n < 0 || n > model.MaxOps {

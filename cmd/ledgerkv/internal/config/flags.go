@@ -27,7 +27,14 @@ type Flags struct {
 	archive                                                                 archiveFlags
 	log                                                                     logFlags
 	etcdPort                                                                etcdFlags
+
+	voters int
+	zone   string
+	secret SecretFlag
 }
+
+// zoneVariable is for platforms that give each replica the same command line.
+const zoneVariable = "LEDGERKV_SERVER_ZONE"
 
 // boolValue is a flag that is true, false or unset. If it is unset, the file's setting applies.
 type boolValue struct{ given *bool }
@@ -82,6 +89,11 @@ func (f *Flags) Define(flags *flag.FlagSet) {
 	flags.StringVar(&f.seeds, "seeds", "",
 		"peer `addresses` of some nodes, as host:port,..., the same on every node; an empty node\n"+
 			"joins or rejoins their cluster, and if all of them are empty, they form one")
+	flags.IntVar(&f.voters, "voters", 0,
+		"`number` of nodes that vote, the same on every node; the cluster then manages its members (default off)")
+	flags.StringVar(&f.zone, "zone", "",
+		"`name` of the node's failure domain; voters are spread over the zones (or set $"+zoneVariable+")")
+	f.secret.Define(flags, "enables TLS on all ports, and admits new nodes")
 	flags.StringVar(&f.replace, "replace", "", "`ID` of a lost member that this node replaces; needs --seeds")
 	flags.Var(&f.rejoin, "rejoin", "if the data directory was lost, rejoin the cluster under the same ID")
 	flags.Var(&f.requireAuth, "require-auth", "serve no data until authentication is enabled")
@@ -131,6 +143,7 @@ var Names = []string{
 	"etcd-max-request-bytes", "seeds", "replace", "rejoin", "allow-join", "snapshot-bytes-per-second",
 	"log-format", "slow-request", "audit-log", "archive", "archive-interval", "archive-snapshot-every",
 	"archive-keep", "archive-recipients", "cluster-id", "keep-dropped", "require-auth",
+	"voters", "zone", "secret-file",
 }
 
 // Apply overrides a configuration with the flags that were set.
@@ -152,6 +165,8 @@ func (f *Flags) Apply(c *Config) error {
 	f.requireAuth.apply(&c.RequireAuth)
 	f.allowJoin.apply(&c.AllowJoin)
 	c.Replace = cmp.Or(f.replace, c.Replace)
+	c.Voters = cmp.Or(f.voters, c.Voters)
+	c.Zone = cmp.Or(f.zone, os.Getenv(zoneVariable), c.Zone)
 	if f.engine != "" {
 		c.Engine = kv.EngineKind(f.engine)
 	}
@@ -184,7 +199,7 @@ func (f *Flags) Apply(c *Config) error {
 	if err := cmp.Or(f.applyTLS(c), f.archive.apply(&c.Archive), f.applySnapshotRate(&c.Limits)); err != nil {
 		return err
 	}
-	return cmp.Or(f.log.apply(c), f.applyLists(c))
+	return cmp.Or(f.secret.apply(c), f.log.apply(c), f.applyLists(c))
 }
 
 func (f *Flags) applyTLS(c *Config) error {

@@ -73,17 +73,20 @@ func (s Source) Load() (Config, error) {
 	return c, nil
 }
 
-// Resolve makes the paths of c's certificates independent of the data directory, if the file is
+// Resolve makes the paths of c's secret and certificates independent of the data directory, if the file is
 // stored elsewhere. They are relative to the file.
 func (s Source) Resolve(c *Config) error {
-	if s.File == "" || c.TLS == nil {
+	if s.File == "" {
 		return nil
 	}
 	base, err := filepath.Abs(filepath.Dir(s.File))
 	if err != nil {
 		return err
 	}
-	*c.TLS = c.TLS.in(base)
+	c.SecretFile = pathIn(base, c.SecretFile)
+	if c.TLS != nil {
+		*c.TLS = c.TLS.in(base)
+	}
 	return nil
 }
 

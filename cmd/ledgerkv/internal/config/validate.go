@@ -12,6 +12,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/api/budget"
 	"github.com/ledgerkv/ledgerkv/internal/base/text"
+	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/identity"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/node"
@@ -33,10 +34,7 @@ func (c *Config) Validate() error {
 	var faults []error
 	fault := func(format string, args ...any) { faults = append(faults, fmt.Errorf(format, args...)) }
 	_, listed := c.peer(c.ID)
-	if c.TLS != nil && (c.TLS.Cert == "" || c.TLS.Key == "" || c.TLS.CA == "") {
-		fault("tls: expected cert, key and ca, found %s, %s and %s: \"ledgerkv cert\" creates them",
-			text.Found(c.TLS.Cert), text.Found(c.TLS.Key), text.Found(c.TLS.CA))
-	}
+	faults = append(faults, c.checkSecurity())
 	used := map[string]string{}
 	for _, a := range []struct{ name, address string }{
 		{"client", c.Client}, {"peer", c.Peer}, {"admin", c.Admin}, {"etcd", c.Etcd},
@@ -63,6 +61,12 @@ func (c *Config) Validate() error {
 	if _, err := identity.Parse(c.ClusterID); err != nil {
 		fault("cluster_id: %w", err)
 	}
+	if c.Voters < 0 || c.Voters > catalog.MaxVoters {
+		fault("voters: expected 0 to %d, found %d", catalog.MaxVoters, c.Voters)
+	}
+	if err := catalog.CheckZone(c.Zone); err != nil {
+		fault("zone: %w", err)
+	}
 	if c.KeepDropped < 0 {
 		fault("keep_dropped: expected no negative time, found %v", time.Duration(c.KeepDropped))
 	}
@@ -74,7 +78,7 @@ func (c *Config) Validate() error {
 		fault("limits.scrub_bytes_per_second: expected 0 (never) or more, found %d", *n)
 	}
 	_, archiveErr := c.Archive.Options()
-	faults = append(faults, c.AdminAccess.Validate(c.TLS != nil), c.checkTimings(), c.checkDeprecated(), archiveErr)
+	faults = append(faults, c.AdminAccess.Validate(c.UsesTLS()), c.checkTimings(), c.checkDeprecated(), archiveErr)
 	faults = append(faults, c.checkEtcdPort()...)
 	faults = append(faults, c.checkPeers()...)
 	faults = append(faults, c.checkSeeds()...)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/client"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
+	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/config"
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 	"github.com/ledgerkv/ledgerkv/internal/base/fs"
 	"github.com/ledgerkv/ledgerkv/internal/base/text"
@@ -52,9 +53,10 @@ type Flags struct {
 	endpoints, Cluster, Group string
 	Timeout                   time.Duration
 	TLS                       secure.Options
+	secret                    config.SecretFlag
 	// token and TokenFile are the values of the flags; see UserToken.
 	token, TokenFile string
-	// Identity is loaded from the files in TLS. It is nil without TLS.
+	// Identity is loaded from TLS, to which LoadCredentials adds the secret. It is nil without TLS.
 	Identity *secure.Identity
 	// nearest sends reads to the first endpoint that answers.
 	nearest bool
@@ -72,6 +74,7 @@ func (c *Flags) Define(flags *flag.FlagSet, group string) {
 		groupUsage += " (default all groups)"
 	}
 	flags.StringVar(&c.Group, "group", group, groupUsage)
+	c.secret.Define(flags, "enables TLS")
 	flags.StringVar(&c.TLS.CA, "tls-ca", os.Getenv(CAVariable),
 		"CA certificate `file` for verifying the nodes (or set $"+CAVariable+"); enables TLS")
 	flags.StringVar(&c.TLS.Cert, "tls-cert", os.Getenv(CertVariable),
@@ -136,6 +139,11 @@ func (c *Flags) Open(ctx context.Context) (*client.Client, context.Context, cont
 
 // LoadCredentials sets c.Identity, and returns the user's token.
 func (c *Flags) LoadCredentials() (token string, err error) {
+	secret, err := c.secret.Options()
+	if err != nil {
+		return "", cli.Misuse("%v", err)
+	}
+	c.TLS.Secret, c.TLS.SecretFile = secret.Secret, secret.SecretFile
 	if token, err = c.UserToken(); err == nil && c.TLS != (secure.Options{}) {
 		c.Identity, err = secure.Load(c.TLS)
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 
+	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/config"
 	"github.com/ledgerkv/ledgerkv/secure"
 )
 
@@ -13,9 +14,12 @@ import (
 func (c *Flags) explainDenied(err error) error {
 	var handshake *secure.HandshakeError
 	certified := c.TLS.Cert != ""
+	if c.TLS.Secret != "" || c.TLS.SecretFile != "" {
+		return c.explainWithSecret(err)
+	}
 	if !errors.As(err, &handshake) {
 		if token, _ := c.UserToken(); token == "" && !certified {
-			return fmt.Errorf("%w; see --tls-ca, --tls-cert, --tls-key and --token-file", err)
+			return fmt.Errorf("%w; see --secret-file, --tls-ca, --tls-cert, --tls-key and --token-file", err)
 		}
 		return err
 	}
@@ -41,6 +45,22 @@ func (c *Flags) explainDenied(err error) error {
 	case errors.As(err, &invalid) && invalid.Reason == x509.Expired:
 		return fmt.Errorf("the node's certificate is valid only from %v to %v: replace it, or correct this machine's clock",
 			invalid.Cert.NotBefore.Local(), invalid.Cert.NotAfter.Local())
+	}
+	return err
+}
+
+// explainWithSecret is explainDenied for a command with the secret. Package secure explains a wrong one.
+func (c *Flags) explainWithSecret(err error) error {
+	if handshake, ok := errors.AsType[*secure.HandshakeError](err); ok {
+		if handshake.Plain() {
+			return fmt.Errorf("%w, but this command has a secret from --secret-file, $%s or $%s",
+				err, config.SecretVariable, config.SecretFileVariable)
+		}
+		return err
+	}
+	if token, _ := c.UserToken(); token == "" && c.TLS.Cert == "" {
+		return fmt.Errorf("%w; the secret authenticates you as the user %s; to be another, pass --token-file",
+			err, c.Identity.Name())
 	}
 	return err
 }

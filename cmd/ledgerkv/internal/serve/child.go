@@ -11,6 +11,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -88,6 +89,11 @@ func (n *child) start(exits chan<- exit) error {
 		return err
 	}
 	n.cmd = exec.Command(program, "server", "--dir", n.dir, "--until-stdin-closes")
+	// A secret in the environment is another cluster's, and would lock out dev's own client.
+	n.cmd.Env = slices.DeleteFunc(os.Environ(), func(v string) bool {
+		name, _, _ := strings.Cut(v, "=")
+		return name == config.SecretVariable || name == config.SecretFileVariable
+	})
 	n.cmd.Stderr = n.log
 	n.cmd.SysProcAttr = childAttributes()
 	out, err := n.cmd.StdoutPipe()

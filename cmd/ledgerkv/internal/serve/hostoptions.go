@@ -9,6 +9,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv/etcd"
 	"github.com/ledgerkv/ledgerkv/kv/server"
 	"github.com/ledgerkv/ledgerkv/node"
+	"github.com/ledgerkv/ledgerkv/secure"
 )
 
 // etcdKeepHistory is how long old revisions are kept on a node with an etcd port: Kubernetes reads
@@ -21,12 +22,19 @@ func hostOptions(dir, version string, c *config.Config, log *slog.Logger) (kv.Ho
 	if err != nil {
 		return kv.HostOptions{}, err
 	}
+	return hostOptionsWith(identity, dir, version, c, log)
+}
+
+// hostOptionsWith is hostOptions for an identity that is already loaded, or nil.
+func hostOptionsWith(
+	identity *secure.Identity, dir, version string, c *config.Config, log *slog.Logger,
+) (_ kv.HostOptions, err error) {
 	foundsWithSeeds := len(c.Seeds) > 0 && !c.Join && (len(c.Peers) == 0 || c.Archive.RestoreIfEmpty && c.Joins())
 	opts := kv.HostOptions{Engine: c.Engine, CacheBytes: c.Limits.CacheBytes, Node: node.Options{
 		Dir: dir, ID: node.NodeID(c.ID), Cluster: c.Cluster, Listen: c.Peer, Client: c.Self().Client,
 		TLS: identity, Logger: log, ClusterID: c.ClusterID, KeepDropped: time.Duration(c.KeepDropped),
 		Join: c.Joins() && !foundsWithSeeds, Seeds: c.Seeds, Replace: node.NodeID(c.Replace),
-		Rejoin: c.Rejoin, AllowJoin: c.AllowJoin,
+		Rejoin: c.Rejoin, AllowJoin: c.AllowJoin, Voters: c.Voters, Zone: c.Zone,
 		TickInterval: time.Duration(c.Timings.Tick), HeartbeatInterval: time.Duration(c.Timings.Heartbeat),
 		ElectionTimeout: time.Duration(c.Timings.Election), CommitTimeout: time.Duration(c.Timings.Commit),
 		ImageBytesPerSecond: c.Limits.SnapshotRate(), ScrubBytesPerSecond: c.Limits.Scrub(),

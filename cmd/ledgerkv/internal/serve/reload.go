@@ -55,13 +55,11 @@ func (r *reloader) reload(ctx context.Context) error {
 	}
 	// The running identity reloads its own files, and a fault in them must not block this reload.
 	current, plain := r.host.Options(), next
-	plain.TLS = nil
 	plain.Archive.RestoreIfEmpty = false // nor must one in the archive's key file
-	opts, err := hostOptions(current.Node.Dir, r.version, &plain, r.log)
+	opts, err := hostOptionsWith(current.Node.TLS, current.Node.Dir, r.version, &plain, r.log)
 	if err != nil {
 		return err
 	}
-	opts.Node.TLS = current.Node.TLS
 	opts.Archive.Storage = current.Archive.Storage // next has the running destination
 	if _, err := r.host.Reload(opts); err != nil {
 		return err

@@ -20,7 +20,7 @@ transfer leadership and then shuts down. On SIGHUP, it rereads the configuration
 changes to the log level, retention and some limits. It logs which changes need a restart.
 
 Settings come from the configuration file. The file is config.json in the data directory, unless
---config names another file. Flags and the LEDGERKV_SERVER_TLS_* variables override the file, even
+--config names another file. Flags and their environment variables override the file, even
 after SIGHUP. Setting a numeric or duration flag to 0 is the same as omitting the flag, except for
 --slow-request and --archive-keep. With --init, the command writes the settings to the configuration
 file and exits; the file must not exist yet.
@@ -28,7 +28,8 @@ file and exits; the file must not exist yet.
 The node's ID and the cluster's name cannot be changed after the first start. To form a new cluster,
 start all its initial members with the same --seeds or --peers. From then on, the cluster needs only
 a majority of its voting members to run. With the same --seeds, a node that has lost its disk
-rejoins, and a new node joins if the members have --allow-join.
+rejoins, and a new node joins if it has the secret or the members have --allow-join. With --voters,
+the cluster also hands on the votes of nodes that stop, and forgets those that stay away.
 
 The default client and admin ports can depend on the peer port; see "Default addresses" in
 docs/reference/configuration.md.
@@ -142,6 +143,9 @@ func loadConfig(source config.Source, settings *config.Flags, call *cli.Call, fr
 func writeConfig(source config.Source, c *config.Config, call *cli.Call) error {
 	if err := source.Save(c); err != nil {
 		return err
+	}
+	if c.SecretIsInVariable() {
+		fmt.Fprintf(call.Err, "note: the secret is not saved, so set $%s at every start\n", config.SecretVariable)
 	}
 	_, err := fmt.Fprintf(call.Out, "wrote %s; start the node with: %s\n", source.Path(), output.ServerCommand(source))
 	return err
