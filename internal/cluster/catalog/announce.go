@@ -25,6 +25,8 @@ type Announcement struct {
 	Leaving bool
 	// Able is set if the node's replicas have caught up and can store entries, so that it could take a vote.
 	Able bool
+	// Starting is set until the node is ready.
+	Starting bool
 }
 
 // Announce replaces a node's Announcement.

@@ -18,6 +18,7 @@ type Assign struct {
 	// Basis identifies the nodes' records from which the decision was made. It is ignored if they have changed.
 	Basis uint64
 	Nodes []Assignment
+	Moves []Move
 }
 
 // Assignment is a node's new state. The role Removed forgets the node.
@@ -54,6 +55,9 @@ func (s *State) assign(a *Assign) {
 		case Learner, Voter:
 			s.setRole(n, x.Role)
 		}
+	}
+	for _, m := range a.Moves {
+		s.move(m)
 	}
 }
 

@@ -159,7 +159,8 @@ func (s *State) create(c *Create, now uint64) error {
 	case len(s.Groups) >= MaxGroups:
 		return errTooManyGroups
 	}
-	g := Group{Definition: c.Definition, Placement: &c.Placement, Request: c.Request, Members: s.membersOf(c.Nodes)}
+	g := Group{Definition: c.Definition, Placement: &c.Placement, Request: c.Request}
+	g.Members = s.membersOf(&g, c.Nodes)
 	// Taking the ID from the clock keeps it unique after a restore, which forgets the tombstones.
 	for taken := true; taken; {
 		s.LastID = max(s.LastID+1, raft.GroupID(now))

@@ -98,13 +98,21 @@ func (a *Announce) Code(c *codec.Coder) {
 func codeAnnouncement(c *codec.Coder, a *Announcement) {
 	codec.Uint(c, &a.Voters)
 	codec.String(c, &a.Zone)
-	codec.Flags(c, &a.Leaving, &a.Able)
+	codec.Flags(c, &a.Leaving, &a.Able, &a.Starting)
 }
 
 // Code codes the fields.
 func (a *Assign) Code(c *codec.Coder) {
 	codec.Uint(c, &a.Basis)
 	codec.Records(c, &a.Nodes)
+	codec.Records(c, &a.Moves)
+}
+
+// Code codes the fields.
+func (m *Move) Code(c *codec.Coder) {
+	codec.Uint(c, &m.Group)
+	codec.String(c, &m.From)
+	codec.String(c, &m.To)
 }
 
 // Code codes the fields.

@@ -231,7 +231,9 @@ func (s *State) removeNode(n *Node) {
 	s.releaseDropped(n.ID)
 	for g := range s.running { // A successor can't take over a vote that is gone.
 		if by := s.Node(n.ReplacedBy); by.Stays() && g.Members.IsVoter(n.ID) {
-			s.setGoal(g, addition(by))
+			change := addition(by)
+			change.Promote = s.mayVote(g, by)
+			s.setGoal(g, change)
 		}
 	}
 }
@@ -281,6 +283,10 @@ func (s *State) addNode(c raft.MemberChange) error {
 // setGoals sets a goal in all groups. A node is not added to groups that are placed on other nodes.
 func (s *State) setGoals(c raft.MemberChange) {
 	for g := range s.running {
+		// A node's role says nothing about its placed replicas then.
+		if s.Automatic() && !g.Everywhere() && (adds(c.Kind) || c.Kind == raft.PromoteMember) {
+			continue
+		}
 		if g.Everywhere() || !adds(c.Kind) || s.Places(g, c.ID) {
 			s.setGoal(g, c)
 		}

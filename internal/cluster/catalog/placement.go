@@ -1,8 +1,6 @@
 package catalog
 
 import (
-	"cmp"
-	"fmt"
 	"slices"
 
 	"github.com/ledgerkv/ledgerkv/raft"
@@ -35,8 +33,11 @@ func (s *State) settle() {
 			g.Active = listed && !g.MayRunElsewhere() && g.majorityClaimed(g.Members.Voters())
 			g.Initial = g.Active
 		case !g.Everywhere() && !g.Imported:
+			if s.Automatic() {
+				s.moveToSuccessors(g)
+			}
 			for _, id := range s.missingVoters(g, load) {
-				s.setGoal(g, addition(s.Node(id)))
+				s.setGoal(g, placing(id))
 			}
 		case s.Automatic() && !g.Imported:
 			s.alignRoles(g)
@@ -57,20 +58,22 @@ func (s *State) needsNoLists(g *Group) bool {
 // firstMembers returns the members with which a group would start now.
 func (s *State) firstMembers(g *Group, load *load) raft.Configuration {
 	if !g.Everywhere() {
-		return s.membersOf(append(s.plannedVoters(g), s.missingVoters(g, load)...))
+		return s.membersOf(g, s.firstVoters(g, load))
 	}
 	var all []raft.NodeID
 	for _, n := range s.Nodes {
 		all = append(all, n.ID)
 	}
-	return s.membersOf(all)
+	return s.membersOf(g, all)
 }
 
-// membersOf returns a configuration of those nodes that stay. It is empty if none of them votes.
-func (s *State) membersOf(ids []raft.NodeID) (c raft.Configuration) {
+// membersOf returns a group's configuration of those nodes that stay. It is empty if none of them votes.
+func (s *State) membersOf(g *Group, ids []raft.NodeID) (c raft.Configuration) {
 	for _, id := range slices.Compact(slices.Sorted(slices.Values(ids))) {
 		if n := s.Node(id); n.Stays() {
-			c.Members = append(c.Members, n.member())
+			m := n.member()
+			m.Voter = s.mayVote(g, n)
+			c.Members = append(c.Members, m)
 		}
 	}
 	if len(c.Voters()) == 0 {
@@ -79,11 +82,27 @@ func (s *State) membersOf(ids []raft.NodeID) (c raft.Configuration) {
 	return c
 }
 
+// mayVote reports whether a node is meant to vote in a group if it is a member.
+func (s *State) mayVote(g *Group, n *Node) bool {
+	switch {
+	case n == nil:
+		return false
+	case !s.Extended, g.Everywhere():
+		return n.Role == Voter
+	case !g.Active:
+		return s.mayHost(n)
+	}
+	// A spare keeps its placed replicas even if automatic membership is turned off.
+	return n.Stays() && g.departure(n.ID) == nil
+}
+
 // plannedVoters returns the voters that a group has once all pending changes are made.
 func (s *State) plannedVoters(g *Group) (ids []raft.NodeID) {
 	for _, m := range g.Members.Members {
 		replaced := slices.ContainsFunc(g.Members.Members, func(x raft.Member) bool { return x.Replaces == m.ID })
-		if (m.Voter || m.Promote) && !replaced {
+		// The replica has been given to another node than the member's successor.
+		moves := s.Extended && !g.Everywhere() && g.departure(m.ID) != nil
+		if (m.Voter || m.Promote) && !replaced && !moves {
 			ids = append(ids, s.successor(m.ID))
 		}
 	}
@@ -92,7 +111,7 @@ func (s *State) plannedVoters(g *Group) (ids []raft.NodeID) {
 			ids = append(ids, goal.ID)
 		}
 	}
-	ids = slices.DeleteFunc(ids, func(id raft.NodeID) bool { return s.role(id) != Voter })
+	ids = slices.DeleteFunc(ids, func(id raft.NodeID) bool { return !s.mayVote(g, s.Node(id)) })
 	slices.Sort(ids)
 	return slices.Compact(ids)
 }
@@ -106,76 +125,6 @@ func (s *State) IntendedVoters(g *Group) int {
 		return max(len(s.plannedVoters(g)), min(3, len(s.Voters())))
 	}
 	return len(s.plannedVoters(g))
-}
-
-// missingVoters returns the nodes that bring a placed group up to its number of replicas.
-func (s *State) missingVoters(g *Group, load *load) []raft.NodeID {
-	planned := s.plannedVoters(g)
-	missing := int(g.Placement.Replicas) - len(planned)
-	if missing <= 0 {
-		return nil
-	}
-	free := slices.DeleteFunc(s.Voters(), func(id raft.NodeID) bool { return slices.Contains(planned, id) })
-	return load.choose(free, missing, func(id raft.NodeID) bool { return !s.Node(id).Unreachable })
-}
-
-// load is the number of replicas on each node. It is counted when it is first needed.
-type load struct {
-	state    *State
-	replicas map[raft.NodeID]int
-}
-
-// choose returns up to count of the nodes for new replicas: reachable ones first, then those with the fewest.
-func (l *load) choose(nodes []raft.NodeID, count int, reachable func(raft.NodeID) bool) []raft.NodeID {
-	if len(nodes) == 0 {
-		return nil
-	}
-	if l.replicas == nil {
-		l.count()
-	}
-	cost := map[raft.NodeID]int{}
-	for _, id := range nodes {
-		cost[id] = l.replicas[id]
-		if !reachable(id) {
-			cost[id] += MaxGroups
-		}
-	}
-	slices.SortStableFunc(nodes, func(a, b raft.NodeID) int { return cmp.Compare(cost[a], cost[b]) })
-	nodes = nodes[:min(count, len(nodes))]
-	for _, id := range nodes {
-		l.replicas[id]++
-	}
-	return nodes
-}
-
-func (l *load) count() {
-	l.replicas = map[raft.NodeID]int{}
-	for i := range l.state.Groups {
-		if g := &l.state.Groups[i]; !g.Dropped {
-			for _, id := range l.state.plannedVoters(g) {
-				l.replicas[id]++
-			}
-		}
-	}
-}
-
-// Place chooses the voters of a new group: the named nodes, and as many others as it takes to have count.
-// It prefers reachable nodes, and then those with few replicas.
-func (s *State) Place(named []raft.NodeID, count int, reachable func(raft.NodeID) bool) ([]raft.NodeID, error) {
-	voters := s.Voters()
-	var chosen []raft.NodeID
-	for _, name := range named {
-		id := s.successor(s.Resolve(name))
-		if !slices.Contains(voters, id) || slices.Contains(chosen, id) {
-			return nil, fmt.Errorf("expected different nodes among the voters %q, found %q", voters, named)
-		}
-		chosen = append(chosen, id)
-	}
-	if count < len(chosen) || count > len(voters) {
-		return nil, fmt.Errorf("expected %d to %d replicas, found %d", max(1, len(chosen)), len(voters), count)
-	}
-	free := slices.DeleteFunc(voters, func(id raft.NodeID) bool { return slices.Contains(chosen, id) })
-	return append(chosen, (&load{state: s}).choose(free, count-len(chosen), reachable)...), nil
 }
 
 // prune keeps the tombstones within their limits.

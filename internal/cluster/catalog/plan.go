@@ -21,7 +21,10 @@ type Step []raft.MemberChange
 // that keeps failing does not hold up the others.
 func (s *State) Plan(g *Group, peers Peers) (steps []Step) {
 	c := g.Members
-	automatic := s.Automatic() && g.Everywhere()
+	automatic := s.Automatic()
+	if automatic && !g.Everywhere() {
+		return s.planMoves(g, peers)
+	}
 	if automatic {
 		steps = append(steps, s.planVotes(g, peers))
 	}

@@ -50,13 +50,13 @@ func (s *State) Decide(contact func(raft.NodeID) Contact) *Assign {
 	d.demote()
 	d.spread()
 	d.forget()
-	var a Assign
+	a := Assign{Moves: d.moveReplicas()}
 	for _, n := range d.nodes {
 		if *n != *s.Node(n.ID) {
 			a.Nodes = append(a.Nodes, Assignment{ID: n.ID, Role: n.Role, Absent: n.Absent})
 		}
 	}
-	if a.Nodes == nil {
+	if a.Nodes == nil && a.Moves == nil {
 		return nil
 	}
 	a.Basis = s.basis()

@@ -59,6 +59,8 @@ func (s *State) report(r *Report) {
 			s.adoptRole(g, n)
 		case g.Everywhere() && (!imported || n.Role == Removed):
 			s.adoptEverywhere(n, roleIn(before, id), roleIn(g.Members, id))
+		case n.Role == Removed && roleIn(before, id) == Removed: // An operator has added a new node to a placed group.
+			s.adoptEverywhere(n, Removed, roleIn(g.Members, id))
 		}
 	}
 	if resized {
