@@ -71,6 +71,10 @@ func (js *joinState) awaitedRole() string {
 			continue
 		}
 		started = true
+		// The policy gives a node its share long after it has joined, and no wait helps a group without a majority.
+		if !g.Everywhere() && (s.Automatic() || n.catalog.lacksMajority(g, self.ID)) {
+			continue
+		}
 		m, member := g.Members.Member(self.ID)
 		if s.Places(g, self.ID) && s.Changing(g, self.ID) || member && (r == nil || !r.hasRole(m)) {
 			return fmt.Sprintf("group %q: catching up as a learner", g.Name)
@@ -80,6 +84,11 @@ func (js *joinState) awaitedRole() string {
 		return "waiting for the groups and the catalog to start"
 	}
 	return ""
+}
+
+// lacksMajority reports whether most voters of a group are lost, apart from this node.
+func (c *catalogLoop) lacksMajority(g *catalog.Group, self NodeID) bool {
+	return !g.HasMajority(func(id NodeID) bool { return id == self || c.node.join.isAlive(id) })
 }
 
 // hasRole reports whether a committed configuration gives this node a member's vote.

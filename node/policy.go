@@ -149,4 +149,7 @@ func (c *catalogLoop) logDecision(s *catalog.State, decision *catalog.Assign) {
 			log.Info("forgetting a node that has departed; it may join again", "member", x.ID)
 		}
 	}
+	for _, m := range decision.Moves {
+		log.Info("moving a replica", "group", s.Placed(m.Group).Name, "from", m.From, "to", m.To)
+	}
 }

@@ -139,7 +139,7 @@ var errHandingOver = errors.New("leadership is being transferred first")
 // without its own demotion, so that one does next time. Owner.
 func (d *driver) spareLeader(s *catalog.State, step catalog.Step) catalog.Step {
 	self := d.r.node.ID()
-	demotesSelf := func(c MemberChange) bool { return c.Kind == DemoteMember && c.ID == self }
+	demotesSelf := func(c MemberChange) bool { return (c.Kind == DemoteMember || c.Kind == RemoveMember) && c.ID == self }
 	if !slices.ContainsFunc(step, demotesSelf) {
 		return step
 	}

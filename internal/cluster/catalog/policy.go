@@ -185,7 +185,7 @@ func (d *decision) forget() {
 	absent := d.filter(func(n *Node) bool {
 		// Its replica of a dropped group may still commit writes, so the group's name must stay taken.
 		return n.Absent && n.Role == Learner && d.state.role(n.ID) == Learner &&
-			d.state.highestRole(n.ID) != Voter && !d.state.delaysDrop(n.ID)
+			d.state.highestRole(n.ID) != Voter && !d.state.mayGetPlacedVote(n.ID) && !d.state.delaysDrop(n.ID)
 	})
 	for i, n := range absent {
 		if d.contact(n.ID) == Gone || len(absent)-i > maxAbsentSpares {
