@@ -6,9 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math/rand/v2"
 	"net"
 	"slices"
 
+	"github.com/ledgerkv/ledgerkv/internal/base/fs"
+	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/raft"
 	"github.com/ledgerkv/ledgerkv/statemachine"
@@ -17,8 +20,8 @@ import (
 // HostOptions configure a Host. Zero values mean the defaults.
 type HostOptions struct {
 	// Node sets the data directory, the node's name, its peers, the logger and the timeouts.
-	// Node.Dir is required, and a cluster of several nodes also requires Node.ID. Node.TLS also
-	// applies to the ports of Frontends.
+	// Node.Dir is required, and a cluster of several nodes also requires Node.ID or Node.Voters.
+	// Node.TLS also applies to the ports of Frontends.
 	Node node.Options
 	// Secret secures all ports, and lets the nodes that have it join; see [Options.Secret]. The host turns it
 	// into Node.TLS, so [Host.Options] does not return it.
@@ -79,10 +82,18 @@ func MachineGroup(id node.GroupID, name string, factory statemachine.Factory) Gr
 }
 
 func (o *HostOptions) setDefaults() {
+	if o.generatesName() {
+		o.Node.ID = datadir.NodeName(cmp.Or(o.Node.FS, fs.OS), o.Node.Dir, rand.Uint64())
+	}
 	o.Node.ID = cmp.Or(o.Node.ID, defaultNode)
 	o.Node.Logger = cmp.Or(o.Node.Logger, slog.Default())
 	o.Engine = cmp.Or(o.Engine, BTree)
 	o.Groups, o.Frontends = slices.Clone(o.Groups), slices.Clone(o.Frontends)
+}
+
+// generatesName reports whether the node takes the name that its directory has, or a new one.
+func (o *HostOptions) generatesName() bool {
+	return o.Node.ID == "" && o.Node.Voters > 0 && len(o.Node.Peers) == 0
 }
 
 // defaultNode is the name of a node that is alone.
@@ -153,7 +164,7 @@ func (o *HostOptions) validateGroups(p *problems) {
 // validateMembers checks the node's name, and the addresses that the default transport dials.
 func (o *HostOptions) validateMembers() error {
 	var p problems
-	if o.Node.ID == "" && (len(o.Node.Peers) > 1 || o.Node.Join || len(o.Node.Seeds) > 0) {
+	if o.Node.ID == "" && !o.generatesName() && (len(o.Node.Peers) > 1 || o.Node.Join || len(o.Node.Seeds) > 0) {
 		p.addf("the node has no name: set Options.Node or HostOptions.Node.ID, as the default %q is meant for a "+
 			"node that is alone", defaultNode)
 	}

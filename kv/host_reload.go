@@ -36,6 +36,9 @@ func (h *Host) Reload(opts HostOptions) (restart []string, err error) {
 	if err := opts.Validate(); err != nil {
 		return nil, err
 	}
+	if opts.generatesName() {
+		opts.Node.ID = h.opts.Node.ID
+	}
 	opts.setDefaults()
 	opts.Node.Client = cmp.Or(opts.Node.Client, h.addrs["client"])
 	next := h.Options()

@@ -33,7 +33,7 @@ type Options struct {
 	// An empty node asks them all. If they have a cluster, it joins as a voter; see Host.WaitJoined. If
 	// they are all empty and have the same Seeds, they form a cluster, unless Peers, Join, Replace or
 	// ClusterID is set. A node in Peers forms that cluster once all seeds have answered and are empty.
-	// Seeds requires Node and Listen.
+	// A seed may be a DNS name of many nodes. Seeds requires Listen, and Node or Voters.
 	Seeds []string
 	// Voters, from 1 to 9, turns on automatic membership: that many nodes vote, and the others are spares,
 	// which serve reads and writes too. Close hands this node's vote to a spare. Set the same value on every
@@ -49,10 +49,10 @@ type Options struct {
 	// cluster spreads the voters that it chooses, and the replicas of placed groups, over the zones. Optional.
 	Zone string
 
-	// Node names this node in its cluster. Default "n1", which is meant for a single node. In a
-	// cluster of several nodes, always set Node. Leaving it empty in such a cluster is an error if
-	// Seeds, AllowJoin, Rejoin or Frontends is set. If none of them is set, Open only logs a
-	// warning.
+	// Node names this node in its cluster. With Voters and without Peers, the default is a generated name,
+	// which the node keeps in its directory. Otherwise the default is "n1", which is meant for a single node.
+	// Leaving Node empty in a cluster of several nodes is then an error if Seeds, AllowJoin, Rejoin or
+	// Frontends is set. If none of them is set, Open only logs a warning.
 	Node NodeID
 	// Cluster names the cluster; nodes of different clusters refuse each other. Default "ledgerkv".
 	Cluster string

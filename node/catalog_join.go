@@ -27,7 +27,9 @@ func (js *joinState) enroll(h transport.Hello, mayJoin bool, q *joinQuery) (join
 		ID: h.Node, Directory: h.Directory, Address: h.Address, Follows: s.Latest(h.Node.Name()),
 		Replace: q.Replace, Permitted: mayJoin,
 	}
-	if x := s.Node(h.Node); x != nil && (n.knownNodes.get(h.Node).at == x.Address || n.isVoter(h.Node)) {
+	// A founder's address may be a name or a proxy, which its hello does not show.
+	_, founder := n.identity.clusterFile().Catalog.Members.Member(h.Node)
+	if x := s.Node(h.Node); x.Stays() && (founder || n.knownNodes.get(h.Node).at == x.Address || n.isVoter(h.Node)) {
 		j.Address = x.Address
 	}
 	needed, err := s.CheckJoin(j)

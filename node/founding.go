@@ -10,7 +10,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/identity"
 	"github.com/ledgerkv/ledgerkv/node/transport"
 	"github.com/ledgerkv/ledgerkv/raft"
@@ -18,22 +17,12 @@ import (
 
 // An empty node asks all its peers and seeds (docs/internals/adr/0015). If one of them has a cluster, the node joins
 // that, under a new ID if the cluster knows its name (rejoin.go). If all of them answer, are empty and
-// have the same list, they found a cluster. Otherwise the node waits.
+// have the same list, they found a cluster (founding_seeds.go). Otherwise the node waits.
 
 // foundingDelay is how long empty seeds give the members of a running cluster to call them. Those redial
 // at least once a second.
 func (o *Options) foundingDelay() time.Duration {
 	return max(2*o.ElectionTimeout, 1500*time.Millisecond)
-}
-
-// emptySeed is the answer of a node that would found a cluster with its seeds.
-type emptySeed struct {
-	Name      NodeID `json:"name"`
-	Directory UUID   `json:"directory"`
-	// Found is the ID that the seeds' last answers to this node yield, or empty.
-	Found string `json:"found,omitempty"`
-	// Restores is the cluster that the node would restore from a backup: an ID, "any", or empty for none.
-	Restores string `json:"restores,omitempty"`
 }
 
 // foundsWithSeeds reports whether the settings make the seeds the founders. It must see them before setDefaults.
@@ -119,42 +108,53 @@ func (ni *nodeIdentity) noteSeeds(agree bool) {
 // node can ask to join under its current ID.
 func (j *joiner) probe(ctx context.Context) (joins bool) {
 	n := j.node
+	j.resolveSeeds(ctx)
 	asked := j.addresses()
-	answers, ok := j.ask(ctx, asked, joinQuery{Probe: true})
+	defer j.publishOffer()
+	raw, ok := j.ask(ctx, asked, joinQuery{Probe: true})
 	if !ok {
+		j.founding.withdraw()
 		return false
 	}
+	answers := j.sortOut(asked, raw)
+	j.reviewPromise(answers)
+	j.founding.noteEmptySeeds(answers)
 	var waiting []string
 	var lost, outsider, running bool
 	seedsAgree := true
-	for i, a := range answers {
+	for _, a := range answers {
 		maps.Copy(j.members, a.Members)
-		old := slices.Index(asked, a.OldAddress)
-		lost = lost || a.Refusal == refusedNameTaken && n.join.mayRejoin(a.SameAddress || old >= 0 && answers[old].Self)
+		atOldAddress := a.SameAddress || slices.ContainsFunc(answers, func(old probed) bool {
+			return old.Self && old.address == a.OldAddress
+		})
+		lost = lost || a.Refusal == refusedNameTaken && n.join.mayRejoin(atOldAddress)
 		outsider = outsider || a.Refusal == refusedOutsider && (n.opts.Rejoin || len(n.opts.Seeds) > 0)
 		running = running || a.Refusal != "" && a.Refusal != refusedForNow || a.Cluster != nil || len(a.Members) > 0
 		if a.Refusal != "" {
-			waiting = append(waiting, asked[i]+": "+a.Text)
-			seedsAgree = seedsAgree && !slices.Contains(n.opts.otherSeeds(), asked[i])
+			waiting = append(waiting, a.address+": "+a.Text)
+			seedsAgree = seedsAgree && !slices.Contains(n.opts.otherSeeds(), a.seed)
 		}
 	}
 	err := n.identity.foundingVeto()
+	mayFound := n.identity.joined() && err == nil && waiting == nil
+	if running || !mayFound {
+		j.founding.withdraw()
+	}
 	switch {
 	case running && j.loaded != nil:
 		err = j.stopRestore(errors.New("a seed belongs to a cluster now"))
 	// A member that has not been asked yet may know a directory that the leader does not.
-	case lost || j.recorded || outsider && !n.identity.admitted() && slices.Equal(asked, j.addresses()):
+	case lost || j.recorded || outsider && !n.identity.admitted() && j.hasAskedAll(asked):
 		if err := j.becomeJoiner(lost); err != nil {
 			j.report(false, err.Error())
 		}
 		return false
 	case running && n.identity.admitted() && n.identity.joined():
-		return slices.Equal(asked, j.addresses())
-	case n.identity.joined() && err == nil && waiting == nil:
-		err = j.foundWithSeeds(ctx, asked, answers)
+		return j.hasAskedAll(asked)
+	case mayFound:
+		err = j.foundWithSeeds(ctx, answers)
 	default:
-		j.meetFounders(answers)
-		n.join.found.Store(nil)
+		j.meetFounders(raw)
 		n.identity.noteSeeds(seedsAgree)
 	}
 	if err != nil {
@@ -179,55 +179,6 @@ func (j *joiner) meetFounders(answers []joinAnswer) {
 	}
 }
 
-// foundWithSeeds founds a cluster if all seeds have found each other, and this node has the lowest name.
-// Otherwise it returns what is missing.
-func (j *joiner) foundWithSeeds(ctx context.Context, asked []string, answers []joinAnswer) error {
-	n := j.node
-	n.join.found.Store(nil)
-	if i := slices.IndexFunc(answers, func(a joinAnswer) bool { return a.Seed == nil }); i >= 0 {
-		return fmt.Errorf("the node at %s is empty, but is not set up to form a cluster with its seeds; "+
-			"to form or restore one, start it with seeds, and without join, replace or peers", asked[i])
-	}
-	var founders raft.Configuration
-	for i, a := range answers {
-		if a.Seed.Restores != n.join.restoresFrom() {
-			return fmt.Errorf("the node at %s differs in whether it restores an empty cluster, or in its ClusterID", asked[i])
-		}
-		founders.Members = append(founders.Members,
-			raft.Member{ID: a.Seed.Name, Directory: a.Seed.Directory, Address: asked[i], Voter: true})
-	}
-	slices.SortFunc(founders.Members, func(a, b raft.Member) int { return cmp.Compare(a.ID, b.ID) })
-	if m, _ := founders.Member(n.ID()); m.Directory != n.directory {
-		return errors.New("the seeds are empty; they form a cluster if each has the same list, with its own address")
-	}
-	listed := n.opts.Restore != nil && asked[0] == cmp.Or(n.opts.Peers[0].Address, n.opts.Listen)
-	if len(asked) == 1 && asked[0] != n.address() && !listed {
-		return fmt.Errorf("the only seed %s may be a load balancer, as this node's address is %s; "+
-			"to form a cluster of one, list the node in Peers with the seed's address", asked[0], n.address())
-	}
-	if err := founders.Validate(); err != nil {
-		return fmt.Errorf("each seed must lead to another node: %w", err)
-	}
-	id := identity.Of(founders, 0)
-	n.join.found.Store(&id)
-	if i := slices.IndexFunc(answers, func(a joinAnswer) bool { return a.Seed.Found != id.String() }); i >= 0 {
-		return fmt.Errorf("the node at %s has other seeds, or has not reached them all yet", asked[i])
-	}
-	first := founders.Members[0].ID
-	if first != n.ID() || n.opts.Clock.Monotonic().Sub(j.began) < n.opts.foundingDelay() {
-		return fmt.Errorf("all seeds are empty, and %s is about to form the cluster", first)
-	}
-	if !n.identity.admitted() {
-		return j.becomeJoiner(false)
-	}
-	if n.opts.Restore != nil {
-		if restores, err := j.foundFromBackup(ctx, founders); restores {
-			return err
-		}
-	}
-	return n.catalog.adoptCatalog(identity.Lineage{ID: id}, &catalog.Founding{Members: founders, Empty: true})
-}
-
 // probeFacts reports, as of one moment, whether the caller's directory is pinned, whether a held group is not
 // open, and whether this node is empty.
 func (ni *nodeIdentity) probeFacts(h transport.Hello) (pinned, unopened, empty bool) {
@@ -241,13 +192,16 @@ func (ni *nodeIdentity) probeFacts(h transport.Hello) (pinned, unopened, empty b
 // means that this node does not object if the other founds a cluster.
 func (js *joinState) answerProbe(h transport.Hello) joinAnswer {
 	n := js.node
+	// The offer is read first. Otherwise a founder could seem to be empty and to have given up its proposal.
+	offer := *cmp.Or(js.offer.Load(), &emptySeed{})
 	pinned, unopened, empty := n.identity.probeFacts(h)
 	a := joinAnswer{Members: map[NodeID]string{}, Self: UUID(h.Directory) == n.directory}
 	if empty && js.foundsWithSeeds && !n.identity.hasRejoined() {
-		a.Seed = &emptySeed{Name: n.ID(), Directory: n.directory, Restores: js.restoresFrom()}
-		if id := js.found.Load(); id != nil {
-			a.Seed.Found = id.String()
-		}
+		offer.Name = n.ID()
+		offer.Directory = n.directory
+		offer.Restores = js.restoresFrom()
+		offer.Voters = n.opts.Voters
+		a.Seed = &offer
 	}
 	if a.Self {
 		return a
@@ -296,7 +250,8 @@ func (js *joinState) answerProbe(h transport.Hello) joinAnswer {
 // clusters remain, it reports that and returns false.
 func (j *joiner) ask(ctx context.Context, addresses []string, q joinQuery) (answers []joinAnswer, ok bool) {
 	n := j.node
-	answers = n.join.askAll(ctx, addresses, q)
+	answers = n.join.askAll(ctx, addresses, q, patience{j.mayBeDead, n.opts.HeartbeatInterval})
+	j.noteSilence(addresses, answers)
 	if ctx.Err() != nil || n.actsAsOlderRelease() {
 		return answers, ctx.Err() == nil
 	}
@@ -312,6 +267,9 @@ func (j *joiner) ask(ctx context.Context, addresses []string, q joinQuery) (answ
 		case bound != "" && a.Cluster[0] != bound, expected != "" && !slices.Contains(a.Cluster, expected):
 			answers[i] = joinAnswer{Refusal: refusedSettings,
 				Text: fmt.Sprintf("expected cluster %s, found %s", cmp.Or(bound, expected), a.Cluster[0])}
+			if j.isOneOfMany(addresses[i]) { // DNS may be out of date, and the address may have passed to a stranger.
+				answers[i].Refusal = refusedForNow
+			}
 		case bound == "" && slices.Contains(replaced, a.Cluster[0]):
 			answers[i] = joinAnswer{Refusal: refusedForNow, Text: "its cluster was restored or recovered without it"}
 		case j.cluster != "" && j.cluster != a.Cluster[0]:

@@ -17,7 +17,6 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/base/clock"
 	"github.com/ledgerkv/ledgerkv/internal/base/fs"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
-	"github.com/ledgerkv/ledgerkv/internal/cluster/identity"
 	"github.com/ledgerkv/ledgerkv/node/transport"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
@@ -86,9 +85,9 @@ type joinState struct {
 	status atomic.Pointer[error]
 	// problems holds a joinProblem for each group in which this node has failed to add another.
 	problems sync.Map
-	// foundsWithSeeds is Options.foundsWithSeeds, and found is emptySeed.Found or nil.
+	// foundsWithSeeds is Options.foundsWithSeeds, and offer is what the joiner last published, or nil.
 	foundsWithSeeds bool
-	found           atomic.Pointer[identity.ID]
+	offer           atomic.Pointer[emptySeed]
 	// loading is set while a backup is written to the open replicas; see Options.Restore.
 	loading atomic.Bool
 }
@@ -99,6 +98,12 @@ type joiner struct {
 	// members are the peer addresses that answers have named.
 	members map[NodeID]string
 	began   raft.Monotonic
+	// seeds are Options.Seeds as of resolvedAt.
+	seeds      []resolvedSeed
+	resolvedAt raft.Monotonic
+	// timedOut has the time at which an address last gave no answer in time.
+	timedOut map[string]raft.Monotonic
+	founding seedFounding
 	// cluster is the ID in the last answers. enrolls: one of them came from a member that uses the catalog.
 	cluster string
 	enrolls bool
@@ -126,6 +131,13 @@ type joiner struct {
 	newGroupsOnly bool
 }
 
+func newJoiner(n *Node) *joiner {
+	return &joiner{
+		node: n, members: map[NodeID]string{}, progress: map[GroupID]joinProgress{},
+		timedOut: map[string]raft.Monotonic{}, began: n.opts.Clock.Monotonic(),
+	}
+}
+
 // joinsByItself reports whether the node asks the members to add it, until it has finished.
 func (js *joinState) joinsByItself() bool {
 	n := js.node
@@ -145,8 +157,9 @@ func (js *joinState) prepareJoin() error {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("node: reading %s: %w", joinFile(n.opts.Dir), err)
 	}
-	j := &joiner{
-		node: n, members: map[NodeID]string{}, progress: map[GroupID]joinProgress{}, began: n.opts.Clock.Monotonic(),
+	j := newJoiner(n)
+	if err := j.loadPromise(); err != nil {
+		return err
 	}
 	if string(content) != n.directory.String() {
 		js.joiner = j
@@ -236,6 +249,10 @@ func (j *joiner) round(ctx context.Context) (ended bool) {
 	n := j.node
 	empty := n.identity.needsProbe()
 	enrolls := j.enrolls || n.identity.hasCatalog() && n.catalog.usesCatalog()
+	if n.identity.isBound() {
+		j.dropPromise()
+		j.founding.seen = nil
+	}
 	switch {
 	case n.join.loading.Load() && n.identity.timeline.superseded.Load() != nil:
 		j.report(false, (*n.identity.timeline.superseded.Load()).Error())
@@ -252,6 +269,7 @@ func (j *joiner) round(ctx context.Context) (ended bool) {
 
 // askToJoin sends the query of a round, and reports whether joining has ended.
 func (j *joiner) askToJoin(ctx context.Context) (ended bool) {
+	j.resolveSeeds(ctx)
 	asked, q := j.addresses(), j.query()
 	if j.cleared {
 		q.Enroll = j.cluster
@@ -281,7 +299,7 @@ func (j *joiner) askToJoin(ctx context.Context) (ended bool) {
 		}
 	}
 	maps.Copy(j.progress, led)
-	j.cleared = accepted && veto == nil && slices.Equal(asked, j.addresses())
+	j.cleared = accepted && veto == nil && j.hasAskedAll(asked)
 	switch {
 	case veto != nil && veto.Refusal == refusedNameTaken && !j.doubted: // The last probe may have missed that member.
 		j.doubted = true
@@ -307,48 +325,6 @@ func (r *replica) lacksVote() bool {
 	c := r.configuration.Load()
 	m, _ := c.Configuration.Member(r.node.ID())
 	return !m.Voter || UUID(m.Directory) != r.node.directory || c.ID.Index > raft.Index(r.progress.commit.load())
-}
-
-// addresses returns the addresses to ask, sorted. The member that is to be replaced is left out, as
-// a lost machine would delay every round.
-func (j *joiner) addresses() []string {
-	all := slices.Concat(j.node.opts.Seeds, slices.Collect(maps.Values(j.members)))
-	for _, p := range j.node.opts.Peers {
-		if p.ID != j.node.opts.ID && (j.node.opts.Rejoin || j.node.identity.hasRejoined() || j.node.identity.isUndecided()) {
-			all = append(all, p.Address)
-		}
-	}
-	lost := j.members[j.node.opts.Replace]
-	all = slices.DeleteFunc(all, func(address string) bool { return address == "" || address == lost })
-	slices.Sort(all)
-	return slices.Compact(all)
-}
-
-// askAll sends a query to all addresses at once. No answer counts as a temporary refusal.
-func (js *joinState) askAll(ctx context.Context, addresses []string, q joinQuery) []joinAnswer {
-	n := js.node
-	query, answers := mustJSON(q), make([]joinAnswer, len(addresses))
-	ctx, cancel := context.WithTimeout(ctx, queryTimeouts*n.opts.ElectionTimeout)
-	defer cancel()
-	var asking sync.WaitGroup
-	for i, address := range addresses {
-		ask := func() {
-			answer, err := n.transport.(transport.Querier).Query(ctx, address, query)
-			if err == nil {
-				err = decodeJSON(answer, maxJoinBytes, &answers[i])
-			}
-			if err != nil {
-				answers[i] = joinAnswer{Refusal: refusedForNow, Text: err.Error()}
-			}
-		}
-		if n.opts.Manual {
-			ask()
-		} else {
-			asking.Go(ask)
-		}
-	}
-	asking.Wait()
-	return answers
 }
 
 // report publishes the status, and logs it if it is new.

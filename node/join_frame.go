@@ -40,6 +40,11 @@ func (g joinGroup) held() HeldGroup {
 type joinAnswer struct {
 	Refusal joinRefusal `json:"refusal,omitempty"`
 	Text    string      `json:"text,omitempty"`
+	// Node is the answering node's ID. Self is set if the caller has reached itself.
+	Node NodeID `json:"node,omitempty"`
+	Self bool   `json:"self,omitempty"`
+	// silent is set by the caller if no answer came, and timedOut if it has waited for as long as it may.
+	silent, timedOut bool
 	// Members maps member names to peer addresses. It omits the joining and the answering node.
 	Members map[NodeID]string `json:"members,omitempty"`
 	// Leads holds the progress of the join in each group that the answering node leads.
@@ -51,12 +56,16 @@ type joinAnswer struct {
 	// Restored is set if that cluster comes from a restore or recovery that is no rehearsal.
 	Restored *restoredState `json:"restored,omitempty"`
 
-	// The remaining fields answer a probe. Self: the caller has reached itself. SameAddress: the member with
-	// the caller's name had the caller's address. OldAddress is where that member was called.
-	Self        bool       `json:"self,omitempty"`
+	// The remaining fields answer a probe. SameAddress: the member with the caller's name had the caller's
+	// address. OldAddress is where that member was called.
 	SameAddress bool       `json:"same_address,omitempty"`
 	OldAddress  string     `json:"old_address,omitempty"`
 	Seed        *emptySeed `json:"seed,omitempty"`
+}
+
+// isNotFrom reports whether the node with a name is known not to have answered. An older release sends no ID.
+func (a *joinAnswer) isNotFrom(name NodeID) bool {
+	return a.silent || (a.Node != "" && a.Node.Name() != name)
 }
 
 // joinProgress is what a leader knows about the joining node.

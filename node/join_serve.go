@@ -35,6 +35,8 @@ func (v receiver) Respond(h transport.Hello, mayJoin bool, query []byte) []byte 
 	default:
 		a = n.join.answerJoin(h, mayJoin || n.opts.AllowJoin, &q)
 	}
+	a.Node = n.ID()
+	a.Self = UUID(h.Directory) == n.directory
 	a.Cluster = n.Lineage()
 	a.Restored = n.join.restoredState()
 	return mustJSON(a)
@@ -80,9 +82,14 @@ func (r *replica) isDeclared() bool {
 // addMemberAddresses adds the peer addresses of the members by name, except for those with this
 // node's name or the caller's.
 func (r *replica) addMemberAddresses(addresses map[NodeID]string, caller NodeID) {
+	n := r.node
 	for _, m := range r.configuration.Load().Configuration.Members {
-		if name := m.ID.Name(); name != r.node.ID().Name() && name != caller.Name() {
-			addresses[name] = cmp.Or(addresses[name], r.node.join.reachedAt(m))
+		// With Voters, a silent member has usually left for good, and the caller would wait for it.
+		if n.opts.Voters > 0 && n.identity.isBound() && !n.catalog.isConnected(m.ID) {
+			continue
+		}
+		if name := m.ID.Name(); name != n.ID().Name() && name != caller.Name() {
+			addresses[name] = cmp.Or(addresses[name], n.join.reachedAt(m))
 		}
 	}
 }

@@ -123,6 +123,7 @@ type groupTable struct {
 // Open fails without changing any data if the directory is in use, belongs to another node or
 // cluster, or has a format that this version does not support.
 func Open(opts Options) (*Node, error) {
+	opts.setName()
 	if err := opts.Validate(); err != nil {
 		return nil, err
 	}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"math"
+	"math/rand/v2"
 	"runtime"
 	"slices"
 	"time"
@@ -73,7 +74,8 @@ type Peer struct {
 type Options struct {
 	// Dir is the node's data directory. It is created if necessary. Required.
 	Dir string
-	// ID names the node in its cluster, 1 to 64 bytes. Default "n1".
+	// ID names the node in its cluster, 1 to 64 bytes. Default "n1". With Voters and without Peers, the default
+	// is the name that the directory has, or a generated one for a new directory.
 	ID NodeID
 	// Cluster names the cluster; nodes of different clusters refuse each other. Default "ledgerkv".
 	Cluster string
@@ -93,6 +95,10 @@ type Options struct {
 	// node asks them all; see [Node.StartJoin]. If they have a cluster, it joins as a voter. If they are all
 	// empty and have the same Seeds, they form a cluster, unless Peers, Join, Replace or ClusterID is set.
 	// If Peers lists the node, it forms the cluster of Peers once all seeds have answered and are empty.
+	//
+	// A seed may be a DNS name of many nodes. They form a cluster once at least Voters of them, or two without
+	// Voters, are listed, and all listed addresses answer. A member that finds no leader asks its seeds where
+	// the other members are.
 	Seeds []string
 	// Voters, from 1 to 9, turns on automatic membership: that many nodes vote, and the others are spares.
 	// The cluster moves the vote of a node that leaves ([Node.Leave]) or is silent to a spare, and forgets
@@ -114,8 +120,8 @@ type Options struct {
 	// allow a rejoin. The node contacts the addresses in Peers and Seeds, so at least one of those
 	// lists must include another node. With Rejoin, ID may have at most 55 bytes.
 	//
-	// A node that comes back at its old address rejoins even without this option. Rejoin can stay set,
-	// because a member that still has its directory keeps its ID.
+	// A node that has Voters, or comes back at its old address, rejoins even without this option. Rejoin can
+	// stay set, because a member that still has its directory keeps its ID.
 	Rejoin bool
 	// Restore, if set, forms the cluster from a backup; kv.ArchiveOptions.RestoreIfEmpty sets it. All Peers and
 	// Seeds need it, and [Node.StartJoin]. Once they have all answered and are empty, the one with the lowest name
@@ -141,7 +147,8 @@ type Options struct {
 	// port can connect.
 	TLS *secure.Identity
 	// Transport connects the node to its peers. Default: TCP on Listen, or none if the node has no
-	// peer port.
+	// peer port. The node resolves seeds in DNS only for the default. Another Transport can resolve them with a
+	// method Resolve(ctx context.Context, address string) ([]string, error).
 	Transport transport.Transport
 	// FS is the file system. Default: the operating system's.
 	FS vfs.FS
@@ -350,6 +357,18 @@ type GroupOptions struct {
 
 	// defaultKeepImages and defaultKeepBytes are set by setDefaults if those fields were 0.
 	defaultKeepImages, defaultKeepBytes bool
+}
+
+// setName chooses the name of a node that has Voters and no ID. Open stores the name in the node file.
+func (o *Options) setName() {
+	if o.ID != "" || o.Voters == 0 || len(o.Peers) > 0 || o.Dir == "" {
+		return
+	}
+	random := rand.Uint64()
+	if o.Manual { // The same seed gives a harness the same name.
+		random = rand.NewPCG(o.Seed, 1).Uint64()
+	}
+	o.ID = datadir.NodeName(cmp.Or(o.FS, fs.OS), o.Dir, random)
 }
 
 // setDefaults replaces zero values with the defaults.

@@ -45,7 +45,7 @@ func (js *joinState) mayRejoin(atOldAddress bool) bool {
 	n := js.node
 	_, reconnects := n.transport.(transport.Reconnector)
 	fits := len(n.opts.ID.WithDirectory(n.directory)) <= datadir.MaxNodeIDBytes && n.opts.ID.Name() == n.opts.ID
-	return n.opts.Rejoin || atOldAddress && reconnects && fits
+	return n.opts.Rejoin || ((atOldAddress || n.opts.Voters > 0) && reconnects && fits)
 }
 
 // hasRejoined reports whether the node has an ID for a directory that replaces a lost one.

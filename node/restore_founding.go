@@ -63,18 +63,18 @@ func (js *joinState) restoresFrom() string {
 	return cmp.Or(n.identity.home.expected.String(), "any")
 }
 
-// foundFromBackup takes the next step of a restore. It returns false if a new cluster is to be founded instead.
-func (j *joiner) foundFromBackup(ctx context.Context, founders raft.Configuration) (restores bool, err error) {
+// loadLatestBackup tries to load the backup. It returns false if a new cluster is to be founded instead.
+func (j *joiner) loadLatestBackup(ctx context.Context) (restores bool, err error) {
 	n := j.node
-	if j.loaded != nil {
-		return true, j.stopRestore(j.beginRestored(ctx, j.loaded, founders))
-	}
 	if n.opts.Clock.Monotonic() < j.restoreAt && j.restoreErr != nil {
 		return true, j.restoreErr
 	}
 	began := n.opts.Clock.Monotonic()
 	err = n.opts.Restore(ctx, func(backup RestoreOptions) (err error) {
 		j.report(false, "restoring the cluster from its backup")
+		loading := j.founding.offer
+		loading.Loaded = true
+		n.join.offer.Store(&loading) // The other seeds must not choose another node to load it, too.
 		j.loaded, err = j.loadBackup(ctx, &backup)
 		return err
 	})
@@ -192,7 +192,7 @@ func (ni *nodeIdentity) discardLoaded() error {
 func (j *joiner) beginRestored(ctx context.Context, b *loadedBackup, founders raft.Configuration) error {
 	n := j.node
 	for i, g := range b.groups {
-		g.cut.Members = restoredVoters(founders, g.Placement, i)
+		g.cut.Members = restoredVoters(founders, n.ID(), g.Placement, i)
 		if err := g.begin(b.dir, b.start); err != nil {
 			return fmt.Errorf("group %q: %w", g.Group.Name, err)
 		}
@@ -212,11 +212,14 @@ func (j *joiner) beginRestored(ctx context.Context, b *loadedBackup, founders ra
 	return nil
 }
 
-// restoredVoters returns the voters of the i-th group. They include the first founder, which has the data.
-func restoredVoters(founders raft.Configuration, p *Placement, i int) raft.Configuration {
+// restoredVoters returns the voters of the i-th group. They include the founder that has the data.
+func restoredVoters(founders raft.Configuration, loader NodeID, p *Placement, i int) raft.Configuration {
 	voters := slices.Clone(founders.Members)
 	for p != nil && p.Replicas > 0 && len(voters) > p.Replicas {
-		at := 1 + i%(len(voters)-1)
+		at := i % (len(voters) - 1)
+		if voters[at].ID >= loader {
+			at++
+		}
 		voters = slices.Delete(voters, at, at+1)
 	}
 	return raft.Configuration{Members: voters}

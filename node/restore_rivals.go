@@ -39,7 +39,8 @@ func (ni *nodeIdentity) mayHaveRival() bool {
 func (js *joinState) findRival(ctx context.Context, serving bool) (rival identity.ID, why string) {
 	n := js.node
 	mine := n.Lineage()
-	for i, a := range js.askAll(ctx, n.identity.timeline.formerPeers, joinQuery{Probe: true}) {
+	asked := addressesOf(js.resolve(ctx, n.identity.timeline.formerPeers))
+	for i, a := range js.askAll(ctx, asked, joinQuery{Probe: true}, patience{}) {
 		if a.Restored == nil || len(a.Cluster) == 0 || a.Cluster[0] == mine[0] {
 			continue
 		}
@@ -52,7 +53,7 @@ func (js *joinState) findRival(ctx context.Context, serving bool) (rival identit
 		yields := !serving || a.Restored.Grown || a.Restored.Serving && older
 		if yields && !slices.Contains(n.identity.clusterFile().Ignored, id) {
 			return id, fmt.Sprintf("its peer at %s was restored or recovered separately, as cluster %s; %s",
-				n.identity.timeline.formerPeers[i], id, rivalAdvice)
+				asked[i], id, rivalAdvice)
 		}
 	}
 	return identity.ID{}, ""

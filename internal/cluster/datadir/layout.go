@@ -11,13 +11,14 @@ import (
 
 // The entries of a data directory.
 const (
-	NodeFile   = "NODE"
-	LockFile   = "LOCK"
-	JoinedFile = "JOINED"
-	RunsFile   = "RUNS"
-	GroupsDir  = "groups"
-	CatalogDir = "catalog"
-	EnginesDir = "engines"
+	NodeFile    = "NODE"
+	LockFile    = "LOCK"
+	JoinedFile  = "JOINED"
+	RunsFile    = "RUNS"
+	PromiseFile = "PROMISE"
+	GroupsDir   = "groups"
+	CatalogDir  = "catalog"
+	EnginesDir  = "engines"
 	// StagingDir holds replicas that a recovery is building, and ReplacedDir those that it has replaced.
 	StagingDir  = "recovering"
 	ReplacedDir = "replaced"

@@ -1,0 +1,305 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
+	"github.com/ledgerkv/ledgerkv/internal/cluster/identity"
+	"github.com/ledgerkv/ledgerkv/raft"
+)
+
+// Empty seeds form a cluster once they all see the same founders. A list of addresses never changes, but a name
+// that several nodes share does, and DNS may show each node another part of it. So those nodes tell each other
+// whom they see, and promise themselves to one founder (founding_promise.go) before that forms the cluster.
+
+// emptySeed is the answer of a node that would found a cluster with its seeds.
+type emptySeed struct {
+	Name      NodeID `json:"name"`
+	Directory UUID   `json:"directory"`
+	// Found is the ID that the seeds' last answers to this node yield, or empty.
+	Found string `json:"found,omitempty"`
+	// Restores is the cluster that the node would restore from a backup: an ID, "any", or empty for none.
+	Restores string `json:"restores,omitempty"`
+	Voters   int    `json:"voters,omitempty"`
+	// Loaded is set once the node has loaded that backup.
+	Loaded bool `json:"loaded,omitempty"`
+
+	// Sees are the addresses of shared names at which empty seeds have answered.
+	Sees []string `json:"sees,omitempty"`
+	// View is a hash of the founders with their addresses. It is set with Found if they need promises.
+	View string `json:"view,omitempty"`
+	// Proposal names this node's attempt to form the cluster, and Promised the attempt that has its promise.
+	Proposal string `json:"proposal,omitempty"`
+	Promised string `json:"promised,omitempty"`
+}
+
+// seedFounding is a joiner's progress in founding a cluster with its seeds.
+type seedFounding struct {
+	// offer is what the node tells the other seeds. Its View has been the same since viewSince.
+	offer     emptySeed
+	viewSince raft.Monotonic
+	// seen are the addresses at which this node or another has seen an empty seed in the last round.
+	seen []string
+	// promise is the content of the promise file, or nil. attempts counts this process's proposals.
+	promise  *promise
+	attempts uint64
+}
+
+// candidates returns the addresses to ask besides those of the seeds.
+func (f *seedFounding) candidates() []string {
+	if f.promise == nil {
+		return f.seen
+	}
+	return append(slices.Clone(f.seen), f.promise.Address)
+}
+
+// withdraw takes back the node's agreement to a set of founders.
+func (f *seedFounding) withdraw() {
+	f.offer.Found = ""
+	f.offer.View = ""
+	f.offer.Proposal = ""
+}
+
+// publishOffer makes the offer visible to answerProbe.
+func (j *joiner) publishOffer() {
+	offer := j.founding.offer
+	offer.Loaded = j.loaded != nil
+	if p := j.founding.promise; p != nil {
+		offer.Promised = p.Proposal
+	}
+	j.node.join.offer.Store(&offer)
+}
+
+// probed is an answer to a probe.
+type probed struct {
+	joinAnswer
+	// address is where it came from, as a member's address. seed is the seed that led there, or empty.
+	address, seed string
+	// shared is set if the address comes from a name that several nodes may have.
+	shared bool
+}
+
+// sortOut relates the answers to the seeds, and leaves out the silent addresses that hide no node.
+func (j *joiner) sortOut(asked []string, answers []joinAnswer) (all []probed) {
+	for _, s := range j.seeds {
+		var own []probed
+		for i, address := range asked {
+			if slices.Contains(s.addresses, address) {
+				own = append(own, probed{joinAnswer: answers[i], address: address, seed: s.seed})
+			}
+		}
+		all = append(all, j.sortOutSeed(s, own)...)
+	}
+	ofSeeds, candidates := addressesOf(j.seeds), j.founding.candidates()
+	for i, address := range asked {
+		p := probed{joinAnswer: answers[i], address: address, shared: slices.Contains(j.founding.seen, address)}
+		switch {
+		case p.silent && slices.Contains(candidates, address): // It counts only if a seed leads there.
+		case p.shared, !slices.Contains(ofSeeds, address):
+			all = append(all, p)
+		}
+	}
+	slices.SortStableFunc(all, func(a, b probed) int { return cmp.Compare(a.address, b.address) })
+	return all
+}
+
+// sortOutSeed is sortOut for the answers from one seed's addresses.
+func (j *joiner) sortOutSeed(s resolvedSeed, all []probed) []probed {
+	n := j.node
+	heard := slices.DeleteFunc(slices.Clone(all), func(p probed) bool { return p.silent })
+	if !s.isResolved() || len(heard) == 0 {
+		return all
+	}
+	oneNode := !slices.ContainsFunc(heard, func(p probed) bool { return p.Node != heard[0].Node })
+	isOwn := n.join.isOwnSeed(s.seed)
+	if oneNode && (isOwn || (len(j.seeds) > 1 && n.opts.Voters == 0)) {
+		all = heard // The name is that of one host, and one working address is enough.
+	} else {
+		all = withoutUnusedKinds(all)
+	}
+	for i := range all {
+		if !oneNode || (len(j.seeds) == 1 && !isOwn) {
+			all[i].shared = true
+		} else if s.dialable && !all[i].silent {
+			all[i].address = s.seed
+		}
+	}
+	return all
+}
+
+// isOwnSeed reports whether the settings say that a seed is this node's address.
+func (js *joinState) isOwnSeed(seed string) bool {
+	n := js.node
+	listed := n.opts.Restore != nil && seed == cmp.Or(n.opts.Peers[0].Address, n.opts.Listen)
+	return listed || seed == n.address()
+}
+
+// withoutUnusedKinds leaves out the addresses of a kind on which no node listens, such as IPv6, unless they
+// outnumber those that have answered. Such addresses are further ones of the same hosts.
+func withoutUnusedKinds(all []probed) []probed {
+	type kind struct{ v6, local bool }
+	kindOf := func(p probed) kind {
+		at, _ := netip.ParseAddrPort(p.address)
+		return kind{at.Addr().Is6(), at.Addr().IsLoopback() || at.Addr().IsLinkLocalUnicast()}
+	}
+	total, heard, most := map[kind]int{}, map[kind]int{}, 0
+	for _, p := range all {
+		total[kindOf(p)]++
+		if !p.silent {
+			heard[kindOf(p)]++
+			most = max(most, heard[kindOf(p)])
+		}
+	}
+	return slices.DeleteFunc(all, func(p probed) bool { return heard[kindOf(p)] == 0 && total[kindOf(p)] <= most })
+}
+
+// noteEmptySeeds collects the empty seeds that this node and the others see. A node passes on only those that
+// have answered it, so a dead address is soon forgotten.
+func (f *seedFounding) noteEmptySeeds(answers []probed) {
+	var own, theirs []string
+	for _, p := range answers {
+		if p.Seed != nil && p.shared {
+			own = append(own, p.address)
+		}
+		if p.Seed != nil && !p.Self {
+			theirs = append(theirs, p.Seed.Sees...)
+		}
+	}
+	bounded := func(all []string) []string { return all[:min(len(all), maxSeedAddresses)] }
+	f.offer.Sees = bounded(distinctAddresses(own))
+	f.seen = bounded(distinctAddresses(slices.Concat(own, theirs)))
+}
+
+// founders returns one answer of each empty seed, sorted by name, or why they can't form a cluster.
+func (j *joiner) founders(answers []probed) (founders []probed, err error) {
+	n := j.node
+	for _, p := range answers {
+		switch {
+		case p.Seed == nil:
+			return nil, fmt.Errorf("the node at %s is empty, but is not set up to form a cluster with its seeds; "+
+				"to form or restore one, start it with seeds, and without join, replace or peers", p.address)
+		case p.Seed.Restores != n.join.restoresFrom():
+			return nil, fmt.Errorf("the node at %s differs in whether it restores an empty cluster, or in its ClusterID",
+				p.address)
+		case p.Seed.Voters != n.opts.Voters:
+			return nil, fmt.Errorf("the node at %s has Voters %d, and this one %d; set the same value on all nodes",
+				p.address, p.Seed.Voters, n.opts.Voters)
+		}
+		i := slices.IndexFunc(founders, func(x probed) bool {
+			return x.Seed.Directory == p.Seed.Directory && (x.shared || p.shared || x.seed == p.seed || x.address == p.address)
+		})
+		if i < 0 {
+			founders = append(founders, p)
+		} else if p.shared && !founders[i].shared { // The other nodes have this address, too.
+			founders[i] = p
+		}
+	}
+	slices.SortStableFunc(founders, func(a, b probed) int { return cmp.Compare(a.Seed.Name, b.Seed.Name) })
+	return founders, j.checkFounders(founders)
+}
+
+// checkFounders returns an error if the founders may be only a part of the nodes.
+func (j *joiner) checkFounders(founders []probed) error {
+	n := j.node
+	shared := slices.ContainsFunc(founders, func(p probed) bool { return p.shared })
+	switch {
+	case !slices.ContainsFunc(founders, func(p probed) bool { return p.Seed.Directory == n.directory }):
+		return errors.New("the seeds are empty; they form a cluster if each has the same list, with its own address")
+	case len(founders) > catalog.MaxNodes, slices.ContainsFunc(j.seeds, func(s resolvedSeed) bool { return s.cut }):
+		return fmt.Errorf("the seeds lead to more than %d nodes or %d addresses; start fewer nodes",
+			catalog.MaxNodes, maxSeedAddresses)
+	case shared && len(founders) < n.opts.Voters:
+		return fmt.Errorf("the seeds lead to %d of the %d nodes that Voters asks for; start the others, and list "+
+			"them in DNS before they are ready", len(founders), n.opts.Voters)
+	case len(founders) > 1:
+		return nil
+	}
+	only := founders[0]
+	if n.join.isOwnSeed(cmp.Or(only.seed, only.address)) || (n.opts.Voters == 1 && n.join.isOwnAddress(only.address)) {
+		return nil
+	}
+	return fmt.Errorf("the only seed %s may be a load balancer, as this node's address is %s; to form a cluster "+
+		"of one, list the node in Peers with the seed's address, or set Voters to 1 if the seed resolves to the node",
+		cmp.Or(only.seed, only.address), n.address())
+}
+
+// foundWithSeeds founds a cluster if all seeds have found each other, and this node is the first of them.
+// Otherwise it returns what is missing.
+func (j *joiner) foundWithSeeds(ctx context.Context, answers []probed) error {
+	n, f := j.node, &j.founding
+	before := f.offer
+	f.withdraw()
+	founders, err := j.founders(answers)
+	if err != nil {
+		return err
+	}
+	var members raft.Configuration
+	for _, p := range founders {
+		members.Members = append(members.Members,
+			raft.Member{ID: p.Seed.Name, Directory: p.Seed.Directory, Address: p.address, Voter: true})
+	}
+	if err := members.Validate(); err != nil {
+		return fmt.Errorf("each seed must lead to another node: %w", err)
+	}
+	now, first := n.opts.Clock.Monotonic(), founders[0]
+	f.offer.Found = identity.Of(members, 0).String()
+	if n.opts.Voters > 0 || slices.ContainsFunc(founders, func(p probed) bool { return p.shared }) {
+		// A node with a lower name may appear while the backup is loaded.
+		first = founders[max(0, slices.IndexFunc(founders, func(p probed) bool { return p.Seed.Loaded }))]
+		f.offer.View = viewOf(members, first.Seed.Name)
+	}
+	if f.offer.View != before.View {
+		f.viewSince = now
+	}
+	for _, p := range founders {
+		if p.Seed.Found != f.offer.Found || p.Seed.View != f.offer.View {
+			return fmt.Errorf("the node at %s has other seeds, or has not reached them all yet", p.address)
+		}
+	}
+	if err := j.promiseTo(first); err != nil {
+		return err
+	}
+	// Behind a load balancer, the addresses don't keep leading to the same nodes for this long.
+	settled := now.Sub(max(j.began, f.viewSince)) >= n.opts.foundingDelay()
+	if first.Seed.Name != n.ID() || !settled {
+		return fmt.Errorf("all seeds are empty, and %s is about to form the cluster", first.Seed.Name)
+	}
+	f.offer.Proposal = before.Proposal
+	return j.foundAsFirst(ctx, founders, members)
+}
+
+// viewOf returns emptySeed.View.
+func viewOf(members raft.Configuration, first NodeID) string {
+	text := fmt.Sprintf("%q", first)
+	for _, m := range members.Members {
+		text += fmt.Sprintf(" %x %q", m.Directory, m.Address)
+	}
+	return UUID(ClusterID(text)).String()
+}
+
+// foundAsFirst takes the next step of the founder that forms the cluster.
+func (j *joiner) foundAsFirst(ctx context.Context, founders []probed, members raft.Configuration) error {
+	n := j.node
+	if !n.identity.admitted() {
+		return j.becomeJoiner(false)
+	}
+	// The promises come after the backup, so that they bind the others only for a moment.
+	if n.opts.Restore != nil && j.loaded == nil && j.founding.offer.Proposal == "" {
+		if restores, err := j.loadLatestBackup(ctx); restores {
+			return err
+		}
+	}
+	if err := j.collectPromises(founders); err != nil {
+		return err
+	}
+	if j.loaded != nil {
+		return j.stopRestore(j.beginRestored(ctx, j.loaded, members))
+	}
+	lineage := identity.Lineage{ID: identity.Of(members, 0)}
+	return n.catalog.adoptCatalog(lineage, &catalog.Founding{Members: members, Empty: true})
+}

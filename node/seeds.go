@@ -1,0 +1,207 @@
+package node
+
+import (
+	"context"
+	"net"
+	"net/netip"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
+	"github.com/ledgerkv/ledgerkv/node/transport"
+)
+
+// This file turns seeds into addresses, and sends queries to addresses (docs/internals/adr/0018).
+
+// maxSeedAddresses bounds the addresses that all seeds together resolve to: two for each node of a full cluster.
+const maxSeedAddresses = 2 * catalog.MaxNodes
+
+// resolver is a Transport that takes the place of DNS.
+type resolver interface {
+	Resolve(ctx context.Context, address string) ([]string, error)
+}
+
+// resolvedSeed is a seed and the addresses at which it is asked.
+type resolvedSeed struct {
+	seed string
+	// addresses is sorted. It holds the seed itself if that is no name, or can't be resolved.
+	addresses []string
+	// dialable is set if the transport can dial the seed itself, so that it can be a member's address.
+	dialable bool
+	// cut is set if addresses were left out because of maxSeedAddresses.
+	cut bool
+}
+
+func (s resolvedSeed) isResolved() bool { return !slices.Equal(s.addresses, []string{s.seed}) }
+
+// resolve looks up all seeds at once.
+func (js *joinState) resolve(ctx context.Context, seeds []string) []resolvedSeed {
+	n := js.node
+	ctx, cancel := context.WithTimeout(ctx, queryTimeouts*n.opts.ElectionTimeout)
+	defer cancel()
+	all := make([]resolvedSeed, len(seeds))
+	var lookups sync.WaitGroup
+	for i, seed := range seeds {
+		if n.opts.Manual {
+			all[i] = js.resolveSeed(ctx, seed)
+		} else {
+			lookups.Go(func() { all[i] = js.resolveSeed(ctx, seed) })
+		}
+	}
+	lookups.Wait()
+	left := maxSeedAddresses
+	for i := range all {
+		s := &all[i]
+		if room := left - (len(all) - 1 - i); len(s.addresses) > room { // Each later seed keeps an address.
+			s.addresses = s.addresses[:room]
+			s.cut = true
+		}
+		left -= len(s.addresses)
+	}
+	return all
+}
+
+// resolveSeed looks up one seed. If that fails, dialing the seed reports the error.
+func (js *joinState) resolveSeed(ctx context.Context, seed string) resolvedSeed {
+	s := resolvedSeed{seed: seed, dialable: true}
+	switch t := js.node.opts.Transport.(type) {
+	case nil:
+		s.addresses = lookUp(ctx, seed)
+	case resolver:
+		s.dialable = false
+		if found, err := t.Resolve(ctx, seed); err == nil {
+			s.addresses = found
+		}
+	}
+	s.addresses = distinctAddresses(s.addresses)
+	if len(s.addresses) == 0 {
+		s.addresses = []string{seed}
+	}
+	return s
+}
+
+// lookUp returns the addresses that DNS has for a name and port, or nil.
+func lookUp(ctx context.Context, address string) (found []string) {
+	if !isHostName(address) {
+		return nil
+	}
+	host, port, _ := net.SplitHostPort(address)
+	ips, _ := net.DefaultResolver.LookupNetIP(ctx, "ip", host)
+	for _, ip := range ips {
+		found = append(found, net.JoinHostPort(ip.Unmap().String(), port))
+	}
+	return found
+}
+
+// isHostName reports whether an address has a host that is no IP address.
+func isHostName(address string) bool {
+	host, _, _ := net.SplitHostPort(address)
+	_, err := netip.ParseAddr(host)
+	return host != "" && err != nil
+}
+
+// distinctAddresses returns a sorted copy without empty and repeated addresses.
+func distinctAddresses(addresses []string) []string {
+	all := slices.DeleteFunc(slices.Clone(addresses), func(address string) bool { return address == "" })
+	slices.Sort(all)
+	return slices.Compact(all)
+}
+
+// addressesOf returns the addresses of all seeds, sorted.
+func addressesOf(seeds []resolvedSeed) (all []string) {
+	for _, s := range seeds {
+		all = append(all, s.addresses...)
+	}
+	return distinctAddresses(all)
+}
+
+// isOwnAddress reports whether an IP address and port are those on which this node listens, so that nothing
+// can stand between the two.
+func (js *joinState) isOwnAddress(address string) bool {
+	n := js.node
+	if address == n.address() || address == n.Addr() {
+		return true
+	}
+	at, err := netip.ParseAddrPort(address)
+	listens, listenErr := netip.ParseAddrPort(n.Addr())
+	if err != nil || listenErr != nil || !listens.Addr().IsUnspecified() || at.Port() != listens.Port() {
+		return false
+	}
+	local, _ := net.InterfaceAddrs() // Without the list, only a loopback address is known to be local.
+	return at.Addr().IsLoopback() || slices.ContainsFunc(local, func(a net.Addr) bool {
+		prefix, err := netip.ParsePrefix(a.String())
+		return err == nil && prefix.Addr() == at.Addr()
+	})
+}
+
+// patience says how long askAll waits for addresses that may be dead. The zero value waits for all.
+type patience struct {
+	// optional reports whether an address may be given up on once another node of the cluster has answered.
+	optional func(address string) bool
+	// grace is how much longer than the other addresses an optional one may take.
+	grace time.Duration
+}
+
+// askAll sends a query to all addresses at once. No answer counts as a temporary refusal.
+func (js *joinState) askAll(ctx context.Context, addresses []string, q joinQuery, p patience) []joinAnswer {
+	n := js.node
+	query, answers := mustJSON(q), make([]joinAnswer, len(addresses))
+	ctx, cancel := context.WithTimeout(ctx, queryTimeouts*n.opts.ElectionTimeout)
+	defer cancel()
+	if n.opts.Manual {
+		for i, address := range addresses {
+			answers[i] = js.askOne(ctx, address, query)
+		}
+		return answers
+	}
+	began, done := time.Now(), make(chan int)
+	awaited := map[int]bool{}
+	for i, address := range addresses {
+		if p.optional == nil || !p.optional(address) {
+			awaited[i] = true
+		}
+		go func() {
+			answers[i] = js.askOne(ctx, address, query)
+			done <- i
+		}()
+	}
+	var heard bool
+	var giveUp *time.Timer
+	for range addresses {
+		i := <-done
+		delete(awaited, i)
+		heard = heard || js.isFromCluster(answers[i])
+		if heard && len(awaited) == 0 && giveUp == nil {
+			giveUp = time.AfterFunc(time.Since(began)+p.grace, cancel)
+		}
+	}
+	if giveUp != nil {
+		giveUp.Stop()
+	}
+	return answers
+}
+
+func (js *joinState) askOne(ctx context.Context, address string, query []byte) (a joinAnswer) {
+	raw, err := js.node.transport.(transport.Querier).Query(ctx, address, query)
+	if err == nil {
+		err = decodeJSON(raw, maxJoinBytes, &a)
+	}
+	if err != nil {
+		timedOut := ctx.Err() == context.DeadlineExceeded
+		return joinAnswer{Refusal: refusedForNow, Text: err.Error(), silent: true, timedOut: timedOut}
+	}
+	return a
+}
+
+// isFromCluster reports whether an answer comes from another node of a cluster that this one may belong to.
+func (js *joinState) isFromCluster(a joinAnswer) bool {
+	ni := &js.node.identity
+	switch {
+	case a.Self || len(a.Cluster) == 0:
+		return false
+	case ni.isBound():
+		return a.Cluster[0] == ni.clusterFile().ID.String()
+	}
+	return ni.home.expected.IsZero() || slices.Contains(a.Cluster, ni.home.expected.String())
+}

@@ -1,0 +1,449 @@
+package node_test
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"log/slog"
+	"net"
+	"slices"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/ledgerkv/ledgerkv/internal/base/disk"
+	"github.com/ledgerkv/ledgerkv/node"
+	"github.com/ledgerkv/ledgerkv/node/transport"
+)
+
+const serviceName = "orders.internal:7412"
+
+// site is a network of pipes with a name service, on which a disk can run at any address. Dialing an address
+// without a node hangs, as it does for a container that is gone.
+type site struct {
+	t      *testing.T
+	voters int
+	edit   func(*node.Options)
+	disks  map[string]*disk.Disk
+	nodes  map[string]*node.Node // by disk
+
+	mu        sync.Mutex
+	listeners map[string]*siteListener
+	// resolve answers for serviceName. By default it lists the addresses that have a node.
+	resolve func(asker string) []string
+	// forward maps an address to the one that it leads to. Nodes at cut addresses reach nobody.
+	forward map[string]string
+	cut     map[string]bool
+	conns   map[string][]net.Conn
+	lookups int
+	// intercept, if set, sees the answer to each query.
+	intercept func(asker, address string, answer []byte)
+}
+
+func newSite(t *testing.T, voters int) *site {
+	s := &site{
+		t: t, voters: voters, edit: func(*node.Options) {}, disks: map[string]*disk.Disk{}, nodes: map[string]*node.Node{},
+		listeners: map[string]*siteListener{}, forward: map[string]string{}, cut: map[string]bool{},
+		conns: map[string][]net.Conn{},
+	}
+	t.Cleanup(func() {
+		for name := range s.nodes {
+			s.stop(name)
+		}
+	})
+	return s
+}
+
+func ip(hosts ...int) (addresses []string) {
+	for _, h := range hosts {
+		addresses = append(addresses, fmt.Sprintf("10.0.0.%d:7412", h))
+	}
+	return addresses
+}
+
+func (s *site) locked(change func()) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	change()
+}
+
+// start runs a node on a disk, which is created if necessary.
+func (s *site) start(diskName string, host int) *node.Node {
+	s.t.Helper()
+	if s.disks[diskName] == nil {
+		s.disks[diskName] = disk.New(uint64(host))
+	}
+	at := ip(host)[0]
+	tcp, err := transport.NewTCP(transport.TCPOptions{
+		Address: at, Listen: s.listen,
+		Dial: func(ctx context.Context, to string) (net.Conn, error) { return s.dial(ctx, at, to) },
+	})
+	require.NoError(s.t, err)
+	opts := node.Options{
+		Dir: "data", FS: s.disks[diskName], Seeds: []string{serviceName}, Voters: s.voters, AllowJoin: true, Owners: 1,
+		Transport: siteTransport{tcp, s}, Logger: slog.New(slog.DiscardHandler), ScrubBytesPerSecond: -1,
+	}
+	if s.voters == 0 {
+		opts.ID = node.NodeID(diskName)
+	}
+	s.edit(&opts)
+	n, err := node.Open(opts)
+	require.NoError(s.t, err)
+	s.nodes[diskName] = n
+	_, err = n.OpenGroup(node.GroupOptions{ID: 1, Name: "log", SegmentSize: 1 << 16})
+	require.NoError(s.t, err)
+	n.StartJoin()
+	return n
+}
+
+// startAt starts the disks d1, d2 and so on at the hosts with their numbers.
+func (s *site) startAt(hosts ...int) {
+	for _, h := range hosts {
+		s.start(fmt.Sprint("d", h), h)
+	}
+}
+
+func (s *site) stop(diskNames ...string) {
+	for _, name := range diskNames {
+		require.NoError(s.t, s.nodes[name].Close())
+		delete(s.nodes, name)
+	}
+}
+
+// requireOneCluster waits until all running nodes have joined the same cluster, and each can read its catalog.
+func (s *site) requireOneCluster() (c node.Cluster) {
+	s.t.Helper()
+	ctx, cancel := context.WithTimeout(s.t.Context(), time.Minute)
+	defer cancel()
+	for name, n := range s.nodes {
+		require.NoError(s.t, n.WaitJoined(ctx), name)
+		own, err := n.ReadCluster(ctx)
+		require.NoError(s.t, err, name)
+		require.True(s.t, c.ID == "" || c.ID == own.ID, "%s is in a second cluster", name)
+		c = own
+	}
+	return c
+}
+
+func (s *site) requireWaiting(reason string) {
+	s.t.Helper()
+	time.Sleep(15 * time.Second)
+	for _, n := range s.nodes {
+		require.Nil(s.t, n.Lineage())
+		require.ErrorContains(s.t, n.Joining(), reason)
+	}
+}
+
+// setCut cuts a host off, or reconnects it.
+func (s *site) setCut(host int, cut bool) {
+	s.locked(func() {
+		at := ip(host)[0]
+		s.cut[at] = cut
+		for _, conn := range s.conns[at] {
+			_ = conn.Close()
+		}
+		delete(s.conns, at)
+	})
+}
+
+func (s *site) dial(ctx context.Context, from, to string) (net.Conn, error) {
+	near, far := net.Pipe()
+	var l *siteListener
+	s.locked(func() {
+		if target := s.forward[to]; target != "" {
+			to = target
+		}
+		if l = s.listeners[to]; s.cut[from] || s.cut[to] {
+			l = nil
+		}
+		s.conns[from] = append(s.conns[from], near)
+		s.conns[to] = append(s.conns[to], far)
+	})
+	if l == nil {
+		<-ctx.Done()
+		return nil, ctx.Err()
+	}
+	select {
+	case l.dialed <- far:
+		return near, nil
+	case <-l.closed:
+		return nil, net.ErrClosed
+	}
+}
+
+func (s *site) listen(address string) (net.Listener, error) {
+	l := &siteListener{s, address, make(chan net.Conn), make(chan struct{})}
+	s.locked(func() { s.listeners[address] = l })
+	return l, nil
+}
+
+type siteListener struct {
+	site    *site
+	address string
+	dialed  chan net.Conn
+	closed  chan struct{}
+}
+
+func (l *siteListener) Accept() (net.Conn, error) {
+	select {
+	case conn := <-l.dialed:
+		return conn, nil
+	case <-l.closed:
+		return nil, net.ErrClosed
+	}
+}
+
+func (l *siteListener) Close() error {
+	l.site.locked(func() { delete(l.site.listeners, l.address) })
+	close(l.closed)
+	return nil
+}
+
+func (l *siteListener) Addr() net.Addr  { return l }
+func (l *siteListener) Network() string { return "pipe" }
+func (l *siteListener) String() string  { return l.address }
+
+type siteTransport struct {
+	*transport.TCP
+	site *site
+}
+
+func (t siteTransport) Resolve(_ context.Context, address string) (found []string, _ error) {
+	t.site.locked(func() {
+		t.site.lookups++
+		switch {
+		case address != serviceName:
+			found = []string{address}
+		case t.site.resolve != nil:
+			found = t.site.resolve(t.Addr())
+		default:
+			for at := range t.site.listeners {
+				found = append(found, at)
+			}
+		}
+	})
+	return found, nil
+}
+
+func (t siteTransport) Query(ctx context.Context, address string, query []byte) ([]byte, error) {
+	answer, err := t.TCP.Query(ctx, address, query)
+	if t.site.intercept != nil {
+		t.site.intercept(t.Addr(), address, answer)
+	}
+	return answer, err
+}
+
+func (s *site) setDNS(addresses []string) {
+	s.locked(func() { s.resolve = func(string) []string { return addresses } })
+}
+
+func onSite(t *testing.T, voters int, test func(t *testing.T, s *site)) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) { test(t, newSite(t, voters)) })
+}
+
+func TestTenNodesBootstrapFromOneName(t *testing.T) {
+	onSite(t, 3, func(t *testing.T, s *site) {
+		s.startAt(1, 2, 3, 4, 5, 6, 7, 8, 9, 10)
+		require.Len(t, s.requireOneCluster().Nodes, 10)
+	})
+}
+
+func TestNodesThatAppearOneByOneBootstrapFromOneName(t *testing.T) {
+	onSite(t, 3, func(t *testing.T, s *site) {
+		s.startAt(1, 2)
+		s.requireWaiting("2 of the 3 nodes that Voters asks for")
+		for host := 3; host <= 6; host++ {
+			s.startAt(host)
+			time.Sleep(time.Duration(host) * 400 * time.Millisecond)
+		}
+		require.Len(t, s.requireOneCluster().Nodes, 6)
+	})
+}
+
+func TestOneNameFormsAClusterWithoutVoters(t *testing.T) {
+	onSite(t, 0, func(t *testing.T, s *site) {
+		s.startAt(1)
+		s.requireWaiting("set Voters to 1")
+		s.startAt(2, 3)
+		require.Len(t, s.requireOneCluster().Nodes, 3)
+	})
+}
+
+func TestOneVoterBootstrapsUnlessItsSeedIsALoadBalancer(t *testing.T) {
+	onSite(t, 1, func(t *testing.T, s *site) {
+		s.forward[ip(99)[0]] = ip(1)[0]
+		s.setDNS(ip(99))
+		s.startAt(1)
+		s.requireWaiting("may be a load balancer")
+		s.stop("d1")
+		s.setDNS(ip(1))
+		s.startAt(1)
+		require.Len(t, s.requireOneCluster().Nodes, 1)
+	})
+}
+
+func TestBootstrapNeedsEveryAddressAndTheSameVoters(t *testing.T) {
+	onSite(t, 3, func(t *testing.T, s *site) {
+		s.setDNS(ip(1, 2, 3, 4))
+		s.startAt(1, 2, 3)
+		s.requireWaiting(ip(4)[0])
+		s.voters = 2
+		s.startAt(4)
+		s.requireWaiting("set the same value on all nodes")
+		s.stop("d4")
+		s.setDNS(ip(1, 2, 3))
+		require.Len(t, s.requireOneCluster().Nodes, 3)
+	})
+}
+
+func TestBootstrapFromANameWithBothAddressFamilies(t *testing.T) {
+	for name, listens := range map[string]bool{"IPv6 answers": true, "IPv6 is unused": false} {
+		t.Run(name, func(t *testing.T) {
+			onSite(t, 3, func(t *testing.T, s *site) {
+				all := ip(1, 2, 3)
+				for i, v4 := range ip(1, 2, 3) {
+					all = append(all, fmt.Sprintf("[fd00::%d]:7412", i+1))
+					if listens {
+						s.forward[all[len(all)-1]] = v4
+					}
+				}
+				s.setDNS(all)
+				s.startAt(1, 2, 3)
+				require.Len(t, s.requireOneCluster().Nodes, 3)
+			})
+		})
+	}
+}
+
+func TestOverlappingDNSAnswersFormOneCluster(t *testing.T) {
+	onSite(t, 3, func(t *testing.T, s *site) {
+		s.resolve = func(asker string) []string {
+			if slices.Contains(ip(1, 2), asker) {
+				return ip(1, 2, 3)
+			}
+			return ip(3, 4, 5)
+		}
+		s.startAt(1, 2, 3, 4, 5)
+		require.Len(t, s.requireOneCluster().Nodes, 5)
+	})
+}
+
+// The first founder is cut off with all promises in hand. One of the others restarts, and sees new nodes only.
+func TestASeedKeepsItsPromise(t *testing.T) {
+	onSite(t, 3, func(t *testing.T, s *site) {
+		s.edit = func(o *node.Options) {
+			o.ID = node.NodeID("n" + o.Transport.Addr()[len("10.0.0."):][:1])
+		}
+		promised, seen := make(chan struct{}), map[string]bool{}
+		s.intercept = func(asker, address string, answer []byte) {
+			complete := false
+			s.locked(func() {
+				if asker == ip(1)[0] && !seen[address] && bytes.Contains(answer, []byte(`"promised"`)) {
+					seen[address] = true
+					complete = len(seen) == 2
+				}
+			})
+			if complete {
+				s.setCut(1, true)
+				s.setCut(2, true)
+				close(promised)
+			}
+		}
+		s.startAt(1, 2, 3)
+		<-promised
+		s.stop("d3")
+		s.setDNS(ip(3, 4, 5))
+		s.startAt(3, 4, 5)
+		time.Sleep(30 * time.Second)
+		require.ErrorContains(t, s.nodes["d3"].Joining(), "n1 at 10.0.0.1:7412 may have formed a cluster")
+		s.setCut(1, false)
+		s.setCut(2, false)
+		require.Len(t, s.requireOneCluster().Nodes, 5)
+	})
+}
+
+func TestDeadAddressesAndStrangersDoNotSlowAJoin(t *testing.T) {
+	onSite(t, 3, func(t *testing.T, s *site) {
+		s.startAt(1, 2, 3)
+		s.requireOneCluster()
+		s.edit = func(o *node.Options) {
+			o.Cluster = "stranger"
+			o.Seeds = nil
+		}
+		s.startAt(9)
+		s.edit = func(*node.Options) {}
+		s.setDNS(ip(1, 4, 9, 20, 21, 22))
+		began := time.Now()
+		require.NoError(t, s.start("d4", 4).WaitJoined(testContext(t)))
+		require.Less(t, time.Since(began), 2*time.Second, "a single query may take this long")
+	})
+}
+
+func TestAGeneratedNameIsKept(t *testing.T) {
+	onSite(t, 1, func(t *testing.T, s *site) {
+		s.edit = func(o *node.Options) { o.Seeds = nil }
+		generated := s.start("d1", 1).ID()
+		require.NotEqual(t, generated, s.start("d2", 2).ID())
+		s.stop("d1")
+		require.Equal(t, generated, s.start("d1", 1).ID())
+
+		s.voters = 0
+		s.start("n1", 3)
+		s.stop("n1")
+		s.voters = 1
+		require.EqualValues(t, "n1", s.start("n1", 3).ID())
+	})
+}
+
+func TestANamedNodeWithVotersRejoinsAtAnotherAddress(t *testing.T) {
+	onSite(t, 3, func(t *testing.T, s *site) {
+		named := func(name string, host int) *node.Node {
+			s.edit = func(o *node.Options) { o.ID = node.NodeID(name) }
+			return s.start(name, host)
+		}
+		named("a", 1)
+		named("b", 2)
+		named("c", 3)
+		s.requireOneCluster()
+		s.stop("c")
+		delete(s.disks, "c")
+		c := named("c", 4)
+		s.requireOneCluster()
+		require.Equal(t, node.NodeID("c").WithDirectory(c.Directory()), c.ID())
+	})
+}
+
+// Here the default transport looks the name up, and the members listen on all interfaces or on IPv4 only.
+func TestHostNamesStayTheMembersAddresses(t *testing.T) {
+	t.Parallel()
+	var seeds, listens []string
+	for _, host := range []string{"", "127.0.0.1"} {
+		l, err := net.Listen("tcp", host+":0")
+		require.NoError(t, err)
+		_, port, _ := net.SplitHostPort(l.Addr().String())
+		require.NoError(t, l.Close())
+		seeds = append(seeds, "localhost:"+port)
+		listens = append(listens, host+":"+port)
+	}
+	var nodes []*node.Node
+	for i, listen := range listens {
+		n, err := node.Open(node.Options{
+			Dir: "data", FS: disk.New(1), ID: node.NodeID(fmt.Sprint("n", i)), Listen: listen, Seeds: seeds,
+			Logger: slog.New(slog.DiscardHandler),
+		})
+		require.NoError(t, err)
+		defer n.Close()
+		_, err = n.OpenGroup(node.GroupOptions{ID: 1, Name: "log", SegmentSize: 1 << 16})
+		require.NoError(t, err)
+		n.StartJoin()
+		nodes = append(nodes, n)
+	}
+	require.NoError(t, nodes[0].WaitJoined(testContext(t)))
+	for i, member := range nodes[0].Cluster().Nodes {
+		require.Equal(t, seeds[i], member.Address)
+	}
+}
