@@ -142,6 +142,14 @@ func (w catalogWrites) ChangeMembers(changes []MemberChange) (*Pending, error) {
 	return w.n.catalog.submitCommand(w.n.catalog.changeCommand(w.n.catalog.state(), changes))
 }
 
+// Replica returns the node's replica of the catalog, or nil.
+func (w catalogWrites) Replica() *Group {
+	if r := w.n.catalog.replica(); r != nil {
+		return &Group{r}
+	}
+	return nil
+}
+
 // StartLeave starts [Node.Leave].
 func (w catalogWrites) StartLeave() { w.n.catalog.startLeave() }
 

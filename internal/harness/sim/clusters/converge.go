@@ -10,6 +10,9 @@ import (
 
 // settle waits until the clusters are as the operator wants them, and checks their data.
 func (w *world) settle() bool {
+	if w.deployment != nil {
+		return w.deployment.settle()
+	}
 	for _, c := range []*cluster{w.twin, w.main} {
 		if c == nil {
 			continue

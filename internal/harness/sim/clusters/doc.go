@@ -19,4 +19,24 @@
 //
 // A disk is wiped or rolled back only if every group keeps a majority, and rolled back only if the other
 // nodes can tell. The command is internal/harness/sim/cmd/sim, with -cluster.
+//
+// # Services
+//
+// [DrawDeployment] makes a plan without an operator (docs/internals/adr/0018). All replicas have the same options,
+// with Voters and one DNS name as the seed. A deployer and an autoscaler start and stop them, and wait only for
+// readiness and exits. DNS answers are stale or partial, and some faults outlast the time after which a node is
+// absent. A step is clean if no random fault happens in it. Such a run also fails unless
+//
+//   - in a clean step, a write on any ready replica succeeds within 1.4 election timeouts;
+//   - in a clean step, a node leaves within its bound, and without a vote if enough others stay;
+//   - in a clean step, no healthy node becomes absent, even if the catalog's leader is paused or cut off;
+//   - a spare takes a silent voter's vote within 30 s;
+//   - once a new replica is ready, every group can do without any one node;
+//   - no group's number of voters falls by itself, and the target changes only once the replicas agree;
+//   - a node has an operator's role or removal only if one has asked for it, and then keeps it;
+//   - departed nodes are forgotten, their records are bounded, and one that returns becomes ready;
+//   - the cluster converges to the target, with its voters and placed replicas spread over the zones.
+//
+// A fault can prevent a handover. If a majority stops for good during faults, an operator starts it again. DNS
+// always shows an empty node one member, unless the node has the cluster's ID. The command's flag is -deploy.
 package clusters

@@ -24,10 +24,14 @@ func (w *world) runFaults() {
 		}
 		return f.until <= w.now
 	})
-	if w.calm || w.random.Float64() >= w.plan.FaultRate*moment.Seconds() {
+	if w.calm || w.random.Float64() >= w.faultRate*moment.Seconds() {
 		return
 	}
-	if h := pick(w.random, filter(w.hosts, (*host).up)); h != nil {
+	switch h := pick(w.random, filter(w.hosts, (*host).up)); {
+	case h == nil:
+	case w.deployment != nil && w.oneIn(8):
+		w.deployment.beginLongFault(h)
+	default:
 		w.beginFault(h)
 	}
 }

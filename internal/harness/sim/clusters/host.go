@@ -42,6 +42,7 @@ type host struct {
 	// off keeps it down. Otherwise it starts at startAt.
 	off     bool
 	startAt time.Duration
+	instance
 	process
 }
 
@@ -58,6 +59,9 @@ type process struct {
 	// cutAtFile is the file during whose next write the power fails, or "".
 	cutAtFile     string
 	catalogTurnAt time.Duration
+	// paused: it gets no tick and no turn.
+	paused bool
+	lifecycle
 }
 
 func (w *world) newHost(c *cluster, name node.NodeID, r role) *host {
@@ -101,18 +105,30 @@ func (h *host) start() {
 	h.transport = &observer{w.network.Transport(h.endpoint).(manualTransport), h}
 	h.opened = map[*group]bool{}
 	h.disk.Before = h.beforeIO
-	if !w.calm && w.random.Float64() < w.plan.FaultRate/10 {
+	if !w.calm && w.random.Float64() < w.faultRate/10 {
 		h.disk.CrashAt(h.disk.Ops() + 1 + w.random.IntN(80))
 	}
 	opts := h.settings
 	opts.FS = h.disk
 	opts.Transport = h.transport
+	if w.deployment != nil {
+		opts.Transport = resolver{h.transport}
+		if !resolves && opts.Voters > 0 {
+			opts.Seeds = nil
+			for _, x := range h.cluster.members() {
+				opts.Seeds = append(opts.Seeds, x.address())
+			}
+		}
+	}
 	opts.Seed = w.random.Uint64()
 	n, err := node.Open(opts)
 	if err == nil {
 		w.tracef("%v starts", h)
 		h.node = n
 		h.loops = n.Loops()
+		if w.deployment != nil {
+			w.deployment.byDirectory[n.Directory()] = h
+		}
 		err = h.openDeclared()
 	}
 	if err != nil {
@@ -149,6 +165,9 @@ func (h *host) tick() {
 		if !h.off && (w.calm || w.now >= h.startAt) {
 			h.start()
 		}
+		return
+	}
+	if h.paused {
 		return
 	}
 	h.node.Tick()
@@ -220,7 +239,7 @@ func (h *host) open(g node.HeldGroup) error {
 
 // turnLoops turns most of the woken loops, and reports whether there were any.
 func (h *host) turnLoops() (busy bool) {
-	if !h.up() {
+	if !h.up() || h.paused {
 		return false
 	}
 	w := h.world

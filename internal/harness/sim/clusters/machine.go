@@ -26,6 +26,10 @@ func (*machine) Durable() statemachine.Index   { return 0 }
 func (*machine) Flush() error                  { return nil }
 func (*machine) Close() error                  { return nil }
 
+// AppendResult and DecodeResult let other nodes forward writes, which have no result.
+func (*machine) AppendResult(dst []byte, _ any) []byte { return dst }
+func (*machine) DecodeResult([]byte) (any, error)      { return nil, nil }
+
 func (m *machine) Apply(entries []statemachine.Entry, applied statemachine.Index, _ []statemachine.Result) error {
 	for _, e := range entries {
 		m.entries = append(m.entries, entry{node.Index(e.Index), binary.LittleEndian.Uint64(e.Body)})

@@ -16,6 +16,8 @@ type Plan struct {
 	FaultRate float64
 	// Older makes all nodes act as the last release without a cluster ID and a catalog, for the whole run.
 	Older bool
+	// Service is set if a deployer runs the cluster, and not an operator; see [DrawDeployment].
+	Service Service
 }
 
 // Founding is the way in which a cluster begins.

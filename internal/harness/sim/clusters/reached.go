@@ -30,6 +30,23 @@ const (
 	catalogReelected  = "catalog changed its leader"
 )
 
+// The situations of a service.
+const (
+	staleAnswer       = "stale DNS answer"
+	partialAnswer     = "partial DNS answer"
+	longOutage        = "long outage"
+	longPause         = "long pause"
+	longPartition     = "long partition"
+	addressChanged    = "restart at another address"
+	addressesSwapped  = "all addresses swapped"
+	voteHandedOver    = "clean stop with enough replicas left"
+	leaveTimedOut     = "stop after the full bound"
+	votersBroughtBack = "lost majority restarted"
+	nodeAbsent        = "node absent"
+	nodeForgotten     = "node forgotten"
+	forgottenReturns  = "forgotten node returns"
+)
+
 // EnoughRuns is the number of drawn plans in which every situation has to occur.
 const EnoughRuns = 500
 
@@ -51,6 +68,23 @@ func (r Reached) Missing() []string {
 		all = append(all, string(step))
 	}
 	return filter(all, func(name string) bool { return r[name] == 0 })
+}
+
+// MissingInDeployments is Missing for the plans of [DrawDeployment].
+func (r Reached) MissingInDeployments() []string {
+	all := []string{
+		string(ByName), string(BySeeds), string(ByPeers), killed, powerCut, diskFull, partitioned, framesHeld,
+		framesLost, loopDelayed, addressReused, snapshotInstalled, staleAnswer, partialAnswer, longOutage, longPause,
+		longPartition, addressChanged, addressesSwapped, voteHandedOver, leaveTimedOut, votersBroughtBack, nodeAbsent,
+		nodeForgotten, forgottenReturns,
+	}
+	for _, rollout := range slices.Concat(rollouts, longRollouts, [][]Step{{Adopt, Place}}) {
+		for _, step := range rollout {
+			all = append(all, string(step))
+		}
+	}
+	slices.Sort(all)
+	return filter(slices.Compact(all), func(name string) bool { return r[name] == 0 })
 }
 
 // String returns one line for each situation.

@@ -72,6 +72,10 @@ var catalogSteps = []Step{AddLearner, Promote, Demote, Remove, Create, Move, Dro
 
 func (w *world) play() {
 	w.tracef("%+v", w.plan)
+	if w.plan.Service.Voters > 0 {
+		w.playDeployment()
+		return
+	}
 	w.found()
 	for _, step := range w.plan.Steps {
 		if w.format == olderFormat && slices.Contains(catalogSteps, step) {
@@ -120,7 +124,7 @@ func (w *world) traceState() {
 		c := h.node.Cluster()
 		w.tracef("%v: cluster %.8s, nodes %v, catalog %v, unavailable: %v, waiting: %v, conflicts: %q",
 			h, c.ID, c.Nodes, c.Catalog, c.Unavailable, c.Waiting, c.Conflicts)
-		for _, g := range h.node.Groups() {
+		for _, g := range h.allReplicas() {
 			w.tracef("    %s: %v in term %d, commit %d, %v, starting: %v, recovering: %v", g.Name(), g.Role().Role,
 				g.Role().Term, g.Committed(), g.Members().Configuration, g.Starting(), g.Recovering())
 		}

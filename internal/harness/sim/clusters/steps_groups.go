@@ -21,11 +21,14 @@ func (w *world) declare() bool {
 }
 
 // create creates a group, with the name of a dropped one if there is any.
-func (w *world) create() bool {
+func (w *world) create() bool { return w.createWithOneOf([]int{0, 0, 1, 2, 3, 3}) }
+
+// createWithOneOf is create with a choice of numbers of replicas.
+func (w *world) createWithOneOf(replicas []int) bool {
 	c := w.main
 	spec := node.NewGroup{Name: fmt.Sprintf("created%d", len(c.groups)), Machine: w.oneIn(4), SegmentSize: segmentSize}
 	spec.Settings = strconv.Itoa(len(c.groups))
-	spec.Replicas = min(pick(w.random, []int{0, 0, 1, 2, 3, 3}), len(c.with(voter)))
+	spec.Replicas = min(pick(w.random, replicas), len(c.with(voter)))
 	for _, old := range c.groups {
 		if !slices.ContainsFunc(c.liveGroups(), func(g *group) bool { return g.Name == old.Name }) {
 			spec.Name = old.Name

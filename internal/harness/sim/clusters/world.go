@@ -43,8 +43,12 @@ type world struct {
 	// fragile: a disk was lost since the cluster last converged.
 	fragile bool
 
-	calm   bool
-	faults []fault
+	// deployment is nil unless the plan has a service.
+	deployment *deployment
+
+	calm      bool
+	faultRate float64
+	faults    []fault
 
 	writes       []write
 	lastWrite    uint64
@@ -62,6 +66,7 @@ func newWorld(p Plan, trace io.Writer) *world {
 	w := &world{
 		plan: p, random: rand.New(rand.NewPCG(p.Seed, 0xc2)), network: transport.NewManualNetwork(p.Seed),
 		format: node.HighestFormat, reached: Reached{}, trace: trace, logger: slog.New(slog.DiscardHandler),
+		faultRate: p.FaultRate,
 	}
 	if p.Older || slices.Contains(p.Steps, Upgrade) {
 		w.format = olderFormat
@@ -109,6 +114,9 @@ func (w *world) advance() {
 		}
 		w.inNode = false
 		w.writes = slices.DeleteFunc(w.writes, write.poll)
+	}
+	if w.deployment != nil {
+		w.deployment.observe()
 	}
 }
 

@@ -27,30 +27,44 @@ type write struct {
 	// follows is the group's highest acknowledged index when the write began. late: the group was dropped by then.
 	follows node.Index
 	late    bool
+	// request is nil unless the write is a client's.
+	request *request
 }
 
 // maybeWrite sometimes writes to a replica that takes itself for the leader.
 func (h *host) maybeWrite(r *node.Group) {
 	w, g := h.world, h.cluster.group(r.ID())
-	large := g.Machine && len(g.acknowledged) < 8
-	eager := large || g.last == 0 || g.dropping || h.rolledBack
+	eager := g.takesLargeWrites() || g.last == 0 || g.dropping || h.rolledBack
 	if w.writesPaused || !r.Role().Ready || !eager && !w.oneIn(8) {
 		return
 	}
+	_ = h.write(r, node.AppendOptions{Async: true}, nil) // The next one may succeed.
+}
+
+func (g *group) takesLargeWrites() bool { return g.Machine && len(g.acknowledged) < 8 }
+
+// write begins a write. The request may be nil.
+func (h *host) write(r *node.Group, o node.AppendOptions, x *request) error {
+	w, g := h.world, h.cluster.group(r.ID())
 	w.lastWrite++
 	body := binary.LittleEndian.AppendUint64(nil, w.lastWrite)
-	if large {
+	if g.takesLargeWrites() {
 		body = append(body, make([]byte, largeBody)...)
 	}
-	receipt, err := r.Append(context.Background(), node.AppendOptions{Async: true}, body)
+	receipt, err := r.Append(context.Background(), o, body)
 	if err == nil && !h.stray {
-		w.writes = append(w.writes, write{h, h.node, r, receipt.Pending, w.lastWrite, g.last, g.dropped})
+		w.writes = append(w.writes, write{h, h.node, r, receipt.Pending, w.lastWrite, g.last, g.dropped, x})
 	}
+	return err
 }
 
 // poll checks the outcome of a write, and reports whether the write has ended.
 func (x write) poll() bool {
 	out, known, err := x.pending.Poll()
+	if known && x.request != nil {
+		x.request.pending = false
+		x.request.err = err
+	}
 	if !known || err != nil {
 		return known || x.host.node != x.node
 	}

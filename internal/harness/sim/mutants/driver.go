@@ -57,6 +57,12 @@ var drivers = []driver{
 		args: func(n int) []string { return seeds("^(TestFixedSeeds|TestTheChecks.*)$", "seed", "seeds", n, 20) },
 	},
 	{
+		name: "sim-deploy", dir: "internal/harness/sim/cmd/sim", module: ".", program: true, first: from(20),
+		args: func(n int) []string {
+			return []string{"-deploy", "-seeds", fmt.Sprintf("%d..%d", from(20)(n), from(20)(n+1)-1)}
+		},
+	},
+	{
 		name: "catalog", dir: "internal/cluster/catalog", module: ".", first: from(1), last: 1,
 		args: func(int) []string { return []string{"-test.skip", "Golden"} },
 	},

@@ -8,9 +8,12 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/harness/sim/clusters"
 )
 
-// This file runs the plans of -cluster.
+// This file runs the plans of -cluster and -deploy.
 
 func (o *options) clusterPlanOf(seed uint64) clusters.Plan {
+	if o.deploy {
+		return clusters.DrawDeployment(seed)
+	}
 	p := clusters.Draw(seed)
 	p.Older = o.older
 	return p
@@ -43,13 +46,19 @@ func (t *tally) summarizeClusters(o *options, out io.Writer) (status int) {
 		fmt.Fprint(out, t.clusterReached)
 	}
 	fmt.Fprintf(out, "%d writes; all traces %016x\n", t.operations, t.hash)
-	if missing := t.clusterReached.Missing(); t.runs >= clusters.EnoughRuns && !o.older && len(missing) > 0 {
+	missing := t.clusterReached.Missing()
+	mode := fmt.Sprintf("-cluster -older=%t", o.older)
+	if o.deploy {
+		missing = t.clusterReached.MissingInDeployments()
+		mode = "-deploy"
+	}
+	if t.runs >= clusters.EnoughRuns && !o.older && len(missing) > 0 {
 		fmt.Fprintf(out, "never came about in %d runs: %q\n", t.runs, missing)
 		status = 1
 	}
 	if len(t.failures) > 0 {
-		fmt.Fprintf(out, "replay a seed by\n  go run ./internal/harness/sim/cmd/sim -cluster -older=%t -logs -seed %d\n",
-			o.older, t.failures[0])
+		fmt.Fprintf(out, "replay a seed by\n  go run ./internal/harness/sim/cmd/sim %s -logs -seed %d\n",
+			mode, t.failures[0])
 		status = 1
 	}
 	return status

@@ -44,6 +44,7 @@ type options struct {
 	streams   bool
 	damage    bool
 	cluster   bool
+	deploy    bool
 	older     bool
 	stopAfter int
 	rate      float64
@@ -71,6 +72,8 @@ func run(args []string, out, errs io.Writer) int {
 		"with -seed, -seeds or -for: run plans in which nodes repair damaged disks")
 	flags.BoolVar(&o.cluster, "cluster", false,
 		"with -seed, -seeds or -for: run plans that found clusters, and change their nodes and groups")
+	flags.BoolVar(&o.deploy, "deploy", false,
+		"like -cluster, with plans in which a deployer and an autoscaler run replicas that have identical options")
 	flags.BoolVar(&o.older, "older", false, "with -cluster: all nodes act as a release without a catalog")
 	flags.IntVar(&o.stopAfter, "failures", 1, "stop after so many failing seeds")
 	flags.Float64Var(&o.rate, "rate", 0,
@@ -84,10 +87,13 @@ func run(args []string, out, errs io.Writer) int {
 		debug.SetGCPercent(1600) // a run is short and makes much garbage
 	}
 	runtime.MemProfileRate = 0 // the memory profile is never read
+	o.cluster = o.cluster || o.deploy
 	var err error
 	switch {
-	case o.cluster && (o.streams || o.damage || o.rate != 0 || o.plan+o.stories+o.picture != ""), o.older && !o.cluster:
-		err = errors.New("sim: -older needs -cluster, which excludes -streams, -damage, -rate, -plan, -stories and -picture")
+	case o.older && (o.deploy || !o.cluster):
+		err = errors.New("sim: -older needs -cluster, and excludes -deploy")
+	case o.cluster && (o.streams || o.damage || o.rate != 0 || o.plan+o.stories+o.picture != ""):
+		err = errors.New("sim: -cluster and -deploy exclude -streams, -damage, -rate, -plan, -stories and -picture")
 	case o.cluster && o.seed != 0:
 		return replayCluster(&o, out)
 	case o.plan != "":
