@@ -21,8 +21,8 @@ type policyState struct {
 	active atomic.Bool
 	// leaving is set by Node.Leave, and ready once Node.Joining has first returned nil.
 	leaving, ready atomic.Bool
-	// sample is the last result of catalogLoop.sample. Ticker only.
-	sample uint64
+	// sample is the last result of catalogLoop.sample that the ticker or the loop has seen.
+	sample atomic.Uint64
 
 	// Loop only from here on. caughtUp: this process has caught up in every group that is on all nodes.
 	caughtUp bool
@@ -42,9 +42,17 @@ func (c *catalogLoop) watchPeers(tick uint64) {
 	if !c.policy.active.Load() || tick%max(1, uint64(o.ElectionTimeout/o.TickInterval/2)) != 0 {
 		return
 	}
-	if sample := c.sample(); sample != c.policy.sample {
-		c.policy.sample = sample
+	sample := c.sample()
+	if c.policy.sample.Swap(sample) != sample {
 		c.loop.notify()
+	}
+}
+
+// noteSample records the inputs of this turn. The ticker may miss a brief change on which the turn acts, and would
+// then not wake the loop when the change ends.
+func (c *catalogLoop) noteSample(s *catalog.State) {
+	if s.Automatic() {
+		c.policy.sample.Store(c.sample())
 	}
 }
 
