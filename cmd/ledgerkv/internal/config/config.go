@@ -19,7 +19,8 @@ const FileName = "config.json"
 // Config is a node's configuration. The field comments of Config and the types it contains are
 // published as docs/reference/configuration.md, so write them for operators, with the default last.
 type Config struct {
-	// The node's permanent ID, unique in its cluster. Default: `n1`.
+	// The node's permanent ID, unique in its cluster. Default: `n1`; with `voters` and no `peers`, a generated
+	// name that the node keeps in its directory.
 	ID string `json:"id"`
 	// The cluster's permanent name. Nodes refuse peers with another cluster name. Default:
 	// `ledgerkv`.

@@ -65,7 +65,7 @@ func (b *boolValue) apply(to *bool) {
 
 // Define declares the flags.
 func (f *Flags) Define(flags *flag.FlagSet) {
-	flags.StringVar(&f.id, "id", "", "`ID` of this node (default n1)")
+	flags.StringVar(&f.id, "id", "", "`ID` of this node (default n1; with --voters and no --peers, a generated name)")
 	flags.StringVar(&f.cluster, "cluster", "", "`name` of the cluster (default ledgerkv)")
 	flags.StringVar(&f.clusterID, "cluster-id", "",
 		"`ID` of the only cluster that the node may belong to; the node then never forms one")

@@ -6,11 +6,14 @@ import (
 	"flag"
 	"fmt"
 	"io"
+	"math/rand/v2"
 	"os"
 
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/config"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/output"
+	"github.com/ledgerkv/ledgerkv/internal/base/fs"
+	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
 	"github.com/ledgerkv/ledgerkv/node"
 )
 
@@ -44,6 +47,8 @@ func serverVerb(version string) cli.Verb {
 		Long:  serverHelp,
 		Examples: [][2]string{
 			{"@ server --dir data --id n1", "run a single node on the default ports"},
+			{"@ server --dir data --peer 0.0.0.0:7412 --seeds orders.internal:7412 --voters 3 --secret-file orders.secret",
+				"run one of any number of replicas, all with this command line"},
 			{"@ server --dir data --id n1 --peer host-a:7412 --seeds host-a:7412,host-b:7412,host-c:7412 --allow-join",
 				"found, join or rejoin a cluster; only --id and --peer differ between the nodes"},
 			{"@ server --dir data/n1 --id n1 --peers n1=host-a:7412,n2=host-b:7412,n3=host-c:7412",
@@ -126,6 +131,10 @@ func loadConfig(source config.Source, settings *config.Flags, call *cli.Call, fr
 	if err := settings.Apply(&c); err != nil {
 		return c, cli.Misuse("%v", err)
 	}
+	generatesID := c.ID == "" && c.Voters > 0 && len(c.Peers) == 0
+	if generatesID {
+		c.ID = string(datadir.NodeName(fs.OS, source.Dir, rand.Uint64()))
+	}
 	c.SetDefaults()
 	if err := c.Validate(); err != nil {
 		return c, fmt.Errorf("the settings can't be used:\n%w", err)
@@ -136,6 +145,9 @@ func loadConfig(source config.Source, settings *config.Flags, call *cli.Call, fr
 	}
 	if err := c.CheckNames(held); err != nil {
 		return c, fmt.Errorf("the settings have unsuitable names, which could not be changed later:\n%w", err)
+	}
+	if generatesID && fresh {
+		c.ID = "" // The file may be for all replicas.
 	}
 	return c, nil
 }
