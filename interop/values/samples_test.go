@@ -76,6 +76,10 @@ func sameContent(written, read any) bool {
 	return sameJSON(written, read)
 }
 
+func sameOptionalTime(a, b mo.Option[time.Time]) bool {
+	return a.IsSome() == b.IsSome() && a.OrEmpty().Equal(b.OrEmpty())
+}
+
 func must[T any](v T, err error) T {
 	if err != nil {
 		panic(err)
@@ -142,10 +146,7 @@ var samples = []sample{
 	of(null.Int.Equal, null.IntFrom(0), null.IntFrom(math.MinInt64)),
 	of(null.Time.Equal, null.TimeFrom(east), null.TimeFrom(time.Time{})),
 	of(sameJSON, mo.Some(price), mo.Some(decimal.Decimal{})),
-	of(func(a, b mo.Option[time.Time]) bool {
-		return a.IsSome() == b.IsSome() && a.OrEmpty().Equal(b.OrEmpty())
-	},
-		mo.Some(east), mo.Some(time.Now())),
+	of(sameOptionalTime, mo.Some(east), mo.Some(time.Now())),
 	of(printAlike, language.BritishEnglish, language.MustParse("zh-Hant-TW-u-co-stroke-x-private")),
 	of(func(a, b bitset.BitSet) bool { return a.Equal(&b) }, *bitset.New(8).Set(3), *bitset.New(0).Set(10_000)),
 	of[any](sameContent, int64(300), uint64(math.MaxUint64), noon,
