@@ -16,7 +16,7 @@ var topics = table.New[string, Topic]("topics")
 
 func main() {
 	ctx := context.Background()
-	store, err := kv.Open(kv.Options{Dir: "data"}) // for a cluster, add Node, Listen, Seeds and AllowJoin
+	store, err := kv.Open(kv.Options{Dir: "data"})
 	if err != nil {
 		log.Fatal(err)
 	}

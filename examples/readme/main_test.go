@@ -6,6 +6,8 @@ import (
 	"log"
 	"log/slog"
 	"os"
+	"os/signal"
+	"syscall"
 
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/stream"
@@ -67,4 +69,22 @@ func Example_log() {
 		fmt.Println(string(record.Body), err) // then waits for the next entry
 	}
 	check(err)
+}
+
+// Example_replicated needs other hosts, so it is only compiled.
+func Example_replicated() {
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	defer stop()
+	store, err := kv.Open(kv.Options{
+		Dir:    "data",
+		Listen: ":7412",
+		Seeds:  []string{"orders.internal:7412"}, // one DNS name for all replicas
+		Voters: 3,                                // further replicas are spares
+		Secret: os.Getenv("ORDERS_SECRET"),       // from: openssl rand -base64 32
+	})
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer store.Close() // hands this replica's vote to a spare
+	<-ctx.Done()        // serve until here
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	cryptorand "crypto/rand"
 	"encoding/json"
 	"flag"
 	"fmt"
@@ -26,6 +27,8 @@ var killFor = flag.Duration("kill-for", 3*time.Second, "how long to kill the rep
 // serveVariable makes the test binary run the service.
 const serveVariable = "REGISTRY_TEST_SERVE"
 
+var secret = cryptorand.Text() + cryptorand.Text()
+
 func TestMain(m *testing.M) {
 	if os.Getenv(serveVariable) == "" {
 		os.Exit(m.Run())
@@ -48,7 +51,7 @@ func (p *process) start(t *testing.T) {
 	require.NoError(t, err)
 	cmd := exec.Command(program, "-node", p.name, "-http", p.web, "-listen", p.listen, "-seeds", p.seeds)
 	cmd.Dir = p.dir
-	cmd.Env = append(os.Environ(), serveVariable+"=1")
+	cmd.Env = append(os.Environ(), serveVariable+"=1", "REGISTRY_SECRET="+secret)
 	_, err = cmd.StdinPipe()
 	require.NoError(t, err)
 	p.running = testproc.Start(t, cmd)

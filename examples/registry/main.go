@@ -36,6 +36,12 @@ var (
 )
 
 func main() {
+	if err := run(); err != nil {
+		log.Fatal(err) // Not in run, because log.Fatal would skip store.Close.
+	}
+}
+
+func run() error {
 	name := flag.String("node", "n1", "the name of this replica, and of its directory")
 	web := flag.String("http", "127.0.0.1:8081", "the address for HTTP")
 	listen := flag.String("listen", "127.0.0.1:9081", "the address for other replicas")
@@ -45,15 +51,34 @@ func main() {
 	defer stop()
 
 	store, err := kv.Open(kv.Options{
-		Dir: *name, Node: kv.NodeID(*name), Listen: *listen, Seeds: strings.Fields(*seeds), AllowJoin: true,
+		Dir:    *name,
+		Node:   kv.NodeID(*name),
+		Listen: *listen,
+		Seeds:  strings.Fields(*seeds),
+		Voters: 3,
+		Secret: os.Getenv("REGISTRY_SECRET"),
 	})
 	if err != nil {
-		log.Fatal(err)
+		return err
 	}
-	defer store.Close() // It also hands the scheduler over.
-	handler := start(ctx, store)
-	go func() { log.Fatal(http.ListenAndServe(*web, handler)) }()
-	<-ctx.Done()
+	defer store.Close() // It hands over this replica's vote, and the scheduler.
+
+	serving, stopServing := context.WithCancel(context.Background()) // The last requests still need the mirror.
+	defer stopServing()
+	server := &http.Server{Addr: *web, Handler: start(serving, store), ReadTimeout: 10 * time.Second}
+	failed := make(chan error, 1)
+	go func() { failed <- server.ListenAndServe() }()
+	select {
+	case err := <-failed:
+		return err
+	case <-ctx.Done():
+	}
+	grace, cancel := context.WithTimeout(context.Background(), 3*time.Second)
+	defer cancel()
+	if err := server.Shutdown(grace); err != nil {
+		log.Print("some requests were cut off: ", err)
+	}
+	return nil
 }
 
 // start runs a replica until ctx ends, and returns its HTTP API.

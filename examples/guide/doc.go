@@ -1,3 +1,0 @@
-// Package guide holds the code of docs/guides/embedding.md as tests and examples, so that it is compiled and
-// run.
-package guide

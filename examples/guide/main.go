@@ -1,0 +1,168 @@
+// Command guide is the order service that docs/guides/embedding.md builds. The script "replicas" runs it.
+package main
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"log"
+	"net/http"
+	"os"
+	"os/signal"
+	"strings"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"github.com/ledgerkv/ledgerkv/kv"
+	"github.com/ledgerkv/ledgerkv/kv/archive"
+	"github.com/ledgerkv/ledgerkv/kv/server"
+	"github.com/ledgerkv/ledgerkv/kv/stream"
+	"github.com/ledgerkv/ledgerkv/kv/table"
+)
+
+type Order struct {
+	Item      string
+	Confirmed bool
+}
+
+var (
+	orders = table.New[string, Order]("orders")
+	placed = stream.New[string]("placed") // the IDs of the orders to confirm
+)
+
+// place stores an order and enqueues its confirmation, or does neither.
+func place(ctx context.Context, db kv.DB, id, item string) error {
+	return kv.Update(ctx, db, func(tx *kv.Tx) error {
+		placed.Append(tx, id)
+		return orders.Create(tx, id, Order{Item: item}) // table.ErrExists if the ID is taken
+	})
+}
+
+// confirm handles one message of the stream.
+func confirm(ctx context.Context, job stream.Job[string]) error {
+	log.Printf("confirming order %q", job.Value) // Send the email here.
+	return job.Commit(ctx, func(tx *kv.Tx) error {
+		order, err := orders.Get(tx, job.Value)
+		if err != nil {
+			return err
+		}
+		order.Confirmed = true
+		orders.Put(tx, job.Value, order)
+		return nil
+	})
+}
+
+// work prepares the store, sets prepared, and then confirms orders until ctx ends.
+func work(ctx context.Context, store *kv.Store, prepared *atomic.Bool) error {
+	if err := store.Host().WaitJoined(ctx); err != nil {
+		return err
+	}
+	if err := table.Prepare(ctx, store, orders); err != nil {
+		return err
+	}
+	if err := store.Stream("placed").SetRetention(ctx, kv.Retention{RemoveConsumed: true}); err != nil {
+		return err
+	}
+	prepared.Store(true)
+	return placed.Work(ctx, store, "confirmations", stream.WorkOptions{}, confirm)
+}
+
+func routes(store *kv.Store, prepared *atomic.Bool) http.Handler {
+	mux := http.NewServeMux()
+	mux.HandleFunc("PUT /orders/{id}", func(w http.ResponseWriter, r *http.Request) {
+		if err := place(r.Context(), store, r.PathValue("id"), r.FormValue("item")); err != nil {
+			fail(w, err)
+		}
+	})
+	mux.HandleFunc("GET /orders/{id}", func(w http.ResponseWriter, r *http.Request) {
+		order, err := orders.On(store).Get(r.Context(), r.PathValue("id"))
+		if err != nil {
+			fail(w, err)
+			return
+		}
+		_ = json.NewEncoder(w).Encode(order)
+	})
+	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, r *http.Request) {
+		if err := store.Host().Ready(); err != nil {
+			http.Error(w, err.Error(), http.StatusServiceUnavailable)
+		} else if !prepared.Load() {
+			http.Error(w, "preparing the store", http.StatusServiceUnavailable)
+		}
+	})
+	mux.Handle("/", store.Host().Handler()) // /livez, /healthz and /metrics
+	return http.TimeoutHandler(mux, 3*time.Second, "timeout; repeat the request\n")
+}
+
+func fail(w http.ResponseWriter, err error) {
+	switch {
+	case errors.Is(err, kv.ErrNotFound):
+		http.Error(w, err.Error(), http.StatusNotFound)
+	case errors.Is(err, table.ErrExists):
+		http.Error(w, err.Error(), http.StatusConflict)
+	case errors.As(err, new(*kv.InvalidError)):
+		http.Error(w, err.Error(), http.StatusBadRequest)
+	default:
+		http.Error(w, err.Error(), http.StatusServiceUnavailable)
+	}
+}
+
+func open() (*kv.Store, error) {
+	backups := os.Getenv("ORDERS_ARCHIVE")
+	if backups == "" {
+		return nil, errors.New("set ORDERS_ARCHIVE to a directory that all replicas share")
+	}
+	port := server.PortOptions{Client: cmp.Or(os.Getenv("ORDERS_CLIENT"), ":7411")}
+	return kv.Open(kv.Options{
+		Dir:       cmp.Or(os.Getenv("ORDERS_DIR"), "data"),
+		Listen:    cmp.Or(os.Getenv("ORDERS_LISTEN"), ":7412"),
+		Seeds:     strings.Split(os.Getenv("ORDERS_SEEDS"), ","),
+		Voters:    3,
+		Secret:    os.Getenv("ORDERS_SECRET"),
+		Zone:      os.Getenv("ORDERS_ZONE"),
+		ClusterID: os.Getenv("ORDERS_CLUSTER_ID"),
+		Archive:   kv.ArchiveOptions{Storage: archive.Dir(backups), Keep: 7 * 24 * time.Hour, RestoreIfEmpty: true},
+		Frontends: []kv.Frontend{server.Frontend(port)}, // for the ledgerkv command
+	})
+}
+
+func main() {
+	if err := run(); err != nil {
+		log.Fatal(err) // Not in run, because log.Fatal would skip store.Close.
+	}
+}
+
+func run() error {
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	defer stop()
+	store, err := open()
+	if err != nil {
+		return err
+	}
+	defer store.Close() // hands over this replica's vote, and takes a last backup
+
+	var prepared atomic.Bool
+	web := &http.Server{
+		Addr:        cmp.Or(os.Getenv("ORDERS_HTTP"), ":8080"),
+		Handler:     routes(store, &prepared),
+		ReadTimeout: 10 * time.Second,
+	}
+	ended := make(chan error, 2)
+	go func() { ended <- web.ListenAndServe() }()
+	go func() { ended <- work(ctx, store, &prepared) }()
+	select {
+	case err = <-ended:
+	case <-ctx.Done():
+	}
+	if ctx.Err() == nil {
+		return err
+	}
+
+	grace, cancel := context.WithTimeout(context.Background(), 3*time.Second)
+	defer cancel()
+	if err := web.Shutdown(grace); err != nil {
+		log.Print("some requests were cut off: ", err)
+	}
+	return nil
+}
