@@ -10,11 +10,8 @@ import (
 // serviceName is the one seed of all replicas.
 const serviceName = "service.test:7412"
 
-// resolves is false while nodes can't resolve seeds or change their addresses.
+// resolves is false while nodes can't change their addresses.
 const resolves = false
-
-// places is false while placed replicas can't be on spares.
-const places = false
 
 // dns has the changes of the service's addresses, the latest last.
 type dns []dnsRecord

@@ -83,9 +83,10 @@ func DrawDeployment(seed uint64) Plan {
 		p.Steps = append(p.Steps, Place)
 	}
 	p.Steps = append(p.Steps, pick(r, rollouts)...)
-	if r.IntN(16) == 0 {
+	switch choice := r.IntN(24); {
+	case choice == 0:
 		p.Steps = append(p.Steps, pick(r, longRollouts)...)
-	} else {
+	case choice < 12:
 		p.Steps = append(p.Steps, pick(r, rollouts)...)
 	}
 	return p

@@ -53,7 +53,7 @@ func (d *deployment) add(count int) (added []*host) {
 	for range count {
 		h := d.newHost(d.main, d.newName(), voter)
 		d.moveTo(h, d.freeAddress())
-		if d.plan.Service.Unnamed && resolves {
+		if d.plan.Service.Unnamed {
 			h.settings.ID = ""
 		}
 		if d.plan.Service.Witness {

@@ -255,9 +255,6 @@ func (d *deployment) adopt() bool {
 
 // place creates a group with a fixed number of replicas.
 func (d *deployment) place() bool {
-	if !places {
-		return false
-	}
 	d.scaleTo(placedReplicas + d.random.IntN(2))
 	d.settle()
 	d.createWithOneOf([]int{placedReplicas})

@@ -113,12 +113,6 @@ func (h *host) start() {
 	opts.Transport = h.transport
 	if w.deployment != nil {
 		opts.Transport = resolver{h.transport}
-		if !resolves && opts.Voters > 0 {
-			opts.Seeds = nil
-			for _, x := range h.cluster.members() {
-				opts.Seeds = append(opts.Seeds, x.address())
-			}
-		}
 	}
 	opts.Seed = w.random.Uint64()
 	n, err := node.Open(opts)
