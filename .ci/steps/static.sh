@@ -91,7 +91,8 @@ step_workflows() {
 	actionlint=$(.ci/tool actionlint)
 	shellcheck=$(.ci/tool shellcheck)
 	"$actionlint" -shellcheck "$shellcheck" .github/workflows/*.yml
-	"$shellcheck" -x .ci/{tool,toolexec,nightly,platforms,run,test} packaging/{release,test} packaging/linux/{pre,post}*
+	"$shellcheck" -x .ci/{tool,toolexec,nightly,platforms,run,test} packaging/{release,test} packaging/linux/{pre,post}* \
+		examples/guide/replicas
 }
 
 # The last release is compatible with the earlier ones, so the short form compares only with it.
