@@ -49,6 +49,9 @@ type Client struct {
 	configured, lastEvicted int
 	// refreshed is when a node was last asked for the members in the background.
 	refreshed time.Duration
+	// probed is when the endpoints that calls skip were last probed. probes counts those times.
+	probed time.Duration
+	probes int
 	// routes choose the endpoint for each attempt, by its number.
 	routes retry.Routes
 	closed bool
@@ -272,6 +275,9 @@ func (c *Client) nextStep(call *retry.Call, e *endpoint, err error) (retry.Step,
 		c.refreshMembers(e, now, outcome.Code == rpc.CodeNotLeader && outcome.Leader == retry.NoEndpoint)
 	}
 	c.mu.Unlock()
+	if step == retry.RetryAfterPause {
+		c.probeSkipped(now)
+	}
 	switch {
 	case err == nil:
 		return step, nil

@@ -26,6 +26,8 @@ type endpoint struct {
 	old  []*rpc.Conn
 	// refusal is set if the last attempt to connect failed because the node rejected this client.
 	refusal error
+	// failed is true if the last attempt to connect has failed.
+	failed bool
 	// dialing is the running attempt to connect, shared by all callers.
 	dialing *dialing
 	// node is the id of the node that last answered here.
@@ -62,13 +64,7 @@ func (e *endpoint) connect(ctx context.Context) (*rpc.Conn, error) {
 		}
 		return nil, errEvicted
 	}
-	d := e.dialing
-	if d == nil {
-		d = &dialing{done: make(chan struct{})}
-		e.dialing = d
-		e.client.loops.Add(1)
-		go e.dial(d)
-	}
+	d := e.startDial()
 	e.mu.Unlock()
 	select {
 	case <-d.done:
@@ -76,6 +72,16 @@ func (e *endpoint) connect(ctx context.Context) (*rpc.Conn, error) {
 	case <-ctx.Done():
 		return nil, fmt.Errorf("client: connecting to %s: %w", e.address, ctx.Err())
 	}
+}
+
+// startDial starts an attempt to connect, unless one is running. REQUIRES: mu, and the endpoint is in use.
+func (e *endpoint) startDial() *dialing {
+	if e.dialing == nil {
+		e.dialing = &dialing{done: make(chan struct{})}
+		e.client.loops.Add(1)
+		go e.dial(e.dialing)
+	}
+	return e.dialing
 }
 
 // handshake opens a connection, without checking the cluster's ID.
@@ -115,6 +121,7 @@ func (e *endpoint) dial(d *dialing) {
 	}
 	e.mu.Lock()
 	e.dialing, e.refusal = nil, tlsRefusal(e.address, d.err)
+	e.failed = d.err != nil
 	switch {
 	case d.err != nil:
 	case e.closed:
@@ -128,7 +135,7 @@ func (e *endpoint) dial(d *dialing) {
 		d.err = errors.New("client: the credentials have changed while connecting")
 	default:
 		e.replace(d.conn)
-		e.client.loops.Go(func() { e.client.fetchMembers(d.conn) })
+		e.client.loops.Go(func() { e.client.followMembers(e, d.conn) })
 	}
 	e.mu.Unlock()
 	close(d.done)

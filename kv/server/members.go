@@ -122,7 +122,18 @@ func (s *Server) nodes() *rpc.MembersResult {
 	slices.SortStableFunc(all.Members, func(a, b raft.Member) int { return cmp.Compare(a.ID.Name(), b.ID.Name()) })
 	all.Members = slices.CompactFunc(all.Members, func(a, b raft.Member) bool { return a.ID.Name() == b.ID.Name() })
 	slices.SortFunc(all.Members, func(a, b raft.Member) int { return cmp.Compare(a.ID, b.ID) })
-	return &rpc.MembersResult{Cluster: s.opts.Cluster, Members: s.membersOf(all)}
+	out := &rpc.MembersResult{Cluster: s.opts.Cluster, Members: s.membersOf(all)}
+	if n := s.node.Load(); n != nil {
+		peers := n.Peers()
+		for _, m := range all.Members {
+			// By name, because a node that rejoins has two IDs.
+			reaches := func(p node.PeerState) bool { return p.Connected && p.ID.Name() == m.ID.Name() }
+			if m.ID.Name() != n.ID().Name() && !slices.ContainsFunc(peers, reaches) {
+				out.Unreachable = append(out.Unreachable, string(all.Label(m.ID)))
+			}
+		}
+	}
+	return out
 }
 
 // inviteWait is how long a node that is being added may take to report its identity. It is short,

@@ -100,6 +100,7 @@ func New(opts Options) (*Server, error) {
 	port.Cluster, port.Node, port.Handler, port.Log = opts.Cluster, string(opts.ID), handler{s}, opts.Logger
 	port.Answered = func(verb rpc.Verb, code rpc.Code) { s.monitor.Request(monitor.Client, verb, code) }
 	port.Lineage = s.lineage
+	port.Members = s.nodes
 	port.Budget = s.svc.Budget
 	s.rpc = rpc.NewServer(port)
 	s.monitor.SetClientPort(opts.Version, s.rpc.Conns, s.limits.clients)

@@ -184,7 +184,7 @@ func (c *Call) answered(t *Routes, at Endpoint, o Outcome, now time.Duration) St
 	case rpc.CodeNotLeader:
 		if !t.redirect(r, at, o.Leader, now) {
 			// The wait begins now, but forwarding only once no untried endpoint can be the leader's.
-			if o.LeaderNamed && (!c.leaderUnreachable || len(c.failed) == t.count) {
+			if o.LeaderNamed && (!c.leaderUnreachable || c.hasTriedAll(t)) {
 				c.noteLeaderUnreachable(t, now)
 			}
 			return RetryAfterPause
@@ -216,6 +216,12 @@ func (c *Call) answered(t *Routes, at Endpoint, o Outcome, now time.Duration) St
 		}
 	}
 	return Finish
+}
+
+// hasTriedAll reports whether an attempt has failed at each endpoint that is present.
+func (c *Call) hasTriedAll(t *Routes) bool {
+	untried := t.next(0, c.failed)
+	return untried == NoEndpoint || t.Standing(untried) != Present
 }
 
 func (c *Call) exclude(at Endpoint) {

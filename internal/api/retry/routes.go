@@ -19,10 +19,25 @@ const returnAfter = 30 * time.Second
 // before the client tries the leader again.
 const forwardFor = 2 * time.Minute
 
+// Standing is what the cluster has last said about the node at an endpoint. An attempt at an address that nobody
+// has any more takes a whole timeout, so calls try the likely endpoints only.
+type Standing uint8
+
+const (
+	// Present is the standing of a new endpoint.
+	Present Standing = iota
+	// Unreachable endpoints are tried only by a call that has excluded all that are present.
+	Unreachable
+	// Departed endpoints are tried only if a node names them as the leader.
+	Departed
+)
+
 // Routes is a client's routing state. The zero value has no endpoints.
 type Routes struct {
 	// count is how many endpoints there are.
 	count int
+	// standings has the endpoints that are not Present.
+	standings map[Endpoint]Standing
 	// turn selects the endpoint to try if no leader is known.
 	turn int
 	// nearest selects the endpoint that serves PreferNearest requests. left is when it last changed.
@@ -40,6 +55,33 @@ func (t *Routes) Add() Endpoint {
 	return Endpoint(t.count - 1)
 }
 
+// Standing returns the standing of an endpoint.
+func (t *Routes) Standing(at Endpoint) Standing { return t.standings[at] }
+
+// SetStanding changes the standing of an endpoint. The caller keeps at least one endpoint from being Departed.
+func (t *Routes) SetStanding(at Endpoint, s Standing) {
+	if s == Present {
+		delete(t.standings, at)
+		return
+	}
+	if t.standings == nil {
+		t.standings = map[Endpoint]Standing{}
+	}
+	t.standings[at] = s
+}
+
+// next returns the first endpoint of the best standing from turn on, other than those in without.
+func (t *Routes) next(turn int, without []Endpoint) Endpoint {
+	for _, standing := range []Standing{Present, Unreachable} {
+		for i := range t.count {
+			if at := Endpoint((turn + i) % t.count); t.standings[at] == standing && !slices.Contains(without, at) {
+				return at
+			}
+		}
+	}
+	return NoEndpoint
+}
+
 // target returns the endpoint to try: that of the group's leader, if known, or the nearest one, or
 // else one that was not the last to fail. It skips the endpoints in without, and returns NoEndpoint if
 // no other is known.
@@ -49,16 +91,14 @@ func (t *Routes) target(r *Request, now time.Duration, without []Endpoint) Endpo
 		if t.nearest > 0 && now-t.left >= returnAfter {
 			t.nearest = 0
 		}
+		if t.nearest == 0 && t.count > 0 && !slices.Contains(without, 0) {
+			return 0 // whatever its standing, or reads might never return to it
+		}
 		turn = t.nearest
 	} else if at, known := t.leaders[r.Group]; known && !slices.Contains(without, at) {
 		return at
 	}
-	for i := range t.count {
-		if at := Endpoint((turn + i) % t.count); !slices.Contains(without, at) {
-			return at
-		}
-	}
-	return NoEndpoint
+	return t.next(turn, without)
 }
 
 // setLeader records that a group's leader is at an endpoint.
@@ -80,17 +120,24 @@ func (t *Routes) startForwarding(group string, now time.Duration) {
 // avoid makes the next attempt of such a request go elsewhere.
 func (t *Routes) avoid(r *Request, at Endpoint, now time.Duration) {
 	if r.PreferNearest {
-		if Endpoint(t.nearest%t.count) == at {
-			t.nearest, t.left = t.nearest+1, now
+		if nearest := t.pass(t.nearest, at); nearest != t.nearest {
+			t.nearest, t.left = nearest, now
 		}
 		return
 	}
 	if leader, known := t.leaders[r.Group]; known && leader == at {
 		delete(t.leaders, r.Group)
 	}
-	if Endpoint(t.turn%t.count) == at {
-		t.turn++
+	t.turn = t.pass(t.turn, at)
+}
+
+// pass returns the turn that follows an endpoint if it is that endpoint's turn, and otherwise turn.
+func (t *Routes) pass(turn int, at Endpoint) int {
+	if Endpoint(turn%t.count) != at && t.next(turn, nil) != at {
+		return turn
 	}
+	skipped := (int(at) - turn%t.count + t.count) % t.count
+	return turn + skipped + 1
 }
 
 // redirect follows a response that names the leader. It reports whether there is a different

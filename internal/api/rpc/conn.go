@@ -68,6 +68,8 @@ type Conn struct {
 	stop     chan struct{}
 	draining atomic.Bool
 	loops    sync.WaitGroup
+	// lastMembers is the body of the go-away frame, or nil.
+	lastMembers atomic.Pointer[MembersResult]
 	// idleCalls holds calls with one answer for reuse. The pool is not global, as a channel must not
 	// enter or leave a testing/synctest bubble.
 	idleCalls sync.Pool
@@ -174,6 +176,9 @@ func (c *Conn) IsLocal() bool {
 // Done is closed when the connection has failed or is closed.
 func (c *Conn) Done() <-chan struct{} { return c.stop }
 
+// LastMembers returns the cluster's nodes if the node has listed them as it shut down, and otherwise nil.
+func (c *Conn) LastMembers() *MembersResult { return c.lastMembers.Load() }
+
 // Usable reports whether a call may succeed: the connection is open and not draining.
 func (c *Conn) Usable() bool {
 	select {
@@ -232,6 +237,10 @@ func (c *Conn) read(reader *wire.Reader) error {
 		}
 		switch f.Kind {
 		case kindGoAway:
+			// The list is only a hint, so a malformed one must not fail the calls that still wait.
+			if members := new(MembersResult); len(f.Body) > 0 && decode(f.Body, members, answerShape) == nil {
+				c.lastMembers.Store(members)
+			}
 			c.draining.Store(true)
 			c.closeIfDrained()
 		case kindAnswer:

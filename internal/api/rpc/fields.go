@@ -301,6 +301,7 @@ func (m *MembersResult) fields(c *codec) {
 	c.bool(&m.Joint)
 	c.bool(&m.Committed)
 	number(c, &m.Last)
+	c.strings(&m.Unreachable)
 }
 
 func (m *MemberChange) fields(c *codec) {

@@ -18,7 +18,7 @@ const (
 	kindAnswer  uint8 = 4 // node: answerHead; body: the verb's result, or an Error
 	kindCredit  uint8 = 5 // client: creditHead
 	kindCancel  uint8 = 6 // client: cancelHead
-	kindGoAway  uint8 = 7 // node: no head; it takes no more requests
+	kindGoAway  uint8 = 7 // node: no head; it takes no more requests; body: none, or a MembersResult
 )
 
 // maxHelloBytes bounds what an unauthenticated client may send.

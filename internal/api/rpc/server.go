@@ -32,6 +32,8 @@ type ServerOptions struct {
 	Node    string
 	// Lineage returns Welcome.Lineage and Welcome.Timeline. It must not block. May be nil.
 	Lineage func() ([]string, uint64)
+	// Members returns the cluster's nodes, which Shutdown passes on to the clients. May be nil.
+	Members func() *MembersResult
 	// Handler is required.
 	Handler Handler
 	// Answered is called once for each request, with the code that the client gets, even if the
@@ -284,7 +286,14 @@ func (s *Server) openConns() []*serverConn {
 // refuses new requests, ends streams, lets running requests finish, and waits for the clients to
 // close their connections. If ctx is done first, it closes immediately and returns ctx's error.
 func (s *Server) Shutdown(ctx context.Context) error {
+	var members *MembersResult
+	if s.opts.Members != nil {
+		members = s.opts.Members()
+	}
 	for _, c := range s.stopListening() {
+		if c.mayListMembers.Load() {
+			c.members.Store(members)
+		}
 		c.drain()
 	}
 	finished := make(chan struct{})

@@ -8,6 +8,7 @@ import (
 	"net"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/budget"
@@ -37,6 +38,10 @@ type serverConn struct {
 	process     Process
 	// owesLineage is true if the client checks the lineage, and the welcome had none.
 	owesLineage bool
+	// mayListMembers is true if the client's last request for the members was served, and so was permitted.
+	mayListMembers atomic.Bool
+	// members, if set, is the body of the go-away frame.
+	members atomic.Pointer[MembersResult]
 
 	mu       sync.Mutex
 	calls    map[uint64]*Call
@@ -191,7 +196,11 @@ func (c *serverConn) drain() {
 // discard answers that are on their way if the client had sent more. After LingerTimeout it closes
 // all the same. REQUIRES: mu.
 func (c *serverConn) sendGoAway() {
-	c.out.push(newFrame(kindGoAway, nil, nil))
+	var body Message
+	if members := c.members.Load(); members != nil {
+		body = members
+	}
+	c.out.push(newFrame(kindGoAway, nil, body))
 	for _, call := range c.calls {
 		if call.stream {
 			call.requestCtx.end(context.Canceled)
@@ -260,6 +269,9 @@ func (c *serverConn) cancelCall(id uint64) {
 // reply sends a call's answer. An answer that can't be sent becomes an error; after a write that
 // does not mean that nothing was done.
 func (c *serverConn) reply(call *Call, result Message, err error) {
+	if call.Verb == VerbMembers {
+		c.mayListMembers.Store(err == nil)
+	}
 	if err == nil {
 		if call.stream || result == nil {
 			result = &Empty{}

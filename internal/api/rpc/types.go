@@ -193,6 +193,8 @@ type MembersResult struct {
 	Joint     bool
 	Committed bool
 	Last      uint64
+	// Unreachable names the members to which the node has no connection. It is set only without a group.
+	Unreachable []string
 }
 
 // MemberChange is a requested membership change. Kind's values are those of raft.ChangeKind.
