@@ -2,6 +2,7 @@ package monitor
 
 import (
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -88,6 +89,21 @@ func (c *Counters) group(id node.GroupID) *groupCounters { return entry[groupCou
 // peer returns the counters of a node by its name, so that they continue when it rejoins.
 func (c *Counters) peer(id node.NodeID) *peerCounters {
 	return entry[peerCounters](&c.peers, id.Name())
+}
+
+// forgetDepartedPeers drops the counters of the nodes that are no longer peers, since nodes may come and go
+// without end.
+func (m *Monitor) forgetDepartedPeers() {
+	n := m.node.Load()
+	if n == nil {
+		return
+	}
+	peers := n.Peers()
+	for name := range m.peers.Range {
+		if !slices.ContainsFunc(peers, func(p node.PeerState) bool { return p.ID.Name() == name }) {
+			m.peers.Delete(name)
+		}
+	}
 }
 
 // entry returns the value for a key, which it creates if necessary.
