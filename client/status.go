@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/retry"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
@@ -147,20 +148,22 @@ func (c *Client) RaiseFormat(ctx context.Context, group string, to uint32) (uint
 
 // Status returns the status of each node. It first queries all nodes that the client knows, in
 // parallel. It then queries any other members that those nodes report. The result includes the
-// endpoints that did not respond. Status fails only if no node returns its status. The result is
-// sorted by ID and then by endpoint.
+// endpoints that did not respond, except discovered ones whose nodes have left the cluster. Status
+// fails only if no node returns its status. The result is sorted by ID and then by endpoint.
 //
 // A node of another cluster counts as unreachable, with ErrWrongCluster. If the client has no cluster yet, because
 // its endpoints are of two, Status returns the nodes of both together with ErrWrongCluster.
 func (c *Client) Status(ctx context.Context) ([]NodeStatus, error) {
 	var nodes []NodeStatus
-	for asked := 0; ; {
-		endpoints := c.known()
-		if asked == len(endpoints) {
+	for asked := []*endpoint(nil); len(asked) < maxEndpoints; {
+		endpoints := slices.DeleteFunc(c.known(), func(e *endpoint) bool {
+			return slices.Contains(asked, e) || c.standing(e) == retry.Departed
+		})
+		if len(endpoints) == 0 {
 			break
 		}
-		nodes = append(nodes, c.statusesOf(ctx, endpoints[asked:])...)
-		asked = len(endpoints)
+		nodes = append(nodes, c.statusesOf(ctx, endpoints)...)
+		asked = append(asked, endpoints...)
 	}
 	nodes = oncePerNode(nodes)
 	for _, n := range nodes {
