@@ -30,7 +30,6 @@ func (m *Monitor) Collect(out chan<- prometheus.Metric) {
 			m.peer(p.ID)
 		}
 	}
-	m.forgetDepartedPeers()
 	ctx, cancel := context.WithTimeout(context.Background(), statusWait)
 	defer cancel()
 	replicas := m.replicas.all()

@@ -31,6 +31,8 @@ type groupCounters struct {
 
 type peerCounters struct {
 	connected, disconnected, dropped atomic.Uint64
+	// departed is when the node was first seen not to be a peer, or nil.
+	departed atomic.Pointer[time.Time]
 }
 
 // Hooks returns hooks for node.Open that count each event and then call the user's hook, if any.
@@ -91,6 +93,9 @@ func (c *Counters) peer(id node.NodeID) *peerCounters {
 	return entry[peerCounters](&c.peers, id.Name())
 }
 
+// keepDeparted lets a scrape see the last values of a node that is no longer a peer.
+const keepDeparted = time.Minute
+
 // forgetDepartedPeers drops the counters of the nodes that are no longer peers, since nodes may come and go
 // without end.
 func (m *Monitor) forgetDepartedPeers() {
@@ -99,8 +104,14 @@ func (m *Monitor) forgetDepartedPeers() {
 		return
 	}
 	peers := n.Peers()
-	for name := range m.peers.Range {
-		if !slices.ContainsFunc(peers, func(p node.PeerState) bool { return p.ID.Name() == name }) {
+	for name, counters := range m.peers.Range {
+		departed := &counters.(*peerCounters).departed
+		switch since := departed.Load(); {
+		case slices.ContainsFunc(peers, func(p node.PeerState) bool { return p.ID.Name() == name }):
+			departed.Store(nil)
+		case since == nil:
+			departed.Store(new(time.Now()))
+		case time.Since(*since) >= keepDeparted:
 			m.peers.Delete(name)
 		}
 	}

@@ -40,7 +40,7 @@ func (m *Monitor) logHealth() {
 		if m.ctx.Err() == nil {
 			log.report(m.ownFindings())
 		}
-		m.forgetDepartedPeers() // also if nobody reads the metrics
+		m.forgetDepartedPeers()
 		if time.Since(polled) >= time.Duration(len(m.replicas.all()))*clusterPollPerGroup {
 			m.cluster() // so that the first probe knows for how long the catalog has been unavailable
 			polled = time.Now()
