@@ -30,6 +30,9 @@ type Options struct {
 	Seed uint64
 	// Latency is the one-way delay of the simulated network. Default 1 ms.
 	Latency time.Duration
+	// Voters, if not 0, turns on automatic membership, as kv.Options.Voters does. The nodes then find
+	// each other through seeds; see [Cluster.AddReplicas].
+	Voters int
 	// Configure, if set, is called each time that node i starts, and may change that node's
 	// options: groups, timeouts, hooks and the logger, for example. By default the logger's output
 	// is discarded. The default groups are the store "kv" (Groups[0], ID 1) and the log "log"
@@ -44,7 +47,7 @@ type Cluster struct {
 	t       testing.TB
 	opts    Options
 	network *network
-	// peers are the initial members.
+	// peers are the initial members. With Options.Voters there are none.
 	peers []node.Peer
 
 	mu      sync.Mutex
@@ -64,9 +67,16 @@ func NewWith(t testing.TB, nodes int, opts Options) *Cluster {
 	if nodes < 1 || opts.Latency < 0 {
 		t.Fatalf("kvtest: expected at least 1 node and no negative latency, found %d and %v", nodes, opts.Latency)
 	}
+	if opts.Voters < 0 {
+		t.Fatalf("kvtest: expected Options.Voters to be 0 or more, found %d", opts.Voters)
+	}
 	opts.Seed, opts.Latency = chooseSeed(t, opts.Seed), cmp.Or(opts.Latency, time.Millisecond)
 	c := &Cluster{t: t, opts: opts, network: newNetwork(opts.Latency)}
 	t.Cleanup(c.close)
+	if opts.Voters != 0 {
+		c.bootstrap(nodes)
+		return c
+	}
 	for range nodes {
 		c.peers = append(c.peers, c.newMember().peer())
 	}
@@ -147,7 +157,7 @@ func (c *Cluster) ClientWith(opts client.Options) *client.Client {
 		opts.Dial = c.Link().Dial
 	}
 	if len(opts.Endpoints) == 0 {
-		for i := range c.Size() {
+		for _, i := range c.Replicas() {
 			opts.Endpoints = append(opts.Endpoints, c.Address(i))
 		}
 	}
@@ -163,8 +173,13 @@ func (c *Cluster) ClientWith(opts client.Options) *client.Client {
 
 // Add starts a new node, makes it a voter of every group that is on all nodes, and returns the node's
 // number. A majority of each group's voters must be running and reachable.
+//
+// With Options.Voters, Add starts one replica as [Cluster.AddReplicas] does, and the cluster chooses its role.
 func (c *Cluster) Add() int {
 	c.t.Helper()
+	if c.opts.Voters != 0 {
+		return c.AddReplicas(1)[0]
+	}
 	m := c.newMember()
 	c.Restart(m.index)
 	peer := m.peer()

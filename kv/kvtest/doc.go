@@ -9,6 +9,7 @@
 // so it also works inside testing/synctest, where elections and timeouts take no real time. Nodes
 // are numbered from 0. By default each node has a store named "kv" and a log named "log".
 //
+// With Options.Voters, Cluster.AddReplicas and Cluster.StopReplicas act as a deployer or an autoscaler.
 // Cluster.RunFaults injects random faults while the caller's workload runs. The type Processes is a
 // cluster of operating system processes, in which a crash is a SIGKILL.
 // For a guide, see docs/guides/testing-your-service.md.

@@ -38,6 +38,24 @@ func ExampleNewWith() {
 	// Output: 1 <nil>
 }
 
+func ExampleCluster_AddReplicas() {
+	t := &exampleT{} // In a test, this is its *testing.T.
+	defer t.end()
+	ctx := context.Background()
+
+	c := kvtest.NewWith(t, 3, kvtest.Options{Voters: 3})
+	if _, err := c.Store(0).Put(ctx, []byte("color"), []byte("green")); err != nil {
+		t.Fatalf("%v", err)
+	}
+	for _, old := range c.Replicas() { // a rolling deployment
+		c.AddReplicas(1)
+		c.StopReplicas(old)
+	}
+	item, err := c.Store(5).Get(ctx, []byte("color"))
+	fmt.Println(c.Replicas(), string(item.Value), err)
+	// Output: [3 4 5] green <nil>
+}
+
 func ExampleCluster_Log() {
 	t := &exampleT{} // In a test, this is its *testing.T.
 	defer t.end()

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
+	"slices"
 	"strconv"
 	"sync"
 	"testing"
@@ -52,17 +53,19 @@ func chooseSeed(t testing.TB, seed uint64) uint64 {
 //
 // RunFaults returns when it has undone the last fault, the workloads have returned and every group
 // has a leader. It ends early if the test has failed. It logs the seed and each fault. The same
-// seed reproduces the kinds and durations of the faults, but not the goroutine schedule. All nodes
-// must be running when RunFaults is called.
+// seed reproduces the kinds and durations of the faults, but not the goroutine schedule. All of
+// [Cluster.Replicas] must be running when RunFaults is called. Other nodes stay stopped.
 func (c *Cluster) RunFaults(d time.Duration, workloads ...func(ctx context.Context)) {
 	c.t.Helper()
 	first := c.Host(0).Groups()[0].Name
-	faults := append(processFaults(c),
+	nodes := c.Replicas()
+	cut := func(i int) { c.Cut(i, nodes[(slices.Index(nodes, i)+1)%len(nodes)]) }
+	faults := append(processFaults(c, nodes),
 		fault{"isolate", c.Isolate, func(int) { c.Heal() }},
-		fault{"cut one direction from", func(i int) { c.Cut(i, (i+1)%c.Size()) }, func(int) { c.Heal() }},
+		fault{"cut one direction from", cut, func(int) { c.Heal() }},
 		fault{"fill the disk of", c.FillDisk, c.FreeDisk},
 	)
-	run := faultRun{t: c.t, seed: c.opts.Seed, nodes: c.Size(), faults: faults}
+	run := faultRun{t: c.t, seed: c.opts.Seed, nodes: nodes, faults: faults}
 	run.leader = func() int { return c.presumedLeader(first) }
 	run.run(d, workloads)
 	for _, g := range c.Host(0).Groups() {
@@ -78,18 +81,18 @@ type fault struct {
 
 // restartable has the methods that Cluster and Processes share.
 type restartable interface {
-	Size() int
 	Stop(i int)
 	Crash(i int)
 	Restart(i int)
 }
 
 // processFaults returns the faults that end nodes.
-func processFaults(c restartable) []fault {
+func processFaults(c restartable, nodes []int) []fault {
 	all := func(do func(int)) func(int) {
 		return func(first int) {
-			for i := range c.Size() {
-				do((first + i) % c.Size())
+			at := slices.Index(nodes, first)
+			for _, i := range slices.Concat(nodes[at:], nodes[:at]) {
+				do(i)
 			}
 		}
 	}
@@ -104,7 +107,7 @@ func processFaults(c restartable) []fault {
 type faultRun struct {
 	t      testing.TB
 	seed   uint64
-	nodes  int
+	nodes  []int
 	faults []fault
 	// leader returns the node that seems to lead, or -1.
 	leader func() int
@@ -119,7 +122,9 @@ func (r *faultRun) run(d time.Duration, workloads []func(context.Context)) {
 	// The schedule counts planned time, so that the number of faults depends only on the seed.
 	for planned := time.Duration(0); planned < d && !r.t.Failed(); {
 		calm, lasts := upTo(min(maxCalm, d)), upTo(min(maxFault, d))
-		f, victim, atLeader := r.faults[random.IntN(len(r.faults))], random.IntN(r.nodes), random.IntN(2) == 0
+		f := r.faults[random.IntN(len(r.faults))]
+		victim := r.nodes[random.IntN(len(r.nodes))]
+		atLeader := random.IntN(2) == 0
 		<-time.After(calm)
 		target := fmt.Sprint("node ", victim)
 		if leader := r.leader(); atLeader && leader >= 0 {

@@ -105,6 +105,23 @@ func TestIDsRiseUnderRandomFaults(t *testing.T) {
 	})
 }
 
+func TestIDsSurviveADeployment(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := kvtest.NewWith(t, 3, kvtest.Options{Voters: 3})
+		blue := c.Replicas()
+		first, err := NextID(t.Context(), c.Store(blue[0]))
+		if err != nil {
+			t.Fatal(err)
+		}
+		green := c.AddReplicas(3)
+		c.StopReplicas(blue...)
+		second, err := NextID(t.Context(), c.Store(green[0]))
+		if err != nil || second <= first {
+			t.Fatalf("after %d came %d, %v", first, second, err)
+		}
+	})
+}
+
 func TestMain(m *testing.M) { kvtest.Main(m) }
 
 func TestIDsSurviveSIGKILL(t *testing.T) {

@@ -31,6 +31,8 @@ type member struct {
 	clock *clock
 	// host is the last one that was opened.
 	host atomic.Pointer[kv.Host]
+	// retired is set from StopReplicas until the next start.
+	retired atomic.Bool
 
 	// The test's goroutine owns the rest.
 	disk    *memoryDisk
@@ -59,6 +61,7 @@ func (c *Cluster) Restart(i int) {
 	c.Stop(i)
 	m := c.member(i)
 	m.starts++
+	m.retired.Store(false)
 	wasFull := m.disk.free() // A log that can't be written at all does not open.
 	m.disk = m.disk.reboot()
 	m.link.setDead(false)
@@ -100,7 +103,10 @@ func (c *Cluster) hostOptions(m *member) (kv.HostOptions, error) {
 		Engine:    c.opts.Engine,
 		Frontends: []kv.Frontend{server.Frontend(ports)},
 	}
-	if m.index >= len(c.peers) {
+	switch {
+	case c.opts.Voters != 0:
+		c.configureReplica(m, &opts.Node)
+	case m.index >= len(c.peers):
 		opts.Node.Join, opts.Node.Peers = true, []node.Peer{self}
 	}
 	if c.opts.Configure != nil {

@@ -248,8 +248,12 @@ func (p *Processes) Heal() {
 // faults are [Processes.Crash], [Processes.Stop] and [Processes.Pause].
 func (p *Processes) RunFaults(d time.Duration, workloads ...func(ctx context.Context)) {
 	p.t.Helper()
-	faults := append(processFaults(p), fault{"pause", p.Pause, func(int) { p.Heal() }})
-	run := faultRun{t: p.t, seed: p.opts.Seed, nodes: p.Size(), faults: faults}
+	nodes := make([]int, p.Size())
+	for i := range nodes {
+		nodes[i] = i
+	}
+	faults := append(processFaults(p, nodes), fault{"pause", p.Pause, func(int) { p.Heal() }})
+	run := faultRun{t: p.t, seed: p.opts.Seed, nodes: nodes, faults: faults}
 	run.leader = func() int { return p.agreedLeader(context.Background()) }
 	run.run(d, workloads)
 	p.Leader()
