@@ -74,5 +74,5 @@
 //
 // Package process runs the servers, package proxy is the network between them, and package
 // history records and checks what the clients saw. The clients, the faults and the run itself are
-// in package campaign.
+// in package campaign. The command in the directory deploy is the deployment drill.
 package main

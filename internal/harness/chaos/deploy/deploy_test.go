@@ -1,0 +1,40 @@
+package main
+
+import (
+	"strings"
+	"testing"
+	"time"
+)
+
+func TestLostAndRepeatedWritesAreFound(t *testing.T) {
+	acknowledged := []string{"1", "3"}
+	for _, c := range []struct {
+		found   orderList
+		problem string
+	}{
+		{orderList{IDs: []string{"1", "2", "3"}, Count: 3}, ""},
+		{orderList{IDs: []string{"1", "2"}, Count: 2}, "1 of 2 acknowledged orders are lost, the first is 3"},
+		{orderList{}, "2 of 2 acknowledged orders are lost"},
+		{orderList{IDs: []string{"1", "3"}, Count: 3}, "not applied exactly once"},
+	} {
+		err := c.found.check(acknowledged)
+		if (err == nil) != (c.problem == "") || (err != nil && !strings.Contains(err.Error(), c.problem)) {
+			t.Errorf("%+v: expected %q, found %v", c.found, c.problem, err)
+		}
+	}
+}
+
+func TestAPauseLastsUntilAnyReplicaAcknowledges(t *testing.T) {
+	at := func(second int64) time.Time { return time.Unix(second, 0) }
+	var m meter
+	m.begin("step", at(0))
+	m.acknowledged(at(0), at(1))
+	m.acknowledged(at(3), at(4))
+	m.acknowledged(at(0), at(5))
+	if r := m.read(at(6)); r.Pause != 3*time.Second || r.SlowestRequest != 5*time.Second || r.Acknowledged != 3 {
+		t.Errorf("found %+v", r)
+	}
+	if r := m.read(at(12)); r.Pause != 7*time.Second {
+		t.Errorf("expected the pause that has not ended, found %v", r.Pause)
+	}
+}

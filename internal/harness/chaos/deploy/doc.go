@@ -1,0 +1,39 @@
+// Deploy runs the deployment drill. It deploys a service with an embedded store as if that were stateless, and
+// checks what the service's users would notice.
+//
+//	go run ./internal/harness/chaos/deploy
+//
+// It needs Linux, iproute2 and dnsmasq, and either root or unprivileged user namespaces.
+//
+// # The site
+//
+// The drill runs in network, mount and process namespaces of its own. They have no link to the machine's network,
+// and the kernel removes them with all their processes when the drill ends in any way. Each replica is a process
+// of the service in package orders, with its own network namespace, host name and address on one bridge. A dnsmasq
+// without an upstream resolves the seed to all running replicas, ready or not. Its answers lag behind starts and
+// stops.
+//
+// The drill acts as the deployer and as the load balancer. It sends requests to each replica whose /readyz
+// succeeds. To stop a replica, it lets the replica's request finish and sends SIGTERM. It runs no membership
+// command, and waits for nothing but readiness between the starts and stops of a clean step.
+//
+// # Checks
+//
+// The drill ends at the first step in which
+//
+//   - an acknowledged write is missing on a replica, or a write was applied twice;
+//   - a request to a ready replica fails, unless the step kills replicas;
+//   - a stop takes more than 10 s, or a process ends by itself or with an error;
+//   - a replica is not ready within a minute;
+//   - 30 s after the last action, the voters are not three running replicas, spread over the zones.
+//
+// # The report
+//
+// A step's pause is the longest time in which no replica acknowledged a write. Its slowest request shows what the
+// users of a single replica saw. A failed run keeps the replicas' directories and logs, and the drill's own log.
+//
+// # Extending the drill
+//
+// A step is an entry of the list steps. A workload implements the interface workload, with its routes in the
+// service. To deploy other versions of the service, build them and list them in the flag -service.
+package main

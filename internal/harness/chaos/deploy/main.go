@@ -1,0 +1,171 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"os"
+	"os/exec"
+	"os/signal"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/ledgerkv/ledgerkv/internal/harness/testproc"
+)
+
+// insideVariable is set for the copy of the program that runs in the namespaces.
+const insideVariable = "LEDGERKV_DRILL_INSIDE"
+
+// The limits of the flags. They bound a run's load and its use of addresses.
+const (
+	maxRounds = 100
+	maxRate   = 2000
+)
+
+type options struct {
+	steps  []step
+	rounds int
+	// rate is the most requests per second of each workload, over all replicas.
+	rate int
+	// services are the executables of the service's versions.
+	services []string
+	dir      string
+	json     bool
+}
+
+func main() {
+	o, err := parse(os.Args[1:])
+	if errors.Is(err, flag.ErrHelp) {
+		return
+	}
+	if err != nil {
+		fmt.Fprintln(os.Stderr, "deploy:", err)
+		os.Exit(2)
+	}
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	context.AfterFunc(ctx, stop) // A second signal ends the program at once.
+	if os.Getenv(insideVariable) != "" {
+		err = runInside(ctx, o)
+	} else {
+		err = runOutside(ctx, o)
+	}
+	if err != nil {
+		fmt.Fprintln(os.Stderr, "deploy:", err)
+		os.Exit(1)
+	}
+}
+
+func parse(args []string) (options, error) {
+	var o options
+	var all []string
+	for _, s := range steps {
+		all = append(all, s.name)
+	}
+	flags := flag.NewFlagSet("deploy", flag.ContinueOnError)
+	names := flags.String("steps", strings.Join(all, ","), "the steps of a round, in order")
+	services := flags.String("service", "",
+		"the executables of the service's versions, with commas; each deployment takes the next (default: it is built)")
+	output := flags.String("o", "text", "the format of the report: text or json")
+	flags.IntVar(&o.rounds, "rounds", 1, "how often to run the steps")
+	flags.IntVar(&o.rate, "rate", 100, "the most requests per second of each workload")
+	flags.StringVar(&o.dir, "dir", "",
+		"where to keep the replicas' directories and logs (default: a temporary directory, kept after a failure)")
+	if err := flags.Parse(args); err != nil {
+		return o, err
+	}
+	switch {
+	case flags.NArg() > 0:
+		return o, fmt.Errorf("expected only flags, found %q", flags.Arg(0))
+	case *output != "text" && *output != "json":
+		return o, fmt.Errorf("-o: expected text or json, found %q", *output)
+	case o.rounds < 1 || o.rounds > maxRounds:
+		return o, fmt.Errorf("-rounds: expected 1 to %d, found %d", maxRounds, o.rounds)
+	case o.rate < 1 || o.rate > maxRate:
+		return o, fmt.Errorf("-rate: expected 1 to %d, found %d", maxRate, o.rate)
+	}
+	o.json = *output == "json"
+	for name := range strings.SplitSeq(*names, ",") {
+		i := slices.Index(all, name)
+		if i < 0 {
+			return o, fmt.Errorf("-steps: expected some of %s, found %q", strings.Join(all, ","), name)
+		}
+		o.steps = append(o.steps, steps[i])
+	}
+	for service := range strings.FieldsFuncSeq(*services, func(r rune) bool { return r == ',' }) {
+		path, err := filepath.Abs(service)
+		if err == nil {
+			_, err = exec.LookPath(path)
+		}
+		if err != nil {
+			return o, fmt.Errorf("-service: %w", err)
+		}
+		o.services = append(o.services, path)
+	}
+	return o, nil
+}
+
+// runOutside prepares the directory, and runs this program again in new namespaces.
+func runOutside(ctx context.Context, o options) error {
+	for _, tool := range [][2]string{{"ip", "iproute2"}, {"dnsmasq", "dnsmasq-base"}} {
+		if _, err := exec.LookPath(tool[0]); err != nil {
+			return fmt.Errorf("%w; install Debian's package %s, and put /usr/sbin on the PATH", err, tool[1])
+		}
+	}
+	dir, err := makeDir(o.dir)
+	if err != nil {
+		return err
+	}
+	// The service is built beside the directory, which should hold only what explains a failure.
+	programs, err := os.MkdirTemp("", "deploy-service-")
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(programs)
+	if len(o.services) == 0 {
+		fmt.Fprintln(os.Stderr, "building the service")
+		built, err := testproc.Orders.Build(ctx, programs)
+		if err != nil {
+			return errors.Join(err, os.Remove(dir))
+		}
+		o.services = []string{built}
+	}
+	self, err := os.Executable()
+	if err != nil {
+		return err
+	}
+	args := slices.Concat(os.Args[1:], []string{"-dir", dir, "-service", strings.Join(o.services, ",")})
+	inside := exec.CommandContext(ctx, self, args...)
+	inside.Env = append(os.Environ(), insideVariable+"=1")
+	inside.Stdout = os.Stdout
+	inside.Stderr = os.Stderr
+	inside.Cancel = func() error { return inside.Process.Signal(syscall.SIGTERM) }
+	inside.WaitDelay = 5 * time.Second
+	if err := startIsolated(inside); err != nil {
+		return errors.Join(err, os.Remove(dir))
+	}
+	if err := inside.Wait(); err != nil {
+		return fmt.Errorf("the drill has failed (%w); the logs are in %s", err, dir)
+	}
+	if o.dir != "" {
+		return nil
+	}
+	return os.RemoveAll(dir)
+}
+
+// makeDir returns the absolute path of an empty directory: the given one, or else a temporary one.
+func makeDir(dir string) (string, error) {
+	if dir == "" {
+		return os.MkdirTemp("", "deploy-drill-")
+	}
+	if entries, err := os.ReadDir(dir); err == nil && len(entries) > 0 {
+		return "", fmt.Errorf("-dir: expected an empty directory, or none: %s holds %s", dir, entries[0].Name())
+	}
+	if err := os.MkdirAll(dir, 0o755); err != nil {
+		return "", err
+	}
+	return filepath.Abs(dir)
+}
