@@ -4,11 +4,13 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"net"
 	"slices"
 	"sync"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/fs"
+	"github.com/ledgerkv/ledgerkv/internal/base/listen"
 	"github.com/ledgerkv/ledgerkv/ledger"
 	"github.com/ledgerkv/ledgerkv/node/transport"
 	"github.com/ledgerkv/ledgerkv/raft"
@@ -20,7 +22,7 @@ import (
 // directory (docs/internals/adr/0005). A pin is the directory that the node file records for a peer.
 type knownNodes struct {
 	mu sync.Mutex
-	// nodes only grows. It begins with the pins.
+	// nodes begins with the pins. It loses only nodes that have departed (admission_forget.go).
 	nodes map[raft.NodeID]knownNode
 	// invited are the nodes that are dialed, until a given tick, though no configuration names them.
 	invited map[raft.NodeID]invitation
@@ -28,6 +30,8 @@ type knownNodes struct {
 	// tick of the last message. One may have been removed without knowing it, or lead a group whose
 	// latest configuration this node has missed.
 	unknownCallers map[raft.NodeID]uint64
+	// hints are addresses that queries have shown for members. A handshake has yet to verify them.
+	hints map[raft.NodeID]string
 	// changed is closed when the next node answers or is refused.
 	changed chan struct{}
 	// refusals is the last reason for which a connection to or from an id was refused.
@@ -54,6 +58,8 @@ type knownNode struct {
 	format, protocol uint32
 	// lastFormat is the highest entry format in its last hello, whether or not it is still connected.
 	lastFormat uint32
+	// process is the process ID in that hello, and metAt its tick.
+	process, metAt uint64
 	// older is set if that hello came from a release without the catalog.
 	older bool
 	// at is the address that the link connected to; empty if the transport doesn't report it.
@@ -81,8 +87,8 @@ const (
 
 func newKnownNodes(id *Identity) *knownNodes {
 	m := &knownNodes{nodes: map[raft.NodeID]knownNode{}, invited: map[raft.NodeID]invitation{},
-		unknownCallers: map[raft.NodeID]uint64{},
-		changed:        make(chan struct{}), refusals: map[raft.NodeID]string{}}
+		unknownCallers: map[raft.NodeID]uint64{}, hints: map[raft.NodeID]string{},
+		changed: make(chan struct{}), refusals: map[raft.NodeID]string{}}
 	for _, p := range id.Pins {
 		m.nodes[p.Node] = knownNode{directory: p.Directory}
 	}
@@ -173,6 +179,7 @@ func (ni *nodeIdentity) admitNode(h transport.Hello, dialed, proven bool) error 
 		return err
 	}
 	n.runs.checkHello(h)
+	n.locator.pending.Store(true) // Its address may have changed.
 	if p := n.peers.find(h.Node); p != nil && h.Address != "" && !slices.Contains(p.addresses, h.Address) {
 		n.peers.loop.notify() // its address has changed
 	}
@@ -182,6 +189,9 @@ func (ni *nodeIdentity) admitNode(h transport.Hello, dialed, proven bool) error 
 		x := n.knownNodes.nodes[h.Node]
 		x.answered, x.format, x.protocol, x.at = true, h.Format.Max, h.Protocol.Max, h.At
 		n.knownNodes.nodes[h.Node] = x
+		if n.knownNodes.hints[h.Node] != h.At {
+			delete(n.knownNodes.hints, h.Node)
+		}
 		n.knownNodes.notifyChanged()
 	}
 	return nil
@@ -244,6 +254,8 @@ func (ni *nodeIdentity) checkDirectory(h transport.Hello, remember bool) error {
 	}
 	if remember {
 		known.directory, known.client, known.lastFormat = directory, h.Client, h.Format.Max
+		known.process = h.Process
+		known.metAt = n.ticks.Load()
 		known.older = h.Identity == ""
 		if h.Address != "" {
 			known.address = h.Address
@@ -373,9 +385,19 @@ func (m *knownNodes) get(id raft.NodeID) knownNode {
 }
 
 // ClientOf returns the client address that a peer has announced (Options.Client). It returns "" if
-// the peer has announced none, or has not connected since this process started.
+// the peer has announced none, or has not connected since this process started. For this node, it returns ""
+// unless Options.Client has a wildcard host, which it replaces with the host of the node's address as a member.
 func (n *Node) ClientOf(peer NodeID) string {
-	return n.knownNodes.get(peer).client
+	if peer != n.ID() || listen.Reachability(n.opts.Client) != listen.AllInterfaces {
+		return n.knownNodes.get(peer).client
+	}
+	self := n.catalog.state().Node(peer)
+	if self == nil || listen.Reachability(self.Address) < listen.ThisMachine {
+		return ""
+	}
+	host, _, _ := net.SplitHostPort(self.Address)
+	_, port, _ := net.SplitHostPort(n.opts.Client)
+	return net.JoinHostPort(host, port)
 }
 
 // nonMembers returns the addresses of nodes that are dialed though they are not members: invited

@@ -26,6 +26,10 @@ const (
 	maxConflicts     = 64
 )
 
+// successorConflict is the format of a conflict with a successor: its node and ID, this node, and rejoinAdvice.
+const successorConflict = "%s is in cluster %s, which replaces this one, so %s takes no part in elections; " +
+	"if %[1]s is a trial, stop it; otherwise stop %[3]s, then %[4]s"
+
 // conflicts are the nodes that disagree with this one about who belongs to which cluster.
 type conflicts struct {
 	mu    sync.Mutex
@@ -107,8 +111,7 @@ func (ni *nodeIdentity) refuseCluster(
 	relation := mine.RelationOf(theirs.Lineage, ni.timeline.current(), h.Timeline)
 	switch atMember := dialed && n.hasMember(h.Node); {
 	case relation == identity.Successor && atMember && h.Timeline > mine.IgnoredTimeline:
-		ni.noteConflict(h, true, "%s is in cluster %s, which replaces this one, so %s takes no part in elections; "+
-			"if %[1]s is a trial, stop it; otherwise stop %[3]s, then %[4]s", h.Node, theirs.ID, n.ID(), rejoinAdvice)
+		ni.noteConflict(h, true, successorConflict, h.Node, theirs.ID, n.ID(), rejoinAdvice)
 	case !theirs.ID.IsZero() && (atMember || theirs.Member):
 		ni.noteConflict(h, false, "%s is in cluster %s, and %s is in cluster %s", h.Node, theirs.ID, n.ID(), mine.ID)
 	}
@@ -179,6 +182,9 @@ func (ni *nodeIdentity) hasNoRecordOf(h transport.Hello) bool {
 	n := ni.node
 	s := n.catalog.state()
 	if ni.hasCatalog() && len(s.Nodes) == 0 || s.Node(h.Node) != nil || n.runs.remembers(h.Directory) {
+		return false
+	}
+	if s.MayHaveForgotten() { // The marks of its peers still show a reset.
 		return false
 	}
 	for _, r := range n.replicas() {

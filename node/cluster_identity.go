@@ -232,6 +232,7 @@ func (ni *nodeIdentity) admitCluster(h transport.Hello, dialed bool) (proven boo
 	}
 	if !theirs.ID.IsZero() {
 		ni.settleTimeline()
+		ni.node.locator.noteGreeting(h, theirs.Member)
 	}
 	ni.home.conflicts.forget(h.Node)
 	return !theirs.ID.IsZero(), ni.refuseIfOutgrown(h, theirs)

@@ -40,7 +40,7 @@ type emptySeed struct {
 
 // seedFounding is a joiner's progress in founding a cluster with its seeds.
 type seedFounding struct {
-	// offer is what the node tells the other seeds. Its View has been the same since viewSince.
+	// offer is what the node tells the other seeds. Its View has been the same since viewSince, or since the start.
 	offer     emptySeed
 	viewSince raft.Monotonic
 	// seen are the addresses at which this node or another has seen an empty seed in the last round.
@@ -265,7 +265,7 @@ func (j *joiner) foundWithSeeds(ctx context.Context, answers []probed) error {
 		return err
 	}
 	// Behind a load balancer, the addresses don't keep leading to the same nodes for this long.
-	settled := now.Sub(max(j.began, f.viewSince)) >= n.opts.foundingDelay()
+	settled := now.Sub(f.viewSince) >= n.opts.foundingDelay()
 	if first.Seed.Name != n.ID() || !settled {
 		return fmt.Errorf("all seeds are empty, and %s is about to form the cluster", first.Seed.Name)
 	}

@@ -89,13 +89,16 @@ func (p *PendingChange) Poll() (entry raft.ConfigurationEntry, known bool, err e
 }
 
 // JoinRound sends one round of join requests to Options.Seeds and to the members that this node
-// knows. Joining takes several rounds. A test harness calls it instead of [Node.StartJoin]. It does
-// nothing if the node has already joined.
+// knows. Joining takes several rounds. A test harness calls it periodically, instead of [Node.StartJoin].
+// On a member, it asks only if the node has no leader, or an address has changed.
 //
 // Deprecated: It is exported only for LedgerKV's simulator. Use [Node.StartJoin].
 func (n *Node) JoinRound() {
 	if j := n.join.joiner; j != nil && (!j.begin() || j.round(context.Background())) {
 		n.join.joiner = nil
+	}
+	if n.opts.Manual {
+		n.locator.roundIfDue()
 	}
 }
 

@@ -97,7 +97,6 @@ type joiner struct {
 	node *Node
 	// members are the peer addresses that answers have named.
 	members map[NodeID]string
-	began   raft.Monotonic
 	// seeds are Options.Seeds as of resolvedAt.
 	seeds      []resolvedSeed
 	resolvedAt raft.Monotonic
@@ -134,7 +133,7 @@ type joiner struct {
 func newJoiner(n *Node) *joiner {
 	return &joiner{
 		node: n, members: map[NodeID]string{}, progress: map[GroupID]joinProgress{},
-		timedOut: map[string]raft.Monotonic{}, began: n.opts.Clock.Monotonic(),
+		timedOut: map[string]raft.Monotonic{}, founding: seedFounding{viewSince: n.opts.Clock.Monotonic()},
 	}
 }
 

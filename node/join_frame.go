@@ -16,6 +16,10 @@ type joinQuery struct {
 	Accepted bool `json:"accepted,omitempty"`
 	// Enroll asks the members of the cluster with this ID to write the node to their catalog.
 	Enroll string `json:"enroll,omitempty"`
+	// Locate is set, besides Probe, if a node of the cluster asks where the members are; see locator.answer.
+	Locate bool `json:"locate,omitempty"`
+	// Moves asks these members whether they agree to a new address.
+	Moves map[NodeID]proposedMove `json:"moves,omitempty"`
 }
 
 // joinGroup is one group of the joining node.
@@ -55,6 +59,13 @@ type joinAnswer struct {
 	Catalog bool     `json:"catalog,omitempty"`
 	// Restored is set if that cluster comes from a restore or recovery that is no rehearsal.
 	Restored *restoredState `json:"restored,omitempty"`
+
+	// These fields answer Locate. Addresses are those of the connected peers. Only the catalog's leader sets
+	// Standing, as of the catalog's Version.
+	Addresses map[NodeID]string `json:"addresses,omitempty"`
+	Standing  standing          `json:"standing,omitempty"`
+	Version   uint64            `json:"version,omitempty"`
+	Consent   consent           `json:"consent,omitempty"`
 
 	// The remaining fields answer a probe. SameAddress: the member with the caller's name had the caller's
 	// address. OldAddress is where that member was called.

@@ -30,9 +30,13 @@ func (v receiver) Respond(h transport.Hello, mayJoin bool, query []byte) []byte 
 		return mustJSON(joinAnswer{Refusal: refusedForNow, Text: fmt.Sprintf("%s has stopped serving", n.ID())})
 	case err != nil || !mine.IsZero() && !theirs.ID.IsZero() && mine != theirs.ID:
 		a = joinAnswer{Refusal: refusedSettings, Text: fmt.Sprintf("%s belongs to another cluster", h.Node)}
+	case q.Locate && !mine.IsZero() && mine == theirs.ID:
+		n.peers.hintCaller(h)
+		a = n.locator.answer(h, &q)
 	case q.Probe:
 		a = n.join.answerProbe(h)
 	default:
+		n.peers.hintCaller(h)
 		a = n.join.answerJoin(h, mayJoin || n.opts.AllowJoin, &q)
 	}
 	a.Node = n.ID()
@@ -134,14 +138,20 @@ func (js *joinState) checkJoin(h transport.Hello, mayJoin, enrolls bool, q *join
 		return refusedForNow, fmt.Errorf("%s is not a member of a running cluster", n.ID())
 	}
 	for _, r := range n.replicas() {
-		if refusal, err := r.checkFormerMember(h); err != nil && r.isDeclared() {
+		switch refusal, err := r.checkFormerMember(h); {
+		case err == nil || !r.isDeclared():
+		case refusal != refusedRemoved || !js.mayBeForgotten(h.Node):
 			return refusal, err
+		case !enrolls:
+			return refusedForNow, fmt.Errorf("%s can't tell yet whether an operator has removed %s", n.ID(), h.Node)
 		}
 	}
 	if err := js.checkReplacedAreLost(h, q.Replace); err != nil {
 		return refusedAlive, err
 	}
+	record := n.catalog.state().Node(h.Node)
 	switch {
+	case enrolls && record != nil && record.Forgotten && h.Address != "": // It was admitted before.
 	case n.opts.Restore != nil && !enrolls && n.isVoter(h.Node): // A restore has made it a voter.
 	case !mayJoin && !js.isRejoining(h) && !(q.Accepted && hasRejoinID(h)) && !(enrolls && n.hasMember(h.Node)):
 		return refusedSettings, fmt.Errorf("%s does not let nodes join by themselves: set AllowJoin (--allow-join) on every "+
@@ -155,6 +165,18 @@ func (js *joinState) checkJoin(h transport.Hello, mayJoin, enrolls bool, q *join
 			q.Replace)
 	}
 	return js.checkJoinGroups(h, mayJoin, enrolls, q.Groups)
+}
+
+// mayBeForgotten reports whether the policy may have removed a node from its groups. Their logs don't show who
+// has removed it, so the catalog has to decide.
+func (js *joinState) mayBeForgotten(id NodeID) bool {
+	n := js.node
+	s := n.catalog.state()
+	if len(s.Nodes) == 0 { // This process has not read the catalog yet.
+		return n.opts.Voters > 0 || n.catalog.isExtended()
+	}
+	x := s.Node(id)
+	return s.Automatic() || (x != nil && x.Forgotten)
 }
 
 // checkJoinGroups checks that a joining node has the groups of this one and knows the formats of

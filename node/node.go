@@ -86,8 +86,9 @@ type Node struct {
 
 	identity   nodeIdentity
 	join       joinState
+	locator    *locator
 	knownNodes *knownNodes
-	// dialErrors maps an address to the reason why the last attempt to reach it failed.
+	// dialErrors maps a peer's address to the reason why the last attempt to reach it failed.
 	dialErrors sync.Map
 
 	groupsMu sync.Mutex
@@ -204,6 +205,7 @@ func open(opts Options, foundsWithSeeds bool, lock io.Closer, flushLog func()) (
 	n.authViewer = n.authView
 	n.catalogSubmitter = func() catalogWrites { return catalogWrites{n} }
 	n.join.node = n
+	n.locator = newLocator(n)
 	n.identity.init(n, id)
 	if err := n.identity.loadCluster(); err != nil {
 		return nil, errors.Join(err, files.Close())
@@ -329,6 +331,7 @@ func (n *Node) start() {
 	for _, l := range n.Loops() {
 		n.run(l, nil)
 	}
+	n.locator.start()
 	task := &watchedTask{Name: "ticker", Timeout: promptStep}
 	n.watchdog.Watch(task)
 	woken := n.ticker.start()
@@ -393,6 +396,7 @@ func (n *Node) runPeriodic(t uint64) {
 	n.scrubber.tick(t)
 	n.runs.tick(t)
 	n.catalog.tick(t)
+	n.locator.tick(t)
 	n.directoryWatch.tick(n, t)
 	if t%retryTicks == 0 {
 		n.provisioner.retry()

@@ -143,6 +143,7 @@ func (p *peers) replace(old *peerTable, addresses peerAddresses) {
 	}
 	p.table.Store(next)
 	p.node.transport.SetPeers(addresses)
+	p.node.forgetDialErrors()
 	for _, x := range next.order {
 		if old.byID[x.id] == nil && p.node.started {
 			for _, l := range x.loops() {
@@ -212,8 +213,10 @@ func (p *peers) wanted(now uint64) (addresses peerAddresses, temporary bool) {
 		}
 		return 0
 	})
+	hints := n.knownNodes.keepHints(members)
 	for id := range members {
 		members.add(id, n.knownNodes.get(id).address)
+		members.add(id, hints[id])
 		if len(members[id]) > 0 {
 			addresses[id] = members[id]
 		}
@@ -223,6 +226,40 @@ func (p *peers) wanted(now uint64) (addresses peerAddresses, temporary bool) {
 		return id == n.ID() || n.identity.hasRejoined() && id.Name() == n.opts.ID
 	})
 	return addresses, temporary
+}
+
+// hint has a member that is not connected dialed at one more address. The handshake checks who is there, so a
+// wrong hint only costs time. Any goroutine.
+func (p *peers) hint(id raft.NodeID, address string) {
+	n := p.node
+	if address == "" || len(address) > raft.MaxAddressBytes || !n.isMember(id) || n.catalog.isConnected(id) {
+		return
+	}
+	m := n.knownNodes
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.hints[id] != address {
+		m.hints[id] = address
+		p.loop.notify()
+	}
+}
+
+// hintCaller takes the address of a query's sender as a hint. Any goroutine.
+func (p *peers) hintCaller(h transport.Hello) {
+	if p.node.identity.checkDirectory(h, false) == nil {
+		p.hint(h.Node, h.Address)
+	}
+}
+
+// keepHints drops the hints for other nodes than members, and returns a copy of the rest.
+func (m *knownNodes) keepHints(members peerAddresses) map[raft.NodeID]string {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	maps.DeleteFunc(m.hints, func(id raft.NodeID, _ string) bool {
+		_, member := members[id]
+		return !member
+	})
+	return maps.Clone(m.hints)
 }
 
 // addressOf returns a member's most likely address. A configuration that was never changed has the

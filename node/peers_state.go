@@ -74,9 +74,24 @@ func (n *Node) dial(ctx context.Context, address string) (net.Conn, error) {
 	conn, err := connect()
 	if err == nil {
 		n.dialErrors.Delete(address)
-	} else if ctx.Err() == nil || context.Cause(ctx) == context.DeadlineExceeded {
+	} else if n.isPeerAddress(address) && (ctx.Err() == nil || context.Cause(ctx) == context.DeadlineExceeded) {
 		// A cancelled attempt says nothing about the address.
 		n.dialErrors.Store(address, err.Error())
 	}
 	return conn, err
+}
+
+func (n *Node) isPeerAddress(address string) bool {
+	return slices.ContainsFunc(n.peers.table.Load().order, func(p *peer) bool {
+		return slices.Contains(p.addresses, address)
+	})
+}
+
+// forgetDialErrors drops the errors of the addresses that no peer has any more.
+func (n *Node) forgetDialErrors() {
+	for address := range n.dialErrors.Range {
+		if !n.isPeerAddress(address.(string)) {
+			n.dialErrors.Delete(address)
+		}
+	}
 }

@@ -25,6 +25,7 @@ const serviceName = "orders.internal:7412"
 // without a node hangs, as it does for a container that is gone.
 type site struct {
 	t      *testing.T
+	clock  testClock
 	voters int
 	edit   func(*node.Options)
 	disks  map[string]*disk.Disk
@@ -47,7 +48,7 @@ func newSite(t *testing.T, voters int) *site {
 	s := &site{
 		t: t, voters: voters, edit: func(*node.Options) {}, disks: map[string]*disk.Disk{}, nodes: map[string]*node.Node{},
 		listeners: map[string]*siteListener{}, forward: map[string]string{}, cut: map[string]bool{},
-		conns: map[string][]net.Conn{},
+		conns: map[string][]net.Conn{}, clock: testClock{began: time.Now()},
 	}
 	t.Cleanup(func() {
 		for name := range s.nodes {
@@ -84,7 +85,7 @@ func (s *site) start(diskName string, host int) *node.Node {
 	require.NoError(s.t, err)
 	opts := node.Options{
 		Dir: "data", FS: s.disks[diskName], Seeds: []string{serviceName}, Voters: s.voters, AllowJoin: true, Owners: 1,
-		Transport: siteTransport{tcp, s}, Logger: slog.New(slog.DiscardHandler), ScrubBytesPerSecond: -1,
+		Transport: siteTransport{tcp, s}, Logger: slog.New(slog.DiscardHandler), ScrubBytesPerSecond: -1, Clock: s.clock,
 	}
 	if s.voters == 0 {
 		opts.ID = node.NodeID(diskName)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -31,6 +32,11 @@ type link struct {
 	mu sync.Mutex
 	// conn is the connection that stop has to close, handshake or not. Guarded by mu.
 	conn net.Conn
+
+	// fresh is the newest of the peer's addresses, until it has been dialed. stalled cancels the last dial that
+	// has taken longer than RedialMax, or is nil. Guarded by TCP.mu.
+	fresh   string
+	stalled context.CancelFunc
 }
 
 func (t *TCP) newLink(key linkKey) *link {
@@ -80,12 +86,16 @@ func (l *link) run() {
 	}
 	wait := backoff{least: l.t.opts.RedialMin, most: l.t.opts.RedialMax}
 	downSince, logged := time.Now(), false
-	for failed := 0; l.ctx.Err() == nil; {
+	var turn int
+	var slow bool
+	for l.ctx.Err() == nil {
 		began := time.Now()
-		if err := l.session(failed); err == nil {
+		err := l.session(&turn, slow)
+		slow = err != nil && time.Since(began) >= l.t.opts.RedialMax
+		if err == nil {
 			downSince, logged = time.Now(), false
 		} else {
-			failed++
+			turn++
 			if !logged && time.Since(downSince) >= l.t.opts.Timeout {
 				logged = l.logUnreachable(err)
 			}
@@ -127,16 +137,22 @@ func (t *TCP) retire(l *link) {
 }
 
 // session is one connection, from dialing until it breaks. An error says why the link did not come
-// up. failed, the number of failed attempts, selects the address.
-func (l *link) session(failed int) error {
+// up. turn selects the address. After a slow failure, it moves on to an address that is new.
+func (l *link) session(turn *int, slow bool) error {
 	t := l.t
 	t.mu.Lock()
 	addresses := t.peers[l.key.peer]
+	if i := slices.Index(addresses, l.fresh); slow && i >= 0 {
+		*turn = i
+	}
+	if len(addresses) > 0 && addresses[*turn%len(addresses)] == l.fresh {
+		l.fresh = ""
+	}
 	t.mu.Unlock()
 	if len(addresses) == 0 {
 		return errors.New("transport: the peer has no known address") // or it was removed a moment ago
 	}
-	address := addresses[failed%len(addresses)]
+	address := addresses[*turn%len(addresses)]
 	conn, err := l.dial(address, t.opts.HandshakeTimeout/time.Duration(len(addresses)))
 	if err != nil {
 		t.opts.Logger.Debug("dialing failed", "peer", l.key.peer, "class", l.key.class, "address", address, "err", err)
@@ -191,12 +207,27 @@ func (l *link) runConnection(o *outbound, reader *wire.Reader) {
 func (l *link) dial(address string, timeout time.Duration) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(l.ctx, timeout)
 	defer cancel()
+	timer := time.AfterFunc(l.t.opts.RedialMax, func() {
+		l.t.mu.Lock()
+		defer l.t.mu.Unlock()
+		l.stalled = cancel
+		l.skipStalledDial()
+	})
+	defer timer.Stop()
 	conn, err := l.t.opts.Dial(ctx, address)
 	if err != nil {
 		return nil, err
 	}
 	tune(conn)
 	return conn, nil
+}
+
+// skipStalledDial gives up on an address that does not answer, if the peer has a new one. Packets to the address
+// of a departed container are often dropped, so the dial would take its whole timeout. The caller holds TCP.mu.
+func (l *link) skipStalledDial() {
+	if l.stalled != nil && slices.Contains(l.t.peers[l.key.peer], l.fresh) {
+		l.stalled()
+	}
 }
 
 // outbound is a connection on which a link is up.

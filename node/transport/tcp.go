@@ -236,9 +236,18 @@ func (t *TCP) Start(hello Hello, handler Handler) error {
 func (t *TCP) SetPeers(peers map[raft.NodeID][]string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	before := t.peers
 	t.peers = maps.Clone(peers)
 	for id, addresses := range peers {
 		t.peers[id] = slices.Clone(addresses)
+	}
+	for key, l := range *t.links.Load() {
+		for _, address := range peers[key.peer] {
+			if !slices.Contains(before[key.peer], address) {
+				l.fresh = address
+				l.skipStalledDial()
+			}
+		}
 	}
 	if t.started && !t.closed.Load() {
 		t.dialPeers()

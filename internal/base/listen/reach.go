@@ -13,8 +13,10 @@ func MostReachable(addresses ...string) string {
 	return slices.MaxFunc(addresses, func(a, b string) int { return cmp.Compare(Reachability(a), Reachability(b)) })
 }
 
-// Results of Reachability: the address works on this machine only, or from other machines, too.
+// Results of Reachability: the address has a wildcard host, works on this machine only, or from other
+// machines, too.
 const (
+	AllInterfaces = 1
 	ThisMachine   = 2
 	OtherMachines = 3
 )
@@ -28,7 +30,7 @@ func Reachability(address string) int {
 	case err != nil || port == "0":
 		return 0
 	case host == "" || ip.IsUnspecified():
-		return 1
+		return AllInterfaces
 	case host == "localhost" || ip.IsLoopback():
 		return ThisMachine
 	}

@@ -2,13 +2,16 @@ package config
 
 import (
 	"fmt"
+	"math/rand/v2"
 	"net"
 	"path/filepath"
 	"strconv"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/units"
+	"github.com/ledgerkv/ledgerkv/internal/base/fs"
 	"github.com/ledgerkv/ledgerkv/internal/base/listen"
+	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/server"
 )
@@ -348,7 +351,9 @@ const (
 
 // SetDefaults fills in what is not set.
 func (c *Config) SetDefaults() {
-	orString(&c.ID, "n1")
+	if c.Voters == 0 || len(c.Peers) > 0 { // Otherwise SetName chooses the ID, which is no part of the file.
+		orString(&c.ID, "n1")
+	}
 	orString(&c.Cluster, "ledgerkv")
 	orString((*string)(&c.Engine), string(kv.Pebble))
 	orString(&c.LogLevel, "info")
@@ -376,6 +381,13 @@ func (c *Config) SetDefaults() {
 		orString(&c.Client, local(DefaultClientPort))
 		orString(&c.Peer, local(DefaultPeerPort))
 		orString(&c.Admin, local(DefaultAdminPort))
+	}
+}
+
+// SetName gives a node without an ID the name that its directory has, or a new one. REQUIRES: SetDefaults.
+func (c *Config) SetName(dir string) {
+	if c.ID == "" {
+		c.ID = string(datadir.NodeName(fs.OS, dir, rand.Uint64()))
 	}
 }
 

@@ -128,7 +128,7 @@ func (c *Config) CheckNames(held *node.Identity) error {
 			faults = append(faults, fmt.Errorf("%s: %w", what, err))
 		}
 	}
-	if held == nil || string(held.Node) != c.ID {
+	if c.ID != "" && (held == nil || string(held.Node) != c.ID) {
 		check("id", CheckID(c.ID))
 	}
 	if held == nil || held.Cluster != node.ClusterID(c.Cluster) {

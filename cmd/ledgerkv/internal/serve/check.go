@@ -16,6 +16,8 @@ import (
 
 // checkConfig implements "server --check" for settings that have passed validation.
 func checkConfig(dir string, c *config.Config, call *cli.Call) error {
+	given := *c
+	c.SetName(dir)
 	identity, err := c.Identity(dir)
 	if err != nil {
 		return err
@@ -36,7 +38,7 @@ func checkConfig(dir string, c *config.Config, call *cli.Call) error {
 	for _, warning := range warnings {
 		fmt.Fprintln(call.Err, "warning: "+warning)
 	}
-	return output.WriteJSON(call.Out, c)
+	return output.WriteJSON(call.Out, &given)
 }
 
 // checkClusterID refuses an expected ID that the directory contradicts.

@@ -86,6 +86,9 @@ func serverVerb(version string) cli.Verb {
 					if err == nil && !*initialise {
 						err = source.Resolve(&c)
 					}
+					if !*initialise && !*check {
+						c.SetName(source.Dir)
+					}
 					return c, err
 				})
 				c, err := load()

@@ -1,0 +1,42 @@
+//go:build long
+
+package node_test
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/ledgerkv/ledgerkv/node"
+)
+
+// The catalog keeps the records of 128 forgotten nodes.
+func TestReplacementsLeaveASoleVoterBounded(t *testing.T) {
+	onSite(t, 1, func(t *testing.T, s *site) {
+		s.edit = hasty
+		voter := s.start("voter", 1)
+		s.requireOneCluster()
+		first := s.start("first", 2)
+		s.requireOneCluster()
+		s.stop("first")
+		const replacements = 170
+		for i := range replacements {
+			s.start("spare", 3+i)
+			s.requireOneCluster()
+			s.stop("spare")
+			delete(s.disks, "spare")
+		}
+		stored, err := node.ReadIdentity(s.disks["voter"], "data")
+		require.NoError(t, err)
+		require.Less(t, len(stored.Pins), replacements-10)
+		require.False(t, slices.ContainsFunc(stored.Pins, func(p node.Pin) bool { return p.Node == first.ID() }))
+		//lint:ignore SA1019 It shows what the process remembers.
+		directory, _ := voter.Met(first.ID())
+		require.Zero(t, directory)
+
+		s.start("first", 2)
+		s.requireReturned(voter, "first")
+		require.NoError(t, voter.Group("log").Role().Err)
+	})
+}
