@@ -358,9 +358,12 @@ func (j *joiner) end(removed error) bool {
 		n.join.status.Store(&removed)
 		return true
 	}
-	if n.join.votesEverywhere() {
+	switch {
+	case n.join.votesEverywhere():
 		n.opts.Logger.Info("this node has joined the cluster and votes in every group")
-	} else {
+	case n.opts.Voters > 0:
+		n.opts.Logger.Info("this node has joined the cluster, which chooses its role")
+	default:
 		n.opts.Logger.Info("this node has rejoined the cluster, with the votes that it had before")
 	}
 	n.join.status.Store(nil)
