@@ -21,6 +21,8 @@ type policyState struct {
 	active atomic.Bool
 	// leaving is set by Node.Leave, and ready once Node.Joining has first returned nil.
 	leaving, ready atomic.Bool
+	// quorumAt is the last raft.Monotonic at which a leaving node has reached a quorum of the catalog.
+	quorumAt atomic.Int64
 	// sample is the last result of catalogLoop.sample that the ticker or the loop has seen.
 	sample atomic.Uint64
 

@@ -32,6 +32,7 @@ func (n *Node) Leave(ctx context.Context) error {
 }
 
 func (c *catalogLoop) startLeave() {
+	c.policy.quorumAt.Store(int64(c.node.opts.Clock.Monotonic()))
 	c.policy.leaving.Store(true)
 	if c.policy.active.Load() {
 		c.loop.notify()
@@ -47,7 +48,7 @@ func (c *catalogLoop) delaysStop() error {
 	}
 	// A connection counts even if it is silent, as a busy machine must not cut a handover short.
 	view := c.localView(own, c.isConnected)
-	if !hasQuorum(view.Own, view.Reaches) {
+	if c.hasLostQuorum(view) {
 		return nil // Nothing can move any more.
 	}
 	if n.opts.Voters > 0 && !c.current.Load() {
@@ -57,6 +58,20 @@ func (c *catalogLoop) delaysStop() error {
 		return errors.New("node: leaving: " + delay)
 	}
 	return nil
+}
+
+// hasLostQuorum reports whether a leaving node can give up on the catalog. The old voters stop as soon as the new
+// ones have taken over, which this node may learn a moment later. So it waits for an ElectionTimeout, if a node
+// that stays is connected. Any goroutine.
+func (c *catalogLoop) hasLostQuorum(view catalog.View) bool {
+	now := c.node.opts.Clock.Monotonic()
+	if hasQuorum(view.Own, view.Reaches) {
+		c.policy.quorumAt.Store(int64(now))
+		return false
+	}
+	stays := func(x catalog.Node) bool { return x.ID != view.Self && x.Stays() && !x.Leaving && view.Reaches(x.ID) }
+	waited := now.Sub(raft.Monotonic(c.policy.quorumAt.Load()))
+	return waited >= c.node.opts.ElectionTimeout || !slices.ContainsFunc(c.state().Nodes, stays)
 }
 
 func (c *catalogLoop) localView(own *replica, reaches func(NodeID) bool) catalog.View {
