@@ -60,9 +60,11 @@ func (s *State) movesDelayStop(v View) string {
 // movesDelayReadiness is the part of DelaysReadiness that concerns placed groups.
 func (s *State) movesDelayReadiness(v View) string {
 	takers := s.takers(v)
+	// A node that is out of reach may be back in a moment, so only the catalog's verdict gives a group up.
+	mayRun := func(id raft.NodeID) bool { return v.Reaches(id) || (s.Node(id).Stays() && !s.Node(id).Absent) }
 	for g := range s.placed {
 		repairable := slices.ContainsFunc(takers, func(n *Node) bool { return n.Able && !g.Members.IsVoter(n.ID) })
-		if !repairable || !g.HasMajority(v.Reaches) {
+		if !repairable || !g.HasMajority(mayRun) {
 			continue
 		}
 		voters := g.Members.Voters()

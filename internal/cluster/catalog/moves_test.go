@@ -266,6 +266,15 @@ func TestADeadNodesReplicasAreRebuiltWhenWaitingIsPointless(t *testing.T) {
 	}
 }
 
+func TestAGroupThatIsBrieflyOutOfReachDelaysReadiness(t *testing.T) {
+	f := newFleet(t, 3, "a1 a2 a3 a4? a5?")
+	f.place("g", "a3", "a4", "a5")
+	f.contact["a4"] = Lost
+	f.contact["a5"] = Silent
+	f.rests()
+	require.Contains(t, f.movesDelayReadiness(f.view("a1")), `group "g"`)
+}
+
 func TestAGroupWithoutAMajorityDelaysNothing(t *testing.T) {
 	f := newFleet(t, 3, "a1 a2 a3 a4? a5?")
 	d := f.place("g", "a3", "a4", "a5")
