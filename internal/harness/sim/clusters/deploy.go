@@ -142,5 +142,6 @@ func (d *deployment) observe() {
 			d.serve(h)
 		}
 	}
+	d.noteStranded()
 	d.publishAddresses()
 }

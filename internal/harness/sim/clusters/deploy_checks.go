@@ -3,6 +3,7 @@ package clusters
 import (
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
 	"github.com/ledgerkv/ledgerkv/node"
@@ -141,11 +142,32 @@ func (d *deployment) checkHandOver(h *host, waiting error) {
 	}
 }
 
-// checkNextMayStop requires that the groups can do without any one node, now that a new one is ready.
-func (d *deployment) checkNextMayStop(h *host) {
+// checkNextMayStop requires that the groups can do without any one node, now that a new one is ready. It
+// was added at the time began.
+func (d *deployment) checkNextMayStop(h *host, began time.Duration) {
 	for _, id := range d.groupIDs() {
-		if c := d.committed[id].Configuration; len(c.Voters()) >= 3 && d.fewest >= 3 && d.tolerance(c) < 1 {
-			violate("%v is ready, but group %d can't do without one more node: %v", h, id, c)
+		g := d.main.group(id)
+		placed := g != nil && g.replicas > 0
+		fragile := func() error {
+			c := d.committed[id].Configuration
+			return need(d.tolerance(c) > 0, "group %d can't do without one more node: %v", id, c)
+		}
+		switch {
+		case !placed && d.fewest < 3:
+		case placed && g.strandedAt >= began: // Readiness does not wait for it, so the operator does.
+			d.await("a placed group is not repaired", fragile)
+		case fragile() != nil:
+			violate("%v is ready, but %w", h, fragile())
+		}
+	}
+}
+
+// noteStranded notes the placed groups of which the catalog has most voters as absent.
+func (d *deployment) noteStranded() {
+	present := func(id node.NodeID) bool { return d.state.Node(id).Stays() && !d.state.Node(id).Absent }
+	for _, g := range d.main.groups {
+		if x := d.state.Placed(g.ID); x != nil && !x.HasMajority(present) {
+			g.strandedAt = d.now
 		}
 	}
 }

@@ -177,17 +177,20 @@ func (d *deployment) placedDivergence(g *group) error {
 	if err != nil {
 		return err
 	}
-	if len(c.Voters()) != g.replicas || len(c.Members) != g.replicas {
+	if len(c.Voters()) != g.replicas {
 		return fmt.Errorf("expected %d voters, found %v", g.replicas, c)
 	}
 	holders := filter(d.replicas(), func(h *host) bool { return c.IsVoter(h.id) })
 	for _, m := range c.Members {
-		if d.state.Node(m.ID).Leaving && len(holders) < len(d.eligible()) {
+		switch x := d.state.Node(m.ID); {
+		case m.Voter == (x.Fixed == catalog.Learner): // A node that an operator has demoted keeps its replica.
+			return fmt.Errorf("%s has the wrong role: %v", m.ID, c)
+		case m.Voter && x.Leaving && len(holders) < len(d.eligible()):
 			return fmt.Errorf("%s has left, and keeps its replica", m.ID)
 		}
 	}
 	for _, h := range d.replicas() {
-		if h.replica(g) != nil && !c.IsVoter(h.id) {
+		if h.replica(g) != nil && roleIn(c, h.id) == outside {
 			return fmt.Errorf("%v keeps a replica, and is no member", h)
 		}
 	}

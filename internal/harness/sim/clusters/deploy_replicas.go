@@ -12,8 +12,8 @@ import (
 // This file starts and stops the replicas of a service, as a container platform and package kv do.
 
 const (
-	// leaveBound is how long package kv waits for a node to hand over its votes.
-	leaveBound = 5 * time.Second
+	// leaveBound is how long package kv waits for a node to hand over its votes: 5 s with the default timers.
+	leaveBound = 10 * electionTimeout
 	// handOverBound is how long it then waits for other nodes to lead.
 	handOverBound = 3 * tick
 )

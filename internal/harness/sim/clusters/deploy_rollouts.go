@@ -89,9 +89,10 @@ func (d *deployment) replaceInTurn(hosts []*host, startsFirst bool, end func(...
 		if !startsFirst {
 			end(old)
 		}
+		began := d.now
 		added := d.add(1)
 		d.awaitReady(added...)
-		d.checkNextMayStop(added[0])
+		d.checkNextMayStop(added[0], began)
 		if startsFirst {
 			end(old)
 		}

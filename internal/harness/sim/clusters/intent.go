@@ -3,6 +3,7 @@ package clusters
 import (
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/ledgerkv/ledgerkv/node"
 )
@@ -57,6 +58,8 @@ type group struct {
 	// acknowledged are the successful writes, and last is their highest index.
 	acknowledged []entry
 	last         node.Index
+	// strandedAt is the last time at which a service's catalog had most voters of this placed group as absent.
+	strandedAt time.Duration
 }
 
 const segmentSize = 1 << 16
