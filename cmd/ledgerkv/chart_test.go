@@ -112,7 +112,7 @@ func (r *release) address(pod, port int) string {
 }
 
 func (r *release) volume(path string, pod int) string {
-	if path == "/tls" || path == "/backup" || path == "/identity" { // all pods share these
+	if path == "/tls" || path == "/backup" || path == "/identity" || path == "/cluster-secret" { // all pods share these
 		return filepath.Join(r.dir, path)
 	}
 	return filepath.Join(r.dir, fmt.Sprint(pod), path)
@@ -128,16 +128,20 @@ func (r *release) reconcile() {
 		}
 	}
 	for pod := range set.Replicas {
-		r.pods[pod].line(r.t, fmt.Sprintf("ledgerkv-%d pid=", pod))
-		for _, p := range []probe{c.Liveness, c.Readiness} {
-			eventually(r.t, fmt.Sprintf("%s of pod %d", p.Get.Path, pod), func() bool {
-				if p.Get.Scheme == "HTTPS" {
-					return securePage(r.address(pod, 2), p.Get.Path) == "ok\n"
-				}
-				code, _ := page(r.t, r.address(pod, 2), p.Get.Path)
-				return code == http.StatusOK
-			})
-		}
+		r.awaitProbes(pod, c)
+	}
+}
+
+func (r *release) awaitProbes(pod int, c container) {
+	r.pods[pod].line(r.t, fmt.Sprintf("ledgerkv-%d pid=", pod))
+	for _, p := range []probe{c.Liveness, c.Readiness} {
+		eventually(r.t, fmt.Sprintf("%s of pod %d", p.Get.Path, pod), func() bool {
+			if p.Get.Scheme == "HTTPS" {
+				return securePage(r.address(pod, 2), p.Get.Path) == "ok\n"
+			}
+			code, _ := page(r.t, r.address(pod, 2), p.Get.Path)
+			return code == http.StatusOK
+		})
 	}
 }
 
@@ -164,6 +168,8 @@ func (r *release) mount(pod int, c container) *strings.Replacer {
 			places = append(places, fmt.Sprintf("ledgerkv-%d.ledgerkv-nodes.shop.svc:%d", other, port), r.address(other, i))
 		}
 	}
+	// The name of the headless Service stands for the pods' addresses.
+	places = append(places, "ledgerkv-nodes.shop.svc:7412", r.address(0, 1)+`","`+r.address(1, 1)+`","`+r.address(2, 1))
 	local := strings.NewReplacer(places...)
 	for file, text := range r.objects["ConfigMap"].Data {
 		path := filepath.Join(r.volume("/etc/ledgerkv", pod), file)
@@ -290,6 +296,12 @@ func TestChartRefusesWrongValues(t *testing.T) {
 		"replica=5":               "replica",
 		"backup.to=/backups":      "must be a URL",
 		"config.cluster=mine":     "config.cluster is set by the chart",
+
+		"voters=3":                                      "voters needs clusterSecretName",
+		"voters=2,clusterSecretName=s":                  "voters",
+		"voters=5,clusterSecretName=s":                  "cannot be less than voters",
+		"voters=3,clusterSecretName=s,tls.secretName=c": "set tls.onlyCA",
+		"tls.secretName=c,tls.onlyCA=true":              "tls.onlyCA needs",
 	} {
 		_, err := tool(t, "helm", "template", "ledgerkv", chartDir, "--set=image.tag=test", "--set="+values)
 		require.ErrorContains(t, err, reason, values)

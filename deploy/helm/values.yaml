@@ -6,11 +6,20 @@ image:
   pullPolicy: IfNotPresent
   pullSecrets: []
 
-# The number of nodes, which must be odd. Nodes that are added join by themselves.
+# A Secret whose key "secret" holds the output of "ledgerkv secret". It enables TLS, and admits new nodes.
+clusterSecretName: ""
+# With 1, 3, 5, 7 or 9, that many nodes vote, and the cluster manages its members. Needs clusterSecretName.
+voters: 0
+# Set this with voters, and leave it set, if the cluster was installed without voters.
+adopted: false
+# With voters, the label of a pod that names its zone. Votes are spread over the zones.
+zoneLabel: topology.kubernetes.io/zone
+
+# The number of nodes: at least voters, or else an odd number. Nodes that are added join by themselves.
 replicas: 3
-# How many nodes started the cluster. Never change it after the installation.
+# How many nodes started the cluster, if it was installed without voters. Never change it afterwards.
 initialReplicas: 3
-# When you lower replicas, the pods that you have removed with "ledgerkv member remove".
+# When you lower replicas without voters, the pods that you have removed with "ledgerkv member remove".
 removedMembers: []
 # After the installation, set this to the ID that "ledgerkv status" shows. Pods that have all lost their
 # volumes then wait for a restore, instead of starting an empty cluster. Setting it restarts no pod.
@@ -26,10 +35,12 @@ groups:
   - {id: 2, name: log, kind: log, keep_for: 168h}
 
 tls:
-  # A Secret with ca.crt, and POD.crt and POD.key for each pod. Empty: no TLS.
+  # A Secret with ca.crt, and POD.crt and POD.key for each pod. Empty: no certificates.
   secretName: ""
   # The Secret instead has one tls.crt and tls.key for all pods, as cert-manager writes them.
   sharedCertificate: false
+  # Only trust the Secret's ca.crt. The nodes' own certificates then come from clusterSecretName.
+  onlyCA: false
 
 etcd:
   enabled: false           # serve etcd's API on port 2379

@@ -26,6 +26,19 @@ Each takes a list of the root and that ConfigMap, and returns an annotation for 
 {{- $members -}}
 {{- end }}
 
+{{/* Returns voters, and fails unless every pod that may vote now could still run. */}}
+{{- define "ledgerkv.voters" -}}
+{{- $voters := (first .).Values.voters | int -}}
+{{- $replicas := (first .).Values.replicas | int -}}
+{{- $before := last . | dig "metadata" "annotations" "members" (last . | dig "data" dict | len) | int -}}
+{{- if lt $replicas $voters -}}
+  {{- fail (printf "replicas is %d, and cannot be less than voters (%d)" $replicas $voters) -}}
+{{- else if lt $replicas $before -}}
+  {{- fail (printf "%d pods may still vote, so replicas=%d could lose the majority; lower voters first, and replicas once all pods are ready" $before $replicas) -}}
+{{- end -}}
+{{- $voters -}}
+{{- end }}
+
 {{/* Returns "" while the cluster runs, "stop", or the pod that is rebuilt. It fails if a step was skipped. */}}
 {{- define "ledgerkv.recovery" -}}
 {{- $root := first . -}}

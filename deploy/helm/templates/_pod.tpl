@@ -47,6 +47,9 @@ volumeMounts:
   {{- if .Values.tls.secretName }}
   - {name: tls, mountPath: /tls, readOnly: true}
   {{- end }}
+  {{- if .Values.clusterSecretName }}
+  - {name: cluster-secret, mountPath: /cluster-secret, readOnly: true}
+  {{- end }}
   {{- if .Values.backup.claimName }}
   - {name: backup, mountPath: /backup}
   {{- end }}
@@ -60,6 +63,9 @@ volumeMounts:
 - {name: config, configMap: {name: {{ include "ledgerkv.name" . }}}}
 {{- with .Values.tls.secretName }}
 - {name: tls, secret: {secretName: {{ . | quote }}, defaultMode: 288}}   # 0440
+{{- end }}
+{{- with .Values.clusterSecretName }}
+- {name: cluster-secret, secret: {secretName: {{ . | quote }}, defaultMode: 288}}
 {{- end }}
 {{- with .Values.backup.claimName }}
 - {name: backup, persistentVolumeClaim: {claimName: {{ . | quote }}}}

@@ -11,11 +11,14 @@ spec:
     - port: admin
       path: /metrics
       interval: {{ .Values.serviceMonitor.interval }}
-      {{- with .Values.tls.secretName }}
+      {{- if include "ledgerkv.certificates" . }}
       scheme: https
       tlsConfig:
         serverName: {{ include "ledgerkv.name" $ }}.{{ $.Release.Namespace }}.svc
         ca:
-          secret: {name: {{ . | quote }}, key: ca.crt}
+          secret: {name: {{ .Values.tls.secretName | quote }}, key: ca.crt}
+      {{- else if .Values.clusterSecretName }}
+      scheme: https
+      tlsConfig: {insecureSkipVerify: true}   # no Secret has the CA, and Prometheus sends no credentials
       {{- end }}
 {{- end }}

@@ -1,5 +1,6 @@
 {{- $name := include "ledgerkv.name" . -}}
 # Gives each pod a name before it is ready, because the nodes need each other to become ready.
+# With voters, its own name is the seed.
 apiVersion: v1
 kind: Service
 metadata:

@@ -1,5 +1,5 @@
 {{- $name := include "ledgerkv.name" . -}}
-{{- $scheme := empty .Values.tls.secretName | ternary "HTTP" "HTTPS" -}}
+{{- $scheme := or .Values.tls.secretName .Values.clusterSecretName | empty | ternary "HTTP" "HTTPS" -}}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -19,7 +19,7 @@ spec:
         checksum/settings: {{ print (include "ledgerkv.settings" .) .Values.tls.sharedCertificate | sha256sum | quote }}
         {{- with .Values.podAnnotations }}{{ toYaml . | nindent 8 }}{{ end }}
     spec:
-      terminationGracePeriodSeconds: 60
+      terminationGracePeriodSeconds: 60   # a node hands over its vote and leadership, and archives its last writes
       {{- include "ledgerkv.pod" . | nindent 6 }}
       topologySpreadConstraints: {{ toJson .Values.topologySpreadConstraints }}
       {{- $apart := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" (dict "matchLabels" (include "ledgerkv.selector" . | fromYaml)) }}
@@ -33,12 +33,25 @@ spec:
       containers:
         - name: ledgerkv
           {{- include "ledgerkv.container" . | nindent 10 }}
+          {{- if .Values.voters }}
+          args: [server, --dir=/data/node, --config=/etc/ledgerkv/node.json, --id=$(POD)]
+          {{- else }}
           args: [server, --dir=/data/node, --config=/etc/ledgerkv/$(POD).json]
+          {{- end }}
           env:
             - name: POD
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
             - name: LEDGERKV_ENDPOINTS   # for commands in kubectl exec, even if no pod is ready
               value: $(POD).{{ include "ledgerkv.domain" . }}:7411
+            {{- if .Values.clusterSecretName }}
+            - name: LEDGERKV_SECRET_FILE   # for the same commands
+              value: /cluster-secret/secret
+            {{- end }}
+            {{- $zone := hasKey .Values "zoneLabel" | ternary .Values.zoneLabel "topology.kubernetes.io/zone" }}
+            {{- if and .Values.voters $zone }}
+            - name: LEDGERKV_SERVER_ZONE
+              valueFrom: {fieldRef: {fieldPath: {{ printf "metadata.labels['%s']" $zone | quote }}}}
+            {{- end }}
             {{- with .Values.env }}{{ toYaml . | nindent 12 }}{{ end }}
           ports:
             - {name: client, containerPort: 7411}
