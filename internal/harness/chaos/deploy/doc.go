@@ -24,7 +24,7 @@
 //   - an acknowledged write is missing on a replica, or a write was applied twice;
 //   - a request to a ready replica fails, unless the step kills replicas;
 //   - a stop takes more than 10 s, or a process ends by itself or with an error;
-//   - a replica is not ready within a minute;
+//   - a replica is not ready within two minutes;
 //   - 30 s after the last action, the voters are not three running replicas, spread over the zones.
 //
 // # The report

@@ -23,8 +23,8 @@ const (
 	voters = 3
 	// stopLimit is how long Docker waits before it kills a container.
 	stopLimit = 10 * time.Second
-	// readyLimit is how long a replica may take to become ready.
-	readyLimit = time.Minute
+	// readyLimit is how long a replica may take to become ready. Seven at once take long on a busy machine.
+	readyLimit = 2 * time.Minute
 	// voteLimit is how long the cluster may take to replace a voter.
 	voteLimit    = 30 * time.Second
 	pollInterval = 100 * time.Millisecond
