@@ -154,6 +154,23 @@ step_deploy() {
 	go_test -tags "$all_tags" -run 'TestChart|TestCompose' ./cmd/ledgerkv
 }
 
+step_rollout() {
+	say "a service is scaled, replaced and moved under load, in network namespaces"
+	[ "$(uname -s)" = Linux ] || missing "Linux, for its namespaces" || return 0
+	export PATH=$PATH:/usr/sbin:/sbin
+	need iproute2 command -v ip || return 0
+	need dnsmasq-base command -v dnsmasq || return 0
+	local as_root=() flags=(-rate 50)
+	[ -z "$long" ] || flags=(-rounds 15 -rate 300)
+	# Some distributions allow only root to use namespaces.
+	if ! unshare --map-root-user --net --mount --pid --fork --mount-proc true 2>/dev/null && [ "$(id -u)" != 0 ]; then
+		[ "${CI:-}" = true ] || missing "root, or unprivileged user namespaces" || return 0
+		as_root=(sudo -n env "PATH=$PATH")
+	fi
+	go build -ldflags=-s -o "$tmp/rollout/" ./internal/harness/chaos/deploy/...
+	"${as_root[@]}" "$tmp/rollout/deploy" -service "$tmp/rollout/orders" "${flags[@]}"
+}
+
 step_interop() {
 	say "members that run the core and members that run etcd/raft in one group"
 	cd interop/etcd/raft
