@@ -202,7 +202,8 @@ func (h *Host) isCatchingUp(hosted HostedGroup) bool {
 		return false
 	}
 	if err := g.Serving(); err != nil {
-		return errors.Is(err, fault.ErrCatchingUp)
+		// A placed group may have lost its majority, which must not keep the node's other groups out of service.
+		return errors.Is(err, fault.ErrCatchingUp) && (g.Role().Leader != "" || !h.isPlaced(g.ID()))
 	}
 	// Until a read has succeeded, the leader may yet send a snapshot that interrupts the service.
 	_, member := g.Self()

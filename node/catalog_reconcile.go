@@ -128,7 +128,15 @@ func (r *replica) report(s *catalog.State) *catalog.Report {
 	if last := log[len(log)-1]; last.ID.Index > commit || last.Configuration.Joint || len(last.Configuration.Members) == 0 {
 		return nil
 	}
-	return s.NewReport(g, log, commit)
+	report := s.NewReport(g, log, commit)
+	if report != nil && s.Extended {
+		term, err := r.ledger.TermAt(commit)
+		if err != nil { // A snapshot has just replaced the log.
+			return nil
+		}
+		report.Term = term
+	}
+	return report
 }
 
 // plan returns the steps that the group can take next. Any goroutine.

@@ -70,6 +70,9 @@ func (c *catalogLoop) prepareReplica(g HeldGroup) (created bool, err error) {
 		!slices.ContainsFunc(n.identity.heldGroups(), func(held HeldGroup) bool { return held.ID == g.ID }) {
 		return false, fmt.Errorf("the ID %d belongs to the dropped or run-time group %q; choose another", g.ID, record.Name)
 	}
+	if err := c.adoptRecovered(g); err != nil {
+		return false, err
+	}
 	if held, err := n.identity.holdsGroup(g); held || err != nil || !n.identity.needsClaims() {
 		return false, err
 	}
@@ -165,7 +168,7 @@ func (c *catalogLoop) isInDataGroup(id NodeID) bool {
 	})
 }
 
-// register claims this node's replicas, and releases the claims on those that it has dropped.
+// register claims this node's replicas, and releases the claims on those that it no longer has.
 func (c *catalogLoop) register(s *catalog.State) {
 	n := c.node
 	self, held, file := s.Node(n.ID()), n.identity.heldGroups(), n.identity.clusterFile()
@@ -191,7 +194,8 @@ func (c *catalogLoop) register(s *catalog.State) {
 		}
 	}
 	for _, g := range s.Groups {
-		if g.Dropped && !slices.Contains(held, HeldGroup(g.Definition)) {
+		mayHaveMoved := s.Automatic() && g.Claim(n.ID()) != 0
+		if (g.Dropped || mayHaveMoved) && !slices.Contains(held, HeldGroup(g.Definition)) {
 			add(catalog.Register{Definition: g.Definition})
 		}
 	}
@@ -265,12 +269,25 @@ func (c *catalogLoop) mayWake(r *replica, g *catalog.Group) bool {
 	case 0:
 		return false
 	case c.node.identity.clusterFile().Group(g.ID).Claim:
-		return true
+		return c.hasVoteFloor(r, g.VoteFloor())
 	}
 	if !r.life.forgetting {
 		r.life.forgetting = true
 		r.log.Warn("this node has had a replica of the group before; the new one asks all voters what it has missed")
 		r.runOnOwner(func(d *driver) { d.loss.inherited = true })
+	}
+	c.wakeBy(c.now + 1)
+	return r.life.lossRecorded.Load()
+}
+
+// hasVoteFloor gives a new replica its vote floor, and reports whether that is durable.
+func (c *catalogLoop) hasVoteFloor(r *replica, floor EntryID) bool {
+	if floor == (EntryID{}) {
+		return true
+	}
+	if !r.life.forgetting {
+		r.life.forgetting = true
+		r.runOnOwner(func(d *driver) { d.loss.beginAt(floor) })
 	}
 	c.wakeBy(c.now + 1)
 	return r.life.lossRecorded.Load()

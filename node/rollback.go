@@ -70,6 +70,8 @@ type lossWatch struct {
 	// unrecorded: the core was told in this turn. state is its hard state as of the last output.
 	unrecorded bool
 	state      raft.HardState
+	// isNew: the vote floor is that of a new replica, which has lost nothing.
+	isNew bool
 	// forkReportedIn is the last term in which this leader has reported a peer with other committed entries.
 	forkReportedIn raft.Term
 	terms          termHistory
@@ -103,6 +105,13 @@ func (w *lossWatch) applyRollbacks() {
 	if w.state.VotesLost {
 		w.queryOthers()
 	}
+}
+
+// beginAt gives a dormant replica a vote floor; see catalog.Group.VoteFloor.
+func (w *lossWatch) beginAt(floor raft.EntryID) {
+	w.core.RaiseVoteFloor(floor)
+	w.isNew = true
+	w.unrecorded = true
 }
 
 // otherAnswerTimeouts is how many election timeouts a state query waits for a node that is not known
@@ -141,6 +150,8 @@ func (w *lossWatch) noteState(state raft.HardState) {
 		evidence := fmt.Sprintf("it lacks entries of group %q that it has acknowledged", w.r.opts.Name)
 		n.runs.reportRollback(w.applied, evidence)
 	case state.VotesLost:
+	case w.isNew && !old.VotesLost:
+		w.isNew = hasFloor
 	case hasFloor && old.VotesLost:
 		w.r.log.Info("all voters have answered; the replica fetches the entries that it may have lost",
 			"term", state.Term, "up_to", state.VoteFloor.String())

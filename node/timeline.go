@@ -28,7 +28,8 @@ const rejoinAdvice = "start it with an empty directory and let it join the new c
 	`(docs/operations/recovery.md, "The majority is lost")`
 
 // lostMajorityAdvice ends an error that a missing majority may have caused.
-const lostMajorityAdvice = `if the majority is lost for good, see docs/operations/recovery.md, "The majority is lost"`
+const lostMajorityAdvice = "if the majority is lost for good, a surviving voter or spare can recover it: " +
+	`see docs/operations/recovery.md, "The majority is lost"`
 
 // timelineState is the timeline of a running node. Any goroutine may read it.
 type timelineState struct {

@@ -45,6 +45,21 @@ func (c *Core) ForgetVotes() {
 	c.beginStateQuery()
 }
 
+// RaiseVoteFloor makes the replica behave as if it had acknowledged a committed entry and voted in that entry's term.
+// Call it before an empty replica takes part under the ID of a member that was removed before that entry. Unlike
+// after [Core.ForgetVotes], the replica waits for no other node. See [HardState.VoteFloor].
+func (c *Core) RaiseVoteFloor(floor EntryID) {
+	if c.term < floor.Term {
+		c.becomeFollower(floor.Term, None, "")
+		c.vote = c.cfg.ID // it may have voted in this term, so it abstains
+	}
+	if c.voteFloor.Less(floor) {
+		c.voteFloor = floor
+	}
+	c.hardStateChanged = true
+	c.clearReachedFloor()
+}
+
 // QueryAlso names nodes that must answer, besides the voters, before HardState.VotesLost is cleared.
 // They may know of a configuration that this replica has lost and its old voters never received. Each
 // call replaces the previous list, and ForgetVotes empties it. The core keeps the slice.

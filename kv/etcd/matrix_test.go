@@ -212,6 +212,7 @@ func otherRows(unique uint64) []row {
 		{service.OpCluster, admins, []request{native("", rpc.VerbCluster, &rpc.Empty{})}},
 		{service.OpCreateGroup, admins, []request{native("", rpc.VerbCreateGroup, &rpc.NewGroup{Name: "kv"})}},
 		{service.OpDropGroup, admins, []request{native("", rpc.VerbDropGroup, &rpc.DropGroupArgs{Name: "kv"})}},
+		{service.OpRecoverGroup, admins, []request{native("", rpc.VerbRecoverGroup, &rpc.RecoverGroupArgs{Name: "kv"})}},
 		{service.OpChangeCluster, operators, []request{native("", rpc.VerbChangeCluster, members)}},
 		{service.OpCompact, admins, []request{native("kv", rpc.VerbCompact, &rpc.CompactArgs{Revision: 1 << 40}),
 			viaEtcd("KV/Compact", &pb.CompactionRequest{Revision: 1 << 40})}},
@@ -241,7 +242,7 @@ func otherRows(unique uint64) []row {
 // rejected are the operations whose requests above are invalid, so that they leave the node as it is.
 var rejected = []service.Op{service.OpAppendBatch, service.OpTransfer, service.OpCheckMembers,
 	service.OpChangeMembers, service.OpCompact, service.OpRaiseRevision, service.OpRaiseFormat,
-	service.OpCreateGroup, service.OpDropGroup, service.OpChangeCluster}
+	service.OpCreateGroup, service.OpDropGroup, service.OpChangeCluster, service.OpRecoverGroup}
 
 // Leases have no owner in format 4.
 func TestEveryPortHasTheSameVerdict(t *testing.T) {

@@ -18,6 +18,7 @@ type NewGroup struct {
 	Log bool
 	// Replicas is the number of nodes that hold the group, and Nodes names some or all of them. The cluster
 	// chooses the rest. If both are unset, the group is on all nodes, including those that join later.
+	// In a cluster with automatic membership, the replicas later move to other nodes by themselves.
 	Replicas int
 	Nodes    []string
 	// KeepBytes and KeepFor limit how much of the group's log is retained; see node.GroupOptions. Leave
@@ -28,6 +29,15 @@ type NewGroup struct {
 	// Leave them zero for a log.
 	KeepHistory  time.Duration
 	HistoryBytes uint64
+}
+
+// GroupRecovery asks to restart a group that has lost its majority, from one surviving replica.
+type GroupRecovery struct {
+	// Name is that of a group with a fixed number of replicas.
+	Name string
+	// AcceptLoss confirms that the writes which the surviving replica lacks are given up. Without it nothing is
+	// changed, and an *InvalidError describes what would be lost.
+	AcceptLoss bool
 }
 
 var groupName = regexp.MustCompile(`^[A-Za-z0-9][\w.-]{0,63}$`)

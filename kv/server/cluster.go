@@ -46,6 +46,11 @@ func (s *Server) serveCluster(
 	case *rpc.DropGroupArgs:
 		r.Change = fmt.Sprintf("%.80q", a.Name)
 		err = host.DropGroup(ctx, a.Name)
+	case *rpc.RecoverGroupArgs:
+		r.Change = fmt.Sprintf("%.80q, accepting loss: %t", a.Name, a.AcceptLoss)
+		var info kv.GroupInfo
+		info, err = host.RecoverGroup(ctx, kv.GroupRecovery(*a))
+		result = (*rpc.GroupInfo)(&info)
 	case *rpc.ChangeArgs:
 		r.Change = fmt.Sprintf("%+v", a.Changes)
 		err = changeCluster(ctx, host, a)

@@ -116,6 +116,7 @@ var verbs = [rpc.Verbs]struct {
 	rpc.VerbCluster:       {service.OpCluster, nil},
 	rpc.VerbCreateGroup:   {service.OpCreateGroup, empty[rpc.NewGroup]},
 	rpc.VerbDropGroup:     {service.OpDropGroup, empty[rpc.DropGroupArgs]},
+	rpc.VerbRecoverGroup:  {service.OpRecoverGroup, empty[rpc.RecoverGroupArgs]},
 	rpc.VerbChangeCluster: {service.OpChangeCluster, empty[rpc.ChangeArgs]},
 }
 

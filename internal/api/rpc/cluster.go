@@ -19,6 +19,14 @@ type DropGroupArgs struct{ Name string }
 
 func (a *DropGroupArgs) fields(c *codec) { c.string(&a.Name) }
 
+// RecoverGroupArgs recovers a group from the replica of the node that is asked.
+type RecoverGroupArgs model.GroupRecovery
+
+func (a *RecoverGroupArgs) fields(c *codec) {
+	c.string(&a.Name)
+	c.bool(&a.AcceptLoss)
+}
+
 func (g *NewGroup) fields(c *codec) {
 	c.string(&g.Name)
 	c.bool(&g.Log)

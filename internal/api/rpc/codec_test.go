@@ -34,6 +34,7 @@ func types() []Message {
 		&BusiestArgs{}, &BusiestResult{}, &Traffic{}, &KeyCount{}, &ClientCount{}, &LocksArgs{},
 		&LocksResult{}, &Lock{}, &Waiter{}, &HoldersArgs{}, &HoldersResult{}, &Place{}, &DrainArgs{},
 		&RevisionAtArgs{}, &RevisionAtResult{}, &NewGroup{}, &GroupInfo{}, &ClusterInfo{}, &DropGroupArgs{},
+		&RecoverGroupArgs{},
 	}
 }
 

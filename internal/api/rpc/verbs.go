@@ -62,6 +62,7 @@ const (
 	VerbCreateGroup   Verb = 38 // NewGroup → GroupInfo
 	VerbDropGroup     Verb = 39 // DropGroupArgs → Empty
 	VerbChangeCluster Verb = 40 // ChangeArgs without Seen → Empty
+	VerbRecoverGroup  Verb = 41 // RecoverGroupArgs → GroupInfo
 )
 
 var verbNames = [...]string{
@@ -69,7 +70,7 @@ var verbNames = [...]string{
 	"status", "transfer", "members", "hash", "change members", "raise format", "watch", "grant", "renew",
 	"revoke", "leases", "append batch", "access", "change access", "check members", "trim", "read stream",
 	"streams", "raise revision", "export", "usage", "busiest", "locks", "holders", "drain", "revision at",
-	"cluster", "create group", "drop group", "change cluster",
+	"cluster", "create group", "drop group", "change cluster", "recover group",
 }
 
 // Verbs is one more than the highest verb, Codes one more than the highest code: the sizes of
@@ -93,7 +94,7 @@ func (v Verb) Writes() bool {
 	switch v {
 	case VerbPut, VerbDelete, VerbTxn, VerbCompact, VerbSwap, VerbAppend, VerbTransfer, VerbChange, VerbFormat,
 		VerbGrant, VerbRenew, VerbRevoke, VerbAppendBatch, VerbChangeAccess, VerbTrim, VerbRaiseRevision, VerbDrain,
-		VerbCreateGroup, VerbDropGroup, VerbChangeCluster:
+		VerbCreateGroup, VerbDropGroup, VerbChangeCluster, VerbRecoverGroup:
 		return true
 	}
 	return false

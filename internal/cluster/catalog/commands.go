@@ -20,9 +20,10 @@ type Command struct {
 	// Listed names a node that has registered all groups that it had before the catalog began.
 	Listed raft.NodeID
 	Auth   *AuthReport
-	// Announce and Assign need catalog format 2.
+	// Announce, Assign and Recover need catalog format 2.
 	Announce *Announce
 	Assign   *Assign
+	Recover  *Recover
 }
 
 // Founding is the record with which a catalog begins. It is immutable.
@@ -71,7 +72,7 @@ type Create struct {
 }
 
 // Register claims a replica, and declares its group if that is unknown. With a Number of 0, it releases
-// the claim on a dropped group.
+// the claim on a group that was dropped or has moved.
 type Register struct {
 	Definition
 	Claim
@@ -97,6 +98,8 @@ type Report struct {
 	Passed []raft.NodeID
 	// Omitted are the declared groups that the reporting node has not opened.
 	Omitted []raft.GroupID
+	// Term is that of the entry At. It is 0 unless the catalog has format 2.
+	Term raft.Term
 }
 
 // ErrExists means that a group's name is taken.
@@ -126,6 +129,8 @@ func (s *State) apply(c *Command, now uint64) error {
 		s.announce(c.Announce)
 	case c.Assign != nil:
 		s.assign(c.Assign)
+	case c.Recover != nil:
+		return s.recover(c.Recover)
 	case c.Auth != nil && s.LacksAuth(c.Auth):
 		s.Group(c.Auth.Definition).Auth = c.Auth.Auth
 	case s.Node(c.Listed) != nil:
@@ -213,7 +218,9 @@ func (s *State) Lacks(r *Register) bool {
 	switch {
 	case s.IsDropped(r.Definition):
 		return g != nil && r.Number == 0 && g.Claim(r.Node) != 0
-	case r.Number == 0 || s.role(r.Node) == Removed:
+	case r.Number == 0:
+		return g != nil && s.mayRelease(g, r.Node)
+	case s.role(r.Node) == Removed:
 		return false
 	case g == nil:
 		return r.Started || s.CheckDeclare(r.Definition) == nil
@@ -230,6 +237,9 @@ func (s *State) register(r *Register) {
 	g := s.Group(r.Definition)
 	if g == nil {
 		g = s.insert(Group{Definition: r.Definition, Placement: r.Placement})
+	}
+	if r.Number == 0 && !g.Dropped {
+		g.release(r.Node)
 	}
 	if !g.Active || g.Dropped { // Otherwise the claimed replica may have voted.
 		g.Claims = slices.DeleteFunc(g.Claims, func(c Claim) bool { return c.Node == r.Node })

@@ -15,7 +15,7 @@ const (
 )
 
 func (x *Command) format() uint8 {
-	if x.Announce != nil || x.Assign != nil {
+	if x.Announce != nil || x.Assign != nil || x.Recover != nil || (x.Report != nil && x.Report.Term != 0) {
 		return extendedFormat
 	}
 	return basicFormat
@@ -86,7 +86,20 @@ func (x *Command) Code(c *codec.Coder) {
 	if c.Format >= extendedFormat {
 		codec.Optional(c, &x.Announce)
 		codec.Optional(c, &x.Assign)
+		codec.Optional(c, &x.Recover)
 	}
+}
+
+// Code codes the fields.
+func (r *Recover) Code(c *codec.Coder) {
+	codec.Uint(c, &r.Group)
+	codec.Uint(c, &r.Since)
+	codec.Uint(c, &r.ID)
+	codec.String(c, &r.Node)
+	codec.Uint(c, &r.Last.Index)
+	codec.Uint(c, &r.Last.Term)
+	codec.List(c, &r.Unreachable, codec.String)
+	codec.Uint(c, &r.Request)
 }
 
 // Code codes the fields.
@@ -182,6 +195,9 @@ func (r *Report) Code(c *codec.Coder) {
 	codec.Configuration(c, &r.Members)
 	codec.List(c, &r.Passed, codec.String)
 	codec.List(c, &r.Omitted, codec.Uint)
+	if c.Format >= extendedFormat {
+		codec.Uint(c, &r.Term)
+	}
 }
 
 // Code codes the fields.
@@ -238,6 +254,10 @@ func (g *Group) Code(c *codec.Coder) {
 	codec.Records(c, &g.Goals)
 	codec.Records(c, &g.Claims)
 	g.Auth.Code(c)
+	if c.Format >= extendedFormat {
+		codec.Uint(c, &g.Term)
+		codec.Flags(c, &g.Reused)
+	}
 }
 
 // Code codes the fields.

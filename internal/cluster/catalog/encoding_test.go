@@ -17,7 +17,7 @@ func sampleEntry() []byte {
 	body, _ := Entry([]Command{
 		{Found: &Founding{Members: members("n1"), Empty: true}},
 		{Register: &Register{Definition: d, Claim: Claim{"n1", 3}, Started: true, Members: members("n1")}},
-		{Report: &Report{d, 4, 0, 5, members("n1"), []raft.NodeID{"p"}, []raft.GroupID{6}}},
+		{Report: &Report{d, 4, 0, 5, members("n1"), []raft.NodeID{"p"}, []raft.GroupID{6}, 0}},
 		{Join: &Join{ID: "n2", Directory: [16]byte{7}, Address: "x", Replace: "r", Permitted: true}},
 		{Change: &Change{[]raft.MemberChange{{Kind: raft.SetPriority, ID: "n1", Priority: 8}}, []raft.NodeID{"n2"}}},
 		{Create: &Create{Definition{Name: "b"}, Placement{1, "s"}, []raft.NodeID{"n1"}, 9}},

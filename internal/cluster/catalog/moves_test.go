@@ -93,7 +93,9 @@ func (f *fleet) leads(read *State, d Definition) (acted bool) {
 		return false
 	}
 	if r := read.NewReport(g, []raft.ConfigurationEntry{{Configuration: c}}, g.At+1); r != nil {
+		r.Term = 1
 		f.must(Command{Report: r})
+		f.claim(d, 7, c.Learners()...)
 		return true
 	}
 	for _, step := range read.Plan(g, Peers{f.runs, func(id raft.NodeID) bool { return f.contact[id] >= Lost }}) {

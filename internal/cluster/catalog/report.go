@@ -50,6 +50,7 @@ func (s *State) report(r *Report) {
 	g.Imported = false
 	g.Members = r.Members
 	g.At = r.At
+	g.Term = r.Term
 	for x := range s.running {
 		x.Omitted = x != g && (x.Omitted || marksOmitted && slices.Contains(r.Omitted, x.ID))
 	}

@@ -72,7 +72,7 @@ func (f *fixture) place(name string, nodes ...raft.NodeID) Definition {
 
 func (f *fixture) tell(d Definition, list string, omitted ...raft.GroupID) {
 	at := f.Group(d).At
-	f.must(Command{Report: &Report{d, f.Version, at, at + 1, members(list), nil, omitted}})
+	f.must(Command{Report: &Report{d, f.Version, at, at + 1, members(list), nil, omitted, 0}})
 }
 
 func (f *fixture) ask(kind raft.ChangeKind, id raft.NodeID, unreachable ...raft.NodeID) {

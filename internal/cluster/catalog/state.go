@@ -113,9 +113,13 @@ type Group struct {
 	// Members are the committed members as of the group's entry At. The slice is never modified.
 	Members raft.Configuration
 	At      raft.Index
-	Goals   []Goal
-	Claims  []Claim
-	Auth    Auth
+	// Term is that of the entry At, or 0 if it is unknown. Reused is set if a new replica may have the ID of an
+	// earlier member; see VoteFloor. Both need catalog format 2.
+	Term   raft.Term
+	Reused bool
+	Goals  []Goal
+	Claims []Claim
+	Auth   Auth
 }
 
 // Goal is a membership change that a group has yet to make. Goals of one version are made together.

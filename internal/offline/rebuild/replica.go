@@ -203,3 +203,14 @@ func (b Log) finish(hard *raft.HardState) error {
 func TipOf(b raft.Base) ledger.Tip {
 	return ledger.Tip{ID: b.ID, End: b.Position, Checksum: b.Checksum, Time: b.LogTime}
 }
+
+// Move durably renames a directory, and creates the new parent if necessary.
+func Move(fsys fs.FS, from, to string) error {
+	if err := fsys.MkdirAll(path.Dir(to)); err != nil {
+		return err
+	}
+	if err := fsys.Rename(from, to); err != nil {
+		return err
+	}
+	return errors.Join(fsys.SyncDir(path.Dir(to)), fsys.SyncDir(path.Dir(from)))
+}

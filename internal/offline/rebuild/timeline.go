@@ -83,21 +83,28 @@ type Cut struct {
 
 // Begin durably appends the first entries of a timeline to a group's log. If this node is their only
 // voter, it commits them, and all entries before them, as soon as it starts.
-func (d *Dir) Begin(g datadir.Group, s Timeline, at Cut) (err error) {
-	l, err := ledger.Open(d.ledgerOptions(datadir.Replica(d.Path, g.ID), g))
+func (d *Dir) Begin(g datadir.Group, s Timeline, at Cut) error {
+	_, err := d.BeginAt(datadir.Replica(d.Path, g.ID), g, s, at)
+	return err
+}
+
+// BeginAt is Begin for the replica in dir. It returns the last entry.
+func (d *Dir) BeginAt(dir string, g datadir.Group, s Timeline, at Cut) (last raft.EntryID, err error) {
+	l, err := ledger.Open(d.ledgerOptions(dir, g))
 	if err != nil {
-		return err
+		return last, err
 	}
 	defer func() { err = errors.Join(err, l.Close()) }()
 	if at.EngineEpoch != 0 { // first, or the old state would seem to have applied the new entries
 		if err := l.CommitEngineEpoch(at.EngineEpoch); err != nil {
-			return err
+			return last, err
 		}
 	}
 	if err := l.Truncate(at.After + 1); err != nil {
-		return err
+		return last, err
 	}
-	return d.AppendFirst(Log{Ledger: l}, s, at)
+	err = d.AppendFirst(Log{Ledger: l}, s, at)
+	return l.Last(), err
 }
 
 // AppendFirst is Begin for a log that is open, and ends where the timeline begins.

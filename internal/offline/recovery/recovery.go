@@ -235,7 +235,7 @@ func (r *recovery) stage(ctx context.Context, d *rebuild.Dir, c *choice, engineE
 		return errors.Join(err, d.FS.RemoveAll(temp))
 	}
 	c.staged = r.unusedName(d, datadir.StagingDir, datadir.ReplicaName(c.group.ID))
-	return moveDir(d.FS, temp, c.staged)
+	return rebuild.Move(d.FS, temp, c.staged)
 }
 
 // mark keeps the directory from being opened until the recovery is complete. It then empties the
@@ -268,20 +268,9 @@ func (r *recovery) install(d *rebuild.Dir, c *choice) error {
 			return err
 		}
 	}
-	return moveDir(d.FS, c.staged, datadir.Replica(d.Path, c.group.ID))
+	return rebuild.Move(d.FS, c.staged, datadir.Replica(d.Path, c.group.ID))
 }
 
 func (r *recovery) setAside(d *rebuild.Dir, name string) error {
-	return moveDir(d.FS, path.Join(d.Path, datadir.GroupsDir, name), r.unusedName(d, datadir.ReplacedDir, name))
-}
-
-// moveDir durably renames a directory, and creates the new parent if necessary.
-func moveDir(fsys fs.FS, from, to string) error {
-	if err := fsys.MkdirAll(path.Dir(to)); err != nil {
-		return err
-	}
-	if err := fsys.Rename(from, to); err != nil {
-		return err
-	}
-	return errors.Join(fsys.SyncDir(path.Dir(to)), fsys.SyncDir(path.Dir(from)))
+	return rebuild.Move(d.FS, path.Join(d.Path, datadir.GroupsDir, name), r.unusedName(d, datadir.ReplacedDir, name))
 }

@@ -251,8 +251,7 @@ func (m *Monitor) whyNoLeader(g *node.Group) string {
 		}
 		if voters > 0 && here <= voters/2 {
 			return fmt.Sprintf("no majority: of %d voters this node reaches %d, itself included, and %d are needed; %s; "+
-				`if they are lost for good, see docs/operations/recovery.md, "The majority is lost"`,
-				voters, here, voters/2+1, strings.Join(missing, "; "))
+				"if they are lost for good, %s", voters, here, voters/2+1, strings.Join(missing, "; "), majorityRemedy(n, g))
 		}
 	}
 	if len(mismatched) > 0 {

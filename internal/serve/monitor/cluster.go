@@ -77,18 +77,31 @@ func lacksVoters(_ *Monitor, c *node.Cluster) string {
 // could take all other nodes out of service.
 var placedLeader = Check{Name: "leader", Level: Warning}
 
+// isPlaced reports whether a group is on only some nodes.
+func isPlaced(c *node.Cluster, id node.GroupID) bool {
+	return slices.ContainsFunc(c.Groups, func(x node.ClusterGroup) bool {
+		return x.ID == id && x.Placement != nil && x.Placement.Replicas > 0
+	})
+}
+
+// majorityRemedy says how to recover a group whose voters are lost.
+func majorityRemedy(n *node.Node, g *node.Group) string {
+	if isPlaced(new(n.Cluster()), g.ID()) {
+		return "run ledgerkv group recover " + g.Name() + `; see docs/operations/recovery.md, "A placed group is lost"`
+	}
+	return `run ledgerkv recover on a voter or a spare; see docs/operations/recovery.md, "The majority is lost"`
+}
+
 // lacksPartners reports whether a leaderless group is on only some nodes, and is not merely waiting for this
 // node to finish its restart.
 func (m *Monitor) lacksPartners(r *replica, g *Group, c *node.Cluster) bool {
-	if !slices.ContainsFunc(c.Groups, func(x node.ClusterGroup) bool {
-		return x.ID == g.ID && x.Placement != nil && x.Placement.Replicas > 0
-	}) {
+	if g.Group == nil || g.Group.Role().Leader != "" || !isPlaced(c, g.ID) {
 		return false
 	}
 	voters := g.Group.Members().Configuration.Voters()
 	reachable := 1
 	for _, p := range m.node.Load().Peers() {
-		if p.Connected && slices.Contains(voters, p.ID) {
+		if p.Connected && p.Heard && slices.Contains(voters, p.ID) {
 			reachable++
 		}
 	}

@@ -1,6 +1,7 @@
 package monitor
 
 import (
+	"cmp"
 	"sync"
 
 	"github.com/ledgerkv/ledgerkv/node"
@@ -112,8 +113,9 @@ func (m *Monitor) ownFindings() []Finding {
 		}
 		if f.Level == Unready && established() && (r.arriving(g) || leaving(g, cluster)) {
 			f.Check = &inTransit
-		} else if f.Name == placedLeader.Name && established() && m.lacksPartners(r, g, cluster()) {
+		} else if f.Level == Unready && established() && m.lacksPartners(r, g, cluster()) {
 			f.Check = &placedLeader
+			f.Text = cmp.Or(withoutLeader(m, g), f.Text) // An earlier check may have found only a consequence.
 		}
 		found = append(found, *f)
 	}

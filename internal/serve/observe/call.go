@@ -133,7 +133,7 @@ func (c *Call) Admit() error {
 	}
 	limit := maxBacklog
 	switch c.Verb {
-	case rpc.VerbDelete, rpc.VerbRevoke, rpc.VerbCompact, rpc.VerbTrim, rpc.VerbDropGroup:
+	case rpc.VerbDelete, rpc.VerbRevoke, rpc.VerbCompact, rpc.VerbTrim, rpc.VerbDropGroup, rpc.VerbRecoverGroup:
 		limit = maxDeleteBacklog
 	case rpc.VerbTxn: // The store calls CheckTxn too.
 		limit = maxDeleteBacklog

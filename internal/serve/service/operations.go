@@ -57,6 +57,7 @@ const (
 	OpCreateGroup
 	OpDropGroup
 	OpChangeCluster
+	OpRecoverGroup
 
 	// Ops is the number of operations.
 	Ops
@@ -138,6 +139,7 @@ var operations = [Ops]struct {
 	OpCreateGroup:   {rpc.VerbCreateGroup, access.Admin, write | onCluster | audited | lengthy},
 	OpDropGroup:     {rpc.VerbDropGroup, access.Admin, write | onCluster | audited | lengthy},
 	OpChangeCluster: {rpc.VerbChangeCluster, access.Members, write | onCluster | audited | lengthy},
+	OpRecoverGroup:  {rpc.VerbRecoverGroup, access.Admin, write | onCluster | audited | lengthy},
 }
 
 func (op Op) has(t trait) bool { return operations[op].traits&t != 0 }

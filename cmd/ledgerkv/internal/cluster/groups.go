@@ -216,3 +216,34 @@ store that holds the users cannot be dropped.` + needsAdmin,
 		},
 	}
 }
+
+func groupRecoverVerb() cli.Verb {
+	return cli.Verb{
+		Name: "group recover", Args: "NAME", Min: 1, Max: 1,
+		Short: "restart a placed group that has lost its majority",
+		Long: `Restarts the group NAME from its most advanced surviving replica, while the cluster keeps running. Use
+it only if most of the group's nodes can't return. Writes that only they held are lost. Without
+--accept-loss, the command changes nothing, and says where the group would continue.
+
+The surviving node copies its replica, so it needs the space, and a large group needs a longer
+--timeout. The group gets a new ID, and regains its replicas by itself. Restart its clients.` + needsAdmin,
+		Examples: [][2]string{{"@ group recover orders --accept-loss", "give up the writes of the lost nodes"}},
+		Exits:    map[int]string{cli.ExitNotFound: "there is no such group"},
+		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
+			var r client.GroupRecovery
+			flags.BoolVar(&r.AcceptLoss, "accept-loss", false, "give up the writes that only the lost nodes have")
+			return groupCommand(flags, func(ctx context.Context, call *cli.Call, c *client.Client, out output.Format) error {
+				r.Name = call.Args[0]
+				recovered, err := c.RecoverGroup(ctx, r)
+				if err != nil {
+					return err
+				}
+				if out == output.JSON {
+					return output.WriteJSON(call.Out, recovered)
+				}
+				_, err = fmt.Fprintln(call.Out, "recovered", groupText(&recovered))
+				return err
+			})
+		},
+	}
+}

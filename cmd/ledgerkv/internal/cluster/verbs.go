@@ -13,6 +13,6 @@ func Verbs() []cli.Verb {
 		statusVerb(), compareVerb(), transferVerb(),
 		memberListVerb(), memberAddVerb(), memberReplaceVerb(), memberRemoveVerb(),
 		memberPromoteVerb(), memberDemoteVerb(), memberAddressVerb(), priorityVerb(),
-		groupCreateVerb(), groupListVerb(), groupDropVerb(), formatVerb(), formatRaiseVerb(),
+		groupCreateVerb(), groupListVerb(), groupDropVerb(), groupRecoverVerb(), formatVerb(), formatRaiseVerb(),
 	}
 }

@@ -1,0 +1,32 @@
+package catalog
+
+import (
+	"slices"
+
+	"github.com/ledgerkv/ledgerkv/raft"
+)
+
+// This file lets a placed replica return to a node that it has left. With the old claim in place, the new replica
+// would count as one that has lost its votes, and wait for all voters, including the dead one that it replaces.
+
+// mayRelease reports whether a node can give up its claim on a running group.
+func (s *State) mayRelease(g *Group, id raft.NodeID) bool {
+	// A goal may be that of a leader which is adding the node again.
+	return s.Automatic() && g.isPlaced() && g.Term != 0 && g.Claim(id) != 0 && !g.hasGoal(id) && !s.Places(g, id)
+}
+
+func (g *Group) release(id raft.NodeID) {
+	g.Claims = slices.DeleteFunc(g.Claims, func(c Claim) bool { return c.Node == id })
+	g.Reused = true
+}
+
+// VoteFloor returns the entry that a new replica must treat as one that it has acknowledged, or zero.
+//
+// The entry is committed, and follows the removal of every node that has released its claim. The new replica thus
+// votes for no candidate, and follows no leader, whose configuration could count the earlier replica.
+func (g *Group) VoteFloor() raft.EntryID {
+	if !g.Reused {
+		return raft.EntryID{}
+	}
+	return raft.EntryID{Index: g.At, Term: g.Term}
+}

@@ -1,0 +1,78 @@
+package kv
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
+	"github.com/ledgerkv/ledgerkv/internal/store/clusterinfo"
+	"github.com/ledgerkv/ledgerkv/kv/model"
+	"github.com/ledgerkv/ledgerkv/node"
+)
+
+// GroupRecovery is the request of [Host.RecoverGroup].
+type GroupRecovery = model.GroupRecovery
+
+// RecoverGroup restarts a store or a log that is on only some nodes and has lost its majority for good. The group
+// continues from this host's replica, so call it on the surviving node with the longest log. The cluster and its
+// other groups keep running. RecoverGroup blocks until [Host.Store] or [Host.Log] returns the recovered group, which
+// then regains its replicas by itself.
+//
+// The group gets a new ID, so its earlier Stores and Logs fail with ErrGroupDropped. As after [Recover], a store
+// continues at a higher revision, and each lease restarts.
+//
+// RecoverGroup returns an *InvalidError if AcceptLoss is not set, or if it can't recover the group here;
+// [node.Node.RecoverGroup] has the conditions. After ErrUncertain, [Host.Cluster] shows whether the group has a
+// new ID. After any other error nothing was done.
+func (h *Host) RecoverGroup(ctx context.Context, r GroupRecovery) (GroupInfo, error) {
+	n, err := h.runningNode()
+	if err != nil {
+		return GroupInfo{}, err
+	}
+	var info GroupInfo
+	what := fmt.Sprintf("%.80q, accepting loss: %t", r.Name, r.AcceptLoss)
+	err = h.administer(ctx, rpc.VerbRecoverGroup, "", what, func() error {
+		id, err := n.RecoverGroup(ctx, node.RecoverGroupOptions{
+			Name: r.Name, AcceptLoss: r.AcceptLoss,
+			Begin: func(_ node.HeldGroup, now, written time.Time) (node.FirstCommand, error) {
+				return raiseRevision(now, written, h.revisionBound(ctx, r.Name), 0)
+			},
+		})
+		if err != nil {
+			return catalogError(r.Name, err)
+		}
+		groups := n.Cluster().Groups
+		i := slices.IndexFunc(groups, func(g node.ClusterGroup) bool { return g.ID == id })
+		if i < 0 {
+			return partlyDone("the group was recovered", ErrGroupDropped)
+		}
+		info = clusterinfo.Group(groups[i])
+		return partlyDone("the group was recovered, but this node does not serve it yet",
+			h.awaitServing(ctx, groups[i].HeldGroup))
+	})
+	return info, err
+}
+
+// revisionBound returns the revision that a store would have if it applied its whole log, or 0 if it serves
+// nothing. It matters only if a MinRevision has put the store ahead of the clock.
+func (h *Host) revisionBound(ctx context.Context, name string) Revision {
+	g := h.hosted(name)
+	if g.Store == nil {
+		return 0
+	}
+	unapplied := g.Group.Ledger().Last().Index - g.Group.Applied()
+	at, err := g.Store.Range(ctx, RangeOptions{From: []byte{1}, To: []byte{0}, Level: Local})
+	if err != nil {
+		return 0
+	}
+	return at.Revision + Revision(unapplied)
+}
+
+// isPlaced reports whether a group is on only some nodes.
+func (h *Host) isPlaced(id node.GroupID) bool {
+	return slices.ContainsFunc(h.Node().Cluster().Groups, func(g node.ClusterGroup) bool {
+		return g.ID == id && g.Placement != nil && g.Placement.Replicas > 0
+	})
+}
