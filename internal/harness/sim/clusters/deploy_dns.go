@@ -10,9 +10,6 @@ import (
 // serviceName is the one seed of all replicas.
 const serviceName = "service.test:7412"
 
-// resolves is false while nodes can't change their addresses.
-const resolves = false
-
 // dns has the changes of the service's addresses, the latest last.
 type dns []dnsRecord
 

@@ -212,9 +212,6 @@ func (d *deployment) departedAreForgotten() error {
 
 // returnDeparted starts a departed node with its disk, a forgotten one if there is any.
 func (d *deployment) returnDeparted() bool {
-	if !resolves {
-		return false
-	}
 	candidates := filter(d.departed, func(h *host) bool { return !h.expelled })
 	forgotten := filter(candidates, func(h *host) bool { return !d.state.Node(h.id).Stays() })
 	if len(forgotten) > 0 {

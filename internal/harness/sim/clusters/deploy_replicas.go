@@ -110,9 +110,7 @@ func (d *deployment) freeAddress() node.NodeID {
 
 // moveTo gives a stopped host an address.
 func (d *deployment) moveTo(h *host, endpoint node.NodeID) {
-	if resolves || h.boundTo == "" {
-		h.endpoint = endpoint
-	}
+	h.endpoint = endpoint
 	h.settings.Logger = d.logger.With("node", h.id, "at", endpoint)
 	for _, x := range d.isolations {
 		x.extend(h)
@@ -224,7 +222,7 @@ func (d *deployment) discard(hosts ...*host) {
 func (d *deployment) bringBack(h *host) {
 	d.tracef("%v returns", h)
 	d.departed = filter(d.departed, func(x *host) bool { return x != h })
-	if resolves && d.oneIn(2) || slices.ContainsFunc(d.hosts, func(x *host) bool { return x.endpoint == h.endpoint }) {
+	if d.oneIn(2) || slices.ContainsFunc(d.hosts, func(x *host) bool { return x.endpoint == h.endpoint }) {
 		h.endpoint = d.freeAddress()
 	}
 	d.hosts = append(d.hosts, h)
