@@ -121,9 +121,7 @@ func (s *State) adoptEverywhere(n *Node, before, after Role) {
 		n.Enrolled = true
 		n.ReplacedBy = raft.None
 		s.setRole(n, after)
-		if before != Removed || after == Learner {
-			n.Fixed = after
-		}
+		s.fix(n)
 	}
 }
 

@@ -265,10 +265,11 @@ func (s *State) addNode(c raft.MemberChange) error {
 	n.ReplacedBy = raft.None
 	n.welcome()
 	n.Role = Learner
-	s.fix(n)
 	if c.Kind == raft.AddVoter || c.Promote {
 		n.Role = Voter
-		n.Fixed = Removed
+	}
+	if c.Replaces == raft.None {
+		s.fix(n)
 	}
 	if s.role(c.Replaces) != Removed {
 		s.replace(c.Replaces, c.ID, false)

@@ -95,7 +95,7 @@ func (d *decision) keepsVote(n *Node) bool {
 	switch {
 	case n.Role != Voter, n.Leaving, n.Absent:
 		return false
-	case n.Able:
+	case n.Able, n.Fixed == Voter:
 		return true
 	}
 	// A voter that restarts is not able for a moment. One that has yet to get its votes may never get them.

@@ -217,7 +217,11 @@ func TestVotersSpreadOverZones(t *testing.T) {
 
 func TestAnOperatorsRoleWins(t *testing.T) {
 	a := withVoters(t, "d")
+	a.says("d", func(x *Announcement) { x.Able = false })
 	a.ask(raft.PromoteMember, "d")
+	a.decide()
+	require.Nil(t, a.Decide(a.contact), "the policy waits for d to catch up")
+	a.says("d", func(x *Announcement) { x.Able = true })
 	require.Equal(t, "[b c d]", a.settled())
 	a.contacts["d"] = Lost
 	require.Equal(t, "[a b c]", a.settled())
