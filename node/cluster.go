@@ -33,6 +33,11 @@ type Cluster struct {
 	Waiting error
 	// Conflicts describes the nodes that have recently disagreed with this one about their cluster.
 	Conflicts []string
+	// Voters is the number of voters that the cluster maintains (see [Options.Voters]), or 0 if operators
+	// manage the members.
+	Voters int
+	// Warning says why this node's settings for membership are unsafe or not in effect, or is empty.
+	Warning string
 }
 
 // ClusterNode is a member of a cluster.
@@ -43,6 +48,11 @@ type ClusterNode struct {
 	Voter bool
 	// ReplacedBy is the node that is taking this one's place, or empty.
 	ReplacedBy NodeID
+	// Zone is the node's [Options.Zone].
+	Zone string
+	// Leaving is set if the node has announced that it stops, and Absent if it has stopped answering. Both are
+	// recorded only with [Options.Voters].
+	Leaving, Absent bool
 }
 
 // Placement is the part of a group's definition that [Node.CreateGroup] adds.
@@ -98,9 +108,14 @@ func (n *Node) Cluster() Cluster {
 	}
 	for _, x := range s.Nodes {
 		if x.Role != catalog.Removed {
-			c.Nodes = append(c.Nodes, ClusterNode{x.ID, x.Address, x.Role == catalog.Voter, x.ReplacedBy})
+			c.Nodes = append(c.Nodes, ClusterNode{
+				ID: x.ID, Address: x.Address, Voter: x.Role == catalog.Voter, ReplacedBy: x.ReplacedBy,
+				Zone: x.Zone, Leaving: x.Leaving, Absent: x.Absent,
+			})
 		}
 	}
+	c.Voters = int(s.Target)
+	c.Warning = cmp.Or(n.catalog.outgrownSeeds(s), n.catalog.pendingSettings(s))
 	return c
 }
 

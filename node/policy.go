@@ -31,7 +31,9 @@ type policyState struct {
 	// silentSince has the tick from which this node has missed another one, as the leader of term.
 	silentSince map[NodeID]uint64
 	term        Term
-	write       catalogCall
+	// warned: the log has the warning of outgrownSeeds.
+	warned bool
+	write  catalogCall
 }
 
 // reaches reports whether a node is connected, and was heard within an ElectionTimeout. Any goroutine.

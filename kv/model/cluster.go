@@ -86,6 +86,8 @@ type ClusterInfo struct {
 	Waiting string `json:"waiting,omitempty"`
 	// Conflicts describes the nodes that have recently disagreed with this one about their cluster.
 	Conflicts []string `json:"conflicts,omitempty"`
+	// Voters is the number of voters that the cluster maintains by itself, or 0 if operators manage the members.
+	Voters int `json:"voters,omitempty"`
 }
 
 // NodeInfo is a member of a cluster.
@@ -98,6 +100,12 @@ type NodeInfo struct {
 	Voter bool `json:"voter"`
 	// ReplacedBy is the node that is taking this one's place.
 	ReplacedBy string `json:"replaced_by,omitempty"`
+	// Zone is the node's failure domain.
+	Zone string `json:"zone,omitempty"`
+	// Leaving is set if the node has announced that it stops, and Absent if it has stopped answering. Both are
+	// recorded only if ClusterInfo.Voters is set.
+	Leaving bool `json:"leaving,omitempty"`
+	Absent  bool `json:"absent,omitempty"`
 }
 
 // GroupInfo is a group of a cluster.

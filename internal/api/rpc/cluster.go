@@ -63,6 +63,7 @@ func (i *ClusterInfo) fields(c *codec) {
 	c.string(&i.Unavailable)
 	c.string(&i.Waiting)
 	c.strings(&i.Conflicts)
+	c.int(&i.Voters)
 }
 
 func (n *nodeInfo) fields(c *codec) {
@@ -70,4 +71,7 @@ func (n *nodeInfo) fields(c *codec) {
 	c.string(&n.Peer)
 	c.bool(&n.Voter)
 	c.string(&n.ReplacedBy)
+	c.string(&n.Zone)
+	c.bool(&n.Leaving)
+	c.bool(&n.Absent)
 }

@@ -268,7 +268,8 @@ func TestOnlyAnAnnouncementNeedsFormat2(t *testing.T) {
 		{Announce: &Announce{"n1", Announcement{Voters: 3, Zone: "z", Able: true}}},
 		{Assign: &Assign{Basis: 5, Nodes: []Assignment{{"n2", Learner, true}}}},
 	}, 1<<20)
-	require.Equal(t, "020200000000000000000001026e3103017a02000000000000000000000000010501026e3201010000", hex.EncodeToString(body))
+	const golden = "020200000000000000000001026e3103017a02000000000000000000000000010501026e3201010000"
+	require.Equal(t, golden, hex.EncodeToString(body))
 	require.NoError(t, m.Apply([]statemachine.Entry{{Index: 2, Body: body}}, 2, make([]statemachine.Result, 1)))
 	image, err := m.Image()
 	require.NoError(t, err)

@@ -63,6 +63,8 @@ func isSplit(_ *Monitor, c *node.Cluster) string {
 	return listed("nodes disagree about their cluster: ", c.Conflicts)
 }
 
+func membershipWarning(_ *Monitor, c *node.Cluster) string { return c.Warning }
+
 func lacksVoters(_ *Monitor, c *node.Cluster) string {
 	var short []string
 	for _, g := range c.Groups {

@@ -68,6 +68,7 @@ var checks = []Check{
 	{Name: "directory_sync", Level: Warning, node: lacksDirSync},
 	{Name: "split", Level: Warning, cluster: isSplit},
 	{Name: "voters", Level: Warning, cluster: lacksVoters},
+	{Name: "membership", Level: Warning, cluster: membershipWarning},
 	{Name: "catalog", Level: Warning, cluster: lacksCatalog},
 	inTransit,
 }

@@ -39,7 +39,7 @@ func SettingsOf(p *node.Placement) (s Settings, err error) {
 // Of returns what a node knows about its cluster, without asking other nodes.
 func Of(n *node.Node) model.ClusterInfo {
 	c := n.Cluster()
-	info := model.ClusterInfo{ID: c.ID, Lineage: n.Lineage(), Conflicts: c.Conflicts}
+	info := model.ClusterInfo{ID: c.ID, Lineage: n.Lineage(), Conflicts: c.Conflicts, Voters: c.Voters}
 	info.CatalogVoters, _ = labels(c.Catalog)
 	if c.Unavailable != nil {
 		info.Unavailable = c.Unavailable.Error()
@@ -63,6 +63,7 @@ func Of(n *node.Node) model.ClusterInfo {
 	for _, x := range c.Nodes {
 		info.Nodes = append(info.Nodes, model.NodeInfo{
 			ID: string(all.Label(x.ID)), Peer: x.Address, Voter: x.Voter, ReplacedBy: string(all.Label(x.ReplacedBy)),
+			Zone: x.Zone, Leaving: x.Leaving, Absent: x.Absent,
 		})
 	}
 	return info

@@ -126,7 +126,7 @@ func describeNodes(nodes []client.NodeStatus, group string) []NodeJSON {
 func printNodes(w io.Writer, nodes []NodeJSON) error {
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(t, "NODE\tPID\tCLIENT\tGROUP\tROLE\tTERM\tLEADER\tCOMMIT\tAPPLIED\tSYNCED\tFIRST\tLAST\tPOSITION\tCHECKSUM")
-	problems := append(clusterLines(nodes), downgradeLines(nodes)...)
+	problems := slices.Concat(clusterLines(nodes), membershipLines(nodes), downgradeLines(nodes))
 	for _, n := range nodes {
 		if !n.Reachable {
 			fmt.Fprintf(t, "%s\t-\t%s\t-\tunreachable%s\n", output.OrDash(n.ID), n.Client, strings.Repeat("\t-", 9))

@@ -44,3 +44,14 @@ func TestTheMostRestrictedNodeLimitsADowngrade(t *testing.T) {
 	add("", "of format 9")
 	require.Equal(t, []string{"downgrade: no longer possible, because of format 9"}, downgradeLines(nodes))
 }
+
+func TestStatusListsVotersAndSpares(t *testing.T) {
+	t.Parallel()
+	cluster := &model.ClusterInfo{Nodes: []model.NodeInfo{
+		{ID: "a", Voter: true, Zone: "x"}, {ID: "b", Voter: true, Absent: true}, {ID: "c", Leaving: true, Absent: true},
+	}}
+	nodes := []NodeJSON{{}, {NodeStatus: model.NodeStatus{Cluster: cluster}}}
+	require.Empty(t, membershipLines(nodes))
+	cluster.Voters = 3
+	require.Equal(t, []string{"voters (3 wanted): a in x, b (absent)", "spares: c (stopped)"}, membershipLines(nodes))
+}

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -8,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/output"
+	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
 // nodesByCluster maps each cluster ID to the nodes that report it.
@@ -32,6 +34,44 @@ func clusterLines(nodes []NodeJSON) (lines []string) {
 		lines = append(lines, line)
 	}
 	return lines
+}
+
+// membershipLines lists the voters and the spares of a cluster that chooses them by itself.
+func membershipLines(nodes []NodeJSON) []string {
+	i := slices.IndexFunc(nodes, func(n NodeJSON) bool {
+		return n.Cluster != nil && n.Cluster.Voters > 0 && n.Cluster.Unavailable == ""
+	})
+	if i < 0 {
+		return nil
+	}
+	var voters, spares []string
+	for _, n := range nodes[i].Cluster.Nodes {
+		if n.Voter {
+			voters = append(voters, describeMember(n))
+		} else {
+			spares = append(spares, describeMember(n))
+		}
+	}
+	return []string{
+		fmt.Sprintf("voters (%d wanted): %s", nodes[i].Cluster.Voters, strings.Join(voters, ", ")),
+		"spares: " + cmp.Or(strings.Join(spares, ", "), "none"),
+	}
+}
+
+func describeMember(n model.NodeInfo) string {
+	text := output.OrDash(n.ID)
+	if n.Zone != "" {
+		text += " in " + output.OrDash(n.Zone)
+	}
+	switch {
+	case n.Leaving && n.Absent:
+		text += " (stopped)"
+	case n.Leaving:
+		text += " (leaving)"
+	case n.Absent:
+		text += " (absent)"
+	}
+	return text
 }
 
 // splitOf returns an error if nodes disagree about their cluster.

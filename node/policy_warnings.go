@@ -1,0 +1,42 @@
+package node
+
+import (
+	"fmt"
+
+	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
+)
+
+// outgrownSeeds returns a warning if nodes have joined as voters that a deployer may stop for good. Any goroutine.
+func (c *catalogLoop) outgrownSeeds(s *catalog.State) string {
+	o := &c.node.opts
+	voters := len(s.Voters())
+	if o.Voters > 0 || s.Automatic() || len(o.Seeds) == 0 || voters <= max(len(o.Seeds), len(o.Peers)) {
+		return ""
+	}
+	return fmt.Sprintf("the cluster has more voters (%d) than seeds (%d), and a node that stops keeps its vote; "+
+		"remove each node before you stop it for good, or set Voters (--voters) to let the cluster do that",
+		voters, len(o.Seeds))
+}
+
+func (c *catalogLoop) warnOfOutgrownSeeds(s *catalog.State) {
+	warning := c.outgrownSeeds(s)
+	if warning != "" && !c.policy.warned {
+		c.node.opts.Logger.Warn(warning)
+	}
+	c.policy.warned = warning != ""
+}
+
+// pendingSettings says why this node's Voters or Zone is not in effect, or returns "". Any goroutine.
+func (c *catalogLoop) pendingSettings(s *catalog.State) string {
+	o := &c.node.opts
+	switch {
+	case !s.Node(c.node.ID()).Stays():
+	case o.announces() && !s.Extended && c.mayBeOlder(s) != "":
+		return fmt.Sprintf("Voters and Zone take effect once all members run a release that has them; "+
+			"upgrade, start or remove %s", c.mayBeOlder(s))
+	case s.Automatic() && int(s.Target) != o.Voters:
+		return fmt.Sprintf("this node has Voters %d, and the cluster keeps %d until all its nodes have the same setting",
+			o.Voters, s.Target)
+	}
+	return ""
+}
