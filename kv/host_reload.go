@@ -42,13 +42,13 @@ func (h *Host) Reload(opts HostOptions) (restart []string, err error) {
 	opts.setDefaults()
 	opts.Node.Client = cmp.Or(opts.Node.Client, h.addrs["client"])
 	next := h.Options()
-	opts.reuseIdentity(&next)
+	secret := opts.reuseIdentity(&next)
 	next.takeReloadable(&opts)
 	if err := next.Validate(); err != nil {
 		return nil, err
 	}
 	h.reloaded.Store(&next)
-	restart = append(text.ChangedFields(next, opts), changedSettings(next.Frontends, opts.Frontends)...)
+	restart = slices.Concat(secret, text.ChangedFields(next, opts), changedSettings(next.Frontends, opts.Frontends))
 	return restart, h.applyOptions(&next)
 }
 

@@ -33,15 +33,17 @@ func (o *HostOptions) loadIdentity() (err error) {
 	return err
 }
 
-// reuseIdentity is loadSecret for Reload. A changed secret stays in o, so that Reload reports it.
-func (o *HostOptions) reuseIdentity(running *HostOptions) {
+// reuseIdentity is loadSecret for Reload. It returns the setting's name if the secret has changed.
+func (o *HostOptions) reuseIdentity(running *HostOptions) (changed []string) {
 	if o.Secret == "" {
-		return
+		return nil
+	}
+	if sha256.Sum256([]byte(o.Secret)) != running.secretSum {
+		changed = []string{"Secret"}
 	}
 	o.Node.TLS = running.Node.TLS
-	if sha256.Sum256([]byte(o.Secret)) == running.secretSum {
-		o.Secret = ""
-	}
+	o.Secret = ""
+	return changed
 }
 
 // isUnsecured reports whether the node manages its members over a peer port without TLS.
