@@ -111,6 +111,13 @@ func (d *deployment) freeAddress() node.NodeID {
 // moveTo gives a stopped host an address.
 func (d *deployment) moveTo(h *host, endpoint node.NodeID) {
 	h.endpoint = endpoint
+	// A node that has Peers announces the address that it finds there.
+	h.settings.Peers = slices.Clone(h.settings.Peers)
+	for i, p := range h.settings.Peers {
+		if p.ID == h.settings.ID {
+			h.settings.Peers[i].Address = h.address()
+		}
+	}
 	h.settings.Logger = d.logger.With("node", h.id, "at", endpoint)
 	for _, x := range d.isolations {
 		x.extend(h)
