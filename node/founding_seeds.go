@@ -178,11 +178,13 @@ func (f *seedFounding) noteEmptySeeds(answers []probed) {
 // founders returns one answer of each empty seed, sorted by name, or why they can't form a cluster.
 func (j *joiner) founders(answers []probed) (founders []probed, err error) {
 	n := j.node
+	// This comes first, because such a node differs from the others in further settings as a result.
+	if i := slices.IndexFunc(answers, func(p probed) bool { return p.Seed == nil }); i >= 0 {
+		return nil, fmt.Errorf("the node at %s is empty, but is not set up to form a cluster with its seeds; "+
+			"to form or restore one, start it with seeds, and without join, replace or peers", answers[i].address)
+	}
 	for _, p := range answers {
 		switch {
-		case p.Seed == nil:
-			return nil, fmt.Errorf("the node at %s is empty, but is not set up to form a cluster with its seeds; "+
-				"to form or restore one, start it with seeds, and without join, replace or peers", p.address)
 		case p.Seed.Restores != n.join.restoresFrom():
 			return nil, fmt.Errorf("the node at %s differs in whether it restores an empty cluster, or in its ClusterID",
 				p.address)
