@@ -82,7 +82,7 @@ func (d *deployment) recordedVoters() (voters []*host, err error) {
 		switch {
 		case x == nil:
 			return nil, fmt.Errorf("it lacks %v", h)
-		case !x.Stays(), !x.Able, x.Leaving, x.Absent, x.Address != h.address(), x.Zone != h.settings.Zone,
+		case !x.Stays(), !x.Able, x.Leaving, x.Absent, !d.leadsTo(x.Address, h), x.Zone != h.settings.Zone,
 			h.fixed != outside && (h.fixed == voter) != (x.Role == catalog.Voter):
 			return nil, fmt.Errorf("%v is recorded as %s", h, describe(*x))
 		case x.Role == catalog.Voter:
@@ -108,6 +108,12 @@ func (d *deployment) recordedVoters() (voters []*host, err error) {
 	}
 	movable := filter(voters, func(h *host) bool { return h.fixed != voter })
 	return voters, checkSpread(voters, movable, d.eligible())
+}
+
+// leadsTo reports whether a host's recorded address is right. Another node has to check a new address, so that of
+// the only replica stays until a second one starts.
+func (d *deployment) leadsTo(address string, h *host) bool {
+	return address == h.address() || len(d.replicas()) == 1
 }
 
 // checkSpread returns an error if a candidate in the place of a movable holder would spread the holders
@@ -150,7 +156,7 @@ func (d *deployment) settledMembers(id node.GroupID) (node.Configuration, error)
 		switch {
 		case member && !caughtUp:
 			return c, fmt.Errorf("%v has not caught up", h)
-		case member && m.Address != h.address():
+		case member && !d.leadsTo(m.Address, h):
 			return c, fmt.Errorf("%v has the address %s", h, m.Address)
 		}
 	}

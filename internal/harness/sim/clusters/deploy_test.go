@@ -12,6 +12,14 @@ func TestDeployments(t *testing.T) {
 	}
 }
 
+func TestASoleReplicaThatHasMovedIsFound(t *testing.T) {
+	for seed := uint64(1); seed <= 4; seed++ {
+		p := Plan{Seed: seed, Founding: ByName, Service: Service{Voters: 1, Replicas: 1}}
+		p.Steps = []Step{RestartAll, RestartAll, ScaleUp}
+		require.NoError(t, Run(p, RunOptions{}).Violation, "seed %d", seed)
+	}
+}
+
 func TestTheSameSeedGivesTheSameDeployment(t *testing.T) {
 	for seed := uint64(13); seed <= 15; seed++ {
 		p := DrawDeployment(seed)
