@@ -35,11 +35,13 @@ func (c *Client) RecoverGroup(ctx context.Context, r GroupRecovery) (GroupInfo, 
 
 // mostAdvanced returns the node with the most advanced replica of a group, or nil.
 func mostAdvanced(nodes []NodeStatus, name string) (best *NodeStatus) {
-	var most GroupStatus
+	var most model.GroupStatus
 	for i, n := range nodes {
-		for _, g := range n.Groups {
-			// A replica with a lower ID is left over from before a recovery.
-			order := cmp.Or(cmp.Compare(g.ID, most.ID), cmp.Compare(g.Term, most.Term), cmp.Compare(g.Last, most.Last))
+		for _, g := range n.Report.Groups {
+			// A replica with a lower ID is left over from before a recovery. Logs compare as in an election. The
+			// current term says nothing, as a learner with few entries may have heard from the latest leader.
+			order := cmp.Or(
+				cmp.Compare(g.ID, most.ID), cmp.Compare(g.LastTerm, most.LastTerm), cmp.Compare(g.Last, most.Last))
 			if g.Name == name && g.Last > 0 && order > 0 {
 				best = &nodes[i]
 				most = g

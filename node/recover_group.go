@@ -133,6 +133,10 @@ func (c *catalogLoop) survivor(s *catalog.State, name string) (r *replica, missi
 	for _, x := range s.Nodes {
 		// The command would stop the member's replica of the catalog.
 		if protocol := n.announcedProtocol(x.ID); x.Stays() && x.ID != n.ID() && protocol < policyProtocol && alive(x.ID) {
+			if protocol == 0 {
+				return nil, nil, fmt.Errorf("%s has just stopped or is not connected yet; try again in %v",
+					x.ID, lostAfterTimeouts*n.opts.ElectionTimeout)
+			}
 			return nil, nil, fmt.Errorf("%s runs an older release; upgrade it", x.ID)
 		}
 	}

@@ -91,6 +91,7 @@ func (s *Server) groupStatus(r *monitor.Status) model.GroupStatus {
 		out.Revision, out.Compacted = uint64(m.Revision()), uint64(m.Compacted())
 	}
 	out.LogBytes = r.LogBytes()
+	out.LastTerm = uint64(r.Group.Group.Ledger().Last().Term)
 	out.Members = s.membersOf(st.Members.Configuration)
 	if st.Role.Role == raft.Leader {
 		s.addProgress(out.Members, st)

@@ -379,6 +379,7 @@ func (g *groupStatus) fields(c *codec) {
 	c.string(&g.Unready)
 	c.string(&g.Warning)
 	number(c, &g.LogBytes)
+	number(c, &g.LastTerm)
 }
 
 func (h *HashArgs) fields(c *codec) {
