@@ -51,11 +51,32 @@ func (s *State) announce(a *Announce) {
 	if n == nil || n.Role == Removed {
 		return
 	}
-	s.Extended = true
+	s.extend()
 	n.Announced = true
 	n.Announcement = a.Announcement
-	if !s.Automatic() {
-		s.Target = a.Voters
+	if s.Automatic() || a.Voters == 0 {
+		return
+	}
+	// One node's setting, which may be a mistake, takes no vote away. That waits until all nodes agree.
+	s.Target = max(a.Voters, uint8(len(s.Voters())))
+	for x := range s.staying {
+		if x.Role == Voter { // It may have been promoted group by group.
+			x.Fixed = Removed
+		}
+	}
+}
+
+// extend switches to format 2. The learners that operators have added or demoted so far must stay learners.
+func (s *State) extend() {
+	if s.Extended {
+		return
+	}
+	s.Extended = true
+	for n := range s.staying {
+		// The other learners are imported from groups, as after a recovery, and may have been spares.
+		if n.Role == Learner && n.Enrolled {
+			n.Fixed = Learner
+		}
 	}
 }
 
@@ -87,7 +108,6 @@ func (s *State) updateTarget() {
 	}
 	for n := range s.staying {
 		n.Absent = false
-		n.Fixed = Removed
 	}
 }
 

@@ -126,8 +126,11 @@ func (n *Node) welcome() {
 
 // fix keeps the policy from undoing an operator's choice of a role.
 func (s *State) fix(n *Node) {
-	if s.Automatic() {
+	switch {
+	case s.Automatic(), s.Extended && n.Role == Learner:
 		n.Fixed = n.Role
+	case s.Extended: // Without the policy, every node is added as a voter, so that is no choice.
+		n.Fixed = Removed
 	}
 }
 

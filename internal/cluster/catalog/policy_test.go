@@ -205,6 +205,20 @@ func TestTheTargetChangesOnceAllRunningNodesAgree(t *testing.T) {
 	require.False(t, a.Automatic())
 }
 
+func TestAdoptionTakesNoVoteUntilAllAgreeAndKeepsAnOperatorsLearners(t *testing.T) {
+	a := &automatic{fixture: founded(t, "a b c d"), contacts: map[raft.NodeID]Contact{}}
+	a.group = a.declare("kv")
+	a.ask(raft.DemoteMember, "d")
+	a.follow()
+	a.says("a", func(x *Announcement) { *x = Announcement{Voters: 1, Able: true} })
+	require.Equal(t, "[a b c]", a.settled())
+	for _, id := range []raft.NodeID{"a", "b", "c", "d"} {
+		a.says(id, func(x *Announcement) { *x = Announcement{Voters: 3, Able: true} })
+	}
+	a.leave("a")
+	require.Equal(t, "[a b c]", a.settled())
+}
+
 func TestVotersSpreadOverZones(t *testing.T) {
 	a := withVoters(t, "d", "e", "f")
 	for id, zone := range map[raft.NodeID]string{"a": "x", "b": "x", "c": "x", "d": "y", "e": "z", "f": "z"} {

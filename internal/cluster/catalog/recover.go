@@ -39,7 +39,7 @@ func (s *State) IsTaken(id raft.GroupID) bool {
 
 func (s *State) recover(r *Recover) error {
 	// Every replica has had to read this entry's format.
-	s.Extended = true
+	s.extend()
 	old, n := s.Placed(r.Group), s.Node(r.Node)
 	switch done := s.Placed(r.ID); {
 	case done != nil && done.Request == r.Request:
