@@ -63,7 +63,9 @@ func (s *State) movesDelayReadiness(v View) string {
 	// A node that is out of reach may be back in a moment, so only the catalog's verdict gives a group up.
 	mayRun := func(id raft.NodeID) bool { return v.Reaches(id) || (s.Node(id).Stays() && !s.Node(id).Absent) }
 	for g := range s.placed {
-		repairable := slices.ContainsFunc(takers, func(n *Node) bool { return n.Able && !g.Members.IsVoter(n.ID) })
+		// This node has only just started, so it may not be able yet.
+		mayTake := func(n *Node) bool { return (n.Able || n.ID == v.Self) && !g.Members.IsVoter(n.ID) }
+		repairable := slices.ContainsFunc(takers, mayTake)
 		if !repairable || !g.HasMajority(mayRun) {
 			continue
 		}
