@@ -21,7 +21,7 @@ func TestASoleReplicaThatHasMovedIsFound(t *testing.T) {
 }
 
 func TestASoleVoteIsHandedOnWhileItsHoldersStop(t *testing.T) {
-	for seed := uint64(1); seed <= 64; seed++ {
+	for seed := *firstSeed; seed < *firstSeed+*seedCount; seed++ {
 		p := Plan{Seed: seed, Founding: ByName, Service: Service{Voters: 1, Replicas: 5}, Steps: []Step{ScaleDown}}
 		require.NoError(t, Run(p, RunOptions{}).Violation, "seed %d", seed)
 	}
