@@ -29,6 +29,7 @@ func newFleet(t *testing.T, voters uint8, nodes string) *fleet {
 		fixture: founded(t, nodes), voters: voters,
 		contact: map[raft.NodeID]Contact{}, actual: map[raft.GroupID]raft.Configuration{},
 	}
+	f.Extended = true // The learners are spares, and no operator has demoted them.
 	for id := range strings.FieldsSeq(nodes) {
 		f.says(raft.NodeID(strings.TrimSuffix(id, "?")), Announcement{Able: true})
 	}
