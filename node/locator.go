@@ -108,9 +108,6 @@ func (l *locator) tick(now uint64) {
 	changed := leader != l.leader || s.Version != l.version
 	l.leader = leader
 	l.version = s.Version
-	if self := s.Node(n.ID()); changed && self != nil {
-		l.own.noteRecorded(self.Address)
-	}
 	if changed || l.pending.Load() || l.searches() {
 		select {
 		case l.wake <- struct{}{}:

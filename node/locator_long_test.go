@@ -31,7 +31,6 @@ func TestReplacementsLeaveASoleVoterBounded(t *testing.T) {
 		require.NoError(t, err)
 		require.Less(t, len(stored.Pins), replacements-10)
 		require.False(t, slices.ContainsFunc(stored.Pins, func(p node.Pin) bool { return p.Node == first.ID() }))
-		//lint:ignore SA1019 It shows what the process remembers.
 		directory, _ := voter.Met(first.ID())
 		require.Zero(t, directory)
 
