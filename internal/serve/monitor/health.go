@@ -22,6 +22,8 @@ type Check struct {
 	group func(*Monitor, *Group) string
 	// cluster is like node, for a warning about the whole cluster.
 	cluster func(*Monitor, *node.Cluster) string
+	// advice is set for a warning that a healthy cluster can have for good. /readyz omits it, and still says "ok".
+	advice bool
 }
 
 // Level is how serious a finding is. Each level fails the probes of the lower ones, too.
@@ -68,7 +70,7 @@ var checks = []Check{
 	{Name: "directory_sync", Level: Warning, node: lacksDirSync},
 	{Name: "split", Level: Warning, cluster: isSplit},
 	{Name: "voters", Level: Warning, cluster: lacksVoters},
-	{Name: "membership", Level: Warning, cluster: membershipWarning},
+	{Name: "membership", Level: Warning, cluster: membershipWarning, advice: true},
 	{Name: "catalog", Level: Warning, cluster: lacksCatalog},
 	inTransit,
 }

@@ -47,7 +47,7 @@ func (m *Monitor) probe(w http.ResponseWriter, level Level) {
 	for _, f := range m.Findings() {
 		if f.Level >= level {
 			problems = append(problems, f.String())
-		} else if level == Unready {
+		} else if level == Unready && !f.advice {
 			warnings = append(warnings, f.String())
 		}
 	}
