@@ -23,19 +23,19 @@ func TestTokens(t *testing.T) {
 	require.NoError(t, err)
 	defer c.Close()
 	_, err = c.ChangeAccess(t.Context(), 0, access.SetUser(access.User{Name: "root", Roles: []string{access.AdminRole}}),
-		access.SetToken(access.Token{Hash: access.HashToken("secret"), User: "root"}))
+		access.SetToken(access.Token{Hash: access.HashToken("t0ken-value"), User: "root"}))
 	require.NoError(t, err)
 
 	file := filepath.Join(t.TempDir(), "token")
-	require.NoError(t, os.WriteFile(file, []byte("secret\n"), 0o600))
+	require.NoError(t, os.WriteFile(file, []byte("t0ken-value\n"), 0o600))
 	s.good("put", "k", "v", "--token-file", file)
-	require.Equal(t, "v", s.good("get", "k", "--token", "secret"))
+	require.Equal(t, "v", s.good("get", "k", "--token", "t0ken-value"))
 	cmd := command(t, "get", "k", "--endpoints", s.endpoints)
-	cmd.Env = append(cmd.Env, connect.UserTokenVariable+"=secret")
+	cmd.Env = append(cmd.Env, connect.UserTokenVariable+"=t0ken-value")
 	out, err := cmd.Output()
 	require.NoError(t, err)
 	require.Equal(t, "v", string(out))
-	require.NotContains(t, run("get", "--help").out, "secret")
+	require.NotContains(t, run("get", "--help").out, "t0ken-value")
 
 	for says, flags := range map[string][]string{
 		"this cluster has users: present a client certificate or a token": nil,
@@ -46,11 +46,11 @@ func TestTokens(t *testing.T) {
 		require.Equal(t, cli.ExitFailed, r.status)
 		require.Contains(t, r.err, says)
 	}
-	require.Equal(t, cli.ExitMisuse, s.run("get", "k", "--token", "secret", "--token-file", file).status)
+	require.Equal(t, cli.ExitMisuse, s.run("get", "k", "--token", "t0ken-value", "--token-file", file).status)
 }
 
 func TestAListedPasswordShowsNoPartOfItsHash(t *testing.T) {
-	password := access.Password("alice", access.HashToken("secret"), [16]byte{1})
+	password := access.Password("alice", access.HashToken("t0ken-value"), [16]byte{1})
 	require.Equal(t, accesscmd.TokenJSON{ID: "password:alice", User: "alice"}, accesscmd.DescribeToken(password))
 }
 
