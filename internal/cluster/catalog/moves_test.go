@@ -133,6 +133,11 @@ func (f *fleet) rests() {
 		acted := false
 		for _, g := range slices.Clone(f.Groups) {
 			acted = f.leads(&f.State, g.Definition) || acted
+			for _, c := range slices.Clone(g.Claims) {
+				if f.runs(c.Node) && f.mayRelease(f.Group(g.Definition), c.Node) {
+					f.claim(g.Definition, 0, c.Node)
+				}
+			}
 		}
 		if !acted && version == f.Version {
 			return
@@ -315,6 +320,17 @@ func TestANodeWithANewDiskGetsItsReplicasBack(t *testing.T) {
 	f.rests()
 	f.requireOn(d, "a2 a3 "+string(id))
 	require.Equal(t, 1, f.swaps)
+}
+
+func TestAReplicaDoesNotMoveBackBeforeItsClaimIsReleased(t *testing.T) {
+	f := newFleet(t, 3, "a1 a2 a3 a4?")
+	d := f.place("g", "a1", "a2", "a3")
+	f.claim(d, 7, "a4")
+	f.Group(d).Term = 1
+	f.contact["a3"] = Gone
+	require.Empty(t, f.decides())
+	f.claim(d, 0, "a4")
+	require.Equal(t, []Move{{Group: d.ID, From: "a3", To: "a4"}}, f.decides())
 }
 
 func TestRandomDeploymentsKeepAndSpreadAllReplicas(t *testing.T) {
