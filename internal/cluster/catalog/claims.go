@@ -15,6 +15,12 @@ func (s *State) mayRelease(g *Group, id raft.NodeID) bool {
 	return s.Automatic() && g.isPlaced() && g.Term != 0 && g.Claim(id) != 0 && !g.hasGoal(id) && !s.Places(g, id)
 }
 
+// awaitsRelease reports whether a node that is no member still has a claim on a placed group. It may have deleted its
+// replica, and a goal would keep it from releasing the claim, so it must not be given a new replica yet.
+func (g *Group) awaitsRelease(id raft.NodeID) bool {
+	return g.Term != 0 && g.Claim(id) != 0 && roleIn(g.Members, id) == Removed
+}
+
 func (g *Group) release(id raft.NodeID) {
 	g.Claims = slices.DeleteFunc(g.Claims, func(c Claim) bool { return c.Node == id })
 	g.Reused = true

@@ -303,8 +303,16 @@ func (s *State) setGoal(g *Group, c raft.MemberChange) {
 		return adds(kind) || kind == raft.RemoveMember || kind == raft.PromoteMember || kind == raft.DemoteMember
 	}
 	g.Goals = slices.DeleteFunc(g.Goals, func(old Goal) bool {
-		return old.ID == c.ID && (c.Kind == raft.RemoveMember || old.Kind == c.Kind ||
-			setsRole(old.Kind) && setsRole(c.Kind) && (adds(c.Kind) || !adds(old.Kind)))
+		switch {
+		case old.ID != c.ID:
+			return false
+		case c.Kind == raft.RemoveMember:
+			// The policy's removal can be cancelled, and the member then still needs its new address or priority.
+			return setsRole(old.Kind) || !s.Automatic()
+		case setsRole(old.Kind) && setsRole(c.Kind):
+			return adds(c.Kind) || !adds(old.Kind)
+		}
+		return old.Kind == c.Kind
 	})
 	g.Goals = append(g.Goals, Goal{s.Version, c})
 }

@@ -69,7 +69,7 @@ func (s *State) move(m Move) {
 		if len(planned) <= int(g.Placement.Replicas) {
 			return
 		}
-	case slices.Contains(planned, m.To), !s.mayHost(s.Node(m.To)):
+	case slices.Contains(planned, m.To), !s.mayHost(s.Node(m.To)), g.awaitsRelease(m.To):
 		return
 	default:
 		s.setGoal(g, placing(m.To))

@@ -333,6 +333,76 @@ func TestAReplicaDoesNotMoveBackBeforeItsClaimIsReleased(t *testing.T) {
 	require.Equal(t, []Move{{Group: d.ID, From: "a3", To: "a4"}}, f.decides())
 }
 
+func TestAMoveIsIgnoredIfItsTargetHasLeftTheGroupSinceTheDecision(t *testing.T) {
+	f := newFleet(t, 3, "a1 a2 a3 a4?")
+	d := f.place("g", "a1", "a2", "a3")
+	f.leaves("a3")
+	f.decides()
+	f.leads(&f.State, d) // adds a4
+	f.leads(&f.State, d) // reports that
+	f.starts("a3")
+	require.Equal(t, []Move{{d.ID, "a4", "a3"}}, f.decides())
+	f.leads(&f.State, d) // reports that a3 still votes
+	f.leads(&f.State, d) // removes a4
+
+	f.contact["a3"] = Gone
+	late := f.Decide(func(id raft.NodeID) Contact { return f.contact[id] })
+	require.Equal(t, []Move{{d.ID, "a3", "a4"}}, late.Moves)
+	f.leads(&f.State, d) // reports the removal, so a4 deletes its replica
+	f.must(Command{Assign: late})
+	require.True(t, f.mayRelease(f.Group(d), "a4"))
+	f.rests()
+	f.requireOn(d, "a1 a2 a4")
+}
+
+func TestAMissingReplicaAvoidsANodeThatStillHasAClaim(t *testing.T) {
+	f := newFleet(t, 3, "a1 a2 a3 a4? a5?")
+	d := f.place("g", "a1", "a2", "a3")
+	f.claim(d, 7, "a4")
+	f.Group(d).Term = 1
+	f.ask(raft.RemoveMember, "a3")
+	require.Equal(t, []raft.NodeID{"a1", "a2", "a5"}, f.plannedVoters(f.Group(d)))
+	f.ask(raft.RemoveMember, "a5")
+	require.Equal(t, []raft.NodeID{"a1", "a2", "a4"}, f.plannedVoters(f.Group(d)), "no other node is left")
+}
+
+func TestAReplicaThatReturnsToANodeHasAVoteFloor(t *testing.T) {
+	f := newFleet(t, 3, "a1 a2 a3 a4?")
+	d := f.place("g", "a1", "a2", "a3")
+	require.Zero(t, f.Group(d).VoteFloor())
+	f.leaves("a3")
+	f.rests()
+	f.requireOn(d, "a1 a2 a4")
+	removal := raft.EntryID{Index: f.Group(d).At, Term: 1}
+	f.starts("a3")
+	f.leaves("a4")
+	require.Equal(t, []Move{{d.ID, "a4", "a3"}}, f.decides())
+	require.Equal(t, removal, f.Group(d).VoteFloor())
+}
+
+func TestANewAddressOutlastsACancelledRemoval(t *testing.T) {
+	moved := raft.MemberChange{Kind: raft.SetAddress, ID: "d", Address: "new:1"}
+	t.Run("a move is cancelled", func(t *testing.T) {
+		f := newFleet(t, 3, "a b c d?")
+		d := f.place("g", "a", "b", "d")
+		f.must(Command{Change: &Change{Changes: []raft.MemberChange{moved}}})
+		f.leaves("d")
+		require.Equal(t, []Move{{d.ID, "d", "c"}}, f.decides())
+		f.leaves("c")
+		require.Equal(t, []Move{{d.ID, "c", "d"}}, f.decides())
+		require.Equal(t, []Step{{moved}}, f.Plan(f.Group(d), peers(true, false)))
+	})
+	t.Run("a forgotten node returns", func(t *testing.T) {
+		a := withVoters(t, "d")
+		a.must(Command{Change: &Change{Changes: []raft.MemberChange{moved}}})
+		a.contacts["d"] = Gone
+		a.decide()
+		require.True(t, a.Node("d").Forgotten)
+		a.enroll("d", "")
+		require.Equal(t, []Step{{moved}}, a.Plan(a.Group(a.group), peers(true, false)))
+	})
+}
+
 func TestRandomDeploymentsKeepAndSpreadAllReplicas(t *testing.T) {
 	for seed := range uint64(100) {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
