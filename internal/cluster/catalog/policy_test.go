@@ -124,6 +124,18 @@ func TestAVoterWithoutASpareKeepsItsVoteUntilOneHasCaughtUp(t *testing.T) {
 	require.True(t, a.Node("a").Forgotten)
 }
 
+func TestAVoterThatIsNotAbleHidesNoOtherIncomingVote(t *testing.T) {
+	a := withVoters(t, "d")
+	a.contacts["c"] = Lost
+	a.decide()
+	a.says("a", func(x *Announcement) { x.Able = false })
+	for _, id := range []raft.NodeID{"b", "d"} {
+		v := a.viewOf(id)
+		v.Own.Joint = true // Every voter then counts as incoming.
+		require.Contains(t, a.DelaysReadiness(v), "to get its vote", id)
+	}
+}
+
 func TestAllVotersHandOverInOneJointChange(t *testing.T) {
 	a := withVoters(t, "d", "e", "f", "g")
 	a.leave("a", "b", "c", "g")
