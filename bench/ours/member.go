@@ -43,6 +43,8 @@ type spec struct {
 	Serve bool `json:"serve"`
 	// TLS names the certificate files. It is nil without TLS.
 	TLS *secure.Options `json:"tls,omitempty"`
+	// configure, if set, changes the node's options. It is not passed to other processes.
+	configure func(*node.Options)
 }
 
 // port holds a member's addresses.
@@ -98,6 +100,9 @@ func openMember(s spec) (m *member, err error) {
 		if p.ID == s.ID {
 			ports.Client = p.Client
 		}
+	}
+	if s.configure != nil {
+		s.configure(&opts.Node)
 	}
 	if s.Serve {
 		opts.Frontends = []kv.Frontend{server.Frontend(ports)}

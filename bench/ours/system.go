@@ -26,9 +26,11 @@ type System struct {
 }
 
 // Systems returns LedgerKV with the in-memory engine, named ledgerkv, and with the on-disk engine,
-// named ledgerkv-pebble.
+// named ledgerkv-pebble. Then follow ledgerkv-voters and ledgerkv-spares, which are in memory and
+// have automatic membership, with no spares and with seven.
 func Systems() []load.System {
-	return []load.System{&System{"ledgerkv", kv.BTree}, &System{"ledgerkv-pebble", kv.Pebble}}
+	engines := []load.System{&System{"ledgerkv", kv.BTree}, &System{"ledgerkv-pebble", kv.Pebble}}
+	return append(engines, automaticSystems()...)
 }
 
 // Info describes the system.

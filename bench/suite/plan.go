@@ -166,6 +166,8 @@ func (s *Settings) pointsOf(w *workload, shape int) []report.Point {
 		return workers(s.Workers...)
 	case w.Axis == report.ByRate && len(s.Rates) > 0:
 		return rates(s.Rates...)
+	case w.Axis == report.ByGroups && len(s.groups) > 0:
+		return groupsOf(points[0].Workers, s.groups...)
 	case s.Quick && shape > 0:
 		return workers(256)
 	case s.Quick && len(w.quick) > 0:

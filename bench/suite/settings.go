@@ -65,6 +65,8 @@ type Settings struct {
 	queues bool
 	// speed does the same for the targets with delay, contention, large values and a large store.
 	speed bool
+	// groups replaces the points of workloads that vary the number of groups.
+	groups []int
 	// delay is added to every round trip between two nodes. Systems that don't support it are skipped.
 	delay time.Duration
 	// history is how long LedgerKV keeps old versions. 0 leaves it to the workload.
@@ -143,6 +145,7 @@ func Define(flags *flag.FlagSet, running bool) *Settings {
 		}
 		return nil
 	})
+	flags.Var(numbers[int]{&s.groups}, "groups", "`numbers` of groups, in the workloads that vary them")
 	flags.BoolVar(&s.Full, "full", false, "include long workloads, such as a store of ten million keys")
 	flags.BoolVar(&s.Streams, "streams", false, "measure only what the targets of streams compare")
 	flags.BoolVar(&s.Backups, "backups", false, "measure only what the targets of backups compare")
@@ -190,6 +193,7 @@ func (s *Settings) finish(flags map[string]bool, systems []load.System) error {
 		"-queues excludes -quick, -streams, -backups and -headline")
 	fault(s.Headline && (s.Quick || s.Streams || s.Backups || len(s.Shapes)+len(s.Workers)+len(s.Rates) > 0),
 		"-headline excludes -quick, -streams, -backups, -shapes, -workers and -rates")
+	fault(s.Headline && len(s.groups) > 0, "-headline and -groups exclude each other")
 	fault(s.speed && (s.Quick || s.Streams || s.Backups || s.queues || s.Headline),
 		"-speed excludes -quick, -streams, -backups, -queues and -headline")
 	fault(s.delay < 0 || s.delay > 100*time.Millisecond, "-delay is %v, expected 0 to 100ms", s.delay)
