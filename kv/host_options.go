@@ -164,7 +164,8 @@ func (o *HostOptions) validateGroups(p *problems) {
 // validateMembers checks the node's name, and the addresses that the default transport dials.
 func (o *HostOptions) validateMembers() error {
 	var p problems
-	if o.Node.ID == "" && !o.generatesName() && (len(o.Node.Peers) > 1 || o.Node.Join || len(o.Node.Seeds) > 0) {
+	hasOthers := len(o.Node.Peers) > 1 || o.Node.Join || len(o.Node.Seeds) > 0
+	if o.Node.ID == "" && !o.generatesName() && hasOthers {
 		p.addf("the node has no name: set Options.Node or HostOptions.Node.ID, as the default %q is meant for a "+
 			"node that is alone", defaultNode)
 	}

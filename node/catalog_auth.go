@@ -15,9 +15,18 @@ func (n *Node) authView() (v catalog.AuthView) {
 	}
 	v.Joined = n.identity.joined()
 	v.Restored = n.Timeline() != 0
-	v.Pending = !v.Known && (n.identity.hasCatalog() || v.Joined) && !n.actsAsOlderRelease() &&
-		n.catalog.olderMember() == raft.None
+	v.Pending = !v.Known && n.catalog.isExpected(v.Joined)
 	return v
+}
+
+// isExpected reports whether the node has a catalog, or can count on getting one from the cluster that it joined.
+func (c *catalogLoop) isExpected(joined bool) bool {
+	n := c.node
+	if !n.identity.hasCatalog() && !joined {
+		return false
+	}
+	// A release without a catalog can keep it from starting for any length of time.
+	return !n.actsAsOlderRelease() && c.olderMember() == raft.None
 }
 
 // auth returns the state that the replica has applied. Any goroutine.

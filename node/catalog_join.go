@@ -69,16 +69,23 @@ func (js *joinState) awaitedRole() string {
 	for i := range s.Groups {
 		g := &s.Groups[i]
 		r := n.replica(g.ID)
-		if !g.Active || g.Dropped || g.Placement == nil && (r == nil || r.definition() != g.Definition) {
+		if !g.Active || g.Dropped {
+			continue
+		}
+		// A group from the nodes' settings can't start here unless this node's settings have it, too.
+		if g.Placement == nil && (r == nil || r.definition() != g.Definition) {
 			continue
 		}
 		started = true
-		// The policy gives a node its share long after it has joined, and no wait helps a group without a majority.
+		// The policy moves replicas to a node long after it has joined. No wait helps a group without a majority.
 		if !g.Everywhere() && (s.Automatic() || n.catalog.lacksMajority(g, self.ID)) {
 			continue
 		}
 		m, member := g.Members.Member(self.ID)
-		if s.Places(g, self.ID) && s.Changing(g, self.ID) || member && (r == nil || !r.hasRole(m)) {
+		awaitsChange := s.Places(g, self.ID) && s.Changing(g, self.ID)
+		// The catalog has the leader's report, which may be ahead of this node's replica.
+		replicaLags := member && (r == nil || !r.hasRole(m))
+		if awaitsChange || replicaLags {
 			return fmt.Sprintf("group %q: catching up as a learner", g.Name)
 		}
 	}

@@ -171,7 +171,9 @@ func (c *catalogLoop) isInDataGroup(id NodeID) bool {
 // register claims this node's replicas, and releases the claims on those that it no longer has.
 func (c *catalogLoop) register(s *catalog.State) {
 	n := c.node
-	self, held, file := s.Node(n.ID()), n.identity.heldGroups(), n.identity.clusterFile()
+	self := s.Node(n.ID())
+	held := n.identity.heldGroups()
+	file := n.identity.clusterFile()
 	add := func(x catalog.Register) {
 		x.Node = n.ID()
 		if s.Lacks(&x) {
@@ -280,7 +282,7 @@ func (c *catalogLoop) mayWake(r *replica, g *catalog.Group) bool {
 	return r.life.lossRecorded.Load()
 }
 
-// hasVoteFloor gives a new replica its vote floor, and reports whether that is durable.
+// hasVoteFloor sets the vote floor of a new replica, and reports whether that is durable.
 func (c *catalogLoop) hasVoteFloor(r *replica, floor EntryID) bool {
 	if floor == (EntryID{}) {
 		return true
@@ -296,7 +298,7 @@ func (c *catalogLoop) hasVoteFloor(r *replica, floor EntryID) bool {
 // boot gives a replica the members with which its group begins. No entry has them.
 func (c *catalogLoop) boot(r *replica, g *catalog.Group) {
 	switch {
-	case g == nil || !g.Initial || g.Dropped: // The catalog has no first members to give.
+	case g == nil || !g.Initial || g.Dropped: // The catalog has no first members for it.
 	case r.failed() || r.life.dormant.Load(): // A dormant replica may replace one that has voted.
 	case len(r.configuration.Load().Configuration.Members) == 0:
 		c.setFirstMembers(r, g.Members)

@@ -132,7 +132,8 @@ func (n *Node) ReadCluster(ctx context.Context) (Cluster, error) {
 // clusterGroups merges the groups of the catalog, the cluster file and the node file.
 func (c *catalogLoop) clusterGroups(s *catalog.State) (all []ClusterGroup) {
 	n := c.node
-	held, file := map[string]HeldGroup{}, n.identity.clusterFile()
+	held := map[string]HeldGroup{}
+	file := n.identity.clusterFile()
 	known := map[HeldGroup]bool{}
 	for _, g := range n.identity.heldGroups() {
 		held[g.Name] = g
@@ -234,5 +235,6 @@ func (g *Group) Starting() error {
 	case x == nil && s.CheckDeclare(r.definition()) != nil:
 		return fmt.Errorf("node: %w", s.CheckDeclare(r.definition()))
 	}
-	return cmp.Or(n.catalog.catalogProblem(), errors.New("node: the replica is being registered in the cluster's catalog"))
+	return cmp.Or(n.catalog.catalogProblem(),
+		errors.New("node: the replica is being registered in the cluster's catalog"))
 }

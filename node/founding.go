@@ -17,7 +17,7 @@ import (
 
 // An empty node asks all its peers and seeds (docs/internals/adr/0015). If one of them has a cluster, the node joins
 // that, under a new ID if the cluster knows its name (rejoin.go). If all of them answer, are empty and
-// have the same list, they found a cluster (founding_seeds.go). Otherwise the node waits.
+// have the same list, they form a cluster (founding_seeds.go). Otherwise the node waits.
 
 // foundingDelay is how long empty seeds give the members of a running cluster to call them. Those redial
 // at least once a second.
@@ -52,13 +52,17 @@ func (ni *nodeIdentity) foundingVeto() error {
 	return nil
 }
 
-// tryAdmit founds the cluster of Options.Peers once every other initial member has recorded this
+// tryAdmit forms the cluster of Options.Peers once every other initial member has recorded this
 // directory, and no seed objects. ni.mu is held.
 func (ni *nodeIdentity) tryAdmit() {
 	n := ni.node
-	if ni.admitted() || ni.joined() || ni.foundingVeto() != nil ||
-		len(n.opts.otherSeeds()) > 0 && !ni.seedsAgree && !ni.isBound() {
+	switch {
+	case ni.admitted(), ni.joined():
+		return // The node has already formed a cluster, or joins one instead.
+	case ni.foundingVeto() != nil:
 		return
+	case len(n.opts.otherSeeds()) > 0 && !ni.seedsAgree && !ni.isBound():
+		return // A seed outside Peers may belong to a running cluster, and this one would be a second.
 	}
 	founders := n.opts.members()
 	binds := !n.actsAsOlderRelease() && !ni.isBound()
@@ -96,7 +100,7 @@ func (ni *nodeIdentity) retryAdmit() {
 	ni.tryAdmit()
 }
 
-// noteSeeds records whether all seeds agree to a new cluster, and tries to found it.
+// noteSeeds records whether all seeds agree to a new cluster, and tries to form it.
 func (ni *nodeIdentity) noteSeeds(agree bool) {
 	ni.mu.Lock()
 	defer ni.mu.Unlock()
@@ -129,7 +133,7 @@ func (j *joiner) probe(ctx context.Context) (joins bool) {
 		})
 		lost = lost || a.Refusal == refusedNameTaken && n.join.mayRejoin(atOldAddress)
 		outsider = outsider || a.Refusal == refusedOutsider && (n.opts.Rejoin || len(n.opts.Seeds) > 0)
-		running = running || a.Refusal != "" && a.Refusal != refusedForNow || a.Cluster != nil || len(a.Members) > 0
+		running = running || a.showsCluster()
 		if a.Refusal != "" {
 			waiting = append(waiting, a.address+": "+a.Text)
 			seedsAgree = seedsAgree && !slices.Contains(n.opts.otherSeeds(), a.seed)
@@ -143,8 +147,7 @@ func (j *joiner) probe(ctx context.Context) (joins bool) {
 	switch {
 	case running && j.loaded != nil:
 		err = j.stopRestore(errors.New("a seed belongs to a cluster now"))
-	// A member that has not been asked yet may know a directory that the leader does not.
-	case lost || j.recorded || outsider && !n.identity.admitted() && j.hasAskedAll(asked):
+	case lost, j.recorded, outsider && j.mayJoinAsNew(asked):
 		if err := j.becomeJoiner(lost); err != nil {
 			j.report(false, err.Error())
 		}
@@ -167,7 +170,20 @@ func (j *joiner) probe(ctx context.Context) (joins bool) {
 	return false
 }
 
-// meetFounders repeats the handshakes once another initial member has founded the cluster with this directory.
+// showsCluster reports whether the answer to a probe rules out a new cluster. A temporary refusal does not, because
+// a node that is still starting may send one.
+func (a *joinAnswer) showsCluster() bool {
+	refusedForGood := a.Refusal != "" && a.Refusal != refusedForNow
+	return refusedForGood || a.Cluster != nil || len(a.Members) > 0
+}
+
+// mayJoinAsNew reports whether a node that the leader does not know may join under its own name. A member that
+// has not been asked yet may know a directory that the leader does not.
+func (j *joiner) mayJoinAsNew(asked []string) bool {
+	return !j.node.identity.admitted() && j.hasAskedAll(asked)
+}
+
+// meetFounders repeats the handshakes once another initial member has formed the cluster with this directory.
 // This node then takes that ID. It would derive another one if a third founder lost its disk meanwhile.
 func (j *joiner) meetFounders(answers []joinAnswer) {
 	n := j.node
@@ -188,8 +204,11 @@ func (ni *nodeIdentity) probeFacts(h transport.Hello) (pinned, unopened, empty b
 	return ok && pin == UUID(h.Directory), len(ni.node.dataReplicas()) < len(ni.stored.Groups), ni.isEmpty()
 }
 
+// hasHadCluster reports whether the node's identity shows that a cluster exists, even if its logs are empty.
+func (ni *nodeIdentity) hasHadCluster() bool { return ni.isBound() || ni.hasRejoined() }
+
 // answerProbe tells an empty node what this one knows of its name. An answer without a refusal
-// means that this node does not object if the other founds a cluster.
+// means that this node does not object if the other forms a cluster.
 func (js *joinState) answerProbe(h transport.Hello) joinAnswer {
 	n := js.node
 	// The offer is read first. Otherwise a founder could seem to be empty and to have given up its proposal.
@@ -238,7 +257,8 @@ func (js *joinState) answerProbe(h transport.Hello) joinAnswer {
 	case pinned && n.identity.isInitialMember(h.Node):
 	case leads && !initial, named && (founding != nil && founding.Empty || n.identity.timeline.current() != 0):
 		refuse(refusedOutsider, "%s is in a cluster that began without %s among its Peers", n.ID(), h.Node)
-	case !named && (running || unopened || n.identity.isBound() || n.identity.hasRejoined()):
+	case !named && (running || unopened || n.identity.hasHadCluster()):
+		// This node's view may be out of date, so only the leader can tell that the caller is no member.
 		refuse(refusedForNow, "%s has data and is not the leader", n.ID())
 	case empty && n.identity.foundingVeto() != nil:
 		refuse(refusedForNow, "%v", n.identity.foundingVeto())
@@ -259,7 +279,8 @@ func (j *joiner) ask(ctx context.Context, addresses []string, q joinQuery) (answ
 	for _, a := range answers {
 		replaced = append(replaced, a.Cluster[min(1, len(a.Cluster)):]...)
 	}
-	bound, expected := n.identity.clusterFile().ID.String(), n.identity.home.expected.String()
+	bound := n.identity.clusterFile().ID.String()
+	expected := n.identity.home.expected.String()
 	j.cluster = ""
 	for i, a := range answers {
 		switch {

@@ -96,13 +96,15 @@ func (j *joiner) dropPromise() {
 
 // collectPromises makes a proposal if the founders need one, and returns an error until all have promised.
 func (j *joiner) collectPromises(founders []probed) error {
-	n, f := j.node, &j.founding
+	n := j.node
+	f := &j.founding
 	if f.offer.View == "" {
 		return nil
 	}
 	if f.offer.Proposal == "" {
 		f.attempts++
-		f.offer.Proposal = fmt.Sprintf("%x.%x.%d", n.boot, n.opts.Clock.Wall(), f.attempts) // Options.Seed may be fixed.
+		// The time is included because n.boot repeats if Options.Seed is fixed.
+		f.offer.Proposal = fmt.Sprintf("%x.%x.%d", n.boot, n.opts.Clock.Wall(), f.attempts)
 	}
 	for _, p := range founders {
 		if p.Seed.Directory != n.directory && p.Seed.Promised != f.offer.Proposal {

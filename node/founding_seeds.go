@@ -17,7 +17,7 @@ import (
 // that several nodes share does, and DNS may show each node another part of it. So those nodes tell each other
 // whom they see, and promise themselves to one founder (founding_promise.go) before that forms the cluster.
 
-// emptySeed is the answer of a node that would found a cluster with its seeds.
+// emptySeed is the answer of a node that would form a cluster with its seeds.
 type emptySeed struct {
 	Name      NodeID `json:"name"`
 	Directory UUID   `json:"directory"`
@@ -38,7 +38,7 @@ type emptySeed struct {
 	Promised string `json:"promised,omitempty"`
 }
 
-// seedFounding is a joiner's progress in founding a cluster with its seeds.
+// seedFounding is a joiner's progress in forming a cluster with its seeds.
 type seedFounding struct {
 	// offer is what the node tells the other seeds. Its View has been the same since viewSince, or since the start.
 	offer     emptySeed
@@ -95,7 +95,8 @@ func (j *joiner) sortOut(asked []string, answers []joinAnswer) (all []probed) {
 		}
 		all = append(all, j.sortOutSeed(s, own)...)
 	}
-	ofSeeds, candidates := addressesOf(j.seeds), j.founding.candidates()
+	ofSeeds := addressesOf(j.seeds)
+	candidates := j.founding.candidates()
 	for i, address := range asked {
 		p := probed{joinAnswer: answers[i], address: address, shared: slices.Contains(j.founding.seen, address)}
 		switch {
@@ -147,7 +148,9 @@ func withoutUnusedKinds(all []probed) []probed {
 		at, _ := netip.ParseAddrPort(p.address)
 		return kind{at.Addr().Is6(), at.Addr().IsLoopback() || at.Addr().IsLinkLocalUnicast()}
 	}
-	total, heard, most := map[kind]int{}, map[kind]int{}, 0
+	total := map[kind]int{}
+	heard := map[kind]int{}
+	most := 0
 	for _, p := range all {
 		total[kindOf(p)]++
 		if !p.silent {
@@ -186,15 +189,13 @@ func (j *joiner) founders(answers []probed) (founders []probed, err error) {
 	for _, p := range answers {
 		switch {
 		case p.Seed.Restores != n.join.restoresFrom():
-			return nil, fmt.Errorf("the node at %s differs in whether it restores an empty cluster, or in its ClusterID",
-				p.address)
+			return nil, fmt.Errorf(
+				"the node at %s differs in whether it restores an empty cluster, or in its ClusterID", p.address)
 		case p.Seed.Voters != n.opts.Voters:
 			return nil, fmt.Errorf("the node at %s has Voters %d, and this one %d; set the same value on all nodes",
 				p.address, p.Seed.Voters, n.opts.Voters)
 		}
-		i := slices.IndexFunc(founders, func(x probed) bool {
-			return x.Seed.Directory == p.Seed.Directory && (x.shared || p.shared || x.seed == p.seed || x.address == p.address)
-		})
+		i := slices.IndexFunc(founders, p.isSameFounder)
 		if i < 0 {
 			founders = append(founders, p)
 		} else if p.shared && !founders[i].shared { // The other nodes have this address, too.
@@ -203,6 +204,19 @@ func (j *joiner) founders(answers []probed) (founders []probed, err error) {
 	}
 	slices.SortStableFunc(founders, func(a, b probed) int { return cmp.Compare(a.Seed.Name, b.Seed.Name) })
 	return founders, j.checkFounders(founders)
+}
+
+// isSameFounder reports whether two answers of empty seeds count as one founder.
+func (p probed) isSameFounder(other probed) bool {
+	switch {
+	case p.Seed.Directory != other.Seed.Directory:
+		return false
+	case p.shared, other.shared:
+		return true // A name for many nodes may also lead to a node that another seed names.
+	default:
+		// Two seeds with different addresses are meant to be two nodes, so they are not merged.
+		return p.seed == other.seed || p.address == other.address
+	}
 }
 
 // checkFounders returns an error if the founders may be only a part of the nodes.
@@ -230,10 +244,11 @@ func (j *joiner) checkFounders(founders []probed) error {
 		cmp.Or(only.seed, only.address), n.address())
 }
 
-// foundWithSeeds founds a cluster if all seeds have found each other, and this node is the first of them.
+// foundWithSeeds forms a cluster if all seeds have found each other, and this node is the first of them.
 // Otherwise it returns what is missing.
 func (j *joiner) foundWithSeeds(ctx context.Context, answers []probed) error {
-	n, f := j.node, &j.founding
+	n := j.node
+	f := &j.founding
 	before := f.offer
 	f.withdraw()
 	founders, err := j.founders(answers)
@@ -248,7 +263,8 @@ func (j *joiner) foundWithSeeds(ctx context.Context, answers []probed) error {
 	if err := members.Validate(); err != nil {
 		return fmt.Errorf("each seed must lead to another node: %w", err)
 	}
-	now, first := n.opts.Clock.Monotonic(), founders[0]
+	now := n.opts.Clock.Monotonic()
+	first := founders[0]
 	f.offer.Found = identity.Of(members, 0).String()
 	if n.opts.Voters > 0 || slices.ContainsFunc(founders, func(p probed) bool { return p.shared }) {
 		// A node with a lower name may appear while the backup is loaded.

@@ -291,7 +291,8 @@ func (ni *nodeIdentity) holdsGroup(asked HeldGroup) (bool, error) {
 			return true, nil
 		}
 		if g.ID == asked.ID || g.Name == asked.Name {
-			return false, &GroupMismatchError{Path: path.Join(ni.node.opts.Dir, datadir.NodeFile), Held: g, Asked: asked}
+			file := path.Join(ni.node.opts.Dir, datadir.NodeFile)
+			return false, &GroupMismatchError{Path: file, Held: g, Asked: asked}
 		}
 	}
 	return false, nil

@@ -140,7 +140,14 @@ func newJoiner(n *Node) *joiner {
 // joinsByItself reports whether the node asks the members to add it, until it has finished.
 func (js *joinState) joinsByItself() bool {
 	n := js.node
-	return n.identity.joined() && (len(n.opts.Seeds) > 0 || n.identity.hasRejoined() || n.opts.Rejoin && !n.opts.Join)
+	switch {
+	case !n.identity.joined():
+		return false // An initial member needs nobody to add it.
+	case len(n.opts.Seeds) > 0, n.identity.hasRejoined():
+		return true
+	default:
+		return n.opts.Rejoin && !n.opts.Join // With Join and no seeds, an operator adds the node.
+	}
 }
 
 // prepareJoin decides, when the node is opened, whether it still has to join.
@@ -148,9 +155,13 @@ func (js *joinState) prepareJoin() error {
 	n := js.node
 	stored := n.identity.stored
 	undecided := !stored.Admitted && !stored.Joined && (len(n.opts.Peers) > 1 || len(n.opts.Seeds) > 0)
-	_, queries := n.opts.Transport.(transport.Querier)
-	if !undecided && !js.joinsByItself() || !queries && (n.opts.Transport != nil || n.opts.Listen == "") {
+	if !undecided && !js.joinsByItself() {
 		return nil
+	}
+	_, queries := n.opts.Transport.(transport.Querier)
+	usesDefaultTransport := n.opts.Transport == nil && n.opts.Listen != ""
+	if !queries && !usesDefaultTransport {
+		return nil // The node has no way to ask the members.
 	}
 	content, err := fs.ReadFile(n.opts.FS, joinFile(n.opts.Dir))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -164,7 +175,8 @@ func (js *joinState) prepareJoin() error {
 		js.joiner = j
 		js.status.Store(new(errNotAsked))
 	} else if n.identity.hasRejoined() && !n.identity.hasCatalog() {
-		js.joiner, j.newGroupsOnly = j, true
+		j.newGroupsOnly = true
+		js.joiner = j
 	}
 	return nil
 }
@@ -214,7 +226,8 @@ func (n *Node) Joining() error {
 		return n.catalog.delaysReadiness()
 	}
 	// A program may wait for an initial member before it opens the next node. See Cluster.Waiting instead.
-	if !n.identity.joined() && (n.identity.admitted() || !n.opts.Rejoin) { // It is, or expects to be, an initial member.
+	if !n.identity.joined() && (n.identity.admitted() || !n.opts.Rejoin) {
+		// It is, or expects to be, an initial member.
 		return n.catalog.delaysReadiness()
 	}
 	return *status
@@ -383,9 +396,11 @@ func (j *joiner) query() joinQuery {
 	}
 	for i, r := range replicas {
 		held, leader, last := r.opts.heldGroup(), j.progress[r.opts.ID], Index(r.progress.synced.Load())
+		mayAct := j.cleared && !j.enrolls // A cluster with a catalog changes the groups by itself.
+		hasTurn := i == 0 || firstDecided
 		q.Groups = append(q.Groups, joinGroup{
 			ID: held.ID, Name: held.Name, Machine: held.Machine, SegmentSize: held.SegmentSize, Last: last,
-			Act:      j.cleared && !j.enrolls && j.asksFor(r) && (i == 0 || firstDecided),
+			Act:      mayAct && j.asksFor(r) && hasTurn,
 			CaughtUp: leader.Added && last >= leader.Commit,
 		})
 	}

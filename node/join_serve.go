@@ -49,7 +49,8 @@ func (v receiver) Respond(h transport.Hello, mayJoin bool, query []byte) []byte 
 func (js *joinState) answerJoin(h transport.Hello, mayJoin bool, q *joinQuery) joinAnswer {
 	n := js.node
 	a := joinAnswer{
-		Members: map[NodeID]string{}, Leads: map[GroupID]joinProgress{}, Catalog: h.Identity != "" && n.catalog.usesCatalog(),
+		Members: map[NodeID]string{}, Leads: map[GroupID]joinProgress{},
+		Catalog: h.Identity != "" && n.catalog.usesCatalog(),
 	}
 	refusal, err := js.checkJoin(h, mayJoin, a.Catalog, q)
 	if err == nil && a.Catalog {
@@ -153,7 +154,7 @@ func (js *joinState) checkJoin(h transport.Hello, mayJoin, enrolls bool, q *join
 	switch {
 	case enrolls && record != nil && record.Forgotten && h.Address != "": // It was admitted before.
 	case n.opts.Restore != nil && !enrolls && n.isVoter(h.Node): // A restore has made it a voter.
-	case !mayJoin && !js.isRejoining(h) && !(q.Accepted && hasRejoinID(h)) && !(enrolls && n.hasMember(h.Node)):
+	case !mayJoin && !js.needsNoPermission(h, q.Accepted, enrolls):
 		return refusedSettings, fmt.Errorf("%s does not let nodes join by themselves: set AllowJoin (--allow-join) on every "+
 			"member, give %s a certificate that permits joining, or add it with ChangeMembers (ledgerkv member add)",
 			n.ID(), h.Node)
@@ -165,6 +166,18 @@ func (js *joinState) checkJoin(h transport.Hello, mayJoin, enrolls bool, q *join
 			q.Replace)
 	}
 	return js.checkJoinGroups(h, mayJoin, enrolls, q.Groups)
+}
+
+// needsNoPermission reports whether the caller may join even if new nodes may not.
+func (js *joinState) needsNoPermission(h transport.Hello, accepted, enrolls bool) bool {
+	switch {
+	case js.isRejoining(h):
+		return true // It takes the place of a member.
+	case accepted && hasRejoinID(h):
+		return true // Another leader has accepted its rejoin. This node may be in no group with its name.
+	default:
+		return enrolls && js.node.hasMember(h.Node) // It is a member already, and only enrolls in the catalog.
+	}
 }
 
 // mayBeForgotten reports whether the policy may have removed a node from its groups. Their logs don't show who

@@ -99,7 +99,8 @@ func (l *locator) tick(now uint64) {
 	if now%max(1, timeout/2) != 0 || !l.canAsk() {
 		return
 	}
-	s, leader := n.catalog.state(), l.reachedLeader()
+	s := n.catalog.state()
+	leader := l.reachedLeader()
 	if leader != raft.None || !n.identity.isBound() {
 		l.ledAt = now
 		l.removed.Store(false)
@@ -234,7 +235,8 @@ func (l *locator) addresses(ctx context.Context) []string {
 func (l *locator) noteSuccessor(address string, a joinAnswer) {
 	n := l.node
 	mine := n.identity.clusterFile()
-	if a.Restored == nil || a.Restored.Timeline <= mine.IgnoredTimeline || slices.Index(a.Cluster, mine.ID.String()) < 1 {
+	if a.Restored == nil || a.Restored.Timeline <= mine.IgnoredTimeline ||
+		slices.Index(a.Cluster, mine.ID.String()) < 1 {
 		return
 	}
 	n.identity.noteConflict(transport.Hello{Node: a.Node}, true, successorConflict,

@@ -43,7 +43,8 @@ type move struct {
 func (l *locator) recordMoves(ctx context.Context) (more bool) {
 	n := l.node
 	l.findMoves()
-	q, now := joinQuery{Probe: true, Locate: true, Moves: map[NodeID]proposedMove{}}, n.opts.Clock.Monotonic()
+	q := joinQuery{Probe: true, Locate: true, Moves: map[NodeID]proposedMove{}}
+	now := n.opts.Clock.Monotonic()
 	var asked []string
 	for id, m := range l.moves {
 		more = more || !m.needless
@@ -91,11 +92,13 @@ func (m proposedMove) delay(electionTimeout time.Duration) time.Duration {
 // checks the other members, and the first of those checks the leader.
 func (l *locator) findMoves() {
 	n := l.node
-	s, leader := n.catalog.state(), l.reachedLeader()
+	s := n.catalog.state()
+	leader := l.reachedLeader()
 	first := slices.IndexFunc(s.Nodes, func(x catalog.Node) bool {
 		return x.Stays() && x.ID != leader && n.catalog.isConnected(x.ID)
 	})
-	before, now := l.moves, n.opts.Clock.Monotonic()
+	before := l.moves
+	now := n.opts.Clock.Monotonic()
 	l.moves = map[NodeID]*move{}
 	for _, x := range s.Nodes {
 		checks := leader == n.ID() || (x.ID == leader && first >= 0 && s.Nodes[first].ID == n.ID())

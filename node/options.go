@@ -365,7 +365,7 @@ func (o *Options) setName() {
 		return
 	}
 	random := rand.Uint64()
-	if o.Manual { // The same seed gives a harness the same name.
+	if o.Manual { // A harness needs the same name for the same seed.
 		random = rand.NewPCG(o.Seed, 1).Uint64()
 	}
 	o.ID = datadir.NodeName(cmp.Or(o.FS, fs.OS), o.Dir, random)

@@ -43,8 +43,11 @@ func (c *catalogLoop) startLeave() {
 func (c *catalogLoop) delaysStop() error {
 	n := c.node
 	own := c.replica()
-	if own == nil || own.failed() || !own.isMember() || own.noSpace() || n.DirectoryLost() != nil {
-		return nil
+	switch {
+	case own == nil, own.failed(), !own.isMember():
+		return nil // Without a working replica of the catalog, the node can't follow a handover.
+	case own.noSpace(), n.DirectoryLost() != nil:
+		return nil // It can't store the entries that would move its vote.
 	}
 	// A connection counts even if it is silent, as a busy machine must not cut a handover short.
 	view := c.localView(own, c.isConnected)
@@ -109,7 +112,8 @@ func (c *catalogLoop) awaitedVotes() string {
 	n := c.node
 	s := c.state()
 	// A rolling upgrade must get past the first node, although the policy begins only after the last.
-	if !n.identity.hasCatalog() && n.identity.home.restarted || n.actsAsOlderRelease() || c.olderMember() != raft.None {
+	predatesCatalog := !n.identity.hasCatalog() && n.identity.home.restarted
+	if predatesCatalog || n.actsAsOlderRelease() || c.olderMember() != raft.None {
 		return ""
 	}
 	if err := c.catalogProblem(); err != nil {
@@ -119,10 +123,19 @@ func (c *catalogLoop) awaitedVotes() string {
 	switch {
 	case own.noSpace(): // The catalog can't record anything, and a rolling restart may be the cure.
 		return ""
-	case !s.Automatic() && (s.Extended || c.mayExtend(s) || n.identity.home.startedEmpty && !n.identity.joined()):
+	case !s.Automatic() && c.becomesAutomatic(s):
 		return "turning on automatic membership"
 	}
 	return s.DelaysReadiness(c.localView(own, c.reaches))
+}
+
+// becomesAutomatic reports whether this node's announcement of Voters can take effect without an upgrade.
+func (c *catalogLoop) becomesAutomatic(s *catalog.State) bool {
+	if s.Extended || c.mayExtend(s) {
+		return true
+	}
+	// A node that has just formed its cluster may not have heard yet which formats the others support.
+	return c.node.identity.home.startedEmpty && !c.node.identity.joined()
 }
 
 // missingVoters names the voters that a node without a quorum waits for, as the start of a sentence.
@@ -154,7 +167,9 @@ var errHandingOver = errors.New("leadership is being transferred first")
 // without its own demotion, so that one does next time. Owner.
 func (d *driver) spareLeader(s *catalog.State, step catalog.Step) catalog.Step {
 	self := d.r.node.ID()
-	demotesSelf := func(c MemberChange) bool { return (c.Kind == DemoteMember || c.Kind == RemoveMember) && c.ID == self }
+	demotesSelf := func(c MemberChange) bool {
+		return (c.Kind == DemoteMember || c.Kind == RemoveMember) && c.ID == self
+	}
 	if !slices.ContainsFunc(step, demotesSelf) {
 		return step
 	}

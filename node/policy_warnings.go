@@ -35,7 +35,8 @@ func (c *catalogLoop) pendingSettings(s *catalog.State) string {
 		return fmt.Sprintf("Voters and Zone take effect once all members run a release that has them; "+
 			"upgrade, start or remove %s", c.mayBeOlder(s))
 	case s.Automatic() && int(s.Target) != o.Voters:
-		return fmt.Sprintf("this node has Voters %d, and the cluster keeps %d until all its nodes have the same setting",
+		return fmt.Sprintf(
+			"this node has Voters %d, and the cluster keeps %d until all its nodes have the same setting",
 			o.Voters, s.Target)
 	}
 	return ""

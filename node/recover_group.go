@@ -72,7 +72,9 @@ func (c *catalogLoop) recoverGroup(ctx context.Context, opts RecoverGroupOptions
 			"would be lost; if those nodes can't return, confirm with --accept-loss (AcceptLoss)",
 			n.ID(), tip.ID, time.Unix(0, tip.Time).UTC().Format(time.RFC3339), missing)
 	}
-	command := &catalog.Recover{Group: r.opts.ID, Since: s.Placed(r.opts.ID).At, Node: n.ID(), Request: rand.Uint64() | 1}
+	command := &catalog.Recover{
+		Group: r.opts.ID, Since: s.Placed(r.opts.ID).At, Node: n.ID(), Request: rand.Uint64() | 1,
+	}
 	// As in a new group, the ID comes from the clock.
 	command.ID = max(s.LastID+1, GroupID(n.opts.Clock.Wall()/int64(time.Millisecond)))
 	for s.IsTaken(command.ID) {
@@ -132,7 +134,8 @@ func (c *catalogLoop) survivor(s *catalog.State, name string) (r *replica, missi
 	}
 	for _, x := range s.Nodes {
 		// The command would stop the member's replica of the catalog.
-		if protocol := n.announcedProtocol(x.ID); x.Stays() && x.ID != n.ID() && protocol < policyProtocol && alive(x.ID) {
+		protocol := n.announcedProtocol(x.ID)
+		if x.Stays() && x.ID != n.ID() && protocol < policyProtocol && alive(x.ID) {
 			if protocol == 0 {
 				return nil, nil, fmt.Errorf("%s has just stopped or is not connected yet; try again in %v",
 					x.ID, lostAfterTimeouts*n.opts.ElectionTimeout)

@@ -45,7 +45,14 @@ func (js *joinState) mayRejoin(atOldAddress bool) bool {
 	n := js.node
 	_, reconnects := n.transport.(transport.Reconnector)
 	fits := len(n.opts.ID.WithDirectory(n.directory)) <= datadir.MaxNodeIDBytes && n.opts.ID.Name() == n.opts.ID
-	return n.opts.Rejoin || ((atOldAddress || n.opts.Voters > 0) && reconnects && fits)
+	switch {
+	case n.opts.Rejoin:
+		return true
+	case !reconnects, !fits:
+		return false // The node could not take a new ID. With Rejoin, Options.Validate has checked this.
+	default:
+		return atOldAddress || n.opts.Voters > 0 // With Voters, a replica may return at any address.
+	}
 }
 
 // hasRejoined reports whether the node has an ID for a directory that replaces a lost one.

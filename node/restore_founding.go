@@ -63,7 +63,7 @@ func (js *joinState) restoresFrom() string {
 	return cmp.Or(n.identity.home.expected.String(), "any")
 }
 
-// loadLatestBackup tries to load the backup. It returns false if a new cluster is to be founded instead.
+// loadLatestBackup tries to load the backup. It returns false if a new cluster is to be formed instead.
 func (j *joiner) loadLatestBackup(ctx context.Context) (restores bool, err error) {
 	n := j.node
 	if n.opts.Clock.Monotonic() < j.restoreAt && j.restoreErr != nil {

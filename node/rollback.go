@@ -107,7 +107,7 @@ func (w *lossWatch) applyRollbacks() {
 	}
 }
 
-// beginAt gives a dormant replica a vote floor; see catalog.Group.VoteFloor.
+// beginAt sets the vote floor of a dormant replica; see catalog.Group.VoteFloor.
 func (w *lossWatch) beginAt(floor raft.EntryID) {
 	w.core.RaiseVoteFloor(floor)
 	w.isNew = true

@@ -53,8 +53,8 @@ func (js *joinState) resolve(ctx context.Context, seeds []string) []resolvedSeed
 	left := maxSeedAddresses
 	for i := range all {
 		s := &all[i]
-		if room := left - (len(all) - 1 - i); len(s.addresses) > room { // Each later seed keeps an address.
-			s.addresses = s.addresses[:room]
+		if limit := left - (len(all) - 1 - i); len(s.addresses) > limit { // Each later seed keeps an address.
+			s.addresses = s.addresses[:limit]
 			s.cut = true
 		}
 		left -= len(s.addresses)
@@ -146,7 +146,8 @@ type patience struct {
 // askAll sends a query to all addresses at once. No answer counts as a temporary refusal.
 func (js *joinState) askAll(ctx context.Context, addresses []string, q joinQuery, p patience) []joinAnswer {
 	n := js.node
-	query, answers := mustJSON(q), make([]joinAnswer, len(addresses))
+	query := mustJSON(q)
+	answers := make([]joinAnswer, len(addresses))
 	ctx, cancel := context.WithTimeout(ctx, queryTimeouts*n.opts.ElectionTimeout)
 	defer cancel()
 	if n.opts.Manual {
@@ -155,7 +156,8 @@ func (js *joinState) askAll(ctx context.Context, addresses []string, q joinQuery
 		}
 		return answers
 	}
-	began, done := time.Now(), make(chan int)
+	began := time.Now()
+	done := make(chan int)
 	awaited := map[int]bool{}
 	for i, address := range addresses {
 		if p.optional == nil || !p.optional(address) {

@@ -120,10 +120,13 @@ func (ni *nodeIdentity) greet(h *transport.Hello) {
 	n := ni.node
 	ni.mu.Lock()
 	defer ni.mu.Unlock()
-	h.Node, h.Newcomer = n.ID(), h.Newcomer && !ni.joined() // it may have been undecided
-	h.Timeline, h.Blank = ni.timeline.current(), ni.isBlank()
+	h.Node = n.ID()
+	h.Newcomer = h.Newcomer && !ni.joined() // it may have been undecided
+	h.Timeline = ni.timeline.current()
+	h.Blank = ni.isBlank()
 	h.Adopted = h.Timeline != 0 && ni.stored.Joined
-	h.Process, h.PeerMark = n.boot, n.runs.markOf(h.To)
+	h.Process = n.boot
+	h.PeerMark = n.runs.markOf(h.To)
 	ni.greetCluster(h)
 }
 
