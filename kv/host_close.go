@@ -172,7 +172,8 @@ func (h *Host) leave(n *node.Node) {
 	ctx, cancel := context.WithTimeout(h.graceful.ctx, leaveTimeout)
 	defer cancel()
 	if err := n.Leave(ctx); err != nil {
-		h.log.Warn("this node stops before its votes have moved; the others continue if they are a majority", "err", err)
+		h.log.Warn("this node stops before its votes have moved; the others continue if they are a majority",
+			"err", err)
 	}
 }
 

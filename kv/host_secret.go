@@ -14,7 +14,8 @@ func (o *HostOptions) loadSecret() (err error) {
 		return nil
 	}
 	if o.Node.TLS != nil {
-		return errors.New("kv: both Secret and the node's TLS are set: put the secret into secure.Options.Secret instead")
+		return errors.New("kv: both Secret and the node's TLS are set: " +
+			"put the secret into secure.Options.Secret instead")
 	}
 	if o.Node.TLS, err = secure.Load(secure.Options{Secret: o.Secret}); err != nil {
 		return fmt.Errorf("kv: Secret: %w", err)
@@ -55,7 +56,8 @@ func (o *HostOptions) isUnsecured() bool {
 func (o *HostOptions) validateAdmission() error {
 	if o.isUnsecured() && !o.Node.AllowJoin {
 		return errors.New(`kv: Voters is set, but Secret is empty: give every node the same Secret, made with ` +
-			`"ledgerkv secret" or "openssl rand -base64 32"; or set AllowJoin to admit anyone who reaches the peer port`)
+			`"ledgerkv secret" or "openssl rand -base64 32"; ` +
+			"or set AllowJoin to admit anyone who reaches the peer port")
 	}
 	return nil
 }

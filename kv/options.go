@@ -41,7 +41,7 @@ type Options struct {
 	// the members.
 	Voters int
 	// Secret secures all ports with mutual TLS, and lets the nodes that have it join. It needs at least 32
-	// random characters, as from "ledgerkv secret" or "openssl rand -base64 32". Whoever has it can act as
+	// random characters, as from "ledgerkv secret" or "openssl rand -base64 32". Its holder can act as
 	// any node. To rotate it, deploy "OLD,NEW" and then "NEW". For further settings, put it into
 	// secure.Options for NodeOptions.TLS instead. Default: no TLS.
 	Secret string `json:"-"`
@@ -191,7 +191,8 @@ func (o *Options) host() HostOptions {
 	n.ClusterID = o.ClusterID
 	n.Join, n.Listen, n.Logger = o.Join, o.Listen, o.Logger
 	n.Seeds, n.Replace, n.Rejoin, n.AllowJoin = o.Seeds, o.Replace, o.Rejoin, o.AllowJoin
-	n.Voters, n.Zone = o.Voters, o.Zone
+	n.Voters = o.Voters
+	n.Zone = o.Zone
 	h := HostOptions{Node: n, Engine: o.Engine, CacheBytes: o.CacheBytes, Frontends: o.Frontends, lenient: true}
 	h.Archive, h.Observe = o.Archive, o.Observe
 	h.Secret = o.Secret

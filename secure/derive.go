@@ -252,7 +252,8 @@ func (e *secretError) Unwrap() error { return e.cause }
 func blameSecret(err error) error {
 	const remedy = ": give both sides the same secret"
 	if errors.As(err, new(x509.UnknownAuthorityError)) {
-		return &secretError{"the other side has a different secret, or a certificate from another authority" + remedy, err}
+		const cause = "the other side has a different secret, or a certificate from another authority"
+		return &secretError{cause + remedy, err}
 	}
 	// Package tls does not export the alerts that it has received.
 	remote, ok := errors.AsType[*net.OpError](err)
@@ -263,8 +264,9 @@ func blameSecret(err error) error {
 	switch remote.Err.Error() {
 	case tls.AlertError(badCertificate).Error(), tls.AlertError(unknownAuthority).Error(),
 		tls.AlertError(certificateRequired).Error():
-		return &secretError{fmt.Sprintf("the other side refuses (%v), probably because it has a different secret or none%s",
-			remote.Err, remedy), err}
+		cause := fmt.Sprintf("the other side refuses (%v), probably because it has a different secret or none",
+			remote.Err)
+		return &secretError{cause + remedy, err}
 	}
 	return err
 }

@@ -19,10 +19,10 @@ import (
 type Options struct {
 	// Secret is a cluster's shared secret: at least 32 random characters, as from "ledgerkv secret". Load
 	// refuses a weak one. The identity trusts an authority that is derived from the secret, and issues its
-	// own certificate, which never expires. A client's certificate names the user "cluster-secret". Whoever
+	// own certificate, which never expires. A client's certificate names the user "cluster-secret". Anyone who
 	// has the secret can act as any node or user.
 	//
-	// During a rotation, give two secrets in any order, separated by a comma or white space. The identity
+	// During a rotation, list two secrets in any order, separated by a comma or white space. The identity
 	// then works with everyone who has either one. With CA, it also trusts those authorities. With Cert and
 	// Key, it presents that certificate instead of its own.
 	Secret string `json:"-"`

@@ -77,7 +77,7 @@ func (c *Cluster) awaitReady(nodes []int) {
 	}
 }
 
-// configureReplica gives a node the settings of automatic membership.
+// configureReplica sets the options of automatic membership.
 func (c *Cluster) configureReplica(m *member, opts *node.Options) {
 	opts.Voters = c.opts.Voters
 	opts.AllowJoin = true // The simulated network has no TLS, so no secret can admit a node.

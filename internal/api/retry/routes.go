@@ -121,7 +121,8 @@ func (t *Routes) startForwarding(group string, now time.Duration) {
 func (t *Routes) avoid(r *Request, at Endpoint, now time.Duration) {
 	if r.PreferNearest {
 		if nearest := t.pass(t.nearest, at); nearest != t.nearest {
-			t.nearest, t.left = nearest, now
+			t.nearest = nearest
+			t.left = now
 		}
 		return
 	}

@@ -136,7 +136,8 @@ docs/operations/security/tls.md.`,
 			var c Certificates
 			c.define(flags, 10*365)
 			cluster := flags.String("cluster", "ledgerkv", "`name` of the cluster, as in the nodes' settings")
-			derive := flags.Bool("from-secret", false, "write the CA that nodes derive from their secret, not a new one")
+			derive := flags.Bool("from-secret", false,
+				"write the CA that nodes derive from their secret, not a new one")
 			var secret config.SecretFlag
 			secret.Define(flags, "the flag implies --from-secret")
 			return func(_ context.Context, call *cli.Call) error {

@@ -232,7 +232,7 @@ The surviving node copies its replica, so it needs the space, and a large group 
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
 			var r client.GroupRecovery
 			flags.BoolVar(&r.AcceptLoss, "accept-loss", false, "give up the writes that only the lost nodes have")
-			return groupCommand(flags, func(ctx context.Context, call *cli.Call, c *client.Client, out output.Format) error {
+			run := func(ctx context.Context, call *cli.Call, c *client.Client, out output.Format) error {
 				r.Name = call.Args[0]
 				recovered, err := c.RecoverGroup(ctx, r)
 				if err != nil {
@@ -243,7 +243,8 @@ The surviving node copies its replica, so it needs the space, and a large group 
 				}
 				_, err = fmt.Fprintln(call.Out, "recovered", groupText(&recovered))
 				return err
-			})
+			}
+			return groupCommand(flags, run)
 		},
 	}
 }

@@ -384,7 +384,7 @@ func (c *Config) SetDefaults() {
 	}
 }
 
-// SetName gives a node without an ID the name that its directory has, or a new one. REQUIRES: SetDefaults.
+// SetName sets an empty ID to the name that the directory has, or to a new one. REQUIRES: SetDefaults.
 func (c *Config) SetName(dir string) {
 	if c.ID == "" {
 		c.ID = string(datadir.NodeName(fs.OS, dir, rand.Uint64()))

@@ -10,7 +10,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/secure"
 )
 
-// These environment variables give the cluster's secret to nodes and to clients. No flag takes the secret
+// These environment variables pass the cluster's secret to nodes and to clients. No flag takes the secret
 // itself, because other users can see a command line.
 const (
 	SecretVariable     = "LEDGERKV_SECRET"
@@ -33,7 +33,8 @@ func (f *SecretFlag) Options() (secure.Options, error) {
 	}
 	o := secure.Options{Secret: os.Getenv(SecretVariable), SecretFile: os.Getenv(SecretFileVariable)}
 	if o.Secret != "" && o.SecretFile != "" {
-		return secure.Options{}, errors.New("expected $" + SecretVariable + " or $" + SecretFileVariable + ", found both")
+		return secure.Options{}, errors.New(
+			"expected $" + SecretVariable + " or $" + SecretFileVariable + ", found both")
 	}
 	return o, nil
 }
@@ -52,7 +53,7 @@ func (f *SecretFlag) apply(c *Config) error {
 		return nil
 	}
 	for _, name := range []string{SecretVariable, SecretFileVariable} {
-		// The operator meant to give a secret, so the node must not start without one.
+		// The operator meant to set a secret, so the node must not start without one.
 		if _, set := os.LookupEnv(name); set && c.SecretFile == "" {
 			return errors.New("$" + name + ` is set, but empty: unset it, or make a secret with "ledgerkv secret"`)
 		}
@@ -81,7 +82,8 @@ func (c *Config) Identity(dir string) (*secure.Identity, error) {
 	}
 	o := secure.Options{
 		SecretFile: pathIn(dir, c.SecretFile),
-		Cert:       t.Cert, Key: t.Key, CA: t.CA, CRL: t.CRL, AcceptPlain: t.AcceptPlain, OpenToClients: t.OpenToClients,
+		Cert:       t.Cert, Key: t.Key, CA: t.CA, CRL: t.CRL,
+		AcceptPlain: t.AcceptPlain, OpenToClients: t.OpenToClients,
 	}
 	if c.SecretIsInVariable() {
 		o.Secret = os.Getenv(SecretVariable)
@@ -101,8 +103,9 @@ func (c *Config) checkSecurity() error {
 				" and " + text.Found(t.CA) + `: "ledgerkv cert" creates them`)
 		}
 	case c.Voters > 0 && !c.AllowJoin:
-		return errors.New(`voters: the node has no secret: make one with "ledgerkv secret", and give it to every node ` +
-			"with --secret-file or $" + SecretVariable + "; or set --allow-join to admit anyone who reaches the peer port")
+		return errors.New(`voters: the node has no secret: make one with "ledgerkv secret", ` +
+			"and give it to every node with --secret-file or $" + SecretVariable +
+			"; or set --allow-join to admit anyone who reaches the peer port")
 	}
 	return nil
 }

@@ -143,7 +143,8 @@ func (c *Flags) LoadCredentials() (token string, err error) {
 	if err != nil {
 		return "", cli.Misuse("%v", err)
 	}
-	c.TLS.Secret, c.TLS.SecretFile = secret.Secret, secret.SecretFile
+	c.TLS.Secret = secret.Secret
+	c.TLS.SecretFile = secret.SecretFile
 	if token, err = c.UserToken(); err == nil && c.TLS != (secure.Options{}) {
 		c.Identity, err = secure.Load(c.TLS)
 	}

@@ -47,7 +47,8 @@ func serverVerb(version string) cli.Verb {
 		Long:  serverHelp,
 		Examples: [][2]string{
 			{"@ server --dir data --id n1", "run a single node on the default ports"},
-			{"@ server --dir data --peer 0.0.0.0:7412 --seeds orders.internal:7412 --voters 3 --secret-file orders.secret",
+			{"@ server --dir data --peer 0.0.0.0:7412 --seeds orders.internal:7412 " +
+				"--voters 3 --secret-file orders.secret",
 				"run one of any number of replicas, all with this command line"},
 			{"@ server --dir data --id n1 --peer host-a:7412 --seeds host-a:7412,host-b:7412,host-c:7412 --allow-join",
 				"found, join or rejoin a cluster; only --id and --peer differ between the nodes"},
