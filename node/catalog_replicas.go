@@ -105,6 +105,8 @@ func (ni *nodeIdentity) needsClaims() bool {
 		return false // A catalog is built from running groups, so the first one can't wait for it.
 	case !ni.joined() && ni.peersAreOutdated():
 		return true // Starting from Peers could give the group a second majority.
+	case ni.joined() && !n.hasOtherMembers() && slices.ContainsFunc(n.dataReplicas(), (*replica).runsAsMember):
+		return true // The node has begun from seeds and is alone, so only a catalog can give the group its members.
 	}
 	return ni.mayHaveMissedCatalog()
 }
