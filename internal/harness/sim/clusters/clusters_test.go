@@ -28,6 +28,25 @@ func TestAClusterThatLosesAllDisksRestoresItself(t *testing.T) {
 	}
 }
 
+func TestARestoredSoleNodeStartsANewGroup(t *testing.T) {
+	for seed := uint64(1); seed <= 4; seed++ {
+		p := Plan{Seed: seed, Founding: Alone, Steps: []Step{LoseAll, Declare}}
+		require.NoError(t, Run(p, RunOptions{}).Violation, "seed %d", seed)
+	}
+}
+
+func TestEveryStepIsDrawn(t *testing.T) {
+	drawn := map[Step]bool{}
+	for seed := range uint64(EnoughRuns) {
+		for _, step := range Draw(seed).Steps {
+			drawn[step] = true
+		}
+	}
+	for step := range steps {
+		require.True(t, drawn[step], step)
+	}
+}
+
 func TestRareSchedules(t *testing.T) {
 	for name, seed := range map[string]uint64{
 		"a removed founder creates a group without the catalog":   2705,

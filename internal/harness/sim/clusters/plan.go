@@ -66,6 +66,10 @@ var stories = [][]Step{
 	{Copy, Create, RollBack}, {InviteForeign}, {LendAddress},
 }
 
+// restorable are the stories that may come before LoseAll. They keep the founders as the only nodes, because those
+// restore the cluster from their settings.
+var restorable = [][]Step{{Create}, {Declare}, {Create, Move}, {Create, Declare}, {Wipe}, {WipeFounder}, {LoseAll}}
+
 // Draw returns the plan of a seed.
 func Draw(seed uint64) Plan {
 	r := rand.New(rand.NewPCG(seed, 0xc1))
@@ -83,6 +87,10 @@ func Draw(seed uint64) Plan {
 	}
 	for range 2 + r.IntN(2) {
 		p.Steps = append(p.Steps, pick(r, stories)...)
+	}
+	// This choice comes last, so that it does not change the other plans, of which tests name some by their seed.
+	if r.IntN(16) == 0 {
+		p.Steps = slices.Concat(pick(r, restorable), []Step{LoseAll}, pick(r, restorable))
 	}
 	return p
 }
