@@ -8,6 +8,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
 	"github.com/ledgerkv/ledgerkv/ledger"
+	"github.com/ledgerkv/ledgerkv/raft"
 )
 
 // This file runs the policy of automatic membership on the catalog's leader (docs/internals/adr/0018).
@@ -23,6 +24,8 @@ type policyState struct {
 	leaving, ready atomic.Bool
 	// quorumAt is the last raft.Monotonic at which a leaving node has reached a quorum of the catalog.
 	quorumAt atomic.Int64
+	// leaderlessAt is when readiness first waited for the leader of a placed group.
+	leaderlessAt atomic.Pointer[raft.Monotonic]
 	// sample is the last result of catalogLoop.sample that the ticker or the loop has seen.
 	sample atomic.Uint64
 

@@ -126,7 +126,49 @@ func (c *catalogLoop) awaitedVotes() string {
 	case !s.Automatic() && c.becomesAutomatic(s):
 		return "turning on automatic membership"
 	}
-	return s.DelaysReadiness(c.localView(own, c.reaches))
+	// The deployer would stop another node next, whose vote nothing would ever take.
+	if id := c.delaysAdoption(s); id != raft.None {
+		return fmt.Sprintf("turning on automatic membership, which needs %s; start or remove it", id)
+	}
+	if delay := s.DelaysReadiness(c.localView(own, c.reaches)); delay != "" {
+		return delay
+	}
+	return c.awaitedLeader(s)
+}
+
+// delaysAdoption returns a member that is down, if only such members keep automatic membership from beginning.
+// Any goroutine.
+func (c *catalogLoop) delaysAdoption(s *catalog.State) (down NodeID) {
+	n := c.node
+	for _, x := range s.Nodes {
+		switch {
+		case s.Extended, x.Role == catalog.Removed, x.ID == n.ID():
+		case !c.isConnected(x.ID):
+			down = x.ID
+		case n.announcedProtocol(x.ID) < policyProtocol:
+			return raft.None // A rolling upgrade has yet to reach it.
+		}
+	}
+	return down
+}
+
+// awaitedLeader names a placed group in which this node votes, and which is about to elect a leader, or returns "".
+// The wait is bounded, because a group that can't elect one must not keep its nodes unready. Any goroutine.
+func (c *catalogLoop) awaitedLeader(s *catalog.State) string {
+	n := c.node
+	mayRun := func(id NodeID) bool { return s.Node(id).Stays() && !s.Node(id).Absent }
+	for _, r := range n.dataReplicas() {
+		g := s.Placed(r.opts.ID)
+		if g == nil || !g.Members.IsVoter(n.ID()) || !g.HasMajority(mayRun) || r.roles.load().Leader != raft.None {
+			continue
+		}
+		now := n.opts.Clock.Monotonic()
+		c.policy.leaderlessAt.CompareAndSwap(nil, &now)
+		if now.Sub(*c.policy.leaderlessAt.Load()) < lostAfterTimeouts*n.opts.ElectionTimeout {
+			return fmt.Sprintf("waiting for group %q to elect a leader", g.Name)
+		}
+	}
+	return ""
 }
 
 // becomesAutomatic reports whether this node's announcement of Voters can take effect without an upgrade.

@@ -27,6 +27,17 @@ func TestASoleVoteIsHandedOnWhileItsHoldersStop(t *testing.T) {
 	}
 }
 
+func TestRareDeployments(t *testing.T) {
+	for name, seed := range map[string]uint64{
+		"a member is down while the cluster adopts Voters and grows": 2186,
+		"a member is down while the last one restarts with Voters":   3055,
+		"a sole voter restarts before its placed group's majority":   2566,
+		"a placed group elects its leader after a full restart":      2613,
+	} {
+		require.NoError(t, Run(DrawDeployment(seed), RunOptions{}).Violation, name)
+	}
+}
+
 func TestTheSameSeedGivesTheSameDeployment(t *testing.T) {
 	for seed := uint64(13); seed <= 15; seed++ {
 		p := DrawDeployment(seed)

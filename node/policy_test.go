@@ -1,0 +1,85 @@
+package node
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/ledgerkv/ledgerkv/internal/base/disk"
+	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
+	"github.com/ledgerkv/ledgerkv/internal/cluster/identity"
+	"github.com/ledgerkv/ledgerkv/node/transport"
+	"github.com/ledgerkv/ledgerkv/raft"
+)
+
+// threeVoters returns a catalog with automatic membership and the nodes of a handNode.
+func threeVoters() *catalog.State {
+	s := &catalog.State{Target: 3, Extended: true}
+	for _, id := range []NodeID{"n1", "n2", "n3"} {
+		s.Nodes = append(s.Nodes, catalog.Node{ID: id, Role: catalog.Voter})
+	}
+	return s
+}
+
+func TestSilenceCountsOnlyWhileTheLeaderHearsAMajority(t *testing.T) {
+	h := newHandNode(t, 3, handLog())
+	h.lead()
+	c, s := h.catalog, threeVoters()
+	// decidesLater runs the policy before and after the time in which a node is lost. The log stands in for the
+	// catalog's own group.
+	decidesLater := func() bool {
+		c.decide(h.r, s)
+		c.now += uint64(lostAfterTimeouts * h.opts.ElectionTimeout / h.opts.TickInterval)
+		c.decide(h.r, s)
+		return c.policy.write.pending != nil
+	}
+	require.False(t, decidesLater(), "the leader hears no other node")
+
+	hello := transport.Hello{Node: "n2", Directory: [16]byte{2}, Class: transport.Control}
+	hello.Format = transport.Range{Min: 1, Max: 1}
+	require.NoError(t, receiver{h.Node}.Admit(hello, true))
+	c.decide(h.r, s)
+	require.Equal(t, catalog.Silent, c.contact("n3"))
+
+	// After a pause, the leader's clock has moved on, and it has yet to read what its peers have sent.
+	h.peers.find("n2").dead.Store(true)
+	require.False(t, decidesLater())
+	h.peers.find("n2").dead.Store(false)
+	c.decide(h.r, s)
+	require.Equal(t, catalog.Silent, c.contact("n3"), "the count starts anew")
+
+	require.True(t, decidesLater())
+	require.Equal(t, catalog.Lost, c.contact("n3"))
+}
+
+func TestAReplicaThatReturnsWakesOnlyWithADurableVoteFloor(t *testing.T) {
+	h := newHandNode(t, 3, handLog())
+	g := &catalog.Group{
+		Definition: h.r.definition(), Claims: []catalog.Claim{{Node: "n1", Number: 7}}, Reused: true, At: 9, Term: 2,
+	}
+	require.NoError(t, h.identity.updateCluster(func(f *identity.File) {
+		f.Edit(g.Definition, func(x *identity.Group) { x.Claim = 7 })
+	}))
+	require.False(t, h.catalog.mayWake(h.r, g))
+	h.settle()
+	require.True(t, h.catalog.mayWake(h.r, g))
+	h.disk = h.disk.Crash(disk.Cut{Keep: disk.Nothing})
+	h.open(3, handLog(), false)
+	require.Equal(t, raft.EntryID{Index: 9, Term: 2}, h.r.ledger.Restart().State.VoteFloor)
+}
+
+func TestReadinessWaitsALimitedTimeForAPlacedGroupsLeader(t *testing.T) {
+	h := newHandNode(t, 3, handLog())
+	s := threeVoters()
+	s.Groups = []catalog.Group{{
+		Definition: h.r.definition(), Active: true, Placement: &catalog.Placement{Replicas: 3},
+		Members: h.r.configuration.Load().Configuration,
+	}}
+	s.Node("n2").Absent = true
+	s.Node("n3").Absent = true
+	require.Empty(t, h.catalog.awaitedLeader(s), "the group has lost its majority")
+	s.Node("n2").Absent = false
+	require.Contains(t, h.catalog.awaitedLeader(s), "to elect a leader")
+	h.clock.now += lostAfterTimeouts * h.opts.ElectionTimeout
+	require.Empty(t, h.catalog.awaitedLeader(s))
+}
