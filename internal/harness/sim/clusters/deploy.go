@@ -70,6 +70,7 @@ func (w *world) playDeployment() {
 		if !d.clean || d.incident {
 			// No readiness tells the next step that a failed handover has been made up for.
 			w.await("a departed node keeps its vote", d.votesHaveMoved)
+			w.await("a departed node keeps its placed replica", d.movesHaveEnded)
 		}
 		w.sleep(w.upTo(electionTimeout))
 	}

@@ -232,6 +232,20 @@ func (d *deployment) votesHaveMoved() error {
 	return d.groupsHaveLeaders()
 }
 
+// movesHaveEnded returns an error while a placed replica is on its way from a departed node to another one.
+func (d *deployment) movesHaveEnded() error {
+	for _, g := range d.main.liveGroups() {
+		x := d.state.Placed(g.ID)
+		for _, h := range d.departed {
+			removes := func(goal catalog.Goal) bool { return goal.ID == h.id && goal.Kind == node.RemoveMember }
+			if x != nil && d.votesIn(g.ID, h) && slices.ContainsFunc(x.Goals, removes) {
+				return fmt.Errorf("%v votes in group %q: %v", h, g.Name, d.committed[g.ID].Configuration)
+			}
+		}
+	}
+	return nil
+}
+
 // groupsHaveLeaders returns an error unless each group has a leader, and a majority among the replicas.
 func (d *deployment) groupsHaveLeaders() error {
 	for _, id := range d.groupIDs() {
