@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/bench/load"
+	"github.com/ledgerkv/ledgerkv/internal/harness/tier"
 )
 
 func TestGroupsFlagReplacesThePoints(t *testing.T) {
@@ -19,9 +20,9 @@ func TestGroupsFlagReplacesThePoints(t *testing.T) {
 	require.Equal(t, groupsOf(256, 1, 5), cells[0].Points)
 }
 
-func TestClusterWithSparesFlushesAPut(t *testing.T) {
+func TestAutomaticMembershipFlushesAPut(t *testing.T) {
 	t.Parallel()
-	s := Settings{Systems: []string{"ledgerkv-spares"}}
+	s := Settings{Systems: []string{tier.Pick("ledgerkv-voters", "ledgerkv-spares")}}
 	c := cell{Shape: load.ThreeNodes, Dir: t.TempDir(), work: &workload{}, system: s.measured(systems())[0]}
 	cluster, err := c.start(t.Context(), 1)
 	require.NoError(t, err)
