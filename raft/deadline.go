@@ -31,7 +31,7 @@ func (c *Core) Deadline() Monotonic {
 	at = min(at, c.electionDeadline)
 	for i := range c.forwardedReads.rounds {
 		round := &c.forwardedReads.rounds[i]
-		at = min(at, round.since.Add(c.cfg.ElectionTimeout), round.sentAt.Add(2*c.cfg.HeartbeatInterval))
+		at = min(at, round.since.Add(readTimeouts*c.cfg.ElectionTimeout), round.sentAt.Add(2*c.cfg.HeartbeatInterval))
 	}
 	return at
 }

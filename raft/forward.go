@@ -1,19 +1,23 @@
 package raft
 
+// readTimeouts is for how many ElectionTimeouts a follower waits for a read index. The answer takes up to two round
+// trips, and a group works as long as one round trip is shorter than an ElectionTimeout.
+const readTimeouts = 3
+
 // forwardedReads are a follower's reads that wait for its leader.
 type forwardedReads struct {
 	// waiting are the reads that join the next round.
 	waiting []ReadID
 	// rounds are those in progress, oldest first.
 	rounds []forwardRound
-	// counter numbers the requests of this run. A number is never used again (etcd#20418).
+	// counter numbers the rounds of this run. A number is never used again (etcd#20418).
 	counter uint64
 }
 
 // forwardRound is a read round that was requested from the leader.
 type forwardRound struct {
 	id ReadID
-	// since is the time of the first request, and sentAt that of the latest. Each request has a new id.
+	// since is the time of the first request, and sentAt that of the latest.
 	since, sentAt Monotonic
 	ids           []ReadID
 }
@@ -34,8 +38,8 @@ func (f *forwardedReads) count() int {
 // quorum. Several reads can share one round. The id must be unique; see ReadID.
 //
 // The index appears in Output.Reads. Serve the read once the entry at that index is applied. The
-// read fails if the leader changes, refuses the request, or does not respond within an
-// ElectionTimeout. The id then appears in Output.ReadsFailed.
+// read fails if the leader changes, refuses the request, or does not respond within three
+// ElectionTimeouts. The id then appears in Output.ReadsFailed.
 //
 // ForwardRead returns a *NotLeaderError if no leader is known or this node is not a member. It
 // returns ErrBusy if 65,536 reads are pending.
@@ -60,23 +64,25 @@ func (c *Core) forwardWaitingReads() {
 	if len(f.waiting) == 0 || len(f.rounds) >= maxReadRounds {
 		return
 	}
-	f.rounds = append(f.rounds, forwardRound{since: c.now, ids: f.waiting})
+	f.counter++
+	id := ReadID{Boot: c.cfg.Boot, Counter: f.counter}
+	f.rounds = append(f.rounds, forwardRound{id: id, since: c.now, ids: f.waiting})
 	f.waiting = nil
 	c.requestRound(&f.rounds[len(f.rounds)-1])
 }
 
-// requestRound asks the leader for a read round, each time under a new id.
+// requestRound asks the leader for a read round. A repeated request keeps its id, because the answer to the first
+// may only be slow. Any of the answers will do: no read joins a round after its first request.
 func (c *Core) requestRound(round *forwardRound) {
-	c.forwardedReads.counter++
-	round.id, round.sentAt = ReadID{Boot: c.cfg.Boot, Counter: c.forwardedReads.counter}, c.now
+	round.sentAt = c.now
 	c.send(Message{Type: MsgReadIndex, To: c.leader, Read: round.id})
 }
 
 // tickForwardedReads repeats unanswered requests, and fails those that the leader has not answered
-// for an ElectionTimeout.
+// in time.
 func (c *Core) tickForwardedReads() {
 	f := &c.forwardedReads
-	for len(f.rounds) > 0 && c.now.Sub(f.rounds[0].since) >= c.cfg.ElectionTimeout {
+	for len(f.rounds) > 0 && c.now.Sub(f.rounds[0].since) >= readTimeouts*c.cfg.ElectionTimeout {
 		c.endForwardedRound(0)
 	}
 	for i := range f.rounds {
@@ -132,7 +138,7 @@ func (c *Core) isQuorumWith(id NodeID) bool {
 	return c.quorumValue(1, counts) == 1
 }
 
-// handleReadIndexResp handles the leader's response. A response to an earlier request, or to one
+// handleReadIndexResp handles the leader's response. A response to a finished round, or to one
 // from before a restart, is ignored.
 func (c *Core) handleReadIndexResp(m *Message) {
 	for i, round := range c.forwardedReads.rounds {
