@@ -63,9 +63,9 @@ type Config struct {
 	// that time, the leader steps down and delays its own next election, unless it is the only voter.
 	// Each such step-down doubles the timeout that this node uses, up to 8 times CommitTimeout. The
 	// timeout is reset when the node commits an entry as leader. CommitTimeout must be at least
-	// ElectionTimeout. The default is 1 s or twice the ElectionTimeout, whichever is longer. Increase
-	// CommitTimeout if a quorum needs more time to receive and flush MaxAppendBytes of entries, for
-	// example over a slow network.
+	// ElectionTimeout. The default is 1 s or twice the ElectionTimeout, whichever is longer. The leader
+	// stays while a quorum is still receiving the entries; see [Core.Receiving]. Increase CommitTimeout
+	// if a quorum needs more time to flush MaxAppendBytes of entries.
 	CommitTimeout time.Duration
 	// PreferenceDelay is how long a leader waits before it transfers leadership to a voter of higher
 	// priority. That voter must have been reachable and caught up for this long, and the leader must

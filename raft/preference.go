@@ -43,7 +43,7 @@ func (p *preference) failed(minDelay time.Duration) {
 // its appends are acknowledged without a pause.
 func (c *Core) steadySuccessor(p *peer) bool {
 	return !p.noSpace && c.caughtUp(p) &&
-		(len(p.inflight.appends) == 0 || c.now.Sub(p.progressAt) < c.cfg.ElectionTimeout/2)
+		(len(p.inflight.appends) == 0 || c.now.Sub(p.progressAt) < c.cfg.ElectionTimeout/2+p.roundTrip)
 }
 
 // handOverToPreferred transfers leadership to the voter of highest priority that has been steady

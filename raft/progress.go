@@ -59,12 +59,17 @@ type peer struct {
 	// that it answered.
 	lastContact Monotonic
 	ackedRound  uint64
+	// roundTrip is how long its last answer to a heartbeat took, up to an ElectionTimeout.
+	roundTrip time.Duration
 	// reportedLast is the peer's last entry by its latest heartbeat answer. progressAt is when match
 	// or reportedLast last changed, or when the first unacknowledged append was sent. After
-	// resendAfter without progress an append counts as lost.
+	// resendAfter without progress the leader checks whether an append was lost.
 	reportedLast Index
 	progressAt   Monotonic
 	resendAfter  time.Duration
+	// receivedAt is when the peer was last seen to receive what it needs next. It is valid if receives is set.
+	receivedAt Monotonic
+	receives   bool
 	// leaseStart is when the latest heartbeat was sent that the peer answered with a vote promise.
 	leaseStart Monotonic
 	// quiet is true if the peer expects no more heartbeats.
@@ -84,6 +89,7 @@ type peer struct {
 // next. The probe is sent at once or, if paused is set, after the peer's next response.
 func (p *peer) probe(next Index, paused bool) {
 	p.state, p.next, p.paused = Probe, max(next, p.match+1), paused
+	p.receives = false // Something was lost, so the bytes that arrived may have been those of other groups.
 	p.inflight.clear()
 }
 

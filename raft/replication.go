@@ -191,6 +191,7 @@ func (c *Core) handleHeartbeatResp(p *peer, m *Message) error {
 		return protocolError(m, "it answers round %d; the latest is %d", m.Round, c.round)
 	}
 	p.lastContact = c.now
+	p.roundTrip = min(max(c.now.Sub(m.SentAt), 0), c.cfg.ElectionTimeout)
 	c.handlePeerSpace(p, m.Reject)
 	p.declines = m.Commit == declinesLeadership
 	if m.Round > p.ackedRound {
@@ -213,13 +214,22 @@ func (c *Core) handleHeartbeatResp(p *peer, m *Message) error {
 	case p.state == Probe:
 		p.paused = false
 	case p.state == Replicate && len(p.inflight.appends) > 0 && c.now.Sub(p.progressAt) >= p.resendAfter:
-		// No progress for long: an append or its answer was probably lost. If not, a probe without
-		// entries costs little, and the next one waits longer.
 		p.progressAt, p.resendAfter = c.now, min(2*p.resendAfter, 16*c.cfg.ElectionTimeout)
-		p.probe(c.lastCommonIndex(p, m.Last, c.log.last)+1, false)
+		c.checkDelivery(p)
 	}
 	c.sendTransfer(p)
 	return nil
+}
+
+// checkDelivery finds out whether unacknowledged appends are lost or only slow. An empty append follows them, which
+// the peer rejects if it has missed any. Sending the entries again would multiply the traffic on a slow link.
+func (c *Core) checkDelivery(p *peer) {
+	if p.next <= c.log.base.Index {
+		c.requestSnapshot(p) // It will need one even if the appends arrive.
+		return
+	}
+	last := c.log.id(p.next - 1)
+	c.sendAppend(p, last, last)
 }
 
 // peer returns the peer with the given ID, or nil. This node is not its own peer.

@@ -77,7 +77,43 @@ func (c *Core) commitStalled() bool {
 	if first := c.activeConfiguration().ID; first.Term == c.timeline && first.Index > c.commit {
 		return false // The other voters of a restored group are still fetching all its data.
 	}
-	return c.commit < c.log.last && c.now >= c.graceUntil && c.now.Sub(c.leadership.commitMovedAt) >= c.leadership.commitTimeout && !c.onlyVoter()
+	if c.commit == c.log.last || c.now < c.graceUntil || c.onlyVoter() {
+		return false
+	}
+	return c.now.Sub(c.leadership.commitMovedAt) >= c.leadership.commitTimeout && !c.quorumReceives()
+}
+
+// Receiving tells a leader that a peer has just received more of the bytes that this node has sent it. The bytes
+// may be a part of a message or snapshot, or belong to another group that shares the connection.
+//
+// Call it several times in each [Config.CommitTimeout] while that is true. The leader then does not step down just
+// because an append or a snapshot takes long to arrive, which would restart the transfer.
+func (c *Core) Receiving(id NodeID) {
+	p := c.peer(id)
+	if c.role != Leader || p == nil {
+		return
+	}
+	// An append that has arrived and is not acknowledged does not wait for the link.
+	inTransit := len(p.inflight.appends) > 0 && p.reportedLast < p.inflight.appends[0].last
+	if inTransit || p.state == Snapshot {
+		p.receivedAt = c.now
+		p.receives = true
+	}
+}
+
+// quorumReceives reports whether each member of a quorum either has the next entry to commit, or is receiving it.
+func (c *Core) quorumReceives() bool {
+	next := max(c.commit+1, c.termStart)
+	var self uint64
+	if c.synced >= next {
+		self = 1
+	}
+	return c.quorumValue(self, func(p *peer) uint64 {
+		if p.match >= next || (p.receives && c.now.Sub(p.receivedAt) < c.leadership.commitTimeout) {
+			return 1
+		}
+		return 0
+	}) == 1
 }
 
 // stepDownStalled steps down because nothing is committed, and leaves the next election to others.

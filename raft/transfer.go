@@ -19,7 +19,8 @@ type transfer struct {
 // Transfer starts transferring leadership to a voter. Once the target has every entry, the leader
 // tells the target to start an election (Raft thesis §3.10). During the transfer, proposals fail
 // with a *NotLeaderError that names the target. The transfer ends when the target takes over or
-// declines, or after one ElectionTimeout. Calling Transfer again replaces the transfer in progress.
+// declines, or after one ElectionTimeout plus the round trip to the target. Calling Transfer again
+// replaces the transfer in progress.
 // Passing this node's own ID cancels the transfer in progress. A target that was already told to
 // start an election may still take over.
 //
@@ -46,7 +47,9 @@ func (c *Core) Transfer(to NodeID) error {
 func (c *Core) beginTransfer(p *peer) {
 	c.recordActivity()
 	c.asyncFrom = 0 // the transfer waits for all entries
-	c.transfer = transfer{target: p.ID, deadline: c.now.Add(c.cfg.ElectionTimeout), fromRound: c.round}
+	// The target needs one round trip to catch up, and the news of its election takes another.
+	deadline := c.now.Add(c.cfg.ElectionTimeout + p.roundTrip)
+	c.transfer = transfer{target: p.ID, deadline: deadline, fromRound: c.round}
 	c.sendTransfer(p)
 }
 
