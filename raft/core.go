@@ -54,6 +54,8 @@ type Core struct {
 	// votesRequestedAt is when votes or pre-votes were last requested.
 	votesRequestedAt Monotonic
 	ownVote          ownVote
+	// yieldedTerm is the last term for which this replica has left the election to another node.
+	yieldedTerm Term
 	// ownVoteSeq is the output that carries the candidate's vote for itself.
 	ownVoteSeq uint64
 

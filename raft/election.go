@@ -184,8 +184,12 @@ func (c *Core) campaign(force bool, round uint64) {
 }
 
 func (c *Core) requestVotes(m Message) {
-	c.votesRequestedAt = c.now
 	c.resetCandidateTimer()
+	if m.Type == MsgVote {
+		// The next attempt would discard the votes that are on their way.
+		c.electionDeadline = c.electionDeadline.Add(c.voteRoundTrip(m.Force))
+	}
+	c.votesRequestedAt = c.now
 	m.Last = c.log.lastID()
 	for _, p := range c.peers {
 		p.vote = unanswered
@@ -195,6 +199,14 @@ func (c *Core) requestVotes(m Message) {
 		}
 	}
 	c.tallyVotes()
+}
+
+// voteRoundTrip estimates how long votes take: as long as the pre-votes did. A forced election has none.
+func (c *Core) voteRoundTrip(force bool) time.Duration {
+	if force {
+		return c.cfg.ElectionTimeout / 2
+	}
+	return min(c.now.Sub(c.votesRequestedAt), c.cfg.ElectionTimeout)
 }
 
 // canGrantVote applies the election restriction (Raft thesis §3.6.1), one vote in a term, and vote
@@ -212,10 +224,22 @@ func (c *Core) winsPreVoteTie(m *Message) bool {
 		m.Term == c.term+1 && m.Last == c.log.lastID() && c.cfg.ID < m.From
 }
 
+// yieldPreVote ends this replica's pre-vote in favor of a node with a longer log, or an equal log and a lower id.
+// Distant nodes often ask at the same time, and both would win and then split the vote. It yields only once in a
+// term, because the other node may be unable to reach a quorum.
+func (c *Core) yieldPreVote(m *Message) {
+	better := c.log.lastID().Less(m.Last) || m.From < c.cfg.ID
+	if c.role == PreCandidate && better && c.yieldedTerm != m.Term {
+		c.role = Follower
+		c.yieldedTerm = m.Term
+	}
+}
+
 // handlePreVote doesn't reset the election timer when it grants a pre-vote (hashicorp/raft#609).
 func (c *Core) handlePreVote(m *Message) {
 	if m.Term >= c.term && c.canGrantVote(m) && !c.hasActiveLeader() && !c.winsPreVoteTie(m) {
 		c.send(Message{Type: MsgPreVoteResp, To: m.From, Term: m.Term})
+		c.yieldPreVote(m)
 		return
 	}
 	c.noteVoteNeeded(m)
