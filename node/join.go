@@ -88,6 +88,7 @@ type joinState struct {
 	// foundsWithSeeds is Options.foundsWithSeeds, and offer is what the joiner last published, or nil.
 	foundsWithSeeds bool
 	offer           atomic.Pointer[emptySeed]
+	callers         callers
 	// loading is set while a backup is written to the open replicas; see Options.Restore.
 	loading atomic.Bool
 }

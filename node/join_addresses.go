@@ -25,6 +25,7 @@ func (j *joiner) addresses() []string {
 	n := j.node
 	lost := j.members[n.opts.Replace]
 	all := slices.Concat(slices.Collect(maps.Values(j.members)), j.founding.candidates())
+	all = append(all, n.join.callers.addresses(n.opts.Clock.Monotonic())...)
 	for _, s := range j.seeds {
 		if s.seed != lost {
 			all = append(all, s.addresses...)

@@ -18,6 +18,8 @@ type joinQuery struct {
 	Enroll string `json:"enroll,omitempty"`
 	// Locate is set, besides Probe, if a node of the cluster asks where the members are; see locator.answer.
 	Locate bool `json:"locate,omitempty"`
+	// Seeds are the seeds of a member with Voters. An empty node that has one of them joins it; see noteCaller.
+	Seeds []string `json:"seeds,omitempty"`
 	// Moves asks these members whether they agree to a new address.
 	Moves map[NodeID]proposedMove `json:"moves,omitempty"`
 }

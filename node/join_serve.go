@@ -34,6 +34,9 @@ func (v receiver) Respond(h transport.Hello, mayJoin bool, query []byte) []byte 
 		n.peers.hintCaller(h)
 		a = n.locator.answer(h, &q)
 	case q.Probe:
+		if mine.IsZero() && !theirs.ID.IsZero() {
+			n.join.noteCaller(h, q.Seeds)
+		}
 		a = n.join.answerProbe(h)
 	default:
 		n.peers.hintCaller(h)

@@ -27,6 +27,7 @@ type locator struct {
 	// removed is set from when the leader says that an operator has removed the node until it has a leader again.
 	removed atomic.Bool
 	own     ownAddress
+	calls   seedCalls
 
 	// Ticker only: the leader and the catalog's version at the last look, and the last tick with a leader.
 	leader  NodeID
@@ -57,7 +58,11 @@ const (
 )
 
 func newLocator(n *Node) *locator {
-	return &locator{node: n, wake: make(chan struct{}, 1), askAt: n.opts.Clock.Monotonic(), moves: map[NodeID]*move{}}
+	now := n.opts.Clock.Monotonic()
+	return &locator{
+		node: n, wake: make(chan struct{}, 1), askAt: now, moves: map[NodeID]*move{},
+		calls: seedCalls{node: n, wake: make(chan struct{}, 1), dueAt: now, members: map[string]memberProcess{}},
+	}
 }
 
 func (l *locator) canAsk() bool {
@@ -71,16 +76,19 @@ func (l *locator) start() {
 		return
 	}
 	ctx := l.node.untilClosed()
-	l.node.stopped.Go(func() {
-		for {
-			select {
-			case <-l.wake:
-				l.round(ctx)
-			case <-ctx.Done():
-				return
-			}
+	l.node.stopped.Go(func() { runRounds(ctx, l.wake, l.round) })
+	l.node.stopped.Go(func() { runRounds(ctx, l.calls.wake, l.calls.round) })
+}
+
+func runRounds(ctx context.Context, wake <-chan struct{}, round func(context.Context)) {
+	for {
+		select {
+		case <-wake:
+			round(ctx)
+		case <-ctx.Done():
+			return
 		}
-	})
+	}
 }
 
 // roundIfDue runs a round for a harness.
@@ -88,6 +96,11 @@ func (l *locator) roundIfDue() {
 	select {
 	case <-l.wake:
 		l.round(context.Background())
+	default:
+	}
+	select {
+	case <-l.calls.wake:
+		l.calls.round(context.Background())
 	default:
 	}
 }
@@ -106,6 +119,9 @@ func (l *locator) tick(now uint64) {
 		l.removed.Store(false)
 	}
 	l.lost.Store(now-l.ledAt >= leaderlessTimeouts*timeout)
+	if leader == n.ID() {
+		l.calls.tick()
+	}
 	changed := leader != l.leader || s.Version != l.version
 	l.leader = leader
 	l.version = s.Version
@@ -170,8 +186,7 @@ func (l *locator) search(ctx context.Context) {
 	doubted := l.doubted.Swap(false)
 	asked := l.addresses(ctx)
 	anyMayBeDead := patience{func(string) bool { return true }, n.opts.ElectionTimeout}
-	// An older release takes the query for a probe, which changes nothing.
-	answers := n.join.askAll(ctx, asked, joinQuery{Probe: true, Locate: true}, anyMayBeDead)
+	answers := n.join.askAll(ctx, asked, n.join.locateQuery(), anyMayBeDead)
 	found := map[NodeID]string{}
 	var verdict joinAnswer
 	for i, a := range answers {

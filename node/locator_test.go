@@ -74,7 +74,10 @@ func TestAnIdleClusterAsksNobody(t *testing.T) {
 		time.Sleep(5 * time.Second)
 		s.locked(func() { queries, s.lookups = 0, 0 })
 		time.Sleep(30 * time.Second)
-		s.locked(func() { require.Zero(t, queries+s.lookups) })
+		s.locked(func() {
+			require.Zero(t, queries)
+			require.LessOrEqual(t, s.lookups, 61, "one node looks up the seed, twice a second")
+		})
 	})
 }
 

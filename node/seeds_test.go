@@ -448,3 +448,45 @@ func TestHostNamesStayTheMembersAddresses(t *testing.T) {
 		require.Equal(t, seeds[i], member.Address)
 	}
 }
+
+func TestNewNodesJoinAClusterThatDNSHides(t *testing.T) {
+	for _, voters := range []int{1, 3} {
+		t.Run(fmt.Sprint(voters), func(t *testing.T) {
+			onSite(t, voters, func(t *testing.T, s *site) {
+				s.startAt([]int{1, 2, 3}[:voters]...)
+				blue := s.requireOneCluster()
+				s.setDNS(ip(4, 5, 6))
+				s.startAt(4, 5, 6)
+				require.Equal(t, blue.ID, s.requireOneCluster().ID)
+			})
+		})
+	}
+}
+
+func TestNewNodesWaitUntilAHiddenMinorityIsGone(t *testing.T) {
+	onSite(t, 3, func(t *testing.T, s *site) {
+		s.startAt(1, 2, 3)
+		old := s.requireOneCluster()
+		s.setCut(2, true)
+		s.setCut(3, true)
+		s.setDNS(ip(4, 5, 6))
+		time.Sleep(3 * time.Second)
+		s.startAt(4, 5, 6)
+		time.Sleep(10 * time.Second)
+		require.Nil(t, s.nodes["d4"].Lineage())
+		s.stop("d1", "d2", "d3")
+		require.NotEqual(t, old.ID, s.requireOneCluster().ID)
+	})
+}
+
+func TestAClusterWithOtherSeedsDoesNotAttractNewNodes(t *testing.T) {
+	onSite(t, 3, func(t *testing.T, s *site) {
+		s.startAt(1, 2, 3)
+		other := s.requireOneCluster()
+		s.setDNS(ip(1, 2, 3, 4, 5, 6)) // Three addresses have passed to another service.
+		s.edit = func(o *node.Options) { o.Seeds = ip(4, 5, 6) }
+		s.startAt(4, 5, 6)
+		require.NoError(t, s.nodes["d4"].WaitJoined(testContext(t)))
+		require.NotContains(t, s.nodes["d4"].Lineage(), other.ID)
+	})
+}

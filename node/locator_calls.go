@@ -1,0 +1,120 @@
+package node
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/ledgerkv/ledgerkv/node/transport"
+	"github.com/ledgerkv/ledgerkv/raft"
+)
+
+// DNS may show new nodes only each other, and they would then form a second cluster. So the catalog's leader looks
+// up the seeds too, and calls the addresses that are not its members'. An empty node asks its callers like its
+// seeds, and so finds the cluster (docs/internals/adr/0018).
+
+// seedCalls is the leader's side. Its rounds have their own goroutine, because the locator's can take too long.
+type seedCalls struct {
+	node *Node
+	wake chan struct{}
+	// dueAt is the time of the next round. Ticker only.
+	dueAt raft.Monotonic
+	// members has the process that has answered at an address, as a member can have several. Rounds only.
+	members map[string]memberProcess
+}
+
+type memberProcess struct {
+	id      NodeID
+	process uint64
+}
+
+// interval leaves time for a second call before empty nodes form a cluster.
+func (c *seedCalls) interval() time.Duration { return c.node.opts.foundingDelay() / 3 }
+
+// tick asks for a round if one is due. The catalog's leader calls it. Ticker.
+func (c *seedCalls) tick() {
+	o := &c.node.opts
+	now := o.Clock.Monotonic()
+	if o.Voters == 0 || now < c.dueAt || !slices.ContainsFunc(o.Seeds, isHostName) {
+		return
+	}
+	c.dueAt = max(c.dueAt, now.Add(-c.interval()/2)).Add(c.interval()) // A late tick doesn't delay the next round.
+	select {
+	case c.wake <- struct{}{}:
+	default:
+	}
+}
+
+// round calls the unknown addresses of the seeds.
+func (c *seedCalls) round(ctx context.Context) {
+	n := c.node
+	seeds := n.join.resolve(ctx, n.opts.Seeds)
+	listed := addressesOf(slices.DeleteFunc(seeds, func(s resolvedSeed) bool { return !s.isResolved() }))
+	maps.DeleteFunc(c.members, func(address string, m memberProcess) bool {
+		return !slices.Contains(listed, address) || !c.isRunning(m)
+	})
+	unknown := slices.DeleteFunc(listed, func(address string) bool {
+		_, known := c.members[address]
+		return known
+	})
+	if len(unknown) == 0 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, c.interval()) // A dead address must not delay the next round.
+	defer cancel()
+	for i, a := range n.join.askAll(ctx, unknown, n.join.locateQuery(), patience{}) {
+		if a.Self || n.join.isFromCluster(a) {
+			c.members[unknown[i]] = memberProcess{a.Node, n.knownNodes.get(a.Node).process}
+		}
+	}
+}
+
+// isRunning reports whether a process is still there, so that its addresses can't have passed to an empty node.
+func (c *seedCalls) isRunning(m memberProcess) bool {
+	n := c.node
+	return m.id == n.ID() || (n.catalog.isConnected(m.id) && n.knownNodes.get(m.id).process == m.process)
+}
+
+// locateQuery returns the query with which a member looks for other nodes. An older release takes it for a probe,
+// which changes nothing.
+func (js *joinState) locateQuery() joinQuery {
+	q := joinQuery{Probe: true, Locate: true}
+	if o := &js.node.opts; o.Voters > 0 {
+		q.Seeds = o.Seeds
+	}
+	return q
+}
+
+// callers are the members that have called this node while it had no cluster.
+type callers struct {
+	mu sync.Mutex
+	// until has the time at which each address is forgotten, so that a cluster that is gone blocks no new one.
+	until map[string]raft.Monotonic
+}
+
+// noteCaller remembers a member that has one of this node's seeds. A member with other seeds is of another service,
+// and has only reached an address that was reused. Any goroutine.
+func (js *joinState) noteCaller(h transport.Hello, seeds []string) {
+	n, c := js.node, &js.callers
+	shared := slices.ContainsFunc(seeds, func(seed string) bool { return slices.Contains(n.opts.Seeds, seed) })
+	if !shared || !js.foundsWithSeeds || h.Address == "" {
+		return
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.until == nil || len(c.until) >= maxConflicts {
+		c.until = map[string]raft.Monotonic{}
+	}
+	remembered := max(conflictTimeouts*n.opts.ElectionTimeout, n.opts.foundingDelay()) // longer than between two calls
+	c.until[h.Address] = n.opts.Clock.Monotonic().Add(remembered)
+}
+
+// addresses returns the addresses of the recent callers, in no order.
+func (c *callers) addresses(now raft.Monotonic) []string {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	maps.DeleteFunc(c.until, func(_ string, until raft.Monotonic) bool { return until <= now })
+	return slices.Collect(maps.Keys(c.until))
+}
