@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/kv/kvtest"
@@ -56,5 +57,30 @@ func TestRandomFaultsHitOnlyTheDeployment(t *testing.T) {
 		next, err := NextID(bounded(t), c.Store(c.Leader()))
 		require.NoError(t, err)
 		require.Greater(t, int64(next), drawn.Load())
+	})
+}
+
+func TestReplicasStayReadyWhileLeadershipIsTransferred(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := kvtest.NewWith(t, 4, kvtest.Options{Voters: 3})
+		var transferred atomic.Bool
+		go func() {
+			defer transferred.Store(true)
+			c.SetLeader(1)
+			c.SetLeader(2)
+		}()
+		for !transferred.Load() {
+			for _, i := range c.Replicas() {
+				assert.NoError(t, c.Host(i).Ready())
+			}
+			time.Sleep(500 * time.Microsecond)
+		}
+
+		c.Isolate(2)
+		for c.Host(2).Group("kv").Role().Leader != "" {
+			time.Sleep(10 * time.Millisecond)
+		}
+		require.ErrorContains(t, c.Host(2).Ready(), "knows no leader", "a lost majority gets no grace")
 	})
 }

@@ -204,7 +204,11 @@ func shortage(g *node.Group) string {
 }
 
 func withoutLeader(m *Monitor, g *Group) string {
-	if g.Group.Role().Leader != "" {
+	role := g.Group.Role()
+	if role.Leader != "" || m.group(g.ID).inHandover(role) {
+		return ""
+	}
+	if g.Group.Role().Leader != "" { // The handover has ended in between.
 		return ""
 	}
 	return "knows no leader: " + m.whyNoLeader(g.Group)

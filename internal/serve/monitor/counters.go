@@ -25,6 +25,8 @@ type groupCounters struct {
 	repairs                        [node.RepairedEngine + 1]atomic.Uint64
 	// leaderChanges counts the terms in which the replica has known a leader. ledTerm is the last.
 	leaderChanges, ledTerm atomic.Uint64
+	// leaderless is nil while the replica knows a leader.
+	leaderless atomic.Pointer[leaderLoss]
 	// opening is nil until the node begins to open the group.
 	opening atomic.Pointer[opening]
 }
@@ -44,6 +46,7 @@ func (c *Counters) Hooks(user node.Hooks) node.Hooks {
 		if role.Leader != "" && g.ledTerm.Swap(uint64(role.Term)) != uint64(role.Term) {
 			g.leaderChanges.Add(1)
 		}
+		g.noteLeader(role)
 	})
 	h.Failed = then3(user.Failed, func(id node.GroupID, _ string, _ error) { c.group(id).failures.Add(1) })
 	h.Flushed = then3(user.Flushed, func(id node.GroupID, batches int, d time.Duration) {
