@@ -42,7 +42,7 @@ func (h *Host) problems(level monitor.Level) error {
 	return nil
 }
 
-// startMonitor creates the host's monitor and adds its hooks to the user's.
+// startMonitor creates the host's monitor.
 func (h *Host) startMonitor() {
 	n := &h.opts.Node
 	opts := monitor.Options{
@@ -52,6 +52,5 @@ func (h *Host) startMonitor() {
 		opts.Groups = append(opts.Groups, monitor.Group{ID: g.ID, Name: g.Name})
 	}
 	h.monitor = monitor.New(opts)
-	n.Hooks = h.monitor.Hooks(n.Hooks)
 	h.monitor.Start()
 }

@@ -141,3 +141,23 @@ func TestReloadDoesNotPruneByTheRuleForAnotherArchive(t *testing.T) {
 		require.NoError(t, h.Close())
 	}
 }
+
+func TestReloadOfTheOriginalOptionsNeedsNoRestart(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		opts := inMemory(disk.New(1))
+		opts.Node.Clock = bubbleClock{time.Now()}
+		h, err := kv.NewHost(opts)
+		require.NoError(t, err)
+		defer h.Close()
+		require.NoError(t, h.Open(t.Context()))
+		restart, err := h.Reload(opts)
+		require.NoError(t, err)
+		require.Empty(t, restart)
+
+		opts.Node.Hooks.Connected = func(node.NodeID) {}
+		restart, err = h.Reload(opts)
+		require.NoError(t, err)
+		require.Equal(t, []string{"Node.Hooks.Connected"}, restart)
+	})
+}
