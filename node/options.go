@@ -160,7 +160,8 @@ type Options struct {
 	// Owners is the number of goroutines that run the Raft protocol for the node's groups, from 1 to
 	// 64. These goroutines are called owner loops. Default: GOMAXPROCS, but at most 64.
 	Owners int
-	// TickInterval is the resolution of the node's timers. Default 10 ms.
+	// TickInterval is the resolution of the node's timers. Default 10 ms. If it is a quarter of ElectionTimeout or
+	// more, the node uses an eighth of ElectionTimeout instead.
 	TickInterval time.Duration
 	// ElectionTimeout and HeartbeatInterval are Raft's timers. ElectionTimeout defaults to 500 ms.
 	// HeartbeatInterval defaults to 75 ms, and must be at most a third of ElectionTimeout.
@@ -384,6 +385,10 @@ func (o *Options) setDefaults() {
 	o.TickInterval = cmp.Or(o.TickInterval, 10*time.Millisecond)
 	o.ElectionTimeout = cmp.Or(o.ElectionTimeout, 500*time.Millisecond)
 	o.HeartbeatInterval = cmp.Or(o.HeartbeatInterval, 75*time.Millisecond)
+	// The core takes a gap of a quarter of ElectionTimeout for a pause, and would put off its election at every tick.
+	if 4*o.TickInterval >= o.ElectionTimeout && o.TickInterval <= o.HeartbeatInterval && !o.Manual {
+		o.TickInterval = min(o.TickInterval, max(time.Millisecond, o.ElectionTimeout/8))
+	}
 	o.CommitTimeout = cmp.Or(o.CommitTimeout, max(raft.DefaultCommitTimeout, 2*o.ElectionTimeout))
 	o.QuietAfter = cmp.Or(o.QuietAfter, max(10*time.Second, o.HeartbeatInterval))
 	o.ImageBytesPerSecond = cmp.Or(o.ImageBytesPerSecond, 64<<20)

@@ -490,3 +490,15 @@ func TestAClusterWithOtherSeedsDoesNotAttractNewNodes(t *testing.T) {
 		require.NotContains(t, s.nodes["d4"].Lineage(), other.ID)
 	})
 }
+
+func TestALongTickStillElectsALeader(t *testing.T) {
+	onSite(t, 3, func(t *testing.T, s *site) {
+		s.edit = func(o *node.Options) {
+			o.ElectionTimeout = 50 * time.Millisecond
+			o.HeartbeatInterval = 15 * time.Millisecond
+			o.TickInterval = 15 * time.Millisecond
+		}
+		s.startAt(1, 2, 3)
+		s.requireOneCluster()
+	})
+}
