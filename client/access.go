@@ -70,6 +70,8 @@ func (c *Client) ChangeAccess(ctx context.Context, seen uint64, changes ...acces
 // AwaitAuth waits until every member of the cluster requires authentication, or until ctx is done. It returns the
 // names of the members that have not confirmed it, and so may still serve any client. Call [Client.Status]
 // before you enable authentication, and pass its result: the client needs no credentials then.
+//
+// AwaitAuth asks a member that the cluster has recorded as absent, but does not wait for it to return.
 func (c *Client) AwaitAuth(ctx context.Context, before []NodeStatus) (unconfirmed []string) {
 	endpoints := map[string]string{} // of the unconfirmed members
 	for _, n := range before {
@@ -79,24 +81,29 @@ func (c *Client) AwaitAuth(ctx context.Context, before []NodeStatus) (unconfirme
 			}
 		}
 	}
+	absent := map[string]string{}
 	for _, n := range before {
 		if _, member := endpoints[n.ID]; member {
 			endpoints[n.ID] = n.Endpoint
 		}
+		maps.Copy(absent, n.absentMembers())
 	}
 	for {
-		nodes, _ := c.Status(ctx) // Each node has its own error.
+		nodes, _ := c.status(ctx, absent) // Each node has its own error.
 		for _, n := range nodes {
 			answer, refused := errors.AsType[*rpc.Error](n.Err)
 			if n.Report.Auth || refused && answer.Code == rpc.CodeDenied {
 				maps.DeleteFunc(endpoints, func(id, endpoint string) bool { return id == n.ID || endpoint == n.Endpoint })
 			}
 		}
-		if len(endpoints) == 0 {
-			return nil
-		}
-		if clock.Sleep(ctx, 100*time.Millisecond) != nil {
-			return slices.Sorted(maps.Keys(endpoints))
+		// An absent member stays in the result, because it may only be cut off, and still serve clients.
+		unconfirmed = slices.Sorted(maps.Keys(endpoints))
+		awaited := slices.ContainsFunc(unconfirmed, func(id string) bool {
+			_, is := absent[id]
+			return !is
+		})
+		if !awaited || clock.Sleep(ctx, 100*time.Millisecond) != nil {
+			return unconfirmed
 		}
 	}
 }

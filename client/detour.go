@@ -19,7 +19,7 @@ func (d *damageReport) add(ctx context.Context, e *endpoint, damage error) {
 	switch {
 	case d.damage == nil:
 		d.damage = damage
-		e.client.statusesOf(ctx, []*endpoint{e})
+		e.client.statusesOf(ctx, []*endpoint{e}, map[string]string{})
 	case errors.As(d.damage, &earliest) && errors.As(damage, &removed) && removed.FirstIndex < earliest.FirstIndex:
 		d.damage = damage
 	}

@@ -83,7 +83,7 @@ func (c *Client) stillInService(ctx context.Context, nodes []NodeStatus) []NodeS
 		}
 	}
 	serving := map[string]bool{}
-	for _, n := range c.statusesOf(ctx, endpoints) {
+	for _, n := range c.statusesOf(ctx, endpoints, map[string]string{}) {
 		serving[n.ID] = n.Reachable && !isDrained(n.Unready)
 	}
 	return slices.DeleteFunc(slices.Clone(nodes), func(n NodeStatus) bool { return !serving[n.ID] })

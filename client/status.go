@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -149,11 +150,17 @@ func (c *Client) RaiseFormat(ctx context.Context, group string, to uint32) (uint
 // Status returns the status of each node. It first queries all nodes that the client knows, in
 // parallel. It then queries any other members that those nodes report. The result includes the
 // endpoints that did not respond, except discovered ones whose nodes have left the cluster. Status
-// fails only if no node returns its status. The result is sorted by ID and then by endpoint.
+// fails only if no node returns its status. The result is sorted by ID and then by endpoint. A node that the
+// cluster has recorded as absent gets half a second to respond.
 //
 // A node of another cluster counts as unreachable, with ErrWrongCluster. If the client has no cluster yet, because
 // its endpoints are of two, Status returns the nodes of both together with ErrWrongCluster.
 func (c *Client) Status(ctx context.Context) ([]NodeStatus, error) {
+	return c.status(ctx, map[string]string{})
+}
+
+// status is Status. absent has the addresses of the members that are known to be absent, by ID, and gets more.
+func (c *Client) status(ctx context.Context, absent map[string]string) ([]NodeStatus, error) {
 	var nodes []NodeStatus
 	for asked := []*endpoint(nil); len(asked) < maxEndpoints; {
 		endpoints := slices.DeleteFunc(c.known(), func(e *endpoint) bool {
@@ -162,7 +169,7 @@ func (c *Client) Status(ctx context.Context) ([]NodeStatus, error) {
 		if len(endpoints) == 0 {
 			break
 		}
-		nodes = append(nodes, c.statusesOf(ctx, endpoints)...)
+		nodes = append(nodes, c.statusesOf(ctx, endpoints, absent)...)
 		asked = append(asked, endpoints...)
 	}
 	nodes = oncePerNode(nodes)
@@ -204,15 +211,30 @@ func (c *Client) briefStatus(ctx context.Context) ([]NodeStatus, error) {
 	return c.Status(ctx)
 }
 
-// statusesOf asks nodes in parallel and learns the endpoints that they name.
-func (c *Client) statusesOf(ctx context.Context, endpoints []*endpoint) (nodes []NodeStatus) {
+// statusesOf asks nodes in parallel and learns the endpoints that they name. It adds the addresses of absent
+// members to absent, and does not wait long for those, as dialing a host that is gone takes until a timeout.
+func (c *Client) statusesOf(ctx context.Context, endpoints []*endpoint, absent map[string]string) (nodes []NodeStatus) {
 	answers := make(chan NodeStatus, len(endpoints))
+	awaited := map[string]context.CancelFunc{}
 	for _, e := range endpoints {
-		go func() { answers <- c.statusOf(ctx, e) }()
+		own, cancel := context.WithCancel(ctx)
+		defer cancel()
+		awaited[e.address] = cancel
+		go func() { answers <- c.statusOf(own, e) }()
 	}
 	for range endpoints {
+		for _, address := range absent {
+			if cancel := awaited[address]; cancel != nil {
+				defer time.AfterFunc(absentGrace, cancel).Stop()
+				delete(awaited, address)
+			}
+		}
 		n := <-answers
+		if errors.Is(n.Err, context.Canceled) && ctx.Err() == nil {
+			n.Err = fmt.Errorf("%w: %s does not respond, and its node is absent from the cluster", ErrUnavailable, n.Endpoint)
+		}
 		nodes = append(nodes, n)
+		maps.Copy(absent, n.absentMembers())
 		for _, g := range n.Groups {
 			for _, m := range g.Members {
 				c.learn(m.ID, m.Client)
