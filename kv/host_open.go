@@ -201,6 +201,8 @@ func (h *Host) logLeaders(ctx context.Context, g *node.Group) error {
 			return nil // the node logs why a replica stops
 		case s.Ready && !last.Ready:
 			log.Info("this node leads the group and serves it", "term", s.Term)
+		case s.Leader == "" && last.Leader != "" && s.Term > last.Term: // as in a handover
+			log.Info("the group is changing its leader", "term", s.Term)
 		case s.Leader == "" && last.Leader != "":
 			log.Info("the group has no leader", "term", s.Term)
 		case s.Leader != "" && s.Leader.Name() != h.opts.Node.ID && (s.Leader != last.Leader || s.Term != last.Term):

@@ -17,6 +17,8 @@ type formatState struct {
 	starting bool
 	// logged is the format that was last reported in the log, or found when the group was opened.
 	logged uint32
+	// wasEmpty: the log had no entries when the group was opened.
+	wasEmpty bool
 }
 
 // needsStartFormat reports whether the group is new, or its first start was interrupted.
@@ -32,8 +34,7 @@ func (s *formatState) update() {
 	active := s.ledger.Format()
 	if active != s.logged && active == s.r.committedFormat() {
 		if active > s.logged {
-			s.r.log.Info("the entry format was raised; releases that do not support it can no longer open this group",
-				"from", s.logged, "to", active)
+			s.logRaise(active)
 			s.starting = false
 		}
 		s.logged = active
@@ -88,4 +89,13 @@ func (n *Node) lastFormat(id NodeID) uint32 {
 		return n.opts.Format
 	}
 	return n.knownNodes.get(id).lastFormat
+}
+
+func (s *formatState) logRaise(to uint32) {
+	if s.wasEmpty && s.r.opts.NewestFormat && s.logged == ledger.FormatInitial { // Every new group begins this way.
+		s.r.log.Debug("the new replica has its entry format", "format", to)
+		return
+	}
+	s.r.log.Info("the entry format was raised; releases that do not support it can no longer open this group",
+		"from", s.logged, "to", to)
 }

@@ -41,6 +41,9 @@ const (
 	// quickRounds is how many rounds without progress run at the HeartbeatInterval. Later rounds
 	// are two ElectionTimeouts apart.
 	quickRounds = 20
+	// usualJoinTime is how long a node joins before it logs what it waits for. The steps of a normal start sound
+	// like failures, and their advice would do harm.
+	usualJoinTime = 5 * time.Second
 )
 
 // validateJoin checks the options for joining. REQUIRES: setDefaults.
@@ -117,6 +120,9 @@ type joiner struct {
 	reconnected bool
 	// unchanged counts the rounds since the status last changed.
 	unchanged int
+	// began is when the joiner was created, and explained is set once the current status is in the log.
+	began     raft.Monotonic
+	explained bool
 	// loaded is the backup in the logs, or nil. After restoreErr, the next attempt waits until restoreAt.
 	loaded     *loadedBackup
 	restoreErr error
@@ -133,7 +139,7 @@ type joiner struct {
 
 func newJoiner(n *Node) *joiner {
 	return &joiner{
-		node: n, members: map[NodeID]string{}, progress: map[GroupID]joinProgress{},
+		node: n, members: map[NodeID]string{}, progress: map[GroupID]joinProgress{}, began: n.opts.Clock.Monotonic(),
 		timedOut: map[string]raft.Monotonic{}, founding: seedFounding{viewSince: n.opts.Clock.Monotonic()},
 	}
 }
@@ -347,15 +353,25 @@ func (j *joiner) report(refused bool, text string) {
 	if refused {
 		status = fmt.Errorf("%w: %s", ErrJoinRefused, text)
 	}
-	if j.unchanged++; status.Error() == (*n.join.status.Load()).Error() {
-		return
+	j.unchanged++
+	if before := *n.join.status.Load(); status.Error() != before.Error() {
+		if errors.Is(before, errNotAsked) && !refused {
+			n.opts.Logger.Info("looking for the other nodes of the cluster")
+		}
+		j.unchanged = 0
+		j.explained = false
+		n.join.status.Store(&status)
 	}
-	j.unchanged = 0
-	n.join.status.Store(&status)
-	if refused {
+	switch {
+	case j.explained:
+	case refused:
 		n.opts.Logger.Error("the cluster refuses this node; it keeps asking", "reason", text)
-	} else {
+		j.explained = true
+	case n.opts.Clock.Monotonic().Sub(j.began) >= usualJoinTime:
 		n.opts.Logger.Info("joining the cluster", "status", text)
+		j.explained = true
+	case j.unchanged == 0:
+		n.opts.Logger.Debug("joining the cluster", "status", text)
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
 	"github.com/ledgerkv/ledgerkv/ledger"
 	"github.com/ledgerkv/ledgerkv/node/transport"
 	"github.com/ledgerkv/ledgerkv/raft"
@@ -139,4 +140,10 @@ func (n *Node) reportUnreachable(peer raft.NodeID) {
 	for _, r := range n.replicas() {
 		r.tellCore(func(core *raft.Core) { core.Unreachable(peer) })
 	}
+}
+
+// HasLeft reports whether a peer has announced that it stops, so that the transport need not warn of its silence.
+func (v receiver) HasLeft(peer raft.NodeID) bool {
+	x := v.node.catalog.state().Node(peer)
+	return x != nil && x.Leaving && x.Role != catalog.Voter // A voter that stays away is missed.
 }

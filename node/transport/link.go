@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/wire"
+	"github.com/ledgerkv/ledgerkv/raft"
 )
 
 // link keeps a connection to one peer for one class. It dials again whenever that breaks, until the
@@ -114,11 +115,19 @@ func (l *link) run() {
 	}
 }
 
+// departures is a Handler that knows which peers have stopped on purpose.
+type departures interface {
+	HasLeft(peer raft.NodeID) bool
+}
+
 // logUnreachable logs why a peer can't be reached, and reports whether it did. Only the control
 // link logs that, to log it once for each peer, and refusals are logged by the node.
 func (l *link) logUnreachable(err error) bool {
 	var refused *refusal
 	if l.key.class != Control || errors.As(err, &refused) || l.ctx.Err() != nil {
+		return false
+	}
+	if d, ok := l.t.handler.(departures); ok && d.HasLeft(l.key.peer) {
 		return false
 	}
 	l.t.opts.Logger.Warn("a node can't be reached; retrying", "peer", l.key.peer, "err", err)

@@ -12,6 +12,8 @@ const (
 	healthInterval = time.Second
 	// clusterPollPerGroup spaces the looks at the cluster, whose cost grows with its groups.
 	clusterPollPerGroup = 50 * time.Millisecond
+	// usualStart is for how long after its start a node may be unready without a warning.
+	usualStart = 5 * time.Second
 	// maxLogged bounds the lines per run: a node may have thousands of groups.
 	maxLogged = 16
 	// certificateReminder is how often the warning about a certificate is repeated.
@@ -38,6 +40,7 @@ func (m *Monitor) logHealth() {
 			return
 		}
 		if m.ctx.Err() == nil {
+			log.starting = m.Uptime() < usualStart
 			log.report(m.ownFindings())
 		}
 		m.forgetDepartedPeers()
@@ -53,6 +56,8 @@ func (m *Monitor) logHealth() {
 type healthLog struct {
 	logger *slog.Logger
 	ready  bool
+	// starting is set while it is normal not to be ready.
+	starting bool
 	// previous holds the reasons of the last run.
 	previous map[string]bool
 	// logged maps each logged reason to its group ("" for the node), until that group is ready.
@@ -68,6 +73,9 @@ func (l *healthLog) report(found []Finding) {
 		}
 		reason := f.Name + strings.Map(dropDigit, f.Text) + f.Group
 		reasons[reason], unready[f.Group] = true, true
+		if l.starting && f.Level == Unready {
+			continue
+		}
 		if _, logged := l.logged[reason]; l.previous[reason] && !logged && lines < maxLogged {
 			l.logger.Warn("the node is not ready", "check", f.Name, "reason", f.String())
 			l.logged[reason] = f.Group
