@@ -13,6 +13,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/client"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
+	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/config"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/connect"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/output"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -120,7 +121,22 @@ func describeNodes(nodes []client.NodeStatus, group string) []NodeJSON {
 		out = append(out, j)
 	}
 	slices.SortStableFunc(out, func(a, b NodeJSON) int { return strings.Compare(a.ID, b.ID) })
-	return out
+	return oncePerMember(out)
+}
+
+// oncePerMember leaves out the further silent addresses of a member, about which the nodes may disagree. It keeps
+// one that is not derived from the peer address, because the member itself has announced that.
+func oncePerMember(nodes []NodeJSON) []NodeJSON {
+	best := map[string]NodeJSON{}
+	for _, n := range nodes {
+		was, seen := best[n.ID]
+		if !seen || (!was.Reachable && (n.Reachable || was.Client == config.ClientOf(was.Peer))) {
+			best[n.ID] = n
+		}
+	}
+	return slices.DeleteFunc(nodes, func(n NodeJSON) bool {
+		return n.ID != "" && !n.Reachable && !n.foreign && n.Client != best[n.ID].Client
+	})
 }
 
 func printNodes(w io.Writer, nodes []NodeJSON) error {

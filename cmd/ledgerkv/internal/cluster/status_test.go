@@ -6,6 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/client"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -54,4 +55,17 @@ func TestStatusListsVotersAndSpares(t *testing.T) {
 	require.Empty(t, membershipLines(nodes))
 	cluster.Voters = 3
 	require.Equal(t, []string{"voters (3 wanted): a in x, b (absent)", "spares: c (stopped)"}, membershipLines(nodes))
+}
+
+func TestAStoppedNodeIsListedOnce(t *testing.T) {
+	t.Parallel()
+	var nodes []client.NodeStatus
+	for id, address := range map[string]string{"n1": "n3:7411", "n2": "n3:17412"} {
+		groups := []client.GroupStatus{{Members: []client.Member{{ID: "n3", Peer: "n3:7412", Client: address}}}}
+		nodes = append(nodes, client.NodeStatus{Reachable: true, Groups: groups, Report: model.NodeStatus{ID: id}},
+			client.NodeStatus{Endpoint: address, Err: client.ErrUnavailable})
+	}
+	listed := describeNodes(nodes, "")
+	require.Len(t, listed, 3)
+	require.Equal(t, "n3:7411", listed[2].Client)
 }

@@ -412,6 +412,18 @@ func orString(s *string, value string) {
 // ClientOf derives a node's client address from its peer address. It returns "" if that is impossible.
 func ClientOf(peer string) string { return shifted(peer, clientOffset) }
 
+// ClientRule returns the function that derives the client address of a member that has announced none, or nil.
+// With Voters, all nodes have the same settings, so a rule that is wrong for this node is wrong for the others.
+// REQUIRES: SetDefaults.
+func (c *Config) ClientRule() func(peer string) string {
+	_, own, _ := net.SplitHostPort(c.Client)
+	_, derived, _ := net.SplitHostPort(ClientOf(c.Peer))
+	if c.Voters > 0 && own != derived {
+		return nil
+	}
+	return ClientOf
+}
+
 // shifted returns address with its port raised by an offset, or lowered by it if the sum is not a
 // valid port. It returns "" if neither is valid.
 func shifted(address string, by int) string {

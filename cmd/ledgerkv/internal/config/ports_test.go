@@ -25,3 +25,10 @@ func TestPortsThatFollowFromThePeerPort(t *testing.T) {
 		require.Equal(t, want[0], config.ClientOf(peer))
 	}
 }
+
+func TestReplicasWithTheirOwnPortsGuessNoClientAddress(t *testing.T) {
+	c := config.Config{Voters: 3, Peer: "10.0.0.1:7412", Client: ":7411"}
+	require.Nil(t, c.ClientRule())
+	c.Client = ":17412"
+	require.Equal(t, "10.0.0.2:17412", c.ClientRule()("10.0.0.2:7412"))
+}

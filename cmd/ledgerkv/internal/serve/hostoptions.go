@@ -48,7 +48,7 @@ func hostOptionsWith(
 	}
 	ports := server.PortOptions{
 		Client: c.Client, Admin: c.Admin, AdminAccess: c.AdminAccess, Users: c.UsersGroup(),
-		ClientOf: config.ClientOf, Version: version, MemoryBudget: c.Limits.MemoryBudget, RequireAuth: c.RequireAuth,
+		ClientOf: c.ClientRule(), Version: version, MemoryBudget: c.Limits.MemoryBudget, RequireAuth: c.RequireAuth,
 	}
 	for _, m := range c.Members() {
 		id := node.NodeID(m.ID)
