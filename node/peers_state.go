@@ -22,6 +22,9 @@ type PeerState struct {
 	// Silent is the time since the peer's last message. If no message has arrived, Silent is the time
 	// since this process began to dial the peer.
 	Silent time.Duration
+	// RoundTrip is the shortest recent round trip to the peer. It is 0 while there is no connection,
+	// during a connection's first second, and if the transport does not measure it.
+	RoundTrip time.Duration
 	// Problem says why there is no connection: which node refuses the other, or why each address
 	// failed. Problem is empty while there is a connection. It is also empty until the first attempt
 	// to connect has ended.
@@ -32,7 +35,7 @@ type PeerState struct {
 func (n *Node) Peers() []PeerState {
 	var all []PeerState
 	for _, p := range n.peers.table.Load().order {
-		s := PeerState{ID: p.id, Addresses: slices.Clone(p.addresses)}
+		s := PeerState{ID: p.id, Addresses: slices.Clone(p.addresses), RoundTrip: n.roundTrip(p.id)}
 		if heard, now := p.lastContact.Load(), n.ticks.Load(); heard < now {
 			s.Silent = time.Duration(now-heard) * n.opts.TickInterval
 		}

@@ -76,7 +76,7 @@ func (t *TCP) serve(conn net.Conn, identified func()) {
 	defer t.goroutines.Done()
 	defer t.forget(conn)
 	tune(conn)
-	timedConn := &deadlineReader{conn: conn}
+	timedConn := &deadlineReader{conn: conn, progress: progressReporter{conn: conn, timeout: t.opts.Timeout}}
 	reader := wire.NewReader(timedConn, handshakeLimits)
 	hello, err := receiveHello(conn, reader, greeting(t.hello, t.handler),
 		t.handshakeHandler(conn), t.opts.HandshakeTimeout)
@@ -91,13 +91,17 @@ func (t *TCP) serve(conn net.Conn, identified func()) {
 		return
 	}
 	timedConn.timeout = t.opts.Timeout + t.opts.PingInterval
+	if hello.Class != Control { // There, each pong must answer a ping, to measure the round trip.
+		timedConn.progress.interval = min(progressInterval, t.opts.Timeout/4)
+		timedConn.progress.reportedAt = time.Now()
+	}
 	reader.SetLimits(t.opts.Limits)
 	in := &inbound{key: linkKey{hello.Node, hello.Class}, conn: conn, ended: make(chan struct{})}
 	defer close(in.ended)
 	if previous := t.register(in); previous != nil {
 		<-previous.ended
 	}
-	err = t.receive(in, reader)
+	err = t.receive(in, reader, &timedConn.progress)
 	err = t.unregister(in, err)
 	if !t.reportRefusal(err) && !t.closed.Load() {
 		t.handler.Disconnected(in.key.peer, in.key.class, false, err)
@@ -159,7 +163,7 @@ func (t *TCP) Disconnect(peer raft.NodeID, c Class, err error) {
 
 // receive sends the welcome, delivers the peer's frames until the connection breaks, and returns
 // why it broke.
-func (t *TCP) receive(in *inbound, reader *wire.Reader) error {
+func (t *TCP) receive(in *inbound, reader *wire.Reader, progress *progressReporter) error {
 	welcome := t.hello
 	welcome.To, welcome.Class = in.key.peer, in.key.class
 	welcome = greeting(welcome, t.handler)
@@ -178,7 +182,7 @@ func (t *TCP) receive(in *inbound, reader *wire.Reader) error {
 		case err != nil:
 			return fmt.Errorf("transport: the connection broke: %w", err)
 		case f.Kind == kindPing:
-			if err := writeFrame(in.conn, kindPong, nil, time.Now().Add(t.opts.Timeout)); err != nil {
+			if err := progress.pong(time.Now()); err != nil {
 				return err
 			}
 		case f.Kind == kindRefuse:
@@ -208,6 +212,7 @@ type deadlineReader struct {
 	// timeout is for each read; 0 during the handshake, which has a single deadline.
 	timeout    time.Duration
 	extendedAt time.Time
+	progress   progressReporter
 }
 
 // Read extends the deadline once a quarter of it has passed.
@@ -215,11 +220,15 @@ func (r *deadlineReader) Read(b []byte) (int, error) {
 	if r.timeout == 0 {
 		return r.conn.Read(b)
 	}
-	if now := time.Now(); now.Sub(r.extendedAt) > r.timeout/4 {
+	now := time.Now()
+	r.progress.reportIfDue(now)
+	if now.Sub(r.extendedAt) > r.timeout/4 {
 		if err := r.conn.SetReadDeadline(now.Add(r.timeout)); err != nil {
 			return 0, err
 		}
 		r.extendedAt = now
 	}
-	return r.conn.Read(b)
+	n, err := r.conn.Read(b)
+	r.progress.unreported += n
+	return n, err
 }

@@ -29,6 +29,8 @@ type link struct {
 	cancel  context.CancelCauseFunc
 	// up is the connection, nil while there is none.
 	up atomic.Pointer[outbound]
+	// delivered counts the peer's progress reports, on all connections.
+	delivered atomic.Uint64
 
 	mu sync.Mutex
 	// conn is the connection that stop has to close, handshake or not. Guarded by mu.
@@ -200,7 +202,7 @@ func (l *link) runConnection(o *outbound, reader *wire.Reader) {
 		defer close(stopped)
 		o.pingUntil(quit, t.opts.PingInterval)
 	}()
-	err := o.listen(reader)
+	err := o.listen(reader, &l.delivered)
 	l.up.Store(nil)
 	err = o.fail(err)
 	if cause := context.Cause(l.ctx); cause != nil {
@@ -245,15 +247,22 @@ type outbound struct {
 	timeout time.Duration
 	// unanswered: a ping was sent, and a read deadline is set for the answer.
 	unanswered atomic.Bool
-	breakOnce  sync.Once
-	cause      error // why the connection broke; set by breakOnce
+	// pingedAt is when that ping was sent, as the time.Duration since began.
+	pingedAt   atomic.Int64
+	began      time.Time
+	roundTrips roundTrips
+	// writeTimeout is the time.Duration that the write in progress may go without a pong, or 0.
+	writeTimeout atomic.Int64
+
+	breakOnce sync.Once
+	cause     error // why the connection broke; set by breakOnce
 
 	mu     sync.Mutex
 	writer *wire.Writer // guarded by mu
 }
 
 func newOutbound(conn net.Conn, opts TCPOptions) *outbound {
-	return &outbound{conn: conn, timeout: opts.Timeout, writer: wire.NewWriter(conn, opts.Limits)}
+	return &outbound{conn: conn, timeout: opts.Timeout, began: time.Now(), writer: wire.NewWriter(conn, opts.Limits)}
 }
 
 // fail closes the connection. Only the first cause is kept; it is returned.
@@ -296,7 +305,9 @@ func (o *outbound) flush() error {
 	timeout := o.timeout + time.Duration(o.writer.Staged())*time.Second/(1<<20)
 	err := o.conn.SetWriteDeadline(time.Now().Add(timeout))
 	if err == nil {
+		o.writeTimeout.Store(int64(timeout))
 		err = o.writer.Flush()
+		o.writeTimeout.Store(0)
 	}
 	if errors.Is(err, os.ErrDeadlineExceeded) {
 		err = fmt.Errorf("transport: the peer read nothing for %v: %w", timeout, err)
@@ -334,18 +345,21 @@ func (o *outbound) pingUntil(quit <-chan struct{}, interval time.Duration) {
 
 // ping sends a ping, which must be answered by the read deadline that it sets. The caller holds mu.
 func (o *outbound) ping() error {
-	o.unanswered.Store(true)
-	if err := o.conn.SetReadDeadline(time.Now().Add(o.timeout)); err != nil {
+	now := time.Now()
+	if err := o.conn.SetReadDeadline(now.Add(o.timeout)); err != nil {
 		return o.fail(err)
 	}
+	o.pingedAt.Store(int64(now.Sub(o.began)))
+	o.unanswered.Store(true) // This follows the deadline, so that a progress report that takes it also clears that.
 	if err := o.writer.Append(kindPing, true, nil); err != nil {
 		return o.fail(err)
 	}
 	return o.flush()
 }
 
-// listen reads the answers to pings until the connection breaks, and returns why it broke.
-func (o *outbound) listen(reader *wire.Reader) error {
+// listen reads pongs until the connection breaks, and returns why it broke. Any pong shows that the peer is reading,
+// so it counts as the answer to a ping that may still be on its way. The other pongs are added to delivered.
+func (o *outbound) listen(reader *wire.Reader, delivered *atomic.Uint64) error {
 	for {
 		f, err := reader.Next()
 		if errors.Is(err, os.ErrDeadlineExceeded) {
@@ -358,11 +372,19 @@ func (o *outbound) listen(reader *wire.Reader) error {
 			return &wire.FrameError{Part: wire.PartKind, Offset: reader.Offset(),
 				Expected: uint64(kindPong), Found: uint64(f.Kind)}
 		}
-		if o.unanswered.Load() {
-			if err := o.conn.SetReadDeadline(time.Time{}); err != nil {
+		if timeout := time.Duration(o.writeTimeout.Load()); timeout > 0 {
+			if err := o.conn.SetWriteDeadline(time.Now().Add(timeout)); err != nil {
 				return err
 			}
-			o.unanswered.Store(false)
 		}
+		if !o.unanswered.Load() {
+			delivered.Add(1)
+			continue
+		}
+		o.roundTrips.add(time.Since(o.began) - time.Duration(o.pingedAt.Load()))
+		if err := o.conn.SetReadDeadline(time.Time{}); err != nil {
+			return err
+		}
+		o.unanswered.Store(false)
 	}
 }

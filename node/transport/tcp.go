@@ -45,7 +45,8 @@ type TCPOptions struct {
 	// HandshakeTimeout/n. Default 10 s.
 	HandshakeTimeout time.Duration
 	// Timeout is how long a peer may take to answer a ping, or to read a batch of frames, before its
-	// connection is closed. For a batch, the timeout is extended by one second per MiB of data. An
+	// connection is closed. For a batch, the timeout is extended by one second per MiB of data. The
+	// timeout starts again whenever the peer reports that it has received more of the data. An
 	// incoming connection is closed if nothing arrives on it for about Timeout plus PingInterval.
 	// Default 5 s.
 	Timeout time.Duration
