@@ -73,10 +73,13 @@ func (r Receipt) Entry(i int) Proposed {
 
 // Append adds one entry for each body to the group's log. By default it blocks until the entries
 // are committed or ctx is done. In a store or your own state machine, it also waits until they are
-// applied. Unless o.Async is set, you may reuse the bodies once Append returns. If the group has no
-// quorum, Append can wait until ctx is done, so set a deadline. With AckAll, ctx may end while the
-// entries are committed but some voter has yet to flush them. An Append on the leader then
-// succeeds, and the receipt's Ack is AckQuorum.
+// applied. Unless o.Async is set, you may reuse the bodies once Append returns. With AckAll, ctx may
+// end while the entries are committed but some voter has yet to flush them. An Append on the leader
+// then succeeds, and the receipt's Ack is AckQuorum.
+//
+// If this replica loses its leader, or stops being the leader, an append whose outcome is still
+// unknown fails with ErrUncertain after at most five times Options.ElectionTimeout. With o.Forward,
+// an append that no leader has received waits for one until ctx is done, so set a deadline.
 //
 // Several bodies form a batch. Logs accept batches, but stores and your own state machines do not.
 // The entries of a batch are consecutive, and Append reports one outcome for all of them. A batch

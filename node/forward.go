@@ -21,7 +21,8 @@ import (
 //     shows it.
 //
 // If the call was never sent, or the leader refused it, nothing was done, and the next leader is
-// asked. If the connection breaks after it was sent, the outcome is unknown.
+// asked. If the connection breaks after it was sent, or the leader is lost and does not answer
+// (leader_loss.go), the outcome is unknown.
 
 // forwardingFormat is the lowest entry format of the versions that support these calls. Older
 // versions would ignore them.
@@ -138,6 +139,8 @@ type call struct {
 	pending   *Pending
 	cost      int
 	unordered bool
+	// term is the one in which the node led when the call was made, or 0 if it no longer did.
+	term raft.Term
 	// sent is set if the call may have arrived. Guarded by calls.mu.
 	sent bool
 }
@@ -167,6 +170,9 @@ func (s *calls) send(r *replica, leader raft.NodeID, p *Pending) error {
 	}
 	s.lastNumber++
 	c := &call{replica: r, to: leader, number: s.lastNumber, pending: p, cost: cost, unordered: p.unordered}
+	if role := r.roles.state.Load(); role.Leader == leader {
+		c.term = role.Term
+	}
 	s.countUnordered(c, 1)
 	p.call = c
 	s.open[c.number] = c
@@ -245,6 +251,11 @@ func (s *calls) fail(reason error) {
 // end ends the chosen calls with reason. The outcome of a call that was sent is unknown, so its
 // error is ErrUncertain, which wraps reason.
 func (s *calls) end(chosen func(*call) bool, reason error) {
+	s.endWith(chosen, reason, uncertain(reason))
+}
+
+// endWith ends the chosen calls with one error if they were never sent, and with another if they were.
+func (s *calls) endWith(chosen func(*call) bool, ifUnsent, ifSent error) {
 	s.mu.Lock()
 	var ended []*call
 	for _, c := range s.open {
@@ -255,9 +266,9 @@ func (s *calls) end(chosen func(*call) bool, reason error) {
 	}
 	s.mu.Unlock()
 	for _, c := range ended {
-		err := reason
+		err := ifUnsent
 		if c.sent {
-			err = uncertain(reason)
+			err = ifSent
 		}
 		c.pending.complete(Proposed{}, err)
 	}

@@ -127,11 +127,17 @@ func (g *Group) Fail(cause error) error {
 // WaitApplied blocks until this replica has applied the entry at index, or ctx is done. It returns
 // nil, ErrStateLost, ErrNotAdmitted, ErrClosed, a *FailedError, or ctx's error.
 func (g *Group) WaitApplied(ctx context.Context, index Index) error {
-	if err := errors.Join(g.usable(), g.Serving()); err != nil || g.Applied() >= index {
+	return g.awaitIndex(ctx, readWait{index: index})
+}
+
+// awaitIndex makes the caller wait as x describes.
+func (g *Group) awaitIndex(ctx context.Context, x readWait) error {
+	if err := errors.Join(g.usable(), g.Serving()); err != nil || g.Applied() >= x.index {
 		return err
 	}
 	p := g.r.node.newPending(0, nil, 0)
-	if !g.r.readWaiting.wait(readWait{index: index, caller: p}, &g.r.progress.applied) {
+	x.caller = p
+	if !g.r.readWaiting.wait(x, &g.r.progress.applied) {
 		p.recycle()
 		return nil
 	}

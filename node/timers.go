@@ -62,7 +62,7 @@ func (d *driver) announceCommit() {
 // nextTimer returns when runTimers has something to do again.
 func (d *driver) nextTimer(now raft.Monotonic) raft.Monotonic {
 	at := min(d.core.Deadline(), d.writer.markDue(), d.retention.due())
-	return max(min(at, d.maintenance.due(), d.r.voterAcks.due()), now)
+	return max(min(at, d.maintenance.due(), d.r.voterAcks.due(), d.lostLeaders.due()), now)
 }
 
 // runDueReplicas turns every replica with a due timer, drops those that have none from the active
@@ -111,7 +111,7 @@ func (o *owner) checkIdleLogs() {
 func (d *driver) mayIdle() bool {
 	return d.r.failed() || d.r.status.quiet.Load() && d.writer.markCurrent && len(d.writer.unsynced) == 0 &&
 		!d.retention.retry && !d.retention.delayed && d.retention.moves.due() == raft.Forever &&
-		!d.r.voterAcks.any.Load() && d.maintenance.due() == raft.Forever
+		!d.r.voterAcks.any.Load() && d.maintenance.due() == raft.Forever && d.lostLeaders.due() == raft.Forever
 }
 
 // activate adds a replica to those with timers. Owner.

@@ -205,6 +205,7 @@ func (c *Call) answered(t *Routes, at Endpoint, o Outcome, now time.Duration) St
 		}
 		return RetryAfterPause
 	case rpc.CodeUncertain:
+		t.avoid(r, at, now) // it may be a former leader that is cut off
 		if r.Repeatable {
 			return RetryAfterPause
 		}

@@ -28,9 +28,12 @@ func WaitForReadLevel(ctx context.Context, group *node.Group, level model.ReadLe
 			return err
 		}
 		err := ctx.Err()
-		if level.Kind == model.LevelAtLeastIndex && d.Index > group.Applied() {
+		switch {
+		case level.Kind == model.LevelAtLeastIndex && d.Index > group.Applied():
 			err = awaitIndex(ctx, group, d.Index)
-		} else if d.Index > 0 {
+		case level.Kind == model.LevelMaxStaleness && d.Index > group.Applied():
+			_, err = group.Fresh(ctx, level.Staleness()) // Unlike WaitApplied, it ends if the replica is cut off.
+		case d.Index > 0:
 			err = group.WaitApplied(ctx, d.Index)
 		}
 		if err != nil {

@@ -1,0 +1,128 @@
+package node
+
+import (
+	"errors"
+	"slices"
+
+	"github.com/ledgerkv/ledgerkv/raft"
+)
+
+// A write usually learns its outcome from the next leader. A replica that is cut off hears from none,
+// and neither does a call to a leader that is cut off. So a write whose outcome is still unknown
+// outcomeTimeouts election timeouts after this replica lost its leader ends with ErrUncertain. The
+// leader may be this replica itself.
+//
+// Only the wait ends. The entry stays in the log, or the call on its way, and may be committed later.
+
+// outcomeTimeouts is longer than an election. That begins up to one timeout after the leader has
+// stepped down, and the former leader learns the new commit index up to five round trips later: four
+// timeouts in all at the default settings and a round trip of 300 ms.
+const outcomeTimeouts = 5
+
+// errLeaderLost is the reason why an outcome is uncertain.
+var errLeaderLost = errors.New("the leader was lost before the outcome was known; this node or that leader " +
+	"may be cut off from the majority")
+
+// lostLeader is a leader that this replica has stopped following, or has stopped being.
+type lostLeader struct {
+	id   raft.NodeID
+	term raft.Term
+	// until is when the waits that depend on it end.
+	until raft.Monotonic
+	// callsEnded is set once the calls to it were ended ahead of that time.
+	callsEnded bool
+}
+
+// leaderLosses ends the waits that depend on a lost leader. Owner.
+type leaderLosses struct {
+	r       *replica
+	members *memberChanges
+
+	// leader, which may be raft.None, and term are those of the core's last output.
+	leader raft.NodeID
+	term   raft.Term
+	// lost is ordered by time.
+	lost []lostLeader
+}
+
+// observe notes the leader and term of an output of the core.
+func (l *leaderLosses) observe(leader raft.NodeID, term raft.Term) {
+	if leader == l.leader && term == l.term {
+		return
+	}
+	// A leader that is heard again in the same term has led all along, and will answer.
+	l.lost = slices.DeleteFunc(l.lost, func(x lostLeader) bool { return x.id == leader && x.term == term })
+	if l.leader != raft.None {
+		opts := &l.r.node.opts
+		until := opts.Clock.Monotonic().Add(outcomeTimeouts * opts.ElectionTimeout)
+		l.lost = append(l.lost, lostLeader{id: l.leader, term: l.term, until: until})
+	}
+	l.leader, l.term = leader, term
+}
+
+// due returns when the next waits end.
+func (l *leaderLosses) due() raft.Monotonic {
+	if len(l.lost) == 0 {
+		return raft.Forever
+	}
+	return l.lost[0].until
+}
+
+// endWaits ends the waits whose time is up.
+func (l *leaderLosses) endWaits(now raft.Monotonic) {
+	for i := range l.lost {
+		// No answer is to be expected from a silent node, and a retry can succeed at its successor now.
+		x := &l.lost[i]
+		if !x.callsEnded && l.leader != raft.None && l.leader != x.id && l.r.node.peers.dead(x.id) {
+			x.callsEnded = true
+			l.r.calls.abandon(x.id, x.term)
+		}
+	}
+	for now >= l.due() {
+		x := l.lost[0]
+		commit := raft.Index(l.r.progress.commit.load())
+		// The applier completes the proposals up to the commit index without anyone's help.
+		for _, w := range l.r.waiting.takeUncommitted(x.term, commit) {
+			w.pending.complete(l.r.outcome(w, errLeaderLost))
+		}
+		l.members.abandonUpTo(x.term)
+		l.r.calls.abandon(x.id, x.term)
+		if l.leader != raft.None || len(l.lost) > 1 {
+			l.lost = slices.Delete(l.lost, 0, 1)
+			continue
+		}
+		// These wait for committed entries, which any leader can send. So they end only if there is none.
+		l.r.readWaiting.abandonWithoutLeader(commit)
+		// Other goroutines may be about to add a call or a wait, so look again while there is no leader.
+		l.lost[0].until = now.Add(l.r.node.opts.ElectionTimeout)
+	}
+}
+
+// abandonUpTo ends the wait for the membership changes that were appended up to a term.
+func (mc *memberChanges) abandonUpTo(term raft.Term) {
+	mc.pending = slices.DeleteFunc(mc.pending, func(w changeWait) bool {
+		lost := !w.checking() && w.at.Term <= term
+		if lost {
+			w.finish(changeOutcome{err: uncertain(errLeaderLost)})
+		}
+		return lost
+	})
+}
+
+// abandon ends the writes that were forwarded to a leader up to a term. Those that were not sent yet
+// never will be, so they may go to the next leader. A copy of the log needs no leader, and goes on.
+func (s *calls) abandon(leader raft.NodeID, term raft.Term) {
+	lost := func(c *call) bool { return c.to == leader && c.term <= term && c.pending.kind != 0 }
+	s.endWith(lost, &raft.NotLeaderError{}, uncertain(errLeaderLost))
+}
+
+// abandonWithoutLeader ends the reads and forwarded writes that wait for entries above the commit index.
+func (w *readWaiters) abandonWithoutLeader(commit raft.Index) {
+	for _, x := range w.take(func(x readWait) bool { return x.servableElsewhere && x.index > commit }) {
+		if x.answer != nil {
+			x.end(errLeaderLost)
+		} else {
+			x.end(&raft.NotLeaderError{})
+		}
+	}
+}
