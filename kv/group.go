@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
+	"github.com/ledgerkv/ledgerkv/internal/store/leaderwait"
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )
@@ -21,7 +22,7 @@ var _ replica = groupReplica{}
 func (r groupReplica) propose(ctx context.Context, body []byte) (statemachine.Result, node.Timing, error) {
 	kvmachine.AwaitGate(ctx, r.Current(), body)
 	if !r.leaderOnly {
-		proposed, err := r.Append(ctx, node.AppendOptions{Forward: true}, body)
+		proposed, err := leaderwait.Append(ctx, r.Group.Group, node.AckQuorum, body)
 		return proposed.Result, proposed.Timing, err
 	}
 	if err := ctx.Err(); err != nil {
@@ -32,7 +33,7 @@ func (r groupReplica) propose(ctx context.Context, body []byte) (statemachine.Re
 		if !isLeaderUnknown(err) {
 			return proposed.Result, proposed.Timing, err
 		}
-		if role, err = r.AwaitLeader(ctx, role.Seq); err != nil {
+		if role, err = leaderwait.Await(ctx, r.Group.Group, role.Seq); err != nil {
 			return statemachine.Result{}, node.Timing{}, err
 		}
 	}
@@ -45,7 +46,7 @@ func (r groupReplica) waitForReadLevel(ctx context.Context, level ReadLevel) err
 		if _, elsewhere := errors.AsType[*node.NotLeaderError](err); !elsewhere && !isLeaderUnknown(err) {
 			return err
 		}
-		if role, err = r.AwaitLeader(ctx, role.Seq); err != nil {
+		if role, err = leaderwait.Await(ctx, r.Group.Group, role.Seq); err != nil {
 			return err
 		}
 	}

@@ -19,6 +19,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/serve/observe"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv/model"
+	"github.com/ledgerkv/ledgerkv/internal/store/leaderwait"
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
@@ -236,7 +237,7 @@ func (s *Store) raiseFormatWithin(ctx context.Context, format uint32, timeout ti
 		case err == nil, refused != nil && refused.InForce >= format: // the leader may know more than this replica
 			return nil
 		case isLeaderUnknown(err):
-			if role, err = s.group.AwaitLeader(ctx, role.Seq); err != nil {
+			if role, err = leaderwait.Await(ctx, s.group, role.Seq); err != nil {
 				return err
 			}
 		case ctx.Err() == nil && (errors.Is(err, raft.ErrConfigurationPending) ||

@@ -9,6 +9,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/ledger"
+	"github.com/ledgerkv/ledgerkv/internal/store/leaderwait"
 	"github.com/ledgerkv/ledgerkv/node"
 )
 
@@ -45,7 +46,7 @@ func appendBodies(ctx context.Context, g *node.Group, ack model.Ack, bodies ...[
 		return node.Receipt{}, invalid("ack",
 			"expected an acknowledgement by quorum (0), leader (1) or all (2), found %d", ack)
 	}
-	receipt, err := g.Append(ctx, node.AppendOptions{Ack: node.Ack(ack), Forward: true}, bodies...)
+	receipt, err := leaderwait.Append(ctx, g, node.Ack(ack), bodies...)
 	return receipt, translate(err)
 }
 
@@ -87,7 +88,7 @@ func recordOf(r *ledger.Record) model.Record {
 
 // Trim removes the entries below first, on any replica.
 func Trim(ctx context.Context, g *node.Group, first model.Index) error {
-	return translate(g.Trim(ctx, first))
+	return translate(leaderwait.Limit(ctx, g, func(ctx context.Context) error { return g.Trim(ctx, first) }))
 }
 
 func invalid(field, format string, args ...any) error {
