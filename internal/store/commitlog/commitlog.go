@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
+	"github.com/ledgerkv/ledgerkv/internal/store/leaderwait"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/ledger"
-	"github.com/ledgerkv/ledgerkv/internal/store/leaderwait"
 	"github.com/ledgerkv/ledgerkv/node"
 )
 
