@@ -28,7 +28,16 @@ func (v receiver) Disconnected(peer raft.NodeID, c transport.Class, dialed bool,
 		return
 	}
 	v.node.failSentCalls(peer)
-	v.node.reportUnreachable(peer)
+	// The report follows the peer's last messages through the inbox. If it overtook them, they would make a dead
+	// leader look connected again, and the election would wait for the LeaderTimeout.
+	report := inbound{message: raft.Message{From: peer}, disconnected: true}
+	for _, r := range v.node.replicas() {
+		if !r.failed() && !r.life.loading.Load() && r.inbox.push(report) {
+			r.owner.work.add(r)
+		} else {
+			r.tellCore(func(core *raft.Core) { core.Unreachable(peer) })
+		}
+	}
 }
 
 // Receive checks a frame and hands its messages to the owners of their groups. If the frame is

@@ -115,6 +115,8 @@ type inbound struct {
 	bytes   int
 	// frame holds the records; nil for other messages than appends.
 	frame *receivedFrame
+	// disconnected marks the end of a connection with message.From. There is no message then.
+	disconnected bool
 }
 
 // inbox carries peers' messages to the owner, and is bounded in bytes. Beyond the limit they are
