@@ -7,8 +7,8 @@ import (
 
 // An idle group goes quiet (raft.Config.QuietAfter): its leader sends no heartbeats and its
 // followers expect none. This node does no work for it either, until something happens. Instead,
-// each node sends each of its peers one heartbeat for all groups. A node that is silent for an
-// ElectionTimeout counts as dead, and so do the leaders on it; the leaders of its other groups
+// each node sends each of its peers one heartbeat for all groups. A node that is silent for a
+// LeaderTimeout counts as dead, and so do the leaders on it; the leaders of its other groups
 // check whether they still have a quorum. A broken connection is reported at once.
 
 // noteQuiet notes whether the group is quiet. If its leader's node counted as dead before the group
@@ -50,7 +50,7 @@ func (p *peers) heartbeat(now uint64) {
 	if !needed || now%every != 0 {
 		return
 	}
-	timeout := uint64(o.ElectionTimeout / o.TickInterval)
+	timeout := uint64(o.LeaderTimeout / o.TickInterval)
 	for _, x := range p.table.Load().order {
 		x.control.heartbeat()
 		dead := x.lastContact.Load()+timeout < now
@@ -64,7 +64,7 @@ func (p *peers) heartbeat(now uint64) {
 	}
 }
 
-// dead reports whether a node has been silent for an ElectionTimeout. Any goroutine.
+// dead reports whether a node has been silent for a LeaderTimeout. Any goroutine.
 func (p *peers) dead(id raft.NodeID) bool {
 	x := p.find(id)
 	return x != nil && x.dead.Load()

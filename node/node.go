@@ -269,7 +269,9 @@ func (n *Node) connect() error {
 		return nil
 	}
 	if n.transport == nil {
-		t, err := transport.NewTCP(transport.TCPOptions{Address: n.opts.Listen, Logger: n.opts.Logger,
+		// A connection that timed out would start an election before LeaderTimeout has passed.
+		timeout := max(5*time.Second, n.opts.LeaderTimeout)
+		t, err := transport.NewTCP(transport.TCPOptions{Address: n.opts.Listen, Logger: n.opts.Logger, Timeout: timeout,
 			Dial: n.dial, TLS: n.opts.TLS, MaxHandshakes: fs.MaxHandshakes(fs.MaxFiles())})
 		if err != nil {
 			return err

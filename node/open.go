@@ -155,6 +155,7 @@ func (r *replica) newCore(at raft.Restart) (*raft.Core, error) {
 	return raft.New(raft.Config{
 		ID: n.ID(), Seed: n.rng.Uint64(), Boot: n.boot, CommitTimeout: n.opts.CommitTimeout,
 		ElectionTimeout: n.opts.ElectionTimeout, HeartbeatInterval: n.opts.HeartbeatInterval,
+		LeaderTimeout:  n.opts.LeaderTimeout,
 		MaxAppendBytes: r.opts.AppendBytes, MaxInflightBytes: r.opts.InflightBytes, LogOnly: r.opts.Factory == nil,
 		LeaseDuration: r.opts.Lease, QuietAfter: max(n.opts.QuietAfter, 0),
 	}, at)

@@ -167,10 +167,14 @@ type Options struct {
 	// HeartbeatInterval defaults to 75 ms, and must be at most a third of ElectionTimeout.
 	ElectionTimeout   time.Duration
 	HeartbeatInterval time.Duration
+	// LeaderTimeout is how long a leader may be silent, for example in a pause, before it is replaced. Unlike a
+	// longer ElectionTimeout, it delays no election at startup or after a leader's connections break. Use the
+	// same value on every node. The default and the minimum are ElectionTimeout.
+	LeaderTimeout time.Duration
 	// CommitTimeout is how long a leader with uncommitted entries may go without a commit before it
 	// steps down (for the exceptions, see raft.Config.CommitTimeout). Raise CommitTimeout if a quorum
 	// needs longer to receive and flush 1 MiB, for example over a slow link. CommitTimeout must be at
-	// least ElectionTimeout. Default 1 s, or twice the ElectionTimeout if that is more.
+	// least ElectionTimeout. Default 1 s, or ElectionTimeout plus LeaderTimeout if that is more.
 	CommitTimeout time.Duration
 	// QuietAfter is how long a group must be idle before it stops sending heartbeats. Failures are
 	// then detected by node-to-node heartbeats, which all groups share. QuietAfter must be at least
@@ -389,7 +393,8 @@ func (o *Options) setDefaults() {
 	if 4*o.TickInterval >= o.ElectionTimeout && o.TickInterval <= o.HeartbeatInterval && !o.Manual {
 		o.TickInterval = min(o.TickInterval, max(time.Millisecond, o.ElectionTimeout/8))
 	}
-	o.CommitTimeout = cmp.Or(o.CommitTimeout, max(raft.DefaultCommitTimeout, 2*o.ElectionTimeout))
+	o.LeaderTimeout = cmp.Or(o.LeaderTimeout, o.ElectionTimeout)
+	o.CommitTimeout = cmp.Or(o.CommitTimeout, max(raft.DefaultCommitTimeout, o.ElectionTimeout+o.LeaderTimeout))
 	o.QuietAfter = cmp.Or(o.QuietAfter, max(10*time.Second, o.HeartbeatInterval))
 	o.ImageBytesPerSecond = cmp.Or(o.ImageBytesPerSecond, 64<<20)
 	o.ScrubBytesPerSecond = cmp.Or(o.ScrubBytesPerSecond, 1<<20)
@@ -452,6 +457,9 @@ func (o Options) Validate() error {
 	if o.HeartbeatInterval*3 > o.ElectionTimeout {
 		fault("Options.HeartbeatInterval is %s, expected at most a third of ElectionTimeout (%s)",
 			o.HeartbeatInterval, o.ElectionTimeout)
+	}
+	if o.LeaderTimeout < o.ElectionTimeout {
+		fault("Options.LeaderTimeout is %s, expected at least ElectionTimeout (%s)", o.LeaderTimeout, o.ElectionTimeout)
 	}
 	if o.CommitTimeout < o.ElectionTimeout {
 		fault("Options.CommitTimeout is %s, expected at least ElectionTimeout (%s)", o.CommitTimeout, o.ElectionTimeout)

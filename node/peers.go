@@ -45,7 +45,7 @@ type peer struct {
 	// lastContact is the tick of the peer's last frame. Written by the receiver; any goroutine may
 	// read it.
 	lastContact atomic.Uint64
-	// dead is set if the peer has been silent for an ElectionTimeout. Written by the ticker; any
+	// dead is set if the peer has been silent for a LeaderTimeout. Written by the ticker; any
 	// goroutine may read it.
 	dead atomic.Bool
 }

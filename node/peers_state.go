@@ -17,7 +17,7 @@ type PeerState struct {
 	// opened, even if that connection has since broken.
 	Recognised bool
 	// Connected is true if this node's connection to the peer is up. Heard is false if no message
-	// from the peer has arrived for longer than Options.ElectionTimeout.
+	// from the peer has arrived for longer than Options.LeaderTimeout.
 	Connected, Heard bool
 	// Silent is the time since the peer's last message. If no message has arrived, Silent is the time
 	// since this process began to dial the peer.

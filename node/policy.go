@@ -39,7 +39,7 @@ type policyState struct {
 	write  catalogCall
 }
 
-// reaches reports whether a node is connected, and was heard within an ElectionTimeout. Any goroutine.
+// reaches reports whether a node is connected, and was heard within a LeaderTimeout. Any goroutine.
 func (c *catalogLoop) reaches(id NodeID) bool { return c.isConnected(id) && !c.node.peers.dead(id) }
 
 // watchPeers wakes the loop if a peer has appeared or fallen silent, or this node's fitness has changed. An idle

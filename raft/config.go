@@ -35,6 +35,11 @@ type Config struct {
 	// other voters have a higher priority, or if its disk is stalled or full. A leader steps down if
 	// it has not heard from a quorum for one timeout. Default 500 ms.
 	ElectionTimeout time.Duration
+	// LeaderTimeout, if it is longer than ElectionTimeout, lets a leader outlast a pause. A voter whose
+	// connection to the leader is intact waits for LeaderTimeout plus up to one ElectionTimeout, and a
+	// leader waits for LeaderTimeout to hear from a quorum. The first election, a retry, and the election
+	// after [Core.Unreachable] take no longer. The default and the minimum are ElectionTimeout.
+	LeaderTimeout time.Duration
 	// HeartbeatInterval is the time between a leader's periodic heartbeats. It must not exceed a
 	// third of ElectionTimeout. Default 75 ms.
 	HeartbeatInterval time.Duration
@@ -63,7 +68,7 @@ type Config struct {
 	// that time, the leader steps down and delays its own next election, unless it is the only voter.
 	// Each such step-down doubles the timeout that this node uses, up to 8 times CommitTimeout. The
 	// timeout is reset when the node commits an entry as leader. CommitTimeout must be at least
-	// ElectionTimeout. The default is 1 s or twice the ElectionTimeout, whichever is longer. The leader
+	// ElectionTimeout. The default is 1 s or ElectionTimeout plus LeaderTimeout, whichever is longer. The leader
 	// stays while a quorum is still receiving the entries; see [Core.Receiving]. Increase CommitTimeout
 	// if a quorum needs more time to flush MaxAppendBytes of entries.
 	CommitTimeout time.Duration
@@ -93,13 +98,14 @@ type Config struct {
 // withDefaults replaces zero values with the defaults.
 func (c Config) withDefaults() Config {
 	orDefault(&c.ElectionTimeout, DefaultElectionTimeout)
+	orDefault(&c.LeaderTimeout, c.ElectionTimeout)
 	orDefault(&c.HeartbeatInterval, DefaultHeartbeatInterval)
 	orDefault(&c.MaxAppendBytes, DefaultMaxAppendBytes)
 	orDefault(&c.MaxInflightBytes, DefaultMaxInflightBytes)
 	orDefault(&c.MaxInflightMessages, DefaultMaxInflightMessages)
 	orDefault(&c.MaxUncommittedBytes, DefaultMaxUncommittedBytes)
 	orDefault(&c.StallTimeout, DefaultStallTimeout)
-	orDefault(&c.CommitTimeout, max(DefaultCommitTimeout, 2*c.ElectionTimeout))
+	orDefault(&c.CommitTimeout, max(DefaultCommitTimeout, c.ElectionTimeout+c.LeaderTimeout))
 	orDefault(&c.PreferenceDelay, DefaultPreferenceDelay)
 	orDefault(&c.ClockDrift, c.LeaseDuration/10)
 	return c
@@ -126,6 +132,10 @@ func (c Config) Validate() error {
 	if d.HeartbeatInterval > d.ElectionTimeout/3 {
 		errs = append(errs, fmt.Errorf("raft: HeartbeatInterval is %s, expected at most a third of ElectionTimeout %s",
 			d.HeartbeatInterval, d.ElectionTimeout))
+	}
+	if d.LeaderTimeout < d.ElectionTimeout {
+		errs = append(errs, fmt.Errorf("raft: LeaderTimeout is %s, expected at least ElectionTimeout %s",
+			d.LeaderTimeout, d.ElectionTimeout))
 	}
 	if d.CommitTimeout < d.ElectionTimeout {
 		errs = append(errs, fmt.Errorf("raft: CommitTimeout is %s, expected at least ElectionTimeout %s",

@@ -361,11 +361,11 @@ func (c *Core) becomeFollower(term Term, leader NodeID, why string) {
 	if c.role == Leader {
 		c.clearLeaderState(why)
 	}
+	c.leader, c.leaderConnected, c.leaderContact, c.ownVote = leader, leader != None, c.now, noVote
 	if c.role != Follower || leader != None {
 		c.role = Follower
 		c.resetElectionTimer()
 	}
-	c.leader, c.leaderConnected, c.leaderContact, c.ownVote = leader, leader != None, c.now, noVote
 	if leader != None {
 		c.termLeader, c.removed, c.voteNeededUntil = leader, false, distantPast
 	}

@@ -46,7 +46,7 @@ func (c *Core) leaderDeadline() Monotonic {
 			return distantPast
 		}
 	}
-	at := min(c.heartbeatDue, c.afterGrace(c.lastQuorumContact(), c.cfg.ElectionTimeout+1))
+	at := min(c.heartbeatDue, c.afterGrace(c.lastQuorumContact(), c.cfg.LeaderTimeout+1))
 	if c.commit < c.log.last && !c.onlyVoter() {
 		at = min(at, c.afterGrace(c.leadership.commitMovedAt, c.leadership.commitTimeout))
 	}

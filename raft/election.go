@@ -61,6 +61,10 @@ func (c *Core) detectPause(now Monotonic) {
 		return
 	}
 	c.graceUntil = now.Add(2 * c.cfg.HeartbeatInterval)
+	if now.Sub(c.now) < c.cfg.LeaderTimeout && c.cfg.LeaderTimeout > c.cfg.ElectionTimeout {
+		// The flush was paused too. Blaming the disk would transfer the leadership that the voters have preserved.
+		c.disk.progressAt = c.disk.progressAt.Add(now.Sub(c.now))
+	}
 	if !c.onlyVoter() {
 		c.electionDeadline = max(c.electionDeadline, c.graceUntil.Add(c.random.upTo(c.cfg.ElectionTimeout/4)))
 	}
@@ -77,7 +81,11 @@ func (c *Core) setElectionDeadline(least, spread time.Duration) {
 }
 
 func (c *Core) resetElectionTimer() {
-	c.setElectionDeadline(c.cfg.ElectionTimeout, c.cfg.ElectionTimeout)
+	least := c.cfg.ElectionTimeout
+	if c.leaderConnected {
+		least = c.cfg.LeaderTimeout
+	}
+	c.setElectionDeadline(least, c.cfg.ElectionTimeout)
 }
 
 // resetCandidateTimer sets a shorter timeout than resetElectionTimer: there is no leader to
@@ -99,9 +107,9 @@ func (c *Core) onlyVoter() bool {
 	return true
 }
 
-// hasActiveLeader reports whether a leader was active less than an ElectionTimeout ago.
+// hasActiveLeader reports whether a leader was active less than a LeaderTimeout ago.
 func (c *Core) hasActiveLeader() bool {
-	return c.role == Leader || c.leaderConnected && c.now.Sub(c.leaderContact) < c.cfg.ElectionTimeout
+	return c.role == Leader || c.leaderConnected && c.now.Sub(c.leaderContact) < c.cfg.LeaderTimeout
 }
 
 // Unreachable reports to the core that the connection to a peer broke. A leader then sends that

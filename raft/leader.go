@@ -25,7 +25,7 @@ func (c *Core) startProgress(p *peer) {
 
 // tickLeader does the timed work of a leader.
 func (c *Core) tickLeader() {
-	if c.now >= c.graceUntil && c.now.Sub(c.lastQuorumContact()) > c.cfg.ElectionTimeout {
+	if c.now >= c.graceUntil && c.now.Sub(c.lastQuorumContact()) > c.cfg.LeaderTimeout {
 		c.becomeFollower(c.term, None, "no contact with a quorum")
 		return
 	}

@@ -39,6 +39,11 @@ func TestFailover(t *testing.T) {
 // failover is the time from a leader's death to the next one's first commit.
 func failover(t *testing.T, seed uint64, broken bool) time.Duration {
 	s, dead := led(t, seed)
+	return s.replace(t, seed, dead, broken)
+}
+
+// replace kills a leader, and returns the time to the next one's first commit.
+func (s *simulation) replace(t *testing.T, seed uint64, dead *replica, broken bool) time.Duration {
 	s.crash(dead, loseAll)
 	for _, r := range s.replicas {
 		if broken && r.core != nil {
@@ -73,10 +78,39 @@ func TestStandstill(t *testing.T) {
 	}
 }
 
+// TestLeaderTimeout: a leader outlasts a shorter silence, and a killed one is replaced as fast as ever.
+func TestLeaderTimeout(t *testing.T) {
+	t.Parallel()
+	const timeout = 5 * time.Second
+	for seed := range tier.Pick[uint64](20, 500) {
+		s, leader := ledWith(t, raft.Config{Seed: seed, LeaderTimeout: timeout})
+		require.Less(t, time.Duration(s.time), 2*time.Second, "seed %d: the first election", seed)
+		term := leader.core.Status().State.Term
+		require.NoError(t, leader.core.Propose([]raft.Entry{{Kind: raft.KindData, Size: 64}}))
+		s.lose = func(p *packet) bool { return p.To == leader.id || p.From == leader.id }
+		for end := s.time.Add(timeout * 9 / 10); s.time < end; {
+			require.NoError(t, s.round(), "seed %d", seed)
+		}
+		require.Equal(t, raft.Leader, leader.core.Status().Role, "seed %d", seed)
+		for _, r := range s.replicas {
+			require.Equal(t, term, r.core.Status().State.Term, "seed %d", seed)
+		}
+		require.Less(t, s.untilNextLeader(t, seed, leader, func() {}), 2*time.Second, "seed %d: silence", seed)
+
+		s, leader = ledWith(t, raft.Config{Seed: seed, LeaderTimeout: timeout})
+		require.Less(t, s.replace(t, seed, leader, true), 600*time.Millisecond, "seed %d: a kill", seed)
+	}
+}
+
 // led makes three replicas, one of which leads and has committed its first entry.
 func led(t *testing.T, seed uint64) (*simulation, *replica) {
+	return ledWith(t, raft.Config{Seed: seed})
+}
+
+func ledWith(t *testing.T, settings raft.Config) (*simulation, *replica) {
+	seed := settings.Seed
 	voters := []raft.NodeID{"n1", "n2", "n3"}
-	c, err := newCluster(membership(voters, nil, nil), raft.Config{Seed: seed})
+	c, err := newCluster(membership(voters, nil, nil), settings)
 	require.NoError(t, err, "seed %d", seed)
 	s := &simulation{cluster: c, rates: make([]int, 3)}
 	for s.leader(nil) == nil {
