@@ -106,6 +106,9 @@ func (c Config) Properties() string {
 		"transactionCheckInterval": c.Pending.CheckInterval.Milliseconds(),
 		"messageDelayLevel":        "1s 5s 10s 30s 1m 2m 3m 4m 5m 6m 7m 8m 9m 10m 20m 30m 1h 2h",
 	}
+	if c.Role == Elected {
+		all["dLegerElectionTimeoutMillis"] = c.ElectionTimeout.Milliseconds()
+	}
 	for key, k := range fixedKeys() {
 		if len(k.values) == 1 {
 			all[key] = k.values[0]

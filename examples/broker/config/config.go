@@ -52,6 +52,9 @@ type Config struct {
 	// Rejoin lets an elected broker that has lost its store take its place again. It is the
 	// default in a group of several brokers.
 	Rejoin bool
+	// ElectionTimeout is how long an elected master may be silent before it is replaced
+	// (dLegerElectionTimeoutMillis, not in RocketMQ). A killed master is replaced sooner.
+	ElectionTimeout time.Duration
 	// HAMaster is haMasterAddress. It has no effect: a slave asks the name servers for its master.
 	HAMaster string
 	// Synchronous acknowledges a message only once the slaves have it too (SYNC_MASTER).
@@ -119,6 +122,7 @@ func Parse(text string) (Config, error) {
 		Cluster: "DefaultCluster", Name: name, Port: 10911, Role: Master,
 		Keep: 72 * time.Hour, AnyHourFrom: 0.75, AnyAgeFrom: 0.85,
 		MaxMessageBytes: 4 << 20, AutoCreateTopics: true, TopicQueues: 8,
+		ElectionTimeout: 5 * time.Second,
 	}
 	c.DeleteHours[4] = true
 	c.Pending = defaultPending()

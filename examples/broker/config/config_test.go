@@ -33,7 +33,7 @@ func TestTheTutorialsFile(t *testing.T) {
 	require.Equal(t, config.Config{
 		Cluster: "RaftCluster", Name: "RaftNode00", Port: 30911, HAPort: 30912, NameServers: []string{"127.0.0.1:9876"},
 		Dir:  filepath.FromSlash("/tmp/rmqstore/node00/commitlog"),
-		Root: "/tmp/rmqstore/node00", Role: config.Elected, Self: "n0", Rejoin: true,
+		Root: "/tmp/rmqstore/node00", Role: config.Elected, Self: "n0", Rejoin: true, ElectionTimeout: 5 * time.Second,
 		Peers: []config.Peer{
 			{ID: "n0", Address: "127.0.0.1:40911"},
 			{ID: "n1", Address: "127.0.0.1:40912"},
@@ -132,4 +132,12 @@ func TestATrailingSlashIsNotPartOfTheDirectorysName(t *testing.T) {
 	c, err := config.Parse(strings.Replace(tutorial, "/commitlog\n", "/commitlog/\n", 1))
 	require.NoError(t, err)
 	require.Equal(t, "/tmp/rmqstore/node00/commitlog", filepath.ToSlash(c.Dir))
+}
+
+func TestTheElectionTimeout(t *testing.T) {
+	c, err := Parse("dLegerElectionTimeoutMillis=8000")
+	require.NoError(t, err)
+	require.Equal(t, 8*time.Second, c.ElectionTimeout)
+	_, err = Parse("dLegerElectionTimeoutMillis=499")
+	require.ErrorContains(t, err, "from 500 to 60000")
 }

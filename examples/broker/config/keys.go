@@ -77,6 +77,12 @@ var keys = map[string]func(f *file, value string) error{
 	"dLegerPeers":           takePeers,
 	"brokerPermission":      takePermission,
 	"brokerRole":            takeRole,
+	"dLegerElectionTimeoutMillis": func(f *file, v string) error {
+		millis := 0
+		err := takeInt(&millis, v, 500, 60_000)
+		f.config.ElectionTimeout = time.Duration(millis) * time.Millisecond
+		return err
+	},
 	"brokerId": func(f *file, v string) (err error) {
 		f.config.ID, err = strconv.ParseInt(v, 10, 64)
 		return err

@@ -15,8 +15,11 @@ const languageGo = 9
 
 func (c *Command) appendBinary(dst []byte) []byte {
 	dst = binary.BigEndian.AppendUint16(dst, uint16(c.Code))
-	dst = append(dst, languageGo)
-	dst = binary.BigEndian.AppendUint16(dst, protocolVersion)
+	if c.relayed {
+		dst = binary.BigEndian.AppendUint16(append(dst, c.language), uint16(c.version))
+	} else {
+		dst = binary.BigEndian.AppendUint16(append(dst, languageGo), protocolVersion)
+	}
 	dst = binary.BigEndian.AppendUint32(dst, uint32(c.opaque))
 	dst = binary.BigEndian.AppendUint32(dst, uint32(c.flag))
 	dst = binary.BigEndian.AppendUint32(dst, uint32(len(c.Remark)))

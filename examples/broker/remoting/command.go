@@ -41,6 +41,8 @@ type Command struct {
 	// language and version identify the sender of a received command.
 	language uint8
 	version  int16
+	// relayed is set if the command is written with them, instead of this package's own.
+	relayed bool
 	// size is the approximate memory that a received command takes.
 	size int
 	// reserved is set between Conn.Reserve and Conn.Release.
@@ -82,6 +84,9 @@ func (c *Command) append(dst []byte) ([]byte, error) {
 		dst = c.appendBinary(dst)
 	} else {
 		header := jsonHeader{c.Code, "GO", protocolVersion, c.opaque, c.flag, c.Remark, c.fields}
+		if c.relayed {
+			header.Language, header.Version = c.Sender()
+		}
 		dst = header.append(dst)
 	}
 	header := len(dst) - begin - 8

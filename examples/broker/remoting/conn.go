@@ -138,28 +138,41 @@ func (c *Conn) Close() {
 
 // Call sends a request and waits for its response.
 func (c *Conn) Call(ctx context.Context, request *Command) (*Command, error) {
+	wait, err := c.begin(request)
+	if err != nil {
+		return nil, err
+	}
+	return wait(ctx)
+}
+
+// begin sends a request. Unless it fails, the caller must call wait.
+func (c *Conn) begin(request *Command) (wait func(context.Context) (*Command, error), err error) {
 	answer := make(chan *Command, 1)
 	c.mu.Lock()
 	c.opaque++
 	request.opaque, request.flag = c.opaque, 0
 	c.calls[request.opaque] = answer
 	c.mu.Unlock()
-	defer func() {
+	forget := func() {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		delete(c.calls, request.opaque)
-	}()
+	}
 	if err := c.write(request); err != nil {
+		forget()
 		return nil, err
 	}
-	select {
-	case a := <-answer:
-		return a, nil
-	case <-ctx.Done():
-		return nil, ctx.Err()
-	case <-c.ctx.Done():
-		return nil, ErrDisconnected
-	}
+	return func(ctx context.Context) (*Command, error) {
+		defer forget()
+		select {
+		case a := <-answer:
+			return a, nil
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		case <-c.ctx.Done():
+			return nil, ErrDisconnected
+		}
+	}, nil
 }
 
 // Tell sends a one-way request, which gets no response.

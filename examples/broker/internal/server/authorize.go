@@ -55,10 +55,10 @@ var accessRules = map[remoting.Code]func(accessCheck) error{
 
 // authorize returns an error unless the sender of a request may make it. It does not block for sends.
 func (b *Broker) authorize(r request) error {
-	if r.Code == checkReplyAccounts {
+	if r.Code == checkReplyAccounts || r.Code == relayFor {
 		return nil
 	}
-	account, err := b.security.rules.Get().Authenticate(r.Command, addrPort(r.from.Remote()).Addr())
+	account, err := b.security.rules.Get().Authenticate(r.Command, b.originOf(r.from).listed)
 	if r.Code == remoting.Heartbeat {
 		b.security.noteOwner(r.from, account)
 	}

@@ -19,6 +19,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/examples/broker/internal/datadir"
 	"github.com/ledgerkv/ledgerkv/examples/broker/internal/registrar"
 	"github.com/ledgerkv/ledgerkv/examples/broker/internal/requesters"
+	"github.com/ledgerkv/ledgerkv/examples/broker/internal/standby"
 	"github.com/ledgerkv/ledgerkv/examples/broker/internal/stats"
 	"github.com/ledgerkv/ledgerkv/examples/broker/internal/subgroups"
 	"github.com/ledgerkv/ledgerkv/examples/broker/remoting"
@@ -65,6 +66,10 @@ type Broker struct {
 	registrar *registrar.Registrar
 	// requesters are the connections that wait for replies.
 	requesters requesters.Table[*remoting.Conn]
+	// forwarding passes requests on to the master.
+	forwarding forwarding
+	// standby has the offsets that consumers have committed at this broker as a slave.
+	standby *standby.Offsets
 	// master is set while this broker is master and has taken over.
 	master atomic.Pointer[master]
 
@@ -123,6 +128,7 @@ func Open(starting context.Context, c config.Config, page string, log *slog.Logg
 		return nil, err
 	}
 	b.openMirrors(ctx)
+	b.openStandby(ctx)
 	b.groups = newGroups(b.notifies)
 	b.memory = remoting.NewMemory(log)
 	b.index = &catalog.Index{Index: index, Floor: b.settings.floor}
@@ -249,6 +255,7 @@ func storeOptions(c config.Config, host string, log *slog.Logger) kv.Options {
 	switch c.Role {
 	case config.Elected:
 		o.Rejoin = c.Rejoin
+		o.NodeOptions.LeaderTimeout = c.ElectionTimeout
 		for _, p := range c.Peers {
 			o.Peers = append(o.Peers, kv.Peer{ID: kv.NodeID(p.ID), Address: p.Address})
 			if p.ID == c.Self {

@@ -95,6 +95,7 @@ func (b *Broker) service() remoting.Service {
 func (b *Broker) disconnected(conn *remoting.Conn) {
 	b.groups.disconnected(conn)
 	b.requesters.Disconnected(conn)
+	b.forwarding.disconnected(conn)
 }
 
 func (b *Broker) handle(ctx context.Context, from *remoting.Conn, command *remoting.Command) *remoting.Command {
@@ -102,18 +103,7 @@ func (b *Broker) handle(ctx context.Context, from *remoting.Conn, command *remot
 	if command.Code == checkReplyAccounts {
 		return done()
 	}
-	if do := brokerHandlers[command.Code]; do != nil {
-		return do(b, r)
-	}
-	do := masterHandlers[command.Code]
-	if do == nil {
-		return remoting.Answer(remoting.NotSupported,
-			"this broker does not know the request; see the README of examples/broker for what is supported")
-	}
-	answer := remoting.Answer(remoting.NotAvailable, "this broker is not the master, or not yet")
-	if m := b.master.Load(); m != nil {
-		answer = do(m, r)
-	}
+	answer := b.dispatch(r)
 	if command.Code == remoting.ConsumerSendMessageBack && answer.Code != remoting.Success {
 		// The Go client treats any response as a success. Without a response it keeps the message.
 		b.log.Warn("a consumer can't send a message back for a retry",
@@ -121,6 +111,31 @@ func (b *Broker) handle(ctx context.Context, from *remoting.Conn, command *remot
 		return nil
 	}
 	return answer
+}
+
+// dispatch executes a request here, or has the master execute it.
+func (b *Broker) dispatch(r request) *remoting.Command {
+	if r.Code == relayFor {
+		return b.acceptRelay(r)
+	}
+	if b.forwards(r.from, r.Code) {
+		return b.forward(r, b.forwarding.enqueue(r.from))
+	}
+	if do := brokerHandlers[r.Code]; do != nil {
+		return do(b, r)
+	}
+	do, m := masterHandlers[r.Code], b.master.Load()
+	switch {
+	case do == nil:
+		return remoting.Answer(remoting.NotSupported,
+			"this broker does not know the request; see the README of examples/broker for what is supported")
+	case m != nil:
+		return do(m, r)
+	case r.Code == remoting.UpdateConsumerOffset && b.standsBy():
+		return b.commitOnSlave(r)
+	default:
+		return remoting.Answer(remoting.NotAvailable, "this broker is not the master, or not yet")
+	}
 }
 
 // refusal converts an error to a response. The code tells clients what to do: they retry a send

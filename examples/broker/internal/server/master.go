@@ -135,7 +135,7 @@ func (m *master) takeOver(ctx context.Context) error {
 	if err := m.countPromotion(ctx); err != nil {
 		return err
 	}
-	if err := m.progress.claim(ctx); err != nil {
+	if err := m.progress.claim(ctx, m.address); err != nil {
 		return err
 	}
 	if _, err := m.settings.all.Sync(ctx); err != nil {

@@ -3,12 +3,12 @@ package server
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"strconv"
 	"strings"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/examples/broker/config"
 	"github.com/ledgerkv/ledgerkv/examples/broker/internal/cursors"
 	"github.com/ledgerkv/ledgerkv/examples/broker/remoting"
 	"github.com/ledgerkv/ledgerkv/kv"
@@ -35,26 +35,33 @@ func (b *Broker) offsetKeyOf(r request) (topics.Queue, string, *remoting.Command
 	return queue, offsetKey(group, queue), refused
 }
 
-// updateOffset commits a consumer group's offset in a queue.
-func (m *master) updateOffset(r request) *remoting.Command {
-	_, key, refused := m.offsetKeyOf(r)
+// commitOf checks a request that commits an offset, and returns the offset and its key.
+func (b *Broker) commitOf(r request) (key string, offset int64, refused *remoting.Command) {
+	_, key, refused = b.offsetKeyOf(r)
 	if refused != nil {
-		return refused
+		return "", 0, refused
 	}
 	text := r.Get("commitOffset")
 	offset, err := strconv.ParseInt(text, 10, 64)
 	if err != nil || offset < 0 {
-		return illegal(fmt.Errorf("expected an offset of 0 or more for commitOffset, found %.40q", text))
+		return "", 0, illegal(fmt.Errorf("expected an offset of 0 or more for commitOffset, found %.40q", text))
 	}
-	group := r.Get("consumerGroup")
-	if _, refused := m.useGroup(group); refused != nil {
+	_, refused = b.useGroup(r.Get("consumerGroup"))
+	return key, offset, refused
+}
+
+// updateOffset commits a consumer group's offset in a queue.
+func (m *master) updateOffset(r request) *remoting.Command {
+	key, offset, refused := m.commitOf(r)
+	if refused != nil {
 		return refused
 	}
+	group := r.Get("consumerGroup")
 	commit := m.progress.commit
 	if language, _ := r.Sender(); language == "JAVA" && !r.OneWay() { // Java consumers don't wait, and tools do
 		commit = m.progress.overwrite
 	}
-	err = m.withinQuota(r.ctx, group, []string{key}, func() error { return commit(r.ctx, key, offset) })
+	err := m.withinQuota(r.ctx, group, []string{key}, func() error { return commit(r.ctx, key, offset) })
 	if err != nil {
 		return refusal(err)
 	}
@@ -74,6 +81,16 @@ func (m *master) notePull(r request, key string) error {
 	return nil
 }
 
+// noteStaleStart is saveStart for a consumer whose outdated route leads to a broker that is not the master.
+func (b *Broker) noteStaleStart(r request, key string) {
+	if b.config.Role != config.Elected {
+		return
+	}
+	ctx, cancel := context.WithTimeout(r.ctx, time.Second)
+	defer cancel()
+	_ = b.saveStart(ctx, key, max(0, r.Int("queueOffset"))) // A slave serves pulls even without a quorum.
+}
+
 // expectStart records that a group has no offset, so that its first pull saves one, at this master
 // or a later one.
 func (m *master) expectStart(ctx context.Context, group, key string) error {
@@ -88,25 +105,27 @@ func (m *master) expectStart(ctx context.Context, group, key string) error {
 // saveStart saves the offset of a new group's first pull before the group gets a message. If the
 // group asked again after a crash, it would otherwise start at the new end of the queue, and skip
 // the messages that arrived in between.
-func (m *master) saveStart(ctx context.Context, key string, offset int64) error {
+func (b *Broker) saveStart(ctx context.Context, key string, offset int64) error {
 	// A local read suffices: a master has caught up with the store when it takes over.
 	start := startKey(key)
-	if _, err := m.store.GetWith(ctx, start, kv.GetOptions{Level: kv.Local}); isNotFound(err) {
+	if _, err := b.store.GetWith(ctx, start, kv.GetOptions{Level: kv.Local}); isNotFound(err) {
 		return nil
 	} else if err != nil {
 		return err
 	}
-	if committed, ok := m.progress.pending(key); ok && committed != removed {
-		offset = committed
+	if m := b.master.Load(); m != nil {
+		if committed, ok := m.progress.pending(key); ok && committed != removed {
+			offset = committed
+		}
 	}
 	put, remove := kv.Put([]byte(key), strconv.AppendInt(nil, offset, 10)), kv.Delete(start)
-	_, err := m.store.Txn(ctx, kv.If(kv.Version([]byte(key)).Equals(0)).Then(put, remove).Else(remove))
+	_, err := b.store.Txn(ctx, kv.If(kv.Version([]byte(key)).Equals(0)).Then(put, remove).Else(remove))
 	return err
 }
 
 // queryOffset returns the offset at which a consumer group continues in a queue. A group that gets
 // "not found" starts at the end of the queue and skips its messages, so only the master may respond
-// with that.
+// with that, or a slave that stands by for it.
 func (b *Broker) queryOffset(r request) *remoting.Command {
 	queue, key, refused := b.offsetKeyOf(r)
 	if refused != nil {
@@ -114,16 +133,18 @@ func (b *Broker) queryOffset(r request) *remoting.Command {
 	}
 	var offset int64
 	var err error
+	level := kv.Local
 	if m := b.master.Load(); m != nil {
+		level = kv.Linearizable
 		offset, err = m.progress.get(r.ctx, key)
 		if isNotFound(err) {
 			err = cmp.Or(m.expectStart(r.ctx, r.Get("consumerGroup"), key), err)
 		}
-		if isNotFound(err) && r.Get("setZeroIfNotFound") != "false" {
-			offset, err = b.startOfNewQueue(r.ctx, queue)
-		}
 	} else {
 		offset, err = b.offsetOnSlave(r.ctx, key)
+	}
+	if isNotFound(err) && r.Get("setZeroIfNotFound") != "false" {
+		offset, err = b.startOfNewQueue(r.ctx, queue, level)
 	}
 	if err != nil {
 		return refusal(err)
@@ -137,12 +158,12 @@ const recentBytes = 1 << 30
 // startOfNewQueue returns the first offset of a queue that is empty or was started recently, and
 // kv.ErrNotFound for other queues. Consumers learn of a new queue later than its producers do, and
 // must not skip the messages sent in between. Official brokers have the same rule.
-func (b *Broker) startOfNewQueue(ctx context.Context, queue topics.Queue) (int64, error) {
+func (b *Broker) startOfNewQueue(ctx context.Context, queue topics.Queue, level kv.ReadLevel) (int64, error) {
 	first, next, err := b.span(queue)
 	if err != nil || first == next {
 		return first, err
 	}
-	origin, err := savedNumber(ctx, b.store, originKey(queue), kv.Linearizable)
+	origin, err := savedNumber(ctx, b.store, originKey(queue), level)
 	if err != nil && !isNotFound(err) {
 		return 0, err
 	}
@@ -177,22 +198,6 @@ func (m *master) saveOrigins(ctx context.Context) error {
 		}
 	}
 	return m.progress.save(ctx)
-}
-
-// offsetOnSlave reads an offset on a broker that is not the master. If a linearizable read times
-// out, it falls back to this replica's value, so consumed messages may be delivered again. It never
-// returns kv.ErrNotFound, because a slave can't know that a group has no offset.
-func (b *Broker) offsetOnSlave(ctx context.Context, key string) (int64, error) {
-	ctx, cancel := context.WithTimeout(ctx, time.Second)
-	defer cancel()
-	offset, err := savedNumber(ctx, b.store, key, kv.Linearizable)
-	if ctx.Err() != nil {
-		offset, err = savedNumber(context.Background(), b.store, key, kv.Local)
-	}
-	if isNotFound(err) {
-		err = errors.New("this slave does not know the group's offset; ask the master")
-	}
-	return offset, err
 }
 
 func (b *Broker) maxOffset(r request) *remoting.Command {

@@ -55,9 +55,10 @@ func newProgress(store *kv.Store, master string) *progress {
 
 // claim records this master in the store, unless a later one is recorded there. The store has its
 // own leader, and accepts writes from a broker that no longer leads the log.
-func (p *progress) claim(ctx context.Context) error {
+func (p *progress) claim(ctx context.Context, address string) error {
 	key, me := []byte(masterKey), []byte(p.master)
-	result, err := p.store.Txn(ctx, kv.If(kv.Value(key).Greater(me)).Else(kv.Put(key, me)))
+	putAddress := kv.Put([]byte(masterAddressKey), []byte(p.master+" "+address))
+	result, err := p.store.Txn(ctx, kv.If(kv.Value(key).Greater(me)).Else(kv.Put(key, me), putAddress))
 	if err == nil && result.Succeeded {
 		return errReplaced
 	}

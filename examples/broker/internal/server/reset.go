@@ -34,6 +34,7 @@ func (b *Broker) pullForGroup(ctx context.Context, r request, q topics.Queue, wa
 	}
 	m := b.master.Load()
 	if m == nil {
+		b.noteStaleStart(r, offsetKey(group, q))
 		return b.pullUntil(ctx, r, q, wanted)
 	}
 	ctx, wake := context.WithCancel(ctx)

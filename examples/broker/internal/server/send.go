@@ -22,19 +22,35 @@ import (
 // goroutine, and the messages of a connection are stored in the order in which they arrived. While
 // the connection has its share of the append queue, startSend blocks, so no more requests are read.
 func (b *Broker) startSend(from *remoting.Conn, c *remoting.Command) (taken bool) {
-	m := b.master.Load()
-	if m == nil ||
-		c.Code != remoting.SendMessage && c.Code != remoting.SendMessageV2 && c.Code != remoting.SendBatchMessage {
+	if !isSend(c.Code) {
 		return false
 	}
-	name := c.Get("topic", "b")
+	if b.forwards(from, c.Code) {
+		t := b.forwarding.enqueue(from)
+		go func() {
+			ctx, cancel := context.WithTimeout(b.open, masterWait+forwardTimeout)
+			defer cancel()
+			from.Finish(c, b.forward(request{c, from, ctx}, t))
+		}()
+		return true
+	}
+	m := b.master.Load()
+	reply := func(answer *remoting.Command) { from.Finish(c, answer) }
+	return m != nil && m.startKnownSend(request{Command: c, from: from}, reply)
+}
+
+func isSend(code remoting.Code) bool {
+	return code == remoting.SendMessage || code == remoting.SendMessageV2 || code == remoting.SendBatchMessage
+}
+
+// startKnownSend takes a send if it needs nothing from the store, and then calls reply once.
+func (m *master) startKnownSend(r request, reply func(*remoting.Command)) (taken bool) {
+	name := r.Get("topic", "b")
 	if _, ok := names.GroupOf(name); ok {
 		return false // send has to read the store for these
 	}
 	settings, known := m.settings.stored(name)
 	if known {
-		reply := func(answer *remoting.Command) { from.Finish(c, answer) }
-		r := request{Command: c, from: from}
 		if messages, err := m.messagesOf(settings, r); err != nil {
 			reply(refusal(err))
 		} else {
@@ -119,7 +135,8 @@ func (m *master) messagesOf(settings namesrv.Topic, r request) ([]*message.Messa
 		Flag: fields.int32("flag", "h"), SysFlag: fields.int32("sysFlag", "f"),
 		Born:       time.UnixMilli(fields.get(0, math.MinInt64, math.MaxInt64, "bornTimestamp", "g")),
 		Reconsumed: int32(fields.get(0, 0, math.MaxInt32, "reconsumeTimes", "j")),
-		BornHost:   addrPort(r.from.Remote()), Body: r.Body, Properties: message.Properties(r.Get("properties", "i")),
+		BornHost:   m.originOf(r.from).address, Body: r.Body,
+		Properties: message.Properties(r.Get("properties", "i")),
 	}
 	if fields.err != nil {
 		return nil, fields.err

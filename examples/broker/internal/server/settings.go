@@ -38,6 +38,8 @@ const (
 	lockKeys   = "locks/"
 	masterKey  = "master"
 	configKey  = "config"
+	// masterAddressKey has the value of masterKey, a space, and the address of that master for clients.
+	masterAddressKey = "master-address"
 )
 
 const (
