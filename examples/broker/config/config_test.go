@@ -135,9 +135,9 @@ func TestATrailingSlashIsNotPartOfTheDirectorysName(t *testing.T) {
 }
 
 func TestTheElectionTimeout(t *testing.T) {
-	c, err := Parse("dLegerElectionTimeoutMillis=8000")
+	c, err := config.Parse("dLegerElectionTimeoutMillis=8000")
 	require.NoError(t, err)
 	require.Equal(t, 8*time.Second, c.ElectionTimeout)
-	_, err = Parse("dLegerElectionTimeoutMillis=499")
+	_, err = config.Parse("dLegerElectionTimeoutMillis=499")
 	require.ErrorContains(t, err, "from 500 to 60000")
 }
