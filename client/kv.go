@@ -84,11 +84,11 @@ func (c *Client) delete(ctx context.Context, args *rpc.DeleteArgs) (DeleteResult
 }
 
 // Range reads the keys that opts select. If opts.Revision is not available, Range fails with a
-// *RevisionError that wraps ErrCompacted or ErrFutureRevision. If opts.MaxBytes is 0 and the
-// response would exceed 8 MiB, Range fails with an *InvalidError that wraps ErrTooLarge. To read a
-// large range, use the iterator All in package kv/coord. To paginate by hand, set opts.MaxBytes or
-// opts.Limit. While the result's More field is true, call Range again for the keys that follow the
-// last returned key.
+// *RevisionError that wraps ErrCompacted or ErrFutureRevision. A response holds at most 8 MiB.
+// Beyond that, Range returns a shorter page if opts.Limit or opts.MaxBytes is set, and otherwise fails
+// with an *InvalidError that wraps ErrTooLarge. To read a large range, use the iterator All in package
+// kv/coord. To paginate by hand, set opts.MaxBytes or opts.Limit. While the result's More field is
+// true, call Range again for the keys that follow the last returned key.
 func (c *Client) Range(ctx context.Context, opts RangeOptions) (RangeResult, error) {
 	if err := opts.Validate(); err != nil {
 		return RangeResult{}, err

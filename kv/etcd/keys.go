@@ -50,7 +50,7 @@ func fill(to *mvccpb.KeyValue, item *kv.Item) *mvccpb.KeyValue {
 func (k *keys) Range(ctx context.Context, r *pb.RangeRequest) (*pb.RangeResponse, error) {
 	request := k.rangeRequest(ctx, r)
 	return serve(ctx, k.Server, &request, func(ctx context.Context, _ service.Group) (*pb.RangeResponse, error) {
-		return k.read(ctx, r, kv.Local)
+		return k.readPage(ctx, r)
 	})
 }
 

@@ -25,41 +25,60 @@ func (k *keys) RangeStream(r *pb.RangeRequest, stream grpc.ServerStreamingServer
 		return stream.Send(&pb.RangeStreamResponse{RangeResponse: part})
 	}
 	return k.run(stream.Context(), &request, func(ctx context.Context) error {
-		if r.Revision == revisionOffset || r.CountOnly || r.Limit != 0 || len(r.RangeEnd) == 0 ||
-			r.SortTarget != pb.RangeRequest_KEY || r.SortOrder == pb.RangeRequest_DESCEND || isFiltered(r) {
+		if r.Revision == revisionOffset || r.CountOnly || len(r.RangeEnd) == 0 ||
+			r.SortTarget != pb.RangeRequest_KEY || isFiltered(r) {
 			return k.sendWhole(ctx, r, send)
 		}
-		opts := rangeOptions(r)
-		opts.Level, opts.MaxBytes = kv.Local, chunkBytes
-		if r.Revision > 0 {
-			opts.Revision = inRevision(r.Revision)
-		}
-		for count := 0; ; {
-			page, err := k.store.Range(ctx, opts)
-			if err != nil {
-				return err
-			}
-			count += len(page.Items)
-			part := &pb.RangeResponse{}
-			for i := range page.Items {
-				part.Kvs = append(part.Kvs, keyValue(&page.Items[i]))
-			}
-			if !page.More {
-				part.Header, part.Count = k.headerOf(r, page.Revision), int64(count)
-				return send(part)
-			}
-			if err := send(part); err != nil {
-				return err
-			}
-			opts.Revision = page.Revision
-			opts.From = append(page.Items[len(page.Items)-1].Key, 0)
-		}
+		return k.sendPages(ctx, r, send)
 	})
 }
 
-// sendWhole reads the range at once, as its order or limit needs that, and sends it in parts.
+// sendPages reads and sends one part at a time, so the range can have any size.
+func (k *keys) sendPages(ctx context.Context, r *pb.RangeRequest, send func(*pb.RangeResponse) error) error {
+	opts := rangeOptions(r)
+	opts.Level, opts.MaxBytes = kv.Local, chunkBytes
+	if r.Revision > 0 {
+		opts.Revision = inRevision(r.Revision)
+	}
+	whole := span{opts.From, opts.To}
+	for count := 0; ; {
+		page, err := k.store.Range(ctx, opts)
+		if err != nil {
+			return err
+		}
+		count += len(page.Items)
+		part := &pb.RangeResponse{}
+		for i := range page.Items {
+			part.Kvs = append(part.Kvs, keyValue(&page.Items[i]))
+		}
+		if !page.More || len(page.Items) == opts.Limit {
+			if page.More {
+				if count, err = k.counts.of(ctx, whole, page.Revision); err != nil {
+					return err
+				}
+			}
+			part.Header, part.Count, part.More = k.headerOf(r, page.Revision), int64(count), page.More
+			return send(part)
+		}
+		if err := send(part); err != nil {
+			return err
+		}
+		opts.Revision = page.Revision
+		if opts.Limit > 0 {
+			opts.Limit -= len(page.Items)
+		}
+		last := page.Items[len(page.Items)-1].Key
+		if opts.Reverse {
+			opts.To = last
+		} else {
+			opts.From = append(last, 0)
+		}
+	}
+}
+
+// sendWhole reads the range at once, as its order or filter needs that, and sends it in parts.
 func (k *keys) sendWhole(ctx context.Context, r *pb.RangeRequest, send func(*pb.RangeResponse) error) error {
-	whole, err := k.read(ctx, r, kv.Local)
+	whole, err := k.readPage(ctx, r)
 	if err != nil {
 		return err
 	}

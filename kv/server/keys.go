@@ -37,7 +37,7 @@ func rangeOver(ctx context.Context, store *kv.Store, args *rpc.RangeArgs) (rpc.M
 		opts.MaxBytes = maxReadBytes
 	}
 	r, err := store.Range(ctx, opts)
-	if err == nil && r.More && args.MaxBytes == 0 && (opts.Limit == 0 || r.Count < opts.Limit) {
+	if err == nil && r.More && args.MaxBytes == 0 && args.Limit == 0 {
 		return nil, &rpc.Error{Code: rpc.CodeTooLarge, Field: "range", Problem: fmt.Sprintf(
 			"the answer has more than %d bytes; set a limit or MaxBytes, and continue after the last key", maxReadBytes)}
 	}

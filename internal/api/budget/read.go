@@ -23,7 +23,9 @@ type reading struct {
 	// short reports that a charge has failed, so the current read only measures.
 	short      bool
 	accumulate bool
-	refusal    error
+	// paged is set by Paged. shortened reports that the whole result was too large.
+	paged, shortened bool
+	refusal          error
 }
 
 // Read calls read within the hold h, which may be nil. read must call h.Charge before it copies
@@ -44,6 +46,10 @@ func Read[T any](ctx context.Context, h *Hold, read func() (T, error)) (T, error
 		h.read.charged, h.read.short = earlier, false
 		if result, err := read(); err != nil || !h.read.short {
 			return result, err
+		}
+		if h.read.paged && !h.read.shortened && h.Hopeless() {
+			h.read.shortened = true
+			continue
 		}
 		if err := h.await(ctx, earlier > smallAnswer); err != nil {
 			var none T

@@ -148,7 +148,7 @@ func newScan(view statemachine.View, hold *budget.Hold, opts model.RangeOptions,
 	from, to := opts.Bounds()
 	return &rangeScan{view: view, more: true,
 		sink: rangeSink{opts: opts, result: result, hold: hold,
-			budget: cmp.Or(opts.MaxBytes, math.MaxInt), allowLargeFirst: true},
+			budget: min(cmp.Or(opts.MaxBytes, math.MaxInt), hold.MaxBytes()), allowLargeFirst: true},
 		left: statemachine.RangeOptions{
 			From: from, To: to, Reverse: opts.Reverse, KeysOnly: opts.KeysOnly || opts.CountOnly,
 		}}
