@@ -3,6 +3,7 @@ package client
 //lint:file-ignore SA1019 The lease helpers of package model are exported for this file.
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"time"
@@ -105,7 +106,8 @@ func (c *Client) Revoke(ctx context.Context, id LeaseID) error {
 }
 
 // LeaseStatus returns a lease with its remaining TTL and its keys. If the lease does not exist,
-// LeaseStatus fails with an *InvalidError that wraps ErrLeaseNotFound.
+// LeaseStatus fails with an *InvalidError that wraps ErrLeaseNotFound. More than 32,768 keys or 8 MiB
+// are read in pages, so keys that are attached or deleted during the call may or may not be listed.
 func (c *Client) LeaseStatus(ctx context.Context, id LeaseID) (LeaseStatus, error) {
 	if err := model.ValidateLease(id); err != nil {
 		return LeaseStatus{}, err
@@ -119,7 +121,8 @@ func (c *Client) LeaseStatus(ctx context.Context, id LeaseID) (LeaseStatus, erro
 
 // Leases returns the store's leases, sorted by ID, without their keys. A user who may read the
 // whole store, or write the whole store, sees all leases. Other users see the leases that they own.
-// They also see a lease that has no owner if they may write one of its keys.
+// They also see a lease that has no owner if they may write one of its keys. More than 32,768
+// leases are read in pages, so those that begin or end during the call may or may not be listed.
 func (c *Client) Leases(ctx context.Context) ([]LeaseStatus, error) {
 	return c.leases(ctx, 0, Linearizable)
 }
@@ -133,16 +136,42 @@ func (c *Client) LeasesAt(ctx context.Context, level ReadLevel) ([]LeaseStatus, 
 	return c.leases(ctx, 0, level)
 }
 
+// leases reads all pages of a lease's keys or, if id is 0, of the list of leases.
 func (c *Client) leases(ctx context.Context, id LeaseID, level ReadLevel) ([]LeaseStatus, error) {
-	var result rpc.LeasesResult
-	args := &rpc.LeasesArgs{Lease: uint64(id), ReadLevel: level}
-	err := c.do(ctx, c.newRead(level, rpc.VerbLeases, args, &result))
-	list := make([]LeaseStatus, len(result.Leases))
-	for i, l := range result.Leases {
-		list[i] = LeaseStatus{ID: LeaseID(l.ID), TTL: l.TTL, Left: l.Left, Owner: l.Owner}
-		for _, k := range l.Keys {
-			list[i].Keys = append(list[i].Keys, k.Key)
+	list := []LeaseStatus{}
+	args := rpc.LeasesArgs{Lease: uint64(id), ReadLevel: level, Paged: true}
+	for {
+		var page rpc.LeasesResult
+		if err := c.do(ctx, c.newRead(level, rpc.VerbLeases, new(args), &page)); err != nil {
+			return nil, err
+		}
+		if id != 0 && len(list) > 0 && len(page.Leases) > 0 {
+			list[0].Keys = appendKeysFrom(list[0].Keys, page.Leases[0].Keys, args.From)
+		}
+		for _, l := range page.Leases {
+			if l.ID > args.After { // A node of an older release starts at the beginning.
+				status := LeaseStatus{ID: LeaseID(l.ID), TTL: l.TTL, Left: l.Left, Owner: l.Owner}
+				status.Keys = appendKeysFrom(nil, l.Keys, nil)
+				list = append(list, status)
+			}
+		}
+		if !page.More || len(list) == 0 {
+			return list, nil
+		}
+		last := list[len(list)-1]
+		args.After = uint64(last.ID)
+		if len(last.Keys) > 0 {
+			args.From = append(bytes.Clone(last.Keys[len(last.Keys)-1]), 0)
 		}
 	}
-	return list, err
+}
+
+// appendKeysFrom appends the keys that are not below from.
+func appendKeysFrom(keys [][]byte, page []rpc.LeaseKey, from []byte) [][]byte {
+	for _, k := range page {
+		if bytes.Compare(k.Key, from) >= 0 {
+			keys = append(keys, k.Key)
+		}
+	}
+	return keys
 }

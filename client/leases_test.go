@@ -106,3 +106,39 @@ func TestAWriteOfASessionIsRepeatedWithItsSequence(t *testing.T) {
 		require.Equal(t, uncertain, errors.Is(err, client.ErrUncertain))
 	}
 }
+
+func TestLeasesAndTheirKeysAreCollectedFromPages(t *testing.T) {
+	t.Parallel()
+	n, asked := newNode(t, "a"), make(chan rpc.LeasesArgs, 6)
+	page := func(more bool, leases ...rpc.Lease) reply {
+		return func(_ context.Context, call *rpc.Call) (rpc.Message, error) {
+			var args rpc.LeasesArgs
+			err := call.Decode(&args)
+			asked <- args
+			return &rpc.LeasesResult{Leases: leases, More: more}, err
+		}
+	}
+	with := func(keys ...string) rpc.Lease {
+		lease := rpc.Lease{ID: 7}
+		for _, key := range keys {
+			lease.Keys = append(lease.Keys, rpc.LeaseKey{Key: []byte(key)})
+		}
+		return lease
+	}
+	// Each third page is from an older node, which returns everything.
+	n.do(page(true, with("a")), page(true, with("b")), page(false, with("a", "b", "c")),
+		page(true, rpc.Lease{ID: 1}), page(true, rpc.Lease{ID: 2}), page(false, rpc.Lease{ID: 2}, rpc.Lease{ID: 3}))
+	c := newClient(t, nil, n)
+	status, err := c.LeaseStatus(ctx, 7)
+	require.NoError(t, err)
+	require.Equal(t, [][]byte{[]byte("a"), []byte("b"), []byte("c")}, status.Keys)
+	for _, from := range []string{"", "a\x00", "b\x00"} {
+		require.Equal(t, from, string((<-asked).From))
+	}
+	list, err := c.Leases(ctx)
+	require.NoError(t, err)
+	require.Equal(t, []client.LeaseStatus{{ID: 1}, {ID: 2}, {ID: 3}}, list)
+	for after := range uint64(3) {
+		require.Equal(t, after, (<-asked).After)
+	}
+}

@@ -185,6 +185,10 @@ func TestStreamsAndLeasesArePaged(t *testing.T) {
 		put.Lease = 7
 		ids, ops = append(ids, strconv.Itoa(i+1)), append(ops, put, model.Append(streams[i], []byte("body")))
 	}
+	for id := len(ids) + 1; id <= 220; id++ { // more than twice a page
+		require.NoError(t, s.store.GrantID(t.Context(), kv.LeaseID(id), time.Hour))
+		ids = append(ids, strconv.Itoa(id))
+	}
 	s.apply(ops...)
 	require.Equal(t, streams, s.all("/console/streams", "name"))
 	require.Equal(t, streams[120:], s.all("/console/streams?q=s12", "name"))

@@ -241,7 +241,7 @@ func (h handler) call(
 	case *rpc.RevokeArgs:
 		return &rpc.Empty{}, g.Store.Revoke(ctx, r.Lease)
 	case *rpc.LeasesArgs:
-		return leases(ctx, r, g)
+		return leases(ctx, r, g, a)
 	case *rpc.AppendArgs:
 		return appendOne(ctx, r, g.Replica, a)
 	case *rpc.AppendBatchArgs:

@@ -40,15 +40,28 @@ func renew(ctx context.Context, store *kv.Store, ids []kv.LeaseID) (rpc.Message,
 	return result, err
 }
 
+// leasePageItems is how many leases, or keys of a lease, a page has at most.
+const leasePageItems = 1 << 15
+
 // leases returns one lease with its keys, or the caller's leases without theirs.
-func leases(ctx context.Context, r *service.Request, g service.Group) (_ rpc.Message, err error) {
+func leases(ctx context.Context, r *service.Request, g service.Group, args *rpc.LeasesArgs) (_ rpc.Message, err error) {
 	list := make([]kv.LeaseStatus, 1)
-	if r.Op == service.OpInspectLease {
+	more := false
+	switch one := r.Op == service.OpInspectLease; {
+	case one && args.Paged:
+		lease, next, err := r.LeaseKeyPage(ctx, g, args.From, leasePageItems)
+		if err != nil {
+			return nil, err
+		}
+		list[0], more = lease.LeaseStatus, next != nil
+	case one:
 		list[0], err = r.InspectLease(ctx, g, true)
-	} else {
+	case args.Paged:
+		list, more, err = r.ListLeasesAfter(ctx, g, kv.LeaseID(args.After), leasePageItems)
+	default:
 		list, err = r.ListLeases(ctx, g)
 	}
-	result := &rpc.LeasesResult{Leases: make([]rpc.Lease, len(list))}
+	result := &rpc.LeasesResult{Leases: make([]rpc.Lease, len(list)), More: more}
 	for i, l := range list {
 		out := rpc.Lease{ID: uint64(l.ID), TTL: l.TTL, Left: l.Left, Owner: l.Owner}
 		for _, key := range l.Keys {

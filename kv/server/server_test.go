@@ -239,15 +239,16 @@ func TestRangesAreBounded(t *testing.T) {
 			&rpc.RangeArgs{RangeOptions: model.RangeOptions{CountOnly: true}}).Count)
 		require.EqualValues(t, 10, call[rpc.RangeResult](c, n, "kv", rpc.VerbRange,
 			&rpc.RangeArgs{RangeOptions: model.RangeOptions{Limit: 10}}).Count)
-		seen, from := 0, []byte{}
-		for more := true; more; {
-			page := call[rpc.RangeResult](c, n, "kv", rpc.VerbRange,
-				&rpc.RangeArgs{RangeOptions: model.RangeOptions{From: from, MaxBytes: 1 << 40}})
-			require.NotEmpty(t, page.Items)
-			seen, more = seen+len(page.Items), page.More
-			from = append(page.Items[len(page.Items)-1].Key, 0)
+		for _, opts := range []model.RangeOptions{{MaxBytes: 1 << 40}, {Limit: 10_000}} {
+			seen := 0
+			for more := true; more; {
+				page := call[rpc.RangeResult](c, n, "kv", rpc.VerbRange, &rpc.RangeArgs{RangeOptions: opts})
+				require.NotEmpty(t, page.Items)
+				seen, more = seen+len(page.Items), page.More
+				opts.From = append(page.Items[len(page.Items)-1].Key, 0)
+			}
+			require.Equal(t, items, seen)
 		}
-		require.Equal(t, items, seen)
 	})
 }
 

@@ -45,10 +45,18 @@ type LeasesArgs struct {
 	Lease uint64
 	// ReadLevel applies only to a request for all leases.
 	model.ReadLevel
+	// Paged accepts a part of the result: the leases with an ID above After, or the lease's keys from From on.
+	Paged bool
+	After uint64
+	From  []byte
 }
 
 // LeasesResult has the leases asked for.
-type LeasesResult struct{ Leases []Lease }
+type LeasesResult struct {
+	Leases []Lease
+	// More reports that leases or keys follow the last one. It needs LeasesArgs.Paged.
+	More bool
+}
 
 // Lease is a lease with its remaining TTL.
 type Lease struct {
@@ -69,9 +77,13 @@ func (g *GrantArgs) fields(c *codec) {
 	c.bool(&g.Revival)
 }
 
-func (l *LeaseID) fields(c *codec)      { number(c, &l.ID) }
-func (r *RevokeArgs) fields(c *codec)   { number(c, &r.Lease) }
-func (l *LeasesResult) fields(c *codec) { list(c, &l.Leases) }
+func (l *LeaseID) fields(c *codec)    { number(c, &l.ID) }
+func (r *RevokeArgs) fields(c *codec) { number(c, &r.Lease) }
+
+func (l *LeasesResult) fields(c *codec) {
+	list(c, &l.Leases)
+	c.bool(&l.More)
+}
 
 func (r *RenewArgs) fields(c *codec) {
 	list(c, &r.Leases)
@@ -91,6 +103,9 @@ func (g *Gap) fields(c *codec) {
 func (l *LeasesArgs) fields(c *codec) {
 	number(c, &l.Lease)
 	readLevel(c, &l.ReadLevel)
+	c.bool(&l.Paged)
+	number(c, &l.After)
+	c.bytes(&l.From)
 }
 
 func (l *Lease) fields(c *codec) {

@@ -126,8 +126,7 @@ func (r *Request) InspectLease(ctx context.Context, g Group, withKeys bool) (lea
 	if !withKeys {
 		keys = kvmachine.LeaseKeys(kvmachine.Of(g.Replica), r.Lease)
 	}
-	hidden := func(key []byte) bool { return !r.user.AllowsKey(access.Read|access.Write, r.Group, key) }
-	if owns, _ := r.owns(lease.Owner, keys); !owns || slices.ContainsFunc(lease.Keys, hidden) {
+	if owns, _ := r.owns(lease.Owner, keys); !owns || r.hidesAny(slices.Values(lease.Keys)) {
 		return model.LeaseStatus{}, r.notOwn(r.Lease)
 	}
 	return lease, nil

@@ -1,9 +1,7 @@
 package console
 
 import (
-	"bytes"
 	"context"
-	"slices"
 
 	"github.com/ledgerkv/ledgerkv/internal/serve/service"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
@@ -44,14 +42,11 @@ func (v *visit) lease() (any, error) {
 		if err := v.c.Service.WaitForReadLevel(ctx, r, g, kv.Linearizable); err != nil {
 			return nil, err
 		}
-		status, err := r.InspectLease(ctx, g, true)
-		p := &leasePage{CountedLease: kvmachine.CountedLease{LeaseStatus: status, KeyCount: len(status.Keys)}}
-		first, _ := slices.BinarySearchFunc(status.Keys, []byte(v.query.Get("from")), bytes.Compare)
-		keys := status.Keys[first:]
-		if len(keys) > pageRows {
-			keys, p.Next = keys[:pageRows], v.Link("lease", "id", id, "from", keys[pageRows])
+		lease, next, err := r.LeaseKeyPage(ctx, g, []byte(v.query.Get("from")), pageRows)
+		p := &leasePage{CountedLease: lease}
+		if next != nil {
+			p.Next = v.Link("lease", "id", id, "from", next)
 		}
-		p.Keys = slices.Clone(keys)
 		return p, err
 	})
 }
