@@ -101,7 +101,9 @@ func (r *release) apply(values string) {
 		if err = documents.Decode(&o); err != nil {
 			break
 		}
-		r.objects[o.Kind] = o
+		if !strings.Contains(o.Metadata.Name, "-rollback-to-") { // The step "kubernetes" tests those ConfigMaps.
+			r.objects[o.Kind] = o
+		}
 	}
 	require.ErrorIs(r.t, err, io.EOF)
 }
@@ -288,6 +290,7 @@ func TestChartRefusesWrongValues(t *testing.T) {
 	t.Parallel()
 	for values, reason := range map[string]string{
 		"image.tag=":              "set image.tag",
+		"image.tag=-1":            "image/tag",
 		"replicas=4":              "must be odd",
 		"replicas=1":              "cannot be less than initialReplicas",
 		"clusterID=mine":          "clusterID",

@@ -26,7 +26,7 @@ removedMembers: []
 clusterID: ""
 
 storage:
-  size: 20Gi
+  size: 20Gi               # after a change, "helm upgrade" prints the commands that grow the volumes
   className: ""            # empty: the default class
 
 # The groups and their retention, as in docs/reference/configuration.md.

@@ -33,7 +33,9 @@ serviceAccountName: {{ . | quote }}
 {{- end }}
 
 {{- define "ledgerkv.container" -}}
-image: "{{ .Values.image.repository }}:{{ required "set image.tag to the version that you built" .Values.image.tag }}"
+{{- $tag := required "set image.tag to the version that you built" .Values.image.tag -}}
+{{- /* Helm reads a tag of digits as a float, which would be printed with an exponent. */ -}}
+image: "{{ .Values.image.repository }}:{{ kindIs "string" $tag | ternary $tag (int64 $tag) }}"
 imagePullPolicy: {{ .Values.image.pullPolicy }}
 {{- with .Values.backup.secretName }}
 envFrom: [{secretRef: {name: {{ . | quote }}}}]
@@ -73,13 +75,4 @@ volumeMounts:
 {{- with include "ledgerkv.identity" . }}
 - {name: identity, secret: {secretName: {{ . | quote }}, defaultMode: 288}}
 {{- end }}
-{{- end }}
-
-{{- define "ledgerkv.claim" -}}
-accessModes: [ReadWriteOnce]
-{{- with .Values.storage.className }}
-storageClassName: {{ . | quote }}
-{{- end }}
-resources:
-  requests: {storage: {{ .Values.storage.size | quote }}}
 {{- end }}

@@ -26,7 +26,8 @@
 {{- $pod := printf "%s-%d" $name $i -}}
 {{- $host := printf "%s.%s" $pod $domain -}}
 {{- $members = append $members (dict "id" $pod "client" (print $host ":7411") "peer" (print $host ":7412") "admin" (print $host ":7413")) -}}
-{{- end }}
+{{- end -}}
+{{- $mayVote := include (empty .Values.voters | ternary "ledgerkv.members" "ledgerkv.voters") (list . $previous) }}
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -34,7 +35,7 @@ metadata:
   labels: {{- include "ledgerkv.labels" . | nindent 4 }}
   annotations:
     initial-replicas: {{ $hasPeers | ternary $initial 0 | quote }}
-    members: {{ include (empty .Values.voters | ternary "ledgerkv.members" "ledgerkv.voters") (list . $previous) | quote }}
+    members: {{ quote $mayVote }}
     recovery: {{ include "ledgerkv.recovery" (list . $previous) | quote }}
 data:
 {{- if .Values.voters }}
@@ -70,3 +71,4 @@ data:
   {{ $member.id }}.json: | {{- toPrettyJson $c | nindent 4 }}
 {{- end }}
 {{- end }}
+{{- include "ledgerkv.rollbackGuard" (list . $mayVote) }}

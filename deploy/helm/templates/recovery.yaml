@@ -27,7 +27,7 @@ metadata:
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
-spec: {{- include "ledgerkv.claim" . | nindent 2 }}
+spec: {{- include "ledgerkv.claim" .Values.storage | nindent 2 }}
 {{- end }}
 {{- else if $r.time }}
 {{- fail "recovery.time applies only to recovery.action=restore" }}

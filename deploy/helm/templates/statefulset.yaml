@@ -75,4 +75,4 @@ spec:
     - metadata:
         name: data
       spec:
-        {{- include "ledgerkv.claim" . | nindent 8 }}
+        {{- include "ledgerkv.claim" (include "ledgerkv.templateStorage" . | fromJson) | nindent 8 }}
