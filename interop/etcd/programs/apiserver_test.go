@@ -41,7 +41,7 @@ var resources = []string{"configmaps", "secrets"}
 // Each object has to be seen once, in order, and with the version that a list then shows.
 func TestKubeAPIServer(t *testing.T) {
 	c := startCluster(t, 3)
-	api := startAPIServer(t, c)
+	api := startAPIServer(t, c, "--watch-cache-sizes="+resources[1]+"#0")
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	var running sync.WaitGroup
 	defer running.Wait()
@@ -117,6 +117,9 @@ const lastObject = "last"
 
 // apiServer is a client of a kube-apiserver.
 type apiServer struct {
+	*process
+	command           []string
+	dir               string
 	address, token    string
 	client            *http.Client
 	repeated, resumed atomic.Int64
@@ -133,13 +136,14 @@ type object struct {
 
 const namespace = "/api/v1/namespaces/default/"
 
-func startAPIServer(t *testing.T, c *cluster) *apiServer {
+func startAPIServer(t *testing.T, c *cluster, flags ...string) *apiServer {
 	program := cmp.Or(os.Getenv("KUBE_APISERVER"), "kube-apiserver")
 	t.Log(run(t, program, "--version"))
 	// It makes its own certificate.
 	transport := &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}, MaxIdleConnsPerHost: writers}
 	api := &apiServer{address: testproc.Address(t), token: rand.Text(), client: &http.Client{Transport: transport}}
 	dir := t.TempDir()
+	api.dir = dir
 	keyFile, tokenFile := filepath.Join(dir, "accounts.key"), filepath.Join(dir, "tokens.csv")
 	key, err := rsa.GenerateKey(rand.Reader, 2048)
 	require.NoError(t, err)
@@ -147,18 +151,25 @@ func startAPIServer(t *testing.T, c *cluster) *apiServer {
 	require.NoError(t, os.WriteFile(keyFile, pem.EncodeToMemory(block), 0o600))
 	require.NoError(t, os.WriteFile(tokenFile, []byte(api.token+",test,1,system:masters\n"), 0o600))
 	host, port, _ := net.SplitHostPort(api.address)
-	start(t, program, "--etcd-servers="+c.urls(), "--watch-cache-sizes="+resources[1]+"#0",
+	api.command = append([]string{program}, flags...)
+	api.command = append(api.command, "--etcd-servers="+c.urls(),
 		"--bind-address="+host, "--advertise-address="+host, "--secure-port="+port, "--endpoint-reconciler-type=none",
 		"--cert-dir="+dir, "--token-auth-file="+tokenFile, "--authorization-mode=RBAC",
 		"--service-cluster-ip-range=192.0.2.0/24", "--service-account-issuer=https://"+api.address,
 		"--service-account-key-file="+keyFile, "--service-account-signing-key-file="+keyFile)
+	api.start(t)
+	return api
+}
+
+// start returns when the server is ready.
+func (a *apiServer) start(t *testing.T) {
+	a.process = start(t, a.command[0], a.command[1:]...)
 	for _, path := range []string{"/readyz", namespace} {
 		require.Eventually(t, func() bool {
-			code, _, _ := api.call(t.Context(), http.MethodGet, path, "")
+			code, _, _ := a.call(t.Context(), http.MethodGet, path, "")
 			return code == http.StatusOK
 		}, waitLimit, 10*poll, path)
 	}
-	return api
 }
 
 func (a *apiServer) open(ctx context.Context, method, path, body string) (*http.Response, error) {
@@ -168,6 +179,9 @@ func (a *apiServer) open(ctx context.Context, method, path, body string) (*http.
 	}
 	r.Header.Set("Authorization", "Bearer "+a.token)
 	r.Header.Set("Content-Type", "application/json")
+	if method == http.MethodPatch {
+		r.Header.Set("Content-Type", "application/merge-patch+json")
+	}
 	return a.client.Do(r)
 }
 

@@ -16,6 +16,7 @@ import (
 type cluster struct {
 	t     *testing.T
 	nodes []*node
+	flags []string
 }
 
 type node struct {
@@ -24,9 +25,9 @@ type node struct {
 	peer, client, etcd string
 }
 
-// startCluster returns when all nodes serve.
-func startCluster(t *testing.T, size int) *cluster {
-	c := &cluster{t: t}
+// startCluster returns when all nodes serve. flags are passed to each start of a node.
+func startCluster(t *testing.T, size int, flags ...string) *cluster {
+	c := &cluster{t: t, flags: flags}
 	for i := range size {
 		c.nodes = append(c.nodes, &node{name: fmt.Sprint("n", i+1), dir: t.TempDir(),
 			peer: testproc.Address(t), client: testproc.Address(t), etcd: testproc.Address(t)})
@@ -43,7 +44,7 @@ func startCluster(t *testing.T, size int) *cluster {
 }
 
 func (c *cluster) start(n *node) {
-	n.process = start(c.t, ledgerkv, "server", "--dir", n.dir, "--until-stdin-closes")
+	n.process = start(c.t, ledgerkv, append([]string{"server", "--dir", n.dir, "--until-stdin-closes"}, c.flags...)...)
 }
 
 func (c *cluster) list(of func(*node) string) string {

@@ -42,7 +42,7 @@ func TestMain(m *testing.M) {
 	}
 	for _, variable := range os.Environ() { // none may lead to another cluster
 		name, _, _ := strings.Cut(variable, "=")
-		if strings.HasPrefix(name, "ETCD") || strings.HasPrefix(name, "LEDGERKV_") {
+		if regexp.MustCompile(`^(ETCD|LEDGERKV_|HELM_|KUBECONFIG|KUBERNETES_)`).MatchString(name) {
 			os.Unsetenv(name)
 		}
 	}
