@@ -25,7 +25,11 @@ func (c *Core) SnapshotSent(to NodeID, id EntryID, ok bool) {
 		p.probe(p.match+1, true)
 		return
 	}
+	receives := p.receives
 	p.probe(min(id.Index, c.log.last)+1, false)
+	// A commit may have waited for the snapshot. The entries after it need a CommitTimeout of their own.
+	p.receives = receives
+	p.receivedAt = c.now
 }
 
 // handleSnapshot handles a received snapshot. It is installed only if the log lacks its last entry,
