@@ -127,7 +127,7 @@ func (c *Core) Unreachable(id NodeID) {
 	switch {
 	case c.role == Leader:
 		if p := c.peer(id); p != nil {
-			p.probe(p.match+1, true)
+			p.disconnected()
 		}
 	case c.role == Follower && c.leader == id && c.leaderConnected && c.cfg.LeaseDuration == 0:
 		c.leaderConnected = false

@@ -93,6 +93,16 @@ func (p *peer) probe(next Index, paused bool) {
 	p.inflight.clear()
 }
 
+// disconnected forgets what was sent to the peer, and pauses until it responds.
+func (p *peer) disconnected() {
+	next := p.match + 1
+	if p.state == Probe {
+		// A new leader's match is 0. Searching from there would send a snapshot to a peer that has the log.
+		next = p.next
+	}
+	p.probe(next, true)
+}
+
 func (p *peer) replicate() {
 	p.state, p.next, p.paused = Replicate, p.match+1, false
 	p.inflight.clear()
