@@ -243,6 +243,16 @@ func (l *link) resolve(o *outbound) (size int, ok bool) {
 		}
 		return 0, false
 	}
+	// A read from disk stops at the end of a segment. Shortening the message there would make the
+	// core send all later appends again.
+	for got != last && size < 2*maxAppendBytes {
+		more, next, n, err := o.replica.ledger.BorrowRecords(&l.loan, got, last, 2*maxAppendBytes-size, bodies)
+		if err != nil {
+			break // The next append begins there, and reports the error.
+		}
+		bodies, got = more, next
+		size += n
+	}
 	if got != last {
 		l.reportLostAppend(o.replica)
 	}
