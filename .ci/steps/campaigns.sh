@@ -6,6 +6,7 @@ step_long() {
 	go test ./internal/harness/sim -run 'TestFreshSeeds|TestFixedSeeds|TestTheSameSeed|TestPowerCut$' -world.fresh 20 -world.fixed 80 -world.twice 10 -power.every 47
 	go test ./internal/harness/sim -run 'UnderFaults$' -join-seeds 10 -tenant-seeds 10
 	go run ./internal/harness/sim/cmd/sim -damage -seeds 1..100 -shrink 0 -jobs 2
+	go run ./internal/harness/sim/cmd/sim -network -seeds 1..1000 -jobs 2
 	go run ./internal/harness/sim/cmd/sim -cluster -seeds 1..1000 -jobs 2
 	go run ./internal/harness/sim/cmd/sim -deploy -seeds 1..1000 -jobs 2
 	go test ./internal/harness/sim/clients -seeds 20
@@ -33,8 +34,9 @@ step_mutants() {
 }
 
 step_simulator() {
-	say "an hour of fresh simulator seeds, ten minutes each of changing clusters and of deployments, and 500 seeds with real clients"
+	say "an hour of fresh simulator seeds, ten minutes each of slow networks, changing clusters and deployments, and 500 seeds with real clients"
 	go run ./internal/harness/sim/cmd/sim -for 1h -jobs "$(getconf _NPROCESSORS_ONLN)"
+	go run ./internal/harness/sim/cmd/sim -network -for 10m -jobs "$(getconf _NPROCESSORS_ONLN)"
 	go run ./internal/harness/sim/cmd/sim -cluster -for 10m -jobs "$(getconf _NPROCESSORS_ONLN)"
 	go run ./internal/harness/sim/cmd/sim -deploy -for 10m -jobs "$(getconf _NPROCESSORS_ONLN)"
 	go test -tags long ./internal/harness/sim/clients -seeds 500 -timeout 2h

@@ -68,6 +68,7 @@ type ManualNetwork struct {
 	// now is the current time. delay returns how long a frame is in flight; nil means no delay.
 	now   time.Duration
 	delay func(from, to raft.NodeID, c Class) time.Duration
+	paths map[direction]*manualPath
 }
 
 // manualLink is a link that is up.
@@ -79,12 +80,17 @@ type manualLink struct {
 	waiting      []inFlightFrame
 	bytes        int
 	held         bool // frames wait until the direction is released
+	// path is nil without SetPath. queued and transmitted are totals, in the path's wire time.
+	path                *manualPath
+	queued, transmitted time.Duration
 }
 
 // inFlightFrame is a frame on its way, with the time at which it arrives.
 type inFlightFrame struct {
 	frameCopy
 	due time.Duration
+	// end is the value of manualLink.transmitted at which the frame has left.
+	end time.Duration
 }
 
 // NewManualNetwork returns a network whose random choices are determined by seed.
@@ -96,6 +102,7 @@ func NewManualNetwork(seed uint64) *ManualNetwork {
 		nodes:  make(map[raft.NodeID]*manualTransport),
 		cuts:   make(map[direction]bool),
 		holds:  make(map[direction]bool),
+		paths:  make(map[direction]*manualPath),
 
 		classHolds: make(map[classDirection]bool),
 	}
@@ -233,6 +240,7 @@ func (n *ManualNetwork) breakLinks(err error, chosen func(*manualLink) bool) {
 	n.nothingToDial = n.nothingToDial && len(broken) == 0
 	for _, l := range broken {
 		delete(l.from.up, linkKey{l.peer, l.class})
+		n.leavePath(l)
 		if len(l.waiting) > 0 {
 			n.linksWithFrames--
 		}
@@ -276,7 +284,7 @@ func (n *ManualNetwork) dial(from *manualTransport, key linkKey, address string)
 		return false
 	}
 	l := &manualLink{from: from, to: to, caller: greeting(from.hello, from.handler).Node, peer: key.peer,
-		class: key.class, held: n.isHeld(from.id, to.id, key.class)}
+		class: key.class, held: n.isHeld(from.id, to.id, key.class), path: n.paths[direction{from.id, to.id}]}
 	from.up[key] = l
 	n.links = append(n.links, l)
 	slices.SortFunc(n.links, func(a, b *manualLink) int {
@@ -505,10 +513,14 @@ func (m *manualTransport) Send(to raft.NodeID, c Class, frames []Frame) error {
 	if len(l.waiting) == 0 && len(copies) > 0 {
 		m.network.linksWithFrames++
 	}
-	for _, p := range copies {
-		l.waiting = append(l.waiting, inFlightFrame{p, m.network.arrival(l)})
-	}
 	l.bytes += bytes
+	if l.path != nil {
+		m.network.transmit(l, copies)
+		return nil
+	}
+	for _, p := range copies {
+		l.waiting = append(l.waiting, inFlightFrame{frameCopy: p, due: m.network.arrival(l)})
+	}
 	return nil
 }
 

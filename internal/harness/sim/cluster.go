@@ -69,6 +69,8 @@ type Cluster struct {
 	stuck *Server
 	// heartbeats counts the heartbeats sent.
 	heartbeats int
+	// sends, if set, is called with all frames that a node sends.
+	sends func(from *Server, to raft.NodeID, frames []transport.Frame)
 	// cutTogether: when one server loses power, all do.
 	cutTogether bool
 }

@@ -34,6 +34,9 @@
 //  8. In some plans with streams, all messages expire or are deleted, and the logs have to be
 //     trimmed.
 //
+// A plan from [DrawNetwork] replaces steps 2 to 6 with steps on distant and slow links, in which
+// every operation has a time limit (network_run.go, network_bounds.go).
+//
 // # Time
 //
 // A World does one thing at a time: an event that is due, one turn of a loop that has work, or

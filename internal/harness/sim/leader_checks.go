@@ -17,6 +17,8 @@ type leadership struct {
 	// commitLimit is an upper bound of the core's commit timeout, which doubles with each leadership
 	// while nothing is committed.
 	commitLimit time.Duration
+	// delivered is how many bytes had reached each host at the last tick; see quorumReceives.
+	delivered []uint64
 }
 
 const (
@@ -62,7 +64,10 @@ func (w *World) checkLeaderProgress(l *host, at int, o *leadership) {
 	if o.withoutQuorum += w.Plan.Tick; w.hears(l, at) {
 		o.withoutQuorum = 0
 	}
-	if o.stuck += w.Plan.Tick; o.commit == last.Index || l.soleVoter(at) {
+	if !w.quorumReceives(l, at, o) { // Stepping down would only restart a slow transfer.
+		o.stuck += w.Plan.Tick
+	}
+	if o.commit == last.Index || l.soleVoter(at) {
 		o.stuck = 0
 	}
 	if o.withoutQuorum > withoutQuorumFor {

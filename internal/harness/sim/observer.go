@@ -3,6 +3,7 @@ package sim
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/node/transport"
@@ -27,6 +28,20 @@ func (o *observer) Query(ctx context.Context, address string, query []byte) ([]b
 
 // Reconnect implements transport.Reconnector.
 func (o *observer) Reconnect() { o.Transport.(transport.Reconnector).Reconnect() }
+
+// meter holds the optional methods by which a transport describes the path to a peer.
+type meter interface {
+	Delivered(peer raft.NodeID) uint64
+	RoundTrip(peer raft.NodeID) time.Duration
+}
+
+// Delivered implements meter.
+func (o *observer) Delivered(peer raft.NodeID) uint64 { return o.Transport.(meter).Delivered(peer) }
+
+// RoundTrip implements meter.
+func (o *observer) RoundTrip(peer raft.NodeID) time.Duration {
+	return o.Transport.(meter).RoundTrip(peer)
+}
 
 // ballot identifies the one vote that a node may cast in a term of a group.
 type ballot struct {
@@ -53,6 +68,9 @@ func (o *observer) Send(to raft.NodeID, c transport.Class, frames []transport.Fr
 			o.look(r.Group(), r.Message())
 			o.server.cluster.opts.Sent(o.server, to, r.Group(), r.Message())
 		}
+	}
+	if sends := o.server.cluster.sends; sends != nil {
+		sends(o.server, to, frames)
 	}
 	return o.Transport.Send(to, c, frames)
 }

@@ -89,6 +89,8 @@ type Plan struct {
 	Damage bool `json:",omitempty"`
 	// Checkpoints: the store's snapshots may be checkpoints, once the entry format for that is active.
 	Checkpoints bool `json:",omitempty"`
+	// Network replaces the faults and the clients' own operations; see DrawNetwork.
+	Network *NetworkPlan `json:",omitempty"`
 	// Profile holds the rates of background faults, and Faults the scheduled ones.
 	Profile FaultProfile `json:"Weather"` // the key in saved plans
 	Faults  []Fault
@@ -536,6 +538,9 @@ func between(r *rand.Rand, least, most time.Duration) time.Duration {
 
 // String describes the plan in a few lines.
 func (p Plan) String() string {
+	if p.Network != nil {
+		return fmt.Sprintf("seed %d: %d voters and %d learners\n%s", p.Seed, p.Nodes, p.Spares, p.Network)
+	}
 	var b strings.Builder
 	engine := "B-trees"
 	if p.Model {

@@ -99,6 +99,9 @@ func (p Plan) Validate() error {
 			return fmt.Errorf("sim: fault %d can't be: %+v", i, f)
 		}
 	}
+	if p.Network != nil {
+		return p.Network.validate(p.Nodes+p.Spares, p.Clients)
+	}
 	return nil
 }
 

@@ -21,6 +21,7 @@ type ownRequest struct {
 	wait   wait
 	again  time.Duration // the next attempt
 	served bool
+	err    error // of the last attempt that failed
 	// size is the length of the value to write, in bytes; 0 for a random one.
 	size int
 }
@@ -135,6 +136,7 @@ func (d *ownRequest) poll() bool {
 func (d *ownRequest) fail(err error) {
 	w := d.world
 	d.wait, d.again = wait{}, w.Now()+ownRequestEvery
+	d.err = err
 	var elsewhere *raft.NotLeaderError
 	d.served = d.served || errors.Is(err, model.ErrQuota) // the group has decided on it
 	if d.op.body == nil || errors.As(err, &elsewhere) || errors.Is(err, node.ErrBusy) ||

@@ -88,6 +88,9 @@ const (
 // play runs all phases: the faults, the recovery of a quorum, the recovery of all nodes, and the
 // final checks.
 func (w *World) play() error {
+	if w.Plan.Network != nil {
+		return w.playNetwork()
+	}
 	w.calm = !w.Plan.Rough
 	w.begin()
 	if err := w.formCluster(); err != nil {

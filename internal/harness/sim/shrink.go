@@ -15,6 +15,10 @@ func Shrink(p Plan, tries int) (Plan, Outcome) {
 	if s.out.Violation == nil {
 		return s.best, s.out
 	}
+	if p.Network != nil {
+		s.dropSteps()
+		return s.best, s.out
+	}
 	for progress := true; progress && s.left > 0; {
 		progress = s.shorten()
 		progress = s.dropFaults() || progress

@@ -96,7 +96,8 @@ func runSeeds(r seedRange, o *options, out io.Writer) int {
 		fmt.Fprintf(out, "expected at most one history in %d undecided\n", perUndecided)
 		status = 1
 	}
-	if missing := t.reached.Missing(); t.runs >= sim.EnoughRuns && !o.streams && !o.damage && len(missing) > 0 {
+	allPlans := !o.streams && !o.damage && !o.network
+	if missing := t.reached.Missing(); t.runs >= sim.EnoughRuns && allPlans && len(missing) > 0 {
 		fmt.Fprintf(out, "never came about in %d runs: %v\n", t.runs, missing)
 		status = 1
 	}
@@ -119,6 +120,9 @@ func (t *tally) tooUndecided() bool { return t.undecided > 5 && t.undecided*perU
 
 // planOf returns the plan of a seed, adjusted by the flags.
 func (o *options) planOf(seed uint64) sim.Plan {
+	if o.network {
+		return sim.DrawNetwork(seed)
+	}
 	p := sim.Draw(seed)
 	if o.streams {
 		p = sim.DrawWithStreams(seed)
@@ -195,6 +199,9 @@ func shrink(seed uint64, o *options, out io.Writer) {
 	mode := "-damage "
 	if !o.damage {
 		mode, seed = "", o.planOf(seed).Seed // With -streams it may stand for another one.
+	}
+	if o.network {
+		mode = "-network "
 	}
 	if o.rate != 0 {
 		mode += fmt.Sprintf("-rate %v ", o.rate)

@@ -43,6 +43,7 @@ type options struct {
 	reach     bool
 	streams   bool
 	damage    bool
+	network   bool
 	cluster   bool
 	deploy    bool
 	older     bool
@@ -70,6 +71,8 @@ func run(args []string, out, errs io.Writer) int {
 	flags.BoolVar(&o.streams, "streams", false, "with -seed, -seeds or -for: run only plans with streams")
 	flags.BoolVar(&o.damage, "damage", false,
 		"with -seed, -seeds or -for: run plans in which nodes repair damaged disks")
+	flags.BoolVar(&o.network, "network", false,
+		"with -seed, -seeds or -for: run plans with distant and slow links, in which operations have time limits")
 	flags.BoolVar(&o.cluster, "cluster", false,
 		"with -seed, -seeds or -for: run plans that found clusters, and change their nodes and groups")
 	flags.BoolVar(&o.deploy, "deploy", false,
@@ -94,6 +97,8 @@ func run(args []string, out, errs io.Writer) int {
 		err = errors.New("sim: -older needs -cluster, and excludes -deploy")
 	case o.cluster && (o.streams || o.damage || o.rate != 0 || o.plan+o.stories+o.picture != ""):
 		err = errors.New("sim: -cluster and -deploy exclude -streams, -damage, -rate, -plan, -stories and -picture")
+	case o.network && (o.cluster || o.streams || o.damage || o.rate != 0):
+		err = errors.New("sim: -network excludes -cluster, -deploy, -streams, -damage and -rate")
 	case o.cluster && o.seed != 0:
 		return replayCluster(&o, out)
 	case o.plan != "":
