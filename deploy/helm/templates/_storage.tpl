@@ -41,7 +41,7 @@ resources:
 {{- $small := list -}}
 {{- range until (int .Values.replicas) -}}
   {{- with lookup "v1" "PersistentVolumeClaim" $.Release.Namespace (printf "data-%s-%d" $name .) -}}
-    {{- if lt (include "ledgerkv.bytes" .spec.resources.requests.storage | int64) $bytes -}}
+    {{- if lt (dig "spec" "resources" "requests" "storage" $size . | include "ledgerkv.bytes" | int64) $bytes -}}
       {{- $small = append $small .metadata.name -}}
     {{- end -}}
   {{- end -}}
