@@ -89,7 +89,8 @@ func TestARangeBeyondTheBudget(t *testing.T) {
 	})
 
 	t.Run("is streamed up to its limit", func(t *testing.T) {
-		for r, want := range map[*pb.RangeRequest][]int{{Limit: 13}: all[:13], {Limit: 16, SortOrder: descend}: reversed} {
+		cases := map[*pb.RangeRequest][]int{{Limit: 13}: all[:13], {Limit: 16, SortOrder: descend}: reversed}
+		for r, want := range cases {
 			stream, err := client.RangeStream(t.Context(), over(r))
 			require.NoError(t, err)
 			var got []int
