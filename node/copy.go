@@ -23,7 +23,7 @@ const (
 	// copyRequestSize is the size of a request: the entry before the range (index 8, term 8) and a
 	// limit in bytes (4).
 	copyRequestSize = 20
-	// copyTimeout is how long ReadAt waits for one peer.
+	// copyTimeout is how long ReadAt waits for a peer that sends nothing.
 	copyTimeout = 5 * time.Second
 )
 
@@ -144,9 +144,10 @@ func (r *replica) committedRecords(after EntryID, maxBytes int) ([]byte, error) 
 // ReadAt returns the bytes of the group's log in the range [pos, pos+length). Unlike
 // [ledger.Ledger.ReadAt], it can fall back to other replicas. The requested byte range must lie
 // within committed entries. If this replica's copy is damaged, ReadAt requests the bytes from the
-// other members, one after the other. It waits up to 5 s for each member, and gives up when ctx is
-// done. If every member fails, ReadAt returns this replica's *ledger.CorruptionError, joined with
-// the members' errors. The node also tries to repair the damage in the background.
+// other members, one after the other. It waits 5 s for each answer, or up to a minute while the
+// member's data is arriving, and gives up when ctx is done. If every member fails, ReadAt returns
+// this replica's *ledger.CorruptionError, joined with the members' errors. The node also tries to
+// repair the damage in the background.
 func (g *Group) ReadAt(ctx context.Context, pos Position, length int) ([]byte, error) {
 	b, err := g.r.ledger.ReadAt(pos, length)
 	if !errors.As(err, new(*ledger.CorruptionError)) {
@@ -167,13 +168,16 @@ func (g *Group) ReadAt(ctx context.Context, pos Position, length int) ([]byte, e
 
 // copyBytes reads a part of one or more contiguous records from a peer.
 func (g *Group) copyBytes(ctx context.Context, peer NodeID, pos Position, length int) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(ctx, copyTimeout)
-	defer cancel()
 	tip, err := g.r.ledger.TipBefore(pos)
 	out, end := make([]byte, 0, length), pos+Position(length)
 	for err == nil && len(out) < length {
 		var records []ledger.Record
-		records, tip, err = g.CopyLog(ctx, peer, tip, int(end-min(tip.End, end)))
+		limited, cancel := g.r.node.awaitingAnswer(ctx, peer, copyTimeout)
+		records, tip, err = g.CopyLog(limited, peer, tip, int(end-min(tip.End, end)))
+		if err != nil && limited.Err() != nil && ctx.Err() == nil {
+			err = fmt.Errorf("node: %s has not sent the entries after %v: %w", peer, tip.ID, context.Cause(limited))
+		}
+		cancel()
 		if err == nil && len(records) == 0 {
 			err = fmt.Errorf("node: %s has no committed entry after %v", peer, tip.ID)
 		}

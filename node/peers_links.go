@@ -30,6 +30,8 @@ type link struct {
 	// sentRecently: something was sent since the last heartbeat was due, which serves as one. Loop to
 	// ticker.
 	sentRecently atomic.Bool
+	// arrival is about the opposite direction. Only bulk links use it.
+	arrival arrival
 
 	mu         sync.Mutex
 	queue      []outbound

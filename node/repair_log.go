@@ -50,6 +50,7 @@ type logRepair struct {
 	asking    bool
 	awaited   []NodeID
 	roundEnds raft.Monotonic
+	askedAt   raft.Monotonic
 	// source is the peer that last supplied data. It is asked first, and the others only if it fails.
 	source NodeID
 
@@ -108,6 +109,8 @@ func (x *repairer) continueLog(p *logRepair, now raft.Monotonic) (ended bool) {
 	case now < p.due():
 	case p.stepping:
 		p.resumeAt = now.Add(failurePause)
+	case p.asking && now.Sub(p.askedAt) < maxSlowAnswer && slices.ContainsFunc(p.awaited, x.node.receivesBulk):
+		p.roundEnds = now.Add(repairTimeout) // Another round would have the answer sent again.
 	case p.asking:
 		x.endRound(p)
 	case p.work.Request() != nil:
@@ -174,6 +177,7 @@ func (x *repairer) beginRound(p *logRepair, now raft.Monotonic) {
 		p.request, p.number = request, x.lastNumber
 	}
 	p.asking, p.awaited, p.roundEnds = true, nil, now.Add(repairTimeout)
+	p.askedAt = now
 	h := callHead{kind: callRepair, group: p.group.ID, fingerprint: p.group.fingerprint(),
 		boot: n.boot, number: p.number}
 	for _, peer := range n.peers.table.Load().order {

@@ -16,6 +16,8 @@ type snapshotLink struct {
 	node *Node
 	peer raft.NodeID
 	loop *Loop
+	// arrival is about the opposite direction.
+	arrival arrival
 
 	mu sync.Mutex
 	// queue holds the frames that have not been sent yet, including those being sent. It needs no

@@ -23,6 +23,9 @@ type FetchesOptions struct {
 	// QuietTimeout is how long a sender may be silent before the transfer is abandoned. The chunks
 	// received so far are kept. Default 20 s.
 	QuietTimeout time.Duration
+	// Arriving reports whether a frame from a peer is arriving but not yet complete. The peer's
+	// transfers then do not time out, however long a chunk takes. Arriving may be nil.
+	Arriving func(peer raft.NodeID) bool
 }
 
 func (o FetchesOptions) withDefaults() FetchesOptions {
@@ -31,6 +34,9 @@ func (o FetchesOptions) withDefaults() FetchesOptions {
 	orDuration(&o.RetryAfter, 2*time.Second)
 	orDuration(&o.QuietTimeout, 20*time.Second)
 	o.Window = min(o.Window, maxWindow)
+	if o.Arriving == nil {
+		o.Arriving = func(raft.NodeID) bool { return false }
+	}
 	return o
 }
 
@@ -153,7 +159,7 @@ func (f *Fetches) Handle(now raft.Monotonic, from raft.NodeID, head, body []byte
 	case frameChunk:
 		f.chunk(now, i, t, Chunk{Number: m.number, CRC: m.crc, Data: body})
 	case frameSent:
-		if m.number > t.recv.Have() {
+		if m.number != t.recv.Have() { // Chunks were lost, or a rewind was.
 			f.rewind(now, t)
 		}
 	case frameAbort:
@@ -182,6 +188,13 @@ func (f *Fetches) offered(now raft.Monotonic, from raft.NodeID, m message) {
 	i, t := f.search(m.group)
 	if t != nil && m.term < t.term {
 		answer(outcomeRefused, fmt.Sprintf("term %d is over, a transfer of term %d is in progress", m.term, t.term))
+		return
+	}
+	if t != nil && t.meta.same(m.meta) && t.from == from && t.transfer == m.transfer && !t.recv.checking() {
+		// The sender has heard nothing for a while. On a slow link, more chunks are on their way
+		// behind its offer, and a rewind would have them sent twice.
+		t.heard = now
+		f.ask(now, t, false, true)
 		return
 	}
 	if t != nil && t.meta.same(m.meta) {
@@ -382,6 +395,9 @@ func (f *Fetches) Turn(now raft.Monotonic) FetchesOutput {
 		switch {
 		case t.recv.checking():
 			f.check(now, i, t)
+		case now >= f.deadline(t) && f.opts.Arriving(t.from):
+			t.heard = now
+			f.ask(now, t, false, false) // The sender must not time out either.
 		case now-t.heard >= raft.Monotonic(f.opts.QuietTimeout):
 			f.stop(i, fmt.Errorf("%w: %s sent nothing for %v", ErrQuiet, t.from, f.opts.QuietTimeout))
 		case now >= f.deadline(t):

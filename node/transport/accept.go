@@ -91,10 +91,7 @@ func (t *TCP) serve(conn net.Conn, identified func()) {
 		return
 	}
 	timedConn.timeout = t.opts.Timeout + t.opts.PingInterval
-	if hello.Class != Control { // There, each pong must answer a ping, to measure the round trip.
-		timedConn.progress.interval = min(progressInterval, t.opts.Timeout/4)
-		timedConn.progress.reportedAt = time.Now()
-	}
+	timedConn.progress.start(hello.Node, hello.Class, t.handler)
 	reader.SetLimits(t.opts.Limits)
 	in := &inbound{key: linkKey{hello.Node, hello.Class}, conn: conn, ended: make(chan struct{})}
 	defer close(in.ended)

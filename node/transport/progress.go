@@ -68,6 +68,25 @@ type progressReporter struct {
 	// unreported is the number of bytes read since the last pong, which was sent at reportedAt.
 	unreported int
 	reportedAt time.Time
+	// arriving tells this node's handler of each report. It may be nil.
+	arriving func()
+}
+
+// arrivals is a Handler that wants to know that a peer's data is arriving, before a frame is complete.
+type arrivals interface {
+	Arriving(from raft.NodeID, c Class)
+}
+
+// start enables the reports for a connection that has completed its handshake.
+func (p *progressReporter) start(from raft.NodeID, c Class, handler Handler) {
+	if c == Control {
+		return // Each pong must answer a ping, to measure the round trip.
+	}
+	p.interval = min(progressInterval, p.timeout/4)
+	p.reportedAt = time.Now()
+	if h, ok := handler.(arrivals); ok {
+		p.arriving = func() { h.Arriving(from, c) }
+	}
 }
 
 // pong tells the sender that this node is reading.
@@ -81,6 +100,9 @@ func (p *progressReporter) pong(now time.Time) error {
 func (p *progressReporter) reportIfDue(now time.Time) {
 	if p.interval == 0 || p.unreported < progressBytes || now.Sub(p.reportedAt) < p.interval {
 		return
+	}
+	if p.arriving != nil {
+		p.arriving()
 	}
 	if err := p.pong(now); err != nil {
 		p.interval = 0 // The frames that a closing peer has sent can still be read.
