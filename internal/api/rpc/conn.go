@@ -63,6 +63,7 @@ type Conn struct {
 	opts    ConnOptions
 	welcome Welcome
 	out     *outbox
+	arrival arrivalReader
 	lastID  atomic.Uint64
 	// stop is closed when the connection has failed or is closed; failure is set before.
 	stop     chan struct{}
@@ -83,6 +84,8 @@ type Conn struct {
 	heard   uint64
 	heardAt time.Time
 	silent  time.Time
+	// arrivingAt is when a part of a long answer last arrived.
+	arrivingAt time.Time
 }
 
 // maxSilence is how long calls may keep timing out, with no answer on the connection, before the
@@ -102,9 +105,10 @@ func Dial(ctx context.Context, address string, opts ConnOptions) (*Conn, error) 
 		return nil, &dialError{"connecting to", address, err}
 	}
 	c := &Conn{conn: conn, address: address, opts: opts, stop: make(chan struct{}), calls: map[uint64]*pendingCall{}}
+	c.arrival.conn = c
 	// A context that ends while the hello is exchanged has to wake the reader.
 	undo := context.AfterFunc(ctx, func() { conn.SetDeadline(time.Now()) })
-	reader := wire.NewReader(conn, helloLimits)
+	reader := wire.NewReader(&c.arrival, helloLimits)
 	err = c.handshake(reader)
 	if !undo() && err == nil {
 		err = context.Cause(ctx)
@@ -231,7 +235,7 @@ func (c *Conn) reason() error {
 func (c *Conn) read(reader *wire.Reader) error {
 	var head answerHead
 	for {
-		f, err := reader.Next()
+		f, err := c.arrival.next(reader)
 		if err != nil {
 			return err
 		}
@@ -310,7 +314,7 @@ func (c *Conn) expire() {
 	}
 	now, quiet := time.Now(), false
 	for id, call := range c.calls {
-		ask, next, end := call.check(now, c.heardAt)
+		ask, next, end := call.check(now, c.heardAt, c.arrivingAt)
 		if end != nil {
 			delete(c.calls, id)
 			call.answers <- answer{err: end}

@@ -198,12 +198,13 @@ func (o *outbox) write(batch []outgoing) error {
 
 // flush writes the staged frames and releases their memory.
 func (o *outbox) flush(staged []outgoing) error {
-	if err := o.conn.SetWriteDeadline(time.Now().Add(o.timeout)); err != nil {
+	timeout := timeoutFor(o.writer.Staged(), o.timeout)
+	if err := o.conn.SetWriteDeadline(time.Now().Add(timeout)); err != nil {
 		return err
 	}
 	if err := o.writer.Flush(); err != nil { // the connection ends, so the space need not be released
 		if errors.Is(err, os.ErrDeadlineExceeded) {
-			return fmt.Errorf("%w: for %v: %w", ErrSlowReader, o.timeout, err)
+			return fmt.Errorf("%w: for %v: %w", ErrSlowReader, timeout, err)
 		}
 		return err
 	}

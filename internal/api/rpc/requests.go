@@ -171,8 +171,9 @@ func (c *serverConn) body(hold *budget.Hold, f *wire.Frame, bytes int) error {
 		defer hold.EndTransfer()
 	}
 	if bytes > freeBodyBytes {
-		c.setReadDeadline(time.Now().Add(c.server.opts.BodyTimeout + time.Duration(bytes>>20)*time.Second))
+		c.setReadDeadline(time.Now().Add(timeoutFor(bytes, c.server.opts.BodyTimeout)))
 		defer c.setReadDeadline(time.Time{})
+		defer c.sendKeepAlives()() // The client's requests for them wait behind the body.
 	}
 	return c.reader.Body(f)
 }

@@ -67,8 +67,8 @@ type ServerOptions struct {
 	MaxFrame int
 	// HelloTimeout bounds the handshake of a new connection. Default 5 s.
 	HelloTimeout time.Duration
-	// BodyTimeout is how long a request body of more than 64 KiB may take to arrive, plus one
-	// second per MiB. Default 10 s.
+	// BodyTimeout is how long a request body of more than 64 KiB may take to arrive, and as much
+	// again for each MiB. Default 10 s.
 	BodyTimeout time.Duration
 	// IdleTimeout is roughly how long a connection may stay open without a running request. It is
 	// then closed as in Shutdown, and the client reconnects for its next request. Default 10 min.
@@ -76,7 +76,8 @@ type ServerOptions struct {
 	// LingerTimeout bounds the time that a client has to close its connection after a Shutdown's last
 	// answer. Default 2 s.
 	LingerTimeout time.Duration
-	// WriteTimeout is how long a client may read nothing before it is disconnected. Default 20 s.
+	// WriteTimeout is how long a client may read nothing before it is disconnected. A large answer gets
+	// as much again for each MiB. Default 20 s.
 	WriteTimeout time.Duration
 }
 

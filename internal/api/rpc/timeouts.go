@@ -91,8 +91,9 @@ func (p *pendingCall) firstCheck() time.Time {
 }
 
 // check decides what to do about a call now: ask the node for a keep-alive, check again at next
-// (zero for never), or end the call with an error. heard is when the last answer arrived.
-func (p *pendingCall) check(now, heard time.Time) (ask bool, next time.Time, end error) {
+// (zero for never), or end the call with an error. heard is when the last answer, or a part of one,
+// arrived. arriving is when the last such part did.
+func (p *pendingCall) check(now, heard, arriving time.Time) (ask bool, next time.Time, end error) {
 	next = p.deadline
 	if !next.IsZero() && !next.After(now) {
 		return false, next, context.DeadlineExceeded
@@ -112,7 +113,8 @@ func (p *pendingCall) check(now, heard time.Time) (ask bool, next time.Time, end
 		sooner(wait)
 	}
 	if p.timeouts.Slow > 0 {
-		if left := p.timeouts.Slow - now.Sub(p.began); left > 0 {
+		// While a long answer arrives, it is the link that is slow. Asking another node would add to its load.
+		if left := max(p.timeouts.Slow-now.Sub(p.began), p.timeouts.Slow/maxProbes-now.Sub(arriving)); left > 0 {
 			sooner(left)
 		} else {
 			p.timeouts.Slow = 0
