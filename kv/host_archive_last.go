@@ -30,7 +30,8 @@ func (h *Host) confirmReplicas() time.Time {
 		return time.Unix(0, 0)
 	}
 	began := time.Now()
-	ctx, cancel := context.WithTimeout(h.graceful.ctx, confirmTimeout)
+	// A follower's read takes two round trips.
+	ctx, cancel := context.WithTimeout(h.graceful.ctx, confirmTimeout+2*longestRoundTrip(h.Node()))
 	defer cancel()
 	var failed atomic.Bool
 	var reads sync.WaitGroup

@@ -202,7 +202,8 @@ func (h *Host) HandOver(ctx context.Context) {
 	transfers.Wait()
 }
 
-// handOverGroup tries the other voters in turn until one takes over. Each gets a share of the time.
+// handOverGroup tries the other voters in turn until one takes over. Each gets a share of the time,
+// and the three round trips that a transfer takes, because the next attempt cancels it.
 func (h *Host) handOverGroup(ctx context.Context, n *node.Node, g *node.Group) {
 	status, err := g.Status(ctx)
 	if err != nil {
@@ -212,7 +213,8 @@ func (h *Host) handOverGroup(ctx context.Context, n *node.Node, g *node.Group) {
 	targets := successors(status, n.Peers())
 	var errs []error
 	for _, to := range targets {
-		attempt, cancel := context.WithTimeout(ctx, handOverTimeout/time.Duration(len(targets)))
+		share := handOverTimeout / time.Duration(len(targets))
+		attempt, cancel := context.WithTimeout(ctx, share+3*longestRoundTrip(n))
 		err := g.Transfer(attempt, to)
 		cancel()
 		if now := g.Role().Leader; err == nil || now != "" && now != n.ID() {
@@ -224,6 +226,14 @@ func (h *Host) handOverGroup(ctx context.Context, n *node.Node, g *node.Group) {
 	if len(errs) > 0 {
 		log.Warn("leadership was not handed over; the others will elect a leader", "err", errors.Join(errs...))
 	}
+}
+
+// longestRoundTrip returns the round trip to a node's most distant peer, or 0 if none is known.
+func longestRoundTrip(n *node.Node) (longest time.Duration) {
+	for _, p := range n.Peers() {
+		longest = max(longest, p.RoundTrip)
+	}
+	return longest
 }
 
 // successors returns the connected voters of a group that this node leads, sorted by the length of

@@ -111,9 +111,9 @@ func (w *readWaiters) hasWrites() bool {
 // flushCalls makes a round trip to each reachable member, and repeats it while the member still
 // considers this node the leader. Calls and answers travel in order. So afterwards every write that
 // the member has forwarded has arrived here, and every answer queued here has arrived there. It
-// gives up on a member after an election timeout.
+// gives up on a member after an election timeout and two round trips.
 func (r *replica) flushCalls(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, r.node.opts.ElectionTimeout)
+	ctx, cancel := context.WithTimeout(ctx, r.node.opts.ElectionTimeout+2*r.node.longestRoundTrip())
 	defer cancel()
 	members := r.configuration.Load().Configuration
 	links := slices.DeleteFunc(r.node.Peers(), func(p PeerState) bool {

@@ -92,6 +92,7 @@ type joinState struct {
 	foundsWithSeeds bool
 	offer           atomic.Pointer[emptySeed]
 	callers         callers
+	late            lateAddresses
 	// loading is set while a backup is written to the open replicas; see Options.Restore.
 	loading atomic.Bool
 }

@@ -148,9 +148,10 @@ func (js *joinState) askAll(ctx context.Context, addresses []string, q joinQuery
 	n := js.node
 	query := mustJSON(q)
 	answers := make([]joinAnswer, len(addresses))
-	ctx, cancel := context.WithTimeout(ctx, queryTimeouts*n.opts.ElectionTimeout)
-	defer cancel()
+	timeout := queryTimeouts * n.opts.ElectionTimeout
 	if n.opts.Manual {
+		ctx, cancel := context.WithTimeout(ctx, timeout)
+		defer cancel()
 		for i, address := range addresses {
 			answers[i] = js.askOne(ctx, address, query)
 		}
@@ -159,12 +160,24 @@ func (js *joinState) askAll(ctx context.Context, addresses []string, q joinQuery
 	began := time.Now()
 	done := make(chan int)
 	awaited := map[int]bool{}
+	impatient, cancel := context.WithCancel(context.Background())
+	defer cancel()
 	for i, address := range addresses {
-		if p.optional == nil || !p.optional(address) {
+		optional := p.optional != nil && p.optional(address) && !js.late.isDistant(address)
+		if !optional {
 			awaited[i] = true
 		}
 		go func() {
-			answers[i] = js.askOne(ctx, address, query)
+			limited, stop := context.WithTimeout(ctx, timeout)
+			if optional {
+				answers[i] = js.askOptional(limited, stop, impatient.Done(), address, query)
+			} else {
+				answers[i] = js.askOne(limited, address, query)
+				stop()
+			}
+			if !optional && answers[i].silent {
+				js.late.forget(address)
+			}
 			done <- i
 		}()
 	}
@@ -182,6 +195,29 @@ func (js *joinState) askAll(ctx context.Context, addresses []string, q joinQuery
 		giveUp.Stop()
 	}
 	return answers
+}
+
+// askOptional is askOne, but returns when giveUp is closed. The query may then continue; see lateAddresses. It calls
+// stop, which ends ctx, when the query is over. Only goroutines that Close waits for may ask optional addresses.
+func (js *joinState) askOptional(
+	ctx context.Context, stop func(), giveUp <-chan struct{}, address string, query []byte,
+) joinAnswer {
+	answer := make(chan joinAnswer, 1)
+	js.node.stopped.Go(func() {
+		defer stop()
+		answer <- js.askOne(ctx, address, query)
+	})
+	select {
+	case a := <-answer:
+		return a
+	case <-giveUp:
+	}
+	if !js.late.begin(address) {
+		stop()
+		return <-answer
+	}
+	js.node.stopped.Go(func() { js.late.end(address, !(<-answer).silent) })
+	return joinAnswer{Refusal: refusedForNow, Text: address + " has not answered yet", silent: true}
 }
 
 func (js *joinState) askOne(ctx context.Context, address string, query []byte) (a joinAnswer) {

@@ -42,6 +42,8 @@ type site struct {
 	lookups int
 	// intercept, if set, sees the answer to each query.
 	intercept func(asker, address string, answer []byte)
+	// queryTime, if set, returns how long a query takes.
+	queryTime func(asker, address string) time.Duration
 }
 
 func newSite(t *testing.T, voters int) *site {
@@ -230,6 +232,13 @@ func (t siteTransport) Resolve(_ context.Context, address string) (found []strin
 }
 
 func (t siteTransport) Query(ctx context.Context, address string, query []byte) ([]byte, error) {
+	if t.site.queryTime != nil {
+		select {
+		case <-time.After(t.site.queryTime(t.Addr(), address)):
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
+	}
 	answer, err := t.TCP.Query(ctx, address, query)
 	if t.site.intercept != nil {
 		t.site.intercept(t.Addr(), address, answer)

@@ -96,7 +96,7 @@ func (s *Server) locks(
 	if err != nil || len(result.Locks) == 0 {
 		return result, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, holdersWait)
+	ctx, cancel := context.WithTimeout(ctx, holdersWait+s.distanceAllowance())
 	defer cancel()
 	members, question := s.overviewMembers(), inspect.HoldersOf(result.Locks)
 	answers := make([]rpc.HoldersResult, len(members))
@@ -115,6 +115,17 @@ func (s *Server) locks(
 
 // holdersWait is how long locks waits for the other nodes.
 const holdersWait = 500 * time.Millisecond
+
+// distanceAllowance returns the time that distance adds to a request to another node's client port. On a new
+// connection that is four round trips: TCP, TLS, the hello and the request.
+func (s *Server) distanceAllowance() (longest time.Duration) {
+	if n := s.node.Load(); n != nil {
+		for _, p := range n.Peers() {
+			longest = max(longest, 4*p.RoundTrip)
+		}
+	}
+	return longest
+}
 
 // askHolders queries another node with this node's identity. It returns no waiters if that fails.
 func (s *Server) askHolders(

@@ -45,6 +45,8 @@ type Options struct {
 	Console bool
 	// Members returns the nodes of the cluster. It must not block.
 	Members func() []Member
+	// Allowance returns the time that distance adds to a poll. It must not block, and may be nil.
+	Allowance func() time.Duration
 	// Status returns the status of the local node. Status and Tables must return soon after ctx is
 	// done.
 	Status func(ctx context.Context) model.NodeStatus
@@ -149,7 +151,11 @@ func (w *Watcher) watch() {
 
 // pollAll polls all nodes concurrently, and records each response as it arrives.
 func (w *Watcher) pollAll(lines map[string]*nodeConn) {
-	ctx, cancel := context.WithTimeout(w.ctx, pollTimeout)
+	timeout := pollTimeout
+	if w.opts.Allowance != nil {
+		timeout += w.opts.Allowance()
+	}
+	ctx, cancel := context.WithTimeout(w.ctx, timeout)
 	defer cancel()
 	members := w.opts.Members()
 	w.mu.Lock()
