@@ -47,6 +47,11 @@ step_chaos() {
 	go run ./internal/harness/chaos -for 30m
 }
 
+step_regions() {
+	say "five nodes in three regions run for ten minutes without an error or an election"
+	go run ./internal/harness/chaos/regions -for 10m
+}
+
 step_broker() {
 	say "a topic moves from RocketMQ's broker, and ours survives twenty minutes of faults"
 	need_java || return 0

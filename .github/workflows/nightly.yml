@@ -19,7 +19,7 @@ jobs:
           - upgrade clients page etcd interop values package installation memory drill deploy kubernetes
           - mutants
           - simulator
-          - chaos broker
+          - chaos regions broker
           - fuzz
           - arm64 windows
     runs-on: ubuntu-24.04
