@@ -88,8 +88,10 @@ type peer struct {
 // probe forgets what was sent to the peer, and searches for the last common entry, starting at
 // next. The probe is sent at once or, if paused is set, after the peer's next response.
 func (p *peer) probe(next Index, paused bool) {
+	if p.state == Replicate {
+		p.receives = false // Something was lost, so the bytes that arrived may have been those of other groups.
+	}
 	p.state, p.next, p.paused = Probe, max(next, p.match+1), paused
-	p.receives = false // Something was lost, so the bytes that arrived may have been those of other groups.
 	p.inflight.clear()
 }
 

@@ -95,7 +95,9 @@ func (c *Core) Receiving(id NodeID) {
 	}
 	// An append that has arrived and is not acknowledged does not wait for the link.
 	inTransit := len(p.inflight.appends) > 0 && p.reportedLast < p.inflight.appends[0].last
-	if inTransit || p.state == Snapshot {
+	// A term's first probe can wait behind all that this node has sent in an earlier term.
+	firstProbe := p.state == Probe && p.match == 0 && !p.declines && !p.noSpace
+	if inTransit || firstProbe || p.state == Snapshot {
 		p.receivedAt = c.now
 		p.receives = true
 	}

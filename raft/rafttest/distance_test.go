@@ -177,6 +177,33 @@ func TestSlowAppendsAreSentOnceByOneLeader(t *testing.T) {
 	require.Equal(t, 2*writes, d.entries)
 }
 
+// The link is still busy with the entries of an earlier term.
+func TestANewLeaderWaitsForABusyLink(t *testing.T) {
+	t.Parallel()
+	d := newDistant(t, 1, 3, 0)
+	free := d.time.Add(20 * time.Second)
+	d.delay = func(p *packet) time.Duration {
+		if p.Type != raft.MsgAppend {
+			return 0
+		}
+		return max(free.Sub(d.time), 0)
+	}
+	terms := map[raft.Term]bool{}
+	d.until(func() (committed bool) {
+		for _, r := range d.replicas {
+			if status := r.core.Status(); status.Role == raft.Leader {
+				terms[status.State.Term] = true
+				committed = d.time > free && r.commit == status.Last.Index
+			}
+			for _, peer := range d.replicas {
+				r.core.(*raft.Core).Receiving(peer.id)
+			}
+		}
+		return committed
+	})
+	require.Len(t, terms, 1)
+}
+
 // The bytes that a peer receives may all belong to other groups.
 func TestOtherTrafficDoesNotKeepAStuckLeader(t *testing.T) {
 	t.Parallel()
