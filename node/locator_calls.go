@@ -62,7 +62,7 @@ func (c *seedCalls) round(ctx context.Context) {
 	if len(unknown) == 0 {
 		return
 	}
-	// A dead address must not delay the next round by more than a distant one does: a query takes up to five round trips.
+	// A dead address must not delay the next round, but a query to a distant one takes up to five round trips.
 	ctx, cancel := context.WithTimeout(ctx, max(c.interval(), 5*n.longestRoundTrip()))
 	defer cancel()
 	for i, a := range n.join.askAll(ctx, unknown, n.join.locateQuery(), patience{}) {

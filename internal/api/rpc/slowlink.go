@@ -13,7 +13,8 @@ func timeoutFor(bytes int, base time.Duration) time.Duration {
 }
 
 // arrivalReader reads a client's connection, and counts each part of a long answer as a sign of life. Otherwise an
-// answer that takes longer than Timeouts.Silence would be requested again and again. It belongs to the reading goroutine.
+// answer that takes longer than Timeouts.Silence would be requested again and again. Only the reading
+// goroutine uses it.
 type arrivalReader struct {
 	conn *Conn
 	// inBody is set while the body of a frame is read.

@@ -29,9 +29,10 @@ func runNode(encoded string) error {
 	if err := json.Unmarshal([]byte(encoded), &p); err != nil {
 		return err
 	}
-	options := kv.Options{Dir: p.Dir, Node: p.Node, Peers: p.Peers, Logger: slog.New(slog.NewTextHandler(os.Stderr, nil))}
+	log := slog.New(slog.NewTextHandler(os.Stderr, nil))
+	options := kv.Options{Dir: p.Dir, Node: p.Node, Peers: p.Peers, Logger: log}
 	// With Options.Listen, the node would advertise that address instead of its proxy's.
-	tcp, err := transport.NewTCP(transport.TCPOptions{Address: p.Listen, Logger: options.Logger})
+	tcp, err := transport.NewTCP(transport.TCPOptions{Address: p.Listen, Logger: log})
 	if err != nil {
 		return err
 	}

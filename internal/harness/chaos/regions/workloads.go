@@ -83,7 +83,9 @@ func (w *workloads) Write(line []byte) (int, error) {
 }
 
 // repeat runs an operation until end, and returns a summary.
-func (w *workloads) repeat(ctx context.Context, end time.Time, name string, op func(context.Context, int) error) string {
+func (w *workloads) repeat(
+	ctx context.Context, end time.Time, name string, op func(context.Context, int) error,
+) string {
 	var count int
 	var slowest time.Duration
 	for ; time.Now().Before(end) && ctx.Err() == nil; count++ {
