@@ -95,9 +95,11 @@ func (c *Core) Receiving(id NodeID) {
 	}
 	// An append that has arrived and is not acknowledged does not wait for the link.
 	inTransit := len(p.inflight.appends) > 0 && p.reportedLast < p.inflight.appends[0].last
-	// A term's first probe can wait behind all that this node has sent in an earlier term.
-	firstProbe := p.state == Probe && p.match == 0 && !p.declines && !p.noSpace
-	if inTransit || firstProbe || p.state == Snapshot {
+	if p.state == Probe && p.match == 0 {
+		// A term's first probe can wait behind all that this node has sent in an earlier term.
+		inTransit = !p.declines && !p.noSpace
+	}
+	if inTransit || p.state == Snapshot {
 		p.receivedAt = c.now
 		p.receives = true
 	}
