@@ -10,6 +10,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/examples/broker/config"
 	"github.com/ledgerkv/ledgerkv/examples/broker/internal/sleep"
 	"github.com/ledgerkv/ledgerkv/node"
+	"github.com/ledgerkv/ledgerkv/raft"
 )
 
 const (
@@ -19,6 +20,8 @@ const (
 	idleSlavePollInterval = 50 * time.Millisecond
 	// slaveTimeout is how long a slave may be silent before senders stop waiting for it.
 	slaveTimeout = time.Second
+	// resumeGrace is how long the slaves have to respond after a pause of the master.
+	resumeGrace = 200 * time.Millisecond
 )
 
 var errNoSlave = errors.New("this master has brokerRole=SYNC_MASTER and no slave answers; " +
@@ -37,8 +40,9 @@ type slaveTracker struct {
 	wanted chan struct{}
 	// fixed is set if the slaves have no vote, and one of them may be promoted.
 	fixed bool
-	// servable is used only by the goroutine of run.
-	servable map[node.NodeID]servable
+	// servable, polledAt and graceUntil are used only by the goroutine of run.
+	servable             map[node.NodeID]servable
+	polledAt, graceUntil raft.Monotonic
 
 	mu             sync.Mutex
 	inLog, inStore slaveProgress
@@ -165,7 +169,7 @@ func (c *slaveTracker) run(ctx context.Context) {
 // covers the topics of all messages.
 func (c *slaveTracker) poll(ctx context.Context) {
 	log, err := c.messages.Status(ctx)
-	if err != nil {
+	if err != nil || c.justResumed(log.Now) {
 		return
 	}
 	store, err := c.store.Status(ctx)
@@ -187,6 +191,17 @@ func (c *slaveTracker) poll(ctx context.Context) {
 	c.inStore, _ = slaveProgressOf(store)
 	c.mu.Unlock()
 	c.recordLogProgress(log)
+}
+
+// justResumed notes a poll, and reports whether this process has just been paused. Every slave looks silent then, and
+// the sends that have waited through the pause would be refused. A gap that begins within the grace period starts no
+// new one, so that a slow master still notices a dead slave.
+func (c *slaveTracker) justResumed(now raft.Monotonic) bool {
+	if c.polledAt > c.graceUntil && now.Sub(c.polledAt) > slaveTimeout/2 {
+		c.graceUntil = now.Add(resumeGrace)
+	}
+	c.polledAt = now
+	return now < c.graceUntil
 }
 
 // recordLogProgress records the slaves' progress in the log, and wakes the waiting senders.

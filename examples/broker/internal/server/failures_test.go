@@ -194,6 +194,18 @@ func TestASyncMasterNeedsASlave(t *testing.T) {
 	require.Eventually(t, sent, patience, 5*time.Millisecond)
 }
 
+func TestASyncMasterDoesNotBlameItsSlavesForItsOwnPause(t *testing.T) {
+	t.Parallel()
+	var slaves slaveTracker
+	var skipped []int
+	for _, millis := range []int{1000, 1050, 3550, 3600, 3800, 5000, 6000} {
+		if slaves.justResumed(raft.Monotonic(0).Add(time.Duration(millis) * time.Millisecond)) {
+			skipped = append(skipped, millis)
+		}
+	}
+	require.Equal(t, []int{3550, 3600, 5000}, skipped)
+}
+
 // TestAPromotedSlaveGivesNoOffsetTwice: a consumer that got more from the lost master than the
 // slave did skips none of the new messages.
 func TestAPromotedSlaveGivesNoOffsetTwice(t *testing.T) {
