@@ -8,6 +8,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/ledgerkv/ledgerkv/internal/serve/monitor"
+	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
 // Collector returns the host's metrics (docs/reference/metrics.md), for the program's own Prometheus
@@ -34,6 +35,17 @@ func (h *Host) Ready() error { return h.problems(monitor.Unready) }
 // or lost. It also returns an error if a replica has stopped, could not be opened or has lost its
 // state machine's data.
 func (h *Host) Healthy() error { return h.problems(monitor.Unhealthy) }
+
+// Problem is something about a cluster that needs an operator's attention; see [model.Problem].
+type Problem = model.Problem
+
+// Problems returns what this node finds wrong with itself and its cluster, the most severe problem first, or nil.
+// It needs no leader, and does not block. The list is of this moment, so it also has brief conditions such as an
+// election. Problems inside another node, such as its full disk, are in that node's list.
+func (h *Host) Problems() []Problem {
+	_, problems := h.monitor.Diagnose()
+	return problems
+}
 
 func (h *Host) problems(level monitor.Level) error {
 	if lines := h.monitor.Problems(level); lines != nil {

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
@@ -35,8 +36,8 @@ var (
 		ErrBehind, lagTimeout, lostMajorityAdvice)
 	errLogLags = fmt.Errorf("%w: its log lags the leader's by more than %v; check its disk and its network",
 		ErrBehind, lagTimeout)
-	errApplyStalls = fmt.Errorf("%w: it has applied nothing for %v although entries are committed; "+
-		"check its state machine and its disk", ErrBehind, lagTimeout)
+	errApplyStalls = fmt.Errorf("%w: %w for %v although entries are committed; "+
+		"check its state machine and its disk", ErrBehind, fault.ErrNotApplying, lagTimeout)
 )
 
 // lagWatch detects that a replica is behind. It counts ticks, not time, so that a process that was

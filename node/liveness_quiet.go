@@ -62,6 +62,7 @@ func (p *peers) heartbeat(now uint64) {
 			}
 		}
 	}
+	p.shareReach(now)
 }
 
 // dead reports whether a node has been silent for a LeaderTimeout. Any goroutine.

@@ -24,6 +24,8 @@ type peers struct {
 	recheck atomic.Bool
 	// expiring holds the ticks at which links end. Loop only.
 	expiring map[raft.NodeID]uint64
+	// shared is the last report to the peers. Ticker only.
+	shared reach
 }
 
 // peerTable is an immutable view of a node's peers.

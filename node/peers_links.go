@@ -32,6 +32,7 @@ type link struct {
 	sentRecently atomic.Bool
 	// arrival is about the opposite direction. Only bulk links use it.
 	arrival arrival
+	reach   linkReach
 
 	mu         sync.Mutex
 	queue      []outbound
@@ -135,6 +136,7 @@ func (l *link) turn() (more bool) {
 		l.sentRecently.Store(true)
 	}
 	l.sendMark()
+	l.sendReach()
 	l.sendClusterMessages()
 	l.sendHeartbeat(len(batch) > 0)
 	for len(batch) > 0 {

@@ -57,6 +57,7 @@ func (v receiver) Receive(from raft.NodeID, c transport.Class, kind uint8, head,
 		err = v.messages(from, head, body)
 	case transport.KindBeat:
 		n.runs.receive(from, head)
+		n.peers.receiveReach(from, head)
 	case transport.KindCall:
 		err = v.call(from, head, body)
 	case kindCluster:

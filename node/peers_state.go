@@ -29,6 +29,9 @@ type PeerState struct {
 	// failed. Problem is empty while there is a connection. It is also empty until the first attempt
 	// to connect has ended.
 	Problem string
+	// Hears and Misses are the nodes from which the peer says that it gets messages, and from which it has got
+	// none for two election timeouts. Nodes say so only while one of them misses a peer.
+	Hears, Misses []NodeID
 }
 
 // Peers returns the state of this node's peers, sorted by ID. It does not block.
@@ -39,6 +42,8 @@ func (n *Node) Peers() []PeerState {
 		if heard, now := p.lastContact.Load(), n.ticks.Load(); heard < now {
 			s.Silent = time.Duration(now-heard) * n.opts.TickInterval
 		}
+		report := n.reachOf(p)
+		s.Hears, s.Misses = slices.Clone(report.hears), slices.Clone(report.misses)
 		n.knownNodes.mu.Lock()
 		s.Recognised = n.knownNodes.nodes[p.id].recognised
 		s.Connected, s.Heard = n.knownNodes.nodes[p.id].answered, !p.dead.Load()

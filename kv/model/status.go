@@ -40,6 +40,9 @@ type NodeStatus struct {
 	// Downgrade says whether the node can return to an earlier release. It is nil unless all of the node's
 	// groups are open.
 	Downgrade *Downgrade `json:"downgrade,omitempty"`
+	// Problems are those that this node sees in itself and in its cluster, the most severe first. They include
+	// the reasons in Unready and Warning.
+	Problems []Problem `json:"problems,omitempty"`
 }
 
 // Downgrade says how far back a node can be downgraded. Its texts are for people, and may change.

@@ -129,7 +129,8 @@ func TestTheWholeCluster(t *testing.T) {
 	require.Len(t, state.Groups[0].Replicas, 3)
 	require.Contains(t, state.Problems, overview.Problem{Severity: overview.SeverityProblem,
 		Nodes: []string{"n1", "n2", "n3"}, Groups: []string{"broken"},
-		Text: "could not be opened: " + damage(t, c)})
+		Text: "could not be opened: " + damage(t, c), Code: "replica_stopped",
+		Next: `see docs/operations/troubleshooting.md, "A replica has stopped"`})
 }
 
 // TestNamesStayText: nothing that a node says gets into the page as anything but text.

@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"os"
+	"slices"
 	"strings"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/diagnosis"
 	"github.com/ledgerkv/ledgerkv/internal/serve/monitor"
 	"github.com/ledgerkv/ledgerkv/internal/store/clusterinfo"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
@@ -37,7 +39,9 @@ func (s *Server) Report(ctx context.Context) model.NodeStatus {
 	out.DiskFree, out.DiskTotal = s.diskFree.Load(), s.diskTotal.Load()
 	out.Requests, out.UptimeSeconds = s.monitor.Answered(), uint64(s.monitor.Uptime().Seconds())
 	reasons, warnings := map[string]string{}, map[string]string{} // by group, "" for the node
-	for _, f := range s.monitor.Findings() {
+	findings, problems := s.monitor.Diagnose()
+	out.Problems = problems
+	for _, f := range findings {
 		to := reasons
 		if f.Level == monitor.Warning {
 			to = warnings
@@ -57,6 +61,10 @@ func (s *Server) Report(ctx context.Context) model.NodeStatus {
 		st.Unready, st.Warning = reasons[r.Group.Name], warnings[r.Group.Name]
 		if st.Role == RoleOpening {
 			st.Problem = st.Unready
+		}
+		if r.StatusErr != nil && st.Unready == "" && out.Unready == "" { // No check has noticed it yet.
+			stalled := diagnosis.Found(diagnosis.ReplicaStalled, model.SeverityProblem, out.ID, st.Name, st.Problem)
+			out.Problems = slices.Insert(out.Problems, 0, stalled)
 		}
 		out.Groups = append(out.Groups, st)
 	}

@@ -345,6 +345,18 @@ func (n *NodeStatus) fields(c *codec) {
 	optionalAs(c, &n.Cluster, func(i *model.ClusterInfo) Message { return (*ClusterInfo)(i) })
 	c.bool(&n.Auth)
 	optionalAs(c, &n.Downgrade, func(d *model.Downgrade) Message { return (*downgrade)(d) })
+	listAs(c, &n.Problems, func(p *model.Problem) Message { return (*problem)(p) })
+}
+
+type problem model.Problem
+
+func (p *problem) fields(c *codec) {
+	c.string(&p.Code)
+	c.string((*string)(&p.Severity))
+	c.strings(&p.Nodes)
+	c.strings(&p.Groups)
+	c.string(&p.Cause)
+	c.string(&p.Next)
 }
 
 type downgrade model.Downgrade

@@ -1,5 +1,10 @@
 package fault
 
+import "errors"
+
+// ErrNotApplying is wrapped by the error of a replica that has stalled, as opposed to one that is slow.
+var ErrNotApplying = errors.New("it has applied nothing")
+
 // Kind is what an error means to the caller.
 type Kind uint8
 

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/diagnosis"
 	"github.com/ledgerkv/ledgerkv/node"
 )
 
@@ -104,7 +105,8 @@ func notRecognised(m *Monitor) string {
 			missing = append(missing, m.peerProblem(&p))
 			if strings.Contains(p.Problem, "choose a new id") { // its peers know another directory of this name
 				todo = fmt.Sprintf("restart it with Rejoin (--rejoin), or begin again with an empty directory and a new "+
-					"id, and replace this member with it: ledgerkv member replace %s NEW=HOST:PORT", m.opts.ID)
+					"id, and replace this member with it: ledgerkv member replace %s NEW=HOST:PORT",
+					diagnosis.Argument(m.opts.ID, "NODE"))
 			}
 		}
 	}
@@ -203,6 +205,12 @@ func shortage(g *node.Group) string {
 	return "the disk is full; free some space"
 }
 
+const (
+	noLeader = "knows no leader: "
+	// noElection is the reason of a member, unless Monitor.explainElection finds a better one.
+	noElection = "an election is under way"
+)
+
 func withoutLeader(m *Monitor, g *Group) string {
 	role := g.Group.Role()
 	if role.Leader != "" || m.group(g.ID).inHandover(role) {
@@ -211,7 +219,7 @@ func withoutLeader(m *Monitor, g *Group) string {
 	if g.Group.Role().Leader != "" { // The handover has ended in between.
 		return ""
 	}
-	return "knows no leader: " + m.whyNoLeader(g.Group)
+	return noLeader + m.whyNoLeader(g.Group)
 }
 
 // whyNoLeader explains what a group without a leader lacks, as far as this node can tell.
@@ -229,39 +237,11 @@ func (m *Monitor) whyNoLeader(g *node.Group) string {
 		return nodeProblem(starting)
 	case len(config.Members) == 0:
 		return fmt.Sprintf("no cluster has added this node yet: run ledgerkv member add %s=%s",
-			n.ID(), cmp.Or(m.opts.Peer, "HOST:PORT"))
+			diagnosis.Argument(n.ID(), "NODE"), cmp.Or(m.opts.Peer, "HOST:PORT"))
 	case !member || g.Removed():
 		return "this node is not one of its members: stop it, or add it"
 	}
-	var missing []string
-	reached, mismatched := map[node.NodeID]bool{n.ID(): true}, g.MismatchedPeers()
-	for _, p := range n.Peers() {
-		switch voter, _ := config.Member(p.ID); {
-		case !voter.Voter && !voter.WasVoter:
-		case slices.Contains(mismatched, p.ID):
-			missing = append(missing, mismatchText(p.ID))
-		case p.Connected && p.Heard:
-			reached[p.ID] = true
-		default:
-			missing = append(missing, m.peerProblem(&p))
-		}
-	}
-	for _, old := range []bool{false, true} { // a joint configuration needs a majority of both
-		voters, here := 0, 0
-		for _, v := range config.Members {
-			if old && v.WasVoter || !old && v.Voter {
-				voters, here = voters+1, here+oneIf(reached[v.ID])
-			}
-		}
-		if voters > 0 && here <= voters/2 {
-			return fmt.Sprintf("no majority: of %d voters this node reaches %d, itself included, and %d are needed; %s; "+
-				"if they are lost for good, %s", voters, here, voters/2+1, strings.Join(missing, "; "), majorityRemedy(n, g))
-		}
-	}
-	if len(mismatched) > 0 {
-		return strings.Join(missing, "; ")
-	}
-	return "an election is under way"
+	return noElection
 }
 
 func refusesEntries(_ *Monitor, g *Group) string {

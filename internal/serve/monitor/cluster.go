@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/diagnosis"
 	"github.com/ledgerkv/ledgerkv/internal/base/text"
 	"github.com/ledgerkv/ledgerkv/node"
 )
@@ -26,6 +27,7 @@ func (m *Monitor) cluster() *node.Cluster {
 	if n == nil {
 		return &node.Cluster{}
 	}
+	changed := n.ClusterChanged()
 	c := n.Cluster()
 	if c.ID == "" && c.Waiting != nil { // An empty node that a cluster calls is about to rejoin it.
 		c.Conflicts = nil
@@ -35,7 +37,30 @@ func (m *Monitor) cluster() *node.Cluster {
 	} else {
 		m.catalogLost.CompareAndSwap(nil, new(time.Now()))
 	}
+	m.lastCluster.Store(&clusterLook{&c, changed, time.Now()})
 	return &c
+}
+
+// clusterLook is a result of Monitor.cluster.
+type clusterLook struct {
+	*node.Cluster
+	changed <-chan struct{}
+	at      time.Time
+}
+
+// recentCluster is like cluster, whose cost grows with the groups. It reuses the last result for a while, unless
+// the nodes or groups have changed.
+func (m *Monitor) recentCluster() *node.Cluster {
+	last := m.lastCluster.Load()
+	if last == nil || time.Since(last.at) >= time.Duration(len(m.replicas.all()))*clusterPollPerGroup {
+		return m.cluster()
+	}
+	select {
+	case <-last.changed:
+		return m.cluster()
+	default:
+		return last.Cluster
+	}
 }
 
 func (m *Monitor) clusterFindings(cluster *node.Cluster) (found []Finding) {
@@ -77,21 +102,13 @@ func lacksVoters(_ *Monitor, c *node.Cluster) string {
 
 // placedLeader replaces the leader check of a group that is on only some nodes. Otherwise the loss of a minority
 // could take all other nodes out of service.
-var placedLeader = Check{Name: "leader", Level: Warning}
+var placedLeader = Check{Name: "leader", code: diagnosis.NoLeader, Level: Warning}
 
 // isPlaced reports whether a group is on only some nodes.
 func isPlaced(c *node.Cluster, id node.GroupID) bool {
 	return slices.ContainsFunc(c.Groups, func(x node.ClusterGroup) bool {
 		return x.ID == id && x.Placement != nil && x.Placement.Replicas > 0
 	})
-}
-
-// majorityRemedy says how to recover a group whose voters are lost.
-func majorityRemedy(n *node.Node, g *node.Group) string {
-	if isPlaced(new(n.Cluster()), g.ID()) {
-		return "run ledgerkv group recover " + g.Name() + `; see docs/operations/recovery.md, "A placed group is lost"`
-	}
-	return `run ledgerkv recover on a voter or a spare; see docs/operations/recovery.md, "The majority is lost"`
 }
 
 // lacksPartners reports whether a leaderless group is on only some nodes, and is not merely waiting for this

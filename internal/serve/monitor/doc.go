@@ -4,7 +4,8 @@
 // Counters records events: the node's through Counters.Hooks, and requests through Counters.Request.
 // Recording never blocks or allocates. A Monitor adds the node and its groups, which it inspects
 // only when it is asked. The probes of every port, the log, the status and the metric
-// ledgerkv_problems all report the results of one table of checks.
+// ledgerkv_problems all report the results of one table of checks. Package diagnosis turns those
+// results, and the state of the node's connections, into the list of problems.
 //
 // The package registers nothing globally, and it must not import package kv.
 package monitor

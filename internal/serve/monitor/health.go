@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"sync"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/diagnosis"
+	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/node"
 )
 
@@ -11,6 +13,8 @@ import (
 type Check struct {
 	// Name identifies the check in the log and the metrics. It never changes.
 	Name string
+	// code is that of the problem which a failure causes.
+	code string
 	// Level is how serious a failure is.
 	Level Level
 	// Etcd is the reason that the etcd port reports when the check fails. The port ignores a check of
@@ -43,35 +47,36 @@ const (
 
 // checks are in order of cause and effect: for each group only the first that fails is reported.
 var checks = []Check{
-	{Name: "loops", Level: NeedsRestart, Etcd: "NODE STALLED", node: loopsStalled},
-	{Name: "stopping", Level: Unready, Etcd: "STOPPING", node: isStopping},
-	{Name: "drained", Level: Unready, Etcd: "DRAINED", node: isDrained},
-	{Name: "opening", Level: Unready, node: isOpening},
-	{Name: "group_opening", Level: Unready, Etcd: "REPLAYING LOG", group: isBeingOpened},
-	{Name: "recognised", Level: Unready, Etcd: "NOT A MEMBER YET", node: notRecognised},
-	{Name: "joining", Level: Unready, Etcd: "NOT A MEMBER YET", node: isJoining},
-	{Name: "clone", Level: Unhealthy, Etcd: "NODE CLONED", node: isClone},
-	{Name: "directory", Level: Unhealthy, Etcd: "DIRECTORY LOST", node: lostDirectory},
-	{Name: "opened", Level: Unhealthy, Etcd: "STORE STOPPED", group: notOpened},
-	{Name: "stopped", Level: NeedsRestart, Etcd: "STORE STOPPED", group: hasStopped, cluster: catalogStopped},
-	{Name: "state", Level: Unhealthy, Etcd: "STORE STOPPED", group: withoutState},
-	{Name: "rollback", Level: Unready, Etcd: "REPLICA BEHIND", group: recoversFromLoss},
-	{Name: "leader", Level: Unready, Etcd: "RAFT NO LEADER", group: withoutLeader},
-	{Name: "entries", Level: Unready, Etcd: "REPLICA BEHIND", group: refusesEntries},
-	{Name: "behind", Level: Unready, Etcd: "ALARM NOSPACE", group: fallsBehind},
-	{Name: "current", Level: Unready, Etcd: "REPLAYING LOG", group: notCaughtUp},
-	{Name: "applied", Level: Unready, Etcd: "REPLICA BEHIND", group: notApplied},
-	{Name: "lag", Level: Unready, Etcd: "REPLICA BEHIND", group: notKeepingUp},
-	{Name: "space", Level: Warning, group: withoutSpace},
-	{Name: "repair", Level: Warning, group: repairProblem},
-	{Name: "certificate", Level: Warning, node: certificateEnds},
-	{Name: "archive", Level: Warning, node: archiveFailing},
-	{Name: "archive_settings", Level: Warning, node: archiveMisconfigured},
-	{Name: "directory_sync", Level: Warning, node: lacksDirSync},
-	{Name: "split", Level: Warning, cluster: isSplit},
-	{Name: "voters", Level: Warning, cluster: lacksVoters},
-	{Name: "membership", Level: Warning, cluster: membershipWarning, advice: true},
-	{Name: "catalog", Level: Warning, cluster: lacksCatalog},
+	{Name: "loops", code: diagnosis.NodeStalled, Level: NeedsRestart, Etcd: "NODE STALLED", node: loopsStalled},
+	{Name: "stopping", code: diagnosis.Stopping, Level: Unready, Etcd: "STOPPING", node: isStopping},
+	{Name: "drained", code: diagnosis.Drained, Level: Unready, Etcd: "DRAINED", node: isDrained},
+	{Name: "opening", code: diagnosis.Starting, Level: Unready, node: isOpening},
+	{Name: "group_opening", code: diagnosis.Starting, Level: Unready, Etcd: "REPLAYING LOG", group: isBeingOpened},
+	{Name: "recognised", code: diagnosis.Joining, Level: Unready, Etcd: "NOT A MEMBER YET", node: notRecognised},
+	{Name: "joining", code: diagnosis.Joining, Level: Unready, Etcd: "NOT A MEMBER YET", node: isJoining},
+	{Name: "clone", code: diagnosis.Cloned, Level: Unhealthy, Etcd: "NODE CLONED", node: isClone},
+	{Name: "directory", code: diagnosis.DirectoryLost, Level: Unhealthy, Etcd: "DIRECTORY LOST", node: lostDirectory},
+	{Name: "opened", code: diagnosis.ReplicaStopped, Level: Unhealthy, Etcd: "STORE STOPPED", group: notOpened},
+	{Name: "stopped", code: diagnosis.ReplicaStopped, Level: NeedsRestart, Etcd: "STORE STOPPED",
+		group: hasStopped, cluster: catalogStopped},
+	{Name: "state", code: diagnosis.ReplicaDamaged, Level: Unhealthy, Etcd: "STORE STOPPED", group: withoutState},
+	{Name: "rollback", code: diagnosis.RolledBack, Level: Unready, Etcd: "REPLICA BEHIND", group: recoversFromLoss},
+	{Name: "leader", code: diagnosis.NoLeader, Level: Unready, Etcd: "RAFT NO LEADER", group: withoutLeader},
+	{Name: "entries", code: diagnosis.ReplicaRefuses, Level: Unready, Etcd: "REPLICA BEHIND", group: refusesEntries},
+	{Name: "behind", code: diagnosis.ReplicaFull, Level: Unready, Etcd: "ALARM NOSPACE", group: fallsBehind},
+	{Name: "current", code: diagnosis.ReplicaLagging, Level: Unready, Etcd: "REPLAYING LOG", group: notCaughtUp},
+	{Name: "applied", code: diagnosis.ReplicaLagging, Level: Unready, Etcd: "REPLICA BEHIND", group: notApplied},
+	{Name: "lag", code: diagnosis.ReplicaLagging, Level: Unready, Etcd: "REPLICA BEHIND", group: notKeepingUp},
+	{Name: "space", code: diagnosis.ReplicaFull, Level: Warning, group: withoutSpace},
+	{Name: "repair", code: diagnosis.ReplicaDamaged, Level: Warning, group: repairProblem},
+	{Name: "certificate", code: diagnosis.Certificate, Level: Warning, node: certificateEnds},
+	{Name: "archive", code: diagnosis.Archive, Level: Warning, node: archiveFailing},
+	{Name: "archive_settings", code: diagnosis.Archive, Level: Warning, node: archiveMisconfigured},
+	{Name: "directory_sync", code: diagnosis.DirectoryUnsafe, Level: Warning, node: lacksDirSync},
+	{Name: "split", code: diagnosis.ClusterSplit, Level: Warning, cluster: isSplit},
+	{Name: "voters", code: diagnosis.TooFewVoters, Level: Warning, cluster: lacksVoters},
+	{Name: "membership", code: diagnosis.Membership, Level: Warning, cluster: membershipWarning, advice: true},
+	{Name: "catalog", code: diagnosis.NoCatalog, Level: Warning, cluster: lacksCatalog},
 	inTransit,
 }
 
@@ -81,6 +86,8 @@ type Finding struct {
 	// Group is empty if the finding concerns the whole node.
 	Group string
 	Text  string
+	// detail has the code, cause and next step of the problem, where they differ from the check's code and Text.
+	detail model.Problem
 }
 
 // String returns the text with the name of the group.
@@ -102,7 +109,7 @@ func (m *Monitor) ownFindings() []Finding {
 	for i := range checks {
 		if c := &checks[i]; c.node != nil {
 			if text := c.node(m); text != "" {
-				found = append(found, Finding{Check: c, Text: text})
+				found = append(found, m.nodeFinding(c, text))
 			}
 		}
 	}
@@ -115,10 +122,11 @@ func (m *Monitor) ownFindings() []Finding {
 			continue
 		}
 		if f.Level == Unready && established() && (r.arriving(g) || leaving(g, cluster)) {
-			f.Check = &inTransit
+			f.Check, f.detail = &inTransit, model.Problem{}
 		} else if f.Level == Unready && established() && m.lacksPartners(r, g, cluster()) {
-			f.Check = &placedLeader
-			f.Text = cmp.Or(withoutLeader(m, g), f.Text) // An earlier check may have found only a consequence.
+			// An earlier check may have found only a consequence.
+			f = &Finding{Check: &placedLeader, Group: g.Name, Text: cmp.Or(withoutLeader(m, g), f.Text)}
+			m.explain(f, g)
 		}
 		found = append(found, *f)
 	}
@@ -138,7 +146,9 @@ func (m *Monitor) checkGroup(g *Group) *Finding {
 	for i := range checks {
 		if c := &checks[i]; c.group != nil {
 			if text := c.group(m, g); text != "" {
-				return &Finding{Check: c, Group: g.Name, Text: text}
+				f := &Finding{Check: c, Group: g.Name, Text: text}
+				m.explain(f, g)
+				return f
 			}
 		}
 	}

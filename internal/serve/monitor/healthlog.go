@@ -1,10 +1,14 @@
 package monitor
 
 import (
+	"cmp"
 	"log/slog"
 	"maps"
+	"slices"
 	"strings"
 	"time"
+
+	"github.com/ledgerkv/ledgerkv/internal/api/diagnosis"
 )
 
 const (
@@ -20,12 +24,13 @@ const (
 	certificateReminder = 24 * time.Hour
 )
 
-// logHealth logs why the node is not ready, when it is ready again, and expiring certificates.
+// logHealth logs why the node is not ready, when it is ready again, its other problems, and expiring
+// certificates.
 func (m *Monitor) logHealth() {
 	ticker := time.NewTicker(healthInterval)
 	defer ticker.Stop()
 	log := healthLog{logger: m.opts.Logger, logged: map[string]string{}}
-	var polled time.Time
+	problems := problemLog{logger: m.opts.Logger, known: map[string]*loggedProblem{}}
 	for reminded, logged := (time.Time{}), ""; ; {
 		warnings := certificateEnds(m)
 		if kind := strings.Map(dropDigit, warnings); kind != logged || time.Since(reminded) >= certificateReminder {
@@ -41,14 +46,26 @@ func (m *Monitor) logHealth() {
 		}
 		if m.ctx.Err() == nil {
 			log.starting = m.Uptime() < usualStart
-			log.report(m.ownFindings())
+			m.logChanges(&log, &problems)
 		}
 		m.forgetDepartedPeers()
-		if time.Since(polled) >= time.Duration(len(m.replicas.all()))*clusterPollPerGroup {
-			m.cluster() // so that the first probe knows for how long the catalog has been unavailable
-			polled = time.Now()
-		}
 	}
+}
+
+// logChanges runs the checks once, for both logs.
+func (m *Monitor) logChanges(readiness *healthLog, problems *problemLog) {
+	m.measureSpace() // for the next run
+	found := m.ownFindings()
+	readiness.report(found)
+	// This look also lets the first probe know for how long the catalog has been unavailable.
+	cluster := m.recentCluster
+	if problems.unsettled() {
+		cluster = m.cluster // Nothing is logged from an old look.
+	}
+	c := cluster()
+	// The reasons why the node is not ready have their own lines.
+	found = slices.DeleteFunc(found, func(f Finding) bool { return f.Level != Warning })
+	problems.report(m.diagnose(append(found, m.clusterFindings(c)...), c))
 }
 
 // healthLog remembers what was found and logged. Reasons that differ only in their numbers, as
@@ -77,7 +94,9 @@ func (l *healthLog) report(found []Finding) {
 			continue
 		}
 		if _, logged := l.logged[reason]; l.previous[reason] && !logged && lines < maxLogged {
-			l.logger.Warn("the node is not ready", "check", f.Name, "reason", f.String())
+			code := cmp.Or(f.detail.Code, f.code)
+			l.logger.Warn("the node is not ready", "check", f.Name, "reason", f.String(),
+				"code", code, "next", cmp.Or(f.detail.Next, diagnosis.NextStep(code)))
 			l.logged[reason] = f.Group
 			lines++
 		}

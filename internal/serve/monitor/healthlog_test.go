@@ -7,21 +7,29 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/ledgerkv/ledgerkv/internal/api/diagnosis"
 )
 
 // A node with a damaged group is never ready, and its other problems must still be logged.
 func TestAReasonThatComesBackIsLoggedAgain(t *testing.T) {
 	var out strings.Builder
 	log := healthLog{logger: slog.New(slog.NewTextHandler(&out, nil)), logged: map[string]string{}}
-	damaged := Finding{&checks[0], "a", "is damaged"}
+	damaged := Finding{Check: &checks[0], Group: "a", Text: "is damaged"}
 	for range 2 {
 		for range 3 {
 			for _, text := range []string{"lacks n2", "lacks n2", "votes", "votes"} {
-				log.report([]Finding{damaged, {&checks[0], "b", text}})
+				log.report([]Finding{damaged, {Check: &checks[0], Group: "b", Text: text}})
 			}
 		}
 		log.report([]Finding{damaged})
 	}
 	require.Equal(t, []string{"group a is damaged", "group b lacks n2", "group b votes", "group b lacks n2", "group b votes"},
 		regexp.MustCompile(`group [^"]*`).FindAllString(out.String(), -1))
+}
+
+func TestEveryCheckHasANextStep(t *testing.T) {
+	for _, c := range append(checks, placedLeader) {
+		require.NotEmpty(t, diagnosis.NextStep(c.code), c.Name)
+	}
 }

@@ -51,6 +51,9 @@ type Monitor struct {
 	replicas replicaSet
 	// catalogLost is when the catalog was first found unavailable, or nil while it is available.
 	catalogLost atomic.Pointer[time.Time]
+	// lastCluster and lastSpace are the latest looks at the cluster and the disk, or nil.
+	lastCluster atomic.Pointer[clusterLook]
+	lastSpace   atomic.Pointer[space]
 	// node is nil while it is being opened.
 	node       atomic.Pointer[node.Node]
 	clientPort atomic.Pointer[clientPort]

@@ -87,6 +87,9 @@ func (m *Monitor) measureSpace() *call[space] {
 	}
 	return m.space.start(func() (s space, err error) {
 		s.free, s.total, err = n.Space()
+		if err == nil {
+			m.lastSpace.Store(new(s))
+		}
 		return s, err
 	})
 }

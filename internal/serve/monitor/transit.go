@@ -3,12 +3,13 @@ package monitor
 import (
 	"slices"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/diagnosis"
 	"github.com/ledgerkv/ledgerkv/node"
 )
 
 // inTransit replaces the failed readiness check of a replica that arrives at a working member, or leaves it.
 // Otherwise a new group would take all its nodes out of service, and stall the rolling restart that adds it.
-var inTransit = Check{Name: "transit", Level: Warning}
+var inTransit = Check{Name: "transit", code: diagnosis.ReplicaMoving, Level: Warning}
 
 // established reports whether the node is a member that has finished its first start.
 func (m *Monitor) established() bool {

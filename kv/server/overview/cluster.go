@@ -29,8 +29,6 @@ type Cluster struct {
 	Tables []Table `json:"tables,omitempty"`
 
 	entries, bytes, requests series
-	// merged maps a problem's severity and text to its index in Problems.
-	merged map[[2]string]int
 }
 
 // The states of a node.
@@ -87,8 +85,7 @@ type Group struct {
 	BytesPerSecond   float64   `json:"bytes_per_second"`
 	Replicas         []Replica `json:"replicas"`
 
-	entries          series
-	voters, votersUp int
+	entries series
 }
 
 // Replica is one node's replica of a group.
@@ -116,6 +113,9 @@ type Problem struct {
 	Groups []string `json:"groups"`
 	// Text describes the problem.
 	Text string `json:"text"`
+	// Code and Next are as in [model.Problem].
+	Code string `json:"code"`
+	Next string `json:"next"`
 }
 
 // The severities.

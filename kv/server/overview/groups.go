@@ -71,12 +71,6 @@ func (c *Cluster) addReplicas() {
 			if r.Role == roleLeader && g.Leader == n.ID {
 				n.Leads++
 			}
-			if m != nil && m.Voter {
-				g.voters++
-				if n.State != StateAway {
-					g.votersUp++
-				}
-			}
 			n.Behind, n.late = max(n.Behind, r.Behind), n.late || r.late
 			g.Replicas = append(g.Replicas, r)
 		}

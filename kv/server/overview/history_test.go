@@ -33,13 +33,13 @@ func TestALeaderThatGoesAway(t *testing.T) {
 	h.noteAnswer("n1", replicaOf("n1", "leader", "n1", 3, 5000), nil, noon)
 	h.noteAnswer("n2", replicaOf("n2", "follower", "n1", 3, 5000), nil, noon)
 	n3 := replicaOf("n3", "follower", "n1", 3, 2000)
-	n3.Warning = "its certificate ends"
+	n3.Problems = []model.Problem{{Code: "certificate", Severity: model.SeverityWarning, Nodes: []string{"n3"},
+		Cause: "its certificate ends", Next: "renew it"}}
 	h.noteAnswer("n3", n3, nil, noon)
 	c := h.cluster(&Options{Node: "n2"}, noon)
 	require.Equal(t, "n1", c.Groups[0].Leader)
-	require.Equal(t, []Problem{{SeverityWarning, []string{"n3"}, []string{}, "its certificate ends"},
-		{SeverityWarning, []string{"n3"}, []string{"kv"},
-			"is behind the leader: it is catching up; if that lasts, its disk or the network is too slow"}}, c.Problems)
+	require.Equal(t, []Problem{{SeverityWarning, []string{"n3"}, []string{}, "its certificate ends", "certificate",
+		"renew it"}}, c.Problems)
 	require.EqualValues(t, 3000, c.Nodes[2].Behind)
 
 	later := noon.Add(time.Minute)
@@ -55,8 +55,8 @@ func TestALeaderThatGoesAway(t *testing.T) {
 	require.EqualValues(t, 1000, n1.Behind)
 	require.Equal(t, "leader", n1.Status.Groups[0].Role, "its last word")
 	require.Equal(t, "n2", c.Groups[0].Leader)
-	require.Contains(t, c.Problems[0].Text, "start it again")
-	require.Contains(t, c.Problems[1].Text, "2 of 3 voters are reachable")
+	require.Equal(t, "member_down", c.Problems[0].Code)
+	require.Contains(t, c.Problems[0].Next, "start it again")
 
 	h.setMembers(append(others, there), later.Add(time.Minute))
 	h.noteAnswer("n1", replicaOf("n1", "follower", "n2", 4, 6000), nil, later.Add(time.Minute))
@@ -95,9 +95,8 @@ func TestANodeThatWasNeverSeen(t *testing.T) {
 	require.Equal(t, []any{StateAway, noon.Add(-time.Hour), uint64(1000)},
 		[]any{c.Nodes[1].State, c.Nodes[1].AwaySince, c.Nodes[1].Behind})
 	require.Equal(t, StateUnknown, c.Nodes[2].State)
-	require.Len(t, c.Problems, 3)
+	require.Len(t, c.Problems, 2)
 	require.Contains(t, c.Problems[1].Text, "its status is unavailable")
-	require.Contains(t, c.Problems[2].Text, "2 of 3 voters are reachable", "n3 takes part")
 }
 
 func TestRates(t *testing.T) {

@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"flag"
@@ -39,21 +38,29 @@ entries up to that end. To check that the replicas of an idle group agree, compa
 POSITION and CHECKSUM. A member that is contacted but does not respond is listed as unreachable.
 
 The table is followed by the cluster's ID, the oldest release to which the nodes can be downgraded,
-what would end that possibility, and any problems. In JSON, each node has the field
-"downgrade":{"to","reason","ended_by"}.`,
+what would end that possibility, and any problems. Each problem has a severity, a code that never
+changes, its cause and the next step. In JSON, each node has the field
+"downgrade":{"to","reason","ended_by"}, and the cluster's list is in
+"problems":[{"code","severity","nodes","groups","cause","next"}].
+
+Problems change the exit status only with --check.`,
 		Examples: [][2]string{
 			{"@ status", "print a table"},
+			{"@ status --check", "print the same, and fail unless the cluster is healthy"},
 			{"@ status -o json",
 				`prints {"nodes":[{"id","pid","reachable","client","peer","admin","groups":[{"name","role","term","leader",...}]}]}`},
 		},
 		Exits: map[int]string{
 			cli.ExitFailed: "no node responds, nodes disagree about their cluster, or another error occurred",
+			exitProblems:   "with --check: a node, a replica or a link is out of service",
+			exitWarnings:   "with --check: there are only warnings",
 		},
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
 			var conn connect.Flags
 			var out output.Format
 			conn.Define(flags, "")
 			out.Define(flags)
+			check := flags.Bool("check", false, "exit with a status other than 0 if there are problems or warnings")
 			return func(ctx context.Context, call *cli.Call) error {
 				return conn.With(ctx, func(ctx context.Context, c *client.Client) error {
 					printed, err := askNodes(ctx, c, conn.Group)
@@ -61,11 +68,16 @@ what would end that possibility, and any problems. In JSON, each node has the fi
 						return err
 					}
 					printed = withoutUnusedDefaults(&conn, printed)
-					split := splitOf(printed)
+					problems := problemsOf(printed, conn.Group)
 					if out == output.JSON {
-						return errors.Join(output.WriteJSON(call.Out, map[string][]NodeJSON{"nodes": printed}), split)
+						err = output.WriteJSON(call.Out, map[string]any{"nodes": printed, "problems": problems})
+					} else {
+						err = printNodes(call.Out, printed, problems)
 					}
-					return errors.Join(printNodes(call.Out, printed), split)
+					if err = errors.Join(err, splitOf(printed)); err != nil || !*check {
+						return err
+					}
+					return verdict(problems)
 				})
 			}
 		},
@@ -139,36 +151,25 @@ func oncePerMember(nodes []NodeJSON) []NodeJSON {
 	})
 }
 
-func printNodes(w io.Writer, nodes []NodeJSON) error {
+func printNodes(w io.Writer, nodes []NodeJSON, problems []model.Problem) error {
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(t, "NODE\tPID\tCLIENT\tGROUP\tROLE\tTERM\tLEADER\tCOMMIT\tAPPLIED\tSYNCED\tFIRST\tLAST\tPOSITION\tCHECKSUM")
-	problems := slices.Concat(clusterLines(nodes), membershipLines(nodes), downgradeLines(nodes))
 	for _, n := range nodes {
 		if !n.Reachable {
 			fmt.Fprintf(t, "%s\t-\t%s\t-\tunreachable%s\n", output.OrDash(n.ID), n.Client, strings.Repeat("\t-", 9))
-			problems = append(problems, fmt.Sprintf("%s: %s", output.OrDash(n.ID), n.Error))
-		}
-		if said := strings.Trim(n.Unready+"\n"+n.Warning, "\n"); said != "" {
-			problems = append(problems, n.ID+": "+strings.ReplaceAll(said, "\n", "\n"+n.ID+": "))
 		}
 		for _, g := range n.Groups {
 			fmt.Fprintf(t, "%s\t%d\t%s\t%s\t%s\t%d\t%s\t%d\t%d\t%d\t%d\t%d\t%d\t%08x\n",
 				output.OrDash(n.ID), n.PID, n.Client, output.OrDash(g.Name), g.Role, g.Term, output.OrDash(g.Leader),
 				g.Commit, g.Applied, g.Synced, g.First, g.Last, g.Position, g.Checksum)
-			reason := cmp.Or(g.Unready, g.Problem, g.Warning)
-			if reason == "" && g.DiskFull { // an older node does not report which resource has run out
-				reason = "the disk is full; writes resume when space is free"
-			}
-			if reason != "" {
-				problems = append(problems, fmt.Sprintf("%s, group %s: %s", n.ID, g.Name, reason))
-			}
 		}
 	}
 	if err := t.Flush(); err != nil {
 		return err
 	}
-	for _, p := range problems {
-		if _, err := fmt.Fprintln(w, p); err != nil {
+	lines := slices.Concat(clusterLines(nodes), membershipLines(nodes), downgradeLines(nodes), problemLines(problems))
+	for _, line := range lines {
+		if _, err := fmt.Fprintln(w, line); err != nil {
 			return err
 		}
 	}

@@ -1,0 +1,102 @@
+package diagnosis
+
+import (
+	"regexp"
+
+	"github.com/ledgerkv/ledgerkv/kv/model"
+)
+
+// The codes of the problems. They never change.
+const (
+	MemberDown = "member_down"
+	NoMargin   = "no_margin"
+	TwoVoters  = "two_voters"
+	NoQuorum   = "no_quorum"
+	Partition  = "partition"
+	RoundTrip  = "round_trip"
+	NoStatus   = "no_status"
+
+	NoLeader        = "no_leader"
+	ReplicaLagging  = "replica_lagging"
+	ReplicaStalled  = "replica_stalled"
+	ReplicaFull     = "replica_full"
+	ReplicaStopped  = "replica_stopped"
+	ReplicaDamaged  = "replica_damaged"
+	ReplicaRefuses  = "replica_refuses"
+	ReplicaMoving   = "replica_moving"
+	RolledBack      = "rolled_back"
+	NodeStalled     = "node_stalled"
+	Starting        = "starting"
+	Joining         = "joining"
+	Stopping        = "stopping"
+	Drained         = "drained"
+	Cloned          = "cloned"
+	DirectoryLost   = "directory_lost"
+	DirectoryUnsafe = "directory_unsafe"
+	DiskLow         = "disk_low"
+	Certificate     = "certificate"
+	Archive         = "archive"
+	ClusterSplit    = "cluster_split"
+	TooFewVoters    = "too_few_voters"
+	Membership      = "membership_settings"
+	NoCatalog       = "no_catalog"
+	// Unclassified is a reason that a node of an older release reports.
+	Unclassified = "unclassified"
+)
+
+// LowSpace is the fraction of free disk space below which a node reports DiskLow.
+const LowSpace = 0.1
+
+const recoveryPage = "docs/operations/recovery.md"
+
+// nextSteps has the next step for each code whose step does not depend on the cluster.
+var nextSteps = map[string]string{
+	NoLeader:        "if it lasts, compare the members in ledgerkv member list with the nodes that run",
+	ReplicaLagging:  "wait while APPLIED in ledgerkv status closes in; otherwise check the node's disk and network",
+	ReplicaStalled:  "check the node's disk and state machine, save /debug/pprof/goroutine?debug=2, and restart it",
+	ReplicaFull:     "free what has run out, and writes resume by themselves; see docs/operations/disk-space.md",
+	ReplicaStopped:  `see docs/operations/troubleshooting.md, "A replica has stopped"`,
+	ReplicaDamaged:  "check the device; see " + recoveryPage + `, "A file is damaged"`,
+	ReplicaRefuses:  "upgrade the node if the cause names a format; otherwise keep its directory, and report a bug",
+	ReplicaMoving:   "wait; ledgerkv group list shows where the group's replicas are",
+	RolledBack:      "keep all other members running; see " + recoveryPage + `, "A node was reset to an older copy"`,
+	NodeStalled:     "check the node's disk, and restart the node if it does not resume",
+	Starting:        "wait until the node has opened its groups",
+	Joining:         "start the nodes that it waits for; see docs/operations/membership.md",
+	Stopping:        "wait until the node has exited, and start it again",
+	Drained:         "finish the maintenance, and restart or undrain the node",
+	Cloned:          "stop the process that runs on a copy of the node's directory",
+	DirectoryLost:   "stop the node; see " + recoveryPage + `, "A node lost its disk"`,
+	DirectoryUnsafe: "move the node's directory to a local file system",
+	DiskLow:         "free some space, or lower keep_bytes or keep_for",
+	Certificate:     "renew it; see docs/operations/security/tls.md",
+	Archive:         "fix the cause, and the node retries; see docs/operations/backup.md",
+	ClusterSplit:    "see " + recoveryPage + `, "Nodes disagree about their cluster"`,
+	TooFewVoters:    "add a node, or start the one that is to get the replica; ledgerkv group list shows the voters",
+	Membership:      "see docs/operations/membership.md",
+	NoCatalog:       "start a majority of the nodes",
+	Unclassified:    "see docs/operations/troubleshooting.md",
+}
+
+// NextStep returns the next step for a problem that a node finds in itself.
+func NextStep(code string) string { return nextSteps[code] }
+
+// Found returns a problem that a node has found in itself, or in its replica of a group. group may be empty.
+func Found(code string, severity model.Severity, node, group, cause string) model.Problem {
+	p := model.Problem{Code: code, Severity: severity, Nodes: []string{node}, Cause: cause, Next: nextSteps[code]}
+	if group != "" {
+		p.Groups = []string{group}
+	}
+	return p
+}
+
+var plainWord = regexp.MustCompile(`^[\pL\pN_][\pL\pN_.:-]*$`)
+
+// Argument returns a name for use in a printed command, or the placeholder if a shell or a flag parser could
+// interpret the name. Quoting would not do, because the reader's shell is unknown.
+func Argument[T ~string](name T, placeholder string) string {
+	if plainWord.MatchString(string(name)) {
+		return string(name)
+	}
+	return placeholder
+}

@@ -1,0 +1,113 @@
+package node
+
+import (
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/ledgerkv/ledgerkv/internal/cluster/codec"
+	"github.com/ledgerkv/ledgerkv/node/transport"
+	"github.com/ledgerkv/ledgerkv/raft"
+)
+
+// By itself, a node can't tell a peer that is down from one that only fails to reach it. So while any node misses
+// a peer, the nodes tell each other whom they hear. The reports serve only to explain: no decision depends on them.
+
+const (
+	// missedAfter is the silence, in election timeouts, after which a peer is missed. It counts as heard only for
+	// one, so a node that has stopped is never missed by one peer while another still reports hearing it.
+	missedAfter = 2
+	// reachLifetime is for how many election timeouts a report counts. It is repeated after one.
+	reachLifetime = 4
+	// maxReachBytes bounds a report.
+	maxReachBytes = 64 << 10
+)
+
+// reach is a node's report about its peers. It is immutable once it is shared.
+type reach struct {
+	hears, misses []raft.NodeID
+	// at is the tick at which this node made or received the report.
+	at uint64
+}
+
+func (r *reach) code(c *codec.Coder) {
+	codec.List(c, &r.hears, codec.String[raft.NodeID])
+	codec.List(c, &r.misses, codec.String[raft.NodeID])
+}
+
+// linkReach holds the reports of a control link.
+type linkReach struct {
+	// due is the head of the frame to send. Ticker to the link's loop.
+	due atomic.Pointer[[]byte]
+	// received is the peer's last report. Written by the receiver; any goroutine may read it.
+	received atomic.Pointer[reach]
+}
+
+// ElectionTimeout returns the value of [Options.ElectionTimeout] that is in effect.
+func (n *Node) ElectionTimeout() time.Duration { return n.opts.ElectionTimeout }
+
+func (n *Node) electionTicks() uint64 { return uint64(n.opts.ElectionTimeout / n.opts.TickInterval) }
+
+// reachOf returns a peer's report, which is empty unless it is recent. Any goroutine.
+func (n *Node) reachOf(x *peer) reach {
+	r := x.control.reach.received.Load()
+	if r == nil || x.dead.Load() || r.at+reachLifetime*n.electionTicks() < n.ticks.Load() {
+		return reach{}
+	}
+	return *r
+}
+
+// misses reports whether this node misses a peer. Any goroutine.
+func (n *Node) misses(x *peer) bool {
+	return x.lastContact.Load()+missedAfter*n.electionTicks() < n.ticks.Load()
+}
+
+// shareReach reports to all peers while any node misses one, and once more when that ends. Ticker.
+func (p *peers) shareReach(now uint64) {
+	n, all := p.node, p.table.Load().order
+	troubled := slices.ContainsFunc(all, func(x *peer) bool { return n.misses(x) || len(n.reachOf(x).misses) > 0 })
+	if !troubled && len(p.shared.misses) == 0 {
+		return
+	}
+	if !n.identity.admitted() {
+		return // It ignores all frames, so it would miss everyone.
+	}
+	r := reach{at: now}
+	for _, x := range all {
+		if n.misses(x) {
+			r.misses = append(r.misses, x.id)
+		} else if !x.dead.Load() {
+			r.hears = append(r.hears, x.id)
+		}
+	}
+	same := slices.Equal(r.hears, p.shared.hears) && slices.Equal(r.misses, p.shared.misses)
+	if same && now < p.shared.at+n.electionTicks() {
+		return
+	}
+	p.shared = r
+	// Older releases read only the mark, and ignore an empty one.
+	head := append(make([]byte, len(transport.Mark{})), codec.Encode(r.code)...)
+	for _, x := range all {
+		x.control.reach.due.Store(&head)
+		x.control.loop.notify()
+	}
+}
+
+// sendReach sends the report that is due. A link that is down drops it.
+func (l *link) sendReach() {
+	if head := l.reach.due.Swap(nil); head != nil {
+		_ = l.node.transport.Send(l.peer, l.class, []transport.Frame{{Kind: transport.KindBeat, Head: *head}})
+	}
+}
+
+// receiveReach keeps the report in the head of a node heartbeat. It ignores one that it can't decode, which a
+// later release may have sent. Receiver.
+func (p *peers) receiveReach(from raft.NodeID, head []byte) {
+	if len(head) <= len(transport.Mark{}) || len(head) > maxReachBytes {
+		return
+	}
+	r := &reach{at: p.node.ticks.Load()}
+	if x := p.find(from); x != nil && codec.Decode(head[len(transport.Mark{}):], r.code) == nil {
+		x.control.reach.received.Store(r)
+	}
+}
