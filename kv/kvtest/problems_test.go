@@ -60,6 +60,14 @@ func TestHostClientAndLogNameTheSameProblems(t *testing.T) {
 		expect()
 		require.Equal(t, 1, logged("a problem has ended"))
 
+		c.FillDisk(2)
+		_, err := c.Store(0).Put(bounded(t), []byte("k"), make([]byte, 512<<10))
+		require.NoError(t, err)
+		time.Sleep(5 * time.Second)
+		merged, err := remote.Problems(bounded(t))
+		require.NoError(t, err)
+		require.Contains(t, codesOf(merged), "replica_full[n3]")
+
 		c.Crash(2)
 		expect("member_down[n3]", "no_margin[n3]")
 		require.Equal(t, 1, logged("writes stop if one more fails"))

@@ -74,7 +74,7 @@ var nextSteps = map[string]string{
 	ClusterSplit:    "see " + recoveryPage + `, "Nodes disagree about their cluster"`,
 	TooFewVoters:    "add a node, or start the one that is to get the replica; ledgerkv group list shows the voters",
 	Membership:      "see docs/operations/membership.md",
-	NoCatalog:       "start a majority of the nodes",
+	NoCatalog:       "bring back a majority of the nodes, and make sure that they reach each other",
 	Unclassified:    "see docs/operations/troubleshooting.md",
 }
 

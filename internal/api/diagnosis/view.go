@@ -73,7 +73,13 @@ func joinGroups(all []model.Problem) []model.Problem {
 
 // joinNodes joins the problems that differ only in their nodes.
 func joinNodes(all []model.Problem) []model.Problem {
-	return join(all, func(p *model.Problem) (same []string, joined *[]string) { return p.Groups, &p.Nodes })
+	all = join(all, func(p *model.Problem) (same []string, joined *[]string) { return p.Groups, &p.Nodes })
+	for _, p := range all {
+		if p.Code != Partition { // Its order is its direction.
+			slices.Sort(p.Nodes)
+		}
+	}
+	return all
 }
 
 func join(all []model.Problem, lists func(*model.Problem) (same []string, joined *[]string)) (out []model.Problem) {
