@@ -107,6 +107,7 @@ func TestKillTheLeader(t *testing.T) {
 			require.True(t, strings.HasSuffix(restart, " server --dir '"+filepath.Join(dir, leader)+"'"), restart)
 			table := s.good("status")
 			require.Contains(t, table, "unreachable")
+			require.Equal(t, 5, s.run("status", "--check").status)
 			for _, n := range s.nodes() {
 				require.Equal(t, n.ID != leader, n.Reachable)
 			}

@@ -61,7 +61,7 @@ func TestHostClientAndLogNameTheSameProblems(t *testing.T) {
 		require.Equal(t, 1, logged("a problem has ended"))
 
 		c.FillDisk(2)
-		_, err := c.Store(0).Put(bounded(t), []byte("k"), make([]byte, 512<<10))
+		_, err := c.Store(0).Put(bounded(t), []byte("k"), make([]byte, 200<<10))
 		require.NoError(t, err)
 		time.Sleep(5 * time.Second)
 		merged, err := remote.Problems(bounded(t))

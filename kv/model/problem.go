@@ -1,11 +1,5 @@
 package model
 
-import (
-	"strings"
-
-	"github.com/ledgerkv/ledgerkv/internal/base/text"
-)
-
 // Problem is something about a cluster that needs an operator's attention.
 type Problem struct {
 	// Code names the kind of problem, such as "member_down". A code never changes, and later releases may add
@@ -30,21 +24,3 @@ const (
 	// SeverityWarning means that service is at risk or limited.
 	SeverityWarning Severity = "warning"
 )
-
-// String returns the problem as one line, with the first few of its nodes and groups.
-func (p Problem) String() string {
-	var subject []string
-	if len(p.Nodes) > 0 {
-		subject = append(subject, text.Names(p.Nodes))
-	}
-	if len(p.Groups) == 1 {
-		subject = append(subject, "group "+text.Names(p.Groups))
-	} else if len(p.Groups) > 1 {
-		subject = append(subject, "groups "+text.Names(p.Groups))
-	}
-	line := string(p.Severity) + " [" + p.Code + "] "
-	if len(subject) > 0 {
-		line += strings.Join(subject, ", ") + ": "
-	}
-	return line + p.Cause + ". Next: " + p.Next
-}

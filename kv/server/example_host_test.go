@@ -103,6 +103,9 @@ func Example_metricsAndHealth() {
 	if err := host.Ready(); err != nil {
 		log.Print("not ready: ", err)
 	}
+	for _, p := range store.Host().Problems() {
+		log.Printf("%s %s on %v: %s; %s", p.Severity, p.Code, p.Nodes, p.Cause, p.Next)
+	}
 
 	registry = prometheus.NewRegistry() // one that several hosts share
 	prometheus.WrapRegistererWith(prometheus.Labels{"store": "orders"}, registry).MustRegister(host.Collector())

@@ -2,7 +2,9 @@ package diagnosis
 
 import (
 	"regexp"
+	"strings"
 
+	"github.com/ledgerkv/ledgerkv/internal/base/text"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -88,6 +90,24 @@ func Found(code string, severity model.Severity, node, group, cause string) mode
 		p.Groups = []string{group}
 	}
 	return p
+}
+
+// Line returns a problem without its next step as one line, with the first few of its nodes and groups.
+func Line(p model.Problem) string {
+	var subject []string
+	if len(p.Nodes) > 0 {
+		subject = append(subject, text.Names(p.Nodes))
+	}
+	if len(p.Groups) == 1 {
+		subject = append(subject, "group "+text.Names(p.Groups))
+	} else if len(p.Groups) > 1 {
+		subject = append(subject, "groups "+text.Names(p.Groups))
+	}
+	line := string(p.Severity) + " [" + p.Code + "] "
+	if len(subject) > 0 {
+		line += strings.Join(subject, ", ") + ": "
+	}
+	return line + p.Cause
 }
 
 var plainWord = regexp.MustCompile(`^[\pL\pN_][\pL\pN_.:-]*$`)

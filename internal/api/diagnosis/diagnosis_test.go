@@ -45,9 +45,9 @@ func requireProblems(t *testing.T, want []string, got []model.Problem) {
 	t.Helper()
 	require.Len(t, got, len(want))
 	for i, pattern := range want {
-		rest := got[i].String()
+		rest := Line(got[i]) + "; " + got[i].Next
 		for part := range strings.SplitSeq(pattern, "…") {
-			require.Contains(t, rest, part, got[i].String())
+			require.Contains(t, rest, part)
 			_, rest, _ = strings.Cut(rest, part)
 		}
 	}

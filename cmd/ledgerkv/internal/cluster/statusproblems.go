@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"slices"
-	"strings"
 
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
 	"github.com/ledgerkv/ledgerkv/internal/api/diagnosis"
@@ -37,7 +36,7 @@ func problemsOf(nodes []NodeJSON, group string) []model.Problem {
 // problemLines returns two lines for each problem: its cause, and the next step.
 func problemLines(problems []model.Problem) (lines []string) {
 	for _, p := range problems {
-		lines = append(lines, strings.TrimSuffix(p.String(), ". Next: "+p.Next), "  next: "+p.Next)
+		lines = append(lines, diagnosis.Line(p), "  next: "+p.Next)
 	}
 	return lines
 }
