@@ -14,9 +14,6 @@ import (
 // a peer, the nodes tell each other whom they hear. The reports serve only to explain: no decision depends on them.
 
 const (
-	// missedAfter is the silence, in election timeouts, after which a peer is missed. It counts as heard only for
-	// one, so a node that has stopped is never missed by one peer while another still reports hearing it.
-	missedAfter = 2
 	// reachLifetime is for how many election timeouts a report counts. It is repeated after one.
 	reachLifetime = 4
 	// maxReachBytes bounds a report.
@@ -57,9 +54,11 @@ func (n *Node) reachOf(x *peer) reach {
 	return *r
 }
 
-// misses reports whether this node misses a peer. Any goroutine.
+// misses reports whether this node misses a peer. That takes an election timeout longer than to count it as dead,
+// so a node that has stopped is never missed by one peer while another still hears it. Any goroutine.
 func (n *Node) misses(x *peer) bool {
-	return x.lastContact.Load()+missedAfter*n.electionTicks() < n.ticks.Load()
+	silence := uint64(n.opts.LeaderTimeout/n.opts.TickInterval) + n.electionTicks()
+	return x.lastContact.Load()+silence < n.ticks.Load()
 }
 
 // shareReach reports to all peers while any node misses one, and once more when that ends. Ticker.
@@ -76,7 +75,7 @@ func (p *peers) shareReach(now uint64) {
 	for _, x := range all {
 		if n.misses(x) {
 			r.misses = append(r.misses, x.id)
-		} else if !x.dead.Load() {
+		} else if x.lastContact.Load()+n.electionTicks() >= now {
 			r.hears = append(r.hears, x.id)
 		}
 	}

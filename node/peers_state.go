@@ -30,7 +30,7 @@ type PeerState struct {
 	// to connect has ended.
 	Problem string
 	// Hears and Misses are the nodes from which the peer says that it gets messages, and from which it has got
-	// none for two election timeouts. Nodes say so only while one of them misses a peer.
+	// none for LeaderTimeout plus ElectionTimeout. Nodes say so only while one of them misses a peer.
 	Hears, Misses []NodeID
 }
 
