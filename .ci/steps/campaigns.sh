@@ -56,6 +56,10 @@ step_broker() {
 	say "a topic moves from RocketMQ's broker, and ours survives twenty minutes of faults"
 	need_java || return 0
 	go test -C interop/rocketmq -tags long,move -run 'TestMoveFromRocketMQ|TestGoChaos' -chaos 20m -timeout 1h .
+	say "what pauses and a kill of the master cost, beside RocketMQ on DLedger"
+	need iproute2 command -v ip || return 0
+	unshare --map-root-user --net true 2>/dev/null || missing "user and network namespaces" || return 0
+	go test -C interop/rocketmq -tags jitter -v -run TestJitter -timeout 30m .
 }
 
 step_fuzz() {

@@ -1,7 +1,7 @@
 # The steps of .ci/check that run none of our tests.
 
 # Every build tag that selects tests.
-all_tags=long,memory,drill,deploy,upgrade,move
+all_tags=long,memory,drill,deploy,upgrade,move,jitter
 
 step_build() {
 	say "go build"
