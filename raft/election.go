@@ -134,6 +134,12 @@ func (c *Core) Unreachable(id NodeID) {
 		before := c.electionDeadline
 		c.setElectionDeadline(c.cfg.ElectionTimeout/10, c.cfg.ElectionTimeout/5)
 		c.electionDeadline = min(c.electionDeadline, before)
+	case c.role == Follower && c.leader == id && c.leaderConnected && c.cfg.LeaderTimeout > c.cfg.ElectionTimeout:
+		// The leader is not just paused. Its lease is safe, because mustWithholdVote ignores the connection.
+		c.leaderConnected = false
+		before := c.electionDeadline
+		c.resetElectionTimer()
+		c.electionDeadline = min(c.electionDeadline, before)
 	}
 }
 

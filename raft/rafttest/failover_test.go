@@ -99,6 +99,9 @@ func TestLeaderTimeout(t *testing.T) {
 
 		s, leader = ledWith(t, raft.Config{Seed: seed, LeaderTimeout: timeout})
 		require.Less(t, s.replace(t, seed, leader, true), 600*time.Millisecond, "seed %d: a kill", seed)
+
+		s, leader = ledWith(t, raft.Config{Seed: seed, LeaderTimeout: timeout, LeaseDuration: 400 * time.Millisecond})
+		require.Less(t, s.replace(t, seed, leader, true), 2*time.Second, "seed %d: a kill, with leases", seed)
 	}
 }
 
