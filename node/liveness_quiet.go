@@ -24,7 +24,9 @@ func (d *driver) noteQuiet(out *raft.Output) {
 // on that node, and a leader checks whether it still has a quorum. Any goroutine.
 func (r *replica) peerDied(peer raft.NodeID) {
 	r.tellCore(func(core *raft.Core) {
-		if r.status.quiet.Load() {
+		// A follower that woke during the silence has restarted its timer, and would wait a second LeaderTimeout.
+		longTimeout := r.node.opts.LeaderTimeout > r.node.opts.ElectionTimeout
+		if r.status.quiet.Load() || (longTimeout && r.roles.load().Leader == peer) {
 			core.Unreachable(peer)
 		}
 	})

@@ -2,15 +2,20 @@ package node
 
 import (
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/base/disk"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
 // newQuietFollower is a follower of n2 whose group sleeps.
 func newQuietFollower(t *testing.T) (*handNode, *recorder) {
-	h := newHandNode(t, 3, handLog())
+	return followQuietly(t, newHandNode(t, 3, handLog()))
+}
+
+func followQuietly(t *testing.T, h *handNode) (*handNode, *recorder) {
 	s := &recorder{}
 	h.transport = s
 	for range 2 * markTicks {
@@ -75,6 +80,19 @@ func TestRefusedWritesQueueOneWakeWhileTheOwnerIsBusy(t *testing.T) {
 	require.Len(t, h.r.control.items, 1)
 	h.settle()
 	require.False(t, h.r.wakeQueued.Load(), "the next quiet period can be ended too")
+}
+
+// Waking restarts the election timer, although the leader's node may have been silent for most of its time.
+func TestAWakeDoesNotExtendTheLeaderTimeout(t *testing.T) {
+	h := &handNode{t: t, disk: disk.New(1), clock: &handClock{}, leaderTimeout: 5 * time.Second}
+	h.open(3, handLog(), false)
+	followQuietly(t, h)
+	h.tickFor(9, func() {})
+	h.r.wakeIfQuiet()
+	h.settle()
+	require.EqualValues(t, "n2", h.r.roles.load().Leader)
+	h.tickFor(2, func() {})
+	require.Equal(t, raft.PreCandidate, h.r.roles.load().Role)
 }
 
 // Without requests, the follower stays quiet.

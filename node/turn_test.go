@@ -39,6 +39,7 @@ func (c *handClock) Wall() int64 {
 // says what they send.
 type handNode struct {
 	commitTimeout time.Duration // Options.CommitTimeout
+	leaderTimeout time.Duration // Options.LeaderTimeout
 	*Node
 	t     *testing.T
 	disk  *disk.Disk
@@ -76,7 +77,7 @@ func (h *handNode) open(size int, g GroupOptions, join bool) {
 		peers = append(peers, Peer{ID: id, Address: "memory:" + string(id)})
 	}
 	n, err := Open(Options{Dir: "data", ID: "n1", Peers: peers, Transport: silentTransport{}, FS: h.disk,
-		Clock: h.clock, Join: join, CommitTimeout: h.commitTimeout,
+		Clock: h.clock, Join: join, CommitTimeout: h.commitTimeout, LeaderTimeout: h.leaderTimeout,
 		Owners: 1, Seed: 1, Manual: true, Logger: slog.New(slog.NewTextHandler(io.Discard, nil))})
 	require.NoError(t, err)
 	t.Cleanup(func() { n.Close() })
