@@ -24,7 +24,7 @@ type policyState struct {
 	leaving, ready atomic.Bool
 	// quorumAt is the last raft.Monotonic at which a leaving node has reached a quorum of the catalog.
 	quorumAt atomic.Int64
-	// leaderlessAt is when readiness first waited for the leader of a placed group.
+	// leaderlessAt is when readiness first waited for the leader of a group.
 	leaderlessAt atomic.Pointer[raft.Monotonic]
 	// sample is the last result of catalogLoop.sample that the ticker or the loop has seen.
 	sample atomic.Uint64

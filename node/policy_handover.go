@@ -152,20 +152,23 @@ func (c *catalogLoop) delaysAdoption(s *catalog.State) (down NodeID) {
 	return down
 }
 
-// awaitedLeader names a placed group in which this node votes, and which is about to elect a leader, or returns "".
+// awaitedLeader names a group whose leader this node has yet to hear, or returns "". After a restart on new addresses,
+// that can take longer than for the catalog. Of the placed groups, only those count that can elect this node.
 // The wait is bounded, because a group that can't elect one must not keep its nodes unready. Any goroutine.
 func (c *catalogLoop) awaitedLeader(s *catalog.State) string {
 	n := c.node
 	mayRun := func(id NodeID) bool { return s.Node(id).Stays() && !s.Node(id).Absent }
 	for _, r := range n.dataReplicas() {
-		g := s.Placed(r.opts.ID)
-		if g == nil || !g.Members.IsVoter(n.ID()) || !g.HasMajority(mayRun) || r.roles.load().Leader != raft.None {
+		if r.roles.load().Leader != raft.None {
+			continue
+		}
+		if g := s.Placed(r.opts.ID); g != nil && (!g.Members.IsVoter(n.ID()) || !g.HasMajority(mayRun)) {
 			continue
 		}
 		now := n.opts.Clock.Monotonic()
 		c.policy.leaderlessAt.CompareAndSwap(nil, &now)
 		if now.Sub(*c.policy.leaderlessAt.Load()) < lostAfterTimeouts*n.opts.ElectionTimeout {
-			return fmt.Sprintf("waiting for group %q to elect a leader", g.Name)
+			return fmt.Sprintf("waiting for a leader of group %q", r.opts.Name)
 		}
 	}
 	return ""

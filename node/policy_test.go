@@ -79,7 +79,7 @@ func TestReadinessWaitsALimitedTimeForAPlacedGroupsLeader(t *testing.T) {
 	s.Node("n3").Absent = true
 	require.Empty(t, h.catalog.awaitedLeader(s), "the group has lost its majority")
 	s.Node("n2").Absent = false
-	require.Contains(t, h.catalog.awaitedLeader(s), "to elect a leader")
+	require.Contains(t, h.catalog.awaitedLeader(s), "waiting for a leader")
 	h.clock.now += lostAfterTimeouts * h.opts.ElectionTimeout
 	require.Empty(t, h.catalog.awaitedLeader(s))
 }
