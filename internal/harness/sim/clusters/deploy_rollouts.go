@@ -74,7 +74,11 @@ func (d *deployment) rescueUnless(pending func() error) {
 // missedVoters returns the departed voters of the groups that have no majority without them.
 func (d *deployment) missedVoters() []*host {
 	return filter(d.departed, func(x *host) bool {
-		return slices.ContainsFunc(filter(d.replicas(), (*host).up), func(h *host) bool {
+		// If all voters of a placed group have departed, no running replica knows them.
+		lacksMajority := func(id node.GroupID) bool {
+			return d.votesIn(id, x) && d.leading(id) == nil && d.tolerance(d.committed[id].Configuration) < 0
+		}
+		return slices.ContainsFunc(d.groupIDs(), lacksMajority) || slices.ContainsFunc(filter(d.replicas(), (*host).up), func(h *host) bool {
 			return slices.ContainsFunc(h.allReplicas(), func(r *node.Group) bool {
 				c := r.Members().Configuration
 				return r.Role().Leader == "" && c.IsVoter(x.id) && d.tolerance(c) < 0
