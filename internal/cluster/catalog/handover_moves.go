@@ -11,8 +11,10 @@ import (
 // a majority delays neither, because waiting can't help it.
 
 // HasMajority reports whether runs is true for most of a group's reported voters.
-func (g *Group) HasMajority(runs func(raft.NodeID) bool) bool {
-	voters := g.Members.Voters()
+func (g *Group) HasMajority(runs func(raft.NodeID) bool) bool { return hasMajority(g.Members, runs) }
+
+func hasMajority(c raft.Configuration, runs func(raft.NodeID) bool) bool {
+	voters := c.Voters()
 	all := len(voters)
 	return 2*len(slices.DeleteFunc(voters, runs)) < all
 }

@@ -150,6 +150,17 @@ func TestAllVotersHandOverInOneJointChange(t *testing.T) {
 	require.Empty(t, a.DelaysStop(a.viewOf("a")))
 }
 
+func TestALeavingVoterDoesNotWaitForAGroupWithoutAMajority(t *testing.T) {
+	a := withVoters(t, "d")
+	a.leave("a", "b", "c", "d")
+	a.tell(a.group, "a b c d")
+	v := a.viewOf("a")
+	require.Contains(t, a.DelaysStop(v), "giving up a vote")
+	a.contacts["b"] = Gone
+	a.contacts["c"] = Gone
+	require.Empty(t, a.DelaysStop(v))
+}
+
 func TestNoVoteIsTakenBeforeItsSuccessorHasCaughtUp(t *testing.T) {
 	a := withVoters(t, "d")
 	a.leave("a")
