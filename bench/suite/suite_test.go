@@ -269,7 +269,7 @@ func TestSystemsTakeTurns(t *testing.T) {
 				order = append(order, c.System)
 			}
 		}
-		names := []string{"ledgerkv", "ledgerkv-pebble", "incapable"}
+		names := []string{"ledgerkv", "ledgerkv-pebble", "ledgerkv-voters", "ledgerkv-spares", "incapable"}
 		require.Equal(t, append(names[round:], names[:round]...), order)
 	}
 }
