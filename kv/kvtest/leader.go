@@ -127,7 +127,8 @@ func (c *Cluster) hastenElections() {
 		if slices.ContainsFunc(first.Node().Groups(), func(g *node.Group) bool { return g.Role().Term > 0 }) {
 			return nil
 		}
-		if !first.Options().Archive.RestoreIfEmpty { // Such a cluster first needs a steady leader of its catalog.
+		// These clusters first need a steady leader of their catalog.
+		if opts := first.Options(); !opts.Archive.RestoreIfEmpty && opts.Node.Voters == 0 {
 			c.member(0).clock.skip(step)
 		}
 		return errNoLeader
