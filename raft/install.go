@@ -22,6 +22,7 @@ func (c *Core) SnapshotSent(to NodeID, id EntryID, ok bool) {
 	}
 	c.recordActivity()
 	if !ok {
+		p.receives = false // A transfer that keeps failing must not keep this leader in office.
 		p.probe(p.match+1, true)
 		return
 	}

@@ -166,6 +166,10 @@ func (c *Core) handleAppendRejected(p *peer, m *Message) {
 	if stale || m.Prev.Index > c.log.last {
 		return
 	}
+	if p.state == Replicate {
+		// A peer that keeps dropping entries, as with a full disk, is sent them less and less often.
+		p.resendAfter = min(2*p.resendAfter, 16*c.cfg.ElectionTimeout)
+	}
 	p.probe(c.lastCommonIndex(p, m.Hint, m.Prev.Index-1)+1, false)
 }
 
@@ -214,7 +218,7 @@ func (c *Core) handleHeartbeatResp(p *peer, m *Message) error {
 	case p.state == Probe:
 		p.paused = false
 	case p.state == Replicate && len(p.inflight.appends) > 0 && c.now.Sub(p.progressAt) >= p.resendAfter:
-		p.progressAt, p.resendAfter = c.now, min(2*p.resendAfter, 16*c.cfg.ElectionTimeout)
+		p.progressAt = c.now
 		c.checkDelivery(p)
 	}
 	c.sendTransfer(p)
