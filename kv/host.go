@@ -24,8 +24,10 @@ type Host struct {
 	log      *slog.Logger
 	flushLog func()
 	monitor  *monitor.Monitor
-	observer *observe.Observer
-	audit    *observe.AuditLog // nil without one
+	// userHooks are the node's hooks without those of the monitor.
+	userHooks node.Hooks
+	observer  *observe.Observer
+	audit     *observe.AuditLog // nil without one
 	observerHolder
 
 	// listeners are the bound endpoints, and addrs their advertised addresses, by name. Both are

@@ -54,7 +54,7 @@ func (h *Host) problems(level monitor.Level) error {
 	return nil
 }
 
-// startMonitor creates the host's monitor.
+// startMonitor creates the host's monitor and adds its hooks to the user's.
 func (h *Host) startMonitor() {
 	n := &h.opts.Node
 	opts := monitor.Options{
@@ -64,5 +64,7 @@ func (h *Host) startMonitor() {
 		opts.Groups = append(opts.Groups, monitor.Group{ID: g.ID, Name: g.Name})
 	}
 	h.monitor = monitor.New(opts)
+	h.userHooks = n.Hooks
+	n.Hooks = h.monitor.Hooks(n.Hooks)
 	h.monitor.Start()
 }

@@ -75,7 +75,6 @@ func (h *Host) open() error {
 
 func (h *Host) openNode() (n *node.Node, err error) {
 	opts := h.opts.Node
-	opts.Hooks = h.monitor.Hooks(opts.Hooks) // only in this copy, so that Reload compares the user's own
 	if err := h.prepareRestore(&opts); err != nil {
 		return nil, err
 	}

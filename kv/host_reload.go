@@ -48,7 +48,11 @@ func (h *Host) Reload(opts HostOptions) (restart []string, err error) {
 		return nil, err
 	}
 	h.reloaded.Store(&next)
-	restart = slices.Concat(secret, text.ChangedFields(next, opts), changedSettings(next.Frontends, opts.Frontends))
+	running := next
+	if len(text.ChangedFields(next.Node.Hooks, opts.Node.Hooks)) > 0 { // They don't come from Host.Options.
+		running.Node.Hooks = h.userHooks
+	}
+	restart = slices.Concat(secret, text.ChangedFields(running, opts), changedSettings(next.Frontends, opts.Frontends))
 	return restart, h.applyOptions(&next)
 }
 
