@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -12,8 +13,12 @@ func TestOperationsCompleteOnDistantAndSlowLinks(t *testing.T) {
 	t.Parallel()
 	var reached Reached
 	kinds := map[string]bool{}
-	for seed := uint64(1); seed <= tier.Pick[uint64](6, 40); seed++ {
+	for seed := uint64(1); seed <= 40; seed++ {
 		p := DrawNetwork(seed)
+		isNew := func(s NetworkStep) bool { return !kinds[s.Kind] }
+		if tier.Pick(!slices.ContainsFunc(p.Network.Steps, isNew), false) {
+			continue // The default tier runs each kind of step once.
+		}
 		out := Run(p, RunOptions{})
 		require.NoError(t, out.Violation, "replay it by: go run ./internal/harness/sim/cmd/sim -network -seed %d", seed)
 		reached.Merge(&out.Reached)
