@@ -141,9 +141,16 @@ func (js *joinState) checkJoin(h transport.Hello, mayJoin, enrolls bool, q *join
 	if !n.identity.admitted() || !slices.ContainsFunc(n.replicas(), (*replica).isMember) {
 		return refusedForNow, fmt.Errorf("%s is not a member of a running cluster", n.ID())
 	}
+	record := n.catalog.state().Node(h.Node)
+	enrolled := record.Stays() && record.Enrolled && record.Directory == h.Directory
 	for _, r := range n.replicas() {
 		switch refusal, err := r.checkFormerMember(h); {
 		case err == nil || !r.isDeclared():
+		case refusal == refusedRemoved && enrolled:
+			// A member whose disk was reset asks again. It has left only this group, and the catalog won't add it back.
+		case refusal == refusedRemoved && n.identity.hasCatalog() && !n.catalog.current.Load():
+			// A refusal is final, and a replayed catalog may lack the record.
+			return refusedForNow, fmt.Errorf("%s has yet to read the cluster catalog", n.ID())
 		case refusal != refusedRemoved || !js.mayBeForgotten(h.Node):
 			return refusal, err
 		case !enrolls:
@@ -153,7 +160,6 @@ func (js *joinState) checkJoin(h transport.Hello, mayJoin, enrolls bool, q *join
 	if err := js.checkReplacedAreLost(h, q.Replace); err != nil {
 		return refusedAlive, err
 	}
-	record := n.catalog.state().Node(h.Node)
 	switch {
 	case enrolls && record != nil && record.Forgotten && h.Address != "": // It was admitted before.
 	case n.opts.Restore != nil && !enrolls && n.isVoter(h.Node): // A restore has made it a voter.
