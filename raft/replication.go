@@ -217,6 +217,9 @@ func (c *Core) handleHeartbeatResp(p *peer, m *Message) error {
 	switch {
 	case p.state == Probe:
 		p.paused = false
+		if p.next <= c.log.base.Index && c.log.has(m.Last) {
+			p.next = m.Last.Index + 1 // Only its acknowledgements were lost, so it needs no snapshot.
+		}
 	case p.state == Replicate && len(p.inflight.appends) > 0 && c.now.Sub(p.progressAt) >= p.resendAfter:
 		p.progressAt = c.now
 		c.checkDelivery(p)
