@@ -138,7 +138,7 @@ func (c *Conn) Close() {
 
 // Call sends a request and waits for its response.
 func (c *Conn) Call(ctx context.Context, request *Command) (*Command, error) {
-	wait, err := c.begin(request)
+	wait, err := c.begin(ctx, request)
 	if err != nil {
 		return nil, err
 	}
@@ -146,7 +146,10 @@ func (c *Conn) Call(ctx context.Context, request *Command) (*Command, error) {
 }
 
 // begin sends a request. Unless it fails, the caller must call wait.
-func (c *Conn) begin(request *Command) (wait func(context.Context) (*Command, error), err error) {
+func (c *Conn) begin(ctx context.Context, request *Command) (wait func(context.Context) (*Command, error), err error) {
+	if err := c.out.awaitCapacityUntil(ctx); err != nil {
+		return nil, err
+	}
 	answer := make(chan *Command, 1)
 	c.mu.Lock()
 	c.opaque++
@@ -158,7 +161,7 @@ func (c *Conn) begin(request *Command) (wait func(context.Context) (*Command, er
 		defer c.mu.Unlock()
 		delete(c.calls, request.opaque)
 	}
-	if err := c.write(request); err != nil {
+	if err := c.out.queue(request); err != nil {
 		forget()
 		return nil, err
 	}
@@ -178,12 +181,8 @@ func (c *Conn) begin(request *Command) (wait func(context.Context) (*Command, er
 // Tell sends a one-way request, which gets no response.
 func (c *Conn) Tell(request *Command) error {
 	request.flag = flagOneWay
-	return c.write(request)
-}
-
-func (c *Conn) write(command *Command) error {
 	c.out.awaitCapacity()
-	return c.out.queue(command)
+	return c.out.queue(request)
 }
 
 // serve reads until the connection closes, and waits for its handlers. idle is the read timeout, or

@@ -1,6 +1,7 @@
 package remoting
 
 import (
+	"context"
 	"fmt"
 	"runtime"
 	"sync"
@@ -44,12 +45,32 @@ func newFrameWriter(c *Conn) *frameWriter {
 }
 
 // awaitCapacity blocks while too many bytes are queued for writing.
-func (w *frameWriter) awaitCapacity() {
+func (w *frameWriter) awaitCapacity() { _ = w.awaitCapacityUntil(context.Background()) }
+
+// awaitCapacityUntil is awaitCapacity, but fails if ctx is done while it waits.
+func (w *frameWriter) awaitCapacityUntil(ctx context.Context) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	for w.waiting != nil && (len(*w.waiting) > maxUnwritten || w.conn.Congested()) {
+	if !w.isFull() {
+		return nil
+	}
+	defer context.AfterFunc(ctx, func() {
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		w.drained.Broadcast()
+	})()
+	for w.isFull() {
+		if err := ctx.Err(); err != nil {
+			return fmt.Errorf("the other side does not read: %w", err)
+		}
 		w.drained.Wait()
 	}
+	return nil
+}
+
+// isFull reports whether writers have to wait. The caller holds mu.
+func (w *frameWriter) isFull() bool {
+	return w.waiting != nil && (len(*w.waiting) > maxUnwritten || w.conn.Congested())
 }
 
 // queue queues a command for writing, and does not block. If the write fails, the connection is closed.

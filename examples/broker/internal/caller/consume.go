@@ -18,6 +18,9 @@ import (
 // commitAndWait is the flag of a pull that stores its offset and waits for a message.
 const commitAndWait = 3
 
+// pullHold is how long a broker holds a pull while there is no message.
+const pullHold = time.Second
+
 // Consume passes a group's messages of a topic to take, each queue in order, until ctx is done. It
 // starts with the messages that the group has not consumed yet. take is called by several
 // goroutines. Consume returns an error if a broker refuses the consumer permanently.
@@ -66,24 +69,45 @@ func (c *Client) consumeQueue(
 	return nil
 }
 
+// addressOf returns the address from which to pull a broker group's messages of a topic.
+func (c *Client) addressOf(ctx context.Context, topic, broker string) (string, error) {
+	route, err := c.Route(ctx, topic)
+	if err != nil {
+		return "", err
+	}
+	for _, b := range route.Brokers {
+		if b.Name == broker && len(b.Addresses) > 0 {
+			// The master, whose id is 0, or else a slave.
+			return b.Addresses[slices.Min(slices.Collect(maps.Keys(b.Addresses)))], nil
+		}
+	}
+	return "", fmt.Errorf("there is no broker %s", broker)
+}
+
+// awaitMove blocks until the route no longer leads to an address, or ctx is done.
+func (c *Client) awaitMove(ctx context.Context, topic, broker, address string) {
+	for ; ctx.Err() == nil; sleep.For(ctx, pullHold) {
+		if now, err := c.addressOf(ctx, topic, broker); err == nil && now != address {
+			return
+		}
+	}
+}
+
 // consumeOnce pulls once and returns the offset at which to continue.
 func (c *Client) consumeOnce(
 	ctx context.Context, group, topic, broker string, queue int, offset int64, take func(message.Message),
 ) (int64, error) {
-	route, err := c.Route(ctx, topic)
+	address, err := c.addressOf(ctx, topic, broker)
 	if err != nil {
 		return offset, err
 	}
-	address := ""
-	for _, b := range route.Brokers {
-		if b.Name == broker {
-			// The master, whose id is 0, or else a slave.
-			address = b.Addresses[slices.Min(slices.Collect(maps.Keys(b.Addresses)))]
-		}
-	}
-	if address == "" {
-		return offset, fmt.Errorf("there is no broker %s", broker)
-	}
+	// A paused broker keeps its connections. A timeout would also end a slow pull that makes progress.
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer time.AfterFunc(pullHold*3/2, func() {
+		c.awaitMove(ctx, topic, broker, address)
+		cancel()
+	}).Stop()
 	about := func(code remoting.Code) *remoting.Command {
 		return (&remoting.Command{Code: code}).Set("consumerGroup", group).Set("topic", topic).Set("queueId", queue)
 	}
@@ -99,7 +123,7 @@ func (c *Client) consumeOnce(
 		offset = answer.Int("offset")
 	}
 	request := about(remoting.PullMessage).Set("queueOffset", offset).Set("commitOffset", offset).Set("maxMsgNums", 32).
-		Set("sysFlag", commitAndWait).Set("suspendTimeoutMillis", 1000)
+		Set("sysFlag", commitAndWait).Set("suspendTimeoutMillis", pullHold.Milliseconds())
 	answer, err := c.Ask(ctx, address, request)
 	var refused *RefusedError
 	if errors.As(err, &refused) && answer.Get("nextBeginOffset") != "" {

@@ -28,7 +28,7 @@ func (m *master) appendAsync(from *remoting.Conn, ack node.Ack, messages []*mess
 	}
 	a := &arrivals.Arrival{From: from, Messages: messages, Ack: ack, Stored: stored}
 	if from != nil {
-		a.Host = from.Host()
+		a.Host = m.quotaHost(from)
 	}
 	for _, msg := range messages {
 		msg.Stored, msg.StoreHost = time.Now(), m.storeHost()

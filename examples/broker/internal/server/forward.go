@@ -43,6 +43,7 @@ var (
 	errNoMaster    = errors.New("no master is elected and ready")
 	errOlderMaster = errors.New("the master's release accepts no forwarded requests")
 	errSecondHop   = errors.New("the request was already forwarded once")
+	errLongQueue   = fmt.Errorf("it has waited %v behind earlier requests of its connection", masterWait)
 )
 
 // forwarding is a broker's state for forwarded requests, in both directions.
@@ -120,13 +121,9 @@ func (b *Broker) forwards(from *remoting.Conn, code remoting.Code) bool {
 func (b *Broker) forward(r request, t turn) *remoting.Command {
 	defer t.end()
 	<-t.ready // Earlier turns have earlier deadlines.
-	m, conn, err := b.awaitMaster(t)
+	m, wait, err := b.passOn(r, t)
 	if m != nil {
 		return m.serveInTurn(r, t)
-	}
-	var wait func(context.Context) (*remoting.Command, error)
-	if err == nil {
-		wait, err = conn.Relay(r.Command)
 	}
 	t.end()
 	if err == nil {
@@ -170,12 +167,16 @@ func (m *master) serveInTurn(r request, t turn) *remoting.Command {
 	}
 }
 
-// awaitMaster returns this broker as master, or else a connection to the master, until a turn's deadline.
-func (b *Broker) awaitMaster(t turn) (*master, *remoting.Conn, error) {
+// passOn sends a request to the master before its turn's deadline, and returns the wait for the response. If this
+// broker is the master, it returns that instead. After an error, nothing was sent.
+func (b *Broker) passOn(r request, t turn) (*master, func(context.Context) (*remoting.Command, error), error) {
 	ctx, cancel := context.WithDeadline(b.open, t.deadline)
 	defer cancel()
+	if !time.Now().Before(t.deadline) {
+		return nil, nil, errLongQueue
+	}
 	_, forwarded := b.forwarding.origins.Load(t.relay.client)
-	err := errNoMaster
+	failure := errNoMaster
 	for ; ctx.Err() == nil; sleep.For(ctx, masterPollInterval) {
 		if m := b.master.Load(); m != nil {
 			return m, nil, nil
@@ -187,22 +188,41 @@ func (b *Broker) awaitMaster(t turn) (*master, *remoting.Conn, error) {
 		if forwarded { // Two brokers can each take the other for the master.
 			return nil, nil, errSecondHop
 		}
-		var address string
-		address, err = b.masterAddressIn(ctx, role.Term)
-		if errors.Is(err, errOlderMaster) {
-			break
-		}
-		if err != nil || role.Leader == "" {
-			err = errNoMaster
+		address, err := b.masterAddressIn(ctx, role.Term)
+		switch {
+		case errors.Is(err, errOlderMaster):
+			return nil, nil, err
+		case ctx.Err() != nil:
+			return nil, nil, failure
+		case err != nil, role.Leader == "":
+			failure = errNoMaster
 			continue
 		}
-		var conn *remoting.Conn
-		conn, err = b.connectRelay(ctx, t.relay, address)
+		wait, err := b.relayTo(ctx, t.relay, address, r.Command)
 		if err == nil || errors.Is(err, errTooManyRelays) {
-			return nil, conn, err
+			return nil, wait, err
 		}
+		failure = err
 	}
-	return nil, nil, err
+	return nil, nil, failure
+}
+
+// relayTo makes one attempt to send a request to a master. It waits only briefly for one that does not read, because
+// another may have been elected.
+func (b *Broker) relayTo(
+	ctx context.Context, r *relay, address string, request *remoting.Command,
+) (func(context.Context) (*remoting.Command, error), error) {
+	conn, err := b.connectRelay(ctx, r, address)
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, 10*masterPollInterval)
+	defer cancel()
+	wait, err := conn.Relay(ctx, request)
+	if err != nil {
+		return nil, fmt.Errorf("the master at %s: %w", address, err)
+	}
+	return wait, nil
 }
 
 // masterAddressIn returns the client address of a term's master. It comes from the store, because anyone can register

@@ -4,12 +4,14 @@ import (
 	"context"
 	"fmt"
 	"strconv"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/examples/broker/internal/acl"
+	"github.com/ledgerkv/ledgerkv/examples/broker/internal/caller"
 	"github.com/ledgerkv/ledgerkv/examples/broker/message"
 	"github.com/ledgerkv/ledgerkv/examples/broker/remoting"
 	"github.com/ledgerkv/ledgerkv/kv"
@@ -104,6 +106,18 @@ func TestAnOldMasterForwards(t *testing.T) {
 	second := dial(t, old)
 	call(t, second, (&remoting.Command{Code: relayFor}).Set("client", "127.0.0.1:1"))
 	require.Contains(t, call(t, second, sendTo("orders", "x")).Remark, errSecondHop.Error())
+
+	// Locks count against the client's host.
+	const lock = `{"consumerGroup":"h","clientId":"c","mqSet":[{"topic":"orders"}]}`
+	next.master.Load().locks.asked.add("127.0.0.8", maxHostLocks, time.Now())
+	for _, with := range []struct {
+		client string
+		want   remoting.Code
+	}{{"127.0.0.8:1", remoting.SystemBusy}, {"127.0.0.9:1", remoting.Success}} {
+		relayed := dial(t, next)
+		call(t, relayed, (&remoting.Command{Code: relayFor}).Set("client", with.client))
+		require.Equal(t, with.want, call(t, relayed, &remoting.Command{Code: remoting.LockBatch, Body: []byte(lock)}).Code)
+	}
 
 	// A master that takes a request and disconnects may have stored it.
 	silent, err := remoting.Listen("127.0.0.1:0", remoting.Service{
@@ -210,4 +224,88 @@ func TestASlaveKeepsOffsetsWhileItsMasterIsDown(t *testing.T) {
 		got = append(got, offset(group))
 	}
 	require.Equal(t, []string{"2", "2", "3"}, got)
+}
+
+func TestANewGroupGetsNoMessagesUntilItsStartIsSaved(t *testing.T) {
+	t.Parallel()
+	c, old, _ := deposed(t, "")
+	stale := &one{t, old, c.client()}
+	stale.must(remoting.SendMessage, "x", "topic", "orders", "queueId", 0)
+	stale.storedAt("orders", 0)
+	stale.must(remoting.QueryConsumerOffset, "", ofOrders("new")...)
+	for i, b := range c.brokers {
+		if b != old {
+			c.stop(i, i+1)
+		}
+	}
+	// The stopping master may have handed over to it.
+	require.Eventually(t, func() bool { return old.messages.Role().Leader != old.self && old.master.Load() == nil },
+		patience, 5*time.Millisecond)
+	stale.refused(remoting.NotAvailable, "can't be saved", remoting.PullMessage, "", ofOrders("new", "queueOffset", 0)...)
+	stale.must(remoting.PullMessage, "", ofOrders("other", "queueOffset", 0)...)
+}
+
+func TestASlaveRewindsAGroupThatWasNewToTheMaster(t *testing.T) {
+	t.Parallel()
+	c, o := withSlave(t, "ASYNC_MASTER")
+	for range 3 {
+		o.must(remoting.SendMessage, "x", "topic", "orders", "queueId", 0)
+	}
+	pullAll(t, o.client, c.brokers[1].address, "orders", 3)
+	require.Eventually(t, c.brokers[1].hasJoined, patience, 5*time.Millisecond)
+	c.stop(0, 1)
+	o.broker = c.brokers[1]
+	groups := []string{"asked", "pulled"}
+	for _, group := range groups {
+		o.commitOrders(group, 1)
+	}
+	c.stop(1, 2)
+
+	c.start(0, 1)
+	o.broker = c.brokers[c.master()]
+	for _, group := range groups {
+		o.connectConsumer(group, "c", `"CLUSTERING"`)
+		require.Empty(t, o.offsetInOrders(group))
+	}
+	o.pullOrders("pulled", 3)
+	c.start(1, 2)
+	require.Eventually(t, func() bool { return len(c.brokers[1].standby.All()) == 0 }, patience, 5*time.Millisecond)
+	for _, group := range groups {
+		require.Equal(t, fmt.Sprint(remoting.PullOffsetMoved, " 1"), o.pullOrders(group, 3), group)
+	}
+}
+
+func TestAConsumerLeavesAPausedMaster(t *testing.T) {
+	t.Parallel()
+	o := startOne(t)
+	o.must(remoting.SendMessage, "x", "topic", "orders", "queueId", 0)
+	listen := func(handle remoting.Handler) string {
+		s, err := remoting.Listen("127.0.0.1:0", remoting.Service{Handle: handle}, logger())
+		require.NoError(t, err)
+		t.Cleanup(func() { s.Close() })
+		return s.Addr().String()
+	}
+	var replaced atomic.Bool
+	paused := listen(func(ctx context.Context, _ *remoting.Conn, _ *remoting.Command) *remoting.Command {
+		replaced.Store(true)
+		<-ctx.Done()
+		return nil
+	})
+	consumer := caller.New(listen(func(context.Context, *remoting.Conn, *remoting.Command) *remoting.Command {
+		address := paused
+		if replaced.Load() {
+			address = o.broker.address
+		}
+		return &remoting.Command{Body: fmt.Appendf(nil, `{"queueDatas":[{"brokerName":"a","readQueueNums":1}],`+
+			`"brokerDatas":[{"brokerName":"a","brokerAddrs":{"0":%q}}]}`, address)}
+	}))
+	defer consumer.Close()
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	defer cancel()
+	var got string
+	require.NoError(t, consumer.Consume(ctx, "g", "orders", func(m message.Message) {
+		got = string(m.Body)
+		cancel()
+	}))
+	require.Equal(t, "x", got)
 }

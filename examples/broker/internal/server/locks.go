@@ -138,7 +138,8 @@ func (m *master) lock(r request) *remoting.Command {
 		return refused
 	}
 	// Every broker holds the locks in memory, and a client can name any group and topic.
-	body.onlyOwn = m.locks.asked.add(r.from.Host(), len(body.Queues), time.Now()) > maxHostLocks
+	host := m.quotaHost(r.from)
+	body.onlyOwn = m.locks.asked.add(host, len(body.Queues), time.Now()) > maxHostLocks
 	lease, err := m.locks.lease(r.ctx)
 	if err != nil {
 		return refusal(err)
@@ -152,7 +153,7 @@ func (m *master) lock(r request) *remoting.Command {
 	if body.onlyOwn && len(locked) == 0 {
 		return remoting.Answer(remoting.SystemBusy, fmt.Sprintf(
 			"host %s has asked to lock more than %d queues within two minutes; try again later",
-			r.from.Host(), maxHostLocks))
+			host, maxHostLocks))
 	}
 	return answerJSON(map[string][]lockQueue{"lockOKMQSet": locked})
 }

@@ -81,14 +81,25 @@ func (m *master) notePull(r request, key string) error {
 	return nil
 }
 
-// noteStaleStart is saveStart for a consumer whose outdated route leads to a broker that is not the master.
-func (b *Broker) noteStaleStart(r request, key string) {
+// noteStaleStart is saveStart for a consumer whose outdated route leads to a broker that is not the master. After an
+// error the pull must get no messages, or the next pull would save a later start. A group that has started needs no
+// quorum.
+func (b *Broker) noteStaleStart(r request, key string) error {
 	if b.config.Role != config.Elected {
-		return
+		return nil
+	}
+	_, err := b.store.GetWith(r.ctx, startKey(key), kv.GetOptions{Level: kv.Local})
+	switch {
+	case isNotFound(err):
+		return nil
+	case err != nil:
+		return err
+	case b.store.Group().Role().Leader == "":
+		return errNoMaster
 	}
 	ctx, cancel := context.WithTimeout(r.ctx, time.Second)
 	defer cancel()
-	_ = b.saveStart(ctx, key, max(0, r.Int("queueOffset"))) // A slave serves pulls even without a quorum.
+	return b.saveStart(ctx, key, max(0, r.Int("queueOffset")))
 }
 
 // expectStart records that a group has no offset, so that its first pull saves one, at this master

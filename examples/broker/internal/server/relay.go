@@ -49,7 +49,7 @@ func (r *relay) pushBack(ctx context.Context, _ *remoting.Conn, push *remoting.C
 	}
 	ctx, cancel := context.WithTimeout(ctx, pushTimeout)
 	defer cancel()
-	wait, err := r.client.Relay(push)
+	wait, err := r.client.Relay(ctx, push)
 	if err != nil {
 		return refusal(err)
 	}
@@ -116,6 +116,14 @@ func (b *Broker) originOf(conn *remoting.Conn) origin {
 	}
 	remote := addrPort(conn.Remote())
 	return origin{remote, remote.Addr()}
+}
+
+// quotaHost returns the host against whose limits a connection's requests count.
+func (b *Broker) quotaHost(conn *remoting.Conn) string {
+	if o, ok := b.forwarding.origins.Load(conn); ok {
+		return o.(origin).address.Addr().String()
+	}
+	return conn.Host()
 }
 
 // acceptRelay marks a connection as one that forwards. It needs no account, because each request is checked on its

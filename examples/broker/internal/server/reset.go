@@ -34,7 +34,9 @@ func (b *Broker) pullForGroup(ctx context.Context, r request, q topics.Queue, wa
 	}
 	m := b.master.Load()
 	if m == nil {
-		b.noteStaleStart(r, offsetKey(group, q))
+		if err := b.noteStaleStart(r, offsetKey(group, q)); err != nil {
+			return remoting.Answer(remoting.NotAvailable, "the start of a new group can't be saved now: "+err.Error())
+		}
 		return b.pullUntil(ctx, r, q, wanted)
 	}
 	ctx, wake := context.WithCancel(ctx)

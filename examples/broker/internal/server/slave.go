@@ -69,6 +69,12 @@ func (b *Broker) joinMaster(ctx context.Context) {
 }
 
 func (b *Broker) askMaster(ctx context.Context) error {
+	request := (&remoting.Command{Code: addSlave}).Set("node", b.self).Set("address", b.replication)
+	return b.callMaster(ctx, request.Set("masterDirectory", b.masterDirectory()))
+}
+
+// callMaster sends a request to the master that the name servers list.
+func (b *Broker) callMaster(ctx context.Context, request *remoting.Command) error {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
 	failures := []error{errors.New("no name server knows a master of this name")}
@@ -81,8 +87,7 @@ func (b *Broker) askMaster(ctx context.Context) error {
 			failures = append(failures, err)
 			continue
 		}
-		request := (&remoting.Command{Code: addSlave}).Set("node", b.self).Set("address", b.replication)
-		_, err = c.Ask(ctx, master, request.Set("masterDirectory", b.masterDirectory()))
+		_, err = c.Ask(ctx, master, request)
 		return err
 	}
 	return errors.Join(failures...)

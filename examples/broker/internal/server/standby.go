@@ -3,15 +3,19 @@ package server
 import (
 	"context"
 	"errors"
+	"path"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/examples/broker/config"
+	"github.com/ledgerkv/ledgerkv/examples/broker/internal/caller"
 	"github.com/ledgerkv/ledgerkv/examples/broker/internal/sleep"
 	"github.com/ledgerkv/ledgerkv/examples/broker/internal/standby"
 	"github.com/ledgerkv/ledgerkv/examples/broker/remoting"
 	"github.com/ledgerkv/ledgerkv/kv"
+	"github.com/ledgerkv/ledgerkv/ledger/topics"
 )
 
 // standbyFile has the offsets that consumers have committed at a slave.
@@ -89,7 +93,8 @@ func (b *Broker) keepStandby(ctx context.Context) {
 	}
 }
 
-// handBackOffsets moves the slave's offsets to the store. The master's own commits and resets take precedence.
+// handBackOffsets moves the slave's offsets to the store. The master's own commits and resets take precedence,
+// except for a group that was new to it.
 func (b *Broker) handBackOffsets(ctx context.Context) error {
 	commits := b.standby.All()
 	if len(commits) == 0 {
@@ -102,18 +107,75 @@ func (b *Broker) handBackOffsets(ctx context.Context) error {
 		return err
 	}
 	room := maxAutoOffsets - int64(stored.Count) // These writes bypass the master's offsetQuota.
+	var failed error
 	for key, c := range commits {
+		var err error
 		if c.Base == 0 {
 			room--
 		}
 		if c.Base != 0 || room >= 0 {
-			unchanged := kv.If(kv.ModRevision([]byte(key)).Equals(c.Base), kv.Version([]byte(resetKey(key))).Equals(0))
-			put := kv.Put([]byte(key), strconv.AppendInt(nil, c.Offset, 10))
-			if _, err := b.store.Txn(ctx, unchanged.Then(put, kv.Delete(startKey(key)))); err != nil {
-				return err
-			}
+			err = b.handBack(ctx, key, c)
+		}
+		if ctx.Err() != nil {
+			return ctx.Err()
+		}
+		if err != nil {
+			failed = err // One offset must not hold up the others.
+			continue
 		}
 		b.standby.Forget(key, c)
 	}
-	return nil
+	return failed
+}
+
+// handBack moves one offset to the store, or finds that the master's takes precedence.
+func (b *Broker) handBack(ctx context.Context, key string, c standby.Commit) error {
+	offset, start, reset := []byte(key), startKey(key), []byte(resetKey(key))
+	unchanged := []kv.Compare{kv.ModRevision(offset).Equals(c.Base), kv.Version(reset).Equals(0)}
+	if c.Base == 0 {
+		unchanged = append(unchanged, kv.Version(start).Equals(0))
+	}
+	result, err := b.store.Txn(ctx, kv.If(unchanged...).
+		Then(kv.Put(offset, strconv.AppendInt(nil, c.Offset, 10)), kv.Delete(start)).
+		Else(kv.Get(offset), kv.Get(reset)))
+	if err != nil || result.Succeeded || c.Base != 0 {
+		return err
+	}
+	// The group came to the master before its offset did, and may have started at the end of the queue.
+	stored, waitingReset := result.Results[0], result.Results[1]
+	if waitingReset.Found {
+		return nil
+	}
+	if at, err := strconv.ParseInt(string(stored.Item.Value), 10, 64); err == nil && at <= c.Offset {
+		return nil
+	}
+	return b.rewind(ctx, key, c.Offset)
+}
+
+// rewind has the master reset an offset. A write to the store would not do, because running consumers overwrite it.
+func (b *Broker) rewind(ctx context.Context, key string, offset int64) error {
+	group, topic := groupAndTopic(key)
+	id, err := strconv.ParseInt(path.Base(key), 10, 32)
+	if err != nil {
+		return err
+	}
+	first, _, err := b.span(topics.Queue{Topic: topic, ID: int32(id)})
+	if err != nil {
+		return err
+	}
+	offset = max(offset, first) // The master refuses the offset of a removed message.
+
+	if m := b.master.Load(); m != nil { // This slave was promoted.
+		return m.progress.reset(ctx, map[string]int64{key: offset})
+	}
+	request := (&remoting.Command{Code: resetOffset}).Set("group", group).Set("topic", topic).
+		Set("queueId", id).Set("offset", offset)
+	err = b.callMaster(ctx, request)
+	final := []remoting.Code{remoting.TopicNotExist, remoting.Illegal, remoting.NotSupported}
+	if refused, ok := errors.AsType[*caller.RefusedError](err); ok && slices.Contains(final, refused.Code) {
+		b.log.Warn("the master refuses an offset that this slave kept, so the group may have skipped messages",
+			"group", group, "topic", topic, "queue", id, "offset", offset, "err", err)
+		return nil
+	}
+	return err
 }
