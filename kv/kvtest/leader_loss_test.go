@@ -98,6 +98,19 @@ func TestAPortsWriteDoesNotWaitAtANodeThatHasLostItsLeader(t *testing.T) {
 	})
 }
 
+func TestAPortsUnsentWriteDoesNotWaitAtAFollowerThatLosesItsLeader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := kvtest.New(t, 3)
+		c.Crash(2)
+		c.Crash(0)
+		synctest.Wait()
+		require.NotEmpty(t, c.Store(1).Group().Role().Leader)
+		_, err := c.Store(1).Put(budget.Unlimited(within(t, 10*time.Second)), []byte("k"), nil)
+		require.ErrorIs(t, err, node.ErrBehind)
+		require.NotErrorIs(t, err, kv.ErrUncertain)
+	})
+}
+
 func TestDistantWritesKeepTheirOutcomeAcrossAChangeOfLeader(t *testing.T) {
 	const oneWay = 150 * time.Millisecond
 	synctest.Test(t, func(t *testing.T) {
