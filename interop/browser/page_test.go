@@ -22,7 +22,7 @@ func TestFailover(t *testing.T) {
 	leads.kill()
 	b.await(".verdict", leads.id+" is unreachable")
 	b.await(`[data-node=`+leads.id+`]`, "unreachable since")
-	b.await(".problems", leads.id+": is unreachable", "start it again, with its directory", "--rejoin")
+	b.await(".problems", leads.id+": is unreachable", "start it again, with its directory", "Rejoin with an empty disk")
 	b.await(`[data-group=kv] .leads`, " leads")
 	require.NotContains(t, b.text(`[data-group=kv] .leads`), leads.id)
 	b.shoot("during")

@@ -54,7 +54,7 @@ const recoveryPage = "docs/operations/recovery.md"
 // nextSteps has the next step for each code whose step does not depend on the cluster.
 var nextSteps = map[string]string{
 	NoLeader:        "if it lasts, compare the members in ledgerkv member list with the nodes that run",
-	ReplicaLagging:  "wait while APPLIED in ledgerkv status closes in; otherwise check the node's disk and network",
+	ReplicaLagging:  "wait, also if APPLIED stands still during a snapshot; otherwise check its log, disk and network",
 	ReplicaStalled:  "check the node's disk and state machine, save /debug/pprof/goroutine?debug=2, and restart it",
 	ReplicaFull:     "free what has run out, and writes resume by themselves; see docs/operations/disk-space.md",
 	ReplicaStopped:  `see docs/operations/troubleshooting.md, "A replica has stopped"`,
@@ -76,15 +76,25 @@ var nextSteps = map[string]string{
 	ClusterSplit:    "see " + recoveryPage + `, "Nodes disagree about their cluster"`,
 	TooFewVoters:    "add a node, or start the one that is to get the replica; ledgerkv group list shows the voters",
 	Membership:      "see docs/operations/membership.md",
-	NoCatalog:       "bring back a majority of the nodes, and make sure that they reach each other",
+	NoCatalog:       "start the members that are down, and reconnect those that are cut off",
 	Unclassified:    "see docs/operations/troubleshooting.md",
 }
 
 // NextStep returns the next step for a problem that a node finds in itself.
 func NextStep(code string) string { return nextSteps[code] }
 
+// WithoutRecovery removes the advice to recover the cluster from the end of an error of package node. That error does
+// not know whether the other voters still run, and a recovery would then leave two clusters. NoQuorum knows more.
+func WithoutRecovery(cause string) string {
+	cause, _, _ = strings.Cut(cause, "; if the majority is lost for good")
+	return cause
+}
+
 // Found returns a problem that a node has found in itself, or in its replica of a group. group may be empty.
 func Found(code string, severity model.Severity, node, group, cause string) model.Problem {
+	if code == NoCatalog || code == ReplicaLagging {
+		cause = WithoutRecovery(cause)
+	}
 	p := model.Problem{Code: code, Severity: severity, Nodes: []string{node}, Cause: cause, Next: nextSteps[code]}
 	if group != "" {
 		p.Groups = []string{group}

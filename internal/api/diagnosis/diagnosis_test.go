@@ -88,17 +88,21 @@ func TestAMembersProblems(t *testing.T) {
 			[]string{"[two_voters] n1, n2, groups kv, log: "}},
 
 		"only a peer hears n3": {3, func(v *View) { v.miss("n3"); v.Peers[0].Hears = ids{"n1", "n3"} },
-			[]string{"problem [partition] n3, n1: n3 can't reach n1…from n3 to n1:7412", margin}},
+			[]string{"problem [partition] n3, n1: n3 can't reach n1…from n3 to n1:7412…transfer --to n2", margin}},
 		"a peer misses this node": {3, func(v *View) { v.Peers[1].Misses = ids{"n1"} },
 			[]string{"[partition] n1, n3: n1 can't reach n3…member address n3=HOST:PORT"}},
 		"the peers miss each other": {3, func(v *View) { v.Peers[0].Misses, v.Peers[1].Misses = ids{"n3"}, ids{"n2"} },
-			[]string{"n3 can't reach n2", "n2 can't reach n3"}},
+			[]string{"n3 can't reach n2", "n2 can't reach n3…transfer --to n1"}},
 		"all miss n3": {3, func(v *View) { v.miss("n3"); v.Peers[0].Misses = ids{"n3", "stranger"} },
 			[]string{"[member_down] n3", margin}},
 
 		"300 ms": {3, func(v *View) { v.Peers[1].RoundTrip = 305 * time.Millisecond }, nil},
 		"700 ms": {3, func(v *View) { v.Peers[1].RoundTrip = 700 * time.Millisecond },
 			[]string{"warning [round_trip] n1, n3…takes 700ms…of 500ms…--election 2s"}},
+		"1.2 s to all": {3, func(v *View) {
+			v.Peers[0].RoundTrip = 1200 * time.Millisecond
+			v.Peers[1].RoundTrip = 1200 * time.Millisecond
+		}, []string{"problem [round_trip] n1, n2…--election 3s", "problem [round_trip] n1, n3"}},
 		"700 ms, as advised": {3, func(v *View) {
 			v.Peers[1].RoundTrip = 700 * time.Millisecond
 			v.ElectionTimeout = 2 * time.Second
@@ -110,6 +114,14 @@ func TestAMembersProblems(t *testing.T) {
 			requireProblems(t, x.want, v.Problems())
 		})
 	}
+}
+
+func TestNoTransferIsSuggestedWithoutAVoterThatReachesEveryone(t *testing.T) {
+	v := healthy(3)
+	v.Peers[0].Misses = ids{"n1", "n3"}
+	problems := v.Problems()
+	require.Len(t, problems, 2)
+	require.NotContains(t, problems[0].Next, "transfer")
 }
 
 func TestNoQuorumNamesWhoIsNeeded(t *testing.T) {
@@ -148,6 +160,7 @@ func TestMerge(t *testing.T) {
 	}
 	down := func(id string) model.Problem { return memberDown(id, "refused", false, 0) }
 	full := func(id string) model.Problem { return Found(ReplicaFull, model.SeverityWarning, id, "kv", "is full") }
+	far := func(s model.Severity) model.Problem { return Found(RoundTrip, s, "n1", "", "") }
 	silent := Answer{Status: model.NodeStatus{Client: "n3:7411"}, Failure: "timeout"}
 	for name, x := range map[string]struct {
 		answers []Answer
@@ -161,6 +174,8 @@ func TestMerge(t *testing.T) {
 		"isolated, but answers": {
 			[]Answer{up("n1", down("n3")), up("n3", down("n1"), Found(NoQuorum, model.SeverityProblem, "n3", "kv", ""))},
 			[]string{"n3 can't reach n1", "n1 can't reach n3", "[no_quorum] n3…don't recover"}},
+		"too far for one end": {[]Answer{up("n1", far(model.SeverityWarning)), up("n2", far(model.SeverityProblem))},
+			[]string{"problem [round_trip]"}},
 		"just restarted": {[]Answer{up("n1", down("n3")), with(up("n3"), func(s *model.NodeStatus) { s.UptimeSeconds = 1 })},
 			[]string{"[member_down] n3"}},
 		"two clusters": {[]Answer{up("n1"), with(up("n2"), func(s *model.NodeStatus) { s.Cluster.ID = "b" })},

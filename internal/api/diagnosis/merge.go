@@ -114,8 +114,15 @@ func (m *merger) mostVotersRun(s *model.NodeStatus, groups []string) bool {
 // add adds a problem. Those of the network are listed once, although each member has its own words for them.
 func (m *merger) add(p model.Problem) {
 	ofNetwork := p.Code == MemberDown || p.Code == Partition || p.Code == RoundTrip
-	if !ofNetwork || m.find(p.Code, p.Nodes...) < 0 {
+	if !ofNetwork {
 		m.found = append(m.found, p)
+		return
+	}
+	switch i := m.find(p.Code, p.Nodes...); {
+	case i < 0:
+		m.found = append(m.found, p)
+	case p.Code == RoundTrip && p.Severity == model.SeverityProblem: // One end may have a majority nearby.
+		m.found[i] = p
 	}
 }
 

@@ -55,17 +55,22 @@ func memberDown(name, why string, spare bool, voters int) model.Problem {
 	case spare:
 		p.Next += "if it is gone for good, run: ledgerkv member remove " + node
 	default:
-		p.Next += "if its disk was lost or wiped, start it with --rejoin, or start a new node with --join and run: " +
-			"ledgerkv member replace " + node + " NEW=HOST:PORT"
+		p.Next += `if its disk was lost or wiped, see docs/operations/membership.md, "Rejoin with an empty disk"; ` +
+			"if it is gone for good, run: ledgerkv member replace " + node + " NEW=HOST:PORT"
 	}
 	return p
 }
 
 // partitions returns a problem for each direction in which the messages of a running member don't arrive.
 func (v *View) partitions() (found []model.Problem) {
+	cut := map[raft.NodeID]bool{}
 	add := func(from, to raft.NodeID, address string) {
 		member := from == v.Self || v.peer(from) != nil
-		if len(found) < maxPartitions && member && v.runs(from) {
+		if !member || !v.runs(from) {
+			return
+		}
+		cut[from], cut[to] = true, true
+		if len(found) < maxPartitions {
 			found = append(found, partition(string(from.Name()), string(to.Name()), address))
 		}
 	}
@@ -79,7 +84,28 @@ func (v *View) partitions() (found []model.Problem) {
 			add(from, p.ID, p.Address)
 		}
 	}
+	if hub := v.connectedVoter(cut); hub != raft.None {
+		for i := range found {
+			found[i].Next += "; until then, let a voter lead that reaches everyone: ledgerkv transfer --to " +
+				Argument(hub.Name(), "NODE")
+		}
+	}
 	return found
+}
+
+// connectedVoter returns a running voter of all groups that is at neither end of a broken link, or raft.None.
+func (v *View) connectedVoter(cut map[raft.NodeID]bool) raft.NodeID {
+	if len(v.Groups) == 0 {
+		return raft.None
+	}
+	for _, id := range v.Groups[0].Members.Voters() {
+		lacksVote := func(g Group) bool { return !slices.Contains(g.Members.Voters(), id) }
+		reached := id == v.Self || v.voter(id).Reached
+		if reached && !cut[id] && !slices.ContainsFunc(v.Groups, lacksVote) {
+			return id
+		}
+	}
+	return raft.None
 }
 
 func partition(from, to, address string) model.Problem {
@@ -107,13 +133,37 @@ func (v *View) longRoundTrips() (found []model.Problem) {
 		}
 		pair := names(v.Self, p.ID)
 		slices.Sort(pair)
-		found = append(found, model.Problem{Code: RoundTrip, Severity: model.SeverityWarning, Nodes: pair,
+		severity := model.SeverityWarning
+		if v.outOfRange(&p) && v.quorumIsOutOfRange() {
+			severity = model.SeverityProblem
+		}
+		found = append(found, model.Problem{Code: RoundTrip, Severity: severity, Nodes: pair,
 			Cause: fmt.Sprintf("a round trip between %s and %s takes %v, which is too long for the election timeout of %v",
 				text.Names(pair[:1]), text.Names(pair[1:]), p.RoundTrip.Round(time.Millisecond), v.ElectionTimeout),
 			Next: fmt.Sprintf("restart the nodes one at a time with --election %v (timings.election in the "+
 				"configuration, ElectionTimeout in Go)", enough)})
 	}
 	return found
+}
+
+// outOfRange reports whether a peer's answers come after the election timeout, and so too late to count.
+func (v *View) outOfRange(p *Peer) bool { return p.RoundTrip >= v.ElectionTimeout }
+
+// quorumIsOutOfRange reports whether this node has a group in which no majority answers it in time.
+func (v *View) quorumIsOutOfRange() bool {
+	return slices.ContainsFunc(v.Groups, func(g Group) bool {
+		voters, late := v.tally(&g, false, func(p *Peer) bool { return p.Missed || v.outOfRange(p) })
+		return voters > 0 && voters-len(late) <= voters/2
+	})
+}
+
+// FirstObstacle returns the problem that Obstacle begins with.
+func (v *View) FirstObstacle() (p model.Problem, found bool) {
+	all := slices.Concat(v.partitions(), v.longRoundTrips())
+	if len(all) == 0 {
+		return p, false
+	}
+	return all[0], true
 }
 
 // Obstacle returns a sentence on what in the network may keep this node from finding or following a leader, or "".

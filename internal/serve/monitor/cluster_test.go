@@ -115,6 +115,13 @@ func TestASplitAndALostCatalogAreReported(t *testing.T) {
 		require.NoError(t, all[2].n.Close())
 		time.Sleep(2 * catalogGrace)
 		all[1].answers("/readyz", http.StatusServiceUnavailable, "catalog is not available")
+		_, problems := all[1].Diagnose()
+		advice := map[string]string{}
+		for _, p := range problems {
+			advice[p.Code] += p.Cause + "; " + p.Next
+		}
+		require.Contains(t, advice["no_catalog"], "waiting for a leader")
+		require.NotContains(t, advice["no_catalog"]+advice["replica_lagging"], "recover")
 		all[1].answers("/metrics", http.StatusOK, "ledgerkv_catalog_available 0")
 	})
 }

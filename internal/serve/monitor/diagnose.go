@@ -157,6 +157,7 @@ func (m *Monitor) explainElection(f *Finding, g *node.Group, v *diagnosis.View) 
 			group.Replicas = x.Placement.Replicas
 		}
 	}
+	obstacle, obstructed := v.FirstObstacle()
 	switch p, lacksQuorum := v.NoQuorum(&group); {
 	case lacksQuorum:
 		p.Cause = noLeader + p.Cause
@@ -164,8 +165,9 @@ func (m *Monitor) explainElection(f *Finding, g *node.Group, v *diagnosis.View) 
 		f.Text = p.Cause + "; " + p.Next
 	case len(mismatches) > 0:
 		f.Text = noLeader + strings.Join(mismatches, "; ")
-	case v.Obstacle() != "":
-		f.Text = noLeader + "the network is in the way"
-		f.detail.Next = "fix the network's problems in this list"
+	case obstructed:
+		f.Text = strings.TrimSuffix(noLeader, ": ") // addObstacle continues it.
+		f.detail.Cause = noLeader + obstacle.Cause
+		f.detail.Next = obstacle.Next
 	}
 }
