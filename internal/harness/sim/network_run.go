@@ -350,7 +350,8 @@ func (n *networkRun) writeUntilTrimmed(leader *host, last raft.Index, size int) 
 // that writes succeed which wait for that. A snapshot holds up to all that was ever written.
 func (n *networkRun) catchUp(before [groupCount]int, writes []*probe) error {
 	queued := n.written[kvAt] + n.written[logAt] - before[logAt]
-	if !n.needsSnapshot() {
+	byLog := !n.needsSnapshot()
+	if byLog {
 		queued -= before[kvAt]
 	}
 	b := catchUpBound
@@ -358,9 +359,20 @@ func (n *networkRun) catchUp(before [groupCount]int, writes []*probe) error {
 		b = bound{b.fixed + settleBound.fixed, b.roundTrips + settleBound.roundTrips}
 	}
 	lagging := n.lagging()
-	if err := n.within(b, queued, func() string {
+	// The leader may trim its log before it has heard from the replica. A snapshot is then needed after all.
+	heardAt := n.Now() + n.limit(bound{raft.DefaultHeartbeatInterval, 1}, 0)
+	trimmed := false
+	err := n.within(b, queued, func() string {
+		trimmed = byLog && n.Now() <= heardAt && n.needsSnapshot()
+		if trimmed {
+			return ""
+		}
 		return cmp.Or(n.unserved(writes), n.leaderless(), lagging())
-	}); err != nil {
+	})
+	if err == nil && trimmed {
+		return n.catchUp(before, writes)
+	}
+	if err != nil {
 		return err
 	}
 	n.forbidElections()
