@@ -123,6 +123,10 @@ func (d *decoder) plain(p *plan, v reflect.Value) error {
 		if v.Float() != f && !math.IsNaN(f) {
 			return doesNotFit(f, p)
 		}
+	case (p.form == formInt || p.form == formUint) && t.Kind == msgpackscan.Float32:
+		return setWhole(p, v, float64(math.Float32frombits(uint32(t.Number))))
+	case (p.form == formInt || p.form == formUint) && t.Kind == msgpackscan.Float64:
+		return setWhole(p, v, math.Float64frombits(t.Number))
 	case p.form == formBytes && isText(&t):
 		if v.Kind() == reflect.Slice {
 			v.SetBytes(bytes.Clone(t.Bytes))
@@ -182,6 +186,17 @@ func setInteger(p *plan, v reflect.Value, t *msgpackscan.Token) error {
 		return doesNotFit(signed, p)
 	}
 	return doesNotFit(t.Number, p)
+}
+
+// setWhole sets an integer to a float that has exactly that value.
+func setWhole(p *plan, v reflect.Value, f float64) error {
+	switch {
+	case f != math.Trunc(f), f < -(1 << 63), f >= 1<<64:
+		return doesNotFit(f, p)
+	case f < 0:
+		return setInteger(p, v, &msgpackscan.Token{Kind: msgpackscan.Int, Number: uint64(int64(f))})
+	}
+	return setInteger(p, v, &msgpackscan.Token{Kind: msgpackscan.Uint, Number: uint64(f)})
 }
 
 func (d *decoder) time(v reflect.Value) error {
