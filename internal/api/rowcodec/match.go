@@ -42,12 +42,12 @@ func matchElements(elem *plan, before, after []*node) (from, doubtful []int) {
 		return m.from, nil
 	}
 	if elem.typ.Kind() != reflect.Struct || len(elem.fields) == 0 {
-		m.byPosition(func(_, _ int) bool { return true })
-		return m.from, nil
+		m.doubtByPosition(func(_, _ int) bool { return true })
+		return m.from, m.doubtful
 	}
 	m.describe(elem)
 	m.byKey()
-	m.byPosition(m.isEdit)
+	m.doubtByPosition(m.isEdit)
 	m.findDoubtful()
 	return m.from, m.doubtful
 }
@@ -200,8 +200,9 @@ func (m *matching) findDoubtful() {
 	}
 }
 
-// byPosition matches similar elements that lie between the same two matches, unless there are fewer than before.
-func (m *matching) byPosition(similar func(from, to int) bool) {
+// doubtByPosition finds the removed elements whose place a similar one has taken. It matches none of them, because
+// a new element must not inherit the fields of the one that it replaces.
+func (m *matching) doubtByPosition(similar func(from, to int) bool) {
 	oldStart := 0
 	start := 0
 	for end := 0; end <= len(m.after); end++ {
@@ -216,7 +217,7 @@ func (m *matching) byPosition(similar func(from, to int) bool) {
 		if size > 0 && size <= end-start && !slices.Contains(m.taken[oldStart:oldEnd], true) {
 			for i := range size {
 				if similar(oldStart+i, start+i) {
-					m.pair(oldStart+i, start+i)
+					m.doubtful = append(m.doubtful, oldStart+i)
 				}
 			}
 		}

@@ -15,6 +15,7 @@ import (
 	"net/url"
 	"reflect"
 	"slices"
+	"strings"
 	"testing"
 
 	dto "github.com/prometheus/client_model/go"
@@ -179,6 +180,9 @@ func checkDamagedRow(t *testing.T, r *rand.Rand, f format, value any, data []byt
 	stored := bytes.Clone(data)
 	stored[r.IntN(len(stored))] ^= 1 << r.IntN(8)
 	merged, err := newCodec(reflect.TypeOf(value), f).KeepUnknown(stored, data)
+	if err != nil && strings.Contains(err.Error(), "changed or replaced") {
+		return // The renamed field was the one that identified an element.
+	}
 	if err != nil && f == jsonFormat {
 		require.ErrorContains(t, err, "differ only in case") // For example, "b" became "f" beside "F".
 		return

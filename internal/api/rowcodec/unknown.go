@@ -138,8 +138,8 @@ func (m *merger) mergeList(p *plan, stored, known, updated *node) (kept bool) {
 	for _, from := range doubtful {
 		if from < len(stored.children) && hasUnknown(p.elem, stored.children[from], known.children[from]) {
 			m.err = fmt.Errorf("an element of a %v has fields that this program lacks, and may have been either "+
-				"changed or replaced; declare those fields, or put the row after each removal and each change of a "+
-				"field", p.typ)
+				"changed or replaced; declare those fields, give the elements a field ID, or put the row "+
+				"between removing an element and adding one", p.typ)
 			return false
 		}
 	}

@@ -53,12 +53,12 @@ func TestUnknownFieldsFollowTheirElements(t *testing.T) {
 	distinct := []item2{{1, 0, 10}, {2, 0, 20}, {3, 0, 30}}
 	twins := []item2{{1, 0, 10}, {1, 0, 20}, {1, 1, 30}}
 	for name, c := range map[string]struct{ stored, want []item2 }{
-		"reordered":          {distinct, []item2{{3, 0, 30}, {1, 0, 10}, {2, 0, 20}}},
-		"inserted":           {distinct, []item2{{9, 0, 0}, {1, 0, 10}, {3, 0, 30}}},
-		"moved and changed":  {distinct, []item2{{3, 1, 30}, {2, 1, 20}}},
-		"replaced in place":  {distinct, []item2{{1, 0, 10}, {8, 0, 0}, {9, 0, 0}, {3, 0, 30}}},
-		"in a shrunken gap":  {distinct, []item2{{9, 0, 0}, {3, 0, 30}}},
-		"one of two changed": {twins, []item2{{1, 5, 10}, {1, 0, 20}, {1, 1, 30}}},
+		"reordered":         {distinct, []item2{{3, 0, 30}, {1, 0, 10}, {2, 0, 20}}},
+		"inserted":          {distinct, []item2{{9, 0, 0}, {1, 0, 10}, {3, 0, 30}}},
+		"moved and changed": {distinct, []item2{{3, 1, 30}, {2, 1, 20}}},
+		"replaced in place": {distinct, []item2{{1, 0, 10}, {8, 0, 0}, {9, 0, 0}, {3, 0, 30}}},
+		"in a shrunken gap": {distinct, []item2{{9, 0, 0}, {3, 0, 30}}},
+		"equal ones stay":   {twins, []item2{{1, 0, 10}, {1, 0, 20}, {1, 1, 30}, {4, 0, 0}}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			var put []item1
@@ -131,14 +131,18 @@ func TestElementsWithoutAnIDAreEditedReplacedOrRefused(t *testing.T) {
 	type line2 struct{ A, B, C, New int }
 	stored := []line2{{1, 2, 3, 10}, {4, 5, 6, 20}}
 	for _, f := range formats {
-		for _, want := range []line2{{1, 8, 9, 10}, {7, 2, 3, 10}, {7, 8, 9, 0}} {
+		for _, want := range []line2{{1, 8, 9, 10}, {7, 8, 9, 0}} {
 			row := rewrite(t, f, mustMarshal(t, f, stored), []line1{{want.A, want.B, want.C}, {4, 5, 6}})
 			requireReads(t, f, row, []line2{want, stored[1]})
 		}
-		for _, put := range [][]line1{{{7, 8, 3}, {4, 5, 6}}, {{7, 5, 6}}, {{4, 2, 3}, {7, 5, 6}}} {
+		for _, put := range [][]line1{
+			{{7, 2, 3}, {4, 5, 6}}, {{7, 8, 3}, {4, 5, 6}}, {{7, 5, 6}}, {{4, 2, 3}, {7, 5, 6}},
+		} {
 			requireNotKept(t, f, stored, put, "changed or replaced")
 		}
 		requireNotKept(t, f, []item2{{1, 0, 10}, {1, 1, 20}}, []item1{{1, 5}}, "changed or replaced")
+		requireNotKept(t, f, []item2{{1, 0, 10}, {1, 1, 20}}, []item1{{1, 5}, {1, 1}}, "changed or replaced")
+		requireNotKept(t, f, [][]item2{{{1, 0, 10}}}, [][]item1{{{1, 5}}}, "changed or replaced")
 	}
 }
 
