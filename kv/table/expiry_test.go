@@ -51,10 +51,8 @@ func TestARowIsHiddenAfterDowntimeButNotDeletedByTheClock(t *testing.T) {
 		}
 		require.Len(t, dump(t, store, "users/row/"), 3, "to the store, a clock that jumps looks the same")
 
-		before := dump(t, store, "users/")
-		require.ErrorIs(t, on.Create(ctx, "bob", user{}), table.ErrExists)
-		require.Equal(t, before, dump(t, store, "users/"))
-		require.NoError(t, on.Put(ctx, "bob", user{Email: "ann"}))
+		require.ErrorIs(t, on.Create(ctx, "cy", user{}), table.ErrExists)
+		require.NoError(t, on.Create(ctx, "bob", user{Email: "ann"}))
 		requireDuplicate(t, on.Put(ctx, "ann", user{Email: "ann"}), "ann", "bob")
 		time.Sleep(time.Minute + time.Second)
 		require.Len(t, dump(t, store, "users/row/"), 2)

@@ -115,7 +115,7 @@ func (t *Table[K, V]) PutWith(tx *txn.Tx, key K, value V, opts PutOptions) {
 
 // Create adds a row. It fails with ErrExists if the key is taken, and with ErrDuplicate if another
 // row has the same value in a unique index. The transaction can continue after either error.
-// The key of a row with a TTL is taken until the store has deleted the row; see PutOptions.
+// A row whose TTL has passed counts as absent, as it does for Get.
 func (t *Table[K, V]) Create(tx *txn.Tx, key K, value V) error {
 	return t.CreateWith(tx, key, value, PutOptions{})
 }

@@ -177,26 +177,17 @@ func (t *core) writeRow(
 	return nil
 }
 
-var errHiddenRow = fmt.Errorf("%w: its TTL has passed by this machine's clock, but not yet by the store's; "+
-	"try again later, or replace it with Put", ErrExists)
-
-// create does not replace a row that its deadline hides, because the clock may be ahead.
+// create replaces a row that has expired, so that it agrees with get. The store may never delete such a row if
+// the program runs only briefly.
 func (t *core) create(tx *txn.Tx, storeKey []byte, value any, opts PutOptions) error {
-	_, stored, err := inTx{tx}.get(storeKey)
+	_, exists, err := t.getRow(inTx{tx}, storeKey)
 	if err != nil {
 		return err
 	}
-	if !stored {
-		return t.put(tx, storeKey, value, opts)
+	if exists {
+		return &rowError{storeKey, ErrExists}
 	}
-	_, visible, err := t.getRow(inTx{tx}, storeKey)
-	if err != nil {
-		return err
-	}
-	if !visible {
-		return &rowError{storeKey, errHiddenRow}
-	}
-	return &rowError{storeKey, ErrExists}
+	return t.put(tx, storeKey, value, opts)
 }
 
 // delete removes a row. It works from the catalog alone, so it needs no declared index.
