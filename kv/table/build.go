@@ -56,6 +56,9 @@ type builder struct {
 	generation uint64
 	batchRows  int
 	progress   func(rows int)
+	// keepsPending makes a row that can't be indexed stay pending without an error. In the index's first build,
+	// such a row is an error all the same, because that program has yet to start and may be the wrong one.
+	keepsPending bool
 	// scanned is the number of rows that the build has passed.
 	scanned int
 }
@@ -152,7 +155,7 @@ func (b *builder) batch(tx *txn.Tx, size int) (more bool, err error) {
 	for _, rowKey := range rowKeys[:min(size, len(rowKeys))] {
 		if _, found := slices.BinarySearchFunc(handled, rowKey, bytes.Compare); !found {
 			// The row has no entries and no mark, and a write that adds either conflicts on the row.
-			if err := b.indexRow(tx, r, entryChange{keys: b.keys(), rowKey: rowKey}); err != nil {
+			if err := b.indexOrMark(tx, r, rowKey); err != nil {
 				return false, err
 			}
 		}
@@ -166,6 +169,23 @@ func (b *builder) batch(tx *txn.Tx, size int) (more bool, err error) {
 	r.Rebuild = false
 	b.table.writeCatalog(tx, c.With(b.index.name, r))
 	return false, nil
+}
+
+// indexOrMark adds a row that has no entries and no mark to the index.
+func (b *builder) indexOrMark(tx *txn.Tx, r indexRecord, rowKey []byte) error {
+	change := entryChange{index: b.index.name, record: r, keys: b.keys(), rowKey: rowKey}
+	err := b.indexRow(tx, r, change)
+	if err == nil || tx.Err() != nil || !b.keepsPending || r.Generation == 1 {
+		return err
+	}
+	if b.table.checkSize(b.index.name, r, rowKey, nil) != nil { // Even its mark would be too long.
+		return err
+	}
+	row, _, err := inTx{tx}.get(join(b.table.rows, rowKey))
+	if err != nil {
+		return err
+	}
+	return b.table.markPending(tx, change, row.Lease)
 }
 
 // indexRow completes a change with the values of its stored row, and applies it.

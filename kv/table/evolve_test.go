@@ -164,7 +164,8 @@ func TestADuplicateOfAnOlderVersionIsReported(t *testing.T) {
 			_, err := byEmail.Where("a").First(ctx, store)
 			requireDuplicate(t, err, "ann", "bob")
 			requireDuplicate(t, byEmail.Verify(ctx, store), "ann", "bob")
-			requireDuplicate(t, table.Prepare(ctx, store, v2), "ann", "bob")
+			requireDuplicate(t, byEmail.Build(ctx, store), "ann", "bob")
+			require.NoError(t, table.Prepare(ctx, store, v2), "the version can start again")
 			require.NoError(t, v2.On(store).Put(ctx, "bob", user{Email: "a", City: "Rome"}), "it adds no duplicate")
 		}
 		require.NoError(t, v2.On(store).Put(ctx, "bob", user{Email: "b"}))

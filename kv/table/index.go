@@ -61,7 +61,7 @@ func Index[I, K, V any](t *Table[K, V], name string, value func(V) I) *Secondary
 // UniqueIndex is like Index, but a write fails with ErrDuplicate if another row has the same index
 // value. Until the index is built, each write of a new value reads the table to check that.
 //
-// A program that lacks the index can still write a duplicate. Prepare, Build and Verify then return a
+// A program that lacks the index can still write a duplicate. Build and Verify then return a
 // *DuplicateError, and queries yield it with both rows.
 func UniqueIndex[I, K, V any](t *Table[K, V], name string, value func(V) I) *Secondary[I, K, V] {
 	return declare(t, name, true, func(v V) []I { return []I{value(v)} })

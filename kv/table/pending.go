@@ -163,6 +163,9 @@ func (b *builder) catchUp(ctx context.Context) (indexed int, err error) {
 		})
 		return len(rowKeys) == size, nil
 	})
+	if b.keepsPending {
+		return indexed, err
+	}
 	return indexed, cmp.Or(err, stuck)
 }
 

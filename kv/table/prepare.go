@@ -32,9 +32,10 @@ type PrepareOptions struct {
 // work is done, which takes a few reads if nothing is pending. A later call resumes interrupted work.
 // If the replica is catching up, as after a restore, Prepare waits for it until ctx is done.
 //
-// A row that can't be migrated or indexed causes an error that names it, such as a *DuplicateError.
-// Prepare then continues with the next index, or after a migration with the next table. Replace or delete
-// the row, and call it again.
+// A row that can't be migrated, or added to a new index, causes an error that names it, such as a
+// *DuplicateError. Prepare then continues with the next index, or after a migration with the next table.
+// Replace or delete the row, and call it again. Once an index has been built, no row fails Prepare, so
+// you can always roll back. Queries and [Secondary.Verify] report such a row.
 //
 // Prepare fails with ErrEncodingMismatch or ErrIndexMismatch if a declaration contradicts the store.
 func Prepare(ctx context.Context, db model.DB, tables ...Any) error {
@@ -87,7 +88,7 @@ func (t *core) prepare(ctx context.Context, db model.DB, opts PrepareOptions) er
 	}
 	var errs []error
 	for _, x := range indexes {
-		b := builder{table: t, index: x, db: db, progress: reporter("index " + x.name)}
+		b := builder{table: t, index: x, db: db, progress: reporter("index " + x.name), keepsPending: true}
 		err := b.build(ctx)
 		if err == nil {
 			err = txn.Read(ctx, db, func(tx *txn.Tx) error { return t.checkSample(inTx{tx}, x, b.keys()) })

@@ -1,6 +1,7 @@
 package table
 
 import (
+	"cmp"
 	"errors"
 	"slices"
 
@@ -28,6 +29,7 @@ const lowest, highest = "/", "0"
 // match is a selected row.
 type match struct {
 	decoded
+	// position is nil for a row that might match, but whose index values can't be computed.
 	position []byte
 }
 
@@ -85,7 +87,8 @@ func (q selection) count(from source) (int, error) {
 		}
 	}
 	if !c.TTL && len(v.pending) == 0 {
-		return from.count(model.RangeOptions{From: v.From, To: v.To})
+		count, err := from.count(model.RangeOptions{From: v.From, To: v.To})
+		return count, cmp.Or(err, v.firstUnreadable())
 	}
 	v.KeysOnly = true
 	count := 0
@@ -103,7 +106,7 @@ func (q selection) count(from source) (int, error) {
 		}
 		count += len(slices.DeleteFunc(expired, func(is bool) bool { return is }))
 	}
-	return count, nil
+	return count, v.firstUnreadable()
 }
 
 // checkedPerCount is how many index entries a count compares with their rows.
@@ -157,6 +160,12 @@ func (q selection) run(from source, expected int, visit func(match) bool) error 
 			if !visit(m) {
 				return nil
 			}
+		}
+	}
+	// These come last, so that they keep nobody from the other rows.
+	for _, row := range v.unreadable {
+		if !visit(match{decoded: row}) {
+			break
 		}
 	}
 	return nil

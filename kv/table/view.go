@@ -51,6 +51,16 @@ type view struct {
 	pending []model.Item
 	// duplicates has an error for each value of a unique index that a pending row shares with another row.
 	duplicates map[string]error
+	// unreadable are the pending rows whose index values can't be computed. Any of them might belong to the range.
+	unreadable []decoded
+}
+
+// firstUnreadable returns the error of the first unreadable row, or nil.
+func (v *view) firstUnreadable() error {
+	if len(v.unreadable) == 0 {
+		return nil
+	}
+	return v.unreadable[0].err
 }
 
 func (v *view) contains(key []byte) bool {
@@ -80,7 +90,8 @@ func (t *core) addPending(from source, x *index, r indexRecord, v *view) error {
 		}
 		values, err := t.valuesOfRow(x, row)
 		if err != nil {
-			return t.indexError(x.name, ErrNotBuilt, "replace or delete a row that it can't index: %w", err)
+			key, _ := t.decodeKey(row.Key) // The error has no key if that can't be decoded either.
+			v.unreadable = append(v.unreadable, decoded{key: key, err: err})
 		}
 		for _, value := range values {
 			entry := model.Item{Key: keys.entry(value, rowKey), Lease: row.Lease}
@@ -102,7 +113,7 @@ func (t *core) addPending(from source, x *index, r indexRecord, v *view) error {
 				return err
 			}
 		}
-		if len(v.pending) > maxPendingEntries {
+		if len(v.pending)+len(v.unreadable) > maxPendingEntries {
 			return t.indexError(x.name, ErrNotBuilt, "programs without it have written too many rows; call Prepare")
 		}
 	}
