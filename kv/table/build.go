@@ -217,7 +217,7 @@ func (b *builder) indexRow(tx *txn.Tx, r indexRecord, change entryChange) error 
 // the store has no record of the index. That record is created the first time a program that declares
 // the index puts a row or calls Build.
 func (t *Table[K, V]) DropIndex(ctx context.Context, db model.DB, name string) error {
-	dropped, err := t.core.drop(ctx, db, func(index string) bool { return isVersionOf(index, name) })
+	dropped, err := t.core.drop(ctx, db, func(index string, _ indexRecord) bool { return isVersionOf(index, name) })
 	if err == nil && dropped == 0 {
 		err = fmt.Errorf("table %s: the store has no index %q: %w", t.core.name, name, model.ErrNotFound)
 	}
@@ -225,13 +225,13 @@ func (t *Table[K, V]) DropIndex(ctx context.Context, db model.DB, name string) e
 }
 
 // drop removes the selected indexes, and returns their number.
-func (t *core) drop(ctx context.Context, db model.DB, selected func(index string) bool) (int, error) {
+func (t *core) drop(ctx context.Context, db model.DB, selected func(string, indexRecord) bool) (int, error) {
 	var generations map[string]uint64
 	err := maintain(ctx, db, func(tx *txn.Tx) error {
 		generations = map[string]uint64{}
 		c, err := t.readAnyCatalog(inTx{tx})
 		for name, r := range c.Indexes {
-			if !selected(name) {
+			if !selected(name, r) {
 				continue
 			}
 			generations[name] = r.Generation

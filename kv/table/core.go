@@ -31,8 +31,9 @@ type core struct {
 	stores storeStates
 
 	mu sync.RWMutex
-	// indexes and migrations are only appended to.
+	// These are only appended to.
 	indexes    []*index
+	retired    []retirement
 	migrations []migration
 }
 

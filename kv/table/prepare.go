@@ -24,6 +24,8 @@ type PrepareOptions struct {
 	Progress func(step string, rows int)
 	// DropUndeclared removes the indexes and index versions that this program does not declare. Set it once
 	// no running program queries them. A program that declares them builds them again in its Prepare.
+	// The option acts once for each set of declared indexes, so that a restart spares the indexes of a newer
+	// program. [Table.RetireIndex] says more exactly what to remove.
 	DropUndeclared bool
 }
 
@@ -95,11 +97,10 @@ func (t *core) prepare(ctx context.Context, db model.DB, opts PrepareOptions) er
 		}
 		errs = append(errs, err)
 	}
-	if err := errors.Join(errs...); err != nil || !opts.DropUndeclared {
+	if err := errors.Join(errs...); err != nil {
 		return err
 	}
-	_, err := t.drop(ctx, db, func(index string) bool { return findIndex(indexes, index) == nil })
-	return err
+	return t.dropRetired(ctx, db, opts.DropUndeclared)
 }
 
 // allowMarks registers the table, and lets programs write that lack an index which release 0.3 has

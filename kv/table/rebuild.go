@@ -40,7 +40,7 @@ func (b *builder) rebuild(ctx context.Context) error {
 	if r.Built() && r.Definition == b.index.Definition {
 		err = b.markWrongRows(ctx)
 	} else {
-		_, err = t.drop(ctx, b.db, func(index string) bool { return index == b.index.name })
+		_, err = t.drop(ctx, b.db, func(index string, _ indexRecord) bool { return index == b.index.name })
 	}
 	if err != nil {
 		return err

@@ -19,7 +19,7 @@ const (
 // conflicts with all writes in flight.
 //
 // Release 0.3 drops the fields that it does not know when it rewrites a catalog: Encoding, Marks,
-// Lagging, Rebuild and Invalid. So their absence must always be safe.
+// Lagging, Rebuild and Invalid. Release 0.4 drops the later ones. So their absence must always be safe.
 type Catalog struct {
 	Format int `json:"format"`
 	// TTL is set once a row has had a TTL. Until then writers don't look for a lease to revoke.
@@ -27,6 +27,8 @@ type Catalog struct {
 	Encoding Encoding `json:"encoding,omitzero"`
 	// Indexes is shared between goroutines, so don't modify it; see With.
 	Indexes map[string]Index `json:"indexes,omitempty"`
+	// Drops identifies the programs that have dropped their undeclared indexes, oldest first.
+	Drops []string `json:"drops,omitempty"`
 }
 
 // Encoding describes how a table's rows are encoded.

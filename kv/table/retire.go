@@ -1,0 +1,100 @@
+package table
+
+import (
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/ledgerkv/ledgerkv/internal/api/tablecatalog"
+	"github.com/ledgerkv/ledgerkv/kv/model"
+	"github.com/ledgerkv/ledgerkv/kv/txn"
+)
+
+// maxDrops is how many programs a catalog remembers as having used DropUndeclared.
+const maxDrops = 64
+
+// retirement names the versions of an index up to one.
+type retirement struct {
+	name    string
+	version int
+}
+
+// RetireIndex declares that no running program queries an index any more, in any version up to the given
+// one, and returns t. An index without a [Secondary.Version] has version 1. [Prepare] then deletes those
+// versions, unless this program declares them. To use the name again, declare a higher version.
+//
+// RetireIndex panics if the name is invalid, or version is below 1.
+func (t *Table[K, V]) RetireIndex(name string, version int) *Table[K, V] {
+	err := tablecatalog.CheckName(name)
+	if version < 1 {
+		err = fmt.Errorf("expected a version of at least 1, found %d", version)
+	}
+	if err != nil {
+		panic(fmt.Sprintf("table %s: retired index %q: %v", t.core.name, name, err))
+	}
+	t.core.mu.Lock()
+	defer t.core.mu.Unlock()
+	t.core.retired = append(t.core.retired, retirement{name, version})
+	return t
+}
+
+// covers reports whether an index in the catalog is one of the retired versions.
+func (r retirement) covers(index string) bool {
+	suffix, versioned := strings.CutPrefix(index, r.name+versionMark)
+	version, err := strconv.Atoi(suffix)
+	return index == r.name || (versioned && err == nil && version <= r.version)
+}
+
+// dropRetired deletes the retired indexes and, if undeclared is set, those that dropUndeclared has dropped.
+func (t *core) dropRetired(ctx context.Context, db model.DB, undeclared bool) error {
+	t.mu.RLock()
+	declared := t.indexes
+	retired := t.retired
+	t.mu.RUnlock()
+	if len(retired) == 0 && !undeclared {
+		return nil
+	}
+	if undeclared {
+		if err := maintain(ctx, db, t.dropUndeclared); err != nil {
+			return err
+		}
+	}
+	_, err := t.drop(ctx, db, func(index string, r indexRecord) bool {
+		switch {
+		case findIndex(declared, index) != nil:
+			return false
+		case undeclared && r.State == tablecatalog.Unbuilt:
+			return true // Its keys may remain.
+		}
+		return slices.ContainsFunc(retired, func(x retirement) bool { return x.covers(index) })
+	})
+	return err
+}
+
+// dropUndeclared drops the indexes that this program lacks, but only once for each set of declared indexes.
+// The program may be restarted while its successor is deployed, whose new indexes it lacks too.
+func (t *core) dropUndeclared(tx *txn.Tx) error {
+	declared := t.declaredIndexes()
+	var names []string
+	for _, x := range declared {
+		names = append(names, x.name)
+	}
+	slices.Sort(names)
+	sum := sha256.Sum256([]byte(strings.Join(names, "/")))
+	program := fmt.Sprintf("%x", sum[:8])
+	c, err := t.readAnyCatalog(inTx{tx})
+	if err != nil || slices.Contains(c.Drops, program) {
+		return err
+	}
+	c.Drops = slices.Concat(c.Drops[max(0, len(c.Drops)+1-maxDrops):], []string{program})
+	for name, r := range c.Indexes {
+		if findIndex(declared, name) == nil {
+			c = c.With(name, indexRecord{State: tablecatalog.Unbuilt, Generation: r.Generation})
+		}
+	}
+	t.writeCatalog(tx, c)
+	return nil
+}
