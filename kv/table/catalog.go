@@ -69,13 +69,21 @@ func (t *core) readAnyCatalog(from source) (catalog, error) {
 
 func (t *core) writeCatalog(tx *txn.Tx, c catalog) { putMetadata(tx, t.catalogKey, c.Marshal()) }
 
-// register returns the catalog for a write. It records the encoding and the declared indexes if the
-// store has not seen them. Such an index is ready at once if the table is empty.
+// register returns the catalog for a write. It fails if this program can't read the stored rows.
 func (t *core) register(tx *txn.Tx) (catalog, error) {
 	c, err := t.readCatalog(inTx{tx})
+	if err == nil {
+		c, err = t.admitKinds(tx, c)
+	}
 	if err != nil {
 		return c, err
 	}
+	return t.recordDeclarations(tx, c)
+}
+
+// recordDeclarations records the encoding and the declared indexes if the store has not seen them. Such an index
+// is ready at once if the table is empty.
+func (t *core) recordDeclarations(tx *txn.Tx, c catalog) (catalog, error) {
 	if c.Encoding.Codec == "" && t.decodesRows(inTx{tx}.untracked()) {
 		c.Encoding = t.encoding()
 		t.writeCatalog(tx, c)

@@ -53,6 +53,7 @@ type rowCodec interface {
 	Unmarshal(data []byte, pointer any) (unknown bool, err error)
 	KeepUnknown(stored, updated []byte) ([]byte, error)
 	Class() string
+	Kinds() []rowcodec.FieldKind
 }
 
 // newRowCodec returns the codec for values of type t, and its name in the catalog.
@@ -115,3 +116,5 @@ func (c customCodec) Unmarshal(data []byte, pointer any) (bool, error) {
 func (customCodec) KeepUnknown(_, updated []byte) ([]byte, error) { return updated, nil }
 
 func (customCodec) Class() string { return "" }
+
+func (customCodec) Kinds() []rowcodec.FieldKind { return nil }

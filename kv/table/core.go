@@ -7,6 +7,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/rowcodec"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -22,6 +23,9 @@ type core struct {
 	newValue func() any
 	parseKey func(rowKey []byte) (any, error)
 	encoding func() encoding
+	kinds    func() []rowcodec.FieldKind
+	// options are those of the declaration.
+	options Options
 	// localize applies Options.Location to a value, which may be nil, and returns it. Index functions must not
 	// see the result, or programs in different zones would disagree on a row's entries.
 	localize func(value any) any

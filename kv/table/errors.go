@@ -21,7 +21,7 @@ var (
 	// Secondary.Version.
 	ErrIndexMismatch = errors.New("the index does not match this program")
 	// ErrEncodingMismatch means that the table's rows have another codec, key type or kind of value than
-	// this program declares.
+	// this program declares, or a field that it can't read.
 	ErrEncodingMismatch = fault.Permanent("the encoding does not match this program")
 )
 

@@ -21,7 +21,12 @@ const (
 type migration struct {
 	name   string
 	change func(key, value any) error
+	// convert, if set, takes the place of change. It returns the new value of a stored row.
+	convert func(key any, row model.Item) (any, error)
 }
+
+// ErrDeleteRow is returned by the function of a migration to delete the row. The migration continues.
+var ErrDeleteRow = errors.New("table: delete this row")
 
 // Migrate declares a migration, and returns t. [Prepare] runs each migration once per store, in the
 // order of the declarations.
@@ -30,12 +35,16 @@ type migration struct {
 // their TTLs, and the fields that V lacks. One call's result is stored for each row, even across crashes,
 // but change may be called again after a conflict, so it must have no side effects. An error stops the
 // migration, and the next Prepare resumes it. Rows that are written after the migration has passed
-// their key are not migrated.
+// their key are not migrated. If the first write of a program finds the table empty, its migrations count
+// as done. To delete a row, return [ErrDeleteRow].
 //
 // The name identifies the migration in the store, and follows the rules for index names. Migrate panics
 // if the name is invalid or taken, or if t already has 1,024 migrations.
 func (t *Table[K, V]) Migrate(name string, change func(key K, value *V) error) *Table[K, V] {
-	t.core.addMigration(migration{name, func(key, value any) error { return change(key.(K), value.(*V)) }})
+	t.core.addMigration(migration{
+		name:   name,
+		change: func(key, value any) error { return change(key.(K), value.(*V)) },
+	})
 	return t
 }
 
@@ -54,9 +63,47 @@ func (t *core) addMigration(m migration) {
 	t.migrations = append(t.migrations, m)
 }
 
+func (t *core) declaredMigrations() []migration {
+	t.mu.RLock()
+	defer t.mu.RUnlock()
+	return t.migrations
+}
+
+func (t *core) migrationKey(m migration) []byte { return []byte(t.name + "/migration/" + m.name) }
+
+// skipMigrationsIfEmpty completes the migrations of an empty table before a program's first put, as Prepare would.
+// The row already has the new form, and a later Prepare would migrate it again.
+func (t *core) skipMigrationsIfEmpty(tx *txn.Tx) error {
+	migrations := t.declaredMigrations()
+	if len(migrations) == 0 {
+		return nil
+	}
+	store, attempt := t.stateAt(inTx{tx}), stateOf(tx)
+	if store.hasWritten.Load() || slices.Contains(attempt.written, t) {
+		return nil
+	}
+	attempt.written = append(attempt.written, t)
+	tx.OnCommit(func(model.Revision) { store.hasWritten.Store(true) })
+	for _, m := range migrations {
+		at, err := readProgress(inTx{tx}.untracked(), t.migrationKey(m))
+		if err != nil {
+			return err
+		}
+		if at.Done {
+			continue
+		}
+		if empty, err := isEmpty(inTx{tx}, t.rows); !empty || err != nil {
+			return err
+		}
+		at.Done = true
+		writeProgress(tx, t.migrationKey(m), at)
+	}
+	return nil
+}
+
 // migrate runs what remains of a migration. Each batch commits its rows together with its position.
 func (t *core) migrate(ctx context.Context, db model.DB, m migration, report func(rows int)) error {
-	key := []byte(t.name + "/migration/" + m.name)
+	key := t.migrationKey(m)
 	return inBatches(ctx, db, 0, func(tx *txn.Tx, size int) (more bool, err error) {
 		at, err := readProgress(inTx{tx}, key)
 		if err != nil || at.Done {
@@ -87,22 +134,18 @@ func (t *core) migrate(ctx context.Context, db model.DB, m migration, report fun
 
 // migrateRow also migrates a row that has expired, because the clock may be wrong.
 func (t *core) migrateRow(tx *txn.Tx, m migration, item model.Item) error {
-	row := t.decode(item)
-	if row.err != nil {
-		return row.err
+	migrated, register := t.changed, t.register
+	if m.convert != nil {
+		migrated, register = t.converted, t.registerConverted
 	}
-	if err := m.change(row.key, t.localize(row.value)); err != nil {
-		return &rowError{item.Key, err}
+	data, err := migrated(m, item)
+	if errors.Is(err, ErrDeleteRow) {
+		return t.delete(tx, item.Key)
 	}
-	var stored []byte
-	if row.unknown {
-		stored = item.Value
-	}
-	data, err := t.encode(item.Key, row.value, stored)
 	if err != nil || bytes.Equal(data, item.Value) {
 		return err
 	}
-	c, err := t.register(tx)
+	c, err := register(tx)
 	if err != nil {
 		return err
 	}
@@ -118,4 +161,20 @@ func (t *core) migrateRow(tx *txn.Tx, m migration, item model.Item) error {
 		return err
 	}
 	return t.writeRow(tx, c, item.Key, data, item.Lease, changes)
+}
+
+// changed returns a row as a migration's change leaves it, with the fields that V lacks.
+func (t *core) changed(m migration, item model.Item) ([]byte, error) {
+	row := t.decode(item)
+	if row.err != nil {
+		return nil, row.err
+	}
+	if err := m.change(row.key, t.localize(row.value)); err != nil {
+		return nil, &rowError{item.Key, err}
+	}
+	var stored []byte
+	if row.unknown {
+		stored = item.Value
+	}
+	return t.encode(item.Key, row.value, stored)
 }

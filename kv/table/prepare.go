@@ -39,7 +39,8 @@ type PrepareOptions struct {
 // Replace or delete the row, and call it again. Once an index has been built, no row fails Prepare, so
 // you can always roll back. Queries and [Secondary.Verify] report such a row.
 //
-// Prepare fails with ErrEncodingMismatch or ErrIndexMismatch if a declaration contradicts the store.
+// Prepare fails with ErrEncodingMismatch or ErrIndexMismatch if a declaration contradicts the store, for
+// example if a field has changed from a number to a string. It has then changed nothing for other programs.
 func Prepare(ctx context.Context, db model.DB, tables ...Any) error {
 	return PrepareWith(ctx, db, PrepareOptions{}, tables...)
 }
@@ -106,7 +107,13 @@ func (t *core) prepare(ctx context.Context, db model.DB, opts PrepareOptions) er
 // allowMarks registers the table, and lets programs write that lack an index which release 0.3 has
 // recorded.
 func (t *core) allowMarks(tx *txn.Tx) error {
-	c, err := t.register(tx)
+	register := t.register
+	if converts, err := t.mustConvert(inTx{tx}); err != nil {
+		return err
+	} else if converts {
+		register = t.registerUnchecked
+	}
+	c, err := register(tx)
 	if err != nil {
 		return err
 	}

@@ -77,6 +77,8 @@ func NewWith[K, V any](name string, opts Options) *Table[K, V] {
 		name: name, rows: name + "/row/", ttls: name + "/ttl/", deadlines: name + "/due/",
 		catalogKey: []byte(name + "/catalog"),
 		codec:      codec,
+		options:    opts,
+		kinds:      sync.OnceValue(codec.Kinds),
 		localize:   localize,
 		newValue:   func() any { return new(V) },
 		parseKey:   func(rowKey []byte) (any, error) { return keys.decode(rowKey) },

@@ -112,7 +112,8 @@ func TestTableFormat(t *testing.T) {
 			"users/catalog": `{"format":1,"ttl":true,"encoding":{"codec":"msgpack","key":"string","value":"map"},` +
 				`"indexes":{` +
 				`"email":{"state":"ready","generation":1,"type":"string","unique":true,"marks":true},` +
-				`"tag":{"state":"ready","generation":1,"type":"string","marks":true}}}`,
+				`"tag":{"state":"ready","generation":1,"type":"string","marks":true}},` +
+				`"fields":{"City":["string"],"Email":["string"],"Tags":["list"],"Tags[]":["string"]}}`,
 			"users/due/ann":                        deadline,
 			"users/index/email/1/row/ann":          "a@x ",
 			"users/index/email/1/value/a@x ann":    "",

@@ -18,6 +18,8 @@ type txState struct {
 	unknown map[string]bool
 	// shared has the shared leases that the attempt uses.
 	shared []sharedLease
+	// written has the tables for which skipMigrationsIfEmpty has run.
+	written []*core
 }
 
 func stateOf(tx *txn.Tx) *txState {

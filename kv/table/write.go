@@ -41,6 +41,9 @@ func (t *core) put(tx *txn.Tx, storeKey []byte, value any, opts PutOptions) erro
 		return err
 	}
 	c, err := t.register(tx)
+	if err == nil {
+		err = t.skipMigrationsIfEmpty(tx)
+	}
 	if err != nil {
 		return err
 	}

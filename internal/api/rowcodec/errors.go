@@ -11,7 +11,9 @@ const maxPathBytes = 200
 // fieldError is an error at a place in a value, such as Items[2].Price.
 type fieldError struct {
 	path string
-	err  error
+	// shape is the path without indexes and keys, such as .Items[].Price.
+	shape string
+	err   error
 }
 
 func (e *fieldError) Error() string {
@@ -20,19 +22,20 @@ func (e *fieldError) Error() string {
 
 func (e *fieldError) Unwrap() error { return e.err }
 
-func inField(name string, err error) error { return prependPath("."+name, err) }
+func inField(name string, err error) error { return prependPath("."+name, "."+name, err) }
 
-func inElement(key any, err error) error { return prependPath(fmt.Sprintf("[%v]", key), err) }
+func inElement(key any, err error) error { return prependPath(fmt.Sprintf("[%v]", key), "[]", err) }
 
-func prependPath(path string, err error) error {
+func prependPath(path, shape string, err error) error {
 	if inner, ok := err.(*fieldError); ok {
 		path += inner.path
+		shape += inner.shape
 		err = inner.err
 	}
 	if len(path) > maxPathBytes {
 		path = strings.ToValidUTF8(path[:maxPathBytes], "") + "..."
 	}
-	return &fieldError{path: path, err: err}
+	return &fieldError{path: path, shape: shape[:min(len(shape), maxPathBytes)], err: err}
 }
 
 // remedy is the advice for a field that can't be stored, when no more is known about the cause.

@@ -106,10 +106,6 @@ func blameData(p *plan, data []byte, depth int) error {
 		return err
 	}
 	_, inner := visitParts(p.indirect(), bytes.TrimSpace(data), func(p *plan, part []byte) error {
-		if unquoted, err := strconv.Unquote(string(part)); err == nil && p.indirect().form != formCustom &&
-			callJSONUnmarshal([]byte(unquoted), p.zero()) == nil {
-			return nil // The field may be tagged ",string".
-		}
 		return blameData(p, part, depth-1)
 	})
 	return cmp.Or(inner, err)
@@ -155,12 +151,23 @@ func visitParts(p *plan, data []byte, visit func(*plan, []byte) error) (count in
 			if f.name != name {
 				count++
 			}
+			if f.quoted {
+				part = withoutQuotes(part)
+			}
 			if err := visit(f.plan, part); err != nil {
 				return 0, inField(f.goName, err)
 			}
 		}
 	}
 	return count, nil
+}
+
+// withoutQuotes returns the JSON inside the value of a field that is tagged ",string", or else that value.
+func withoutQuotes(part []byte) []byte {
+	if inner, err := strconv.Unquote(string(part)); err == nil && json.Valid([]byte(inner)) {
+		return bytes.TrimSpace([]byte(inner))
+	}
+	return part
 }
 
 // hasLongInteger reports whether data may have an integer that a float64 can't hold.

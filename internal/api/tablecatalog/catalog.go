@@ -27,6 +27,8 @@ type Catalog struct {
 	Encoding Encoding `json:"encoding,omitzero"`
 	// Indexes is shared between goroutines, so don't modify it; see With.
 	Indexes map[string]Index `json:"indexes,omitempty"`
+	// Fields has the kinds with which programs have written each field, by its path. It is shared like Indexes.
+	Fields map[string][]string `json:"fields,omitempty"`
 	// Drops identifies the programs that have dropped their undeclared indexes, oldest first.
 	Drops []string `json:"drops,omitempty"`
 }

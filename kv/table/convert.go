@@ -1,0 +1,101 @@
+package table
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"reflect"
+	"slices"
+
+	"github.com/ledgerkv/ledgerkv/kv/model"
+	"github.com/ledgerkv/ledgerkv/kv/txn"
+)
+
+// Convert declares a migration that reads each row as an Old and replaces it with a V, and returns t. Use it to
+// change a field's type. The new row has only the fields of V, so Convert also erases the fields that you have
+// removed; Old can then be V. A row that decodes as a V but not as an Old stays as it is. In all other respects,
+// Convert is like [Table.Migrate].
+//
+// From the first converted row on, the table refuses the writes of programs that can't read it. Stop those first.
+func Convert[Old, K, V any](t *Table[K, V], name string, convert func(key K, old Old) (V, error)) *Table[K, V] {
+	codec, _, codecErr := newRowCodec(t.core.options.Codec, reflect.TypeFor[Old]())
+	localize, zoneErr := newLocalizer(codec, t.core.options.Location)
+	if err := errors.Join(codecErr, zoneErr); err != nil {
+		panic(fmt.Sprintf("table %s: migration %q: %v", t.core.name, name, err))
+	}
+	t.core.addMigration(migration{name: name, convert: func(key any, row model.Item) (any, error) {
+		old := new(Old)
+		if _, err := codec.Unmarshal(row.Value, old); err != nil {
+			return nil, errNotOld{&DecodeError{StoreKey: row.Key, Key: key, Err: err}}
+		}
+		localize(old)
+		value, err := convert(key.(K), *old)
+		if err != nil {
+			return nil, &rowError{row.Key, err}
+		}
+		return &value, nil
+	}})
+	return t
+}
+
+// errNotOld says that a row does not have the type that a conversion reads.
+type errNotOld struct{ cause error }
+
+func (e errNotOld) Error() string { return e.cause.Error() }
+
+// converted returns a row as a conversion leaves it.
+func (t *core) converted(m migration, item model.Item) ([]byte, error) {
+	key, err := t.decodeKey(item.Key)
+	if err != nil {
+		return nil, err
+	}
+	value, err := m.convert(key, item)
+	if notOld, ok := err.(errNotOld); ok {
+		if t.decode(item).err == nil { // Another replica of this program has written it.
+			return item.Value, nil
+		}
+		return nil, notOld.cause
+	}
+	if err != nil {
+		return nil, err
+	}
+	return t.encode(item.Key, value, nil)
+}
+
+// mustConvert reports whether a declared conversion has yet to finish.
+func (t *core) mustConvert(from source) (bool, error) {
+	for _, m := range t.declaredMigrations() {
+		if m.convert == nil {
+			continue
+		}
+		if at, err := readProgress(from, t.migrationKey(m)); err != nil || !at.Done {
+			return err == nil, err
+		}
+	}
+	return false, nil
+}
+
+// registerUnchecked is register for a table whose rows this program may be unable to read until it has converted them.
+func (t *core) registerUnchecked(tx *txn.Tx) (catalog, error) {
+	c, err := t.readCatalog(inTx{tx})
+	if err != nil {
+		return c, err
+	}
+	return t.recordDeclarations(tx, c)
+}
+
+// registerConverted is register for a converted row. It withdraws the other kinds of this program's fields, because
+// a program with those could write an old row where the conversion has already passed.
+func (t *core) registerConverted(tx *txn.Tx) (catalog, error) {
+	c, err := t.registerUnchecked(tx)
+	if err != nil {
+		return c, err
+	}
+	fields := withKinds(c.Fields, nil)
+	maps.Copy(fields, withKinds(nil, t.kinds()))
+	if !maps.EqualFunc(fields, c.Fields, slices.Equal) {
+		c.Fields = fields
+		t.writeCatalog(tx, c)
+	}
+	return c, nil
+}

@@ -1,0 +1,102 @@
+package table
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/ledgerkv/ledgerkv/internal/api/rowcodec"
+	"github.com/ledgerkv/ledgerkv/kv/txn"
+)
+
+// The catalog lists, for each field, the kinds with which programs have been admitted. A program whose kinds
+// are all listed is never refused, so a rollback always starts. For any other program the rows decide, because
+// many changes of kind are harmless: the field may be unset everywhere, or the new type may read the old values.
+
+// admitKinds records this program's kinds in the catalog, or fails if it can't read the stored rows.
+func (t *core) admitKinds(tx *txn.Tx, c catalog) (catalog, error) {
+	var changed, unrecorded []rowcodec.FieldKind
+	for _, f := range t.kinds() {
+		switch recorded := c.Fields[f.Stored]; {
+		case len(recorded) == 0:
+			unrecorded = append(unrecorded, f)
+		case !slices.Contains(recorded, f.Kind):
+			changed = append(changed, f)
+		}
+	}
+	if len(changed)+len(unrecorded) == 0 {
+		return c, nil
+	}
+	// A writer with other kinds conflicts on the catalog, so the rows need no tracking.
+	from := inTx{tx}.untracked()
+	if err := from.confirm(); err != nil {
+		return c, err
+	}
+	if err := t.checkChanged(from, c, changed); err != nil {
+		return c, err
+	}
+	if err := t.checkUnrecorded(from, unrecorded); err != nil {
+		return c, err
+	}
+	c.Fields = withKinds(c.Fields, t.kinds())
+	t.writeCatalog(tx, c)
+	return c, nil
+}
+
+// withKinds returns a copy of fields that has these kinds too.
+func withKinds(fields map[string][]string, kinds []rowcodec.FieldKind) map[string][]string {
+	all := map[string][]string{}
+	maps.Copy(all, fields)
+	for _, f := range kinds {
+		if !slices.Contains(all[f.Stored], f.Kind) {
+			all[f.Stored] = slices.Concat(all[f.Stored], []string{f.Kind})
+		}
+	}
+	return all
+}
+
+// checkChanged reads the table, and fails if any row can't be decoded because of one of the fields.
+func (t *core) checkChanged(from source, c catalog, fields []rowcodec.FieldKind) error {
+	if len(fields) == 0 {
+		return nil
+	}
+	for item, err := range each(from, startingAt(t.rows, nil, 0)) {
+		if err != nil {
+			return err
+		}
+		_, _, cause := t.decodeValue(item.Key, item.Value)
+		for _, f := range fields {
+			if f.Caused(cause) {
+				return t.kindMismatch(f, "a "+strings.Join(c.Fields[f.Stored], " or "), cause)
+			}
+		}
+	}
+	return nil
+}
+
+// checkUnrecorded fails if one of the fields makes all of the first rows unreadable. Without a record, this may
+// be the program that wrote the table, and a few bad rows must not stop it.
+func (t *core) checkUnrecorded(from source, fields []rowcodec.FieldKind) error {
+	var cause error
+	for item, err := range each(from, startingAt(t.rows, nil, sampleRows)) {
+		if err != nil {
+			return err
+		}
+		_, _, cause = t.decodeValue(item.Key, item.Value)
+		fields = slices.DeleteFunc(fields, func(f rowcodec.FieldKind) bool { return !f.Caused(cause) })
+		if len(fields) == 0 {
+			return nil
+		}
+	}
+	if cause == nil {
+		return nil
+	}
+	return t.kindMismatch(fields[0], "something else", cause)
+}
+
+func (t *core) kindMismatch(f rowcodec.FieldKind, stored string, cause error) error {
+	return fmt.Errorf("table %s: %w: field %s is a %s here and %s in the store (%v); declare the stored type, "+
+		"store the field under a new name, or declare a table.Convert and call Prepare",
+		t.name, ErrEncodingMismatch, f.Go, f.Kind, stored, cause)
+}

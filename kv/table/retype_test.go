@@ -1,0 +1,184 @@
+package table_test
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/ledgerkv/ledgerkv/kv"
+	"github.com/ledgerkv/ledgerkv/kv/table"
+)
+
+// parcel is a row in which one field has the type T, at the top and inside a list.
+type parcel[T any] struct {
+	City  string
+	Zip   T
+	Stops []struct{ Zip T }
+}
+
+// parcels declares one version of a table. Versions with different numbers have different indexes.
+func parcels[T any](codec table.Codec, version int) (
+	*table.Table[int, parcel[T]], *table.Secondary[string, int, parcel[T]],
+) {
+	t := table.NewWith[int, parcel[T]]("parcels", table.Options{Codec: codec})
+	return t, table.Index(t, "city", func(p parcel[T]) string { return p.City }).Version(version)
+}
+
+func onEachCodec(t *testing.T, test func(t *testing.T, ctx context.Context, store *kv.Store, codec table.Codec)) {
+	for name, codec := range map[string]table.Codec{"msgpack": nil, "json": table.JSON{}} {
+		t.Run(name, func(t *testing.T) {
+			onStore(t, func(t *testing.T, ctx context.Context, store *kv.Store) { test(t, ctx, store, codec) })
+		})
+	}
+}
+
+func TestAVersionThatCannotReadTheRowsIsRefused(t *testing.T) {
+	onEachCodec(t, func(t *testing.T, ctx context.Context, store *kv.Store, codec table.Codec) {
+		old, _ := parcels[*int](codec, 1)
+		for i := range 200 {
+			require.NoError(t, old.On(store).Put(ctx, i, parcel[*int]{}))
+		}
+		require.NoError(t, old.On(store).Put(ctx, 200, parcel[*int]{Stops: []struct{ Zip *int }{{new(7)}}}))
+		before := dump(t, store, "parcels/")
+
+		next, _ := parcels[*string](codec, 2)
+		err := table.Prepare(ctx, store, next)
+		require.ErrorIs(t, err, table.ErrEncodingMismatch)
+		require.ErrorContains(t, err, "field Stops[].Zip is a string here and a number in the store")
+		require.ErrorIs(t, next.On(store).Put(ctx, 1, parcel[*string]{}), table.ErrEncodingMismatch)
+		require.Equal(t, before, dump(t, store, "parcels/"))
+
+		require.NoError(t, old.On(store).Delete(ctx, 200))
+		require.NoError(t, table.Prepare(ctx, store, next), "no row has the field now")
+		require.NoError(t, next.On(store).Put(ctx, 1, parcel[*string]{Zip: new("x")}))
+		require.NoError(t, table.Prepare(ctx, store, old), "a rollback")
+	})
+}
+
+func TestATableWithoutRecordedKindsIsJudgedByItsFirstRows(t *testing.T) {
+	onStore(t, func(t *testing.T, ctx context.Context, store *kv.Store) {
+		old, _ := parcels[int](nil, 1)
+		require.NoError(t, old.On(store).Put(ctx, 1, parcel[int]{Zip: 7}))
+		_, err := store.Delete(ctx, []byte("parcels/catalog"))
+		require.NoError(t, err)
+		next, _ := parcels[string](nil, 2)
+		require.ErrorIs(t, table.Prepare(ctx, store, next), table.ErrEncodingMismatch)
+		require.NoError(t, table.Prepare(ctx, store, old))
+	})
+}
+
+func TestARowThatDoesNotFitIsAnErrorOnlyForThatRow(t *testing.T) {
+	onEachCodec(t, func(t *testing.T, ctx context.Context, store *kv.Store, codec table.Codec) {
+		old, byCity := parcels[int](codec, 1)
+		next, _ := parcels[float64](codec, 2)
+		require.NoError(t, table.Prepare(ctx, store, old, next))
+		for key, zip := range []float64{12.5, 12, -3} {
+			require.NoError(t, next.On(store).Put(ctx, key, parcel[float64]{City: "Bern", Zip: zip}))
+		}
+		check := func() {
+			require.NoError(t, table.Prepare(ctx, store, old))
+			first, err := byCity.Where("Bern").First(ctx, store)
+			require.NoError(t, err)
+			require.Equal(t, 12, first.Value.Zip)
+			rows, cursor, err := byCity.Where("Bern").Page(ctx, store, 2)
+			require.Len(t, rows, 2)
+			require.Equal(t, -3, rows[1].Value.Zip)
+			require.Empty(t, cursor)
+			var bad *table.DecodeError
+			require.ErrorAs(t, err, &bad)
+			require.Equal(t, 0, bad.Key)
+			count, err := byCity.Where("Bern").Count(ctx, store)
+			require.ErrorAs(t, err, &bad)
+			require.Equal(t, 2, count)
+		}
+		check()
+		require.NoError(t, table.Prepare(ctx, store, next.RetireIndex("city", 1)))
+		_, err := byCity.Query().First(ctx, store)
+		require.ErrorIs(t, err, table.ErrNotBuilt)
+		check()
+		require.NoError(t, old.On(store).Delete(ctx, 0))
+		require.NoError(t, byCity.Verify(ctx, store))
+	})
+}
+
+func TestARestartSparesTheIndexesOfANewerVersion(t *testing.T) {
+	for _, undeclared := range []bool{false, true} {
+		onStore(t, func(t *testing.T, ctx context.Context, store *kv.Store) {
+			first, firstIndex := parcels[int](nil, 1)
+			require.NoError(t, first.On(store).Put(ctx, 1, parcel[int]{}))
+			second, _ := parcels[int](nil, 2)
+			if !undeclared {
+				second.RetireIndex("city", 1)
+			}
+			opts := table.PrepareOptions{DropUndeclared: undeclared}
+			require.NoError(t, table.PrepareWith(ctx, store, opts, second))
+			third, thirdIndex := parcels[int](nil, 3)
+			require.NoError(t, table.Prepare(ctx, store, third))
+			require.NoError(t, table.PrepareWith(ctx, store, opts, second))
+
+			require.NoError(t, thirdIndex.Verify(ctx, store))
+			require.ErrorIs(t, firstIndex.Verify(ctx, store), table.ErrNotBuilt)
+			require.Empty(t, dump(t, store, "parcels/index/city/"))
+		})
+	}
+}
+
+func TestConvertChangesATypeDeletesRowsAndErasesFields(t *testing.T) {
+	type withPassword struct {
+		City, Password string
+		Zip            int
+	}
+	onEachCodec(t, func(t *testing.T, ctx context.Context, store *kv.Store, codec table.Codec) {
+		old := table.NewWith[int, withPassword]("parcels", table.Options{Codec: codec})
+		require.NoError(t, kv.Update(ctx, store, func(tx *kv.Tx) error {
+			for i := range 300 {
+				old.Put(tx, i, withPassword{"Bern", "hunter2", i})
+			}
+			return nil
+		}))
+		next, byCity := parcels[string](codec, 1)
+		failAt := 280
+		table.Convert(next, "zip", func(key int, p withPassword) (parcel[string], error) {
+			switch key {
+			case 0:
+				return parcel[string]{}, table.ErrDeleteRow
+			case failAt:
+				return parcel[string]{}, context.Canceled
+			}
+			return parcel[string]{City: p.City, Zip: fmt.Sprint(p.Zip)}, nil
+		})
+		require.ErrorIs(t, next.On(store).Put(ctx, 1, parcel[string]{}), table.ErrEncodingMismatch)
+		require.ErrorIs(t, table.Prepare(ctx, store, next), context.Canceled)
+		require.ErrorIs(t, old.On(store).Put(ctx, 1, withPassword{}), table.ErrEncodingMismatch)
+		require.NoError(t, next.On(store).Put(ctx, 290, parcel[string]{Zip: "new"}))
+		failAt = -1
+		require.NoError(t, table.Prepare(ctx, store, next))
+
+		require.NoError(t, byCity.Verify(ctx, store))
+		rows := dump(t, store, "parcels/row/")
+		require.Len(t, rows, 299)
+		require.False(t, strings.Contains(fmt.Sprint(rows), "hunter2"))
+		for key, zip := range map[int]string{1: "1", 290: "new", 299: "299"} {
+			row, err := next.On(store).Get(ctx, key)
+			require.NoError(t, err)
+			require.Equal(t, zip, row.Zip)
+		}
+	})
+}
+
+func TestARowWrittenToAnEmptyTableBeforePrepareIsNotMigrated(t *testing.T) {
+	onEachDB(t, func(t *testing.T, ctx context.Context, db kv.DB) {
+		prices := table.New[string, int]("prices").Migrate("cents", func(_ string, price *int) error {
+			*price *= 100
+			return nil
+		})
+		require.NoError(t, prices.On(db).Put(ctx, "tea", 500))
+		require.NoError(t, table.Prepare(ctx, db, prices))
+		price, err := prices.On(db).Get(ctx, "tea")
+		require.NoError(t, err)
+		require.Equal(t, 500, price)
+	})
+}
