@@ -81,7 +81,7 @@ func (t *core) prepare(ctx context.Context, db model.DB, opts PrepareOptions) er
 			}
 		}
 	}
-	if err := maintain(ctx, db, t.allowMarks); err != nil {
+	if err := t.admit(ctx, db); err != nil {
 		return err
 	}
 	for _, m := range migrations {
@@ -104,16 +104,32 @@ func (t *core) prepare(ctx context.Context, db model.DB, opts PrepareOptions) er
 	return t.dropRetired(ctx, db, opts.DropUndeclared)
 }
 
-// allowMarks registers the table, and lets programs write that lack an index which release 0.3 has
+// admit registers the table for Prepare.
+func (t *core) admit(ctx context.Context, db model.DB) error {
+	var checked bool
+	err := maintain(ctx, db, func(tx *txn.Tx) error {
+		checked = false
+		converts, err := t.mustConvert(inTx{tx})
+		if err == nil && !converts {
+			_, err = t.register(tx)
+		}
+		if err != nil {
+			return err
+		}
+		checked = true
+		return t.allowMarks(tx)
+	})
+	if err != nil && checked {
+		// A program without the right or the space to write must start all the same. Its first put records its kinds.
+		return maintain(ctx, db, t.allowMarks)
+	}
+	return err
+}
+
+// allowMarks records the table's declarations, and lets programs write that lack an index which release 0.3 has
 // recorded.
 func (t *core) allowMarks(tx *txn.Tx) error {
-	register := t.register
-	if converts, err := t.mustConvert(inTx{tx}); err != nil {
-		return err
-	} else if converts {
-		register = t.registerUnchecked
-	}
-	c, err := register(tx)
+	c, err := t.registerUnchecked(tx)
 	if err != nil {
 		return err
 	}

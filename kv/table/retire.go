@@ -58,7 +58,12 @@ func (t *core) dropRetired(ctx context.Context, db model.DB, undeclared bool) er
 		return nil
 	}
 	if undeclared {
-		if err := maintain(ctx, db, t.dropUndeclared); err != nil {
+		needed := true
+		err := maintain(ctx, db, func(tx *txn.Tx) (err error) {
+			needed, err = t.dropUndeclared(tx)
+			return err
+		})
+		if err != nil && needed { // With nothing to drop, a program without the right or the space to write starts.
 			return err
 		}
 	}
@@ -76,7 +81,8 @@ func (t *core) dropRetired(ctx context.Context, db model.DB, undeclared bool) er
 
 // dropUndeclared drops the indexes that this program lacks, but only once for each set of declared indexes.
 // The program may be restarted while its successor is deployed, whose new indexes it lacks too.
-func (t *core) dropUndeclared(tx *txn.Tx) error {
+// It reports whether there was any index to drop.
+func (t *core) dropUndeclared(tx *txn.Tx) (dropped bool, _ error) {
 	declared := t.declaredIndexes()
 	var names []string
 	for _, x := range declared {
@@ -87,14 +93,16 @@ func (t *core) dropUndeclared(tx *txn.Tx) error {
 	program := fmt.Sprintf("%x", sum[:8])
 	c, err := t.readAnyCatalog(inTx{tx})
 	if err != nil || slices.Contains(c.Drops, program) {
-		return err
+		return false, err
 	}
 	c.Drops = slices.Concat(c.Drops[max(0, len(c.Drops)+1-maxDrops):], []string{program})
 	for name, r := range c.Indexes {
-		if findIndex(declared, name) == nil {
-			c = c.With(name, indexRecord{State: tablecatalog.Unbuilt, Generation: r.Generation})
+		unbuilt := indexRecord{State: tablecatalog.Unbuilt, Generation: r.Generation}
+		if findIndex(declared, name) == nil && r != unbuilt {
+			dropped = true
+			c = c.With(name, unbuilt)
 		}
 	}
 	t.writeCatalog(tx, c)
-	return nil
+	return dropped, nil
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/client"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/table"
 )
@@ -180,5 +181,27 @@ func TestARowWrittenToAnEmptyTableBeforePrepareIsNotMigrated(t *testing.T) {
 		price, err := prices.On(db).Get(ctx, "tea")
 		require.NoError(t, err)
 		require.Equal(t, 500, price)
+	})
+}
+
+// readOnly refuses all writes.
+type readOnly struct{ kv.DB }
+
+func (db readOnly) Txn(ctx context.Context, txn kv.Txn) (kv.TxnResult, error) {
+	if !txn.ReadOnly() {
+		return kv.TxnResult{}, client.ErrDenied
+	}
+	return db.DB.Txn(ctx, txn)
+}
+
+func TestAProgramThatMayNotWriteStartsOnATableWithoutRecordedKinds(t *testing.T) {
+	onStore(t, func(t *testing.T, ctx context.Context, store *kv.Store) {
+		_, err := store.Put(ctx, []byte("users/catalog"),
+			[]byte(`{"format":1,"encoding":{"codec":"msgpack","key":"string","value":"map"}}`))
+		require.NoError(t, err)
+		before := dump(t, store, "users/")
+		opts := table.PrepareOptions{DropUndeclared: true}
+		require.NoError(t, table.PrepareWith(ctx, readOnly{store}, opts, newUsers()))
+		require.Equal(t, before, dump(t, store, "users/"))
 	})
 }
