@@ -17,6 +17,7 @@ import (
 // Convert is like [Table.Migrate].
 //
 // From the first converted row on, the table refuses the writes of programs that can't read it. Stop those first.
+// It can't refuse them if it has a custom Codec, or if they were built with release 0.4 or earlier.
 func Convert[Old, K, V any](t *Table[K, V], name string, convert func(key K, old Old) (V, error)) *Table[K, V] {
 	codec, _, codecErr := newRowCodec(t.core.options.Codec, reflect.TypeFor[Old]())
 	localize, zoneErr := newLocalizer(codec, t.core.options.Location)

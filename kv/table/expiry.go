@@ -11,7 +11,7 @@ import (
 
 // A row with a TTL has a deadline and a lease. The deadline is a wall-clock time, and only hides the
 // row. The lease counts the time that the store has been running, and deletes the row. So downtime
-// does not prolong a TTL, and a wrong clock deletes nothing.
+// does not prolong a TTL, and a wrong clock deletes nothing, although it lets Create replace the row.
 
 func (t *core) putDeadline(tx *txn.Tx, rowKey []byte, ttl time.Duration, lease model.LeaseID) {
 	deadline := strconv.AppendInt(nil, time.Now().Add(ttl).UnixMicro(), 10)

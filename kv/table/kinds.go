@@ -28,7 +28,7 @@ func (t *core) admitKinds(tx *txn.Tx, c catalog) (catalog, error) {
 	if len(changed)+len(unrecorded) == 0 {
 		return c, nil
 	}
-	// A writer with other kinds conflicts on the catalog, so the rows need no tracking.
+	// Tracking the rows would gain nothing, because programs with the recorded kinds may go on writing afterwards.
 	from := inTx{tx}.untracked()
 	if err := from.confirm(); err != nil {
 		return c, err

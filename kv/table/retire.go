@@ -71,8 +71,9 @@ func (t *core) dropRetired(ctx context.Context, db model.DB, undeclared bool) er
 		switch {
 		case findIndex(declared, index) != nil:
 			return false
-		case undeclared && r.State == tablecatalog.Unbuilt:
-			return true // Its keys may remain.
+		case undeclared && r.State == tablecatalog.Unbuilt && !r.Rebuild:
+			// Its keys may remain. With Rebuild it is not dropped, but waits for its program after a restore.
+			return true
 		}
 		return slices.ContainsFunc(retired, func(x retirement) bool { return x.covers(index) })
 	})

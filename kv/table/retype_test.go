@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/client"
+	"github.com/ledgerkv/ledgerkv/internal/api/tablecatalog"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/table"
 )
@@ -125,6 +126,46 @@ func TestARestartSparesTheIndexesOfANewerVersion(t *testing.T) {
 			require.Empty(t, dump(t, store, "parcels/index/city/"))
 		})
 	}
+}
+
+func TestARestartSparesANewerIndexThatARestoreHasInvalidated(t *testing.T) {
+	onStore(t, func(t *testing.T, ctx context.Context, store *kv.Store) {
+		old, _ := parcels[int](nil, 1)
+		opts := table.PrepareOptions{DropUndeclared: true}
+		require.NoError(t, table.PrepareWith(ctx, store, opts, old))
+		require.NoError(t, old.On(store).Put(ctx, 1, parcel[int]{City: "Bern"}))
+		next, byCity := parcels[int](nil, 2)
+		require.NoError(t, table.Prepare(ctx, store, next))
+
+		c, err := tablecatalog.Parse([]byte(dump(t, store, "parcels/catalog")["parcels/catalog"]))
+		require.NoError(t, err)
+		for name, x := range c.Indexes {
+			c.Indexes[name] = tablecatalog.Index{State: tablecatalog.Unbuilt, Generation: x.Generation, Rebuild: true}
+		}
+		_, err = store.Put(ctx, []byte("parcels/catalog"), c.Marshal())
+		require.NoError(t, err)
+
+		require.NoError(t, table.PrepareWith(ctx, store, opts, old))
+		_, err = byCity.Where("Bern").First(ctx, store)
+		require.NoError(t, err)
+	})
+}
+
+func TestAChangeFromStringToBytesIsRefusedOnlyIfRowsBecomeUnreadable(t *testing.T) {
+	onEachCodec(t, func(t *testing.T, ctx context.Context, store *kv.Store, codec table.Codec) {
+		old, _ := parcels[string](codec, 1)
+		require.NoError(t, old.On(store).Put(ctx, 1, parcel[string]{Zip: "CH-3000"}))
+		next, _ := parcels[[]byte](codec, 1)
+		err := table.Prepare(ctx, store, next)
+		if codec != nil {
+			require.ErrorIs(t, err, table.ErrEncodingMismatch)
+			return
+		}
+		require.NoError(t, err)
+		row, err := next.On(store).Get(ctx, 1)
+		require.NoError(t, err)
+		require.Equal(t, "CH-3000", string(row.Zip))
+	})
 }
 
 func TestConvertChangesATypeDeletesRowsAndErasesFields(t *testing.T) {

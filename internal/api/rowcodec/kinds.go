@@ -13,7 +13,7 @@ const maxKinds = 256
 type FieldKind struct {
 	// Stored is its path by stored names, such as "items[].price", and Go that by Go names.
 	Stored, Go string
-	// Kind is "bool", "number", "string", "time", "list", "map" or "other".
+	// Kind is "bool", "number", "string", "blob", "time", "list", "map" or "other".
 	Kind string
 }
 
@@ -59,8 +59,10 @@ func (p *plan) kind() string {
 		return "bool"
 	case formInt, formUint, formFloat:
 		return "number"
-	case formString, formBytes:
+	case formString:
 		return "string"
+	case formBytes:
+		return "blob" // In JSON it can't read a string that is not base64.
 	case formTime:
 		return "time"
 	case formList:
