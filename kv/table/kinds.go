@@ -14,14 +14,19 @@ import (
 // are all listed is never refused, so a rollback always starts. For any other program the rows decide, because
 // many changes of kind are harmless: the field may be unset everywhere, or the new type may read the old values.
 
+// unknownKind is listed for a field if rows had a kind that the first recorded program can't read. The program that
+// wrote them may still come, so the field goes on being checked as if it were unrecorded.
+const unknownKind = "unknown"
+
 // admitKinds records this program's kinds in the catalog, or fails if it can't read the stored rows.
 func (t *core) admitKinds(tx *txn.Tx, c catalog) (catalog, error) {
 	var changed, unrecorded []rowcodec.FieldKind
 	for _, f := range t.kinds() {
 		switch recorded := c.Fields[f.Stored]; {
-		case len(recorded) == 0:
+		case slices.Contains(recorded, f.Kind):
+		case len(recorded) == 0, slices.Contains(recorded, unknownKind):
 			unrecorded = append(unrecorded, f)
-		case !slices.Contains(recorded, f.Kind):
+		default:
 			changed = append(changed, f)
 		}
 	}
@@ -36,10 +41,11 @@ func (t *core) admitKinds(tx *txn.Tx, c catalog) (catalog, error) {
 	if err := t.checkChanged(from, c, changed); err != nil {
 		return c, err
 	}
-	if err := t.checkUnrecorded(from, unrecorded); err != nil {
+	unknown, err := t.checkUnrecorded(from, unrecorded)
+	if err != nil {
 		return c, err
 	}
-	c.Fields = withKinds(c.Fields, t.kinds())
+	c.Fields = withKinds(c.Fields, slices.Concat(t.kinds(), unknown))
 	t.writeCatalog(tx, c)
 	return c, nil
 }
@@ -77,22 +83,34 @@ func (t *core) checkChanged(from source, c catalog, fields []rowcodec.FieldKind)
 
 // checkUnrecorded fails if one of the fields makes all of the first rows unreadable. Without a record, this may
 // be the program that wrote the table, and a few bad rows must not stop it.
-func (t *core) checkUnrecorded(from source, fields []rowcodec.FieldKind) error {
+// It returns the fields that make only some of them unreadable, with unknownKind.
+func (t *core) checkUnrecorded(from source, fields []rowcodec.FieldKind) (unknown []rowcodec.FieldKind, _ error) {
+	if len(fields) == 0 {
+		return nil, nil
+	}
+	var rows int
 	var cause error
+	failures := map[rowcodec.FieldKind]int{}
 	for item, err := range each(from, startingAt(t.rows, nil, sampleRows)) {
 		if err != nil {
-			return err
+			return nil, err
 		}
+		rows++
 		_, _, cause = t.decodeValue(item.Key, item.Value)
-		fields = slices.DeleteFunc(fields, func(f rowcodec.FieldKind) bool { return !f.Caused(cause) })
-		if len(fields) == 0 {
-			return nil
+		for _, f := range fields {
+			if f.Caused(cause) {
+				failures[f]++
+			}
 		}
 	}
-	if cause == nil {
-		return nil
+	for f, count := range failures {
+		if count == rows {
+			return nil, t.kindMismatch(f, "something else", cause)
+		}
+		f.Kind = unknownKind
+		unknown = append(unknown, f)
 	}
-	return t.kindMismatch(fields[0], "something else", cause)
+	return unknown, nil
 }
 
 func (t *core) kindMismatch(f rowcodec.FieldKind, stored string, cause error) error {

@@ -96,6 +96,7 @@ func (t *core) refresh(from source, x *index, r indexRecord) (restarted bool, er
 		r.Rebuild = bytes.Equal(reset.Value, emptyProgress)
 	}
 	if r.Rebuild {
+		b.keepsPending = true // The query reports a row that can't be indexed.
 		if err := b.build(ctx); err != nil {
 			return false, t.indexError(x.name, ErrNotBuilt, "building it again: %w", err)
 		}

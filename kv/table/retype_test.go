@@ -72,6 +72,19 @@ func TestATableWithoutRecordedKindsIsJudgedByItsFirstRows(t *testing.T) {
 	})
 }
 
+func TestAVersionAdmittedWithoutRecordedKindsDoesNotLockOutTheWriterOfTheRows(t *testing.T) {
+	onStore(t, func(t *testing.T, ctx context.Context, store *kv.Store) {
+		old, _ := parcels[*int](nil, 1)
+		require.NoError(t, old.On(store).Put(ctx, 1, parcel[*int]{}))
+		require.NoError(t, old.On(store).Put(ctx, 2, parcel[*int]{Zip: new(7)}))
+		_, err := store.Delete(ctx, []byte("parcels/catalog"))
+		require.NoError(t, err)
+		next, _ := parcels[*string](nil, 1)
+		require.NoError(t, next.On(store).Put(ctx, 3, parcel[*string]{Zip: new("x")}))
+		require.NoError(t, old.On(store).Put(ctx, 4, parcel[*int]{Zip: new(8)}))
+	})
+}
+
 func TestARowThatDoesNotFitIsAnErrorOnlyForThatRow(t *testing.T) {
 	onEachCodec(t, func(t *testing.T, ctx context.Context, store *kv.Store, codec table.Codec) {
 		old, byCity := parcels[int](codec, 1)
@@ -128,6 +141,30 @@ func TestARestartSparesTheIndexesOfANewerVersion(t *testing.T) {
 	}
 }
 
+// invalidateParcels leaves the indexes as a restore or an undo does.
+func invalidateParcels(t *testing.T, store *kv.Store) {
+	c, err := tablecatalog.Parse([]byte(dump(t, store, "parcels/catalog")["parcels/catalog"]))
+	require.NoError(t, err)
+	for name, x := range c.Indexes {
+		c.Indexes[name] = tablecatalog.Index{State: tablecatalog.Unbuilt, Generation: x.Generation, Rebuild: true}
+	}
+	_, err = store.Put(t.Context(), []byte("parcels/catalog"), c.Marshal())
+	require.NoError(t, err)
+}
+
+func TestABadRowDoesNotFailTheQueryThatRebuildsAnIndex(t *testing.T) {
+	onStore(t, func(t *testing.T, ctx context.Context, store *kv.Store) {
+		old, byCity := parcels[int](nil, 1)
+		next, _ := parcels[float64](nil, 1)
+		require.NoError(t, next.On(store).Put(ctx, 1, parcel[float64]{City: "Bern", Zip: 12.5}))
+		require.NoError(t, old.On(store).Put(ctx, 2, parcel[int]{City: "Bern"}))
+		invalidateParcels(t, store)
+		row, err := byCity.Where("Bern").First(ctx, store)
+		require.NoError(t, err)
+		require.Equal(t, 2, row.Key)
+	})
+}
+
 func TestARestartSparesANewerIndexThatARestoreHasInvalidated(t *testing.T) {
 	onStore(t, func(t *testing.T, ctx context.Context, store *kv.Store) {
 		old, _ := parcels[int](nil, 1)
@@ -137,16 +174,9 @@ func TestARestartSparesANewerIndexThatARestoreHasInvalidated(t *testing.T) {
 		next, byCity := parcels[int](nil, 2)
 		require.NoError(t, table.Prepare(ctx, store, next))
 
-		c, err := tablecatalog.Parse([]byte(dump(t, store, "parcels/catalog")["parcels/catalog"]))
-		require.NoError(t, err)
-		for name, x := range c.Indexes {
-			c.Indexes[name] = tablecatalog.Index{State: tablecatalog.Unbuilt, Generation: x.Generation, Rebuild: true}
-		}
-		_, err = store.Put(ctx, []byte("parcels/catalog"), c.Marshal())
-		require.NoError(t, err)
-
+		invalidateParcels(t, store)
 		require.NoError(t, table.PrepareWith(ctx, store, opts, old))
-		_, err = byCity.Where("Bern").First(ctx, store)
+		_, err := byCity.Where("Bern").First(ctx, store)
 		require.NoError(t, err)
 	})
 }
