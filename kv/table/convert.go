@@ -17,6 +17,9 @@ import (
 // Convert is like [Table.Migrate].
 //
 // From the first converted row on, the table refuses the writes of programs that can't read it. Stop those first.
+//
+// A row must not be converted twice. So this program's puts fail with ErrEncodingMismatch until the conversion has
+// finished, and Prepare fails with it if a migration that is declared earlier has not finished either.
 // It can't refuse them if it has a custom Codec, or if they were built with release 0.4 or earlier.
 func Convert[Old, K, V any](t *Table[K, V], name string, convert func(key K, old Old) (V, error)) *Table[K, V] {
 	codec, _, codecErr := newRowCodec(t.core.options.Codec, reflect.TypeFor[Old]())
@@ -52,7 +55,7 @@ func (t *core) converted(m migration, item model.Item) ([]byte, error) {
 	}
 	value, err := m.convert(key, item)
 	if notOld, ok := err.(errNotOld); ok {
-		if t.decode(item).err == nil { // Another replica of this program has written it.
+		if t.decode(item).err == nil {
 			return item.Value, nil
 		}
 		return nil, notOld.cause
@@ -63,17 +66,37 @@ func (t *core) converted(m migration, item model.Item) ([]byte, error) {
 	return t.encode(item.Key, value, nil)
 }
 
-// mustConvert reports whether a declared conversion has yet to finish.
-func (t *core) mustConvert(from source) (bool, error) {
-	for _, m := range t.declaredMigrations() {
+// mustConvert reports whether a declared conversion has yet to finish on a table with rows. It fails if another
+// migration would run before it, because that one writes a V, which the conversion would then read as an Old.
+func (t *core) mustConvert(from source) (converts bool, _ error) {
+	migrations := t.declaredMigrations()
+	if !slices.ContainsFunc(migrations, func(m migration) bool { return m.convert != nil }) {
+		return false, nil
+	}
+	var pending []migration
+	for _, m := range migrations {
+		at, err := readProgress(from, t.migrationKey(m))
+		if err != nil {
+			return false, err
+		}
+		if !at.Done {
+			pending = append(pending, m)
+		}
+	}
+	for i, m := range pending {
 		if m.convert == nil {
 			continue
 		}
-		if at, err := readProgress(from, t.migrationKey(m)); err != nil || !at.Done {
-			return err == nil, err
+		if empty, err := isEmpty(from, t.rows); empty || err != nil {
+			return false, err
 		}
+		if i > 0 {
+			return false, fmt.Errorf("table %s: %w: migration %s must finish before the conversion %s; "+
+				"first deploy the version that introduced it", t.name, ErrEncodingMismatch, pending[0].name, m.name)
+		}
+		converts = true
 	}
-	return false, nil
+	return converts, nil
 }
 
 // registerUnchecked is register for a table whose rows this program may be unable to read until it has converted them.

@@ -82,6 +82,11 @@ func (t *core) skipMigrationsIfEmpty(tx *txn.Tx) error {
 	if store.hasWritten.Load() || slices.Contains(attempt.written, t) {
 		return nil
 	}
+	if converts, err := t.mustConvert(inTx{tx}); err != nil {
+		return err
+	} else if converts { // The conversion would take the new row for an old one.
+		return fmt.Errorf("table %s: %w: its rows are not converted yet; call Prepare", t.name, ErrEncodingMismatch)
+	}
 	attempt.written = append(attempt.written, t)
 	tx.OnCommit(func(model.Revision) { store.hasWritten.Store(true) })
 	for _, m := range migrations {

@@ -225,7 +225,9 @@ func TestConvertChangesATypeDeletesRowsAndErasesFields(t *testing.T) {
 		require.ErrorIs(t, next.On(store).Put(ctx, 1, parcel[string]{}), table.ErrEncodingMismatch)
 		require.ErrorIs(t, table.Prepare(ctx, store, next), context.Canceled)
 		require.ErrorIs(t, old.On(store).Put(ctx, 1, withPassword{}), table.ErrEncodingMismatch)
-		require.NoError(t, next.On(store).Put(ctx, 290, parcel[string]{Zip: "new"}))
+		require.ErrorIs(t, next.On(store).Put(ctx, 290, parcel[string]{}), table.ErrEncodingMismatch)
+		undeclared, _ := parcels[string](codec, 1)
+		require.NoError(t, undeclared.On(store).Put(ctx, 290, parcel[string]{Zip: "new"}))
 		failAt = -1
 		require.NoError(t, table.Prepare(ctx, store, next))
 
@@ -238,6 +240,23 @@ func TestConvertChangesATypeDeletesRowsAndErasesFields(t *testing.T) {
 			require.NoError(t, err)
 			require.Equal(t, zip, row.Zip)
 		}
+	})
+}
+
+func TestTwoPendingConversionsAreRefused(t *testing.T) {
+	onStore(t, func(t *testing.T, ctx context.Context, store *kv.Store) {
+		type renamed struct{ Town string }
+		next := table.New[string, renamed]("users")
+		for _, name := range []string{"first", "second"} {
+			table.Convert(next, name, func(_ string, u user) (renamed, error) { return renamed{u.City}, nil })
+		}
+		require.NoError(t, newUsers().On(store).Put(ctx, "ann", user{City: "Bern"}))
+		before := dump(t, store, "users/")
+		require.ErrorContains(t, table.Prepare(ctx, store, next), "first must finish before the conversion second")
+		require.Equal(t, before, dump(t, store, "users/"))
+
+		require.NoError(t, newUsers().On(store).Delete(ctx, "ann"))
+		require.NoError(t, table.Prepare(ctx, store, next), "a new store has nothing to convert")
 	})
 }
 
