@@ -94,8 +94,9 @@ func (n *Node) receivesBulk(from raft.NodeID) bool {
 	return p != nil && p.bulk.arrival.isRecent(n.opts.Clock.Monotonic())
 }
 
-// receivesSnapshot reports whether a peer's snapshot is arriving. Any goroutine.
-func (n *Node) receivesSnapshot(from raft.NodeID) bool {
+// Arriving reports whether a peer's snapshot is arriving. Any goroutine.
+func (m *snapshots) Arriving(from raft.NodeID) bool {
+	n := m.node
 	p := n.peers.find(from)
 	return p != nil && p.snapshots.arrival.isRecent(n.opts.Clock.Monotonic())
 }

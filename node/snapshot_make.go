@@ -161,7 +161,7 @@ func newSnapshots(n *Node) *snapshots {
 	m := &snapshots{node: n, repairs: repairer{node: n}}
 	m.offers = snapshot.NewOffers(
 		snapshot.OffersOptions{Boot: n.boot, BytesPerSecond: uint64(n.opts.ImageBytesPerSecond), Busy: m.busy})
-	m.fetches = snapshot.NewFetches(snapshot.FetchesOptions{Arriving: n.receivesSnapshot}, m.fetchTarget)
+	m.fetches = snapshot.NewFetches(snapshot.FetchesOptions{Links: m}, m.fetchTarget)
 	m.loop = n.newLoop("images", fillStep, m.turn)
 	return m
 }

@@ -23,9 +23,9 @@ type FetchesOptions struct {
 	// QuietTimeout is how long a sender may be silent before the transfer is abandoned. The chunks
 	// received so far are kept. Default 20 s.
 	QuietTimeout time.Duration
-	// Arriving reports whether a frame from a peer is arriving but not yet complete. The peer's
-	// transfers then do not time out, however long a chunk takes. Arriving may be nil.
-	Arriving func(peer raft.NodeID) bool
+	// Links, if not nil, reports whether a frame from a peer is arriving but not yet complete. The
+	// peer's transfers then do not time out, however long a chunk takes.
+	Links interface{ Arriving(peer raft.NodeID) bool }
 }
 
 func (o FetchesOptions) withDefaults() FetchesOptions {
@@ -34,9 +34,6 @@ func (o FetchesOptions) withDefaults() FetchesOptions {
 	orDuration(&o.RetryAfter, 2*time.Second)
 	orDuration(&o.QuietTimeout, 20*time.Second)
 	o.Window = min(o.Window, maxWindow)
-	if o.Arriving == nil {
-		o.Arriving = func(raft.NodeID) bool { return false }
-	}
 	return o
 }
 
@@ -395,7 +392,7 @@ func (f *Fetches) Turn(now raft.Monotonic) FetchesOutput {
 		switch {
 		case t.recv.checking():
 			f.check(now, i, t)
-		case now >= f.deadline(t) && f.opts.Arriving(t.from):
+		case now >= f.deadline(t) && f.opts.Links != nil && f.opts.Links.Arriving(t.from):
 			t.heard = now
 			f.ask(now, t, false, false) // The sender must not time out either.
 		case now-t.heard >= raft.Monotonic(f.opts.QuietTimeout):

@@ -18,7 +18,7 @@ func TestBufferedChunksAreSentOnce(t *testing.T) {
 		n := newNetwork(t, "a", "b")
 		var link []letter
 		n.start("b", snapshot.OffersOptions{}, snapshot.FetchesOptions{
-			Arriving: func(raft.NodeID) bool { return chunkTime > 20*time.Second && len(link) > 0 },
+			Links: arriving(func() bool { return chunkTime > 20*time.Second && len(link) > 0 }),
 		})
 		n.lose = func(l letter) bool {
 			if l.from == "a" {
@@ -45,3 +45,8 @@ func TestBufferedChunksAreSentOnce(t *testing.T) {
 		require.Equal(t, 40, n.chunks["b"], chunkTime)
 	}
 }
+
+// arriving gives the same answer for all peers.
+type arriving func() bool
+
+func (a arriving) Arriving(raft.NodeID) bool { return a() }
