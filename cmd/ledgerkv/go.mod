@@ -5,9 +5,9 @@ go 1.26.0
 require (
 	filippo.io/age v1.3.2
 	github.com/go-logr/logr v1.4.4
-	github.com/ledgerkv/ledgerkv v0.0.0-20261231000838-9a5c110c37f9
-	github.com/ledgerkv/ledgerkv/kv/archive/remote v0.0.0-20261231000919-256b088f378c
-	github.com/ledgerkv/ledgerkv/kv/etcd v0.0.0-20261231000918-7d077b095b90
+	github.com/ledgerkv/ledgerkv v0.0.0-20261231003433-9b029ca39d4d
+	github.com/ledgerkv/ledgerkv/kv/archive/remote v0.0.0-20261231004537-2f1193fad480
+	github.com/ledgerkv/ledgerkv/kv/etcd v0.0.0-20261231004536-b1c6b00dd906
 	github.com/spf13/cobra v1.10.2
 	github.com/spf13/pflag v1.0.10
 	github.com/stretchr/testify v1.12.1
