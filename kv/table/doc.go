@@ -23,7 +23,8 @@
 // Keys and index values can be strings, byte slices, byte arrays, integers, booleans, times, named
 // types based on these types, and tuples. A tuple is a struct whose fields are all exported and
 // have one of these types. Keys and index values sort in their natural order, and tuples sort field
-// by field. Times must be in the years 0 to 9999 and are read back in UTC.
+// by field. Times must be in the years 0 to 9999 and are read back in UTC. Index values can also be
+// floats, except NaN.
 //
 // # Indexes and migrations
 //

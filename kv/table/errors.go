@@ -44,6 +44,8 @@ func (e *DuplicateError) Error() string {
 func printable(v any) string {
 	if r := reflect.ValueOf(v); r.CanInt() || r.CanUint() {
 		return fmt.Sprintf("%d", v)
+	} else if r.CanFloat() {
+		return fmt.Sprintf("%g", v)
 	}
 	return fmt.Sprintf("%.200q", fmt.Sprint(v))
 }

@@ -2,9 +2,11 @@ package table
 
 import (
 	"bytes"
+	"encoding/binary"
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"math"
 	"reflect"
 	"slices"
 	"strconv"
@@ -34,6 +36,7 @@ const (
 	classInt    class = "int"
 	classBool   class = "bool"
 	classTime   class = "time"
+	classFloat  class = "float"
 )
 
 var timeType = reflect.TypeFor[time.Time]()
@@ -56,8 +59,11 @@ func fieldsOf(t reflect.Type, path []int) ([]field, error) {
 		return one(classInt)
 	case kind == reflect.Bool:
 		return one(classBool)
+	case kind == reflect.Float32, kind == reflect.Float64:
+		return one(classFloat)
 	case kind != reflect.Struct || t.NumField() == 0:
-		return nil, fmt.Errorf("expected a string, bytes, an integer, a bool, a time or a struct of them, found %v", t)
+		return nil, fmt.Errorf("expected a string, bytes, an integer, a bool, a time or a struct of them, "+
+			"or in an index a float, found %v", t)
 	case t.ConvertibleTo(timeType):
 		return one(classTime)
 	}
@@ -91,6 +97,13 @@ func (f field) in(v reflect.Value) reflect.Value {
 	return v
 }
 
+func (f field) typeIn(t reflect.Type) reflect.Type {
+	if len(f.path) == 0 {
+		return t
+	}
+	return t.FieldByIndex(f.path).Type
+}
+
 // keyCodec encodes row keys or index values of type T.
 type keyCodec[T any] struct {
 	fields []field
@@ -101,6 +114,12 @@ type keyCodec[T any] struct {
 
 func newKeyCodec[T any](open bool) (keyCodec[T], error) {
 	fields, err := fieldsOf(reflect.TypeFor[T](), nil)
+	for _, f := range fields {
+		// Floats that print alike may differ, so a row would be hard to find again by its key.
+		if open && f.class == classFloat {
+			err = fmt.Errorf("expected a float only in an index, found %v in the key", f.typeIn(reflect.TypeFor[T]()))
+		}
+	}
 	return keyCodec[T]{fields, open}, err
 }
 
@@ -142,10 +161,15 @@ func (c keyCodec[T]) encodeLeading(prefix string, values []any) (out []byte, cou
 			if count == len(c.fields) {
 				return nil, 0, fmt.Errorf("expected at most %d fields, found more", count)
 			}
-			if want := c.fields[count].class; f.class != want {
-				return nil, 0, fmt.Errorf("expected %s for field %d, found %v", want, count+1, f.in(v).Type())
+			want, scalar := c.fields[count], f.in(v)
+			switch {
+			case want.class == classFloat && (f.class == classFloat || f.class == classInt):
+				// The constant 0.1 arrives as a float64, and has to match the float32 that the field holds.
+				scalar = scalar.Convert(want.typeIn(reflect.TypeFor[T]()))
+			case f.class != want.class:
+				return nil, 0, fmt.Errorf("expected %s for field %d, found %v", want.class, count+1, scalar.Type())
 			}
-			if out, err = appendField(out, f.class, f.in(v), c.terminated(count)); err != nil {
+			if out, err = appendField(out, want.class, scalar, c.terminated(count)); err != nil {
 				return nil, 0, err
 			}
 			count++
@@ -176,6 +200,11 @@ func appendField(out []byte, c class, v reflect.Value, terminated bool) ([]byte,
 			return nil, fmt.Errorf("expected a time in the years 0 to 9999, found %v", t)
 		}
 		out = t.AppendFormat(out, timeLayout)
+	case classFloat:
+		if math.IsNaN(v.Float()) {
+			return nil, errors.New("expected a number, found NaN, which has no place in an order")
+		}
+		out = appendFloat(out, v.Float())
 	}
 	if terminated {
 		out = append(out, terminator)
@@ -216,6 +245,18 @@ func appendInt(out []byte, v reflect.Value) []byte {
 		digits[0] = '-'
 	}
 	return append(out, digits[:]...)
+}
+
+// signBit is that of a float64.
+const signBit = 1 << 63
+
+// appendFloat appends 16 hexadecimal digits that sort as the numbers do. Both zeros have the same digits.
+func appendFloat(out []byte, f float64) []byte {
+	bits := math.Float64bits(f) | signBit
+	if f < 0 {
+		bits = ^bits
+	}
+	return hex.AppendEncode(out, binary.BigEndian.AppendUint64(nil, bits))
 }
 
 // split separates an index value from the row key that follows it in an entry.
@@ -280,6 +321,13 @@ func setField(v reflect.Value, c class, text []byte, escaped bool) {
 			v.SetInt(int64(n))
 		} else {
 			v.SetUint(n)
+		}
+	case classFloat:
+		bits, _ := strconv.ParseUint(string(text), 16, 64)
+		if bits&signBit == 0 {
+			v.SetFloat(math.Float64frombits(^bits))
+		} else {
+			v.SetFloat(math.Float64frombits(bits &^ signBit))
 		}
 	case classBool:
 		v.SetBool(string(text) == "true")
