@@ -24,6 +24,27 @@ func TestLostAndRepeatedWritesAreFound(t *testing.T) {
 	}
 }
 
+func TestLostFieldsAndStrayRowsAreFound(t *testing.T) {
+	acknowledged := map[string]parcel{"1": {Weight: 3, Scans: 1}}
+	sent := map[string]parcel{"1": {Weight: 4, Scans: 2}, "2": {Weight: 1}}
+	for _, c := range []struct {
+		found   map[string]parcel
+		problem string
+	}{
+		{acknowledged, ""},
+		{sent, ""},
+		{nil, "parcel 1 has lost"},
+		{map[string]parcel{"1": {Weight: 4}}, "parcel 1 has lost"},
+		{map[string]parcel{"1": {Weight: 5, Scans: 1}}, "parcel 1 has a write that was not sent"},
+		{map[string]parcel{"1": {Weight: 3, Scans: 1}, "refused": {}}, "parcel refused was never sent"},
+	} {
+		err := checkParcels(c.found, acknowledged, sent)
+		if (err == nil) != (c.problem == "") || (err != nil && !strings.Contains(err.Error(), c.problem)) {
+			t.Errorf("%+v: expected %q, found %v", c.found, c.problem, err)
+		}
+	}
+}
+
 func TestAPauseLastsUntilAnyReplicaAcknowledges(t *testing.T) {
 	at := func(second int64) time.Time { return time.Unix(second, 0) }
 	var m meter

@@ -17,11 +17,19 @@
 // succeeds. To stop a replica, it lets the replica's request finish and sends SIGTERM. It runs no membership
 // command, and waits for nothing but readiness between the starts and stops of a clean step.
 //
+// # Schemas
+//
+// The service has a table, whose schema an environment variable selects. Each deployment switches between the old
+// and the new schema, so one rolls the change out and the next rolls it back. A replica calls table.Prepare before
+// it serves requests.
+//
 // # Checks
 //
 // The drill ends at the first step in which
 //
 //   - an acknowledged write is missing on a replica, or a write was applied twice;
+//   - a row has lost a field, or an index does not match the rows;
+//   - a replica with an incompatible schema is not refused, or changes the table;
 //   - a request to a ready replica fails, unless the step kills replicas;
 //   - a stop takes more than 10 s, or a process ends by itself or with an error;
 //   - a replica is not ready within two minutes;

@@ -22,6 +22,7 @@ type replica struct {
 	host    host
 	zone    string
 	disk    string
+	schema  schema
 	process *testproc.Process
 	client  *http.Client
 

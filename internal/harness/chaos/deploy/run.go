@@ -29,6 +29,7 @@ func runInside(ctx context.Context, o options) error {
 	defer logFile.Close()
 	ctx, abort := context.WithCancelCause(ctx)
 	s := &site{dir: o.dir, secret: newSecret(), meter: &meter{}, abort: abort, versions: o.services}
+	s.schema = oldSchema
 	s.log = log.New(logFile, "", log.Ltime|log.Lmicroseconds)
 	s.balancer = &balancer{
 		workloads: newWorkloads(), interval: time.Second / time.Duration(o.rate), meter: s.meter, log: s.log,

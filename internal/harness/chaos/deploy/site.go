@@ -43,6 +43,8 @@ type site struct {
 	abort context.CancelCauseFunc
 	// versions are the service's executables. New replicas run the first.
 	versions []string
+	// schema is that of new replicas.
+	schema schema
 	// running has the oldest replica first.
 	running []*replica
 
@@ -69,33 +71,49 @@ func (s *site) addresses() (addresses []string) {
 	return addresses
 }
 
-// nextVersion makes new replicas run the next version, if there is one.
+// nextVersion makes new replicas run the next version, if there is one, and the other schema. Deployments thus
+// take turns to roll the schema change out and back.
 func (s *site) nextVersion() {
+	if s.schema == oldSchema {
+		s.schema = newSchema
+	} else {
+		s.schema = oldSchema
+	}
 	if len(s.versions) > 1 {
 		s.versions = s.versions[1:]
 	}
 }
 
-// start starts a replica on a new host. It gets an empty disk if disk is "".
-func (s *site) start(ctx context.Context, zone, disk string) error {
-	r := &replica{host: host(len(s.started) + 1), zone: zone, disk: disk}
+// boot starts a process on a new host. It gets an empty disk if disk is "".
+func (s *site) boot(zone, disk string, schema schema) (*replica, error) {
+	r := &replica{host: host(len(s.started) + 1), zone: zone, disk: disk, schema: schema}
 	r.client = &http.Client{Timeout: callTimeout, Transport: &http.Transport{MaxIdleConnsPerHost: 8}}
 	if disk == "" {
 		r.disk = filepath.Join(s.dir, r.String())
 	}
 	if err := os.MkdirAll(r.disk, 0o755); err != nil {
-		return err
+		return nil, err
 	}
-	s.log.Printf("starting %v at %s in zone %s with disk %s", r, r.host.address(), zone, filepath.Base(r.disk))
+	s.log.Printf("starting %v at %s in zone %s with disk %s and the %s schema",
+		r, r.host.address(), zone, filepath.Base(r.disk), schema)
 	var err error
-	env := []string{"ORDERS_SECRET=" + s.secret, "ZONE=" + zone}
+	env := []string{"ORDERS_SECRET=" + s.secret, "ZONE=" + zone, "ORDERS_SCHEMA=" + string(schema)}
 	r.process, err = r.host.boot(s.versions[0], r.disk, env, filepath.Join(s.dir, r.String()+".log"))
+	if err != nil {
+		return nil, err
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.started = append(s.started, r)
+	return r, nil
+}
+
+// start boots a replica, and adds it to the load balancer.
+func (s *site) start(ctx context.Context, zone, disk string) error {
+	r, err := s.boot(zone, disk, s.schema)
 	if err != nil {
 		return err
 	}
-	s.mu.Lock()
-	s.started = append(s.started, r)
-	s.mu.Unlock()
 	s.running = append(s.running, r)
 	s.balancer.add(ctx, r)
 	go func() {

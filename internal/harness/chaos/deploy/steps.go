@@ -19,6 +19,7 @@ var steps = []step{
 	}},
 	{name: "start-first", replicas: 3, run: replaceStartFirst},
 	{name: "stop-first", replicas: 3, run: replaceStopFirst},
+	{name: "incompatible", replicas: 3, run: tryIncompatible},
 	{name: "blue-green", replicas: 3, run: switchToGreen},
 	{name: "move-in-turn", replicas: 3, run: moveInTurn},
 	{name: "move-at-once", replicas: 3, run: func(ctx context.Context, s *site) error {

@@ -1,5 +1,5 @@
-// Orders is the service of the deployment drill. All its replicas have the same options, apart from the zone. It
-// uses only the public API, so that it can be built with another release.
+// Orders is the service of the deployment drill. All its replicas have the same options, apart from the zone and
+// the schema. It uses only the public API, so that it can be built with another release.
 package main
 
 import (
@@ -20,11 +20,18 @@ import (
 const (
 	requestTimeout  = 20 * time.Second
 	shutdownTimeout = 2 * time.Second
+	// refusedStatus is the exit status after errRefused.
+	refusedStatus = 3
 )
 
 func main() {
 	log.SetFlags(log.Ltime | log.Lmicroseconds)
-	if err := run(); err != nil {
+	err := run()
+	if errors.Is(err, errRefused) {
+		log.Print(err)
+		os.Exit(refusedStatus)
+	}
+	if err != nil {
 		log.Fatal(err)
 	}
 }
@@ -45,12 +52,24 @@ func run() (err error) {
 	}
 	defer func() { err = errors.Join(err, store.Close()) }()
 
+	parcels, err := declareParcels(store, os.Getenv("ORDERS_SCHEMA"))
+	if err != nil {
+		return err
+	}
+	if err := parcels.prepare(ctx); err != nil {
+		return err
+	}
+
 	s := service{store}
 	mux := http.NewServeMux()
 	mux.Handle("GET /readyz", store.Host().Handler())
 	mux.Handle("GET /status", handler(s.status))
 	mux.Handle("PUT /orders/{id}", handler(s.place))
 	mux.Handle("GET /orders", handler(s.list))
+	mux.Handle("PUT /parcels/{id}", handler(parcels.update))
+	mux.Handle("GET /parcels", handler(s.storedParcels))
+	mux.Handle("GET /parcels/verify", handler(parcels.verify))
+	mux.Handle("GET /parcels/catalog", handler(s.catalog))
 	server := &http.Server{Addr: ":8080", Handler: mux}
 	failed := make(chan error, 1)
 	go func() { failed <- server.ListenAndServe() }()
