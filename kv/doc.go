@@ -29,7 +29,7 @@
 //   - [If] and [Do] build a transaction that [Store.Txn] runs in one step.
 //   - [Store.KeepAlive] renews a lease.
 //   - Old revisions are compacted by age and size; see [DefaultKeepHistory] and [Store.KeepHistory].
-//   - [Store.Backup] and [Restore] copy all keys.
+//   - [Store.Backup] and [Restore] copy all keys. [OpenReadOnly] reads a stopped node's directory.
 //   - [Options.Groups] adds stores, a [Log] or your own state machine. [OpenHost] starts a node
 //     without the default store "kv".
 //

@@ -125,13 +125,18 @@ func (s *Store) Streams(ctx context.Context, opts StreamListOptions) (_ StreamLi
 	if err := s.waitForReadLevelTimed(ctx, &c, opts.Level); err != nil {
 		return StreamList{}, err
 	}
-	limit := min(cmp.Or(opts.Limit, model.MaxPageStreams), model.MaxPageStreams)
-	return read(ctx, c.hold, s.replica, func(m *kvmachine.Machine) (list StreamList, err error) {
-		list.Streams, list.More, err = kvmachine.Streams(m, opts.Prefix, opts.After, limit)
-		list.DefaultRetention = kvmachine.StreamTotals(m).Default
+	return read(ctx, c.hold, s.replica, func(m *kvmachine.Machine) (StreamList, error) {
+		list, err := listStreams(m, opts)
 		for _, info := range list.Streams {
 			c.hold.Charge(1, len(info.Name)) // If this fails, read drops the list and calls again.
 		}
 		return list, err
 	})
+}
+
+func listStreams(m *kvmachine.Machine, opts StreamListOptions) (list StreamList, err error) {
+	limit := min(cmp.Or(opts.Limit, model.MaxPageStreams), model.MaxPageStreams)
+	list.Streams, list.More, err = kvmachine.Streams(m, opts.Prefix, opts.After, limit)
+	list.DefaultRetention = kvmachine.StreamTotals(m).Default
+	return list, err
 }

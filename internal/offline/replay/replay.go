@@ -1,23 +1,16 @@
 package replay
 
 import (
-	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"iter"
-	"os"
-	"sync"
-	"time"
 
-	"github.com/ledgerkv/ledgerkv/internal/base/clock"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/apply"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
 	"github.com/ledgerkv/ledgerkv/ledger"
 	"github.com/ledgerkv/ledgerkv/raft"
 	"github.com/ledgerkv/ledgerkv/statemachine"
-	"github.com/ledgerkv/ledgerkv/statemachine/pebble"
 )
 
 // Store is a store that is being replayed. It is not safe for concurrent use.
@@ -28,17 +21,7 @@ type Store struct {
 
 	records iter.Seq2[ledger.Record, error]
 	format  uint32
-	dir     string
-	// engines is an interface so that importers don't compile Pebble's generic types.
-	engines interface {
-		Stop()
-		Waits() error
-		Close() error
-	}
-	// guarded ends when the replay has to stop, and guard is the goroutine that stops the engine then.
-	guarded context.Context
-	stop    context.CancelCauseFunc
-	guard   sync.WaitGroup
+	scratch *scratch
 }
 
 // open loads a snapshot, unless chunks is nil. records may begin before base.
@@ -46,46 +29,18 @@ func open(
 	ctx context.Context, base raft.Base, chunks statemachine.ChunkSource, records iter.Seq2[ledger.Record, error],
 ) (_ *Store, err error) {
 	s := &Store{Base: base, records: records, format: base.Format}
-	if s.dir, err = os.MkdirTemp("", "ledgerkv-replay-"); err != nil {
-		return nil, fmt.Errorf("creating a temporary directory for the replay: %w", err)
+	if s.scratch, err = newScratch(ctx); err != nil {
+		return nil, err
 	}
-	engines, err := pebble.Open(s.dir, pebble.Options{})
-	if err != nil {
-		return nil, errors.Join(err, os.RemoveAll(s.dir))
-	}
-	s.engines = engines
-	s.guarded, s.stop = context.WithCancelCause(ctx)
-	s.guard.Go(s.failOnFullDisk)
-	engine, err := engines.Engine(1, 1)
-	if err == nil {
-		s.Machine = kvmachine.NewMachine(engine)
-	}
+	s.Machine, err = s.scratch.newMachine()
 	if err == nil && chunks != nil {
-		err = s.explain(s.Restore(chunks))
+		err = s.scratch.explain(s.Restore(chunks))
 	}
 	if err != nil {
 		s.Close()
 		return nil, err
 	}
 	return s, nil
-}
-
-// failOnFullDisk stops the engine, which would otherwise wait for space indefinitely.
-func (s *Store) failOnFullDisk() {
-	defer s.engines.Stop()
-	for clock.Sleep(s.guarded, time.Second) == nil {
-		if err := s.engines.Waits(); err != nil {
-			s.stop(fmt.Errorf("the replay needs space for the whole store; set TMPDIR to a larger disk: %w", err))
-		}
-	}
-}
-
-// explain replaces the error of a stopped engine with the reason why it was stopped.
-func (s *Store) explain(err error) error {
-	if err == nil {
-		return nil
-	}
-	return cmp.Or(context.Cause(s.guarded), err)
 }
 
 // FromArchive loads the snapshot of an archived store, or an older one if that is damaged. Close the result.
@@ -166,7 +121,7 @@ func (s *Store) Records(ctx context.Context) iter.Seq2[*ledger.Record, error] {
 // Step applies a record.
 func (s *Store) Step(record *ledger.Record) (err error) {
 	s.format, err = apply.Replay(s.Machine, s.format, *record)
-	return s.explain(err)
+	return s.scratch.explain(err)
 }
 
 // Run applies the records until stop returns true for the next one, or there are no more.
@@ -183,12 +138,4 @@ func (s *Store) Run(ctx context.Context, stop func(next *ledger.Record) bool) er
 }
 
 // Close deletes the state. Errors are ignored, because nothing in it is needed any more.
-func (s *Store) Close() {
-	s.stop(nil)
-	s.guard.Wait()
-	if s.Machine != nil {
-		_ = s.Machine.Close()
-	}
-	_ = s.engines.Close()
-	_ = os.RemoveAll(s.dir)
-}
+func (s *Store) Close() { s.scratch.close(s.Machine) }

@@ -21,10 +21,12 @@ type State struct {
 	Last     raft.EntryID
 	Complete bool
 	Faults   []error
+	// Members and Format are the configuration and the entry format that are active after Last.
+	Members raft.Configuration
+	Format  uint32
 
-	// checksum is that of Last, to which the next entry is chained; format is the active one after it.
+	// checksum is that of Last, to which the next entry is chained.
 	checksum uint32
-	format   uint32
 }
 
 // Read loads the latest readable snapshot in a replica's directory, and applies the entries after it, up
@@ -44,7 +46,11 @@ func Read(
 		}
 		s.Last = rec.ID
 		s.checksum = rec.Checksum
-		s.format, err = apply.Replay(s.Machine, s.format, rec)
+		if rec.Kind == raft.KindConfig {
+			// Members that can't be decoded are unknown, which is no reason to give up the data.
+			s.Members, _ = raft.DecodeConfiguration(slices.Clone(rec.Body))
+		}
+		s.Format, err = apply.Replay(s.Machine, s.Format, rec)
 		return err
 	})
 	s.Faults = append(s.Faults, faults...)
@@ -90,7 +96,8 @@ func (s *State) fill(
 			err = errors.Join(s.Machine.Restore(reader), reader.Close())
 		}
 		if err == nil {
-			s.Last, s.checksum, s.format = meta.Base.ID, meta.Base.Checksum, meta.Base.Format
+			s.Last, s.checksum, s.Format = meta.Base.ID, meta.Base.Checksum, meta.Base.Format
+			s.Members = meta.Base.Configuration
 			return end, nil
 		}
 		if errors.Is(err, fs.ErrNoSpace) { // nothing is wrong with the snapshot
@@ -101,7 +108,8 @@ func (s *State) fill(
 			return 0, err
 		}
 	}
-	s.format = in.Base.Format
+	s.Format = in.Base.Format
+	s.Members = in.Base.Configuration
 	if in.Base.ID.Index == 0 {
 		s.checksum = in.Base.Checksum
 	}

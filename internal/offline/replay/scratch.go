@@ -1,0 +1,86 @@
+package replay
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"sync"
+	"time"
+
+	"github.com/ledgerkv/ledgerkv/internal/base/clock"
+	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
+	"github.com/ledgerkv/ledgerkv/statemachine/pebble"
+)
+
+// scratch is a Pebble database in a temporary directory.
+type scratch struct {
+	dir string
+	// engines is an interface so that importers don't compile Pebble's generic types.
+	engines interface {
+		Stop()
+		Waits() error
+		Close() error
+	}
+	// epoch is that of the newest machine.
+	epoch uint64
+	// guarded ends when the replay has to stop, and guard is the goroutine that stops the engine then.
+	guarded context.Context
+	stop    context.CancelCauseFunc
+	guard   sync.WaitGroup
+}
+
+func newScratch(ctx context.Context) (_ *scratch, err error) {
+	s := new(scratch)
+	if s.dir, err = os.MkdirTemp("", "ledgerkv-replay-"); err != nil {
+		return nil, fmt.Errorf("creating a temporary directory for the replay; set TMPDIR to a writable one: %w", err)
+	}
+	engines, err := pebble.Open(s.dir, pebble.Options{})
+	if err != nil {
+		return nil, errors.Join(err, os.RemoveAll(s.dir))
+	}
+	s.engines = engines
+	s.guarded, s.stop = context.WithCancelCause(ctx)
+	s.guard.Go(s.failOnFullDisk)
+	return s, nil
+}
+
+// newMachine returns an empty machine.
+func (s *scratch) newMachine() (*kvmachine.Machine, error) {
+	s.epoch++
+	engine, err := s.engines.(*pebble.Store).Engine(1, s.epoch)
+	if err != nil {
+		return nil, err
+	}
+	return kvmachine.NewMachine(engine), nil
+}
+
+// failOnFullDisk stops the engine, which would otherwise wait for space indefinitely.
+func (s *scratch) failOnFullDisk() {
+	defer s.engines.Stop()
+	for clock.Sleep(s.guarded, time.Second) == nil {
+		if err := s.engines.Waits(); err != nil {
+			s.stop(fmt.Errorf("the replay needs space for the whole store; set TMPDIR to a larger disk: %w", err))
+		}
+	}
+}
+
+// explain replaces the error of a stopped engine with the reason why it was stopped.
+func (s *scratch) explain(err error) error {
+	if err == nil {
+		return nil
+	}
+	return cmp.Or(context.Cause(s.guarded), err)
+}
+
+// close closes the machine that is still open, if any, and deletes the database.
+func (s *scratch) close(m *kvmachine.Machine) {
+	s.stop(nil)
+	s.guard.Wait()
+	if m != nil {
+		_ = m.Close()
+	}
+	_ = s.engines.Close()
+	_ = os.RemoveAll(s.dir)
+}
