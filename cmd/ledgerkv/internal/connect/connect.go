@@ -60,6 +60,8 @@ type Flags struct {
 	Identity *secure.Identity
 	// nearest sends reads to the first endpoint that answers.
 	nearest bool
+	// dir is the value of --dir; see DefineDir.
+	dir string
 }
 
 // Define declares the flags. group is the default of --group, or "" for all groups.

@@ -13,6 +13,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/api/backup"
 	"github.com/ledgerkv/ledgerkv/internal/api/consumerkeys"
 	"github.com/ledgerkv/ledgerkv/internal/base/text"
+	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
 func putVerb() cli.Verb {
@@ -100,6 +101,7 @@ The read is linearizable by default: it sees every write that completed before i
 			values.define(flags)
 			conn.Define(flags, "kv")
 			out.Define(flags)
+			conn.DefineDir(flags)
 			read.Define(flags, &conn)
 			revision := revisionFlag(flags)
 			return func(ctx context.Context, call *cli.Call) error {
@@ -107,7 +109,7 @@ The read is linearizable by default: it sees every write that completed before i
 				if err != nil {
 					return err
 				}
-				return conn.With(ctx, func(ctx context.Context, c *client.Client) error {
+				return conn.Read(ctx, call, func(ctx context.Context, c model.DB) error {
 					opts := client.GetOptions{Level: level, Revision: client.Revision(*revision)}
 					r, err := c.GetWith(ctx, []byte(call.Args[0]), opts)
 					if err != nil {

@@ -13,6 +13,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/output"
 	"github.com/ledgerkv/ledgerkv/internal/api/backup"
 	"github.com/ledgerkv/ledgerkv/internal/base/text"
+	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
 // selection holds the flags of the range verb.
@@ -42,11 +43,13 @@ decode are printed as they would be without the flag.`,
 			{"@ range topics/", "list all keys that start with topics/"},
 			{"@ range --from a --to c --limit 10 --reverse", "list the last ten keys in [a, c)"},
 			{"@ range topics/ --count-only", "count the keys"},
+			{"@ range topics/ --dir /var/lib/ledgerkv/n1", "read the directory of a stopped node"},
 			{"@ range jobs/row/ --msgpack", "list the rows of a table as JSON"},
 		},
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
 			var s selection
 			s.conn.Define(flags, "kv")
+			s.conn.DefineDir(flags)
 			s.out.Define(flags)
 			s.values.define(flags)
 			s.read.Define(flags, &s.conn)
@@ -82,7 +85,7 @@ func (s *selection) run(ctx context.Context, call *cli.Call) error {
 	}
 	opts.From, opts.To = opts.Bounds()
 	opts.Prefix = nil
-	return s.conn.With(ctx, func(ctx context.Context, c *client.Client) error {
+	return s.conn.Read(ctx, call, func(ctx context.Context, c model.DB) error {
 		if s.countOnly {
 			return s.count(ctx, call, c, opts)
 		}
@@ -90,7 +93,7 @@ func (s *selection) run(ctx context.Context, call *cli.Call) error {
 	})
 }
 
-func (s *selection) count(ctx context.Context, call *cli.Call, c *client.Client, opts client.RangeOptions) error {
+func (s *selection) count(ctx context.Context, call *cli.Call, c model.DB, opts client.RangeOptions) error {
 	opts.Limit = int(min(s.limit, math.MaxInt32))
 	r, err := c.Range(ctx, opts)
 	if err != nil {
@@ -111,7 +114,7 @@ type RangeJSON struct {
 	Items []itemJSON `json:"items,omitempty"`
 }
 
-func (s *selection) print(ctx context.Context, call *cli.Call, c *client.Client, opts client.RangeOptions) error {
+func (s *selection) print(ctx context.Context, call *cli.Call, c model.DB, opts client.RangeOptions) error {
 	w := bufio.NewWriter(call.Out)
 	var items []itemJSON
 	all, err := backup.Pages(ctx, c, opts, s.limit, func(item client.Item) error {
