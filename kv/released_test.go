@@ -123,7 +123,7 @@ func (c *releasedCounter) Apply(e fsm.Entry) ([]byte, error) {
 func (c *releasedCounter) Snapshot(w io.Writer) error { return json.NewEncoder(w).Encode(c) }
 func (c *releasedCounter) Restore(r io.Reader) error  { return json.NewDecoder(r).Decode(c) }
 
-func listReleasedTables(t *testing.T, s *kv.Store, w io.Writer) {
+func listReleasedTables(t *testing.T, s kv.DB, w io.Writer) {
 	ctx := t.Context()
 	for row, err := range releasedJobs.Query().Rows(ctx, s) {
 		require.NoError(t, err)
