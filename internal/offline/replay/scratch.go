@@ -11,6 +11,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/base/clock"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
+	"github.com/ledgerkv/ledgerkv/statemachine"
 	"github.com/ledgerkv/ledgerkv/statemachine/pebble"
 )
 
@@ -38,6 +39,9 @@ func newScratch(ctx context.Context) (_ *scratch, err error) {
 	}
 	engines, err := pebble.Open(s.dir, pebble.Options{})
 	if err != nil {
+		if errors.Is(err, statemachine.ErrNoSpace) {
+			err = needsSpace(err)
+		}
 		return nil, errors.Join(err, os.RemoveAll(s.dir))
 	}
 	s.engines = engines
@@ -61,9 +65,13 @@ func (s *scratch) failOnFullDisk() {
 	defer s.engines.Stop()
 	for clock.Sleep(s.guarded, time.Second) == nil {
 		if err := s.engines.Waits(); err != nil {
-			s.stop(fmt.Errorf("the replay needs space for the whole store; set TMPDIR to a larger disk: %w", err))
+			s.stop(needsSpace(err))
 		}
 	}
+}
+
+func needsSpace(err error) error {
+	return fmt.Errorf("the replay needs space for the whole store; set TMPDIR to a larger disk: %w", err)
 }
 
 // explain replaces the error of a stopped engine with the reason why it was stopped.
