@@ -1,0 +1,54 @@
+package tablekey_test
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/ledgerkv/ledgerkv/internal/api/tablekey"
+)
+
+func TestWordsSurviveEncoding(t *testing.T) {
+	for class, words := range map[string][]string{
+		"string": {"ann", "a b!", `""`, `"\xff\n"`, `"\"q"`},
+		"int":    {"0", "7", "-1", "-9223372036854775808", "18446744073709551615"},
+		"float":  {"0", "-2.5", "1e+300", "+Inf", "0.10000000149011612"},
+		"array":  {"01ff"},
+		"bool":   {"true", "false"},
+		"time":   {"2026-01-02T03:04:05.00000006Z"},
+	} {
+		for _, open := range []bool{false, true} {
+			pair, err := tablekey.ParseType(class+","+class, open)
+			require.NoError(t, err)
+			for _, word := range words {
+				data, err := pair.Encode("", []string{word, word})
+				require.NoError(t, err)
+				fields, err := pair.Decode(data)
+				require.NoError(t, err)
+				require.Equal(t, word, tablekey.Format(fields[0]))
+				require.Equal(t, word, tablekey.Format(fields[1]))
+			}
+		}
+	}
+}
+
+func TestInvalidFieldsAreRefused(t *testing.T) {
+	for class, bad := range map[tablekey.Class][]string{
+		tablekey.String: {`"unclosed`},
+		tablekey.Int:    {"", "1.5", "18446744073709551616", "-9999999999999999999999"},
+		tablekey.Float:  {"NaN", "fff8000000000001"},
+		tablekey.Array:  {"1", "zz"},
+		tablekey.Bool:   {"yes"},
+		tablekey.Time:   {"noon"},
+	} {
+		one := tablekey.Type{Classes: []tablekey.Class{class}}
+		for _, text := range bad {
+			_, err := one.Encode("", []string{text})
+			require.Error(t, err, text)
+			_, err = one.Decode([]byte(text + " "))
+			require.Equal(t, class == tablekey.String, err == nil, text)
+		}
+	}
+	_, err := tablekey.ParseType("int,", true)
+	require.Error(t, err)
+}
