@@ -1,0 +1,67 @@
+package tableview
+
+import (
+	"bytes"
+	"context"
+
+	"github.com/ledgerkv/ledgerkv/internal/api/tablecatalog"
+	"github.com/ledgerkv/ledgerkv/kv/model"
+)
+
+// findKeys is how many keys one call of Find examines.
+const findKeys = 4096
+
+// Find returns the name of the first table that it finds in [from, to), or else "". next is where to continue,
+// or nil at the end. Each call does a bounded amount of work, so "" does not mean the end.
+//
+// A table is found at its catalog, or at its first row if it has none. Any folder may hold a table, so Find
+// has to examine the keys of other applications. It skips the contents of tables.
+func (r *Reader) Find(ctx context.Context, from, to []byte) (name string, next []byte, err error) {
+	// A short page comes first, because after one table the next is usually near.
+	for _, limit := range []int{16, findKeys} {
+		page, err := r.Range(ctx, model.RangeOptions{From: from, To: to, KeysOnly: true, Limit: limit, MaxBytes: pageBytes})
+		if err != nil {
+			return "", nil, err
+		}
+		for _, item := range page.Items {
+			if bytes.Compare(item.Key, from) < 0 {
+				continue
+			}
+			if name, from, err = r.examine(ctx, item.Key); name != "" || err != nil {
+				return name, from, err
+			}
+		}
+		if !page.More {
+			return "", nil, nil
+		}
+	}
+	return "", from, nil
+}
+
+// examine returns the name of the table that is found at a key, if any, and the next key to examine.
+func (r *Reader) examine(ctx context.Context, key []byte) (name string, next []byte, err error) {
+	table, section := tablecatalog.SectionOf(key)
+	switch section {
+	case "":
+		return "", successor(key), nil
+	case "catalog":
+		next = successor(key)
+	default:
+		next = model.PrefixEnd([]byte(table + "/" + section + "/"))
+	}
+	if section != "catalog" && section != "row" {
+		return "", next, nil
+	}
+	catalog, err := r.get(ctx, []byte(table+"/catalog"))
+	if err != nil && !r.denied(err) {
+		return "", nil, err
+	}
+	foundAt := "row"
+	if tablecatalog.IsCatalog(catalog) {
+		foundAt = "catalog"
+	}
+	if section != foundAt {
+		return "", next, nil
+	}
+	return table, next, nil
+}
