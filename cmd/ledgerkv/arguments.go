@@ -14,7 +14,7 @@ import (
 // all groups, and an empty --cluster any cluster.
 var mayBeEmpty = map[string][]string{
 	"put": {"VALUE"}, "cas": {"VALUE"}, "log append": {"DATA"},
-	"stream append": {"BODY"}, "stream list": {"PREFIX"},
+	"stream append": {"BODY"}, "stream list": {"PREFIX"}, "table list": {"PREFIX"},
 	"del":    {"KEY"}, // del has its own error, which explains what it would remove
 	"range":  {"PREFIX", "from", "to"},
 	"status": {"group"}, "member list": {"group"}, "format": {"group"},

@@ -52,6 +52,7 @@ var escapeMarkdown = strings.NewReplacer(`\`, `\\`, "|", `\|`, "*", `\*`, "<", `
 var commandPages = []struct{ file, title, words string }{
 	{"server.md", "Running nodes", "dev server"},
 	{"keys.md", "Keys and transactions", "put get del range watch txn cas compact"},
+	{"tables.md", "Tables", "table"},
 	{"leases.md", "Leases and locks", "lease lock locks"},
 	{"streams.md", "Streams and logs", "stream log"},
 	{"cluster.md", "Membership and maintenance", "member group priority transfer drain undrain format"},

@@ -9,6 +9,7 @@ func KeyVerbs() []cli.Verb {
 		watchVerb(), txnVerb(), casVerb(),
 		leaseGrantVerb(), leaseKeepaliveVerb(), leaseRevokeVerb(), leaseListVerb(), lockVerb(),
 		locksVerb(), prefixesVerb(), topVerb(), compactVerb(),
+		tableListVerb(), tableGetVerb(), tableRowsVerb(),
 	}
 }
 
