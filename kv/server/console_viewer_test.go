@@ -26,7 +26,7 @@ import (
 var dataPages = []string{
 	"keys", "key?key=secret", "key?key=secret&download=1", "changes", "streams", "stream?name=secret",
 	"message?name=secret", "logs", "log?group=log", "entry?group=log&index=1", "leases", "lease?id=1",
-	"locks", "backups", "consumers?name=secret",
+	"locks", "backups", "consumers?name=secret", "tables",
 }
 
 func readRole(prefixes ...string) access.Change {

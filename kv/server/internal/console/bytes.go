@@ -115,9 +115,14 @@ func previewHTML(value []byte) template.HTML {
 			value = converted
 		}
 	}
+	return beginningHTML(value, shortBytes)
+}
+
+// beginningHTML returns up to limit bytes of a value on one line.
+func beginningHTML(value []byte, limit int) template.HTML {
 	var out strings.Builder
 	out.WriteString(`<span class="bytes">`)
-	end := runeStart(value, shortBytes)
+	end := runeStart(value, limit)
 	if writeText(&out, value[:end], false); end < len(value) {
 		out.WriteString("…")
 	}

@@ -87,6 +87,8 @@ var pages = map[string]struct {
 	"keys":      {"keys", (*visit).keys},
 	"key":       {"keys", (*visit).key},
 	"changes":   {"changes", (*visit).changes},
+	"tables":    {"tables", (*visit).tables},
+	"table":     {"tables", (*visit).table},
 	"streams":   {"streams", (*visit).streams},
 	"stream":    {"streams", (*visit).stream},
 	"consumers": {"streams", (*visit).consumers},
