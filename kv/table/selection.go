@@ -20,6 +20,8 @@ type selection struct {
 	// after is the position of a cursor, or empty.
 	after   string
 	reverse bool
+	// A selected row passes all filters. The slice is shared between copies of a query.
+	filters []func(decoded) bool
 	err     error
 }
 
@@ -31,6 +33,17 @@ type match struct {
 	decoded
 	// position is nil for a row that might match, but whose index values can't be computed.
 	position []byte
+	storeKey []byte
+}
+
+// accepts reports whether a row passes the filters. One with an error does, so that the caller learns of it.
+func (q selection) accepts(row decoded) bool {
+	for _, filter := range q.filters {
+		if row.err == nil && !filter(row) {
+			return false
+		}
+	}
+	return true
 }
 
 // locate returns the selected keys.
@@ -73,6 +86,9 @@ func (q selection) split(v *view, key []byte) (value string, storeKey []byte) {
 }
 
 func (q selection) count(from source) (int, error) {
+	if len(q.filters) > 0 {
+		return q.countFiltered(from)
+	}
 	v, err := q.locate(from)
 	if err != nil {
 		return 0, err
@@ -107,6 +123,22 @@ func (q selection) count(from source) (int, error) {
 		count += len(slices.DeleteFunc(expired, func(is bool) bool { return is }))
 	}
 	return count, v.firstUnreadable()
+}
+
+// countFiltered reads the rows. It returns the error of the first unreadable one with the number of the others.
+func (q selection) countFiltered(from source) (count int, _ error) {
+	var unreadable error
+	err := q.run(from, 0, func(m match) bool {
+		if m.err == nil {
+			count++
+		}
+		unreadable = cmp.Or(unreadable, m.err)
+		return true
+	})
+	if err != nil {
+		return 0, err
+	}
+	return count, unreadable
 }
 
 // checkedPerCount is how many index entries a count compares with their rows.
@@ -157,7 +189,7 @@ func (q selection) run(from source, expected int, visit func(match) bool) error 
 			return err
 		}
 		for _, m := range matches {
-			if !visit(m) {
+			if q.accepts(m.decoded) && !visit(m) {
 				return nil
 			}
 		}
@@ -212,7 +244,7 @@ func (r *queryRun) matches(items []model.Item) (matches []match, err error) {
 		if expired[i] || row.Key == nil && r.wrote(storeKeys[i]) {
 			continue
 		}
-		m := match{position: items[i].Key[r.view.offset:]}
+		m := match{position: items[i].Key[r.view.offset:], storeKey: storeKeys[i]}
 		if row.Key == nil {
 			m.key, m.err = r.table.decodeKey(storeKeys[i])
 		} else {
