@@ -1,0 +1,86 @@
+package table
+
+import (
+	"context"
+	"fmt"
+	"math"
+	"strconv"
+
+	"github.com/ledgerkv/ledgerkv/internal/api/once"
+	"github.com/ledgerkv/ledgerkv/kv/model"
+	"github.com/ledgerkv/ledgerkv/kv/txn"
+)
+
+// integer lists the key types for which NextID works.
+type integer interface {
+	~int | ~int8 | ~int16 | ~int32 | ~int64 | ~uint | ~uint8 | ~uint16 | ~uint32 | ~uint64
+}
+
+// NextID returns a key for a new row. It is at least 1, and greater than the table's keys and than the IDs that any
+// program got before the call. Concurrent calls get different IDs, and never conflict.
+//
+// NextID is one write of its own, also when a transaction calls it. An ID that is not used leaves a gap. NextID fails
+// once the IDs exceed the range of K or of an int64.
+func NextID[K integer, V any](ctx context.Context, db model.DB, t *Table[K, V]) (K, error) {
+	id, err := t.core.nextID(ctx, db)
+	if err != nil {
+		return 0, fmt.Errorf("table %s: next ID: %w", t.core.name, err)
+	}
+	if int64(K(id)) != id {
+		return 0, t.core.invalid("next ID", fmt.Errorf("%d does not fit a key of type %T; declare a wider one", id, K(0)))
+	}
+	return K(id), nil
+}
+
+// counterKey holds the last ID. It has no slash after the word, so it is no key of a table named like it.
+func (t *core) counterKey() []byte { return []byte(t.name + "/last-id") }
+
+func (t *core) nextID(ctx context.Context, db model.DB) (int64, error) {
+	lastRow := model.RangeOptions{Prefix: []byte(t.rows), Reverse: true, Limit: 1, KeysOnly: true}
+	for {
+		// Like a commit of Update, the write is repeated until its outcome is known.
+		result, err := db.Txn(once.Request(ctx), model.Do(model.Add(t.counterKey(), 1), model.Range(lastRow)))
+		if err != nil {
+			return 0, err
+		}
+		highest, err := t.highestID(result.Results[1].Range.Items)
+		if err != nil {
+			return 0, err
+		}
+		if id := result.Results[0].Sum; id > highest {
+			return id, nil
+		}
+		if err := maintain(ctx, db, func(tx *txn.Tx) error { return t.raiseCounter(tx, highest) }); err != nil {
+			return 0, err
+		}
+	}
+}
+
+// highestID returns the key of the last row, or 0 if there is none or that is negative.
+func (t *core) highestID(lastRow []model.Item) (int64, error) {
+	if len(lastRow) == 0 {
+		return 0, nil
+	}
+	if _, err := t.decodeKey(lastRow[0].Key); err != nil {
+		return 0, err
+	}
+	// A negative key has a minus sign, and does not parse.
+	key, _ := strconv.ParseUint(string(t.rowKey(lastRow[0].Key)), 10, 64)
+	if key >= math.MaxInt64 {
+		return 0, fmt.Errorf("no int64 is greater than the key %d", key)
+	}
+	return int64(key), nil
+}
+
+// raiseCounter moves the counter past the keys that were put without it. It never lowers the counter.
+func (t *core) raiseCounter(tx *txn.Tx, highest int64) error {
+	item, found, err := inTx{tx}.get(t.counterKey())
+	if err != nil {
+		return err
+	}
+	last, err := model.Add(t.counterKey(), 0).Sum(item, found)
+	if err == nil && last < highest {
+		tx.Put(t.counterKey(), strconv.AppendInt(nil, highest, 10))
+	}
+	return err
+}
