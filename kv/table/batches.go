@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"reflect"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/rowcodec"
@@ -15,7 +16,16 @@ import (
 const (
 	defaultBatchRows = 256
 	maxBatchRows     = 4096
+	// batchBytes ends a batch of large rows.
+	batchBytes = 1 << 20
 )
+
+func (t *core) checkBatchRows(rows int) error {
+	if rows < 0 || rows > maxBatchRows {
+		return t.invalid("BatchRows", fmt.Errorf("expected 0 to %d, found %d", maxBatchRows, rows))
+	}
+	return nil
+}
 
 // maintain is txn.Update for work that may also run inside a user's transaction.
 func maintain(ctx context.Context, db model.DB, fn func(*txn.Tx) error) error {

@@ -41,8 +41,8 @@ func (x *Secondary[I, K, V]) Build(ctx context.Context, db model.DB) error {
 
 // BuildWith is Build with options.
 func (x *Secondary[I, K, V]) BuildWith(ctx context.Context, db model.DB, opts BuildOptions) error {
-	if opts.BatchRows < 0 || opts.BatchRows > maxBatchRows {
-		return x.table.invalid("BatchRows", fmt.Errorf("expected 0 to %d, found %d", maxBatchRows, opts.BatchRows))
+	if err := x.table.checkBatchRows(opts.BatchRows); err != nil {
+		return err
 	}
 	b := builder{table: x.table, index: x.index, db: db, batchRows: opts.BatchRows, progress: opts.Progress}
 	return b.build(ctx)
@@ -251,21 +251,36 @@ func (t *core) drop(ctx context.Context, db model.DB, selected func(string, inde
 }
 
 // purge deletes the keys of an index up to a generation that the catalog has dropped, and that is
-// therefore no longer written. DeletePrefix would not do: in a session it is one transaction, whose size
-// is limited.
+// therefore no longer written.
 func (t *core) purge(ctx context.Context, db model.DB, index string, last uint64) error {
-	for generation := uint64(0); generation <= last; {
-		prefix := []byte(t.indexKeys(index, generation))
-		page, err := db.Range(ctx, model.RangeOptions{Prefix: prefix, Limit: purgeKeys, KeysOnly: true})
-		if err == nil && len(page.Items) > 0 {
-			_, err = db.DeleteRange(ctx, prefix, successor(page.Items[len(page.Items)-1].Key))
-		}
+	var generation uint64
+	return inBatches(ctx, db, purgeKeys, func(tx *txn.Tx, size int) (more bool, _ error) {
+		c, err := t.readAnyCatalog(inTx{tx})
 		if err != nil {
-			return err
+			return false, err
 		}
-		if !page.More {
-			generation++
+		for g := generation; g <= last; g++ {
+			// The generations start over when the table is dropped, so this one may be in use again.
+			if r := c.Indexes[index]; r.Maintained() && r.Generation == g {
+				continue
+			}
+			prefix := string(t.indexKeys(index, g))
+			keys, err := listKeys(inTx{tx}.untracked(), prefix, nil, size)
+			if err != nil {
+				return false, err
+			}
+			if len(keys) == 0 {
+				continue
+			}
+			tx.DeleteRange([]byte(prefix), successor(join(prefix, keys[len(keys)-1])))
+			tx.OnCommit(func(model.Revision) {
+				generation = g
+				if len(keys) < size {
+					generation++
+				}
+			})
+			return true, nil
 		}
-	}
-	return nil
+		return false, nil
+	})
 }

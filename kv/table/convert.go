@@ -73,15 +73,9 @@ func (t *core) mustConvert(from source) (converts bool, _ error) {
 	if !slices.ContainsFunc(migrations, func(m migration) bool { return m.convert != nil }) {
 		return false, nil
 	}
-	var pending []migration
-	for _, m := range migrations {
-		at, err := readProgress(from, t.migrationKey(m))
-		if err != nil {
-			return false, err
-		}
-		if !at.Done {
-			pending = append(pending, m)
-		}
+	pending, err := t.pendingMigrations(from)
+	if err != nil {
+		return false, err
 	}
 	for i, m := range pending {
 		if m.convert == nil {

@@ -14,9 +14,10 @@
 //	                  in a transaction          on a store
 //	one row           jobs.Get(tx, key)         jobs.On(db).Get(ctx, key)
 //	many rows         query.RowsIn(tx)          query.Rows(ctx, db)
+//	bulk writes                                 jobs.On(db).Load, query.Delete, jobs.Drop
 //	changes                                     jobs.Watch(ctx, db, opts), jobs.Mirror(ctx, db)
 //
-// [Table.Query], [Secondary.Query] and [Secondary.Where] return a [Query].
+// [Table.Query], [Secondary.Query] and [Secondary.Where] return a [Query]. [NextID] generates integer keys.
 //
 // # Keys
 //

@@ -8,15 +8,12 @@ import (
 	"slices"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/tablecatalog"
+	"github.com/ledgerkv/ledgerkv/internal/api/txscope"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/kv/txn"
 )
 
-const (
-	maxMigrations = 1024
-	// migrationBytes ends a batch of large rows.
-	migrationBytes = 1 << 20
-)
+const maxMigrations = 1024
 
 type migration struct {
 	name   string
@@ -79,7 +76,9 @@ func (t *core) skipMigrationsIfEmpty(tx *txn.Tx) error {
 		return nil
 	}
 	store, attempt := t.stateAt(inTx{tx}), stateOf(tx)
-	if store.hasWritten.Load() || slices.Contains(attempt.written, t) {
+	// A put that writes the catalog may be the first since another program has dropped the table.
+	checked := store.hasWritten.Load() && !txscope.Of(tx).Buffer.Wrote(t.catalogKey)
+	if checked || slices.Contains(attempt.written, t) {
 		return nil
 	}
 	if converts, err := t.mustConvert(inTx{tx}); err != nil {
@@ -106,6 +105,20 @@ func (t *core) skipMigrationsIfEmpty(tx *txn.Tx) error {
 	return nil
 }
 
+// pendingMigrations returns the declared migrations that have not finished.
+func (t *core) pendingMigrations(from source) (pending []migration, _ error) {
+	for _, m := range t.declaredMigrations() {
+		at, err := readProgress(from, t.migrationKey(m))
+		if err != nil {
+			return nil, err
+		}
+		if !at.Done {
+			pending = append(pending, m)
+		}
+	}
+	return pending, nil
+}
+
 // migrate runs what remains of a migration. Each batch commits its rows together with its position.
 func (t *core) migrate(ctx context.Context, db model.DB, m migration, report func(rows int)) error {
 	key := t.migrationKey(m)
@@ -125,7 +138,7 @@ func (t *core) migrate(ctx context.Context, db model.DB, m migration, report fun
 			at.pass(t.rowKey(item.Key))
 			rows++
 			read += len(item.Value)
-			if rows == size || read >= migrationBytes {
+			if rows == size || read >= batchBytes {
 				more = true
 				break
 			}

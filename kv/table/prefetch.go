@@ -40,23 +40,38 @@ func (t *Table[K, V]) PutAll(tx *txn.Tx, rows iter.Seq2[K, V]) {
 }
 
 func (t *core) putAll(tx *txn.Tx, storeKeys [][]byte, values []any) error {
-	if prefetches(tx) && len(values) > 0 {
-		c, err := t.register(tx)
-		if err != nil {
-			return err
-		}
-		var plan readPlan
+	if prefetches(tx) {
+		rows := make([]encodedRow, len(storeKeys))
 		for i, storeKey := range storeKeys {
 			data, _ := t.encode(storeKey, values[i], nil) // The put reports an error.
-			t.planWrite(&plan, c, storeKey, data)
+			rows[i] = encodedRow{storeKey, data}
 		}
-		plan.fetch(tx)
+		if err := t.prefetchPuts(tx, rows); err != nil {
+			return err
+		}
 	}
 	for i, storeKey := range storeKeys {
 		if err := t.put(tx, storeKey, values[i], PutOptions{}); err != nil {
 			return err
 		}
 	}
+	return nil
+}
+
+// prefetchPuts reads ahead for puts of these rows.
+func (t *core) prefetchPuts(tx *txn.Tx, rows []encodedRow) error {
+	if !prefetches(tx) || len(rows) == 0 {
+		return nil
+	}
+	c, err := t.register(tx)
+	if err != nil {
+		return err
+	}
+	var plan readPlan
+	for _, row := range rows {
+		t.planWrite(&plan, c, row.storeKey, row.data)
+	}
+	plan.fetch(tx)
 	return nil
 }
 

@@ -40,6 +40,11 @@ func (t *core) put(tx *txn.Tx, storeKey []byte, value any, opts PutOptions) erro
 	if err != nil {
 		return err
 	}
+	return t.putEncoded(tx, storeKey, data, opts)
+}
+
+// putEncoded is put for a row whose key and options are valid.
+func (t *core) putEncoded(tx *txn.Tx, storeKey, data []byte, opts PutOptions) error {
 	c, err := t.register(tx)
 	if err == nil {
 		err = t.skipMigrationsIfEmpty(tx)
@@ -56,6 +61,22 @@ func (t *core) put(tx *txn.Tx, storeKey []byte, value any, opts PutOptions) erro
 		return err
 	}
 	return t.writeRow(tx, c, storeKey, data, lease, changes)
+}
+
+// putRows puts rows that the transaction has not read, up to the first that is refused, and returns their number.
+func (t *core) putRows(tx *txn.Tx, rows []encodedRow) (int, error) {
+	if err := t.prefetchPuts(tx, rows); err != nil {
+		return 0, err
+	}
+	for i, row := range rows {
+		if err := model.ValidateKey(row.storeKey); err != nil {
+			return i, &rowError{row.storeKey, err}
+		}
+		if err := t.putEncoded(tx, row.storeKey, row.data, PutOptions{}); err != nil {
+			return i, err
+		}
+	}
+	return len(rows), nil
 }
 
 // encode returns the bytes of a row. If stored is not nil, they include its fields that V lacks.
@@ -199,6 +220,10 @@ func (t *core) delete(tx *txn.Tx, storeKey []byte) error {
 	if err != nil {
 		return err
 	}
+	return t.deleteRow(tx, c, storeKey)
+}
+
+func (t *core) deleteRow(tx *txn.Tx, c catalog, storeKey []byte) error {
 	t.prefetchWrite(tx, c, storeKey, nil)
 	rowKey := t.rowKey(storeKey)
 	for name, r := range c.Indexes {

@@ -1,0 +1,196 @@
+package table
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"iter"
+	"slices"
+
+	"github.com/ledgerkv/ledgerkv/kv/model"
+	"github.com/ledgerkv/ledgerkv/kv/txn"
+)
+
+// BulkOptions configure [Bound.Load], [Query.Delete] and [Table.Drop].
+type BulkOptions struct {
+	// BatchRows is the maximum number of rows in one transaction. The default is 256, and it can be set to at most
+	// 4,096. A batch that exceeds the store's limits is split.
+	BatchRows int
+	// Progress, if set, is called after each batch with the number of rows that this call has written or deleted.
+	Progress func(rows int)
+}
+
+// bulk is one call that writes many rows.
+type bulk struct {
+	table *core
+	opts  BulkOptions
+	// rows counts the rows of the committed batches.
+	rows int
+}
+
+// committed counts a batch.
+func (b *bulk) committed(rows int) {
+	b.rows += rows
+	if b.opts.Progress != nil {
+		b.opts.Progress(b.rows)
+	}
+}
+
+// Load puts any number of rows, in a series of transactions, and returns how many it has stored. It holds one batch
+// in memory, and the sequence may reuse its memory for the next row. Others can read and write meanwhile, and see
+// each row together with its index entries.
+//
+// Load stops at the first row that Put would refuse, and the rows before that one are stored. After kv.ErrUncertain,
+// one more batch may have been stored. To finish after any failure or a crash, load the same rows again.
+func (b Bound[K, V]) Load(ctx context.Context, rows iter.Seq2[K, V], opts BulkOptions) (int, error) {
+	t := b.table.core
+	l := loader{bulk: bulk{table: t, opts: opts}, db: b.db}
+	err := l.load(ctx, func(yield func(encodedRow, error) bool) {
+		for key, value := range rows {
+			var row encodedRow
+			var err error
+			row.storeKey, err = b.table.storeKey(key)
+			if err == nil {
+				row.data, err = t.encode(row.storeKey, &value, nil)
+			}
+			if !yield(row, err) {
+				return
+			}
+		}
+	})
+	return l.rows, err
+}
+
+// encodedRow is a row as the store holds it.
+type encodedRow struct{ storeKey, data []byte }
+
+type loader struct {
+	bulk
+	db model.DB
+	// waiting has the rows that are taken from the sequence and not yet stored.
+	waiting []encodedRow
+}
+
+func (l *loader) load(ctx context.Context, rows iter.Seq2[encodedRow, error]) error {
+	if err := l.table.checkBatchRows(l.opts.BatchRows); err != nil {
+		return err
+	}
+	size := 0
+	for row, invalid := range rows {
+		if invalid != nil {
+			return cmp.Or(l.flush(ctx), invalid)
+		}
+		row.data = bytes.Clone(row.data) // A custom codec may return the row's own memory.
+		l.waiting = append(l.waiting, row)
+		size += len(row.data)
+		if len(l.waiting) < cmp.Or(l.opts.BatchRows, defaultBatchRows) && size < batchBytes {
+			continue
+		}
+		if err := l.flush(ctx); err != nil {
+			return err
+		}
+		size = 0
+	}
+	return l.flush(ctx)
+}
+
+// flush stores the waiting rows, up to the first that is refused.
+func (l *loader) flush(ctx context.Context) error {
+	if len(l.waiting) == 0 {
+		return nil
+	}
+	var refusal error
+	err := inBatches(ctx, l.db, len(l.waiting), func(tx *txn.Tx, size int) (more bool, _ error) {
+		var stored int
+		stored, refusal = l.table.putRows(tx, l.waiting[:min(size, len(l.waiting))])
+		if tx.Err() != nil || stored == 0 {
+			return false, cmp.Or(tx.Err(), refusal)
+		}
+		tx.OnCommit(func(model.Revision) {
+			l.waiting = l.waiting[stored:]
+			l.committed(stored)
+		})
+		return refusal == nil && stored < len(l.waiting), nil
+	})
+	return cmp.Or(err, refusal)
+}
+
+// Delete removes the selected rows, in a series of transactions, and returns how many it has removed. It passes over
+// the selection once, and removes a row only if the row is selected at that moment. Others can read and write
+// meanwhile, and indexes always agree with the rows. To finish after a failure or a crash, call it again.
+//
+// If the query has an index or a filter, a row that Rows would yield with an error stays. Delete removes the other
+// rows, and then returns the first such error.
+func (q Query[S, K, V]) Delete(ctx context.Context, db model.DB, opts BulkOptions) (int, error) {
+	d := deleter{bulk: bulk{table: q.table, opts: opts}, rest: q.selection}
+	err := q.table.checkBatchRows(opts.BatchRows)
+	if err == nil {
+		err = inBatches(ctx, db, opts.BatchRows, d.batch)
+	}
+	return d.rows, cmp.Or(err, d.skipped)
+}
+
+type deleter struct {
+	bulk
+	// rest is the part of the selection that has not been passed.
+	rest selection
+	// skipped is the error of the first row that stays.
+	skipped error
+}
+
+// batch passes the next size rows. Those that the filter rejects count too, so that each transaction is short.
+//
+// It lists the rows untracked, so that it does not conflict with writes between them. It then reads each selected
+// row again, so the commit fails if that row has changed.
+func (d *deleter) batch(tx *txn.Tx, size int) (more bool, _ error) {
+	var storeKeys [][]byte
+	var last []byte
+	var skipped error
+	passed := 0
+	unfiltered := d.rest
+	unfiltered.filters = nil
+	err := unfiltered.run(inTx{tx}.untracked(), size+1, func(m match) bool {
+		if passed == size && m.position != nil {
+			more = true
+			return false
+		}
+		passed++
+		last = m.position
+		switch byKey := d.rest.index == nil && len(d.rest.filters) == 0; {
+		case m.err != nil && !byKey:
+			skipped = cmp.Or(skipped, m.err)
+		case d.rest.accepts(m.decoded):
+			storeKeys = append(storeKeys, m.storeKey)
+		}
+		return true
+	})
+	if err != nil {
+		return false, err
+	}
+	slices.SortFunc(storeKeys, bytes.Compare)
+	storeKeys = slices.CompactFunc(storeKeys, bytes.Equal) // A row appears once for each of its index values.
+	c, err := d.table.readCatalog(inTx{tx})
+	if err == nil {
+		err = d.table.deleteRows(tx, c, storeKeys)
+	}
+	tx.OnCommit(func(model.Revision) {
+		d.rest.after = string(last)
+		d.skipped = cmp.Or(d.skipped, skipped)
+		d.committed(len(storeKeys))
+	})
+	return more, err
+}
+
+// deleteRows deletes rows, and makes the transaction conflict if one of them has changed.
+func (t *core) deleteRows(tx *txn.Tx, c catalog, storeKeys [][]byte) error {
+	t.prefetchRows(tx, storeKeys)
+	for _, storeKey := range storeKeys {
+		if _, _, err := (inTx{tx}).get(storeKey); err != nil {
+			return err
+		}
+		if err := t.deleteRow(tx, c, storeKey); err != nil {
+			return err
+		}
+	}
+	return nil
+}
