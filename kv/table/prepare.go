@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/tablecatalog"
 	"github.com/ledgerkv/ledgerkv/internal/base/clock"
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -113,6 +114,9 @@ func (t *core) admit(ctx context.Context, db model.DB) error {
 		if err == nil && !converts {
 			_, err = t.register(tx)
 		}
+		if err == nil {
+			err = t.checkBuiltIndexes(tx)
+		}
 		if err != nil {
 			return err
 		}
@@ -124,6 +128,35 @@ func (t *core) admit(ctx context.Context, db model.DB) error {
 		return maintain(ctx, db, t.allowMarks)
 	}
 	return err
+}
+
+// checkBuiltIndexes fails if a declaration contradicts an index that is built. It comes before all work, because a
+// version that is refused must not leave a migration or another index behind.
+func (t *core) checkBuiltIndexes(tx *txn.Tx) error {
+	c, err := t.readCatalog(inTx{tx})
+	if err != nil {
+		return err
+	}
+	pending, err := t.pendingMigrations(inTx{tx})
+	if err != nil {
+		return err
+	}
+	for _, x := range t.declaredIndexes() {
+		r := c.Indexes[x.name]
+		if r.State != tablecatalog.Ready {
+			continue
+		}
+		if err := t.checkDefinition(x, r); err != nil {
+			return err
+		}
+		if len(pending) > 0 {
+			continue // The index function may read a field that a migration has yet to fill.
+		}
+		if err := t.checkSample(inTx{tx}.untracked(), x, t.indexKeys(x.name, r.Generation)); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // allowMarks records the table's declarations, and lets programs write that lack an index which release 0.3 has
