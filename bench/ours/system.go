@@ -50,7 +50,7 @@ func (s *System) Info() load.Info {
 			load.ThreeNodes, load.ThreeNodesRemote, load.ThreeNodesRemoteTLS, load.ThreeProcesses,
 			load.ThreeProcessesRemote, load.ThreeProcessesRemoteTLS, load.OneNode, load.OneNodeRemote,
 		},
-		Kinds: slices.Concat(benchclient.Kinds, rowKinds, streamKinds, coordinating,
+		Kinds: slices.Concat(benchclient.Kinds, rowKinds, bulkKinds, streamKinds, coordinating,
 			[]load.Kind{load.Backup, load.Count, load.DeletePrefix, workqueue.Work, workqueue.Wait}),
 		Groups: true, Operable: true, Delays: true,
 	}

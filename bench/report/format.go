@@ -134,7 +134,7 @@ func (f Figure) text(v float64) string {
 	switch f {
 	case Rate:
 		return count(math.Round(v)) + "/s"
-	case FlushRate, DeviceRate:
+	case FlushRate, DeviceRate, PutsAlone, PutsInLoad, PutsInDelete:
 		return count(math.Round(v)) + "/s"
 	case ByteRate:
 		return bytesOf(v) + "/s"
@@ -145,7 +145,8 @@ func (f Figure) text(v float64) string {
 	case WritePerOp, DeviceWritePerOp, Peak, WatchMemory, MirrorMemory, Resident, SnapshotSize, NodeDisk,
 		BackupSize, IncrementalSize, BackupMemory, RestoreMemory, DiskFull, DiskLeft, MemoryFull, MemoryLeft:
 		return bytesOf(v)
-	case Duration, WatchLag, Slowest, RestoreTime, PageTime, ScanTime, CountTime, "max_ms":
+	case Duration, WatchLag, Slowest, RestoreTime, PageTime, ScanTime, CountTime, LoadTime, DeleteTime, SlowestPut,
+		"max_ms":
 		return seconds(v / 1e3)
 	}
 	return threeDigits(v)
@@ -205,6 +206,12 @@ var figureTitles = map[Figure]string{
 	DiskLeft:         "disk after",
 	MemoryFull:       "memory before",
 	MemoryLeft:       "memory after",
+	LoadTime:         "load",
+	DeleteTime:       "delete",
+	PutsAlone:        "puts alone",
+	PutsInLoad:       "puts in load",
+	PutsInDelete:     "puts in delete",
+	SlowestPut:       "slowest put",
 }
 
 // title returns the figure's display name.

@@ -121,6 +121,12 @@ const (
 	EntriesPerOp     Figure = "entries-op"      // log entries per operation, warm-up included
 	Fewest           Figure = "fewest"          // operations of the least served caller, warm-up included
 	Slowest          Figure = "slowest-ms"      // milliseconds that the slowest operation took
+	LoadTime         Figure = "load-ms"         // milliseconds for a bulk load
+	DeleteTime       Figure = "delete-ms"       // milliseconds to delete its rows
+	PutsAlone        Figure = "puts-alone"      // another writer's puts per second before the load
+	PutsInLoad       Figure = "puts-in-load"    // the same during the load
+	PutsInDelete     Figure = "puts-in-delete"  // the same during the delete
+	SlowestPut       Figure = "slowest-put-ms"  // milliseconds that its slowest put took during either
 )
 
 // Point is one setting of a workload's parameters, such as a number of callers.

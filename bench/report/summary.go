@@ -176,7 +176,13 @@ func (r *Report) Ratio(of *Result, first string, f Figure) (float64, bool) {
 	return s.Median, s.Runs > 0
 }
 
-func lessIsBetter(f Figure) bool { return f != Rate && f != ByteRate }
+func lessIsBetter(f Figure) bool {
+	switch f {
+	case Rate, ByteRate, PutsAlone, PutsInLoad, PutsInDelete:
+		return false
+	}
+	return true
+}
 
 // Limit returns the median of a machine limit over the rounds, or 0 if it was not measured.
 func (r *Report) Limit(name string) (limits.Limit, Spread) {

@@ -19,7 +19,8 @@ var (
 	}
 	episodeColumns = []Figure{Duration, "max_ms", MirrorMemory, Resident, SnapshotSize,
 		BackupMemory, BackupSize, IncrementalSize, RestoreTime, RestoreMemory,
-		PageTime, ScanTime, CountTime, DiskFull, DiskLeft, MemoryFull, MemoryLeft}
+		PageTime, ScanTime, CountTime, DiskFull, DiskLeft, MemoryFull, MemoryLeft,
+		LoadTime, DeleteTime, CPUPerOp, AllocPerOp, Peak, PutsAlone, PutsInLoad, PutsInDelete, SlowestPut}
 	idleColumns = []Figure{CPUShare, FlushRate, WritePerOp, Peak}
 )
 

@@ -84,6 +84,7 @@ func (s *Settings) targetsOf(system string) (targets []report.Target) {
 	}
 	if !s.Streams && !s.Backups {
 		targets = withHeadlineTargets(slices.Concat(targets, engineTargets(s.Scale), speedTargets()))
+		targets = append(targets, bulkTargets(system, s.Scale)...)
 	}
 	return targets
 }

@@ -123,6 +123,7 @@ func workloads() []workload {
 	all = append(all, transfers()...)
 	all = append(all, reads()...)
 	all = append(all, tables()...)
+	all = append(all, tableBulk())
 	all = append(all, logs()...)
 	all = append(all, streams()...)
 	all = append(all, queues()...)
