@@ -183,7 +183,14 @@ func (d *deleter) batch(tx *txn.Tx, size int) (more bool, _ error) {
 
 // deleteRows deletes rows, and makes the transaction conflict if one of them has changed.
 func (t *core) deleteRows(tx *txn.Tx, c catalog, storeKeys [][]byte) error {
-	t.prefetchRows(tx, storeKeys)
+	if prefetches(tx) { // prefetchRows would refuse the Drop of a table with other types.
+		var plan readPlan
+		for _, storeKey := range storeKeys {
+			plan.keys = append(plan.keys, storeKey)
+			t.planWrite(&plan, c, storeKey, nil)
+		}
+		plan.fetch(tx)
+	}
 	for _, storeKey := range storeKeys {
 		if _, _, err := (inTx{tx}).get(storeKey); err != nil {
 			return err

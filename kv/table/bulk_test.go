@@ -159,17 +159,17 @@ func TestDeleteRemovesAnUnreadableRowOnlyByItsKey(t *testing.T) {
 }
 
 func TestDropGoesByNameAndSparesOtherTables(t *testing.T) {
-	onStore(t, func(t *testing.T, ctx context.Context, store *kv.Store) {
+	onEachDB(t, func(t *testing.T, ctx context.Context, db kv.DB) {
 		p := newPeople()
 		for i := range 40 { // The later ones share a lease.
-			require.NoError(t, p.On(store).PutWith(ctx, i, person(i), table.PutOptions{TTL: time.Hour}))
+			require.NoError(t, p.On(db).PutWith(ctx, i, person(i), table.PutOptions{TTL: time.Hour}))
 		}
-		_, err := table.NextID(ctx, store, p.Table)
+		_, err := table.NextID(ctx, db, p.Table)
 		require.NoError(t, err)
-		require.NoError(t, table.New[int, int]("people/last-id").On(store).Put(ctx, 1, 1))
-		inner := dump(t, store, "people/last-id/")
-		require.NoError(t, table.New[string, bool]("people").Drop(ctx, store, table.BulkOptions{BatchRows: 5}))
-		require.Equal(t, inner, dump(t, store, "people/"))
+		require.NoError(t, table.New[int, int]("people/last-id").On(db).Put(ctx, 1, 1))
+		inner := dump(t, db, "people/last-id/")
+		require.NoError(t, table.New[string, bool]("people").Drop(ctx, db, table.BulkOptions{BatchRows: 5}))
+		require.Equal(t, inner, dump(t, db, "people/"))
 	})
 }
 
