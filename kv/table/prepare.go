@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/ledgerkv/ledgerkv/internal/api/tablecatalog"
 	"github.com/ledgerkv/ledgerkv/internal/base/clock"
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -115,7 +114,7 @@ func (t *core) admit(ctx context.Context, db model.DB) error {
 			_, err = t.register(tx)
 		}
 		if err == nil {
-			err = t.checkBuiltIndexes(tx)
+			err = t.checkIndexes(tx)
 		}
 		if err != nil {
 			return err
@@ -130,9 +129,9 @@ func (t *core) admit(ctx context.Context, db model.DB) error {
 	return err
 }
 
-// checkBuiltIndexes fails if a declaration contradicts an index that is built. It comes before all work, because a
-// version that is refused must not leave a migration or another index behind.
-func (t *core) checkBuiltIndexes(tx *txn.Tx) error {
+// checkIndexes fails if a declaration contradicts an index that writers maintain. It comes before all work, because a
+// version that is refused must not leave a migration, another index or its own entries behind.
+func (t *core) checkIndexes(tx *txn.Tx) error {
 	c, err := t.readCatalog(inTx{tx})
 	if err != nil {
 		return err
@@ -143,7 +142,7 @@ func (t *core) checkBuiltIndexes(tx *txn.Tx) error {
 	}
 	for _, x := range t.declaredIndexes() {
 		r := c.Indexes[x.name]
-		if r.State != tablecatalog.Ready {
+		if !r.Maintained() {
 			continue
 		}
 		if err := t.checkDefinition(x, r); err != nil {
