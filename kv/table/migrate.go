@@ -152,11 +152,11 @@ func (t *core) migrate(ctx context.Context, db model.DB, m migration, report fun
 
 // migrateRow also migrates a row that has expired, because the clock may be wrong.
 func (t *core) migrateRow(tx *txn.Tx, m migration, item model.Item) error {
-	migrated, register := t.changed, t.register
+	register := t.register
 	if m.convert != nil {
-		migrated, register = t.converted, t.registerConverted
+		register = t.registerConverted
 	}
-	data, err := migrated(m, item)
+	data, err := t.migrated(m, item)
 	if errors.Is(err, ErrDeleteRow) {
 		return t.delete(tx, item.Key)
 	}
@@ -179,6 +179,22 @@ func (t *core) migrateRow(tx *txn.Tx, m migration, item model.Item) error {
 		return err
 	}
 	return t.writeRow(tx, c, item.Key, data, item.Lease, changes)
+}
+
+// mayRewrite reports whether one of the migrations would change a row, delete it or fail on it. It writes nothing.
+func (t *core) mayRewrite(migrations []migration, item model.Item) bool {
+	return slices.ContainsFunc(migrations, func(m migration) bool {
+		data, err := t.migrated(m, item)
+		return err != nil || !bytes.Equal(data, item.Value)
+	})
+}
+
+// migrated returns a row as a migration leaves it.
+func (t *core) migrated(m migration, item model.Item) ([]byte, error) {
+	if m.convert != nil {
+		return t.converted(m, item)
+	}
+	return t.changed(m, item)
 }
 
 // changed returns a row as a migration's change leaves it, with the fields that V lacks.

@@ -148,10 +148,7 @@ func (t *core) checkIndexes(tx *txn.Tx) error {
 		if err := t.checkDefinition(x, r); err != nil {
 			return err
 		}
-		if len(pending) > 0 {
-			continue // The index function may read a field that a migration has yet to fill.
-		}
-		if err := t.checkSample(inTx{tx}.untracked(), x, t.indexKeys(x.name, r.Generation)); err != nil {
+		if err := t.checkSample(inTx{tx}.untracked(), x, t.indexKeys(x.name, r.Generation), pending...); err != nil {
 			return err
 		}
 	}

@@ -19,7 +19,9 @@ func (t *core) stale(x *index, storeKey []byte) error {
 // checkSample compares the first and the last rows with their stored index values, until that has
 // succeeded once. A changed index function would otherwise go unnoticed by counts, by uniqueness checks
 // and by queries that find nothing.
-func (t *core) checkSample(from source, x *index, keys indexKeys) error {
+//
+// A row may differ if one of the pending migrations rewrites it, because that replaces its entries too.
+func (t *core) checkSample(from source, x *index, keys indexKeys, pending ...migration) error {
 	state := t.stateAt(from)
 	state.mu.Lock()
 	sampled := state.sampled[keys]
@@ -45,7 +47,8 @@ func (t *core) checkSample(from source, x *index, keys indexKeys) error {
 			sampled = true
 			reference, indexed := references[string(t.rowKey(row.Key))]
 			values, err := t.valuesOfRow(x, row)
-			if indexed && err == nil && !slices.Equal(values, parseReference(reference)) {
+			differs := indexed && err == nil && !slices.Equal(values, parseReference(reference))
+			if differs && !t.mayRewrite(pending, row) {
 				return t.stale(x, row.Key)
 			}
 			size += len(row.Value)
@@ -56,7 +59,7 @@ func (t *core) checkSample(from source, x *index, keys indexKeys) error {
 	}
 	state.mu.Lock()
 	defer state.mu.Unlock()
-	state.sampled[keys] = sampled
+	state.sampled[keys] = sampled && len(pending) == 0
 	return nil
 }
 
