@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/kv"
+	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/kv/table"
 )
 
@@ -260,5 +261,17 @@ func TestGeneratedIDsStayInTheRangeOfTheKey(t *testing.T) {
 		require.NoError(t, large.On(store).Put(ctx, math.MaxUint64, true))
 		_, err = table.NextID(ctx, store, large)
 		require.ErrorContains(t, err, "no int64 is greater")
+	})
+}
+
+func TestIDsAreGeneratedForMoreRowsThanATransactionMayVisit(t *testing.T) {
+	onStore(t, func(t *testing.T, ctx context.Context, store *kv.Store) {
+		flags := table.New[int, bool]("flags")
+		rows := make([]bool, model.MaxTxnVisits+1)
+		_, err := flags.On(store).Load(ctx, slices.All(rows), table.BulkOptions{BatchRows: 4096})
+		require.NoError(t, err)
+		id, err := table.NextID(ctx, store, flags)
+		require.NoError(t, err)
+		require.Equal(t, len(rows), id)
 	})
 }

@@ -19,8 +19,8 @@ type integer interface {
 // NextID returns a key for a new row. It is at least 1, and greater than the table's keys and than the IDs that any
 // program got before the call. Concurrent calls get different IDs, and never conflict.
 //
-// NextID is one write of its own, also when a transaction calls it. An ID that is not used leaves a gap. NextID fails
-// once the IDs exceed the range of K or of an int64.
+// NextID is one read and one write of its own, also when a transaction calls it. An ID that is not used leaves a gap.
+// NextID fails once the IDs exceed the range of K or of an int64.
 func NextID[K integer, V any](ctx context.Context, db model.DB, t *Table[K, V]) (K, error) {
 	id, err := t.core.nextID(ctx, db)
 	if err != nil {
@@ -36,14 +36,18 @@ func NextID[K integer, V any](ctx context.Context, db model.DB, t *Table[K, V]) 
 func (t *core) counterKey() []byte { return []byte(t.name + "/last-id") }
 
 func (t *core) nextID(ctx context.Context, db model.DB) (int64, error) {
-	lastRow := model.RangeOptions{Prefix: []byte(t.rows), Reverse: true, Limit: 1, KeysOnly: true}
+	// Inside the write, a descending range would visit every row, and fail on a large table.
+	last, err := db.Range(ctx, model.RangeOptions{Prefix: []byte(t.rows), Reverse: true, Limit: 1, KeysOnly: true})
+	if err != nil {
+		return 0, err
+	}
+	highest, err := t.highestID(last.Items)
+	if err != nil {
+		return 0, err
+	}
 	for {
 		// Like a commit of Update, the write is repeated until its outcome is known.
-		result, err := db.Txn(once.Request(ctx), model.Do(model.Add(t.counterKey(), 1), model.Range(lastRow)))
-		if err != nil {
-			return 0, err
-		}
-		highest, err := t.highestID(result.Results[1].Range.Items)
+		result, err := db.Txn(once.Request(ctx), model.Do(model.Add(t.counterKey(), 1)))
 		if err != nil {
 			return 0, err
 		}
