@@ -98,14 +98,20 @@ func TestARowThatDoesNotFitIsAnErrorOnlyForThatRow(t *testing.T) {
 			first, err := byCity.Where("Bern").First(ctx, store)
 			require.NoError(t, err)
 			require.Equal(t, 12, first.Value.Zip)
-			rows, cursor, err := byCity.Where("Bern").Page(ctx, store, 2)
+			_, err = byCity.Where("Oslo").First(ctx, store)
+			require.ErrorIs(t, err, kv.ErrNotFound)
+			count, err := byCity.Where("Bern").Count(ctx, store)
+			require.NoError(t, err)
+			require.Equal(t, 2, count)
+
+			rows, cursor, err := byCity.Query().Page(ctx, store, 2)
 			require.Len(t, rows, 2)
 			require.Equal(t, -3, rows[1].Value.Zip)
 			require.Empty(t, cursor)
 			var bad *table.DecodeError
 			require.ErrorAs(t, err, &bad)
 			require.Equal(t, 0, bad.Key)
-			count, err := byCity.Where("Bern").Count(ctx, store)
+			count, err = byCity.Query().Count(ctx, store)
 			require.ErrorAs(t, err, &bad)
 			require.Equal(t, 2, count)
 		}

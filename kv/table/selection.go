@@ -31,7 +31,7 @@ const lowest, highest = "/", "0"
 // match is a selected row.
 type match struct {
 	decoded
-	// position is nil for a row that might match, but whose index values can't be computed.
+	// position is nil for a row whose index values can't be computed.
 	position []byte
 	storeKey []byte
 }
@@ -59,7 +59,11 @@ func (q selection) locate(from source) (*view, error) {
 		return nil, err
 	}
 	v := q.under(q.table.indexKeys(q.index.name, r.Generation).entries())
-	return v, q.table.addPending(from, q.index, r, v)
+	err = q.table.addPending(from, q.index, r, v)
+	if q.from != lowest || q.to != highest {
+		v.unreadable = nil // Such a row has no index value, and must not fail the queries for other rows.
+	}
+	return v, err
 }
 
 // under returns the selected keys among those with a prefix.

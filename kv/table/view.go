@@ -51,7 +51,7 @@ type view struct {
 	pending []model.Item
 	// duplicates has an error for each value of a unique index that a pending row shares with another row.
 	duplicates map[string]error
-	// unreadable are the pending rows whose index values can't be computed. Any of them might belong to the range.
+	// unreadable are the pending rows whose index values can't be computed.
 	unreadable []decoded
 }
 
