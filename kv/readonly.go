@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 	"github.com/ledgerkv/ledgerkv/internal/offline/replay"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -169,15 +170,18 @@ func (s *ReadOnlyStore) Stream(name string) *Stream { return model.NewStream(s, 
 
 // ReadStream fails with [errors.ErrUnsupported]: messages are kept in the log, which is not copied.
 func (s *ReadOnlyStore) ReadStream(context.Context, string, StreamReadOptions) (StreamPage, error) {
-	return StreamPage{}, fmt.Errorf(
-		"kv: OpenReadOnly does not copy the messages of streams; start the node to read them: %w", errors.ErrUnsupported)
+	return StreamPage{}, unsupported("kv: OpenReadOnly does not copy the messages of streams; start the node to read them")
+}
+
+// unsupported returns an error that is permanent, so that a mirror or a consumer does not retry forever.
+func unsupported(text string) error {
+	return fmt.Errorf("%w: %w", fault.Permanent(text), errors.ErrUnsupported)
 }
 
 // Watch yields [errors.ErrUnsupported], because the copy never changes.
 func (s *ReadOnlyStore) Watch(context.Context, WatchOptions) iter.Seq2[WatchBatch, error] {
 	return func(yield func(WatchBatch, error) bool) {
-		yield(WatchBatch{}, fmt.Errorf("kv: a store from OpenReadOnly never changes, so it can't be watched: %w",
-			errors.ErrUnsupported))
+		yield(WatchBatch{}, unsupported("kv: a store from OpenReadOnly never changes, so it can't be watched"))
 	}
 }
 

@@ -114,6 +114,11 @@ func TestReadOnlyStoreReadsAndRefusesWrites(t *testing.T) {
 			require.ErrorContains(t, err, "use Open to write")
 			_, err = s.ReadStream(ctx, "any", kv.StreamReadOptions{})
 			require.ErrorIs(t, err, errors.ErrUnsupported)
+			mirror := table.New[string, int]("any").Mirror(ctx, s)
+			defer mirror.Close()
+			_, err = mirror.Snapshot(ctx)
+			require.ErrorIs(t, err, errors.ErrUnsupported)
+			require.NoError(t, ctx.Err(), "the mirror does not retry")
 
 			other, err := openUnchanged(t, dir, kv.ReadOnlyOptions{Group: "other"})
 			require.NoError(t, err)
