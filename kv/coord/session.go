@@ -31,9 +31,11 @@ type SessionOptions struct {
 //
 // A Session is safe for concurrent use. Call Close when you no longer need the session.
 type Session struct {
-	Store  // serves reads and leases
-	id     model.LeaseID
-	ttl    time.Duration
+	Store // serves reads and leases
+	id    model.LeaseID
+	ttl   time.Duration
+	// grace is how long the session outlasts its TTL without a renewal. Only the workers of package stream have one.
+	grace  time.Duration
 	writes *once.Sequencer
 
 	// alive ends with the session.
@@ -42,7 +44,7 @@ type Session struct {
 	done  chan struct{}
 
 	mu sync.Mutex
-	// until is when the session may expire unless it is renewed, by the system's clock.
+	// until is when the session ends unless it is renewed, by the system's clock.
 	until time.Duration
 	// ended is why the session has ended.
 	ended error
@@ -77,7 +79,8 @@ func NewSession(ctx context.Context, store Store, opts SessionOptions) (*Session
 	if err != nil {
 		return nil, err
 	}
-	s := &Session{Store: store, id: id, ttl: opts.TTL, until: began + opts.TTL, done: make(chan struct{})}
+	s := &Session{Store: store, id: id, ttl: opts.TTL, grace: session.GraceOf(ctx), done: make(chan struct{})}
+	s.until = began + s.ttl + s.grace
 	s.writes = once.NewSequencer(id)
 	s.alive, s.stop = context.WithCancel(context.Background())
 	go s.keepAlive()
@@ -124,7 +127,7 @@ func (s *Session) Err() error {
 func (s *Session) keepAlive() {
 	defer close(s.done)
 	defer s.stop()
-	next := func() time.Duration { return s.until - s.ttl*2/3 - clock.System().Now() }
+	next := func() time.Duration { return s.until - s.grace - s.ttl*2/3 - clock.System().Now() }
 	for wait := next(); ; {
 		timer := time.NewTimer(wait)
 		select {
@@ -157,7 +160,7 @@ func (s *Session) renewed(began time.Duration, gaps revisions.Gaps, err error) (
 	case err == nil && s.seen.lost(gaps):
 		s.ended = restoredError{}
 	case err == nil:
-		s.until = began + s.ttl
+		s.until = began + s.ttl + s.grace
 	case errors.Is(err, model.ErrLeaseNotFound):
 		s.ended = err
 	case clock.System().Now() >= s.until:

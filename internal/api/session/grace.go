@@ -1,0 +1,21 @@
+package session
+
+import (
+	"context"
+	"time"
+)
+
+type graceKey struct{}
+
+// WithGrace returns a context for coord.NewSession. The session then outlasts its TTL by grace if it can't be renewed,
+// and so survives a longer outage. Its lease may have expired meanwhile, so its locks don't exclude anybody, and only
+// fenced writes are safe. That is why package coord has no such option.
+func WithGrace(ctx context.Context, grace time.Duration) context.Context {
+	return context.WithValue(ctx, graceKey{}, grace)
+}
+
+// GraceOf returns what WithGrace has set, or 0.
+func GraceOf(ctx context.Context) time.Duration {
+	grace, _ := ctx.Value(graceKey{}).(time.Duration)
+	return grace
+}
