@@ -1,0 +1,236 @@
+package policy
+
+import (
+	"slices"
+	"time"
+)
+
+// drainRatio limits how long an instance is emptied for a suspect, relative to how long the suspect has waited.
+const drainRatio = 10
+
+// Job is a job that is ready or assigned.
+type Job struct {
+	History
+	// Since is when the job became ready, or was assigned. It is not stored.
+	Since time.Time `msgpack:"-"`
+}
+
+// Instance is an instance that takes jobs.
+type Instance struct {
+	ID uint64
+	// Handlers is how many jobs it runs at a time, and Limit how many it wants to have, including prefetched ones.
+	Handlers, Limit int
+	// Jobs are in the order in which they were assigned.
+	Jobs []*Job
+	// LastGrant orders the instances by when they last got a job, and TookParked says whether that was a parked one.
+	LastGrant  uint64
+	TookParked bool
+}
+
+// State is all that Assign needs to know.
+type State struct {
+	Now       time.Time
+	Instances []Instance
+	// Fresh counts the ready jobs that come straight from the stream, and so have no history.
+	Fresh int
+	// Parked has the other ready jobs, in the order in which they became ready.
+	Parked      []*Job
+	MaxAttempts int
+	// MaxGrants limits Plan.Grants.
+	MaxGrants int
+}
+
+// NextFresh is the Grant.Job of the first fresh job that no earlier grant has.
+const NextFresh = -1
+
+// Grant assigns a job. Instance and Job are indexes into State.Instances and State.Parked.
+type Grant struct {
+	Instance, Job int
+	// Trial is set if the job has to be the only suspect in its process.
+	Trial bool
+}
+
+// Plan is the result of Assign.
+type Plan struct {
+	Grants []Grant
+	// Limited is set if only State.MaxGrants has kept back a job.
+	Limited bool
+	// Idle is set if a handler stays free, because it may run none of the ready jobs.
+	Idle bool
+	// Timed is set if time alone may change the plan.
+	Timed bool
+}
+
+// Assign gives ready jobs to instances, so that no handler stays free while a job may run on it. A job may run on
+// any instance, with two exceptions:
+//
+//   - A job that has failed tries every instance before it repeats one, since only some may be able to handle it.
+//   - A job that is suspected of crashing its process shares its instance with a limited number of other jobs.
+func Assign(s State) Plan {
+	p := planner{State: s, taken: make([]bool, len(s.Parked)), slots: make([]slot, len(s.Instances))}
+	for i, in := range s.Instances {
+		p.slots[i] = slot{Instance: in, index: i, share: unlimited}
+		for _, j := range in.Jobs {
+			p.slots[i].add(j.share(s.MaxAttempts))
+		}
+		p.lastGrant = max(p.lastGrant, in.LastGrant)
+	}
+	p.placeSuspects()
+	p.placeOthers()
+	p.plan.Idle = !p.plan.Limited && slices.ContainsFunc(p.slots, func(in slot) bool { return in.isFree() })
+	return p.plan
+}
+
+// slot is an instance with the grants so far.
+type slot struct {
+	Instance
+	index          int
+	jobs, suspects int
+	// share is the lowest share among the jobs, or 0 if the instance is being emptied.
+	share int
+	// next is the first parked job that the instance has not passed over. done is set once it finds no job.
+	next int
+	done bool
+}
+
+func (in *slot) add(share int) {
+	in.jobs++
+	in.share = min(in.share, share)
+	if share != unlimited {
+		in.suspects++
+	}
+}
+
+func (in *slot) hasRoom() bool { return in.share > 0 && in.jobs < in.Limit }
+func (in *slot) isFree() bool  { return in.share > 0 && in.jobs < in.Handlers }
+
+// lessBusy compares the loads of two instances. Those with equal loads take turns.
+func lessBusy(a, b *slot) bool {
+	if difference := a.jobs*b.Handlers - b.jobs*a.Handlers; difference != 0 {
+		return difference < 0
+	}
+	return a.LastGrant < b.LastGrant
+}
+
+// saferOrLessBusy prefers a free handler, and then an instance that no suspect may crash.
+func saferOrLessBusy(a, b *slot) bool {
+	switch {
+	case a.isFree() != b.isFree():
+		return a.isFree()
+	case (a.suspects == 0) != (b.suspects == 0):
+		return a.suspects == 0
+	default:
+		return lessBusy(a, b)
+	}
+}
+
+type planner struct {
+	State
+	plan  Plan
+	slots []slot
+	// taken marks the parked jobs that placeOthers must pass over.
+	taken     []bool
+	lastGrant uint64
+}
+
+// best returns the first of the eligible instances in an order, or nil.
+func (p *planner) best(before func(a, b *slot) bool, eligible func(*slot) bool) (best *slot) {
+	for i := range p.slots {
+		if in := &p.slots[i]; eligible(in) && (best == nil || before(in, best)) {
+			best = in
+		}
+	}
+	return best
+}
+
+func (p *planner) grant(in *slot, job, share int) {
+	if len(p.plan.Grants) >= p.MaxGrants {
+		p.plan.Limited = true
+		return
+	}
+	p.plan.Grants = append(p.plan.Grants, Grant{Instance: in.index, Job: job, Trial: share <= 1})
+	p.lastGrant++
+	in.LastGrant = p.lastGrant
+	in.TookParked = job != NextFresh
+	in.add(share)
+}
+
+// placeSuspects comes first, because other jobs would take the room that a suspect needs.
+func (p *planner) placeSuspects() {
+	for i, j := range p.Parked {
+		share := j.share(p.MaxAttempts)
+		if share == unlimited {
+			continue
+		}
+		p.taken[i] = true
+		if share == 0 {
+			p.isolate(i)
+			continue
+		}
+		fits := func(in *slot) bool { return in.hasRoom() && in.suspects < min(share, in.share) }
+		if in := p.best(lessBusy, fits); in != nil {
+			p.grant(in, i, share)
+		}
+	}
+}
+
+// isolate gives a job an instance of its own, or empties one for it. It takes only one instance from the other jobs.
+//
+// Emptying idles handlers until the instance's longest job ends. So an instance qualifies only while its jobs are
+// young compared with the suspect's wait: at once if jobs are short, and in the end if all are long.
+func (p *planner) isolate(job int) {
+	p.plan.Timed = true
+	if slices.ContainsFunc(p.slots, func(in slot) bool { return in.share == 0 }) {
+		return
+	}
+	limit := p.Now.Sub(p.Parked[job].Since) / drainRatio
+	in := p.best(lessBusy, func(in *slot) bool { return len(in.Jobs) == 0 || p.Now.Sub(in.Jobs[0].Since) <= limit })
+	switch {
+	case in == nil:
+	case in.jobs == 0:
+		p.grant(in, job, 0)
+	default:
+		in.share = 0
+	}
+}
+
+// placeOthers lets each instance take fresh and parked jobs in turn, so that neither kind starves the other.
+func (p *planner) placeOthers() {
+	for !p.plan.Limited {
+		in := p.best(saferOrLessBusy, func(in *slot) bool { return in.hasRoom() && !in.done })
+		switch {
+		case in == nil:
+			return
+		case p.Fresh > 0 && (in.TookParked || !p.findParked(in)):
+			p.Fresh--
+			p.grant(in, NextFresh, unlimited)
+		case p.findParked(in):
+			p.taken[in.next] = true
+			p.grant(in, in.next, unlimited)
+		default:
+			in.done = true
+		}
+	}
+}
+
+// findParked advances in.next to a parked job that the instance may take, and reports whether there is one.
+func (p *planner) findParked(in *slot) bool {
+	for in.next < len(p.Parked) && (p.taken[in.next] || slices.Contains(p.avoided(p.Parked[in.next]), in.ID)) {
+		in.next++
+	}
+	return in.next < len(p.Parked)
+}
+
+// avoided returns the instances that a job has tried, or only the latest if it has tried all. A job waits for a busy
+// instance, because one that fails at once always has room and would use up its attempts.
+func (p *planner) avoided(j *Job) []uint64 {
+	if len(j.Tried) == 0 {
+		return nil
+	}
+	for _, tried := range [][]uint64{j.Tried, j.Tried[len(j.Tried)-1:]} {
+		if slices.ContainsFunc(p.Instances, func(in Instance) bool { return !slices.Contains(tried, in.ID) }) {
+			return tried
+		}
+	}
+	return nil
+}

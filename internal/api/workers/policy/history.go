@@ -1,0 +1,56 @@
+package policy
+
+import (
+	"math"
+	"slices"
+)
+
+const (
+	// suspectCrashes is the number of crashes in a row that makes a job a suspect. Fewer usually have another cause,
+	// such as killing the replicas one after another.
+	suspectCrashes = 3
+	// MaxTried limits History.Tried.
+	MaxTried = 64
+	// unlimited is the share of a job that is no suspect.
+	unlimited = math.MaxInt
+)
+
+// History is what a job's attempts have left behind. It is stored as part of the job's ticket.
+type History struct {
+	// Attempts counts the failures. Crashes counts the last ones, if they ended with their instance.
+	Attempts int `msgpack:",omitempty"`
+	Crashes  int `msgpack:",omitempty"`
+	// Among is the number of jobs that could have caused the last two crashes. It is 1 only after a trial.
+	Among int `msgpack:",omitempty"`
+	// Tried lists the instances on which the job has failed since it last repeated one, the latest last.
+	Tried []uint64 `msgpack:",omitempty"`
+}
+
+// share returns how many suspects may run on the job's instance, the job included. The share halves with each
+// crash, so the cause is found in a few crashes while all other jobs keep running.
+//
+// With a share of 1 the attempt is a trial. With 0, the instance runs no other job at all. Only that proves the job's
+// guilt, but it idles handlers, so it is kept for the last attempt of a job that has already crashed in a trial.
+func (h History) share(maxAttempts int) int {
+	last := h.Attempts+1 >= maxAttempts
+	switch {
+	case h.Crashes == 0:
+		return unlimited
+	case last && h.Among == 1:
+		return 0
+	case last:
+		return 1
+	case h.Crashes < suspectCrashes:
+		return unlimited
+	default:
+		return max(1, (h.Among+1)/2)
+	}
+}
+
+// tried returns Tried after a failure on an instance.
+func (h History) tried(instance uint64) []uint64 {
+	if slices.Contains(h.Tried, instance) {
+		return []uint64{instance}
+	}
+	return slices.Concat(h.Tried[max(0, len(h.Tried)+1-MaxTried):], []uint64{instance})
+}
