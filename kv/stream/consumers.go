@@ -60,6 +60,8 @@ type ConsumerInfo struct {
 	// Delayed, Retrying and Dead count the messages that workers have set aside: until their time, for
 	// another attempt, and as dead letters.
 	Delayed, Retrying, Dead uint64
+	// Paused reports that the workers get no jobs; see [Pause].
+	Paused bool
 }
 
 // Consumers yields the consumers of a stream, or of all streams if stream is "". The consumers are
@@ -132,6 +134,7 @@ func describe(item model.Item, running instances, info model.StreamInfo) Consume
 		Error: r.Error, Failures: r.Failures, FailingSince: r.FailingSince,
 		Workers: consumerkeys.OfWorkers(item.Value),
 		Delayed: running.parked.Delayed, Retrying: running.parked.Retrying, Dead: running.parked.Dead,
+		Paused: running.parked.Paused,
 	}
 	if err != nil {
 		c.Error = errorText(err)

@@ -48,6 +48,19 @@ func Resend(ctx context.Context, db model.DB, stream, name string, ids ...uint64
 	return id.workers(db).Resend(ctx, ids)
 }
 
+// ResendAll is [Resend] for all dead letters that exist when it is called. It returns how many it has resent, also with
+// an error. If progress is not nil, ResendAll calls it now and then with the number so far.
+func ResendAll(ctx context.Context, db model.DB, stream, name string, progress func(resent int)) (int, error) {
+	id := consumerID{stream, name}
+	if err := id.mustExist(ctx, db); err != nil {
+		return 0, err
+	}
+	if progress == nil {
+		progress = func(int) {}
+	}
+	return id.workers(db).ResendAll(ctx, progress)
+}
+
 // Discard deletes the dead letters with the given IDs. It fails as Resend does.
 func Discard(ctx context.Context, db model.DB, stream, name string, ids ...uint64) error {
 	id := consumerID{stream, name}

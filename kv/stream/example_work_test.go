@@ -16,12 +16,25 @@ type Email struct{ To, Text string }
 
 var emails = stream.New[Email]("emails")
 
+func sendEmails(ctx context.Context, db kv.DB) error {
+	if err := db.Stream("emails").SetRetention(ctx, kv.Retention{RemoveConsumed: true}); err != nil {
+		return err
+	}
+	opts := stream.WorkOptions{MaxAttempts: 300, StopTimeout: 20 * time.Second}
+	return emails.Work(ctx, db, "sender", opts, func(ctx context.Context, job stream.Job[Email]) error {
+		return send(ctx, job.Value)
+	})
+}
+
+// send stands for a call of a mail server.
+var send func(context.Context, Email) error
+
 func ExampleTyped_Work() {
 	ctx, db, done := exampleStore()
 	defer done()
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
-	send := func(_ context.Context, email Email) error {
+	send = func(_ context.Context, email Email) error {
 		fmt.Println(email.To, email.Text)
 		stop()
 		return nil
@@ -34,12 +47,69 @@ func ExampleTyped_Work() {
 		return nil
 	})
 	check(err)
-	err = emails.Work(ctx, db, "sender", stream.WorkOptions{Concurrency: 32},
-		func(ctx context.Context, job stream.Job[Email]) error { return send(ctx, job.Value) })
-	fmt.Println(err)
+	fmt.Println(sendEmails(ctx, db))
 	// Output:
 	// ann Thank you
 	// context canceled
+}
+
+func remind(tx *kv.Tx, to string) error {
+	_, err := tx.Get([]byte("reminding/" + to))
+	if !errors.Is(err, kv.ErrNotFound) {
+		return err
+	}
+	tx.Put([]byte("reminding/"+to), nil)
+	emails.Append(tx, Email{To: to, Text: "Reminder"})
+	return nil
+}
+
+// A key in the store keeps a second job from being appended while the first is unfinished.
+func Example_uniqueJobs() {
+	ctx, db, done := exampleStore()
+	defer done()
+	handle := func(ctx context.Context, job stream.Job[Email]) error {
+		return job.Commit(ctx, func(tx *kv.Tx) error {
+			tx.Delete([]byte("reminding/" + job.Value.To))
+			return nil
+		})
+	}
+	remindAnn := func() {
+		check(kv.Update(ctx, db, func(tx *kv.Tx) error { return remind(tx, "ann") }))
+		info, err := db.Stream("emails").Info(ctx)
+		check(err)
+		fmt.Println("jobs appended:", info.Next)
+	}
+	remindAnn()
+	remindAnn()
+	check(handle(ctx, stream.NewTestJob(db, Email{To: "ann"})))
+	remindAnn()
+	// Output:
+	// jobs appended: 1
+	// jobs appended: 1
+	// jobs appended: 2
+}
+
+func ExampleJobs() {
+	ctx, db, done := exampleStore()
+	defer done()
+	check(kv.Update(ctx, db, func(tx *kv.Tx) error {
+		emails.Append(tx, Email{To: "ann"})
+		return nil
+	}))
+	working, stop := context.WithCancel(ctx)
+	defer stop()
+	_ = emails.Work(working, db, "sender", stream.WorkOptions{Logger: quiet},
+		func(context.Context, stream.Job[Email]) error {
+			stop()
+			return errors.New("mailbox full")
+		})
+
+	for job, err := range stream.Jobs(ctx, db, "emails", "sender", stream.JobRetrying) {
+		check(err)
+		fmt.Println(job.Message.Offset, job.Attempts, job.Error)
+		check(stream.Cancel(ctx, db, "emails", "sender", job.Message.Offset))
+	}
+	// Output: 0 1 mailbox full
 }
 
 func ExampleDeadLetters() {

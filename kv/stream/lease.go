@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/session"
 	"github.com/ledgerkv/ledgerkv/kv/coord"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
@@ -20,11 +21,11 @@ var sharedLeases = struct {
 }{byKey: map[leaseKey]*sharedLease{}}
 
 type leaseKey struct {
-	db  any
-	ttl time.Duration
+	db         any
+	ttl, grace time.Duration
 }
 
-// sharedLease is the session of all instances in the process that have the same DB and TTL, so that
+// sharedLease is the session of all instances in the process that have the same leaseKey, so that
 // the number of renewals does not grow with theirs.
 type sharedLease struct {
 	key leaseKey
@@ -37,9 +38,10 @@ type sharedLease struct {
 	trial chan struct{}
 }
 
-// shareLease returns the lease for a DB and a TTL. The caller must release it.
-func shareLease(db model.DB, ttl time.Duration) *sharedLease {
-	key := leaseKey{db, ttl}
+// shareLease returns the lease for a DB, a TTL and a grace period (see session.WithGrace).
+// The caller must release it.
+func shareLease(db model.DB, ttl, grace time.Duration) *sharedLease {
+	key := leaseKey{db, ttl, grace}
 	if !reflect.ValueOf(db).Comparable() {
 		key.db = &db
 	}
@@ -69,7 +71,7 @@ func (l *sharedLease) session(ctx context.Context, db model.DB) (_ *coord.Sessio
 	}
 	if l.current == nil || l.current.Err() != nil {
 		l.close(ctx)
-		l.current, err = coord.NewSession(ctx, db, coord.SessionOptions{TTL: l.key.ttl})
+		l.current, err = coord.NewSession(session.WithGrace(ctx, l.key.grace), db, coord.SessionOptions{TTL: l.key.ttl})
 	}
 	return l.current, err
 }

@@ -16,7 +16,11 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv/txn"
 )
 
-const maxConcurrency = 4096
+const (
+	maxConcurrency = 4096
+	// maxGrace limits how long handlers outlast a TTL in which the lease could not be renewed.
+	maxGrace = 5 * time.Second
+)
 
 // WorkOptions configure one call of [Typed.Work]. Zero values mean the defaults. If the instances of a
 // consumer differ in MaxAttempts, Backoff, StartAtEnd or SkipGaps, those of ConsumerInfo.Active count.
@@ -28,6 +32,9 @@ type WorkOptions struct {
 	// handler that is still running 5 s later is abandoned: it can no longer commit, and the message is
 	// retried without waiting for it.
 	Timeout time.Duration
+	// StopTimeout is how long Work waits for running handlers once its context has ended. It then cancels them, and
+	// hands back their jobs without counting the attempts. By default it waits until they return or time out.
+	StopTimeout time.Duration
 	// MaxAttempts is the number of attempts after which a message becomes a dead letter. The default
 	// is 10. Use math.MaxInt to retry forever. A message gets a further attempt if the last one failed
 	// because of the store, or in a crash that another message may have caused.
@@ -43,6 +50,10 @@ type WorkOptions struct {
 	SkipGaps bool
 	// TTL is how long after a crash of this instance its messages go to others. The default is 5 s,
 	// and the valid range is 1 s to 24 h.
+	//
+	// TTL also decides how long an outage of the store may last. Without contact to the store, handlers
+	// keep running for TTL and a grace period, which is the shorter of TTL and 5 s. So that a key's
+	// messages still run one at a time, an interrupted message with a key waits for the grace period too.
 	TTL time.Duration
 	// Instance and Logger are as in Options.
 	Instance string
@@ -62,38 +73,15 @@ func (o WorkOptions) validate() error {
 	if o.Timeout < 0 {
 		problems = append(problems, invalid("Timeout", "expected 0 or more, found %v", o.Timeout))
 	}
+	if o.StopTimeout < 0 {
+		problems = append(problems, invalid("StopTimeout", "expected 0 or more, found %v", o.StopTimeout))
+	}
 	return errors.Join(problems...)
 }
 
 func defaultBackoff(attempt int) time.Duration {
 	pause := clock.Backoff{First: time.Second, Max: 5 * time.Minute}.At(attempt - 1)
 	return pause + rand.N(pause/4)
-}
-
-// Job is one attempt to handle a message. The handler may keep or modify its slices.
-type Job[T any] struct {
-	Value T
-	// Message has the key and the headers. Its Stream, Revision and Offset are the same in every
-	// attempt, and together make an idempotency key.
-	Message Message
-	// Attempt is 1 for the first attempt. A crash also counts for the messages that the instance was
-	// about to start.
-	Attempt int
-
-	attempt *workers.Attempt
-}
-
-// Commit is like txn.Update, but its transaction also acknowledges the message. Of all attempts at a
-// message, at most one commits. Commit fails once the attempt has timed out or returned, or the message
-// has gone to another instance.
-//
-// Call Commit last, and return its error. Once it has succeeded, the message is finished whatever the
-// handler returns, and the next message of its key can start.
-func (j Job[T]) Commit(ctx context.Context, fn func(tx *txn.Tx) error) error {
-	if j.attempt == nil {
-		return invalid("job", "expected one that Work has passed to a handler")
-	}
-	return j.attempt.Commit(ctx, fn)
 }
 
 // Work calls handle for each message of the stream, at least once. All calls of Work with the same
@@ -103,14 +91,16 @@ func (j Job[T]) Commit(ctx context.Context, fn func(tx *txn.Tx) error) error {
 // Messages with the same [Key] run in order: the next one starts when the store has recorded the last
 // one as handled or dead. An attempt fails if the message can't be decoded, if handle returns an error,
 // panics or times out, or if its instance crashes. The message is then retried, and holds up only its
-// own key. After repeated crashes a message runs alone on an instance, to find out whether it causes
-// them. See [DeadLetters] for the messages that fail every attempt.
+// own key. It tries every instance before it repeats one. See [DeadLetters] for the messages that fail
+// every attempt, and [Snooze] and [ErrPermanent] for other results.
 //
-// When ctx ends or an embedded store begins to close, Work starts no further handler, waits for the
-// running ones, and returns. A handler's context has the values of ctx, but ends only on a timeout or
-// when the instance loses its messages. Work also returns after a permanent error, as Consume does.
+// When ctx ends, Work starts no further handler, waits for the running ones for up to opts.StopTimeout,
+// and returns. When an embedded store begins to close, Work does the same within a second. From then on,
+// no interrupted attempt counts, even if the process is killed. Work also returns after a permanent
+// error, as Consume does.
 //
-// Close of an embedded store waits only two seconds, so let Work return first.
+// A handler's context has the values of ctx. It ends on either timeout, when the store closes, when the
+// job is canceled, or when the instance loses its messages.
 //
 // Work takes over a consumer of Consume at its offset, once the instances that started before it have
 // stopped. From then on, Consume refuses that consumer.
@@ -137,19 +127,22 @@ func (s *Typed[T]) Work(
 		}
 		return handle(ctx, Job[T]{Value: value, Message: *a.Message, Attempt: a.Number, attempt: a})
 	}
-	run := func(ctx context.Context) error {
-		lease := shareLease(db, cmp.Or(opts.TTL, defaultTTL))
+	run := func(open context.Context) error {
+		lease := shareLease(db, config.TTL, config.Grace)
 		defer lease.release(ctx)
 		config.Session = lease.session
 		config.Trial = lease.trial
-		return workers.Run(ctx, config)
+		return workers.Run(ctx, open, config)
 	}
 	if embedded, ok := db.(closingDB); ok {
-		err = embedded.WhileOpen(ctx, run)
+		err = embedded.WhileOpen(context.WithoutCancel(ctx), run)
 	} else {
-		err = run(ctx)
+		err = run(context.Background())
 	}
-	if ctx.Err() == nil && !errors.Is(err, once.ErrClosed) {
+	if ctx.Err() != nil {
+		return ctx.Err()
+	}
+	if !errors.Is(err, once.ErrClosed) {
 		config.Log.Error("the workers have stopped", "err", err)
 	}
 	return err
@@ -168,7 +161,11 @@ func (o WorkOptions) config(db model.DB, id consumerID) *workers.Config {
 		Concurrency: cmp.Or(o.Concurrency, 16),
 		MaxAttempts: shared.MaxAttempts,
 		Timeout:     cmp.Or(o.Timeout, time.Minute),
+		StopTimeout: o.StopTimeout,
+		TTL:         shared.TTL,
+		Grace:       min(shared.TTL, maxGrace),
 		Backoff:     o.Backoff,
+		Classify:    classify,
 		StartAtEnd:  o.StartAtEnd,
 		SkipGaps:    o.SkipGaps,
 		Gap: func(generation, offset uint64, info model.StreamInfo) error {

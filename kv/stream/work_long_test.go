@@ -29,18 +29,25 @@ func TestWorkUnderRandomFaults(t *testing.T) {
 
 func TestWorkPassesAMillionMessagesBehindASlowKey(t *testing.T) { passSlowKey(t, 1_000_000) }
 
-func TestWorkLeavesALargeBacklogInTheStream(t *testing.T) {
+func TestWorkLeavesALargeBacklogInTheStreamUntilAnotherKeyFollows(t *testing.T) {
 	embedded(t, func(f fixture) {
 		const size = 16 << 10
 		padding := stream.Header("padding", strings.Repeat("x", size))
 		for n := 0; n < 9000; n += 15 {
 			f.enqueue(n, n+15, stream.Key("slow"), padding)
 		}
-		f.work(stream.WorkOptions{}, func(context.Context, intJob) error {
+		f.work(stream.WorkOptions{}, func(ctx context.Context, job intJob) error {
+			if job.Value < 0 {
+				return commitJob(ctx, job)
+			}
 			time.Sleep(2 * time.Second)
 			return nil
 		})
 		time.Sleep(time.Second)
-		require.InDelta(f, 64<<20, size*f.countKeys("work/lane/"), 2<<20)
+		require.Zero(f, f.countKeys("work/lane/"))
+
+		f.enqueue(-1, 0, stream.Key("other"))
+		time.Sleep(time.Second)
+		require.Equal(f, []string{"-1"}, f.bodies("out"))
 	})
 }

@@ -26,6 +26,10 @@ const (
 // recordName follows a consumer's prefix in the key whose presence means that the consumer exists.
 const recordName = "offset"
 
+// PausedName follows a consumer's prefix in the key that exists while its workers are paused. It sorts before
+// recordName, so a scan has seen it when it reaches the record.
+const PausedName = "is-paused"
+
 // consumerPrefix matches the prefix of one consumer's keys, and captures the escaped name of its stream.
 var consumerPrefix = regexp.MustCompile(`^` + Prefix + `([^@]+)@[^/]+/`)
 

@@ -63,6 +63,8 @@ func OfWorkers(record []byte) bool { return bytes.Contains(record, []byte(`"work
 // order; the counts are complete at the consumer's record.
 type Counts struct {
 	Delayed, Waiting, Retrying, Dead uint64
+	// Paused is set if the workers start no jobs.
+	Paused bool
 
 	consumer string
 	ahead    uint64
@@ -87,6 +89,8 @@ func (c *Counts) Add(item model.Item) {
 		c.Retrying = number()
 	case "count/dead":
 		c.Dead = number()
+	case PausedName:
+		c.Paused = true
 	case "offset":
 		var r struct{ Work struct{ Ahead uint64 } }
 		if OfWorkers(item.Value) && json.Unmarshal(item.Value, &r) == nil {

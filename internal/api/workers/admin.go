@@ -66,9 +66,10 @@ func (c Consumer) readDead(ctx context.Context, from uint64) ([]Dead, error) {
 	}
 	page := make([]Dead, len(tickets))
 	for i, t := range tickets {
-		damaged := model.Message{Stream: c.Stream, Offset: t.Offset}
-		page[i] = Dead{t.ID, damaged, t.Attempts, t.Error, time.UnixMicro(t.Due)}
+		lost := model.Message{Stream: c.Stream, Offset: t.Offset}
+		page[i] = Dead{t.ID, lost, t.Attempts, t.Error, time.UnixMicro(t.Due)}
 		if m := messages[t.ID]; m != nil {
+			removeDelay(m)
 			page[i].Message = *m
 		} else if _, err := c.DB.Get(ctx, read.Items[i].Key); errors.Is(err, model.ErrNotFound) {
 			return c.readDead(ctx, from) // It was removed between the two reads.
@@ -79,12 +80,49 @@ func (c Consumer) readDead(ctx context.Context, from uint64) ([]Dead, error) {
 
 // Resend makes dead letters due, with no attempts.
 func (c Consumer) Resend(ctx context.Context, ids []uint64) error {
-	return c.removeDead(ctx, ids, func(tx *txn.Tx, t ticket) {
-		t = ticket{ID: t.ID, Offset: t.Offset, Size: t.Size, Lane: t.Lane, Status: waiting, Outside: true}
-		tx.Put(c.Keys.due(t.Due, t.ID), encode(&t))
-		tx.Add(c.Keys.key(countDir+string(waiting)), 1)
-		tx.Put(c.Keys.key(wakeName), nil)
-	})
+	return c.removeDead(ctx, ids, c.resend)
+}
+
+func (c Consumer) resend(tx *txn.Tx, t ticket) {
+	t = ticket{ID: t.ID, Offset: t.Offset, Size: t.Size, Lane: t.Lane, Status: waiting, Outside: true}
+	tx.Put(c.Keys.due(t.Due, t.ID), encode(&t))
+	tx.Add(c.Keys.key(countDir+string(waiting)), 1)
+	tx.Put(c.Keys.key(wakeName), nil)
+}
+
+// ResendAll resends the dead letters that exist when it is called, and returns their number. It calls progress with
+// the number so far.
+func (c Consumer) ResendAll(ctx context.Context, progress func(int)) (resent int, _ error) {
+	opts := model.RangeOptions{Prefix: c.Keys.key(deadDir), KeysOnly: true, Reverse: true, Limit: 1}
+	last, err := c.DB.Range(ctx, opts)
+	if err != nil || len(last.Items) == 0 {
+		return 0, err
+	}
+	opts = model.RangeOptions{From: opts.Prefix, To: append(last.Items[0].Key, 0), KeysOnly: true, Limit: duePage}
+	for {
+		page, err := c.DB.Range(ctx, opts)
+		if err != nil {
+			return resent, err
+		}
+		var ids []uint64
+		for _, item := range page.Items {
+			if _, id := c.Keys.parse(item.Key); item.ModRevision <= last.Revision {
+				ids = append(ids, id)
+			}
+		}
+		err = c.removeDead(ctx, ids, func(tx *txn.Tx, t ticket) {
+			c.resend(tx, t)
+			tx.OnCommit(func(model.Revision) { resent++ })
+		})
+		if err != nil && !errors.Is(err, model.ErrNotFound) { // Somebody else has resent or discarded it.
+			return resent, err
+		}
+		progress(resent)
+		if !page.More {
+			return resent, nil
+		}
+		opts.From = append(page.Items[len(page.Items)-1].Key, 0)
+	}
 }
 
 // Discard deletes dead letters.

@@ -1,12 +1,11 @@
 package workers
 
 import (
-	"cmp"
 	"slices"
-)
+	"time"
 
-// crashesUntilAlone is the number of crashes in a row after which a message runs alone.
-const crashesUntilAlone = 2
+	"github.com/ledgerkv/ledgerkv/internal/api/workers/policy"
+)
 
 // claimBytes is about the size of an encoded claim.
 const claimBytes = 32
@@ -23,8 +22,9 @@ type member struct {
 	// jobs are ordered by claim. changed is set if the stored list differs.
 	jobs    []*job
 	changed bool
-	// lastClaim makes members with equal loads take turns.
-	lastClaim uint64
+	// lastClaim and tookParked describe the executor's last claim.
+	lastClaim  uint64
+	tookParked bool
 }
 
 // member returns the member with an ID, which it adds if necessary.
@@ -37,129 +37,86 @@ func (s *scheduler) member(id uint64) *member {
 	return m
 }
 
-func (m *member) take(j *job, number uint64, alone bool) {
+func (m *member) take(j *job, number uint64, trial bool, now time.Time) {
 	j.owner = m
 	j.claim = number
-	j.alone = alone
+	j.trial = trial
+	j.Since = now
 	m.jobs = append(m.jobs, j)
 	m.lastClaim = number
 }
 
-func (m *member) list(generation uint64) *claimList {
-	list := &claimList{Generation: generation, Claims: make([]claim, len(m.jobs))}
+func (m *member) stopping() bool { return m.report.Limit == 0 }
+
+func (s *scheduler) claimsOf(m *member) *claimList {
+	list := &claimList{Generation: s.state.Generation, Claims: make([]claim, len(m.jobs))}
 	for i, j := range m.jobs {
-		list.Claims[i] = claim{j.claim, j.Offset, j.ID, j.Size, j.Due, j.Attempts + 1, j.alone}
+		list.Claims[i] = claim{j.claim, j.Offset, j.ID, j.Size, j.Due, j.Attempts + 1, j.trial}
+		if s.isCanceled(j) {
+			list.More.Canceled = append(list.More.Canceled, j.claim)
+		}
 	}
 	return list
 }
 
-func (m *member) accepting() bool { return m.alive && m.report.Limit > 0 }
-func (m *member) isolated() bool  { return len(m.jobs) > 0 && m.jobs[0].alone }
-func (m *member) underused() bool {
-	return m.accepting() && !m.isolated() && len(m.jobs) < m.report.Concurrency
-}
-
-// lessBusy reports whether m should get a job before other, which may be nil.
-func (m *member) lessBusy(other *member) bool {
-	if other == nil {
-		return true
-	}
-	difference := len(m.jobs)*other.report.Concurrency - len(other.jobs)*m.report.Concurrency
-	return difference < 0 || difference == 0 && m.lastClaim < other.lastClaim
-}
-
-// readyJobs wait for an executor. Jobs from the stream and parked jobs take turns, after the
-// last attempts and the suspects of a crash.
-type readyJobs struct{ stream, parked, final, suspects []*job }
-
-func (r *readyJobs) empty() bool { return len(r.stream)+len(r.parked) == 0 }
+// readyJobs wait for an executor, or to be dropped. The fresh ones were in the window when they became ready.
+type readyJobs struct{ fresh, parked, canceled []*job }
 
 func (s *scheduler) makeReady(j *job) {
 	switch {
 	case j.owner != nil: // A predecessor has assigned it.
-	case j.Crashes >= crashesUntilAlone, j.Crashes > 0 && j.Attempts+1 >= s.MaxAttempts:
-		s.ready.suspects = append(s.ready.suspects, j)
-	case j.Attempts > 0 && j.Attempts+1 >= s.MaxAttempts:
-		s.ready.final = append(s.ready.final, j)
+	case s.isCanceled(j):
+		s.ready.canceled = append(s.ready.canceled, j)
 	case j.inWindow:
-		s.ready.stream = append(s.ready.stream, j)
+		s.ready.fresh = append(s.ready.fresh, j)
 	default:
+		j.Since = time.Now()
 		s.ready.parked = append(s.ready.parked, j)
 	}
 }
 
-// assign gives the ready jobs to the executors that have room.
+// assign carries out the policy's plan for the ready jobs.
 func (s *scheduler) assign() {
-	s.atMaxClaims = false
-	if slices.ContainsFunc(s.gone, func(j *job) bool { return j.owner != nil }) {
-		return // A message is running whose key is unknown.
+	s.plan = policy.Plan{}
+	keyUnknown := slices.ContainsFunc(s.gone, func(j *job) bool { return j.owner != nil })
+	if s.pausedAt != 0 || keyUnknown { // Any job could have the key of the running message that is gone.
+		return
 	}
-	reserved := s.assignSuspect()
-	s.ready.final = slices.DeleteFunc(s.ready.final, func(j *job) bool { return s.assignFinal(j, reserved) })
-	for !s.ready.empty() {
-		queue := &s.ready.stream
-		if len(*queue) == 0 || len(s.ready.parked) > 0 && s.state.LastClaim%2 == 0 {
-			queue = &s.ready.parked
-		}
-		m := s.choose((*queue)[0], reserved)
-		if m == nil {
-			return
-		}
-		s.grant(m, pop(queue), false)
+	state := policy.State{
+		Now: time.Now(), Fresh: len(s.ready.fresh), Parked: policyJobs(s.ready.parked),
+		MaxAttempts: s.MaxAttempts, MaxGrants: s.maxClaims(),
 	}
-}
-
-// assignSuspect lets one message at a time run alone. It returns the member that is being emptied.
-func (s *scheduler) assignSuspect() (reserved *member) {
-	if len(s.ready.suspects) == 0 || slices.ContainsFunc(s.members, (*member).isolated) {
-		return nil
-	}
+	var members []*member
 	for _, m := range s.members {
-		if m.accepting() && m.lessBusy(reserved) {
-			reserved = m
+		state.MaxGrants -= len(m.jobs)
+		if !m.alive || m.stopping() {
+			continue
+		}
+		members = append(members, m)
+		state.Instances = append(state.Instances, policy.Instance{
+			ID: m.id, Handlers: m.report.Concurrency, Limit: m.report.Limit, Jobs: policyJobs(m.jobs),
+			LastGrant: m.lastClaim, TookParked: m.tookParked,
+		})
+	}
+	s.plan = policy.Assign(state)
+	for _, grant := range s.plan.Grants {
+		m := members[grant.Instance]
+		m.changed = true
+		m.tookParked = grant.Job != policy.NextFresh
+		s.state.LastClaim++
+		if m.tookParked {
+			m.take(s.ready.parked[grant.Job], s.state.LastClaim, grant.Trial, state.Now)
+		} else {
+			m.take(pop(&s.ready.fresh), s.state.LastClaim, grant.Trial, state.Now)
 		}
 	}
-	if reserved != nil && len(reserved.jobs) == 0 {
-		s.grant(reserved, pop(&s.ready.suspects), true)
-	}
-	return reserved
+	s.ready.parked = slices.DeleteFunc(s.ready.parked, func(j *job) bool { return j.owner != nil })
 }
 
-// assignFinal assigns a last attempt, unless it has to wait for another member than the one on which
-// the job has failed. A broken instance that fails at once always has room.
-func (s *scheduler) assignFinal(j *job, reserved *member) bool {
-	other := func(m *member) bool { return m.accepting() && m.id != j.FailedOn }
-	m := s.choose(j, reserved)
-	if m == nil || !other(m) && slices.ContainsFunc(s.members, other) {
-		return false
+func policyJobs(jobs []*job) []*policy.Job {
+	all := make([]*policy.Job, len(jobs))
+	for i, j := range jobs {
+		all[i] = &j.Job
 	}
-	s.grant(m, j, false)
-	return true
-}
-
-// choose returns the least busy member with room, or nil. It avoids the one on which the job has failed.
-func (s *scheduler) choose(j *job, reserved *member) *member {
-	var best, failedOn *member
-	claims := 0
-	for _, m := range s.members {
-		claims += len(m.jobs)
-		switch {
-		case !m.accepting(), m.isolated(), m == reserved, len(m.jobs) >= m.report.Limit:
-		case m.id == j.FailedOn:
-			failedOn = m
-		case m.lessBusy(best):
-			best = m
-		}
-	}
-	if claims >= s.maxClaims() {
-		s.atMaxClaims = best != nil || failedOn != nil
-		return nil
-	}
-	return cmp.Or(best, failedOn)
-}
-
-func (s *scheduler) grant(m *member, j *job, alone bool) {
-	s.state.LastClaim++
-	m.take(j, s.state.LastClaim, alone)
-	m.changed = true
+	return all
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/once"
+	"github.com/ledgerkv/ledgerkv/internal/api/workers/policy"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/kv/txn"
 )
@@ -35,7 +36,9 @@ type Attempt struct {
 	Number int
 
 	executor *executor
-	alone    bool
+	trial    bool
+	// arrived is when the executor got the claim.
+	arrived time.Time
 	// seen is the revision of the claim, and ctx is the handler's context.
 	seen model.Revision
 	ctx  context.Context
@@ -61,21 +64,22 @@ const (
 	committed
 )
 
-// execute makes the attempt, and returns a.
-func (a *Attempt) execute(membership context.Context) *Attempt {
-	if a.alone {
-		a.runTrial(membership)
+// execute makes the attempt, and returns a. The context wanted ends with the membership, or when the executor
+// interrupts the attempt.
+func (a *Attempt) execute(membership, wanted context.Context) *Attempt {
+	if a.trial {
+		a.runTrial(membership, wanted)
 	} else {
-		a.run(membership)
+		a.run(membership, wanted)
 	}
 	return a
 }
 
 // run calls the handler, and sets the results.
-func (a *Attempt) run(membership context.Context) {
+func (a *Attempt) run(membership, wanted context.Context) {
 	e := a.executor
 	began := time.Now()
-	ctx, cancel := context.WithTimeout(membership, e.Timeout)
+	ctx, cancel := context.WithTimeout(wanted, e.Timeout)
 	defer cancel()
 	a.ctx = ctx
 	done := make(chan error, 1)
@@ -101,16 +105,32 @@ func (a *Attempt) run(membership context.Context) {
 	if err == nil && a.storeFailed {
 		err = errors.New("the handler has ignored that the store failed its commit")
 	}
-	a.outcome.Result = succeeded
-	a.outcome.Error = ""
-	if err != nil && a.commit != committed {
+	a.outcome = a.classify(err)
+	if a.outcome.Error != "" {
 		e.Log.Warn("a job has failed", "offset", a.Message.Offset, "attempt", a.Number, "err", err)
-		a.outcome.Result = failed
-		a.outcome.Error = errorText(err)
-		if a.storeFailed {
-			a.outcome.Result = excused
-		}
 	}
+}
+
+// classify returns the outcome of a handler that has returned err. REQUIRES: a.mu is held.
+func (a *Attempt) classify(err error) outcome {
+	o := outcome{Claim: a.outcome.Claim}
+	if err == nil || a.commit == committed {
+		o.Result = policy.Succeeded
+		return o
+	}
+	if a.ctx.Err() == context.Canceled { // The error may be due to the interruption, whatever it says.
+		o.Result = policy.Returned
+		return o
+	}
+	o.Result, o.Snooze = a.executor.Classify(err)
+	if o.Result == policy.Snoozed {
+		return o
+	}
+	if a.storeFailed {
+		o.Result = policy.Excused
+	}
+	o.Error = errorText(err)
+	return o
 }
 
 // call calls the handler, and turns a panic into an error.
@@ -132,6 +152,7 @@ func (a *Attempt) awaitCanceled(membership context.Context, done <-chan error) e
 	case err := <-done:
 		return err
 	case <-time.After(grace):
+	case <-a.executor.abandon:
 	}
 	abandoned := a.executor.abandoned
 	select {

@@ -3,6 +3,7 @@ package workers
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/consumerkeys"
@@ -34,6 +35,14 @@ func dueTime(m *model.Message) (int64, error) {
 		return 0, nil
 	}
 	return due.UnixMicro() + 1, nil
+}
+
+// removeDelay removes the headers of a delay that is over. In a copy of the message they would start a new delay,
+// which holds back the retention of the copy's stream.
+func removeDelay(m *model.Message) {
+	m.Headers = slices.DeleteFunc(m.Headers, func(h model.Header) bool {
+		return h.Name == consumerkeys.AfterHeader || h.Name == consumerkeys.AtHeader
+	})
 }
 
 // storeClock estimates the clock that stamps the messages, so that a fast local clock ends no delay.

@@ -10,6 +10,8 @@ import (
 
 	"github.com/vmihailenco/msgpack/v5"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/consumerkeys"
+	"github.com/ledgerkv/ledgerkv/internal/api/workers/policy"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -20,6 +22,7 @@ type Keys string
 const (
 	recordName = "offset"
 	countDir   = "count/"
+	pausedName = consumerkeys.PausedName
 	workDir    = "work/"
 	stateName  = workDir + "state"
 	bodyDir    = workDir + "body/"
@@ -33,6 +36,8 @@ const (
 	// The scheduler watches liveDir.
 	liveDir    = workDir + "live/"
 	ackDir     = liveDir + "ack/"
+	cancelDir  = liveDir + "cancel/"
+	hurryDir   = liveDir + "hurry/"
 	memberDir  = liveDir + "member/"
 	reportDir  = liveDir + "report/"
 	reserveDir = liveDir + "reserve/"
@@ -92,7 +97,7 @@ type state struct {
 	LastID, LastClaim uint64
 	// Lanes counts the stored lanes.
 	Lanes int
-	// Queued is the sum of queuedSize over the tickets in the queues of the lanes.
+	// Queued is the sum of queuedSize over the tickets in the queues of the lanes. Only release 0.4 acts on it.
 	Queued int64
 }
 
@@ -118,54 +123,9 @@ type ticket struct {
 	Lane string `msgpack:",omitempty"`
 	// Outside is set until a delayed or resent message has taken its place in its lane.
 	Outside bool `msgpack:",omitempty"`
-	// Attempts counts the failures. Crashes counts the last ones, if they ended with their executor.
-	Attempts int    `msgpack:",omitempty"`
-	Crashes  int    `msgpack:",omitempty"`
-	FailedOn uint64 `msgpack:",omitempty"`
-	Error    string `msgpack:",omitempty"`
-}
-
-// claim permits one executor to make one attempt. ID, Size and Due locate a parked message.
-type claim struct {
-	Number, Offset, ID uint64
-	Size               int
-	Due                int64
-	Attempt            int
-	// Alone means that the executor has no other claim, and runs this one as a trial.
-	Alone bool
-}
-
-// claimList has all unsettled claims of an executor, by ascending number.
-type claimList struct {
-	Generation uint64
-	Claims     []claim
-}
-
-// result is how a claim has ended.
-type result uint8
-
-const (
-	succeeded  result = iota + 1
-	failed            // by the fault of the handler or the message
-	excused           // failed by the fault of the store
-	returned          // not started
-	unreadable        // not started, because the stream no longer has the message
-	crashed           // the executor has vanished
-)
-
-type outcome struct {
-	Claim  uint64
-	Result result
-	Error  string
-}
-
-// report is what an executor tells the scheduler.
-type report struct {
-	// Limit is how many claims the executor wants to have.
-	Concurrency, Limit int
-	// Left means that no claim without an outcome was started, or ever will be.
-	Left     bool
-	Outcomes []outcome
+	// Error describes the last failure.
+	Error string `msgpack:",omitempty"`
+	policy.Job
 }
 
 // body is the copy of a parked message.
@@ -195,7 +155,12 @@ func marshal(value any, arrays bool) []byte {
 }
 
 func decode(key, value []byte, pointer any) error {
-	if err := msgpack.Unmarshal(value, pointer); err != nil {
+	return damaged(key, msgpack.Unmarshal(value, pointer))
+}
+
+// damaged describes an error in decoding a key's value, if there is one.
+func damaged(key []byte, err error) error {
+	if err != nil {
 		return fmt.Errorf("stream: key %q is missing or damaged; restore it, or delete the consumer: %w", key, err)
 	}
 	return nil

@@ -7,11 +7,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
-// maxQueued is the value of state.Queued from which messages behind a slow key stay in the stream. Otherwise a
-// backlog with few keys would be copied whole into the store's keys, which may be in memory.
-const maxQueued = 64 << 20
-
-// queuedSize has a minimum, so that maxQueued also limits the number of messages.
+// queuedSize is what a ticket adds to state.Queued.
 func (t *ticket) queuedSize() int64 { return int64(max(t.Size, 64)) }
 
 // lane orders the messages of one key. Only the first may run. Parked messages come first: one with
@@ -154,11 +150,10 @@ func (s *scheduler) admit() {
 	})
 }
 
-// parkBlocked parks the messages behind a retry. If blocked messages fill the window while an executor
-// has nothing to do, it also parks the longest lanes. It forgets the lanes without a job in memory.
+// parkBlocked parks the messages behind a retry. If blocked messages fill the window while a free handler could
+// run a later one, it also parks the longest lanes. It forgets the lanes without a job in memory.
 func (s *scheduler) parkBlocked() {
-	starved := s.windowFull() && s.ready.empty() && slices.ContainsFunc(s.members, (*member).underused)
-	starved = starved && s.state.Queued < maxQueued
+	starved := s.isStarved() && s.hasWorkAhead()
 	var blocked []*lane
 	for name, l := range s.lanes {
 		switch {

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 	"github.com/ledgerkv/ledgerkv/kv/coord"
@@ -26,6 +27,9 @@ func (s *scheduler) load(ctx context.Context, live <-chan model.WatchBatch) (sta
 	}
 	reset, err := s.loadState(ctx)
 	if err != nil {
+		return start, err
+	}
+	if err := s.loadOrders(ctx); err != nil {
 		return start, err
 	}
 	start = model.StreamReadOptions{Offset: s.state.Next, Generation: s.state.Generation, Seen: s.seen}
@@ -67,51 +71,69 @@ func (s *scheduler) load(ctx context.Context, live <-chan model.WatchBatch) (sta
 // loadState reads the record and the state. If somebody else has written the record, the window starts
 // afresh at its offset.
 func (s *scheduler) loadState(ctx context.Context) (reset bool, err error) {
-	read, err := s.DB.Txn(ctx, model.Do(model.Get(s.Keys.key(recordName)), model.Get(s.Keys.key(stateName))))
+	read, err := s.DB.Txn(ctx, model.Do(
+		model.Get(s.Keys.key(recordName)), model.Get(s.Keys.key(stateName)), model.Get(s.Keys.key(pausedName))))
 	if err != nil {
 		return false, err
 	}
 	s.seen = read.Revision
-	s.state.Format = format
-	if stored := read.Results[1]; stored.Found {
-		if decode(stored.Item.Key, stored.Item.Value, &s.state) != nil || s.state.Format != format {
-			return false, fault.Permanent(fmt.Sprintf(
-				"stream: expected format %d in key %q; upgrade this program, or delete the consumer",
-				format, stored.Item.Key))
-		}
+	s.revision = read.Results[0].Item.ModRevision
+	s.pausedAt = read.Results[2].Item.ModRevision
+	s.state, err = decodeState(read.Results[1])
+	if err != nil {
+		return false, err
 	}
-	item := read.Results[0].Item
-	s.revision = item.ModRevision
-	r := &s.record
-	switch {
-	case s.revision == 0:
-		info, err := s.streamInfo(ctx)
-		if err != nil {
-			return false, err
-		}
-		*r = record{Generation: info.Generation, Offset: &info.First}
-		if s.StartAtEnd {
-			r.Offset = &info.Next
-		}
-	case json.Unmarshal(item.Value, r) != nil || r.Offset == nil:
-		return false, fault.Permanent(fmt.Sprintf(
+	if s.revision != 0 {
+		s.record, err = decodeRecord(read.Results[0].Item)
+		return err == nil && s.state.resume(s.record), err
+	}
+	info, err := s.streamInfo(ctx)
+	s.record = record{Generation: info.Generation, Offset: &info.First}
+	if s.StartAtEnd {
+		s.record.Offset = &info.Next
+	}
+	return s.state.resume(s.record), err
+}
+
+func decodeState(stored model.OpResult) (state, error) {
+	s := state{Format: format}
+	if stored.Found && (decode(stored.Item.Key, stored.Item.Value, &s) != nil || s.Format != format) {
+		return s, fault.Permanent(fmt.Sprintf(
+			"stream: expected format %d in key %q; upgrade this program, or delete the consumer",
+			format, stored.Item.Key))
+	}
+	return s, nil
+}
+
+func decodeRecord(item model.Item) (r record, _ error) {
+	if json.Unmarshal(item.Value, &r) != nil || r.Offset == nil {
+		return r, fault.Permanent(fmt.Sprintf(
 			"stream: expected JSON with an offset in key %q, found %.40q; reset or delete the consumer",
 			item.Key, item.Value))
-	case r.Work != nil && r.Work.Deleting:
-		return false, errDeleting
-	case r.Work != nil && !r.Work.Reset && r.Generation == s.state.Generation && *r.Offset == s.state.low():
-		return false, nil
 	}
-	s.state.Generation = r.Generation
-	s.state.Next = *r.Offset
-	s.state.Open = nil
-	return true, nil
+	if r.Work != nil && r.Work.Deleting {
+		return r, errDeleting
+	}
+	return r, nil
+}
+
+// resume empties the window unless a scheduler has written the record together with the state, and reports whether
+// it has done so.
+func (s *state) resume(r record) (reset bool) {
+	byScheduler := r.Work != nil && !r.Work.Reset
+	if byScheduler && r.Generation == s.Generation && *r.Offset == s.low() {
+		return false
+	}
+	s.Generation = r.Generation
+	s.Next = *r.Offset
+	s.Open = nil
+	return true
 }
 
 // loadClaims restores the claims of one executor. window has a job for each of the offsets.
 func (s *scheduler) loadClaims(ctx context.Context, item model.Item, offsets []uint64, window []*job) error {
-	var list claimList
-	if err := decode(item.Key, item.Value, &list); err != nil {
+	list, err := decodeClaims(item.Key, item.Value)
+	if err != nil {
 		return err
 	}
 	if len(list.Claims) == 0 { // The executor may be newer than what the watch has delivered.
@@ -143,7 +165,7 @@ func (s *scheduler) loadClaims(ctx context.Context, item model.Item, offsets []u
 			m.changed = true
 			continue
 		}
-		m.take(j, c.Number, c.Alone)
+		m.take(j, c.Number, c.Trial, time.Now())
 	}
 	return s.addParked(ctx, parked)
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"math"
+	"time"
 
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
@@ -12,6 +13,8 @@ const (
 	never = math.MaxInt64
 	// duePage is how many tickets a round reads from dueDir.
 	duePage = 256
+	// postponement is how long postponeBlocked keeps a job out of memory.
+	postponement = time.Minute
 )
 
 // copyMessage moves a job's message from the window into keys.
@@ -20,6 +23,7 @@ func (s *scheduler) copyMessage(j *job) {
 	data := encodeCompact(&body{m.Revision, m.Time.UnixNano(), m.Key, m.Headers, m.Body})
 	s.leaveWindow(j)
 	s.state.LastID++
+	s.keepCanceled(j, s.state.LastID)
 	j.ID = s.state.LastID
 	j.Size = len(data)
 	for n := range parts(j.Size) {
@@ -50,6 +54,10 @@ func (s *scheduler) park(j *job) {
 func (s *scheduler) parkEarly() {
 	for len(s.early) > 0 && s.canPark() {
 		j := pop(&s.early)
+		if s.endCancellation(j) {
+			s.leaveWindow(j)
+			continue
+		}
 		s.copyMessage(j)
 		if j.Error != "" {
 			s.putDead(j)
@@ -69,6 +77,27 @@ func (s *scheduler) putDue(j *job) {
 	s.nextDue = min(s.nextDue, j.Due)
 	if bytes.Compare(key, s.dueFrom) < 0 {
 		s.dueFrom = key
+	}
+}
+
+// reschedule makes a loaded job due again after a pause.
+func (s *scheduler) reschedule(j *job, pause time.Duration) {
+	s.unload(j)
+	s.round.write(model.Delete(s.Keys.due(j.Due, j.ID)))
+	j.Due = s.clock.now() + max(pause, 0).Microseconds()
+	s.putDue(j)
+}
+
+// postponeBlocked makes room if jobs that wait for particular instances fill the memory, and so keep other due jobs
+// from a free handler.
+func (s *scheduler) postponeBlocked() {
+	if !s.plan.Idle || !s.loadedFull() || s.nextDue > s.clock.now() {
+		return
+	}
+	for keep := len(s.ready.parked) / 2; len(s.ready.parked) > keep && !s.roundFull(); {
+		last := len(s.ready.parked) - 1
+		s.reschedule(s.ready.parked[last], postponement)
+		s.ready.parked = s.ready.parked[:last]
 	}
 }
 

@@ -55,7 +55,7 @@ func (s *scheduler) roundFull() bool {
 func (s *scheduler) commit(ctx context.Context) error {
 	for _, m := range s.members {
 		if m.changed {
-			s.round.write(model.Put(s.Keys.numbered(claimsDir, m.id), encodeCompact(m.list(s.state.Generation))))
+			s.round.write(model.Put(s.Keys.numbered(claimsDir, m.id), s.claimsOf(m).encode()))
 			m.changed = false
 		}
 	}
@@ -98,7 +98,8 @@ func (s *scheduler) commit(ctx context.Context) error {
 // fenced writes if the scheduler is still elected, and everything that it has read still holds.
 func (s *scheduler) fenced(ctx context.Context, ops ...model.Op) (model.Revision, error) {
 	unchanged := model.ModRevision(s.Keys.key(recordName)).Equals(s.revision)
-	r, err := s.DB.Txn(ctx, model.If(s.elected, unchanged, model.StreamSeen(s.Stream, s.seen)).Then(ops...))
+	samePause := model.ModRevision(s.Keys.key(pausedName)).Equals(s.pausedAt)
+	r, err := s.DB.Txn(ctx, model.If(s.elected, unchanged, samePause, model.StreamSeen(s.Stream, s.seen)).Then(ops...))
 	if err == nil && !r.Succeeded {
 		err = errStale
 	}
@@ -143,6 +144,22 @@ func (s *state) offsets() (all []uint64) {
 		}
 	}
 	return all
+}
+
+// inStream reports whether a message is unfinished and not parked, or has yet to be appended.
+func (s *state) inStream(generation, offset uint64) bool {
+	if generation != s.Generation {
+		return false
+	}
+	end := uint64(0)
+	for i := 0; i+1 < len(s.Open) && offset >= end; i += 2 {
+		start := end + s.Open[i]
+		end = start + s.Open[i+1]
+		if start <= offset && offset < end {
+			return true
+		}
+	}
+	return offset >= s.Next
 }
 
 // setError shows why the consumer is not advancing, and reports whether that changes the record.

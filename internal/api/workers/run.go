@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/once"
+	"github.com/ledgerkv/ledgerkv/internal/api/workers/policy"
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 	"github.com/ledgerkv/ledgerkv/kv/coord"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -20,11 +21,16 @@ type Config struct {
 	Election, Instance       string
 	Log                      *slog.Logger
 	Concurrency, MaxAttempts int
-	Timeout                  time.Duration
+	Timeout, StopTimeout     time.Duration
 	Backoff                  func(attempt int) time.Duration
 	StartAtEnd, SkipGaps     bool
 
+	// Grace is how long a session that can't be renewed outlasts its TTL.
+	TTL, Grace time.Duration
+
 	Handle func(context.Context, *Attempt) error
+	// Classify returns what a handler's error asks for.
+	Classify func(error) (_ policy.Result, snooze time.Duration)
 	// Session returns a live session, which other instances may share.
 	Session func(context.Context, model.DB) (*coord.Session, error)
 	// Trial has an element while a handler of any consumer has a message that may crash the process.
@@ -38,15 +44,16 @@ type Config struct {
 // instance is one call of Run.
 type instance struct {
 	*Config
-	// stop is closed to ask for a clean stop.
-	stop <-chan struct{}
+	stopSignals
 	// abandoned has an element for each handler that ignores its context.
 	abandoned chan struct{}
 }
 
-// Run works until ctx ends or an error is permanent.
-func Run(ctx context.Context, config *Config) error {
-	in := &instance{Config: config, stop: ctx.Done(), abandoned: make(chan struct{}, maxAbandoned)}
+// Run works until ctx or open ends, or an error is permanent. The end of open means that the store is about to close.
+func Run(ctx, open context.Context, config *Config) error {
+	ctx, signals, release := watchForStop(ctx, open, config.StopTimeout)
+	defer release()
+	in := &instance{Config: config, stopSignals: signals, abandoned: make(chan struct{}, maxAbandoned)}
 	for failures := 0; ; failures++ {
 		began := time.Now()
 		session, err := in.Session(ctx, in.DB)
@@ -86,7 +93,8 @@ func (in *instance) serve(ctx context.Context, session *coord.Session) (err erro
 		case <-ctx.Done():
 		}
 	})
-	e := &executor{instance: in, session: session, id: uint64(once.NewLeaseID())}
+	e := &executor{instance: in, session: session, id: uint64(once.NewLeaseID()),
+		running: map[uint64]context.CancelFunc{}}
 	err = e.join(ctx)
 	if err == nil {
 		defer giveUp(ctx, session, e.leave)
@@ -103,12 +111,23 @@ func (in *instance) serve(ctx context.Context, session *coord.Session) (err erro
 
 // campaign runs the scheduler once the instance is elected, and passes its error to end.
 func (in *instance) campaign(ctx context.Context, session *coord.Session, end context.CancelCauseFunc) {
-	place, err := coord.NewElection(session, in.Election).Campaign(ctx, []byte(in.Instance))
+	place, err := in.awaitElection(ctx, session)
 	if err == nil {
 		defer giveUp(ctx, session, place.Resign)
 		err = schedule(ctx, in.Config, place.Held())
 	}
 	end(err)
+}
+
+// awaitElection persists through an outage, because an error would end the running handlers too.
+func (in *instance) awaitElection(ctx context.Context, session *coord.Session) (*coord.Leadership, error) {
+	for failures := 0; ; failures++ {
+		place, err := coord.NewElection(session, in.Election).Campaign(ctx, []byte(in.Instance))
+		in.freeReserve(ctx, err)
+		if err == nil || fault.IsPermanent(err) || once.Pause(ctx, failures) != nil {
+			return place, err
+		}
+	}
 }
 
 // giveUp removes a key of a session, even if ctx has ended. If that fails it ends the session, because

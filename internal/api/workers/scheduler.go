@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/once"
+	"github.com/ledgerkv/ledgerkv/internal/api/workers/policy"
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
@@ -20,6 +21,8 @@ const (
 	pageJobs    = 1024
 	// longestSleep limits how late a step of the clock makes a delayed message.
 	longestSleep = time.Minute
+	// replanPause is the time between rounds while the plan depends on the time.
+	replanPause = time.Second
 )
 
 // job is an unfinished message in the scheduler's memory.
@@ -31,7 +34,7 @@ type job struct {
 	// claim is the number of the job's claim, and owner is its executor, if it has one.
 	claim uint64
 	owner *member
-	alone bool
+	trial bool
 }
 
 // term is what an elected instance keeps when it loads its state again.
@@ -88,8 +91,12 @@ type scheduler struct {
 
 	ready   readyJobs
 	members []*member
-	// atMaxClaims is set if only maxClaims keeps a ready job from an executor.
-	atMaxClaims bool
+	// plan is the result of the last assignment.
+	plan policy.Plan
+	// pausedAt is the revision of the key pausedName, or 0 if there is none.
+	pausedAt model.Revision
+	orders   orders
+	scout    scout
 	// acks has the claims that were acknowledged by a handler's transaction.
 	acks map[uint64]bool
 }
@@ -149,13 +156,23 @@ func (s *scheduler) run(ctx context.Context) error {
 	if err != nil {
 		return cmp.Or(context.Cause(ctx), err)
 	}
-	pages := make(chan page, 1)
-	feeds.Go(func() { cancel(s.follow(ctx, start, pages)) })
+	read := func(opts model.StreamReadOptions) (<-chan page, context.CancelFunc) {
+		pages := make(chan page, 1)
+		reading, stop := context.WithCancel(ctx)
+		feeds.Go(func() {
+			if err := s.follow(reading, opts, pages); reading.Err() == nil {
+				cancel(err)
+			}
+		})
+		return pages, stop
+	}
+	pages, _ := read(start)
+	s.scout.read = read
 	for err == nil {
 		before := s.revision
 		err = s.turn(ctx)
 		if err == nil {
-			err = s.receive(ctx, pages, changes, s.revision == before)
+			err = s.receive(ctx, pages, changes, s.revision == before && len(s.ready.canceled) == 0)
 		}
 	}
 	return cmp.Or(context.Cause(ctx), err)
@@ -166,9 +183,12 @@ func (s *scheduler) receive(ctx context.Context, pages <-chan page, changes <-ch
 	if s.windowFull() || len(s.gone) > 0 || len(s.unread) > 0 {
 		pages = nil
 	}
+	ahead := s.pagesAhead()
 	var err error
 	if idle {
 		select {
+		case p := <-ahead:
+			s.scout.note(p)
 		case p := <-pages:
 			s.addPage(p)
 			pages = nil
@@ -185,18 +205,24 @@ func (s *scheduler) receive(ctx context.Context, pages <-chan page, changes <-ch
 	if len(pages) > 0 && err == nil {
 		s.addPage(<-pages)
 	}
+	if len(ahead) > 0 {
+		s.scout.note(<-ahead)
+	}
 	return err
 }
 
 // alarm fires when time alone gives the scheduler something to do.
 func (s *scheduler) alarm() <-chan time.Time {
 	timed := s.nextDue != never && !s.loadedFull()
-	if !timed && s.overQuota == nil {
+	if !timed && s.overQuota == nil && !s.plan.Timed {
 		return nil
 	}
 	wait := longestSleep
 	if s.overQuota != nil {
 		wait = time.Until(s.quotaUntil)
+	}
+	if s.plan.Timed {
+		wait = min(wait, replanPause)
 	}
 	if left := s.nextDue - s.clock.now(); timed && left < wait.Microseconds() {
 		wait = time.Duration(left) * time.Microsecond
@@ -215,18 +241,23 @@ func (s *scheduler) turn(ctx context.Context) error {
 	if err := s.fillWindow(ctx); err != nil {
 		return err
 	}
+	if err := s.takeOrders(ctx); err != nil {
+		return err
+	}
 	s.settle()
+	s.dropCanceled()
 	if err := s.advanceLanes(ctx); err != nil {
 		return err
 	}
 	s.admit()
 	passed, gap := s.passGap()
 	s.assign()
-	for s.atMaxClaims && s.probeEntrySize(ctx) {
+	for s.plan.Limited && s.probeEntrySize(ctx) {
 		s.assign()
 	}
 	s.parkEarly()
 	s.parkBlocked()
+	s.postponeBlocked()
 	s.keepReserve()
 	if s.record.setError(cmp.Or(gap, s.overQuota)) {
 		s.round.changed = true
@@ -248,7 +279,7 @@ func (s *scheduler) loadedFull() bool {
 	return len(s.loaded) >= windowJobs || s.loadedSize >= windowBytes
 }
 
-// watch passes on the batches of a watch until it fails. The executor notices a replica that is behind.
+// watch passes on the batches of a watch until it fails. The executor notices a replica that stays behind.
 func (c Consumer) watch(ctx context.Context, opts model.WatchOptions, to chan<- model.WatchBatch) error {
 	for batch, err := range c.DB.Watch(ctx, opts) {
 		if err != nil {

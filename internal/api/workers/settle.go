@@ -5,7 +5,9 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/workers/policy"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -30,7 +32,7 @@ func (s *scheduler) observe(batch model.WatchBatch) error {
 		if bytes.Equal(event.Item.Key, s.Keys.key(wakeName)) {
 			s.dueFrom = s.Keys.key(dueDir)
 			s.nextDue = 0
-			s.round.changed = true // The commit detects a reset.
+			s.round.changed = true // The commit detects a reset or a pause.
 		} else if err := s.observeKey(event); err != nil {
 			return err
 		}
@@ -49,12 +51,15 @@ func (s *scheduler) observeKey(event model.Event) error {
 	case event.Deleted:
 	case dir == ackDir:
 		s.acks[n] = true
+	case dir == cancelDir, dir == hurryDir:
+		s.observeOrder(event.Item)
 	case dir == reportDir:
-		m := s.member(n)
-		m.report = report{}
-		if err := decode(event.Item.Key, event.Item.Value, &m.report); err != nil {
+		r, err := decodeReport(event.Item.Key, event.Item.Value)
+		if err != nil {
 			return err
 		}
+		m := s.member(n)
+		m.report = r
 		m.outcomes = make(map[uint64]outcome, len(m.report.Outcomes))
 		for _, o := range m.report.Outcomes {
 			m.outcomes[o.Claim] = o
@@ -66,7 +71,10 @@ func (s *scheduler) observeKey(event model.Event) error {
 // settle ends the claims that have an outcome, and removes the executors that have ended.
 func (s *scheduler) settle() {
 	s.members = slices.DeleteFunc(s.members, func(m *member) bool {
-		m.jobs = slices.DeleteFunc(m.jobs, func(j *job) bool { return s.settleClaim(m, j) })
+		crash := s.describeCrash(m)
+		// A trial comes first. If the round had room only for the other claims, it would later seem to have run alone.
+		m.jobs = slices.DeleteFunc(m.jobs, func(j *job) bool { return j.trial && s.settleClaim(m, j, crash) })
+		m.jobs = slices.DeleteFunc(m.jobs, func(j *job) bool { return s.settleClaim(m, j, crash) })
 		if m.changed {
 			s.round.bytes += claimBytes * len(m.jobs)
 		}
@@ -80,24 +88,65 @@ func (s *scheduler) settle() {
 	})
 }
 
-// settleClaim reports whether it has ended the claim of a job.
-func (s *scheduler) settleClaim(m *member, j *job) bool {
+// describeCrash returns the part of an ending that all claims of a member have in common.
+func (s *scheduler) describeCrash(m *member) policy.Ending {
+	e := policy.Ending{Instance: m.id}
+	if m.alive {
+		return e
+	}
+	for _, j := range m.jobs {
+		if _, reported := m.outcomes[j.claim]; reported {
+			continue
+		}
+		e.Interrupted++
+		if j.Crashes > 0 {
+			e.Repeaters++
+		}
+	}
+	return e
+}
+
+// outcomeOf returns how a claim has ended, if it has. hold is how long the job's handler may still be running.
+func (s *scheduler) outcomeOf(m *member, j *job) (o outcome, hold time.Duration, ended bool) {
 	o, reported := m.outcomes[j.claim]
 	switch {
-	case m.alive && m.inTrial: // The handler may still crash after its commit, and the next claim would be blamed.
-		return false
+	case m.alive && m.inTrial && j.trial:
+		return o, 0, false // The handler may still crash after its commit, and the next suspect would be blamed.
 	case s.acks[j.claim]:
-		o.Result = succeeded
+		return outcome{Result: policy.Succeeded}, 0, true
 	case reported:
-	case m.report.Left, !m.alive && j.alone && !m.inTrial:
-		o.Result = returned
-	case !m.alive:
-		o = outcome{Result: crashed, Error: crashText}
+		return o, 0, true
+	case m.report.Left:
+		return outcome{Result: policy.Returned}, 0, true
+	case m.alive:
+		return o, 0, false
+	case j.trial && !m.inTrial: // It was waiting for the trial of another consumer.
+		return outcome{Result: policy.Returned}, 0, true
+	case m.stopping(): // A deployment has killed the process, so the job is not to blame.
+		return outcome{Result: policy.Returned}, m.report.More.Grace, true
 	default:
+		return outcome{Result: policy.Crashed, Error: crashText}, m.report.More.Grace, true
+	}
+}
+
+// settleClaim reports whether it has ended the claim of a job.
+func (s *scheduler) settleClaim(m *member, j *job, ending policy.Ending) bool {
+	o, hold, ended := s.outcomeOf(m, j)
+	if !ended {
 		return false
 	}
-	needsCopy := j.message != nil && o.Result != succeeded && o.Result != returned
-	if s.roundFull() || needsCopy && !s.canPark() {
+	ending.Result = o.Result
+	ending.Trial = j.trial
+	fate, history := policy.Judge(j.History, ending, s.MaxAttempts)
+	if j.Lane == "" {
+		hold = 0 // Only the messages of a key must run one at a time.
+	}
+	if s.isCanceled(j) {
+		fate = policy.Finish
+	}
+	waits := fate != policy.Finish && (fate != policy.Requeue || hold > 0)
+	needsCopy := waits && j.message != nil
+	if s.roundFull() || (needsCopy && !s.canPark()) {
 		return false
 	}
 	s.deleteAck(j.claim)
@@ -107,14 +156,14 @@ func (s *scheduler) settleClaim(m *member, j *job) bool {
 		s.park(j)
 	}
 	switch {
-	case o.Result == succeeded:
+	case fate == policy.Finish:
 		s.finish(j)
 	case j.inWindow && j.message == nil: // It is part of a gap.
-	case o.Result == returned, o.Result == unreadable:
+	case !waits:
 		s.makeReady(j)
 	default:
-		j.FailedOn = m.id
-		s.fail(j, o)
+		j.History = history
+		s.setAside(j, fate, o, hold)
 	}
 	return true
 }
@@ -127,6 +176,7 @@ func (s *scheduler) deleteAck(number uint64) {
 }
 
 func (s *scheduler) finish(j *job) {
+	s.endCancellation(j)
 	if j.inWindow {
 		s.leaveWindow(j)
 	} else {
@@ -140,26 +190,26 @@ func (s *scheduler) finish(j *job) {
 	s.leaveLane(j)
 }
 
-// fail counts an attempt of a parked job. Only a failure that is the message's own can be its last.
-func (s *scheduler) fail(j *job, o outcome) {
-	s.unload(j)
-	s.round.write(model.Delete(s.Keys.due(j.Due, j.ID)))
-	j.Attempts++
-	j.Crashes++
-	if o.Result != crashed {
-		j.Crashes = 0
-	}
-	guilty := o.Result == failed || o.Result == crashed && j.alone
-	if guilty && j.Attempts >= s.MaxAttempts {
+// setAside carries out the fate of a parked job that neither is finished nor runs again at once.
+func (s *scheduler) setAside(j *job, fate policy.Fate, o outcome, hold time.Duration) {
+	switch fate {
+	case policy.Requeue:
+		s.reschedule(j, hold)
+	case policy.Snooze:
+		s.round.setStatus(&j.ticket, delayed)
+		s.reschedule(j, o.Snooze)
+	case policy.Restart, policy.Retry:
+		if fate == policy.Retry {
+			hold = max(hold, s.Backoff(j.Attempts))
+		}
+		j.Error = o.Error
+		s.round.setStatus(&j.ticket, retrying)
+		s.reschedule(j, hold)
+	case policy.Bury:
+		s.unload(j)
+		s.round.write(model.Delete(s.Keys.due(j.Due, j.ID)))
 		j.Error = o.Error
 		s.putDead(j)
 		s.leaveLane(j)
-		return
 	}
-	j.Due = s.clock.now()
-	if guilty || o.Result == excused {
-		j.Due += max(s.Backoff(j.Attempts), 0).Microseconds()
-	}
-	s.round.setStatus(&j.ticket, retrying)
-	s.putDue(j)
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/workers/policy"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -27,15 +28,15 @@ func HoldTurn(trial chan struct{}, limit time.Duration) (end func()) {
 
 // runTrial is run for a message that may crash the process. A crash makes suspects in all consumers of the
 // process, so they take turns, and a key tells the scheduler whose turn it was.
-func (a *Attempt) runTrial(membership context.Context) {
+func (a *Attempt) runTrial(membership, wanted context.Context) {
 	e := a.executor
-	a.outcome = outcome{Claim: a.outcome.Claim, Result: returned}
+	a.outcome = outcome{Claim: a.outcome.Claim, Result: policy.Returned}
 	select {
 	case e.Trial <- struct{}{}:
 		defer HoldTurn(e.Trial, longestTurn)()
 	case <-e.stop:
 		return
-	case <-membership.Done():
+	case <-wanted.Done():
 		return
 	}
 	key := e.Keys.numbered(trialDir, e.id)
@@ -43,7 +44,7 @@ func (a *Attempt) runTrial(membership context.Context) {
 	if a.inDoubt {
 		return
 	}
-	a.run(membership)
+	a.run(membership, wanted)
 	a.markTrial(membership, model.Delete(key))
 }
 

@@ -1,0 +1,117 @@
+package workers
+
+import (
+	"bytes"
+	"time"
+
+	"github.com/vmihailenco/msgpack/v5"
+
+	"github.com/ledgerkv/ledgerkv/internal/api/workers/policy"
+)
+
+// The scheduler and an executor exchange a claimList and a report. Each is an array, which release 0.4 accepts only
+// with exactly these fields. Further fields are in a map that follows the array, and which that release ignores.
+
+// claim permits one executor to make one attempt. ID, Size and Due locate a parked message.
+type claim struct {
+	Number, Offset, ID uint64
+	Size               int
+	Due                int64
+	Attempt            int
+	// Trial means that no other suspect of a crash may run in the process meanwhile.
+	Trial bool
+}
+
+// claimList has all unsettled claims of an executor, by ascending number.
+type claimList struct {
+	Generation uint64
+	Claims     []claim
+	More       moreClaims `msgpack:"-"`
+}
+
+type moreClaims struct {
+	// Canceled has the numbers of the claims whose handlers are to be interrupted.
+	Canceled []uint64 `msgpack:",omitempty"`
+}
+
+func (l *claimList) encode() []byte { return append(encodeCompact(l), encode(&l.More)...) }
+
+func decodeClaims(key, value []byte) (l claimList, err error) {
+	_, err = decodeBoth(key, value, &l, &l.More)
+	return l, err
+}
+
+// outcome is how a claim has ended.
+type outcome struct {
+	Claim  uint64
+	Result policy.Result
+	Error  string
+	Snooze time.Duration `msgpack:"-"`
+}
+
+// report is what an executor tells the scheduler.
+type report struct {
+	// Limit is how many claims the executor wants to have. It is 0 once the executor is stopping.
+	Concurrency, Limit int
+	// Left means that no handler is running, or ever will be.
+	Left     bool
+	Outcomes []outcome
+	More     moreReport `msgpack:"-"`
+	// outdated is set if release 0.4 has written the report.
+	outdated bool
+}
+
+type moreReport struct {
+	// Grace is how long the executor's handlers may outlast its lease.
+	Grace time.Duration `msgpack:",omitempty"`
+	// Exact has the results that release 0.4 doesn't know. Outcomes has the nearest one that it does know.
+	Exact []exactResult `msgpack:",omitempty"`
+}
+
+type exactResult struct {
+	_msgpack struct{} `msgpack:",as_array"` //lint:ignore U1000 The codec reads the tag.
+	// Index refers to report.Outcomes.
+	Index  int
+	Result policy.Result
+	Snooze time.Duration
+}
+
+// nearestResult maps the results in moreReport.Exact. Neither loses a job: a snoozed one is retried after its backoff,
+// and a rejected one until it has used its attempts.
+var nearestResult = map[policy.Result]policy.Result{policy.Snoozed: policy.Excused, policy.Rejected: policy.Failed}
+
+func (r *report) add(o outcome) {
+	if nearest, ok := nearestResult[o.Result]; ok {
+		r.More.Exact = append(r.More.Exact, exactResult{Index: len(r.Outcomes), Result: o.Result, Snooze: o.Snooze})
+		o.Result = nearest
+	}
+	r.Outcomes = append(r.Outcomes, o)
+}
+
+func (r *report) encode() []byte { return append(encodeCompact(r), encode(&r.More)...) }
+
+func decodeReport(key, value []byte) (r report, err error) {
+	more, err := decodeBoth(key, value, &r, &r.More)
+	r.outdated = !more
+	for _, exact := range r.More.Exact {
+		if 0 <= exact.Index && exact.Index < len(r.Outcomes) {
+			r.Outcomes[exact.Index].Result = exact.Result
+			r.Outcomes[exact.Index].Snooze = exact.Snooze
+		}
+	}
+	return r, err
+}
+
+// decodeBoth decodes a value and the one that follows it, and reports whether there is a second one.
+func decodeBoth(key, value []byte, first, second any) (both bool, _ error) {
+	reader := bytes.NewReader(value)
+	decoder := msgpack.GetDecoder()
+	defer msgpack.PutDecoder(decoder)
+	decoder.Reset(reader)
+	err := decoder.Decode(first)
+	both = reader.Len() > 0
+	if err == nil && both {
+		err = decoder.Decode(second)
+	}
+	return both, damaged(key, err)
+}

@@ -1,0 +1,254 @@
+package workers
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/ledgerkv/ledgerkv/internal/api/once"
+	"github.com/ledgerkv/ledgerkv/kv/model"
+	"github.com/ledgerkv/ledgerkv/kv/txn"
+)
+
+const (
+	// maxOrders limits the keys in each of cancelDir and hurryDir, which the scheduler holds in memory.
+	maxOrders = 16384
+	// ordersPerWrite keeps a transaction within the smallest entry.
+	ordersPerWrite = 8
+)
+
+var errOutdated = errors.New("stream: an instance of release 0.4 is running, which would ignore this; " +
+	"upgrade or stop it first")
+
+// checkInstances fails if an instance would ignore orders, and reports whether any instance is running.
+func (c Consumer) checkInstances(ctx context.Context) (running bool, _ error) {
+	members, err := c.DB.Range(ctx, model.RangeOptions{Prefix: c.Keys.key(memberDir), KeysOnly: true})
+	if err != nil {
+		return false, err
+	}
+	var keys [][]byte
+	for _, item := range members.Items {
+		_, id := c.Keys.parse(item.Key)
+		keys = append(keys, c.Keys.numbered(reportDir, id))
+	}
+	reports, err := c.getAll(ctx, members.Revision, keys)
+	for _, item := range reports {
+		if r, err := decodeReport(item.Key, item.Value); err == nil && r.outdated {
+			return true, errOutdated
+		}
+	}
+	return len(keys) > 0, err
+}
+
+// SetPaused keeps the scheduler from assigning jobs, or lets it go on. The scheduler's commits compare the key, so no
+// job is assigned once it is written.
+func (c Consumer) SetPaused(ctx context.Context, paused bool) error {
+	if _, err := c.view(ctx); err != nil {
+		return err
+	}
+	if paused {
+		if _, err := c.checkInstances(ctx); err != nil {
+			return err
+		}
+	}
+	key := c.Keys.key(pausedName)
+	return txn.Update(ctx, c.DB, func(tx *txn.Tx) error {
+		tx.Require(model.Version(c.Keys.key(stateName)).Greater(0))
+		_, err := tx.Get(key) // Any error but ErrNotFound fails tx.
+		switch {
+		case paused == (err == nil):
+			return nil
+		case paused:
+			tx.Put(key, nil)
+		default:
+			tx.Delete(key)
+		}
+		tx.Put(c.Keys.key(wakeName), nil)
+		return nil
+	})
+}
+
+// locate returns an order for each of the offsets that has an unfinished job. It reads tickets until it has found all.
+func (v view) locate(ctx context.Context, offsets []uint64) (map[uint64]order, error) {
+	found := map[uint64]order{}
+	wanted := map[uint64]bool{}
+	for _, offset := range offsets {
+		exists := v.stream.Generation == v.state.Generation && v.stream.First <= offset && offset < v.stream.Next
+		if exists && v.state.inStream(v.state.Generation, offset) {
+			found[offset] = order{Generation: v.state.Generation}
+		} else {
+			wanted[offset] = true
+		}
+	}
+	for _, dir := range []string{dueDir, laneDir} {
+		if len(wanted) == 0 {
+			break
+		}
+		for p, err := range v.tickets(ctx, dir) {
+			if err != nil {
+				return nil, err
+			}
+			if wanted[p.Offset] {
+				found[p.Offset] = order{ID: p.ID, At: p.at}
+				delete(wanted, p.Offset)
+			}
+			if len(wanted) == 0 {
+				break
+			}
+		}
+	}
+	return found, nil
+}
+
+func firstMissing(offsets []uint64, found map[uint64]order) error {
+	for _, offset := range offsets {
+		if _, ok := found[offset]; !ok {
+			return fmt.Errorf("stream: unfinished job at offset %d: %w", offset, model.ErrNotFound)
+		}
+	}
+	return nil
+}
+
+// RetryNow makes the parked jobs at the offsets due.
+func (c Consumer) RetryNow(ctx context.Context, offsets []uint64) error {
+	v, err := c.view(ctx)
+	if err != nil {
+		return err
+	}
+	found, err := v.locate(ctx, offsets)
+	if err != nil {
+		return err
+	}
+	missing := firstMissing(offsets, found)
+	if err := v.checkNoneAwaitsParking(ctx, found); err != nil {
+		return err
+	}
+	maps.DeleteFunc(found, func(_ uint64, o order) bool { return !strings.HasPrefix(o.At, dueDir) })
+	if _, err := c.writeOrders(ctx, hurryDir, found); err != nil {
+		return err
+	}
+	return missing
+}
+
+// checkNoneAwaitsParking fails if one of the jobs has a delay that an order can't end, because it has no ticket yet.
+func (v view) checkNoneAwaitsParking(ctx context.Context, found map[uint64]order) error {
+	offsets := slices.DeleteFunc(slices.Sorted(maps.Keys(found)), func(offset uint64) bool { return found[offset].ID != 0 })
+	for chunk := range slices.Chunk(offsets, deadPage) {
+		messages, err := v.readOffsets(ctx, v.revision, v.state.Generation, chunk)
+		if err != nil {
+			return err
+		}
+		for offset, m := range messages {
+			if due, _ := dueTime(m); due != 0 {
+				return fmt.Errorf("stream: the workers have not reached the delayed job at offset %d; "+
+					"nothing was changed, so try again when they have", offset)
+			}
+		}
+	}
+	return nil
+}
+
+// Cancel has the jobs at the offsets dropped. If instances are running, it waits until the scheduler has accepted
+// that. Otherwise no job can move, so the next scheduler will.
+func (c Consumer) Cancel(ctx context.Context, offsets []uint64) error {
+	var missing error
+	for pass := 0; ; pass++ {
+		v, err := c.view(ctx)
+		if err != nil {
+			return err
+		}
+		found, err := v.locate(ctx, offsets)
+		if err != nil {
+			return err
+		}
+		if pass == 0 {
+			missing = firstMissing(offsets, found)
+		}
+		stored, err := v.cancellations(ctx)
+		if err != nil {
+			return err
+		}
+		maps.DeleteFunc(found, func(offset uint64, o order) bool {
+			return stored[offset].Accepted && stored[offset].ID == o.ID
+		})
+		if len(found) == 0 {
+			return missing
+		}
+		offsets = slices.Sorted(maps.Keys(found))
+		running, err := c.writeOrders(ctx, cancelDir, found)
+		if err != nil {
+			return err
+		}
+		if !running && c.isUnchanged(ctx, v) {
+			return missing
+		}
+		if err := c.awaitScheduler(ctx, offsets, pass); err != nil {
+			return err
+		}
+	}
+}
+
+// isUnchanged reports whether no scheduler is known to have committed since a view was read.
+func (c Consumer) isUnchanged(ctx context.Context, v view) bool {
+	item, err := c.DB.Get(ctx, c.Keys.key(recordName))
+	return err == nil && item.ModRevision <= v.revision
+}
+
+// awaitScheduler waits until the scheduler has accepted or deleted the orders to cancel, or no instance is running.
+func (c Consumer) awaitScheduler(ctx context.Context, offsets []uint64, pauses int) error {
+	keys := make([][]byte, len(offsets))
+	for i, offset := range offsets {
+		keys[i] = c.Keys.numbered(cancelDir, offset)
+	}
+	unread := func(item model.Item) bool {
+		var o order
+		return decode(item.Key, item.Value, &o) == nil && !o.Accepted
+	}
+	for ; ; pauses++ {
+		if err := once.Pause(ctx, pauses); err != nil {
+			return fmt.Errorf("%w: the workers have not confirmed the cancellation: %w", once.ErrUncertain, err)
+		}
+		running, err := c.checkInstances(ctx)
+		if err != nil {
+			return err
+		}
+		items, err := c.getAll(ctx, 0, keys)
+		if err != nil || !running || !slices.ContainsFunc(items, unread) {
+			return err
+		}
+	}
+}
+
+// writeOrders writes orders by offset, and reports whether any instance was running before.
+func (c Consumer) writeOrders(ctx context.Context, dir string, all map[uint64]order) (running bool, _ error) {
+	running, err := c.checkInstances(ctx)
+	if err != nil {
+		return running, err
+	}
+	pending, err := c.DB.Range(ctx, model.RangeOptions{Prefix: c.Keys.key(dir), CountOnly: true})
+	if err != nil {
+		return running, err
+	}
+	if pending.Count+len(all) > maxOrders {
+		return running, &model.InvalidError{Field: "offsets", Problem: fmt.Sprintf(
+			"expected at most %d jobs, since the workers have yet to act on %d others, found %d",
+			max(0, maxOrders-pending.Count), pending.Count, len(all))}
+	}
+	for chunk := range slices.Chunk(slices.Sorted(maps.Keys(all)), ordersPerWrite) {
+		var ops []model.Op
+		for _, offset := range chunk {
+			key := c.Keys.numbered(dir, offset)
+			o := all[offset]
+			// An existing order stays, because the scheduler may be about to rewrite or delete it.
+			ops = append(ops, model.Nested(model.If(model.Version(key).Equals(0)).Then(model.Put(key, encode(&o)))))
+		}
+		exists := model.Version(c.Keys.key(stateName)).Greater(0)
+		if _, err := c.DB.Txn(once.Request(ctx), model.If(exists).Then(ops...)); err != nil {
+			return running, err
+		}
+	}
+	return running, nil
+}
