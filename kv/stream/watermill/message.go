@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/ThreeDotsLabs/watermill/components/delay"
@@ -22,6 +23,10 @@ const Key = "ledgerkv-key"
 const (
 	sharedKey  = "_watermill"
 	uuidHeader = "_watermill_message_uuid"
+	// poisonReason is middleware.ReasonForPoisonedKey. Importing that package would link further modules.
+	poisonReason = "reason_poisoned"
+	// spareHeaderBytes is what a cut reason leaves for metadata that is added later, as by a requeuer.
+	spareHeaderBytes = 1 << 10
 )
 
 // reserved reports whether a header is not metadata.
@@ -40,16 +45,40 @@ func appendOptions(msg *message.Message) ([]stream.AppendOption, error) {
 		if reserved(name) {
 			return nil, &model.InvalidError{Field: "metadata " + name, Problem: "the name is reserved; use another"}
 		}
-		opts = append(opts, stream.Header(name, msg.Metadata[name]))
+		value := msg.Metadata[name]
+		if name == poisonReason {
+			value = fittingReason(msg)
+		}
+		opts = append(opts, stream.Header(name, value))
 	}
 	if text := msg.Metadata[delay.DelayedUntilKey]; text != "" {
 		until, err := time.Parse(time.RFC3339, text)
 		if err != nil {
 			return nil, &model.InvalidError{Field: "metadata " + delay.DelayedUntilKey, Problem: err.Error()}
 		}
-		opts = append(opts, stream.At(until.Add(time.Second))) // Watermill has rounded it down.
+		due := until.Add(time.Second) // Watermill has rounded it down.
+		// A delivered message keeps its metadata. In a copy, even a delay that is over would hold back the
+		// retention of a stream without workers.
+		if due.After(time.Now()) {
+			opts = append(opts, stream.At(due))
+		}
 	}
 	return opts, nil
+}
+
+// fittingReason returns as much of a poisoned message's reason as the limit on headers allows. The reason is
+// the text of any error, and a message that can't be poisoned blocks its key.
+func fittingReason(msg *message.Message) string {
+	reason := msg.Metadata[poisonReason]
+	size := len(uuidHeader) + len(msg.UUID) + len(consumerkeys.AtHeader) + len(time.RFC3339Nano)
+	for name, value := range msg.Metadata {
+		size += len(name) + len(value)
+	}
+	if size <= model.MaxHeaderBytes {
+		return reason
+	}
+	keep := len(reason) - (size - model.MaxHeaderBytes) - spareHeaderBytes
+	return strings.ToValidUTF8(reason[:max(keep, 0)], "")
 }
 
 // fromStream converts a message. One that was appended without Watermill gets its position as UUID.

@@ -16,29 +16,33 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv/stream"
 )
 
-// ackGrace is how long a message can still be acknowledged after its context has ended.
-const ackGrace = 2 * time.Second
-
-var (
-	errClosed = errors.New("watermill: the subscriber is closed")
-	errNacked = errors.New("watermill: the message was rejected with Nack")
+const (
+	// noTimeout stands for no limit, which stream.WorkOptions can't express.
+	noTimeout = 100 * 365 * 24 * time.Hour
+	// defaultStopTimeout lets Close return within a router's default CloseTimeout of 30 s.
+	defaultStopTimeout = 25 * time.Second
 )
+
+var errClosed = errors.New("watermill: the subscriber is closed")
 
 // NewSubscriber returns a subscriber in a consumer group. Every group receives all messages of a topic.
 // The subscriptions of one group share them, in any process, so give each handler of a topic its own
 // group.
 //
-// Each subscription is a call of [stream.Typed.Work] with opts, except that MaxAttempts is unlimited by
-// default, as Watermill expects. An attempt fails on Nack, or if Timeout passes or the subscription
-// ends before Ack.
+// Each subscription is a call of [stream.Typed.Work] with opts. MaxAttempts and Timeout are unlimited by
+// default, as Watermill expects, and StopTimeout is 25 s. An attempt fails on Nack, or if there is no Ack
+// two seconds after Timeout.
 //
 // Subscribe reports invalid names and options, and blocks until the group exists in the store. If Work
 // later ends with an error, that is logged and the channel is closed.
 //
-// Close cancels the contexts of delivered messages, waits up to two seconds for their Ack, and records
-// the acknowledgements. Close db after that.
+// Close, like the end of a subscription's context, cancels the contexts of delivered messages. It waits for
+// their Ack or Nack for up to StopTimeout and two more seconds, and records the acknowledgements. The other
+// messages are delivered again, and use no attempt. Close db after that.
 func NewSubscriber(db model.DB, group string, opts stream.WorkOptions) message.Subscriber {
 	opts.MaxAttempts = cmp.Or(opts.MaxAttempts, math.MaxInt)
+	opts.Timeout = cmp.Or(opts.Timeout, noTimeout)
+	opts.StopTimeout = cmp.Or(opts.StopTimeout, defaultStopTimeout)
 	open, cancel := context.WithCancel(context.Background())
 	return &subscriber{db: db, group: group, opts: opts, open: open, cancel: cancel}
 }
@@ -72,7 +76,8 @@ func (s *subscriber) Subscribe(ctx context.Context, topic string) (<-chan *messa
 		defer context.AfterFunc(s.open, func() { end(errClosed) })()
 		end(stream.New[[]byte](topic).Work(ctx, s.db, s.group, s.opts,
 			func(attempt context.Context, job stream.Job[[]byte]) error {
-				return deliver(ctx, attempt, fromStream(job.Message), out)
+				d := &delivery{subscription: ctx, attempt: attempt, msg: fromStream(job.Message)}
+				return d.run(out, s.opts.Timeout != noTimeout)
 			}))
 	})
 	s.mu.Unlock()
@@ -107,32 +112,6 @@ func (s *subscriber) awaitGroup(ctx context.Context, topic string) error {
 		}
 		if err := once.Pause(ctx, tries); err != nil {
 			return err
-		}
-	}
-}
-
-// deliver sends a message, and returns nil once it is acknowledged.
-func deliver(subscription, attempt context.Context, msg *message.Message, out chan<- *message.Message) error {
-	ctx, cancel := context.WithCancel(attempt)
-	defer cancel()
-	defer context.AfterFunc(subscription, cancel)()
-	msg.SetContext(ctx)
-	select {
-	case out <- msg:
-	case <-ctx.Done():
-		return errors.New("watermill: nobody has received the message from the subscription's channel")
-	}
-	var overdue <-chan time.Time
-	for ended := ctx.Done(); ; ended = nil {
-		select {
-		case <-msg.Acked():
-			return nil
-		case <-msg.Nacked():
-			return errNacked
-		case <-ended:
-			overdue = time.After(ackGrace)
-		case <-overdue:
-			return errors.New("watermill: the message's context has ended without Ack or Nack")
 		}
 	}
 }

@@ -35,6 +35,7 @@ func TestWatermillSuite(t *testing.T) {
 func runSuite(t *testing.T, db kv.DB) {
 	// The suite rejects one message 300 times.
 	opts := stream.WorkOptions{Logger: quiet, Backoff: func(int) time.Duration { return time.Millisecond }}
+	opts.StopTimeout = time.Millisecond // It also closes subscribers whose messages it never acknowledges.
 	inGroup := func(t *testing.T, group string) (message.Publisher, message.Subscriber) {
 		sub := watermill.NewSubscriber(db, group, opts)
 		t.Cleanup(func() { check(sub.Close()) }) // The suite leaves some open.

@@ -1,6 +1,7 @@
 package watermill_test
 
 import (
+	"context"
 	"errors"
 	"testing"
 	"testing/synctest"
@@ -202,5 +203,62 @@ func TestSubscribeReportsInvalidArguments(t *testing.T) {
 			_, err := sub.Subscribe(f.Context(), c.topic)
 			require.ErrorAs(f, err, new(*model.InvalidError))
 		}
+	})
+}
+
+func TestCloseWaitsForStopTimeoutAndUsesNoAttempt(t *testing.T) {
+	run(t, func(f *fixture) {
+		f.publish(plain("1"))
+		for timeout, want := range map[time.Duration]float64{0: 27, time.Second: 3} {
+			sub := f.subscribe(stream.WorkOptions{MaxAttempts: 1, StopTimeout: timeout})
+			f.expect("1")
+			began := time.Now()
+			require.NoError(f, sub.Close())
+			require.InDelta(f, want, time.Since(began).Seconds(), 0.5)
+		}
+	})
+}
+
+func TestTimeoutRedeliversAnUnansweredMessage(t *testing.T) {
+	run(t, func(f *fixture) {
+		f.subscribe(stream.WorkOptions{Timeout: time.Second})
+		f.publish(plain("1"))
+		first := f.expect("1")
+		f.expect("1").Ack()
+		require.ErrorIs(f, first.Context().Err(), context.DeadlineExceeded)
+	})
+}
+
+func TestAMessagesContextLimitsTheWaitForAStoreThatIsDown(t *testing.T) {
+	run(t, func(f *fixture) {
+		f.publish(plain("up"))
+		f.cluster.Crash(0)
+		defer f.cluster.Restart(0)
+		for timeout, want := range map[time.Duration]float64{0: 10, time.Second: 1} {
+			ctx, cancel := context.WithTimeout(f.Context(), timeout)
+			began := time.Now()
+			err := watermill.NewPublisher(f.db).Publish(topic, message.NewMessageWithContext(ctx, "down", nil))
+			cancel()
+			require.Error(f, err)
+			require.InDelta(f, want, time.Since(began).Seconds(), 0.5)
+		}
+	})
+}
+
+func TestACopyOfADeliveredDelayedMessageDoesNotStopRetention(t *testing.T) {
+	run(t, func(f *fixture) {
+		audit := f.db.Stream("audit")
+		require.NoError(f, audit.SetRetention(f.Context(), kv.Retention{KeepFor: time.Minute}))
+		f.subscribe(stream.WorkOptions{})
+		later := plain("later")
+		delay.Message(later, delay.For(5*time.Second))
+		f.publish(later)
+		delivered := f.expect("later")
+		require.NoError(f, watermill.NewPublisher(f.db).Publish("audit", delivered))
+		delivered.Ack()
+		time.Sleep(5 * time.Minute)
+		info, err := audit.Info(f.Context())
+		require.NoError(f, err)
+		require.EqualValues(f, 1, info.First)
 	})
 }
