@@ -53,6 +53,21 @@ func ExampleTyped_Work() {
 	// context canceled
 }
 
+func sendReports(ctx context.Context, db kv.DB) error {
+	return emails.Periodic(ctx, db, "report", stream.Every(24*time.Hour), func(tick time.Time) Email {
+		return Email{To: "ann", Text: "Report of " + tick.Format(time.DateOnly)}
+	})
+}
+
+func ExampleTyped_Periodic() {
+	ctx, db, done := exampleStore()
+	defer done()
+	ctx, stop := context.WithTimeout(ctx, 100*time.Millisecond)
+	defer stop()
+	fmt.Println(sendReports(ctx, db))
+	// Output: context deadline exceeded
+}
+
 func remind(tx *kv.Tx, to string) error {
 	_, err := tx.Get([]byte("reminding/" + to))
 	if !errors.Is(err, kv.ErrNotFound) {

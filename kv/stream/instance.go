@@ -84,11 +84,17 @@ func (in *instance) run(ctx context.Context) error {
 }
 
 func (in *instance) permanent(err error) bool {
-	if session, ok := in.db.(*coord.Session); ok && session.Err() != nil {
+	if sessionEnded(in.db) {
 		return true
 	}
 	_, fromHandler := errors.AsType[*handlerError](err)
 	return !fromHandler && fault.IsPermanent(err)
+}
+
+// sessionEnded reports whether db is a session that has ended.
+func sessionEnded(db model.DB) bool {
+	session, ok := db.(*coord.Session)
+	return ok && session.Err() != nil
 }
 
 // load reads the consumer's record, which it creates if necessary.

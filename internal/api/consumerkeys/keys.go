@@ -45,6 +45,13 @@ func StreamName(escaped string) string { return unescapeStream.Replace(escaped) 
 // OfStream returns the prefix of the keys of all consumers of a stream.
 func OfStream(stream string) string { return Prefix + escapeStream.Replace(stream) + "@" }
 
+// OfPeriodic returns the prefix of a periodic job's keys. It lies under Prefix, so that an undo, which leaves the
+// stream as it is, does not repeat a tick. It lies under no result of OfStream, since a key there without a record
+// would stop the retention RemoveConsumed.
+func OfPeriodic(stream, name string) string {
+	return Prefix + escapeStream.Replace(stream) + "%periodic@" + name + "/"
+}
+
 // Has reports whether a key or a prefix lies under Prefix.
 func Has(key []byte) bool { return bytes.HasPrefix(key, []byte(Prefix)) }
 

@@ -1,0 +1,181 @@
+package stream_test
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/ledgerkv/ledgerkv/kv"
+	"github.com/ledgerkv/ledgerkv/kv/kvtest"
+	"github.com/ledgerkv/ledgerkv/kv/model"
+	"github.com/ledgerkv/ledgerkv/kv/stream"
+)
+
+const tickKey = "@consumers/in%periodic@p/tick"
+
+type scheduleFunc func(time.Time) time.Time
+
+func (f scheduleFunc) Next(t time.Time) time.Time { return f(t) }
+
+func tickOn(ctx context.Context, db kv.DB, s stream.Schedule) error {
+	return stream.New[[]byte]("in").Periodic(ctx, db, "p", s, func(tick time.Time) []byte {
+		return []byte(tick.Format(time.TimeOnly))
+	})
+}
+
+func (f fixture) tick(s stream.Schedule) (stop func()) {
+	return f.background(func(ctx context.Context) error { return tickOn(ctx, f.db, s) })
+}
+
+func TestPeriodicAppendsEachTickOnceAndOnlyTheLatestMissedOne(t *testing.T) {
+	both(t, func(f fixture) {
+		old, updated := f.tick(stream.Every(2*time.Minute)), f.tick(stream.Every(3*time.Minute))
+		time.Sleep(390 * time.Second)
+		old()
+		updated()
+		want := []string{"00:02:00", "00:03:00", "00:04:00", "00:06:00"}
+		require.Equal(f, want, f.bodies("in"))
+
+		time.Sleep(5 * time.Minute)
+		f.tick(stream.Every(time.Minute))
+		time.Sleep(time.Minute)
+		require.Equal(f, append(want, "00:11:00", "00:12:00"), f.bodies("in"))
+		require.Empty(f, f.consumers(""))
+		_, err := f.db.Stream(tickKey + "-clock").Info(f.ctx)
+		require.ErrorIs(f, err, model.ErrNoStream)
+	})
+}
+
+func TestPeriodicDoesNotHoldBackRetention(t *testing.T) {
+	embedded(t, func(f fixture) {
+		in := f.db.Stream("in")
+		require.NoError(f, in.SetRetention(f.ctx, kv.Retention{RemoveConsumed: true}))
+		f.tick(stream.Every(time.Second))
+		f.start(stream.Options{}, forward)
+		f.eventually(func() bool {
+			info, err := in.Info(f.ctx)
+			return err == nil && info.First > 0
+		}, func() any { return f.consumers("in") })
+	})
+}
+
+func TestPeriodicSkipsALongDowntimeInFewSteps(t *testing.T) {
+	embedded(t, func(f fixture) {
+		f.put(tickKey, "1970-01-01T00:00:00Z")
+		var calls atomic.Int64
+		f.tick(scheduleFunc(func(t time.Time) time.Time {
+			calls.Add(1)
+			return stream.Every(time.Second).Next(t)
+		}))
+		f.eventually(func() bool { return len(f.messages("in")) > 0 }, func() any { return calls.Load() })
+		first := f.messages("in")[0]
+		require.Equal(f, first.Time.UTC().Format(time.TimeOnly), string(first.Body))
+		require.Less(f, calls.Load(), int64(200))
+	})
+}
+
+// laggingDB is a store whose clock is an hour behind the caller's.
+type laggingDB struct{ kv.DB }
+
+func (db laggingDB) ReadStream(ctx context.Context, name string, o kv.StreamReadOptions) (model.StreamPage, error) {
+	page, err := db.DB.ReadStream(ctx, name, o)
+	for i := range page.Messages {
+		page.Messages[i].Time = page.Messages[i].Time.Add(-time.Hour)
+	}
+	return page, err
+}
+
+func TestPeriodicWaitsForTheClockOfTheStore(t *testing.T) {
+	embedded(t, func(f fixture) {
+		f.put(tickKey, "1999-12-31T23:00:00Z")
+		fixture{f.T, f.ctx, laggingDB{f.db}}.tick(stream.Every(time.Minute))
+		time.Sleep(150 * time.Second)
+		require.Equal(f, []string{"23:01:00", "23:02:00"}, f.bodies("in"))
+	})
+}
+
+func TestPeriodicResumesWhenAFutureTickIsDeleted(t *testing.T) {
+	embedded(t, func(f fixture) {
+		f.put(tickKey, "2100-01-01T00:00:00Z")
+		f.tick(stream.Every(time.Minute))
+		time.Sleep(90 * time.Second)
+		_, err := f.db.DeletePrefix(f.ctx, []byte(tickKey))
+		require.NoError(f, err)
+		time.Sleep(2 * time.Minute)
+		require.Equal(f, []string{"00:03:00"}, f.bodies("in"))
+	})
+}
+
+func TestPeriodicReturnsWhenItCannotGoOn(t *testing.T) {
+	embedded(t, func(f fixture) {
+		for _, s := range []stream.Schedule{
+			nil, stream.Every(0), stream.Every(-time.Second),
+			scheduleFunc(func(t time.Time) time.Time { return t }),
+			scheduleFunc(func(t time.Time) time.Time { return t.Add(-time.Hour) }),
+		} {
+			require.ErrorAs(f, tickOn(f.ctx, f.db, s), new(*model.InvalidError))
+		}
+		require.NoError(f, tickOn(f.ctx, f.db, scheduleFunc(func(time.Time) time.Time { return time.Time{} })))
+		err := stream.New[any]("in").Periodic(f.ctx, f.db, "p", stream.Every(time.Second),
+			func(time.Time) any { return func() {} })
+		require.ErrorContains(f, err, "encoding")
+		f.put(tickKey, "soon")
+		require.ErrorContains(f, tickOn(f.ctx, f.db, stream.Every(time.Second)), tickKey)
+		require.Empty(f, f.messages("in"))
+	})
+}
+
+func TestPeriodicReturnsWhenTheStoreCloses(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cluster := kvtest.New(t, 1)
+		result := make(chan error)
+		go func() { result <- tickOn(t.Context(), cluster.Store(0), stream.Every(time.Hour)) }()
+		time.Sleep(time.Second)
+		cluster.Stop(0)
+		require.ErrorIs(t, <-result, kv.ErrClosed)
+	})
+}
+
+func TestPeriodicUnderFaultsDoublesNoTick(t *testing.T) {
+	for seed := range uint64(3) {
+		t.Run(fmt.Sprint(seed+1), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) { tickUnderFaults(t, seed+1) })
+		})
+	}
+}
+
+func tickUnderFaults(t *testing.T, seed uint64) {
+	cluster := kvtest.NewWith(t, 3, kvtest.Options{Seed: seed})
+	f := fixture{t, t.Context(), cluster.Client()}
+	for i := range 3 {
+		random := rand.New(rand.NewPCG(seed, uint64(i)))
+		f.background(func(ctx context.Context) error {
+			for ; ctx.Err() == nil; time.Sleep(100 * time.Millisecond) {
+				life, cancel := context.WithTimeout(ctx, time.Duration(1+random.IntN(5000))*time.Millisecond)
+				_ = tickOn(life, cluster.Store(i), stream.Every(time.Second)) // A crash closes the store.
+				cancel()
+			}
+			return nil
+		})
+	}
+	f.tick(stream.Every(time.Second))
+	cluster.RunFaults(20 * time.Second)
+	time.Sleep(10 * time.Second)
+	calm := time.Now().UTC()
+	time.Sleep(6 * time.Second)
+
+	ticks := f.bodies("in")
+	require.IsIncreasing(t, ticks)
+	for _, m := range f.messages("in") {
+		require.LessOrEqual(t, string(m.Body), m.Time.UTC().Format(time.TimeOnly), "a tick is early")
+	}
+	for i := range 5 {
+		require.Contains(t, ticks, calm.Add(time.Duration(i)*time.Second).Format(time.TimeOnly))
+	}
+}
