@@ -244,13 +244,24 @@ groups:
           summary: "A consumer in {{ $labels.group }} is failing, as {{ $labels.instance }} sees it."
           runbook_url: https://github.com/ledgerkv/ledgerkv/blob/main/docs/operations/troubleshooting.md#alerts
 
-      # Choose the threshold for your message rate.
+      # Choose the threshold for your message rate, in both places. Paused workers are left to the next alert.
       - alert: LedgerKVConsumerLags
         expr: ledgerkv_stream_consumer_max_lag_messages > 1000
+          unless on (job, instance, group) max by (job, instance, group) (
+          ledgerkv_stream_consumer_messages{state="lag"} - ignoring (state) ledgerkv_stream_consumer_paused_messages
+          ) <= 1000
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: "A consumer in {{ $labels.group }} is {{ $value }} messages behind, as {{ $labels.instance }} sees it."
+          runbook_url: https://github.com/ledgerkv/ledgerkv/blob/main/docs/operations/troubleshooting.md#alerts
+
+      - alert: LedgerKVConsumerPaused
+        expr: ledgerkv_stream_consumer_paused_messages > 0
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.consumer }} in {{ $labels.group }} is paused with {{ $value }} jobs, as {{ $labels.instance }} sees it."
           runbook_url: https://github.com/ledgerkv/ledgerkv/blob/main/docs/operations/troubleshooting.md#alerts
 
       - alert: LedgerKVStreamHeld

@@ -350,6 +350,34 @@ tests:
         eval_time: 15m
         exp_samples: [{labels: '{instance="bad"}', value: 1}]
 
+  - name: LedgerKVConsumerLags ignores only the paused workers
+    interval: 1m
+    input_series:
+      - {series: 'ledgerkv_stream_consumer_max_lag_messages{instance="bad", group="kv"}', values: '5000x20'}
+      - {series: 'ledgerkv_stream_consumer_messages{instance="bad", group="kv", consumer="a", state="lag"}', values: '5000x20'}
+      - {series: 'ledgerkv_stream_consumer_paused_messages{instance="bad", group="kv", consumer="a"}', values: '5000x20'}
+      - {series: 'ledgerkv_stream_consumer_messages{instance="bad", group="kv", consumer="b", state="lag"}', values: '2000x20'}
+      - {series: 'ledgerkv_stream_consumer_paused_messages{instance="bad", group="kv", consumer="b"}', values: '0x20'}
+      - {series: 'ledgerkv_stream_consumer_max_lag_messages{instance="good", group="kv"}', values: '5000x20'}
+      - {series: 'ledgerkv_stream_consumer_messages{instance="good", group="kv", consumer="a", state="lag"}', values: '5000x20'}
+      - {series: 'ledgerkv_stream_consumer_paused_messages{instance="good", group="kv", consumer="a"}', values: '5000x20'}
+      - {series: 'ledgerkv_stream_consumer_messages{instance="good", group="kv", consumer="b", state="lag"}', values: '10x20'}
+      - {series: 'ledgerkv_stream_consumer_paused_messages{instance="good", group="kv", consumer="b"}', values: '0x20'}
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="LedgerKVConsumerLags", alertstate="firing"})
+        eval_time: 15m
+        exp_samples: [{labels: '{instance="bad"}', value: 1}]
+
+  - name: LedgerKVConsumerPaused
+    interval: 1m
+    input_series:
+      - {series: 'ledgerkv_stream_consumer_paused_messages{instance="bad", group="kv"}', values: '1x70'}
+      - {series: 'ledgerkv_stream_consumer_paused_messages{instance="good", group="kv"}', values: '0x30 5000x40'}
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="LedgerKVConsumerPaused", alertstate="firing"})
+        eval_time: 65m
+        exp_samples: [{labels: '{instance="bad"}', value: 1}]
+
   - name: LedgerKVStreamHeld
     interval: 1m
     input_series:

@@ -15,8 +15,8 @@ type ConsumerSummary struct {
 	byName map[string]ConsumerMessages
 }
 
-// ConsumerMessages counts the unfinished messages of a consumer.
-type ConsumerMessages struct{ Lag, Retrying, Delayed, Dead uint64 }
+// ConsumerMessages counts the unfinished messages of a consumer. Paused is its Lag while it is paused.
+type ConsumerMessages struct{ Lag, Retrying, Delayed, Dead, Paused uint64 }
 
 // Consumers beyond maxConsumerNames names are reported as otherConsumers, which is not a valid name.
 const (
@@ -39,6 +39,7 @@ func (s *ConsumerSummary) Add(name string, m ConsumerMessages) {
 	sum.Retrying += m.Retrying
 	sum.Delayed += m.Delayed
 	sum.Dead += m.Dead
+	sum.Paused += m.Paused
 	s.byName[name] = sum
 }
 
@@ -54,6 +55,17 @@ func collectConsumerMessages(at *scrape) {
 			at.add(float64(m.Retrying), group, name, "retrying")
 			at.add(float64(m.Delayed), group, name, "delayed")
 			at.add(float64(m.Dead), group, name, "dead")
+		}
+	}
+}
+
+func collectPausedMessages(at *scrape) {
+	for i, summary := range at.consumers {
+		if summary == nil {
+			continue
+		}
+		for name, m := range summary.byName {
+			at.add(float64(m.Paused), at.statuses[i].Group.Name, name)
 		}
 	}
 }

@@ -49,8 +49,11 @@ func summarizeConsumers(m *kvmachine.Machine) (ConsumerSummary, error) {
 			return ConsumerSummary{}, err
 		}
 		lag, failing := consumerState(item.Value, &parked, stream.Info)
-		summary.Add(string(match[2]),
-			ConsumerMessages{Lag: lag, Retrying: parked.Retrying, Delayed: parked.Delayed, Dead: parked.Dead})
+		messages := ConsumerMessages{Lag: lag, Retrying: parked.Retrying, Delayed: parked.Delayed, Dead: parked.Dead}
+		if parked.Paused {
+			messages.Paused = lag
+		}
+		summary.Add(string(match[2]), messages)
 		if failing {
 			summary.Failing++
 		}

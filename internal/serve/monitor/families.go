@@ -165,6 +165,9 @@ var families = []family{
 	metric("stream_consumer_messages", "group consumer state",
 		"Unfinished messages by consumer name, summed over streams. The state is lag, retrying (a part of lag), "+
 			"delayed or dead. Names after the first 100 are summed as (other).", collectConsumerMessages),
+	metric("stream_consumer_paused_messages", "group consumer",
+		"The part of the lag in ledgerkv_stream_consumer_messages that belongs to paused workers.",
+		collectPausedMessages),
 	ofConsumers("stream_consumers_failing",
 		"Consumers that have recorded an error or cannot use their saved offset. An offset is "+
 			"unusable if it is malformed, or if the stream or message that it points to was removed.",
