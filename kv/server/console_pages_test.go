@@ -206,7 +206,7 @@ func TestConsumersAreListedForThoseWhoMayReadThem(t *testing.T) {
 	require.Contains(t, s.get(http.StatusOK, "/console/stream?name=s"), "retention until consumed")
 	s.addUsers("s", "@consumers/s@", "t", "@consumers/u@")
 	s.signIn("alice", "alice-token")
-	require.Regexp(t, `<td>sender<.*>1<.*>7<.*&lt;b&gt;`, s.get(http.StatusOK, "/console/consumers?name=s"))
+	require.Regexp(t, `>sender<.*>1<.*>7<.*&lt;b&gt;`, s.get(http.StatusOK, "/console/consumers?name=s"))
 	s.get(http.StatusForbidden, "/console/consumers?name=t")
 	s.get(http.StatusForbidden, "/console/consumers?name=u")
 }

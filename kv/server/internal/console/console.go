@@ -92,6 +92,7 @@ var pages = map[string]struct {
 	"streams":   {"streams", (*visit).streams},
 	"stream":    {"streams", (*visit).stream},
 	"consumers": {"streams", (*visit).consumers},
+	"jobs":      {"streams", (*visit).jobs},
 	"message":   {"streams", (*visit).message},
 	"logs":      {"logs", (*visit).logs},
 	"log":       {"logs", (*visit).log},

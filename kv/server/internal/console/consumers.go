@@ -16,12 +16,17 @@ type consumerList struct {
 	More   bool
 }
 
+// consumerRequest needs the right to read a stream, and the keys of its consumers under a prefix.
+func consumerRequest(name, prefix string) service.Request {
+	keys := []byte(prefix)
+	needs := service.Spans{{From: keys, To: model.PrefixEnd(keys)}, {From: []byte(name), To: []byte(name + "\x00")}}
+	return service.Request{Op: service.OpListStreams, Txn: needs, Invalid: model.ValidateStream(name)}
+}
+
 func (v *visit) consumers() (any, error) {
 	v.chooseStore()
 	name := v.query.Get("name")
-	keys := []byte(consumerkeys.OfStream(name))
-	needs := service.Spans{{From: keys, To: model.PrefixEnd(keys)}, {From: []byte(name), To: []byte(name + "\x00")}}
-	r := service.Request{Op: service.OpListStreams, Txn: needs, Invalid: model.ValidateStream(name)}
+	r := consumerRequest(name, consumerkeys.OfStream(name))
 	return read(v, r, func(ctx context.Context, _ *service.Request, g service.Group) (*consumerList, error) {
 		l := &consumerList{Stream: name}
 		for c, err := range stream.Consumers(ctx, g.Store, name) {
