@@ -189,6 +189,12 @@ func (s session) checkDeadLetters(c *client.Client) {
 	require.Equal(t, "resent 2\n", s.good("stream", "resend", "jobs", "w", "--all"))
 	eventually(t, "they are handled", func() bool { return calls.Load() == 5 })
 	require.Equal(t, "resent 0\n", s.good("stream", "resend", "jobs", "w", "--all"))
+
+	calls.Store(1) // Two more jobs fail.
+	s.good("stream", "append", "jobs", "d", "e")
+	eventually(t, "both are dead", func() bool { return strings.Count(s.good("stream", "dead", "jobs", "w"), "\n") == 2 })
+	require.JSONEq(t, `{"discarded":2}`, s.good("stream", "discard", "jobs", "w", "--all", "-o", "json"))
+	require.Empty(t, s.good("stream", "dead", "jobs", "w"))
 	stop()
 	<-ended
 }

@@ -32,6 +32,7 @@ type consumerJSON struct {
 	Retrying     uint64    `json:"retrying"`
 	Delayed      uint64    `json:"delayed"`
 	Dead         uint64    `json:"dead"`
+	Paused       bool      `json:"paused"`
 }
 
 func streamConsumersVerb() cli.Verb {
@@ -41,7 +42,8 @@ func streamConsumersVerb() cli.Verb {
 		Long: `Prints the consumers of the stream NAME. Without NAME, it prints the consumers of all streams. The
 column OFFSET is the saved offset of the next message that the consumer expects, and LAG is how many
 messages the consumer is behind. ERROR shows any known error that blocks the consumer. If there are
-workers, RETRYING, DELAYED and DEAD count the messages that they have set aside.`,
+workers, RETRYING, DELAYED and DEAD count the messages that they have set aside. The column
+PAUSED appears if any workers are paused.`,
 		Examples: [][2]string{
 			{"@ stream consumers orders", "print the consumers of a stream"},
 			{"@ stream consumers -o json", "print all consumers as JSON"},
@@ -53,7 +55,7 @@ workers, RETRYING, DELAYED and DEAD count the messages that they have set aside.
 					return err
 				}
 				all = append(all, consumerJSON{x.Stream, x.Name, x.Offset, x.Lag, x.Skipped, x.Instances, x.Active,
-					x.Error, x.Failures, x.FailingSince.UTC(), x.Workers, x.Retrying, x.Delayed, x.Dead})
+					x.Error, x.Failures, x.FailingSince.UTC(), x.Workers, x.Retrying, x.Delayed, x.Dead, x.Paused})
 			}
 			if out == output.JSON {
 				return output.WriteJSON(call.Out, map[string]any{"consumers": all})
@@ -72,9 +74,13 @@ func printConsumers(w io.Writer, all []consumerJSON) error {
 	}
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	workers := slices.ContainsFunc(all, func(c consumerJSON) bool { return c.Workers })
+	paused := slices.ContainsFunc(all, func(c consumerJSON) bool { return c.Paused })
 	fmt.Fprint(t, "STREAM\tCONSUMER\tOFFSET\tLAG\tSKIPPED\tINSTANCES\tACTIVE\t")
 	if workers {
 		fmt.Fprint(t, "RETRYING\tDELAYED\tDEAD\t")
+	}
+	if paused {
+		fmt.Fprint(t, "PAUSED\t")
 	}
 	fmt.Fprintln(t, "ERROR")
 	for _, c := range all {
@@ -82,6 +88,12 @@ func printConsumers(w io.Writer, all []consumerJSON) error {
 			cell(c.Stream), cell(c.Name), c.Offset, c.Lag, c.Skipped, c.Instances, cell(c.Active))
 		if workers {
 			fmt.Fprintf(t, "%d\t%d\t%d\t", c.Retrying, c.Delayed, c.Dead)
+		}
+		switch {
+		case c.Paused:
+			fmt.Fprint(t, "yes\t")
+		case paused:
+			fmt.Fprint(t, "no\t")
 		}
 		fmt.Fprintln(t, cell(c.Error))
 	}

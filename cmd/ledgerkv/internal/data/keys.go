@@ -82,13 +82,13 @@ func getVerb() cli.Verb {
 byte for byte. On a terminal, the command escapes invalid UTF-8 and control characters other than
 tab and newline, and ends the output with a newline. With -o json the command also prints the key's
 version (a write counter), and the revisions at which the key was created and last changed. With
---msgpack, the command fails if it cannot decode the value.
+--msgpack, the command fails if it cannot decode the value. To read a table's row, use "table get".
 
 The read is linearizable by default: it sees every write that completed before it began.`,
 		Examples: [][2]string{
 			{"@ get topics/orders", "print a value"},
 			{"@ get topics/orders -o json", "include the revisions"},
-			{"@ get jobs/row/j1 --msgpack", "print a MessagePack value as JSON"},
+			{"@ get config/app --msgpack", "print a MessagePack value as JSON"},
 			{"@ get topics/orders --revision 7", "print the value as of revision 7"},
 			{"@ get topics/orders --at-least 7 --nearest", "read from any node that has reached revision 7"},
 		},

@@ -38,13 +38,13 @@ character or starts with a double quote. Instead of PREFIX, you can give a range
 and --to. To print all keys, omit PREFIX and both flags.
 
 All results come from one revision. An empty result is not an error. Values that --msgpack does not
-decode are printed as they would be without the flag.`,
+decode are printed as they would be without the flag. To list a table's rows, use "table rows".`,
 		Examples: [][2]string{
 			{"@ range topics/", "list all keys that start with topics/"},
 			{"@ range --from a --to c --limit 10 --reverse", "list the last ten keys in [a, c)"},
 			{"@ range topics/ --count-only", "count the keys"},
 			{"@ range topics/ --dir /var/lib/ledgerkv/n1", "read the directory of a stopped node"},
-			{"@ range jobs/row/ --msgpack", "list the rows of a table as JSON"},
+			{"@ range config/ --msgpack", "print MessagePack values as JSON"},
 		},
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
 			var s selection

@@ -2,6 +2,7 @@ package data
 
 import (
 	"context"
+	"errors"
 	"flag"
 	"fmt"
 	"io"
@@ -37,7 +38,7 @@ ID, offset, attempts, the time and error of the last attempt, and body.`,
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
 			var values valueFormat
 			values.define(flags)
-			return storeCommand(func(ctx context.Context, call *cli.Call, c *client.Client, out output.Format) error {
+			return longStoreCommand(func(ctx context.Context, call *cli.Call, c *client.Client, out output.Format) error {
 				for dead, err := range stream.DeadLetters(ctx, c, call.Args[0], call.Args[1]) {
 					if err == nil {
 						err = printDeadLetter(call.Out, &dead, out, values)
@@ -63,25 +64,50 @@ func printDeadLetter(w io.Writer, d *stream.DeadJob, out output.Format, values v
 }
 
 func streamResendVerb() cli.Verb {
-	return deadLetterVerb(stream.Resend, "resent", cli.Verb{
+	return deadLetterVerb(stream.Resend, stream.ResendAll, "resent", cli.Verb{
 		Name: "stream resend", Short: "send dead letters to their workers again",
 		Long: `Hands dead letters to the workers of CONSUMER again, starting with attempt 1. Other consumers of the
-stream NAME don't see them again. "stream dead" prints the IDs.`,
+stream NAME don't see them again. "stream dead" prints the IDs. With --all, the command resends those
+that exist when it starts, and shows its progress. --timeout applies to each request.`,
 		Examples: [][2]string{{"@ stream resend emails sender --all", "retry all dead letters"}},
 	})
 }
 
 func streamDiscardVerb() cli.Verb {
-	return deadLetterVerb(stream.Discard, "discarded", cli.Verb{
+	return deadLetterVerb(stream.Discard, discardAll, "discarded", cli.Verb{
 		Name: "stream discard", Short: "delete dead letters",
 		Long:     `Deletes dead letters of CONSUMER of the stream NAME. "stream dead" prints the IDs.`,
 		Examples: [][2]string{{"@ stream discard emails sender 7 9", "delete two dead letters"}},
 	})
 }
 
+// discardAll is stream.ResendAll for stream.Discard. Its count includes those that somebody else removes meanwhile.
+func discardAll(ctx context.Context, db model.DB, name, consumer string, progress func(int)) (discarded int, _ error) {
+	const batch = 256
+	var ids []uint64 // They are listed first, so that jobs that die meanwhile are not deleted unseen.
+	for dead, err := range stream.DeadLetters(ctx, db, name, consumer) {
+		if err != nil {
+			return 0, err
+		}
+		ids = append(ids, dead.ID)
+		progress(0)
+	}
+	for chunk := range slices.Chunk(ids, batch) {
+		err := stream.Discard(ctx, db, name, consumer, chunk...)
+		if err != nil && !errors.Is(err, model.ErrNotFound) {
+			return discarded, err
+		}
+		discarded += len(chunk)
+		progress(discarded)
+	}
+	return discarded, nil
+}
+
 // deadLetterVerb completes a command that changes dead letters, and prints their number after the word done.
 func deadLetterVerb(
-	change func(context.Context, model.DB, string, string, ...uint64) error, done string, v cli.Verb,
+	change func(context.Context, model.DB, string, string, ...uint64) error,
+	changeAll func(context.Context, model.DB, string, string, func(int)) (int, error),
+	done string, v cli.Verb,
 ) cli.Verb {
 	v.Args = "NAME CONSUMER [ID...]"
 	v.Min = 2
@@ -89,44 +115,44 @@ func deadLetterVerb(
 	v.Exits = map[int]string{cli.ExitNotFound: "the consumer does not exist, or an ID doesn't; the others were " + done}
 	v.Define = func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
 		all := flags.Bool("all", false, "select all dead letters of the consumer")
-		return storeCommand(func(ctx context.Context, call *cli.Call, c *client.Client, out output.Format) error {
-			ids, err := selectDeadLetters(ctx, c, call.Args, *all)
-			if err == nil {
-				err = change(ctx, c, call.Args[0], call.Args[1], ids...)
-			}
+		return longStoreCommand(func(ctx context.Context, call *cli.Call, c *client.Client, out output.Format) error {
+			ids, err := parseDeadLetterIDs(call.Args[2:])
 			switch {
 			case err != nil:
 				return err
-			case out == output.JSON:
-				return output.WriteJSON(call.Out, map[string]any{done: len(ids)})
+			case *all == (len(ids) > 0):
+				return cli.Misuse("expected either IDs or --all")
+			case !*all:
+				if err := change(ctx, c, call.Args[0], call.Args[1], ids...); err != nil {
+					return err
+				}
+				return printCount(call.Out, out, done, len(ids))
 			}
-			_, err = fmt.Fprintln(call.Out, done, len(ids))
+			progress := output.NewProgressLine(call.Err, done)
+			n, err := changeAll(ctx, c, call.Args[0], call.Args[1], func(n int) {
+				progress.Show(fmt.Sprintf("%s %d so far", done, n))
+			})
+			progress.Clear()
+			if err == nil {
+				return printCount(call.Out, out, done, n)
+			}
+			if n > 0 {
+				fmt.Fprintf(call.Err, "%s at least %d; run the command again for the others\n", done, n)
+			}
 			return err
 		})(flags)
 	}
 	return v
 }
 
-func selectDeadLetters(ctx context.Context, c *client.Client, args []string, all bool) (ids []uint64, _ error) {
-	if all == (len(args) > 2) {
-		return nil, cli.Misuse("expected either IDs or --all")
-	}
-	for _, arg := range args[2:] {
+func parseDeadLetterIDs(args []string) (ids []uint64, _ error) {
+	for _, arg := range args {
 		id, err := strconv.ParseUint(arg, 10, 64)
 		if err != nil {
 			return nil, cli.Misuse("expected the ID of a dead letter, found %q", arg)
 		}
 		ids = append(ids, id)
 	}
-	if !all {
-		slices.Sort(ids)
-		return slices.Compact(ids), nil
-	}
-	for dead, err := range stream.DeadLetters(ctx, c, args[0], args[1]) {
-		if err != nil {
-			return nil, err
-		}
-		ids = append(ids, dead.ID)
-	}
-	return ids, nil
+	slices.Sort(ids)
+	return slices.Compact(ids), nil
 }

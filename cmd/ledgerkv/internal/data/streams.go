@@ -88,6 +88,30 @@ func storeCommand(
 	}
 }
 
+// longStoreCommand is storeCommand for work that grows with the data. --timeout limits each of its requests.
+func longStoreCommand(
+	run func(context.Context, *cli.Call, *client.Client, output.Format) error,
+) func(*flag.FlagSet) func(context.Context, *cli.Call) error {
+	return func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
+		var conn connect.Flags
+		var out output.Format
+		conn.Define(flags, "kv")
+		out.Define(flags)
+		return func(ctx context.Context, call *cli.Call) error {
+			return conn.With(ctx, func(_ context.Context, c *client.Client) error { return run(ctx, call, c, out) })
+		}
+	}
+}
+
+// printCount prints how many things a command has changed, after the word done.
+func printCount(w io.Writer, out output.Format, done string, n int) error {
+	if out == output.JSON {
+		return output.WriteJSON(w, map[string]any{done: n})
+	}
+	_, err := fmt.Fprintln(w, done, n)
+	return err
+}
+
 // optionalArgument returns the only argument, or "" if there is none.
 func optionalArgument(call *cli.Call) string {
 	if len(call.Args) == 0 {

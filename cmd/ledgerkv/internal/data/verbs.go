@@ -18,6 +18,7 @@ func StreamVerbs() []cli.Verb {
 	return []cli.Verb{
 		streamAppendVerb(), streamTailVerb(), streamListVerb(), streamInfoVerb(), streamRetentionVerb(),
 		streamTrimVerb(), streamDeleteVerb(), streamConsumersVerb(), streamSeekVerb(), streamForgetVerb(),
+		streamJobsVerb(), streamRetryVerb(), streamCancelVerb(), streamPauseVerb(), streamResumeVerb(),
 		streamDeadVerb(), streamResendVerb(), streamDiscardVerb(),
 		logAppendVerb(), logGetVerb(), logTailVerb(), benchVerb(),
 	}
