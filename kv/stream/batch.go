@@ -1,6 +1,7 @@
 package stream
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -89,10 +90,17 @@ func (in *instance) handleBatch(ctx context.Context, generation uint64, batch []
 }
 
 // commit handles the first messages of a batch in one transaction. It returns how many that had, even
-// if it has failed.
+// if it has failed. The end of ctx interrupts the handler, but not the commit of what it has finished.
 func (in *instance) commit(ctx context.Context, generation uint64, batch []Message) (handled int, err error) {
+	if err := ctx.Err(); err != nil {
+		return 0, err
+	}
 	attempts := 0
-	err = in.transact(ctx, func(tx *txn.Tx, r *record) (err error) {
+	err = in.transact(in.finishing, func(tx *txn.Tx, r *record) (err error) {
+		if err := ctx.Err(); err != nil {
+			return err // A conflict after a stop does not call the handler again.
+		}
+		txscope.Of(tx).Stepper.SetContext(ctx)
 		attempts++
 		if attempts%conflictsPerSplit == 0 && handled > 1 {
 			in.batchSize = handled / 2
@@ -116,10 +124,10 @@ func (in *instance) handleEach(tx *txn.Tx, batch []Message, handle func(*txn.Tx,
 	for i := range batch {
 		steps.Begin()
 		err := in.protect(func() error { return handle(tx, batch[i]) })
+		// A handler that was interrupted may have returned nil without finishing its message.
+		err = cmp.Or(tx.Context().Err(), err)
 		kept, more := steps.End(err != nil)
 		switch {
-		case tx.Context().Err() != nil:
-			return i + 1, tx.Context().Err()
 		case !kept && i == 0:
 			return 1, err
 		case !kept:

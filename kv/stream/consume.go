@@ -1,6 +1,7 @@
 package stream
 
 import (
+	"cmp"
 	"context"
 	"errors"
 
@@ -42,6 +43,10 @@ type Message = model.Message
 // nothing, even if its handler is still running. An instance whose handler keeps failing or hangs
 // yields to one that waits; see Options.TTL.
 //
+// When ctx ends or an embedded store begins to close, Consume commits the messages that handle had
+// finished, if handle returns and the commit completes within half a second. The message that was
+// interrupted is handled again, whatever handle returns for it.
+//
 // Consume blocks until ctx ends or a permanent error occurs, such as an invalid argument, a closed
 // or failed store, or missing permissions. After any other error, Consume logs the error and
 // retries. If db is a [coord.Session], the end of that session is a permanent error.
@@ -66,7 +71,10 @@ func ConsumeWith(
 func ConsumeBatches(
 	ctx context.Context, db model.DB, stream, name string, opts Options, handle func(tx *txn.Tx, batch []Message) error,
 ) error {
-	all := func(_ *instance, tx *txn.Tx, batch []Message) (int, error) { return len(batch), handle(tx, batch) }
+	all := func(_ *instance, tx *txn.Tx, batch []Message) (int, error) {
+		err := handle(tx, batch)
+		return len(batch), cmp.Or(tx.Context().Err(), err) // An interrupted handler may have returned nil early.
+	}
 	if handle == nil {
 		all = nil
 	}

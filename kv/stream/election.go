@@ -21,7 +21,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
-// stopGrace is how long a canceled handler may delay the next instance.
+// stopGrace is how long a canceled handler and the last commit may delay the next instance.
 const stopGrace = 500 * time.Millisecond
 
 // watchPause is the pause after a watch has failed.
@@ -97,6 +97,8 @@ type turn struct {
 	*candidate
 	session *coord.Session
 	place   *coord.Leadership
+	// finishing is the context of the handler's transactions. It outlasts a clean stop by up to stopGrace.
+	finishing context.Context
 	// stalled fires when the handler has taken too long. running is the number of its current attempt, or 0.
 	stalled *time.Timer
 	running atomic.Uint64
@@ -109,20 +111,27 @@ func (t *turn) fence() model.Compare {
 	return model.ModRevision(t.place.Held().Key).Equals(t.place.Token())
 }
 
-func (t *turn) serve(ctx context.Context) error {
+func (t *turn) serve(caller context.Context) error {
 	var helpers sync.WaitGroup
 	defer helpers.Wait()
-	ctx, end := context.WithCancelCause(txscope.WithFence(ctx, t.fence))
+	ctx, end := context.WithCancelCause(txscope.WithFence(caller, t.fence))
 	defer end(nil)
+	finishing, abort := context.WithCancel(context.WithoutCancel(ctx))
+	defer abort()
+	t.finishing = finishing
 	returned := make(chan struct{})
 	defer close(returned)
 	helpers.Go(func() { end(t.watch(ctx)) })
 	helpers.Go(func() {
 		t.supervise(ctx, end)
+		if caller.Err() == nil {
+			abort() // The turn is lost, so its work is left to the next instance.
+		}
 		select {
 		case <-returned:
 		case <-time.After(stopGrace):
 		}
+		abort()
 		t.resign(ctx)
 	})
 	active := &instance{turn: t, batchSize: t.opts.MaxBatch}

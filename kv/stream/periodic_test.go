@@ -11,7 +11,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/client"
 	"github.com/ledgerkv/ledgerkv/kv"
+	"github.com/ledgerkv/ledgerkv/kv/access"
 	"github.com/ledgerkv/ledgerkv/kv/kvtest"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/kv/stream"
@@ -139,6 +141,27 @@ func TestPeriodicReturnsWhenTheStoreCloses(t *testing.T) {
 		time.Sleep(time.Second)
 		cluster.Stop(0)
 		require.ErrorIs(t, <-result, kv.ErrClosed)
+	})
+}
+
+func TestPeriodicNeedsOnlyTheDocumentedRights(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cluster := kvtest.New(t, 1)
+		f := fixture{t, t.Context(), cluster.Store(0)}
+		keys := []byte("@consumers/in%periodic@p/")
+		role := access.Role{Name: "ticker", Rules: []access.Rule{
+			{Rights: access.Write, From: []byte("in"), To: []byte("in\x00")},
+			{Rights: access.Read | access.Write, From: keys, To: model.PrefixEnd(keys)},
+			{Rights: access.Lease},
+		}}
+		_, err := cluster.Store(0).ChangeAccess(f.ctx, 0, access.SetRole(role),
+			access.SetUser(access.User{Name: "root", Roles: []string{access.AdminRole}}),
+			access.SetUser(access.User{Name: "ann", Roles: []string{role.Name}}),
+			access.SetToken(access.Token{User: "ann", Hash: access.HashToken("secret")}))
+		require.NoError(t, err)
+		fixture{t, f.ctx, cluster.ClientWith(client.Options{Token: "secret"})}.tick(stream.Every(time.Minute))
+		time.Sleep(90 * time.Second)
+		require.Equal(t, []string{"00:01:00"}, f.bodies("in"))
 	})
 }
 

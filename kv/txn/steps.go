@@ -2,6 +2,7 @@ package txn
 
 import (
 	"cmp"
+	"context"
 	"slices"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/txscope"
@@ -54,6 +55,9 @@ func (s *stepper) Steps() txscope.Steps {
 	s.steps = &steps{tx: (*Tx)(s), swings: map[*entry]swing{}}
 	return s.steps
 }
+
+// SetContext implements txscope.Stepper.
+func (s *stepper) SetContext(ctx context.Context) { s.derived.Context = ctx }
 
 // NoteStreamRead implements txscope.Stepper.
 func (s *stepper) NoteStreamRead(stream string) bool {

@@ -31,6 +31,9 @@ type Stepper interface {
 	// NoteStreamRead makes the current step, if there is one, depend on the earlier appends to a stream.
 	// It reports whether there are any.
 	NoteStreamRead(stream string) bool
+	// SetContext makes Tx.Context follow ctx for the rest of the attempt. The attempt's requests keep the
+	// context of Update, so the steps that were kept can commit after ctx has ended.
+	SetContext(ctx context.Context)
 }
 
 // Reader controls the reads of an attempt.
