@@ -98,6 +98,12 @@ step_upgrade() {
 		go_test -tags "$all_tags" ./cmd/ledgerkv -run "$tests" -released "$tmp/ledgerkv-$release" \
 			-released-number "0.$minor" -released-orders "$tmp/orders-$release" -orders "$tmp/orders"
 	done
+	local worker=$PWD/cmd/ledgerkv/testdata/worker
+	tree=$(released_tree "$last_release")
+	go build -C "$tree" -ldflags=-s -o "$tmp/released-worker" "$worker/main.go"
+	go build -ldflags=-s -o "$tmp/worker" "$worker"/*.go
+	go_test -tags "$all_tags" ./cmd/ledgerkv -run TestWorkersShareAConsumer \
+		-released-worker "$tmp/released-worker" -worker "$tmp/worker"
 }
 
 step_released() {
