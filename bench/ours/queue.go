@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"math"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/kv"
@@ -39,6 +40,36 @@ func (c *cluster) EnqueueDelayed(ctx context.Context, n int, body []byte, delay 
 			queue.Append(tx, body, after)
 		}
 		return nil
+	})
+}
+
+// EnqueueKeyed implements workqueue.Retrying.
+func (c *cluster) EnqueueKeyed(ctx context.Context, keys []string, body []byte) error {
+	db, err := c.calls.store(ctx, 0)
+	if err != nil {
+		return err
+	}
+	return kv.Update(ctx, db, func(tx *kv.Tx) error {
+		for _, key := range keys {
+			queue.Append(tx, body, stream.Key(key))
+		}
+		return nil
+	})
+}
+
+// WorkRetrying implements workqueue.Retrying.
+func (c *cluster) WorkRetrying(
+	ctx context.Context, node, concurrency int, backoff func(int) time.Duration, handle func(attempt int) error,
+) error {
+	db := c.replica(node)
+	if err := db.Stream(queueName).SetRetention(ctx, kv.Retention{RemoveConsumed: true}); err != nil {
+		return err
+	}
+	opts := stream.WorkOptions{
+		Concurrency: concurrency, MaxAttempts: math.MaxInt, Backoff: backoff, Logger: slog.New(slog.DiscardHandler),
+	}
+	return queue.Work(ctx, db, consumerName, opts, func(_ context.Context, job stream.Job[[]byte]) error {
+		return handle(job.Attempt)
 	})
 }
 

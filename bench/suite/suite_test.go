@@ -423,6 +423,7 @@ func TestQueuesMeasureWhatTheirTargetsCompare(t *testing.T) {
 	}
 	each := []string{
 		"work-50ms ledgerkv", "work-empty ledgerkv", "work-empty ledgerkv-pebble", "idle-consumers ledgerkv",
+		"work-outage ledgerkv", "work-empty baseline-ledgerkv",
 		"stream-append ledgerkv", "stream-append baseline-ledgerkv",
 		"stream-sequential ledgerkv", "stream-sequential baseline-ledgerkv",
 	}

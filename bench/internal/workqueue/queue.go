@@ -13,6 +13,8 @@ const (
 	Work load.Kind = "work"
 	// Wait stands for Waiting.
 	Wait load.Kind = "wait"
+	// Retry stands for Retrying.
+	Retry load.Kind = "retry"
 )
 
 // Queue is a load.Cluster in the shape ThreeNodes with a work queue, which removes acknowledged messages.
@@ -33,4 +35,15 @@ type Waiting interface {
 	// Idle runs a consumer of its own stream until ctx ends. It calls ready, at least once, when the
 	// consumer has received the only message.
 	Idle(ctx context.Context, number int, ready func()) error
+}
+
+// Retrying is a Queue whose messages can have keys, and whose handlers can fail.
+type Retrying interface {
+	Queue
+	// EnqueueKeyed is like Enqueue, with a message for each key. Those with the same key run in order, unless it is "".
+	EnqueueKeyed(ctx context.Context, keys []string, body []byte) error
+	// WorkRetrying is like Work. It retries a message after each backoff until handle succeeds. Attempts count from 1.
+	WorkRetrying(
+		ctx context.Context, node, concurrency int, backoff func(attempt int) time.Duration, handle func(attempt int) error,
+	) error
 }
