@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"strings"
 	"testing"
 	"time"
@@ -57,5 +58,32 @@ func TestAPauseLastsUntilAnyReplicaAcknowledges(t *testing.T) {
 	}
 	if r := m.read(at(12)); r.Pause != 7*time.Second {
 		t.Errorf("expected the pause that has not ended, found %v", r.Pause)
+	}
+}
+
+func TestDoubledTicksLostJobsAndUsedAttemptsAreFound(t *testing.T) {
+	fault := time.Unix(100, 0)
+	before, after := fault.Add(-time.Second), fault.Add(time.Second)
+	j := &jobs{lastFault: fault, long: map[string]longJob{"long-1": {attempt: 2}}}
+	for _, c := range []struct {
+		id      string
+		job     finishedJob
+		problem string
+	}{
+		{"short-1", finishedJob{1, 2, before}, ""},
+		{"long-1", finishedJob{1, 2, before}, ""},
+		{"short-1", finishedJob{1, 2, after}, "short-1 has used up an attempt"},
+		{"long-1", finishedJob{1, 3, before}, "long-1 has used up an attempt"},
+		{"tick-1", finishedJob{2, 1, after}, "tick-1 is doubled"},
+		{"tick-1", finishedJob{1, 1, before}, "there is no tick after"},
+		{"short-1", finishedJob{}, "short-1 is not finished"},
+	} {
+		finished := map[string]finishedJob{"short-1": {1, 1, after}, "tick-1": {1, 1, after}}
+		finished[c.id] = c.job
+		err := errors.Join(
+			checkProgress(finished, []string{"short-1"}, fault), checkCommits(finished), j.checkAttempts(finished))
+		if (err == nil) != (c.problem == "") || (err != nil && !strings.Contains(err.Error(), c.problem)) {
+			t.Errorf("%s %+v: expected %q, found %v", c.id, c.job, c.problem, err)
+		}
 	}
 }

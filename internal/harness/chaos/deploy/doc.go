@@ -23,6 +23,11 @@
 // and the new schema, so one rolls the change out and the next rolls it back. A replica calls table.Prepare before
 // it serves requests.
 //
+// # Jobs
+//
+// Each replica runs workers and a periodic job. Requests enqueue short jobs. After each step, the drill starts long
+// jobs that run through the next two steps, so that stops interrupt them.
+//
 // # Checks
 //
 // The drill ends at the first step in which
@@ -31,6 +36,9 @@
 //   - a row has lost a field, or an index does not match the rows;
 //   - a replica with an incompatible schema is not refused, or changes the table;
 //   - a request to a ready replica fails, unless the step kills replicas;
+//   - a job uses up an attempt, unless the step kills replicas;
+//   - a job or a tick is committed twice;
+//   - after a minute, a short job is not finished, a long job is not running, or there is no new tick;
 //   - a stop takes more than 10 s, or a process ends by itself or with an error;
 //   - a replica is not ready within two minutes;
 //   - 30 s after the last action, the voters are not three running replicas, spread over the zones.

@@ -21,6 +21,10 @@ type result struct {
 	Failed         int           `json:"failed"`
 	// Unready counts the times that a ready replica failed a probe.
 	Unready int `json:"unready"`
+	// Jobs and Ticks count those that were finished. Moved counts the long jobs that went to another replica.
+	Jobs  int `json:"jobs"`
+	Moved int `json:"moved_long_jobs"`
+	Ticks int `json:"ticks"`
 
 	firstFailure error
 }
@@ -83,6 +87,14 @@ func (m *meter) stopped(took time.Duration) {
 	m.current.SlowestStop = max(m.current.SlowestStop, took)
 }
 
+func (m *meter) worked(jobs, moved, ticks int) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.current.Jobs = jobs
+	m.current.Moved = moved
+	m.current.Ticks = ticks
+}
+
 // report is the outcome of a run. If Error is set, the last step has failed.
 type report struct {
 	Steps []result `json:"steps"`
@@ -94,14 +106,15 @@ func (r report) write(w io.Writer, asJSON bool) error {
 		return json.NewEncoder(w).Encode(r)
 	}
 	table := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(table, "STEP\tTIME\tLONGEST PAUSE\tSLOWEST REQUEST\tSLOWEST STOP\tACKNOWLEDGED\tFAILED\tUNREADY")
+	fmt.Fprintln(table, "STEP\tTIME\tLONGEST PAUSE\tSLOWEST REQUEST\tSLOWEST STOP\tACKNOWLEDGED\tFAILED\tUNREADY"+
+		"\tJOBS\tMOVED\tTICKS")
 	for _, s := range r.Steps {
 		stop := "-"
 		if s.SlowestStop > 0 {
 			stop = seconds(s.SlowestStop)
 		}
-		fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%s\t%d\t%d\t%d\n", s.Step, seconds(s.Duration), seconds(s.Pause),
-			seconds(s.SlowestRequest), stop, s.Acknowledged, s.Failed, s.Unready)
+		fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%s\t%d\t%d\t%d\t%d\t%d\t%d\n", s.Step, seconds(s.Duration), seconds(s.Pause),
+			seconds(s.SlowestRequest), stop, s.Acknowledged, s.Failed, s.Unready, s.Jobs, s.Moved, s.Ticks)
 	}
 	return table.Flush()
 }

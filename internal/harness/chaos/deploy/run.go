@@ -30,9 +30,10 @@ func runInside(ctx context.Context, o options) error {
 	ctx, abort := context.WithCancelCause(ctx)
 	s := &site{dir: o.dir, secret: newSecret(), meter: &meter{}, abort: abort, versions: o.services}
 	s.schema = oldSchema
+	s.jobs = newJobs()
 	s.log = log.New(logFile, "", log.Ltime|log.Lmicroseconds)
 	s.balancer = &balancer{
-		workloads: newWorkloads(), interval: time.Second / time.Duration(o.rate), meter: s.meter, log: s.log,
+		workloads: newWorkloads(s.jobs), interval: time.Second / time.Duration(o.rate), meter: s.meter, log: s.log,
 	}
 	var background sync.WaitGroup
 	background.Go(func() { abort(network.serveNames(ctx, s.addresses)) })
@@ -91,7 +92,7 @@ func runRounds(ctx context.Context, s *site, o options) (results []result, err e
 	return results, err
 }
 
-// runStep runs a step, waits until the cluster has settled, and checks each replica.
+// runStep runs a step, waits until the cluster has settled, and checks each replica and the jobs.
 func runStep(ctx context.Context, s *site, next step) error {
 	if err := next.run(ctx, s); err != nil {
 		return err
@@ -108,5 +109,8 @@ func runStep(ctx context.Context, s *site, next step) error {
 		checks.Go(func() { errs[i] = s.balancer.check(ctx, r) })
 	}
 	checks.Wait()
-	return errors.Join(errs...)
+	if err := errors.Join(errs...); err != nil {
+		return err
+	}
+	return s.jobs.afterStep(ctx, s, next.fault)
 }

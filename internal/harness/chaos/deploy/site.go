@@ -39,6 +39,7 @@ type site struct {
 	log      *log.Logger
 	balancer *balancer
 	meter    *meter
+	jobs     *jobs
 	// abort ends the drill with an error.
 	abort context.CancelCauseFunc
 	// versions are the service's executables. New replicas run the first.

@@ -17,7 +17,7 @@ type workload interface {
 	verify(context.Context, *replica) error
 }
 
-func newWorkloads() []workload { return []workload{&orders{}, newParcels()} }
+func newWorkloads(j *jobs) []workload { return []workload{&orders{}, newParcels(), j} }
 
 // orders places orders with unique IDs. Each Update stores the order and increments a shared count.
 type orders struct {

@@ -11,6 +11,7 @@ import (
 	"os"
 	"os/signal"
 	"strconv"
+	"sync"
 	"syscall"
 	"time"
 
@@ -60,6 +61,20 @@ func run() (err error) {
 		return err
 	}
 
+	failed := make(chan error, 3)
+	j := &jobs{store: store, running: map[string]int{}}
+	var background sync.WaitGroup
+	defer background.Wait()
+	defer stop()
+	for _, task := range []func(context.Context) error{j.work, j.tick} {
+		background.Go(func() {
+			err := task(ctx)
+			if ctx.Err() == nil {
+				failed <- errors.Join(errors.New("the workers or the periodic job have stopped"), err)
+			}
+		})
+	}
+
 	s := service{store}
 	mux := http.NewServeMux()
 	mux.Handle("GET /readyz", store.Host().Handler())
@@ -70,8 +85,12 @@ func run() (err error) {
 	mux.Handle("GET /parcels", handler(s.storedParcels))
 	mux.Handle("GET /parcels/verify", handler(parcels.verify))
 	mux.Handle("GET /parcels/catalog", handler(s.catalog))
+	mux.Handle("PUT /jobs/{id}", handler(j.enqueue))
+	mux.Handle("PUT /jobs/{id}/released", handler(j.release))
+	mux.Handle("GET /jobs/running", handler(j.listRunning))
+	mux.Handle("GET /jobs/finished", handler(j.listFinished))
+	mux.Handle("GET /jobs/instances", handler(j.instances))
 	server := &http.Server{Addr: ":8080", Handler: mux}
-	failed := make(chan error, 1)
 	go func() { failed <- server.ListenAndServe() }()
 	select {
 	case err := <-failed:
