@@ -244,6 +244,9 @@ func (s *scheduler) turn(ctx context.Context) error {
 	if err := s.takeOrders(ctx); err != nil {
 		return err
 	}
+	if len(s.orders.unread) > 0 { // Any job could be canceled, so none may be assigned or moved yet.
+		return s.commit(ctx)
+	}
 	s.settle()
 	s.dropCanceled()
 	if err := s.advanceLanes(ctx); err != nil {
