@@ -32,3 +32,14 @@ func TestANewSchedulerReadsAllCancellationsBeforeItAssigns(t *testing.T) {
 		f.requireOnly(600)
 	})
 }
+
+func TestCancelHoldsIfTheWorkersStoppedBeforeTheStreamExisted(t *testing.T) {
+	embedded(t, func(f fixture) {
+		stop := f.work(stream.WorkOptions{}, commitJob)
+		time.Sleep(time.Second)
+		stop()
+		f.enqueue(0, 2)
+		require.NoError(f, stream.Cancel(f.ctx, f.db, "in", "c", 0))
+		f.requireOnly(1)
+	})
+}

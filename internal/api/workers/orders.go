@@ -85,10 +85,20 @@ func (s *scheduler) takeOrders(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	generation := s.state.Generation
+	if generation == 0 { // The stream may have been created, although no page of it has arrived.
+		info, err := s.streamInfo(ctx)
+		if err != nil {
+			return err
+		}
+		generation = info.Generation
+	}
 	for i := 0; i < len(batch) && !s.roundFull(); i++ {
 		s.orders.unread = s.orders.unread[1:]
 		dir, offset := s.Keys.parse(batch[i].Key)
-		if s.hurry(offset, all[i], tickets[i]) && dir == cancelDir {
+		outdated := all[i].ID == 0 && all[i].Generation != generation
+		found := !outdated && s.hurry(offset, all[i], tickets[i])
+		if found && dir == cancelDir {
 			s.acceptCancellation(offset, all[i])
 		} else {
 			s.round.write(model.Delete(batch[i].Key))
@@ -101,9 +111,6 @@ func (s *scheduler) takeOrders(ctx context.Context) error {
 // hurry makes the job of an order due, and reports whether it has found the job. stored is the key that o.At names.
 func (s *scheduler) hurry(offset uint64, o order, stored model.Item) (found bool) {
 	if o.ID == 0 {
-		if o.Generation != s.state.Generation {
-			return false
-		}
 		_, inWindow := slices.BinarySearchFunc(s.window, offset, func(j *job, offset uint64) int {
 			return cmp.Compare(j.Offset, offset)
 		})
