@@ -171,9 +171,9 @@ func (c Consumer) Cancel(ctx context.Context, offsets []uint64) error {
 		if err != nil {
 			return err
 		}
-		maps.DeleteFunc(found, func(offset uint64, o order) bool {
-			return stored[offset].Accepted && stored[offset].ID == o.ID
-		})
+		if err := omitCanceled(found, stored); err != nil {
+			return err
+		}
 		if len(found) == 0 {
 			return missing
 		}
@@ -182,7 +182,7 @@ func (c Consumer) Cancel(ctx context.Context, offsets []uint64) error {
 		if err != nil {
 			return err
 		}
-		if !running && c.isUnchanged(ctx, v) {
+		if !running && c.isDormant(ctx, v) {
 			return missing
 		}
 		if err := c.awaitScheduler(ctx, offsets, pass); err != nil {
@@ -191,8 +191,28 @@ func (c Consumer) Cancel(ctx context.Context, offsets []uint64) error {
 	}
 }
 
-// isUnchanged reports whether no scheduler is known to have committed since a view was read.
-func (c Consumer) isUnchanged(ctx context.Context, v view) bool {
+// omitCanceled removes the jobs from found whose cancellation is stored and accepted. After a reset, a parked job can
+// share its offset with another job. An offset has only one order, so the second job can't be canceled meanwhile.
+func omitCanceled(found, stored map[uint64]order) error {
+	for offset, o := range found {
+		switch old := stored[offset]; {
+		case !old.Accepted:
+		case old.ID == o.ID && old.Generation == o.Generation:
+			delete(found, offset)
+		case old.ID != 0:
+			return fmt.Errorf("stream: a job from before a reset has offset %d too, and is canceled; "+
+				"try again when the workers have dropped it", offset)
+		}
+	}
+	return nil
+}
+
+// isDormant reports whether no instance is running, and no scheduler has committed since a view was read. The next
+// scheduler then loads the orders that were written before the call, and finds their jobs where the view has them.
+func (c Consumer) isDormant(ctx context.Context, v view) bool {
+	if running, err := c.checkInstances(ctx); running || err != nil {
+		return false
+	}
 	item, err := c.DB.Get(ctx, c.Keys.key(recordName))
 	return err == nil && item.ModRevision <= v.revision
 }
@@ -242,8 +262,13 @@ func (c Consumer) writeOrders(ctx context.Context, dir string, all map[uint64]or
 		for _, offset := range chunk {
 			key := c.Keys.numbered(dir, offset)
 			o := all[offset]
-			// An existing order stays, because the scheduler may be about to rewrite or delete it.
-			ops = append(ops, model.Nested(model.If(model.Version(key).Equals(0)).Then(model.Put(key, encode(&o)))))
+			put := model.Put(key, encode(&o))
+			// A running scheduler may be about to rewrite or delete an existing order, so that stays. Otherwise it
+			// is replaced, because its job may have moved before the last scheduler stopped.
+			if running {
+				put = model.Nested(model.If(model.Version(key).Equals(0)).Then(put))
+			}
+			ops = append(ops, put)
 		}
 		exists := model.Version(c.Keys.key(stateName)).Greater(0)
 		if _, err := c.DB.Txn(once.Request(ctx), model.If(exists).Then(ops...)); err != nil {
