@@ -5,11 +5,14 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/kv"
+	"github.com/ledgerkv/ledgerkv/kv/kvtest"
 	"github.com/ledgerkv/ledgerkv/kv/stream"
 )
 
@@ -84,4 +87,41 @@ func TestCancelRefusesAnOffsetThatACanceledJobFromBeforeAResetHas(t *testing.T) 
 		defer cancel()
 		require.ErrorContains(f, stream.Cancel(ctx, f.db, "in", "c", 1), "before a reset")
 	})
+}
+
+func TestOrdersDoNotStartAKeyBesideTheHandlerOfAnInstanceThatIsCutOff(t *testing.T) {
+	for name, c := range map[string]struct {
+		order func(context.Context, kv.DB, string, string, ...uint64) error
+		after time.Duration
+		want  []string
+	}{
+		"cancel before the lease ends": {stream.Cancel, 0, []string{"1"}},
+		"cancel afterwards":            {stream.Cancel, 6 * time.Second, []string{"1"}},
+		"retry":                        {stream.RetryNow, 6 * time.Second, []string{"0", "1"}},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			cluster := kvtest.New(t, 3)
+			cluster.SetLeader(1)
+			f := fixture{t, t.Context(), cluster.Store(1)}
+			f.enqueue(0, 2, stream.Key("a"))
+			var running atomic.Bool
+			cutOff := fixture{t, f.ctx, cluster.Store(0)}
+			cutOff.work(stream.WorkOptions{StopTimeout: 1}, func(ctx context.Context, job intJob) error {
+				running.Store(true)
+				defer running.Store(false)
+				return untilCanceled(ctx, job)
+			})
+			time.Sleep(time.Second)
+			f.work(stream.WorkOptions{}, func(ctx context.Context, job intJob) error {
+				assert.False(t, running.Load(), "%s: two jobs of a key run at a time", name)
+				return commitJob(ctx, job)
+			})
+			cluster.Isolate(0)
+			time.Sleep(c.after)
+			require.NoError(t, c.order(f.ctx, f.db, "in", "c", 0), name)
+			f.awaitDrained()
+			require.Equal(t, c.want, f.bodies("out"), name)
+			cluster.Heal()
+		})
+	}
 }

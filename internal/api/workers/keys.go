@@ -123,6 +123,8 @@ type ticket struct {
 	Lane string `msgpack:",omitempty"`
 	// Outside is set until a delayed or resent message has taken its place in its lane.
 	Outside bool `msgpack:",omitempty"`
+	// Held is the Unix microsecond until which an instance that has lost its lease may still be running the handler.
+	Held int64 `msgpack:",omitempty"`
 	// Error describes the last failure.
 	Error string `msgpack:",omitempty"`
 	policy.Job

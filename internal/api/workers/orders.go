@@ -126,6 +126,9 @@ func (s *scheduler) hurry(offset uint64, o order, stored model.Item) (found bool
 	if bytes.Equal(stored.Key, s.Keys.due(j.Due, j.ID)) {
 		s.round.write(model.Delete(stored.Key))
 		j.Due = 0
+		if j.Held > s.clock.now() { // Otherwise two handlers could run for its key.
+			j.Due = j.Held
+		}
 		s.putDue(j)
 	}
 	return true

@@ -141,7 +141,11 @@ func (s *scheduler) settleClaim(m *member, j *job, ending policy.Ending) bool {
 	if j.Lane == "" {
 		hold = 0 // Only the messages of a key must run one at a time.
 	}
-	if s.isCanceled(j) {
+	switch {
+	case !s.isCanceled(j):
+	case hold > 0: // It keeps its key's next job waiting, and is dropped when it is due.
+		fate = policy.Requeue
+	default:
 		fate = policy.Finish
 	}
 	waits := fate != policy.Finish && (fate != policy.Requeue || hold > 0)
@@ -192,6 +196,9 @@ func (s *scheduler) finish(j *job) {
 
 // setAside carries out the fate of a parked job that neither is finished nor runs again at once.
 func (s *scheduler) setAside(j *job, fate policy.Fate, o outcome, hold time.Duration) {
+	if hold > 0 {
+		j.Held = s.clock.now() + hold.Microseconds()
+	}
 	switch fate {
 	case policy.Requeue:
 		s.reschedule(j, hold)
