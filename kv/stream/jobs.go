@@ -93,7 +93,8 @@ func RetryNow(ctx context.Context, db model.DB, stream, name string, offsets ...
 // succeed or commit. The next job with the same key runs when it has returned.
 //
 // Cancel works whether or not instances are running, and treats its offsets as [RetryNow] does. A canceled job counts
-// in [ConsumerInfo] until its turn comes. At most 16,384 can wait for that; use [MoveConsumer] to skip more.
+// in [ConsumerInfo] until its turn comes. At most 16,384 can wait for that; use [MoveConsumer] to skip more. While a
+// quota is full, Cancel acts on the lowest few offsets and fails with model.ErrQuota; repeat it for the others.
 func Cancel(ctx context.Context, db model.DB, stream, name string, offsets ...uint64) error {
 	id := consumerID{stream, name}
 	if err := id.mustExist(ctx, db); err != nil {

@@ -2,6 +2,8 @@ package stream_test
 
 import (
 	"context"
+	"errors"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -12,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/kv"
+	"github.com/ledgerkv/ledgerkv/kv/access"
 	"github.com/ledgerkv/ledgerkv/kv/kvtest"
 	"github.com/ledgerkv/ledgerkv/kv/stream"
 )
@@ -58,7 +61,7 @@ type lateOrdersDB struct {
 }
 
 func (db lateOrdersDB) Txn(ctx context.Context, txn kv.Txn) (kv.TxnResult, error) {
-	if len(txn.Success) > 0 && txn.Success[0].Txn != nil {
+	if slices.ContainsFunc(txn.Success, func(op kv.Op) bool { return op.Txn != nil }) {
 		db.before()
 	}
 	return db.DB.Txn(ctx, txn)
@@ -124,4 +127,33 @@ func TestOrdersDoNotStartAKeyBesideTheHandlerOfAnInstanceThatIsCutOff(t *testing
 			cluster.Heal()
 		})
 	}
+}
+
+func TestCancelGetsThroughAFullQuota(t *testing.T) {
+	for _, quota := range []access.Quota{{MaxKeys: 60}, {MaxKeys: 61}, {MaxBytes: 11_000}} {
+		for _, option := range []stream.AppendOption{stream.Key("a"), stream.After(time.Hour)} {
+			embedded(t, func(f fixture) { cancelInAFullQuota(f, quota, option) })
+		}
+	}
+}
+
+func cancelInAFullQuota(f fixture, quota access.Quota, option stream.AppendOption) {
+	quota.Prefix = []byte("@consumers/")
+	_, err := f.db.(*kv.Store).ChangeAccess(f.ctx, 0, access.SetQuota(quota))
+	require.NoError(f, err)
+	f.work(stream.WorkOptions{Backoff: func(int) time.Duration { return time.Hour }},
+		func(context.Context, intJob) error { return errBroken })
+	var offsets []uint64
+	for n := range 40 {
+		time.Sleep(10 * time.Millisecond)
+		f.enqueue(n, n+1, option)
+		offsets = append(offsets, uint64(n))
+	}
+	f.await(failing)
+	f.eventually(func() bool { // Each call cancels as many jobs as it has room for.
+		time.Sleep(time.Second)
+		err = stream.Cancel(f.ctx, f.db, "in", "c", offsets...)
+		return !errors.Is(err, kv.ErrQuota)
+	}, func() any { return err })
+	f.awaitDrained()
 }

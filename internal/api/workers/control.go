@@ -258,7 +258,9 @@ func (c Consumer) writeOrders(ctx context.Context, dir string, all map[uint64]or
 			max(0, maxOrders-pending.Count), pending.Count, len(all))}
 	}
 	for chunk := range slices.Chunk(slices.Sorted(maps.Keys(all)), ordersPerWrite) {
-		var ops []model.Op
+		// Orders may use half of the reserve's room, so that jobs can be canceled while a quota is full. The scheduler
+		// needs the other half to carry them out, because a quota does not credit the deletes of a transaction.
+		ops := c.Keys.putReserve(reserveKeys / 2)
 		for _, offset := range chunk {
 			key := c.Keys.numbered(dir, offset)
 			o := all[offset]
@@ -270,9 +272,14 @@ func (c Consumer) writeOrders(ctx context.Context, dir string, all map[uint64]or
 			}
 			ops = append(ops, put)
 		}
-		exists := model.Version(c.Keys.key(stateName)).Greater(0)
-		if _, err := c.DB.Txn(once.Request(ctx), model.If(exists).Then(ops...)); err != nil {
-			return running, err
+		write := model.If(model.Version(c.Keys.key(stateName)).Greater(0)).Then(ops...)
+		_, err := c.DB.Txn(once.Request(ctx), write)
+		if errors.Is(err, model.ErrQuota) {
+			c.freeReserve(ctx, err)
+			_, err = c.DB.Txn(once.Request(ctx), write)
+		}
+		if err != nil {
+			return running, fmt.Errorf("stream: at the job with offset %d, after all lower ones: %w", chunk[0], err)
 		}
 	}
 	return running, nil

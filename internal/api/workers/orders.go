@@ -72,7 +72,7 @@ func (s *scheduler) takeOrders(ctx context.Context) error {
 	if len(s.orders.unread) == 0 {
 		return nil
 	}
-	batch := s.orders.unread[:min(len(s.orders.unread), duePage)]
+	batch := s.orders.unread[:min(len(s.orders.unread), s.ordersPerRound())]
 	all := make([]order, len(batch))
 	keys := make([][]byte, len(batch))
 	for i, item := range batch {
@@ -177,9 +177,16 @@ func (s *scheduler) endCancellation(j *job) bool {
 	return true
 }
 
-// dropCanceled finishes the canceled jobs whose turn has come.
+// dropCanceled finishes the canceled jobs whose turn has come, and the delayed ones that are not parked yet.
 func (s *scheduler) dropCanceled() {
-	for len(s.ready.canceled) > 0 && !s.roundFull() {
+	for n := s.ordersPerRound(); n > 0 && len(s.ready.canceled) > 0 && !s.roundFull(); n-- {
 		s.finish(pop(&s.ready.canceled))
 	}
+	s.early = slices.DeleteFunc(s.early, func(j *job) bool {
+		if s.roundFull() || !s.endCancellation(j) {
+			return false
+		}
+		s.leaveWindow(j)
+		return true
+	})
 }

@@ -54,10 +54,6 @@ func (s *scheduler) park(j *job) {
 func (s *scheduler) parkEarly() {
 	for len(s.early) > 0 && s.canPark() {
 		j := pop(&s.early)
-		if s.endCancellation(j) {
-			s.leaveWindow(j)
-			continue
-		}
 		s.copyMessage(j)
 		if j.Error != "" {
 			s.putDead(j)

@@ -34,9 +34,26 @@ func (s *scheduler) keepReserve() {
 		return
 	}
 	s.reserved = true
-	for n := range uint64(reserveKeys) {
-		s.round.write(model.Put(s.Keys.numbered(reserveDir, n), make([]byte, reserveKeyBytes)))
+	for _, op := range s.Keys.putReserve(reserveKeys) {
+		s.round.write(op)
 	}
+}
+
+// putReserve returns the writes of the first keys of the reserve.
+func (k Keys) putReserve(keys uint64) (ops []model.Op) {
+	for n := range keys {
+		ops = append(ops, model.Put(k.numbered(reserveDir, n), make([]byte, reserveKeyBytes)))
+	}
+	return ops
+}
+
+// ordersPerRound limits the orders that a round takes, and the canceled jobs that it drops. Each can move a ticket,
+// which needs room in a quota.
+func (t *term) ordersPerRound() int {
+	if t.overQuota != nil {
+		return 1
+	}
+	return duePage
 }
 
 // pauseParking handles a refusal by a quota. Meanwhile the messages that need no copy go on.

@@ -46,7 +46,7 @@ func (s *scheduler) observeKey(event model.Event) error {
 		s.member(n).alive = !event.Deleted
 	case dir == trialDir:
 		s.member(n).inTrial = !event.Deleted
-	case dir == reserveDir:
+	case dir == reserveDir && n == reserveKeys-1: // Orders write only the first keys.
 		s.reserved = !event.Deleted
 	case event.Deleted:
 	case dir == ackDir:
