@@ -61,7 +61,8 @@ type life struct {
 	stop        context.CancelFunc
 	returned    chan struct{}
 	ended, slow bool
-	busy        int
+	// busy counts the running handlers, and started all that were called.
+	busy, started int
 	// idle has, for each task that may run here, since when a handler has been free for it.
 	idle map[*task]time.Time
 }
@@ -228,9 +229,13 @@ func (d *day) outage() {
 func (d *day) slowReplica() {
 	var l *life
 	d.locked(func() { l = slices.MinFunc(d.lives[:], func(a, b *life) int { return a.busy - b.busy }) })
-	d.add(300, task{takes: 5 * time.Millisecond})
-	time.Sleep(100 * time.Millisecond)
-	d.locked(func() { l.slow = true })
+	var before int
+	d.locked(func() { before = l.started })
+	d.add(600, task{takes: 5 * time.Millisecond})
+	// It takes about 50 short jobs until an instance has forgotten the long ones, and prefetches.
+	for deadline := time.Now().Add(idleBound); !l.slow; time.Sleep(5 * time.Millisecond) {
+		d.locked(func() { l.slow = l.started-before >= 70 || time.Now().After(deadline) })
+	}
 	time.Sleep(8 * time.Second)
 	d.locked(func() { l.slow = false })
 }
@@ -310,6 +315,7 @@ func (d *day) begin(l *life, job intJob) (_ *task, takes time.Duration, result e
 		"job %d repeats an instance", task.id)
 	task.running = l
 	l.busy++
+	l.started++
 	switch {
 	case task.flaky, task.novel && l.replica != 0:
 		return task, 0, errBroken
