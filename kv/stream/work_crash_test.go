@@ -2,12 +2,15 @@ package stream_test
 
 import (
 	"context"
+	"fmt"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/stream"
 )
 
@@ -75,4 +78,63 @@ func TestWorkDoesNotBlameTheNextSuspectForACrashAfterACommit(t *testing.T) {
 		require.Zero(f, f.await(caughtUp).Dead)
 		require.Equal(f, numbers(0, 2), f.bodies("out"))
 	})
+}
+
+// expelInstance is expel for one instance.
+func (f fixture) expelInstance(name string) {
+	members, err := f.db.Range(f.ctx, kv.RangeOptions{Prefix: []byte("@consumers/in@c/work/live/member/")})
+	assert.NoError(f, err)
+	for _, item := range members.Items {
+		if string(item.Value) == name {
+			_, err := f.db.Delete(f.ctx, item.Key)
+			assert.NoError(f, err)
+		}
+	}
+}
+
+func TestAJobThatCrashesDoesNotMakeLongJobsRunOneByOne(t *testing.T) {
+	for _, c := range []struct{ instances, attempts int }{{3, 1}, {3, 2}, {1, 3}} {
+		t.Run(fmt.Sprintf("%+v", c), func(t *testing.T) {
+			embedded(t, func(f fixture) { crashAmongLongJobs(f, c.instances, c.attempts) })
+		})
+	}
+}
+
+func crashAmongLongJobs(f fixture, instances, attempts int) {
+	const long = 4 * time.Minute
+	var running, crashes atomic.Int64
+	for i := range instances {
+		name := fmt.Sprint(i)
+		opts := stream.WorkOptions{
+			Instance: name, MaxAttempts: attempts, Timeout: time.Hour, StopTimeout: 1, TTL: time.Minute,
+		}
+		f.work(opts, func(ctx context.Context, job intJob) error {
+			if job.Value < 0 {
+				time.Sleep(time.Second)
+				crashes.Add(1)
+				f.expelInstance(name)
+				return untilCanceled(ctx, job)
+			}
+			running.Add(1)
+			defer running.Add(-1)
+			select {
+			case <-time.After(long):
+				return commitJob(ctx, job)
+			case <-ctx.Done():
+				return ctx.Err()
+			}
+		})
+	}
+	time.Sleep(time.Second)
+	jobs := 8 * instances
+	f.enqueue(0, jobs)
+	f.enqueue(-1, 0)
+	began := time.Now()
+	var trace []string
+	for len(f.bodies("out")) < jobs && time.Since(began) < 45*time.Minute {
+		time.Sleep(time.Minute)
+		trace = append(trace, fmt.Sprint(running.Load(), "/", len(f.bodies("out")), "/", crashes.Load()))
+	}
+	require.LessOrEqual(f, time.Since(began), 4*long, "running/finished/crashes by minute: %v", trace)
+	require.EqualValues(f, 1, f.await(caughtUp).Dead)
 }

@@ -102,6 +102,9 @@ func (s *scheduler) describeCrash(m *member) policy.Ending {
 		if j.Crashes > 0 {
 			e.Repeaters++
 		}
+		if j.IsSuspect(s.MaxAttempts) {
+			e.Suspects++
+		}
 	}
 	return e
 }
@@ -136,7 +139,7 @@ func (s *scheduler) settleClaim(m *member, j *job, ending policy.Ending) bool {
 		return false
 	}
 	ending.Result = o.Result
-	ending.Trial = j.trial
+	ending.Trial = j.trial && ending.Suspects <= 1
 	fate, history := policy.Judge(j.History, ending, s.MaxAttempts)
 	if j.Lane == "" {
 		hold = 0 // Only the messages of a key must run one at a time.

@@ -5,8 +5,13 @@ import (
 	"time"
 )
 
-// drainRatio limits how long an instance is emptied for a suspect, relative to how long the suspect has waited.
-const drainRatio = 10
+const (
+	// drainRatio limits how long an instance is emptied for a suspect, relative to how long the suspect has waited.
+	drainRatio = 10
+	// patience is how long a last attempt waits for a trial. Trials bound the number of crashes, but they run one by
+	// one, so after this time the cause is found by halving instead.
+	patience = 30 * time.Second
+)
 
 // Job is a job that is ready or assigned.
 type Job struct {
@@ -68,10 +73,14 @@ type Plan struct {
 //   - A job that is suspected of crashing its process shares its instance with a limited number of other jobs.
 func Assign(s State) Plan {
 	p := planner{State: s, taken: make([]bool, len(s.Parked)), slots: make([]slot, len(s.Instances))}
+	p.impatient = slices.ContainsFunc(s.Parked, func(j *Job) bool {
+		return j.share(s.MaxAttempts) == 1 && s.Now.Sub(j.Since) >= patience
+	})
 	for i, in := range s.Instances {
 		p.slots[i] = slot{Instance: in, index: i, share: unlimited}
 		for _, j := range in.Jobs {
-			p.slots[i].add(j.share(s.MaxAttempts))
+			p.slots[i].add(p.shareOf(j))
+			p.slots[i].noTrial = p.slots[i].noTrial || j.IsSuspect(s.MaxAttempts)
 		}
 		p.lastGrant = max(p.lastGrant, in.LastGrant)
 	}
@@ -88,6 +97,8 @@ type slot struct {
 	jobs, suspects int
 	// share is the lowest share among the jobs, or 0 if the instance is being emptied.
 	share int
+	// noTrial is set if the instance has a suspect, even one that the planner's impatience lets run beside others.
+	noTrial bool
 	// next is the first parked job that the instance has not passed over. done is set once it finds no job.
 	next int
 	done bool
@@ -131,6 +142,16 @@ type planner struct {
 	// taken marks the parked jobs that placeOthers must pass over.
 	taken     []bool
 	lastGrant uint64
+	// impatient is set if a job has waited too long for a trial.
+	impatient bool
+}
+
+func (p *planner) shareOf(j *Job) int {
+	share := j.share(p.MaxAttempts)
+	if p.impatient && share == 1 {
+		return j.share(unlimited)
+	}
+	return share
 }
 
 // best returns the first of the eligible instances in an order, or nil.
@@ -153,12 +174,13 @@ func (p *planner) grant(in *slot, job, share int) {
 	in.LastGrant = p.lastGrant
 	in.TookParked = job != NextFresh
 	in.add(share)
+	in.noTrial = in.noTrial || share != unlimited
 }
 
 // placeSuspects comes first, because other jobs would take the room that a suspect needs.
 func (p *planner) placeSuspects() {
 	for i, j := range p.Parked {
-		share := j.share(p.MaxAttempts)
+		share := p.shareOf(j)
 		if share == unlimited {
 			continue
 		}
@@ -167,9 +189,13 @@ func (p *planner) placeSuspects() {
 			p.isolate(i)
 			continue
 		}
-		fits := func(in *slot) bool { return in.hasRoom() && in.suspects < min(share, in.share) }
-		if in := p.best(lessBusy, fits); in != nil {
+		in := p.best(lessBusy, func(in *slot) bool {
+			return in.hasRoom() && in.suspects < min(share, in.share) && (share > 1 || !in.noTrial)
+		})
+		if in != nil {
 			p.grant(in, i, share)
+		} else if share == 1 {
+			p.plan.Timed = true // Its patience will end.
 		}
 	}
 }

@@ -47,6 +47,9 @@ func (h History) share(maxAttempts int) int {
 	}
 }
 
+// IsSuspect reports whether the job's crashes limit what it may run beside.
+func (h History) IsSuspect(maxAttempts int) bool { return h.share(maxAttempts) != unlimited }
+
 // tried returns Tried after a failure on an instance.
 func (h History) tried(instance uint64) []uint64 {
 	if slices.Contains(h.Tried, instance) {

@@ -23,6 +23,8 @@ type Ending struct {
 	Trial bool
 	// Interrupted counts the jobs that a crash has ended, and Repeaters those of them that were in a crash before.
 	Interrupted, Repeaters int
+	// Suspects counts the suspects among them. A trial that another suspect has joined proves nothing.
+	Suspects int
 }
 
 // Fate is what becomes of a job.
