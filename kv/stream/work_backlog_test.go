@@ -64,8 +64,12 @@ func TestJobsThatCrashesHaveInterruptedRunInParallel(t *testing.T) {
 		f.enqueue(0, 24)
 		time.Sleep(time.Second)
 		for _, want := range []int64{24, 24, 12} {
+			// Without the pause, the first instance to rejoin could get more than its third of the jobs.
+			require.NoError(f, stream.Pause(f.ctx, f.db, "in", "c"))
 			f.expel()
-			time.Sleep(2 * time.Second)
+			time.Sleep(time.Second)
+			require.NoError(f, stream.Resume(f.ctx, f.db, "in", "c"))
+			time.Sleep(time.Second)
 			require.Equal(f, want, running.Load())
 		}
 		f.enqueue(24, 60)
