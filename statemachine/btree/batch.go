@@ -116,12 +116,11 @@ func (b *batch) Range(from, to []byte, fn func(statemachine.Item) bool) error {
 	if err := b.open(); err != nil {
 		return err
 	}
-	b.engine.order.tree.AscendGreaterOrEqual(from, func(key []byte) bool {
+	b.engine.order.live.ascend(from, func(key []byte) bool {
 		if to != nil && bytes.Compare(key, to) >= 0 {
 			return false
 		}
-		v := b.engine.table.get(key)
-		return v.deleted() || fn(v.item())
+		return fn(b.engine.table.get(key).item())
 	})
 	return nil
 }

@@ -2,7 +2,8 @@
 // snapshot and the log.
 //
 // A hash table maps each key to its latest version, which holds the key and the value. A B-tree of
-// the keys is used only for ordering, so overwrites and point reads never touch it. A queue holds
+// the live keys is used only for ordering, so overwrites and point reads never touch it. Deleted keys
+// have a second one, which only a range at a revision before the last 2,048 deletes reads. A queue holds
 // the events (puts and deletes) in revision order. Each event links a key's new version to the
 // key's previous version. A [statemachine.View] copies nothing: for each key, it reads the latest
 // version at or below the view's revision.

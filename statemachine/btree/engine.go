@@ -1,7 +1,6 @@
 package btree
 
 import (
-	"bytes"
 	"sync/atomic"
 
 	"github.com/ledgerkv/ledgerkv/statemachine"
@@ -140,10 +139,10 @@ func (e *Engine) link(at *slot, was, v *version) {
 	e.bytes += uint64(v.weight())
 	if was != nil {
 		at.newest.Store(v)
-		return
+	} else {
+		e.table.add(v)
 	}
-	e.table.add(v)
-	e.order.add(bytes.Clone(v.key())) // not nil, so that it can be a bound of a walk
+	e.order.change(was, v)
 }
 
 // at returns a key's version at a revision: a put, or nil if the key is not there. REQUIRES: the

@@ -174,12 +174,16 @@ type loadedChange struct {
 }
 
 // loadVersions reads a snapshot to its end, and returns the versions that need an event. It adds each
-// key to keys and to the B-tree as it arrives: the B-tree is several times faster in key order, and
+// key to keys and to the order as it arrives: that is several times faster in key order, and
 // the work overlaps with the reader's hashing.
 func (e *Engine) loadVersions(r *image.Reader, keys *table) (changes []loadedChange, err error) {
 	compacted := r.Header().Compacted
+	var last *version
 	for {
 		ev, err := r.Next()
+		if last != nil && (err != nil || !bytes.Equal(ev.Item.Key, last.key())) {
+			e.order.restored(last)
+		}
 		if err == io.EOF {
 			return changes, nil
 		}
@@ -196,8 +200,8 @@ func (e *Engine) loadVersions(r *image.Reader, keys *table) (changes []loadedCha
 			at.newest.Store(v)
 		} else {
 			keys.add(v)
-			e.order.add(bytes.Clone(v.key()))
 		}
+		last = v
 		if v.mod > compacted {
 			changes = append(changes, loadedChange{version: v, replaced: was, mod: v.mod, sub: v.sub})
 		}

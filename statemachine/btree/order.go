@@ -2,101 +2,177 @@ package btree
 
 import (
 	"bytes"
+	"slices"
+	"sort"
 	"sync"
 
-	"github.com/google/btree"
+	"github.com/ledgerkv/ledgerkv/statemachine"
 )
 
 const (
-	// treeDegree is the B-tree's degree. Nodes hold up to 63 keys.
-	treeDegree = 32
 	// firstSlice and maxSlice bound how many keys are read per acquisition of the lock. The number
 	// starts small, because many ranges need few keys, and doubles each time.
 	firstSlice = 16
 	maxSlice   = 256
+	// recentDeletes and recentBytes limit order.recent.
+	recentDeletes = 2048
+	recentBytes   = 128 << 10
 )
 
-// order keeps the table's keys sorted, whether or not they are live at any one revision. The keys
-// are its own copies and never change.
+// order keeps the table's keys sorted. Deleted keys are kept apart, so that a range does not pass over those that
+// were deleted before its revision.
 type order struct {
-	mu   sync.RWMutex
-	tree *btree.BTreeG[[]byte] // changed by the writing goroutine alone, under mu
+	// mu guards the other fields, which only the writing goroutine changes.
+	mu sync.RWMutex
+	// A key is in live or in deleted, according to its newest version.
+	live, deleted *keySet
+	// recent has all deletes after the revision forgotten, in order, and recentSize is the size of their keys. A reader
+	// of an earlier revision has to consider all deleted keys.
+	recent     []deletion
+	recentSize int
+	forgotten  statemachine.Revision
 }
 
-func newOrder() *order {
-	return &order{tree: btree.NewG(treeDegree, func(a, b []byte) bool { return bytes.Compare(a, b) < 0 })}
+type deletion struct {
+	key      []byte
+	revision statemachine.Revision
 }
 
-func (o *order) add(key []byte) {
+func newOrder() *order { return &order{live: newKeySet(), deleted: newKeySet()} }
+
+// change records that v replaces was, which may be nil, as the newest version of its key.
+func (o *order) change(was, v *version) {
+	if was.live() && v.live() {
+		return
+	}
 	o.mu.Lock()
-	o.tree.ReplaceOrInsert(key)
-	o.mu.Unlock()
+	defer o.mu.Unlock()
+	if v.live() {
+		o.live.add(v.key())
+		if was != nil {
+			o.deleted.remove(v.key())
+		}
+		return
+	}
+	o.live.remove(v.key())
+	o.deleted.add(v.key())
+	o.recent = append(o.recent, deletion{bytes.Clone(v.key()), v.mod})
+	o.recentSize += len(v.key())
+	for len(o.recent) > recentDeletes || o.recentSize > recentBytes {
+		o.forgotten = o.recent[0].revision
+		o.recentSize -= len(o.recent[0].key)
+		o.recent[0] = deletion{}
+		o.recent = o.recent[1:]
+	}
 }
 
+// restored adds a key of a snapshot, whose newest version is v.
+func (o *order) restored(v *version) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if v.live() {
+		o.live.add(v.key())
+		return
+	}
+	o.deleted.add(v.key())
+	o.forgotten = max(o.forgotten, v.mod)
+}
+
+// remove removes a deleted key.
 func (o *order) remove(key []byte) {
 	o.mu.Lock()
-	o.tree.Delete(key)
-	o.mu.Unlock()
+	defer o.mu.Unlock()
+	o.deleted.remove(key)
 }
 
-// walk visits the keys in [from, to) in slices, so that the lock is held only briefly. Keys that
-// are added or removed meanwhile may or may not be visited. They are not live at any revision that
-// the caller reads.
+// walk visits the keys in [from, to) that may be live at a revision or a later one. It does so in slices, so that the
+// lock is held only briefly. Keys that are added or removed meanwhile may or may not be visited. They are not live at
+// any revision that the caller reads.
 type walk struct {
 	order    *order
+	revision statemachine.Revision
 	from, to []byte // the remaining range; a nil to means no upper bound
 	reverse  bool
 	past     bool // from itself was visited
+	ended    bool
 	buf      [][]byte
 }
 
 // next returns the next slice, which is empty at the end. It is valid until the following call.
 func (w *walk) next() [][]byte {
-	size := min(max(2*len(w.buf), firstSlice), maxSlice)
-	if cap(w.buf) < size {
-		w.buf = make([][]byte, 0, size)
+	if w.ended {
+		return nil
 	}
+	size := min(max(2*len(w.buf), firstSlice), maxSlice)
 	w.buf = w.buf[:0]
 	w.order.mu.RLock()
-	if w.reverse {
-		w.descend(size)
-	} else {
-		w.ascend(size)
-	}
+	w.collect(w.order.live, size)
+	live := len(w.buf)
+	w.collectDeleted(size)
 	w.order.mu.RUnlock()
-	if n := len(w.buf); n > 0 && w.reverse {
-		w.to = w.buf[n-1]
-	} else if n > 0 {
-		w.from, w.past = w.buf[n-1], true
+	if len(w.buf) > live {
+		slices.SortFunc(w.buf, bytes.Compare)
+		if w.reverse {
+			slices.Reverse(w.buf)
+		}
+		w.buf = slices.CompactFunc(w.buf, bytes.Equal)
+	}
+	if len(w.buf) < size {
+		w.ended = true
+		return w.buf
+	}
+	w.buf = w.buf[:size] // Beyond this, either set may have keys that were not collected.
+	if w.reverse {
+		w.to = w.buf[size-1]
+	} else {
+		w.from = w.buf[size-1]
+		w.past = true
 	}
 	return w.buf
 }
 
-func (w *walk) ascend(size int) {
-	w.order.tree.AscendGreaterOrEqual(w.from, func(key []byte) bool {
-		if w.to != nil && bytes.Compare(key, w.to) >= 0 {
+// collect appends the first keys of a set that are in the remaining range.
+func (w *walk) collect(set *keySet, count int) {
+	visit := func(key []byte) bool {
+		if w.past && bytes.Equal(key, w.from) {
+			return true
+		}
+		if !w.remains(key) {
 			return false
 		}
-		if !w.past || !bytes.Equal(key, w.from) {
-			w.buf = append(w.buf, key)
+		if len(w.buf) == cap(w.buf) {
+			w.buf = slices.Grow(w.buf, count)
 		}
-		return len(w.buf) < size
-	})
+		w.buf = append(w.buf, key)
+		count--
+		return count > 0
+	}
+	if w.reverse {
+		set.descend(w.to, visit)
+	} else {
+		set.ascend(w.from, visit)
+	}
 }
 
-func (w *walk) descend(size int) {
-	visit := func(key []byte) bool {
-		if bytes.Compare(key, w.from) < 0 {
-			return false
-		}
-		if w.to == nil || !bytes.Equal(key, w.to) {
-			w.buf = append(w.buf, key)
-		}
-		return len(w.buf) < size
-	}
-	if w.to == nil {
-		w.order.tree.Descend(visit)
+// collectDeleted appends at least the first keys in the remaining range that were deleted after the revision.
+func (w *walk) collectDeleted(count int) {
+	o := w.order
+	if w.revision < o.forgotten {
+		w.collect(o.deleted, count)
 		return
 	}
-	w.order.tree.DescendLessOrEqual(w.to, visit)
+	first := sort.Search(len(o.recent), func(i int) bool { return o.recent[i].revision > w.revision })
+	for _, d := range o.recent[first:] {
+		if w.remains(d.key) {
+			w.buf = append(w.buf, d.key)
+		}
+	}
+}
+
+func (w *walk) remains(key []byte) bool {
+	if w.to != nil && bytes.Compare(key, w.to) >= 0 {
+		return false
+	}
+	order := bytes.Compare(key, w.from)
+	return order > 0 || (order == 0 && !w.past)
 }

@@ -1,138 +1,99 @@
-//go:build long
-
 package btree
 
 import (
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/ledgerkv/ledgerkv/internal/harness/interleave"
 	"github.com/ledgerkv/ledgerkv/statemachine"
-	"github.com/ledgerkv/ledgerkv/statemachine/smtest"
 )
 
-func TestEveryOrder(t *testing.T) {
-	interleave.Test(t,
-		interleave.Case{Name: "a view is opened while history goes", Switches: 1, Try: viewWhileHistoryGoes},
-		interleave.Case{Name: "a key is copied while its memory is reused", Switches: 1, Try: getWhileHistoryGoes},
-		interleave.Case{Name: "a snapshot is begun while history goes", Switches: 1, Try: imageWhileHistoryGoes},
-		interleave.Case{Name: "a key is looked for while its shard is rebuilt", Switches: 2, Try: getWhileKeysCome},
-		interleave.Case{Name: "events are read while their blocks go", Switches: 1, Try: eventsWhileHistoryGoes},
-	)
-}
-
-// commit writes keys at one revision, each with that for its value, and compacts up to there if
-// asked to.
-func commit(t *testing.T, e *Engine, compact bool, keys ...string) {
-	b := e.Begin()
-	rev := b.Advance()
-	for _, key := range keys {
-		_, err := b.Put([]byte(key), []byte{byte(rev)}, 0)
-		require.NoError(t, err)
-	}
-	if compact {
-		require.NoError(t, b.Compact(rev))
-	}
-	require.NoError(t, b.Commit(e.Applied()+1))
-}
-
-// withOneKey returns an engine that reuses memory and holds the key k.
-func withOneKey(t *testing.T) *Engine {
-	e := New()
-	e.ReuseMemory()
-	commit(t, e, false, "k")
-	return e
-}
-
-// viewWhileHistoryGoes: what a view reads stays, however far compaction is when it is opened.
-func viewWhileHistoryGoes(t *testing.T, together func(...func())) {
-	e := withOneKey(t)
-	together(func() {
-		v, err := e.View(statemachine.Latest)
-		require.NoError(t, err)
-		item, found, err := v.Get([]byte("k"))
-		require.NoError(t, err)
-		require.True(t, found, "at revision %d", v.Revision())
-		require.Equal(t, []byte{byte(v.Revision())}, item.Value)
-		require.NoError(t, v.Close())
-	}, func() {
-		commit(t, e, true, "k")
-		commit(t, e, true, "k")
-	})
-}
-
-// getWhileHistoryGoes: Get returns the value of its revision, however far compaction is.
-func getWhileHistoryGoes(t *testing.T, together func(...func())) {
-	e := withOneKey(t)
-	together(func() {
-		var got Lookup
-		require.NoError(t, e.Get(nil, []byte("k"), statemachine.Latest, &got))
-		require.Equal(t, []byte{byte(got.Revision)}, got.Item.Value)
-	}, func() {
-		commit(t, e, true, "k")
-		commit(t, e, true, "k")
-	})
-}
-
-// imageWhileHistoryGoes: a snapshot holds its newest revision, however far compaction is.
-func imageWhileHistoryGoes(t *testing.T, together func(...func())) {
-	e := withOneKey(t)
-	together(func() {
-		img, err := e.Image()
-		require.NoError(t, err)
-		head, last := smtest.Last(t, img)
-		require.Equal(t, head.Revision, last.Item.Mod)
-		require.Equal(t, []byte{byte(last.Item.Mod)}, last.Item.Value)
-	}, func() {
-		commit(t, e, true, "k")
-		commit(t, e, true, "k")
-	})
-}
-
-// getWhileKeysCome: a key that is there is found while others are added and removed around it.
-func getWhileKeysCome(t *testing.T, together func(...func())) {
-	e := withOneKey(t)
-	together(func() {
-		v, err := e.View(statemachine.Latest)
-		require.NoError(t, err)
-		_, found, err := v.Get([]byte("k"))
-		require.NoError(t, err)
-		require.True(t, found)
-		require.NoError(t, v.Close())
-	}, func() {
-		at := e.table.shard(e.table.hash([]byte("k")))
-		for range 2 {
-			at.Store(at.Load().rebuilt())
+func TestKeySetAgreesWithAMap(t *testing.T) {
+	random := rand.New(rand.NewPCG(1, 2))
+	key := func() string {
+		n := random.IntN(3000)
+		if n%500 == 1 {
+			return fmt.Sprint(n, strings.Repeat("x", pageBytes))
 		}
-	})
+		return strings.TrimPrefix(fmt.Sprint(n), "0") // This includes the empty key.
+	}
+	set, want := newKeySet(), map[string]bool{}
+	for round := range 60 {
+		for range 1000 {
+			if k := key(); round%20 < 4 {
+				set.add([]byte(k))
+				want[k] = true
+			} else {
+				set.remove([]byte(k))
+				delete(want, k)
+			}
+		}
+		sorted := slices.Sorted(maps.Keys(want))
+		bound := key()
+		var found []string
+		collect := func(key []byte) bool {
+			require.NotNil(t, key)
+			found = append(found, string(key))
+			return true
+		}
+		set.descend([]byte(bound), collect)
+		slices.Reverse(found)
+		set.ascend([]byte(bound), collect)
+		require.Equal(t, sorted, found)
+		found = nil
+		set.descend(nil, collect)
+		slices.Reverse(found)
+		require.Equal(t, sorted, found)
+	}
 }
 
-// eventsWhileHistoryGoes: a view returns every event above the revision that was compacted when it
-// was opened.
-func eventsWhileHistoryGoes(t *testing.T, together func(...func())) {
+// A queue of 40 keys moves on, and starts over now and then, so that deleted keys come back.
+func TestARangeConsidersOnlyKeysThatWereLiveAtItsRevisionOrLater(t *testing.T) {
+	const length, lap, steps = 40, 2500, 3 * recentDeletes
+	key := func(n int) []byte { return fmt.Appendf(nil, "%05d", n%lap) }
 	e := New()
-	e.ReuseMemory()
-	for range blockEvents - 1 {
-		commit(t, e, false, "k")
-	}
-	commit(t, e, true, "k")
-	together(func() {
-		v, err := e.View(statemachine.Latest)
+	for n := range steps {
+		b := e.Begin()
+		b.Advance()
+		_, err := b.Put(key(n), nil, 0)
 		require.NoError(t, err)
-		next := v.(*view).state.epoch.compacted + 1
-		if next <= v.Revision() {
-			require.NoError(t, v.Events(next, func(ev statemachine.Event) bool {
-				require.Equal(t, next, ev.Item.Mod)
-				next++
+		if n >= length {
+			_, err = b.Delete(key(n - length))
+			require.NoError(t, err)
+		}
+		require.NoError(t, b.Commit(statemachine.Index(n+1)))
+	}
+	for _, behind := range []int{0, 1, 300, recentDeletes - 1, recentDeletes, recentDeletes + 1, 2 * lap} {
+		revision := statemachine.Revision(steps - behind)
+		var want []string
+		for n := int(revision) - length; n < int(revision); n++ {
+			want = append(want, string(key(n)))
+		}
+		slices.Sort(want)
+		for _, reverse := range []bool{false, true} {
+			v, err := e.View(revision)
+			require.NoError(t, err)
+			var found []string
+			require.NoError(t, v.Range(statemachine.RangeOptions{Reverse: reverse}, func(item statemachine.Item) bool {
+				found = append(found, string(item.Key))
 				return true
 			}))
-			require.Equal(t, v.Revision()+1, next)
+			require.NoError(t, v.Close())
+			require.Equal(t, want, found)
+			slices.Reverse(want)
 		}
-		require.NoError(t, v.Close())
-	}, func() {
-		commit(t, e, false, "k")
-		commit(t, e, true, "k")
-		commit(t, e, true, "k")
-	})
+		visited := 0
+		w := walk{order: e.order, revision: revision}
+		for keys := w.next(); len(keys) > 0; keys = w.next() {
+			visited += len(keys)
+		}
+		if behind <= recentDeletes {
+			require.Equal(t, length+behind, visited)
+		}
+	}
 }

@@ -10,8 +10,8 @@ import (
 // prefetchKeys is how many keys are prefetched together.
 const prefetchKeys = 32
 
-// Prefetch loads the keys' latest versions into the CPU cache, to speed up writes to those keys. It
-// does not change the state. Call it from the goroutine that writes to the engine.
+// Prefetch loads the keys' latest versions into the CPU cache, to speed up access to those keys. It
+// does not change the state. Call it from the goroutine that writes to the engine, or while a view is open.
 func (e *Engine) Prefetch(keys [][]byte) { e.table.prefetch(keys) }
 
 // prefetch fetches the slots and the newest versions of keys. A search waits for memory at each of

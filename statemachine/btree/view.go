@@ -41,7 +41,7 @@ func (v *view) Range(opts statemachine.RangeOptions, fn func(statemachine.Item) 
 	if err := v.open(); err != nil {
 		return err
 	}
-	w := walk{order: v.engine.order, from: opts.From, to: opts.To, reverse: opts.Reverse}
+	w := walk{order: v.engine.order, revision: v.revision, from: opts.From, to: opts.To, reverse: opts.Reverse}
 	for slice := w.next(); len(slice) > 0; slice = w.next() {
 		for i, key := range slice {
 			if i%prefetchKeys == 0 {
