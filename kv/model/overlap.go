@@ -24,7 +24,7 @@ func checkWrites(name string, ops []Op) error {
 			count++
 		}
 	}
-	if count < 2 || fewDistinctKeys(ops) {
+	if count < 2 || hasAscendingKeys(ops) || fewDistinctKeys(ops) {
 		return nil
 	}
 	writes := appendWrites(make([]write, 0, count), ops)
@@ -55,6 +55,19 @@ func checkWrites(name string, ops []Op) error {
 	return nil
 }
 
+// hasAscendingKeys reports whether each operation names a single key, above that of the one before. It is a fast path
+// for the commits of Update, which may be large.
+func hasAscendingKeys(ops []Op) bool {
+	for i := range ops {
+		if !ops[i].Kind.isOnOneKey() || (i > 0 && bytes.Compare(ops[i-1].Key, ops[i].Key) >= 0) {
+			return false
+		}
+	}
+	return true
+}
+
+func (k OpKind) isOnOneKey() bool { return k == OpPut || k == OpDelete || k == OpGet || k == OpAdd }
+
 // fewDistinctKeys reports whether ops is short and each operation names a different single key. It
 // is a fast path without allocation for the most common branches, which every replica checks.
 func fewDistinctKeys(ops []Op) bool {
@@ -63,7 +76,7 @@ func fewDistinctKeys(ops []Op) bool {
 		return false
 	}
 	for i := range ops {
-		if kind := ops[i].Kind; kind != OpPut && kind != OpDelete && kind != OpGet && kind != OpAdd {
+		if !ops[i].Kind.isOnOneKey() {
 			return false
 		}
 		for j := range i {

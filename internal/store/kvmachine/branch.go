@@ -98,20 +98,19 @@ func nest(
 // Comparisons of intervals come last, in their given order, so that every replica subtracts the
 // same amount from visits.
 func holds(s state, compares []model.Compare, visits *int) (bool, error) {
-	byKey := func(a, b model.Compare) int { return bytes.Compare(a.Key, b.Key) }
-	sorted := compares
-	if !slices.IsSortedFunc(sorted, byKey) {
-		sorted = slices.SortedFunc(slices.Values(compares), byKey)
+	var few [8]*model.Compare
+	points := few[:0]
+	for i := range compares {
+		if !compares[i].Interval {
+			points = append(points, &compares[i])
+		}
 	}
+	intervals := len(points) < len(compares)
+	slices.SortFunc(points, func(a, b *model.Compare) int { return bytes.Compare(a.Key, b.Key) })
 	var item statemachine.Item
 	var found bool
 	var read *model.Compare // the comparison for whose key item was read
-	intervals := false
-	for i := range sorted {
-		c := &sorted[i]
-		if intervals = intervals || c.Interval; c.Interval {
-			continue
-		}
+	for _, c := range points {
 		if c.Target.OnStreams() {
 			if !countHolds(c, s.streamNumber(c)) {
 				return false, nil

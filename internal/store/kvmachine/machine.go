@@ -183,6 +183,12 @@ func (m *Machine) apply(entries []statemachine.Entry, applied statemachine.Index
 		streams: m.streams, machine: m,
 	}
 	s.prefetcher, _ = m.engine.(prefetcher)
+	spare := spareTxns.Get().(*model.Txn)
+	s.command.txn = *spare
+	defer func() {
+		*spare = s.command.txn
+		spareTxns.Put(spare)
+	}()
 	for i := range entries {
 		if i%prefetchEntries == 0 {
 			s.prefetch(entries[i:])
@@ -203,6 +209,9 @@ func (m *Machine) apply(entries []statemachine.Entry, applied statemachine.Index
 	}
 	return m.commit(&s, applied)
 }
+
+// spareTxns keeps the slices of decoded transactions between batches. They are several times as large as their entry.
+var spareTxns = sync.Pool{New: func() any { return new(model.Txn) }}
 
 // commit commits the batch.
 func (m *Machine) commit(s *applier, applied statemachine.Index) error {

@@ -44,20 +44,26 @@ func GetInto(
 		}
 	}
 	memory, ok := m.engine.(*btree.Engine)
-	if !ok || revision != model.Latest {
+	if !ok {
 		return m.inTurn(hold, func() (err error) {
 			*result, err = m.getInView(hold, buf, key, revision)
 			return err
 		})
 	}
+	if revision != model.Latest && revision < m.Compacted() {
+		*result = model.GetResult{}
+		return m.revisionError(revision, statemachine.ErrCompacted)
+	}
 	// Closing this engine does not disturb a running read, so m.open is not needed.
 	var found btree.Lookup
 	exists := false
-	err = memory.GetIf(buf, key, statemachine.Latest, &found, func(bytes int) bool {
+	err = memory.GetIf(buf, key, statemachine.Revision(revision), &found, func(bytes int) bool {
 		exists = true
 		return hold.Charge(1, bytes)
 	})
-	if err == nil && !exists {
+	if err != nil {
+		err = m.revisionError(revision, err)
+	} else if !exists {
 		err = model.ErrNotFound
 	}
 	result.Item, result.Revision, result.Applied = borrowItem(found.Item), model.Revision(found.Revision), model.Index(found.Applied)
@@ -252,8 +258,8 @@ func (r *rangeSink) add(item statemachine.Item) bool {
 			r.result.Count++
 			return !r.hold.Hopeless()
 		}
-		if len(r.result.Items) == 8 && r.opts.Limit > 8 { // the range is not small: the page may well get full
-			r.result.Items = slices.Grow(r.result.Items, min(r.opts.Limit, 1024)-8)
+		if len(r.result.Items) == 8 && r.opts.Limit != 8 { // the range is not small: the page may well get full
+			r.result.Items = slices.Grow(r.result.Items, min(cmp.Or(r.opts.Limit, 32), 1024)-8)
 		}
 		r.result.Items = append(r.result.Items, ownItem(item, r.opts.KeysOnly))
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/api/budget"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/statemachine"
+	"github.com/ledgerkv/ledgerkv/statemachine/btree"
 )
 
 // ReadTxn executes a read-only transaction on what the machine has applied; its Level is up to the
@@ -38,6 +39,9 @@ func (m *Machine) ReadTxn(ctx context.Context, t model.Txn) (result model.TxnRes
 		if err != nil {
 			return model.TxnResult{}, err
 		}
+		if i%prefetchEntries == 0 {
+			r.prefetch(taken.ops[i:])
+		}
 		err = r.readOp(ctx, &taken.ops[i], &results[i])
 	}
 	if err != nil {
@@ -64,6 +68,19 @@ func (r *txnReader) get(key []byte) (statemachine.Item, bool, error) { return r.
 
 func (r *txnReader) scan(from, to []byte, fn func(statemachine.Item) bool) error {
 	return r.view.Range(statemachine.RangeOptions{From: from, To: to}, fn)
+}
+
+// prefetch lets the in-memory engine overlap the cache misses of the first gets.
+func (r *txnReader) prefetch(ops []model.Op) {
+	memory, ok := r.machine.engine.(*btree.Engine)
+	if !ok || len(ops) < minPrefetch {
+		return
+	}
+	keys := make([][]byte, 0, prefetchEntries)
+	for i := range ops[:min(len(ops), prefetchEntries)] {
+		keys = append(keys, ops[i].Key)
+	}
+	memory.Prefetch(keys)
 }
 
 func (r *txnReader) readOp(ctx context.Context, op *model.Op, result *model.OpResult) (err error) {

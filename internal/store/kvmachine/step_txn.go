@@ -74,6 +74,9 @@ func (s *applier) executeBranch(t *model.Txn, taken *branch) (data any, err erro
 	results := make([]model.OpResult, len(ops))
 	rangeBytes := limit
 	for i := range ops {
+		if i > 0 && i%prefetchEntries == 0 {
+			s.prefetchOps(ops[i:])
+		}
 		if err := s.executeOp(&ops[i], &results[i], &rangeBytes); err != nil {
 			return nil, err
 		}
