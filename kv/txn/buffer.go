@@ -111,48 +111,12 @@ type entry struct {
 
 // buffer holds a transaction's point reads and its writes.
 type buffer struct {
-	// entries are sorted by key. Small transactions keep them in few.
-	entries []*entry
-	few     [4]*entry
+	entrySet
 	// cleared are the deleted ranges. A write in entries is later than any of them that has its key,
 	// and is then never an OpAdd.
 	cleared intervals
 	// cachedBytes is the size of the cached values.
 	cachedBytes int
-}
-
-func (b *buffer) search(key []byte) (int, bool) {
-	return slices.BinarySearchFunc(b.entries, key, func(e *entry, key []byte) int { return bytes.Compare(e.key, key) })
-}
-
-// find returns the entry of key, or nil.
-func (b *buffer) find(key []byte) *entry {
-	if i, found := b.search(key); found {
-		return b.entries[i]
-	}
-	return nil
-}
-
-// entry returns the entry of key, which it adds if necessary.
-func (b *buffer) entry(key []byte) *entry {
-	i, found := b.search(key)
-	if b.entries == nil {
-		b.entries = b.few[:0]
-	}
-	if !found {
-		b.entries = slices.Insert(b.entries, i, &entry{key: bytes.Clone(key)})
-	}
-	return b.entries[i]
-}
-
-// within returns the entries of the keys in r, which is not empty.
-func (b *buffer) within(r interval) []*entry {
-	first, _ := b.search(r.from)
-	end := len(b.entries)
-	if r.to != nil {
-		end, _ = b.search(r.to)
-	}
-	return b.entries[first:end]
 }
 
 // deletes reports whether the last write to key is a delete, of the key or of a range.
@@ -184,12 +148,12 @@ func (b *buffer) writesIn(r interval) []entry {
 // ranges are split around the keys that were written later.
 func (b *buffer) ops() []model.Op {
 	var ops []model.Op
-	for i, e := range b.entries {
+	for i, e := range b.all() {
 		if e.kind == 0 {
 			continue
 		}
 		if ops == nil {
-			ops = make([]model.Op, 0, len(b.entries)-i+len(b.cleared))
+			ops = make([]model.Op, 0, b.size()-i+len(b.cleared))
 		}
 		ops = append(ops, model.Op{Kind: e.kind, Key: e.key, Value: e.value, Lease: e.lease, Delta: e.delta})
 	}

@@ -58,7 +58,7 @@ func (tx *Tx) unchanged() []model.Compare {
 		return nil
 	}
 	compares := make([]model.Compare, 0, tx.checks+1)
-	for _, e := range tx.buffer.entries {
+	for _, e := range tx.buffer.all() {
 		if e.read {
 			compares = append(compares, e.unchanged())
 		}

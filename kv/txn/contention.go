@@ -73,7 +73,7 @@ func (tx *Tx) reservation() model.Reservation {
 // readSpans returns the keys and ranges that tx has read.
 func (tx *Tx) readSpans() []model.Span {
 	var spans []model.Span
-	for _, e := range tx.buffer.entries {
+	for _, e := range tx.buffer.all() {
 		if e.read {
 			spans = append(spans, model.Span{From: e.key, To: successor(e.key)})
 		}

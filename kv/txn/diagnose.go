@@ -29,7 +29,7 @@ type checkedRead struct {
 
 func (tx *Tx) reads() []checkedRead {
 	var reads []checkedRead
-	for _, e := range tx.buffer.entries {
+	for _, e := range tx.buffer.all() {
 		if e.read {
 			keys := interval{e.key, successor(e.key)}
 			reads = append(reads, checkedRead{keys, false, []model.Compare{e.unchanged()}})

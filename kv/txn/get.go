@@ -82,7 +82,7 @@ func (tx *Tx) load(key []byte, e *entry) (model.Item, error) {
 		tx.readUntracked = true
 		return item, tx.err
 	}
-	if !tx.readOnly || len(tx.buffer.entries) < model.MaxOps { // Read needs entries only as a cache.
+	if !tx.readOnly || tx.buffer.size() < model.MaxOps { // Read needs entries only as a cache.
 		tx.noteRead(tx.buffer.entry(key), item)
 	}
 	return item, tx.err

@@ -68,16 +68,26 @@ func (tx *Tx) Count(opts model.RangeOptions) (count int, err error) {
 		return 0, err
 	}
 	if opts.Limit > 0 || tx.buffer.cleared.overlap(keys) || tx.buffer.writesIn(keys) != nil {
-		opts.KeysOnly = true
-		err := tx.newScan(keys, opts).run(func(model.Item) bool { count++; return true })
-		return count, err
+		return tx.countByScan(keys, opts)
 	}
-	result, err := tx.read(model.RangeOptions{From: keys.from, To: keys.to, CountOnly: true})
-	if err != nil {
-		return 0, err
+	if !tx.prefetched.isEmpty(keys) {
+		result, err := tx.read(model.RangeOptions{From: keys.from, To: keys.to, CountOnly: true})
+		if err != nil {
+			return 0, err
+		}
+		count = result.Count
 	}
-	tx.track(&span{interval: keys, count: result.Count, countOnly: true})
-	return result.Count, tx.err
+	tx.track(&span{interval: keys, count: count, countOnly: true})
+	return count, tx.err
+}
+
+func (tx *Tx) countByScan(keys interval, opts model.RangeOptions) (count int, err error) {
+	opts.KeysOnly = true
+	err = tx.newScan(keys, opts).run(func(model.Item) bool {
+		count++
+		return true
+	})
+	return count, err
 }
 
 // tracking reports whether the commit checks a range that begins now.

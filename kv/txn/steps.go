@@ -87,7 +87,7 @@ func (s *steps) End(failed bool) (kept, more bool) {
 		m := model.Message{Key: op.Key, Headers: op.Headers, Body: op.Value}
 		s.bytes += len(op.Stream) + int(m.Size())
 	}
-	ops := len(tx.buffer.entries) + len(tx.buffer.cleared) + len(tx.appends)
+	ops := tx.buffer.size() + len(tx.buffer.cleared) + len(tx.appends)
 	required := tx.required[s.before.required:]
 	failed = failed || tx.err != nil
 	s.dependent = s.dependent || slices.ContainsFunc(s.replaced, s.hidesEffect)

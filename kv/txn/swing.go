@@ -26,7 +26,7 @@ func (tx *Tx) checkSwings() error {
 	}
 	var gets []model.Op
 	var unchecked []swing
-	for _, e := range tx.buffer.entries {
+	for _, e := range tx.buffer.all() {
 		s, ok := tx.steps.swings[e]
 		withinTotal := e.kind == model.OpAdd && s.low >= min(e.delta, 0) && s.high <= max(e.delta, 0)
 		switch {

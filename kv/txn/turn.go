@@ -33,7 +33,7 @@ func (tx *Tx) commitContext() context.Context {
 func (tx *Tx) awaitTurn(deferred *Tx) {
 	var ops []model.Op
 	size := 0
-	for _, e := range deferred.buffer.entries {
+	for _, e := range deferred.buffer.all() {
 		size += len(e.key) + len(e.stored.Value) + model.ItemOverheadBytes
 		if e.cached && size <= maxTurnBytes {
 			ops = append(ops, model.Get(e.key))

@@ -131,7 +131,7 @@ func (tx *Tx) writable(invalid error) bool {
 		tx.err = ErrReadOnly
 	case invalid != nil:
 		tx.err = invalid
-	case len(tx.buffer.entries)+len(tx.buffer.cleared)+len(tx.appends) > 2*model.MaxOps:
+	case tx.buffer.size()+len(tx.buffer.cleared)+len(tx.appends) > 2*model.MaxOps:
 		// The commit checks the exact number.
 		tx.err = tooLarge("writes", model.MaxOps)
 	}
@@ -159,7 +159,7 @@ func (tx *Tx) Put(key, value []byte) { tx.PutWith(key, value, model.PutOptions{}
 // PutWith is Put with options. The commit fails with ErrLeaseNotFound if opts.Lease does not exist.
 func (tx *Tx) PutWith(key, value []byte, opts model.PutOptions) {
 	if tx.buffers(model.ValidateKey(key)) {
-		tx.set(tx.buffer.entry(key), write{kind: model.OpPut, value: bytes.Clone(value), lease: opts.Lease})
+		tx.set(tx.buffer.entry(key), write{kind: model.OpPut, value: tx.buffer.clone(value), lease: opts.Lease})
 	}
 }
 
