@@ -178,7 +178,7 @@ func (b *builder) indexOrMark(tx *txn.Tx, r indexRecord, rowKey []byte) error {
 	if err == nil || tx.Err() != nil || !b.keepsPending || r.Generation == 1 {
 		return err
 	}
-	if b.table.checkSize(b.index.name, r, rowKey, nil) != nil { // Even its mark would be too long.
+	if b.table.checkSize(b.index.name, change.keys, rowKey, nil) != nil { // Even its mark would be too long.
 		return err
 	}
 	row, _, err := inTx{tx}.get(join(b.table.rows, rowKey))
@@ -198,7 +198,7 @@ func (b *builder) indexRow(tx *txn.Tx, r indexRecord, change entryChange) error 
 	}
 	change.new, err = t.valuesOfRow(b.index, item)
 	if err == nil {
-		err = t.checkSize(b.index.name, r, change.rowKey, change.new)
+		err = t.checkSize(b.index.name, change.keys, change.rowKey, change.new)
 	}
 	if err == nil {
 		err = t.checkStored(inTx{tx}, b.index, change.keys, item, change.new)

@@ -29,6 +29,9 @@ type entryChange struct {
 func formatReference(values []string) []byte { return []byte(strings.Join(values, "\n")) }
 
 func parseReference(data []byte) []string {
+	if len(data) == 0 {
+		return nil
+	}
 	return strings.FieldsFunc(string(data), func(r rune) bool { return r == '\n' })
 }
 
@@ -51,13 +54,12 @@ func (t *core) valuesOfRow(x *index, item model.Item) ([]string, error) {
 }
 
 // checkSize fails if a row's keys in an index would be too long.
-func (t *core) checkSize(index string, r indexRecord, rowKey []byte, values []string) error {
-	keys := t.indexKeys(index, r.Generation)
-	longest := len(keys.references())
+func (t *core) checkSize(index string, keys indexKeys, rowKey []byte, values []string) error {
+	longest := len(referencesDir)
 	for _, value := range values {
-		longest = max(longest, len(keys.entries())+len(value))
+		longest = max(longest, len(entriesDir)+len(value))
 	}
-	if size := longest + len(rowKey); size > model.MaxKeyBytes {
+	if size := len(keys) + longest + len(rowKey); size > model.MaxKeyBytes {
 		return &rowError{join(t.rows, rowKey), &model.InvalidError{
 			Field: "index " + index, Err: model.ErrTooLarge,
 			Problem: fmt.Sprintf("expected an entry of at most %d bytes, found %d", model.MaxKeyBytes, size),
@@ -74,10 +76,10 @@ func (t *core) planEntries(
 	if !r.Maintained() {
 		return change, nil
 	}
-	if err := t.checkSize(index, r, rowKey, values); err != nil {
+	if err := t.checkSize(index, change.keys, rowKey, values); err != nil {
 		return change, err
 	}
-	reference, found, err := inTx{tx}.get(join(change.keys.references(), rowKey))
+	reference, found, err := inTx{tx}.get(change.keys.reference(rowKey))
 	change.indexed = found
 	change.old = parseReference(reference.Value)
 	change.oldLease = reference.Lease
@@ -104,7 +106,7 @@ func (c entryChange) apply(tx *txn.Tx, lease model.LeaseID) {
 		tx.Delete(c.markKey())
 	}
 	if rebind || !c.indexed || !slices.Equal(c.old, c.new) {
-		tx.PutWith(join(c.keys.references(), c.rowKey), formatReference(c.new), opts)
+		tx.PutWith(c.keys.reference(c.rowKey), formatReference(c.new), opts)
 	}
 }
 
@@ -112,5 +114,5 @@ func (c entryChange) remove(tx *txn.Tx) {
 	for _, value := range c.old {
 		tx.Delete(c.keys.entry(value, c.rowKey))
 	}
-	tx.Delete(join(c.keys.references(), c.rowKey))
+	tx.Delete(c.keys.reference(c.rowKey))
 }

@@ -148,8 +148,9 @@ func encodeValues[I any](keys keyCodec[I], values []I) ([]string, error) {
 		return nil, fmt.Errorf("expected at most %d values for a row, found %d", maxValues, len(values))
 	}
 	all := make([]string, len(values))
-	for i, value := range values {
-		encoded, err := keys.encode("", value)
+	buffer := make([]byte, 0, usualKeyBytes)
+	for i := range values {
+		encoded, err := keys.appendTo(buffer, &values[i])
 		if err != nil {
 			return nil, err
 		}

@@ -106,8 +106,15 @@ func (c keyCodec[T]) encode(prefix string, key T) ([]byte, error) {
 	if s, ok := any(key).(string); ok && c.open {
 		return append(append(make([]byte, 0, len(prefix)+len(s)), prefix...), s...), nil
 	}
-	out := append(make([]byte, 0, len(prefix)+32*len(c.fields)), prefix...)
-	v := reflect.ValueOf(key)
+	escaping := key // The copy keeps a string key off the heap.
+	return c.appendTo(append(make([]byte, 0, len(prefix)+32*len(c.fields)), prefix...), &escaping)
+}
+
+// usualKeyBytes is the size of the buffers on the stack into which keys are encoded.
+const usualKeyBytes = 128
+
+func (c keyCodec[T]) appendTo(out []byte, key *T) ([]byte, error) {
+	v := reflect.ValueOf(key).Elem()
 	for i, f := range c.fields {
 		var err error
 		if out, err = tablekey.AppendField(out, f.class, f.in(v), c.terminated(i)); err != nil {
@@ -174,7 +181,7 @@ func (c keyCodec[T]) decode(data []byte) (T, error) {
 		}
 		tablekey.SetField(f.in(reflect.ValueOf(&key).Elem()), f.class, text, c.terminated(i))
 	}
-	if again, err := c.encode("", key); err != nil || !bytes.Equal(again, data) {
+	if again, err := c.appendTo(make([]byte, 0, usualKeyBytes), &key); err != nil || !bytes.Equal(again, data) {
 		return zero, errors.New("the key is not of type " + reflect.TypeFor[T]().String())
 	}
 	return key, nil

@@ -96,7 +96,7 @@ func (b *builder) rehearse(ctx context.Context, r indexRecord) error {
 					holders[hash] = join(t.rows, rowKey)
 				}
 			}
-			return errors.Join(err, t.checkSize(b.index.name, r, rowKey, values))
+			return errors.Join(err, t.checkSize(b.index.name, t.indexKeys(b.index.name, r.Generation), rowKey, values))
 		})
 		if err != nil {
 			return err

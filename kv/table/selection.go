@@ -244,6 +244,7 @@ func (r *queryRun) matches(items []model.Item) (matches []match, err error) {
 	if err != nil {
 		return nil, err
 	}
+	matches = make([]match, 0, len(rows))
 	for i, row := range rows {
 		if expired[i] || row.Key == nil && r.wrote(storeKeys[i]) {
 			continue

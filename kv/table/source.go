@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/paging"
+	"github.com/ledgerkv/ledgerkv/internal/api/txscope"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -117,25 +118,48 @@ func (s *snapshot) now() time.Time {
 
 // Range implements paging.Store.
 func (s *snapshot) Range(ctx context.Context, opts model.RangeOptions) (model.RangeResult, error) {
-	if s.pinned && s.revision == 0 { // The store was empty, and revision 0 would mean the latest.
+	if s.isEmpty() {
 		return model.RangeResult{}, nil
 	}
 	if s.pinned {
 		opts.Revision, opts.Level = s.revision, model.AtLeastRevision(s.revision)
 	}
 	result, err := s.db.Range(ctx, opts)
-	if err == nil && !s.pinned {
-		s.pinned, s.revision = true, result.Revision
+	if err == nil {
+		s.pin(result.Revision)
 	}
 	return result, err
 }
 
-func (s *snapshot) get(key []byte) (model.Item, bool, error) {
-	result, err := s.Range(s.ctx, model.RangeOptions{From: key, To: append(slices.Clip(key), 0)})
-	if err != nil || len(result.Items) == 0 {
-		return model.Item{}, false, err
+func (s *snapshot) pin(revision model.Revision) {
+	if !s.pinned {
+		s.pinned = true
+		s.revision = revision
 	}
-	return result.Items[0], true, nil
+}
+
+// isEmpty reports whether the snapshot is of revision 0. The store can't be asked for that, since 0 means the latest.
+func (s *snapshot) isEmpty() bool { return s.pinned && s.revision == 0 }
+
+func (s *snapshot) get(key []byte) (model.Item, bool, error) {
+	// Only an embedded store's get is much cheaper than a range.
+	if s.isEmpty() || !txscope.IsEmbedded(s.db) {
+		result, err := s.Range(s.ctx, model.RangeOptions{From: key, To: successor(key)})
+		if err != nil || len(result.Items) == 0 {
+			return model.Item{}, false, err
+		}
+		return result.Items[0], true, nil
+	}
+	var opts model.GetOptions
+	if s.pinned {
+		opts = model.GetOptions{Revision: s.revision, Level: model.AtLeastRevision(s.revision)}
+	}
+	result, err := s.db.GetWith(s.ctx, key, opts)
+	item, found, err := optional(result.Item, err)
+	if err == nil {
+		s.pin(result.Revision)
+	}
+	return item, found, err
 }
 
 func getsOf(keys [][]byte) model.Txn {

@@ -31,9 +31,16 @@ func (t *core) enforceUnique(tx *txn.Tx, x *index, change *entryChange) error {
 			return errors.Join(from.confirm(), t.checkRows(from, x, change.rowKey, added, nil))
 		}
 	}
-	if err != nil {
+	if err != nil || (r.State == tablecatalog.Ready && !r.Rebuild && !r.Lagging) {
 		return err
 	}
+	return t.checkUnindexed(tx, x, change, added)
+}
+
+// checkUnindexed fails if a row that has no entries has one of the added values.
+func (t *core) checkUnindexed(tx *txn.Tx, x *index, change *entryChange, added []string) error {
+	from := inTx{tx}.untracked()
+	r := change.record
 	// If the index can't be brought up to date, the checks below only take longer.
 	if _, err := t.refresh(from, x, r); err != nil && tx.Err() != nil {
 		return err
@@ -111,6 +118,14 @@ func (t *core) checkHolders(from source, x *index, keys indexKeys, rowKey []byte
 	if len(prefix) > model.MaxKeyBytes {
 		return nil
 	}
+	// There is usually no entry, and a count is cheaper than a scan, also for the commit.
+	if count, err := from.count(model.RangeOptions{Prefix: prefix}); count == 0 || err != nil {
+		return err
+	}
+	return t.checkEntriesUnder(from, x, prefix, rowKey, value)
+}
+
+func (t *core) checkEntriesUnder(from source, x *index, prefix, rowKey []byte, value string) error {
 	for entry, err := range each(from, model.RangeOptions{Prefix: prefix, KeysOnly: true}) {
 		if err == nil {
 			err = t.checkHolder(from, x, rowKey, value, entry.Key[len(prefix):], entry.Lease)

@@ -29,6 +29,13 @@ func (t *core) checkSample(from source, x *index, keys indexKeys, pending ...mig
 	if sampled {
 		return nil
 	}
+	return t.compareSample(from, x, keys, pending)
+}
+
+// compareSample is separate from checkSample, because its loops make the arguments escape.
+func (t *core) compareSample(from source, x *index, keys indexKeys, pending []migration) error {
+	state := t.stateAt(from)
+	sampled := false
 	for _, reverse := range []bool{false, true} {
 		opts := model.RangeOptions{Prefix: []byte(keys.references()), Limit: sampleRows, Reverse: reverse}
 		references := map[string][]byte{}
@@ -113,7 +120,7 @@ func (t *core) verifyRow(from source, x *index, r indexRecord, row model.Item) (
 	rowKey := t.rowKey(row.Key)
 	values, err := t.valuesOfRow(x, row)
 	if err == nil {
-		err = t.checkSize(x.name, r, rowKey, values)
+		err = t.checkSize(x.name, t.indexKeys(x.name, r.Generation), rowKey, values)
 	}
 	if err != nil {
 		return nil, err

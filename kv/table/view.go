@@ -76,6 +76,13 @@ func (v *view) compare(a, b model.Item) int {
 
 // addPending computes the entries of the pending rows.
 func (t *core) addPending(from source, x *index, r indexRecord, v *view) error {
+	if r.State != tablecatalog.Building {
+		return nil
+	}
+	return t.computePending(from, x, r, v)
+}
+
+func (t *core) computePending(from source, x *index, r indexRecord, v *view) error {
 	keys := t.indexKeys(x.name, r.Generation)
 	holders := map[string][]byte{}
 	for row, err := range t.pendingRows(from, r, keys) {

@@ -98,6 +98,7 @@ func (t *core) planIndexes(
 ) (changes []entryChange, err error) {
 	t.prefetchWrite(tx, c, storeKey, data)
 	declared := t.declaredIndexes()
+	changes = make([]entryChange, 0, max(len(declared), len(c.Indexes)))
 	for name, r := range c.Indexes {
 		if !r.Maintained() || findIndex(declared, name) != nil {
 			continue
@@ -133,14 +134,15 @@ func (t *core) planIndexes(
 			return nil, &rowError{storeKey, err}
 		}
 		change, err := t.planEntries(tx, x.name, r, t.rowKey(storeKey), values)
+		changes = append(changes, change)
 		if err == nil && x.Unique {
-			err = enforce(tx, x, &change)
+			err = enforce(tx, x, &changes[len(changes)-1])
 		}
 		if err != nil {
 			return nil, err
 		}
-		if r.Maintained() {
-			changes = append(changes, change)
+		if !r.Maintained() {
+			changes = changes[:len(changes)-1]
 		}
 	}
 	return changes, nil
@@ -228,7 +230,7 @@ func (t *core) deleteRow(tx *txn.Tx, c catalog, storeKey []byte) error {
 	rowKey := t.rowKey(storeKey)
 	for name, r := range c.Indexes {
 		// A row that is too long to be indexed has no entries. Deleting it lets the build continue.
-		if !r.Maintained() || t.checkSize(name, r, rowKey, nil) != nil {
+		if !r.Maintained() || t.checkSize(name, t.indexKeys(name, r.Generation), rowKey, nil) != nil {
 			continue
 		}
 		change, err := t.planEntries(tx, name, r, rowKey, nil)
