@@ -105,6 +105,12 @@ func pebbleOptions(o Options, fs vfs.FS, logger pebble.Logger, listener *pebble.
 	// A flushed table spans most keys, so compacting it early rewrites up to 40 times its size. At the
 	// default of 0.1, the deletes of a busy stream cause that after almost every flush.
 	setOption(&p.Experimental.TombstoneDenseCompactionThreshold, 0.5)
+	// By default, the older versions of a key go into value blocks, which stay in memory until their table
+	// is complete. Each takes a buffer of 32 KiB or more, however well its 4 KiB compress, so one table of
+	// often rewritten keys would take hundreds of MiB.
+	p.Experimental.SpanPolicyFunc = func([]byte) (_ pebble.SpanPolicy, end []byte, _ error) {
+		return pebble.SpanPolicy{DisableValueSeparationBySuffix: true}, nil, nil
+	}
 	// The first levels have tables of 2 and 4 MiB by default. Larger ones need fewer syncs, and a run of
 	// lookups opens fewer of them. Each further level doubles the size.
 	for i := range 3 {
