@@ -90,7 +90,7 @@ func RetryNow(ctx context.Context, db model.DB, stream, name string, offsets ...
 
 // Cancel removes the unfinished jobs at the given offsets, without making dead letters of them. Once it has returned,
 // they are assigned no further attempt. The context of a running handler is canceled, but the handler may still
-// succeed or commit. The next job with the same key runs when it has returned.
+// succeed or commit. The next job with the same key runs when it has returned, or is abandoned after its Timeout.
 //
 // Cancel works whether or not instances are running, and treats its offsets as [RetryNow] does. A canceled job counts
 // in [ConsumerInfo] until its turn comes. At most 16,384 can wait for that; use [MoveConsumer] to skip more. While a
@@ -104,8 +104,8 @@ func Cancel(ctx context.Context, db model.DB, stream, name string, offsets ...ui
 }
 
 // Pause keeps a consumer's workers from getting further jobs, also after a restart, until [Resume] is called. Running
-// handlers finish, and jobs that an instance has prefetched can start for one more second. Pause fails for a consumer
-// of Consume, and while an instance of release 0.4 is running.
+// handlers finish, and jobs that an instance has prefetched can start for one more second. Pause fails until Work has
+// created the consumer, for a consumer of Consume, and while an instance of release 0.4 is running.
 func Pause(ctx context.Context, db model.DB, stream, name string) error {
 	return consumerID{stream, name}.setPaused(ctx, db, true)
 }

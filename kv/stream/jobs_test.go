@@ -96,6 +96,21 @@ func TestCancelRemovesAJobInAnyState(t *testing.T) {
 	}
 }
 
+func TestAKeyWaitsForACanceledHandlerThatIgnoresItsContext(t *testing.T) {
+	embedded(t, func(f fixture) {
+		var log jobLog
+		f.enqueue(0, 2, stream.Key("a"))
+		f.work(stream.WorkOptions{}, func(ctx context.Context, job intJob) error {
+			time.Sleep(time.Duration(1-job.Value) * 30 * time.Second)
+			return log.handle(ctx, job)
+		})
+		time.Sleep(time.Second)
+		require.NoError(f, stream.Cancel(f.ctx, f.db, "in", "c", 0))
+		f.awaitDrained()
+		require.Equal(f, []int{0, 1}, log.all())
+	})
+}
+
 func TestACanceledJobStaysCanceledWhenItIsParked(t *testing.T) {
 	embedded(t, func(f fixture) {
 		f.enqueue(0, 3, stream.Key("a"))

@@ -33,7 +33,8 @@ type WorkOptions struct {
 	// retried without waiting for it.
 	Timeout time.Duration
 	// StopTimeout is how long Work waits for running handlers once its context has ended. It then cancels them, and
-	// hands back their jobs without counting the attempts. By default it waits until they return or time out.
+	// hands back their jobs without counting the attempts. It abandons a handler that is still running 5 s later.
+	// By default it waits until they return or time out.
 	StopTimeout time.Duration
 	// MaxAttempts is the number of attempts after which a message becomes a dead letter. The default
 	// is 10. Use math.MaxInt to retry forever. A message gets a further attempt if the last one failed

@@ -64,8 +64,16 @@ const (
 	committed
 )
 
-// execute makes the attempt, and returns a. The context wanted ends with the membership, or when the executor
-// interrupts the attempt.
+// newContext returns the context for execute, and the function that interrupts the attempt. A trial starts its timeout
+// only when its turn has come.
+func (a *Attempt) newContext(membership context.Context) (context.Context, context.CancelFunc) {
+	if a.trial {
+		return context.WithCancel(membership)
+	}
+	return context.WithTimeout(membership, a.executor.Timeout)
+}
+
+// execute makes the attempt, and returns a.
 func (a *Attempt) execute(membership, wanted context.Context) *Attempt {
 	if a.trial {
 		a.runTrial(membership, wanted)
@@ -75,12 +83,10 @@ func (a *Attempt) execute(membership, wanted context.Context) *Attempt {
 	return a
 }
 
-// run calls the handler, and sets the results.
-func (a *Attempt) run(membership, wanted context.Context) {
+// run calls the handler with ctx, which has a deadline, and sets the results.
+func (a *Attempt) run(membership, ctx context.Context) {
 	e := a.executor
 	began := time.Now()
-	ctx, cancel := context.WithTimeout(wanted, e.Timeout)
-	defer cancel()
 	a.ctx = ctx
 	done := make(chan error, 1)
 	go a.call(done)
@@ -148,6 +154,15 @@ func (a *Attempt) call(done chan<- error) {
 
 // awaitCanceled waits for a handler whose context has ended, or abandons it.
 func (a *Attempt) awaitCanceled(membership context.Context, done <-chan error) error {
+	// Canceling a job is no reason to let the next one with its key start beside it.
+	deadline, _ := a.ctx.Deadline()
+	select {
+	case err := <-done:
+		return err
+	case <-time.After(time.Until(deadline)):
+	case <-membership.Done():
+	case <-a.executor.interrupt:
+	}
 	select {
 	case err := <-done:
 		return err

@@ -140,7 +140,7 @@ func (e *executor) run(ctx context.Context) error {
 func (e *executor) start(membership context.Context, tasks *sync.WaitGroup, finished chan<- *Attempt) {
 	for len(e.queue) > 0 && len(e.running) < e.Concurrency && membership.Err() == nil {
 		a := pop(&e.queue)
-		wanted, interrupt := context.WithCancel(membership)
+		wanted, interrupt := a.newContext(membership)
 		e.running[a.outcome.Claim] = interrupt
 		tasks.Go(func() { finished <- a.execute(membership, wanted) })
 	}

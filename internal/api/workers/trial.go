@@ -44,7 +44,9 @@ func (a *Attempt) runTrial(membership, wanted context.Context) {
 	if a.inDoubt {
 		return
 	}
-	a.run(membership, wanted)
+	ctx, cancel := context.WithTimeout(wanted, e.Timeout)
+	defer cancel()
+	a.run(membership, ctx)
 	a.markTrial(membership, model.Delete(key))
 }
 
