@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/once"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -142,7 +143,7 @@ func (v view) checkNoneAwaitsParking(ctx context.Context, found map[uint64]order
 			return err
 		}
 		for offset, m := range messages {
-			if due, _ := dueTime(m); due != 0 {
+			if due, _ := dueTime(m); due > time.Now().UnixMicro() {
 				return fmt.Errorf("stream: the workers have not reached the delayed job at offset %d; "+
 					"nothing was changed, so try again when they have", offset)
 			}

@@ -3,8 +3,10 @@ package workers
 import (
 	"bytes"
 	"crypto/sha256"
+	"encoding/binary"
 	"encoding/hex"
 	"fmt"
+	"strconv"
 	"strings"
 	"time"
 
@@ -47,12 +49,27 @@ const (
 
 func (k Keys) key(name string) []byte { return []byte(string(k) + name) }
 
-func (k Keys) numbered(dir string, n uint64) []byte { return fmt.Appendf(k.key(dir), "%016x", n) }
+// numberBytes is the size of a number in a key.
+const numberBytes = 16
 
-func (k Keys) part(id uint64, n int) []byte { return fmt.Appendf(k.numbered(bodyDir, id), "/%x", n) }
+func appendNumber(key []byte, n uint64) []byte {
+	var raw [numberBytes / 2]byte
+	binary.BigEndian.PutUint64(raw[:], n)
+	return hex.AppendEncode(key, raw[:])
+}
+
+// numbered leaves room for a second number.
+func (k Keys) numbered(dir string, n uint64) []byte {
+	key := make([]byte, 0, len(k)+len(dir)+2*numberBytes+1)
+	return appendNumber(append(append(key, k...), dir...), n)
+}
+
+func (k Keys) part(id uint64, n int) []byte {
+	return strconv.AppendInt(append(k.numbered(bodyDir, id), '/'), int64(n), 16)
+}
 
 func (k Keys) due(at int64, id uint64) []byte {
-	return fmt.Appendf(k.numbered(dueDir, uint64(at)), "/%016x", id)
+	return appendNumber(append(k.numbered(dueDir, uint64(at)), '/'), id)
 }
 
 func (k Keys) queued(lane string, n uint64) []byte { return k.numbered(laneDir+lane+"/", n) }

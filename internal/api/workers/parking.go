@@ -11,8 +11,9 @@ import (
 
 const (
 	never = math.MaxInt64
-	// duePage is how many tickets a round reads from dueDir.
-	duePage = 256
+	// A round reads duePage tickets from dueDir, and up to maxDuePage while all that it reads are due.
+	duePage    = 256
+	maxDuePage = 2048
 	// postponement is how long postponeBlocked keeps a job out of memory.
 	postponement = time.Minute
 )
@@ -84,10 +85,13 @@ func (s *scheduler) reschedule(j *job, pause time.Duration) {
 	s.putDue(j)
 }
 
+// hasBlockedParked reports whether parked jobs are ready while a handler is free that may not run them.
+func (s *scheduler) hasBlockedParked() bool { return s.plan.Idle && len(s.ready.parked) > 0 }
+
 // postponeBlocked makes room if jobs that wait for particular instances fill the memory, and so keep other due jobs
 // from a free handler.
 func (s *scheduler) postponeBlocked() {
-	if !s.plan.Idle || !s.loadedFull() || s.nextDue > s.clock.now() {
+	if !s.hasBlockedParked() || !s.loadedFull() || s.nextDue > s.clock.now() {
 		return
 	}
 	for keep := len(s.ready.parked) / 2; len(s.ready.parked) > keep && !s.roundFull(); {
@@ -111,7 +115,7 @@ func (s *scheduler) loadDue(ctx context.Context) error {
 		return nil
 	}
 	read, err := s.DB.Range(ctx, model.RangeOptions{
-		From: s.dueFrom, To: model.PrefixEnd(s.Keys.key(dueDir)), Limit: duePage, Level: model.AtLeastRevision(s.seen),
+		From: s.dueFrom, To: model.PrefixEnd(s.Keys.key(dueDir)), Limit: s.dueLimit, Level: model.AtLeastRevision(s.seen),
 	})
 	if err != nil {
 		return err
@@ -144,6 +148,7 @@ func (s *scheduler) loadDue(ctx context.Context) error {
 			size += j.Size
 		}
 	}
+	s.dueLimit = min(max(2*len(jobs), duePage), maxDuePage)
 	return s.addParked(ctx, jobs)
 }
 

@@ -84,6 +84,8 @@ type scheduler struct {
 	// No other ticket in dueDir is below the key dueFrom, or due before nextDue.
 	dueFrom []byte
 	nextDue int64
+	// dueLimit is how many tickets the next read of dueDir returns.
+	dueLimit int
 
 	lanes map[string]*lane
 	// vacant are the stored lanes whose first message has finished in this round.
@@ -106,7 +108,7 @@ func schedule(ctx context.Context, config *Config, elected model.Compare) error 
 	t := &term{Config: config, elected: elected, maxBytes: roundBytes, entryBytes: smallestEntry, maxParts: roundOps}
 	for failures := 0; ; failures++ {
 		began := time.Now()
-		s := &scheduler{term: t, round: newRound(), dueFrom: t.Keys.key(dueDir),
+		s := &scheduler{term: t, round: newRound(), dueFrom: t.Keys.key(dueDir), dueLimit: duePage,
 			loaded: map[uint64]*job{}, lanes: map[string]*lane{}, acks: map[uint64]bool{}}
 		err := s.run(ctx)
 		switch {
@@ -213,7 +215,7 @@ func (s *scheduler) receive(ctx context.Context, pages <-chan page, changes <-ch
 
 // alarm fires when time alone gives the scheduler something to do.
 func (s *scheduler) alarm() <-chan time.Time {
-	timed := s.nextDue != never && !s.loadedFull()
+	timed := s.nextDue != never && (!s.loadedFull() || s.hasBlockedParked())
 	if !timed && s.overQuota == nil && !s.plan.Timed {
 		return nil
 	}
