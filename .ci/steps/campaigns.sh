@@ -52,6 +52,15 @@ step_regions() {
 	go run ./internal/harness/chaos/regions -for 10m
 }
 
+# soak ENGINE runs for an hour, or for the duration in SOAK_FOR.
+soak() {
+	say "three replicas on $1 stay within 256 MiB each, and their costs level off"
+	go run ./internal/harness/chaos/soak -engine "$1" -for "${SOAK_FOR:-1h}"
+}
+
+step_soak-btree() { soak btree; }
+step_soak-pebble() { soak pebble; }
+
 step_broker() {
 	say "a topic moves from RocketMQ's broker, and ours survives twenty minutes of faults"
 	need_java || return 0

@@ -20,6 +20,7 @@ jobs:
           - mutants
           - simulator
           - chaos regions broker
+          - soak-btree soak-pebble
           - fuzz
           - arm64 windows
     runs-on: ubuntu-24.04
