@@ -117,6 +117,8 @@ step_baseline() {
 	say "the benchmark builds with the library of $last_release"
 	need_history || return 0
 	bench/build-baseline "$last_release" "$tmp/baseline"
+	say "the embedded databases that it compares keep their rows"
+	go test -C bench/embedded .
 }
 
 step_installation() {

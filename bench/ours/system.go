@@ -10,6 +10,7 @@ import (
 	"strconv"
 
 	"github.com/ledgerkv/ledgerkv/bench/internal/delay"
+	"github.com/ledgerkv/ledgerkv/bench/internal/indexed"
 	"github.com/ledgerkv/ledgerkv/bench/internal/workqueue"
 	"github.com/ledgerkv/ledgerkv/bench/load"
 	"github.com/ledgerkv/ledgerkv/internal/benchclient"
@@ -51,6 +52,7 @@ func (s *System) Info() load.Info {
 			load.ThreeProcessesRemote, load.ThreeProcessesRemoteTLS, load.OneNode, load.OneNodeRemote,
 		},
 		Kinds: slices.Concat(benchclient.Kinds, rowKinds, bulkKinds, streamKinds, coordinating,
+			[]load.Kind{indexed.Insert, indexed.Query, load.StoreUpdate},
 			[]load.Kind{load.Backup, load.Count, load.DeletePrefix, workqueue.Work, workqueue.Wait, workqueue.Retry}),
 		Groups: true, Operable: true, Delays: true,
 	}

@@ -129,6 +129,9 @@ const (
 	SlowestPut       Figure = "slowest-put-ms"  // milliseconds that its slowest put took during either
 )
 
+// DeviceWritePerDay is the bytes that the device would receive for each node in a day. It is a value figure.
+const DeviceWritePerDay Figure = "device-write-day"
+
 // Point is one setting of a workload's parameters, such as a number of callers.
 type Point struct {
 	Workers int     `json:"workers,omitempty"`

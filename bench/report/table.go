@@ -14,14 +14,14 @@ import (
 // cluster.
 var (
 	loadColumns = []Figure{
-		Rate, ByteRate, P50, P99, CPUPerOp, WritePerOp, DeviceWritePerOp, FlushPerOp, FlushRate, DeviceRate,
+		Rate, Duration, ByteRate, P50, P99, CPUPerOp, WritePerOp, DeviceWritePerOp, FlushPerOp, FlushRate, DeviceRate,
 		AllocPerOp, Peak, Resident, WatchLag, WatchMemory, Fewest, Slowest, EntriesPerOp, NodeDisk,
 	}
 	episodeColumns = []Figure{Duration, "max_ms", MirrorMemory, Resident, SnapshotSize,
 		BackupMemory, BackupSize, IncrementalSize, RestoreTime, RestoreMemory,
 		PageTime, ScanTime, CountTime, DiskFull, DiskLeft, MemoryFull, MemoryLeft,
 		LoadTime, DeleteTime, CPUPerOp, AllocPerOp, Peak, PutsAlone, PutsInLoad, PutsInDelete, SlowestPut}
-	idleColumns = []Figure{CPUShare, FlushRate, WritePerOp, Peak}
+	idleColumns = []Figure{CPUShare, FlushRate, WritePerOp, DeviceWritePerDay, Peak}
 )
 
 // section is a workload in a shape, as it is shown.
@@ -133,6 +133,8 @@ func (f Figure) heading() string {
 		return "written/op"
 	case DeviceWritePerOp:
 		return "device written/op"
+	case DeviceWritePerDay:
+		return "device written/node/day"
 	case FlushPerOp:
 		return "flushes/op"
 	case DeviceRate:

@@ -46,6 +46,10 @@ type cell struct {
 	// Delay and History replace those of the workload's setup, unless they are 0.
 	Delay   time.Duration `json:"delay_ns,omitempty"`
 	History time.Duration `json:"history_ns,omitempty"`
+	// Rows, Stores and Period are the flags with these names. 0 selects the default for Scale.
+	Rows   uint64        `json:"rows,omitempty"`
+	Stores uint64        `json:"stores,omitempty"`
+	Period time.Duration `json:"period_ns,omitempty"`
 	// BulkFill fills even a small store with transactions, which is faster.
 	BulkFill bool `json:"bulk_fill,omitempty"`
 	// Dir is an existing directory for the cell's exclusive use.
@@ -128,6 +132,9 @@ func (c *cell) tellError(p report.Point, err error) error {
 	if errors.Is(err, load.ErrUnsupported) {
 		return c.tell(message{Point: p, Unsupported: true})
 	}
+	if step, ok := errors.AsType[stepError](err); ok {
+		p = step.point
+	}
 	return c.tell(message{Point: p, Problem: err.Error()})
 }
 
@@ -148,6 +155,9 @@ func (c *cell) points(ctx context.Context, points []report.Point) error {
 	cluster, err := c.start(ctx, points[0].Groups)
 	if err != nil {
 		return err
+	}
+	if c.work.steps != nil {
+		return errors.Join(c.work.steps(ctx, c, cluster), c.stop(cluster))
 	}
 	return errors.Join(c.loops(ctx, cluster, points), c.stop(cluster))
 }

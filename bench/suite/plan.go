@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/bench/internal/indexed"
 	"github.com/ledgerkv/ledgerkv/bench/internal/workqueue"
 	"github.com/ledgerkv/ledgerkv/bench/load"
 	"github.com/ledgerkv/ledgerkv/bench/report"
@@ -39,6 +40,7 @@ func (s *Settings) plan(systems []load.System, round int) []*cell {
 				}
 				out = append(out, &cell{System: info.Name, Workload: w.Name, Shape: shape, Points: points,
 					Round: round, Rounds: s.Runs, Window: s.Window, WarmUp: s.WarmUp, Delay: s.delay, History: s.history,
+					Rows: s.rows, Stores: s.stores, Period: s.period,
 					Scale: s.Scale, Profiles: s.Profiles, Repeats: s.Repeats, Seed: s.Seed + uint64(round)<<32})
 			}
 		}
@@ -51,6 +53,9 @@ func (s *Settings) plan(systems []load.System, round int) []*cell {
 	if s.Headline {
 		return headlineCells(out)
 	}
+	if s.tables {
+		return tableCells(out)
+	}
 	if s.onlyTargets() {
 		return targeted(out, s.targets(systems))
 	}
@@ -58,7 +63,9 @@ func (s *Settings) plan(systems []load.System, round int) []*cell {
 }
 
 // onlyTargets reports whether the run measures only what a set of targets compares.
-func (s *Settings) onlyTargets() bool { return s.Streams || s.Backups || s.queues || s.speed }
+func (s *Settings) onlyTargets() bool {
+	return s.Streams || s.Backups || s.queues || s.speed || s.tables
+}
 
 // targets are those of the first system.
 func (s *Settings) targets(systems []load.System) []report.Target {
@@ -75,6 +82,9 @@ func (s *Settings) targetsOf(system string) (targets []report.Target) {
 	}
 	if s.speed {
 		return speedTargets()
+	}
+	if s.tables {
+		return tableTargets()
 	}
 	if !s.Backups {
 		targets = streamTargets(system, s.Scale)
@@ -195,6 +205,12 @@ func estimate(cells []*cell) time.Duration {
 		}
 		for _, p := range c.Points {
 			switch {
+			case w.Name == "indexed":
+				sum += c.WarmUp + c.Window + time.Duration(c.orgs()*indexed.RowsPerOrg/fillRate/2)*time.Second
+			case w.Name == "idle-worker":
+				sum += c.period() * 3 / 2
+			case w.Name == "many-stores":
+				sum += c.period() + time.Duration(c.stores())*50*time.Millisecond
 			case w.Axis == report.ByLabel:
 				sum += time.Duration(max(c.Repeats, 1)) * episode
 			case slices.Contains(w.kinds, workqueue.Work):

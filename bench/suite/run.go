@@ -114,7 +114,7 @@ func (x *session) rounds(ctx context.Context) {
 			return
 		}
 		x.terminal.Say("round %d of %d; about %v left\n", round+1, x.Runs, x.left.Round(time.Second))
-		if !x.Running && !x.Headline && !x.queues && !x.speed {
+		if !x.Running && !x.Headline && !x.queues && !x.speed && !x.tables {
 			x.terminal.Begin(report.Progress{
 				Title: "the machine's limits", Round: round + 1, Rounds: x.Runs, Done: x.done, All: x.all,
 				Left: x.left,

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/bench/internal/indexed"
 	"github.com/ledgerkv/ledgerkv/bench/load"
 )
 
@@ -65,6 +66,11 @@ type Settings struct {
 	queues bool
 	// speed does the same for the targets with delay, contention, large values and a large store.
 	speed bool
+	// tables does the same for the targets of indexed tables, an idle worker and many stores.
+	tables bool
+	// rows, stores and period size those workloads. 0 selects the default for Scale.
+	rows, stores uint64
+	period       time.Duration
 	// groups replaces the points of workloads that vary the number of groups.
 	groups []int
 	// delay is added to every round trip between two nodes. Systems that don't support it are skipped.
@@ -151,6 +157,11 @@ func Define(flags *flag.FlagSet, running bool) *Settings {
 	flags.BoolVar(&s.Backups, "backups", false, "measure only what the targets of backups compare")
 	flags.BoolVar(&s.queues, "queues", false, "measure only what the targets of work queues compare")
 	flags.BoolVar(&s.speed, "speed", false, "measure only what the targets of delay, contention and size compare")
+	flags.BoolVar(&s.tables, "tables", false, "measure only what the targets of tables and of idle costs compare")
+	flags.Uint64Var(&s.rows, "rows", 0, "`number` of rows in the workload indexed (default 1000000)")
+	flags.Uint64Var(&s.stores, "stores", 0, "`number` of stores in the workload many-stores (default 1000)")
+	flags.DurationVar(&s.period, "period", 0,
+		"time between a store's updates in many-stores, and the window of idle-worker (default 1m)")
 	flags.DurationVar(&s.delay, "delay", 0, "add this to every round trip between two nodes, at most 100ms")
 	flags.DurationVar(&s.history, "history", 0, "how long LedgerKV keeps old versions (default depends on the run)")
 	flags.BoolVar(&s.Headline, "headline", false, "run the headline comparison, and also write .md and .svg reports")
@@ -196,6 +207,12 @@ func (s *Settings) finish(flags map[string]bool, systems []load.System) error {
 	fault(s.Headline && len(s.groups) > 0, "-headline and -groups exclude each other")
 	fault(s.speed && (s.Quick || s.Streams || s.Backups || s.queues || s.Headline),
 		"-speed excludes -quick, -streams, -backups, -queues and -headline")
+	fault(s.tables && (s.Quick || s.Streams || s.Backups || s.queues || s.Headline || s.speed),
+		"-tables excludes -quick, -streams, -backups, -queues, -headline and -speed")
+	fault(s.rows%indexed.RowsPerOrg != 0 || s.rows > 1e9,
+		"-rows is %d, expected a multiple of %d, at most 1000000000", s.rows, indexed.RowsPerOrg)
+	fault(s.stores > 16_000, "-stores is %d, expected at most 16000", s.stores)
+	fault(s.period != 0 && s.period < 100*time.Millisecond, "-period is %v, expected at least 100ms", s.period)
 	fault(s.delay < 0 || s.delay > 100*time.Millisecond, "-delay is %v, expected 0 to 100ms", s.delay)
 	fault(s.history < 0, "-history is %v, expected at least 0", s.history)
 	if s.Baseline != "" {

@@ -42,6 +42,8 @@ type workload struct {
 	toldAll bool
 	// measure, if set, replaces the standard way to measure a point.
 	measure func(ctx context.Context, c *cell, p report.Point) (load.Measure, error)
+	// steps, if set, measures and reports all points in order, on one cluster.
+	steps func(ctx context.Context, c *cell, cluster load.Cluster) error
 	// operable is true if the workload needs an Operator.
 	operable bool
 	// fresh is true if each point needs a new cluster.
@@ -123,7 +125,7 @@ func workloads() []workload {
 	all = append(all, transfers()...)
 	all = append(all, reads()...)
 	all = append(all, tables()...)
-	all = append(all, tableBulk())
+	all = append(all, tableBulk(), indexedTable())
 	all = append(all, logs()...)
 	all = append(all, streams()...)
 	all = append(all, queues()...)
@@ -134,6 +136,7 @@ func workloads() []workload {
 	all = append(all, deletions()...)
 	all = append(all, backups()...)
 	all = append(all, episodes()...)
+	all = append(all, footprints()...)
 	return append(all, ycsb()...)
 }
 

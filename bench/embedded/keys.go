@@ -1,0 +1,68 @@
+package main
+
+import (
+	"encoding/binary"
+	"fmt"
+
+	"github.com/vmihailenco/msgpack/v5"
+
+	"github.com/ledgerkv/ledgerkv/bench/internal/indexed"
+)
+
+// The key-value stores have three keys for a row, as a program with hand-written indexes would:
+//
+//	'r' ID      the row, in MessagePack
+//	'e' email   the ID
+//	'o' org ID  nothing
+
+// transaction is a transaction of a key-value store.
+type transaction interface {
+	// get calls use with a key's value, if it exists. The value is valid only during the call.
+	get(key []byte, use func(value []byte) error) (found bool, err error)
+	set(key, value []byte) error
+	// keys calls use for each key with a prefix. The key is valid only during the call.
+	keys(prefix []byte, use func(key []byte) error) error
+}
+
+func numberKey(kind byte, number int64) []byte {
+	return binary.BigEndian.AppendUint64(append(make([]byte, 0, 17), kind), uint64(number))
+}
+
+func insert(tx transaction, users ...indexed.User) error {
+	for i := range users {
+		u := &users[i]
+		rowKey, emailKey := numberKey('r', u.ID), append([]byte{'e'}, u.Email...)
+		for _, key := range [][]byte{rowKey, emailKey} {
+			if _, err := tx.get(key, func([]byte) error { return errDuplicate }); err != nil {
+				return err
+			}
+		}
+		row, err := msgpack.Marshal(u)
+		if err != nil {
+			return err
+		}
+		id := rowKey[1:]
+		for _, pair := range [][2][]byte{{rowKey, row}, {emailKey, id}, {append(numberKey('o', u.Org), id...), nil}} {
+			if err := tx.set(pair[0], pair[1]); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+func query(tx transaction, org int64) (rows int, err error) {
+	prefix := numberKey('o', org)
+	rowKey := numberKey('r', 0)
+	decode := func(value []byte) error { return msgpack.Unmarshal(value, new(indexed.User)) }
+	err = tx.keys(prefix, func(key []byte) error {
+		copy(rowKey[1:], key[len(prefix):])
+		found, err := tx.get(rowKey, decode)
+		if err == nil && !found {
+			return fmt.Errorf("the index entry %x has no row", key)
+		}
+		rows++
+		return err
+	})
+	return rows, err
+}

@@ -1,0 +1,46 @@
+package main
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/ledgerkv/ledgerkv/bench/internal/indexed"
+	"github.com/ledgerkv/ledgerkv/bench/load"
+	"github.com/ledgerkv/ledgerkv/bench/ours"
+)
+
+func TestEverySystemKeepsItsRowsAndRefusesDuplicates(t *testing.T) {
+	systems := ours.Systems()[:2]
+	for _, p := range peers {
+		systems = append(systems, p)
+	}
+	for _, system := range systems {
+		t.Run(system.Info().Name, func(t *testing.T) {
+			const orgs, rows = 3, 3 * indexed.RowsPerOrg
+			ctx := t.Context()
+			cluster, err := system.Start(ctx, load.Setup{Shape: load.OneNode, Dir: t.TempDir()})
+			require.NoError(t, err)
+			defer func() { require.NoError(t, cluster.Close()) }()
+			table := cluster.(indexed.Table)
+			var users []indexed.User
+			for id := range int64(rows) {
+				users = append(users, indexed.NewUser(id, orgs))
+			}
+			require.NoError(t, table.PrepareUsers(ctx))
+			require.NoError(t, table.LoadUsers(ctx, users))
+			require.NoError(t, table.InsertUser(ctx, indexed.NewUser(rows, orgs)))
+			require.NoError(t, table.CloseFiles(ctx))
+			require.NoError(t, table.OpenFiles(ctx))
+			require.NoError(t, table.PrepareUsers(ctx))
+
+			require.Error(t, table.InsertUser(ctx, indexed.User{ID: 0, Email: "new"}))
+			require.Error(t, table.InsertUser(ctx, indexed.User{ID: rows + 1, Email: users[0].Email}))
+			for org, want := range []int{indexed.RowsPerOrg, indexed.RowsPerOrg, indexed.RowsPerOrg, 1, 0} {
+				found, err := table.QueryUsers(ctx, int64(org))
+				require.NoError(t, err)
+				require.Equal(t, want, found, "organization %d", org)
+			}
+		})
+	}
+}

@@ -1,0 +1,3 @@
+// Package indexed has the rows and the operations with which embedded databases are compared on a table with
+// indexes.
+package indexed
