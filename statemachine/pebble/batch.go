@@ -38,6 +38,9 @@ type memory struct {
 	cold bool
 }
 
+// keepLargeBatches lets Pebble's pool, which the garbage collector empties, reuse the memory of a bulk load's batches.
+var keepLargeBatches = pebble.WithMaxRetainedSizeBytes(4 << 20)
+
 var _ statemachine.SkippingBatch = (*batch)(nil)
 
 // Begin starts a batch, and panics if one is already open. If the engine is closed, the batch's
@@ -58,7 +61,7 @@ func (e *Engine) Begin() statemachine.Batch {
 	b.overlay.reset()
 	b.points.engine, b.points.scope = e, b.scope
 	if b.err = e.enter(); b.err == nil {
-		b.writes = e.store.db.NewBatch()
+		b.writes = e.store.db.NewBatch(keepLargeBatches)
 		e.store.leave()
 		e.batch = b
 	}
@@ -154,6 +157,8 @@ func (b *batch) remembered(k cacheKey) (statemachine.Event, bool) {
 	switch c := cache.head(k); {
 	case c.found:
 		return c.Event, true
+	case b.scope.lacks(k.key, b.base.revision):
+		return statemachine.Event{Deleted: true}, true
 	case c.evictions > 0:
 		return cache.heads.find(k.scope, k.key, &b.scratch)
 	}
@@ -240,12 +245,15 @@ func (b *batch) Range(from, to []byte, fn func(statemachine.Item) bool) error {
 		return b.fail(err)
 	}
 	defer store.leave()
+	if (keyRange{from, to}).isName() && b.scope.lacks(from, b.base.revision) {
+		return b.overlay.merge(from, to, nothingStored, fn)
+	}
 	next, seen, stopped := from, []byte(nil), false // next is after the keys passed to fn
 	err := store.health.retryRead(func() error {
 		if stopped { // only the end of the scan has failed
 			return nil
 		}
-		scan, err := b.engine.scan(statemachine.RangeOptions{From: next, To: to}, b.base.revision)
+		scan, err := b.engine.scan(b.scope, statemachine.RangeOptions{From: next, To: to}, b.base.revision)
 		if err != nil {
 			return store.health.check(err)
 		}
@@ -262,6 +270,8 @@ func (b *batch) Range(from, to []byte, fn func(statemachine.Item) bool) error {
 	}
 	return nil
 }
+
+func nothingStored() (statemachine.Item, bool, error) { return statemachine.Item{}, false, nil }
 
 // Compact makes everything below a revision unreadable when the batch commits.
 func (b *batch) Compact(rev statemachine.Revision) error {
@@ -331,6 +341,7 @@ func (b *batch) publish() error {
 		}
 	}
 	e.updateGaps(b.overlay.events, b.shortLived)
+	b.updateFilters()
 	e.publish(b.next)
 	return nil
 }

@@ -64,7 +64,7 @@ func newEngine(s *Store, at place) *Engine {
 		lower: ns.table(tableVersions),
 		upper: ns.table(tableVersions + 1),
 	}
-	e.gaps.suspects = make(chan keyRange, maxSuspects)
+	e.gaps.suspects = make(chan suspect, maxSuspects)
 	// A put looks for its key at every level; filters of the last level save a read for keys that are
 	// new.
 	e.points = pebble.IterOptions{LowerBound: e.lower, UpperBound: e.upper, UseL6Filters: true}
@@ -156,6 +156,18 @@ func (e *Engine) current() state {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	return e.state
+}
+
+func (e *Engine) currentScope() *cacheScope {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return e.scope
+}
+
+func (e *Engine) isClosed() bool {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return e.closed
 }
 
 // publish makes a commit visible.

@@ -3,59 +3,60 @@ package pebble
 import (
 	"bytes"
 	"cmp"
-	"sync/atomic"
 
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )
 
 const (
-	// minGapSteps is how many records without a live key make a gap.
-	minGapSteps = 256
+	// minGapSteps is how many records without a live key make a gap. A seek counts as seekSteps.
+	minGapSteps, seekSteps = 64, 8
 	// A range is searched for gaps after a scan of it has passed slowScanSteps records, and
-	// slowScanRatio for each key that it returned.
-	slowScanSteps, slowScanRatio = 4 * minGapSteps, 64
+	// minGapSteps for each key that it returned.
+	slowScanSteps = 2 * minGapSteps
+	// It is also searched after a commit has deleted largeDelete keys in it. Those can be far apart, so
+	// that search ends after maxSearchKeys consecutive live keys without a gap.
+	largeDelete, maxSearchKeys = 256, 4096
 	// maxSuspects limits the ranges that wait for a search. Further ones are dropped.
 	maxSuspects = 16
-	// maxSearchPuts limits the puts into a range during its search, which ends without a result then.
+	// maxSearchPuts limits the keys that a search lists in gapSearch.puts.
 	maxSearchPuts = 4096
 )
 
-// gapIndex has an engine's gaps, which scans skip. They exist only in memory. searchLoop looks for
-// them in the ranges of large deletes and of slow scans, and each put into one splits it.
-type gapIndex struct {
-	// known is nil or has the gaps. It is changed with Engine.publishing held, before the commit that
-	// changes it is visible.
-	known    atomic.Pointer[gaps]
-	suspects chan keyRange
-	// searching is the range that is being searched, or nil, and puts are the keys that were put into it
-	// meanwhile. Both are guarded by Engine.publishing.
-	searching *keyRange
-	puts      [][]byte
+// suspect is a range that may have gaps. Its search ends after liveKeys consecutive keys without one.
+type suspect struct {
+	keyRange
+	liveKeys int
 }
 
-func (x *gapIndex) load() gaps {
-	if g := x.known.Load(); g != nil {
-		return *g
+// gapSearch has the keys that are put into a range while it is searched.
+type gapSearch struct {
+	keyRange
+	// Beyond maxSearchPuts, the last element grows to include the further keys.
+	puts []keyRange
+}
+
+func (s *gapSearch) notePut(key []byte) {
+	if !s.has(key) {
+		return
 	}
-	return nil
+	if len(s.puts) < maxSearchPuts {
+		s.puts = append(s.puts, only(key))
+		return
+	}
+	switch last := &s.puts[maxSearchPuts-1]; {
+	case last.endsBy(key):
+		last.to = successor(key)
+	case !last.has(key):
+		last.from = only(key).from
+	}
 }
 
 // queueGapSearch queues a range for searchLoop to search for gaps. The range's memory must not change.
-func (e *Engine) queueGapSearch(r keyRange) {
+func (e *Engine) queueGapSearch(s suspect) {
 	select {
-	case e.gaps.suspects <- r:
+	case e.gaps.suspects <- s:
 		notify(e.store.search)
 	default:
-	}
-}
-
-// put removes a key that is being put from the gaps. Engine.publishing is held.
-func (x *gapIndex) put(key []byte) {
-	if split, changed := x.load().without(key); changed {
-		x.known.Store(new(split))
-	}
-	if x.searching != nil && x.searching.has(key) && len(x.puts) <= maxSearchPuts {
-		x.puts = append(x.puts, bytes.Clone(key))
 	}
 }
 
@@ -80,8 +81,8 @@ func (e *Engine) updateGaps(events []statemachine.Event, shortLived [][]byte) {
 			last = key
 		}
 	}
-	if deletes >= minGapSteps {
-		e.queueGapSearch(keyRange{bytes.Clone(first), successor(last)})
+	if deletes >= largeDelete {
+		e.queueGapSearch(suspect{keyRange{bytes.Clone(first), successor(last)}, maxSearchKeys})
 	}
 }
 
@@ -107,7 +108,7 @@ func (s *Store) searchLoop() {
 // may call it.
 func (e *Engine) searchGaps() (searched bool, err error) {
 	x := &e.gaps
-	var r keyRange
+	var r suspect
 	select {
 	case r = <-x.suspects:
 	default:
@@ -116,62 +117,68 @@ func (e *Engine) searchGaps() (searched bool, err error) {
 	e.publishing.Lock()
 	v, err := e.view(statemachine.Latest)
 	if err == nil {
-		x.searching = &r
+		x.search = &gapSearch{keyRange: r.keyRange}
 	}
-	parts := x.load().around(r, newest)
+	parts := x.around(nil, r.keyRange, newest)
 	e.publishing.Unlock()
 	if err != nil {
 		return true, err
 	}
-	found, err := v.findGaps(parts)
+	var found gaps
+	for i := 0; i < len(parts) && err == nil; i++ {
+		err = v.findGaps(&found, parts[i], r)
+	}
 	err = cmp.Or(err, v.close())
 
 	e.publishing.Lock()
 	defer e.publishing.Unlock()
-	// At revision 0, a restore may be writing keys.
-	if err == nil && len(found) > 0 && v.revision > 0 && len(x.puts) <= maxSearchPuts {
-		for _, key := range x.puts {
-			found, _ = found.without(key)
-		}
-		x.known.Store(new(x.load().with(found)))
+	for _, put := range x.search.puts {
+		found.cut(put)
 	}
-	x.searching, x.puts = nil, nil
+	x.search = nil
+	// At revision 0, a restore may be writing keys.
+	if err == nil && len(found.sorted) > 0 && v.revision > 0 {
+		x.add(found)
+	}
 	return true, err
 }
 
-// maxSearchKeys is the number of consecutive live keys without a gap after which a search ends. The
-// deletes of a commit can be far apart.
-const maxSearchKeys = 4096
-
-// findGaps returns the gaps in ranges that have none yet.
-func (v *view) findGaps(parts []keyRange) (found gaps, err error) {
+// findGaps adds the gaps of a part of a suspect range. The part is between the known gaps.
+func (v *view) findGaps(found *gaps, part keyRange, whole suspect) error {
 	if err := v.enter(); err != nil {
-		return nil, err
+		return err
 	}
 	defer v.leave()
-	for _, part := range parts {
-		s, err := v.engine.scanParts([]keyRange{part}, statemachine.RangeOptions{KeysOnly: true}, v.revision)
-		if err != nil {
-			return nil, v.engine.store.health.check(err)
-		}
-		from, passed := append([]byte{}, part.from...), 0 // not nil: it becomes the end of another range
-		for more, keys := true, 0; more && keys < maxSearchKeys && v.usable() == nil; keys++ {
-			var item statemachine.Item
-			if item, more, err = s.next(); err != nil {
-				break
-			}
-			r, next := keyRange{from, part.to}, successor(item.Key)
-			if more {
-				r.to = next[:len(item.Key)]
-			}
-			steps := s.steps() - passed
-			if from, passed = next, passed+steps; steps >= minGapSteps && !r.empty() {
-				found, keys = append(found, gap{r, v.revision, steps}).limited(), 0
-			}
-		}
-		if err := v.engine.store.health.check(cmp.Or(err, s.iter.Close())); err != nil {
-			return nil, err
-		}
+	s := &scan{engine: v.engine, rev: v.revision, keysOnly: true, parts: []keyRange{part}}
+	err := s.open()
+	if err != nil {
+		return v.engine.store.health.check(err)
 	}
-	return found, nil
+	from := append([]byte{}, part.from...) // not nil: it becomes the end of another range
+	// A run of deletes next to a known gap extends that, however short it is. Otherwise each key that is
+	// put into a gap and deleted again would cost all later scans a seek.
+	afterGap, beforeGap := !bytes.Equal(part.from, whole.from), !bytes.Equal(part.to, whole.to)
+	passed := 0
+	for more, keys := true, 0; more && keys < whole.liveKeys && v.usable() == nil; keys++ {
+		var item statemachine.Item
+		if item, more, err = s.next(); err != nil {
+			break
+		}
+		// No open view is older than the deletes that were swept, so the others determine since.
+		x := gap{keyRange: keyRange{from, part.to}, since: s.lastDelete, steps: s.steps() - passed}
+		if more {
+			live := only(item.Key)
+			x.to, from = live.from, live.to
+		}
+		extends := afterGap || (beforeGap && !more)
+		if (x.steps >= minGapSteps || extends) && !x.empty() {
+			found.push(x)
+			found.limit()
+			keys = 0
+		}
+		passed += x.steps
+		afterGap = false
+		s.lastDelete = 0
+	}
+	return v.engine.store.health.check(cmp.Or(err, s.iter.Close()))
 }

@@ -42,7 +42,7 @@ func searchAll(t *testing.T, e *Engine) {
 
 // firstKey returns the first live key, and how many records the scan has passed to find it.
 func firstKey(t *testing.T, e *Engine, reverse bool) (key string, steps int) {
-	s, err := e.scan(statemachine.RangeOptions{Reverse: reverse}, e.Revision())
+	s, err := e.scan(e.scope, statemachine.RangeOptions{Reverse: reverse}, e.Revision())
 	require.NoError(t, err)
 	item, _, err := s.next()
 	require.NoError(t, err)
@@ -66,11 +66,11 @@ func TestAScanSkipsALargeDelete(t *testing.T) {
 			searchAll(t, e)
 			key, steps := firstKey(t, e, reverse)
 			require.Equal(t, "003000", key)
-			require.Less(t, steps, 10)
+			require.Less(t, steps, minGapSteps)
 		}
 		requireFast()
 
-		e.gaps.known.Store(nil)
+		e.gaps.layers = [gapLayers]gaps{}
 		_, steps := firstKey(t, e, reverse)
 		require.Greater(t, steps, 2000)
 		requireFast()
@@ -90,14 +90,14 @@ func TestTheHeadOfAQueueStaysCheap(t *testing.T) {
 	for n := range 6000 {
 		changeKeys(t, e, n+1, n+2, true)
 		changeKeys(t, e, n, n+1, false)
-		if n%100 == 0 {
+		if n%20 == 0 {
 			key, steps := firstKey(t, e, false)
 			require.EqualValues(t, numberedKey(n+1), key)
 			require.Less(t, steps, 2*slowScanSteps)
 			searchAll(t, e)
 		}
 	}
-	require.LessOrEqual(t, len(e.gaps.load()), 2)
+	require.LessOrEqual(t, len(e.gaps.layers[0].sorted), 2)
 }
 
 // TestRangesOverGapsAgreeWithTheModel puts keys into gaps, and reads at revisions from before them.
@@ -127,7 +127,7 @@ func TestRangesOverGapsAgreeWithTheModel(t *testing.T) {
 		changeKeys(t, e, from, from+size, put)
 		changeKeys(t, model, from, from+size, put)
 		searchAll(t, e)
-		most = max(most, len(e.gaps.load()))
+		most = max(most, len(e.gaps.layers[0].sorted))
 		opts := statemachine.RangeOptions{Reverse: r.IntN(2) == 0}
 		if r.IntN(2) == 0 {
 			opts.From, opts.To = numberedKey(r.IntN(keys/2)), numberedKey(r.IntN(2*keys))
@@ -143,10 +143,10 @@ func TestRangesOverGapsAgreeWithTheModel(t *testing.T) {
 func TestAGapDoesNotHideAShortLivedKey(t *testing.T) {
 	t.Parallel()
 	e := tinyCacheEngine(t, 1<<20)
-	changeKeys(t, e, 0, 2*minGapSteps, true)
-	changeKeys(t, e, 0, 2*minGapSteps, false)
+	changeKeys(t, e, 0, largeDelete, true)
+	changeKeys(t, e, 0, largeDelete, false)
 	searchAll(t, e)
-	require.Len(t, e.gaps.load(), 1)
+	require.Len(t, e.gaps.layers[0].sorted, 1)
 
 	b := e.Begin()
 	rev := b.Advance()
@@ -180,7 +180,7 @@ func TestASearchDoesNotDelayTheSweeper(t *testing.T) {
 
 	searched.publishing.Lock()
 	defer searched.publishing.Unlock()
-	searched.queueGapSearch(keyRange{from: []byte{}})
+	searched.queueGapSearch(suspect{keyRange{from: []byte{}}, maxSearchKeys})
 	require.Eventually(t, func() bool { return len(searched.gaps.suspects) == 0 }, time.Minute, time.Millisecond)
 	commitKey(t, swept, true)
 	require.Eventually(t, func() bool {

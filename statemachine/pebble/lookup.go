@@ -16,7 +16,8 @@ type cacheScope struct {
 	// loaded is 0, or 1 more than a revision at which all live keys were put into the cache.
 	loaded atomic.Uint64
 	// tried is set once preload has begun.
-	tried atomic.Bool
+	tried  atomic.Bool
+	filter filterState
 }
 
 func (s *Store) newScope() *cacheScope { return &cacheScope{number: s.scopes.Add(1)} }
@@ -34,9 +35,7 @@ func (s *cacheScope) covers(rev statemachine.Revision) bool {
 // preload puts all keys into the cache, once the engine has had preloadAfter misses. If they fit, no
 // read of the latest revision and no put of a new key has to search Pebble. Otherwise it stops early.
 func (e *Engine) preload() error {
-	e.mu.Lock()
-	scope := e.scope
-	e.mu.Unlock()
+	scope := e.currentScope()
 	if scope.misses.Load() < preloadAfter || scope.tried.Swap(true) {
 		return nil
 	}
@@ -78,6 +77,8 @@ func (e *Engine) GetCached(buf, key []byte) (
 		switch {
 		case c.Item.Mod > at.revision:
 			e.awaitCommit()
+		case !c.found && scope.lacks(key, at.revision): // A newer filter does not answer for this revision.
+			return item, at.revision, at.applied, true
 		case !c.found:
 			return item, at.revision, at.applied, covered && c.evictions == 0
 		case c.Deleted: // Without a view, the sweeper may have removed the key's versions meanwhile.
@@ -120,12 +121,15 @@ func (p *pointReader) get(key []byte, rev statemachine.Revision) (statemachine.E
 			return c.Event, err
 		}
 		return p.read(key, rev)
-	case covered && c.evictions == 0:
+	case covered && c.evictions == 0, p.scope.lacks(key, rev):
 		return statemachine.Event{Deleted: true}, nil
 	}
 	ev, err := p.readMissed(key)
 	if err != nil {
 		return ev, err
+	}
+	if ev.Deleted && rev != newest { // Puts alone, which Prefetch reads for, gain too little from a filter.
+		p.engine.searchedInVain(p.scope)
 	}
 	if cache.fill(k, &ev, c.evictions); ev.Item.Mod > rev {
 		return p.read(key, rev)

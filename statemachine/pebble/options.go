@@ -19,6 +19,8 @@ type Options struct {
 	// of CacheBytes hold the latest values of keys. Another two fifths hold the revision numbers of
 	// keys whose values were evicted, at 32 bytes per key, so that writes need not read the disk.
 	// One fifth is Pebble's block cache. CacheBytes defaults to 80 MiB and must be at least 1 MiB.
+	// Engines that often read missing keys use up to another tenth for Bloom filters, and twice that
+	// while a filter is built.
 	CacheBytes int64
 	// MemTableBytes is the size of a Pebble memtable (in-memory table). It is also the size of the
 	// buffer that collects commits before they reach Pebble. In addition to CacheBytes, the

@@ -25,6 +25,7 @@ func TestEveryOrder(t *testing.T) {
 			Try: o.missDuringEviction},
 		interleave.Case{Name: "a key is read while the cache is preloaded", Switches: 1, Try: o.missDuringPreload},
 		interleave.Case{Name: "a key is put into a range that is searched for gaps", Switches: 1, Try: putDuringSearch},
+		interleave.Case{Name: "a key is put while the filter is built", Switches: 1, Try: putDuringFilterBuild},
 		interleave.Case{Name: "an engine is dropped during a sweep", Switches: 1, Try: dropDuringSweep},
 	)
 }
@@ -149,11 +150,19 @@ func (o *orders) missDuringPreload(t *testing.T, together func(...func())) {
 // It has a store of its own, because a shared one would begin a new memtable within some order.
 func putDuringSearch(t *testing.T, together func(...func())) {
 	e := (&orders{store: openOrders(t)}).engine(t)
-	changeKeys(t, e, 0, minGapSteps, true)
-	changeKeys(t, e, 0, minGapSteps, false)
+	changeKeys(t, e, 0, largeDelete, true)
+	changeKeys(t, e, 0, largeDelete, false)
 	together(func() { searchAll(t, e) }, func() { changeKeys(t, e, 7, 8, true) })
 	key, _ := firstKey(t, e, false)
 	require.EqualValues(t, numberedKey(7), key)
+}
+
+// putDuringFilterBuild: the filter has the key, from either the scan or the commit.
+func putDuringFilterBuild(t *testing.T, together func(...func())) {
+	e := (&orders{store: openOrders(t)}).engine(t)
+	commitKey(t, e, false)
+	together(func() { mustBuildFilter(t, e) }, func() { changeKeys(t, e, 7, 8, true) })
+	require.False(t, e.scope.lacks(numberedKey(7), e.Revision()))
 }
 
 // dropDuringSweep: the sweeper writes nothing into a namespace after it is erased.

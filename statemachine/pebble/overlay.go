@@ -15,7 +15,8 @@ type overlay struct {
 	index  []int32
 	events []statemachine.Event
 	hashes []uint64
-	sorted []int // events in order of key, made by merge
+	sorted []int32 // events in order of key, made by merge
+	added  []int32 // reused by order
 	arena  []byte
 }
 
@@ -88,15 +89,30 @@ func (o *overlay) set(k cacheKey, ev statemachine.Event) {
 	}
 }
 
-// order sorts the keys, if any was added since the last sort.
+// order adds the keys that are new since its last call to sorted. A batch can have a range after each
+// few writes, so it compares only the new keys.
 func (o *overlay) order() {
-	if len(o.sorted) == len(o.events) {
-		return
+	end := len(o.sorted)
+	o.added = o.added[:0]
+	for i := end; i < len(o.events); i++ {
+		o.added = append(o.added, int32(i))
 	}
-	for i := len(o.sorted); i < len(o.events); i++ {
-		o.sorted = append(o.sorted, i)
+	slices.SortFunc(o.added, func(i, j int32) int { return bytes.Compare(o.events[i].Item.Key, o.events[j].Item.Key) })
+	o.sorted = append(o.sorted, o.added...)
+	for n, i := range slices.Backward(o.added) {
+		at := o.search(o.sorted[:end], o.events[i].Item.Key)
+		copy(o.sorted[at+n+1:], o.sorted[at:end])
+		o.sorted[at+n] = i
+		end = at
 	}
-	slices.SortFunc(o.sorted, func(i, j int) int { return bytes.Compare(o.events[i].Item.Key, o.events[j].Item.Key) })
+}
+
+// search returns the position of the first of the sorted events whose key is at least key.
+func (o *overlay) search(sorted []int32, key []byte) int {
+	at, _ := slices.BinarySearchFunc(sorted, key, func(i int32, key []byte) int {
+		return bytes.Compare(o.events[i].Item.Key, key)
+	})
+	return at
 }
 
 // merge calls fn for the live keys in [from, to). It merges the keys that stored returns with those
@@ -105,9 +121,7 @@ func (o *overlay) merge(
 	from, to []byte, stored func() (statemachine.Item, bool, error), fn func(statemachine.Item) bool,
 ) error {
 	o.order()
-	at, _ := slices.BinarySearchFunc(o.sorted, from, func(i int, from []byte) int {
-		return bytes.Compare(o.events[i].Item.Key, from)
-	})
+	at := o.search(o.sorted, from)
 	item, more, err := stored()
 	for err == nil {
 		var own *statemachine.Event

@@ -27,18 +27,26 @@ func versionAt(iter *pebble.Iterator, key []byte) (statemachine.Event, error) {
 // scan walks the live items of a range of keys at a revision.
 type scan struct {
 	engine *Engine
-	ns     namespace
+	scope  *cacheScope
 	iter   *pebble.Iterator // nil for an empty range
-	// parts are the parts of the range between its gaps that remain, including the current one.
+	// parts are the parts of the range between its gaps that remain after the current one, in ascending order.
 	parts    []keyRange
+	onePart  [1]keyRange
 	rev      statemachine.Revision
 	reverse  bool
 	keysOnly bool
 	// whole is the range, in the caller's memory. returned counts the items.
 	whole    keyRange
 	returned int
+	// lastDelete is the highest revision of the deletes that were passed in ascending order.
+	lastDelete statemachine.Revision
+	// passed is the result of steps after the last move in reverse.
+	passed int
 
-	started bool
+	// backwards is the direction in the current part. A crowded key is a part that is read forwards.
+	backwards bool
+	started   bool
+	ended     bool
 	// ready: in reverse, the iterator is already at the next key to look at.
 	ready bool
 	// prefix, value and seek are the scan's buffers. In reverse, the first two hold the item that
@@ -46,43 +54,74 @@ type scan struct {
 	prefix, value, seek []byte
 }
 
-// scan starts a scan. The caller must be between enter and leave, and must close the scan.
-func (e *Engine) scan(opts statemachine.RangeOptions, rev statemachine.Revision) (*scan, error) {
-	return e.scanParts(e.gaps.load().around(keyRange{opts.From, opts.To}, rev), opts, rev)
-}
-
-// scanParts starts a scan of the given parts of a range, which are in ascending order.
-func (e *Engine) scanParts(parts []keyRange, opts statemachine.RangeOptions, rev statemachine.Revision) (*scan, error) {
-	s := &scan{engine: e, ns: e.ns, parts: parts, rev: rev, reverse: opts.Reverse, keysOnly: opts.KeysOnly,
+// scan starts a scan at a committed revision. The caller must be between enter and leave, and must
+// close the scan.
+func (e *Engine) scan(scope *cacheScope, opts statemachine.RangeOptions, rev statemachine.Revision) (*scan, error) {
+	s := &scan{engine: e, scope: scope, rev: rev, reverse: opts.Reverse, keysOnly: opts.KeysOnly,
 		whole: keyRange{opts.From, opts.To}}
-	if len(parts) == 0 {
+	s.parts = e.gaps.around(s.onePart[:0], s.whole, rev)
+	if len(s.parts) == 0 {
+		s.ended = true
 		return s, nil
 	}
-	if err := e.drainUpTo(rev); err != nil {
-		return nil, err
-	}
-	if s.reverse {
-		slices.Reverse(parts)
-	}
-	var bounds pebble.IterOptions
-	var err error
-	bounds.LowerBound, bounds.UpperBound = s.bounds()
-	s.iter, err = e.store.db.NewIter(&bounds)
-	return s, err
+	return s, s.open()
 }
 
-// bounds returns the bounds of the current part.
-func (s *scan) bounds() (lower, upper []byte) {
-	if upper = s.engine.upper; s.parts[0].to != nil {
-		upper = s.ns.appendPrefix(nil, s.parts[0].to)
+// open opens the iterator for the first part.
+func (s *scan) open() (err error) {
+	if err := s.engine.drainUpTo(s.rev); err != nil {
+		return err
 	}
-	return s.ns.appendPrefix(nil, s.parts[0].from), upper
+	var bounds pebble.IterOptions
+	bounds.LowerBound, bounds.UpperBound = s.nextPart()
+	s.iter, err = s.engine.store.db.NewIter(&bounds)
+	return err
+}
+
+// nextPart begins the next part, and returns its bounds. They are valid until the scan's next move.
+func (s *scan) nextPart() (lower, upper []byte) {
+	var part keyRange
+	if s.reverse {
+		part = s.takeLastPart()
+	} else {
+		part, s.parts = s.parts[0], s.parts[1:]
+	}
+	s.started = false
+	ns := s.engine.ns
+	s.seek = slices.Grow(s.seek[:0], 2*(len(ns)+2)+len(part.from)+len(part.to))
+	lower = ns.appendPrefix(s.seek, part.from)
+	if part.to == nil {
+		return lower, s.engine.upper
+	}
+	return lower, ns.appendPrefix(lower[len(lower):], part.to)
+}
+
+// takeLastPart removes and returns the end of the last part: a crowded key, or the keys after the last one.
+func (s *scan) takeLastPart() keyRange {
+	last := &s.parts[len(s.parts)-1]
+	part := *last
+	s.backwards = true
+	if key, found := s.engine.gaps.lastCrowded(part); found {
+		part.from = key.to
+		if part.empty() {
+			part = key
+			s.backwards = false
+		}
+	}
+	if bytes.Equal(part.from, last.from) {
+		s.parts = s.parts[:len(s.parts)-1]
+	} else {
+		last.to = part.from
+	}
+	return part
 }
 
 // steps returns about how many records the scan has passed, including those that Pebble has hidden.
 func (s *scan) steps() int {
 	stats := s.iter.Stats()
-	return stats.ForwardStepCount[pebble.InternalIterCall] + stats.ReverseStepCount[pebble.InternalIterCall]
+	seeks := stats.ForwardSeekCount[pebble.InterfaceCall] + stats.ReverseSeekCount[pebble.InterfaceCall]
+	return stats.ForwardStepCount[pebble.InternalIterCall] + stats.ReverseStepCount[pebble.InternalIterCall] +
+		seekSteps*seeks
 }
 
 // close ends the scan. If it was slow, it queues the range that it covered for a search for gaps.
@@ -90,25 +129,29 @@ func (s *scan) close() error {
 	if s.iter == nil {
 		return nil
 	}
-	if steps := s.steps(); steps >= slowScanSteps && steps >= slowScanRatio*s.returned {
+	if s.ended && s.returned == 0 && s.whole.isName() {
+		s.engine.searchedInVain(s.scope)
+	}
+	if steps := s.steps(); steps >= slowScanSteps && steps >= minGapSteps*s.returned {
 		covered := s.whole
 		if s.iter.Valid() {
 			prefix, _ := splitVersionKey(s.iter.Key())
 			if s.reverse {
-				covered.from = s.ns.userKey(prefix)
+				covered.from = s.engine.ns.userKey(prefix)
 			} else {
-				covered.to = s.ns.userKey(prefix)
+				covered.to = s.engine.ns.userKey(prefix)
 			}
 		}
-		s.engine.queueGapSearch(keyRange{append([]byte{}, covered.from...), bytes.Clone(covered.to)})
+		own := keyRange{append([]byte{}, covered.from...), bytes.Clone(covered.to)}
+		s.engine.queueGapSearch(suspect{own, s.returned + maxSearchKeys})
 	}
 	return s.iter.Close()
 }
 
 // next returns the next item, which is valid until the following call. ok is false after the last.
 func (s *scan) next() (item statemachine.Item, ok bool, err error) {
-	for len(s.parts) > 0 {
-		if s.reverse {
+	for !s.ended {
+		if s.backwards {
 			item, ok, err = s.backward()
 		} else {
 			item, ok, err = s.forward()
@@ -117,8 +160,10 @@ func (s *scan) next() (item statemachine.Item, ok bool, err error) {
 			s.returned++
 			return item, ok, err
 		}
-		if s.parts, s.started = s.parts[1:], false; len(s.parts) > 0 {
-			s.iter.SetBounds(s.bounds())
+		s.ended = len(s.parts) == 0
+		if !s.ended {
+			s.iter.SetBounds(s.nextPart())
+			s.passed = s.steps()
 		}
 	}
 	return item, false, nil
@@ -139,13 +184,14 @@ func (s *scan) forward() (item statemachine.Item, ok bool, err error) {
 			ok = s.iter.SeekGE(s.seek)
 			continue
 		}
-		ev, err := versionAt(s.iter, s.ns.userKey(prefix))
+		ev, err := versionAt(s.iter, s.engine.ns.userKey(prefix))
 		if err != nil {
 			return item, false, err
 		}
 		if !ev.Deleted {
 			return s.stripValue(ev.Item), true, nil
 		}
+		s.lastDelete = max(s.lastDelete, mod)
 		ok = s.iter.NextPrefix()
 	}
 	return item, false, s.iter.Error()
@@ -164,11 +210,11 @@ func (s *scan) stripValue(item statemachine.Item) statemachine.Item {
 func (s *scan) backward() (item statemachine.Item, ok bool, err error) {
 	if !s.started {
 		s.started = true
-		ok = s.iter.Last()
+		ok = s.movedBack(s.iter.Last())
 	} else if s.ready {
 		ok = s.iter.Valid()
 	} else {
-		ok = s.iter.SeekLT(s.prefix)
+		ok = s.movedBack(s.iter.SeekLT(s.prefix))
 	}
 	for ok {
 		ev, live, err := s.newestBackward()
@@ -181,10 +227,22 @@ func (s *scan) backward() (item statemachine.Item, ok bool, err error) {
 		if s.ready {
 			ok = s.iter.Valid()
 		} else {
-			ok = s.iter.SeekLT(s.prefix)
+			ok = s.movedBack(s.iter.SeekLT(s.prefix))
 		}
 	}
 	return item, false, s.iter.Error()
+}
+
+// movedBack takes and returns the result of a move in reverse. If the move was long, the key that it
+// has reached is probably crowded.
+func (s *scan) movedBack(valid bool) bool {
+	before := s.passed
+	s.passed = s.steps()
+	if valid && s.passed-before >= minGapSteps {
+		prefix, _ := splitVersionKey(s.iter.Key())
+		s.engine.gaps.addCrowded(s.engine.ns.userKey(prefix))
+	}
+	return valid
 }
 
 // newestBackward reads the visible version of a key. The iterator must be at its oldest version. It
@@ -196,13 +254,13 @@ func (s *scan) newestBackward() (ev statemachine.Event, live bool, err error) {
 	if mod > s.rev {
 		return ev, false, nil
 	}
-	key := s.ns.userKey(s.prefix)
+	key := s.engine.ns.userKey(s.prefix)
 	if ev, err = versionAt(s.iter, key); err != nil {
 		return ev, false, err
 	}
 	s.value = append(s.value[:0], ev.Item.Value...)
 	ev.Item.Value = s.value
-	if !s.iter.Prev() {
+	if !s.movedBack(s.iter.Prev()) {
 		s.ready = true
 		return ev, !ev.Deleted, s.iter.Error()
 	}

@@ -28,11 +28,14 @@ type Store struct {
 	wake     chan struct{} // something was flushed or compacted
 	sweep    chan struct{} // there may be history to remove
 	search   chan struct{} // there may be keys to preload, or ranges to search for gaps
+	filter   chan struct{} // there may be a keyFilter to build
 	loops    sync.WaitGroup
 	stop     sync.Once
 
 	noCompactions bool // see Options
 	compactions   scheduler
+	// filterWords limits the engines' filters together, and also the one that is being built.
+	filterWords int
 
 	forcing sync.Mutex
 	forced  forced // the last one; guarded by forcing
@@ -62,11 +65,12 @@ func Open(dir string, opts Options) (*Store, error) {
 	if err == nil {
 		s.loops.Go(s.sweepLoop)
 		s.loops.Go(s.searchLoop)
+		s.loops.Go(s.filterLoop)
 	}
 	return s, err
 }
 
-// openStore is Open without sweepLoop and searchLoop.
+// openStore is Open without sweepLoop, searchLoop and filterLoop.
 func openStore(dir string, opts Options) (*Store, error) {
 	if err := opts.Validate(); err != nil {
 		return nil, fmt.Errorf("statemachine/pebble: options: %w", err)
@@ -89,9 +93,11 @@ func openStore(dir string, opts Options) (*Store, error) {
 		wake:     make(chan struct{}, 1),
 		sweep:    make(chan struct{}, 1),
 		search:   make(chan struct{}, 1),
+		filter:   make(chan struct{}, 1),
 		engines:  make(map[place]*Engine),
 	}
 	s.noCompactions = opts.NoCompactions
+	s.filterWords = int(opts.CacheBytes / 10 / 8)
 	s.cache = newCache(opts.CacheBytes*2/5, newHeads(opts.CacheBytes*2/5), &s.buffer.drained)
 	var opened atomic.Bool
 	files := &disk{FS: opts.FS, health: s.health, opened: opened.Load}

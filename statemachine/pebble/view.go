@@ -82,7 +82,10 @@ func (v *view) Range(opts statemachine.RangeOptions, fn func(statemachine.Item) 
 		return err
 	}
 	defer v.leave()
-	scan, err := v.engine.scan(opts, v.revision)
+	if (keyRange{opts.From, opts.To}).isName() && v.scope.lacks(opts.From, v.revision) {
+		return nil
+	}
+	scan, err := v.engine.scan(v.scope, opts, v.revision)
 	if err != nil {
 		return v.engine.store.health.check(err)
 	}

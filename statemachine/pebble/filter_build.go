@@ -1,0 +1,158 @@
+package pebble
+
+import (
+	"cmp"
+	"sync/atomic"
+
+	"github.com/ledgerkv/ledgerkv/statemachine"
+)
+
+// A build reads all keys, so it waits until searches in vain have cost a good part of that: there must
+// have been minVainSearches, and one more for each bytesPerVainSearch of the engine's tables.
+const minVainSearches, bytesPerVainSearch = 256, 16 << 10
+
+// filterState has an engine's keyFilter. Only engines that often read what does not exist get one.
+type filterState struct {
+	// ready is nil or the filter. A commit adds its keys before it becomes visible, so a reader must
+	// choose its revision before it loads the filter.
+	ready atomic.Pointer[keyFilter]
+	// building is nil or the next filter. It is guarded by Engine.publishing.
+	building *keyFilter
+	// vain counts the searches of Pebble that a filter could have saved, and credit how many more must
+	// happen before a build is considered, beyond minVainSearches.
+	vain, credit atomic.Int64
+}
+
+// lacks reports whether a key or directory certainly does not exist at a committed revision.
+func (s *cacheScope) lacks(name []byte, rev statemachine.Revision) bool {
+	return s.filter.ready.Load().lacks(name, rev)
+}
+
+func (x *filterState) due() bool {
+	if f := x.ready.Load(); f != nil && !f.outgrown() {
+		return false
+	}
+	return x.vain.Load() >= minVainSearches+x.credit.Load()
+}
+
+// searchedInVain records that Pebble was searched for a key or directory that does not exist.
+func (e *Engine) searchedInVain(scope *cacheScope) {
+	if scope.filter.vain.Add(1)%minVainSearches == 0 && scope.filter.due() {
+		notify(e.store.filter)
+	}
+}
+
+// updateFilters adds the keys that the batch has created. Engine.publishing is held.
+func (b *batch) updateFilters() {
+	for _, f := range [...]*keyFilter{b.scope.filter.ready.Load(), b.scope.filter.building} {
+		if f == nil {
+			continue
+		}
+		w := filterWriter{filter: f}
+		for _, key := range b.shortLived { // Views of the batch's earlier revisions must find them.
+			w.add(key)
+		}
+		for i := range b.overlay.events {
+			if item := &b.overlay.events[i].Item; item.Create > b.base.revision {
+				w.add(item.Key)
+			}
+		}
+		w.flush()
+	}
+}
+
+// filterLoop builds filters. That can take seconds, for which searches for gaps must not wait. Reads
+// work without filters, and a failure of the store is reported by every other call.
+func (s *Store) filterLoop() {
+	for {
+		select {
+		case <-s.filter:
+		case <-s.health.closing:
+			return
+		}
+		for _, e := range s.open() {
+			_ = e.buildFilterIfDue()
+		}
+	}
+}
+
+// buildFilterIfDue builds the engine's filter if that pays. Only one goroutine of a store may call it.
+func (e *Engine) buildFilterIfDue() error {
+	x := &e.currentScope().filter
+	if !x.due() {
+		return nil
+	}
+	if err := e.enter(); err != nil {
+		return err
+	}
+	size, err := e.store.db.EstimateDiskUsage(e.lower, e.upper)
+	e.store.leave()
+	if err != nil {
+		return err
+	}
+	x.credit.Store(int64(size / bytesPerVainSearch))
+	if !x.due() {
+		return nil
+	}
+	built, err := e.buildFilter(e.store.freeFilterWords(e))
+	if built {
+		x.vain.Store(0)
+	} else {
+		x.credit.Store(16 * x.vain.Load()) // The keys don't fit, which is unlikely to change soon.
+	}
+	return err
+}
+
+// freeFilterWords returns how much of the memory for filters the other engines leave to e.
+func (s *Store) freeFilterWords(e *Engine) int {
+	free := s.filterWords
+	for _, other := range s.open() {
+		if f := other.currentScope().filter.ready.Load(); f != nil && other != e {
+			free -= len(f.words)
+		}
+	}
+	return free
+}
+
+// buildFilter replaces the filter with one of at most the given size, or with none if the keys don't fit.
+func (e *Engine) buildFilter(words int) (built bool, err error) {
+	if words < minFilterWords {
+		return false, nil
+	}
+	f := &keyFilter{words: make([]atomic.Uint64, floorPowerOfTwo(words))}
+	// With the lock, each commit is either in the view or adds its keys itself.
+	e.publishing.Lock()
+	v, err := e.view(statemachine.Latest)
+	if err != nil {
+		e.publishing.Unlock()
+		return false, err
+	}
+	x := &v.scope.filter
+	f.since = v.revision
+	x.building = f
+	e.publishing.Unlock()
+
+	w, keys := filterWriter{filter: f}, 0
+	err = v.Range(statemachine.RangeOptions{KeysOnly: true}, func(item statemachine.Item) bool {
+		w.add(item.Key)
+		keys++
+		return keys%1024 != 0 || (f.holds(uselessWord) && !e.isClosed()) // Close waits for the view.
+	})
+	w.flush()
+	err = cmp.Or(err, v.close())
+
+	e.publishing.Lock()
+	defer e.publishing.Unlock()
+	x.building = nil
+	// Neither condition is ever undone, so this also detects a scan that has stopped early.
+	if err != nil || !f.holds(uselessWord) || e.isClosed() {
+		x.ready.Store(nil)
+		return false, err
+	}
+	growth := 2
+	if x.ready.Load() != nil { // The keys have outgrown a filter, and are likely to go on growing.
+		growth = 16
+	}
+	x.ready.Store(f.shrunk(growth))
+	return true, nil
+}
