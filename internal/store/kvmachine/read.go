@@ -31,9 +31,10 @@ func (m *Machine) Get(key []byte, revision model.Revision) (model.GetResult, err
 func GetInto(
 	m *Machine, hold *budget.Hold, buf, key []byte, revision model.Revision, result *model.GetResult,
 ) (err error) {
-	if cache, ok := m.engine.(cachingEngine); ok && revision == model.Latest {
-		if item, at, applied, ok := cache.GetCached(buf, key); ok {
-			*result = model.GetResult{Revision: model.Revision(at), Applied: applied}
+	// At a past revision, a version that is too new would overwrite buf, which may hold the key.
+	if cache, ok := m.engine.(cachingEngine); ok && (revision == model.Latest || cap(buf) == 0) {
+		if item, at, applied, ok := cache.GetCached(buf, key); ok && m.latestAnswers(item, at, revision) {
+			*result = model.GetResult{Revision: cmp.Or(revision, model.Revision(at)), Applied: applied}
 			if item.Mod == 0 {
 				return model.ErrNotFound
 			}
@@ -68,6 +69,19 @@ func GetInto(
 	}
 	result.Item, result.Revision, result.Applied = borrowItem(found.Item), model.Revision(found.Revision), model.Index(found.Applied)
 	return err
+}
+
+// latestAnswers reports whether a key's item at the latest revision, at, is also the result of a read at revision.
+func (m *Machine) latestAnswers(item statemachine.Item, at statemachine.Revision, revision model.Revision) bool {
+	switch {
+	case revision == model.Latest:
+		return true
+	case revision > model.Revision(at), revision < m.Compacted():
+		return false // The view reports the error.
+	case item.Mod == 0:
+		return revision == model.Revision(at) // The key may have been deleted since.
+	}
+	return model.Revision(item.Mod) <= revision
 }
 
 // cachingEngine is an engine on disk that can read some keys from memory; see pebble.Engine.GetCached.
