@@ -5,9 +5,9 @@ import (
 	"errors"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/openbatch"
 	"github.com/ledgerkv/ledgerkv/internal/api/retry"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
-	"github.com/ledgerkv/ledgerkv/internal/api/txscope"
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
@@ -25,17 +25,14 @@ func (c *Client) ReadStream(ctx context.Context, name string, opts StreamReadOpt
 	if err := errors.Join(model.ValidateStream(name), opts.Validate()); err != nil {
 		return StreamPage{}, err
 	}
-	cannotWait := txscope.NoteStreamRead(name)
+	steps := openbatch.NoteRead(ctx, name)
 	// A node that waits must not look like a slow one, nor use up the time for retries.
 	briefly := min(briefWait, c.opts.AttemptTimeout/2, c.opts.RetryTimeout/2)
-	if cannotWait != nil {
-		briefly = 0
-	}
 	args := rpc.ReadStreamArgs{Stream: name, StreamReadOptions: opts, AnyReplica: c.opts.ReadFrom == Any}
 	began := time.Now()
 	limitWait := func(limit time.Duration) {
 		if opts.Wait > 0 {
-			args.Wait = max(min(opts.Wait-time.Since(began), limit), time.Millisecond) // the unit on the wire
+			args.Wait = max(min(opts.Wait-time.Since(began), steps.Limit(limit)), time.Millisecond) // the unit on the wire
 		}
 	}
 	for idle := false; ; idle = true {
@@ -48,11 +45,14 @@ func (c *Client) ReadStream(ctx context.Context, name string, opts StreamReadOpt
 				return StreamPage{}, streamsUnknownToNode(err)
 			}
 		}
-		if len(page.Messages) > 0 || time.Since(began) >= opts.Wait {
+		if len(page.Messages) > 0 || opts.Wait == 0 {
 			return StreamPage(page), nil
 		}
-		if cannotWait != nil {
-			return StreamPage{}, cannotWait
+		if err := steps.Err(); err != nil {
+			return StreamPage{}, err
+		}
+		if time.Since(began) >= opts.Wait {
+			return StreamPage(page), nil
 		}
 		// The next request continues this read, in the same generation and from a state at least as
 		// new.

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/budget"
+	"github.com/ledgerkv/ledgerkv/internal/api/openbatch"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
-	"github.com/ledgerkv/ledgerkv/internal/api/txscope"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/internal/store/streamread"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -42,7 +42,7 @@ type StreamBuffer struct{ buffer streamread.Buffer }
 func (s *Store) ReadStreamInto(
 	ctx context.Context, buf *StreamBuffer, name string, opts StreamReadOptions,
 ) (_ StreamPage, err error) {
-	cannotWait := txscope.NoteStreamRead(name)
+	steps := openbatch.NoteRead(ctx, name)
 	var c call
 	s.beginRead(ctx, &c, rpc.VerbReadStream)
 	defer s.end(&c, nil, &err)
@@ -71,13 +71,16 @@ func (s *Store) ReadStreamInto(
 			return StreamPage{}, fmt.Errorf("kv: stream %q: %w", name, ErrNoStream)
 		}
 		left := opts.Wait - time.Since(began)
-		if len(page.Messages) > 0 || left <= 0 {
+		if len(page.Messages) > 0 || opts.Wait == 0 {
 			return page, nil
 		}
-		if cannotWait != nil {
-			return StreamPage{}, cannotWait
+		if err := steps.Err(); err != nil {
+			return StreamPage{}, err
 		}
-		if err := s.awaitStream(ctx, page.Info, left); err != nil {
+		if left <= 0 {
+			return page, nil
+		}
+		if err := s.awaitStream(ctx, page.Info, steps.Limit(left)); err != nil {
 			return StreamPage{}, err
 		}
 		opts.Generation = page.Info.Generation

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/openbatch"
 	"github.com/ledgerkv/ledgerkv/internal/api/rights"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/internal/serve/service"
@@ -18,7 +19,7 @@ func (h handler) readStream(
 ) (rpc.Message, error) {
 	opts := args.StreamReadOptions
 	opts.Level, opts.Wait = kv.Local, 0
-	page, err := g.Store.ReadStream(ctx, args.Stream, opts)
+	page, err := g.Store.ReadStream(openbatch.Unrelated(ctx), args.Stream, opts)
 	if args.Wait > 0 && len(page.Messages) == 0 && (err == nil || errors.Is(err, model.ErrNoStream)) {
 		opts.Wait, opts.Generation = min(args.Wait, rpc.MaxStreamWait), page.Info.Generation
 		page, err = h.awaitMessages(ctx, r, g, args.Stream, opts)
@@ -49,7 +50,7 @@ func (h handler) awaitMessages(
 	w := &waitingRead{group: g, permission: h.svc.Stream(r), end: end}
 	h.waitingReads.Store(w, nil)
 	defer h.waitingReads.Delete(w)
-	page, err := g.Store.ReadStream(waiting, stream, opts)
+	page, err := g.Store.ReadStream(openbatch.Unrelated(waiting), stream, opts)
 	if err != nil {
 		err = cmp.Or(context.Cause(waiting), err)
 	}

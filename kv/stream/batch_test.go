@@ -268,3 +268,72 @@ func TestDeadLetterMovesMessagesAtTheLimits(t *testing.T) {
 		require.Equal(f, headers, dead[2].Headers)
 	})
 }
+
+func TestAReadOnAnotherGoroutineOrThroughTheTxSeesTheEarlierMessages(t *testing.T) {
+	for name, count := range map[string]func(fixture, *kv.Tx) int{
+		"goroutine": func(f fixture, _ *kv.Tx) int {
+			n := make(chan int)
+			go func() { n <- len(f.messages("out")) }()
+			return <-n
+		},
+		"tx": func(f fixture, tx *kv.Tx) (n int) {
+			for _, err := range tx.Messages("out", 0) {
+				require.NoError(f, err)
+				n++
+			}
+			return n
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			both(t, func(f fixture) {
+				f.publish("a", "b", "c", "d")
+				f.start(stream.Options{}, func(tx *kv.Tx, _ stream.Message) error {
+					tx.Append("out", fmt.Append(nil, count(f, tx)))
+					return nil
+				})
+				f.await(caughtUp)
+				require.Equal(f, numbers(0, 4), f.bodies("out"))
+			})
+		})
+	}
+}
+
+func TestAHandlerThatPollsForTheAppendOfAnEarlierMessageGoesOn(t *testing.T) {
+	both(t, func(f fixture) {
+		f.publish("a", "b")
+		f.start(stream.Options{}, func(tx *kv.Tx, msg stream.Message) error {
+			for found := msg.Offset == 0; !found; {
+				page, err := f.db.ReadStream(f.ctx, "out", kv.StreamReadOptions{Wait: time.Second})
+				if err != nil {
+					return err
+				}
+				found = len(page.Messages) > 0
+			}
+			return forward(tx, msg)
+		})
+		f.await(caughtUp)
+		require.Equal(f, []string{"a", "b"}, f.bodies("out"))
+	})
+}
+
+func TestAFollowerNeitherEndsABatchNorFailsBesideASlowHandler(t *testing.T) {
+	both(t, func(f fixture) {
+		f.background(func(ctx context.Context) error {
+			for _, err := range f.db.Stream("out").FollowWith(ctx, kv.StreamReadOptions{Wait: time.Second}) {
+				if err != nil {
+					return err
+				}
+			}
+			return nil
+		})
+		time.Sleep(time.Millisecond)
+		f.publish("a", "b")
+		f.start(stream.Options{}, func(tx *kv.Tx, msg stream.Message) error {
+			time.Sleep(time.Duration(msg.Offset) * 10 * time.Second)
+			return forward(tx, msg)
+		})
+		f.await(caughtUp)
+		out := f.messages("out")
+		require.Equal(f, out[0].Revision, out[1].Revision)
+	})
+}

@@ -24,8 +24,8 @@ type Message = model.Message
 // have no effects outside tx. handle may keep or modify the slices in msg.
 //
 // A message's reads through tx and its [txn.Tx.Require] conditions see the writes of all earlier
-// messages. So do its reads of streams on the handler's goroutine, in the call that commits. A read that
-// would wait for their appends fails, and handle is called again without using up an attempt.
+// messages. So do its reads of streams through a store or a client, on any goroutine, in the call that commits. A read
+// that would wait for their appends fails, and handle is called again without using up an attempt.
 // The messages of one transaction share its revision: a key that several of them write
 // changes once, and their OnCommit functions run after the last. Until the commit, that revision
 // reads as tx.Revision()+1, a lower bound. For a revision per message, set Options.MaxBatch to 1.

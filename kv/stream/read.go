@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/openbatch"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -116,7 +117,7 @@ func (in *instance) readAhead(ctx context.Context) iter.Seq2[page, error] {
 func readPage(
 	ctx context.Context, db model.DB, stream string, at position, seen model.Revision, limit int, wait time.Duration,
 ) (page, error) {
-	p, err := db.ReadStream(ctx, stream, model.StreamReadOptions{
+	p, err := db.ReadStream(openbatch.Unrelated(ctx), stream, model.StreamReadOptions{
 		Offset: at.Offset, Generation: at.Generation, Seen: seen, Limit: limit, MaxBytes: pageBytes, Wait: wait,
 	})
 	if !errors.Is(err, model.ErrCompacted) && !errors.Is(err, model.ErrStreamDeleted) {

@@ -66,6 +66,7 @@ func (tx *Tx) unchanged() []model.Compare {
 	for _, s := range tx.spans {
 		compares = s.appendUnchanged(compares, tx.revision)
 	}
+	compares = append(compares, tx.streamReads...)
 	// A restore can replace an item with an older one. If it has lost any, it has lost the newest.
 	if tx.newest.ModRevision != 0 && tx.checks < model.MaxOps {
 		compares = append(compares, model.ModRevision(tx.newest.Key).Equals(tx.newest.ModRevision))

@@ -128,10 +128,13 @@ func (tx *Tx) charge(checks, visits int) {
 // shows that earlier reads were outdated, the attempt fails; see [Tx.Err].
 func (tx *Tx) Revision() model.Revision {
 	if tx.confirm() == nil && !tx.pinned {
-		_, _ = tx.read(model.RangeOptions{From: []byte{1}, To: []byte{0}}) // The error is kept in tx.
+		tx.pinByReading()
 	}
 	return tx.revision
 }
+
+// pinByReading reads an empty range to get a revision. An error is kept in tx.
+func (tx *Tx) pinByReading() { _, _ = tx.read(model.RangeOptions{From: []byte{1}, To: []byte{0}}) }
 
 // read reads a range from the store, at the transaction's revision.
 func (tx *Tx) read(opts model.RangeOptions) (model.RangeResult, error) {

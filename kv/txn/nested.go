@@ -11,6 +11,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/openbatch"
 	"github.com/ledgerkv/ledgerkv/internal/api/txscope"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
@@ -25,10 +26,13 @@ type attemptContext struct {
 
 type attemptKey struct{}
 
-// Value returns the attempt for attemptKey while its function runs.
+// Value returns the attempt for attemptKey while its function runs, and its batch for openbatch.Key.
 func (c *attemptContext) Value(key any) any {
 	if _, ok := key.(attemptKey); ok && !c.tx.done.Load() {
 		return c.tx
+	}
+	if _, ok := key.(openbatch.Key); ok && c.tx.batch.Load() != nil {
+		return c.tx.batch.Load()
 	}
 	return c.Context.Value(key)
 }

@@ -146,6 +146,7 @@ func (tx *Tx) call(fn func(*Tx) error) error {
 	shared.Stepper = (*stepper)(tx)
 	tx.derived = attemptContext{tx.ctx, tx}
 	defer tx.reportNested()
+	defer tx.endSteps()
 	return shared.Call(func() error { return fn(tx) })
 }
 

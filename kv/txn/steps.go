@@ -5,6 +5,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/openbatch"
 	"github.com/ledgerkv/ledgerkv/internal/api/txscope"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
@@ -30,6 +31,8 @@ type steps struct {
 	before   savepoint
 	// swings has the counters that one step has added to, and a later one has written.
 	swings map[*entry]swing
+	// batch finds the steps that read a stream from the store, and so miss the appends of earlier ones.
+	batch openbatch.Batch
 }
 
 type replacedWrite struct {
@@ -42,7 +45,7 @@ type replacedWrite struct {
 // savepoint is the state of a Tx when a step began.
 type savepoint struct {
 	appends, spans, required, onCommit int
-	checks, visits                     int
+	checks, visits, streamReads        int
 	cleared                            intervals
 	lastRead                           *entry
 }
@@ -53,44 +56,47 @@ type stepper Tx
 // Steps divides the rest of the attempt into steps.
 func (s *stepper) Steps() txscope.Steps {
 	s.steps = &steps{tx: (*Tx)(s), swings: map[*entry]swing{}}
+	s.batch.Store(&s.steps.batch)
 	return s.steps
 }
 
 // SetContext implements txscope.Stepper.
 func (s *stepper) SetContext(ctx context.Context) { s.derived.Context = ctx }
 
-// NoteStreamRead implements txscope.Stepper.
-func (s *stepper) NoteStreamRead(stream string) bool {
-	missed := s.steps != nil && s.steps.writtenEarlier(model.NextOffset(stream).Equals(0))
-	if missed {
-		s.steps.dependent = true
+// endSteps is called when the attempt's function has returned.
+func (tx *Tx) endSteps() {
+	if tx.steps != nil {
+		tx.steps.batch.Close()
 	}
-	return missed
 }
 
 // Begin implements txscope.Steps.
 func (s *steps) Begin() {
 	tx := s.tx
+	s.batch.Begin()
 	s.number++
 	s.replaced = s.replaced[:0]
 	s.granted = 0
 	s.before = savepoint{
 		appends: len(tx.appends), spans: len(tx.spans), required: len(tx.required), onCommit: len(tx.onCommit),
 		checks: tx.checks, visits: tx.visits, cleared: tx.buffer.cleared, lastRead: tx.nesting.lastRead.Load(),
+		streamReads: len(tx.streamReads),
 	}
 }
 
 // End implements txscope.Steps.
 func (s *steps) End(failed bool) (kept, more bool) {
 	tx := s.tx
+	missedAppend := s.batch.End()
 	for _, op := range tx.appends[s.before.appends:] {
+		s.batch.Appended(op.Stream)
 		m := model.Message{Key: op.Key, Headers: op.Headers, Body: op.Value}
 		s.bytes += len(op.Stream) + int(m.Size())
 	}
 	ops := tx.buffer.size() + len(tx.buffer.cleared) + len(tx.appends)
 	required := tx.required[s.before.required:]
 	failed = failed || tx.err != nil
-	s.dependent = s.dependent || slices.ContainsFunc(s.replaced, s.hidesEffect)
+	s.dependent = s.dependent || missedAppend || slices.ContainsFunc(s.replaced, s.hidesEffect)
 	dependent := s.dependent || slices.ContainsFunc(required, s.writtenEarlier)
 	switch {
 	case tx.mustRestart(), failed && s.number == 1:
@@ -120,6 +126,7 @@ func (s *steps) undo() {
 	tx.buffer.cleared = s.before.cleared
 	tx.appends = tx.appends[:s.before.appends]
 	tx.spans = tx.spans[:s.before.spans]
+	tx.streamReads = tx.streamReads[:s.before.streamReads]
 	tx.required = tx.required[:s.before.required]
 	tx.onCommit = tx.onCommit[:s.before.onCommit]
 	tx.checks = s.before.checks

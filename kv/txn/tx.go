@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"sync/atomic"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/openbatch"
 	"github.com/ledgerkv/ledgerkv/internal/api/txscope"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
@@ -65,6 +66,8 @@ type Tx struct {
 	appends []model.Op
 	// spans are the ranges that were read.
 	spans []*span
+	// streamReads hold while the streams that were read are unchanged.
+	streamReads []model.Compare
 	// newest has the key and mod revision of the most recently changed item in spans.
 	newest model.Item
 	// checks counts the comparisons that the commit needs, at most, and visits the keys in spans.
@@ -77,6 +80,8 @@ type Tx struct {
 
 	// steps is nil unless the attempt is divided into steps.
 	steps *steps
+	// batch is that of steps, for readers of the context on any goroutine.
+	batch atomic.Pointer[openbatch.Batch]
 
 	derived attemptContext
 	nesting nesting

@@ -28,9 +28,6 @@ type Steps interface {
 type Stepper interface {
 	// Steps divides the rest of the attempt.
 	Steps() Steps
-	// NoteStreamRead makes the current step, if there is one, depend on the earlier appends to a stream.
-	// It reports whether there are any.
-	NoteStreamRead(stream string) bool
 	// SetContext makes Tx.Context follow ctx for the rest of the attempt. The attempt's requests keep the
 	// context of Update, so the steps that were kept can commit after ctx has ended.
 	SetContext(ctx context.Context)

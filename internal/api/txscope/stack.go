@@ -2,14 +2,16 @@ package txscope
 
 import (
 	"container/list"
-	"errors"
 	"runtime"
 	"sync"
 	"sync/atomic"
 )
 
-// An Update has to find the attempt whose function has called it, whatever context it was passed. Go
-// has no goroutine-local storage, and a goroutine's ID takes microseconds to get. So each running
+// This file serves only the guard against a nested Update, which released programs rely on. Nothing else may depend on
+// the calling goroutine.
+//
+// The guard has to find the attempt whose function has called an Update, whatever context that was passed. Go has no
+// goroutine-local storage, and getting a goroutine's ID would cost every Update microseconds. So each running
 // attempt has a small number, and calls its function through one stack frame for each bit of that
 // number. A nested Update reads the number from its own stack.
 
@@ -21,17 +23,6 @@ func (a *Attempt) Call(fn func() error) error { return running.call(a, fn) }
 
 // Enclosing returns the innermost attempt on the caller's goroutine, or nil. REQUIRES: a.Call has returned.
 func (a *Attempt) Enclosing() *Attempt { return running.enclosing(a) }
-
-// NoteStreamRead must be called on the goroutine that reads a stream. A Tx can't read streams, so this is
-// how a step is found to miss the appends of earlier ones. The result is then an error, which the read must
-// return instead of waiting: those appends commit only after the step has ended.
-func NoteStreamRead(stream string) error {
-	if a := running.current(); a != nil && a.Stepper.NoteStreamRead(stream) {
-		return errors.New("stream: the read would wait for appends of its own batch; " +
-			"the handler is called again once they are committed")
-	}
-	return nil
-}
 
 // attemptTable numbers attempts from 1. It reuses numbers to keep them short.
 type attemptTable struct {

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/openbatch"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -58,7 +59,7 @@ func (c Consumer) readOffsets(
 		for last+1 < len(offsets) && offsets[last+1]-offsets[last] <= maxStride {
 			last++
 		}
-		page, err := c.DB.ReadStream(ctx, c.Stream, model.StreamReadOptions{
+		page, err := c.DB.ReadStream(openbatch.Unrelated(ctx), c.Stream, model.StreamReadOptions{
 			Offset: offsets[0], Limit: int(offsets[last]-offsets[0]) + 1, SkipRemoved: true,
 			Generation: generation, Seen: seen, Level: model.AtLeastRevision(seen),
 		})

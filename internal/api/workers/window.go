@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/openbatch"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -33,7 +34,7 @@ func (c Consumer) follow(ctx context.Context, opts model.StreamReadOptions, to c
 	for ; ctx.Err() == nil; opts.Wait = readWait {
 		p := page{fresh: time.Since(reachedEnd) < promptRead}
 		var err error
-		p.StreamPage, err = c.DB.ReadStream(ctx, c.Stream, opts)
+		p.StreamPage, err = c.DB.ReadStream(openbatch.Unrelated(ctx), c.Stream, opts)
 		p.readAt = time.Now()
 		p.gap = errors.Is(err, model.ErrCompacted) || errors.Is(err, model.ErrStreamDeleted)
 		if p.gap {
