@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/logqueue"
+	"github.com/ledgerkv/ledgerkv/internal/host/archiver"
 	"github.com/ledgerkv/ledgerkv/internal/serve/monitor"
 	"github.com/ledgerkv/ledgerkv/internal/serve/observe"
 	"github.com/ledgerkv/ledgerkv/node"
@@ -43,7 +44,7 @@ type Host struct {
 	publishing sync.Mutex
 	openCalled atomic.Bool
 	factory    *Factory
-	archiver   *archiver // nil unless it was started
+	archiver   *archiver.Archiver // nil unless it was started
 	node       atomic.Pointer[node.Node]
 	// following is set once the host opens the groups that are created at run time.
 	following atomic.Bool

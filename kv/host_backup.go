@@ -28,7 +28,7 @@ func (h *Host) Backup(ctx context.Context, a *archive.Archive, opts archive.Back
 	open, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(h.closing.ctx, cancel)()
-	source := h.source()
+	source := &export.Source{Node: h.Node(), Cluster: h.clusterName(), Groups: h.exportedGroups()}
 	defer source.Close()
 	source.AllowUnconfirmed = opts.AllowUnconfirmed
 	result, err := a.Backup(open, source, opts)
@@ -38,11 +38,12 @@ func (h *Host) Backup(ctx context.Context, a *archive.Archive, opts archive.Back
 	return result, err
 }
 
-// source returns the groups of this node as an archive.Source, which the caller must close.
-func (h *Host) source() *export.Source {
-	s := &export.Source{Node: h.Node(), Cluster: cmp.Or(h.opts.Node.Cluster, "ledgerkv")}
+// exportedGroups returns the groups of this node, as a backup reads them.
+func (h *Host) exportedGroups() (groups []export.Group) {
 	for _, g := range h.Groups() {
-		s.Groups = append(s.Groups, export.Group{ID: g.ID, Name: g.Name, Replica: g.Group, Err: g.Err})
+		groups = append(groups, export.Group{ID: g.ID, Name: g.Name, Replica: g.Group, Err: g.Err})
 	}
-	return s
+	return groups
 }
+
+func (h *Host) clusterName() string { return cmp.Or(h.opts.Node.Cluster, "ledgerkv") }

@@ -69,7 +69,9 @@ func (h *Host) close() error {
 		h.shutDownFrontends()
 		h.closeSessions()
 		h.drain(n)
-		h.awaitLastBackup(confirmed)
+		if h.archiver != nil {
+			h.archiver.Finish(h.graceful.ctx, confirmed)
+		}
 	}
 	h.graceful.end()
 	h.closeSessions() // in case the steps above were skipped

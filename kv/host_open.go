@@ -106,10 +106,10 @@ func (h *Host) openNode() (n *node.Node, err error) {
 func (h *Host) openGroups(n *node.Node) error {
 	var damaged []error
 	var repairing []int
-	archiver := h.newArchiver()
+	archiver := h.newArchiver(n)
 	for i, opts := range h.opts.Groups {
 		group, store, err := h.openGroup(n, h.groupOptions(i))
-		archiver.hold(group)
+		archiver.Hold(group)
 		if errors.As(err, new(*node.RepairingError)) {
 			repairing = append(repairing, i)
 		} else if _, corrupt := errors.AsType[*ledger.CorruptionError](err); corrupt && !opts.Required {
@@ -131,7 +131,9 @@ func (h *Host) openGroups(n *node.Node) error {
 	h.following.Store(true)
 	h.Go("follow the catalog", follower.run)
 	n.StartJoin()
-	archiver.start()
+	if archiver.Start() {
+		h.archiver = archiver
+	}
 	if err := h.openRepaired(n, repairing); err != nil {
 		return err
 	}

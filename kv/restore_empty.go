@@ -1,17 +1,13 @@
 package kv
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io/fs"
-	"math"
 	"slices"
-	"strings"
 
-	"github.com/ledgerkv/ledgerkv/internal/cluster/identity"
-	"github.com/ledgerkv/ledgerkv/kv/archive"
+	"github.com/ledgerkv/ledgerkv/internal/host/archiver"
 	"github.com/ledgerkv/ledgerkv/node"
 )
 
@@ -47,7 +43,8 @@ func (h *Host) prepareRestore(opts *node.Options) error {
 
 // restoreLatest verifies the archive's latest state and passes it to load. It does nothing at a first start.
 func (h *Host) restoreLatest(ctx context.Context, load func(node.RestoreOptions) error) error {
-	catalog, err := h.openOwnArchive(ctx)
+	owner := archiver.Owner{Cluster: h.clusterName(), ClusterID: h.opts.Node.ClusterID}
+	catalog, err := archiver.Latest(ctx, archiver.Options(h.opts.Archive), owner, h.log)
 	if catalog == nil {
 		return err
 	}
@@ -74,47 +71,3 @@ func (h *Host) restoreLatest(ctx context.Context, load func(node.RestoreOptions)
 	}
 	return plan.write(ctx, load)
 }
-
-// openOwnArchive returns the catalog of this cluster's archive, or nil if nothing was ever archived.
-func (h *Host) openOwnArchive(ctx context.Context) (*archive.Catalog, error) {
-	storage := timedStorage{h.opts.Archive.Storage}
-	name := h.clusterName()
-	expected := strings.ToLower(h.opts.Node.ClusterID)
-	catalog, err := archive.New(storage, archive.Options{Decrypt: h.opts.Archive.Decrypt}).Open(ctx)
-	var owner string
-	if err == nil {
-		owner = cmp.Or(catalog.Lineage...)
-		catalog, _, err = h.latestCatalog(ctx, catalog, math.MaxUint64)
-	}
-	switch {
-	case errors.Is(err, archive.ErrEmpty) && expected != "":
-		return nil, fmt.Errorf("kv: expected a backup of cluster %s: %w", expected, err)
-	case errors.Is(err, archive.ErrEmpty):
-		files, err := storage.List(ctx, "data")
-		if len(files) > 0 {
-			err = errors.New("kv: the archive has data files but no manifest; to start an empty cluster, remove them")
-		}
-		return nil, err
-	case err != nil:
-		return nil, err
-	case catalog.Cluster != name:
-		return nil, fmt.Errorf("%w: its name is %q, not %q", archive.ErrOtherCluster, catalog.Cluster, name)
-	case expected != "" && !slices.Contains(catalog.Lineage, expected):
-		return nil, fmt.Errorf("%w: expected %s, found %q", archive.ErrOtherCluster, expected, catalog.Lineage)
-	}
-	catalog.Lineage = ancestorsWith(catalog.Lineage, owner, expected)
-	return catalog, nil
-}
-
-// ancestorsWith shortens a lineage to what a successor can remember, without dropping the needed IDs.
-func ancestorsWith(lineage []string, needed ...string) []string {
-	lineage = slices.Clone(lineage)
-	for i := len(lineage) - 1; i > 0 && len(lineage) > identity.MaxAncestors; i-- {
-		if !slices.Contains(needed, lineage[i]) {
-			lineage = slices.Delete(lineage, i, i+1)
-		}
-	}
-	return lineage
-}
-
-func (h *Host) clusterName() string { return cmp.Or(h.opts.Node.Cluster, "ledgerkv") }

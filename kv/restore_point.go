@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/host/archiver"
 	"github.com/ledgerkv/ledgerkv/internal/offline/replay"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
@@ -19,7 +20,7 @@ func selectGroups(
 ) (*archive.Series, []archivedGroup, error) {
 	target := archive.Target{Time: opts.Time, Revision: int64(opts.Revision), Group: opts.Store}
 	if target.Revision != 0 && target.Group == "" {
-		target.Group = firstStore(catalog.Series[len(catalog.Series)-1])
+		target.Group = archiver.FirstStore(catalog.Series[len(catalog.Series)-1])
 	}
 	series, err := catalog.Find(target)
 	if err != nil {
@@ -35,17 +36,6 @@ func selectGroups(
 	opts.Step("locating")
 	groups, err := groupsAtRevision(ctx, series, readers[0], opts.Revision)
 	return series, groups, err
-}
-
-// firstStore returns the name of the store with the lowest ID, or "" if there is none.
-func firstStore(series *archive.Series) string {
-	var first archive.Group
-	for _, g := range series.Groups {
-		if g.Kind == archive.Store && g.Dropped.IsZero() && (first.Name == "" || g.ID < first.ID) {
-			first = g.Group
-		}
-	}
-	return first.Name
 }
 
 func wholeGroups(readers []*archive.Reader) (groups []archivedGroup) {

@@ -112,12 +112,15 @@ func Old(fs.FS) {}
 		"internal/api/x/a.go":     imports("x", "node"),
 		"internal/base/x/a.go":    imports("x", "raft"),
 		"internal/cluster/x/a.go": imports("x", "node"),
-		"internal/store/x/a.go":   imports("x", "kv"),
+		"internal/host/x/a.go":    imports("x", "kv"),
+		"internal/store/x/a.go":   imports("x", "kv", "internal/host/x"),
 	}, []string{
 		"internal/api/x/a.go:2: imports node, but a client",
 		"internal/base/x/a.go:2: imports raft, but internal/base",
 		"internal/cluster/x/a.go:2: imports node, but internal/cluster",
+		"internal/host/x/a.go:2: imports kv, but internal/host is below kv",
 		"internal/store/x/a.go:2: imports kv, but internal/store",
+		"internal/store/x/a.go:3: imports internal/host/x, but internal/host is above",
 	}},
 	{"ForbiddenImports", "the root, cgo and side effects", map[string]string{
 		"kv/a_test.go": imports("kv", "std:/expvar", "std:/net/http/pprof", "x.org/promauto"),

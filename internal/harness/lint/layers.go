@@ -34,6 +34,10 @@ func linkRule(from, to string) string {
 		return "internal/cluster is below the node"
 	case within(from, "internal/store", "internal/offline") && (to == "kv" || within(to, "internal/serve")):
 		return "internal/store and internal/offline are below kv and the request path"
+	case within(from, "internal/host") && to == "kv":
+		return "internal/host is below kv"
+	case within(to, "internal/host") && (isCore(from) || within(from, "internal/store", "internal/offline")):
+		return "internal/host is above the node and the store"
 	case isCore(from) && !isCore(to) && !within(to, "internal"):
 		return "the core does not depend on the engines or the store"
 	case within(from, storage...) && within(to, "node", "kv", "client"):

@@ -1,4 +1,4 @@
-package kv
+package archiver
 
 import (
 	"bytes"
@@ -25,7 +25,7 @@ const (
 )
 
 // startSettingsCheck checks at once, again after the next backup, and then until nothing is wrong.
-func (a *archiver) startSettingsCheck() {
+func (a *Archiver) startSettingsCheck() {
 	began := time.Now()
 	sample := a.encryptSample() // Encrypt need not be safe for concurrent use, so the job can't call it.
 	warn := func(stored error) (found bool) {
@@ -40,7 +40,7 @@ func (a *archiver) startSettingsCheck() {
 		warn(nil)
 		// That backup creates the archive, or replaces the files of an earlier KeyID.
 		for a.state.Last.Load() < began.UnixNano() {
-			if err := clock.Sleep(ctx, min(a.opts.Interval, defaultArchiveInterval)); err != nil {
+			if err := clock.Sleep(ctx, min(a.opts.Interval, defaultInterval)); err != nil {
 				return err
 			}
 		}
@@ -53,20 +53,20 @@ func (a *archiver) startSettingsCheck() {
 	})
 }
 
-func (a *archiver) checkLocation() error {
+func (a *Archiver) checkLocation() error {
 	dir, ok := a.opts.Storage.(interface{ CheckLocation(nodeDir string) error })
 	if !ok {
 		return nil
 	}
-	if n := &a.host.opts.Node; n.FS == nil || n.FS == fs.OS {
+	if n := a.host.Settings; n.FS == nil || n.FS == fs.OS {
 		return dir.CheckLocation(n.Dir)
 	}
 	return dir.CheckLocation("")
 }
 
 // checkJoin reports a node that a restore would wait for in vain. One that is no seed may join afterwards.
-func (a *archiver) checkJoin() error {
-	n := &a.host.opts.Node
+func (a *Archiver) checkJoin() error {
+	n := a.host.Settings
 	advertisesSeed := func(p node.Peer) bool { return p.ID == n.ID && slices.Contains(n.Seeds, p.Address) }
 	isSeed := slices.Contains(n.Seeds, n.Listen) || slices.ContainsFunc(n.Peers, advertisesSeed)
 	if a.opts.RestoreIfEmpty && ((n.Join && isSeed) || n.Replace != "") {
@@ -77,7 +77,7 @@ func (a *archiver) checkJoin() error {
 }
 
 // encryptSample returns nil if there is nothing to check.
-func (a *archiver) encryptSample() []byte {
+func (a *Archiver) encryptSample() []byte {
 	if a.opts.Encrypt == nil || a.opts.Decrypt == nil {
 		return nil
 	}
@@ -88,7 +88,7 @@ func (a *archiver) encryptSample() []byte {
 	return bytes.Clone(sample)
 }
 
-func (a *archiver) checkSample(sample []byte) error {
+func (a *Archiver) checkSample(sample []byte) error {
 	if sample == nil {
 		return nil
 	}
@@ -104,7 +104,7 @@ func (a *archiver) checkSample(sample []byte) error {
 
 // checkStoredKey decrypts the start of one group's backup, to find a key that was changed without its KeyID.
 // It leaves the storage's errors to the backups and their upkeep.
-func (a *archiver) checkStoredKey(ctx context.Context) error {
+func (a *Archiver) checkStoredKey(ctx context.Context) error {
 	if a.opts.Decrypt == nil {
 		return nil
 	}
@@ -130,7 +130,7 @@ func readFirstFile(ctx context.Context, from *archive.Archive) {
 		return
 	}
 	series := lastSeries(catalog)
-	readers, err := series.Read(ctx, archive.Target{Group: firstStore(series)})
+	readers, err := series.Read(ctx, archive.Target{Group: FirstStore(series)})
 	if err != nil {
 		return
 	}

@@ -1,4 +1,4 @@
-package kv
+package archiver
 
 import (
 	"context"
@@ -67,7 +67,7 @@ func (h *heldLog) onlyRenewed() bool {
 }
 
 // isQuiet reports whether a group needs no backup, as far as this node can see.
-func (a *archiver) isQuiet(id node.GroupID) bool {
+func (a *Archiver) isQuiet(id node.GroupID) bool {
 	until := a.progress[id].until
 	if time.Since(until) >= idleBackupInterval || until.Before(a.idle.changed) {
 		return false
@@ -80,7 +80,7 @@ func (a *archiver) isQuiet(id node.GroupID) bool {
 }
 
 // noteQuiet counts the backups of quiet groups as current, so that nobody steps in or raises an alert.
-func (a *archiver) noteQuiet() {
+func (a *Archiver) noteQuiet() {
 	now := time.Now()
 	complete := now
 	a.idle.allQuiet = true
@@ -105,7 +105,7 @@ func (a *archiver) noteQuiet() {
 }
 
 // isIdle reports whether a quorum confirms that a backup would only repeat this node's last one.
-func (a *archiver) isIdle(ctx context.Context, source *archiverSource) bool {
+func (a *Archiver) isIdle(ctx context.Context, source *runSource) bool {
 	if a.upkeep.suspect.Load() || time.Since(a.idle.backedUp) >= a.withinKeep(idleBackupInterval) {
 		return false
 	}

@@ -1,4 +1,4 @@
-package kv
+package archiver
 
 import (
 	"context"
@@ -36,21 +36,18 @@ type upkeep struct {
 	suspect atomic.Bool
 }
 
-// keep returns the retention period, which Reload may change.
-func (a *archiver) keep() time.Duration { return a.host.Options().Archive.Keep }
-
 // withinKeep shortens an interval so that it adds little to the age of the archive's files.
-func (a *archiver) withinKeep(interval time.Duration) time.Duration {
-	if keep := a.keep(); keep > 0 {
+func (a *Archiver) withinKeep(interval time.Duration) time.Duration {
+	if keep := a.host.Keep(); keep > 0 {
 		return min(interval, keep/8)
 	}
 	return interval
 }
 
 // startUpkeep starts what is due after a backup, which may have failed.
-func (a *archiver) startUpkeep(ctx context.Context, assigned []node.GroupID, failure error) {
+func (a *Archiver) startUpkeep(ctx context.Context, assigned []node.GroupID, failure error) {
 	u := &a.upkeep
-	id := a.host.Node().Cluster().ID
+	id := a.host.Node.Cluster().ID
 	// Without an ID, only a backup proves that this cluster owns the archive.
 	if u.running.Load() || errors.Is(failure, archive.ErrOtherCluster) || id == "" && a.idle.backedUp.IsZero() {
 		return
@@ -59,7 +56,7 @@ func (a *archiver) startUpkeep(ctx context.Context, assigned []node.GroupID, fai
 	if failure != nil { // The storage may be full.
 		pause = failingPruneInterval
 	}
-	keep := a.keep()
+	keep := a.host.Keep()
 	prune := keep > 0 && a.prunes(assigned) && (keep != u.keep || time.Since(u.prunedAt) >= a.withinKeep(pause))
 	if prune {
 		u.prunedAt = time.Now()
@@ -82,7 +79,7 @@ func (a *archiver) startUpkeep(ctx context.Context, assigned []node.GroupID, fai
 	})
 }
 
-func (a *archiver) prune(ctx context.Context, clusterID string, keep time.Duration) {
+func (a *Archiver) prune(ctx context.Context, clusterID string, keep time.Duration) {
 	_, err := a.archive.PruneAs(ctx, clusterID, keep)
 	if ctx.Err() == nil && !errors.Is(err, archive.ErrEmpty) {
 		a.report(&a.state.PruneProblem, "pruning the archive", err)
@@ -90,7 +87,7 @@ func (a *archiver) prune(ctx context.Context, clusterID string, keep time.Durati
 }
 
 // check leaves it to the next backup to report and repair what it finds.
-func (a *archiver) check(ctx context.Context) {
+func (a *Archiver) check(ctx context.Context) {
 	files, err := a.archive.Check(ctx)
 	if ctx.Err() != nil {
 		return
@@ -101,7 +98,7 @@ func (a *archiver) check(ctx context.Context) {
 	}
 }
 
-func (a *archiver) reportDamage(result archive.Result) {
+func (a *Archiver) reportDamage(result archive.Result) {
 	if result.Repaired != "" {
 		a.log.Warn("a damaged manifest of the archive was replaced", "err", result.Repaired)
 		a.state.NoteDamage(strings.ReplaceAll(result.Repaired, "\n", "; "))

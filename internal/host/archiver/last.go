@@ -1,11 +1,9 @@
-package kv
+package archiver
 
 import (
 	"context"
 	"errors"
 	"math/rand/v2"
-	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/clock"
@@ -17,57 +15,32 @@ import (
 // quorum: each node adds the entries that it knows to be committed, unless the archive has them.
 
 const (
-	confirmTimeout    = 500 * time.Millisecond
 	lastBackupTimeout = 10 * time.Second
 	// lastBackupPause keeps nodes that close together from writing at once.
 	lastBackupPause = 300 * time.Millisecond
 )
 
-// confirmReplicas returns a time before which all acknowledged writes have reached this node's replicas.
-// That is the Unix epoch if a group has no quorum, or if the host does not archive.
-func (h *Host) confirmReplicas() time.Time {
-	if h.archiver == nil {
-		return time.Unix(0, 0)
-	}
-	began := time.Now()
-	// A follower's read takes two round trips.
-	ctx, cancel := context.WithTimeout(h.graceful.ctx, confirmTimeout+2*longestRoundTrip(h.Node()))
-	defer cancel()
-	var failed atomic.Bool
-	var reads sync.WaitGroup
-	for _, g := range h.Node().Groups() {
-		reads.Go(func() {
-			if _, err := g.Read(ctx); err != nil {
-				failed.Store(true)
-			}
-		})
-	}
-	reads.Wait()
-	if failed.Load() {
-		return time.Unix(0, 0)
-	}
-	return began
-}
-
-// awaitLastBackup asks the archiver for its last backup, and waits for a limited time.
-func (h *Host) awaitLastBackup(asOf time.Time) {
-	if h.archiver == nil || h.graceful.ctx.Err() != nil {
+// Finish asks the job for its last backup, and waits until that is done, ctx ends or lastBackupTimeout has passed.
+// All writes that were acknowledged before asOf must have reached this node's replicas. Call Finish once, after
+// Host.Closing has ended. A failure is only logged.
+func (a *Archiver) Finish(ctx context.Context, asOf time.Time) {
+	if ctx.Err() != nil {
 		return
 	}
-	h.archiver.drained <- asOf
+	a.drained <- asOf
 	select {
-	case <-h.archiver.done:
-	case <-h.graceful.ctx.Done():
+	case <-a.done:
+	case <-ctx.Done():
 	case <-time.After(lastBackupTimeout):
-		h.archiver.reportLastBackup(context.DeadlineExceeded)
+		a.reportLastBackup(context.DeadlineExceeded)
 	}
 }
 
-func (a *archiver) reportLastBackup(err error) {
+func (a *Archiver) reportLastBackup(err error) {
 	a.log.Error("the last backup has failed, so the archive may lack the latest writes", "err", err)
 }
 
-func (a *archiver) lastBackup(ctx context.Context, asOf time.Time) {
+func (a *Archiver) lastBackup(ctx context.Context, asOf time.Time) {
 	defer a.tasks.Wait()
 	a.moveHolds()
 	_ = a.updateStanding(ctx, true) // The backup reports an archive that it can't use.
@@ -101,7 +74,7 @@ func (a *archiver) lastBackup(ctx context.Context, asOf time.Time) {
 }
 
 // hasArchived reports whether the archive is known to have each group up to an index.
-func (a *archiver) hasArchived(indexes map[node.GroupID]node.Index) bool {
+func (a *Archiver) hasArchived(indexes map[node.GroupID]node.Index) bool {
 	for id, index := range indexes {
 		if index > 0 && (a.progress[id].until.IsZero() || a.holds[id].archived < index) {
 			return false
@@ -110,7 +83,7 @@ func (a *archiver) hasArchived(indexes map[node.GroupID]node.Index) bool {
 	return true
 }
 
-func (a *archiver) backUpCommitted(ctx context.Context, asOf time.Time) error {
+func (a *Archiver) backUpCommitted(ctx context.Context, asOf time.Time) error {
 	source := a.host.source()
 	defer source.Close()
 	source.AsOf = asOf

@@ -1,4 +1,4 @@
-package kv
+package archiver
 
 import (
 	"cmp"
@@ -16,56 +16,9 @@ import (
 	"github.com/ledgerkv/ledgerkv/node"
 )
 
-// ArchiveOptions configure continuous archiving: periodic incremental backups of a cluster (see
-// package [archive]). Set the same options on every node. The node that leads the group with the
-// lowest ID backs up all groups that it holds. After a failover, that group's new leader takes over.
-// Other nodes back up the groups that it lacks, and those that they find falling behind. So a group is
-// archived as long as it has a quorum and one of its nodes has these options.
-//
-// The writers look for lost files, and copy the affected groups again. [Host.Close] takes a last backup.
-//
-// A restored or recovered cluster archives only after a takeover; see archive.BackupOptions.TakeOver.
-//
-// The cluster keeps accepting writes if archiving fails. The failure is logged, counted in the
-// metrics and shown as a warning in the node's status. So that archiving can catch up later, each
-// replica delays trimming up to 1 GiB of log entries that are not archived yet.
-type ArchiveOptions struct {
-	// Storage is the destination, which all nodes must share. Default: no archiving.
-	Storage archive.Storage
-	// Encrypt encrypts the data before it is archived, and KeyID identifies the encryption key; see
-	// [archive.Options]. Default: no encryption.
-	Encrypt func(plain []byte) ([]byte, error)
-	KeyID   string
-	// Interval is the time from the start of one backup to the start of the next. Default 5 s; at
-	// least 100 ms. While no group changes, a backup is taken only every three minutes. Lease renewals
-	// don't count as changes, because a restore renews all leases.
-	Interval time.Duration
-	// SnapshotEvery is how old a group's last archived snapshot may get before a backup takes a new
-	// one. In between, backups copy the group's new log entries. For details, see
-	// [archive.BackupOptions.SnapshotEvery]. Default 24 hours.
-	SnapshotEvery time.Duration
-	// Keep is how long backups are retained; see archive.Archive.Prune. Keep also applies to manual
-	// backups in the same archive. A group whose latest state needs a file older than half of Keep is copied
-	// again, so the storage may expire files at twice Keep. Default: nothing is removed.
-	Keep time.Duration
-	// RestoreIfEmpty restores the archive's latest state when all Peers and Seeds have answered and are empty. A
-	// node that alone has lost its disk rejoins instead. If nothing was ever archived, a new cluster starts,
-	// unless ClusterID is set. While the archive can't be read, no cluster starts, and Host.WaitJoined and the
-	// log say why. Open does not wait for the restore, except on a node without a peer port.
-	//
-	// The new cluster takes the archive over four minutes and two Intervals after the old one's last backup. It
-	// never does so if the old one has made a backup since the restore. Until either happens, backups go to a
-	// subdirectory of "interim", where the next automatic restore finds them.
-	RestoreIfEmpty bool
-	// Decrypt reverses Encrypt, for RestoreIfEmpty. Each node also tries it in the background when it starts,
-	// and warns in its log and status if it fails.
-	Decrypt func(stored []byte) ([]byte, error)
-}
-
 const (
-	defaultArchiveInterval = 5 * time.Second
-	minArchiveInterval     = 100 * time.Millisecond
-	defaultSnapshotEvery   = 24 * time.Hour
+	defaultInterval      = 5 * time.Second
+	defaultSnapshotEvery = 24 * time.Hour
 	// standbyInterval is how often the other nodes read the archive's progress.
 	standbyInterval = 15 * time.Second
 	// overdueAfter is how much later than expected a backup may be before it causes a warning.
@@ -74,26 +27,11 @@ const (
 	maxFirstBackupPause = 10 * time.Minute
 )
 
-func (o *ArchiveOptions) validate(p *problems) {
-	if o.Storage == nil && (o.Encrypt != nil || o.Interval != 0 || o.SnapshotEvery != 0 || o.Keep != 0) {
-		p.addf("Archive has settings but no Storage")
-	}
-	if o.Interval != 0 && o.Interval < minArchiveInterval {
-		p.addf("Archive.Interval is %v, expected at least %v", o.Interval, minArchiveInterval)
-	}
-	if o.SnapshotEvery < 0 {
-		p.addf("Archive.SnapshotEvery is %v, expected 0 or more", o.SnapshotEvery)
-	}
-	if o.Keep < 0 {
-		p.addf("Archive.Keep is %v, expected 0 or more", o.Keep)
-	}
-}
-
-// archiver is the background job of continuous archiving. It runs on every node, and one node writes
+// Archiver is the background job of continuous archiving. It runs on every node, and one node writes
 // each group. The others follow its progress, to keep the log that they need if they take over.
-type archiver struct {
-	host    *Host
-	opts    ArchiveOptions
+type Archiver struct {
+	host    Host
+	opts    Options
 	archive *archive.Archive
 	log     *slog.Logger
 	state   *monitor.Archive
@@ -125,21 +63,21 @@ type heldLog struct {
 	archived node.Index
 }
 
-func (h *Host) newArchiver() *archiver {
-	opts := h.opts.Archive
-	opts.Interval = cmp.Or(opts.Interval, defaultArchiveInterval)
+// New returns an archiver that has yet to be started. Without opts.Storage it does nothing.
+func New(host Host, opts Options) *Archiver {
+	opts.Interval = cmp.Or(opts.Interval, defaultInterval)
 	opts.SnapshotEvery = cmp.Or(opts.SnapshotEvery, defaultSnapshotEvery)
-	return &archiver{
-		host: h, opts: opts, log: h.log, state: &h.monitor.Archive,
+	return &Archiver{
+		host: host, opts: opts, log: host.Log, state: host.State,
 		archive: archive.New(timedStorage{opts.Storage}, archive.Options{Encrypt: opts.Encrypt, KeyID: opts.KeyID}),
 		holds:   map[node.GroupID]*heldLog{}, pending: map[node.GroupID]*pendingSnapshot{},
 		drained: make(chan time.Time, 1), done: make(chan struct{}),
 	}
 }
 
-// hold keeps the log of an open group until the archive is known to have it. A group that had to be
-// repaired may be opened while the job runs.
-func (a *archiver) hold(g *node.Group) {
+// Hold keeps the log of an open group until the archive is known to have it. A group that had to be
+// repaired may be opened while the job runs. After Start, only the job may call Hold.
+func (a *Archiver) Hold(g *node.Group) {
 	if g == nil || a.opts.Storage == nil {
 		return
 	}
@@ -149,10 +87,11 @@ func (a *archiver) hold(g *node.Group) {
 	}
 }
 
-// start begins the job, if archiving is on. The archiver then belongs to it.
-func (a *archiver) start() {
+// Start begins the job, if archiving is on. The archiver then belongs to it. Start reports whether the job is
+// certain to run, which Finish requires.
+func (a *Archiver) Start() bool {
 	if a.opts.Storage == nil {
-		return
+		return false
 	}
 	a.state.Enable(2*a.opts.Interval + overdueAfter)
 	a.moveHolds()
@@ -160,7 +99,7 @@ func (a *archiver) start() {
 		defer close(a.done)
 		defer a.state.Active.Store(false)
 		a.startSettingsCheck()
-		for open := a.host.closing.ctx; open.Err() == nil; {
+		for open := a.host.Closing; open.Err() == nil; {
 			a.runInRole(open)
 		}
 		select {
@@ -170,14 +109,12 @@ func (a *archiver) start() {
 		}
 		return nil
 	})
-	if a.host.closing.ctx.Err() == nil { // Otherwise the job may not have started.
-		a.host.archiver = a
-	}
+	return a.host.Closing.Err() == nil // Otherwise the job may not have started.
 }
 
 // runInRole works as the writer or as a standby, until this node gains or loses the leadership of the
 // first group, or opens it.
-func (a *archiver) runInRole(ctx context.Context) {
+func (a *Archiver) runInRole(ctx context.Context) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer a.state.PruneProblem.Store(nil)
 	defer a.state.DeleteProblem.Store(nil)
@@ -223,8 +160,8 @@ func (a *archiver) runInRole(ctx context.Context) {
 }
 
 // step backs up the groups that fall to this node, if any.
-func (a *archiver) step(ctx context.Context) error {
-	source := &archiverSource{Source: a.host.source(), archiver: a}
+func (a *Archiver) step(ctx context.Context) error {
+	source := &runSource{Source: a.host.source(), archiver: a}
 	defer source.Close()
 	// After a problem, the archive may have been emptied, and then this is a first backup.
 	if !a.leads || !a.holdsAll() || a.state.Problem.Load() != nil || len(a.pending) > 0 {
@@ -255,10 +192,10 @@ func (a *archiver) step(ctx context.Context) error {
 	return err
 }
 
-func (a *archiver) backup(ctx context.Context, source *archiverSource) error {
+func (a *Archiver) backup(ctx context.Context, source *runSource) error {
 	suspect := a.upkeep.suspect.Load()
 	result, err := a.destination().Backup(ctx, source, archive.BackupOptions{
-		SnapshotEvery: a.opts.SnapshotEvery, Interval: a.opts.Interval, RenewAfter: a.keep() / 2, SkipCheck: !suspect,
+		SnapshotEvery: a.opts.SnapshotEvery, Interval: a.opts.Interval, RenewAfter: a.host.Keep() / 2, SkipCheck: !suspect,
 		TakeOver: a.standing == inherits,
 	})
 	a.idle.backedUp = time.Time{}
@@ -268,7 +205,7 @@ func (a *archiver) backup(ctx context.Context, source *archiverSource) error {
 		if replica == nil {
 			continue
 		}
-		a.hold(replica)
+		a.Hold(replica)
 		a.holds[replica.ID()].archived = g.Index
 		if p, known := a.progress[replica.ID()]; known {
 			p.until = result.Time
@@ -298,7 +235,7 @@ func (a *archiver) backup(ctx context.Context, source *archiverSource) error {
 	return nil
 }
 
-func (a *archiver) discardPending() {
+func (a *Archiver) discardPending() {
 	for _, p := range a.pending {
 		a.tasks.Go(p.discard)
 	}
@@ -306,7 +243,7 @@ func (a *archiver) discardPending() {
 }
 
 // follow reads the archive's progress. It also shows whether this node could reach the archive as a writer.
-func (a *archiver) follow(ctx context.Context) error {
+func (a *Archiver) follow(ctx context.Context) error {
 	a.followedAt = time.Now()
 	catalog, err := a.destination().Open(ctx)
 	if errors.Is(err, archive.ErrEmpty) {
@@ -320,10 +257,10 @@ func (a *archiver) follow(ctx context.Context) error {
 		h.archived = h.group.Committed() // a first backup needs no earlier entry
 	}
 	a.resetProgress()
-	lineage := a.host.Node().Lineage()
+	lineage := a.host.Node.Lineage()
 	for _, s := range catalog.Series {
 		foreign := len(s.Lineage) > 0 && len(lineage) > 0 && s.Lineage[0] != lineage[0]
-		if foreign || s.Unconfirmed || s.Timeline != uint64(a.host.Node().Timeline()) {
+		if foreign || s.Unconfirmed || s.Timeline != uint64(a.host.Node.Timeline()) {
 			continue
 		}
 		a.idle.noteChanges(s)
@@ -348,11 +285,11 @@ func (a *archiver) follow(ctx context.Context) error {
 }
 
 // moveHolds releases what was archived, and adjusts the holds to the free disk space.
-func (a *archiver) moveHolds() {
+func (a *Archiver) moveHolds() {
 	open := map[*node.Group]bool{}
 	for _, g := range a.host.Groups() {
-		a.hold(g.Group)
-		open[g.Group] = true
+		a.Hold(g.Replica)
+		open[g.Replica] = true
 	}
 	for id, h := range a.holds {
 		if open[h.group] {
@@ -365,9 +302,9 @@ func (a *archiver) moveHolds() {
 }
 
 // report publishes the outcome of an attempt, and logs when attempts start and stop failing.
-func (a *archiver) report(problem *atomic.Pointer[string], what string, err error) {
+func (a *Archiver) report(problem *atomic.Pointer[string], what string, err error) {
 	switch {
-	case a.host.closing.ctx.Err() != nil:
+	case a.host.Closing.Err() != nil:
 	case err != nil:
 		a.state.Failures.Add(1)
 		if problem.Swap(new(strings.ReplaceAll(err.Error(), "\n", "; "))) == nil {
@@ -379,7 +316,7 @@ func (a *archiver) report(problem *atomic.Pointer[string], what string, err erro
 }
 
 // warn publishes a problem that fails no backup, and logs when it begins. An empty reason ends it.
-func (a *archiver) warn(problem *atomic.Pointer[string], message, reason string) {
+func (a *Archiver) warn(problem *atomic.Pointer[string], message, reason string) {
 	if reason == "" {
 		problem.Store(nil)
 	} else if problem.Swap(new(strings.ReplaceAll(reason, "\n", "; "))) == nil {

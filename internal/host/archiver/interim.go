@@ -1,4 +1,4 @@
-package kv
+package archiver
 
 import (
 	"cmp"
@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"log/slog"
 	"maps"
 	"math"
 	"slices"
@@ -43,8 +44,8 @@ const (
 )
 
 // updateStanding chooses the archive that the next backup goes to. After an error, the choice stays.
-func (a *archiver) updateStanding(ctx context.Context, closing bool) error {
-	n := a.host.Node()
+func (a *Archiver) updateStanding(ctx context.Context, closing bool) error {
+	n := a.host.Node
 	lineage := n.Lineage()
 	if !a.opts.RestoreIfEmpty || a.standing == owns || n.Timeline() == 0 || len(lineage) == 0 || n.Rehearsal() {
 		return nil
@@ -81,14 +82,14 @@ func (a *archiver) updateStanding(ctx context.Context, closing bool) error {
 	return nil
 }
 
-func (a *archiver) destination() *archive.Archive {
+func (a *Archiver) destination() *archive.Archive {
 	if a.standing == waitsForOwner {
 		return a.interim
 	}
 	return a.archive
 }
 
-func (a *archiver) findStanding(ctx context.Context, lineage []string, timeline uint64) (standing, error) {
+func (a *Archiver) findStanding(ctx context.Context, lineage []string, timeline uint64) (standing, error) {
 	storage := timedStorage{a.opts.Storage}
 	main, err := a.archive.Open(ctx)
 	if errors.Is(err, archive.ErrEmpty) {
@@ -98,14 +99,14 @@ func (a *archiver) findStanding(ctx context.Context, lineage []string, timeline 
 		return noClaim, err
 	}
 	switch owner := lastSeries(main); {
-	case main.Cluster != a.host.clusterName() || !descendsFrom(lineage, main):
+	case main.Cluster != a.host.Cluster || !descendsFrom(lineage, main):
 		return noClaim, nil
 	case owner.Timeline == timeline && !owner.Until.IsZero():
 		return owns, nil
 	case owner.Timeline >= timeline:
 		return noClaim, nil
 	}
-	latest, wrote, err := a.host.latestCatalog(ctx, main, timeline)
+	latest, wrote, err := latestCatalog(ctx, a.opts, main, timeline, a.log)
 	if err != nil || wroteSince(wrote, timeline) {
 		return onlyCopy, err
 	}
@@ -122,10 +123,10 @@ func (a *archiver) findStanding(ctx context.Context, lineage []string, timeline 
 
 // latestCatalog returns main, or the interim archive that continues it, and that one's last activity. It
 // considers only the timelines before limit, which is math.MaxUint64 for a restore.
-func (h *Host) latestCatalog(
-	ctx context.Context, main *archive.Catalog, limit uint64,
+func latestCatalog(
+	ctx context.Context, opts Options, main *archive.Catalog, limit uint64, log *slog.Logger,
 ) (latest *archive.Catalog, wrote time.Time, err error) {
-	storage := timedStorage{h.opts.Archive.Storage}
+	storage := timedStorage{opts.Storage}
 	names, err := storage.List(ctx, interimDir)
 	if err != nil {
 		return nil, wrote, fmt.Errorf("archive: listing %s: %w", interimDir, err)
@@ -144,14 +145,14 @@ func (h *Host) latestCatalog(
 		if err != nil || !takingOver && (timeline <= s.Timeline || wroteSince(wrote, timeline)) {
 			continue
 		}
-		interim := archive.New(subdirectory{storage, dirs[timeline]}, archive.Options{Decrypt: h.opts.Archive.Decrypt})
+		interim := archive.New(subdirectory{storage, dirs[timeline]}, archive.Options{Decrypt: opts.Decrypt})
 		switch c, openErr := interim.Open(ctx); {
 		case errors.Is(openErr, archive.ErrEmpty):
 		case openErr != nil:
 			err = fmt.Errorf("in the archive's directory %s: %w", dirs[timeline], openErr)
 		case !descendsFrom(c.Lineage, main) || losesGroup(latest, c):
 			if limit == math.MaxUint64 {
-				h.log.Warn("ignoring interim backups that are incomplete or unrelated", "dir", dirs[timeline])
+				log.Warn("ignoring interim backups that are incomplete or unrelated", "dir", dirs[timeline])
 			}
 		default:
 			latest = c
@@ -212,13 +213,13 @@ func parseInterim(name string) (dir, clusterID string, timeline uint64) {
 }
 
 // removeInterim removes the interim archives of some clusters. The node's next start removes what is left.
-func (a *archiver) removeInterim(ctx context.Context, clusterIDs []string) {
+func (a *Archiver) removeInterim(ctx context.Context, clusterIDs []string) {
 	storage := timedStorage{a.opts.Storage}
 	names, err := storage.List(ctx, interimDir)
 	for _, name := range names {
 		_, id, timeline := parseInterim(name)
 		// A full lineage has lost its oldest IDs.
-		forgotten := len(clusterIDs) > identity.MaxAncestors && timeline > 0 && timeline < uint64(a.host.Node().Timeline())
+		forgotten := len(clusterIDs) > identity.MaxAncestors && timeline > 0 && timeline < uint64(a.host.Node.Timeline())
 		if err == nil && (forgotten || slices.Contains(clusterIDs, id)) {
 			err = storage.Delete(ctx, name)
 		}

@@ -1,4 +1,4 @@
-package kv
+package archiver
 
 import (
 	"context"
@@ -48,25 +48,24 @@ func (p groupProgress) lag() time.Duration {
 }
 
 // firstGroup returns the replica of the lowest group in the settings, or nil if it is not open.
-func (a *archiver) firstGroup() *node.Group {
-	var first HostedGroup
+func (a *Archiver) firstGroup() *node.Group {
+	var first export.Group
 	for _, g := range a.host.Groups() {
-		declared := slices.ContainsFunc(a.host.opts.Groups, func(o GroupOptions) bool { return o.ID == g.ID })
-		if declared && !errors.Is(g.Err, node.ErrGroupDropped) && (first.Name == "" || g.ID < first.ID) {
+		if a.host.Declares(g.ID) && !errors.Is(g.Err, node.ErrGroupDropped) && (first.Name == "" || g.ID < first.ID) {
 			first = g
 		}
 	}
-	return first.Group
+	return first.Replica
 }
 
 // clusterGroups returns the groups that need backups.
-func (a *archiver) clusterGroups() []node.ClusterGroup {
-	return slices.DeleteFunc(a.host.Node().Cluster().Groups, func(g node.ClusterGroup) bool {
-		return g.Starting || export.Omitted(g) && a.host.hosted(g.Name).Name == ""
+func (a *Archiver) clusterGroups() []node.ClusterGroup {
+	return slices.DeleteFunc(a.host.Node.Cluster().Groups, func(g node.ClusterGroup) bool {
+		return g.Starting || export.Omitted(g) && !a.host.lists(g.Name)
 	})
 }
 
-func (a *archiver) resetProgress() {
+func (a *Archiver) resetProgress() {
 	old := a.progress
 	a.progress = map[node.GroupID]groupProgress{}
 	for _, g := range a.clusterGroups() {
@@ -80,7 +79,7 @@ func (a *archiver) resetProgress() {
 }
 
 // holdsAll reports whether this node has all groups, and they are those of the last call of follow.
-func (a *archiver) holdsAll() bool {
+func (a *Archiver) holdsAll() bool {
 	groups := a.clusterGroups()
 	return len(groups) == len(a.progress) && !slices.ContainsFunc(groups, func(g node.ClusterGroup) bool {
 		return !g.Local || a.progress[g.ID].name == ""
@@ -89,7 +88,7 @@ func (a *archiver) holdsAll() bool {
 
 // isDue reports whether to take a step now. A standby reads the archive less often than a writer, except
 // while one of its groups waits for a first backup.
-func (a *archiver) isDue() bool {
+func (a *Archiver) isDue() bool {
 	pause := standbyInterval
 	if a.idle.allQuiet && a.holdsAll() && a.state.Problem.Load() == nil {
 		pause = idleStandbyInterval
@@ -104,7 +103,7 @@ func (a *archiver) isDue() bool {
 }
 
 // assign chooses the groups that this node is to back up.
-func (s *archiverSource) assign(ctx context.Context) error {
+func (s *runSource) assign(ctx context.Context) error {
 	a := s.archiver
 	var behind []node.GroupID
 	s.assigned = nil
@@ -129,7 +128,7 @@ func (s *archiverSource) assign(ctx context.Context) error {
 }
 
 // stepsIn reports whether this node has waited long enough for another one to back up a group.
-func (a *archiver) stepsIn(g *node.Group, p groupProgress) bool {
+func (a *Archiver) stepsIn(g *node.Group, p groupProgress) bool {
 	members := g.Members().Configuration
 	if first := a.firstGroup(); first != nil && p.until.IsZero() && g.Role().Ready {
 		leader := first.Role().Leader
@@ -138,7 +137,7 @@ func (a *archiver) stepsIn(g *node.Group, p groupProgress) bool {
 		}
 	}
 	for rank, m := range members.Members {
-		if m.ID == a.host.Node().ID() {
+		if m.ID == a.host.Node.ID() {
 			return p.lag() > a.opts.Interval+time.Duration(rank+1)*(a.opts.Interval+stepInAfter)
 		}
 	}
@@ -146,13 +145,13 @@ func (a *archiver) stepsIn(g *node.Group, p groupProgress) bool {
 }
 
 // prunes reports whether pruning falls to this node, as the writer of the lowest group.
-func (a *archiver) prunes(assigned []node.GroupID) bool {
+func (a *Archiver) prunes(assigned []node.GroupID) bool {
 	ids := slices.Sorted(maps.Keys(a.progress))
 	return a.leads || len(ids) > 0 && slices.Contains(assigned, ids[0])
 }
 
 // overdue publishes and names the groups that no node backs up.
-func (a *archiver) overdue() error {
+func (a *Archiver) overdue() error {
 	var names []string
 	for _, p := range a.progress {
 		// The progress of other nodes is known only as of the last look.
@@ -177,8 +176,8 @@ type busyFile struct {
 }
 
 // busyName returns the name of this node's file, and the directory that it shares with its cluster only.
-func (a *archiver) busyName() (dir, name string) {
-	n := a.host.Node()
+func (a *Archiver) busyName() (dir, name string) {
+	n := a.host.Node
 	dir = fmt.Sprintf("%s/%s-%d", busyDir, n.Cluster().ID, n.Timeline())
 	return dir, fmt.Sprintf("%s/%x", dir, string(n.ID()))
 }
@@ -186,7 +185,7 @@ func (a *archiver) busyName() (dir, name string) {
 // announce keeps other nodes from stepping in during a long run, until stop is called. If the file can't be
 // written, they only step in sooner. It is left to expire, because a group's progress dates from the start
 // of the run, and so looks overdue until the next one.
-func (a *archiver) announce(ctx context.Context, groups *atomic.Pointer[[]node.GroupID]) (stop func()) {
+func (a *Archiver) announce(ctx context.Context, groups *atomic.Pointer[[]node.GroupID]) (stop func()) {
 	running, cancel := context.WithCancel(ctx)
 	storage := timedStorage{a.opts.Storage}
 	var task sync.WaitGroup
@@ -210,7 +209,7 @@ func (a *archiver) announce(ctx context.Context, groups *atomic.Pointer[[]node.G
 }
 
 // busyGroups returns the groups that other nodes are copying.
-func (a *archiver) busyGroups(ctx context.Context) (ids []node.GroupID, err error) {
+func (a *Archiver) busyGroups(ctx context.Context) (ids []node.GroupID, err error) {
 	storage := timedStorage{a.opts.Storage}
 	dir, own := a.busyName()
 	names, err := storage.List(ctx, dir)

@@ -1,4 +1,4 @@
-package kv
+package archiver
 
 import (
 	"context"
@@ -52,10 +52,10 @@ func (p *pendingSnapshot) discard() {
 	}
 }
 
-// archiverSource is the source of one run of the archiver.
-type archiverSource struct {
+// runSource is the source of one run of the archiver.
+type runSource struct {
 	*export.Source
-	archiver  *archiver
+	archiver  *Archiver
 	described bool
 	// assigned are the groups that fall to this node, and copying those of them that it can read.
 	assigned []node.GroupID
@@ -66,7 +66,7 @@ type archiverSource struct {
 
 // replica returns the replica of a group that Describe has reported without an error, or nil if the
 // group has left this node since.
-func (s *archiverSource) replica(name string) *node.Group {
+func (s *runSource) replica(name string) *node.Group {
 	i := slices.IndexFunc(s.Groups, func(g export.Group) bool { return g.Name == name && g.Replica != nil })
 	if i < 0 {
 		return nil
@@ -76,7 +76,7 @@ func (s *archiverSource) replica(name string) *node.Group {
 
 // Describe is called again while a snapshot is copied. The archive advances meanwhile, which the
 // metrics and the holds should reflect.
-func (s *archiverSource) Describe(ctx context.Context) (archive.Cluster, error) {
+func (s *runSource) Describe(ctx context.Context) (archive.Cluster, error) {
 	if s.described {
 		_ = s.archiver.follow(ctx) // the run reports an archive that can't be read
 		s.archiver.moveHolds()
@@ -97,7 +97,7 @@ func (s *archiverSource) Describe(ctx context.Context) (archive.Cluster, error) 
 	return c, err
 }
 
-func (s *archiverSource) describeAssigned(ctx context.Context) (archive.Cluster, error) {
+func (s *runSource) describeAssigned(ctx context.Context) (archive.Cluster, error) {
 	s.Skip = func(id node.GroupID) bool { return !slices.Contains(s.assigned, id) }
 	c, err := s.Source.Describe(ctx)
 	c.Writer = string(s.Node.ID())
@@ -105,7 +105,7 @@ func (s *archiverSource) describeAssigned(ctx context.Context) (archive.Cluster,
 }
 
 // Snapshot does not wait long, unless this may be the first backup, which needs all snapshots at once.
-func (s *archiverSource) Snapshot(ctx context.Context, group string) (*archive.Snapshot, error) {
+func (s *runSource) Snapshot(ctx context.Context, group string) (*archive.Snapshot, error) {
 	a := s.archiver
 	replica := s.replica(group)
 	if replica == nil {

@@ -1,0 +1,111 @@
+package kv
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/ledgerkv/ledgerkv/internal/host/archiver"
+	"github.com/ledgerkv/ledgerkv/kv/archive"
+	"github.com/ledgerkv/ledgerkv/node"
+)
+
+// ArchiveOptions configure continuous archiving: periodic incremental backups of a cluster (see
+// package [archive]). Set the same options on every node. The node that leads the group with the
+// lowest ID backs up all groups that it holds. After a failover, that group's new leader takes over.
+// Other nodes back up the groups that it lacks, and those that they find falling behind. So a group is
+// archived as long as it has a quorum and one of its nodes has these options.
+//
+// The writers look for lost files, and copy the affected groups again. [Host.Close] takes a last backup.
+//
+// A restored or recovered cluster archives only after a takeover; see archive.BackupOptions.TakeOver.
+//
+// The cluster keeps accepting writes if archiving fails. The failure is logged, counted in the
+// metrics and shown as a warning in the node's status. So that archiving can catch up later, each
+// replica delays trimming up to 1 GiB of log entries that are not archived yet.
+type ArchiveOptions struct {
+	// Storage is the destination, which all nodes must share. Default: no archiving.
+	Storage archive.Storage
+	// Encrypt encrypts the data before it is archived, and KeyID identifies the encryption key; see
+	// [archive.Options]. Default: no encryption.
+	Encrypt func(plain []byte) ([]byte, error)
+	KeyID   string
+	// Interval is the time from the start of one backup to the start of the next. Default 5 s; at
+	// least 100 ms. While no group changes, a backup is taken only every three minutes. Lease renewals
+	// don't count as changes, because a restore renews all leases.
+	Interval time.Duration
+	// SnapshotEvery is how old a group's last archived snapshot may get before a backup takes a new
+	// one. In between, backups copy the group's new log entries. For details, see
+	// [archive.BackupOptions.SnapshotEvery]. Default 24 hours.
+	SnapshotEvery time.Duration
+	// Keep is how long backups are retained; see archive.Archive.Prune. Keep also applies to manual
+	// backups in the same archive. A group whose latest state needs a file older than half of Keep is copied
+	// again, so the storage may expire files at twice Keep. Default: nothing is removed.
+	Keep time.Duration
+	// RestoreIfEmpty restores the archive's latest state when all Peers and Seeds have answered and are empty. A
+	// node that alone has lost its disk rejoins instead. If nothing was ever archived, a new cluster starts,
+	// unless ClusterID is set. While the archive can't be read, no cluster starts, and Host.WaitJoined and the
+	// log say why. Open does not wait for the restore, except on a node without a peer port.
+	//
+	// The new cluster takes the archive over four minutes and two Intervals after the old one's last backup. It
+	// never does so if the old one has made a backup since the restore. Until either happens, backups go to a
+	// subdirectory of "interim", where the next automatic restore finds them.
+	RestoreIfEmpty bool
+	// Decrypt reverses Encrypt, for RestoreIfEmpty. Each node also tries it in the background when it starts,
+	// and warns in its log and status if it fails.
+	Decrypt func(stored []byte) ([]byte, error)
+}
+
+func (o *ArchiveOptions) validate(p *problems) {
+	if o.Storage == nil && (o.Encrypt != nil || o.Interval != 0 || o.SnapshotEvery != 0 || o.Keep != 0) {
+		p.addf("Archive has settings but no Storage")
+	}
+	if o.Interval != 0 && o.Interval < archiver.MinInterval {
+		p.addf("Archive.Interval is %v, expected at least %v", o.Interval, archiver.MinInterval)
+	}
+	if o.SnapshotEvery < 0 {
+		p.addf("Archive.SnapshotEvery is %v, expected 0 or more", o.SnapshotEvery)
+	}
+	if o.Keep < 0 {
+		p.addf("Archive.Keep is %v, expected 0 or more", o.Keep)
+	}
+}
+
+// newArchiver returns the job of continuous archiving, which has yet to be started.
+func (h *Host) newArchiver(n *node.Node) *archiver.Archiver {
+	host := archiver.Host{
+		Node: n, Settings: &h.opts.Node, Cluster: h.clusterName(), Log: h.log, State: &h.monitor.Archive,
+		Closing: h.closing.ctx, Go: h.Go, Groups: h.exportedGroups, Declares: h.declares,
+		Keep: func() time.Duration { return h.Options().Archive.Keep },
+	}
+	return archiver.New(host, archiver.Options(h.opts.Archive))
+}
+
+const confirmTimeout = 500 * time.Millisecond
+
+// confirmReplicas returns a time before which all acknowledged writes have reached this node's replicas.
+// That is the Unix epoch if a group has no quorum, or if the host does not archive.
+func (h *Host) confirmReplicas() time.Time {
+	if h.archiver == nil {
+		return time.Unix(0, 0)
+	}
+	began := time.Now()
+	// A follower's read takes two round trips.
+	ctx, cancel := context.WithTimeout(h.graceful.ctx, confirmTimeout+2*longestRoundTrip(h.Node()))
+	defer cancel()
+	var failed atomic.Bool
+	var reads sync.WaitGroup
+	for _, g := range h.Node().Groups() {
+		reads.Go(func() {
+			if _, err := g.Read(ctx); err != nil {
+				failed.Store(true)
+			}
+		})
+	}
+	reads.Wait()
+	if failed.Load() {
+		return time.Unix(0, 0)
+	}
+	return began
+}
