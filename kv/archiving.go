@@ -72,6 +72,15 @@ func (o *ArchiveOptions) validate(p *problems) {
 	}
 }
 
+func (o *ArchiveOptions) validateRestore(p *problems) {
+	if o.RestoreIfEmpty && o.Storage == nil {
+		p.addf("Archive.RestoreIfEmpty is set, but Archive has no Storage")
+	}
+	if o.RestoreIfEmpty && o.Encrypt != nil && o.Decrypt == nil {
+		p.addf("Archive.RestoreIfEmpty needs Archive.Decrypt, because the archive is encrypted")
+	}
+}
+
 // newArchiver returns the job of continuous archiving, which has yet to be started.
 func (h *Host) newArchiver(n *node.Node) *archiver.Archiver {
 	host := archiver.Host{

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
+	"github.com/ledgerkv/ledgerkv/internal/host/restorer"
 	"github.com/ledgerkv/ledgerkv/internal/offline/replay"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -64,8 +65,7 @@ func OpenReadOnly(ctx context.Context, dir string, opts ReadOnlyOptions) (*ReadO
 	}
 	group := cmp.Or(opts.Group, groupName)
 	checkStore := func(id node.GroupID) error {
-		var found machineEvidence
-		if found.read(ctx, dir, id) == nil && found.check(true) != nil {
+		if restorer.HasOtherMachine(ctx, dir, id, new(Factory)) {
 			return fmt.Errorf("the group %q has a program's own state machine, and is not a store", group)
 		}
 		return nil

@@ -1,4 +1,4 @@
-package kv
+package restorer
 
 import (
 	"context"
@@ -10,6 +10,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/base/fs"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
+	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/ledger"
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/raft"
@@ -19,50 +20,26 @@ import (
 	"github.com/ledgerkv/ledgerkv/statemachine/pebble"
 )
 
-// RecoverOptions are the settings of Recover. Zero values mean the defaults.
+// RecoverOptions are kv.RecoverOptions, which documents them. The two types convert to each other.
 type RecoverOptions struct {
-	// Dir is the directory of the surviving node that becomes a one-node cluster. Required.
-	Dir string
-	// Others are the directories of up to 63 other surviving nodes, or copies of those directories.
-	// Recover only reads them.
-	Others []string
-	// DryRun makes Recover change nothing, and return a report of what it would do.
-	DryRun bool
-	// AcceptDamage lets Recover discard damaged log entries of which no surviving node has a
-	// readable copy. Without AcceptDamage, such damage makes Recover return
-	// node.ErrDamageNotAccepted.
+	Dir          string
+	Others       []string
+	DryRun       bool
 	AcceptDamage bool
-	// Machines names the groups that run your own state machine (MachineGroup). Recover treats
-	// every other group as a store, unless the group is a log.
-	Machines []string
-	// MinRevision is a lower bound for the revision at which the stores continue after the
-	// recovery. By default that revision is derived from the system clock. Recover fails if that
-	// clock is more than a minute behind the time of the last log entry. Setting MinRevision skips
-	// that check.
-	MinRevision Revision
-	// Rehearsal makes the new cluster an unrelated one, for a trial. It has no effect on the old cluster's
-	// nodes and clients, and can't write to its archive. Otherwise the new cluster is the old one's successor,
-	// which continues the archive after one backup with archive.BackupOptions.TakeOver.
-	Rehearsal bool
+	Machines     []string
+	MinRevision  model.Revision
+	Rehearsal    bool
 }
 
-// Recover makes a cluster available again after it has lost a majority of its voters. It converts
-// the directory of a surviving node, in place, into a working one-node cluster. Stop that node
-// before you call Recover. After Recover, open the directory as usual. Other nodes can then join
-// with empty directories.
-//
-// Each store continues at a revision that is higher than every revision of the lost cluster. A
-// watch that resumes from an old revision fails with ErrCompacted. Each lease restarts with its
-// full TTL.
-//
-// node.Recover describes what may be lost, what happens to old members, and the errors.
-func Recover(ctx context.Context, opts RecoverOptions) (*node.Recovery, error) {
+// Recover turns a survivor's directory into a one-node cluster, and raises the revisions of its stores; see
+// kv.Recover. checkpoints reads the snapshots that are checkpoints of an engine.
+func Recover(ctx context.Context, opts RecoverOptions, checkpoints statemachine.Checkpointer) (*node.Recovery, error) {
 	return node.Recover(ctx, node.RecoverOptions{
 		Dir: opts.Dir, Others: opts.Others, DryRun: opts.DryRun, AcceptDamage: opts.AcceptDamage,
 		TrustClock: opts.MinRevision != 0, Applied: appliedInEngines, Rehearsal: opts.Rehearsal,
-		Checkpointer: new(Factory),
+		Checkpointer: checkpoints,
 		Begin: func(g node.HeldGroup, now, written time.Time) (node.FirstCommand, error) {
-			found := machineEvidence{written: written}
+			found := machineEvidence{checkpoints: checkpoints, written: written}
 			for _, dir := range append([]string{opts.Dir}, opts.Others...) {
 				if err := found.read(ctx, dir, g.ID); err != nil {
 					return node.FirstCommand{}, err
@@ -72,9 +49,15 @@ func Recover(ctx context.Context, opts RecoverOptions) (*node.Recovery, error) {
 			if err := found.check(isStore); err != nil || !isStore {
 				return node.FirstCommand{}, err
 			}
-			return raiseRevision(now, written, found.revision, opts.MinRevision)
+			return RaiseRevision(now, written, found.revision, opts.MinRevision)
 		},
 	})
+}
+
+// HasOtherMachine reports whether a stopped node's files show that a group is not a store.
+func HasOtherMachine(ctx context.Context, dir string, id node.GroupID, checkpoints statemachine.Checkpointer) bool {
+	found := machineEvidence{checkpoints: checkpoints}
+	return found.read(ctx, dir, id) == nil && found.check(true) != nil
 }
 
 // appliedInEngines reads the applied indexes in a stopped node's Pebble store.
@@ -86,6 +69,7 @@ func appliedInEngines(ctx context.Context, dir string, places []statemachine.Pla
 // machineEvidence is what the survivors' files show about a group's state machine, without loading
 // it. The node file does not record which machine a group has.
 type machineEvidence struct {
+	checkpoints statemachine.Checkpointer
 	// written is the time of the last entry that the recovery keeps.
 	written time.Time
 	// hasEntries is set if a log has a data entry, and hasCommand if one of them is a store's command.
@@ -94,7 +78,7 @@ type machineEvidence struct {
 	hasOtherSnapshot bool
 	// revision is an upper bound of the store's revision. It matters if an earlier MinRevision has
 	// put that ahead of the clock.
-	revision Revision
+	revision model.Revision
 }
 
 func (e *machineEvidence) check(isStore bool) error {
@@ -135,13 +119,13 @@ func (e *machineEvidence) read(ctx context.Context, nodeDir string, id node.Grou
 }
 
 // readSnapshot returns the revision and the index of a store's newest readable snapshot, or zeros.
-func (e *machineEvidence) readSnapshot(files fs.FS, dir string, id ledger.Identity) (Revision, raft.Index) {
+func (e *machineEvidence) readSnapshot(files fs.FS, dir string, id ledger.Identity) (model.Revision, raft.Index) {
 	store, err := snapshot.View(files, datadir.Snapshots(dir),
 		snapshot.Identity{Cluster: id.Cluster, Group: id.Group, Incarnation: id.Incarnation})
 	if err != nil {
 		return 0, 0
 	}
-	store.SetCheckpointer(new(Factory))
+	store.SetCheckpointer(e.checkpoints)
 	for _, meta := range slices.Backward(store.List()) {
 		chunks, err := store.Open(meta)
 		if err != nil {
@@ -149,7 +133,7 @@ func (e *machineEvidence) readSnapshot(files fs.FS, dir string, id ledger.Identi
 		}
 		state, err := image.NewReader(chunks)
 		if err = errors.Join(err, chunks.Close()); err == nil {
-			return Revision(state.Header().Revision), meta.Base.ID.Index
+			return model.Revision(state.Header().Revision), meta.Base.ID.Index
 		}
 		e.hasOtherSnapshot = e.hasOtherSnapshot || errors.Is(err, image.ErrFormat)
 	}

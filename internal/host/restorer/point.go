@@ -1,4 +1,4 @@
-package kv
+package restorer
 
 import (
 	"cmp"
@@ -11,12 +11,13 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/offline/replay"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
+	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/ledger"
 )
 
-// selectGroups returns what RestoreArchive has to read for the point that the options name.
+// selectGroups returns what a restore has to read for the point that the options name.
 func selectGroups(
-	ctx context.Context, catalog *archive.Catalog, opts *RestoreArchiveOptions,
+	ctx context.Context, catalog *archive.Catalog, opts *Options,
 ) (*archive.Series, []archivedGroup, error) {
 	target := archive.Target{Time: opts.Time, Revision: int64(opts.Revision), Group: opts.Store}
 	if target.Revision != 0 && target.Group == "" {
@@ -48,7 +49,7 @@ func wholeGroups(readers []*archive.Reader) (groups []archivedGroup) {
 // groupsAtRevision ends a store before the entry that takes it past a revision, and the other groups
 // before the time of that entry.
 func groupsAtRevision(
-	ctx context.Context, series *archive.Series, store *archive.Reader, revision Revision,
+	ctx context.Context, series *archive.Series, store *archive.Reader, revision model.Revision,
 ) ([]archivedGroup, error) {
 	next, err := findEntryAfter(ctx, store, revision)
 	if err != nil {
@@ -77,7 +78,7 @@ func groupsAtRevision(
 
 // findEntryAfter replays a store on a temporary engine, and returns the first entry that takes it past
 // a revision. If there is none, the result has the index 0 and the time of the last entry.
-func findEntryAfter(ctx context.Context, r *archive.Reader, revision Revision) (ledger.Tip, error) {
+func findEntryAfter(ctx context.Context, r *archive.Reader, revision model.Revision) (ledger.Tip, error) {
 	store, err := replay.FromArchive(ctx, r)
 	if err != nil {
 		return ledger.Tip{}, err

@@ -7,10 +7,52 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
+	"github.com/ledgerkv/ledgerkv/internal/host/restorer"
 	"github.com/ledgerkv/ledgerkv/internal/store/clusterinfo"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/node"
 )
+
+// RecoverOptions are the settings of Recover. Zero values mean the defaults.
+type RecoverOptions struct {
+	// Dir is the directory of the surviving node that becomes a one-node cluster. Required.
+	Dir string
+	// Others are the directories of up to 63 other surviving nodes, or copies of those directories.
+	// Recover only reads them.
+	Others []string
+	// DryRun makes Recover change nothing, and return a report of what it would do.
+	DryRun bool
+	// AcceptDamage lets Recover discard damaged log entries of which no surviving node has a
+	// readable copy. Without AcceptDamage, such damage makes Recover return
+	// node.ErrDamageNotAccepted.
+	AcceptDamage bool
+	// Machines names the groups that run your own state machine (MachineGroup). Recover treats
+	// every other group as a store, unless the group is a log.
+	Machines []string
+	// MinRevision is a lower bound for the revision at which the stores continue after the
+	// recovery. By default that revision is derived from the system clock. Recover fails if that
+	// clock is more than a minute behind the time of the last log entry. Setting MinRevision skips
+	// that check.
+	MinRevision Revision
+	// Rehearsal makes the new cluster an unrelated one, for a trial. It has no effect on the old cluster's
+	// nodes and clients, and can't write to its archive. Otherwise the new cluster is the old one's successor,
+	// which continues the archive after one backup with archive.BackupOptions.TakeOver.
+	Rehearsal bool
+}
+
+// Recover makes a cluster available again after it has lost a majority of its voters. It converts
+// the directory of a surviving node, in place, into a working one-node cluster. Stop that node
+// before you call Recover. After Recover, open the directory as usual. Other nodes can then join
+// with empty directories.
+//
+// Each store continues at a revision that is higher than every revision of the lost cluster. A
+// watch that resumes from an old revision fails with ErrCompacted. Each lease restarts with its
+// full TTL.
+//
+// node.Recover describes what may be lost, what happens to old members, and the errors.
+func Recover(ctx context.Context, opts RecoverOptions) (*node.Recovery, error) {
+	return restorer.Recover(ctx, restorer.RecoverOptions(opts), new(Factory))
+}
 
 // GroupRecovery is the request of [Host.RecoverGroup].
 type GroupRecovery = model.GroupRecovery
@@ -37,7 +79,7 @@ func (h *Host) RecoverGroup(ctx context.Context, r GroupRecovery) (GroupInfo, er
 		id, err := n.RecoverGroup(ctx, node.RecoverGroupOptions{
 			Name: r.Name, AcceptLoss: r.AcceptLoss,
 			Begin: func(_ node.HeldGroup, now, written time.Time) (node.FirstCommand, error) {
-				return raiseRevision(now, written, h.revisionBound(ctx, r.Name), 0)
+				return restorer.RaiseRevision(now, written, h.revisionBound(ctx, r.Name), 0)
 			},
 		})
 		if err != nil {

@@ -1,4 +1,4 @@
-package kv
+package restorer
 
 import (
 	"context"
@@ -28,7 +28,7 @@ func (e *groupError) Unwrap() error { return e.err }
 func isArchiveDamage(err error) bool { return errors.As(err, new(*archive.DamageError)) }
 
 // explainDamage adds the last restorable time to the error of a restore. It verifies that time.
-func explainDamage(ctx context.Context, catalog *archive.Catalog, opts RestoreArchiveOptions, damage error) error {
+func explainDamage(ctx context.Context, catalog *archive.Catalog, opts Options, damage error) error {
 	opts.Step = func(string) {}
 	opts.Revision = 0
 	opts.Store = ""
@@ -38,7 +38,7 @@ func explainDamage(ctx context.Context, catalog *archive.Catalog, opts RestoreAr
 		if opts.Time.IsZero() {
 			break
 		}
-		_, err = verifyGroups(ctx, catalog, &opts, new(RestoredNode))
+		_, err = verifyGroups(ctx, catalog, &opts, new(Result))
 		if err == nil {
 			return fmt.Errorf("%w; the last restorable time is %s (--time), or choose other groups (--only)",
 				damage, opts.Time.UTC().Format(time.RFC3339Nano))
@@ -71,7 +71,7 @@ func earlierTime(catalog *archive.Catalog, failed time.Time, cause error) (next 
 
 // checkChosenGroups refuses a choice of groups that may leave out the users. A store that is left out starts
 // empty, and so with authentication off.
-func checkChosenGroups(catalog *archive.Catalog, opts *RestoreArchiveOptions) error {
+func checkChosenGroups(catalog *archive.Catalog, opts *Options) error {
 	var names []string
 	for _, s := range catalog.Series {
 		for _, g := range s.Groups {

@@ -1,0 +1,278 @@
+package restorer
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"io/fs"
+	"iter"
+	"slices"
+	"time"
+
+	"github.com/ledgerkv/ledgerkv/internal/api/revisions"
+	"github.com/ledgerkv/ledgerkv/kv/archive"
+	"github.com/ledgerkv/ledgerkv/kv/model"
+	"github.com/ledgerkv/ledgerkv/ledger"
+	"github.com/ledgerkv/ledgerkv/node"
+	"github.com/ledgerkv/ledgerkv/raft"
+	"github.com/ledgerkv/ledgerkv/vfs"
+)
+
+// Options are kv.RestoreArchiveOptions, which documents and validates them. The two types convert to each other.
+type Options struct {
+	Dir         string
+	Node        node.NodeID // required
+	Cluster     string
+	Time        time.Time
+	Revision    model.Revision
+	Store       string
+	Groups      []string
+	UsersStore  string
+	MinRevision model.Revision
+	Step        func(name string)
+	FS          vfs.FS
+	Rehearsal   bool
+}
+
+// Result describes a restored directory; see kv.RestoredNode.
+type Result struct {
+	Node                    node.NodeID
+	Cluster                 string
+	Unconfirmed             bool
+	RevisionFloor           model.Revision
+	Groups                  []Group
+	Missing, Stale, Damaged []string
+}
+
+// Group is kv.RestoredGroup, which documents it. The two types convert to each other.
+type Group struct {
+	archive.Group
+	Index     raft.Index
+	Time      time.Time
+	Placement *archive.Placement
+}
+
+// FromArchive verifies an archive's groups and writes them to a new data directory; see kv.RestoreArchive.
+func FromArchive(ctx context.Context, from *archive.Archive, opts Options) (Result, error) {
+	if opts.Step == nil {
+		opts.Step = func(string) {}
+	}
+	// node.Restore checks this too, but only after the archive has been read.
+	if id, err := node.ReadIdentity(opts.FS, opts.Dir); err == nil && len(id.Groups) > 0 {
+		return Result{}, fmt.Errorf("kv: %s already holds the node %s; restore into a new directory: %w",
+			opts.Dir, id.Node, fs.ErrExist)
+	}
+	catalog, err := from.Open(ctx)
+	if err != nil {
+		return Result{}, err
+	}
+	plan, err := planRestore(ctx, catalog, opts)
+	if err != nil {
+		return Result{}, err
+	}
+	err = plan.write(ctx, func(backup node.RestoreOptions) error {
+		_, err := node.Restore(ctx, backup)
+		return err
+	})
+	if err != nil {
+		return Result{}, err
+	}
+	return plan.result, nil
+}
+
+// restorePlan is a restore whose data has been verified.
+type restorePlan struct {
+	opts    Options
+	lineage []string
+	groups  []archivedGroup
+	// stores are the groups whose revision is raised.
+	stores []node.GroupID
+	result Result
+}
+
+func planRestore(ctx context.Context, catalog *archive.Catalog, opts Options) (*restorePlan, error) {
+	floor, err := floorAbove(catalog, opts.MinRevision)
+	if err != nil {
+		return nil, err
+	}
+	p := &restorePlan{opts: opts, lineage: catalog.Lineage, result: Result{
+		Node: opts.Node, Cluster: cmp.Or(opts.Cluster, catalog.Cluster), RevisionFloor: floor,
+	}}
+	if len(opts.Groups) > 0 {
+		if err := checkChosenGroups(catalog, &opts); err != nil {
+			return nil, err
+		}
+		catalog = catalog.Only(opts.Groups...)
+	}
+	p.groups, err = verifyGroups(ctx, catalog, &opts, &p.result)
+	if isArchiveDamage(err) {
+		return nil, explainDamage(ctx, catalog, opts, err)
+	}
+	for _, g := range p.groups {
+		if g.Kind == archive.Store {
+			p.stores = append(p.stores, g.ID)
+		}
+	}
+	return p, err
+}
+
+// verifyGroups selects and reads what is to be restored, and describes it in result.
+func verifyGroups(
+	ctx context.Context, catalog *archive.Catalog, opts *Options, result *Result,
+) ([]archivedGroup, error) {
+	series, groups, err := selectGroups(ctx, catalog, opts)
+	if err != nil {
+		return nil, err
+	}
+	for _, name := range opts.Groups {
+		if !slices.ContainsFunc(groups, func(g archivedGroup) bool { return g.Name == name }) {
+			return nil, fmt.Errorf("%w: group %q has no backup of that point", archive.ErrOutOfRange, name)
+		}
+	}
+	result.Unconfirmed = series.Unconfirmed
+	if opts.Time.IsZero() || opts.Time.After(series.Until) {
+		result.Missing = series.Missing
+	}
+	opts.Step("verifying")
+	for _, g := range groups {
+		restored, err := g.verify(ctx)
+		if err != nil {
+			return nil, &groupError{g.Name, restored.Time, err}
+		}
+		result.Groups = append(result.Groups, restored)
+		result.Damaged = append(result.Damaged, g.Damaged...)
+		if g.Stale {
+			result.Stale = append(result.Stale, g.Name)
+		}
+	}
+	return groups, nil
+}
+
+// floorAbove returns a revision floor that takes the whole archive into account, including what is
+// later than the restored point.
+func floorAbove(catalog *archive.Catalog, minimum model.Revision) (model.Revision, error) {
+	var known model.Revision
+	var written time.Time
+	for _, s := range catalog.Series {
+		if s.Until.After(written) {
+			written = s.Until
+		}
+		for _, g := range s.Groups {
+			known = max(known, model.Revision(g.Ranges[len(g.Ranges)-1].LastRevision))
+		}
+	}
+	return revisions.Floor(time.Now(), written, known, minimum)
+}
+
+// write passes the data to load.
+func (p *restorePlan) write(ctx context.Context, load func(node.RestoreOptions) error) error {
+	opts := &p.opts
+	as := &p.result
+	opts.Step("restoring")
+	isStore := func(held node.HeldGroup) bool { return slices.Contains(p.stores, held.ID) }
+	restore := node.RestoreOptions{
+		Dir: opts.Dir, FS: opts.FS, ID: as.Node, Cluster: as.Cluster, Lineage: p.lineage, Rehearsal: opts.Rehearsal,
+		Begin: beginStores(isStore, as.RevisionFloor), TrustClock: opts.MinRevision != 0,
+	}
+	for _, g := range p.groups {
+		next, stop := iter.Pull2(g.records(ctx))
+		defer stop()
+		replica := node.ReplicaData{
+			Group: node.HeldGroup{ID: g.ID, Name: g.Name, Machine: g.Kind != archive.Log, SegmentSize: g.SegmentSize},
+			Base:  g.LogBase, Records: &recordChunks{next: next}, SnapshotAt: g.Base.ID,
+		}
+		if p := g.Placement; p != nil {
+			replica.Placement = &node.Placement{Replicas: p.Replicas, Settings: string(p.Settings)}
+		}
+		if g.HasSnapshot {
+			chunks := g.Chunks(ctx)
+			defer chunks.Close()
+			replica.Snapshot = chunks
+		}
+		restore.Replicas = append(restore.Replicas, replica)
+	}
+	return load(restore)
+}
+
+// archivedGroup is the part of a group's backups that is to be restored.
+type archivedGroup struct {
+	*archive.Reader
+	// before is the first entry that is left out, or 0 if the Reader ends in the right place.
+	before raft.Index
+}
+
+func (g archivedGroup) records(ctx context.Context) iter.Seq2[ledger.Record, error] {
+	return func(yield func(ledger.Record, error) bool) {
+		for record, err := range g.Records(ctx) {
+			if err == nil && record.ID.Index == g.before || !yield(record, err) {
+				return
+			}
+		}
+	}
+}
+
+// verify reads everything that will be restored. It returns where that ends, or where the intact log ends.
+func (g archivedGroup) verify(ctx context.Context) (Group, error) {
+	for err := g.verifySnapshot(ctx); err != nil; err = g.verifySnapshot(ctx) {
+		if err := g.FallBack(ctx, err); err != nil {
+			return Group{}, err
+		}
+	}
+	restored := Group{
+		Group: g.Group, Index: g.LogBase.ID.Index, Time: entryTime(g.LogBase.LogTime), Placement: g.Placement,
+	}
+	for record, err := range g.records(ctx) {
+		if err != nil {
+			return restored, err
+		}
+		restored.Index = record.ID.Index
+		restored.Time = entryTime(record.Time)
+	}
+	return restored, nil
+}
+
+func (g archivedGroup) verifySnapshot(ctx context.Context) error {
+	chunks := g.Chunks(ctx)
+	defer chunks.Close()
+	for {
+		if _, err := chunks.Next(); err == io.EOF {
+			return nil
+		} else if err != nil {
+			return err
+		}
+	}
+}
+
+// entryTime converts an entry's time. The base of a new log has none.
+func entryTime(nanoseconds int64) time.Time {
+	if nanoseconds <= 0 {
+		return time.Time{}
+	}
+	return time.Unix(0, nanoseconds).UTC()
+}
+
+// recordChunks packs records into the chunks of node.ReplicaData.Records.
+type recordChunks struct {
+	next  func() (ledger.Record, error, bool)
+	chunk []byte
+}
+
+// Next implements statemachine.ChunkSource.
+func (c *recordChunks) Next() ([]byte, error) {
+	const chunkBytes = 256 << 10
+	for c.chunk = c.chunk[:0]; len(c.chunk) < chunkBytes; {
+		record, err, more := c.next()
+		if err != nil {
+			return nil, err
+		}
+		if !more {
+			break
+		}
+		c.chunk = append(c.chunk, record.Raw...)
+	}
+	if len(c.chunk) == 0 {
+		return nil, io.EOF
+	}
+	return c.chunk, nil
+}

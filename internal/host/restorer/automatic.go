@@ -1,0 +1,84 @@
+package restorer
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"slices"
+
+	"github.com/ledgerkv/ledgerkv/internal/host/archiver"
+	"github.com/ledgerkv/ledgerkv/node"
+)
+
+// Automatic implements kv.ArchiveOptions.RestoreIfEmpty (docs/internals/adr/0012). All fields are required.
+type Automatic struct {
+	Archive archiver.Options
+	// Settings are the node's options, with its ID, and Cluster is the cluster's name.
+	Settings *node.Options
+	Cluster  string
+	Groups   []DeclaredGroup
+	Log      *slog.Logger
+}
+
+// DeclaredGroup is a group in the host's settings.
+type DeclaredGroup struct {
+	ID    node.GroupID
+	Name  string
+	Store bool
+}
+
+func (a *Automatic) declares(id node.GroupID) bool {
+	return slices.ContainsFunc(a.Groups, func(g DeclaredGroup) bool { return g.ID == id })
+}
+
+// Prepare changes opts so that the node restores when it founds its cluster. A node without peers is restored
+// right away, until ctx ends.
+func (a *Automatic) Prepare(ctx context.Context, opts *node.Options) error {
+	if opts.Join || opts.Replace != "" {
+		return nil
+	}
+	if opts.RestoresAsFounder() {
+		opts.Restore = a.restoreLatest
+		return nil
+	}
+	id, err := node.ReadIdentity(opts.FS, opts.Dir)
+	if err == nil && len(id.Groups) > 0 || err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil // node.Open reports the error
+	}
+	return a.restoreLatest(ctx, func(backup node.RestoreOptions) error {
+		_, err := node.Restore(ctx, backup)
+		return err
+	})
+}
+
+// restoreLatest verifies the archive's latest state and passes it to load. It does nothing at a first start.
+func (a *Automatic) restoreLatest(ctx context.Context, load func(node.RestoreOptions) error) error {
+	owner := archiver.Owner{Cluster: a.Cluster, ClusterID: a.Settings.ClusterID}
+	catalog, err := archiver.Latest(ctx, a.Archive, owner, a.Log)
+	if catalog == nil {
+		return err
+	}
+	plan, err := planRestore(ctx, catalog, Options{
+		Dir: a.Settings.Dir, FS: a.Settings.FS, Node: a.Settings.ID,
+		Step: func(step string) { a.Log.Info("restoring from the archive", "step", step) },
+	})
+	if err != nil {
+		return err
+	}
+	plan.groups = slices.DeleteFunc(plan.groups, func(g archivedGroup) bool { return g.Omitted && !a.declares(g.ID) })
+	for _, g := range a.Groups {
+		if slices.Contains(plan.result.Missing, g.Name) {
+			return fmt.Errorf("kv: the archive has no backup of group %q; to go on without it, restore by hand", g.Name)
+		}
+		if g.Store {
+			plan.stores = append(plan.stores, g.ID)
+		}
+	}
+	if r := &plan.result; r.Unconfirmed || len(r.Missing)+len(r.Stale)+len(r.Damaged) > 0 {
+		a.Log.Warn("the archive is incomplete", "unconfirmed", r.Unconfirmed, "missing_groups", r.Missing,
+			"stale_groups", r.Stale, "damaged_files", r.Damaged)
+	}
+	return plan.write(ctx, load)
+}
