@@ -58,7 +58,8 @@ type ArchiveOptions struct {
 }
 
 func (o *ArchiveOptions) validate(p *problems) {
-	if o.Storage == nil && (o.Encrypt != nil || o.Interval != 0 || o.SnapshotEvery != 0 || o.Keep != 0) {
+	expectsBackups := o.Encrypt != nil || o.Interval != 0 || o.SnapshotEvery != 0 || o.Keep != 0
+	if expectsBackups && o.Storage == nil { // The node would run without backups, and nobody would notice.
 		p.addf("Archive has settings but no Storage")
 	}
 	if o.Interval != 0 && o.Interval < archiver.MinInterval {

@@ -61,7 +61,7 @@ func (a *Archiver) firstGroup() *node.Group {
 // clusterGroups returns the groups that need backups.
 func (a *Archiver) clusterGroups() []node.ClusterGroup {
 	return slices.DeleteFunc(a.host.Node.Cluster().Groups, func(g node.ClusterGroup) bool {
-		return g.Starting || export.Omitted(g) && !a.host.lists(g.Name)
+		return g.Starting || (export.Omitted(g) && !a.host.lists(g.Name))
 	})
 }
 
@@ -147,7 +147,7 @@ func (a *Archiver) stepsIn(g *node.Group, p groupProgress) bool {
 // prunes reports whether pruning falls to this node, as the writer of the lowest group.
 func (a *Archiver) prunes(assigned []node.GroupID) bool {
 	ids := slices.Sorted(maps.Keys(a.progress))
-	return a.leads || len(ids) > 0 && slices.Contains(assigned, ids[0])
+	return a.leads || (len(ids) > 0 && slices.Contains(assigned, ids[0]))
 }
 
 // overdue publishes and names the groups that no node backs up.

@@ -47,8 +47,15 @@ const (
 func (a *Archiver) updateStanding(ctx context.Context, closing bool) error {
 	n := a.host.Node
 	lineage := n.Lineage()
-	if !a.opts.RestoreIfEmpty || a.standing == owns || n.Timeline() == 0 || len(lineage) == 0 || n.Rehearsal() {
-		return nil
+	switch {
+	case !a.opts.RestoreIfEmpty:
+		return nil // Only an operator's backup takes the archive over.
+	case a.standing == owns:
+		return nil // The takeover is complete.
+	case n.Timeline() == 0, len(lineage) == 0:
+		return nil // The cluster is not known to succeed another, so it has nobody to inherit from.
+	case n.Rehearsal():
+		return nil // A trial must leave the real cluster's archive alone.
 	}
 	next, err := a.findStanding(ctx, lineage, uint64(n.Timeline()))
 	if next == inherits && closing { // A full backup may take too long.
@@ -140,9 +147,7 @@ func latestCatalog(
 	latest = main
 	wrote, err = lastActivity(ctx, storage, main)
 	for _, timeline := range slices.Sorted(maps.Keys(dirs)) {
-		s := lastSeries(latest)
-		takingOver := s.Timeline == timeline && len(s.Missing) > 0
-		if err != nil || !takingOver && (timeline <= s.Timeline || wroteSince(wrote, timeline)) {
+		if err != nil || !mayContinue(timeline, lastSeries(latest), wrote) {
 			continue
 		}
 		interim := archive.New(subdirectory{storage, dirs[timeline]}, archive.Options{Decrypt: opts.Decrypt})
@@ -160,6 +165,20 @@ func latestCatalog(
 		}
 	}
 	return latest, wrote, err
+}
+
+// mayContinue reports whether the interim archive of a timeline may have a later state than s, whose owner was
+// last active at wrote.
+func mayContinue(timeline uint64, s *archive.Series, wrote time.Time) bool {
+	switch {
+	case timeline == s.Timeline && len(s.Missing) > 0:
+		return true // The takeover was interrupted, so only the interim archive may have all groups.
+	case timeline <= s.Timeline:
+		return false // s has replaced it.
+	default:
+		// An owner that has written since the restore was alive, so the interim backups are those of a copy.
+		return !wroteSince(wrote, timeline)
+	}
 }
 
 func lastSeries(c *archive.Catalog) *archive.Series { return c.Series[len(c.Series)-1] }

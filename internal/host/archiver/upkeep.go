@@ -48,9 +48,13 @@ func (a *Archiver) withinKeep(interval time.Duration) time.Duration {
 func (a *Archiver) startUpkeep(ctx context.Context, assigned []node.GroupID, failure error) {
 	u := &a.upkeep
 	id := a.host.Node.Cluster().ID
-	// Without an ID, only a backup proves that this cluster owns the archive.
-	if u.running.Load() || errors.Is(failure, archive.ErrOtherCluster) || id == "" && a.idle.backedUp.IsZero() {
+	switch {
+	case u.running.Load():
 		return
+	case errors.Is(failure, archive.ErrOtherCluster):
+		return // Pruning would remove another cluster's backups.
+	case id == "" && a.idle.backedUp.IsZero():
+		return // Without an ID, only a backup proves that this cluster owns the archive.
 	}
 	pause := pruneInterval
 	if failure != nil { // The storage may be full.

@@ -205,7 +205,10 @@ type archivedGroup struct {
 func (g archivedGroup) records(ctx context.Context) iter.Seq2[ledger.Record, error] {
 	return func(yield func(ledger.Record, error) bool) {
 		for record, err := range g.Records(ctx) {
-			if err == nil && record.ID.Index == g.before || !yield(record, err) {
+			if err == nil && record.ID.Index == g.before {
+				return
+			}
+			if !yield(record, err) {
 				return
 			}
 		}

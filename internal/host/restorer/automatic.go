@@ -43,9 +43,11 @@ func (a *Automatic) Prepare(ctx context.Context, opts *node.Options) error {
 		opts.Restore = a.restoreLatest
 		return nil
 	}
-	id, err := node.ReadIdentity(opts.FS, opts.Dir)
-	if err == nil && len(id.Groups) > 0 || err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil // node.Open reports the error
+	switch id, err := node.ReadIdentity(opts.FS, opts.Dir); {
+	case err == nil && len(id.Groups) > 0:
+		return nil // The directory has data, which may be newer than the archive.
+	case err != nil && !errors.Is(err, fs.ErrNotExist):
+		return nil // It may have data. node.Open reports the error.
 	}
 	return a.restoreLatest(ctx, func(backup node.RestoreOptions) error {
 		_, err := node.Restore(ctx, backup)
