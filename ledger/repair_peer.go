@@ -60,10 +60,10 @@ func (q *repairRequest) encode() []byte {
 }
 
 func decodeRepairRequest(b []byte) (q repairRequest, err error) {
-	f := &fieldReader{b: b}
-	q.want.index, q.want.end, q.want.checksum = raft.Index(f.u64()), raft.Position(f.u64()), f.u32()
-	q.asksLeader, q.known, q.suspect, q.term = f.take(1)[0] != 0, f.id(), f.id(), raft.Term(f.u64())
-	if f.short || len(f.b) > 0 || q.want.end%8 != 0 {
+	f := newFieldReader(b)
+	q.want.index, q.want.end, q.want.checksum = raft.Index(f.Uint64()), raft.Position(f.Uint64()), f.Uint32()
+	q.asksLeader, q.known, q.suspect, q.term = f.Byte() != 0, f.id(), f.id(), raft.Term(f.Uint64())
+	if f.End() != nil || q.want.end%8 != 0 {
 		return q, fmt.Errorf("ledger: a repair request of %d bytes is malformed", len(b))
 	}
 	return q, nil
@@ -81,20 +81,20 @@ func (a *repairAnswer) encode() []byte {
 }
 
 func decodeRepairAnswer(b []byte) (a repairAnswer, err error) {
-	f := &fieldReader{b: b}
-	a.lacks, a.leaderTerm = f.take(1)[0] != 0, raft.Term(f.u64())
-	a.end.ID, a.end.End, a.end.Checksum = f.id(), raft.Position(f.u64()), f.u32()
-	if base := f.take(f.count(1)); len(base) > 0 {
+	f := newFieldReader(b)
+	a.lacks, a.leaderTerm = f.Byte() != 0, raft.Term(f.Uint64())
+	a.end.ID, a.end.End, a.end.Checksum = f.id(), raft.Position(f.Uint64()), f.Uint32()
+	if base := f.Fixed(f.count(1)); len(base) > 0 {
 		a.base = new(raft.Base)
 		*a.base, err = decodeBase(base)
 	}
-	if f.short {
+	if f.Err != nil {
 		err = fmt.Errorf("%d bytes are too short", len(b))
 	}
 	if err = errors.Join(err, checkBase(raft.Base{ID: a.end.ID, Position: a.end.End})); err != nil {
 		return a, fmt.Errorf("ledger: the answer to a repair request: %w", err)
 	}
-	a.records = f.b
+	a.records = f.Rest
 	return a, nil
 }
 

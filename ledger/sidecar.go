@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"hash/crc32"
 
+	"github.com/ledgerkv/ledgerkv/internal/base/byteread"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
@@ -147,40 +148,25 @@ func (s *segment) encodeSidecar() []byte {
 	return le.AppendUint32(b, crc32.Checksum(b, castagnoli))
 }
 
-// fieldReader decodes consecutive fields from a slice. If the slice is too short, it records that
-// and returns zeros from then on.
-type fieldReader struct {
-	b     []byte
-	short bool
-}
+// fieldReader decodes the fields of sidecars and of repair messages.
+type fieldReader struct{ byteread.Reader }
 
-func (f *fieldReader) take(n int) []byte {
-	if len(f.b) < n {
-		f.short, f.b = true, nil
-		return make([]byte, n)
-	}
-	out := f.b[:n]
-	f.b = f.b[n:]
-	return out
-}
-
-func (f *fieldReader) u64() uint64 { return binary.LittleEndian.Uint64(f.take(8)) }
-func (f *fieldReader) u32() uint32 { return binary.LittleEndian.Uint32(f.take(4)) }
+func newFieldReader(b []byte) *fieldReader { return &fieldReader{byteread.Reader{Rest: b}} }
 
 // count reads the length of a list whose items have the given size. The result never exceeds what
 // the remaining bytes can hold.
 func (f *fieldReader) count(itemSize int) int {
-	n := f.u32()
-	if uint64(n)*uint64(itemSize) > uint64(len(f.b)) {
-		f.short = true
+	n := f.Uint32()
+	if uint64(n)*uint64(itemSize) > uint64(len(f.Rest)) {
+		f.Fail("expected %d items, found %d bytes", n, len(f.Rest))
 		return 0
 	}
 	return int(n)
 }
 
 func (f *fieldReader) id() raft.EntryID {
-	i := raft.Index(f.u64())
-	return raft.EntryID{Index: i, Term: raft.Term(f.u64())}
+	i := raft.Index(f.Uint64())
+	return raft.EntryID{Index: i, Term: raft.Term(f.Uint64())}
 }
 
 // decodeSidecar is the reverse of encodeSidecar. It checks that the sidecar is self-consistent. The
@@ -189,22 +175,22 @@ func decodeSidecar(src []byte) (*segment, error) {
 	if err := checkMagicAndCRC(src, sidecarMagic); err != nil {
 		return nil, err
 	}
-	f := &fieldReader{b: src[8 : len(src)-4]}
+	f := newFieldReader(src[8 : len(src)-4])
 	s := &segment{sidecar: true}
-	s.number, s.first = f.u64(), f.id()
-	s.tip.ID, s.tip.Time, s.tip.End = f.id(), int64(f.u64()), raft.Position(f.u64())
-	s.prev, s.tip.Checksum, s.firstTime = f.u32(), f.u32(), int64(f.u64())
+	s.number, s.first = f.Uint64(), f.id()
+	s.tip.ID, s.tip.Time, s.tip.End = f.id(), int64(f.Uint64()), raft.Position(f.Uint64())
+	s.prev, s.tip.Checksum, s.firstTime = f.Uint32(), f.Uint32(), int64(f.Uint64())
 	for range f.count(16) {
 		s.terms = append(s.terms, f.id())
 	}
 	for range f.count(8) {
-		s.special = append(s.special, raft.Index(f.u64()))
+		s.special = append(s.special, raft.Index(f.Uint64()))
 	}
 	for range f.count(20) {
-		i, pos := raft.Index(f.u64()), raft.Position(f.u64())
-		s.points = append(s.points, waypoint{index: i, pos: pos, prev: f.u32()})
+		i, pos := raft.Index(f.Uint64()), raft.Position(f.Uint64())
+		s.points = append(s.points, waypoint{index: i, pos: pos, prev: f.Uint32()})
 	}
-	if f.short || len(f.b) != 0 {
+	if f.End() != nil {
 		return nil, errors.New("the length does not fit the content")
 	}
 	return s, s.check()

@@ -7,7 +7,7 @@ import (
 	"hash/crc32"
 	"slices"
 
-	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
+	"github.com/ledgerkv/ledgerkv/internal/base/byteread"
 	"github.com/ledgerkv/ledgerkv/node/transport"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
@@ -117,17 +117,17 @@ func decodeRunsFile(b []byte) (f runsFile, err error) {
 	if crc32.Checksum(body, castagnoli) != sum {
 		return f, errors.New("the checksum does not match")
 	}
-	r := datadir.NewDecoder(body[len(runsMagic):])
+	r := byteread.Reader{Rest: body[len(runsMagic):]}
 	for _, marks := range []*[]runMark{&f.own, &f.peers} {
-		for n := r.Uint32(); n > 0 && r.Err() == nil; n-- {
-			*marks = append(*marks, decodeRunMark(transport.Mark(r.Take(len(transport.Mark{})))))
+		for n := r.Uint32(); n > 0 && r.Err == nil; n-- {
+			*marks = append(*marks, decodeRunMark(transport.Mark(r.Fixed(len(transport.Mark{})))))
 		}
 	}
-	for n := r.Uint32(); n > 0 && r.Err() == nil; n-- {
+	for n := r.Uint32(); n > 0 && r.Err == nil; n-- {
 		f.pending = append(f.pending, raft.GroupID(r.Uint64()))
 	}
-	if r.Err() != nil {
-		return runsFile{}, r.Err()
+	if r.Err != nil {
+		return runsFile{}, r.Err
 	}
 	return f, nil
 }

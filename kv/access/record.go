@@ -8,6 +8,7 @@ import (
 	"math"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/base/byteread"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -248,66 +249,40 @@ func appendText(b []byte, text string) []byte {
 }
 
 // reader reads a record. After the first error all results are zero.
-type reader struct {
-	rest []byte
-	err  error
-}
+type reader struct{ byteread.Reader }
 
 // read begins to read the record of a change.
 func (c *Change) read() *reader {
-	r := &reader{rest: c.Record}
-	if h := r.take(2); h != nil && (h[0] != recordVersion && !c.salted() || h[1] != 0) {
-		r.err = fmt.Errorf("expected a record of version %d, found %x", recordVersion, h)
+	r := &reader{byteread.Reader{Rest: c.Record}}
+	if h := r.Take(2); h != nil && (h[0] != recordVersion && !c.salted() || h[1] != 0) {
+		r.Err = fmt.Errorf("expected a record of version %d, found %x", recordVersion, h)
 	}
 	return r
 }
-
-func (r *reader) take(n int) []byte {
-	if r.err == nil && n > len(r.rest) {
-		r.err = fmt.Errorf("expected %d bytes more, found %d", n, len(r.rest))
-	}
-	if r.err != nil {
-		return nil
-	}
-	taken := r.rest[:n]
-	r.rest = r.rest[n:]
-	return taken
-}
-
-// number reads an integer of size bytes.
-func (r *reader) number(size int) uint64 {
-	var b [8]byte
-	copy(b[:], r.take(size))
-	return binary.LittleEndian.Uint64(b[:])
-}
-
-func (r *reader) uint16() uint16 { return uint16(r.number(2)) }
-func (r *reader) uint32() uint32 { return uint32(r.number(4)) }
-func (r *reader) uint64() uint64 { return r.number(8) }
 
 // lastSecond is the end of the year 9999. Later times have no standard text format.
 const lastSecond = 253402300799
 
 func (r *reader) time() time.Time {
-	at := r.uint64()
-	if at > lastSecond && r.err == nil {
-		r.err = fmt.Errorf("expected a time of %d seconds at most, found %d", lastSecond, at)
+	at := r.Uint64()
+	if at > lastSecond && r.Err == nil {
+		r.Err = fmt.Errorf("expected a time of %d seconds at most, found %d", lastSecond, at)
 	}
-	if at == 0 || r.err != nil {
+	if at == 0 || r.Err != nil {
 		return time.Time{}
 	}
 	return time.Unix(int64(at), 0).UTC()
 }
 
-func (r *reader) text() string { return string(r.take(int(r.uint16()))) }
+func (r *reader) text() string { return string(r.Take(uint64(r.Uint16()))) }
 
 // elements reads how many elements follow.
 func (r *reader) elements(what string, most int) int {
-	n := int(r.uint16())
-	if n > most && r.err == nil {
-		r.err = fmt.Errorf("expected at most %d %s, found %d", most, what, n)
+	n := int(r.Uint16())
+	if n > most && r.Err == nil {
+		r.Err = fmt.Errorf("expected at most %d %s, found %d", most, what, n)
 	}
-	if r.err != nil {
+	if r.Err != nil {
 		return 0
 	}
 	return n
@@ -317,10 +292,8 @@ func (r *reader) elements(what string, most int) int {
 // with the content.
 func (r *reader) check(fault error) error {
 	switch {
-	case r.err != nil:
-		return r.err
-	case len(r.rest) > 0:
-		return fmt.Errorf("expected its end, found %d bytes more", len(r.rest))
+	case r.End() != nil:
+		return r.Err
 	}
 	return fault
 }
@@ -340,7 +313,7 @@ func (c *Change) role() (Role, error) {
 		fault = fmt.Errorf("%s is always there, and can't be changed", AdminRole)
 	}
 	for range r.elements("rules", MaxRules) {
-		rule := Rule{Rights: Right(r.uint16()), Group: r.text(), From: []byte(r.text()), To: []byte(r.text())}
+		rule := Rule{Rights: Right(r.Uint16()), Group: r.text(), From: []byte(r.text()), To: []byte(r.text())}
 		switch {
 		case fault != nil:
 		case rule.Rights == 0 || rule.Rights&^allRights != 0:
@@ -360,7 +333,7 @@ func (c *Change) token() (Token, error) {
 	t := Token{Created: r.time(), Expires: r.time(), User: r.text()}
 	var fault error
 	if c.salted() {
-		if copy(t.Salt[:], r.take(len(t.Salt))); t.Salt == [16]byte{} || !t.IsPassword() {
+		if copy(t.Salt[:], r.Fixed(len(t.Salt))); t.Salt == [16]byte{} || !t.IsPassword() {
 			fault = errors.New("expected a password with a salt in a record of version 2")
 		}
 	}
@@ -373,7 +346,7 @@ func (c *Change) token() (Token, error) {
 
 func (c *Change) quota() (Quota, error) {
 	r, q := c.read(), Quota{Prefix: []byte(c.Name)}
-	q.Rate, q.MaxBytes, q.MaxKeys = r.uint32(), r.uint64(), r.uint64()
+	q.Rate, q.MaxBytes, q.MaxKeys = r.Uint32(), r.Uint64(), r.Uint64()
 	var fault error
 	switch {
 	case len(q.Prefix) > model.MaxKeyBytes:
@@ -388,7 +361,7 @@ var errNoLimit = errors.New("expected a limit, found none: remove the quota inst
 
 func (c *Change) userQuota() (UserQuota, error) {
 	r := c.read()
-	q := UserQuota{User: c.Name, MaxLeases: r.uint32(), MaxWatches: r.uint32(), WriteRate: r.uint64()}
+	q := UserQuota{User: c.Name, MaxLeases: r.Uint32(), MaxWatches: r.Uint32(), WriteRate: r.Uint64()}
 	if q == (UserQuota{User: c.Name}) {
 		return q, r.check(errNoLimit)
 	}

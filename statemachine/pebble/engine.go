@@ -8,6 +8,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"github.com/ledgerkv/ledgerkv/internal/base/byteread"
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )
 
@@ -108,9 +109,9 @@ func (e *Engine) load() error {
 // last block and in the meta record. found reports whether there is one.
 func (ns namespace) readState(iter *pebble.Iterator) (at state, found bool, err error) {
 	if key := ns.table(tableMeta); iter.SeekGE(key) && string(iter.Key()) == string(key) {
-		d := decoder{b: iter.Value()}
-		at, found = d.state(), true
-		if d.bad {
+		d := byteread.Reader{Rest: iter.Value()}
+		at, found = readState(&d), true
+		if d.Err != nil {
 			return state{}, false, fmt.Errorf("key %s: %w", formattedKey(key), errRecord)
 		}
 	}

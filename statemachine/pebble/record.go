@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 
+	"github.com/ledgerkv/ledgerkv/internal/base/byteread"
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )
 
@@ -31,38 +32,12 @@ func appendState(dst []byte, s state) []byte {
 	return binary.AppendUvarint(dst, uint64(s.compacted))
 }
 
-func (d *decoder) state() state {
+func readState(d *byteread.Reader) state {
 	return state{
-		applied:   statemachine.Index(d.uvarint()),
-		revision:  statemachine.Revision(d.uvarint()),
-		compacted: statemachine.Revision(d.uvarint()),
+		applied:   statemachine.Index(d.Uvarint()),
+		revision:  statemachine.Revision(d.Uvarint()),
+		compacted: statemachine.Revision(d.Uvarint()),
 	}
-}
-
-// decoder reads varints and remembers that one was missing.
-type decoder struct {
-	b   []byte
-	bad bool
-}
-
-func (d *decoder) uvarint() uint64 {
-	v, n := binary.Uvarint(d.b)
-	if n <= 0 {
-		d.bad, d.b = true, nil
-		return 0
-	}
-	d.b = d.b[n:]
-	return v
-}
-
-func (d *decoder) take(n uint64) []byte {
-	if n > uint64(len(d.b)) {
-		d.bad, d.b = true, nil
-		return nil
-	}
-	b := d.b[:n:n]
-	d.b = d.b[n:]
-	return b
 }
 
 // Flags of a version: the first byte of its record. A deleted version has its sub-revision only;
@@ -98,19 +73,19 @@ func decodeVersion(key []byte, mod statemachine.Revision, record []byte) (statem
 	if len(record) == 0 || record[0]&^(versionDeleted|versionLeased) != 0 {
 		return ev, errRecord
 	}
-	d := decoder{b: record[1:]}
-	ev.Sub = uint32(d.uvarint())
+	d := byteread.Reader{Rest: record[1:]}
+	ev.Sub = uint32(d.Uvarint())
 	if record[0]&versionDeleted != 0 {
 		ev.Deleted = true
 	} else {
-		ev.Item.Create = mod - statemachine.Revision(d.uvarint())
-		ev.Item.Version = d.uvarint()
+		ev.Item.Create = mod - statemachine.Revision(d.Uvarint())
+		ev.Item.Version = d.Uvarint()
 		if record[0]&versionLeased != 0 {
-			ev.Item.Lease = d.uvarint()
+			ev.Item.Lease = d.Uvarint()
 		}
-		ev.Item.Value = d.b[:len(d.b):len(d.b)]
+		ev.Item.Value = d.Rest[:len(d.Rest):len(d.Rest)]
 	}
-	if d.bad {
+	if d.Err != nil {
 		return ev, errRecord
 	}
 	return ev, nil
@@ -174,7 +149,7 @@ func (b *blockBuilder) appendTo(dst []byte, s *state) []byte {
 
 // blockReader decodes a block.
 type blockReader struct {
-	d          decoder
+	d          byteread.Reader
 	rev        statemachine.Revision
 	blockState *state // the state, if the block has one
 }
@@ -183,12 +158,12 @@ func readBlock(record []byte) (blockReader, error) {
 	if len(record) == 0 || record[0]&^blockStated != 0 {
 		return blockReader{}, errRecord
 	}
-	r := blockReader{d: decoder{b: record[1:]}}
+	r := blockReader{d: byteread.Reader{Rest: record[1:]}}
 	if record[0]&blockStated != 0 {
-		s := r.d.state()
+		s := readState(&r.d)
 		r.blockState = &s
 	}
-	if r.d.bad {
+	if r.d.Err != nil {
 		return r, errRecord
 	}
 	return r, nil
@@ -196,18 +171,18 @@ func readBlock(record []byte) (blockReader, error) {
 
 // next returns the next change, whose key aliases the block. ok is false after the last.
 func (r *blockReader) next() (c change, ok bool, err error) {
-	if len(r.d.b) == 0 {
+	if len(r.d.Rest) == 0 {
 		return change{}, false, nil
 	}
-	r.rev += statemachine.Revision(r.d.uvarint())
-	c = change{rev: r.rev, sub: uint32(r.d.uvarint())}
-	word := r.d.uvarint()
+	r.rev += statemachine.Revision(r.d.Uvarint())
+	c = change{rev: r.rev, sub: uint32(r.d.Uvarint())}
+	word := r.d.Uvarint()
 	if word>>1 != 0 {
 		c.replaced = c.rev - statemachine.Revision(word>>1)
 	}
 	c.deleted = word&1 != 0
-	c.key = r.d.take(r.d.uvarint())
-	if r.d.bad {
+	c.key = r.d.Take(r.d.Uvarint())
+	if r.d.Err != nil {
 		return change{}, false, errRecord
 	}
 	return c, true, nil

@@ -8,6 +8,7 @@ import (
 	"hash/crc32"
 	"path"
 
+	"github.com/ledgerkv/ledgerkv/internal/base/byteread"
 	"github.com/ledgerkv/ledgerkv/internal/base/fs"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
@@ -111,11 +112,11 @@ func (id *Identity) appendTimeline(b []byte) []byte {
 	return append(b, 0)
 }
 
-func (f *Decoder) timeline(id *Identity) {
+func (f *decoder) timeline(id *Identity) {
 	id.Timeline, id.SupersededBy, id.RecoveringFrom = raft.Term(f.Uint64()), raft.Term(f.Uint64()), raft.Term(f.Uint64())
-	restoring := f.Take(1)[0]
-	if id.Restoring = restoring == 1; f.err == nil && (restoring > 1 || !id.hasTimeline()) {
-		f.err = errors.New("the fields of the timeline are invalid")
+	restoring := f.Byte()
+	if id.Restoring = restoring == 1; f.Err == nil && (restoring > 1 || !id.hasTimeline()) {
+		f.Err = errors.New("the fields of the timeline are invalid")
 	}
 }
 
@@ -141,78 +142,50 @@ func decodeIdentity(b []byte) (*Identity, error) {
 	if got := crc32.Checksum(body, castagnoli); got != sum {
 		return nil, fmt.Errorf("checksum %08x, expected %08x", got, sum)
 	}
-	f := Decoder{b: body[len(identityMagic):]}
+	f := decoder{byteread.Reader{Rest: body[len(identityMagic):]}}
 	id := f.identity()
-	if f.err == nil && len(f.b) > 0 {
-		f.err = fmt.Errorf("%d bytes after the last group", len(f.b))
+	if f.Err == nil && len(f.Rest) > 0 {
+		f.Err = fmt.Errorf("%d bytes after the last group", len(f.Rest))
 	}
-	if f.err != nil {
-		return nil, f.err
+	if f.Err != nil {
+		return nil, f.Err
 	}
 	return id, nil
 }
 
-// Decoder decodes the fields of NodeFile and RunsFile. After an error it returns zeros.
-type Decoder struct {
-	b   []byte
-	err error
-}
+// decoder decodes the fields of NodeFile.
+type decoder struct{ byteread.Reader }
 
-// NewDecoder returns a decoder of b.
-func NewDecoder(b []byte) *Decoder { return &Decoder{b: b} }
-
-// Err returns the first error.
-func (f *Decoder) Err() error { return f.err }
-
-// Take returns the next n bytes.
-func (f *Decoder) Take(n int) []byte {
-	if f.err == nil && len(f.b) < n {
-		f.err = fmt.Errorf("%d bytes are left where %d are expected", len(f.b), n)
-	}
-	if f.err != nil {
-		return make([]byte, n)
-	}
-	out := f.b[:n]
-	f.b = f.b[n:]
-	return out
-}
-
-// Uint32 returns the next 32-bit integer.
-func (f *Decoder) Uint32() uint32 { return binary.LittleEndian.Uint32(f.Take(4)) }
-
-// Uint64 returns the next 64-bit integer.
-func (f *Decoder) Uint64() uint64 { return binary.LittleEndian.Uint64(f.Take(8)) }
-
-func (f *Decoder) nodeID() raft.NodeID {
-	b := f.Take(1 + MaxNodeIDBytes)
+func (f *decoder) nodeID() raft.NodeID {
+	b := f.Fixed(1 + MaxNodeIDBytes)
 	n := int(b[0])
-	if f.err == nil && (n == 0 || n > MaxNodeIDBytes) {
-		f.err = fmt.Errorf("node id of %d bytes, expected 1 to %d", n, MaxNodeIDBytes)
+	if f.Err == nil && (n == 0 || n > MaxNodeIDBytes) {
+		f.Err = fmt.Errorf("node id of %d bytes, expected 1 to %d", n, MaxNodeIDBytes)
 	}
-	if f.err != nil {
+	if f.Err != nil {
 		return ""
 	}
 	if padding := b[1+n:]; len(bytes.Trim(padding, "\x00")) > 0 {
-		f.err = fmt.Errorf("node id %q is followed by %q, expected zeros", b[1:1+n], padding)
+		f.Err = fmt.Errorf("node id %q is followed by %q, expected zeros", b[1:1+n], padding)
 	}
 	return raft.NodeID(b[1 : 1+n])
 }
 
-func (f *Decoder) group() (g Group) {
+func (f *decoder) group() (g Group) {
 	g.ID, g.SegmentSize = raft.GroupID(f.Uint64()), f.Uint64()
-	kind, n := f.Take(1)[0], int(f.Take(1)[0])
-	g.Machine, g.Name = kind == kindMachine, string(f.Take(n))
-	if f.err == nil && kind != kindLog && kind != kindMachine {
-		f.err = fmt.Errorf("group %d is of kind %d, expected %d or %d", g.ID, kind, kindLog, kindMachine)
+	kind, n := f.Byte(), int(f.Byte())
+	g.Machine, g.Name = kind == kindMachine, string(f.Fixed(n))
+	if f.Err == nil && kind != kindLog && kind != kindMachine {
+		f.Err = fmt.Errorf("group %d is of kind %d, expected %d or %d", g.ID, kind, kindLog, kindMachine)
 	}
 	return g
 }
 
-func (f *Decoder) identity() *Identity {
-	id := &Identity{Cluster: [16]byte(f.Take(16)), Node: f.nodeID(), Directory: UUID(f.Take(16))}
+func (f *decoder) identity() *Identity {
+	id := &Identity{Cluster: [16]byte(f.Fixed(16)), Node: f.nodeID(), Directory: UUID(f.Fixed(16))}
 	flags := f.Uint32()
-	if f.err == nil && flags&^(flagAdmitted|flagJoined|flagRejoined|flagJournaled|flagTimeline|flagCatalog) != 0 {
-		f.err = fmt.Errorf("flags %#x: %w", flags, errUnknownFormat)
+	if f.Err == nil && flags&^(flagAdmitted|flagJoined|flagRejoined|flagJournaled|flagTimeline|flagCatalog) != 0 {
+		f.Err = fmt.Errorf("flags %#x: %w", flags, errUnknownFormat)
 	}
 	id.Admitted, id.Joined, id.Journaled = flags&flagAdmitted != 0, flags&flagJoined != 0, flags&flagJournaled != 0
 	id.NeedsCatalog = flags&flagCatalog != 0
@@ -220,17 +193,17 @@ func (f *Decoder) identity() *Identity {
 	if flags&flagTimeline != 0 {
 		f.timeline(id)
 	}
-	for n := f.Uint32(); n > 0 && f.err == nil; n-- {
-		p := Pin{f.nodeID(), UUID(f.Take(16))}
-		if k := len(id.Pins); f.err == nil && k > 0 && id.Pins[k-1].Node >= p.Node {
-			f.err = fmt.Errorf("pin of %s comes after that of %s", p.Node, id.Pins[k-1].Node)
+	for n := f.Uint32(); n > 0 && f.Err == nil; n-- {
+		p := Pin{f.nodeID(), UUID(f.Fixed(16))}
+		if k := len(id.Pins); f.Err == nil && k > 0 && id.Pins[k-1].Node >= p.Node {
+			f.Err = fmt.Errorf("pin of %s comes after that of %s", p.Node, id.Pins[k-1].Node)
 		}
 		id.Pins = append(id.Pins, p)
 	}
-	for n := f.Uint32(); n > 0 && f.err == nil; n-- {
+	for n := f.Uint32(); n > 0 && f.Err == nil; n-- {
 		g := f.group()
-		if k := len(id.Groups); f.err == nil && k > 0 && id.Groups[k-1].ID >= g.ID {
-			f.err = fmt.Errorf("group %d comes after group %d", g.ID, id.Groups[k-1].ID)
+		if k := len(id.Groups); f.Err == nil && k > 0 && id.Groups[k-1].ID >= g.ID {
+			f.Err = fmt.Errorf("group %d comes after group %d", g.ID, id.Groups[k-1].ID)
 		}
 		id.Groups = append(id.Groups, g)
 	}

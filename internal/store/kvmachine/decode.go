@@ -6,6 +6,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/api/revisions"
 	"github.com/ledgerkv/ledgerkv/internal/api/session"
+	"github.com/ledgerkv/ledgerkv/internal/base/byteread"
 	"github.com/ledgerkv/ledgerkv/kv/access"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
@@ -56,7 +57,8 @@ func (c *command) decode(body []byte, format uint32) (err error) {
 		return malformed("command", "expected one, found none")
 	}
 	c.kind, c.op, c.revision = rest[0], model.Op{}, 0
-	r := cursor{rest: rest, stream: c.stream}
+	r := newCursor(rest)
+	r.stream = c.stream
 	switch c.kind {
 	case commandPut, commandDelete, commandDeleteRange:
 		if r.op(&c.op, 0); keeps(&c.op) {
@@ -108,11 +110,11 @@ func (c *command) decode(body []byte, format uint32) (err error) {
 	default:
 		return unsupported("command", "expected a kind that this format knows, found %d", c.kind)
 	}
-	if c.appends, c.stream = r.appends, r.stream; r.err != nil {
-		return r.err
+	if c.appends, c.stream = r.appends, r.stream; r.Err != nil {
+		return r.Err
 	}
-	if len(r.rest) != 0 {
-		return malformed("command", "expected its end, found %d bytes more", len(r.rest))
+	if len(r.Rest) != 0 {
+		return malformed("command", "expected its end, found %d bytes more", len(r.Rest))
 	}
 	if err := c.refuseNewer(format); err != nil {
 		return err
@@ -145,30 +147,26 @@ func ValidateCompact(revision model.Revision) error {
 
 // cursor parses a command. After the first error all results are zero.
 type cursor struct {
-	rest []byte
-	err  error
+	byteread.Reader
 	// appends reports that an append was read, in any branch.
 	appends bool
 	// stream is the last name of a stream. Reusing it saves an allocation.
 	stream string
 }
 
-// take returns the next n bytes, or nil after an error.
+func newCursor(b []byte) cursor { return cursor{Reader: byteread.Reader{Rest: b}} }
+
+// take is Take with an error that names the field.
 func (r *cursor) take(what string, n int) []byte {
-	if r.err == nil && (n < 0 || n > len(r.rest)) {
-		r.fail(what, "expected %d bytes, found %d", n, len(r.rest))
+	if r.Err == nil && (n < 0 || n > len(r.Rest)) {
+		r.fail(what, "expected %d bytes, found %d", n, len(r.Rest))
 	}
-	if r.err != nil {
-		return nil
-	}
-	taken := r.rest[:n:n]
-	r.rest = r.rest[n:]
-	return taken
+	return r.Take(uint64(n))
 }
 
 func (r *cursor) fail(what, format string, args ...any) {
-	if r.err == nil {
-		r.err = malformed(what, format, args...)
+	if r.Err == nil {
+		r.Err = malformed(what, format, args...)
 	}
 }
 
@@ -247,9 +245,9 @@ func cleared[T any](list []T, n int) []T {
 // left, so that a damaged entry can't cause a large allocation.
 func (r *cursor) count(what string, field []byte, size int) int {
 	n := binary.LittleEndian.Uint32(field)
-	if n > model.MaxOps || int(n)*size > len(r.rest) {
+	if n > model.MaxOps || int(n)*size > len(r.Rest) {
 		r.fail(what, "expected at most %d, each of at least %d bytes, found %d in %d bytes",
-			model.MaxOps, size, n, len(r.rest))
+			model.MaxOps, size, n, len(r.Rest))
 		return 0
 	}
 	return int(n)
@@ -257,11 +255,11 @@ func (r *cursor) count(what string, field []byte, size int) int {
 
 // op reads an operation of a transaction at the given nesting depth.
 func (r *cursor) op(op *model.Op, depth int) {
-	if len(r.rest) == 0 {
+	if len(r.Rest) == 0 {
 		r.fail("operation", "expected one, found the end")
 		return
 	}
-	op.Kind = model.OpKind(r.rest[0])
+	op.Kind = model.OpKind(r.Rest[0])
 	switch op.Kind {
 	case model.OpPut:
 		if h := r.take("put", putHeaderSize); h != nil {
@@ -298,7 +296,7 @@ func (r *cursor) op(op *model.Op, depth int) {
 			r.zero("next revision", h[1:])
 		}
 	default:
-		r.fail("operation", "expected a kind that this format knows, found %d", r.rest[0])
+		r.fail("operation", "expected a kind that this format knows, found %d", r.Rest[0])
 	}
 }
 

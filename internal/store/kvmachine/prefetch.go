@@ -23,7 +23,7 @@ func (s *applier) prefetch(entries []statemachine.Entry) {
 	s.upcoming = slices.Grow(s.upcoming[:0], len(entries))
 	for i := range entries {
 		if _, rest, err := openEnvelope(entries[i].Body, entries[i].Format); err == nil && len(rest) > 0 && rest[0] == commandPut {
-			r := cursor{rest: rest}
+			r := newCursor(rest)
 			r.op(&s.command.op, 0)
 			s.upcoming = append(s.upcoming, s.command.op.Key)
 		}

@@ -85,9 +85,9 @@ func (r *raiseState) encode() []byte {
 
 // decodeRaiseState reads the value of raiseAttribute. REQUIRES: it has 8 bytes and whole gaps.
 func decodeRaiseState(value []byte) *raiseState {
-	c := cursor{rest: value}
+	c := newCursor(value)
 	state := &raiseState{lead: c.number()}
-	for len(c.rest) > 0 {
+	for len(c.Rest) > 0 {
 		gap := revisions.Gap{Last: model.Revision(c.number()), Floor: model.Revision(c.number())}
 		state.gaps = append(state.gaps, gap)
 	}

@@ -54,11 +54,11 @@ func (r *reservation) key() []byte {
 
 // parseReservation returns the reservation of an attribute's value, which it keeps.
 func parseReservation(place uint64, value []byte) (_ reservation, ok bool) {
-	c := cursor{rest: value}
+	c := newCursor(value)
 	r := reservation{place: place, value: value}
 	r.session, r.id, r.deadline, r.failures = model.LeaseID(c.number()), c.number(), c.number(), c.number()
 	r.spans = c.spans()
-	return r, c.err == nil && len(c.rest) == 0
+	return r, c.Err == nil && len(c.Rest) == 0
 }
 
 // load appends the reservation of an attribute. Attributes come in the order of the queue.

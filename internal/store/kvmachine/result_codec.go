@@ -158,7 +158,7 @@ func decodeResult(b []byte) (data any, err error) {
 	if len(b) == 0 {
 		return nil, nil
 	}
-	r := cursor{rest: b}
+	r := newCursor(b)
 	if h := r.take("header", 4); h != nil {
 		if h[0] != resultVersion {
 			return nil, fmt.Errorf("kv: expected a result of version %d, found %d: "+
@@ -167,11 +167,11 @@ func decodeResult(b []byte) (data any, err error) {
 		r.zero("header", h[2:])
 		data = r.result(h[1])
 	}
-	if r.err == nil && len(r.rest) != 0 {
-		r.fail("end", "found %d bytes more", len(r.rest))
+	if r.Err == nil && len(r.Rest) != 0 {
+		r.fail("end", "found %d bytes more", len(r.Rest))
 	}
 	var fault *model.InvalidError
-	if errors.As(r.err, &fault) {
+	if errors.As(r.Err, &fault) {
 		return nil, fmt.Errorf("kv: a result is malformed: %s: %s", fault.Field, fault.Problem) // the request is not at fault
 	}
 	return data, nil
@@ -316,8 +316,8 @@ func (r *cursor) rangeResult(revision model.Revision) *model.RangeResult {
 		Revision: revision,
 	}
 	items := binary.LittleEndian.Uint32(h[8:])
-	if uint64(items)*resultItemHeaderSize > uint64(len(r.rest)) { // check before allocating
-		r.fail("items", "expected at least %d bytes for each of %d, found %d", resultItemHeaderSize, items, len(r.rest))
+	if uint64(items)*resultItemHeaderSize > uint64(len(r.Rest)) { // check before allocating
+		r.fail("items", "expected at least %d bytes for each of %d, found %d", resultItemHeaderSize, items, len(r.Rest))
 		return nil
 	}
 	if items > 0 {
@@ -341,7 +341,7 @@ func (r *cursor) resultItem() model.Item {
 		r.fail("value", "expected none, found %d bytes", valueBytes)
 	}
 	memory := append([]byte{}, r.take("key and value", keyBytes+valueBytes)...)
-	if r.err != nil {
+	if r.Err != nil {
 		return model.Item{}
 	}
 	item := model.Item{

@@ -83,20 +83,20 @@ func (v *stream) appendExtension(dst []byte) []byte {
 
 // parseStream returns the stream of a record, which it keeps, or nil if the record is malformed.
 func parseStream(name string, record []byte) *stream {
-	r := cursor{rest: record}
+	r := newCursor(record)
 	v := &stream{name: name, record: record, generation: r.number()}
 	if v.generation == 0 {
 		v.moves = r.number()
 		v.trimmed = trimPoint{r.number(), r.number()}
 		v.delayed = delayedRange{r.number(), r.number()}
-		if r.err == nil {
-			v.copies, r.rest, r.err = streamindex.DecodeTree(r.rest)
+		if r.Err == nil {
+			v.copies, r.Rest, r.Err = streamindex.DecodeTree(r.Rest)
 		}
 		v.generation = r.number()
 	}
 	v.retention = r.retention()
-	tree, rest, err := streamindex.DecodeTree(r.rest)
-	if r.err != nil || err != nil || v.generation == 0 {
+	tree, rest, err := streamindex.DecodeTree(r.Rest)
+	if r.Err != nil || err != nil || v.generation == 0 {
 		return nil
 	}
 	v.index.Tree, v.appended = tree, sizeBefore(tree.End)
@@ -133,7 +133,7 @@ type streamLoader struct {
 func (l *streamLoader) load(a statemachine.Attribute) bool {
 	switch t := l.table; {
 	case len(a.Key) == 1 && a.Key[0] == tableAttribute && len(a.Value) == tableSize:
-		r := cursor{rest: a.Value}
+		r := newCursor(a.Value)
 		t.generation, t.clock, t.journal.first, t.retention = r.number(), r.number(), r.number(), r.retention()
 	case len(a.Key) > 1 && a.Key[0] == streamAttribute:
 		v := parseStream(string(a.Key[1:]), bytes.Clone(a.Value))

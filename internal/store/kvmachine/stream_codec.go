@@ -90,8 +90,8 @@ func (r *cursor) streamOp(op *model.Op) {
 		r.stream = string(name)
 	}
 	op.Stream = r.stream
-	distance := len(r.rest)
-	argument := cursor{rest: r.take("operation", int(binary.LittleEndian.Uint32(h[4:])))}
+	distance := len(r.Rest)
+	argument := newCursor(r.take("operation", int(binary.LittleEndian.Uint32(h[4:]))))
 	switch op.Kind {
 	case model.OpAppend:
 		op.Key, op.Headers, op.Value = argument.message()
@@ -102,11 +102,11 @@ func (r *cursor) streamOp(op *model.Op) {
 		op.Offset = argument.number()
 		op.Value = argument.take("location", locationSize)
 	}
-	if len(argument.rest) != 0 {
-		argument.fail("operation", "expected its end, found %d bytes more", len(argument.rest))
+	if len(argument.Rest) != 0 {
+		argument.fail("operation", "expected its end, found %d bytes more", len(argument.Rest))
 	}
-	if r.err == nil {
-		r.err = argument.err
+	if r.Err == nil {
+		r.Err = argument.Err
 	}
 }
 
@@ -130,7 +130,7 @@ func (r *cursor) message() (key []byte, headers []model.Header, body []byte) {
 	for i := range headers {
 		if lengths := r.take("header", headerLengthsSize); lengths != nil {
 			name, value := int(binary.LittleEndian.Uint16(lengths)), int(binary.LittleEndian.Uint16(lengths[2:]))
-			if both := string(r.take("header", name+value)); r.err == nil {
+			if both := string(r.take("header", name+value)); r.Err == nil {
 				headers[i] = model.Header{Name: both[:name], Value: both[name:]}
 			}
 		}
@@ -138,17 +138,17 @@ func (r *cursor) message() (key []byte, headers []model.Header, body []byte) {
 	if n := int(binary.LittleEndian.Uint16(h)); n > 0 {
 		key = r.take("message key", n)
 	}
-	return key, headers, r.take("body", len(r.rest))
+	return key, headers, r.take("body", len(r.Rest))
 }
 
 // DecodeMessage returns the key, headers and body of the message that a streamindex.Row locates. The
 // key and the body are parts of b.
 func DecodeMessage(b []byte) (m model.Message, err error) {
-	r := cursor{rest: b}
+	r := newCursor(b)
 	m.Key, m.Headers, m.Body = r.message()
-	if r.err == nil {
+	if r.Err == nil {
 		return m, nil
 	}
-	fault, _ := errors.AsType[*model.InvalidError](r.err) // The reader's request is not invalid.
+	fault, _ := errors.AsType[*model.InvalidError](r.Err) // The reader's request is not invalid.
 	return model.Message{}, fmt.Errorf("kv: a message is malformed: %s: %s", fault.Field, fault.Problem)
 }

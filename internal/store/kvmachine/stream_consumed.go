@@ -84,10 +84,10 @@ func recordedOffset(record []byte, info model.StreamInfo) uint64 {
 // consumedCommand reads the trims of an entry that removes consumed messages.
 func (r *cursor) consumedCommand() (trims []model.Op) {
 	r.take("command", 1)
-	for len(r.rest) > 0 && r.err == nil {
+	for len(r.Rest) > 0 && r.Err == nil {
 		op := model.Op{Kind: model.OpTrimStream}
-		if model.OpKind(r.rest[0]) != op.Kind {
-			r.fail("operation", "expected a trim, found kind %d", r.rest[0])
+		if model.OpKind(r.Rest[0]) != op.Kind {
+			r.fail("operation", "expected a trim, found kind %d", r.Rest[0])
 		}
 		r.streamOp(&op)
 		trims = append(trims, op)

@@ -49,7 +49,7 @@ func (r *cursor) indexCommand() indexCommand {
 			maxIndexRows, rows, reading)
 	}
 	return indexCommand{first: binary.LittleEndian.Uint64(h[8:]), rows: int(rows), reading: reading,
-		releases: r.flag("index", h[1]), blocks: r.take("blocks", len(r.rest))}
+		releases: r.flag("index", h[1]), blocks: r.take("blocks", len(r.Rest))}
 }
 
 // blockPlan lists the streams of some journal rows, in the order of their first rows.
@@ -126,13 +126,13 @@ func (s *applier) index(c *indexCommand) (refusal, err error) {
 // findBlocks checks that the entry has exactly the bytes of each planned block, and sets their extents.
 // It skips other blocks: their streams were deleted after the entry was proposed.
 func (s *applier) findBlocks(blocks []byte, plan []plannedBlock) (refusal error) {
-	r, end := cursor{rest: blocks}, s.entry.Position+raft.Position(len(s.entry.Body))
+	r, end := newCursor(blocks), s.entry.Position+raft.Position(len(s.entry.Body))
 	var want []byte
-	for len(r.rest) > 0 {
+	for len(r.Rest) > 0 {
 		generation := r.number()
 		block := r.text()
-		if r.err != nil {
-			return r.err
+		if r.Err != nil {
+			return r.Err
 		}
 		if len(plan) == 0 || plan[0].stream.generation != generation {
 			continue
@@ -141,7 +141,7 @@ func (s *applier) findBlocks(blocks []byte, plan []plannedBlock) (refusal error)
 		if want = index.AppendBlock(want[:0], index.Pending[:plan[0].rows]); !bytes.Equal(block, want) {
 			return malformed("index", "expected the pending rows of stream %q, found others", plan[0].stream.name)
 		}
-		plan[0].extent = streamindex.ExtentOf(end-raft.Position(len(r.rest)+len(block)), block)
+		plan[0].extent = streamindex.ExtentOf(end-raft.Position(len(r.Rest)+len(block)), block)
 		plan = plan[1:]
 	}
 	if len(plan) > 0 {

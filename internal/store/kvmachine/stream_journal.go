@@ -70,10 +70,10 @@ func appendJournalRow(dst []byte, generation uint64, r *streamindex.Row) []byte 
 }
 
 func parseJournalRow(b []byte) (generation uint64, r streamindex.Row) {
-	c := cursor{rest: b}
+	c := newCursor(b)
 	generation, r.Position, r.Checksum = c.number(), raft.Position(c.number()), c.number()
 	r.Entry, r.Revision, r.Time = raft.Index(c.number()), c.number(), int64(c.number())
-	r.Length = binary.LittleEndian.Uint32(c.rest)
+	r.Length = binary.LittleEndian.Uint32(c.Rest)
 	return generation, r
 }
 

@@ -45,11 +45,11 @@ func appendMovePart(dst []byte, p movePart) []byte {
 // moveCommand reads a copy or move entry. The former has no parts.
 func (r *cursor) moveCommand() (parts []movePart) {
 	if r.take("move", 1)[0] == commandCopy {
-		r.take("messages", len(r.rest))
+		r.take("messages", len(r.Rest))
 	}
-	for len(r.rest) > 0 && r.err == nil {
+	for len(r.Rest) > 0 && r.Err == nil {
 		p := movePart{generation: r.number(), moves: r.number(), name: string(r.text()), block: r.text()}
-		p.distance = len(p.block) + len(r.rest)
+		p.distance = len(p.block) + len(r.Rest)
 		parts = append(parts, p)
 	}
 	return parts

@@ -49,7 +49,7 @@ func LocateTrim(view *StreamView, log streamindex.Log, offset uint64) (model.Op,
 
 // trimLocation decodes the location of a trim. The generation is 0 if it has none.
 func trimLocation(op *model.Op) (generation uint64, point trimPoint, entry statemachine.Index) {
-	r := cursor{rest: op.Value}
+	r := newCursor(op.Value)
 	return r.number(), trimPoint{op.Offset, r.number()}, statemachine.Index(r.number())
 }
 

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math"
 
+	"github.com/ledgerkv/ledgerkv/internal/base/byteread"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
@@ -67,47 +68,53 @@ func appendMark(dst []byte, m Mark) []byte {
 // DecodeTree decodes the tree at the start of b, and returns the bytes after it. It fails with
 // ErrDamaged.
 func DecodeTree(b []byte) (t Tree, rest []byte, err error) {
-	d := decoder{b: b}
+	d := newDecoder(b)
 	if n := d.number(maxLinks); n > 0 {
 		t.Links = make([]Link, n)
 	}
 	level := uint64(maxLinks)
 	for i := range t.Links {
 		if level == 0 {
-			d.fail("expected no link after one of level 0")
+			d.Fail("expected no link after one of level 0")
 		}
 		level = d.number(level - 1)
 		t.Links[i] = Link{Level: uint8(level), Extent: d.extent(0), End: d.mark()}
 	}
 	t.End = d.mark()
-	if d.err != nil {
-		return Tree{}, nil, d.err
+	if d.Err != nil {
+		return Tree{}, nil, d.damage()
 	}
-	return t, d.b, nil
+	return t, d.Rest, nil
 }
 
 // DecodeBlock returns a block's own rows, and the mark before them. It fails with ErrDamaged.
 func DecodeBlock(b []byte) (start Mark, rows []Row, err error) {
 	older, rest, err := DecodeTree(b)
-	d := decoder{b: rest, err: err}
+	if err != nil {
+		return older.End, nil, err
+	}
+	d := newDecoder(rest)
 	var r Row
-	for len(d.b) > 0 {
+	for d.more() {
 		d.row(&r)
 		rows = append(rows, r)
 	}
-	return older.End, rows, d.err
+	return older.End, rows, d.damage()
 }
 
-// decoder consumes b. After an error, its methods return zeros.
-type decoder struct {
-	b   []byte
-	err error
-}
+// decoder reads the fields of an index.
+type decoder struct{ byteread.Reader }
 
-func (d *decoder) fail(format string, args ...any) {
-	if d.err == nil {
-		d.b, d.err = nil, damaged(format, args...)
+func newDecoder(b []byte) decoder { return decoder{byteread.Reader{Rest: b}} }
+
+func (d *decoder) more() bool { return len(d.Rest) > 0 && d.Err == nil }
+
+// damage returns the first error as ErrDamaged, or nil.
+func (d *decoder) damage() error {
+	if d.Err == nil {
+		return nil
 	}
+	return damaged("%v", d.Err)
 }
 
 func damaged(format string, args ...any) error {
@@ -115,35 +122,27 @@ func damaged(format string, args ...any) error {
 }
 
 func (d *decoder) number(limit uint64) uint64 {
-	v, n := binary.Uvarint(d.b)
-	if n <= 0 || v > limit {
-		d.fail("expected a number up to %d, found % x", limit, d.b[:min(len(d.b), binary.MaxVarintLen64)])
+	v := d.Uvarint()
+	if v > limit {
+		d.Fail("expected a number up to %d, found %d", limit, v)
 		return 0
 	}
-	d.b = d.b[n:]
 	return v
 }
 
-func (d *decoder) uint64() uint64 { return d.number(math.MaxUint64) }
-
 func (d *decoder) extent(from raft.Position) Extent {
-	e := Extent{Position: from + raft.Position(d.uint64()), Length: uint32(d.number(math.MaxInt32))}
-	if len(d.b) < 8 {
-		d.fail("expected a checksum, found %d bytes", len(d.b))
-		return Extent{}
-	}
-	e.Checksum, d.b = binary.LittleEndian.Uint64(d.b), d.b[8:]
-	return e
+	position := from + raft.Position(d.Uvarint())
+	return Extent{Position: position, Length: uint32(d.number(math.MaxInt32)), Checksum: d.Uint64()}
 }
 
 func (d *decoder) mark() Mark {
-	return Mark{Offset: d.uint64(), Bytes: d.uint64(), Time: int64(d.uint64())}
+	return Mark{Offset: d.Uvarint(), Bytes: d.Uvarint(), Time: int64(d.Uvarint())}
 }
 
 // row replaces r with the row after it.
 func (d *decoder) row(r *Row) {
 	r.Extent = d.extent(r.end())
-	r.Entry += raft.Index(d.uint64())
-	r.Revision += d.uint64()
-	r.Time += int64(d.uint64())
+	r.Entry += raft.Index(d.Uvarint())
+	r.Revision += d.Uvarint()
+	r.Time += int64(d.Uvarint())
 }

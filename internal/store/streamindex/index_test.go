@@ -69,11 +69,11 @@ func (l *memoryLog) find(target Target) (found Found, err error) {
 
 // decodeRows is the inverse of AppendRows.
 func decodeRows(b []byte) (rows []Row, err error) {
-	d := decoder{b: b}
-	for r := (Row{}); len(d.b) > 0; rows = append(rows, r) {
+	d := newDecoder(b)
+	for r := (Row{}); d.more(); rows = append(rows, r) {
 		d.row(&r)
 	}
-	return rows, d.err
+	return rows, d.damage()
 }
 
 func TestSearchesAgreeWithAScanWhileTheLogIsTrimmed(t *testing.T) {

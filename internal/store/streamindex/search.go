@@ -99,10 +99,10 @@ func (w *walker) block(l Link) (more bool, err error) {
 	if more, err := w.links(older.Links, l.Level); !more {
 		return false, err
 	}
-	d, at := decoder{b: rows}, older.End
-	for r := (Row{}); len(d.b) > 0; {
-		if d.row(&r); d.err != nil || !w.row(&at, &r) {
-			return false, d.err
+	d, at := newDecoder(rows), older.End
+	for r := (Row{}); d.more(); {
+		if d.row(&r); d.Err != nil || !w.row(&at, &r) {
+			return false, d.damage()
 		}
 	}
 	if at != l.End {
