@@ -1,33 +1,50 @@
-package txn
+package txn_test
 
 import (
 	"fmt"
 	"maps"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/ledgerkv/ledgerkv/kv/model"
+	"github.com/ledgerkv/ledgerkv/kv/txn"
 )
 
-func TestEntrySetAgreesWithAMap(t *testing.T) {
-	random := rand.New(rand.NewPCG(1, 2))
-	key := func() []byte { return fmt.Append(nil, random.IntN(1000)) }
-	var set entrySet
-	want := map[string]*entry{}
-	for range 2000 {
-		k := key()
-		require.True(t, want[string(k)] == set.find(k))
-		if random.IntN(20) == 0 {
-			r := interval{k, append(slices.Clip(k), '5')}
-			var found []string
-			for _, e := range set.within(r) {
-				found = append(found, string(e.key))
+func TestALargeTransactionSeesItsOwnWritesInOrder(t *testing.T) {
+	withStore(t, nil, func(f fixture) {
+		random := rand.New(rand.NewPCG(1, 2))
+		want := map[string]string{}
+		check := func(tx *txn.Tx, prefix string) {
+			keys := slices.Sorted(maps.Keys(want))
+			keys = slices.DeleteFunc(keys, func(key string) bool { return !strings.HasPrefix(key, prefix) })
+			for item, err := range tx.Range(model.RangeOptions{Prefix: b(prefix)}) {
+				require.NoError(f, err)
+				require.Equal(f, keys[0], string(item.Key))
+				require.Equal(f, want[keys[0]], string(item.Value))
+				keys = keys[1:]
 			}
-			outside := func(k string) bool { return k < string(r.from) || k >= string(r.to) }
-			require.Equal(t, fmt.Sprint(slices.DeleteFunc(slices.Sorted(maps.Keys(want)), outside)), fmt.Sprint(found))
+			require.Empty(f, keys)
 		}
-		want[string(k)] = set.entry(k)
-		require.Equal(t, len(want), set.size())
-	}
+		require.NoError(f, txn.Update(f.ctx, f.db, func(tx *txn.Tx) error {
+			for step := range 2000 {
+				key := fmt.Sprint(random.IntN(1000))
+				item, _ := tx.Get(b(key))
+				require.Equal(f, want[key], string(item.Value))
+				if step%20 == 0 {
+					check(tx, key[:min(2, len(key))])
+				}
+				want[key] = fmt.Sprint(step)
+				tx.Put(b(key), b(want[key]))
+			}
+			return nil
+		}))
+		require.NoError(f, txn.Read(f.ctx, f.db, func(tx *txn.Tx) error {
+			check(tx, "")
+			return nil
+		}))
+	})
 }
