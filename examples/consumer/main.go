@@ -1,117 +1,72 @@
-// Command consumer runs three nodes with a replicated log in one process. It appends messages on
-// one node, consumes them on another, and trims what was consumed. Then it stops the leader and
-// repeats that.
+// Command consumer keeps a running total of a stream of payments in an embedded store. Each run appends three payments.
+// The total and the consumer's offset are committed together, so each payment counts once, even after a crash.
 //
 //	go run ./examples/consumer ./data
 //
-// A real program opens one node in each process, with the same Peers everywhere. The consumer's
-// offset is in the store beside the log, so a second run continues where the first one ended.
+// A service calls Consume on every replica, and one of them is active. See docs/guides/streams.md.
 package main
 
 import (
 	"context"
 	"errors"
-	"flag"
 	"fmt"
 	"io"
 	"log"
 	"log/slog"
 	"os"
-	"path/filepath"
-	"slices"
 	"strconv"
-	"time"
 
 	"github.com/ledgerkv/ledgerkv/kv"
+	"github.com/ledgerkv/ledgerkv/kv/stream"
 )
 
-// logName is the one log that carries all messages. A large broker runs about one for each disk.
-const logName = "commitlog"
-
-// offsetKey holds the index at which the consumer continues.
-var offsetKey = []byte("offset")
+var totalKey = []byte("total")
 
 func main() {
-	basePort := flag.Int("base-port", 7610, "the nodes listen on this port of the loopback interface and the next two")
-	flag.Usage = func() {
-		fmt.Fprintln(os.Stderr, "usage: consumer [--base-port N] DIR")
-		flag.PrintDefaults()
+	if len(os.Args) != 2 {
+		log.Fatal("usage: consumer DIR")
 	}
-	flag.Parse()
-	if flag.NArg() != 1 {
-		flag.Usage()
-		os.Exit(2)
-	}
-	var peers []kv.Peer
-	for i, id := range []kv.NodeID{"n1", "n2", "n3"} {
-		peers = append(peers, kv.Peer{ID: id, Address: fmt.Sprint("127.0.0.1:", *basePort+i)})
-	}
-	quiet := slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelWarn}))
-	var nodes []*kv.Store
-	for _, p := range peers {
-		store, err := kv.Open(kv.Options{
-			Dir: filepath.Join(flag.Arg(0), string(p.ID)), Node: p.ID, Cluster: "consumer-example", Peers: peers,
-			Groups: []kv.GroupOptions{kv.LogGroup(2, logName)}, Logger: quiet,
-		})
-		if err != nil {
-			log.Fatal(err)
-		}
-		defer store.Close()
-		nodes = append(nodes, store)
-	}
-	if err := run(nodes, os.Stdout); err != nil {
+	if err := run(context.Background(), os.Args[1], os.Stdout); err != nil {
 		log.Fatal(err)
 	}
 }
 
-func run(nodes []*kv.Store, out io.Writer) error {
-	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
-	defer cancel()
-	if err := exchange(ctx, nodes[0], nodes[1], out, "created", "paid", "shipped"); err != nil {
+func run(ctx context.Context, dir string, out io.Writer) (err error) {
+	logger := slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelWarn}))
+	store, err := kv.Open(kv.Options{Dir: dir, Logger: logger})
+	if err != nil {
 		return err
 	}
-	leader := max(0, slices.IndexFunc(nodes, func(s *kv.Store) bool { return s.Host().Group(logName).Role().Ready }))
-	if err := nodes[leader].Host().Close(); err != nil {
-		return err
-	}
-	fmt.Fprintln(out, "stopped the leader")
-	return exchange(ctx, nodes[(leader+1)%3], nodes[(leader+2)%3], out, "delivered")
-}
+	defer func() { err = errors.Join(err, store.Close()) }()
 
-// exchange appends messages on one node, leader or not, and consumes them on another.
-func exchange(ctx context.Context, producer, consumer *kv.Store, out io.Writer, messages ...string) error {
-	var last kv.Appended
-	for _, m := range messages {
-		var err error
-		if last, err = producer.CommitLog(logName).Append(ctx, []byte(m)); err != nil {
-			return err
-		}
-	}
-	return consume(ctx, consumer, last.Index, func(r kv.Record) { fmt.Fprintf(out, "consumed %s\n", r.Body) })
-}
-
-// consume handles the messages from the saved offset up to last, and trims them. After a crash it
-// may handle a message again, as the offset is saved afterwards.
-func consume(ctx context.Context, store *kv.Store, last kv.Index, handle func(kv.Record)) error {
-	offset := 1
-	item, err := store.Get(ctx, offsetKey)
-	if err == nil {
-		offset, err = strconv.Atoi(string(item.Value))
-	}
-	if err != nil && !errors.Is(err, kv.ErrNotFound) {
+	appended, err := store.Txn(ctx, kv.Do(
+		kv.Append("payments", []byte("10")), kv.Append("payments", []byte("20")), kv.Append("payments", []byte("30"))))
+	if err != nil {
 		return err
 	}
-	messages := store.CommitLog(logName)
-	for record, err := range messages.Records(ctx, kv.FollowOptions{From: kv.Index(offset)}) {
+	last := appended.Results[2].Offset
+
+	// A service consumes until it shuts down. This program stops after its last payment.
+	consuming, stop := context.WithCancel(ctx)
+	defer stop()
+	err = stream.Consume(consuming, store, "payments", "total", func(tx *kv.Tx, msg stream.Message) error {
+		amount, err := strconv.ParseInt(string(msg.Body), 10, 64)
 		if err != nil {
 			return err
 		}
-		if handle(record); record.Index >= last {
-			break
+		tx.Add(totalKey, amount)
+		if msg.Offset == last {
+			tx.OnCommit(func(kv.Revision) { stop() })
 		}
-	}
-	if _, err := store.Put(ctx, offsetKey, strconv.AppendUint(nil, uint64(last+1), 10)); err != nil {
+		return nil
+	})
+	if !errors.Is(err, context.Canceled) {
 		return err
 	}
-	return messages.Trim(ctx, last+1)
+	total, err := store.Get(ctx, totalKey)
+	if err != nil {
+		return err
+	}
+	fmt.Fprintf(out, "%d payments, total %s\n", last+1, total.Value)
+	return nil
 }
