@@ -67,7 +67,7 @@ step_race() {
 	omitted+='|cmd/ledgerkv/internal/(cli|config|script|tracing|units)'
 	if [ -z "$long" ]; then
 		omitted+='|cmd|examples|kv/etcd|kv/archive/remote|internal/harness|statemachine/smtest'
-		omitted+='|internal/api/rowcodec|internal/base/(msgpackscan|text|wire)|internal/store/streamindex'
+		omitted+='|internal/table/rowcodec|internal/base/(msgpackscan|text|wire)|internal/store/streamindex'
 		skip+='|PowerCut|FlipEveryByte|NoFailedIO|Rejoin|Successor|Recover|Founding|Trial|Restor|Checkpoint'
 		shuffle=1
 	fi

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ledgerkv/ledgerkv/internal/api/rowcodec"
+	"github.com/ledgerkv/ledgerkv/internal/table/rowcodec"
 )
 
 type codec interface {

@@ -5,8 +5,8 @@ import (
 	"context"
 	"errors"
 
-	"github.com/ledgerkv/ledgerkv/internal/api/workers"
 	"github.com/ledgerkv/ledgerkv/kv/model"
+	"github.com/ledgerkv/ledgerkv/kv/stream/internal/workers"
 	"github.com/ledgerkv/ledgerkv/kv/txn"
 )
 

@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/once"
-	"github.com/ledgerkv/ledgerkv/internal/api/workers"
 	"github.com/ledgerkv/ledgerkv/internal/base/clock"
 	"github.com/ledgerkv/ledgerkv/kv/model"
+	"github.com/ledgerkv/ledgerkv/kv/stream/internal/workers"
 	"github.com/ledgerkv/ledgerkv/kv/txn"
 )
 

@@ -7,8 +7,8 @@ import (
 	"fmt"
 	"math"
 
-	"github.com/ledgerkv/ledgerkv/internal/api/tablecatalog"
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
+	"github.com/ledgerkv/ledgerkv/internal/table/tablecatalog"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/kv/txn"
 )

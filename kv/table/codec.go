@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/ledgerkv/ledgerkv/internal/api/rowcodec"
+	"github.com/ledgerkv/ledgerkv/internal/table/rowcodec"
 )
 
 // Codec converts a table's values to bytes and back. It must be safe for concurrent use. A table

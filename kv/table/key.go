@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/ledgerkv/ledgerkv/internal/api/tablekey"
+	"github.com/ledgerkv/ledgerkv/internal/table/tablekey"
 )
 
 // classString is the only class that a query can match by prefix.

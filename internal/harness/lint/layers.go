@@ -10,7 +10,7 @@ import (
 var (
 	storage = []string{"ledger", "snapshot", "statemachine", "vfs", "secure"}
 	engines = []string{"statemachine/btree", "statemachine/pebble"}
-	remote  = []string{"internal/api", "client", "kv/model", "kv/coord", "kv/mirror", "kv/stream",
+	remote  = []string{"internal/api", "internal/table", "client", "kv/model", "kv/coord", "kv/mirror", "kv/stream",
 		"kv/table", "kv/txn"}
 	programs = []string{"cmd", "examples", "bench", "internal/benchclient"}
 	testOnly = []string{"internal/harness", "github.com/stretchr/testify", "github.com/anishathalye/porcupine"}
@@ -30,7 +30,8 @@ func linkRule(from, to string) string {
 		return "raft depends on no other package"
 	case within(from, "internal/base") && !within(to, "internal/base", "vfs") && !isThirdParty(to):
 		return "internal/base depends on no other layer"
-	case within(from, "internal/cluster") && within(to, "node", "internal/offline", "internal/api", "kv"):
+	case within(from, "internal/cluster") &&
+		within(to, "node", "internal/offline", "internal/api", "internal/table", "kv"):
 		return "internal/cluster is below the node"
 	case within(from, "internal/store", "internal/offline") && (to == "kv" || within(to, "internal/serve")):
 		return "internal/store and internal/offline are below kv and the request path"

@@ -12,9 +12,9 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/output"
-	"github.com/ledgerkv/ledgerkv/internal/api/tableview"
 	"github.com/ledgerkv/ledgerkv/internal/base/msgpackscan"
 	"github.com/ledgerkv/ledgerkv/internal/base/text"
+	"github.com/ledgerkv/ledgerkv/internal/table/tableview"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 

@@ -14,7 +14,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/connect"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/output"
-	"github.com/ledgerkv/ledgerkv/internal/api/tableview"
+	"github.com/ledgerkv/ledgerkv/internal/table/tableview"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/once"
-	"github.com/ledgerkv/ledgerkv/internal/api/workers/policy"
 	"github.com/ledgerkv/ledgerkv/kv/model"
+	"github.com/ledgerkv/ledgerkv/kv/stream/internal/workers/policy"
 	"github.com/ledgerkv/ledgerkv/kv/txn"
 )
 

@@ -5,7 +5,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/ledgerkv/ledgerkv/internal/api/tablekey"
+	"github.com/ledgerkv/ledgerkv/internal/table/tablekey"
 )
 
 func TestWordsSurviveEncoding(t *testing.T) {

@@ -11,8 +11,8 @@ import (
 	"unicode/utf16"
 	"unicode/utf8"
 
-	"github.com/ledgerkv/ledgerkv/internal/api/tablekey"
 	"github.com/ledgerkv/ledgerkv/internal/base/msgpackscan"
+	"github.com/ledgerkv/ledgerkv/internal/table/tablekey"
 )
 
 // Fields are the fields of a key or an index value, as tablekey.Type.Decode returns them.

@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/vmihailenco/msgpack/v5"
 
-	"github.com/ledgerkv/ledgerkv/internal/api/workers/policy"
+	"github.com/ledgerkv/ledgerkv/kv/stream/internal/workers/policy"
 )
 
 // releasedReport is a report as release 0.4 declares it.

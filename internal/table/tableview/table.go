@@ -8,8 +8,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/ledgerkv/ledgerkv/internal/api/tablecatalog"
-	"github.com/ledgerkv/ledgerkv/internal/api/tablekey"
+	"github.com/ledgerkv/ledgerkv/internal/table/tablecatalog"
+	"github.com/ledgerkv/ledgerkv/internal/table/tablekey"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
