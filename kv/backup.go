@@ -16,14 +16,16 @@ import (
 // ErrNotEmpty means that Restore found keys in the store, and RestoreOptions.Overwrite is not set.
 var ErrNotEmpty = backup.ErrNotEmpty
 
-// Backup writes all keys and values to w, as of a single revision. It does not block writes to the
-// store. The backup has the same format as the output of "ledgerkv backup". The backup contains a
-// checksum, which Restore and "ledgerkv restore" verify. After an error, w holds an incomplete
-// backup.
+// Backup writes all keys and values to w, as of a single revision, but no streams. To back up everything,
+// use an archive: set [Options.Archive], or call [Host.Backup].
+//
+// Backup does not block writes to the store. The backup has the same format as the output of
+// "ledgerkv backup". The backup contains a checksum, which Restore and "ledgerkv restore" verify.
+// After an error, w holds an incomplete backup.
 //
 // The backup also includes users, roles, quotas, the hashes of authentication tokens, and the
-// leases that the keys are attached to. It does not include streams: if the store has any, Backup
-// logs a warning, and so does a later Restore. To back up streams too, use package kv/archive.
+// leases that the keys are attached to. If the store has streams, Backup logs a warning, and so
+// does a later Restore.
 //
 // Automatic compaction waits for a backup, within the limits in docs/reference/limits.md. Beyond those, or after
 // [Store.Compact], Backup can fail with ErrCompacted.

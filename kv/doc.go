@@ -17,10 +17,24 @@
 //   - [Store.Watch] follows changes.
 //   - [Store.Grant] creates a lease, and [Store.PutWith] writes a key that expires with it.
 //   - [Store.Stream] returns a sequence of messages, with the methods of [model.Stream].
-//   - [Store.Host] leads to the node's metrics, health checks, members and backups.
+//   - [Store.Host] leads to the node's metrics, health checks and members.
 //   - [ErrNotFound] reports a missing key. After [ErrUncertain], a write may or may not take effect.
 //
 // [Store] lists the other errors. For a guide, see docs/guides/embedding.md.
+//
+// # Backups
+//
+// Back up to an archive, which holds every group with its keys, streams, leases and users:
+//
+//	store, err := kv.Open(kv.Options{
+//		Dir:     dir,
+//		Archive: kv.ArchiveOptions{Storage: archive.Dir(backups), RestoreIfEmpty: true},
+//	})
+//
+// The cluster then takes an incremental backup every five seconds, and restores the latest one if
+// all its nodes start empty; see [ArchiveOptions]. [Host.Backup] takes a single backup.
+// [RestoreArchive] restores the latest state, or that of an earlier time or revision. Package
+// [archive] verifies and prunes archives. For a guide, see docs/operations/backup.md.
 //
 // # Going further
 //
@@ -29,7 +43,8 @@
 //   - [If] and [Do] build a transaction that [Store.Txn] runs in one step.
 //   - [Store.KeepAlive] renews a lease.
 //   - Old revisions are compacted by age and size; see [DefaultKeepHistory] and [Store.KeepHistory].
-//   - [Store.Backup] and [Restore] copy all keys. [OpenReadOnly] reads a stopped node's directory.
+//   - [Store.Backup] and [Restore] copy one store's keys through a file, without its streams.
+//   - [OpenReadOnly] reads a stopped node's directory. [Recover] revives a cluster that has lost its majority.
 //   - [Options.Groups] adds stores, a [Log] or your own state machine. [OpenHost] starts a node
 //     without the default store "kv".
 //
