@@ -166,7 +166,7 @@ func (ni *nodeIdentity) admitNode(h transport.Hello, dialed, proven bool) error 
 	if err := ni.checkDirectory(h, false); err != nil {
 		return err
 	}
-	if err := n.checkPeerFormat(h); err != nil {
+	if err := ni.checkPeerFormat(h); err != nil {
 		return err
 	}
 	if err := ni.checkProcess(h); err != nil {
@@ -204,7 +204,7 @@ func (ni *nodeIdentity) admitNode(h transport.Hello, dialed, proven bool) error 
 // heartbeats, and be unable to send entries to any successor.
 func (ni *nodeIdentity) pinMember(h transport.Hello) error {
 	n := ni.node
-	if _, pinned := ni.stored.pinned(h.Node); pinned || !n.isMember(h.Node) {
+	if _, pinned := ni.stored.pinned(h.Node); pinned || !ni.isMember(h.Node) {
 		return nil
 	}
 	next := ni.stored.withPin(h.Node, UUID(h.Directory))
@@ -271,8 +271,9 @@ func (ni *nodeIdentity) isInitialMember(id raft.NodeID) bool {
 }
 
 // isMember reports whether a node is an initial member, or is in an active configuration here.
-func (n *Node) isMember(id raft.NodeID) bool {
-	if n.identity.isInitialMember(id) {
+func (ni *nodeIdentity) isMember(id raft.NodeID) bool {
+	n := ni.node
+	if ni.isInitialMember(id) {
 		return true
 	}
 	for _, r := range n.replicas() {
@@ -349,7 +350,7 @@ func (ni *nodeIdentity) noteRecognised(peer raft.NodeID) {
 
 // Refused notes why a handshake failed, and logs each new reason once, within a bound.
 func (v receiver) Refused(peer raft.NodeID, reason string) {
-	if tooRecent := v.node.noteCloneRefusal(peer, reason); tooRecent {
+	if tooRecent := v.node.identity.noteCloneRefusal(peer, reason); tooRecent {
 		return
 	}
 	m := v.node.knownNodes

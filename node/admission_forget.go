@@ -53,7 +53,7 @@ func (ni *nodeIdentity) forgetAllBut(keep map[NodeID]bool) error {
 	n := ni.node
 	ni.mu.Lock() // No handshake runs meanwhile.
 	defer ni.mu.Unlock()
-	departed := func(id NodeID) bool { return !keep[id] && n.peers.find(id) == nil && !n.isMember(id) }
+	departed := func(id NodeID) bool { return !keep[id] && n.peers.find(id) == nil && !ni.isMember(id) }
 	gone := n.knownNodes.settled(n.ticks.Load(), uint64(settledTimeouts*n.opts.ElectionTimeout/n.opts.TickInterval))
 	maps.DeleteFunc(gone, func(id NodeID, _ UUID) bool { return !departed(id) })
 	pins := slices.DeleteFunc(slices.Clone(ni.stored.Pins), func(p Pin) bool {

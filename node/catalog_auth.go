@@ -9,13 +9,14 @@ import (
 
 type authViewer = catalog.AuthViewer
 
-func (n *Node) authView() (v catalog.AuthView) {
-	if recorded := n.catalog.auth.Load(); recorded != nil {
+func (c *catalogLoop) authView() (v catalog.AuthView) {
+	n := c.node
+	if recorded := c.auth.Load(); recorded != nil {
 		v = *recorded
 	}
 	v.Joined = n.identity.joined()
 	v.Restored = n.Timeline() != 0
-	v.Pending = !v.Known && n.catalog.isExpected(v.Joined)
+	v.Pending = !v.Known && c.isExpected(v.Joined)
 	return v
 }
 

@@ -70,7 +70,8 @@ func (ni *nodeIdentity) checkProcess(h transport.Hello) error {
 
 // noteCloneRefusal reports whether a refusal is that of a second process, and too recent to report.
 // Any goroutine.
-func (n *Node) noteCloneRefusal(peer raft.NodeID, reason string) (tooRecent bool) {
+func (ni *nodeIdentity) noteCloneRefusal(peer raft.NodeID, reason string) (tooRecent bool) {
+	n := ni.node
 	w, now := n.clones, n.opts.Clock.Monotonic()
 	if !strings.Contains(reason, cloneReason) {
 		return false

@@ -155,7 +155,7 @@ func (e showHello) Unwrap() []error { return []error{e.error, transport.ErrOldTi
 
 // refuseIfOutgrown refuses a member that a sole voter does not know, as their logs may have diverged.
 func (ni *nodeIdentity) refuseIfOutgrown(h transport.Hello, theirs identity.Greeting) error {
-	if theirs.ID.IsZero() || !theirs.Member || ni.node.isMember(h.Node) || !ni.votesSomewhere() {
+	if theirs.ID.IsZero() || !theirs.Member || ni.isMember(h.Node) || !ni.votesSomewhere() {
 		return nil
 	}
 	ni.mu.Lock()

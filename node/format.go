@@ -227,7 +227,8 @@ func (n *Node) newerFormat(f uint32) error {
 // groups, which means that it was restarted with an older version. Non-members may connect, as they
 // may be members of other groups. Only committed formats count, as other entries may still be
 // truncated.
-func (n *Node) checkPeerFormat(h transport.Hello) error {
+func (ni *nodeIdentity) checkPeerFormat(h transport.Hello) error {
+	n := ni.node
 	for _, r := range n.replicas() {
 		_, member := r.configuration.Load().Configuration.Member(h.Node)
 		if f := r.committedFormat(); member && f > h.Format.Max {

@@ -316,12 +316,12 @@ func (ni *nodeIdentity) recordGroup(g HeldGroup) error {
 // in the node file. A crash in between leaves an unlisted ledger, which is listed now. A ledger
 // that is listed but missing was lost, with its votes and acknowledged entries, and is not
 // recreated.
-func (n *Node) openLedger(lo ledger.Options, g HeldGroup) (*ledger.Ledger, error) {
-	held, err := n.identity.holdsGroup(g)
+func (ni *nodeIdentity) openLedger(lo ledger.Options, g HeldGroup) (*ledger.Ledger, error) {
+	held, err := ni.holdsGroup(g)
 	if err != nil {
 		return nil, err
 	}
-	learnsMembers := n.identity.joined() || n.identity.clusterFile().Group(g.ID).Claim != 0
+	learnsMembers := ni.joined() || ni.clusterFile().Group(g.ID).Claim != 0
 	exists, err := ledger.Exists(lo)
 	switch {
 	case err != nil:
@@ -334,7 +334,7 @@ func (n *Node) openLedger(lo ledger.Options, g HeldGroup) (*ledger.Ledger, error
 	case !exists:
 		var initial raft.Configuration
 		if !learnsMembers {
-			initial = n.opts.members()
+			initial = ni.node.opts.members()
 		}
 		if err := ledger.Create(lo, initial); err != nil {
 			return nil, err
@@ -348,7 +348,7 @@ func (n *Node) openLedger(lo ledger.Options, g HeldGroup) (*ledger.Ledger, error
 		err = l.ForgetMembers()
 	}
 	if err == nil && !held {
-		err = n.identity.recordGroup(g)
+		err = ni.recordGroup(g)
 	}
 	if err != nil {
 		return nil, errors.Join(err, l.Close())

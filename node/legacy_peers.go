@@ -73,7 +73,7 @@ func (ni *nodeIdentity) checkStranger(h transport.Hello) error {
 	n := ni.node
 	_, pinned := ni.stored.pinned(h.Node)
 	switch {
-	case n.isMember(h.Node):
+	case ni.isMember(h.Node):
 		return nil
 	case h.Newcomer && !ni.joined():
 		return fmt.Errorf("node %s is not a member of this cluster as %s knows it, "+

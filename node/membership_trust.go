@@ -50,7 +50,8 @@ func (mt *memberTrust) checkDirectories() {
 
 // directoryWasNamed reports whether any configuration in the log that a replica starts with, active
 // or not, names this node's directory.
-func (n *Node) directoryWasNamed(at *raft.Restart) bool {
+func (ni *nodeIdentity) directoryWasNamed(at *raft.Restart) bool {
+	n := ni.node
 	names := func(c raft.Configuration) bool {
 		m, ok := c.Member(n.ID())
 		return ok && UUID(m.Directory) == n.directory

@@ -202,7 +202,6 @@ func open(opts Options, foundsWithSeeds bool, lock io.Closer, flushLog func()) (
 		cluster: id.Cluster, directory: id.Directory, transport: opts.Transport,
 		stop: make(chan struct{}), knownNodes: newKnownNodes(id), flushLog: flushLog,
 		pendings: new(sync.Pool), ticker: newTicker(&opts)}
-	n.authViewer = n.authView
 	n.catalogSubmitter = func() catalogWrites { return catalogWrites{n} }
 	n.join.node = n
 	n.locator = newLocator(n)
@@ -223,6 +222,7 @@ func open(opts Options, foundsWithSeeds bool, lock io.Closer, flushLog func()) (
 	}
 	n.directoryWatch.begin(&n.opts)
 	n.makeLoops()
+	n.authViewer = n.catalog.authView
 	if err := n.join.prepareJoin(); err != nil {
 		return nil, errors.Join(err, files.Close())
 	}

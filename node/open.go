@@ -97,7 +97,7 @@ func (n *Node) openReplica(opts GroupOptions) (*replica, error) {
 		return nil, err
 	}
 	r.life.dormant.Store(n.identity.clusterFile().Group(opts.ID).Claim != 0)
-	if r.ledger, err = n.openLedger(lo, opts.heldGroup()); err != nil {
+	if r.ledger, err = n.identity.openLedger(lo, opts.heldGroup()); err != nil {
 		return nil, err
 	}
 	tip, err := r.ledger.BaseAt(r.ledger.Last().Index)
@@ -181,7 +181,7 @@ func (r *replica) openCore(ages *ageTracker) error {
 
 // adoptLog publishes the durable state from which a new core continues. OpenGroup, owner.
 func (r *replica) adoptLog(at *raft.Restart) {
-	r.status.directoryNamed.Store(r.node.directoryWasNamed(at))
+	r.status.directoryNamed.Store(r.node.identity.directoryWasNamed(at))
 	entry := r.driver.core.Configuration()
 	r.configuration.Store(&entry)
 	r.driver.trust.checkDirectories()

@@ -234,7 +234,7 @@ func (p *peers) wanted(now uint64) (addresses peerAddresses, temporary bool) {
 // wrong hint only costs time. Any goroutine.
 func (p *peers) hint(id raft.NodeID, address string) {
 	n := p.node
-	if address == "" || len(address) > raft.MaxAddressBytes || !n.isMember(id) || n.catalog.isConnected(id) {
+	if address == "" || len(address) > raft.MaxAddressBytes || !n.identity.isMember(id) || n.catalog.isConnected(id) {
 		return
 	}
 	m := n.knownNodes

@@ -94,7 +94,7 @@ func (x *repairer) discardForOpening(opts GroupOptions, cause error) error {
 		})
 		return &RepairingError{Err: cause}
 	}
-	if err := n.discardEngine(&opts, cause); err != nil {
+	if err := x.discardEngine(&opts, cause); err != nil {
 		return errors.Join(cause, err)
 	}
 	n.snapshots.runOnLoop(func() { x.engines = append(x.engines, &engineRepair{opts: opts, discarded: true}) })
@@ -117,8 +117,8 @@ func (x *repairer) resumeEngine(opts GroupOptions) {
 	})
 }
 
-func (n *Node) discardEngine(opts *GroupOptions, cause error) error {
-	n.opts.Logger.Error("the engine is damaged; its files are set aside, and its states are rebuilt", "err", cause)
+func (x *repairer) discardEngine(opts *GroupOptions, cause error) error {
+	x.node.opts.Logger.Error("the engine is damaged; its files are set aside, and its states are rebuilt", "err", cause)
 	if err := opts.Factory.(statemachine.Discarder).Discard(); err != nil {
 		return fmt.Errorf("setting the damaged engine aside: %w", err)
 	}
@@ -155,7 +155,7 @@ func (x *repairer) continueEngine(e *engineRepair, now raft.Monotonic) (ended bo
 		n.snapshots.releaseMachine(r, r.snapshots.current.Load())
 	}
 	x.nextDiscard = now.Add(discardPause)
-	if err := n.discardEngine(&e.opts, e.cause); err != nil {
+	if err := x.discardEngine(&e.opts, e.cause); err != nil {
 		n.opts.Logger.Error("the repair of the engine is tried again later", "err", err)
 		return false
 	}

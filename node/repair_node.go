@@ -9,16 +9,17 @@ import (
 
 // repairOwnFile repairs the damage that checkJournal or checkNodeFile has found. Only a running node
 // knows what these files held. Scrubber.
-func (n *Node) repairOwnFile(damage error) {
+func (x *repairer) repairOwnFile(damage error) {
+	n := x.node
 	if errors.Is(damage, fs.ErrNotExist) || n.DirectoryLost() != nil {
 		return // The whole directory may have been moved or replaced.
 	}
 	if errors.As(damage, new(*ledger.CorruptionError)) {
-		n.snapshots.runOnLoop(func() { n.finishOwnFile(damage, n.files.Repair()) })
+		n.snapshots.runOnLoop(func() { x.finishOwnFile(damage, n.files.Repair()) })
 		return
 	}
 	err := n.identity.rewriteNodeFile()
-	n.snapshots.runOnLoop(func() { n.finishOwnFile(damage, err) })
+	n.snapshots.runOnLoop(func() { x.finishOwnFile(damage, err) })
 }
 
 func (ni *nodeIdentity) rewriteNodeFile() error {
@@ -32,7 +33,8 @@ func (ni *nodeIdentity) rewriteNodeFile() error {
 }
 
 // finishOwnFile reports the outcome of repairOwnFile. Snapshots loop.
-func (n *Node) finishOwnFile(damage, err error) {
+func (x *repairer) finishOwnFile(damage, err error) {
+	n := x.node
 	if err != nil {
 		n.opts.Logger.Error("the repair is tried again in the scrubber's next pass", "damage", damage, "err", err)
 		return

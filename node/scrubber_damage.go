@@ -140,7 +140,7 @@ func (s *scrubber) reportDamage() {
 		}
 		log.Error(`a file is damaged or missing; see "A file is damaged" in docs/operations/recovery.md`, "err", d.err)
 		if d.scope == nil {
-			s.node.repairOwnFile(d.err)
+			s.node.snapshots.repairs.repairOwnFile(d.err)
 		}
 	}
 }
