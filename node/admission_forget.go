@@ -70,7 +70,7 @@ func (ni *nodeIdentity) forgetAllBut(keep map[NodeID]bool) error {
 			n.transport.Disconnect(id, class, errForgotten)
 		}
 		delete(ni.recognisedBy, id)
-		delete(n.clones.processes, id)
+		delete(ni.processes, id)
 		n.runs.forgetPeer(gone[id])
 		for _, r := range n.replicas() {
 			r.mismatchedPeers.Delete(id)

@@ -31,11 +31,8 @@ const (
 
 var errOtherProcess = errors.New("another process of the peer has answered")
 
-// cloneWatch tracks the processes of peers, and the refusals of second ones.
+// cloneWatch tracks the refusals of second processes.
 type cloneWatch struct {
-	// processes has the process that each peer's connections belong to. Guarded by nodeIdentity.mu.
-	processes map[raft.NodeID]uint64
-
 	mu sync.Mutex
 	// refusing has the peers whose second process this node refuses, and refusedBy those that refuse
 	// this process.
@@ -48,14 +45,13 @@ type cloneWatch struct {
 type refusalSpan struct{ first, last raft.Monotonic }
 
 func newCloneWatch() *cloneWatch {
-	return &cloneWatch{processes: map[raft.NodeID]uint64{},
-		refusing: map[raft.NodeID]refusalSpan{}, refusedBy: map[raft.NodeID]refusalSpan{}}
+	return &cloneWatch{refusing: map[raft.NodeID]refusalSpan{}, refusedBy: map[raft.NodeID]refusalSpan{}}
 }
 
 // checkProcess refuses a second process of a peer. ni.mu is held.
 func (ni *nodeIdentity) checkProcess(h transport.Hello) error {
 	n := ni.node
-	known, met := n.clones.processes[h.Node]
+	known, met := ni.processes[h.Node]
 	if met && known != h.Process {
 		if n.knownNodes.get(h.Node).answered {
 			return fmt.Errorf("node %q%s to %s", h.Node, cloneReason, n.ID())
@@ -64,7 +60,7 @@ func (ni *nodeIdentity) checkProcess(h transport.Hello) error {
 			n.transport.Disconnect(h.Node, class, errOtherProcess)
 		}
 	}
-	n.clones.processes[h.Node] = h.Process
+	ni.processes[h.Node] = h.Process
 	return nil
 }
 

@@ -42,6 +42,8 @@ type nodeIdentity struct {
 	// recognisedBy are the peers that have accepted a connection from this node. tryAdmit needs all
 	// initial members.
 	recognisedBy map[raft.NodeID]bool
+	// processes has the process that each peer's connections belong to. See checkProcess.
+	processes map[raft.NodeID]uint64
 	// seedsAgree: in an undecided node's last probe, every seed has answered and none has objected to a
 	// new cluster.
 	seedsAgree bool
@@ -67,11 +69,19 @@ func (ni *nodeIdentity) init(n *Node, stored *Identity) {
 	ni.node = n
 	ni.stored = stored
 	ni.recognisedBy = map[raft.NodeID]bool{}
+	ni.processes = map[raft.NodeID]uint64{}
 	ni.id.Store(new(stored.MemberID()))
 	ni.needsCatalog.Store(stored.needsCatalog)
 	if stored.Joined || (n.opts.Join && !stored.Admitted) { // With Rejoin, the file says so only later.
 		ni.setState(stateTurning)
 	}
+}
+
+// nodeFile returns the content of the node file, which must not be modified.
+func (ni *nodeIdentity) nodeFile() *Identity {
+	ni.mu.Lock()
+	defer ni.mu.Unlock()
+	return ni.stored
 }
 
 func (ni *nodeIdentity) state() memberState { return memberState(ni.current.Load()) }

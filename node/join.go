@@ -161,7 +161,7 @@ func (js *joinState) joinsByItself() bool {
 // prepareJoin decides, when the node is opened, whether it still has to join.
 func (js *joinState) prepareJoin() error {
 	n := js.node
-	stored := n.identity.stored
+	stored := n.identity.nodeFile()
 	undecided := !stored.Admitted && !stored.Joined && (len(n.opts.Peers) > 1 || len(n.opts.Seeds) > 0)
 	if !undecided && !js.joinsByItself() {
 		return nil

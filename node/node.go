@@ -209,7 +209,7 @@ func open(opts Options, foundsWithSeeds bool, lock io.Closer, flushLog func()) (
 	if err := n.identity.loadCluster(); err != nil {
 		return nil, errors.Join(err, files.Close())
 	}
-	n.identity.loadTimeline(n.identity.stored)
+	n.identity.loadTimeline(n.identity.nodeFile())
 	n.join.foundsWithSeeds = foundsWithSeeds && !n.actsAsOlderRelease()
 	n.watchdog = watchdog{Log: opts.Logger, Excused: n.waitsForSpace}
 	if !opts.Manual {
@@ -285,7 +285,7 @@ func (n *Node) connect() error {
 		Format:   transport.Range{Min: ledger.FormatInitial, Max: n.opts.Format},
 		Cluster:  n.cluster, ClusterName: n.opts.Cluster, Node: n.ID(), Directory: n.directory,
 		Address: n.address(), Client: n.opts.Client,
-		Newcomer: !n.identity.stored.Admitted && !n.identity.joined() && len(n.opts.Peers) > 1,
+		Newcomer: !n.identity.nodeFile().Admitted && !n.identity.joined() && len(n.opts.Peers) > 1,
 	}
 	if n.actsAsOlderRelease() {
 		hello.Protocol.Max = recoveryProtocol

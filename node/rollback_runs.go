@@ -55,7 +55,7 @@ type runLog struct {
 // that effect.
 func (l *runLog) load(n *Node) error {
 	l.node = n
-	for _, g := range n.identity.stored.Groups {
+	for _, g := range n.identity.heldGroups() {
 		l.held = append(l.held, g.ID)
 	}
 	name := path.Join(n.opts.Dir, datadir.RunsFile)
