@@ -81,7 +81,9 @@ func (m *knownNodes) needsRedial(id raft.NodeID) bool {
 	defer m.mu.Unlock()
 	x, met := m.nodes[id]
 	invitation, invited := m.invited[id]
-	if !met || !invited || !x.answered || x.at == "" || x.at == invitation.address {
+	reached := met && x.answered && x.at != "" // Some transports don't report the address.
+	// An answer from elsewhere says nothing about the invitation's address, which goes into the members for good.
+	if !invited || !reached || x.at == invitation.address {
 		return false
 	}
 	x.answered, x.format, x.at = false, 0, ""

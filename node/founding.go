@@ -189,7 +189,11 @@ func (j *joiner) meetFounders(answers []joinAnswer) {
 	n := j.node
 	founded := slices.ContainsFunc(answers, func(a joinAnswer) bool { return a.Refusal == "" && a.Cluster != nil })
 	t, ok := n.transport.(transport.Reconnector)
-	if ok && founded && !j.reconnected && !n.identity.isBound() && !n.identity.joined() {
+	switch {
+	case !ok, !founded, j.reconnected:
+	case n.identity.isBound(): // It already has the cluster's ID.
+	case n.identity.joined(): // It is no founder, and gets the ID when it is added.
+	default:
 		j.reconnected = true
 		t.Reconnect()
 	}

@@ -74,7 +74,10 @@ func (js *joinState) answerJoin(h transport.Hello, mayJoin bool, q *joinQuery) j
 		}
 	}
 	for _, g := range q.Groups {
-		if r := n.replica(g.ID); r != nil && !a.Catalog && r.isDeclared() && r.isMember() && r.roles.load().Ready {
+		switch r := n.replica(g.ID); {
+		case a.Catalog: // The node enrolls in the catalog, from which the leaders learn to add it.
+		case r == nil, !r.isDeclared(): // Only the groups of the settings are joined one by one.
+		case r.isMember() && r.roles.load().Ready: // Only a leader can change the members.
 			a.Leads[g.ID] = r.advanceJoin(h, g, q.Replace, mayJoin)
 		}
 	}
