@@ -24,7 +24,14 @@ type AuthReport struct {
 // LacksAuth reports whether the catalog has to record a report. A late one never undoes a newer one.
 func (s *State) LacksAuth(r *AuthReport) bool {
 	g := s.Group(r.Definition)
-	return g != nil && g.Placement == nil && r.Version > g.Auth.Version && (r.Enabled || g.Auth.Enabled)
+	switch {
+	case g == nil, g.Placement != nil: // AuthView lists only declared stores.
+		return false
+	case !r.Enabled && !g.Auth.Enabled: // Changes of users and roles need no entry while authentication is off.
+		return false
+	default:
+		return r.Version > g.Auth.Version
+	}
 }
 
 // AuthView is what a node knows about authentication without asking a store.

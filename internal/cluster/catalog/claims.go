@@ -11,8 +11,16 @@ import (
 
 // mayRelease reports whether a node can give up its claim on a running group.
 func (s *State) mayRelease(g *Group, id raft.NodeID) bool {
-	// A goal may be that of a leader which is adding the node again.
-	return s.Automatic() && g.isPlaced() && g.Term != 0 && g.Claim(id) != 0 && !g.hasGoal(id) && !s.Places(g, id)
+	switch {
+	case !s.Automatic(), !g.isPlaced(): // Only the policy moves a replica back, and only that of a placed group.
+		return false
+	case g.Term == 0: // There would be no VoteFloor, which makes the node's next replica safe.
+		return false
+	case g.hasGoal(id): // The goal may be that of a leader which is adding the node again.
+		return false
+	default:
+		return g.Claim(id) != 0 && !s.Places(g, id)
+	}
 }
 
 // awaitsRelease reports whether a node that is no member still has a claim on a placed group. It may have deleted its

@@ -181,8 +181,10 @@ func (s *State) drop(g *Group) {
 		return
 	}
 	// A replica that is older than its node's catalog runs before it is claimed, and has to confirm its end, too.
+	mayRunUnclaimed := g.Active && g.Placement == nil
 	for _, n := range s.Nodes {
-		if g.Active && g.Placement == nil && n.Stays() && s.Places(g, n.ID) && g.Claim(n.ID) == 0 {
+		hasReplica := n.Stays() && s.Places(g, n.ID)
+		if mayRunUnclaimed && hasReplica && g.Claim(n.ID) == 0 {
 			g.Claims = append(g.Claims, Claim{Node: n.ID, Number: 1})
 		}
 	}

@@ -15,10 +15,14 @@ const (
 )
 
 func (x *Command) format() uint8 {
-	if x.Announce != nil || x.Assign != nil || x.Recover != nil || (x.Report != nil && x.Report.Term != 0) {
+	switch {
+	case x.Announce != nil, x.Assign != nil, x.Recover != nil: // The basic format lacks these commands.
 		return extendedFormat
+	case x.Report != nil && x.Report.Term != 0: // Its reports have no term.
+		return extendedFormat
+	default:
+		return basicFormat
 	}
-	return basicFormat
 }
 
 func (s *State) format() uint8 {

@@ -90,7 +90,9 @@ func (s *State) join(j *Join) error {
 	n := s.Node(j.ID)
 	n.welcome()
 	// A node that was added group by group keeps its role. If that is Voter, it gets the other groups, too.
-	addEverywhere := n.Role == Removed || !n.Enrolled && j.Permitted && n.Role == Voter && n.ID == n.ID.Name()
+	partialVoter := !n.Enrolled && n.Role == Voter
+	rejoined := n.ID != n.ID.Name() // It takes only its old places.
+	addEverywhere := n.Role == Removed || (partialVoter && j.Permitted && !rejoined)
 	for _, old := range s.replacedByJoin(j) {
 		addEverywhere = old.ID.Name() != n.ID.Name()
 		n.Role = max(n.Role, old.Role)

@@ -59,9 +59,12 @@ func (s *State) mustWait(g *Group, goal Goal, peers Peers) bool {
 	case raft.AddLearner, raft.AddVoter:
 		return len(s.predecessors(g.Members, goal.ID)) > 0
 	case raft.RemoveMember, raft.DemoteMember:
+		if g.Everywhere() || goal.Force {
+			return false
+		}
 		// A placed group gives up a working copy only once it has the new one.
 		copying := slices.ContainsFunc(s.plannedVoters(g), func(id raft.NodeID) bool { return !g.Members.IsVoter(id) })
-		return copying && !g.Everywhere() && !goal.Force && g.Members.IsVoter(goal.ID) && !peers.Lost(goal.ID)
+		return copying && g.Members.IsVoter(goal.ID) && !peers.Lost(goal.ID)
 	}
 	return false
 }

@@ -183,9 +183,17 @@ func (d *decision) spread() {
 // forget removes the absent nodes that no quorum counts, if they are gone or too many.
 func (d *decision) forget() {
 	absent := d.filter(func(n *Node) bool {
-		// Its replica of a dropped group may still commit writes, so the group's name must stay taken.
-		return n.Absent && n.Role == Learner && d.state.role(n.ID) == Learner &&
-			d.state.highestRole(n.ID) != Voter && !d.state.mayGetPlacedVote(n.ID) && !d.state.delaysDrop(n.ID)
+		switch {
+		case !n.Absent, n.Role != Learner:
+			return false
+		case d.state.role(n.ID) != Learner: // Only this decision demotes it, and no group has followed yet.
+			return false
+		case d.state.highestRole(n.ID) == Voter, d.state.mayGetPlacedVote(n.ID): // A quorum counts it, or soon may.
+			return false
+		default:
+			// Its replica of a dropped group may still commit writes, so the group's name must stay taken.
+			return !d.state.delaysDrop(n.ID)
+		}
 	})
 	for i, n := range absent {
 		if d.contact(n.ID) == Gone || len(absent)-i > maxAbsentSpares {

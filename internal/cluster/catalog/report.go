@@ -20,18 +20,28 @@ func (s *State) NewReport(g *Group, log []raft.ConfigurationEntry, commit raft.I
 			}
 		}
 	}
-	if !g.Imported && !g.Omitted && r.Members.Equal(g.Members) && r.Passed == nil &&
-		len(s.openGoals(g, r.Members, s.Version)) == len(g.Goals) {
+	switch {
+	case g.Imported, g.Omitted: // Only a report clears these marks, even if the members are the same.
+		return r
+	case !r.Members.Equal(g.Members), r.Passed != nil: // The members have changed, if only for a while.
+		return r
+	case len(s.openGoals(g, r.Members, s.Version)) != len(g.Goals): // Only a leader that has seen a goal ends it.
+		return r
+	default:
 		return nil
 	}
-	return r
 }
 
 // report records a group's members. A difference that the catalog has not asked for comes from an
 // operator, and becomes the intent.
 func (s *State) report(r *Report) {
 	g := s.Group(r.Definition)
-	if g == nil || !g.Active || g.Dropped || r.Since != g.At || r.At < g.At {
+	switch {
+	case g == nil, !g.Active:
+		return
+	case g.Dropped: // Its members no longer say anything about the nodes' roles.
+		return
+	case r.Since != g.At, r.At < g.At: // A stale report would take the catalog back to earlier members.
 		return
 	}
 	s.learnNodes(g.Members, r.Members)
@@ -90,8 +100,13 @@ func (s *State) unasked(g *Group, r *Report) (ids []raft.NodeID) {
 	importsKnown := g.Imported && !s.anyRunning(func(x *Group) bool { return x != g && len(x.Members.Members) == 0 })
 	for _, n := range s.Nodes {
 		before, after := roleIn(g.Members, n.ID), roleIn(r.Members, n.ID)
-		unseen := g.Imported && after != Removed || g.Omitted && after > n.Role ||
-			importsKnown && !n.Enrolled && s.highestRole(n.ID) == Removed
+		// All members of a group that is older than the catalog were an operator's choice.
+		imported := g.Imported && after != Removed
+		// An omitted group has not counted toward the node's role, and turns out to be running.
+		resumed := g.Omitted && after > n.Role
+		// No report shows a change for a node that left before the import, so it would keep its vote in the catalog.
+		leftEarly := importsKnown && !n.Enrolled && s.highestRole(n.ID) == Removed
+		unseen := imported || resumed || leftEarly
 		changed := before != after || unseen || slices.Contains(r.Passed, n.ID)
 		replaced := n.ReplacedBy != raft.None && (n.Role != Removed || after <= before || n.ID.Name() == n.ReplacedBy.Name())
 		arrives := after != Removed && (g.hasGoal(n.ID) || len(s.predecessors(g.Members, n.ID)) > 0)
