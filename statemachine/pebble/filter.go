@@ -81,13 +81,22 @@ func (w *filterWriter) flush() {
 	}
 	added := int64(0)
 	for _, hash := range w.hashes[:missing] {
-		if word, mask := w.filter.locate(hash); word.Load()&mask != mask { // A directory may be listed twice.
-			word.Or(mask)
+		if setBits(w.filter.locate(hash)) { // A directory may be listed twice.
 			added++
 		}
 	}
 	w.filter.entries.Add(added)
 	w.n = 0
+}
+
+// setBits sets the bits of a mask, and reports whether any was clear.
+func setBits(word *atomic.Uint64, mask uint64) bool {
+	for old := word.Load(); old&mask != mask; old = word.Load() {
+		if word.CompareAndSwap(old, old|mask) {
+			return true
+		}
+	}
+	return false
 }
 
 // lacks reports whether a key or directory certainly does not exist at a committed revision. f may be nil.
@@ -120,9 +129,7 @@ func (f *keyFilter) shrunk(growth int) *keyFilter {
 	}
 	small.words = make([]atomic.Uint64, size)
 	for i := range f.words {
-		if word := f.words[i].Load(); word != 0 {
-			small.words[i&(size-1)].Or(word)
-		}
+		setBits(&small.words[i&(size-1)], f.words[i].Load())
 	}
 	return small
 }

@@ -161,7 +161,11 @@ func putDuringSearch(t *testing.T, together func(...func())) {
 func putDuringFilterBuild(t *testing.T, together func(...func())) {
 	e := (&orders{store: openOrders(t)}).engine(t)
 	commitKey(t, e, false)
-	together(func() { mustBuildFilter(t, e) }, func() { changeKeys(t, e, 7, 8, true) })
+	together(func() {
+		built, err := e.buildFilter(minFilterWords) // Shrinking a larger one has thousands of scheduling points.
+		require.NoError(t, err)
+		require.True(t, built)
+	}, func() { changeKeys(t, e, 7, 8, true) })
 	require.False(t, e.scope.lacks(numberedKey(7), e.Revision()))
 }
 
