@@ -15,6 +15,8 @@ type Engine struct {
 	closed atomic.Bool
 	// snapshots counts the open snapshots. They may refer to compacted versions, so none is reused.
 	snapshots atomic.Int64
+	// collected is the memory of the versions that those snapshots have yet to return.
+	collected atomic.Int64
 
 	table  *table
 	order  *order
@@ -29,6 +31,10 @@ type Engine struct {
 	batch *batch
 	// bytes is the weight of all versions; see Size. Writing goroutine only.
 	bytes uint64
+	// memory leaves out the attributes; see Memory. Writing goroutine only.
+	memory Memory
+	// dropped is the memory of the versions that were reclaimed while snapshots held any. Writing goroutine only.
+	dropped int64
 	// reuse: see ReuseMemory. Writing goroutine only.
 	reuse bool
 	// broken is the error of a failed Restore. Writing goroutine only.
@@ -137,6 +143,7 @@ func (e *Engine) Close() error {
 func (e *Engine) link(at *slot, was, v *version) {
 	e.events.push(v, was)
 	e.bytes += uint64(v.weight())
+	e.memory.replace(was, v)
 	if was != nil {
 		at.newest.Store(v)
 	} else {

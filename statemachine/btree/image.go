@@ -42,6 +42,8 @@ type cursor struct {
 	next     int
 	// unpinned is set once all versions are collected. Engine.snapshots keeps them from being reused.
 	unpinned bool
+	// held is the cursor's part of Engine.collected.
+	held int64
 
 	attributes *btree.BTreeG[attribute]
 	// taken are the next attributes, and from is where the ones after them begin.
@@ -70,6 +72,7 @@ func (c *cursor) Next() (statemachine.Event, error) {
 	v := c.versions[c.next]
 	c.versions[c.next] = nil
 	c.next++
+	c.hold(-versionMemory(v.size()))
 	return v.change(), nil
 }
 
@@ -91,6 +94,7 @@ func (c *cursor) collectKey() {
 	for v := c.engine.table.get(c.keys[0]); v != nil; v = c.engine.events.older(v) {
 		if v.mod <= c.state.revision {
 			c.versions = append(c.versions, v)
+			c.hold(versionMemory(v.size()))
 		}
 		if v.mod <= compacted {
 			break
@@ -98,6 +102,11 @@ func (c *cursor) collectKey() {
 	}
 	slices.Reverse(c.versions[first:])
 	c.keys, c.fetched = c.keys[1:], c.fetched-1
+}
+
+func (c *cursor) hold(bytes int64) {
+	c.held += bytes
+	c.engine.collected.Add(bytes)
 }
 
 func (c *cursor) unpin() {
@@ -109,6 +118,7 @@ func (c *cursor) unpin() {
 
 func (c *cursor) Close() error {
 	c.unpin()
+	c.hold(-c.held)
 	c.engine.snapshots.Add(-1)
 	return nil
 }
@@ -196,6 +206,7 @@ func (e *Engine) loadVersions(r *image.Reader, keys *table) (changes []loadedCha
 		v := newVersion(&ev.Item, ev.Sub)
 		e.bytes += uint64(v.weight())
 		at, was := keys.find(v.key())
+		e.memory.replace(was, v)
 		if was != nil {
 			at.newest.Store(v)
 		} else {

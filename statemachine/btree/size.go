@@ -10,7 +10,8 @@ const reclaimStep = 1024
 // have been freed. Call Size from the goroutine that writes to the engine.
 func (e *Engine) Size() (bytes uint64, settled bool) {
 	ev := e.events.front()
-	return e.bytes + e.attributes.bytes, ev == nil || ev.mod > e.Compacted()
+	reclaimed := ev == nil || ev.mod > e.Compacted()
+	return e.bytes + e.attributes.bytes, reclaimed && e.heldBySnapshots() == 0
 }
 
 // Reclaim frees some of the key versions that compaction has made unreadable. It returns true if
