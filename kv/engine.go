@@ -43,6 +43,10 @@ type EngineOptions struct {
 
 	// disk, if set, replaces the operating system's files.
 	disk pebbleDisk
+	// memTableBytes is pebble.Options.MemTableBytes.
+	memTableBytes int64
+	// meter, if set, counts the memory of the machines.
+	meter *kvmachine.Meter
 }
 
 // pebbleDisk is a node's file system that can also hold Pebble's files, as in package kvtest.
@@ -102,7 +106,11 @@ func NewFactory(kind EngineKind, opts EngineOptions) (*Factory, error) {
 // that state machine is already open.
 func (f *Factory) Open(at statemachine.Place) (statemachine.Machine, error) {
 	if f.kind == BTree {
-		return kvmachine.NewMachine(btree.New()), nil
+		m := kvmachine.NewMachine(btree.New())
+		if f.opts.meter != nil {
+			f.opts.meter.Count(m)
+		}
+		return m, nil
 	}
 	store, err := f.shared()
 	if err != nil {
@@ -159,7 +167,7 @@ func (f *Factory) shared() (pebbleStore, error) {
 }
 
 func (f *Factory) pebbleOptions() pebble.Options {
-	opts := pebble.Options{CacheBytes: f.opts.CacheBytes, Logger: f.opts.Logger}
+	opts := pebble.Options{CacheBytes: f.opts.CacheBytes, MemTableBytes: f.opts.memTableBytes, Logger: f.opts.Logger}
 	if f.opts.disk != nil {
 		f.opts.disk.ConfigurePebble(&opts)
 	}

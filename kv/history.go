@@ -38,6 +38,8 @@ const (
 // sets this amount, counting keys and values. If half the size of the store's latest snapshot is
 // more than bytes, that amount applies instead.
 //
+// With a zero bytes, a [BTree] store also keeps no more history than fits into [Options.MemoryLimit].
+//
 // A zero keep means DefaultKeepHistory, and a zero bytes means DefaultHistoryBytes. A negative keep
 // disables automatic compaction. The space of compacted values may not be freed until a snapshot in
 // progress is complete. A range that is being read in pages delays compaction (docs/reference/limits.md).

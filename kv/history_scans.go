@@ -88,6 +88,16 @@ func (s *scans) oldest(now sample, compacted Revision) Revision {
 	return oldest
 }
 
+// held returns the oldest revision that a scan is reading, or newest.
+func (s *scans) held(newest Revision) Revision {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for revision := range s.running {
+		newest = min(newest, revision)
+	}
+	return newest
+}
+
 // extend raises a member's limits if a scan has lasted since the previous call.
 func (s *scans) extend(limits *kvmachine.MemberSettings) {
 	s.mu.Lock()

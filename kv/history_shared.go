@@ -101,7 +101,7 @@ func (k *maintainer) outdatedRecord(etcd string) []byte {
 		return kvmachine.AppendSettings(nil, string(self.ID), own)
 	}
 	for id := range recorded {
-		if _, isMember := members.Member(NodeID(id)); !isMember && k.group.Role().Ready {
+		if _, isMember := members.Member(recordOwner(id)); !isMember && k.group.Role().Ready {
 			return kvmachine.AppendSettings(nil, id, kvmachine.MemberSettings{})
 		}
 	}

@@ -25,6 +25,7 @@ type Host struct {
 	log      *slog.Logger
 	flushLog func()
 	monitor  *monitor.Monitor
+	memory   *hostMemory
 	// userHooks are the node's hooks without those of the monitor.
 	userHooks node.Hooks
 	observer  *observe.Observer
@@ -138,6 +139,7 @@ func NewHost(opts HostOptions) (*Host, error) {
 		h.groups = append(h.groups, h.unopened(g.ID, g.Name, g.Store))
 	}
 	h.warnUnsecured()
+	h.memory = newHostMemory(&h.opts)
 	h.newObserver()
 	h.startMonitor()
 	if err := h.startFrontends(); err != nil {
@@ -167,6 +169,12 @@ func (h *Host) Groups() []HostedGroup {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return slices.Clone(h.groups)
+}
+
+func (h *Host) groupCount() int {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return len(h.groups)
 }
 
 // Store returns the named store. It returns nil if this node has no such store, or if the store is

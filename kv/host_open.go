@@ -78,9 +78,8 @@ func (h *Host) openNode() (n *node.Node, err error) {
 	if err := h.prepareRestore(&opts); err != nil {
 		return nil, err
 	}
-	engines := EngineOptions{
-		Dir: filepath.Join(opts.Dir, datadir.EnginesDir), CacheBytes: h.opts.CacheBytes, Logger: h.log,
-	}
+	engines := EngineOptions{Dir: filepath.Join(opts.Dir, datadir.EnginesDir), Logger: h.log, meter: h.memory.meter}
+	engines.CacheBytes, engines.memTableBytes = h.memory.cacheBytes, h.memory.memTableBytes
 	engines.disk, _ = opts.FS.(pebbleDisk)
 	if h.factory, err = NewFactory(h.opts.Engine, engines); err != nil {
 		return nil, err
@@ -95,6 +94,7 @@ func (h *Host) openNode() (n *node.Node, err error) {
 	h.listCreated(n)
 	h.node.Store(n)
 	h.monitor.SetNode(n)
+	h.Go("watch the memory", h.watchMemory)
 	if h.audit != nil { // Only now is it certain that no other process writes the file for this node.
 		if err := h.audit.Start(); err != nil {
 			return nil, err
@@ -144,6 +144,7 @@ func (h *Host) openGroup(n *node.Node, opts GroupOptions) (group *node.Group, st
 	if opts.Store {
 		opts.Factory, opts.NewestFormat = h.factory, true
 	}
+	h.memory.sizeBuffers(&opts.GroupOptions, h.groupCount())
 	if group, err = n.OpenGroup(opts.GroupOptions); err != nil {
 		return nil, nil, err
 	}

@@ -34,8 +34,11 @@ type HostOptions struct {
 	// Nodes of one cluster may use different engines. Pebble uses the operating system's files even
 	// if Node.FS is set, except in package kvtest.
 	Engine EngineKind
-	// CacheBytes is the memory for Pebble's caches; see pebble.Options. Default 80 MiB; at least 1 MiB.
+	// CacheBytes is the memory for Pebble's caches, at least 1 MiB; see pebble.Options. Default: 80 MiB, or an
+	// eighth of the memory limit if that is less.
 	CacheBytes int64
+	// MemoryLimit is the memory that the node may use, in bytes; see [Options.MemoryLimit].
+	MemoryLimit int64
 	// Frontends serve the groups to other processes. Default: none.
 	Frontends []Frontend
 	// Archive configures continuous backups of all groups. Default: off.
@@ -119,6 +122,9 @@ func (o HostOptions) Validate() error {
 	}
 	if o.CacheBytes != 0 && o.CacheBytes < 1<<20 {
 		p.addf("Options.CacheBytes is %d, expected at least %d", o.CacheBytes, 1<<20)
+	}
+	if o.MemoryLimit > 0 && o.MemoryLimit < minMemoryLimit {
+		p.addf("Options.MemoryLimit is %d, expected at least %d bytes", o.MemoryLimit, minMemoryLimit)
 	}
 	o.validateGroups(&p)
 	o.validateFrontends(&p)

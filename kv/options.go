@@ -81,8 +81,14 @@ type Options struct {
 	AllowJoin bool
 	// Engine is BTree (the default) or Pebble. The nodes of one cluster may use different engines.
 	Engine EngineKind
-	// CacheBytes is the memory for Pebble's caches; see pebble.Options. Default 80 MiB; at least 1 MiB.
+	// CacheBytes is the memory for Pebble's caches, at least 1 MiB; see pebble.Options. Default: 80 MiB, or an
+	// eighth of the memory limit if that is less.
 	CacheBytes int64
+	// MemoryLimit is the memory that the node may use, in bytes; at least 32 MiB. The default history, caches and
+	// buffers are sized to fit. With BTree, writes that add data fail with ErrQuota when the stores are about to
+	// fill it. A negative value turns all that off. Default: the cgroup's limit or GOMEMLIMIT, which the
+	// process's nodes share. See docs/operations/memory.md.
+	MemoryLimit int64
 	// Lease, if not 0, is the duration of the leader lease. While the leader holds that lease, it
 	// serves reads at the read level [Lease] without contacting its followers. Lease must be the
 	// same on every node. See node.GroupOptions.Lease.
@@ -196,6 +202,7 @@ func (o *Options) host() HostOptions {
 	h := HostOptions{Node: n, Engine: o.Engine, CacheBytes: o.CacheBytes, Frontends: o.Frontends, lenient: true}
 	h.Archive, h.Observe = o.Archive, o.Observe
 	h.Secret = o.Secret
+	h.MemoryLimit = o.MemoryLimit
 	own := o.GroupOptions
 	own.ID, own.Name, own.Lease = groupID, groupName, o.Lease
 	attach := AttachOptions{KeepHistory: o.KeepHistory, HistoryBytes: o.HistoryBytes, LeaderOnly: o.LeaderOnly}

@@ -33,7 +33,7 @@ import (
 //
 //   - ErrUncertain: a write may have happened or may still happen. Test for ErrUncertain first,
 //     because it can wrap one of the errors below.
-//   - *InvalidError: the request is invalid. Nothing was done.
+//   - *InvalidError: the request is invalid, or exceeds a quota or a node's memory (ErrQuota). Nothing was done.
 //   - ErrBusy, ErrDiskFull, ErrStateLost, ErrClosed, *FailedError: nothing was done.
 //   - ErrNotReady: the replica has restarted, and has not recovered its earlier state yet. This
 //     error affects reads that need no leader, such as [Local] reads. Read on another node, or
@@ -261,6 +261,12 @@ func (s *Store) propose(ctx context.Context, c *call, entry []byte) (result stat
 		if err := s.checkEntrySize("request", len(entry)); err != nil {
 			return statemachine.Result{}, err
 		}
+	}
+	if s.host != nil {
+		if err := s.admit(ctx, entry); err != nil {
+			return statemachine.Result{}, err
+		}
+		defer s.host.memory.proposed.Add(-int64(len(entry)))
 	}
 	timing := c.record().BeginWrite()
 	result, *timing, err = s.replica.propose(ctx, entry)

@@ -92,6 +92,22 @@ groups:
           summary: "{{ $labels.instance }} refuses writes to {{ $labels.group }} because its disk is full."
           runbook_url: https://github.com/ledgerkv/ledgerkv/blob/main/docs/operations/troubleshooting.md#alerts
 
+      - alert: LedgerKVMemoryFull
+        expr: ledgerkv_problems{check="memory"} > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} refuses writes because its stores fill its memory."
+          runbook_url: https://github.com/ledgerkv/ledgerkv/blob/main/docs/operations/troubleshooting.md#alerts
+
+      - alert: LedgerKVMemoryLow
+        expr: ledgerkv_memory_data_bytes / (ledgerkv_memory_data_limit_bytes > 0) > 0.75
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The stores of {{ $labels.instance }} use {{ $value | humanizePercentage }} of their memory."
+          runbook_url: https://github.com/ledgerkv/ledgerkv/blob/main/docs/operations/troubleshooting.md#alerts
+
       - alert: LedgerKVDiskLow
         expr: ledgerkv_disk_free_bytes / ledgerkv_disk_size_bytes < 0.1
         for: 5m

@@ -130,6 +130,28 @@ tests:
         eval_time: 15m
         exp_samples: [{labels: '{instance="bad"}', value: 1}]
 
+  - name: LedgerKVMemoryFull
+    interval: 1m
+    input_series:
+      - {series: 'ledgerkv_problems{instance="bad", check="memory"}', values: '1x20'}
+      - {series: 'ledgerkv_problems{instance="good", check="memory"}', values: '0x20'}
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="LedgerKVMemoryFull", alertstate="firing"})
+        eval_time: 15m
+        exp_samples: [{labels: '{instance="bad"}', value: 1}]
+
+  - name: LedgerKVMemoryLow
+    interval: 1m
+    input_series:
+      - {series: 'ledgerkv_memory_data_bytes{instance="bad"}', values: '76x20'}
+      - {series: 'ledgerkv_memory_data_bytes{instance="good"}', values: '76x20'}
+      - {series: 'ledgerkv_memory_data_limit_bytes{instance="bad"}', values: '100x20'}
+      - {series: 'ledgerkv_memory_data_limit_bytes{instance="good"}', values: '0x20'}
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="LedgerKVMemoryLow", alertstate="firing"})
+        eval_time: 15m
+        exp_samples: [{labels: '{instance="bad"}', value: 1}]
+
   - name: LedgerKVDiskLow
     interval: 1m
     input_series:

@@ -30,6 +30,14 @@ const recordName = "offset"
 // recordName, so a scan has seen it when it reaches the record.
 const PausedName = "is-paused"
 
+// BodyDir follows a consumer's prefix in the keys that hold copies of messages.
+const BodyDir = "work/body/"
+
+// IsBody reports whether a key holds a part of a copied message.
+func IsBody(key []byte) bool {
+	return Has(key) && bytes.HasPrefix(key[len(consumerPrefix.Find(key)):], []byte(BodyDir))
+}
+
 // consumerPrefix matches the prefix of one consumer's keys, and captures the escaped name of its stream.
 var consumerPrefix = regexp.MustCompile(`^` + Prefix + `([^@]+)@[^/]+/`)
 

@@ -36,6 +36,8 @@ const (
 	DirectoryLost   = "directory_lost"
 	DirectoryUnsafe = "directory_unsafe"
 	DiskLow         = "disk_low"
+	MemoryLow       = "memory_low"
+	MemoryFull      = "memory_full"
 	Certificate     = "certificate"
 	Archive         = "archive"
 	ClusterSplit    = "cluster_split"
@@ -48,6 +50,12 @@ const (
 
 // LowSpace is the fraction of free disk space below which a node reports DiskLow.
 const LowSpace = 0.1
+
+// LowMemory is the fraction of the memory for data above which a node reports MemoryLow.
+const LowMemory = 0.75
+
+const memoryAdvice = "delete data, raise the memory limit, or restart the node with the engine pebble; " +
+	"see docs/operations/memory.md"
 
 const recoveryPage = "docs/operations/recovery.md"
 
@@ -71,6 +79,8 @@ var nextSteps = map[string]string{
 	DirectoryLost:   "stop the node; see " + recoveryPage + `, "A node lost its disk"`,
 	DirectoryUnsafe: "move the node's directory to a local file system",
 	DiskLow:         "free some space, or lower keep_bytes or keep_for",
+	MemoryLow:       memoryAdvice,
+	MemoryFull:      memoryAdvice,
 	Certificate:     "renew it; see docs/operations/security/tls.md",
 	Archive:         "fix the cause, and the node retries; see docs/operations/backup.md",
 	ClusterSplit:    "see " + recoveryPage + `, "Nodes disagree about their cluster"`,

@@ -60,15 +60,21 @@ func Resolve[T any](ctx context.Context, w session.Write, do func(context.Contex
 // remembers the refusal. Its size limits are the same on all nodes. Other refusals, such as that of an
 // entry format, come before the write is proposed, and say nothing about other attempts.
 func RefusesEveryAttempt(err error) bool {
+	if exceedsNodeLimit(err) {
+		return false
+	}
 	return errors.Is(err, model.ErrLeaseNotFound) || errors.Is(err, model.ErrQuota) ||
-		errors.Is(err, model.ErrTooLarge) && !exceedsNodeLimit(err) || errors.Is(err, model.ErrBadCounter)
+		errors.Is(err, model.ErrTooLarge) || errors.Is(err, model.ErrBadCounter)
 }
 
-// exceedsNodeLimit reports whether an ErrTooLarge is about a request or an answer as a whole. Those
-// limits depend on a node's memory budget, and the size of an answer on the current values.
+// MemoryField is the Field of the ErrQuota with which a node that lacks memory refuses to propose a write.
+const MemoryField = "memory"
+
+// exceedsNodeLimit reports whether an error is about a node's memory, or about a request or an answer as a
+// whole. Those limits depend on a node's memory budget, and the size of an answer on the current values.
 func exceedsNodeLimit(err error) bool {
 	invalid, ok := errors.AsType[*model.InvalidError](err)
-	return ok && (invalid.Field == "request" || invalid.Field == "answer")
+	return ok && (invalid.Field == "request" || invalid.Field == "answer" || invalid.Field == MemoryField)
 }
 
 func isInvalid(err error) bool {

@@ -46,6 +46,18 @@ var families = []family{
 		func(s *space) uint64 { return s.free }),
 	ofDisk("disk_size_bytes", "Size of the disk that holds the data directory, excluding space reserved for root.",
 		func(s *space) uint64 { return s.total }),
+	ofNode("memory_limit_bytes", "The node's memory limit; 0 if there is none.",
+		func(m *Monitor) float64 { return float64(m.memory().Limit) }),
+	ofNode("memory_data_bytes",
+		"Memory of the current keys of all stores that share the limit. With Pebble, the most that its caches "+
+			"and buffers take.",
+		func(m *Monitor) float64 { return float64(m.memory().Data) }),
+	ofNode("memory_data_limit_bytes",
+		"Memory of the current keys from which writes that add data are refused; 0 without a limit. With "+
+			"Pebble, the memory limit.",
+		func(m *Monitor) float64 { return float64(m.memory().MaxData) }),
+	ofNode("memory_history_bytes", "Memory of the history of all stores that share the limit; 0 with Pebble.",
+		func(m *Monitor) float64 { return float64(m.memory().History) }),
 
 	metric("cluster_info", "cluster cluster_id",
 		"Name and ID of the node's cluster; always 1. Absent until the cluster has an ID.", clusterInfo),

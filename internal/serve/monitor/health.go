@@ -68,6 +68,8 @@ var checks = []Check{
 	{Name: "applied", code: diagnosis.ReplicaLagging, Level: Unready, Etcd: "REPLICA BEHIND", group: notApplied},
 	{Name: "lag", code: diagnosis.ReplicaLagging, Level: Unready, Etcd: "REPLICA BEHIND", group: notKeepingUp},
 	{Name: "space", code: diagnosis.ReplicaFull, Level: Warning, group: withoutSpace},
+	{Name: "memory", code: diagnosis.MemoryFull, Level: Warning, node: memoryFull},
+	{Name: "memory_low", code: diagnosis.MemoryLow, Level: Warning, node: memoryLow},
 	{Name: "repair", code: diagnosis.ReplicaDamaged, Level: Warning, group: repairProblem},
 	{Name: "certificate", code: diagnosis.Certificate, Level: Warning, node: certificateEnds},
 	{Name: "archive", code: diagnosis.Archive, Level: Warning, node: archiveFailing},

@@ -33,6 +33,8 @@ type Options struct {
 	Logger *slog.Logger
 	// Counters are those whose hooks the node was opened with. Default: new ones.
 	Counters *Counters
+	// Memory, if set, returns the node's use of its memory limit. It must not block.
+	Memory func() Memory
 }
 
 // Monitor reports the metrics and health of a node, from before the node is opened until after it

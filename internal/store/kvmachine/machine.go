@@ -50,6 +50,8 @@ type Machine struct {
 	// live estimates the size of the state without its history; see Size. Only the applier uses it.
 	live  uint64
 	tally tally
+	// metered is not part of the replicated state; see Meter.
+	metered metered
 	// watchers are notified of committed changes.
 	watchers *watch.Hub
 	leases   *leaseTable
@@ -224,6 +226,7 @@ func (m *Machine) commit(s *applier, applied statemachine.Index) error {
 	m.oldest.Store(uint64(s.compacted))
 	m.streams.publish(s.revision, applied)
 	m.written.Add(s.written)
+	m.measure()
 	m.tally.netKeys.Add(s.netKeys)
 	m.tally.deleted.Store(m.tally.deleting)
 	s.written, s.netKeys = 0, 0
@@ -286,6 +289,7 @@ func (m *Machine) Size() (bytes, live uint64, settled bool) {
 	}
 	bytes, settled = engine.Size()
 	m.tally.bytes.Store(bytes)
+	m.measure() // The node calls Size until the engine is settled, even if nothing is applied.
 	if settled && (bytes < m.live || m.engine.Compacted() == m.engine.Revision()) {
 		m.live = bytes
 	}
@@ -296,7 +300,9 @@ func (m *Machine) Size() (bytes, live uint64, settled bool) {
 // whether it could free more now. Calls must not overlap with Apply.
 func (m *Machine) Reclaim() (more bool) {
 	engine, ok := m.engine.(interface{ Reclaim() bool })
-	return ok && engine.Reclaim()
+	more = ok && engine.Reclaim()
+	m.measure()
+	return more
 }
 
 // Image returns a snapshot of the state. Close it before the machine.
@@ -310,6 +316,7 @@ func (m *Machine) Restore(chunks statemachine.ChunkSource) error {
 	if err == nil {
 		err = m.load()
 	}
+	m.measure()
 	m.watchers.Publish(nil, m.engine.Revision())
 	return err
 }
@@ -324,6 +331,7 @@ func (m *Machine) Close() error {
 		return nil
 	}
 	m.closed = true
+	m.metered.record(btree.Memory{})
 	return m.engine.Close()
 }
 

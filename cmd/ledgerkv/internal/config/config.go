@@ -280,8 +280,11 @@ type Timings struct {
 // Limits bound the resources that a node uses.
 type Limits struct {
 	// Memory for Pebble's caches, at least 1 MiB. Pebble's memtables use additional memory. Default:
-	// 80 MiB.
+	// 80 MiB, or an eighth of the memory limit if that is less.
 	CacheBytes int64 `json:"cache_bytes,omitempty" unit:"bytes"`
+	// The node's [memory limit](../operations/memory.md#memory-limit), at least 32 MiB. With 0, the node ignores
+	// all limits and refuses no write for lack of memory. Default: the cgroup's limit, or `GOMEMLIMIT`.
+	MemoryLimit *int64 `json:"memory_limit,omitempty" unit:"bytes"`
 	// The [memory budget](../operations/memory.md#memory-budget) for requests and responses, at least 64 MiB.
 	// Default: 192 MiB.
 	MemoryBudget int64 `json:"memory_budget,omitempty" unit:"bytes"`
@@ -293,6 +296,17 @@ type Limits struct {
 	// The limit on the average rate at which the node rereads its files to detect damage. 0 disables
 	// this check. Default: 1 MiB per second.
 	ScrubBytesPerSecond *int64 `json:"scrub_bytes_per_second,omitempty" unit:"bytes"`
+}
+
+// Memory returns MemoryLimit as kv.HostOptions expects it: 0 for the default, negative for off.
+func (l Limits) Memory() int64 {
+	switch {
+	case l.MemoryLimit == nil:
+		return 0
+	case *l.MemoryLimit == 0:
+		return -1
+	}
+	return *l.MemoryLimit
 }
 
 // Scrub returns ScrubBytesPerSecond as node.Options expects it: 0 for the default, negative for off.

@@ -112,7 +112,8 @@ func (f *Flags) Define(flags *flag.FlagSet) {
 		"duration of the leader lease for lease reads; must be the same on every node (default off)")
 	flags.Int64Var(&f.memoryBudget, "memory-budget", 0,
 		"`bytes` of memory for the requests and answers of clients (default 192 MiB)")
-	flags.Int64Var(&f.cacheBytes, "cache-bytes", 0, "`bytes` of memory for Pebble's caches (default 80 MiB)")
+	flags.Int64Var(&f.cacheBytes, "cache-bytes", 0,
+		"`bytes` of memory for Pebble's caches (default 80 MiB, or less under a memory limit)")
 	flags.StringVar(&f.tls.Cert, "tls-cert", os.Getenv("LEDGERKV_SERVER_TLS_CERT"),
 		"node certificate `file`; enables TLS on all ports (or set $LEDGERKV_SERVER_TLS_CERT)")
 	flags.StringVar(&f.tls.Key, "tls-key", os.Getenv("LEDGERKV_SERVER_TLS_KEY"),

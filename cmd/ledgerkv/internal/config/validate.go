@@ -74,6 +74,9 @@ func (c *Config) Validate() error {
 	if err := budget.Validate(c.Limits.MemoryBudget); err != nil {
 		fault("limits.memory_budget: %w", err)
 	}
+	if n := c.Limits.MemoryLimit; n != nil && *n < 0 {
+		fault("limits.memory_limit: expected a size, or 0 for no limit, found %d", *n)
+	}
 	if n := c.Limits.ScrubBytesPerSecond; n != nil && *n < 0 {
 		fault("limits.scrub_bytes_per_second: expected 0 (never) or more, found %d", *n)
 	}

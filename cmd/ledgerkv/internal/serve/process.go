@@ -56,7 +56,7 @@ func serve(ctx context.Context, end context.CancelCauseFunc, dir, version string
 	defer stopTracing()
 	opts.Observe.Tracer = tracer
 	warnEphemeral(c, log)
-	limitHeap(log)
+	limitHeap(&opts, log)
 	h, err := kv.NewHost(opts)
 	if err != nil {
 		return withAdvice(err)

@@ -27,7 +27,7 @@ const (
 	pausedName = consumerkeys.PausedName
 	workDir    = "work/"
 	stateName  = workDir + "state"
-	bodyDir    = workDir + "body/"
+	bodyDir    = consumerkeys.BodyDir
 	claimsDir  = workDir + "claims/"
 	deadDir    = workDir + "dead/"
 	dueDir     = workDir + "due/"

@@ -1,0 +1,98 @@
+package memlimit
+
+import (
+	"io/fs"
+	"math"
+	"os"
+	"path"
+	"runtime/metrics"
+	"strconv"
+	"strings"
+)
+
+// Limits are the bounds on a process's memory, in bytes. 0 means none.
+type Limits struct {
+	// Process is the size at which the process is killed.
+	Process int64
+	// Go is the runtime's soft limit, GOMEMLIMIT.
+	Go int64
+	// GCPercent is GOGC. It is negative if that is off.
+	GCPercent int64
+}
+
+// Find returns the current limits. A positive override replaces the cgroup's limit, and a negative one
+// means no limits.
+func Find(override int64) Limits {
+	if override < 0 {
+		return Limits{}
+	}
+	samples := []metrics.Sample{{Name: "/gc/gomemlimit:bytes"}, {Name: "/gc/gogc:percent"}}
+	metrics.Read(samples)
+	l := Limits{Process: override, Go: int64(samples[0].Value.Uint64()), GCPercent: int64(samples[1].Value.Uint64())}
+	if l.Go == math.MaxInt64 {
+		l.Go = 0
+	}
+	if override == 0 {
+		l.Process = Cgroup()
+	} else if l.Go < l.unaidedHeap() {
+		l.Go = 0 // The override says that there is more memory.
+	}
+	return l
+}
+
+// Total returns the memory of the whole process, or 0 if it is unlimited. GOMEMLIMIT is taken to be three
+// quarters of it, as is usual.
+func (l Limits) Total() int64 {
+	implied := l.Go + min(l.Go/3, math.MaxInt64-l.Go)
+	if l.Process == 0 || (l.Go > 0 && implied < l.Process) {
+		return implied
+	}
+	return l.Process
+}
+
+// Heap returns how many bytes of live data the Go heap can hold, or 0 if that is unlimited.
+func (l Limits) Heap() int64 {
+	switch {
+	case l.Process == 0:
+		return l.Go
+	case l.Go == 0 || l.Go > l.Process:
+		return l.unaidedHeap()
+	default:
+		return min(l.Go, l.Process-l.Process/8) // GOMEMLIMIT is soft, and leaves out the kernel's share.
+	}
+}
+
+// unaidedHeap is Heap for a collector that does not know the limit, and so lets the heap grow by GCPercent.
+func (l Limits) unaidedHeap() int64 {
+	percent := l.GCPercent
+	if percent < 0 {
+		percent = 100 // The program collects by itself.
+	}
+	return (l.Process - l.Process/8) / (100 + percent) * 100
+}
+
+// Cgroup returns the memory limit of the process's cgroup (v1 or v2) in bytes, or 0 if there is none.
+func Cgroup() int64 { return cgroupMemory(os.DirFS("/")) }
+
+// cgroupMemory returns the lowest memory limit of the process's cgroup and its parents in bytes, or 0
+// if there is none. root is the root of the file system.
+func cgroupMemory(root fs.FS) (lowest int64) {
+	const unlimited = 1 << 60                          // cgroup v1 reports "no limit" as a huge number
+	groups, _ := fs.ReadFile(root, "proc/self/cgroup") // only Linux has it
+	for line := range strings.Lines(string(groups)) {
+		_, line, _ = strings.Cut(strings.TrimSpace(line), ":")
+		controllers, group, _ := strings.Cut(line, ":")
+		file := map[string]string{"": "memory.max", "memory": "memory.limit_in_bytes"}[controllers]
+		for dir := path.Join("/", group); file != ""; dir = path.Dir(dir) {
+			text, _ := fs.ReadFile(root, path.Join("sys/fs/cgroup", controllers, dir, file))
+			limit, err := strconv.ParseInt(strings.TrimSpace(string(text)), 10, 64)
+			if err == nil && limit < unlimited && (lowest == 0 || limit < lowest) {
+				lowest = limit
+			}
+			if dir == "/" {
+				break
+			}
+		}
+	}
+	return lowest
+}

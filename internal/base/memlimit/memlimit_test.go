@@ -1,0 +1,48 @@
+package memlimit
+
+import (
+	"testing"
+	"testing/fstest"
+
+	"github.com/stretchr/testify/require"
+)
+
+func TestTheCgroupsMemoryLimitIsFound(t *testing.T) {
+	const self, v2, v1 = "proc/self/cgroup", "sys/fs/cgroup/", "sys/fs/cgroup/memory/"
+	for name, test := range map[string]struct {
+		files map[string]string
+		want  int64
+	}{
+		"no cgroups":   {},
+		"v2 container": {map[string]string{self: "0::/\n", v2 + "memory.max": "1024\n"}, 1024},
+		"v2 parent":    {map[string]string{self: "0::/a/b\n", v2 + "a/b/memory.max": "max\n", v2 + "a/memory.max": "7"}, 7},
+		"v1 container": {map[string]string{self: "2:cpu:/x\n1:memory:/x\n", v1 + "memory.limit_in_bytes": "9\n"}, 9},
+		"v1 unlimited": {map[string]string{self: "1:memory:/\n", v1 + "memory.limit_in_bytes": "9223372036854771712"}, 0},
+	} {
+		root := fstest.MapFS{}
+		for file, text := range test.files {
+			root[file] = &fstest.MapFile{Data: []byte(text)}
+		}
+		require.Equal(t, test.want, cgroupMemory(root), name)
+	}
+}
+
+func TestTheHeapLeavesRoomForGarbageUnlessTheCollectorKnowsTheLimit(t *testing.T) {
+	for name, test := range map[string]struct {
+		limits      Limits
+		total, heap int64
+	}{
+		"none":                {Limits{GCPercent: 100}, 0, 0},
+		"cgroup":              {Limits{Process: 25600, GCPercent: 100}, 25600, 11200},
+		"cgroup and GOGC":     {Limits{Process: 25600, GCPercent: 50}, 25600, 14900},
+		"GOMEMLIMIT":          {Limits{Go: 19200, GCPercent: 100}, 25600, 19200},
+		"both":                {Limits{Process: 25600, Go: 19200, GCPercent: -1}, 25600, 19200},
+		"both equal":          {Limits{Process: 25600, Go: 25600, GCPercent: 100}, 25600, 22400},
+		"GOMEMLIMIT too high": {Limits{Process: 25600, Go: 51200, GCPercent: 100}, 25600, 11200},
+	} {
+		require.Equal(t, test.total, test.limits.Total(), name)
+		require.Equal(t, test.heap, test.limits.Heap(), name)
+	}
+	require.Zero(t, Find(-1))
+	require.EqualValues(t, 1<<30, Find(1<<30).Process)
+}

@@ -1,0 +1,111 @@
+package kv
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/ledgerkv/ledgerkv/internal/api/once"
+	"github.com/ledgerkv/ledgerkv/internal/base/clock"
+	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
+)
+
+const (
+	// A write waits up to admitWait for other writes to end, or for another member to apply a delete. While
+	// history is being compacted to free memory, it waits up to compactionWait, because a snapshot in progress
+	// keeps that history. It checks every admitPoll.
+	admitWait      = 250 * time.Millisecond
+	compactionWait = 30 * time.Second
+	admitPoll      = 5 * time.Millisecond
+)
+
+// admit fails with ErrQuota if a member has no memory for an entry. Otherwise it adds the entry's size to
+// hostMemory.proposed, and the caller subtracts that once the outcome is known. REQUIRES: s has a host.
+func (s *Store) admit(ctx context.Context, entry []byte) error {
+	memory, size := s.host.memory, int64(len(entry))
+	growth := growthEstimate{entry: entry}
+	for waited := time.Duration(0); ; waited += admitPoll {
+		// The size is added first, so that concurrent writes can't all take the same memory.
+		others := memory.proposed.Add(size) - size
+		lacking, member, lasting := s.lacksMemory(&growth, others)
+		if lacking == 0 {
+			return nil
+		}
+		memory.proposed.Add(-size)
+		patience := admitWait
+		if lacking == noPuts && (memory.isCompacting() || member != s.host.opts.Node.ID) {
+			patience = compactionWait
+		}
+		if lasting || waited >= patience || clock.Sleep(ctx, admitPoll) != nil {
+			return memoryError(lacking, member)
+		}
+	}
+}
+
+// growthEstimate computes an entry's growth on first use, because that takes a read of each key.
+type growthEstimate struct {
+	entry []byte
+	known bool
+	value kvmachine.Growth
+}
+
+func (e *growthEstimate) of(m *kvmachine.Machine) kvmachine.Growth {
+	if !e.known {
+		e.value, e.known = kvmachine.GrowthOf(m, e.entry), true
+	}
+	return e.value
+}
+
+// lacksMemory returns the shortage that rules out an entry and the member that has it, or 0. pending is the size
+// of the other writes in progress. lasting is set if waiting won't help.
+func (s *Store) lacksMemory(growth *growthEstimate, pending int64) (_ memoryShortage, _ NodeID, lasting bool) {
+	memory, m := s.host.memory, s.replica.Current()
+	p := memory.plan.Load()
+	live, history := memory.counted.Usage()
+	// Small entries take more memory than log, and the gap between copies and data covers that.
+	if memory.inMemory && p.capacity > 0 && live+history+pending+int64(len(growth.entry)) >= p.copies {
+		self, g := s.host.opts.Node.ID, growth.of(m)
+		// A write is admitted while any room is left. So the usage reaches the limit, and the other members
+		// and the health checks learn of it. p.capacity leaves room for the largest entry.
+		switch {
+		case g.Data > 0 && live+pending >= p.data:
+			return noGrowth, self, live >= p.data
+		case g.Copies > 0 && live+pending >= p.copies:
+			return noCopies, self, live >= p.copies
+		case g.Written > 0 && history+pending >= p.room(live):
+			return noPuts, self, false
+		case g.Progress > 0 && history >= p.room(live)+(p.heap-p.capacity)/2:
+			return noPuts, self, false // Consumers go on for longer, but their history is not free either.
+		}
+	}
+	shortage, member := s.othersShortage(m)
+	if shortage == 0 {
+		return 0, "", false
+	}
+	g := growth.of(m)
+	if g.Copies > 0 || (shortage >= noGrowth && g.Data > 0) || (shortage >= noPuts && g.Written > 0) {
+		return shortage, member.Name(), false
+	}
+	return 0, "", false
+}
+
+// isCompacting reports whether the host has recently asked for a compaction to free memory.
+func (m *hostMemory) isCompacting() bool {
+	at := m.compactedAt.Load()
+	return at != nil && time.Since(*at) < compactionWait
+}
+
+// memoryError is an ErrQuota, so that workers pause their copying as they do for a quota.
+func memoryError(lacking memoryShortage, member NodeID) error {
+	what, advice := "more data", "delete some"
+	switch lacking {
+	case noCopies:
+		what = "more copies of messages"
+	case noPuts:
+		what, advice = "more data or history", "delete some, compact the store, lower keep_history_bytes"
+	}
+	return &InvalidError{Field: once.MemoryField, Err: ErrQuota, Problem: fmt.Sprintf(
+		"node %s has no memory for %s: %s, raise its memory limit, or restart it on the same directory with "+
+			`Options.Engine set to kv.Pebble (a server: "engine": "pebble"), which keeps the data on disk`,
+		member, what, advice)}
+}

@@ -1,0 +1,179 @@
+package kv_test
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/ledgerkv/ledgerkv/internal/api/once"
+	"github.com/ledgerkv/ledgerkv/kv"
+	"github.com/ledgerkv/ledgerkv/kv/kvtest"
+	"github.com/ledgerkv/ledgerkv/kv/model"
+)
+
+// smallMemory leaves 14 MiB of heap, of which 7 MiB are for data.
+const smallMemory = 32 << 20
+
+var memoryValue = make([]byte, 60<<10)
+
+func memoryKey(i int) []byte { return fmt.Appendf(nil, "key/%04d", i) }
+
+// fillMemory adds keys until one is refused, and returns how many there are.
+func fillMemory(t *testing.T, db model.DB) (keys int) {
+	t.Helper()
+	for ; keys < 200; keys++ {
+		err := kv.Update(t.Context(), db, func(tx *kv.Tx) error {
+			tx.Put(memoryKey(keys), memoryValue)
+			return nil
+		})
+		if err != nil {
+			require.ErrorIs(t, err, kv.ErrQuota)
+			require.NotErrorIs(t, err, kv.ErrUncertain)
+			require.ErrorContains(t, err, "kv.Pebble")
+			require.False(t, once.RefusesEveryAttempt(err), "an earlier attempt may have been proposed")
+			_, err = db.Get(t.Context(), memoryKey(keys))
+			require.ErrorIs(t, err, kv.ErrNotFound)
+			return keys
+		}
+	}
+	require.Fail(t, "nothing was refused")
+	return keys
+}
+
+func reportsProblem(h *kv.Host, code string) bool {
+	return slices.ContainsFunc(h.Problems(), func(p kv.Problem) bool { return p.Code == code })
+}
+
+func openSmall(t *testing.T, opts kv.Options) *kv.Store {
+	t.Helper()
+	opts.MemoryLimit, opts.Logger = smallMemory, slog.New(slog.DiscardHandler)
+	db, err := kv.Open(opts)
+	require.NoError(t, err)
+	t.Cleanup(func() { _ = db.Close() })
+	return db
+}
+
+func TestAStoreThatFillsItsMemoryRefusesOnlyGrowth(t *testing.T) {
+	t.Parallel()
+	ctx, opts := t.Context(), kv.Options{Dir: t.TempDir(), Groups: []kv.GroupOptions{kv.StoreGroup(2, "other")}}
+	opts.GroupOptions.ImageEveryBytes = 4 << 20
+	db := openSmall(t, opts)
+	keys := fillMemory(t, db)
+	require.Greater(t, keys, 100)
+	require.True(t, reportsProblem(db.Host(), "memory_full"))
+	require.NoError(t, db.Host().Ready())
+	_, err := db.Other("other").Put(ctx, memoryKey(0), nil)
+	require.ErrorIs(t, err, kv.ErrQuota, "the stores share the limit")
+
+	for i := range 200 { // more than the whole capacity in history
+		_, err = db.Put(ctx, memoryKey(i%keys), memoryValue)
+		require.NoError(t, err)
+	}
+	_, err = db.Txn(ctx, model.Do(model.Delete(memoryKey(0)), model.Put(memoryKey(keys), memoryValue)))
+	require.NoError(t, err, "a move adds nothing")
+	_, err = db.Put(ctx, []byte("@consumers/jobs@mail/offset"), []byte("{}"))
+	require.NoError(t, err)
+	require.NoError(t, db.GrantID(ctx, 7, time.Minute))
+	require.NoError(t, db.KeepAlive(ctx, 7))
+
+	require.NoError(t, db.Close())
+	db = openSmall(t, opts)
+	_, err = db.Get(ctx, memoryKey(1))
+	require.NoError(t, err)
+	_, err = db.Put(ctx, memoryKey(0), memoryValue)
+	require.ErrorIs(t, err, kv.ErrQuota)
+
+	_, err = db.DeleteRange(ctx, memoryKey(1), memoryKey(7))
+	require.NoError(t, err)
+	require.True(t, reportsProblem(db.Host(), "memory_low"))
+	_, err = db.Put(ctx, []byte("@consumers/jobs@mail/work/body/1"), memoryValue)
+	require.ErrorIs(t, err, kv.ErrQuota, "copies of messages leave the last memory to others")
+	_, err = db.Put(ctx, memoryKey(0), memoryValue)
+	require.NoError(t, err)
+
+	require.NoError(t, db.Close())
+	opts.Engine = kv.Pebble
+	db = openSmall(t, opts)
+	item, err := db.Get(ctx, memoryKey(keys))
+	require.NoError(t, err)
+	require.Equal(t, memoryValue, item.Value)
+	for i := range 50 {
+		_, err = db.Put(ctx, memoryKey(1000+i), memoryValue)
+		require.NoError(t, err)
+	}
+	require.False(t, reportsProblem(db.Host(), "memory_low"))
+}
+
+func TestHistoryThatWasAskedForIsKeptWhenMemoryIsFull(t *testing.T) {
+	t.Parallel()
+	ctx, db := t.Context(), openSmall(t, kv.Options{Dir: t.TempDir(), KeepHistory: -1})
+	var last kv.Revision
+	for {
+		revision, err := db.Put(ctx, memoryKey(0), memoryValue)
+		if err != nil {
+			require.ErrorIs(t, err, kv.ErrQuota)
+			require.ErrorContains(t, err, "compact")
+			break
+		}
+		last = revision
+		require.Less(t, last, kv.Revision(200))
+	}
+	_, err := db.GetWith(ctx, memoryKey(0), kv.GetOptions{Revision: 1})
+	require.NoError(t, err)
+	require.NoError(t, db.Compact(ctx, last))
+	_, err = db.Put(ctx, memoryKey(0), memoryValue)
+	require.NoError(t, err)
+}
+
+func TestEveryMemberRespectsTheMemoryOfAFollower(t *testing.T) {
+	t.Parallel()
+	engine := kv.BTree
+	c := kvtest.NewWith(t, 3, kvtest.Options{Configure: func(i int, opts *kv.HostOptions) {
+		opts.MemoryLimit = -1
+		if i == 2 {
+			opts.MemoryLimit, opts.Engine = smallMemory, engine
+		}
+	}})
+	c.SetLeader(0)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	keys := fillMemory(t, c.Store(1))
+	for _, db := range []model.DB{c.Store(0), c.Store(2), c.Client()} {
+		_, err := db.Put(ctx, memoryKey(keys), memoryValue)
+		require.ErrorIs(t, err, kv.ErrQuota)
+		require.ErrorContains(t, err, "node n3 ")
+		require.False(t, once.RefusesEveryAttempt(err))
+	}
+	for i := range 60 {
+		_, err := c.Store(0).Put(ctx, memoryKey(i), memoryValue)
+		require.NoError(t, err)
+	}
+	status, err := c.Store(0).Status(ctx)
+	require.NoError(t, err)
+	require.Positive(t, status.Compacted, "the follower has the history compacted")
+
+	c.Stop(2)
+	_, err = c.Store(0).Put(ctx, memoryKey(keys), memoryValue)
+	require.ErrorIs(t, err, kv.ErrQuota, "the follower would have to catch up")
+	engine = kv.Pebble
+	c.Restart(2)
+	for err != nil {
+		require.ErrorIs(t, err, kv.ErrQuota)
+		require.NoError(t, ctx.Err())
+		_, err = c.Store(0).Put(ctx, memoryKey(keys), memoryValue)
+	}
+}
+
+func TestValuesAsLargeAsTheRoomForHistoryCanBeReplaced(t *testing.T) {
+	t.Parallel()
+	db, value := openSmall(t, kv.Options{Dir: t.TempDir()}), make([]byte, 3<<20)
+	for i := range 9 {
+		_, err := db.Put(t.Context(), memoryKey(i%3), value)
+		require.NoError(t, err)
+	}
+}
