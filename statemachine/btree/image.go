@@ -152,7 +152,7 @@ func (e *Engine) restore(src statemachine.ChunkSource) error {
 		return nil
 	})
 	// Readers may search the engine's table, and must not find a version before it has its event.
-	keys := &table{seed: e.table.seed}
+	keys := &tableLoader{table: e.table}
 	changes, err := e.loadVersions(r, keys)
 	if err != nil {
 		return err
@@ -163,9 +163,7 @@ func (e *Engine) restore(src statemachine.ChunkSource) error {
 	for _, c := range changes {
 		e.events.push(c.version, c.replaced)
 	}
-	for i := range keys.shards {
-		e.table.shards[i].Store(keys.shards[i].Load())
-	}
+	keys.publish()
 	now := &state{
 		applied: head.Applied, revision: head.Revision, events: e.events.tail,
 		epoch: &epoch{compacted: head.Compacted},
@@ -186,13 +184,15 @@ type loadedChange struct {
 // loadVersions reads a snapshot to its end, and returns the versions that need an event. It adds each
 // key to keys and to the order as it arrives: that is several times faster in key order, and
 // the work overlaps with the reader's hashing.
-func (e *Engine) loadVersions(r *image.Reader, keys *table) (changes []loadedChange, err error) {
+func (e *Engine) loadVersions(r *image.Reader, keys *tableLoader) (changes []loadedChange, err error) {
 	compacted := r.Header().Compacted
-	var last *version
+	var last *version // of the current key
 	for {
 		ev, err := r.Next()
 		if last != nil && (err != nil || !bytes.Equal(ev.Item.Key, last.key())) {
 			e.order.restored(last)
+			keys.add(last)
+			last = nil
 		}
 		if err == io.EOF {
 			return changes, nil
@@ -205,16 +205,10 @@ func (e *Engine) loadVersions(r *image.Reader, keys *table) (changes []loadedCha
 		}
 		v := newVersion(&ev.Item, ev.Sub)
 		e.bytes += uint64(v.weight())
-		at, was := keys.find(v.key())
-		e.memory.replace(was, v)
-		if was != nil {
-			at.newest.Store(v)
-		} else {
-			keys.add(v)
+		e.memory.replace(last, v)
+		if v.mod > compacted {
+			changes = append(changes, loadedChange{version: v, replaced: last, mod: v.mod, sub: v.sub})
 		}
 		last = v
-		if v.mod > compacted {
-			changes = append(changes, loadedChange{version: v, replaced: was, mod: v.mod, sub: v.sub})
-		}
 	}
 }

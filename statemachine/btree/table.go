@@ -104,16 +104,21 @@ func (s *shard) put(h uint64, v *version) {
 	s.used++
 }
 
+// newShard returns a shard that some number of keys fill to at most three quarters.
+func newShard(keys int) *shard {
+	size := minSlots
+	for keys*4 > size*3 {
+		size *= 2
+	}
+	return &shard{slots: make([]slot, size)}
+}
+
 // rebuilt copies a shard, which may be nil, into one of which at most three eighths are used.
 func (s *shard) rebuilt() *shard {
 	if s == nil {
 		return &shard{slots: make([]slot, minSlots)}
 	}
-	size := minSlots
-	for s.live*8 > size*3 {
-		size *= 2
-	}
-	next := &shard{slots: make([]slot, size)}
+	next := newShard(2 * s.live)
 	for i := range s.slots {
 		if v := s.slots[i].newest.Load(); v != nil && v != removed {
 			next.put(s.slots[i].hash, v)
@@ -129,5 +134,38 @@ func (t *table) remove(at *slot) {
 	s.live--
 	if len(s.slots) > minSlots && s.live*16 < len(s.slots) {
 		t.shard(at.hash).Store(s.rebuilt())
+	}
+}
+
+// tableLoader fills an empty table one shard at a time, so that each is allocated once and filled in the CPU's cache.
+type tableLoader struct {
+	table  *table
+	shards [1 << shardBits][]hashed
+}
+
+type hashed struct {
+	version *version
+	hash    uint64
+}
+
+// add collects the newest version of a key that was not added before.
+func (l *tableLoader) add(v *version) {
+	h := l.table.hash(v.key())
+	list := &l.shards[h>>(64-shardBits)]
+	*list = append(*list, hashed{v, h})
+}
+
+// publish makes the keys visible to readers.
+func (l *tableLoader) publish() {
+	for i, list := range l.shards {
+		if len(list) == 0 {
+			continue
+		}
+		s := newShard(len(list))
+		for _, key := range list {
+			s.put(key.hash, key.version)
+		}
+		l.shards[i] = nil
+		l.table.shards[i].Store(s)
 	}
 }
