@@ -56,19 +56,19 @@ changed_packages() {
 }
 
 # The modules outside the workspace are those with a go.work of their own. Analyzing their dependencies
-# takes long, so the short form checks only the packages with new code. It skips bench/embedded, because
-# SQLite alone takes minutes.
+# takes long, so the short form checks only the packages with new code. The tag nodriver leaves out the import
+# of SQLite's driver in bench/embedded, which alone takes minutes.
 step_modules() {
 	local all work packages
 	need_history || long=true
 	all=$(git ls-files '*/go.work')
 	for work in $all; do
-		[ -n "$long" ] || [ "$work" != bench/embedded/go.work ] || continue
 		say "go mod tidy, go vet and staticcheck in ${work%/*}"
 		(
 			cd "${work%/*}"
 			go mod tidy -diff
 			packages=./...
+			[ -n "$long" ] || all_tags+=,nodriver
 			[ -n "$long" ] || packages=$(changed_packages)
 			[ -n "$packages" ] || exit 0
 			go vet -tags "$all_tags" $packages

@@ -7,8 +7,6 @@ import (
 	"fmt"
 	"path/filepath"
 
-	_ "modernc.org/sqlite" // the driver
-
 	"github.com/ledgerkv/ledgerkv/bench/internal/indexed"
 )
 
