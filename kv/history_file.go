@@ -30,6 +30,7 @@ type historyFile struct {
 	dir   string
 	ages  inspect.Ages
 
+	writer      fs.Rewriter
 	opened, due time.Time
 	// deleted is deleteWatch.revision at the last save.
 	deleted Revision
@@ -83,7 +84,7 @@ func (f *historyFile) update() {
 	b := binary.LittleEndian.AppendUint64([]byte(historyMagic), uint64(deleted))
 	b = f.ages.Append(append(b, overridden))
 	b = binary.LittleEndian.AppendUint64(b, fs.Checksum(0, b))
-	if err := fs.WriteFileAtomic(f.fs, f.dir, path.Join(f.dir, historyFileName), b); err != nil {
+	if err := f.writer.Write(f.fs, f.dir, path.Join(f.dir, historyFileName), b); err != nil {
 		k.log.Debug("the history file will be saved later", "err", err) // The node reports a full or failing disk.
 	}
 }

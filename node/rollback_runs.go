@@ -39,6 +39,8 @@ type runLog struct {
 	nextSave uint64
 	// failing: the last attempt to save failed. Provisioner.
 	failing bool
+	// writer saves the file. Provisioner.
+	writer fs.Rewriter
 
 	mu   sync.Mutex // never held during I/O
 	file runsFile
@@ -269,7 +271,7 @@ func (l *runLog) saveIfDue() {
 	raw, mark := l.file.encode(), l.file.latest()
 	l.mu.Unlock()
 
-	err := fs.WriteFileAtomic(n.opts.FS, n.opts.Dir, path.Join(n.opts.Dir, datadir.RunsFile), raw)
+	err := l.writer.Write(n.opts.FS, n.opts.Dir, path.Join(n.opts.Dir, datadir.RunsFile), raw)
 	if err != nil && !l.failing && !errors.Is(err, fs.ErrNoSpace) { // a full disk is reported elsewhere
 		n.opts.Logger.Warn("the runs file can't be written; until it can, peers may not detect a rollback", "err", err)
 	}
