@@ -110,10 +110,22 @@ func (h *Host) definitionOf(g NewGroup) node.NewGroup {
 func (h *Host) awaitServing(ctx context.Context, created node.HeldGroup) error {
 	var g HostedGroup
 	var open bool
+	var changed <-chan struct{}
 	err := h.awaitGroups(ctx, func() bool {
 		g = h.hosted(created.Name)
 		open = g.ID == created.ID && g.Group != nil
-		return open || !slices.ContainsFunc(h.Node().Cluster().Groups, func(c node.ClusterGroup) bool {
+		if open {
+			return true
+		}
+		if changed != nil {
+			select {
+			case <-changed:
+			default:
+				return false // Listing all groups at every poll is slow if there are many.
+			}
+		}
+		changed = h.Node().ClusterChanged()
+		return !slices.ContainsFunc(h.Node().Cluster().Groups, func(c node.ClusterGroup) bool {
 			_, member := c.Members.Member(h.Node().ID())
 			return c.ID == created.ID && member
 		})

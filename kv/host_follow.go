@@ -69,15 +69,18 @@ func (f *catalogFollower) run(context.Context) error {
 func (f *catalogFollower) update() {
 	h := f.host
 	groups := f.node.Cluster().Groups
-	local := map[node.GroupID]bool{}
+	local := make(map[node.GroupID]bool, len(groups))
 	for _, g := range groups {
 		local[g.ID] = local[g.ID] || g.Local
 	}
 	maps.DeleteFunc(f.failed, func(id node.GroupID, _ failedOpen) bool { return !local[id] })
+	// open spares most groups the search by name in shouldOpen.
+	open := make(map[string]bool, len(groups))
 	for _, g := range h.Groups() {
 		gone := !local[g.ID]
 		if g.Group != nil {
 			gone = isDropped(g.Group)
+			open[g.Name] = !gone
 		}
 		// A node with other settings may drop a group that this one needs. It stays listed, as a stopped replica.
 		if gone && (!h.declares(g.ID) || h.whyNeeded(g.Name) == "") {
@@ -85,7 +88,10 @@ func (f *catalogFollower) update() {
 		}
 	}
 	for _, g := range groups {
-		if h.closing.ctx.Err() == nil && h.shouldOpen(g) && !time.Now().Before(f.failed[g.ID].retryAt) {
+		if open[g.Name] || h.closing.ctx.Err() != nil {
+			continue
+		}
+		if h.shouldOpen(g) && !time.Now().Before(f.failed[g.ID].retryAt) {
 			f.open(g)
 		}
 	}

@@ -197,10 +197,17 @@ func (c *catalogLoop) register(s *catalog.State) {
 			add(x)
 		}
 	}
-	for _, g := range s.Groups {
+	for i := range s.Groups {
+		g := &s.Groups[i]
 		mayHaveMoved := s.Automatic() && g.Claim(n.ID()) != 0
-		if (g.Dropped || mayHaveMoved) && !slices.Contains(held, HeldGroup(g.Definition)) {
-			add(catalog.Register{Definition: g.Definition})
+		if !g.Dropped && !mayHaveMoved {
+			continue
+		}
+		// The search of held comes last, or each turn would take quadratic time.
+		release := catalog.Register{Definition: g.Definition}
+		release.Node = n.ID()
+		if s.Lacks(&release) && !slices.Contains(held, HeldGroup(g.Definition)) {
+			add(release)
 		}
 	}
 	if self.Unlisted {

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
+	"github.com/ledgerkv/ledgerkv/internal/cluster/identity"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
@@ -132,24 +133,19 @@ func (n *Node) ReadCluster(ctx context.Context) (Cluster, error) {
 // clusterGroups merges the groups of the catalog, the cluster file and the node file.
 func (c *catalogLoop) clusterGroups(s *catalog.State) (all []ClusterGroup) {
 	n := c.node
-	held := map[string]HeldGroup{}
 	file := n.identity.clusterFile()
-	known := map[HeldGroup]bool{}
-	for _, g := range n.identity.heldGroups() {
+	heldGroups := n.identity.heldGroups()
+	held := make(map[string]HeldGroup, len(heldGroups))
+	for _, g := range heldGroups {
 		held[g.Name] = g
-		known[g] = true
 	}
-	for _, g := range file.Groups {
-		known[HeldGroup(g.Definition)] = !g.Dropped
-	}
-	for _, g := range s.Groups {
-		known[HeldGroup(g.Definition)] = true
-	}
-	for d, exists := range known {
+	known := knownGroups(s, file, heldGroups)
+	all = slices.Grow(all, len(known))
+	for _, d := range known {
 		_, closing := c.closing.Load(d.ID)
 		x := ClusterGroup{HeldGroup: d, Local: held[d.Name] == d && !closing}
 		// A dropped replica is listed until it was opened, so that the state of its machine is dropped, too.
-		if !exists || s.IsDropped(catalog.Definition(d)) && (!x.Local || n.replica(d.ID) != nil) {
+		if s.IsDropped(catalog.Definition(d)) && (!x.Local || n.replica(d.ID) != nil) {
 			continue
 		}
 		placement := file.Group(d.ID).Placement
@@ -168,10 +164,33 @@ func (c *catalogLoop) clusterGroups(s *catalog.State) (all []ClusterGroup) {
 		}
 		all = append(all, x)
 	}
-	slices.SortFunc(all, func(a, b ClusterGroup) int {
-		return cmp.Or(cmp.Compare(a.ID, b.ID), cmp.Compare(a.String(), b.String()))
-	})
 	return all
+}
+
+// knownGroups returns the groups of the catalog, the cluster file and the node file, sorted by ID. The
+// first of these that lists a group decides whether it exists.
+func knownGroups(s *catalog.State, file *identity.File, held []HeldGroup) []HeldGroup {
+	known := make([]HeldGroup, 0, len(s.Groups))
+	for i := range s.Groups {
+		known = append(known, HeldGroup(s.Groups[i].Definition))
+	}
+	for _, g := range file.Groups {
+		if !g.Dropped && s.Group(g.Definition) == nil {
+			known = append(known, HeldGroup(g.Definition))
+		}
+	}
+	for _, g := range held {
+		if d := catalog.Definition(g); file.Group(g.ID).Definition != d && s.Group(d) == nil {
+			known = append(known, g)
+		}
+	}
+	slices.SortFunc(known, func(a, b HeldGroup) int {
+		if a.ID != b.ID {
+			return cmp.Compare(a.ID, b.ID)
+		}
+		return cmp.Compare(a.String(), b.String()) // Nodes disagree about the group, which is rare.
+	})
+	return known
 }
 
 // hasOtherMembers reports whether the node has, or waits for, a group with other members.
