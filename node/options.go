@@ -289,7 +289,8 @@ type GroupOptions struct {
 	// ImageEveryBytes triggers a snapshot when the log has grown by this many bytes since the last
 	// snapshot. If the last snapshot is larger than ImageEveryBytes, the log must grow by that
 	// snapshot's size instead, which limits write amplification. A checkpoint counts with at most
-	// KeepBytes. The setting applies only to stores and your own state machines. Default 256 MiB.
+	// KeepBytes. The voters of a group take turns, so a snapshot can come up to half an interval early.
+	// The setting applies only to stores and your own state machines. Default 256 MiB.
 	ImageEveryBytes uint64
 	// ImageEveryEntries triggers a snapshot when the log has grown by this many entries since the
 	// last snapshot, even if ImageEveryBytes has not been reached. The setting applies only to stores

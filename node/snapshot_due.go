@@ -1,6 +1,10 @@
 package node
 
-import "github.com/ledgerkv/ledgerkv/raft"
+import (
+	"slices"
+
+	"github.com/ledgerkv/ledgerkv/raft"
+)
 
 // snapshotEnd is the last entry in a snapshot, and where it ends in the log.
 type snapshotEnd struct {
@@ -49,8 +53,7 @@ func (s *applyState) maybeSnapshot() {
 	}
 	applied := s.progress.applied.load()
 	last, opts := s.snapshots.newest(), s.r.liveOpts.Load()
-	due := applied-uint64(last.index) >= opts.ImageEveryEntries ||
-		s.progress.appliedEnd.load()-last.end >= last.interval(opts)
+	due := applied-uint64(last.index) >= opts.ImageEveryEntries || s.hasGrown(last, opts)
 	due = due || s.r.reliefNeedsSnapshot()
 	wanted := s.r.wantsSnapshot() && applied > 0
 	if !wanted && (!due || applied == uint64(last.index)) {
@@ -68,6 +71,35 @@ func (s *applyState) maybeSnapshot() {
 	if err != nil {
 		s.snapshots.noteFailure(err)
 	}
+}
+
+// hasGrown reports whether the log has grown enough for the snapshot after last.
+func (s *applyState) hasGrown(last snapshotEnd, opts *GroupOptions) bool {
+	grown, interval := s.progress.appliedEnd.load()-last.end, last.interval(opts)
+	switch {
+	case grown >= interval:
+		return true
+	case grown < interval/2:
+		return false // Taking its turn must not cost a replica two snapshots in a row.
+	case interval != opts.ImageEveryBytes:
+		return false // The interval follows the state's size, so the voters keep the distance that they have.
+	}
+	voters := s.r.configuration.Load().Configuration.Voters()
+	slices.Sort(voters)
+	rank := slices.Index(voters, s.r.node.ID())
+	return rank >= 0 && len(voters) > 1 && grown >= untilTurn(last.end, interval, rank, len(voters))
+}
+
+// untilTurn returns how far the log grows from a position until a voter's next turn to take a snapshot.
+// A snapshot slows a replica's flushes, and commits with them if it slows a majority. So the voters'
+// turns are spread evenly over each interval. Positions are the same on all replicas, so they need no
+// messages to agree.
+func untilTurn(position, interval uint64, rank, voters int) uint64 {
+	turn, at := interval/uint64(voters)*uint64(rank), position%interval
+	if turn > at {
+		return turn - at
+	}
+	return interval - (at - turn)
 }
 
 // wantsSnapshot reports whether a full snapshot is needed, even if none is due. Any goroutine.

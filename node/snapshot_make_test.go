@@ -208,7 +208,39 @@ func TestImagesAreAsFarApartAsTheyAreLarge(t *testing.T) {
 		h.say(m, records...)
 	}
 	require.InDelta(t, large, apart(follow), entry)
-	require.InDelta(t, every, apart(follow), entry, "the machine's own image is small")
+	require.LessOrEqual(t, apart(follow), every+entry, "the machine's own image is small")
+	apart(follow) // By now the replica has found its turn.
+	require.InDelta(t, every, apart(follow), entry)
+}
+
+// Voters that have taken their last snapshots at the same entry take the later ones in turns.
+func TestVotersTakeTurnsAtSnapshots(t *testing.T) {
+	const interval = 3000
+	for start := uint64(0); start < interval; start += 70 {
+		for rank := range 3 {
+			at := start
+			for range 2 {
+				at += max(interval/2, untilTurn(at, interval, rank, 3))
+			}
+			require.EqualValues(t, 1000*rank, at%interval)
+			require.EqualValues(t, interval, untilTurn(at, interval, rank, 3))
+		}
+	}
+
+	const every = 64 << 10
+	g := handStore()
+	g.ImageEveryBytes = every
+	h := newHandNode(t, 3, g)
+	h.imageHere(raft.EntryID{Index: 50, Term: 2}, 40, make([]byte, 1))
+	h.settle()
+	for range 3 {
+		for last := h.r.snapshots.newest(); h.r.snapshots.newest() == last; h.settle() {
+			index := h.r.ledger.Last().Index
+			m, records := h.appended(2, index, index+1, raft.KindData)
+			h.say(m, records...)
+		}
+	}
+	require.Less(t, h.r.snapshots.newest().end%every, uint64(4096), "the first voter's turn is the first entry")
 }
 
 // A snapshot is written in stretches with pauses for the log's flushes, unless another loop waits
