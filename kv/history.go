@@ -184,12 +184,18 @@ func (k *maintainer) Urgent() bool {
 	return urgent
 }
 
+// JoinWrite reports whether the lease clock has an entry for the flush of a write. The node calls it.
+func (k *maintainer) JoinWrite() bool { return k.clock.JoinWrite() }
+
 // Maintain returns the next entry of the lease clock or a compaction, if due; see node.Maintainer.
 func (k *maintainer) Maintain(clock node.Clock, leads bool) (entry []byte, wait time.Duration) {
 	now := time.Duration(clock.Monotonic())
 	var term node.Term
-	if leads {
-		term = k.group.Role().Term
+	switch role := k.group.Role(); {
+	case leads:
+		term = role.Term
+	case role.Leader == "":
+		k.clock.NoLeader(now)
 	}
 	entry, wait = k.clock.Entry(kvmachine.Of(k.group), now, term, k.group.Applied())
 	k.mu.Lock()

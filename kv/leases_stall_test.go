@@ -24,6 +24,7 @@ type stallingVoter struct {
 	disk  *disk.Disk
 	// flush and apply are how long a flush and a call of Apply take, as time.Duration.
 	flush, apply atomic.Int64
+	flushes      atomic.Int64
 }
 
 type slowFactory struct {
@@ -53,6 +54,7 @@ func openStallingVoter(t *testing.T) *stallingVoter {
 	v := &stallingVoter{clock: &fastClock{start: time.Now()}, disk: disk.New(1)}
 	v.disk.Before = func(op disk.Op) error {
 		if op.Kind == disk.OpDatasync {
+			v.flushes.Add(1)
 			time.Sleep(time.Duration(v.flush.Load()))
 		}
 		return nil
@@ -147,4 +149,27 @@ func TestLeasesExpireOnTimeWhileEntriesCommit(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestAnIdleStoreFlushesOnlyItsRenewals(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const ttl, renewals = 5 * time.Second, 30
+		v := openStallingVoter(t)
+		id, err := v.Grant(t.Context(), ttl)
+		require.NoError(t, err)
+		hold := func() {
+			for range renewals {
+				time.Sleep(ttl / 3)
+				require.NoError(t, v.KeepAlive(t.Context(), id))
+			}
+		}
+		hold()
+		before := v.flushes.Load()
+		hold()
+		// Each renewal is flushed, and a second later the log's durable mark.
+		require.LessOrEqual(t, v.flushes.Load()-before, int64(2*renewals+2))
+		lived := v.lifetime(t, id)
+		require.GreaterOrEqual(t, lived, ttl)
+		require.Less(t, lived, ttl+400*time.Millisecond)
+	})
 }

@@ -29,6 +29,13 @@ type Maintainer interface {
 	Maintain(clock Clock, leads bool) (entry []byte, wait time.Duration)
 }
 
+// writeJoiner is a Maintainer whose entries can share the flush of other proposals.
+type writeJoiner interface {
+	// JoinWrite reports whether Maintain should be called now, when the leader is about to append
+	// proposals. It runs on the same goroutine as Maintain.
+	JoinWrite() bool
+}
+
 // maintenanceDelay is the maximum age of a Maintainer's entry when it is queued. The entry may hold
 // a clock reading, which starts the TTL of the leases that were renewed earlier in the log. If the
 // process paused after the reading, those leases would expire early by the length of the pause.
@@ -51,6 +58,20 @@ func (all *maintenances) runDue(now raft.Monotonic) {
 	for i := range all {
 		if now >= all[i].due() {
 			all[i].run()
+		}
+	}
+}
+
+// joinWrite lets the Maintainers queue an entry after the proposals that are about to be appended.
+func (all *maintenances) joinWrite() {
+	for i := range all {
+		s := &all[i]
+		m := s.maintainer.Load()
+		if m == nil {
+			continue
+		}
+		if joiner, ok := (*m).(writeJoiner); ok && s.settled() && joiner.JoinWrite() {
+			s.run()
 		}
 	}
 }
@@ -125,14 +146,7 @@ func (s *maintenance) run() {
 	leads := s.driver.leads() && s.r.roles.load().Ready && s.r.snapshots.lostState.Load() == nil
 	entry, wait := (*m).Maintain(clock, leads)
 	s.wait = wait
-	if p := s.proposed; p != nil {
-		if _, known, _ := p.Poll(); !known {
-			return
-		}
-		p.recycle()
-		s.proposed = nil
-	}
-	if entry == nil || !leads {
+	if !s.settled() || entry == nil || !leads {
 		return
 	}
 	p := s.r.node.newPending(raft.KindData, entry, ledger.BodyChecksum(entry))
@@ -144,6 +158,19 @@ func (s *maintenance) run() {
 	}
 	s.proposed = p
 	s.r.owner.work.add(s.r)
+}
+
+// settled reports whether the outcome of the last entry is known, and then releases that entry.
+func (s *maintenance) settled() bool {
+	if s.proposed == nil {
+		return true
+	}
+	if _, known, _ := s.proposed.Poll(); !known {
+		return false
+	}
+	s.proposed.recycle()
+	s.proposed = nil
+	return true
 }
 
 // due returns when the Maintainer is to be called again.

@@ -61,6 +61,7 @@ func (pr *proposer) take() (more bool) {
 	if pr.writer.overloaded() || !pr.queue.atLeast(pr.entriesInFlight()) || pr.holdBack() {
 		return false
 	}
+	pr.r.driver.maintenance.joinWrite()
 	room, largest := max(turnBytes, uint64(pr.queue.firstSize())), uint32(math.MaxUint32)
 	if pr.ledger.Room(0) < math.MaxInt64 { // the disk is full
 		// A record that does not fit into the rest of a segment wastes that rest, so the usable

@@ -19,7 +19,9 @@ import (
 // laws is the invariant checker. It records everything that was committed and applied, and checks
 // each replica against that after every event on its node.
 type laws struct {
-	world *World
+	// leaseClock checks the readings of the store's lease clock.
+	leaseClock leaseClockCheck
+	world      *World
 	// committed are the entries of each group that some replica has considered committed, by index - 1.
 	committed [groupCount][]committedEntry
 	// keep is the first entry of the log that the committed trims retain.

@@ -23,6 +23,7 @@ import (
 //   - a lease that is not renewed expires soon after its TTL, even across leader changes;
 //   - time in which nothing can commit does not count against it (leases_clock.go);
 //   - a long lease does not keep an idle store writing (leases_long.go);
+//   - nor does a lease that is renewed in time, apart from its renewals (leases_renewed.go);
 //   - a write in a session is applied once, however often it was sent;
 //   - a lock stays with its holder while the holder's lease lives, and fencing tokens only increase.
 
@@ -307,7 +308,13 @@ func (w *World) checkLeaseFailover(hosts []*host) error {
 			failoverTTL, lived, left, most)
 	}
 	w.coverage.add(leasePassedOn)
-	if err := w.outlastStall(hosts); err != nil {
+	if err := w.outlastStall(hosts, id+1, 2*time.Second, 0); err != nil {
+		return err
+	}
+	if err := w.checkRenewedLease(hosts); err != nil {
+		return err
+	}
+	if err := w.outlastStall(hosts, renewedLease+1, renewedTTL, time.Second); err != nil {
 		return err
 	}
 	return w.checkLongLease(hosts)
@@ -315,13 +322,18 @@ func (w *World) checkLeaseFailover(hosts []*host) error {
 
 // grantLease runs until a lease is granted that is never renewed.
 func (w *World) grantLease(hosts []*host, id model.LeaseID, ttl time.Duration) error {
-	grant := &ownRequest{world: w, group: kvAt}
+	return w.serveLeaseEntry(hosts, kvmachine.AppendGrant(nil, id, ttl))
+}
+
+// serveLeaseEntry runs until the leader has served a grant or a renewal.
+func (w *World) serveLeaseEntry(hosts []*host, body []byte) error {
+	request := &ownRequest{world: w, group: kvAt}
 	return w.run("a lease", servedWithin, func() bool {
-		if l := w.leader(hosts, kvAt); l != nil && !grant.asked() && !grant.served {
-			grant.op = w.clients[0].leaseOperation(kvmachine.AppendGrant(nil, id, ttl), false, func(node.Proposed) {})
-			grant.submit(l)
+		if l := w.leader(hosts, kvAt); l != nil && !request.asked() && !request.served {
+			request.op = w.clients[0].leaseOperation(body, false, func(node.Proposed) {})
+			request.submit(l)
 		}
-		return grant.asked() && grant.poll() && grant.served
+		return request.asked() && request.poll() && request.served
 	})
 }
 

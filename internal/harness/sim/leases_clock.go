@@ -2,12 +2,14 @@ package sim
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"fmt"
 	"slices"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
+	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )
 
@@ -15,6 +17,18 @@ import (
 // anything. The leader samples at intervals: it may count 500 ms up to its first sample during the
 // stall, and 500 ms after that.
 const countedStall = time.Second
+
+// unpausedTTL is the last part of every lease, in which the leader must not pause its clock entries.
+const unpausedTTL = 3 * time.Second
+
+// allowedPause returns how long a leader may count without making an entry while these leases exist.
+func allowedPause(leases []model.LeaseStatus) time.Duration {
+	if len(leases) == 0 {
+		return 0
+	}
+	shortest := slices.MinFunc(leases, func(a, b model.LeaseStatus) int { return cmp.Compare(a.TTL, b.TTL) }).TTL
+	return max(0, min(shortest-unpausedTTL, shortest/2, max(15*time.Second, shortest/1000)))
+}
 
 // leaseClockCheck checks that the store's lease clock counts neither more time than has passed nor
 // time in which nothing was applied.
@@ -25,24 +39,23 @@ type leaseClockCheck struct {
 	// index is that of the last clock entry, and reading the highest reading so far.
 	index   statemachine.Index
 	reading time.Duration
+	// entries counts the clock entries.
+	entries int
 	// countedAt is counted when the last clock entry but one, and the last, were first applied. A
 	// leader makes a clock entry only after it has applied the one before.
 	countedAt [2]time.Duration
-	// pause is how long the leader may count without making an entry; 0 until the long lease is granted.
-	pause time.Duration
+	// pauses are the longest allowed pauses since the last clock entry but one, and since the last.
+	pauses [2]time.Duration
 }
 
 // applied takes the entries that a replica has just applied.
-func (c *leaseClockCheck) applied(w *World, entries []statemachine.Entry) {
+func (c *leaseClockCheck) applied(w *World, m *kvmachine.Machine, entries []statemachine.Entry) {
 	if !w.Plan.Leases {
 		return
 	}
-	c.counted += min(w.Now()-c.appliedAt, countedStall+c.pause)
+	c.counted += min(w.Now()-c.appliedAt, countedStall+max(c.pauses[0], c.pauses[1]))
 	c.appliedAt = w.Now()
 	for i := range entries {
-		if bytes.Equal(entries[i].Body, longGrant) {
-			c.pause = longTTL / 1000
-		}
 		reading, ok := clockReadingOf(entries[i].Body)
 		if !ok || entries[i].Index <= c.index {
 			continue
@@ -54,7 +67,10 @@ func (c *leaseClockCheck) applied(w *World, entries []statemachine.Entry) {
 		}
 		c.index, c.reading = entries[i].Index, max(c.reading, reading)
 		c.countedAt = [2]time.Duration{c.countedAt[1], c.counted}
+		c.entries++
+		c.pauses = [2]time.Duration{c.pauses[1], 0}
 	}
+	c.pauses[1] = max(c.pauses[1], allowedPause(m.Leases()))
 }
 
 // clockReadingOf returns the reading in an entry that advances the lease clock.
@@ -68,8 +84,9 @@ func clockReadingOf(body []byte) (time.Duration, bool) {
 
 // outlastStall checks that a lease survives a stall of all nodes that is longer than its TTL, and
 // expires afterwards. The faults of a plan seldom cause a stall that a leader outlasts in its term.
-func (w *World) outlastStall(hosts []*host) error {
-	const id, ttl, stall = 8, 2 * time.Second, 3 * time.Second
+// The stall begins when the lease is idle for the given time, perhaps in a pause.
+func (w *World) outlastStall(hosts []*host, id model.LeaseID, ttl, idle time.Duration) error {
+	stall := ttl + time.Second
 	converged := func() bool { return w.converged(hosts) }
 	if err := w.run("convergence before a stall", leaderWithin+convergeWithin, converged); err != nil {
 		return err
@@ -77,7 +94,11 @@ func (w *World) outlastStall(hosts []*host) error {
 	if err := w.grantLease(hosts, id, ttl); err != nil {
 		return err
 	}
-	granted, until, kind := w.Now(), w.Now()+stall, w.random.IntN(3)
+	granted := w.Now()
+	if err := w.run("the time before a stall", ttl, func() bool { return w.Now() >= granted+idle }); err != nil {
+		return err
+	}
+	until, kind := w.Now()+stall, w.random.IntN(3)
 	for _, l := range hosts {
 		switch kind {
 		case 0:
@@ -98,7 +119,8 @@ func (w *World) outlastStall(hosts []*host) error {
 	}); err != nil {
 		return err
 	}
-	least := stall + trueTime(ttl, max(slices.Max(w.Plan.Skew), 0)) - countedStall
+	// A stall may use up a pause, but not the last part of the lease.
+	least := stall + trueTime(min(ttl, idle+unpausedTTL), max(slices.Max(w.Plan.Skew), 0)) - countedStall
 	if lived := w.Now() - granted; lived < least {
 		return fmt.Errorf(
 			"leases: a lease of %v lived for %v, though nothing was applied for %v of that; expected %v at least",

@@ -16,8 +16,6 @@ const (
 	longIdle = 6 * time.Second
 )
 
-var longGrant = kvmachine.AppendGrant(nil, longLease, longTTL)
-
 // checkLongLease checks that a long lease causes few entries, and that the pauses between them count
 // against it, but not against a lease that is granted in one. All nodes must be healthy.
 func (w *World) checkLongLease(hosts []*host) error {

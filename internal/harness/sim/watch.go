@@ -249,8 +249,7 @@ func (l *host) groupState(at int, keep disk.Keep) (*ledger.Inspection, error) {
 // recordedMachines creates the state machines of a World: the store, wrapped so that everything it
 // applies is checked.
 type recordedMachines struct {
-	world      *World
-	leaseClock leaseClockCheck
+	world *World
 }
 
 func (m *recordedMachines) of(server int, group raft.GroupID) (statemachine.Factory, func(*rand.Rand)) {
@@ -281,9 +280,7 @@ func (f recordedFactory) Open(p statemachine.Place) (statemachine.Machine, error
 		return nil, err
 	}
 	kvmachine.TuneStreams(m.(*kvmachine.Machine), f.all.world.Plan.Streams.Tuning)
-	return &recordedMachine{
-		Machine: m.(*kvmachine.Machine), host: f.all.world.hosts[f.server], leaseClock: &f.all.leaseClock,
-	}, nil
+	return &recordedMachine{Machine: m.(*kvmachine.Machine), host: f.all.world.hosts[f.server]}, nil
 }
 
 var errEngineDamaged = fmt.Errorf("%w: %w", statemachine.ErrFailed, statemachine.ErrDamaged)
@@ -304,8 +301,7 @@ func (recordedFactory) RemoveDiscarded() error { return nil }
 // recordedMachine is a store whose applied entries are checked.
 type recordedMachine struct {
 	*kvmachine.Machine
-	host       *host
-	leaseClock *leaseClockCheck
+	host *host
 	// uses is the quota usage after the last apply, under version usesOf of the access state.
 	uses   []access.Use
 	usesOf uint64
@@ -333,7 +329,7 @@ func (m *recordedMachine) Apply(
 	if err == nil {
 		m.host.world.laws.checkApplied(m.host, entries, results)
 		m.host.world.checkLeases(m)
-		m.leaseClock.applied(m.host.world, entries)
+		m.host.world.laws.leaseClock.applied(m.host.world, m.Machine, entries)
 		m.host.world.checkQuotas(m)
 		m.host.world.checkStreams(m)
 	}

@@ -31,8 +31,10 @@ type leaseTable struct {
 	leased map[string]*lease
 	// owned is the number of leases of each user that has any.
 	owned map[string]uint32
-	// due has each lease, at its deadline or earlier.
+	// due has the leases by deadline.
 	due dueQueue
+	// renewed has the leases that were granted or renewed since the clock last advanced.
+	renewed map[*lease]struct{}
 	// changed are the leases whose attribute has to be written.
 	changed []*lease
 	pause   pauseState
@@ -72,7 +74,10 @@ func leaseKey(id model.LeaseID) []byte {
 }
 
 func newLeaseTable() *leaseTable {
-	return &leaseTable{byID: map[model.LeaseID]*lease{}, leased: map[string]*lease{}, owned: map[string]uint32{}}
+	return &leaseTable{
+		byID: map[model.LeaseID]*lease{}, leased: map[string]*lease{}, owned: map[string]uint32{},
+		renewed: map[*lease]struct{}{},
+	}
 }
 
 // replace takes over the contents of a loaded table, atomically for readers.
@@ -81,6 +86,7 @@ func (t *leaseTable) replace(loaded *leaseTable) {
 	defer t.mu.Unlock()
 	t.clock, t.byID, t.leased, t.due, t.changed = loaded.clock, loaded.byID, loaded.leased, loaded.due, nil
 	t.owned = loaded.owned
+	t.renewed = loaded.renewed
 }
 
 // grant adds a lease. REQUIRES: there is none with this id.
@@ -99,6 +105,9 @@ func (t *leaseTable) add(l *lease) {
 	t.byID[l.id] = l
 	if l.owner != "" {
 		t.owned[l.owner]++
+	}
+	if l.deadline == t.renewedDeadline(l) {
+		t.renewed[l] = struct{}{}
 	}
 	t.queue(l)
 }
@@ -125,10 +134,17 @@ func (t *leaseTable) renew(id model.LeaseID) bool {
 		return false
 	}
 	if whole := t.renewedDeadline(l); l.deadline != whole {
-		l.deadline = whole
-		t.change(l)
+		t.setDeadline(l, whole)
+		t.renewed[l] = struct{}{}
 	}
 	return true
+}
+
+// setDeadline moves the deadline of a lease. mu is held.
+func (t *leaseTable) setDeadline(l *lease, deadline uint64) {
+	l.deadline = deadline
+	heap.Fix(&t.due, l.place-1)
+	t.change(l)
 }
 
 // change marks a lease's attribute to be written. mu is held.
@@ -169,22 +185,18 @@ func (t *leaseTable) advance(reading uint64, format uint32) (ended []*lease) {
 	if format >= FormatExactLeases {
 		latest += clockError
 	}
-	if latest > t.clock+clockSlack { // rare: the entry is late
-		for _, l := range t.byID {
-			if l.deadline == t.renewedDeadline(l) { // renewed since the last reading
-				l.deadline = latest + l.ttl
-				t.change(l)
-			}
+	if latest > t.clock+clockSlack { // The entry is late, or ends a pause.
+		for l := range t.renewed {
+			t.setDeadline(l, latest+l.ttl)
 		}
 	}
-	t.clock = max(t.clock, reading)
-	for len(t.due) > 0 && t.due[0].at <= t.clock {
-		l := heap.Pop(&t.due).(dueLease).lease
-		if l.deadline > t.clock { // it was renewed since it was queued
-			t.queue(l)
-			continue
-		}
-		ended = append(ended, l)
+	if reading > t.clock {
+		t.clock = reading
+		clear(t.renewed)
+		t.pause.estimate.Store(0) // It continued the previous reading.
+	}
+	for len(t.due) > 0 && t.due[0].deadline <= t.clock {
+		ended = append(ended, heap.Pop(&t.due).(*lease))
 	}
 	slices.SortFunc(ended, byDeadline)
 	keys := 0
@@ -204,7 +216,7 @@ func (t *leaseTable) advance(reading uint64, format uint32) (ended []*lease) {
 const maxEndedKeys = 2048
 
 // queue puts a lease into due. mu is held.
-func (t *leaseTable) queue(l *lease) { heap.Push(&t.due, dueLease{at: l.deadline, lease: l}) }
+func (t *leaseTable) queue(l *lease) { heap.Push(&t.due, l) }
 
 // release detaches all keys from a lease that is about to be removed, and returns them in order.
 // Detaching them one by one, locking each time, takes twice as long.
@@ -224,6 +236,7 @@ func (t *leaseTable) remove(l *lease) {
 	defer t.mu.Unlock()
 	l.ended = true
 	delete(t.byID, l.id)
+	delete(t.renewed, l)
 	if t.owned[l.owner] > 1 {
 		t.owned[l.owner]--
 	} else {
@@ -239,7 +252,7 @@ func (t *leaseTable) remove(l *lease) {
 func (t *leaseTable) any() (leases, overdue bool) {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
-	overdue = len(t.due) > 0 && t.due[0].at <= t.clock
+	overdue = len(t.due) > 0 && t.due[0].deadline <= t.clock
 	return len(t.byID) > 0, overdue
 }
 
@@ -369,29 +382,24 @@ func (t *leaseTable) load(a statemachine.Attribute) bool {
 	return true
 }
 
-// dueQueue is a heap of leases by time.
-type dueQueue []dueLease
-
-type dueLease struct {
-	at    uint64
-	lease *lease
-}
+// dueQueue is a heap of leases by deadline.
+type dueQueue []*lease
 
 func (q dueQueue) Len() int           { return len(q) }
-func (q dueQueue) Less(i, j int) bool { return q[i].at < q[j].at }
+func (q dueQueue) Less(i, j int) bool { return q[i].deadline < q[j].deadline }
 func (q dueQueue) Swap(i, j int) {
 	q[i], q[j] = q[j], q[i]
-	q[i].lease.place, q[j].lease.place = i+1, j+1
+	q[i].place, q[j].place = i+1, j+1
 }
 func (q *dueQueue) Push(x any) {
-	*q = append(*q, x.(dueLease))
-	(*q)[len(*q)-1].lease.place = len(*q)
+	*q = append(*q, x.(*lease))
+	(*q)[len(*q)-1].place = len(*q)
 }
 func (q *dueQueue) Pop() any {
 	last := len(*q) - 1
-	x := (*q)[last]
-	x.lease.place = 0
-	(*q)[last] = dueLease{}
+	l := (*q)[last]
+	l.place = 0
+	(*q)[last] = nil
 	*q = (*q)[:last]
-	return x
+	return l
 }

@@ -14,6 +14,9 @@ const (
 	// maxClockStep is the longest time without an applied entry that counts in full. The shortest
 	// lease survives it if it is renewed every third of its TTL.
 	maxClockStep = model.MinLeaseTTL / 2
+	// maxJoins is how many writes in a row take a clock entry along after a pause. A store with more
+	// writes is busy, and gets one entry every ClockInterval.
+	maxJoins = 4
 )
 
 // LeaseClock makes the entries by which a leader advances the lease clock of a store.
@@ -26,10 +29,14 @@ const (
 // stall counts as one ClockInterval, however long it was. It does not count as zero, so that leases
 // still expire in a cluster in which every commit is that slow.
 //
-// While the store is idle and every deadline is far, the leader pauses: it keeps counting every
-// ClockInterval, but makes no entry. A pause is no longer than the time recorded in this term, so
-// pauses double, and a process that restarts often still records at least half of its time. Any write
-// ends the pause. A new leader adds the part of a pause that it has observed; see clockEstimate.
+// While the store is idle and no deadline is near (see longestPause), the leader pauses: it keeps
+// counting every ClockInterval, but makes no entry. A pause is no longer than the time recorded in this
+// term, so pauses double, and a process that restarts often still records at least half of its time.
+// A new leader adds the part of a pause that it has observed; see clockEstimate.
+//
+// Any write ends the pause, because a renewed TTL counts only from the next reading. That reading
+// shares the write's flush (see JoinWrite), so a store whose leases are renewed in time flushes nothing
+// but the renewals.
 //
 // Two readings never differ by more than the time between them, so no lease ends early; see also
 // clockError. The node may drop any entry.
@@ -44,9 +51,28 @@ type LeaseClock struct {
 	applied node.Index
 	reading time.Duration
 	// first is the reading at which the term began.
-	first    time.Duration
+	first time.Duration
+	// proposed is the reading in the entry for which the clock waits, or has waited last.
+	proposed time.Duration
+	// joins is how many more writes may take an entry along. joining is set if one is about to.
+	joins    int
+	joining  bool
 	estimate clockEstimate
 }
+
+// JoinWrite is called when the leader is about to append a write. It reports whether Entry should be
+// called now, for an entry that follows the write in the same flush.
+func (c *LeaseClock) JoinWrite() bool {
+	if c.joins == 0 {
+		return false
+	}
+	c.joins--
+	c.joining = true
+	return true
+}
+
+// NoLeader is called before Entry while the replica knows no leader, so that the time does not count.
+func (c *LeaseClock) NoLeader(now time.Duration) { c.estimate.last = now }
 
 // Entry returns an entry that is due now, and after how long to call again; 0 while there is no
 // lease. term is the one in which this replica leads, 0 if it doesn't.
@@ -55,8 +81,11 @@ func (c *LeaseClock) Entry(
 ) (entry []byte, wait time.Duration) {
 	some, overdue := m.leases.any()
 	pause := &m.leases.pause
+	joining := c.joining
+	c.joining = false
 	if !some || term != c.term {
 		pause.active.Store(false)
+		c.joins = 0
 	}
 	if !some {
 		*c = LeaseClock{}
@@ -72,19 +101,29 @@ func (c *LeaseClock) Entry(
 	if term != c.term {
 		c.begin(term, now, estimated)
 	}
-	if passed := now - c.last; passed < ClockInterval && !overdue && !PauseInterrupted(m) {
+	urgent := joining || overdue || PauseInterrupted(m)
+	if passed := now - c.last; passed < ClockInterval && !urgent {
 		return nil, ClockInterval - passed
 	}
 	c.last = now
 	reading := c.reading + countedStep(now-c.since)
 	limit = min(limit, recorded-c.first)
-	pausing := pause.idle.Load() && limit > 0 && reading-recorded < limit
+	// An entry that is still not applied may be stuck in a stall, which must not count as a pause.
+	idle := pause.idle.Load() && !joining && recorded >= c.proposed
+	pausing := idle && limit > 0 && reading-recorded < limit
 	paused := pause.active.Swap(pausing)
 	if applied != c.applied || pausing || paused {
 		c.since, c.applied, c.reading = now, applied, reading
 	}
 	if pausing {
+		c.joins = maxJoins
 		return nil, ClockInterval
+	}
+	if !joining {
+		c.joins = 0
+	}
+	if recorded >= c.proposed { // Otherwise an entry is in flight, and the node drops this one.
+		c.proposed = reading.Truncate(time.Millisecond)
 	}
 	return AppendClock(nil, uint64(reading/time.Millisecond)), ClockInterval
 }

@@ -5,13 +5,22 @@ import (
 	"time"
 )
 
+// A pause between clock entries has two costs. An outage that begins in it counts against leases until
+// somebody tries to write, and a restart of all replicas forgets it. These limits bound both.
 const (
-	// A pause between clock entries lasts at most the time to the nearest deadline, divided by
-	// pauseDivisor. That bounds what a restart can lose, and what an unnoticed outage can count.
+	// pauseReserve is the last part of a lease, in which the clock never pauses. It is what an outage
+	// leaves to the holder. A worker renews its lease, by default, with a little more than that left.
+	pauseReserve = 3 * time.Second
+	// A pause lasts at most maxPause, or the time to the nearest deadline divided by pauseDivisor if
+	// that is longer. An implicit session is renewed within maxPause.
+	maxPause     = 15 * time.Second
 	pauseDivisor = 1000
-	// minPauseLimit is the lowest such limit at which the leader pauses at all.
-	minPauseLimit = time.Second
 )
+
+// longestPause returns how long the clock may pause if the nearest deadline is left away.
+func longestPause(left time.Duration) time.Duration {
+	return max(0, min(left-pauseReserve, left/2, max(maxPause, left/pauseDivisor)))
+}
 
 // pauseState is what a machine and its LeaseClock share about pauses. It is not replicated.
 type pauseState struct {
@@ -33,11 +42,8 @@ func PauseInterrupted(m *Machine) bool {
 func (t *leaseTable) pauseLimit() (recorded, limit time.Duration) {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
-	if len(t.due) > 0 && t.due[0].at > t.clock {
-		limit = milliseconds((t.due[0].at - t.clock) / pauseDivisor)
-	}
-	if limit < minPauseLimit {
-		limit = 0
+	if len(t.due) > 0 && t.due[0].deadline > t.clock {
+		limit = longestPause(milliseconds(t.due[0].deadline - t.clock))
 	}
 	return milliseconds(t.clock), limit
 }

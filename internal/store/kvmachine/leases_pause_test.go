@@ -115,3 +115,126 @@ func TestTheClockDoesNotPauseWhileThereIsAReservation(t *testing.T) {
 	c.pass(2 * ClockInterval)
 	require.Empty(t, c.reservations.list)
 }
+
+// renew renews a lease as a leader does, and reports whether a clock entry has joined the renewal.
+func (c *clocked) renew(id model.LeaseID) (joined bool) {
+	var entry []byte
+	if c.leader.JoinWrite() {
+		entry, _ = c.leader.Entry(c.Machine, c.now, c.term, node.Index(c.Applied()))
+	}
+	c.ok(AppendRenew(nil, id))
+	if entry != nil {
+		c.ok(entry)
+	}
+	return entry != nil
+}
+
+// newHeld returns a machine whose lease was just renewed, after long enough for full pauses.
+func newHeld(t *testing.T, ttl time.Duration) *clocked {
+	c := newClocked(t, ttl)
+	for range 6 {
+		c.pass(ttl / 4)
+		c.renew(1)
+	}
+	return c
+}
+
+func TestALeaseThatIsRenewedInTimeNeedsNoOtherEntries(t *testing.T) {
+	for _, ttl := range []time.Duration{5 * time.Second, 10 * time.Second, 30 * time.Second} {
+		c := newHeld(t, ttl)
+		for range 10 {
+			require.Zero(t, c.pass(ttl/3), "TTL %v", ttl)
+			require.True(t, c.renew(1))
+		}
+		c.pass(ttl)
+		require.Len(t, c.Leases(), 1)
+		c.pass(ClockInterval)
+		require.Empty(t, c.Leases())
+	}
+}
+
+func TestABusyStoreGetsOneClockEntryPerInterval(t *testing.T) {
+	c := newHeld(t, time.Minute)
+	c.pass(time.Second)
+	entries := 0
+	for range 1000 {
+		if c.renew(1) {
+			entries++
+		}
+		c.now += 10 * time.Millisecond
+		entries += c.pass(0)
+	}
+	require.InDelta(t, int(10*time.Second/ClockInterval), entries, maxJoins+1)
+}
+
+// stall lets time pass in which the leader's entries are not applied, and then applies them.
+func (c *clocked) stall(d time.Duration) {
+	var entries [][]byte
+	for end := c.now + d; c.now < end; c.now += ClockInterval {
+		if entry, _ := c.leader.Entry(c.Machine, c.now, c.term, node.Index(c.Applied())); entry != nil {
+			entries = append(entries, entry)
+		}
+	}
+	for _, entry := range entries {
+		c.ok(entry)
+	}
+}
+
+func TestAnOutageInAPauseLeavesTimeToRenew(t *testing.T) {
+	for ttl, left := range map[time.Duration]time.Duration{
+		5 * time.Second: 3 * time.Second, 20 * time.Second: 10 * time.Second, time.Minute: 45 * time.Second,
+	} {
+		c := newHeld(t, ttl)
+		c.stall(time.Hour)
+		require.Greater(t, c.left(1), left-maxClockStep-ClockInterval, "TTL %v", ttl)
+	}
+}
+
+func TestAStallStopsCountingAtTheFirstWrite(t *testing.T) {
+	c := newHeld(t, time.Minute)
+	c.pass(time.Second)
+	require.True(t, c.leader.JoinWrite())
+	c.stall(time.Hour)
+	require.Greater(t, c.left(1), 58*time.Second)
+}
+
+func TestAPauseDoesNotCountWithoutALeader(t *testing.T) {
+	c := newHeld(t, time.Minute)
+	c.pass(5 * time.Second)
+	for range 100 {
+		c.now += ClockInterval
+		c.follower.NoLeader(c.now)
+		c.follower.Entry(c.Machine, c.now, 0, node.Index(c.Applied()))
+	}
+	c.leader, c.follower = c.follower, LeaseClock{}
+	c.term++
+	c.pass(time.Second)
+	require.InDelta(t, 54*time.Second, c.left(1), float64(2*ClockInterval))
+}
+
+func TestAShortLeaseExpiresAlthoughLeadersChangeOrRestartOften(t *testing.T) {
+	const ttl = 30 * time.Second
+	for _, restart := range []bool{false, true} {
+		c := newHeld(t, ttl)
+		renewed := c.now
+		for len(c.Leases()) > 0 {
+			require.Less(t, c.now-renewed, 2*ttl)
+			c.pass(time.Second)
+			c.leader, c.follower = c.follower, c.leader
+			if restart {
+				c.leader, c.follower = LeaseClock{}, LeaseClock{}
+			}
+			c.term++
+		}
+		require.GreaterOrEqual(t, c.now-renewed, ttl)
+	}
+}
+
+func TestARenewalInAPauseSurvivesAReload(t *testing.T) {
+	c := newHeld(t, time.Minute)
+	c.ok(AppendRenew(nil, 1))
+	c.leases.replace(newLeaseTable())
+	require.NoError(t, c.load())
+	c.ok(AppendClock(nil, c.leases.reading()+10_000))
+	require.Equal(t, time.Minute, c.left(1))
+}

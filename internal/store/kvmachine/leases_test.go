@@ -283,6 +283,7 @@ func TestTheLeaseClockKeepsTime(t *testing.T) {
 	turn := func(passed time.Duration, term node.Term) time.Duration {
 		now += passed
 		before := m.leases.reading()
+		m.ok(AppendRenew(nil, 1))
 		if entry, _ := c.Entry(m.Machine, now, term, node.Index(m.Applied())); entry != nil {
 			m.ok(entry)
 		}
@@ -291,7 +292,7 @@ func TestTheLeaseClockKeepsTime(t *testing.T) {
 	turn(0, 1)
 	require.Zero(t, turn(time.Second, 1), "without leases there is nothing to count")
 	m.ok(AppendClock(nil, 7000))
-	m.ok(AppendGrant(nil, 1, 10*time.Minute)) // too short for pauses
+	m.ok(AppendGrant(nil, 1, 2*time.Second)) // too short for pauses
 	turn(0, 1)
 	for range 100 {
 		turn(ClockInterval+70_500*time.Microsecond, 1)
@@ -306,6 +307,7 @@ func TestTheLeaseClockKeepsTime(t *testing.T) {
 	require.Zero(t, turn(10*time.Second, 3), "time without this leader is not for it to count")
 	require.Equal(t, ClockInterval, turn(ClockInterval, 3))
 
+	m.ok(AppendRenew(nil, 1))
 	m.ok(AppendClock(nil, m.leases.reading()+5000)) // by the leader of term 4, while this one was paused
 	require.Zero(t, turn(10*time.Second, 5))
 	require.Equal(t, ClockInterval, turn(ClockInterval, 5))

@@ -135,7 +135,7 @@ func (h *holder) leave(renewed bool) {
 
 // leaseClock computes a lower bound of the time that has passed for leases. Time without a leader
 // does not count for them, and a leader's count is lost if it could not commit it. The leader
-// appends a clock entry every 200 ms, unless the last one is still in flight. So time has certainly
+// appends a clock entry within 200 ms of a write, unless the last one is in flight. So time has certainly
 // passed between two writes if the same leader has committed both and a few more. A leader does not
 // count a stall, so the writes also have to be on time.
 type leaseClock struct {
