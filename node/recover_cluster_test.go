@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/disk"
-	"github.com/ledgerkv/ledgerkv/internal/base/fs"
+	"github.com/ledgerkv/ledgerkv/internal/offline/offlinetest"
 	"github.com/ledgerkv/ledgerkv/node"
 )
 
@@ -19,7 +19,7 @@ func (c *seeded) lose(others ...node.NodeID) *lostCluster {
 		c.stop(name)
 	}
 	for _, name := range others {
-		copyFiles(c.t, c.disks[name], "data", c.disks["n1"], string(name))
+		offlinetest.Copy(c.t, c.disks[name], "data", c.disks["n1"], string(name))
 	}
 	return &lostCluster{testCluster: c.testCluster, disk: c.disks["n1"]}
 }
@@ -130,26 +130,15 @@ func TestARecoveryIgnoresWhatAnAncestorHasDropped(t *testing.T) {
 	})
 }
 
-func TestARecoveryReadsTheClusterFilesFirst(t *testing.T) {
-	for _, opts := range []node.RecoverOptions{{AcceptDamage: true}, {Others: []string{"n2"}}} {
-		withLostCluster(t, func(t *testing.T, c *lostCluster) {
-			require.NoError(t, fs.WriteFileAtomic(c.disk, "data", "data/CLUSTER", []byte("damaged")))
-			c.refuses(node.RecoverOptions{}, "CLUSTER is damaged")
-			_, err := c.recover(opts)
-			require.NoError(t, err)
-			c.serves(40, 0, 40)
-			require.Len(t, c.nodes["n1"].Lineage(), 1+len(opts.Others))
-		})
-	}
-}
-
 func TestOldMembersThatReachARestoredSuccessorElectNoLeader(t *testing.T) {
 	for _, rehearsal := range []bool{false, true} {
 		withLostCluster(t, func(t *testing.T, c *lostCluster) {
 			lineage := c.start("n2").Lineage()
 			c.disks["n1"] = disk.New(8)
 			_, err := node.Restore(testContext(t), node.RestoreOptions{
-				Dir: "data", FS: c.disks["n1"], Replicas: c.wholeLogs(), Lineage: lineage, Rehearsal: rehearsal})
+				Dir: "data", FS: c.disks["n1"], Replicas: offlinetest.WholeLogs(t, c.disk),
+				Lineage: lineage, Rehearsal: rehearsal,
+			})
 			require.NoError(t, err)
 			require.Equal(t, rehearsal, c.start("n1").Rehearsal())
 			n3 := c.start("n3")

@@ -1,10 +1,7 @@
 package node_test
 
 import (
-	"bytes"
 	"context"
-	"errors"
-	"io"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -12,40 +9,11 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/disk"
-	"github.com/ledgerkv/ledgerkv/ledger"
+	"github.com/ledgerkv/ledgerkv/internal/offline/offlinetest"
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/node/transport"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
-
-// chunkList is a statemachine.ChunkSource.
-type chunkList [][]byte
-
-func (l *chunkList) Next() (chunk []byte, err error) {
-	if len(*l) == 0 {
-		return nil, io.EOF
-	}
-	chunk, *l = (*l)[0], (*l)[1:]
-	return chunk, nil
-}
-
-// wholeLogs returns n1's replicas without snapshots.
-func (c *lostCluster) wholeLogs() (replicas []node.ReplicaData) {
-	id, err := node.ReadIdentity(c.disk, "data")
-	require.NoError(c.t, err)
-	for _, g := range id.Groups {
-		in, err := ledger.Inspect(c.disk, "data"+groupDirs[g.Name])
-		require.NoError(c.t, err)
-		var records chunkList
-		_, faults, err := in.Walk(func(r ledger.Record) error {
-			records = append(records, bytes.Clone(r.Raw))
-			return nil
-		})
-		require.NoError(c.t, errors.Join(append(faults, err)...))
-		replicas = append(replicas, node.ReplicaData{Group: g, Base: in.Base, Records: &records})
-	}
-	return replicas
-}
 
 // joiner returns the options of a node with an empty disk that joins through a seed.
 func (c *lostCluster) joiner(id, seed node.NodeID) node.Options {
@@ -76,7 +44,7 @@ func TestARestoreMayRenameTheCluster(t *testing.T) {
 	withLostCluster(t, func(t *testing.T, c *lostCluster) {
 		c.disks["a"] = disk.New(8)
 		_, err := node.Restore(testContext(t), node.RestoreOptions{
-			Dir: "data", ID: "a", Cluster: "renamed", FS: c.disks["a"], Replicas: c.wholeLogs()})
+			Dir: "data", ID: "a", Cluster: "renamed", FS: c.disks["a"], Replicas: offlinetest.WholeLogs(c.t, c.disk)})
 		require.NoError(t, err)
 		first, second := c.options("a"), c.joiner("n1", "a")
 		first.Peers, first.AllowJoin = []node.Peer{{ID: "a", Address: "memory:a"}}, true
@@ -93,35 +61,6 @@ func TestARestoreMayRenameTheCluster(t *testing.T) {
 			require.NoError(t, err)
 			require.True(t, rec.Position == e.Position && string(rec.Body) == c.bodies[i], "entry %d", i)
 		}
-	})
-}
-
-func TestAFailedRestoreLeavesNothing(t *testing.T) {
-	withLostCluster(t, func(t *testing.T, c *lostCluster) {
-		for because, harm := range map[string]func(o *node.RestoreOptions){
-			"the copy of the entry after": func(o *node.RestoreOptions) {
-				(*o.Replicas[1].Records.(*chunkList))[20][99]++
-			},
-			"which is not in the log": func(o *node.RestoreOptions) {
-				o.Replicas[0].Snapshot, o.Replicas[0].SnapshotAt = &chunkList{{1}}, node.EntryID{Index: 5, Term: 77}
-			},
-			"has no snapshot": func(o *node.RestoreOptions) { o.Replicas[0].Base.ID = node.EntryID{Index: 1, Term: 1} },
-			"twice":           func(o *node.RestoreOptions) { o.Replicas[1].Group.Name = "kv" },
-			"set the clock":   func(o *node.RestoreOptions) { o.Clock = fixedClock{at: time.Now().Add(-time.Hour)} },
-			"space":           func(o *node.RestoreOptions) { o.FS.(*disk.Disk).SetCapacity(300 << 10) },
-		} {
-			target := disk.New(8)
-			opts := node.RestoreOptions{Dir: "data", FS: target, Replicas: c.wholeLogs()}
-			harm(&opts)
-			_, err := node.Restore(testContext(t), opts)
-			require.ErrorContains(t, err, because)
-			left := filesIn(t, target, ".")
-			delete(left, "data/LOCK")
-			require.Empty(t, len(left), because)
-		}
-		_, err := node.Restore(testContext(t), node.RestoreOptions{Dir: "data", FS: c.disk, Replicas: c.wholeLogs()})
-		require.ErrorContains(t, err, "already holds a node's data")
-		c.recoverAndStart()
 	})
 }
 
@@ -162,7 +101,7 @@ func TestACallFromALaterTimelineStopsNoNode(t *testing.T) {
 	withLostCluster(t, func(t *testing.T, c *lostCluster) {
 		c.disks["a"] = disk.New(8)
 		_, err := node.Restore(testContext(t), node.RestoreOptions{
-			Dir: "data", ID: "a", FS: c.disks["a"], Replicas: c.wholeLogs()})
+			Dir: "data", ID: "a", FS: c.disks["a"], Replicas: offlinetest.WholeLogs(c.t, c.disk)})
 		require.NoError(t, err)
 		c.startAll()
 		opts := c.options("a")
@@ -183,7 +122,7 @@ func TestATrialRestoreInAMembersPlaceStopsNoNode(t *testing.T) {
 		lineage := c.start("n2").Lineage()
 		c.stop("n2")
 		_, err := node.Restore(testContext(t), node.RestoreOptions{
-			Dir: "data", FS: c.disks["n1"], Replicas: c.wholeLogs(), Lineage: lineage})
+			Dir: "data", FS: c.disks["n1"], Replicas: offlinetest.WholeLogs(c.t, c.disk), Lineage: lineage})
 		require.NoError(t, err)
 		c.startAll()
 		time.Sleep(3 * time.Second)
@@ -200,7 +139,7 @@ func TestANewMemberThatMeetsATrialRestoreStopsNoNode(t *testing.T) {
 	withLostCluster(t, func(t *testing.T, c *lostCluster) {
 		c.disks["a"] = disk.New(8)
 		_, err := node.Restore(testContext(t), node.RestoreOptions{
-			Dir: "data", ID: "a", FS: c.disks["a"], Replicas: c.wholeLogs()})
+			Dir: "data", ID: "a", FS: c.disks["a"], Replicas: offlinetest.WholeLogs(c.t, c.disk)})
 		require.NoError(t, err)
 		c.startAll()
 		leader := c.leader("log")
