@@ -1,0 +1,120 @@
+package node_test
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/ledgerkv/ledgerkv/internal/offline/offlinetest"
+	"github.com/ledgerkv/ledgerkv/node"
+)
+
+// restoringSeeds are three empty seeds, which have a lost cluster's backup.
+type restoringSeeds struct {
+	*seeded
+	lost     *offlinetest.Lost
+	attempts atomic.Int32
+}
+
+// startRestoring starts the seeds. spoil may change the backup of the first attempt, or fail to read it.
+func startRestoring(t *testing.T, lost *offlinetest.Lost, spoil func(*node.RestoreOptions) error) *restoringSeeds {
+	store := newestStore()
+	store.Factory = offlinetest.Lists{}
+	unsaved := node.GroupOptions{ID: 3, Name: "unsaved", SegmentSize: 1 << 16}
+	c := &restoringSeeds{seeded: &seeded{testCluster: newTestCluster(t, 0, store, unsaved)}, lost: lost}
+	c.edit = func(o *node.Options) {
+		o.Restore = func(_ context.Context, load func(node.RestoreOptions) error) error {
+			opts := c.backup()
+			if c.attempts.Add(1) == 1 && spoil != nil {
+				if err := spoil(&opts); err != nil {
+					return err
+				}
+			}
+			return load(opts)
+		}
+	}
+	c.run("n1", "n2", "n3")
+	return c
+}
+
+// backup has the machine with a snapshot, and the log as a group that was placed on two nodes.
+func (c *restoringSeeds) backup() node.RestoreOptions {
+	replicas := offlinetest.WholeLogs(c.t, c.lost.Disk)
+	at := c.lost.Entries["kv"][19]
+	replicas[0].Snapshot = offlinetest.Snapshot(at.Index, c.lost.Bodies[:20])
+	replicas[0].SnapshotAt = node.EntryID{Index: at.Index, Term: at.Term}
+	replicas[1].Group.ID = 1 << 40
+	replicas[1].Placement = &node.Placement{Replicas: 2}
+	return node.RestoreOptions{Replicas: replicas}
+}
+
+// requireRestored checks that the seeds are one cluster, which has the backup's data and takes writes.
+func (c *restoringSeeds) requireRestored() {
+	c.t.Helper()
+	c.waitJoined()
+	c.requireEntry("unsaved", c.appendTo("n2", "unsaved", "new"), "new")
+	c.propose("kv", "new")
+	c.caughtUp("kv")
+	want := append(slices.Clone(c.lost.Bodies), "new")
+	for name, n := range c.nodes {
+		require.NotZero(c.t, n.Timeline())
+		require.Equal(c.t, c.nodes["n1"].Timeline(), n.Timeline())
+		require.True(c.t, slices.Equal(want, offlinetest.Bodies(n.Group("kv").Machine())), "the state of %s", name)
+	}
+	time.Sleep(2 * time.Second)
+	require.Len(c.t, c.holders("log"), 2)
+	c.requireEntry("log", c.lost.Entries["log"][39].Index, c.lost.Bodies[39])
+}
+
+func TestEmptySeedsRestoreABackupOnce(t *testing.T) {
+	offlinetest.Run(t, func(t *testing.T, lost *offlinetest.Lost) {
+		c := startRestoring(t, lost, nil)
+		c.requireRestored()
+		c.stop("n1")
+		c.run("n1")
+		c.caughtUp("kv")
+		require.Len(t, offlinetest.Bodies(c.nodes["n1"].Group("kv").Machine()), 41)
+		require.EqualValues(t, 1, c.attempts.Load())
+	})
+}
+
+func TestEmptySeedsWaitForAUsableBackup(t *testing.T) {
+	for because, spoil := range map[string]func(*node.RestoreOptions) error{
+		"the archive is down": func(*node.RestoreOptions) error { return errors.New("the archive is down") },
+		"add it to the settings": func(o *node.RestoreOptions) error {
+			o.Replicas[1].Placement = nil
+			return nil
+		},
+		"conflicts with the settings": func(o *node.RestoreOptions) error {
+			o.Replicas[0].Group.Name = "renamed"
+			return nil
+		},
+	} {
+		offlinetest.Run(t, func(t *testing.T, lost *offlinetest.Lost) {
+			c := startRestoring(t, lost, spoil)
+			time.Sleep(3 * time.Second)
+			require.ErrorContains(t, c.nodes["n1"].Joining(), because)
+			require.EqualValues(t, 1, c.attempts.Load(), "attempts are spaced out")
+			c.requireRestored()
+		})
+	}
+}
+
+func TestASeedDiscardsAHalfLoadedBackupWhenItRestarts(t *testing.T) {
+	offlinetest.Run(t, func(t *testing.T, lost *offlinetest.Lost) {
+		c := startRestoring(t, lost, func(o *node.RestoreOptions) error {
+			(*o.Replicas[1].Records.(*offlinetest.Chunks))[20][99]++
+			return nil
+		})
+		time.Sleep(3 * time.Second)
+		require.ErrorContains(t, c.nodes["n1"].Group("kv").Role().Err, "the restore has failed; restart the node")
+		c.stop("n1")
+		c.run("n1")
+		c.requireRestored()
+	})
+}
