@@ -207,6 +207,9 @@ func (e *Engine) loadVersions(r *image.Reader, keys *tableLoader) (changes []loa
 		e.bytes += uint64(v.weight())
 		e.memory.replace(last, v)
 		if v.mod > compacted {
+			if len(changes) == cap(changes) { // append would grow it by only a quarter.
+				changes = slices.Grow(changes, len(changes))
+			}
 			changes = append(changes, loadedChange{version: v, replaced: last, mod: v.mod, sub: v.sub})
 		}
 		last = v

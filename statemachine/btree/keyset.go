@@ -111,6 +111,13 @@ func (s *keySet) add(key []byte) {
 	if found {
 		return
 	}
+	if p.next == nil && i == len(p.keys) && (i == pageKeys || (i > 0 && p.used+len(key) > pageBytes)) {
+		// Keys that come in order, as from a snapshot, fill each page and are never moved.
+		p = s.insertAfter(p, key)
+		p.data = make([]byte, 0, min(p.previous.used, pageBytes))
+		p.keys = make([]extent, 0, pageKeys)
+		i = 0
+	}
 	if p.data == nil || len(p.data)+len(key) > cap(p.data) { // It grows by half, where append would double it.
 		p.data = append(make([]byte, 0, len(p.data)+len(p.data)/2+len(key)), p.data...)
 	}
@@ -124,12 +131,17 @@ func (s *keySet) add(key []byte) {
 
 func (s *keySet) split(p *page) {
 	half := len(p.keys) / 2
-	upper := &page{low: bytes.Clone(p.key(half)), previous: p, next: p.next}
-	upper.fill(*p, half, len(p.keys))
+	s.insertAfter(p, p.key(half)).fill(*p, half, len(p.keys))
 	p.fill(*p, 0, half)
+}
+
+// insertAfter adds an empty page for the keys from low on.
+func (s *keySet) insertAfter(p *page, low []byte) *page {
+	upper := &page{low: bytes.Clone(low), previous: p, next: p.next}
 	p.next = upper
 	s.relink(upper)
 	s.pages.ReplaceOrInsert(pageRef{upper.low, upper})
+	return upper
 }
 
 // relink makes p the predecessor of p.next.
