@@ -21,15 +21,17 @@ const (
 	handOverTimeout = 2 * time.Second
 	requestTimeout  = 3 * time.Second
 	drainTimeout    = 2 * time.Second
+	snapshotTimeout = 10 * time.Second
 )
 
 // Close shuts the host down gracefully. It cancels the running calls of [Store.WhileOpen]. With
 // [Options.Voters], it hands this node's vote to a spare, within five seconds ([node.Node.Leave]).
 // It transfers leadership to other nodes ([Host.HandOver]). It then lets client requests and writes in
-// flight finish, takes a last backup if it archives continuously, stops the background jobs ([Host.Go]),
-// and closes the node. A failure of that backup is only logged. Later reads and writes fail with ErrClosed.
+// flight finish, takes a last backup if it archives continuously, and takes a snapshot of each B-tree store that
+// would otherwise replay much of its log. It then stops the background jobs ([Host.Go]), and closes the node. A failure
+// of that backup or snapshot is only logged. Later reads and writes fail with ErrClosed.
 //
-// The waits for WhileOpen calls, leadership transfers, requests, writes and the backup each have a timeout;
+// The waits for WhileOpen calls, leadership transfers, requests, writes, backup and snapshots have timeouts;
 // see docs/guides/hosting.md. Unless a timeout expires or a group loses its quorum, Close makes no write fail
 // with ErrUncertain, on this node or any other.
 //
@@ -72,6 +74,7 @@ func (h *Host) close() error {
 		if h.archiver != nil {
 			h.archiver.Finish(h.graceful.ctx, confirmed)
 		}
+		h.snapshotForRestart()
 	}
 	h.graceful.end()
 	h.closeSessions() // in case the steps above were skipped
@@ -185,6 +188,41 @@ func (h *Host) drain(n *node.Node) {
 	if err := n.Drain(ctx); err != nil {
 		h.log.Warn("some requests were interrupted", "err", err)
 	}
+}
+
+// minReplayBytes is the amount of log from which a snapshot shortens a restart noticeably.
+const minReplayBytes = 64 << 20
+
+// snapshotForRestart takes a snapshot of each in-memory store for which that is cheaper than replaying its log.
+func (h *Host) snapshotForRestart() {
+	ctx, cancel := context.WithTimeout(h.graceful.ctx, snapshotTimeout)
+	defer cancel()
+	for _, g := range h.Groups() {
+		if g.Engine != BTree || g.Group == nil || ctx.Err() != nil {
+			continue
+		}
+		// A byte of the log takes about four times as long to replay as a byte of a snapshot takes to write.
+		if g.Group.BytesSinceSnapshot() < max(minReplayBytes, g.Group.SnapshotBytes()/4) {
+			continue
+		}
+		h.log.Info("taking a snapshot, so that the next start is quick", "group", g.Name)
+		if err := takeSnapshot(ctx, g.Group); err != nil {
+			h.log.Info("the next start replays the log instead", "group", g.Name, "err", err)
+		}
+	}
+}
+
+func takeSnapshot(ctx context.Context, g *node.Group) error {
+	export, err := g.Export(ctx)
+	if err != nil {
+		return err
+	}
+	defer export.Close()
+	reader, err := export.NewSnapshot(ctx)
+	if reader == nil {
+		return cmp.Or(err, errors.New("the replica can't take a snapshot now"))
+	}
+	return reader.Close()
 }
 
 // HandOver tries to transfer the leadership of each group that this node leads to another voter,

@@ -164,6 +164,13 @@ func (g *Group) Synced() Index { return Index(g.r.progress.synced.Load()) }
 // none.
 func (g *Group) SnapshotBytes() uint64 { return g.r.snapshots.newest().bytes }
 
+// BytesSinceSnapshot returns the size of the applied log entries that follow this replica's latest usable snapshot. A
+// state machine without durable state replays them when the node starts.
+func (g *Group) BytesSinceSnapshot() uint64 {
+	end := g.r.snapshots.newest().end
+	return max(g.r.progress.appliedEnd.load(), end) - end
+}
+
 // Machine returns the group's state machine, or nil if the group is a log. Do not keep the result,
 // because installing a snapshot replaces the machine.
 func (g *Group) Machine() statemachine.Machine {
