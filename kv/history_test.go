@@ -1,50 +1,16 @@
 package kv
 
 import (
-	"context"
 	"log/slog"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/store/history"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/node"
-	"github.com/ledgerkv/ledgerkv/statemachine/btree"
 )
-
-func TestHistoryIsForgottenAfterItsTime(t *testing.T) {
-	t.Parallel()
-	h, m := retention{keep: 3 * time.Minute, bytes: 1}, kvmachine.NewMachine(btree.New())
-	for i, want := range []Revision{0, 0, 0, 10, 11, 12, 13} {
-		require.Equal(t, want, h.observe(m, sample{time.Duration(i) * time.Minute, 0, Revision(10 + i)}, 0))
-		require.LessOrEqual(t, len(h.samples), 4)
-	}
-	require.Equal(t, Revision(16), h.observe(m, sample{time.Hour, 0, 100}, 0), "the process stood still")
-}
-
-func TestHistoryIsForgottenAfterItsBytes(t *testing.T) {
-	t.Parallel()
-	h, m := retention{keep: time.Minute, bytes: 300}, kvmachine.NewMachine(btree.New())
-	for i, want := range []Revision{0, 0, 0, 10, 11, 12, 13} {
-		require.Equal(t, want, h.observe(m, sample{0, uint64(7 + 100*i), Revision(10 + i)}, 0))
-		require.LessOrEqual(t, len(h.samples), 4)
-	}
-	require.Equal(t, Revision(16), h.observe(m, sample{0, 1 << 40, 100}, 0))
-	require.Equal(t, Revision(100), h.observe(m, sample{time.Hour, 1 << 40, 100}, 0), "nothing is written, and time goes by")
-}
-
-// The machine that a snapshot brings counts from zero. What the one before had written says nothing
-// of its revisions.
-func TestHistoryCountsAnewWithAnotherMachine(t *testing.T) {
-	t.Parallel()
-	h := retention{keep: time.Hour, bytes: 300}
-	require.Zero(t, h.observe(kvmachine.NewMachine(btree.New()), sample{0, 1 << 20, 10}, 0))
-	m := kvmachine.NewMachine(btree.New())
-	for i, want := range []Revision{0, 0, 0, 20} {
-		require.Equal(t, want, h.observe(m, sample{time.Minute, uint64(100 * i), Revision(20 + i)}, 0))
-	}
-}
 
 // What is written counts by change and not by entry: one entry deletes many keys.
 func TestWhatTheHistoryTakesIsCounted(t *testing.T) {
@@ -66,11 +32,11 @@ func TestWhatTheHistoryTakesIsCounted(t *testing.T) {
 // However long the history may be, it does not outgrow its bytes.
 func TestAStoreForgetsWhatIsTooMuch(t *testing.T) {
 	t.Parallel()
-	s, err := Open(Options{Dir: t.TempDir(), KeepHistory: 100 * time.Hour, HistoryBytes: sampleBytes,
+	s, err := Open(Options{Dir: t.TempDir(), KeepHistory: 100 * time.Hour, HistoryBytes: history.SampleBytes,
 		Logger: slog.New(slog.DiscardHandler)})
 	require.NoError(t, err)
 	const kept = 16 // values
-	value := make([]byte, sampleBytes/kept)
+	value := make([]byte, history.SampleBytes/kept)
 	var last, compacted Revision
 	for ; compacted == 0 || last-compacted > 2*kept; compacted = s.replica.Current().Compacted() { // compaction may lag
 		last, err = s.Put(t.Context(), []byte("k"), value)
@@ -89,12 +55,12 @@ func TestALargeStoreKeepsMore(t *testing.T) {
 	require.NoError(t, err)
 	f, err := NewFactory(BTree, EngineOptions{})
 	require.NoError(t, err)
-	g, err := n.OpenGroup(node.GroupOptions{ID: 1, Name: "kv", Factory: f, ImageEveryBytes: 4 * sampleBytes})
+	g, err := n.OpenGroup(node.GroupOptions{ID: 1, Name: "kv", Factory: f, ImageEveryBytes: 4 * history.SampleBytes})
 	require.NoError(t, err)
 	s, err := AttachWith(g, AttachOptions{KeepHistory: -1})
 	require.NoError(t, err)
 	const stretch = 16 // values
-	value := make([]byte, sampleBytes/stretch)
+	value := make([]byte, history.SampleBytes/stretch)
 	for i := range byte(4 * stretch) {
 		_, err := s.Put(t.Context(), []byte{i}, value)
 		require.NoError(t, err)
@@ -146,29 +112,4 @@ func TestKeepingHistoryEndsWithTheGroup(t *testing.T) {
 	go func() { ended <- s.KeepHistory(t.Context(), time.Millisecond, 1) }()
 	require.NoError(t, s.Close())
 	require.ErrorIs(t, <-ended, ErrClosed)
-}
-
-// The history that a call of KeepHistory has kept is compacted after it ends, even without writes.
-func TestAnIdleStoreForgetsWhatWasKept(t *testing.T) {
-	t.Parallel()
-	s, err := Open(Options{Dir: t.TempDir(), KeepHistory: time.Millisecond, Logger: slog.New(slog.DiscardHandler)})
-	require.NoError(t, err)
-	keeping, stop := context.WithCancel(t.Context())
-	ended := make(chan error)
-	go func() { ended <- s.KeepHistory(keeping, -1, 0) }()
-	looked := func(at func() bool) {
-		require.Eventually(t, func() bool {
-			s.maintainer.mu.Lock()
-			defer s.maintainer.mu.Unlock()
-			return at()
-		}, time.Minute, time.Millisecond)
-	}
-	looked(func() bool { return len(s.maintainer.overrides) == 1 })
-	last, err := s.Put(t.Context(), []byte("k"), []byte("v"))
-	require.NoError(t, err)
-	looked(func() bool { return s.maintainer.lastRevision == last })
-	stop()
-	require.ErrorIs(t, <-ended, context.Canceled)
-	require.Eventually(t, func() bool { return s.replica.Current().Compacted() == last }, time.Minute, time.Millisecond)
-	require.NoError(t, s.Close())
 }

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
-	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/text"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
@@ -132,7 +131,7 @@ func (g HostedGroup) applyOptions(host *HostOptions) error {
 	}
 	opts := &host.Groups[i]
 	if g.Store != nil {
-		g.Store.maintainer.setLimits(opts.KeepHistory, opts.HistoryBytes)
+		g.Store.maintainer.SetLimits(opts.KeepHistory, opts.HistoryBytes)
 	}
 	return g.Group.SetRetention(opts.GroupOptions)
 }
@@ -147,13 +146,4 @@ func (h *Host) catchUpWithReload(g HostedGroup) error {
 	}
 	err := h.Node().SetRates(opts.Node.ImageBytesPerSecond, opts.Node.ScrubBytesPerSecond)
 	return errors.Join(err, g.applyOptions(opts))
-}
-
-// setLimits replaces the limits with which the store was opened. The samples of its history stay valid.
-func (k *maintainer) setLimits(keep time.Duration, bytes uint64) {
-	k.mu.Lock()
-	k.own.Keep, k.own.Bytes = keep, bytes
-	k.compactAt, k.compactTo = 0, 0
-	k.mu.Unlock()
-	k.group.MaintainNow()
 }

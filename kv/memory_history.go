@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/store/history"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 )
 
@@ -24,27 +25,27 @@ func (w *storeMemory) trimHistory(ctx context.Context) {
 	}
 	own := kvmachine.MemoryOf(m) // before the revision, so that a mark promises no more than it frees
 	w.mark(m, memoryMark{m.Revision(), own.Retired}, p.capacity/memorySteps/16)
-	live, history := memory.counted.Usage()
+	live, used := memory.counted.Usage()
 	// The other half of the free memory takes the writes that arrive until the compaction is applied.
 	free := p.room(live)
 	allowed := min(free/2, p.capacity/3)
-	if history <= allowed || own.History == 0 {
+	if used <= allowed || own.History == 0 {
 		return
 	}
-	isDefault, scanned := w.store.maintainer.hasDefaultBytes(m)
+	isDefault, scanned := w.store.maintainer.HasDefaultBytes(m)
 	if !isDefault {
 		return
 	}
-	share := int64(float64(allowed) * float64(own.History) / float64(history))
+	share := int64(float64(allowed) * float64(own.History) / float64(used))
 	revision := m.Revision()
 	if i := slices.IndexFunc(w.marks, func(x memoryMark) bool { return own.Retired-x.retired <= share*7/8 }); i >= 0 {
 		revision = w.marks[i].revision
 	}
-	if history < free*3/4 { // Beyond that, a scan fails so that writes need not.
+	if used < free*3/4 { // Beyond that, a scan fails so that writes need not.
 		if scanned {
 			return
 		}
-		revision = w.store.maintainer.scans.held(revision)
+		revision = w.store.maintainer.OldestScan(revision)
 	}
 	if revision <= m.Compacted() || (revision <= w.compaction && time.Since(w.compactedAt) < memoryRetry) {
 		return
@@ -53,7 +54,7 @@ func (w *storeMemory) trimHistory(ctx context.Context) {
 	memory.compactedAt.Store(new(w.compactedAt))
 	kvmachine.NoteRoutineCompaction(m, revision)
 	w.propose(ctx, kvmachine.AppendCompact(nil, revision))
-	if time.Since(w.loggedAt) >= shortHistoryLogInterval {
+	if time.Since(w.loggedAt) >= history.LogInterval {
 		w.loggedAt = w.compactedAt
 		w.store.host.log.Warn("the memory limit has cut the history short; give the node more memory, or use the "+
 			"engine pebble, to keep revisions for longer",
@@ -72,18 +73,4 @@ func (w *storeMemory) mark(m *kvmachine.Machine, now memoryMark, step int64) {
 	if n := len(w.marks); n == 0 || now.retired-w.marks[n-1].retired > step {
 		w.marks = append(w.marks, now)
 	}
-}
-
-// hasDefaultBytes reports whether the history is compacted automatically, and no member has set its size.
-// scanned is set if another member has raised the size for a scan.
-func (k *maintainer) hasDefaultBytes(m *kvmachine.Machine) (isDefault, scanned bool) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if len(k.overrides) > 0 {
-		usesDefault := func(h *retention) bool { return h.keep >= 0 && h.bytes == DefaultHistoryBytes }
-		return slices.ContainsFunc(k.overrides, usesDefault), false
-	}
-	shared := k.sharedLimits(m)
-	scanned = k.own.Bytes == 0 && shared.Bytes == scanHistoryBytes && shared.Keep >= scanHistory
-	return shared.Keep >= 0 && (shared.Bytes == 0 || scanned), scanned
 }

@@ -5,15 +5,13 @@ import (
 	"strings"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/store/history"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 )
 
 // Every member has to apply what any member proposes. So a member that is short of memory records that among
 // the store's settings, where all members see it, even while it is down. Older releases store such a record
 // like any other, and ignore it.
-
-// memoryRecord precedes a member's ID in the name of that record. No ID begins so, because IDs are UTF-8.
-const memoryRecord = "\xffmemory/"
 
 // memoryShortage says which writes a member has no memory for. Each value includes the lower ones. The values
 // are stored.
@@ -42,9 +40,6 @@ func (m *hostMemory) shortage() memoryShortage {
 	return 0
 }
 
-// recordOwner returns the member that a record of a store's settings belongs to.
-func recordOwner(name string) NodeID { return NodeID(strings.TrimPrefix(name, memoryRecord)) }
-
 // recordShortage corrects this node's record. Like recordSettings, it never raises the entry format.
 func (w *storeMemory) recordShortage(ctx context.Context) {
 	group, now := w.store.group, w.store.host.memory.shortage()
@@ -59,7 +54,7 @@ func (w *storeMemory) recordShortage(ctx context.Context) {
 	if len(group.Members().Configuration.Members) == 1 {
 		now = 0
 	}
-	name := memoryRecord + string(self.ID)
+	name := history.MemoryRecord + string(self.ID)
 	if recorded[name].Bytes == uint64(now) || (now == w.shortage && time.Since(w.recordedAt) < memoryRetry) {
 		return
 	}
@@ -70,11 +65,11 @@ func (w *storeMemory) recordShortage(ctx context.Context) {
 // othersShortage returns the worst shortage that another member has recorded, or 0.
 func (s *Store) othersShortage(m *kvmachine.Machine) (worst memoryShortage, member NodeID) {
 	for name, record := range kvmachine.RecordedSettings(m) {
-		if !strings.HasPrefix(name, memoryRecord) || memoryShortage(record.Bytes) <= worst {
+		if !strings.HasPrefix(name, history.MemoryRecord) || memoryShortage(record.Bytes) <= worst {
 			continue
 		}
 		self, _ := s.group.Self()
-		id := recordOwner(name)
+		id := history.RecordOwner(name)
 		if _, isMember := s.group.Members().Configuration.Member(id); isMember && id != self.ID {
 			worst, member = memoryShortage(record.Bytes), id
 		}

@@ -12,6 +12,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 	"github.com/ledgerkv/ledgerkv/internal/base/logqueue"
+	"github.com/ledgerkv/ledgerkv/internal/store/history"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/internal/store/turns"
 	"github.com/ledgerkv/ledgerkv/node"
@@ -123,7 +124,7 @@ func attach(group *node.Group, opts AttachOptions, log *slog.Logger) (*Store, er
 			"kv: group %q is not a key-value group: expected a machine made by a Factory of this package, found %T",
 			group.Name(), group.Machine())
 	}
-	maintainer, err := maintainerOf(group, opts.KeepHistory, opts.HistoryBytes, log)
+	maintainer, err := history.MaintainerOf(group, opts.KeepHistory, opts.HistoryBytes, log)
 	if err != nil {
 		return nil, err
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/api/session"
 	"github.com/ledgerkv/ledgerkv/internal/api/txscope"
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
+	"github.com/ledgerkv/ledgerkv/internal/store/history"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/internal/store/turns"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -52,7 +53,7 @@ type Store struct {
 	embeddedDB
 	replica    replica
 	group      *node.Group
-	maintainer *maintainer
+	maintainer *history.Maintainer
 	// behind tells waiting calls that the replica is behind or has stopped.
 	behind *fault.Alarm
 	// implicit is the session in which Update commits.
@@ -347,7 +348,7 @@ func (s *Store) Range(ctx context.Context, opts RangeOptions) (_ RangeResult, er
 	}
 	page, err := readRange(ctx, c.hold, s.replica, opts)
 	if err == nil && s.maintainer != nil {
-		s.maintainer.scans.note(&opts, &page)
+		s.maintainer.NotePage(&opts, &page)
 	}
 	return page, err
 }

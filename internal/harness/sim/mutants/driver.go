@@ -149,7 +149,7 @@ var drivers = []driver{
 		args: func(int) []string { return []string{"-test.run", "."} },
 	},
 	{
-		name: "store", dir: "kv", module: ".", first: from(1), last: 1,
+		name: "store", dir: "internal/store/history", module: ".", first: from(1), last: 1,
 		args: func(int) []string { return []string{"-test.run", "^TestHistoryCountsAnewWithAnotherMachine$"} },
 	},
 	{

@@ -1,9 +1,10 @@
-package kv
+package history
 
 import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
+	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
 const (
@@ -25,7 +26,7 @@ type deleteWatch struct {
 	// counted is the part of Stats.Deleted that belongs to earlier large deletes.
 	counted uint64
 	// revision is at or after the last large delete, or 0.
-	revision Revision
+	revision model.Revision
 }
 
 // observe reports whether the history still has a large delete.

@@ -1,4 +1,4 @@
-package kv
+package history
 
 import (
 	"bytes"
@@ -11,58 +11,67 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/base/fs"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
+	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
 // The history file (docs/internals/format/directory.md, "History file").
 const (
-	historyFileName = "HISTORY"
-	historyMagic    = "LKVHIS\x00\x01"
+	fileName     = "HISTORY"
+	historyMagic = "LKVHIS\x00\x01"
 	// The time between two saves is a quarter of the time since the start, within these bounds.
 	minHistorySave = 5 * time.Second
 	maxHistorySave = time.Minute
 )
 
-// historyFile keeps the ages of a store's revisions, and its last large delete, across restarts.
+// File keeps the ages of a store's revisions, and its last large delete, across restarts.
 // Without it, a store that restarts more often than its history expires would never be compacted.
-type historyFile struct {
-	store *Store
-	fs    fs.FS
-	dir   string
-	ages  inspect.Ages
+type File struct {
+	maintainer *Maintainer
+	fs         fs.FS
+	dir        string
+	ages       inspect.Ages
 
 	writer      fs.Rewriter
 	opened, due time.Time
 	// deleted is deleteWatch.revision at the last save.
-	deleted Revision
+	deleted model.Revision
 }
 
-// openHistoryFile passes the file's content to the store's maintainer. It ignores a file that is
-// missing or damaged.
-func openHistoryFile(s *Store) *historyFile {
-	opts := &s.host.opts.Node
-	f := &historyFile{store: s, fs: cmp.Or(opts.FS, fs.OS), opened: time.Now(), due: time.Now().Add(minHistorySave)}
-	f.dir = datadir.Replica(opts.Dir, s.group.ID())
-	b, err := fs.ReadFile(f.fs, path.Join(f.dir, historyFileName))
+// OpenFile loads the store's history file from the node's directory, and takes a first sample. It ignores a file
+// that is missing or damaged. A nil fsys is the operating system's. The maintainer must have a logger.
+func (k *Maintainer) OpenFile(fsys fs.FS, nodeDir string) *File {
+	f := &File{maintainer: k, fs: cmp.Or(fsys, fs.OS), opened: time.Now(), due: time.Now().Add(minHistorySave)}
+	f.dir = datadir.Replica(nodeDir, k.group.ID())
+	f.load()
+	f.update()
+	return f
+}
+
+// Ages returns the ages of the store's revisions, which [Maintainer.Record] keeps up to date.
+func (f *File) Ages() *inspect.Ages { return &f.ages }
+
+// load passes the file's content to the maintainer.
+func (f *File) load() {
+	b, err := fs.ReadFile(f.fs, path.Join(f.dir, fileName))
 	const header = len(historyMagic) + 9
 	end := len(b) - 8
 	if err != nil || end < header || !bytes.HasPrefix(b, []byte(historyMagic)) ||
 		binary.LittleEndian.Uint64(b[end:]) != fs.Checksum(0, b[:end]) {
-		return f
+		return
 	}
-	f.deleted = Revision(binary.LittleEndian.Uint64(b[len(historyMagic):]))
+	f.deleted = model.Revision(binary.LittleEndian.Uint64(b[len(historyMagic):]))
 	f.ages.Load(b[header:end])
-	k := s.maintainer
+	k := f.maintainer
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.inherited.Load(b[header:end])
 	k.expectsOverride = k.expectsOverride || b[header-1] != 0
 	k.deletes.revision = max(k.deletes.revision, f.deleted)
-	return f
 }
 
 // update samples the store, and saves the file if that is due.
-func (f *historyFile) update() {
-	k := f.store.maintainer
+func (f *File) update() {
+	k := f.maintainer
 	compacted, newest := kvmachine.Revisions(k.group)
 	f.ages.Note(uint64(newest))
 	if newest <= compacted || k.group.Serving() != nil {
@@ -84,7 +93,7 @@ func (f *historyFile) update() {
 	b := binary.LittleEndian.AppendUint64([]byte(historyMagic), uint64(deleted))
 	b = f.ages.Append(append(b, overridden))
 	b = binary.LittleEndian.AppendUint64(b, fs.Checksum(0, b))
-	if err := f.writer.Write(f.fs, f.dir, path.Join(f.dir, historyFileName), b); err != nil {
+	if err := f.writer.Write(f.fs, f.dir, path.Join(f.dir, fileName), b); err != nil {
 		k.log.Debug("the history file will be saved later", "err", err) // The node reports a full or failing disk.
 	}
 }

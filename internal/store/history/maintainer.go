@@ -1,8 +1,7 @@
-package kv
+package history
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -11,68 +10,33 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/api/inspect"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
+	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/node"
 )
 
-// The default limits on the age and size of a store's history; see [Store.KeepHistory].
+// The default limits on the age and size of a store's history.
 const (
-	DefaultKeepHistory  = 10 * time.Minute
-	DefaultHistoryBytes = 128 << 20
+	DefaultKeep  = 10 * time.Minute
+	DefaultBytes = 128 << 20
 )
 
 const (
 	// A store is sampled, and compacted if necessary, samplesPerPeriod times per retention period.
-	// It is also sampled at least every maxSampleInterval, and after every sampleBytes written.
+	// It is also sampled at least every maxSampleInterval, and after every SampleBytes written.
 	samplesPerPeriod  = 10
 	maxSampleInterval = 10 * time.Second
-	sampleBytes       = 8 << 20
+	SampleBytes       = 8 << 20
 	// compactRetry is how often Maintain repeats a compaction entry until it is applied.
 	compactRetry = 20 * time.Millisecond
-	// shortHistoryLogInterval is how often the leader may log that the byte limit shortens the history.
-	shortHistoryLogInterval = 10 * time.Minute
+	// LogInterval is how often the leader may log that the byte limit shortens the history.
+	LogInterval = 10 * time.Minute
 )
 
-// KeepHistory compacts the store periodically. An overwritten or deleted value stays readable for
-// the duration keep, or up to about 10% longer. Heavy writing can shorten that time: an old value
-// is also compacted once enough data has been written since it was replaced. The argument bytes
-// sets this amount, counting keys and values. If half the size of the store's latest snapshot is
-// more than bytes, that amount applies instead.
-//
-// With a zero bytes, a [BTree] store also keeps no more history than fits into [Options.MemoryLimit].
-//
-// A zero keep means DefaultKeepHistory, and a zero bytes means DefaultHistoryBytes. A negative keep
-// disables automatic compaction. The space of compacted values may not be freed until a snapshot in
-// progress is complete. A range that is being read in pages delays compaction (docs/reference/limits.md).
-//
-// While KeepHistory is running, this node uses keep and bytes as its history limits. The node
-// ignores the limits in Options or AttachOptions, and the limits that other members have set. If
-// several calls run at once, the strictest limits apply.
-//
-// A store from [Attach] uses the default limits until the first call of KeepHistory. So does a
-// store from [AttachWith] that was given no limits. On such a store, the default limits stay off
-// after KeepHistory returns.
-//
-// Call KeepHistory on every replica, because only the current leader proposes compactions.
-// KeepHistory blocks until ctx is done or the replica closes or fails, and returns the
-// corresponding error.
-func (s *Store) KeepHistory(ctx context.Context, keep time.Duration, bytes uint64) error {
-	h := newRetention(keep, bytes)
-	s.maintainer.begin(h)
-	defer s.maintainer.end(h)
-	for seq := uint64(0); ; {
-		state, err := s.group.AwaitRole(ctx, seq)
-		if err != nil {
-			return err
-		}
-		seq = state.Seq
-	}
-}
-
-// maintainer compacts the store of a group and drives its lease clock. All Stores of the group on
+// Maintainer compacts the store of a group and drives its lease clock. All Stores of the group on
 // this node share it. It implements node.Maintainer.
-type maintainer struct {
+type Maintainer struct {
 	group *node.Group
-	// writtenSteps is Machine.written in units of sampleBytes at the last call of Urgent, and
+	// writtenSteps is Machine.written in units of SampleBytes at the last call of Urgent, and
 	// leases is whether the store had any leases then. Both belong to the node's applier goroutine.
 	writtenSteps uint64
 	leases       bool
@@ -84,7 +48,7 @@ type maintainer struct {
 
 	mu      sync.Mutex
 	deletes deleteWatch
-	// inherited has the ages of the revisions from before the restart; see historyFile.
+	// inherited has the ages of the revisions from before the restart; see File.
 	inherited inspect.Ages
 	// expectsOverride is set if KeepHistory was ever called. The configured limits then ignore inherited,
 	// or they would compact at startup what the next call is meant to keep.
@@ -94,7 +58,7 @@ type maintainer struct {
 	compactAt time.Duration
 	// compactTo is the revision of the last compaction that was returned. The node drops an entry
 	// while an earlier one is in flight, so it is returned again until the store has applied it.
-	compactTo Revision
+	compactTo model.Revision
 	// clockSkipped is set if a compaction displaced the last clock entry, so that the clock goes next.
 	clockSkipped bool
 	// own holds the limits with which the store was opened. isDefault is set if none were given,
@@ -109,16 +73,16 @@ type maintainer struct {
 	// overrides are the limits of the running calls of KeepHistory, which replace configured.
 	overrides []*retention
 	// lastRevision is the revision at the last call of Maintain.
-	lastRevision Revision
+	lastRevision model.Revision
 }
 
-// maintainerOf returns the maintainer of a group, creating it if necessary, and configures it. log
+// MaintainerOf returns the maintainer of a group, creating it if necessary, and configures it. log
 // is the logger of the group's host, or nil.
-func maintainerOf(group *node.Group, keep time.Duration, bytes uint64, log *slog.Logger) (*maintainer, error) {
-	first := &maintainer{group: group, log: log}
+func MaintainerOf(group *node.Group, keep time.Duration, bytes uint64, log *slog.Logger) (*Maintainer, error) {
+	first := &Maintainer{group: group, log: log}
 	first.open(keep, bytes) // before the node calls Maintain
 	m := group.Maintain(first)
-	k, ok := m.(*maintainer)
+	k, ok := m.(*Maintainer)
 	if !ok {
 		return nil, fmt.Errorf(
 			"kv: group %q already has a maintainer of type %T; a store needs its own to compact its history",
@@ -132,7 +96,7 @@ func maintainerOf(group *node.Group, keep time.Duration, bytes uint64, log *slog
 }
 
 // open sets the limits with which the store was opened. If both are zero, earlier limits are kept.
-func (k *maintainer) open(keep time.Duration, bytes uint64) {
+func (k *Maintainer) open(keep time.Duration, bytes uint64) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	isDefault := keep == 0 && bytes == 0
@@ -142,8 +106,24 @@ func (k *maintainer) open(keep time.Duration, bytes uint64) {
 	}
 }
 
+// SetLimits replaces the limits with which the store was opened. The samples of its history stay valid.
+func (k *Maintainer) SetLimits(keep time.Duration, bytes uint64) {
+	k.mu.Lock()
+	k.own.Keep, k.own.Bytes = keep, bytes
+	k.compactAt, k.compactTo = 0, 0
+	k.mu.Unlock()
+	k.group.MaintainNow()
+}
+
+// Override applies the limits of a call of kv.Store.KeepHistory, until end is called.
+func (k *Maintainer) Override(keep time.Duration, bytes uint64) (end func()) {
+	h := newRetention(keep, bytes)
+	k.begin(h)
+	return func() { k.end(h) }
+}
+
 // begin applies the limits of a call of KeepHistory.
-func (k *maintainer) begin(h *retention) {
+func (k *Maintainer) begin(h *retention) {
 	k.mu.Lock()
 	k.overrides = append(k.overrides, h)
 	k.expectsOverride = true
@@ -157,7 +137,7 @@ func (k *maintainer) begin(h *retention) {
 
 // end removes the limits that begin applied. Old samples of the configured limits are obsolete,
 // because the store may have been compacted further since.
-func (k *maintainer) end(h *retention) {
+func (k *Maintainer) end(h *retention) {
 	k.mu.Lock()
 	k.overrides = slices.DeleteFunc(k.overrides, func(x *retention) bool { return x == h })
 	k.configured.samples = nil
@@ -166,11 +146,11 @@ func (k *maintainer) end(h *retention) {
 	k.group.MaintainNow()
 }
 
-// Urgent reports whether sampleBytes more were written, or the lease clock has to start, stop,
+// Urgent reports whether SampleBytes more were written, or the lease clock has to start, stop,
 // resume or expire a lease; see node.Maintainer.
-func (k *maintainer) Urgent() bool {
+func (k *Maintainer) Urgent() bool {
 	m := kvmachine.Of(k.group)
-	steps := kvmachine.Written(m) / sampleBytes
+	steps := kvmachine.Written(m) / SampleBytes
 	urgent := steps != k.writtenSteps
 	k.writtenSteps = steps
 	if urgent {
@@ -185,10 +165,10 @@ func (k *maintainer) Urgent() bool {
 }
 
 // JoinWrite reports whether the lease clock has an entry for the flush of a write. The node calls it.
-func (k *maintainer) JoinWrite() bool { return k.clock.JoinWrite() }
+func (k *Maintainer) JoinWrite() bool { return k.clock.JoinWrite() }
 
 // Maintain returns the next entry of the lease clock or a compaction, if due; see node.Maintainer.
-func (k *maintainer) Maintain(clock node.Clock, leads bool) (entry []byte, wait time.Duration) {
+func (k *Maintainer) Maintain(clock node.Clock, leads bool) (entry []byte, wait time.Duration) {
 	now := time.Duration(clock.Monotonic())
 	var term node.Term
 	switch role := k.group.Role(); {
@@ -229,7 +209,7 @@ func (k *maintainer) Maintain(clock node.Clock, leads bool) (entry []byte, wait 
 
 // compact samples the store. It returns an entry that compacts it, if one is due, and when to call
 // again; 0 means after further entries. REQUIRES: mu.
-func (k *maintainer) compact(clock node.Clock, leads bool) (entry []byte, wait time.Duration) {
+func (k *Maintainer) compact(clock node.Clock, leads bool) (entry []byte, wait time.Duration) {
 	m := kvmachine.Of(k.group)
 	at := sample{revision: m.Revision()}
 	// Read these after the revision, so that the revision is at least as old as they are.
@@ -245,7 +225,7 @@ func (k *maintainer) compact(clock node.Clock, leads bool) (entry []byte, wait t
 		k.configured.setLimits(shared.Keep, shared.Bytes)
 		histories = []*retention{k.configured}
 	}
-	var forget Revision
+	var forget model.Revision
 	var strictest *retention
 	pause, bounded := maxSampleInterval, false
 	for _, h := range histories {
@@ -255,7 +235,7 @@ func (k *maintainer) compact(clock node.Clock, leads bool) (entry []byte, wait t
 		if revision := h.observe(m, at, held); revision > forget {
 			forget, strictest = revision, h
 		}
-		expired := min(Revision(k.inherited.At(h.keep).Revision), at.revision)
+		expired := min(model.Revision(k.inherited.At(h.keep).Revision), at.revision)
 		if expired > forget && (h != k.configured || !k.expectsOverride) {
 			forget = expired
 			strictest = nil
@@ -278,7 +258,7 @@ func (k *maintainer) compact(clock node.Clock, leads bool) (entry []byte, wait t
 
 // logShortHistory logs a compaction to the oldest sample of h, if the byte limit has caused it.
 // h is nil if an inherited age has. REQUIRES: mu.
-func (k *maintainer) logShortHistory(h *retention, now time.Duration, held uint64) {
+func (k *Maintainer) logShortHistory(h *retention, now time.Duration, held uint64) {
 	if h == nil {
 		return
 	}
@@ -286,7 +266,7 @@ func (k *maintainer) logShortHistory(h *retention, now time.Duration, held uint6
 	if k.log == nil || kept >= h.keep || now < k.quietUntil {
 		return
 	}
-	k.quietUntil = now + shortHistoryLogInterval
+	k.quietUntil = now + LogInterval
 	k.log.Warn("the byte limit has cut the history short; raise keep_history_bytes to keep revisions for longer",
 		"kept", kept.Round(time.Millisecond), "keep_history", h.keep, "limit_bytes", max(h.bytes, held),
 		"revision", h.samples[0].revision)
@@ -308,19 +288,19 @@ func newRetention(keep time.Duration, bytes uint64) *retention {
 
 // setLimits changes the limits, with the defaults for zero values. The samples stay valid.
 func (h *retention) setLimits(keep time.Duration, bytes uint64) {
-	h.keep, h.bytes = cmp.Or(keep, DefaultKeepHistory), cmp.Or(bytes, DefaultHistoryBytes)
+	h.keep, h.bytes = cmp.Or(keep, DefaultKeep), cmp.Or(bytes, DefaultBytes)
 }
 
 // sample is the state of a machine at a time.
 type sample struct {
 	time     time.Duration
 	written  uint64
-	revision Revision
+	revision model.Revision
 }
 
 // observe adds a sample and returns the newest revision that need not be kept, 0 if none is known.
 // held is the size of the store in bytes. REQUIRES: h.keep is not negative.
-func (h *retention) observe(m *kvmachine.Machine, now sample, held uint64) Revision {
+func (h *retention) observe(m *kvmachine.Machine, now sample, held uint64) model.Revision {
 	if m != h.machine {
 		h.machine, h.samples = m, nil // a new machine counts from 0
 	}

@@ -1,7 +1,10 @@
-package kv
+package history
 
 import (
 	"context"
+	"errors"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
@@ -23,8 +26,15 @@ const (
 	recordTimeout = 10 * time.Second
 )
 
+// MemoryRecord precedes a member's ID in the name of its record of a memory shortage.
+// No ID begins so, because IDs are UTF-8.
+const MemoryRecord = "\xffmemory/"
+
+// RecordOwner returns the member that a record of a store's settings belongs to.
+func RecordOwner(name string) node.NodeID { return node.NodeID(strings.TrimPrefix(name, MemoryRecord)) }
+
 // sharedLimits returns the largest limits that this node or another member has set. REQUIRES: mu.
-func (k *maintainer) sharedLimits(m *kvmachine.Machine) kvmachine.MemberSettings {
+func (k *Maintainer) sharedLimits(m *kvmachine.Machine) kvmachine.MemberSettings {
 	shared, recorded := k.own, kvmachine.RecordedSettings(m)
 	if len(recorded) == 0 {
 		return shared
@@ -43,14 +53,10 @@ func (k *maintainer) sharedLimits(m *kvmachine.Machine) kvmachine.MemberSettings
 	return shared
 }
 
-// recordSettings keeps the recorded settings up to date until ctx is done or the group is dropped. It
-// never raises the entry format, since that would rule out a downgrade. It also updates the history file.
-func (s *Store) recordSettings(ctx context.Context) error {
-	history := openHistoryFile(s)
-	history.update()
-	s.host.monitor.Ages.Store(s.group, &history.ages)
-	defer s.host.monitor.Ages.Delete(s.group)
-	etcd := s.host.Addr("etcd")
+// Record keeps the recorded settings up to date until ctx is done or the group is dropped. etcd is the address of
+// the host's etcd port, or "". Record never raises the entry format, since that would rule out a downgrade. It also
+// updates the history file.
+func (k *Maintainer) Record(ctx context.Context, file *File, etcd string) {
 	if len(etcd) > kvmachine.MaxAddressBytes {
 		etcd = "" // No real host name is this long.
 	}
@@ -65,16 +71,16 @@ func (s *Store) recordSettings(ctx context.Context) error {
 		}
 		select {
 		case <-ctx.Done():
-			return nil
+			return
 		case <-ticker.C:
 		}
-		if isDropped(s.group) {
-			return nil
+		if errors.Is(k.group.Serving(), node.ErrGroupDropped) {
+			return
 		}
-		history.update()
-		if entry := s.maintainer.outdatedRecord(etcd); entry != nil {
+		file.update()
+		if entry := k.outdatedRecord(etcd); entry != nil {
 			attempt, cancel := context.WithTimeout(ctx, recordTimeout)
-			_, _ = s.group.Append(attempt, node.AppendOptions{Forward: true}, entry) // A failure is retried.
+			_, _ = k.group.Append(attempt, node.AppendOptions{Forward: true}, entry) // A failure is retried.
 			cancel()
 		}
 	}
@@ -82,7 +88,7 @@ func (s *Store) recordSettings(ctx context.Context) error {
 
 // outdatedRecord returns an entry that corrects this node's record, or with which the leader removes
 // that of a former member. It returns nil if there is nothing to do.
-func (k *maintainer) outdatedRecord(etcd string) []byte {
+func (k *Maintainer) outdatedRecord(etcd string) []byte {
 	k.mu.Lock()
 	own := k.own
 	k.mu.Unlock()
@@ -101,9 +107,23 @@ func (k *maintainer) outdatedRecord(etcd string) []byte {
 		return kvmachine.AppendSettings(nil, string(self.ID), own)
 	}
 	for id := range recorded {
-		if _, isMember := members.Member(recordOwner(id)); !isMember && k.group.Role().Ready {
+		if _, isMember := members.Member(RecordOwner(id)); !isMember && k.group.Role().Ready {
 			return kvmachine.AppendSettings(nil, id, kvmachine.MemberSettings{})
 		}
 	}
 	return nil
+}
+
+// HasDefaultBytes reports whether the history is compacted automatically, and no member has set its size.
+// scanned is set if another member has raised the size for a scan.
+func (k *Maintainer) HasDefaultBytes(m *kvmachine.Machine) (isDefault, scanned bool) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if len(k.overrides) > 0 {
+		usesDefault := func(h *retention) bool { return h.keep >= 0 && h.bytes == DefaultBytes }
+		return slices.ContainsFunc(k.overrides, usesDefault), false
+	}
+	shared := k.sharedLimits(m)
+	scanned = k.own.Bytes == 0 && shared.Bytes == scanHistoryBytes && shared.Keep >= scanHistory
+	return shared.Keep >= 0 && (shared.Bytes == 0 || scanned), scanned
 }

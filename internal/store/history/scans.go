@@ -1,10 +1,11 @@
-package kv
+package history
 
 import (
 	"sync"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
+	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
 const (
@@ -12,7 +13,7 @@ const (
 	scanIdle = time.Minute
 	// A scan delays compaction for up to scanHistory, and until scanHistoryBytes were written.
 	scanHistory      = time.Hour
-	scanHistoryBytes = 4 * DefaultHistoryBytes
+	scanHistoryBytes = 4 * DefaultBytes
 	// maxScans limits the number of revisions that are kept for scans.
 	maxScans = 1024
 )
@@ -22,7 +23,7 @@ const (
 // It is safe for concurrent use.
 type scans struct {
 	mu      sync.Mutex
-	running map[Revision]*scan
+	running map[model.Revision]*scan
 }
 
 // scan is the state of the scans at one revision.
@@ -37,11 +38,16 @@ type scan struct {
 	lasting bool
 }
 
+// NotePage is called with each page of a range that the replica has read, so that compaction waits for the next.
+func (k *Maintainer) NotePage(opts *model.RangeOptions, page *model.RangeResult) {
+	k.scans.note(opts, page)
+}
+
 // note records a page that was read. Only a page that is cut short by its size begins a scan, since a
 // caller with a limit often wants no more.
-func (s *scans) note(opts *RangeOptions, page *RangeResult) {
+func (s *scans) note(opts *model.RangeOptions, page *model.RangeResult) {
 	continues := page.More && page.Count != opts.Limit
-	if opts.MaxBytes == 0 || !continues && opts.Revision == Latest {
+	if opts.MaxBytes == 0 || !continues && opts.Revision == model.Latest {
 		return
 	}
 	s.mu.Lock()
@@ -50,7 +56,7 @@ func (s *scans) note(opts *RangeOptions, page *RangeResult) {
 	switch {
 	case known != nil && continues:
 		known.fresh = true
-		if opts.Revision == Latest {
+		if opts.Revision == model.Latest {
 			known.readers++
 		}
 	case known != nil:
@@ -60,14 +66,14 @@ func (s *scans) note(opts *RangeOptions, page *RangeResult) {
 		}
 	case continues && len(s.running) < maxScans:
 		if s.running == nil {
-			s.running = map[Revision]*scan{}
+			s.running = map[model.Revision]*scan{}
 		}
 		s.running[page.Revision] = &scan{readers: 1, fresh: true}
 	}
 }
 
 // oldest returns the oldest revision that a scan needs, or now.revision. It forgets abandoned scans.
-func (s *scans) oldest(now sample, compacted Revision) Revision {
+func (s *scans) oldest(now sample, compacted model.Revision) model.Revision {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	oldest := now.revision
@@ -88,11 +94,11 @@ func (s *scans) oldest(now sample, compacted Revision) Revision {
 	return oldest
 }
 
-// held returns the oldest revision that a scan is reading, or newest.
-func (s *scans) held(newest Revision) Revision {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for revision := range s.running {
+// OldestScan returns the oldest revision that a scan is reading, or newest.
+func (k *Maintainer) OldestScan(newest model.Revision) model.Revision {
+	k.scans.mu.Lock()
+	defer k.scans.mu.Unlock()
+	for revision := range k.scans.running {
 		newest = min(newest, revision)
 	}
 	return newest
