@@ -48,5 +48,6 @@ func (w *deleteWatch) observe(now kvmachine.Stats, segmentBytes uint64) bool {
 
 // hasDefaultAge reports whether no member has set an age limit, other than for a scan; see scans.extend.
 func hasDefaultAge(own, shared kvmachine.MemberSettings) bool {
-	return own.Keep == 0 && (shared.Keep == 0 || shared.Keep == scanHistory && shared.Bytes >= scanHistoryBytes)
+	forScan := shared.Keep == scanHistory && shared.Bytes >= scanHistoryBytes
+	return own.Keep == 0 && (shared.Keep == 0 || forScan)
 }

@@ -229,8 +229,9 @@ func (k *Maintainer) compact(clock node.Clock, leads bool) (entry []byte, wait t
 	var strictest *retention
 	pause, bounded := maxSampleInterval, false
 	for _, h := range histories {
-		if h.keep < 0 || k.isDefault && !leads && len(h.samples) == 0 {
-			continue // compaction is disabled, or an attached store may still get limits
+		mayGetLimits := k.isDefault && !leads && len(h.samples) == 0 // from an attached store's KeepHistory
+		if h.keep < 0 || mayGetLimits {
+			continue
 		}
 		if revision := h.observe(m, at, held); revision > forget {
 			forget, strictest = revision, h
@@ -245,8 +246,11 @@ func (k *Maintainer) compact(clock node.Clock, leads bool) (entry []byte, wait t
 	forget = min(forget, k.scans.oldest(at, m.Compacted()))
 	grown := at.revision != k.lastRevision
 	k.lastRevision = at.revision
-	if !bounded || at.revision <= m.Compacted() || !leads && !grown {
-		return nil, 0 // nothing to compact, or the leader does it
+	switch {
+	case !bounded, at.revision <= m.Compacted():
+		return nil, 0 // There is nothing to compact, and a timer would keep an idle group from resting.
+	case !leads && !grown:
+		return nil, 0 // The leader compacts. A follower only samples new revisions, in case it takes over.
 	}
 	if forget > m.Compacted() && leads {
 		entry, k.compactTo = kvmachine.AppendCompact(nil, forget), forget

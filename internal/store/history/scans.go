@@ -47,7 +47,7 @@ func (k *Maintainer) NotePage(opts *model.RangeOptions, page *model.RangeResult)
 // caller with a limit often wants no more.
 func (s *scans) note(opts *model.RangeOptions, page *model.RangeResult) {
 	continues := page.More && page.Count != opts.Limit
-	if opts.MaxBytes == 0 || !continues && opts.Revision == model.Latest {
+	if opts.MaxBytes == 0 || (!continues && opts.Revision == model.Latest) {
 		return
 	}
 	s.mu.Lock()

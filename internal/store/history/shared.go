@@ -98,9 +98,15 @@ func (k *Maintainer) outdatedRecord(etcd string) []byte {
 	}
 	recorded := kvmachine.RecordedSettings(kvmachine.Of(k.group))
 	self, isMember := k.group.Self()
-	if len(recorded) == 0 && own == (kvmachine.MemberSettings{}) || !isMember ||
-		k.group.Format() < kvmachine.FormatSettings || k.group.KeepingUp() != nil {
-		return nil
+	switch {
+	case len(recorded) == 0 && own == (kvmachine.MemberSettings{}):
+		return nil // The defaults need no record.
+	case !isMember:
+		return nil // Only the limits of members count.
+	case k.group.Format() < kvmachine.FormatSettings:
+		return nil // Raising the format for a record would rule out a downgrade.
+	case k.group.KeepingUp() != nil:
+		return nil // A replica that is behind sees old records and members.
 	}
 	members := k.group.Members().Configuration
 	if len(members.Members) > 1 && recorded[string(self.ID)] != own {
