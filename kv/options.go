@@ -22,7 +22,8 @@ const (
 	groupName = "kv"
 )
 
-// Options are the settings of Open. Zero values mean the defaults.
+// Options are the settings of Open. Zero values mean the defaults. Most programs need only the first
+// six fields: Dir for a single node, Listen, Seeds, Voters and Secret to replicate it, and Archive for backups.
 type Options struct {
 	// Dir is the node's directory, created if necessary. Required.
 	Dir string
@@ -45,10 +46,53 @@ type Options struct {
 	// any node. To rotate it, deploy "OLD,NEW" and then "NEW". For further settings, put it into
 	// secure.Options for NodeOptions.TLS instead. Default: no TLS.
 	Secret string `json:"-"`
+	// Archive configures continuous backups of all groups, and their automatic restore. Default: off.
+	Archive ArchiveOptions
+
+	// Storage and memory.
+
+	// Engine is BTree (the default) or Pebble. The nodes of one cluster may use different engines.
+	Engine EngineKind
+	// MemoryLimit is the memory that the node may use, in bytes; at least 32 MiB. The default history, caches and
+	// buffers are sized to fit. With BTree, writes that add data fail with ErrQuota when the stores are about to
+	// fill it. A negative value turns all that off. Default: the cgroup's limit or GOMEMLIMIT, which the
+	// process's nodes share. See docs/operations/memory.md.
+	MemoryLimit int64
+	// CacheBytes is the memory for Pebble's caches, at least 1 MiB; see pebble.Options. Default: 80 MiB, or an
+	// eighth of the memory limit if that is less.
+	CacheBytes int64
+	// KeepHistory and HistoryBytes limit how long old revisions stay readable; see
+	// Store.KeepHistory. A negative KeepHistory keeps old revisions until Compact is called. With
+	// entry format 7 or higher (docs/operations/upgrading.md), the members share these settings. For each
+	// setting, the largest value among the members applies. A running call of Store.KeepHistory on
+	// the leader overrides both settings.
+	KeepHistory  time.Duration
+	HistoryBytes uint64
+
+	// Further ports and groups.
+
+	// Frontends, such as server.Frontend and etcd.Frontend, serve the node's groups to other
+	// processes. Default: none.
+	Frontends []Frontend
+	// Groups are further groups on the same node, made with LogGroup, MachineGroup or StoreGroup.
+	// Each group needs a name, and an ID of at least 2. The name and ID must be the same on every
+	// node. Access a log through [Store.CommitLog], and any other group through [Store.Host].
+	Groups []GroupOptions
+
+	// Logging.
+
+	// Logger receives the log messages. Default: slog.Default(). A slow handler never blocks the
+	// node; see node.Options.Logger.
+	Logger *slog.Logger
+	// Observe configures the logging of slow requests, the audit log and traces. By default only
+	// slow requests are logged.
+	Observe ObserveOptions
+
+	// The node's place in its cluster.
+
 	// Zone names the node's failure domain, such as a rack or an availability zone, in up to 64 bytes. The
 	// cluster spreads the voters that it chooses, and the replicas of placed groups, over the zones. Optional.
 	Zone string
-
 	// Node names this node in its cluster. With Voters and without Peers, the default is a generated name,
 	// which the node keeps in its directory. Otherwise the default is "n1", which is meant for a single node.
 	// Leaving Node empty in a cluster of several nodes is then an error if Seeds, AllowJoin, Rejoin or
@@ -59,6 +103,9 @@ type Options struct {
 	// ClusterID, if set, is the ID of the only cluster that the node may belong to, besides those restored
 	// or recovered from it; see [Host.Cluster]. The node then never forms a cluster, even if all disks are lost.
 	ClusterID string
+
+	// Membership that operators manage.
+
 	// Peers are the initial members, including this node. The list must be the same on every node.
 	// If none of Peers, Join and Seeds is set, the node forms a one-node cluster. It then listens
 	// for other nodes only if Listen is set.
@@ -66,6 +113,10 @@ type Options struct {
 	// Join makes a new node wait until it is added to a running cluster. To add the node, call
 	// Store.ChangeMembers on any member. With Join, Peers may be empty if Listen is set.
 	Join bool
+	// AllowJoin lets new nodes join through Seeds. Set it on every member. Without AllowJoin, a new
+	// node can join through Seeds only if it has the Secret, or its certificate permits joining; see
+	// docs/operations/security/tls.md.
+	AllowJoin bool
 	// Replace names a member that is permanently lost. When this node joins through Seeds, it takes
 	// that member's place. The lost member is removed when this node becomes a voter. If the named
 	// member is still reachable, the join waits.
@@ -75,38 +126,16 @@ type Options struct {
 	// up as a learner with a new ID, and then replaces its old ID. Rejoin can stay set; see
 	// node.Options.Rejoin and Host.WaitJoined.
 	Rejoin bool
-	// AllowJoin lets new nodes join through Seeds. Set it on every member. Without AllowJoin, a new
-	// node can join through Seeds only if it has the Secret, or its certificate permits joining; see
-	// docs/operations/security/tls.md.
-	AllowJoin bool
-	// Engine is BTree (the default) or Pebble. The nodes of one cluster may use different engines.
-	Engine EngineKind
-	// CacheBytes is the memory for Pebble's caches, at least 1 MiB; see pebble.Options. Default: 80 MiB, or an
-	// eighth of the memory limit if that is less.
-	CacheBytes int64
-	// MemoryLimit is the memory that the node may use, in bytes; at least 32 MiB. The default history, caches and
-	// buffers are sized to fit. With BTree, writes that add data fail with ErrQuota when the stores are about to
-	// fill it. A negative value turns all that off. Default: the cgroup's limit or GOMEMLIMIT, which the
-	// process's nodes share. See docs/operations/memory.md.
-	MemoryLimit int64
+
+	// Tuning.
+
 	// Lease, if not 0, is the duration of the leader lease. While the leader holds that lease, it
 	// serves reads at the read level [Lease] without contacting its followers. Lease must be the
 	// same on every node. See node.GroupOptions.Lease.
 	Lease time.Duration
-	// KeepHistory and HistoryBytes limit how long old revisions stay readable; see
-	// Store.KeepHistory. A negative KeepHistory keeps old revisions until Compact is called. With
-	// entry format 7 or higher (docs/operations/upgrading.md), the members share these settings. For each
-	// setting, the largest value among the members applies. A running call of Store.KeepHistory on
-	// the leader overrides both settings.
-	KeepHistory  time.Duration
-	HistoryBytes uint64
 	// LeaderOnly makes writes on this node fail with *NotLeaderError while another node leads. By
 	// default writes are forwarded to the leader.
 	LeaderOnly bool
-	// Logger receives the log messages. Default: slog.Default(). A slow handler never blocks the
-	// node; see node.Options.Logger.
-	Logger *slog.Logger
-
 	// NodeOptions are further settings of the node, such as ElectionTimeout, HeartbeatInterval,
 	// CommitTimeout and Hooks. If Options has its own field for a setting, such as Dir, leave that
 	// setting zero in NodeOptions.
@@ -114,10 +143,9 @@ type Options struct {
 	// GroupOptions are further settings of the store's log and snapshots, such as KeepBytes,
 	// ImageEveryBytes and ImageEveryEntries. Leave ID, Name, Factory and Lease zero.
 	GroupOptions node.GroupOptions
-	// Groups are further groups on the same node, made with LogGroup, MachineGroup or StoreGroup.
-	// Each group needs a name, and an ID of at least 2. The name and ID must be the same on every
-	// node. Access a log through [Store.CommitLog], and any other group through [Store.Host].
-	Groups []GroupOptions
+
+	// Settings for older programs.
+
 	// Stores and Logs list additional key-value stores and logs on the same node; see Store.Other
 	// and Store.Log. Each needs a name, and an ID of at least 2. The name and ID must be the same
 	// on every node. Engine, KeepHistory, HistoryBytes and LeaderOnly apply to these stores too.
@@ -125,14 +153,6 @@ type Options struct {
 	// Deprecated: Use Groups, with StoreGroup or LogGroup. A store in Groups has its own KeepHistory,
 	// HistoryBytes and LeaderOnly.
 	Stores, Logs []node.GroupOptions
-	// Frontends, such as server.Frontend and etcd.Frontend, serve the node's groups to other
-	// processes. Default: none.
-	Frontends []Frontend
-	// Archive configures continuous backups of all groups. Default: off.
-	Archive ArchiveOptions
-	// Observe configures the logging of slow requests, the audit log and traces. By default only
-	// slow requests are logged.
-	Observe ObserveOptions
 	// Serve opens a port that serves all groups to other processes. server.ClientPort(":7411")
 	// returns a function to use as Serve. Open calls Serve with the node's settings before it opens
 	// the node. Default: no port.
