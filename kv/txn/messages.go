@@ -81,6 +81,11 @@ func (tx *Tx) readStream(stream string, opts model.StreamReadOptions) (model.Str
 	case removed: // Unlike a compacted revision, a retry would meet it again.
 		tx.err = err
 		return page, err
+	case errors.Is(err, model.ErrStreamDeleted), errors.Is(err, model.ErrRestored):
+		// The messages of this revision are gone, as after a compaction. A retry reads those of a newer one.
+		tx.err = err
+		tx.compacted = true
+		return page, err
 	}
 	return page, tx.observe(tx.revision, err)
 }

@@ -1,6 +1,7 @@
 package txn_test
 
 import (
+	"context"
 	"fmt"
 	"sync"
 	"testing"
@@ -98,5 +99,31 @@ func TestAnAppendBeyondWhatWasReadIsNoConflict(t *testing.T) {
 			return nil
 		}))
 		require.Equal(t, 1, calls)
+	})
+}
+
+func TestAStreamThatIsDeletedBetweenTwoPagesIsReadAgain(t *testing.T) {
+	onStoreAndClient(t, func(t *testing.T, db kv.DB) {
+		for _, run := range []func(context.Context, kv.DB, func(*kv.Tx) error) error{kv.Read, kv.Update} {
+			appendBodies(t, db, 100, "a")
+			calls := 0
+			var last string
+			require.NoError(t, run(t.Context(), db, func(tx *kv.Tx) error {
+				calls++
+				tx.Revision()
+				for m, err := range tx.Messages("s", 0) {
+					if err != nil {
+						return err
+					}
+					if calls == 1 && m.Offset == 0 {
+						require.NoError(t, db.Stream("s").Delete(t.Context()))
+						appendBodies(t, db, 1, "b")
+					}
+					last = string(m.Body)
+				}
+				return nil
+			}))
+			require.Equal(t, "b", last)
+		}
 	})
 }

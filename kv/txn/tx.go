@@ -44,7 +44,7 @@ type Tx struct {
 	db       model.DB
 	readOnly bool
 	done     atomic.Bool
-	// err is the first failure. compacted is set if that was the compaction of revision.
+	// err is the first failure. compacted is set if that was because the data of revision is gone.
 	err       error
 	compacted bool
 
