@@ -26,6 +26,10 @@ const (
 	// maxBatchTime is how long ConsumeWith adds messages to a transaction. It keeps a slow handler from
 	// delaying the commit of the messages that it has already handled.
 	maxBatchTime = 100 * time.Millisecond
+	// A handler call that is discarded after wastedTime may have waited for an append of its own batch. The next
+	// aloneAfterWaste messages then get a transaction each, so that they don't wait too.
+	wastedTime      = time.Second
+	aloneAfterWaste = 1024
 )
 
 // handlerError is a failure that is due to the user's code or to the message, and not to the store.
@@ -131,6 +135,9 @@ func (in *instance) handleEach(tx *txn.Tx, batch []Message, handle func(*txn.Tx,
 		case !kept && i == 0:
 			return 1, err
 		case !kept:
+			if time.Since(began) >= wastedTime {
+				in.aloneBelow = batch[i].Offset + aloneAfterWaste
+			}
 			return i, nil
 		case !more || time.Since(began) >= maxBatchTime:
 			return i + 1, nil
@@ -235,6 +242,17 @@ func (db observedDB) GetWith(ctx context.Context, key []byte, opts model.GetOpti
 func (db observedDB) Range(ctx context.Context, opts model.RangeOptions) (model.RangeResult, error) {
 	result, err := db.DB.Range(ctx, opts)
 	return result, db.observe(err)
+}
+
+// ReadStream calls the DB and observes its error, unless that is about the stream or the offset.
+func (db observedDB) ReadStream(
+	ctx context.Context, name string, opts model.StreamReadOptions,
+) (model.StreamPage, error) {
+	page, err := db.DB.ReadStream(ctx, name, opts)
+	if _, removed := errors.AsType[*model.OffsetError](err); removed || errors.Is(err, model.ErrNoStream) {
+		return page, err
+	}
+	return page, db.observe(err)
 }
 
 // Txn calls the DB and observes its error.

@@ -337,3 +337,80 @@ func TestAFollowerNeitherEndsABatchNorFailsBesideASlowHandler(t *testing.T) {
 		require.Equal(f, out[0].Revision, out[1].Revision)
 	})
 }
+
+func TestAFollowerThatStartsBesideASlowHandlerDoesNotFail(t *testing.T) {
+	both(t, func(f fixture) {
+		f.publish("a", "b")
+		f.start(stream.Options{}, func(tx *kv.Tx, msg stream.Message) error {
+			time.Sleep(time.Duration(msg.Offset) * 3 * time.Second)
+			return forward(tx, msg)
+		})
+		time.Sleep(time.Second)
+		for first, err := range f.db.Stream("out").Follow(f.ctx, 0) {
+			require.NoError(f, err)
+			require.Equal(f, "a", string(first.Body))
+			break
+		}
+	})
+}
+
+func TestAHandlerThatFollowsWithAnotherContextIsHeldUpOnlyOnce(t *testing.T) {
+	both(t, func(f fixture) {
+		f.publish(numbers(0, 50)...)
+		f.start(stream.Options{MaxAttempts: 1, OnFailure: stream.Skip}, func(tx *kv.Tx, msg stream.Message) error {
+			if msg.Offset == 0 {
+				return forward(tx, msg)
+			}
+			for _, err := range f.db.Stream("out").Follow(f.ctx, msg.Offset-1) {
+				return errors.Join(err, forward(tx, msg))
+			}
+			return nil
+		})
+		time.Sleep(7 * time.Second)
+		require.Equal(f, numbers(0, 50), f.bodies("out"))
+	})
+}
+
+// unreadableDB fails the first reads of the stream "out".
+type unreadableDB struct {
+	kv.DB
+	reads *atomic.Int64
+}
+
+func (db unreadableDB) ReadStream(ctx context.Context, name string, opts kv.StreamReadOptions) (kv.StreamPage, error) {
+	if name == "out" && db.reads.Add(1) <= 3 {
+		return kv.StreamPage{}, errors.New("no leader")
+	}
+	return db.DB.ReadStream(ctx, name, opts)
+}
+
+func TestAnOutageDuringMessagesDoesNotCountAgainstAMessage(t *testing.T) {
+	embedded(t, func(f fixture) {
+		f.publish("a")
+		outage := f
+		outage.db = unreadableDB{f.db, new(atomic.Int64)}
+		outage.start(stream.Options{MaxAttempts: 1, OnFailure: stream.Skip}, func(tx *kv.Tx, msg stream.Message) error {
+			for _, err := range tx.Messages("out", 0) {
+				return err
+			}
+			return forward(tx, msg)
+		})
+		require.Zero(f, f.await(caughtUp).Skipped)
+		require.Equal(f, []string{"a"}, f.bodies("out"))
+	})
+}
+
+func TestARemovedOffsetInMessagesIsTheHandlersFailure(t *testing.T) {
+	both(t, func(f fixture) {
+		f.publish("a", "b")
+		require.NoError(f, f.db.Stream("in").Trim(f.ctx, 1))
+		f.start(stream.Options{MaxAttempts: 1, OnFailure: stream.Skip}, func(tx *kv.Tx, _ stream.Message) error {
+			for range tx.Messages("missing", 0) {
+			}
+			for range tx.Messages("in", 0) {
+			}
+			return nil
+		})
+		require.EqualValues(f, 1, f.await(func(c stream.ConsumerInfo) bool { return c.Skipped > 0 }).Skipped)
+	})
+}

@@ -8,14 +8,9 @@ import (
 )
 
 // A step that waits for an append of its own batch would wait forever, so its read has to fail. A read with the
-// step's context fails at once. Any other may be somebody else's, so it fails only if the step goes on for long:
-// followPatience if it is a follower that began during the step, and readPatience if it may be part of an older loop.
-const (
-	followPatience = 250 * time.Millisecond
-	readPatience   = 5 * time.Second
-	// checkInterval is how often a read that waits looks at the step.
-	checkInterval = 50 * time.Millisecond
-)
+// step's context fails at once. Any other may be somebody else's, so it fails only if the step goes on for
+// readPatience, which is longer than a handler that is merely slow should take.
+const readPatience = 5 * time.Second
 
 var errOwnAppend = errors.New("stream: the read waits for appends that a consumer in this process commits only " +
 	"after its handler has returned; the handler is called again once they are committed, and others can read again")
@@ -53,7 +48,6 @@ func NoteRead(ctx context.Context, stream string) (r Read) {
 		began, patience := uint64(math.MaxUint64), readPatience
 		if ticket, ok := ctx.Value(beganKey{}).(uint64); ok {
 			began = ticket
-			patience = followPatience
 		}
 		if ctx.Value(Key{}) == b {
 			patience = 0
@@ -98,7 +92,7 @@ func (r Read) Err() error {
 func (r Read) Limit(wait time.Duration) time.Duration {
 	for _, c := range r {
 		if c.isRunning() {
-			wait = min(wait, checkInterval, max(time.Until(c.deadline), 0))
+			wait = min(wait, max(time.Until(c.deadline), 0))
 		}
 	}
 	return wait
