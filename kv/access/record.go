@@ -291,9 +291,8 @@ func (r *reader) elements(what string, most int) int {
 // check returns the first read error, or else an error for trailing bytes or for fault, a problem
 // with the content.
 func (r *reader) check(fault error) error {
-	switch {
-	case r.End() != nil:
-		return r.Err
+	if err := r.End(); err != nil {
+		return err
 	}
 	return fault
 }
