@@ -66,7 +66,8 @@ func work(ctx context.Context, store *kv.Store, prepared *atomic.Bool) error {
 		return err
 	}
 	prepared.Store(true)
-	return placed.Work(ctx, store, "confirmations", stream.WorkOptions{}, confirm)
+	opts := stream.WorkOptions{MaxAttempts: 300, StopTimeout: 2 * time.Second}
+	return placed.Work(ctx, store, "confirmations", opts, confirm)
 }
 
 func routes(store *kv.Store, prepared *atomic.Bool) http.Handler {
@@ -149,8 +150,12 @@ func run() error {
 		ReadTimeout: 10 * time.Second,
 	}
 	ended := make(chan error, 2)
+	workEnded := make(chan struct{})
 	go func() { ended <- web.ListenAndServe() }()
-	go func() { ended <- work(ctx, store, &prepared) }()
+	go func() {
+		defer close(workEnded)
+		ended <- work(ctx, store, &prepared)
+	}()
 	select {
 	case err = <-ended:
 	case <-ctx.Done():
@@ -163,6 +168,10 @@ func run() error {
 	defer cancel()
 	if err := web.Shutdown(grace); err != nil {
 		log.Print("some requests were cut off: ", err)
+	}
+	select {
+	case <-workEnded:
+	case <-grace.Done():
 	}
 	return nil
 }
