@@ -52,7 +52,7 @@
 //
 //   - [github.com/ledgerkv/ledgerkv/kv/table]: typed tables with indexes
 //   - [github.com/ledgerkv/ledgerkv/kv/stream]: consumers and workers
-//   - [github.com/ledgerkv/ledgerkv/kv/coord]: locks, elections and exactly-once writes
+//   - [github.com/ledgerkv/ledgerkv/kv/coord]: locks, elections and writes that are safe to retry
 //   - [github.com/ledgerkv/ledgerkv/kv/fsm]: your own state machine
 //   - [github.com/ledgerkv/ledgerkv/kv/server]: ports for clients and operators
 //   - [github.com/ledgerkv/ledgerkv/kv/etcd]: a port for etcd's clients

@@ -7,8 +7,8 @@
 //		// Work until ctx is canceled.
 //	})
 //
-// A lock needs a session. A session keeps a lease alive, and writes made through the session are
-// applied exactly once:
+// A lock needs a session. A session keeps a lease alive, and resends a write until it learns the
+// outcome. While the session lasts, the store applies each such write only once:
 //
 //	session, err := coord.NewSession(ctx, store, coord.SessionOptions{TTL: 10 * time.Second})
 //	lock := coord.NewMutex(session, "jobs/billing")
