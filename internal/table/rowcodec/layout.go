@@ -196,7 +196,8 @@ func (b *planner) jsonCandidates(l *layout, t reflect.Type, outer []reflect.Type
 		asksIsZero := strings.Contains(options, "omitzero") && sf.Type != timeType &&
 			reflect.PointerTo(base).Implements(reflect.TypeFor[zeroer]())
 		unexportedPointer := !sf.IsExported() && base != sf.Type
-		l.lossy = l.lossy || asksIsZero || unexportedPointer || embedsStruct && base == timeType
+		embedsTime := embedsStruct && base == timeType
+		l.lossy = l.lossy || asksIsZero || unexportedPointer || embedsTime
 		switch {
 		case name != "":
 			found = append(found, jsonCandidate{f, 2 * len(outer)})

@@ -64,9 +64,11 @@ func findUnknownJSON(p *plan, data []byte) error {
 		known++
 		return findUnknownJSON(p, part)
 	})
-	if err != nil || known < count || data[0] == '{' && p.indirect().isCustomStruct() ||
-		p.indirect().isCustomContainer() {
+	switch {
+	case err != nil, known < count:
 		return errUnknownField
+	case data[0] == '{' && p.indirect().isCustomStruct(), p.indirect().isCustomContainer():
+		return errUnknownField // Only the type's own methods know its fields.
 	}
 	return nil
 }

@@ -22,8 +22,11 @@ type visit struct {
 
 // walk reports whether it changed a time. It writes nothing otherwise.
 func (w *zoneWalk) walk(p *plan, v reflect.Value) bool {
-	if p == nil || p.traits&(hasTime|hasInterface) == 0 || nilable(p.typ) && (v.IsNil() || w.revisits(p, v)) {
-		return false
+	switch {
+	case p == nil, p.traits&(hasTime|hasInterface) == 0:
+		return false // The type can't hold a time.
+	case nilable(p.typ) && (v.IsNil() || w.revisits(p, v)):
+		return false // There is no value, or a cycle has led back to it.
 	}
 	if p.form == formCustom && w.custom != nil {
 		return w.custom(p, v)

@@ -218,7 +218,9 @@ func (g *Guard) withMarks(
 	compares = slices.DeleteFunc(slices.Clone(compares), func(c model.Compare) bool {
 		k := splitKey(c.Key)
 		t := g.tables[k.table]
-		return merged[string(c.Key)] || k.isCatalog() && t != nil && t.source != nil && t.denial == nil
+		mergeable := t != nil && t.source != nil && t.denial == nil
+		// A catalog is merged with the stored one, not copied, so the caller's condition on it doesn't apply.
+		return merged[string(c.Key)] || (k.isCatalog() && mergeable)
 	})
 	ops = slices.DeleteFunc(slices.Clone(ops), func(op model.Op) bool { return merged[string(op.Key)] })
 	return model.If(append(compares, unchanged...)...).Then(append(ops, marks...)...), catalogs
