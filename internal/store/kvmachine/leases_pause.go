@@ -24,13 +24,17 @@ func longestPause(left time.Duration) time.Duration {
 
 // pauseState is what a machine and its LeaseClock share about pauses. It is not replicated.
 type pauseState struct {
-	// idle is set by the applier if the last command was a clock entry and left no reservation.
+	// idle is set by the applier if the last command was a clock entry that a pause may follow.
 	idle atomic.Bool
 	// active is set by the LeaseClock while it holds back its entries.
 	active atomic.Bool
 	// estimate is the last result of clockEstimate.update, in milliseconds.
 	estimate atomic.Uint64
 }
+
+// mayPause reports whether nothing waits for the next reading. A renewal still does after a reading that has not
+// advanced the clock, and a pause would then be added to its TTL. Applier.
+func (m *Machine) mayPause() bool { return len(m.reservations.list) == 0 && len(m.leases.renewed) == 0 }
 
 // PauseInterrupted reports whether m has applied a write during a pause, so that a clock entry is due
 // at once. Safe from any goroutine.

@@ -238,3 +238,13 @@ func TestARenewalInAPauseSurvivesAReload(t *testing.T) {
 	c.ok(AppendClock(nil, c.leases.reading()+10_000))
 	require.Equal(t, time.Minute, c.left(1))
 }
+
+func TestAPauseDoesNotDelayALeaseWhoseReadingRepeatsTheLastOne(t *testing.T) {
+	const ttl = 30 * time.Second
+	c := newHeld(t, ttl)
+	require.True(t, c.renew(1), "a second write within a millisecond")
+	c.pass(ttl)
+	require.Len(t, c.Leases(), 1)
+	c.pass(3 * ClockInterval)
+	require.Empty(t, c.Leases())
+}

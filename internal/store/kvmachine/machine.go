@@ -206,7 +206,7 @@ func (m *Machine) apply(entries []statemachine.Entry, applied statemachine.Index
 		}
 	}
 	if len(entries) > 0 {
-		m.leases.pause.idle.Store(s.command.kind == commandClock && len(m.reservations.list) == 0)
+		m.leases.pause.idle.Store(s.command.kind == commandClock && m.mayPause())
 		m.reservations.updateGate(m.leases.clock)
 	}
 	return m.commit(&s, applied)
