@@ -36,6 +36,13 @@ type writeJoiner interface {
 	JoinWrite() bool
 }
 
+// upkeeper is a Maintainer that can tell a group's work from its upkeep, such as lease renewals.
+type upkeeper interface {
+	// Upkeep returns an index after which the machine has applied only upkeep, and whether the next
+	// upkeep is probably far off. It runs on the same goroutine as Maintain.
+	Upkeep() (after Index, rare bool)
+}
+
 // maintenanceDelay is the maximum age of a Maintainer's entry when it is queued. The entry may hold
 // a clock reading, which starts the TTL of the leases that were renewed earlier in the log. If the
 // process paused after the reading, those leases would expire early by the length of the pause.
@@ -92,6 +99,12 @@ type maintenance struct {
 	applied raft.Index
 	// proposed is the entry that was proposed last, nil once its outcome is known.
 	proposed *Pending
+
+	// work is the last index that an upkeeper has returned, and workSeenAt when it first did so.
+	work       Index
+	workSeenAt raft.Monotonic
+	// restedAt is the applied index at the last call of Core.Rest.
+	restedAt raft.Index
 }
 
 // Maintain registers m to do periodic work for this replica's state machine. If an earlier call of
@@ -146,6 +159,9 @@ func (s *maintenance) run() {
 	leads := s.driver.leads() && s.r.roles.load().Ready && s.r.snapshots.lostState.Load() == nil
 	entry, wait := (*m).Maintain(clock, leads)
 	s.wait = wait
+	if u, ok := (*m).(upkeeper); ok && leads && entry == nil {
+		s.restAfterUpkeep(u)
+	}
 	if !s.settled() || entry == nil || !leads {
 		return
 	}
@@ -158,6 +174,24 @@ func (s *maintenance) run() {
 	}
 	s.proposed = p
 	s.r.owner.work.add(s.r)
+}
+
+// restAfterUpkeep lets the group become quiet if its log has had only upkeep for QuietAfter. A lease
+// that is renewed more often than that would otherwise keep the heartbeats running.
+func (s *maintenance) restAfterUpkeep(u upkeeper) {
+	work, rare := u.Upkeep()
+	if work != s.work || s.workSeenAt == 0 {
+		s.work = work
+		s.workSeenAt = s.at
+	}
+	switch {
+	case !rare, s.at.Sub(s.workSeenAt) < s.r.node.opts.QuietAfter:
+	case s.applied == s.restedAt: // What has woken the group since, such as a read, is no upkeep.
+	case s.applied != s.r.ledger.Last().Index: // An entry that is not applied yet may be work.
+	default:
+		s.restedAt = s.applied
+		s.r.driver.core.Rest()
+	}
 }
 
 // settled reports whether the outcome of the last entry is known, and then releases that entry.

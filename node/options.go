@@ -179,7 +179,8 @@ type Options struct {
 	// QuietAfter is how long a group must be idle before it stops sending heartbeats. Failures are
 	// then detected by node-to-node heartbeats, which all groups share. QuietAfter must be at least
 	// HeartbeatInterval, and the same on every node. Default 10 s, or HeartbeatInterval if that is
-	// more. With a negative value, heartbeats never stop.
+	// more. With a negative value, heartbeats never stop. A store that only renews leases, none of
+	// which ends within 10 s, counts as idle.
 	QuietAfter time.Duration
 	// ImageBytesPerSecond limits the total rate at which this node sends snapshots. Default
 	// 64 MiB/s.

@@ -160,3 +160,26 @@ func TestOnlyAMembersStateQueryWakesTheGroup(t *testing.T) {
 	}
 	require.False(t, core.Status().Quiet)
 }
+
+func TestRestSkipsOneWaitForQuiet(t *testing.T) {
+	core, now := silent(t)
+	now += 2 * second
+	core.Tick(now)
+	// announces lets a heartbeat become due, and reports whether it announces silence.
+	announces := func() bool {
+		carryOut(core)
+		now += 150 * millisecond
+		core.Tick(now)
+		sent := carryOut(core).Send
+		require.NotEmpty(t, sent)
+		return sent[0].Quiet
+	}
+	core.Wake()
+	require.False(t, announces())
+	core.Wake()
+	core.Rest()
+	require.True(t, announces())
+	require.False(t, core.Status().Quiet, "the followers have not agreed")
+	core.Wake()
+	require.False(t, announces(), "later activity restarts the wait")
+}

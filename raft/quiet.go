@@ -26,6 +26,16 @@ func (c *Core) Wake() {
 	}
 }
 
+// Rest lets a leader stop its heartbeats without waiting for the remainder of Config.QuietAfter. Call
+// it when the latest entries were only periodic upkeep, which would otherwise keep an idle group
+// active forever. The leader still waits until all members have caught up and have agreed. Any later
+// activity restarts the full wait. Rest does nothing on a follower, or if QuietAfter is 0.
+func (c *Core) Rest() {
+	if s := &c.quiescence; c.role == Leader && c.cfg.QuietAfter > 0 {
+		s.idleSince = min(s.idleSince, c.now.Add(-c.cfg.QuietAfter))
+	}
+}
+
 // probeLeader asks all voters whether there is a leader. A replica that may not campaign would
 // otherwise wait forever for the leader of a group that went quiet while this replica was
 // unreachable. If it was removed meanwhile, the response tells it so.

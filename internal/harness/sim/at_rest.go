@@ -138,15 +138,8 @@ func (w *World) preferred(hosts []*host) bool {
 // checkQuietFailover waits until the groups are quiet, takes down the leader of one, and requires the
 // cluster to recover as usual. A group that has permanently lost a member never goes quiet.
 func (w *World) checkQuietFailover(hosts []*host) error {
-	if w.Plan.Quiet == 0 {
+	if w.Plan.Quiet == 0 || !w.allMembersHealthy() {
 		return nil
-	}
-	for at := range groupCount {
-		for _, m := range w.laws.members[at].last().Configuration.Members {
-			if !w.hosts[w.number(m.ID)].isHealthy() {
-				return nil
-			}
-		}
 	}
 	if err := w.run("silence", silentWithin+w.Plan.Quiet, func() bool {
 		return w.silent(kvAt) && w.silent(logAt)
@@ -168,6 +161,18 @@ func (w *World) checkQuietFailover(hosts []*host) error {
 	}
 	w.startHosts(hosts)
 	return w.settle("all nodes after a silence", hosts)
+}
+
+// allMembersHealthy reports whether no group has a member that is down or impaired.
+func (w *World) allMembersHealthy() bool {
+	for at := range groupCount {
+		for _, m := range w.laws.members[at].last().Configuration.Members {
+			if !w.hosts[w.number(m.ID)].isHealthy() {
+				return false
+			}
+		}
+	}
+	return true
 }
 
 // silent reports whether a group's leader has sent no heartbeat for a while, or is the only member.

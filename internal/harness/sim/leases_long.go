@@ -33,6 +33,9 @@ func (w *World) checkLongLease(hosts []*host) error {
 			return err
 		}
 	}
+	if err := w.checkQuietBetweenRenewals(hosts); err != nil {
+		return err
+	}
 	revoke := &ownRequest{world: w, group: kvAt}
 	return w.run("the revocation of the long lease", servedWithin, func() bool {
 		gone := w.leaseGone(hosts, longLease)
@@ -79,6 +82,28 @@ func (w *World) checkPauses(hosts []*host, l *host, asked, granted time.Duration
 		return fmt.Errorf("leases: a long lease has spent %v of its TTL in %v", spent, w.Now()-granted)
 	}
 	return nil
+}
+
+// checkQuietBetweenRenewals renews the long lease more often than QuietAfter, and checks that the group
+// becomes quiet nevertheless.
+func (w *World) checkQuietBetweenRenewals(hosts []*host) error {
+	if w.Plan.Quiet < time.Second || !w.allMembersHealthy() { // A shorter silence could not be observed.
+		return nil
+	}
+	period := w.Plan.Quiet * 9 / 10
+	for end := w.Now() + silentWithin + w.Plan.Quiet; w.Now() < end; {
+		due := w.Now() + period
+		if err := w.serveLeaseEntry(hosts, kvmachine.AppendRenew(nil, longLease)); err != nil {
+			return err
+		}
+		if err := w.run("the next renewal", 2*period, func() bool { return w.Now() >= due }); err != nil {
+			return err
+		}
+		if w.silent(kvAt) {
+			return nil
+		}
+	}
+	return fmt.Errorf("leases: a store that only renews a lease every %v has not become quiet", period)
 }
 
 // outliveTTL grants a lease, and checks that it expires after its TTL.

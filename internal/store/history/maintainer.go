@@ -167,6 +167,13 @@ func (k *Maintainer) Urgent() bool {
 // JoinWrite reports whether the lease clock has an entry for the flush of a write. The node calls it.
 func (k *Maintainer) JoinWrite() bool { return k.clock.JoinWrite() }
 
+// Upkeep returns an index after which the store has only kept its leases, and whether the lease clock
+// is in a long pause. The node calls it.
+func (k *Maintainer) Upkeep() (after node.Index, rare bool) {
+	m := kvmachine.Of(k.group)
+	return kvmachine.LastChange(m), kvmachine.InLongPause(m)
+}
+
 // Maintain returns the next entry of the lease clock or a compaction, if due; see node.Maintainer.
 func (k *Maintainer) Maintain(clock node.Clock, leads bool) (entry []byte, wait time.Duration) {
 	now := time.Duration(clock.Monotonic())

@@ -15,6 +15,9 @@ const (
 	// that is longer. An implicit session is renewed within maxPause.
 	maxPause     = 15 * time.Second
 	pauseDivisor = 1000
+	// longPause is the shortest limit of a pause for which a group stops its heartbeats. Shorter leases
+	// are renewed so often that it would gain little.
+	longPause = 5 * time.Second
 )
 
 // longestPause returns how long the clock may pause if the nearest deadline is left away.
@@ -40,6 +43,15 @@ func (m *Machine) mayPause() bool { return len(m.reservations.list) == 0 && len(
 // at once. Safe from any goroutine.
 func PauseInterrupted(m *Machine) bool {
 	return m.leases.pause.active.Load() && !m.leases.pause.idle.Load()
+}
+
+// InLongPause reports whether the lease clock pauses, and no lease is near its end. Safe from any goroutine.
+func InLongPause(m *Machine) bool {
+	if !m.leases.pause.active.Load() || !m.leases.pause.idle.Load() {
+		return false
+	}
+	_, limit := m.leases.pauseLimit()
+	return limit >= longPause
 }
 
 // pauseLimit returns the reading of the lease clock, and the longest pause that may follow it.
