@@ -147,10 +147,11 @@ func (r *replica) plan(s *catalog.State, peers catalog.Peers) []catalog.Step {
 	case r.opts.ID == catalog.GroupID:
 		return s.PlanOwn(active.Configuration, peers)
 	case g == nil, !g.Active, g.Dropped: // Only a running group changes its members.
-	case !g.Members.Equal(active.Configuration), r.report(s) != nil:
+	case g.Members.Equal(active.Configuration):
 		// The report comes first, or the plan could undo an operator's change that the catalog has yet to adopt.
-	default:
-		return s.Plan(g, peers)
+		if steps := s.Plan(g, peers); len(steps) > 0 && r.report(s) == nil {
+			return steps
+		}
 	}
 	return nil
 }

@@ -3,6 +3,7 @@ package catalog
 import (
 	"cmp"
 	"slices"
+	"sort"
 
 	"github.com/ledgerkv/ledgerkv/raft"
 )
@@ -210,7 +211,8 @@ func (s *State) Voters() (ids []raft.NodeID) {
 }
 
 func (s *State) find(id raft.GroupID) (int, bool) {
-	return slices.BinarySearchFunc(s.Groups, id, func(g Group, id raft.GroupID) int { return cmp.Compare(g.ID, id) })
+	// slices.BinarySearchFunc would copy a Group for each comparison.
+	return sort.Find(len(s.Groups), func(i int) int { return cmp.Compare(id, s.Groups[i].ID) })
 }
 
 // Group returns the group with a definition, which may be dropped, or nil.

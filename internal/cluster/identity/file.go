@@ -9,6 +9,7 @@ import (
 	"hash/crc32"
 	"path"
 	"slices"
+	"sort"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/fs"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
@@ -90,7 +91,8 @@ func (f *File) Clone() *File {
 }
 
 func (f *File) find(id raft.GroupID) (int, bool) {
-	return slices.BinarySearchFunc(f.Groups, id, func(g Group, id raft.GroupID) int { return cmp.Compare(g.ID, id) })
+	// slices.BinarySearchFunc would copy a Group for each comparison.
+	return sort.Find(len(f.Groups), func(i int) int { return cmp.Compare(id, f.Groups[i].ID) })
 }
 
 // Group returns the record of a group, or a zero one.
