@@ -66,9 +66,11 @@ step_race() {
 	local omitted='raft|internal/base/disk|kv/model|statemachine/image|internal/harness/(sim|lint|fuzz|chaos)|bench'
 	omitted+='|cmd/ledgerkv/internal/(cli|config|script|tracing|units)'
 	if [ -z "$long" ]; then
-		omitted+='|cmd|examples|kv/etcd|kv/archive/remote|internal/harness|statemachine/smtest'
+		omitted+='|cmd|examples|kv/etcd|kv/archive/remote|internal/harness|statemachine/smtest|kv/kvtest'
+		omitted+='|internal/offline|kv/stream/internal/workers/policy|internal/base/byteread|internal/table/tablekey'
 		omitted+='|internal/table/rowcodec|internal/base/(msgpackscan|text|wire)|internal/store/streamindex'
 		skip+='|PowerCut|FlipEveryByte|NoFailedIO|Rejoin|Successor|Recover|Founding|Trial|Restor|Checkpoint'
+		skip+='|OrdinaryDays|PairsOfSchemas|BusyInstance|Backlog|SlowKey|LargeTransaction'
 		shuffle=1
 	fi
 	packages=$(go list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' work |
