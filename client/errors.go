@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/once"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -154,6 +155,9 @@ func publicError(e *rpc.Error) error {
 	case rpc.CodeConfigurationChanged:
 		return fmt.Errorf("%w: %w", ErrConfigurationChanged, e)
 	case rpc.CodeDiskFull:
+		if e.Field == once.MemoryField {
+			return &InvalidError{Field: e.Field, Problem: e.Problem, Err: ErrQuota}
+		}
 		return &resourceError{e}
 	case rpc.CodeCorrupt:
 		return fmt.Errorf("%w: %w", ErrCorrupt, e)

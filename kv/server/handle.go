@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/inspect"
+	"github.com/ledgerkv/ledgerkv/internal/api/once"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/internal/api/session"
 	"github.com/ledgerkv/ledgerkv/internal/serve/monitor"
@@ -277,6 +278,10 @@ func (s *Server) translate(err error) *rpc.Error {
 	answer := errcode.Wire(err)
 	if answer.Code == rpc.CodeNotLeader && answer.Address == "" {
 		answer.Address = s.clientOf(node.NodeID(answer.Leader))
+	}
+	if answer.Code == rpc.CodeQuota && answer.Field == once.MemoryField {
+		// Clients of release 0.4 take CodeQuota as proof that no earlier attempt of a write has taken effect.
+		answer = &rpc.Error{Code: rpc.CodeDiskFull, Message: answer.Message, Field: answer.Field, Problem: answer.Problem}
 	}
 	if answer.Leader != "" { // Other errors may be shared.
 		answer.Leader = string(node.NodeID(answer.Leader).Name())
