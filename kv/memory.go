@@ -121,7 +121,7 @@ func (m *hostMemory) report() monitor.Memory {
 	}
 	live, history := m.counted.Usage()
 	return monitor.Memory{Limit: p.total, Data: live, MaxData: p.data, History: history, MaxHistory: p.room(live),
-		Full: p.data > 0 && (live >= p.data || (m.shortage() == noPuts && !m.isCompacting()))}
+		Full: p.data > 0 && (live >= p.data || (m.shortage().now == noPuts && !m.isCompacting()))}
 }
 
 // watchMemory keeps the stores' history within the memory, and their records of it up to date.
@@ -152,6 +152,7 @@ func (h *Host) watchMemory(ctx context.Context) error {
 			open[g.Store] = w
 			w.trimHistory(ctx)
 			w.recordShortage(ctx)
+			w.endPassingShortages(ctx)
 		}
 		watched = open
 	}
@@ -165,9 +166,11 @@ type storeMemory struct {
 	marks   []memoryMark
 	// The last proposals. Each is repeated after memoryRetry if it has had no effect.
 	compaction Revision
-	shortage   memoryShortage
+	shortage   shortageRecord
 	// compactedAt and recordedAt are their times.
 	compactedAt, recordedAt time.Time
+	// passingSince is since when a member has had a shortage that a compaction would end, or zero.
+	passingSince time.Time
 	// loggedAt is when a compaction was last logged.
 	loggedAt time.Time
 }

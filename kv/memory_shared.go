@@ -15,7 +15,7 @@ import (
 
 // memoryShortage says which writes a member has no memory for. Each value includes the lower ones. The values
 // are stored.
-type memoryShortage uint64
+type memoryShortage uint8
 
 const (
 	noCopies memoryShortage = 1 + iota // workers' copies of messages
@@ -23,28 +23,46 @@ const (
 	noPuts                             // writes that add history
 )
 
-// shortage returns the host's current shortage, or 0.
-func (m *hostMemory) shortage() memoryShortage {
+// passingShortageAge is how long the leader lets a shortage stand that a compaction would end. It is less than
+// compactionWait, so that the writes that wait for it succeed.
+const passingShortageAge = 10 * time.Second
+
+// shortageRecord is what a member records. lasting is what remains of now once the default history is compacted.
+type shortageRecord struct{ now, lasting memoryShortage }
+
+func decodeShortage(s kvmachine.MemberSettings) shortageRecord {
+	return shortageRecord{now: memoryShortage(s.Bytes), lasting: memoryShortage(s.Bytes >> 8)}
+}
+
+// entry returns the log entry that stores r under a name.
+func (r shortageRecord) entry(name string) []byte {
+	return kvmachine.AppendSettings(nil, name, kvmachine.MemberSettings{Bytes: uint64(r.now) | uint64(r.lasting)<<8})
+}
+
+// shortage returns the host's current shortage, if all its history is the default one.
+func (m *hostMemory) shortage() (r shortageRecord) {
 	p := m.plan.Load()
 	live, history := m.counted.Usage()
 	switch {
 	case p.capacity == 0 || !m.inMemory:
-		return 0
-	case history >= p.room(live):
-		return noPuts
+		return r
 	case live >= p.data:
-		return noGrowth
+		r.lasting = noGrowth
 	case live >= p.copies:
-		return noCopies
+		r.lasting = noCopies
 	}
-	return 0
+	r.now = r.lasting
+	if history >= p.room(live) {
+		r.now = noPuts
+	}
+	return r
 }
 
 // recordShortage corrects this node's record. Like recordSettings, it never raises the entry format.
 func (w *storeMemory) recordShortage(ctx context.Context) {
-	group, now := w.store.group, w.store.host.memory.shortage()
+	group, own := w.store.group, w.store.host.memory.shortage()
 	recorded := kvmachine.RecordedSettings(kvmachine.Of(group))
-	if now == 0 && len(recorded) == 0 {
+	if own.now == 0 && len(recorded) == 0 {
 		return
 	}
 	self, isMember := group.Self()
@@ -52,26 +70,51 @@ func (w *storeMemory) recordShortage(ctx context.Context) {
 		return
 	}
 	if len(group.Members().Configuration.Members) == 1 {
-		now = 0
+		own = shortageRecord{}
+	}
+	if isDefault, _ := w.store.maintainer.HasDefaultBytes(kvmachine.Of(group)); !isDefault {
+		own.lasting = own.now
 	}
 	name := history.MemoryRecord + string(self.ID)
-	if recorded[name].Bytes == uint64(now) || (now == w.shortage && time.Since(w.recordedAt) < memoryRetry) {
+	if decodeShortage(recorded[name]) == own || (own == w.shortage && time.Since(w.recordedAt) < memoryRetry) {
 		return
 	}
-	w.shortage, w.recordedAt = now, time.Now()
-	w.propose(ctx, kvmachine.AppendSettings(nil, name, kvmachine.MemberSettings{Bytes: uint64(now)}))
+	w.shortage, w.recordedAt = own, time.Now()
+	w.propose(ctx, own.entry(name))
+}
+
+// endPassingShortages has the leader lower old records to their lasting part. Otherwise one member that fails just
+// before a compaction would stop all puts until it returns. A member that runs and is still short records that again.
+func (w *storeMemory) endPassingShortages(ctx context.Context) {
+	var lowered [][]byte
+	for name, settings := range kvmachine.RecordedSettings(kvmachine.Of(w.store.group)) {
+		if r := decodeShortage(settings); strings.HasPrefix(name, history.MemoryRecord) && r.now > r.lasting {
+			lowered = append(lowered, shortageRecord{now: r.lasting, lasting: r.lasting}.entry(name))
+		}
+	}
+	switch {
+	case len(lowered) == 0:
+		w.passingSince = time.Time{}
+	case w.passingSince.IsZero():
+		w.passingSince = time.Now()
+	case time.Since(w.passingSince) >= passingShortageAge && w.store.group.Role().Ready:
+		w.passingSince = time.Time{}
+		for _, entry := range lowered {
+			w.propose(ctx, entry)
+		}
+	}
 }
 
 // othersShortage returns the worst shortage that another member has recorded, or 0.
 func (s *Store) othersShortage(m *kvmachine.Machine) (worst memoryShortage, member NodeID) {
 	for name, record := range kvmachine.RecordedSettings(m) {
-		if !strings.HasPrefix(name, history.MemoryRecord) || memoryShortage(record.Bytes) <= worst {
+		if !strings.HasPrefix(name, history.MemoryRecord) || decodeShortage(record).now <= worst {
 			continue
 		}
 		self, _ := s.group.Self()
 		id := history.RecordOwner(name)
 		if _, isMember := s.group.Members().Configuration.Member(id); isMember && id != self.ID {
-			worst, member = memoryShortage(record.Bytes), id
+			worst, member = decodeShortage(record).now, id
 		}
 	}
 	return worst, member

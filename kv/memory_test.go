@@ -6,14 +6,18 @@ import (
 	"log/slog"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/once"
+	"github.com/ledgerkv/ledgerkv/internal/store/history"
+	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/kvtest"
 	"github.com/ledgerkv/ledgerkv/kv/model"
+	"github.com/ledgerkv/ledgerkv/node"
 )
 
 // smallMemory leaves 14 MiB of heap, of which 7 MiB are for data.
@@ -167,6 +171,34 @@ func TestEveryMemberRespectsTheMemoryOfAFollower(t *testing.T) {
 		require.NoError(t, ctx.Err())
 		_, err = c.Store(0).Put(ctx, memoryKey(keys), memoryValue)
 	}
+}
+
+func TestAMemberThatFailsBeforeItsHistoryIsCompactedDoesNotStopWrites(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		ctx, c := t.Context(), kvtest.New(t, 3)
+		c.SetLeader(0)
+		db := c.Store(0)
+		_, err := db.Put(ctx, memoryKey(0), memoryValue)
+		require.NoError(t, err)
+		_, err = db.Group().RaiseFormat(ctx, kvmachine.FormatSettings)
+		require.NoError(t, err)
+		self, _ := c.Store(2).Group().Self()
+		c.Crash(2)
+		const noPutsThenNoGrowth = 3 | 2<<8 // its last record
+		record := kvmachine.AppendSettings(nil, history.MemoryRecord+string(self.ID),
+			kvmachine.MemberSettings{Bytes: noPutsThenNoGrowth})
+		_, err = db.Group().Append(ctx, node.AppendOptions{}, record)
+		require.NoError(t, err)
+		time.Sleep(time.Second)
+
+		began := time.Now()
+		_, err = db.Put(ctx, memoryKey(0), memoryValue)
+		require.NoError(t, err)
+		require.Greater(t, time.Since(began), 5*time.Second, "a member that runs has time to compact")
+		_, err = db.Put(ctx, memoryKey(1), memoryValue)
+		require.ErrorIs(t, err, kv.ErrQuota, "its lack of room for data remains")
+	})
 }
 
 func TestValuesAsLargeAsTheRoomForHistoryCanBeReplaced(t *testing.T) {
