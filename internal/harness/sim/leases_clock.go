@@ -21,13 +21,15 @@ const countedStall = time.Second
 // unpausedTTL is the last part of every lease, in which the leader must not pause its clock entries.
 const unpausedTTL = 3 * time.Second
 
-// allowedPause returns how long a leader may count without making an entry while these leases exist.
-func allowedPause(leases []model.LeaseStatus) time.Duration {
+// allowedPause returns how long a leader may count without making an entry, from m's state on.
+func allowedPause(m *kvmachine.Machine) time.Duration {
+	leases := m.Leases()
 	if len(leases) == 0 {
 		return 0
 	}
 	shortest := slices.MinFunc(leases, func(a, b model.LeaseStatus) int { return cmp.Compare(a.TTL, b.TTL) }).TTL
-	return max(0, min(shortest-unpausedTTL, shortest/2, max(15*time.Second, shortest/1000)))
+	left := min(shortest, kvmachine.NearestDeadline(m))
+	return max(0, min(left-unpausedTTL, left/2, max(15*time.Second, left/1000)))
 }
 
 // leaseClockCheck checks that the store's lease clock counts neither more time than has passed nor
@@ -70,7 +72,9 @@ func (c *leaseClockCheck) applied(w *World, m *kvmachine.Machine, entries []stat
 		c.entries++
 		c.pauses = [2]time.Duration{c.pauses[1], 0}
 	}
-	c.pauses[1] = max(c.pauses[1], allowedPause(m.Leases()))
+	if m.Applied() >= c.index { // A replica that is behind has the deadlines of an earlier reading.
+		c.pauses[1] = max(c.pauses[1], allowedPause(m))
+	}
 }
 
 // clockReadingOf returns the reading in an entry that advances the lease clock.

@@ -58,10 +58,23 @@ func InLongPause(m *Machine) bool {
 func (t *leaseTable) pauseLimit() (recorded, limit time.Duration) {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
-	if len(t.due) > 0 && t.due[0].deadline > t.clock {
-		limit = longestPause(milliseconds(t.due[0].deadline - t.clock))
+	return milliseconds(t.clock), longestPause(t.nearestDeadline())
+}
+
+// NearestDeadline returns how far the first deadline of m's leases is beyond the recorded reading, or 0.
+// Safe from any goroutine.
+func NearestDeadline(m *Machine) time.Duration {
+	m.leases.mu.RLock()
+	defer m.leases.mu.RUnlock()
+	return m.leases.nearestDeadline()
+}
+
+// nearestDeadline is NearestDeadline. mu is held.
+func (t *leaseTable) nearestDeadline() time.Duration {
+	if len(t.due) == 0 || t.due[0].deadline <= t.clock {
+		return 0
 	}
-	return milliseconds(t.clock), limit
+	return milliseconds(t.due[0].deadline - t.clock)
 }
 
 // clockEstimate follows the lease clock through a pause, on any replica. It counts from when the
