@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/once"
+	"github.com/ledgerkv/ledgerkv/internal/base/memlimit"
 	"github.com/ledgerkv/ledgerkv/internal/store/history"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv"
@@ -20,8 +21,8 @@ import (
 	"github.com/ledgerkv/ledgerkv/node"
 )
 
-// smallMemory leaves 14 MiB of heap, of which 7 MiB are for data.
-const smallMemory = 32 << 20
+// smallMemory leaves 14 MiB of heap, of which 7 MiB are for data. A higher GOGC needs more room for garbage.
+var smallMemory = (16 << 20) * (100 + max(memlimit.Find(1).GCPercent, 100)) / 100
 
 var memoryValue = make([]byte, 60<<10)
 

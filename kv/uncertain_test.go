@@ -16,7 +16,7 @@ func TestGrantRemembersAnUncertainAttempt(t *testing.T) {
 	require.NoError(t, err)
 	defer s.Close()
 	outcomes := []error{ErrUncertain, ErrBusy, ErrBusy}
-	s.replica = &fakeReplica{onPropose: func() error {
+	s.replica = &fakeReplica{current: s.replica.Current(), onPropose: func() error {
 		next := outcomes[0]
 		outcomes = outcomes[1:]
 		return next
