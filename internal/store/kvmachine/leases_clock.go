@@ -108,8 +108,10 @@ func (c *LeaseClock) Entry(
 	c.last = now
 	reading := c.reading + countedStep(now-c.since)
 	limit = min(limit, recorded-c.first)
+	// The last entry that a busy store has applied may happen to be the clock's own.
+	busy := applied > c.applied+maxJoins
 	// An entry that is still not applied may be stuck in a stall, which must not count as a pause.
-	idle := pause.idle.Load() && !joining && recorded >= c.proposed
+	idle := pause.idle.Load() && !busy && !joining && recorded >= c.proposed
 	pausing := idle && limit > 0 && reading-recorded < limit
 	paused := pause.active.Swap(pausing)
 	if applied != c.applied || pausing || paused {
