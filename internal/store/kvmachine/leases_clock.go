@@ -17,6 +17,8 @@ const (
 	// maxJoins is how many writes in a row take a clock entry along after a pause. A store with more
 	// writes is busy, and gets one entry every ClockInterval.
 	maxJoins = 4
+	// retryInterval is how often the leader offers a reading that ends a lease while an earlier one is in flight.
+	retryInterval = ClockInterval / 10
 )
 
 // LeaseClock makes the entries by which a leader advances the lease clock of a store.
@@ -55,8 +57,10 @@ type LeaseClock struct {
 	// proposed is the reading in the entry for which the clock waits, or has waited last.
 	proposed time.Duration
 	// joins is how many more writes may take an entry along. joining is set if one is about to.
-	joins    int
-	joining  bool
+	joins   int
+	joining bool
+	// retrying is set if a reading that ends a lease was dropped, because an earlier one was in flight.
+	retrying bool
 	estimate clockEstimate
 }
 
@@ -101,11 +105,12 @@ func (c *LeaseClock) Entry(
 	if term != c.term {
 		c.begin(term, now, estimated)
 	}
-	urgent := joining || overdue || PauseInterrupted(m)
+	urgent := joining || c.retrying || overdue || PauseInterrupted(m)
 	if passed := now - c.last; passed < ClockInterval && !urgent {
 		return nil, ClockInterval - passed
 	}
 	c.last = now
+	c.retrying = false
 	reading := c.reading + countedStep(now-c.since)
 	limit = min(limit, recorded-c.first)
 	// The last entry that a busy store has applied may happen to be the clock's own.
@@ -124,10 +129,15 @@ func (c *LeaseClock) Entry(
 	if !joining {
 		c.joins = 0
 	}
-	if recorded >= c.proposed { // Otherwise an entry is in flight, and the node drops this one.
+	wait = ClockInterval
+	switch {
+	case recorded >= c.proposed: // Otherwise an entry is in flight, and the node drops this one.
 		c.proposed = reading.Truncate(time.Millisecond)
+	case reading-recorded >= NearestDeadline(m):
+		c.retrying = true
+		wait = retryInterval
 	}
-	return AppendClock(nil, uint64(reading/time.Millisecond)), ClockInterval
+	return AppendClock(nil, uint64(reading/time.Millisecond)), wait
 }
 
 // begin starts a term at a reading.
