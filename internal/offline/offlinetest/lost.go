@@ -126,10 +126,10 @@ func (c *Lost) append(group, body string, nodes ...*node.Node) node.Proposed {
 	defer cancel()
 	for {
 		for _, n := range nodes {
-			out, err := n.Group(group).Propose(ctx, []byte(body))
+			out, err := n.Group(group).Append(ctx, node.AppendOptions{}, []byte(body))
 			if !errors.As(err, new(*raft.NotLeaderError)) {
 				require.NoError(c.t, err)
-				return out
+				return out.Proposed
 			}
 		}
 		require.NoError(c.t, clock.Sleep(ctx, 10*time.Millisecond), "%q has no leader", group)

@@ -135,7 +135,7 @@ func TestARecoveryRefusesWrongInput(t *testing.T) {
 			g, err := n.OpenGroup(node.GroupOptions{ID: 2, Name: "log", SegmentSize: 1 << 16})
 			require.NoError(t, err)
 			time.Sleep(time.Second)
-			_, err = g.Propose(t.Context(), []byte("foreign"))
+			_, err = g.Append(t.Context(), node.AppendOptions{}, []byte("foreign"))
 			require.NoError(t, err)
 			require.NoError(t, n.Close())
 		}
