@@ -39,7 +39,8 @@ func (a *Archiver) startSettingsCheck() {
 	a.host.Go("check the archive's settings", func(ctx context.Context) error {
 		warn(nil)
 		// That backup creates the archive, or replaces the files of an earlier KeyID.
-		for a.state.Last.Load() < began.UnixNano() {
+		// One with the time of the start may be the last backup of the previous run.
+		for a.state.Last.Load() <= began.UnixNano() {
 			if err := clock.Sleep(ctx, min(a.opts.Interval, defaultInterval)); err != nil {
 				return err
 			}
