@@ -16,6 +16,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv/coord"
 	"github.com/ledgerkv/ledgerkv/kv/kvtest"
 	"github.com/ledgerkv/ledgerkv/node"
+	"github.com/ledgerkv/ledgerkv/raft"
 )
 
 // within returns a context that ends after d.
@@ -115,6 +116,7 @@ func TestDistantWritesKeepTheirOutcomeAcrossAChangeOfLeader(t *testing.T) {
 	const oneWay = 150 * time.Millisecond
 	synctest.Test(t, func(t *testing.T) {
 		c := kvtest.NewWith(t, 3, kvtest.Options{Latency: oneWay})
+		began := time.Now()
 		var writers sync.WaitGroup
 		put := func(i int) {
 			writers.Go(func() {
@@ -124,9 +126,18 @@ func TestDistantWritesKeepTheirOutcomeAcrossAChangeOfLeader(t *testing.T) {
 		}
 
 		// An election: the leader steps down with a write in its log, and is back in time to hear of it.
-		c.Isolate(0)
+		// The wait for an outcome covers one round of voting, so the test rules out a second one. Only
+		// node 1 gets the write, so only it can win. Node 0 stays away until then, because its delayed
+		// heartbeats would make node 2 refuse its vote.
+		c.Cut(0, 2)
+		c.Cut(1, 0)
 		put(0)
-		time.Sleep(1200 * time.Millisecond)
+		time.Sleep(oneWay + 10*time.Millisecond)
+		c.Isolate(0)
+		for c.Store(1).Group().Role().Role != raft.Leader {
+			require.Less(t, time.Since(began), 5*time.Second, "node 1 was not elected")
+			time.Sleep(10 * time.Millisecond)
+		}
 		c.Heal()
 		writers.Wait()
 
