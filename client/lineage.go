@@ -40,6 +40,17 @@ func clusterOf(conn *rpc.Conn) string {
 	return ""
 }
 
+// boundCluster is the cluster to which a client is bound.
+type boundCluster struct{ client *Client }
+
+// Lineage returns nil until the client is bound.
+func (b boundCluster) Lineage() []string {
+	if own := b.client.lineage.Load(); own != nil {
+		return own.Lineage
+	}
+	return nil
+}
+
 // replaces reports whether a node's cluster is a successor of the client's, or a later one of a common ancestor, as
 // when a backup is restored for the second time.
 func replaces(found, own *rpc.Welcome) bool {

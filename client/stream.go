@@ -25,14 +25,15 @@ func (c *Client) ReadStream(ctx context.Context, name string, opts StreamReadOpt
 	if err := errors.Join(model.ValidateStream(name), opts.Validate()); err != nil {
 		return StreamPage{}, err
 	}
-	steps := openbatch.NoteRead(ctx, name)
+	steps := openbatch.NoteRead(ctx, openbatch.Store{Group: c.opts.Group, Cluster: boundCluster{c}}, name)
 	// A node that waits must not look like a slow one, nor use up the time for retries.
 	briefly := min(briefWait, c.opts.AttemptTimeout/2, c.opts.RetryTimeout/2)
 	args := rpc.ReadStreamArgs{Stream: name, StreamReadOptions: opts, AnyReplica: c.opts.ReadFrom == Any}
 	began := time.Now()
 	limitWait := func(limit time.Duration) {
 		if opts.Wait > 0 {
-			args.Wait = max(min(opts.Wait-time.Since(began), steps.Limit(limit)), time.Millisecond) // the unit on the wire
+			left := min(opts.Wait-time.Since(began), steps.Limit(limit))
+			args.Wait = max(left, time.Millisecond) // the unit on the wire
 		}
 	}
 	for idle := false; ; idle = true {

@@ -42,7 +42,7 @@ type StreamBuffer struct{ buffer streamread.Buffer }
 func (s *Store) ReadStreamInto(
 	ctx context.Context, buf *StreamBuffer, name string, opts StreamReadOptions,
 ) (_ StreamPage, err error) {
-	steps := openbatch.NoteRead(ctx, name)
+	steps := openbatch.NoteRead(ctx, s.identify(), name)
 	var c call
 	s.beginRead(ctx, &c, rpc.VerbReadStream)
 	defer s.end(&c, nil, &err)
@@ -85,6 +85,20 @@ func (s *Store) ReadStreamInto(
 		}
 		opts.Generation = page.Info.Generation
 	}
+}
+
+// identify returns what is known about which store s is. An attached store doesn't know its cluster.
+func (s *Store) identify() (store openbatch.Store) {
+	if s.group != nil {
+		store.Group = s.group.Name()
+	}
+	if s.host == nil {
+		return store
+	}
+	if n := s.host.Node(); n != nil {
+		store.Cluster = n
+	}
+	return store
 }
 
 // awaitStream blocks until a stream differs from seen, or for the timeout.

@@ -124,7 +124,7 @@ func (in *instance) commit(ctx context.Context, generation uint64, batch []Messa
 // message that fails or depends on the commit of the earlier ones, which then begins the next batch.
 func (in *instance) handleEach(tx *txn.Tx, batch []Message, handle func(*txn.Tx, Message) error) (int, error) {
 	began := time.Now()
-	steps := txscope.Of(tx).Stepper.Steps()
+	steps := txscope.Of(tx).Stepper.Steps(in.origin.Store())
 	for i := range batch {
 		steps.Begin()
 		err := in.protect(func() error { return handle(tx, batch[i]) })

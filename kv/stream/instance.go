@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/openbatch"
 	"github.com/ledgerkv/ledgerkv/internal/base/clock"
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 	"github.com/ledgerkv/ledgerkv/kv/coord"
@@ -35,6 +36,8 @@ type instance struct {
 	recordAt model.Revision
 	// seen is the revision at which the current page was read, or the record if there is no page yet.
 	seen model.Revision
+	// origin has the store from which the pages come.
+	origin openbatch.Origin
 	// starting is set from the creation of a consumer at the first message until its first read.
 	starting bool
 	// batchSize is halved when a batch fails, and grows while batches commit.

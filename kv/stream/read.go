@@ -81,9 +81,10 @@ func (in *instance) readAhead(ctx context.Context) iter.Seq2[page, error] {
 			defer close(pages)
 			limit := max(in.opts.MaxBatch, defaultBatch)
 			at := from
+			traced := in.origin.Trace(ctx)
 			for wait := firstWait; ; wait = idleWait {
 				var p page
-				if p, failure = readPage(ctx, in.db, in.id.stream, at, seen, limit, wait); failure != nil {
+				if p, failure = readPage(traced, in.db, in.id.stream, at, seen, limit, wait); failure != nil {
 					return
 				}
 				at, seen = position{p.generation, at.Offset + uint64(len(p.messages))}, max(seen, p.revision)

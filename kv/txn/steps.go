@@ -54,8 +54,9 @@ type savepoint struct {
 type stepper Tx
 
 // Steps divides the rest of the attempt into steps.
-func (s *stepper) Steps() txscope.Steps {
+func (s *stepper) Steps(store openbatch.Store) txscope.Steps {
 	s.steps = &steps{tx: (*Tx)(s), swings: map[*entry]swing{}}
+	s.steps.batch.Store = store
 	s.batch.Store(&s.steps.batch)
 	return s.steps
 }

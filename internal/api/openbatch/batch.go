@@ -17,12 +17,14 @@ var appenders = struct {
 
 // Batch is a transaction that is divided into steps. One goroutine calls its methods, and Close last.
 type Batch struct {
+	// Store is where the batch commits. Set it before the first step.
+	Store   Store
 	streams map[string]bool
 
 	mu sync.Mutex
 	// step is the ticket of the running step, or 0.
 	step uint64
-	// missedAt is when the running step was first found to miss an append, or zero.
+	// missedAt is when a read first missed an append during the running step, or zero.
 	missedAt time.Time
 }
 

@@ -8,7 +8,7 @@ import (
 )
 
 // A step that waits for an append of its own batch would wait forever, so its read has to fail. A read with the
-// step's context fails at once. Any other may be somebody else's, so it fails only if the step goes on for
+// step's context fails at once. Any other may be another caller's, so it fails only if the step goes on for
 // readPatience, which is longer than a handler that is merely slow should take.
 const readPatience = 5 * time.Second
 
@@ -36,15 +36,23 @@ type Read []candidate
 type candidate struct {
 	batch *Batch
 	step  uint64
+	// store is the one that is read.
+	store Store
 	// deadline is when a read that waits for a message fails, if the step is still running.
 	deadline time.Time
 }
 
 // NoteRead must be called before a stream is read from a store.
-func NoteRead(ctx context.Context, stream string) (r Read) {
+func NoteRead(ctx context.Context, store Store, stream string) (r Read) {
+	if origin, ok := ctx.Value(originKey{}).(*Origin); ok {
+		origin.store.Store(new(store))
+	}
 	appenders.RLock()
 	defer appenders.RUnlock()
 	for b := range appenders.byStream[stream] {
+		if !store.mayBe(b.Store) {
+			continue
+		}
 		began, patience := uint64(math.MaxUint64), readPatience
 		if ticket, ok := ctx.Value(beganKey{}).(uint64); ok {
 			began = ticket
@@ -53,7 +61,7 @@ func NoteRead(ctx context.Context, stream string) (r Read) {
 			patience = 0
 		}
 		if step, missedAt := b.miss(began); step != 0 {
-			r = append(r, candidate{b, step, missedAt.Add(patience)})
+			r = append(r, candidate{b, step, store, missedAt.Add(patience)})
 		}
 	}
 	return r
@@ -72,7 +80,12 @@ func (b *Batch) miss(readBegan uint64) (step uint64, missedAt time.Time) {
 	return b.step, b.missedAt
 }
 
-func (c candidate) isRunning() bool {
+// holdsBack reports whether the step still keeps appends from the read.
+func (c candidate) holdsBack() bool {
+	// A new client learns its cluster only during its first read, so the stores are compared again.
+	if !c.store.mayBe(c.batch.Store) {
+		return false
+	}
 	c.batch.mu.Lock()
 	defer c.batch.mu.Unlock()
 	return c.batch.step == c.step
@@ -81,7 +94,7 @@ func (c candidate) isRunning() bool {
 // Err returns an error if a read that has found no message must not wait any longer.
 func (r Read) Err() error {
 	for _, c := range r {
-		if c.isRunning() && !time.Now().Before(c.deadline) {
+		if c.holdsBack() && !time.Now().Before(c.deadline) {
 			return errOwnAppend
 		}
 	}
@@ -91,7 +104,7 @@ func (r Read) Err() error {
 // Limit shortens a wait so that the caller can call Err in time.
 func (r Read) Limit(wait time.Duration) time.Duration {
 	for _, c := range r {
-		if c.isRunning() {
+		if c.holdsBack() {
 			wait = min(wait, max(time.Until(c.deadline), 0))
 		}
 	}

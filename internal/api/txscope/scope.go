@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/openbatch"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -26,8 +27,8 @@ type Steps interface {
 
 // Stepper divides an attempt of Update into steps.
 type Stepper interface {
-	// Steps divides the rest of the attempt.
-	Steps() Steps
+	// Steps divides the rest of the attempt, which commits to store.
+	Steps(store openbatch.Store) Steps
 	// SetContext makes Tx.Context follow ctx for the rest of the attempt. The attempt's requests keep the
 	// context of Update, so the steps that were kept can commit after ctx has ended.
 	SetContext(ctx context.Context)
