@@ -200,15 +200,18 @@ func (s *Settings) finish(flags map[string]bool, systems []load.System) error {
 	}
 	fault(s.Quick && s.Full, "-quick and -full exclude each other")
 	fault(s.Streams && s.Backups, "-streams and -backups exclude each other")
-	fault(s.queues && (s.Quick || s.Streams || s.Backups || s.Headline),
-		"-queues excludes -quick, -streams, -backups and -headline")
-	fault(s.Headline && (s.Quick || s.Streams || s.Backups || len(s.Shapes)+len(s.Workers)+len(s.Rates) > 0),
+	// Each of these flags selects its own workloads and windows, so it excludes the ones before it.
+	selected := s.Quick || s.Streams || s.Backups
+	narrowed := len(s.Shapes)+len(s.Workers)+len(s.Rates) > 0
+	fault(s.Headline && (selected || narrowed),
 		"-headline excludes -quick, -streams, -backups, -shapes, -workers and -rates")
 	fault(s.Headline && len(s.groups) > 0, "-headline and -groups exclude each other")
-	fault(s.speed && (s.Quick || s.Streams || s.Backups || s.queues || s.Headline),
-		"-speed excludes -quick, -streams, -backups, -queues and -headline")
-	fault(s.tables && (s.Quick || s.Streams || s.Backups || s.queues || s.Headline || s.speed),
-		"-tables excludes -quick, -streams, -backups, -queues, -headline and -speed")
+	selected = selected || s.Headline
+	fault(s.queues && selected, "-queues excludes -quick, -streams, -backups and -headline")
+	selected = selected || s.queues
+	fault(s.speed && selected, "-speed excludes -quick, -streams, -backups, -queues and -headline")
+	selected = selected || s.speed
+	fault(s.tables && selected, "-tables excludes -quick, -streams, -backups, -queues, -headline and -speed")
 	fault(s.rows%indexed.RowsPerOrg != 0 || s.rows > 1e9,
 		"-rows is %d, expected a multiple of %d, at most 1000000000", s.rows, indexed.RowsPerOrg)
 	fault(s.stores > 16_000, "-stores is %d, expected at most 16000", s.stores)
