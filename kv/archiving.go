@@ -59,7 +59,7 @@ type ArchiveOptions struct {
 
 func (o *ArchiveOptions) validate(p *problems) {
 	expectsBackups := o.Encrypt != nil || o.Interval != 0 || o.SnapshotEvery != 0 || o.Keep != 0
-	if expectsBackups && o.Storage == nil { // The node would run without backups, and nobody would notice.
+	if expectsBackups && o.Storage == nil { // The node would run without backups, and without a warning.
 		p.addf("Archive has settings but no Storage")
 	}
 	if o.Interval != 0 && o.Interval < archiver.MinInterval {

@@ -46,7 +46,7 @@ type memoryPlan struct {
 	// data is the part of capacity that the current keys may take. The rest lets them be replaced and deleted.
 	data int64
 	// copies is the usage up to which workers may copy messages into keys. It is lower than data, so that a
-	// backlog can't take the last memory from everybody else.
+	// backlog can't take the last memory from all other writers.
 	copies int64
 }
 

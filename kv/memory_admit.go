@@ -65,8 +65,8 @@ func (s *Store) lacksMemory(growth *growthEstimate, pending int64) (_ memoryShor
 	// Small entries take more memory than log, and the gap between copies and data covers that.
 	if memory.inMemory && p.capacity > 0 && live+history+pending+int64(len(growth.entry)) >= p.copies {
 		self, g := s.host.opts.Node.ID, growth.of(m)
-		// A write is admitted while any room is left. So the usage reaches the limit, and the other members
-		// and the health checks learn of it. p.capacity leaves room for the largest entry.
+		// A write is admitted while any memory is left. So the usage reaches the limit, and the other members
+		// and the health checks learn of it. p.capacity leaves enough for the largest entry.
 		switch {
 		case g.Data > 0 && live+pending >= p.data:
 			return noGrowth, self, live >= p.data

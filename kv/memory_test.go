@@ -21,7 +21,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/node"
 )
 
-// smallMemory leaves 14 MiB of heap, of which 7 MiB are for data. A higher GOGC needs more room for garbage.
+// smallMemory leaves 14 MiB of heap, of which 7 MiB are for data. A higher GOGC needs more memory for garbage.
 var smallMemory = (16 << 20) * (100 + max(memlimit.Find(1).GCPercent, 100)) / 100
 
 var memoryValue = make([]byte, 60<<10)

@@ -170,7 +170,8 @@ func (s *ReadOnlyStore) Stream(name string) *Stream { return model.NewStream(s, 
 
 // ReadStream fails with [errors.ErrUnsupported]: messages are kept in the log, which is not copied.
 func (s *ReadOnlyStore) ReadStream(context.Context, string, StreamReadOptions) (StreamPage, error) {
-	return StreamPage{}, unsupported("kv: OpenReadOnly does not copy the messages of streams; start the node to read them")
+	return StreamPage{}, unsupported(
+		"kv: OpenReadOnly does not copy the messages of streams; start the node to read them")
 }
 
 // unsupported returns an error that is permanent, so that a mirror or a consumer does not retry forever.

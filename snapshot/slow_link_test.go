@@ -46,7 +46,7 @@ func TestBufferedChunksAreSentOnce(t *testing.T) {
 	}
 }
 
-// arriving gives the same answer for all peers.
+// arriving returns the same answer for all peers.
 type arriving func() bool
 
 func (a arriving) Arriving(raft.NodeID) bool { return a() }

@@ -13,7 +13,8 @@ var badgerPeer = peer{
 	name: "badger", version: "v4.9.6", flushes: "the log of one machine, msync",
 	settings: []string{"SyncWrites; concurrent transactions can share a flush", "no metrics and no log messages"},
 	open: func(dir string) (database, error) {
-		db, err := badger.Open(badger.DefaultOptions(dir).WithSyncWrites(true).WithMetricsEnabled(false).WithLogger(nil))
+		opts := badger.DefaultOptions(dir).WithSyncWrites(true).WithMetricsEnabled(false).WithLogger(nil)
+		db, err := badger.Open(opts)
 		if err != nil {
 			return nil, err
 		}

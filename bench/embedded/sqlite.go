@@ -11,7 +11,8 @@ import (
 )
 
 var sqlitePeer = peer{
-	name: "sqlite", version: "modernc.org/sqlite v1.64.0", flushes: "the log of one machine, fsync for each transaction",
+	name: "sqlite", version: "modernc.org/sqlite v1.64.0",
+	flushes: "the log of one machine, fsync for each transaction",
 	settings: []string{
 		"journal_mode=WAL, synchronous=FULL and a cache of 112 MiB",
 		"prepared statements on one connection, because SQLite has one writer at a time",

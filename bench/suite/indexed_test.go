@@ -30,7 +30,8 @@ type tablePeer struct {
 }
 
 func (p tablePeer) Info() load.Info {
-	return load.Info{Name: p.name, Shapes: []load.Shape{load.OneNode}, Kinds: []load.Kind{indexed.Insert, indexed.Query}}
+	return load.Info{Name: p.name, Shapes: []load.Shape{load.OneNode},
+		Kinds: []load.Kind{indexed.Insert, indexed.Query}}
 }
 
 func TestTablesMeasureEveryStepOfEveryPeerInOneCell(t *testing.T) {

@@ -48,7 +48,8 @@ func TestDirReadsAStoppedNode(t *testing.T) {
 	r := runOnDirectory(t, dir, "range", "key-", "--count-only")
 	require.Equal(t, "150\n", r.out)
 	require.Empty(t, r.err, "the only voter needs no warning")
-	require.Equal(t, "key-149\n", runOnDirectory(t, dir, "range", "key-", "--keys-only", "--reverse", "--limit", "1").out)
+	require.Equal(t, "key-149\n",
+		runOnDirectory(t, dir, "range", "key-", "--keys-only", "--reverse", "--limit", "1").out)
 	require.Contains(t, runOnDirectory(t, dir, "get", "key-149", "-o", "json").out, "key-149")
 	require.Equal(t, cli.ExitNotFound, run("get", "missing", "--dir", dir).status)
 

@@ -31,7 +31,8 @@ func TestOperatorsSeeAndSteerJobs(t *testing.T) {
 	ctx, stop := context.WithCancel(t.Context())
 	ended := make(chan error, 1)
 	go func() {
-		opts := stream.WorkOptions{Instance: "one", Timeout: time.Hour, Backoff: func(int) time.Duration { return time.Hour }}
+		backoff := func(int) time.Duration { return time.Hour }
+		opts := stream.WorkOptions{Instance: "one", Timeout: time.Hour, Backoff: backoff}
 		ended <- stream.New[[]byte]("q").Work(ctx, c, "w", opts, func(ctx context.Context, j stream.Job[[]byte]) error {
 			if string(j.Value) == "follows" {
 				<-ctx.Done()

@@ -192,7 +192,9 @@ func (s session) checkDeadLetters(c *client.Client) {
 
 	calls.Store(1) // Two more jobs fail.
 	s.good("stream", "append", "jobs", "d", "e")
-	eventually(t, "both are dead", func() bool { return strings.Count(s.good("stream", "dead", "jobs", "w"), "\n") == 2 })
+	eventually(t, "both are dead", func() bool {
+		return strings.Count(s.good("stream", "dead", "jobs", "w"), "\n") == 2
+	})
 	require.JSONEq(t, `{"discarded":2}`, s.good("stream", "discard", "jobs", "w", "--all", "-o", "json"))
 	require.Empty(t, s.good("stream", "dead", "jobs", "w"))
 	stop()

@@ -83,11 +83,12 @@ shop/orders  3     string,int  json                   -
 `, s.good("table", "list"))
 	require.NotContains(t, s.good("table", "list", "shop/", "-o", "json"), "items")
 
+	allItems := "-1\t" + penJSON + "\n7\t" + pencilJSON + "\n10\t" + escapesJSON + "\n"
 	for args, want := range map[string]string{
 		`get items 7`:                                  pencilJSON + "\n",
 		`get shop/orders "a\x20b" 10`:                  "[10]\n",
 		`get notes "k\n"`:                              "5\x1b",
-		`rows items`:                                   "-1\t" + penJSON + "\n7\t" + pencilJSON + "\n10\t" + escapesJSON + "\n",
+		`rows items`:                                   allItems,
 		`rows items --from 0 --to 10`:                  "7\t" + pencilJSON + "\n",
 		`rows items --index name pen`:                  "pen\t-1\t" + penJSON + "\n",
 		`rows items --index name penc --prefix`:        "pencil\t7\t" + pencilJSON + "\n",
@@ -148,7 +149,8 @@ func TestTableCommandsReportUnusualRows(t *testing.T) {
 	_, err = c.PutWith(ctx, due.Key, []byte("1"), model.PutOptions{Lease: due.Lease})
 	require.NoError(t, err)
 	require.Equal(t, cli.ExitNotFound, s.run("table", "get", "items", "7").status)
-	require.NotContains(t, s.good("table", "rows", "items")+s.good("table", "rows", "items", "--index", "name"), "pencil")
+	require.NotContains(t, s.good("table", "rows", "items")+s.good("table", "rows", "items", "--index", "name"),
+		"pencil")
 	require.Contains(t, s.good("table", "rows", "items", "--expired"), "pencil")
 
 	// A program without the indexes writes a row.

@@ -19,7 +19,8 @@ func TestASecondRunContinuesAfterTheFirst(t *testing.T) {
 		for range 2 {
 			var out strings.Builder
 			require.NoError(t, run([]*kv.Store{c.Store(0), c.Store(1), c.Store(2)}, &out))
-			require.Equal(t, "consumed created\nconsumed paid\nconsumed shipped\nstopped the leader\nconsumed delivered\n",
+			require.Equal(t,
+				"consumed created\nconsumed paid\nconsumed shipped\nstopped the leader\nconsumed delivered\n",
 				out.String())
 			for i := range 3 {
 				c.Restart(i)

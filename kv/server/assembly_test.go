@@ -113,10 +113,10 @@ func idleFamilies() []string {
 	idle = append(idle, "node_rollbacks_total")
 	// The tests of internal/serve/monitor move these.
 	idle = append(idle, "store_compacted_revision", "store_leases", "store_watches")
-	idle = append(idle, "store_bytes")                                   // The applier updates it after it has answered.
+	// The applier updates these after it has answered.
+	idle = append(idle, "store_bytes", "memory_data_bytes", "memory_history_bytes")
 	idle = append(idle, "cluster_conflicts", "group_intended_voters")    // These need several nodes.
 	idle = append(idle, "memory_limit_bytes", "memory_data_limit_bytes") // These need a memory limit.
-	idle = append(idle, "memory_data_bytes", "memory_history_bytes")     // The applier updates them after it has answered.
 	// These need a consumer or a delay. The tests of kv/stream move them.
 	idle = append(idle, "stream_consumers", "stream_consumer_max_lag_messages", "stream_consumers_failing",
 		"stream_consumers_truncated", "streams_held")

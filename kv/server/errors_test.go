@@ -40,7 +40,8 @@ func TestErrorsTravel(t *testing.T) {
 			{fmt.Errorf("%w: %w", node.ErrUncertain, context.DeadlineExceeded), rpc.Error{Code: rpc.CodeUncertain}},
 			{node.ErrBusy, rpc.Error{Code: rpc.CodeBusy}},
 			{node.ErrDiskFull, rpc.Error{Code: rpc.CodeDiskFull}},
-			{&kv.InvalidError{Field: "memory", Problem: "p", Err: kv.ErrQuota}, // It says nothing about earlier attempts.
+			// This one says nothing about earlier attempts.
+			{&kv.InvalidError{Field: "memory", Problem: "p", Err: kv.ErrQuota},
 				rpc.Error{Code: rpc.CodeDiskFull, Field: "memory", Problem: "p"}},
 			{ledger.ErrNoSpace, rpc.Error{Code: rpc.CodeBusy}},
 			{statemachine.ErrNoSpace, rpc.Error{Code: rpc.CodeBusy}},

@@ -281,7 +281,8 @@ func (s *Server) translate(err error) *rpc.Error {
 	}
 	if answer.Code == rpc.CodeQuota && answer.Field == once.MemoryField {
 		// Clients of release 0.4 take CodeQuota as proof that no earlier attempt of a write has taken effect.
-		answer = &rpc.Error{Code: rpc.CodeDiskFull, Message: answer.Message, Field: answer.Field, Problem: answer.Problem}
+		answer = &rpc.Error{Code: rpc.CodeDiskFull, Message: answer.Message,
+			Field: answer.Field, Problem: answer.Problem}
 	}
 	if answer.Leader != "" { // Other errors may be shared.
 		answer.Leader = string(node.NodeID(answer.Leader).Name())

@@ -64,7 +64,8 @@ func TestCleanStopDiscardsAnInterruptedBatch(t *testing.T) {
 		f.publish(numbers(0, 20)...)
 		ctx, stop := context.WithCancel(f.ctx)
 		defer stop()
-		err := stream.ConsumeBatches(ctx, f.db, "in", "c", stream.Options{}, func(tx *kv.Tx, batch []stream.Message) error {
+		var opts stream.Options
+		err := stream.ConsumeBatches(ctx, f.db, "in", "c", opts, func(tx *kv.Tx, batch []stream.Message) error {
 			return interruptAt("0", stop, nil)(tx, batch[0])
 		})
 		require.ErrorIs(f, err, context.Canceled)

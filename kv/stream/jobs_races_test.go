@@ -150,7 +150,7 @@ func cancelInAFullQuota(f fixture, quota access.Quota, option stream.AppendOptio
 		offsets = append(offsets, uint64(n))
 	}
 	f.await(failing)
-	f.eventually(func() bool { // Each call cancels as many jobs as it has room for.
+	f.eventually(func() bool { // Each call cancels as many jobs as fit in the reserve.
 		time.Sleep(time.Second)
 		err = stream.Cancel(f.ctx, f.db, "in", "c", offsets...)
 		return !errors.Is(err, kv.ErrQuota)

@@ -131,7 +131,8 @@ func TestCancelFollowsJobsThatKeepMoving(t *testing.T) {
 	both(t, func(f fixture) {
 		f.enqueue(0, 40, stream.Key("a"))
 		f.enqueue(40, 80)
-		f.work(stream.WorkOptions{MaxAttempts: math.MaxInt, Backoff: func(int) time.Duration { return time.Millisecond }},
+		backoff := func(int) time.Duration { return time.Millisecond }
+		f.work(stream.WorkOptions{MaxAttempts: math.MaxInt, Backoff: backoff},
 			func(context.Context, intJob) error { return errBroken })
 		f.await(func(c stream.ConsumerInfo) bool { return c.Workers })
 		for offset := uint64(0); offset < 80; offset += 4 {

@@ -50,7 +50,8 @@ var (
 // encoded, and a tick that is not after the argument of Next, are permanent errors. It logs other errors
 // to slog.Default, and retries. It returns nil if the schedule has no further tick.
 func (s *Typed[T]) Periodic(
-	ctx context.Context, db model.DB, name string, schedule Schedule, value func(tick time.Time) T, opts ...AppendOption,
+	ctx context.Context, db model.DB, name string, schedule Schedule,
+	value func(tick time.Time) T, opts ...AppendOption,
 ) error {
 	log := slog.With("stream", s.name, "periodic", name)
 	err := consumerID{s.name, name}.validate()
@@ -226,7 +227,7 @@ func (p *periodic) readClock(ctx context.Context) error {
 }
 
 // sleepByBothClocks returns when d has passed by the monotonic clock or by the wall clock. The first
-// stands still while a machine is suspended, and the second can be set back.
+// stops while a machine is suspended, and the second can be set back.
 func sleepByBothClocks(ctx context.Context, d time.Duration) error {
 	began := time.Now()
 	for {

@@ -28,7 +28,8 @@ type people struct {
 
 func newPeople() people {
 	t := table.New[int, user]("people")
-	return people{t, table.UniqueIndex(t, "email", email), table.Index(t, "city", city), table.MultiIndex(t, "tag", tags)}
+	return people{t, table.UniqueIndex(t, "email", email), table.Index(t, "city", city),
+		table.MultiIndex(t, "tag", tags)}
 }
 
 func (p people) verify(t *testing.T, db kv.DB) {

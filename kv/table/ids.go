@@ -27,7 +27,8 @@ func NextID[K integer, V any](ctx context.Context, db model.DB, t *Table[K, V]) 
 		return 0, fmt.Errorf("table %s: next ID: %w", t.core.name, err)
 	}
 	if int64(K(id)) != id {
-		return 0, t.core.invalid("next ID", fmt.Errorf("%d does not fit a key of type %T; declare a wider one", id, K(0)))
+		return 0, t.core.invalid("next ID",
+			fmt.Errorf("%d does not fit a key of type %T; declare a wider one", id, K(0)))
 	}
 	return K(id), nil
 }

@@ -45,7 +45,7 @@ type (
 	}
 )
 
-// rowTypes lists each row type with the kind that it gives the stored field Qty.
+// rowTypes lists each row type with the kind of its stored field Qty.
 var rowTypes = []struct {
 	kind    string
 	declare func(table.Codec, indexSet) *program

@@ -14,8 +14,8 @@ import (
 // missing stream has no messages. The iteration ends after Messages yields an error, such as a *model.OffsetError if
 // retention has removed the message at offset.
 //
-// If the loop reaches the end of the stored messages, Update retries the transaction when somebody else appends to the
-// stream before the commit. Retention and the deletion of a stream take effect at once, whatever the revision.
+// If the loop reaches the end of the stored messages, Update retries the transaction when another writer appends to
+// the stream before the commit. Retention and the deletion of a stream take effect at once, whatever the revision.
 func (tx *Tx) Messages(stream string, offset uint64) iter.Seq2[model.Message, error] {
 	return func(yield func(model.Message, error) bool) {
 		err := tx.readable(model.ValidateStream(stream))

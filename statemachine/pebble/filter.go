@@ -118,7 +118,7 @@ func (f *keyFilter) holds(perWord int) bool { return f.entries.Load() <= int64(p
 // outgrown reports whether a new filter would be much better, by being larger or by lacking deleted keys.
 func (f *keyFilter) outgrown() bool { return !f.holds(fullWord) && f.entries.Load() > f.built*3/2 }
 
-// shrunk returns a copy with room for at least growth times the entries. Nothing may be added meanwhile.
+// shrunk returns a copy with capacity for at least growth times the entries. Nothing may be added meanwhile.
 func (f *keyFilter) shrunk(growth int) *keyFilter {
 	entries := f.entries.Load()
 	size := min(2*floorPowerOfTwo(max(int(entries)*growth/fullWord, minFilterWords/2)), len(f.words))

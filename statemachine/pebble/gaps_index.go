@@ -85,7 +85,9 @@ func (x *gapIndex) put(key []byte) {
 }
 
 func (x *gapIndex) findCrowded(key []byte) (int, bool) {
-	return slices.BinarySearchFunc(x.crowded, key, func(r keyRange, key []byte) int { return bytes.Compare(r.from, key) })
+	return slices.BinarySearchFunc(x.crowded, key, func(r keyRange, key []byte) int {
+		return bytes.Compare(r.from, key)
+	})
 }
 
 func (x *gapIndex) addCrowded(key []byte) {

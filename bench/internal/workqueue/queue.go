@@ -44,6 +44,7 @@ type Retrying interface {
 	EnqueueKeyed(ctx context.Context, keys []string, body []byte) error
 	// WorkRetrying is like Work. It retries a message after each backoff until handle succeeds. Attempts count from 1.
 	WorkRetrying(
-		ctx context.Context, node, concurrency int, backoff func(attempt int) time.Duration, handle func(attempt int) error,
+		ctx context.Context, node, concurrency int, backoff func(attempt int) time.Duration,
+		handle func(attempt int) error,
 	) error
 }

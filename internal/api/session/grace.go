@@ -8,8 +8,8 @@ import (
 type graceKey struct{}
 
 // WithGrace returns a context for coord.NewSession. The session then outlasts its TTL by grace if it can't be renewed,
-// and so survives a longer outage. Its lease may have expired meanwhile, so its locks don't exclude anybody, and only
-// fenced writes are safe. That is why package coord has no such option.
+// and so survives a longer outage. Its lease may have expired meanwhile, so its locks no longer exclude others, and
+// only fenced writes are safe. That is why package coord has no such option.
 func WithGrace(ctx context.Context, grace time.Duration) context.Context {
 	return context.WithValue(ctx, graceKey{}, grace)
 }

@@ -195,7 +195,8 @@ func (a *Archiver) step(ctx context.Context) error {
 func (a *Archiver) backup(ctx context.Context, source *runSource) error {
 	suspect := a.upkeep.suspect.Load()
 	result, err := a.destination().Backup(ctx, source, archive.BackupOptions{
-		SnapshotEvery: a.opts.SnapshotEvery, Interval: a.opts.Interval, RenewAfter: a.host.Keep() / 2, SkipCheck: !suspect,
+		SnapshotEvery: a.opts.SnapshotEvery, Interval: a.opts.Interval,
+		RenewAfter: a.host.Keep() / 2, SkipCheck: !suspect,
 		TakeOver: a.standing == inherits,
 	})
 	a.idle.backedUp = time.Time{}

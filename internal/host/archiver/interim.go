@@ -53,7 +53,7 @@ func (a *Archiver) updateStanding(ctx context.Context, closing bool) error {
 	case a.standing == owns:
 		return nil // The takeover is complete.
 	case n.Timeline() == 0, len(lineage) == 0:
-		return nil // The cluster is not known to succeed another, so it has nobody to inherit from.
+		return nil // The cluster is not known to succeed another, so it has no archive to inherit.
 	case n.Rehearsal():
 		return nil // A trial must leave the real cluster's archive alone.
 	}
@@ -238,7 +238,8 @@ func (a *Archiver) removeInterim(ctx context.Context, clusterIDs []string) {
 	for _, name := range names {
 		_, id, timeline := parseInterim(name)
 		// A full lineage has lost its oldest IDs.
-		forgotten := len(clusterIDs) > identity.MaxAncestors && timeline > 0 && timeline < uint64(a.host.Node.Timeline())
+		isEarlier := timeline > 0 && timeline < uint64(a.host.Node.Timeline())
+		forgotten := len(clusterIDs) > identity.MaxAncestors && isEarlier
 		if err == nil && (forgotten || slices.Contains(clusterIDs, id)) {
 			err = storage.Delete(ctx, name)
 		}

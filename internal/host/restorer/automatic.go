@@ -33,7 +33,7 @@ func (a *Automatic) declares(id node.GroupID) bool {
 	return slices.ContainsFunc(a.Groups, func(g DeclaredGroup) bool { return g.ID == id })
 }
 
-// Prepare changes opts so that the node restores when it founds its cluster. A node without peers is restored
+// Prepare changes opts so that the node restores when it forms its cluster. A node without peers is restored
 // right away, until ctx ends.
 func (a *Automatic) Prepare(ctx context.Context, opts *node.Options) error {
 	if opts.Join || opts.Replace != "" {

@@ -92,7 +92,8 @@ func TestARepeatedBeginningDurablyReplacesTheEarlierOne(t *testing.T) {
 
 	s := NewTimeline(noon.Add(time.Second), false, nil)
 	voters := raft.Configuration{Members: []raft.Member{{ID: "n1", Voter: true}, {ID: "n2", Voter: true}}}
-	at := Cut{First: FirstCommand{Format: datadir.HighestFormat, Body: []byte("first")}, EngineEpoch: 7, Members: voters}
+	at := Cut{First: FirstCommand{Format: datadir.HighestFormat, Body: []byte("first")},
+		EngineEpoch: 7, Members: voters}
 	require.NoError(t, d.Begin(store, s, at))
 	require.NoError(t, d.Publish(s.Term, []datadir.Group{store}, new(identity.File), false))
 
@@ -116,10 +117,12 @@ func TestACopyDurablyKeepsItsRecordsAndItsSnapshot(t *testing.T) {
 	_, records := cutPower(t, source)
 	first, last := records[0], records[1]
 	base := raft.Base{
-		ID: first.ID, Position: first.End(), Checksum: first.Checksum, LogTime: first.Time, Format: ledger.FormatInitial,
+		ID: first.ID, Position: first.End(), Checksum: first.Checksum, LogTime: first.Time,
+		Format: ledger.FormatInitial,
 	}
 	d := build(t, &Replica{
-		Group: store, Base: base, Records: &oneChunk{last.Raw}, Snapshot: &oneChunk{[]byte("state")}, SnapshotAt: last.ID,
+		Group: store, Base: base, Records: &oneChunk{last.Raw},
+		Snapshot: &oneChunk{[]byte("state")}, SnapshotAt: last.ID,
 	})
 
 	in, copied := cutPower(t, d)

@@ -76,11 +76,14 @@ func TestARecoveryGivesUpDamagedDataOnlyWithConsent(t *testing.T) {
 		because           string
 		applied, from, to int
 	}{
-		"the last entry of a log": {func(c *offlinetest.Lost) { c.Damage("data", "log", 39) }, "are unusable", 40, 0, 39},
+		"the last entry of a log": {func(c *offlinetest.Lost) { c.Damage("data", "log", 39) },
+			"are unusable", 40, 0, 39},
 		"the middle of a log": {func(c *offlinetest.Lost) { c.Damage("data", "log", 10) },
 			"are dropped", 40, 12, 40},
-		"near the end of a log":   {func(c *offlinetest.Lost) { c.Damage("data", "log", 30) }, "are unusable", 40, 0, 30},
-		"after the last snapshot": {func(c *offlinetest.Lost) { c.Damage("data", "kv", 37) }, "are unusable", 37, 0, 40},
+		"near the end of a log": {func(c *offlinetest.Lost) { c.Damage("data", "log", 30) },
+			"are unusable", 40, 0, 30},
+		"after the last snapshot": {func(c *offlinetest.Lost) { c.Damage("data", "kv", 37) },
+			"are unusable", 37, 0, 40},
 		"a group file": {func(c *offlinetest.Lost) { require.NoError(t, c.Disk.Remove(logGroupFile)) },
 			"starts empty", 40, 0, 0},
 		"the journal": {func(c *offlinetest.Lost) { require.NoError(t, c.Disk.Flip("data/JOURNAL", 30, 1)) },

@@ -51,7 +51,8 @@ func checkUnlocked(ctx context.Context, dir string) error {
 		case !errors.Is(err, fs.ErrLocked):
 			return err
 		case attempt == lockAttempts:
-			return fmt.Errorf("it is in use by a running node; stop that first, or read through its client port: %w", err)
+			return fmt.Errorf("it is in use by a running node; "+
+				"stop that first, or read through its client port: %w", err)
 		}
 		if err := clock.Sleep(ctx, lockPause); err != nil {
 			return err

@@ -68,7 +68,7 @@ var families = []family{
 		catalogAvailable),
 	ofClusterGroups("group_voters", "Voters of the group, reachable or not. Covers the groups on other nodes, too.",
 		func(g *node.ClusterGroup) int { return len(g.Members.Voters()) }),
-	ofClusterGroups("group_intended_voters", "Voters that the group is meant to have; 0 without a catalog.",
+	ofClusterGroups("group_intended_voters", "Voters that the group is meant to have; 0 without a cluster catalog.",
 		func(g *node.ClusterGroup) int { return g.IntendedVoters }),
 
 	ofNode("archive_enabled", "1 once this node has started with continuous archiving configured.",

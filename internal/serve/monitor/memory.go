@@ -45,7 +45,7 @@ func memoryLow(m *Monitor) string {
 	case use.Fixed:
 		return ""
 	case float64(use.Data) > diagnosis.LowMemory*float64(use.MaxData),
-		// Default history takes at most half of its room, so only history that was asked for gets here.
+		// Default history takes at most half of the free memory, so only history that was asked for gets here.
 		float64(use.History) > diagnosis.LowMemory*float64(use.MaxHistory):
 		return "is low on memory: " + use.describe()
 	}

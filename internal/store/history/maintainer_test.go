@@ -32,7 +32,8 @@ func TestHistoryIsForgottenAfterItsBytes(t *testing.T) {
 		require.LessOrEqual(t, len(h.samples), 4)
 	}
 	require.Equal(t, model.Revision(16), h.observe(m, sample{0, 1 << 40, 100}, 0))
-	require.Equal(t, model.Revision(100), h.observe(m, sample{time.Hour, 1 << 40, 100}, 0), "nothing is written, and time goes by")
+	require.Equal(t, model.Revision(100), h.observe(m, sample{time.Hour, 1 << 40, 100}, 0),
+		"nothing is written, and time goes by")
 }
 
 // The machine that a snapshot brings counts from zero. What the one before had written says nothing

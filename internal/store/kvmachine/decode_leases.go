@@ -48,7 +48,8 @@ func (r *cursor) leaseCommand(c *command) {
 	}
 	if c.kind == commandGrant {
 		c.number = binary.LittleEndian.Uint64(h[16:])
-		if err := model.ValidateTTL(milliseconds(min(c.number, uint64(model.MaxLeaseTTL/1e6)+1))); err != nil && r.Err == nil {
+		ttl := milliseconds(min(c.number, uint64(model.MaxLeaseTTL/1e6)+1))
+		if err := model.ValidateTTL(ttl); err != nil && r.Err == nil {
 			r.Err = err
 		}
 	}

@@ -6,7 +6,7 @@ import (
 )
 
 // A pause between clock entries has two costs. An outage that begins in it counts against leases until
-// somebody tries to write, and a restart of all replicas forgets it. These limits bound both.
+// a write is attempted, and a restart of all replicas forgets it. These limits bound both.
 const (
 	// pauseReserve is the last part of a lease, in which the clock never pauses. It is what an outage
 	// leaves to the holder. A worker renews its lease, by default, with a little more than that left.

@@ -14,12 +14,13 @@ const findKeys = 4096
 // Find returns the name of the first table that it finds in [from, to), or else "". next is where to continue,
 // or nil at the end. Each call does a bounded amount of work, so "" does not mean the end.
 //
-// A table is found at its catalog, or at its first row if it has none. Any folder may hold a table, so Find
-// has to examine the keys of other applications. It skips the contents of tables.
+// Find recognizes a table by its catalog, or by its first row if it has none. Any folder may hold a table,
+// so Find has to examine the keys of other applications. It skips the contents of tables.
 func (r *Reader) Find(ctx context.Context, from, to []byte) (name string, next []byte, err error) {
 	// A short page comes first, because after one table the next is usually near.
 	for _, limit := range []int{16, findKeys} {
-		page, err := r.Range(ctx, model.RangeOptions{From: from, To: to, KeysOnly: true, Limit: limit, MaxBytes: pageBytes})
+		opts := model.RangeOptions{From: from, To: to, KeysOnly: true, Limit: limit, MaxBytes: pageBytes}
+		page, err := r.Range(ctx, opts)
 		if err != nil {
 			return "", nil, err
 		}

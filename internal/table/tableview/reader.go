@@ -117,7 +117,8 @@ type Count struct {
 
 func (r *Reader) count(ctx context.Context, prefix string, limit int) (Count, error) {
 	from := []byte(prefix)
-	result, err := r.Range(ctx, model.RangeOptions{From: from, To: model.PrefixEnd(from), CountOnly: true, Limit: limit})
+	opts := model.RangeOptions{From: from, To: model.PrefixEnd(from), CountOnly: true, Limit: limit}
+	result, err := r.Range(ctx, opts)
 	return Count{result.Count, result.More}, err
 }
 

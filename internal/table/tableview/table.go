@@ -227,7 +227,8 @@ func (t *Table) index(id string) (Index, error) {
 		case x.Usable():
 			return x, nil
 		case unusable == nil:
-			unusable = fmt.Errorf("table %s: index %s is %s, so %w; a program that declares it has to call table.Prepare",
+			unusable = fmt.Errorf("table %s: index %s is %s, so %w; "+
+				"a program that declares it has to call table.Prepare",
 				t.Name, id, x.State, ErrNotBuilt)
 		}
 	}

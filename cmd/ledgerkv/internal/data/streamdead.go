@@ -38,7 +38,9 @@ ID, offset, attempts, the time and error of the last attempt, and body.`,
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
 			var values valueFormat
 			values.define(flags)
-			return longStoreCommand(func(ctx context.Context, call *cli.Call, c *client.Client, out output.Format) error {
+			return longStoreCommand(func(
+				ctx context.Context, call *cli.Call, c *client.Client, out output.Format,
+			) error {
 				for dead, err := range stream.DeadLetters(ctx, c, call.Args[0], call.Args[1]) {
 					if err == nil {
 						err = printDeadLetter(call.Out, &dead, out, values)
@@ -81,7 +83,7 @@ func streamDiscardVerb() cli.Verb {
 	})
 }
 
-// discardAll is stream.ResendAll for stream.Discard. Its count includes those that somebody else removes meanwhile.
+// discardAll is stream.ResendAll for stream.Discard. Its count includes those that another caller removes meanwhile.
 func discardAll(ctx context.Context, db model.DB, name, consumer string, progress func(int)) (discarded int, _ error) {
 	const batch = 256
 	var ids []uint64 // They are listed first, so that jobs that die meanwhile are not deleted unseen.

@@ -180,7 +180,8 @@ damaged row is also reported, and the command fails after it has printed the oth
 			flags.StringVar(&q.query.Index, "index", "",
 				"select and order the rows by the index with this `name`; NAME..v2 selects version 2")
 			flags.BoolVar(&q.query.StartsWith, "prefix", false, "the last FIELD is only the start of a string")
-			flags.StringVar(&q.from, "from", "", "lower bound, which is included: leading `fields`, separated by spaces")
+			flags.StringVar(&q.from, "from", "",
+				"lower bound, which is included: leading `fields`, separated by spaces")
 			flags.StringVar(&q.to, "to", "", "upper bound, which is excluded: leading `fields`, separated by spaces")
 			flags.Uint64Var(&q.limit, "limit", 0, "print at most this `number` of rows; 0, the default, means no limit")
 			flags.StringVar(&q.query.After, "after", "", "continue after the `cursor` that the same query has printed")

@@ -21,7 +21,7 @@ func limitHeap(opts *kv.HostOptions, log *slog.Logger) {
 	}
 	heap := limit / 4 * 3 // the limit is soft, and sockets and the program's code count too
 	if opts.Engine == kv.Pebble {
-		// Its caches are outside the heap. The last quarter has room for those of the default size.
+		// Its caches are outside the heap. Those of the default size fit in the last quarter.
 		heap = max(min(heap, limit/8*7-opts.CacheBytes), limit/4)
 	}
 	debug.SetMemoryLimit(heap)

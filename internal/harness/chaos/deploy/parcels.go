@@ -83,7 +83,8 @@ func (p *parcels) verify(ctx context.Context, r *replica) error {
 func checkParcels(found, acknowledged, sent map[string]parcel) error {
 	for _, id := range slices.Sorted(maps.Keys(acknowledged)) {
 		if row, least := found[id], acknowledged[id]; row.Weight < least.Weight || row.Scans < least.Scans {
-			return fmt.Errorf("parcel %s has lost an acknowledged write: expected at least %+v, found %+v", id, least, row)
+			return fmt.Errorf("parcel %s has lost an acknowledged write: expected at least %+v, found %+v",
+				id, least, row)
 		}
 	}
 	for _, id := range slices.Sorted(maps.Keys(found)) {

@@ -113,7 +113,8 @@ func (r report) write(w io.Writer, asJSON bool) error {
 		if s.SlowestStop > 0 {
 			stop = seconds(s.SlowestStop)
 		}
-		fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%s\t%d\t%d\t%d\t%d\t%d\t%d\n", s.Step, seconds(s.Duration), seconds(s.Pause),
+		fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%s\t%d\t%d\t%d\t%d\t%d\t%d\n",
+			s.Step, seconds(s.Duration), seconds(s.Pause),
 			seconds(s.SlowestRequest), stop, s.Acknowledged, s.Failed, s.Unready, s.Jobs, s.Moved, s.Ticks)
 	}
 	return table.Flush()

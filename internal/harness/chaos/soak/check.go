@@ -26,7 +26,8 @@ func (r *replica) check(ctx context.Context, rounds [replicas]int64) error {
 	}
 	deadline := time.After(settleTimeout)
 	for {
-		err := errors.Join(r.checkCounter(ctx, jobCountKey, all), r.checkCounter(ctx, jobSumKey, sum), r.checkSessions(ctx))
+		err := errors.Join(r.checkCounter(ctx, jobCountKey, all), r.checkCounter(ctx, jobSumKey, sum),
+			r.checkSessions(ctx))
 		if err == nil {
 			return nil
 		}

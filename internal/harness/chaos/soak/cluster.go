@@ -54,7 +54,8 @@ func startProcess(p plan) (*process, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &process{Process: started, plan: p, requests: json.NewEncoder(stdin), responses: json.NewDecoder(stdout)}, nil
+	return &process{Process: started, plan: p,
+		requests: json.NewEncoder(stdin), responses: json.NewDecoder(stdout)}, nil
 }
 
 // ask sends a request to all replicas at once, and returns their responses or the first error. After an error, the

@@ -139,7 +139,8 @@ func summarize(out io.Writer, samples []sample, peaks [replicas]uint64) error {
 		snapshots, trims := cycles(samples[n/3:], number)
 		fmt.Fprintf(w, "%s\t%s\t%d\t%d\n", nodeName(number), mebibytes(float64(peak)), snapshots, trims)
 		if min(snapshots, trims) < leastCycles {
-			faults = append(faults, fmt.Errorf("%s has %d snapshots and %d trims after the first third, expected %d of each",
+			faults = append(faults, fmt.Errorf(
+				"%s has %d snapshots and %d trims after the first third, expected %d of each",
 				nodeName(number), snapshots, trims, leastCycles))
 		}
 	}

@@ -18,7 +18,7 @@ import (
 
 const (
 	replicas = 3
-	// samplesPerRun and linesPerRun give a sample every 10 s and a line of progress every minute, in an hour.
+	// samplesPerRun and linesPerRun result in a sample every 10 s and a line of progress every minute, in an hour.
 	samplesPerRun = 360
 	linesPerRun   = 60
 )

@@ -38,7 +38,8 @@ func (p plan) dir() string  { return filepath.Join(p.Dir, p.name()) }
 func (p plan) options() kv.Options {
 	o := kv.Options{Dir: p.dir(), Node: kv.NodeID(p.name()), Engine: p.Engine}
 	for number := range replicas {
-		o.Peers = append(o.Peers, kv.Peer{ID: kv.NodeID(nodeName(number)), Address: testproc.Loopback(p.FirstPort + number)})
+		o.Peers = append(o.Peers,
+			kv.Peer{ID: kv.NodeID(nodeName(number)), Address: testproc.Loopback(p.FirstPort + number)})
 	}
 	const smallestSegment = 512 << 10 // An entry may take a quarter of a segment.
 	written := uint64(p.Duration.Seconds() * p.Rate / operationsPerRound * documentsPerRound * documentBytes)

@@ -190,7 +190,8 @@ func (r *replica) putSession(ctx context.Context, round int64) error {
 	case missing && time.Since(began) >= r.sessionTTL():
 		return nil // The machine has stalled, and the row has rightly expired.
 	case err == nil && (missing || found != round):
-		return fmt.Errorf("expected the value %d and a key with a lease, found %d and %d such keys", round, found, stored)
+		return fmt.Errorf("expected the value %d and a key with a lease, found %d and %d such keys",
+			round, found, stored)
 	}
 	return err
 }
@@ -206,7 +207,8 @@ func (r *replica) addJob(ctx context.Context, round int64) error {
 
 // work handles jobs until ctx is done.
 func (r *replica) work(ctx context.Context) error {
-	return jobs.Work(ctx, r.store, "soak", stream.WorkOptions{}, func(ctx context.Context, job stream.Job[int64]) error {
+	var opts stream.WorkOptions
+	return jobs.Work(ctx, r.store, "soak", opts, func(ctx context.Context, job stream.Job[int64]) error {
 		return job.Commit(ctx, func(tx *kv.Tx) error {
 			tx.Add([]byte(jobCountKey), 1)
 			tx.Add([]byte(jobSumKey), job.Value)

@@ -42,7 +42,8 @@ func (r readableView) Range(ctx context.Context, opts model.RangeOptions) (model
 
 // readTables calls load with a reader of those keys with the prefix that the viewer may read.
 func readTables[T any](
-	v *visit, prefix []byte, load func(_ context.Context, _ *tableview.Reader, _ service.Spans, narrowed bool) (T, error),
+	v *visit, prefix []byte,
+	load func(_ context.Context, _ *tableview.Reader, _ service.Spans, narrowed bool) (T, error),
 ) (T, error) {
 	spans, narrowed := v.c.Service.Readable(v.caller.Who, v.Group, prefix)
 	r := service.Request{Op: service.OpRange, Txn: spans, Invalid: kv.RangeOptions{Prefix: prefix}.Validate()}
@@ -180,7 +181,8 @@ func (p *tablePage) readRows(ctx context.Context, v *visit) error {
 
 func (p *tablePage) describe(v *visit, row tableview.Row) tableRow {
 	value := row.Item.Value
-	r := tableRow{Key: row.Key.String(), IndexValue: row.IndexValue.String(), Problem: row.Problem, Expires: row.Expires}
+	r := tableRow{Key: row.Key.String(), IndexValue: row.IndexValue.String(),
+		Problem: row.Problem, Expires: row.Expires}
 	if row.Key == nil {
 		r.Key = string(row.Item.Key)
 	}

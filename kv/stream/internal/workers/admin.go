@@ -114,7 +114,7 @@ func (c Consumer) ResendAll(ctx context.Context, progress func(int)) (resent int
 			c.resend(tx, t)
 			tx.OnCommit(func(model.Revision) { resent++ })
 		})
-		if err != nil && !errors.Is(err, model.ErrNotFound) { // Somebody else has resent or discarded it.
+		if err != nil && !errors.Is(err, model.ErrNotFound) { // Another caller has resent or discarded it.
 			return resent, err
 		}
 		progress(resent)

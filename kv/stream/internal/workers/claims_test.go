@@ -67,7 +67,8 @@ func TestClaimsPassBetweenReleases(t *testing.T) {
 func TestTicketsKeepTheFieldNamesOfTheRelease(t *testing.T) {
 	var stored map[string]any
 	history := policy.History{Attempts: 2, Crashes: 1}
-	require.NoError(t, msgpack.Unmarshal(encode(&ticket{Job: policy.Job{History: history, Since: time.Now()}}), &stored))
+	require.NoError(t,
+		msgpack.Unmarshal(encode(&ticket{Job: policy.Job{History: history, Since: time.Now()}}), &stored))
 	require.Len(t, stored, 7)
 	require.EqualValues(t, 2, stored["Attempts"])
 	require.EqualValues(t, 1, stored["Crashes"])

@@ -136,7 +136,8 @@ func (c Consumer) RetryNow(ctx context.Context, offsets []uint64) error {
 
 // checkNoneAwaitsParking fails if one of the jobs has a delay that an order can't end, because it has no ticket yet.
 func (v view) checkNoneAwaitsParking(ctx context.Context, found map[uint64]order) error {
-	offsets := slices.DeleteFunc(slices.Sorted(maps.Keys(found)), func(offset uint64) bool { return found[offset].ID != 0 })
+	offsets := slices.Sorted(maps.Keys(found))
+	offsets = slices.DeleteFunc(offsets, func(offset uint64) bool { return found[offset].ID != 0 })
 	for chunk := range slices.Chunk(offsets, deadPage) {
 		messages, err := v.readOffsets(ctx, v.revision, v.state.Generation, chunk)
 		if err != nil {
@@ -259,7 +260,7 @@ func (c Consumer) writeOrders(ctx context.Context, dir string, all map[uint64]or
 			max(0, maxOrders-pending.Count), pending.Count, len(all))}
 	}
 	for chunk := range slices.Chunk(slices.Sorted(maps.Keys(all)), ordersPerWrite) {
-		// Orders may use half of the reserve's room, so that jobs can be canceled while a quota is full. The scheduler
+		// Orders may use half of the reserved space, so that jobs can be canceled while a quota is full. The scheduler
 		// needs the other half to carry them out, because a quota does not credit the deletes of a transaction.
 		ops := c.Keys.putReserve(reserveKeys / 2)
 		for _, offset := range chunk {

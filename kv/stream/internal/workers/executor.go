@@ -136,7 +136,7 @@ func (e *executor) run(ctx context.Context) error {
 	return context.Cause(ctx)
 }
 
-// start gives queued claims to the free handlers.
+// start passes queued claims to the free handlers.
 func (e *executor) start(membership context.Context, tasks *sync.WaitGroup, finished chan<- *Attempt) {
 	for len(e.queue) > 0 && len(e.running) < e.Concurrency && membership.Err() == nil {
 		a := pop(&e.queue)

@@ -58,7 +58,7 @@ func appendNumber(key []byte, n uint64) []byte {
 	return hex.AppendEncode(key, raw[:])
 }
 
-// numbered leaves room for a second number.
+// numbered leaves capacity for a second number.
 func (k Keys) numbered(dir string, n uint64) []byte {
 	key := make([]byte, 0, len(k)+len(dir)+2*numberBytes+1)
 	return appendNumber(append(append(key, k...), dir...), n)

@@ -88,7 +88,7 @@ func (s *scheduler) reschedule(j *job, pause time.Duration) {
 // hasBlockedParked reports whether parked jobs are ready while a handler is free that may not run them.
 func (s *scheduler) hasBlockedParked() bool { return s.plan.Idle && len(s.ready.parked) > 0 }
 
-// postponeBlocked makes room if jobs that wait for particular instances fill the memory, and so keep other due jobs
+// postponeBlocked frees memory if jobs that wait for particular instances fill it, and so keep other due jobs
 // from a free handler.
 func (s *scheduler) postponeBlocked() {
 	if !s.hasBlockedParked() || !s.loadedFull() || s.nextDue > s.clock.now() {
@@ -115,7 +115,8 @@ func (s *scheduler) loadDue(ctx context.Context) error {
 		return nil
 	}
 	read, err := s.DB.Range(ctx, model.RangeOptions{
-		From: s.dueFrom, To: model.PrefixEnd(s.Keys.key(dueDir)), Limit: s.dueLimit, Level: model.AtLeastRevision(s.seen),
+		From: s.dueFrom, To: model.PrefixEnd(s.Keys.key(dueDir)), Limit: s.dueLimit,
+		Level: model.AtLeastRevision(s.seen),
 	})
 	if err != nil {
 		return err

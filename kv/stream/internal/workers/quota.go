@@ -48,7 +48,7 @@ func (k Keys) putReserve(keys uint64) (ops []model.Op) {
 }
 
 // ordersPerRound limits the orders that a round takes, and the canceled jobs that it drops. Each can move a ticket,
-// which needs room in a quota.
+// which needs space in a quota.
 func (t *term) ordersPerRound() int {
 	if t.overQuota != nil {
 		return 1

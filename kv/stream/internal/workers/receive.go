@@ -36,8 +36,8 @@ type receiver struct {
 
 // receive delivers each list of claims with the messages of the new ones, until the list is deleted.
 //
-// It sits out an outage for as long as the session does. It must give up then even if the session lives on: a replica
-// that is behind can renew its lease, but would keep its claims from the other executors.
+// It waits through an outage for as long as the session does. It must then stop even if the session is alive: a
+// replica that is behind can renew its lease, but would keep its claims from the other executors.
 func (e *executor) receive(ctx context.Context, to chan<- delivery) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)

@@ -72,7 +72,7 @@ func (s *scheduler) observeKey(event model.Event) error {
 func (s *scheduler) settle() {
 	s.members = slices.DeleteFunc(s.members, func(m *member) bool {
 		crash := s.describeCrash(m)
-		// A trial comes first. If the round had room only for the other claims, it would later seem to have run alone.
+		// A trial comes first. If the round had space only for the other claims, it would later seem to have run alone.
 		m.jobs = slices.DeleteFunc(m.jobs, func(j *job) bool { return j.trial && s.settleClaim(m, j, crash) })
 		m.jobs = slices.DeleteFunc(m.jobs, func(j *job) bool { return s.settleClaim(m, j, crash) })
 		if m.changed {

@@ -57,7 +57,7 @@ func (j *jobs) work(ctx context.Context) error {
 	return jobStream.Work(ctx, j.store, "orders", opts, j.handle)
 }
 
-// tick gives each tick's job the tick as its ID, so that a doubled tick shows as a second commit.
+// tick uses each tick as the ID of its job, so that a doubled tick shows as a second commit.
 func (j *jobs) tick(ctx context.Context) error {
 	return jobStream.Periodic(ctx, j.store, "ticks", stream.Every(tickInterval), func(tick time.Time) job {
 		return job{ID: fmt.Sprint("tick-", tick.UnixMilli()), Created: tick}

@@ -66,7 +66,7 @@ type Plan struct {
 	Timed bool
 }
 
-// Assign gives ready jobs to instances, so that no handler stays free while a job may run on it. A job may run on
+// Assign assigns ready jobs to instances, so that no handler stays free while a job may run on it. A job may run on
 // any instance, with two exceptions:
 //
 //   - A job that has failed tries every instance before it repeats one, since only some may be able to handle it.
@@ -177,7 +177,7 @@ func (p *planner) grant(in *slot, job, share int) {
 	in.noTrial = in.noTrial || share != unlimited
 }
 
-// placeSuspects comes first, because other jobs would take the room that a suspect needs.
+// placeSuspects comes first, because other jobs would take the capacity that a suspect needs.
 func (p *planner) placeSuspects() {
 	for i, j := range p.Parked {
 		share := p.shareOf(j)
@@ -200,7 +200,8 @@ func (p *planner) placeSuspects() {
 	}
 }
 
-// isolate gives a job an instance of its own, or empties one for it. It takes only one instance from the other jobs.
+// isolate assigns a job to an instance of its own, or empties one for it. It takes only one instance from the other
+// jobs.
 //
 // Emptying idles handlers until the instance's longest job ends. So an instance qualifies only while its jobs are
 // young compared with the suspect's wait: at once if jobs are short, and in the end if all are long.
@@ -248,7 +249,7 @@ func (p *planner) findParked(in *slot) bool {
 }
 
 // avoided returns the instances that a job has tried, or only the latest if it has tried all. A job waits for a busy
-// instance, because one that fails at once always has room and would use up its attempts.
+// instance, because one that fails at once always has a free handler and would use up its attempts.
 func (p *planner) avoided(j *Job) []uint64 {
 	if len(j.Tried) == 0 {
 		return nil
