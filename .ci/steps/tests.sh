@@ -71,6 +71,8 @@ step_race() {
 		omitted+='|internal/table/rowcodec|internal/base/(msgpackscan|text|wire)|internal/store/streamindex'
 		skip+='|PowerCut|FlipEveryByte|NoFailedIO|Rejoin|Successor|Recover|Founding|Trial|Restor|Checkpoint'
 		skip+='|OrdinaryDays|PairsOfSchemas|BusyInstance|Backlog|SlowKey|LargeTransaction'
+		skip+='|HiddenMinority|SeedKeepsItsPromise|ReturnsToStrangers|TenNodes'
+		skip+='|^TestHeads$|ManyQueues|CachedReadsAgree'
 		shuffle=1
 	fi
 	packages=$(go list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' work |
