@@ -2,6 +2,7 @@ package btree
 
 import (
 	"bytes"
+	"encoding/binary"
 	"slices"
 
 	"github.com/google/btree"
@@ -39,10 +40,16 @@ type page struct {
 	data []byte
 	used int
 	keys []extent
+	// shared is the length of the common prefix of low and next.low. Every key between the two has that prefix.
+	shared int
 }
 
 // extent locates a key in page.data.
-type extent struct{ start, size uint32 }
+type extent struct {
+	start, size uint32
+	// hint is page.hint of the key. It decides most comparisons, which saves fetching the key from memory.
+	hint uint32
+}
 
 func newKeySet() *keySet {
 	first := &page{}
@@ -58,34 +65,95 @@ func (p *page) key(i int) []byte {
 	return p.data[start:end:end]
 }
 
+// hint returns the four bytes of a key that follow the shared prefix, padded with zeros. A lower hint means a lower
+// key. REQUIRES: the key is in the page's range.
+func (p *page) hint(key []byte) uint32 {
+	rest := key[p.shared:]
+	if len(rest) >= 4 {
+		return binary.BigEndian.Uint32(rest)
+	}
+	var padded [4]byte
+	copy(padded[:], rest)
+	return binary.BigEndian.Uint32(padded[:])
+}
+
+// updateHints must follow a change of the page's range.
+func (p *page) updateHints() {
+	p.shared = 0
+	if p.next != nil {
+		for p.shared < len(p.low) && p.low[p.shared] == p.next.low[p.shared] {
+			p.shared++
+		}
+	}
+	for i := range p.keys {
+		p.keys[i].hint = p.hint(p.key(i))
+	}
+}
+
 // search returns the position of the first key that is not below key, and whether it is equal.
+// REQUIRES: the key is in the page's range.
 func (p *page) search(key []byte) (int, bool) {
-	low, high := 0, len(p.keys)
-	if high == 0 || bytes.Compare(p.key(high-1), key) < 0 {
-		return high, false
+	hint, keys := p.hint(key), p.keys
+	last := len(keys) - 1
+	if last < 0 || (keys[last].hint <= hint && bytes.Compare(p.key(last), key) < 0) {
+		return len(keys), false
+	}
+	// A scan is faster than a binary search here, because its cache misses overlap.
+	low := 0
+	for keys[low].hint < hint {
+		low++
+	}
+	high := low
+	for high <= last && keys[high].hint == hint {
+		high++
 	}
 	for low < high {
-		if middle := (low + high) / 2; bytes.Compare(p.key(middle), key) < 0 {
+		middle := (low + high) / 2
+		switch order := bytes.Compare(p.key(middle), key); {
+		case order == 0:
+			return middle, true
+		case order < 0:
 			low = middle + 1
-		} else {
+		default:
 			high = middle
 		}
 	}
-	return low, bytes.Equal(p.key(low), key)
+	return low, false
 }
 
-// fill replaces the page's keys with a copy of some of another page's, which may be the same one.
-func (p *page) fill(from page, first, end int) {
+// fill replaces the page's keys with a copy of some of another page's, which may be the same one. If growing is set,
+// it leaves room for as many again.
+func (p *page) fill(from page, first, end int, growing bool) {
 	p.used = 0
 	for _, e := range from.keys[first:end] {
 		p.used += int(e.size)
 	}
-	p.data = make([]byte, 0, p.used)
-	p.keys = make([]extent, 0, end-first)
-	for i := first; i < end; i++ {
-		p.keys = append(p.keys, extent{uint32(len(p.data)), from.keys[i].size})
-		p.data = append(p.data, from.key(i)...)
+	size, count := p.used, end-first
+	if growing {
+		size += min(size+size/count, pageBytes)
+		count += count + 1
 	}
+	p.data = make([]byte, 0, size)
+	p.keys = append(make([]extent, 0, count), from.keys[first:end]...)
+	for i := range p.keys {
+		p.keys[i].start = uint32(len(p.data))
+		p.data = append(p.data, from.key(first+i)...)
+	}
+}
+
+// insert puts a copy of a key at position i.
+func (p *page) insert(i int, key []byte) {
+	if p.data == nil || len(p.data)+len(key) > cap(p.data) { // It grows by half, where append would double it.
+		p.data = append(make([]byte, 0, len(p.data)+len(p.data)/2+len(key)), p.data...)
+	}
+	p.keys = slices.Insert(p.keys, i, extent{uint32(len(p.data)), uint32(len(key)), p.hint(key)})
+	p.data = append(p.data, key...)
+	p.used += len(key)
+}
+
+// hasRoomFor reports whether the page stays within its limits with one more key. A single key may have any size.
+func (p *page) hasRoomFor(key []byte) bool {
+	return len(p.keys) == 0 || (len(p.keys) < pageKeys && p.used+len(key) <= pageBytes)
 }
 
 func (s *keySet) pageOf(key []byte) (found *page) {
@@ -108,31 +176,41 @@ func (s *keySet) pageToChange(key []byte) *page {
 func (s *keySet) add(key []byte) {
 	p := s.pageToChange(key)
 	i, found := p.search(key)
-	if found {
-		return
-	}
-	if p.next == nil && i == len(p.keys) && (i == pageKeys || (i > 0 && p.used+len(key) > pageBytes)) {
-		// Keys that come in order, as from a snapshot, fill each page and are never moved.
-		p = s.insertAfter(p, key)
-		p.data = make([]byte, 0, min(p.previous.used, pageBytes))
-		p.keys = make([]extent, 0, pageKeys)
-		i = 0
-	}
-	if p.data == nil || len(p.data)+len(key) > cap(p.data) { // It grows by half, where append would double it.
-		p.data = append(make([]byte, 0, len(p.data)+len(p.data)/2+len(key)), p.data...)
-	}
-	p.keys = slices.Insert(p.keys, i, extent{uint32(len(p.data)), uint32(len(key))})
-	p.data = append(p.data, key...)
-	p.used += len(key)
-	if len(p.keys) > pageKeys || (p.used > pageBytes && len(p.keys) > 1) {
-		s.split(p)
+	isHighest := p.next == nil && i == len(p.keys)
+	switch {
+	case found:
+	case isHighest:
+		s.addHighest(key)
+	case p.hasRoomFor(key):
+		p.insert(i, key)
+	default:
+		p.insert(i, key)
+		s.split(p, i)
 	}
 }
 
-func (s *keySet) split(p *page) {
+// addHighest is add for a key above all others. It starts a new page instead of splitting a full one, so keys that
+// come in order, as from a snapshot, fill each page and are never moved. That is only for the last page: elsewhere,
+// descending keys would each start a page of their own.
+func (s *keySet) addHighest(key []byte) {
+	p := s.last
+	if !p.hasRoomFor(key) {
+		p = s.insertAfter(p, key)
+		p.data = make([]byte, 0, min(p.previous.used, pageBytes))
+		p.keys = make([]extent, 0, pageKeys)
+		p.previous.updateHints()
+	}
+	p.insert(len(p.keys), key)
+}
+
+// split moves the upper half of a page to a new one. The half with the key at position added is likely to grow on.
+func (s *keySet) split(p *page, added int) {
 	half := len(p.keys) / 2
-	s.insertAfter(p, p.key(half)).fill(*p, half, len(p.keys))
-	p.fill(*p, 0, half)
+	upper := s.insertAfter(p, p.key(half))
+	upper.fill(*p, half, len(p.keys), added >= half)
+	upper.updateHints()
+	p.fill(*p, 0, half, added < half)
+	p.updateHints()
 }
 
 // insertAfter adds an empty page for the keys from low on.
@@ -168,8 +246,9 @@ func (s *keySet) remove(key []byte) {
 		s.changed = p.previous
 		s.changed.next = p.next
 		s.relink(s.changed)
+		s.changed.updateHints()
 	case p.used < len(p.data)/2:
-		p.fill(*p, 0, len(p.keys))
+		p.fill(*p, 0, len(p.keys), false)
 	}
 }
 

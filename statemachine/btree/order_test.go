@@ -14,13 +14,23 @@ import (
 )
 
 func TestKeySetAgreesWithAMap(t *testing.T) {
+	t.Run("short keys", func(t *testing.T) { compareKeySet(t, func(n int) string { return fmt.Sprint(n) }) })
+	// Pages share long prefixes, hints tie, and a key that ends in zeros has the hint of a shorter one.
+	t.Run("long prefixes", func(t *testing.T) {
+		compareKeySet(t, func(n int) string {
+			return fmt.Sprintf("%d/shared/%06d%s", n%3, n/12, strings.Repeat("\x00", n%4))
+		})
+	})
+}
+
+func compareKeySet(t *testing.T, format func(int) string) {
 	random := rand.New(rand.NewPCG(1, 2))
 	key := func() string {
 		n := random.IntN(3000)
 		if n%500 == 1 {
 			return fmt.Sprint(n, strings.Repeat("x", pageBytes))
 		}
-		return strings.TrimPrefix(fmt.Sprint(n), "0") // This includes the empty key.
+		return strings.TrimPrefix(format(n), "0") // This includes the empty key.
 	}
 	set, want := newKeySet(), map[string]bool{}
 	for round := range 60 {
