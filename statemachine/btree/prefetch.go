@@ -2,7 +2,6 @@ package btree
 
 import (
 	"runtime"
-	"slices"
 
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )
@@ -18,7 +17,9 @@ func (e *Engine) Prefetch(keys [][]byte) { e.table.prefetch(keys) }
 // the two. Here each step is taken for many keys in one short loop, so that the waits overlap.
 // REQUIRES: as for a search.
 func (t *table) prefetch(keys [][]byte) {
-	for part := range slices.Chunk(keys, prefetchKeys) {
+	for len(keys) > 0 { // With slices.Chunk, the caller's list would escape to the heap.
+		part := keys[:min(len(keys), prefetchKeys)]
+		keys = keys[len(part):]
 		var slots [2 * prefetchKeys]*slot
 		var hashes [prefetchKeys]uint64
 		n := 0
