@@ -1,10 +1,6 @@
 package btree
 
 import (
-	"bytes"
-	"cmp"
-	"errors"
-	"fmt"
 	"io"
 	"slices"
 
@@ -13,9 +9,6 @@ import (
 	"github.com/ledgerkv/ledgerkv/statemachine"
 	"github.com/ledgerkv/ledgerkv/statemachine/image"
 )
-
-// errNotEmpty: Restore was called on an engine that has been written to.
-var errNotEmpty = errors.New("btree: expected an empty engine to restore into")
 
 // Image returns a snapshot of the last committed state. That state stays in memory until the
 // snapshot has been read or closed. Any goroutine may call Image, and one goroutine at a time may
@@ -121,97 +114,4 @@ func (c *cursor) Close() error {
 	c.hold(-c.held)
 	c.engine.snapshots.Add(-1)
 	return nil
-}
-
-// Restore loads a snapshot into an empty engine. If loading fails, the engine accepts no more
-// writes and exposes none of the snapshot's data.
-func (e *Engine) Restore(src statemachine.ChunkSource) error {
-	if e.closed.Load() {
-		return statemachine.ErrClosed
-	}
-	if s := e.state.Load(); s.revision != 0 || s.applied != 0 || e.batch != nil || e.broken != nil {
-		return errNotEmpty
-	}
-	if err := e.restore(src); err != nil {
-		e.broken = fmt.Errorf("btree: restore: %w", err)
-		return e.broken
-	}
-	return nil
-}
-
-func (e *Engine) restore(src statemachine.ChunkSource) error {
-	r, err := image.NewReader(src)
-	if err != nil {
-		return err
-	}
-	head := r.Header()
-	var attributes []statemachine.Attribute
-	r.OnAttribute(func(a statemachine.Attribute) error {
-		attributes = append(attributes,
-			statemachine.Attribute{Key: bytes.Clone(a.Key), Value: append([]byte{}, a.Value...)})
-		return nil
-	})
-	// Readers may search the engine's table, and must not find a version before it has its event.
-	keys := &tableLoader{table: e.table}
-	changes, err := e.loadVersions(r, keys)
-	if err != nil {
-		return err
-	}
-	slices.SortFunc(changes, func(a, b loadedChange) int {
-		return cmp.Or(cmp.Compare(a.mod, b.mod), cmp.Compare(a.sub, b.sub))
-	})
-	for _, c := range changes {
-		e.events.push(c.version, c.replaced)
-	}
-	keys.publish()
-	now := &state{
-		applied: head.Applied, revision: head.Revision, events: e.events.tail,
-		epoch: &epoch{compacted: head.Compacted},
-	}
-	e.epochs = append(e.epochs, now.epoch)
-	e.attributes.commit(attributes, func() { e.state.Store(now) })
-	return nil
-}
-
-// loadedChange is a version above a snapshot's compacted revision. mod and sub are copied from it, so
-// that sorting need not fetch it from memory.
-type loadedChange struct {
-	version, replaced *version
-	mod               statemachine.Revision
-	sub               uint32
-}
-
-// loadVersions reads a snapshot to its end, and returns the versions that need an event. It adds each
-// key to keys and to the order as it arrives: that is several times faster in key order, and
-// the work overlaps with the reader's hashing.
-func (e *Engine) loadVersions(r *image.Reader, keys *tableLoader) (changes []loadedChange, err error) {
-	compacted := r.Header().Compacted
-	var last *version // of the current key
-	for {
-		ev, err := r.Next()
-		if last != nil && (err != nil || !bytes.Equal(ev.Item.Key, last.key())) {
-			e.order.restored(last)
-			keys.add(last)
-			last = nil
-		}
-		if err == io.EOF {
-			return changes, nil
-		}
-		if err != nil {
-			return nil, err
-		}
-		if err := checkSize(ev.Item.Key, ev.Item.Value); err != nil {
-			return nil, err
-		}
-		v := newVersion(&ev.Item, ev.Sub)
-		e.bytes += uint64(v.weight())
-		e.memory.replace(last, v)
-		if v.mod > compacted {
-			if len(changes) == cap(changes) { // append would grow it by only a quarter.
-				changes = slices.Grow(changes, len(changes))
-			}
-			changes = append(changes, loadedChange{version: v, replaced: last, mod: v.mod, sub: v.sub})
-		}
-		last = v
-	}
 }

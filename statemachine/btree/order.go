@@ -66,15 +66,15 @@ func (o *order) change(was, v *version) {
 	}
 }
 
-// restored adds a key of a snapshot, whose newest version is v.
+// restored adds a key of a snapshot, whose newest version is v. REQUIRES: the key is above all others.
 func (o *order) restored(v *version) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if v.live() {
-		o.live.add(v.key())
+		o.live.addHighest(v.key())
 		return
 	}
-	o.deleted.add(v.key())
+	o.deleted.addHighest(v.key())
 	o.forgotten = max(o.forgotten, v.mod)
 }
 

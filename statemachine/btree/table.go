@@ -52,7 +52,9 @@ func newTable() *table { return &table{seed: maphash.MakeSeed()} }
 
 func (t *table) hash(key []byte) uint64 { return maphash.Bytes(t.seed, key) }
 
-func (t *table) shard(hash uint64) *atomic.Pointer[shard] { return &t.shards[hash>>(64-shardBits)] }
+func shardOf(hash uint64) uint64 { return hash >> (64 - shardBits) }
+
+func (t *table) shard(hash uint64) *atomic.Pointer[shard] { return &t.shards[shardOf(hash)] }
 
 // find returns the slot of a key and its newest version, committed or not; nil if it has none.
 func (t *table) find(key []byte) (*slot, *version) {
@@ -134,38 +136,5 @@ func (t *table) remove(at *slot) {
 	s.live--
 	if len(s.slots) > minSlots && s.live*16 < len(s.slots) {
 		t.shard(at.hash).Store(s.rebuilt())
-	}
-}
-
-// tableLoader fills an empty table one shard at a time, so that each is allocated once and filled in the CPU's cache.
-type tableLoader struct {
-	table  *table
-	shards [1 << shardBits][]hashed
-}
-
-type hashed struct {
-	version *version
-	hash    uint64
-}
-
-// add collects the newest version of a key that was not added before.
-func (l *tableLoader) add(v *version) {
-	h := l.table.hash(v.key())
-	list := &l.shards[h>>(64-shardBits)]
-	*list = append(*list, hashed{v, h})
-}
-
-// publish makes the keys visible to readers.
-func (l *tableLoader) publish() {
-	for i, list := range l.shards {
-		if len(list) == 0 {
-			continue
-		}
-		s := newShard(len(list))
-		for _, key := range list {
-			s.put(key.hash, key.version)
-		}
-		l.shards[i] = nil
-		l.table.shards[i].Store(s)
 	}
 }

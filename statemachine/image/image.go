@@ -154,7 +154,7 @@ func (e *encoder) next() error {
 
 // item appends a version, preceded by the key if it is the key's first version.
 func (e *encoder) item(ev statemachine.Event) error {
-	fresh, err := e.order.check(ev)
+	fresh, err := e.order.check(&ev)
 	if err != nil {
 		return fmt.Errorf("image: the engine's versions are inconsistent: %w", err)
 	}

@@ -12,12 +12,17 @@ import (
 type order struct {
 	head           Header
 	key            []byte // a copy of the current key
-	last           statemachine.Event
 	keys, versions uint64
+	// last describes the previous version.
+	last struct {
+		create, mod statemachine.Revision
+		version     uint64
+		deleted     bool
+	}
 }
 
 // check validates the next version and reports whether it is the first of its key.
-func (o *order) check(ev statemachine.Event) (fresh bool, err error) {
+func (o *order) check(ev *statemachine.Event) (fresh bool, err error) {
 	compared := 1
 	if o.keys > 0 {
 		compared = bytes.Compare(ev.Item.Key, o.key)
@@ -30,10 +35,10 @@ func (o *order) check(ev statemachine.Event) (fresh bool, err error) {
 		return false, fmt.Errorf("key %q has a version at revision %d, expected 1 to %d",
 			ev.Item.Key, ev.Item.Mod, o.head.Revision)
 	}
-	if !fresh && (ev.Item.Mod <= o.last.Item.Mod || ev.Item.Mod <= o.head.Compacted) {
+	if !fresh && (ev.Item.Mod <= o.last.mod || ev.Item.Mod <= o.head.Compacted) {
 		return false, fmt.Errorf("key %q has a version at revision %d after one at %d, "+
 			"expected ascending ones above the compacted revision %d",
-			ev.Item.Key, ev.Item.Mod, o.last.Item.Mod, o.head.Compacted)
+			ev.Item.Key, ev.Item.Mod, o.last.mod, o.head.Compacted)
 	}
 	if err := o.lineage(ev, fresh); err != nil {
 		return false, err
@@ -43,16 +48,19 @@ func (o *order) check(ev statemachine.Event) (fresh bool, err error) {
 		o.keys++
 	}
 	o.versions++
-	o.last = ev
+	o.last.create = ev.Item.Create
+	o.last.mod = ev.Item.Mod
+	o.last.version = ev.Item.Version
+	o.last.deleted = ev.Deleted
 	return fresh, nil
 }
 
 // lineage checks a version against the previous one: a put's counters must follow from it, and a
 // delete must have something to delete.
-func (o *order) lineage(ev statemachine.Event, fresh bool) error {
-	item := ev.Item
+func (o *order) lineage(ev *statemachine.Event, fresh bool) error {
+	item := &ev.Item
 	if ev.Deleted {
-		if fresh || o.last.Deleted {
+		if fresh || o.last.deleted {
 			return fmt.Errorf("key %q is deleted at revision %d, but does not exist", item.Key, item.Mod)
 		}
 		return nil
@@ -61,8 +69,8 @@ func (o *order) lineage(ev statemachine.Event, fresh bool) error {
 	// compacted revision.
 	born := item.Mod > o.head.Compacted
 	create, version := item.Mod, uint64(1)
-	if !fresh && !o.last.Deleted {
-		born, create, version = true, o.last.Item.Create, o.last.Item.Version+1
+	if !fresh && !o.last.deleted {
+		born, create, version = true, o.last.create, o.last.version+1
 	}
 	if born && (item.Create != create || item.Version != version) {
 		return fmt.Errorf("key %q at revision %d has create %d and version %d, expected %d and %d",

@@ -96,38 +96,40 @@ func (r *Reader) OnAttribute(fn func(statemachine.Attribute) error) { r.attribut
 // both ascending. After the last version, Next verifies the whole snapshot and returns io.EOF. The
 // version's slices are valid until the next call. Next returns a *CorruptError if the snapshot is
 // damaged. It also passes on errors from the chunk source and from the OnAttribute callback.
-func (r *Reader) Next() (statemachine.Event, error) {
+func (r *Reader) Next() (ev statemachine.Event, err error) {
+	if r.err == nil {
+		r.err = r.next(&ev)
+	}
 	if r.err != nil {
 		return statemachine.Event{}, r.err
 	}
-	ev, err := r.next()
-	r.err = err
-	return ev, err
+	return ev, nil
 }
 
-func (r *Reader) next() (statemachine.Event, error) {
+// next decodes the next version into ev, which is zero.
+func (r *Reader) next(ev *statemachine.Event) error {
 	for {
 		if r.at == len(r.chunk) {
 			r.hash.write(r.chunk)
 			if err := r.load(); err != nil {
-				return statemachine.Event{}, err
+				return err
 			}
 		}
 		switch tag := r.chunk[r.at]; tag {
 		case tagKey:
 			if err := r.readKey(); err != nil {
-				return statemachine.Event{}, err
+				return err
 			}
 		case tagPut, tagDelete:
-			return r.readVersion(tag == tagDelete)
+			return r.readVersion(ev, tag == tagDelete)
 		case tagAttribute:
 			if err := r.readAttribute(); err != nil {
-				return statemachine.Event{}, err
+				return err
 			}
 		case tagEnd:
-			return statemachine.Event{}, r.readEnd()
+			return r.readEnd()
 		default:
-			return statemachine.Event{}, r.corrupt("unknown tag %d", tag)
+			return r.corrupt("unknown tag %d", tag)
 		}
 	}
 }
@@ -191,9 +193,9 @@ func (r *Reader) readKey() error {
 	return nil
 }
 
-func (r *Reader) readVersion(deleted bool) (statemachine.Event, error) {
+func (r *Reader) readVersion(ev *statemachine.Event, deleted bool) error {
 	if !r.keyed || r.attributes > 0 {
-		return statemachine.Event{}, r.corrupt("a version without a key")
+		return r.corrupt("a version without a key")
 	}
 	size := putBytes
 	if deleted {
@@ -201,9 +203,10 @@ func (r *Reader) readVersion(deleted bool) (statemachine.Event, error) {
 	}
 	b, err := r.take(size)
 	if err != nil {
-		return statemachine.Event{}, err
+		return err
 	}
-	ev := statemachine.Event{Sub: binary.LittleEndian.Uint32(b[9:]), Deleted: deleted}
+	ev.Sub = binary.LittleEndian.Uint32(b[9:])
+	ev.Deleted = deleted
 	ev.Item.Key = r.key
 	ev.Item.Mod = statemachine.Revision(binary.LittleEndian.Uint64(b[1:]))
 	if !deleted {
@@ -211,14 +214,14 @@ func (r *Reader) readVersion(deleted bool) (statemachine.Event, error) {
 		ev.Item.Version = binary.LittleEndian.Uint64(b[21:])
 		ev.Item.Lease = binary.LittleEndian.Uint64(b[29:])
 		if ev.Item.Value, err = r.takeLong(binary.LittleEndian.Uint32(b[37:])); err != nil {
-			return statemachine.Event{}, err
+			return err
 		}
 	}
 	if _, err := r.order.check(ev); err != nil {
-		return statemachine.Event{}, r.corrupt("%w", err)
+		return r.corrupt("%w", err)
 	}
 	r.bare = false
-	return ev, nil
+	return nil
 }
 
 // readAttribute reads an attribute and passes it to the callback, if there is one.
