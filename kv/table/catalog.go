@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/txscope"
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 	"github.com/ledgerkv/ledgerkv/internal/table/tablecatalog"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -52,6 +53,9 @@ func compatible(stored, declared encoding) bool {
 
 // readAnyCatalog is readCatalog for operations that touch no row.
 func (t *core) readAnyCatalog(from source) (catalog, error) {
+	if c, ok := t.cachedCatalog(from); ok {
+		return c, nil
+	}
 	item, found, err := from.get(t.catalogKey)
 	if err != nil || !found {
 		return catalog{Format: tablecatalog.Format}, err
@@ -65,6 +69,17 @@ func (t *core) readAnyCatalog(from source) (catalog, error) {
 	}
 	t.parsed.Store(&parsedCatalog{bytes.Clone(item.Value), c})
 	return c, nil
+}
+
+// cachedCatalog returns the catalog if a transaction has read it before. A get would copy it for each written row.
+func (t *core) cachedCatalog(from source) (catalog, bool) {
+	s, ok := from.(inTx)
+	last := t.parsed.Load()
+	if !ok || last == nil || s.tx.Err() != nil {
+		return catalog{}, false
+	}
+	data, cached := txscope.Of(s.tx).Buffer.Cached(t.catalogKey)
+	return last.catalog, cached && bytes.Equal(last.data, data)
 }
 
 func (t *core) writeCatalog(tx *txn.Tx, c catalog) { putMetadata(tx, t.catalogKey, c.Marshal()) }

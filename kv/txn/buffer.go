@@ -133,6 +133,15 @@ func (b *buffer) Wrote(key []byte) bool {
 	return e != nil && e.kind != 0 || b.cleared.contain(key)
 }
 
+// Cached returns the value of a key that the transaction has read and not written, without a copy.
+func (b *buffer) Cached(key []byte) (value []byte, ok bool) {
+	e := b.find(key)
+	if e == nil || !e.cached || e.stored.ModRevision == 0 || b.Wrote(key) {
+		return nil, false
+	}
+	return e.stored.Value, true
+}
+
 // writesIn returns a snapshot of the entries in r that have a write. r is not empty.
 func (b *buffer) writesIn(r interval) []entry {
 	var written []entry
@@ -144,16 +153,15 @@ func (b *buffer) writesIn(r interval) []entry {
 	return written
 }
 
-// ops returns the operations of the commit. The store accepts one write to each key, so deleted
+// appendOps appends the operations of the commit. The store accepts one write to each key, so deleted
 // ranges are split around the keys that were written later.
-func (b *buffer) ops() []model.Op {
-	var ops []model.Op
+func (b *buffer) appendOps(ops []model.Op) []model.Op {
 	for i, e := range b.all() {
 		if e.kind == 0 {
 			continue
 		}
-		if ops == nil {
-			ops = make([]model.Op, 0, b.size()-i+len(b.cleared))
+		if len(ops) == 0 {
+			ops = slices.Grow(ops, b.size()-i+len(b.cleared))
 		}
 		ops = append(ops, model.Op{Kind: e.kind, Key: e.key, Value: e.value, Lease: e.lease, Delta: e.delta})
 	}

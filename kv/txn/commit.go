@@ -2,9 +2,12 @@ package txn
 
 import (
 	"errors"
+	"slices"
+	"sync"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/once"
 	"github.com/ledgerkv/ledgerkv/internal/api/session"
+	"github.com/ledgerkv/ledgerkv/internal/api/txscope"
 	"github.com/ledgerkv/ledgerkv/internal/store/turns"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
@@ -12,7 +15,26 @@ import (
 // commit sends the writes, on the condition that nothing that was read has changed. It returns the
 // revision of the commit, or errConflict or errRetry.
 func (tx *Tx) commit() (model.Revision, error) {
-	ops := append(tx.buffer.ops(), tx.appends...)
+	if !txscope.RetainsNoRequest(tx.db) {
+		return tx.commitWith(new(model.Txn))
+	}
+	t := spareRequests.Get().(*model.Txn)
+	revision, err := tx.commitWith(t)
+	if err == nil {
+		clear(t.Compares)
+		clear(t.Success)
+		*t = model.Txn{Compares: t.Compares[:0], Success: t.Success[:0]}
+		spareRequests.Put(t)
+	}
+	return revision, err
+}
+
+// spareRequests keeps the slices of commits. They are several times as large as the keys and values.
+var spareRequests = sync.Pool{New: func() any { return new(model.Txn) }}
+
+// commitWith is commit, and builds the request in t, which is empty.
+func (tx *Tx) commitWith(t *model.Txn) (model.Revision, error) {
+	ops := append(tx.buffer.appendOps(t.Success), tx.appends...)
 	if len(ops) > model.MaxOps {
 		return 0, tooLarge("writes", model.MaxOps)
 	}
@@ -29,8 +51,10 @@ func (tx *Tx) commit() (model.Revision, error) {
 	if err := tx.refuseNested(); err != nil {
 		return 0, err
 	}
-	t := model.Txn{Compares: append(tx.unchanged(), tx.required...), Success: ops, Reservation: tx.reservation()}
-	result, err := tx.db.Txn(once.Request(tx.commitContext()), once.Mark(t, session.Write{}))
+	t.Compares = append(tx.appendUnchanged(t.Compares), tx.required...)
+	t.Success = ops
+	t.Reservation = tx.reservation()
+	result, err := tx.db.Txn(once.Request(tx.commitContext()), once.Mark(*t, session.Write{}))
 	switch {
 	case errors.Is(err, model.ErrLeaseNotFound) && !errors.Is(err, once.ErrUncertain) && tx.lostLease():
 		return 0, errRetry
@@ -53,11 +77,13 @@ func (tx *Tx) commit() (model.Revision, error) {
 }
 
 // unchanged returns comparisons that hold if everything that an Update has read is still the same.
-func (tx *Tx) unchanged() []model.Compare {
+func (tx *Tx) unchanged() []model.Compare { return tx.appendUnchanged(nil) }
+
+func (tx *Tx) appendUnchanged(compares []model.Compare) []model.Compare {
 	if tx.readOnly {
-		return nil
+		return compares
 	}
-	compares := make([]model.Compare, 0, tx.checks+1)
+	compares = slices.Grow(compares, tx.checks+1)
 	for _, e := range tx.buffer.all() {
 		if e.read {
 			compares = append(compares, e.unchanged())

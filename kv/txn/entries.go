@@ -111,7 +111,10 @@ func (s *entrySet) merge() {
 	end := len(s.older)
 	s.older = append(s.older, s.recent...)
 	for i, e := range slices.Backward(s.recent) {
-		at, _ := search(s.older[:end], e.key)
+		at := end // Keys often come in runs, which need no search.
+		if end > 0 && bytes.Compare(e.key, s.older[end-1].key) < 0 {
+			at, _ = search(s.older[:end], e.key)
+		}
 		copy(s.older[at+i+1:], s.older[at:end])
 		s.older[at+i] = e
 		end = at

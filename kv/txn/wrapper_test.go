@@ -10,6 +10,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/client"
 	"github.com/ledgerkv/ledgerkv/internal/api/once"
+	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/coord"
 	"github.com/ledgerkv/ledgerkv/kv/kvtest"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -74,5 +75,26 @@ func TestASessionOnAWrappedStoreOrSessionAppliesACommitOnce(t *testing.T) {
 			require.Equal(f, "1", f.value(key), key)
 			require.NoError(f, session.Close(f.ctx))
 		}
+	})
+}
+
+// recordingStore keeps the requests that it passes on.
+type recordingStore struct {
+	*kv.Store
+	requests []model.Txn
+}
+
+func (s *recordingStore) Txn(ctx context.Context, t model.Txn) (model.TxnResult, error) {
+	s.requests = append(s.requests, t)
+	return s.Store.Txn(ctx, t)
+}
+
+func TestAWrapperMayKeepACommit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		db := &recordingStore{Store: kvtest.New(t, 1).Store(0)}
+		require.NoError(t, addOne(t.Context(), db, "first"))
+		commit := db.requests[len(db.requests)-1]
+		require.NoError(t, addOne(t.Context(), db, "second"))
+		require.Equal(t, b("first"), commit.Success[0].Key)
 	})
 }

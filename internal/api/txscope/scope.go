@@ -43,6 +43,14 @@ type Reader interface {
 	Confirm() error
 }
 
+// Buffer has an attempt's writes, and the results of its gets.
+type Buffer interface {
+	Wrote(key []byte) bool
+	// Cached returns the value of a key that the attempt has read and not written, if it has kept that.
+	// The caller must not modify the value.
+	Cached(key []byte) (value []byte, ok bool)
+}
+
 // Scope belongs to one attempt of a transaction. A txn.Tx embeds it.
 type Scope struct{ attempt Attempt }
 
@@ -55,8 +63,7 @@ type Attempt struct {
 	ReadOnly bool
 	// Restarts counts the earlier attempts that ended with ErrRestart.
 	Restarts int
-	// Buffer has the attempt's writes.
-	Buffer interface{ Wrote(key []byte) bool }
+	Buffer   Buffer
 	// Stepper is nil in Read.
 	Stepper Stepper
 	Reader  Reader

@@ -31,6 +31,10 @@ func IsUnwrapped(db any) bool {
 	return mark == reflect.TypeFor[Embedded]() || mark == reflect.TypeFor[Remote]()
 }
 
+// RetainsNoRequest reports whether db is known to be done with a model.Txn once it has returned its result.
+// A wrapper might keep it.
+func RetainsNoRequest(db model.DB) bool { return IsEmbedded(db) && IsUnwrapped(db) }
+
 func wraps[T any](db model.DB) bool {
 	pointer := pointerIn(reflect.ValueOf(db))
 	if !pointer.IsValid() {
