@@ -81,12 +81,12 @@ func (q selection) under(prefix string) *view {
 }
 
 // split returns the index value in a selected key, if there is one, and the key of its row.
-func (q selection) split(v *view, key []byte) (value string, storeKey []byte) {
+func (q selection) split(v *view, key []byte) (value, storeKey []byte) {
 	if q.index == nil {
-		return "", key
+		return nil, key
 	}
-	encoded, rowKey := q.index.split(key[v.offset+len(lowest):])
-	return string(encoded), join(q.table.rows, rowKey)
+	value, rowKey := q.index.split(key[v.offset+len(lowest):])
+	return value, join(q.table.rows, rowKey)
 }
 
 func (q selection) count(from source) (int, error) {
@@ -224,7 +224,7 @@ func (r *queryRun) wrote(storeKey []byte) bool {
 
 // matches returns the rows for some of the selected keys.
 func (r *queryRun) matches(items []model.Item) (matches []match, err error) {
-	values := make([]string, len(items))
+	values := make([][]byte, len(items))
 	storeKeys := make([][]byte, len(items))
 	var newest model.Revision
 	for i, item := range items {
@@ -269,7 +269,7 @@ func (r *queryRun) matches(items []model.Item) (matches []match, err error) {
 // checkEntry compares a row with the value of the entry that led to it, and reports whether to yield
 // the row. They differ if the transaction has changed the row, if the index function has changed, or if
 // the row was written as a raw key.
-func (r *queryRun) checkEntry(m *match, value string, storeKey []byte) bool {
+func (r *queryRun) checkEntry(m *match, value, storeKey []byte) bool {
 	var current []string
 	if m.value != nil {
 		current, _ = r.index.values(m.value) // An error leaves no values.
@@ -279,8 +279,8 @@ func (r *queryRun) checkEntry(m *match, value string, storeKey []byte) bool {
 		return r.view.contains(join(prefix+value, r.table.rowKey(storeKey)))
 	}
 	switch {
-	case contains(current, value):
-		m.err = r.view.duplicates[value]
+	case slices.ContainsFunc(current, func(v string) bool { return v == string(value) }):
+		m.err = r.view.duplicates[string(value)]
 	case !r.wrote(storeKey):
 		m.decoded = decoded{key: m.key, err: r.table.stale(r.index, storeKey)}
 	case r.visited[string(storeKey)] || !slices.ContainsFunc(current, selected):

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"iter"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/paging"
@@ -170,10 +171,32 @@ func getsOf(keys [][]byte) model.Txn {
 	return model.Do(gets...)
 }
 
+// spareGets keeps the operations of requests, which are larger than most rows.
+var spareGets = sync.Pool{New: func() any { return new([chunkItems]model.Op) }}
+
+// getLatest reads keys in one request, at the snapshot's revision or a later one.
+func (s *snapshot) getLatest(keys [][]byte) (model.TxnResult, error) {
+	level := model.AtLeastRevision(s.revision)
+	if len(keys) > chunkItems || !txscope.RetainsNoRequest(s.db) {
+		return s.db.Txn(s.ctx, getsOf(keys).At(level))
+	}
+	spare := spareGets.Get().(*[chunkItems]model.Op)
+	gets := spare[:len(keys)]
+	for i, key := range keys {
+		gets[i] = model.Get(key)
+	}
+	result, err := s.db.Txn(s.ctx, model.Do(gets...).At(level))
+	if err == nil {
+		clear(gets)
+		spareGets.Put(spare)
+	}
+	return result, err
+}
+
 // getAll needs an earlier read. A transaction fetches all keys in one request, but only at the
 // latest revision. Keys that have changed since the snapshot's are read again one by one.
 func (s *snapshot) getAll(keys [][]byte) ([]model.Item, error) {
-	latest, err := s.db.Txn(s.ctx, getsOf(keys).At(model.AtLeastRevision(s.revision)))
+	latest, err := s.getLatest(keys)
 	if errors.Is(err, model.ErrTooLarge) || errors.Is(err, model.ErrRestored) {
 		latest.Results = make([]model.OpResult, len(keys))
 	} else if err != nil {

@@ -100,8 +100,8 @@ func appendInt(out []byte, v reflect.Value) []byte {
 	default:
 		n = v.Uint()
 	}
-	var digits [intWidth]byte
-	for i := intWidth - 1; i >= 0; i-- {
+	digits := [intWidth]byte([]byte("00000000000000000000"))
+	for i := intWidth - 1; n > 0; i-- {
 		digits[i], n = '0'+byte(n%10), n/10
 	}
 	if negative {
@@ -146,7 +146,10 @@ func SetField(v reflect.Value, c Class, text []byte, escaped bool) {
 		copy(v.Bytes(), plain)
 	case Int:
 		digits, negative := bytes.CutPrefix(text, []byte("-"))
-		n, _ := strconv.ParseUint(string(digits), 10, 64)
+		var n uint64
+		for _, digit := range digits {
+			n = n*10 + uint64(digit-'0')
+		}
 		if negative {
 			n -= negativeBase
 		}
