@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/base/clock"
 	"github.com/ledgerkv/ledgerkv/internal/base/memlimit"
 	"github.com/ledgerkv/ledgerkv/internal/serve/monitor"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
@@ -126,14 +127,15 @@ func (m *hostMemory) report() monitor.Memory {
 
 // watchMemory keeps the stores' history within the memory, and their records of it up to date.
 func (h *Host) watchMemory(ctx context.Context) error {
-	ticker := time.NewTicker(memoryInterval)
-	defer ticker.Stop()
+	timer := time.NewTimer(clock.UntilShared(memoryInterval))
+	defer timer.Stop()
 	watched := map[*Store]*storeMemory{}
 	for readAt := time.Now(); ; {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-ticker.C:
+		case <-timer.C:
+			timer.Reset(clock.UntilShared(memoryInterval))
 		case <-h.memory.meter.Changed():
 		}
 		if time.Since(readAt) >= limitsInterval {

@@ -6,6 +6,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/ledgerkv/ledgerkv/internal/base/clock"
 )
 
 // watchdogInterval is how often the watchdog checks.
@@ -80,12 +82,13 @@ func (w *watchdog) Watch(t *watchedTask) (unwatch func()) {
 func (w *watchdog) Start() {
 	w.stop = make(chan struct{})
 	w.stopped.Go(func() {
-		t := time.NewTicker(watchdogInterval)
+		t := time.NewTimer(clock.UntilShared(watchdogInterval))
 		defer t.Stop()
 		for {
 			select {
 			case <-t.C:
 				w.Check()
+				t.Reset(clock.UntilShared(watchdogInterval))
 			case <-w.stop:
 				return
 			}

@@ -20,6 +20,14 @@ func Sleep(ctx context.Context, d time.Duration) error {
 	}
 }
 
+// UntilShared returns the wait of a task that runs once in every interval. Waking an idle process costs far more
+// than a periodic check, so all such waits end together, when the time of day is a multiple of the interval.
+// The result is more than half an interval, and at most one and a half.
+func UntilShared(interval time.Duration) time.Duration {
+	now := time.Now()
+	return now.Add(interval + interval/2).Truncate(interval).Sub(now)
+}
+
 // Backoff describes pauses that double from First up to Max. Callers add their own jitter.
 type Backoff struct{ First, Max time.Duration }
 

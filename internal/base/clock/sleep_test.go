@@ -24,6 +24,20 @@ func TestSleepEndsWithItsContext(t *testing.T) {
 	})
 }
 
+func TestPeriodicTasksWakeTogether(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const ms = time.Millisecond
+		start := time.Now()
+		for _, c := range []struct{ begins, ends time.Duration }{
+			{0, 1000 * ms}, {1 * ms, 1000 * ms}, {499 * ms, 1000 * ms},
+			{999 * ms, 2000 * ms}, // A timer that fires just before the second must not fire again at once.
+		} {
+			time.Sleep(c.begins - time.Since(start))
+			require.Equal(t, c.ends, c.begins+clock.UntilShared(time.Second))
+		}
+	})
+}
+
 func TestBackoffDoublesUpToItsLimit(t *testing.T) {
 	b := clock.Backoff{First: 3, Max: 25}
 	var last time.Duration

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/base/clock"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/node"
 )
@@ -60,19 +61,18 @@ func (k *Maintainer) Record(ctx context.Context, file *File, etcd string) {
 	if len(etcd) > kvmachine.MaxAddressBytes {
 		etcd = "" // No real host name is this long.
 	}
-	ticker := time.NewTicker(recordInterval)
-	defer ticker.Stop()
-	if etcd != "" {
-		ticker.Reset(startInterval)
-	}
+	timer := time.NewTimer(recordInterval)
+	defer timer.Stop()
 	for checks := 0; ; checks++ {
-		if checks == startChecks && etcd != "" {
-			ticker.Reset(recordInterval)
+		if checks < startChecks && etcd != "" {
+			timer.Reset(startInterval)
+		} else {
+			timer.Reset(clock.UntilShared(recordInterval))
 		}
 		select {
 		case <-ctx.Done():
 			return
-		case <-ticker.C:
+		case <-timer.C:
 		}
 		if errors.Is(k.group.Serving(), node.ErrGroupDropped) {
 			return
