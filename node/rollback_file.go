@@ -56,6 +56,8 @@ type runsFile struct {
 	peers []runMark
 	// pending are the groups that have yet to record that their votes are lost.
 	pending []raft.GroupID
+	// generation rises with each save. It is 0 in the file of an older release.
+	generation uint64
 }
 
 // latest returns the directory's current mark, or the zero mark.
@@ -104,6 +106,7 @@ func (f *runsFile) encode() []byte {
 	for _, id := range f.pending {
 		b = le.AppendUint64(b, uint64(id))
 	}
+	b = le.AppendUint64(b, f.generation)
 	return le.AppendUint32(b, crc32.Checksum(b, castagnoli))
 }
 
@@ -125,6 +128,9 @@ func decodeRunsFile(b []byte) (f runsFile, err error) {
 	}
 	for n := r.Uint32(); n > 0 && r.Err == nil; n-- {
 		f.pending = append(f.pending, raft.GroupID(r.Uint64()))
+	}
+	if len(r.Rest) > 0 {
+		f.generation = r.Uint64()
 	}
 	if r.Err != nil {
 		return runsFile{}, r.Err

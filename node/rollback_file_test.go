@@ -1,10 +1,15 @@
 package node
 
 import (
+	"encoding/binary"
+	"hash/crc32"
+	"log/slog"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/base/disk"
+	"github.com/ledgerkv/ledgerkv/internal/base/fs"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
@@ -28,4 +33,47 @@ func TestRunsFileKnowsItsHistory(t *testing.T) {
 	require.False(t, f.hasReached(runMark{run: 99, process: 7, step: 6}), "the run went on after the copy")
 	require.False(t, f.hasReached(runMark{run: 99, process: 8}), "the copy was started since")
 	require.False(t, f.hasReached(runMark{run: 101, process: 7}))
+}
+
+func TestTheLatestIntactRunsFileIsLoaded(t *testing.T) {
+	atStep := func(step, generation uint64) []byte {
+		return (&runsFile{own: []runMark{{run: 1, step: step}}, generation: generation}).encode()
+	}
+	released := atStep(9, 0)
+	released = released[:len(released)-12] // It has no generation.
+	released = binary.LittleEndian.AppendUint32(released, crc32.Checksum(released, castagnoli))
+	for name, c := range map[string]struct {
+		saves  uint64
+		change func(*disk.Disk) error
+		step   uint64
+	}{
+		"the first is newer":    {saves: 5, step: 5},
+		"the second is newer":   {saves: 4, step: 4},
+		"the first is garbled":  {4, func(d *disk.Disk) error { return d.Flip("/RUNS", 20, 1) }, 4},
+		"the second is garbled": {5, func(d *disk.Disk) error { return d.Flip("/RUNS2", 20, 1) }, 5},
+		"the first was removed": {4, func(d *disk.Disk) error { return d.Remove("/RUNS") }, 0},
+		"after a downgrade":     {4, func(d *disk.Disk) error { return fs.WriteFileAtomic(d, "/", "/RUNS", released) }, 9},
+	} {
+		t.Run(name, func(t *testing.T) {
+			d := disk.New(1)
+			restart := func(step uint64) *runsCopies {
+				copies := new(runsCopies)
+				f, err := copies.load(&Options{FS: d, Dir: "/", Logger: slog.New(slog.DiscardHandler)})
+				require.NoError(t, err)
+				require.Equal(t, step, f.latest().step)
+				return copies
+			}
+			copies := restart(0)
+			for step := range c.saves {
+				require.NoError(t, copies.save(atStep(step+1, copies.nextGeneration())))
+			}
+			require.Equal(t, c.saves == 4, copies.firstIsBehind())
+			if c.change != nil {
+				require.NoError(t, c.change(d))
+			}
+			copies = restart(c.step)
+			require.NoError(t, copies.save(atStep(20, copies.nextGeneration())))
+			restart(20)
+		})
+	}
 }

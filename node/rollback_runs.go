@@ -3,7 +3,6 @@ package node
 import (
 	"errors"
 	"fmt"
-	"path"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -11,7 +10,6 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/base/fs"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
-	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
 	"github.com/ledgerkv/ledgerkv/node/transport"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
@@ -39,8 +37,7 @@ type runLog struct {
 	nextSave uint64
 	// failing: the last attempt to save failed. Provisioner.
 	failing bool
-	// writer saves the file. Provisioner.
-	writer fs.Rewriter
+	copies  runsCopies
 
 	mu   sync.Mutex // never held during I/O
 	file runsFile
@@ -53,25 +50,17 @@ type runLog struct {
 }
 
 // load reads the runs file. If it is missing or damaged, peers that remember a mark treat the
-// directory as an older copy, which is safe. A read error may be temporary, so it must not have
-// that effect.
+// directory as an older copy, which is safe.
 func (l *runLog) load(n *Node) error {
 	l.node = n
 	for _, g := range n.identity.heldGroups() {
 		l.held = append(l.held, g.ID)
 	}
-	name := path.Join(n.opts.Dir, datadir.RunsFile)
-	raw, err := fs.ReadFile(n.opts.FS, name)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
+	file, err := l.copies.load(&n.opts)
 	if err != nil {
-		return fmt.Errorf("node: reading %s: %w; if the error persists, remove the file", name, err)
+		return err
 	}
-	if l.file, err = decodeRunsFile(raw); err != nil {
-		n.opts.Logger.Warn("the runs file is damaged and will be replaced; "+
-			"the node may have to ask all voters for their state", "path", name, "err", err)
-	}
+	l.file = file
 	l.file.own = slices.DeleteFunc(l.file.own, func(m runMark) bool { return m.directory != n.directory })
 	return nil
 }
@@ -268,10 +257,11 @@ func (l *runLog) saveIfDue() {
 	if l.wrote.Swap(false) {
 		l.file.own[len(l.file.own)-1].step++
 	}
+	l.file.generation = l.copies.nextGeneration()
 	raw, mark := l.file.encode(), l.file.latest()
 	l.mu.Unlock()
 
-	err := l.writer.Write(n.opts.FS, n.opts.Dir, path.Join(n.opts.Dir, datadir.RunsFile), raw)
+	err := l.copies.save(raw)
 	if err != nil && !l.failing && !errors.Is(err, fs.ErrNoSpace) { // a full disk is reported elsewhere
 		n.opts.Logger.Warn("the runs file can't be written; until it can, peers may not detect a rollback", "err", err)
 	}
@@ -295,5 +285,7 @@ func (l *runLog) saveIfDue() {
 // close saves the latest marks of the peers. Every loop has ended.
 func (l *runLog) close() {
 	l.due.Store(l.unsaved.Load() && len(l.node.replicas()) > 0)
+	l.saveIfDue()
+	l.due.Store(l.copies.firstIsBehind()) // After a downgrade, an outdated first copy would count as a rollback.
 	l.saveIfDue()
 }

@@ -1,6 +1,7 @@
 package node_test
 
 import (
+	"bytes"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -93,6 +94,43 @@ func TestRolledBackNodeDoesNotElectALogWithoutItsWrites(t *testing.T) {
 	}
 }
 
+// A power failure garbles the runs file that n3 is overwriting. n3 is the only running witness of n2's rollback.
+func TestWitnessRemembersAfterAGarbledSave(t *testing.T) {
+	for saves := range 2 { // Each of the copies is hit once.
+		synctest.Test(t, func(t *testing.T) {
+			c := ledByN1(t)
+			copied := c.coldCopy("n2")
+			time.Sleep(3 * time.Second)
+			for range saves {
+				c.coldCopy("n2") // n3 saves the mark of the new run.
+			}
+			before := c.disks["n3"].Clone()
+			c.stop("n1")
+			c.start("n1") // This makes n3 save again.
+			var garbled string
+			for garbled == "" {
+				time.Sleep(time.Millisecond)
+				for _, name := range []string{"data/RUNS", "data/RUNS2"} {
+					old, _ := fs.ReadFile(before, name)
+					if now, _ := fs.ReadFile(c.disks["n3"], name); !bytes.Equal(old, now) {
+						garbled = name
+					}
+				}
+			}
+			require.NoError(t, before.Flip(garbled, 20, 1))
+			for _, id := range []raft.NodeID{"n1", "n2", "n3"} {
+				c.stop(id)
+			}
+			c.disks["n2"] = copied
+			c.disks["n3"] = before
+			c.start("n2")
+			c.start("n3")
+			time.Sleep(2 * time.Second)
+			require.EqualValues(t, 1, c.nodes["n2"].Rollbacks(), "%s was garbled", garbled)
+		})
+	}
+}
+
 // n3 is down before the copy is made, so it can't know of the rollback. n1 finds out when it returns.
 func TestReplicaStopsWhenItsCommittedEntriesWereLost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -178,6 +216,7 @@ func TestSameCopyIsDetectedEachTimeAndRestartsAreNot(t *testing.T) {
 		require.ErrorContains(t, err, "data/RUNS", "a read error is no rollback")
 		clearFault()
 		require.NoError(t, c.disks["n2"].Flip("data/RUNS", 20, 1))
+		require.NoError(t, c.disks["n2"].Flip("data/RUNS2", 20, 1))
 		c.start("n2")
 		c.requireRecovered("n2", 1)
 	})

@@ -17,8 +17,6 @@ import (
 // RollBack resets a disk to an earlier copy. It does so only once every other node has recorded a
 // later mark of that disk, because nothing is promised for a rollback that no peer can know of.
 
-const runsFile = "data/RUNS"
-
 // rollback is what a host had promised before its disk was last reset.
 type rollback struct {
 	// last is the last entry of each group, held the last committed one among its durable entries, and
@@ -79,13 +77,12 @@ func (w *World) mayRollBack(l *host) bool {
 	if l.copied == nil || l.harmed() || !w.othersIntact(l) || !w.mayLose(l) || !l.isMember(kvAt) || !l.isMember(logAt) {
 		return false
 	}
-	copied := recordedMark(l.copied, l)
+	copied := durableMark(l.copied, l)
 	return !slices.ContainsFunc(w.hosts, func(x *host) bool {
 		if x == l || x.boots == 0 {
 			return false
 		}
-		durable := x.disk.Crash(disk.Cut{Keep: disk.Nothing, Only: runsFile})
-		return slices.Compare(recordedMark(durable, l), copied) <= 0
+		return slices.Compare(durableMark(x.disk, l), copied) <= 0
 	})
 }
 
@@ -108,9 +105,21 @@ func (l *host) mayStartAlone() bool {
 	return alone(raft.ConfigurationEntry{Configuration: l.node.Cluster().Catalog})
 }
 
-// recordedMark returns the run and step of the latest mark of a host in a disk's runs file, or nil.
-func recordedMark(d *disk.Disk, of *host) []uint64 {
-	raw, _ := fs.ReadFile(d, runsFile) // without the file there is no mark
+// durableRuns returns the content of the later of a disk's durable runs files, or nil.
+func durableRuns(d *disk.Disk) (latest []byte) {
+	generation := func(raw []byte) uint64 { return binary.LittleEndian.Uint64(raw[len(raw)-12:]) }
+	for _, name := range []string{"data/RUNS", "data/RUNS2"} {
+		raw, err := fs.ReadFile(d.Crash(disk.Cut{Keep: disk.Nothing, Only: name}), name)
+		if err == nil && (latest == nil || generation(raw) > generation(latest)) {
+			latest = raw
+		}
+	}
+	return latest
+}
+
+// durableMark returns the run and step of the latest mark of a host in a disk's runs file, or nil.
+func durableMark(d *disk.Disk, of *host) []uint64 {
+	raw := durableRuns(d)
 	at := bytes.LastIndex(raw, of.directory[:])
 	if at < 0 {
 		return nil
@@ -121,8 +130,8 @@ func recordedMark(d *disk.Disk, of *host) []uint64 {
 // hasPendingRollback reports whether the durable runs file makes a group forget its votes at the next
 // start.
 func (l *host) hasPendingRollback(at int) bool {
-	raw, err := fs.ReadFile(l.disk.Crash(disk.Cut{Keep: disk.Nothing, Only: runsFile}), runsFile)
-	if err != nil {
+	raw := durableRuns(l.disk)
+	if raw == nil {
 		return false
 	}
 	const magicSize, markSize = 8, 40

@@ -195,7 +195,7 @@ func (r *recovery) apply(ctx context.Context, d *rebuild.Dir) error {
 			return fmt.Errorf("group %q: %w", c.group.Name, err)
 		}
 	}
-	for _, name := range []string{datadir.StagingDir, datadir.JoinedFile, datadir.RunsFile} {
+	for _, name := range []string{datadir.StagingDir, datadir.JoinedFile, datadir.RunsFile, datadir.SecondRunsFile} {
 		if err := d.FS.RemoveAll(path.Join(d.Path, name)); err != nil {
 			return err
 		}

@@ -175,13 +175,18 @@ func (w *world) resetBesideLaggards(h *host) {
 	without(others[len(others)/2:], func() {})
 }
 
-// durableMark returns the run and step of a directory's latest mark in a disk's runs file, or nil.
-func durableMark(d *disk.Disk, directory node.UUID) []uint64 {
-	const name = "data/RUNS"
-	raw, _ := fs.ReadFile(d.Crash(disk.Cut{Keep: disk.Nothing, Only: name}), name) // No file has no marks.
-	at := bytes.LastIndex(raw, directory[:])
-	if at < 0 {
-		return nil
+// durableMark returns the run and step of a directory's latest mark in a disk's runs files, or nil.
+func durableMark(d *disk.Disk, directory node.UUID) (latest []uint64) {
+	for _, name := range []string{"data/RUNS", "data/RUNS2"} {
+		raw, _ := fs.ReadFile(d.Crash(disk.Cut{Keep: disk.Nothing, Only: name}), name) // No file has no marks.
+		at := bytes.LastIndex(raw, directory[:])
+		if at < 0 {
+			continue
+		}
+		mark := []uint64{binary.LittleEndian.Uint64(raw[at+16:]), binary.LittleEndian.Uint64(raw[at+32:])}
+		if slices.Compare(mark, latest) > 0 {
+			latest = mark
+		}
 	}
-	return []uint64{binary.LittleEndian.Uint64(raw[at+16:]), binary.LittleEndian.Uint64(raw[at+32:])}
+	return latest
 }
