@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/diagnosis"
+	"github.com/ledgerkv/ledgerkv/internal/base/clock"
 )
 
 const (
@@ -27,8 +28,6 @@ const (
 // logHealth logs why the node is not ready, when it is ready again, its other problems, and expiring
 // certificates.
 func (m *Monitor) logHealth() {
-	ticker := time.NewTicker(healthInterval)
-	defer ticker.Stop()
 	log := healthLog{logger: m.opts.Logger, logged: map[string]string{}}
 	problems := problemLog{logger: m.opts.Logger, known: map[string]*loggedProblem{}}
 	for reminded, logged := (time.Time{}), ""; ; {
@@ -40,7 +39,7 @@ func (m *Monitor) logHealth() {
 			reminded, logged = time.Now(), kind
 		}
 		select {
-		case <-ticker.C:
+		case <-time.After(clock.UntilShared(healthInterval)):
 		case <-m.ctx.Done():
 			return
 		}
