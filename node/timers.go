@@ -61,21 +61,46 @@ func (d *driver) announceCommit() {
 
 // nextTimer returns when runTimers has something to do again.
 func (d *driver) nextTimer(now raft.Monotonic) raft.Monotonic {
-	at := min(d.core.Deadline(), d.writer.markDue(), d.retention.due())
-	return max(min(at, d.maintenance.due(), d.r.voterAcks.due(), d.lostLeaders.due()), now)
+	return max(min(d.nextReplicaTimer(), d.maintenance.due()), now)
+}
+
+// nextReplicaTimer returns when the next timer is due that is not a Maintainer's.
+func (d *driver) nextReplicaTimer() raft.Monotonic {
+	return min(d.core.Deadline(), d.writer.markDue(), d.retention.due(), d.r.voterAcks.due(), d.lostLeaders.due())
+}
+
+// turnForTimer is turn for a replica whose timer is due. A quiet store with a lease has its Maintainer called
+// several times a second. That needs no whole turn, because a Maintainer's entry requests one.
+func (d *driver) turnForTimer(now raft.Monotonic) (more bool) {
+	if !d.r.status.quiet.Load() || d.r.failed() || d.r.life.loading.Load() {
+		return d.turn()
+	}
+	others := d.nextReplicaTimer()
+	if others <= now {
+		return d.turn()
+	}
+	d.maintenance.runDue(now)
+	d.nextTimerAt = min(others, d.maintenance.due())
+	return false
 }
 
 // runDueReplicas turns every replica with a due timer, drops those that have none from the active
 // list, and computes when it is to be called again. Owner.
 func (o *owner) runDueReplicas() {
 	now := o.node.opts.Clock.Monotonic()
-	for _, d := range o.active {
-		if d.nextTimerAt <= now && d.turn() {
+	due := raft.Forever
+	o.active = slices.DeleteFunc(o.active, func(d *driver) bool {
+		if d.nextTimerAt > now && d.nextTimerAt != raft.Forever {
+			due = min(due, d.nextTimerAt)
+			return false // It is checked when its timer is due, which keeps this pass cheap.
+		}
+		if d.nextTimerAt <= now && d.turnForTimer(now) {
 			o.work.add(d.r)
 		}
-	}
-	o.active = slices.DeleteFunc(o.active, func(d *driver) bool {
 		d.active = !d.mayIdle()
+		if d.active {
+			due = min(due, d.nextTimerAt)
+		}
 		return !d.active
 	})
 	period := idleCheckTicks * raft.Monotonic(o.node.opts.TickInterval)
@@ -83,11 +108,7 @@ func (o *owner) runDueReplicas() {
 		o.idleCheckedAt = now
 		o.checkIdleLogs()
 	}
-	due := o.idleCheckedAt + period
-	for _, d := range o.active {
-		due = min(due, d.nextTimerAt)
-	}
-	o.nextTimerAt.Store(int64(due))
+	o.nextTimerAt.Store(int64(min(due, o.idleCheckedAt+period)))
 }
 
 // checkIdleLogs checks retention on the leaders of quiet groups whose entries are removed by age,
