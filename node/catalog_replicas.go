@@ -179,7 +179,7 @@ func (c *catalogLoop) register(s *catalog.State) {
 	add := func(x catalog.Register) {
 		x.Node = n.ID()
 		if s.Lacks(&x) {
-			c.commands = append(c.commands, catalog.Command{Register: &x})
+			c.commands = append(c.commands, catalog.Command{Register: new(x)}) // With &x, every call would allocate.
 		}
 	}
 	for _, g := range held {

@@ -1,7 +1,6 @@
 package node
 
 import (
-	"bytes"
 	"cmp"
 	"fmt"
 	"slices"
@@ -109,7 +108,7 @@ func (ni *nodeIdentity) editCluster(edit func(*identity.File)) error {
 	n := ni.node
 	next := ni.clusterFile().Clone()
 	edit(next)
-	if bytes.Equal(codec.Encode(next.Code), codec.Encode(ni.clusterFile().Code)) {
+	if next.Equal(ni.clusterFile()) {
 		return nil
 	}
 	// An older release would ignore a placement, a tombstone or a stop.

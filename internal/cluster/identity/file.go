@@ -90,6 +90,21 @@ func (f *File) Clone() *File {
 	return &clone
 }
 
+// Equal reports whether two files have the same content.
+func (f *File) Equal(other *File) bool {
+	// The groups can be many, and encoding them is slow.
+	a, b := *f, *other
+	a.Groups, b.Groups = nil, nil
+	return bytes.Equal(codec.Encode(a.Code), codec.Encode(b.Code)) && slices.EqualFunc(f.Groups, other.Groups, sameGroup)
+}
+
+func sameGroup(a, b Group) bool {
+	if a.Placement != nil && b.Placement != nil && *a.Placement == *b.Placement {
+		b.Placement = a.Placement
+	}
+	return a == b
+}
+
 func (f *File) find(id raft.GroupID) (int, bool) {
 	// slices.BinarySearchFunc would copy a Group for each comparison.
 	return sort.Find(len(f.Groups), func(i int) int { return cmp.Compare(id, f.Groups[i].ID) })

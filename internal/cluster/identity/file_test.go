@@ -68,3 +68,20 @@ func TestTheFileOfAnotherDirectoryIsIgnored(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, &File{Directory: [16]byte{2}}, got)
 }
+
+func TestFilesAreEqualIfTheirContentIs(t *testing.T) {
+	f, _, _ := savedSample(t)
+	same, _, _ := savedSample(t)
+	require.True(t, f.Equal(same))
+	for name, change := range map[string]func(*File){
+		"header":       func(x *File) { x.Stopped = "" },
+		"claim":        func(x *File) { x.Groups[0].Claim++ },
+		"placement":    func(x *File) { x.Groups[0].Placement = &catalog.Placement{Replicas: 5} },
+		"no placement": func(x *File) { x.Groups[0].Placement = nil },
+		"no group":     func(x *File) { x.Groups = nil },
+	} {
+		changed := f.Clone()
+		change(changed)
+		require.False(t, f.Equal(changed), name)
+	}
+}
