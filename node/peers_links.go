@@ -24,6 +24,8 @@ type link struct {
 	// markDue is set if this node's mark (runLog) has to be sent to the peer. Any goroutine to the
 	// loop.
 	markDue atomic.Bool
+	// markedAt is the tick at which the peer's last new mark arrived. Receiver.
+	markedAt atomic.Uint64
 	// cluster has the frames of the catalog loop, and clusterDue is set if there are any.
 	cluster    mailbox[transport.Frame]
 	clusterDue atomic.Bool

@@ -18,6 +18,10 @@ import (
 // detected only by a leader that has not changed since.
 const markInterval = time.Second
 
+// A write is on the peers' disks as a mark within two markIntervals: one until the step, and one until they save it.
+// A mark that follows the previous one by more than promptGap has not waited for its step, so its save may take both.
+const promptGap = markInterval + markInterval/4
+
 // runLog detects that the node's directory was reset to an older copy. The node counts its starts and
 // its progress in the runs file, and announces each mark to its peers. They record it, and show it in
 // every handshake, so the node learns of a rollback before it exchanges a vote with a peer that knows.
@@ -33,8 +37,10 @@ type runLog struct {
 	metPeer, wrote, unsaved, urgent atomic.Bool
 	// due asks the provisioner to save the file.
 	due atomic.Bool
-	// nextSave is the tick from which the file may be saved again. Ticker.
-	nextSave uint64
+	// savedAt is the tick of the last save, and steppedAt that of the last one with a step. Ticker.
+	savedAt, steppedAt uint64
+	// mayWait: the file lacks peers' marks that may wait for this node's next step; see expectsNext.
+	mayWait atomic.Bool
 	// failing: the last attempt to save failed. Provisioner.
 	failing bool
 	copies  runsCopies
@@ -193,10 +199,26 @@ func (l *runLog) receive(from raft.NodeID, head []byte) {
 	}
 	others := slices.DeleteFunc(l.file.peers, func(x runMark) bool { return x == old })
 	l.file.peers = appendRecent(others, m, maxPeerMarks)
-	l.unsaved.Store(true)
-	if m.run != old.run {
+	switch expected := l.expectsNext(from); {
+	case m.run != old.run:
 		l.saveSoon()
+	case expected:
+		l.mayWait.Store(true)
+	default:
+		l.unsaved.Store(true)
 	}
+}
+
+// expectsNext notes the arrival of a peer's mark. It reports whether the peer writes at a slow, steady pace, as it
+// does to renew a lease. This node's next step then probably comes in time to save the mark, too.
+func (l *runLog) expectsNext(from raft.NodeID) bool {
+	p := l.node.peers.find(from)
+	if p == nil {
+		return false
+	}
+	now := l.node.ticks.Load()
+	gap := time.Duration(now-p.control.markedAt.Swap(now)) * l.node.opts.TickInterval
+	return gap > promptGap && gap < 2*markInterval
 }
 
 // announce schedules sending the current mark to a peer. Any goroutine.
@@ -235,11 +257,22 @@ func (l *runLog) tick(now uint64) {
 	if !l.metPeer.Load() || len(n.replicas()) == 0 {
 		return
 	}
-	if l.urgent.Swap(false) || now >= l.nextSave && (l.wrote.Load() || l.unsaved.Load()) {
-		l.nextSave = now + uint64(markInterval/n.opts.TickInterval)
-		l.due.Store(true)
-		n.provisioner.loop.notify()
+	interval := uint64(markInterval / n.opts.TickInterval)
+	wrote := l.wrote.Load()
+	switch {
+	case l.urgent.Swap(false):
+	case wrote && now >= l.steppedAt+interval:
+	case l.unsaved.Load() && now >= l.savedAt+interval:
+	case l.mayWait.Load() && now >= l.savedAt+2*interval:
+	default:
+		return
 	}
+	l.savedAt = now
+	if wrote {
+		l.steppedAt = now
+	}
+	l.due.Store(true)
+	n.provisioner.loop.notify()
 }
 
 // saveIfDue advances the mark, writes the file and announces the mark. Provisioner, Close.
@@ -249,6 +282,7 @@ func (l *runLog) saveIfDue() {
 		return
 	}
 	l.unsaved.Store(false)
+	l.mayWait.Store(false)
 	l.mu.Lock()
 	if !l.begun {
 		next := runMark{directory: n.directory, run: l.file.latest().run + 1, process: n.boot}
@@ -284,7 +318,7 @@ func (l *runLog) saveIfDue() {
 
 // close saves the latest marks of the peers. Every loop has ended.
 func (l *runLog) close() {
-	l.due.Store(l.unsaved.Load() && len(l.node.replicas()) > 0)
+	l.due.Store((l.unsaved.Load() || l.mayWait.Load()) && len(l.node.replicas()) > 0)
 	l.saveIfDue()
 	l.due.Store(l.copies.firstIsBehind()) // After a downgrade, an outdated first copy would count as a rollback.
 	l.saveIfDue()

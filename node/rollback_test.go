@@ -2,6 +2,7 @@ package node_test
 
 import (
 	"bytes"
+	"encoding/binary"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -129,6 +130,41 @@ func TestWitnessRemembersAfterAGarbledSave(t *testing.T) {
 			require.EqualValues(t, 1, c.nodes["n2"].Rollbacks(), "%s was garbled", garbled)
 		})
 	}
+}
+
+// A node saves its peers' marks with its own step if that comes soon enough, and in any case within two seconds.
+func TestSteadyRenewalsCostOneSaveEach(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := ledByN1(t)
+		// latest returns the generation of a node's runs file, and the step that it has for n1.
+		latest := func(id raft.NodeID) (generation, step uint64) {
+			directory := c.nodes["n1"].Directory()
+			for _, name := range []string{"data/RUNS", "data/RUNS2"} {
+				raw, err := fs.ReadFile(c.disks[id], name)
+				require.NoError(t, err)
+				generation = max(generation, binary.LittleEndian.Uint64(raw[len(raw)-12:]))
+				step = max(step, binary.LittleEndian.Uint64(raw[bytes.Index(raw, directory[:])+32:]))
+			}
+			return generation, step
+		}
+		renew := func(times int) {
+			for range times {
+				c.propose("kv", "renewal")
+				time.Sleep(5 * time.Second / 3)
+			}
+		}
+		renew(5)
+		before, _ := latest("n2")
+		renew(12)
+		after, _ := latest("n2")
+		require.EqualValues(t, 12, after-before)
+
+		c.propose("kv", "last")
+		time.Sleep(2*time.Second + 200*time.Millisecond) // The ticker sleeps for some ticks.
+		_, own := latest("n1")
+		_, remembered := latest("n2")
+		require.Equal(t, own, remembered)
+	})
 }
 
 // n3 is down before the copy is made, so it can't know of the rollback. n1 finds out when it returns.
