@@ -41,7 +41,7 @@ type writeBuffer struct {
 // empty. See health.admit for failures.
 func (e *Engine) commit(writes *pebble.Batch, rev statemachine.Revision, failures int64) (uint64, error) {
 	s, b := e.store, &e.store.buffer
-	if err := s.health.admit(failures); err != nil {
+	if err := s.admit(writes.Len(), failures); err != nil {
 		return 0, err
 	}
 	// Lock first: a drain after the engine is closed, as in Drop, must find its last writes.
@@ -104,6 +104,7 @@ func (s *Store) applySorted(records []byte) error {
 	if err != nil {
 		return err
 	}
+	s.noteBatch(len(records), s.buffer.sorter.largest)
 	writes := s.db.NewBatch()
 	defer func() { _ = writes.Close() }()
 	if err := writes.SetRepr(repr); err != nil {

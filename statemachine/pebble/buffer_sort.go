@@ -13,6 +13,8 @@ import (
 type recordSorter struct {
 	records []byte
 	order   []sortedRecord
+	// largest is the size of the largest record of the last batch.
+	largest int
 }
 
 // sortedRecord is the record in records[start:end]. word is the part of its key that is being compared.
@@ -36,7 +38,9 @@ func (s *recordSorter) batch(records []byte) ([]byte, error) {
 	s.sort(s.order, 0)
 	repr := make([]byte, batchrepr.HeaderLen, batchrepr.HeaderLen+len(records))
 	batchrepr.SetCount(repr, uint32(len(s.order)))
+	s.largest = 0
 	for _, r := range s.order {
+		s.largest = max(s.largest, int(r.end-r.start))
 		repr = append(repr, records[r.start:r.end]...)
 	}
 	return repr, nil

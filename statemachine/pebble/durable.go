@@ -21,7 +21,7 @@ func (s *Store) follow() {
 		if s.enter() != nil {
 			return
 		}
-		s.health.sublevels.Store(int64(s.db.Metrics().Levels[0].Sublevels))
+		s.checkDepth()
 		s.health.signal()
 		_ = s.refreshDurable(s.open()) // the next flush retries; a fatal error fails the next commit
 		s.leave()

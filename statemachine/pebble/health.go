@@ -25,7 +25,7 @@ type health struct {
 	logger *slog.Logger
 	// stopBytes and stopSublevels are where commits begin to wait.
 	stopBytes     int64
-	stopSublevels int64
+	stopSublevels atomic.Int64
 	retry         time.Duration
 
 	fatal atomic.Pointer[failure] // set once, under writing
@@ -38,7 +38,9 @@ type health struct {
 	drained       atomic.Int64
 	flushing      atomic.Int64
 	flushed       atomic.Int64
+	awaited       atomic.Int64 // commits wait until flushed reaches it; see Store.noteBatch
 	sublevels     atomic.Int64 // of L0, as of the last check
+	compacting    atomic.Int64 // the compactions in progress
 	failing       atomic.Bool  // the last background job hit a temporary failure, such as a full disk
 	failures      atomic.Int64 // total number of such failures
 	retryingReads atomic.Int64 // writers that wait until they can read
@@ -56,17 +58,17 @@ type failure struct{ err error }
 
 func newHealth(dir string, opts Options) *health {
 	h := &health{
-		dir:           dir,
-		logger:        opts.Logger,
-		stopBytes:     stopMemTables * opts.MemTableBytes,
-		stopSublevels: stopSublevels,
-		retry:         retryInterval,
-		stopping:      make(chan struct{}),
-		closing:       make(chan struct{}),
-		changed:       make(chan struct{}),
+		dir:       dir,
+		logger:    opts.Logger,
+		stopBytes: stopMemTables * opts.MemTableBytes,
+		retry:     retryInterval,
+		stopping:  make(chan struct{}),
+		closing:   make(chan struct{}),
+		changed:   make(chan struct{}),
 	}
+	h.stopSublevels.Store(stopSublevels)
 	if opts.NoCompactions {
-		h.stopSublevels = math.MaxInt64 // or commits would wait for ever
+		h.stopSublevels.Store(math.MaxInt64) // or commits would wait for ever
 	}
 	return h
 }
@@ -212,10 +214,20 @@ func (h *health) isClosing() bool {
 	}
 }
 
+// isBehind reports whether commits have to wait for flushes or compactions.
+func (h *health) isBehind() bool {
+	flushed := h.flushed.Load()
+	return h.committed.Load()-flushed >= h.stopBytes || flushed < h.awaited.Load() ||
+		h.sublevels.Load() >= h.stopSublevels.Load()
+}
+
 // admit blocks while too much data waits for the disk, so that Pebble never has to block a writer
 // itself. A writer that waits here can be told that the store has failed or is closing. It is told
 // that the disk is full once the count of out-of-space failures exceeds failures.
-func (h *health) admit(failures int64) error {
+func (h *health) admit(failures int64) error { return h.waitWhile(h.isBehind, failures) }
+
+// waitWhile is admit for any condition that background work ends.
+func (h *health) waitWhile(blocked func() bool, failures int64) error {
 	for {
 		changed := h.watch()
 		if err := h.err(); err != nil {
@@ -224,7 +236,7 @@ func (h *health) admit(failures int64) error {
 		if h.isClosing() {
 			return statemachine.ErrClosed
 		}
-		if h.committed.Load()-h.flushed.Load() < h.stopBytes && h.sublevels.Load() < h.stopSublevels {
+		if !blocked() {
 			return nil
 		}
 		if h.failures.Load() > failures {
@@ -310,7 +322,9 @@ func (h *health) listener(wake func()) *pebble.EventListener {
 			}
 			wake()
 		},
+		CompactionBegin: func(pebble.CompactionInfo) { h.compacting.Add(1) },
 		CompactionEnd: func(info pebble.CompactionInfo) {
+			h.compacting.Add(-1)
 			if info.Err == nil {
 				h.signal()
 			}

@@ -27,6 +27,10 @@ type Options struct {
 	// database uses about seven times MemTableBytes of memory. The default is 8 MiB, and the valid
 	// range is 64 KiB to 1 GiB.
 	MemTableBytes int64
+	// MergeBytes limits the memory for the recently written values that one read or compaction holds
+	// at once, although it may always hold two. The lower the limit, the more often large
+	// values are rewritten on disk. The default, 0, allows 24 values of any size.
+	MergeBytes int64
 	// Logger receives the database's errors and warnings. Pebble's informational messages are
 	// logged at debug level. By default, nothing is logged. Messages reach the logger's handler
 	// asynchronously.
@@ -57,6 +61,9 @@ func (o Options) Validate() error {
 	}
 	if o.MemTableBytes != 0 && (o.MemTableBytes < 64<<10 || o.MemTableBytes > 1<<30) {
 		faults = append(faults, fmt.Errorf("MemTableBytes is %d, expected %d to %d", o.MemTableBytes, 64<<10, 1<<30))
+	}
+	if o.MergeBytes < 0 {
+		faults = append(faults, fmt.Errorf("MergeBytes is %d, expected at least 0", o.MergeBytes))
 	}
 	return errors.Join(faults...)
 }
@@ -96,7 +103,7 @@ func pebbleOptions(o Options, fs vfs.FS, logger pebble.Logger, listener *pebble.
 		CacheSize:                   o.CacheBytes/5 + (stopMemTables+1)*o.MemTableBytes,
 		MemTableSize:                uint64(o.MemTableBytes),
 		MemTableStopWritesThreshold: outOfReach,
-		L0CompactionThreshold:       16, // Pebble compacts at half of it: eight sublevels
+		L0CompactionThreshold:       2 * ownSublevels, // Pebble compacts at half of it.
 		L0StopWritesThreshold:       outOfReach,
 		FormatMajorVersion:          pebble.FormatTableFormatV6,
 		EventListener:               listener,

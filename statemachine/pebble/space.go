@@ -141,8 +141,12 @@ func (e *Engine) compactTables() error {
 	if err := e.enter(); err != nil {
 		return err
 	}
-	s := e.store
-	defer s.leave()
+	defer e.store.leave()
+	return e.store.compact(e.ns.table(tableStart), e.ns.table(tableEnd))
+}
+
+// compact compacts a range of keys in every level. The caller is one of s.loops, between enter and leave.
+func (s *Store) compact(first, last []byte) error {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	s.loops.Go(func() {
@@ -155,7 +159,7 @@ func (e *Engine) compactTables() error {
 		case <-ctx.Done():
 		}
 	})
-	err := s.db.Compact(ctx, e.ns.table(tableStart), e.ns.table(tableEnd), false)
+	err := s.db.Compact(ctx, first, last, false)
 	if s.health.isClosing() { // Being cancelled is no failure of the store.
 		return err
 	}

@@ -29,11 +29,13 @@ type Store struct {
 	sweep    chan struct{} // there may be history to remove
 	search   chan struct{} // there may be keys to preload, or ranges to search for gaps
 	filter   chan struct{} // there may be a keyFilter to build
+	flatten  chan struct{} // L0 may be too deep for its large values
 	loops    sync.WaitGroup
 	stop     sync.Once
 
 	noCompactions bool // see Options
 	compactions   scheduler
+	depth         depthLimit
 	// filterWords limits the engines' filters together, and also the one that is being built.
 	filterWords int
 
@@ -94,6 +96,8 @@ func openStore(dir string, opts Options) (*Store, error) {
 		sweep:    make(chan struct{}, 1),
 		search:   make(chan struct{}, 1),
 		filter:   make(chan struct{}, 1),
+		flatten:  make(chan struct{}, 1),
+		depth:    depthLimit{budget: opts.MergeBytes},
 		engines:  make(map[place]*Engine),
 	}
 	s.noCompactions = opts.NoCompactions
@@ -129,6 +133,9 @@ func openStore(dir string, opts Options) (*Store, error) {
 	s.loops.Add(1)
 	go s.follow()
 	s.loops.Go(s.drainLoop)
+	if opts.MergeBytes > 0 {
+		s.loops.Go(s.flattenLoop)
+	}
 	return s, nil
 }
 

@@ -5,8 +5,7 @@ package pebble
 // commits. Waits itself does not block.
 func (s *Store) Waits() error {
 	h := s.health
-	behind := h.committed.Load()-h.flushed.Load() >= h.stopBytes || h.sublevels.Load() >= h.stopSublevels
-	if h.retryingReads.Load() > 0 || h.failing.Load() && behind {
+	if h.retryingReads.Load() > 0 || (h.failing.Load() && h.isBehind()) {
 		return h.lastShortage()
 	}
 	return nil

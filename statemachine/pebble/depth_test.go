@@ -1,0 +1,87 @@
+package pebble
+
+import (
+	"fmt"
+	"path/filepath"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+// largeValue is twice a memtable of a shallowStore, and half its MergeBytes.
+const largeValue = 128 << 10
+
+// shallowStore is an engine that may merge only two large values. It needs a synctest bubble.
+type shallowStore struct {
+	*Engine
+	// failCompactions fills the disk while a compaction runs.
+	failCompactions atomic.Bool
+}
+
+func newShallowStore(t *testing.T) *shallowStore {
+	s := &shallowStore{}
+	disk := errorfs.InjectorFunc(func(op errorfs.Op) error {
+		isTable := op.Kind == errorfs.OpFileWrite && filepath.Ext(op.Path) == ".sst"
+		if isTable && s.failCompactions.Load() && s.store.health.compacting.Load() > 0 {
+			return syscall.ENOSPC
+		}
+		return nil
+	})
+	store, err := Open("store",
+		Options{FS: errorfs.Wrap(vfs.NewMem(), disk), MemTableBytes: largeValue / 2, MergeBytes: 2 * largeValue})
+	require.NoError(t, err)
+	t.Cleanup(func() { _ = store.Close() })
+	s.Engine, err = store.Engine(1, 1)
+	require.NoError(t, err)
+	return s
+}
+
+// rewrite puts values under four keys, and returns the most sublevels that L0 had.
+func (s *shallowStore) rewrite(t *testing.T, puts, size int) (deepest int32) {
+	for i := range puts {
+		b := s.Begin()
+		b.Advance()
+		_, err := b.Put(fmt.Append(nil, i%4), make([]byte, size), 0)
+		assert.NoError(t, err)
+		assert.NoError(t, b.Commit(s.Applied()+1))
+		synctest.Wait()
+		deepest = max(deepest, s.store.db.Metrics().Levels[0].Sublevels)
+	}
+	return deepest
+}
+
+func TestLargeValuesDoNotPileUpInL0(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := newShallowStore(t)
+		require.LessOrEqual(t, s.rewrite(t, 20, largeValue), int32(minSublevels))
+		require.Greater(t, s.rewrite(t, 200, 4<<10), int32(2*minSublevels), "small values are compacted seldom again")
+	})
+}
+
+func TestLargeValuesWaitForACompactionThatFindsNoSpace(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := newShallowStore(t)
+		s.failCompactions.Store(true)
+		done := make(chan struct{})
+		go func() {
+			defer close(done)
+			s.rewrite(t, 10, largeValue)
+		}()
+		time.Sleep(time.Second)
+		require.EqualValues(t, minSublevels, s.Applied())
+		require.ErrorIs(t, s.store.Waits(), ErrNoSpace)
+		s.failCompactions.Store(false)
+		<-done
+		require.NoError(t, s.Flush())
+		require.EqualValues(t, 10, s.Durable())
+	})
+}
