@@ -50,6 +50,14 @@ func NewHub(history History) *Hub {
 	return &Hub{history: history, window: window{maxBytes: windowBytes}}
 }
 
+// LimitWindow lowers the memory for the newest changes, by default 16 MiB, to the given number of
+// bytes. Watchers read the changes that don't fit from the [History].
+func (h *Hub) LimitWindow(bytes int) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.window.maxBytes = min(max(bytes, 0), windowBytes)
+}
+
 // Changes collects a state machine's changes until they are passed to Hub.Publish.
 type Changes struct{ events []model.Event }
 

@@ -98,7 +98,7 @@ func TestWatchersGetEachChangeOnce(t *testing.T) {
 	key := func() string { return string(rune('a' + rng.IntN(6))) }
 	for range 40 {
 		m := newMachine()
-		watch.SetWindow(m.hub, rng.IntN(3000))
+		m.hub.LimitWindow(rng.IntN(3000))
 		var all []*follower
 		for range 120 {
 			switch rng.IntN(8) {
@@ -161,7 +161,7 @@ func TestWhomNothingConcernsIsLeftAlone(t *testing.T) {
 	other, err := m.hub.Watch(model.WatchOptions{Prefix: []byte("b"), Revision: 1}, func() {})
 	require.NoError(t, err)
 	defer other.Close()
-	watch.SetWindow(m.hub, 2000)
+	m.hub.LimitWindow(2000)
 	_, ok, err := w.Next()
 	require.False(t, ok)
 	require.NoError(t, err)

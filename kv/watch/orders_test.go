@@ -160,7 +160,7 @@ func TestWatchersComeAndGoAtAnyStepOfABatch(t *testing.T) {
 
 func comeAndGo(t *testing.T, random *rand.Rand) {
 	m := newApplying()
-	watch.SetWindow(m.hub, []int{0, 300, 700, 1 << 20}[random.IntN(4)])
+	m.hub.LimitWindow([]int{0, 300, 700, 1 << 20}[random.IntN(4)])
 	keys := func() string { return []string{"a", "b", "c", "ab", "abc"}[random.IntN(5)] }
 	steps := []func(){func() { m.write([]string{keys(), keys(), keys()}[:random.IntN(4)]...) }, m.commit, m.publish}
 	cursors := make([]*cursor, 1+random.IntN(4))
@@ -245,7 +245,7 @@ func TestAWatcherOfTheFutureIsNotWokenBeforeItsRevision(t *testing.T) {
 
 func TestKeysThatAreNoLongerWatchedTakeNoRoomInTheWindow(t *testing.T) {
 	m := newApplying()
-	watch.SetWindow(m.hub, 1000)
+	m.hub.LimitWindow(1000)
 	c := m.open(t, model.WatchOptions{Prefix: []byte("a"), Revision: 1})
 	m.open(t, model.WatchOptions{Prefix: []byte("b"), Revision: 1}).Close()
 	m.apply("a")
@@ -256,7 +256,7 @@ func TestKeysThatAreNoLongerWatchedTakeNoRoomInTheWindow(t *testing.T) {
 
 func TestTheWindowIsBounded(t *testing.T) {
 	m := newApplying()
-	watch.SetWindow(m.hub, 1000)
+	m.hub.LimitWindow(1000)
 	slow, fast := m.open(t, model.WatchOptions{Revision: 1}), m.open(t, model.WatchOptions{Revision: 1})
 	for range 50 {
 		m.apply("a")

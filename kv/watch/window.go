@@ -13,6 +13,8 @@ const (
 	// addition to its key and value.
 	windowBytes = 16 << 20
 	eventBytes  = 128
+	// heldBytes is how many bytes of dropped events the window may hold for each of its events.
+	heldBytes = 4 << 10
 )
 
 // window holds the newest changes to watched keys, in order. Events are never modified once added,
@@ -21,8 +23,9 @@ type window struct {
 	events []model.Event
 	// bytes is the size of the events. trim reduces it to the limit, maxBytes.
 	bytes, maxBytes int
-	// dropped is how many events were dropped from the front since the array was allocated.
-	dropped int
+	// dropped is how many events were dropped from the front since the array was allocated, and
+	// droppedBytes their size.
+	dropped, droppedBytes int
 	// Changes at or below the revision floor may be missing.
 	floor model.Revision
 }
@@ -40,12 +43,14 @@ func (w *window) trim() {
 	n := 0
 	for n < len(w.events) && (w.bytes > w.maxBytes || w.events[n].Item.ModRevision == w.floor) {
 		w.bytes -= cost(&w.events[n])
+		w.droppedBytes += cost(&w.events[n])
 		w.floor = w.events[n].Item.ModRevision
 		n++
 	}
 	w.events, w.dropped = w.events[n:], w.dropped+n
-	if w.dropped > len(w.events) { // otherwise the array would hold them until it is full
-		w.events, w.dropped = slices.Clone(w.events), 0
+	// The array would hold the dropped events until it is full. They can't be cleared, because of readers.
+	if w.dropped > len(w.events) || w.droppedBytes > heldBytes*len(w.events) {
+		w.events, w.dropped, w.droppedBytes = slices.Clone(w.events), 0, 0
 	}
 }
 
