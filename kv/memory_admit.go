@@ -79,14 +79,24 @@ func (s *Store) lacksMemory(growth *growthEstimate, pending int64) (_ memoryShor
 		}
 	}
 	shortage, member := s.othersShortage(m)
-	if shortage == 0 {
-		return 0, "", false
-	}
-	g := growth.of(m)
-	if g.Copies > 0 || (shortage >= noGrowth && g.Data > 0) || (shortage >= noPuts && g.Written > 0) {
+	if shortage != 0 && shortage.rulesOut(growth.of(m)) {
 		return shortage, member.Name(), false
 	}
 	return 0, "", false
+}
+
+// rulesOut reports whether a member with shortage s has no memory for an entry with growth g.
+func (s memoryShortage) rulesOut(g kvmachine.Growth) bool {
+	switch {
+	case g.Copies > 0:
+		return s >= noCopies // Copies stop first, so that a backlog can't take the last memory.
+	case g.Data > 0 && s >= noGrowth:
+		return true // The current keys fill their share, and no compaction frees that.
+	case g.Written > 0:
+		return s >= noPuts // A put that only replaces a value still leaves the old one in the history.
+	default:
+		return false // Deletes, compactions and consumers' progress go on, because they end a shortage.
+	}
 }
 
 // isCompacting reports whether the host has recently asked for a compaction to free memory.
