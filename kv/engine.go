@@ -43,8 +43,10 @@ type EngineOptions struct {
 
 	// disk, if set, replaces the operating system's files.
 	disk pebbleDisk
-	// memTableBytes is pebble.Options.MemTableBytes.
-	memTableBytes int64
+	// memTableBytes and mergeBytes are those of pebble.Options.
+	memTableBytes, mergeBytes int64
+	// watchBytes, if set, limits the changes that each machine keeps for its watchers.
+	watchBytes int
 	// meter, if set, counts the memory of the machines.
 	meter *kvmachine.Meter
 }
@@ -106,7 +108,7 @@ func NewFactory(kind EngineKind, opts EngineOptions) (*Factory, error) {
 // that state machine is already open.
 func (f *Factory) Open(at statemachine.Place) (statemachine.Machine, error) {
 	if f.kind == BTree {
-		m := kvmachine.NewMachine(btree.New())
+		m := f.newMachine(btree.New())
 		if f.opts.meter != nil {
 			f.opts.meter.Count(m)
 		}
@@ -120,7 +122,15 @@ func (f *Factory) Open(at statemachine.Place) (statemachine.Machine, error) {
 	if err != nil {
 		return nil, err
 	}
-	return kvmachine.NewMachine(engine), nil
+	return f.newMachine(engine), nil
+}
+
+func (f *Factory) newMachine(engine statemachine.Engine) *kvmachine.Machine {
+	m := kvmachine.NewMachine(engine)
+	if f.opts.watchBytes > 0 {
+		kvmachine.LimitWatchWindow(m, f.opts.watchBytes)
+	}
+	return m
 }
 
 // Drop deletes a state machine's data; see statemachine.Factory.
@@ -168,6 +178,7 @@ func (f *Factory) shared() (pebbleStore, error) {
 
 func (f *Factory) pebbleOptions() pebble.Options {
 	opts := pebble.Options{CacheBytes: f.opts.CacheBytes, MemTableBytes: f.opts.memTableBytes, Logger: f.opts.Logger}
+	opts.MergeBytes = f.opts.mergeBytes
 	if f.opts.disk != nil {
 		f.opts.disk.ConfigurePebble(&opts)
 	}

@@ -78,8 +78,8 @@ func (h *Host) openNode() (n *node.Node, err error) {
 	if err := h.prepareRestore(&opts); err != nil {
 		return nil, err
 	}
-	engines := EngineOptions{Dir: filepath.Join(opts.Dir, datadir.EnginesDir), Logger: h.log, meter: h.memory.meter}
-	engines.CacheBytes, engines.memTableBytes = h.memory.cacheBytes, h.memory.memTableBytes
+	engines := EngineOptions{Dir: filepath.Join(opts.Dir, datadir.EnginesDir), Logger: h.log}
+	h.memory.sizeEngines(&engines)
 	engines.disk, _ = opts.FS.(pebbleDisk)
 	if h.factory, err = NewFactory(h.opts.Engine, engines); err != nil {
 		return nil, err

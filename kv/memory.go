@@ -12,6 +12,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/ledger"
 	"github.com/ledgerkv/ledgerkv/node"
+	"github.com/ledgerkv/ledgerkv/raft"
 )
 
 // A host lives within its memory limit (docs/operations/memory.md) in four ways:
@@ -98,17 +99,31 @@ func (m *hostMemory) readLimits() {
 	m.meter.Watch(p.capacity/memorySteps, p.copies)
 }
 
+// backlog returns the size of a buffer of entries or changes. The largest one always fits.
+func (p *memoryPlan) backlog() int64 { return min(max(p.heap/16, 4<<20), 64<<20) }
+
+// sizeEngines fits the engines' caches and buffers to the limit, and has their memory counted.
+func (m *hostMemory) sizeEngines(opts *EngineOptions) {
+	opts.meter = m.meter
+	opts.CacheBytes, opts.memTableBytes = m.cacheBytes, m.memTableBytes
+	if p := m.plan.Load(); p.heap > 0 {
+		opts.mergeBytes = p.heap / 16
+		opts.watchBytes = int(p.backlog())
+	}
+}
+
 // sizeBuffers lowers the default buffers of one of the host's groups to fit the limit. None of them refuses a
 // write when it is full.
 func (m *hostMemory) sizeBuffers(opts *node.GroupOptions, groups int) {
-	heap := m.plan.Load().heap
-	if heap == 0 {
+	p := m.plan.Load()
+	if p.heap == 0 {
 		return
 	}
-	backlog := uint64(min(max(heap/16, 4<<20), 64<<20))
+	backlog := uint64(p.backlog())
 	opts.UnsyncedBytes = cmp.Or(opts.UnsyncedBytes, backlog)
 	opts.UnappliedBytes = cmp.Or(opts.UnappliedBytes, backlog)
-	tail := min(max(heap/32/int64(max(groups, 1)), 64<<10), ledger.DefaultTailBytes)
+	opts.InflightBytes = cmp.Or(opts.InflightBytes, min(backlog, raft.DefaultMaxInflightBytes))
+	tail := min(max(p.heap/32/int64(max(groups, 1)), 64<<10), ledger.DefaultTailBytes)
 	opts.TailBytes = cmp.Or(opts.TailBytes, int(tail))
 }
 

@@ -15,6 +15,9 @@ func (m *Machine) Watch(opts model.WatchOptions, wake func()) (*watch.Watcher, e
 	return m.watchers.Watch(opts, wake)
 }
 
+// LimitWatchWindow calls watch.Hub.LimitWindow for m's watchers.
+func LimitWatchWindow(m *Machine, bytes int) { m.watchers.LimitWindow(bytes) }
+
 // watchHistory provides a machine's history to its watchers.
 type watchHistory struct{ *Machine }
 
