@@ -43,6 +43,11 @@
 // authentication is enabled, and never succeeds then. Every replica keeps the settings of all members,
 // and no leader compacts what one of them keeps. This test has its own flag, -import-seeds.
 //
+// A fifth gives one member little memory, and fills it. Every node must then refuse growth without an
+// effect, and serve reads, deletes and replacing puts, also while any one node is down or isolated and
+// after all have crashed. The history is trimmed to fit that member, and the replicas stay equal.
+// Growth resumes after a delete, and after the limit is removed.
+//
 // The seed decides the faults and the clients' choices, but not the order in which goroutines run.
 // To repeat a failure, run its seed with -count 20.
 package clients

@@ -38,29 +38,39 @@ func TestClientsUnderFaults(t *testing.T) { runSeeds(t, (*run).startClients, sit
 
 // runSeeds simulates the clients that start creates, for each seed that the flags select.
 func runSeeds(t *testing.T, start func(*run), situations []string) {
-	count := *seedCount
-	if count == 0 {
-		count = tier.Pick(1, 3)
-		if testing.Short() {
-			count = 1
-		}
-	}
-	runSeedCount(t, count, start, situations)
+	runSeedCount(t, defaultSeedCount(), start, situations)
 }
 
-// runSeedCount is runSeeds with a given number of seeds.
-func runSeedCount(t *testing.T, count int, start func(*run), situations []string) {
+// defaultSeedCount returns the number of seeds that the flags select.
+func defaultSeedCount() int {
+	switch {
+	case *seedCount != 0:
+		return *seedCount
+	case testing.Short():
+		return 1
+	default:
+		return tier.Pick(1, 3)
+	}
+}
+
+// forSeeds runs a subtest for each of count seeds, until one fails.
+func forSeeds(t *testing.T, count int, test func(t *testing.T, seed uint64)) {
 	first := *firstSeed
 	if first == 0 {
 		first = tier.Seed()
 	}
-	reached := &counters{counts: map[string]int{}}
 	for seed := first; seed < first+uint64(count); seed++ {
-		if !t.Run(fmt.Sprint(seed), func(t *testing.T) { runSeed(t, seed, start, reached) }) {
+		if !t.Run(fmt.Sprint(seed), func(t *testing.T) { test(t, seed) }) {
 			t.Fatalf("replay: go test ./internal/harness/sim/clients -run %s -seed %d -seeds 1 -count 20 -failfast",
 				t.Name(), seed)
 		}
 	}
+}
+
+// runSeedCount is runSeeds with a given number of seeds.
+func runSeedCount(t *testing.T, count int, start func(*run), situations []string) {
+	reached := &counters{counts: map[string]int{}}
+	forSeeds(t, count, func(t *testing.T, seed uint64) { runSeed(t, seed, start, reached) })
 	for _, name := range slices.Sorted(maps.Keys(reached.counts)) {
 		t.Logf("%7d %s", reached.counts[name], name)
 	}

@@ -219,6 +219,10 @@ var drivers = []driver{
 			return seeds("^TestImportsAuthAndSettingsUnderFaults$", "seed", "import-seeds", n, 2)
 		},
 	},
+	{
+		name: "memory", dir: "internal/harness/sim/clients", module: ".", first: from(1),
+		args: func(n int) []string { return seeds("^TestAMemberShortOfMemory$", "seed", "seeds", n, 1) },
+	},
 	everyOrder("btree", "statemachine/btree"),
 	everyOrder("pebble", "statemachine/pebble"),
 	everyOrder("rpc", "internal/api/rpc"),
