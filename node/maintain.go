@@ -100,9 +100,7 @@ type maintenance struct {
 	// proposed is the entry that was proposed last, nil once its outcome is known.
 	proposed *Pending
 
-	// work is the last index that an upkeeper has returned, and workSeenAt when it first did so.
-	work       Index
-	workSeenAt raft.Monotonic
+	work workWatch
 	// restedAt is the applied index at the last call of Core.Rest.
 	restedAt raft.Index
 }
@@ -159,8 +157,12 @@ func (s *maintenance) run() {
 	leads := s.driver.leads() && s.r.roles.load().Ready && s.r.snapshots.lostState.Load() == nil
 	entry, wait := (*m).Maintain(clock, leads)
 	s.wait = wait
-	if u, ok := (*m).(upkeeper); ok && leads && entry == nil {
-		s.restAfterUpkeep(u)
+	if u, ok := (*m).(upkeeper); ok && leads {
+		work, rare := u.Upkeep()
+		s.work.note(work, s.at, s.r.node.opts.QuietAfter)
+		if rare && entry == nil {
+			s.restAfterUpkeep()
+		}
 	}
 	if !s.settled() || entry == nil || !leads {
 		return
@@ -176,16 +178,41 @@ func (s *maintenance) run() {
 	s.r.owner.work.add(s.r)
 }
 
-// restAfterUpkeep lets the group become quiet if its log has had only upkeep for QuietAfter. A lease
-// that is renewed more often than that would otherwise keep the heartbeats running.
-func (s *maintenance) restAfterUpkeep(u upkeeper) {
-	work, rare := u.Upkeep()
-	if work != s.work || s.workSeenAt == 0 {
-		s.work = work
-		s.workSeenAt = s.at
+// workWatch follows the entries that are no upkeep.
+type workWatch struct {
+	// last is the last index that an upkeeper has returned, and seenAt when it first did so.
+	last   Index
+	seenAt raft.Monotonic
+	// resumedAt is when work was last seen after QuietAfter without any, or 0.
+	resumedAt raft.Monotonic
+}
+
+func (w *workWatch) note(work Index, now raft.Monotonic, quietAfter time.Duration) {
+	if work == w.last && w.seenAt != 0 {
+		return
 	}
+	if w.seenAt != 0 && now.Sub(w.seenAt) >= quietAfter {
+		w.resumedAt = now
+	}
+	w.last = work
+	w.seenAt = now
+}
+
+// isOver reports whether more work is unlikely soon. After a brief interruption of an idle time, such as one
+// transaction a minute, the heartbeats of a full wait would cost more than the work and the upkeep together.
+func (w *workWatch) isOver(now raft.Monotonic, quietAfter time.Duration) bool {
+	wait := quietAfter
+	if brief := quietAfter / 10; w.resumedAt != 0 && w.seenAt.Sub(w.resumedAt) <= brief {
+		wait = brief
+	}
+	return now.Sub(w.seenAt) >= wait
+}
+
+// restAfterUpkeep lets the group become quiet if its log has had only upkeep for a while. A lease that is
+// renewed more often than QuietAfter would otherwise keep the heartbeats running.
+func (s *maintenance) restAfterUpkeep() {
 	switch {
-	case !rare, s.at.Sub(s.workSeenAt) < s.r.node.opts.QuietAfter:
+	case !s.work.isOver(s.at, s.r.node.opts.QuietAfter):
 	case s.applied == s.restedAt: // What has woken the group since, such as a read, is no upkeep.
 	case s.applied != s.r.ledger.Last().Index: // An entry that is not applied yet may be work.
 	default:

@@ -79,3 +79,43 @@ func TestEachMaintainerHasItsOwnEntryInFlight(t *testing.T) {
 	require.Equal(t, []int{1, 1}, []int{first.calls, second.calls})
 	require.Equal(t, last+2, h.r.ledger.Last().Index, "neither entry is committed yet")
 }
+
+// leaseMaintainer stands for a store with a long lease. work is the index of its last write.
+type leaseMaintainer struct{ work Index }
+
+func (*leaseMaintainer) Urgent() bool { return false }
+
+func (*leaseMaintainer) Maintain(Clock, bool) ([]byte, time.Duration) {
+	return nil, 200 * time.Millisecond
+}
+
+func (m *leaseMaintainer) Upkeep() (Index, bool) { return m.work, true }
+
+func TestAStoreWithALeaseIsQuietSoonAfterAnIsolatedWrite(t *testing.T) {
+	h := newHandNode(t, 1, handLog())
+	h.lead()
+	g, m := &Group{h.r}, &leaseMaintainer{}
+	g.Maintain(m)
+	quietAfter := func(d time.Duration) bool {
+		for range d / h.opts.TickInterval {
+			h.tick()
+			h.settle()
+		}
+		return h.r.status.quiet.Load()
+	}
+	write := func() {
+		_, err := g.Submit(nil, Checksum(nil))
+		require.NoError(t, err)
+		h.settle()
+		m.work = h.r.ledger.Last().Index
+	}
+	require.True(t, quietAfter(h.opts.QuietAfter+time.Second))
+
+	write()
+	require.False(t, quietAfter(h.opts.QuietAfter/20))
+	require.True(t, quietAfter(h.opts.QuietAfter/5))
+
+	write() // It follows the last one too closely to be isolated.
+	require.False(t, quietAfter(h.opts.QuietAfter*9/10))
+	require.True(t, quietAfter(h.opts.QuietAfter/5))
+}
