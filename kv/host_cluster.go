@@ -39,6 +39,10 @@ var (
 // groupPoll is how often CreateGroup and DropGroup check whether this host has followed the catalog.
 const groupPoll = 5 * time.Millisecond
 
+// dropPoll is how often CreateGroup checks whether the group was dropped or moved before it was opened. That is
+// rare, and the check lists all groups.
+const dropPoll = 500 * time.Millisecond
+
 // Cluster returns the cluster's ID, nodes and groups, with all changes that were completed before the call. If
 // the catalog has no quorum until ctx is done, it returns what this node knows, and ErrNoCatalog.
 func (h *Host) Cluster(ctx context.Context) (ClusterInfo, error) {
@@ -110,21 +114,17 @@ func (h *Host) definitionOf(g NewGroup) node.NewGroup {
 func (h *Host) awaitServing(ctx context.Context, created node.HeldGroup) error {
 	var g HostedGroup
 	var open bool
-	var changed <-chan struct{}
+	listedAt := time.Now()
 	err := h.awaitGroups(ctx, func() bool {
 		g = h.hosted(created.Name)
 		open = g.ID == created.ID && g.Group != nil
 		if open {
 			return true
 		}
-		if changed != nil {
-			select {
-			case <-changed:
-			default:
-				return false // Listing all groups at every poll is slow if there are many.
-			}
+		if time.Since(listedAt) < dropPoll {
+			return false
 		}
-		changed = h.Node().ClusterChanged()
+		listedAt = time.Now()
 		return !slices.ContainsFunc(h.Node().Cluster().Groups, func(c node.ClusterGroup) bool {
 			_, member := c.Members.Member(h.Node().ID())
 			return c.ID == created.ID && member

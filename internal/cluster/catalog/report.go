@@ -122,7 +122,7 @@ func (s *State) unasked(g *Group, r *Report) (ids []raft.NodeID) {
 // may lead the group, and can't report.
 func (s *State) AddsOutsider(g *Group, members raft.Configuration) bool {
 	return g != nil && slices.ContainsFunc(members.Members, func(m raft.Member) bool {
-		return (g.Imported || roleIn(g.Members, m.ID) == Removed) && s.role(m.ID) == Removed
+		return s.role(m.ID) == Removed && (g.Imported || roleIn(g.Members, m.ID) == Removed)
 	})
 }
 
