@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
+	"github.com/ledgerkv/ledgerkv/internal/base/memlimit"
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
@@ -115,7 +116,8 @@ func (s *Store) WhileOpen(ctx context.Context, do func(context.Context) error) e
 		return ErrClosed
 	}
 	defer h.removeCaller()
-	open, cancel := context.WithCancelCause(ctx)
+	// Workers run inside this call, and size their buffers from the host's memory limit.
+	open, cancel := context.WithCancelCause(memlimit.WithHeap(ctx, func() int64 { return h.memory.plan.Load().heap }))
 	defer cancel(nil)
 	defer context.AfterFunc(h.closing.ctx, func() { cancel(ErrClosed) })()
 	err := do(open)

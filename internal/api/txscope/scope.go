@@ -45,6 +45,7 @@ type Reader interface {
 
 // Buffer has an attempt's writes, and the results of its gets.
 type Buffer interface {
+	// Wrote reports whether the attempt has written a key.
 	Wrote(key []byte) bool
 	// Cached returns the value of a key that the attempt has read and not written, if it has kept that.
 	// The caller must not modify the value.

@@ -138,7 +138,7 @@ func (s *scheduler) loadDue(ctx context.Context) error {
 			}
 			now = s.clock.now()
 		}
-		if j.Due > now || size >= windowBytes {
+		if j.Due > now || s.share.filledBy(len(s.loaded)+len(jobs), size) {
 			s.nextDue = j.Due
 			break
 		}

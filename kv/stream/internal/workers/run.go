@@ -9,6 +9,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/api/once"
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
+	"github.com/ledgerkv/ledgerkv/internal/base/memlimit"
 	"github.com/ledgerkv/ledgerkv/kv/coord"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/kv/stream/internal/workers/policy"
@@ -39,6 +40,9 @@ type Config struct {
 	Gap func(generation, offset uint64, info model.StreamInfo) error
 	// Update is txn.Update, and also reports whether an error is the store's fault.
 	Update func(context.Context, func(*txn.Tx) error) (storeFailed bool, err error)
+
+	// heap returns the live heap that the memory limit allows, or 0 without a limit. Run sets it.
+	heap func() int64
 }
 
 // instance is one call of Run.
@@ -51,6 +55,7 @@ type instance struct {
 
 // Run works until ctx or open ends, or an error is permanent. The end of open means that the store is about to close.
 func Run(ctx, open context.Context, config *Config) error {
+	config.heap = memlimit.HeapOf(open)
 	ctx, signals, release := watchForStop(ctx, open, config.StopTimeout)
 	defer release()
 	in := &instance{Config: config, stopSignals: signals, abandoned: make(chan struct{}, maxAbandoned)}

@@ -15,10 +15,9 @@ import (
 )
 
 const (
-	// windowJobs and windowBytes limit the window, and separately the parked messages that are loaded.
-	windowJobs  = 4096
-	windowBytes = 64 << 20
-	pageJobs    = 1024
+	// windowJobs and scheduler.share limit the window, and separately the parked messages that are loaded.
+	windowJobs = 4096
+	pageJobs   = 1024
 	// longestSleep limits how late a step of the clock makes a delayed message.
 	longestSleep = time.Minute
 	// replanPause is the time between rounds while the plan depends on the time.
@@ -64,6 +63,9 @@ type scheduler struct {
 	round          round
 	// reserved is set while the keys of reserveDir exist.
 	reserved bool
+	share    share
+	// busy is set while the scheduler counts among busySchedulers.
+	busy bool
 
 	// unread is the part of the last page that has yet to enter the window, and unreadSince is when it came.
 	unread      []*job
@@ -149,6 +151,7 @@ func (t *term) recordError(ctx context.Context, cause error) {
 func (s *scheduler) run(ctx context.Context) error {
 	var feeds sync.WaitGroup
 	defer feeds.Wait()
+	defer s.setBusy(false)
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	changes := make(chan model.WatchBatch, 64)
@@ -237,6 +240,7 @@ func (s *scheduler) turn(ctx context.Context) error {
 	if !time.Now().Before(s.quotaUntil) {
 		s.overQuota = nil
 	}
+	s.takeShare()
 	if err := s.loadDue(ctx); err != nil {
 		return err
 	}
@@ -277,11 +281,11 @@ func (s *scheduler) turn(ctx context.Context) error {
 }
 
 func (s *scheduler) windowFull() bool {
-	return len(s.window) >= windowJobs || s.windowSize >= windowBytes
+	return len(s.window) >= windowJobs || s.share.filledBy(len(s.window), s.windowSize)
 }
 
 func (s *scheduler) loadedFull() bool {
-	return len(s.loaded) >= windowJobs || s.loadedSize >= windowBytes
+	return len(s.loaded) >= windowJobs || s.share.filledBy(len(s.loaded), s.loadedSize)
 }
 
 // watch passes on the batches of a watch until it fails. The executor notices a replica that stays behind.

@@ -28,11 +28,12 @@ type page struct {
 }
 
 // follow sends the pages of the stream, up to a gap. It returns when a read fails or ctx ends.
-func (c Consumer) follow(ctx context.Context, opts model.StreamReadOptions, to chan<- page) error {
+func (c *Config) follow(ctx context.Context, opts model.StreamReadOptions, to chan<- page) error {
 	opts.Limit = pageJobs
 	var reachedEnd time.Time
 	for ; ctx.Err() == nil; opts.Wait = readWait {
 		p := page{fresh: time.Since(reachedEnd) < promptRead}
+		opts.MaxBytes = c.pageBytes()
 		var err error
 		p.StreamPage, err = c.DB.ReadStream(openbatch.Unrelated(ctx), c.Stream, opts)
 		p.readAt = time.Now()
