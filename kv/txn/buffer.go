@@ -14,7 +14,10 @@ type interval struct{ from, to []byte }
 // intervalOf returns a copy of the bounds of opts.
 func intervalOf(opts model.RangeOptions) interval {
 	from, to := opts.Bounds()
-	return interval{bytes.Clone(from), bytes.Clone(to)}
+	if len(opts.Prefix) == 0 { // The end of a prefix is new already.
+		to = bytes.Clone(to)
+	}
+	return interval{bytes.Clone(from), to}
 }
 
 // below reports whether key is below the upper bound to.

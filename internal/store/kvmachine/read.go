@@ -161,6 +161,8 @@ type rangeScan struct {
 	// left is the rest of the range, and more reports that it may hold keys.
 	left statemachine.RangeOptions
 	more bool
+	// stepItems and stepBytes are what the current step has read. As local variables, they would be allocated.
+	stepItems, stepBytes int
 }
 
 // newScan returns a scan that reads the keys that opts select into result.
@@ -193,14 +195,14 @@ func (r *rangeScan) step() error {
 	if isEmpty(r.left.From, r.left.To) {
 		return nil
 	}
-	items, left := stepItems, stepBytes
+	r.stepItems, r.stepBytes = 0, 0
 	return r.view.Range(r.left, func(item statemachine.Item) bool {
 		if !r.sink.add(item) {
 			return false
 		}
-		items--
-		left -= len(item.Value)
-		if items > 0 && left > 0 {
+		r.stepItems++
+		r.stepBytes += len(item.Value)
+		if r.stepItems < stepItems && r.stepBytes < stepBytes {
 			return true
 		}
 		r.more = true
