@@ -167,7 +167,7 @@ func scanAhead(from source, opts model.RangeOptions, related relatedKeys) iter.S
 // related returns a function for scanAhead, which lists what a query reads for one of its keys.
 func (q selection) related(from source, v *view) relatedKeys {
 	return func(item model.Item) (keys [][]byte) {
-		_, storeKey := q.split(v, item.Key)
+		storeKey := q.storeKeyOf(v, item.Key)
 		if q.index != nil && !v.KeysOnly {
 			keys = append(keys, storeKey)
 		}

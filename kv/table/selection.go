@@ -80,13 +80,13 @@ func (q selection) under(prefix string) *view {
 	return v
 }
 
-// split returns the index value in a selected key, if there is one, and the key of its row.
-func (q selection) split(v *view, key []byte) (value, storeKey []byte) {
+// storeKeyOf returns the key of the row to which a selected key belongs.
+func (q selection) storeKeyOf(v *view, key []byte) []byte {
 	if q.index == nil {
-		return nil, key
+		return key
 	}
-	value, rowKey := q.index.split(key[v.offset+len(lowest):])
-	return value, join(q.table.rows, rowKey)
+	_, rowKey := q.index.split(key[v.offset+len(lowest):])
+	return join(q.table.rows, rowKey)
 }
 
 func (q selection) count(from source) (int, error) {
@@ -118,7 +118,7 @@ func (q selection) count(from source) (int, error) {
 		}
 		rows := slices.Clone(items) // An entry has the lease of its row.
 		for i := range rows {
-			_, rows[i].Key = q.split(v, rows[i].Key)
+			rows[i].Key = q.storeKeyOf(v, rows[i].Key)
 		}
 		expired, err := q.table.expiredAmong(from, rows)
 		if err != nil {
@@ -159,14 +159,15 @@ func (q selection) checkCounted(from source, v *view) error {
 		if err != nil {
 			return err
 		}
-		matches, err := r.matches(entries)
-		if err != nil {
-			return err
-		}
-		for _, m := range matches {
+		var mismatch error
+		more, err := r.visitRows(entries, func(m match) bool {
 			if errors.Is(m.err, ErrIndexMismatch) {
-				return m.err
+				mismatch = m.err
 			}
+			return mismatch == nil
+		})
+		if !more {
+			return cmp.Or(err, mismatch)
 		}
 	}
 	return nil
@@ -188,14 +189,9 @@ func (q selection) run(from source, expected int, visit func(match) bool) error 
 		if err != nil {
 			return err
 		}
-		matches, err := r.matches(items)
-		if err != nil {
+		more, err := r.visitRows(items, func(m match) bool { return !q.accepts(m.decoded) || visit(m) })
+		if !more {
 			return err
-		}
-		for _, m := range matches {
-			if q.accepts(m.decoded) && !visit(m) {
-				return nil
-			}
 		}
 	}
 	// These come last, so that they keep nobody from the other rows.
@@ -222,13 +218,12 @@ func (r *queryRun) wrote(storeKey []byte) bool {
 	return r.update.tx != nil && txscope.Of(r.update.tx).Buffer.Wrote(storeKey)
 }
 
-// matches returns the rows for some of the selected keys.
-func (r *queryRun) matches(items []model.Item) (matches []match, err error) {
-	values := make([][]byte, len(items))
+// visitRows calls visit with the rows for some of the selected keys. It stops if visit returns false or a read fails.
+func (r *queryRun) visitRows(items []model.Item, visit func(match) bool) (more bool, err error) {
 	storeKeys := make([][]byte, len(items))
 	var newest model.Revision
 	for i, item := range items {
-		values[i], storeKeys[i] = r.split(r.view, item.Key)
+		storeKeys[i] = r.storeKeyOf(r.view, item.Key)
 		newest = max(newest, item.ModRevision)
 	}
 	rows := items
@@ -238,13 +233,12 @@ func (r *queryRun) matches(items []model.Item) (matches []match, err error) {
 		err = r.table.checkEncodingAt(r.source, newest)
 	}
 	if err != nil {
-		return nil, err
+		return false, err
 	}
 	expired, err := r.table.expiredAmong(r.source, rows)
 	if err != nil {
-		return nil, err
+		return false, err
 	}
-	matches = make([]match, 0, len(rows))
 	for i, row := range rows {
 		if expired[i] || row.Key == nil && r.wrote(storeKeys[i]) {
 			continue
@@ -255,21 +249,25 @@ func (r *queryRun) matches(items []model.Item) (matches []match, err error) {
 		} else {
 			m.decoded = r.table.decode(row)
 		}
-		if r.index != nil && m.err == nil && !r.checkEntry(&m, values[i], storeKeys[i]) {
+		if r.index != nil && m.err == nil && !r.checkEntry(&m) {
 			continue
 		}
 		if m.unknown && r.update.tx != nil {
 			noteUnknown(r.update.tx, row.Key)
 		}
-		matches = append(matches, m)
+		if !visit(m) {
+			return false, nil
+		}
 	}
-	return matches, nil
+	return true, nil
 }
 
 // checkEntry compares a row with the value of the entry that led to it, and reports whether to yield
 // the row. They differ if the transaction has changed the row, if the index function has changed, or if
 // the row was written as a raw key.
-func (r *queryRun) checkEntry(m *match, value, storeKey []byte) bool {
+func (r *queryRun) checkEntry(m *match) bool {
+	storeKey := m.storeKey
+	value, _ := r.index.split(m.position[len(lowest):])
 	var current []string
 	if m.value != nil {
 		current, _ = r.index.values(m.value) // An error leaves no values.
