@@ -56,12 +56,15 @@ type rowCodec interface {
 	Kinds() []rowcodec.FieldKind
 }
 
+// msgpackCodec is the name of the default codec in the catalog.
+const msgpackCodec = "msgpack"
+
 // newRowCodec returns the codec for values of type t, and its name in the catalog.
 func newRowCodec(codec Codec, t reflect.Type) (rowCodec, string, error) {
 	switch codec.(type) {
 	case nil:
 		c := rowcodec.Msgpack(t)
-		return c, "msgpack", c.StoresNothing()
+		return c, msgpackCodec, c.StoresNothing()
 	case JSON:
 		c := rowcodec.JSON(t)
 		return c, "json", c.StoresNothing()

@@ -212,6 +212,26 @@ type queryRun struct {
 	// index query has yielded.
 	update  inTx
 	visited map[string]bool
+	// buffer may hold the rows of the current chunk.
+	buffer *rowBuffer
+}
+
+// getRows is source.getAll. The values are valid until releaseRows.
+func (r *queryRun) getRows(storeKeys [][]byte) ([]model.Item, error) {
+	s, ok := r.source.(*snapshot)
+	// Other codecs pass parts of the stored bytes to the program's methods, which may keep them.
+	if !ok || r.table.encoding().Codec != msgpackCodec || !txscope.RetainsNoRequest(s.db) {
+		return r.source.getAll(storeKeys)
+	}
+	r.buffer = rowBuffers.Get().(*rowBuffer)
+	return s.getInto(r.buffer, storeKeys)
+}
+
+func (r *queryRun) releaseRows() {
+	if r.buffer != nil {
+		r.buffer.release()
+		r.buffer = nil
+	}
 }
 
 func (r *queryRun) wrote(storeKey []byte) bool {
@@ -226,9 +246,10 @@ func (r *queryRun) visitRows(items []model.Item, visit func(match) bool) (more b
 		storeKeys[i] = r.storeKeyOf(r.view, item.Key)
 		newest = max(newest, item.ModRevision)
 	}
+	defer r.releaseRows()
 	rows := items
 	if r.index != nil || slices.ContainsFunc(storeKeys, r.wrote) {
-		rows, err = r.source.getAll(storeKeys)
+		rows, err = r.getRows(storeKeys)
 	} else {
 		err = r.table.checkEncodingAt(r.source, newest)
 	}

@@ -84,7 +84,7 @@ const (
 	// pageBytes is about how much a snapshot reads at a time.
 	pageBytes = 256 << 10
 	// chunkItems is how many rows an index query fetches at a time.
-	chunkItems = 64
+	chunkItems = txscope.MaxBufferedGets
 )
 
 // snapshot reads a store at the revision of its first read, which is linearizable.
@@ -171,38 +171,49 @@ func getsOf(keys [][]byte) model.Txn {
 	return model.Do(gets...)
 }
 
-// spareGets keeps the operations of requests, which are larger than most rows.
-var spareGets = sync.Pool{New: func() any { return new([chunkItems]model.Op) }}
-
-// getLatest reads keys in one request, at the snapshot's revision or a later one.
-func (s *snapshot) getLatest(keys [][]byte) (model.TxnResult, error) {
-	level := model.AtLeastRevision(s.revision)
-	if len(keys) > chunkItems || !txscope.RetainsNoRequest(s.db) {
-		return s.db.Txn(s.ctx, getsOf(keys).At(level))
-	}
-	spare := spareGets.Get().(*[chunkItems]model.Op)
-	gets := spare[:len(keys)]
-	for i, key := range keys {
-		gets[i] = model.Get(key)
-	}
-	result, err := s.db.Txn(s.ctx, model.Do(gets...).At(level))
-	if err == nil {
-		clear(gets)
-		spareGets.Put(spare)
-	}
-	return result, err
-}
-
 // getAll needs an earlier read. A transaction fetches all keys in one request, but only at the
 // latest revision. Keys that have changed since the snapshot's are read again one by one.
 func (s *snapshot) getAll(keys [][]byte) ([]model.Item, error) {
-	latest, err := s.getLatest(keys)
+	latest, err := s.db.Txn(s.ctx, getsOf(keys).At(model.AtLeastRevision(s.revision)))
+	return s.atRevision(make([]model.Item, len(keys)), keys, latest, err)
+}
+
+// rowBuffer is the memory for a chunk of an index query. Collecting that as garbage would cost more than the reads.
+type rowBuffer struct {
+	gets  txscope.GetBuffer
+	items [chunkItems]model.Item
+}
+
+var rowBuffers = sync.Pool{New: func() any { return new(rowBuffer) }}
+
+func (b *rowBuffer) release() {
+	b.gets.Reset()
+	clear(b.items[:])
+	rowBuffers.Put(b)
+}
+
+// getInto is getAll for up to chunkItems keys. The items and their values are valid until b is released.
+// REQUIRES: txscope.RetainsNoRequest(s.db).
+func (s *snapshot) getInto(b *rowBuffer, keys [][]byte) ([]model.Item, error) {
+	latest, err := b.gets.Get(s.ctx, s.db, keys, model.AtLeastRevision(s.revision))
+	items, err := s.atRevision(b.items[:len(keys)], keys, latest, err)
+	for i := range items {
+		if items[i].Key != nil {
+			items[i].Key = keys[i] // An error may keep the key.
+		}
+	}
+	return items, err
+}
+
+// atRevision fills items, which are zero, from the outcome of a transaction that has read keys.
+func (s *snapshot) atRevision(
+	items []model.Item, keys [][]byte, latest model.TxnResult, err error,
+) ([]model.Item, error) {
 	if errors.Is(err, model.ErrTooLarge) || errors.Is(err, model.ErrRestored) {
 		latest.Results = make([]model.OpResult, len(keys))
 	} else if err != nil {
 		return nil, err
 	}
-	items := make([]model.Item, len(keys))
 	for i, result := range latest.Results {
 		if result.Found && result.Item.ModRevision <= s.revision {
 			items[i] = result.Item

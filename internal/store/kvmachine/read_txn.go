@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/budget"
+	"github.com/ledgerkv/ledgerkv/internal/api/txscope"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/statemachine"
 	"github.com/ledgerkv/ledgerkv/statemachine/btree"
@@ -31,7 +32,8 @@ func (m *Machine) ReadTxn(ctx context.Context, t model.Txn) (result model.TxnRes
 	if gets(taken.ops) < 2 {
 		r.getBytes = math.MaxInt // a single get returns a value that fit in an entry
 	}
-	results := make([]model.OpResult, len(taken.ops))
+	r.buffer = txscope.GetBufferOf(ctx, taken.ops)
+	results := r.buffer.Results(len(taken.ops))
 	for i := range results {
 		if err == nil {
 			err = ctx.Err()
@@ -60,6 +62,8 @@ type txnReader struct {
 	// streams are those that the transaction compares.
 	streams map[string]model.StreamInfo
 	hold    *budget.Hold
+	// buffer is the caller's memory for the results, or nil.
+	buffer *txscope.GetBuffer
 	// rangeBytes and getBytes are how much ranges and gets may still return.
 	rangeBytes, getBytes int
 }
@@ -95,7 +99,8 @@ func (r *txnReader) readOp(ctx context.Context, op *model.Op, result *model.OpRe
 			return err
 		}
 		if r.hold.Charge(1, len(item.Key)+len(item.Value)) {
-			result.Found, result.Item = true, ownItem(item, false)
+			result.Found = true
+			result.Item = copyItem(r.buffer.Bytes(len(item.Key)+len(item.Value)), item)
 		}
 		if r.getBytes -= itemBytes(len(item.Key), len(item.Value)); r.getBytes < 0 {
 			return errTxnReads(model.MaxTxnReadBytes)
