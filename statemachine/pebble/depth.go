@@ -16,7 +16,7 @@ import (
 const (
 	// minSublevels is the lowest limit. One sublevel needs no merging.
 	minSublevels = 2
-	// ownSublevels is where Pebble begins to compact L0 by itself.
+	// ownSublevels is the fewest sublevels at which Pebble compacts L0 by itself.
 	ownSublevels = 8
 )
 
@@ -101,7 +101,9 @@ func (s *Store) checkDepth() {
 	s.depth.forget(h.flushed.Load() - stopSublevels*int64(s.buffer.limit)) // L0 holds about that much at most.
 	limit := s.depth.sublevels()
 	h.stopSublevels.Store(limit)
-	if limit <= sublevels && limit <= ownSublevels {
+	// Pebble decides by the most tables that cover one key. Tables that overlap in a chain add sublevels without
+	// raising that number, so Pebble may be idle at any limit.
+	if sublevels >= limit && (limit <= ownSublevels || h.compacting.Load() == 0) {
 		notify(s.flatten)
 	}
 }

@@ -85,3 +85,35 @@ func TestLargeValuesWaitForACompactionThatFindsNoSpace(t *testing.T) {
 		require.EqualValues(t, 10, s.Durable())
 	})
 }
+
+// Each flush overlaps only the one before it. So each adds a sublevel, but no key is in more than two tables.
+func TestCommitsGoOnAfterFlushesThatOverlapInAChain(t *testing.T) {
+	t.Parallel()
+	for _, mergeBytes := range []int64{0, (ownSublevels + 1) * largeValue * 9 / 8} {
+		synctest.Test(t, func(t *testing.T) {
+			store, err := Open("store", Options{FS: vfs.NewMem(), MergeBytes: mergeBytes})
+			require.NoError(t, err)
+			defer func() { _ = store.Close() }()
+			watchdog := time.AfterFunc(time.Minute, store.Stop)
+			defer watchdog.Stop()
+			put := func(e *Engine) {
+				b := e.Begin()
+				b.Advance()
+				_, err := b.Put([]byte("key"), make([]byte, largeValue), 0)
+				require.NoError(t, err)
+				require.NoError(t, b.Commit(e.Applied()+1), "MergeBytes %d", mergeBytes)
+			}
+			previous, err := store.Engine(1, 1)
+			require.NoError(t, err)
+			for group := range uint64(2 * stopSublevels) {
+				next, err := store.Engine(group+2, 1)
+				require.NoError(t, err)
+				put(previous)
+				put(next)
+				require.NoError(t, next.Flush())
+				synctest.Wait()
+				previous = next
+			}
+		})
+	}
+}

@@ -29,7 +29,7 @@ type Store struct {
 	sweep    chan struct{} // there may be history to remove
 	search   chan struct{} // there may be keys to preload, or ranges to search for gaps
 	filter   chan struct{} // there may be a keyFilter to build
-	flatten  chan struct{} // L0 may be too deep for its large values
+	flatten  chan struct{} // L0 may be too deep for commits to go on
 	loops    sync.WaitGroup
 	stop     sync.Once
 
@@ -133,9 +133,7 @@ func openStore(dir string, opts Options) (*Store, error) {
 	s.loops.Add(1)
 	go s.follow()
 	s.loops.Go(s.drainLoop)
-	if opts.MergeBytes > 0 {
-		s.loops.Go(s.flattenLoop)
-	}
+	s.loops.Go(s.flattenLoop)
 	return s, nil
 }
 
