@@ -5,9 +5,9 @@ go 1.26.0
 require (
 	filippo.io/age v1.3.2
 	github.com/go-logr/logr v1.4.4
-	github.com/ledgerkv/ledgerkv v0.0.0-20261231040322-ecd5bc401a89
-	github.com/ledgerkv/ledgerkv/kv/archive/remote v0.0.0-20261231042628-5b1bf7230a94
-	github.com/ledgerkv/ledgerkv/kv/etcd v0.0.0-20261231042628-c7ebb9d051e3
+	github.com/ledgerkv/ledgerkv v0.0.0-20261231054351-df2793d92b7e
+	github.com/ledgerkv/ledgerkv/kv/archive/remote v0.0.0-20261231054656-2d455bb48fa0
+	github.com/ledgerkv/ledgerkv/kv/etcd v0.0.0-20261231054656-27c87925f398
 	github.com/spf13/cobra v1.10.2
 	github.com/spf13/pflag v1.0.10
 	github.com/stretchr/testify v1.12.1
