@@ -273,6 +273,40 @@ func TestAnUpgradedClusterGainsItsIDAndCatalog(t *testing.T) {
 	})
 }
 
+func TestTheLastUpgradedNodeIsNotReadyWhileAMemberIsDown(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newTestCluster(t, 3, storeGroup())
+		for _, p := range c.peers {
+			opts := c.options(p.ID)
+			opts.Format = 6
+			c.startWith(opts)
+		}
+		c.propose("kv", "first")
+		startUpgraded := func(id node.NodeID) {
+			opts := c.options(id)
+			opts.Voters = 3
+			c.startWith(opts)
+			c.nodes[id].StartJoin()
+		}
+		for _, id := range []node.NodeID{"n1", "n2"} {
+			c.stop(id)
+			startUpgraded(id)
+			time.Sleep(3 * time.Second)
+			require.NoError(t, c.nodes[id].Joining(), "the upgrade must get past %s", id)
+		}
+		c.stop("n2")
+		c.stop("n3")
+		startUpgraded("n3")
+		for range 300 { // A deployer acts on the first probe that succeeds.
+			require.Error(t, c.nodes["n3"].Joining())
+			time.Sleep(10 * time.Millisecond)
+		}
+		startUpgraded("n2")
+		time.Sleep(5 * time.Second)
+		require.NoError(t, c.nodes["n3"].Joining())
+	})
+}
+
 func TestAGroupCanBeAddedWhileAMemberRunsAnOlderRelease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newTestCluster(t, 3, storeGroup())

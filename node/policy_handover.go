@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/ledgerkv/ledgerkv/internal/base/fs"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
@@ -111,10 +112,11 @@ func (c *catalogLoop) delaysReadiness() error {
 func (c *catalogLoop) awaitedVotes() string {
 	n := c.node
 	s := c.state()
-	// A rolling upgrade must get past the first node, although the policy begins only after the last.
-	predatesCatalog := !n.identity.hasCatalog() && n.identity.home.restarted
-	if predatesCatalog || n.actsAsOlderRelease() || c.olderMember() != raft.None {
-		return ""
+	if n.actsAsOlderRelease() || c.olderMember() != raft.None {
+		return "" // A rolling upgrade must get past the first node, although the policy begins only after the last.
+	}
+	if problem := c.problem.Load(); problem != nil && errors.Is(*problem, fs.ErrNoSpace) && !n.identity.hasCatalog() {
+		return "" // The catalog can't be created, and a rolling restart may be the cure.
 	}
 	if err := c.catalogProblem(); err != nil {
 		return c.missingVoters() + err.Error()
