@@ -5,9 +5,9 @@ go 1.26.0
 require (
 	filippo.io/age v1.3.2
 	github.com/go-logr/logr v1.4.4
-	github.com/ledgerkv/ledgerkv v0.0.0-20261231054351-df2793d92b7e
-	github.com/ledgerkv/ledgerkv/kv/archive/remote v0.0.0-20261231054656-2d455bb48fa0
-	github.com/ledgerkv/ledgerkv/kv/etcd v0.0.0-20261231054656-27c87925f398
+	github.com/ledgerkv/ledgerkv v0.0.0-20261231060532-82c8dad6644b
+	github.com/ledgerkv/ledgerkv/kv/archive/remote v0.0.0-20261231071310-3061921a51bb
+	github.com/ledgerkv/ledgerkv/kv/etcd v0.0.0-20261231071309-d9e5407ae4ee
 	github.com/spf13/cobra v1.10.2
 	github.com/spf13/pflag v1.0.10
 	github.com/stretchr/testify v1.12.1
