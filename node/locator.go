@@ -119,8 +119,8 @@ func (l *locator) tick(now uint64) {
 		l.removed.Store(false)
 	}
 	l.lost.Store(now-l.ledAt >= leaderlessTimeouts*timeout)
-	if leader == n.ID() {
-		l.calls.tick()
+	if n.identity.isBound() && !l.removed.Load() && !l.isOver() {
+		l.calls.tick(now, leader)
 	}
 	changed := leader != l.leader || s.Version != l.version
 	l.leader = leader
@@ -163,10 +163,16 @@ func (l *locator) noteGreeting(h transport.Hello, countsAsMember bool) {
 	}
 }
 
+// isOver reports whether the node can't take part in its cluster again before a restart.
+func (l *locator) isOver() bool {
+	n := l.node
+	return n.closeBegun.Load() || n.identity.timeline.superseded.Load() != nil || n.DirectoryLost() != nil
+}
+
 func (l *locator) round(ctx context.Context) {
 	n := l.node
 	l.pending.Store(false)
-	if n.closeBegun.Load() || n.identity.timeline.superseded.Load() != nil || n.DirectoryLost() != nil {
+	if l.isOver() {
 		return
 	}
 	l.finishReturn()

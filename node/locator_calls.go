@@ -15,12 +15,14 @@ import (
 // up the seeds too, and calls the addresses that are not its members'. An empty node asks its callers like its
 // seeds, and so finds the cluster (docs/internals/adr/0018).
 
-// seedCalls is the leader's side. Its rounds have their own goroutine, because the locator's can take too long.
+// seedCalls is the members' side. Its rounds have their own goroutine, because the locator's can take too long.
 type seedCalls struct {
 	node *Node
 	wake chan struct{}
 	// dueAt is the time of the next round. Ticker only.
 	dueAt raft.Monotonic
+	// relievedAt is the last tick at which this node heard from another that led the catalog. Ticker only.
+	relievedAt uint64
 	// members has the process that has answered at an address, as a member can have several. Rounds only.
 	members map[string]memberProcess
 }
@@ -33,11 +35,27 @@ type memberProcess struct {
 // interval leaves time for a second call before empty nodes form a cluster.
 func (c *seedCalls) interval() time.Duration { return c.node.opts.foundingDelay() / 3 }
 
-// tick asks for a round if one is due. The catalog's leader calls it. Ticker.
-func (c *seedCalls) tick() {
+// isOnDuty reports whether this node makes the calls: it leads the catalog, or has not heard from a leader for
+// an interval. Empty nodes don't wait for an election, and a minority that has the data never wins one. Ticker.
+func (c *seedCalls) isOnDuty(tick uint64, leader NodeID) bool {
+	n := c.node
+	if leader == n.ID() {
+		return true
+	}
+	if p := n.peers.find(leader); p != nil {
+		c.relievedAt = max(c.relievedAt, p.lastContact.Load())
+	}
+	return tick >= c.relievedAt+uint64(c.interval()/n.opts.TickInterval)
+}
+
+// tick asks for a round if one is due. leader is the result of locator.reachedLeader. Ticker.
+func (c *seedCalls) tick(tick uint64, leader NodeID) {
 	o := &c.node.opts
+	if o.Voters == 0 || !c.isOnDuty(tick, leader) {
+		return
+	}
 	now := o.Clock.Monotonic()
-	if o.Voters == 0 || now < c.dueAt || !slices.ContainsFunc(o.Seeds, isHostName) {
+	if now < c.dueAt || !slices.ContainsFunc(o.Seeds, isHostName) {
 		return
 	}
 	c.dueAt = max(c.dueAt, now.Add(-c.interval()/2)).Add(c.interval()) // A late tick doesn't delay the next round.

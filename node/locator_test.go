@@ -81,6 +81,42 @@ func TestAnIdleClusterAsksNobody(t *testing.T) {
 	})
 }
 
+func TestMembersCallNewNodesWithoutALeader(t *testing.T) {
+	for survivor := 1; survivor <= 4; survivor++ { // the leader, two followers and a spare
+		t.Run(fmt.Sprint(survivor), func(t *testing.T) {
+			onSite(t, 3, func(t *testing.T, s *site) {
+				var calls []time.Time
+				s.queryTime = func(asker, address string) time.Duration {
+					s.locked(func() {
+						if address == ip(9)[0] && !s.cut[asker] {
+							calls = append(calls, time.Now())
+						}
+					})
+					return 0
+				}
+				s.startAt(1, 2, 3, 4)
+				s.requireOneCluster()
+				s.setDNS(ip(9))
+				time.Sleep(3 * time.Second)
+				for host := 1; host <= 4; host++ {
+					if host != survivor {
+						s.setCut(host, true)
+					}
+				}
+				time.Sleep(6 * time.Second)
+				var longest time.Duration
+				s.locked(func() {
+					require.NotEmpty(t, calls)
+					for i, next := range append(calls[1:], time.Now()) {
+						longest = max(longest, next.Sub(calls[i]))
+					}
+				})
+				require.Less(t, longest, 1500*time.Millisecond, "empty nodes would have formed a cluster")
+			})
+		})
+	}
+}
+
 func TestAnOperatorsAddressStays(t *testing.T) {
 	onSite(t, 0, func(t *testing.T, s *site) {
 		s.startAt(1, 2, 3)

@@ -179,6 +179,10 @@ var drivers = []driver{
 		},
 	},
 	{
+		name: "seeds", dir: "node", module: ".", first: from(1), last: 1,
+		args: func(int) []string { return []string{"-test.run", "^TestMembersCallNewNodesWithoutALeader$"} },
+	},
+	{
 		name: "acks", dir: "node", module: ".", first: from(1), last: 1,
 		args: func(int) []string {
 			return []string{"-test.run", "^(TestADeposedLeaderAnswersByQuorum|TestABatchThatWasReplaced|TestTheOnlyVoterReadsWhatItHasAcknowledgedAlone)$"}
