@@ -157,3 +157,52 @@ func cancelInAFullQuota(f fixture, quota access.Quota, option stream.AppendOptio
 	}, func() any { return err })
 	f.awaitDrained()
 }
+
+// blockKey enqueues 40 jobs with one key, and returns their offsets while the first is running. fillQuota waits until
+// that job has failed and all are parked, and then sets a quota that leaves a number of keys free.
+func (f fixture) blockKey() (offsets []uint64, fillQuota func(free uint64)) {
+	f.enqueue(0, 40, stream.Key("a"))
+	f.work(stream.WorkOptions{Backoff: func(int) time.Duration { return time.Hour }},
+		func(context.Context, intJob) error {
+			time.Sleep(2 * time.Second)
+			return errBroken
+		})
+	time.Sleep(time.Second)
+	for offset := range uint64(40) {
+		offsets = append(offsets, offset)
+	}
+	return offsets, func(free uint64) {
+		time.Sleep(2 * time.Second)
+		quota := access.Quota{Prefix: []byte("@consumers/"), MaxKeys: uint64(f.countKeys("")) + free}
+		_, err := f.db.(*kv.Store).ChangeAccess(f.ctx, 0, access.SetQuota(quota))
+		assert.NoError(f, err)
+	}
+}
+
+func TestCancelFollowsJobsThatMoveAsAQuotaFills(t *testing.T) {
+	embedded(t, func(f fixture) {
+		offsets, fillQuota := f.blockKey()
+		db := lateOrdersDB{f.db, sync.OnceFunc(func() { fillQuota(0) })}
+		if err := stream.Cancel(f.ctx, db, "in", "c", offsets...); err != nil {
+			require.ErrorIs(f, err, kv.ErrQuota)
+		}
+		time.Sleep(10 * time.Second)
+		require.ErrorIs(f, stream.Cancel(f.ctx, f.db, "in", "c", 0), kv.ErrNotFound, "the lowest offset was skipped")
+	})
+}
+
+func TestTheFirstJobOfAKeyCanBeCanceledAfterThoseBehindIt(t *testing.T) {
+	for free := range uint64(8) {
+		embedded(t, func(f fixture) {
+			offsets, fillQuota := f.blockKey()
+			fillQuota(free)
+			require.ErrorIs(f, stream.Cancel(f.ctx, f.db, "in", "c", offsets[1:]...), kv.ErrQuota)
+			var err error
+			f.eventually(func() bool {
+				err = stream.Cancel(f.ctx, f.db, "in", "c", offsets...)
+				return !errors.Is(err, kv.ErrQuota)
+			}, func() any { return err })
+			f.awaitDrained()
+		})
+	}
+}

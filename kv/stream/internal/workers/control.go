@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/once"
@@ -17,8 +16,8 @@ import (
 const (
 	// maxOrders limits the keys in each of cancelDir and hurryDir, which the scheduler holds in memory.
 	maxOrders = 16384
-	// ordersPerWrite keeps a transaction within the smallest entry.
-	ordersPerWrite = 8
+	// ordersPerWrite keeps a transaction within the smallest entry, and within the reserve; see writeOrders.
+	ordersPerWrite = reserveKeys - schedulerReserve - 1
 )
 
 var errOutdated = errors.New("stream: an instance of release 0.4 is running, which would ignore this; " +
@@ -127,8 +126,12 @@ func (c Consumer) RetryNow(ctx context.Context, offsets []uint64) error {
 	if err := v.checkNoneAwaitsParking(ctx, found); err != nil {
 		return err
 	}
-	maps.DeleteFunc(found, func(_ uint64, o order) bool { return !strings.HasPrefix(o.At, dueDir) })
-	if _, err := c.writeOrders(ctx, hurryDir, found); err != nil {
+	maps.DeleteFunc(found, func(_ uint64, o order) bool { return !o.isInDueDir() })
+	running, err := c.checkInstances(ctx)
+	if err != nil {
+		return err
+	}
+	if _, err := c.writeOrders(ctx, hurryDir, found, running); err != nil {
 		return err
 	}
 	return missing
@@ -180,8 +183,14 @@ func (c Consumer) Cancel(ctx context.Context, offsets []uint64) error {
 			return missing
 		}
 		offsets = slices.Sorted(maps.Keys(found))
-		running, err := c.writeOrders(ctx, cancelDir, found)
+		running, err := c.checkInstances(ctx)
 		if err != nil {
+			return err
+		}
+		written, err := c.writeOrders(ctx, cancelDir, found, running)
+		// A quota's error says that the lower offsets are canceled, but the scheduler may still reject their orders.
+		unconfirmed := running && written > 0 && errors.Is(err, model.ErrQuota)
+		if err != nil && !unconfirmed {
 			return err
 		}
 		if !running && c.isDormant(ctx, v) {
@@ -244,45 +253,49 @@ func (c Consumer) awaitScheduler(ctx context.Context, offsets []uint64, pauses i
 	}
 }
 
-// writeOrders writes orders by offset, and reports whether any instance was running before.
-func (c Consumer) writeOrders(ctx context.Context, dir string, all map[uint64]order) (running bool, _ error) {
-	running, err := c.checkInstances(ctx)
-	if err != nil {
-		return running, err
-	}
+// writeOrders writes orders from the lowest offset on, and returns how many it has written. running is the result of
+// checkInstances.
+//
+// A batch leaves space in a quota for one more order, which only the first job of a key may use. The canceled jobs
+// behind that job keep their orders until it is gone, so they could otherwise fill the quota for good.
+func (c Consumer) writeOrders(
+	ctx context.Context, dir string, all map[uint64]order, running bool,
+) (written int, _ error) {
 	pending, err := c.DB.Range(ctx, model.RangeOptions{Prefix: c.Keys.key(dir), CountOnly: true})
 	if err != nil {
-		return running, err
+		return 0, err
 	}
 	if pending.Count+len(all) > maxOrders {
-		return running, &model.InvalidError{Field: "offsets", Problem: fmt.Sprintf(
+		return 0, &model.InvalidError{Field: "offsets", Problem: fmt.Sprintf(
 			"expected at most %d jobs, since the workers have yet to act on %d others, found %d",
 			max(0, maxOrders-pending.Count), pending.Count, len(all))}
 	}
-	for chunk := range slices.Chunk(slices.Sorted(maps.Keys(all)), ordersPerWrite) {
-		// Orders may use half of the reserved space, so that jobs can be canceled while a quota is full. The scheduler
-		// needs the other half to carry them out, because a quota does not credit the deletes of a transaction.
-		ops := c.Keys.putReserve(reserveKeys / 2)
-		for _, offset := range chunk {
-			key := c.Keys.numbered(dir, offset)
-			o := all[offset]
-			put := model.Put(key, encode(&o))
-			// A running scheduler may be about to rewrite or delete an existing order, so that stays. Otherwise it
-			// is replaced, because its job may have moved before the last scheduler stopped.
-			if running {
-				put = model.Nested(model.If(model.Version(key).Equals(0)).Then(put))
-			}
-			ops = append(ops, put)
+	offsets := slices.Sorted(maps.Keys(all))
+	var puts []model.Op
+	for _, offset := range offsets {
+		key := c.Keys.numbered(dir, offset)
+		o := all[offset]
+		put := model.Put(key, encode(&o))
+		// A running scheduler may be about to rewrite or delete an existing order, so that stays. Otherwise it
+		// is replaced, because its job may have moved before the last scheduler stopped.
+		if running {
+			put = model.Nested(model.If(model.Version(key).Equals(0)).Then(put))
 		}
-		write := model.If(model.Version(c.Keys.key(stateName)).Greater(0)).Then(ops...)
-		_, err := c.DB.Txn(once.Request(ctx), write)
-		if errors.Is(err, model.ErrQuota) {
-			c.freeReserve(ctx, err)
-			_, err = c.DB.Txn(once.Request(ctx), write)
+		puts = append(puts, put)
+	}
+	for batch := range slices.Chunk(puts, ordersPerWrite) {
+		if err = c.writeWithReserve(ctx, batch, schedulerReserve+1); err != nil {
+			break
 		}
-		if err != nil {
-			return running, fmt.Errorf("stream: at the job with offset %d, after all lower ones: %w", chunk[0], err)
+		written += len(batch)
+	}
+	if refusal := err; written == 0 && errors.Is(refusal, model.ErrQuota) && all[offsets[0]].isInDueDir() {
+		if err = c.writeWithReserve(ctx, puts[:1], schedulerReserve); err == nil {
+			written, err = 1, refusal
 		}
 	}
-	return running, nil
+	if written < len(offsets) {
+		return written, fmt.Errorf("stream: at the job with offset %d, after all lower ones: %w", offsets[written], err)
+	}
+	return written, nil
 }

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"strings"
 
 	"github.com/ledgerkv/ledgerkv/kv/coord"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -23,6 +24,9 @@ type order struct {
 	Generation uint64
 	Accepted   bool `msgpack:",omitempty"`
 }
+
+// isInDueDir reports whether the job is parked, and waits for its time instead of an earlier job of its key.
+func (o order) isInDueDir() bool { return strings.HasPrefix(o.At, dueDir) }
 
 // orders is the scheduler's state of the keys in cancelDir and hurryDir.
 type orders struct {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/once"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -13,6 +14,9 @@ import (
 const (
 	reserveKeys     = 16
 	reserveKeyBytes = 256
+	// schedulerReserve is the part that orders leave. They may use the rest, so that jobs can be canceled while a
+	// quota is full. The scheduler needs space to carry them out, as a quota does not credit a transaction's deletes.
+	schedulerReserve = reserveKeys / 2
 	// quotaPause is how long nothing is parked after a quota has refused a round.
 	quotaPause = 5 * time.Second
 )
@@ -45,6 +49,17 @@ func (k Keys) putReserve(keys uint64) (ops []model.Op) {
 		ops = append(ops, model.Put(k.numbered(reserveDir, n), make([]byte, reserveKeyBytes)))
 	}
 	return ops
+}
+
+// writeWithReserve writes ops if the consumer exists, and a number of the reserve's keys fit beside them.
+func (c Consumer) writeWithReserve(ctx context.Context, ops []model.Op, keys uint64) error {
+	write := model.If(model.Version(c.Keys.key(stateName)).Greater(0)).Then(append(c.Keys.putReserve(keys), ops...)...)
+	_, err := c.DB.Txn(once.Request(ctx), write)
+	if errors.Is(err, model.ErrQuota) {
+		c.freeReserve(ctx, err)
+		_, err = c.DB.Txn(once.Request(ctx), write)
+	}
+	return err
 }
 
 // ordersPerRound limits the orders that a round takes, and the canceled jobs that it drops. Each can move a ticket,
