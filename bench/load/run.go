@@ -75,8 +75,11 @@ type run struct {
 	cluster  Cluster
 	recorder *recorder
 	began    time.Duration
-	opened   time.Time    // the wall-clock start of the window
 	next     atomic.Int64 // open loop: the number of the next operation
+	// opening sets opened, the wall-clock start of the window, and before, the meter's reading at that time.
+	opening sync.Once
+	opened  time.Time
+	before  meter
 	// unsupported is set if an operation failed with ErrUnsupported.
 	unsupported atomic.Bool
 }
@@ -109,8 +112,7 @@ func (r *run) drive(ctx context.Context) Usage {
 // watch reports progress until the end of the window, and returns the resources used during it.
 func (r *run) watch(ctx context.Context) Usage {
 	r.Clock.Wait(ctx, r.recorder.start)
-	r.opened = time.Now().Round(0) // strip the monotonic reading
-	before := readMeter(r.cluster, r.Device)
+	r.openWindow()
 	for at := r.recorder.start; at < r.recorder.stop && ctx.Err() == nil; {
 		at = min(at+500*time.Millisecond, r.recorder.stop)
 		r.Clock.Wait(ctx, at)
@@ -118,7 +120,16 @@ func (r *run) watch(ctx context.Context) Usage {
 			r.Progress(r.recorder.ended())
 		}
 	}
-	return readMeter(r.cluster, r.Device).since(before)
+	return readMeter(r.cluster, r.Device).since(r.before)
+}
+
+// openWindow reads the meter, once. The callers of a closed loop call it too, because they can keep the goroutine
+// that watches from running for a part of the window, whose usage would then be missing.
+func (r *run) openWindow() {
+	r.opening.Do(func() {
+		r.opened = time.Now().Round(0) // strip the monotonic reading
+		r.before = readMeter(r.cluster, r.Device)
+	})
 }
 
 // caller is one of the callers of a run.
@@ -132,7 +143,13 @@ type caller struct {
 
 // closed runs a closed loop: one operation after another until the window ends.
 func (c *caller) closed(ctx context.Context) {
-	for now := c.Clock.Now(); now < c.recorder.stop && ctx.Err() == nil; {
+	c.repeatUntil(ctx, c.recorder.start)
+	c.openWindow()
+	c.repeatUntil(ctx, c.recorder.stop)
+}
+
+func (c *caller) repeatUntil(ctx context.Context, end time.Duration) {
+	for now := c.Clock.Now(); now < end && ctx.Err() == nil; {
 		now = c.do(ctx, now, false)
 	}
 }

@@ -61,7 +61,6 @@ func (incapable) Close() error { return nil }
 func small(t *testing.T, w *workload, shape load.Shape, points []report.Point) map[report.Point]load.Measure {
 	t.Helper()
 	window := 25 * time.Millisecond
-	// Flushes are counted from the moment that the meter is scheduled, which can miss a short window.
 	if tier.Long || countsFlushes(w, shape) {
 		window = 150 * time.Millisecond
 	}
