@@ -64,7 +64,8 @@ Problems change the exit status only with --check.`,
 			return func(ctx context.Context, call *cli.Call) error {
 				return conn.With(ctx, func(ctx context.Context, c *client.Client) error {
 					printed, err := askNodes(ctx, c, conn.Group)
-					if err != nil && len(nodesByCluster(printed)) < 2 { // Both sides of a split are printed.
+					split := errors.Is(err, client.ErrWrongCluster) && hasTwoSides(printed)
+					if err != nil && !split { // Both sides of a split are printed.
 						return err
 					}
 					printed = withoutUnusedDefaults(&conn, printed)

@@ -67,3 +67,12 @@ func TestAStoppedNodeIsListedOnce(t *testing.T) {
 	require.Len(t, listed, 3)
 	require.Equal(t, "n3:7411", listed[2].Client)
 }
+
+func TestARefusedNodeIsASideOfASplit(t *testing.T) {
+	t.Parallel()
+	member := NodeJSON{Reachable: true, NodeStatus: model.NodeStatus{Cluster: &model.ClusterInfo{ID: "a"}}}
+	refused := NodeJSON{foreign: true}
+	require.True(t, hasTwoSides([]NodeJSON{member, refused}))
+	require.False(t, hasTwoSides([]NodeJSON{member, {}}))
+	require.False(t, hasTwoSides([]NodeJSON{refused}), "no node has reported anything to print")
+}

@@ -23,6 +23,16 @@ func nodesByCluster(nodes []NodeJSON) map[string][]string {
 	return clusters
 }
 
+// hasTwoSides reports whether nodes of two clusters have responded. The client may have bound itself to one of them
+// while it asked, and then has refused the nodes of the other instead of reading their status.
+func hasTwoSides(nodes []NodeJSON) bool {
+	sides := len(nodesByCluster(nodes))
+	if slices.ContainsFunc(nodes, func(n NodeJSON) bool { return n.foreign }) {
+		sides++
+	}
+	return sides > 1
+}
+
 // clusterLines returns a line with the cluster's ID, or one for each cluster if there are several.
 func clusterLines(nodes []NodeJSON) (lines []string) {
 	clusters := nodesByCluster(nodes)
