@@ -89,11 +89,16 @@ func measureSmall(
 		}
 		if m.Measure != nil {
 			found[m.Point] = *m.Measure
-			if m.Measure.Failed > m.Measure.Ended {
+			ended, callers := m.Measure.Ended, uint64(m.Point.Workers)
+			switch {
+			case m.Measure.Failed > ended:
 				problems = append(problems, m.Measure.FirstError)
-			} else if m.Measure.Ended == 0 && w.Shows != report.Duration && w.Shows != report.CPUShare {
+			case w.Shows == report.Duration, w.Shows == report.CPUShare: // These have no window of operations.
+			case ended == 0:
 				problems = append(problems, "no operation ended in the window")
-			} else if countsFlushes(w, shape) && m.Measure.Ended <= 2*uint64(m.Point.Workers) {
+			case ended <= callers && len(m.Measure.Latency) == 0:
+				problems = append(problems, "only the operations of the warm-up ended in the window")
+			case countsFlushes(w, shape) && ended <= 2*callers:
 				problems = append(problems, "the writes that ended may have been flushed before the window")
 			}
 		}
