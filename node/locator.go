@@ -109,6 +109,10 @@ func (l *locator) roundIfDue() {
 func (l *locator) tick(now uint64) {
 	n := l.node
 	timeout := uint64(n.opts.ElectionTimeout / n.opts.TickInterval)
+	// With a coarser check, a leader's last call and its successor's first could be a whole foundingDelay apart.
+	if now%max(1, timeout/4) == 0 && l.mayCall() {
+		l.calls.tick(now, l.reachedLeader())
+	}
 	if now%max(1, timeout/2) != 0 || !l.canAsk() {
 		return
 	}
@@ -119,9 +123,6 @@ func (l *locator) tick(now uint64) {
 		l.removed.Store(false)
 	}
 	l.lost.Store(now-l.ledAt >= leaderlessTimeouts*timeout)
-	if n.identity.isBound() && !l.removed.Load() && !l.isOver() {
-		l.calls.tick(now, leader)
-	}
 	changed := leader != l.leader || s.Version != l.version
 	l.leader = leader
 	l.version = s.Version
@@ -161,6 +162,12 @@ func (l *locator) noteGreeting(h transport.Hello, countsAsMember bool) {
 	if !countsAsMember && l.node.hasMember(h.Node) && l.node.catalog.isExtended() {
 		l.doubted.Store(true)
 	}
+}
+
+// mayCall reports whether new nodes could join this node's cluster instead of forming their own.
+func (l *locator) mayCall() bool {
+	n := l.node
+	return n.opts.Voters > 0 && l.canAsk() && n.identity.isBound() && !l.removed.Load() && !l.isOver()
 }
 
 // isOver reports whether the node can't take part in its cluster again before a restart.

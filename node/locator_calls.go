@@ -11,9 +11,9 @@ import (
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
-// DNS may show new nodes only each other, and they would then form a second cluster. So the catalog's leader looks
-// up the seeds too, and calls the addresses that are not its members'. An empty node asks its callers like its
-// seeds, and so finds the cluster (docs/internals/adr/0018).
+// DNS may show new nodes only each other, and they would then form a second cluster. So a member looks up the
+// seeds too (see isOnDuty), and calls the addresses that are not its members'. An empty node asks its callers like
+// its seeds, and so finds the cluster (docs/internals/adr/0018).
 
 // seedCalls is the members' side. Its rounds have their own goroutine, because the locator's can take too long.
 type seedCalls struct {
@@ -51,7 +51,7 @@ func (c *seedCalls) isOnDuty(tick uint64, leader NodeID) bool {
 // tick asks for a round if one is due. leader is the result of locator.reachedLeader. Ticker.
 func (c *seedCalls) tick(tick uint64, leader NodeID) {
 	o := &c.node.opts
-	if o.Voters == 0 || !c.isOnDuty(tick, leader) {
+	if !c.isOnDuty(tick, leader) {
 		return
 	}
 	now := o.Clock.Monotonic()
