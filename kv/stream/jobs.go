@@ -94,7 +94,8 @@ func RetryNow(ctx context.Context, db model.DB, stream, name string, offsets ...
 //
 // Cancel works whether or not instances are running, and treats its offsets as [RetryNow] does. A canceled job counts
 // in [ConsumerInfo] until its turn comes. At most 16,384 can wait for that; use [MoveConsumer] to skip more. While a
-// quota is full, Cancel acts on the lowest few offsets and fails with model.ErrQuota; repeat it for the others.
+// quota is full, Cancel acts on the lowest offsets for as long as that frees space. It may then fail with
+// model.ErrQuota; repeat it for the others.
 func Cancel(ctx context.Context, db model.DB, stream, name string, offsets ...uint64) error {
 	id := consumerID{stream, name}
 	if err := id.mustExist(ctx, db); err != nil {

@@ -159,7 +159,7 @@ func cancelInAFullQuota(f fixture, quota access.Quota, option stream.AppendOptio
 }
 
 // blockKey enqueues 40 jobs with one key, and returns their offsets while the first is running. fillQuota waits until
-// that job has failed and all are parked, and then sets a quota that leaves a number of keys free.
+// that job has failed and all are parked, and then calls limitKeys.
 func (f fixture) blockKey() (offsets []uint64, fillQuota func(free uint64)) {
 	f.enqueue(0, 40, stream.Key("a"))
 	f.work(stream.WorkOptions{Backoff: func(int) time.Duration { return time.Hour }},
@@ -173,10 +173,15 @@ func (f fixture) blockKey() (offsets []uint64, fillQuota func(free uint64)) {
 	}
 	return offsets, func(free uint64) {
 		time.Sleep(2 * time.Second)
-		quota := access.Quota{Prefix: []byte("@consumers/"), MaxKeys: uint64(f.countKeys("")) + free}
-		_, err := f.db.(*kv.Store).ChangeAccess(f.ctx, 0, access.SetQuota(quota))
-		assert.NoError(f, err)
+		f.limitKeys(free)
 	}
+}
+
+// limitKeys sets a quota on the consumer that leaves a number of keys free.
+func (f fixture) limitKeys(free uint64) {
+	quota := access.Quota{Prefix: []byte("@consumers/"), MaxKeys: uint64(f.countKeys("")) + free}
+	_, err := f.db.(*kv.Store).ChangeAccess(f.ctx, 0, access.SetQuota(quota))
+	assert.NoError(f, err)
 }
 
 func TestCancelFollowsJobsThatMoveAsAQuotaFills(t *testing.T) {
@@ -203,6 +208,36 @@ func TestTheFirstJobOfAKeyCanBeCanceledAfterThoseBehindIt(t *testing.T) {
 				return !errors.Is(err, kv.ErrQuota)
 			}, func() any { return err })
 			f.awaitDrained()
+		})
+	}
+}
+
+func TestOnlyTheFirstJobOfAKeyTakesTheLastSpaceInAQuota(t *testing.T) {
+	for name, handler := range map[string]func(context.Context, intJob) error{
+		"running": untilCanceled,
+		"parked":  func(context.Context, intJob) error { return errBroken },
+		"failed without space to park it": func(context.Context, intJob) error {
+			time.Sleep(2 * time.Second)
+			return errBroken
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			embedded(t, func(f fixture) {
+				f.enqueue(0, 40, stream.Key("a"))
+				f.enqueue(40, 41, stream.Key("a"), stream.After(time.Hour))
+				hour := func(int) time.Duration { return time.Hour }
+				f.work(stream.WorkOptions{StopTimeout: 1, Timeout: time.Hour, Backoff: hour}, handler)
+				time.Sleep(time.Second)
+				f.limitKeys(0)
+				time.Sleep(2 * time.Second)
+				var err error
+				for offset := uint64(1); err == nil; offset++ {
+					err = stream.Cancel(f.ctx, f.db, "in", "c", offset)
+				}
+				require.ErrorIs(f, err, kv.ErrQuota)
+				require.ErrorIs(f, stream.Cancel(f.ctx, f.db, "in", "c", 40), kv.ErrQuota)
+				require.NoError(f, stream.Cancel(f.ctx, f.db, "in", "c", 0))
+			})
 		})
 	}
 }

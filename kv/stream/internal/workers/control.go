@@ -1,6 +1,7 @@
 package workers
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -131,7 +132,7 @@ func (c Consumer) RetryNow(ctx context.Context, offsets []uint64) error {
 	if err != nil {
 		return err
 	}
-	if _, err := c.writeOrders(ctx, hurryDir, found, running); err != nil {
+	if _, err := v.writeOrders(ctx, hurryDir, found, running); err != nil {
 		return err
 	}
 	return missing
@@ -187,14 +188,14 @@ func (c Consumer) Cancel(ctx context.Context, offsets []uint64) error {
 		if err != nil {
 			return err
 		}
-		written, err := c.writeOrders(ctx, cancelDir, found, running)
+		written, err := v.writeOrders(ctx, cancelDir, found, running)
 		// A quota's error says that the lower offsets are canceled, but the scheduler may still reject their orders.
-		unconfirmed := running && written > 0 && errors.Is(err, model.ErrQuota)
+		unconfirmed := written > 0 && errors.Is(err, model.ErrQuota)
 		if err != nil && !unconfirmed {
 			return err
 		}
 		if !running && c.isDormant(ctx, v) {
-			return missing
+			return cmp.Or(err, missing)
 		}
 		if err := c.awaitScheduler(ctx, offsets, pass); err != nil {
 			return err
@@ -258,10 +259,8 @@ func (c Consumer) awaitScheduler(ctx context.Context, offsets []uint64, pauses i
 //
 // A batch leaves space in a quota for one more order, which only the first job of a key may use. The canceled jobs
 // behind that job keep their orders until it is gone, so they could otherwise fill the quota for good.
-func (c Consumer) writeOrders(
-	ctx context.Context, dir string, all map[uint64]order, running bool,
-) (written int, _ error) {
-	pending, err := c.DB.Range(ctx, model.RangeOptions{Prefix: c.Keys.key(dir), CountOnly: true})
+func (v view) writeOrders(ctx context.Context, dir string, all map[uint64]order, running bool) (written int, _ error) {
+	pending, err := v.DB.Range(ctx, model.RangeOptions{Prefix: v.Keys.key(dir), CountOnly: true})
 	if err != nil {
 		return 0, err
 	}
@@ -273,7 +272,7 @@ func (c Consumer) writeOrders(
 	offsets := slices.Sorted(maps.Keys(all))
 	var puts []model.Op
 	for _, offset := range offsets {
-		key := c.Keys.numbered(dir, offset)
+		key := v.Keys.numbered(dir, offset)
 		o := all[offset]
 		put := model.Put(key, encode(&o))
 		// A running scheduler may be about to rewrite or delete an existing order, so that stays. Otherwise it
@@ -284,18 +283,58 @@ func (c Consumer) writeOrders(
 		puts = append(puts, put)
 	}
 	for batch := range slices.Chunk(puts, ordersPerWrite) {
-		if err = c.writeWithReserve(ctx, batch, schedulerReserve+1); err != nil {
+		if err = v.writeWithReserve(ctx, batch, schedulerReserve+1); err != nil {
 			break
 		}
 		written += len(batch)
 	}
-	if refusal := err; written == 0 && errors.Is(refusal, model.ErrQuota) && all[offsets[0]].isInDueDir() {
-		if err = c.writeWithReserve(ctx, puts[:1], schedulerReserve); err == nil {
-			written, err = 1, refusal
+	if written == 0 && errors.Is(err, model.ErrQuota) {
+		first, err := v.isFirstOfItsKey(ctx, offsets[0], all[offsets[0]])
+		if err != nil {
+			return 0, err
+		}
+		if first {
+			if err := v.writeWithReserve(ctx, puts[:1], schedulerReserve); err != nil {
+				return 0, stoppedAt(offsets[0], err)
+			}
+			written = 1
 		}
 	}
 	if written < len(offsets) {
-		return written, fmt.Errorf("stream: at the job with offset %d, after all lower ones: %w", offsets[written], err)
+		return written, stoppedAt(offsets[written], err)
 	}
 	return written, nil
+}
+
+func stoppedAt(offset uint64, cause error) error {
+	return fmt.Errorf("stream: at the job with offset %d, after all lower ones: %w", offset, cause)
+}
+
+// isFirstOfItsKey reports whether a job is known to wait for no other job.
+func (v view) isFirstOfItsKey(ctx context.Context, offset uint64, o order) (bool, error) {
+	if o.isInDueDir() {
+		tickets, err := v.getAll(ctx, v.revision, [][]byte{v.Keys.key(o.At)})
+		if err != nil {
+			return false, err
+		}
+		var t ticket
+		err = decode(tickets[0].Key, tickets[0].Value, &t)
+		return t.Lane == "" || !t.Outside, err // A delayed job has yet to join the queue of its key.
+	}
+	if o.ID == 0 && offset == v.state.low() && v.state.Lanes == 0 {
+		return true, nil
+	}
+	for item, err := range v.all(ctx, claimsDir) {
+		if err != nil {
+			return false, err
+		}
+		list, err := decodeClaims(item.Key, item.Value)
+		if err != nil {
+			return false, err
+		}
+		if slices.ContainsFunc(list.Claims, func(c claim) bool { return c.Offset == offset && c.ID == o.ID }) {
+			return true, nil
+		}
+	}
+	return false, nil
 }

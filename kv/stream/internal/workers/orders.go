@@ -25,7 +25,7 @@ type order struct {
 	Accepted   bool `msgpack:",omitempty"`
 }
 
-// isInDueDir reports whether the job is parked, and waits for its time instead of an earlier job of its key.
+// isInDueDir reports whether the job is parked, and is not in the queue of its key.
 func (o order) isInDueDir() bool { return strings.HasPrefix(o.At, dueDir) }
 
 // orders is the scheduler's state of the keys in cancelDir and hurryDir.
