@@ -37,7 +37,7 @@ type applyState struct {
 	unreadable atomic.Bool
 	// abandon, if not nil, is why the machine must not be used any more. Any goroutine to applier.
 	abandon atomic.Pointer[error]
-	// answering is set while proposals have been removed from waiting but may not have their
+	// answering is set while writes have been removed from waiting or readWaiting but may not have their
 	// outcome yet. Applier to Drain.
 	answering atomic.Bool
 	// blocked: the machine's gate was closed at the last turn. Applier to snapshots loop.
@@ -211,7 +211,7 @@ func (s *applyState) advance() (more bool) {
 
 // announceApplied tells the readers and a new leader how far the log is applied.
 func (s *applyState) announceApplied() {
-	s.r.readWaiting.completeUpTo(raft.Index(s.progress.applied.load()))
+	s.completeWaits()
 	if role, changed := s.r.roles.applied(raft.Index(s.progress.applied.load())); changed {
 		s.r.notifyRoleChange(role)
 	}
@@ -249,6 +249,13 @@ func (s *applyState) applyBatch(limit raft.Index) (raft.Index, error) {
 	s.completeBatch(end.ID.Index)
 	clear(s.records)
 	return end.ID.Index, nil
+}
+
+// completeWaits completes the reads and the forwarded writes that wait for an applied entry.
+func (s *applyState) completeWaits() {
+	s.answering.Store(true)
+	defer s.answering.Store(false)
+	s.r.readWaiting.completeUpTo(raft.Index(s.progress.applied.load()))
 }
 
 // completeBatch completes the proposals among the records just applied. An entry of another term at

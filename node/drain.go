@@ -88,7 +88,7 @@ func (r *replica) idle() bool {
 	if g := (&Group{r}); g.Role().Role == raft.Leader && g.Applied() < r.ledger.Last().Index {
 		return false
 	}
-	return r.waiting.first() == 0 && !r.apply.answering.Load() && !r.calls.hasWrites() && !r.readWaiting.hasWrites()
+	return r.waiting.first() == 0 && !r.calls.hasWrites() && !r.readWaiting.hasWrites() && !r.apply.answering.Load()
 }
 
 func (s *calls) hasWrites() bool {

@@ -55,7 +55,9 @@ func forwardOneWrite(t *testing.T, delays map[node.NodeID]delayedSteps) (*testCl
 		c.start(p.ID)
 	}
 	require.NoError(t, c.leader("kv").Transfer(testContext(t), "n1"))
-	time.Sleep(time.Second)
+	// Links ping once a second. A ping that waits for a sleeping receiver holds a mutex, and a goroutine that waits for
+	// a mutex stops virtual time. So the write begins halfway between two pings.
+	time.Sleep(time.Until(time.Now().Truncate(time.Second).Add(2500 * time.Millisecond)))
 	async := node.AppendOptions{Forward: true, Async: true}
 	receipt, err := c.nodes["n2"].Group("kv").Append(testContext(t), async, []byte("x"))
 	require.NoError(t, err)

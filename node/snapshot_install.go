@@ -279,7 +279,7 @@ func (s *applyState) switchMachine() {
 		w.pending.complete(Proposed{}, uncertain(errReplaced))
 	}
 	s.completeReplaced(next.base.ID.Term)
-	s.r.readWaiting.completeUpTo(raft.Index(s.progress.applied.load()))
+	s.completeWaits()
 	s.r.runOnOwner(func(d *driver) { d.installed(next.base) })
 }
 
