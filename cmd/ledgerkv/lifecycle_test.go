@@ -49,13 +49,20 @@ type lifeCycle struct {
 
 func TestLifeCycle(t *testing.T) {
 	t.Parallel()
-	kinds := map[string]func(*members, nodeSpec) runningNode{"embedded": launchEmbedded, "binary": launchBinary}
-	tests := map[string]func(*testing.T, lifeCycle){
+	runLifeCycles(t, map[string]func(*testing.T, lifeCycle){
 		"start and probes while loading": testProbesWhileLoading,
-		"stop under load":                testStopUnderLoad,
 		"join and replace":               testJoinAndReplace,
 		"a damaged group":                testDamagedGroup,
-	}
+	})
+}
+
+// A handover has two seconds of real time, so this does not run beside the processes of the other tests.
+func TestLifeCycleUnderLoad(t *testing.T) {
+	runLifeCycles(t, map[string]func(*testing.T, lifeCycle){"stop": testStopUnderLoad})
+}
+
+func runLifeCycles(t *testing.T, tests map[string]func(*testing.T, lifeCycle)) {
+	kinds := map[string]func(*members, nodeSpec) runningNode{"embedded": launchEmbedded, "binary": launchBinary}
 	for kind, launch := range kinds {
 		for name, test := range tests {
 			if kind == "embedded" && name == "join and replace" && !tier.Long {
