@@ -89,7 +89,7 @@ func (r Receipt) Entry(i int) Proposed {
 // ErrUncertain means that the outcome is unknown. Check for ErrUncertain first, because it can wrap
 // one of the other errors. After any other error nothing was done. Those errors include ErrBusy,
 // *NotLeaderError, ErrTooLarge (see [Group.MaxBody] and MaxBatchBytes), ErrLogOnly, ErrDiskFull,
-// ErrNotAdmitted, ErrStateLost, ErrBehind, ErrClosed, *FailedError and ctx's error.
+// ErrNotAdmitted, ErrStateLost, ErrBehind, ErrOtherCluster, ErrClosed, *FailedError and ctx's error.
 func (g *Group) Append(ctx context.Context, o AppendOptions, bodies ...[]byte) (Receipt, error) {
 	if err := ctx.Err(); err != nil {
 		return Receipt{}, err // once queued, the entries could not be cancelled
@@ -140,7 +140,7 @@ func protocolFor(isBatch bool) uint32 {
 
 // start queues one entry or a batch, for the owner or for the leader's link. s may be nil.
 func (g *Group) start(o AppendOptions, s *Sequence, body []byte, crc uint64, b *batch) (*Pending, error) {
-	if err := cmp.Or(g.checkAck(o.Ack), g.checkSize(len(body))); err != nil {
+	if err := cmp.Or(g.checkAck(o.Ack), g.checkSize(len(body)), g.r.checkFence()); err != nil {
 		return nil, err
 	}
 	term := g.Role().Term // before the leader is chosen, which may then be newer but not older

@@ -95,6 +95,9 @@ func (n *Node) Cluster() Cluster {
 	s := n.catalog.state()
 	c := Cluster{ID: n.identity.clusterFile().ID.String(), Groups: n.catalog.clusterGroups(s)}
 	c.Conflicts, _ = n.identity.conflicts()
+	if reason := n.Fenced(); reason != nil {
+		c.Conflicts = append([]string{reason.Error()}, c.Conflicts...)
+	}
 	if status := n.join.status.Load(); status != nil && (!n.identity.admitted() || n.Joining() != nil) {
 		c.Waiting = *status
 	}

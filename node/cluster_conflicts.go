@@ -17,7 +17,8 @@ import (
 
 // This file handles the nodes of other clusters that this one meets (docs/internals/adr/0015).
 
-// ErrOtherCluster means that a directory or a node belongs to another cluster than expected.
+// ErrOtherCluster means that a directory or a node belongs to another cluster than expected. After a write, it
+// means that nothing was done; see [Node.Fenced].
 var ErrOtherCluster = datadir.ErrOtherCluster
 
 const (

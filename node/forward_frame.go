@@ -31,6 +31,7 @@ const (
 	callRepair       = 17 // body: a request of a ledger.Repair
 	callRepairAnswer = 18 // body: its answer, or nothing
 	callOutOfOrder   = 19
+	callFenced       = 20 // body: the reason
 
 	callHeadSize  = 32 // kind, ack, fingerprint 2, length 4, group 8, boot 8, number 8
 	callDoneSize  = 32 // index 8, term 8, position 8, value 8
@@ -108,6 +109,7 @@ func encodeOutcome(err error) (kind uint8, text string) {
 	var lack *shortageError
 	var failed *FailedError
 	var refused *FormatRefusedError
+	var fenced *fencedError
 	switch {
 	case errors.Is(err, ErrUncertain): // first, as it wraps its reason
 		return callUncertain, err.Error()
@@ -117,6 +119,8 @@ func encodeOutcome(err error) (kind uint8, text string) {
 		return callBusy, ""
 	case errors.Is(err, ErrSequenceBroken):
 		return callOutOfOrder, ""
+	case errors.As(err, &fenced):
+		return callFenced, fenced.reason.Error()
 	case errors.As(err, &refused):
 		return callRefused, string(refused.append(nil))
 	case errors.Is(err, raft.ErrConfigurationPending):
@@ -143,6 +147,8 @@ func (h *callHead) decodeOutcome(body []byte) (Proposed, error) {
 		return Proposed{}, ErrBusy
 	case callOutOfOrder:
 		return Proposed{}, errPreviousMissing
+	case callFenced:
+		return Proposed{}, &fencedError{errors.New(string(body))}
 	case callNoSpace:
 		return Proposed{}, &shortageError{string(body)}
 	case callPending:

@@ -79,6 +79,9 @@ func (c *remoteCaller) serve(h *callHead, body []byte) (malformed error) {
 	if err == nil {
 		err = g.mayPropose()
 	}
+	if err == nil && h.kind != callFormat {
+		err = r.checkFence()
+	}
 	switch {
 	case err != nil:
 		c.answer(Proposed{}, err)

@@ -85,6 +85,7 @@ type Node struct {
 	ticks, ticksBeforeAdmission atomic.Uint64
 
 	identity   nodeIdentity
+	fence      fence
 	join       joinState
 	locator    *locator
 	knownNodes *knownNodes

@@ -59,6 +59,9 @@ func (g *Group) Trim(ctx context.Context, first Index) error {
 
 // tryTrim is Trim for the leader that is known now.
 func (g *Group) tryTrim(ctx context.Context, first Index) error {
+	if err := g.r.checkFence(); err != nil {
+		return err
+	}
 	p := g.r.node.newPending(raft.KindTrim, raft.AppendTrim(nil, first), 0)
 	err := g.mayPropose()
 	if err == nil {
@@ -103,6 +106,9 @@ func (c *remoteCaller) trim(h *callHead, body []byte) (malformed error) {
 func (d *driver) proposeTrim(p *Pending, first Index) error {
 	d.takeOutput(nil, nil) // the proposal needs an output of its own
 	if err := (&Group{d.r}).mayPropose(); err != nil {
+		return err
+	}
+	if err := d.r.checkFence(); err != nil {
 		return err
 	}
 	if d.r.proposals.draining.Load() {

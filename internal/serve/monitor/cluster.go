@@ -84,7 +84,19 @@ func catalogStopped(m *Monitor, c *node.Cluster) string {
 	return nodeProblem(c.Failed) + "; restart the node once the cause is fixed"
 }
 
-func isSplit(_ *Monitor, c *node.Cluster) string {
+func isFenced(m *Monitor) string {
+	if n := m.node.Load(); n != nil {
+		if reason := n.Fenced(); reason != nil {
+			return "the node refuses writes: " + text.OnLine([]byte(nodeProblem(reason)))
+		}
+	}
+	return ""
+}
+
+func isSplit(m *Monitor, c *node.Cluster) string {
+	if isFenced(m) != "" { // That check says more.
+		return ""
+	}
 	return listed("nodes disagree about their cluster: ", c.Conflicts)
 }
 

@@ -50,6 +50,7 @@ var checks = []Check{
 	{Name: "loops", code: diagnosis.NodeStalled, Level: NeedsRestart, Etcd: "NODE STALLED", node: loopsStalled},
 	{Name: "stopping", code: diagnosis.Stopping, Level: Unready, Etcd: "STOPPING", node: isStopping},
 	{Name: "drained", code: diagnosis.Drained, Level: Unready, Etcd: "DRAINED", node: isDrained},
+	{Name: "fenced", code: diagnosis.ClusterSplit, Level: Unready, Etcd: "CLUSTER SPLIT", node: isFenced},
 	{Name: "opening", code: diagnosis.Starting, Level: Unready, node: isOpening},
 	{Name: "group_opening", code: diagnosis.Starting, Level: Unready, Etcd: "REPLAYING LOG", group: isBeingOpened},
 	{Name: "recognised", code: diagnosis.Joining, Level: Unready, Etcd: "NOT A MEMBER YET", node: notRecognised},

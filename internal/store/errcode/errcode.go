@@ -33,7 +33,7 @@ var classes = func() []class {
 		{is(ledger.ErrNoSpace, statemachine.ErrNoSpace), rpc.CodeBusy, ""},
 		{is(node.ErrNotAdmitted, node.ErrStateLost, node.ErrNotReady, node.ErrBehind), rpc.CodeUnavailable, ""},
 		{is(node.ErrClosed), rpc.CodeClosed, ""},
-		{is(node.ErrNoCatalog), rpc.CodeUnavailable, ""},
+		{is(node.ErrNoCatalog, node.ErrOtherCluster), rpc.CodeUnavailable, ""},
 		{is(model.ErrGroupExists), rpc.CodeBadRequest, rpc.FieldGroupName},
 		{is(model.ErrNoGroup), rpc.CodeNotFound, rpc.FieldGroupName},
 		{is(raft.ErrConfigurationPending), rpc.CodeConfigurationPending, ""},
