@@ -93,6 +93,10 @@ type Options struct {
 	// Zone names the node's failure domain, such as a rack or an availability zone, in up to 64 bytes. The
 	// cluster spreads the voters that it chooses, and the replicas of placed groups, over the zones. Optional.
 	Zone string
+	// BootstrapWait is how long empty nodes that share a DNS name in Seeds wait before they form a new cluster. A
+	// running cluster finds them only when its DNS cache expires, so keep it longer than that takes. Lists of nodes,
+	// a single node and nodes with Archive.RestoreIfEmpty don't wait. Default 35 s.
+	BootstrapWait time.Duration
 	// Node names this node in its cluster. With Voters and without Peers, the default is a generated name,
 	// which the node keeps in its directory. Otherwise the default is "n1", which is meant for a single node.
 	// Leaving Node empty in a cluster of several nodes is then an error if Seeds, AllowJoin, Rejoin or
@@ -193,6 +197,7 @@ func (o *Options) validateUnset() error {
 		{n.Seeds != nil, "NodeOptions.Seeds", "set Options.Seeds"},
 		{n.Voters != 0, "NodeOptions.Voters", "set Options.Voters"},
 		{n.Zone != "", "NodeOptions.Zone", "set Options.Zone"},
+		{n.BootstrapWait != 0, "NodeOptions.BootstrapWait", "set Options.BootstrapWait"},
 		{n.Replace != "", "NodeOptions.Replace", "set Options.Replace"},
 		{n.Rejoin, "NodeOptions.Rejoin", "set Options.Rejoin"},
 		{n.AllowJoin, "NodeOptions.AllowJoin", "set Options.AllowJoin"},
@@ -219,6 +224,7 @@ func (o *Options) host() HostOptions {
 	n.Seeds, n.Replace, n.Rejoin, n.AllowJoin = o.Seeds, o.Replace, o.Rejoin, o.AllowJoin
 	n.Voters = o.Voters
 	n.Zone = o.Zone
+	n.BootstrapWait = o.BootstrapWait
 	h := HostOptions{Node: n, Engine: o.Engine, CacheBytes: o.CacheBytes, Frontends: o.Frontends, lenient: true}
 	h.Archive, h.Observe = o.Archive, o.Observe
 	h.Secret = o.Secret

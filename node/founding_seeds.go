@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/identity"
@@ -16,6 +17,9 @@ import (
 // Empty seeds form a cluster once they all see the same founders. A list of addresses never changes, but a name
 // that several nodes share does, and DNS may show each node another part of it. So those nodes tell each other
 // whom they see, and promise themselves to one founder (founding_promise.go) before that forms the cluster.
+
+// defaultBootstrapWait outlasts a DNS cache of 30 s, and leaves time for an election and a few calls.
+const defaultBootstrapWait = 35 * time.Second
 
 // emptySeed is the answer of a node that would form a cluster with its seeds.
 type emptySeed struct {
@@ -43,6 +47,8 @@ type seedFounding struct {
 	// offer is what the node tells the other seeds. Its View has been the same since viewSince, or since the start.
 	offer     emptySeed
 	viewSince raft.Monotonic
+	// listedAt is when a shared name first led to this node and enough others, or nil.
+	listedAt *raft.Monotonic
 	// seen are the addresses at which this node or another has seen an empty seed in the last round.
 	seen []string
 	// promise is the content of the promise file, or nil. attempts counts this process's proposals.
@@ -282,6 +288,9 @@ func (j *joiner) foundWithSeeds(ctx context.Context, answers []probed) error {
 	if err := j.promiseTo(first); err != nil {
 		return err
 	}
+	if err := j.outwaitCaches(founders, now); err != nil {
+		return err
+	}
 	// Behind a load balancer, the addresses don't keep leading to the same nodes for this long.
 	settled := now.Sub(f.viewSince) >= n.opts.foundingDelay()
 	if first.Seed.Name != n.ID() || !settled {
@@ -289,6 +298,25 @@ func (j *joiner) foundWithSeeds(ctx context.Context, answers []probed) error {
 	}
 	f.offer.Proposal = before.Proposal
 	return j.foundAsFirst(ctx, founders, members)
+}
+
+// outwaitCaches returns an error while a running cluster may not have seen the founders in DNS yet (see seedCalls).
+func (j *joiner) outwaitCaches(founders []probed, now raft.Monotonic) error {
+	o := &j.node.opts
+	f := &j.founding
+	switch {
+	case o.Restore != nil: // The archive shows whether there is a cluster.
+		return nil
+	case len(founders) == 1, !slices.ContainsFunc(founders, func(p probed) bool { return p.shared }):
+		return nil
+	case f.listedAt == nil: // A call to this node is enough, so further founders don't restart the wait.
+		f.listedAt = &now
+	}
+	if now.Sub(*f.listedAt) >= o.BootstrapWait {
+		return nil
+	}
+	return fmt.Errorf("all seeds are empty, but a DNS cache may hide them from a running cluster, so they wait %s "+
+		"before they form a new one; BootstrapWait (--bootstrap-wait) shortens that", o.BootstrapWait)
 }
 
 // viewOf returns emptySeed.View.

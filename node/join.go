@@ -54,6 +54,9 @@ func (o *Options) validateJoin(fault func(format string, args ...any)) {
 	if o.Replace != raft.None && (len(o.Seeds) == 0 || o.Replace == o.ID) {
 		fault("Options.Replace is %q; it needs Options.Seeds, and this node needs a new ID", o.Replace)
 	}
+	if o.BootstrapWait < 0 {
+		fault("Options.BootstrapWait is %s, expected no negative time", o.BootstrapWait)
+	}
 	if len(o.Seeds) == 0 {
 		return
 	}

@@ -100,6 +100,10 @@ type Options struct {
 	// Voters, are listed, and all listed addresses answer. A member that finds no leader asks its seeds where
 	// the other members are.
 	Seeds []string
+	// BootstrapWait is how long empty nodes that share a DNS name in Seeds wait before they form a new cluster. A
+	// running cluster finds them only when its DNS cache expires, so keep it longer than that takes. Lists of nodes,
+	// a single node and nodes with Restore don't wait. Default 35 s.
+	BootstrapWait time.Duration
 	// Voters, from 1 to 9, turns on automatic membership: that many nodes vote, and the others are spares.
 	// The cluster moves the vote of a node that leaves ([Node.Leave]) or is silent to a spare, and forgets
 	// nodes that stay away. Set the same value on every node. Default 0: operators manage the members.
@@ -396,6 +400,7 @@ func (o *Options) setDefaults() {
 	if 4*o.TickInterval >= o.ElectionTimeout && o.TickInterval <= o.HeartbeatInterval && !o.Manual {
 		o.TickInterval = min(o.TickInterval, max(time.Millisecond, o.ElectionTimeout/8))
 	}
+	o.BootstrapWait = cmp.Or(o.BootstrapWait, defaultBootstrapWait)
 	o.LeaderTimeout = cmp.Or(o.LeaderTimeout, o.ElectionTimeout)
 	o.CommitTimeout = cmp.Or(o.CommitTimeout, max(raft.DefaultCommitTimeout, o.ElectionTimeout+o.LeaderTimeout))
 	o.QuietAfter = cmp.Or(o.QuietAfter, max(10*time.Second, o.HeartbeatInterval))

@@ -88,6 +88,7 @@ func (s *site) start(diskName string, host int) *node.Node {
 	opts := node.Options{
 		Dir: "data", FS: s.disks[diskName], Seeds: []string{serviceName}, Voters: s.voters, AllowJoin: true, Owners: 1,
 		Transport: siteTransport{tcp, s}, Logger: slog.New(slog.DiscardHandler), ScrubBytesPerSecond: -1, Clock: s.clock,
+		BootstrapWait: time.Second,
 	}
 	if s.voters == 0 {
 		opts.ID = node.NodeID(diskName)

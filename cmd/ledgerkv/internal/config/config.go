@@ -77,6 +77,10 @@ type Config struct {
 	// The node's failure domain, such as a rack or an availability zone, in up to 64 bytes. Automatic voters and
 	// the replicas of placed groups are spread over the zones. Default: none.
 	Zone string `json:"zone,omitempty"`
+	// How long empty nodes that share a DNS name in `seeds` wait before they form a new cluster. Keep it longer than
+	// DNS answers are cached. Lists of nodes, a single node and nodes with `archive.restore_if_empty` don't wait.
+	// Default: `"35s"`.
+	BootstrapWait Duration `json:"bootstrap_wait,omitempty"`
 	// The file with [the cluster's secret](../operations/security.md#secure-a-cluster-with-a-secret), which
 	// enables TLS on all ports and admits new nodes. It is reread when it changes. A relative path is resolved from
 	// the configuration file's directory. Default: the secret in `$LEDGERKV_SECRET`, if any.

@@ -19,7 +19,7 @@ type Flags struct {
 	seeds, replace, clusterID                                               string
 	join, rejoin, allowJoin, acceptPlain, requireAuth                       boolValue
 	id, cluster, client, peer, admin, peers, clients, engine, groups, level string
-	tick, heartbeat, election, lease, keepDropped                           time.Duration
+	tick, heartbeat, election, lease, keepDropped, bootstrapWait            time.Duration
 	cacheBytes, memoryBudget, snapshotBytesPerSecond, imageBytesPerSecond   int64
 	tls                                                                     TLS
 	etcd                                                                    string
@@ -91,6 +91,8 @@ func (f *Flags) Define(flags *flag.FlagSet) {
 			"joins or rejoins their cluster, and if all of them are empty, they form one")
 	flags.IntVar(&f.voters, "voters", 0,
 		"`number` of nodes that vote, the same on every node; the cluster then manages its members (default off)")
+	flags.DurationVar(&f.bootstrapWait, "bootstrap-wait", 0,
+		"how long empty nodes behind one DNS name wait for a running cluster before they form one (default 35s)")
 	flags.StringVar(&f.zone, "zone", "",
 		"`name` of the node's failure domain; voters are spread over the zones (or set $"+zoneVariable+")")
 	f.secret.Define(flags, "enables TLS on all ports, and admits new nodes")
@@ -144,7 +146,7 @@ var Names = []string{
 	"etcd-max-request-bytes", "seeds", "replace", "rejoin", "allow-join", "snapshot-bytes-per-second",
 	"log-format", "slow-request", "audit-log", "archive", "archive-interval", "archive-snapshot-every",
 	"archive-keep", "archive-recipients", "cluster-id", "keep-dropped", "require-auth",
-	"voters", "zone", "secret-file",
+	"voters", "zone", "secret-file", "bootstrap-wait",
 }
 
 // Apply overrides a configuration with the flags that were set.
@@ -176,7 +178,7 @@ func (f *Flags) Apply(c *Config) error {
 		to   *Duration
 	}{
 		{f.tick, &c.Timings.Tick}, {f.heartbeat, &c.Timings.Heartbeat}, {f.election, &c.Timings.Election},
-		{f.lease, &c.Timings.Lease}, {f.keepDropped, &c.KeepDropped},
+		{f.lease, &c.Timings.Lease}, {f.keepDropped, &c.KeepDropped}, {f.bootstrapWait, &c.BootstrapWait},
 	} {
 		if d.from != 0 {
 			*d.to = Duration(d.from)

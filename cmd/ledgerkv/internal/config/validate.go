@@ -67,6 +67,9 @@ func (c *Config) Validate() error {
 	if err := catalog.CheckZone(c.Zone); err != nil {
 		fault("zone: %w", err)
 	}
+	if c.BootstrapWait < 0 {
+		fault("bootstrap_wait: expected no negative time, found %v", time.Duration(c.BootstrapWait))
+	}
 	if c.KeepDropped < 0 {
 		fault("keep_dropped: expected no negative time, found %v", time.Duration(c.KeepDropped))
 	}

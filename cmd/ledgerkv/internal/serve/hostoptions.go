@@ -35,7 +35,8 @@ func hostOptionsWith(
 		TLS: identity, Logger: log, ClusterID: c.ClusterID, KeepDropped: time.Duration(c.KeepDropped),
 		Join: c.Joins() && !foundsWithSeeds, Seeds: c.Seeds, Replace: node.NodeID(c.Replace),
 		Rejoin: c.Rejoin, AllowJoin: c.AllowJoin, Voters: c.Voters, Zone: c.Zone,
-		TickInterval: time.Duration(c.Timings.Tick), HeartbeatInterval: time.Duration(c.Timings.Heartbeat),
+		BootstrapWait: time.Duration(c.BootstrapWait),
+		TickInterval:  time.Duration(c.Timings.Tick), HeartbeatInterval: time.Duration(c.Timings.Heartbeat),
 		ElectionTimeout: time.Duration(c.Timings.Election), CommitTimeout: time.Duration(c.Timings.Commit),
 		ImageBytesPerSecond: c.Limits.SnapshotRate(), ScrubBytesPerSecond: c.Limits.Scrub(),
 	}}

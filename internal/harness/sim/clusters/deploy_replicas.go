@@ -69,6 +69,7 @@ func (d *deployment) add(count int) (added []*host) {
 func (d *deployment) configure(h *host) {
 	h.settings.Voters = d.voters
 	h.settings.Seeds = []string{serviceName}
+	h.settings.BootstrapWait = time.Millisecond
 	if h.settings.Zone == "" && d.plan.Service.Zones > 0 {
 		h.settings.Zone = d.chooseZone()
 	}
