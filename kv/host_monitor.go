@@ -33,7 +33,7 @@ func (h *Host) Ready() error { return h.problems(monitor.Unready) }
 // Healthy is like [Host.Ready], but reports only the serious problems that fail the /healthz probe.
 // It returns an error if the node's event loops have stalled, or if the data directory was cloned
 // or lost. It also returns an error if a replica has stopped, could not be opened or has lost its
-// state machine's data.
+// state machine's data, and while the archive refuses the cluster's backups. That last problem leaves the node ready.
 func (h *Host) Healthy() error { return h.problems(monitor.Unhealthy) }
 
 // Problem is something about a cluster that needs an operator's attention; see [model.Problem].

@@ -88,6 +88,7 @@ func (s *Server) Unready() []string { return s.monitor.Problems(monitor.Unready)
 //   - Another process runs on a copy of the data directory ([node.Node.Cloned]).
 //   - A replica has stopped or could not be opened.
 //   - A replica's state is damaged or incomplete.
+//   - The archive refuses the cluster's backups. The node stays ready.
 func (s *Server) Unhealthy() []string { return s.monitor.Problems(monitor.Unhealthy) }
 
 // NeedsRestart returns the problems that a restart may fix, or nil: stalled internal event loops

@@ -67,6 +67,8 @@ func collectArchiveBehind(at *scrape) {
 // Enable turns the check on.
 func (a *Archive) Enable(maxAge time.Duration) { a.maxAge.Store(int64(maxAge)) }
 
+func archiveRefuses(m *Monitor) bool { return m.Archive.Refused.Load() }
+
 // archiveFailing also notices a run that hangs, and a cluster in which no node writes to the archive.
 func archiveFailing(m *Monitor) string {
 	a := &m.Archive
@@ -74,6 +76,11 @@ func archiveFailing(m *Monitor) string {
 	if at := a.Last.Load(); at != 0 {
 		last = time.Unix(0, at)
 		state = "its last backup began at " + last.UTC().Format(time.RFC3339)
+	}
+	if archiveRefuses(m) {
+		cause := cmp.Or(a.Problem.Load(), new("it belongs to another cluster; choose another destination or, if this "+
+			`cluster replaces that one, run "ledgerkv backup create --take-over"`))
+		return "the archive is failing: this cluster's backups are refused, so a restore would lack its writes: " + *cause
 	}
 	if problem := a.Problem.Load(); problem != nil {
 		return fmt.Sprintf("the archive is failing, and %s: %s", state, *problem)

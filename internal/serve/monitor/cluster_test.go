@@ -141,3 +141,23 @@ func TestAStoppedReplicaOfTheCatalogNeedsARestart(t *testing.T) {
 		n1.answers("/livez", http.StatusServiceUnavailable, `"(catalog)" has stopped`)
 	})
 }
+
+func TestRefusedBackupsFailOnlyTheHealthCheck(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := watchThree(t, transport.NewNetwork(), node.Options{})[0]
+		w.Archive.Refused.Store(true)
+		w.answers("/healthz", http.StatusServiceUnavailable, "backups are refused")
+		w.answers("/readyz", http.StatusOK, "backups are refused")
+		w.answers("/livez", http.StatusOK, "ok")
+		w.answers("/metrics", http.StatusOK, "ledgerkv_archive_refused 1")
+		require.Len(t, w.Problems(Unhealthy), 1)
+		require.Empty(t, w.Problems(Unready))
+		_, problems := w.Diagnose()
+		require.Equal(t, "archive", problems[0].Code)
+		require.EqualValues(t, "problem", problems[0].Severity)
+
+		w.Archive.Refused.Store(false)
+		w.Archive.Problem.Store(new("an outage"))
+		w.answers("/healthz", http.StatusOK, "ok")
+	})
+}

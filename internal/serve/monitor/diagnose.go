@@ -38,7 +38,7 @@ func (m *Monitor) diagnose(found []Finding, cluster *node.Cluster) []model.Probl
 // problemsOf returns a problem for each line of a finding.
 func (m *Monitor) problemsOf(f *Finding) (found []model.Problem) {
 	severity := model.SeverityProblem
-	if f.Level == Warning {
+	if f.Level == Warning && !f.failsHealth {
 		severity = model.SeverityWarning
 	}
 	for line := range strings.Lines(cmp.Or(f.detail.Cause, f.Text)) {
@@ -111,7 +111,7 @@ func (m *Monitor) addMembers(v *diagnosis.View, cluster *node.Cluster) {
 
 // nodeFinding returns the finding of a check of the node. A node that can't join may be too far away.
 func (m *Monitor) nodeFinding(c *Check, text string) Finding {
-	f := Finding{Check: c, Text: text}
+	f := Finding{Check: c, Text: text, failsHealth: c.unhealthy != nil && c.unhealthy(m)}
 	if c.code == diagnosis.Joining {
 		f.addObstacle(m.network())
 	}

@@ -28,6 +28,9 @@ type Check struct {
 	cluster func(*Monitor, *node.Cluster) string
 	// advice is set for a warning that a healthy cluster can have for good. /readyz omits it, and still says "ok".
 	advice bool
+	// unhealthy reports whether a warning of the node also fails /healthz. That is for a danger to the data which all
+	// nodes share, so that neither a restart nor taking them out of service would help.
+	unhealthy func(*Monitor) bool
 }
 
 // Level is how serious a finding is. Each level fails the probes of the lower ones, too.
@@ -73,7 +76,7 @@ var checks = []Check{
 	{Name: "memory_low", code: diagnosis.MemoryLow, Level: Warning, node: memoryLow},
 	{Name: "repair", code: diagnosis.ReplicaDamaged, Level: Warning, group: repairProblem},
 	{Name: "certificate", code: diagnosis.Certificate, Level: Warning, node: certificateEnds},
-	{Name: "archive", code: diagnosis.Archive, Level: Warning, node: archiveFailing},
+	{Name: "archive", code: diagnosis.Archive, Level: Warning, node: archiveFailing, unhealthy: archiveRefuses},
 	{Name: "archive_settings", code: diagnosis.Archive, Level: Warning, node: archiveMisconfigured},
 	{Name: "directory_sync", code: diagnosis.DirectoryUnsafe, Level: Warning, node: lacksDirSync},
 	{Name: "split", code: diagnosis.ClusterSplit, Level: Warning, cluster: isSplit},
@@ -91,6 +94,13 @@ type Finding struct {
 	Text  string
 	// detail has the code, cause and next step of the problem, where they differ from the check's code and Text.
 	detail model.Problem
+	// failsHealth is the result of Check.unhealthy.
+	failsHealth bool
+}
+
+// fails reports whether the finding fails the probe of a level.
+func (f *Finding) fails(level Level) bool {
+	return f.Level >= level || (level == Unhealthy && f.failsHealth)
 }
 
 // String returns the text with the name of the group.
@@ -172,11 +182,11 @@ func (m *Monitor) EtcdProblem(group string, level Level) string {
 	return ""
 }
 
-// Problems returns a line for each finding of at least the given level, or nil.
+// Problems returns a line for each finding that fails the probe of a level, or nil.
 func (m *Monitor) Problems(level Level) []string {
 	var lines []string
 	for _, f := range m.Findings() {
-		if f.Level >= level {
+		if f.fails(level) {
 			lines = append(lines, f.String())
 		}
 	}

@@ -41,11 +41,11 @@ func (m *Monitor) Handler() http.Handler {
 	return mux
 }
 
-// probe answers 503 with the findings of at least level, or else 200. /readyz adds the warnings.
+// probe answers 503 with the findings that fail the level, or else 200. /readyz adds the warnings.
 func (m *Monitor) probe(w http.ResponseWriter, level Level) {
 	var problems, warnings []string
 	for _, f := range m.Findings() {
-		if f.Level >= level {
+		if f.fails(level) {
 			problems = append(problems, f.String())
 		} else if level == Unready && !f.advice {
 			warnings = append(warnings, f.String())
