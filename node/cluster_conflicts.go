@@ -101,8 +101,8 @@ func (ni *nodeIdentity) refuseCluster(
 	n := ni.node
 	claimsMe := theirs.Member && theirs.Expects != [16]byte{} && theirs.Expects != n.directory
 	if empty && claimsMe && !theirs.ID.IsZero() {
-		ni.noteConflict(h, false, "%s of cluster %s at %s expects %s as a member",
-			h.Node, theirs.ID, h.Address, n.opts.ID)
+		ni.noteConflict(h, false, "%s of cluster %s at %s expects %s as a member; "+
+			"to rejoin that cluster, add the address to the seeds", h.Node, theirs.ID, h.Address, n.opts.ID)
 	}
 	// A node without data has no history that could conflict with the other's.
 	peerIsNew := h.Newcomer && theirs.ID.IsZero() && !claimsMe

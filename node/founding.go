@@ -47,7 +47,7 @@ func (ni *nodeIdentity) foundingVeto() error {
 		return fmt.Errorf("%s expects cluster %s, and forms no new one", n.opts.ID, ni.home.expected)
 	}
 	if calls, _ := ni.conflicts(); len(calls) > 0 {
-		return fmt.Errorf("%s; to rejoin that cluster, add the address to the seeds", calls[0])
+		return errors.New(calls[0])
 	}
 	return nil
 }

@@ -51,6 +51,8 @@ type joinAnswer struct {
 	Self bool   `json:"self,omitempty"`
 	// silent is set by the caller if no answer came, and timedOut if it has waited for as long as it may.
 	silent, timedOut bool
+	// untrusted is set by the caller if the TLS handshake has failed.
+	untrusted bool
 	// Members maps member names to peer addresses. It omits the joining and the answering node.
 	Members map[NodeID]string `json:"members,omitempty"`
 	// Leads holds the progress of the join in each group that the answering node leads.

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/base/seedtag"
 	"github.com/ledgerkv/ledgerkv/node/transport"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
@@ -83,9 +84,12 @@ func (c *seedCalls) round(ctx context.Context) {
 	// A dead address must not delay the next round, but a query to a distant one takes up to five round trips.
 	ctx, cancel := context.WithTimeout(ctx, max(c.interval(), 5*n.longestRoundTrip()))
 	defer cancel()
+	ctx = seedtag.NewContext(ctx, n.opts.Seeds)
 	for i, a := range n.join.askAll(ctx, unknown, n.join.locateQuery(), patience{}) {
 		if a.Self || n.join.isFromCluster(a) {
 			c.members[unknown[i]] = memberProcess{a.Node, n.knownNodes.get(a.Node).process}
+		} else if a.untrusted {
+			n.identity.noteUntrustedSeed(unknown[i], a.Text)
 		}
 	}
 }
@@ -126,8 +130,12 @@ func (js *joinState) noteCaller(h transport.Hello, seeds []string) {
 	if c.until == nil || len(c.until) >= maxConflicts {
 		c.until = map[string]raft.Monotonic{}
 	}
-	remembered := max(conflictTimeouts*n.opts.ElectionTimeout, n.opts.foundingDelay()) // longer than between two calls
-	c.until[h.Address] = n.opts.Clock.Monotonic().Add(remembered)
+	c.until[h.Address] = n.opts.Clock.Monotonic().Add(n.opts.callerMemory())
+}
+
+// callerMemory is for how long a call is remembered. It is longer than the time between two calls.
+func (o *Options) callerMemory() time.Duration {
+	return max(conflictTimeouts*o.ElectionTimeout, o.foundingDelay())
 }
 
 // addresses returns the addresses of the recent callers, in no order.

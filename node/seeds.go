@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"errors"
 	"net"
 	"net/netip"
 	"slices"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
 	"github.com/ledgerkv/ledgerkv/node/transport"
+	"github.com/ledgerkv/ledgerkv/secure"
 )
 
 // This file turns seeds into addresses, and sends queries to addresses (docs/internals/adr/0018).
@@ -227,7 +229,8 @@ func (js *joinState) askOne(ctx context.Context, address string, query []byte) (
 	}
 	if err != nil {
 		timedOut := ctx.Err() == context.DeadlineExceeded
-		return joinAnswer{Refusal: refusedForNow, Text: err.Error(), silent: true, timedOut: timedOut}
+		untrusted := errors.As(err, new(*secure.HandshakeError))
+		return joinAnswer{Refusal: refusedForNow, Text: err.Error(), silent: true, timedOut: timedOut, untrusted: untrusted}
 	}
 	return a
 }

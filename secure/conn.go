@@ -14,6 +14,8 @@ import (
 	"sync/atomic"
 	"syscall"
 	"time"
+
+	"github.com/ledgerkv/ledgerkv/internal/base/seedtag"
 )
 
 // Conn is a TLS connection, or a plaintext connection if Options.AcceptPlain allows plaintext.
@@ -33,6 +35,8 @@ type Conn struct {
 	watcher atomic.Pointer[Identity]
 	// hasSecret is true if this side's identity has a secret.
 	hasSecret bool
+	// offered are the ALPN protocols of a caller at the peer port. The handshake sets them.
+	offered []string
 }
 
 // rawConn is the connection below TLS. Read first returns the bytes that were read ahead.
@@ -137,7 +141,7 @@ func (c *Conn) handshakeError(err error) *HandshakeError {
 	if c.hasSecret {
 		err = blameSecret(err)
 	}
-	return &HandshakeError{err}
+	return &HandshakeError{seedtag.Wrap(err, c.offered)}
 }
 
 // refused reports whether err is a rejected handshake rather than a broken connection.
@@ -292,6 +296,12 @@ func (i *Identity) accept(c *Conn, p Port) error {
 	}
 	config := i.serverConfig(i.current(), p)
 	i.refuseRevoked(config, c)
+	if p == ForPeers {
+		config.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
+			c.offered = hello.SupportedProtos
+			return nil, nil
+		}
+	}
 	c.secured.Store(tls.Server(c.raw, config))
 	return nil
 }
@@ -389,7 +399,9 @@ func (m *material) peerConfig() *tls.Config {
 // DialPeer connects to another node. It does not check the certificate against the host in address.
 // Call [Identity.CheckNode] afterwards to verify that the certificate belongs to the expected node.
 func (i *Identity) DialPeer(ctx context.Context, address string) (net.Conn, error) {
-	conn, err := i.dial(ctx, address, i.current().peerConfig())
+	config := i.current().peerConfig()
+	config.NextProtos = seedtag.FromContext(ctx)
+	conn, err := i.dial(ctx, address, config)
 	var noTLS tls.RecordHeaderError
 	hungUp := errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) // its response may be lost
 	if i.opts.AcceptPlain && (hungUp || errors.As(err, &noTLS)) {

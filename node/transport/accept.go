@@ -84,6 +84,7 @@ func (t *TCP) serve(conn net.Conn, identified func()) {
 		err = t.respond(conn, reader, hello)
 	}
 	identified()
+	t.reportTLSError(conn, err)
 	if err != nil || hello.isQuery() {
 		if err != nil && !t.reportRefusal(err) {
 			t.opts.Logger.Debug("a connection ended in the handshake", "from", conn.RemoteAddr(), "err", err)

@@ -32,6 +32,20 @@ type refusal struct {
 	byPeer bool
 	peer   raft.NodeID
 	reason string
+	// tlsError is set if an accepted connection has failed its TLS handshake.
+	tlsError error
+}
+
+// handshakeWatcher is a Handler that learns why a caller has failed its TLS handshake.
+type handshakeWatcher interface {
+	HandshakeFailed(host string, err error)
+}
+
+func (t *TCP) reportTLSError(conn net.Conn, err error) {
+	watcher, watches := t.handler.(handshakeWatcher)
+	if r, ok := errors.AsType[*refusal](err); ok && watches && r.tlsError != nil {
+		watcher.HandshakeFailed(hostOf(conn.RemoteAddr()), r.tlsError)
+	}
 }
 
 func (r *refusal) Error() string {
@@ -195,7 +209,7 @@ func receiveHello(
 			return Hello{}, refuse(secured.NetConn(), raft.None,
 				errors.New("this port accepts only TLS connections"), timeout)
 		}
-		return Hello{}, &refusal{reason: fmt.Sprintf("%v (at %s)", tlsError, hostOf(conn.RemoteAddr()))}
+		return Hello{}, &refusal{reason: fmt.Sprintf("%v (at %s)", tlsError, hostOf(conn.RemoteAddr())), tlsError: tlsError}
 	}
 	if err != nil {
 		return Hello{}, fmt.Errorf("transport: waiting for a hello: %w", err)
