@@ -229,6 +229,8 @@ func stoppedError(dir, why string) error {
 // [ErrOtherCluster]. The same cluster can't stop it a second time. Use it if the peer was a trial, or
 // belongs to a cluster that you have given up. The node must not be running. A nil fsys selects the
 // operating system's file system.
+//
+// If the node's cluster refuses writes because it was formed beside an older one, reinstating one member is enough.
 func Reinstate(fsys vfs.FS, dir string) (err error) {
 	fsys = cmp.Or(fsys, fs.OS)
 	if _, err := ReadIdentity(fsys, dir); err != nil {

@@ -63,7 +63,7 @@ func (ni *nodeIdentity) loadCluster() error {
 	ni.home.expected, _ = identity.Parse(n.opts.ClusterID)
 	alone := len(n.opts.Peers) == 1 && len(n.opts.Seeds) == 0 && !ni.joined()
 	switch {
-	case f.Stopped != "":
+	case f.Stopped != "" && f.Stopped != fencedMark:
 		return stoppedError(n.opts.Dir, f.Stopped)
 	case f.ID.IsZero() && ni.stored.needsCatalog:
 		return fmt.Errorf(`node: %s has lost its file %s; nothing was changed; `+
@@ -78,6 +78,9 @@ func (ni *nodeIdentity) loadCluster() error {
 			"mount the right disk, or restore a backup", ErrOtherCluster, n.opts.Dir, ni.home.expected)
 	}
 	ni.home.file.Store(f)
+	if f.Stopped == fencedMark {
+		n.split.refuseWrites(f.StoppedBy)
+	}
 	ni.home.restarted = len(ni.stored.Groups) > 0
 	ni.home.startedEmpty = f.ID.IsZero()
 	retired := func(g HeldGroup) bool { return f.Group(g.ID).Retired != 0 }

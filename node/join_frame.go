@@ -20,6 +20,8 @@ type joinQuery struct {
 	Locate bool `json:"locate,omitempty"`
 	// Seeds are the seeds of a member with Voters. An empty node that has one of them joins it; see noteCaller.
 	Seeds []string `json:"seeds,omitempty"`
+	// Origin comes with Locate; see splitWatch.meet.
+	Origin origin `json:"origin,omitzero"`
 	// Moves asks these members whether they agree to a new address.
 	Moves map[NodeID]proposedMove `json:"moves,omitempty"`
 }
@@ -63,6 +65,9 @@ type joinAnswer struct {
 	Catalog bool     `json:"catalog,omitempty"`
 	// Restored is set if that cluster comes from a restore or recovery that is no rehearsal.
 	Restored *restoredState `json:"restored,omitempty"`
+	// Origin describes that cluster. Seeds are those of the answering node, if the query has any.
+	Origin origin   `json:"origin,omitzero"`
+	Seeds  []string `json:"seeds,omitempty"`
 
 	// These fields answer Locate. Addresses are those of the connected peers. Only the catalog's leader sets
 	// Standing, as of the catalog's Version.

@@ -42,6 +42,14 @@ func (v receiver) Respond(h transport.Hello, mayJoin bool, query []byte) []byte 
 		n.peers.hintCaller(h)
 		a = n.join.answerJoin(h, mayJoin || n.opts.AllowJoin, &q)
 	}
+	if err == nil && q.Locate {
+		q.Origin.Rehearsal = theirs.Rehearsal // An older release says so only in its hello.
+		n.split.meet(h.Node, h.Address, theirs.Strings(), q.Seeds, q.Origin)
+	}
+	if len(q.Seeds) > 0 {
+		a.Seeds = n.opts.Seeds
+	}
+	a.Origin = n.split.origin()
 	a.Node = n.ID()
 	a.Self = UUID(h.Directory) == n.directory
 	a.Cluster = n.Lineage()

@@ -78,6 +78,7 @@ func (l *locator) start() {
 	ctx := l.node.untilClosed()
 	l.node.stopped.Go(func() { runRounds(ctx, l.wake, l.round) })
 	l.node.stopped.Go(func() { runRounds(ctx, l.calls.wake, l.calls.round) })
+	l.node.stopped.Go(func() { runRounds(ctx, l.node.split.wake, l.node.split.spread) })
 }
 
 func runRounds(ctx context.Context, wake <-chan struct{}, round func(context.Context)) {
@@ -103,6 +104,11 @@ func (l *locator) roundIfDue() {
 		l.calls.round(context.Background())
 	default:
 	}
+	select {
+	case <-l.node.split.wake:
+		l.node.split.spread(context.Background())
+	default:
+	}
 }
 
 // tick asks for a round if there is no leader, or an address may have changed. Ticker.
@@ -116,6 +122,7 @@ func (l *locator) tick(now uint64) {
 	if now%max(1, timeout/2) != 0 || !l.canAsk() {
 		return
 	}
+	n.split.tick()
 	s := n.catalog.state()
 	leader := l.reachedLeader()
 	if leader != raft.None || !n.identity.isBound() {

@@ -103,7 +103,7 @@ func (c *seedCalls) isRunning(m memberProcess) bool {
 // locateQuery returns the query with which a member looks for other nodes. An older release takes it for a probe,
 // which changes nothing.
 func (js *joinState) locateQuery() joinQuery {
-	q := joinQuery{Probe: true, Locate: true}
+	q := joinQuery{Probe: true, Locate: true, Origin: js.node.split.origin()}
 	if o := &js.node.opts; o.Voters > 0 {
 		q.Seeds = o.Seeds
 	}

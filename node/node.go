@@ -86,6 +86,7 @@ type Node struct {
 
 	identity   nodeIdentity
 	fence      fence
+	split      splitWatch
 	join       joinState
 	locator    *locator
 	knownNodes *knownNodes
@@ -205,6 +206,7 @@ func open(opts Options, foundsWithSeeds bool, lock io.Closer, flushLog func()) (
 		pendings: new(sync.Pool), ticker: newTicker(&opts)}
 	n.catalogSubmitter = func() catalogWrites { return catalogWrites{n} }
 	n.join.node = n
+	n.split = splitWatch{node: n, wake: make(chan struct{}, 1)}
 	n.locator = newLocator(n)
 	n.identity.init(n, id)
 	if err := n.identity.loadCluster(); err != nil {

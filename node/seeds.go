@@ -232,6 +232,7 @@ func (js *joinState) askOne(ctx context.Context, address string, query []byte) (
 		untrusted := errors.As(err, new(*secure.HandshakeError))
 		return joinAnswer{Refusal: refusedForNow, Text: err.Error(), silent: true, timedOut: timedOut, untrusted: untrusted}
 	}
+	js.node.split.meet(a.Node, address, a.Cluster, a.Seeds, a.Origin)
 	return a
 }
 
