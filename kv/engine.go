@@ -159,8 +159,12 @@ func (f *Factory) Epochs(group uint64, _ string) ([]uint64, error) {
 	return store.Epochs(group)
 }
 
-// shared returns the Pebble store of all groups, opened by the first call.
+// shared returns the Pebble store of all groups, opened by the first call. It fails for any other engine,
+// so that one which a method does not handle is never taken for Pebble.
 func (f *Factory) shared() (pebbleStore, error) {
+	if f.kind != Pebble {
+		return nil, fmt.Errorf("kv: unknown engine %q, expected a Factory from NewFactory", string(f.kind))
+	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.closed {
@@ -190,7 +194,7 @@ func (f *Factory) pebbleOptions() pebble.Options {
 func (f *Factory) Discard() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.kind == BTree {
+	if f.kind != Pebble {
 		return nil
 	}
 	if f.store != nil {
@@ -207,7 +211,7 @@ func (f *Factory) HasDiscarded() bool {
 
 // RemoveDiscarded deletes the directories that Discard has renamed; see statemachine.Discarder.
 func (f *Factory) RemoveDiscarded() error {
-	if f.kind == BTree {
+	if f.kind != Pebble {
 		return nil
 	}
 	return pebble.RemoveAside(f.opts.Dir, f.pebbleOptions())

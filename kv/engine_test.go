@@ -27,6 +27,16 @@ func TestFactoryRefusesWhatItCannotMake(t *testing.T) {
 	require.ErrorContains(t, err, "Dir is required")
 }
 
+func TestFactoryDoesNotTakeAnUnknownEngineForPebble(t *testing.T) {
+	t.Parallel()
+	var f kv.Factory
+	_, err := f.Open(statemachine.Place{Group: 1})
+	require.ErrorContains(t, err, "unknown engine")
+	_, err = f.Epochs(1, "")
+	require.ErrorContains(t, err, "unknown engine")
+	require.ErrorContains(t, f.Drop(statemachine.Place{Group: 1}), "unknown engine")
+}
+
 func TestPebbleMachinesSurviveARestart(t *testing.T) {
 	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "engines")
