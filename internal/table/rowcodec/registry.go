@@ -7,14 +7,48 @@ import (
 	"runtime"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/vmihailenco/msgpack/v5"
 )
 
 // registered reports whether the program has registered an encoder, a decoder or an extension for t.
-// The library has no way to ask, so this starts to encode and decode a value, and sees which function runs.
+// It panics if the program is built with a version of the library for which it can't tell.
 func registered(t reflect.Type) bool {
+	if !probeIsReliable() {
+		// A wrong answer would change how rows are stored, or which of their fields are kept.
+		panic("table: can't detect registered types in this version of github.com/vmihailenco/msgpack/v5; " +
+			"build with the version in LedgerKV's go.mod")
+	}
+	return probeRegistry(t)
+}
+
+var probeIsReliable = sync.OnceValue(checkProbe)
+
+// checkProbe tries the probe on types for which the answer is known. The probe depends on the names of
+// the library's functions, and a program can select a later version than the one that our tests ran with.
+func checkProbe() bool {
+	type plain struct{ Field int }
+	type withEncoder plain
+	type withDecoder plain
+	msgpack.Register(withEncoder{}, func(e *msgpack.Encoder, _ reflect.Value) error { return e.EncodeNil() }, nil)
+	msgpack.Register(withDecoder{}, nil, func(d *msgpack.Decoder, _ reflect.Value) error { return d.Skip() })
+
+	// The library registers time.Time as an extension. One of our own could take an ID from the program.
+	var extension probe
+	extension.run(msgpack.NewEncoder(&extension).EncodeValue, timeType)
+	if extension.builtIn() && !timeEncoderReplaced() {
+		return false
+	}
+	return !probeRegistry(reflect.TypeFor[plain]()) &&
+		probeRegistry(reflect.TypeFor[withEncoder]()) &&
+		probeRegistry(reflect.TypeFor[withDecoder]())
+}
+
+// probeRegistry starts to encode and decode a value of type t, and reports whether a registered function runs.
+// The library has no way to ask.
+func probeRegistry(t reflect.Type) bool {
 	if embedsItself(t, nil) {
 		return false // The library would overflow the stack.
 	}
