@@ -6,29 +6,80 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
-// Aliases of the types in package [model], which documents them.
-type (
-	Revision     = model.Revision
-	Index        = model.Index
-	Item         = model.Item
-	Compare      = model.Compare
-	Op           = model.Op
-	TxnResult    = model.TxnResult
-	OpResult     = model.OpResult
-	GetOptions   = model.GetOptions
-	GetResult    = model.GetResult
-	RangeOptions = model.RangeOptions
-	RangeResult  = model.RangeResult
-	DeleteResult = model.DeleteResult
-	SwapResult   = model.SwapResult
-	ReadLevel    = model.ReadLevel
-	WatchOptions = model.WatchOptions
-	WatchBatch   = model.WatchBatch
-	Event        = model.Event
-	PutOptions   = model.PutOptions
-	LeaseID      = model.LeaseID
-	LeaseStatus  = model.LeaseStatus
-)
+// Revision numbers the states of a store. It is an integer that starts at 0 and grows with each change.
+// See [model.Revision].
+type Revision = model.Revision
+
+// Index is the sequence number of an entry in a Raft log. See [model.Index].
+type Index = model.Index
+
+// Item holds a Key and its Value, with the key's CreateRevision, ModRevision, Version and Lease.
+// See [model.Item].
+type Item = model.Item
+
+// Compare is a condition for [If], such as Version(key).Equals(1). See [model.Compare].
+type Compare = model.Compare
+
+// Op is one operation of a [Txn], made by a function such as [Put], [Delete] or [Get]. See [model.Op].
+type Op = model.Op
+
+// TxnResult holds a transaction's Revision, whether its comparisons Succeeded, and the Results of the
+// operations that ran. See [model.TxnResult].
+type TxnResult = model.TxnResult
+
+// OpResult is the result of one [Op], such as Found and Item for a get, Deleted for a delete, Range for
+// a range read, Sum for [Add], or Offset for [Append]. See [model.OpResult].
+type OpResult = model.OpResult
+
+// GetOptions holds the Level and Revision of a get. The zero value reads the latest revision
+// linearizably. See [model.GetOptions].
+type GetOptions = model.GetOptions
+
+// GetResult holds the Item that a get found, the Revision of the read, and the replica's Applied index.
+// See [model.GetResult].
+type GetResult = model.GetResult
+
+// RangeOptions selects keys by Prefix, or by From and To. Limit, MaxBytes, Reverse, KeysOnly,
+// CountOnly, Revision and Level say how to read them. The zero value reads all keys.
+// See [model.RangeOptions].
+type RangeOptions = model.RangeOptions
+
+// RangeResult holds the Items of a range read, their Count, whether there are More, and the Revision of
+// the read. See [model.RangeResult].
+type RangeResult = model.RangeResult
+
+// DeleteResult holds the number of keys Deleted, and the store's Revision afterwards.
+// See [model.DeleteResult].
+type DeleteResult = model.DeleteResult
+
+// SwapResult says whether a compare-and-swap Swapped the value, and holds the Revision. If it did not,
+// Found and Current describe the key. See [model.SwapResult].
+type SwapResult = model.SwapResult
+
+// ReadLevel selects how up to date a read must be: [Linearizable] (the zero value), [Lease], [Local],
+// [AtLeastIndex], [AtLeastRevision] or [MaxStaleness]. See [model.ReadLevel].
+type ReadLevel = model.ReadLevel
+
+// WatchOptions selects the keys to watch, by Prefix or by From and To, and the Revision to start at.
+// Its flags are Initial, Previous, Progress and FailIfBehind. The zero value watches all future
+// changes. See [model.WatchOptions].
+type WatchOptions = model.WatchOptions
+
+// WatchBatch is one delivery of a watch: the Events up to a Revision, in order. See [model.WatchBatch].
+type WatchBatch = model.WatchBatch
+
+// Event is a change of a key. It holds the Item, whether the key was Deleted, and on request the
+// Previous item. See [model.Event].
+type Event = model.Event
+
+// PutOptions holds the Lease to which a put attaches its key. See [model.PutOptions].
+type PutOptions = model.PutOptions
+
+// LeaseID is the number of a lease. 0 means no lease. See [model.LeaseID].
+type LeaseID = model.LeaseID
+
+// LeaseStatus holds a lease's ID, TTL, time Left, Keys and Owner. See [model.LeaseStatus].
+type LeaseStatus = model.LeaseStatus
 
 // Txn is a transaction that is built with [If] or [Do]; see [model.Txn] for its fields and methods,
 // such as [model.Txn.Then] and [model.Txn.Else].
@@ -114,18 +165,40 @@ func Count(from, to []byte) model.CountOf { return model.Count(from, to) }
 // [model.Add].
 func Add(key []byte, delta int64) Op { return model.Add(key, delta) }
 
-// Aliases of the stream types in package [model], which documents them.
-type (
-	Message           = model.Message
-	Header            = model.Header
-	Retention         = model.Retention
-	StreamInfo        = model.StreamInfo
-	StreamReadOptions = model.StreamReadOptions
-	StreamPage        = model.StreamPage
-	StreamListOptions = model.StreamListOptions
-	StreamList        = model.StreamList
-	OffsetError       = model.OffsetError
-)
+// Message is a message of a stream. You set its Key, Headers and Body, and the store sets its Stream,
+// Offset, Revision and Time. See [model.Message].
+type Message = model.Message
+
+// Header holds the Name and Value of a message's header. See [model.Header].
+type Header = model.Header
+
+// Retention says when a stream's oldest messages are removed, with KeepFor, KeepBytes and
+// RemoveConsumed. The zero value keeps all messages. See [model.Retention].
+type Retention = model.Retention
+
+// StreamInfo holds a stream's Name, Generation, First and Next offsets, size in Bytes, and Retention.
+// See [model.StreamInfo].
+type StreamInfo = model.StreamInfo
+
+// StreamReadOptions selects messages from an Offset or Time on, up to Limit and MaxBytes, and says how
+// long to Wait for one. The zero value reads one page from offset 0. See [model.StreamReadOptions].
+type StreamReadOptions = model.StreamReadOptions
+
+// StreamPage holds the Messages of one read, the Next offset to read, and the stream's Info.
+// See [model.StreamPage].
+type StreamPage = model.StreamPage
+
+// StreamListOptions selects up to Limit streams whose names have a Prefix and come After a given name.
+// See [model.StreamListOptions].
+type StreamListOptions = model.StreamListOptions
+
+// StreamList holds a page of Streams, whether there are More, and the store's DefaultRetention.
+// See [model.StreamList].
+type StreamList = model.StreamList
+
+// OffsetError reports that a message has been removed. It holds the Stream, the offset that was Asked
+// for, and the First one left. It matches [ErrCompacted]. See [model.OffsetError].
+type OffsetError = model.OffsetError
 
 // Stream is a named sequence of messages; see [model.Stream] for its methods, such as
 // [model.Stream.Append], [model.Stream.Read] and [model.Stream.Follow].

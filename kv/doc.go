@@ -5,11 +5,9 @@
 //	rev, err := store.Put(ctx, []byte("topics/orders"), value)
 //	item, err := store.Get(ctx, []byte("topics/orders"))
 //
-// # A tour
+// # What to learn first
 //
-// Most programs need only these twenty names:
-//
-//   - [Open] starts a node and returns its [Store]. [Options] names its directory, peers and ports.
+//   - [Open] starts a node and returns its [Store]. [Options] names its directory, seeds and ports.
 //     [Store.Close] stops it.
 //   - [Store.Get] and [Store.Range] read keys. Reads are linearizable by default.
 //   - [Store.Put], [Store.Delete] and [Store.CompareAndSwap] write keys, on any node.
@@ -17,24 +15,12 @@
 //   - [Store.Watch] follows changes.
 //   - [Store.Grant] creates a lease, and [Store.PutWith] writes a key that expires with it.
 //   - [Store.Stream] returns a sequence of messages, with the methods of [model.Stream].
+//   - [LogGroup] declares a [Log] for a broker's messages, and [Store.CommitLog] returns it.
+//   - [ArchiveOptions] turns on continuous backups, and restores them if all nodes start empty.
 //   - [Store.Host] leads to the node's metrics, health checks and members.
 //   - [ErrNotFound] reports a missing key. After [ErrUncertain], a write may or may not take effect.
 //
 // [Store] lists the other errors. For a guide, see docs/guides/embedding.md.
-//
-// # Backups
-//
-// Back up to an archive, which holds every group with its keys, streams, leases and users:
-//
-//	store, err := kv.Open(kv.Options{
-//		Dir:     dir,
-//		Archive: kv.ArchiveOptions{Storage: archive.Dir(backups), RestoreIfEmpty: true},
-//	})
-//
-// The cluster then takes an incremental backup every five seconds, and restores the latest one if
-// all its nodes start empty; see [ArchiveOptions]. [Host.Backup] takes a single backup.
-// [RestoreArchive] restores the latest state, or that of an earlier time or revision. Package
-// [archive] verifies and prunes archives. For a guide, see docs/operations/backup.md.
 //
 // # Going further
 //
@@ -43,6 +29,8 @@
 //   - [If] and [Do] build a transaction that [Store.Txn] runs in one step.
 //   - [Store.KeepAlive] renews a lease.
 //   - Old revisions are compacted by age and size; see [DefaultKeepHistory] and [Store.KeepHistory].
+//   - [Host.Backup] takes one backup, [RestoreArchive] restores one, and package [archive] verifies and
+//     prunes them; see docs/operations/backup.md.
 //   - [Store.Backup] and [Restore] copy one store's keys through a file, without its streams.
 //   - [OpenReadOnly] reads a stopped node's directory. [Recover] revives a cluster that has lost its majority.
 //   - [Options.Groups] adds stores, a [Log] or your own state machine. [OpenHost] starts a node
@@ -59,8 +47,12 @@
 //   - [github.com/ledgerkv/ledgerkv/client]: the remote client, with the same requests and results
 //   - [github.com/ledgerkv/ledgerkv/kv/kvtest]: a cluster in memory, for your tests
 //
-// # Names that most programs don't need
+// # What to ignore
 //
-// [NewFactory] and [Attach] run a store on a node that was opened with package node. [Endpoint] and
-// [FrontendServer] are for serving a protocol of your own.
+//   - [AppendPut], [AppendTxn], [Machine] and the other deprecated names remain for older programs.
+//   - [NewFactory] and [Attach] run a store on a node that was opened with package node.
+//   - [Endpoint] and [FrontendServer] are for serving a protocol of your own.
+//
+// Requests and results, such as [Item], are aliases of types that the remote client shares. You need not
+// import their package, [model], but it documents each field: try "go doc model.Item".
 package kv

@@ -1,5 +1,7 @@
-// Package node runs one node of a LedgerKV cluster. A node hosts any number of Raft groups. Each
-// group has a replicated log, and may have a state machine. For a key-value store, use package kv.
+// Package node runs one node of a LedgerKV cluster. Most programs don't need it, because package kv
+// offers both stores and logs. It is for brokers that need direct access to a log and its leadership.
+//
+// A node hosts any number of Raft groups. Each has a replicated log, and may have a state machine.
 //
 //	n, err := node.Open(node.Options{Dir: "data"})
 //	group, err := n.OpenGroup(node.GroupOptions{ID: 1, Name: "orders"})

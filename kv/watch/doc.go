@@ -1,5 +1,5 @@
-// Package watch delivers a state machine's changes to watchers. Most programs use it only through
-// kv.Store.Watch.
+// Package watch delivers a state machine's changes to watchers. Most programs don't need it, and call
+// kv.Store.Watch. It is for authors of state machines that offer watches.
 //
 // A state machine publishes its changes to a [Hub]. A [Watcher] remembers the first revision that
 // it has not delivered yet. The watcher reads recent changes from a buffer that all watchers of the

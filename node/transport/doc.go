@@ -1,5 +1,5 @@
-// Package transport carries frames (see [Frame]) between the nodes of a cluster. Package node uses
-// it; most programs do not need it directly.
+// Package transport carries frames (see [Frame]) between the nodes of a cluster. Most programs don't
+// need it, because a node sets up TCP by itself. It is for those that replace the network, as in a test.
 //
 // A [Transport] opens a separate connection to each peer for each [Class] of traffic, so heartbeats
 // do not queue behind large appends. Such a connection is called a link. A link carries frames in

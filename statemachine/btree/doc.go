@@ -1,5 +1,7 @@
-// Package btree is the in-memory statemachine.Engine. After a restart, its state is restored from a
-// snapshot and the log.
+// Package btree is the in-memory statemachine.Engine. Most programs don't need it, and select it
+// with kv.BTree in kv.Options.Engine. It is for code that uses or measures an engine without a store.
+//
+// After a restart, its state is restored from a snapshot and the log.
 //
 // A hash table maps each key to its latest version, which holds the key and the value. A B-tree of
 // the live keys is used only for ordering, so overwrites and point reads never touch it. Deleted keys

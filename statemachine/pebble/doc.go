@@ -1,5 +1,7 @@
-// Package pebble is the on-disk statemachine.Engine. The engines of a node's groups share one
-// Pebble database, represented by a [Store].
+// Package pebble is the on-disk statemachine.Engine. Most programs don't need it, and select it
+// with kv.Pebble in kv.Options.Engine. It is for code that uses or measures an engine without a store.
+//
+// The engines of a node's groups share one Pebble database, represented by a [Store].
 //
 // Open a [Store] once per directory. [Store.Engine] returns the engine for a group and epoch (see
 // statemachine.Place). Each engine keeps its data under its own key prefix in the database, called
