@@ -8,8 +8,10 @@ import (
 	"os"
 	"os/signal"
 	"syscall"
+	"time"
 
 	"github.com/ledgerkv/ledgerkv/kv"
+	"github.com/ledgerkv/ledgerkv/kv/archive"
 	"github.com/ledgerkv/ledgerkv/kv/stream"
 )
 
@@ -20,10 +22,10 @@ func check(err error) {
 }
 
 // open opens a store in a temporary directory. done cancels ctx and removes the directory.
-func open(groups ...kv.GroupOptions) (ctx context.Context, store *kv.Store, done func()) {
+func open() (ctx context.Context, store *kv.Store, done func()) {
 	dir, err := os.MkdirTemp("", "ledgerkv")
 	check(err)
-	store, err = kv.Open(kv.Options{Dir: dir, Groups: groups, Logger: slog.New(slog.DiscardHandler)})
+	store, err = kv.Open(kv.Options{Dir: dir, Logger: slog.New(slog.DiscardHandler)})
 	check(err)
 	ctx, cancel := context.WithCancel(context.Background())
 	return ctx, store, func() {
@@ -60,15 +62,20 @@ func Example_stream() {
 
 // Example_log is only compiled, because its loop never ends.
 func Example_log() {
-	ctx, store, done := open(kv.LogGroup(2, "events"))
-	defer done()
-
+	ctx := context.Background()
+	store, err := kv.Open(kv.Options{Dir: "data", Groups: []kv.GroupOptions{kv.LogGroup(2, "events")}})
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer store.Close()
 	events := store.CommitLog("events")
 	at, err := events.Append(ctx, []byte("created")) // returns when a majority has flushed it
+	if err != nil {
+		log.Fatal(err)
+	}
 	for record, err := range events.Records(ctx, kv.FollowOptions{From: at.Index}) {
 		fmt.Println(string(record.Body), err) // then waits for the next entry
 	}
-	check(err)
 }
 
 // Example_replicated needs other hosts, so it is only compiled.
@@ -81,6 +88,11 @@ func Example_replicated() {
 		Seeds:  []string{"orders.internal:7412"}, // one DNS name for all replicas
 		Voters: 3,                                // further replicas are spares
 		Secret: os.Getenv("ORDERS_SECRET"),       // from: openssl rand -base64 32
+		Archive: kv.ArchiveOptions{
+			Storage:        archive.Dir("/mnt/backups/orders"), // shared by all replicas, and outlives them
+			Keep:           7 * 24 * time.Hour,
+			RestoreIfEmpty: true, // if all replicas start with empty disks
+		},
 	})
 	if err != nil {
 		log.Fatal(err)
