@@ -178,19 +178,31 @@ step_kubernetes() {
 
 step_rollout() {
 	say "a service is scaled, replaced and moved under load, in network namespaces"
+	local flags=(-rate 50)
+	[ -z "$long" ] || flags=(-rounds 15 -rate 300)
+	deployment_drill "${flags[@]}"
+}
+
+step_replacement() {
+	say "empty replicas replace the guide's service behind DNS caches, and leave one cluster"
+	go build -ldflags=-s -o "$tmp/rollout/" ./examples/guide
+	deployment_drill -scenarios all -guide "$tmp/rollout/guide"
+}
+
+# deployment_drill FLAG... builds and runs the deployment drill.
+deployment_drill() {
 	[ "$(uname -s)" = Linux ] || missing "Linux, for its namespaces" || return 0
 	export PATH=$PATH:/usr/sbin:/sbin
 	need iproute2 command -v ip || return 0
 	need dnsmasq-base command -v dnsmasq || return 0
-	local as_root=() flags=(-rate 50)
-	[ -z "$long" ] || flags=(-rounds 15 -rate 300)
+	local as_root=()
 	# Some distributions allow only root to use namespaces.
 	if ! unshare --map-root-user --net --mount --pid --fork --mount-proc true 2>/dev/null && [ "$(id -u)" != 0 ]; then
 		[ "${CI:-}" = true ] || missing "root, or unprivileged user namespaces" || return 0
 		as_root=(sudo -n env "PATH=$PATH")
 	fi
 	go build -ldflags=-s -o "$tmp/rollout/" ./internal/harness/chaos/deploy/...
-	"${as_root[@]}" "$tmp/rollout/deploy" -service "$tmp/rollout/orders" "${flags[@]}"
+	"${as_root[@]}" "$tmp/rollout/deploy" -service "$tmp/rollout/orders" "$@"
 }
 
 step_interop() {

@@ -16,7 +16,7 @@ jobs:
         run:
           - fmt tidy workflows monitoring vet staticcheck api cross modules
           - test race library released baseline long mutants-short
-          - upgrade clients page etcd interop values package installation memory drill deploy kubernetes
+          - upgrade clients page etcd interop values package installation memory drill deploy replacement kubernetes
           - mutants
           - simulator
           - chaos regions broker

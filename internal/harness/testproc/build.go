@@ -21,6 +21,7 @@ type Program struct {
 var (
 	LedgerKV = Program{"cmd/ledgerkv", "LEDGERKV_BIN"}
 	Broker   = Program{"examples/broker", "LEDGERKV_BROKER_BIN"}
+	Guide    = Program{"examples/guide", "LEDGERKV_GUIDE_BIN"}
 	Orders   = Program{"internal/harness/chaos/deploy/orders", "LEDGERKV_ORDERS_BIN"}
 )
 

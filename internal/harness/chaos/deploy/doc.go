@@ -43,6 +43,12 @@
 //   - a replica is not ready within two minutes;
 //   - 30 s after the last action, the voters are not three running replicas, spread over the zones.
 //
+// # Scenarios
+//
+// The flag -scenarios runs deployments that could leave two clusters, or none, instead of the steps. Each has a site
+// of its own, where every host has a caching resolver and the deployer sets the DNS records. They deploy the
+// service in examples/guide, or package orders if they have no archive.
+//
 // # The report
 //
 // A step's pause is the longest time in which no replica acknowledged a write. Its slowest request shows what the

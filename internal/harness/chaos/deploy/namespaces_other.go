@@ -4,6 +4,7 @@ package main
 
 import (
 	"errors"
+	"os"
 	"os/exec"
 	"syscall"
 )
@@ -15,3 +16,7 @@ func startIsolated(*exec.Cmd) error { return errNotLinux }
 func mountPrivately(string) error { return errNotLinux }
 
 func hostAttributes() *syscall.SysProcAttr { return nil }
+
+func hold(*os.Process) error { return errNotLinux }
+
+func resume(*os.Process) error { return errNotLinux }

@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -21,19 +22,24 @@ const (
 	gateway = "10.61.0.1"
 	// dnsInterval is the time between updates of the DNS records.
 	dnsInterval = time.Second
+	// dnsLimit is how long dnsmasq may take to start or to reload.
+	dnsLimit = 30 * time.Second
 )
 
 // network is a bridge with a DNS server. It lasts as long as the drill's namespaces.
 type network struct {
 	hostsFile string
 	dns       *testproc.Process
+	// records has the addresses of each name.
+	records map[string][]string
 }
 
-func newNetwork(dir string) (*network, error) {
-	n := &network{hostsFile: filepath.Join(dir, "hosts")}
+// newNetwork makes the hosts ask the given nameserver. A resolver may cache the DNS server's answers for ttl.
+func newNetwork(dir, nameserver string, ttl time.Duration) (*network, error) {
+	n := &network{hostsFile: filepath.Join(dir, "hosts"), records: map[string][]string{}}
 	resolvConf := filepath.Join(dir, "resolv.conf")
 	err := errors.Join(
-		os.WriteFile(resolvConf, []byte("nameserver "+gateway+"\n"), 0o644),
+		os.WriteFile(resolvConf, []byte("nameserver "+nameserver+"\n"), 0o644),
 		os.WriteFile(n.hostsFile, nil, 0o644))
 	if err != nil {
 		return nil, err
@@ -47,10 +53,27 @@ func newNetwork(dir string) (*network, error) {
 	if err != nil {
 		return nil, err
 	}
-	dns := exec.Command("dnsmasq", "--no-daemon", "--conf-file=/dev/null", "--no-resolv", "--no-hosts",
-		"--local=/#/", "--addn-hosts="+n.hostsFile)
-	n.dns, err = testproc.Launch(dns, filepath.Join(dir, "dnsmasq.log"))
+	n.dns, err = launchDNS(os.Getpid(), filepath.Join(dir, "dnsmasq.log"),
+		"--local=/#/", "--addn-hosts="+n.hostsFile, fmt.Sprint("--local-ttl=", int(ttl.Seconds())))
 	return n, err
+}
+
+// launchDNS starts dnsmasq in the network namespace of a process.
+func launchDNS(pid int, log string, flags ...string) (*testproc.Process, error) {
+	cmd := exec.Command("nsenter", "--net", fmt.Sprint("--target=", pid),
+		"dnsmasq", "--no-daemon", "--conf-file=/dev/null", "--no-resolv", "--no-hosts")
+	cmd.Args = append(cmd.Args, flags...)
+	p, err := testproc.Launch(cmd, log)
+	if err != nil {
+		return nil, err
+	}
+	// SIGHUP would end a dnsmasq that has not installed its handler yet.
+	return p, await(context.Background(), dnsLimit, "dnsmasq has not started", func(context.Context) error {
+		if output := p.Output(); !strings.Contains(output, "started") {
+			return fmt.Errorf("it has printed %q", output)
+		}
+		return nil
+	})
 }
 
 // ip runs commands of iproute2.
@@ -65,31 +88,39 @@ func ip(commands ...string) error {
 
 // serveNames makes the seed resolve to the given addresses, until ctx is done.
 func (n *network) serveNames(ctx context.Context, addresses func() []string) error {
-	published := ""
 	for clock.Sleep(ctx, dnsInterval) == nil {
 		select {
 		case <-n.dns.Done():
 			return fmt.Errorf("dnsmasq has ended: %s", n.dns.Output())
 		default:
 		}
-		var hosts strings.Builder
-		for _, address := range addresses() {
-			fmt.Fprintln(&hosts, address, seedName)
-		}
-		// SIGHUP would end a dnsmasq that has not installed its handler yet.
-		if hosts.String() == published || !strings.Contains(n.dns.Output(), "started") {
-			continue
-		}
-		published = hosts.String()
-		if err := os.WriteFile(n.hostsFile+".new", []byte(published), 0o644); err != nil {
+		if err := n.publish(seedName, addresses()); err != nil {
 			return err
 		}
-		if err := os.Rename(n.hostsFile+".new", n.hostsFile); err != nil {
-			return err
+	}
+	return nil
+}
+
+// publish replaces the addresses of a name. The DNS server reads them a moment later.
+func (n *network) publish(name string, addresses []string) error {
+	if slices.Equal(n.records[name], addresses) {
+		return nil
+	}
+	n.records[name] = addresses
+	var hosts strings.Builder
+	for name, addresses := range n.records {
+		for _, address := range addresses {
+			fmt.Fprintln(&hosts, address, name)
 		}
-		if err := n.dns.Signal(syscall.SIGHUP); err != nil {
-			return fmt.Errorf("reloading dnsmasq: %w", err)
-		}
+	}
+	if err := os.WriteFile(n.hostsFile+".new", []byte(hosts.String()), 0o644); err != nil {
+		return err
+	}
+	if err := os.Rename(n.hostsFile+".new", n.hostsFile); err != nil {
+		return err
+	}
+	if err := n.dns.Signal(syscall.SIGHUP); err != nil {
+		return fmt.Errorf("reloading dnsmasq: %w", err)
 	}
 	return nil
 }
@@ -111,8 +142,11 @@ echo "$1" >/proc/sys/kernel/hostname
 printf '%s\n' 'link set lo up' "address add $2/16 dev eth0" 'link set eth0 up' "route add default via $3" | ip -batch -
 exec "$4"`
 
-// boot runs a program as the only process of the host. The host's address disappears when the program ends.
-func (h host) boot(program, dir string, env []string, log string) (*testproc.Process, error) {
+// hostSetup is called when a host is on the bridge, before its process becomes the program.
+type hostSetup func(host, *testproc.Process) error
+
+// boot runs a program on the host, after setup unless that is nil. The address disappears with the last process.
+func (h host) boot(program, dir string, env []string, log string, setup hostSetup) (*testproc.Process, error) {
 	cmd := exec.Command("sh", "-c", bootScript, "boot", h.name(), h.address(), gateway, program)
 	cmd.Dir = dir
 	cmd.Env = append([]string{"PATH=" + os.Getenv("PATH")}, env...)
@@ -127,6 +161,9 @@ func (h host) boot(program, dir string, env []string, log string) (*testproc.Pro
 	}
 	err = ip(fmt.Sprintf("link add %s type veth peer name eth0 netns %d", h.link(), cmd.Process.Pid),
 		fmt.Sprintf("link set %s master site up", h.link()))
+	if err == nil && setup != nil {
+		err = setup(h, p)
+	}
 	if err == nil {
 		_, err = fmt.Fprintln(linked)
 	}

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -44,7 +45,20 @@ func (r *replica) hasExited() bool {
 	}
 }
 
-// call sends a request, and decodes the response into result unless that is nil.
+// statusError is a response other than 200.
+type statusError struct {
+	code int
+	body string
+}
+
+func (e statusError) Error() string { return strings.TrimSpace(e.body) }
+
+func hasStatus(err error, code int) bool {
+	var response statusError
+	return errors.As(err, &response) && response.code == code
+}
+
+// call sends a request, and decodes the response into result unless that is nil. A *[]byte gets the body as it is.
 func (r *replica) call(ctx context.Context, method, path string, result any) error {
 	request, err := http.NewRequestWithContext(ctx, method, "http://"+r.host.address()+":8080"+path, nil)
 	if err != nil {
@@ -60,8 +74,12 @@ func (r *replica) call(ctx context.Context, method, path string, result any) err
 	case err != nil:
 		return fmt.Errorf("%v: %s %s: %w", r, method, path, err)
 	case response.StatusCode != http.StatusOK:
-		return fmt.Errorf("%v: %s %s: %s", r, method, path, strings.TrimSpace(string(body)))
+		return fmt.Errorf("%v: %s %s: %w", r, method, path, statusError{response.StatusCode, string(body)})
 	case result == nil:
+		return nil
+	}
+	if raw, ok := result.(*[]byte); ok {
+		*raw = body
 		return nil
 	}
 	return json.Unmarshal(body, result)

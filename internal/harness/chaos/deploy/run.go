@@ -18,7 +18,11 @@ const progressInterval = 10 * time.Second
 
 // runInside runs the drill in its namespaces. It stops no process, because they all end with this one.
 func runInside(ctx context.Context, o options) error {
-	network, err := newNetwork(o.dir)
+	nameserver := gateway
+	if len(o.scenarios) > 0 {
+		nameserver = "127.0.0.1" // each host's own resolver
+	}
+	network, err := newNetwork(o.dir, nameserver, o.ttl)
 	if err != nil {
 		return err
 	}
@@ -30,10 +34,14 @@ func runInside(ctx context.Context, o options) error {
 	ctx, abort := context.WithCancelCause(ctx)
 	s := &site{dir: o.dir, secret: newSecret(), meter: &meter{}, abort: abort, versions: o.services}
 	s.schema = oldSchema
+	s.env = map[string]string{}
 	s.jobs = newJobs()
 	s.log = log.New(logFile, "", log.Ltime|log.Lmicroseconds)
 	s.balancer = &balancer{
 		workloads: newWorkloads(s.jobs), interval: time.Second / time.Duration(o.rate), meter: s.meter, log: s.log,
+	}
+	if len(o.scenarios) > 0 {
+		return runScenario(ctx, s, network, o)
 	}
 	var background sync.WaitGroup
 	background.Go(func() { abort(network.serveNames(ctx, s.addresses)) })

@@ -46,6 +46,9 @@ type site struct {
 	versions []string
 	// schema is that of new replicas.
 	schema schema
+	// env has more environment variables for new replicas, and setup prepares their hosts.
+	env   map[string]string
+	setup hostSetup
 	// running has the oldest replica first.
 	running []*replica
 
@@ -99,7 +102,10 @@ func (s *site) boot(zone, disk string, schema schema) (*replica, error) {
 		r, r.host.address(), zone, filepath.Base(r.disk), schema)
 	var err error
 	env := []string{"ORDERS_SECRET=" + s.secret, "ZONE=" + zone, "ORDERS_SCHEMA=" + string(schema)}
-	r.process, err = r.host.boot(s.versions[0], r.disk, env, filepath.Join(s.dir, r.String()+".log"))
+	for name, value := range s.env {
+		env = append(env, name+"="+value)
+	}
+	r.process, err = r.host.boot(s.versions[0], r.disk, env, filepath.Join(s.dir, r.String()+".log"), s.setup)
 	if err != nil {
 		return nil, err
 	}

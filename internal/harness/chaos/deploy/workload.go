@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"net/http"
 	"slices"
 	"strconv"
 	"sync"
@@ -47,6 +48,28 @@ func (o *orders) verify(ctx context.Context, r *replica) error {
 		return err
 	}
 	if err := found.check(expected); err != nil {
+		return fmt.Errorf("%v: %w", r, err)
+	}
+	return nil
+}
+
+// guideOrders is the workload of the guide's service, which reads orders one by one and has no count.
+type guideOrders struct{ orders }
+
+func (o *guideOrders) verify(ctx context.Context, r *replica) error {
+	o.mu.Lock()
+	expected := slices.Clone(o.acknowledged)
+	o.mu.Unlock()
+	var found []string
+	for _, id := range expected {
+		err := r.call(ctx, "GET", "/orders/"+id, nil)
+		if err == nil {
+			found = append(found, id)
+		} else if !hasStatus(err, http.StatusNotFound) {
+			return err
+		}
+	}
+	if err := (orderList{IDs: found, Count: len(found)}).check(expected); err != nil {
 		return fmt.Errorf("%v: %w", r, err)
 	}
 	return nil

@@ -78,6 +78,7 @@ func run() (err error) {
 	s := service{store}
 	mux := http.NewServeMux()
 	mux.Handle("GET /readyz", store.Host().Handler())
+	mux.Handle("GET /healthz", store.Host().Handler())
 	mux.Handle("GET /status", handler(s.status))
 	mux.Handle("PUT /orders/{id}", handler(s.place))
 	mux.Handle("GET /orders", handler(s.list))
