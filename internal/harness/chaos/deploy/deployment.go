@@ -106,6 +106,7 @@ var (
 // configure waits for the first backup, and gives later replicas the cluster's ID, as the guide advises.
 func configure(ctx context.Context, d *deployment) error {
 	if d.scenario.noArchive {
+		delete(d.env, bootstrapWaitVariable) // Only the default wait keeps later replicas from forming a cluster.
 		return nil
 	}
 	return await(ctx, readyLimit, "there is no backup", func(ctx context.Context) error {

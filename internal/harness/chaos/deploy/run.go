@@ -16,6 +16,9 @@ import (
 // progressInterval is the time between the lines about a step that is still running.
 const progressInterval = 10 * time.Second
 
+// bootstrapWaitVariable sets the option BootstrapWait of the drill's service.
+const bootstrapWaitVariable = "ORDERS_BOOTSTRAP_WAIT"
+
 // runInside runs the drill in its namespaces. It stops no process, because they all end with this one.
 func runInside(ctx context.Context, o options) error {
 	nameserver := gateway
@@ -34,7 +37,7 @@ func runInside(ctx context.Context, o options) error {
 	ctx, abort := context.WithCancelCause(ctx)
 	s := &site{dir: o.dir, secret: newSecret(), meter: &meter{}, abort: abort, versions: o.services}
 	s.schema = oldSchema
-	s.env = map[string]string{}
+	s.env = map[string]string{bootstrapWaitVariable: "1s"} // A new site has no cluster to wait for.
 	s.jobs = newJobs()
 	s.log = log.New(logFile, "", log.Ltime|log.Lmicroseconds)
 	s.balancer = &balancer{

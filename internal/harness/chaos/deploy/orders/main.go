@@ -3,6 +3,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -40,6 +41,10 @@ func main() {
 func run() (err error) {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
 	defer stop()
+	bootstrapWait, err := time.ParseDuration(cmp.Or(os.Getenv("ORDERS_BOOTSTRAP_WAIT"), "0s"))
+	if err != nil {
+		return err
+	}
 	store, err := kv.Open(kv.Options{
 		Dir:    "data",
 		Listen: ":7412",
@@ -47,6 +52,8 @@ func run() (err error) {
 		Voters: 3,
 		Secret: os.Getenv("ORDERS_SECRET"),
 		Zone:   os.Getenv("ZONE"),
+
+		BootstrapWait: bootstrapWait,
 	})
 	if err != nil {
 		return err
