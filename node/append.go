@@ -96,7 +96,9 @@ func (g *Group) Append(ctx context.Context, o AppendOptions, bodies ...[]byte) (
 	}
 	var leaderAt raft.Monotonic
 	for role := (RoleState{}); ; leaderAt = g.r.node.opts.Clock.Monotonic() {
+		g = g.current()
 		receipt, err := g.tryAppend(ctx, o, nil, bodies)
+		err = g.unlessRetiring(err)
 		receipt.Timing.leaderAt = leaderAt
 		if o.Async || !o.Forward || !g.mayRetry(err, protocolFor(len(bodies) > 1)) {
 			return receipt, err

@@ -238,6 +238,7 @@ func (c *catalogLoop) catalogProblem() error {
 // Starting returns an error while a new replica waits for the cluster's catalog to start its group. The error
 // says what it waits for. Starting does not block.
 func (g *Group) Starting() error {
+	g = g.current()
 	r, n := g.r, g.r.node
 	if len(r.configuration.Load().Configuration.Members) > 0 {
 		return nil

@@ -42,6 +42,7 @@ const (
 func (g *Group) CopyLog(
 	ctx context.Context, peer NodeID, after ledger.Tip, maxBytes int,
 ) ([]ledger.Record, ledger.Tip, error) {
+	g = g.current()
 	raw, err := g.requestCopy(ctx, peer, after.ID, min(max(maxBytes, 0), maxCopyBytes))
 	if err != nil {
 		return nil, after, fmt.Errorf("node: copying the log after %v from %s: %w", after.ID, peer, err)
@@ -149,6 +150,7 @@ func (r *replica) committedRecords(after EntryID, maxBytes int) ([]byte, error) 
 // this replica's *ledger.CorruptionError, joined with the members' errors. The node also tries to
 // repair the damage in the background.
 func (g *Group) ReadAt(ctx context.Context, pos Position, length int) ([]byte, error) {
+	g = g.current()
 	b, err := g.r.ledger.ReadAt(pos, length)
 	if !errors.As(err, new(*ledger.CorruptionError)) {
 		return b, err

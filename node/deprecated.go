@@ -74,6 +74,7 @@ func (g *Group) ProposeAnywhere(ctx context.Context, body []byte) (Proposed, err
 //
 // Deprecated: use Append.
 func (g *Group) ProposeWith(ctx context.Context, body []byte, o ProposeOptions) (Proposed, error) {
+	g = g.current()
 	r, err := g.propose(ctx, o, body)
 	return r.Proposed, err
 }
@@ -90,6 +91,7 @@ func (g *Group) propose(ctx context.Context, o ProposeOptions, bodies ...[]byte)
 //
 // Deprecated: use Append.
 func (g *Group) ProposeBatch(ctx context.Context, bodies [][]byte, o ProposeOptions) ([]Proposed, error) {
+	g = g.current()
 	if g.r.opts.Factory != nil {
 		return nil, errBatchLogOnly
 	}
@@ -108,6 +110,7 @@ func entriesOf(r Receipt, n int, err error) (all []Proposed, _ error) {
 //
 // Deprecated: use Append with Async.
 func (g *Group) Submit(body []byte, crc uint64) (*Pending, error) {
+	g = g.current()
 	return g.start(AppendOptions{Async: true}, nil, body, crc, nil)
 }
 
@@ -115,6 +118,7 @@ func (g *Group) Submit(body []byte, crc uint64) (*Pending, error) {
 //
 // Deprecated: use Append with Forward and Async.
 func (g *Group) SubmitAnywhere(body []byte, crc uint64) (*Pending, error) {
+	g = g.current()
 	return g.start(AppendOptions{Forward: true, Async: true}, nil, body, crc, nil)
 }
 
@@ -122,6 +126,7 @@ func (g *Group) SubmitAnywhere(body []byte, crc uint64) (*Pending, error) {
 //
 // Deprecated: use Append with Async.
 func (g *Group) SubmitWith(body []byte, crc uint64, o ProposeOptions) (*Pending, error) {
+	g = g.current()
 	return g.start(AppendOptions{Ack: o.Ack, Forward: o.Anywhere, Async: true}, nil, body, crc, nil)
 }
 
@@ -129,6 +134,7 @@ func (g *Group) SubmitWith(body []byte, crc uint64, o ProposeOptions) (*Pending,
 //
 // Deprecated: use Append with Async.
 func (g *Group) SubmitBatch(bodies [][]byte, o ProposeOptions) (*PendingBatch, error) {
+	g = g.current()
 	b, err := g.newBatch(bodies)
 	if err != nil {
 		return nil, err

@@ -22,6 +22,7 @@ type Export struct {
 // The caller must close the result. If the log is being trimmed, Export blocks until the trim has
 // ended or ctx is done. Export also works on a replica that has stopped with a [FailedError].
 func (g *Group) Export(ctx context.Context) (*Export, error) {
+	g = g.current()
 	e := &Export{g: g, hold: g.HoldLog(g.r.ledger.BaseID().Index)}
 	if g.RetainedFrom() != 0 { // A move can release all of the log at once.
 		base := g.r.ledger.Base()

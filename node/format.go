@@ -58,7 +58,7 @@ func (e *FormatRefusedError) Error() string {
 // Format returns the active entry format, as of the last entry that this replica knows to be
 // committed. The entry format is a version number that determines what the group's log may contain.
 // Format does not block.
-func (g *Group) Format() uint32 { return g.r.committedFormat() }
+func (g *Group) Format() uint32 { return g.current().r.committedFormat() }
 
 // RaiseFormat activates a higher entry format (see [Group.Format]), and blocks until the change is
 // committed or ctx is done. It works on the leader, and on any replica that can forward writes (see
@@ -73,6 +73,7 @@ func (g *Group) Format() uint32 { return g.r.committedFormat() }
 // raft.ErrConfigurationPending. ErrConfigurationPending means that a membership change or another
 // format change is in progress, or that the leader was only just elected. Retry later in that case.
 func (g *Group) RaiseFormat(ctx context.Context, to uint32) (uint32, error) {
+	g = g.current()
 	if role := g.Role(); to != 0 && g.forwardsTo(role) {
 		err := g.raiseOnLeader(ctx, role, to)
 		if refused, ok := errors.AsType[*FormatRefusedError](err); ok && refused.InForce >= to {

@@ -50,11 +50,14 @@ func (g *Group) mayPropose() error {
 
 // usable returns an error if the replica can't serve any request.
 func (g *Group) usable() error {
+	if g.retired() {
+		return errStartingOver
+	}
 	if f := g.r.failure.Load(); f != nil {
 		return f
 	}
 	if g.r.node.stopping() {
-		return ErrClosed
+		return g.unlessRetiring(ErrClosed)
 	}
 	if !g.r.node.identity.admitted() {
 		return ErrNotAdmitted
@@ -67,6 +70,10 @@ func (g *Group) usable() error {
 // from the state machine (see [Group.Machine]). If the replica was closed while its node keeps
 // running, Serving returns a *FailedError. Serving does not block.
 func (g *Group) Serving() error {
+	g = g.current()
+	if g.retired() {
+		return errStartingOver
+	}
 	if err := g.r.closedError(); err != nil {
 		return err
 	}
@@ -80,6 +87,7 @@ func (g *Group) Serving() error {
 // Such entries either contradict the replica's log, or need an entry format (see [Group.Format])
 // that this node does not support. AppendError does not block.
 func (g *Group) AppendError() error {
+	g = g.current()
 	if refused := g.r.status.refusedBecause.Load(); refused != nil {
 		return *refused
 	}
@@ -91,6 +99,7 @@ func (g *Group) AppendError() error {
 // a state machine. This node ignores those peers' messages for this group. MismatchedPeers does not
 // block.
 func (g *Group) MismatchedPeers() (peers []NodeID) {
+	g = g.current()
 	g.r.mismatchedPeers.Range(func(id, _ any) bool {
 		peers = append(peers, id.(NodeID))
 		return true
@@ -102,18 +111,20 @@ func (g *Group) MismatchedPeers() (peers []NodeID) {
 // [Group.Members]). The second result is false if this node is not listed there. Self does not
 // block.
 func (g *Group) Self() (Member, bool) {
+	g = g.current()
 	return g.r.configuration.Load().Configuration.Member(g.r.node.ID())
 }
 
 // Removed reports whether this node was told that it is no longer a member of the group. Removed
 // does not block.
-func (g *Group) Removed() bool { return g.r.status.removed.Load() }
+func (g *Group) Removed() bool { return g.current().r.status.removed.Load() }
 
 // Fail stops the replica as if the state machine had failed to apply an entry. Call Fail if the
 // state machine has become unreadable. Fail returns the resulting *FailedError, and does not block.
 // If cause wraps statemachine.ErrDamaged and the node can repair the damage, the replica keeps
 // running and Fail returns ErrStateLost.
 func (g *Group) Fail(cause error) error {
+	g = g.current()
 	// A late read of an abandoned machine says nothing about the engine that replaces its own.
 	lost := g.r.snapshots.lostState.Load()
 	late := lost != nil && lost.abandoned && errors.Is(cause, statemachine.ErrDamaged)
@@ -127,6 +138,7 @@ func (g *Group) Fail(cause error) error {
 // WaitApplied blocks until this replica has applied the entry at index, or ctx is done. It returns
 // nil, ErrStateLost, ErrNotAdmitted, ErrClosed, a *FailedError, or ctx's error.
 func (g *Group) WaitApplied(ctx context.Context, index Index) error {
+	g = g.current()
 	return g.awaitIndex(ctx, readWait{index: index})
 }
 
@@ -147,26 +159,27 @@ func (g *Group) awaitIndex(ctx context.Context, x readWait) error {
 	} else {
 		g.r.readWaiting.forget(p)
 	}
-	return err
+	return g.unlessRetiring(err)
 }
 
 // Applied returns the index of the last log entry that this replica has applied.
-func (g *Group) Applied() Index { return Index(g.r.progress.applied.load()) }
+func (g *Group) Applied() Index { return Index(g.current().r.progress.applied.load()) }
 
 // Committed returns the index of the last log entry that this replica knows to be committed.
-func (g *Group) Committed() Index { return Index(g.r.progress.commit.load()) }
+func (g *Group) Committed() Index { return Index(g.current().r.progress.commit.load()) }
 
 // Synced returns the index of the last log entry that is durable on this replica. The index can
 // decrease when an uncommitted entry is replaced.
-func (g *Group) Synced() Index { return Index(g.r.progress.synced.Load()) }
+func (g *Group) Synced() Index { return Index(g.current().r.progress.synced.Load()) }
 
 // SnapshotBytes returns the size in bytes of this replica's latest usable snapshot, or 0 if it has
 // none.
-func (g *Group) SnapshotBytes() uint64 { return g.r.snapshots.newest().bytes }
+func (g *Group) SnapshotBytes() uint64 { return g.current().r.snapshots.newest().bytes }
 
 // BytesSinceSnapshot returns the size of the applied log entries that follow this replica's latest usable snapshot. A
 // state machine without durable state replays them when the node starts.
 func (g *Group) BytesSinceSnapshot() uint64 {
+	g = g.current()
 	end := g.r.snapshots.newest().end
 	return max(g.r.progress.appliedEnd.load(), end) - end
 }
@@ -174,6 +187,7 @@ func (g *Group) BytesSinceSnapshot() uint64 {
 // Machine returns the group's state machine, or nil if the group is a log. Do not keep the result,
 // because installing a snapshot replaces the machine.
 func (g *Group) Machine() statemachine.Machine {
+	g = g.current()
 	if m := g.r.snapshots.current.Load(); m != nil {
 		return m.machine
 	}
@@ -182,7 +196,14 @@ func (g *Group) Machine() statemachine.Machine {
 
 // Role returns this replica's current Raft role and term, and the leader that it knows.
 // [Group.AwaitRole] waits for the role to change.
-func (g *Group) Role() RoleState { return g.r.roles.load() }
+func (g *Group) Role() RoleState {
+	g = g.current()
+	s := g.r.roles.load()
+	if g.retired() {
+		return g.retiredRole()
+	}
+	return s
+}
 
 // AwaitRole waits for this replica's [RoleState] to change. Pass the Seq field of the last
 // RoleState that you saw. AwaitRole blocks until the current Seq is greater, or ctx is done.
@@ -193,17 +214,30 @@ func (g *Group) Role() RoleState { return g.r.roles.load() }
 // failure. A call with the final state's Seq returns the failure as its error. Any error other than
 // ctx's error means that this replica is not the leader.
 func (g *Group) AwaitRole(ctx context.Context, after uint64) (RoleState, error) {
-	return g.r.roles.await(ctx, g.r.node.stop, after)
+	for {
+		g = g.current()
+		s, err := g.r.roles.await(ctx, g.r.node.stop, after)
+		if !g.retired() {
+			return s, err
+		}
+		if s = g.retiredRole(); s.Seq > after {
+			return s, nil
+		}
+		if g.awaitSuccessor(ctx) != nil {
+			return s, ctx.Err()
+		}
+	}
 }
 
 // Ledger returns the replica's log, for reading. Entries with an index above [Group.Committed] may
 // still be replaced.
-func (g *Group) Ledger() *ledger.Ledger { return g.r.ledger }
+func (g *Group) Ledger() *ledger.Ledger { return g.current().r.ledger }
 
 // Record returns the committed entry at the given index of this replica's log. Its errors include
 // *ledger.CompactedError, ErrNotCommitted and *ledger.CorruptionError. It returns ErrNotReady while
 // [Group.WaitTrims] would block.
 func (g *Group) Record(index Index) (ledger.Record, error) {
+	g = g.current()
 	if err := g.r.closedError(); err != nil {
 		return ledger.Record{}, err
 	}
@@ -254,6 +288,7 @@ func (r *replica) askOwner(f func(*driver) error) <-chan error {
 // ErrNotTransferred if the leader gives up the transfer, or if a node other than the target is
 // elected. If the target cannot become the leader, the error says why.
 func (g *Group) Transfer(ctx context.Context, to NodeID) error {
+	g = g.current()
 	before := g.Role()
 	if m, member := g.r.configuration.Load().Configuration.Find(to); member {
 		to = m.ID
@@ -306,6 +341,7 @@ func (g *Group) awaitTransfer(ctx context.Context, after uint64) (RoleState, err
 // Shortage describes the resource that this replica lacks for writes, such as disk space, and what
 // to do about the shortage. It returns "" if nothing is lacking. It does not block.
 func (g *Group) Shortage() string {
+	g = g.current()
 	if lack := g.r.ledger.Shortage(); lack != nil {
 		return fs.Shortage(lack)
 	}
@@ -353,6 +389,7 @@ type Status struct {
 // Status returns the replica's role, log indexes and other state, for monitoring. It blocks until
 // the goroutine that runs Raft for the group has answered, or ctx is done.
 func (g *Group) Status(ctx context.Context) (Status, error) {
+	g = g.current()
 	r, s := g.r, Status{}
 	var core raft.Status
 	err := g.ask(ctx, func(d *driver) error {

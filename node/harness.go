@@ -59,6 +59,7 @@ func (n *Node) Met(id NodeID) (UUID, bool) {
 //
 // Deprecated: It is exported only for LedgerKV's simulator. Use [Group.Transfer].
 func (g *Group) StartTransfer(to NodeID) error {
+	g = g.current()
 	if err := g.usable(); err != nil {
 		return err
 	}
@@ -108,6 +109,7 @@ func (n *Node) JoinRound() {
 //
 // Deprecated: It is exported only for LedgerKV's simulator. Use [Group.ChangeMembers].
 func (g *Group) SubmitChangeAnywhere(changes []MemberChange, seen *raft.EntryID) (*PendingChange, error) {
+	g = g.current()
 	return g.submitChangeAnywhere(changeRequest{changes: changes, seen: cloneID(seen)}, 0)
 }
 
@@ -116,6 +118,7 @@ func (g *Group) SubmitChangeAnywhere(changes []MemberChange, seen *raft.EntryID)
 //
 // Deprecated: It is exported only for LedgerKV's simulator. Use [Group.RaiseFormat].
 func (g *Group) SubmitFormat(to uint32) (*Pending, error) {
+	g = g.current()
 	if err := g.usable(); err != nil {
 		return nil, err
 	}

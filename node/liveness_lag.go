@@ -146,6 +146,7 @@ func (w *lagWatch) obstacle() *error {
 //
 // Other errors are ErrStateLost, ErrClosed and *FailedError.
 func (g *Group) KeepingUp() error {
+	g = g.current()
 	err := cmp.Or(g.usable(), g.Serving())
 	if errors.Is(err, ErrNotAdmitted) {
 		return fmt.Errorf("%w: %w", ErrBehind, err)

@@ -193,7 +193,10 @@ func (r *replica) missesEntriesForSpace() bool {
 // The second result, behind, is true if the lack of space keeps the replica from storing its
 // leader's entries. While behind is true, linearizable reads on this replica stall. To detect a
 // replica that is behind for other reasons as well, use [Group.KeepingUp].
-func (g *Group) NoSpace() (full, behind bool) { return g.r.noSpace(), g.r.missesEntriesForSpace() }
+func (g *Group) NoSpace() (full, behind bool) {
+	g = g.current()
+	return g.r.noSpace(), g.r.missesEntriesForSpace()
+}
 
 // reportDisk tells the core whether another node should lead instead: this replica's disk stalls or
 // is full, its state machine can't apply entries, or its node has to refuse a member or declines to

@@ -108,11 +108,11 @@ type maintenance struct {
 // Maintain registers m to do periodic work for this replica's state machine. If an earlier call of
 // Maintain has registered a [Maintainer], m is ignored. Maintain returns the Maintainer that is in
 // use.
-func (g *Group) Maintain(m Maintainer) Maintainer { return g.r.setMaintainer(0, m) }
+func (g *Group) Maintain(m Maintainer) Maintainer { return g.current().r.setMaintainer(0, m) }
 
 // MaintainAlso is like [Group.Maintain], but sets a second Maintainer. The two Maintainers are
 // scheduled separately, and neither waits for the other's entry to be committed.
-func (g *Group) MaintainAlso(m Maintainer) Maintainer { return g.r.setMaintainer(1, m) }
+func (g *Group) MaintainAlso(m Maintainer) Maintainer { return g.current().r.setMaintainer(1, m) }
 
 func (r *replica) setMaintainer(i int, m Maintainer) Maintainer {
 	if r.maintainers[i].CompareAndSwap(nil, &m) {
@@ -123,7 +123,7 @@ func (r *replica) setMaintainer(i int, m Maintainer) Maintainer {
 
 // MaintainNow schedules a call of each [Maintainer] that was set with [Group.Maintain] or
 // [Group.MaintainAlso]. Call it when a Maintainer's settings have changed.
-func (g *Group) MaintainNow() { g.r.maintainSoon() }
+func (g *Group) MaintainNow() { g.current().r.maintainSoon() }
 
 // maintainSoon has the owner call the Maintainers. Any goroutine.
 func (r *replica) maintainSoon() {

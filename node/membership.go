@@ -13,7 +13,9 @@ import (
 // Members returns a copy of the group's latest membership that this replica knows. That membership
 // may not be committed yet. The result includes the ID of the log entry that contains the
 // membership.
-func (g *Group) Members() raft.ConfigurationEntry { return cloneEntry(*g.r.configuration.Load()) }
+func (g *Group) Members() raft.ConfigurationEntry {
+	return cloneEntry(*g.current().r.configuration.Load())
+}
 
 func cloneEntry(e raft.ConfigurationEntry) raft.ConfigurationEntry {
 	e.Configuration = e.Configuration.Clone()
@@ -56,6 +58,7 @@ func cloneEntry(e raft.ConfigurationEntry) raft.ConfigurationEntry {
 func (g *Group) ChangeMembers(
 	ctx context.Context, changes []MemberChange, seen *raft.EntryID,
 ) (raft.ConfigurationEntry, error) {
+	g = g.current()
 	entry, err := g.requestChange(ctx, changeRequest{changes: changes, seen: cloneID(seen)})
 	takesVote := func(c MemberChange) bool { return c.Kind == RemoveMember || c.Kind == DemoteMember }
 	if err == nil && slices.ContainsFunc(changes, takesVote) {
@@ -69,6 +72,7 @@ func (g *Group) ChangeMembers(
 // leader or another change is under way. The leader may contact the nodes that would be added or
 // would be voters.
 func (g *Group) CheckMemberChanges(ctx context.Context, changes []MemberChange) error {
+	g = g.current()
 	_, err := g.requestChange(ctx, changeRequest{changes: changes, checkOnly: true})
 	return err
 }
@@ -87,6 +91,7 @@ type PendingChange struct {
 // Besides the errors of ChangeMembers, [PendingChange.Wait] can return *NotLeaderError or
 // raft.ErrConfigurationPending. After either error nothing was done, and you can retry.
 func (g *Group) SubmitChange(changes []MemberChange, seen *raft.EntryID) (*PendingChange, error) {
+	g = g.current()
 	return g.submitChange(changeRequest{changes: slices.Clone(changes), seen: cloneID(seen)})
 }
 

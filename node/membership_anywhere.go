@@ -95,6 +95,8 @@ func (g *Group) requestChange(ctx context.Context, request changeRequest) (Confi
 		case err == nil:
 			g.awaitConfiguration(ctx, entry.ID)
 			return entry, nil
+		case g.retired(): // The next node may be in another cluster.
+			return ConfigurationEntry{}, err
 		case request.checkOnly && errors.Is(err, ErrUncertain): // a check changes nothing
 		case ctx.Err() != nil && err == ctx.Err(): // it was never sent
 		case mayRepeatChange(err):

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"math/rand/v2"
-	"path"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -37,6 +36,12 @@ const ProtocolVersion = transport.ProtocolVersion
 type Node struct {
 	authViewer
 	catalogSubmitter
+	successions
+	succession *succession
+	// retired: another node will follow this one. startedOver: the directory has data that was set aside.
+	retired     atomic.Bool
+	startedOver bool
+
 	opts Options
 	// boot is a random number that names this run of the process.
 	boot      uint64
@@ -126,6 +131,10 @@ type groupTable struct {
 // Open fails without changing any data if the directory is in use, belongs to another node or
 // cluster, or has a format that this version does not support.
 func Open(opts Options) (*Node, error) {
+	return (&succession{handovers: map[GroupID]*handover{}}).open(opts)
+}
+
+func (s *succession) open(opts Options) (*Node, error) {
 	opts.setName()
 	if err := opts.Validate(); err != nil {
 		return nil, err
@@ -149,15 +158,9 @@ func Open(opts Options) (*Node, error) {
 	}
 	defer flushLog()
 	logMissingSuspends(opts.Clock, opts.Logger)
-	if err := opts.FS.MkdirAll(opts.Dir); err != nil {
-		return nil, fmt.Errorf("node: creating %s: %w", opts.Dir, err)
-	}
-	lock, err := opts.FS.Lock(path.Join(opts.Dir, datadir.LockFile))
-	if errors.Is(err, fs.ErrLocked) {
-		return nil, fmt.Errorf("node: %s is in use by another process: %w", opts.Dir, err)
-	}
+	lock, err := s.lockDirectory(&opts)
 	if err != nil {
-		return nil, fmt.Errorf("node: locking %s: %w", opts.Dir, err)
+		return nil, err
 	}
 	if opts.TLS, err = opts.TLS.ForNode(string(opts.ID.Name())); err != nil {
 		return nil, errors.Join(err, lock.Close())
@@ -167,7 +170,7 @@ func Open(opts Options) (*Node, error) {
 			return nil, errors.Join(err, lock.Close())
 		}
 	}
-	n, err := open(opts, foundsWithSeeds, lock, flushLog)
+	n, err := open(opts, s, foundsWithSeeds, lock, flushLog)
 	if err != nil {
 		return nil, errors.Join(err, lock.Close())
 	}
@@ -180,7 +183,7 @@ func Open(opts Options) (*Node, error) {
 	return n, nil
 }
 
-func open(opts Options, foundsWithSeeds bool, lock io.Closer, flushLog func()) (*Node, error) {
+func open(opts Options, s *succession, foundsWithSeeds bool, lock io.Closer, flushLog func()) (*Node, error) {
 	rng := rand.New(rand.NewPCG(opts.Seed, 0))
 	newUUID := randomUUID
 	if opts.Manual { // the same seed gives a harness the same UUIDs
@@ -190,6 +193,10 @@ func open(opts Options, foundsWithSeeds bool, lock io.Closer, flushLog func()) (
 			}
 			return u
 		}
+	}
+	startedOver, err := datadir.FinishSetAside(opts.FS, opts.Dir)
+	if err != nil {
+		return nil, err
 	}
 	id, err := loadIdentity(opts.FS, opts.Dir, ClusterID(opts.Cluster), opts.ID, opts.Join && !opts.Rejoin, newUUID)
 	if err != nil {
@@ -203,7 +210,8 @@ func open(opts Options, foundsWithSeeds bool, lock io.Closer, flushLog func()) (
 	n = &Node{files: files, opts: opts, boot: rng.Uint64(), rng: rng, lock: lock,
 		cluster: id.Cluster, directory: id.Directory, transport: opts.Transport,
 		stop: make(chan struct{}), knownNodes: newKnownNodes(id), flushLog: flushLog,
-		pendings: new(sync.Pool), ticker: newTicker(&opts)}
+		pendings: new(sync.Pool), ticker: newTicker(&opts), succession: s, startedOver: startedOver}
+	n.successions = func() *succession { return s }
 	n.catalogSubmitter = func() catalogWrites { return catalogWrites{n} }
 	n.join.node = n
 	n.split = splitWatch{node: n, wake: make(chan struct{}, 1)}
@@ -293,7 +301,7 @@ func (n *Node) connect() error {
 	if n.actsAsOlderRelease() {
 		hello.Protocol.Max = recoveryProtocol
 	}
-	if err := n.transport.Start(hello, receiver{n}); err != nil {
+	if err := n.startTransport(hello); err != nil {
 		return errors.Join(err, n.transport.Close())
 	}
 	return nil
@@ -525,10 +533,8 @@ func (n *Node) close() error {
 	n.groupsMu.Unlock()
 
 	n.resignAll()
-	var errs []error
-	if n.transport != nil {
-		errs = append(errs, n.transport.Close())
-	}
+	retired := n.retired.Load()
+	errs := []error{n.stopTransport(retired)}
 	close(n.stop)
 	for _, r := range n.replicas() {
 		if f, ok := r.opts.Factory.(statemachine.Stopper); ok {
@@ -553,7 +559,12 @@ func (n *Node) close() error {
 			errs = append(errs, fmt.Errorf("node: closing group %q: %w", r.opts.Name, err))
 		}
 	}
-	errs = append(errs, n.files.Close(), n.lock.Close())
+	errs = append(errs, n.files.Close())
+	if retired {
+		n.succession.keep(n)
+	} else {
+		errs = append(errs, n.lock.Close())
+	}
 	return errors.Join(errs...)
 }
 

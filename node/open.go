@@ -48,7 +48,7 @@ func (n *Node) OpenGroup(opts GroupOptions) (*Group, error) {
 		return nil, fmt.Errorf("node: opening group %q: %w", opts.Name, err)
 	}
 	n.startReplica(r)
-	return &Group{r}, nil
+	return &r.handle, nil
 }
 
 // startReplica hands an opened replica to the node's loops. groupsMu is held.
@@ -78,6 +78,8 @@ func (n *Node) ledgerOptions(opts GroupOptions, log *slog.Logger) ledger.Options
 func (n *Node) openReplica(opts GroupOptions) (*replica, error) {
 	dir := n.groupDir(opts.ID)
 	r := &replica{node: n, opts: opts, log: n.opts.Logger.With("group", opts.Name), roles: newRoles()}
+	r.handle = Group{r}
+	n.succession.inherit(r)
 	r.liveOpts.Store(&r.opts)
 	r.owner = n.owners[uint64(opts.ID)%uint64(len(n.owners))]
 	r.ownApplier = n.newOwnApplier(&opts)

@@ -32,6 +32,12 @@ func (ms *machineSet) load(dir string) error {
 	for _, problem := range store.Problems() {
 		ms.log.Error("a snapshot is unusable; it is left in place", "err", problem)
 	}
+	if ms.r.node.startedOver && ms.ledger.Last().Index == 0 {
+		// A machine may keep its state outside the directory, where it was not set aside.
+		if err := ms.dropAll(); err != nil {
+			return err
+		}
+	}
 	place := ms.place(ms.ledger.EngineEpoch())
 	stored, err := ms.dropOtherEpochs(dir, place)
 	if err != nil {

@@ -10,6 +10,7 @@ import "fmt"
 //
 // SetRetention does not block, and changes nothing if the values are invalid.
 func (g *Group) SetRetention(opts GroupOptions) error {
+	g = g.current()
 	r := g.r
 	next := r.opts
 	next.KeepBytes, next.KeepFor, next.defaultKeepBytes = opts.KeepBytes, opts.KeepFor, false

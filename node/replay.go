@@ -74,7 +74,16 @@ func (p *replay) limit(index raft.Index) {
 //
 // Other errors: ErrStateLost, ErrClosed, *FailedError, or ctx's error.
 func (g *Group) WaitReplayed(ctx context.Context) error {
+	g = g.current()
 	r := g.r
+	if g.retired() {
+		return errStartingOver
+	}
+	if r.unconfirmed.Load() { // The state from before the node started over is not in this log.
+		if _, err := g.Read(ctx); err != nil {
+			return cmp.Or(ctx.Err(), g.Role().Err, errStartingOver)
+		}
+	}
 	for !r.replay.done() {
 		if g.mayReplay() && g.awaitApplyProgress(ctx) || r.replay.done() {
 			continue

@@ -23,6 +23,12 @@ type replica struct {
 	ledger      *ledger.Ledger
 	fingerprint uint16
 
+	// handle is the Group that OpenGroup returns. handover is set once its node retires. After a start over, inherits
+	// and unconfirmed are set until a linearizable read has succeeded. See succession_group.go.
+	handle             Group
+	handover, inherits atomic.Pointer[handover]
+	unconfirmed        atomic.Bool
+
 	// liveOpts is opts with the changes of Group.SetRetention. Read the retention settings here.
 	liveOpts atomic.Pointer[GroupOptions]
 

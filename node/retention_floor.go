@@ -36,6 +36,7 @@ func (p *progress) noteFloor(machine statemachine.Machine, applied raft.Index) {
 // (see [statemachine.Retainer]). It returns 0 if the state machine refers to no entries. It also
 // returns 0 while the replica's state is lost (see [Group.Serving]). It does not block.
 func (g *Group) RetainedFrom() Index {
+	g = g.current()
 	applied := g.Applied() // first: the floor is published before it
 	if floor := Index(g.r.progress.floor.load()); floor <= applied && g.Serving() == nil {
 		return floor

@@ -28,6 +28,7 @@ type LogHold struct {
 // [LogHold.Release] is called on the result. It does not stop a trim that has already begun. It may
 // block on the disk.
 func (g *Group) HoldLog(after Index) *LogHold {
+	g = g.current()
 	h := &LogHold{r: g.r}
 	h.Move(after)
 	g.r.holds.Store(h, nil)

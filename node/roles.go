@@ -151,6 +151,20 @@ func (g *Group) WaitReady(ctx context.Context) (RoleState, error) {
 // has stopped. Once ctx is done, it returns an error that wraps ctx's error and either
 // [ErrNotAdmitted] or a *NotLeaderError.
 func (g *Group) AwaitLeader(ctx context.Context, after uint64) (RoleState, error) {
+	for {
+		g = g.current()
+		s, err := g.awaitLeader(ctx, after)
+		if !g.retired() {
+			return s, err
+		}
+		if err := g.awaitSuccessor(ctx); err != nil {
+			return g.retiredRole(), err
+		}
+	}
+}
+
+// awaitLeader is AwaitLeader for one replica.
+func (g *Group) awaitLeader(ctx context.Context, after uint64) (RoleState, error) {
 	askAgain := time.After(g.r.node.opts.HeartbeatInterval)
 	for {
 		s, changed := g.r.roles.watch()

@@ -22,6 +22,7 @@ func (n *Node) Rollbacks() uint64 { return n.runs.rollbacks.Load() }
 // until it knows a leader. The error says what the replica is waiting for. Recovering does not
 // block.
 func (g *Group) Recovering() error {
+	g = g.current()
 	switch s := g.r.status.loss.Load(); {
 	case s == nil:
 		return nil

@@ -51,6 +51,7 @@ type sequenceState struct {
 
 // NewSequence returns a Sequence whose appends use the given options. Async is implied.
 func (g *Group) NewSequence(o AppendOptions) *Sequence {
+	g = g.current()
 	o.Async = true
 	last := appendOrder{sequence: g.r.node.sequences.Add(1)}
 	return &Sequence{group: g, opts: o, last: last, changed: make(chan struct{}, 1)}

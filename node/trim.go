@@ -28,6 +28,7 @@ var errTrimLogOnly = fmt.Errorf("%w: a trim", ErrLogOnly)
 // "first" is greater than the commit index plus 1. Trim's other errors are those of [Group.Append]
 // with AppendOptions.Forward set. It is safe to retry Trim after ErrUncertain.
 func (g *Group) Trim(ctx context.Context, first Index) error {
+	g = g.current()
 	if g.r.opts.Factory != nil {
 		return errTrimLogOnly
 	}
@@ -41,9 +42,10 @@ func (g *Group) Trim(ctx context.Context, first Index) error {
 		}
 	}
 	for role := (RoleState{}); ; {
+		g = g.current()
 		err := cmp.Or(ctx.Err(), g.usable())
 		if err == nil && first > max(g.trimmedTo(), 1) {
-			err = g.tryTrim(ctx, first)
+			err = g.unlessRetiring(g.tryTrim(ctx, first))
 		}
 		if !g.mayRetry(err, changeProtocol) {
 			if errors.Is(err, ErrNotLeader) && !errors.Is(err, ErrUncertain) {
@@ -132,7 +134,10 @@ func (rt *retention) freesSegment(first Index) bool {
 
 // First returns the index at which this replica's log begins. Earlier entries have been trimmed,
 // either by [Group.Trim] or automatically. First does not block.
-func (g *Group) First() Index { return max(g.r.ledger.BaseID().Index+1, g.trimmedTo()) }
+func (g *Group) First() Index {
+	g = g.current()
+	return max(g.r.ledger.BaseID().Index+1, g.trimmedTo())
+}
 
 func (g *Group) trimmedTo() Index { return Index(g.r.progress.trimmedTo.load()) }
 

@@ -72,7 +72,7 @@ func (g *Group) inDoubt(index Index) bool {
 // that no trim in the replica's log removes, WaitTrims returns nil at once, even without a leader.
 // Its errors are those of [Group.WaitApplied].
 func (g *Group) WaitTrims(ctx context.Context, index Index) error {
-	for applied := g.Applied(); g.inDoubt(index); applied = g.Applied() {
+	for applied := g.Applied(); g.current().inDoubt(index); applied = g.Applied() {
 		if err := g.WaitApplied(ctx, applied+1); err != nil {
 			return err
 		}

@@ -20,6 +20,10 @@ func LockStopped(fsys fs.FS, dir string) (io.Closer, error) {
 	case err != nil:
 		return nil, fmt.Errorf("node: locking %s: %w", dir, err)
 	}
+	// Otherwise the next start would set aside what the caller writes.
+	if _, err := FinishSetAside(fsys, dir); err != nil {
+		return nil, errors.Join(err, lock.Close())
+	}
 	return lock, nil
 }
 

@@ -1,0 +1,131 @@
+package node
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"path"
+	"sync"
+
+	"github.com/ledgerkv/ledgerkv/internal/base/fs"
+	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
+)
+
+type successions = datadir.Successions[*succession]
+
+// succession is what the nodes share that follow each other in one process and directory, as a host starts over.
+// The host calls Retire, Node.Close, SetAside and Open for each new node, and Close after the last one's Close.
+type succession struct {
+	// generation counts the nodes that have retired.
+	generation uint64
+	// lock is the directory's lock from the Close of a retired node until the next node is open, and otherwise nil.
+	lock io.Closer
+	// relay is nil unless the nodes use Options.Transport.
+	relay *relay
+
+	mu sync.Mutex
+	// handovers has the latest handover of each group.
+	handovers map[GroupID]*handover
+}
+
+// Retire makes n.Close keep the directory locked and Options.Transport open. The handles that OpenGroup has
+// returned for the selected groups will continue on a later node.
+func (s *succession) Retire(n *Node, continues func(GroupID) bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.generation++
+	n.retired.Store(true)
+	for _, r := range n.dataReplicas() {
+		if !continues(r.opts.ID) {
+			continue
+		}
+		// If this replica has never caught up, the handles of its predecessor are still waiting.
+		h := r.inherits.Swap(nil)
+		if h == nil {
+			h = &handover{from: r, done: make(chan struct{})}
+		}
+		s.handovers[r.opts.ID] = h
+		r.handover.Store(h)
+	}
+}
+
+// keep takes over from a retired node whose loops have ended.
+func (s *succession) keep(n *Node) {
+	s.lock = n.lock
+	if s.relay != nil {
+		n.transport.SetPeers(nil) // The loops may have set them again.
+	}
+}
+
+// SetAside moves the data of n, which has retired and closed, out of the next node's way.
+func (s *succession) SetAside(n *Node) error {
+	if s.lock == nil {
+		return errors.New("node: the node was closed, so another process may be using its directory")
+	}
+	return datadir.SetAside(n.opts.FS, n.opts.Dir)
+}
+
+// Open opens the next node.
+func (s *succession) Open(opts Options) (*Node, error) {
+	if opts.Seed != 0 {
+		opts.Seed += s.generation << 32 // Peers tell runs apart by a random number.
+	}
+	return s.open(opts)
+}
+
+// lockDirectory creates and locks the directory, or returns the lock that a retired node has left.
+func (s *succession) lockDirectory(opts *Options) (io.Closer, error) {
+	if lock := s.lock; lock != nil {
+		s.lock = nil
+		return lock, nil
+	}
+	if err := opts.FS.MkdirAll(opts.Dir); err != nil {
+		return nil, fmt.Errorf("node: creating %s: %w", opts.Dir, err)
+	}
+	lock, err := opts.FS.Lock(path.Join(opts.Dir, datadir.LockFile))
+	if errors.Is(err, fs.ErrLocked) {
+		return nil, fmt.Errorf("node: %s is in use by another process: %w", opts.Dir, err)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("node: locking %s: %w", opts.Dir, err)
+	}
+	return lock, nil
+}
+
+// inherit prepares a replica that is being opened to continue the handles of its predecessor.
+func (s *succession) inherit(r *replica) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if h := s.handovers[r.opts.ID]; h != nil && !h.ended() {
+		r.inherits.Store(h)
+		r.unconfirmed.Store(true)
+		r.roles.state.Store(&RoleState{Seq: s.generation*rolesPerNode + 1})
+	}
+}
+
+// Abandon makes the handles that wait for a group's next replica fail with ErrClosed.
+func (s *succession) Abandon(id GroupID) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if h := s.handovers[id]; h != nil {
+		h.end(nil)
+	}
+}
+
+// Close abandons all groups, and releases what no node has taken over.
+func (s *succession) Close() (err error) {
+	s.mu.Lock()
+	for _, h := range s.handovers {
+		h.end(nil)
+	}
+	s.mu.Unlock()
+	if s.relay != nil && s.relay.isDetached() {
+		err = s.relay.transport.Close()
+		s.relay = nil
+	}
+	if s.lock != nil {
+		err = errors.Join(err, s.lock.Close())
+		s.lock = nil
+	}
+	return err
+}
