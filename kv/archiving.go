@@ -86,7 +86,7 @@ func (o *ArchiveOptions) validateRestore(p *problems) {
 func (h *Host) newArchiver(n *node.Node) *archiver.Archiver {
 	host := archiver.Host{
 		Node: n, Settings: &h.opts.Node, Cluster: h.clusterName(), Log: h.log, State: &h.monitor.Archive,
-		Closing: h.closing.ctx, Go: h.Go, Groups: h.exportedGroups, Declares: h.declares,
+		Closing: h.nodeClosing(), Go: h.goWithNode, Groups: h.exportedGroups, Declares: h.declares,
 		Keep: func() time.Duration { return h.Options().Archive.Keep },
 	}
 	return archiver.New(host, archiver.Options(h.opts.Archive))

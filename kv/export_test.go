@@ -8,3 +8,6 @@ func CheckpointSmallStores(t *testing.T) {
 	minCheckpointBytes = 0
 	t.Cleanup(func() { minCheckpointBytes = before })
 }
+
+// StartOver makes a host set its data aside and continue as an empty node.
+func StartOver(h *Host) { h.startOver("a test asks for it") }

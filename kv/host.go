@@ -39,14 +39,17 @@ type Host struct {
 	servers   []FrontendServer
 	failed    chan error
 
-	// opening is held while the groups are opened. It guards factory and archiver.
-	opening sync.Mutex
+	// opening is a lock that is held while a node is opened, replaced or closed. It guards factory and archiver.
+	opening chan struct{}
 	// publishing is held while a change of the groups is handed to the frontends.
 	publishing sync.Mutex
 	openCalled atomic.Bool
 	factory    *Factory
 	archiver   *archiver.Archiver // nil unless it was started
 	node       atomic.Pointer[node.Node]
+	run        atomic.Pointer[nodeRun]
+	// startingOver is set from a call of startOver until the next node is open.
+	startingOver atomic.Bool
 	// following is set once the host opens the groups that are created at run time.
 	following atomic.Bool
 
@@ -76,6 +79,12 @@ type phase struct {
 
 func newPhase() phase {
 	ctx, cancel := context.WithCancel(context.Background())
+	return phase{ctx, cancel}
+}
+
+// part returns a phase that ends with p at the latest.
+func (p phase) part() phase {
+	ctx, cancel := context.WithCancel(p.ctx)
 	return phase{ctx, cancel}
 }
 
@@ -128,7 +137,9 @@ func NewHost(opts HostOptions) (*Host, error) {
 	h := &Host{
 		opts: opts, listeners: map[string]net.Listener{}, addrs: map[string]string{}, failed: make(chan error, 1),
 		closing: newPhase(), graceful: newPhase(), running: newPhase(), callerReturned: make(chan struct{}, 1),
+		opening: make(chan struct{}, 1),
 	}
+	h.beginRun()
 	h.log, h.flushLog = logqueue.Wrap(opts.Node.Logger) // a single queue keeps messages in order
 	if opts.flushLog != nil {
 		h.flushLog = opts.flushLog
@@ -160,7 +171,8 @@ func (h *Host) Options() HostOptions {
 func (h *Host) groupOptions(i int) GroupOptions { return cmp.Or(h.reloaded.Load(), &h.opts).Groups[i] }
 
 // Node returns the host's node, or nil until Open has opened the node. Don't close the node
-// yourself.
+// yourself, and don't keep it: with ArchiveOptions.RestoreIfEmpty, a host whose cluster is gone closes its node and
+// opens an empty one. The host's Stores, Logs and Groups for HostOptions.Groups continue on the new node.
 func (h *Host) Node() *node.Node { return h.node.Load() }
 
 // Groups returns the current state of this node's groups: those of HostOptions.Groups in their order, and
@@ -202,13 +214,17 @@ func (h *Host) hosted(name string) HostedGroup {
 // for the writes in flight. If job returns an error, the host logs the error under the given name,
 // unless the host is closing. After Close or Stop has been called, Go does nothing.
 func (h *Host) Go(name string, job func(ctx context.Context) error) {
+	h.startJob(&h.jobs, h.closing, h.running, name, job)
+}
+
+func (h *Host) startJob(jobs *sync.WaitGroup, closing, running phase, name string, job func(context.Context) error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.closing.ctx.Err() != nil {
+	if closing.ctx.Err() != nil {
 		return
 	}
-	h.jobs.Go(func() {
-		if err := job(h.running.ctx); err != nil && h.closing.ctx.Err() == nil {
+	jobs.Go(func() {
+		if err := job(running.ctx); err != nil && closing.ctx.Err() == nil {
 			h.log.Error("a background job has failed", "job", name, "err", err)
 		}
 	})

@@ -11,6 +11,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 	"github.com/ledgerkv/ledgerkv/internal/base/memlimit"
+	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
@@ -57,8 +58,8 @@ func (h *Host) close() error {
 	h.mu.Lock()       // Go starts no job from here on
 	h.closing.end()
 	h.mu.Unlock()
-	h.opening.Lock()
-	defer h.opening.Unlock()
+	h.opening <- struct{}{}
+	defer func() { <-h.opening }()
 	h.publishing.Lock()
 	n := h.Node()
 	h.publishing.Unlock()
@@ -82,11 +83,12 @@ func (h *Host) close() error {
 	h.running.end()
 	errs := []error{h.closeFrontends()}
 	if n != nil {
-		errs = append(errs, n.Close())
+		errs = append(errs, n.Close(), datadir.SuccessionOf(n).Close())
 	}
 	if !h.awaitCallers(context.Background(), callersDue) {
 		h.log.Warn("a function passed to WhileLeader or WhileOpen has not returned; closing without it")
 	}
+	h.run.Load().jobs.Wait()
 	h.jobs.Wait()
 	if h.audit != nil {
 		errs = append(errs, h.audit.Close())

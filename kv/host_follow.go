@@ -48,7 +48,7 @@ func (h *Host) shouldOpen(g node.ClusterGroup) bool {
 	return listed.Group == nil && (listed.ID == 0 || listed.ID == g.ID) && !h.declares(g.ID) && !h.frontendNeeds(g.Name)
 }
 
-// run follows the catalog until the host closes.
+// run follows the catalog until the node closes.
 func (f *catalogFollower) run(context.Context) error {
 	for {
 		changed := f.node.ClusterChanged()
@@ -60,7 +60,7 @@ func (f *catalogFollower) run(context.Context) error {
 		select {
 		case <-changed:
 		case <-retry:
-		case <-f.host.closing.ctx.Done():
+		case <-f.host.nodeClosing().Done():
 			return nil
 		}
 	}
@@ -88,7 +88,7 @@ func (f *catalogFollower) update() {
 		}
 	}
 	for _, g := range groups {
-		if open[g.Name] || h.closing.ctx.Err() != nil {
+		if open[g.Name] || h.nodeClosing().Err() != nil {
 			continue
 		}
 		if h.shouldOpen(g) && !time.Now().Before(f.failed[g.ID].retryAt) {

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
 	"github.com/ledgerkv/ledgerkv/internal/serve/monitor"
 	"github.com/ledgerkv/ledgerkv/node"
 )
@@ -35,11 +36,11 @@ func (h *Host) setGroup(g HostedGroup) {
 	}
 }
 
-// publish publishes the outcome of opening a group, unless the host is closing.
+// publish publishes the outcome of opening a group, unless the node is closing.
 func (h *Host) publish(g HostedGroup) error {
 	h.publishing.Lock()
 	defer h.publishing.Unlock()
-	if h.closing.ctx.Err() != nil {
+	if h.nodeClosing().Err() != nil {
 		return nil
 	}
 	h.setGroup(g)
@@ -63,13 +64,14 @@ func (h *Host) publishDeclared(i int, group *node.Group, store *Store, err error
 func (h *Host) removeGroup(g HostedGroup) error {
 	if h.declares(g.ID) {
 		h.log.Warn("a group in the settings was dropped and is skipped; remove it from them", "group", g.Name)
+		datadir.SuccessionOf(h.Node()).Abandon(g.ID)
 	}
 	if g.Store != nil {
-		g.Store.implicit.Close(h.closing.ctx)
+		g.Store.implicit.Close(h.nodeClosing())
 	}
 	h.publishing.Lock()
 	defer h.publishing.Unlock()
-	if h.closing.ctx.Err() != nil {
+	if h.nodeClosing().Err() != nil {
 		return nil
 	}
 	h.mu.Lock()

@@ -55,25 +55,34 @@ func (h *Host) Open(ctx context.Context) error {
 }
 
 func (h *Host) open() error {
-	h.opening.Lock()
-	defer h.opening.Unlock()
+	h.opening <- struct{}{}
+	defer func() { <-h.opening }()
 	if h.closing.ctx.Err() != nil {
 		return ErrClosed
 	}
-	n, err := h.openNode()
+	return h.openWith(node.Open)
+}
+
+// openWith opens a node and its groups. REQUIRES: opening.
+func (h *Host) openWith(open func(node.Options) (*node.Node, error)) error {
+	first := h.Node() == nil
+	n, err := h.openNode(open)
 	if err != nil {
 		return err
 	}
 	// Closing the node interrupts the recovery of a log. Host.close reports the error.
 	stop := context.AfterFunc(h.closing.ctx, func() { _ = n.Close() })
 	err = h.openGroups(n)
+	if err == nil && first {
+		err = h.servePorts()
+	}
 	if !stop() {
 		return ErrClosed
 	}
 	return err
 }
 
-func (h *Host) openNode() (n *node.Node, err error) {
+func (h *Host) openNode(open func(node.Options) (*node.Node, error)) (n *node.Node, err error) {
 	opts := h.opts.Node
 	if err := h.prepareRestore(&opts); err != nil {
 		return nil, err
@@ -84,7 +93,7 @@ func (h *Host) openNode() (n *node.Node, err error) {
 	if h.factory, err = NewFactory(h.opts.Engine, engines); err != nil {
 		return nil, err
 	}
-	n, err = node.Open(opts)
+	n, err = open(opts)
 	if errors.Is(err, syscall.EADDRINUSE) {
 		err = &ListenError{Name: "peer", Address: h.opts.peerAddress(), Err: err}
 	}
@@ -92,10 +101,10 @@ func (h *Host) openNode() (n *node.Node, err error) {
 		return nil, err
 	}
 	h.listCreated(n)
-	h.node.Store(n)
+	first := h.node.Swap(n) == nil
 	h.monitor.SetNode(n)
-	h.Go("watch the memory", h.watchMemory)
-	if h.audit != nil { // Only now is it certain that no other process writes the file for this node.
+	h.goWithNode("watch the memory", h.watchMemory)
+	if h.audit != nil && first { // Only now is it certain that no other process writes the file for this node.
 		if err := h.audit.Start(); err != nil {
 			return nil, err
 		}
@@ -129,15 +138,12 @@ func (h *Host) openGroups(n *node.Node) error {
 	follower := &catalogFollower{host: h, node: n, failed: map[node.GroupID]failedOpen{}}
 	follower.update()
 	h.following.Store(true)
-	h.Go("follow the catalog", follower.run)
+	h.goWithNode("follow the catalog", follower.run)
 	n.StartJoin()
 	if archiver.Start() {
 		h.archiver = archiver
 	}
-	if err := h.openRepaired(n, repairing); err != nil {
-		return err
-	}
-	return h.servePorts()
+	return h.openRepaired(n, repairing)
 }
 
 func (h *Host) openGroup(n *node.Node, opts GroupOptions) (group *node.Group, store *Store, err error) {
@@ -153,9 +159,15 @@ func (h *Host) openGroup(n *node.Node, opts GroupOptions) (group *node.Group, st
 			return nil, nil, err
 		}
 		store.host = h
-		h.Go("record the settings", store.recordSettings)
+		h.goWithNode("record the settings", store.recordSettings)
+		if kept := h.hosted(opts.Name); kept.ID == opts.ID && kept.Store != nil {
+			// The host has started over, and the program still has this store. Its group leads to the new replica.
+			kept.Store.maintainer.Store(store.maintainer.Load())
+			kept.Store.implicit.Reset() // The next cluster may not know the session.
+			store = kept.Store
+		}
 	}
-	h.Go("log leader changes", func(ctx context.Context) error { return h.logLeaders(ctx, group) })
+	h.goWithNode("log leader changes", func(ctx context.Context) error { return h.logLeaders(ctx, group) })
 	return group, store, nil
 }
 

@@ -131,7 +131,7 @@ func (g HostedGroup) applyOptions(host *HostOptions) error {
 	}
 	opts := &host.Groups[i]
 	if g.Store != nil {
-		g.Store.maintainer.SetLimits(opts.KeepHistory, opts.HistoryBytes)
+		g.Store.maintainer.Load().SetLimits(opts.KeepHistory, opts.HistoryBytes)
 	}
 	return g.Group.SetRetention(opts.GroupOptions)
 }

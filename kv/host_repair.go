@@ -27,14 +27,14 @@ func (h *Host) openRepaired(n *node.Node, groups []int) error {
 	outcomes := make([]chan error, len(groups))
 	for k, i := range groups {
 		outcomes[k] = make(chan error, 1)
-		h.Go("open a repaired group", func(context.Context) error {
+		h.goWithNode("open a repaired group", func(context.Context) error {
 			group, store, err := h.reopenGroup(n, i)
 			err = errors.Join(err, h.publishDeclared(i, group, store, err))
 			outcomes[k] <- err
 			return err
 		})
 	}
-	short, cancel := context.WithTimeout(h.closing.ctx, repairWait)
+	short, cancel := context.WithTimeout(h.nodeClosing(), repairWait)
 	defer cancel()
 	for k, i := range groups {
 		if opts := &h.opts.Groups[i]; opts.Required {
@@ -57,7 +57,7 @@ func (h *Host) awaitRequired(n *node.Node, id node.GroupID, outcome <-chan error
 		select {
 		case err := <-outcome:
 			return err
-		case <-h.closing.ctx.Done():
+		case <-h.nodeClosing().Done():
 			return ErrClosed
 		case <-time.After(requiredRepairWait):
 			if stuck, ok := errors.AsType[*node.RepairingError](n.Repairing(id)); ok && stuck.Missing != "" {
@@ -69,7 +69,7 @@ func (h *Host) awaitRequired(n *node.Node, id node.GroupID, outcome <-chan error
 
 // reopenGroup opens a group after its repair, which may reveal further damage.
 func (h *Host) reopenGroup(n *node.Node, i int) (*node.Group, *Store, error) {
-	ctx := h.closing.ctx
+	ctx := h.nodeClosing()
 	for {
 		if err := n.AwaitRepair(ctx, h.opts.Groups[i].ID); err != nil {
 			return nil, nil, ErrClosed

@@ -3,9 +3,11 @@ package kv
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"iter"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/revisions"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/internal/serve/monitor"
 	"github.com/ledgerkv/ledgerkv/internal/serve/observe"
@@ -179,6 +181,29 @@ func (l *Log) Records(ctx context.Context, opts FollowOptions) iter.Seq2[Record,
 
 // follow yields entries until there is an error or yield returns false.
 func (l *Log) follow(ctx context.Context, opts FollowOptions, yield func(Record, error) bool) error {
+	for {
+		err := l.followReplica(ctx, &opts, yield)
+		if !errors.Is(err, node.ErrNotAdmitted) || ctx.Err() != nil {
+			return err
+		}
+		// The node is starting over. The next cursor checks that the new log has the last entry that was read.
+		if _, err := l.group.Barrier(ctx); err != nil {
+			return err
+		}
+		if opts.Term != 0 && opts.From > l.group.Applied()+1 {
+			return revisions.Lost("from", fmt.Sprintf("entry %d", opts.From-1))
+		}
+	}
+}
+
+// followReplica is follow until the node starts over. It advances opts.
+func (l *Log) followReplica(ctx context.Context, opts *FollowOptions, yield func(Record, error) bool) (err error) {
+	log := l.group.Ledger()
+	defer func() {
+		if err != nil && ctx.Err() == nil && (isLeaderUnknown(l.group.Serving()) || l.group.Ledger() != log) {
+			err = node.ErrNotAdmitted // in place of the closed log's error
+		}
+	}()
 	if err := l.host.Node().WaitAdmitted(ctx); err != nil {
 		return err
 	}
@@ -186,12 +211,20 @@ func (l *Log) follow(ctx context.Context, opts FollowOptions, yield func(Record,
 		return err
 	}
 	cursor := commitlog.NewCursor(l.group, nil, opts.From, opts.Term, commitlog.BatchBytes)
-	wait := func(ctx context.Context, end Index) (bool, error) { return true, l.group.WaitApplied(ctx, end+1) }
+	wait := func(ctx context.Context, end Index) (bool, error) {
+		if l.group.Ledger() != log {
+			return false, ErrClosed
+		}
+		return true, l.group.WaitApplied(ctx, end+1)
+	}
 	for {
 		if err := l.check(ctx); err != nil {
 			return err
 		}
 		records, _, err := cursor.Next(ctx, wait)
+		if l.group.Ledger() != log { // The new log's commit index says nothing about the old one's entries.
+			return ErrClosed
+		}
 		for i := range records {
 			records[i].Body = bytes.Clone(records[i].Body)
 		}
@@ -205,6 +238,8 @@ func (l *Log) follow(ctx context.Context, opts FollowOptions, yield func(Record,
 			if (opts.AllKinds || r.Kind == KindData) && !yield(r, nil) {
 				return nil
 			}
+			opts.From = r.Index + 1
+			opts.Term = r.Term
 		}
 	}
 }

@@ -167,10 +167,13 @@ var ErrJoinRefused = node.ErrJoinRefused
 // An error from WaitJoined wraps ErrJoinRefused, ErrClosed or ctx's error. After an error the node
 // keeps trying to join, unless it was removed from the cluster. Call WaitJoined after Open.
 func (h *Host) WaitJoined(ctx context.Context) error {
-	n := h.Node()
-	if n == nil {
+	if h.Node() == nil {
 		return errors.New("kv: Host.WaitJoined was called before Host.Open")
 	}
+	return h.acrossNodes(ctx, func(n *node.Node) error { return h.waitJoined(ctx, n) })
+}
+
+func (h *Host) waitJoined(ctx context.Context, n *node.Node) error {
 	if err := n.WaitJoined(ctx); err != nil {
 		return err
 	}

@@ -3,6 +3,7 @@ package kv
 import (
 	"cmp"
 	"context"
+	"errors"
 	"sync/atomic"
 	"time"
 
@@ -159,7 +160,7 @@ func (h *Host) watchMemory(ctx context.Context) error {
 		}
 		open := make(map[*Store]*storeMemory, len(watched))
 		for _, g := range h.Groups() {
-			if g.Store == nil || isDropped(g.Group) {
+			if g.Store == nil || isDropped(g.Group) || errors.Is(g.Store.group.Serving(), node.ErrNotAdmitted) {
 				continue
 			}
 			w := watched[g.Store]

@@ -32,7 +32,7 @@ func (w *storeMemory) trimHistory(ctx context.Context) {
 	if used <= allowed || own.History == 0 {
 		return
 	}
-	isDefault, scanned := w.store.maintainer.HasDefaultBytes(m)
+	isDefault, scanned := w.store.maintainer.Load().HasDefaultBytes(m)
 	if !isDefault {
 		return
 	}
@@ -45,7 +45,7 @@ func (w *storeMemory) trimHistory(ctx context.Context) {
 		if scanned {
 			return
 		}
-		revision = w.store.maintainer.OldestScan(revision)
+		revision = w.store.maintainer.Load().OldestScan(revision)
 	}
 	if revision <= m.Compacted() || (revision <= w.compaction && time.Since(w.compactedAt) < memoryRetry) {
 		return

@@ -72,7 +72,7 @@ func (w *storeMemory) recordShortage(ctx context.Context) {
 	if len(group.Members().Configuration.Members) == 1 {
 		own = shortageRecord{}
 	}
-	if isDefault, _ := w.store.maintainer.HasDefaultBytes(kvmachine.Of(group)); !isDefault {
+	if isDefault, _ := w.store.maintainer.Load().HasDefaultBytes(kvmachine.Of(group)); !isDefault {
 		own.lasting = own.now
 	}
 	name := history.MemoryRecord + string(self.ID)

@@ -129,7 +129,8 @@ func attach(group *node.Group, opts AttachOptions, log *slog.Logger) (*Store, er
 		return nil, err
 	}
 	replica := groupReplica{kvmachine.Group{Group: group}, opts.LeaderOnly}
-	s := &Store{replica: replica, group: group, maintainer: maintainer, turns: turns.NewQueue()}
+	s := &Store{replica: replica, group: group, turns: turns.NewQueue()}
+	s.maintainer.Store(maintainer)
 	s.behind = fault.NewAlarm(keepUpInterval, group.KeepingUp)
 	s.implicit = once.NewImplicit(s)
 	return s, nil

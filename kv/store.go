@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/budget"
 	"github.com/ledgerkv/ledgerkv/internal/api/inspect"
@@ -53,7 +54,7 @@ type Store struct {
 	embeddedDB
 	replica    replica
 	group      *node.Group
-	maintainer *history.Maintainer
+	maintainer atomic.Pointer[history.Maintainer] // replaced when the host starts over
 	// behind tells waiting calls that the replica is behind or has stopped.
 	behind *fault.Alarm
 	// implicit is the session in which Update commits.
@@ -347,8 +348,8 @@ func (s *Store) Range(ctx context.Context, opts RangeOptions) (_ RangeResult, er
 		return RangeResult{}, err
 	}
 	page, err := readRange(ctx, c.hold, s.replica, opts)
-	if err == nil && s.maintainer != nil {
-		s.maintainer.NotePage(&opts, &page)
+	if m := s.maintainer.Load(); err == nil && m != nil {
+		m.NotePage(&opts, &page)
 	}
 	return page, err
 }

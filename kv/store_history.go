@@ -37,14 +37,19 @@ const (
 // KeepHistory blocks until ctx is done or the replica closes or fails, and returns the
 // corresponding error.
 func (s *Store) KeepHistory(ctx context.Context, keep time.Duration, bytes uint64) error {
-	end := s.maintainer.Override(keep, bytes)
-	defer end()
+	maintainer := s.maintainer.Load()
+	end := maintainer.Override(keep, bytes)
+	defer func() { end() }()
 	for seq := uint64(0); ; {
 		state, err := s.group.AwaitRole(ctx, seq)
 		if err != nil {
 			return err
 		}
 		seq = state.Seq
+		if next := s.maintainer.Load(); next != maintainer { // The host has started over.
+			maintainer = next
+			end = next.Override(keep, bytes)
+		}
 	}
 }
 
@@ -52,9 +57,9 @@ func (s *Store) KeepHistory(ctx context.Context, keep time.Duration, bytes uint6
 // with the other members.
 func (s *Store) recordSettings(ctx context.Context) error {
 	opts := &s.host.opts.Node
-	file := s.maintainer.OpenFile(opts.FS, opts.Dir)
+	file := s.maintainer.Load().OpenFile(opts.FS, opts.Dir)
 	s.host.monitor.Ages.Store(s.group, file.Ages())
 	defer s.host.monitor.Ages.Delete(s.group)
-	s.maintainer.Record(ctx, file, s.host.Addr("etcd"))
+	s.maintainer.Load().Record(ctx, file, s.host.Addr("etcd"))
 	return nil
 }

@@ -40,9 +40,11 @@ func (s *Store) Watch(ctx context.Context, opts WatchOptions) iter.Seq2[WatchBat
 		}
 		return do(ctx)
 	}
+	var origin kvmachine.Origin // of opts.Revision, unless the caller has chosen that
 	err := opts.Validate()
 	if err == nil && opts.Revision == 0 && !opts.Initial {
 		if err = run(func(ctx context.Context) error { return s.waitForReadLevel(ctx, Linearizable) }); err == nil {
+			origin = kvmachine.OriginOf(s.replica)
 			opts.Revision = s.replica.Current().Revision() + 1
 		}
 	}
@@ -50,7 +52,7 @@ func (s *Store) Watch(ctx context.Context, opts WatchOptions) iter.Seq2[WatchBat
 	return func(yield func(WatchBatch, error) bool) {
 		ended := err
 		if ended == nil {
-			ended = run(func(ctx context.Context) error { return s.watch(ctx, opts, yield) })
+			ended = run(func(ctx context.Context) error { return s.watch(ctx, opts, origin, yield) })
 		}
 		if ended != nil {
 			yield(WatchBatch{}, ended)
@@ -59,9 +61,12 @@ func (s *Store) Watch(ctx context.Context, opts WatchOptions) iter.Seq2[WatchBat
 }
 
 // watch yields batches until there is an error or yield returns false.
-func (s *Store) watch(ctx context.Context, opts WatchOptions, yield func(WatchBatch, error) bool) error {
+func (s *Store) watch(
+	ctx context.Context, opts WatchOptions, origin kvmachine.Origin, yield func(WatchBatch, error) bool,
+) error {
 	if opts.Initial {
 		current, err := paging.Current(ctx, s, opts)
+		origin = kvmachine.OriginOf(s.replica)
 		if err != nil || !yield(current, nil) {
 			return err
 		}
@@ -78,6 +83,14 @@ func (s *Store) watch(ctx context.Context, opts WatchOptions, yield func(WatchBa
 	}
 	for ctx.Err() == nil {
 		batch, ok, err := w.Next()
+		if isLeaderUnknown(err) { // The node is starting over.
+			if err = s.waitForReadLevel(ctx, Linearizable); err == nil {
+				continue
+			}
+		}
+		if err == nil && origin != (kvmachine.Origin{}) {
+			err = origin.Check(s.replica, opts.Revision)
+		}
 		if err != nil {
 			return err
 		}

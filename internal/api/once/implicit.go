@@ -166,6 +166,13 @@ func (s *Implicit) release(l *lease) {
 	}
 }
 
+// Reset makes the next write open a new session. The current one's lease is left to expire.
+func (s *Implicit) Reset() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.current = nil
+}
+
 // forget notes that a session's lease does not exist any more.
 func (s *Implicit) forget(l *lease) {
 	s.mu.Lock()

@@ -22,6 +22,9 @@ func (m *Monitor) loopStates() []node.LoopState {
 
 // loopsStalled names the loops that the node's watchdog reports.
 func loopsStalled(m *Monitor) string {
+	if reason := m.failure.Load(); reason != nil {
+		return *reason
+	}
 	var names []string
 	for _, l := range m.loopStates() {
 		if l.Stalled > 0 {

@@ -59,6 +59,8 @@ type Monitor struct {
 	// node is nil while it is being opened.
 	node       atomic.Pointer[node.Node]
 	clientPort atomic.Pointer[clientPort]
+	// failure is set if the host has lost its node.
+	failure atomic.Pointer[string]
 	// noDirSync is set if the data directory can't be synced.
 	noDirSync atomic.Pointer[string]
 	// budget is nil on a node without ports.
@@ -106,8 +108,14 @@ func (m *Monitor) SetNode(n *node.Node) {
 	if err := fs.MissingDirSync(cmp.Or(m.opts.FS, fs.OS), m.opts.Dir); err != nil {
 		m.noDirSync.Store(new(err.Error()))
 	}
-	m.node.Store(n)
+	if m.node.Swap(n) != n {
+		m.lastCluster.Store(nil)
+		m.catalogLost.Store(nil)
+	}
 }
+
+// Fail records why the host has no running node any more. That fails /livez.
+func (m *Monitor) Fail(reason string) { m.failure.Store(&reason) }
 
 // SetClientPort adds the server's version, its connections and their limit to the metrics.
 func (m *Monitor) SetClientPort(version string, conns func() int, maxConns int) {

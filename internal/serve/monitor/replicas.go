@@ -105,6 +105,26 @@ func (m *Monitor) RemoveGroup(id node.GroupID) {
 	m.groups.Delete(id)
 }
 
+// ResetGroups returns to the groups of the options, none of them open or caught up, for a node that starts over.
+func (m *Monitor) ResetGroups() {
+	s := &m.replicas
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	before := s.ordered
+	s.ordered = nil
+	for _, g := range m.opts.Groups {
+		r := new(replica)
+		r.group.Store(&Group{ID: g.ID, Name: g.Name})
+		s.ordered = append(s.ordered, r)
+		s.byName.Store(g.Name, r)
+	}
+	for _, r := range before {
+		if g := r.group.Load(); s.byName.CompareAndDelete(g.Name, r) {
+			m.groups.Delete(g.ID)
+		}
+	}
+}
+
 // Has reports whether the monitor knows a group.
 func (m *Monitor) Has(group string) bool { return m.replicas.named(group) != nil }
 

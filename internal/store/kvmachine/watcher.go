@@ -8,6 +8,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/api/budget"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/kv/watch"
+	"github.com/ledgerkv/ledgerkv/ledger"
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )
@@ -28,10 +29,32 @@ type Watcher struct {
 	// at is the position in the changes of machine. It is nil before the first call of Next.
 	at      *watch.Watcher
 	machine *Machine
+	// origin is that of machine.
+	origin Origin
 	// reportedRevision is the revision up to which the caller knows that it has all changes. begun is false
 	// until the caller gets its first batch. report is true if it has asked for a progress report.
 	reportedRevision model.Revision
 	begun, report    bool
+}
+
+// Origin identifies the log from which a replica has its revisions. It changes when the node starts over.
+type Origin struct{ log *ledger.Ledger }
+
+// OriginOf returns the current origin of a replica.
+func OriginOf(r Replica) Origin {
+	if g, ok := r.(interface{ Ledger() *ledger.Ledger }); ok {
+		return Origin{g.Ledger()}
+	}
+	return Origin{}
+}
+
+// Check fails with model.ErrCompacted if r has another origin by now. Its revisions may then stand for other
+// changes, so a watch can't continue at next.
+func (o Origin) Check(r Replica, next model.Revision) error {
+	if OriginOf(r) == o {
+		return nil
+	}
+	return &model.RevisionError{Asked: next, Bound: r.Current().Revision(), Err: model.ErrCompacted}
 }
 
 // NewWatcher begins a watch of a key-value group on this node. With Revision 0 it begins after the
@@ -62,8 +85,9 @@ func (w *Watcher) Next() (model.WatchBatch, bool, error) {
 		batch, ok, err := w.next()
 		switch {
 		case errors.Is(err, statemachine.ErrClosed):
+			serving := w.replica.Serving() // first, as it is nil again once the machine has been replaced
 			if closed := w.machine; w.replica.Current() == closed {
-				return model.WatchBatch{}, false, cmp.Or(w.replica.Serving(), node.ErrClosed)
+				return model.WatchBatch{}, false, cmp.Or(serving, node.ErrClosed)
 			}
 			w.Close() // A snapshot has replaced the machine; the next one has what comes after the cursor.
 			continue
@@ -108,7 +132,14 @@ func (w *Watcher) next() (model.WatchBatch, bool, error) {
 		if err := w.replica.Serving(); err != nil {
 			return model.WatchBatch{}, false, err
 		}
-		w.machine = w.replica.Current()
+		if w.machine == nil || w.opts.Revision == 1 { // Nothing that the caller has seen can have been lost.
+			w.origin = OriginOf(w.replica)
+		}
+		current := w.replica.Current()
+		if err := w.origin.Check(w.replica, w.opts.Revision); err != nil {
+			return model.WatchBatch{}, false, err
+		}
+		w.machine = current
 		at, err := w.machine.Watch(w.opts, w.wake)
 		if err != nil {
 			return model.WatchBatch{}, false, err

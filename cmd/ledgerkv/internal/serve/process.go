@@ -83,7 +83,8 @@ func serve(ctx context.Context, end context.CancelCauseFunc, dir, version string
 		return withAdvice(err)
 	}
 	notifySystemd(log, stateReady)
-	stopHeartbeat := startHeartbeat(watchdogTimeout(os.Getenv), h.Node().LoopStates, ctx.Done(),
+	loops := func() []node.LoopState { return h.Node().LoopStates() } // The host may replace its node.
+	stopHeartbeat := startHeartbeat(watchdogTimeout(os.Getenv), loops, ctx.Done(),
 		func() { notifySystemd(log, stateAlive) })
 	defer stopHeartbeat()
 	h.Go("print the node's addresses", func(context.Context) error { return announce(call.Out, h, c) })

@@ -1,0 +1,158 @@
+package kv
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"path/filepath"
+	"slices"
+	"sync"
+
+	"github.com/ledgerkv/ledgerkv/internal/base/clock"
+	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
+	"github.com/ledgerkv/ledgerkv/node"
+)
+
+// nodeRun has the jobs of one of the host's successive nodes.
+type nodeRun struct {
+	// closing and running end with the host's phases, or when the host starts over.
+	closing, running phase
+	jobs             sync.WaitGroup
+}
+
+func (h *Host) beginRun() {
+	h.run.Store(&nodeRun{closing: h.closing.part(), running: h.running.part()})
+}
+
+// nodeClosing returns a context that ends when the current node begins to close.
+func (h *Host) nodeClosing() context.Context { return h.run.Load().closing.ctx }
+
+// goWithNode is Go for a job that ends with the current node.
+func (h *Host) goWithNode(name string, job func(ctx context.Context) error) {
+	run := h.run.Load()
+	h.startJob(&run.jobs, run.closing, run.running, name, job)
+}
+
+// startOver sets the node's data aside, and continues with an empty node of the same name. It does not block, and
+// does nothing while the host is starting over or closing, or after a failure to start over.
+func (h *Host) startOver(reason string) {
+	o := &h.opts.Node
+	if h.opts.Archive.RestoreIfEmpty && !o.RestoresAsFounder() && !o.Join && o.Replace == "" {
+		return // The node is alone, and its restore would need the directory unlocked.
+	}
+	if h.Node() == nil || h.startingOver.Swap(true) {
+		return
+	}
+	h.Go("start over", func(context.Context) error {
+		select {
+		case h.opening <- struct{}{}:
+			defer func() { <-h.opening }()
+		case <-h.closing.ctx.Done(): // Close holds the lock while it waits for this job.
+		}
+		if h.closing.ctx.Err() != nil {
+			return nil
+		}
+		h.log.Warn("this node sets its data aside, and starts over as an empty node", "reason", reason,
+			"dir", filepath.Join(o.Dir, datadir.AsideDir))
+		err := h.replaceNode()
+		if err == nil {
+			h.startingOver.Store(false)
+			return nil
+		}
+		if h.closing.ctx.Err() == nil {
+			h.monitor.Fail(fmt.Sprintf("could not start over (%s); restart the node: %v", reason, err))
+		}
+		h.graceful.end() // No node is left to shut down.
+		h.beginClosingNode()
+		return errors.Join(err, h.closeNode(), datadir.SuccessionOf(h.Node()).Close())
+	})
+}
+
+// replaceNode does the work of startOver. REQUIRES: opening.
+func (h *Host) replaceNode() error {
+	old := h.Node()
+	succession := datadir.SuccessionOf(old)
+	h.beginClosingNode()
+	succession.Retire(old, h.declares)
+	confirmed := h.confirmReplicas()
+	h.drain(old)
+	if h.archiver != nil {
+		h.archiver.Finish(h.graceful.ctx, confirmed)
+	}
+	if err := h.closeNode(); err != nil {
+		h.log.Warn("the node did not close cleanly before it started over", "err", err)
+	}
+	h.forgetCreated()
+	if h.closing.ctx.Err() != nil {
+		return ErrClosed
+	}
+	if err := succession.SetAside(old); err != nil {
+		return err
+	}
+	if h.opts.Node.FS != nil { // Pebble's files may be on another file system, where they have not moved.
+		err := h.factory.Discard()
+		if err == nil {
+			err = h.factory.RemoveDiscarded()
+		}
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+	}
+	h.beginRun()
+	return h.openWith(succession.Open)
+}
+
+// beginClosingNode makes the host unready. Afterwards the node starts no job and publishes no group.
+func (h *Host) beginClosingNode() {
+	h.following.Store(false)
+	h.mu.Lock()
+	h.run.Load().closing.end()
+	h.mu.Unlock()
+	h.publishing.Lock()
+	defer h.publishing.Unlock()
+	h.monitor.ResetGroups()
+}
+
+// closeNode closes the node and its engines, and waits for its jobs. REQUIRES: opening.
+func (h *Host) closeNode() error {
+	run := h.run.Load()
+	run.running.end()
+	err := h.Node().Close()
+	run.jobs.Wait()
+	h.archiver = nil
+	return errors.Join(err, h.factory.Close())
+}
+
+// forgetCreated removes the groups that were created at run time. The declared ones stay listed, as the program
+// may ask for their handles at any time.
+func (h *Host) forgetCreated() {
+	created := func(g HostedGroup) bool { return !h.declares(g.ID) }
+	for _, g := range h.Groups() {
+		if created(g) && g.Store != nil {
+			g.Store.implicit.Close(h.nodeClosing())
+		}
+	}
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.groups = slices.DeleteFunc(h.groups, created)
+}
+
+// acrossNodes calls wait with the host's node, and again with the next one if the host starts over meanwhile.
+func (h *Host) acrossNodes(ctx context.Context, wait func(*node.Node) error) error {
+	for {
+		if !h.startingOver.Load() {
+			n := h.Node()
+			err := wait(n)
+			if !h.startingOver.Load() && h.Node() == n {
+				return err
+			}
+		}
+		if h.closing.ctx.Err() != nil || h.graceful.ctx.Err() != nil {
+			return ErrClosed
+		}
+		if err := clock.Sleep(ctx, catchUpPoll); err != nil {
+			return fmt.Errorf("kv: the node is starting over (gave up waiting: %w)", err)
+		}
+	}
+}
