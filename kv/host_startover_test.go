@@ -15,12 +15,16 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/client"
 	"github.com/ledgerkv/ledgerkv/internal/base/disk"
 	"github.com/ledgerkv/ledgerkv/internal/base/fs"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
 	"github.com/ledgerkv/ledgerkv/kv"
+	"github.com/ledgerkv/ledgerkv/kv/access"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
 	"github.com/ledgerkv/ledgerkv/kv/kvtest"
+	"github.com/ledgerkv/ledgerkv/kv/stream"
+	"github.com/ledgerkv/ledgerkv/kv/table"
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/node/transport"
 )
@@ -82,6 +86,36 @@ func (t startOverTest) open(engine kv.EngineKind, opts node.Options, more ...kv.
 	return h
 }
 
+// startWorker starts a worker, and returns a check that it still handles a message.
+func (t startOverTest) startWorker(store *kv.Store) (expectWork func()) {
+	jobs := stream.New[string]("jobs")
+	events := make(chan error, 8)
+	go func() {
+		err := jobs.Work(t.ctx, store, "worker", stream.WorkOptions{}, func(context.Context, stream.Job[string]) error {
+			events <- nil
+			return nil
+		})
+		events <- errors.Join(errors.New("the worker has ended"), err)
+	}()
+	return func() {
+		t.expect(kv.Update(t.ctx, store, func(tx *kv.Tx) error {
+			jobs.Append(tx, "job")
+			return nil
+		}), nil)
+		t.expect(<-events, nil)
+	}
+}
+
+func (t startOverTest) expectNoAnonymousRead(c *kvtest.Cluster) {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.ctx, 2*time.Second)
+	defer cancel()
+	_, err := c.Client().GetWith(ctx, []byte("old"), kv.GetOptions{Level: kv.Local})
+	if err == nil || errors.Is(err, kv.ErrNotFound) {
+		t.Fatalf("an anonymous read was served: %v", err)
+	}
+}
+
 func TestStartOverRestoresAndKeepsHandles(t *testing.T) {
 	for _, engine := range []kv.EngineKind{kv.BTree, kv.Pebble} {
 		runStartOver(t, string(engine), func(t startOverTest) {
@@ -89,7 +123,7 @@ func TestStartOverRestoresAndKeepsHandles(t *testing.T) {
 			c := kvtest.NewWith(t.T, 3, kvtest.Options{
 				Engine: engine, Voters: 3, Configure: func(_ int, o *kv.HostOptions) { o.Archive = backups },
 			})
-			store, log, remote := c.Store(0), c.Log(0), c.Client()
+			store, log, remote := c.Store(0), c.Log(0), c.ClientWith(client.Options{Token: "root"})
 			_, err := c.Host(0).CreateGroup(t.ctx, kv.NewGroup{Name: "placed"})
 			t.expect(err, nil)
 			t.expect(t.put(c.Host(0).Store("placed"), "old"), nil)
@@ -110,19 +144,31 @@ func TestStartOverRestoresAndKeepsHandles(t *testing.T) {
 					watched <- err
 				}
 			}()
+			_, err = store.ChangeAccess(t.ctx, 0,
+				access.SetUser(access.User{Name: "root", Roles: []string{access.AdminRole}}),
+				access.SetToken(access.Token{Hash: access.HashToken("root"), User: "root"}))
+			t.expect(err, nil)
+			expectWork := t.startWorker(store)
 			time.Sleep(6 * time.Second)
 
 			for i := range 3 {
-				c.Isolate(i)
+				c.Cut(i, (i+1)%3)
+				c.Cut((i+1)%3, i)
 				kv.StartOver(c.Host(i))
 			}
+			prepared := make(chan error, 1)
+			go func() { prepared <- table.Prepare(t.ctx, store, table.New[int, string]("orders")) }()
 			time.Sleep(15 * time.Second)
+			t.expectNoAnonymousRead(c)
 			c.Heal()
 			t.expect(t.put(store, "new"), nil)
 			for i := range 3 {
 				t.awaitReady(c.Host(i))
 				t.expect(t.get(c.Store(i), "old", kv.Local), nil)
 			}
+			t.expect(<-prepared, nil)
+			expectWork()
+			t.expectNoAnonymousRead(c)
 			t.expect(<-watched, kv.ErrCompacted)
 			appendAndRead()
 			t.expect(t.put(remote, "remote"), nil)

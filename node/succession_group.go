@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"sync"
 	"sync/atomic"
+
+	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 )
 
 // A Group from OpenGroup outlives a node that retires. It acts as a replica without a leader until a linearizable
@@ -14,7 +16,8 @@ import (
 // Every exported method of Group that touches the replica starts with current.
 
 // errStartingOver is the error of a handle between two replicas. Callers that need a leader wait after
-// ErrNotAdmitted, and those that need none expect ErrNotReady.
+// ErrNotAdmitted, and those that need none expect ErrNotReady. A call of several steps starts again after
+// ErrCatchingUp.
 var errStartingOver error = startingOverError{}
 
 type startingOverError struct{}
@@ -23,7 +26,9 @@ func (startingOverError) Error() string {
 	return "node: this node is starting over, and does not have the cluster's data yet; nothing was done"
 }
 
-func (startingOverError) Unwrap() []error { return []error{ErrNotAdmitted, ErrNotReady} }
+func (startingOverError) Unwrap() []error {
+	return []error{ErrNotAdmitted, ErrNotReady, fault.ErrCatchingUp}
+}
 
 // rolesPerNode is each node's share of RoleState.Seq, which has to keep rising for a handle.
 const rolesPerNode = 1 << 36
