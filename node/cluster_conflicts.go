@@ -91,7 +91,7 @@ func (ni *nodeIdentity) abstains(m *raft.Message) bool {
 		return false
 	}
 	_, successor := ni.conflicts()
-	return successor
+	return successor || ni.node.witness.abstains.Load()
 }
 
 // refuseCluster acts on the hello of a node that checkCluster has refused, and returns the reason.

@@ -122,6 +122,7 @@ func (j *joiner) probe(ctx context.Context) (joins bool) {
 	}
 	answers := j.sortOut(asked, raw)
 	j.reviewPromise(answers)
+	answers = j.withoutDeparted(answers)
 	j.founding.noteEmptySeeds(answers)
 	var waiting []string
 	var lost, outsider, running bool
@@ -146,7 +147,7 @@ func (j *joiner) probe(ctx context.Context) (joins bool) {
 	}
 	switch {
 	case running && j.loaded != nil:
-		err = j.stopRestore(errors.New("a seed belongs to a cluster now"))
+		err = j.abandonRestore(errors.New("a seed belongs to a cluster now"))
 	case lost, j.recorded, outsider && j.mayJoinAsNew(asked):
 		if err := j.becomeJoiner(lost); err != nil {
 			j.report(false, err.Error())
@@ -289,6 +290,9 @@ func (j *joiner) ask(ctx context.Context, addresses []string, q joinQuery) (answ
 	for i, a := range answers {
 		switch {
 		case len(a.Cluster) == 0:
+		case a.Stranded && bound == "": // It can add nobody, and a new ID would keep this node from restoring.
+			answers[i] = joinAnswer{Node: a.Node, Refusal: refusedForNow,
+				Text: "its cluster has no leader; " + lostMajorityAdvice}
 		case bound != "" && a.Cluster[0] != bound, expected != "" && !slices.Contains(a.Cluster, expected):
 			answers[i] = joinAnswer{Refusal: refusedSettings,
 				Text: fmt.Sprintf("expected cluster %s, found %s", cmp.Or(bound, expected), a.Cluster[0])}

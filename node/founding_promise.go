@@ -84,6 +84,8 @@ func (j *joiner) reviewPromise(answers []probed) {
 	}) {
 		j.dropPromise()
 	}
+	isFounder := func(a probed) bool { return a.Node == p.Name }
+	j.node.witness.founderLost.Store(p != nil && !slices.ContainsFunc(answers, isFounder))
 }
 
 // dropPromise forgets the promise. If the file remains, the next process only waits for the same release.

@@ -285,6 +285,11 @@ func (j *joiner) foundWithSeeds(ctx context.Context, answers []probed) error {
 			return fmt.Errorf("the node at %s has other seeds, or has not reached them all yet", p.address)
 		}
 	}
+	if a := n.witness.archive; a != nil && j.loaded == nil {
+		if err := a.MayReplace(); err != nil {
+			return err
+		}
+	}
 	if err := j.promiseTo(first); err != nil {
 		return err
 	}
@@ -344,6 +349,11 @@ func (j *joiner) foundAsFirst(ctx context.Context, founders []probed, members ra
 		return err
 	}
 	if j.loaded != nil {
+		if a := n.witness.archive; a != nil {
+			if err := a.Claim(ctx, j.loaded.start.Term); err != nil {
+				return j.abandonRestore(err)
+			}
+		}
 		return j.stopRestore(j.beginRestored(ctx, j.loaded, members))
 	}
 	lineage := identity.Lineage{ID: identity.Of(members, 0)}

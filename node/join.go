@@ -131,6 +131,8 @@ type joiner struct {
 	loaded     *loadedBackup
 	restoreErr error
 	restoreAt  raft.Monotonic
+	// abandoned is set once the node is about to be replaced by an empty one.
+	abandoned bool
 
 	// recorded: the node file says that this node, which was undecided, joins. restarting: the owners
 	// were asked to replace the cores, and oldCores counts those that they have yet to replace.
@@ -277,6 +279,8 @@ func (j *joiner) round(ctx context.Context) (ended bool) {
 		j.founding.seen = nil
 	}
 	switch {
+	case j.abandoned:
+		return true
 	case n.join.loading.Load() && n.identity.timeline.superseded.Load() != nil:
 		j.report(false, (*n.identity.timeline.superseded.Load()).Error())
 		return true

@@ -63,6 +63,8 @@ type joinAnswer struct {
 	// then says why that has to wait.
 	Cluster []string `json:"cluster,omitempty"`
 	Catalog bool     `json:"catalog,omitempty"`
+	// Stranded is set if the node has no leader, and is prepared to start over as an empty one.
+	Stranded bool `json:"stranded,omitempty"`
 	// Restored is set if that cluster comes from a restore or recovery that is no rehearsal.
 	Restored *restoredState `json:"restored,omitempty"`
 	// Origin describes that cluster. Seeds are those of the answering node, if the query has any.

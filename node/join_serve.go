@@ -53,6 +53,7 @@ func (v receiver) Respond(h transport.Hello, mayJoin bool, query []byte) []byte 
 	a.Node = n.ID()
 	a.Self = UUID(h.Directory) == n.directory
 	a.Cluster = n.Lineage()
+	a.Stranded = n.witness.stranded.Load()
 	a.Restored = n.join.restoredState()
 	return mustJSON(a)
 }

@@ -120,22 +120,34 @@ type callers struct {
 // noteCaller remembers a member that has one of this node's seeds. A member with other seeds is of another service,
 // and has only reached an address that was reused. Any goroutine.
 func (js *joinState) noteCaller(h transport.Hello, seeds []string) {
-	n, c := js.node, &js.callers
+	n := js.node
 	shared := slices.ContainsFunc(seeds, func(seed string) bool { return slices.Contains(n.opts.Seeds, seed) })
 	if !shared || !js.foundsWithSeeds || h.Address == "" {
 		return
 	}
+	js.rememberMember(h.Address)
+}
+
+// rememberMember makes an empty node ask an address like a seed, for a while. Any goroutine.
+func (js *joinState) rememberMember(address string) {
+	n, c := js.node, &js.callers
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.until == nil || len(c.until) >= maxConflicts {
 		c.until = map[string]raft.Monotonic{}
 	}
-	c.until[h.Address] = n.opts.Clock.Monotonic().Add(n.opts.callerMemory())
+	c.until[address] = n.opts.Clock.Monotonic().Add(n.opts.callerMemory())
 }
 
 // callerMemory is for how long a call is remembered. It is longer than the time between two calls.
 func (o *Options) callerMemory() time.Duration {
 	return max(conflictTimeouts*o.ElectionTimeout, o.foundingDelay())
+}
+
+func (c *callers) forget(address string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	delete(c.until, address)
 }
 
 // addresses returns the addresses of the recent callers, in no order.

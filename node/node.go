@@ -16,6 +16,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/base/listen"
 	"github.com/ledgerkv/ledgerkv/internal/base/logqueue"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
+	"github.com/ledgerkv/ledgerkv/internal/cluster/witness"
 	"github.com/ledgerkv/ledgerkv/ledger"
 	"github.com/ledgerkv/ledgerkv/node/transport"
 	"github.com/ledgerkv/ledgerkv/raft"
@@ -36,6 +37,7 @@ const ProtocolVersion = transport.ProtocolVersion
 type Node struct {
 	authViewer
 	catalogSubmitter
+	witnessHolder
 	successions
 	succession *succession
 	// retired: another node will follow this one. startedOver: the directory has data that was set aside.
@@ -93,6 +95,7 @@ type Node struct {
 	fence      fence
 	split      splitWatch
 	join       joinState
+	witness    witnessState
 	locator    *locator
 	knownNodes *knownNodes
 	// dialErrors maps a peer's address to the reason why the last attempt to reach it failed.
@@ -215,6 +218,8 @@ func open(opts Options, s *succession, foundsWithSeeds bool, lock io.Closer, flu
 	n.catalogSubmitter = func() catalogWrites { return catalogWrites{n} }
 	n.join.node = n
 	n.split = splitWatch{node: n, wake: make(chan struct{}, 1)}
+	n.witness.node = n
+	n.witnessHolder = func() witness.Node { return &n.witness }
 	n.locator = newLocator(n)
 	n.identity.init(n, id)
 	if err := n.identity.loadCluster(); err != nil {

@@ -104,6 +104,17 @@ func (j *joiner) stopRestore(cause error) error {
 	return cause
 }
 
+// abandonRestore gives up a loaded backup, because its cluster may be alive.
+func (j *joiner) abandonRestore(cause error) error {
+	a := j.node.witness.archive
+	if a == nil {
+		return j.stopRestore(cause)
+	}
+	j.abandoned = true
+	a.Abandon(cause)
+	return cause
+}
+
 // loadBackup writes a backup to the logs. Unless it has set joinState.loading, it has changed nothing.
 func (j *joiner) loadBackup(ctx context.Context, backup *RestoreOptions) (*loadedBackup, error) {
 	n := j.node

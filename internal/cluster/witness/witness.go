@@ -1,0 +1,78 @@
+package witness
+
+import (
+	"context"
+
+	"github.com/ledgerkv/ledgerkv/raft"
+)
+
+// Archive is what an empty node asks before it forms a cluster.
+type Archive interface {
+	// KnowsCluster reports whether the archive shows that a cluster has existed. It does not block.
+	KnowsCluster() bool
+	// MayReplace returns nil once that cluster is gone, and otherwise says why to wait. It does not block.
+	MayReplace() error
+	// Claim announces a restore. It fails if the archive has changed since MayReplace last returned nil.
+	Claim(ctx context.Context, timeline raft.Term) error
+	// Abandon discards a backup that the node has loaded and must not use. It does not block.
+	Abandon(reason error)
+}
+
+// Node is what the archive's side needs of a node. Any goroutine may call it.
+type Node interface {
+	// Consult makes the node ask an archive. Call it before the node starts to join.
+	Consult(Archive)
+	// View does not block.
+	View() View
+	// Find reports whether a member of one of the clusters answers at one of the addresses. The node then joins it.
+	Find(ctx context.Context, clusters, addresses []string) bool
+	// SetStranded sets whether the node tells the others that it is prepared to start over.
+	SetStranded(bool)
+	// Survey asks the seeds.
+	Survey(ctx context.Context) Survey
+	// Fence makes the node unready and refuse writes, until it is called with nil. With abstain, the node also
+	// takes no part in elections.
+	Fence(reason error, abstain bool)
+	// Report adds a conflict with another cluster to the node's problems, for the next few seconds.
+	Report(conflict string)
+}
+
+// Member is a member of any of a node's groups.
+type Member struct {
+	ID      raft.NodeID `json:"id"`
+	Address string      `json:"address,omitempty"`
+	// Voter is set if a quorum of any of those groups may count it.
+	Voter bool `json:"voter,omitempty"`
+}
+
+// View is what a node knows about its cluster.
+type View struct {
+	// Members is sorted by ID. Index is that of the catalog's configuration, and orders the views of a cluster.
+	Members []Member
+	Index   raft.Index
+	// Leaderless is set if the node is tied to a cluster, and the catalog or a group of its settings has no leader.
+	Leaderless bool
+	// Follows is set if another node leads one of those groups.
+	Follows bool
+	// Newcomer is set until a directory has finished joining. A process that started empty and joined an existing
+	// cluster remains one until it has voted for a minute.
+	Newcomer bool
+}
+
+// Survey has the answers of a node's seeds.
+type Survey struct {
+	// Stranded are the nodes of the same cluster that are prepared to start over.
+	Stranded []raft.NodeID
+	// Clusters are the IDs of the clusters of the nodes that are not stranded.
+	Clusters []string
+	// CouldForm is set if all seeds have answered, are empty or stranded, and are enough for a cluster.
+	CouldForm bool
+}
+
+// Holder is embedded in node.Node, under an unexported name, for Of.
+type Holder func() Node
+
+func (h Holder) witnessed() Node { return h() }
+
+// Of returns the Node of a *node.Node.
+func Of(node interface{ witnessed() Node }) Node { return node.witnessed() }

@@ -1,0 +1,183 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/ledgerkv/ledgerkv/internal/cluster/witness"
+	"github.com/ledgerkv/ledgerkv/node/transport"
+	"github.com/ledgerkv/ledgerkv/raft"
+)
+
+type witnessHolder = witness.Holder
+
+// witnessState implements witness.Node, which documents its methods (docs/internals/adr/0019).
+type witnessState struct {
+	node *Node
+	// archive is nil unless the node restores from one. It is fixed before the joiner starts.
+	archive            witness.Archive
+	stranded, abstains atomic.Bool
+	// founderLost is set while the node that has this one's promise does not answer.
+	founderLost atomic.Bool
+	// votesSince is when the node was first seen as a ready voter. established is set once it is no newcomer.
+	votesSince  atomic.Pointer[raft.Monotonic]
+	established atomic.Bool
+}
+
+func (w *witnessState) Consult(a witness.Archive) { w.archive = a }
+
+func (w *witnessState) SetStranded(stranded bool) { w.stranded.Store(stranded) }
+
+func (w *witnessState) Fence(reason error, abstain bool) {
+	w.abstains.Store(abstain)
+	w.node.fence.set(fenceArchive, reason)
+}
+
+func (w *witnessState) Report(conflict string) {
+	w.node.identity.noteConflict(transport.Hello{}, false, "%s", conflict)
+}
+
+func (w *witnessState) View() witness.View {
+	v := w.leaders()
+	v.Members = w.members()
+	v.Newcomer = w.isNewcomer(v.Leaderless)
+	return v
+}
+
+// handoverTime is for how long after its promotion a node counts as part of a deployment in progress.
+const handoverTime = time.Minute
+
+func (w *witnessState) isNewcomer(leaderless bool) bool {
+	n := w.node
+	switch {
+	case !n.identity.home.startedEmpty:
+		return n.join.status.Load() != nil
+	case w.established.Load():
+		return false
+	case n.Joining() != nil, leaderless, !n.isVoter(n.ID()):
+		return true
+	}
+	now := n.opts.Clock.Monotonic()
+	w.votesSince.CompareAndSwap(nil, &now)
+	founding := n.identity.clusterFile().Catalog
+	founder := founding != nil && founding.Members.IsVoter(n.ID())
+	w.established.Store(founder || now.Sub(*w.votesSince.Load()) >= handoverTime)
+	return !w.established.Load()
+}
+
+// leaders returns the part of the view that is about leaders and the catalog.
+func (w *witnessState) leaders() (v witness.View) {
+	n := w.node
+	if n.join.loading.Load() {
+		return v
+	}
+	if !n.identity.isBound() {
+		// Either keeps an empty node from forming a cluster with others.
+		v.Leaderless = n.identity.hasRejoined() || w.founderLost.Load()
+		return v
+	}
+	own := n.catalog.replica()
+	if own != nil {
+		v.Index = own.configuration.Load().ID.Index
+	} else { // The catalog begins only when all members are there.
+		missing := func(m witness.Member) bool { return !n.catalog.isConnected(m.ID) }
+		v.Leaderless = slices.ContainsFunc(w.members(), missing)
+	}
+	for _, r := range n.replicas() {
+		if r == own || r.isDeclared() {
+			leader := r.roles.load().Leader
+			led := leader != raft.None && n.catalog.isConnected(leader)
+			v.Leaderless = v.Leaderless || !led
+			v.Follows = v.Follows || (led && leader != n.ID())
+		}
+	}
+	return v
+}
+
+func (w *witnessState) members() []witness.Member {
+	n := w.node
+	var current raft.Configuration
+	if own := n.catalog.replica(); own != nil {
+		current = own.configuration.Load().Configuration
+	}
+	all := map[NodeID]witness.Member{}
+	for _, r := range n.replicas() {
+		for _, m := range r.configuration.Load().Configuration.Members {
+			if _, listed := current.Member(m.ID); !listed && len(current.Members) > 0 {
+				continue // A replica that is catching up names nodes that have left long ago.
+			}
+			x, known := all[m.ID]
+			if !known {
+				x = witness.Member{ID: m.ID, Address: n.join.reachedAt(m)}
+			}
+			x.Voter = x.Voter || m.Voter || m.WasVoter
+			all[m.ID] = x
+		}
+	}
+	return slices.SortedFunc(maps.Values(all), func(a, b witness.Member) int { return cmp.Compare(a.ID, b.ID) })
+}
+
+func (w *witnessState) Find(ctx context.Context, clusters, addresses []string) (found bool) {
+	n := w.node
+	if !n.locator.canAsk() {
+		return false
+	}
+	addresses = distinctAddresses(addresses)
+	addresses = addresses[:min(len(addresses), maxSeedAddresses)]
+	for i, a := range n.join.askAll(ctx, addresses, joinQuery{Probe: true}, patience{}) {
+		// The address may have passed to any other node.
+		if !a.Self && !a.Stranded && len(a.Cluster) > 0 && slices.Contains(clusters, a.Cluster[0]) {
+			n.join.rememberMember(addresses[i])
+			found = true
+		}
+	}
+	return found
+}
+
+func (w *witnessState) Survey(ctx context.Context) (s witness.Survey) {
+	n := w.node
+	if !n.locator.canAsk() || n.opts.Restore == nil {
+		return s
+	}
+	j := newJoiner(n)
+	j.resolveSeeds(ctx)
+	asked := addressesOf(j.seeds)
+	willing := map[NodeID]bool{}
+	unanimous := true
+	for _, a := range j.sortOut(asked, n.join.askAll(ctx, asked, joinQuery{Probe: true}, patience{})) {
+		if !a.Stranded && a.Seed == nil {
+			unanimous = false
+			s.Clusters = append(s.Clusters, cmp.Or(a.Cluster...))
+			continue
+		}
+		willing[a.Node] = true
+		if a.Self || n.join.isFromCluster(a.joinAnswer) {
+			s.Stranded = append(s.Stranded, a.Node)
+		}
+	}
+	s.CouldForm = unanimous && len(willing) >= cmp.Or(n.opts.Voters, 2)
+	return s
+}
+
+// withoutDeparted leaves out the members that an empty node has heard of, and that no longer answer as such. The
+// archive then decides whether their cluster is gone. Without it, they are the only sign of that cluster.
+func (j *joiner) withoutDeparted(answers []probed) []probed {
+	if a := j.node.witness.archive; a == nil || !a.KnowsCluster() {
+		return answers
+	}
+	return slices.DeleteFunc(answers, func(p probed) bool {
+		if p.Seed != nil { // It may have called as a member before it started over.
+			j.node.identity.home.conflicts.forget(p.Seed.Name)
+		}
+		departed := p.silent || p.Seed != nil
+		if departed {
+			j.node.join.callers.forget(p.address)
+			maps.DeleteFunc(j.members, func(_ NodeID, address string) bool { return address == p.address })
+		}
+		return departed && p.seed == "" && !p.shared
+	})
+}
