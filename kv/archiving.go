@@ -48,7 +48,12 @@ type ArchiveOptions struct {
 	// unless ClusterID is set. While the archive can't be read, no cluster starts, and Host.WaitJoined and the
 	// log say why. Open does not wait for the restore, except on a node without a peer port.
 	//
-	// The new cluster takes the archive over four minutes and two Intervals after the old one's last backup. It
+	// Empty nodes join the archive's cluster if it is alive, even if their seeds don't lead to it. They restore at
+	// once if it has stopped cleanly, and otherwise after about 20 s without a sign of it. They never restore
+	// the archive of a cluster with another secret. See docs/operations/backup.md.
+	//
+	// The new cluster takes the archive over four minutes and two Intervals after the old one's last backup, and
+	// after a crash no sooner than four minutes after the restore. It
 	// never does so if the old one has made a backup since the restore. Until either happens, backups go to a
 	// subdirectory of "interim", where the next automatic restore finds them.
 	RestoreIfEmpty bool
@@ -87,9 +92,12 @@ func (h *Host) newArchiver(n *node.Node) *archiver.Archiver {
 	host := archiver.Host{
 		Node: n, Settings: &h.opts.Node, Cluster: h.clusterName(), Log: h.log, State: &h.monitor.Archive,
 		Closing: h.nodeClosing(), Go: h.goWithNode, Groups: h.exportedGroups, Declares: h.declares,
-		Keep: func() time.Duration { return h.Options().Archive.Keep },
+		Keep:    func() time.Duration { return h.Options().Archive.Keep },
+		Inquiry: h.inquiry, StartOver: h.startOver,
 	}
-	return archiver.New(host, archiver.Options(h.opts.Archive))
+	a := archiver.New(host, archiver.Options(h.opts.Archive))
+	a.CheckIn()
+	return a
 }
 
 const confirmTimeout = 500 * time.Millisecond

@@ -50,6 +50,7 @@ type Host struct {
 	run        atomic.Pointer[nodeRun]
 	// startingOver is set from a call of startOver until the next node is open.
 	startingOver atomic.Bool
+	inquiry      *archiver.Inquiry // nil without RestoreIfEmpty
 	// following is set once the host opens the groups that are created at run time.
 	following atomic.Bool
 

@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/fs"
+	"github.com/ledgerkv/ledgerkv/internal/harness/tier"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
 	"github.com/ledgerkv/ledgerkv/kv/coord"
@@ -33,20 +34,25 @@ func statusWarnings(t *testing.T, c *kvtest.Cluster) (warnings string) {
 }
 
 // archivingCluster reads the options at each start of a node.
-func archivingCluster(t *testing.T, nodes int, archiving *kv.ArchiveOptions) *kvtest.Cluster {
+func archivingCluster(
+	t *testing.T, nodes int, archiving *kv.ArchiveOptions, changes ...func(*kv.HostOptions),
+) *kvtest.Cluster {
 	return kvtest.NewWith(t, nodes, kvtest.Options{Configure: func(_ int, opts *kv.HostOptions) {
 		opts.Archive = *archiving
 		opts.Node.ElectionTimeout = 1500 * time.Millisecond // Slow timers make the waiting cheap.
 		opts.Node.HeartbeatInterval = 500 * time.Millisecond
 		opts.Node.TickInterval = 250 * time.Millisecond
+		for _, change := range changes {
+			change(opts)
+		}
 	}})
 }
 
 // meteredBucket counts requests, and can deny deletes.
 type meteredBucket struct {
 	archive.Storage
-	backups, deletes, reads atomic.Int64
-	denies                  atomic.Bool
+	backups, puts, deletes, reads atomic.Int64
+	denies                        atomic.Bool
 }
 
 func (b *meteredBucket) Get(ctx context.Context, name string) ([]byte, error) {
@@ -61,6 +67,7 @@ func (b *meteredBucket) List(ctx context.Context, dir string) ([]string, error) 
 }
 
 func (b *meteredBucket) Put(ctx context.Context, name string, data []byte) error {
+	b.puts.Add(1)
 	if strings.HasPrefix(name, "manifests/") {
 		b.backups.Add(1)
 	}
@@ -126,6 +133,15 @@ func TestLeaseRenewalsAloneCauseNoBackups(t *testing.T) {
 		require.Positive(t, backupsIn(75*time.Second)) // An unused write session is revoked after a minute.
 		require.Zero(t, backupsIn(time.Minute))
 		require.LessOrEqual(t, bucket.reads.Load(), int64(15))
+		require.Empty(t, statusWarnings(t, c))
+
+		minutes := tier.Pick(6, 60)
+		bucket.puts.Store(0)
+		bucket.deletes.Store(0)
+		backupsIn(time.Duration(minutes) * time.Minute)
+		requests := bucket.reads.Load() + bucket.puts.Load() + bucket.deletes.Load()
+		t.Logf("%d requests in %d idle minutes", requests, minutes)
+		require.LessOrEqual(t, requests, int64(5*minutes))
 		require.Empty(t, statusWarnings(t, c))
 
 		_, err := c.Store(0).Grant(ctx, 10*time.Second)

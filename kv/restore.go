@@ -142,9 +142,11 @@ func (h *Host) prepareRestore(opts *node.Options) error {
 	if !h.opts.Archive.RestoreIfEmpty {
 		return nil
 	}
-	r := &restorer.Automatic{
-		Archive: archiver.Options(h.opts.Archive), Settings: &h.opts.Node, Cluster: h.clusterName(), Log: h.log,
+	if h.inquiry == nil {
+		owner := archiver.Owner{Cluster: h.clusterName(), ClusterID: opts.ClusterID, TLS: opts.TLS}
+		h.inquiry = &archiver.Inquiry{Archive: archiver.Options(h.opts.Archive), Owner: owner}
 	}
+	r := &restorer.Automatic{Inquiry: h.inquiry, Settings: &h.opts.Node, Log: h.log}
 	for _, g := range h.opts.Groups {
 		r.Groups = append(r.Groups, restorer.DeclaredGroup{ID: g.ID, Name: g.Name, Store: g.Store})
 	}

@@ -174,6 +174,7 @@ func TestTheWritesOfACopyAreNotRestored(t *testing.T) {
 		var want string
 		for range 2 { // The second time, the live cluster is itself waiting to take over.
 			live.write("a")
+			time.Sleep(70 * time.Second) // Only an idle cluster can be overlooked.
 			trial := newSelfRestoring(t, 1, storage, false)
 			trial.requireWords(want + "a.")
 			trial.write("junk")
@@ -206,7 +207,7 @@ func TestOnlyAWhollyEmptyClusterWithAReadableArchiveRestores(t *testing.T) {
 
 		c.keyLost.Store(true)
 		c.loseAllDisks()
-		require.ErrorContains(t, c.Host(0).WaitJoined(c.within(10*time.Second)), "wrong key")
+		require.ErrorContains(t, c.Host(0).WaitJoined(c.within(30*time.Second)), "wrong key")
 		require.Empty(t, c.Host(0).Node().Lineage())
 		c.keyLost.Store(false)
 		c.requireWords("a.")
@@ -219,16 +220,33 @@ func TestACopyOfALiveClusterNeverTakesItsArchive(t *testing.T) {
 		storage := archive.Dir(t.TempDir())
 		live := newSelfRestoring(t, 1, storage, false)
 		live.write("a")
+		time.Sleep(70 * time.Second) // Only an idle cluster can be overlooked.
 		trial := newSelfRestoring(t, 1, storage, false)
 		trial.requireWords("a.")
 		trial.write("junk")
 		time.Sleep(260 * time.Second)
+		require.Contains(t, fmt.Sprint(live.Host(0).Problems()), "a second cluster was restored")
 		live.Crash(0)
 		time.Sleep(260 * time.Second)
+		trial.Restart(0)
+		time.Sleep(5 * time.Second)
+		require.ErrorContains(t, trial.Host(0).Ready(), "owner was alive")
+		_, err := trial.Store(0).Put(t.Context(), []byte("k"), nil)
+		require.ErrorIs(t, err, node.ErrOtherCluster)
 		catalog, err := archive.New(storage, archive.Options{}).Open(t.Context())
 		require.NoError(t, err)
 		require.Equal(t, live.Host(0).Node().Lineage(), catalog.Lineage)
-		requireNoInterim(t, storage)
+		kept, err := storage.List(t.Context(), "interim")
+		require.NoError(t, err)
+		require.NotEmpty(t, kept, "the copy has acknowledged writes")
+
+		backups := archive.New(storage, archive.Options{Encrypt: trial.Host(0).Options().Archive.Encrypt})
+		_, err = trial.Host(0).Backup(t.Context(), backups, archive.BackupOptions{TakeOver: true})
+		require.NoError(t, err)
+		time.Sleep(10 * time.Second)
+		trial.write("kept")
+		live.Restart(0)
+		require.ErrorContains(t, live.Host(0).Ready(), "replaces this one")
 	})
 }
 
@@ -239,7 +257,9 @@ func TestANodeWithoutPeersRestoresInOpen(t *testing.T) {
 		a.twoBackups()
 		opts := inMemory(disk.New(2))
 		opts.Archive = kv.ArchiveOptions{Storage: archive.Dir(a.dir), RestoreIfEmpty: true}
-		a.requireRound(openArchivedHost(t, opts), 3)
+		restored := openArchivedHost(t, opts)
+		a.requireRound(restored, 3)
+		require.NoError(t, restored.Close())
 
 		require.NoError(t, os.RemoveAll(filepath.Join(a.dir, "manifests")))
 		require.NoError(t, os.Remove(filepath.Join(a.dir, "latest")))

@@ -10,7 +10,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/ledgerkv/ledgerkv/internal/base/clock"
 	"github.com/ledgerkv/ledgerkv/internal/serve/monitor"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
 	"github.com/ledgerkv/ledgerkv/node"
@@ -37,7 +36,7 @@ type Archiver struct {
 	state   *monitor.Archive
 	// interim replaces archive while the standing is waitsForOwner.
 	interim  *archive.Archive
-	standing standing
+	standing sharedStanding
 	// holds keep unarchived log entries from being trimmed, by group.
 	holds map[node.GroupID]*heldLog
 	// pending are the snapshots that an earlier run has requested, by group.
@@ -54,6 +53,14 @@ type Archiver struct {
 	done    chan struct{}
 	// tasks are the goroutines of the current role.
 	tasks sync.WaitGroup
+	// foreign is set if the archive had another owner at the last call of follow.
+	foreign bool
+
+	presence  presence
+	activity  activity
+	createdAt time.Time
+	// started is closed by Start. salvage asks for a backup of what a node without a leader knows to be committed.
+	started, salvage chan struct{}
 }
 
 type heldLog struct {
@@ -72,6 +79,7 @@ func New(host Host, opts Options) *Archiver {
 		archive: archive.New(timedStorage{opts.Storage}, archive.Options{Encrypt: opts.Encrypt, KeyID: opts.KeyID}),
 		holds:   map[node.GroupID]*heldLog{}, pending: map[node.GroupID]*pendingSnapshot{},
 		drained: make(chan time.Time, 1), done: make(chan struct{}),
+		createdAt: time.Now(), started: make(chan struct{}), salvage: make(chan struct{}, 1),
 	}
 }
 
@@ -95,6 +103,8 @@ func (a *Archiver) Start() bool {
 	}
 	a.state.Enable(2*a.opts.Interval + overdueAfter)
 	a.moveHolds()
+	a.presence.inherited = logEnds(a.host.Node)
+	close(a.started)
 	a.host.Go("archive", func(ctx context.Context) error {
 		defer close(a.done)
 		defer a.state.Active.Store(false)
@@ -104,7 +114,7 @@ func (a *Archiver) Start() bool {
 		}
 		select {
 		case asOf := <-a.drained:
-			a.lastBackup(ctx, asOf)
+			a.checkOut(ctx, asOf)
 		case <-ctx.Done():
 		}
 		return nil
@@ -142,11 +152,17 @@ func (a *Archiver) runInRole(ctx context.Context) {
 		began, pause := time.Now(), a.opts.Interval
 		var err error
 		a.noteQuiet()
-		if a.isDue() {
+		// A backup of a replaced cluster would make its successor give way.
+		if a.isDue() && !a.presence.replaced.Load() {
+			cluster := keyOf(a.host.Node)
 			standingErr := a.updateStanding(ctx, false)
 			err = a.step(ctx)
-			if ctx.Err() == nil {
-				a.state.Refused.Store(errors.Is(err, archive.ErrOtherCluster))
+			// The standing is out of date if the node has found its cluster meanwhile.
+			if ctx.Err() == nil && cluster == keyOf(a.host.Node) {
+				refused := errors.Is(err, archive.ErrOtherCluster)
+				if standingErr == nil && (refused || err == nil) { // An outage does not resolve a refusal.
+					a.state.Refused.Store(refused)
+				}
 				a.report(&a.state.Problem, "archiving", cmp.Or(standingErr, err, a.overdue()))
 			}
 		}
@@ -155,7 +171,12 @@ func (a *Archiver) runInRole(ctx context.Context) {
 			pause = max(pause, min(10*time.Since(began), maxFirstBackupPause))
 		}
 		a.moveHolds()
-		_ = clock.Sleep(ctx, pause-time.Since(began))
+		select {
+		case <-time.After(pause - time.Since(began)):
+		case <-a.salvage:
+			_ = a.lastBackup(ctx, time.Unix(0, 0)) // The node asks again until the archive has its data.
+		case <-ctx.Done():
+		}
 	}
 }
 
@@ -178,6 +199,9 @@ func (a *Archiver) step(ctx context.Context) error {
 	if len(source.assigned) == 0 {
 		a.state.DeleteProblem.Store(nil)
 		a.discardPending()
+		if a.foreign && a.standing.load() != inherits {
+			return archive.ErrOtherCluster
+		}
 		return nil
 	}
 	var err error
@@ -186,7 +210,7 @@ func (a *Archiver) step(ctx context.Context) error {
 		err = a.backup(ctx, source)
 		stop()
 	}
-	if a.standing != waitsForOwner {
+	if a.standing.load() != waitsForOwner {
 		a.startUpkeep(ctx, source.assigned, err)
 	}
 	return err
@@ -197,7 +221,7 @@ func (a *Archiver) backup(ctx context.Context, source *runSource) error {
 	result, err := a.destination().Backup(ctx, source, archive.BackupOptions{
 		SnapshotEvery: a.opts.SnapshotEvery, Interval: a.opts.Interval,
 		RenewAfter: a.host.Keep() / 2, SkipCheck: !suspect,
-		TakeOver: a.standing == inherits,
+		TakeOver: a.standing.load() == inherits,
 	})
 	a.idle.backedUp = time.Time{}
 	a.state.Bytes.Add(uint64(result.Bytes))
@@ -259,6 +283,7 @@ func (a *Archiver) follow(ctx context.Context) error {
 	}
 	a.resetProgress()
 	lineage := a.host.Node.Lineage()
+	a.foreign = len(lineage) > 0 && len(catalog.Lineage) > 0 && catalog.Lineage[0] != lineage[0]
 	for _, s := range catalog.Series {
 		foreign := len(s.Lineage) > 0 && len(lineage) > 0 && s.Lineage[0] != lineage[0]
 		if foreign || s.Unconfirmed || s.Timeline != uint64(a.host.Node.Timeline()) {

@@ -92,6 +92,9 @@ func (a *Archiver) isDue() bool {
 	pause := standbyInterval
 	if a.idle.allQuiet && a.holdsAll() && a.state.Problem.Load() == nil {
 		pause = idleStandbyInterval
+		if a.rests() {
+			pause = restingInterval
+		}
 	}
 	if a.leads || a.state.Active.Load() || time.Since(a.followedAt) >= pause {
 		return true

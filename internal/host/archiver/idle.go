@@ -4,6 +4,7 @@ import (
 	"context"
 	"reflect"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
@@ -19,7 +20,50 @@ const (
 	idleBackupInterval = 3 * time.Minute
 	// idleStandbyInterval replaces standbyInterval in an idle cluster.
 	idleStandbyInterval = time.Minute
+	// restingInterval replaces that, and the time between checks, once nothing has changed for busyPeriod.
+	restingInterval = 15 * time.Minute
 )
+
+// activity is when a group of this node, or its number of peers, has last changed.
+type activity struct {
+	mu        sync.Mutex
+	sum       node.Index
+	connected int
+	changedAt time.Time
+}
+
+// unchangedFor returns the time since a call has last found a change. Any goroutine.
+func (a *Archiver) unchangedFor() time.Duration {
+	a.activity.mu.Lock()
+	defer a.activity.mu.Unlock()
+	var sum node.Index
+	for _, g := range a.host.Node.Groups() {
+		if m, ok := g.Machine().(*kvmachine.Machine); ok {
+			sum += kvmachine.LastChange(m)
+		} else {
+			sum += g.Committed()
+		}
+	}
+	var connected int // Peers that were cut off may ask whether the cluster is alive.
+	for _, p := range a.host.Node.Peers() {
+		if p.Connected {
+			connected++
+		}
+	}
+	if sum != a.activity.sum || connected != a.activity.connected || a.activity.changedAt.IsZero() {
+		a.activity.sum = sum
+		a.activity.connected = connected
+		a.activity.changedAt = time.Now()
+	}
+	return time.Since(a.activity.changedAt)
+}
+
+// rests reports whether the node can go for restingInterval without reading the archive.
+func (a *Archiver) rests() bool {
+	standing := a.standing.load()
+	settled := standing == noClaim || standing == owns
+	return a.unchangedFor() >= busyPeriod && settled && a.state.Problem.Load() == nil
+}
 
 type idleState struct {
 	// backedUp is the time of this node's last backup, or zero if that has failed. cluster is what it copied.
@@ -69,7 +113,11 @@ func (h *heldLog) onlyRenewed() bool {
 // isQuiet reports whether a group needs no backup, as far as this node can see.
 func (a *Archiver) isQuiet(id node.GroupID) bool {
 	until := a.progress[id].until
-	if time.Since(until) >= idleBackupInterval || until.Before(a.idle.changed) {
+	age := time.Since(until)
+	if !a.state.Active.Load() { // A standby knows the backups only as of its last look.
+		age = a.followedAt.Sub(until)
+	}
+	if until.IsZero() || age >= idleBackupInterval || until.Before(a.idle.changed) {
 		return false
 	}
 	h := a.holds[id]

@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/cluster/identity"
@@ -43,6 +44,12 @@ const (
 	owns
 )
 
+// sharedStanding is a standing that any goroutine may read.
+type sharedStanding struct{ value atomic.Int32 }
+
+func (s *sharedStanding) load() standing      { return standing(s.value.Load()) }
+func (s *sharedStanding) store(next standing) { s.value.Store(int32(next)) }
+
 // updateStanding chooses the archive that the next backup goes to. After an error, the choice stays.
 func (a *Archiver) updateStanding(ctx context.Context, closing bool) error {
 	n := a.host.Node
@@ -50,7 +57,7 @@ func (a *Archiver) updateStanding(ctx context.Context, closing bool) error {
 	switch {
 	case !a.opts.RestoreIfEmpty:
 		return nil // Only an operator's backup takes the archive over.
-	case a.standing == owns:
+	case a.standing.load() == owns:
 		return nil // The takeover is complete.
 	case n.Timeline() == 0, len(lineage) == 0:
 		return nil // The cluster is not known to succeed another, so it has no archive to inherit.
@@ -61,22 +68,20 @@ func (a *Archiver) updateStanding(ctx context.Context, closing bool) error {
 	if next == inherits && closing { // A full backup may take too long.
 		next = waitsForOwner
 	}
-	if err != nil && a.standing == inherits { // The owner may have come back meanwhile.
-		a.standing = noClaim
+	if err != nil && a.standing.load() == inherits { // The owner may have come back meanwhile.
+		a.standing.store(noClaim)
 	}
-	if err != nil || next == a.standing {
+	if err != nil || next == a.standing.load() {
 		return err
 	}
 	before := a.destination()
-	a.standing = next
+	a.standing.store(next)
 	switch next {
 	case waitsForOwner:
-		dir := fmt.Sprintf("%s/%s-%d/", interimDir, lineage[0], n.Timeline())
+		dir := keyOf(n).in(interimDir)
 		a.interim = archive.New(subdirectory{timedStorage{a.opts.Storage}, dir},
 			archive.Options{Encrypt: a.opts.Encrypt, KeyID: a.opts.KeyID})
 		a.log.Info("backups go to a subdirectory of the archive until its owner counts as lost", "dir", dir)
-	case onlyCopy:
-		a.tasks.Go(func() { a.removeInterim(ctx, lineage[:1]) })
 	case owns:
 		a.tasks.Go(func() { a.removeInterim(ctx, lineage) })
 	}
@@ -90,7 +95,7 @@ func (a *Archiver) updateStanding(ctx context.Context, closing bool) error {
 }
 
 func (a *Archiver) destination() *archive.Archive {
-	if a.standing == waitsForOwner {
+	if a.standing.load() == waitsForOwner {
 		return a.interim
 	}
 	return a.archive
@@ -122,10 +127,15 @@ func (a *Archiver) findStanding(ctx context.Context, lineage []string, timeline 
 		silence *= 2
 		wrote, err = lastActivity(ctx, storage, main)
 	}
-	if time.Since(wrote) > silence {
-		return inherits, err
+	if err != nil || time.Since(wrote) <= silence {
+		return waitsForOwner, err
 	}
-	return waitsForOwner, err
+	// The silence before the restore may come from an outage of the archive.
+	c, err := getJSON[claim](ctx, storage, claimName(timeline))
+	if c.Presumed && time.Since(time.UnixMicro(int64(timeline))) <= ownerSilence {
+		return waitsForOwner, err
+	}
+	return inherits, err
 }
 
 // latestCatalog returns main, or the interim archive that continues it, and that one's last activity. It

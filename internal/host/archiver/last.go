@@ -40,37 +40,70 @@ func (a *Archiver) reportLastBackup(err error) {
 	a.log.Error("the last backup has failed, so the archive may lack the latest writes", "err", err)
 }
 
-func (a *Archiver) lastBackup(ctx context.Context, asOf time.Time) {
+// checkOut takes the last backup, and then records that the node has closed cleanly.
+func (a *Archiver) checkOut(ctx context.Context, asOf time.Time) {
 	defer a.tasks.Wait()
+	err := a.lastBackup(ctx, asOf)
+	if err != nil && ctx.Err() == nil && !errors.Is(err, errReplaced) {
+		a.reportLastBackup(err)
+	}
+	if err != nil {
+		return
+	}
+	p := &a.presence
+	<-p.done
+	for _, h := range a.holds {
+		if p.mayHaveAcknowledged(h.group) > max(h.group.Committed(), h.archived) {
+			return // The backup may lack writes from before a crash.
+		}
+	}
+	if err := p.recordClose(ctx); err != nil && ctx.Err() == nil {
+		a.log.Warn("the archive does not show that this node has closed, so a restore waits as after a crash", "err", err)
+	}
+}
+
+var errReplaced = errors.New("a backup would make the successor of this cluster give way")
+
+// lastBackup returns nil once the archive has all that this node knows to be committed.
+func (a *Archiver) lastBackup(ctx context.Context, asOf time.Time) error {
+	if a.presence.replaced.Load() {
+		return errReplaced
+	}
 	a.moveHolds()
 	_ = a.updateStanding(ctx, true) // The backup reports an archive that it can't use.
 	committed := map[node.GroupID]node.Index{}
 	for id, h := range a.holds {
-		committed[id] = h.group.Committed()
+		committed[id] = a.committed(h.group)
 	}
 	// A writer always records how long its groups have stayed unchanged. The others let it go first.
 	standby := !a.state.Active.Load()
 	if standby && a.hasArchived(committed) {
-		return
+		return nil
 	}
 	for wait := standby; ctx.Err() == nil; wait = true {
 		if wait {
 			if clock.Sleep(ctx, lastBackupPause+rand.N(lastBackupPause)) != nil {
-				return
+				break
 			}
 			if a.follow(ctx) == nil && a.hasArchived(committed) {
-				return
+				return nil
 			}
 		}
-		err := a.backUpCommitted(ctx, asOf)
-		if errors.Is(err, archive.ErrConflict) {
-			continue
+		if err := a.backUpCommitted(ctx, asOf); !errors.Is(err, archive.ErrConflict) {
+			return err
 		}
-		if err != nil && ctx.Err() == nil {
-			a.reportLastBackup(err)
-		}
-		return
 	}
+	return ctx.Err()
+}
+
+// committed returns a replica's commit index, or 0 until it has committed an entry of this timeline. Before that,
+// the index is in the middle of the restored log, and a backup up to there would replace a more complete one.
+func (a *Archiver) committed(g *node.Group) node.Index {
+	index := g.Committed()
+	if term, err := g.Ledger().TermAt(index); err == nil && term <= a.host.Node.Timeline() {
+		return 0
+	}
+	return index
 }
 
 // hasArchived reports whether the archive is known to have each group up to an index.
@@ -87,7 +120,7 @@ func (a *Archiver) backUpCommitted(ctx context.Context, asOf time.Time) error {
 	source := a.host.source()
 	defer source.Close()
 	source.AsOf = asOf
-	source.Skip = func(id node.GroupID) bool { return a.holds[id] == nil || a.holds[id].group.Committed() == 0 }
+	source.Skip = func(id node.GroupID) bool { return a.holds[id] == nil || a.committed(a.holds[id].group) == 0 }
 	files := a.upkeep.files.Load()
 	small := files > 0 && files < smallArchive // The check of a large archive could use up the time.
 	result, err := a.destination().Backup(ctx, source, archive.BackupOptions{SkipCheck: !small})

@@ -12,6 +12,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/cluster/identity"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
+	"github.com/ledgerkv/ledgerkv/secure"
 )
 
 // Owner is the cluster whose backups an archive is expected to have.
@@ -19,13 +20,25 @@ type Owner struct {
 	Cluster string
 	// ClusterID, if set, has to be in the archive's lineage.
 	ClusterID string
+	// TLS has the cluster's secrets, or is nil.
+	TLS *secure.Identity
+}
+
+// check returns an error if a catalog has another name or ID.
+func (o Owner) check(c *archive.Catalog) error {
+	switch expected := strings.ToLower(o.ClusterID); {
+	case c.Cluster != o.Cluster:
+		return fmt.Errorf("%w: its name is %q, not %q", archive.ErrOtherCluster, c.Cluster, o.Cluster)
+	case expected != "" && !slices.Contains(c.Lineage, expected):
+		return fmt.Errorf("%w: expected %s, found %q", archive.ErrOtherCluster, expected, c.Lineage)
+	}
+	return nil
 }
 
 // Latest returns the catalog that an automatic restore reads, which may be that of an interim archive. It returns
 // nil if nothing was ever archived.
 func Latest(ctx context.Context, opts Options, of Owner, log *slog.Logger) (*archive.Catalog, error) {
 	storage := timedStorage{opts.Storage}
-	name := of.Cluster
 	expected := strings.ToLower(of.ClusterID)
 	catalog, err := archive.New(storage, archive.Options{Decrypt: opts.Decrypt}).Open(ctx)
 	var owner string
@@ -44,10 +57,9 @@ func Latest(ctx context.Context, opts Options, of Owner, log *slog.Logger) (*arc
 		return nil, err
 	case err != nil:
 		return nil, err
-	case catalog.Cluster != name:
-		return nil, fmt.Errorf("%w: its name is %q, not %q", archive.ErrOtherCluster, catalog.Cluster, name)
-	case expected != "" && !slices.Contains(catalog.Lineage, expected):
-		return nil, fmt.Errorf("%w: expected %s, found %q", archive.ErrOtherCluster, expected, catalog.Lineage)
+	}
+	if err := of.check(catalog); err != nil {
+		return nil, err
 	}
 	catalog.Lineage = ancestorsWith(catalog.Lineage, owner, expected)
 	return catalog, nil

@@ -47,6 +47,10 @@ type Host struct {
 	Declares func(node.GroupID) bool
 	// Keep returns how long backups are currently retained, or 0 for no limit.
 	Keep func() time.Duration
+	// Inquiry and StartOver serve Options.RestoreIfEmpty. StartOver replaces the node by an empty one, and does not
+	// block.
+	Inquiry   *Inquiry
+	StartOver func(reason string)
 }
 
 // source returns the node's groups as an archive.Source, which the caller must close.

@@ -67,6 +67,9 @@ func (a *Archiver) startUpkeep(ctx context.Context, assigned []node.GroupID, fai
 		u.keep = keep
 	}
 	pause = min(checkAfterIntervals*a.opts.Interval, checkInterval) * time.Duration(1+u.files.Load()/smallArchive)
+	if a.rests() {
+		pause = max(pause, restingInterval)
+	}
 	check := time.Since(u.checkedAt) >= min(pause, maxCheckInterval)
 	if check {
 		u.checkedAt = time.Now()

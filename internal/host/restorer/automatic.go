@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"log/slog"
 	"slices"
+	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/host/archiver"
 	"github.com/ledgerkv/ledgerkv/node"
@@ -14,10 +15,9 @@ import (
 
 // Automatic implements kv.ArchiveOptions.RestoreIfEmpty (docs/internals/adr/0012). All fields are required.
 type Automatic struct {
-	Archive archiver.Options
-	// Settings are the node's options, with its ID, and Cluster is the cluster's name.
+	Inquiry *archiver.Inquiry
+	// Settings are the node's options, with its ID.
 	Settings *node.Options
-	Cluster  string
 	Groups   []DeclaredGroup
 	Log      *slog.Logger
 }
@@ -49,16 +49,29 @@ func (a *Automatic) Prepare(ctx context.Context, opts *node.Options) error {
 	case err != nil && !errors.Is(err, fs.ErrNotExist):
 		return nil // It may have data. node.Open reports the error.
 	}
+	if err := a.Inquiry.Await(ctx, a.Log); err != nil {
+		return err
+	}
 	return a.restoreLatest(ctx, func(backup node.RestoreOptions) error {
+		now := time.Now()
+		if err := a.Inquiry.Claim(ctx, node.Term(now.UnixMicro())); err != nil {
+			return err
+		}
+		backup.Clock = stoppedClock(now.UnixNano())
 		_, err := node.Restore(ctx, backup)
 		return err
 	})
 }
 
+// stoppedClock makes a restore begin the timeline that was claimed.
+type stoppedClock int64
+
+func (c stoppedClock) Wall() int64             { return int64(c) }
+func (stoppedClock) Monotonic() node.Monotonic { return 0 }
+
 // restoreLatest verifies the archive's latest state and passes it to load. It does nothing at a first start.
 func (a *Automatic) restoreLatest(ctx context.Context, load func(node.RestoreOptions) error) error {
-	owner := archiver.Owner{Cluster: a.Cluster, ClusterID: a.Settings.ClusterID}
-	catalog, err := archiver.Latest(ctx, a.Archive, owner, a.Log)
+	catalog, err := archiver.Latest(ctx, a.Inquiry.Archive, a.Inquiry.Owner, a.Log)
 	if catalog == nil {
 		return err
 	}

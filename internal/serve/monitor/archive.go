@@ -23,6 +23,8 @@ type Archive struct {
 	Problem, PruneProblem atomic.Pointer[string]
 	// DeleteProblem is why the latest backup has left files behind, and SettingsProblem why a restore would fail.
 	DeleteProblem, SettingsProblem atomic.Pointer[string]
+	// RecordProblem is why the node can't write its record to the archive.
+	RecordProblem atomic.Pointer[string]
 	// Refused is true while backups fail because the archive has another owner.
 	Refused atomic.Bool
 	// Behind names the groups whose backups are overdue.
@@ -64,8 +66,13 @@ func collectArchiveBehind(at *scrape) {
 	}
 }
 
-// Enable turns the check on.
-func (a *Archive) Enable(maxAge time.Duration) { a.maxAge.Store(int64(maxAge)) }
+// Enable turns the check on. It forgets the problems of a node that has started over.
+func (a *Archive) Enable(maxAge time.Duration) {
+	a.maxAge.Store(int64(maxAge))
+	a.Problem.Store(nil)
+	a.RecordProblem.Store(nil)
+	a.Refused.Store(false)
+}
 
 func archiveRefuses(m *Monitor) bool { return m.Archive.Refused.Load() }
 
@@ -82,7 +89,7 @@ func archiveFailing(m *Monitor) string {
 			`cluster replaces that one, run "ledgerkv backup create --take-over"`))
 		return "the archive is failing: this cluster's backups are refused, so a restore would lack its writes: " + *cause
 	}
-	if problem := a.Problem.Load(); problem != nil {
+	if problem := cmp.Or(a.Problem.Load(), a.RecordProblem.Load()); problem != nil {
 		return fmt.Sprintf("the archive is failing, and %s: %s", state, *problem)
 	}
 	if maxAge > 0 && min(time.Since(last), m.Uptime()) > maxAge {

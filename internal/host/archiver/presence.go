@@ -1,0 +1,291 @@
+package archiver
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/ledgerkv/ledgerkv/internal/cluster/witness"
+	"github.com/ledgerkv/ledgerkv/node"
+)
+
+const (
+	// lookInterval is the time between two looks at the archive by a node that waits. It becomes defaultInterval
+	// after quickLooks.
+	lookInterval = time.Second
+	quickLooks   = 2 * time.Minute
+	// returnTimeout is how long the archive may delay the start of a node with data.
+	returnTimeout = 5 * time.Second
+	// busyPeriod is for how long after a change or a question the owner keeps looking for questions.
+	busyPeriod = time.Minute
+	// renewRecordAfter replaces a record that the storage has expired, or that was removed.
+	renewRecordAfter = time.Hour
+)
+
+// presence is the job that keeps a node's record in the archive, and acts on those of other nodes
+// (docs/internals/adr/0019). It is apart from the backups, which can take long.
+type presence struct {
+	archiver *Archiver
+	node     witness.Node
+	// replaced is set while the node is held back for a successor.
+	replaced atomic.Bool
+	// done is closed when the job has ended. Until then, only the job uses the fields below.
+	done chan struct{}
+
+	// own is the node's record as last written. It is stale if it has to be written again.
+	own   record
+	stale bool
+	// returning is set until a node that started with data has written its record and then read the archive.
+	returning bool
+	// inherited has the end of each log when the node started.
+	inherited map[node.GroupID]node.Index
+	// question is the last one that was read.
+	question                         question
+	polledAt, questionedAt, lookedAt time.Time
+	// settledAt is when the node last had all its leaders, or else when it started.
+	settledAt time.Time
+	rivalry   rivalry
+}
+
+// consulted is the witness.Archive of one node.
+type consulted struct {
+	*Inquiry
+	startOver func(reason string)
+}
+
+func (c consulted) Abandon(reason error) { c.startOver(reason.Error()) }
+
+// CheckIn begins to keep the node's record. Call it before the groups are opened: with RestoreIfEmpty, it waits a
+// few seconds at most to learn whether the node's cluster was replaced.
+func (a *Archiver) CheckIn() {
+	if a.opts.Storage == nil {
+		return
+	}
+	p := &a.presence
+	p.archiver = a
+	p.node = witness.Of(a.host.Node)
+	p.done = make(chan struct{})
+	p.returning = keyOf(a.host.Node).id != ""
+	checked := make(chan struct{})
+	if a.opts.RestoreIfEmpty {
+		a.host.Inquiry.publish(nil, errors.New("reading the archive"))
+		p.node.Consult(consulted{a.host.Inquiry, a.host.StartOver})
+	}
+	a.host.Go("keep the node's record in the archive", func(context.Context) error {
+		defer close(p.done)
+		p.checkReturn(a.host.Closing)
+		close(checked)
+		p.run(a.host.Closing)
+		return nil
+	})
+	if a.opts.RestoreIfEmpty {
+		select {
+		case <-checked:
+		case <-a.host.Closing.Done():
+		case <-time.After(returnTimeout): // An outage of the archive must not stop a restart.
+		}
+	}
+}
+
+func (p *presence) run(ctx context.Context) {
+	a := p.archiver
+	select {
+	case <-a.started:
+	case <-ctx.Done():
+	}
+	p.settledAt = time.Now()
+	for ctx.Err() == nil {
+		// A cluster's first record is due at once. After that, the catalog may change very often.
+		changed := a.host.Node.ClusterChanged()
+		if !a.host.Node.Rehearsal() { // A trial must leave the real cluster's archive alone.
+			p.turn(ctx)
+		}
+		if p.own.Index > 0 {
+			changed = nil
+		}
+		select {
+		case <-changed:
+		case <-time.After(lookInterval):
+		case <-ctx.Done():
+		}
+	}
+}
+
+func (p *presence) turn(ctx context.Context) {
+	a := p.archiver
+	v := p.node.View()
+	bound := keyOf(a.host.Node).id != ""
+	if !v.Leaderless {
+		p.node.SetStranded(false)
+	}
+	if !v.Leaderless && !p.replaced.Load() && !p.returning {
+		p.settledAt = time.Now()
+	}
+	if bound && !p.returning {
+		p.pollQuestion(ctx, v)
+		p.keepRecord(ctx, v)
+		p.followRivalry(ctx)
+	}
+	waitingSince := p.settledAt
+	if !bound {
+		waitingSince = a.createdAt
+	}
+	pause := lookInterval
+	if time.Since(waitingSince) > quickLooks {
+		pause = defaultInterval
+	}
+	if time.Since(p.lookedAt) < pause {
+		return
+	}
+	p.lookedAt = time.Now()
+	p.checkReturn(ctx)
+	if !a.opts.RestoreIfEmpty {
+		return
+	}
+	var gone bool
+	if v.Newcomer && (!bound || v.Leaderless) {
+		gone = a.host.Inquiry.look(ctx, p.node.Find) == nil
+	}
+	if p.replaced.Load() || (v.Leaderless && time.Since(p.settledAt) >= a.strandedAfter()) {
+		p.seekWayOut(ctx, v, gone)
+	}
+}
+
+// checkReturn writes before it reads, as a restore does, so at least one of the two sees the other.
+func (p *presence) checkReturn(ctx context.Context) {
+	a := p.archiver
+	n := a.host.Node
+	if !p.returning || n.Rehearsal() {
+		return
+	}
+	before, err := getJSON[record](ctx, a.opts.Storage, keyOf(n).recordName(n.ID()))
+	if err == nil || errors.Is(err, errUnreadable) {
+		p.own.Last = before.Last
+		err = p.write(ctx, witness.View{Members: before.Members, Index: before.Index}, false)
+	}
+	if a.opts.RestoreIfEmpty {
+		began := time.Now()
+		e, readErr := readEvidence(ctx, a.opts)
+		if readErr != nil {
+			return
+		}
+		p.holdIfReplaced(e, p.node.View(), began)
+	}
+	p.returning = err != nil
+}
+
+func (p *presence) pollInterval() time.Duration {
+	return min(max(p.archiver.opts.Interval, lookInterval), defaultInterval)
+}
+
+// pollQuestion makes the record stale if empty replicas ask whether the cluster is alive.
+func (p *presence) pollQuestion(ctx context.Context, v witness.View) {
+	a := p.archiver
+	first := a.firstGroup()
+	switch {
+	case v.Leaderless && v.Newcomer, p.replaced.Load():
+		return // This node is no sign of a cluster that could serve.
+	case !v.Leaderless && (first == nil || !first.Role().Ready) && !a.state.Active.Load():
+		p.rivalry.report = ""
+		return // One node answers for all.
+	}
+	pause := idleBackupInterval
+	if v.Leaderless || min(a.unchangedFor(), time.Since(p.questionedAt)) < busyPeriod {
+		pause = p.pollInterval()
+	}
+	if time.Since(p.polledAt) < pause {
+		return
+	}
+	q, err := getJSON[question](ctx, a.opts.Storage, questionFile)
+	p.polledAt = time.Now()
+	if err != nil {
+		return // The backups report an archive that can't be used.
+	}
+	if !q.Time.Equal(p.question.Time) {
+		p.question = q
+		p.questionedAt = time.Now()
+		p.stale = true
+		p.rivalry.suspected = true
+	}
+	// Until its first backup, only the records keep a restore's claim from lapsing.
+	if a.standing.load() != noClaim && a.state.Last.Load() == 0 {
+		p.questionedAt = time.Now()
+		p.stale = true
+	}
+	p.lookForCopies(ctx)
+}
+
+func (p *presence) keepRecord(ctx context.Context, v witness.View) {
+	a := p.archiver
+	// The address of a peer also changes when its connection breaks, which is no news.
+	same := func(x, y witness.Member) bool {
+		return x.ID == y.ID && x.Voter == y.Voter && (v.Leaderless || x.Address == y.Address)
+	}
+	changed := v.Index != p.own.Index || !slices.EqualFunc(v.Members, p.own.Members, same)
+	old := time.Since(p.own.Time) >= a.withinKeep(renewRecordAfter)
+	if !changed && !old && !p.stale && slices.Equal(p.own.Secrets, secretsOf(a.host.Settings.TLS)) {
+		return
+	}
+	err := p.write(ctx, v, false)
+	if ctx.Err() == nil {
+		a.report(&a.state.RecordProblem, "recording this node", err)
+	}
+	if first := a.firstGroup(); err == nil && (changed || old) && first != nil && first.Role().Ready {
+		p.removeDeparted(ctx, v)
+	}
+}
+
+func (p *presence) write(ctx context.Context, v witness.View, closed bool) error {
+	a := p.archiver
+	n := a.host.Node
+	next := record{
+		Version: recordVersion, Node: n.ID(), Time: time.Now(), Members: v.Members, Index: v.Index,
+		Secrets: secretsOf(a.host.Settings.TLS), Poll: p.pollInterval(), Closed: closed, Last: p.own.Last,
+	}
+	err := putJSON(ctx, a.opts.Storage, keyOf(n).recordName(n.ID()), next)
+	if err == nil {
+		p.own = next
+		p.stale = false
+	}
+	return err
+}
+
+// recordClose records that the node has closed. REQUIRES: it is drained, and its last backup has succeeded.
+func (p *presence) recordClose(ctx context.Context) error {
+	n := p.archiver.host.Node
+	if keyOf(n).id == "" || n.Rehearsal() {
+		return nil
+	}
+	p.own.Last = logEnds(n)
+	return p.write(ctx, p.node.View(), true)
+}
+
+func logEnds(n *node.Node) map[node.GroupID]node.Index {
+	ends := map[node.GroupID]node.Index{}
+	for _, g := range n.Groups() {
+		ends[g.ID()] = g.Ledger().Last().Index
+	}
+	return ends
+}
+
+// removeDeparted removes the files of former members, and of clusters from before the lineage. It gives up at the
+// first error, as those files only take space.
+func (p *presence) removeDeparted(ctx context.Context, v witness.View) {
+	a := p.archiver
+	ctx, cancel := context.WithTimeout(ctx, lookInterval) // A question must not wait for this.
+	defer cancel()
+	own := keyOf(a.host.Node)
+	owns := a.standing.load() == owns
+	names, err := a.opts.Storage.List(ctx, membersDir)
+	for _, name := range names {
+		k, ok := parseMemberFile(name)
+		isMember := slices.ContainsFunc(v.Members, func(m witness.Member) bool { return own.recordName(m.ID) == name })
+		departed := k == own && !isMember
+		forgotten := owns && k.timeline < own.timeline && !slices.Contains(a.host.Node.Lineage(), k.id)
+		if ok && err == nil && (departed || forgotten) {
+			err = a.opts.Storage.Delete(ctx, name)
+		}
+	}
+}

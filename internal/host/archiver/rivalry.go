@@ -1,0 +1,145 @@
+package archiver
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/ledgerkv/ledgerkv/internal/cluster/witness"
+)
+
+// This file decides which of two clusters that meet in the archive gives way.
+
+const (
+	// claimLapse is for how long a claim holds the old nodes back without a sign of life from its cluster.
+	claimLapse = time.Minute
+	// newFor is for how long a restored cluster gives way to an owner that turns out to be alive.
+	newFor = 15 * time.Minute
+	// copyReportedFor is for how long that owner reports it.
+	copyReportedFor = 24 * time.Hour
+
+	twoClustersAdvice = `see docs/operations/recovery.md, "The archive shows two clusters"`
+)
+
+var errYielded = errors.New("this cluster was restored while the archive's owner was alive; send requests to that " +
+	"cluster, and start these replicas empty where they can reach it; " + twoClustersAdvice)
+
+// rivalry is what a node knows of other clusters in its archive.
+type rivalry struct {
+	// claimed is the silence of the restores that have claimed this node's cluster.
+	claimed silence
+	// suspected is set if the archive may have a copy of this cluster, and report describes one.
+	suspected bool
+	report    string
+	// yielded is set while this cluster gives way to the owner.
+	yielded   bool
+	checkedAt time.Time
+}
+
+// isReplaced reports whether the archive continues with a later cluster than the node's.
+func (e *evidence) isReplaced(own clusterKey, lineage []string) bool {
+	if e.latest == nil || e.owner.timeline <= own.timeline {
+		return false
+	}
+	related := slices.ContainsFunc(e.latest.Lineage, func(id string) bool { return slices.Contains(lineage, id) })
+	_, automatic := e.claims[e.owner.timeline]
+	// A restore by hand may be a trial, until it takes the archive over.
+	return related && (automatic || lastSeries(e.main).Timeline > own.timeline)
+}
+
+// holdIfReplaced keeps a node with data out of its cluster while another replaces that, or is about to.
+func (p *presence) holdIfReplaced(e *evidence, v witness.View, began time.Time) {
+	a := p.archiver
+	own := keyOf(a.host.Node)
+	var claimed bool
+	for timeline, c := range e.claims {
+		claimed = claimed || (e.isPending(timeline) && slices.Contains(c.Ancestors, own.id))
+	}
+	silent := p.rivalry.claimed.observe(e.signsOfLife(own.timeline+1), began)
+	p.rivalry.yielded = e.claims[own.timeline].Yielded && e.owner != own
+	var reason error
+	switch {
+	case v.Follows: // A majority serves without this node, so holding it back would prevent nothing.
+	case e.isReplaced(own, a.host.Node.Lineage()):
+		reason = fmt.Errorf("cluster %s was restored from the archive and replaces this one; to join it, move this "+
+			"node's directory away and start it empty; %s", e.owner.id, twoClustersAdvice)
+	case claimed && silent < claimLapse:
+		reason = errors.New("other replicas are restoring this cluster from the archive; waiting for the outcome")
+	}
+	if was := p.replaced.Swap(reason != nil); reason != nil && !was {
+		a.log.Error("this node takes no part in its cluster", "reason", reason)
+	}
+	if reason == nil && p.rivalry.yielded {
+		reason = errYielded
+	}
+	p.node.Fence(reason, p.replaced.Load())
+}
+
+// followRivalry stops a newly restored cluster whose predecessor is alive. The claim carries that decision to the
+// other nodes, and across restarts.
+func (p *presence) followRivalry(ctx context.Context) {
+	a, r := p.archiver, &p.rivalry
+	if r.report != "" {
+		p.node.Report(r.report)
+	}
+	standing := a.standing.load()
+	if p.replaced.Load() || standing == noClaim {
+		return
+	}
+	if standing == owns { // An operator may have decided for this cluster.
+		r.yielded = false
+		p.node.Fence(nil, false)
+		return
+	}
+	timeline := keyOf(a.host.Node).timeline
+	// A cluster that has served for long has more to lose than one that reappears.
+	isNew := time.Since(time.UnixMicro(int64(timeline))) < newFor
+	due := r.checkedAt.IsZero() || (isNew && time.Since(r.checkedAt) >= p.pollInterval())
+	if r.yielded || !due {
+		return
+	}
+	c, err := getJSON[claim](ctx, a.opts.Storage, claimName(timeline))
+	if err != nil {
+		return
+	}
+	r.checkedAt = time.Now()
+	automatic := c.Version != 0
+	if automatic && isNew && standing == onlyCopy && !c.Yielded {
+		c.Yielded = true
+		err = putJSON(ctx, a.opts.Storage, claimName(timeline), c)
+	}
+	if c.Yielded {
+		r.yielded = err == nil
+		a.log.Error("this node refuses writes", "reason", errYielded)
+		p.node.Fence(errYielded, false)
+	}
+}
+
+// lookForCopies finds a cluster that was restored while this one was alive.
+func (p *presence) lookForCopies(ctx context.Context) {
+	a, r := p.archiver, &p.rivalry
+	if !r.suspected {
+		return
+	}
+	e, err := readEvidence(ctx, a.opts)
+	if err != nil {
+		return
+	}
+	own := keyOf(a.host.Node)
+	r.suspected = false
+	r.report = ""
+	for timeline, c := range e.claims {
+		began := time.UnixMicro(int64(timeline))
+		if !slices.Contains(c.Ancestors, own.id) || time.Since(began) > copyReportedFor {
+			continue
+		}
+		r.suspected = true
+		if e.recorded[timeline] {
+			r.report = max(r.report, fmt.Sprintf("a second cluster was restored from the archive at %s, and may have "+
+				"taken writes; stop it, then remove %s from the archive; %s",
+				began.UTC().Format(time.RFC3339), claimName(timeline), twoClustersAdvice))
+		}
+	}
+}

@@ -1,0 +1,108 @@
+package archiver
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"github.com/ledgerkv/ledgerkv/internal/cluster/witness"
+	"github.com/ledgerkv/ledgerkv/kv/archive"
+	"github.com/ledgerkv/ledgerkv/node"
+	"github.com/ledgerkv/ledgerkv/raft"
+)
+
+// This file decides when a node gives up on its cluster, and starts over as an empty one.
+
+// strandedAfter is longer than an election takes.
+func (a *Archiver) strandedAfter() time.Duration {
+	return max(3*time.Second, 4*a.host.Settings.ElectionTimeout)
+}
+
+// seekWayOut starts a node without a leader over, if that loses nothing and leads to a cluster. gone is the result
+// of a newcomer's inquiry.
+func (p *presence) seekWayOut(ctx context.Context, v witness.View, gone bool) {
+	a := p.archiver
+	own := keyOf(a.host.Node)
+	began := time.Now()
+	e, err := readEvidence(ctx, a.opts)
+	if err != nil {
+		p.node.SetStranded(false)
+		return
+	}
+	if own.id != "" {
+		p.holdIfReplaced(e, v, began)
+	}
+	replaced := p.replaced.Load()
+	archived := p.isArchived(ctx, e, own)
+	p.node.SetStranded(archived && !replaced && v.Leaderless)
+	if !archived {
+		select {
+		case a.salvage <- struct{}{}:
+		default:
+		}
+		return
+	}
+	switch s := p.node.Survey(ctx); {
+	case replaced:
+		// A successor elsewhere may be another service that was given this archive by mistake.
+		if e.owner != own && slices.Contains(s.Clusters, e.owner.id) {
+			a.host.StartOver("its cluster was restored without it")
+		}
+	case !s.CouldForm, !p.node.View().Leaderless:
+	case e.clusters[own].haveLeft(s.Stranded):
+		a.host.StartOver("the other voters of its cluster have stopped")
+	case gone:
+		a.host.StartOver("the cluster that it began to join is gone")
+	}
+}
+
+// isArchived reports whether the archive has every write that this node may have acknowledged.
+func (p *presence) isArchived(ctx context.Context, e *evidence, own clusterKey) bool {
+	a := p.archiver
+	// Without the interim archive, less counts as archived.
+	interim, _ := archive.New(subdirectory{timedStorage{a.opts.Storage}, own.in(interimDir)}, archive.Options{}).Open(ctx)
+	ends := map[node.GroupID]node.Index{}
+	for _, c := range []*archive.Catalog{e.main, interim} {
+		for _, s := range cmp.Or(c, new(archive.Catalog)).Series {
+			if s.Unconfirmed || (clusterKey{cmp.Or(s.Lineage...), s.Timeline}) != own {
+				continue
+			}
+			for _, g := range s.Groups {
+				ends[g.ID] = max(ends[g.ID], g.Ranges[len(g.Ranges)-1].LastIndex)
+			}
+		}
+	}
+	for _, g := range a.host.Groups() {
+		if g.Replica == nil {
+			return false // Nothing is known about its data.
+		}
+		if p.hasData(g.Replica, ends[g.ID], p.mayHaveAcknowledged(g.Replica)) {
+			return false
+		}
+	}
+	return true
+}
+
+// mayHaveAcknowledged returns the last entry that the node may have acknowledged. After a crash, a node does not
+// know how much of its log was committed.
+func (p *presence) mayHaveAcknowledged(g *node.Group) node.Index {
+	inherited := min(p.inherited[g.ID()], g.Ledger().Last().Index)
+	if g.Committed() < inherited && p.hasData(g, p.own.Last[g.ID()], inherited) {
+		return inherited
+	}
+	return g.Committed()
+}
+
+// hasData reports whether a log may have a write after one index, up to and including another.
+func (p *presence) hasData(g *node.Group, after, last node.Index) bool {
+	for index := last; index > after; index-- {
+		if term, err := g.Ledger().TermAt(index); err == nil && term <= p.archiver.host.Node.Timeline() {
+			break // The rest was restored.
+		}
+		if r, err := g.Ledger().Record(index); err != nil || r.Kind == raft.KindData {
+			return true
+		}
+	}
+	return false
+}
