@@ -10,6 +10,7 @@ step_long() {
 	go run ./internal/harness/sim/cmd/sim -cluster -seeds 1..1000 -jobs 2
 	go run ./internal/harness/sim/cmd/sim -deploy -seeds 1..1000 -jobs 2
 	go test ./internal/harness/sim/clients -seeds 20
+	go test ./internal/harness/sim/replacements -seeds 130
 	go test ./ledger -run 'PowerCut|TestFlipEveryByte' -crash.seeds 8 -flip.every 1
 	go test ./ledger/topics -run 'TestModel' -model.seeds 60
 	go test ./raft/rafttest -run 'TestSimulate' -seeds 600
@@ -40,6 +41,8 @@ step_simulator() {
 	go run ./internal/harness/sim/cmd/sim -cluster -for 10m -jobs "$(getconf _NPROCESSORS_ONLN)"
 	go run ./internal/harness/sim/cmd/sim -deploy -for 10m -jobs "$(getconf _NPROCESSORS_ONLN)"
 	go test -tags long ./internal/harness/sim/clients -seeds 500 -timeout 2h
+	say "3,000 seeds that replace all replicas"
+	go test -tags long ./internal/harness/sim/replacements -seeds 3000 -timeout 1h
 }
 
 step_chaos() {
