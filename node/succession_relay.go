@@ -169,3 +169,7 @@ func (y *relay) HasLeft(peer raft.NodeID) (left bool) {
 	y.pass(nil, func(v receiver) { left = v.HasLeft(peer) })
 	return left
 }
+
+func (y *relay) HandshakeFailed(host string, err error) {
+	y.pass(nil, func(v receiver) { v.HandshakeFailed(host, err) })
+}
