@@ -72,9 +72,6 @@ func moveAside(fsys fs.FS, dir string, names []string) error {
 	if err := syncDirs(fsys, moving, dir); err != nil {
 		return err
 	}
-	if err := fsys.RemoveAll(path.Join(dir, AsideDir)); err != nil {
-		return err
-	}
 	for _, name := range names {
 		to := path.Join(moving, name)
 		if err := fsys.RemoveAll(to); err != nil { // A power cut during a rename may leave both names.
@@ -86,6 +83,17 @@ func moveAside(fsys fs.FS, dir string, names []string) error {
 		if err := syncDirs(fsys, moving, dir); err != nil {
 			return err
 		}
+	}
+	moved, err := fsys.List(moving)
+	if err != nil {
+		return err
+	}
+	// A node that never had a cluster has nothing to keep, and must not displace the data of one that had.
+	if _, err := fsys.List(path.Join(dir, AsideDir)); err == nil && !slices.Contains(moved, identity.FileName) {
+		return fsys.RemoveAll(moving)
+	}
+	if err := fsys.RemoveAll(path.Join(dir, AsideDir)); err != nil {
+		return err
 	}
 	lock, err := fsys.Lock(path.Join(moving, LockFile)) // Tools that only read can't create the file.
 	if err != nil {
