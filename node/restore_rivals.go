@@ -68,7 +68,7 @@ type restoredState struct {
 
 func (js *joinState) restoredState() *restoredState {
 	n := js.node
-	if n.identity.timeline.current() == 0 || n.Rehearsal() {
+	if n.identity.timeline.current() == 0 || n.Rehearsal() || n.Fenced() != nil {
 		return nil
 	}
 	return &restoredState{Serving: len(n.dataReplicas()) > 0, Grown: n.hasOtherMembers(), Timeline: n.Timeline()}

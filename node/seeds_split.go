@@ -33,6 +33,8 @@ type origin struct {
 	// otherwise or long ago.
 	Formed    int64 `json:"formed,omitempty"`
 	Rehearsal bool  `json:"rehearsal,omitempty"`
+	// Refuses is set while the node refuses writes, whatever has fenced it.
+	Refuses bool `json:"refuses,omitempty"`
 	// FencedBy is the cluster that has fenced this one. Overruled is the last one that an operator has overruled.
 	FencedBy  string `json:"fenced_by,omitempty"`
 	Overruled string `json:"overruled,omitempty"`
@@ -53,7 +55,7 @@ type splitWatch struct {
 
 func (w *splitWatch) origin() origin {
 	f := w.node.identity.clusterFile()
-	o := origin{Formed: w.formedAt(), Rehearsal: f.Rehearsal}
+	o := origin{Formed: w.formedAt(), Rehearsal: f.Rehearsal, Refuses: w.node.Fenced() != nil}
 	if by := w.fencedBy.Load(); by != nil {
 		o.FencedBy = by.String()
 	} else if f.Stopped == "" {
@@ -103,11 +105,11 @@ func (w *splitWatch) meet(peer NodeID, address string, lineage, seeds []string, 
 		return
 	case mine.Rehearsal, theirs.Rehearsal, !isSameService(n.opts.Seeds, seeds):
 		return
-	case mine.Succeeds(other.ID):
+	case mine.Succeeds(other.ID) && n.Fenced() == nil:
 		advice = "this one replaces that one, so stop that node, and start it with an empty directory"
-	case other.Succeeds(mine.ID):
+	case other.Succeeds(mine.ID) && !theirs.Refuses:
 		advice = "that one replaces this one, so stop this node, and move its directory aside"
-	case theirs.FencedBy != "":
+	case theirs.Refuses:
 		advice = "that one refuses writes; keep this one running, and restart that one's nodes with empty directories"
 	default:
 		advice = "choose the one to keep; stop all nodes of the other, move their directories aside, and start them again"
