@@ -76,6 +76,24 @@ func TestARestoredNodeThatClosesBeforeItsElectionLosesNothing(t *testing.T) {
 	})
 }
 
+func TestClosingAnIdleOwnerDoesNotStopItsSuccessor(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		storage := archive.Dir(t.TempDir())
+		old := newSelfRestoring(t, 3, storage, false)
+		old.write("a")
+		time.Sleep(70 * time.Second)
+		next := newSelfRestoring(t, 1, storage, false)
+		next.write("b")
+		for i := range 3 {
+			old.Stop(i)
+		}
+		time.Sleep(20 * time.Second)
+		next.write("c")
+		next.requireWords("a.b.c.")
+	})
+}
+
 func TestANodeWithoutPeersRestoresOnlyOnceTheOwnerIsGone(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

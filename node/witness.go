@@ -23,8 +23,8 @@ type witnessState struct {
 	stranded, abstains atomic.Bool
 	// founderLost is set while the node that has this one's promise does not answer.
 	founderLost atomic.Bool
-	// votesSince is when the node was first seen as a ready voter. established is set once it is no newcomer.
-	votesSince  atomic.Pointer[raft.Monotonic]
+	// readySince is when the node was first seen to be ready. established is set once it is no newcomer.
+	readySince  atomic.Pointer[raft.Monotonic]
 	established atomic.Bool
 }
 
@@ -48,7 +48,7 @@ func (w *witnessState) View() witness.View {
 	return v
 }
 
-// handoverTime is for how long after its promotion a node counts as part of a deployment in progress.
+// handoverTime is for how long after joining a node counts as part of a deployment in progress.
 const handoverTime = time.Minute
 
 func (w *witnessState) isNewcomer(leaderless bool) bool {
@@ -58,14 +58,14 @@ func (w *witnessState) isNewcomer(leaderless bool) bool {
 		return n.join.status.Load() != nil
 	case w.established.Load():
 		return false
-	case n.Joining() != nil, leaderless, !n.isVoter(n.ID()):
+	case n.Joining() != nil, leaderless:
 		return true
 	}
 	now := n.opts.Clock.Monotonic()
-	w.votesSince.CompareAndSwap(nil, &now)
+	w.readySince.CompareAndSwap(nil, &now)
 	founding := n.identity.clusterFile().Catalog
 	founder := founding != nil && founding.Members.IsVoter(n.ID())
-	w.established.Store(founder || now.Sub(*w.votesSince.Load()) >= handoverTime)
+	w.established.Store(founder || now.Sub(*w.readySince.Load()) >= handoverTime)
 	return !w.established.Load()
 }
 
@@ -92,7 +92,6 @@ func (w *witnessState) leaders() (v witness.View) {
 			leader := r.roles.load().Leader
 			led := leader != raft.None && n.catalog.isConnected(leader)
 			v.Leaderless = v.Leaderless || !led
-			v.Follows = v.Follows || (led && leader != n.ID())
 		}
 	}
 	return v

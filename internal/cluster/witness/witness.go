@@ -52,10 +52,8 @@ type View struct {
 	Index   raft.Index
 	// Leaderless is set if the node is tied to a cluster, and the catalog or a group of its settings has no leader.
 	Leaderless bool
-	// Follows is set if another node leads one of those groups.
-	Follows bool
 	// Newcomer is set until a directory has finished joining. A process that started empty and joined an existing
-	// cluster remains one until it has voted for a minute.
+	// cluster remains one for another minute.
 	Newcomer bool
 }
 

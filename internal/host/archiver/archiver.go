@@ -147,7 +147,7 @@ func (a *Archiver) runInRole(ctx context.Context) {
 	a.state.Active.Store(leads)
 	a.leads = leads
 	a.followedAt = time.Time{}
-	a.idle = idleState{}
+	a.idle = idleState{began: time.Now()}
 	for ctx.Err() == nil && a.firstGroup() == g {
 		began, pause := time.Now(), a.opts.Interval
 		var err error
@@ -205,6 +205,11 @@ func (a *Archiver) step(ctx context.Context) error {
 		return nil
 	}
 	var err error
+	// While its nodes close one by one, each new leader would begin with a backup.
+	handingOver := time.Since(a.idle.began) < busyPeriod && a.idle.backedUp.IsZero()
+	if handingOver && a.state.Last.Load() != 0 && a.wasOverlooked(ctx) {
+		return nil
+	}
 	if !a.isIdle(ctx, source) {
 		stop := a.announce(ctx, &source.copying)
 		err = a.backup(ctx, source)

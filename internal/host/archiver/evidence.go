@@ -140,19 +140,28 @@ func (e *evidence) hasStopped() bool {
 			return false // Other replicas may be restoring.
 		}
 	}
-	var closedAt time.Time
 	for _, rs := range e.clusters {
 		if !rs.haveLeft(nil) {
 			return false
 		}
+	}
+	return !e.ranAfterRecords()
+}
+
+// ranAfterRecords reports whether there is a later backup than all records. If those are closed, it comes from nodes
+// that write none, as after a downgrade.
+func (e *evidence) ranAfterRecords() bool {
+	if e.latest == nil {
+		return false
+	}
+	for _, rs := range e.clusters {
 		for _, r := range rs {
-			if r.Time.After(closedAt) {
-				closedAt = r.Time
+			if !r.Time.Before(lastSeries(e.latest).Until) {
+				return false
 			}
 		}
 	}
-	// A later backup comes from nodes that write no records, as after a downgrade.
-	return e.latest == nil || (len(e.clusters) > 0 && !lastSeries(e.latest).Until.After(closedAt))
+	return true
 }
 
 // acceptsSecrets reports whether replicas with these secrets may inherit the archive.

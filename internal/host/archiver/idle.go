@@ -66,6 +66,8 @@ func (a *Archiver) rests() bool {
 }
 
 type idleState struct {
+	// began is when the node took its role.
+	began time.Time
 	// backedUp is the time of this node's last backup, or zero if that has failed. cluster is what it copied.
 	backedUp time.Time
 	cluster  archive.Cluster

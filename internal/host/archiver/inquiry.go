@@ -21,8 +21,6 @@ const (
 	// unrecordedWait replaces that for an archive without records. It outlasts a DNS cache of 30 s, because only
 	// a call can then show an idle owner.
 	unrecordedWait = 31 * time.Second
-	// maxClockWait is how far ahead of this machine's clock a backup may be for a restore to wait for that time.
-	maxClockWait = time.Minute
 )
 
 var (
@@ -100,8 +98,8 @@ func (q *Inquiry) judge(
 			"not written to the archive for %v; if it runs, connect the networks or stop it", errMayBeAlive, wait)
 	}
 	// A backup with a later time than the restore would count as proof that the owner is alive.
-	if ahead := time.Until(e.wrote); ahead > 0 && ahead <= maxClockWait {
-		return fmt.Errorf("%w: its last backup is ahead of this machine's clock", errMayBeAlive)
+	if e.wrote.After(time.Now()) {
+		return fmt.Errorf("%w: its last backup is ahead of this machine's clock; check the clock", errMayBeAlive)
 	}
 	return nil
 }
@@ -119,6 +117,9 @@ func (e *evidence) answerWait(hasPeers bool) time.Duration {
 		return 0 // The backups were taken by hand and nobody can call, so waiting would show nothing.
 	}
 	wait := minAnswerWait
+	if len(e.clusters) == 1 && e.clusters[e.owner].haveLeft(nil) && e.ranAfterRecords() {
+		return unrecordedWait
+	}
 	for _, rs := range e.clusters {
 		for _, r := range rs {
 			wait = max(wait, answerPolls*min(r.Poll, defaultInterval))

@@ -7,8 +7,10 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/clock"
+	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
 	"github.com/ledgerkv/ledgerkv/node"
+	"github.com/ledgerkv/ledgerkv/raft"
 )
 
 // This file takes the last backup of a host that closes. The other nodes may be closing too, so it needs no
@@ -80,6 +82,9 @@ func (a *Archiver) lastBackup(ctx context.Context, asOf time.Time) error {
 	if standby && a.hasArchived(committed) {
 		return nil
 	}
+	if a.wasOverlooked(ctx) {
+		return errReplaced
+	}
 	for wait := standby; ctx.Err() == nil; wait = true {
 		if wait {
 			if clock.Sleep(ctx, lastBackupPause+rand.N(lastBackupPause)) != nil {
@@ -94,6 +99,33 @@ func (a *Archiver) lastBackup(ctx context.Context, asOf time.Time) error {
 		}
 	}
 	return ctx.Err()
+}
+
+// wasOverlooked reports whether the cluster was restored while it was idle, and has had no write since. Its
+// successor then has all the data.
+func (a *Archiver) wasOverlooked(ctx context.Context) bool {
+	for _, h := range a.holds {
+		if lastChange(h.group) > h.archived {
+			return false
+		}
+	}
+	e, err := readEvidence(ctx, a.opts)
+	own := keyOf(a.host.Node)
+	return err == nil && (e.isReplaced(own, a.host.Node.Lineage()) || e.isClaimed(own))
+}
+
+// lastChange returns the last committed entry that may have changed a group's data.
+func lastChange(g *node.Group) node.Index {
+	index := g.Committed()
+	if m, ok := g.Machine().(*kvmachine.Machine); ok && g.Applied() >= index {
+		return kvmachine.LastChange(m)
+	}
+	for ; index > 0; index-- {
+		if r, err := g.Ledger().Record(index); err != nil || r.Kind == raft.KindData {
+			break
+		}
+	}
+	return index
 }
 
 // committed returns a replica's commit index, or 0 until it has committed an entry of this timeline. Before that,

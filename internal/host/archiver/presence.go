@@ -1,12 +1,14 @@
 package archiver
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
 	"sync/atomic"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/base/clock"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/witness"
 	"github.com/ledgerkv/ledgerkv/node"
 )
@@ -17,7 +19,8 @@ const (
 	lookInterval = time.Second
 	quickLooks   = 2 * time.Minute
 	// returnTimeout is how long the archive may delay the start of a node with data.
-	returnTimeout = 5 * time.Second
+	returnTimeout  = 5 * time.Second
+	returnAttempts = 3
 	// busyPeriod is for how long after a change or a question the owner keeps looking for questions.
 	busyPeriod = time.Minute
 	// renewRecordAfter replaces a record that the storage has expired, or that was removed.
@@ -39,6 +42,8 @@ type presence struct {
 	stale bool
 	// returning is set until a node that started with data has written its record and then read the archive.
 	returning bool
+	// leaving is set while the node refuses writes in order to start over.
+	leaving bool
 	// inherited has the end of each log when the node started.
 	inherited map[node.GroupID]node.Index
 	// question is the last one that was read.
@@ -67,7 +72,7 @@ func (a *Archiver) CheckIn() {
 	p.archiver = a
 	p.node = witness.Of(a.host.Node)
 	p.done = make(chan struct{})
-	p.returning = keyOf(a.host.Node).id != ""
+	p.returning = keyOf(a.host.Node).id != "" && !a.host.Node.Rehearsal()
 	checked := make(chan struct{})
 	if a.opts.RestoreIfEmpty {
 		a.host.Inquiry.publish(nil, errors.New("reading the archive"))
@@ -75,7 +80,12 @@ func (a *Archiver) CheckIn() {
 	}
 	a.host.Go("keep the node's record in the archive", func(context.Context) error {
 		defer close(p.done)
-		p.checkReturn(a.host.Closing)
+		for range returnAttempts {
+			p.checkReturn(a.host.Closing)
+			if !p.returning || clock.Sleep(a.host.Closing, lookInterval/returnAttempts) != nil {
+				break
+			}
+		}
 		close(checked)
 		p.run(a.host.Closing)
 		return nil
@@ -119,6 +129,7 @@ func (p *presence) turn(ctx context.Context) {
 	bound := keyOf(a.host.Node).id != ""
 	if !v.Leaderless {
 		p.node.SetStranded(false)
+		p.leaving = false
 	}
 	if !v.Leaderless && !p.replaced.Load() && !p.returning {
 		p.settledAt = time.Now()
@@ -127,6 +138,7 @@ func (p *presence) turn(ctx context.Context) {
 		p.pollQuestion(ctx, v)
 		p.keepRecord(ctx, v)
 		p.followRivalry(ctx)
+		p.updateFence()
 	}
 	waitingSince := p.settledAt
 	if !bound {
@@ -157,7 +169,7 @@ func (p *presence) turn(ctx context.Context) {
 func (p *presence) checkReturn(ctx context.Context) {
 	a := p.archiver
 	n := a.host.Node
-	if !p.returning || n.Rehearsal() {
+	if !p.returning {
 		return
 	}
 	before, err := getJSON[record](ctx, a.opts.Storage, keyOf(n).recordName(n.ID()))
@@ -168,11 +180,12 @@ func (p *presence) checkReturn(ctx context.Context) {
 	if a.opts.RestoreIfEmpty {
 		began := time.Now()
 		e, readErr := readEvidence(ctx, a.opts)
-		if readErr != nil {
-			return
+		if readErr == nil {
+			p.holdIfReplaced(e, began)
 		}
-		p.holdIfReplaced(e, p.node.View(), began)
+		err = cmp.Or(err, readErr)
 	}
+	a.report(&a.state.RecordProblem, "recording this node", err)
 	p.returning = err != nil
 }
 

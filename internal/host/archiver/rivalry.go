@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"slices"
 	"time"
-
-	"github.com/ledgerkv/ledgerkv/internal/cluster/witness"
 )
 
 // This file decides which of two clusters that meet in the archive gives way.
@@ -16,15 +14,15 @@ const (
 	// claimLapse is for how long a claim holds the old nodes back without a sign of life from its cluster.
 	claimLapse = time.Minute
 	// newFor is for how long a restored cluster gives way to an owner that turns out to be alive.
-	newFor = 15 * time.Minute
+	newFor = 10 * time.Minute
 	// copyReportedFor is for how long that owner reports it.
 	copyReportedFor = 24 * time.Hour
 
 	twoClustersAdvice = `see docs/operations/recovery.md, "The archive shows two clusters"`
 )
 
-var errYielded = errors.New("this cluster was restored while the archive's owner was alive; send requests to that " +
-	"cluster, and start these replicas empty where they can reach it; " + twoClustersAdvice)
+var errYielded = errors.New("this cluster was restored while the archive's owner was alive; each may have writes " +
+	"that the other lacks, so choose the one to keep; " + twoClustersAdvice)
 
 // rivalry is what a node knows of other clusters in its archive.
 type rivalry struct {
@@ -33,6 +31,8 @@ type rivalry struct {
 	// suspected is set if the archive may have a copy of this cluster, and report describes one.
 	suspected bool
 	report    string
+	// heldBack is why the node waits for a successor, or nil.
+	heldBack error
 	// yielded is set while this cluster gives way to the owner.
 	yielded   bool
 	checkedAt time.Time
@@ -49,32 +49,48 @@ func (e *evidence) isReplaced(own clusterKey, lineage []string) bool {
 	return related && (automatic || lastSeries(e.main).Timeline > own.timeline)
 }
 
+// isClaimed reports whether a restore is about to replace a cluster.
+func (e *evidence) isClaimed(k clusterKey) bool {
+	for timeline, c := range e.claims {
+		if e.isPending(timeline) && slices.Contains(c.Ancestors, k.id) {
+			return true
+		}
+	}
+	return false
+}
+
 // holdIfReplaced keeps a node with data out of its cluster while another replaces that, or is about to.
-func (p *presence) holdIfReplaced(e *evidence, v witness.View, began time.Time) {
+func (p *presence) holdIfReplaced(e *evidence, began time.Time) {
 	a := p.archiver
 	own := keyOf(a.host.Node)
-	var claimed bool
-	for timeline, c := range e.claims {
-		claimed = claimed || (e.isPending(timeline) && slices.Contains(c.Ancestors, own.id))
-	}
 	silent := p.rivalry.claimed.observe(e.signsOfLife(own.timeline+1), began)
 	p.rivalry.yielded = e.claims[own.timeline].Yielded && e.owner != own
 	var reason error
 	switch {
-	case v.Follows: // A majority serves without this node, so holding it back would prevent nothing.
 	case e.isReplaced(own, a.host.Node.Lineage()):
 		reason = fmt.Errorf("cluster %s was restored from the archive and replaces this one; to join it, move this "+
 			"node's directory away and start it empty; %s", e.owner.id, twoClustersAdvice)
-	case claimed && silent < claimLapse:
+	case e.isClaimed(own) && silent < claimLapse:
 		reason = errors.New("other replicas are restoring this cluster from the archive; waiting for the outcome")
 	}
 	if was := p.replaced.Swap(reason != nil); reason != nil && !was {
 		a.log.Error("this node takes no part in its cluster", "reason", reason)
 	}
-	if reason == nil && p.rivalry.yielded {
-		reason = errYielded
+	p.rivalry.heldBack = reason
+	p.updateFence()
+}
+
+func (p *presence) updateFence() {
+	switch {
+	case p.rivalry.heldBack != nil:
+		p.node.Fence(p.rivalry.heldBack, true)
+	case p.rivalry.yielded:
+		p.node.Fence(errYielded, false)
+	case p.leaving:
+		p.node.Fence(errors.New("the cluster's voters are gone, and it is about to be restored"), false)
+	default:
+		p.node.Fence(nil, false)
 	}
-	p.node.Fence(reason, p.replaced.Load())
 }
 
 // followRivalry stops a newly restored cluster whose predecessor is alive. The claim carries that decision to the
@@ -90,14 +106,13 @@ func (p *presence) followRivalry(ctx context.Context) {
 	}
 	if standing == owns { // An operator may have decided for this cluster.
 		r.yielded = false
-		p.node.Fence(nil, false)
 		return
 	}
 	timeline := keyOf(a.host.Node).timeline
 	// A cluster that has served for long has more to lose than one that reappears.
 	isNew := time.Since(time.UnixMicro(int64(timeline))) < newFor
 	due := r.checkedAt.IsZero() || (isNew && time.Since(r.checkedAt) >= p.pollInterval())
-	if r.yielded || !due {
+	if !due {
 		return
 	}
 	c, err := getJSON[claim](ctx, a.opts.Storage, claimName(timeline))
@@ -108,12 +123,11 @@ func (p *presence) followRivalry(ctx context.Context) {
 	automatic := c.Version != 0
 	if automatic && isNew && standing == onlyCopy && !c.Yielded {
 		c.Yielded = true
-		err = putJSON(ctx, a.opts.Storage, claimName(timeline), c)
+		_ = putJSON(ctx, a.opts.Storage, claimName(timeline), c) // The next check repeats it.
 	}
-	if c.Yielded {
-		r.yielded = err == nil
+	if c.Yielded && !r.yielded {
+		r.yielded = true
 		a.log.Error("this node refuses writes", "reason", errYielded)
-		p.node.Fence(errYielded, false)
 	}
 }
 

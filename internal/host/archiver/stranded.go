@@ -31,7 +31,7 @@ func (p *presence) seekWayOut(ctx context.Context, v witness.View, gone bool) {
 		return
 	}
 	if own.id != "" {
-		p.holdIfReplaced(e, v, began)
+		p.holdIfReplaced(e, began)
 	}
 	replaced := p.replaced.Load()
 	archived := p.isArchived(ctx, e, own)
@@ -43,18 +43,26 @@ func (p *presence) seekWayOut(ctx context.Context, v witness.View, gone bool) {
 		}
 		return
 	}
+	var reason string
 	switch s := p.node.Survey(ctx); {
 	case replaced:
 		// A successor elsewhere may be another service that was given this archive by mistake.
 		if e.owner != own && slices.Contains(s.Clusters, e.owner.id) {
-			a.host.StartOver("its cluster was restored without it")
+			reason = "its cluster was restored without it"
 		}
 	case !s.CouldForm, !p.node.View().Leaderless:
 	case e.clusters[own].haveLeft(s.Stranded):
-		a.host.StartOver("the other voters of its cluster have stopped")
+		reason = "the other voters of its cluster have stopped"
 	case gone:
-		a.host.StartOver("the cluster that it began to join is gone")
+		reason = "the cluster that it began to join is gone"
 	}
+	// A group with a leader may have taken writes since the check, so that is repeated behind the fence.
+	takesWrites := slices.ContainsFunc(a.host.Node.Groups(), func(g *node.Group) bool { return g.Role().Leader != "" })
+	if reason != "" && (p.leaving || !takesWrites) {
+		a.host.StartOver(reason)
+	}
+	p.leaving = reason != ""
+	p.updateFence()
 }
 
 // isArchived reports whether the archive has every write that this node may have acknowledged.
