@@ -1,7 +1,7 @@
-# The steps of .ci/check that run none of our tests.
+# The steps of .ci/check that inspect the code and the files that ship with it.
 
 # Every build tag that selects tests.
-all_tags=long,memory,drill,deploy,upgrade,move,jitter
+all_tags=long,memory,drill,deploy,upgrade,move,jitter,api
 
 step_build() {
 	say "go build"
@@ -99,6 +99,8 @@ step_workflows() {
 
 # The last release is compatible with the earlier ones, so the short form compares only with it.
 step_api() {
+	say "docs/reference/api.txt is up to date"
+	go test -count=1 -tags "$all_tags" ./cmd/ledgerkv -run TestAPIListIsCurrent # shares its build with step_upgrade
 	[ -n "$long" ] || releases=("$last_release")
 	say "the public packages are compatible with those of ${releases[*]}"
 	need_history || return 0
