@@ -114,7 +114,11 @@ step_released() {
 	say "the external tests of $last_release pass with this library"
 	need_history || return 0
 	build_programs
-	.ci/released-tests
+	if [ -n "$long" ]; then
+		RELEASED_PATIENCE=30s .ci/released-tests
+	else
+		.ci/released-tests --edited
+	fi
 }
 
 step_baseline() {
