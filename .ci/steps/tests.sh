@@ -58,7 +58,8 @@ step_library() {
 # Both forms omit code with one goroutine (the core, the simulator, parsers), the benchmark, and the
 # tests whose programs are built without the detector (chaos, TestEveryOrder). The short form tests only
 # the library, without the tests that repeat one scenario for each point of failure, or that spend
-# minutes of virtual time on refused connections.
+# minutes of virtual time on refused connections. It also omits repetitions: a scenario's run on Pebble, the
+# seeded runs of scenarios that have a fixed one, and packages whose goroutines are those that other tests run.
 step_race() {
 	say "the short tests under the race detector"
 	need_c_compiler || return 0
@@ -69,10 +70,15 @@ step_race() {
 		omitted+='|cmd|examples|kv/etcd|kv/archive/remote|internal/harness|statemachine/smtest|kv/kvtest'
 		omitted+='|internal/offline|kv/stream/internal/workers/policy|internal/base/byteread|internal/table/tablekey'
 		omitted+='|internal/table/rowcodec|internal/base/(msgpackscan|text|wire)|internal/store/streamindex'
+		omitted+='|internal/integration|internal/cluster|internal/store/commitlog|kv/(undo|access)|client/backupfile'
+		omitted+='|internal/api/(diagnosis|lockqueue|retry|revisions)|snapshot'
 		skip+='|PowerCut|FlipEveryByte|NoFailedIO|Rejoin|Successor|Recover|Founding|Trial|Restor|Checkpoint'
 		skip+='|OrdinaryDays|PairsOfSchemas|BusyInstance|Backlog|SlowKey|LargeTransaction'
 		skip+='|HiddenMinority|SeedKeepsItsPromise|ReturnsToStrangers|TenNodes'
-		skip+='|^TestHeads$|ManyQueues|CachedReadsAgree'
+		skip+='|^TestHeads$|ManyQueues|AgreeWithTheModel|^TestModel$|CrashTestsBite|WatermillSuite'
+		skip+='|UnderRandomFaults|PeriodicUnderFaults|RolloutUnderFaults|HistoryExpiresAcrossRestarts'
+		skip+='|ServedForLong|FencedUntil|OutwaitADNSCache|NeverTakesItsArchive|AKillWhileAnEngineIsFilled'
+		skip+='|./^pebble$' # Last, because it matches every test in part, which hides later alternatives.
 		shuffle=1
 	fi
 	packages=$(go list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' work |
