@@ -48,6 +48,8 @@ func (e *fencedError) Unwrap() error { return ErrOtherCluster }
 
 // Fenced returns the reason and the next step while the node refuses writes with [ErrOtherCluster], because another
 // cluster serves in the place of its own. Otherwise it returns nil. Fenced does not block.
+//
+// Fenced is exported for LedgerKV's own packages. Applications don't need it.
 func (n *Node) Fenced() error {
 	if refusal := n.fence.refusal.Load(); refusal != nil {
 		return refusal.reason

@@ -178,6 +178,8 @@ func (g *Group) SnapshotBytes() uint64 { return g.current().r.snapshots.newest()
 
 // BytesSinceSnapshot returns the size of the applied log entries that follow this replica's latest usable snapshot. A
 // state machine without durable state replays them when the node starts.
+//
+// BytesSinceSnapshot is exported for LedgerKV's own packages. Applications don't need it.
 func (g *Group) BytesSinceSnapshot() uint64 {
 	g = g.current()
 	end := g.r.snapshots.newest().end

@@ -41,6 +41,8 @@ type linkReach struct {
 }
 
 // ElectionTimeout returns the value of [Options.ElectionTimeout] that is in effect.
+//
+// ElectionTimeout is exported for LedgerKV's own packages. Applications don't need it.
 func (n *Node) ElectionTimeout() time.Duration { return n.opts.ElectionTimeout }
 
 func (n *Node) electionTicks() uint64 { return uint64(n.opts.ElectionTimeout / n.opts.TickInterval) }

@@ -30,6 +30,8 @@ func (c *Core) Wake() {
 // it when the latest entries were only periodic upkeep, which would otherwise keep an idle group
 // active forever. The leader still waits until all members have caught up and have agreed. Any later
 // activity restarts the full wait. Rest does nothing on a follower, or if QuietAfter is 0.
+//
+// Rest is exported for LedgerKV's own packages. Applications don't need it.
 func (c *Core) Rest() {
 	if s := &c.quiescence; c.role == Leader && c.cfg.QuietAfter > 0 {
 		s.idleSince = min(s.idleSince, c.now.Add(-c.cfg.QuietAfter))

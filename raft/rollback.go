@@ -48,6 +48,8 @@ func (c *Core) ForgetVotes() {
 // RaiseVoteFloor makes the replica behave as if it had acknowledged a committed entry and voted in that entry's term.
 // Call it before an empty replica takes part under the ID of a member that was removed before that entry. Unlike
 // after [Core.ForgetVotes], the replica waits for no other node. See [HardState.VoteFloor].
+//
+// RaiseVoteFloor is exported for LedgerKV's own packages. Applications don't need it.
 func (c *Core) RaiseVoteFloor(floor EntryID) {
 	if c.term < floor.Term {
 		c.becomeFollower(floor.Term, None, "")

@@ -88,6 +88,8 @@ func (c *Core) commitStalled() bool {
 //
 // Call it several times in each [Config.CommitTimeout] while that is true. The leader then does not step down just
 // because an append or a snapshot takes long to arrive, which would restart the transfer.
+//
+// Receiving is exported for LedgerKV's own packages. Applications don't need it.
 func (c *Core) Receiving(id NodeID) {
 	p := c.peer(id)
 	if c.role != Leader || p == nil {

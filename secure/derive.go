@@ -214,6 +214,8 @@ func (m *material) addSecrets(o *Options, node string) error {
 // ForNode returns the identity of the node with the given name. If i issues its own certificate from a secret,
 // that is a new Identity, whose certificate names the node and permits it to join. Otherwise it is i, which may
 // be nil. node.Open and kv.Open call ForNode themselves. It fails as Load does.
+//
+// ForNode is exported for LedgerKV's own packages. Applications don't need it.
 func (i *Identity) ForNode(name string) (*Identity, error) {
 	if i == nil || !i.opts.hasSecret() || i.opts.Cert != "" || i.node == name {
 		return i, nil

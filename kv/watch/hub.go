@@ -52,6 +52,8 @@ func NewHub(history History) *Hub {
 
 // LimitWindow lowers the memory for the newest changes, by default 16 MiB, to the given number of
 // bytes. Watchers read the changes that don't fit from the [History].
+//
+// LimitWindow is exported for LedgerKV's own packages. Applications don't need it.
 func (h *Hub) LimitWindow(bytes int) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

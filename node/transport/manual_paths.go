@@ -23,6 +23,8 @@ type manualPath struct {
 // be positive. The links of that direction share the bandwidth equally while they have data to
 // transmit. A frame becomes due one delay after its last byte was transmitted; the function of
 // [ManualNetwork.SetDelay] does not apply. Call SetPath before the nodes connect.
+//
+// SetPath is exported for LedgerKV's own packages. Applications don't need it.
 func (n *ManualNetwork) SetPath(from, to raft.NodeID, delay time.Duration, bytesPerSecond int64) {
 	n.paths[direction{from, to}] = &manualPath{delay: delay, bytesPerSecond: bytesPerSecond}
 }

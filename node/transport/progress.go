@@ -11,6 +11,8 @@ import (
 
 // Delivered returns a counter that rises, up to five times a second, while the peer is receiving a large amount of
 // data on this node's Bulk or Image connection. Only a change of the value has a meaning. Delivered does not block.
+//
+// Delivered is exported for LedgerKV's own packages. Applications don't need it.
 func (t *TCP) Delivered(peer raft.NodeID) uint64 {
 	links := *t.links.Load()
 	var sum uint64
@@ -24,6 +26,8 @@ func (t *TCP) Delivered(peer raft.NodeID) uint64 {
 
 // RoundTrip returns the shortest time that the peer took to answer one of the last eight pings on the Control
 // connection. It returns 0 if that connection is down, or until the first answer. RoundTrip does not block.
+//
+// RoundTrip is exported for LedgerKV's own packages. Applications don't need it.
 func (t *TCP) RoundTrip(peer raft.NodeID) time.Duration {
 	l := (*t.links.Load())[linkKey{peer, Control}]
 	if l == nil {

@@ -3,6 +3,8 @@ package btree
 import "unsafe"
 
 // Memory estimates the heap that an engine takes, in bytes.
+//
+// Memory is exported for LedgerKV's own packages. Applications don't need it.
 type Memory struct {
 	// Live is for the current keys and the attributes.
 	Live int64
@@ -14,6 +16,8 @@ type Memory struct {
 
 // Memory returns the engine's use of the heap. Unlike Size, it includes the indexes and the allocator's
 // rounding. Call Memory from the goroutine that writes to the engine.
+//
+// Memory is exported for LedgerKV's own packages. Applications don't need it.
 func (e *Engine) Memory() Memory {
 	m := e.memory
 	m.Live += attributeFactor * int64(e.attributes.bytes)
@@ -34,6 +38,8 @@ func (e *Engine) release(size int) {
 func (e *Engine) heldBySnapshots() int64 { return min(e.dropped, e.collected.Load()) }
 
 // Footprint returns what a key and its value of the given lengths add to Memory.Live.
+//
+// Footprint is exported for LedgerKV's own packages. Applications don't need it.
 func Footprint(keyBytes, valueBytes int) int64 {
 	return versionMemory(headerBytes+keyBytes+valueBytes) + indexMemory(keyBytes)
 }
