@@ -20,8 +20,11 @@ import (
 
 // The types that describe a cluster and its groups; see package kv/model.
 type (
-	NewGroup    = model.NewGroup
-	GroupInfo   = model.GroupInfo
+	// NewGroup describes a group to create: its Name, whether it is a Log, its placement and its retention.
+	NewGroup = model.NewGroup
+	// GroupInfo describes a group, including its ID, Name, Voters and Learners.
+	GroupInfo = model.GroupInfo
+	// ClusterInfo is what a node knows about its cluster, including its ID, Nodes and Groups.
 	ClusterInfo = model.ClusterInfo
 )
 

@@ -18,11 +18,17 @@ import (
 
 // The types of a log; see package kv/model.
 type (
-	Record         = model.Record
-	Appended       = model.Appended
-	Ack            = model.Ack
-	AppendOptions  = model.AppendOptions
-	FollowOptions  = model.FollowOptions
+	// Record is a committed entry: its Index, Term, Kind, Position, Time and Body.
+	Record = model.Record
+	// Appended is the location of an appended entry: its Index, Term, Position and Length, and its Ack.
+	Appended = model.Appended
+	// Ack selects which nodes must have flushed an entry before an append returns.
+	Ack = model.Ack
+	// AppendOptions hold the Ack of an append.
+	AppendOptions = model.AppendOptions
+	// FollowOptions select the entries to read, with From, AllKinds and Term.
+	FollowOptions = model.FollowOptions
+	// CompactedError reports a removed entry, with the FirstIndex and FirstPosition that the log still has.
 	CompactedError = model.CompactedError
 )
 
@@ -37,7 +43,9 @@ const (
 
 // Errors of a log; see package kv/model.
 var (
+	// ErrNoEntry means that the log has no committed entry at the index yet.
 	ErrNoEntry = model.ErrNoEntry
+	// ErrNoGroup means that the node has no group with this name.
 	ErrNoGroup = model.ErrNoGroup
 )
 

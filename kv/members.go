@@ -19,22 +19,34 @@ import (
 
 // The types of a group's membership; see package raft.
 type (
-	Configuration      = node.Configuration
+	// Configuration holds a group's Members, and whether it is Joint: between two sets of voters.
+	Configuration = node.Configuration
+	// ConfigurationEntry holds a Configuration and the ID of the log entry that carries it.
 	ConfigurationEntry = node.ConfigurationEntry
-	Member             = node.Member
-	MemberChange       = node.MemberChange
-	EntryID            = node.EntryID
+	// Member describes a replica, including its node's ID and Address, and whether it is a Voter.
+	Member = node.Member
+	// MemberChange holds the Kind of a change, the member's ID, and arguments such as Address and Priority.
+	MemberChange = node.MemberChange
+	// EntryID identifies a log entry by its Index and Term.
+	EntryID = node.EntryID
 )
 
 // The kinds of membership changes; see [raft.ChangeKind].
 const (
-	AddLearner    = node.AddLearner
-	AddVoter      = node.AddVoter
-	RemoveMember  = node.RemoveMember
+	// AddLearner adds a member that does not vote.
+	AddLearner = node.AddLearner
+	// AddVoter adds a voter or promotes a learner, without waiting for it to catch up.
+	AddVoter = node.AddVoter
+	// RemoveMember removes a voter or a learner.
+	RemoveMember = node.RemoveMember
+	// PromoteMember makes a learner a voter, without waiting for it to catch up.
 	PromoteMember = node.PromoteMember
-	DemoteMember  = node.DemoteMember
-	SetAddress    = node.SetAddress
-	SetPriority   = node.SetPriority
+	// DemoteMember makes a voter a learner.
+	DemoteMember = node.DemoteMember
+	// SetAddress changes a member's peer address.
+	SetAddress = node.SetAddress
+	// SetPriority changes how much a member is preferred as leader.
+	SetPriority = node.SetPriority
 )
 
 // Members returns a copy of the store's Raft configuration (its list of members), as this replica
