@@ -175,6 +175,16 @@ func TestOnlyASecretsCertificateIsValidForEveryHost(t *testing.T) {
 	require.ErrorAs(t, verify(f.node("n2"), "192.0.2.1"), new(x509.HostnameError))
 }
 
+// A secret's certificates are valid for every host, so only their key usage keeps a client from posing as a node.
+func TestAClientsCertificateDoesNotPassAsAServers(t *testing.T) {
+	o := Options{Secret: oldSecret}
+	presented := tls.ConnectionState{PeerCertificates: mustLoad(t, o, "").current().own}
+	err := mustLoad(t, o, "").current().verifyServer(presented, "n1.test")
+	var invalid x509.CertificateInvalidError
+	require.ErrorAs(t, err, &invalid)
+	require.Equal(t, x509.IncompatibleUsage, invalid.Reason)
+}
+
 func TestNodesMoveFromCertificatesToASecret(t *testing.T) {
 	f := newFiles(t, "prod")
 	steps := []*Identity{

@@ -3,6 +3,7 @@ package pebble
 import (
 	"fmt"
 	"math/rand/v2"
+	"sync/atomic"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -154,5 +155,29 @@ func TestFilteredReadsAgreeWithTheModel(t *testing.T) {
 			require.NoError(t, got.Close())
 			require.NoError(t, want.Close())
 		}
+	}
+}
+
+// TestKeysCreatedDuringARebuildAreFound, by the old filter until the build ends, and then by the new one.
+func TestKeysCreatedDuringARebuildAreFound(t *testing.T) {
+	t.Parallel()
+	e := tinyCacheEngine(t, 16<<10)
+	mustBuildFilter(t, e)
+	// A build has begun while the engine is empty, so its scan adds nothing.
+	x := &e.scope.filter
+	x.building = &keyFilter{words: make([]atomic.Uint64, minFilterWords), since: e.Revision()}
+	const keys = 500 // more than the cache holds
+	changeKeys(t, e, 0, keys, true)
+	for i, f := range []*keyFilter{x.ready.Load(), x.building} {
+		x.ready.Store(f)
+		v := mustView(t, e, statemachine.Latest)
+		missing := 0
+		for n := range keys {
+			if _, found, err := v.Get(numberedKey(n)); err != nil || !found {
+				missing++
+			}
+		}
+		require.NoError(t, v.Close())
+		require.Zero(t, missing, "keys missing with filter %d", i)
 	}
 }

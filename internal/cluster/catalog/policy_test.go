@@ -179,6 +179,23 @@ func TestALeavingVoterStaysWhileADeadOneIsReplaced(t *testing.T) {
 	require.Empty(t, a.DelaysStop(a.viewOf("a")))
 }
 
+func TestALeavingNodeStaysWhileAJointChangeCountsItsVote(t *testing.T) {
+	a := withVoters(t, "d")
+	a.leave("a")
+	a.decide()
+	a.follow()
+	v := a.viewOf("a")
+	require.Empty(t, a.DelaysStop(v))
+
+	v.Own = raft.Configuration{Joint: true, Members: []raft.Member{
+		{ID: "a", WasVoter: true},
+		{ID: "b", WasVoter: true, Voter: true},
+		{ID: "c", WasVoter: true, Voter: true},
+		{ID: "d", Voter: true},
+	}}
+	require.Contains(t, a.DelaysStop(v), "to get its vote")
+}
+
 func TestASpareThatLeavesDuringItsPromotionHandsTheVoteOn(t *testing.T) {
 	a := withVoters(t, "d", "e")
 	a.leave("a")
