@@ -217,6 +217,12 @@ func (b *Broker) Close() error {
 	if b.vipPort != nil {
 		b.vipPort.Close()
 	}
+	if b.standby != nil {
+		// Consumers can commit until the ports have closed, which is after the last round of keepStandby.
+		if err := b.standby.Save(); err != nil {
+			b.log.Warn("this slave can't save consumer offsets, so consumers will get messages again", "err", err)
+		}
+	}
 	var errs []error
 	if b.index != nil {
 		errs = append(errs, b.index.Close())

@@ -62,6 +62,9 @@ func (m *master) updateOffset(r request) *remoting.Command {
 		commit = m.progress.overwrite
 	}
 	err := m.withinQuota(r.ctx, group, []string{key}, func() error { return commit(r.ctx, key, offset) })
+	if err == nil && m.open.Err() != nil {
+		err = m.progress.save(r.ctx) // The broker is stopping, and may have made its last save already.
+	}
 	if err != nil {
 		return refusal(err)
 	}
