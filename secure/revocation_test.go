@@ -63,7 +63,7 @@ func TestRevocationClosesAndRefusesConnections(t *testing.T) {
 		require.NoError(t, err)
 		accepted := <-e.conns
 		t.Cleanup(func() { _, _ = conn.Close(), accepted.Close() })
-		require.NoError(t, conn.SetDeadline(time.Now().Add(3*time.Minute)))
+		require.NoError(t, conn.SetDeadline(time.Now().Add(time.Minute)))
 		return conn
 	}
 	t.Cleanup(func() {

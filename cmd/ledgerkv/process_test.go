@@ -59,7 +59,7 @@ func noNames(context.Context, string, string) (net.Conn, error) {
 }
 
 // patience bounds every wait of the tests. No test that passes waits for it to expire.
-const patience = 3 * time.Minute
+const patience = time.Minute
 
 // eventually polls what can be observed.
 func eventually(t *testing.T, what string, holds func() bool) {

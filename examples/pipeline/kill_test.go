@@ -32,7 +32,7 @@ var killFor = flag.Duration("kill-for", 0, "how long to go on after the first ki
 const serveVariable = "PIPELINE_TEST_SERVE"
 
 // patience limits each wait for a condition.
-const patience = 2 * time.Minute
+const patience = time.Minute
 
 func TestMain(m *testing.M) {
 	if os.Getenv(serveVariable) == "" {

@@ -66,7 +66,7 @@ func TestAPutContinuesItsCallersTraceAtTheCollector(t *testing.T) {
 		require.NoError(t, err)
 	}
 	spans := map[string]*tracepb.Span{}
-	for deadline := time.Now().Add(2 * time.Minute); spans["put"] == nil; time.Sleep(time.Millisecond) {
+	for deadline := time.Now().Add(time.Minute); spans["put"] == nil; time.Sleep(time.Millisecond) {
 		require.True(t, time.Now().Before(deadline), "no span has arrived")
 		mu.Lock()
 		for _, source := range received.ResourceSpans {

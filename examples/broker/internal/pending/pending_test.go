@@ -17,7 +17,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv"
 )
 
-const patience = 3 * time.Minute
+const patience = time.Minute
 
 var (
 	// start is far ahead, so that only the times that a test passes make something due.

@@ -21,7 +21,25 @@ import (
 )
 
 // patience bounds every wait of the tests. No test that passes waits for it to expire.
-const patience = 3 * time.Minute
+const patience = time.Minute
+
+// patient returns the context for one wait.
+func patient(t testing.TB) context.Context {
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	t.Cleanup(cancel)
+	return ctx
+}
+
+// receive waits for a value.
+func receive[T any](t testing.TB, from <-chan T) (value T) {
+	t.Helper()
+	select {
+	case value = <-from:
+	case <-time.After(patience):
+		t.Fatalf("nothing was received within %v", patience)
+	}
+	return value
+}
 
 // cluster is a name server and brokers in this process.
 type cluster struct {

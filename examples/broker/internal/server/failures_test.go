@@ -313,7 +313,7 @@ func TestADueMessageIsStoredOnceWhileTheSlaveLags(t *testing.T) {
 	require.ErrorIs(t, err, kv.ErrNotFound)
 
 	slaveHas(math.MaxInt64)
-	require.NoError(t, <-delivered, "after an error it is stored again")
+	require.NoError(t, receive(t, delivered), "after an error it is stored again")
 }
 
 func TestABrokerWithADamagedLogNeitherStartsNorIsPromoted(t *testing.T) {

@@ -39,7 +39,7 @@ func (o *one) ask(code remoting.Code, body string, fields ...any) (*remoting.Com
 	for i := 0; i < len(fields); i += 2 {
 		request.Set(fields[i].(string), fields[i+1])
 	}
-	return o.client.Ask(o.Context(), o.broker.address, request)
+	return o.client.Ask(patient(o), o.broker.address, request)
 }
 
 // must is like ask, and requires success.
@@ -183,9 +183,9 @@ func TestGroupsAndLocks(t *testing.T) {
 		return fmt.Sprint(body.LockOKMQSet)
 	}
 	join("one")
-	require.Equal(t, "one of members", <-told)
+	require.Equal(t, "one of members", receive(t, told))
 	two := join("two")
-	require.ElementsMatch(t, []string{"one of members", "two of members"}, []string{<-told, <-told})
+	require.ElementsMatch(t, []string{"one of members", "two of members"}, []string{receive(t, told), receive(t, told)})
 	require.JSONEq(t, `{"consumerIdList":["one","two"]}`, members())
 	require.Equal(t, "[{orders a 2}]", lock("one"))
 	require.Equal(t, "[{orders a 2}]", lock("one"))
@@ -193,7 +193,7 @@ func TestGroupsAndLocks(t *testing.T) {
 	o.must(remoting.UnlockBatch, `{"consumerGroup":"members","clientId":"one","mqSet":[{"topic":"orders","queueId":2}]}`)
 	require.Equal(t, "[{orders a 2}]", lock("two"))
 	two.Close()
-	require.Equal(t, "one of members", <-told)
+	require.Equal(t, "one of members", receive(t, told))
 	require.JSONEq(t, `{"consumerIdList":["one"]}`, members())
 }
 

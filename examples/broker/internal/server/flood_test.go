@@ -32,7 +32,7 @@ func TestAFloodingConnectionWaitsAndKeepsItsOrder(t *testing.T) {
 	resume := sync.OnceFunc(func() { close(resumed) })
 	defer resume()
 	m.appendAsync(nil, m.ack, []*message.Message{{Topic: "other"}}, func(error) { close(stalled); <-resumed })
-	<-stalled
+	receive(t, stalled)
 	awaitQueued := func(want int) {
 		require.Eventually(t, func() bool { n, _ := m.arrivals.Length(); return n == want }, patience, time.Millisecond)
 	}

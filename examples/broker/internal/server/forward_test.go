@@ -52,7 +52,7 @@ func sendTo(topic, body string) *remoting.Command {
 
 func call(t *testing.T, conn *remoting.Conn, request *remoting.Command) *remoting.Command {
 	t.Helper()
-	answer, err := conn.Call(t.Context(), request)
+	answer, err := conn.Call(patient(t), request)
 	require.NoError(t, err)
 	return answer
 }
@@ -99,7 +99,7 @@ func TestAnOldMasterForwards(t *testing.T) {
 	asker.request(t, "orders", "asker")
 	_, err := stale.replyTo("asker")
 	require.NoError(t, err)
-	require.Equal(t, "pong", string((<-asker.replies).Body))
+	require.Equal(t, "pong", string(receive(t, asker.replies).Body))
 	require.Equal(t, "delayed", string(stale.storedAt("later", 0).Body))
 
 	// A forwarded request goes no further.
@@ -207,8 +207,9 @@ func TestASlaveKeepsOffsetsWhileItsMasterIsDown(t *testing.T) {
 	c.stop(1, 2)
 	c.start(1, 2)
 	o.broker = c.brokers[1]
+	o.awaitTopic("orders")
 	for _, group := range groups {
-		await(group, "2")
+		require.Equal(t, "2", offset(group), group)
 	}
 
 	// The master returns first, and a consumer moves on there.

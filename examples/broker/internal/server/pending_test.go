@@ -227,7 +227,7 @@ func TestADueMessageLeavesTheStoreOnlyWhenTheSlaveHasIt(t *testing.T) {
 	// The next message is answered after the due one has waited for the slave in vain.
 	require.NoError(t, m.append(t.Context(), node.AckLeader, &message.Message{Topic: "other"}))
 	cancel()
-	require.Error(t, <-delivered)
+	require.Error(t, receive(t, delivered))
 }
 
 func TestAnUndeliverableMessageBlocksNoOther(t *testing.T) {

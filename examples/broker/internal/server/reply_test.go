@@ -73,7 +73,7 @@ func TestAReplyReachesARequesterWithoutAHeartbeat(t *testing.T) {
 
 	_, err := o.replyTo("asker")
 	require.NoError(t, err)
-	push := <-asker.replies
+	push := receive(t, asker.replies)
 	require.Equal(t, pushReply, push.Code)
 	require.Equal(t, "pong", string(push.Body))
 	require.Equal(t, "1", message.Properties(push.Get("properties")).Get("CORRELATION_ID"))

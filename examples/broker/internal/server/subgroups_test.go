@@ -128,7 +128,7 @@ func TestResets(t *testing.T) {
 	}()
 	require.Eventually(t, func() bool { return o.offsetInOrders("held") == "4" }, patience, time.Millisecond)
 	o.must(resetOffset, "", reset("held", "timestamp", 0)...)
-	require.Equal(t, "0", (<-held).Get("nextBeginOffset"))
+	require.Equal(t, "0", receive(t, held).Get("nextBeginOffset"))
 
 	// An older master ignores resets, so a group has moved on by the time a newer one takes over.
 	moved, waiting := offsetKey("held", topics.Queue{Topic: "orders"}), offsetKey("g", topics.Queue{Topic: "orders"})
@@ -143,7 +143,7 @@ func TestResets(t *testing.T) {
 	_, a := o.connectConsumer("all", "a", `"BROADCASTING"`)
 	_, b := o.connectConsumer("all", "b", `0`)
 	answer := o.must(resetOffset, "", reset("all", "timestamp", -1)...)
-	for _, told := range []*remoting.Command{<-a, <-b} {
+	for _, told := range []*remoting.Command{receive(t, a), receive(t, b)} {
 		require.Equal(t, resetClientOffset, told.Code)
 		require.Equal(t, answer.Body, told.Body)
 	}
@@ -241,7 +241,7 @@ func TestRequestsForConnectedClients(t *testing.T) {
 	of := func(more ...any) []any { return append([]any{"consumerGroup", "g", "clientId", "a"}, more...) }
 	o.refused(remoting.Illegal, "msgId", consumeDirectly, "", of("msgId", "1F")...)
 	o.must(consumeDirectly, "", of("msgId", id)...)
-	resent, _, err := message.Decode((<-requests).Body)
+	resent, _, err := message.Decode(receive(t, requests).Body)
 	require.NoError(t, err)
 	require.Equal(t, "orders", resent.Topic)
 	delayed := o.must(remoting.SendMessage, "x", "topic", "orders", "properties", property(message.DelayLevel, "18"))
