@@ -104,8 +104,8 @@ func (t *Table[K, V]) Get(tx *txn.Tx, key K) (value V, err error) {
 //
 // If the transaction has read the row, the row keeps its fields that V lacks, also in nested structs,
 // maps and slices. To erase those fields, call Delete before Put. The elements of a slice are recognized
-// by their content, or else by their field ID. Without an ID, they are recognized by their first field, and
-// never by their position. Put fails if an element with such fields is gone, and a new one resembles it.
+// by being unchanged, or by their ID: the fields tagged `table:"id"`, or else the field named ID. Put fails if
+// an element has a value in a field that V lacks, and may have been either changed or replaced.
 func (t *Table[K, V]) Put(tx *txn.Tx, key K, value V) { t.PutWith(tx, key, value, PutOptions{}) }
 
 // PutWith is Put with options.

@@ -35,14 +35,18 @@ func newCodec(t reflect.Type, f format) *Codec {
 
 // Marshal encodes the value at pointer, a *T. It fails if the value would not read back equal.
 func (c *Codec) Marshal(pointer any) ([]byte, error) {
-	p := c.plan()
-	v := reflect.ValueOf(pointer).Elem()
-	data, err := p.marshal(v)
-	if err != nil {
-		data, err = p.marshalWithNulls(v, err)
-	}
+	data, err := c.plan().store(reflect.ValueOf(pointer).Elem())
 	if err != nil {
 		return nil, fmt.Errorf("%w (or use another Codec)", err)
+	}
+	return data, nil
+}
+
+// store is marshal, with a second attempt for values that their own methods can't store.
+func (p *plan) store(v reflect.Value) ([]byte, error) {
+	data, err := p.marshal(v)
+	if err != nil {
+		return p.marshalWithNulls(v, err)
 	}
 	return data, nil
 }

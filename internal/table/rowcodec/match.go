@@ -1,10 +1,8 @@
 package rowcodec
 
 import (
-	"maps"
 	"reflect"
 	"slices"
-	"strconv"
 	"strings"
 )
 
@@ -16,19 +14,10 @@ type matching struct {
 	// from has an index of before for each element of after, and taken marks those indexes.
 	from  []int
 	taken []bool
-	// doubtful has the indexes of before whose elements may have been either changed or replaced.
-	doubtful []int
-
-	// The rest is set only for structs. key is the field that identifies an element: the one named ID, or
-	// else the first. zero has the fields of the zero element.
-	elem  *plan
-	key   *field
-	hasID bool
-	zero  map[string]uint64
 }
 
-// matchElements returns, for each element of after, its index in before or unmatched. It also returns the
-// indexes of before whose match can't be decided. It takes linear time.
+// matchElements returns, for each element of after, its index in before or unmatched. Elements match if they are
+// unchanged or have the same ID. doubtful has the indexes of before that may have been either changed or replaced.
 func matchElements(elem *plan, before, after []*node) (from, doubtful []int) {
 	m := matching{
 		before: before,
@@ -41,45 +30,67 @@ func matchElements(elem *plan, before, after []*node) (from, doubtful []int) {
 	if !slices.Contains(m.from, unmatched) || !slices.Contains(m.taken, false) {
 		return m.from, nil
 	}
-	if elem.typ.Kind() != reflect.Struct || len(elem.fields) == 0 {
-		m.doubtByPosition(func(_, _ int) bool { return true })
-		return m.from, m.doubtful
+	old := decodeElements(elem, before)
+	now := decodeElements(elem, after)
+	m.byID(old, now)
+	if elem.traits&hasDoubt != 0 {
+		m.byValue(old, now)
 	}
-	m.describe(elem)
-	m.byKey()
-	m.doubtByPosition(m.isEdit)
-	m.findDoubtful()
-	return m.from, m.doubtful
+	return m.from, m.doubtful(old, now)
 }
 
-func (m *matching) describe(elem *plan) {
-	m.elem = elem
-	if data := encodingOf(elem, elem.zero()); data != nil {
-		m.zero = m.fieldsOf(elem.format.parse(data))
-	}
-	id := slices.IndexFunc(elem.fields, func(f *field) bool { return strings.EqualFold(f.goName, "ID") })
-	m.hasID = id >= 0
-	m.key = elem.fields[max(id, 0)]
+// element is a decoded element of a list.
+type element struct {
+	// value is a pointer, or nil if the element can't be decoded on its own.
+	value any
+	// id is the encoding of the identifying fields, or "" if there is no ID. assigned is set if it is not zero.
+	id       string
+	assigned bool
 }
 
-// fieldsOf returns the hashes of an element's fields that are not zero.
-func (m *matching) fieldsOf(n *node) map[string]uint64 {
-	fields := map[string]uint64{}
-	for i, child := range n.children {
-		name := child.name
-		switch f := m.elem.lookup(name); {
-		case f != nil:
-			name = f.name
-		case n.shape == shapeList && i < len(m.elem.fields):
-			name = m.elem.fields[i].name
-		case n.shape == shapeList:
-			name = strconv.Itoa(i)
-		}
-		if child.hash() != m.zero[name] {
-			fields[name] = child.hash()
+func decodeElements(p *plan, nodes []*node) []element {
+	fields := p.idFields()
+	elements := make([]element, len(nodes))
+	for i, n := range nodes {
+		v := p.zero()
+		if _, err := p.decode(p.format.write(n), v); err == nil && string(n.raw) != p.format.null() {
+			elements[i] = identify(fields, v)
 		}
 	}
-	return fields
+	return elements
+}
+
+// idFields returns the fields that are tagged `table:"id"`, or else those named ID.
+func (p *plan) idFields() []*field {
+	var tagged, named []*field
+	for _, f := range p.fields {
+		if p.typ.FieldByIndex(f.index).Tag.Get("table") == "id" {
+			tagged = append(tagged, f)
+		} else if strings.EqualFold(f.goName, "ID") {
+			named = append(named, f)
+		}
+	}
+	if tagged != nil {
+		return tagged
+	}
+	return named
+}
+
+func identify(fields []*field, v reflect.Value) element {
+	e := element{value: v.Addr().Interface()}
+	numbered := false
+	for _, f := range fields {
+		if part := f.of(v); part.IsValid() {
+			e.id += string(storedForm(f.plan, part))
+			e.assigned = e.assigned || !part.IsZero()
+			numbered = numbered || part.CanInt() || part.CanUint()
+		}
+		e.id += ","
+	}
+	if !e.assigned && !numbered {
+		e.id = "" // Numbers can start at 0, but an empty ID identifies nothing.
+	}
+	return e
 }
 
 // pair matches two elements if both are free, and reports whether they were.
@@ -122,106 +133,75 @@ func (m *matching) byContent() {
 	}
 }
 
-// byKey matches the elements whose key is unique in both lists.
-func (m *matching) byKey() {
-	before := m.groupByKey(m.before)
-	unchanged := slices.Clone(m.taken)
-	mayBeAmount := !m.hasID && m.key.plan.form != formString
-	for key, group := range m.groupByKey(m.after) {
-		if len(group) != 1 || len(before[key]) != 1 {
-			continue
-		}
-		from := before[key][0]
-		to := group[0]
-		moved := m.pair(from, to) && from != to
-		// The element that was in this place may have been given the amount of another.
-		if moved && mayBeAmount && to < len(m.before) && !unchanged[to] && m.isEdit(to, to) {
-			m.doubtful = append(m.doubtful, from, to)
+// byID matches the elements whose ID is unique in both lists.
+func (m *matching) byID(old, now []element) {
+	before := groupByID(old)
+	for id, group := range groupByID(now) {
+		if id != "" && len(group) == 1 && len(before[id]) == 1 {
+			m.pair(before[id][0], group[0])
 		}
 	}
 }
 
-func (m *matching) groupByKey(elements []*node) map[uint64][]int {
-	groups := map[uint64][]int{}
-	for i, n := range elements {
-		key := m.fieldsOf(n)[m.key.name]
-		groups[key] = append(groups[key], i)
+func groupByID(elements []element) map[string][]int {
+	groups := map[string][]int{}
+	for i, e := range elements {
+		groups[e.id] = append(groups[e.id], i)
 	}
 	return groups
 }
 
-// isEdit reports whether two elements have the same key or, without an ID, differ in nothing else.
-func (m *matching) isEdit(from, to int) bool {
-	old := m.fieldsOf(m.before[from])
-	now := m.fieldsOf(m.after[to])
-	key := m.key.name
-	if old[key] == now[key] {
-		return true
-	}
-	if m.hasID && old[key] != 0 {
-		return false
-	}
-	delete(old, key)
-	delete(now, key)
-	return maps.Equal(old, now)
-}
-
-// findDoubtful finds the removed elements that resemble an added one. They share their ID or, without one,
-// a value that no remaining element had.
-func (m *matching) findDoubtful() {
-	type value struct {
-		field string
-		hash  uint64
-	}
-	added := map[value]bool{}
-	for to, from := range m.from {
-		if from == unmatched {
-			for name, hash := range m.fieldsOf(m.after[to]) {
-				added[value{name, hash}] = true
-			}
+// byValue matches unchanged elements whose methods write other bytes each time, as those of a set or a cipher do.
+func (m *matching) byValue(old, now []element) {
+	before := groupByID(old)
+	for to, e := range now {
+		if m.from[to] != unmatched || e.value == nil {
+			continue
 		}
-	}
-	for from, taken := range m.taken {
-		if taken {
-			for name, hash := range m.fieldsOf(m.before[from]) {
-				delete(added, value{name, hash})
-			}
-		}
-	}
-	for from, n := range m.before {
-		fields := m.fieldsOf(n)
-		identified := m.hasID && fields[m.key.name] != 0
-		for name, hash := range fields {
-			if added[value{name, hash}] && (!identified || name == m.key.name) {
-				m.doubtful = append(m.doubtful, from)
+		for _, from := range before[e.id] {
+			if !m.taken[from] && reflect.DeepEqual(old[from].value, e.value) {
+				m.pair(from, to)
 				break
 			}
 		}
 	}
 }
 
-// doubtByPosition finds the removed elements whose place a similar one has taken. It matches none of them, because
-// a new element must not inherit the fields of the one that it replaces.
-func (m *matching) doubtByPosition(similar func(from, to int) bool) {
-	oldStart := 0
-	start := 0
-	for end := 0; end <= len(m.after); end++ {
-		oldEnd := len(m.before)
-		if end < len(m.after) {
-			oldEnd = m.from[end]
+// doubtful returns the unmatched elements of old that may have become an unmatched element of now.
+func (m *matching) doubtful(old, now []element) (found []int) {
+	added := map[string]bool{}
+	for to, from := range m.from {
+		if from == unmatched {
+			added[now[to].id] = true
 		}
-		if oldEnd == unmatched {
-			continue
-		}
-		size := oldEnd - oldStart
-		if size > 0 && size <= end-start && !slices.Contains(m.taken[oldStart:oldEnd], true) {
-			for i := range size {
-				if similar(oldStart+i, start+i) {
-					m.doubtful = append(m.doubtful, oldStart+i)
-				}
-			}
-		}
-		oldStart = oldEnd + 1
-		start = end + 1
 	}
+	for from, e := range old {
+		removed := len(added) == 0 || (e.assigned && !added[e.id])
+		if !m.taken[from] && !removed {
+			found = append(found, from)
+		}
+	}
+	return found
+}
+
+// confusable returns the indexes of elements that differ only in unknown fields, if some of them were matched and
+// others were not. Nothing tells which of them remain.
+func confusable(stored, known []*node, matches []int) (found []int) {
+	remaining := map[uint64]int{}
+	for _, from := range matches {
+		if from != unmatched {
+			remaining[known[from].hash()]++
+		}
+	}
+	groups := map[uint64][]int{}
+	for i := range min(len(stored), len(known)) {
+		groups[known[i].hash()] = append(groups[known[i].hash()], i)
+	}
+	for hash, group := range groups {
+		differs := func(i int) bool { return stored[i].hash() != stored[group[0]].hash() }
+		if 0 < remaining[hash] && remaining[hash] < len(group) && slices.ContainsFunc(group, differs) {
+			found = append(found, group...)
+		}
+	}
+	return found
 }

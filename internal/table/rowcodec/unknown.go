@@ -30,11 +30,7 @@ func (c *Codec) KeepUnknown(stored, updated []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	knownTree, err := p.tree(encodingOf(p, value), p.zero())
-	if err != nil {
-		known, _ := p.marshalWithNulls(value, err) // If there is no data, tree fails again.
-		knownTree, err = p.tree(known, p.zero())
-	}
+	knownTree, err := p.tree(storedForm(p, value), p.zero())
 	if err != nil {
 		knownTree = storedTree
 	}
@@ -53,6 +49,14 @@ func (c *Codec) KeepUnknown(stored, updated []byte) ([]byte, error) {
 		}
 	}
 	return merged, nil
+}
+
+// storedForm returns what Marshal writes for v. If it refuses v, that is any encoding of v, or nil.
+func storedForm(p *plan, v reflect.Value) []byte {
+	if data, err := p.store(v); err == nil {
+		return data
+	}
+	return encodingOf(p, v)
 }
 
 var errUnknownField = errors.New("unknown field")
@@ -94,6 +98,8 @@ func (p *plan) tree(data []byte, v reflect.Value) (_ *node, err error) {
 type merger struct {
 	// err is set if a field would be lost or misplaced.
 	err error
+	// copied has the unknown fields that were copied, except for second names of known ones.
+	copied []*node
 }
 
 // merge adds the unknown fields of stored to updated, and reports whether there were any.
@@ -137,11 +143,11 @@ func (m *merger) merge(p *plan, stored, known, updated *node) (kept bool) {
 
 func (m *merger) mergeList(p *plan, stored, known, updated *node) (kept bool) {
 	matches, doubtful := matchElements(p.elem.indirect(), known.children, updated.children)
-	for _, from := range doubtful {
-		if from < len(stored.children) && hasUnknown(p.elem, stored.children[from], known.children[from]) {
-			m.err = fmt.Errorf("an element of a %v has fields that this program lacks, and may have been either "+
-				"changed or replaced; declare those fields, give the elements a field ID, or put the row "+
-				"between removing an element and adding one", p.typ)
+	for _, from := range append(doubtful, confusable(stored.children, known.children, matches)...) {
+		if from < len(stored.children) && hasUnknownValue(p.elem, stored.children[from], known.children[from]) {
+			m.err = fmt.Errorf("an element of a %v has values in fields that this program lacks, and may have been "+
+				"either changed or replaced; declare those fields, erase them with table.Convert, or identify the "+
+				"elements by a unique field that is named ID or tagged `table:\"id\"`", p.typ)
 			return false
 		}
 	}
@@ -159,12 +165,22 @@ func hasUnknown(p *plan, stored, known *node) bool {
 	return m.merge(p, stored, known, p.format.parse(p.format.write(known))) || m.err != nil
 }
 
+// hasUnknownValue reports whether stored has a field that p lacks, and that is not empty.
+func hasUnknownValue(p *plan, stored, known *node) bool {
+	var m merger
+	kept := m.merge(p, stored, known, p.format.parse(p.format.write(known)))
+	return m.err != nil || (kept && slices.ContainsFunc(m.copied, p.format.holdsValue))
+}
+
 func (m *merger) mergeStruct(p *plan, stored, known, updated *node) (kept bool) {
 	p = p.withInlined(stored)
 	var unknown []*node
 	for _, child := range stored.children {
 		if p.lookup(child.name) == nil && (p.privateKey == "" || child.name != p.privateKey) {
 			unknown = append(unknown, child)
+			if child.key[0] != aliasMark || !p.repeatsKnown(stored, child) {
+				m.copied = append(m.copied, child)
+			}
 		}
 	}
 	storedFields := byField(p, stored)
@@ -213,7 +229,7 @@ func (m *merger) mergeCustom(p *plan, stored, known, updated *node) (kept bool) 
 		} else if f == nil && target == nil && knownByKey[child.name] == nil {
 			unknown = append(unknown, child)
 		} else if f == nil {
-			kept = mergeUntyped(child, knownByKey[child.name], target) || kept
+			kept = m.mergeUntyped(child, knownByKey[child.name], target) || kept
 		}
 	}
 	// The methods may read a key that they no longer write, such as a former name.
@@ -224,6 +240,7 @@ func (m *merger) mergeCustom(p *plan, stored, known, updated *node) (kept bool) 
 	if len(unknown) > 0 && areRead(unknown...) {
 		unknown = slices.DeleteFunc(unknown, func(n *node) bool { return areRead(n) })
 	}
+	m.copied = append(m.copied, unknown...)
 	merged.children = slices.Concat(unknown, merged.children)
 	if !kept && len(unknown) == 0 || !p.decodeAlike(original, p.format.write(merged)) {
 		return false
@@ -233,7 +250,7 @@ func (m *merger) mergeCustom(p *plan, stored, known, updated *node) (kept bool) 
 }
 
 // mergeUntyped merges nested maps that a method writes, whose Go type is not known.
-func mergeUntyped(stored, known, updated *node) (kept bool) {
+func (m *merger) mergeUntyped(stored, known, updated *node) (kept bool) {
 	if known == nil || updated == nil || stored.shape != shapeMap || updated.shape != shapeMap {
 		return false
 	}
@@ -242,9 +259,10 @@ func mergeUntyped(stored, known, updated *node) (kept bool) {
 	for _, child := range stored.children {
 		if knownByKey[child.name] == nil && updatedByKey[child.name] == nil {
 			updated.children = append(updated.children, child)
+			m.copied = append(m.copied, child)
 			kept = true
 		} else {
-			kept = mergeUntyped(child, knownByKey[child.name], updatedByKey[child.name]) || kept
+			kept = m.mergeUntyped(child, knownByKey[child.name], updatedByKey[child.name]) || kept
 		}
 	}
 	return kept
@@ -265,7 +283,7 @@ func (m *merger) mergeContainer(p *plan, stored, known, updated *node) (kept boo
 	for _, child := range stored.children {
 		value := p.elem.zero()
 		_, err := p.elem.decode(p.format.write(child), value)
-		data := encodingOf(p.elem, value)
+		data := storedForm(p.elem, value)
 		if err != nil || data == nil {
 			return false
 		}

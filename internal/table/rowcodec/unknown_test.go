@@ -2,9 +2,12 @@ package rowcodec
 
 import (
 	"encoding/json"
+	"fmt"
 	"math"
+	"math/rand/v2"
 	"reflect"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 	"github.com/vmihailenco/msgpack/v5"
@@ -126,16 +129,15 @@ func requireNotKept(t *testing.T, f format, stored, put any, message string) {
 	require.ErrorContains(t, err, message)
 }
 
-func TestElementsWithoutAnIDAreEditedReplacedOrRefused(t *testing.T) {
+func TestElementsWithoutAnIDMatchOnlyIfUnchanged(t *testing.T) {
 	type line1 struct{ A, B, C int }
 	type line2 struct{ A, B, C, New int }
 	stored := []line2{{1, 2, 3, 10}, {4, 5, 6, 20}}
 	for _, f := range formats {
-		for _, want := range []line2{{1, 8, 9, 10}, {7, 8, 9, 0}} {
-			row := rewrite(t, f, mustMarshal(t, f, stored), []line1{{want.A, want.B, want.C}, {4, 5, 6}})
-			requireReads(t, f, row, []line2{want, stored[1]})
-		}
+		requireReads(t, f, rewrite(t, f, mustMarshal(t, f, stored), []line1{{4, 5, 6}}), stored[1:])
+		requireNotKept(t, f, []item2{{1, 0, 10}, {1, 0, 0}}, []item1{{1, 0}}, "changed or replaced")
 		for _, put := range [][]line1{
+			{{1, 8, 9}, {4, 5, 6}}, {{7, 8, 9}, {4, 5, 6}},
 			{{7, 2, 3}, {4, 5, 6}}, {{7, 8, 3}, {4, 5, 6}}, {{7, 5, 6}}, {{4, 2, 3}, {7, 5, 6}},
 		} {
 			requireNotKept(t, f, stored, put, "changed or replaced")
@@ -143,6 +145,63 @@ func TestElementsWithoutAnIDAreEditedReplacedOrRefused(t *testing.T) {
 		requireNotKept(t, f, []item2{{1, 0, 10}, {1, 1, 20}}, []item1{{1, 5}}, "changed or replaced")
 		requireNotKept(t, f, []item2{{1, 0, 10}, {1, 1, 20}}, []item1{{1, 5}, {1, 1}}, "changed or replaced")
 		requireNotKept(t, f, [][]item2{{{1, 0, 10}}}, [][]item1{{{1, 5}}}, "changed or replaced")
+	}
+}
+
+func TestOnlyAnUnknownValueBlocksAnEdit(t *testing.T) {
+	stored := func(removed any) any { return []map[string]any{{"V": "a", "Removed": removed}} }
+	put := []box[string]{{"b"}}
+	for _, f := range formats {
+		for _, empty := range []any{nil, "", 0, 0.0, false, []int{}, []byte{}, time.Time{}, boxed(item1{})} {
+			rewrite(t, f, mustMarshal(t, f, stored(empty)), put)
+			rewrite(t, f, mustMarshal(t, f, []any{stored(empty)}), [][]box[string]{put})
+		}
+		for _, value := range []any{"0", -1, 0.5, true, []int{0}, []byte{0}, noon, Base{1}, map[string]struct{}{"a": {}}} {
+			requireNotKept(t, f, stored(value), put, "changed or replaced")
+		}
+	}
+	type renamed struct {
+		New string `msgpack:",alias:V"`
+	}
+	row := rewrite(t, msgpackFormat, mustMarshal(t, msgpackFormat, []renamed{{"a"}}), put)
+	requireReads(t, msgpackFormat, row, []renamed{{"b"}})
+}
+
+func TestTaggedFieldsIdentifyAnElement(t *testing.T) {
+	type older struct {
+		ID         int
+		Kind, Name string `table:"id"`
+	}
+	type newer struct {
+		ID         int
+		Kind, Name string
+		Admin      bool
+	}
+	for _, f := range formats {
+		row := mustMarshal(t, f, []newer{{1, "user", "bob", true}, {2, "group", "bob", true}})
+		row = rewrite(t, f, row, []older{{3, "group", "bob"}, {1, "user", "eve"}})
+		requireReads(t, f, row, []newer{{3, "group", "bob", true}, {1, "user", "eve", false}})
+		requireNotKept(t, f, []newer{{ID: 1, Admin: true}}, []older{{ID: 2}}, "changed or replaced")
+	}
+}
+
+// salted has another encoding each time, and keeps only its first word.
+type salted string
+
+func (s salted) MarshalText() ([]byte, error) { return fmt.Appendln(nil, s, rand.Int()), nil }
+func (s *salted) UnmarshalText(b []byte) error {
+	_, err := fmt.Sscan(string(b), s)
+	return err
+}
+
+func TestAnUnchangedElementMatchesWhateverItsEncoding(t *testing.T) {
+	type newer struct {
+		V   salted
+		New int
+	}
+	for _, f := range formats {
+		row := rewrite(t, f, mustMarshal(t, f, []newer{{"a", 1}, {"b", 2}}), []box[salted]{{"b"}, {"a"}})
+		requireReads(t, f, row, []newer{{"b", 2}, {"a", 1}})
 	}
 }
 
