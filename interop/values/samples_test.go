@@ -76,6 +76,8 @@ func sameContent(written, read any) bool {
 	return sameJSON(written, read)
 }
 
+func sameDigits(a, b big.Float) bool { return a.Text('g', -1) == b.Text('g', -1) }
+
 func sameOptionalTime(a, b mo.Option[time.Time]) bool {
 	return a.IsSome() == b.IsSome() && a.OrEmpty().Equal(b.OrEmpty())
 }
@@ -109,7 +111,8 @@ var samples = []sample{
 	of(identical, "text", "\xff\x00", strings.Repeat("é", 1<<16)),
 	of(func(a, b big.Int) bool { return a.Cmp(&b) == 0 }, *big.NewInt(7), *huge),
 	of(func(a, b big.Rat) bool { return a.Cmp(&b) == 0 }, *big.NewRat(1, 3), *new(big.Rat).SetInt(huge)),
-	of(func(a, b big.Float) bool { return a.Cmp(&b) == 0 }, *big.NewFloat(1.5), *big.NewFloat(0.1),
+	of(sameDigits, *big.NewFloat(1.5), *big.NewFloat(0.1), *big.NewFloat(19.99), *big.NewFloat(-math.Pi * 1e300),
+		*new(big.Float).SetPrec(24).SetFloat64(0.1), *new(big.Float).SetPrec(200).SetRat(big.NewRat(1999, 100)),
 		*big.NewFloat(math.Inf(1)), *new(big.Float).SetPrec(200).SetRat(big.NewRat(1, 3))),
 	of(net.IP.Equal, net.IP{192, 0, 2, 1}, net.IP(ones[:16]), net.IP{1}),
 	of(printAlike, net.IPNet{IP: net.IP{192, 0, 2, 0}, Mask: net.CIDRMask(24, 32)}),
@@ -146,6 +149,7 @@ var samples = []sample{
 	of(null.Int.Equal, null.IntFrom(0), null.IntFrom(math.MinInt64)),
 	of(null.Time.Equal, null.TimeFrom(east), null.TimeFrom(time.Time{})),
 	of(sameJSON, mo.Some(price), mo.Some(decimal.Decimal{})),
+	of(sameJSON, mo.Some(big.NewFloat(19.99))),
 	of(sameOptionalTime, mo.Some(east), mo.Some(time.Now())),
 	of(printAlike, language.BritishEnglish, language.MustParse("zh-Hant-TW-u-co-stroke-x-private")),
 	of(func(a, b bitset.BitSet) bool { return a.Equal(&b) }, *bitset.New(8).Set(3), *bitset.New(0).Set(10_000)),

@@ -85,7 +85,9 @@ func (r row) check(format string) (accepted bool, stored int, _ error) {
 	switch {
 	case refusal == nil:
 		note("reading it back", r.read(current[format], data))
-		note("reading it with "+previous, r.read(releases[previous][format], data))
+		for _, name := range readers {
+			note("reading it with "+name, r.read(releases[name][format], data))
+		}
 	case r.pointer.Elem().IsZero():
 		note("a zero value is refused", refusal)
 	case !strings.Contains(refusal.Error(), "Codec"):

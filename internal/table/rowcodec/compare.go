@@ -66,7 +66,7 @@ func (p *plan) askEqual(written, read reflect.Value) (equal, decided bool) {
 	if reflect.DeepEqual(written.Addr().Interface(), read.Addr().Interface()) || p.equal(read, written) {
 		return true, true
 	}
-	if p.holdsEqualValues(written, read) {
+	if sameContent(written, read, visited{}) || p.holdsEqualValues(written, read) {
 		return true, true
 	}
 	return false, p.equal(read, copyOf(read)) // A NaN or an SQL null differs even from itself.

@@ -116,6 +116,27 @@ func TestEqualMethodDecides(t *testing.T) {
 	}
 }
 
+// quote has an Equal method that sees the precision of its price, and the monotonic reading of its time.
+type quote struct {
+	price *big.Float
+	at    time.Time
+}
+
+func (q quote) Equal(r quote) bool            { return reflect.DeepEqual(q, r) }
+func (q quote) MarshalText() ([]byte, error)  { return json.Marshal([]any{q.price, q.at.UTC()}) }
+func (q *quote) UnmarshalText(b []byte) error { return json.Unmarshal(b, &[]any{&q.price, &q.at}) }
+
+func TestAnotherRepresentationOfTheSameContentIsAccepted(t *testing.T) {
+	price := big.NewFloat(19.99)
+	for _, f := range formats {
+		for _, value := range []any{boxed(price), []big.Float{*price}, quote{price, time.Now()}} {
+			requireLibraryBytes(t, f, value)
+		}
+		_, err := marshal(f, quote{price, noon.In(time.FixedZone("east", 3600))})
+		require.ErrorContains(t, err, "Equal")
+	}
+}
+
 func TestAGenericContainerIsComparedByWhatItHolds(t *testing.T) {
 	now := time.Now()
 	for _, f := range formats {

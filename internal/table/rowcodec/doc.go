@@ -12,7 +12,7 @@
 //   - In an interface, a value may change its Go type, but not its content. A struct becomes a map, and a type
 //     with a marshaling method becomes what that method writes.
 //   - A type with marshaling methods or only private fields is compared by its Equal or Cmp method.
-//     A generic struct, such as an optional value, is also equal if all its fields are.
+//     It is also equal if all its fields are, private ones included. A big.Float may change its precision.
 //   - Without those, a type with its own pair of marshaling methods must encode the same again, and must not
 //     lose an exported field. An integer must stay the same.
 //
