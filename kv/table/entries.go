@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/ledgerkv/ledgerkv/internal/table/rowcodec"
 	"github.com/ledgerkv/ledgerkv/internal/table/tablecatalog"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/kv/txn"
@@ -52,25 +51,6 @@ func (t *core) valuesOfRow(x *index, item model.Item) ([]string, error) {
 		return nil, &rowError{item.Key, err}
 	}
 	return values, nil
-}
-
-// checkNormalized fails if a row's index values depend on a string that its unmarshaling method would normalize.
-// Release 0.5 always calls that method, so it would find the entries wrong.
-func (t *core) checkNormalized(x *index, storeKey, data []byte, values []string) error {
-	builtin, ok := t.codec.(*rowcodec.Codec)
-	if !ok {
-		return nil
-	}
-	data = builtin.Normalized(data)
-	if data == nil {
-		return nil
-	}
-	normalized, err := t.valuesOfRow(x, model.Item{Key: storeKey, Value: data})
-	if err != nil || slices.Equal(normalized, values) {
-		return err
-	}
-	return t.invalid("value", fmt.Errorf("index %s depends on a string that its unmarshaling method would change; "+
-		"normalize it before the put, or give its type an Equal method that allows the change", x.name))
 }
 
 // checkSize fails if a row's keys in an index would be too long.

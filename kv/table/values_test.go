@@ -1,7 +1,6 @@
 package table_test
 
 import (
-	"bytes"
 	"context"
 	"log/slog"
 	"testing"
@@ -71,25 +70,4 @@ func TestAValueTypeCanGainMarshalingMethods(t *testing.T) {
 			require.NoError(t, levels.On(store).Put(ctx, 2, level))
 		})
 	}
-}
-
-type lowered string
-
-func (l lowered) MarshalText() ([]byte, error) { return []byte(l), nil }
-func (l *lowered) UnmarshalText(text []byte) error {
-	*l = lowered(bytes.ToLower(text))
-	return nil
-}
-
-func TestOnlyAnIndexedStringMustBeInItsNormalForm(t *testing.T) {
-	type user struct{ Email, Name lowered }
-	onStore(t, func(t *testing.T, ctx context.Context, store *kv.Store) {
-		users := table.New[int, user]("users")
-		table.Index(users, "email", func(u user) string { return string(u.Email) })
-		require.NoError(t, users.On(store).Put(ctx, 1, user{"ann@example.com", "Ann"}))
-		require.ErrorContains(t, users.On(store).Put(ctx, 1, user{"Ann@example.com", "ann"}), "normalize it")
-		read, err := users.On(store).Get(ctx, 1)
-		require.NoError(t, err)
-		require.Equal(t, user{"ann@example.com", "Ann"}, read)
-	})
 }

@@ -130,9 +130,6 @@ func (t *core) planIndexes(
 			}
 		}
 		values, err := x.values(value)
-		if err == nil {
-			err = t.checkNormalized(x, storeKey, data, values)
-		}
 		if err != nil {
 			return nil, &rowError{storeKey, err}
 		}

@@ -46,7 +46,7 @@ func (c *Codec) Marshal(pointer any) ([]byte, error) {
 func (p *plan) store(v reflect.Value) ([]byte, error) {
 	data, err := p.marshal(v)
 	if err != nil {
-		return p.marshalWithFallback(v, err)
+		return p.marshalWithNulls(v, err)
 	}
 	return data, nil
 }

@@ -153,7 +153,7 @@ func compareMaps(p *plan, written, read reflect.Value) error {
 	}
 	// Keys such as times read back equal but not ==, so they are found by their encoding.
 	identity := func(key reflect.Value) any {
-		if p.key.exact() || (p.key.isCustomScalar() && p.key.equal == nil) {
+		if p.key.exact() {
 			return key.Interface()
 		}
 		return string(encodingOf(p.key, copyOf(key)))
@@ -179,20 +179,15 @@ func compareMaps(p *plan, written, read reflect.Value) error {
 	return nil
 }
 
-// compareSelfCoded allows methods to normalize a composite value and to drop caches.
+// compareSelfCoded allows methods to normalize a value and to drop caches.
 func compareSelfCoded(p *plan, written, read reflect.Value) error {
 	if reflect.DeepEqual(written.Addr().Interface(), read.Addr().Interface()) {
 		return nil
 	}
-	if p.isCustomScalar() {
-		if isNaN(written) && isNaN(read) {
-			return nil
-		}
-		// Methods that hide a value, or give many values one name, would pass the comparison of encodings.
-		return changesScalar(p.typ)
-	}
-	if err := findChangedScalar(p, written, read); err != nil {
-		return err
+	if written.CanInt() || written.CanUint() {
+		// An enum's methods often give all unnamed values one name, so the encodings would agree.
+		return fmt.Errorf("this %v would read back as another number; make its marshaling methods store it, "+
+			"or give it an Equal method that allows the change", p.typ)
 	}
 	if err := findDropped(p, p, written, read); err != nil {
 		return err

@@ -149,6 +149,16 @@ func TestAGenericContainerIsComparedByWhatItHolds(t *testing.T) {
 	}
 }
 
+func TestAnEnumValueWithoutItsOwnNameIsRefused(t *testing.T) {
+	for _, f := range formats {
+		requireReads(t, f, mustMarshal(t, f, inPlaces(level(1))), inPlaces(level(1)))
+		for _, value := range []any{boxed(level(7)), map[level]int{7: 1}} {
+			_, err := marshal(f, value)
+			require.ErrorContains(t, err, "another number")
+		}
+	}
+}
+
 func TestZeroValuesThatTheirMethodsRefuseAreStored(t *testing.T) {
 	for _, f := range formats {
 		for _, value := range []any{grade(0), inPlaces(grade(2)), boxed(sealed(""))} {

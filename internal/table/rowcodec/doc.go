@@ -14,8 +14,7 @@
 //   - A type with marshaling methods or only private fields is compared by its Equal or Cmp method.
 //     It is also equal if all its fields are, private ones included. A big.Float may change its precision.
 //   - Without those, a type with its own pair of marshaling methods must encode the same again, and must not
-//     lose an exported field. A bool, number or string must stay the same, and is stored without its methods
-//     if they would change it.
+//     lose an exported field. An integer must stay the same.
 //
 // A zero value that its own methods can't store is written as null, or left out. Data that was written before
 // its type had marshaling methods is decoded without them.

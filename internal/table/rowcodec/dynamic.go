@@ -41,9 +41,6 @@ func compareDynamic(f format, written, read reflect.Value) error {
 // compareMarshaled takes what a marshaling method writes as the content. No unmarshaling method is needed.
 func compareMarshaled(p *plan, written, read reflect.Value) error {
 	m := p.format.marshaler(p.typ)
-	if _, changed := p.changedByMethods(written); changed && p.selfCoded {
-		return compareContent(p.withoutMethods(), written, read)
-	}
 	if m == nil && !p.selfCoded {
 		return compareContent(p.withoutMethods(), written, read)
 	}

@@ -195,7 +195,7 @@ func byCurrentKey(p *plan, stored *node) map[string]*node {
 		return children
 	}
 	for _, child := range stored.children {
-		if key, ok := p.decodeKey(child); ok && p.bareEncoding(key) == nil {
+		if key, ok := p.decodeKey(child); ok {
 			children[p.nameOf(key)] = child
 		}
 	}
