@@ -132,7 +132,7 @@ func attach(group *node.Group, opts AttachOptions, log *slog.Logger) (*Store, er
 	s := &Store{replica: replica, group: group, turns: turns.NewQueue()}
 	s.maintainer.Store(maintainer)
 	s.behind = fault.NewAlarm(keepUpInterval, group.KeepingUp)
-	s.implicit = once.NewImplicit(s)
+	s.implicit = once.NewImplicit(sessionStore{s})
 	return s, nil
 }
 

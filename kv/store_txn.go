@@ -32,17 +32,57 @@ import (
 // how many such transactions run at once. The store also indexes messages after they are appended.
 // If indexing falls behind, each appending transaction waits for up to a second. If indexing falls
 // further behind, appends fail with ErrBusy.
-func (s *Store) Txn(ctx context.Context, txn Txn) (_ TxnResult, err error) {
+func (s *Store) Txn(ctx context.Context, txn Txn) (TxnResult, error) {
 	ctx = once.Restore(ctx, &txn)
-	if once.Requested(ctx) && !txn.ReadOnly() {
-		if s.group != nil && isDropped(s.group) { // Its session would only say that it is closed.
-			return TxnResult{}, s.group.Serving()
-		}
-		return s.implicit.Txn(ctx, txn)
+	switch {
+	case txn.ReadOnly():
+		return s.readInTurn(ctx, txn)
+	case !once.Requested(ctx):
+		return s.writeInTurn(ctx, txn)
+	case s.group != nil && isDropped(s.group): // Its session would only say that it is closed.
+		return TxnResult{}, s.group.Serving()
+	default:
+		return s.implicit.Txn(ctx, txn) // It repeats writeInTurn until the outcome is known.
 	}
-	if ticket := turns.Take(ctx); ticket != 0 {
-		return s.txnInTurn(ctx, ticket, txn)
+}
+
+// sessionStore is a Store as its implicit session uses it.
+type sessionStore struct{ *Store }
+
+// Txn makes one attempt at a write of the session.
+func (s sessionStore) Txn(ctx context.Context, txn Txn) (TxnResult, error) {
+	return s.writeInTurn(ctx, txn)
+}
+
+// readInTurn executes a read. An Update waits for its turn with a read, and gives it up with an empty one.
+func (s *Store) readInTurn(ctx context.Context, txn Txn) (TxnResult, error) {
+	switch ticket := turns.Take(ctx); {
+	case ticket == 0:
+	case len(txn.Success) == 0:
+		s.turns.Leave(ticket)
+	default:
+		s.turns.Wait(ctx, ticket)
 	}
+	return s.observedTxn(ctx, txn)
+}
+
+// writeInTurn executes a write, or defers it if it is the commit of an Update whose turn has not come.
+func (s *Store) writeInTurn(ctx context.Context, txn Txn) (result TxnResult, err error) {
+	ticket := turns.Take(ctx)
+	replacedByWrapper := txn.Reservation.ID == 0 || len(txn.Failure) > 0
+	if ticket == 0 || replacedByWrapper {
+		return s.observedTxn(ctx, txn)
+	}
+	hasTurn := s.turns.Begin(turns.Caller(ctx), ticket, &txn)
+	if !hasTurn {
+		return turns.Deferral(Index(s.group.Applied())), nil
+	}
+	defer func() { s.turns.End(ticket, err == nil && !result.Succeeded) }()
+	return s.observedTxn(ctx, txn)
+}
+
+// observedTxn validates and executes a transaction, as one call in the metrics, traces and logs.
+func (s *Store) observedTxn(ctx context.Context, txn Txn) (_ TxnResult, err error) {
 	var c call
 	if err = txn.Validate(); err != nil || txn.ReadOnly() {
 		s.beginRead(ctx, &c, rpc.VerbTxn)
@@ -57,22 +97,6 @@ func (s *Store) Txn(ctx context.Context, txn Txn) (_ TxnResult, err error) {
 		s.sample(!txn.ReadOnly(), inspect.AppendTxn(nil, &txn)...)
 	}
 	return s.validTxn(ctx, &c, txn)
-}
-
-// txnInTurn is Txn for a request of an Update that takes turns with others.
-func (s *Store) txnInTurn(ctx context.Context, ticket turns.Ticket, txn Txn) (result TxnResult, err error) {
-	switch readOnly := txn.ReadOnly(); {
-	case readOnly && len(txn.Success) == 0:
-		s.turns.Leave(ticket)
-	case readOnly:
-		s.turns.Wait(ctx, ticket)
-	case txn.Reservation.ID == 0 || len(txn.Failure) > 0: // A wrapper has replaced the commit.
-	case s.turns.Begin(turns.Caller(ctx), ticket, &txn):
-		defer func() { s.turns.End(ticket, err == nil && !result.Succeeded) }()
-	default:
-		return TxnResult{Applied: max(Index(s.group.Applied()), 1)}, nil // see turns.Deferred
-	}
-	return s.Txn(ctx, txn)
 }
 
 // firstKey returns a key that identifies a transaction in the slow log, or nil.

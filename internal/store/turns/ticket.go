@@ -60,6 +60,10 @@ func Take(ctx context.Context) Ticket {
 	return 0
 }
 
-// Deferred reports whether the result of a commit says that it was not proposed, and that its ticket
-// is queued. A result from the log has no applied index.
+// Deferral returns the answer to a commit that was not proposed, and whose ticket is queued. Its form is part of the
+// client protocol: a failure with an applied index, which no result from the log has. It is not an error, because a
+// wrapper of a DB would report or resend that.
+func Deferral(applied model.Index) model.TxnResult { return model.TxnResult{Applied: max(applied, 1)} }
+
+// Deferred reports whether the result of a commit is a Deferral.
 func Deferred(result *model.TxnResult) bool { return !result.Succeeded && result.Applied != 0 }
