@@ -75,7 +75,8 @@ func stateNames(states []JobState) (names []string, _ error) {
 }
 
 // RetryNow ends the backoff, delay or snooze of the jobs at the given offsets. They keep their attempts, and still
-// wait for earlier jobs with the same key. A job that is running or waiting stays as it is.
+// wait for earlier jobs with the same key. A running job stays as it is. A retry with attempts to spare also stops
+// waiting for a busy instance that it has not tried.
 //
 // If an offset has no unfinished job, RetryNow acts on the others and fails with model.ErrNotFound. It fails for a
 // delayed job that the workers have not read yet, and while an instance of release 0.4 is running. One call reads

@@ -92,7 +92,7 @@ func defaultBackoff(attempt int) time.Duration {
 // Messages with the same [Key] run in order: the next one starts when the store has recorded the last
 // one as handled or dead. An attempt fails if the message can't be decoded, if handle returns an error,
 // panics or times out, or if its instance crashes. The message is then retried, and holds up only its
-// own key. It tries every instance before it repeats one. See [DeadLetters] for the messages that fail
+// own key. It prefers instances that it has not tried. See [DeadLetters] for the messages that fail
 // every attempt, and [Snooze] and [ErrPermanent] for other results.
 //
 // When ctx ends, Work starts no further handler, waits for the running ones for up to opts.StopTimeout,

@@ -28,6 +28,8 @@ var (
 const (
 	// idleBound is how long a handler may stay free while a job may run on it.
 	idleBound = 3 * time.Second
+	// untriedWait is how long a retry waits for a busy instance that it has not tried.
+	untriedWait = 10 * time.Second
 	// The bound does not hold during an outage and for electionTime after it, or for takeoverTime after a crash.
 	electionTime = 3 * time.Second
 	takeoverTime = 12 * time.Second
@@ -296,6 +298,10 @@ func (d *day) handle(ctx context.Context, l *life, job intJob) error {
 
 func isDone(t *task) bool { return t.done }
 
+func (t *task) avoids(l *life) bool {
+	return slices.Contains(t.failedOn, l) && time.Since(t.notBefore) < untriedWait
+}
+
 // begin checks that a job may start, and returns how long its attempt takes and how it ends.
 func (d *day) begin(l *life, job intJob) (_ *task, takes time.Duration, result error) {
 	d.mu.Lock()
@@ -311,7 +317,7 @@ func (d *day) begin(l *life, job intJob) (_ *task, takes time.Duration, result e
 	untried := func(other *life) bool {
 		return !other.ended && time.Since(other.began) > idleBound && !slices.Contains(task.failedOn, other)
 	}
-	assert.False(d.t, slices.Contains(task.failedOn, l) && slices.ContainsFunc(d.lives[:], untried),
+	assert.False(d.t, task.avoids(l) && slices.ContainsFunc(d.lives[:], untried),
 		"job %d repeats an instance", task.id)
 	task.running = l
 	l.busy++
@@ -346,7 +352,7 @@ func (d *day) checkIdleHandlers() {
 		before := l.idle
 		l.idle = map[*task]time.Time{}
 		for _, task := range ready {
-			if l.ended || l.busy == dayHandlers || slices.Contains(task.failedOn, l) {
+			if l.ended || l.busy == dayHandlers || task.avoids(l) {
 				continue
 			}
 			since, ok := before[task]

@@ -71,6 +71,7 @@ func (s *scheduler) makeReady(j *job) {
 		s.ready.fresh = append(s.ready.fresh, j)
 	default:
 		j.Since = time.Now()
+		j.DueAt = j.Since.Add(-time.Duration(max(s.clock.now()-j.Due, 0)) * time.Microsecond)
 		s.ready.parked = append(s.ready.parked, j)
 	}
 }
@@ -84,7 +85,7 @@ func (s *scheduler) assign() {
 	}
 	state := policy.State{
 		Now: time.Now(), Fresh: len(s.ready.fresh), Parked: policyJobs(s.ready.parked),
-		MaxAttempts: s.MaxAttempts, MaxGrants: s.maxClaims(),
+		MaxAttempts: s.MaxAttempts, MaxGrants: s.maxClaims(), Crowded: s.isCrowded(),
 	}
 	var members []*member
 	for _, m := range s.members {

@@ -6,6 +6,7 @@ import (
 	"context"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/ledgerkv/ledgerkv/kv/coord"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -120,7 +121,8 @@ func (s *scheduler) hurry(offset uint64, o order, stored model.Item) (found bool
 		})
 		return inWindow || offset >= s.state.Next
 	}
-	if s.loaded[o.ID] != nil {
+	if j := s.loaded[o.ID]; j != nil {
+		j.DueAt = time.Time{} // It may be waiting for a busy instance.
 		return true
 	}
 	j := &job{}

@@ -88,10 +88,13 @@ func (s *scheduler) reschedule(j *job, pause time.Duration) {
 // hasBlockedParked reports whether parked jobs are ready while a handler is free that may not run them.
 func (s *scheduler) hasBlockedParked() bool { return s.plan.Idle && len(s.ready.parked) > 0 }
 
+// isCrowded reports whether a parked job is due for which there is no memory.
+func (s *scheduler) isCrowded() bool { return s.loadedFull() && s.nextDue <= s.clock.now() }
+
 // postponeBlocked frees memory if jobs that wait for particular instances fill it, and so keep other due jobs
 // from a free handler.
 func (s *scheduler) postponeBlocked() {
-	if !s.hasBlockedParked() || !s.loadedFull() || s.nextDue > s.clock.now() {
+	if !s.hasBlockedParked() || !s.isCrowded() {
 		return
 	}
 	for keep := len(s.ready.parked) / 2; len(s.ready.parked) > keep && !s.roundFull(); {

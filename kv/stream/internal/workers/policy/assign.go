@@ -11,6 +11,11 @@ const (
 	// patience is how long a last attempt waits for a trial. Trials bound the number of crashes, but they run one by
 	// one, so after this time the cause is found by halving instead.
 	patience = 30 * time.Second
+	// A retry waits for a busy instance until briefWait after it was due. Without a wait, an instance that fails at
+	// once would use up its attempts, since that always has a free handler. Without a limit, a slow instance would
+	// get all retries. A job that needs all its attempts for the untried instances waits for lastChanceWait.
+	briefWait      = 10 * time.Second
+	lastChanceWait = 30 * time.Second
 )
 
 // Job is a job that is ready or assigned.
@@ -18,6 +23,8 @@ type Job struct {
 	History
 	// Since is when the job became ready, or was assigned. It is not stored.
 	Since time.Time `msgpack:"-"`
+	// DueAt is when a ready job's pause ended, or long ago if it was told to run now. It is not stored.
+	DueAt time.Time `msgpack:"-"`
 }
 
 // Instance is an instance that takes jobs.
@@ -43,6 +50,8 @@ type State struct {
 	MaxAttempts int
 	// MaxGrants limits Plan.Grants.
 	MaxGrants int
+	// Crowded is set if the parked jobs fill the memory, so that their waits hold up other due jobs.
+	Crowded bool
 }
 
 // NextFresh is the Grant.Job of the first fresh job that no earlier grant has.
@@ -69,7 +78,8 @@ type Plan struct {
 // Assign assigns ready jobs to instances, so that no handler stays free while a job may run on it. A job may run on
 // any instance, with two exceptions:
 //
-//   - A job that has failed tries every instance before it repeats one, since only some may be able to handle it.
+//   - A job that has failed prefers the instances that it has not tried, since only some may be able to handle it.
+//     If those are busy, it waits for a limited time.
 //   - A job that is suspected of crashing its process shares its instance with a limited number of other jobs.
 func Assign(s State) Plan {
 	p := planner{State: s, taken: make([]bool, len(s.Parked)), slots: make([]slot, len(s.Instances))}
@@ -225,9 +235,11 @@ func (p *planner) isolate(job int) {
 func (p *planner) placeOthers() {
 	for !p.plan.Limited {
 		in := p.best(saferOrLessBusy, func(in *slot) bool { return in.hasRoom() && !in.done })
-		switch {
-		case in == nil:
+		if in == nil {
 			return
+		}
+		wasFree := in.isFree()
+		switch {
 		case p.Fresh > 0 && (in.TookParked || !p.findParked(in)):
 			p.Fresh--
 			p.grant(in, NextFresh, unlimited)
@@ -237,27 +249,55 @@ func (p *planner) placeOthers() {
 		default:
 			in.done = true
 		}
+		if wasFree && !in.isFree() { // The others may now take jobs that they have left to this instance.
+			for i := range p.slots {
+				p.slots[i].next = 0
+				p.slots[i].done = false
+			}
+		}
 	}
 }
 
 // findParked advances in.next to a parked job that the instance may take, and reports whether there is one.
 func (p *planner) findParked(in *slot) bool {
-	for in.next < len(p.Parked) && (p.taken[in.next] || slices.Contains(p.avoided(p.Parked[in.next]), in.ID)) {
+	for in.next < len(p.Parked) && (p.taken[in.next] || p.avoids(p.Parked[in.next], in)) {
 		in.next++
 	}
 	return in.next < len(p.Parked)
 }
 
-// avoided returns the instances that a job has tried, or only the latest if it has tried all. A job waits for a busy
-// instance, because one that fails at once always has a free handler and would use up its attempts.
-func (p *planner) avoided(j *Job) []uint64 {
-	if len(j.Tried) == 0 {
-		return nil
+// avoids reports whether a job is kept from an instance for the sake of another one.
+func (p *planner) avoids(j *Job, in *slot) bool {
+	rank := slices.Index(j.Tried, in.ID)
+	if rank < 0 {
+		return false
 	}
-	for _, tried := range [][]uint64{j.Tried, j.Tried[len(j.Tried)-1:]} {
-		if slices.ContainsFunc(p.Instances, func(in Instance) bool { return !slices.Contains(tried, in.ID) }) {
-			return tried
+	// An instance is better if the job has never failed on it, or longer ago.
+	better, untried := 0, 0
+	for i := range p.slots {
+		other := &p.slots[i]
+		otherRank := slices.Index(j.Tried, other.ID)
+		if otherRank >= rank {
+			continue
+		}
+		if other.isFree() && other.hasRoom() {
+			return true
+		}
+		better++
+		if otherRank < 0 {
+			untried++
 		}
 	}
-	return nil
+	failedHereLast := rank == len(j.Tried)-1
+	lastChance := untried > 0 && p.MaxAttempts-j.Attempts <= untried
+	waits := false
+	switch {
+	case better == 0, untried == 0 && !failedHereLast:
+	case lastChance:
+		waits = p.Now.Sub(j.Since) < lastChanceWait
+	case !p.Crowded:
+		waits = p.Now.Sub(j.DueAt) < briefWait
+	}
+	p.plan.Timed = p.plan.Timed || waits
+	return waits
 }

@@ -22,7 +22,7 @@ type History struct {
 	Crashes  int `msgpack:",omitempty"`
 	// Among is the number of jobs that could have caused the last two crashes. It is 1 only after a trial.
 	Among int `msgpack:",omitempty"`
-	// Tried lists the instances on which the job has failed since it last repeated one, the latest last.
+	// Tried lists the instances on which the job has failed, each once, the latest last.
 	Tried []uint64 `msgpack:",omitempty"`
 }
 
@@ -52,8 +52,6 @@ func (h History) IsSuspect(maxAttempts int) bool { return h.share(maxAttempts) !
 
 // tried returns Tried after a failure on an instance.
 func (h History) tried(instance uint64) []uint64 {
-	if slices.Contains(h.Tried, instance) {
-		return []uint64{instance}
-	}
-	return slices.Concat(h.Tried[max(0, len(h.Tried)+1-MaxTried):], []uint64{instance})
+	others := slices.DeleteFunc(slices.Clone(h.Tried), func(id uint64) bool { return id == instance })
+	return append(others[max(0, len(others)+1-MaxTried):], instance)
 }

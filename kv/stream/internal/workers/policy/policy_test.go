@@ -25,12 +25,23 @@ func assign(fresh int, parked []*Job, instances ...Instance) Plan {
 }
 
 func TestAFailedJobWaitsForAnInstanceThatItHasNotTried(t *testing.T) {
-	job := []*Job{{History: History{Attempts: 2, Tried: []uint64{1, 2}}}}
+	job := []*Job{{History: History{Attempts: 2, Tried: []uint64{1, 2}}, DueAt: now}}
 	plan := assign(0, job, busy(1), busy(2), busy(3, 0, 0, 0, 0))
-	require.Equal(t, Plan{Idle: true}, plan)
+	require.Equal(t, Plan{Idle: true, Timed: true}, plan)
 	require.Equal(t, []Grant{{Instance: 2}}, assign(0, job, busy(1), busy(2), busy(3, 0, 0, 0)).Grants)
 	require.Equal(t, []Grant{{Instance: 0}}, assign(0, job, busy(1, 0), busy(2)).Grants, "not the latest again")
 	require.Equal(t, []Grant{{Instance: 0}}, assign(0, job, busy(2)).Grants, "the only instance")
+}
+
+func TestAnOverdueJobRepeatsAnInstanceOnlyIfTheUntriedOnesAreBusy(t *testing.T) {
+	j := &Job{History: History{Attempts: 1, Tried: []uint64{1}}, Since: now, DueAt: now.Add(-briefWait)}
+	plan := assign(0, []*Job{j, j}, busy(1), busy(2, 0, 0, 0))
+	require.Equal(t, []Grant{{Instance: 1, Job: 0}, {Instance: 0, Job: 1}}, plan.Grants)
+
+	j.Attempts = 9
+	require.Equal(t, Plan{Idle: true, Timed: true}, assign(0, []*Job{j}, busy(1), busy(2, 0, 0, 0, 0)))
+	j.Since = now.Add(-lastChanceWait)
+	require.Len(t, assign(0, []*Job{j}, busy(1), busy(2, 0, 0, 0, 0)).Grants, 1)
 }
 
 func TestFreshAndParkedJobsTakeTurns(t *testing.T) {
@@ -117,13 +128,13 @@ func TestJudge(t *testing.T) {
 	}
 }
 
-func TestTriedIsBoundedAndStartsOverAtARepetition(t *testing.T) {
+func TestTriedIsBoundedAndKeepsTheOthersAtARepetition(t *testing.T) {
 	var h History
 	for id := range uint64(2 * MaxTried) {
 		h.Tried = h.tried(id)
 	}
 	require.Len(t, h.Tried, MaxTried)
-	require.Equal(t, []uint64{MaxTried}, h.tried(MaxTried))
+	require.Equal(t, slices.Concat(h.Tried[1:], h.Tried[:1]), h.tried(MaxTried))
 }
 
 func TestNoHandlerStaysFreeWhileAJobMayRunOnIt(t *testing.T) {
@@ -163,9 +174,9 @@ func checkPlan(t *testing.T, seed uint64, s State, plan Plan) {
 	for i, in := range s.Instances {
 		load := len(in.Jobs) + loads[i]
 		require.LessOrEqual(t, load, max(in.Limit, len(in.Jobs)), "seed %d", seed)
-		untried := func(j *Job) bool { return j != nil && !slices.Contains(j.Tried, in.ID) }
+		waits := func(j *Job) bool { return j != nil } // All are overdue.
 		if load < in.Handlers {
-			require.True(t, plan.Idle && s.Fresh == 0 && !slices.ContainsFunc(left, untried), "seed %d", seed)
+			require.True(t, plan.Idle && s.Fresh == 0 && !slices.ContainsFunc(left, waits), "seed %d", seed)
 		}
 	}
 }
