@@ -26,11 +26,10 @@ const (
 	// maxBatchTime is how long ConsumeWith adds messages to a transaction. It keeps a slow handler from
 	// delaying the commit of the messages that it has already handled.
 	maxBatchTime = 100 * time.Millisecond
-	// A handler call that is discarded after wastedTime may have waited for an append of its own batch. The next
-	// aloneAfterWaste messages then get a transaction each, so that they don't wait too.
-	wastedTime      = time.Second
-	aloneAfterWaste = 1024
 )
+
+// errCommittedEarly ends a transaction whose finished messages have committed without it, and that has no other left.
+var errCommittedEarly = errors.New("stream: the batch has already been committed")
 
 // handlerError is a failure that is due to the user's code or to the message, and not to the store.
 type handlerError struct{ error }
@@ -99,10 +98,23 @@ func (in *instance) commit(ctx context.Context, generation uint64, batch []Messa
 	if err := ctx.Err(); err != nil {
 		return 0, err
 	}
+	early := 0 // This many messages have committed while the next one was being handled.
+	commitEarly := func(n int, adopt func(txscope.Stepper) error) error {
+		return in.update(in.finishing, in.db, func(tx *txn.Tx, r *record) error {
+			stepper := txscope.Of(tx).Stepper
+			stepper.SetContext(ctx)
+			r.moveTo(position{generation, batch[n-1].Offset + 1})
+			tx.OnCommit(func(model.Revision) { early = n })
+			return adopt(stepper)
+		})
+	}
 	attempts := 0
 	err = in.transact(in.finishing, func(tx *txn.Tx, r *record) (err error) {
 		if err := ctx.Err(); err != nil {
 			return err // A conflict after a stop does not call the handler again.
+		}
+		if early > 0 {
+			return errCommittedEarly // Another attempt would handle those messages twice.
 		}
 		txscope.Of(tx).Stepper.SetContext(ctx)
 		attempts++
@@ -111,20 +123,28 @@ func (in *instance) commit(ctx context.Context, generation uint64, batch []Messa
 			batch = batch[:in.batchSize]
 		}
 		handled = len(batch) // The handler may panic.
-		handled, err = in.handle(in, tx, cloneMessages(batch))
+		handled, err = in.handle(in, tx, cloneMessages(batch), commitEarly)
+		if handled == early {
+			return errCommittedEarly
+		}
 		if err == nil && tx.Err() == nil {
 			r.moveTo(position{generation, batch[handled-1].Offset + 1})
 		}
 		return err
 	})
+	if err != nil && early > 0 {
+		return early, nil // The remaining message begins the next batch.
+	}
 	return handled, err
 }
 
 // handleEach is a handler that calls handle for one message after the other. It stops before a
 // message that fails or depends on the commit of the earlier ones, which then begins the next batch.
-func (in *instance) handleEach(tx *txn.Tx, batch []Message, handle func(*txn.Tx, Message) error) (int, error) {
+func (in *instance) handleEach(
+	tx *txn.Tx, batch []Message, early txscope.CommitEarly, handle func(*txn.Tx, Message) error,
+) (int, error) {
 	began := time.Now()
-	steps := txscope.Of(tx).Stepper.Steps(in.origin.Store())
+	steps := txscope.Of(tx).Stepper.Steps(in.origin.Store(), early)
 	for i := range batch {
 		steps.Begin()
 		err := in.protect(func() error { return handle(tx, batch[i]) })
@@ -135,9 +155,6 @@ func (in *instance) handleEach(tx *txn.Tx, batch []Message, handle func(*txn.Tx,
 		case !kept && i == 0:
 			return 1, err
 		case !kept:
-			if time.Since(began) >= wastedTime {
-				in.aloneBelow = batch[i].Offset + aloneAfterWaste
-			}
 			return i, nil
 		case !more || time.Since(began) >= maxBatchTime:
 			return i + 1, nil

@@ -68,14 +68,18 @@ func randomStep(tx *kv.Tx, random *rand.Rand) error {
 }
 
 func TestBatchingDoesNotChangeResults(t *testing.T) {
-	run := func(maxBatch int) (results []string) {
+	run := func(maxBatch int, reads bool) (results []string) {
 		embedded(t, func(f fixture) {
 			f.publish(numbers(0, 1500)...)
 			opts := stream.Options{MaxBatch: maxBatch, MaxAttempts: 1, OnFailure: stream.Skip}
 			stop := f.start(opts, func(tx *kv.Tx, msg stream.Message) error {
 				tx.OnCommit(func(kv.Revision) { results = append(results, string(msg.Body)) })
 				random := rand.New(rand.NewPCG(1, msg.Offset))
-				return errors.Join(randomStep(tx, random), randomStep(tx, random))
+				err := randomStep(tx, random)
+				if reads && msg.Offset%3 != 0 { // This commits the earlier messages.
+					_, _ = f.db.Stream("out").Info(f.ctx)
+				}
+				return errors.Join(err, randomStep(tx, random))
 			})
 			f.await(caughtUp)
 			stop()
@@ -83,7 +87,9 @@ func TestBatchingDoesNotChangeResults(t *testing.T) {
 		})
 		return results
 	}
-	require.Equal(t, run(1), run(0))
+	alone := run(1, false)
+	require.Equal(t, alone, run(0, false))
+	require.Equal(t, alone, run(0, true))
 }
 
 func TestALaterMessageDoesNotHideTheEffectOfAnEarlierOne(t *testing.T) {
@@ -342,7 +348,7 @@ func TestAFollowerThatStartsBesideASlowHandlerDoesNotFail(t *testing.T) {
 	both(t, func(f fixture) {
 		f.publish("a", "b")
 		f.start(stream.Options{}, func(tx *kv.Tx, msg stream.Message) error {
-			time.Sleep(time.Duration(msg.Offset) * 3 * time.Second)
+			time.Sleep(time.Duration(msg.Offset) * 8 * time.Second)
 			return forward(tx, msg)
 		})
 		time.Sleep(time.Second)
@@ -354,7 +360,7 @@ func TestAFollowerThatStartsBesideASlowHandlerDoesNotFail(t *testing.T) {
 	})
 }
 
-func TestAHandlerThatFollowsWithAnotherContextIsHeldUpOnlyOnce(t *testing.T) {
+func TestAHandlerThatFollowsWithAnotherContextIsNotHeldUp(t *testing.T) {
 	both(t, func(f fixture) {
 		f.publish(numbers(0, 50)...)
 		f.start(stream.Options{MaxAttempts: 1, OnFailure: stream.Skip}, func(tx *kv.Tx, msg stream.Message) error {
@@ -366,7 +372,7 @@ func TestAHandlerThatFollowsWithAnotherContextIsHeldUpOnlyOnce(t *testing.T) {
 			}
 			return nil
 		})
-		time.Sleep(7 * time.Second)
+		time.Sleep(time.Second)
 		require.Equal(f, numbers(0, 50), f.bodies("out"))
 	})
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/once"
+	"github.com/ledgerkv/ledgerkv/internal/api/txscope"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/kv/txn"
 )
@@ -24,8 +25,8 @@ type Message = model.Message
 // have no effects outside tx. handle may keep or modify the slices in msg.
 //
 // A message's reads through tx and its [txn.Tx.Require] conditions see the writes of all earlier
-// messages. So do its reads of streams through a store or a client, on any goroutine, in the call that commits. A read
-// that would wait for their appends fails, and handle is called again without using up an attempt.
+// messages. So do its reads of streams through a store or a client, on any goroutine, in the call that commits.
+// If a read in this process needs their appends, the earlier messages commit while handle is running.
 // The messages of one transaction share its revision: a key that several of them write
 // changes once, and their OnCommit functions run after the last. Until the commit, that revision
 // reads as tx.Revision()+1, a lower bound. For a revision per message, set Options.MaxBatch to 1.
@@ -58,7 +59,9 @@ func Consume(ctx context.Context, db model.DB, stream, name string, handle func(
 func ConsumeWith(
 	ctx context.Context, db model.DB, stream, name string, opts Options, handle func(tx *txn.Tx, msg Message) error,
 ) error {
-	each := func(in *instance, tx *txn.Tx, batch []Message) (int, error) { return in.handleEach(tx, batch, handle) }
+	each := func(in *instance, tx *txn.Tx, batch []Message, early txscope.CommitEarly) (int, error) {
+		return in.handleEach(tx, batch, early, handle)
+	}
 	if handle == nil {
 		each = nil
 	}
@@ -71,7 +74,7 @@ func ConsumeWith(
 func ConsumeBatches(
 	ctx context.Context, db model.DB, stream, name string, opts Options, handle func(tx *txn.Tx, batch []Message) error,
 ) error {
-	all := func(_ *instance, tx *txn.Tx, batch []Message) (int, error) {
+	all := func(_ *instance, tx *txn.Tx, batch []Message, _ txscope.CommitEarly) (int, error) {
 		err := handle(tx, batch)
 		return len(batch), cmp.Or(tx.Context().Err(), err) // An interrupted handler may have returned nil early.
 	}
@@ -82,7 +85,7 @@ func ConsumeBatches(
 }
 
 // handler handles the first messages of a batch, at least one, and returns how many, even if it fails.
-type handler func(in *instance, tx *txn.Tx, batch []Message) (handled int, err error)
+type handler func(in *instance, tx *txn.Tx, batch []Message, early txscope.CommitEarly) (handled int, err error)
 
 // consume campaigns for the consumer, and runs an instance whenever it wins.
 func consume(ctx context.Context, db model.DB, id consumerID, opts Options, handle handler) error {

@@ -42,8 +42,8 @@ type instance struct {
 	starting bool
 	// batchSize is halved when a batch fails, and grows while batches commit.
 	batchSize int
-	// Messages below these offsets are handled alone: those of a batch that failed as a whole or
-	// that follow a wasted call, and those that need a trial.
+	// Messages below these offsets are handled alone: those of a batch that failed as a whole,
+	// and those that need a trial.
 	aloneBelow, suspectBelow uint64
 	// attempts counts the transactions that have called the user's code, and failures those that have
 	// failed at the current position.

@@ -103,6 +103,8 @@ type entry struct {
 	write
 	// firstStep and lastStep are the first and the last step that wrote the key, or 0.
 	firstStep, lastStep int
+	// finishedAt is the position of the key in finishedSteps.writes, from 1, or 0.
+	finishedAt int32
 	// read is set once the key was read from the store. stored is the result, with ModRevision 0 for
 	// a missing key. It has no Key, and its Value only if cached is set.
 	read, cached bool

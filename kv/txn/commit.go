@@ -93,6 +93,7 @@ func (tx *Tx) appendUnchanged(compares []model.Compare) []model.Compare {
 		compares = s.appendUnchanged(compares, tx.revision)
 	}
 	compares = append(compares, tx.streamReads...)
+	compares = append(compares, tx.carried...)
 	// A restore can replace an item with an older one. If it has lost any, it has lost the newest.
 	if tx.newest.ModRevision != 0 && tx.checks < model.MaxOps {
 		compares = append(compares, model.ModRevision(tx.newest.Key).Equals(tx.newest.ModRevision))

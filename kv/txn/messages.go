@@ -6,6 +6,7 @@ import (
 	"iter"
 	"slices"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/openbatch"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -73,7 +74,7 @@ func (tx *Tx) readStream(stream string, opts model.StreamReadOptions) (model.Str
 	}
 	opts.Level = tx.level()
 	opts.Seen = tx.revision
-	page, err := tx.db.ReadStream(tx.ctx, stream, opts)
+	page, err := tx.db.ReadStream(openbatch.Unrelated(tx.ctx), stream, opts)
 	_, removed := errors.AsType[*model.OffsetError](err)
 	switch {
 	case errors.Is(err, model.ErrNoStream):

@@ -113,6 +113,7 @@ func (tx *Tx) next() *Tx {
 // attempt calls fn and commits. It returns the revision at which the transaction took effect.
 func (tx *Tx) attempt(fn func(*Tx) error) (model.Revision, error) {
 	revision, err := tx.callAndCommit(fn)
+	tx.finishEarly()
 	if err != nil && err != errConflict && err != errDeferred && err != errRetry {
 		err = cmp.Or(tx.validate(), err)
 	}

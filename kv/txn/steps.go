@@ -28,11 +28,15 @@ type steps struct {
 	// replaced are the writes that the current step has replaced, and granted counts its leases.
 	replaced []replacedWrite
 	granted  int
-	before   savepoint
+	// cleared are the ranges that the current step has deleted.
+	cleared intervals
+	before  savepoint
 	// swings has the counters that one step has added to, and a later one has written.
 	swings map[*entry]swing
-	// batch finds the steps that read a stream from the store, and so miss the appends of earlier ones.
-	batch openbatch.Batch
+	// batch holds back the reads of streams that would miss the appends of finished steps.
+	batch    openbatch.Batch
+	finished finishedSteps
+	early    earlyCommit
 }
 
 type replacedWrite struct {
@@ -54,9 +58,11 @@ type savepoint struct {
 type stepper Tx
 
 // Steps divides the rest of the attempt into steps.
-func (s *stepper) Steps(store openbatch.Store) txscope.Steps {
+func (s *stepper) Steps(store openbatch.Store, commit txscope.CommitEarly) txscope.Steps {
 	s.steps = &steps{tx: (*Tx)(s), swings: map[*entry]swing{}}
 	s.steps.batch.Store = store
+	s.steps.batch.CommitFinished = func() bool { return s.steps.commitFinished(commit) }
+	s.steps.batch.InStep = txscope.Of((*Tx)(s)).IsCaller
 	s.batch.Store(&s.steps.batch)
 	return s.steps
 }
@@ -74,15 +80,17 @@ func (tx *Tx) endSteps() {
 // Begin implements txscope.Steps.
 func (s *steps) Begin() {
 	tx := s.tx
-	s.batch.Begin()
+	s.noteFinished()
 	s.number++
 	s.replaced = s.replaced[:0]
 	s.granted = 0
+	s.cleared = nil
 	s.before = savepoint{
 		appends: len(tx.appends), spans: len(tx.spans), required: len(tx.required), onCommit: len(tx.onCommit),
 		checks: tx.checks, visits: tx.visits, cleared: tx.buffer.cleared, lastRead: tx.nesting.lastRead.Load(),
 		streamReads: len(tx.streamReads),
 	}
+	s.batch.Begin()
 }
 
 // End implements txscope.Steps.
@@ -99,17 +107,26 @@ func (s *steps) End(failed bool) (kept, more bool) {
 	failed = failed || tx.err != nil
 	s.dependent = s.dependent || missedAppend || slices.ContainsFunc(s.replaced, s.hidesEffect)
 	dependent := s.dependent || slices.ContainsFunc(required, s.writtenEarlier)
+	discard := failed || dependent || s.bytes > maxStepsBytes || ops > model.MaxOps
+	s.keepEarlyGrants()
 	switch {
+	case s.early.revision != 0:
+		return !discard && s.rebase(), false
 	case tx.mustRestart(), failed && s.number == 1:
 		return false, false
-	case s.number > 1 && (failed || dependent || s.bytes > maxStepsBytes || ops > model.MaxOps):
+	case s.number > 1 && (discard || s.early.err != nil):
 		s.undo()
 		return false, false
 	}
 	full := s.bytes > fullBytes || max(ops, tx.checks) > model.MaxOps*3/4
+	if slices.ContainsFunc(tx.streamReads[s.before.streamReads:], s.onAppendedStream) {
+		return true, false // The next step is likely to read it too, and an early commit would then discard that step.
+	}
 	// The next step must not see the keys of a revoked lease.
 	return true, !full && len(tx.revokes) == 0 && !slices.ContainsFunc(required, s.guardsOutsideRead)
 }
+
+func (s *steps) onAppendedStream(c model.Compare) bool { return s.batch.HasAppended(string(c.Key)) }
 
 // undo discards the current step.
 func (s *steps) undo() {

@@ -68,6 +68,8 @@ type Tx struct {
 	spans []*span
 	// streamReads hold while the streams that were read are unchanged.
 	streamReads []model.Compare
+	// carried stand for the reads of steps that have moved to or from an early commit.
+	carried []model.Compare
 	// newest has the key and mod revision of the most recently changed item in spans.
 	newest model.Item
 	// checks counts the comparisons that the commit needs, at most, and visits the keys in spans.
@@ -193,6 +195,9 @@ func (tx *Tx) deleteRange(op model.Op) {
 		tx.set(e, write{})
 	}
 	tx.buffer.cleared = tx.buffer.cleared.with(keys)
+	if s := tx.steps; s != nil {
+		s.cleared = s.cleared.with(keys)
+	}
 }
 
 // Add adds delta to the counter at key. A counter is an int64 stored as decimal text. A missing key

@@ -81,7 +81,7 @@ func (tx *Tx) validateBeforeNested() error {
 	if conflict == nil {
 		return errRetry
 	}
-	before := &Tx{ctx: tx.ctx, db: tx.db, readOnly: true, pinned: true, revision: revision - 1}
+	before := tx.readerAt(revision - 1)
 	for _, c := range tx.unchanged() {
 		if held, err := before.held(c, false); !held || err != nil {
 			return conflict
@@ -89,6 +89,11 @@ func (tx *Tx) validateBeforeNested() error {
 	}
 	tx.moveTo(before.revision)
 	return nil
+}
+
+// readerAt returns a read-only attempt on the same store.
+func (tx *Tx) readerAt(revision model.Revision) *Tx {
+	return &Tx{ctx: tx.ctx, db: tx.db, readOnly: true, pinned: true, revision: revision}
 }
 
 // confirm makes a running attempt's revision include all writes that completed before the Update

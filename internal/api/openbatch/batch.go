@@ -3,7 +3,6 @@ package openbatch
 import (
 	"sync"
 	"sync/atomic"
-	"time"
 )
 
 // tickets orders the beginnings of steps and reads.
@@ -17,15 +16,32 @@ var appenders = struct {
 
 // Batch is a transaction that is divided into steps. One goroutine calls its methods, and Close last.
 type Batch struct {
-	// Store is where the batch commits. Set it before the first step.
-	Store   Store
+	// Store is where the batch commits. Set it and the two functions before the first step.
+	Store Store
+	// CommitFinished commits the steps before the running one, and reports whether it has succeeded. It is called
+	// at most once in a step, on a goroutine of its own.
+	CommitFinished func() bool
+	// InStep reports whether its caller is on the goroutine that runs the steps.
+	InStep func() bool
+
 	streams map[string]bool
 
 	mu sync.Mutex
 	// step is the ticket of the running step, or 0.
 	step uint64
-	// missedAt is when a read first missed an append during the running step, or zero.
-	missedAt time.Time
+	// hold is nil until a read begins during the running step.
+	hold *hold
+}
+
+// hold is what the reads of one step wait for.
+type hold struct {
+	stepEnded chan struct{}
+	// start begins the commit. settled is closed when that is over, or if the step has ended without one.
+	start     sync.Once
+	settled   chan struct{}
+	committed bool
+	// missed is set if a read has gone on without the commit.
+	missed atomic.Bool
 }
 
 // Begin starts a step.
@@ -33,16 +49,27 @@ func (b *Batch) Begin() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.step = tickets.Add(1)
-	b.missedAt = time.Time{}
 }
 
-// End ends a step, and reports whether it may have missed an append of an earlier one.
+// End ends a step, and reports whether it may have missed an append of an earlier one. It waits for CommitFinished.
 func (b *Batch) End() (missed bool) {
 	b.mu.Lock()
-	defer b.mu.Unlock()
+	h := b.hold
 	b.step = 0
-	return !b.missedAt.IsZero()
+	b.hold = nil
+	b.mu.Unlock()
+	if h == nil {
+		return false
+	}
+	missed = h.missed.Load()
+	close(h.stepEnded)
+	h.start.Do(func() { close(h.settled) })
+	<-h.settled
+	return missed
 }
+
+// HasAppended reports whether Appended was called for a stream.
+func (b *Batch) HasAppended(stream string) bool { return b.streams[stream] }
 
 // Appended records that a step which has ended has appended to a stream.
 func (b *Batch) Appended(stream string) {

@@ -7,13 +7,16 @@ import (
 	"time"
 )
 
-// A step that waits for an append of its own batch would wait forever, so its read has to fail. A read with the
-// step's context fails at once. Any other may be another caller's, so it fails only if the step goes on for
-// readPatience, which is longer than a handler that is merely slow should take.
-const readPatience = 5 * time.Second
+const (
+	// stepWait is how long a read waits for the step to end before it asks for a commit. Most steps end sooner, so
+	// readers don't make their batches shorter.
+	stepWait = 5 * time.Millisecond
+	// commitWait limits how long a read is held. It may need no quorum, whereas the commit does.
+	commitWait = time.Second
+)
 
-var errOwnAppend = errors.New("stream: the read waits for appends that a consumer in this process commits only " +
-	"after its handler has returned; the handler is called again once they are committed, and others can read again")
+var errOwnAppend = errors.New("stream: the handler's read would wait for appends of earlier messages, whose " +
+	"commit has failed; return this error, and the handler is called again")
 
 // Key is the context key under which a step's context has its *Batch.
 type Key struct{}
@@ -25,88 +28,115 @@ func Following(ctx context.Context) context.Context {
 	return context.WithValue(ctx, beganKey{}, tickets.Load())
 }
 
-// Unrelated returns a context for reads that no handler makes.
+// Unrelated returns a context for reads that need no append of an open batch.
 func Unrelated(ctx context.Context) context.Context {
 	return context.WithValue(ctx, beganKey{}, uint64(0))
 }
 
-// Read lists the steps to which a read of a stream may belong, and which miss appends to that stream.
-type Read []candidate
-
-type candidate struct {
-	batch *Batch
-	step  uint64
-	// store is the one that is read.
-	store Store
-	// deadline is when a read that waits for a message fails, if the step is still running.
-	deadline time.Time
-}
-
-// NoteRead must be called before a stream is read from a store.
-func NoteRead(ctx context.Context, store Store, stream string) (r Read) {
+// BeforeRead must be called before a stream is read from a store. waits says whether the read waits for messages.
+// It fails only if ctx ends, or if a step itself would wait for appends that have failed to commit.
+func BeforeRead(ctx context.Context, store Store, stream string, waits bool) error {
 	if origin, ok := ctx.Value(originKey{}).(*Origin); ok {
 		origin.store.Store(new(store))
 	}
+	for _, r := range heldReads(ctx, store, stream) {
+		if err := r.await(ctx, waits); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// heldRead is a read that has begun during a step of a batch.
+type heldRead struct {
+	*hold
+	batch *Batch
+	began time.Time
+}
+
+func heldReads(ctx context.Context, store Store, stream string) (held []heldRead) {
 	appenders.RLock()
 	defer appenders.RUnlock()
 	for b := range appenders.byStream[stream] {
 		if !store.mayBe(b.Store) {
 			continue
 		}
-		began, patience := uint64(math.MaxUint64), readPatience
-		if ticket, ok := ctx.Value(beganKey{}).(uint64); ok {
-			began = ticket
+		began, ok := ctx.Value(beganKey{}).(uint64)
+		if !ok {
+			began = math.MaxUint64
 		}
-		if ctx.Value(Key{}) == b {
-			patience = 0
-		}
-		if step, missedAt := b.miss(began); step != 0 {
-			r = append(r, candidate{b, step, store, missedAt.Add(patience)})
+		if h := b.holdFor(began); h != nil {
+			held = append(held, heldRead{h, b, time.Now()})
 		}
 	}
-	return r
+	return held
 }
 
-// miss marks the running step and returns its ticket, unless there is none or it began after the read.
-func (b *Batch) miss(readBegan uint64) (step uint64, missedAt time.Time) {
+// holdFor returns the hold of the running step, or nil if there is no step or it began after the read.
+func (b *Batch) holdFor(readBegan uint64) *hold {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.step == 0 || b.step > readBegan {
-		return 0, time.Time{}
+		return nil
 	}
-	if b.missedAt.IsZero() {
-		b.missedAt = time.Now()
+	if b.hold == nil {
+		b.hold = &hold{stepEnded: make(chan struct{}), settled: make(chan struct{})}
 	}
-	return b.step, b.missedAt
+	return b.hold
 }
 
-// holdsBack reports whether the step still keeps appends from the read.
-func (c candidate) holdsBack() bool {
-	// A new client learns its cluster only during its first read, so the stores are compared again.
-	if !c.store.mayBe(c.batch.Store) {
-		return false
+// await blocks until the read may go on.
+func (r heldRead) await(ctx context.Context, waits bool) error {
+	own := ctx.Value(Key{}) == r.batch || r.batch.InStep()
+	var commitDue, giveUp <-chan time.Time
+	if own { // The step can't end before its read, nor commit before the earlier steps.
+		r.startCommit()
+	} else {
+		commitDue = time.After(stepWait - time.Since(r.began))
+		giveUp = time.After(r.patience(ctx))
 	}
-	c.batch.mu.Lock()
-	defer c.batch.mu.Unlock()
-	return c.batch.step == c.step
-}
-
-// Err returns an error if a read that has found no message must not wait any longer.
-func (r Read) Err() error {
-	for _, c := range r {
-		if c.holdsBack() && !time.Now().Before(c.deadline) {
-			return errOwnAppend
+	for {
+		select {
+		case <-r.stepEnded: // So it has not used the result of this read.
+			return nil
+		case <-commitDue:
+			r.startCommit()
+		case <-r.settled:
+			if r.committed {
+				return nil
+			}
+			r.missed.Store(true)
+			if own && waits { // The earlier steps can be repeated only after this one has ended.
+				return errOwnAppend
+			}
+			return nil
+		case <-giveUp:
+			r.startCommit()
+			r.missed.Store(true)
+			return nil
+		case <-ctx.Done():
+			return ctx.Err()
 		}
 	}
-	return nil
 }
 
-// Limit shortens a wait so that the caller can call Err in time.
-func (r Read) Limit(wait time.Duration) time.Duration {
-	for _, c := range r {
-		if c.holdsBack() {
-			wait = min(wait, max(time.Until(c.deadline), 0))
-		}
+// patience returns how much longer the read may be held. It leaves the read half of its time.
+func (r heldRead) patience(ctx context.Context) time.Duration {
+	limit := commitWait
+	if deadline, ok := ctx.Deadline(); ok {
+		limit = min(limit, deadline.Sub(r.began)/2)
 	}
-	return wait
+	if r.missed.Load() { // The step is discarded anyway.
+		return 0
+	}
+	return limit - time.Since(r.began)
+}
+
+func (r heldRead) startCommit() {
+	r.start.Do(func() {
+		go func() {
+			defer close(r.settled)
+			r.committed = r.batch.CommitFinished()
+		}()
+	})
 }

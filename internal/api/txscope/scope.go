@@ -22,13 +22,19 @@ type Steps interface {
 	// End reports whether the step stays in the transaction, and whether another may follow. A step
 	// after the first is undone if it has failed or needs the earlier ones to be committed; repeat it
 	// in the next transaction. If the first step is not kept, the transaction must not commit.
+	// After a successful CommitEarly, the running step is the first and the last.
 	End(failed bool) (kept, more bool)
 }
+
+// CommitEarly commits the first n steps while the next one is running, because a read waits for their appends. It
+// runs an Update whose function begins with a call of adopt, which moves the steps into that attempt. It is called
+// on another goroutine, and returns before Steps.End does.
+type CommitEarly func(n int, adopt func(Stepper) error) error
 
 // Stepper divides an attempt of Update into steps.
 type Stepper interface {
 	// Steps divides the rest of the attempt, which commits to store.
-	Steps(store openbatch.Store) Steps
+	Steps(store openbatch.Store, commit CommitEarly) Steps
 	// SetContext makes Tx.Context follow ctx for the rest of the attempt. The attempt's requests keep the
 	// context of Update, so the steps that were kept can commit after ctx has ended.
 	SetContext(ctx context.Context)

@@ -7,8 +7,8 @@ import (
 	"sync/atomic"
 )
 
-// This file serves only the guard against a nested Update, which released programs rely on. Nothing else may depend on
-// the calling goroutine.
+// This file serves only two guards that released programs rely on: against a nested Update, and against a consumer's
+// handler that waits for its own batch forever. No committed result may depend on the calling goroutine.
 //
 // The guard has to find the attempt whose function has called an Update, whatever context that was passed. Go has no
 // goroutine-local storage, and getting a goroutine's ID would cost every Update microseconds. So each running
@@ -23,6 +23,9 @@ func (a *Attempt) Call(fn func() error) error { return running.call(a, fn) }
 
 // Enclosing returns the innermost attempt on the caller's goroutine, or nil. REQUIRES: a.Call has returned.
 func (a *Attempt) Enclosing() *Attempt { return running.enclosing(a) }
+
+// IsCaller reports whether a is the innermost attempt on the caller's goroutine.
+func (a *Attempt) IsCaller() bool { return running.current() == a }
 
 // attemptTable numbers attempts from 1. It reuses numbers to keep them short.
 type attemptTable struct {

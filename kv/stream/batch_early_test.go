@@ -1,0 +1,157 @@
+package stream_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/ledgerkv/ledgerkv/kv"
+	"github.com/ledgerkv/ledgerkv/kv/stream"
+)
+
+// poll reads "out" in the background, and fails the test if a read fails or takes long.
+func (f fixture) poll(pause time.Duration) {
+	f.background(func(ctx context.Context) error {
+		for ; ctx.Err() == nil; time.Sleep(pause) {
+			ctx, cancel := context.WithTimeout(ctx, 200*time.Millisecond)
+			_, err := f.db.Stream("out").Info(ctx)
+			cancel()
+			if err != nil && !errors.Is(err, kv.ErrNoStream) {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+func TestReadersNeitherFailNorRepeatAHandler(t *testing.T) {
+	both(t, func(f fixture) {
+		const n = 20
+		f.poll(15 * time.Millisecond)
+		f.publish(numbers(0, n)...)
+		var calls, commits []string
+		stop := f.start(stream.Options{}, func(tx *kv.Tx, msg stream.Message) error {
+			calls = append(calls, string(msg.Body))
+			tx.OnCommit(func(kv.Revision) { commits = append(commits, string(msg.Body)) })
+			tx.Add([]byte("count"), 1)
+			owners.Put(tx, msg.Offset%3, string(msg.Body))
+			time.Sleep(time.Duration(msg.Offset%4) * 40 * time.Millisecond)
+			found := 0
+			for range tx.Range(kv.RangeOptions{Prefix: []byte("k/")}) {
+				found++
+			}
+			lease, err := tx.Grant(time.Hour)
+			tx.PutWith(fmt.Append(nil, "k/", found), nil, kv.PutOptions{Lease: lease})
+			tx.Append("out", fmt.Append(nil, found))
+			return err
+		})
+		f.await(caughtUp)
+		stop()
+		require.Equal(f, numbers(0, n), calls)
+		require.Equal(f, numbers(0, n), commits)
+		require.Equal(f, numbers(0, n), f.bodies("out"))
+		count, err := f.db.Get(f.ctx, []byte("count"))
+		require.NoError(f, err)
+		require.Equal(f, fmt.Sprint(n), string(count.Value))
+	})
+}
+
+func TestAReaderDoesNotShortenTheBatchOfAFastHandler(t *testing.T) {
+	embedded(t, func(f fixture) {
+		f.poll(3 * time.Millisecond)
+		f.publish(numbers(0, 50)...)
+		f.start(stream.Options{}, func(tx *kv.Tx, msg stream.Message) error {
+			time.Sleep(time.Millisecond)
+			return forward(tx, msg)
+		})
+		f.await(caughtUp)
+		out := f.messages("out")
+		require.Equal(f, out[0].Revision, out[49].Revision)
+	})
+}
+
+func TestAnEarlyCommitHidesNoOtherWrite(t *testing.T) {
+	key := []byte("k")
+	add := func(tx *kv.Tx) { tx.Add(key, 1) }
+	get := func(tx *kv.Tx) []byte {
+		item, _ := tx.Get(key)
+		return item.Value
+	}
+	scan := func(tx *kv.Tx) (value []byte) {
+		for item := range tx.Range(kv.RangeOptions{Prefix: key}) {
+			value = item.Value
+		}
+		return value
+	}
+	for name, test := range map[string]struct {
+		first       func(*kv.Tx)
+		second      func(*kv.Tx) []byte
+		writeBefore bool
+		want        string
+	}{
+		"get, before":   {add, get, true, "11"},
+		"get, after":    {add, get, false, "10"},
+		"range, before": {add, scan, true, "11"},
+		"range, after":  {add, scan, false, "10"},
+		"deleted key":   {func(tx *kv.Tx) { tx.Delete(key) }, get, false, "10"},
+		"deleted range": {func(tx *kv.Tx) { tx.DeletePrefix(key) }, get, false, "10"},
+		"conflict":      {func(tx *kv.Tx) { tx.Put(key, append(get(tx), '!')) }, get, true, "10!"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			embedded(t, func(f fixture) {
+				write := sync.OnceFunc(func() {
+					_, err := f.db.Put(f.ctx, key, []byte("10"))
+					assert.NoError(f, err)
+				})
+				f.publish("a", "b")
+				opts := stream.Options{MaxAttempts: 1, OnFailure: stream.Skip}
+				f.start(opts, func(tx *kv.Tx, msg stream.Message) error {
+					if msg.Offset == 0 {
+						test.first(tx)
+						lease, err := tx.Grant(time.Hour)
+						tx.PutWith([]byte("leased"), nil, kv.PutOptions{Lease: lease})
+						return errors.Join(err, forward(tx, msg))
+					}
+					if test.writeBefore {
+						write()
+					}
+					_, err := f.db.ReadStream(f.ctx, "out", kv.StreamReadOptions{Wait: time.Hour})
+					write()
+					tx.Append("out", test.second(tx))
+					return err
+				})
+				f.await(caughtUp)
+				require.Equal(f, []string{"a", test.want}, f.bodies("out"))
+				_, err := f.db.Get(f.ctx, []byte("leased"))
+				require.NoError(f, err)
+			})
+		})
+	}
+}
+
+func TestAStalledOrUncertainEarlyCommitFailsNoReadAndDuplicatesNothing(t *testing.T) {
+	for _, outcome := range []error{nil, kv.ErrUncertain} {
+		embedded(t, func(f fixture) {
+			f.poll(100 * time.Millisecond)
+			f.publish("a", "b")
+			f.hooked(func(ctx context.Context, txn kv.Txn) (kv.TxnResult, error) {
+				time.Sleep(2 * time.Second)
+				result, err := f.db.Txn(ctx, txn)
+				return result, errors.Join(err, outcome)
+			}).start(stream.Options{}, func(tx *kv.Tx, _ stream.Message) error {
+				n := make(chan int)
+				go func() { n <- len(f.messages("out")) }()
+				tx.Append("out", fmt.Append(nil, <-n))
+				return nil
+			})
+			f.await(caughtUp)
+			require.Equal(f, numbers(0, 2), f.bodies("out"))
+		})
+	}
+}

@@ -1,0 +1,224 @@
+package txn
+
+import (
+	"errors"
+	"slices"
+
+	"github.com/ledgerkv/ledgerkv/internal/api/once"
+	"github.com/ledgerkv/ledgerkv/internal/api/txscope"
+	"github.com/ledgerkv/ledgerkv/kv/model"
+)
+
+// When a read waits for the appends of finished steps, another Update commits those steps early. The running step
+// doesn't notice: it goes on with its revision and their buffered writes. Once it has ended, rebase leaves its own
+// writes in the attempt, on the condition that the store still has what the step has seen.
+
+var errEarlyConflict = errors.New("txn: the finished steps have conflicted")
+
+// finishedSteps is the attempt as it was when the running step began. It changes only between steps, so an early
+// commit reads it without a lock. The running step only appends to the slices that it shares.
+type finishedSteps struct {
+	writes                []finishedWrite
+	appends               []model.Op
+	spans                 []*span
+	streamReads, required []model.Compare
+	onCommit              []func(model.Revision)
+	revision              model.Revision
+	newest                model.Item
+}
+
+type finishedWrite struct {
+	key   []byte
+	write write
+	swing swing
+}
+
+// earlyCommit is the outcome of an early commit. It is zero if there was none.
+type earlyCommit struct {
+	// revision is 0 unless the commit has succeeded.
+	revision model.Revision
+	written  *buffer
+	err      error
+}
+
+// noteFinished adds the last step to the finished ones.
+func (s *steps) noteFinished() {
+	tx := s.tx
+	writes := s.finished.writes
+	for _, r := range s.replaced {
+		e := r.entry
+		if e.finishedAt == 0 {
+			writes = append(writes, finishedWrite{})
+			e.finishedAt = int32(len(writes))
+		}
+		writes[e.finishedAt-1] = finishedWrite{e.key, e.write, s.swings[e]}
+	}
+	s.finished = finishedSteps{
+		writes: writes, appends: tx.appends, spans: tx.spans, streamReads: tx.streamReads, required: tx.required,
+		onCommit: tx.onCommit, revision: tx.revision, newest: tx.newest,
+	}
+}
+
+// commitFinished makes an early commit. It runs beside the current step.
+func (s *steps) commitFinished(commit txscope.CommitEarly) bool {
+	s.early.err = commit(s.number-1, func(into txscope.Stepper) error {
+		if s.early.written != nil { // Only running the steps again can resolve a conflict.
+			return errEarlyConflict
+		}
+		other := (*Tx)(into.(*stepper))
+		s.copyFinished(other)
+		s.early.written = &other.buffer
+		other.OnCommit(func(revision model.Revision) { s.early.revision = revision })
+		return nil
+	})
+	return s.early.err == nil
+}
+
+// copyFinished adds the reads, conditions and writes of the finished steps to an attempt that has written nothing.
+func (s *steps) copyFinished(to *Tx) {
+	f := &s.finished
+	for e := s.before.lastRead; e != nil; e = e.previousRead {
+		to.carried = append(to.carried, e.unchanged())
+	}
+	for _, read := range f.spans {
+		to.carried = read.appendUnchanged(to.carried, f.revision)
+	}
+	to.carried = append(to.carried, f.streamReads...)
+	to.newest = f.newest
+	to.required = append(to.required, f.required...)
+	to.steps = &steps{tx: to, swings: map[*entry]swing{}}
+	for _, w := range f.writes {
+		e := to.buffer.entry(w.key)
+		e.write = w.write
+		if w.swing != (swing{}) {
+			to.steps.swings[e] = w.swing
+		}
+	}
+	to.buffer.cleared = s.before.cleared
+	to.appends = slices.Clip(f.appends)
+	to.contention = s.tx.contention // Otherwise the commit would yield to the steps' own reservation.
+}
+
+// keepEarlyGrants keeps the leases that an early commit may have used from being reused or revoked.
+func (s *steps) keepEarlyGrants() {
+	if s.early.revision == 0 && !errors.Is(s.early.err, once.ErrUncertain) {
+		return
+	}
+	grants := s.tx.grants
+	earlier := len(grants) - s.granted
+	spare := slices.DeleteFunc(grants[:earlier], func(g grant) bool { return g.taken })
+	s.tx.grants = append(spare, grants[earlier:]...)
+}
+
+// finishEarly calls the OnCommit functions of an early commit. They run after the attempt, and so never beside a step.
+func (tx *Tx) finishEarly() {
+	if s := tx.steps; s != nil && s.early.revision != 0 {
+		for _, f := range s.finished.onCommit {
+			f(s.early.revision)
+		}
+	}
+}
+
+// rebase removes the steps of an early commit from the attempt, and reports whether the last step may still commit.
+func (s *steps) rebase() bool {
+	tx := s.tx
+	// Messages may have found the earlier appends both in the store and in the attempt.
+	if slices.ContainsFunc(tx.streamReads[s.before.streamReads:], s.writtenEarlier) {
+		return false
+	}
+	if !s.rebaseKeys() || !s.rebaseSpans() || !s.rebaseWrites() {
+		return false
+	}
+	tx.appends = tx.appends[s.before.appends:]
+	tx.streamReads = tx.streamReads[s.before.streamReads:]
+	tx.required = tx.required[s.before.required:]
+	tx.onCommit = tx.onCommit[s.before.onCommit:]
+	tx.newest = model.Item{} // The keys of the early commit are newer, so they reveal a restore.
+	return true
+}
+
+// rebaseKeys makes the attempt depend on the keys as the early commit has left them.
+func (s *steps) rebaseKeys() bool {
+	tx := s.tx
+	written := s.early.written
+	for e := tx.nesting.lastRead.Load(); e != s.before.lastRead; e = e.previousRead {
+		if written.Wrote(e.key) && !s.heldUntilEarlyCommit(e.unchanged()) {
+			return false
+		}
+	}
+	for _, e := range tx.buffer.all() {
+		switch {
+		case !written.Wrote(e.key):
+			continue
+		case written.deletes(e.key):
+			tx.carried = append(tx.carried, model.ModRevision(e.key).Equals(0))
+		case e.read || written.find(e.key).kind == model.OpPut: // A step sees a buffered put without a read.
+			tx.carried = append(tx.carried, model.ModRevision(e.key).Equals(s.early.revision))
+		}
+		e.read = false
+	}
+	return true
+}
+
+// rebaseSpans is rebaseKeys for ranges.
+func (s *steps) rebaseSpans() bool {
+	tx := s.tx
+	written := s.early.written
+	var untouched []*span
+	var touched []span
+	for _, keys := range written.cleared { // A step sees that these are empty without a read.
+		touched = append(touched, span{interval: keys})
+	}
+	for i, read := range tx.spans {
+		switch {
+		case read.empty(), !written.cleared.overlap(read.interval) && len(written.writesIn(read.interval)) == 0:
+			untouched = append(untouched, read)
+		case i >= s.before.spans && !s.heldUntilEarlyCommit(read.appendUnchanged(nil, tx.revision)...):
+			return false
+		default:
+			touched = append(touched, *read)
+		}
+	}
+	after := tx.readerAt(s.early.revision)
+	for _, read := range touched {
+		result, err := after.read(model.RangeOptions{From: read.from, To: read.to, CountOnly: true})
+		if err != nil {
+			return false
+		}
+		read.count = int(result.Count)
+		tx.carried = read.appendUnchanged(tx.carried, s.early.revision)
+	}
+	tx.spans = untouched
+	return true
+}
+
+// heldUntilEarlyCommit checks reads of the last step whose keys the early commit has written. That commit did not
+// check them, and it hides another writer's change from the next one.
+func (s *steps) heldUntilEarlyCommit(reads ...model.Compare) bool {
+	before := s.tx.readerAt(s.early.revision - 1)
+	for _, c := range reads {
+		if held, err := before.held(c, false); !held || err != nil {
+			return false
+		}
+	}
+	return true
+}
+
+// rebaseWrites leaves only the writes of the last step.
+func (s *steps) rebaseWrites() bool {
+	for _, w := range s.finished.writes {
+		switch e := s.tx.buffer.find(w.key); {
+		case e.lastStep < s.number:
+			e.write = write{}
+		case e.kind == model.OpAdd:
+			own := e.delta - w.write.delta
+			if overflows := (own < e.delta) != (w.write.delta > 0); overflows {
+				return false
+			}
+			e.delta = own
+		}
+	}
+	s.tx.buffer.cleared = s.cleared
+	clear(s.swings)
+	return true
+}
