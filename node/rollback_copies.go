@@ -9,13 +9,11 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
 )
 
-// runsCopies stores the runs file. A save overwrites a file in place, so a power failure could damage it. Two files
-// therefore take turns, and the other one still has everything that was announced. Open, provisioner, Close.
+// runsCopies stores the runs file. A save overwrites a file in place, so a power failure could damage it. There are
+// therefore two copies, and each has everything that was announced. Open, provisioner, Close.
 type runsCopies struct {
 	opts    *Options
 	writers [len(runsNames)]fs.Rewriter
-	// saves counts the successful saves of this process.
-	saves uint64
 	// generation is the highest one that either copy may have.
 	generation uint64
 }
@@ -41,7 +39,7 @@ func (c *runsCopies) load(opts *Options) (runsFile, error) {
 	case first.generation == 0 && len(first.own) > 0:
 		return first, nil // An older release has run since the second copy was written.
 	case second.generation > first.generation:
-		return second, nil
+		return second, nil // The first is damaged, or is from release 0.5, which writes the copies in turn.
 	}
 	return first, nil
 }
@@ -71,16 +69,15 @@ func (c *runsCopies) nextGeneration() uint64 {
 	return c.generation
 }
 
-// save durably writes the older copy. The first save of a process may hit the newer one, which is safe because a
-// Rewriter begins with a rename. After an error the same copy is written again, as it may be damaged.
+// save durably writes both copies, one after the other. Neither may be skipped: an older release can follow a crash
+// at any time, and takes a first copy that lacks an announced mark for a rollback of the directory.
 func (c *runsCopies) save(raw []byte) error {
-	i := c.saves % 2
-	err := c.writers[i].Write(c.opts.FS, c.opts.Dir, path.Join(c.opts.Dir, runsNames[i]), raw)
-	if err == nil {
-		c.saves++
+	for i, name := range runsNames {
+		if err := c.writers[i].Write(c.opts.FS, c.opts.Dir, path.Join(c.opts.Dir, name), raw); err != nil {
+			// This copy may be damaged, so the other must not be overwritten. A new Rewriter begins with a rename.
+			clear(c.writers[:])
+			return err
+		}
 	}
-	return err
+	return nil
 }
-
-// firstIsBehind reports whether the last save has written the second copy.
-func (c *runsCopies) firstIsBehind() bool { return c.saves > 0 && c.saves%2 == 0 }

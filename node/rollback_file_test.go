@@ -39,6 +39,9 @@ func TestTheLatestIntactRunsFileIsLoaded(t *testing.T) {
 	atStep := func(step, generation uint64) []byte {
 		return (&runsFile{own: []runMark{{run: 1, step: step}}, generation: generation}).encode()
 	}
+	outdate := func(name string) func(*disk.Disk) error {
+		return func(d *disk.Disk) error { return fs.WriteFileAtomic(d, "/", name, atStep(3, 3)) }
+	}
 	released := atStep(9, 0)
 	released = released[:len(released)-12] // It has no generation.
 	released = binary.LittleEndian.AppendUint32(released, crc32.Checksum(released, castagnoli))
@@ -47,8 +50,9 @@ func TestTheLatestIntactRunsFileIsLoaded(t *testing.T) {
 		change func(*disk.Disk) error
 		step   uint64
 	}{
-		"the first is newer":    {saves: 5, step: 5},
-		"the second is newer":   {saves: 4, step: 4},
+		"both are current":      {saves: 5, step: 5},
+		"the first is newer":    {5, outdate("/RUNS2"), 5},
+		"the second is newer":   {4, outdate("/RUNS"), 4},
 		"the first is garbled":  {4, func(d *disk.Disk) error { return d.Flip("/RUNS", 20, 1) }, 4},
 		"the second is garbled": {5, func(d *disk.Disk) error { return d.Flip("/RUNS2", 20, 1) }, 5},
 		"the first was removed": {4, func(d *disk.Disk) error { return d.Remove("/RUNS") }, 0},
@@ -67,7 +71,6 @@ func TestTheLatestIntactRunsFileIsLoaded(t *testing.T) {
 			for step := range c.saves {
 				require.NoError(t, copies.save(atStep(step+1, copies.nextGeneration())))
 			}
-			require.Equal(t, c.saves == 4, copies.firstIsBehind())
 			if c.change != nil {
 				require.NoError(t, c.change(d))
 			}

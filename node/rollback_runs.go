@@ -320,6 +320,4 @@ func (l *runLog) saveIfDue() {
 func (l *runLog) close() {
 	l.due.Store((l.unsaved.Load() || l.mayWait.Load()) && len(l.node.replicas()) > 0)
 	l.saveIfDue()
-	l.due.Store(l.copies.firstIsBehind()) // After a downgrade, an outdated first copy would count as a rollback.
-	l.saveIfDue()
 }

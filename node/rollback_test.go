@@ -95,29 +95,38 @@ func TestRolledBackNodeDoesNotElectALogWithoutItsWrites(t *testing.T) {
 	}
 }
 
+// Releases up to 0.4 read only the first runs file, and may be started after any crash.
+func TestTheFirstRunsFileSufficesAfterAPowerCut(t *testing.T) {
+	for writes := range 3 {
+		synctest.Test(t, func(t *testing.T) {
+			c := ledByN1(t)
+			c.stop("n3")
+			for range 1 + writes {
+				c.propose("kv", "before")
+				time.Sleep(5 * time.Second / 3)
+			}
+			c.isolate("n2")
+			crashed := c.disks["n2"].Crash(disk.Cut{Keep: disk.Nothing})
+			c.stop("n2")
+			c.network.HealAll()
+			require.NoError(t, crashed.Remove("data/RUNS2"))
+			c.disks["n2"] = crashed
+			c.start("n2")
+			time.Sleep(2 * time.Second)
+			require.Zero(t, c.nodes["n2"].Rollbacks())
+			c.propose("kv", "after")
+		})
+	}
+}
+
 // A power failure garbles the runs file that n3 is overwriting. n3 is the only running witness of n2's rollback.
 func TestWitnessRemembersAfterAGarbledSave(t *testing.T) {
-	for saves := range 2 { // Each of the copies is hit once.
+	for _, garbled := range []string{"data/RUNS", "data/RUNS2"} {
 		synctest.Test(t, func(t *testing.T) {
 			c := ledByN1(t)
 			copied := c.coldCopy("n2")
 			time.Sleep(3 * time.Second)
-			for range saves {
-				c.coldCopy("n2") // n3 saves the mark of the new run.
-			}
 			before := c.disks["n3"].Clone()
-			c.stop("n1")
-			c.start("n1") // This makes n3 save again.
-			var garbled string
-			for garbled == "" {
-				time.Sleep(time.Millisecond)
-				for _, name := range []string{"data/RUNS", "data/RUNS2"} {
-					old, _ := fs.ReadFile(before, name)
-					if now, _ := fs.ReadFile(c.disks["n3"], name); !bytes.Equal(old, now) {
-						garbled = name
-					}
-				}
-			}
 			require.NoError(t, before.Flip(garbled, 20, 1))
 			for _, id := range []raft.NodeID{"n1", "n2", "n3"} {
 				c.stop(id)

@@ -19,7 +19,7 @@ const (
 	GroupsDir   = "groups"
 	CatalogDir  = "catalog"
 	EnginesDir  = "engines"
-	// SecondRunsFile takes turns with RunsFile. It is ignored if that is missing.
+	// SecondRunsFile is a copy of RunsFile. It is ignored if that is missing.
 	SecondRunsFile = "RUNS2"
 	// StagingDir holds replicas that a recovery is building, and ReplacedDir those that it has replaced.
 	StagingDir  = "recovering"
