@@ -16,6 +16,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/api/session"
 	"github.com/ledgerkv/ledgerkv/internal/base/clock"
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
+	"github.com/ledgerkv/ledgerkv/internal/base/outcome"
 	"github.com/ledgerkv/ledgerkv/internal/serve/observe"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/internal/store/leaderwait"
@@ -64,7 +65,7 @@ func (s *Store) Grant(ctx context.Context, ttl time.Duration) (LeaseID, error) {
 	id := once.NewLeaseID()
 	var earlier error // the error of the previous attempt, whose outcome is unknown
 	for {
-		err := s.GrantID(ctx, id, ttl)
+		err := s.GrantID(outcome.Resending(ctx), id, ttl)
 		switch uncertain := errors.Is(err, ErrUncertain); {
 		case err == nil || errors.Is(err, ErrLeaseExists): // only an earlier attempt can have granted it
 			return id, nil

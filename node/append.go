@@ -77,9 +77,10 @@ func (r Receipt) Entry(i int) Proposed {
 // end while the entries are committed but some voter has yet to flush them. An Append on the leader
 // then succeeds, and the receipt's Ack is AckQuorum.
 //
-// If this replica loses its leader, or stops being the leader, an append whose outcome is still
-// unknown fails with ErrUncertain after at most five times Options.ElectionTimeout. With o.Forward,
-// an append that no leader has received waits for one until ctx is done, so set a deadline.
+// If this replica loses its leader, or stops being the leader, an append waits for its outcome until
+// ctx's deadline. Without a deadline, it fails with ErrUncertain after at most five times
+// Options.ElectionTimeout. With o.Forward, an append that no leader has received waits for one until
+// ctx is done, so set a deadline.
 //
 // Several bodies form a batch. Logs accept batches, but stores and your own state machines do not.
 // The entries of a batch are consecutive, and Append reports one outcome for all of them. A batch
@@ -117,9 +118,13 @@ func (g *Group) tryAppend(ctx context.Context, o AppendOptions, s *Sequence, bod
 	} else if r.batch, err = g.newBatch(bodies); err == nil {
 		p, err = g.start(o, s, nil, 0, r.batch)
 	}
-	if o.Async || err != nil {
-		r.Pending = p
+	if err != nil {
 		return r, err
+	}
+	if o.Async {
+		p.wait.Begin(ctx) // The caller may be waiting for an earlier append when the leader is lost.
+		r.Pending = p
+		return r, nil
 	}
 	r.Proposed, err = p.Wait(ctx)
 	r.Timing = Timing{node: g.r.node, batch: p.times.Load(), stage: queuedHere}

@@ -88,7 +88,9 @@ func (c *remoteCaller) changeMembers(h *callHead, body []byte) error {
 	if err := decodeJSON(body, maxChangeBytes, &call); err != nil {
 		return fmt.Errorf("a membership change: %w", err)
 	}
-	request := changeRequest{seen: (*EntryID)(call.Seen), checkOnly: call.Check, invite: true, finish: c.answerChange}
+	request := changeRequest{
+		seen: (*EntryID)(call.Seen), checkOnly: call.Check, invite: true, remote: true, finish: c.answerChange,
+	}
 	for _, change := range call.Changes {
 		request.changes = append(request.changes, MemberChange(change))
 	}

@@ -10,7 +10,7 @@ import (
 // A write usually learns its outcome from the next leader. A replica that is cut off hears from none,
 // and neither does a call to a leader that is cut off. So a write whose outcome is still unknown
 // outcomeTimeouts election timeouts after this replica lost its leader ends with ErrUncertain. The
-// leader may be this replica itself.
+// leader may be this replica itself. An embedded caller with a deadline waits on; see package outcome.
 //
 // Only the wait ends. The entry stays in the log, or the call on its way, and may be committed later.
 
@@ -22,6 +22,13 @@ const outcomeTimeouts = 5
 // errLeaderLost is the reason why an outcome is uncertain.
 var errLeaderLost = errors.New("the leader was lost before the outcome was known; this node or that leader " +
 	"may be cut off from the majority")
+
+// outwaitsLeader reports whether a write keeps waiting although its leader is lost. One from another node does,
+// because only that node knows the caller. It loses the leader too, and ends the wait there.
+func (p *Pending) outwaitsLeader() bool { return p.remoteCaller != nil || p.wait.Continues() }
+
+// outwaitsLeader is like that of a Pending.
+func (c *changeRequest) outwaitsLeader() bool { return c.remote || c.wait.Continues() }
 
 // lostLeader is a leader that this replica has stopped following, or has stopped being.
 type lostLeader struct {
@@ -101,7 +108,7 @@ func (l *leaderLosses) endWaits(now raft.Monotonic) {
 // abandonUpTo ends the wait for the membership changes that were appended up to a term.
 func (mc *memberChanges) abandonUpTo(term raft.Term) {
 	mc.pending = slices.DeleteFunc(mc.pending, func(w changeWait) bool {
-		lost := !w.checking() && w.at.Term <= term
+		lost := !w.checking() && w.at.Term <= term && !w.outwaitsLeader()
 		if lost {
 			w.finish(changeOutcome{err: uncertain(errLeaderLost)})
 		}
@@ -112,13 +119,24 @@ func (mc *memberChanges) abandonUpTo(term raft.Term) {
 // abandon ends the writes that were forwarded to a leader up to a term. Those that were not sent yet
 // never will be, so they may go to the next leader. A copy of the log needs no leader, and goes on.
 func (s *calls) abandon(leader raft.NodeID, term raft.Term) {
-	lost := func(c *call) bool { return c.to == leader && c.term <= term && c.pending.kind != 0 }
+	lost := func(c *call) bool {
+		if c.sent && c.pending.outwaitsLeader() {
+			return false
+		}
+		return c.to == leader && c.term <= term && c.pending.kind != 0
+	}
 	s.endWith(lost, &raft.NotLeaderError{}, uncertain(errLeaderLost))
 }
 
 // abandonWithoutLeader ends the reads and forwarded writes that wait for entries above the commit index.
 func (w *readWaiters) abandonWithoutLeader(commit raft.Index) {
-	for _, x := range w.take(func(x readWait) bool { return x.servableElsewhere && x.index > commit }) {
+	lost := func(x readWait) bool {
+		if x.answer != nil && x.caller.outwaitsLeader() {
+			return false
+		}
+		return x.servableElsewhere && x.index > commit
+	}
+	for _, x := range w.take(lost) {
 		if x.answer != nil {
 			x.end(errLeaderLost)
 		} else {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/base/outcome"
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
@@ -23,11 +24,11 @@ func (c *testCluster) isolate(id raft.NodeID) {
 // outcomeLimit is the default time to notice a lost leader, plus five election timeouts.
 const outcomeLimit = 4 * time.Second
 
-// requireUncertainSoon runs the calls at the same time, and expects each to end as uncertain by itself.
+// requireUncertainSoon runs the calls together, without a deadline, and expects each to end as uncertain by itself.
 func requireUncertainSoon(t *testing.T, limit time.Duration, calls map[string]func(context.Context) error) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), limit)
-	defer cancel()
+	ctx, cancel := context.WithCancel(t.Context())
+	defer time.AfterFunc(limit, cancel).Stop()
 	ended := map[string]chan error{}
 	for name, call := range calls {
 		done := make(chan error, 1)
@@ -37,7 +38,7 @@ func requireUncertainSoon(t *testing.T, limit time.Duration, calls map[string]fu
 	for name, done := range ended {
 		err := <-done
 		require.ErrorIs(t, err, node.ErrUncertain, name)
-		require.NotErrorIs(t, err, context.DeadlineExceeded, name)
+		require.NotErrorIs(t, err, context.Canceled, name)
 		require.NotErrorIs(t, err, node.ErrNotLeader, name)
 	}
 }
@@ -82,8 +83,46 @@ func TestWritesEndSoonAfterTheirLeaderIsLost(t *testing.T) {
 				c, _ := ledByFirst(t, 3)
 				time.Sleep(time.Second + tc.idle)
 				c.isolate(tc.cutOff)
-				requireUncertainSoon(t, tc.limit, writesOf(c.nodes[tc.at].Group("log")))
+				writes := writesOf(c.nodes[tc.at].Group("log"))
+				entry := writes["entry"]
+				writes["a port's, with a deadline"] = func(ctx context.Context) error {
+					ctx, cancel := context.WithTimeout(context.WithValue(ctx, outcome.PortKey{}, true), time.Minute)
+					defer cancel()
+					return entry(ctx)
+				}
+				requireUncertainSoon(t, tc.limit, writes)
 			})
+		})
+	}
+}
+
+func TestWritesWithADeadlineOutlastAnOutage(t *testing.T) {
+	t.Parallel()
+	for _, at := range []raft.NodeID{"n1", "n2"} { // The leader, and a follower that still reaches it.
+		synctest.Test(t, func(t *testing.T) {
+			c, _ := ledByFirst(t, 5)
+			time.Sleep(time.Second)
+			for _, id := range []raft.NodeID{"n3", "n4", "n5"} {
+				c.isolate(id)
+			}
+			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+			defer cancel()
+			g := c.nodes[at].Group("log")
+			receipt, err := g.Append(ctx, node.AppendOptions{Async: true, Forward: true}, []byte("async"))
+			require.NoError(t, err)
+			ended := map[string]chan error{}
+			for name, write := range writesOf(g) {
+				done := make(chan error, 1)
+				ended[name] = done
+				go func() { done <- write(ctx) }()
+			}
+			time.Sleep(2 * outcomeLimit)
+			c.stop("n3") // The next leader then has the entries.
+			c.network.HealAll()
+			require.NoError(t, receipt.Wait(ctx))
+			for name, done := range ended {
+				require.NoError(t, <-done, "%s at %s", name, at)
+			}
 		})
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/ledgerkv/ledgerkv/internal/base/outcome"
 	"github.com/ledgerkv/ledgerkv/ledger"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
@@ -81,6 +82,7 @@ func (g *Group) CheckMemberChanges(ctx context.Context, changes []MemberChange) 
 type PendingChange struct {
 	done chan changeOutcome
 	stop <-chan struct{}
+	wait *outcome.Wait
 	// forwarded is the call to the leader, if that is another node. The other fields are nil then.
 	forwarded *Pending
 }
@@ -107,7 +109,8 @@ func (g *Group) submitChange(request changeRequest) (*PendingChange, error) {
 	if err := g.usable(); err != nil {
 		return nil, err
 	}
-	p := &PendingChange{done: make(chan changeOutcome, 1), stop: g.r.node.stop}
+	p := &PendingChange{done: make(chan changeOutcome, 1), stop: g.r.node.stop, wait: new(outcome.Wait)}
+	request.wait = p.wait
 	request.finish = func(out changeOutcome) { p.done <- out }
 	g.r.startChange(&request)
 	return p, nil
@@ -130,6 +133,8 @@ func (p *PendingChange) Wait(ctx context.Context) (raft.ConfigurationEntry, erro
 		entry, _ := out.Result.Data.(raft.ConfigurationEntry)
 		return entry, err
 	}
+	p.wait.Begin(ctx)
+	defer p.wait.End()
 	select {
 	case out := <-p.done:
 		return cloneEntry(out.entry), out.err
@@ -165,6 +170,9 @@ type changeRequest struct {
 	checkOnly bool
 	// invite: the leader dials the nodes that are added, and refuses the request until they answer.
 	invite bool
+	// remote: another node has forwarded the request. wait is that of a local caller, or nil.
+	remote bool
+	wait   *outcome.Wait
 	// recheck, unless nil, may still refuse the change just before it is appended. Owner.
 	recheck func() error
 	// finish receives the outcome, once. It must not block. Owner.

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
+	"github.com/ledgerkv/ledgerkv/internal/base/outcome"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
@@ -81,6 +82,9 @@ func stoppedAt(groups []*Group, failed int, err error) error {
 // requestChange repeats a request until a leader has decided on it, or ctx is done. A check returns
 // the active configuration if that has the changes already, and otherwise a zero one.
 func (g *Group) requestChange(ctx context.Context, request changeRequest) (ConfigurationEntry, error) {
+	if request.checkOnly {
+		ctx = outcome.Resending(ctx)
+	}
 	refusal := error(&raft.NotLeaderError{Leader: g.Role().Leader})
 	for attempt := 0; ctx.Err() == nil; attempt++ {
 		if g.r.hasLeft() && g.r.isRemovalDone(request.changes) {

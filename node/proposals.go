@@ -6,6 +6,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/ledgerkv/ledgerkv/internal/base/outcome"
 	"github.com/ledgerkv/ledgerkv/raft"
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )
@@ -49,6 +50,8 @@ type Pending struct {
 	// for a local caller on the leader.
 	call         *call
 	remoteCaller *remoteCaller
+	// wait says whether a local caller outwaits the loss of the leader.
+	wait outcome.Wait
 
 	// read is set for a read. It has the outcome, and done is its channel.
 	read *readBatch
@@ -111,6 +114,7 @@ func failAll(proposals []*Pending, err error) {
 // [AckAll] proposal that is already committed succeeds, with Proposed.Ack set to AckQuorum.
 func (p *Pending) Wait(ctx context.Context) (Proposed, error) {
 	if !p.finished {
+		p.wait.Begin(ctx)
 		select {
 		case <-p.done:
 			p.finished = true
@@ -151,6 +155,7 @@ func (p *Pending) waitOnce(ctx context.Context) (Proposed, error) {
 // now or later, which is always the case for a read. If it returns false, the proposal may still be
 // committed.
 func (p *Pending) GiveUp() bool {
+	p.wait.End()
 	if p.sequence != nil && !p.finished {
 		p.sequence.fail(errGivenUp)
 	}

@@ -101,21 +101,24 @@ func (w *waiters) takeUpTo(last raft.Index, buf []waiter) []waiter {
 // those of lower terms. It returns them appended to buf. Terms rise along every log, so no log with
 // that entry can have theirs after it. REQUIRES: the waiters up to that entry were taken.
 func (w *waiters) takeReplaced(term raft.Term, buf []waiter) []waiter {
-	return w.take(func(at raft.EntryID) bool { return at.Term < term }, buf)
+	return w.take(func(x waiter) bool { return x.at.Term < term }, buf)
 }
 
-// takeUncommitted removes and returns the waiters up to a term that are above the commit index.
+// takeUncommitted removes and returns the waiters up to a term that are above the commit index,
+// except those that outwait their leader.
 func (w *waiters) takeUncommitted(term raft.Term, commit raft.Index) []waiter {
-	return w.take(func(at raft.EntryID) bool { return at.Term <= term && at.Index > commit }, nil)
+	return w.take(func(x waiter) bool {
+		return x.at.Term <= term && x.at.Index > commit && !x.pending.outwaitsLeader()
+	}, nil)
 }
 
-// take removes the waiters whose entries match, and returns them appended to buf.
-func (w *waiters) take(match func(raft.EntryID) bool, buf []waiter) []waiter {
+// take removes the waiters that match, and returns them appended to buf.
+func (w *waiters) take(match func(waiter) bool, buf []waiter) []waiter {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	kept := w.queue[:w.head]
 	for _, x := range w.queue[w.head:] {
-		if match(x.at) {
+		if match(x) {
 			buf = append(buf, x)
 		} else {
 			kept = append(kept, x)

@@ -12,6 +12,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/api/session"
 	"github.com/ledgerkv/ledgerkv/internal/base/clock"
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
+	"github.com/ledgerkv/ledgerkv/internal/base/outcome"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -139,7 +140,7 @@ func (s *Session) keepAlive() {
 		began := clock.System().Now()
 		attempt, cancel := context.WithTimeout(s.alive, min(s.ttl/3, s.until-began))
 		var gaps revisions.Gaps
-		attempt = session.WithPlaces(attempt, s.currentPlaces())
+		attempt = session.WithPlaces(outcome.Resending(attempt), s.currentPlaces())
 		err := s.Store.KeepAlive(revisions.WithReport(attempt, &gaps), s.id)
 		cancel()
 		if s.renewed(began, gaps, err) {

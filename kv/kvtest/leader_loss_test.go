@@ -67,7 +67,11 @@ func TestWritesWhileTheLeaderIsCutOff(t *testing.T) {
 				var writers sync.WaitGroup
 				writers.Go(func() { assert.NoError(t, count(ctx, db, "update")) })
 				writers.Go(func() { assert.NoError(t, count(ctx, session, "session")) })
-				_, err = db.Put(ctx, []byte("plain"), nil)
+				plain := ctx
+				if !tc.remote {
+					plain = t.Context() // An embedded put would wait until its deadline.
+				}
+				_, err = db.Put(plain, []byte("plain"), nil)
 				writers.Wait()
 				require.ErrorIs(t, err, kv.ErrUncertain)
 				require.NoError(t, ctx.Err())

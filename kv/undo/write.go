@@ -7,6 +7,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/api/consumerkeys"
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
+	"github.com/ledgerkv/ledgerkv/internal/base/outcome"
 	"github.com/ledgerkv/ledgerkv/internal/table/tablecatalog"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -163,6 +164,7 @@ func (w *writer) write(ctx context.Context, changes []*Change) error {
 
 // commit repeats a transaction until its outcome is known. Its guards fail if it was applied before.
 func (w *writer) commit(ctx context.Context, guards []model.Compare, ops []model.Op) (succeeded bool, _ error) {
+	ctx = outcome.Resending(ctx)
 	succeeded, err := w.tables.Txn(ctx, guards, ops)
 	for uncertain := err; errors.Is(err, kv.ErrUncertain) && ctx.Err() == nil; {
 		if succeeded, err = w.tables.Txn(ctx, guards, ops); err != nil && !errors.Is(err, kv.ErrUncertain) {

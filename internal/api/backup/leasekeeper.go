@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/clock"
+	"github.com/ledgerkv/ledgerkv/internal/base/outcome"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -125,7 +126,7 @@ func (k *LeaseKeeper) GrantAll(ctx context.Context, ttls map[model.LeaseID]time.
 func (k *LeaseKeeper) Run(ctx context.Context) error {
 	for clock.Sleep(ctx, leasePause) == nil {
 		attempt, cancel := context.WithTimeout(ctx, renewTimeout)
-		err := k.renew(attempt, k.due())
+		err := k.renew(outcome.Resending(attempt), k.due())
 		cancel()
 		if errors.Is(err, model.ErrLeaseNotFound) {
 			return err

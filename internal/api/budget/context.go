@@ -1,10 +1,14 @@
 package budget
 
-import "context"
+import (
+	"context"
+
+	"github.com/ledgerkv/ledgerkv/internal/base/outcome"
+)
 
 // Key is the context key whose value is the request's *Hold. Every context that a port passes to a
 // store has it, which is how the store tells a port's calls from those of the embedding program.
-type Key struct{}
+type Key = outcome.PortKey
 
 // Lookup returns the hold in ctx, which may be nil, and whether ctx is a port's.
 func Lookup(ctx context.Context) (h *Hold, fromPort bool) {

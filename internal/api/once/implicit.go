@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/session"
+	"github.com/ledgerkv/ledgerkv/internal/base/outcome"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -188,6 +189,7 @@ func (s *Implicit) forget(l *lease) {
 // been revoked, and create it again without its results. A late copy of a write would then be
 // executed a second time. REQUIRES: the caller holds turn.
 func (s *Implicit) grant(ctx context.Context) (model.LeaseID, error) {
+	ctx = outcome.Resending(ctx)
 	for attempt := 0; ; attempt++ {
 		err := s.revokeOrphan(ctx)
 		if err == nil {
@@ -236,6 +238,7 @@ func (s *Implicit) keep(l *lease) {
 		}
 		if began := time.Now(); began.Sub(renewed) >= TTL/3 {
 			ctx, cancel := context.WithTimeout(s.alive, TTL/6)
+			ctx = outcome.Resending(ctx)
 			if s.store.KeepAlive(ctx, l.writes.id) == nil { // If the lease is gone, the next write finds out.
 				renewed = began
 			}

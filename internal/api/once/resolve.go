@@ -9,6 +9,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/api/session"
 	"github.com/ledgerkv/ledgerkv/internal/base/clock"
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
+	"github.com/ledgerkv/ledgerkv/internal/base/outcome"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -33,7 +34,7 @@ func Pause(ctx context.Context, attempt int) error {
 // fails with ErrUncertain if ctx or the session ends first, or if the store is closed, has failed or
 // refuses the retry.
 func Resolve[T any](ctx context.Context, w session.Write, do func(context.Context) (T, error)) (result T, err error) {
-	marked := session.With(ctx, w)
+	marked := session.With(outcome.Resending(ctx), w)
 	var uncertain error // of an earlier attempt, which may have been executed
 	for attempt := 0; ; attempt++ {
 		result, err = do(marked)
