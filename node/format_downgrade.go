@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
 )
 
 // release is an earlier release of LedgerKV, with what it can open.
@@ -13,6 +15,8 @@ type release struct {
 	format uint32
 	// timelines: it opens rejoined, recovered and restored directories. catalog: it reads the cluster file.
 	timelines, catalog bool
+	// extended: it reads catalog format 2.
+	extended bool
 }
 
 // releases are listed oldest first, as in docs/operations/upgrading.md.
@@ -21,6 +25,7 @@ var releases = []release{
 	{name: "0.2", format: 4},
 	{name: "0.3", format: 7, timelines: true},
 	{name: "0.4", format: 8, timelines: true, catalog: true},
+	{name: "0.5", format: 8, timelines: true, catalog: true, extended: true},
 }
 
 // Downgrade says how far back a node can be downgraded. Its texts are for people, and may change.
@@ -59,8 +64,8 @@ func (n *Node) downgradeObstacle(to release) string {
 		}
 	}
 	switch {
-	case n.catalog.isExtended():
-		return "the cluster has adopted Voters or Zone"
+	case !to.extended && n.catalog.isExtended():
+		return whyExtended(n.catalog.localState())
 	case !to.catalog && n.identity.needsCatalog.Load():
 		return "a group was created at run time or dropped, or the node has stopped because of another cluster"
 	case !to.timelines && n.ID() != n.ID().Name():
@@ -71,16 +76,28 @@ func (n *Node) downgradeObstacle(to release) string {
 	return ""
 }
 
+// whyExtended says why a catalog has format 2. The catalog does not record that, but shows the present settings.
+func whyExtended(s *catalog.State) string {
+	hasZone := func(x catalog.Node) bool { return x.Zone != "" }
+	if s.Automatic() || slices.ContainsFunc(s.Nodes, hasZone) {
+		return "the cluster has adopted Voters or Zone"
+	}
+	return "a placed group was recovered, or a node once had Voters or Zone"
+}
+
 // downgradeEnds returns the events that would rule out a release.
 func (n *Node) downgradeEnds(to release) (events []string) {
 	if to.format < n.opts.Format {
 		events = append(events,
 			fmt.Sprintf(`"ledgerkv format raise", or a request that needs an entry format above %d`, to.format))
 	}
-	if n.opts.announces() {
-		events = append(events, "the upgrade of the last member, because this node has Voters or Zone")
-	} else {
-		events = append(events, "setting Voters or Zone")
+	if !to.extended {
+		if n.opts.announces() {
+			events = append(events, "the upgrade of the last member, because this node has Voters or Zone")
+		} else {
+			events = append(events, "setting Voters or Zone")
+		}
+		events = append(events, `"ledgerkv group recover"`)
 	}
 	if !to.catalog {
 		events = append(events, "creating or dropping a group")
