@@ -69,9 +69,9 @@ func (c releasedCluster) as(user string) session {
 
 func TestDataOfReleasedCommitsOpens(t *testing.T) {
 	t.Parallel()
-	for _, name := range tier.Pick([]string{"4583a7c-pebble"}, []string{
+	for _, name := range tier.Pick([]string{"7f3f550-pebble"}, []string{
 		"900c330-btree", "900c330-pebble", "c73c0b5-btree", "c73c0b5-pebble", "5f15072-btree", "5f15072-pebble",
-		"4583a7c-btree", "4583a7c-pebble",
+		"4583a7c-btree", "4583a7c-pebble", "7f3f550-btree", "7f3f550-pebble",
 	}) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -96,10 +96,11 @@ func TestDataOfReleasedCommitsOpens(t *testing.T) {
 			require.NoError(t, json.Unmarshal([]byte(c.read("range.json")), &last))
 			require.Equal(t, fmt.Sprintln("revision", last.Revision+1), s.good("put", "new", "key"))
 			commit, engine, _ := strings.Cut(name, "-")
-			if commit == "4583a7c" {
+			hasCatalog := commit == "4583a7c" || commit == "7f3f550"
+			if hasCatalog {
 				c.checkCatalog()
 			}
-			if commit == "5f15072" || commit == "4583a7c" {
+			if commit == "5f15072" || hasCatalog {
 				c.checkStreams()
 				c.checkOwners()
 				c.checkArchive(engine)

@@ -44,15 +44,15 @@ func TestRollback(t *testing.T) {
 			d := newDeployment(t, engine)
 			d.placeOrders(*releasedOrders)
 
-			d.deploy("")
+			d.upgrade()
 			d.awaitCatalog(3)
 			d.placeOrders(*currentOrders)
-			require.Contains(t, d.good("status"), "downgrade: possible to release "+*releaseNumber)
+			d.checkDowngradeIsPossible()
 
-			d.deploy(*released)
+			d.rollBackAfterCrashes()
 			d.placeOrders(*releasedOrders)
 
-			d.deploy("")
+			d.upgrade()
 			d.placeOrders(*currentOrders)
 		})
 	}
@@ -84,21 +84,53 @@ func (d *deployment) startNode(i int) {
 	d.nodes[i] = d.server(i, d.name(i), append(d.initial(), "--engine", d.engine)...)
 }
 
-// deploy restarts one node at a time with a program. The last one is killed, so that the program also has to
+// upgrade restarts one node at a time with this program. The last one is killed, so that the program also has to
 // recover the other version's journal.
-func (d *deployment) deploy(program string) {
-	d.program = program
+func (d *deployment) upgrade() {
+	d.program = ""
 	for i, signal := range []syscall.Signal{syscall.SIGTERM, syscall.SIGTERM, syscall.SIGKILL} {
 		node := i + 1
-		d.nodes[node].signal(d.t, signal)
-		d.nodes[node].end(d.t)
-		d.startNode(node)
-		d.nodes[node].line(d.t, d.name(node)+" pid=")
-		eventually(d.t, d.name(node)+" is ready", func() bool {
-			_, text := page(d.t, d.port(node, 3), "/readyz")
-			return text == "ok\n"
-		})
+		d.stopNode(node, signal)
+		d.restartNode(node)
 	}
+}
+
+// rollBackAfterCrashes kills two nodes, and starts one with the release. That has to serve without the other, so it
+// must not take its directory for an old copy. The remaining node goes back after a clean stop.
+func (d *deployment) rollBackAfterCrashes() {
+	d.program = *released
+	d.stopNode(3, syscall.SIGKILL)
+	d.stopNode(2, syscall.SIGKILL)
+	d.restartNode(2)
+	d.good("put", "k", "with two nodes")
+	d.restartNode(3)
+	d.stopNode(1, syscall.SIGTERM)
+	d.restartNode(1)
+}
+
+// checkDowngradeIsPossible checks that status names the release, or an older one.
+func (d *deployment) checkDowngradeIsPossible() {
+	status := d.good("status")
+	_, offer, _ := strings.Cut(status, "downgrade: possible to release ")
+	var release, oldest int
+	_, err := fmt.Sscanf(*releaseNumber+" "+offer, "0.%d 0.%d", &release, &oldest)
+	require.NoError(d.t, err, status)
+	require.LessOrEqual(d.t, oldest, release, status)
+}
+
+func (d *deployment) stopNode(node int, signal syscall.Signal) {
+	d.nodes[node].signal(d.t, signal)
+	d.nodes[node].end(d.t)
+}
+
+// restartNode starts a node, and waits until it is ready.
+func (d *deployment) restartNode(node int) {
+	d.startNode(node)
+	d.nodes[node].line(d.t, d.name(node)+" pid=")
+	eventually(d.t, d.name(node)+" is ready", func() bool {
+		_, text := page(d.t, d.port(node, 3), "/readyz")
+		return text == "ok\n"
+	})
 }
 
 // placeOrders has a service check all orders and add more. Every node then has a new snapshot and the same state.
