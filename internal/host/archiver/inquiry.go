@@ -99,7 +99,8 @@ func (q *Inquiry) judge(
 	}
 	// A backup with a later time than the restore would count as proof that the owner is alive.
 	if e.wrote.After(time.Now()) {
-		return fmt.Errorf("%w: its last backup is ahead of this machine's clock; check the clock", errMayBeAlive)
+		return fmt.Errorf("%w: its last backup, of %s, is ahead of this machine's clock; set the clock, or, if "+
+			"it is right, restore by hand", errMayBeAlive, e.wrote.UTC().Format(time.RFC3339))
 	}
 	return nil
 }

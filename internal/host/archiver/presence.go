@@ -129,10 +129,10 @@ func (p *presence) turn(ctx context.Context) {
 	bound := keyOf(a.host.Node).id != ""
 	if !v.Leaderless {
 		p.node.SetStranded(false)
-		p.leaving = false
 	}
 	if !v.Leaderless && !p.replaced.Load() && !p.returning {
 		p.settledAt = time.Now()
+		p.leaving = false
 	}
 	if bound && !p.returning {
 		p.pollQuestion(ctx, v)

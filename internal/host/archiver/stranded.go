@@ -57,8 +57,7 @@ func (p *presence) seekWayOut(ctx context.Context, v witness.View, gone bool) {
 		reason = "the cluster that it began to join is gone"
 	}
 	// A group with a leader may have taken writes since the check, so that is repeated behind the fence.
-	takesWrites := slices.ContainsFunc(a.host.Node.Groups(), func(g *node.Group) bool { return g.Role().Leader != "" })
-	if reason != "" && (p.leaving || !takesWrites) {
+	if reason != "" && p.leaving {
 		a.host.StartOver(reason)
 	}
 	p.leaving = reason != ""
