@@ -64,6 +64,8 @@ func (n *Node) downgradeObstacle(to release) string {
 		}
 	}
 	switch {
+	case n.split.fencedBy.Load() != nil:
+		return "the node is fenced because of another cluster"
 	case !to.extended && n.catalog.isExtended():
 		return whyExtended(n.catalog.localState())
 	case !to.catalog && n.identity.needsCatalog.Load():
