@@ -46,7 +46,8 @@ import (
 //   - ctx's error: the call was a read, or a write that had not been submitted to Raft yet. Nothing
 //     was done.
 //
-// If this node loses its leader, a write in progress waits for its outcome until ctx's deadline.
+// If this node loses its leader, a write in progress waits for its outcome until ctx's deadline. A
+// forwarded write fails with ErrUncertain if its connection breaks; [Update] outlasts that too.
 // Without a deadline, it fails with ErrUncertain after at most five election timeouts. A write that
 // begins while no majority of the voters is reachable can block until ctx is done, so give ctx a deadline.
 type Store struct {
