@@ -67,7 +67,8 @@ func (a *Archiver) startUpkeep(ctx context.Context, assigned []node.GroupID, fai
 		u.keep = keep
 	}
 	pause = min(checkAfterIntervals*a.opts.Interval, checkInterval) * time.Duration(1+u.files.Load()/smallArchive)
-	if a.rests() {
+	// A storage that loses files should show while the operator still watches the start.
+	if a.rests() && time.Since(a.createdAt) >= 2*checkInterval {
 		pause = max(pause, restingInterval)
 	}
 	check := time.Since(u.checkedAt) >= min(pause, maxCheckInterval)
