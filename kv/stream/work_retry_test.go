@@ -2,6 +2,7 @@ package stream_test
 
 import (
 	"context"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -60,5 +61,30 @@ func TestACanaryGetsItsJobsWithOneAttemptForEachInstance(t *testing.T) {
 		f.enqueue(0, 80)
 		f.awaitDrained()
 		require.ElementsMatch(f, numbers(0, 80), f.bodies("out"))
+	})
+}
+
+func TestABacklogOfLastAttemptsWaitsOnlyOnce(t *testing.T) {
+	embedded(t, func(f fixture) {
+		const n = 9000 // More than the scheduler keeps in memory.
+		opts := stream.WorkOptions{Concurrency: 1, StopTimeout: 1, MaxAttempts: 2}
+		opts.Backoff = func(int) time.Duration { return time.Second }
+		f.work(opts, untilCanceled)
+		f.enqueue(0, 1)
+		time.Sleep(2 * time.Second)
+		opts.Concurrency = 256
+		var done atomic.Int64
+		f.work(opts, func(_ context.Context, job intJob) error {
+			if job.Attempt == 1 {
+				return errBroken
+			}
+			done.Add(1)
+			return nil
+		})
+		for i := 1; i <= n; i += 500 {
+			f.enqueue(i, i+500)
+		}
+		time.Sleep(45 * time.Second)
+		require.EqualValues(f, n, done.Load())
 	})
 }

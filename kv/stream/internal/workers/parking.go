@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -85,22 +86,28 @@ func (s *scheduler) reschedule(j *job, pause time.Duration) {
 	s.putDue(j)
 }
 
-// hasBlockedParked reports whether parked jobs are ready while a handler is free that may not run them.
-func (s *scheduler) hasBlockedParked() bool { return s.plan.Idle && len(s.ready.parked) > 0 }
+// hasBlockedParked reports whether a handler is free while there are suspects that postponeBlocked can put off.
+// With any other job, the alarm would fire again and again for rounds that free no memory.
+func (s *scheduler) hasBlockedParked() bool {
+	later := s.ready.parked[len(s.ready.parked)/2:]
+	return s.plan.Idle && slices.ContainsFunc(later, func(j *job) bool { return j.IsSuspect(s.MaxAttempts) })
+}
 
 // isCrowded reports whether a parked job is due for which there is no memory.
 func (s *scheduler) isCrowded() bool { return s.loadedFull() && s.nextDue <= s.clock.now() }
 
-// postponeBlocked frees memory if jobs that wait for particular instances fill it, and so keep other due jobs
-// from a free handler.
+// postponeBlocked frees memory if suspects that wait for particular instances fill it, and so keep other due jobs
+// from a free handler. Other retries stay: their wait ends soon, and would begin again with a new due time.
 func (s *scheduler) postponeBlocked() {
 	if !s.hasBlockedParked() || !s.isCrowded() {
 		return
 	}
-	for keep := len(s.ready.parked) / 2; len(s.ready.parked) > keep && !s.roundFull(); {
-		last := len(s.ready.parked) - 1
-		s.reschedule(s.ready.parked[last], postponement)
-		s.ready.parked = s.ready.parked[:last]
+	keep := len(s.ready.parked) / 2
+	for i := len(s.ready.parked) - 1; i >= keep && !s.roundFull(); i-- {
+		if j := s.ready.parked[i]; j.IsSuspect(s.MaxAttempts) {
+			s.reschedule(j, postponement)
+			s.ready.parked = slices.Delete(s.ready.parked, i, i+1)
+		}
 	}
 }
 

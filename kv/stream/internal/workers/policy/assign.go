@@ -294,7 +294,7 @@ func (p *planner) avoids(j *Job, in *slot) bool {
 	switch {
 	case better == 0, untried == 0 && !failedHereLast:
 	case lastChance:
-		waits = p.Now.Sub(j.Since) < lastChanceWait
+		waits = p.Now.Sub(j.DueAt) < lastChanceWait
 	case !p.Crowded:
 		waits = p.Now.Sub(j.DueAt) < briefWait
 	}

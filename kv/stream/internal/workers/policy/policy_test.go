@@ -40,7 +40,7 @@ func TestAnOverdueJobRepeatsAnInstanceOnlyIfTheUntriedOnesAreBusy(t *testing.T) 
 
 	j.Attempts = 9
 	require.Equal(t, Plan{Idle: true, Timed: true}, assign(0, []*Job{j}, busy(1), busy(2, 0, 0, 0, 0)))
-	j.Since = now.Add(-lastChanceWait)
+	j.DueAt = now.Add(-lastChanceWait)
 	require.Len(t, assign(0, []*Job{j}, busy(1), busy(2, 0, 0, 0, 0)).Grants, 1)
 }
 
