@@ -155,3 +155,67 @@ func TestAStalledOrUncertainEarlyCommitFailsNoReadAndDuplicatesNothing(t *testin
 		})
 	}
 }
+
+func TestAHandlerThatWaitsForAFailedEarlyCommitRunsAgain(t *testing.T) {
+	wait := func(f fixture) error {
+		_, err := f.db.ReadStream(f.ctx, "out", kv.StreamReadOptions{Wait: time.Hour})
+		return err
+	}
+	for name, test := range map[string]struct {
+		read  func(fixture) error
+		takes time.Duration
+	}{
+		"nested Update": {func(f fixture) error {
+			return kv.Update(f.ctx, f.db, func(*kv.Tx) error { return wait(f) })
+		}, 0},
+		"another goroutine": {func(f fixture) error {
+			result := make(chan error)
+			go func() { result <- wait(f) }()
+			return <-result
+		}, 30 * time.Second},
+	} {
+		t.Run(name, func(t *testing.T) {
+			both(t, func(f fixture) {
+				conflict := sync.OnceFunc(func() {
+					_, err := f.db.Put(f.ctx, []byte("k"), nil)
+					assert.NoError(f, err)
+				})
+				f.publish("a", "b")
+				opts := stream.Options{MaxAttempts: 1, OnFailure: stream.Skip}
+				f.start(opts, func(tx *kv.Tx, msg stream.Message) error {
+					if msg.Offset == 0 {
+						_, _ = tx.Get([]byte("k"))
+						return forward(tx, msg)
+					}
+					conflict()
+					return errors.Join(test.read(f), forward(tx, msg))
+				})
+				if test.takes > 0 {
+					time.Sleep(test.takes - time.Second)
+					require.Empty(f, f.bodies("out"))
+				}
+				time.Sleep(3 * time.Second)
+				require.Equal(f, []string{"a", "b"}, f.bodies("out"))
+			})
+		})
+	}
+}
+
+func TestAHandlerWhoseHeldReadIsCanceledRunsAgain(t *testing.T) {
+	embedded(t, func(f fixture) {
+		f.publish("a", "b")
+		f.start(stream.Options{}, func(tx *kv.Tx, _ stream.Message) error {
+			ctx, cancel := context.WithCancel(f.ctx)
+			time.AfterFunc(time.Millisecond, cancel)
+			found := make(chan int)
+			go func() {
+				page, _ := f.db.ReadStream(ctx, "out", kv.StreamReadOptions{})
+				found <- len(page.Messages)
+			}()
+			tx.Append("out", fmt.Append(nil, <-found))
+			return nil
+		})
+		f.await(caughtUp)
+		require.Equal(f, numbers(0, 2), f.bodies("out"))
+	})
+}

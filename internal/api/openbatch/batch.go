@@ -3,6 +3,7 @@ package openbatch
 import (
 	"sync"
 	"sync/atomic"
+	"time"
 )
 
 // tickets orders the beginnings of steps and reads.
@@ -40,7 +41,8 @@ type hold struct {
 	start     sync.Once
 	settled   chan struct{}
 	committed bool
-	// missed is set if a read has gone on without the commit.
+	failedAt  time.Time
+	// missed is set if a read has gone on or ended without the commit.
 	missed atomic.Bool
 }
 

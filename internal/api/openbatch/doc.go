@@ -6,6 +6,7 @@
 // ended or the earlier steps have committed. That is right for every caller, and the step keeps running.
 //
 // Only if that commit fails or stalls does the read go on without it. The step is then discarded, and runs again.
+// The same happens if the read's context ends first.
 //
 // Two handles are of the same store unless their group names or their clusters' IDs are known to differ.
 package openbatch

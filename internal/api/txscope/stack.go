@@ -24,8 +24,10 @@ func (a *Attempt) Call(fn func() error) error { return running.call(a, fn) }
 // Enclosing returns the innermost attempt on the caller's goroutine, or nil. REQUIRES: a.Call has returned.
 func (a *Attempt) Enclosing() *Attempt { return running.enclosing(a) }
 
-// IsCaller reports whether a is the innermost attempt on the caller's goroutine.
-func (a *Attempt) IsCaller() bool { return running.current() == a }
+// IsCaller reports whether a is running on the caller's goroutine, even around a nested Update.
+func (a *Attempt) IsCaller() bool {
+	return running.innermost(func(other *Attempt) bool { return other == a }) != nil
+}
 
 // attemptTable numbers attempts from 1. It reuses numbers to keep them short.
 type attemptTable struct {
@@ -41,7 +43,7 @@ type attemptTable struct {
 	numbers, tickets uint64
 }
 
-// call calls fn so that current finds the attempt.
+// call calls fn so that innermost finds the attempt.
 func (t *attemptTable) call(a *Attempt, fn func() error) error {
 	number := t.add(a)
 	returned := false
@@ -88,18 +90,18 @@ func (t *attemptTable) remove(number uint64, reuse bool) {
 	}
 }
 
-// enclosing is current for a caller whose own attempt is inner. The function of inner has returned.
+// enclosing is innermost for a caller whose own attempt is inner. The function of inner has returned.
 func (t *attemptTable) enclosing(inner *Attempt) *Attempt {
 	// An enclosing function began before inner and still runs. Few others outlast a whole commit, so
 	// most Updates never read their stack.
 	if oldest := t.oldest.Load(); oldest == 0 || oldest > inner.ticket {
 		return nil
 	}
-	return t.current()
+	return t.innermost(func(*Attempt) bool { return true })
 }
 
-// current returns the innermost attempt that is running on the caller's goroutine, or nil.
-func (t *attemptTable) current() *Attempt {
+// innermost returns the innermost matching attempt that is running on the caller's goroutine, or nil.
+func (t *attemptTable) innermost(matches func(*Attempt) bool) *Attempt {
 	if t.oldest.Load() == 0 {
 		return nil
 	}
@@ -124,7 +126,7 @@ func (t *attemptTable) current() *Attempt {
 		t.mu.Lock()
 		attempt := t.byNumber[number]
 		t.mu.Unlock()
-		if attempt != nil {
+		if attempt != nil && matches(attempt.Value.(*Attempt)) {
 			return attempt.Value.(*Attempt)
 		}
 	}
