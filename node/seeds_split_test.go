@@ -117,7 +117,8 @@ func TestANewClusterIsFencedUntilItIsReinstated(t *testing.T) {
 		s.startAt(5, 8)
 		s.requireOneCluster()
 		s.startAt(7) // It has missed the decision.
-		time.Sleep(3 * time.Second)
+		// The site answers no dial that began while a host was down, so some links are back only after its timeout.
+		time.Sleep(12 * time.Second)
 		s.requireWrites(nil, 4, 5, 6, 7, 8)
 	})
 }
