@@ -83,12 +83,13 @@ func (q *Inquiry) judge(
 		if err := q.ask(ctx, wait); err != nil {
 			return err
 		}
-	} else { // Addresses that are known to be deserted must not delay the restore.
+	}
+	silent := q.silence.observe(e.signsOfLife(0), began)
+	if silent >= wait/2 { // Addresses that are known to be deserted must not delay the restore.
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, lookInterval)
 		defer cancel()
 	}
-	silent := q.silence.observe(e.signsOfLife(0), began)
 	ids, addresses := e.whereabouts()
 	if find != nil && find(ctx, ids, addresses) {
 		return fmt.Errorf("%w: one of its members answers", errMayBeAlive)
