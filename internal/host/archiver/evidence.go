@@ -198,10 +198,10 @@ func (e *evidence) signsOfLife(from uint64) []string {
 	signs := []string{"read"} // The silence begins with the first read.
 	if e.latest != nil {
 		s := lastSeries(e.latest)
-		if s.Until.UnixNano() > 0 {
+		if e.ranAfterRecords() { // A node that starts over adds old entries, which are no sign of life.
 			signs = append(signs, s.Until.String())
 		}
-		if e.wrote.After(s.Changed) { // A last backup without a quorum advances only Changed.
+		if e.wrote.After(s.Changed) { // A last backup without a quorum never gets past Changed.
 			signs = append(signs, e.wrote.UTC().String())
 		}
 	}
