@@ -53,6 +53,11 @@ func (q *Inquiry) look(ctx context.Context, find func(context.Context, []string,
 	if verdict == nil {
 		verdict = q.judge(ctx, e, began, find)
 	}
+	if ctx.Err() != nil {
+		// The node closes or starts over, which says nothing about the owner.
+		q.publish(e, ctx.Err())
+		return ctx.Err()
+	}
 	if verdict != nil && !errors.Is(verdict, errMayBeAlive) {
 		q.silence = silence{} // The owner may have been unable to answer, too.
 	}
