@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"math"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/kv/archive"
@@ -239,15 +240,30 @@ func hasNew(now, before []string) bool {
 
 // silence measures for how long there has been no new sign of life, on this machine's clock alone.
 type silence struct {
-	signs []string
+	// seen has when each present sign was first seen, and since is the latest such time of any past one.
+	seen  map[string]time.Time
 	since time.Time
 }
 
 // observe takes the signs of a read that began at a time, and returns the silence that they prove.
 func (s *silence) observe(signs []string, began time.Time) time.Duration {
-	if hasNew(signs, s.signs) {
-		s.since = time.Now()
+	isClaim := func(sign string) bool { return strings.HasPrefix(sign, claimPrefix) }
+	now := time.Now()
+	seen := map[string]time.Time{}
+	for _, sign := range signs {
+		at, known := s.seen[sign]
+		if !known {
+			at = now
+		}
+		seen[sign] = at
+		if !known && !isClaim(sign) { // A claim counts only until it is withdrawn.
+			s.since = now
+		}
 	}
-	s.signs = signs
-	return max(0, began.Sub(s.since))
+	s.seen = seen
+	silent := began.Sub(s.since)
+	for _, at := range seen {
+		silent = min(silent, began.Sub(at))
+	}
+	return max(0, silent)
 }
