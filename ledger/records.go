@@ -111,6 +111,13 @@ func (l *Ledger) recordsFromDisk(prev, last raft.EntryID, maxBytes int) ([]byte,
 	if err := c.seek(prev.Index + 1); err != nil {
 		return nil, prev, err
 	}
+	// The cursor notices only the truncations after its seek, and one may have come before.
+	l.mu.Lock()
+	err := l.idx.holds(prev, last)
+	l.mu.Unlock()
+	if err != nil {
+		return nil, prev, errStale
+	}
 	if c.at.tip.ID.Term != 0 && c.at.tip.ID != prev {
 		return nil, prev, c.mismatchError(prev, c.at.tip.ID)
 	}
