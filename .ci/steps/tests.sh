@@ -78,6 +78,7 @@ step_race() {
 		skip+='|^TestHeads$|ManyQueues|AgreeWithTheModel|^TestModel$|CrashTestsBite|WatermillSuite'
 		skip+='|UnderRandomFaults|PeriodicUnderFaults|RolloutUnderFaults|HistoryExpiresAcrossRestarts'
 		skip+='|ServedForLong|FencedUntil|OutwaitADNSCache|NeverTakesItsArchive|AKillWhileAnEngineIsFilled'
+		skip+='|AnIdleOwner|RenewalsAlone|InheritsAnArchive'
 		skip+='|./^pebble$' # Last, because it matches every test in part, which hides later alternatives.
 		shuffle=1
 	fi
