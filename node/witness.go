@@ -83,7 +83,10 @@ func (w *witnessState) leaders() (v witness.View) {
 	own := n.catalog.replica()
 	if own != nil {
 		v.Index = own.configuration.Load().ID.Index
-	} else { // The catalog begins only when all members are there.
+	}
+	// The catalog begins only when all members are there, and so does automatic membership after a restore.
+	awaitsPolicy := n.opts.Voters > 0 && n.Timeline() != 0 && !n.catalog.policy.ready.Load() && !n.catalog.isExtended()
+	if own == nil || (awaitsPolicy && n.identity.home.startedEmpty) {
 		missing := func(m witness.Member) bool { return !n.catalog.isConnected(m.ID) }
 		v.Leaderless = slices.ContainsFunc(w.members(), missing)
 	}
