@@ -70,6 +70,7 @@ type run struct {
 	replicas        []*replica
 	firstCluster    string
 	stopWasClean    bool
+	voterWasKilled  bool
 
 	services sync.WaitGroup
 	// idle keeps the service from taking orders by itself.

@@ -43,6 +43,12 @@ func (r *run) lose(replicas []*replica) {
 	began := time.Now()
 	cluster := replicas[0].cluster()
 	r.alive.Store(nil)
+	// A voter that was killed a moment ago may still have its vote, and it never closes.
+	voters := replicas[0].store.Group().Members().Configuration
+	r.voterWasKilled = slices.ContainsFunc(r.replicas, func(p *replica) bool {
+		restarted := slices.ContainsFunc(replicas, func(other *replica) bool { return other.name == p.name })
+		return p.killed.Load() && !restarted && p.store != nil && voters.IsVoter(p.store.Host().Node().ID())
+	})
 	killed := pick(r, 0, 0, 0, 1, len(replicas), len(replicas))
 	r.kill(replicas[:killed])
 	r.close(replicas[killed:])
@@ -56,7 +62,7 @@ func (r *run) lose(replicas []*replica) {
 
 // restoreTime is the bound for a restore after the last stop.
 func (r *run) restoreTime() time.Duration {
-	if r.stopWasClean {
+	if r.stopWasClean && !r.voterWasKilled {
 		return startTime
 	}
 	return startTime + crashTime
