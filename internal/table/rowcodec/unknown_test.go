@@ -4,7 +4,9 @@ import (
 	"encoding/json"
 	"fmt"
 	"math"
+	"math/big"
 	"math/rand/v2"
+	"net/netip"
 	"reflect"
 	"testing"
 	"time"
@@ -136,6 +138,7 @@ func TestElementsWithoutAnIDMatchOnlyIfUnchanged(t *testing.T) {
 	for _, f := range formats {
 		requireReads(t, f, rewrite(t, f, mustMarshal(t, f, stored), []line1{{4, 5, 6}}), stored[1:])
 		requireNotKept(t, f, []item2{{1, 0, 10}, {1, 0, 0}}, []item1{{1, 0}}, "changed or replaced")
+		requireNotKept(t, f, []item2{{1, 0, 10}, {1, 0, 0}}, []item1{{1, 0}, {1, 5}}, "changed or replaced")
 		for _, put := range [][]line1{
 			{{1, 8, 9}, {4, 5, 6}}, {{7, 8, 9}, {4, 5, 6}},
 			{{7, 2, 3}, {4, 5, 6}}, {{7, 8, 3}, {4, 5, 6}}, {{7, 5, 6}}, {{4, 2, 3}, {7, 5, 6}},
@@ -152,19 +155,45 @@ func TestOnlyAnUnknownValueBlocksAnEdit(t *testing.T) {
 	stored := func(removed any) any { return []map[string]any{{"V": "a", "Removed": removed}} }
 	put := []box[string]{{"b"}}
 	for _, f := range formats {
-		for _, empty := range []any{nil, "", 0, 0.0, false, []int{}, []byte{}, time.Time{}, boxed(item1{})} {
+		for _, empty := range []any{
+			nil, "", 0, 0.0, false, []int{}, []byte{}, time.Time{}, boxed(item1{}), [3]int{}, [32]byte{}, [2]Base{},
+			new(big.Int), new(big.Float), new(big.Rat), netip.AddrPort{}, netip.Prefix{},
+			map[string]any{"A": 0, "B": struct{}{}},
+		} {
 			rewrite(t, f, mustMarshal(t, f, stored(empty)), put)
 			rewrite(t, f, mustMarshal(t, f, []any{stored(empty)}), [][]box[string]{put})
 		}
-		for _, value := range []any{"0", -1, 0.5, true, []int{0}, []byte{0}, noon, Base{1}, map[string]struct{}{"a": {}}} {
+		for _, value := range []any{
+			"0000", -1, 0.5, true, []int{0}, []byte{0}, noon, Base{1}, map[string]struct{}{"a": {}}, [2]int{0, 1},
+			big.NewFloat(0.5), netip.MustParsePrefix("0.0.0.0/0"), netip.MustParsePrefix("::/0"),
+		} {
 			requireNotKept(t, f, stored(value), put, "changed or replaced")
 		}
 	}
+	requireNotKept(t, msgpackFormat, stored("0"), put, "changed or replaced")
 	type renamed struct {
 		New string `msgpack:",alias:V"`
 	}
 	row := rewrite(t, msgpackFormat, mustMarshal(t, msgpackFormat, []renamed{{"a"}}), put)
 	requireReads(t, msgpackFormat, row, []renamed{{"b"}})
+}
+
+func TestAnEditKeepsUnknownFieldsThatLookLikeZero(t *testing.T) {
+	type older struct{ Name, City string }
+	type newer struct {
+		Name, City string
+		Limit      *int
+		Counts     map[string]int
+	}
+	filled := func(name, city string) newer { return newer{name, city, new(0), map[string]int{name: 0}} }
+	for _, f := range formats {
+		stored := []newer{filled("a", "1"), filled("b", "2"), filled("c", "3")}
+		put := []older{{"n", "9"}, {"x", "2"}, {"a", "y"}}
+		want := []newer{{Name: "n", City: "9"}, filled("b", "2"), filled("a", "y")}
+		want[1].Name = "x"
+		requireReads(t, f, rewrite(t, f, mustMarshal(t, f, stored), put), want)
+		requireReads(t, f, rewrite(t, f, mustMarshal(t, f, [][]newer{stored}), [][]older{put}), [][]newer{want})
+	}
 }
 
 func TestTaggedFieldsIdentifyAnElement(t *testing.T) {
