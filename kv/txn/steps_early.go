@@ -61,6 +61,7 @@ func (s *steps) noteFinished() {
 
 // commitFinished makes an early commit. It runs beside the current step.
 func (s *steps) commitFinished(commit txscope.CommitEarly) bool {
+	txscope.Of(s.tx).Unlabel() // A read that a wrapper of the DB makes here must not wait for this commit forever.
 	s.early.err = commit(s.number-1, func(into txscope.Stepper) error {
 		if s.early.written != nil { // Only running the steps again can resolve a conflict.
 			return errEarlyConflict

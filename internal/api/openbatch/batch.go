@@ -3,7 +3,6 @@ package openbatch
 import (
 	"sync"
 	"sync/atomic"
-	"time"
 )
 
 // tickets orders the beginnings of steps and reads.
@@ -22,7 +21,7 @@ type Batch struct {
 	// CommitFinished commits the steps before the running one, and reports whether it has succeeded. It is called
 	// at most once in a step, on a goroutine of its own.
 	CommitFinished func() bool
-	// InStep reports whether its caller is on the goroutine that runs the steps.
+	// InStep reports whether its caller is on the goroutine that runs the steps, or on one that they have started.
 	InStep func() bool
 
 	streams map[string]bool
@@ -41,8 +40,7 @@ type hold struct {
 	start     sync.Once
 	settled   chan struct{}
 	committed bool
-	failedAt  time.Time
-	// missed is set if a read has gone on or ended without the commit.
+	// missed is set if a read has gone on without the commit, or one of the step's own has ended without it.
 	missed atomic.Bool
 }
 

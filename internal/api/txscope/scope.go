@@ -3,6 +3,7 @@ package txscope
 import (
 	"context"
 	"errors"
+	"unsafe"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/openbatch"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -92,6 +93,8 @@ type Attempt struct {
 
 	// ticket orders the attempts of all Updates by their start.
 	ticket uint64
+	// labels are those that Label has set.
+	labels unsafe.Pointer
 }
 
 func (s *Scope) scopeAttempt() *Attempt { return &s.attempt }
