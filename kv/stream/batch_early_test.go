@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"runtime/pprof"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -274,4 +275,144 @@ func TestAnImpatientReaderRepeatsNoHandler(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestAnEarlyCommitCausesNoConflict(t *testing.T) {
+	key := []byte("k")
+	put := func(tx *kv.Tx) { tx.Put(key, nil) }
+	nothing := func(*kv.Tx) string { return "" }
+	revision := func(tx *kv.Tx) string {
+		_, _ = tx.Get([]byte("other"))
+		return fmt.Sprint(tx.Revision() > 0)
+	}
+	messages := func(offset uint64) func(*kv.Tx) string {
+		return func(tx *kv.Tx) (seen string) {
+			for m := range tx.Messages("out", offset) {
+				seen += fmt.Sprint(m.Offset, string(m.Body))
+			}
+			return seen
+		}
+	}
+	for name, test := range map[string]struct {
+		first func(*kv.Tx)
+		last  func(*kv.Tx) string
+		want  string
+	}{
+		"blind put":           {put, nothing, ""},
+		"blind delete":        {func(tx *kv.Tx) { tx.Delete(key) }, nothing, ""},
+		"blind range":         {func(tx *kv.Tx) { tx.DeletePrefix(key) }, nothing, ""},
+		"revision":            {put, revision, "true"},
+		"messages":            {put, messages(0), "0a1b"},
+		"messages from there": {put, messages(1), "1b"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			both(t, func(f fixture) {
+				calls := 0
+				f.publish("a", "b", "c")
+				stop := f.start(stream.Options{}, func(tx *kv.Tx, msg stream.Message) error {
+					calls++
+					if msg.Offset < 2 {
+						test.first(tx)
+						return forward(tx, msg)
+					}
+					if test.want != "true" { // Revision asks the store only once.
+						assert.Equal(f, test.want, test.last(tx), "before the early commit")
+					}
+					time.Sleep(2 * time.Second)
+					tx.Append("out", []byte(test.last(tx)))
+					return nil
+				})
+				time.Sleep(time.Second)
+				require.Equal(f, []string{"a", "b"}, f.bodies("out"))
+				_, err := f.db.Put(f.ctx, key, []byte("later"))
+				require.NoError(f, err)
+				f.await(caughtUp)
+				stop()
+				require.Equal(f, 3, calls)
+				require.Equal(f, []string{"a", "b", test.want}, f.bodies("out"))
+			})
+		})
+	}
+}
+
+func TestALastMessageThatUsesAnEarlierWriteConflictsAfterAnEarlyCommit(t *testing.T) {
+	key := []byte("k")
+	put := func(tx *kv.Tx) { tx.Put(key, []byte("1")) }
+	remove := func(tx *kv.Tx) { tx.Delete(key) }
+	removeAll := func(tx *kv.Tx) { tx.DeletePrefix(key) }
+	add := func(tx *kv.Tx) { tx.Add(key, 1) }
+	double := func(tx *kv.Tx) {
+		item, _ := tx.Get(key)
+		tx.Put(key, append(item.Value, item.Value...))
+	}
+	count := func(tx *kv.Tx) {
+		n, _ := tx.Count(kv.RangeOptions{Prefix: key})
+		tx.Put(key, fmt.Append(nil, n))
+	}
+	for name, test := range map[string]struct {
+		first, last func(*kv.Tx)
+		want        string
+	}{
+		"get":              {put, double, "1010"},
+		"add":              {put, add, "11"},
+		"add to a deleted": {removeAll, add, "11"},
+		"count":            {removeAll, count, "1"},
+		"second delete":    {remove, remove, ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			embedded(t, func(f fixture) {
+				f.publish("a", "b")
+				f.start(stream.Options{}, func(tx *kv.Tx, msg stream.Message) error {
+					[]func(*kv.Tx){test.first, test.last}[msg.Offset](tx)
+					time.Sleep(time.Duration(msg.Offset) * 2 * time.Second)
+					return forward(tx, msg)
+				})
+				time.Sleep(time.Second)
+				require.Equal(f, []string{"a"}, f.bodies("out"))
+				_, err := f.db.Put(f.ctx, key, []byte("10"))
+				require.NoError(f, err)
+				f.await(caughtUp)
+				item, _ := f.db.Get(f.ctx, key)
+				require.Equal(f, test.want, string(item.Value))
+			})
+		})
+	}
+}
+
+// releasesDB counts the requests that only end a reservation, and those that make one.
+type releasesDB struct {
+	kv.DB
+	reserved, released *atomic.Int64
+}
+
+func (db releasesDB) Txn(ctx context.Context, txn kv.Txn) (kv.TxnResult, error) {
+	if txn.Reservation.TTL > 0 {
+		db.reserved.Add(1)
+	} else if txn.Reservation.ID != 0 && len(txn.Success) == 0 {
+		db.released.Add(1)
+	}
+	return db.DB.Txn(ctx, txn)
+}
+
+func TestAFailedEarlyCommitKeepsTheReservation(t *testing.T) {
+	embedded(t, func(f fixture) {
+		db := releasesDB{f.db, new(atomic.Int64), new(atomic.Int64)}
+		f.db = db
+		conflicts := 0
+		f.publish("a", "b")
+		f.start(stream.Options{}, func(tx *kv.Tx, msg stream.Message) error {
+			_, _ = tx.Get([]byte("k"))
+			if msg.Offset == 1 && conflicts < 3 {
+				conflicts++
+				time.Sleep(30 * time.Millisecond)
+				_, err := f.db.Put(f.ctx, []byte("k"), nil)
+				assert.NoError(f, err)
+				assert.Empty(f, f.bodies("out"))
+			}
+			return forward(tx, msg)
+		})
+		f.await(caughtUp)
+		require.Positive(f, db.reserved.Load())
+		require.Zero(f, db.released.Load())
+	})
 }

@@ -20,6 +20,7 @@ func (tx *Tx) Get(key []byte) (model.Item, error) {
 		return model.Item{}, err
 	}
 	e := tx.buffer.find(key)
+	tx.noteSeen(key, e)
 	if tx.fromEarlierStep(e) && e.kind != model.OpDelete {
 		return tx.getEarlier(e)
 	}

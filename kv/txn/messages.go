@@ -34,8 +34,18 @@ func (tx *Tx) scanStream(stream string, offset uint64, yield func(model.Message)
 	defer func() { tx.scans-- }()
 	appends := tx.appends
 	opts := model.StreamReadOptions{Offset: offset, Limit: firstPage}
+	if tx.steps != nil {
+		// An early commit may store the buffered appends at any time. Begin before them, to find the revision's end.
+		opts.Offset -= min(offset, countAppends(appends, stream))
+		opts.SkipRemoved = opts.Offset < offset
+	}
 	for first := true; ; first = false {
 		page, err := tx.readStream(stream, opts)
+		if err == nil && opts.SkipRemoved && page.Info.First > offset { // The store has to report that as an error.
+			opts.Offset = offset
+			opts.SkipRemoved = false
+			page, err = tx.readStream(stream, opts)
+		}
 		if err != nil {
 			return err
 		}
@@ -49,7 +59,7 @@ func (tx *Tx) scanStream(stream string, offset uint64, yield func(model.Message)
 				end = m.Offset
 				break
 			}
-			if !yield(m) {
+			if m.Offset >= offset && !yield(m) {
 				return nil
 			}
 		}
@@ -59,6 +69,7 @@ func (tx *Tx) scanStream(stream string, offset uint64, yield func(model.Message)
 			return nil
 		}
 		opts.Offset = page.Next
+		opts.SkipRemoved = page.Next < offset
 		opts.Generation = page.Info.Generation
 		opts.Limit = min(4*opts.Limit, model.MaxPageMessages)
 	}
@@ -99,6 +110,15 @@ func (tx *Tx) trackStream(unchanged model.Compare) {
 	}
 	tx.streamReads = append(tx.streamReads, unchanged)
 	tx.charge(1, 0)
+}
+
+func countAppends(appends []model.Op, stream string) (n uint64) {
+	for i := range appends {
+		if appends[i].Stream == stream {
+			n++
+		}
+	}
+	return n
 }
 
 // yieldAppended yields the appends to a stream that ends at next, from an offset on.

@@ -70,6 +70,9 @@ func run(tx *Tx, fn func(*Tx) error) error {
 	var conflicted *Tx
 	for {
 		revision, err := tx.attempt(fn)
+		if tx.adopted != nil {
+			err = tx.endEarlyCommit(err)
+		}
 		if err == errConflict || err == errDeferred {
 			conflicted = tx
 			if _, err := tx.nestedConflict(); err != nil {

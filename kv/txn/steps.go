@@ -30,7 +30,9 @@ type steps struct {
 	granted  int
 	// cleared are the ranges that the current step has deleted.
 	cleared intervals
-	before  savepoint
+	// seen has the keys at which the current step has used the write of an earlier one, without a read.
+	seen   map[string]bool
+	before savepoint
 	// swings has the counters that one step has added to, and a later one has written.
 	swings map[*entry]swing
 	// batch holds back the reads of streams that would miss the appends of finished steps.
@@ -59,7 +61,7 @@ type stepper Tx
 
 // Steps divides the rest of the attempt into steps.
 func (s *stepper) Steps(store openbatch.Store, commit txscope.CommitEarly) txscope.Steps {
-	s.steps = &steps{tx: (*Tx)(s), swings: map[*entry]swing{}}
+	s.steps = &steps{tx: (*Tx)(s), swings: map[*entry]swing{}, seen: map[string]bool{}}
 	s.steps.batch.Store = store
 	s.steps.batch.CommitFinished = func() bool { return s.steps.commitFinished(commit) }
 	txscope.Of((*Tx)(s)).Label()
@@ -87,6 +89,7 @@ func (s *steps) Begin() {
 	s.replaced = s.replaced[:0]
 	s.granted = 0
 	s.cleared = nil
+	clear(s.seen)
 	s.before = savepoint{
 		appends: len(tx.appends), spans: len(tx.spans), required: len(tx.required), onCommit: len(tx.onCommit),
 		checks: tx.checks, visits: tx.visits, cleared: tx.buffer.cleared, lastRead: tx.nesting.lastRead.Load(),
@@ -122,7 +125,7 @@ func (s *steps) End(failed bool) (kept, more bool) {
 	}
 	full := s.bytes > fullBytes || max(ops, tx.checks) > model.MaxOps*3/4
 	if slices.ContainsFunc(tx.streamReads[s.before.streamReads:], s.onAppendedStream) {
-		return true, false // The next step is likely to read it too, and an early commit would then discard that step.
+		return true, false // The next step is likely to read it too, and each such read goes through all appends.
 	}
 	// The next step must not see the keys of a revoked lease.
 	return true, !full && len(tx.revokes) == 0 && !slices.ContainsFunc(required, s.guardsOutsideRead)
@@ -223,6 +226,17 @@ func (tx *Tx) set(e *entry, w write) {
 // fromEarlierStep reports whether the write of e, which may be nil, is that of an earlier step.
 func (tx *Tx) fromEarlierStep(e *entry) bool {
 	return tx.steps != nil && e != nil && e.kind != 0 && e.lastStep < tx.steps.number
+}
+
+// noteSeen records that the current step depends on what the buffer has for key. e is its entry, or nil.
+func (tx *Tx) noteSeen(key []byte, e *entry) {
+	s := tx.steps
+	switch {
+	case s == nil:
+	case e != nil && (e.read || e.lastStep == s.number): // The commit checks the read, or the write is the step's.
+	case tx.buffer.Wrote(key):
+		s.seen[string(key)] = true
+	}
 }
 
 // asCommitted returns an item that an earlier step has written over stored, as the commit will leave

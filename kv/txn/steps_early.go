@@ -2,9 +2,11 @@ package txn
 
 import (
 	"errors"
+	"maps"
 	"slices"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/once"
+	"github.com/ledgerkv/ledgerkv/internal/api/openbatch"
 	"github.com/ledgerkv/ledgerkv/internal/api/txscope"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
@@ -63,9 +65,6 @@ func (s *steps) noteFinished() {
 func (s *steps) commitFinished(commit txscope.CommitEarly) bool {
 	txscope.Of(s.tx).Unlabel() // A read that a wrapper of the DB makes here must not wait for this commit forever.
 	s.early.err = commit(s.number-1, func(into txscope.Stepper) error {
-		if s.early.written != nil { // Only running the steps again can resolve a conflict.
-			return errEarlyConflict
-		}
 		other := (*Tx)(into.(*stepper))
 		s.copyFinished(other)
 		s.early.written = &other.buffer
@@ -98,6 +97,18 @@ func (s *steps) copyFinished(to *Tx) {
 	to.buffer.cleared = s.before.cleared
 	to.appends = slices.Clip(f.appends)
 	to.contention = s.tx.contention // Otherwise the commit would yield to the steps' own reservation.
+	to.adopted = s
+}
+
+// endEarlyCommit ends the Update of an early commit after its one attempt, since only running the steps again can
+// resolve a conflict. It returns the places in the queues to the steps' Update, which needs them for that.
+func (tx *Tx) endEarlyCommit(err error) error {
+	tx.adopted.tx.contention = tx.contention // A running step doesn't use it, and its end waits for this Update.
+	tx.contention = contention{}
+	if err == errConflict || err == errDeferred || err == errRetry {
+		return errEarlyConflict
+	}
+	return err
 }
 
 // keepEarlyGrants keeps the leases that an early commit may have used from being reused or revoked.
@@ -123,18 +134,40 @@ func (tx *Tx) finishEarly() {
 // rebase removes the steps of an early commit from the attempt, and reports whether the last step may still commit.
 func (s *steps) rebase() bool {
 	tx := s.tx
-	// Messages may have found the earlier appends both in the store and in the attempt.
-	if slices.ContainsFunc(tx.streamReads[s.before.streamReads:], s.writtenEarlier) {
-		return false
-	}
-	if !s.rebaseKeys() || !s.rebaseSpans() || !s.rebaseWrites() {
+	if !s.rebaseStreams() || !s.rebaseKeys() || !s.rebaseSpans() || !s.rebaseWrites() {
 		return false
 	}
 	tx.appends = tx.appends[s.before.appends:]
-	tx.streamReads = tx.streamReads[s.before.streamReads:]
 	tx.required = tx.required[s.before.required:]
 	tx.onCommit = tx.onCommit[s.before.onCommit:]
 	tx.newest = model.Item{} // The keys of the early commit are newer, so they reveal a restore.
+	return true
+}
+
+// rebaseStreams leaves the stream reads of the last step, and makes them expect the appends of the early commit.
+func (s *steps) rebaseStreams() bool {
+	tx := s.tx
+	var reads []model.Compare
+	for _, c := range tx.streamReads[s.before.streamReads:] {
+		stream := string(c.Key)
+		appended := countAppends(s.finished.appends, stream)
+		switch {
+		case appended == 0:
+		case c.Target == model.TargetNextOffset:
+			// The step has seen those appends at the offsets from c.Number on, so they must be there.
+			c.Number += appended
+			last := model.StreamReadOptions{Offset: c.Number - 1, Limit: 1, Level: model.AtLeastRevision(s.early.revision)}
+			page, err := tx.db.ReadStream(openbatch.Unrelated(tx.ctx), stream, last)
+			if err != nil || len(page.Messages) == 0 || page.Messages[0].Revision != s.early.revision {
+				return false
+			}
+			reads = append(reads, model.StreamGeneration(stream).Equals(page.Info.Generation))
+		case c.Target == model.TargetGeneration && c.Number == 0: // The early commit has created the stream.
+			continue
+		}
+		reads = append(reads, c)
+	}
+	tx.streamReads = reads
 	return true
 }
 
@@ -148,15 +181,19 @@ func (s *steps) rebaseKeys() bool {
 		}
 	}
 	for _, e := range tx.buffer.all() {
-		switch {
-		case !written.Wrote(e.key):
-			continue
-		case written.deletes(e.key):
-			tx.carried = append(tx.carried, model.ModRevision(e.key).Equals(0))
-		case e.read || written.find(e.key).kind == model.OpPut: // A step sees a buffered put without a read.
-			tx.carried = append(tx.carried, model.ModRevision(e.key).Equals(s.early.revision))
+		if e.read && written.Wrote(e.key) {
+			s.seen[string(e.key)] = true
+			e.read = false
 		}
-		e.read = false
+	}
+	// Another writer may change the keys that were only written.
+	for _, key := range slices.Sorted(maps.Keys(s.seen)) {
+		switch key := []byte(key); {
+		case written.deletes(key):
+			tx.carried = append(tx.carried, model.ModRevision(key).Equals(0))
+		case written.Wrote(key):
+			tx.carried = append(tx.carried, model.ModRevision(key).Equals(s.early.revision))
+		}
 	}
 	return true
 }
@@ -167,9 +204,6 @@ func (s *steps) rebaseSpans() bool {
 	written := s.early.written
 	var untouched []*span
 	var touched []span
-	for _, keys := range written.cleared { // A step sees that these are empty without a read.
-		touched = append(touched, span{interval: keys})
-	}
 	for i, read := range tx.spans {
 		switch {
 		case read.empty(), !written.cleared.overlap(read.interval) && len(written.writesIn(read.interval)) == 0:
@@ -203,6 +237,36 @@ func (s *steps) heldUntilEarlyCommit(reads ...model.Compare) bool {
 		}
 	}
 	return true
+}
+
+// validateBeforeEarlyCommit is validate for a step beside an early commit, which has changed what the attempt has read.
+// That commit has checked the reads of the finished steps, so the attempt moves to the revision just before it.
+func (s *steps) validateBeforeEarlyCommit(compared bool) error {
+	tx := s.tx
+	before := s.early.revision - 1
+	if before != tx.revision && (!compared || !s.heldUntilEarlyCommit(s.reads()...)) {
+		return errRetry
+	}
+	tx.moveTo(before)
+	return nil
+}
+
+// reads returns comparisons that hold if what the current step has read is unchanged. It omits those that a stream
+// has no history for, which only a commit can check.
+func (s *steps) reads() (reads []model.Compare) {
+	tx := s.tx
+	for e := tx.nesting.lastRead.Load(); e != s.before.lastRead; e = e.previousRead {
+		reads = append(reads, e.unchanged())
+	}
+	for _, read := range tx.spans[s.before.spans:] {
+		reads = read.appendUnchanged(reads, tx.revision)
+	}
+	for _, c := range tx.streamReads[s.before.streamReads:] {
+		if c.Target == model.TargetNextOffset {
+			reads = append(reads, c)
+		}
+	}
+	return reads
 }
 
 // rebaseWrites leaves only the writes of the last step.

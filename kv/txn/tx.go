@@ -82,6 +82,8 @@ type Tx struct {
 
 	// steps is nil unless the attempt is divided into steps.
 	steps *steps
+	// adopted is set if the attempt is an early commit, to the steps that it commits.
+	adopted *steps
 	// batch is that of steps, for readers of the context on any goroutine.
 	batch atomic.Pointer[openbatch.Batch]
 
@@ -172,7 +174,11 @@ func (tx *Tx) PutWith(key, value []byte, opts model.PutOptions) {
 
 // Delete removes key. Deleting a missing key is not an error.
 func (tx *Tx) Delete(key []byte) {
-	if tx.buffers(model.ValidateKey(key)) && !tx.buffer.deletes(key) {
+	switch {
+	case !tx.buffers(model.ValidateKey(key)):
+	case tx.buffer.deletes(key):
+		tx.noteSeen(key, tx.buffer.find(key))
+	default:
 		tx.set(tx.buffer.entry(key), write{kind: model.OpDelete})
 	}
 }
@@ -216,6 +222,7 @@ func (tx *Tx) Add(key []byte, delta int64) {
 		return
 	}
 	// The value is known, or two deltas don't fit into one operation.
+	tx.noteSeen(key, e)
 	item, err := tx.get(key, e)
 	if item, err = tx.sum(key, delta, item, err == nil); err == nil {
 		tx.set(e, write{kind: model.OpPut, value: item.Value, lease: item.Lease})

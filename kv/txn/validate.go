@@ -56,6 +56,8 @@ func (tx *Tx) validate() error {
 	case err != nil:
 		tx.storeFailed = true
 		return err
+	case !result.Succeeded && tx.steps != nil && tx.steps.batch.AwaitCommit():
+		return tx.steps.validateBeforeEarlyCommit(compared)
 	case !result.Succeeded:
 		return tx.validateBeforeNested()
 	case !compared && result.Revision != tx.revision:

@@ -38,6 +38,7 @@ type hold struct {
 	stepEnded chan struct{}
 	// start begins the commit. settled is closed when that is over, or if the step has ended without one.
 	start     sync.Once
+	started   atomic.Bool
 	settled   chan struct{}
 	committed bool
 	// missed is set if a read has gone on without the commit, or one of the step's own has ended without it.
@@ -66,6 +67,18 @@ func (b *Batch) End() (missed bool) {
 	h.start.Do(func() { close(h.settled) })
 	<-h.settled
 	return missed
+}
+
+// AwaitCommit waits for a CommitFinished that has begun during the running step, and reports whether it has succeeded.
+func (b *Batch) AwaitCommit() bool {
+	b.mu.Lock()
+	h := b.hold
+	b.mu.Unlock()
+	if h == nil || !h.started.Load() {
+		return false
+	}
+	<-h.settled
+	return h.committed
 }
 
 // HasAppended reports whether Appended was called for a stream.

@@ -138,6 +138,7 @@ func (r heldRead) patience(ctx context.Context) time.Duration {
 
 func (r heldRead) startCommit() {
 	r.start.Do(func() {
+		r.started.Store(true)
 		go func() {
 			defer close(r.settled)
 			r.committed = r.batch.CommitFinished()
