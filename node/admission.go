@@ -340,12 +340,12 @@ func (v receiver) Connected(peer raft.NodeID, c transport.Class) {
 	n.identity.noteRecognised(peer)
 }
 
-// noteRecognised records that a peer has accepted this directory, which may be the last thing that tryAdmit needs.
+// noteRecognised records that a peer has accepted this directory, which may be all that tryFounding lacks.
 func (ni *nodeIdentity) noteRecognised(peer raft.NodeID) {
 	ni.mu.Lock()
 	defer ni.mu.Unlock()
 	ni.recognisedBy[peer] = true
-	ni.tryAdmit()
+	ni.tryFounding()
 }
 
 // Refused notes why a handshake failed, and logs each new reason once, within a bound.

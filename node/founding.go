@@ -52,9 +52,9 @@ func (ni *nodeIdentity) foundingVeto() error {
 	return nil
 }
 
-// tryAdmit forms the cluster of Options.Peers once every other initial member has recorded this
+// tryFounding forms the cluster of Options.Peers once every other initial member has recorded this
 // directory, and no seed objects. ni.mu is held.
-func (ni *nodeIdentity) tryAdmit() {
+func (ni *nodeIdentity) tryFounding() {
 	n := ni.node
 	switch {
 	case ni.admitted(), ni.joined():
@@ -90,14 +90,15 @@ func (ni *nodeIdentity) tryAdmit() {
 			"it takes part in no group until a retry succeeds", "err", err)
 		return
 	}
-	ni.admit()
+	ni.setState(stateFounder)
+	n.wakeLoops()
 }
 
-// retryAdmit is tryAdmit for a caller that does not hold ni.mu.
-func (ni *nodeIdentity) retryAdmit() {
+// retryFounding is tryFounding for a caller that does not hold ni.mu.
+func (ni *nodeIdentity) retryFounding() {
 	ni.mu.Lock()
 	defer ni.mu.Unlock()
-	ni.tryAdmit()
+	ni.tryFounding()
 }
 
 // noteSeeds records whether all seeds agree to a new cluster, and tries to form it.
@@ -105,7 +106,7 @@ func (ni *nodeIdentity) noteSeeds(agree bool) {
 	ni.mu.Lock()
 	defer ni.mu.Unlock()
 	ni.seedsAgree = agree
-	ni.tryAdmit()
+	ni.tryFounding()
 }
 
 // probe asks all known nodes whether they have a cluster, and acts on the answers. It reports whether the
@@ -164,7 +165,7 @@ func (j *joiner) probe(ctx context.Context) (joins bool) {
 	if err != nil {
 		waiting = append(waiting, err.Error())
 	}
-	if n.identity.isUndecided() || n.identity.joined() && !n.identity.isBound() {
+	if !n.identity.admitted() || (n.identity.joined() && !n.identity.isBound()) {
 		j.report(false, strings.Join(append([]string{"waiting to learn whether the cluster has run before, " +
 			"as a new cluster needs all its peers and seeds"}, waiting...), "; "))
 	}

@@ -7,19 +7,21 @@ import (
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
-// memberState is how far a node has come in becoming a member of its cluster. These are all transitions:
+// memberState is how far a node has come in becoming a member of its cluster. A node opens in the state that
+// openingState returns. These are all transitions:
 //
-//	stateUndecided -> stateFounder  tryAdmit; or Open, if the node file says Admitted
+//	stateUndecided -> stateFounder  tryFounding
 //	stateUndecided -> stateTurning  recordJoining
-//	stateTurning   -> stateJoiner   joiner.decide; or Open, if the node file says Joined
+//	stateTurning   -> stateJoiner   joiner.decide
 //	stateJoiner    -> stateTurning  recordJoining, only while the node is empty
+//	stateFounder   -> stateTurning  recordJoining, only while the node is empty
 type memberState uint32
 
 const (
 	// stateUndecided: the directory is new. The node takes part in no group until it knows whether it is an
 	// initial member.
 	stateUndecided memberState = iota
-	// stateFounder: every other initial member has recorded this directory. This state is final.
+	// stateFounder: every other initial member has recorded this directory. The node takes part in its groups.
 	stateFounder
 	// stateTurning: the node will join a running cluster. It takes part in no group yet, as its cores may still
 	// have the members and the ID from its settings.
@@ -28,6 +30,20 @@ const (
 	// this state after the members have added it.
 	stateJoiner
 )
+
+// openingState returns the state in which a node with this node file opens. join is Options.Join.
+func openingState(stored *Identity, join bool) memberState {
+	switch {
+	case stored.Joined: // A founder that has turned keeps Admitted, so this comes first.
+		return stateJoiner
+	case stored.Admitted:
+		return stateFounder
+	case join:
+		return stateTurning // With Rejoin, the file says Joined only once the node knows its ID.
+	default:
+		return stateUndecided
+	}
+}
 
 // nodeIdentity is who a running node is: its ID, its state, its cluster and its timeline. It writes the node file
 // and the cluster file, and decides which peers may connect. Any goroutine may use it.
@@ -39,7 +55,7 @@ type nodeIdentity struct {
 	mu sync.Mutex
 	// stored is the content of the node file. It is immutable, and replaced under mu.
 	stored *Identity
-	// recognisedBy are the peers that have accepted a connection from this node. tryAdmit needs all
+	// recognisedBy are the peers that have accepted a connection from this node. tryFounding needs all
 	// initial members.
 	recognisedBy map[raft.NodeID]bool
 	// processes has the process that each peer's connections belong to. See checkProcess.
@@ -64,17 +80,15 @@ type nodeIdentity struct {
 	timeline       timelineState
 }
 
-// init begins with the node file that Open has read. The node takes part in no group yet.
-func (ni *nodeIdentity) init(n *Node, stored *Identity) {
+// init begins with the node file that Open has read.
+func (ni *nodeIdentity) init(n *Node, stored *Identity, state memberState) {
 	ni.node = n
 	ni.stored = stored
 	ni.recognisedBy = map[raft.NodeID]bool{}
 	ni.processes = map[raft.NodeID]uint64{}
 	ni.id.Store(new(stored.MemberID()))
 	ni.needsCatalog.Store(stored.needsCatalog)
-	if stored.Joined || (n.opts.Join && !stored.Admitted) { // With Rejoin, the file says so only later.
-		ni.setState(stateTurning)
-	}
+	ni.setState(state)
 }
 
 // nodeFile returns the content of the node file, which must not be modified.
@@ -99,19 +113,4 @@ func (ni *nodeIdentity) admitted() bool {
 func (ni *nodeIdentity) joined() bool {
 	s := ni.state()
 	return s == stateTurning || s == stateJoiner
-}
-
-// takePart moves on to the state in which the node takes part in its groups.
-func (ni *nodeIdentity) takePart() {
-	if !ni.current.CompareAndSwap(uint32(stateUndecided), uint32(stateFounder)) {
-		ni.current.CompareAndSwap(uint32(stateTurning), uint32(stateJoiner))
-	}
-}
-
-// admit lets the node take part in its groups, and wakes the loops.
-func (ni *nodeIdentity) admit() {
-	ni.takePart()
-	for _, l := range ni.node.Loops() {
-		l.notify()
-	}
 }

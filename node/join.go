@@ -284,7 +284,7 @@ func (j *joiner) round(ctx context.Context) (ended bool) {
 	case n.join.loading.Load() && n.identity.timeline.superseded.Load() != nil:
 		j.report(false, (*n.identity.timeline.superseded.Load()).Error())
 		return true
-	case n.identity.isUndecided() || !n.identity.joined():
+	case !n.identity.admitted() || !n.identity.joined():
 		return j.decide(ctx)
 	case empty && !j.probe(ctx):
 		return false

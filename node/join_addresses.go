@@ -31,7 +31,7 @@ func (j *joiner) addresses() []string {
 			all = append(all, s.addresses...)
 		}
 	}
-	asksPeers := n.opts.Rejoin || n.identity.hasRejoined() || n.identity.isUndecided()
+	asksPeers := n.opts.Rejoin || n.identity.hasRejoined() || !n.identity.admitted()
 	for _, p := range n.opts.Peers {
 		if p.ID != n.opts.ID && asksPeers {
 			all = append(all, p.Address)

@@ -221,7 +221,9 @@ func open(opts Options, s *succession, foundsWithSeeds bool, lock io.Closer, flu
 	n.witness.node = n
 	n.witnessHolder = func() witness.Node { return &n.witness }
 	n.locator = newLocator(n)
-	n.identity.init(n, id)
+	// The state is set before connect, or the first handshake would take a member for an empty node.
+	state := openingState(id, opts.Join)
+	n.identity.init(n, id, state)
 	if err := n.identity.loadCluster(); err != nil {
 		return nil, errors.Join(err, files.Close())
 	}
@@ -242,17 +244,15 @@ func open(opts Options, s *succession, foundsWithSeeds bool, lock io.Closer, flu
 	if err := n.join.prepareJoin(); err != nil {
 		return nil, errors.Join(err, files.Close())
 	}
-	if id.Admitted || id.Joined {
-		n.identity.takePart() // The first handshake must not take it for an empty node.
-	}
 	if err := n.connect(); err != nil {
 		return nil, errors.Join(err, files.Close())
 	}
 	switch {
-	case id.Admitted || id.Joined:
-		n.identity.admit()
+	case state == stateFounder, state == stateJoiner:
+		n.wakeLoops()
 	case len(opts.Peers) == 1:
-		n.identity.retryAdmit() // it is the only member; on a full disk this is retried
+		// In stateUndecided, the only initial member has no peer to wait for. On a full disk, runTicks tries again.
+		n.identity.retryFounding()
 	default:
 		opts.Logger.Info("new directory: waiting to be recognised by every initial member",
 			"members", len(opts.Peers)-1)
@@ -277,6 +277,14 @@ func (n *Node) makeLoops() {
 	n.loops = append(n.loops,
 		n.syncer.loop, n.applier.loop, n.provisioner.loop, n.snapshots.loop, n.scrubber.loop, n.peers.loop,
 		n.catalog.loop)
+}
+
+// wakeLoops makes every loop take a turn. It must follow a change to stateFounder or stateJoiner, because the loops
+// put off their work in the other states.
+func (n *Node) wakeLoops() {
+	for _, l := range n.Loops() {
+		l.notify()
+	}
 }
 
 // connect starts the transport, when the node has peers or an address.
@@ -391,7 +399,7 @@ func (n *Node) runTicks(ticks int) {
 	if !n.identity.admitted() {
 		n.ticker.wakeAtNextTick()
 		if n.ticksBeforeAdmission.Add(1)%admissionTicks == 0 { // the disk may have been full at the last attempt
-			n.identity.retryAdmit()
+			n.identity.retryFounding()
 		}
 		return
 	}

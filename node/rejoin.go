@@ -36,9 +36,6 @@ func (o *Options) validateRejoin(fault func(format string, args ...any)) {
 	}
 }
 
-// isUndecided reports whether the node has yet to learn which ID it has, and whether it joins.
-func (ni *nodeIdentity) isUndecided() bool { return !ni.admitted() }
-
 // mayRejoin reports whether the node may take the place of the member with its name. atOldAddress shows that
 // it is not a second node with that name.
 func (js *joinState) mayRejoin(atOldAddress bool) bool {
@@ -69,17 +66,18 @@ func (ni *nodeIdentity) needsProbe() bool {
 func (j *joiner) decide(ctx context.Context) (ended bool) {
 	n := j.node
 	switch {
-	case !n.identity.isUndecided():
+	case n.identity.admitted():
 	case !j.restarting:
 		j.probe(ctx)
 	case j.oldCores.Load() == 0:
 		n.transport.(transport.Reconnector).Reconnect()
-		n.identity.admit()
+		n.identity.setState(stateJoiner)
+		n.wakeLoops()
 		j.recorded = false
 		j.restarting = false
 		j.report(false, "the members have not been asked to add this node yet")
 	}
-	if n.identity.isUndecided() || n.join.joinsByItself() {
+	if !n.identity.admitted() || n.join.joinsByItself() {
 		return false
 	}
 	n.join.status.Store(nil)

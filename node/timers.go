@@ -33,7 +33,7 @@ func (n *Node) ticksAfter(since raft.Monotonic, ticks int) raft.Monotonic {
 // are queued, their append will tell the peer, so no heartbeat is sent for it before the tick.
 func (d *driver) runTimers(now raft.Monotonic) {
 	due := now >= d.r.node.ticksAfter(d.tickedAt, 1) || now >= d.core.Deadline() && d.r.proposals.empty()
-	if due && !d.r.node.identity.isUndecided() { // an only voter would elect itself
+	if due && d.r.node.identity.admitted() { // an only voter would elect itself
 		d.core.Tick(now)
 		d.tickedAt = now
 	}

@@ -86,7 +86,10 @@ func (h *handNode) open(size int, g GroupOptions, join bool) {
 	}
 	group, err := n.OpenGroup(g)
 	require.NoError(t, err)
-	n.identity.admit()
+	if !join {
+		n.identity.setState(stateFounder)
+	}
+	n.wakeLoops()
 	h.Node, h.r = n, group.r
 }
 
