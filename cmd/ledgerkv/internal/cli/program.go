@@ -7,6 +7,7 @@ import (
 	"flag"
 	"fmt"
 	"io"
+	"os"
 	"slices"
 	"strings"
 
@@ -55,8 +56,11 @@ type Verb struct {
 type Call struct {
 	Streams
 	// Args are the positional arguments.
-	Args  []string
-	flags *pflag.FlagSet
+	Args []string
+	// Hangups receives SIGHUP if the verb handles that itself, and is nil otherwise. It keeps one signal until the
+	// verb is ready for it.
+	Hangups <-chan os.Signal
+	flags   *pflag.FlagSet
 }
 
 // AnyGiven reports whether one of the flags was on the command line.

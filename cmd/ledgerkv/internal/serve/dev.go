@@ -6,6 +6,7 @@ import (
 	"flag"
 	"fmt"
 	"io"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -68,6 +69,8 @@ type cluster struct {
 	// files are the user's TLS files, if the cluster has TLS.
 	files secure.Options
 	exits chan exit
+	// hangups receives SIGHUP.
+	hangups <-chan os.Signal
 	// onTerminal is true if the process had a controlling terminal when it started.
 	onTerminal bool
 }
@@ -88,7 +91,7 @@ func dev(ctx context.Context, l Layout, call *cli.Call) error {
 	}
 	c := &cluster{
 		onTerminal: onTerminal, dir: l.Dir, out: call.Out,
-		exits: make(chan exit, len(configs)),
+		exits: make(chan exit, len(configs)), hangups: call.Hangups,
 	}
 	var endpoints []string
 	for _, conf := range configs {
@@ -253,7 +256,7 @@ func (c *cluster) watch(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-hangups(ctx):
+		case <-c.hangups:
 			hungUp = true
 			c.reloadNodes()
 		case e := <-c.exits:

@@ -61,7 +61,7 @@ func serve(ctx context.Context, end context.CancelCauseFunc, dir, version string
 	if err != nil {
 		return withAdvice(err)
 	}
-	go (&reloader{host: h, log: log, level: level, load: load, running: *c, version: version}).run(ctx)
+	go (&reloader{host: h, log: log, level: level, load: load, running: *c, version: version}).run(ctx, call.Hangups)
 	opened := make(chan error, 1)
 	go func() { opened <- h.Open(ctx) }()
 	select {

@@ -27,12 +27,12 @@ type reloader struct {
 
 // run reloads on each SIGHUP until ctx is done. Nothing waits for it to return, because it may be
 // reading from a disk that hangs.
-func (r *reloader) run(ctx context.Context) {
+func (r *reloader) run(ctx context.Context, hangups <-chan os.Signal) {
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-hangups(ctx):
+		case <-hangups:
 		}
 		if err := r.host.ReopenAuditLog(); err != nil {
 			r.log.Error("the audit log was not reopened; the old file stays in use", "err", err)
