@@ -93,6 +93,7 @@ func (s *Server) openStream(ctx context.Context) (release func(), err error) {
 	return release, nil
 }
 
+// pinnedLogin crosses the signatures of etcd's gRPC methods, such as Txn, which locks and elections call.
 type pinnedLogin struct{}
 
 // pinLogin returns the context for a stream or a long wait. If the client's login is valid now, it

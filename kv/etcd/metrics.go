@@ -14,7 +14,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/secure"
 )
 
-// connKey is the context key of an HTTP request's connection.
+// connKey is the context key of an HTTP request's connection. It crosses from net/http's ConnContext to a handler.
 type connKey struct{}
 
 // serveMetrics adds /metrics. As in etcd it needs no user, only the certificate that the port may

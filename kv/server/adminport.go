@@ -150,6 +150,7 @@ type limitedConn struct {
 	overLimit bool
 }
 
+// connKey is the context key of a request's connection. It crosses from net/http's ConnContext to a handler.
 type connKey struct{}
 
 // CloseWrite lets package http finish an answer before it closes the connection.

@@ -2,11 +2,11 @@ package revisions
 
 import "context"
 
+// clusterKey crosses the public Range and Watch of a model.DB, which may be a user's wrapper.
 type clusterKey struct{}
 
 // WithClusterReports returns a context with which a client calls report before it reads a range or resumes a watch.
-// The argument is the ID of the cluster that it asks. Revisions of different clusters can't be compared. Unlike a
-// method, a context reaches the client through any wrapper.
+// The argument is the ID of the cluster that it asks. Revisions of different clusters can't be compared.
 func WithClusterReports(ctx context.Context, report func(id string)) context.Context {
 	return context.WithValue(ctx, clusterKey{}, report)
 }

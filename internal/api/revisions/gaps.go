@@ -35,10 +35,11 @@ func (g Gaps) Has(revision model.Revision) bool {
 	return slices.ContainsFunc(g, func(gap Gap) bool { return gap.Overlaps(revision, revision) })
 }
 
+// reportKey crosses the public KeepAlive and KeepAliveAll of a store, which may be a user's wrapper.
 type reportKey struct{}
 
 // WithReport returns a context for the renewal of a lease. If that succeeds, the store's gaps are
-// in gaps afterwards. As part of the context, the request passes through any wrapper of a store.
+// in gaps afterwards.
 func WithReport(ctx context.Context, gaps *Gaps) context.Context {
 	return context.WithValue(ctx, reportKey{}, gaps)
 }

@@ -2,6 +2,7 @@ package memlimit
 
 import "context"
 
+// heapKey crosses the public Store.WhileOpen, whose callback gets only a context.
 type heapKey struct{}
 
 // WithHeap returns a context that carries a host's limit, as a function that returns its current Limits.Heap.

@@ -17,6 +17,7 @@ func tagsOf(seeds []string) (tags []string) {
 	return tags
 }
 
+// contextKey crosses the public transport.Querier, which a user may implement, and secure.Identity.DialPeer.
 type contextKey struct{}
 
 // NewContext returns a context whose connections to peers name the seeds.

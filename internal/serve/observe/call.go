@@ -54,6 +54,7 @@ type Call struct {
 }
 
 // Key is the context key whose value is the *Call of a port's write.
+// It crosses the public methods of kv.Store and kv.Host, which the ports call.
 type Key struct{}
 
 // From returns the call of the port's write that ctx belongs to, or nil.

@@ -29,6 +29,7 @@ type delivery struct {
 	reason string
 }
 
+// deliveryKey crosses the user's handler and Watermill's middleware, which pass only the message to the publisher.
 type deliveryKey struct{}
 
 // run sends the message, and returns nil once it is acknowledged. With deadline, the message's context
