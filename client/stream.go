@@ -26,7 +26,8 @@ func (c *Client) ReadStream(ctx context.Context, name string, opts StreamReadOpt
 		return StreamPage{}, err
 	}
 	store := openbatch.Store{Group: c.opts.Group, Cluster: boundCluster{c}}
-	if err := openbatch.BeforeRead(ctx, store, name, opts.Wait > 0); err != nil {
+	steps, err := openbatch.BeforeRead(ctx, store, name, opts.Wait > 0)
+	if err != nil {
 		return StreamPage{}, err
 	}
 	// A node that waits must not look like a slow one, nor use up the time for retries.
@@ -35,7 +36,7 @@ func (c *Client) ReadStream(ctx context.Context, name string, opts StreamReadOpt
 	began := time.Now()
 	limitWait := func(limit time.Duration) {
 		if opts.Wait > 0 {
-			left := min(opts.Wait-time.Since(began), limit)
+			left := min(opts.Wait-time.Since(began), steps.Limit(limit))
 			args.Wait = max(left, time.Millisecond) // the unit on the wire
 		}
 	}
@@ -49,7 +50,13 @@ func (c *Client) ReadStream(ctx context.Context, name string, opts StreamReadOpt
 				return StreamPage{}, streamsUnknownToNode(err)
 			}
 		}
-		if len(page.Messages) > 0 || time.Since(began) >= opts.Wait {
+		if len(page.Messages) > 0 || opts.Wait == 0 {
+			return StreamPage(page), nil
+		}
+		if err := steps.Err(); err != nil {
+			return StreamPage{}, err
+		}
+		if time.Since(began) >= opts.Wait {
 			return StreamPage(page), nil
 		}
 		// The next request continues this read, in the same generation and from a state at least as

@@ -56,7 +56,8 @@ func (s *Store) ReadStreamInto(
 	if err := errors.Join(model.ValidateStream(name), opts.Validate()); err != nil {
 		return StreamPage{}, err
 	}
-	if err := openbatch.BeforeRead(ctx, s.identify(), name, opts.Wait > 0); err != nil {
+	steps, err := openbatch.BeforeRead(ctx, s.identify(), name, opts.Wait > 0)
+	if err != nil {
 		return StreamPage{}, err
 	}
 	if err := s.waitForReadLevelTimed(ctx, &c, opts.Level); err != nil {
@@ -73,10 +74,16 @@ func (s *Store) ReadStreamInto(
 			return StreamPage{}, fmt.Errorf("kv: stream %q: %w", name, ErrNoStream)
 		}
 		left := opts.Wait - time.Since(began)
-		if len(page.Messages) > 0 || left <= 0 {
+		if len(page.Messages) > 0 || opts.Wait == 0 {
 			return page, nil
 		}
-		if err := s.awaitStream(ctx, page.Info, left); err != nil {
+		if err := steps.Err(); err != nil {
+			return StreamPage{}, err
+		}
+		if left <= 0 {
+			return page, nil
+		}
+		if err := s.awaitStream(ctx, page.Info, steps.Limit(left)); err != nil {
 			return StreamPage{}, err
 		}
 		opts.Generation = page.Info.Generation

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"runtime/pprof"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -163,21 +162,18 @@ func TestAHandlerThatWaitsForAFailedEarlyCommitRunsAgain(t *testing.T) {
 		_, err := f.db.ReadStream(f.ctx, "out", kv.StreamReadOptions{Wait: time.Hour})
 		return err
 	}
-	for name, read := range map[string]func(fixture) error{
-		"nested Update": func(f fixture) error {
+	for name, test := range map[string]struct {
+		read  func(fixture) error
+		takes time.Duration
+	}{
+		"nested Update": {func(f fixture) error {
 			return kv.Update(f.ctx, f.db, func(*kv.Tx) error { return wait(f) })
-		},
-		"other profiler labels": func(f fixture) (err error) {
-			pprof.Do(f.ctx, pprof.Labels("span", "1"), func(context.Context) { err = wait(f) })
-			return err
-		},
-		"a goroutine's goroutine": func(f fixture) error {
+		}, 0},
+		"another goroutine": {func(f fixture) error {
 			result := make(chan error)
-			go func() {
-				go func() { result <- wait(f) }()
-			}()
+			go func() { result <- wait(f) }()
 			return <-result
-		},
+		}, 30 * time.Second},
 	} {
 		t.Run(name, func(t *testing.T) {
 			both(t, func(f fixture) {
@@ -193,8 +189,12 @@ func TestAHandlerThatWaitsForAFailedEarlyCommitRunsAgain(t *testing.T) {
 						return forward(tx, msg)
 					}
 					conflict()
-					return errors.Join(read(f), forward(tx, msg))
+					return errors.Join(test.read(f), forward(tx, msg))
 				})
+				if test.takes > 0 {
+					time.Sleep(test.takes - time.Second)
+					require.Empty(f, f.bodies("out"))
+				}
 				time.Sleep(3 * time.Second)
 				require.Equal(f, []string{"a", "b"}, f.bodies("out"))
 			})
@@ -221,60 +221,23 @@ func TestAHandlerWhoseHeldReadIsCanceledRunsAgain(t *testing.T) {
 	})
 }
 
-func TestAFollowerOutlastsASlowHandlerWhoseEarlyCommitHasFailed(t *testing.T) {
-	both(t, func(f fixture) {
-		slow := sync.OnceFunc(func() {
-			_, err := f.db.Put(f.ctx, []byte("k"), nil)
-			assert.NoError(f, err)
-			time.Sleep(40 * time.Second)
-		})
+func TestAReaderWithAShortDeadlineRepeatsNoHandler(t *testing.T) {
+	embedded(t, func(f fixture) {
+		calls := 0
 		f.publish("a", "b")
-		f.start(stream.Options{}, func(tx *kv.Tx, msg stream.Message) error {
-			_, _ = tx.Get([]byte("k"))
-			if msg.Offset == 1 {
-				slow()
-			}
+		stop := f.start(stream.Options{}, func(tx *kv.Tx, msg stream.Message) error {
+			calls++
+			time.Sleep(time.Duration(msg.Offset) * 2 * time.Second)
 			return forward(tx, msg)
 		})
 		time.Sleep(time.Second)
-		for first, err := range f.db.Stream("out").Follow(f.ctx, 0) {
-			require.NoError(f, err)
-			require.Equal(f, "a", string(first.Body))
-			break
-		}
+		ctx, cancel := context.WithTimeout(f.ctx, 8*time.Millisecond)
+		defer cancel()
+		_, _ = f.db.ReadStream(ctx, "out", kv.StreamReadOptions{})
+		f.await(caughtUp)
+		stop()
+		require.Equal(f, 2, calls)
 	})
-}
-
-func TestAnImpatientReaderRepeatsNoHandler(t *testing.T) {
-	for name, limit := range map[string]func(context.Context) (context.Context, context.CancelFunc){
-		"deadline": func(ctx context.Context) (context.Context, context.CancelFunc) {
-			return context.WithTimeout(ctx, 8*time.Millisecond)
-		},
-		"canceled": func(ctx context.Context) (context.Context, context.CancelFunc) {
-			ctx, cancel := context.WithCancel(ctx)
-			time.AfterFunc(time.Millisecond, cancel)
-			return ctx, cancel
-		},
-	} {
-		t.Run(name, func(t *testing.T) {
-			embedded(t, func(f fixture) {
-				calls := 0
-				f.publish("a", "b")
-				stop := f.start(stream.Options{}, func(tx *kv.Tx, msg stream.Message) error {
-					calls++
-					time.Sleep(time.Duration(msg.Offset) * 2 * time.Second)
-					return forward(tx, msg)
-				})
-				time.Sleep(time.Second)
-				ctx, cancel := limit(f.ctx)
-				defer cancel()
-				_, _ = f.db.ReadStream(ctx, "out", kv.StreamReadOptions{})
-				f.await(caughtUp)
-				stop()
-				require.Equal(f, 2, calls)
-			})
-		})
-	}
 }
 
 func TestAnEarlyCommitCausesNoConflict(t *testing.T) {

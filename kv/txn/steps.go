@@ -64,7 +64,6 @@ func (s *stepper) Steps(store openbatch.Store, commit txscope.CommitEarly) txsco
 	s.steps = &steps{tx: (*Tx)(s), swings: map[*entry]swing{}, seen: map[string]bool{}}
 	s.steps.batch.Store = store
 	s.steps.batch.CommitFinished = func() bool { return s.steps.commitFinished(commit) }
-	txscope.Of((*Tx)(s)).Label()
 	s.steps.batch.InStep = txscope.Of((*Tx)(s)).IsCaller
 	s.batch.Store(&s.steps.batch)
 	return s.steps
@@ -77,7 +76,6 @@ func (s *stepper) SetContext(ctx context.Context) { s.derived.Context = ctx }
 func (tx *Tx) endSteps() {
 	if tx.steps != nil {
 		tx.steps.batch.Close()
-		txscope.Of(tx).Unlabel()
 	}
 }
 

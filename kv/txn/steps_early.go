@@ -63,7 +63,6 @@ func (s *steps) noteFinished() {
 
 // commitFinished makes an early commit. It runs beside the current step.
 func (s *steps) commitFinished(commit txscope.CommitEarly) bool {
-	txscope.Of(s.tx).Unlabel() // A read that a wrapper of the DB makes here must not wait for this commit forever.
 	s.early.err = commit(s.number-1, func(into txscope.Stepper) error {
 		other := (*Tx)(into.(*stepper))
 		s.copyFinished(other)

@@ -3,6 +3,7 @@ package openbatch
 import (
 	"sync"
 	"sync/atomic"
+	"time"
 )
 
 // tickets orders the beginnings of steps and reads.
@@ -21,7 +22,7 @@ type Batch struct {
 	// CommitFinished commits the steps before the running one, and reports whether it has succeeded. It is called
 	// at most once in a step, on a goroutine of its own.
 	CommitFinished func() bool
-	// InStep reports whether its caller is on the goroutine that runs the steps, or on one that they have started.
+	// InStep reports whether its caller is on the goroutine that runs the steps.
 	InStep func() bool
 
 	streams map[string]bool
@@ -41,7 +42,8 @@ type hold struct {
 	started   atomic.Bool
 	settled   chan struct{}
 	committed bool
-	// missed is set if a read has gone on without the commit, or one of the step's own has ended without it.
+	failedAt  time.Time
+	// missed is set if a read has gone on or ended without the commit.
 	missed atomic.Bool
 }
 

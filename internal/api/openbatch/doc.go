@@ -6,8 +6,7 @@
 // ended or the earlier steps have committed. That is right for every caller, and the step keeps running.
 //
 // Only if that commit fails or stalls does the read go on without it. The step is then discarded, and runs again.
-// The earlier steps can be repeated only after it has ended, so its own reads fail instead of waiting for a message.
-// They are those with its context, on its goroutine, or on a goroutine that the batch has started. No other read fails.
+// The same happens if the read's context ends first.
 //
 // Two handles are of the same store unless their group names or their clusters' IDs are known to differ.
 package openbatch

@@ -13,10 +13,13 @@ const (
 	stepWait = 5 * time.Millisecond
 	// commitWait limits how long a read is held. It may need no quorum, whereas the commit does.
 	commitWait = time.Second
+	// stuckWait is how long a step may run after the commit has failed, before it is taken to be waiting for a read.
+	// The earlier steps can be repeated only after it has ended, so that read would wait forever.
+	stuckWait = 30 * time.Second
 )
 
-var errOwnAppend = errors.New("stream: a consumer's handler waits for the appends of earlier messages, which have " +
-	"failed to commit; return this error, and the handler is called again")
+var errOwnAppend = errors.New("stream: the read waits for appends that a consumer in this process has failed to " +
+	"commit; a handler that returns this error is called again, and other callers can read again")
 
 // Key is the context key under which a step's context has its *Batch.
 type Key struct{}
@@ -35,22 +38,59 @@ func Unrelated(ctx context.Context) context.Context {
 
 // BeforeRead must be called before a stream is read from a store. waits says whether the read waits for messages.
 // It fails only if ctx ends, or if a step itself would wait for appends that have failed to commit.
-func BeforeRead(ctx context.Context, store Store, stream string, waits bool) error {
+func BeforeRead(ctx context.Context, store Store, stream string, waits bool) (Read, error) {
 	if origin, ok := ctx.Value(originKey{}).(*Origin); ok {
 		origin.store.Store(new(store))
 	}
-	for _, r := range heldReads(ctx, store, stream) {
+	held := heldReads(ctx, store, stream)
+	for _, r := range held {
 		if err := r.await(ctx, waits); err != nil {
-			return err
+			return nil, err
 		}
 	}
+	return held, nil
+}
+
+// Read has the steps that may be waiting for a read.
+type Read []heldRead
+
+// Err returns an error if a read that has found no message must not wait any longer.
+func (read Read) Err() error {
+	if read.Limit(stuckWait) <= 0 {
+		return errOwnAppend
+	}
 	return nil
+}
+
+// Limit shortens a wait so that the caller can call Err in time.
+func (read Read) Limit(wait time.Duration) time.Duration {
+	for _, r := range read {
+		switch {
+		case isClosed(r.stepEnded):
+		case !r.store.mayBe(r.batch.Store): // A new client learns its cluster only during its first read.
+		case !isClosed(r.settled):
+			wait = min(wait, stuckWait)
+		case !r.failedAt.IsZero():
+			wait = min(wait, stuckWait-time.Since(r.failedAt))
+		}
+	}
+	return wait
+}
+
+func isClosed(c <-chan struct{}) bool {
+	select {
+	case <-c:
+		return true
+	default:
+		return false
+	}
 }
 
 // heldRead is a read that has begun during a step of a batch.
 type heldRead struct {
 	*hold
 	batch *Batch
+	store Store
 	began time.Time
 }
 
@@ -66,7 +106,7 @@ func heldReads(ctx context.Context, store Store, stream string) (held []heldRead
 			began = math.MaxUint64
 		}
 		if h := b.holdFor(began); h != nil {
-			held = append(held, heldRead{h, b, time.Now()})
+			held = append(held, heldRead{h, b, store, time.Now()})
 		}
 	}
 	return held
@@ -116,9 +156,7 @@ func (r heldRead) await(ctx context.Context, waits bool) error {
 			r.missed.Store(true)
 			return nil
 		case <-ctx.Done():
-			if own { // The step may take the error to mean that there is no message.
-				r.missed.Store(true)
-			}
+			r.missed.Store(true) // The step may take the error to mean that there is no message.
 			return ctx.Err()
 		}
 	}
@@ -142,6 +180,9 @@ func (r heldRead) startCommit() {
 		go func() {
 			defer close(r.settled)
 			r.committed = r.batch.CommitFinished()
+			if !r.committed {
+				r.failedAt = time.Now()
+			}
 		}()
 	})
 }

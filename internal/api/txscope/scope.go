@@ -3,7 +3,6 @@ package txscope
 import (
 	"context"
 	"errors"
-	"unsafe"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/openbatch"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -93,8 +92,6 @@ type Attempt struct {
 
 	// ticket orders the attempts of all Updates by their start.
 	ticket uint64
-	// labels are those that Label has set.
-	labels unsafe.Pointer
 }
 
 func (s *Scope) scopeAttempt() *Attempt { return &s.attempt }

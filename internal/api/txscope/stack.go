@@ -24,6 +24,11 @@ func (a *Attempt) Call(fn func() error) error { return running.call(a, fn) }
 // Enclosing returns the innermost attempt on the caller's goroutine, or nil. REQUIRES: a.Call has returned.
 func (a *Attempt) Enclosing() *Attempt { return running.enclosing(a) }
 
+// IsCaller reports whether a is running on the caller's goroutine, even around a nested Update.
+func (a *Attempt) IsCaller() bool {
+	return running.innermost(func(other *Attempt) bool { return other == a }) != nil
+}
+
 // attemptTable numbers attempts from 1. It reuses numbers to keep them short.
 type attemptTable struct {
 	// oldest is the ticket of the attempt that has been running longest, or 0.
