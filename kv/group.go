@@ -4,6 +4,9 @@ import (
 	"context"
 	"errors"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/once"
+	"github.com/ledgerkv/ledgerkv/internal/api/session"
+	"github.com/ledgerkv/ledgerkv/internal/base/outcome"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/internal/store/leaderwait"
 	"github.com/ledgerkv/ledgerkv/node"
@@ -15,28 +18,42 @@ type groupReplica struct {
 	kvmachine.Group
 	// leaderOnly disables forwarding writes to another node.
 	leaderOnly bool
+	// implicit is the store's session.
+	implicit *once.Implicit
 }
 
 var _ replica = groupReplica{}
 
 func (r groupReplica) propose(ctx context.Context, body []byte) (statemachine.Result, node.Timing, error) {
 	kvmachine.AwaitGate(ctx, r.Current(), body)
-	if !r.leaderOnly {
-		proposed, err := leaderwait.Append(ctx, r.Group.Group, node.AckQuorum, body)
-		return proposed.Result, proposed.Timing, err
+	if r.leaderOnly {
+		return r.proposeHere(ctx, body)
 	}
-	if err := ctx.Err(); err != nil {
-		return statemachine.Result{}, node.Timing{}, err // a proposal can't be withdrawn later
+	if !outcome.Awaited(ctx) || session.Of(ctx) != (session.Write{}) {
+		return r.proposeAnywhere(ctx, body)
 	}
-	for role := (node.RoleState{}); ; {
-		proposed, err := r.Append(ctx, node.AppendOptions{}, body)
-		if !isLeaderUnknown(err) {
-			return proposed.Result, proposed.Timing, err
-		}
-		if role, err = leaderwait.Await(ctx, r.Group.Group, role.Seq); err != nil {
-			return statemachine.Result{}, node.Timing{}, err
-		}
+	// A leader learns the outcome from its own log, so only a forwarded write pays for a session.
+	result, timing, err := r.proposeHere(ctx, body)
+	leadsElsewhere := errors.Is(err, ErrNotLeader) && !errors.Is(err, ErrUncertain)
+	if leadsElsewhere && ctx.Err() == nil {
+		return r.proposeInSession(ctx, body)
 	}
+	return result, timing, err
+}
+
+// proposeAnywhere proposes an entry once, and forwards it if another node leads.
+func (r groupReplica) proposeAnywhere(ctx context.Context, body []byte) (statemachine.Result, node.Timing, error) {
+	proposed, err := leaderwait.Append(ctx, r.Group.Group, node.AckQuorum, body)
+	return proposed.Result, proposed.Timing, err
+}
+
+// proposeHere waits until there is a leader, and fails with *NotLeaderError if that is another node.
+func (r groupReplica) proposeHere(ctx context.Context, body []byte) (statemachine.Result, node.Timing, error) {
+	proposed, err := r.Append(ctx, node.AppendOptions{}, body)
+	if isLeaderUnknown(err) {
+		proposed, err = leaderwait.AppendAfterElection(ctx, r.Group.Group, body)
+	}
+	return proposed.Result, proposed.Timing, err
 }
 
 func (r groupReplica) waitForReadLevel(ctx context.Context, level ReadLevel) error {

@@ -230,6 +230,14 @@ func (s *Store) raiseFormat(ctx context.Context, format uint32) error {
 
 // raiseFormatWithin waits for missing members no longer than timeout.
 func (s *Store) raiseFormatWithin(ctx context.Context, format uint32, timeout time.Duration) error {
+	if s.group.Format() >= format {
+		return nil
+	}
+	return once.Repeat(ctx, func(ctx context.Context) error { return s.tryRaiseFormat(ctx, format, timeout) })
+}
+
+// tryRaiseFormat asks for a format until a leader has taken the request or refused it.
+func (s *Store) tryRaiseFormat(ctx context.Context, format uint32, timeout time.Duration) error {
 	began := time.Now()
 	for role := (node.RoleState{}); s.group.Format() < format; {
 		_, err := s.group.RaiseFormat(ctx, format)

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"iter"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/once"
 	"github.com/ledgerkv/ledgerkv/internal/api/revisions"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/internal/serve/monitor"
@@ -264,8 +265,9 @@ func (l *Log) Trim(ctx context.Context, first Index) (err error) {
 		return l.err
 	}
 	defer l.count(rpc.VerbTrim, &err)
-	return l.host.administer(ctx, rpc.VerbTrim, l.group.Name(), fmt.Sprintf("below %d", first),
-		func() error { return commitlog.Trim(ctx, l.group, first) })
+	return l.host.administer(ctx, rpc.VerbTrim, l.group.Name(), fmt.Sprintf("below %d", first), func() error {
+		return once.Repeat(ctx, func(ctx context.Context) error { return commitlog.Trim(ctx, l.group, first) })
+	})
 }
 
 // newCall returns the record of a call.

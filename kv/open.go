@@ -128,11 +128,11 @@ func attach(group *node.Group, opts AttachOptions, log *slog.Logger) (*Store, er
 	if err != nil {
 		return nil, err
 	}
-	replica := groupReplica{kvmachine.Group{Group: group}, opts.LeaderOnly}
-	s := &Store{replica: replica, group: group, turns: turns.NewQueue()}
+	s := &Store{group: group, turns: turns.NewQueue()}
 	s.maintainer.Store(maintainer)
 	s.behind = fault.NewAlarm(keepUpInterval, group.KeepingUp)
 	s.implicit = once.NewImplicit(sessionStore{s})
+	s.replica = groupReplica{kvmachine.Group{Group: group}, opts.LeaderOnly, s.implicit}
 	return s, nil
 }
 

@@ -46,10 +46,11 @@ import (
 //   - ctx's error: the call was a read, or a write that had not been submitted to Raft yet. Nothing
 //     was done.
 //
-// If this node loses its leader, a write in progress waits for its outcome until ctx's deadline. A
-// forwarded write fails with ErrUncertain if its connection breaks; [Update] outlasts that too.
-// Without a deadline, it fails with ErrUncertain after at most five election timeouts. A write that
-// begins while no majority of the voters is reachable can block until ctx is done, so give ctx a deadline.
+// If this node loses its leader, a write in progress waits for its outcome until ctx's deadline. To that
+// end, a follower sends it in the same session as an [Update], whose lease [Store.Leases] lists.
+// The exceptions are in docs/reference/known-limitations.md. Without a deadline, a write fails with
+// ErrUncertain after at most five election timeouts. A write that begins while no majority of the
+// voters is reachable can block until ctx is done, so give ctx a deadline.
 type Store struct {
 	//lint:ignore U1000 txscope finds the mark by its method.
 	embeddedDB
@@ -58,7 +59,7 @@ type Store struct {
 	maintainer atomic.Pointer[history.Maintainer] // replaced when the host starts over
 	// behind tells waiting calls that the replica is behind or has stopped.
 	behind *fault.Alarm
-	// implicit is the session in which Update commits.
+	// implicit is the session in which Update commits, and in which writes with a deadline are forwarded.
 	implicit *once.Implicit
 	// turns orders the Updates that contend on this node.
 	turns *turns.Queue

@@ -3,7 +3,9 @@ package node
 import (
 	"cmp"
 	"context"
+	"errors"
 
+	"github.com/ledgerkv/ledgerkv/internal/base/outcome"
 	"github.com/ledgerkv/ledgerkv/ledger"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
@@ -101,13 +103,22 @@ func (g *Group) Append(ctx context.Context, o AppendOptions, bodies ...[]byte) (
 		receipt, err := g.tryAppend(ctx, o, nil, bodies)
 		err = g.unlessRetiring(err)
 		receipt.Timing.leaderAt = leaderAt
-		if o.Async || !o.Forward || !g.mayRetry(err, protocolFor(len(bodies) > 1)) {
+		if o.Async || !g.mayRetry(err, protocolFor(len(bodies) > 1)) {
+			return receipt, err
+		}
+		if !o.Forward && (namesLeader(err) || !outcome.AwaitsElection(ctx)) {
 			return receipt, err
 		}
 		if role, err = g.AwaitLeader(ctx, role.Seq); err != nil {
 			return Receipt{Timing: Timing{node: g.r.node, stage: awaitingLeader}}, err
 		}
 	}
+}
+
+// namesLeader reports whether a refusal says which node leads.
+func namesLeader(refusal error) bool {
+	elsewhere, ok := errors.AsType[*raft.NotLeaderError](refusal)
+	return ok && elsewhere.Leader != raft.None
 }
 
 // tryAppend is Append for the leader that is known now. s may be nil.

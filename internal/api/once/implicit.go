@@ -13,8 +13,10 @@ import (
 )
 
 const (
-	// TTL is that of an implicit session's lease.
-	TTL = 30 * time.Second
+	// TTL is that of an implicit session's lease. Do doubles it as needed, up to maxTTL, which limits how long
+	// the lease of a crashed process remains.
+	TTL    = 30 * time.Second
+	maxTTL = 128 * TTL
 	// IdleTime is how long an implicit session stays open without a write. Opening one costs a commit,
 	// but its lease has to be renewed, with a clock entry each time. It exceeds model.MaxReservationTTL,
 	// because a reservation ends with its session.
@@ -71,6 +73,7 @@ type Implicit struct {
 // lease is one of the successive sessions of an Implicit.
 type lease struct {
 	writes *Sequencer
+	ttl    time.Duration
 	// users counts the writes in progress, and used is when one last ended. drained, if not nil, is
 	// closed when the last one ends. All are guarded by Implicit.mu.
 	users   int
@@ -87,12 +90,32 @@ func NewImplicit(store Store) *Implicit {
 
 // Txn executes a transaction exactly once; see Resolve.
 func (s *Implicit) Txn(ctx context.Context, txn model.Txn) (model.TxnResult, error) {
-	for {
-		l, err := s.acquire(ctx)
-		if err != nil {
-			return model.TxnResult{}, err
+	return run(ctx, s, TTL, func(ctx context.Context) (model.TxnResult, error) { return s.store.Txn(ctx, txn) })
+}
+
+// Do executes a write exactly once; see Resolve. The session outlasts ctx's deadline even if it can't be renewed,
+// so that a caller who is cut off meanwhile still learns the outcome.
+func Do[T any](ctx context.Context, s *Implicit, attempt func(context.Context) (T, error)) (T, error) {
+	ttl := TTL
+	if deadline, ok := ctx.Deadline(); ok {
+		// A lease is renewed after a third of its TTL, so more than half of it is always left.
+		for left := time.Until(deadline); ttl/2 < left && ttl < maxTTL; {
+			ttl *= 2
 		}
-		result, err := s.send(ctx, l, txn)
+	}
+	return run(ctx, s, ttl, attempt)
+}
+
+// run executes a write in a session whose TTL is at least ttl.
+func run[T any](
+	ctx context.Context, s *Implicit, ttl time.Duration, attempt func(context.Context) (T, error),
+) (none T, _ error) {
+	for {
+		l, err := s.acquire(ctx, ttl)
+		if err != nil {
+			return none, err
+		}
+		result, err := send(ctx, s, l, attempt)
 		if !errors.Is(err, model.ErrSessionEnded) {
 			return result, err
 		}
@@ -103,20 +126,23 @@ func (s *Implicit) Txn(ctx context.Context, txn model.Txn) (model.TxnResult, err
 	}
 }
 
-// send executes a transaction in a session that was acquired, and releases that.
-func (s *Implicit) send(ctx context.Context, l *lease, txn model.Txn) (model.TxnResult, error) {
+// send executes a write in a session that was acquired, and releases that.
+func send[T any](
+	ctx context.Context, s *Implicit, l *lease, attempt func(context.Context) (T, error),
+) (none T, _ error) {
 	defer s.release(l)
 	w, err := l.writes.Begin(ctx, nil)
 	if err != nil {
-		return model.TxnResult{}, err
+		return none, err
 	}
 	defer l.writes.End(w)
-	return Resolve(ctx, w, func(ctx context.Context) (model.TxnResult, error) { return s.store.Txn(ctx, txn) })
+	return Resolve(ctx, w, attempt)
 }
 
-// acquire returns the current session for one write, and opens one if there is none.
-func (s *Implicit) acquire(ctx context.Context) (*lease, error) {
-	if l, err := s.join(); l != nil || err != nil {
+// acquire returns the current session for one write. It opens one if there is none, or if its TTL is below ttl.
+// A session that is replaced is left to expire, because writes may still be using it.
+func (s *Implicit) acquire(ctx context.Context, ttl time.Duration) (*lease, error) {
+	if l, err := s.join(ttl); l != nil || err != nil {
 		return l, err
 	}
 	select {
@@ -125,10 +151,10 @@ func (s *Implicit) acquire(ctx context.Context) (*lease, error) {
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
-	if l, err := s.join(); l != nil || err != nil {
+	if l, err := s.join(ttl); l != nil || err != nil {
 		return l, err
 	}
-	id, err := s.grant(ctx)
+	id, err := s.grant(ctx, ttl)
 	if err != nil {
 		return nil, GrantFailed("the lease of its session", err)
 	}
@@ -138,22 +164,23 @@ func (s *Implicit) acquire(ctx context.Context) (*lease, error) {
 		s.orphan = id
 		return nil, ErrClosed
 	}
-	l := &lease{writes: NewSequencer(id), users: 1}
+	l := &lease{writes: NewSequencer(id), ttl: ttl, users: 1}
 	s.current = l
 	s.keepers.Go(func() { s.keep(l) })
 	return l, nil
 }
 
 // join is acquire without opening a session. It returns nil if there is none.
-func (s *Implicit) join() (*lease, error) {
+func (s *Implicit) join(ttl time.Duration) (*lease, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.closed {
 		return nil, ErrClosed
 	}
-	if s.current != nil {
-		s.current.users++
+	if s.current == nil || s.current.ttl < ttl {
+		return nil, nil
 	}
+	s.current.users++
 	return s.current, nil
 }
 
@@ -188,13 +215,16 @@ func (s *Implicit) forget(l *lease) {
 // It never uses a lease whose grant went unanswered. That request could arrive after the lease has
 // been revoked, and create it again without its results. A late copy of a write would then be
 // executed a second time. REQUIRES: the caller holds turn.
-func (s *Implicit) grant(ctx context.Context) (model.LeaseID, error) {
+func (s *Implicit) grant(ctx context.Context, ttl time.Duration) (model.LeaseID, error) {
 	ctx = outcome.Resending(ctx)
+	if session.GrantOf(ctx) != (session.Grant{}) { // The write is itself a grant, and these are its options.
+		ctx = session.WithGrant(ctx, session.Grant{})
+	}
 	for attempt := 0; ; attempt++ {
 		err := s.revokeOrphan(ctx)
 		if err == nil {
 			id := NewLeaseID()
-			if err = s.store.GrantID(ctx, id, TTL); err == nil {
+			if err = s.store.GrantID(ctx, id, ttl); err == nil {
 				return id, nil
 			}
 			if errors.Is(err, ErrUncertain) {
@@ -216,6 +246,7 @@ func (s *Implicit) revokeOrphan(ctx context.Context) error {
 	if s.orphan == 0 {
 		return nil
 	}
+	ctx = outcome.Resending(ctx) // Otherwise a follower would open a session for this write, and wait for turn.
 	if err := s.store.Revoke(ctx, s.orphan); err != nil && !errors.Is(err, model.ErrLeaseNotFound) {
 		return err
 	}
@@ -236,7 +267,7 @@ func (s *Implicit) keep(l *lease) {
 		if s.retireIfIdle(l) {
 			return
 		}
-		if began := time.Now(); began.Sub(renewed) >= TTL/3 {
+		if began := time.Now(); began.Sub(renewed) >= l.ttl/3 {
 			ctx, cancel := context.WithTimeout(s.alive, TTL/6)
 			ctx = outcome.Resending(ctx)
 			if s.store.KeepAlive(ctx, l.writes.id) == nil { // If the lease is gone, the next write finds out.

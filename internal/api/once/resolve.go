@@ -56,6 +56,16 @@ func Resolve[T any](ctx context.Context, w session.Write, do func(context.Contex
 	}
 }
 
+// Repeat is Resolve for a write that needs no session, because a second one changes nothing. It makes only one
+// attempt unless the caller waits for the outcome until a deadline.
+func Repeat(ctx context.Context, do func(context.Context) error) error {
+	if !outcome.Awaited(ctx) {
+		return do(ctx)
+	}
+	_, err := Resolve(ctx, session.Write{}, func(ctx context.Context) (struct{}, error) { return struct{}{}, do(ctx) })
+	return err
+}
+
 // RefusesEveryAttempt reports whether err shows that no attempt of a session's write takes effect.
 // The store checks leases, quotas and counters after it has looked for an earlier attempt, and
 // remembers the refusal. Its size limits are the same on all nodes. Other refusals, such as that of an
@@ -83,7 +93,7 @@ func isInvalid(err error) bool {
 	return invalid
 }
 
-// GrantFailed returns the error of a transaction that was not sent because a lease could not be
+// GrantFailed returns the error of a write that was not sent because a lease could not be
 // granted. It never matches ErrUncertain: at worst an empty lease exists, which expires.
 func GrantFailed(what string, err error) error { return &grantError{what, err} }
 
@@ -92,9 +102,9 @@ type grantError struct {
 	cause error
 }
 
-// Error reports that the transaction did not happen, and why.
+// Error reports that the write did not happen, and why.
 func (e *grantError) Error() string {
-	return fmt.Sprintf("the transaction was not sent, because granting %s failed: %v", e.what, e.cause)
+	return fmt.Sprintf("the write was not sent, because granting %s failed: %v", e.what, e.cause)
 }
 
 // Is matches everything in the cause except ErrUncertain.

@@ -13,11 +13,27 @@ type resendingKey struct{}
 
 // Resending returns a context for writes that the caller sends again if their outcome is unknown.
 func Resending(ctx context.Context) context.Context {
-	if _, waits := deadline(ctx); !waits {
+	if !Awaited(ctx) {
 		return ctx
 	}
 	return context.WithValue(ctx, resendingKey{}, true)
 }
+
+// Awaited reports whether the caller that has ctx waits for the outcome of a write until its deadline.
+func Awaited(ctx context.Context) bool {
+	_, waits := deadline(ctx)
+	return waits
+}
+
+type electionKey struct{}
+
+// AfterElection returns a context for an append that is not forwarded, but still waits until there is a leader.
+func AfterElection(ctx context.Context) context.Context {
+	return context.WithValue(ctx, electionKey{}, true)
+}
+
+// AwaitsElection reports whether ctx comes from AfterElection.
+func AwaitsElection(ctx context.Context) bool { return ctx.Value(electionKey{}) != nil }
 
 func deadline(ctx context.Context) (at time.Time, waits bool) {
 	at, ok := ctx.Deadline()

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"fmt"
+	"math"
 
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/statemachine"
@@ -128,6 +129,28 @@ func withoutMessage(data any) any {
 		return &model.InvalidError{Err: refusal.Err}
 	}
 	return data
+}
+
+// SameInSession reports whether an entry has the same effect and result in a session, unless it is refused there
+// with model.ErrTooLarge. A session cuts range reads short, and makes a reservation take effect.
+func SameInSession(entry []byte) bool {
+	if entry[envelopeHeaderSize] != commandTxn {
+		return true
+	}
+	var c command
+	return c.decode(entry, math.MaxUint32) == nil && c.txn.Reservation.ID == 0 && !returnsRange(&c.txn)
+}
+
+func returnsRange(t *model.Txn) bool {
+	for _, ops := range [...][]model.Op{t.Success, t.Failure} {
+		for i := range ops {
+			switch op := &ops[i]; {
+			case op.Kind == model.OpRange && !op.Range.CountOnly, op.Kind == model.OpTxn && returnsRange(op.Txn):
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // once executes the current command, unless its session has already done so. In that case it

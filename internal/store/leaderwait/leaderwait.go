@@ -8,6 +8,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/api/budget"
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
+	"github.com/ledgerkv/ledgerkv/internal/base/outcome"
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
@@ -53,6 +54,11 @@ func Append(ctx context.Context, g *node.Group, ack node.Ack, bodies ...[]byte) 
 		return g.Append(ctx, forward, bodies...)
 	}
 	return appendLimited(ctx, g, forward, slices.Clone(bodies)) // The copy keeps the caller's slice off the heap.
+}
+
+// AppendAfterElection is like Append, but fails with *node.NotLeaderError if another node leads.
+func AppendAfterElection(ctx context.Context, g *node.Group, body []byte) (node.Receipt, error) {
+	return appendLimited(outcome.AfterElection(ctx), g, node.AppendOptions{}, [][]byte{body})
 }
 
 func appendLimited(

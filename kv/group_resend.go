@@ -1,0 +1,55 @@
+package kv
+
+import (
+	"context"
+	"errors"
+
+	"github.com/ledgerkv/ledgerkv/internal/api/once"
+	"github.com/ledgerkv/ledgerkv/internal/api/session"
+	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
+	"github.com/ledgerkv/ledgerkv/kv/model"
+	"github.com/ledgerkv/ledgerkv/node"
+	"github.com/ledgerkv/ledgerkv/statemachine"
+)
+
+// proposeInSession forwards an entry in the implicit session. The answer to a forwarded write is lost with its
+// connection or its leader, and only a session can ask again without applying the entry twice.
+//
+// The caller did not ask for a session, so the write must not fail or change because of it. An entry that the session
+// can't carry is sent once without it.
+func (r groupReplica) proposeInSession(ctx context.Context, entry []byte) (statemachine.Result, node.Timing, error) {
+	hasSessions := r.Format() >= kvmachine.FormatLeases // Raising the format would end downgrades.
+	if !hasSessions || len(entry)+kvmachine.MaxStampBytes > r.MaxBody() || !kvmachine.SameInSession(entry) {
+		return r.proposeAnywhere(ctx, entry)
+	}
+	var timing node.Timing
+	hadSession := false
+	result, err := once.Do(ctx, r.implicit, func(ctx context.Context) (result statemachine.Result, err error) {
+		stamped := bodies.Get().(*body)
+		stamped.bytes = kvmachine.StampInto(stamped.bytes, entry, session.Of(ctx))
+		result, timing, err = r.proposeAnywhere(ctx, stamped.bytes)
+		stamped.recycle(err)
+		refusal, _ := result.Data.(error)
+		hadSession = !errors.Is(refusal, model.ErrSessionEnded)
+		if concernsOneAttempt(refusal) {
+			return statemachine.Result{}, refusal
+		}
+		return result, err
+	})
+	switch refusal, _ := result.Data.(error); {
+	case errors.Is(refusal, model.ErrTooLarge):
+		// The session can't keep the results. It remembers this refusal, so none of its attempts takes effect.
+		return r.proposeAnywhere(ctx, entry)
+	case !hadSession && !errors.Is(err, ErrUncertain) && ctx.Err() == nil:
+		// No session could be opened, as after Store.Close. The entry may need less than the lease did.
+		return r.proposeAnywhere(ctx, entry)
+	}
+	return result, timing, err
+}
+
+// concernsOneAttempt reports whether the machine may have refused an entry without its session remembering that.
+// An earlier attempt may then have taken effect, or still take effect.
+func concernsOneAttempt(refusal error) bool {
+	return errors.Is(refusal, model.ErrSessionEnded) || errors.Is(refusal, ErrBusy) ||
+		errors.Is(refusal, model.ErrUnsupported) || errors.Is(refusal, model.ErrMalformed)
+}
