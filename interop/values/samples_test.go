@@ -89,6 +89,26 @@ func must[T any](v T, err error) T {
 	return v
 }
 
+// token hides its value from logs.
+type token string
+
+func (token) MarshalText() ([]byte, error) { return []byte("[hidden]"), nil }
+func (t *token) UnmarshalText(text []byte) error {
+	*t = token(text)
+	return nil
+}
+
+// email is normalized when it is written and when it is read.
+type email string
+
+func (e email) MarshalText() ([]byte, error) { return bytes.ToLower([]byte(e)), nil }
+func (e *email) UnmarshalText(text []byte) error {
+	*e = email(bytes.ToLower(text))
+	return nil
+}
+
+func sameEmail(a, b email) bool { return strings.EqualFold(string(a), string(b)) }
+
 type address struct {
 	Street string
 	Number int64
@@ -105,6 +125,8 @@ var (
 
 var samples = []sample{
 	of(time.Time.Equal, noon, east, time.Unix(0, 0), noon.AddDate(10_000, 0, 0), noon.In(time.FixedZone("", 3601))),
+	of[token](identical, "secret", "[hidden]"),
+	of(sameEmail, "Ann@Example.com", "ann@example.com"),
 	of(identical, time.Second, math.MinInt64),
 	of(identical, slog.LevelWarn, slog.Level(-1000)),
 	of(printAlike, 0.1, math.MaxFloat64, math.Inf(-1), math.NaN()),

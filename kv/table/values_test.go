@@ -1,6 +1,7 @@
 package table_test
 
 import (
+	"bytes"
 	"context"
 	"log/slog"
 	"testing"
@@ -68,6 +69,57 @@ func TestAValueTypeCanGainMarshalingMethods(t *testing.T) {
 			require.NoError(t, err)
 			require.Equal(t, slog.LevelWarn, level)
 			require.NoError(t, levels.On(store).Put(ctx, 2, level))
+		})
+	}
+}
+
+// lowered is normalized when it is written, folded also when it is read, and secret is hidden.
+type (
+	lowered string
+	folded  string
+	secret  string
+)
+
+func (l lowered) MarshalText() ([]byte, error) { return bytes.ToLower([]byte(l)), nil }
+func (l *lowered) UnmarshalText(text []byte) error {
+	*l = lowered(text)
+	return nil
+}
+func (f folded) MarshalText() ([]byte, error) { return lowered(f).MarshalText() }
+func (f *folded) UnmarshalText(text []byte) error {
+	return (*lowered)(f).UnmarshalText(bytes.ToLower(text))
+}
+func (secret) MarshalText() ([]byte, error)       { return []byte("[hidden]"), nil }
+func (s *secret) UnmarshalText(text []byte) error { return (*lowered)(s).UnmarshalText(text) }
+
+func TestIndexesKeepNormalFormsButNotHiddenOnes(t *testing.T) {
+	type user struct {
+		Email, Name lowered
+		Login       folded
+		Token       secret
+	}
+	for _, codec := range []table.Codec{nil, table.JSON{}} {
+		onStore(t, func(t *testing.T, ctx context.Context, store *kv.Store) {
+			users := table.NewWith[int, user]("users", table.Options{Codec: codec})
+			byEmail := table.UniqueIndex(users, "email", func(u user) lowered { return u.Email })
+			byLogin := table.UniqueIndex(users, "login", func(u user) folded { return u.Login })
+			rows := users.On(store)
+			roundTrip := func(key int, u user) user {
+				require.NoError(t, rows.Put(ctx, key, u))
+				read, err := rows.Get(ctx, key)
+				require.NoError(t, err)
+				return read
+			}
+			require.Equal(t, user{"a@x", "Ann", "a", "1"}, roundTrip(1, user{"a@x", "Ann", "a", "1"}))
+			byToken := table.UniqueIndex(users, "token", func(u user) secret { return u.Token })
+			require.NoError(t, table.Prepare(ctx, store, users))
+			require.Equal(t, user{"b@x", "bob", "b", "2"}, roundTrip(2, user{"B@x", "bob", "B", "2"}))
+			for _, duplicate := range []user{{"A@x", "", "c", "3"}, {"c@x", "", "A", "3"}, {"c@x", "", "c", "1"}} {
+				require.ErrorIs(t, rows.Put(ctx, 3, duplicate), table.ErrDuplicate)
+			}
+			require.NoError(t, byEmail.Verify(ctx, store))
+			require.NoError(t, byLogin.Verify(ctx, store))
+			require.NoError(t, byToken.Verify(ctx, store))
 		})
 	}
 }

@@ -3,8 +3,10 @@ package table
 import (
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/txscope"
+	"github.com/ledgerkv/ledgerkv/internal/table/rowcodec"
 	"github.com/ledgerkv/ledgerkv/internal/table/tablecatalog"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/kv/txn"
@@ -81,7 +83,7 @@ func (t *core) putRows(tx *txn.Tx, rows []encodedRow) (int, error) {
 
 // encode returns the bytes of a row. If stored is not nil, they include its fields that V lacks.
 func (t *core) encode(storeKey []byte, value any, stored []byte) ([]byte, error) {
-	data, err := t.codec.Marshal(value)
+	data, err := t.marshal(storeKey, value)
 	if err == nil && stored != nil {
 		data, err = t.codec.KeepUnknown(stored, data)
 	}
@@ -89,6 +91,27 @@ func (t *core) encode(storeKey []byte, value any, stored []byte) ([]byte, error)
 		return nil, &rowError{storeKey, t.invalid("value", err)}
 	}
 	return data, nil
+}
+
+// marshal encodes a value. Strings that their own methods normalize keep the index entries of their normal form.
+func (t *core) marshal(storeKey []byte, value any) ([]byte, error) {
+	builtin, ok := t.codec.(*rowcodec.Codec)
+	indexes := t.declaredIndexes()
+	if !ok || len(indexes) == 0 {
+		return t.codec.Marshal(value)
+	}
+	return builtin.MarshalIndexed(value, func(a, b []byte) bool {
+		first, _, errA := t.decodeValue(storeKey, a)
+		second, _, errB := t.decodeValue(storeKey, b)
+		if errA != nil || errB != nil {
+			return false
+		}
+		return !slices.ContainsFunc(indexes, func(x *index) bool {
+			valuesA, errA := x.values(first)
+			valuesB, errB := x.values(second)
+			return errA != nil || errB != nil || !slices.Equal(valuesA, valuesB)
+		})
+	})
 }
 
 // planIndexes returns what writing a row changes in each maintained index. It calls enforce for each

@@ -34,21 +34,38 @@ func newCodec(t reflect.Type, f format) *Codec {
 }
 
 // Marshal encodes the value at pointer, a *T. It fails if the value would not read back equal.
-func (c *Codec) Marshal(pointer any) ([]byte, error) {
-	data, err := c.plan().store(reflect.ValueOf(pointer).Elem())
+func (c *Codec) Marshal(pointer any) ([]byte, error) { return c.MarshalIndexed(pointer, nil) }
+
+// MarshalIndexed is Marshal for a row with indexes. It leaves strings to the methods that normalize them if the row
+// would otherwise get other index entries, because queries, unique indexes and release 0.5 expect the normal form.
+// sameEntries reports whether two encodings have the same entries. It may be nil, and gets nil for no encoding.
+func (c *Codec) MarshalIndexed(pointer any, sameEntries func(a, b []byte) bool) ([]byte, error) {
+	p := c.plan()
+	v := reflect.ValueOf(pointer).Elem()
+	data, last, err := p.store(v)
+	if err == nil && last == exact && sameEntries != nil && !sameEntries(data, encodingOf(p, v)) {
+		data, err = p.marshal(v)
+		if err != nil {
+			data, err = p.marshalAgain(v, normalized, err)
+		}
+	}
 	if err != nil {
 		return nil, fmt.Errorf("%w (or use another Codec)", err)
 	}
 	return data, nil
 }
 
-// store is marshal, with a second attempt for values that their own methods can't store.
-func (p *plan) store(v reflect.Value) ([]byte, error) {
-	data, err := p.marshal(v)
-	if err != nil {
-		return p.marshalWithNulls(v, err)
+// store is marshal, with a second attempt for values that their own methods refuse or change.
+func (p *plan) store(v reflect.Value) ([]byte, attempt, error) {
+	data, refusal := p.marshal(v)
+	if refusal == nil && !p.normalizesString(v) {
+		return data, byMethods, nil
 	}
-	return data, nil
+	second, err := p.marshalAgain(v, exact, refusal)
+	if second == nil && refusal == nil {
+		return data, byMethods, nil // The methods only normalize.
+	}
+	return second, exact, err
 }
 
 // marshal encodes v, which is addressable, and checks that it reads back equal.
@@ -112,7 +129,7 @@ func (p *plan) encode(v reflect.Value) (data []byte, verify bool, err error) {
 	if p.format == jsonFormat {
 		return encodeJSON(p, v)
 	}
-	return encodeMsgpack(p, v, false)
+	return encodeMsgpack(p, v, byMethods)
 }
 
 func (p *plan) decode(data []byte, v reflect.Value) (unknown bool, err error) {

@@ -132,7 +132,7 @@ func TestLossyValuesAreRefused(t *testing.T) {
 	both := []any{
 		boxed(Secret{1}), boxed(struct{ Secret }{Secret{1}}), boxed[fmt.Stringer](Level(1)), boxed[any](Secret{1}),
 		boxed(new(big.Float).SetPrec(200).SetRat(big.NewRat(1, 3))),
-		boxed(Shadowed{Base{1}, 2}), boxed(Redacted("a")), boxed(Forgetful{1}),
+		boxed(Shadowed{Base{1}, 2}), boxed(Forgetful{1}),
 		boxed(cycle), boxed(loop), boxed(make(chan int)), boxed(1i), boxed(new(*int)),
 		boxed[any](Shadowed{Base{1}, 2}), boxed[any](boxed(Secret{1})), boxed[any](errors.New("failed")),
 		boxed[any](struct{ Secret }{Secret{1}}),

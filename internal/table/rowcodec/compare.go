@@ -156,6 +156,9 @@ func compareMaps(p *plan, written, read reflect.Value) error {
 		if p.key.exact() {
 			return key.Interface()
 		}
+		if p.key.isCustomScalar() && written.MapIndex(key).IsValid() && read.MapIndex(key).IsValid() {
+			return key.Interface() // Methods that hide a key give all keys one encoding.
+		}
 		return string(encodingOf(p.key, copyOf(key)))
 	}
 	type pair struct{ key, elem reflect.Value }
@@ -184,10 +187,16 @@ func compareSelfCoded(p *plan, written, read reflect.Value) error {
 	if reflect.DeepEqual(written.Addr().Interface(), read.Addr().Interface()) {
 		return nil
 	}
-	if written.CanInt() || written.CanUint() {
-		// An enum's methods often give all unnamed values one name, so the encodings would agree.
-		return fmt.Errorf("this %v would read back as another number; make its marshaling methods store it, "+
-			"or give it an Equal method that allows the change", p.typ)
+	if p.isCustomScalar() {
+		if p.equalScalars(written, read) {
+			return nil
+		}
+		// Methods that hide a value, or give many values one name, would pass the comparison of encodings.
+		if !p.normalizes(written) {
+			return changesScalar(p.typ)
+		}
+	} else if err := findLostScalar(p, written, read); err != nil {
+		return err
 	}
 	if err := findDropped(p, p, written, read); err != nil {
 		return err

@@ -78,6 +78,11 @@ func (d *decoder) value(p *plan, v reflect.Value) error {
 	switch {
 	case len(d.rest) == 0:
 		return io.ErrUnexpectedEOF
+	case p.isVerbatim(d.rest):
+		return d.plain(p.withoutMethods(), v)
+	case p.form == formPointer && p.elem.isVerbatim(d.rest):
+		v.Set(reflect.New(p.elem.typ))
+		return d.value(p.elem, v.Elem())
 	case p.wrapsInlinable():
 		return d.promoted(p, v)
 	case p.form == formCustom:

@@ -25,6 +25,11 @@ func compareDynamic(f format, written, read reflect.Value) error {
 	p := planFor(written.Type(), f)
 	written = copyOf(written)
 	switch {
+	case p.loses(written):
+		if !read.IsValid() || !sameScalar(written, read) {
+			return changesScalar(p.typ)
+		}
+		return nil
 	case !read.IsValid():
 		if string(encodingOf(p, written)) != f.null() {
 			return differs(p, written)
@@ -44,7 +49,7 @@ func compareMarshaled(p *plan, written, read reflect.Value) error {
 	if m == nil && !p.selfCoded {
 		return compareContent(p.withoutMethods(), written, read)
 	}
-	if m != nil && storesPart(p.typ, m) {
+	if (m != nil && storesPart(p.typ, m)) || (p.selfCoded && p.losesScalar(written)) {
 		if _, err := p.marshal(written); err != nil {
 			return err
 		}
@@ -101,7 +106,11 @@ func compareContent(p *plan, written, read reflect.Value) error {
 		return nil
 	case p.form == formMap && read.Type() == objectType && written.Len() == read.Len():
 		for key, elem := range written.Seq2() {
-			found := read.MapIndex(reflect.ValueOf(p.key.nameOf(key)))
+			name := p.key.nameOf(key)
+			if p.key.loses(copyOf(key)) {
+				name = key.String() // Only a bare string keeps such a key.
+			}
+			found := read.MapIndex(reflect.ValueOf(name))
 			if !found.IsValid() {
 				return inElement(key, differs(p.key, key))
 			}

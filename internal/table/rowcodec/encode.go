@@ -40,21 +40,20 @@ type encoder struct {
 	noIntern bool
 	// inInterface is set while the content of an interface is written.
 	inInterface bool
-	// nulls makes the encoder write nil for a zero value that its own methods can't store.
-	nulls bool
+	attempt     attempt
 }
 
 var buffers = sync.Pool{New: func() any { return new(bytes.Buffer) }}
 
-func encodeMsgpack(p *plan, v reflect.Value, nulls bool) (data []byte, verify bool, err error) {
+func encodeMsgpack(p *plan, v reflect.Value, a attempt) (data []byte, verify bool, err error) {
 	defer catchPanic(&err)
-	e := encoder{out: buffers.Get().(*bytes.Buffer), lib: msgpack.GetEncoder(), nulls: nulls}
+	e := encoder{out: buffers.Get().(*bytes.Buffer), lib: msgpack.GetEncoder(), attempt: a}
 	defer buffers.Put(e.out)
 	defer msgpack.PutEncoder(e.lib)
 	e.out.Reset()
 	e.lib.Reset(e.out)
 	e.lib.UseCompactInts(true)
-	if p.form == formCustom && v.Kind() != reflect.Pointer && !nulls {
+	if p.form == formCustom && v.Kind() != reflect.Pointer && a == byMethods {
 		err = e.custom(v.Addr())
 	} else {
 		err = e.value(p, v)
@@ -80,10 +79,10 @@ func (e *encoder) value(p *plan, v reflect.Value) error {
 	case formTime:
 		return e.lib.EncodeTime(*timeIn(v))
 	case formCustom:
-		if e.nulls && !e.inInterface && p.needsNull(v) {
+		if e.attempt != byMethods && !e.inInterface && p.needsNull(v) {
 			return e.lib.EncodeNil()
 		}
-		return e.custom(v)
+		return e.bareOrCustom(p, v, v)
 	}
 	if nilable(p.typ) && v.IsNil() {
 		return e.lib.EncodeNil()
@@ -139,6 +138,15 @@ func (e *encoder) container(p *plan, v reflect.Value) (err error) {
 	return err
 }
 
+// bareOrCustom writes v bare if it must. Otherwise it calls the method of receiver, which is v or its address.
+func (e *encoder) bareOrCustom(p *plan, v, receiver reflect.Value) error {
+	if data := p.bareEncoding(v, e.attempt, e.inInterface); data != nil {
+		e.out.Write(data)
+		return nil
+	}
+	return e.custom(receiver)
+}
+
 func (e *encoder) custom(v reflect.Value) (err error) {
 	defer func() {
 		if err != nil {
@@ -156,7 +164,7 @@ func (e *encoder) custom(v reflect.Value) (err error) {
 
 func (e *encoder) pointer(p *plan, v reflect.Value) error {
 	if p.elem.form == formCustom {
-		return e.custom(v)
+		return e.bareOrCustom(p.elem, v.Elem(), v)
 	}
 	// An interface keeps no pointers, so a pointer to nil has the content nil there.
 	if e.inInterface || !nilable(p.elem.typ) || !v.Elem().IsNil() {

@@ -76,8 +76,11 @@ func (b *planner) planStruct(p *plan) {
 			f.plan = b.plan(sf.Type)
 			p.members = append(p.members, f)
 		default:
-			// Methods can decode times into private fields. Pointers may lead to shared data, and are left alone.
-			if kind := sf.Type.Kind(); kind == reflect.Struct || kind == reflect.Slice || kind == reflect.Array {
+			// Methods can decode times and scalars into private fields. Other pointers may lead to shared data, and
+			// are left alone.
+			kind := sf.Type.Kind()
+			if kind == reflect.Struct || kind == reflect.Slice || kind == reflect.Array ||
+				isScalar(indirect(sf.Type).Kind()) {
 				f.plan = b.plan(sf.Type)
 			}
 			p.private = append(p.private, f)

@@ -195,8 +195,12 @@ func byCurrentKey(p *plan, stored *node) map[string]*node {
 		return children
 	}
 	for _, child := range stored.children {
-		if key, ok := p.decodeKey(child); ok {
-			children[p.nameOf(key)] = child
+		key, ok := p.decodeKey(child)
+		if !ok || p.loses(copyOf(key)) {
+			continue // The name that its methods write belongs to another key.
+		}
+		if name := p.nameOf(key); children[name] == nil {
+			children[name] = child
 		}
 	}
 	return children

@@ -38,6 +38,8 @@ const (
 	hasFloat32
 	hasFloat64
 	hasDoubt
+	hasCustomScalar
+	hasCustomString
 )
 
 var (
@@ -254,11 +256,17 @@ func (p *plan) collectTraits() traits {
 	}
 	for _, f := range p.private {
 		if f.plan != nil {
-			found |= f.plan.traits & hasTime
+			found |= f.plan.traits & (hasTime | hasCustomScalar)
 		}
 	}
 	if isTime(p.typ) {
 		found |= hasTime
+	}
+	if p.isCustomScalar() {
+		found |= hasCustomScalar
+	}
+	if p.isCustomScalar() && p.typ.Kind() == reflect.String {
+		found |= hasCustomString
 	}
 	if p.doubtful {
 		found |= hasDoubt

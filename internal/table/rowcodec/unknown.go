@@ -53,7 +53,7 @@ func (c *Codec) KeepUnknown(stored, updated []byte) ([]byte, error) {
 
 // storedForm returns what Marshal writes for v. If it refuses v, that is any encoding of v, or nil.
 func storedForm(p *plan, v reflect.Value) []byte {
-	if data, err := p.store(v); err == nil {
+	if data, _, err := p.store(v); err == nil {
 		return data
 	}
 	return encodingOf(p, v)

@@ -1,0 +1,252 @@
+package rowcodec
+
+import (
+	"bytes"
+	"encoding/binary"
+	"fmt"
+	"math"
+	"reflect"
+	"slices"
+	"unicode"
+
+	"github.com/vmihailenco/msgpack/v5/msgpcode"
+)
+
+// A scalar is a bool, number or string. If its marshaling methods would change it, it is stored bare, as if it had
+// none. If that is not possible, it is refused, unless it is a string that they only normalize.
+
+// verbatimMark begins a bare string that is also read without its method. It is a str 32 header with a length that
+// fits in 16 bits, which encoders don't write. Release 0.5 reads it as any other string.
+var verbatimMark = []byte{msgpcode.Str32, 0, 0}
+
+// maxProbes limits the characters that normalizes tries, since each takes a pass over the string.
+const maxProbes = 64
+
+func isScalar(kind reflect.Kind) bool {
+	return kind == reflect.String || (reflect.Bool <= kind && kind <= reflect.Complex128)
+}
+
+// isCustomScalar reports whether p is a scalar with marshaling methods.
+func (p *plan) isCustomScalar() bool {
+	return p.form == formCustom && isScalar(p.typ.Kind()) && p.typ != numberType
+}
+
+// throughMethods returns what v reads back as if its methods store it. ok is false if one of them fails.
+func (p *plan) throughMethods(v reflect.Value) (read reflect.Value, ok bool) {
+	read = p.zero()
+	_, err := p.decode(encodingOf(p, v), read)
+	return read, err == nil
+}
+
+// equalScalars reports whether two scalars are the same, or are equal by their own method.
+func (p *plan) equalScalars(written, read reflect.Value) bool {
+	equal, _ := p.askEqual(written, read)
+	return equal || written.Equal(read) || (isNaN(written) && isNaN(read))
+}
+
+// changes reports whether v is a scalar that its methods accept, but return as another or hide.
+func (p *plan) changes(v reflect.Value) bool {
+	if !p.isCustomScalar() {
+		return false
+	}
+	read, ok := p.throughMethods(v)
+	if ok {
+		return !p.equalScalars(v, read)
+	}
+	// An interface needs no unmarshaling method, so there only the encoding can show a loss.
+	data := encodingOf(p, v)
+	other := otherScalar(v)
+	return data != nil && !p.equalScalars(v, other) && bytes.Equal(data, encodingOf(p, other))
+}
+
+// otherScalar returns a value of v's type that is close to v.
+func otherScalar(v reflect.Value) reflect.Value {
+	other := reflect.New(v.Type()).Elem()
+	switch {
+	case v.Kind() == reflect.String:
+		other.SetString(probes(v.String(), "")[0])
+	case v.Kind() == reflect.Bool:
+		other.SetBool(!v.Bool())
+	case v.CanInt():
+		other.SetInt(v.Int() ^ 1)
+	case v.CanUint():
+		other.SetUint(v.Uint() ^ 1)
+	case v.CanFloat():
+		other.SetFloat(v.Float() + 1)
+	}
+	return other
+}
+
+// loses reports whether the methods of v change it, and not only to its normal form.
+func (p *plan) loses(v reflect.Value) bool { return p.changes(v) && !p.normalizes(v) }
+
+// normalizes reports whether v is a string whose methods return a stable form on which each of its characters has an
+// effect. Folding case and trimming spaces pass. Hiding, masking, truncating and hashing don't.
+func (p *plan) normalizes(v reflect.Value) bool {
+	if v.Kind() != reflect.String {
+		return false
+	}
+	normal, ok := p.throughMethods(v)
+	yieldsNormal := func(text string) bool {
+		other := p.zero()
+		other.SetString(text)
+		read, ok := p.throughMethods(other)
+		return ok && read.Equal(normal)
+	}
+	if !ok || !yieldsNormal(normal.String()) {
+		return false
+	}
+	return !slices.ContainsFunc(probes(v.String(), normal.String()), yieldsNormal)
+}
+
+// probes returns copies of text with one character replaced: the last, or one of the first that normal doesn't keep.
+func probes(text, normal string) (found []string) {
+	if text == "" {
+		return []string{"1"}
+	}
+	chars := []rune(text)
+	start := 0
+	for _, c := range normal {
+		if start == len(chars) || chars[start] != c {
+			break
+		}
+		start++
+	}
+	for i := range chars {
+		if i == len(chars)-1 || (start <= i && i < start+maxProbes) {
+			found = append(found, string(chars[:i])+otherCharacter(chars[i])+string(chars[i+1:]))
+		}
+	}
+	return found
+}
+
+// otherCharacter keeps a letter a letter and a digit a digit, because a mask may apply to only one of them.
+func otherCharacter(c rune) string {
+	switch {
+	case c == '1':
+		return "2"
+	case c == 'a':
+		return "b"
+	case c == 'A':
+		return "B"
+	case unicode.IsUpper(c):
+		return "A"
+	case unicode.IsLetter(c):
+		return "a"
+	}
+	return "1"
+}
+
+// bareEncoding returns the encoding of v without its methods, or nil if the attempt leaves v to them.
+func (p *plan) bareEncoding(v reflect.Value, a attempt, inInterface bool) []byte {
+	t := scalarTypes[v.Kind()]
+	if a == byMethods || t == nil || !p.changes(v) {
+		return nil
+	}
+	if (a == normalized || inInterface) && p.normalizes(v) {
+		return nil
+	}
+	if !bytes.Equal(encodingOf(p, v), encodingOf(p, v)) {
+		return nil // A randomized encoding is a cipher or a salted hash, whose input must not be stored.
+	}
+	data := encodingOf(planFor(t, p.format), copyOf(v.Convert(t)))
+	if inInterface {
+		return data // No method will read it.
+	}
+	read := p.zero()
+	if _, err := p.decode(data, read); err != nil {
+		return nil
+	}
+	if p.equalScalars(v, read) {
+		return data
+	}
+	// Release 0.5 passes a verbatim string to its method, and must get what it would have stored itself.
+	before, ok := p.throughMethods(v)
+	fits := p.format == msgpackFormat && v.Kind() == reflect.String && v.Len() <= math.MaxUint16
+	if a != exact || !fits || !ok || !read.Equal(before) {
+		return nil
+	}
+	return append(binary.BigEndian.AppendUint16(bytes.Clone(verbatimMark), uint16(v.Len())), v.String()...)
+}
+
+// isVerbatim reports whether data begins with a verbatim string of p's type.
+func (p *plan) isVerbatim(data []byte) bool {
+	return p.form == formCustom && p.typ.Kind() == reflect.String && bytes.HasPrefix(data, verbatimMark)
+}
+
+func changesScalar(t reflect.Type) error {
+	return fmt.Errorf("this %v would read back as another value; make its marshaling methods store it, "+
+		"or give it an Equal method that allows the change", t)
+}
+
+// normalizesString reports whether v holds a string that its methods change to its normal form.
+func (p *plan) normalizesString(v reflect.Value) (found bool) {
+	if p.traits&hasCustomString == 0 {
+		return false
+	}
+	visitScalars(p, v, visited{}, func(p *plan, v reflect.Value) {
+		found = found || (v.Kind() == reflect.String && p.changes(v) && p.normalizes(v))
+	})
+	return found
+}
+
+// losesScalar reports whether v holds a scalar that its methods lose.
+func (p *plan) losesScalar(v reflect.Value) (found bool) {
+	visitScalars(p, v, visited{}, func(p *plan, v reflect.Value) { found = found || p.loses(v) })
+	return found
+}
+
+// findLostScalar fails if the methods of p have lost a scalar in it by calling the scalar's own methods.
+// It ignores positions, because they may reorder a list.
+func findLostScalar(p *plan, written, read reflect.Value) (err error) {
+	present := map[any]bool{}
+	visitScalars(p, read, visited{}, func(_ *plan, v reflect.Value) { present[v.Interface()] = true })
+	if len(present) == 0 {
+		return nil
+	}
+	visitScalars(p, written, visited{}, func(p *plan, v reflect.Value) {
+		// The methods of p may be in another format than the row.
+		for _, f := range []format{msgpackFormat, jsonFormat} {
+			if p := planFor(p.typ, f); !present[v.Interface()] && p.loses(v) {
+				if changed, ok := p.throughMethods(v); ok && present[changed.Interface()] {
+					err = changesScalar(p.typ)
+				}
+			}
+		}
+	})
+	return err
+}
+
+// visitScalars calls visit for each scalar with marshaling methods in v, which is addressable.
+func visitScalars(p *plan, v reflect.Value, seen visited, visit func(*plan, reflect.Value)) {
+	kind := v.Kind()
+	switch {
+	case p.isCustomScalar():
+		visit(p, v)
+	case p.traits&(hasCustomScalar|hasInterface) == 0, nilable(p.typ) && v.IsNil():
+	case nilable(p.typ) && !seen.enter(v, v): // An interface in a cycle is met again at the same address.
+	case kind == reflect.Pointer:
+		visitScalars(p.elem, v.Elem(), seen, visit)
+	case kind == reflect.Interface:
+		visitScalars(planFor(v.Elem().Type(), p.format), copyOf(v.Elem()), seen, visit)
+	case kind == reflect.Map:
+		for key, elem := range v.Seq2() {
+			visitScalars(p.key, copyOf(key), seen, visit)
+			visitScalars(p.elem, copyOf(elem), seen, visit)
+		}
+	case kind == reflect.Slice, kind == reflect.Array:
+		for i := range v.Len() {
+			visitScalars(p.elem, v.Index(i), seen, visit)
+		}
+	case kind == reflect.Struct:
+		for _, f := range p.members {
+			visitScalars(f.plan, f.of(v), seen, visit)
+		}
+		for _, f := range p.private {
+			// Only methods store private fields. Otherwise those are not ours to read.
+			if f.plan != nil && (p.form == formCustom || p.privateKey != "") {
+				visitScalars(f.plan, f.of(v), seen, visit)
+			}
+		}
+	}
+}

@@ -1,0 +1,147 @@
+package rowcodec
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+type token string
+
+func (token) MarshalText() ([]byte, error) { return []byte("[hidden]"), nil }
+func (t *token) UnmarshalText(b []byte) error {
+	*t = token(b)
+	return nil
+}
+
+// card shows only its last character.
+type card string
+
+func (c card) MarshalText() ([]byte, error) {
+	hidden := max(len(c)-1, 0)
+	return []byte(strings.Repeat("*", hidden) + string(c[hidden:])), nil
+}
+func (c *card) UnmarshalText(b []byte) error { return (*token)(c).UnmarshalText(b) }
+
+// lower is normalized when it is written, and email also when it is read.
+type (
+	lower string
+	email string
+)
+
+func (l lower) MarshalText() ([]byte, error)  { return bytes.ToLower(bytes.TrimSpace([]byte(l))), nil }
+func (l *lower) UnmarshalText(b []byte) error { return (*token)(l).UnmarshalText(b) }
+func (e email) MarshalText() ([]byte, error)  { return lower(e).MarshalText() }
+func (e *email) UnmarshalText(b []byte) error {
+	*e = email(bytes.ToLower(bytes.TrimSpace(b)))
+	return nil
+}
+
+// state reads every name but one as "unknown".
+type state string
+
+func (s state) MarshalText() ([]byte, error) { return []byte(s), nil }
+func (s *state) UnmarshalText(b []byte) error {
+	*s = "unknown"
+	if string(b) == "paid" {
+		*s = "paid"
+	}
+	return nil
+}
+
+// bearer inherits the methods of its token.
+type bearer struct{ token }
+
+// pin has no unmarshaling method.
+type pin int
+
+func (pin) MarshalText() ([]byte, error) { return []byte("****"), nil }
+
+type rounded float64
+
+func (r rounded) MarshalText() ([]byte, error)  { return fmt.Appendf(nil, "%.1f", r), nil }
+func (r *rounded) UnmarshalText(b []byte) error { return json.Unmarshal(b, (*float64)(r)) }
+
+type hiddenFlag bool
+
+func (hiddenFlag) MarshalText() ([]byte, error) { return []byte("?"), nil }
+func (*hiddenFlag) UnmarshalText([]byte) error  { return nil }
+
+// viaJSON has methods that call those of its content.
+type viaJSON[T any] struct{ content T }
+
+func (v viaJSON[T]) MarshalText() ([]byte, error)  { return json.Marshal(v.content) }
+func (v *viaJSON[T]) UnmarshalText(b []byte) error { return json.Unmarshal(b, &v.content) }
+
+func TestAScalarThatItsMethodsWouldChangeIsStoredItself(t *testing.T) {
+	for _, f := range formats {
+		for _, value := range []any{
+			token("a"), inPlaces(token("a")), inPlaces(token("")), map[token]int{"a": 1, "b": 2}, boxed(Redacted("a")),
+			map[token]token{"a": "b"}, inPlaces(card("1234")), inPlaces(lower("A")), map[lower]int{"A": 1, "a": 2},
+			inPlaces(level(1)), inPlaces(level(7)), inPlaces(rounded(0.25)), inPlaces(hiddenFlag(true)),
+		} {
+			requireReads(t, f, mustMarshal(t, f, value), value)
+		}
+		held := []any{token("a"), new(token("b")), Redacted("c"), boxed([]token{"d"}), map[token]token{"e": "f"}}
+		want := []any{"a", "b", "c", map[string]any{"V": []any{"d"}}, map[string]any{"e": "f"}}
+		for i := range held {
+			requireReads(t, f, mustMarshal(t, f, held[i:i+1]), want[i:i+1])
+		}
+		require.Equal(t, mustMarshal(t, f, []any{int8(7)}), mustMarshal(t, f, []any{pin(7)}))
+		for _, unchanged := range []any{email("a"), level(1), rounded(0.5), viaJSON[lower]{"A"}} {
+			requireLibraryBytes(t, f, unchanged)
+		}
+	}
+}
+
+func TestAScalarThatCannotBeStoredItselfIsRefused(t *testing.T) {
+	for _, f := range formats {
+		for _, value := range []any{
+			boxed(salted("a b")), boxed(viaJSON[token]{"a"}), boxed(viaJSON[[]*card]{[]*card{new(card("12"))}}),
+			boxed[any](viaJSON[token]{"a"}), boxed(bearer{"a"}),
+		} {
+			_, err := marshal(f, value)
+			require.ErrorContains(t, err, "another value", "%s %#v", f, value)
+		}
+	}
+	for _, value := range []any{boxed(state("refunded")), boxed(map[level]int{7: 1})} {
+		_, err := marshal(jsonFormat, value)
+		require.ErrorContains(t, err, "field V")
+	}
+}
+
+func TestAStringThatIsNormalizedWhenReadIsAccepted(t *testing.T) {
+	for _, value := range []any{inPlaces(email("A")), map[email]int{"A": 1, "a": 2}, boxed(state("refunded"))} {
+		requireReads(t, msgpackFormat, mustMarshal(t, msgpackFormat, value), value)
+	}
+	var older email
+	require.NoError(t, libraryUnmarshal(msgpackFormat, mustMarshal(t, msgpackFormat, email("A")), &older))
+	require.Equal(t, email("a"), older)
+	requireReads(t, msgpackFormat, mustMarshal(t, msgpackFormat, "A"), email("a"))
+
+	for _, value := range []email{" Ann@Example.com", " ", "É"} {
+		requireLibraryBytes(t, jsonFormat, boxed(value))
+	}
+	requireLibraryBytes(t, msgpackFormat, email(strings.Repeat("A", 1<<16)))
+}
+
+func TestHiddenValuesTellElementsApart(t *testing.T) {
+	type older struct {
+		ID    token
+		Count int
+	}
+	type newer struct {
+		ID         token
+		Count, New int
+	}
+	for _, f := range formats {
+		row := rewrite(t, f, mustMarshal(t, f, []newer{{"a", 0, 1}, {"b", 0, 2}}), []older{{"b", 1}, {"c", 0}})
+		requireReads(t, f, row, []newer{{"b", 1, 2}, {"c", 0, 0}})
+		row = rewrite(t, f, mustMarshal(t, f, map[token]item2{"a": {New: 1}}), map[token]item1{"a": {}, "[hidden]": {}})
+		requireReads(t, f, row, map[token]item2{"a": {New: 1}, "[hidden]": {}})
+	}
+}
