@@ -55,35 +55,34 @@ step_library() {
 		./internal/integration
 }
 
+# The packages whose goroutines serve every write and read. The short form of the step race tests only these.
+concurrent=(./node/... ./ledger ./statemachine/pebble ./kv ./kv/{coord,stream,txn,watch} ./kv/mirror/... ./client
+	./internal/api/{budget,once,rpc,txscope} ./internal/base/{fs/journal,logqueue} ./internal/store/{history,turns})
+
 # Both forms omit code with one goroutine (the core, the simulator, parsers), the benchmark, and the
-# tests whose programs are built without the detector (chaos, TestEveryOrder). The short form tests only
-# the library, without the tests that repeat one scenario for each point of failure, or that spend
-# minutes of virtual time on refused connections. It also omits repetitions: a scenario's run on Pebble, the
-# seeded runs of scenarios that have a fixed one, and packages whose goroutines are those that other tests run.
+# tests whose programs are built without the detector (chaos, TestEveryOrder). The short form also omits
+# the tests that repeat one scenario for each point of failure, that spend minutes of virtual time on refused
+# connections, or that repeat a scenario on Pebble or with random faults.
 step_race() {
 	say "the short tests under the race detector"
 	need_c_compiler || return 0
-	local packages shuffle=on skip='^TestEveryOrder$'
+	local packages=${concurrent[*]} shuffle=on skip='^TestEveryOrder$'
 	local omitted='raft|internal/base/disk|kv/model|statemachine/image|internal/harness/(sim|lint|fuzz|chaos)|bench'
 	omitted+='|cmd/ledgerkv/internal/(cli|config|script|tracing|units)'
-	if [ -z "$long" ]; then
-		omitted+='|cmd|examples|kv/etcd|kv/archive/remote|internal/harness|statemachine/smtest|kv/kvtest'
-		omitted+='|internal/offline|kv/stream/internal/workers/policy|internal/base/byteread|internal/table/tablekey'
-		omitted+='|internal/table/rowcodec|internal/base/(msgpackscan|text|wire)|internal/store/streamindex'
-		omitted+='|internal/integration|internal/cluster|internal/store/commitlog|kv/(undo|access)|client/backupfile'
-		omitted+='|internal/api/(diagnosis|lockqueue|retry|revisions)|snapshot'
+	if [ -n "$long" ]; then
+		packages=$(go list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' work |
+			grep -vE "^$library/($omitted)(/|\$)")
+	else
 		skip+='|PowerCut|FlipEveryByte|NoFailedIO|Rejoin|Successor|Recover|Founding|Trial|Restor|Checkpoint'
-		skip+='|OrdinaryDays|PairsOfSchemas|BusyInstance|Backlog|SlowKey|LargeTransaction'
+		skip+='|OrdinaryDays|BusyInstance|Backlog|SlowKey|LargeTransaction'
 		skip+='|HiddenMinority|SeedKeepsItsPromise|ReturnsToStrangers|TenNodes'
-		skip+='|^TestHeads$|ManyQueues|AgreeWithTheModel|^TestModel$|CrashTestsBite|WatermillSuite'
+		skip+='|^TestHeads$|ManyQueues|AgreeWithTheModel|^TestModel$|CrashTestsBite'
 		skip+='|UnderRandomFaults|PeriodicUnderFaults|RolloutUnderFaults|HistoryExpiresAcrossRestarts'
 		skip+='|ServedForLong|FencedUntil|OutwaitADNSCache|NeverTakesItsArchive|AKillWhileAnEngineIsFilled'
-		skip+='|AnIdleOwner|RenewalsAlone|InheritsAnArchive'
+		skip+='|AnIdleOwner|RenewalsAlone|InheritsAnArchive|AScanCosts'
 		skip+='|./^pebble$' # Last, because it matches every test in part, which hides later alternatives.
 		shuffle=1
 	fi
-	packages=$(go list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' work |
-		grep -vE "^$library/($omitted)(/|\$)")
 	go build -o "$tmp/" ./internal/harness/racesplit
 	export CGO_ENABLED=1 GORACE=atexit_sleep_ms=100
 	go_test -race -exec "$tmp/racesplit" -short -skip "$skip" -shuffle "$shuffle" $packages
