@@ -26,7 +26,7 @@ func matchElements(elem *plan, before, after []*node) (from, doubtful []int) {
 		taken:  make([]bool, len(before)),
 	}
 	m.unmoved()
-	m.by((*node).hash)
+	m.byContent()
 	if !slices.Contains(m.from, unmatched) || !slices.Contains(m.taken, false) {
 		return m.from, nil
 	}
@@ -119,45 +119,18 @@ func (m *matching) unmoved() {
 	}
 }
 
-// by matches the free elements that have the same key, in their order.
-func (m *matching) by(key func(*node) uint64) {
+func (m *matching) byContent() {
 	free := map[uint64][]int{}
 	for from, n := range m.before {
 		if !m.taken[from] {
-			free[key(n)] = append(free[key(n)], from)
+			free[n.hash()] = append(free[n.hash()], from)
 		}
 	}
 	for to, n := range m.after {
-		if queue := free[key(n)]; len(queue) > 0 && m.pair(queue[0], to) {
-			free[key(n)] = queue[1:]
+		if queue := free[n.hash()]; len(queue) > 0 && m.pair(queue[0], to) {
+			free[n.hash()] = queue[1:]
 		}
 	}
-}
-
-// guessMatches adds to matches the doubtful elements that kept their first part, or all their other parts, and
-// then nested lists in their order. It can be wrong, so it is only for elements whose unknown fields are all zero.
-func guessMatches(before, after []*node, matches, doubtful []int) {
-	if len(doubtful) == 0 {
-		return
-	}
-	m := matching{before: before, after: after, from: matches, taken: slices.Repeat([]bool{true}, len(before))}
-	for _, from := range doubtful {
-		m.taken[from] = false
-	}
-	m.by(func(n *node) uint64 { return n.hashOfParts(0, 1) })
-	m.by(func(n *node) uint64 { return n.hashOfParts(1, len(n.children)) })
-	m.by(func(n *node) uint64 {
-		if n.shape == shapeList {
-			return 0
-		}
-		return n.hash()
-	})
-}
-
-// hashOfParts is the hash that n would have with only those of its children that are in a range.
-func (n *node) hashOfParts(start, end int) uint64 {
-	count := len(n.children)
-	return (&node{shape: n.shape, children: n.children[min(start, count):min(end, count)]}).hash()
 }
 
 // byID matches the elements whose ID is unique in both lists.

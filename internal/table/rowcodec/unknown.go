@@ -151,8 +151,6 @@ func (m *merger) mergeList(p *plan, stored, known, updated *node) (kept bool) {
 			return false
 		}
 	}
-	// What looks like zero may be a pointer to it, or a map of zeros, which an ordinary edit must not erase.
-	guessMatches(known.children, updated.children, matches, doubtful)
 	for to, from := range matches {
 		if from != unmatched && from < len(stored.children) {
 			kept = m.merge(p.elem, stored.children[from], known.children[from], updated.children[to]) || kept

@@ -4,9 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"math"
-	"math/big"
 	"math/rand/v2"
-	"net/netip"
 	"reflect"
 	"testing"
 	"time"
@@ -155,22 +153,17 @@ func TestOnlyAnUnknownValueBlocksAnEdit(t *testing.T) {
 	stored := func(removed any) any { return []map[string]any{{"V": "a", "Removed": removed}} }
 	put := []box[string]{{"b"}}
 	for _, f := range formats {
-		for _, empty := range []any{
-			nil, "", 0, 0.0, false, []int{}, []byte{}, time.Time{}, boxed(item1{}), [3]int{}, [32]byte{}, [2]Base{},
-			new(big.Int), new(big.Float), new(big.Rat), netip.AddrPort{}, netip.Prefix{},
-			map[string]any{"A": 0, "B": struct{}{}},
-		} {
+		for _, empty := range []any{nil, "", 0, 0.0, false, []int{}, []byte{}, time.Time{}, struct{}{}} {
 			rewrite(t, f, mustMarshal(t, f, stored(empty)), put)
 			rewrite(t, f, mustMarshal(t, f, []any{stored(empty)}), [][]box[string]{put})
 		}
 		for _, value := range []any{
-			"0000", -1, 0.5, true, []int{0}, []byte{0}, noon, Base{1}, map[string]struct{}{"a": {}}, [2]int{0, 1},
-			big.NewFloat(0.5), netip.MustParsePrefix("0.0.0.0/0"), netip.MustParsePrefix("::/0"),
+			"0", "false", -1, 0.5, true, []int{0}, []bool{false, false}, []byte{0}, []byte{0, 0}, []byte("0"), noon,
+			Base{1}, map[string]struct{}{"a": {}}, map[string]int{"bob": 0}, map[string]any{"bob": nil},
 		} {
 			requireNotKept(t, f, stored(value), put, "changed or replaced")
 		}
 	}
-	requireNotKept(t, msgpackFormat, stored("0"), put, "changed or replaced")
 	type renamed struct {
 		New string `msgpack:",alias:V"`
 	}
@@ -178,21 +171,15 @@ func TestOnlyAnUnknownValueBlocksAnEdit(t *testing.T) {
 	requireReads(t, msgpackFormat, row, []renamed{{"b"}})
 }
 
-func TestAnEditKeepsUnknownFieldsThatLookLikeZero(t *testing.T) {
-	type older struct{ Name, City string }
+func TestASimilarElementInheritsNoPointerToZero(t *testing.T) {
+	type older struct{ Kind, Name string }
 	type newer struct {
-		Name, City string
-		Limit      *int
-		Counts     map[string]int
+		Kind, Name string
+		Role       *int
 	}
-	filled := func(name, city string) newer { return newer{name, city, new(0), map[string]int{name: 0}} }
 	for _, f := range formats {
-		stored := []newer{filled("a", "1"), filled("b", "2"), filled("c", "3")}
-		put := []older{{"n", "9"}, {"x", "2"}, {"a", "y"}}
-		want := []newer{{Name: "n", City: "9"}, filled("b", "2"), filled("a", "y")}
-		want[1].Name = "x"
-		requireReads(t, f, rewrite(t, f, mustMarshal(t, f, stored), put), want)
-		requireReads(t, f, rewrite(t, f, mustMarshal(t, f, [][]newer{stored}), [][]older{put}), [][]newer{want})
+		row := rewrite(t, f, mustMarshal(t, f, []newer{{"user", "bob", new(0)}}), []older{{"user", "eve"}})
+		requireReads(t, f, row, []newer{{"user", "eve", nil}})
 	}
 }
 
