@@ -7,6 +7,7 @@ import (
 	"math"
 	"reflect"
 	"slices"
+	"strings"
 	"unicode"
 
 	"github.com/vmihailenco/msgpack/v5/msgpcode"
@@ -80,8 +81,8 @@ func otherScalar(v reflect.Value) reflect.Value {
 // loses reports whether the methods of v change it, and not only to its normal form.
 func (p *plan) loses(v reflect.Value) bool { return p.changes(v) && !p.normalizes(v) }
 
-// normalizes reports whether v is a string whose methods return a stable form on which each of its characters has an
-// effect. Folding case and trimming spaces pass. Hiding, masking, truncating and hashing don't.
+// normalizes reports whether v is a string whose methods return a stable form that differs only in case and outer
+// spaces, or on which each of its characters has an effect. Hiding, masking and truncating don't pass.
 func (p *plan) normalizes(v reflect.Value) bool {
 	if v.Kind() != reflect.String {
 		return false
@@ -96,7 +97,24 @@ func (p *plan) normalizes(v reflect.Value) bool {
 	if !ok || !yieldsNormal(normal.String()) {
 		return false
 	}
+	if strings.EqualFold(strings.TrimSpace(v.String()), normal.String()) {
+		return true // Probes would fail the default of an enum, because other names yield it too.
+	}
+	if !yieldsNormal(v.String()) {
+		return true // It is a salted hash, which is slow to compute and which no probe would yield.
+	}
 	return !slices.ContainsFunc(probes(v.String(), normal.String()), yieldsNormal)
+}
+
+// reveals reports whether data has the letters and digits of text, in any case.
+func reveals(data []byte, text string) bool {
+	essence := func(c rune) rune {
+		if unicode.IsLetter(c) || unicode.IsDigit(c) {
+			return unicode.ToLower(c)
+		}
+		return -1
+	}
+	return bytes.Contains(bytes.Map(essence, data), bytes.Map(essence, []byte(text)))
 }
 
 // probes returns copies of text with one character replaced: the last, or one of the first that normal doesn't keep.
@@ -143,11 +161,13 @@ func (p *plan) bareEncoding(v reflect.Value, a attempt, inInterface bool) []byte
 	if a == byMethods || t == nil || !p.changes(v) {
 		return nil
 	}
-	if (a == normalized || inInterface) && p.normalizes(v) {
-		return nil
-	}
-	if !bytes.Equal(encodingOf(p, v), encodingOf(p, v)) {
+	encoded := encodingOf(p, v)
+	if !bytes.Equal(encoded, encodingOf(p, v)) {
 		return nil // A randomized encoding is a cipher or a salted hash, whose input must not be stored.
+	}
+	// A normal form that doesn't reveal the string may be hashed or encrypted too.
+	if (a == normalized || inInterface || !reveals(encoded, v.String())) && p.normalizes(v) {
+		return nil
 	}
 	data := encodingOf(planFor(t, p.format), copyOf(v.Convert(t)))
 	if inInterface {
@@ -179,13 +199,15 @@ func changesScalar(t reflect.Type) error {
 		"or give it an Equal method that allows the change", t)
 }
 
-// normalizesString reports whether v holds a string that its methods change to its normal form.
+// normalizesString reports whether v holds a string that its methods change to a normal form that reveals it.
 func (p *plan) normalizesString(v reflect.Value) (found bool) {
 	if p.traits&hasCustomString == 0 {
 		return false
 	}
 	visitScalars(p, v, visited{}, func(p *plan, v reflect.Value) {
-		found = found || (v.Kind() == reflect.String && p.changes(v) && p.normalizes(v))
+		if !found && v.Kind() == reflect.String && p.changes(v) {
+			found = reveals(encodingOf(p, v), v.String()) && p.normalizes(v)
+		}
 	})
 	return found
 }

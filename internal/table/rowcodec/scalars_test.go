@@ -2,6 +2,8 @@ package rowcodec
 
 import (
 	"bytes"
+	"crypto/sha256"
+	"encoding/hex"
 	"encoding/json"
 	"fmt"
 	"strings"
@@ -143,5 +145,77 @@ func TestHiddenValuesTellElementsApart(t *testing.T) {
 		requireReads(t, f, row, []newer{{"b", 1, 2}, {"c", 0, 0}})
 		row = rewrite(t, f, mustMarshal(t, f, map[token]item2{"a": {New: 1}}), map[token]item1{"a": {}, "[hidden]": {}})
 		requireReads(t, f, row, map[token]item2{"a": {New: 1}, "[hidden]": {}})
+	}
+}
+
+// password is hashed unless it already is.
+type password string
+
+func (p password) MarshalText() ([]byte, error) {
+	if strings.HasPrefix(string(p), "$") {
+		return []byte(p), nil
+	}
+	return fmt.Appendf(nil, "$%x", sha256.Sum256([]byte(p))), nil
+}
+func (p *password) UnmarshalText(b []byte) error { return (*token)(p).UnmarshalText(b) }
+
+// encrypted is normalized, and then encrypted in the same way each time.
+type encrypted string
+
+func (e encrypted) MarshalText() ([]byte, error) {
+	return hex.AppendEncode(nil, bytes.ToLower([]byte(e))), nil
+}
+func (e *encrypted) UnmarshalText(b []byte) error {
+	plain, err := hex.AppendDecode(nil, b)
+	*e = encrypted(plain)
+	return err
+}
+
+func TestAStringThatIsHashedOrEncryptedIsNotStoredItself(t *testing.T) {
+	for _, f := range formats {
+		for _, value := range []any{boxed(password("hunter2")), boxed(password("1234")), boxed(encrypted("Ann"))} {
+			requireLibraryBytes(t, f, value)
+		}
+	}
+}
+
+// severity reads any other name as "info".
+type severity string
+
+func (s severity) MarshalText() ([]byte, error) { return lower(s).MarshalText() }
+func (s *severity) UnmarshalText(b []byte) error {
+	*s = "info"
+	if strings.EqualFold(string(b), "warn") {
+		*s = "warn"
+	}
+	return nil
+}
+
+func TestAnotherSpellingOfADefaultIsAccepted(t *testing.T) {
+	for _, value := range []severity{"INFO", " info", "WARN"} {
+		requireLibraryBytes(t, jsonFormat, boxed(value))
+	}
+}
+
+// slowHash stands for a salted hash such as bcrypt. It records its inputs in hashed.
+type slowHash string
+
+var hashed []slowHash
+
+func (s slowHash) MarshalText() ([]byte, error) {
+	if strings.HasPrefix(string(s), "$") {
+		return []byte(s), nil
+	}
+	hashed = append(hashed, s)
+	return fmt.Append(nil, "$", len(hashed)), nil
+}
+func (s *slowHash) UnmarshalText(b []byte) error { return (*token)(s).UnmarshalText(b) }
+
+func TestASaltedHashIsNotComputedForEachCharacter(t *testing.T) {
+	value := slowHash(strings.Repeat("x", 40))
+	for _, f := range formats {
+		hashed = nil
+		require.NotContains(t, string(mustMarshal(t, f, boxed(value))), "xxx")
+		require.Less(t, len(hashed), 10)
 	}
 }
