@@ -44,10 +44,7 @@ func (c *Codec) MarshalIndexed(pointer any, sameEntries func(a, b []byte) bool) 
 	v := reflect.ValueOf(pointer).Elem()
 	data, last, err := p.store(v)
 	if err == nil && last == exact && sameEntries != nil && !sameEntries(data, encodingOf(p, v)) {
-		data, err = p.marshal(v)
-		if err != nil {
-			data, err = p.marshalAgain(v, normalized, err)
-		}
+		data, err = p.storeNormalized(v)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%w (or use another Codec)", err)
@@ -66,6 +63,15 @@ func (p *plan) store(v reflect.Value) ([]byte, attempt, error) {
 		return data, byMethods, nil // The methods only normalize.
 	}
 	return second, exact, err
+}
+
+// storeNormalized is like store, but leaves each string to methods that only normalize it.
+func (p *plan) storeNormalized(v reflect.Value) ([]byte, error) {
+	data, refusal := p.marshal(v)
+	if refusal != nil {
+		return p.marshalAgain(v, normalized, refusal)
+	}
+	return data, nil
 }
 
 // marshal encodes v, which is addressable, and checks that it reads back equal.

@@ -188,13 +188,18 @@ func (p *plan) decodeKey(n *node) (key reflect.Value, ok bool) {
 	return key, decodeJSONParts(p, &node{raw: number}, key, 1) && p.nameOf(key) != n.name
 }
 
-// byCurrentKey is byKey for a stored map. It also has each value under the name that its key is now written as.
-func byCurrentKey(p *plan, stored *node) map[string]*node {
+// byCurrentKey is byKey for a stored map. It also has each value under the name that its key is now written as,
+// unless updated still has the stored name.
+func byCurrentKey(p *plan, stored, updated *node) map[string]*node {
 	children := byKey(stored)
 	if p.form != formCustom {
 		return children
 	}
+	remaining := byKey(updated)
 	for _, child := range stored.children {
+		if remaining[child.name] != nil {
+			continue
+		}
 		key, ok := p.decodeKey(child)
 		if !ok || p.loses(copyOf(key)) {
 			continue // The name that its methods write belongs to another key.

@@ -81,7 +81,12 @@ func identify(fields []*field, v reflect.Value) element {
 	numbered := false
 	for _, f := range fields {
 		if part := f.of(v); part.IsValid() {
-			e.id += string(storedForm(f.plan, part))
+			// Any put may store an ID in its normal form, so all its spellings are one ID.
+			data, err := f.plan.storeNormalized(part)
+			if err != nil {
+				data = encodingOf(f.plan, part)
+			}
+			e.id += string(data)
 			e.assigned = e.assigned || !part.IsZero()
 			numbered = numbered || part.CanInt() || part.CanUint()
 		}

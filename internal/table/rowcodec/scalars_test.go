@@ -219,3 +219,24 @@ func TestASaltedHashIsNotComputedForEachCharacter(t *testing.T) {
 		require.Less(t, len(hashed), 10)
 	}
 }
+
+func TestUnknownFieldsFollowANormalizedIDOrKey(t *testing.T) {
+	type older struct{ ID lower }
+	type newer struct {
+		ID  lower
+		New int
+	}
+	for _, f := range formats {
+		row := rewrite(t, f, mustMarshal(t, f, []newer{{"Ann", 1}}), []older{{"ann"}})
+		requireReads(t, f, row, []newer{{"ann", 1}})
+		row = rewrite(t, f, row, []older{{"ANN"}})
+		requireReads(t, f, row, []newer{{"ANN", 1}})
+
+		stored := mustMarshal(t, f, map[lower]item2{"A": {New: 1}})
+		if f == msgpackFormat { // JSON writes a string key without its methods.
+			requireReads(t, f, rewrite(t, f, stored, map[lower]item1{"a": {}}), map[lower]item2{"a": {New: 1}})
+		}
+		row = rewrite(t, f, stored, map[lower]item1{"A": {}, "a": {}})
+		requireReads(t, f, row, map[lower]item2{"A": {New: 1}, "a": {}})
+	}
+}

@@ -130,7 +130,7 @@ func (m *merger) merge(p *plan, stored, known, updated *node) (kept bool) {
 			kept = m.merge(p.fields[i].plan, stored.children[i], known.children[i], updated.children[i]) || kept
 		}
 	case p.form == formMap:
-		storedByKey := byCurrentKey(p.key, stored)
+		storedByKey := byCurrentKey(p.key, stored, updated)
 		knownByKey := byKey(known)
 		for _, child := range updated.children {
 			kept = m.merge(p.elem, storedByKey[child.name], knownByKey[child.name], child) || kept
