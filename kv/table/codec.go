@@ -51,6 +51,7 @@ func addressable(value any) any {
 type rowCodec interface {
 	Marshal(pointer any) ([]byte, error)
 	Unmarshal(data []byte, pointer any) (unknown bool, err error)
+	ForIndexes(data []byte, pointer any) any
 	KeepUnknown(stored, updated []byte) ([]byte, error)
 	Class() string
 	Kinds() []rowcodec.FieldKind
@@ -115,6 +116,8 @@ func (c customCodec) Marshal(pointer any) ([]byte, error) {
 func (c customCodec) Unmarshal(data []byte, pointer any) (bool, error) {
 	return false, c.codec.Unmarshal(data, pointer)
 }
+
+func (customCodec) ForIndexes(_ []byte, pointer any) any { return pointer }
 
 func (customCodec) KeepUnknown(_, updated []byte) ([]byte, error) { return updated, nil }
 

@@ -46,7 +46,7 @@ func (t *core) valuesOfRow(x *index, item model.Item) ([]string, error) {
 	if row.err != nil {
 		return nil, row.err
 	}
-	values, err := x.values(row.value)
+	values, err := x.values(t.codec.ForIndexes(item.Value, row.value))
 	if err != nil {
 		return nil, &rowError{item.Key, err}
 	}

@@ -270,7 +270,7 @@ func (r *queryRun) visitRows(items []model.Item, visit func(match) bool) (more b
 		} else {
 			m.decoded = r.table.decode(row)
 		}
-		if r.index != nil && m.err == nil && !r.checkEntry(&m) {
+		if r.index != nil && m.err == nil && !r.checkEntry(&m, row.Value) {
 			continue
 		}
 		if m.unknown && r.update.tx != nil {
@@ -286,12 +286,12 @@ func (r *queryRun) visitRows(items []model.Item, visit func(match) bool) (more b
 // checkEntry compares a row with the value of the entry that led to it, and reports whether to yield
 // the row. They differ if the transaction has changed the row, if the index function has changed, or if
 // the row was written as a raw key.
-func (r *queryRun) checkEntry(m *match) bool {
+func (r *queryRun) checkEntry(m *match, data []byte) bool {
 	storeKey := m.storeKey
 	value, _ := r.index.split(m.position[len(lowest):])
 	var current []string
 	if m.value != nil {
-		current, _ = r.index.values(m.value) // An error leaves no values.
+		current, _ = r.index.values(r.table.codec.ForIndexes(data, m.value)) // An error leaves no values.
 	}
 	selected := func(value string) bool {
 		prefix := string(r.view.From[:r.view.offset]) + lowest

@@ -123,3 +123,23 @@ func TestIndexesKeepNormalFormsButNotHiddenOnes(t *testing.T) {
 		})
 	}
 }
+
+func TestAnIndexThatIsAddedLaterHasTheEntriesOfRelease05(t *testing.T) {
+	type user struct{ Login folded }
+	onStore(t, func(t *testing.T, ctx context.Context, store *kv.Store) {
+		users := table.New[int, user]("users")
+		require.NoError(t, users.On(store).Put(ctx, 1, user{"Ann"}))
+		byLogin := table.UniqueIndex(users, "login", func(u user) folded { return u.Login })
+		require.NoError(t, table.Prepare(ctx, store, users))
+		for _, duplicate := range []folded{"Ann", "ann"} {
+			require.ErrorIs(t, users.On(store).Put(ctx, 2, user{duplicate}), table.ErrDuplicate)
+		}
+		var found []user
+		for u, err := range byLogin.All(ctx, store, "ann") {
+			require.NoError(t, err)
+			found = append(found, u)
+		}
+		require.Equal(t, []user{{"Ann"}}, found)
+		require.NoError(t, byLogin.Verify(ctx, store))
+	})
+}

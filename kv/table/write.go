@@ -151,6 +151,7 @@ func (t *core) planIndexes(
 			if value, _, err = t.decodeValue(storeKey, data); err != nil {
 				return nil, &rowError{storeKey, t.invalid("value", fmt.Errorf("it cannot be read back: %w", err))}
 			}
+			value = t.codec.ForIndexes(data, value)
 		}
 		values, err := x.values(value)
 		if err != nil {

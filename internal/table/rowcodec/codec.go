@@ -1,6 +1,7 @@
 package rowcodec
 
 import (
+	"bytes"
 	"fmt"
 	"reflect"
 	"slices"
@@ -92,6 +93,21 @@ func (c *Codec) Unmarshal(data []byte, pointer any) (unknown bool, err error) {
 	return c.plan().decode(data, reflect.ValueOf(pointer).Elem())
 }
 
+// ForIndexes returns the *T that index functions get for data, which Unmarshal has decoded into pointer. A row that
+// was put before an index was declared can have verbatim strings. They are passed to their methods, because
+// release 0.5 does that, and must derive the same entries.
+func (c *Codec) ForIndexes(data []byte, pointer any) any {
+	p := c.plan()
+	if p.format != msgpackFormat || p.traits&hasCustomString == 0 || !bytes.Contains(data, verbatimMark) {
+		return pointer
+	}
+	v := p.zero()
+	if _, err := decodeMsgpack(p, data, v, true); err != nil {
+		return pointer // Release 0.5 can't read the row, so it derives no entries.
+	}
+	return v.Addr().Interface()
+}
+
 // Class returns "map", "list", "string", "number" or "bool", or "" if the encoding of T varies or is up to T.
 // Types with different non-empty classes can't share rows. Class counts as a use of the codec, so it must not
 // be called before msgpack.Register.
@@ -142,7 +158,7 @@ func (p *plan) decode(data []byte, v reflect.Value) (unknown bool, err error) {
 	if p.format == jsonFormat {
 		return true, decodeJSON(p, data, v)
 	}
-	found, err := decodeMsgpack(p, data, v)
+	found, err := decodeMsgpack(p, data, v, false)
 	return found.unknown, err
 }
 
@@ -153,7 +169,7 @@ func (p *plan) readBack(data []byte, v reflect.Value) error {
 	if p.format == jsonFormat {
 		err = decodeCurrentJSON(p, data, read) // Earlier releases read no former encodings, so none may be written.
 	} else {
-		_, err = decodeMsgpack(p, data, read)
+		_, err = decodeMsgpack(p, data, read, false)
 	}
 	if err != nil {
 		return fmt.Errorf("%w; the value could not be read back: %s", err, p.format.remedy())

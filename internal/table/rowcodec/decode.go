@@ -33,11 +33,13 @@ type decoder struct {
 	lib    msgpack.Decoder
 	// skippedText is set if a skipped field may have had a string.
 	skippedText bool
+	// ignoreVerbatim makes the decoder pass verbatim strings to their methods.
+	ignoreVerbatim bool
 }
 
 var decoders = sync.Pool{New: func() any { return new(decoder) }}
 
-func decodeMsgpack(p *plan, data []byte, v reflect.Value) (_ findings, err error) {
+func decodeMsgpack(p *plan, data []byte, v reflect.Value, ignoreVerbatim bool) (_ findings, err error) {
 	// After this, lengths and depth can be trusted.
 	if err := msgpackscan.Check(data); err != nil {
 		return findings{}, err
@@ -45,6 +47,7 @@ func decodeMsgpack(p *plan, data []byte, v reflect.Value) (_ findings, err error
 	defer catchPanic(&err)
 	d := decoders.Get().(*decoder)
 	d.rest = data
+	d.ignoreVerbatim = ignoreVerbatim
 	d.lib.Reset(&d.reader)
 	err = d.value(p, v)
 	found := d.findings
@@ -78,9 +81,9 @@ func (d *decoder) value(p *plan, v reflect.Value) error {
 	switch {
 	case len(d.rest) == 0:
 		return io.ErrUnexpectedEOF
-	case p.isVerbatim(d.rest):
+	case p.isVerbatim(d.rest) && !d.ignoreVerbatim:
 		return d.plain(p.withoutMethods(), v)
-	case p.form == formPointer && p.elem.isVerbatim(d.rest):
+	case p.form == formPointer && p.elem.isVerbatim(d.rest) && !d.ignoreVerbatim:
 		v.Set(reflect.New(p.elem.typ))
 		return d.value(p.elem, v.Elem())
 	case p.wrapsInlinable():

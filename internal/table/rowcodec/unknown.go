@@ -83,7 +83,7 @@ func (p *plan) tree(data []byte, v reflect.Value) (_ *node, err error) {
 	if p.format == jsonFormat {
 		err = decodeJSON(p, data, v)
 	} else {
-		found, err = decodeMsgpack(p, data, v)
+		found, err = decodeMsgpack(p, data, v, false)
 	}
 	if err != nil {
 		return nil, err
