@@ -18,8 +18,8 @@ type groupReplica struct {
 	kvmachine.Group
 	// leaderOnly disables forwarding writes to another node.
 	leaderOnly bool
-	// implicit is the store's session.
-	implicit *once.Implicit
+	// implicit has the store's sessions.
+	implicit *once.Set
 }
 
 var _ replica = groupReplica{}

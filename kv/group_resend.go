@@ -12,7 +12,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )
 
-// proposeInSession forwards an entry in the implicit session. The answer to a forwarded write is lost with its
+// proposeInSession forwards an entry in an implicit session. The answer to a forwarded write is lost with its
 // connection or its leader, and only a session can ask again without applying the entry twice.
 //
 // The caller did not ask for a session, so the write must not fail or change because of it. An entry that the session

@@ -131,7 +131,7 @@ func attach(group *node.Group, opts AttachOptions, log *slog.Logger) (*Store, er
 	s := &Store{group: group, turns: turns.NewQueue()}
 	s.maintainer.Store(maintainer)
 	s.behind = fault.NewAlarm(keepUpInterval, group.KeepingUp)
-	s.implicit = once.NewImplicit(sessionStore{s})
+	s.implicit = once.NewSet(sessionStore{s})
 	s.replica = groupReplica{kvmachine.Group{Group: group}, opts.LeaderOnly, s.implicit}
 	return s, nil
 }

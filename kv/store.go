@@ -47,7 +47,7 @@ import (
 //     was done.
 //
 // If this node loses its leader, a write in progress waits for its outcome until ctx's deadline. To that
-// end, a follower sends it in the same session as an [Update], whose lease [Store.Leases] lists.
+// end, a follower sends it in a session, as [Update] does, whose lease [Store.Leases] lists.
 // The exceptions are in docs/reference/known-limitations.md. Without a deadline, a write fails with
 // ErrUncertain after at most five election timeouts. A write that begins while no majority of the
 // voters is reachable can block until ctx is done, so give ctx a deadline.
@@ -59,8 +59,8 @@ type Store struct {
 	maintainer atomic.Pointer[history.Maintainer] // replaced when the host starts over
 	// behind tells waiting calls that the replica is behind or has stopped.
 	behind *fault.Alarm
-	// implicit is the session in which Update commits, and in which writes with a deadline are forwarded.
-	implicit *once.Implicit
+	// implicit has the sessions in which Update commits, and in which writes with a deadline are forwarded.
+	implicit *once.Set
 	// turns orders the Updates that contend on this node.
 	turns *turns.Queue
 	// host is nil for an attached store. ownsHost is set for the store that Open returned.

@@ -13,10 +13,8 @@ import (
 )
 
 const (
-	// TTL is that of an implicit session's lease. Do doubles it as needed, up to maxTTL, which limits how long
-	// the lease of a crashed process remains.
-	TTL    = 30 * time.Second
-	maxTTL = 128 * TTL
+	// TTL is that of the lease of the implicit session in which transactions commit.
+	TTL = 30 * time.Second
 	// IdleTime is how long an implicit session stays open without a write. Opening one costs a commit,
 	// but its lease has to be renewed, with a clock entry each time. It exceeds model.MaxReservationTTL,
 	// because a reservation ends with its session.
@@ -55,6 +53,7 @@ type Store interface {
 // concurrent use.
 type Implicit struct {
 	store Store
+	ttl   time.Duration
 	// alive ends with Close, which waits for the goroutines in keepers.
 	alive   context.Context
 	stop    context.CancelFunc
@@ -73,7 +72,6 @@ type Implicit struct {
 // lease is one of the successive sessions of an Implicit.
 type lease struct {
 	writes *Sequencer
-	ttl    time.Duration
 	// users counts the writes in progress, and used is when one last ended. drained, if not nil, is
 	// closed when the last one ends. All are guarded by Implicit.mu.
 	users   int
@@ -82,36 +80,23 @@ type lease struct {
 }
 
 // NewImplicit returns the implicit session of a store. It does not call the store.
-func NewImplicit(store Store) *Implicit {
-	s := &Implicit{store: store, turn: make(chan struct{}, 1)}
+func NewImplicit(store Store) *Implicit { return newImplicit(store, TTL) }
+
+func newImplicit(store Store, ttl time.Duration) *Implicit {
+	s := &Implicit{store: store, ttl: ttl, turn: make(chan struct{}, 1)}
 	s.alive, s.stop = context.WithCancel(context.Background())
 	return s
 }
 
 // Txn executes a transaction exactly once; see Resolve.
 func (s *Implicit) Txn(ctx context.Context, txn model.Txn) (model.TxnResult, error) {
-	return run(ctx, s, TTL, func(ctx context.Context) (model.TxnResult, error) { return s.store.Txn(ctx, txn) })
+	return run(ctx, s, func(ctx context.Context) (model.TxnResult, error) { return s.store.Txn(ctx, txn) })
 }
 
-// Do executes a write exactly once; see Resolve. The session outlasts ctx's deadline even if it can't be renewed,
-// so that a caller who is cut off meanwhile still learns the outcome.
-func Do[T any](ctx context.Context, s *Implicit, attempt func(context.Context) (T, error)) (T, error) {
-	ttl := TTL
-	if deadline, ok := ctx.Deadline(); ok {
-		// A lease is renewed after a third of its TTL, so more than half of it is always left.
-		for left := time.Until(deadline); ttl/2 < left && ttl < maxTTL; {
-			ttl *= 2
-		}
-	}
-	return run(ctx, s, ttl, attempt)
-}
-
-// run executes a write in a session whose TTL is at least ttl.
-func run[T any](
-	ctx context.Context, s *Implicit, ttl time.Duration, attempt func(context.Context) (T, error),
-) (none T, _ error) {
+// run executes a write exactly once, in a new session if the current one has ended.
+func run[T any](ctx context.Context, s *Implicit, attempt func(context.Context) (T, error)) (none T, _ error) {
 	for {
-		l, err := s.acquire(ctx, ttl)
+		l, err := s.acquire(ctx)
 		if err != nil {
 			return none, err
 		}
@@ -139,10 +124,9 @@ func send[T any](
 	return Resolve(ctx, w, attempt)
 }
 
-// acquire returns the current session for one write. It opens one if there is none, or if its TTL is below ttl.
-// A session that is replaced is left to expire, because writes may still be using it.
-func (s *Implicit) acquire(ctx context.Context, ttl time.Duration) (*lease, error) {
-	if l, err := s.join(ttl); l != nil || err != nil {
+// acquire returns the current session for one write, and opens one if there is none.
+func (s *Implicit) acquire(ctx context.Context) (*lease, error) {
+	if l, err := s.join(); l != nil || err != nil {
 		return l, err
 	}
 	select {
@@ -151,10 +135,10 @@ func (s *Implicit) acquire(ctx context.Context, ttl time.Duration) (*lease, erro
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
-	if l, err := s.join(ttl); l != nil || err != nil {
+	if l, err := s.join(); l != nil || err != nil {
 		return l, err
 	}
-	id, err := s.grant(ctx, ttl)
+	id, err := s.grant(ctx)
 	if err != nil {
 		return nil, GrantFailed("the lease of its session", err)
 	}
@@ -164,23 +148,22 @@ func (s *Implicit) acquire(ctx context.Context, ttl time.Duration) (*lease, erro
 		s.orphan = id
 		return nil, ErrClosed
 	}
-	l := &lease{writes: NewSequencer(id), ttl: ttl, users: 1}
+	l := &lease{writes: NewSequencer(id), users: 1}
 	s.current = l
 	s.keepers.Go(func() { s.keep(l) })
 	return l, nil
 }
 
 // join is acquire without opening a session. It returns nil if there is none.
-func (s *Implicit) join(ttl time.Duration) (*lease, error) {
+func (s *Implicit) join() (*lease, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.closed {
 		return nil, ErrClosed
 	}
-	if s.current == nil || s.current.ttl < ttl {
-		return nil, nil
+	if s.current != nil {
+		s.current.users++
 	}
-	s.current.users++
 	return s.current, nil
 }
 
@@ -215,7 +198,7 @@ func (s *Implicit) forget(l *lease) {
 // It never uses a lease whose grant went unanswered. That request could arrive after the lease has
 // been revoked, and create it again without its results. A late copy of a write would then be
 // executed a second time. REQUIRES: the caller holds turn.
-func (s *Implicit) grant(ctx context.Context, ttl time.Duration) (model.LeaseID, error) {
+func (s *Implicit) grant(ctx context.Context) (model.LeaseID, error) {
 	ctx = outcome.Resending(ctx)
 	if session.GrantOf(ctx) != (session.Grant{}) { // The write is itself a grant, and these are its options.
 		ctx = session.WithGrant(ctx, session.Grant{})
@@ -224,7 +207,7 @@ func (s *Implicit) grant(ctx context.Context, ttl time.Duration) (model.LeaseID,
 		err := s.revokeOrphan(ctx)
 		if err == nil {
 			id := NewLeaseID()
-			if err = s.store.GrantID(ctx, id, ttl); err == nil {
+			if err = s.store.GrantID(ctx, id, s.ttl); err == nil {
 				return id, nil
 			}
 			if errors.Is(err, ErrUncertain) {
@@ -267,7 +250,7 @@ func (s *Implicit) keep(l *lease) {
 		if s.retireIfIdle(l) {
 			return
 		}
-		if began := time.Now(); began.Sub(renewed) >= l.ttl/3 {
+		if began := time.Now(); began.Sub(renewed) >= s.ttl/3 {
 			ctx, cancel := context.WithTimeout(s.alive, TTL/6)
 			ctx = outcome.Resending(ctx)
 			if s.store.KeepAlive(ctx, l.writes.id) == nil { // If the lease is gone, the next write finds out.

@@ -2,11 +2,13 @@ package once_test
 
 import (
 	"context"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/once"
@@ -43,5 +45,45 @@ func TestASessionIsKeptAliveWhileACommitWaits(t *testing.T) {
 		require.GreaterOrEqual(t, store.renewed.Load(), int32(5))
 		session.Close(t.Context())
 		require.EqualValues(t, 1, store.revoked.Load())
+	})
+}
+
+// forward makes a write that succeeds at once.
+func forward(t *testing.T, sessions *once.Set, timeout time.Duration) {
+	ctx, cancel := context.WithTimeout(t.Context(), timeout)
+	defer cancel()
+	_, err := once.Do(ctx, sessions, func(context.Context) (int, error) { return 0, nil })
+	require.NoError(t, err)
+}
+
+func TestForwardedWritesAndACommitDoNotAffectEachOther(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store := &slowStore{}
+		sessions := once.NewSet(store)
+		defer sessions.Close(t.Context())
+		var commit sync.WaitGroup
+		defer commit.Wait()
+		commit.Go(func() {
+			_, err := sessions.Txn(t.Context(), model.Txn{})
+			assert.NoError(t, err)
+			assert.GreaterOrEqual(t, store.renewed.Load(), int32(5))
+		})
+		synctest.Wait()
+		for range 2 * model.MaxSessionWrites {
+			forward(t, sessions, time.Second)
+		}
+		forward(t, sessions, time.Hour)
+	})
+}
+
+func TestCloseRevokesTheSessionsOfAllDeadlines(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store := &slowStore{}
+		sessions := once.NewSet(store)
+		for _, timeout := range []time.Duration{time.Second, time.Minute, time.Hour, 24 * time.Hour} {
+			forward(t, sessions, timeout)
+		}
+		sessions.Close(t.Context())
+		require.EqualValues(t, 3, store.revoked.Load())
 	})
 }

@@ -1,0 +1,67 @@
+package once
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/ledgerkv/ledgerkv/kv/model"
+)
+
+// maxTTL limits how long the lease of a crashed process remains.
+const maxTTL = 128 * TTL
+
+// Set has the implicit sessions of an embedded store. Each holds a lease only while it is used.
+type Set struct {
+	// updates is not shared with forwarded writes. A commit takes its sequence before it waits for the store's
+	// admission, and a forwarded write does so afterwards. In one session they could wait for each other.
+	updates *Implicit
+	// forwarded has a session for each TTL, from the shortest to the longest.
+	forwarded []*Implicit
+}
+
+// NewSet returns the implicit sessions of a store. It does not call the store.
+func NewSet(store Store) *Set {
+	s := &Set{updates: NewImplicit(store)}
+	for ttl := TTL; ttl <= maxTTL; ttl *= 2 {
+		s.forwarded = append(s.forwarded, newImplicit(store, ttl))
+	}
+	return s
+}
+
+// Txn is Implicit.Txn.
+func (s *Set) Txn(ctx context.Context, txn model.Txn) (model.TxnResult, error) {
+	return s.updates.Txn(ctx, txn)
+}
+
+// Do executes a forwarded write exactly once; see Resolve. The session outlasts ctx's deadline even if it can't be
+// renewed, so that a caller who is cut off meanwhile still learns the outcome.
+func Do[T any](ctx context.Context, s *Set, attempt func(context.Context) (T, error)) (T, error) {
+	deadline, _ := ctx.Deadline()
+	left := time.Until(deadline)
+	for _, session := range s.forwarded {
+		// A lease is renewed after a third of its TTL, so more than half of it is always left.
+		if left <= session.ttl/2 {
+			return run(ctx, session, attempt)
+		}
+	}
+	return run(ctx, s.forwarded[len(s.forwarded)-1], attempt)
+}
+
+// Reset is Implicit.Reset for all sessions.
+func (s *Set) Reset() {
+	s.updates.Reset()
+	for _, session := range s.forwarded {
+		session.Reset()
+	}
+}
+
+// Close is Implicit.Close for all sessions. They close concurrently, so it takes no longer than CloseTimeout.
+func (s *Set) Close(ctx context.Context) {
+	var closing sync.WaitGroup
+	for _, session := range s.forwarded {
+		closing.Go(func() { session.Close(ctx) })
+	}
+	s.updates.Close(ctx)
+	closing.Wait()
+}
