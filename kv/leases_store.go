@@ -23,6 +23,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/raft"
+	"github.com/ledgerkv/ledgerkv/statemachine"
 )
 
 // PutWith is like [Store.Put], but takes options, such as a lease to attach the key to. It fails
@@ -137,7 +138,12 @@ func (s *Store) KeepAliveAll(ctx context.Context, ids ...LeaseID) (missing []Lea
 	if err := model.ValidateLeases(ids); err != nil {
 		return nil, err
 	}
-	result, err := s.propose(ctx, &c, kvmachine.AppendRenew(nil, ids...))
+	var result statemachine.Result
+	// A renewal needs no session, which it would keep open on an idle follower.
+	err = once.Repeat(ctx, func(ctx context.Context) (err error) {
+		result, err = s.propose(ctx, &c, kvmachine.AppendRenew(nil, ids...))
+		return err
+	})
 	if errors.Is(err, ErrUnsupported) { // format 1 has no leases
 		return slices.Clone(ids), nil
 	}

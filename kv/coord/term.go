@@ -12,6 +12,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/api/txscope"
 	"github.com/ledgerkv/ledgerkv/internal/base/clock"
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
+	"github.com/ledgerkv/ledgerkv/internal/base/outcome"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -195,7 +196,7 @@ func (t *term) resign(ctx context.Context) {
 	if t.marker != nil {
 		release := model.If(model.Value(t.markerKey()).Equals(t.marker)).Then(model.Delete(t.markerKey()))
 		_ = retryUncertain(ctx, func() error {
-			_, err := t.store.Txn(ctx, release)
+			_, err := t.store.Txn(outcome.Resending(ctx), release)
 			return err
 		})
 	}

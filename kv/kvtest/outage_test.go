@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/kv"
+	"github.com/ledgerkv/ledgerkv/kv/coord"
 	"github.com/ledgerkv/ledgerkv/kv/kvtest"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
@@ -78,6 +79,7 @@ func TestForwardedWritesWithADeadlineTakeEffectOnce(t *testing.T) {
 				c := kvtest.NewWith(t, 3, kvtest.Options{Latency: 10 * time.Millisecond})
 				s, ctx := c.Store(1), within(t, time.Minute)
 				require.NoError(t, s.GrantID(ctx, 1, time.Hour))
+				require.NoError(t, s.GrantID(ctx, 3, time.Hour))
 				require.NoError(t, errorOf(s.Put(ctx, []byte("old"), nil)))
 				entry, err := c.Log(1).Append(ctx, []byte("entry"))
 				require.NoError(t, err)
@@ -89,6 +91,7 @@ func TestForwardedWritesWithADeadlineTakeEffectOnce(t *testing.T) {
 					"add":    func() error { return errorOf(s.Txn(ctx, model.Do(model.Add([]byte("sum"), 1)))) },
 					"append": func() error { return errorOf(s.Stream("s").Append(ctx, nil)) },
 					"grant":  func() error { return s.GrantID(ctx, 2, time.Hour) },
+					"renew":  func() error { return s.KeepAlive(ctx, 3) },
 					"revoke": func() error { return s.Revoke(ctx, 1) },
 					"trim":   func() error { return c.Log(1).Trim(ctx, entry.Index+1) },
 					"delete": func() error {
@@ -178,5 +181,27 @@ func TestAForwardedWriteDoesNotRaiseTheEntryFormat(t *testing.T) {
 		require.NoError(t, errorOf(s.Put(within(t, time.Minute), []byte("key"), nil)))
 		require.Less(t, time.Since(began), time.Second)
 		require.EqualValues(t, 1, s.Group().Format())
+	})
+}
+
+func TestRenewalsAndCleanupsOpenNoSessionOnAFollower(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, ctx := kvtest.New(t, 3).Store(1), within(t, time.Minute)
+		lease, err := s.Grant(ctx, time.Hour)
+		require.NoError(t, err)
+		require.NoError(t, s.KeepAlive(ctx, lease))
+
+		session, err := coord.NewSession(ctx, s, coord.SessionOptions{})
+		require.NoError(t, err)
+		require.NoError(t, session.Close(ctx))
+
+		require.ErrorIs(t, kv.Update(ctx, s, func(tx *kv.Tx) error {
+			_, _ = tx.Grant(time.Hour)
+			return assert.AnError
+		}), assert.AnError)
+
+		leases, err := s.Leases(ctx)
+		require.NoError(t, err)
+		require.Len(t, leases, 1)
 	})
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/api/txscope"
 	"github.com/ledgerkv/ledgerkv/internal/base/clock"
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
+	"github.com/ledgerkv/ledgerkv/internal/base/outcome"
 	"github.com/ledgerkv/ledgerkv/kv/coord"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
@@ -194,6 +195,7 @@ func (t *turn) hasStandby(ctx context.Context) bool {
 func (t *turn) resign(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), resignTimeout)
 	defer cancel()
+	ctx = outcome.Resending(ctx) // A follower must not spend the short time on opening a session.
 	key := t.id.markerKey()
 	// If the marker stays, the next instance takes precautions as after a crash.
 	_, _ = t.session.Store.Txn(ctx, model.If(model.Value(key).Equals(t.marker)).Then(model.Delete(key)))

@@ -8,6 +8,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/api/once"
 	"github.com/ledgerkv/ledgerkv/internal/api/txscope"
+	"github.com/ledgerkv/ledgerkv/internal/base/outcome"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -100,7 +101,7 @@ func (tx *Tx) revokeLeases() {
 			return
 		}
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(tx.ctx), revokeTimeout)
-		err := tx.db.Revoke(ctx, g.id)
+		err := tx.db.Revoke(outcome.Resending(ctx), g.id) // This is not worth the lease of a session.
 		cancel()
 		if err != nil && !errors.Is(err, model.ErrLeaseNotFound) {
 			return
