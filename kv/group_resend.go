@@ -30,6 +30,10 @@ func (r groupReplica) proposeInSession(ctx context.Context, entry []byte) (state
 		result, timing, err = r.proposeAnywhere(ctx, stamped.bytes)
 		stamped.recycle(err)
 		refusal, _ := result.Data.(error)
+		if invalid, ok := errors.AsType[*InvalidError](refusal); ok && invalid.Field == "session" {
+			// A restore from a file revives the lease without its results, and it then refuses every sequence.
+			refusal = &InvalidError{Field: invalid.Field, Problem: invalid.Problem, Err: model.ErrSessionEnded}
+		}
 		hadSession = !errors.Is(refusal, model.ErrSessionEnded)
 		if concernsOneAttempt(refusal) {
 			return statemachine.Result{}, refusal

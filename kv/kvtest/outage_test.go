@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/session"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/coord"
 	"github.com/ledgerkv/ledgerkv/kv/kvtest"
@@ -191,9 +192,9 @@ func TestRenewalsAndCleanupsOpenNoSessionOnAFollower(t *testing.T) {
 		require.NoError(t, err)
 		require.NoError(t, s.KeepAlive(ctx, lease))
 
-		session, err := coord.NewSession(ctx, s, coord.SessionOptions{})
+		own, err := coord.NewSession(ctx, s, coord.SessionOptions{})
 		require.NoError(t, err)
-		require.NoError(t, session.Close(ctx))
+		require.NoError(t, own.Close(ctx))
 
 		require.ErrorIs(t, kv.Update(ctx, s, func(tx *kv.Tx) error {
 			_, _ = tx.Grant(time.Hour)
@@ -203,5 +204,23 @@ func TestRenewalsAndCleanupsOpenNoSessionOnAFollower(t *testing.T) {
 		leases, err := s.Leases(ctx)
 		require.NoError(t, err)
 		require.Len(t, leases, 1)
+	})
+}
+
+func TestAForwardedWriteReplacesASessionThatARestoreHasRevived(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := kvtest.New(t, 3)
+		leader, follower, ctx := c.Store(0), c.Store(1), within(t, time.Minute)
+		require.NoError(t, errorOf(follower.Put(ctx, []byte("key"), nil)))
+		leases, err := leader.Leases(ctx)
+		require.NoError(t, err)
+		require.Len(t, leases, 1)
+		require.NoError(t, leader.Revoke(ctx, leases[0].ID))
+		require.NoError(t, leader.GrantID(session.WithGrant(ctx, session.Grant{Revival: true}), leases[0].ID, time.Hour))
+
+		require.NoError(t, errorOf(follower.Put(ctx, []byte("key"), nil)))
+		item, err := follower.Get(ctx, []byte("key"))
+		require.NoError(t, err)
+		require.EqualValues(t, 2, item.Version)
 	})
 }
