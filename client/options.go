@@ -33,7 +33,8 @@ type Options struct {
 	// Agent is the program name that a node logs if it refuses this client. Default
 	// "ledgerkv-client".
 	Agent string
-	// DialTimeout limits each attempt to connect to a node. Default 2 s.
+	// DialTimeout limits each attempt to connect to a node. Default 2 s. Unless Dial is set, a DNS lookup that
+	// takes longer continues, and a later attempt uses its answer.
 	DialTimeout time.Duration
 	// AttemptTimeout is how long to wait for a node that has gone silent. After that time, the
 	// client retries a read on another node. A write that can't safely be repeated fails with

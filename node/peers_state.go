@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/ledgerkv/ledgerkv/internal/base/lookup"
 )
 
 // PeerState is the state of this node's connection to another node.
@@ -74,8 +76,7 @@ func (n *Node) connectionProblem(refusal string, addresses []string) string {
 
 // dial connects to an address for the transport, and remembers the error for connectionProblem.
 func (n *Node) dial(ctx context.Context, address string) (net.Conn, error) {
-	var d net.Dialer
-	connect := func() (net.Conn, error) { return d.DialContext(ctx, "tcp", address) }
+	connect := func() (net.Conn, error) { return lookup.Dial(ctx, address) }
 	if n.opts.TLS != nil {
 		connect = func() (net.Conn, error) { return n.opts.TLS.DialPeer(ctx, address) }
 	}

@@ -15,6 +15,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/base/lookup"
 	"github.com/ledgerkv/ledgerkv/internal/base/seedtag"
 )
 
@@ -405,8 +406,7 @@ func (i *Identity) DialPeer(ctx context.Context, address string) (net.Conn, erro
 	var noTLS tls.RecordHeaderError
 	hungUp := errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) // its response may be lost
 	if i.opts.AcceptPlain && (hungUp || errors.As(err, &noTLS)) {
-		var d net.Dialer
-		if conn, err = d.DialContext(ctx, "tcp", address); err == nil {
+		if conn, err = lookup.Dial(ctx, address); err == nil {
 			return &Conn{raw: &rawConn{Conn: conn}}, nil
 		}
 	}
@@ -414,8 +414,7 @@ func (i *Identity) DialPeer(ctx context.Context, address string) (net.Conn, erro
 }
 
 func (i *Identity) dial(ctx context.Context, address string, config *tls.Config) (net.Conn, error) {
-	var d net.Dialer
-	conn, err := d.DialContext(ctx, "tcp", address)
+	conn, err := lookup.Dial(ctx, address)
 	if err != nil {
 		return nil, err
 	}

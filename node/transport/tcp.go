@@ -15,6 +15,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/base/listen"
 	"github.com/ledgerkv/ledgerkv/internal/base/logqueue"
+	"github.com/ledgerkv/ledgerkv/internal/base/lookup"
 	"github.com/ledgerkv/ledgerkv/internal/base/wire"
 	"github.com/ledgerkv/ledgerkv/raft"
 	"github.com/ledgerkv/ledgerkv/secure"
@@ -95,8 +96,7 @@ func (o TCPOptions) withDefaults() TCPOptions {
 			if o.TLS != nil {
 				return o.TLS.DialPeer(ctx, address)
 			}
-			var d net.Dialer
-			return d.DialContext(ctx, "tcp", address)
+			return lookup.Dial(ctx, address)
 		}
 	}
 	return o

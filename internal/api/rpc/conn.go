@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/session"
+	"github.com/ledgerkv/ledgerkv/internal/base/lookup"
 	"github.com/ledgerkv/ledgerkv/internal/base/wire"
 )
 
@@ -25,7 +26,7 @@ type ConnOptions struct {
 	// Token authenticates the client. It is not sent to another machine without TLS, unless PlainToken is set.
 	Token      string
 	PlainToken bool
-	// Dial opens the connection, including any TLS. The default is TCP through net.Dialer.
+	// Dial opens the connection, including any TLS. The default is plain TCP.
 	Dial func(ctx context.Context, address string) (net.Conn, error)
 	// HelloTimeout bounds connecting and the handshake. Default 5 s.
 	HelloTimeout time.Duration
@@ -39,9 +40,7 @@ type ConnOptions struct {
 
 func (o ConnOptions) withDefaults() ConnOptions {
 	if o.Dial == nil {
-		o.Dial = func(ctx context.Context, address string) (net.Conn, error) {
-			return (&net.Dialer{}).DialContext(ctx, "tcp", address)
-		}
+		o.Dial = lookup.Dial
 	}
 	orDefault(&o.HelloTimeout, 5*time.Second)
 	orDefault(&o.WriteTimeout, 20*time.Second)

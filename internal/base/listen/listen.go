@@ -8,11 +8,9 @@ import (
 	"net/netip"
 	"strings"
 	"syscall"
-	"time"
-)
 
-// lookupTimeout bounds name resolution.
-const lookupTimeout = 5 * time.Second
+	"github.com/ledgerkv/ledgerkv/internal/base/lookup"
+)
 
 // TCP listens at host:port.
 //
@@ -27,10 +25,15 @@ func TCP(address string) (l net.Listener, note string, err error) {
 		l, err = open(address)
 		return l, "", err
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), lookupTimeout)
-	defer cancel()
-	found, err := net.DefaultResolver.LookupNetIP(ctx, "ip", host)
-	return at(host, port, found, err)
+	// The ports of a node share the lookup, so an outage of DNS delays its start only once.
+	r := lookup.System.Poll(context.Background(), host, lookup.Failover)
+	var found []netip.Addr
+	for _, text := range r.Addresses {
+		if ip, err := netip.ParseAddr(text); err == nil {
+			found = append(found, ip)
+		}
+	}
+	return at(host, port, found, r.Err)
 }
 
 // at listens for a host name, given the result of resolving it.
