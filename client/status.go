@@ -5,12 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"net"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/retry"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
+	"github.com/ledgerkv/ledgerkv/internal/base/lookup"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -156,7 +158,26 @@ func (c *Client) RaiseFormat(ctx context.Context, group string, to uint32) (uint
 // A node of another cluster counts as unreachable, with ErrWrongCluster. If the client has no cluster yet, because
 // its endpoints are of two, Status returns the nodes of both together with ErrWrongCluster.
 func (c *Client) Status(ctx context.Context) ([]NodeStatus, error) {
-	return c.status(ctx, map[string]string{})
+	return c.afterLookups(ctx, func() ([]NodeStatus, error) { return c.status(ctx, map[string]string{}) })
+}
+
+// afterLookups calls ask, which tries each node once. If it fails while a name is still being looked up, it is
+// repeated after that lookup.
+func (c *Client) afterLookups(ctx context.Context, ask func() ([]NodeStatus, error)) ([]NodeStatus, error) {
+	nodes, err := ask()
+	if !errors.Is(err, lookup.ErrPending) {
+		return nodes, err
+	}
+	limited, cancel := context.WithTimeout(ctx, c.opts.RetryTimeout)
+	defer cancel()
+	defer context.AfterFunc(c.ctx, cancel)()
+	for _, n := range nodes {
+		host, _, _ := net.SplitHostPort(n.Endpoint)
+		if errors.Is(n.Err, lookup.ErrPending) && lookup.System.Await(limited, host).Err == nil {
+			return ask()
+		}
+	}
+	return nodes, err
 }
 
 // status is Status. absent has the addresses of the members that are known to be absent, by ID, and gets more.
@@ -206,9 +227,11 @@ func (c *Client) statusContext(ctx context.Context) (context.Context, context.Ca
 
 // briefStatus is Status for a call that has further steps.
 func (c *Client) briefStatus(ctx context.Context) ([]NodeStatus, error) {
-	ctx, cancel := c.statusContext(ctx)
-	defer cancel()
-	return c.Status(ctx)
+	return c.afterLookups(ctx, func() ([]NodeStatus, error) {
+		ctx, cancel := c.statusContext(ctx)
+		defer cancel()
+		return c.status(ctx, map[string]string{})
+	})
 }
 
 // statusesOf asks nodes in parallel and learns the endpoints that they name. It adds the addresses of absent
