@@ -142,6 +142,9 @@ func (j *joiner) probe(ctx context.Context) (joins bool) {
 		}
 	}
 	err := n.identity.foundingVeto()
+	if err == nil && waiting == nil {
+		err = lookupFailure(j.seeds) // A dial has reached one node of that name, but there may be others.
+	}
 	mayFound := n.identity.joined() && err == nil && waiting == nil
 	if running || !mayFound {
 		j.founding.withdraw()

@@ -49,6 +49,8 @@ type seedFounding struct {
 	viewSince raft.Monotonic
 	// listedAt is when a shared name first led to this node and enough others, or nil.
 	listedAt *raft.Monotonic
+	// Since then, lookups have failed for outage in total, and the slowest has taken slowest.
+	outage, slowest time.Duration
 	// seen are the addresses at which this node or another has seen an empty seed in the last round.
 	seen []string
 	// promise is the content of the promise file, or nil. attempts counts this process's proposals.
@@ -62,6 +64,19 @@ func (f *seedFounding) candidates() []string {
 		return f.seen
 	}
 	return append(slices.Clone(f.seen), f.promise.Address)
+}
+
+// noteLookups records how DNS has worked in a period for which the node has used these seeds.
+func (f *seedFounding) noteLookups(seeds []resolvedSeed, period time.Duration) {
+	if f.listedAt == nil {
+		return
+	}
+	if lookupFailure(seeds) != nil {
+		f.outage += period
+	}
+	for _, s := range seeds {
+		f.slowest = max(f.slowest, s.took)
+	}
 }
 
 // withdraw takes back the node's agreement to a set of founders.
@@ -317,7 +332,10 @@ func (j *joiner) outwaitCaches(founders []probed, now raft.Monotonic) error {
 	case f.listedAt == nil: // A call to this node is enough, so further founders don't restart the wait.
 		f.listedAt = &now
 	}
-	if now.Sub(*f.listedAt) >= o.BootstrapWait {
+	// The members probably have the same DNS servers. They can't call during an outage, and once their cache has
+	// expired, they may have to finish one lookup and make another.
+	f.noteLookups(j.seeds, 0)
+	if now.Sub(*f.listedAt)-f.outage-2*f.slowest >= o.BootstrapWait {
 		return nil
 	}
 	return fmt.Errorf("all seeds are empty, but a DNS cache may hide them from a running cluster, so they wait %s "+

@@ -16,6 +16,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/base/clock"
 	"github.com/ledgerkv/ledgerkv/internal/base/fs"
+	"github.com/ledgerkv/ledgerkv/internal/base/lookup"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
 	"github.com/ledgerkv/ledgerkv/node/transport"
 	"github.com/ledgerkv/ledgerkv/raft"
@@ -96,8 +97,17 @@ type joinState struct {
 	offer           atomic.Pointer[emptySeed]
 	callers         callers
 	late            lateAddresses
+	// names runs the lookups of a Transport that is a resolver.
+	names lookup.Table
 	// loading is set while a backup is written to the open replicas; see Options.Restore.
 	loading atomic.Bool
+}
+
+func (js *joinState) init(n *Node) {
+	js.node = n
+	js.names.Resolve = func(ctx context.Context, seed string) ([]string, error) {
+		return n.opts.Transport.(resolver).Resolve(ctx, seed)
+	}
 }
 
 // joiner is a node's progress in joining. Only the goroutine that runs the rounds uses it.

@@ -14,6 +14,7 @@ import (
 func (j *joiner) resolveSeeds(ctx context.Context) {
 	n := j.node
 	if now := n.opts.Clock.Monotonic(); j.seeds == nil || now.Sub(j.resolvedAt) >= n.opts.ElectionTimeout {
+		j.founding.noteLookups(j.seeds, now.Sub(j.resolvedAt))
 		j.seeds = n.join.resolve(ctx, n.opts.Seeds)
 		j.resolvedAt = now
 	}

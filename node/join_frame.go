@@ -55,6 +55,8 @@ type joinAnswer struct {
 	silent, timedOut bool
 	// untrusted is set by the caller if the TLS handshake has failed.
 	untrusted bool
+	// resolving is set by the caller if DNS has yet to answer for the address, so that nobody was asked.
+	resolving bool
 	// Members maps member names to peer addresses. It omits the joining and the answering node.
 	Members map[NodeID]string `json:"members,omitempty"`
 	// Leads holds the progress of the join in each group that the answering node leads.

@@ -216,7 +216,7 @@ func open(opts Options, s *succession, foundsWithSeeds bool, lock io.Closer, flu
 		pendings: new(sync.Pool), ticker: newTicker(&opts), succession: s, startedOver: startedOver}
 	n.successions = func() *succession { return s }
 	n.catalogSubmitter = func() catalogWrites { return catalogWrites{n} }
-	n.join.node = n
+	n.join.init(n)
 	n.split = splitWatch{node: n, wake: make(chan struct{}, 1)}
 	n.witness.node = n
 	n.witnessHolder = func() witness.Node { return &n.witness }

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/base/lookup"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
 	"github.com/ledgerkv/ledgerkv/node/transport"
 	"github.com/ledgerkv/ledgerkv/secure"
@@ -33,15 +34,16 @@ type resolvedSeed struct {
 	dialable bool
 	// cut is set if addresses were left out because of maxSeedAddresses.
 	cut bool
+	// err is set if DNS has failed, or has not answered yet. took is how slow it is.
+	err  error
+	took time.Duration
 }
 
 func (s resolvedSeed) isResolved() bool { return !slices.Equal(s.addresses, []string{s.seed}) }
 
-// resolve looks up all seeds at once.
+// resolve looks up all seeds at once. It does not wait for a slow lookup, whose result a later call returns.
 func (js *joinState) resolve(ctx context.Context, seeds []string) []resolvedSeed {
 	n := js.node
-	ctx, cancel := context.WithTimeout(ctx, queryTimeouts*n.opts.ElectionTimeout)
-	defer cancel()
 	all := make([]resolvedSeed, len(seeds))
 	var lookups sync.WaitGroup
 	for i, seed := range seeds {
@@ -67,41 +69,59 @@ func (js *joinState) resolve(ctx context.Context, seeds []string) []resolvedSeed
 // resolveSeed looks up one seed. If that fails, dialing the seed reports the error.
 func (js *joinState) resolveSeed(ctx context.Context, seed string) resolvedSeed {
 	s := resolvedSeed{seed: seed, dialable: true}
+	var r lookup.Result
 	switch t := js.node.opts.Transport.(type) {
 	case nil:
-		s.addresses = lookUp(ctx, seed)
+		r = lookUp(ctx, seed)
 	case resolver:
 		s.dialable = false
-		if found, err := t.Resolve(ctx, seed); err == nil {
-			s.addresses = found
+		if js.node.opts.Manual {
+			ctx, cancel := context.WithTimeout(ctx, queryTimeouts*js.node.opts.ElectionTimeout)
+			defer cancel()
+			r.Addresses, r.Err = t.Resolve(ctx, seed)
+		} else {
+			r = js.names.Poll(ctx, seed, lookup.Prompt)
 		}
 	}
-	s.addresses = distinctAddresses(s.addresses)
+	s.took = r.Took
+	if r.Err == nil {
+		s.addresses = distinctAddresses(r.Addresses)
+	} else if errors.As(r.Err, new(*net.DNSError)) {
+		s.err = r.Err
+	}
 	if len(s.addresses) == 0 {
 		s.addresses = []string{seed}
 	}
 	return s
 }
 
-// lookUp returns the addresses that DNS has for a name and port, or nil.
-func lookUp(ctx context.Context, address string) (found []string) {
+// lookUp returns the addresses that DNS has for a name and port. It returns none for an IP address.
+func lookUp(ctx context.Context, address string) lookup.Result {
 	if !isHostName(address) {
-		return nil
+		return lookup.Result{}
 	}
 	host, port, _ := net.SplitHostPort(address)
-	ips, _ := net.DefaultResolver.LookupNetIP(ctx, "ip", host)
+	r := lookup.System.Poll(ctx, host, lookup.Prompt)
+	ips := r.Addresses
+	r.Addresses = nil
 	for _, ip := range ips {
-		found = append(found, net.JoinHostPort(ip.Unmap().String(), port))
+		r.Addresses = append(r.Addresses, net.JoinHostPort(ip, port))
 	}
-	return found
+	return r
+}
+
+// lookupFailure returns the error of the first seed for which DNS has given no addresses, or nil.
+func lookupFailure(seeds []resolvedSeed) error {
+	for _, s := range seeds {
+		if s.err != nil {
+			return s.err
+		}
+	}
+	return nil
 }
 
 // isHostName reports whether an address has a host that is no IP address.
-func isHostName(address string) bool {
-	host, _, _ := net.SplitHostPort(address)
-	_, err := netip.ParseAddr(host)
-	return host != "" && err != nil
-}
+func isHostName(address string) bool { return lookup.IsName(address) }
 
 // distinctAddresses returns a sorted copy without empty and repeated addresses.
 func distinctAddresses(addresses []string) []string {
@@ -228,9 +248,12 @@ func (js *joinState) askOne(ctx context.Context, address string, query []byte) (
 		err = decodeJSON(raw, maxJoinBytes, &a)
 	}
 	if err != nil {
-		timedOut := ctx.Err() == context.DeadlineExceeded
-		untrusted := errors.As(err, new(*secure.HandshakeError))
-		return joinAnswer{Refusal: refusedForNow, Text: err.Error(), silent: true, timedOut: timedOut, untrusted: untrusted}
+		return joinAnswer{
+			Refusal: refusedForNow, Text: err.Error(), silent: true,
+			timedOut:  ctx.Err() == context.DeadlineExceeded,
+			untrusted: errors.As(err, new(*secure.HandshakeError)),
+			resolving: errors.Is(err, lookup.ErrPending),
+		}
 	}
 	js.node.split.meet(a.Node, address, a.Cluster, a.Seeds, a.Origin)
 	return a

@@ -2,6 +2,7 @@ package node_test
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -14,6 +15,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/base/clock"
 	"github.com/ledgerkv/ledgerkv/internal/base/disk"
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/node/transport"
@@ -44,6 +46,9 @@ type site struct {
 	intercept func(asker, address string, answer []byte)
 	// queryTime, if set, returns how long a query takes.
 	queryTime func(asker, address string) time.Duration
+	// lookupTime is how long a lookup of a name takes, and lookupErr how it then fails.
+	lookupTime map[string]time.Duration
+	lookupErr  error
 }
 
 func newSite(t *testing.T, voters int) *site {
@@ -215,8 +220,11 @@ type siteTransport struct {
 	site *site
 }
 
-func (t siteTransport) Resolve(_ context.Context, address string) (found []string, _ error) {
+func (t siteTransport) Resolve(ctx context.Context, address string) (found []string, err error) {
+	var takes time.Duration
 	t.site.locked(func() {
+		takes = t.site.lookupTime[address]
+		err = t.site.lookupErr
 		t.site.lookups++
 		switch {
 		case address != serviceName:
@@ -229,7 +237,10 @@ func (t siteTransport) Resolve(_ context.Context, address string) (found []strin
 			}
 		}
 	})
-	return found, nil
+	if takes > 0 {
+		err = cmp.Or(clock.Sleep(ctx, takes), err)
+	}
+	return found, err
 }
 
 func (t siteTransport) Query(ctx context.Context, address string, query []byte) ([]byte, error) {

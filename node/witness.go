@@ -123,10 +123,10 @@ func (w *witnessState) members() []witness.Member {
 	return slices.SortedFunc(maps.Values(all), func(a, b witness.Member) int { return cmp.Compare(a.ID, b.ID) })
 }
 
-func (w *witnessState) Find(ctx context.Context, clusters, addresses []string) (found bool) {
+func (w *witnessState) Find(ctx context.Context, clusters, addresses []string) (found, resolving bool) {
 	n := w.node
 	if !n.locator.canAsk() {
-		return false
+		return false, false
 	}
 	addresses = distinctAddresses(addresses)
 	addresses = addresses[:min(len(addresses), maxSeedAddresses)]
@@ -136,8 +136,9 @@ func (w *witnessState) Find(ctx context.Context, clusters, addresses []string) (
 			n.join.rememberMember(addresses[i])
 			found = true
 		}
+		resolving = resolving || a.resolving
 	}
-	return found
+	return found, resolving
 }
 
 func (w *witnessState) Survey(ctx context.Context) (s witness.Survey) {
@@ -149,7 +150,7 @@ func (w *witnessState) Survey(ctx context.Context) (s witness.Survey) {
 	j.resolveSeeds(ctx)
 	asked := addressesOf(j.seeds)
 	willing := map[NodeID]bool{}
-	unanimous := true
+	unanimous := lookupFailure(j.seeds) == nil
 	for _, a := range j.sortOut(asked, n.join.askAll(ctx, asked, joinQuery{Probe: true}, patience{})) {
 		if !a.Stranded && a.Seed == nil {
 			unanimous = false

@@ -25,7 +25,8 @@ type Node interface {
 	// View does not block.
 	View() View
 	// Find reports whether a member of one of the clusters answers at one of the addresses. The node then joins it.
-	Find(ctx context.Context, clusters, addresses []string) bool
+	// resolving is set if an address was not asked, because its first lookup is still running.
+	Find(ctx context.Context, clusters, addresses []string) (found, resolving bool)
 	// SetStranded sets whether the node tells the others that it is prepared to start over.
 	SetStranded(bool)
 	// Survey asks the seeds.

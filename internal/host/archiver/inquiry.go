@@ -46,8 +46,11 @@ type Inquiry struct {
 	verdict     error
 }
 
-// look reads the archive, and updates the verdict. find is witness.Node.Find, or nil.
-func (q *Inquiry) look(ctx context.Context, find func(context.Context, []string, []string) bool) error {
+// finder is witness.Node.Find.
+type finder func(ctx context.Context, clusters, addresses []string) (found, resolving bool)
+
+// look reads the archive, and updates the verdict. find may be nil.
+func (q *Inquiry) look(ctx context.Context, find finder) error {
 	began := time.Now()
 	e, verdict := readEvidence(ctx, q.Archive)
 	if verdict == nil {
@@ -72,9 +75,7 @@ func (q *Inquiry) publish(e *evidence, verdict error) {
 	q.verdict = verdict
 }
 
-func (q *Inquiry) judge(
-	ctx context.Context, e *evidence, began time.Time, find func(context.Context, []string, []string) bool,
-) error {
+func (q *Inquiry) judge(ctx context.Context, e *evidence, began time.Time, find finder) error {
 	if e.latest != nil {
 		if err := q.Owner.check(e.latest); err != nil {
 			return err
@@ -95,9 +96,14 @@ func (q *Inquiry) judge(
 		ctx, cancel = context.WithTimeout(ctx, lookInterval)
 		defer cancel()
 	}
-	ids, addresses := e.whereabouts()
-	if find != nil && find(ctx, ids, addresses) {
-		return fmt.Errorf("%w: one of its members answers", errMayBeAlive)
+	if find != nil {
+		ids, addresses := e.whereabouts()
+		switch found, resolving := find(ctx, ids, addresses); {
+		case found:
+			return fmt.Errorf("%w: one of its members answers", errMayBeAlive)
+		case resolving && wait > 0: // An idle cluster shows itself only to a call. Every lookup ends within a minute.
+			return fmt.Errorf("%w: DNS has not answered yet for the address of one of its members", errMayBeAlive)
+		}
 	}
 	if silent < wait {
 		return fmt.Errorf("%w: it has not stopped cleanly, and no member answers, so it is replaced once it has "+

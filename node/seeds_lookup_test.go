@@ -1,0 +1,66 @@
+package node_test
+
+import (
+	"net"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/ledgerkv/ledgerkv/node"
+)
+
+func (s *site) slowDNS(name string, takes time.Duration) {
+	s.locked(func() { s.lookupTime = map[string]time.Duration{name: takes} })
+}
+
+func TestNodesBootstrapWhileTheFirstNameServerIsDown(t *testing.T) {
+	onSite(t, 3, func(t *testing.T, s *site) {
+		s.slowDNS(serviceName, 5*time.Second)
+		s.startAt(1, 2, 3)
+		require.Len(t, s.requireOneCluster().Nodes, 3)
+	})
+}
+
+func TestALookupThatHangsDelaysNoOtherSeed(t *testing.T) {
+	const hanging = "hanging.internal:7412"
+	onSite(t, 3, func(t *testing.T, s *site) {
+		s.startAt(1, 2, 3)
+		s.requireOneCluster()
+		s.slowDNS(hanging, time.Hour)
+		s.forward[hanging] = ip(1)[0]
+		s.edit = func(o *node.Options) { o.Seeds = []string{hanging, serviceName} }
+		n := s.start("d4", 4)
+		time.Sleep(1900 * time.Millisecond)
+		require.NotNil(t, n.Lineage())
+	})
+}
+
+func TestABootstrapOutwaitsTheTroubleOfTheMembersDNS(t *testing.T) {
+	for name, disturb := range map[string]func(*site){
+		"slow": func(s *site) {
+			s.slowDNS(serviceName, 10*time.Second)
+			time.Sleep(30 * time.Second)
+		},
+		"down": func(s *site) {
+			s.locked(func() { s.lookupErr = &net.DNSError{Err: "server misbehaving"} })
+			time.Sleep(30 * time.Second)
+			s.locked(func() { s.lookupErr = nil })
+			time.Sleep(10 * time.Second)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			onSite(t, 3, func(t *testing.T, s *site) {
+				s.splitDNS()
+				s.startAt(1, 2, 3)
+				blue := s.requireOneCluster()
+				s.edit = defaultBootstrapWait
+				s.startAt(4, 5, 6)
+				time.Sleep(4 * time.Second)
+				disturb(s)
+				s.setDNS(ip(4, 5, 6))
+				require.Equal(t, blue.ID, s.requireOneCluster().ID)
+			})
+		})
+	}
+}
