@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/clock"
+	"github.com/ledgerkv/ledgerkv/internal/base/lookup"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/witness"
 	"github.com/ledgerkv/ledgerkv/node"
 )
@@ -18,8 +19,9 @@ const (
 	// after quickLooks.
 	lookInterval = time.Second
 	quickLooks   = 2 * time.Minute
-	// returnTimeout is how long the archive may delay the start of a node with data.
-	returnTimeout  = 5 * time.Second
+	// returnTimeout is how long the archive may delay the start of a node with data. A dead DNS server must not
+	// make the archive look unreachable, because the node would then serve without knowing of a successor.
+	returnTimeout  = lookup.Failover
 	returnAttempts = 3
 	// busyPeriod is for how long after a change or a question the owner keeps looking for questions.
 	busyPeriod = time.Minute
@@ -62,8 +64,8 @@ type consulted struct {
 
 func (c consulted) Abandon(reason error) { c.startOver(reason.Error()) }
 
-// CheckIn begins to keep the node's record. Call it before the groups are opened: with RestoreIfEmpty, it waits a
-// few seconds at most to learn whether the node's cluster was replaced.
+// CheckIn begins to keep the node's record. Call it before the groups are opened: with RestoreIfEmpty, it waits for
+// returnTimeout at most to learn whether the node's cluster was replaced.
 func (a *Archiver) CheckIn() {
 	if a.opts.Storage == nil {
 		return
