@@ -30,7 +30,7 @@ type storage struct {
 }
 
 func (s storage) request(ctx context.Context, serve func()) error {
-	if err := clock.Sleep(ctx, s.delay); err != nil {
+	if err := clock.Sleep(ctx, max(s.delay, time.Until(s.user.archiveResolvedAt))); err != nil {
 		return err
 	}
 	s.mu.Lock()

@@ -39,6 +39,8 @@ type replica struct {
 	name, address string
 	disk          *disk.Disk
 	dns           *dnsCache
+	// archiveResolvedAt is when the lookup of the archive's host ends. Requests wait for that.
+	archiveResolvedAt time.Time
 	// store is what Open has returned. The service never asks for another.
 	store           *kv.Store
 	stopped, killed atomic.Bool
