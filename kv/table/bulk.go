@@ -51,7 +51,7 @@ func (b Bound[K, V]) Load(ctx context.Context, rows iter.Seq2[K, V], opts BulkOp
 			var err error
 			row.storeKey, err = b.table.storeKey(key)
 			if err == nil {
-				row.data, err = t.encode(row.storeKey, &value, nil)
+				row.data, err = t.encode(row.storeKey, &value)
 			}
 			if !yield(row, err) {
 				return

@@ -52,7 +52,7 @@ type rowCodec interface {
 	Marshal(pointer any) ([]byte, error)
 	Unmarshal(data []byte, pointer any) (unknown bool, err error)
 	ForIndexes(data []byte, pointer any) any
-	KeepUnknown(stored, updated []byte) ([]byte, error)
+	KeepUnknown(stored, updated []byte, recorded rowcodec.Recorded) ([]byte, error)
 	Class() string
 	Kinds() []rowcodec.FieldKind
 }
@@ -119,7 +119,9 @@ func (c customCodec) Unmarshal(data []byte, pointer any) (bool, error) {
 
 func (customCodec) ForIndexes(_ []byte, pointer any) any { return pointer }
 
-func (customCodec) KeepUnknown(_, updated []byte) ([]byte, error) { return updated, nil }
+func (customCodec) KeepUnknown(_, updated []byte, _ rowcodec.Recorded) ([]byte, error) {
+	return updated, nil
+}
 
 func (customCodec) Class() string { return "" }
 

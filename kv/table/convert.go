@@ -63,7 +63,7 @@ func (t *core) converted(m migration, item model.Item) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	return t.encode(item.Key, value, nil)
+	return t.encode(item.Key, value)
 }
 
 // mustConvert reports whether a declared conversion has yet to finish on a table with rows. It fails if another

@@ -361,3 +361,27 @@ func TestACountReportsAChangedFunctionOutsideTheSample(t *testing.T) {
 		require.ErrorIs(t, err, table.ErrIndexMismatch)
 	})
 }
+
+func TestAnUnknownMapOfZerosBlocksAnEditButAStructOfZerosDoesNot(t *testing.T) {
+	type older struct{ City string }
+	type newer struct {
+		City   string
+		Place  struct{ X, Y int }
+		Visits map[string]int
+	}
+	onStore(t, func(t *testing.T, ctx context.Context, store *kv.Store) {
+		v1 := table.New[string, []older]("trips")
+		v2 := table.New[string, []newer]("trips").On(store)
+		require.NoError(t, v2.Put(ctx, "struct", []newer{{}}))
+		require.NoError(t, v2.Put(ctx, "map", []newer{{Visits: map[string]int{"bob": 0}}}))
+		edit := func(key string) error {
+			return kv.Update(ctx, store, func(tx *kv.Tx) error {
+				_, err := v1.Get(tx, key)
+				v1.Put(tx, key, []older{{"Rome"}})
+				return err
+			})
+		}
+		require.NoError(t, edit("struct"))
+		require.ErrorContains(t, edit("map"), "changed or replaced")
+	})
+}

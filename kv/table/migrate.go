@@ -156,14 +156,18 @@ func (t *core) migrateRow(tx *txn.Tx, m migration, item model.Item) error {
 	if m.convert != nil {
 		register = t.registerConverted
 	}
-	data, err := t.migrated(m, item)
+	c, err := t.readAnyCatalog(inTx{tx})
+	if err != nil {
+		return err
+	}
+	data, err := t.migrated(c, m, item)
 	if errors.Is(err, ErrDeleteRow) {
 		return t.delete(tx, item.Key)
 	}
 	if err != nil || bytes.Equal(data, item.Value) {
 		return err
 	}
-	c, err := register(tx)
+	c, err = register(tx)
 	if err != nil {
 		return err
 	}
@@ -184,21 +188,21 @@ func (t *core) migrateRow(tx *txn.Tx, m migration, item model.Item) error {
 // mayRewrite reports whether one of the migrations would change a row, delete it or fail on it. It writes nothing.
 func (t *core) mayRewrite(migrations []migration, item model.Item) bool {
 	return slices.ContainsFunc(migrations, func(m migration) bool {
-		data, err := t.migrated(m, item)
+		data, err := t.migrated(catalog{}, m, item) // The catalog can only turn a change into an error.
 		return err != nil || !bytes.Equal(data, item.Value)
 	})
 }
 
 // migrated returns a row as a migration leaves it.
-func (t *core) migrated(m migration, item model.Item) ([]byte, error) {
+func (t *core) migrated(c catalog, m migration, item model.Item) ([]byte, error) {
 	if m.convert != nil {
 		return t.converted(m, item)
 	}
-	return t.changed(m, item)
+	return t.changed(c, m, item)
 }
 
 // changed returns a row as a migration's change leaves it, with the fields that V lacks.
-func (t *core) changed(m migration, item model.Item) ([]byte, error) {
+func (t *core) changed(c catalog, m migration, item model.Item) ([]byte, error) {
 	row := t.decode(item)
 	if row.err != nil {
 		return nil, row.err
@@ -206,9 +210,9 @@ func (t *core) changed(m migration, item model.Item) ([]byte, error) {
 	if err := m.change(row.key, t.localize(row.value)); err != nil {
 		return nil, &rowError{item.Key, err}
 	}
-	var stored []byte
-	if row.unknown {
-		stored = item.Value
+	data, err := t.encode(item.Key, row.value)
+	if err != nil || !row.unknown {
+		return data, err
 	}
-	return t.encode(item.Key, row.value, stored)
+	return t.keepUnknown(c, item, data)
 }

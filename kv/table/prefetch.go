@@ -43,7 +43,7 @@ func (t *core) putAll(tx *txn.Tx, storeKeys [][]byte, values []any) error {
 	if prefetches(tx) {
 		rows := make([]encodedRow, len(storeKeys))
 		for i, storeKey := range storeKeys {
-			data, _ := t.encode(storeKey, values[i], nil) // The put reports an error.
+			data, _ := t.encode(storeKey, values[i]) // The put reports an error.
 			rows[i] = encodedRow{storeKey, data}
 		}
 		if err := t.prefetchPuts(tx, rows); err != nil {

@@ -31,16 +31,22 @@ func (t *core) put(tx *txn.Tx, storeKey []byte, value any, opts PutOptions) erro
 	if txscope.Of(tx).ReadOnly {
 		return inTx{tx}.fail(txn.ErrReadOnly)
 	}
-	var stored model.Item
-	if hasUnknown(tx, storeKey) {
-		var err error
-		if stored, _, err = (inTx{tx}).get(storeKey); err != nil {
-			return err
-		}
-	}
-	data, err := t.encode(storeKey, value, stored.Value)
+	data, err := t.encode(storeKey, value)
 	if err != nil {
 		return err
+	}
+	if hasUnknown(tx, storeKey) {
+		stored, _, err := inTx{tx}.get(storeKey)
+		if err != nil {
+			return err
+		}
+		c, err := t.readCatalog(inTx{tx})
+		if err != nil {
+			return err
+		}
+		if data, err = t.keepUnknown(c, stored, data); err != nil {
+			return err
+		}
 	}
 	return t.putEncoded(tx, storeKey, data, opts)
 }
@@ -81,14 +87,23 @@ func (t *core) putRows(tx *txn.Tx, rows []encodedRow) (int, error) {
 	return len(rows), nil
 }
 
-// encode returns the bytes of a row. If stored is not nil, they include its fields that V lacks.
-func (t *core) encode(storeKey []byte, value any, stored []byte) ([]byte, error) {
+// encode returns the bytes of a row.
+func (t *core) encode(storeKey []byte, value any) ([]byte, error) {
 	data, err := t.marshal(storeKey, value)
-	if err == nil && stored != nil {
-		data, err = t.codec.KeepUnknown(stored, data)
-	}
 	if err != nil {
 		return nil, &rowError{storeKey, t.invalid("value", err)}
+	}
+	return data, nil
+}
+
+// keepUnknown returns an encoded row with the fields of the stored one that V lacks.
+func (t *core) keepUnknown(c catalog, stored model.Item, data []byte) ([]byte, error) {
+	if stored.Value == nil {
+		return data, nil
+	}
+	data, err := t.codec.KeepUnknown(stored.Value, data, c.Fields)
+	if err != nil {
+		return nil, &rowError{stored.Key, t.invalid("value", err)}
 	}
 	return data, nil
 }

@@ -205,7 +205,7 @@ func TestRowsFromBeforeATypeHadMethodsDecode(t *testing.T) {
 		}
 		updated := map[grade]Base{1: {3}}
 		merged, err := newCodec(reflect.TypeOf(updated), f).KeepUnknown(
-			mustMarshal(t, f, map[int]item1{1: {1, 2}}), mustMarshal(t, f, updated))
+			mustMarshal(t, f, map[int]item1{1: {1, 2}}), mustMarshal(t, f, updated), nil)
 		require.NoError(t, err)
 		requireReads(t, f, merged, map[grade]item1{1: {3, 2}})
 	}
@@ -241,7 +241,7 @@ func TestUnknownFieldsAreKeptBesideAValueStoredAsNull(t *testing.T) {
 	type newer struct{ ID, Added int }
 	merged, err := Msgpack(reflect.TypeFor[row[checkedBase]]()).KeepUnknown(
 		mustMarshal(t, msgpackFormat, row[newer]{Item: newer{1, 2}}),
-		mustMarshal(t, msgpackFormat, row[checkedBase]{Item: checkedBase{3}}))
+		mustMarshal(t, msgpackFormat, row[checkedBase]{Item: checkedBase{3}}), nil)
 	require.NoError(t, err)
 	requireReads(t, msgpackFormat, merged, row[newer]{Item: newer{3, 2}})
 }

@@ -107,7 +107,7 @@ func TestInlinedFieldsCountOnlyWithoutTheirStruct(t *testing.T) {
 		data := mustMarshal(t, msgpackFormat, stored)
 		requireReads(t, msgpackFormat, data, textRow{textBase{1}, 0})
 		updated := mustMarshal(t, msgpackFormat, textRow{textBase{5}, 0})
-		merged, err := Msgpack(reflect.TypeFor[textRow]()).KeepUnknown(data, updated)
+		merged, err := Msgpack(reflect.TypeFor[textRow]()).KeepUnknown(data, updated, nil)
 		require.NoError(t, err)
 		require.NoError(t, msgpack.Unmarshal(merged, &fields))
 		return fields

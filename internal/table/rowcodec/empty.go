@@ -3,14 +3,38 @@ package rowcodec
 import (
 	"reflect"
 	"slices"
+	"strings"
 	"time"
+
+	"github.com/ledgerkv/ledgerkv/internal/base/msgpackscan"
 )
 
-// holdsValue reports whether n, whose Go type is not known, is anything but an empty or zero value.
-func (f format) holdsValue(n *node) bool {
-	if n.shape != shapeScalar {
-		// A struct or array of zeros is stored like a map or slice of zeros, whose keys or length are content.
+// Recorded has the kinds with which programs have written each field, by FieldKind.Stored.
+type Recorded map[string][]string
+
+// mayBeMap reports whether a program has written a field of this name as a map, or as a type that may hold one.
+func (r Recorded) mayBeMap(name string) bool {
+	for path, kinds := range r {
+		field, hasElements := strings.CutSuffix(path, "[]")
+		if strings.HasSuffix(field, "."+name) && (hasElements || slices.Contains(kinds, "other")) {
+			return true
+		}
+	}
+	return false
+}
+
+// holdsValue reports whether the field n, whose Go type is not known, is anything but an empty or zero value.
+func (f format) holdsValue(n *node, recorded Recorded) bool {
+	switch n.shape {
+	case shapeList:
 		return len(n.children) > 0
+	case shapeMap:
+		// A struct is empty if its fields are. A map is stored like a struct, but its keys are content.
+		return slices.ContainsFunc(n.children, func(child *node) bool {
+			inSet := child.shape == shapeMap && len(child.children) == 0
+			isKey := inSet || f.tokenOf(child.key).Kind != msgpackscan.String || recorded.mayBeMap(n.name)
+			return isKey || f.holdsValue(child, recorded)
+		})
 	}
 	var content any
 	v := reflect.ValueOf(&content).Elem()

@@ -179,7 +179,7 @@ func anyPlan(p *plan, is func(*plan) bool) bool {
 func checkDamagedRow(t *testing.T, r *rand.Rand, f format, value any, data []byte) {
 	stored := bytes.Clone(data)
 	stored[r.IntN(len(stored))] ^= 1 << r.IntN(8)
-	merged, err := newCodec(reflect.TypeOf(value), f).KeepUnknown(stored, data)
+	merged, err := newCodec(reflect.TypeOf(value), f).KeepUnknown(stored, data, nil)
 	if err != nil && strings.Contains(err.Error(), "changed or replaced") {
 		return // The renamed field was the one that identified an element.
 	}

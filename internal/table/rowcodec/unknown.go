@@ -16,7 +16,7 @@ var errInterned = errors.New("the row has fields that this program lacks, with i
 
 // KeepUnknown returns updated, a result of Marshal, plus the fields of stored that T lacks. The result decodes as
 // updated does. It is updated itself if there are no such fields, or if stored can't be decoded.
-func (c *Codec) KeepUnknown(stored, updated []byte) ([]byte, error) {
+func (c *Codec) KeepUnknown(stored, updated []byte, recorded Recorded) ([]byte, error) {
 	p := c.plan()
 	if c.format == jsonFormat && (!json.Valid(stored) || findUnknownJSON(p, bytes.TrimSpace(stored)) == nil) {
 		return updated, nil
@@ -34,7 +34,7 @@ func (c *Codec) KeepUnknown(stored, updated []byte) ([]byte, error) {
 	if err != nil {
 		knownTree = storedTree
 	}
-	var m merger
+	m := merger{recorded: recorded}
 	kept := m.merge(p, storedTree, knownTree, result)
 	if m.err != nil {
 		return nil, m.err
@@ -96,6 +96,7 @@ func (p *plan) tree(data []byte, v reflect.Value) (_ *node, err error) {
 
 // merger copies unknown fields from one tree to another.
 type merger struct {
+	recorded Recorded
 	// err is set if a field would be lost or misplaced.
 	err error
 	// copied has the unknown fields that were copied, except for second names of known ones.
@@ -144,7 +145,10 @@ func (m *merger) merge(p *plan, stored, known, updated *node) (kept bool) {
 func (m *merger) mergeList(p *plan, stored, known, updated *node) (kept bool) {
 	matches, doubtful := matchElements(p.elem.indirect(), known.children, updated.children)
 	for _, from := range append(doubtful, confusable(stored.children, known.children, matches)...) {
-		if from < len(stored.children) && hasUnknownValue(p.elem, stored.children[from], known.children[from]) {
+		if from >= len(stored.children) {
+			continue
+		}
+		if hasUnknownValue(p.elem, stored.children[from], known.children[from], m.recorded) {
 			m.err = fmt.Errorf("an element of a %v has values in fields that this program lacks, and may have been "+
 				"either changed or replaced; declare those fields, erase them with table.Convert, or identify the "+
 				"elements by a unique field that is named ID or tagged `table:\"id\"`", p.typ)
@@ -166,10 +170,11 @@ func hasUnknown(p *plan, stored, known *node) bool {
 }
 
 // hasUnknownValue reports whether stored has a field that p lacks, and that is not empty.
-func hasUnknownValue(p *plan, stored, known *node) bool {
-	var m merger
+func hasUnknownValue(p *plan, stored, known *node, recorded Recorded) bool {
+	m := merger{recorded: recorded}
 	kept := m.merge(p, stored, known, p.format.parse(p.format.write(known)))
-	return m.err != nil || (kept && slices.ContainsFunc(m.copied, p.format.holdsValue))
+	holdsValue := func(n *node) bool { return p.format.holdsValue(n, recorded) }
+	return m.err != nil || (kept && slices.ContainsFunc(m.copied, holdsValue))
 }
 
 func (m *merger) mergeStruct(p *plan, stored, known, updated *node) (kept bool) {

@@ -20,7 +20,7 @@ func rewrite(t *testing.T, f format, stored []byte, value any) []byte {
 	unknown, err := c.Unmarshal(stored, newLike(value))
 	require.NoError(t, err)
 	require.True(t, unknown)
-	merged, err := c.KeepUnknown(stored, mustMarshal(t, f, value))
+	merged, err := c.KeepUnknown(stored, mustMarshal(t, f, value), nil)
 	require.NoError(t, err)
 	requireReads(t, f, merged, value)
 	return merged
@@ -108,7 +108,7 @@ func TestUnknownFieldsWithInternedStrings(t *testing.T) {
 	requireReads(t, msgpackFormat, stored, two{"tan", "tan", "blue", "red"})
 
 	stored = mustMarshal(t, msgpackFormat, two{C: "blue", D: "blue"})
-	_, err := Msgpack(reflect.TypeFor[one]()).KeepUnknown(stored, mustMarshal(t, msgpackFormat, one{}))
+	_, err := Msgpack(reflect.TypeFor[one]()).KeepUnknown(stored, mustMarshal(t, msgpackFormat, one{}), nil)
 	require.ErrorIs(t, err, errInterned)
 }
 
@@ -116,7 +116,7 @@ func TestUndecodableRowIsReplaced(t *testing.T) {
 	for _, f := range formats {
 		updated := mustMarshal(t, f, Base{1})
 		for _, stored := range [][]byte{nil, []byte(`{"`), mustMarshal(t, f, map[string]string{"ID": "", "New": ""})} {
-			merged, err := newCodec(reflect.TypeFor[Base](), f).KeepUnknown(stored, updated)
+			merged, err := newCodec(reflect.TypeFor[Base](), f).KeepUnknown(stored, updated, nil)
 			require.NoError(t, err)
 			require.Equal(t, updated, merged)
 		}
@@ -125,7 +125,12 @@ func TestUndecodableRowIsReplaced(t *testing.T) {
 
 func requireNotKept(t *testing.T, f format, stored, put any, message string) {
 	t.Helper()
-	_, err := newCodec(reflect.TypeOf(put), f).KeepUnknown(mustMarshal(t, f, stored), mustMarshal(t, f, put))
+	recorded := Recorded{}
+	for _, field := range newCodec(reflect.TypeOf(stored), f).Kinds() {
+		recorded[field.Stored] = []string{field.Kind}
+	}
+	c := newCodec(reflect.TypeOf(put), f)
+	_, err := c.KeepUnknown(mustMarshal(t, f, stored), mustMarshal(t, f, put), recorded)
 	require.ErrorContains(t, err, message)
 }
 
@@ -149,20 +154,29 @@ func TestElementsWithoutAnIDMatchOnlyIfUnchanged(t *testing.T) {
 	}
 }
 
+type withRemoved[T any] struct {
+	V       string
+	Removed T
+}
+
 func TestOnlyAnUnknownValueBlocksAnEdit(t *testing.T) {
 	stored := func(removed any) any { return []map[string]any{{"V": "a", "Removed": removed}} }
 	put := []box[string]{{"b"}}
 	for _, f := range formats {
-		for _, empty := range []any{nil, "", 0, 0.0, false, []int{}, []byte{}, time.Time{}, struct{}{}} {
+		for _, empty := range []any{nil, "", 0, 0.0, false, []int{}, []byte{}, time.Time{}, struct{}{}, boxed(item1{})} {
 			rewrite(t, f, mustMarshal(t, f, stored(empty)), put)
 			rewrite(t, f, mustMarshal(t, f, []any{stored(empty)}), [][]box[string]{put})
 		}
 		for _, value := range []any{
 			"0", "false", -1, 0.5, true, []int{0}, []bool{false, false}, []byte{0}, []byte{0, 0}, []byte("0"), noon,
-			Base{1}, map[string]struct{}{"a": {}}, map[string]int{"bob": 0}, map[string]any{"bob": nil},
+			Base{1}, map[string]struct{}{"a": {}},
 		} {
 			requireNotKept(t, f, stored(value), put, "changed or replaced")
 		}
+		zeros := map[string]int{"bob": 0}
+		requireNotKept(t, f, []withRemoved[map[string]int]{{"a", zeros}}, put, "changed or replaced")
+		requireNotKept(t, f, []withRemoved[any]{{"a", zeros}}, put, "changed or replaced")
+		requireNotKept(t, f, []withRemoved[box[map[string]int]]{{"a", box[map[string]int]{zeros}}}, put, "or replaced")
 	}
 	type renamed struct {
 		New string `msgpack:",alias:V"`
@@ -261,7 +275,8 @@ func (g *gauge) UnmarshalMsgpack(b []byte) error { return msgpack.Unmarshal(b, (
 
 func TestUnknownFieldsSurviveBesideNaN(t *testing.T) {
 	stored := mustMarshal(t, msgpackFormat, map[string]float64{"V": 1, "New": 2})
-	row, err := Msgpack(reflect.TypeFor[gauge]()).KeepUnknown(stored, mustMarshal(t, msgpackFormat, gauge{math.NaN()}))
+	updated := mustMarshal(t, msgpackFormat, gauge{math.NaN()})
+	row, err := Msgpack(reflect.TypeFor[gauge]()).KeepUnknown(stored, updated, nil)
 	require.NoError(t, err)
 	require.Contains(t, string(row), "New")
 }
