@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"net"
 	"slices"
 	"sync"
 	"time"
@@ -50,6 +49,8 @@ type knownNode struct {
 	address string
 	// client is the client address in its last hello; it may be empty.
 	client string
+	// hosts is the last Hello.Hosts of its process.
+	hosts string
 	// answered is set if our control link to the node is up, or was a moment ago. format and
 	// protocol are the highest entry format and peer protocol that it announced on that link, and 0
 	// without a link. Incoming connections don't count, as the end of one may be noticed only after
@@ -66,6 +67,21 @@ type knownNode struct {
 	at string
 	// recognised is set if the node has accepted a connection from this process.
 	recognised bool
+}
+
+// noteAddresses takes the addresses from a hello. x.process is still that of the hello before.
+func (x *knownNode) noteAddresses(h transport.Hello) {
+	restarted := x.process != h.Process
+	if restarted || h.Hosts != "" { // A welcome has none.
+		x.hosts = h.Hosts
+	}
+	if h.Unconfirmed && !restarted && x.answered {
+		return // A guess must not replace the addresses from a connection that has led to the node.
+	}
+	x.client = h.Client
+	if h.Address != "" {
+		x.address = h.Address
+	}
 }
 
 type invitation struct {
@@ -253,13 +269,11 @@ func (ni *nodeIdentity) checkDirectory(h transport.Hello, remember bool) error {
 		return fmt.Errorf("node %s has reached its limit of %d known nodes: restart it", n.ID(), maxKnownNodes)
 	}
 	if remember {
-		known.directory, known.client, known.lastFormat = directory, h.Client, h.Format.Max
+		known.noteAddresses(h)
+		known.directory, known.lastFormat = directory, h.Format.Max
 		known.process = h.Process
 		known.metAt = n.ticks.Load()
 		known.older = h.Identity == ""
-		if h.Address != "" {
-			known.address = h.Address
-		}
 		n.knownNodes.nodes[h.Node] = known
 	}
 	return nil
@@ -393,12 +407,10 @@ func (n *Node) ClientOf(peer NodeID) string {
 		return n.knownNodes.get(peer).client
 	}
 	self := n.catalog.state().Node(peer)
-	if self == nil || listen.Reachability(self.Address) < listen.ThisMachine {
+	if self == nil {
 		return ""
 	}
-	host, _, _ := net.SplitHostPort(self.Address)
-	_, port, _ := net.SplitHostPort(n.opts.Client)
-	return net.JoinHostPort(host, port)
+	return listen.WithHostOf(n.opts.Client, self.Address)
 }
 
 // nonMembers returns the addresses of nodes that are dialed though they are not members: invited

@@ -29,7 +29,8 @@ func (js *joinState) enroll(h transport.Hello, mayJoin bool, q *joinQuery) (join
 	}
 	// A founder's address may be a name or a proxy, which its hello does not show.
 	_, founder := n.identity.clusterFile().Catalog.Members.Member(h.Node)
-	if x := s.Node(h.Node); x.Stays() && (founder || n.knownNodes.get(h.Node).at == x.Address || n.isVoter(h.Node)) {
+	keeps := founder || h.Unconfirmed || n.isVoter(h.Node)
+	if x := s.Node(h.Node); x.Stays() && (keeps || n.knownNodes.get(h.Node).at == x.Address) {
 		j.Address = x.Address
 	}
 	needed, err := s.CheckJoin(j)

@@ -43,8 +43,10 @@ const (
 	orderProtocol = catalogProtocol + 1
 	// policyProtocol is the first one whose nodes read catalog format 2.
 	policyProtocol = orderProtocol + 1
+	// hostsProtocol is the first version in which a caller lists its IP addresses (transport.Hello.Hosts).
+	hostsProtocol = policyProtocol + 1
 	// highestProtocol is the newest version of the peer protocol that this program speaks.
-	highestProtocol = policyProtocol
+	highestProtocol = hostsProtocol
 )
 
 // errCallLost is the reason why a call's outcome is unknown.

@@ -186,6 +186,11 @@ func (js *joinState) checkJoin(h transport.Hello, mayJoin, enrolls bool, q *join
 		return refusedSettings, fmt.Errorf("%s is not a member, so it can't be replaced: correct Replace (--replace)",
 			q.Replace)
 	}
+	// The address of a new member is recorded, and passed on to all nodes and clients.
+	if h.Unconfirmed && !n.hasMember(h.Node) {
+		return refusedForNow, fmt.Errorf("%s can't connect to %s at %s or at its own addresses (%s): open its peer "+
+			"port to the members, or set Listen (--peer) to an address that they reach", n.ID(), h.Node, h.Address, h.Hosts)
+	}
 	return js.checkJoinGroups(h, mayJoin, enrolls, q.Groups)
 }
 

@@ -139,9 +139,9 @@ type Options struct {
 	// Seeds only if its certificate permits joining (secure.Authority.JoiningNode).
 	AllowJoin bool
 	// Listen is the address to listen on for peers, host:port. Default: this node's address in Peers.
-	// The node normally advertises Listen to its peers. Behind a proxy or NAT, listen on 0.0.0.0 or a
-	// loopback address, and put the external address in Peers. The node then advertises the external
-	// address.
+	// The node normally advertises Listen to its peers. With a wildcard host such as 0.0.0.0, they find
+	// an address that leads to the node, also behind a service mesh or source NAT. If only a proxy or
+	// another port leads there, put that address in Peers. The node then advertises it.
 	Listen string
 	// Client is the address at which the program serves its clients: host:port, at most 255 bytes.
 	// The node advertises this address to its peers ([Node.ClientOf]), but does not listen on it.

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"sync/atomic"
 
+	"github.com/ledgerkv/ledgerkv/internal/base/listen"
 	"github.com/ledgerkv/ledgerkv/node/transport"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
@@ -275,6 +276,15 @@ func (n *Node) addressOf(m raft.Member) string {
 		}
 	}
 	return m.Address
+}
+
+// dialableAddress returns a member's address, or what is known in place of a wildcard. The first node of a cluster
+// is recorded with its Listen until another has seen where it is.
+func (n *Node) dialableAddress(id NodeID, address string) string {
+	if id == n.ID() {
+		return listen.Dialable(address)
+	}
+	return listen.WithHostOf(address, n.knownNodes.get(id).address)
 }
 
 // takesPart reports whether the replica still exchanges messages with the current members. It

@@ -15,6 +15,8 @@ type PeerState struct {
 	ID NodeID
 	// Addresses are the peer's known addresses, starting with the one that is most likely to work.
 	Addresses []string
+	// Hosts are the IP addresses that the peer has listed as those of its machine. They need not be reachable.
+	Hosts []string
 	// Recognised is true if the peer has accepted a connection from this node since this node was
 	// opened, even if that connection has since broken.
 	Recognised bool
@@ -49,6 +51,7 @@ func (n *Node) Peers() []PeerState {
 		n.knownNodes.mu.Lock()
 		s.Recognised = n.knownNodes.nodes[p.id].recognised
 		s.Connected, s.Heard = n.knownNodes.nodes[p.id].answered, !p.dead.Load()
+		s.Hosts = strings.Fields(n.knownNodes.nodes[p.id].hosts)
 		refusal := n.knownNodes.refusals[p.id]
 		n.knownNodes.mu.Unlock()
 		if !s.Connected {

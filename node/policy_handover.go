@@ -198,7 +198,7 @@ func (c *catalogLoop) missingVoters() string {
 	var missing []string
 	for _, m := range members.Members {
 		if (m.Voter || m.WasVoter) && !c.reaches(m.ID) {
-			missing = append(missing, fmt.Sprintf("%s at %s", m.ID, m.Address))
+			missing = append(missing, fmt.Sprintf("%s at %s", m.ID, c.node.dialableAddress(m.ID, m.Address)))
 		}
 	}
 	if missing == nil {

@@ -114,7 +114,7 @@ func (w *witnessState) members() []witness.Member {
 			}
 			x, known := all[m.ID]
 			if !known {
-				x = witness.Member{ID: m.ID, Address: n.join.reachedAt(m)}
+				x = witness.Member{ID: m.ID, Address: n.dialableAddress(m.ID, n.join.reachedAt(m))}
 			}
 			x.Voter = x.Voter || m.Voter || m.WasVoter
 			all[m.ID] = x

@@ -78,10 +78,10 @@ func (t *TCP) serve(conn net.Conn, identified func()) {
 	tune(conn)
 	timedConn := &deadlineReader{conn: conn, progress: progressReporter{conn: conn, timeout: t.opts.Timeout}}
 	reader := wire.NewReader(timedConn, handshakeLimits)
-	hello, err := receiveHello(conn, reader, greeting(t.hello, t.handler),
-		t.handshakeHandler(conn), t.opts.HandshakeTimeout)
+	mine := greeting(t.hello, t.handler)
+	hello, err := receiveHello(conn, reader, mine, t.handshakeHandler(conn), t.opts.HandshakeTimeout)
 	if err == nil && hello.isQuery() {
-		err = t.respond(conn, reader, hello)
+		err = t.respond(conn, reader, mine, hello)
 	}
 	identified()
 	t.reportTLSError(conn, err)

@@ -1,5 +1,7 @@
 package transport
 
+import "net"
+
 // What tests need to play a peer by hand.
 const (
 	KindHello   = kindHello
@@ -12,5 +14,10 @@ const (
 var (
 	AppendHello = appendHello
 	DecodeHello = decodeHello
-	ReadHello   = readHello
 )
+
+// ReadHello returns a hello without Hosts as a handler gets it.
+func ReadHello(head []byte, conn net.Conn) (Hello, error) {
+	h, err := decodeHello(head)
+	return new(TCP).locate(h, conn), err
+}

@@ -99,38 +99,14 @@ func hostOf(end net.Addr) string {
 	return address
 }
 
-// readHello decodes a hello, and replaces the sender's addresses by ones that work from this node.
-func readHello(head []byte, conn net.Conn) (Hello, error) {
-	h, err := decodeHello(head)
-	h.Address, h.Client = adjustAddress(h.Address, conn), adjustAddress(h.Client, conn)
-	return h, err
-}
-
-// adjustAddress turns an address that a peer advertises into one that works from this node. If the peer
-// listens on every interface (0.0.0.0), the host is replaced by that of the connection. For a
-// loopback address of another machine it returns "".
-func adjustAddress(address string, conn net.Conn) string {
-	host, port, err := net.SplitHostPort(address)
-	ip, there := net.ParseIP(host), hostOf(conn.RemoteAddr())
-	switch {
-	case err != nil:
-		return address
-	case host == "" || ip.IsUnspecified():
-		return net.JoinHostPort(there, port)
-	case (host == "localhost" || ip.IsLoopback()) &&
-		!net.ParseIP(there).IsLoopback() && there != hostOf(conn.LocalAddr()):
-		return ""
-	}
-	return address
-}
-
 // handshakeHandler returns the handler for a handshake. With TLS it also checks that a peer's
 // certificate matches the node ID that the peer claims.
 func (t *TCP) handshakeHandler(conn net.Conn) Handler {
+	handler := locatingHandler{t.handler, t, conn}
 	if t.opts.TLS == nil {
-		return t.handler
+		return handler
 	}
-	return certCheckingHandler{t.handler, t.opts.TLS, conn, t.hello.ClusterName}
+	return certCheckingHandler{handler, t.opts.TLS, conn, t.hello.ClusterName}
 }
 
 // certCheckingHandler is a Handler that admits only peers whose certificate has their id.
@@ -170,7 +146,7 @@ func handshake(conn net.Conn, reader *wire.Reader, mine Hello, handler Handler, 
 		return &wire.FrameError{Part: wire.PartKind, Offset: reader.Offset(),
 			Expected: uint64(kindWelcome), Found: uint64(f.Kind)}
 	}
-	theirs, err := readHello(f.Head, conn)
+	theirs, err := decodeHello(f.Head)
 	if err == nil {
 		err = checkWelcome(mine, theirs)
 	}
@@ -214,7 +190,7 @@ func receiveHello(
 	if err != nil {
 		return Hello{}, fmt.Errorf("transport: waiting for a hello: %w", err)
 	}
-	theirs, err := readHello(f.Head, conn)
+	theirs, err := decodeHello(f.Head)
 	if err == nil && theirs.isQuery() {
 		return theirs, nil
 	}

@@ -76,6 +76,13 @@ type Hello struct {
 	// transports of [NewTCP] and [Network] set At in the hello that Handler.Admit receives. The
 	// transports of a [ManualNetwork] leave At empty.
 	At string
+	// Hosts are IP addresses of the node's machine, separated by spaces. The first is the one from which the node
+	// has dialed. The transport of [NewTCP] sets Hosts on the connections that it dials. Hosts is not sent if
+	// Protocol.Max is below 11.
+	Hosts string
+	// Unconfirmed is true if Address is only a guess: the node has a wildcard host, its connection came through
+	// a proxy or NAT, and none of its addresses has led back to it yet. The receiving transport sets Unconfirmed.
+	Unconfirmed bool
 }
 
 // Mark identifies a point in the history of a node's directory. Nodes exchange marks to detect a
@@ -117,6 +124,9 @@ func (h *Hello) validate() error {
 	if n := max(len(h.Address), len(h.Client)); n > raft.MaxAddressBytes {
 		fault("expected an address of at most %d bytes, found %d", raft.MaxAddressBytes, n)
 	}
+	if !validHosts(h.Hosts) {
+		fault("expected at most %d IP addresses as hosts, found %q", maxHosts, h.Hosts)
+	}
 	if h.Directory == [16]byte{} {
 		fault("expected a directory UUID, found zeros")
 	}
@@ -153,7 +163,8 @@ func appendHello(dst []byte, h Hello) []byte {
 		return dst
 	}
 	dst = append(binary.LittleEndian.AppendUint64(appendTimeline(dst, h), h.Process), h.PeerMark[:]...)
-	hasIdentity := h.Protocol.Max >= identityProtocol && h.Identity != ""
+	hasHosts := h.Protocol.Max >= hostsProtocol && h.Hosts != ""
+	hasIdentity := hasHosts || (h.Protocol.Max >= identityProtocol && h.Identity != "")
 	if h.Adopted {
 		dst = append(dst, 1)
 	} else if hasIdentity {
@@ -161,6 +172,9 @@ func appendHello(dst []byte, h Hello) []byte {
 	}
 	if hasIdentity {
 		dst = append(binary.LittleEndian.AppendUint16(dst, uint16(len(h.Identity))), h.Identity...)
+	}
+	if hasHosts {
+		dst = append(append(dst, byte(len(h.Hosts))), h.Hosts...)
 	}
 	return dst
 }
@@ -218,6 +232,12 @@ func decodeHello(b []byte) (h Hello, err error) {
 			return h, fmt.Errorf("%w: the identity runs past the end", ErrHello)
 		}
 		h.Identity = string(b[3 : 3+size])
+		b = b[3+size:]
+		if h.Protocol.Max >= hostsProtocol && len(b) > 0 {
+			if h.Hosts, _, err = cutText(b); err != nil {
+				return h, err
+			}
+		}
 	}
 	return h, h.validate()
 }
@@ -275,6 +295,7 @@ func prepareHello(h Hello, handler Handler) (Hello, error) {
 		h.Protocol = Range{ProtocolVersion, ProtocolVersion}
 	}
 	h.To, h.Class = raft.None, 0
+	h.Hosts = ""
 	if handler == nil {
 		return h, fmt.Errorf("%w: expected a handler, found none", ErrHello)
 	}

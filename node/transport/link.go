@@ -173,7 +173,7 @@ func (l *link) session(turn *int, slow bool) error {
 	defer l.own(nil)
 	reader := wire.NewReader(conn, handshakeLimits)
 	if err = l.own(conn); err == nil {
-		hello := t.hello
+		hello := withHosts(t.hello, conn)
 		hello.To, hello.Class, hello.At = l.key.peer, l.key.class, address
 		err = handshake(conn, reader, greeting(hello, t.handler), t.handshakeHandler(conn), t.opts.HandshakeTimeout)
 	}

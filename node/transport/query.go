@@ -61,27 +61,32 @@ func (t *TCP) Query(ctx context.Context, address string, query []byte) ([]byte, 
 }
 
 func (t *TCP) query(conn net.Conn, query []byte) ([]byte, error) {
-	mine, reader := greeting(t.hello, t.handler), wire.NewReader(conn, queryLimits)
-	mine.Class = classQuery
+	reader := wire.NewReader(conn, queryLimits)
 	deadline := time.Now().Add(t.opts.HandshakeTimeout)
-	if err := writeFrame(conn, kindHello, appendHello(nil, mine), deadline); err != nil {
+	if _, err := t.openQuery(conn, reader, withHosts(greeting(t.hello, t.handler), conn)); err != nil {
 		return nil, err
 	}
-	head, err := readFrame(reader, kindWelcome)
-	if err != nil {
-		return nil, err
-	}
-	theirs, err := readHello(head, conn)
-	if err == nil {
-		err = t.checkQuery(conn, theirs)
-	}
-	if err == nil {
-		err = writeFrame(conn, kindQuery, query, deadline)
-	}
-	if err != nil {
+	if err := writeFrame(conn, kindQuery, query, deadline); err != nil {
 		return nil, err
 	}
 	return readFrame(reader, kindQuery)
+}
+
+// openQuery does the handshake of a query's connection, and returns the other node's hello.
+func (t *TCP) openQuery(conn net.Conn, reader *wire.Reader, mine Hello) (Hello, error) {
+	mine.Class = classQuery
+	if err := writeFrame(conn, kindHello, appendHello(nil, mine), time.Now().Add(t.opts.HandshakeTimeout)); err != nil {
+		return Hello{}, err
+	}
+	head, err := readFrame(reader, kindWelcome)
+	if err != nil {
+		return Hello{}, err
+	}
+	theirs, err := decodeHello(head)
+	if err != nil {
+		return Hello{}, err
+	}
+	return theirs, t.checkQuery(conn, theirs)
 }
 
 // readFrame returns the head of the next frame of a query's connection, which must be of a kind.
@@ -110,7 +115,7 @@ func (t *TCP) checkQuery(conn net.Conn, theirs Hello) error {
 }
 
 // respond serves a query's connection after its hello, within the deadline of the handshake.
-func (t *TCP) respond(conn net.Conn, reader *wire.Reader, theirs Hello) error {
+func (t *TCP) respond(conn net.Conn, reader *wire.Reader, mine, theirs Hello) error {
 	responder, ok := t.handler.(Responder)
 	err := t.checkQuery(conn, theirs)
 	if err == nil && !ok {
@@ -121,6 +126,7 @@ func (t *TCP) respond(conn net.Conn, reader *wire.Reader, theirs Hello) error {
 	}
 	welcome, deadline := t.hello, time.Now().Add(t.opts.HandshakeTimeout)
 	welcome.To, welcome.Class = theirs.Node, classQuery
+	welcome.Directory, welcome.Process = mine.Directory, mine.Process // for callBack
 	if err := writeFrame(conn, kindWelcome, appendHello(nil, welcome), deadline); err != nil {
 		return err
 	}
@@ -129,7 +135,8 @@ func (t *TCP) respond(conn net.Conn, reader *wire.Reader, theirs Hello) error {
 	if err != nil {
 		return err
 	}
-	return writeFrame(conn, kindQuery, responder.Respond(theirs, secure.MayJoin(conn), query), deadline)
+	answer := responder.Respond(t.locate(theirs, conn), secure.MayJoin(conn), query)
+	return writeFrame(conn, kindQuery, answer, deadline)
 }
 
 // Respond implements Responder.

@@ -172,6 +172,7 @@ type TCP struct {
 	// accepted holds every connection that came in, inbound those that are admitted.
 	accepted map[net.Conn]struct{}
 	inbound  map[linkKey]*inbound
+	searches map[searchKey]*hostSearch
 }
 
 var _ Transport = (*TCP)(nil)
@@ -203,6 +204,7 @@ func NewTCP(opts TCPOptions) (*TCP, error) {
 		stopping:   make(map[linkKey]*link),
 		accepted:   make(map[net.Conn]struct{}),
 		inbound:    make(map[linkKey]*inbound),
+		searches:   make(map[searchKey]*hostSearch),
 	}
 	t.ctx, t.cancel = context.WithCancel(context.Background())
 	t.links.Store(&map[linkKey]*link{})
