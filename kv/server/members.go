@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
+	"github.com/ledgerkv/ledgerkv/internal/base/listen"
 	"github.com/ledgerkv/ledgerkv/internal/serve/service"
 	"github.com/ledgerkv/ledgerkv/internal/store/clusterinfo"
 	"github.com/ledgerkv/ledgerkv/kv"
@@ -54,7 +55,37 @@ func (s *Server) member(m raft.Member) Member {
 	if out.Client == "" && out.Peer != "" && s.opts.ClientOf != nil {
 		out.Client = s.opts.ClientOf(out.Peer)
 	}
+	// Clients dial this address, so it is not guessed from the interfaces: those of a container may be hidden.
+	out.Client = listen.WithHostOf(out.Client, out.Peer)
+	if n := s.node.Load(); n != nil {
+		out.Peer = clusterinfo.PeerAddress(n, m.ID, out.Peer)
+	}
 	return out
+}
+
+// self returns this node's addresses, with a host in place of each wildcard.
+func (s *Server) self() Member {
+	self := s.opts.member(s.opts.ID)
+	recorded := ""
+	if n := s.node.Load(); n != nil {
+		for _, x := range n.Cluster().Nodes {
+			if x.ID == n.ID() {
+				recorded = x.Address
+			}
+		}
+	}
+	self.Peer = onHostOf(self.Peer, recorded)
+	self.Client = onHostOf(self.Client, recorded)
+	self.Admin = onHostOf(self.Admin, recorded)
+	return self
+}
+
+// onHostOf replaces a wildcard in an address of this node by the host of another, or else by one of this machine.
+func onHostOf(address, other string) string {
+	if known := listen.WithHostOf(address, other); known != "" {
+		return known
+	}
+	return listen.Dialable(address)
 }
 
 // clientOf returns the client address of a node, or "" if it is unknown.
@@ -202,7 +233,7 @@ func (s *Server) overviewMembers() []overview.Member {
 	for _, m := range s.nodes().Members {
 		p, linked := peers[m.ID]
 		out = append(out, overview.Member{ID: m.ID, Client: m.Client, Peer: m.Peer,
-			Admin:  s.opts.member(node.NodeID(m.ID)).Admin,
+			Admin:  listen.WithHostOf(s.opts.member(node.NodeID(m.ID)).Admin, m.Peer),
 			Linked: linked, Connected: p.Connected, Silent: p.Silent, Problem: p.Problem})
 		known = known || m.ID == self
 	}

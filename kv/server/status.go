@@ -28,10 +28,11 @@ const (
 // Report returns the status of the node and its groups. It waits at most a second for the replicas
 // to report their status.
 func (s *Server) Report(ctx context.Context) model.NodeStatus {
-	self := s.opts.member(s.opts.ID)
+	self := s.self()
 	out := model.NodeStatus{ID: string(self.ID), PID: int64(os.Getpid()), Version: s.opts.Version,
 		Client: self.Client, Peer: self.Peer, Admin: self.Admin, Dir: s.opts.Dir,
-		Groups: []model.GroupStatus{}, Format: node.HighestFormat, Etcd: s.opts.Etcd, Auth: s.svc.HadUsers()}
+		Groups: []model.GroupStatus{}, Format: node.HighestFormat, Etcd: onHostOf(s.opts.Etcd, self.Client),
+		Auth: s.svc.HadUsers()}
 	if n := s.node.Load(); n != nil {
 		out.Format = n.Format()
 		out.Cluster = new(clusterinfo.Of(n))

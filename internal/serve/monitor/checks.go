@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/diagnosis"
+	"github.com/ledgerkv/ledgerkv/internal/base/listen"
 	"github.com/ledgerkv/ledgerkv/node"
 )
 
@@ -132,9 +133,13 @@ func (m *Monitor) peerProblem(p *node.PeerState) string {
 		return fmt.Sprintf("%s: %s", p.ID, p.Problem)
 	case p.Connected:
 		return fmt.Sprintf("%s accepted a connection but sends nothing: it has stalled, or can't reach this node at %s",
-			p.ID, m.opts.Peer)
+			p.ID, listen.Dialable(m.opts.Peer))
 	}
-	return fmt.Sprintf("%s does not answer at %s", p.ID, strings.Join(p.Addresses, " or "))
+	addresses := slices.DeleteFunc(slices.Clone(p.Addresses), listen.IsWildcard)
+	if len(addresses) == 0 {
+		return fmt.Sprintf("%s does not answer, and has yet to say where it is", p.ID)
+	}
+	return fmt.Sprintf("%s does not answer at %s", p.ID, strings.Join(addresses, " or "))
 }
 
 // repairProblem describes the repair of a group that is in progress, or returns "".
@@ -240,7 +245,7 @@ func (m *Monitor) whyNoLeader(g *node.Group) string {
 		return nodeProblem(starting)
 	case len(config.Members) == 0:
 		return fmt.Sprintf("no cluster has added this node yet: run ledgerkv member add %s=%s",
-			diagnosis.Argument(n.ID(), "NODE"), cmp.Or(m.opts.Peer, "HOST:PORT"))
+			diagnosis.Argument(n.ID(), "NODE"), cmp.Or(listen.Dialable(m.opts.Peer), "HOST:PORT"))
 	case !member || g.Removed():
 		return "this node is not one of its members: stop it, or add it"
 	}

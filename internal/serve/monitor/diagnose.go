@@ -9,6 +9,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/api/diagnosis"
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
+	"github.com/ledgerkv/ledgerkv/internal/base/listen"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/node"
 )
@@ -55,12 +56,12 @@ func (m *Monitor) network() *diagnosis.View {
 	if n == nil {
 		return &diagnosis.View{Self: m.opts.ID}
 	}
-	v := &diagnosis.View{Self: n.ID(), Address: m.opts.Peer, ElectionTimeout: n.ElectionTimeout()}
+	v := &diagnosis.View{Self: n.ID(), Address: listen.Dialable(m.opts.Peer), ElectionTimeout: n.ElectionTimeout()}
 	for _, p := range n.Peers() {
 		x := diagnosis.Peer{ID: p.ID, Reached: p.Connected && p.Heard, Hears: p.Hears, Misses: p.Misses,
 			RoundTrip: p.RoundTrip}
-		if len(p.Addresses) > 0 {
-			x.Address = p.Addresses[0]
+		if known := slices.DeleteFunc(slices.Clone(p.Addresses), listen.IsWildcard); len(known) > 0 {
+			x.Address = known[0]
 		}
 		if !x.Reached {
 			x.Why = m.peerProblem(&p)

@@ -4,7 +4,9 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/ledgerkv/ledgerkv/internal/base/listen"
 	"github.com/ledgerkv/ledgerkv/kv/model"
+	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
@@ -34,4 +36,20 @@ func CheckAddresses(members []model.Member, changes []raft.MemberChange) error {
 		}
 	}
 	return nil
+}
+
+// PeerAddress returns a member's recorded address for display. The first node of a cluster may be recorded with a
+// wildcard host, which is replaced by one that n knows. If it knows none, the result is "".
+func PeerAddress(n *node.Node, id node.NodeID, recorded string) string {
+	if !listen.IsWildcard(recorded) || id.Name() == n.ID().Name() {
+		return listen.Dialable(recorded)
+	}
+	for _, p := range n.Peers() {
+		for _, address := range p.Addresses {
+			if p.ID == id && !listen.IsWildcard(address) {
+				return address
+			}
+		}
+	}
+	return ""
 }

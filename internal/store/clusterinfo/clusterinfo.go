@@ -62,8 +62,8 @@ func Of(n *node.Node) model.ClusterInfo {
 	slices.SortFunc(all.Members, func(a, b node.Member) int { return cmp.Compare(a.ID, b.ID) })
 	for _, x := range c.Nodes {
 		info.Nodes = append(info.Nodes, model.NodeInfo{
-			ID: string(all.Label(x.ID)), Peer: x.Address, Voter: x.Voter, ReplacedBy: string(all.Label(x.ReplacedBy)),
-			Zone: x.Zone, Leaving: x.Leaving, Absent: x.Absent,
+			ID: string(all.Label(x.ID)), Peer: PeerAddress(n, x.ID, x.Address), Voter: x.Voter,
+			ReplacedBy: string(all.Label(x.ReplacedBy)), Zone: x.Zone, Leaving: x.Leaving, Absent: x.Absent,
 		})
 	}
 	return info

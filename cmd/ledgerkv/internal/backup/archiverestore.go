@@ -15,6 +15,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/config"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/output"
+	"github.com/ledgerkv/ledgerkv/internal/base/listen"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/identity"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
@@ -341,7 +342,7 @@ func startCommands(source config.Source, c *config.Config) (start, join string) 
 		join += " --groups " + output.ShellQuoted(strings.Join(groups, ","))
 	}
 	return output.ServerCommand(source) + " --allow-join",
-		join + " --allow-join --seeds " + output.ShellQuoted(c.Self().Peer)
+		join + " --allow-join --seeds " + output.ShellQuoted(listen.Dialable(c.Self().Peer))
 }
 
 // hasGroupSettings reports whether the groups have settings that --groups can't express.
