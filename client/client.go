@@ -39,6 +39,9 @@ type Client struct {
 	streamTimeout time.Duration
 	// implicit is the session in which Update commits.
 	implicit *once.Implicit
+	// listed is closed by noteListed, when the first request for the members has ended.
+	listed     chan struct{}
+	noteListed func()
 	inspectCaller
 
 	mu sync.Mutex
@@ -81,6 +84,8 @@ func Open(opts Options) (*Client, error) {
 		c.addEndpoint(address)
 	}
 	c.configured = len(c.endpoints)
+	c.listed = make(chan struct{})
+	c.noteListed = sync.OnceFunc(func() { close(c.listed) })
 	c.binding = make(chan struct{}, 1)
 	if opts.ClusterID != "" {
 		c.lineage.Store(&rpc.Welcome{Lineage: []string{strings.ToLower(opts.ClusterID)}})
@@ -272,7 +277,8 @@ func (c *Client) nextStep(call *retry.Call, e *endpoint, err error) (retry.Step,
 	c.mu.Lock()
 	step := call.After(&c.routes, e.number, outcome, now)
 	if err == nil || answered {
-		c.refreshMembers(e, now, outcome.Code == rpc.CodeNotLeader && outcome.Leader == retry.NoEndpoint)
+		unreached := outcome.Leader == retry.NoEndpoint || c.endpoints[outcome.Leader].hasFailed()
+		c.refreshMembers(e, now, outcome.Code == rpc.CodeNotLeader && unreached)
 	}
 	c.mu.Unlock()
 	if step == retry.RetryAfterPause {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/retry"
@@ -19,6 +20,8 @@ type endpoint struct {
 	address string
 	// number is its index in the client's endpoints.
 	number retry.Endpoint
+	// other is nil unless the node has addresses of another IP family.
+	other atomic.Pointer[otherFamily]
 
 	mu sync.Mutex
 	// conn is the current connection. old ones are being closed by their nodes.
@@ -94,7 +97,7 @@ func (e *endpoint) handshake(ctx context.Context) (*rpc.Conn, error) {
 	if login != nil {
 		opts.Token = login.Token
 	}
-	return rpc.Dial(ctx, e.address, rpc.ConnOptions{
+	return e.dialAnyFamily(ctx, rpc.ConnOptions{
 		Cluster:       cluster,
 		Agent:         opts.Agent,
 		Token:         opts.Token,

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
@@ -162,6 +163,11 @@ func (s *Server) nodes() *rpc.MembersResult {
 			if m.ID.Name() != n.ID().Name() && !slices.ContainsFunc(peers, reaches) {
 				out.Unreachable = append(out.Unreachable, string(all.Label(m.ID)))
 			}
+			var hosts []string
+			if i := slices.IndexFunc(peers, reaches); i >= 0 {
+				hosts = peers[i].Hosts
+			}
+			out.Hosts = append(out.Hosts, strings.Join(hosts, " "))
 		}
 	}
 	return out

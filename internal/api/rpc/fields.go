@@ -302,6 +302,7 @@ func (m *MembersResult) fields(c *codec) {
 	c.bool(&m.Committed)
 	number(c, &m.Last)
 	c.strings(&m.Unreachable)
+	c.strings(&m.Hosts)
 }
 
 func (m *MemberChange) fields(c *codec) {

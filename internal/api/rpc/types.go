@@ -195,6 +195,8 @@ type MembersResult struct {
 	Last      uint64
 	// Unreachable names the members to which the node has no connection. It is set only without a group.
 	Unreachable []string
+	// Hosts has the IP addresses of each of Members, separated by spaces. It is set only without a group.
+	Hosts []string
 }
 
 // MemberChange is a requested membership change. Kind's values are those of raft.ChangeKind.
