@@ -130,6 +130,7 @@ func TestNoQuorumNamesWhoIsNeeded(t *testing.T) {
 		"back 1 of n3, n4, n5…recover on a": func(v *View) { v.miss("n3", "n4", "n5") },
 		"group recover kv":                  func(v *View) { v.miss("n3", "n4", "n5"); v.Groups[0].Replicas = 5 },
 		"by repairing the network":          func(v *View) { v.miss("n3", "n4", "n5"); v.Peers[0].Hears = ids{"n3"} },
+		"scale it up to 5 replicas":         func(v *View) { v.miss("n3", "n4", "n5"); v.Voters = 5 },
 		"n2 has no known address":           func(v *View) { v.Peers = nil },
 		"of 2 voters…bring back n5;": func(v *View) { // The old set of a joint configuration.
 			v.miss("n5")

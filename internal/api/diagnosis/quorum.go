@@ -53,11 +53,36 @@ func (v *View) NoQuorum(g *Group) (p model.Problem, found bool) {
 		if slices.ContainsFunc(missing, v.knownToRun) {
 			p.Next += " by repairing the network"
 		} else {
-			p.Next += "; if they are lost for good, " + recovery(g)
+			p.Next += v.scaleUp() + "; if they are lost for good, " + recovery(g)
 		}
 		return p, true
 	}
 	return p, false
+}
+
+// MovedVotes returns the next step for a group without a leader whose voters seem to be there, or "". A node that
+// was down does not know where the cluster has moved the votes since, so any missing member may have one.
+func (v *View) MovedVotes() string {
+	var missing []raft.NodeID
+	for _, p := range v.Peers {
+		if p.Missed {
+			missing = append(missing, p.ID)
+		}
+	}
+	if v.Voters == 0 || len(missing) == 0 {
+		return ""
+	}
+	return "if it lasts, the votes may have moved while this node was down, so bring back " +
+		text.Names(names(missing...)) + v.scaleUp()
+}
+
+// scaleUp continues the advice to bring members back. Generated names don't tell which replicas those are, and the
+// cluster may have moved the votes to any of them.
+func (v *View) scaleUp() string {
+	if v.Voters == 0 {
+		return ""
+	}
+	return fmt.Sprintf("; if the service was scaled down, scale it up to %d replicas, with their disks", len(v.Peers)+1)
 }
 
 // knownToRun is runs for a peer that may have stopped a moment ago.

@@ -153,7 +153,9 @@ func (m *Monitor) explainElection(f *Finding, g *node.Group, v *diagnosis.View) 
 		}
 	}
 	group := diagnosis.Group{Name: g.Name(), Members: g.Members().Configuration}
-	for _, x := range m.recentCluster().Groups {
+	cluster := m.recentCluster()
+	v.Voters = cmp.Or(cluster.Voters, m.opts.Voters)
+	for _, x := range cluster.Groups {
 		if x.ID == g.ID() && x.Placement != nil {
 			group.Replicas = x.Placement.Replicas
 		}
@@ -170,5 +172,7 @@ func (m *Monitor) explainElection(f *Finding, g *node.Group, v *diagnosis.View) 
 		f.Text = strings.TrimSuffix(noLeader, ": ") // addObstacle continues it.
 		f.detail.Cause = noLeader + obstacle.Cause
 		f.detail.Next = obstacle.Next
+	default:
+		f.detail.Next = v.MovedVotes()
 	}
 }

@@ -22,6 +22,8 @@ type Options struct {
 	Cluster string
 	// Peer is the address at which other nodes reach this one, for messages.
 	Peer string
+	// Voters is node.Options.Voters. After a restart, the catalog has no value until there is a leader.
+	Voters int
 	// Dir is the data directory, on FS. Default: fs.OS.
 	Dir string
 	FS  fs.FS
