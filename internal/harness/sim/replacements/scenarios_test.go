@@ -2,6 +2,7 @@ package replacements
 
 import (
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -22,6 +23,7 @@ var scenarios = []struct {
 	{"rotation", (*run).rotateSecret, true},
 	{"split", (*run).unavoidableSplit, true},
 	{"split-no-archive", (*run).unavoidableSplit, false},
+	{"spares-no-archive", (*run).keepOnlySpares, false},
 	// These have the most interleavings, so they get a second turn.
 	{"hasty", (*run).ignoreReadiness, true},
 	{"return", (*run).returnOldVoters, true},
@@ -274,7 +276,7 @@ func (r *run) rotateSecret() {
 	r.maybeReplaceAgain(replicas)
 }
 
-// keepOnlySpares scales six replicas to zero, and back to the three that had no vote.
+// keepOnlySpares scales six replicas to zero, back to three that have no vote, and then up to six again.
 func (r *run) keepOnlySpares() {
 	all := slices.Concat(r.bootstrap(), r.newSide("extra", serviceName, firstSecret, 3))
 	r.network.publish(serviceName, all)
@@ -282,13 +284,50 @@ func (r *run) keepOnlySpares() {
 	r.expectService(all, startTime)
 	time.Sleep(r.upTo(backupLag))
 	spares := slices.DeleteFunc(slices.Clone(all), (*replica).votes)
-	r.alive.Store(nil)
-	r.close(all)
+	voters := slices.DeleteFunc(slices.Clone(all), func(p *replica) bool { return !p.votes() })
+	if r.oneIn(2) {
+		r.alive.Store(nil)
+		r.close(all)
+	} else {
+		// The voters close first. Each hands its vote on, and misses the later writes and moves.
+		spares, voters = voters, spares
+		for i := range spares {
+			r.close(spares[i : i+1])
+		}
+		r.expectService(voters, startTime)
+		r.alive.Store(nil)
+		r.close(voters)
+	}
 	time.Sleep(r.upTo(10 * time.Minute))
 	back := r.withDisksOf(spares)
 	r.deploy(back)
-	r.expectService(back, startTime+strandedTime)
-	r.maybeReplaceAgain(back)
+	if r.bucket == nil {
+		r.expectAdviceToStart(back, voters)
+	} else {
+		r.expectService(back, startTime+strandedTime)
+	}
+	time.Sleep(r.upTo(pick(r, 0, backupLag, 3*time.Minute)))
+	all = slices.Concat(back, r.withDisksOf(voters))
+	r.network.publish(serviceName, all)
+	r.start(all[len(back):])
+	r.expectService(all, startTime+strandedTime)
+	r.maybeReplaceAgain(all)
+}
+
+// expectAdviceToStart checks that each replica waits, and says how to bring back voters that were scaled away.
+func (r *run) expectAdviceToStart(replicas, voters []*replica) {
+	time.Sleep(startTime + strandedTime)
+	for _, p := range replicas {
+		r.expectWaiting([]*replica{p}, secondCluster, "scale it up to 6 replicas")
+	}
+	namesAll := func(p *replica) bool {
+		text := p.describe()
+		isMissing := func(v *replica) bool { return !strings.Contains(text, string(v.store.Host().Node().ID())) }
+		return !slices.ContainsFunc(voters, isMissing)
+	}
+	if !slices.ContainsFunc(replicas, namesAll) {
+		r.failf(unexplained, "expected the names of the last voters in:%s", describeAll(replicas))
+	}
 }
 
 // unavoidableSplit hides the old side from the new one and from the archive, so that it looks lost. Then the two
