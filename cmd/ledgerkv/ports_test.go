@@ -3,6 +3,8 @@ package main
 import (
 	"fmt"
 	"net"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -26,4 +28,31 @@ func TestANameThatLeadsNowhere(t *testing.T) {
 		p.logged(t, `until then keep it on a private network" node=n1 port=`+port)
 	}
 	require.Equal(t, 2, strings.Count(p.errs.String(), "without TLS"), "the admin port is on the loopback interface")
+}
+
+func TestAnAddressToListenOnNeedsNoHost(t *testing.T) {
+	t.Parallel()
+	check := func(dir string, flags ...string) result {
+		return run(append([]string{"server", "--check", "--dir", dir}, flags...)...)
+	}
+	for _, more := range [][]string{
+		{"--id", "n1"},
+		{"--peers", "n1=host-a:7412,n2=host-b:7412"},
+		{"--id", "n1", "--seeds", "orders.internal:7412", "--voters", "3", "--allow-join"},
+	} {
+		want := check(t.TempDir(), append(more, "--client", "0.0.0.0:7411", "--peer", "0.0.0.0:7412",
+			"--admin", "0.0.0.0:7413", "--etcd", "0.0.0.0:2379")...)
+		require.Zero(t, want.status, want.err)
+		require.Equal(t, want, check(t.TempDir(), append(more, "--client", ":7411", "--peer", ":7412",
+			"--admin", ":7413", "--etcd", ":2379")...))
+		dir := t.TempDir()
+		settings := `{"client": ":7411", "peer": ":7412", "admin": ":7413", "etcd": ":2379"}`
+		require.NoError(t, os.WriteFile(filepath.Join(dir, "config.json"), []byte(settings), 0o600))
+		require.Equal(t, want, check(dir, more...))
+	}
+	for _, dialed := range [][]string{
+		{"--seeds", ":7412"}, {"--peers", "n1=:7412"}, {"--etcd", ":2379", "--etcd-advertise", ":2379"},
+	} {
+		require.Contains(t, check(t.TempDir(), dialed...).err, "expected host:port", dialed)
+	}
 }

@@ -369,6 +369,12 @@ const (
 
 // SetDefaults fills in what is not set.
 func (c *Config) SetDefaults() {
+	for _, address := range []*string{&c.Client, &c.Peer, &c.Admin, &c.Etcd} {
+		// Both forms listen on all interfaces, with IPv4 and IPv6. Older releases read only this one.
+		if host, port, err := net.SplitHostPort(*address); err == nil && host == "" {
+			*address = net.JoinHostPort("0.0.0.0", port)
+		}
+	}
 	if c.Voters == 0 || len(c.Peers) > 0 { // Otherwise SetName chooses the ID, which is no part of the file.
 		orString(&c.ID, "n1")
 	}
