@@ -79,13 +79,13 @@ func deriveAuthority(secret string) (*Authority, error) {
 	c.Subject.OrganizationalUnit = []string{secretUnit}
 	c.SerialNumber = big.NewInt(1)
 	a := &Authority{cert: c, key: key}
-	a.cert, err = a.certify(c, key)
+	a.cert, err = a.certify(c, &key.PublicKey)
 	return a, err
 }
 
 // certify signs c for the holder of key.
-func (a *Authority) certify(c *x509.Certificate, key *ecdsa.PrivateKey) (*x509.Certificate, error) {
-	der, err := x509.CreateCertificate(rand.Reader, c, a.cert, &key.PublicKey, a.key)
+func (a *Authority) certify(c *x509.Certificate, key *ecdsa.PublicKey) (*x509.Certificate, error) {
+	der, err := x509.CreateCertificate(rand.Reader, c, a.cert, key, a.key)
 	if err != nil {
 		return nil, fmt.Errorf("secure: issuing a certificate: %w", err)
 	}
@@ -119,7 +119,9 @@ func SecretAuthority(o Options) (*Authority, Pair, error) {
 type selfIssuer struct {
 	Authority
 	// signed are the intermediate's certificates, one for each secret.
-	signed  [][]byte
+	signed [][]byte
+	// path is the same as a single path, for clients that try only one. See bridge.
+	path    [][]byte
 	leafKey *ecdsa.PrivateKey
 	node    string
 }
@@ -137,30 +139,34 @@ func newSelfIssuer(roots []*Authority, node string) (s *selfIssuer, err error) {
 		return nil, err
 	}
 	for _, root := range roots {
-		if s.cert, err = root.certify(template, s.key); err != nil {
+		if s.cert, err = root.certify(template, &s.key.PublicKey); err != nil {
 			return nil, err
 		}
 		s.signed = append(s.signed, s.cert.Raw)
 	}
-	return s, nil
+	s.path = s.signed
+	if len(roots) == maxSecrets {
+		s.path, err = bridge(template, &s.key.PublicKey, roots[0], roots[1])
+	}
+	return s, err
 }
 
-func (s *selfIssuer) issue(template *x509.Certificate) (tls.Certificate, error) {
-	leaf, err := s.certify(timeless(template), s.leafKey)
+func (s *selfIssuer) issue(template *x509.Certificate, issuers [][]byte) (tls.Certificate, error) {
+	leaf, err := s.certify(timeless(template), &s.leafKey.PublicKey)
 	if err != nil {
 		return tls.Certificate{}, err
 	}
-	return tls.Certificate{Certificate: append([][]byte{leaf.Raw}, s.signed...), PrivateKey: s.leafKey, Leaf: leaf}, nil
+	return tls.Certificate{Certificate: append([][]byte{leaf.Raw}, issuers...), PrivateKey: s.leafKey, Leaf: leaf}, nil
 }
 
 // own returns the certificate that the identity presents when it dials, and at the peer port.
 func (s *selfIssuer) own() (tls.Certificate, error) {
 	if s.node == "" {
-		return s.issue(s.leaf(secretUser))
+		return s.issue(s.leaf(secretUser), s.signed)
 	}
 	c := s.nodeLeaf(s.node, nil)
 	c.Subject.OrganizationalUnit = []string{joinUnit}
-	return s.issue(c)
+	return s.issue(c, s.signed)
 }
 
 // forCaller returns a certificate for the name or address that a client has dialed. A node can't know these
@@ -172,7 +178,7 @@ func (s *selfIssuer) forCaller(hello *tls.ClientHelloInfo) (*tls.Certificate, er
 	} else if local, ok := hello.Conn.LocalAddr().(*net.TCPAddr); ok {
 		hosts = append(hosts, local.IP.String())
 	}
-	c, err := s.issue(s.nodeLeaf(cmp.Or(s.node, secretUser), hosts))
+	c, err := s.issue(s.nodeLeaf(cmp.Or(s.node, secretUser), hosts), s.path)
 	return &c, err
 }
 
