@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"strings"
 	"sync"
 	"time"
 
@@ -124,7 +125,8 @@ const reloadInterval = time.Second
 const reloadWait = 100 * time.Millisecond
 
 // Load returns the Identity that o describes. It fails if a file is missing or invalid, if the key
-// does not match the certificate, if the certificate has expired, or if the secret is weak.
+// does not match the certificate, if the certificate has expired, or if the secret is weak. If SecretFile or Key
+// names no file, the error omits its value, which may be the secret itself.
 func Load(o Options) (*Identity, error) { return load(o, "") }
 
 func load(o Options, node string) (*Identity, error) {
@@ -197,7 +199,7 @@ func (o *Options) readFiles() (*material, error) {
 	}
 	text, err := fs.ReadText(o.CA)
 	if err != nil {
-		return nil, fmt.Errorf("secure: reading the authorities: %w", err)
+		return nil, fmt.Errorf("secure: reading the authorities: %w", hideKey("Options.CA", o.CA, err))
 	}
 	m.pool = x509.NewCertPool()
 	if !m.pool.AppendCertsFromPEM(text) {
@@ -218,23 +220,27 @@ func (o *Options) readFiles() (*material, error) {
 }
 
 func (m *material) readChain(o *Options) error {
-	chain, err := readKeyPair(o.Cert, o.Key)
+	cert, err := fs.ReadText(o.Cert)
+	if err != nil {
+		return fmt.Errorf("secure: reading the certificate: %w", hideKey("Options.Cert", o.Cert, err))
+	}
+	key, err := fs.ReadText(o.Key)
+	if err != nil {
+		return fmt.Errorf("secure: %w", fs.SecretFileError("Options.Key", err))
+	}
+	chain, err := tls.X509KeyPair(cert, key)
 	if err != nil {
 		return fmt.Errorf("secure: reading the certificate %s with the key %s: %w", o.Cert, o.Key, err)
 	}
 	return m.setChain(chain, o.Cert)
 }
 
-func readKeyPair(certFile, keyFile string) (tls.Certificate, error) {
-	cert, err := fs.ReadText(certFile)
-	if err != nil {
-		return tls.Certificate{}, err
+// hideKey keeps a private key that was given as the name of a public file out of the error from reading that.
+func hideKey(option, name string, err error) error {
+	if strings.Contains(name, "PRIVATE KEY") {
+		return fs.SecretFileError(option, err)
 	}
-	key, err := fs.ReadText(keyFile)
-	if err != nil {
-		return tls.Certificate{}, err
-	}
-	return tls.X509KeyPair(cert, key)
+	return err
 }
 
 // setChain sets this identity's certificates. source names them in errors.

@@ -34,12 +34,12 @@ func (o *Options) readSecrets() ([]string, error) {
 	}
 	f, err := os.Open(o.SecretFile)
 	if err != nil {
-		return nil, fmt.Errorf("secure: reading the secret: %w", err)
+		return nil, fmt.Errorf("secure: %w", fs.SecretFileError("Options.SecretFile", err))
 	}
 	defer f.Close()
 	text, err := io.ReadAll(io.LimitReader(f, maxSecretsBytes+1))
 	if err != nil {
-		return nil, fmt.Errorf("secure: reading the secret: %w", err)
+		return nil, fmt.Errorf("secure: %w", fs.SecretFileError("Options.SecretFile", err))
 	}
 	if len(text) <= maxSecretsBytes { // Normalizing could hide that a longer file was cut off.
 		text = fs.NormalizeText(text)

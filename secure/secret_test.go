@@ -237,3 +237,24 @@ func TestASecretsAuthorityIssuesAndRevokesClients(t *testing.T) {
 	_, accepted := meet(t, bob, node, ForClients)
 	require.ErrorContains(t, accepted, "revoked")
 }
+
+func TestASecretInPlaceOfItsFileIsNotShown(t *testing.T) {
+	f := newFiles(t, "prod")
+	key := "-----BEGIN PRIVATE KEY-----\n" + newSecret + "\n-----END PRIVATE KEY-----"
+	for option, o := range map[string]Options{
+		"Options.SecretFile": {SecretFile: newSecret},
+		"Options.Key":        {Cert: f.path("ca.crt"), Key: newSecret},
+		"Options.Cert":       {Cert: key, Key: key},
+		"Options.CA":         {CA: key},
+	} {
+		_, err := Load(o)
+		require.ErrorContains(t, err, option)
+		require.ErrorIs(t, err, os.ErrNotExist)
+		var cause *os.PathError
+		require.ErrorAs(t, err, &cause)
+		require.NotContains(t, err.Error()+cause.Path, newSecret[:8])
+	}
+	dir := t.TempDir()
+	_, err := Load(Options{SecretFile: dir})
+	require.ErrorContains(t, err, dir, "a name that exists is no secret")
+}

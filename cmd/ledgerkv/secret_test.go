@@ -15,6 +15,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/client"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/config"
+	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/connect"
 )
 
 // writeSecret replaces a file in one step, as Kubernetes does.
@@ -130,4 +131,52 @@ func TestAServerWithVotersGeneratesItsNameAndKeepsIt(t *testing.T) {
 	}
 	require.Regexp(t, "^n[0-9a-f]{12}$", names[0])
 	require.Equal(t, names[0], names[1])
+}
+
+func TestASecretInPlaceOfItsFileIsNotShown(t *testing.T) {
+	dir, random := t.TempDir(), strings.TrimSpace(run("secret").out)
+	runCert(t, dir, "ca")
+	cert := filepath.Join(dir, "ca.crt")
+	server := "server --check --dir " + dir + " --id n1 "
+	serverTLS := server + "--tls-ca " + cert + " --tls-cert " + cert
+	check := func(t *testing.T, setting string, r result) {
+		t.Helper()
+		require.Contains(t, r.err, setting)
+		require.Regexp(t, "no such file|name too long", r.err)
+		require.NotContains(t, r.out+r.err, random[:8])
+		require.NotContains(t, r.out+r.err, random[len(random)-8:])
+	}
+	for _, secret := range []string{
+		random, random + "\r", strings.Repeat(random, 8),
+		"-----BEGIN PRIVATE KEY-----\n" + random + "\n-----END PRIVATE KEY-----",
+	} {
+		for _, line := range []string{
+			server + "--secret-file", serverTLS + " --tls-key",
+			"server --init --dir " + t.TempDir() + " --secret-file",
+			"get k --secret-file", "get k --token-file", "get k --tls-cert " + cert + " --tls-key",
+			"cert ca --dir " + t.TempDir() + " --secret-file",
+			"backup verify " + dir + " --identity",
+			"import-etcd " + os.Getenv(connect.EndpointsVariable) + " --etcd-cert " + cert + " --etcd-key",
+		} {
+			args := strings.Fields(line)
+			check(t, args[len(args)-1], run(append(args, secret)...))
+		}
+		for _, c := range [][2]string{
+			{config.SecretFileVariable, server}, {config.SecretFileVariable, "get k"},
+			{"LEDGERKV_SERVER_TLS_KEY", serverTLS}, {connect.KeyVariable, "get k --tls-cert " + cert},
+		} {
+			t.Run(c[0], func(t *testing.T) {
+				t.Setenv(c[0], secret)
+				check(t, c[0], run(strings.Fields(c[1])...))
+			})
+		}
+	}
+	for setting, format := range map[string]string{
+		"secret_file":           `{"secret_file": %q}`,
+		"tls.key":               `{"tls": {"ca": "ca.crt", "cert": "ca.crt", "key": %q}}`,
+		"archive.identity_file": `{"archive": {"to": "/backups", "restore_if_empty": true, "identity_file": %q}}`,
+	} {
+		require.NoError(t, os.WriteFile(config.Path(dir), fmt.Appendf(nil, format, random), 0o600))
+		check(t, setting, run(alone(dir, freeBase(t))...))
+	}
 }

@@ -84,7 +84,7 @@ func Decrypt(identityFile string) (func([]byte) ([]byte, error), error) {
 	}
 	text, err := fs.ReadText(identityFile)
 	if err != nil {
-		return nil, fmt.Errorf("the identity file: %w", err)
+		return nil, fs.SecretFileError("the identity file", err)
 	}
 	keys, err := age.ParseIdentities(bytes.NewReader(text))
 	if err != nil {

@@ -76,7 +76,8 @@ func TestWrongKeysAreRefusedAndNotQuoted(t *testing.T) {
 		private:                               "found a private key",
 		writeFile(t, public):                  "is not an identity file",
 		writeFile(t, private[:60]):            "is not an identity file",
-		filepath.Join(t.TempDir(), "missing"): "missing",
+		filepath.Join(t.TempDir(), "missing"): "the identity file: open",
+		private[len("AGE-SECRET-KEY-"):]:      "name not shown",
 	} {
 		_, err := Decrypt(file)
 		require.ErrorContains(t, err, want)

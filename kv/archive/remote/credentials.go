@@ -21,10 +21,22 @@ var errNoCredentials = errors.New("found no S3 credentials: set AWS_ACCESS_KEY_I
 // service is contacted only if role is set.
 func newCredentials(role bool) *credentials.Credentials {
 	if role {
-		return credentials.NewIAM("")
+		return credentials.New(&roleCredentials{})
 	}
 	return credentials.New(&userCredentials{})
 }
+
+// roleCredentials provides the keys of an IAM role.
+type roleCredentials struct{ credentials.IAM }
+
+// RetrieveWithCredContext implements credentials.Provider.
+func (c *roleCredentials) RetrieveWithCredContext(cc *credentials.CredContext) (credentials.Value, error) {
+	keys, err := c.IAM.RetrieveWithCredContext(cc)
+	return keys, fs.SecretFileError("$AWS_WEB_IDENTITY_TOKEN_FILE or $AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE", err)
+}
+
+// profileVariables name the files of the AWS profile.
+const profileVariables = "$AWS_SHARED_CREDENTIALS_FILE or $AWS_CONFIG_FILE"
 
 // userCredentials provides the keys in the environment, or else those of the AWS profile. It never
 // falls back to anonymous requests. The embedded provider handles logins: SSO and credential_process.
@@ -85,6 +97,7 @@ func (c *userCredentials) fromProfile(cc *credentials.CredContext, profile strin
 	}
 	keys, err := c.FileAWSCredentials.RetrieveWithCredContext(cc)
 	if err != nil {
+		err = fs.SecretFileError(profileVariables, err)
 		return credentials.Value{}, fmt.Errorf("logging in with the AWS profile %q: %w", profile, err)
 	}
 	return keys, nil
@@ -106,7 +119,7 @@ func readSection(file, section string) (map[string]string, error) {
 		return nil, nil
 	}
 	if err != nil {
-		return nil, fmt.Errorf("reading the AWS profile: %w", err)
+		return nil, fmt.Errorf("reading the AWS profile: %w", fs.SecretFileError(profileVariables, err))
 	}
 	parsed, err := ini.Load(text)
 	if err != nil { // it quotes the line, which may hold a key

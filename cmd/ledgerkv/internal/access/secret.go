@@ -46,7 +46,7 @@ func (c *Certificates) exportAuthority(secret *config.SecretFlag, call *cli.Call
 	}
 	_, pair, err := secure.SecretAuthority(o)
 	if err != nil {
-		return err
+		return config.NameSettings(err, config.SecretFileSettings, "")
 	}
 	return c.write(AuthorityName, pair, call)
 }

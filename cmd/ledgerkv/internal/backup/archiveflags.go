@@ -41,7 +41,7 @@ func (f *archiveFlags) defineSalvage(flags *flag.FlagSet) {
 func (f *archiveFlags) open(at string, progress *output.ProgressLine) (*archive.Archive, error) {
 	decrypt, err := remote.Decrypt(f.identity)
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("--identity: %w", err)
 	}
 	return openArchive(at, archive.Options{Decrypt: decrypt, Salvage: f.salvage}, progress)
 }

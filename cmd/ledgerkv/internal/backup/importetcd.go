@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
+	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/config"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/connect"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/output"
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
@@ -183,7 +184,7 @@ func (i *etcdImport) dial(endpoints string) (*importer.Etcd, error) {
 	if i.tls != (secure.Options{}) {
 		identity, err := secure.Load(i.tls)
 		if err != nil {
-			return nil, err
+			return nil, config.NameSettings(err, "", "--etcd-key")
 		}
 		opts.TLS = identity.ClientConfig()
 		opts.TLS.MinVersion = tls.VersionTLS12 // older etcd versions lack TLS 1.3

@@ -4,6 +4,7 @@ import (
 	"flag"
 	"fmt"
 	"os"
+	"regexp"
 	"strings"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/text"
@@ -17,17 +18,40 @@ func (p *Program) noteHidden(failure error, args []string, s Streams) {
 			fmt.Fprintf(s.Err, "%s may be the cause: %v\n", what, err)
 		}
 	}
-	for _, a := range args {
-		note(fmt.Sprintf("the argument %.60q", a), a)
+	noteSecret := func(what, value string) {
+		if text.Hidden(value) != nil {
+			fmt.Fprintf(s.Err, "%s may be the cause: it has an invisible or typographic character\n", what)
+		}
+	}
+	for i := 0; i < len(args); i++ {
+		name, value, joined := strings.Cut(args[i], "=")
+		if !secretFlag.MatchString(name) {
+			note(fmt.Sprintf("the argument %.60q", args[i]), args[i])
+			continue
+		}
+		if !joined && i+1 < len(args) {
+			i++
+			value = args[i]
+		}
+		noteSecret("the value of "+name, value)
 	}
 	for _, v := range os.Environ() {
-		name, value, _ := strings.Cut(v, "=")
-		// A note would quote the secret, which has a check of its own.
-		if strings.HasPrefix(name, strings.ToUpper(p.Name)+"_") && !strings.HasSuffix(name, "_SECRET") {
+		switch name, value, _ := strings.Cut(v, "="); {
+		case !strings.HasPrefix(name, strings.ToUpper(p.Name)+"_"):
+		case strings.HasSuffix(name, "_SECRET"): // It has a check of its own.
+		case secretVariable.MatchString(name):
+			noteSecret("the variable "+name, value)
+		default:
 			note("the variable "+name, value)
 		}
 	}
 }
+
+// These flags and variables take a secret, or the name of its file, for which people pass the secret itself.
+var (
+	secretFlag     = regexp.MustCompile(`^--?(secret-file|token|token-file|tls-key|etcd-key|etcd-user|identity)$`)
+	secretVariable = regexp.MustCompile(`_(SECRET_FILE|TOKEN|KEY)$`)
+)
 
 // checkDash refuses an argument that would be a flag with a plain dash. Word processors and web
 // pages replace dashes.

@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/ledgerkv/ledgerkv/internal/base/fs"
 	"github.com/ledgerkv/ledgerkv/internal/base/text"
 	"github.com/ledgerkv/ledgerkv/secure"
 )
@@ -88,7 +89,18 @@ func (c *Config) Identity(dir string) (*secure.Identity, error) {
 	if c.SecretIsInVariable() {
 		o.Secret = os.Getenv(SecretVariable)
 	}
-	return secure.Load(o)
+	identity, err := secure.Load(o)
+	return identity, NameSettings(err, "--secret-file, $"+SecretFileVariable+" or secret_file",
+		"--tls-key, $LEDGERKV_SERVER_TLS_KEY or tls.key")
+}
+
+// SecretFileSettings are the ways to give a command other than "server" the secret's file.
+const SecretFileSettings = "--secret-file or $" + SecretFileVariable
+
+// NameSettings makes an error of package secure name the settings for the secret's and the key's files.
+func NameSettings(err error, secretFile, key string) error {
+	err = fs.RenameSetting(err, "Options.SecretFile", secretFile)
+	return fs.RenameSetting(err, "Options.Key", key)
 }
 
 func (c *Config) checkSecurity() error {

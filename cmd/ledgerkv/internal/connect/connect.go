@@ -150,7 +150,7 @@ func (c *Flags) LoadCredentials() (token string, err error) {
 	if token, err = c.UserToken(); err == nil && c.TLS != (secure.Options{}) {
 		c.Identity, err = secure.Load(c.TLS)
 	}
-	return token, err
+	return token, config.NameSettings(err, config.SecretFileSettings, "--tls-key or $"+KeyVariable)
 }
 
 // maxTokenBytes is far more than the length of a token.
@@ -168,12 +168,12 @@ func (c *Flags) UserToken() (string, error) {
 	}
 	f, err := os.Open(c.TokenFile)
 	if err != nil {
-		return "", fmt.Errorf("the token: %w", err)
+		return "", fs.SecretFileError("--token-file", err)
 	}
 	defer f.Close()
 	text, err := io.ReadAll(io.LimitReader(f, maxTokenBytes))
 	if err != nil {
-		return "", fmt.Errorf("the token: %w", err)
+		return "", fs.SecretFileError("--token-file", err)
 	}
 	text = fs.NormalizeText(text)
 	if token := strings.TrimSpace(string(text)); token != "" && !strings.ContainsAny(token, " \t\r\n") {

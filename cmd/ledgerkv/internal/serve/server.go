@@ -160,9 +160,25 @@ func writeConfig(source config.Source, c *config.Config, call *cli.Call) error {
 	if err := source.Save(c); err != nil {
 		return err
 	}
+	warnOfMissingSecrets(source, c, call)
 	if c.SecretIsInVariable() {
 		fmt.Fprintf(call.Err, "note: the secret is not saved, so set $%s at every start\n", config.SecretVariable)
 	}
 	_, err := fmt.Fprintf(call.Out, "wrote %s; start the node with: %s\n", source.Path(), output.ServerCommand(source))
 	return err
+}
+
+// warnOfMissingSecrets warns if the saved name of the secret's or the key's file may be its content. That is no error,
+// because the file may be installed later.
+func warnOfMissingSecrets(source config.Source, c *config.Config, call *cli.Call) {
+	warn := func(setting, name string) {
+		if _, err := os.Stat(name); name != "" && err != nil {
+			fmt.Fprintf(call.Err, "warning: %v; install the file, or remove the value from %s\n",
+				fs.SecretFileError(setting, err), source.Path())
+		}
+	}
+	warn("--secret-file", c.SecretFile)
+	if c.TLS != nil {
+		warn("--tls-key", c.TLS.Key)
+	}
 }

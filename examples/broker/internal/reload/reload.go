@@ -3,6 +3,7 @@ package reload
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -47,6 +48,20 @@ func Read(paths ...string) ([]File, error) {
 		files[i] = File{path, content}
 	}
 	return files, nil
+}
+
+// HideName replaces an error from reading the file with a key or passwords that a setting names. People pass the
+// content in place of the name, so the result has the name only if such a file exists. Errors about other files
+// than path are returned as they are.
+func HideName(err error, setting, path string) error {
+	cause, ok := errors.AsType[*os.PathError](err)
+	if !ok || cause.Path != path {
+		return err
+	}
+	if _, err := os.Lstat(path); err != nil {
+		cause = &os.PathError{Op: cause.Op, Path: "(name not shown, as it may be the secret itself)", Err: cause.Err}
+	}
+	return fmt.Errorf("%s: %w", setting, cause)
 }
 
 // Value is the result of parsing the last valid content of some files.

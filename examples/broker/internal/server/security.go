@@ -41,12 +41,18 @@ func (b *Broker) openSecurity(ctx context.Context) (err error) {
 	if r := c.TLS.Replication; r.Cert != "" {
 		options := secure.Options{Cert: r.Cert, Key: r.Key, CA: r.Trusted, AcceptPlain: c.TLS.PlainReplication}
 		if s.replication, err = secure.Load(options); err != nil {
-			return fmt.Errorf("loading the TLS certificates for replication: %w", err)
+			return fmt.Errorf("loading tls.replication.certPath, tls.replication.keyPath and trustCertPath: %w", err)
 		}
 	}
 	if c.ACL.Enabled {
 		file, dir := c.ACL.Paths()
-		read := func() ([]reload.File, error) { return acl.Read(file, dir) }
+		read := func() ([]reload.File, error) {
+			files, err := acl.Read(file, dir)
+			if c.ACL.File != "" {
+				err = reload.HideName(err, "rocketmq.acl.plain.file", file)
+			}
+			return files, err
+		}
 		if s.rules, err = reload.Load(read, acl.Parse); err != nil {
 			return fmt.Errorf("aclEnable=true, but the accounts can't be loaded:\n%w", err)
 		}

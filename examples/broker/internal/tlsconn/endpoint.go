@@ -31,7 +31,11 @@ type Endpoint struct {
 // Load reads the certificates.
 func Load(settings config.TLS) (*Endpoint, error) {
 	s, c := settings.Server, settings.Client
-	read := func() ([]reload.File, error) { return reload.Read(s.Cert, s.Key, s.Trusted, c.Cert, c.Key, c.Trusted) }
+	read := func() ([]reload.File, error) {
+		files, err := reload.Read(s.Cert, s.Key, s.Trusted, c.Cert, c.Key, c.Trusted)
+		err = reload.HideName(err, "tls.server.keyPath", s.Key)
+		return files, reload.HideName(err, "tls.client.keyPath", c.Key)
+	}
 	loaded, err := reload.Load(read, parseCertificates)
 	if err != nil {
 		return nil, fmt.Errorf("loading the TLS certificates: %w", err)

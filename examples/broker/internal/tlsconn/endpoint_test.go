@@ -136,3 +136,16 @@ func TestATruncatedBundleIsRefused(t *testing.T) {
 		load(t, config.TLS{Server: files})
 	}
 }
+
+func TestAKeyInPlaceOfItsFileIsNotShown(t *testing.T) {
+	files := issue(t, t.TempDir())
+	files.Key = "MIGHAgEAMBMGByqGSM49"
+	for setting, settings := range map[string]config.TLS{
+		"tls.server.keyPath": {Server: files}, "tls.client.keyPath": {Client: files},
+	} {
+		_, err := Load(settings)
+		require.ErrorIs(t, err, os.ErrNotExist)
+		require.ErrorContains(t, err, setting)
+		require.NotContains(t, err.Error(), files.Key)
+	}
+}
