@@ -33,6 +33,15 @@ func shellSteps(page string) []shellStep {
 	return steps
 }
 
+// programDir returns a new directory in which "ledgerkv" is the test binary.
+func programDir(t *testing.T) string {
+	self, err := os.Executable()
+	require.NoError(t, err)
+	dir := t.TempDir()
+	require.NoError(t, os.Symlink(self, filepath.Join(dir, "ledgerkv")))
+	return dir
+}
+
 // TestCommandLineGuide runs the commands of docs/guides/cli.md in a shell and compares their output.
 func TestCommandLineGuide(t *testing.T) {
 	t.Parallel()
@@ -41,10 +50,7 @@ func TestCommandLineGuide(t *testing.T) {
 	steps := shellSteps(string(page))
 	require.NotEmpty(t, steps)
 
-	self, err := os.Executable()
-	require.NoError(t, err)
-	dir := t.TempDir()
-	require.NoError(t, os.Symlink(self, filepath.Join(dir, "ledgerkv")))
+	dir := programDir(t)
 	env := append(os.Environ(), asProgram+"=1", connect.EndpointsVariable+"="+oneNode(t).endpoints,
 		"PATH="+dir+string(os.PathListSeparator)+os.Getenv("PATH"))
 
