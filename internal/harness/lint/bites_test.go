@@ -240,6 +240,11 @@ func Old(fs.FS) {}
 		"docs/a.md": "<!-- snippets: raft/a.go -->\n```go\nvar a int\n```\n" +
 			"<!-- snippets: raft/b.go -->\n```go\nvar b int\n```\n```go\nvar a int\n```\n",
 	}, []string{"docs/a.md:9: this code is not in raft/b.go"}},
+	{"Snippets", "whole files", map[string]string{
+		"a.yaml":    "a:\n  b: 1\n",
+		"docs/a.md": "<!-- snippets: a.yaml -->\n```yaml\na:\n  b: 1\n```\n```sh\nunchecked\n```\n",
+		"docs/b.md": "<!-- snippets: a.yaml -->\n```yaml\na:\nb: 1\n```\n<!-- snippets: a.yaml -->\n```yaml\na:\n```\n",
+	}, []string{"docs/b.md:1: the next code block differs from a.yaml", "docs/b.md:6: the next code block"}},
 	{"Linked", "lean", map[string]string{
 		"raft/a.go":        "package raft\n\nimport _ \"m.org/m/raft/quorum\"\n",
 		"raft/quorum/a.go": "package quorum\n\nimport _ \"fmt\"\n",

@@ -24,7 +24,7 @@ var (
 // Snippets finds Go code on a page that is not in the file that the page names in a comment such as
 // <!-- snippets: examples/remote/example_test.go -->. That file is compiled, so the page's code is
 // too. Indentation and blank lines are ignored. Pages without the comment are not checked. A further
-// comment names the file for the code after it.
+// comment names the file for the code after it. If the file is not Go, the next code block must equal it.
 func (t *Tree) Snippets() ([]Finding, error) {
 	pages, err := t.readPages()
 	if err != nil {
@@ -47,6 +47,13 @@ func (t *Tree) Snippets() ([]Finding, error) {
 				found = append(found, Finding{page, 0, fmt.Sprintf("cannot read its snippets: %v", err)})
 				continue
 			}
+			if path.Ext(name) != ".go" {
+				if nextBlock(text[comment[1]:to]) != string(data) {
+					problem := "the next code block differs from " + name + "; change both"
+					found = append(found, Finding{page, lineAt(text, comment[0]), problem})
+				}
+				continue
+			}
 			source := withoutLayout(string(data))
 			for _, m := range goBlock.FindAllStringSubmatchIndex(text, -1) {
 				if from <= m[0] && m[0] < to && !strings.Contains(source, withoutLayout(text[m[2]:m[3]])) {
@@ -57,6 +64,12 @@ func (t *Tree) Snippets() ([]Finding, error) {
 		}
 	}
 	return found, nil
+}
+
+// nextBlock returns the lines of the first code block in text.
+func nextBlock(text string) string {
+	_, lines, _ := strings.Cut(codeBlock.FindString(text), "\n")
+	return strings.TrimSuffix(lines, "```")
 }
 
 // Sections finds links to a section that the target page does not have.
