@@ -105,8 +105,7 @@ func (r *release) exec(pod int) session {
 	s := session{t: r.t}
 	for _, variable := range c.Env {
 		if variable.Name == connect.EndpointsVariable {
-			local := r.mount(pod, c)
-			s.endpoints = local.Replace(local.Replace(variable.Value)) // $(POD), and then the name
+			s.endpoints = strings.Replace(variable.Value, "127.0.0.1:7411", r.address(pod, 0), 1)
 		}
 	}
 	require.Equal(r.t, r.address(pod, 0), s.endpoints)

@@ -12,7 +12,7 @@ clusterSecretName: ""
 voters: 0
 # Set this with voters, and leave it set, if the cluster was installed without voters.
 adopted: false
-# With voters, the label of a pod that names its zone. Votes are spread over the zones.
+# With voters, the label of a pod that names its zone. Votes are spread over the zones. Empty: each machine is a zone.
 zoneLabel: topology.kubernetes.io/zone
 
 # The number of nodes: at least voters, or else an odd number. Nodes that are added join by themselves.

@@ -1,5 +1,8 @@
 {{- $name := include "ledgerkv.name" . -}}
 {{- $scheme := or .Values.tls.secretName .Values.clusterSecretName | empty | ternary "HTTP" "HTTPS" -}}
+{{- /* A cached answer of DNS may be the pod's previous address. Certificates name the Service, but not 127.0.0.1. */ -}}
+{{- $certificates := include "ledgerkv.certificates" . -}}
+{{- $self := empty $certificates | ternary "127.0.0.1" (printf "%s.%s.svc" $name .Release.Namespace) -}}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -21,6 +24,9 @@ spec:
     spec:
       terminationGracePeriodSeconds: 60   # a node hands over its vote and leadership, and archives its last writes
       {{- include "ledgerkv.pod" . | nindent 6 }}
+      {{- if $certificates }}
+      hostAliases: [{ip: 127.0.0.1, hostnames: [{{ $self }}]}]
+      {{- end }}
       topologySpreadConstraints: {{ toJson .Values.topologySpreadConstraints }}
       {{- $apart := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" (dict "matchLabels" (include "ledgerkv.selector" . | fromYaml)) }}
       affinity:
@@ -42,15 +48,15 @@ spec:
             - name: POD
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
             - name: LEDGERKV_ENDPOINTS   # for commands in kubectl exec, even if no pod is ready
-              value: $(POD).{{ include "ledgerkv.domain" . }}:7411
+              value: {{ $self }}:7411
             {{- if .Values.clusterSecretName }}
             - name: LEDGERKV_SECRET_FILE   # for the same commands
               value: /cluster-secret/secret
             {{- end }}
             {{- $zone := hasKey .Values "zoneLabel" | ternary .Values.zoneLabel "topology.kubernetes.io/zone" }}
-            {{- if and .Values.voters $zone }}
+            {{- if .Values.voters }}
             - name: LEDGERKV_SERVER_ZONE
-              valueFrom: {fieldRef: {fieldPath: {{ printf "metadata.labels['%s']" $zone | quote }}}}
+              valueFrom: {fieldRef: {fieldPath: {{ empty $zone | ternary "spec.nodeName" (printf "metadata.labels['%s']" $zone) | quote }}}}
             {{- end }}
             {{- with .Values.env }}{{ toYaml . | nindent 12 }}{{ end }}
           ports:
@@ -60,6 +66,9 @@ spec:
             {{- if .Values.etcd.enabled }}
             - {name: etcd, containerPort: 2379}
             {{- end }}
+          {{- if semverCompare ">=1.30.0-0" .Capabilities.KubeVersion.Version }}
+          lifecycle: {preStop: {sleep: {seconds: 3}}}   # serve until the Service has dropped the pod
+          {{- end }}
           livenessProbe:
             httpGet: {path: /livez, port: admin, scheme: {{ $scheme }}}
             periodSeconds: 10
