@@ -1,0 +1,9 @@
+# CGO_ENABLED=0 go build -o orders . && mkdir -p empty && docker build --tag REGISTRY/orders:VERSION .
+FROM scratch
+# A new volume of Docker gets the owner of the directory that it covers.
+COPY --chown=65532:65532 empty /data
+COPY --chown=65532:65532 empty /archive
+COPY --chown=65532:65532 empty /tmp
+COPY --chown=65532:65532 orders /orders
+USER 65532:65532
+ENTRYPOINT ["/orders"]
