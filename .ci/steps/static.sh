@@ -93,8 +93,8 @@ step_workflows() {
 	actionlint=$(.ci/tool actionlint)
 	shellcheck=$(.ci/tool shellcheck)
 	"$actionlint" -shellcheck "$shellcheck" .github/workflows/*.yml
-	"$shellcheck" -x .ci/{tool,toolexec,nightly,platforms,run,test} packaging/{release,test} packaging/linux/{pre,post}* \
-		examples/guide/replicas
+	"$shellcheck" -x .ci/{kubernetes,nightly,platforms,podman,run,sandbox,test,tool,toolexec} \
+		packaging/{release,test} packaging/linux/{pre,post}* examples/guide/replicas
 }
 
 # The last release is compatible with the earlier ones, so the short form compares only with it.

@@ -176,16 +176,6 @@ step_deploy() {
 	go_test -tags "$all_tags" -run 'TestChart|TestCompose' ./cmd/ledgerkv
 }
 
-step_kubernetes() {
-	say "kube-apiserver keeps its data in LedgerKV, and Helm installs, upgrades and rolls back the chart there"
-	local apiserver helm
-	apiserver=$(.ci/tool kube-apiserver)
-	helm=$(.ci/tool helm)
-	cd interop/etcd/programs || return
-	KUBE_APISERVER=$apiserver KUBE_CONTROLLER_MANAGER=${apiserver%/*}/kube-controller-manager HELM=$helm \
-		go_test -run TestKubernetes -v .
-}
-
 step_rollout() {
 	say "a service is scaled, replaced and moved under load, in network namespaces"
 	local flags=(-rate 50)

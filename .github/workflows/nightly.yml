@@ -25,6 +25,8 @@ jobs:
           - arm64 windows
     runs-on: ubuntu-24.04
     timeout-minutes: 350
+    env:
+      KUBERNETES_PARTS: control-plane # Its pods, and the step containers, need cgroup v1, which these runners lack.
     steps:
       - uses: actions/checkout@v5
         with: { fetch-depth: 0, persist-credentials: false }

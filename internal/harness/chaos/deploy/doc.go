@@ -49,6 +49,11 @@
 // of its own, where every host has a caching resolver and the deployer sets the DNS records. They deploy the
 // service in examples/guide, or package orders if they have no archive.
 //
+// # Recipes
+//
+// "deploy recipes" applies the guide's recipes, the Helm chart and the server's Compose file to a real platform, and
+// measures them in the same way. The steps kubernetes and containers of .ci/check start the platform and run it.
+//
 // # The report
 //
 // A step's pause is the longest time in which no replica acknowledged a write. Its slowest request shows what the

@@ -48,6 +48,13 @@ type options struct {
 }
 
 func main() {
+	if len(os.Args) > 1 && os.Args[1] == "recipes" {
+		if err := runRecipes(os.Args[2:]); err != nil {
+			fmt.Fprintln(os.Stderr, "deploy:", err)
+			os.Exit(1)
+		}
+		return
+	}
 	o, err := parse(os.Args[1:])
 	if errors.Is(err, flag.ErrHelp) {
 		return

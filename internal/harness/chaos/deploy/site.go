@@ -163,6 +163,13 @@ func (s *site) awaitReady(ctx context.Context) error {
 
 // await calls check until it succeeds. After limit it returns the last error.
 func await(ctx context.Context, limit time.Duration, problem string, check func(context.Context) error) error {
+	return awaitEvery(ctx, pollInterval, limit, problem, check)
+}
+
+// awaitEvery is await with another time between the calls.
+func awaitEvery(ctx context.Context, interval, limit time.Duration, problem string,
+	check func(context.Context) error,
+) error {
 	for began := time.Now(); ; {
 		err := check(ctx)
 		if err == nil {
@@ -171,7 +178,7 @@ func await(ctx context.Context, limit time.Duration, problem string, check func(
 		if time.Since(began) > limit {
 			return fmt.Errorf("%s after %v: %w", problem, limit, err)
 		}
-		if clock.Sleep(ctx, pollInterval) != nil {
+		if clock.Sleep(ctx, interval) != nil {
 			return context.Cause(ctx)
 		}
 	}
