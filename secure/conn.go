@@ -384,7 +384,9 @@ func (m *material) verify(chain []*x509.Certificate, usage x509.ExtKeyUsage) err
 func (m *material) chains(chain []*x509.Certificate, usage x509.ExtKeyUsage) ([][]*x509.Certificate, error) {
 	opts := x509.VerifyOptions{Roots: m.pool, Intermediates: x509.NewCertPool(), KeyUsages: []x509.ExtKeyUsage{usage}}
 	for _, shown := range chain[1:] {
-		opts.Intermediates.AddCert(shown)
+		if !isFromSecret(shown) { // A saved cross-certificate must not keep a retired secret valid.
+			opts.Intermediates.AddCert(shown)
+		}
 	}
 	return chain[0].Verify(opts)
 }

@@ -25,6 +25,8 @@ const (
 	secretUnit = "ledgerkv-secret"
 	// secretUser is the common name of a client that has only the secret.
 	secretUser = "cluster-secret"
+	// crossValidity allows for a client whose clock is ahead of the node's.
+	crossValidity = 10 * time.Minute
 )
 
 // timeless makes c valid whatever any clock says. Expiry would protect nothing: the keys exist only beside
@@ -115,19 +117,19 @@ func SecretAuthority(o Options) (*Authority, Pair, error) {
 //
 // It is an intermediate authority that every secret's authority has signed. So the holder of either secret
 // accepts its certificates, and a rotation needs no agreement on which secret is the current one. Its key is
-// random. If one secret's authority signed the other's instead, a retired secret would stay valid.
+// random. If one secret's authority signed the other's for good, a retired secret would stay valid.
 type selfIssuer struct {
 	Authority
 	// signed are the intermediate's certificates, one for each secret.
 	signed [][]byte
-	// path is the same as a single path, for clients that try only one. See bridge.
-	path    [][]byte
+	// roots are the secrets' authorities.
+	roots   []*Authority
 	leafKey *ecdsa.PrivateKey
 	node    string
 }
 
 func newSelfIssuer(roots []*Authority, node string) (s *selfIssuer, err error) {
-	s = &selfIssuer{node: node}
+	s = &selfIssuer{node: node, roots: roots}
 	if s.key, err = ecdsa.GenerateKey(elliptic.P256(), rand.Reader); err != nil {
 		return nil, err
 	}
@@ -144,11 +146,7 @@ func newSelfIssuer(roots []*Authority, node string) (s *selfIssuer, err error) {
 		}
 		s.signed = append(s.signed, s.cert.Raw)
 	}
-	s.path = s.signed
-	if len(roots) == maxSecrets {
-		s.path, err = bridge(template, &s.key.PublicKey, roots[0], roots[1])
-	}
-	return s, err
+	return s, nil
 }
 
 func (s *selfIssuer) issue(template *x509.Certificate, issuers [][]byte) (tls.Certificate, error) {
@@ -178,8 +176,34 @@ func (s *selfIssuer) forCaller(hello *tls.ClientHelloInfo) (*tls.Certificate, er
 	} else if local, ok := hello.Conn.LocalAddr().(*net.TCPAddr); ok {
 		hosts = append(hosts, local.IP.String())
 	}
-	c, err := s.issue(s.nodeLeaf(cmp.Or(s.node, secretUser), hosts), s.path)
+	issuers := s.signed
+	if len(s.roots) == maxSecrets {
+		cross, err := crossCertify(s.roots[0], s.roots[1])
+		if err != nil {
+			return nil, err
+		}
+		issuers = [][]byte{s.signed[0], cross.Raw, s.signed[1]}
+	}
+	c, err := s.issue(s.nodeLeaf(cmp.Or(s.node, secretUser), hosts), issuers)
 	return &c, err
+}
+
+// crossCertify returns a certificate for one secret's authority from the other's. OpenSSL follows only the
+// intermediate's first certificate, so a client that trusts the other authority needs this one to get there.
+//
+// Anyone can save it, and it would keep the first secret valid after the rotation. So it vouches only for servers,
+// expires after crossValidity, and is ignored by material.chains.
+func crossCertify(first, second *Authority) (*x509.Certificate, error) {
+	return second.certify(&x509.Certificate{
+		RawSubject:            first.cert.RawSubject,
+		SubjectKeyId:          first.cert.SubjectKeyId,
+		NotBefore:             first.cert.NotBefore,
+		NotAfter:              time.Now().Add(crossValidity),
+		IsCA:                  true,
+		BasicConstraintsValid: true,
+		KeyUsage:              x509.KeyUsageCertSign,
+		ExtKeyUsage:           []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
+	}, &first.key.PublicKey)
 }
 
 // addSecrets makes m trust the authorities of o's secrets. Unless m has a certificate from a file, it also

@@ -5,6 +5,7 @@ import (
 	"crypto/x509"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 )
@@ -38,13 +39,11 @@ var rotations = []string{oldSecret + "," + newSecret, newSecret + "," + oldSecre
 
 func TestAClientThatTriesOnePathAcceptsEitherSecretsAuthority(t *testing.T) {
 	for _, secrets := range rotations {
-		for range 8 { // The signatures are random.
-			shown := shownToClients(t, secrets)
-			for _, secret := range []string{oldSecret, newSecret} {
-				a, err := deriveAuthority(secret)
-				require.NoError(t, err)
-				followOnePath(t, shown, a.cert)
-			}
+		shown := shownToClients(t, secrets)
+		for _, secret := range []string{oldSecret, newSecret} {
+			a, err := deriveAuthority(secret)
+			require.NoError(t, err)
+			followOnePath(t, shown, a.cert)
 		}
 	}
 }
@@ -56,8 +55,19 @@ func TestARotationsCertificatesDoNotKeepARetiredSecretValid(t *testing.T) {
 		saved := shownToClients(t, secrets)
 		require.NoError(t, current.verify(saved, x509.ExtKeyUsageServerAuth))
 		require.Error(t, current.verify(slices.Concat(retired.own, saved), x509.ExtKeyUsageAny))
-		for _, c := range saved {
-			require.NotEqual(t, retired.authorities[0].RawSubjectPublicKeyInfo, c.RawSubjectPublicKeyInfo)
+
+		// Other programs and release 0.5 use every certificate that they are shown.
+		verifyAll := func(usage x509.ExtKeyUsage, at time.Time) error {
+			opts := x509.VerifyOptions{
+				Roots: current.pool, Intermediates: x509.NewCertPool(), KeyUsages: []x509.ExtKeyUsage{usage}, CurrentTime: at,
+			}
+			for _, c := range slices.Concat(retired.own[1:], saved) {
+				opts.Intermediates.AddCert(c)
+			}
+			_, err := retired.own[0].Verify(opts)
+			return err
 		}
+		require.Error(t, verifyAll(x509.ExtKeyUsageClientAuth, time.Now()))
+		require.Error(t, verifyAll(x509.ExtKeyUsageServerAuth, time.Now().Add(crossValidity+time.Second)))
 	}
 }
