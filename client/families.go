@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
-	"github.com/ledgerkv/ledgerkv/internal/base/listen"
+	"github.com/ledgerkv/ledgerkv/internal/base/lookup"
 )
 
 // A node advertises one client address, but a client may have only the other IP family. So an endpoint is also
@@ -69,5 +69,5 @@ func (e *endpoint) dialAnyFamily(ctx context.Context, opts rpc.ConnOptions) (*rp
 		return conn, err
 	}
 	addresses := append([]string{e.address}, other.addresses...)
-	return listen.DialFirst(ctx, addresses, familyHeadStart, dial, func(conn *rpc.Conn) { conn.Close() })
+	return lookup.DialFirst(ctx, addresses, familyHeadStart, dial, func(conn *rpc.Conn) { conn.Close() })
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/base/clock"
 	"github.com/ledgerkv/ledgerkv/internal/base/listen"
+	"github.com/ledgerkv/ledgerkv/internal/base/lookup"
 	"github.com/ledgerkv/ledgerkv/internal/base/wire"
 )
 
@@ -188,7 +189,7 @@ func (t *TCP) findHost(caller Hello, hosts []string) string {
 	call := func(ctx context.Context, host string) (string, error) {
 		return host, t.callBack(ctx, net.JoinHostPort(host, port), caller)
 	}
-	host, err := listen.DialFirst(ctx, hosts, hostHeadStart, call, func(string) {})
+	host, err := lookup.DialFirst(ctx, hosts, hostHeadStart, call, func(string) {})
 	if err != nil {
 		t.opts.Logger.Debug("no address leads back to a caller", "peer", caller.Node, "hosts", hosts, "err", err)
 	}

@@ -1,7 +1,6 @@
 package lookup
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -44,7 +43,8 @@ func (t *Table) dial(ctx context.Context, address string, connect connector) (ne
 	case len(r.Addresses) == 0:
 		return nil, fmt.Errorf("dial tcp: %s has no address", host)
 	}
-	return connectToAny(ctx, r.Addresses, port, connect)
+	atHost := func(ctx context.Context, ip string) (net.Conn, error) { return connect(ctx, net.JoinHostPort(ip, port)) }
+	return DialFirst(ctx, r.Addresses, stagger, atHost, func(unused net.Conn) { _ = unused.Close() })
 }
 
 // unanswered is the error of a dial whose context has ended during the lookup. It matches both causes.
@@ -54,45 +54,49 @@ func (e *unanswered) Error() string   { return e.lookup.Error() }
 func (e *unanswered) Unwrap() []error { return []error{e.lookup, e.context} }
 func (e *unanswered) Timeout() bool   { return errors.Is(e.context, context.DeadlineExceeded) }
 
-// connectToAny returns the first connection that succeeds, or else the first error.
-func connectToAny(ctx context.Context, hosts []string, port string, connect connector) (conn net.Conn, err error) {
-	type outcome struct {
-		conn net.Conn
-		err  error
+// DialFirst returns the result of the first dial that succeeds, or else the error of the first address. Each
+// address is dialed once the one before it has failed or had its head start, so a silent one costs little. Later
+// successes go to discard. DialFirst returns when all dials have ended. REQUIRES: there is at least one address.
+func DialFirst[T any](
+	ctx context.Context, addresses []string, headStart time.Duration,
+	dial func(ctx context.Context, address string) (T, error), discard func(T),
+) (first T, err error) {
+	type result struct {
+		index int
+		value T
+		err   error
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	outcomes := make(chan outcome)
-	for running := 0; running > 0 || len(hosts) > 0; {
+	results := make(chan result)
+	started, ended, won := 0, 0, false
+	for {
 		var next <-chan time.Time
-		if len(hosts) > 0 {
-			address := net.JoinHostPort(hosts[0], port)
-			hosts = hosts[1:]
-			running++
-			next = time.After(stagger)
+		if i := started; !won && i < len(addresses) {
 			go func() {
-				c, err := connect(ctx, address)
-				outcomes <- outcome{c, err}
+				value, err := dial(ctx, addresses[i])
+				results <- result{i, value, err}
 			}()
+			started++
+			next = time.After(headStart)
+		}
+		if ended == started {
+			return first, err
 		}
 		select {
 		case <-next:
-		case o := <-outcomes:
-			running--
+		case r := <-results:
+			ended++
 			switch {
-			case o.err != nil:
-				err = cmp.Or(err, o.err)
-			case conn != nil:
-				_ = o.conn.Close() // It has lost the race, and was never used.
-			default:
-				conn = o.conn
-				hosts = nil
+			case r.err == nil && won:
+				discard(r.value)
+			case r.err == nil:
+				first, err = r.value, nil
+				won = true
 				cancel()
+			case r.index == 0 && !won:
+				err = r.err
 			}
 		}
 	}
-	if conn != nil {
-		return conn, nil
-	}
-	return nil, err
 }
