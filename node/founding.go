@@ -127,7 +127,10 @@ func (j *joiner) probe(ctx context.Context) (joins bool) {
 	j.founding.noteEmptySeeds(answers)
 	var waiting []string
 	var lost, outsider, running bool
-	seedsAgree := true
+	// Without a seed's addresses, a dial has asked only one node of that name, and the others may have a cluster.
+	seedsAgree := !slices.ContainsFunc(j.seeds, func(s resolvedSeed) bool {
+		return s.err != nil && slices.Contains(n.opts.otherSeeds(), s.seed)
+	})
 	for _, a := range answers {
 		maps.Copy(j.members, a.Members)
 		atOldAddress := a.SameAddress || slices.ContainsFunc(answers, func(old probed) bool {

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/clock"
+	"github.com/ledgerkv/ledgerkv/internal/base/lookup"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/identity"
 	"github.com/ledgerkv/ledgerkv/node/transport"
 )
@@ -39,7 +40,8 @@ func (ni *nodeIdentity) mayHaveRival() bool {
 func (js *joinState) findRival(ctx context.Context, serving bool) (rival identity.ID, why string) {
 	n := js.node
 	mine := n.Lineage()
-	asked := addressesOf(js.resolve(ctx, n.identity.timeline.formerPeers))
+	// A dial by name reaches only one node, perhaps this one, and after the first look the node accepts writes.
+	asked := addressesOf(js.resolveWithin(ctx, n.identity.timeline.formerPeers, lookup.Failover))
 	for i, a := range js.askAll(ctx, asked, joinQuery{Probe: true}, patience{}) {
 		if a.Restored == nil || len(a.Cluster) == 0 || a.Cluster[0] == mine[0] {
 			continue

@@ -43,14 +43,19 @@ func (s resolvedSeed) isResolved() bool { return !slices.Equal(s.addresses, []st
 
 // resolve looks up all seeds at once. It does not wait for a slow lookup, whose result a later call returns.
 func (js *joinState) resolve(ctx context.Context, seeds []string) []resolvedSeed {
+	return js.resolveWithin(ctx, seeds, lookup.Prompt)
+}
+
+// resolveWithin is resolve for a caller that can wait for a name's first lookup.
+func (js *joinState) resolveWithin(ctx context.Context, seeds []string, wait time.Duration) []resolvedSeed {
 	n := js.node
 	all := make([]resolvedSeed, len(seeds))
 	var lookups sync.WaitGroup
 	for i, seed := range seeds {
 		if n.opts.Manual {
-			all[i] = js.resolveSeed(ctx, seed)
+			all[i] = js.resolveSeed(ctx, seed, wait)
 		} else {
-			lookups.Go(func() { all[i] = js.resolveSeed(ctx, seed) })
+			lookups.Go(func() { all[i] = js.resolveSeed(ctx, seed, wait) })
 		}
 	}
 	lookups.Wait()
@@ -67,12 +72,12 @@ func (js *joinState) resolve(ctx context.Context, seeds []string) []resolvedSeed
 }
 
 // resolveSeed looks up one seed. If that fails, dialing the seed reports the error.
-func (js *joinState) resolveSeed(ctx context.Context, seed string) resolvedSeed {
+func (js *joinState) resolveSeed(ctx context.Context, seed string, wait time.Duration) resolvedSeed {
 	s := resolvedSeed{seed: seed, dialable: true}
 	var r lookup.Result
 	switch t := js.node.opts.Transport.(type) {
 	case nil:
-		r = lookUp(ctx, seed)
+		r = lookUp(ctx, seed, wait)
 	case resolver:
 		s.dialable = false
 		if js.node.opts.Manual {
@@ -80,13 +85,16 @@ func (js *joinState) resolveSeed(ctx context.Context, seed string) resolvedSeed 
 			defer cancel()
 			r.Addresses, r.Err = t.Resolve(ctx, seed)
 		} else {
-			r = js.names.Poll(ctx, seed, lookup.Prompt)
+			r = js.names.Poll(ctx, seed, wait)
 		}
 	}
 	s.took = r.Took
-	if r.Err == nil {
+	switch failure, ofDNS := errors.AsType[*net.DNSError](r.Err); {
+	case r.Err == nil:
 		s.addresses = distinctAddresses(r.Addresses)
-	} else if errors.As(r.Err, new(*net.DNSError)) {
+	case !ofDNS:
+	case failure.IsNotFound && js.node.opts.Transport != nil: // Its dials may know names that DNS does not.
+	default:
 		s.err = r.Err
 	}
 	if len(s.addresses) == 0 {
@@ -96,12 +104,12 @@ func (js *joinState) resolveSeed(ctx context.Context, seed string) resolvedSeed 
 }
 
 // lookUp returns the addresses that DNS has for a name and port. It returns none for an IP address.
-func lookUp(ctx context.Context, address string) lookup.Result {
+func lookUp(ctx context.Context, address string, wait time.Duration) lookup.Result {
 	if !isHostName(address) {
 		return lookup.Result{}
 	}
 	host, port, _ := net.SplitHostPort(address)
-	r := lookup.System.Poll(ctx, host, lookup.Prompt)
+	r := lookup.System.Poll(ctx, host, wait)
 	ips := r.Addresses
 	r.Addresses = nil
 	for _, ip := range ips {

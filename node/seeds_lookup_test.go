@@ -64,3 +64,48 @@ func TestABootstrapOutwaitsTheTroubleOfTheMembersDNS(t *testing.T) {
 		})
 	}
 }
+
+func TestAnInitialMemberAsksEveryAddressOfASlowSeed(t *testing.T) {
+	onSite(t, 0, func(t *testing.T, s *site) {
+		s.startAt(1, 2, 3)
+		running := s.requireOneCluster()
+		s.slowDNS(serviceName, 500*time.Millisecond)
+		s.locked(func() { s.forward[serviceName] = ip(4)[0] }) // A dial by name reaches one node, here the new one.
+		s.edit = func(o *node.Options) {
+			o.Peers = []node.Peer{{ID: "d4", Address: ip(4)[0]}}
+			o.Seeds = append(ip(4), serviceName)
+		}
+		s.startAt(4)
+		time.Sleep(10 * time.Second)
+		require.Equal(t, running.ID, s.requireOneCluster().ID)
+	})
+}
+
+func TestASecondRecoveryFindsTheFirstAtASlowSeed(t *testing.T) {
+	onSite(t, 3, func(t *testing.T, s *site) {
+		s.startAt(1, 2, 3)
+		s.requireOneCluster()
+		s.stop("d1", "d2", "d3")
+		for _, name := range []string{"d1", "d2"} {
+			_, err := node.Recover(testContext(t), node.RecoverOptions{Dir: "data", FS: s.disks[name]})
+			require.NoError(t, err)
+		}
+		s.startAt(1)
+		s.slowDNS(serviceName, 5*time.Second)
+		s.locked(func() { s.forward[serviceName] = ip(2)[0] })
+		n, err := node.Open(s.options("d2", 2))
+		if err == nil {
+			s.nodes["d2"] = n
+		}
+		require.ErrorIs(t, err, node.ErrOtherCluster)
+	})
+}
+
+func TestATransportMayDialSeedsThatDNSDoesNotKnow(t *testing.T) {
+	onSite(t, 0, func(t *testing.T, s *site) {
+		s.lookupErr = &net.DNSError{Err: "no such host", IsNotFound: true}
+		s.edit = func(o *node.Options) { o.Seeds = ip(1, 2, 3) }
+		s.startAt(1, 2, 3)
+		require.Len(t, s.requireOneCluster().Nodes, 3)
+	})
+}

@@ -78,8 +78,8 @@ func (s *site) locked(change func()) {
 	change()
 }
 
-// start runs a node on a disk, which is created if necessary.
-func (s *site) start(diskName string, host int) *node.Node {
+// options returns the options for a node on a disk, which is created if necessary.
+func (s *site) options(diskName string, host int) node.Options {
 	s.t.Helper()
 	if s.disks[diskName] == nil {
 		s.disks[diskName] = disk.New(uint64(host))
@@ -99,7 +99,13 @@ func (s *site) start(diskName string, host int) *node.Node {
 		opts.ID = node.NodeID(diskName)
 	}
 	s.edit(&opts)
-	n, err := node.Open(opts)
+	return opts
+}
+
+// start runs a node on a disk.
+func (s *site) start(diskName string, host int) *node.Node {
+	s.t.Helper()
+	n, err := node.Open(s.options(diskName, host))
 	require.NoError(s.t, err)
 	s.nodes[diskName] = n
 	_, err = n.OpenGroup(node.GroupOptions{ID: 1, Name: "log", SegmentSize: 1 << 16})
