@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"strings"
 	"time"
 )
 
@@ -43,8 +44,10 @@ func (t *Table) dial(ctx context.Context, address string, connect connector) (ne
 	case len(r.Addresses) == 0:
 		return nil, fmt.Errorf("dial tcp: %s has no address", host)
 	}
-	atHost := func(ctx context.Context, ip string) (net.Conn, error) { return connect(ctx, net.JoinHostPort(ip, port)) }
-	return DialFirst(ctx, r.Addresses, stagger, atHost, func(unused net.Conn) { _ = unused.Close() })
+	atHost := func(ctx context.Context, ip string) (net.Conn, error) {
+		return connect(ctx, net.JoinHostPort(ip, port))
+	}
+	return DialFirst(ctx, Interleave(r.Addresses), stagger, atHost, func(unused net.Conn) { _ = unused.Close() })
 }
 
 // unanswered is the error of a dial whose context has ended during the lookup. It matches both causes.
@@ -53,6 +56,28 @@ type unanswered struct{ lookup, context error }
 func (e *unanswered) Error() string   { return e.lookup.Error() }
 func (e *unanswered) Unwrap() []error { return []error{e.lookup, e.context} }
 func (e *unanswered) Timeout() bool   { return errors.Is(e.context, context.DeadlineExceeded) }
+
+// Interleave returns IP addresses in an order in which the two families take turns, starting with that of the first.
+// A time limit or a size limit then leaves addresses of both.
+func Interleave(ips []string) (mixed []string) {
+	var same, other []string
+	for _, ip := range ips {
+		if strings.Contains(ip, ":") == strings.Contains(ips[0], ":") {
+			same = append(same, ip)
+		} else {
+			other = append(other, ip)
+		}
+	}
+	for i := range max(len(same), len(other)) {
+		if i < len(same) {
+			mixed = append(mixed, same[i])
+		}
+		if i < len(other) {
+			mixed = append(mixed, other[i])
+		}
+	}
+	return mixed
+}
 
 // DialFirst returns the result of the first dial that succeeds, or else the error of the first address. Each
 // address is dialed once the one before it has failed or had its head start, so a silent one costs little. Later

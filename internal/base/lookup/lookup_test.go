@@ -2,6 +2,7 @@ package lookup
 
 import (
 	"context"
+	"fmt"
 	"net"
 	"sync/atomic"
 	"syscall"
@@ -130,5 +131,16 @@ func TestALookupThatHangsIsRepeated(t *testing.T) {
 		require.Error(t, d.dialWithin(2*limit))
 		d.set(0, "192.0.2.1")
 		require.NoError(t, d.dialWithin(time.Second))
+	})
+}
+
+func TestASilentIPFamilyDoesNotHideTheOther(t *testing.T) {
+	withDNS(t, func(t *testing.T, d *dns) {
+		var addresses []string
+		for i := range 9 {
+			addresses = append(addresses, fmt.Sprintf("2001:db8::%d", i+1))
+		}
+		d.set(0, append(addresses, "192.0.2.1")...)
+		require.NoError(t, d.dialWithin(2*stagger))
 	})
 }
