@@ -38,29 +38,21 @@ const (
 
 // withHosts returns the hello for a connection that this node has dialed.
 func withHosts(h Hello, conn net.Conn) Hello {
-	if local, err := netip.ParseAddr(hostOf(conn.LocalAddr())); err == nil {
-		h.Hosts = joinHosts(local.String(), listen.Hosts())
+	// A tunnel may report a wildcard, and a zone's name may have spaces. The peer would refuse either.
+	local, err := netip.ParseAddr(hostOf(conn.LocalAddr()))
+	if err == nil && !local.IsUnspecified() {
+		h.Hosts = joinHosts(local.WithZone("").String(), listen.Hosts())
 	}
 	return h
 }
 
-// joinHosts returns Hello.Hosts. The two families take turns, so that the limits leave addresses of both.
+// joinHosts returns Hello.Hosts.
 func joinHosts(local string, own []string) string {
-	var families [2][]string
-	for _, host := range own {
-		switch {
-		case host == local:
-		case strings.Contains(host, ":"):
-			families[1] = append(families[1], host)
-		default:
-			families[0] = append(families[0], host)
-		}
-	}
+	own = lookup.Interleave(slices.DeleteFunc(own, func(host string) bool { return host == local }))
 	text := local
-	for i := range maxHosts - 1 {
-		family := families[i%2]
-		if i/2 < len(family) && len(text)+1+len(family[i/2]) <= maxHostsBytes {
-			text += " " + family[i/2]
+	for _, host := range own[:min(len(own), maxHosts-1)] {
+		if len(text)+1+len(host) <= maxHostsBytes {
+			text += " " + host
 		}
 	}
 	return text
@@ -117,6 +109,11 @@ func candidateHosts(h Hello, source string) []string {
 	case listen.Reachability(h.Address) == listen.OtherMachines:
 		hosts = []string{advertised}
 	}
+	// From here, a link-local address leads to something else, such as a cloud's metadata service.
+	hosts = slices.DeleteFunc(hosts, func(host string) bool {
+		ip, _ := netip.ParseAddr(host)
+		return ip.IsLinkLocalUnicast()
+	})
 	if net.ParseIP(source).IsLoopback() { // It is a proxy on this machine, and means nothing on any other.
 		return append(hosts, source)
 	}

@@ -186,3 +186,25 @@ func TestHostsFollowTheFieldsOfOlderReleases(t *testing.T) {
 		require.ErrorIs(t, err, transport.ErrHello)
 	}
 }
+
+func TestACallerWhoseConnectionHasNoLocalAddressIsAccepted(t *testing.T) {
+	for _, local := range []string{"0.0.0.0", "::"} { // An SSH tunnel reports such an address.
+		synctest.Test(t, func(t *testing.T) {
+			_, member := callerAndMember(t, wildcardHello(2), gateway)
+			caller := newMachine(t, wildcardHello(3), local, gateway)
+			caller.routes[thisHost] = member
+			require.Equal(t, gateway+":7412 "+gateway+":7411", caller.seenAs(t))
+		})
+	}
+}
+
+func TestAListedLinkLocalAddressIsNotCalled(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const linkLocal = "fe80::2"
+		_, member := callerAndMember(t, wildcardHello(2), sidecar)
+		caller := newMachine(t, wildcardHello(3), linkLocal, sidecar)
+		caller.routes[thisHost] = member
+		member.routes[linkLocal] = caller
+		require.NotContains(t, caller.seenAs(t), linkLocal)
+	})
+}
