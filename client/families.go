@@ -56,7 +56,9 @@ func (e *endpoint) dialAnyFamily(ctx context.Context, opts rpc.ConnOptions) (*rp
 		}
 	}
 	other := e.other.Load()
-	if other == nil {
+	// The token is in the hello, and without TLS nothing shows beforehand who listens at a node's private address.
+	exposesToken := opts.Token != "" && e.client.opts.TLS == nil
+	if other == nil || exposesToken {
 		return rpc.Dial(ctx, e.address, opts)
 	}
 	dial := func(ctx context.Context, address string) (*rpc.Conn, error) {

@@ -3,6 +3,7 @@ package client_test
 import (
 	"context"
 	"net"
+	"sync"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -55,4 +56,34 @@ func TestARedirectToAnotherIPFamilyIsFollowed(t *testing.T) {
 			time.Sleep(time.Second)
 		})
 	}
+}
+
+func TestWithoutTLSATokenGoesOnlyToTheAdvertisedAddress(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		const advertised = "[2001:db8::2]:7411"
+		follower := newPipeNode(t, "a", leads("b", advertised))
+		follower.has(func(context.Context, *rpc.Call) (rpc.Message, error) {
+			return &rpc.MembersResult{
+				Members: []model.Member{{ID: "a"}, {ID: "b", Client: advertised}},
+				Hosts:   []string{"", "192.0.2.9"},
+			}, nil
+		})
+		var dialed sync.Map
+		dial := func(ctx context.Context, address string) (net.Conn, error) {
+			dialed.Store(address, true)
+			return dialPipe(ctx, address)
+		}
+		cl := newClient(t, func(o *client.Options) {
+			o.Dial = dial
+			o.Token = "token"
+			o.RetryTimeout = time.Second
+		}, follower)
+		require.Error(t, cl.Transfer(ctx, "kv", "a"))
+		_, found := dialed.Load(advertised)
+		require.True(t, found)
+		_, found = dialed.Load("192.0.2.9:7411")
+		require.False(t, found)
+		time.Sleep(time.Second)
+	})
 }
