@@ -27,10 +27,8 @@ import (
 
 const (
 	minMemoryLimit = 32 << 20
-	// memoryInterval is the longest time between two checks of the stores' memory. The limits, which can change
-	// at run time, are read again every limitsInterval.
+	// memoryInterval is the longest time between two checks of the stores' memory.
 	memoryInterval = time.Second
-	limitsInterval = 5 * time.Second
 	// memorySteps is how many checks there are while the stores write as much as their memory holds.
 	memorySteps = 256
 	// pebbleMemTables is about how many times the size of a memtable Pebble keeps on the heap.
@@ -88,7 +86,7 @@ func newHostMemory(opts *HostOptions) *hostMemory {
 	}
 	m.readLimits()
 	if total := m.plan.Load().total; total > 0 {
-		m.cacheBytes = cmp.Or(m.cacheBytes, min(max(total/8, 1<<20), 80<<20))
+		m.cacheBytes = cmp.Or(m.cacheBytes, memlimit.DefaultCache(total))
 		m.memTableBytes = min(max(total/64, 1<<20), 8<<20)
 	}
 	return m
@@ -154,7 +152,7 @@ func (h *Host) watchMemory(ctx context.Context) error {
 			timer.Reset(clock.UntilShared(memoryInterval))
 		case <-h.memory.meter.Changed():
 		}
-		if time.Since(readAt) >= limitsInterval {
+		if time.Since(readAt) >= memlimit.Interval {
 			h.memory.readLimits()
 			readAt = time.Now()
 		}

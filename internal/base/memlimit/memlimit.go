@@ -1,14 +1,13 @@
 package memlimit
 
 import (
-	"io/fs"
 	"math"
-	"os"
-	"path"
 	"runtime/metrics"
-	"strconv"
-	"strings"
+	"time"
 )
+
+// Interval is how often the limits are read again, since they can change while the process runs.
+const Interval = 5 * time.Second
 
 // Limits are the bounds on a process's memory, in bytes. 0 means none.
 type Limits struct {
@@ -71,28 +70,11 @@ func (l Limits) unaidedHeap() int64 {
 	return (l.Process - l.Process/8) / (100 + percent) * 100
 }
 
-// Cgroup returns the memory limit of the process's cgroup (v1 or v2) in bytes, or 0 if there is none.
-func Cgroup() int64 { return cgroupMemory(os.DirFS("/")) }
-
-// cgroupMemory returns the lowest memory limit of the process's cgroup and its parents in bytes, or 0
-// if there is none. root is the root of the file system.
-func cgroupMemory(root fs.FS) (lowest int64) {
-	const unlimited = 1 << 60                          // cgroup v1 reports "no limit" as a huge number
-	groups, _ := fs.ReadFile(root, "proc/self/cgroup") // only Linux has it
-	for line := range strings.Lines(string(groups)) {
-		_, line, _ = strings.Cut(strings.TrimSpace(line), ":")
-		controllers, group, _ := strings.Cut(line, ":")
-		file := map[string]string{"": "memory.max", "memory": "memory.limit_in_bytes"}[controllers]
-		for dir := path.Join("/", group); file != ""; dir = path.Dir(dir) {
-			text, _ := fs.ReadFile(root, path.Join("sys/fs/cgroup", controllers, dir, file))
-			limit, err := strconv.ParseInt(strings.TrimSpace(string(text)), 10, 64)
-			if err == nil && limit < unlimited && (lowest == 0 || limit < lowest) {
-				lowest = limit
-			}
-			if dir == "/" {
-				break
-			}
-		}
+// DefaultCache returns the default size of Pebble's caches in total bytes of memory. 0 means no limit.
+func DefaultCache(total int64) int64 {
+	const largest = 80 << 20
+	if total == 0 {
+		return largest
 	}
-	return lowest
+	return min(max(total/8, 1<<20), largest)
 }

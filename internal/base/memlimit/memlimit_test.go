@@ -18,6 +18,13 @@ func TestTheCgroupsMemoryLimitIsFound(t *testing.T) {
 		"v2 parent": {map[string]string{self: "0::/a/b\n", v2 + "a/b/memory.max": "max\n",
 			v2 + "a/memory.max": "7"}, 7},
 		"v1 container": {map[string]string{self: "2:cpu:/x\n1:memory:/x\n", v1 + "memory.limit_in_bytes": "9\n"}, 9},
+		"v1 parent": {map[string]string{self: "1:memory:/a/b\n", v1 + "a/b/memory.limit_in_bytes": "9\n",
+			v1 + "a/memory.limit_in_bytes": "8\n"}, 8},
+		"v1 hidden parent": {map[string]string{self: "1:memory:/task/x\n",
+			v1 + "memory.limit_in_bytes": "9223372036854771712\n",
+			v1 + "memory.stat":           "rss 1\nhierarchical_memory_limit 6\nhierarchical_memsw_limit 12\n"}, 6},
+		"v1 shared mount": {map[string]string{self: "1:cpu,memory:/\n",
+			v2 + "cpu,memory/memory.limit_in_bytes": "5\n"}, 5},
 		"v1 unlimited": {map[string]string{self: "1:memory:/\n",
 			v1 + "memory.limit_in_bytes": "9223372036854771712"}, 0},
 	} {

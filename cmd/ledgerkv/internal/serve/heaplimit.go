@@ -1,29 +1,61 @@
 package serve
 
 import (
+	"cmp"
+	"context"
 	"log/slog"
+	"math"
 	"os"
 	"runtime/debug"
+	"sync"
 
+	"github.com/ledgerkv/ledgerkv/internal/base/clock"
 	"github.com/ledgerkv/ledgerkv/internal/base/memlimit"
 	"github.com/ledgerkv/ledgerkv/kv"
 )
 
 // limitHeap tells the garbage collector about the node's memory limit, unless GOMEMLIMIT is set.
-// Otherwise it lets garbage grow beyond that limit, and the kernel kills the process.
-func limitHeap(opts *kv.HostOptions, log *slog.Logger) {
-	limit := opts.MemoryLimit
-	if limit <= 0 {
-		limit = memlimit.Cgroup()
+// Otherwise it lets garbage grow beyond that limit, and the kernel kills the process. cgroup returns the
+// container's limit, which limitHeap follows until stop is called.
+func limitHeap(opts *kv.HostOptions, cgroup func() int64, log *slog.Logger) (stop func()) {
+	if os.Getenv("GOMEMLIMIT") != "" {
+		return func() {}
 	}
-	if limit == 0 || os.Getenv("GOMEMLIMIT") != "" {
-		return
+	read := cgroup
+	if configured := opts.MemoryLimit; configured > 0 {
+		read = func() int64 { return configured }
+	}
+	limit := read()
+	var cache int64
+	if opts.Engine == kv.Pebble {
+		cache = cmp.Or(opts.CacheBytes, memlimit.DefaultCache(limit)) // It keeps this size when the limit changes.
+	}
+	debug.SetMemoryLimit(heapLimit(limit, cache))
+	log.Debug("the heap follows the memory limit", "limit_bytes", limit, "heap_bytes", heapLimit(limit, cache))
+
+	ctx, cancel := context.WithCancel(context.Background())
+	var follower sync.WaitGroup
+	follower.Go(func() {
+		for clock.Sleep(ctx, clock.UntilShared(memlimit.Interval)) == nil {
+			if now := read(); now != limit {
+				limit = now
+				debug.SetMemoryLimit(heapLimit(limit, cache))
+				log.Info("the memory limit has changed", "limit_bytes", limit)
+			}
+		}
+	})
+	return func() {
+		cancel()
+		follower.Wait()
+	}
+}
+
+// heapLimit returns GOMEMLIMIT for a memory limit, which is 0 if there is none. cache is the size of Pebble's
+// caches, which are outside the heap. Those of the default size fit in the last quarter.
+func heapLimit(limit, cache int64) int64 {
+	if limit == 0 {
+		return math.MaxInt64
 	}
 	heap := limit / 4 * 3 // the limit is soft, and sockets and the program's code count too
-	if opts.Engine == kv.Pebble {
-		// Its caches are outside the heap. Those of the default size fit in the last quarter.
-		heap = max(min(heap, limit/8*7-opts.CacheBytes), limit/4)
-	}
-	debug.SetMemoryLimit(heap)
-	log.Debug("the heap is limited to fit the memory limit", "limit_bytes", limit, "heap_bytes", heap)
+	return max(min(heap, limit/8*7-cache), limit/4)
 }

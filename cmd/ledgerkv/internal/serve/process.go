@@ -19,6 +19,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/output"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/tracing"
 	"github.com/ledgerkv/ledgerkv/internal/base/logqueue"
+	"github.com/ledgerkv/ledgerkv/internal/base/memlimit"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/node"
 )
@@ -56,7 +57,8 @@ func serve(ctx context.Context, end context.CancelCauseFunc, dir, version string
 	defer stopTracing()
 	opts.Observe.Tracer = tracer
 	warnEphemeral(c, log)
-	limitHeap(&opts, log)
+	stopFollowing := limitHeap(&opts, memlimit.Cgroup, log)
+	defer stopFollowing()
 	h, err := kv.NewHost(opts)
 	if err != nil {
 		return withAdvice(err)
