@@ -169,6 +169,7 @@ func (h *Host) watchMemory(ctx context.Context) error {
 			w.trimHistory(ctx)
 			w.recordShortage(ctx)
 			w.endPassingShortages(ctx)
+			w.endDepartedShortages(ctx)
 		}
 		watched = open
 	}
@@ -187,6 +188,8 @@ type storeMemory struct {
 	compactedAt, recordedAt time.Time
 	// passingSince is since when a member has had a shortage that a compaction would end, or zero.
 	passingSince time.Time
+	// departedAt is when the leader last looked for the records of departed members.
+	departedAt time.Time
 	// loggedAt is when a compaction was last logged.
 	loggedAt time.Time
 }

@@ -2,11 +2,13 @@ package kv
 
 import (
 	"context"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/store/history"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
+	"github.com/ledgerkv/ledgerkv/node"
 )
 
 // Every member has to apply what any member proposes. So a member that is short of memory records that among
@@ -103,6 +105,34 @@ func (w *storeMemory) endPassingShortages(ctx context.Context) {
 			w.propose(ctx, entry)
 		}
 	}
+}
+
+// endDepartedShortages has the leader remove the records of members that have left. The cluster forgets such a
+// member only after minutes, and a deployment that has raised the limit would be of no use until then. A member that
+// returns records its shortage again.
+func (w *storeMemory) endDepartedShortages(ctx context.Context) {
+	group := w.store.group
+	recorded := kvmachine.RecordedSettings(kvmachine.Of(group))
+	if len(recorded) == 0 || !group.Role().Ready || time.Since(w.departedAt) < memoryInterval {
+		return
+	}
+	w.departedAt = time.Now()
+	for name := range recorded {
+		if strings.HasPrefix(name, history.MemoryRecord) && w.store.hasDeparted(history.RecordOwner(name)) {
+			w.propose(ctx, shortageRecord{}.entry(name))
+		}
+	}
+}
+
+// hasDeparted reports whether a member has announced that it stops, has handed over its vote, and has stopped.
+func (s *Store) hasDeparted(id NodeID) bool {
+	member, _ := s.group.Members().Configuration.Member(id)
+	if member.Voter || member.WasVoter || member.Promote {
+		return false // A majority may need it, so it must be able to catch up.
+	}
+	return slices.ContainsFunc(s.host.Node().Cluster().Nodes, func(n node.ClusterNode) bool {
+		return n.ID == id && n.Leaving && n.Absent // One that is only absent has failed, and is expected back.
+	})
 }
 
 // othersShortage returns the worst shortage that another member has recorded, or 0.

@@ -202,6 +202,44 @@ func TestAMemberThatFailsBeforeItsHistoryIsCompactedDoesNotStopWrites(t *testing
 	})
 }
 
+func TestOnlyAFullMemberThatHasLeftWithoutAVoteIsDisregarded(t *testing.T) {
+	t.Parallel()
+	for name, test := range map[string]struct {
+		spares  int
+		stop    func(*kvtest.Cluster, int)
+		refusal error
+	}{
+		"it has left":          {1, (*kvtest.Cluster).Stop, nil},
+		"it has failed":        {1, (*kvtest.Cluster).Crash, kv.ErrQuota},
+		"it has kept its vote": {0, (*kvtest.Cluster).Stop, kv.ErrQuota},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			c := kvtest.NewWith(t, 3, kvtest.Options{Voters: 3, Configure: func(i int, opts *kv.HostOptions) {
+				opts.MemoryLimit = -1
+				if i == 2 {
+					opts.MemoryLimit = smallMemory
+				}
+			}})
+			if test.spares > 0 {
+				c.AddReplicas(test.spares)
+			}
+			db := c.Store(0)
+			fillMemory(t, c.Store(2))
+			time.Sleep(2 * time.Second)
+
+			test.stop(c, 2)
+			time.Sleep(30 * time.Second)
+			_, err := db.Put(t.Context(), []byte("more"), memoryValue)
+			require.ErrorIs(t, err, test.refusal, name)
+
+			c.Restart(2)
+			time.Sleep(10 * time.Second)
+			_, err = db.Put(t.Context(), []byte("even more"), memoryValue)
+			require.ErrorIs(t, err, kv.ErrQuota, "%s, and is back", name)
+		})
+	}
+}
+
 func TestValuesAsLargeAsTheRoomForHistoryCanBeReplaced(t *testing.T) {
 	t.Parallel()
 	db, value := openSmall(t, kv.Options{Dir: t.TempDir()}), make([]byte, 3<<20)
