@@ -1,6 +1,7 @@
 package table
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -32,16 +33,50 @@ func maintain(ctx context.Context, db model.DB, fn func(*txn.Tx) error) error {
 	return txn.Update(txscope.Maintenance(ctx), db, fn)
 }
 
-// inBatches runs batch in one transaction after another, until it reports that nothing more remains. The
-// size is at most limit, or the default if that is 0. It shrinks if a batch is too large for the store.
+// batchLimit ends a batch at a number of rows or at batchBytes, whichever comes first.
+type batchLimit struct {
+	// size is the number of rows that the batch may have.
+	size int
+	// rows and bytes count what it has.
+	rows, bytes int
+}
+
+// add counts a row of this size.
+func (l *batchLimit) add(bytes int) {
+	l.rows++
+	l.bytes += bytes
+}
+
+func (l *batchLimit) reached() bool { return l.rows >= l.size || l.bytes >= batchBytes }
+
+// list fills the batch with the keys under prefix, from first on. It returns them without the prefix, and reports
+// whether others follow. It reads the values too, because nothing else tells their size.
+func (l *batchLimit) list(from source, prefix string, first []byte) (keys [][]byte, more bool, _ error) {
+	for item, err := range each(from, startingAt(prefix, first, l.size+1)) {
+		if err != nil {
+			return nil, false, err
+		}
+		if l.reached() {
+			return keys, true, nil
+		}
+		l.add(len(item.Key) + len(item.Value))
+		keys = append(keys, bytes.Clone(item.Key[len(prefix):])) // The key shares its memory with the value.
+	}
+	return keys, false, nil
+}
+
+// inBatches runs batch in one transaction after another, until it reports that nothing more remains. A batch has
+// at most maxRows rows, or the default if that is 0. The size shrinks if a batch is too large for the store.
 func inBatches(
-	ctx context.Context, db model.DB, limit int, batch func(tx *txn.Tx, size int) (more bool, err error),
+	ctx context.Context, db model.DB, maxRows int, batch func(tx *txn.Tx, limit *batchLimit) (more bool, err error),
 ) error {
-	limit = cmp.Or(limit, defaultBatchRows)
-	for size := limit; ; {
+	maxRows = cmp.Or(maxRows, defaultBatchRows)
+	for size := maxRows; ; {
 		var more bool
+		var limit batchLimit
 		err := maintain(ctx, db, func(tx *txn.Tx) (err error) {
-			more, err = batch(tx, size)
+			limit = batchLimit{size: size}
+			more, err = batch(tx, &limit)
 			return err
 		})
 		switch {
@@ -49,8 +84,10 @@ func inBatches(
 			size /= 2
 		case err != nil || !more:
 			return err
+		case limit.bytes >= batchBytes:
+			size = min(size, 2*limit.rows) // A client would prefetch many rows that the next batch has no room for.
 		default:
-			size = min(size+1+size/8, limit)
+			size = min(size+1+size/8, maxRows)
 		}
 	}
 }

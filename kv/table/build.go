@@ -17,7 +17,8 @@ const purgeKeys = 4096
 // BuildOptions configure the build of an index.
 type BuildOptions struct {
 	// BatchRows is the maximum number of rows that the build indexes in one transaction. The default
-	// is 256, and it can be set to at most 4,096. A batch that exceeds the store's limits is split.
+	// is 256, and it can be set to at most 4,096. A batch also ends at about 1 MiB of rows, and is split if
+	// it exceeds the store's limits.
 	BatchRows int
 	// Progress, if set, is called after each batch with the number of rows scanned so far. The number
 	// includes the rows scanned by concurrent and earlier calls of Build.
@@ -128,7 +129,7 @@ func (b *builder) readRecord(tx *txn.Tx) (catalog, indexRecord, error) {
 //
 // It lists the rows untracked, so that busy rows cannot starve the build. That is safe because every
 // write since begin has indexed or marked its row. A row can therefore cause only one conflict.
-func (b *builder) batch(tx *txn.Tx, size int) (more bool, err error) {
+func (b *builder) batch(tx *txn.Tx, limit *batchLimit) (more bool, err error) {
 	c, r, err := b.readRecord(tx)
 	if err != nil {
 		return false, err
@@ -144,15 +145,18 @@ func (b *builder) batch(tx *txn.Tx, size int) (more bool, err error) {
 	if r.Built() {
 		return false, nil
 	}
+	rowKeys, more, err := limit.list(inTx{tx}.untracked(), b.table.rows, at.Next)
+	if err != nil {
+		return false, err
+	}
 	list := func(prefix string) [][]byte {
-		keys, _ := listKeys(inTx{tx}.untracked(), prefix, at.Next, size+1) // An error fails the transaction.
+		keys, _ := listKeys(inTx{tx}.untracked(), prefix, at.Next, limit.size+1) // An error fails the transaction.
 		return keys
 	}
-	rowKeys := list(b.table.rows)
 	handled := slices.Concat(list(b.keys().references()), list(b.keys().marks()))
 	slices.SortFunc(handled, bytes.Compare)
 	tx.Prefetch(b.table.storeKeys(rowKeys)...)
-	for _, rowKey := range rowKeys[:min(size, len(rowKeys))] {
+	for _, rowKey := range rowKeys {
 		if _, found := slices.BinarySearchFunc(handled, rowKey, bytes.Compare); !found {
 			// The row has no entries and no mark, and a write that adds either conflicts on the row.
 			if err := b.indexOrMark(tx, r, rowKey); err != nil {
@@ -162,7 +166,7 @@ func (b *builder) batch(tx *txn.Tx, size int) (more bool, err error) {
 		at.pass(rowKey)
 	}
 	writeProgress(tx, b.keys().progress(), at)
-	if len(rowKeys) > size {
+	if more {
 		return true, nil
 	}
 	r.Lagging = true
@@ -254,7 +258,7 @@ func (t *core) drop(ctx context.Context, db model.DB, selected func(string, inde
 // therefore no longer written.
 func (t *core) purge(ctx context.Context, db model.DB, index string, last uint64) error {
 	var generation uint64
-	return inBatches(ctx, db, purgeKeys, func(tx *txn.Tx, size int) (more bool, _ error) {
+	return inBatches(ctx, db, purgeKeys, func(tx *txn.Tx, limit *batchLimit) (bool, error) {
 		c, err := t.readAnyCatalog(inTx{tx})
 		if err != nil {
 			return false, err
@@ -265,7 +269,7 @@ func (t *core) purge(ctx context.Context, db model.DB, index string, last uint64
 				continue
 			}
 			prefix := string(t.indexKeys(index, g))
-			keys, err := listKeys(inTx{tx}.untracked(), prefix, nil, size)
+			keys, more, err := limit.list(inTx{tx}.untracked(), prefix, nil)
 			if err != nil {
 				return false, err
 			}
@@ -275,7 +279,7 @@ func (t *core) purge(ctx context.Context, db model.DB, index string, last uint64
 			tx.DeleteRange([]byte(prefix), successor(join(prefix, keys[len(keys)-1])))
 			tx.OnCommit(func(model.Revision) {
 				generation = g
-				if len(keys) < size {
+				if !more {
 					generation++
 				}
 			})

@@ -14,7 +14,7 @@ import (
 // BulkOptions configure [Bound.Load], [Query.Delete] and [Table.Drop].
 type BulkOptions struct {
 	// BatchRows is the maximum number of rows in one transaction. The default is 256, and it can be set to at most
-	// 4,096. A batch that exceeds the store's limits is split.
+	// 4,096. A batch also ends at about 1 MiB of rows, and is split if it exceeds the store's limits.
 	BatchRows int
 	// Progress, if set, is called after each batch with the number of rows that this call has written or deleted.
 	Progress func(rows int)
@@ -75,21 +75,22 @@ func (l *loader) load(ctx context.Context, rows iter.Seq2[encodedRow, error]) er
 	if err := l.table.checkBatchRows(l.opts.BatchRows); err != nil {
 		return err
 	}
-	size := 0
+	empty := batchLimit{size: cmp.Or(l.opts.BatchRows, defaultBatchRows)}
+	limit := empty
 	for row, invalid := range rows {
 		if invalid != nil {
 			return cmp.Or(l.flush(ctx), invalid)
 		}
 		row.data = bytes.Clone(row.data) // A custom codec may return the row's own memory.
 		l.waiting = append(l.waiting, row)
-		size += len(row.data)
-		if len(l.waiting) < cmp.Or(l.opts.BatchRows, defaultBatchRows) && size < batchBytes {
+		limit.add(len(row.storeKey) + len(row.data))
+		if !limit.reached() {
 			continue
 		}
 		if err := l.flush(ctx); err != nil {
 			return err
 		}
-		size = 0
+		limit = empty
 	}
 	return l.flush(ctx)
 }
@@ -100,9 +101,9 @@ func (l *loader) flush(ctx context.Context) error {
 		return nil
 	}
 	var refusal error
-	err := inBatches(ctx, l.db, len(l.waiting), func(tx *txn.Tx, size int) (more bool, _ error) {
+	err := inBatches(ctx, l.db, len(l.waiting), func(tx *txn.Tx, limit *batchLimit) (more bool, _ error) {
 		var stored int
-		stored, refusal = l.table.putRows(tx, l.waiting[:min(size, len(l.waiting))])
+		stored, refusal = l.table.putRows(tx, l.waiting[:min(limit.size, len(l.waiting))])
 		if tx.Err() != nil || stored == 0 {
 			return false, cmp.Or(tx.Err(), refusal)
 		}
@@ -138,29 +139,28 @@ type deleter struct {
 	skipped error
 }
 
-// batch passes the next size rows. Those that the filter rejects count too, so that each transaction is short.
+// batch passes the next rows. Those that the filter rejects count too, so that each transaction is short.
 //
 // It lists the rows untracked, so that it does not conflict with writes between them. It then reads each selected
 // row again, so the commit fails if that row has changed.
-func (d *deleter) batch(tx *txn.Tx, size int) (more bool, _ error) {
+func (d *deleter) batch(tx *txn.Tx, limit *batchLimit) (more bool, _ error) {
 	var storeKeys [][]byte
 	var last []byte
 	var skipped error
-	passed := 0
 	unfiltered := d.rest
 	unfiltered.filters = nil
-	err := unfiltered.run(inTx{tx}.untracked(), size+1, func(m match) bool {
-		if passed == size && m.position != nil {
+	err := unfiltered.run(inTx{tx}.untracked(), limit.size+1, func(m match) bool {
+		if limit.reached() && m.position != nil {
 			more = true
 			return false
 		}
-		passed++
+		limit.add(m.size)
 		last = m.position
 		switch byKey := d.rest.index == nil && len(d.rest.filters) == 0; {
 		case m.err != nil && !byKey:
 			skipped = cmp.Or(skipped, m.err)
 		case d.rest.accepts(m.decoded):
-			storeKeys = append(storeKeys, m.storeKey)
+			storeKeys = append(storeKeys, bytes.Clone(m.storeKey)) // The key shares its memory with the value.
 		}
 		return true
 	})

@@ -28,13 +28,13 @@ type dropper struct {
 	next []byte
 }
 
-func (d *dropper) batch(tx *txn.Tx, size int) (more bool, _ error) {
+func (d *dropper) batch(tx *txn.Tx, limit *batchLimit) (more bool, _ error) {
 	t := d.table
 	c, err := t.readAnyCatalog(inTx{tx})
 	if err != nil {
 		return false, err
 	}
-	rowKeys, err := listKeys(inTx{tx}.untracked(), t.rows, d.next, size)
+	rowKeys, _, err := limit.list(inTx{tx}.untracked(), t.rows, d.next)
 	if err != nil {
 		return false, err
 	}
@@ -50,18 +50,18 @@ func (d *dropper) batch(tx *txn.Tx, size int) (more bool, _ error) {
 		tx.OnCommit(func(model.Revision) { d.next = nil })
 		return true, err
 	}
-	return t.deleteRemains(tx, size)
+	return t.deleteRemains(tx, limit)
 }
 
 // deleteRemains deletes the other keys of a table that has no rows. The catalog goes last, because its
 // generations keep a later index from using the keys of an earlier one.
-func (t *core) deleteRemains(tx *txn.Tx, size int) (more bool, _ error) {
+func (t *core) deleteRemains(tx *txn.Tx, limit *batchLimit) (bool, error) {
 	for _, prefix := range []string{t.name + "/index/", t.ttls, t.deadlines} {
-		keys, err := listKeys(inTx{tx}, prefix, nil, size)
+		keys, more, err := limit.list(inTx{tx}, prefix, nil)
 		for _, key := range keys {
 			tx.Delete(join(prefix, key))
 		}
-		if len(keys) == size || err != nil {
+		if more || err != nil {
 			return true, err
 		}
 	}

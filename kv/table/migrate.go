@@ -122,23 +122,20 @@ func (t *core) pendingMigrations(from source) (pending []migration, _ error) {
 // migrate runs what remains of a migration. Each batch commits its rows together with its position.
 func (t *core) migrate(ctx context.Context, db model.DB, m migration, report func(rows int)) error {
 	key := t.migrationKey(m)
-	return inBatches(ctx, db, 0, func(tx *txn.Tx, size int) (more bool, err error) {
+	return inBatches(ctx, db, 0, func(tx *txn.Tx, limit *batchLimit) (more bool, err error) {
 		at, err := readProgress(inTx{tx}, key)
 		if err != nil || at.Done {
 			return false, err
 		}
-		var rows, read int
-		for item, err := range tx.Range(startingAt(t.rows, at.Next, size)) {
+		for item, err := range tx.Range(startingAt(t.rows, at.Next, limit.size)) {
 			if err == nil {
-				err = t.migrateRow(tx, m, item)
+				err = t.migrateRow(tx, m, item, limit)
 			}
 			if err != nil {
 				return false, err
 			}
 			at.pass(t.rowKey(item.Key))
-			rows++
-			read += len(item.Value)
-			if rows == size || read >= batchBytes {
+			if limit.reached() {
 				more = true
 				break
 			}
@@ -151,7 +148,7 @@ func (t *core) migrate(ctx context.Context, db model.DB, m migration, report fun
 }
 
 // migrateRow also migrates a row that has expired, because the clock may be wrong.
-func (t *core) migrateRow(tx *txn.Tx, m migration, item model.Item) error {
+func (t *core) migrateRow(tx *txn.Tx, m migration, item model.Item, limit *batchLimit) error {
 	register := t.register
 	if m.convert != nil {
 		register = t.registerConverted
@@ -161,6 +158,7 @@ func (t *core) migrateRow(tx *txn.Tx, m migration, item model.Item) error {
 		return err
 	}
 	data, err := t.migrated(c, m, item)
+	limit.add(max(len(item.Value), len(data))) // A migration may make small rows large.
 	if errors.Is(err, ErrDeleteRow) {
 		return t.delete(tx, item.Key)
 	}

@@ -56,18 +56,23 @@ func (t *core) pendingRows(from source, r indexRecord, keys indexKeys) iter.Seq2
 		}
 		rowOf := func(mark model.Item) [][]byte { return replacePrefix([]model.Item{mark}, keys.marks(), t.rows) }
 		for marks, err := range scanAhead(from, startingAt(keys.marks(), nil, 0), rowOf) {
-			var rows []model.Item
-			if err == nil {
-				rows, err = from.getAll(replacePrefix(marks, keys.marks(), t.rows))
-			}
 			if err != nil {
 				yield(model.Item{}, err)
 				return
 			}
-			for _, row := range rows {
-				if row.Key != nil && !yield(row, nil) {
+			for storeKeys := replacePrefix(marks, keys.marks(), t.rows); len(storeKeys) > 0; {
+				rows, err := getLeading(from, storeKeys)
+				if err != nil {
+					yield(model.Item{}, err)
 					return
 				}
+				for _, row := range rows {
+					row.Key = bytes.Clone(row.Key) // A caller that keeps the key must not keep the value with it.
+					if row.Key != nil && !yield(row, nil) {
+						return
+					}
+				}
+				storeKeys = storeKeys[len(rows):]
 			}
 		}
 	}
@@ -132,19 +137,25 @@ func (b *builder) catchUp(ctx context.Context) (indexed int, err error) {
 	var next []byte
 	var stuck error
 	marks := b.keys().marks()
-	err = inBatches(ctx, b.db, b.batchRows, func(tx *txn.Tx, size int) (more bool, err error) {
+	err = inBatches(ctx, b.db, b.batchRows, func(tx *txn.Tx, limit *batchLimit) (more bool, err error) {
 		_, r, err := b.readRecord(tx)
 		if err != nil {
 			return false, err
 		}
-		rowKeys, err := listKeys(inTx{tx}.untracked(), marks, next, size)
+		rowKeys, err := listKeys(inTx{tx}.untracked(), marks, next, limit.size)
 		if len(rowKeys) == 0 {
 			return false, err
 		}
 		b.table.prefetchRows(tx, b.table.storeKeys(rowKeys))
 		var problem error
 		done := 0
-		for _, rowKey := range rowKeys {
+		for i := 0; i < len(rowKeys) && !limit.reached(); i++ {
+			rowKey := rowKeys[i]
+			row, _, err := inTx{tx}.get(join(b.table.rows, rowKey))
+			if err != nil {
+				return false, err
+			}
+			limit.add(len(row.Value))
 			change, err := b.table.planEntries(tx, b.index.name, r, rowKey, nil)
 			if err == nil {
 				err = b.indexRow(tx, r, change)
@@ -157,12 +168,12 @@ func (b *builder) catchUp(ctx context.Context) (indexed int, err error) {
 			done++
 		}
 		tx.OnCommit(func(model.Revision) {
-			next = successor(rowKeys[len(rowKeys)-1])
+			next = successor(rowKeys[limit.rows-1])
 			stuck = cmp.Or(stuck, problem)
 			indexed += done
 			b.report(b.scanned + indexed)
 		})
-		return len(rowKeys) == size, nil
+		return limit.reached(), nil
 	})
 	if b.keepsPending {
 		return indexed, err

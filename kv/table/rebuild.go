@@ -51,15 +51,15 @@ func (b *builder) rebuild(ctx context.Context) error {
 // forEach calls visit with each key under prefix, without the prefix, in batches that may be repeated.
 func (b *builder) forEach(ctx context.Context, prefix string, visit func(tx *txn.Tx, key []byte) error) error {
 	var next []byte
-	return inBatches(ctx, b.db, 0, func(tx *txn.Tx, size int) (more bool, err error) {
-		keys, err := listKeys(inTx{tx}.untracked(), prefix, next, size)
+	return inBatches(ctx, b.db, 0, func(tx *txn.Tx, limit *batchLimit) (bool, error) {
+		keys, more, err := limit.list(inTx{tx}.untracked(), prefix, next)
 		for i := 0; i < len(keys) && err == nil; i++ {
 			err = visit(tx, keys[i])
 		}
 		if len(keys) > 0 {
 			tx.OnCommit(func(model.Revision) { next = successor(keys[len(keys)-1]) })
 		}
-		return len(keys) == size, err
+		return more, err
 	})
 }
 

@@ -34,6 +34,8 @@ type match struct {
 	// position is nil for a row whose index values can't be computed.
 	position []byte
 	storeKey []byte
+	// size is the length of the stored value.
+	size int
 }
 
 // accepts reports whether a row passes the filters. One with an error does, so that the caller learns of it.
@@ -216,12 +218,12 @@ type queryRun struct {
 	buffer *rowBuffer
 }
 
-// getRows is source.getAll. The values are valid until releaseRows.
+// getRows is getLeading. The values are valid until releaseRows.
 func (r *queryRun) getRows(storeKeys [][]byte) ([]model.Item, error) {
 	s, ok := r.source.(*snapshot)
 	// Other codecs pass parts of the stored bytes to the program's methods, which may keep them.
 	if !ok || r.table.encoding().Codec != msgpackCodec || !txscope.RetainsNoRequest(s.db) {
-		return r.source.getAll(storeKeys)
+		return getLeading(r.source, storeKeys)
 	}
 	r.buffer = rowBuffers.Get().(*rowBuffer)
 	return s.getInto(r.buffer, storeKeys)
@@ -241,9 +243,23 @@ func (r *queryRun) wrote(storeKey []byte) bool {
 // visitRows calls visit with the rows for some of the selected keys. It stops if visit returns false or a read fails.
 func (r *queryRun) visitRows(items []model.Item, visit func(match) bool) (more bool, err error) {
 	storeKeys := make([][]byte, len(items))
-	var newest model.Revision
 	for i, item := range items {
 		storeKeys[i] = r.storeKeyOf(r.view, item.Key)
+	}
+	for done := 0; done < len(items); {
+		passed, err := r.visitLeading(items[done:], storeKeys[done:], visit)
+		if passed == 0 {
+			return false, err
+		}
+		done += passed
+	}
+	return true, nil
+}
+
+// visitLeading is visitRows for as many rows as one read returns. It returns their number, or 0 to stop.
+func (r *queryRun) visitLeading(items []model.Item, storeKeys [][]byte, visit func(match) bool) (_ int, err error) {
+	var newest model.Revision
+	for _, item := range items {
 		newest = max(newest, item.ModRevision)
 	}
 	defer r.releaseRows()
@@ -254,17 +270,17 @@ func (r *queryRun) visitRows(items []model.Item, visit func(match) bool) (more b
 		err = r.table.checkEncodingAt(r.source, newest)
 	}
 	if err != nil {
-		return false, err
+		return 0, err
 	}
 	expired, err := r.table.expiredAmong(r.source, rows)
 	if err != nil {
-		return false, err
+		return 0, err
 	}
 	for i, row := range rows {
 		if expired[i] || row.Key == nil && r.wrote(storeKeys[i]) {
 			continue
 		}
-		m := match{position: items[i].Key[r.view.offset:], storeKey: storeKeys[i]}
+		m := match{position: items[i].Key[r.view.offset:], storeKey: storeKeys[i], size: len(row.Value)}
 		if row.Key == nil {
 			m.key, m.err = r.table.decodeKey(storeKeys[i])
 		} else {
@@ -277,10 +293,10 @@ func (r *queryRun) visitRows(items []model.Item, visit func(match) bool) (more b
 			noteUnknown(r.update.tx, row.Key)
 		}
 		if !visit(m) {
-			return false, nil
+			return 0, nil
 		}
 	}
-	return true, nil
+	return len(rows), nil
 }
 
 // checkEntry compares a row with the value of the entry that led to it, and reports whether to yield

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"iter"
+	"math"
 	"slices"
 	"sync"
 	"time"
@@ -16,7 +17,7 @@ import (
 // source is a consistent state to read from: a transaction, or a store at one revision.
 type source interface {
 	get(key []byte) (item model.Item, found bool, err error)
-	// getAll returns an item for each key. That of a missing key has a nil Key.
+	// getAll returns an item for each key. That of a missing key has a nil Key. For rows, use getLeading.
 	getAll(keys [][]byte) ([]model.Item, error)
 	// scan yields the selected items in chunks. An error is the last element.
 	scan(opts model.RangeOptions) iter.Seq2[[]model.Item, error]
@@ -73,6 +74,15 @@ func listKeys(from source, prefix string, first []byte, limit int) (keys [][]byt
 		keys = append(keys, item.Key[len(prefix):])
 	}
 	return keys, nil
+}
+
+// getLeading is getAll for values that may be large. It returns the items of the first keys, at least one, and stops
+// after about as many bytes as one request can return.
+func getLeading(from source, keys [][]byte) ([]model.Item, error) {
+	if s, ok := from.(*snapshot); ok {
+		return s.getUpTo(keys, model.MaxTxnReadBytes)
+	}
+	return from.getAll(keys[:1]) // A transaction reads them one by one anyway.
 }
 
 func isEmpty(from source, prefix string) (bool, error) {
@@ -173,9 +183,11 @@ func getsOf(keys [][]byte) model.Txn {
 
 // getAll needs an earlier read. A transaction fetches all keys in one request, but only at the
 // latest revision. Keys that have changed since the snapshot's are read again one by one.
-func (s *snapshot) getAll(keys [][]byte) ([]model.Item, error) {
+func (s *snapshot) getAll(keys [][]byte) ([]model.Item, error) { return s.getUpTo(keys, math.MaxInt) }
+
+func (s *snapshot) getUpTo(keys [][]byte, maxBytes int) ([]model.Item, error) {
 	latest, err := s.db.Txn(s.ctx, getsOf(keys).At(model.AtLeastRevision(s.revision)))
-	return s.atRevision(make([]model.Item, len(keys)), keys, latest, err)
+	return s.atRevision(make([]model.Item, len(keys)), keys, maxBytes, latest, err)
 }
 
 // rowBuffer is the memory for a chunk of an index query. Collecting that as garbage would cost more than the reads.
@@ -192,11 +204,11 @@ func (b *rowBuffer) release() {
 	rowBuffers.Put(b)
 }
 
-// getInto is getAll for up to chunkItems keys. The items and their values are valid until b is released.
+// getInto is getLeading for up to chunkItems keys. The items and their values are valid until b is released.
 // REQUIRES: txscope.RetainsNoRequest(s.db).
 func (s *snapshot) getInto(b *rowBuffer, keys [][]byte) ([]model.Item, error) {
 	latest, err := b.gets.Get(s.ctx, s.db, keys, model.AtLeastRevision(s.revision))
-	items, err := s.atRevision(b.items[:len(keys)], keys, latest, err)
+	items, err := s.atRevision(b.items[:len(keys)], keys, model.MaxTxnReadBytes, latest, err)
 	for i := range items {
 		if items[i].Key != nil {
 			items[i].Key = keys[i] // An error may keep the key.
@@ -205,9 +217,10 @@ func (s *snapshot) getInto(b *rowBuffer, keys [][]byte) ([]model.Item, error) {
 	return items, err
 }
 
-// atRevision fills items, which are zero, from the outcome of a transaction that has read keys.
+// atRevision fills items, which are zero, from the outcome of a transaction that has read keys. It leaves out
+// the items that follow maxBytes of values.
 func (s *snapshot) atRevision(
-	items []model.Item, keys [][]byte, latest model.TxnResult, err error,
+	items []model.Item, keys [][]byte, maxBytes int, latest model.TxnResult, err error,
 ) ([]model.Item, error) {
 	if errors.Is(err, model.ErrTooLarge) || errors.Is(err, model.ErrRestored) {
 		latest.Results = make([]model.OpResult, len(keys))
@@ -221,6 +234,10 @@ func (s *snapshot) atRevision(
 			continue // The key is missing.
 		} else if items[i], _, err = s.get(keys[i]); err != nil {
 			return nil, err
+		}
+		maxBytes -= len(items[i].Value)
+		if maxBytes < 0 {
+			return items[:i+1], nil
 		}
 	}
 	return items, nil

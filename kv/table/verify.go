@@ -39,11 +39,16 @@ func (t *core) compareSample(from source, x *index, keys indexKeys, pending []mi
 	for _, reverse := range []bool{false, true} {
 		opts := model.RangeOptions{Prefix: []byte(keys.references()), Limit: sampleRows, Reverse: reverse}
 		references := map[string][]byte{}
+		limit := batchLimit{size: sampleRows}
 		for item, err := range each(from, opts) {
 			if err != nil {
 				return err
 			}
 			references[string(item.Key[len(opts.Prefix):])] = item.Value
+			limit.add(len(item.Value))
+			if limit.reached() {
+				break
+			}
 		}
 		opts.Prefix = []byte(t.rows)
 		size := 0
