@@ -13,8 +13,12 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv/txn"
 )
 
-// deadPage is how many dead letters are read or changed at a time.
-const deadPage = 16
+const (
+	// deadPage is how many dead letters are read or changed at a time.
+	deadPage = 16
+	// deadPageBytes ends a page of large messages.
+	deadPageBytes = 1 << 20
+)
 
 // Dead is a dead letter; see stream.DeadJob.
 type Dead struct {
@@ -55,9 +59,15 @@ func (c Consumer) readDead(ctx context.Context, from uint64) ([]Dead, error) {
 		return nil, err
 	}
 	tickets := make([]ticket, len(read.Items))
+	size := 0
 	for i, item := range read.Items {
 		if err := decode(item.Key, item.Value, &tickets[i]); err != nil {
 			return nil, err
+		}
+		size += tickets[i].Size
+		if size >= deadPageBytes {
+			tickets = tickets[:i+1]
+			break
 		}
 	}
 	messages, err := c.readParked(ctx, read.Revision, tickets)
