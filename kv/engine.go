@@ -108,11 +108,7 @@ func NewFactory(kind EngineKind, opts EngineOptions) (*Factory, error) {
 // that state machine is already open.
 func (f *Factory) Open(at statemachine.Place) (statemachine.Machine, error) {
 	if f.kind == BTree {
-		m := f.newMachine(btree.New())
-		if f.opts.meter != nil {
-			f.opts.meter.Count(m)
-		}
-		return m, nil
+		return f.newMachine(btree.New()), nil
 	}
 	store, err := f.shared()
 	if err != nil {
@@ -127,6 +123,9 @@ func (f *Factory) Open(at statemachine.Place) (statemachine.Machine, error) {
 
 func (f *Factory) newMachine(engine statemachine.Engine) *kvmachine.Machine {
 	m := kvmachine.NewMachine(engine)
+	if f.opts.meter != nil {
+		f.opts.meter.Count(m)
+	}
 	if f.opts.watchBytes > 0 {
 		kvmachine.LimitWatchWindow(m, f.opts.watchBytes)
 	}

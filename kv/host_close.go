@@ -54,6 +54,7 @@ func (h *Host) Stop() error {
 
 func (h *Host) close() error {
 	defer h.flushLog()
+	defer h.memory.claim.Release()
 	h.monitor.Close() // /readyz fails from here on
 	h.mu.Lock()       // Go starts no job from here on
 	h.closing.end()

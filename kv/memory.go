@@ -18,7 +18,7 @@ import (
 
 // A host lives within its memory limit (docs/operations/memory.md) in four ways:
 //
-//  1. It sizes its default caches and buffers from the limit (this file).
+//  1. It sizes its default caches and buffers from what the process's other hosts leave of the limit (this file).
 //  2. It compacts default history that does not fit (memory_history.go).
 //  3. It refuses to propose writes that would fill the limit (memory_admit.go). Committed entries are always
 //     applied, because the state must stay a function of the log.
@@ -31,19 +31,19 @@ const (
 	memoryInterval = time.Second
 	// memorySteps is how many checks there are while the stores write as much as their memory holds.
 	memorySteps = 256
-	// pebbleMemTables is about how many times the size of a memtable Pebble keeps on the heap.
+	// pebbleMemTables is about how many times the size of a memtable Pebble keeps on the heap at its peak, and
+	// usualMemTables how many while it is busy.
 	pebbleMemTables = 9
+	usualMemTables  = 7
 )
-
-// processMeter counts the stores of all hosts, which share the limits of the process.
-var processMeter = kvmachine.NewMeter(nil)
 
 // memoryPlan divides a memory limit. All sizes are in bytes, and 0 without a limit.
 type memoryPlan struct {
 	// total is the memory of the process, and heap the live data that its Go heap can hold.
 	total, heap int64
-	// capacity is for the keys and the history of B-trees. The rest of heap is for buffers.
-	capacity int64
+	// What the budget's claims leave of heap is divided into capacity, for the keys and the history of B-trees,
+	// and buffers.
+	capacity, buffers int64
 	// data is the part of capacity that the current keys may take. The rest lets them be replaced and deleted.
 	data int64
 	// copies is the usage up to which workers may copy messages into keys. It is lower than data, so that a
@@ -51,9 +51,11 @@ type memoryPlan struct {
 	copies int64
 }
 
-func planMemory(limits memlimit.Limits) *memoryPlan {
+func planMemory(limits memlimit.Limits, drawn memlimit.Amount) *memoryPlan {
 	p := &memoryPlan{total: limits.Total(), heap: limits.Heap()}
-	p.capacity = p.heap - min(max(p.heap/10, 12<<20), p.heap/3)
+	free := limits.HeapBeside(drawn)
+	p.buffers = min(max(free/10, 12<<20), free/3)
+	p.capacity = free - p.buffers
 	p.data = p.capacity - min(max(p.capacity/16, 8<<20), p.capacity/4)
 	p.copies = p.data - p.data/10
 	return p
@@ -65,37 +67,51 @@ func (p *memoryPlan) room(live int64) int64 { return max(p.capacity-live, (p.cap
 
 // hostMemory is a host's memory limit and its use. It is safe for concurrent use.
 type hostMemory struct {
-	override int64
 	inMemory bool // The engine is BTree.
-	// cacheBytes and memTableBytes are Pebble's sizes, or 0 for its defaults.
+	// cacheBytes and memTableBytes are Pebble's sizes.
 	cacheBytes, memTableBytes int64
-	// meter counts the host's stores, and counted all stores that share its limit.
-	meter, counted *kvmachine.Meter
-	plan           atomic.Pointer[memoryPlan]
+	// budget counts all hosts that share the limit. This one has claim on it, and meter charges its stores to it.
+	budget *memlimit.Budget
+	claim  *memlimit.Claim
+	meter  *kvmachine.Meter
+	// rank is the number of those hosts when this one was created, including itself.
+	rank int64
+	plan atomic.Pointer[memoryPlan]
 	// proposed is the size of the entries that were admitted, and are not applied yet.
 	proposed atomic.Int64
 	// compactedAt is when the host last asked for a compaction to free memory, or nil.
 	compactedAt atomic.Pointer[time.Time]
 }
 
+// newHostMemory claims the host's share of the memory. The caller must release hostMemory.claim.
 func newHostMemory(opts *HostOptions) *hostMemory {
-	m := &hostMemory{override: opts.MemoryLimit, inMemory: opts.Engine == BTree, cacheBytes: opts.CacheBytes,
-		meter: kvmachine.NewMeter(processMeter), counted: processMeter}
-	if m.override != 0 {
-		m.counted = m.meter
-	}
-	m.readLimits()
-	if total := m.plan.Load().total; total > 0 {
-		m.cacheBytes = cmp.Or(m.cacheBytes, memlimit.DefaultCache(total))
-		m.memTableBytes = min(max(total/64, 1<<20), 8<<20)
-	}
+	m := &hostMemory{inMemory: opts.Engine == BTree, budget: memlimit.BudgetFor(opts.MemoryLimit)}
+	limits := m.budget.Limits()
+	m.claim = m.budget.Claim(limits.Total(), func(free int64) memlimit.Amount {
+		m.rank = int64(m.budget.Claims() + 1)
+		if m.inMemory {
+			return memlimit.Amount{}
+		}
+		m.cacheBytes = cmp.Or(opts.CacheBytes, memlimit.DefaultCache(free))
+		m.memTableBytes = 8 << 20
+		if free > 0 {
+			// The first host keeps memtables that are large enough to be fast, however small the limit is.
+			m.memTableBytes = min(max(free/64, max(1<<20/m.rank, 256<<10)), m.memTableBytes)
+		}
+		return memlimit.Amount{Heap: m.cacheBytes/5 + usualMemTables*m.memTableBytes, Outside: m.cacheBytes / 5 * 4}
+	})
+	m.meter = kvmachine.NewMeter(m.budget, m.claim)
+	m.replan(limits)
 	return m
 }
 
-func (m *hostMemory) readLimits() {
-	p := planMemory(memlimit.Find(m.override))
+// replan divides what the budget's claims now leave of the limits.
+func (m *hostMemory) replan(limits memlimit.Limits) {
+	p := planMemory(limits, m.budget.Drawn())
 	m.plan.Store(p)
-	m.meter.Watch(p.capacity/memorySteps, p.copies)
+	if m.inMemory {
+		m.meter.Watch(p.capacity/memorySteps, p.copies)
+	}
 }
 
 // backlog returns the size of a buffer of entries or changes. The largest one always fits.
@@ -108,6 +124,9 @@ func (m *hostMemory) sizeEngines(opts *EngineOptions) {
 	if p := m.plan.Load(); p.heap > 0 {
 		opts.mergeBytes = p.heap / 16
 		opts.watchBytes = int(p.backlog())
+		if m.rank > 1 {
+			opts.watchBytes = int(min(max(p.heap/16/m.rank, 1<<20), p.backlog()))
+		}
 	}
 }
 
@@ -122,7 +141,7 @@ func (m *hostMemory) sizeBuffers(opts *node.GroupOptions, groups int) {
 	opts.UnsyncedBytes = cmp.Or(opts.UnsyncedBytes, backlog)
 	opts.UnappliedBytes = cmp.Or(opts.UnappliedBytes, backlog)
 	opts.InflightBytes = cmp.Or(opts.InflightBytes, min(backlog, raft.DefaultMaxInflightBytes))
-	tail := min(max(p.heap/32/int64(max(groups, 1)), 64<<10), ledger.DefaultTailBytes)
+	tail := min(max(p.heap/32/m.rank/int64(max(groups, 1)), 64<<10), ledger.DefaultTailBytes)
 	opts.TailBytes = cmp.Or(opts.TailBytes, int(tail))
 }
 
@@ -131,10 +150,10 @@ func (m *hostMemory) report() monitor.Memory {
 	p := m.plan.Load()
 	if !m.inMemory {
 		// Garbage doubles what is on the heap, which includes a fifth of the caches.
-		used := cmp.Or(m.cacheBytes, 80<<20)/5*6 + 2*pebbleMemTables*cmp.Or(m.memTableBytes, 8<<20)
+		used := m.cacheBytes/5*6 + 2*pebbleMemTables*m.memTableBytes
 		return monitor.Memory{Limit: p.total, Data: used, MaxData: p.total, Fixed: true}
 	}
-	live, history := m.counted.Usage()
+	live, history := m.budget.Data()
 	return monitor.Memory{Limit: p.total, Data: live, MaxData: p.data, History: history, MaxHistory: p.room(live),
 		Full: p.data > 0 && (live >= p.data || (m.shortage().now == noPuts && !m.isCompacting()))}
 }
@@ -144,6 +163,7 @@ func (h *Host) watchMemory(ctx context.Context) error {
 	timer := time.NewTimer(clock.UntilShared(memoryInterval))
 	defer timer.Stop()
 	watched := map[*Store]*storeMemory{}
+	limits := h.memory.budget.Limits()
 	for readAt := time.Now(); ; {
 		select {
 		case <-ctx.Done():
@@ -153,9 +173,10 @@ func (h *Host) watchMemory(ctx context.Context) error {
 		case <-h.memory.meter.Changed():
 		}
 		if time.Since(readAt) >= memlimit.Interval {
-			h.memory.readLimits()
+			limits = h.memory.budget.Limits()
 			readAt = time.Now()
 		}
+		h.memory.replan(limits)
 		open := make(map[*Store]*storeMemory, len(watched))
 		for _, g := range h.Groups() {
 			if g.Store == nil || isDropped(g.Group) || errors.Is(g.Store.group.Serving(), node.ErrNotAdmitted) {

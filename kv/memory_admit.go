@@ -61,7 +61,7 @@ func (e *growthEstimate) of(m *kvmachine.Machine) kvmachine.Growth {
 func (s *Store) lacksMemory(growth *growthEstimate, pending int64) (_ memoryShortage, _ NodeID, lasting bool) {
 	memory, m := s.host.memory, s.replica.Current()
 	p := memory.plan.Load()
-	live, history := memory.counted.Usage()
+	live, history := memory.budget.Data()
 	// Small entries take more memory than log, and the gap between copies and data covers that.
 	if memory.inMemory && p.capacity > 0 && live+history+pending+int64(len(growth.entry)) >= p.copies {
 		self, g := s.host.opts.Node.ID, growth.of(m)
@@ -74,7 +74,7 @@ func (s *Store) lacksMemory(growth *growthEstimate, pending int64) (_ memoryShor
 			return noCopies, self, live >= p.copies
 		case g.Written > 0 && history+pending >= p.room(live):
 			return noPuts, self, false
-		case g.Progress > 0 && history >= p.room(live)+(p.heap-p.capacity)/2:
+		case g.Progress > 0 && history >= p.room(live)+p.buffers/2:
 			return noPuts, self, false // Consumers go on for longer, but their history is not free either.
 		}
 	}

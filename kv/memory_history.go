@@ -25,7 +25,7 @@ func (w *storeMemory) trimHistory(ctx context.Context) {
 	}
 	own := kvmachine.MemoryOf(m) // before the revision, so that a mark promises no more than it frees
 	w.mark(m, memoryMark{m.Revision(), own.Retired}, p.capacity/memorySteps/16)
-	live, used := memory.counted.Usage()
+	live, used := memory.budget.Data()
 	// The other half of the free memory takes the writes that arrive until the compaction is applied.
 	free := p.room(live)
 	allowed := min(free/2, p.capacity/3)

@@ -44,7 +44,7 @@ func (r shortageRecord) entry(name string) []byte {
 // shortage returns the host's current shortage, if all its history is the default one.
 func (m *hostMemory) shortage() (r shortageRecord) {
 	p := m.plan.Load()
-	live, history := m.counted.Usage()
+	live, history := m.budget.Data()
 	switch {
 	case p.capacity == 0 || !m.inMemory:
 		return r

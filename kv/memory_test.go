@@ -4,11 +4,13 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"runtime/debug"
 	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/once"
@@ -238,6 +240,46 @@ func TestOnlyAFullMemberThatHasLeftWithoutAVoteIsDisregarded(t *testing.T) {
 			require.ErrorIs(t, err, kv.ErrQuota, "%s, and is back", name)
 		})
 	}
+}
+
+// Not parallel, because it sets the limit of the whole process.
+func TestStoresOnBothEnginesShareTheLimitOfTheProcess(t *testing.T) {
+	defer debug.SetMemoryLimit(debug.SetMemoryLimit(96 << 20))
+	synctest.Test(t, func(t *testing.T) {
+		open := func(engine kv.EngineKind) *kvtest.Cluster {
+			return kvtest.NewWith(t, 1, kvtest.Options{Configure: func(_ int, opts *kv.HostOptions) {
+				opts.Engine = engine
+			}})
+		}
+		mebibytes := func(c *kvtest.Cluster, metric string) float64 {
+			time.Sleep(3 * time.Second)
+			registry := prometheus.NewRegistry()
+			registry.MustRegister(c.Host(0).Collector())
+			families, err := registry.Gather()
+			require.NoError(t, err)
+			for _, family := range families {
+				if family.GetName() == metric {
+					return family.GetMetric()[0].GetGauge().GetValue() / (1 << 20)
+				}
+			}
+			require.Fail(t, "no metric "+metric)
+			return 0
+		}
+		const used, allowed = "ledgerkv_memory_data_bytes", "ledgerkv_memory_data_limit_bytes"
+		tree := open(kv.BTree)
+		alone := mebibytes(tree, allowed)
+		first, second := open(kv.Pebble), open(kv.Pebble)
+		require.Less(t, mebibytes(second, used), mebibytes(first, used)*2/3)
+		require.InDelta(t, alone, mebibytes(tree, allowed), 1, "empty caches take nothing")
+
+		for i := range 50 {
+			_, err := first.Store(0).Put(t.Context(), memoryKey(i), memoryValue)
+			require.NoError(t, err)
+		}
+		require.Less(t, mebibytes(tree, allowed), alone-8)
+		first.Stop(0)
+		require.InDelta(t, alone, mebibytes(tree, allowed), 1, "a closed store returns its share")
+	})
 }
 
 func TestValuesAsLargeAsTheRoomForHistoryCanBeReplaced(t *testing.T) {

@@ -1,3 +1,4 @@
 // Package memlimit finds out how much memory the process may use, and how much live data its Go heap can
-// then hold. It never changes the settings of the garbage collector.
+// then hold ([Limits]). The process has one [Budget], which counts the data of its stores and the [Claim] of everything
+// else that takes a share of the limit. The package never changes the settings of the garbage collector.
 package memlimit

@@ -1,6 +1,7 @@
 package memlimit
 
 import (
+	"cmp"
 	"math"
 	"runtime/metrics"
 	"time"
@@ -33,7 +34,7 @@ func Find(override int64) Limits {
 	}
 	if override == 0 {
 		l.Process = Cgroup()
-	} else if l.Go < l.unaidedHeap() {
+	} else if l.Go < l.withoutGarbage(override-override/8) {
 		l.Go = 0 // The override says that there is more memory.
 	}
 	return l
@@ -50,24 +51,31 @@ func (l Limits) Total() int64 {
 }
 
 // Heap returns how many bytes of live data the Go heap can hold, or 0 if that is unlimited.
-func (l Limits) Heap() int64 {
-	switch {
-	case l.Process == 0:
-		return l.Go
-	case l.Go == 0 || l.Go > l.Process:
-		return l.unaidedHeap()
-	default:
-		return min(l.Go, l.Process-l.Process/8) // GOMEMLIMIT is soft, and leaves out the kernel's share.
-	}
+func (l Limits) Heap() int64 { return l.HeapBeside(Amount{}) }
+
+// HeapBeside returns what remains of Heap while others use an amount of memory. That is at least an eighth of it.
+func (l Limits) HeapBeside(used Amount) int64 {
+	return max(l.heap(used.Outside)-used.Heap, l.heap(0)/8)
 }
 
-// unaidedHeap is Heap for a collector that does not know the limit, and so lets the heap grow by GCPercent.
-func (l Limits) unaidedHeap() int64 {
+// heap is Heap for a process that has some bytes outside the heap.
+func (l Limits) heap(outside int64) int64 {
+	process := cmp.Or(l.Process, l.Total())
+	usable := process - process/8 - outside // GOMEMLIMIT is soft, and leaves out the kernel's share.
+	if l.Go == 0 || l.Go > process {
+		return l.withoutGarbage(usable)
+	}
+	return min(l.Go, usable)
+}
+
+// withoutGarbage returns the live part of a heap whose collector does not know the limit, and so lets the heap grow
+// by GCPercent.
+func (l Limits) withoutGarbage(heap int64) int64 {
 	percent := l.GCPercent
 	if percent < 0 {
 		percent = 100 // The program collects by itself.
 	}
-	return (l.Process - l.Process/8) / (100 + percent) * 100
+	return heap / (100 + percent) * 100
 }
 
 // DefaultCache returns the default size of Pebble's caches in total bytes of memory. 0 means no limit.

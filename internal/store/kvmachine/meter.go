@@ -3,25 +3,27 @@ package kvmachine
 import (
 	"sync/atomic"
 
+	"github.com/ledgerkv/ledgerkv/internal/base/memlimit"
 	"github.com/ledgerkv/ledgerkv/statemachine/btree"
 )
 
-// Meter adds up the memory of machines whose engine is the B-tree. It is safe for concurrent use.
+// Meter charges the memory of a node's machines to a budget. It is safe for concurrent use.
 type Meter struct {
-	parent        *Meter
-	live, history atomic.Int64
+	budget *memlimit.Budget
+	// caches is the memory of an engine that keeps its data on disk, and stored the size of that data.
+	caches *memlimit.Claim
+	stored atomic.Int64
 	// moved adds up all changes. Changed is signaled whenever it passes a multiple of step.
 	moved, step atomic.Int64
-	// tight is the parent's or the meter's own total from which machines free compacted history at once.
+	// tight is the budget's data and history from which machines free compacted history at once.
 	tight   atomic.Int64
 	changed chan struct{}
 }
 
-// NewMeter returns a meter. If parent is not nil, that counts the meter's machines too.
-func NewMeter(parent *Meter) *Meter { return &Meter{parent: parent, changed: make(chan struct{}, 1)} }
-
-// Usage returns the bytes of the current keys, and those of the history that is not freed yet.
-func (t *Meter) Usage() (live, history int64) { return t.live.Load(), t.history.Load() }
+// NewMeter returns a meter. B-trees count as the budget's data, and other engines as the use of caches.
+func NewMeter(budget *memlimit.Budget, caches *memlimit.Claim) *Meter {
+	return &Meter{budget: budget, caches: caches, changed: make(chan struct{}, 1)}
+}
 
 // Watch makes Changed report about every step bytes that are written or freed. From a usage of tight bytes,
 // machines no longer free compacted history gradually. Zeros turn both off.
@@ -35,16 +37,12 @@ func (t *Meter) Changed() <-chan struct{} { return t.changed }
 
 // Count adds a new machine to the meter, until the machine is closed.
 func (t *Meter) Count(m *Machine) {
-	if engine, ok := m.engine.(*btree.Engine); ok {
-		m.metered.meter, m.metered.engine = t, engine
-	}
+	m.metered.meter = t
+	m.metered.engine, _ = m.engine.(*btree.Engine)
 }
 
 func (t *Meter) add(live, history, moved int64) {
-	for each := t; each != nil; each = each.parent {
-		each.live.Add(live)
-		each.history.Add(history)
-	}
+	t.budget.AddData(live, history)
 	step, sum := t.step.Load(), t.moved.Add(moved)
 	if step > 0 && sum/step != (sum-moved)/step {
 		select {
@@ -56,19 +54,16 @@ func (t *Meter) add(live, history, moved int64) {
 
 func (t *Meter) isTight() bool {
 	tight := t.tight.Load()
-	for each := t; each != nil && tight > 0; each = each.parent {
-		if live, history := each.Usage(); live+history >= tight {
-			return true
-		}
-	}
-	return false
+	live, history := t.budget.Data()
+	return tight > 0 && live+history >= tight
 }
 
 // metered is a machine's part of a Meter. Written by the applier, read by any goroutine.
 type metered struct {
-	meter                  *Meter
-	engine                 *btree.Engine
-	live, history, retired atomic.Int64
+	meter *Meter
+	// engine is nil if the data is on disk. stored is then its size.
+	engine                         *btree.Engine
+	live, history, retired, stored atomic.Int64
 }
 
 // record passes the changes of a machine's memory on to its meter.
@@ -87,6 +82,10 @@ func (m *Machine) measure() {
 	if d.meter == nil {
 		return
 	}
+	if d.engine == nil {
+		m.measureCaches()
+		return
+	}
 	// Small commits free little, so writes would be refused for history that is already compacted.
 	for more := d.meter.isTight(); more; {
 		more = d.engine.Reclaim()
@@ -100,7 +99,27 @@ func (m *Machine) measure() {
 	d.record(now)
 }
 
-// MemoryOf returns the memory of a machine that a Meter counts, or zeros. Safe from any goroutine.
+// heapCopies is how often the heap holds data that was just written to Pebble: in the write buffer, its spare, a
+// memtable and the block cache.
+const heapCopies = 4
+
+// measureCaches estimates the use of the caches from the size of the data, since a small store never fills them.
+// Pebble's own figures would wait for the disk.
+func (m *Machine) measureCaches() {
+	t := m.metered.meter
+	if t.caches.Full() {
+		return
+	}
+	engine, ok := m.engine.(interface{ Size() (uint64, bool) })
+	if !ok {
+		return
+	}
+	size, _ := engine.Size()
+	stored := t.stored.Add(int64(size) - m.metered.stored.Swap(int64(size)))
+	t.caches.Use(memlimit.Amount{Heap: heapCopies * stored, Outside: stored})
+}
+
+// MemoryOf returns the memory of a B-tree that a Meter counts, or zeros. Safe from any goroutine.
 func MemoryOf(m *Machine) btree.Memory {
 	d := &m.metered
 	return btree.Memory{Live: d.live.Load(), History: d.history.Load(), Retired: d.retired.Load()}
