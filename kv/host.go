@@ -151,7 +151,7 @@ func NewHost(opts HostOptions) (*Host, error) {
 		h.groups = append(h.groups, h.unopened(g.ID, g.Name, g.Store))
 	}
 	h.warnUnsecured()
-	h.memory = newHostMemory(&h.opts)
+	h.memory = newHostMemory(&h.opts, h.log)
 	h.newObserver()
 	h.startMonitor()
 	if err := h.startFrontends(); err != nil {

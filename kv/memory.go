@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
+	"log/slog"
 	"sync/atomic"
 	"time"
 
@@ -77,16 +79,24 @@ type hostMemory struct {
 	// rank is the number of those hosts when this one was created, including itself.
 	rank int64
 	plan atomic.Pointer[memoryPlan]
+	// process is the last look at the whole process.
+	process atomic.Pointer[processMemory]
 	// proposed is the size of the entries that were admitted, and are not applied yet.
 	proposed atomic.Int64
 	// compactedAt is when the host last asked for a compaction to free memory, or nil.
 	compactedAt atomic.Pointer[time.Time]
 }
 
+// processMemory has the limits of the whole process, which a host's own limit does not change, and its resident bytes.
+type processMemory struct {
+	limits   memlimit.Limits
+	resident int64
+}
+
 // newHostMemory claims the host's share of the memory. The caller must release hostMemory.claim.
-func newHostMemory(opts *HostOptions) *hostMemory {
+func newHostMemory(opts *HostOptions, log *slog.Logger) *hostMemory {
 	m := &hostMemory{inMemory: opts.Engine == BTree, budget: memlimit.BudgetFor(opts.MemoryLimit)}
-	limits := m.budget.Limits()
+	limits := m.readLimits(opts.MemoryLimit)
 	m.claim = m.budget.Claim(limits.Total(), func(free int64) memlimit.Amount {
 		m.rank = int64(m.budget.Claims() + 1)
 		if m.inMemory {
@@ -100,9 +110,32 @@ func newHostMemory(opts *HostOptions) *hostMemory {
 		}
 		return memlimit.Amount{Heap: m.cacheBytes/5 + usualMemTables*m.memTableBytes, Outside: m.cacheBytes / 5 * 4}
 	})
-	m.meter = kvmachine.NewMeter(m.budget, m.claim)
+	m.meter = kvmachine.NewMeter(m.budget, m.claim, func(need int64) { m.logOverflow(log, need) })
 	m.replan(limits)
 	return m
+}
+
+// logOverflow says what limit would hold need bytes of data and history.
+func (m *hostMemory) logOverflow(log *slog.Logger, need int64) {
+	p := m.plan.Load()
+	enough := int64(float64(p.total) * float64(need) / float64(max(p.data, 1)))
+	log.Warn(fmt.Sprintf("the stores need at least %d MiB, but the memory limit of %d MiB leaves them %d MiB, so the "+
+		"process may be killed; raise the limit to about %d MiB, or use the engine pebble",
+		need>>20, p.total>>20, p.capacity>>20, enough>>20), "needed_bytes", need, "suggested_memory_limit", enough)
+}
+
+// readLimits returns the host's current limits, and looks at the whole process.
+func (m *hostMemory) readLimits(override int64) memlimit.Limits {
+	own := m.budget.Limits()
+	process := processMemory{limits: own}
+	if override > 0 {
+		process.limits = memlimit.Find(0)
+	}
+	if process.limits.Total() > 0 {
+		process.resident = memlimit.Resident()
+	}
+	m.process.Store(&process)
+	return own
 }
 
 // replan divides what the budget's claims now leave of the limits.
@@ -110,7 +143,7 @@ func (m *hostMemory) replan(limits memlimit.Limits) {
 	p := planMemory(limits, m.budget.Drawn())
 	m.plan.Store(p)
 	if m.inMemory {
-		m.meter.Watch(p.capacity/memorySteps, p.copies)
+		m.meter.Watch(p.capacity/memorySteps, p.copies, p.capacity+p.buffers/2)
 	}
 }
 
@@ -147,6 +180,15 @@ func (m *hostMemory) sizeBuffers(opts *node.GroupOptions, groups int) {
 
 // report describes the memory for the metrics and health checks.
 func (m *hostMemory) report() monitor.Memory {
+	use, process := m.reportEngine(), m.process.Load()
+	use.Process = monitor.ProcessMemory{
+		Heap: memlimit.LiveHeap(), MaxHeap: process.limits.Heap(),
+		Resident: process.resident, MaxResident: cmp.Or(process.limits.Process, process.limits.Total()),
+	}
+	return use
+}
+
+func (m *hostMemory) reportEngine() monitor.Memory {
 	p := m.plan.Load()
 	if !m.inMemory {
 		// Garbage doubles what is on the heap, which includes a fifth of the caches.
@@ -163,7 +205,7 @@ func (h *Host) watchMemory(ctx context.Context) error {
 	timer := time.NewTimer(clock.UntilShared(memoryInterval))
 	defer timer.Stop()
 	watched := map[*Store]*storeMemory{}
-	limits := h.memory.budget.Limits()
+	limits := h.memory.readLimits(h.opts.MemoryLimit)
 	for readAt := time.Now(); ; {
 		select {
 		case <-ctx.Done():
@@ -173,7 +215,7 @@ func (h *Host) watchMemory(ctx context.Context) error {
 		case <-h.memory.meter.Changed():
 		}
 		if time.Since(readAt) >= memlimit.Interval {
-			limits = h.memory.budget.Limits()
+			limits = h.memory.readLimits(h.opts.MemoryLimit)
 			readAt = time.Now()
 		}
 		h.memory.replan(limits)

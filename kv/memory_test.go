@@ -4,8 +4,11 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"runtime"
 	"runtime/debug"
 	"slices"
+	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -280,6 +283,84 @@ func TestStoresOnBothEnginesShareTheLimitOfTheProcess(t *testing.T) {
 		first.Stop(0)
 		require.InDelta(t, alone, mebibytes(tree, allowed), 1, "a closed store returns its share")
 	})
+}
+
+// Not parallel, because it sets the limit of the whole process.
+func TestANodeWarnsWhenItsProgramFillsTheMemory(t *testing.T) {
+	unlimited := debug.SetMemoryLimit(-1)
+	defer debug.SetMemoryLimit(unlimited)
+	synctest.Test(t, func(t *testing.T) {
+		c := kvtest.New(t, 1)
+		own := make([]byte, 512<<20) // It is never written, so it takes no real memory.
+		runtime.GC()
+		debug.SetMemoryLimit(memlimit.LiveHeap() / 100 * 108)
+		time.Sleep(2 * memlimit.Interval)
+		require.True(t, reportsProblem(c.Host(0), "memory_low"))
+
+		runtime.KeepAlive(own)
+		debug.SetMemoryLimit(unlimited)
+		debug.FreeOSMemory()
+		time.Sleep(2 * memlimit.Interval)
+		require.False(t, reportsProblem(c.Host(0), "memory_low"))
+	})
+}
+
+// overflowLog keeps the attributes of the first warning that the stores need more memory.
+type overflowLog struct {
+	slog.Handler
+	first *atomic.Pointer[map[string]int64]
+}
+
+func (l overflowLog) Enabled(context.Context, slog.Level) bool { return true }
+func (l overflowLog) WithAttrs([]slog.Attr) slog.Handler       { return l }
+
+func (l overflowLog) Handle(_ context.Context, r slog.Record) error {
+	if strings.HasPrefix(r.Message, "the stores need") {
+		attributes := map[string]int64{}
+		for a := range r.Attrs {
+			attributes[a.Key] = a.Value.Int64()
+		}
+		l.first.CompareAndSwap(nil, &attributes)
+	}
+	return nil
+}
+
+func TestOpenSaysHowMuchMemoryAStoreNeeds(t *testing.T) {
+	t.Parallel()
+	const keys = 400
+	dir := t.TempDir()
+	run := func(limit int64, do func(*kv.Store)) (warning *map[string]int64) {
+		log := overflowLog{slog.DiscardHandler, new(atomic.Pointer[map[string]int64])}
+		db, err := kv.Open(kv.Options{Dir: dir, MemoryLimit: limit, Logger: slog.New(log)})
+		require.NoError(t, err)
+		do(db)
+		require.NoError(t, db.Close())
+		return log.first.Load()
+	}
+	require.Nil(t, run(-1, func(db *kv.Store) {
+		for i := range keys {
+			_, err := db.Put(t.Context(), memoryKey(i), memoryValue)
+			require.NoError(t, err)
+		}
+	}))
+	require.NotNil(t, run(smallMemory, func(db *kv.Store) {
+		_, err := db.Get(t.Context(), memoryKey(keys-1))
+		require.NoError(t, err, "a store that is too large can still be read")
+		export, err := db.Group().Export(t.Context())
+		require.NoError(t, err)
+		defer export.Close()
+		reader, err := export.NewSnapshot(t.Context())
+		require.NoError(t, err)
+		require.NoError(t, reader.Close())
+	}), "from the log")
+
+	warning := run(smallMemory, func(*kv.Store) {})
+	require.NotNil(t, warning, "from the snapshot")
+	require.InEpsilon(t, keys*len(memoryValue), (*warning)["needed_bytes"], 0.25)
+	require.Nil(t, run((*warning)["suggested_memory_limit"], func(db *kv.Store) {
+		_, err := db.Put(t.Context(), memoryKey(keys), memoryValue)
+		require.NoError(t, err)
+	}))
 }
 
 func TestValuesAsLargeAsTheRoomForHistoryCanBeReplaced(t *testing.T) {

@@ -242,7 +242,8 @@ func (ms *machineSet) restore(machine statemachine.Machine, meta snapshot.Meta, 
 	if err != nil {
 		return err
 	}
-	if err := errors.Join(machine.Restore(&pacedReader{chunks: reader, pause: pause}), reader.Close()); err != nil {
+	chunks := &pacedReader{chunks: reader, pause: pause, total: meta.Bytes}
+	if err := errors.Join(machine.Restore(chunks), reader.Close()); err != nil {
 		return err
 	}
 	switch end, applied := statemachine.Index(meta.Base.ID.Index), machine.Applied(); {

@@ -122,7 +122,12 @@ type pacedReader struct {
 	chunks *snapshot.Reader
 	pause  func(struct{}) bool
 	bytes  int
+	// read counts all bytes that Next has returned, of total.
+	read, total uint64
 }
+
+// Progress lets a machine estimate its final size while it loads the snapshot.
+func (p *pacedReader) Progress() (read, total uint64) { return p.read, p.total }
 
 // SkipDigest is called by a machine that verifies its own hash; see image.NewReader.
 func (p *pacedReader) SkipDigest() { p.chunks.SkipDigest() }
@@ -137,6 +142,7 @@ func (p *pacedReader) Next() ([]byte, error) {
 	}
 	b, err := p.chunks.Next()
 	p.bytes += len(b)
+	p.read += uint64(len(b))
 	return b, err
 }
 

@@ -312,7 +312,7 @@ func (m *Machine) Image() (statemachine.Image, error) { return m.engine.Image() 
 func (m *Machine) Restore(chunks statemachine.ChunkSource) error {
 	m.changing <- struct{}{}
 	defer func() { <-m.changing }()
-	err := m.engine.Restore(chunks)
+	err := m.engine.Restore(m.metered.forecasting(chunks))
 	if err == nil {
 		err = m.load()
 	}

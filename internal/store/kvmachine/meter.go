@@ -18,16 +18,22 @@ type Meter struct {
 	// tight is the budget's data and history from which machines free compacted history at once.
 	tight   atomic.Int64
 	changed chan struct{}
+	// overflow is called when the budget's data and history will exceed most. reported is its last argument.
+	overflow       func(need int64)
+	most, reported atomic.Int64
 }
 
-// NewMeter returns a meter. B-trees count as the budget's data, and other engines as the use of caches.
-func NewMeter(budget *memlimit.Budget, caches *memlimit.Claim) *Meter {
-	return &Meter{budget: budget, caches: caches, changed: make(chan struct{}, 1)}
+// NewMeter returns a meter. B-trees count as the budget's data, and other engines as the use of caches. For
+// overflow, see Watch.
+func NewMeter(budget *memlimit.Budget, caches *memlimit.Claim, overflow func(need int64)) *Meter {
+	return &Meter{budget: budget, caches: caches, overflow: overflow, changed: make(chan struct{}, 1)}
 }
 
 // Watch makes Changed report about every step bytes that are written or freed. From a usage of tight bytes,
-// machines no longer free compacted history gradually. Zeros turn both off.
-func (t *Meter) Watch(step, tight int64) {
+// machines no longer free compacted history gradually. If a machine applies or loads so much that the usage will
+// exceed most, it calls overflow with that usage, and again whenever that has grown by a quarter. Zeros turn all off.
+func (t *Meter) Watch(step, tight, most int64) {
+	t.most.Store(most)
 	t.step.Store(step)
 	t.tight.Store(tight)
 }
@@ -97,6 +103,7 @@ func (m *Machine) measure() {
 		now.History = 0
 	}
 	d.record(now)
+	d.meter.expect(0)
 }
 
 // heapCopies is how often the heap holds data that was just written to Pebble: in the write buffer, its spare, a
