@@ -41,6 +41,7 @@ const (
 
 // memoryPlan divides a memory limit. All sizes are in bytes, and 0 without a limit.
 type memoryPlan struct {
+	limits memlimit.Limits
 	// total is the memory of the process, and heap the live data that its Go heap can hold.
 	total, heap int64
 	// What the budget's claims leave of heap is divided into capacity, for the keys and the history of B-trees,
@@ -54,7 +55,7 @@ type memoryPlan struct {
 }
 
 func planMemory(limits memlimit.Limits, drawn memlimit.Amount) *memoryPlan {
-	p := &memoryPlan{total: limits.Total(), heap: limits.Heap()}
+	p := &memoryPlan{limits: limits, total: limits.Total(), heap: limits.Heap()}
 	free := limits.HeapBeside(drawn)
 	p.buffers = min(max(free/10, 12<<20), free/3)
 	p.capacity = free - p.buffers
@@ -62,6 +63,9 @@ func planMemory(limits memlimit.Limits, drawn memlimit.Amount) *memoryPlan {
 	p.copies = p.data - p.data/10
 	return p
 }
+
+// most returns the size of keys and history beyond which the process is likely to be killed.
+func (p *memoryPlan) most() int64 { return p.capacity + p.buffers/2 }
 
 // room returns how much history fits beside the current keys. Even a store that is too large for the limit has
 // some, so that its values can be replaced.
@@ -143,8 +147,19 @@ func (m *hostMemory) replan(limits memlimit.Limits) {
 	p := planMemory(limits, m.budget.Drawn())
 	m.plan.Store(p)
 	if m.inMemory {
-		m.meter.Watch(p.capacity/memorySteps, p.copies, p.capacity+p.buffers/2)
+		m.meter.Watch(p.capacity/memorySteps, p.copies, p.most())
 	}
+}
+
+// cachesCannotGrow reports whether the host is on Pebble, and the process's B-trees hold the memory that its caches
+// would still take. Once the caches are full, more data costs no memory.
+func (m *hostMemory) cachesCannotGrow() bool {
+	live, _ := m.budget.Data()
+	if m.inMemory || live == 0 || m.claim.Full() {
+		return false
+	}
+	p := planMemory(m.plan.Load().limits, m.budget.Drawn()) // The caches can fill between two plans.
+	return p.heap > 0 && live >= p.most()
 }
 
 // backlog returns the size of a buffer of entries or changes. The largest one always fits.

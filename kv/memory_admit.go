@@ -37,6 +37,11 @@ func (s *Store) admit(ctx context.Context, entry []byte) error {
 			patience = compactionWait
 		}
 		if lasting || waited >= patience || clock.Sleep(ctx, admitPoll) != nil {
+			if !memory.inMemory && member == s.host.opts.Node.ID {
+				return &InvalidError{Field: once.MemoryField, Err: ErrQuota, Problem: fmt.Sprintf(
+					"node %s has no memory for more data, because btree stores in its process have filled it: "+
+						"delete some of their data, switch them to kv.Pebble, or raise the memory limit", member)}
+			}
 			return memoryError(lacking, member)
 		}
 	}
@@ -77,6 +82,9 @@ func (s *Store) lacksMemory(growth *growthEstimate, pending int64) (_ memoryShor
 		case g.Progress > 0 && history >= p.room(live)+p.buffers/2:
 			return noPuts, self, false // Consumers go on for longer, but their history is not free either.
 		}
+	}
+	if memory.cachesCannotGrow() && noGrowth.rulesOut(growth.of(m)) {
+		return noGrowth, s.host.opts.Node.ID, true
 	}
 	shortage, member := s.othersShortage(m)
 	if shortage != 0 && shortage.rulesOut(growth.of(m)) {

@@ -46,6 +46,8 @@ func (m *hostMemory) shortage() (r shortageRecord) {
 	p := m.plan.Load()
 	live, history := m.budget.Data()
 	switch {
+	case m.cachesCannotGrow():
+		return shortageRecord{now: noGrowth, lasting: noGrowth}
 	case p.capacity == 0 || !m.inMemory:
 		return r
 	case live >= p.data:

@@ -282,6 +282,21 @@ func TestStoresOnBothEnginesShareTheLimitOfTheProcess(t *testing.T) {
 		require.Less(t, mebibytes(tree, allowed), alone-8)
 		first.Stop(0)
 		require.InDelta(t, alone, mebibytes(tree, allowed), 1, "a closed store returns its share")
+
+		// The B-tree's data comes first this time, and the caches would fill beside it.
+		budget, data := memlimit.BudgetFor(0), int64(alone+10)<<20
+		budget.AddData(data, 0)
+		var err error
+		for i := 0; i < 50 && err == nil; i++ {
+			_, err = second.Store(0).Put(t.Context(), memoryKey(i), memoryValue)
+		}
+		_, deleteErr := second.Store(0).DeleteRange(t.Context(), memoryKey(0), memoryKey(1))
+		budget.AddData(-data, 0)
+		require.ErrorIs(t, err, kv.ErrQuota)
+		require.ErrorContains(t, err, "btree stores in its process")
+		require.NoError(t, deleteErr)
+		_, err = second.Store(0).Put(t.Context(), memoryKey(50), memoryValue)
+		require.NoError(t, err)
 	})
 }
 
