@@ -45,7 +45,7 @@ func (r groupReplica) proposeInSession(ctx context.Context, entry []byte) (state
 		// The session can't keep the results. It remembers this refusal, so none of its attempts takes effect.
 		return r.proposeAnywhere(ctx, entry)
 	case !hadSession && !errors.Is(err, ErrUncertain) && ctx.Err() == nil:
-		// No session could be opened, as after Store.Close. The entry may need less than the lease did.
+		// There is no session, as after Store.Close or if the deadline is near. The entry may need less than a lease.
 		return r.proposeAnywhere(ctx, entry)
 	}
 	return result, timing, err

@@ -133,6 +133,23 @@ func TestForwardedWritesWithADeadlineTakeEffectOnce(t *testing.T) {
 	}
 }
 
+func TestAForwardedWriteNeedsOnlyTheTimeOfOneCommit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := kvtest.NewWith(t, 3, kvtest.Options{Latency: 50 * time.Millisecond})
+		c.SetLeader(0)
+		s := c.Store(1)
+		began := time.Now()
+		require.NoError(t, errorOf(s.Put(t.Context(), []byte("key"), nil)))
+		commit := time.Since(began)
+		for range 4 {
+			require.NoError(t, errorOf(s.Put(within(t, commit*3/2), []byte("key"), nil)))
+		}
+		leases, err := s.Leases(t.Context())
+		require.NoError(t, err)
+		require.Len(t, leases, 1, "the later writes have a session")
+	})
+}
+
 func TestAWriteWithADeadlineOpensNoSessionOnTheLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := kvtest.New(t, 1)

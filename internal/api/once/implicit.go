@@ -67,6 +67,8 @@ type Implicit struct {
 	mu      sync.Mutex
 	current *lease
 	closed  bool
+	// opening is set while joinOrOpenLater opens a session.
+	opening bool
 }
 
 // lease is one of the successive sessions of an Implicit.
@@ -90,13 +92,16 @@ func newImplicit(store Store, ttl time.Duration) *Implicit {
 
 // Txn executes a transaction exactly once; see Resolve.
 func (s *Implicit) Txn(ctx context.Context, txn model.Txn) (model.TxnResult, error) {
-	return run(ctx, s, func(ctx context.Context) (model.TxnResult, error) { return s.store.Txn(ctx, txn) })
+	return run(ctx, s, s.acquire, func(ctx context.Context) (model.TxnResult, error) { return s.store.Txn(ctx, txn) })
 }
 
 // run executes a write exactly once, in a new session if the current one has ended.
-func run[T any](ctx context.Context, s *Implicit, attempt func(context.Context) (T, error)) (none T, _ error) {
+func run[T any](
+	ctx context.Context, s *Implicit, acquire func(context.Context) (*lease, error),
+	attempt func(context.Context) (T, error),
+) (none T, _ error) {
 	for {
-		l, err := s.acquire(ctx)
+		l, err := acquire(ctx)
 		if err != nil {
 			return none, err
 		}
@@ -152,6 +157,33 @@ func (s *Implicit) acquire(ctx context.Context) (*lease, error) {
 	s.current = l
 	s.keepers.Go(func() { s.keep(l) })
 	return l, nil
+}
+
+var errNotOpen = errors.New("the session is not open yet")
+
+// joinOrOpenLater is acquire for a write that has no time to open a session. If there is none, it fails, and opens
+// one for later writes.
+func (s *Implicit) joinOrOpenLater(context.Context) (*lease, error) {
+	if l, err := s.join(); l != nil || err != nil {
+		return l, err
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.closed || s.opening {
+		return nil, errNotOpen
+	}
+	s.opening = true
+	s.keepers.Go(func() {
+		ctx, cancel := context.WithTimeout(s.alive, openTime)
+		defer cancel()
+		if l, err := s.acquire(ctx); err == nil { // If it fails, the next write tries again.
+			s.release(l)
+		}
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.opening = false
+	})
+	return nil, errNotOpen
 }
 
 // join is acquire without opening a session. It returns nil if there is none.

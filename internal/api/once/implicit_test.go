@@ -70,7 +70,7 @@ func TestForwardedWritesAndACommitDoNotAffectEachOther(t *testing.T) {
 		})
 		synctest.Wait()
 		for range 2 * model.MaxSessionWrites {
-			forward(t, sessions, time.Second)
+			forward(t, sessions, 12*time.Second)
 		}
 		forward(t, sessions, time.Hour)
 	})
@@ -80,7 +80,7 @@ func TestCloseRevokesTheSessionsOfAllDeadlines(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := &slowStore{}
 		sessions := once.NewSet(store)
-		for _, timeout := range []time.Duration{time.Second, time.Minute, time.Hour, 24 * time.Hour} {
+		for _, timeout := range []time.Duration{12 * time.Second, time.Minute, time.Hour, 24 * time.Hour} {
 			forward(t, sessions, timeout)
 		}
 		sessions.Close(t.Context())

@@ -8,8 +8,13 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
-// maxTTL limits how long the lease of a crashed process remains.
-const maxTTL = 128 * TTL
+const (
+	// maxTTL limits how long the lease of a crashed process remains.
+	maxTTL = 128 * TTL
+	// openTime is how much time a forwarded write must have to wait for its session to open. That takes one or
+	// two commits, which a shorter deadline may not allow for.
+	openTime = 10 * time.Second
+)
 
 // Set has the implicit sessions of an embedded store. Each holds a lease only while it is used.
 type Set struct {
@@ -35,17 +40,22 @@ func (s *Set) Txn(ctx context.Context, txn model.Txn) (model.TxnResult, error) {
 }
 
 // Do executes a forwarded write exactly once; see Resolve. The session outlasts ctx's deadline even if it can't be
-// renewed, so that a caller who is cut off meanwhile still learns the outcome.
+// renewed, so that a caller who is cut off meanwhile still learns the outcome. If the deadline is near and the session
+// is not open, Do fails without an attempt.
 func Do[T any](ctx context.Context, s *Set, attempt func(context.Context) (T, error)) (T, error) {
 	deadline, _ := ctx.Deadline()
 	left := time.Until(deadline)
-	for _, session := range s.forwarded {
+	var session *Implicit
+	for _, session = range s.forwarded {
 		// A lease is renewed after a third of its TTL, so more than half of it is always left.
 		if left <= session.ttl/2 {
-			return run(ctx, session, attempt)
+			break
 		}
 	}
-	return run(ctx, s.forwarded[len(s.forwarded)-1], attempt)
+	if left < openTime {
+		return run(ctx, session, session.joinOrOpenLater, attempt)
+	}
+	return run(ctx, session, session.acquire, attempt)
 }
 
 // Reset is Implicit.Reset for all sessions.
