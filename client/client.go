@@ -16,6 +16,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/api/session"
 	"github.com/ledgerkv/ledgerkv/internal/api/txscope"
 	"github.com/ledgerkv/ledgerkv/internal/base/clock"
+	"github.com/ledgerkv/ledgerkv/internal/base/lookup"
 )
 
 // remoteDB lets Client embed a txscope.Remote without exporting a field.
@@ -42,6 +43,8 @@ type Client struct {
 	// listed is closed by noteListed, when the first request for the members has ended.
 	listed     chan struct{}
 	noteListed func()
+	// endLookups ends the client's use of lookup.System.
+	endLookups func()
 	inspectCaller
 
 	mu sync.Mutex
@@ -86,6 +89,7 @@ func Open(opts Options) (*Client, error) {
 	c.configured = len(c.endpoints)
 	c.listed = make(chan struct{})
 	c.noteListed = sync.OnceFunc(func() { close(c.listed) })
+	c.endLookups = lookup.System.Hold()
 	c.binding = make(chan struct{}, 1)
 	if opts.ClusterID != "" {
 		c.lineage.Store(&rpc.Welcome{Lineage: []string{strings.ToLower(opts.ClusterID)}})
@@ -114,6 +118,7 @@ func (c *Client) Close() error {
 		e.close()
 	}
 	c.loops.Wait()
+	c.endLookups()
 	return nil
 }
 

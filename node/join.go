@@ -99,6 +99,8 @@ type joinState struct {
 	late            lateAddresses
 	// names runs the lookups of a Transport that is a resolver.
 	names lookup.Table
+	// endLookups ends the node's use of lookup.System. It is nil until the node has started.
+	endLookups func()
 	// loading is set while a backup is written to the open replicas; see Options.Restore.
 	loading atomic.Bool
 }
@@ -107,6 +109,14 @@ func (js *joinState) init(n *Node) {
 	js.node = n
 	js.names.Resolve = func(ctx context.Context, seed string) ([]string, error) {
 		return n.opts.Transport.(resolver).Resolve(ctx, seed)
+	}
+}
+
+// stopLookups ends the lookups that the node's loops have left running.
+func (js *joinState) stopLookups() {
+	js.names.Close()
+	if js.endLookups != nil {
+		js.endLookups()
 	}
 }
 

@@ -72,10 +72,6 @@ func (l *locator) canAsk() bool {
 
 // start runs the rounds until the node is closed.
 func (l *locator) start() {
-	l.node.stopped.Go(func() {
-		<-l.node.stop
-		l.node.join.names.Close()
-	})
 	if !l.canAsk() {
 		return
 	}

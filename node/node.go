@@ -15,6 +15,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/base/fs/journal"
 	"github.com/ledgerkv/ledgerkv/internal/base/listen"
 	"github.com/ledgerkv/ledgerkv/internal/base/logqueue"
+	"github.com/ledgerkv/ledgerkv/internal/base/lookup"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/witness"
 	"github.com/ledgerkv/ledgerkv/ledger"
@@ -353,6 +354,7 @@ func (n *Node) warnUnreachable() {
 // start runs every loop in its own goroutine, and starts the ticker.
 func (n *Node) start() {
 	n.started = true
+	n.join.endLookups = lookup.System.Hold()
 	n.watchdog.Start()
 	for _, l := range n.Loops() {
 		n.run(l, nil)
@@ -555,6 +557,7 @@ func (n *Node) close() error {
 		}
 	}
 	n.stopped.Wait()
+	n.join.stopLookups()
 	n.watchdog.Close()
 	for _, r := range n.replicas() {
 		if !r.failed() {

@@ -144,3 +144,23 @@ func TestASilentIPFamilyDoesNotHideTheOther(t *testing.T) {
 		require.NoError(t, d.dialWithin(2*stagger))
 	})
 }
+
+func TestALookupEndsWithTheLastHolder(t *testing.T) {
+	withDNS(t, func(t *testing.T, d *dns) {
+		d.set(30*time.Second, "192.0.2.1")
+		first, second := d.Hold(), d.Hold()
+		require.ErrorIs(t, d.Poll(t.Context(), "abandoned", Prompt).Err, ErrPending)
+		first()
+		first()
+		require.ErrorIs(t, d.Poll(t.Context(), "abandoned", Prompt).Err, ErrPending)
+		require.EqualValues(t, 1, d.lookups.Load())
+
+		began := time.Now()
+		second()
+		d.running.Wait()
+		require.Zero(t, time.Since(began))
+
+		time.AfterFunc(time.Second, d.Hold())
+		require.NoError(t, d.Await(t.Context(), "awaited").Err)
+	})
+}

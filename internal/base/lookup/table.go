@@ -6,6 +6,7 @@ import (
 	"maps"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -24,7 +25,7 @@ const (
 var ErrPending = errors.New("DNS has not answered yet")
 
 // System asks net.DefaultResolver for the IP addresses of hosts. Like that resolver, it belongs to the process: it is
-// never closed, and its lookups end by themselves.
+// never closed. Its lookups end by themselves, or with the last client or node that holds it.
 var System = &Table{Resolve: resolveHost}
 
 func resolveHost(ctx context.Context, host string) (found []string, err error) {
@@ -55,12 +56,15 @@ type Table struct {
 	latest  map[string]*attempt
 	sweptAt time.Time
 	closed  bool
+	holders int
 }
 
 // attempt is one lookup.
 type attempt struct {
 	began  time.Time
 	cancel context.CancelFunc
+	// waiting counts the calls that use the attempt.
+	waiting atomic.Int32
 	// previous is the result of the lookup before, or has ErrPending.
 	previous Result
 	// result is set, under Table.mu, before done is closed. Until then, ended is zero.
@@ -72,13 +76,16 @@ type attempt struct {
 // Poll starts a lookup unless one is running, and waits until that is as old as patience, or ctx ends. It then returns
 // the previous result instead. If the previous lookup was slow too, it does not wait.
 func (t *Table) Poll(ctx context.Context, name string, patience time.Duration) Result {
-	return t.start(name).poll(ctx, patience)
+	a := t.start(name)
+	defer a.waiting.Add(-1)
+	return a.poll(ctx, patience)
 }
 
 // Await is Poll for a caller that can do nothing without an address. If the previous lookup found none, it waits
 // for the running one until ctx ends.
 func (t *Table) Await(ctx context.Context, name string) Result {
 	a := t.start(name)
+	defer a.waiting.Add(-1)
 	if r := a.poll(ctx, Prompt); r.Err == nil {
 		return r
 	}
@@ -87,6 +94,28 @@ func (t *Table) Await(ctx context.Context, name string) Result {
 	case <-ctx.Done():
 	}
 	return a.current()
+}
+
+// Hold registers a user of the table, and returns a function that ends that use. When the last use ends, the lookups
+// for which nobody waits are canceled and forgotten, so that no goroutine outlives the program's clients and nodes.
+func (t *Table) Hold() (release func()) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.holders++
+	return sync.OnceFunc(func() {
+		t.mu.Lock()
+		defer t.mu.Unlock()
+		t.holders--
+		if t.holders > 0 {
+			return
+		}
+		for name, a := range t.latest {
+			if a.ended.IsZero() && a.waiting.Load() == 0 {
+				a.cancel()
+				delete(t.latest, name)
+			}
+		}
+	})
 }
 
 // Close ends the running lookups, and waits for them. Later ones fail.
@@ -100,15 +129,17 @@ func (t *Table) Close() {
 	t.running.Wait()
 }
 
-// start returns the running lookup of a name, which may be new.
+// start returns the running lookup of a name, which may be new. It counts the caller as waiting.
 func (t *Table) start(name string) *attempt {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	last := t.latest[name]
 	if last != nil && last.ended.IsZero() {
+		last.waiting.Add(1)
 		return last
 	}
 	a := &attempt{began: time.Now(), done: make(chan struct{})}
+	a.waiting.Add(1)
 	if t.closed {
 		a.result.Err = net.ErrClosed
 		close(a.done)
