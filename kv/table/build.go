@@ -35,7 +35,7 @@ type BuildOptions struct {
 //
 // Build stops at a row that it cannot index, for example with a *DuplicateError or a *DecodeError.
 // Replace or delete that row and call Build again. If the index is dropped during the build, Build
-// fails with ErrNotBuilt. If the store has no space for a new index, Build removes what it has built.
+// fails with ErrNotBuilt.
 func (x *Secondary[I, K, V]) Build(ctx context.Context, db model.DB) error {
 	return x.BuildWith(ctx, db, BuildOptions{})
 }
@@ -46,7 +46,7 @@ func (x *Secondary[I, K, V]) BuildWith(ctx context.Context, db model.DB, opts Bu
 		return err
 	}
 	b := builder{table: x.table, index: x.index, db: db, batchRows: opts.BatchRows, progress: opts.Progress}
-	return b.buildOrRemove(ctx)
+	return b.build(ctx)
 }
 
 // builder adds rows to one generation of an index.
@@ -62,8 +62,6 @@ type builder struct {
 	keepsPending bool
 	// scanned is the number of rows that the build has passed.
 	scanned int
-	// staged is set once stage has passed all rows.
-	staged bool
 }
 
 func (b *builder) keys() indexKeys { return b.table.indexKeys(b.index.name, b.generation) }
@@ -75,42 +73,24 @@ func (b *builder) report(rows int) {
 }
 
 func (b *builder) build(ctx context.Context) error {
-	r, err := b.start(ctx)
-	if err != nil {
-		return err
-	}
-	return b.resume(ctx, r)
-}
-
-// start begins a build or joins one, and returns the index's record.
-func (b *builder) start(ctx context.Context) (r indexRecord, err error) {
-	err = maintain(ctx, b.db, func(tx *txn.Tx) (err error) {
+	var r indexRecord
+	err := maintain(ctx, b.db, func(tx *txn.Tx) (err error) {
 		r, err = b.begin(tx)
 		return err
 	})
 	b.generation = r.Generation
-	if err != nil || r.Built() {
-		return r, err
-	}
-	// An interrupted drop or a restore may have left keys.
-	return r, b.table.purge(ctx, b.db, b.index.name, max(r.Generation, 1)-1)
-}
-
-// resume does what remains of a build. r is the result of start.
-func (b *builder) resume(ctx context.Context, r indexRecord) error {
-	if r.State == tablecatalog.Ready {
-		return nil
+	if err != nil || r.State == tablecatalog.Ready {
+		return err
 	}
 	if !r.Built() {
+		// An interrupted drop or a restore may have left keys.
+		if err := b.table.purge(ctx, b.db, b.index.name, max(r.Generation, 1)-1); err != nil {
+			return err
+		}
 		if err := inBatches(ctx, b.db, b.batchRows, b.batch); err != nil {
 			return err
 		}
 	}
-	return b.finish(ctx)
-}
-
-// finish adds the pending rows to an index that is built.
-func (b *builder) finish(ctx context.Context) error {
 	if _, err := b.catchUp(ctx); err != nil {
 		return err
 	}
@@ -140,38 +120,17 @@ func (b *builder) readRecord(tx *txn.Tx) (catalog, indexRecord, error) {
 	c, err := b.table.readCatalog(inTx{tx})
 	r := c.Indexes[b.index.name]
 	if err == nil && (!r.Maintained() || r.Generation != b.generation) {
-		err = b.table.indexError(b.index.name, ErrNotBuilt, "%w", errDropped)
+		err = b.table.indexError(b.index.name, ErrNotBuilt, "it was dropped during the build")
 	}
 	return c, r, err
 }
 
-// batch is scan, and lets queries use the index after the last row.
-func (b *builder) batch(tx *txn.Tx, limit *batchLimit) (more bool, err error) {
-	more, err = b.scan(tx, limit)
-	if more || err != nil {
-		return more, err
-	}
-	return false, b.markBuilt(tx)
-}
-
-// markBuilt lets queries use the index. REQUIRES: scan has reported in this transaction that no row remains.
-func (b *builder) markBuilt(tx *txn.Tx) error {
-	c, r, err := b.readRecord(tx)
-	if err != nil || r.Built() {
-		return err
-	}
-	r.Lagging = true
-	r.Rebuild = false
-	b.table.writeCatalog(tx, c.With(b.index.name, r))
-	return nil
-}
-
-// scan indexes the next rows and advances the build.
+// batch indexes the next rows and advances the build.
 //
 // It lists the rows untracked, so that busy rows cannot starve the build. That is safe because every
 // write since begin has indexed or marked its row. A row can therefore cause only one conflict.
-func (b *builder) scan(tx *txn.Tx, limit *batchLimit) (more bool, err error) {
-	_, r, err := b.readRecord(tx)
+func (b *builder) batch(tx *txn.Tx, limit *batchLimit) (more bool, err error) {
+	c, r, err := b.readRecord(tx)
 	if err != nil {
 		return false, err
 	}
@@ -179,12 +138,10 @@ func (b *builder) scan(tx *txn.Tx, limit *batchLimit) (more bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	if !b.staged {
-		tx.OnCommit(func(model.Revision) {
-			b.scanned = at.Rows
-			b.report(at.Rows)
-		})
-	}
+	tx.OnCommit(func(model.Revision) {
+		b.scanned = at.Rows
+		b.report(at.Rows)
+	})
 	if r.Built() {
 		return false, nil
 	}
@@ -209,7 +166,13 @@ func (b *builder) scan(tx *txn.Tx, limit *batchLimit) (more bool, err error) {
 		at.pass(rowKey)
 	}
 	writeProgress(tx, b.keys().progress(), at)
-	return more, nil
+	if more {
+		return true, nil
+	}
+	r.Lagging = true
+	r.Rebuild = false
+	b.table.writeCatalog(tx, c.With(b.index.name, r))
+	return false, nil
 }
 
 // indexOrMark adds a row that has no entries and no mark to the index.
@@ -302,8 +265,7 @@ func (t *core) purge(ctx context.Context, db model.DB, index string, last uint64
 		}
 		for g := generation; g <= last; g++ {
 			// The generations start over when the table is dropped, so this one may be in use again.
-			// With Rebuild, a restore may be writing its keys.
-			if r := c.Indexes[index]; (r.Maintained() || r.Rebuild) && r.Generation == g {
+			if r := c.Indexes[index]; r.Maintained() && r.Generation == g {
 				continue
 			}
 			prefix := string(t.indexKeys(index, g))

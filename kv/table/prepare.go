@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/clock"
@@ -40,10 +39,6 @@ type PrepareOptions struct {
 // Replace or delete the row, and call it again. Once an index has been built, no row fails Prepare, so
 // you can always roll back. Queries and [Secondary.Verify] report such a row.
 //
-// Queries can use the new indexes once all of them are built. If the store has no space for one, Prepare removes them
-// all, and fails with kv.ErrQuota or kv.ErrDiskFull. A replica that is building them too may fail with ErrNotBuilt.
-// Migrations are not undone, and neither are the indexes of the tables listed before one with a pending migration.
-//
 // Prepare fails with ErrEncodingMismatch or ErrIndexMismatch if a declaration contradicts the store, for
 // example if a field has changed from a number to a string. It has then changed nothing for other programs.
 func Prepare(ctx context.Context, db model.DB, tables ...Any) error {
@@ -52,28 +47,19 @@ func Prepare(ctx context.Context, db model.DB, tables ...Any) error {
 
 // PrepareWith is Prepare with options.
 func PrepareWith(ctx context.Context, db model.DB, opts PrepareOptions, tables ...Any) error {
-	p := preparation{db: db, opts: opts}
-	for i := 0; i < len(tables) && !p.refused(); i++ {
-		p.prepare(ctx, tables[i].untyped())
+	var errs []error
+	for _, t := range tables {
+		errs = append(errs, t.untyped().prepareWhenServing(ctx, db, opts))
 	}
-	p.complete(ctx)
-	if p.refused() {
-		for _, table := range tables {
-			t := table.untyped()
-			p.note(t, t.removeUnfinished(ctx, db, t.declaredIndexes()))
-		}
-	}
-	return errors.Join(p.errs...)
+	return errors.Join(errs...)
 }
 
 // catchUpPause is the time between attempts on a replica that is catching up.
 const catchUpPause = 50 * time.Millisecond
 
-// whenServing repeats a step while the replica is catching up. Each step records its progress, so none is applied
-// twice.
-func whenServing(ctx context.Context, step func() error) error {
+func (t *core) prepareWhenServing(ctx context.Context, db model.DB, opts PrepareOptions) error {
 	for {
-		err := step()
+		err := t.prepare(ctx, db, opts) // Each step records its progress, so none is applied twice.
 		if !errors.Is(err, fault.ErrCatchingUp) {
 			return err
 		}
@@ -83,142 +69,39 @@ func whenServing(ctx context.Context, step func() error) error {
 	}
 }
 
-// preparation is one call of Prepare.
-type preparation struct {
-	db   model.DB
-	opts PrepareOptions
-	// staged has the new indexes that have all rows, but that no query can use yet.
-	staged []*builder
-	// waiting has the tables whose retired indexes stay until the staged ones are in use.
-	waiting []*core
-	errs    []error
-	// failed has the tables that one of errs is about.
-	failed []*core
-}
-
-// note records the result of a step, and reports whether that has succeeded.
-func (p *preparation) note(t *core, err error) bool {
-	if err != nil {
-		p.errs = append(p.errs, err)
-		p.failed = append(p.failed, t)
-	}
-	return err == nil
-}
-
-// run is note for a step that waits for the replica.
-func (p *preparation) run(ctx context.Context, t *core, step func() error) bool {
-	return p.note(t, whenServing(ctx, step))
-}
-
-// refused reports whether this replica, or another that builds the same indexes, has run out of space.
-func (p *preparation) refused() bool {
-	return slices.ContainsFunc(p.errs, func(err error) bool { return lacksSpace(err) || errors.Is(err, errDropped) })
-}
-
-func (p *preparation) reporter(t *core, step string) func(int) {
-	return func(rows int) {
-		if p.opts.Progress != nil {
-			p.opts.Progress(t.name+": "+step, rows)
-		}
-	}
-}
-
-// prepare does a table's work, up to the staging of its new indexes.
-func (p *preparation) prepare(ctx context.Context, t *core) {
-	admitted := p.run(ctx, t, func() error {
-		// A program without the right to write must start all the same, and the next step reports other causes.
-		if err := t.purgeLeftovers(ctx, p.db); errors.Is(err, fault.ErrCatchingUp) {
-			return err
-		}
-		return t.admit(ctx, p.db)
-	})
-	if !admitted || !p.migrate(ctx, t) {
-		return
-	}
-	for _, x := range t.declaredIndexes() {
-		b := &builder{table: t, index: x, db: p.db, progress: p.reporter(t, "index "+x.name), keepsPending: true}
-		p.run(ctx, t, func() error { return p.build(ctx, b) })
-		if p.refused() {
-			return
-		}
-	}
-	p.waiting = append(p.waiting, t)
-	if len(p.staged) == 0 {
-		p.complete(ctx)
-	}
-}
-
-// migrate runs a table's pending migrations, and reports whether they have succeeded.
-func (p *preparation) migrate(ctx context.Context, t *core) bool {
-	var pending []migration
-	ok := p.run(ctx, t, func() (err error) {
-		pending, err = t.pendingMigrations(&snapshot{ctx: ctx, db: p.db})
-		return err
-	})
-	if len(pending) == 0 {
-		return ok
-	}
-	p.complete(ctx) // A migration may query the indexes of the earlier tables.
-	return !p.refused() && p.run(ctx, t, func() error {
-		for _, m := range pending {
-			if err := t.migrate(ctx, p.db, m, p.reporter(t, "migration "+m.name)); err != nil {
-				return fmt.Errorf("table %s: migration %s: %w", t.name, m.name, err)
+func (t *core) prepare(ctx context.Context, db model.DB, opts PrepareOptions) error {
+	t.mu.RLock()
+	indexes := t.indexes
+	migrations := t.migrations
+	t.mu.RUnlock()
+	reporter := func(step string) func(int) {
+		return func(rows int) {
+			if opts.Progress != nil {
+				opts.Progress(t.name+": "+step, rows)
 			}
 		}
-		return nil
-	})
-}
-
-// build stages a new index, or brings another up to date.
-func (p *preparation) build(ctx context.Context, b *builder) error {
-	r, err := b.start(ctx)
-	if err != nil {
+	}
+	if err := t.admit(ctx, db); err != nil {
 		return err
 	}
-	if isUnfinished(r) {
-		err := b.stage(ctx)
+	for _, m := range migrations {
+		if err := t.migrate(ctx, db, m, reporter("migration "+m.name)); err != nil {
+			return fmt.Errorf("table %s: migration %s: %w", t.name, m.name, err)
+		}
+	}
+	var errs []error
+	for _, x := range indexes {
+		b := builder{table: t, index: x, db: db, progress: reporter("index " + x.name), keepsPending: true}
+		err := b.build(ctx)
 		if err == nil {
-			p.staged = append(p.staged, b)
+			err = txn.Read(ctx, db, func(tx *txn.Tx) error { return t.checkSample(inTx{tx}, x, b.keys()) })
 		}
+		errs = append(errs, err)
+	}
+	if err := errors.Join(errs...); err != nil {
 		return err
 	}
-	if err := b.resume(ctx, r); err != nil {
-		return err
-	}
-	return b.checkSample(ctx)
-}
-
-func (b *builder) checkSample(ctx context.Context) error {
-	return txn.Read(ctx, b.db, func(tx *txn.Tx) error { return b.table.checkSample(inTx{tx}, b.index, b.keys()) })
-}
-
-// complete lets queries use the staged indexes, and then drops the retired ones.
-func (p *preparation) complete(ctx context.Context) {
-	staged := p.staged
-	waiting := p.waiting
-	p.staged = nil
-	p.waiting = nil
-	if p.refused() {
-		return
-	}
-	if err := whenServing(ctx, func() error { return publish(ctx, p.db, staged) }); err != nil {
-		p.errs = append(p.errs, err)
-		return
-	}
-	for _, b := range staged {
-		p.run(ctx, b.table, func() error {
-			// It is too late to remove the index, and queries find the pending rows. So the program may start.
-			if err := b.finish(ctx); err != nil && !lacksSpace(err) {
-				return err
-			}
-			return b.checkSample(ctx)
-		})
-	}
-	for _, t := range waiting {
-		if !slices.Contains(p.failed, t) {
-			p.run(ctx, t, func() error { return t.dropRetired(ctx, p.db, p.opts.DropUndeclared) })
-		}
-	}
+	return t.dropRetired(ctx, db, opts.DropUndeclared)
 }
 
 // admit registers the table for Prepare.

@@ -45,7 +45,7 @@ func (b *builder) rebuild(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return b.buildOrRemove(ctx)
+	return b.build(ctx)
 }
 
 // forEach calls visit with each key under prefix, without the prefix, in batches that may be repeated.
