@@ -5,9 +5,9 @@ go 1.26.0
 require (
 	filippo.io/age v1.3.2
 	github.com/go-logr/logr v1.4.4
-	github.com/ledgerkv/ledgerkv v0.0.0-20261231163210-9ef68a992687
-	github.com/ledgerkv/ledgerkv/kv/archive/remote v0.0.0-20261231163336-33dacd00390d
-	github.com/ledgerkv/ledgerkv/kv/etcd v0.0.0-20261231163336-cfddde12fb21
+	github.com/ledgerkv/ledgerkv v0.0.0-20261231191313-8dcfafd230f4
+	github.com/ledgerkv/ledgerkv/kv/archive/remote v0.0.0-20261231192947-e1c67851cd21
+	github.com/ledgerkv/ledgerkv/kv/etcd v0.0.0-20261231192943-e1ec1f03b32d
 	github.com/spf13/cobra v1.10.2
 	github.com/spf13/pflag v1.0.10
 	github.com/stretchr/testify v1.12.1
