@@ -138,6 +138,23 @@ func TestCloseCanTakeAnArchivesFirstBackup(t *testing.T) {
 	})
 }
 
+func TestCloseFinishesASlowLastBackup(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := newBackupTest(t, 1, fewTicks, &kv.ArchiveOptions{Interval: time.Hour})
+		time.Sleep(time.Second)
+		b.storage.lose("")
+		last := b.write(0, "key", 1, 10)
+		b.storage.onPut(func(ctx context.Context, _ string) error {
+			time.Sleep(4 * time.Second)
+			return ctx.Err()
+		})
+		began := time.Now()
+		b.Stop(0)
+		require.Greater(t, time.Since(began), 15*time.Second)
+		b.requireRestored(1, last)
+	})
+}
+
 func TestAHungArchiveDelaysCloseOnlyUntilTheDeadline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBackupTest(t, 1, fewTicks, &kv.ArchiveOptions{})

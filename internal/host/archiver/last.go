@@ -17,12 +17,14 @@ import (
 // quorum: each node adds the entries that it knows to be committed, unless the archive has them.
 
 const (
+	// lastBackupTimeout is how long a stuck archive delays Close, and lastBackupLimit how long a slow backup does.
 	lastBackupTimeout = 10 * time.Second
+	lastBackupLimit   = time.Minute
 	// lastBackupPause keeps nodes that close together from writing at once.
 	lastBackupPause = 300 * time.Millisecond
 )
 
-// Finish asks the job for its last backup, and waits until that is done, ctx ends or lastBackupTimeout has passed.
+// Finish asks the job for its last backup, and waits until that is done, ctx ends or its time is up.
 // All writes that were acknowledged before asOf must have reached this node's replicas. Call Finish once, after
 // Host.Closing has ended. A failure is only logged.
 func (a *Archiver) Finish(ctx context.Context, asOf time.Time) {
@@ -30,11 +32,20 @@ func (a *Archiver) Finish(ctx context.Context, asOf time.Time) {
 		return
 	}
 	a.drained <- asOf
-	select {
-	case <-a.done:
-	case <-ctx.Done():
-	case <-time.After(lastBackupTimeout):
-		a.reportLastBackup(context.DeadlineExceeded)
+	began := time.Now()
+	for pause := lastBackupTimeout; ; pause = time.Second {
+		select {
+		case <-a.done:
+			return
+		case <-ctx.Done():
+			return
+		case <-time.After(pause):
+		}
+		// The disks may go with the process, so a backup that can still finish is worth the wait.
+		if a.storage.isStuck() || time.Since(began) >= lastBackupLimit {
+			a.reportLastBackup(context.DeadlineExceeded)
+			return
+		}
 	}
 }
 
