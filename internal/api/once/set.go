@@ -11,7 +11,7 @@ import (
 const (
 	// maxTTL limits how long the lease of a crashed process remains.
 	maxTTL = 128 * TTL
-	// openTime is how much time a forwarded write must have to wait for its session to open. That takes one or
+	// A forwarded write waits for its session to open only if it has more than openTime left. That takes one or
 	// two commits, which a shorter deadline may not allow for.
 	openTime = 10 * time.Second
 )
@@ -52,7 +52,7 @@ func Do[T any](ctx context.Context, s *Set, attempt func(context.Context) (T, er
 			break
 		}
 	}
-	if left < openTime {
+	if left <= openTime {
 		return run(ctx, session, session.joinOrOpenLater, attempt)
 	}
 	return run(ctx, session, session.acquire, attempt)
