@@ -69,6 +69,14 @@ func (a *attributes) commit(changes []statemachine.Attribute, publish func()) {
 	}
 }
 
+// clear drops all attributes. Snapshots keep theirs.
+func (a *attributes) clear() {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.tree.Clear(false)
+	a.bytes = 0
+}
+
 // snapshot calls pin, and returns the pinned state together with its attributes.
 func (a *attributes) snapshot(pin func() pinned) (pinned, *btree.BTreeG[attribute]) {
 	a.mu.Lock()

@@ -148,7 +148,7 @@ func (b *batch) Commit(applied statemachine.Index) error {
 	if applied < was.applied {
 		return fmt.Errorf("btree: commit at applied index %d, expected at least %d", applied, was.applied)
 	}
-	now := &state{applied: applied, revision: b.revision, events: e.events.tail, epoch: was.epoch}
+	now := &state{contents: e.contents, applied: applied, revision: b.revision, events: e.events.tail, epoch: was.epoch}
 	if b.compacted != was.epoch.compacted {
 		now.epoch = &epoch{compacted: b.compacted}
 		e.epochs = append(e.epochs, now.epoch)

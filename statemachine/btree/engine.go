@@ -18,9 +18,8 @@ type Engine struct {
 	// collected is the memory of the versions that those snapshots have yet to return.
 	collected atomic.Int64
 
-	table  *table
-	order  *order
-	events *events
+	// contents is for the writing goroutine. Readers use that of the state which they have pinned.
+	*contents
 
 	attributes *attributes
 
@@ -41,14 +40,22 @@ type Engine struct {
 	broken error
 }
 
+// contents holds all versions of all keys. An engine has the same one until it is closed.
+type contents struct {
+	table  *table
+	order  *order
+	events *events
+}
+
+func newContents() *contents {
+	return &contents{table: newTable(), order: newOrder(), events: &events{}}
+}
+
 // New returns an empty engine.
 func New() *Engine {
 	first := &epoch{}
-	e := &Engine{
-		table: newTable(), order: newOrder(), events: &events{},
-		attributes: newAttributes(), epochs: []*epoch{first},
-	}
-	e.state.Store(&state{epoch: first})
+	e := &Engine{contents: newContents(), attributes: newAttributes(), epochs: []*epoch{first}}
+	e.state.Store(&state{contents: e.contents, epoch: first})
 	return e
 }
 
@@ -109,7 +116,7 @@ func (e *Engine) GetIf(buf, key []byte, rev statemachine.Revision, found *Lookup
 		return err
 	}
 	*found = Lookup{Revision: rev, Applied: s.applied}
-	if v := e.at(key, rev); v != nil && (admit == nil || admit(len(v.data()))) {
+	if v := s.contents.at(key, rev); v != nil && (admit == nil || admit(len(v.data()))) {
 		found.Item, found.Found = v.itemIn(append(buf[:0], v.data()...)), true
 	}
 	s.unpin()
@@ -131,10 +138,19 @@ func (e *Engine) Durable() statemachine.Index { return 0 }
 // Flush does nothing.
 func (e *Engine) Flush() error { return nil }
 
-// Close closes the engine. The garbage collector frees the engine's memory once nothing refers to
-// the engine or its views. Close is idempotent.
+// Close closes the engine. The garbage collector frees the engine's memory once its views and
+// snapshots are gone, even if the engine is still referred to. Close must not overlap with a write.
+// It is idempotent.
 func (e *Engine) Close() error {
-	e.closed.Store(true)
+	// closed is set first, and readers check it after they have pinned a state. So none reads the empty contents.
+	if e.closed.Swap(true) {
+		return nil
+	}
+	e.contents = newContents()
+	last := *e.state.Load()
+	last.contents = e.contents
+	e.state.Store(&last)
+	e.attributes.clear()
 	return nil
 }
 
@@ -154,10 +170,10 @@ func (e *Engine) link(at *slot, was, v *version) {
 
 // at returns a key's version at a revision: a put, or nil if the key is not there. REQUIRES: the
 // caller pins a state that has the revision.
-func (e *Engine) at(key []byte, rev statemachine.Revision) *version {
-	v := e.table.get(key)
+func (c *contents) at(key []byte, rev statemachine.Revision) *version {
+	v := c.table.get(key)
 	for v != nil && v.mod > rev {
-		v = e.events.older(v)
+		v = c.events.older(v)
 	}
 	if !v.live() {
 		return nil

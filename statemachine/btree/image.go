@@ -14,13 +14,15 @@ import (
 // snapshot has been read or closed. Any goroutine may call Image, and one goroutine at a time may
 // read the snapshot.
 func (e *Engine) Image() (statemachine.Image, error) {
-	if e.closed.Load() {
-		return nil, statemachine.ErrClosed
-	}
 	e.snapshots.Add(1)
 	s, attributes := e.attributes.snapshot(e.pin)
+	c := &cursor{engine: e, state: s, walk: walk{order: s.contents.order}, attributes: attributes}
+	if e.closed.Load() { // after the pin; see Close
+		_ = c.Close()
+		return nil, statemachine.ErrClosed
+	}
 	head := image.Header{Applied: s.applied, Revision: s.revision, Compacted: s.epoch.compacted}
-	return image.New(head, &cursor{engine: e, state: s, walk: walk{order: e.order}, attributes: attributes}), nil
+	return image.New(head, c), nil
 }
 
 // cursor walks the versions of a pinned state.
@@ -82,9 +84,9 @@ func (c *cursor) collectKey() {
 	compacted, first := c.state.epoch.compacted, len(c.versions)
 	if c.fetched == 0 {
 		c.fetched = min(len(c.keys), prefetchKeys)
-		c.engine.prefetchHistory(c.keys[:c.fetched], compacted)
+		c.state.contents.prefetchHistory(c.keys[:c.fetched], compacted)
 	}
-	for v := c.engine.table.get(c.keys[0]); v != nil; v = c.engine.events.older(v) {
+	for v := c.state.contents.table.get(c.keys[0]); v != nil; v = c.state.contents.events.older(v) {
 		if v.mod <= c.state.revision {
 			c.versions = append(c.versions, v)
 			c.hold(versionMemory(v.size()))

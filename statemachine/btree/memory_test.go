@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/ledgerkv/ledgerkv/statemachine"
 )
 
 func liveHeap() int64 {
@@ -79,4 +81,30 @@ func TestMemoryIncludesWhatASnapshotKeeps(t *testing.T) {
 	require.Greater(t, e.Memory().History, int64(4<<20))
 	require.NoError(t, snapshot.Close())
 	require.Zero(t, e.Memory().History)
+}
+
+func TestCloseFreesTheKeysButDoesNotDisturbARunningRead(t *testing.T) {
+	const keys, valueBytes = 100, 50_000
+	e := New()
+	b := e.Begin()
+	b.Advance()
+	for i := range keys {
+		_, err := b.Put([]byte{byte(i)}, make([]byte, valueBytes), 0)
+		require.NoError(t, err)
+	}
+	require.NoError(t, b.Commit(1))
+	full := liveHeap()
+
+	view, err := e.View(statemachine.Latest)
+	require.NoError(t, err)
+	seen := 0
+	require.NoError(t, view.Range(statemachine.RangeOptions{}, func(statemachine.Item) bool {
+		seen++
+		return e.Close() == nil
+	}))
+	require.Equal(t, keys, seen)
+	require.NoError(t, view.Close())
+	require.Greater(t, full-liveHeap(), int64(keys*valueBytes))
+	require.ErrorIs(t, e.Get(nil, []byte{0}, statemachine.Latest, new(Lookup)), statemachine.ErrClosed)
+	require.EqualValues(t, 1, e.Applied())
 }

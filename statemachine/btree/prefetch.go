@@ -11,7 +11,7 @@ const prefetchKeys = 32
 
 // Prefetch loads the keys' latest versions into the CPU cache, to speed up access to those keys. It
 // does not change the state. Call it from the goroutine that writes to the engine, or while a view is open.
-func (e *Engine) Prefetch(keys [][]byte) { e.table.prefetch(keys) }
+func (e *Engine) Prefetch(keys [][]byte) { e.state.Load().contents.table.prefetch(keys) }
 
 // prefetch fetches the slots and the newest versions of keys. A search waits for memory at each of
 // the two. Here each step is taken for many keys in one short loop, so that the waits overlap.
@@ -50,14 +50,14 @@ const prefetchDepth = 32
 
 // prefetchHistory is prefetch for the older versions, too, of at most prefetchKeys keys. It goes
 // back one version of all keys at a time. REQUIRES: the caller pins compacted.
-func (e *Engine) prefetchHistory(keys [][]byte, compacted statemachine.Revision) {
-	e.table.prefetch(keys)
+func (c *contents) prefetchHistory(keys [][]byte, compacted statemachine.Revision) {
+	c.table.prefetch(keys)
 	versions := make([]*version, 0, prefetchKeys)
 	for _, key := range keys {
-		versions = append(versions, e.table.get(key))
+		versions = append(versions, c.table.get(key))
 	}
-	e.events.mu.RLock()
-	defer e.events.mu.RUnlock()
+	c.events.mu.RLock()
+	defer c.events.mu.RUnlock()
 	for depth := 0; depth < prefetchDepth && len(versions) > 0; depth++ {
 		events := make([]uint64, 0, prefetchKeys)
 		for _, v := range versions {
@@ -67,7 +67,7 @@ func (e *Engine) prefetchHistory(keys [][]byte, compacted statemachine.Revision)
 		}
 		versions = versions[:len(events)]
 		for i, number := range events {
-			versions[i] = e.events.at(number - 1).replaced
+			versions[i] = c.events.at(number - 1).replaced
 		}
 		var sum uint64
 		for _, v := range versions { // without a branch on what is loaded, which would wait for it

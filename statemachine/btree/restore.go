@@ -26,6 +26,7 @@ func (e *Engine) Restore(src statemachine.ChunkSource) error {
 		return errNotEmpty
 	}
 	if err := e.restore(src); err != nil {
+		e.attributes.clear()
 		e.broken = fmt.Errorf("btree: restore: %w", err)
 		return e.broken
 	}
@@ -38,10 +39,10 @@ func (e *Engine) restore(src statemachine.ChunkSource) error {
 		return err
 	}
 	head := r.Header()
-	var attributes []statemachine.Attribute
 	r.OnAttribute(func(a statemachine.Attribute) error {
-		attributes = append(attributes,
-			statemachine.Attribute{Key: bytes.Clone(a.Key), Value: append([]byte{}, a.Value...)})
+		// Each is added at once, so that Memory counts it while the rest is loaded.
+		own := statemachine.Attribute{Key: bytes.Clone(a.Key), Value: append([]byte{}, a.Value...)}
+		e.attributes.commit([]statemachine.Attribute{own}, func() {})
 		return nil
 	})
 	l := newLoader(e, head)
@@ -52,11 +53,11 @@ func (e *Engine) restore(src statemachine.ChunkSource) error {
 	l.pushEvents()
 	l.fillTable()
 	now := &state{
-		applied: head.Applied, revision: head.Revision, events: e.events.tail,
+		contents: e.contents, applied: head.Applied, revision: head.Revision, events: e.events.tail,
 		epoch: &epoch{compacted: head.Compacted},
 	}
 	e.epochs = append(e.epochs, now.epoch)
-	e.attributes.commit(attributes, func() { e.state.Store(now) })
+	e.state.Store(now)
 	return nil
 }
 

@@ -31,7 +31,7 @@ func (v *view) Get(key []byte) (statemachine.Item, bool, error) {
 	if err := v.open(); err != nil {
 		return statemachine.Item{}, false, err
 	}
-	if found := v.engine.at(key, v.revision); found != nil {
+	if found := v.contents.at(key, v.revision); found != nil {
 		return found.item(), true, nil
 	}
 	return statemachine.Item{}, false, nil
@@ -41,13 +41,13 @@ func (v *view) Range(opts statemachine.RangeOptions, fn func(statemachine.Item) 
 	if err := v.open(); err != nil {
 		return err
 	}
-	w := walk{order: v.engine.order, revision: v.revision, from: opts.From, to: opts.To, reverse: opts.Reverse}
+	w := walk{order: v.contents.order, revision: v.revision, from: opts.From, to: opts.To, reverse: opts.Reverse}
 	for slice := w.next(); len(slice) > 0; slice = w.next() {
 		for i, key := range slice {
 			if i%prefetchKeys == 0 {
-				v.engine.table.prefetch(slice[i:min(i+prefetchKeys, len(slice))])
+				v.contents.table.prefetch(slice[i:min(i+prefetchKeys, len(slice))])
 			}
-			found := v.engine.at(key, v.revision)
+			found := v.contents.at(key, v.revision)
 			if found == nil {
 				continue
 			}
@@ -70,7 +70,7 @@ func (v *view) Events(from statemachine.Revision, fn func(statemachine.Event) bo
 	if from <= v.state.epoch.compacted {
 		return statemachine.ErrCompacted
 	}
-	v.engine.events.visit(from, v.state.events, func(found *version) bool {
+	v.contents.events.visit(from, v.state.events, func(found *version) bool {
 		return found.mod <= v.revision && fn(found.change())
 	})
 	return nil
