@@ -2,6 +2,7 @@ package ledger
 
 import (
 	"io"
+	"runtime"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -80,6 +81,21 @@ func (r *rig) splits(prev raft.EntryID, bufs [][]byte) (size int) {
 		}
 	}
 	return size
+}
+
+func TestRecordsFromDiskTakeLittleMoreMemoryThanTheirSize(t *testing.T) {
+	r := newRig(t, func(o *Options) { o.SegmentSize = 4 << 20 })
+	r.append(1, 300, 10_000)
+	r.write(nil)
+	r.evict()
+	prev, last := raft.EntryID{Index: 10, Term: 1}, raft.EntryID{Index: 20, Term: 1}
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	_, got, _, err := r.l.Records(prev, last, 4<<20, nil)
+	runtime.ReadMemStats(&after)
+	require.NoError(t, err)
+	require.Equal(t, last, got)
+	require.Less(t, after.TotalAlloc-before.TotalAlloc, uint64(1<<20))
 }
 
 func TestRecordsChecksBothIDs(t *testing.T) {

@@ -114,6 +114,9 @@ func (l *Ledger) recordsFromDisk(prev, last raft.EntryID, maxBytes int) ([]byte,
 	// The cursor notices only the truncations after its seek, and one may have come before.
 	l.mu.Lock()
 	err := l.idx.holds(prev, last)
+	if err == nil { // The result keeps the whole window in memory, so that ends soon after last.
+		maxBytes = int(min(int64(maxBytes), l.idx.bytesAround(prev.Index+1, last.Index)))
+	}
 	l.mu.Unlock()
 	if err != nil {
 		return nil, prev, errStale
@@ -144,6 +147,17 @@ func (l *Ledger) recordsFromDisk(prev, last raft.EntryID, maxBytes int) ([]byte,
 		return nil, prev, c.mismatchError(last, got)
 	}
 	return c.scan.buf[:n:n], got, nil
+}
+
+// bytesAround returns the distance between the waypoints that enclose the entries [first, last], which is at least
+// their size. REQUIRES: the mutex, and the log has them.
+func (x *index) bytesAround(first, last raft.Index) int64 {
+	s := x.segmentFor(last)
+	end := s.tip.End
+	if next := s.pointNumber(last) + 1; next < len(s.points) {
+		end = s.points[next].pos
+	}
+	return int64(end - x.segmentFor(first).pointFor(first).pos)
 }
 
 // mismatchError returns the error for an entry on disk that differs from the index. That is corruption,
