@@ -117,6 +117,7 @@ func open() (*kv.Store, error) {
 	port := server.PortOptions{Client: cmp.Or(os.Getenv("ORDERS_CLIENT"), ":7411")}
 	return kv.Open(kv.Options{
 		Dir:       cmp.Or(os.Getenv("ORDERS_DIR"), "data"),
+		Engine:    kv.Pebble,
 		Listen:    cmp.Or(os.Getenv("ORDERS_LISTEN"), ":7412"),
 		Seeds:     strings.Split(os.Getenv("ORDERS_SEEDS"), ","),
 		Voters:    3,
