@@ -8,6 +8,7 @@ import (
 
 	"github.com/google/btree"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/paging"
 	"github.com/ledgerkv/ledgerkv/internal/base/clock"
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -52,6 +53,7 @@ type load struct {
 	// revision is that of the last page, and readAt is when its read began.
 	revision model.Revision
 	readAt   time.Duration
+	gauge    paging.Gauge
 }
 
 // run follows the store until the mirror stops.
@@ -158,6 +160,10 @@ func (f *follower[K, V]) readPage() error {
 	page, err := f.mirror.db.Range(f.mirror.life, l.next)
 	if err != nil {
 		return fmt.Errorf("loading the keys: %w", err)
+	}
+	if err := l.gauge.Add(0, paging.Size(page.Items)+len(page.Items)*model.ItemOverheadBytes); err != nil {
+		// Another attempt would fill the memory again.
+		return fmt.Errorf("%w: %w", fault.Permanent("loading the keys"), err)
 	}
 	times, err := f.deadlinesOf(page.Items)
 	if err != nil {

@@ -55,7 +55,11 @@ func Read(ctx context.Context, store Store, opts model.RangeOptions, limit uint6
 // the newest revision.
 func Current(ctx context.Context, store Store, opts model.WatchOptions) (model.WatchBatch, error) {
 	var batch model.WatchBatch
+	var gauge Gauge
 	for page, err := range Read(ctx, store, model.RangeOptions{Prefix: opts.Prefix, From: opts.From, To: opts.To}, 0) {
+		if err == nil && page.More {
+			err = gauge.Add(len(page.Items), Size(page.Items))
+		}
 		if err != nil {
 			return model.WatchBatch{}, err
 		}

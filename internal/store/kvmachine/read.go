@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/budget"
+	"github.com/ledgerkv/ledgerkv/internal/api/paging"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/statemachine"
 	"github.com/ledgerkv/ledgerkv/statemachine/btree"
@@ -176,13 +177,19 @@ func newScan(view statemachine.View, hold *budget.Hold, opts model.RangeOptions,
 		}}
 }
 
-// run reads all steps, unless ctx is done or the machine is closed.
+// run reads all steps, unless ctx is done, the machine is closed or memory runs out. So it is not for the applier.
 func (r *rangeScan) run(ctx context.Context, m *Machine) error {
+	var gauge paging.Gauge
 	for r.more {
+		before := len(r.sink.result.Items)
 		if err := m.readStep(r.sink.hold, r.step); err != nil {
 			return err
 		}
-		if err := ctx.Err(); r.more && err != nil {
+		if !r.more {
+			break
+		}
+		added := r.sink.result.Items[before:]
+		if err := cmp.Or(ctx.Err(), gauge.Add(len(added), paging.Size(added))); err != nil {
 			return err
 		}
 	}
