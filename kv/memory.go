@@ -33,10 +33,8 @@ const (
 	memoryInterval = time.Second
 	// memorySteps is how many checks there are while the stores write as much as their memory holds.
 	memorySteps = 256
-	// pebbleMemTables is about how many times the size of a memtable Pebble keeps on the heap at its peak, and
-	// usualMemTables how many while it is busy.
+	// pebbleMemTables is about how many times the size of a memtable Pebble keeps on the heap at its peak.
 	pebbleMemTables = 9
-	usualMemTables  = 7
 )
 
 // memoryPlan divides a memory limit. All sizes are in bytes, and 0 without a limit.
@@ -107,12 +105,9 @@ func newHostMemory(opts *HostOptions, log *slog.Logger) *hostMemory {
 			return memlimit.Amount{}
 		}
 		m.cacheBytes = cmp.Or(opts.CacheBytes, memlimit.DefaultCache(free))
-		m.memTableBytes = 8 << 20
-		if free > 0 {
-			// The first host keeps memtables that are large enough to be fast, however small the limit is.
-			m.memTableBytes = min(max(free/64, max(1<<20/m.rank, 256<<10)), m.memTableBytes)
-		}
-		return memlimit.Amount{Heap: m.cacheBytes/5 + usualMemTables*m.memTableBytes, Outside: m.cacheBytes / 5 * 4}
+		// The first host keeps memtables that are large enough to be fast, however small the limit is.
+		m.memTableBytes = memlimit.DefaultMemTable(free, max(1<<20/m.rank, 256<<10))
+		return memlimit.OfPebble(m.cacheBytes, m.memTableBytes)
 	})
 	m.meter = kvmachine.NewMeter(m.budget, m.claim, func(need int64) { m.logOverflow(log, need) })
 	m.replan(limits)

@@ -12,6 +12,7 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/base/memlimit"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
@@ -136,6 +137,10 @@ func (a *Archive) readAhead(ctx context.Context, parts iter.Seq2[part, error]) i
 		ctx, cancel := context.WithCancel(ctx)
 		var queue []chan content
 		var queued int64
+		most := int64(readAheadBytes)
+		if heap := memlimit.Find(0).Heap(); heap > 0 {
+			most = min(most, heap/16)
+		}
 		defer func() {
 			cancel()
 			for _, done := range queue {
@@ -160,7 +165,7 @@ func (a *Archive) readAhead(ctx context.Context, parts iter.Seq2[part, error]) i
 				}
 				done <- c
 			}()
-			for len(queue) >= readAheadFiles || len(queue) > 0 && queued >= readAheadBytes {
+			for len(queue) >= readAheadFiles || (len(queue) > 0 && queued >= most) {
 				if !deliver() {
 					return
 				}

@@ -86,3 +86,18 @@ func DefaultCache(total int64) int64 {
 	}
 	return min(max(total/8, 1<<20), largest)
 }
+
+// DefaultMemTable is DefaultCache for one of Pebble's memtables.
+func DefaultMemTable(total, smallest int64) int64 {
+	const largest = 8 << 20
+	if total == 0 {
+		return largest
+	}
+	return min(max(total/64, smallest), largest)
+}
+
+// OfPebble returns the memory of a busy Pebble database with the given sizes.
+func OfPebble(cache, memTable int64) Amount {
+	const memTables = 7
+	return Amount{Heap: cache/5 + memTables*memTable, Outside: cache / 5 * 4}
+}

@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/fs"
+	"github.com/ledgerkv/ledgerkv/internal/base/memlimit"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/identity"
 	"github.com/ledgerkv/ledgerkv/internal/offline/salvage"
@@ -122,12 +123,57 @@ func (d Directory) find(id *datadir.Identity, cluster *identity.File) (raft.Grou
 	return 0, fmt.Errorf("%w: expected one of %q, found %q", model.ErrNoGroup, names, d.Group)
 }
 
+// mayExceedMemory reports whether the node has Pebble. Only then can a store be larger than memory.
+func (d Directory) mayExceedMemory() bool {
+	_, err := os.Stat(filepath.Join(d.Dir, datadir.EnginesDir))
+	return err == nil
+}
+
+// Salvage replays what is readable of the replica in dir, even if entries are missing. It uses only the fields Dir and
+// InMemory. Close the copy.
+func (d Directory) Salvage(ctx context.Context, dir string, log *ledger.Inspection) (*Copy, *salvage.State, error) {
+	if d.mayExceedMemory() && memlimit.Find(0).Total() > 0 {
+		if c, state, err := d.salvageOnDisk(ctx, dir, log); err == nil {
+			return c, state, nil
+		}
+		// A salvage is a last resort, so it goes on without a usable temporary directory.
+	}
+	state, err := salvage.Read(ctx, fs.ReadOnly, dir, log, d.InMemory)
+	if err != nil {
+		return nil, nil, err
+	}
+	return &Copy{Machine: state.Machine.(*kvmachine.Machine)}, state, nil
+}
+
+func (d Directory) salvageOnDisk(
+	ctx context.Context, dir string, log *ledger.Inspection,
+) (*Copy, *salvage.State, error) {
+	scratch, err := newScratch(ctx)
+	if err != nil {
+		return nil, nil, err
+	}
+	c := &Copy{scratch: scratch}
+	state, err := salvage.Read(ctx, fs.ReadOnly, dir, log, &copier{Factory: d.InMemory, ctx: ctx, scratch: scratch})
+	if err == nil {
+		c.Machine = state.Machine.(countedMachine).Machine
+		// A fault of the temporary database must not pass for damage, and so cut the salvage short.
+		err = context.Cause(scratch.guarded)
+		if faults := errors.Join(state.Faults...); errors.Is(faults, statemachine.ErrNoSpace) {
+			err = faults
+		}
+	}
+	if err != nil {
+		c.Close()
+		return nil, nil, err
+	}
+	return c, state, nil
+}
+
 // fill loads the replica in dir into c.
 func (c *Copy) fill(
 	ctx context.Context, d Directory, files fs.FS, dir string, log *ledger.Inspection,
 ) (_ *salvage.State, err error) {
-	// Only a node with Pebble can have a store that is larger than memory.
-	if _, err := os.Stat(filepath.Join(d.Dir, datadir.EnginesDir)); err == nil {
+	if d.mayExceedMemory() {
 		if c.scratch, err = newScratch(ctx); err != nil {
 			return nil, err
 		}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/clock"
+	"github.com/ledgerkv/ledgerkv/internal/base/memlimit"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/statemachine"
 	"github.com/ledgerkv/ledgerkv/statemachine/pebble"
@@ -17,7 +18,8 @@ import (
 
 // scratch is a Pebble database in a temporary directory.
 type scratch struct {
-	dir string
+	dir   string
+	claim *memlimit.Claim
 	// engines is an interface so that importers don't compile Pebble's generic types.
 	engines interface {
 		Stop()
@@ -37,8 +39,9 @@ func newScratch(ctx context.Context) (_ *scratch, err error) {
 	if s.dir, err = os.MkdirTemp("", "ledgerkv-replay-"); err != nil {
 		return nil, fmt.Errorf("creating a temporary directory for the replay; set TMPDIR to a writable one: %w", err)
 	}
-	engines, err := pebble.Open(s.dir, pebble.Options{})
+	engines, err := pebble.Open(s.dir, s.claimMemory())
 	if err != nil {
+		s.claim.Release()
 		if errors.Is(err, statemachine.ErrNoSpace) {
 			err = needsSpace(err)
 		}
@@ -48,6 +51,22 @@ func newScratch(ctx context.Context) (_ *scratch, err error) {
 	s.guarded, s.stop = context.WithCancelCause(ctx)
 	s.guard.Go(s.failOnFullDisk)
 	return s, nil
+}
+
+// claimMemory sizes the database from what the process's budget has left, as a node does.
+func (s *scratch) claimMemory() pebble.Options {
+	budget := memlimit.BudgetFor(0)
+	limits := budget.Limits()
+	opts := pebble.Options{MergeBytes: limits.Heap() / 16}
+	s.claim = budget.Claim(limits.Total(), func(free int64) memlimit.Amount {
+		if _, history := budget.Data(); free > 0 {
+			free = max(free-2*history, 1) // A replay often follows a large delete, whose values are still in memory.
+		}
+		opts.CacheBytes = memlimit.DefaultCache(free)
+		opts.MemTableBytes = memlimit.DefaultMemTable(free, 1<<20)
+		return memlimit.OfPebble(opts.CacheBytes, opts.MemTableBytes)
+	})
+	return opts
 }
 
 // newMachine returns an empty machine.
@@ -90,5 +109,6 @@ func (s *scratch) close(m *kvmachine.Machine) {
 		_ = m.Close()
 	}
 	_ = s.engines.Close()
+	s.claim.Release()
 	_ = os.RemoveAll(s.dir)
 }

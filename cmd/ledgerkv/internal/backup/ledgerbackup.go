@@ -15,7 +15,6 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/base/fs"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
 	"github.com/ledgerkv/ledgerkv/internal/offline/replay"
-	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/ledger"
 	"github.com/ledgerkv/ledgerkv/node"
@@ -35,7 +34,8 @@ The backup does not include streams. To keep them, use "ledgerkv recover" instea
 
 The command stops applying entries at the first damaged entry after the snapshot. If the command detects
 that entries may be missing, it exits with an error, but first backs up whatever data it has loaded.
-Nothing in DIR is changed. The whole store must fit in memory.`,
+Nothing in DIR is changed. The store is loaded into memory. Under a memory limit (a cgroup or GOMEMLIMIT),
+a store on Pebble is copied into $TMPDIR instead, if that has the space.`,
 		Examples: [][2]string{
 			{"@ ledger backup ledgerkv-dev/n1 store.json", "write the backup to store.json"},
 			{"@ ledger backup /var/lib/ledgerkv/n1 --group orders store.json", "select one of several stores"},
@@ -89,18 +89,18 @@ func backupFromDisk(ctx context.Context, call *cli.Call, p ledgerLocation, in *l
 	if err != nil {
 		return err
 	}
-	s, err := node.Salvage(ctx, fs.ReadOnly, p.dir, in, inMemory)
+	store, s, err := replay.Directory{Dir: p.node, InMemory: inMemory}.Salvage(ctx, p.dir, in)
 	if err != nil {
 		return err
 	}
-	defer s.Machine.Close()
+	defer store.Close()
 	for _, f := range s.Faults {
 		fmt.Fprintf(call.Err, "%s: %v\n", p.named(in), explainFault(f))
 	}
 	fmt.Fprintf(call.Err, "%s: everything up to entry %d of term %d; the last entries may never have been committed\n",
 		p.named(in), s.Last.Index, s.Last.Term)
 	err = backupTo(call.Args[1:], call.Out, call.Err, func(w io.Writer) (backup.Found, error) {
-		all, streams, err := replay.WriteBackup(ctx, s.Machine.(*kvmachine.Machine), w)
+		all, streams, err := replay.WriteBackup(ctx, store.Machine, w)
 		if streams {
 			fmt.Fprintln(call.Err, StreamsNote)
 		}
