@@ -20,6 +20,7 @@ import (
 
 func main() {
 	serve.CaptureLibraryLogs()
+	serve.LimitCommandHeap()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	p := program()
 	p.Exit = os.Exit

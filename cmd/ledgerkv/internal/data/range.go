@@ -2,6 +2,7 @@ package data
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"flag"
 	"fmt"
@@ -116,11 +117,10 @@ type RangeJSON struct {
 
 func (s *selection) print(ctx context.Context, call *cli.Call, c model.DB, opts client.RangeOptions) error {
 	w := bufio.NewWriter(call.Out)
-	var items []itemJSON
+	list := jsonRange{w: w, values: s.values}
 	all, err := backup.Pages(ctx, c, opts, s.limit, func(item client.Item) error {
 		if s.out == output.JSON {
-			items = append(items, s.values.item(item, !s.keysOnly))
-			return nil
+			return list.add(item, !s.keysOnly)
 		}
 		return s.line(w, item)
 	})
@@ -128,9 +128,51 @@ func (s *selection) print(ctx context.Context, call *cli.Call, c model.DB, opts 
 		return err
 	}
 	if s.out == output.JSON {
-		return s.values.writeJSON(call.Out, RangeJSON{all, items})
+		err = list.end(all)
 	}
-	return w.Flush()
+	return cmp.Or(err, w.Flush())
+}
+
+// heldBytes is how much of a range is collected before its JSON is printed.
+const heldBytes = 2 << 20
+
+// jsonRange prints a RangeJSON. A large one may not fit in memory, so its items are printed as they arrive, before the
+// totals. w keeps any error of writing.
+type jsonRange struct {
+	w      *bufio.Writer
+	values valueFormat
+	held   []itemJSON
+	bytes  int
+	begun  bool
+}
+
+func (r *jsonRange) add(item client.Item, withValue bool) error {
+	r.held = append(r.held, r.values.item(item, withValue))
+	r.bytes += len(item.Key) + len(item.Value) + model.ItemOverheadBytes
+	if r.bytes <= heldBytes {
+		return nil
+	}
+	for _, held := range r.held {
+		if r.begun {
+			fmt.Fprint(r.w, ",")
+		} else {
+			fmt.Fprint(r.w, `{"items": [`)
+		}
+		r.begun = true
+		if err := r.values.writeJSON(r.w, held); err != nil {
+			return err
+		}
+	}
+	r.held = nil
+	return nil
+}
+
+func (r *jsonRange) end(all backup.Found) error {
+	if !r.begun {
+		return r.values.writeJSON(r.w, RangeJSON{all, r.held})
+	}
+	_, err := fmt.Fprintf(r.w, `], "revision": %d, "count": %d, "more": %t}`+"\n", all.Revision, all.Count, all.More)
+	return err
 }
 
 func (s *selection) line(w *bufio.Writer, item client.Item) error {

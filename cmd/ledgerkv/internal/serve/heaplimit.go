@@ -14,6 +14,13 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv"
 )
 
+// LimitCommandHeap is limitHeap for any command, since some load a whole store. A server sets its own limit later.
+func LimitCommandHeap() {
+	if os.Getenv("GOMEMLIMIT") == "" {
+		debug.SetMemoryLimit(heapLimit(memlimit.Cgroup(), 0))
+	}
+}
+
 // limitHeap tells the garbage collector about the node's memory limit, unless GOMEMLIMIT is set.
 // Otherwise it lets garbage grow beyond that limit, and the kernel kills the process. cgroup returns the
 // container's limit, which limitHeap follows until stop is called.
