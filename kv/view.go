@@ -28,7 +28,7 @@ func (s *Store) View(ctx context.Context, opts GetOptions) (*View, error) {
 		return nil, err
 	}
 	nothing := RangeOptions{Revision: opts.Revision, From: []byte{1}, To: []byte{0}}
-	at, err := kvmachine.Read(s.replica, func(m *kvmachine.Machine) (RangeResult, error) {
+	at, err := kvmachine.ReadContext(ctx, s.replica, func(m *kvmachine.Machine) (RangeResult, error) {
 		return m.Range(ctx, nothing)
 	})
 	if err != nil {

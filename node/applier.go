@@ -37,6 +37,10 @@ type applyState struct {
 	unreadable atomic.Bool
 	// abandon, if not nil, is why the machine must not be used any more. Any goroutine to applier.
 	abandon atomic.Pointer[error]
+	// displaced is a machine whose memory a snapshot needs. Snapshots loop to applier.
+	displaced atomic.Pointer[currentMachine]
+	// inTurn is set while the applier may be using the machine. Applier to snapshots loop.
+	inTurn atomic.Bool
 	// answering is set while writes have been removed from waiting or readWaiting but may not have their
 	// outcome yet. Applier to Drain.
 	answering atomic.Bool
@@ -140,8 +144,13 @@ func (s *applyState) turn() (more bool) {
 	if s.r.closing.requested.Load() {
 		return false
 	}
+	s.inTurn.Store(true)
+	defer s.inTurn.Store(false)
 	s.switchMachine()
 	s.abandonMachine()
+	if s.isDisplaced() {
+		return false
+	}
 	if g, ok := s.machine.(gate); ok {
 		entered, err := g.TryEnter(func() { s.r.node.applier.work.add(s.r) })
 		if s.blocked.Store(!entered); err != nil {

@@ -194,7 +194,7 @@ func (ms *machineSet) rebuild(
 	}
 	for _, meta := range fitting {
 		progress := Opening{Step: "loading the snapshot", Total: meta.Bytes}
-		err := ms.restore(machine, meta, func(struct{}) bool {
+		err := ms.restore(machine, meta, nil, func(struct{}) bool {
 			progress.Done = min(progress.Done+fillBytes, progress.Total)
 			return ms.r.reportOpening(progress) == nil
 		})
@@ -236,13 +236,15 @@ var errAheadOfSnapshot = errors.New("the machine is ahead of the snapshot from w
 
 // restore fills a machine from a snapshot, and leaves it at the snapshot's index. It calls pause
 // periodically, and gives up when that returns false. The parameter of pause is unused: iter.Pull,
-// which runs installations, requires one.
-func (ms *machineSet) restore(machine statemachine.Machine, meta snapshot.Meta, pause func(struct{}) bool) error {
+// which runs installations, requires one. replaced, if not nil, may be displaced.
+func (ms *machineSet) restore(
+	machine statemachine.Machine, meta snapshot.Meta, replaced *currentMachine, pause func(struct{}) bool,
+) error {
 	reader, err := ms.snapshots.store.Open(meta)
 	if err != nil {
 		return err
 	}
-	chunks := &pacedReader{chunks: reader, pause: pause, total: meta.Bytes}
+	chunks := &pacedReader{chunks: reader, pause: pause, total: meta.Bytes, replica: ms.r, replaced: replaced}
 	if err := errors.Join(machine.Restore(chunks), reader.Close()); err != nil {
 		return err
 	}

@@ -127,7 +127,7 @@ func (m *snapshots) rebuildLocally(n *lostMachine, now raft.Monotonic) bool {
 // replayInto makes next's machine from the snapshot that ends at from, if any, and the log after it.
 func (ms *machineSet) replayInto(next *installedMachine, from raft.Base, pause func(struct{}) bool) (err error) {
 	if from.ID.Index > 0 {
-		next.machine, err = ms.openFrom(from, next.place, pause)
+		next.machine, err = ms.openFrom(from, next.place, nil, pause)
 	} else if err = ms.factory.Drop(next.place); err == nil {
 		if next.machine, err = ms.factory.Open(next.place); err == nil {
 			ms.add(next.machine)

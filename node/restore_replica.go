@@ -78,7 +78,8 @@ func (g *loadedGroup) resume(ctx context.Context) (err error) {
 			return err
 		}
 		next.place = r.machines.place(r.ledger.EngineEpoch() + 1)
-		next.machine, err = r.machines.openFrom(next.base, next.place, func(struct{}) bool { return ctx.Err() == nil })
+		next.machine, err = r.machines.openFrom(next.base, next.place, nil,
+			func(struct{}) bool { return ctx.Err() == nil })
 		if err == nil {
 			err = r.ledger.CommitEngineEpoch(next.place.Epoch)
 		}

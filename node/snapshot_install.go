@@ -23,6 +23,7 @@ import (
 //  5. The owner tells the core.
 //
 // A crash before step 3 leaves the old log and state, a crash after it the new ones.
+// If both machines don't fit in memory, see snapshot_displace.go.
 
 // installedMachine is a state machine that was filled from a snapshot. The group file names it
 // already, and the applier has to switch to it.
@@ -124,6 +125,9 @@ type pacedReader struct {
 	bytes  int
 	// read counts all bytes that Next has returned, of total.
 	read, total uint64
+	replica     *replica
+	// replaced is the machine that the snapshot may displace, or nil.
+	replaced *currentMachine
 }
 
 // Progress lets a machine estimate its final size while it loads the snapshot.
@@ -179,8 +183,11 @@ func (m *snapshots) installationPrepared(f *installation) {
 		return
 	}
 	if f.err != nil {
-		r.log.Error("a snapshot could not be installed; the log and the machine stay as they were",
+		r.log.Error("a snapshot could not be installed; the log and the machine's files stay as they were",
 			"image", f.base.ID, "err", f.err)
+		if r.apply.isDisplaced() {
+			r.abandonState(errDisplaced)
+		}
 		r.snapshots.installing.Store(false)
 		m.reportLater(r, false, func(d *driver) { d.core.Installed(f.base, false) })
 		return
@@ -206,7 +213,7 @@ func (m *snapshots) prepare(
 	next := &installedMachine{base: base, place: r.machines.place(r.ledger.EngineEpoch())}
 	if r.opts.Factory != nil {
 		next.place = r.machines.place(next.place.Epoch + 1)
-		machine, err := r.machines.openFrom(base, next.place, pause)
+		machine, err := r.machines.openFrom(base, next.place, m.displaceable(r), pause)
 		if errors.Is(err, errNoSnapshotAt) { // the place is empty now
 			next.fetchTo = later
 		}
@@ -222,9 +229,9 @@ func (m *snapshots) prepare(
 	return reset, next, err
 }
 
-// openFrom fills the machine at a new place from the snapshot that ends at base.
+// openFrom fills the machine at a new place from the snapshot that ends at base. For replaced, see restore.
 func (ms *machineSet) openFrom(
-	base raft.Base, place statemachine.Place, pause func(struct{}) bool,
+	base raft.Base, place statemachine.Place, replaced *currentMachine, pause func(struct{}) bool,
 ) (statemachine.Machine, error) {
 	if err := ms.factory.Drop(place); err != nil { // left over from an earlier attempt
 		return nil, fmt.Errorf("dropping the machine's epoch %d: %w", place.Epoch, err)
@@ -237,7 +244,7 @@ func (ms *machineSet) openFrom(
 		if err != nil {
 			return nil, fmt.Errorf("opening the machine: %w", err)
 		}
-		if err := ms.restore(machine, meta, pause); err != nil {
+		if err := ms.restore(machine, meta, replaced, pause); err != nil {
 			return nil, errors.Join(err, machine.Close(), ms.factory.Drop(place))
 		}
 		ms.add(machine)
@@ -295,6 +302,7 @@ func (s *applyState) useMachine(next *installedMachine) {
 	s.machine, s.reader = next.machine, s.ledger.Reader(next.base.ID.Index+1)
 	s.progress.noteFloor(next.machine, next.base.ID.Index)
 	old := s.snapshots.current.Swap(&currentMachine{next.machine, next.place})
+	s.displaced.Store(nil)
 	if !next.replayed {
 		s.snapshots.note(next.base)
 	}

@@ -169,11 +169,11 @@ func (m *snapshots) restoreLostState(r *replica, meta snapshot.Meta) bool {
 	f.next = &installedMachine{base: meta.Base, place: place, sameLog: true}
 	f.step, f.stop = iter.Pull(func(pause func(struct{}) bool) {
 		if !inPlace {
-			f.next.machine, f.err = r.machines.openFrom(meta.Base, place, pause)
+			f.next.machine, f.err = r.machines.openFrom(meta.Base, place, r.snapshots.current.Load(), pause)
 			return
 		}
 		f.next.machine = r.snapshots.current.Load().machine
-		f.err = r.machines.restore(f.next.machine, meta, pause)
+		f.err = r.machines.restore(f.next.machine, meta, nil, pause)
 	})
 	m.installations = append(m.installations, f)
 	return true

@@ -182,10 +182,18 @@ func (g Group) Current() *Machine { return Of(g.Group) }
 // Read reads from the current machine, and again from its successor if a snapshot replaced it
 // meanwhile. A machine that has failed stops the replica: others can serve the same state.
 func Read[T any](r Replica, ask func(*Machine) (T, error)) (T, error) {
+	return ReadContext(context.Background(), r, ask)
+}
+
+// ReadContext is Read with a context, which ends the wait for the successor of an unloaded machine.
+func ReadContext[T any](ctx context.Context, r Replica, ask func(*Machine) (T, error)) (T, error) {
 	for {
 		m := r.Current()
 		result, err := ask(m)
 		if errors.Is(err, statemachine.ErrClosed) {
+			if err := m.awaitSuccessor(ctx, r); err != nil {
+				return result, err
+			}
 			if r.Current() != m {
 				continue
 			}

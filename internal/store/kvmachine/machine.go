@@ -72,6 +72,8 @@ type Machine struct {
 	// memory does not take it.
 	open   sync.RWMutex
 	closed bool
+	// unloaded is set, together with closed, from unload until Close. Guarded by open.
+	unloaded *unloadedState
 }
 
 // Deleted, as Result.Data, is the number of keys that a delete removed.
@@ -312,10 +314,12 @@ func (m *Machine) Image() (statemachine.Image, error) { return m.engine.Image() 
 func (m *Machine) Restore(chunks statemachine.ChunkSource) error {
 	m.changing <- struct{}{}
 	defer func() { <-m.changing }()
-	err := m.engine.Restore(m.metered.forecasting(chunks))
+	chunks, loaded := m.metered.forecasting(chunks)
+	err := m.engine.Restore(chunks)
 	if err == nil {
 		err = m.load()
 	}
+	loaded()
 	m.measure()
 	m.watchers.Publish(nil, m.engine.Revision())
 	return err
@@ -325,6 +329,7 @@ func (m *Machine) Restore(chunks statemachine.ChunkSource) error {
 func (m *Machine) Close() error {
 	m.watchers.Close()
 	m.streams.committed.stop(statemachine.ErrClosed)
+	m.closeUnloaded()
 	m.open.Lock()
 	defer m.open.Unlock()
 	if m.closed {

@@ -2,8 +2,8 @@ package kvmachine
 
 import "github.com/ledgerkv/ledgerkv/statemachine"
 
-// A replica must load its snapshot and apply its log, whether or not they fit. So all that it can do is to say what
-// it needs before the process is killed.
+// A replica must load its snapshot and apply its log, whether or not they fit. So all that it can do is to free the
+// state that a snapshot replaces, and to say what it needs before the process is killed.
 
 // expect reports an overflow if the budget's data can't grow by more bytes.
 func (t *Meter) expect(more int64) {
@@ -22,32 +22,89 @@ type sizedChunks interface {
 	statemachine.ChunkSource
 	SkipDigest()
 	Progress() (read, total uint64)
+	Replaced() statemachine.Machine
+	Displace() error
 }
 
-// forecasting returns chunks, and has the meter expect what a B-tree will need for them.
-func (d *metered) forecasting(chunks statemachine.ChunkSource) statemachine.ChunkSource {
+// forecasting returns chunks, and has the meter expect what a B-tree will need for them. Call loaded before the
+// machine is measured.
+func (d *metered) forecasting(chunks statemachine.ChunkSource) (_ statemachine.ChunkSource, loaded func()) {
 	sized, ok := chunks.(sizedChunks)
 	if !ok || d.engine == nil {
-		return chunks
+		return chunks, func() {}
 	}
-	return forecast{sized, d}
+	f := &forecast{sizedChunks: sized, into: d}
+	if old, ok := sized.Replaced().(embedder); ok {
+		f.old = old.base()
+	}
+	return f, f.end
 }
 
-// forecast extrapolates from the part of a snapshot that is loaded. The snapshot's size alone says little, since small
+// forecast follows the memory of a snapshot while it is loaded. The snapshot's size alone says little, since small
 // keys take several times as much memory.
 type forecast struct {
 	sizedChunks
 	into *metered
+	// old is the machine that the snapshot replaces, or nil. unloaded is set once its keys are freed.
+	old      *Machine
+	unloaded bool
+	// charged is this snapshot's part of Budget.AddLoading.
+	charged int64
 }
 
 // Next returns the next chunk. It runs on the goroutine that writes to the engine.
-func (f forecast) Next() ([]byte, error) {
+func (f *forecast) Next() ([]byte, error) {
 	read, total := f.Progress()
 	memory, meter := f.into.engine.Memory(), f.into.meter
-	loaded := memory.Live + memory.History
+	loaded, replaced := memory.Live+memory.History, f.oldBytes()
+	if err := f.makeRoom(loaded, replaced); err != nil {
+		return nil, err
+	}
 	live, history := meter.budget.Data()
-	if read > 0 && live+history+loaded > meter.most.Load()/2 { // An earlier sample may not be typical.
-		meter.expect(int64(float64(loaded) * float64(max(total, read)) / float64(read)))
+	if read > 0 && live+history-replaced+loaded > meter.most.Load()/2 { // An earlier sample may not be typical.
+		meter.expect(int64(float64(loaded)*float64(max(total, read))/float64(read)) - replaced)
 	}
 	return f.sizedChunks.Next()
+}
+
+// oldBytes returns what the budget counts for the replaced machine.
+func (f *forecast) oldBytes() int64 {
+	if f.old == nil {
+		return 0
+	}
+	memory := MemoryOf(f.old)
+	return memory.Live + memory.History
+}
+
+// makeRoom unloads the replaced machine unless both fit. While they do, it goes on serving reads, and survives a
+// failed installation.
+func (f *forecast) makeRoom(loaded, replaced int64) error {
+	// Reserving the old size from the start frees a large state early, before the heap is at its limit.
+	need := max(loaded, replaced)
+	if f.unloaded {
+		need -= replaced // The budget still counts that as data.
+	}
+	meter := f.into.meter
+	loading := meter.budget.AddLoading(need - f.charged)
+	f.charged = need
+	live, history := meter.budget.Data()
+	tight := meter.tight.Load()
+	fits := tight == 0 || live+history+loading < tight
+	if fits || f.unloaded || replaced == 0 {
+		return nil
+	}
+	if err := f.Displace(); err != nil {
+		return err
+	}
+	f.old.unload()
+	f.unloaded = true
+	return nil
+}
+
+// end releases what was reserved for the snapshot.
+func (f *forecast) end() {
+	f.into.meter.budget.AddLoading(-f.charged)
+	if f.unloaded {
+		f.old.metered.release()
+	}
 }

@@ -85,6 +85,9 @@ func (w *Watcher) Next() (model.WatchBatch, bool, error) {
 		batch, ok, err := w.next()
 		switch {
 		case errors.Is(err, statemachine.ErrClosed):
+			if w.machine != nil && w.machine.wakeAtClose(w) {
+				return model.WatchBatch{}, false, nil
+			}
 			serving := w.replica.Serving() // first, as it is nil again once the machine has been replaced
 			if closed := w.machine; w.replica.Current() == closed {
 				return model.WatchBatch{}, false, cmp.Or(serving, node.ErrClosed)
