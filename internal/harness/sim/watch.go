@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/disk"
+	"github.com/ledgerkv/ledgerkv/internal/base/memlimit"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv/access"
@@ -280,6 +281,13 @@ func (f recordedFactory) Open(p statemachine.Place) (statemachine.Machine, error
 		return nil, err
 	}
 	kvmachine.TuneStreams(m.(*kvmachine.Machine), f.all.world.Plan.Streams.Tuning)
+	if f.server%2 == 1 { // These nodes have no memory for two B-trees.
+		budget := new(memlimit.Budget)
+		noCaches := budget.Claim(0, func(int64) memlimit.Amount { return memlimit.Amount{} })
+		meter := kvmachine.NewMeter(budget, noCaches, nil)
+		meter.Watch(0, 1, 0)
+		meter.Count(m.(*kvmachine.Machine))
+	}
 	return &recordedMachine{Machine: m.(*kvmachine.Machine), host: f.all.world.hosts[f.server]}, nil
 }
 
