@@ -14,10 +14,10 @@ type Budget struct {
 	override int64
 	// parent, if set, also counts everything that this budget counts.
 	parent *Budget
+	// loading is what snapshots take beyond the data while they are loaded.
+	loading atomic.Int64
 	// live and history are the data that is kept in memory.
 	live, history atomic.Int64
-	// loading is what snapshots take beyond that while they are loaded.
-	loading atomic.Int64
 	// heap and outside are what the claims use.
 	heap, outside atomic.Int64
 	// claims is the number of claims, and reserved the sum of their sizes.
@@ -49,9 +49,6 @@ func (b *Budget) AddData(live, history int64) {
 	}
 }
 
-// Data returns the bytes of the current keys, and those of the history that is not freed yet.
-func (b *Budget) Data() (live, history int64) { return b.live.Load(), b.history.Load() }
-
 // AddLoading counts a change in the memory of snapshots that are being loaded, and returns their total. It is not part
 // of Data, because writes must not be refused for a second copy that can be freed.
 func (b *Budget) AddLoading(bytes int64) int64 {
@@ -60,6 +57,9 @@ func (b *Budget) AddLoading(bytes int64) int64 {
 	}
 	return b.loading.Add(bytes)
 }
+
+// Data returns the bytes of the current keys, and those of the history that is not freed yet.
+func (b *Budget) Data() (live, history int64) { return b.live.Load(), b.history.Load() }
 
 // Drawn returns what the claims use now. Data must fit beside it.
 func (b *Budget) Drawn() Amount { return Amount{Heap: b.heap.Load(), Outside: b.outside.Load()} }

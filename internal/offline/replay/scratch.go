@@ -59,8 +59,8 @@ func (s *scratch) claimMemory() pebble.Options {
 	limits := budget.Limits()
 	opts := pebble.Options{MergeBytes: limits.Heap() / 16}
 	s.claim = budget.Claim(limits.Total(), func(free int64) memlimit.Amount {
-		if _, history := budget.Data(); free > 0 {
-			free = max(free-2*history, 1) // A replay often follows a large delete, whose values are still in memory.
+		if free > 0 { // A replay often follows a large delete, whose values are no longer data but still on the heap.
+			free = max(min(free, limits.Total()-2*memlimit.LiveHeap()), 1)
 		}
 		opts.CacheBytes = memlimit.DefaultCache(free)
 		opts.MemTableBytes = memlimit.DefaultMemTable(free, 1<<20)
