@@ -163,6 +163,17 @@ step_memory() {
 	go_test -tags "$all_tags" -run TestMemoryStaysBounded -v ./kv/etcd
 }
 
+# CONFINED has flags for the command, such as -run.
+step_confined() {
+	say "no bulk operation is killed in a cgroup of 128 MiB"
+	local flags
+	read -ra flags <<<"${CONFINED:-}"
+	[ "$(id -u)" = 0 ] && [ -d /sys/fs/cgroup/memory ] || missing "root, and Linux with cgroup v1" || return 0
+	need iproute2 command -v ip || return 0
+	go build -ldflags=-s -o "$tmp/confined/" ./cmd/ledgerkv ./internal/harness/chaos/confined
+	.ci/sandbox "$tmp/confined/sandbox" "$tmp/confined/confined" -ledgerkv "$tmp/confined/ledgerkv" "${flags[@]}"
+}
+
 step_drill() {
 	say "a cluster under load archives to a real S3 server, loses every disk, and is restored"
 	local rclone

@@ -26,7 +26,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 350
     env:
-      KUBERNETES_PARTS: control-plane # Its pods, and the step containers, need cgroup v1, which these runners lack.
+      KUBERNETES_PARTS: control-plane # Its pods, and the steps containers and confined, need cgroup v1, which these runners lack.
     steps:
       - uses: actions/checkout@v5
         with: { fetch-depth: 0, persist-credentials: false }
