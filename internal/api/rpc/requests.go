@@ -188,6 +188,16 @@ func (c *serverConn) setReadDeadline(by time.Time) {
 	}
 }
 
+// maxExports bounds the backup reads on a connection. Unlike a watch or a follower, each may keep files open.
+const maxExports = 64
+
+func (c *serverConn) streamLimit(verb Verb) int {
+	if verb == VerbExport {
+		return maxExports
+	}
+	return c.server.opts.MaxStreams
+}
+
 // admit registers a call or returns why it is refused.
 func (c *serverConn) admit(call *Call) (*Error, error) {
 	c.mu.Lock()
@@ -199,15 +209,10 @@ func (c *serverConn) admit(call *Call) (*Error, error) {
 		return nil, fmt.Errorf("%w: request %d is already in progress", ErrMalformed, call.id)
 	case c.draining:
 		return &Error{Code: CodeClosed, Message: "the node closes the connection"}, nil
-	case call.Verb == VerbWatch:
-		if c.watches >= c.server.opts.MaxWatches {
-			return &Error{Code: CodeBusy, Message: fmt.Sprintf("this connection has %d watches", c.watches)}, nil
-		}
-		c.watches++
-	case call.stream && c.streams-c.watches >= c.server.opts.MaxStreams:
+	case call.stream && c.streamsByVerb[call.Verb] >= c.streamLimit(call.Verb):
 		return &Error{
 			Code:    CodeBusy,
-			Message: fmt.Sprintf("%d streams are open on this connection", c.streams-c.watches),
+			Message: fmt.Sprintf("this connection has its limit of %d %s streams", c.streamLimit(call.Verb), call.Verb),
 		}, nil
 	}
 	c.calls[call.id] = call
@@ -215,6 +220,7 @@ func (c *serverConn) admit(call *Call) (*Error, error) {
 	c.requests++
 	if call.stream {
 		c.streams++
+		c.streamsByVerb[call.Verb]++
 	}
 	c.handlers.Add(1)
 	return nil, nil

@@ -58,11 +58,9 @@ type ServerOptions struct {
 	// ones get CodeTooLarge. Default 48 MiB, which is enough for any transaction that the store
 	// accepts.
 	MaxDecodedBytes int
-	// MaxStreams bounds the running streams on a connection. Further ones get CodeBusy. Default 64.
+	// MaxStreams bounds the watches on a connection, and separately its log followers. Further ones get
+	// CodeBusy. Default 16,384, so that one client can follow every log of a cluster.
 	MaxStreams int
-	// MaxWatches bounds the watches on a connection, which don't count toward MaxStreams. Further
-	// ones get CodeBusy. Default 16,384.
-	MaxWatches int
 	// MaxFrame bounds a request's or an answer's body, in bytes. Default DefaultMaxFrame.
 	MaxFrame int
 	// HelloTimeout bounds the handshake of a new connection. Default 5 s.
@@ -85,8 +83,7 @@ func (o ServerOptions) withDefaults() ServerOptions {
 	orDefault(&o.MaxConns, 1024)
 	orDefault(&o.MaxSurplus, o.MaxConns)
 	orDefault(&o.MaxDecodedBytes, 48<<20)
-	orDefault(&o.MaxStreams, 64)
-	orDefault(&o.MaxWatches, 16<<10)
+	orDefault(&o.MaxStreams, 16<<10)
 	orDefault(&o.MaxFrame, DefaultMaxFrame)
 	orDefault(&o.HelloTimeout, 5*time.Second)
 	orDefault(&o.BodyTimeout, 10*time.Second)

@@ -43,20 +43,20 @@ type serverConn struct {
 	// members, if set, is the body of the go-away frame.
 	members atomic.Pointer[MembersResult]
 
-	mu       sync.Mutex
-	calls    map[uint64]*Call
-	timer    deadlineTimer
-	streams  int // includes watches
-	watches  int
-	requests uint64 // admitted since the connection began
-	draining bool
-	greeted  bool // the client's hello has arrived
-	ready    bool // the outbox runs
-	failure  error
+	mu            sync.Mutex
+	calls         map[uint64]*Call
+	timer         deadlineTimer
+	streams       int
+	streamsByVerb map[Verb]int
+	requests      uint64 // admitted since the connection began
+	draining      bool
+	greeted       bool // the client's hello has arrived
+	ready         bool // the outbox runs
+	failure       error
 }
 
 func newServerConn(s *Server, conn net.Conn) *serverConn {
-	c := &serverConn{server: s, conn: conn, calls: map[uint64]*Call{}}
+	c := &serverConn{server: s, conn: conn, calls: map[uint64]*Call{}, streamsByVerb: map[Verb]int{}}
 	c.ctx, c.cancel = context.WithCancelCause(context.Background())
 	c.reader = wire.NewReader(conn, helloLimits)
 	c.out = newOutbox(conn, frameLimits(s.opts.MaxFrame), 0, s.opts.WriteTimeout, c.ctx.Done(), c.otherCalls)
@@ -244,9 +244,7 @@ func (c *serverConn) finish(call *Call) {
 	call.requestCtx.end(context.Canceled) // stops any work that the handler left running
 	if call.stream {
 		c.streams--
-	}
-	if call.Verb == VerbWatch {
-		c.watches--
+		c.streamsByVerb[call.Verb]--
 	}
 }
 
