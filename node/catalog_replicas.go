@@ -304,6 +304,29 @@ func (c *catalogLoop) hasVoteFloor(r *replica, floor EntryID) bool {
 	return r.life.lossRecorded.Load()
 }
 
+// firstTerm returns the term of a replica that has stored none. No election has this term, so it need not be durable.
+//
+// A log that is created at run time may have the name of a dropped one. A reader that resumes knows only an index and
+// a term, so the two logs must share no term. The new log therefore skips one term for each millisecond from the
+// start of the timeline to its creation. That stays below a later timeline, which counts microseconds.
+func (r *replica) firstTerm() Term {
+	n := r.node
+	if r.opts.Factory != nil || n.identity.clusterFile().Group(r.opts.ID).Placement == nil {
+		return 0
+	}
+	if g := n.catalog.state().Group(r.definition()); g != nil && g.Active {
+		if _, member := g.Members.Member(n.ID()); !member || !g.Initial {
+			return 0 // The log runs already, and a higher term would depose its leader.
+		}
+	}
+	timeline := n.identity.timeline.current()
+	created := Term(r.opts.ID) // in Unix milliseconds
+	if created <= timeline/1000 {
+		return 0 // The log was restored.
+	}
+	return timeline + created - timeline/1000
+}
+
 // boot gives a replica the members with which its group begins. No entry has them.
 func (c *catalogLoop) boot(r *replica, g *catalog.Group) {
 	switch {

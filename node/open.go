@@ -166,12 +166,14 @@ func (r *replica) newCore(at raft.Restart) (*raft.Core, error) {
 func (r *replica) openCore(ages *ageTracker) error {
 	at := r.ledger.Restart()
 	at.Commit = max(at.Base.ID.Index, raft.Index(r.progress.applied.load()), r.replay.committed)
+	if at.State.Term > 0 {
+		r.node.identity.settleTimeline()
+	} else {
+		at.State.Term = r.firstTerm()
+	}
 	core, err := r.newCore(at)
 	if err != nil {
 		return err
-	}
-	if at.State.Term > 0 {
-		r.node.identity.settleTimeline()
 	}
 	core.EnterTimeline(r.node.identity.timeline.current())
 	r.driver = newDriver(r, core, ages)

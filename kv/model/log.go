@@ -111,8 +111,8 @@ type FollowOptions struct {
 	AllKinds bool
 	// Term lets a resumed read detect that the cluster was restored to an earlier state. Set it to
 	// the Term of the last record that you received, which is the entry before From. Reading fails
-	// with ErrRestored if that entry was lost in a restore. If Term is 0, the loss is detected only
-	// if the restored log ends before index From-1.
+	// with ErrRestored if that entry was lost in a restore, or if CreateGroup has replaced a dropped log.
+	// If Term is 0, the loss is detected only if the restored log ends before index From-1.
 	Term uint64
 }
 

@@ -102,7 +102,9 @@ func (c *Cursor) verify(end node.Index) error {
 	switch {
 	case err != nil: // It was trimmed, which reading reports.
 	case term > c.expected.Term, term < c.expected.Term && at == c.expected.Index:
-		return revisions.Lost("term", fmt.Sprintf("entry %d of term %d", c.expected.Index, c.expected.Term))
+		return &model.InvalidError{Field: "term", Err: model.ErrRestored, Problem: fmt.Sprintf(
+			"entry %d of term %d was lost when the cluster was restored to an earlier state, or the log was dropped "+
+				"and created again; discard what you have read, and start again", c.expected.Index, c.expected.Term)}
 	case at == c.expected.Index:
 		c.expected.Term = 0
 	}
