@@ -104,13 +104,30 @@ func (v view) locate(ctx context.Context, offsets []uint64) (map[uint64]order, e
 	return found, nil
 }
 
-func firstMissing(offsets []uint64, found map[uint64]order) error {
-	for _, offset := range offsets {
-		if _, ok := found[offset]; !ok {
-			return fmt.Errorf("stream: unfinished job at offset %d: %w", offset, model.ErrNotFound)
-		}
+// missingJobs returns the error of a call that has acted on the jobs in found, or nil if those are all.
+func missingJobs(offsets []uint64, found map[uint64]order, done string) error {
+	missing := slices.DeleteFunc(slices.Compact(slices.Sorted(slices.Values(offsets))), func(offset uint64) bool {
+		_, ok := found[offset]
+		return ok
+	})
+	return partlyDone("unfinished job at offset", missing, done, len(found))
+}
+
+// partlyDone returns an error that names what is missing and counts the others, or nil if nothing is missing.
+func partlyDone(what string, missing []uint64, done string, others int) error {
+	const maxNamed = 20
+	if len(missing) == 0 {
+		return nil
 	}
-	return nil
+	names := fmt.Sprint(missing[0])
+	for _, n := range missing[1:min(len(missing), maxNamed)] {
+		names += fmt.Sprintf(", %d", n)
+	}
+	if len(missing) > maxNamed {
+		names += fmt.Sprintf(" and %d more", len(missing)-maxNamed)
+	}
+	return fmt.Errorf("stream: %s %s: %w; %s %d of %d",
+		what, names, model.ErrNotFound, done, others, others+len(missing))
 }
 
 // RetryNow makes the parked jobs at the offsets due.
@@ -123,7 +140,7 @@ func (c Consumer) RetryNow(ctx context.Context, offsets []uint64) error {
 	if err != nil {
 		return err
 	}
-	missing := firstMissing(offsets, found)
+	missing := missingJobs(offsets, found, "retried")
 	if err := v.checkNoneAwaitsParking(ctx, found); err != nil {
 		return err
 	}
@@ -171,7 +188,7 @@ func (c Consumer) Cancel(ctx context.Context, offsets []uint64) error {
 			return err
 		}
 		if pass == 0 {
-			missing = firstMissing(offsets, found)
+			missing = missingJobs(offsets, found, "canceled")
 		}
 		stored, err := v.cancellations(ctx)
 		if err != nil {
