@@ -3,6 +3,7 @@ package stream_test
 import (
 	"context"
 	"math"
+	"slices"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -47,6 +48,39 @@ func TestRetriesThatWaitForABusyInstanceHoldUpNoOtherJob(t *testing.T) {
 		f.enqueue(-1, 0, stream.Key("other"), stream.After(time.Second))
 		time.Sleep(2 * time.Second)
 		require.Equal(f, []string{"-1"}, f.bodies("out"))
+	})
+}
+
+func TestDueJobsThatFillTheMemoryHoldUpOnlyTheirOwnKeys(t *testing.T) {
+	embedded(t, func(f fixture) {
+		var log jobLog
+		var repaired atomic.Bool
+		f.enqueue(-8500, 0, stream.After(time.Second)) // more than the memory and a further page hold
+		f.enqueue(0, 2, stream.Key("a"), stream.After(2*time.Second))
+		f.work(stream.WorkOptions{Concurrency: 256}, func(ctx context.Context, job intJob) error {
+			if job.Value >= 0 {
+				return log.handle(ctx, job)
+			}
+			if !repaired.Load() {
+				time.Sleep(10 * time.Second)
+			}
+			return nil
+		})
+		time.Sleep(3 * time.Second)
+		f.enqueue(2, 3, stream.Key("a"))
+		f.enqueue(10, 11, stream.Key("free"))
+		time.Sleep(time.Second)
+		f.enqueue(3, 4, stream.Key("b"), stream.After(time.Second)) // The scheduler has read all tickets by now.
+		time.Sleep(2 * time.Second)
+		f.enqueue(4, 5, stream.Key("b"))
+		f.enqueue(11, 12, stream.Key("also free"))
+		time.Sleep(6 * time.Second)
+		require.ElementsMatch(f, []int{10, 11}, log.all())
+
+		repaired.Store(true)
+		f.awaitDrained()
+		require.Equal(f, []int{0, 1, 2}, slices.DeleteFunc(log.all(), func(n int) bool { return n > 2 }))
+		require.Equal(f, []int{3, 4}, slices.DeleteFunc(log.all(), func(n int) bool { return n < 3 || n > 4 }))
 	})
 }
 

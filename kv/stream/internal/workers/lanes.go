@@ -108,7 +108,7 @@ func (s *scheduler) advanceLanes(ctx context.Context) error {
 		return err
 	}
 	now := s.clock.now()
-	othersDue := s.nextDue <= now
+	othersDue := s.due.next <= now
 	for i, l := range s.vacant {
 		s.round.write(model.Delete(keys[i]))
 		l.queue.Head++
@@ -143,7 +143,12 @@ func (s *scheduler) admit() {
 		}
 		l.arriving--
 		s.round.write(model.Delete(s.Keys.due(j.Due, j.ID)))
-		if s.enqueue(l, j) {
+		first := s.enqueue(l, j)
+		switch {
+		case first && j.outOfTurn: // The stored lane now keeps its key's order, and loadDue will load it again.
+			s.unload(j)
+			s.putDue(j)
+		case first:
 			s.makeReady(j)
 		}
 		return true

@@ -19,6 +19,20 @@ const (
 	postponement = time.Minute
 )
 
+// dueCursor is a place in dueDir. No ticket that it has yet to load is below the key from, or due before next.
+type dueCursor struct {
+	from []byte
+	next int64
+}
+
+// include moves the cursor back to a ticket, if it has passed that.
+func (c *dueCursor) include(key []byte, due int64) {
+	c.next = min(c.next, due)
+	if bytes.Compare(key, c.from) < 0 {
+		c.from = key
+	}
+}
+
 // copyMessage moves a job's message from the window into keys.
 func (s *scheduler) copyMessage(j *job) {
 	m := j.message
@@ -72,9 +86,9 @@ func (s *scheduler) putDue(j *job) {
 	if s.loaded[j.ID] != nil {
 		return
 	}
-	s.nextDue = min(s.nextDue, j.Due)
-	if bytes.Compare(key, s.dueFrom) < 0 {
-		s.dueFrom = key
+	s.due.include(key, j.Due)
+	if j.isArrival() {
+		s.arrivals.include(key, j.Due)
 	}
 }
 
@@ -94,7 +108,7 @@ func (s *scheduler) hasBlockedParked() bool {
 }
 
 // isCrowded reports whether a parked job is due for which there is no memory.
-func (s *scheduler) isCrowded() bool { return s.loadedFull() && s.nextDue <= s.clock.now() }
+func (s *scheduler) isCrowded() bool { return s.loadedFull() && s.due.next <= s.clock.now() }
 
 // postponeBlocked frees memory if suspects that wait for particular instances fill it, and so keep other due jobs
 // from a free handler. Other retries stay: their wait ends soon, and would begin again with a new due time.
@@ -120,12 +134,22 @@ func (s *scheduler) putDead(j *job) {
 
 // loadDue loads parked messages whose time has come. REQUIRES: the round has changed no ticket.
 func (s *scheduler) loadDue(ctx context.Context) error {
-	now := s.clock.now()
-	if s.nextDue > now || s.loadedFull() {
+	if s.due.next > s.clock.now() || s.loadedFull() {
 		return nil
 	}
+	return s.loadPage(ctx, false)
+}
+
+// loadPage loads the due jobs among the next tickets. Out of turn, it loads only arrivals, and ignores the limit on
+// memory, because they don't stay there.
+func (s *scheduler) loadPage(ctx context.Context, outOfTurn bool) error {
+	c, limit := &s.due, s.dueLimit
+	if outOfTurn {
+		c, limit = &s.arrivals, maxDuePage
+	}
+	now := s.clock.now()
 	read, err := s.DB.Range(ctx, model.RangeOptions{
-		From: s.dueFrom, To: model.PrefixEnd(s.Keys.key(dueDir)), Limit: s.dueLimit,
+		From: c.from, To: model.PrefixEnd(s.Keys.key(dueDir)), Limit: limit,
 		Level: model.AtLeastRevision(s.seen),
 	})
 	if err != nil {
@@ -133,12 +157,12 @@ func (s *scheduler) loadDue(ctx context.Context) error {
 	}
 	s.seen = max(s.seen, read.Revision)
 	if !read.More {
-		s.nextDue = never
+		c.next = never
 	}
 	var jobs []*job
 	size := s.loadedSize
 	for _, item := range read.Items {
-		j := &job{}
+		j := &job{outOfTurn: outOfTurn}
 		if err := decode(item.Key, item.Value, &j.ticket); err != nil {
 			return err
 		}
@@ -148,12 +172,16 @@ func (s *scheduler) loadDue(ctx context.Context) error {
 			}
 			now = s.clock.now()
 		}
-		if j.Due > now || s.share.filledBy(len(s.loaded)+len(jobs), size) {
-			s.nextDue = j.Due
+		full := !outOfTurn && s.share.filledBy(len(s.loaded)+len(jobs), size)
+		if j.Due > now || full {
+			c.next = j.Due
 			break
 		}
-		s.dueFrom = append(item.Key, 0)
-		s.nextDue = max(s.nextDue, j.Due)
+		c.from = append(item.Key, 0)
+		c.next = max(c.next, j.Due)
+		if outOfTurn && !j.isArrival() {
+			continue
+		}
 		if s.loaded[j.ID] == nil {
 			jobs = append(jobs, j)
 			size += j.Size

@@ -34,6 +34,8 @@ type job struct {
 	claim uint64
 	owner *member
 	trial bool
+	// outOfTurn is set if the job was loaded only to enter its lane.
+	outOfTurn bool
 }
 
 // term is what an elected instance keeps when it loads its state again.
@@ -83,9 +85,8 @@ type scheduler struct {
 	loaded     map[uint64]*job
 	loadedSize int
 	arriving   []*job
-	// No other ticket in dueDir is below the key dueFrom, or due before nextDue.
-	dueFrom []byte
-	nextDue int64
+	// due covers all other tickets in dueDir, and arrivals only those that have yet to enter their lanes.
+	due, arrivals dueCursor
 	// dueLimit is how many tickets the next read of dueDir returns.
 	dueLimit int
 
@@ -110,7 +111,7 @@ func schedule(ctx context.Context, config *Config, elected model.Compare) error 
 	t := &term{Config: config, elected: elected, maxBytes: roundBytes, entryBytes: smallestEntry, maxParts: roundOps}
 	for failures := 0; ; failures++ {
 		began := time.Now()
-		s := &scheduler{term: t, round: newRound(), dueFrom: t.Keys.key(dueDir), dueLimit: duePage,
+		s := &scheduler{term: t, round: newRound(), due: dueCursor{from: t.Keys.key(dueDir)}, dueLimit: duePage,
 			loaded: map[uint64]*job{}, lanes: map[string]*lane{}, acks: map[uint64]bool{}}
 		err := s.run(ctx)
 		switch {
@@ -177,7 +178,8 @@ func (s *scheduler) run(ctx context.Context) error {
 		before := s.revision
 		err = s.turn(ctx)
 		if err == nil {
-			err = s.receive(ctx, pages, changes, s.revision == before && len(s.ready.canceled) == 0)
+			idle := s.revision == before && len(s.ready.canceled) == 0 && !s.needsArrivals()
+			err = s.receive(ctx, pages, changes, idle)
 		}
 	}
 	return cmp.Or(context.Cause(ctx), err)
@@ -218,7 +220,7 @@ func (s *scheduler) receive(ctx context.Context, pages <-chan page, changes <-ch
 
 // alarm fires when time alone gives the scheduler something to do.
 func (s *scheduler) alarm() <-chan time.Time {
-	timed := s.nextDue != never && (!s.loadedFull() || s.hasBlockedParked())
+	timed := s.due.next != never && (!s.loadedFull() || s.hasBlockedParked())
 	if !timed && s.overQuota == nil && !s.plan.Timed {
 		return nil
 	}
@@ -229,7 +231,7 @@ func (s *scheduler) alarm() <-chan time.Time {
 	if s.plan.Timed {
 		wait = min(wait, replanPause)
 	}
-	if left := s.nextDue - s.clock.now(); timed && left < wait.Microseconds() {
+	if left := s.due.next - s.clock.now(); timed && left < wait.Microseconds() {
 		wait = time.Duration(left) * time.Microsecond
 	}
 	return time.After(wait)
@@ -242,6 +244,9 @@ func (s *scheduler) turn(ctx context.Context) error {
 	}
 	s.takeShare()
 	if err := s.loadDue(ctx); err != nil {
+		return err
+	}
+	if err := s.loadArrivals(ctx); err != nil {
 		return err
 	}
 	if err := s.fillWindow(ctx); err != nil {

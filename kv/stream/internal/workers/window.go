@@ -119,7 +119,7 @@ func (s *scheduler) firstOvertaker() int {
 			note(j)
 		} else if j.Lane != "" {
 			appended := min(j.message.Time.UnixMicro()+1, latest)
-			if due, ok := outside[j.Lane]; ok && due <= appended || s.nextDue <= appended {
+			if due, ok := outside[j.Lane]; (ok && due <= appended) || s.nextArrival() <= appended {
 				return i
 			}
 		}
