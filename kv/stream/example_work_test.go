@@ -53,9 +53,9 @@ func ExampleTyped_Work() {
 	// context canceled
 }
 
-func sendReports(ctx context.Context, db kv.DB) error {
-	return emails.Periodic(ctx, db, "report", stream.Every(24*time.Hour), func(tick time.Time) Email {
-		return Email{To: "ann", Text: "Report of " + tick.Format(time.DateOnly)}
+func sendReports(ctx context.Context, db kv.DB, nightly stream.Schedule, zone *time.Location) error {
+	return emails.Periodic(ctx, db, "report", nightly, func(tick time.Time) Email {
+		return Email{To: "ann", Text: "Report of " + tick.In(zone).Format(time.DateOnly)}
 	})
 }
 
@@ -64,7 +64,7 @@ func ExampleTyped_Periodic() {
 	defer done()
 	ctx, stop := context.WithTimeout(ctx, 100*time.Millisecond)
 	defer stop()
-	fmt.Println(sendReports(ctx, db))
+	fmt.Println(sendReports(ctx, db, stream.Every(24*time.Hour), time.UTC))
 	// Output: context deadline exceeded
 }
 

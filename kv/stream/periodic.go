@@ -1,7 +1,9 @@
 package stream
 
 import (
+	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -15,13 +17,10 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv/txn"
 )
 
-// These follow consumerkeys.OfPeriodic in the key of a periodic job, and in the name of its temporary stream.
-const (
-	tickName      = "tick"
-	tickClockName = "tick-clock"
-)
+// tickClockName follows consumerkeys.OfPeriodic in the name of a periodic job's temporary stream.
+const tickClockName = "tick-clock"
 
-// clockTrust is how long a reading of a clock is extrapolated, and how far clocks may differ without a warning.
+// clockTrust is how long a reading of a clock is extrapolated, and how far clocks may differ and count as right.
 const clockTrust = time.Minute
 
 var (
@@ -34,8 +33,9 @@ var (
 // Periodic appends value(tick) to the stream at each tick of a schedule. Call it on every replica: all
 // calls with the same name, in any process, together append each tick once. The name follows the rules
 // for a consumer's name. value may be called more than once for a tick, and must not block.
+// The tick is as the schedule returns it, usually in UTC. Convert it with [time.Time.In] before you take its date.
 //
-// The first call with a name begins with the next tick. Of the ticks that were missed since, because no
+// A new job, or a changed schedule, begins with its next tick. Of the ticks that were missed, because no
 // replica ran or the store was unavailable, only the latest is appended. Ticks are appended in ascending
 // order, so calls with different schedules append the ticks of both, and those that they share once.
 //
@@ -43,8 +43,11 @@ var (
 // the leader's clock through a temporary stream. If a quota or the length of the name rules that out, it
 // logs a warning and uses the local clock. Between ticks it sends no requests.
 //
-// The last tick is kept in the key "@consumers/STREAM%periodic@NAME/tick". To remove a periodic job, stop
-// its calls and delete that key.
+// If both clocks are set back to over a minute before the last tick, the job continues from the new time.
+// Ticks before that last one can then be appended a second time.
+//
+// The job's keys have the prefix "@consumers/STREAM%periodic@NAME/". To remove a periodic job, stop its
+// calls and delete those keys.
 //
 // Periodic blocks until ctx ends or a permanent error occurs, as [Consume] does. A value that can't be
 // encoded, and a tick that is not after the argument of Next, are permanent errors. It logs other errors
@@ -95,16 +98,21 @@ type periodic struct {
 	enqueue  func(tx *txn.Tx, tick time.Time)
 	log      *slog.Logger
 
-	// The store's clock had reached stamp at the local time readAt.
+	// began is the local time of the call, and awaited is the tick for which it last slept.
+	began, awaited time.Time
+	// The store's clock had reached stamp at the local time readAt. stamp is zero if it could not be read.
 	stamp, readAt time.Time
+	// stalled is set if stamp is not the current time, but is left from a clock that was ahead.
+	stalled bool
 }
 
 func (p *periodic) run(ctx context.Context) error {
+	p.began = time.Now()
 	var pause time.Duration
 	for {
 		last, now, err := p.advance(ctx)
 		if errors.Is(err, errClockUnknown) {
-			err = p.readClock(ctx)
+			err = p.learnClock(ctx, last)
 			if err == nil {
 				continue
 			}
@@ -127,6 +135,7 @@ func (p *periodic) run(ctx context.Context) error {
 			return nil
 		default:
 			pause = 0
+			p.awaited = wake
 			err = sleepByBothClocks(ctx, wake.Sub(p.now()))
 		}
 		if err != nil {
@@ -138,31 +147,47 @@ func (p *periodic) run(ctx context.Context) error {
 // advance appends the latest tick that is due, if any. It returns the stored tick, and the time up to
 // which no other is due.
 func (p *periodic) advance(ctx context.Context) (last, now time.Time, err error) {
-	key := []byte(p.prefix + tickName)
+	key := []byte(p.prefix + consumerkeys.TickName)
+	planKey := []byte(p.prefix + consumerkeys.PlanName)
 	err = txn.Update(ctx, p.db, func(tx *txn.Tx) error {
+		tx.Prefetch(key, planKey)
+		stored, _ := tx.Get(planKey) // Any error but ErrNotFound fails tx.
 		item, err := tx.Get(key)
 		first := errors.Is(err, model.ErrNotFound)
 		if err != nil && !first {
 			return err
 		}
 		now = p.now()
-		tick := now
+		old := consumerkeys.Plan{After: now}
 		if !first {
-			if last.UnmarshalText(item.Value) != nil {
-				return fmt.Errorf("%w: expected a time in key %q, found %.40q", errBadTick, key, item.Value)
-			}
-			tick, err = latestTick(p.schedule, last, now)
-			if err != nil || tick.IsZero() {
+			old, err = p.decodePlan(item, stored.Value)
+			if err != nil {
 				return err
 			}
 		}
-		// A tick from a clock that is far ahead would suppress all ticks until then.
-		if p.readAt.IsZero() || time.Since(p.readAt) > clockTrust {
+		plan, tick, err := p.replan(old, now)
+		if err != nil {
+			return err
+		}
+		last = plan.After
+		moved := first || !last.Equal(old.After)
+		// The local clock alone could make a tick early, and can't tell whether the last one was.
+		if !p.knowsClock() && (moved || last.Sub(now) > clockTrust) {
 			return errClockUnknown
 		}
-		last = tick
-		tx.Put(key, tick.UTC().AppendFormat(nil, time.RFC3339Nano))
-		if first {
+		if moved {
+			tx.Put(key, last.UTC().AppendFormat(nil, time.RFC3339Nano))
+		}
+		encoded, _ := json.Marshal(plan) // Only a year above 9999 fails, and the job works without a plan.
+		if !bytes.Equal(encoded, stored.Value) {
+			tx.Put(planKey, encoded)
+		}
+		if last.Before(old.After) {
+			tx.OnCommit(func(model.Revision) {
+				p.log.Warn("the periodic job's last tick was in the future; it continues from now", "tick", old.After)
+			})
+		}
+		if tick.IsZero() {
 			return nil
 		}
 		p.enqueue(tx, tick)
@@ -174,27 +199,117 @@ func (p *periodic) advance(ctx context.Context) (last, now time.Time, err error)
 	return last, now, err
 }
 
+// decodePlan returns the stored plan. Release 0.5 stores no next tick, so its schedule counts as the same as this one,
+// unless its last tick shows otherwise.
+func (p *periodic) decodePlan(tick model.Item, encoded []byte) (consumerkeys.Plan, error) {
+	plan, complete, err := consumerkeys.DecodePlan(tick, encoded)
+	if err != nil {
+		return plan, fmt.Errorf("%w: %w", errBadTick, err)
+	}
+	if !complete && (plan.Last.IsZero() || mayTickAt(p.schedule, plan.Last)) {
+		plan.Next, err = nextTick(p.schedule, plan.After)
+	}
+	return plan, err
+}
+
+// replan returns the plan at the time now, and the tick to append with it, if any.
+func (p *periodic) replan(plan consumerkeys.Plan, now time.Time) (_ consumerkeys.Plan, tick time.Time, _ error) {
+	plan = p.followClocks(plan, now)
+	latest, err := latestTick(p.schedule, plan.After, now)
+	if err != nil {
+		return plan, tick, err
+	}
+	if !latest.IsZero() {
+		plan.After = latest.UTC()
+		// A tick from before this call was missed only if the job was due by then. Otherwise the schedule has changed.
+		duringCall := now.Sub(latest) <= time.Since(p.began)
+		missed := !plan.Next.IsZero() && !latest.Before(plan.Next)
+		if duringCall || missed {
+			tick = latest
+			plan.Last = plan.After
+		}
+	}
+	next, err := nextTick(p.schedule, plan.After)
+	plan.Next = next.UTC()
+	return plan, tick, err
+}
+
+// followClocks moves a plan back from the future, where it would suppress all ticks until then.
+func (p *periodic) followClocks(plan consumerkeys.Plan, now time.Time) consumerkeys.Plan {
+	switch {
+	case p.isFuture(plan.After):
+		plan.Ahead = plan.After
+		plan.After = now
+		if late := now.Sub(p.awaited); late >= 0 && late < clockTrust {
+			plan.After = p.awaited.Add(-time.Nanosecond).UTC() // The tick that has woken this call is still due.
+		}
+	case !plan.Ahead.IsZero() && !now.Before(plan.Ahead):
+		// The clocks may have been behind for a moment. The last tick from before that must not count as missed.
+		if plan.Ahead.After(plan.After) {
+			plan.After = plan.Ahead
+		}
+		plan.Ahead = time.Time{}
+	}
+	return plan
+}
+
 // wakeTime returns when the next tick may be due, or the zero time if there is none.
 func (p *periodic) wakeTime(last, now time.Time) (time.Time, error) {
 	if last.Sub(now) > clockTrust {
 		p.log.Warn("the periodic job's last tick is in the future; correct the clocks, or delete its key",
-			"tick", last, "key", p.prefix+tickName)
+			"tick", last, "key", p.prefix+consumerkeys.TickName)
 	}
-	// If last is in the future, the key is still read at each tick, in case it gets deleted.
+	// If last is in the future, the key is still read at each tick, in case it can be moved back.
 	if now.Before(last) {
 		return nextTick(p.schedule, now)
 	}
 	return nextTick(p.schedule, last)
 }
 
-// now returns the earlier of the local clock and the store's, if that was ever read.
+// knowsClock reports whether the last result of readClock still holds.
+func (p *periodic) knowsClock() bool {
+	return !p.readAt.IsZero() && time.Since(p.readAt) <= clockTrust && !clockWasSet(p.readAt)
+}
+
+// storeTime returns the time by the store's clock, if that is known.
+func (p *periodic) storeTime() (_ time.Time, known bool) {
+	return p.stamp.Add(time.Since(p.readAt)), p.knowsClock() && !p.stamp.IsZero()
+}
+
+// now returns the earlier of the local clock and the store's, if that is known.
 func (p *periodic) now() time.Time {
 	local := time.Now()
-	store := p.stamp.Add(local.Sub(p.readAt))
-	if !p.readAt.IsZero() && store.Before(local) {
+	if store, known := p.storeTime(); known && store.Before(local) {
 		return store.UTC()
 	}
 	return local.UTC()
+}
+
+// isFuture reports whether t is far ahead of both clocks. If one sufficed, a slow clock would repeat past ticks.
+// The local clock has to do while the store's is stalled, which shows that a clock was set back.
+func (p *periodic) isFuture(t time.Time) bool {
+	store, known := p.storeTime()
+	return known && (p.stalled || t.Sub(store) > clockTrust) && time.Until(t) > clockTrust
+}
+
+// learnClock reads the store's clock. If only the local clock puts the last tick in the future, it reads twice: a log's
+// time never decreases, so it stands still after the store's clock was set back.
+func (p *periodic) learnClock(ctx context.Context, last time.Time) error {
+	p.stalled = false
+	if err := p.readClock(ctx); err != nil {
+		return err
+	}
+	if _, known := p.storeTime(); !known || time.Until(last) <= clockTrust || p.isFuture(last) {
+		return nil
+	}
+	first := p.stamp
+	p.readAt = time.Time{}
+	err := clock.Sleep(ctx, time.Second)
+	for err == nil && p.readAt.IsZero() {
+		err = p.readClock(ctx)
+	}
+	p.stalled = err == nil && p.stamp.Equal(first)
+	return err
 }
 
 // readClock has a message stamped in a temporary stream. It learns nothing if another replica deletes the
@@ -205,7 +320,7 @@ func (p *periodic) readClock(ctx context.Context) error {
 	if errors.Is(err, model.ErrQuota) || errors.Is(err, model.ErrTooLarge) {
 		p.log.Warn("the store's clock can't be read, so ticks are due by the local clock", "err", err)
 		p.readAt = time.Now()
-		p.stamp = p.readAt
+		p.stamp = time.Time{}
 		return nil
 	} else if err != nil {
 		return err
@@ -226,13 +341,19 @@ func (p *periodic) readClock(ctx context.Context) error {
 	return errors.Join(err, deleteErr)
 }
 
+// clockWasSet reports whether the wall clock has jumped since t, a result of time.Now.
+func clockWasSet(t time.Time) bool {
+	return (time.Since(t) - time.Since(t.Round(0))).Abs() > clockTrust
+}
+
 // sleepByBothClocks returns when d has passed by the monotonic clock or by the wall clock. The first
-// stops while a machine is suspended, and the second can be set back.
+// stops while a machine is suspended, and the second can be set back. It returns early after a jump of
+// the wall clock, since another tick may then be next.
 func sleepByBothClocks(ctx context.Context, d time.Duration) error {
 	began := time.Now()
 	for {
 		left := d - max(time.Since(began), time.Since(began.Round(0)))
-		if left <= 0 {
+		if left <= 0 || clockWasSet(began) {
 			return nil
 		}
 		if err := clock.Sleep(ctx, min(left, clockTrust)); err != nil {

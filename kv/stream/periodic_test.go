@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -82,13 +83,16 @@ func TestPeriodicSkipsALongDowntimeInFewSteps(t *testing.T) {
 	})
 }
 
-// laggingDB is a store whose clock is an hour behind the caller's.
-type laggingDB struct{ kv.DB }
+// shiftedDB is a store whose clock is ahead of the caller's.
+type shiftedDB struct {
+	kv.DB
+	by time.Duration
+}
 
-func (db laggingDB) ReadStream(ctx context.Context, name string, o kv.StreamReadOptions) (model.StreamPage, error) {
+func (db shiftedDB) ReadStream(ctx context.Context, name string, o kv.StreamReadOptions) (model.StreamPage, error) {
 	page, err := db.DB.ReadStream(ctx, name, o)
 	for i := range page.Messages {
-		page.Messages[i].Time = page.Messages[i].Time.Add(-time.Hour)
+		page.Messages[i].Time = page.Messages[i].Time.Add(db.by)
 	}
 	return page, err
 }
@@ -96,7 +100,7 @@ func (db laggingDB) ReadStream(ctx context.Context, name string, o kv.StreamRead
 func TestPeriodicWaitsForTheClockOfTheStore(t *testing.T) {
 	embedded(t, func(f fixture) {
 		f.put(tickKey, "1999-12-31T23:00:00Z")
-		fixture{f.T, f.ctx, laggingDB{f.db}}.tick(stream.Every(time.Minute))
+		fixture{f.T, f.ctx, shiftedDB{f.db, -time.Hour}}.tick(stream.Every(time.Minute))
 		time.Sleep(150 * time.Second)
 		require.Equal(f, []string{"23:01:00", "23:02:00"}, f.bodies("in"))
 	})
@@ -104,14 +108,108 @@ func TestPeriodicWaitsForTheClockOfTheStore(t *testing.T) {
 
 func TestPeriodicResumesWhenAFutureTickIsDeleted(t *testing.T) {
 	embedded(t, func(f fixture) {
-		f.put(tickKey, "2100-01-01T00:00:00Z")
-		f.tick(stream.Every(time.Minute))
+		f.put(tickKey, "2001-01-01T00:00:00Z")
+		fixture{f.T, f.ctx, shiftedDB{f.db, 400 * 24 * time.Hour}}.tick(stream.Every(time.Minute))
 		time.Sleep(90 * time.Second)
 		_, err := f.db.DeletePrefix(f.ctx, []byte(tickKey))
 		require.NoError(f, err)
 		time.Sleep(2 * time.Minute)
 		require.Equal(f, []string{"00:03:00"}, f.bodies("in"))
 	})
+}
+
+// stalledDB is a store whose clock was a year ahead, so that its log's time stands still.
+type stalledDB struct{ kv.DB }
+
+func (db stalledDB) ReadStream(ctx context.Context, name string, o kv.StreamReadOptions) (model.StreamPage, error) {
+	page, err := db.DB.ReadStream(ctx, name, o)
+	for i := range page.Messages {
+		page.Messages[i].Time = time.Date(2001, 1, 1, 0, 0, 5, 0, time.UTC)
+	}
+	return page, err
+}
+
+func TestPeriodicContinuesFromNowAfterAFutureTick(t *testing.T) {
+	t.Run("right log", func(t *testing.T) { tickAfterAFutureTick(t, false) })
+	t.Run("stalled log", func(t *testing.T) { tickAfterAFutureTick(t, true) })
+}
+
+func tickAfterAFutureTick(t *testing.T, stalled bool) {
+	embedded(t, func(f fixture) {
+		if stalled {
+			f.db = stalledDB{f.db}
+		}
+		f.put(tickKey, "2001-01-01T00:00:00Z")
+		f.tick(atSecond(10))
+		f.tick(atSecond(10))
+		time.Sleep(30 * time.Second)
+		f.put(tickKey, "2000-01-01T00:03:10Z") // Another replica appends this tick early, while the two sleep.
+		time.Sleep(4 * time.Minute)
+		require.Equal(f, []string{"00:00:10", "00:01:10", "00:02:10", "00:04:10"}, f.bodies("in"))
+	})
+}
+
+func TestPeriodicRepeatsNoTickForOneSlowClock(t *testing.T) {
+	for last, by := range map[string]time.Duration{"01:00:00": time.Hour, "00:00:00": -time.Hour} {
+		embedded(t, func(f fixture) {
+			f.put(tickKey, "2000-01-01T"+last+"Z")
+			fixture{f.T, f.ctx, shiftedDB{f.db, by}}.tick(stream.Every(time.Second))
+			time.Sleep(5 * time.Second)
+			require.Empty(f, f.bodies("in"))
+		})
+	}
+}
+
+// atSecond ticks once a minute.
+func atSecond(n int) stream.Schedule {
+	past := time.Duration(n) * time.Second
+	return scheduleFunc(func(t time.Time) time.Time { return stream.Every(time.Minute).Next(t.Add(-past)).Add(past) })
+}
+
+func TestPeriodicTellsAChangedScheduleFromAMissedTick(t *testing.T) {
+	type replica struct {
+		schedule stream.Schedule
+		from, to time.Duration // in seconds
+	}
+	old, moved, often := atSecond(10), atSecond(20), stream.Every(10*time.Second)
+	relative := scheduleFunc(func(t time.Time) time.Time { return t.Add(time.Minute) })
+	for name, c := range map[string]struct {
+		released []string // the seconds that release 0.5 has written to the key
+		replicas []replica
+		want     string
+	}{
+		"moved":              {nil, []replica{{old, 1, 46}, {moved, 45, 85}}, "[00:00:10 00:01:20]"},
+		"before any tick":    {nil, []replica{{moved, 1, 16}, {old, 15, 75}}, "[00:01:10]"},
+		"more often":         {nil, []replica{{old, 1, 44}, {often, 45, 55}}, "[00:00:10 00:00:50]"},
+		"side by side":       {nil, []replica{{old, 1, 85}, {moved, 45, 85}}, "[00:00:10 00:01:10 00:01:20]"},
+		"restarted":          {nil, []replica{{old, 1, 44}, {moved, 45, 46}, {moved, 75, 76}}, "[00:00:10]"},
+		"rolled back":        {nil, []replica{{old, 1, 44}, {moved, 45, 74}, {old, 75, 76}}, "[00:00:10]"},
+		"changed, then down": {nil, []replica{{old, 1, 44}, {often, 45, 46}, {often, 55, 56}}, "[00:00:10 00:00:50]"},
+		"changed while down": {nil, []replica{{old, 1, 44}, {moved, 75, 85}}, "[00:00:10 00:01:20]"},
+		"0.5, moved":         {[]string{"01", "10"}, []replica{{moved, 45, 85}}, "[00:01:20]"},
+		"0.5, missed":        {[]string{"01", "10"}, []replica{{old, 75, 76}}, "[00:01:10]"},
+		"0.5, first missed":  {[]string{"01"}, []replica{{old, 15, 16}}, "[00:00:10]"},
+		"0.5, relative":      {[]string{"01", "10"}, []replica{{relative, 75, 76}}, "[00:01:10]"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			embedded(t, func(f fixture) {
+				for _, second := range c.released {
+					f.put(tickKey, "2000-01-01T00:00:"+second+"Z")
+				}
+				var replicas sync.WaitGroup
+				for _, r := range c.replicas {
+					replicas.Go(func() {
+						ctx, cancel := context.WithTimeout(f.ctx, r.to*time.Second)
+						defer cancel()
+						time.Sleep(r.from * time.Second)
+						_ = tickOn(ctx, f.db, r.schedule)
+					})
+				}
+				replicas.Wait()
+				require.Equal(f, c.want, fmt.Sprint(f.bodies("in")))
+			})
+		})
+	}
 }
 
 func TestPeriodicReturnsWhenItCannotGoOn(t *testing.T) {

@@ -9,7 +9,8 @@ import (
 // github.com/robfig/cron implement it.
 type Schedule interface {
 	// Next returns the first tick after t, or the zero time if there is none. t is in UTC, so that
-	// replicas in different time zones agree. It may lie in the past.
+	// replicas in different time zones agree. It may lie in the past. Another result for the same t
+	// counts as a change of the schedule.
 	Next(t time.Time) time.Time
 }
 
@@ -31,6 +32,11 @@ func nextTick(s Schedule, after time.Time) (time.Time, error) {
 		return time.Time{}, fmt.Errorf("%w: %w", errBadJob, problem)
 	}
 	return tick, nil
+}
+
+// mayTickAt reports whether a schedule can have a tick at t. One that counts from its argument can at any time.
+func mayTickAt(s Schedule, t time.Time) bool {
+	return !s.Next(t.UTC().Add(-time.Nanosecond)).Equal(s.Next(t.UTC()))
 }
 
 // latestTick returns the latest tick in (last, now], or the zero time. It bisects the interval, because a

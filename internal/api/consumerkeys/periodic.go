@@ -1,0 +1,91 @@
+package consumerkeys
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"regexp"
+	"strings"
+	"time"
+
+	"github.com/ledgerkv/ledgerkv/internal/api/paging"
+	"github.com/ledgerkv/ledgerkv/kv/model"
+)
+
+// These follow OfPeriodic in the keys of a periodic job. The plan has a key of its own, because release 0.5 accepts
+// only a time in the other.
+const (
+	TickName = "tick"
+	PlanName = "tick-plan"
+)
+
+// periodicKey captures the escaped stream, the job's name and the rest of a key.
+var periodicKey = regexp.MustCompile(`^` + Prefix + `([^@]+)%periodic@([^/]+)/(.+)$`)
+
+// Plan is the stored state of a periodic job.
+type Plan struct {
+	// After is the value of TickName. Only later ticks are appended.
+	After time.Time `json:"after"`
+	// Next follows After in the schedule of the plan's writer. It is zero if that has no further tick.
+	Next time.Time `json:"next,omitzero"`
+	// Last is the last tick that was appended, if any.
+	Last time.Time `json:"last,omitzero"`
+	// Ahead is what After was before it was moved back, until the clocks reach it.
+	Ahead time.Time `json:"ahead,omitzero"`
+}
+
+// DecodePlan returns the state in a job's two keys. If release 0.5 has written the tick, Next is unknown and
+// complete is false.
+func DecodePlan(tick model.Item, plan []byte) (_ Plan, complete bool, _ error) {
+	var after time.Time
+	if after.UnmarshalText(tick.Value) != nil {
+		return Plan{}, false, fmt.Errorf("expected a time in key %q, found %.40q", tick.Key, tick.Value)
+	}
+	var stored Plan
+	if json.Unmarshal(plan, &stored) == nil && stored.After.Equal(after) {
+		return stored, true, nil
+	}
+	p := Plan{After: after, Ahead: stored.Ahead}
+	if tick.Version > 1 { // The first write is the time of the first start.
+		p.Last = after
+	}
+	return p, false, nil
+}
+
+// PeriodicJob describes a periodic job. Err is set if its record is damaged.
+type PeriodicJob struct {
+	Stream, Name string
+	Plan
+	Err error
+}
+
+// PeriodicJobs returns the periodic jobs of a stream, or of all streams if stream is "".
+func PeriodicJobs(ctx context.Context, store paging.Store, stream string) (all []PeriodicJob, _ error) {
+	prefix := Prefix
+	if stream != "" {
+		if err := model.ValidateStream(stream); err != nil {
+			return nil, err
+		}
+		prefix = strings.TrimSuffix(OfPeriodic(stream, ""), "/")
+	}
+	items := map[string]model.Item{}
+	for item, err := range Scan(ctx, store, prefix) {
+		if err != nil {
+			return nil, err
+		}
+		parts := periodicKey.FindStringSubmatch(string(item.Key))
+		if parts == nil {
+			continue
+		}
+		items[string(item.Key)] = item
+		if parts[3] == TickName {
+			all = append(all, PeriodicJob{Stream: StreamName(parts[1]), Name: parts[2]})
+		}
+	}
+	for i := range all {
+		job := &all[i]
+		keys := OfPeriodic(job.Stream, job.Name)
+		job.Plan, _, job.Err = DecodePlan(items[keys+TickName], items[keys+PlanName].Value)
+	}
+	return all, nil
+}
