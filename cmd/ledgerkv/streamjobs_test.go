@@ -13,6 +13,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/client"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/data"
+	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/output"
 	"github.com/ledgerkv/ledgerkv/kv/stream"
 )
 
@@ -60,7 +61,9 @@ func TestOperatorsSeeAndSteerJobs(t *testing.T) {
 	awaitJobs("0\tretrying\t2\t")
 	require.JSONEq(t, `{"canceled":1}`, s.good(args("cancel", "0", "-o", "json")...))
 	awaitJobs("1\trunning\t0\t-\tone\t")
-	require.Equal(t, cli.ExitNotFound, s.run(args("cancel", "1", "99")...).status)
+	partial := s.run(args("cancel", "1", "98", "99")...)
+	require.Equal(t, cli.ExitNotFound, partial.status)
+	require.Regexp(t, `offset 98, 99: .*; canceled 1 of 3`, partial.err)
 	eventually(t, "the other job is canceled", func() bool { return s.good(args("jobs")...) == "" })
 
 	require.Equal(t, "paused\n", s.good(args("pause")...))
@@ -72,6 +75,14 @@ func TestOperatorsSeeAndSteerJobs(t *testing.T) {
 	require.Contains(t, s.good("stream", "consumers", "-o", "json"), `"paused": false`)
 	awaitJobs("2\tretrying\t")
 
+	s.good("stream", "append", "q", "\x81\xa2To\xa3ann", "--key", "k")
+	awaitJobs("3\tretrying\t")
+	require.Regexp(t, `^OFFSET +STATE .* KEY +BODY\n2 .* - +later\n3 .* k +\{"To":"ann"\}\n$`,
+		s.onTerminal(args("jobs")...))
+	require.Equal(t, s.good(args("jobs")...), s.onTerminal(args("jobs", "-o", "text")...))
+	require.Regexp(t, `^ID +OFFSET .* KEY +BODY\n$`, s.onTerminal(args("dead")...))
+	s.checkPeriodicJobsAreListed(c)
+
 	for _, wrong := range [][]string{args("jobs", "--state", "dead"), args("retry"), args("cancel", "x")} {
 		require.Equal(t, cli.ExitMisuse, s.run(wrong...).status, wrong)
 	}
@@ -81,4 +92,35 @@ func TestOperatorsSeeAndSteerJobs(t *testing.T) {
 		require.Equal(t, cli.ExitNotFound, s.run(on("typo")...).status, verb)
 		require.Contains(t, s.run(on("plain")...).err, "only the workers", verb)
 	}
+}
+
+// onTerminal is like good, with a terminal as the output.
+func (s session) onTerminal(args ...string) string {
+	var screen, errs strings.Builder
+	args = append(args, "--endpoints", s.endpoints, "--timeout", patience.String())
+	status := program().Run(s.t.Context(), args, cli.Streams{Out: &output.Terminal{File: &screen}, Err: &errs})
+	require.Zero(s.t, status, errs.String())
+	return screen.String()
+}
+
+// singleTick is a schedule with one tick.
+type singleTick struct{ at time.Time }
+
+func (s singleTick) Next(t time.Time) time.Time {
+	if t.Before(s.at) {
+		return s.at
+	}
+	return time.Time{}
+}
+
+func (s session) checkPeriodicJobsAreListed(c *client.Client) {
+	require.JSONEq(s.t, `{"periodic":[]}`, s.good("stream", "periodic", "-o", "json"))
+	s.good("put", "@consumers/a%40b%periodic@once/tick", "2020-01-01T00:00:00Z")
+	s.good("put", "@consumers/q%periodic@damaged/tick", "soon")
+	require.Regexp(s.t, `^STREAM +JOB +LAST +NEXT +ERROR\na@b +once +- +- +-\nq +damaged +- +- +expected a time.*\n$`,
+		s.good("stream", "periodic"))
+	schedule := singleTick{time.Date(2020, 1, 2, 0, 0, 0, 0, time.UTC)}
+	require.NoError(s.t, stream.New[string]("a@b").Periodic(s.t.Context(), c, "once", schedule, time.Time.String))
+	require.JSONEq(s.t, `{"periodic":[{"stream":"a@b","name":"once","last_tick":"2020-01-02T00:00:00Z"}]}`,
+		s.good("stream", "periodic", "a@b", "-o", "json"))
 }

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"flag"
 	"fmt"
-	"io"
 	"slices"
 	"strconv"
 	"time"
@@ -32,7 +31,9 @@ func streamDeadVerb() cli.Verb {
 		Name: "stream dead", Args: "NAME CONSUMER", Min: 2, Max: 2,
 		Short: "list the dead letters of workers",
 		Long: `Prints the messages of the stream NAME on which the workers of CONSUMER have given up, one per line:
-ID, offset, attempts, the time and error of the last attempt, and body.`,
+ID, offset, attempts, the time and error of the last attempt, and body.
+
+` + jobLinesHelp,
 		Examples: [][2]string{{"@ stream dead emails sender", "print the dead letters"}},
 		Exits:    map[int]string{cli.ExitNotFound: "the consumer does not exist"},
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
@@ -41,28 +42,29 @@ ID, offset, attempts, the time and error of the last attempt, and body.`,
 			return longStoreCommand(func(
 				ctx context.Context, call *cli.Call, c *client.Client, out output.Format,
 			) error {
+				lines := newJobLines(call, values, "ID\tOFFSET\tATTEMPTS\tTIME\tERROR")
 				for dead, err := range stream.DeadLetters(ctx, c, call.Args[0], call.Args[1]) {
 					if err == nil {
-						err = printDeadLetter(call.Out, &dead, out, values)
+						err = printDeadLetter(lines, &dead, out)
 					}
 					if err != nil {
 						return err
 					}
 				}
-				return nil
+				return lines.flush()
 			})(flags)
 		},
 	}
 }
 
-func printDeadLetter(w io.Writer, d *stream.DeadJob, out output.Format, values valueFormat) error {
+func printDeadLetter(l *jobLines, d *stream.DeadJob, out output.Format) error {
 	if out == output.JSON {
-		return output.WriteJSONLine(w,
-			DeadLetterJSON{d.ID, d.Attempts, d.Time.UTC(), d.Error, newMessageJSON(&d.Message, values)})
+		return output.WriteJSONLine(l.out,
+			DeadLetterJSON{d.ID, d.Attempts, d.Time.UTC(), d.Error, newMessageJSON(&d.Message, l.values)})
 	}
-	_, err := fmt.Fprintf(w, "%d\t%d\t%d\t%s\t%s\t%s\n", d.ID, d.Message.Offset, d.Attempts,
-		d.Time.UTC().Format(time.RFC3339), text.OnLine([]byte(d.Error)), values.onLine(d.Message.Body))
-	return err
+	fields := fmt.Sprintf("%d\t%d\t%d\t%s\t%s", d.ID, d.Message.Offset, d.Attempts,
+		d.Time.UTC().Format(time.RFC3339), text.OnLine([]byte(d.Error)))
+	return l.print(fields, &d.Message)
 }
 
 func streamResendVerb() cli.Verb {

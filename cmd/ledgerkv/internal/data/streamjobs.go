@@ -4,7 +4,6 @@ import (
 	"context"
 	"flag"
 	"fmt"
-	"io"
 	"slices"
 	"strings"
 	"time"
@@ -41,6 +40,8 @@ func streamJobsVerb() cli.Verb {
 offset, state, failed attempts, due time, instance, last error, and body. Running jobs come first.
 A retrying job has failed, and a delayed job was appended with a delay or snoozed. A waiting job
 needs a free handler, or follows a job with the same key. "stream dead" lists the dead letters.
+
+` + jobLinesHelp + `
 
 --timeout applies to each request, not to the whole listing.`,
 		Examples: [][2]string{
@@ -80,35 +81,33 @@ func (l *jobListing) run(ctx context.Context, call *cli.Call, c *client.Client, 
 	if err != nil {
 		return err
 	}
+	lines := newJobLines(call, l.values, "OFFSET\tSTATE\tATTEMPTS\tDUE\tINSTANCE\tERROR")
 	var printed uint64
 	for job, err := range stream.Jobs(ctx, c, call.Args[0], call.Args[1], states...) {
 		if err != nil {
 			return err
 		}
 		if l.limit > 0 && printed == l.limit {
+			err := lines.flush()
 			fmt.Fprintln(call.Err, "there are more jobs; raise --limit to see them")
-			break
+			return err
 		}
-		if err := l.print(call.Out, &job, out); err != nil {
+		if err := printJob(lines, &job, out); err != nil {
 			return err
 		}
 		printed++
 	}
-	return nil
+	return lines.flush()
 }
 
-func (l *jobListing) print(w io.Writer, j *stream.JobInfo, out output.Format) error {
+func printJob(l *jobLines, j *stream.JobInfo, out output.Format) error {
 	if out == output.JSON {
-		return output.WriteJSONLine(w,
+		return output.WriteJSONLine(l.out,
 			JobJSON{j.State, j.Attempts, j.Due.UTC(), j.Instance, j.Error, newMessageJSON(&j.Message, l.values)})
 	}
-	due := "-"
-	if !j.Due.IsZero() {
-		due = j.Due.UTC().Format(time.RFC3339)
-	}
-	_, err := fmt.Fprintf(w, "%d\t%s\t%d\t%s\t%s\t%s\t%s\n", j.Message.Offset, j.State, j.Attempts, due,
-		output.OrDash(j.Instance), output.OrDash(j.Error), l.values.onLine(j.Message.Body))
-	return err
+	fields := fmt.Sprintf("%d\t%s\t%d\t%s\t%s\t%s", j.Message.Offset, j.State, j.Attempts, timeOrDash(j.Due),
+		output.OrDash(j.Instance), output.OrDash(j.Error))
+	return l.print(fields, &j.Message)
 }
 
 func streamRetryVerb() cli.Verb {
