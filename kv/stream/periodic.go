@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/consumerkeys"
@@ -22,6 +23,9 @@ const tickClockName = "tick-clock"
 
 // clockTrust is how long a reading of a clock is extrapolated, and how far clocks may differ and count as right.
 const clockTrust = time.Minute
+
+// maxGaps is how many gaps a plan keeps. The earliest are dropped.
+const maxGaps = 8
 
 var (
 	errClockUnknown = errors.New("stream: the store's clock has to be read")
@@ -44,7 +48,7 @@ var (
 // logs a warning and uses the local clock. Between ticks it sends no requests.
 //
 // If both clocks are set back to over a minute before the last tick, the job continues from the new time.
-// Ticks before that last one can then be appended a second time.
+// It appends only ticks that it has passed over, as it does when clocks jump ahead, so none is repeated.
 //
 // The job's keys have the prefix "@consumers/STREAM%periodic@NAME/". To remove a periodic job, stop its
 // calls and delete those keys.
@@ -158,9 +162,9 @@ func (p *periodic) advance(ctx context.Context) (last, now time.Time, err error)
 			return err
 		}
 		now = p.now()
-		old := consumerkeys.Plan{After: now}
+		old := consumerkeys.Plan{Mark: now, After: now, Gaps: []consumerkeys.Gap{{To: now}}}
 		if !first {
-			old, err = p.decodePlan(item, stored.Value)
+			old, err = p.decodePlan(item, stored)
 			if err != nil {
 				return err
 			}
@@ -176,7 +180,7 @@ func (p *periodic) advance(ctx context.Context) (last, now time.Time, err error)
 			return errClockUnknown
 		}
 		if moved {
-			tx.Put(key, last.UTC().AppendFormat(nil, time.RFC3339Nano))
+			tx.Put(key, plan.Mark.UTC().AppendFormat(nil, time.RFC3339Nano))
 		}
 		encoded, _ := json.Marshal(plan) // Only a year above 9999 fails, and the job works without a plan.
 		if !bytes.Equal(encoded, stored.Value) {
@@ -201,8 +205,8 @@ func (p *periodic) advance(ctx context.Context) (last, now time.Time, err error)
 
 // decodePlan returns the stored plan. Release 0.5 stores no next tick, so its schedule counts as the same as this one,
 // unless its last tick shows otherwise.
-func (p *periodic) decodePlan(tick model.Item, encoded []byte) (consumerkeys.Plan, error) {
-	plan, complete, err := consumerkeys.DecodePlan(tick, encoded)
+func (p *periodic) decodePlan(tick, stored model.Item) (consumerkeys.Plan, error) {
+	plan, complete, err := consumerkeys.DecodePlan(tick, stored)
 	if err != nil {
 		return plan, fmt.Errorf("%w: %w", errBadTick, err)
 	}
@@ -221,10 +225,11 @@ func (p *periodic) replan(plan consumerkeys.Plan, now time.Time) (_ consumerkeys
 	}
 	if !latest.IsZero() {
 		plan.After = latest.UTC()
+		unused := p.claim(&plan, plan.After)
 		// A tick from before this call was missed only if the job was due by then. Otherwise the schedule has changed.
 		duringCall := now.Sub(latest) <= time.Since(p.began)
 		missed := !plan.Next.IsZero() && !latest.Before(plan.Next)
-		if duringCall || missed {
+		if unused && (duringCall || missed) {
 			tick = latest
 			plan.Last = plan.After
 		}
@@ -234,21 +239,37 @@ func (p *periodic) replan(plan consumerkeys.Plan, now time.Time) (_ consumerkeys
 	return plan, tick, err
 }
 
-// followClocks moves a plan back from the future, where it would suppress all ticks until then.
-func (p *periodic) followClocks(plan consumerkeys.Plan, now time.Time) consumerkeys.Plan {
+// claim records a tick as used. It returns false if the tick may have been appended before.
+func (p *periodic) claim(plan *consumerkeys.Plan, tick time.Time) bool {
+	passed := consumerkeys.Gap{From: plan.Mark, To: tick}
+	i := plan.GapAt(tick)
 	switch {
-	case p.isFuture(plan.After):
-		plan.Ahead = plan.After
-		plan.After = now
-		if late := now.Sub(p.awaited); late >= 0 && late < clockTrust {
-			plan.After = p.awaited.Add(-time.Nanosecond).UTC() // The tick that has woken this call is still due.
-		}
-	case !plan.Ahead.IsZero() && !now.Before(plan.Ahead):
-		// The clocks may have been behind for a moment. The last tick from before that must not count as missed.
-		if plan.Ahead.After(plan.After) {
-			plan.After = plan.Ahead
-		}
-		plan.Ahead = time.Time{}
+	case i >= 0:
+		passed.From = plan.Gaps[i].From
+		plan.Gaps[i].From = tick
+	case tick.After(plan.Mark):
+		plan.Mark = tick
+		i = len(plan.Gaps)
+	default:
+		return false
+	}
+	// Ordinary pauses between ticks must not displace the gap that a jump of the clocks has left.
+	if tick.Sub(passed.From) > clockTrust && (passed.From.IsZero() || p.schedule.Next(passed.From.UTC()).Before(tick)) {
+		plan.Gaps = slices.Insert(plan.Gaps, i, passed)
+		plan.Gaps = plan.Gaps[max(0, len(plan.Gaps)-maxGaps):]
+	}
+	return true
+}
+
+// followClocks moves a plan back from the future, where it would suppress all ticks until then. It moves only into
+// a gap: anywhere else the job has already run, so the clocks may be the ones that are wrong now.
+func (p *periodic) followClocks(plan consumerkeys.Plan, now time.Time) consumerkeys.Plan {
+	to := now
+	if late := now.Sub(p.awaited); late >= 0 && late < clockTrust {
+		to = p.awaited.Add(-time.Nanosecond).UTC() // The tick that has woken this call is still due.
+	}
+	if p.isFuture(plan.After) && plan.GapAt(to) >= 0 {
+		plan.After = to
 	}
 	return plan
 }
@@ -285,7 +306,7 @@ func (p *periodic) now() time.Time {
 	return local.UTC()
 }
 
-// isFuture reports whether t is far ahead of both clocks. If one sufficed, a slow clock would repeat past ticks.
+// isFuture reports whether t is far ahead of both clocks. If one sufficed, a slow clock would append old ticks.
 // The local clock has to do while the store's is stalled, which shows that a clock was set back.
 func (p *periodic) isFuture(t time.Time) bool {
 	store, known := p.storeTime()

@@ -109,7 +109,7 @@ func TestPeriodicWaitsForTheClockOfTheStore(t *testing.T) {
 func TestPeriodicResumesWhenAFutureTickIsDeleted(t *testing.T) {
 	embedded(t, func(f fixture) {
 		f.put(tickKey, "2001-01-01T00:00:00Z")
-		fixture{f.T, f.ctx, shiftedDB{f.db, 400 * 24 * time.Hour}}.tick(stream.Every(time.Minute))
+		f.tick(stream.Every(time.Minute))
 		time.Sleep(90 * time.Second)
 		_, err := f.db.DeletePrefix(f.ctx, []byte(tickKey))
 		require.NoError(f, err)
@@ -129,34 +129,61 @@ func (db stalledDB) ReadStream(ctx context.Context, name string, o kv.StreamRead
 	return page, err
 }
 
-func TestPeriodicContinuesFromNowAfterAFutureTick(t *testing.T) {
-	t.Run("right log", func(t *testing.T) { tickAfterAFutureTick(t, false) })
-	t.Run("stalled log", func(t *testing.T) { tickAfterAFutureTick(t, true) })
+// tickingRun is a time in which two replicas tick each minute. It begins 30 s after the minute from.
+type tickingRun struct {
+	from, minutes time.Duration
+	want          string
 }
 
-func tickAfterAFutureTick(t *testing.T, stalled bool) {
-	embedded(t, func(f fixture) {
-		if stalled {
-			f.db = stalledDB{f.db}
-		}
-		f.put(tickKey, "2001-01-01T00:00:00Z")
-		f.tick(atSecond(10))
-		f.tick(atSecond(10))
-		time.Sleep(30 * time.Second)
-		f.put(tickKey, "2000-01-01T00:03:10Z") // Another replica appends this tick early, while the two sleep.
-		time.Sleep(4 * time.Minute)
-		require.Equal(f, []string{"00:00:10", "00:01:10", "00:02:10", "00:04:10"}, f.bodies("in"))
-	})
-}
-
-func TestPeriodicRepeatsNoTickForOneSlowClock(t *testing.T) {
-	for last, by := range map[string]time.Duration{"01:00:00": time.Hour, "00:00:00": -time.Hour} {
-		embedded(t, func(f fixture) {
-			f.put(tickKey, "2000-01-01T"+last+"Z")
-			fixture{f.T, f.ctx, shiftedDB{f.db, by}}.tick(stream.Every(time.Second))
-			time.Sleep(5 * time.Second)
-			require.Empty(f, f.bodies("in"))
+// tickInRuns gives each run a new clock and a new store, to which it copies the job's keys.
+func tickInRuns(t *testing.T, wrap func(kv.DB) kv.DB, runs ...tickingRun) {
+	state := map[string]string{}
+	for i, run := range runs {
+		synctest.Test(t, func(t *testing.T) {
+			time.Sleep(run.from*time.Minute + 30*time.Second)
+			f := fixture{t, t.Context(), kvtest.New(t, 1).Store(0)}
+			keys := []string{tickKey, tickKey + "-plan"}
+			if i > 0 {
+				f.db = wrap(f.db)
+				for _, key := range keys {
+					f.put(key, state[key])
+				}
+			}
+			f.tick(stream.Every(time.Minute))
+			f.tick(stream.Every(time.Minute))
+			time.Sleep(run.minutes*time.Minute + 5*time.Second)
+			require.Equal(t, run.want, fmt.Sprint(f.bodies("in")), "run %d", i)
+			mark := state[tickKey]
+			for _, key := range keys {
+				item, err := f.db.Get(f.ctx, []byte(key))
+				require.NoError(t, err)
+				state[key] = string(item.Value)
+			}
+			require.GreaterOrEqual(t, state[tickKey], mark, "release 0.5 would repeat ticks")
 		})
+	}
+}
+
+func TestPeriodicFollowsTheClocksAndRepeatsNoTick(t *testing.T) {
+	const year = 365 * 24 * 60
+	same := func(db kv.DB) kv.DB { return db }
+	stalled := func(db kv.DB) kv.DB { return stalledDB{db} }
+	for _, wrap := range []func(kv.DB) kv.DB{same, stalled} {
+		tickInRuns(t, wrap,
+			tickingRun{0, 2, "[00:01:00 00:02:00]"},
+			tickingRun{0, 1, "[]"}, // wrongly set back
+			tickingRun{year + 20, 1, "[00:20:00 00:21:00]"},
+			tickingRun{2, 3, "[00:03:00 00:04:00 00:05:00]"}, // corrected
+			tickingRun{2, 1, "[]"},
+			tickingRun{year + 19, 3, "[00:19:00 00:22:00]"})
+	}
+	tickInRuns(t, stalled, tickingRun{year, 0, "[]"}, tickingRun{0, 1, "[00:01:00]"})
+}
+
+func TestPeriodicDoesNotMoveBackForOneSlowClock(t *testing.T) {
+	for from, by := range map[time.Duration]time.Duration{0: time.Hour, 60: -time.Hour} {
+		shifted := func(db kv.DB) kv.DB { return shiftedDB{db, by} }
+		tickInRuns(t, shifted, tickingRun{60, 0, "[]"}, tickingRun{from, 1, "[]"})
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 	"time"
 
@@ -24,30 +25,49 @@ var periodicKey = regexp.MustCompile(`^` + Prefix + `([^@]+)%periodic@([^/]+)/(.
 
 // Plan is the stored state of a periodic job.
 type Plan struct {
-	// After is the value of TickName. Only later ticks are appended.
+	// Mark is the value of TickName. No later tick was appended. It never decreases, because release 0.5
+	// appends every tick after it.
+	Mark time.Time `json:"mark"`
+	// After is the job's position. It is Mark, unless the job has moved back with the clocks.
 	After time.Time `json:"after"`
 	// Next follows After in the schedule of the plan's writer. It is zero if that has no further tick.
 	Next time.Time `json:"next,omitzero"`
 	// Last is the last tick that was appended, if any.
 	Last time.Time `json:"last,omitzero"`
-	// Ahead is what After was before it was moved back, until the clocks reach it.
-	Ahead time.Time `json:"ahead,omitzero"`
+	// Gaps are the intervals before Mark that the job has passed over, in ascending order.
+	Gaps []Gap `json:"gaps,omitempty"`
+}
+
+// Gap is an interval in which no tick was appended. It excludes both ends.
+type Gap struct {
+	From time.Time `json:"from,omitzero"`
+	To   time.Time `json:"to"`
+}
+
+// GapAt returns the index of the gap that contains t, or -1.
+func (p *Plan) GapAt(t time.Time) int {
+	return slices.IndexFunc(p.Gaps, func(g Gap) bool { return t.After(g.From) && t.Before(g.To) })
 }
 
 // DecodePlan returns the state in a job's two keys. If release 0.5 has written the tick, Next is unknown and
 // complete is false.
-func DecodePlan(tick model.Item, plan []byte) (_ Plan, complete bool, _ error) {
-	var after time.Time
-	if after.UnmarshalText(tick.Value) != nil {
+func DecodePlan(tick, plan model.Item) (_ Plan, complete bool, _ error) {
+	var mark time.Time
+	if mark.UnmarshalText(tick.Value) != nil {
 		return Plan{}, false, fmt.Errorf("expected a time in key %q, found %.40q", tick.Key, tick.Value)
 	}
+	p := Plan{Mark: mark, After: mark}
 	var stored Plan
-	if json.Unmarshal(plan, &stored) == nil && stored.After.Equal(after) {
+	switch {
+	case json.Unmarshal(plan.Value, &stored) != nil:
+	case plan.ModRevision < tick.CreateRevision: // The job has begun again, and may have appended ticks in the gaps.
+	case stored.Mark.Equal(mark):
 		return stored, true, nil
+	case stored.Mark.Before(mark):
+		p.Gaps = stored.Gaps
 	}
-	p := Plan{After: after, Ahead: stored.Ahead}
 	if tick.Version > 1 { // The first write is the time of the first start.
-		p.Last = after
+		p.Last = mark
 	}
 	return p, false, nil
 }
@@ -85,7 +105,7 @@ func PeriodicJobs(ctx context.Context, store paging.Store, stream string) (all [
 	for i := range all {
 		job := &all[i]
 		keys := OfPeriodic(job.Stream, job.Name)
-		job.Plan, _, job.Err = DecodePlan(items[keys+TickName], items[keys+PlanName].Value)
+		job.Plan, _, job.Err = DecodePlan(items[keys+TickName], items[keys+PlanName])
 	}
 	return all, nil
 }
