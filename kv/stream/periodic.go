@@ -108,6 +108,8 @@ type periodic struct {
 	stamp, readAt time.Time
 	// stalled is set if stamp is not the current time, but is left from a clock that was ahead.
 	stalled bool
+	// planRefused is set once the call has logged that it works without a plan.
+	planRefused bool
 }
 
 func (p *periodic) run(ctx context.Context) error {
@@ -151,11 +153,36 @@ func (p *periodic) run(ctx context.Context) error {
 // advance appends the latest tick that is due, if any. It returns the stored tick, and the time up to
 // which no other is due.
 func (p *periodic) advance(ctx context.Context) (last, now time.Time, err error) {
+	last, now, err = p.update(ctx, true)
+	full := errors.Is(err, model.ErrQuota)
+	if !full && !errors.Is(err, model.ErrTooLarge) {
+		return last, now, err
+	}
+	// Limits that suffice for release 0.5 must not stop the job, and the tick's key alone prevents repeats.
+	refusal := err
+	last, now, err = p.update(ctx, false)
+	switch {
+	case err != nil:
+	case full && last.Sub(now) > clockTrust:
+		err = refusal // A tick in a gap needs the plan, so it has to be retried.
+	case !p.planRefused:
+		p.planRefused = true
+		p.log.Warn("the periodic job's plan can't be stored, so it may not follow a changed schedule or clock",
+			"err", refusal)
+	}
+	return last, now, err
+}
+
+// update is the transaction of advance. Without the stored plan it knows no gaps, and so only moves forward.
+func (p *periodic) update(ctx context.Context, withPlan bool) (last, now time.Time, err error) {
 	key := []byte(p.prefix + consumerkeys.TickName)
 	planKey := []byte(p.prefix + consumerkeys.PlanName)
 	err = txn.Update(ctx, p.db, func(tx *txn.Tx) error {
-		tx.Prefetch(key, planKey)
-		stored, _ := tx.Get(planKey) // Any error but ErrNotFound fails tx.
+		var stored model.Item
+		if withPlan {
+			tx.Prefetch(key, planKey)
+			stored, _ = tx.Get(planKey) // Any error but ErrNotFound fails tx.
+		}
 		item, err := tx.Get(key)
 		first := errors.Is(err, model.ErrNotFound)
 		if err != nil && !first {
@@ -183,7 +210,7 @@ func (p *periodic) advance(ctx context.Context) (last, now time.Time, err error)
 			tx.Put(key, plan.Mark.UTC().AppendFormat(nil, time.RFC3339Nano))
 		}
 		encoded, _ := json.Marshal(plan) // Only a year above 9999 fails, and the job works without a plan.
-		if !bytes.Equal(encoded, stored.Value) {
+		if withPlan && !bytes.Equal(encoded, stored.Value) {
 			tx.Put(planKey, encoded)
 		}
 		if last.Before(old.After) {

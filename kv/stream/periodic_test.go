@@ -239,6 +239,22 @@ func TestPeriodicTellsAChangedScheduleFromAMissedTick(t *testing.T) {
 	}
 }
 
+func TestPeriodicNeedsNoQuotaForItsPlan(t *testing.T) {
+	for _, quota := range []access.Quota{{MaxKeys: 1}, {MaxBytes: 100}} {
+		embedded(t, func(f fixture) {
+			quota.Prefix = []byte("@consumers/")
+			_, err := f.db.(*kv.Store).ChangeAccess(f.ctx, 0, access.SetQuota(quota))
+			require.NoError(f, err)
+			f.tick(stream.Every(10 * time.Second))
+			f.tick(stream.Every(10 * time.Second))
+			time.Sleep(25 * time.Second)
+			require.Equal(f, []string{"00:00:10", "00:00:20"}, f.bodies("in"))
+			_, err = f.db.Get(f.ctx, []byte(tickKey+"-plan"))
+			require.ErrorIs(f, err, model.ErrNotFound)
+		})
+	}
+}
+
 func TestPeriodicReturnsWhenItCannotGoOn(t *testing.T) {
 	embedded(t, func(f fixture) {
 		for _, s := range []stream.Schedule{
