@@ -31,7 +31,7 @@ const (
 type Archiver struct {
 	host    Host
 	opts    Options
-	storage *watchedStorage // It is also opts.Storage, unless that is nil.
+	storage *timedStorage // It is also opts.Storage, unless that is nil.
 	archive *archive.Archive
 	log     *slog.Logger
 	state   *monitor.Archive
@@ -75,13 +75,13 @@ type heldLog struct {
 func New(host Host, opts Options) *Archiver {
 	opts.Interval = cmp.Or(opts.Interval, defaultInterval)
 	opts.SnapshotEvery = cmp.Or(opts.SnapshotEvery, defaultSnapshotEvery)
-	storage := &watchedStorage{storage: opts.Storage}
+	storage := &timedStorage{storage: opts.Storage}
 	if opts.Storage != nil {
 		opts.Storage = storage
 	}
 	return &Archiver{
 		host: host, opts: opts, storage: storage, log: host.Log, state: host.State,
-		archive: archive.New(timedStorage{opts.Storage}, archive.Options{Encrypt: opts.Encrypt, KeyID: opts.KeyID}),
+		archive: archive.New(storage, archive.Options{Encrypt: opts.Encrypt, KeyID: opts.KeyID}),
 		holds:   map[node.GroupID]*heldLog{}, pending: map[node.GroupID]*pendingSnapshot{},
 		drained: make(chan time.Time, 1), done: make(chan struct{}),
 		createdAt: time.Now(), started: make(chan struct{}), salvage: make(chan struct{}, 1),

@@ -190,7 +190,6 @@ func (a *Archiver) busyName() (dir, name string) {
 // of the run, and so looks overdue until the next one.
 func (a *Archiver) announce(ctx context.Context, groups *atomic.Pointer[[]node.GroupID]) (stop func()) {
 	running, cancel := context.WithCancel(ctx)
-	storage := timedStorage{a.opts.Storage}
 	var task sync.WaitGroup
 	task.Go(func() {
 		for pause := busyAfter; ; {
@@ -200,7 +199,7 @@ func (a *Archiver) announce(ctx context.Context, groups *atomic.Pointer[[]node.G
 			if ids := groups.Load(); ids != nil {
 				_, name := a.busyName()
 				data, _ := json.Marshal(busyFile{time.Now(), *ids})
-				_ = storage.Put(running, name, data)
+				_ = a.storage.Put(running, name, data)
 				pause = busyEvery
 			}
 		}
@@ -213,14 +212,13 @@ func (a *Archiver) announce(ctx context.Context, groups *atomic.Pointer[[]node.G
 
 // busyGroups returns the groups that other nodes are copying.
 func (a *Archiver) busyGroups(ctx context.Context) (ids []node.GroupID, err error) {
-	storage := timedStorage{a.opts.Storage}
 	dir, own := a.busyName()
-	names, err := storage.List(ctx, dir)
+	names, err := a.storage.List(ctx, dir)
 	if err != nil {
 		return nil, fmt.Errorf("archive: listing %s: %w", dir, err)
 	}
 	for _, name := range names {
-		data, err := storage.Get(ctx, name)
+		data, err := a.storage.Get(ctx, name)
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return nil, fmt.Errorf("archive: reading %s: %w", name, err)
 		}

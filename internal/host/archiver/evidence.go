@@ -35,7 +35,7 @@ type records map[node.NodeID]record
 
 func readEvidence(ctx context.Context, opts Options) (*evidence, error) {
 	e := &evidence{clusters: map[clusterKey]records{}, claims: map[uint64]claim{}, recorded: map[uint64]bool{}}
-	storage := timedStorage{opts.Storage}
+	storage := &timedStorage{storage: opts.Storage}
 	main, err := archive.New(storage, archive.Options{}).Open(ctx)
 	if err == nil {
 		e.main = main

@@ -79,7 +79,7 @@ func (a *Archiver) updateStanding(ctx context.Context, closing bool) error {
 	switch next {
 	case waitsForOwner:
 		dir := keyOf(n).in(interimDir)
-		a.interim = archive.New(subdirectory{timedStorage{a.opts.Storage}, dir},
+		a.interim = archive.New(subdirectory{a.storage, dir},
 			archive.Options{Encrypt: a.opts.Encrypt, KeyID: a.opts.KeyID})
 		a.log.Info("backups go to a subdirectory of the archive until its owner counts as lost", "dir", dir)
 	case owns:
@@ -102,7 +102,6 @@ func (a *Archiver) destination() *archive.Archive {
 }
 
 func (a *Archiver) findStanding(ctx context.Context, lineage []string, timeline uint64) (standing, error) {
-	storage := timedStorage{a.opts.Storage}
 	main, err := a.archive.Open(ctx)
 	if errors.Is(err, archive.ErrEmpty) {
 		return noClaim, nil
@@ -125,13 +124,13 @@ func (a *Archiver) findStanding(ctx context.Context, lineage []string, timeline 
 	silence := ownerSilence + 2*a.opts.Interval
 	if latest != main { // An earlier successor that is alive goes first.
 		silence *= 2
-		wrote, err = lastActivity(ctx, storage, main)
+		wrote, err = lastActivity(ctx, a.storage, main)
 	}
 	if err != nil || time.Since(wrote) <= silence {
 		return waitsForOwner, err
 	}
 	// The silence before the restore may come from an outage of the archive.
-	c, err := getJSON[claim](ctx, storage, claimName(timeline))
+	c, err := getJSON[claim](ctx, a.storage, claimName(timeline))
 	if c.Presumed && time.Since(time.UnixMicro(int64(timeline))) <= ownerSilence {
 		return waitsForOwner, err
 	}
@@ -143,7 +142,7 @@ func (a *Archiver) findStanding(ctx context.Context, lineage []string, timeline 
 func latestCatalog(
 	ctx context.Context, opts Options, main *archive.Catalog, limit uint64, log *slog.Logger,
 ) (latest *archive.Catalog, wrote time.Time, err error) {
-	storage := timedStorage{opts.Storage}
+	storage := &timedStorage{storage: opts.Storage}
 	names, err := storage.List(ctx, interimDir)
 	if err != nil {
 		return nil, wrote, fmt.Errorf("archive: listing %s: %w", interimDir, err)
@@ -243,15 +242,14 @@ func parseInterim(name string) (dir, clusterID string, timeline uint64) {
 
 // removeInterim removes the interim archives of some clusters. The node's next start removes what is left.
 func (a *Archiver) removeInterim(ctx context.Context, clusterIDs []string) {
-	storage := timedStorage{a.opts.Storage}
-	names, err := storage.List(ctx, interimDir)
+	names, err := a.storage.List(ctx, interimDir)
 	for _, name := range names {
 		_, id, timeline := parseInterim(name)
 		// A full lineage has lost its oldest IDs.
 		isEarlier := timeline > 0 && timeline < uint64(a.host.Node.Timeline())
 		forgotten := len(clusterIDs) > identity.MaxAncestors && isEarlier
 		if err == nil && (forgotten || slices.Contains(clusterIDs, id)) {
-			err = storage.Delete(ctx, name)
+			err = a.storage.Delete(ctx, name)
 		}
 	}
 	if err != nil && ctx.Err() == nil {

@@ -38,7 +38,7 @@ func (o Owner) check(c *archive.Catalog) error {
 // Latest returns the catalog that an automatic restore reads, which may be that of an interim archive. It returns
 // nil if nothing was ever archived.
 func Latest(ctx context.Context, opts Options, of Owner, log *slog.Logger) (*archive.Catalog, error) {
-	storage := timedStorage{opts.Storage}
+	storage := &timedStorage{storage: opts.Storage}
 	expected := strings.ToLower(of.ClusterID)
 	catalog, err := archive.New(storage, archive.Options{Decrypt: opts.Decrypt}).Open(ctx)
 	var owner string

@@ -117,7 +117,7 @@ func (a *Archiver) checkStoredKey(ctx context.Context) error {
 		}
 		return plain, err
 	}
-	readFirstFile(ctx, archive.New(timedStorage{a.opts.Storage}, archive.Options{Decrypt: decrypt}))
+	readFirstFile(ctx, archive.New(a.storage, archive.Options{Decrypt: decrypt}))
 	if err := failure.Load(); err != nil {
 		return fmt.Errorf("the latest backup can't be decrypted (%w); after a change of keys, change KeyID too", *err)
 	}

@@ -12,12 +12,8 @@ import (
 	"github.com/ledgerkv/ledgerkv/node"
 )
 
-const (
-	// snapshotWait is how long a run of the archiver waits for a replica to write a snapshot.
-	snapshotWait = time.Second
-	// storageTimeout limits each call of the storage, so that one that hangs is retried.
-	storageTimeout = 5 * time.Minute
-)
+// snapshotWait is how long a run of the archiver waits for a replica to write a snapshot.
+const snapshotWait = time.Second
 
 // errSnapshotPending postpones a snapshot to a later run. A large one takes longer to write than the
 // log may stay unarchived.
@@ -143,41 +139,4 @@ func (p *pendingSnapshot) prepare(ctx context.Context, source *export.Source, gr
 			closeFile()
 		}
 	}
-}
-
-// timedStorage limits each call to storageTimeout.
-type timedStorage struct{ storage archive.Storage }
-
-func (s timedStorage) Put(ctx context.Context, name string, data []byte) error {
-	ctx, cancel := context.WithTimeout(ctx, storageTimeout)
-	defer cancel()
-	return s.storage.Put(ctx, name, data)
-}
-
-func (s timedStorage) Get(ctx context.Context, name string) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(ctx, storageTimeout)
-	defer cancel()
-	return s.storage.Get(ctx, name)
-}
-
-func (s timedStorage) List(ctx context.Context, dir string) ([]string, error) {
-	ctx, cancel := context.WithTimeout(ctx, storageTimeout)
-	defer cancel()
-	return s.storage.List(ctx, dir)
-}
-
-func (s timedStorage) Sizes(ctx context.Context, dir string) (map[string]int64, error) {
-	sizer, ok := s.storage.(archive.Sizer)
-	if !ok {
-		return nil, errors.ErrUnsupported
-	}
-	ctx, cancel := context.WithTimeout(ctx, storageTimeout)
-	defer cancel()
-	return sizer.Sizes(ctx, dir)
-}
-
-func (s timedStorage) Delete(ctx context.Context, name string) error {
-	ctx, cancel := context.WithTimeout(ctx, storageTimeout)
-	defer cancel()
-	return s.storage.Delete(ctx, name)
 }

@@ -68,7 +68,7 @@ func (p *presence) seekWayOut(ctx context.Context, v witness.View, gone bool) {
 func (p *presence) isArchived(ctx context.Context, e *evidence, own clusterKey) bool {
 	a := p.archiver
 	// Without the interim archive, less counts as archived.
-	interim, _ := archive.New(subdirectory{timedStorage{a.opts.Storage}, own.in(interimDir)}, archive.Options{}).Open(ctx)
+	interim, _ := archive.New(subdirectory{a.storage, own.in(interimDir)}, archive.Options{}).Open(ctx)
 	ends := map[node.GroupID]node.Index{}
 	for _, c := range []*archive.Catalog{e.main, interim} {
 		for _, s := range cmp.Or(c, new(archive.Catalog)).Series {
