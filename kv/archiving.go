@@ -52,6 +52,8 @@ type ArchiveOptions struct {
 	// once if it has stopped cleanly, and otherwise after about 20 s without a sign of it. They never restore
 	// the archive of a cluster with another secret. See docs/operations/backup.md.
 	//
+	// The restored cluster is not ready (Host.Ready) until its first backup is complete, unless backups fail.
+	//
 	// The new cluster takes the archive over four minutes and two Intervals after the old one's last backup, and
 	// after a crash no sooner than four minutes after the restore. It
 	// never does so if the old one has made a backup since the restore. Until either happens, backups go to a

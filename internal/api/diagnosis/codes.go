@@ -71,7 +71,7 @@ var nextSteps = map[string]string{
 	ReplicaMoving:   "wait; ledgerkv group list shows where the group's replicas are",
 	RolledBack:      "keep all other members running; see " + recoveryPage + `, "A node was reset to an older copy"`,
 	NodeStalled:     "check the node's disk, and restart the node if it does not resume",
-	Starting:        "wait until the node has opened its groups",
+	Starting:        "wait until the node has finished starting",
 	Joining:         "start the nodes that it waits for; see docs/operations/membership.md",
 	Stopping:        "wait until the node has exited, and start it again",
 	Drained:         "finish the maintenance, and restart or undrain the node",

@@ -56,6 +56,8 @@ type Archiver struct {
 	tasks sync.WaitGroup
 	// foreign is set if the archive had another owner at the last call of follow.
 	foreign bool
+	// firstBackupOver is set once the node no longer waits for a restored cluster's first backup.
+	firstBackupOver atomic.Bool
 
 	presence  presence
 	activity  activity
@@ -110,6 +112,12 @@ func (a *Archiver) Start() bool {
 	a.moveHolds()
 	a.presence.inherited = logEnds(a.host.Node)
 	close(a.started)
+	if a.opts.RestoreIfEmpty {
+		a.host.Go("wait for the first backup", func(context.Context) error {
+			a.watchFirstBackup(a.host.Closing)
+			return nil
+		})
+	}
 	a.host.Go("archive", func(ctx context.Context) error {
 		defer close(a.done)
 		defer a.state.Active.Store(false)
@@ -153,6 +161,7 @@ func (a *Archiver) runInRole(ctx context.Context) {
 	a.leads = leads
 	a.followedAt = time.Time{}
 	a.idle = idleState{began: time.Now()}
+	var failures int
 	for ctx.Err() == nil && a.firstGroup() == g {
 		began, pause := time.Now(), a.opts.Interval
 		var err error
@@ -171,7 +180,13 @@ func (a *Archiver) runInRole(ctx context.Context) {
 				a.report(&a.state.Problem, "archiving", cmp.Or(standingErr, err, a.overdue()))
 			}
 		}
-		if err != nil && a.state.Last.Load() == 0 {
+		if err != nil {
+			failures++
+		}
+		switch {
+		case a.awaitsFirstBackup() && failures < promptAttempts:
+			pause = min(pause, lookInterval)
+		case err != nil && a.state.Last.Load() == 0:
 			// Each attempt at a first backup writes new snapshots, which must not keep the disk busy.
 			pause = max(pause, min(10*time.Since(began), maxFirstBackupPause))
 		}
@@ -216,8 +231,13 @@ func (a *Archiver) step(ctx context.Context) error {
 		return nil
 	}
 	if !a.isIdle(ctx, source) {
-		stop := a.announce(ctx, &source.copying)
-		err = a.backup(ctx, source)
+		copying := ctx
+		if a.awaitsFirstBackup() && a.state.Last.Load() == 0 {
+			// On a slow machine, leaders may change more often than a full backup takes.
+			copying = a.host.Closing
+		}
+		stop := a.announce(copying, &source.copying)
+		err = a.backup(copying, source)
 		stop()
 	}
 	if a.standing.load() != waitsForOwner {

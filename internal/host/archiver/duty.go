@@ -124,7 +124,8 @@ func (s *runSource) assign(ctx context.Context) error {
 	if len(behind) == 0 {
 		return nil
 	}
-	busy, err := a.busyGroups(ctx)
+	_, own := a.busyName()
+	busy, err := a.busyGroups(ctx, own)
 	behind = slices.DeleteFunc(behind, func(id node.GroupID) bool { return slices.Contains(busy, id) })
 	s.assigned = append(s.assigned, behind...)
 	return err
@@ -210,9 +211,9 @@ func (a *Archiver) announce(ctx context.Context, groups *atomic.Pointer[[]node.G
 	}
 }
 
-// busyGroups returns the groups that other nodes are copying.
-func (a *Archiver) busyGroups(ctx context.Context) (ids []node.GroupID, err error) {
-	dir, own := a.busyName()
+// busyGroups returns the groups that nodes are copying. It skips the file named except.
+func (a *Archiver) busyGroups(ctx context.Context, except string) (ids []node.GroupID, err error) {
+	dir, _ := a.busyName()
 	names, err := a.storage.List(ctx, dir)
 	if err != nil {
 		return nil, fmt.Errorf("archive: listing %s: %w", dir, err)
@@ -223,7 +224,7 @@ func (a *Archiver) busyGroups(ctx context.Context) (ids []node.GroupID, err erro
 			return nil, fmt.Errorf("archive: reading %s: %w", name, err)
 		}
 		var f busyFile
-		if name != own && json.Unmarshal(data, &f) == nil && time.Since(f.Time).Abs() < busyFor {
+		if name != except && json.Unmarshal(data, &f) == nil && time.Since(f.Time).Abs() < busyFor {
 			ids = append(ids, f.Groups...)
 		}
 	}

@@ -78,6 +78,7 @@ func (a *Archiver) CheckIn() {
 	checked := make(chan struct{})
 	if a.opts.RestoreIfEmpty {
 		a.host.Inquiry.publish(nil, errors.New("reading the archive"))
+		a.state.AwaitsFirst.Store(new(a.awaitsFirstBackup))
 		p.node.Consult(consulted{a.host.Inquiry, a.host.StartOver})
 	}
 	a.host.Go("keep the node's record in the archive", func(context.Context) error {

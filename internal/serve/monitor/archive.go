@@ -27,6 +27,8 @@ type Archive struct {
 	RecordProblem atomic.Pointer[string]
 	// Refused is true while backups fail because the archive has another owner.
 	Refused atomic.Bool
+	// AwaitsFirst, if set, reports whether the node waits for a restored cluster's first backup. It must not block.
+	AwaitsFirst atomic.Pointer[func() bool]
 	// Behind names the groups whose backups are overdue.
 	Behind atomic.Pointer[[]string]
 	damage atomic.Pointer[archiveDamage]
@@ -72,6 +74,13 @@ func (a *Archive) Enable(maxAge time.Duration) {
 	a.Problem.Store(nil)
 	a.RecordProblem.Store(nil)
 	a.Refused.Store(false)
+}
+
+func lacksFirstBackup(m *Monitor) string {
+	if awaits := m.Archive.AwaitsFirst.Load(); awaits == nil || !(*awaits)() {
+		return ""
+	}
+	return "the cluster was restored, and the node waits until the archive shows its first backup"
 }
 
 func archiveRefuses(m *Monitor) bool { return m.Archive.Refused.Load() }

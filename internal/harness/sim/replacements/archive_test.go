@@ -45,6 +45,14 @@ func (s storage) request(ctx context.Context, serve func()) error {
 }
 
 func (s storage) Put(ctx context.Context, name string, data []byte) error {
+	if refused := s.user.side.refusedFiles.Load(); refused != nil && strings.Contains(name, *refused) {
+		return errors.New("access denied")
+	}
+	if strings.HasSuffix(name, ".snapshot") {
+		if err := clock.Sleep(ctx, s.user.side.snapshotTime); err != nil {
+			return err
+		}
+	}
 	return s.request(ctx, func() {
 		s.files[name] = bytes.Clone(data)
 		s.user.side.archiveWrites.Add(1)

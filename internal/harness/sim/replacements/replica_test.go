@@ -27,6 +27,11 @@ const (
 type side struct {
 	name, seed, secret, clusterID string
 
+	// snapshotTime is how long it takes to copy a snapshot to the archive.
+	snapshotTime time.Duration
+	// refusedFiles, if set, is in the names of the files that the side can't write.
+	refusedFiles atomic.Pointer[string]
+
 	cutFromArchive atomic.Bool
 	archiveWrites  atomic.Int64
 	// restoring is set once a replica has read the data of a backup.

@@ -55,6 +55,15 @@ func TestReplacementsLeaveOneCluster(t *testing.T) {
 	}
 }
 
+// playOnce runs a scenario with an archive and a fixed seed.
+func playOnce(t *testing.T, play func(*run)) {
+	defer debug.SetGCPercent(debug.SetGCPercent(400))
+	synctest.Test(t, func(t *testing.T) {
+		r := &run{random: rand.New(rand.NewPCG(1, 0))}
+		r.simulate(t, true, play)
+	})
+}
+
 // run is one simulation.
 type run struct {
 	t       *testing.T

@@ -24,6 +24,7 @@ var scenarios = []struct {
 	{"split", (*run).unavoidableSplit, true},
 	{"split-no-archive", (*run).unavoidableSplit, false},
 	{"spares-no-archive", (*run).keepOnlySpares, false},
+	{"slow-backup", (*run).stopAfterSlowBackup, true},
 	// These have the most interleavings, so they get a second turn.
 	{"hasty", (*run).ignoreReadiness, true},
 	{"return", (*run).returnOldVoters, true},
@@ -146,6 +147,21 @@ func (r *run) loseDisks() {
 	fresh = r.withDisksOf(fresh)
 	r.deploy(fresh)
 	r.expectService(fresh, r.restoreTime()+claimTime)
+}
+
+// stopAfterSlowBackup closes a restored cluster as soon as it serves. Its full backup takes longer than Close waits.
+func (r *run) stopAfterSlowBackup() {
+	r.lose(r.bootstrap())
+	fresh := r.newSide("new", serviceName, firstSecret, 3)
+	slow := 30*time.Second + r.upTo(15*time.Second)
+	fresh[0].side.snapshotTime = slow
+	time.Sleep(pick(r, 0, 10*time.Minute)) // After a long silence, there is no interim archive.
+	r.deploy(fresh)
+	r.expectService(fresh, r.restoreTime()+slow)
+	r.close(fresh)
+	last := r.newSide("last", serviceName, firstSecret, 3)
+	r.deploy(last)
+	r.expectService(last, startTime+crashTime)
 }
 
 // awaitRestore returns around the time of a side's restore, or when that is overdue.
