@@ -28,6 +28,8 @@ type evidence struct {
 	claims map[uint64]claim
 	// recorded has the timelines for which there are records.
 	recorded map[uint64]bool
+	// readOnly is set by an inquiry that could not write its question.
+	readOnly bool
 }
 
 // records are those of one cluster.

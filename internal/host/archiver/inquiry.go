@@ -39,11 +39,15 @@ type Inquiry struct {
 	// Only the goroutine that calls look uses these.
 	silence silence
 	askedAt time.Time
+	// unwritable is why the last question could not be written, or nil.
+	unwritable error
 
 	mu sync.Mutex
 	// seen is the last evidence, and verdict why it forbids a restore. basis is the evidence that a restore relies on.
 	seen, basis *evidence
 	verdict     error
+	// unwritten has the claim that a read-only archive has refused, under its timeline.
+	unwritten map[uint64]claim
 }
 
 // finder is witness.Node.Find.
@@ -85,10 +89,16 @@ func (q *Inquiry) judge(ctx context.Context, e *evidence, began time.Time, find 
 		return errOtherSecret
 	}
 	wait := e.answerWait(find != nil)
-	if wait > 0 {
-		if err := q.ask(ctx, wait); err != nil {
-			return err
-		}
+	if wait > 0 || e.latest != nil { // After a clean stop, the question shows whether a claim can be written.
+		q.ask(ctx, max(wait, minAnswerWait))
+	}
+	e.readOnly = q.unwritable != nil
+	switch {
+	case !e.readOnly:
+	case wait > 0:
+		wait = unrecordedWait // The owner gets no question, so only its backups or a call can show it.
+	case e.latest != nil:
+		wait = minAnswerWait // A passing failure must not lead to a restore without a claim.
 	}
 	silent := q.silence.observe(e.signsOfLife(0), began)
 	if silent >= wait/2 { // Addresses that are known to be deserted must not delay the restore.
@@ -106,6 +116,10 @@ func (q *Inquiry) judge(ctx context.Context, e *evidence, began time.Time, find 
 		}
 	}
 	if silent < wait {
+		if q.unwritable != nil {
+			return fmt.Errorf("%w: it can't be asked, so it is replaced once it has not written to the archive "+
+				"for %v: %w", errMayBeAlive, wait, q.unwritable)
+		}
 		return fmt.Errorf("%w: it has not stopped cleanly, and no member answers, so it is replaced once it has "+
 			"not written to the archive for %v; if it runs, connect the networks or stop it", errMayBeAlive, wait)
 	}
@@ -142,19 +156,20 @@ func (e *evidence) answerWait(hasPeers bool) time.Duration {
 }
 
 // ask renews the question often enough for several answers within wait.
-func (q *Inquiry) ask(ctx context.Context, wait time.Duration) error {
+func (q *Inquiry) ask(ctx context.Context, wait time.Duration) {
 	age := time.Since(q.askedAt)
-	if age < wait/answerPolls {
-		return nil
+	if age < wait/answerPolls && q.unwritable == nil {
+		return
 	}
-	if age > wait {
-		q.silence = silence{} // Silence proves nothing while nobody asks.
-	}
-	if err := putJSON(ctx, q.Archive.Storage, questionFile, question{recordVersion, time.Now()}); err != nil {
-		return err
-	}
+	err := putJSON(ctx, q.Archive.Storage, questionFile, question{recordVersion, time.Now()})
 	q.askedAt = time.Now()
-	return nil
+	switch {
+	case age > wait:
+		q.silence = silence{} // Silence proves nothing while nobody asks.
+	case (err == nil) != (q.unwritable == nil):
+		q.silence = silence{} // An outage has begun or ended, in which the owner may be unable to write, too.
+	}
+	q.unwritable = err
 }
 
 // Await blocks a node without peers until it may restore. It fails if the owner stays alive, or can't be checked.
@@ -205,6 +220,12 @@ func (q *Inquiry) Claim(ctx context.Context, timeline raft.Term) error {
 	if err == nil { // The question makes an owner that was only idle look for claims.
 		err = putJSON(ctx, storage, questionFile, question{recordVersion, time.Now()})
 	}
+	if err != nil && basis.readOnly {
+		q.mu.Lock()
+		q.unwritten = map[uint64]claim{uint64(timeline): c}
+		q.mu.Unlock()
+		err = nil
+	}
 	var now *evidence
 	if err == nil {
 		now, err = readEvidence(ctx, q.Archive)
@@ -218,4 +239,16 @@ func (q *Inquiry) Claim(ctx context.Context, timeline raft.Term) error {
 	}
 	// The storage may deny deletes. If this fails too, the claim lapses.
 	return errors.Join(err, putJSON(ctx, storage, name, claim{Version: recordVersion, Withdrawn: true}))
+}
+
+// repeatClaim tries again to write a claim that the archive has refused. Old voters that return go by it.
+func (q *Inquiry) repeatClaim(ctx context.Context, timeline uint64) {
+	q.mu.Lock()
+	c, refused := q.unwritten[timeline]
+	q.mu.Unlock()
+	if refused && putJSON(ctx, q.Archive.Storage, claimName(timeline), c) == nil {
+		q.mu.Lock()
+		defer q.mu.Unlock()
+		delete(q.unwritten, timeline)
+	}
 }

@@ -159,6 +159,9 @@ func (p *presence) turn(ctx context.Context) {
 	if !a.opts.RestoreIfEmpty {
 		return
 	}
+	if a.state.RecordProblem.Load() == nil {
+		a.host.Inquiry.repeatClaim(ctx, keyOf(a.host.Node).timeline)
+	}
 	var gone bool
 	if v.Newcomer && (!bound || v.Leaderless) {
 		gone = a.host.Inquiry.look(ctx, p.node.Find) == nil

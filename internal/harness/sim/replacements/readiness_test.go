@@ -18,3 +18,27 @@ func TestARestoredClusterServesIfItsBackupsFail(t *testing.T) {
 		r.expectService(fresh, startTime+25*time.Second)
 	})
 }
+
+func TestAReadOnlyArchiveIsRestoredOnceItsClusterIsGone(t *testing.T) {
+	playOnce(t, func(r *run) {
+		r.idle.Store(false)
+		old := r.bootstrap()
+		r.network.divide(true)
+		fresh := r.newSide("new", serviceName, firstSecret, 3)
+		fresh[0].side.refusedFiles.Store(new(""))
+		r.deploy(fresh)
+		time.Sleep(startTime + crashTime)
+		r.expectWaiting(fresh, secondCluster, "archive")
+		r.alive.Store(nil)
+		r.close(old)
+		r.expectService(fresh, startTime+5*time.Second)
+
+		fresh[0].side.refusedFiles.Store(nil)
+		time.Sleep(backupLag)
+		back := r.withDisksOf(old[:1])
+		r.start(back)
+		if back[0].store.Host().Node().Fenced() == nil {
+			r.failf(secondCluster, "an old voter does not know of its successor: %s", back[0].describe())
+		}
+	})
+}
