@@ -67,6 +67,8 @@ type knownNode struct {
 	at string
 	// recognised is set if the node has accepted a connection from this process.
 	recognised bool
+	// calledControl and calledBulk are set if this process has accepted such a connection from the node.
+	calledControl, calledBulk bool
 }
 
 // noteAddresses takes the addresses from a hello. x.process is still that of the hello before.
@@ -195,6 +197,9 @@ func (ni *nodeIdentity) admitNode(h transport.Hello, dialed, proven bool) error 
 		return err
 	}
 	n.runs.checkHello(h)
+	if !dialed {
+		n.knownNodes.accepted(h.Node, h.Class)
+	}
 	n.locator.pending.Store(true) // Its address may have changed.
 	if p := n.peers.find(h.Node); p != nil && h.Address != "" && !slices.Contains(p.addresses, h.Address) {
 		n.peers.loop.notify() // its address has changed
@@ -330,6 +335,17 @@ func (m *knownNodes) connected(id raft.NodeID) {
 	delete(m.refusals, id)
 	if x, ok := m.nodes[id]; ok {
 		x.recognised = true
+		m.nodes[id] = x
+	}
+}
+
+// accepted notes that this process has accepted a peer's connection.
+func (m *knownNodes) accepted(id raft.NodeID, c transport.Class) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if x, ok := m.nodes[id]; ok {
+		x.calledControl = x.calledControl || c == transport.Control
+		x.calledBulk = x.calledBulk || c == transport.Bulk
 		m.nodes[id] = x
 	}
 }

@@ -20,6 +20,8 @@ type PeerState struct {
 	// Recognised is true if the peer has accepted a connection from this node since this node was
 	// opened, even if that connection has since broken.
 	Recognised bool
+	// Accepted is the same for the other direction: this node has accepted the peer's connections.
+	Accepted bool
 	// Connected is true if this node's connection to the peer is up. Heard is false if no message
 	// from the peer has arrived for longer than Options.LeaderTimeout.
 	Connected, Heard bool
@@ -50,6 +52,7 @@ func (n *Node) Peers() []PeerState {
 		s.Hears, s.Misses = slices.Clone(report.hears), slices.Clone(report.misses)
 		n.knownNodes.mu.Lock()
 		s.Recognised = n.knownNodes.nodes[p.id].recognised
+		s.Accepted = n.knownNodes.nodes[p.id].calledControl && n.knownNodes.nodes[p.id].calledBulk
 		s.Connected, s.Heard = n.knownNodes.nodes[p.id].answered, !p.dead.Load()
 		s.Hosts = strings.Fields(n.knownNodes.nodes[p.id].hosts)
 		refusal := n.knownNodes.refusals[p.id]

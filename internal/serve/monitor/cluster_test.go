@@ -19,21 +19,25 @@ import (
 // watched is a node and its monitor.
 type watched struct {
 	*Monitor
-	t   *testing.T
-	n   *node.Node
-	dir string
+	t         *testing.T
+	n         *node.Node
+	dir       string
+	transport transport.Transport
 }
 
 // watch opens a node with the group "log".
 func watch(t *testing.T, network *transport.Network, id node.NodeID, opts node.Options) watched {
-	opts.Dir = filepath.Join(t.TempDir(), string(id))
+	if opts.Dir == "" {
+		opts.Dir = filepath.Join(t.TempDir(), string(id))
+	}
 	opts.ID = id
 	opts.Transport = network.Transport(id)
 	opts.Clock = bubbleClock{}
 	opts.Logger = slog.New(slog.DiscardHandler)
 	n, err := node.Open(opts)
 	require.NoError(t, err)
-	w := watched{New(Options{ID: id, Logger: opts.Logger, Groups: []Group{{ID: 1, Name: "log"}}}), t, n, opts.Dir}
+	m := New(Options{ID: id, Logger: opts.Logger, Groups: []Group{{ID: 1, Name: "log"}}})
+	w := watched{m, t, n, opts.Dir, opts.Transport}
 	t.Cleanup(func() {
 		w.Close()
 		_ = n.Close()

@@ -71,6 +71,7 @@ var checks = []Check{
 	{Name: "current", code: diagnosis.ReplicaLagging, Level: Unready, Etcd: "REPLAYING LOG", group: notCaughtUp},
 	{Name: "applied", code: diagnosis.ReplicaLagging, Level: Unready, Etcd: "REPLICA BEHIND", group: notApplied},
 	{Name: "lag", code: diagnosis.ReplicaLagging, Level: Unready, Etcd: "REPLICA BEHIND", group: notKeepingUp},
+	{Name: "links", code: diagnosis.Starting, Level: Unready, Etcd: "CONNECTING", node: awaitsLinks},
 	{Name: "first_backup", code: diagnosis.Starting, Level: Unready, Etcd: "NO BACKUP YET", node: lacksFirstBackup},
 	{Name: "space", code: diagnosis.ReplicaFull, Level: Warning, group: withoutSpace},
 	{Name: "memory", code: diagnosis.MemoryFull, Level: Warning, node: memoryFull},

@@ -55,6 +55,8 @@ type Monitor struct {
 	replicas replicaSet
 	// catalogLost is when the catalog was first found unavailable, or nil while it is available.
 	catalogLost atomic.Pointer[time.Time]
+	// linksDue is when awaitsLinks gives up, or nil once it has passed.
+	linksDue atomic.Pointer[time.Time]
 	// lastCluster and lastSpace are the latest looks at the cluster and the disk, or nil.
 	lastCluster atomic.Pointer[clusterLook]
 	lastSpace   atomic.Pointer[space]
@@ -111,6 +113,7 @@ func (m *Monitor) SetNode(n *node.Node) {
 		m.noDirSync.Store(new(err.Error()))
 	}
 	if m.node.Swap(n) != n {
+		m.linksDue.Store(new(time.Now().Add(linkWait)))
 		m.lastCluster.Store(nil)
 		m.catalogLost.Store(nil)
 	}
