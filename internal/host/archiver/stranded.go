@@ -53,7 +53,7 @@ func (p *presence) seekWayOut(ctx context.Context, v witness.View, gone bool) {
 	case !s.CouldForm, !p.node.View().Leaderless:
 	case e.clusters[own].haveLeft(s.Stranded):
 		reason = "the other voters of its cluster have stopped"
-	case gone:
+	case gone && !allVotersAnswer(v, a.host.Node.ID(), s.Stranded):
 		reason = "the cluster that it began to join is gone"
 	}
 	// A group with a leader may have taken writes since the check, so that is repeated behind the fence.
@@ -62,6 +62,21 @@ func (p *presence) seekWayOut(ctx context.Context, v witness.View, gone bool) {
 	}
 	p.leaving = reason != ""
 	p.updateFence()
+}
+
+// allVotersAnswer reports whether the node's cluster is complete, and only slow to elect a leader. An inquiry takes
+// it for gone if all voters are newcomers, as in a first start, because those give no sign of life without a leader.
+func allVotersAnswer(v witness.View, self node.NodeID, stranded []node.NodeID) (answer bool) {
+	for _, m := range v.Members {
+		switch {
+		case !m.Voter:
+		case m.ID == self, slices.Contains(stranded, m.ID):
+			answer = true
+		default:
+			return false
+		}
+	}
+	return answer
 }
 
 // isArchived reports whether the archive has every write that this node may have acknowledged.

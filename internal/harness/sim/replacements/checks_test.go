@@ -22,6 +22,7 @@ const (
 	unexplained   violation = "a replica does not say why it waits"
 	unreported    violation = "two clusters have met without a report"
 	notFenced     violation = "the younger cluster keeps serving"
+	startedOver   violation = "a replica gives up on a cluster that is alive"
 	looksHealthy  violation = "refused backups look healthy"
 )
 

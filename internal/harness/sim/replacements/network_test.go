@@ -11,10 +11,12 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/node/transport"
+	"github.com/ledgerkv/ledgerkv/raft"
 	"github.com/ledgerkv/ledgerkv/secure"
 )
 
@@ -24,6 +26,8 @@ const latency = time.Millisecond
 type network struct {
 	// silent makes calls to an unused address time out. Otherwise they are refused.
 	silent bool
+	// starved drops the messages of Raft, as if they all came too late. Handshakes and queries still work.
+	starved atomic.Bool
 
 	mu    sync.Mutex
 	ports map[string]*port
@@ -78,6 +82,13 @@ func (c *dnsCache) Resolve(_ context.Context, name string) ([]string, error) {
 type resolvingTransport struct {
 	*transport.TCP
 	*dnsCache
+}
+
+func (t resolvingTransport) Send(to raft.NodeID, c transport.Class, frames []transport.Frame) error {
+	if t.network.starved.Load() && frames[0].Kind == transport.KindMessages {
+		return nil
+	}
+	return t.TCP.Send(to, c, frames)
 }
 
 func (n *network) newTransport(p *replica) (transport.Transport, error) {

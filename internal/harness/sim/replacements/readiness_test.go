@@ -3,6 +3,8 @@ package replacements
 import (
 	"testing"
 	"time"
+
+	"github.com/ledgerkv/ledgerkv/node"
 )
 
 func TestAStopRightAfterARestoreLosesNothing(t *testing.T) { playOnce(t, (*run).stopAfterSlowBackup) }
@@ -40,5 +42,25 @@ func TestAReadOnlyArchiveIsRestoredOnceItsClusterIsGone(t *testing.T) {
 		if back[0].store.Host().Node().Fenced() == nil {
 			r.failf(secondCluster, "an old voter does not know of its successor: %s", back[0].describe())
 		}
+	})
+}
+
+func TestFoundersWaitForASlowFirstElection(t *testing.T) {
+	playOnce(t, func(r *run) {
+		r.network.starved.Store(true)
+		founders := r.newSide("old", serviceName, firstSecret, 3)
+		r.deploy(founders)
+		nodes := map[*replica]*node.Node{}
+		for _, p := range founders {
+			nodes[p] = p.store.Host().Node()
+		}
+		time.Sleep(startTime + crashTime)
+		r.network.starved.Store(false)
+		for p, first := range nodes {
+			if p.store.Host().Node() != first {
+				r.failf(startedOver, "%s", p.describe())
+			}
+		}
+		r.expectService(founders, startTime)
 	})
 }
