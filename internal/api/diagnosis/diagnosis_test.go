@@ -208,3 +208,11 @@ func TestEveryCodeIsDocumented(t *testing.T) {
 		require.True(t, strings.Contains(string(page), "`"+code+"`"), code)
 	}
 }
+
+func TestANodeThatHasRejoinedIsNamedAndCountedOnce(t *testing.T) {
+	v := healthy(3)
+	v.Voters = 3
+	v.Peers = append(v.Peers, Peer{ID: "n3~0123abcd"})
+	v.miss("n3", "n3~0123abcd")
+	require.Contains(t, v.MovedVotes(), "bring back n3; if the service was scaled down, scale it up to 3 replicas")
+}

@@ -65,8 +65,8 @@ func (v *View) NoQuorum(g *Group) (p model.Problem, found bool) {
 func (v *View) MovedVotes() string {
 	var missing []raft.NodeID
 	for _, p := range v.Peers {
-		if p.Missed {
-			missing = append(missing, p.ID)
+		if p.Missed && !slices.Contains(missing, p.ID.Name()) { // A node that has rejoined has two IDs for a while.
+			missing = append(missing, p.ID.Name())
 		}
 	}
 	if v.Voters == 0 || len(missing) == 0 {
@@ -82,7 +82,11 @@ func (v *View) scaleUp() string {
 	if v.Voters == 0 {
 		return ""
 	}
-	return fmt.Sprintf("; if the service was scaled down, scale it up to %d replicas, with their disks", len(v.Peers)+1)
+	replicas := map[raft.NodeID]bool{v.Self.Name(): true}
+	for _, p := range v.Peers {
+		replicas[p.ID.Name()] = true
+	}
+	return fmt.Sprintf("; if the service was scaled down, scale it up to %d replicas, with their disks", len(replicas))
 }
 
 // knownToRun is runs for a peer that may have stopped a moment ago.
