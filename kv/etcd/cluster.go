@@ -1,6 +1,7 @@
 package etcd
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -8,6 +9,7 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/budget"
+	"github.com/ledgerkv/ledgerkv/internal/base/listen"
 	"github.com/ledgerkv/ledgerkv/internal/serve/service"
 	"github.com/ledgerkv/ledgerkv/kv"
 )
@@ -67,18 +69,21 @@ func (s *Server) scheme() string {
 	return "http://"
 }
 
-// members returns the cluster's members. This one is listed with its own address.
+// members returns the cluster's members. This one is listed with its own address. A wildcard host is replaced,
+// because clients dial these addresses.
 func (s *Server) members(ctx context.Context) []Member {
 	s.mu.Lock()
 	own := s.address
 	s.mu.Unlock()
 	if s.opts.Members == nil {
-		return []Member{{Name: s.opts.Node, Address: own}}
+		return []Member{{Name: s.opts.Node, Address: listen.Dialable(own)}}
 	}
 	all := slices.Clone(s.opts.Members(budget.Without(ctx)))
 	for i := range all {
 		if all[i].Name == s.opts.Node {
-			all[i].Address = own
+			all[i].Address = cmp.Or(listen.WithHostOf(own, all[i].Peer), listen.Dialable(own))
+		} else {
+			all[i].Address = listen.WithHostOf(all[i].Address, all[i].Peer)
 		}
 	}
 	return all

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/clock"
+	"github.com/ledgerkv/ledgerkv/internal/store/clusterinfo"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/server"
@@ -169,8 +170,9 @@ func recordedMembers(store *kv.Store) (members []Member) {
 	c, recorded := store.Members().Configuration, kvmachine.RecordedSettings(kvmachine.Of(store.Group()))
 	for _, m := range c.Members {
 		name := string(c.Label(m.ID))
+		peer := clusterinfo.PeerAddress(store.Host().Node(), m.ID, m.Address)
 		members = append(members,
-			Member{Name: name, Address: recorded[string(m.ID)].Etcd, Peer: cmp.Or(m.Address, name), Learner: !m.Voter})
+			Member{Name: name, Address: recorded[string(m.ID)].Etcd, Peer: cmp.Or(peer, name), Learner: !m.Voter})
 	}
 	return members
 }

@@ -1,6 +1,7 @@
 package etcd
 
 import (
+	"context"
 	"fmt"
 	"testing"
 	"testing/synctest"
@@ -63,4 +64,15 @@ func TestDeadMembersKeepTheirClientURL(t *testing.T) {
 		c.Crash(joined)
 		require.Equal(t, []string{"http://host-1:2379", "http://moved:2379", "http://host-3:2379"}, otherURLs(t, c, 0))
 	})
+}
+
+func TestMembersAreNotListedWithAWildcard(t *testing.T) {
+	s := &Server{address: "0.0.0.0:2379", opts: Options{Node: "n1"}}
+	require.NotContains(t, s.members(t.Context())[0].Address, "0.0.0.0")
+	s.opts.Members = func(context.Context) []Member {
+		return []Member{{Name: "n1", Peer: "a:7412"}, {Name: "n2", Peer: "b:7412", Address: "[::]:2379"}}
+	}
+	members := s.members(t.Context())
+	require.Equal(t, "a:2379", members[0].Address)
+	require.Equal(t, "b:2379", members[1].Address)
 }
