@@ -180,3 +180,17 @@ func TestASecretInPlaceOfItsFileIsNotShown(t *testing.T) {
 		check(t, setting, run(alone(dir, freeBase(t))...))
 	}
 }
+
+func TestASecretThatTheShellHasSplitIsNotShown(t *testing.T) {
+	for _, line := range []string{
+		"server --check --secret-file Zq81 Zq82",
+		"get k --secret-file=Zq81 Zq82\r --timeout 1s",
+		"get --secret-file Zq81 -Zq82 k",
+		"get k --tls-key -----BEGIN PRIVATE KEY----- Zq81 -----END PRIVATE KEY-----",
+		"get k --token Zq81 Zq82",
+	} {
+		r := run(strings.Split(line, " ")...)
+		require.Contains(t, r.err, "not shown", line)
+		require.NotContains(t, r.out+r.err, "Zq8", line)
+	}
+}

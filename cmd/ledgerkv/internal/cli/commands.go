@@ -115,6 +115,9 @@ func (v *Verb) checkArgs(flags *flag.FlagSet, args []string, afterDash int) erro
 	if v.Args == "" {
 		expected = "no arguments"
 	}
+	if hasSecretValue(flags) {
+		found = fmt.Sprintf("%d (not shown, as they may be parts of an unquoted secret)", n)
+	}
 	if n == 0 {
 		found = "none"
 	}

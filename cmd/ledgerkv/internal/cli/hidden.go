@@ -7,6 +7,8 @@ import (
 	"regexp"
 	"strings"
 
+	"github.com/spf13/pflag"
+
 	"github.com/ledgerkv/ledgerkv/internal/base/text"
 )
 
@@ -50,8 +52,43 @@ func (p *Program) noteHidden(failure error, args []string, s Streams) {
 // These flags and variables take a secret, or the name of its file, for which people pass the secret itself.
 var (
 	secretFlag     = regexp.MustCompile(`^--?(secret-file|token|token-file|tls-key|etcd-key|etcd-user|identity)$`)
+	secretFileFlag = regexp.MustCompile(`^--?(secret-file|token-file|tls-key|etcd-key|identity)$`)
 	secretVariable = regexp.MustCompile(`_(SECRET_FILE|TOKEN|KEY)$`)
 )
+
+// splitSecret finds a flag for a secret's file that names none, and is followed by anything but a known flag. The
+// shell may then have split the unquoted secret, whose rest begins at args[at]. If there is no such flag, name is "".
+func splitSecret(flags *pflag.FlagSet, args []string) (name string, at int) {
+	isFlag := func(a string) bool {
+		name, _, _ := strings.Cut(strings.TrimLeft(a, "-"), "=")
+		return strings.HasPrefix(a, "-") && flags.Lookup(name) != nil
+	}
+	for i, a := range args {
+		name, file, joined := strings.Cut(a, "=")
+		at := i + 1
+		if !joined && at < len(args) {
+			file = args[at]
+			at++
+		}
+		if !secretFileFlag.MatchString(name) || !isFlag(a) || file == "" || at == len(args) || isFlag(args[at]) {
+			continue
+		}
+		if _, err := os.Lstat(file); err != nil {
+			return name, at
+		}
+	}
+	return "", 0
+}
+
+// hasSecretValue reports whether a flag was given that takes a secret itself.
+func hasSecretValue(flags *flag.FlagSet) (given bool) {
+	flags.Visit(func(f *flag.Flag) {
+		if name := dashed(f.Name); secretFlag.MatchString(name) && !secretFileFlag.MatchString(name) {
+			given = true
+		}
+	})
+	return given
+}
 
 // checkDash refuses an argument that would be a flag with a plain dash. Word processors and web
 // pages replace dashes.

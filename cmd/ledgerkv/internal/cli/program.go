@@ -103,6 +103,13 @@ func (p *Program) Run(ctx context.Context, args []string, s Streams) int {
 		root.SetArgs(line)
 		cmd, err = root.ExecuteContextC(ctx)
 	}
+	if name, at := splitSecret(cmd.Flags(), args); name != "" {
+		args = args[:at]
+		if e, ok := errors.AsType[*exitError](err); ok && e.status == ExitMisuse {
+			err = Misuse("%s: no such file; expected the name of a file, not its content "+
+				"(the arguments are not shown, as they may be parts of a secret)", name)
+		}
+	}
 	return p.report(err, cmd.CommandPath(), args, s)
 }
 
