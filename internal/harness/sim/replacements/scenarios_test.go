@@ -301,9 +301,11 @@ func (r *run) keepOnlySpares() {
 	time.Sleep(r.upTo(backupLag))
 	spares := slices.DeleteFunc(slices.Clone(all), (*replica).votes)
 	voters := slices.DeleteFunc(slices.Clone(all), func(p *replica) bool { return !p.votes() })
+	var lastVoters []*replica
 	if r.oneIn(2) {
 		r.alive.Store(nil)
 		r.close(all)
+		lastVoters = slices.DeleteFunc(slices.Clone(voters), func(v *replica) bool { return hasHandedOver(v, spares) })
 	} else {
 		// The voters close first. Each hands its vote on, and misses the later writes and moves.
 		spares, voters = voters, spares
@@ -313,12 +315,13 @@ func (r *run) keepOnlySpares() {
 		r.expectService(voters, startTime)
 		r.alive.Store(nil)
 		r.close(voters)
+		lastVoters = voters
 	}
 	time.Sleep(r.upTo(10 * time.Minute))
 	back := r.withDisksOf(spares)
 	r.deploy(back)
 	if r.bucket == nil {
-		r.expectAdviceToStart(back, voters)
+		r.expectAdviceToStart(back, lastVoters)
 	} else {
 		r.expectService(back, startTime+strandedTime)
 	}
@@ -328,6 +331,13 @@ func (r *run) keepOnlySpares() {
 	r.start(all[len(back):])
 	r.expectService(all, startTime+strandedTime)
 	r.maybeReplaceAgain(all)
+}
+
+// hasHandedOver reports whether a spare has seen a voter give up its vote. The first voter to close may have the time.
+func hasHandedOver(voter *replica, spares []*replica) bool {
+	return slices.ContainsFunc(spares, func(p *replica) bool {
+		return !p.store.Group().Members().Configuration.IsVoter(voter.store.Host().Node().ID())
+	})
 }
 
 // expectAdviceToStart checks that each replica waits, and says how to bring back voters that were scaled away.
