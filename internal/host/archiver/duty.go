@@ -124,7 +124,8 @@ func (s *runSource) assign(ctx context.Context) error {
 	if len(behind) == 0 {
 		return nil
 	}
-	busy, err := a.busyGroups(ctx)
+	_, own := a.busyName()
+	busy, err := a.busyGroups(ctx, own)
 	behind = slices.DeleteFunc(behind, func(id node.GroupID) bool { return slices.Contains(busy, id) })
 	s.assigned = append(s.assigned, behind...)
 	return err
@@ -190,7 +191,6 @@ func (a *Archiver) busyName() (dir, name string) {
 // of the run, and so looks overdue until the next one.
 func (a *Archiver) announce(ctx context.Context, groups *atomic.Pointer[[]node.GroupID]) (stop func()) {
 	running, cancel := context.WithCancel(ctx)
-	storage := timedStorage{a.opts.Storage}
 	var task sync.WaitGroup
 	task.Go(func() {
 		for pause := busyAfter; ; {
@@ -200,7 +200,7 @@ func (a *Archiver) announce(ctx context.Context, groups *atomic.Pointer[[]node.G
 			if ids := groups.Load(); ids != nil {
 				_, name := a.busyName()
 				data, _ := json.Marshal(busyFile{time.Now(), *ids})
-				_ = storage.Put(running, name, data)
+				_ = a.storage.Put(running, name, data)
 				pause = busyEvery
 			}
 		}
@@ -211,21 +211,20 @@ func (a *Archiver) announce(ctx context.Context, groups *atomic.Pointer[[]node.G
 	}
 }
 
-// busyGroups returns the groups that other nodes are copying.
-func (a *Archiver) busyGroups(ctx context.Context) (ids []node.GroupID, err error) {
-	storage := timedStorage{a.opts.Storage}
-	dir, own := a.busyName()
-	names, err := storage.List(ctx, dir)
+// busyGroups returns the groups that nodes are copying. It skips the file named except.
+func (a *Archiver) busyGroups(ctx context.Context, except string) (ids []node.GroupID, err error) {
+	dir, _ := a.busyName()
+	names, err := a.storage.List(ctx, dir)
 	if err != nil {
 		return nil, fmt.Errorf("archive: listing %s: %w", dir, err)
 	}
 	for _, name := range names {
-		data, err := storage.Get(ctx, name)
+		data, err := a.storage.Get(ctx, name)
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return nil, fmt.Errorf("archive: reading %s: %w", name, err)
 		}
 		var f busyFile
-		if name != own && json.Unmarshal(data, &f) == nil && time.Since(f.Time).Abs() < busyFor {
+		if name != except && json.Unmarshal(data, &f) == nil && time.Since(f.Time).Abs() < busyFor {
 			ids = append(ids, f.Groups...)
 		}
 	}

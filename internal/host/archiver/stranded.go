@@ -53,7 +53,7 @@ func (p *presence) seekWayOut(ctx context.Context, v witness.View, gone bool) {
 	case !s.CouldForm, !p.node.View().Leaderless:
 	case e.clusters[own].haveLeft(s.Stranded):
 		reason = "the other voters of its cluster have stopped"
-	case gone:
+	case gone && !allVotersAnswer(v, a.host.Node.ID(), s.Stranded):
 		reason = "the cluster that it began to join is gone"
 	}
 	// A group with a leader may have taken writes since the check, so that is repeated behind the fence.
@@ -64,11 +64,26 @@ func (p *presence) seekWayOut(ctx context.Context, v witness.View, gone bool) {
 	p.updateFence()
 }
 
+// allVotersAnswer reports whether the node's cluster is complete, and only slow to elect a leader. An inquiry takes
+// it for gone if all voters are newcomers, as in a first start, because those give no sign of life without a leader.
+func allVotersAnswer(v witness.View, self node.NodeID, stranded []node.NodeID) (answer bool) {
+	for _, m := range v.Members {
+		switch {
+		case !m.Voter:
+		case m.ID == self, slices.Contains(stranded, m.ID):
+			answer = true
+		default:
+			return false
+		}
+	}
+	return answer
+}
+
 // isArchived reports whether the archive has every write that this node may have acknowledged.
 func (p *presence) isArchived(ctx context.Context, e *evidence, own clusterKey) bool {
 	a := p.archiver
 	// Without the interim archive, less counts as archived.
-	interim, _ := archive.New(subdirectory{timedStorage{a.opts.Storage}, own.in(interimDir)}, archive.Options{}).Open(ctx)
+	interim, _ := archive.New(subdirectory{a.storage, own.in(interimDir)}, archive.Options{}).Open(ctx)
 	ends := map[node.GroupID]node.Index{}
 	for _, c := range []*archive.Catalog{e.main, interim} {
 		for _, s := range cmp.Or(c, new(archive.Catalog)).Series {

@@ -24,6 +24,7 @@ var scenarios = []struct {
 	{"split", (*run).unavoidableSplit, true},
 	{"split-no-archive", (*run).unavoidableSplit, false},
 	{"spares-no-archive", (*run).keepOnlySpares, false},
+	{"slow-backup", (*run).stopAfterSlowBackup, true},
 	// These have the most interleavings, so they get a second turn.
 	{"hasty", (*run).ignoreReadiness, true},
 	{"return", (*run).returnOldVoters, true},
@@ -146,6 +147,21 @@ func (r *run) loseDisks() {
 	fresh = r.withDisksOf(fresh)
 	r.deploy(fresh)
 	r.expectService(fresh, r.restoreTime()+claimTime)
+}
+
+// stopAfterSlowBackup closes a restored cluster as soon as it serves. Its full backup takes longer than Close waits.
+func (r *run) stopAfterSlowBackup() {
+	r.lose(r.bootstrap())
+	fresh := r.newSide("new", serviceName, firstSecret, 3)
+	slow := 30*time.Second + r.upTo(15*time.Second)
+	fresh[0].side.snapshotTime = slow
+	time.Sleep(pick(r, 0, 10*time.Minute)) // After a long silence, there is no interim archive.
+	r.deploy(fresh)
+	r.expectService(fresh, r.restoreTime()+slow)
+	r.close(fresh)
+	last := r.newSide("last", serviceName, firstSecret, 3)
+	r.deploy(last)
+	r.expectService(last, startTime+crashTime)
 }
 
 // awaitRestore returns around the time of a side's restore, or when that is overdue.
@@ -285,9 +301,11 @@ func (r *run) keepOnlySpares() {
 	time.Sleep(r.upTo(backupLag))
 	spares := slices.DeleteFunc(slices.Clone(all), (*replica).votes)
 	voters := slices.DeleteFunc(slices.Clone(all), func(p *replica) bool { return !p.votes() })
+	var lastVoters []*replica
 	if r.oneIn(2) {
 		r.alive.Store(nil)
 		r.close(all)
+		lastVoters = slices.DeleteFunc(slices.Clone(voters), func(v *replica) bool { return hasHandedOver(v, spares) })
 	} else {
 		// The voters close first. Each hands its vote on, and misses the later writes and moves.
 		spares, voters = voters, spares
@@ -297,12 +315,13 @@ func (r *run) keepOnlySpares() {
 		r.expectService(voters, startTime)
 		r.alive.Store(nil)
 		r.close(voters)
+		lastVoters = voters
 	}
 	time.Sleep(r.upTo(10 * time.Minute))
 	back := r.withDisksOf(spares)
 	r.deploy(back)
 	if r.bucket == nil {
-		r.expectAdviceToStart(back, voters)
+		r.expectAdviceToStart(back, lastVoters)
 	} else {
 		r.expectService(back, startTime+strandedTime)
 	}
@@ -312,6 +331,13 @@ func (r *run) keepOnlySpares() {
 	r.start(all[len(back):])
 	r.expectService(all, startTime+strandedTime)
 	r.maybeReplaceAgain(all)
+}
+
+// hasHandedOver reports whether a spare has seen a voter give up its vote. The first voter to close may have the time.
+func hasHandedOver(voter *replica, spares []*replica) bool {
+	return slices.ContainsFunc(spares, func(p *replica) bool {
+		return !p.store.Group().Members().Configuration.IsVoter(voter.store.Host().Node().ID())
+	})
 }
 
 // expectAdviceToStart checks that each replica waits, and says how to bring back voters that were scaled away.
