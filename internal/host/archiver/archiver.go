@@ -58,6 +58,8 @@ type Archiver struct {
 	foreign bool
 	// firstBackupOver is set once the node no longer waits for a restored cluster's first backup.
 	firstBackupOver atomic.Bool
+	// failedFirstBackups counts the announced attempts at that backup that have failed.
+	failedFirstBackups int
 
 	presence  presence
 	activity  activity
@@ -231,17 +233,29 @@ func (a *Archiver) step(ctx context.Context) error {
 		return nil
 	}
 	if !a.isIdle(ctx, source) {
-		copying := ctx
-		if a.awaitsFirstBackup() && a.state.Last.Load() == 0 {
-			// On a slow machine, leaders may change more often than a full backup takes.
-			copying = a.host.Closing
-		}
-		stop := a.announce(copying, &source.copying)
-		err = a.backup(copying, source)
-		stop()
+		err = a.announceAndBackUp(ctx, source)
 	}
 	if a.standing.load() != waitsForOwner {
 		a.startUpkeep(ctx, source.assigned, err)
+	}
+	return err
+}
+
+func (a *Archiver) announceAndBackUp(ctx context.Context, source *runSource) error {
+	first := a.state.Last.Load() == 0
+	if first && a.failedFirstBackups >= promptAttempts {
+		return a.backup(ctx, source) // Announcing attempts that keep failing would keep all nodes unready.
+	}
+	awaited := first && a.awaitsFirstBackup()
+	if awaited {
+		ctx = a.host.Closing // On a slow machine, leaders may change more often than a full backup takes.
+	}
+	began := time.Now()
+	stop := a.announce(ctx, &source.copying)
+	defer stop()
+	err := a.backup(ctx, source)
+	if awaited && err != nil && time.Since(began) >= busyAfter {
+		a.failedFirstBackups++
 	}
 	return err
 }
