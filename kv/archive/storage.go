@@ -11,6 +11,7 @@ const MaxFileBytes = 128 << 20
 // before it began. Package archivetest has conformance tests for implementations.
 type Storage interface {
 	// Put creates or replaces a file, atomically and durably. It must not retain the data slice.
+	// If the caller may only read the archive, the error should wrap fs.ErrPermission.
 	Put(ctx context.Context, name string, data []byte) error
 	// Get returns a file's content. The error wraps fs.ErrNotExist if there is no such file. If a
 	// file is larger than MaxFileBytes, Get may return just its first MaxFileBytes+1 bytes.

@@ -4,9 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"log/slog"
 	"slices"
 	"sync"
+	"syscall"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/clock"
@@ -95,6 +97,8 @@ func (q *Inquiry) judge(ctx context.Context, e *evidence, began time.Time, find 
 	e.readOnly = q.unwritable != nil
 	switch {
 	case !e.readOnly:
+	case wait > 0 && !isDenied(q.unwritable):
+		return q.unwritable // A full or failing archive silences a live owner too.
 	case wait > 0:
 		wait = unrecordedWait // The owner gets no question, so only its backups or a call can show it.
 	case e.latest != nil:
@@ -131,6 +135,11 @@ func (q *Inquiry) judge(ctx context.Context, e *evidence, began time.Time, find 
 	return nil
 }
 
+// isDenied reports whether a write has failed for lack of rights.
+func isDenied(err error) bool {
+	return errors.Is(err, fs.ErrPermission) || errors.Is(err, syscall.EROFS)
+}
+
 // answerWait returns for how long the owner must be silent to count as gone.
 func (e *evidence) answerWait(hasPeers bool) time.Duration {
 	if e.hasStopped() {
@@ -164,7 +173,7 @@ func (q *Inquiry) ask(ctx context.Context, wait time.Duration) {
 	err := putJSON(ctx, q.Archive.Storage, questionFile, question{recordVersion, time.Now()})
 	q.askedAt = time.Now()
 	switch {
-	case age > wait:
+	case age > wait+2*defaultInterval: // Looks can be over one interval apart, which is the shortest wait.
 		q.silence = silence{} // Silence proves nothing while nobody asks.
 	case (err == nil) != (q.unwritable == nil):
 		q.silence = silence{} // An outage has begun or ended, in which the owner may be unable to write, too.
@@ -216,10 +225,7 @@ func (q *Inquiry) Claim(ctx context.Context, timeline raft.Term) error {
 	storage := q.Archive.Storage
 	name := claimName(uint64(timeline))
 	c := claim{Version: recordVersion, Ancestors: basis.latest.Lineage, Presumed: basis.answerWait(false) > 0}
-	err := putJSON(ctx, storage, name, c)
-	if err == nil { // The question makes an owner that was only idle look for claims.
-		err = putJSON(ctx, storage, questionFile, question{recordVersion, time.Now()})
-	}
+	err := q.writeClaim(ctx, name, c)
 	if err != nil && basis.readOnly {
 		q.mu.Lock()
 		q.unwritten = map[uint64]claim{uint64(timeline): c}
@@ -241,12 +247,20 @@ func (q *Inquiry) Claim(ctx context.Context, timeline raft.Term) error {
 	return errors.Join(err, putJSON(ctx, storage, name, claim{Version: recordVersion, Withdrawn: true}))
 }
 
+func (q *Inquiry) writeClaim(ctx context.Context, name string, c claim) error {
+	if err := putJSON(ctx, q.Archive.Storage, name, c); err != nil {
+		return err
+	}
+	// The question makes an owner that was only idle look for claims.
+	return putJSON(ctx, q.Archive.Storage, questionFile, question{recordVersion, time.Now()})
+}
+
 // repeatClaim tries again to write a claim that the archive has refused. Old voters that return go by it.
 func (q *Inquiry) repeatClaim(ctx context.Context, timeline uint64) {
 	q.mu.Lock()
 	c, refused := q.unwritten[timeline]
 	q.mu.Unlock()
-	if refused && putJSON(ctx, q.Archive.Storage, claimName(timeline), c) == nil {
+	if refused && q.writeClaim(ctx, claimName(timeline), c) == nil {
 		q.mu.Lock()
 		defer q.mu.Unlock()
 		delete(q.unwritten, timeline)

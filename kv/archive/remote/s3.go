@@ -210,6 +210,8 @@ func (s *s3) call(ctx context.Context, operation func(ctx context.Context, progr
 		err = fs.ErrNotExist
 	case response.Code == "ExpiredToken":
 		err = fmt.Errorf("the AWS login has expired; log in again, or renew AWS_SESSION_TOKEN: %w", err)
+	case response.Code == "AccessDenied":
+		err = fmt.Errorf("%s (status %d): %w (%w)", response.Code, response.StatusCode, err, fs.ErrPermission)
 	case refused:
 		err = fmt.Errorf("%s (status %d): %w", response.Code, response.StatusCode, err)
 	}

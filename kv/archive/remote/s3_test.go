@@ -108,6 +108,13 @@ func TestPutIsRetriedWithItsWholeBodyAndChecksums(t *testing.T) {
 	}
 }
 
+func TestOnlyADenialIsALackOfPermission(t *testing.T) {
+	require.ErrorIs(t, scripted(t, refuse(403, "AccessDenied")).Put(t.Context(), "a", nil), fs.ErrPermission)
+	err := scripted(t, refuse(403, "QuotaExceeded")).Put(t.Context(), "a", nil)
+	require.ErrorContains(t, err, "QuotaExceeded")
+	require.NotErrorIs(t, err, fs.ErrPermission)
+}
+
 func TestOnlyAMissingKeyIsAMissingFile(t *testing.T) {
 	_, err := scripted(t, refuse(404, "NoSuchKey")).Get(t.Context(), "a")
 	require.ErrorIs(t, err, fs.ErrNotExist)

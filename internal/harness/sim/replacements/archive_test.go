@@ -46,7 +46,10 @@ func (s storage) request(ctx context.Context, serve func()) error {
 
 func (s storage) Put(ctx context.Context, name string, data []byte) error {
 	if refused := s.user.side.refusedFiles.Load(); refused != nil && strings.Contains(name, *refused) {
-		return errors.New("access denied")
+		return fs.ErrPermission
+	}
+	if s.user.side.archiveFull.Load() {
+		return errors.New("no space left")
 	}
 	if strings.HasSuffix(name, ".snapshot") {
 		if err := clock.Sleep(ctx, s.user.side.snapshotTime); err != nil {

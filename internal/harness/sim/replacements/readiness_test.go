@@ -64,3 +64,17 @@ func TestFoundersWaitForASlowFirstElection(t *testing.T) {
 		r.expectService(founders, startTime)
 	})
 }
+
+func TestAFullArchiveDoesNotMakeItsClusterLookLost(t *testing.T) {
+	playOnce(t, func(r *run) {
+		old := r.bootstrap()
+		r.network.divide(true)
+		fresh := r.newSide("new", serviceName, firstSecret, 3)
+		old[0].side.archiveFull.Store(true)
+		fresh[0].side.archiveFull.Store(true)
+		r.deploy(fresh)
+		time.Sleep(startTime + crashTime + 30*time.Second)
+		r.expectWaiting(fresh, secondCluster, "no space left")
+		old[0].side.archiveFull.Store(false)
+	})
+}

@@ -33,6 +33,7 @@ type side struct {
 	refusedFiles atomic.Pointer[string]
 
 	cutFromArchive atomic.Bool
+	archiveFull    atomic.Bool
 	archiveWrites  atomic.Int64
 	// restoring is set once a replica has read the data of a backup.
 	restoring atomic.Bool
