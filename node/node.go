@@ -433,6 +433,7 @@ func (n *Node) runPeriodic(t uint64) {
 		n.pins.observe(n)
 	}
 	n.sampleLag(t)
+	n.peers.shareClock(t)
 	n.peers.heartbeat(t)
 	if t%recheckTicks == 0 && n.peers.recheck.Load() {
 		n.peers.loop.notify()

@@ -275,6 +275,7 @@ type Clock interface {
 	// (GroupOptions.Lease) after the computer resumes.
 	Monotonic() Monotonic
 	// Wall returns the wall-clock time in nanoseconds since the Unix epoch. That time may jump.
+	// While it is far from that of most nodes, the node stamps its entries with theirs.
 	Wall() int64
 }
 

@@ -35,6 +35,7 @@ type link struct {
 	// arrival is about the opposite direction. Only bulk links use it.
 	arrival arrival
 	reach   linkReach
+	clock   linkClock
 
 	mu         sync.Mutex
 	queue      []outbound
@@ -103,6 +104,9 @@ func (n *Node) send(r *replica, messages []raft.Message) {
 		if p := n.peers.find(m.To); p != nil && classOf(m) == transport.Bulk {
 			p.bulk.push(outbound{r, *m})
 		} else if p != nil {
+			if m.Type == raft.MsgPreVoteResp || m.Type == raft.MsgVoteResp {
+				p.control.clock.due.Store(true) // A leader needs its voters' clocks for its first entry.
+			}
 			p.control.push(outbound{r, *m})
 		}
 	}
@@ -140,7 +144,8 @@ func (l *link) turn() (more bool) {
 	l.sendMark()
 	l.sendReach()
 	l.sendClusterMessages()
-	l.sendHeartbeat(len(batch) > 0)
+	sentClock := l.sendClock()
+	l.sendHeartbeat(sentClock || len(batch) > 0)
 	for len(batch) > 0 {
 		n := l.fill(batch)
 		if len(l.frames) > 0 {

@@ -48,7 +48,7 @@ const (
 	// KindImage carries the snapshot protocol (package snapshot).
 	KindImage uint8 = 2
 	// KindBeat is a heartbeat of a whole node rather than of one group. It has no body, and its head
-	// is empty or holds a [Mark].
+	// is empty, or holds a [Mark] or the time of day.
 	KindBeat uint8 = 3
 	// KindCall is a request from one replica to another, or the response to that request. An example
 	// is a write that is forwarded to the leader.

@@ -44,6 +44,8 @@ const (
 	TooFewVoters    = "too_few_voters"
 	Membership      = "membership_settings"
 	NoCatalog       = "no_catalog"
+	ClockSkew       = "clock_skew"
+	LogTimeAhead    = "log_time_ahead"
 	// Unclassified is a reason that a node of an older release reports.
 	Unclassified = "unclassified"
 )
@@ -87,6 +89,8 @@ var nextSteps = map[string]string{
 	TooFewVoters:    "add a node, or start the one that is to get the replica; ledgerkv group list shows the voters",
 	Membership:      "see docs/operations/membership.md",
 	NoCatalog:       "start the members that are down, and reconnect those that are cut off",
+	ClockSkew:       "compare the nodes' clocks, and synchronize the one that is wrong",
+	LogTimeAhead:    `correct the clocks; see docs/reference/guarantees.md, "Wrong clocks"`,
 	Unclassified:    "see docs/operations/troubleshooting.md",
 }
 

@@ -33,6 +33,7 @@ func (m *Monitor) diagnose(found []Finding, cluster *node.Cluster) []model.Probl
 		v.Local = append(v.Local, diagnosis.Found(diagnosis.DiskLow, model.SeverityWarning, string(m.opts.ID), "",
 			fmt.Sprintf("is low on disk space: less than %.0f %% is free", 100*diagnosis.LowSpace)))
 	}
+	v.Local = append(v.Local, m.clockProblems()...)
 	return v.Problems()
 }
 

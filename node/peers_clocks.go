@@ -1,0 +1,136 @@
+package node
+
+import (
+	"encoding/binary"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/ledgerkv/ledgerkv/node/transport"
+	"github.com/ledgerkv/ledgerkv/raft"
+)
+
+// A log's timestamps never decrease, so one from the future would stay until its time has come. Nodes therefore tell
+// each other the time of day, and a leader whose clock is far from the median uses the median. See ADR 20.
+
+const (
+	// clockHeadBytes is shorter than a transport.Mark, so older releases ignore the head.
+	clockHeadBytes = 8
+	// clockLifetime is for how many election timeouts a reading counts. It is repeated after one.
+	clockLifetime = 120
+	// maxWall bounds a reading, so that sums can't overflow. It is in the year 2116.
+	maxWall = 1 << 62
+)
+
+// linkClock holds the clock readings of a control link.
+type linkClock struct {
+	// due is set if the peer is to get a reading. Any goroutine to the link's loop.
+	due atomic.Bool
+	// received is written by the receiver; any goroutine may read it.
+	received atomic.Pointer[peerClock]
+}
+
+// peerClock is what is known of a peer's wall clock. It is immutable once it is shared.
+type peerClock struct {
+	// wall is the last reading, and tick is when it arrived.
+	wall int64
+	tick uint64
+	// offset is the highest difference between a reading and this node's monotonic clock in the period that began at
+	// since. previous is that of the period before. The highest counts, because a reading that was held up makes
+	// the peer's clock look slow.
+	offset, previous int64
+	since            raft.Monotonic
+}
+
+// shareClock sends all peers a reading, once per election timeout. Ticker.
+func (p *peers) shareClock(now uint64) {
+	if now%max(1, p.node.electionTicks()) != 0 {
+		return
+	}
+	for _, x := range p.table.Load().order {
+		x.control.clock.due.Store(true)
+		x.control.loop.notify()
+	}
+}
+
+// sendClock sends a reading if one is due, and reports whether it was. A link that is down drops it.
+func (l *link) sendClock() bool {
+	if !l.clock.due.Swap(false) {
+		return false
+	}
+	head := binary.LittleEndian.AppendUint64(nil, uint64(l.node.opts.Clock.Wall()))
+	_ = l.node.transport.Send(l.peer, l.class, []transport.Frame{{Kind: transport.KindBeat, Head: head}})
+	return true
+}
+
+// receiveClock keeps the reading in the head of a node heartbeat, if it has one. Receiver.
+func (p *peers) receiveClock(from raft.NodeID, head []byte) {
+	x := p.find(from)
+	if x == nil || len(head) != clockHeadBytes {
+		return
+	}
+	n := p.node
+	now := n.opts.Clock.Monotonic()
+	wall := min(max(int64(binary.LittleEndian.Uint64(head)), 0), maxWall)
+	offset := wall - int64(now)
+	c := &peerClock{wall: wall, tick: n.ticks.Load(), offset: offset, previous: offset, since: now}
+	switch old := x.control.clock.received.Load(); {
+	case old == nil:
+	case now.Sub(old.since) < n.opts.ElectionTimeout:
+		c.offset = max(offset, old.offset)
+		c.previous = old.previous
+		c.since = old.since
+	default:
+		c.previous = old.offset
+	}
+	x.control.clock.received.Store(c)
+}
+
+// ClusterTime returns the time of day by most of the cluster's clocks, and how far this node's clock is ahead of it.
+// A difference that the network's delay could explain counts as 0. ClusterTime does not block.
+//
+// ClusterTime is exported for LedgerKV's own packages. Applications don't need it.
+func (n *Node) ClusterTime() (now time.Time, ahead time.Duration) {
+	var last int64
+	for _, r := range n.replicas() {
+		last = max(last, r.ledger.Tip().Time)
+	}
+	own := n.opts.Clock.Wall()
+	agreed := n.agreedTime(own, last)
+	return time.Unix(0, agreed), time.Duration(own - agreed)
+}
+
+// agreedTime returns the time for a new entry. own is this node's wall clock, and last is the time of the log's last
+// entry. Any goroutine.
+func (n *Node) agreedTime(own, last int64) int64 {
+	now := int64(n.opts.Clock.Monotonic())
+	clocks := append(make([]int64, 0, 16), own)
+	// No peer's clock is known to have passed reached.
+	var reached int64
+	for _, x := range n.peers.table.Load().order {
+		c := x.control.clock.received.Load()
+		if c != nil && n.ticks.Load() <= c.tick+clockLifetime*n.electionTicks() {
+			clocks = append(clocks, now+max(c.offset, c.previous))
+			reached = max(reached, c.wall+int64(n.opts.ElectionTimeout))
+		}
+	}
+	median := medianTime(clocks, last)
+	// A leap of this node's monotonic clock moves all estimates at once, and must not move the log's time.
+	confirmed := min(median, reached)
+	tolerance := int64(max(time.Second, 2*n.opts.ElectionTimeout))
+	if len(clocks) == 1 || (confirmed-tolerance <= own && own <= median+tolerance) {
+		return own
+	}
+	return confirmed
+}
+
+// medianTime sorts clocks and returns their median. Of two in the middle it returns the one that is nearer to last,
+// which the clocks had agreed on before. That is the earlier one, unless a clock has gone back.
+func medianTime(clocks []int64, last int64) int64 {
+	slices.Sort(clocks)
+	earlier, later := clocks[(len(clocks)-1)/2], clocks[len(clocks)/2]
+	if later-last < last-earlier {
+		return later
+	}
+	return earlier
+}
