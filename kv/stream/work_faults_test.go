@@ -78,7 +78,8 @@ func workWithSeeds(t *testing.T, first, count uint64) {
 }
 
 func workUnderFaults(t *testing.T, seed uint64) {
-	cluster := kvtest.NewWith(t, 3, kvtest.Options{Seed: seed})
+	var wrong clockError
+	cluster := kvtest.NewWith(t, 3, kvtest.Options{Seed: seed, Configure: wrong.configure})
 	f := fixture{t, t.Context(), cluster.Client()}
 	checker := &choreChecker{t: t, last: map[string]uint64{}, done: map[uint64]bool{}}
 	opts := stream.WorkOptions{Concurrency: 3, TTL: time.Second, MaxAttempts: math.MaxInt, Logger: quiet,
@@ -96,7 +97,9 @@ func workUnderFaults(t *testing.T, seed uint64) {
 	}
 	f.background(func(ctx context.Context) error { return chores.Work(ctx, f.db, "c", opts, checker.handle) })
 	random := rand.New(rand.NewPCG(seed, 3))
+	jumps := rand.New(rand.NewPCG(seed, 4))
 	cluster.RunFaults(15*time.Second, func(ctx context.Context) {
+		wrong.jump(jumps)
 		time.Sleep(300 * time.Millisecond)
 		_ = kv.Update(ctx, f.db, func(tx *kv.Tx) error { // The stream shows what was appended.
 			for range 6 {
@@ -112,6 +115,9 @@ func workUnderFaults(t *testing.T, seed uint64) {
 		})
 	})
 	f.awaitDrained()
+	cluster.SetLeader(0)
+	time.Sleep(2 * time.Second) // A node that has just started knows only some of the clocks.
+	fixture{t, f.ctx, cluster.Store(1)}.checkTimes(&wrong, jumps)
 	appended := f.messages("in")
 	committed := f.bodies("out")
 	require.NotEmpty(t, appended)

@@ -10,31 +10,81 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
+// logDelay is a delay by the log's time, in Unix microseconds.
+type logDelay struct{ From, Until int64 }
+
 // dueTime returns the first Unix microsecond in which a message may run, or 0 if it has no delay.
 func dueTime(m *model.Message) (int64, error) {
-	due := m.Time
+	due, _, err := planDelay(m, time.Now())
+	return due, err
+}
+
+// planDelay is like dueTime. A log's time can be years ahead, so a delay counts from now if it then ends before the
+// message's time. In that case, planDelay also returns the delay that it has replaced.
+func planDelay(m *model.Message, now time.Time) (due int64, replaced *logDelay, err error) {
+	delay, at, err := parseDelay(m)
+	if err != nil {
+		return 0, nil, err
+	}
+	from := m.Time
+	if now.Add(delay).Before(m.Time) {
+		from = now
+		if delay > 0 {
+			replaced = &logDelay{From: m.Time.UnixMicro(), Until: m.Time.Add(delay).UnixMicro() + 1}
+		}
+	}
+	end := from.Add(delay)
+	if at.After(end) {
+		end = at
+	}
+	if end.Equal(from) {
+		return 0, nil, nil
+	}
+	return end.UnixMicro() + 1, replaced, nil
+}
+
+// parseDelay returns the longest delay and the latest due time in a message's headers.
+func parseDelay(m *model.Message) (longest time.Duration, latest time.Time, err error) {
 	for _, h := range m.Headers {
+		var delay time.Duration
 		var at time.Time
-		var err error
 		switch h.Name {
 		case consumerkeys.AfterHeader:
-			var delay time.Duration
 			delay, err = time.ParseDuration(h.Value)
-			at = m.Time.Add(delay)
 		case consumerkeys.AtHeader:
 			at, err = time.Parse(time.RFC3339Nano, h.Value)
 		}
 		if err != nil {
-			return 0, &model.InvalidError{Field: "header " + h.Name, Problem: err.Error()}
+			return 0, time.Time{}, &model.InvalidError{Field: "header " + h.Name, Problem: err.Error()}
 		}
-		if at.After(due) {
-			due = at
+		longest = max(longest, delay)
+		if at.After(latest) {
+			latest = at
 		}
 	}
-	if due.Equal(m.Time) {
-		return 0, nil
+	return longest, latest, nil
+}
+
+// isPremature reports whether a job may be due only because a slow clock has planned its delay. The sign is that its
+// message's time, which was to be in the future still, has passed.
+func (t *ticket) isPremature(now int64) bool {
+	return t.Status == delayed && t.Replaced != nil && t.Replaced.From <= now && now < t.Replaced.Until
+}
+
+// restoreDelays makes premature jobs wait by the log's time. It commits, because takeOrders reads stored tickets.
+func (s *scheduler) restoreDelays(ctx context.Context, jobs []*job) error {
+	for i, j := range jobs {
+		s.round.write(model.Delete(s.Keys.due(j.Due, j.ID)))
+		j.Due = j.Replaced.Until
+		j.Replaced = nil
+		s.putDue(j)
+		if s.roundFull() || i == len(jobs)-1 {
+			if err := s.commit(ctx); err != nil {
+				return err
+			}
+		}
 	}
-	return due.UnixMicro() + 1, nil
+	return nil
 }
 
 // removeDelay removes the headers of a delay that is over. In a copy of the message they would start a new delay,

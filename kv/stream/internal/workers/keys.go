@@ -142,6 +142,8 @@ type ticket struct {
 	Outside bool `msgpack:",omitempty"`
 	// Held is the Unix microsecond until which an instance that has lost its lease may still be running the handler.
 	Held int64 `msgpack:",omitempty"`
+	// Replaced is set if Due counts from when the message was read, because the message's time was in the future.
+	Replaced *logDelay `msgpack:",omitempty"`
 	// Error describes the last failure.
 	Error string `msgpack:",omitempty"`
 	policy.Job

@@ -132,6 +132,7 @@ func (s *scheduler) hurry(offset uint64, o order, stored model.Item) (found bool
 	if bytes.Equal(stored.Key, s.Keys.due(j.Due, j.ID)) {
 		s.round.write(model.Delete(stored.Key))
 		j.Due = 0
+		j.Replaced = nil
 		if j.Held > s.clock.now() { // Otherwise two handlers could run for its key.
 			j.Due = j.Held
 		}

@@ -135,7 +135,7 @@ func (s *scheduler) loadDue(ctx context.Context) error {
 	if !read.More {
 		s.nextDue = never
 	}
-	var jobs []*job
+	var jobs, premature []*job
 	size := s.loadedSize
 	for _, item := range read.Items {
 		j := &job{}
@@ -154,10 +154,18 @@ func (s *scheduler) loadDue(ctx context.Context) error {
 		}
 		s.dueFrom = append(item.Key, 0)
 		s.nextDue = max(s.nextDue, j.Due)
-		if s.loaded[j.ID] == nil {
+		switch {
+		case s.loaded[j.ID] != nil:
+		case j.isPremature(now):
+			premature = append(premature, j)
+		default:
+			j.Replaced = nil
 			jobs = append(jobs, j)
 			size += j.Size
 		}
+	}
+	if err := s.restoreDelays(ctx, premature); err != nil {
+		return err
 	}
 	s.dueLimit = min(max(2*len(jobs), duePage), maxDuePage)
 	return s.addParked(ctx, jobs)

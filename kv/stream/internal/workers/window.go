@@ -133,13 +133,14 @@ func newJob(offset uint64, m *model.Message) *job {
 	if m == nil {
 		return j
 	}
-	due, err := dueTime(m)
+	due, replaced, err := planDelay(m, time.Now())
 	if err != nil {
 		j.Error = errorText(err)
 	}
 	j.Size = m.Size()
 	j.Lane = laneOf(m.Key)
 	j.Due = due
+	j.Replaced = replaced
 	j.Outside = due != 0 || err != nil
 	return j
 }
