@@ -105,14 +105,16 @@ func (m *master) deliverDue(ctx context.Context, queue topics.Queue, key string)
 		return m.index.WaitMessage(ctx, queue, offset)
 	}
 	delay := delays[queue.ID]
-	if sleep.For(ctx, time.Until(places[0].Time.Add(delay))); ctx.Err() != nil {
+	found := time.Now() // The messages are no newer than this, even if the log's time is ahead.
+	left := func(p topics.Place) time.Duration { return min(time.Until(p.Time.Add(delay)), delay-time.Since(found)) }
+	if sleep.For(ctx, left(places[0])); ctx.Err() != nil {
 		return ctx.Err()
 	}
 	var due []*message.Message
 	bytes := 0
 	for i, p := range places {
 		// The first is due even if the clock was set back meanwhile.
-		if bytes += p.Length; i > 0 && (bytes > arrivals.BatchBytes || time.Until(p.Time.Add(delay)) > 0) {
+		if bytes += p.Length; i > 0 && (bytes > arrivals.BatchBytes || left(p) > 0) {
 			break
 		}
 		offset = p.Offset + 1
