@@ -89,6 +89,7 @@ type RestoredNode struct {
 	// Missing names the archived cluster's groups that had no backup yet, and so were not restored.
 	Missing []string `json:"missing,omitempty"`
 	// Stale names the groups whose backups end before the restored point. They have their last archived state.
+	// It also names those that may lack writes because a wrong clock has dated them after that point.
 	Stale []string `json:"stale,omitempty"`
 	// Damaged names the damaged files that an older snapshot and the log have made up for.
 	Damaged []string `json:"damaged,omitempty"`

@@ -35,7 +35,8 @@ type Reader struct {
 	// Placement is nil unless the group was created at run time.
 	Placement *Placement
 	// Stale means that the group's backups end before the target's time or, for the latest state, well before
-	// those of other groups. Later writes are missing.
+	// those of other groups. Later writes are missing. [Reader.Records] also sets it if writes may be missing
+	// because a wrong clock has dated them after the target's time.
 	Stale bool
 	// Omitted means that the cluster's nodes no longer had the group in their settings.
 	Omitted bool
@@ -195,15 +196,19 @@ func (c *content) cutChunk() (chunk []byte, err error) {
 // Records does not stop at that revision. The caller must apply the records after Base, and stop
 // when the store reaches the revision. A yielded record stays valid after the iteration has moved
 // on.
+//
+// If the log's time leaps from before the target into the future, Records continues to the end of
+// the last backup that began by the target's time.
 func (r *Reader) Records(ctx context.Context) iter.Seq2[ledger.Record, error] {
 	return func(yield func(ledger.Record, error) bool) {
 		end, meter := baseOf(r.LogBase).tip, r.newMeter(r.logBytes)
+		through := r.Base.ID.Index // The times of the entries up to it don't matter.
 		for c := range r.archive.readAhead(ctx, r.archive.walk(ctx, r.log, end.Index)) {
-			if c.After.Index >= r.Base.ID.Index && r.beyond(c.After.Time) {
+			if c.After.Index >= through && r.beyond(c.After.Time) {
 				return
 			}
 			records, err := c.records(r.SegmentSize)
-			if isDamage(err) && end.Index >= r.Base.ID.Index && r.beyond(end.Time+1) {
+			if isDamage(err) && end.Index >= through && r.beyond(end.Time+1) {
 				return // The target is the time of the last intact entry.
 			}
 			for i := 0; err == nil && i < len(records); i++ {
@@ -211,8 +216,13 @@ func (r *Reader) Records(ctx context.Context) iter.Seq2[ledger.Record, error] {
 				if record.ID.Index <= end.Index {
 					continue
 				}
-				if record.ID.Index > r.Base.ID.Index && r.beyond(record.Time) {
-					return
+				if record.ID.Index > through && r.beyond(record.Time) {
+					if through, err = r.lastMisdated(ctx, record, c.File); err != nil {
+						break
+					}
+					if record.ID.Index > through {
+						return
+					}
 				}
 				if err = record.Follows(end.ledger(), r.SegmentSize); err != nil {
 					err = &DamageError{c.File.Name, err}

@@ -64,7 +64,7 @@ func (p *plan) fromArchive(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	past, err := openArchived(ctx, series, target)
+	past, reader, err := openArchived(ctx, series, target)
 	if err != nil {
 		return err
 	}
@@ -72,19 +72,25 @@ func (p *plan) fromArchive(ctx context.Context) error {
 	if err := p.advance(ctx, past); err != nil {
 		return err
 	}
+	if reader.Stale && inFuture(reader.Last.Time) {
+		return misdated(past)
+	}
 	return p.compareReplayed(ctx, past)
 }
 
 // openArchived loads the snapshot from which a store reaches a target.
-func openArchived(ctx context.Context, series *archive.Series, target archive.Target) (*replay.Store, error) {
+func openArchived(
+	ctx context.Context, series *archive.Series, target archive.Target,
+) (*replay.Store, *archive.Reader, error) {
 	readers, err := series.Read(ctx, target)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	if readers[0].Kind != archive.Store {
-		return nil, fmt.Errorf("%w: the archive's group %q is not a store", model.ErrNoGroup, target.Group)
+		return nil, nil, fmt.Errorf("%w: the archive's group %q is not a store", model.ErrNoGroup, target.Group)
 	}
-	return replay.FromArchive(ctx, readers[0])
+	past, err := replay.FromArchive(ctx, readers[0])
+	return past, readers[0], err
 }
 
 func (p *plan) fromLog(ctx context.Context) error {
@@ -119,12 +125,27 @@ func (p *plan) fromLog(ctx context.Context) error {
 
 // advance replays a store up to the revision or the time.
 func (p *plan) advance(ctx context.Context, past *replay.Store) error {
-	return past.Run(ctx, func(next *ledger.Record) bool {
+	var nextTime int64
+	err := past.Run(ctx, func(next *ledger.Record) bool {
 		if p.opts.Revision != 0 {
 			return past.Revision() >= p.opts.Revision
 		}
+		nextTime = next.Time
 		return time.Unix(0, next.Time).After(p.opts.Time)
 	})
+	if err == nil && inFuture(nextTime) {
+		return misdated(past)
+	}
+	return err
+}
+
+// inFuture reports whether an entry's time is too far ahead of this machine's clock to be right.
+func inFuture(nanoseconds int64) bool { return time.Until(time.Unix(0, nanoseconds)) > time.Minute }
+
+// misdated refuses a time at which the log's time may have been ahead. An undo would also revert earlier writes.
+func misdated(past *replay.Store) error {
+	return fmt.Errorf("%w: the writes after revision %d are dated in the future, so choose a revision instead of a time",
+		errNotCovered, past.Revision())
 }
 
 func (p *plan) compareReplayed(ctx context.Context, past *replay.Store) error {

@@ -158,7 +158,8 @@ func (r *archiveRestore) run(ctx context.Context, call *cli.Call) error {
 		fmt.Fprintf(call.Err, "warning: the archive has no backup of the groups %q\n", restored.Missing)
 	}
 	if len(restored.Stale) > 0 {
-		fmt.Fprintf(call.Err, "warning: the backups of the groups %q end earlier, so they may lack writes\n",
+		fmt.Fprintf(call.Err,
+			"warning: the backups of the groups %q end earlier or are misdated, so they may lack writes\n",
 			restored.Stale)
 	}
 	if len(restored.Damaged) > 0 {

@@ -1,0 +1,48 @@
+package archive
+
+import (
+	"context"
+	"time"
+
+	"github.com/ledgerkv/ledgerkv/ledger"
+	"github.com/ledgerkv/ledgerkv/raft"
+)
+
+// Once a wrong clock has put a log's time ahead, all entries carry that time until it has come. For those, the
+// backups' times have to do. They come from one machine's clock too, so they count only if this machine agrees that
+// the log's time is wrong.
+
+// inFuture reports whether an entry's time is too far ahead of this machine's clock to be right.
+func inFuture(nanoseconds int64) bool { return time.Until(timeOf(nanoseconds)) > writerSkew }
+
+// lastMisdated returns the last entry that is dated after the target, but was backed up by then, or 0. next is the first
+// entry that is dated after the target, and from is its file. If its time is in doubt, the reader becomes Stale.
+func (r *Reader) lastMisdated(ctx context.Context, next *ledger.Record, from file) (last raft.Index, _ error) {
+	if r.until.After(time.Now()) {
+		return 0, nil // The target is itself one of the log's times.
+	}
+	if copied, ok := runStart(from.Name); ok && next.Time-copied > int64(writerSkew) {
+		r.Stale = true
+	}
+	if !inFuture(next.Time) {
+		return 0, nil
+	}
+	r.Stale = true
+	for p, err := range r.archive.walk(ctx, r.log, next.ID.Index-1) {
+		if err != nil && !isDamage(err) { // Damage matters only if Records reaches it.
+			return 0, err
+		}
+		if copied, ok := runStart(p.File.Name); ok && !r.beyond(copied) {
+			last = max(last, p.End.Index)
+		}
+	}
+	return last, nil
+}
+
+// precedes reports whether a checkpoint has the state of a time at or before cutoff.
+func (c *checkpoint) precedes(cutoff int64) bool {
+	if inFuture(c.From) {
+		return c.Taken <= cutoff
+	}
+	return c.From <= cutoff
+}
