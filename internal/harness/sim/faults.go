@@ -208,7 +208,7 @@ func (w *World) applyNodeFault(f *Fault, c *faultTargets, r *rand.Rand) bool {
 	case OldProgram:
 		return w.tryOlder(l, f.For)
 	case JumpClock:
-		l.clock.jump += time.Duration(r.Int64N(int64(2*time.Hour))) - time.Hour
+		w.jumpClock(l, r)
 	case HandOver:
 		g := l.groups[r.IntN(groupCount)]
 		if _, leased := g.LeaseRead(); leased {

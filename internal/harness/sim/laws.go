@@ -247,6 +247,7 @@ func (k *laws) checkCommit(l *host, at int, commit raft.Index) {
 // checkNewCommit checks an entry that is committed for the first time.
 func (k *laws) checkNewCommit(l *host, at int, rec *ledger.Record) {
 	w := k.world
+	k.checkNotAhead(at, rec)
 	if rec.Kind == raft.KindTrim {
 		if keep, err := raft.DecodeTrim(rec.Body); err == nil && at == logAt {
 			w.trimmed(keep)

@@ -81,6 +81,8 @@ type Plan struct {
 	Inflight uint64
 	// Skew is how much faster than true time each node's clock runs, in parts per million.
 	Skew []int
+	// WrongClock, if not 0, is the only node whose time of day jumps, counted from 1.
+	WrongClock int `json:",omitempty"`
 	// MinorityFull: the only fault is that disks fill up, and a quorum always has space.
 	MinorityFull bool
 	// ReturnFull: after the faults, the nodes outside the healed quorum first return with full disks.

@@ -68,6 +68,8 @@ func ReadRegressions(text string) ([]Regression, error) {
 // Validate returns an error if the plan can't be run.
 func (p Plan) Validate() error {
 	switch {
+	case p.WrongClock < 0 || p.WrongClock > p.Nodes:
+		return fmt.Errorf("sim: expected the wrong clock on one of %d nodes, found %d", p.Nodes, p.WrongClock)
 	case p.Nodes < 1 || p.Nodes > 9 || len(p.Skew) != p.Nodes:
 		return fmt.Errorf("sim: expected 1 to 9 nodes and a skew for each, found %d and %d", p.Nodes, len(p.Skew))
 	case p.Spares < 0 || p.Spares > 9:

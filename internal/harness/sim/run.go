@@ -114,6 +114,9 @@ func (w *World) play() error {
 	if err := w.finishTurnover(); err != nil {
 		return err
 	}
+	if err := w.checkTimesAfterFaults(); err != nil {
+		return err
+	}
 	if err := w.checkLeaseFailover(w.healthy()); err != nil {
 		return err
 	}

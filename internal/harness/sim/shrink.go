@@ -102,7 +102,7 @@ func (s *shrinker) simplify() (progress bool) {
 	for _, change := range []func(*Plan){
 		func(p *Plan) { p.Clients = 1 },
 		func(p *Plan) { p.Clients = max(1, p.Clients/2) },
-		func(p *Plan) { p.Nodes, p.Skew = 3, p.Skew[:3] },
+		func(p *Plan) { p.Nodes, p.Skew, p.WrongClock = 3, p.Skew[:3], min(p.WrongClock, 3) },
 		func(p *Plan) { p.Skew = make([]int, p.Nodes) },
 		func(p *Plan) { p.Model = false },
 		func(p *Plan) { p.Large = false },

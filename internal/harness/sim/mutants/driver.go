@@ -47,6 +47,12 @@ var drivers = []driver{
 		},
 	},
 	{
+		name: "sim-clocks", dir: "internal/harness/sim/cmd/sim", module: ".", program: true, first: from(10),
+		args: func(n int) []string {
+			return []string{"-clocks", "-seeds", fmt.Sprintf("%d..%d", from(10)(n), from(10)(n+1)-1), "-shrink", "0"}
+		},
+	},
+	{
 		name: "sim-damage", dir: "internal/harness/sim/cmd/sim", module: ".", program: true, first: from(10),
 		args: func(n int) []string {
 			return []string{"-damage", "-seeds", fmt.Sprintf("%d..%d", from(10)(n), from(10)(n+1)-1), "-shrink", "0"}

@@ -96,7 +96,7 @@ func runSeeds(r seedRange, o *options, out io.Writer) int {
 		fmt.Fprintf(out, "expected at most one history in %d undecided\n", perUndecided)
 		status = 1
 	}
-	allPlans := !o.streams && !o.damage && !o.network
+	allPlans := !o.streams && !o.damage && !o.network && !o.clocks
 	if missing := t.reached.Missing(); t.runs >= sim.EnoughRuns && allPlans && len(missing) > 0 {
 		fmt.Fprintf(out, "never came about in %d runs: %v\n", t.runs, missing)
 		status = 1
@@ -129,6 +129,9 @@ func (o *options) planOf(seed uint64) sim.Plan {
 	}
 	if o.damage {
 		p = sim.DrawWithDamage(seed)
+	}
+	if o.clocks {
+		p = sim.DrawWithWrongClock(seed)
 	}
 	if o.rate > 0 {
 		p = p.Busy(o.rate)
@@ -202,6 +205,9 @@ func shrink(seed uint64, o *options, out io.Writer) {
 	}
 	if o.network {
 		mode = "-network "
+	}
+	if o.clocks {
+		mode = "-clocks "
 	}
 	if o.rate != 0 {
 		mode += fmt.Sprintf("-rate %v ", o.rate)
