@@ -2,6 +2,8 @@ package stream_test
 
 import (
 	"context"
+	"flag"
+	"fmt"
 	"math/rand/v2"
 	"sync/atomic"
 	"testing"
@@ -91,7 +93,7 @@ func TestADelayThatASlowClockHasPlannedIsNotEarly(t *testing.T) {
 	})
 }
 
-// checkTimes checks the time, the look-up and the delay of a message while the leader's clock jumps.
+// checkTimes checks the time, the look-up and the delay of a message while one clock jumps.
 func (f fixture) checkTimes(wrong *clockError, r *rand.Rand) {
 	timed := stream.New[int]("timed")
 	ran := make(chan time.Time, 1)
@@ -118,5 +120,24 @@ func (f fixture) checkTimes(wrong *clockError, r *rand.Rand) {
 		time.Sleep(delay + margin)
 		require.Len(f, ran, 1, "the job is late")
 		require.WithinDuration(f, sent.Add(delay), <-ran, margin)
+	}
+}
+
+var clockSeeds = flag.Uint64("clock-seeds", 1, "how many seeds TestWorkWhileOneClockJumps runs")
+
+// Without the load and the faults of workUnderFaults, a seed is much cheaper.
+func TestWorkWhileOneClockJumps(t *testing.T) {
+	for seed := uint64(1); seed <= *clockSeeds; seed++ {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				r := rand.New(rand.NewPCG(seed, 0))
+				var wrong clockError
+				wrong.jump(r)
+				cluster := kvtest.NewWith(t, 3, kvtest.Options{Seed: seed, Configure: wrong.configure})
+				cluster.SetLeader(r.IntN(2))
+				time.Sleep(2 * time.Second) // A node that has just started knows only some of the clocks.
+				fixture{t, t.Context(), cluster.Store(r.IntN(3))}.checkTimes(&wrong, r)
+			})
+		})
 	}
 }
