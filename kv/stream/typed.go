@@ -124,7 +124,7 @@ func Header(name, value string) AppendOption {
 // The delay ends by the clocks of both the store's leader and the instance that ConsumerInfo.Active
 // names. If no message has arrived lately, that instance reads the leader's clock through a temporary
 // stream under its consumer's prefix. If a quota refuses that, or the name would be too long, it logs a
-// warning and uses its own clock. If Message.Time is further in the future than the delay is long, the
+// warning and uses its own clock. If a wrong clock has put Message.Time in the future, the
 // delay counts from when that instance reads the message.
 func After(delay time.Duration) AppendOption {
 	if delay <= 0 {

@@ -80,6 +80,14 @@ func TestDelaysEndInTimeWhileTheLogIsAhead(t *testing.T) {
 	})
 }
 
+func TestADelayThatOutlastsTheLogsLeadEndsInTime(t *testing.T) {
+	withLogAhead(t, 3*time.Second, func(f fixture) {
+		f.work(stream.WorkOptions{}, commitJob)
+		f.enqueue(0, 1, stream.After(4*time.Second))
+		f.requireOneRunsIn(4 * time.Second)
+	})
+}
+
 // The second scheduler finds what it would find if the first one's clock had been 5 s slow.
 func TestADelayThatASlowClockHasPlannedIsNotEarly(t *testing.T) {
 	withLogAhead(t, 5*time.Second, func(f fixture) {

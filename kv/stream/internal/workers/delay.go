@@ -65,6 +65,30 @@ func parseDelay(m *model.Message) (longest time.Duration, latest time.Time, err 
 	return longest, latest, nil
 }
 
+// minLead is how far in the future a message's time must be before the store is asked about it.
+const minLead = time.Second
+
+// discountLead makes the delays that planDelay has left count from now, if the log's time is ahead. The proof is that
+// another message has the same time: a log's time stands still only while it is ahead of the store's clock.
+func (t *term) discountLead(ctx context.Context, jobs []*job) error {
+	for _, j := range jobs {
+		m := j.message
+		if m == nil || j.Due == 0 || j.Replaced != nil || time.Until(m.Time) < minLead {
+			continue
+		}
+		if t.clock.answer.Before(m.Time) && time.Since(t.clock.askedAt) >= longestSleep {
+			if err := t.readClock(ctx); err != nil {
+				return err
+			}
+		}
+		if t.clock.answer.Equal(m.Time) {
+			delay, at, _ := parseDelay(m) // It has a due time, so its headers are valid.
+			j.Due = max(time.Now().Add(delay).UnixMicro(), at.UnixMicro()) + 1
+		}
+	}
+	return nil
+}
+
 // isPremature reports whether a job may be due only because a slow clock has planned its delay. The sign is that its
 // message's time, which was to be in the future still, has passed.
 func (t *ticket) isPremature(now int64) bool {
@@ -104,6 +128,8 @@ type storeClock struct {
 	tight bool
 	// refusedAt is when the store last refused to be asked.
 	refusedAt time.Time
+	// answer is the stamp that the store gave when it was last asked, at the local time askedAt.
+	answer, askedAt time.Time
 }
 
 func (c *storeClock) observe(stamp, readAt time.Time, fresh bool) {
@@ -126,7 +152,15 @@ func (c *storeClock) now() int64 {
 // askClock makes the clock tight, by having a message stamped in a temporary stream. If a quota or the
 // length of the name rules that out, the local clock has to do: delayed messages may be what fills the quota.
 func (t *term) askClock(ctx context.Context) error {
-	if t.clock.tight || time.Since(t.clock.refusedAt) < longestSleep {
+	if t.clock.tight {
+		return nil
+	}
+	return t.readClock(ctx)
+}
+
+// readClock is like askClock, even if the clock is tight.
+func (t *term) readClock(ctx context.Context) error {
+	if time.Since(t.clock.refusedAt) < longestSleep {
 		return nil
 	}
 	name := string(t.Keys.key(clockName))
@@ -153,5 +187,7 @@ func (t *term) askClock(ctx context.Context) error {
 		return errStale
 	}
 	t.clock.observe(page.Messages[0].Time, stampedBy, true)
+	t.clock.answer = page.Messages[0].Time
+	t.clock.askedAt = stampedBy
 	return nil
 }

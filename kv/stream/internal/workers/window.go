@@ -150,6 +150,9 @@ func (s *scheduler) addJobs(ctx context.Context, jobs []*job) error {
 	if err := s.loadLanes(ctx, jobs); err != nil {
 		return err
 	}
+	if err := s.discountLead(ctx, jobs); err != nil {
+		return err
+	}
 	s.window = append(s.window, jobs...)
 	for _, j := range jobs {
 		s.windowSize += j.Size
