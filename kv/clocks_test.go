@@ -88,7 +88,7 @@ func TestALogWhoseTimeIsAhead(t *testing.T) {
 
 		for _, round := range []int{0, 2} {
 			backedUp := a.moments[round].time.Add(1500 * time.Millisecond)
-			h, restored := a.restore(kv.RestoreArchiveOptions{Time: backedUp, MinRevision: 1})
+			h, restored := a.restore(kv.RestoreArchiveOptions{Time: backedUp})
 			a.requireRound(h, round)
 			require.Len(t, restored.Stale, 2)
 		}
@@ -107,7 +107,11 @@ func TestALogWhoseTimeIsAhead(t *testing.T) {
 		pruned, err := a.archive.Prune(t.Context(), time.Second)
 		require.NoError(t, err)
 		require.Positive(t, pruned.Bytes)
-		h, _ := a.restore(kv.RestoreArchiveOptions{MinRevision: 1})
+		for round, at := range map[int]time.Time{3: a.moments[4].time.Add(-1500 * time.Millisecond), 4: time.Now()} {
+			h, _ := a.restore(kv.RestoreArchiveOptions{Time: at})
+			a.requireRound(h, round)
+		}
+		h, _ := a.restore(kv.RestoreArchiveOptions{})
 		a.requireRound(h, 4)
 	})
 }

@@ -39,10 +39,18 @@ func (r *Reader) lastMisdated(ctx context.Context, next *ledger.Record, from fil
 	return last, nil
 }
 
-// precedes reports whether a checkpoint has the state of a time at or before cutoff.
-func (c *checkpoint) precedes(cutoff int64) bool {
+// validFrom returns the first time at which the group had a checkpoint's state.
+func (c *checkpoint) validFrom() int64 {
 	if inFuture(c.From) {
-		return c.Taken <= cutoff
+		return min(c.From, c.Taken)
 	}
-	return c.From <= cutoff
+	return c.From
+}
+
+// reaches reports whether a restore to t can begin at a checkpoint.
+func (c *checkpoint) reaches(t time.Time) bool {
+	if t.After(time.Now()) { // It is one of the log's times.
+		return !t.Before(timeOf(c.From))
+	}
+	return !t.Before(timeOf(c.validFrom()))
 }

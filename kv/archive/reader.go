@@ -70,6 +70,7 @@ func (s *Series) Read(ctx context.Context, target Target) ([]*Reader, error) {
 		}
 		r.until = target.Time
 		r.Stale = expected.After(timeOf(l.group.until())) && !s.stored.hasEnded(l.group, expected)
+		r.Stale = r.Stale || r.beyond(l.point.From) // The snapshot is misdated.
 		readers = append(readers, r)
 	}
 	return readers, nil
@@ -204,7 +205,7 @@ func (r *Reader) Records(ctx context.Context) iter.Seq2[ledger.Record, error] {
 		end, meter := baseOf(r.LogBase).tip, r.newMeter(r.logBytes)
 		through := r.Base.ID.Index // The times of the entries up to it don't matter.
 		for c := range r.archive.readAhead(ctx, r.archive.walk(ctx, r.log, end.Index)) {
-			if c.After.Index >= through && r.beyond(c.After.Time) {
+			if c.After.Index >= through && r.beyond(c.After.Time) && !inFuture(c.After.Time) {
 				return
 			}
 			records, err := c.records(r.SegmentSize)

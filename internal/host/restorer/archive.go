@@ -89,6 +89,8 @@ type restorePlan struct {
 	// stores are the groups whose revision is raised.
 	stores []node.GroupID
 	result Result
+	// trustClock lets entries be dated in the future.
+	trustClock bool
 }
 
 func planRestore(ctx context.Context, catalog *archive.Catalog, opts Options) (*restorePlan, error) {
@@ -99,6 +101,7 @@ func planRestore(ctx context.Context, catalog *archive.Catalog, opts Options) (*
 	p := &restorePlan{opts: opts, lineage: catalog.Lineage, result: Result{
 		Node: opts.Node, Cluster: cmp.Or(opts.Cluster, catalog.Cluster), RevisionFloor: floor,
 	}}
+	p.trustClock = opts.MinRevision != 0 || confirmsClock(catalog, time.Now())
 	if len(opts.Groups) > 0 {
 		if err := checkChosenGroups(catalog, &opts); err != nil {
 			return nil, err
@@ -165,6 +168,23 @@ func floorAbove(catalog *archive.Catalog, minimum model.Revision) (model.Revisio
 	return revisions.Floor(time.Now(), written, known, minimum)
 }
 
+// confirmsClock reports whether an archive shows that an entry from the future is wrong, rather than the clock. The new
+// terms and revisions come from the clock, so it must be past all archived ones. It must also agree with a complete
+// backup's time, which floorAbove has checked if there is one.
+func confirmsClock(catalog *archive.Catalog, now time.Time) (confirmed bool) {
+	for _, s := range catalog.Series {
+		highest := int64(s.Timeline)
+		for _, g := range s.Groups {
+			highest = max(highest, g.Ranges[len(g.Ranges)-1].LastRevision)
+		}
+		if highest >= now.UnixMicro() {
+			return false
+		}
+		confirmed = confirmed || s.Until.Unix() > 0
+	}
+	return confirmed
+}
+
 // write passes the data to load.
 func (p *restorePlan) write(ctx context.Context, load func(node.RestoreOptions) error) error {
 	opts := &p.opts
@@ -173,7 +193,7 @@ func (p *restorePlan) write(ctx context.Context, load func(node.RestoreOptions) 
 	isStore := func(held node.HeldGroup) bool { return slices.Contains(p.stores, held.ID) }
 	restore := node.RestoreOptions{
 		Dir: opts.Dir, FS: opts.FS, ID: as.Node, Cluster: as.Cluster, Lineage: p.lineage, Rehearsal: opts.Rehearsal,
-		Begin: beginStores(isStore, as.RevisionFloor), TrustClock: opts.MinRevision != 0,
+		Begin: beginStores(isStore, as.RevisionFloor), TrustClock: p.trustClock,
 	}
 	for _, g := range p.groups {
 		next, stop := iter.Pull2(g.records(ctx))
