@@ -159,7 +159,7 @@ func (s *scheduler) loadPage(ctx context.Context, outOfTurn bool) error {
 	if !read.More {
 		c.next = never
 	}
-	var jobs []*job
+	var jobs, premature []*job
 	size := s.loadedSize
 	for _, item := range read.Items {
 		j := &job{outOfTurn: outOfTurn}
@@ -182,10 +182,18 @@ func (s *scheduler) loadPage(ctx context.Context, outOfTurn bool) error {
 		if outOfTurn && !j.isArrival() {
 			continue
 		}
-		if s.loaded[j.ID] == nil {
+		switch {
+		case s.loaded[j.ID] != nil:
+		case j.isPremature(now):
+			premature = append(premature, j)
+		default:
+			j.Replaced = nil
 			jobs = append(jobs, j)
 			size += j.Size
 		}
+	}
+	if err := s.restoreDelays(ctx, premature); err != nil {
+		return err
 	}
 	s.dueLimit = min(max(2*len(jobs), duePage), maxDuePage)
 	return s.addParked(ctx, jobs)
