@@ -61,3 +61,21 @@ func TestHeadsOfManyVersions(t *testing.T) {
 	_, ok = h.find(1, ev.Item.Key, &scratch)
 	require.False(t, ok)
 }
+
+func TestHeadsReturnAKeyOnlyWithItsLease(t *testing.T) {
+	t.Parallel()
+	h, rng := newHeads(32*headBytes), rand.New(rand.NewPCG(1, 2))
+	var scratch []byte
+	var kept [24]statemachine.Event
+	leased := 0
+	for rev := range statemachine.Revision(2000) {
+		i := rng.IntN(len(kept))
+		if ev, ok := h.find(1, []byte{byte(i)}, &scratch); ok {
+			require.Equal(t, kept[i], ev)
+			leased += int(min(ev.Item.Lease, 1))
+		}
+		kept[i].Item = statemachine.Item{Create: 1, Mod: rev + 1, Version: 1, Lease: rng.Uint64N(3)}
+		h.keep(1, []byte{byte(i)}, &kept[i], &scratch)
+	}
+	require.Greater(t, leased, 100)
+}

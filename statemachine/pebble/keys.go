@@ -15,6 +15,7 @@ import (
 // The tables of a namespace, and what a key holds after its namespace and table byte:
 //
 //	a  attribute's key ‖ 0x00                            → attribute's value
+//	l  lease (8) ‖ key ‖ 0x00                            → nothing (leases.go)
 //	m  nothing                                           → state (record.go)
 //	r  last revision (8) ‖ last sub-revision (4) ‖ 0x00  → block of changes
 //	s  nothing                                           → the revision up to which history has been swept (8)
@@ -23,6 +24,7 @@ import (
 // The last byte distinguishes a version from all other keys and bounds, none of which ends in 0xab.
 const (
 	tableAttributes = 'a'
+	tableLeases     = 'l'
 
 	tableMeta     = 'm'
 	tableBlocks   = 'r'

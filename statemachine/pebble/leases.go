@@ -1,0 +1,178 @@
+package pebble
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/binary"
+	"hash/maphash"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/ledgerkv/ledgerkv/statemachine"
+)
+
+// The lease index lists the current keys of each lease, so that a store need not hold them in memory. A batch changes
+// it together with the keys. It is not in snapshots, and releases up to 0.5 change keys without it. So it must not be
+// read before SyncLeaseIndex has checked it.
+
+// appendLeaseKey appends the key of a record of the lease index.
+func (ns namespace) appendLeaseKey(dst []byte, lease uint64, key []byte) []byte {
+	dst = append(append(dst, ns...), tableLeases)
+	dst = binary.BigEndian.AppendUint64(dst, lease)
+	return append(append(dst, key...), 0)
+}
+
+// indexLease moves a key from one lease to another. 0 means no lease.
+func (b *batch) indexLease(key []byte, from, to uint64) error {
+	if from == to {
+		return nil
+	}
+	if from != 0 {
+		b.scratch = b.engine.ns.appendLeaseKey(b.scratch[:0], from, key)
+		if err := b.writes.Delete(b.scratch, nil); err != nil {
+			return b.fail(err)
+		}
+	}
+	if to == 0 {
+		return nil
+	}
+	b.scratch = b.engine.ns.appendLeaseKey(b.scratch[:0], to, key)
+	return b.fail(b.writes.Set(b.scratch, nil, nil))
+}
+
+// LeaseOf returns the lease of a key, or 0. Unlike Get, it reads the disk only if a write of the key would.
+func (b *batch) LeaseOf(key []byte) (uint64, error) {
+	if b.err != nil {
+		return 0, b.err
+	}
+	k := b.keyOf(key)
+	if ev, ok := b.overlay.get(k); ok {
+		return ev.Item.Lease, nil
+	}
+	if ev, ok := b.remembered(k); ok {
+		return ev.Item.Lease, nil
+	}
+	ev, err := b.read(func() (statemachine.Event, error) { return b.points.get(key, newest) })
+	return ev.Item.Lease, err
+}
+
+// LeaseKeys is like that of a view, and so leaves out the writes of this batch. It waits while Pebble is temporarily
+// unreadable.
+func (b *batch) LeaseKeys(lease uint64, from []byte, fn func(key []byte) bool) error {
+	if b.err != nil {
+		return b.err
+	}
+	e := b.engine
+	if err := e.enter(); err != nil {
+		return b.fail(err)
+	}
+	defer e.store.leave()
+	next := bytes.Clone(from) // after the keys passed to fn
+	more := true
+	return b.fail(e.store.health.retryRead(func() error {
+		if !more { // Only the end of the scan has failed.
+			return nil
+		}
+		return e.leaseKeys(b.base.revision, lease, next, func(key []byte) bool {
+			next = append(append(next[:0], key...), 0)
+			more = fn(key)
+			return more
+		})
+	}))
+}
+
+// LeaseKeys calls fn for a lease's keys from a key on, in order, until fn returns false. They are those of one commit,
+// which is at least as new as the view. A key is valid until fn returns.
+func (v *view) LeaseKeys(lease uint64, from []byte, fn func(key []byte) bool) error {
+	if err := v.enter(); err != nil {
+		return err
+	}
+	defer v.leave()
+	return v.engine.leaseKeys(v.revision, lease, from, fn)
+}
+
+func (e *Engine) leaseKeys(rev statemachine.Revision, lease uint64, from []byte, fn func(key []byte) bool) error {
+	if err := e.drainUpTo(rev); err != nil {
+		return err
+	}
+	upper := e.ns.table(tableLeases + 1)
+	if next := lease + 1; next != 0 {
+		upper = e.ns.appendLeaseKey(nil, next, nil)
+	}
+	return e.visitRecords(e.ns.appendLeaseKey(nil, lease, from), upper, func(record []byte) bool {
+		return fn(record[len(e.ns)+1+8 : len(record)-1])
+	})
+}
+
+// visitRecords calls fn for the keys that Pebble has in [lower, upper), until fn returns false.
+func (e *Engine) visitRecords(lower, upper []byte, fn func(record []byte) bool) error {
+	iter, err := e.store.db.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper})
+	if err != nil {
+		return e.store.health.check(err)
+	}
+	for ok := iter.First(); ok && fn(iter.Key()); {
+		ok = iter.Next()
+	}
+	return e.store.health.check(iter.Close())
+}
+
+// leasedKeys calls fn for every key that has a lease, in any order, until fn returns false.
+type leasedKeys = func(fn func(lease uint64, key []byte) bool) error
+
+// SyncLeaseIndex rebuilds the lease index, unless it has exactly the given keys. It compares the contents, so an
+// interrupted rebuild needs no marker. On a full disk, it returns ErrNoSpace instead of waiting. Call it on the
+// goroutine that writes to the engine, while no batch is open.
+func (v *view) SyncLeaseIndex(all leasedKeys) error {
+	e := v.engine
+	if err := e.enter(); err != nil {
+		return err
+	}
+	defer e.store.leave()
+	if err := e.store.drain(); err != nil {
+		return err
+	}
+	var want, have uint64 // sums of hashes, since the orders differ
+	var scratch []byte
+	seed := maphash.MakeSeed()
+	err := all(func(lease uint64, key []byte) bool {
+		scratch = e.ns.appendLeaseKey(scratch[:0], lease, key)
+		want += maphash.Bytes(seed, scratch)
+		return true
+	})
+	if err != nil {
+		return err
+	}
+	lower, upper := e.ns.table(tableLeases), e.ns.table(tableLeases+1)
+	err = e.visitRecords(lower, upper, func(record []byte) bool {
+		have += maphash.Bytes(seed, record)
+		return true
+	})
+	if err != nil || have == want {
+		return err
+	}
+	if have != 0 {
+		if err := e.store.db.DeleteRange(lower, upper, pebble.NoSync); err != nil {
+			return e.store.health.check(err)
+		}
+	}
+	return e.fillLeaseIndex(all)
+}
+
+// fillLeaseIndex adds keys to the lease index, in batches like those of a restore.
+func (e *Engine) fillLeaseIndex(all leasedKeys) error {
+	size := e.store.buffer.limit
+	r := restore{engine: e, writes: e.store.db.NewBatch(pebble.WithMaxRetainedSizeBytes(2 * size))}
+	var failed error
+	err := all(func(lease uint64, key []byte) bool {
+		r.scratch = e.ns.appendLeaseKey(r.scratch[:0], lease, key)
+		failed = r.writes.Set(r.scratch, nil, nil)
+		if failed == nil && r.writes.Len() >= size/2 {
+			failed = r.commit(r.writes)
+		}
+		return failed == nil
+	})
+	if err := cmp.Or(failed, err); err != nil {
+		return err
+	}
+	return r.commit(r.writes)
+}
