@@ -3,6 +3,7 @@ package table
 import (
 	"context"
 	"errors"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -65,7 +66,6 @@ const (
 	// A shared lease is replaced at sharedKeys keys. That is far below the store's limit, because later
 	// indexes add keys.
 	sharedKeys = 2048
-	maxSlots   = 1024
 )
 
 // leasePool lets rows that expire at nearly the same time share a lease, so that a put needs no grant.
@@ -98,7 +98,7 @@ func (p *leasePool) take(
 
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	s := p.slotAt(end)
+	s := p.slotAt(now, end)
 	s.puts++
 	if s.puts <= shareAfter || keys > sharedKeys/shareAfter {
 		return 0
@@ -125,11 +125,14 @@ func (p *leasePool) take(
 	return s.leases[len(s.leases)-1]
 }
 
-func (p *leasePool) slotAt(end time.Duration) *slot {
+// slotAt returns the slot with an end. Only slots that have ended are forgotten, since rows with many different TTLs
+// would otherwise each get a lease. That leaves about slotsPerTTL slots for each doubling of the TTL.
+func (p *leasePool) slotAt(now, end time.Duration) *slot {
 	if p.slots[end] == nil {
-		if p.slots == nil || len(p.slots) == maxSlots {
+		if p.slots == nil {
 			p.slots = map[time.Duration]*slot{}
 		}
+		maps.DeleteFunc(p.slots, func(end time.Duration, _ *slot) bool { return end < now })
 		p.slots[end] = new(slot)
 	}
 	return p.slots[end]
