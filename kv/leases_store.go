@@ -184,8 +184,7 @@ func (s *Store) LeaseStatus(ctx context.Context, id LeaseID) (_ LeaseStatus, err
 	if err := errors.Join(model.ValidateLease(id), s.waitForReadLevelTimed(ctx, &c, Linearizable)); err != nil {
 		return LeaseStatus{}, err
 	}
-	return budget.Read(ctx, c.hold, func() (LeaseStatus, error) {
-		m := s.replica.Current()
+	return read(ctx, c.hold, s.replica, func(m *kvmachine.Machine) (LeaseStatus, error) {
 		if _, keys, keyBytes, err := kvmachine.LeaseSummary(m, id); err != nil || !c.hold.Charge(keys, keyBytes) {
 			return LeaseStatus{}, err
 		}

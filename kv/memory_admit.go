@@ -6,7 +6,9 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/once"
+	"github.com/ledgerkv/ledgerkv/internal/api/session"
 	"github.com/ledgerkv/ledgerkv/internal/base/clock"
+	"github.com/ledgerkv/ledgerkv/internal/base/memlimit"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 )
 
@@ -23,7 +25,10 @@ const (
 // hostMemory.proposed, and the caller subtracts that once the outcome is known. REQUIRES: s has a host.
 func (s *Store) admit(ctx context.Context, entry []byte) error {
 	memory, size := s.host.memory, int64(len(entry))
-	growth := growthEstimate{entry: entry}
+	growth := growthEstimate{ctx: ctx, entry: entry}
+	if err := s.admitRecords(&growth); err != nil {
+		return err
+	}
 	for waited := time.Duration(0); ; waited += admitPoll {
 		// The size is added first, so that concurrent writes can't all take the same memory.
 		others := memory.proposed.Add(size) - size
@@ -47,8 +52,35 @@ func (s *Store) admit(ctx context.Context, entry []byte) error {
 	}
 }
 
+// admitRecords fails with ErrQuota if this node has no memory for an entry's new leases or streams.
+func (s *Store) admitRecords(growth *growthEstimate) error {
+	m := s.replica.Current()
+	if !kvmachine.HasManyRecords(m) || !s.host.memory.recordsCannotGrow() || growth.of(m).Records == 0 {
+		return nil
+	}
+	return &InvalidError{Field: once.MemoryField, Err: ErrQuota, Problem: fmt.Sprintf(
+		"node %s has no memory for more leases or streams: revoke or delete some, or raise its memory limit",
+		s.host.opts.Node.ID)}
+}
+
+// recordsCannotGrow reports whether the host has no memory for more leases and streams.
+func (m *hostMemory) recordsCannotGrow() bool {
+	p := m.plan.Load()
+	live, _ := m.budget.Data()
+	switch {
+	case p.heap == 0:
+		return false
+	case m.inMemory:
+		return live >= p.data
+	}
+	// With Pebble, they are a part of what is drawn. HeapBeside is never below an eighth of the heap.
+	reserve := max(planMemory(p.limits, memlimit.Amount{}).buffers, p.heap/8)
+	return p.limits.HeapBeside(m.budget.Drawn())-live <= reserve
+}
+
 // growthEstimate computes an entry's growth on first use, because that takes a read of each key.
 type growthEstimate struct {
+	ctx   context.Context // of the write
 	entry []byte
 	known bool
 	value kvmachine.Growth
@@ -57,6 +89,9 @@ type growthEstimate struct {
 func (e *growthEstimate) of(m *kvmachine.Machine) kvmachine.Growth {
 	if !e.known {
 		e.value, e.known = kvmachine.GrowthOf(m, e.entry), true
+		if session.GrantOf(e.ctx).Implicit {
+			e.value.Records = 0
+		}
 	}
 	return e.value
 }
@@ -100,6 +135,8 @@ func (s memoryShortage) rulesOut(g kvmachine.Growth) bool {
 		return s >= noCopies // Copies stop first, so that a backlog can't take the last memory.
 	case g.Data > 0 && s >= noGrowth:
 		return true // The current keys fill their share, and no compaction frees that.
+	case g.Records > 0 && s >= noGrowth:
+		return true // Leases and streams are a part of that share.
 	case g.Written > 0:
 		return s >= noPuts // A put that only replaces a value still leaves the old one in the history.
 	default:

@@ -119,6 +119,40 @@ func TestAStoreThatFillsItsMemoryRefusesOnlyGrowth(t *testing.T) {
 	require.False(t, reportsProblem(db.Host(), "memory_low"))
 }
 
+func TestStreamsAndLeasesDoNotOutgrowTheMemory(t *testing.T) {
+	t.Parallel()
+	for _, engine := range []kv.EngineKind{kv.BTree, kv.Pebble} {
+		c := kvtest.NewWith(t, 2, kvtest.Options{Engine: engine, Configure: func(_ int, opts *kv.HostOptions) {
+			opts.MemoryLimit = smallMemory
+		}})
+		ctx, db := t.Context(), c.Store(1-c.Leader())
+		change := func(round int, op func(stream string) model.Op) error {
+			ops := make([]model.Op, 1000)
+			for i := range ops {
+				ops[i] = op(fmt.Sprint(round, "/", i))
+			}
+			_, err := db.Txn(ctx, model.Do(ops...))
+			return err
+		}
+		var err error
+		for round := 0; err == nil && round < 15; round++ {
+			err = change(round, func(stream string) model.Op { return model.SetRetention(stream, model.Retention{}) })
+		}
+		require.ErrorIs(t, err, kv.ErrQuota)
+		require.ErrorContains(t, db.GrantID(ctx, 1, time.Hour), "no memory for more leases or streams")
+		require.NoError(t, db.GrantID(ctx, 2, once.TTL), "a client needs a session to delete")
+		_, err = db.Txn(ctx, model.Do(model.Append("0/0", nil)))
+		require.NoError(t, err)
+
+		ctx, cancel := context.WithTimeout(ctx, 10*time.Minute) // The follower needs a long session for that.
+		defer cancel()
+		for round := range 3 {
+			require.NoError(t, change(round, model.DeleteStream))
+		}
+		require.Eventually(t, func() bool { return db.GrantID(ctx, 1, time.Hour) == nil }, time.Minute, time.Millisecond)
+	}
+}
+
 func TestHistoryThatWasAskedForIsKeptWhenMemoryIsFull(t *testing.T) {
 	t.Parallel()
 	ctx, db := t.Context(), openSmall(t, kv.Options{Dir: t.TempDir(), KeepHistory: -1})

@@ -20,7 +20,7 @@ type Memory struct {
 // Memory is exported for LedgerKV's own packages. Applications don't need it.
 func (e *Engine) Memory() Memory {
 	m := e.memory
-	m.Live += attributeFactor * int64(e.attributes.bytes)
+	m.Live += int64(e.attributes.tree.Len())*attributeOverhead + int64(e.attributes.bytes)
 	m.History += e.heldBySnapshots()
 	return m
 }
@@ -45,8 +45,8 @@ func Footprint(keyBytes, valueBytes int) int64 {
 }
 
 const (
-	// attributeFactor is the ratio of the attributes' memory to their size.
-	attributeFactor = 2
+	// attributeOverhead is an attribute's memory besides its key and value. Ascending keys leave the tree half full.
+	attributeOverhead = 2 * int64(unsafe.Sizeof(attribute{}))
 	// heapPage is the unit in which Go allocates large objects.
 	heapPage = 8 << 10
 )

@@ -21,6 +21,8 @@ type Grant struct {
 	// Revival is set if the lease may once have been a session. Its results are lost, so the grant
 	// acknowledges all writes below LastSequence. That needs entry format 8.
 	Revival bool
+	// Implicit is set for a store's own session, which a full node must grant so that it can forward deletes.
+	Implicit bool
 }
 
 type grantKey struct{}

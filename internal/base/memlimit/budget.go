@@ -16,7 +16,7 @@ type Budget struct {
 	parent *Budget
 	// live and history are the data that is kept in memory.
 	live, history atomic.Int64
-	// heap and outside are what the claims use.
+	// heap and outside are what the claims use. heap includes what Draw has counted.
 	heap, outside atomic.Int64
 	// claims is the number of claims, and reserved the sum of their sizes.
 	claims, reserved atomic.Int64
@@ -50,7 +50,14 @@ func (b *Budget) AddData(live, history int64) {
 // Data returns the bytes of the current keys, and those of the history that is not freed yet.
 func (b *Budget) Data() (live, history int64) { return b.live.Load(), b.history.Load() }
 
-// Drawn returns what the claims use now. Data must fit beside it.
+// Draw counts a change in the heap that a store on disk holds beside its caches.
+func (b *Budget) Draw(heap int64) {
+	for ; b != nil; b = b.parent {
+		b.heap.Add(heap)
+	}
+}
+
+// Drawn returns what the claims use now, and what Draw has counted. Data must fit beside it.
 func (b *Budget) Drawn() Amount { return Amount{Heap: b.heap.Load(), Outside: b.outside.Load()} }
 
 // Claims returns the number of claims that are not released.

@@ -24,8 +24,29 @@ func (memoryMachines) Epochs(uint64, string) ([]uint64, error) { return nil, nil
 type modelMachines struct{ models *smtest.Models }
 
 func (m modelMachines) Open(p statemachine.Place) (statemachine.Machine, error) {
-	return kvmachine.NewMachine(m.models.Open(p)), nil
+	return kvmachine.NewMachine(indexedModel{m.models.Open(p)}), nil
 }
+
+// indexedModel lists the keys of leases as Pebble does, so that the store does not hold them.
+type indexedModel struct{ *smtest.Model }
+
+func (m indexedModel) View(revision statemachine.Revision) (statemachine.View, error) {
+	view, err := m.Model.View(revision)
+	if err != nil {
+		return nil, err
+	}
+	return indexedView{view}, nil
+}
+
+type indexedView struct{ statemachine.View }
+
+func (v indexedView) LeaseKeys(lease uint64, from []byte, fn func([]byte) bool) error {
+	return v.Range(statemachine.RangeOptions{From: from, KeysOnly: true}, func(item statemachine.Item) bool {
+		return item.Lease != lease || fn(item.Key)
+	})
+}
+
+func (indexedView) SyncLeaseIndex(func(func(uint64, []byte) bool) error) error { return nil }
 
 func (m modelMachines) Drop(p statemachine.Place) error {
 	m.models.Drop(p)

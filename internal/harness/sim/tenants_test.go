@@ -158,7 +158,8 @@ func (r *tenantRun) draw(m *kvmachine.Machine) []byte {
 		q.use, body = writesIn, kvmachine.AppendDelete(nil, key)
 	case allowed:
 		q.use, q.keys, body = revokes, leasesOf(m)[id].Keys, kvmachine.AppendRevoke(nil, id)
-		w.Tenant.Keys, allowed = kvmachine.LeaseDigest(m, id, func(k []byte) bool { return bytes.HasPrefix(k, []byte(user)) })
+		own := func(k []byte) bool { return bytes.HasPrefix(k, []byte(user)) }
+		w.Tenant.Keys, allowed, _ = kvmachine.LeaseDigest(m, id, own) // An error allows nothing.
 	}
 	if !allowed {
 		return nil

@@ -2,7 +2,6 @@ package service
 
 import (
 	"bytes"
-	"iter"
 	"slices"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/rights"
@@ -85,14 +84,34 @@ func (s *Service) Readable(who rpc.Credentials, group string, prefix []byte) (_ 
 	return merged, true
 }
 
+// leaseCandidates is how many leases a tenant's listing selects in one pass over all leases.
+const leaseCandidates = 4096
+
 // LeasePage is ListLeases for the first limit leases with an ID above after. It reads locally.
-func (r *Request) LeasePage(g Group, after model.LeaseID, limit int) []kvmachine.CountedLease {
-	all := !r.tenant(access.Write) || !r.tenant(access.Read)
-	return kvmachine.LeasePage(kvmachine.Of(g.Replica), after, limit, func(owner string, keys iter.Seq[[]byte]) bool {
-		if all {
-			return true
+func (r *Request) LeasePage(g Group, after model.LeaseID, limit int) (page []kvmachine.CountedLease, _ error) {
+	m := kvmachine.Of(g.Replica)
+	if !r.tenant(access.Write) || !r.tenant(access.Read) {
+		return kvmachine.LeasePage(m, after, limit, func(kvmachine.CountedLease) bool { return true }), nil
+	}
+	for { // Keys may be on disk, so they are not read while the leases are locked.
+		candidates := kvmachine.LeasePage(m, after, leaseCandidates, func(l kvmachine.CountedLease) bool {
+			return l.Owner == r.user.Name || (l.Owner == "" && l.KeyCount > 0)
+		})
+		for _, l := range candidates {
+			listed, err := r.lists(g, l.LeaseStatus)
+			if err != nil {
+				return nil, err
+			}
+			if listed {
+				page = append(page, l)
+			}
+			if len(page) == limit {
+				return page, nil
+			}
+			after = l.ID
 		}
-		owns, empty := r.owns(owner, keys)
-		return owns && !empty
-	})
+		if len(candidates) < leaseCandidates {
+			return page, nil
+		}
+	}
 }

@@ -1,8 +1,8 @@
 package service
 
 import (
+	"cmp"
 	"context"
-	"slices"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/budget"
 	"github.com/ledgerkv/ledgerkv/internal/api/inspect"
@@ -61,12 +61,16 @@ func (r *Request) client() rpc.Client {
 // keys, with what this node knows about their waiters.
 func (s *Service) ListLocks(ctx context.Context, r *Request, g Group, a *rpc.LocksArgs) (*rpc.LocksResult, error) {
 	ctx = budget.Unlimited(ctx) // It keeps none of the small pages that it reads.
-	m := kvmachine.Of(g.Replica)
+	var unread error
 	leased := func(yield func(model.LeaseID, []byte) bool) {
-		for _, l := range m.Leases() {
-			for _, key := range slices.Collect(kvmachine.LeaseKeys(m, l.ID)) { // LeaseKeys holds up the applier.
-				if !yield(l.ID, key) {
-					return
+		for _, l := range kvmachine.Of(g.Replica).Leases() {
+			for from := []byte{}; from != nil && unread == nil; {
+				var keys [][]byte
+				keys, from, unread = g.leaseKeyPage(l.ID, from, model.MaxLeaseKeys)
+				for _, key := range keys {
+					if !yield(l.ID, key) {
+						return
+					}
 				}
 			}
 		}
@@ -75,7 +79,7 @@ func (s *Service) ListLocks(ctx context.Context, r *Request, g Group, a *rpc.Loc
 		return r.user == nil || r.user.Allows(access.Read, r.Group, []byte(q), model.PrefixEnd([]byte(q)))
 	}
 	result, err := inspect.ListLocks(ctx, g.Store, leased, visible, a)
-	if err != nil {
+	if err := cmp.Or(unread, err); err != nil {
 		return nil, err
 	}
 	for _, l := range result.Locks {

@@ -1,8 +1,8 @@
 package service
 
 import (
+	"cmp"
 	"context"
-	"iter"
 	"slices"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/budget"
@@ -23,19 +23,18 @@ func (r *Request) LeaseKeyPage(
 	if _, err := g.Store.View(ctx, kv.GetOptions{}); err != nil { // View makes the read linearizable.
 		return lease, nil, err
 	}
-	m := kvmachine.Of(g.Replica)
-	keys, err := budget.Load(ctx, r.Hold, func() (keys [][]byte, _ error) {
-		keys, next = kvmachine.LeaseKeyPage(m, r.Lease, from, limit, leaseKeyBytes)
+	keys, err := budget.Load(ctx, r.Hold, func() (keys [][]byte, err error) {
+		keys, next, err = g.leaseKeyPage(r.Lease, from, limit)
 		for _, key := range keys {
 			r.Hold.Charge(1, len(key))
 		}
-		return keys, nil
+		return keys, err
 	})
 	if err != nil {
 		return lease, nil, err
 	}
 	// This comes second, so that a lease that has just ended is not shown without keys.
-	lease.LeaseStatus, lease.KeyCount, _, err = kvmachine.LeaseSummary(m, r.Lease)
+	lease.LeaseStatus, lease.KeyCount, _, err = kvmachine.LeaseSummary(kvmachine.Of(g.Replica), r.Lease)
 	if err != nil {
 		return kvmachine.CountedLease{}, nil, err
 	}
@@ -43,26 +42,32 @@ func (r *Request) LeaseKeyPage(
 	if !r.tenant(access.Write) || !r.tenant(access.Read) {
 		return lease, next, nil
 	}
-	// The page is checked as well, because its keys may have left the lease since.
-	shown := slices.Values(keys)
-	if next != nil {
-		shown = slices.Values(append(slices.Clip(keys), next))
+	if owns, _, err := r.owns(g, r.Lease, lease.Owner); !owns {
+		return kvmachine.CountedLease{}, nil, cmp.Or(err, r.notOwn(r.Lease))
 	}
-	owns, _ := r.owns(lease.Owner, kvmachine.LeaseKeys(m, r.Lease))
-	if !owns || r.hidesAny(kvmachine.LeaseKeys(m, r.Lease)) || r.hidesAny(shown) {
-		return kvmachine.CountedLease{}, nil, r.notOwn(r.Lease)
+	// The page is checked as well, because its keys may have left the lease since.
+	shown := keys
+	if next != nil {
+		shown = append(slices.Clip(keys), next)
+	}
+	if hidden, err := g.anyLeaseKey(r.Lease, r.hides); err != nil || hidden || slices.ContainsFunc(shown, r.hides) {
+		return kvmachine.CountedLease{}, nil, cmp.Or(err, r.notOwn(r.Lease))
 	}
 	return lease, next, nil
 }
 
-// hidesAny reports whether a tenant has no right on one of the keys.
-func (r *Request) hidesAny(keys iter.Seq[[]byte]) bool {
-	for key := range keys {
-		if !r.user.AllowsKey(access.Read|access.Write, r.Group, key) {
-			return true
-		}
-	}
-	return false
+// leaseKeyPage is kvmachine.LeaseKeyPage for the current machine.
+func (g Group) leaseKeyPage(id model.LeaseID, from []byte, limit int) (keys [][]byte, next []byte, err error) {
+	keys, err = kvmachine.Read(kvmachine.Group{Group: g.Replica}, func(m *kvmachine.Machine) (page [][]byte, err error) {
+		page, next, err = kvmachine.LeaseKeyPage(m, id, from, limit, leaseKeyBytes)
+		return page, err
+	})
+	return keys, next, err
+}
+
+// hides reports whether a tenant has no right on a key.
+func (r *Request) hides(key []byte) bool {
+	return !r.user.AllowsKey(access.Read|access.Write, r.Group, key)
 }
 
 // ListLeasesAfter is ListLeases for the first limit leases with an ID above after.
@@ -75,9 +80,9 @@ func (r *Request) ListLeasesAfter(
 		}
 	}
 	page, err := budget.Load(ctx, r.Hold, func() ([]kvmachine.CountedLease, error) {
-		page := r.LeasePage(g, after, limit+1)
+		page, err := r.LeasePage(g, after, limit+1)
 		r.Hold.Charge(len(page), 0)
-		return page, nil
+		return page, err
 	})
 	for _, l := range page[:min(len(page), limit)] {
 		leases = append(leases, l.LeaseStatus)

@@ -1,8 +1,8 @@
 package service
 
 import (
+	"cmp"
 	"context"
-	"iter"
 	"slices"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/budget"
@@ -28,17 +28,36 @@ func (r *Request) tenant(right access.Right) bool {
 
 // owns reports whether a lease counts as the caller's. With empty, that is only because it has
 // neither an owner nor keys.
-func (r *Request) owns(owner string, keys iter.Seq[[]byte]) (owns, empty bool) {
+func (r *Request) owns(g Group, id model.LeaseID, owner string) (owns, empty bool, err error) {
 	if owner != "" {
-		return owner == r.user.Name, false
+		return owner == r.user.Name, false, nil
 	}
 	empty = true
-	for key := range keys {
-		if empty = false; r.user.AllowsKey(access.Write, r.Group, key) {
-			return true, false
-		}
+	writable, err := g.anyLeaseKey(id, func(key []byte) bool {
+		empty = false
+		return r.user.AllowsKey(access.Write, r.Group, key)
+	})
+	if err != nil {
+		return false, false, err
 	}
-	return empty, empty
+	return writable || empty, empty, nil
+}
+
+// anyLeaseKey reports whether one of a lease's keys matches. match must not keep the key.
+func (g Group) anyLeaseKey(id model.LeaseID, match func(key []byte) bool) (bool, error) {
+	return kvmachine.Read(kvmachine.Group{Group: g.Replica}, func(m *kvmachine.Machine) (found bool, err error) {
+		err = kvmachine.LeaseKeys(m, id, nil, func(key []byte) bool {
+			found = match(key)
+			return !found
+		})
+		return found, err
+	})
+}
+
+// lists reports whether a tenant's listings include a lease.
+func (r *Request) lists(g Group, l model.LeaseStatus) (bool, error) {
+	owns, empty, err := r.owns(g, l.ID, l.Owner)
+	return owns && !empty, err
 }
 
 func (r *Request) notOwn(id model.LeaseID) error {
@@ -56,21 +75,26 @@ func (s *Service) checkLeases(ctx context.Context, r *Request, g Group) error {
 	if r.Session.ID == 0 && !slices.ContainsFunc(r.Needs(), func(n rights.Need) bool { return n.Lease != 0 }) {
 		return nil
 	}
-	certain, err := r.decideLeases(kvmachine.Of(g.Replica))
+	certain, err := r.decideLeases(g)
 	if !certain || r.Op == OpRevoke { // A revocation depends on all keys.
 		if err := s.waitForLevelUnlessBehind(ctx, g, kv.Linearizable); err != nil {
 			return err
 		}
-		_, err = r.decideLeases(kvmachine.Of(g.Replica))
+		_, err = r.decideLeases(g)
 	}
 	if err != nil {
 		return err
 	}
-	tenant, allowed := session.Tenant{User: r.user.Name}, true
+	tenant := session.Tenant{User: r.user.Name}
 	if r.Op == OpRevoke {
 		mayWrite := func(key []byte) bool { return r.user.AllowsKey(access.Write, r.Group, key) }
-		if tenant.Keys, allowed = kvmachine.LeaseDigest(kvmachine.Of(g.Replica), r.Lease, mayWrite); !allowed {
-			return r.notOwn(r.Lease)
+		replica := kvmachine.Group{Group: g.Replica}
+		allowed, err := kvmachine.Read(replica, func(m *kvmachine.Machine) (ok bool, err error) {
+			tenant.Keys, ok, err = kvmachine.LeaseDigest(m, r.Lease, mayWrite)
+			return ok, err
+		})
+		if !allowed {
+			return cmp.Or(err, r.notOwn(r.Lease))
 		}
 	}
 	if g.Replica.Format() >= kvmachine.FormatOwners {
@@ -79,18 +103,18 @@ func (s *Service) checkLeases(ctx context.Context, r *Request, g Group) error {
 	return nil
 }
 
-// decideLeases fails unless the request's leases count as the caller's in a machine. The decision is
-// certain if it stands even though the machine may be behind. The store reports a missing lease.
-func (r *Request) decideLeases(m *kvmachine.Machine) (certain bool, err error) {
+// decideLeases fails unless the request's leases count as the caller's on this replica. The decision is
+// certain if it stands even though the replica may be behind. The store reports a missing lease.
+func (r *Request) decideLeases(g Group) (certain bool, err error) {
 	certain = true
 	use := func(id model.LeaseID, asSession bool) {
 		if id == 0 || err != nil {
 			return
 		}
-		owner, found := kvmachine.LeaseOwner(m, id)
-		owns, empty := r.owns(owner, kvmachine.LeaseKeys(m, id))
+		owner, found := kvmachine.LeaseOwner(kvmachine.Of(g.Replica), id)
+		owns, empty, failure := r.owns(g, id, owner)
 		if !owns {
-			err = r.notOwn(id)
+			err = cmp.Or(failure, r.notOwn(id))
 		}
 		// Sessions usually have no keys, and their writes can't reach any.
 		certain = certain && found && owns && (!empty || asSession)
@@ -122,12 +146,8 @@ func (r *Request) InspectLease(ctx context.Context, g Group, withKeys bool) (lea
 	if err != nil || !r.tenant(access.Write) || !r.tenant(access.Read) {
 		return lease, err
 	}
-	keys := slices.Values(lease.Keys)
-	if !withKeys {
-		keys = kvmachine.LeaseKeys(kvmachine.Of(g.Replica), r.Lease)
-	}
-	if owns, _ := r.owns(lease.Owner, keys); !owns || r.hidesAny(slices.Values(lease.Keys)) {
-		return model.LeaseStatus{}, r.notOwn(r.Lease)
+	if owns, _, err := r.owns(g, r.Lease, lease.Owner); !owns || slices.ContainsFunc(lease.Keys, r.hides) {
+		return model.LeaseStatus{}, cmp.Or(err, r.notOwn(r.Lease))
 	}
 	return lease, nil
 }
@@ -146,8 +166,15 @@ func (r *Request) ListLeases(ctx context.Context, g Group) (all []model.LeaseSta
 	if err != nil || !r.tenant(access.Write) || !r.tenant(access.Read) {
 		return all, err
 	}
-	return slices.DeleteFunc(all, func(l model.LeaseStatus) bool {
-		owns, empty := r.owns(l.Owner, kvmachine.LeaseKeys(kvmachine.Of(g.Replica), l.ID))
-		return !owns || empty
-	}), nil
+	own := all[:0]
+	for _, l := range all {
+		listed, err := r.lists(g, l)
+		if err != nil {
+			return nil, err
+		}
+		if listed {
+			own = append(own, l)
+		}
+	}
+	return own, nil
 }

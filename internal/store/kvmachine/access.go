@@ -57,6 +57,7 @@ func (s *applier) changeAccess(c *command) (data any, err error) {
 		return nil, err
 	}
 	s.access.Store(next)
+	s.machine.accessMemory = accessMemory(next)
 	return AccessVersion(next.Version), nil
 }
 
@@ -79,6 +80,7 @@ func (m *Machine) loadAccess(version uint64, records []access.Change, uses []sta
 		return fmt.Errorf("kv: the access records of the engine are inconsistent: %w", err)
 	}
 	m.access.Store(state)
+	m.accessMemory = accessMemory(state)
 	return m.quotas.load(state.Quotas(), uses, m.streams)
 }
 

@@ -96,6 +96,6 @@ func TestAccessIsInSnapshots(t *testing.T) {
 	require.Equal(t, m.Access(), other.Access())
 	require.Equal(t, m.QuotaUse(), other.QuotaUse())
 	require.True(t, bytes.Equal(m.snapshot(), other.snapshot()))
-	require.NoError(t, m.load(), "as after a restart")
+	require.NoError(t, m.load(false), "as after a restart")
 	require.Equal(t, other.Access(), m.Access())
 }

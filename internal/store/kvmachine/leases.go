@@ -1,6 +1,7 @@
 package kvmachine
 
 import (
+	"bytes"
 	"container/heap"
 	"encoding/binary"
 	"maps"
@@ -27,8 +28,14 @@ type leaseTable struct {
 	// clock is the reading of the lease clock, in milliseconds.
 	clock uint64
 	byID  map[model.LeaseID]*lease
-	// leased is the lease of each key that has one.
-	leased map[string]*lease
+	// keys is the number of keys that have a lease.
+	keys int
+	// indexed is set if the engine lists the keys of each lease. bindings then has only the changes of the open batch,
+	// and otherwise all keys.
+	indexed  bool
+	bindings bindingSet
+	// memory is the sum of lease.memory. Only the applier uses it.
+	memory int64
 	// owned is the number of leases of each user that has any.
 	owned map[string]uint32
 	// due has the leases by deadline.
@@ -51,8 +58,10 @@ type lease struct {
 	place    int  // 1-based position in due
 	changed  bool // in leaseTable.changed
 	ended    bool
-	keys     map[string]struct{}
-	session  sessionState
+	// keys is the number of its keys, and keyBytes their total size.
+	keys, keyBytes int
+	session        sessionState
+	memory         int64 // see recount
 }
 
 // The attributes of leases. Each key is a tag followed by an identifier. Numbers are little-endian,
@@ -75,7 +84,7 @@ func leaseKey(id model.LeaseID) []byte {
 
 func newLeaseTable() *leaseTable {
 	return &leaseTable{
-		byID: map[model.LeaseID]*lease{}, leased: map[string]*lease{}, owned: map[string]uint32{},
+		byID: map[model.LeaseID]*lease{}, bindings: newBindingSet(), owned: map[string]uint32{},
 		renewed: map[*lease]struct{}{},
 	}
 }
@@ -84,7 +93,9 @@ func newLeaseTable() *leaseTable {
 func (t *leaseTable) replace(loaded *leaseTable) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.clock, t.byID, t.leased, t.due, t.changed = loaded.clock, loaded.byID, loaded.leased, loaded.due, nil
+	t.clock, t.byID, t.due, t.changed = loaded.clock, loaded.byID, loaded.due, nil
+	t.keys, t.indexed, t.bindings = loaded.keys, loaded.indexed, loaded.bindings
+	t.memory = loaded.memory
 	t.owned = loaded.owned
 	t.renewed = loaded.renewed
 }
@@ -101,7 +112,8 @@ func (t *leaseTable) grant(id model.LeaseID, ttl uint64, owner string) {
 
 // add inserts a lease that has no keys and no results yet. mu is held.
 func (t *leaseTable) add(l *lease) {
-	l.keys, l.session = map[string]struct{}{}, sessionState{acknowledged: 1}
+	l.session = sessionState{acknowledged: 1}
+	t.recount(l)
 	t.byID[l.id] = l
 	if l.owner != "" {
 		t.owned[l.owner]++
@@ -109,7 +121,7 @@ func (t *leaseTable) add(l *lease) {
 	if l.deadline == t.renewedDeadline(l) {
 		t.renewed[l] = struct{}{}
 	}
-	t.queue(l)
+	heap.Push(&t.due, l)
 }
 
 // clockSlack is the largest step of the lease clock, in milliseconds, that the deadline of a
@@ -155,26 +167,6 @@ func (t *leaseTable) change(l *lease) {
 	}
 }
 
-// bind attaches a key to a lease, or detaches it if id is 0, and reports whether that is a change.
-// REQUIRES: the lease exists.
-func (t *leaseTable) bind(key []byte, id model.LeaseID) bool {
-	was := t.leased[string(key)]
-	if was == nil && id == 0 || was != nil && was.id == id {
-		return false
-	}
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if was != nil {
-		delete(was.keys, string(key))
-		delete(t.leased, string(key))
-	}
-	if id != 0 {
-		l, k := t.byID[id], string(key)
-		l.keys[k], t.leased[k] = struct{}{}, l
-	}
-	return true
-}
-
 // advance advances the clock, and returns expired leases, sorted by deadline and ID. It returns
 // only as many as have maxEndedKeys keys in total, but at least one. The others end at the next
 // reading.
@@ -195,18 +187,13 @@ func (t *leaseTable) advance(reading uint64, format uint32) (ended []*lease) {
 		clear(t.renewed)
 		t.pause.estimate.Store(0) // It continued the previous reading.
 	}
-	for len(t.due) > 0 && t.due[0].deadline <= t.clock {
-		ended = append(ended, heap.Pop(&t.due).(*lease))
-	}
-	slices.SortFunc(ended, byDeadline)
 	keys := 0
-	for i, l := range ended {
-		if keys += len(l.keys); i > 0 && keys > maxEndedKeys {
-			for _, l := range ended[i:] {
-				t.queue(l)
-			}
-			return ended[:i]
+	for len(t.due) > 0 && t.due[0].deadline <= t.clock {
+		keys += t.due[0].keys
+		if len(ended) > 0 && keys > maxEndedKeys {
+			break
 		}
+		ended = append(ended, heap.Pop(&t.due).(*lease))
 	}
 	return ended
 }
@@ -215,26 +202,12 @@ func (t *leaseTable) advance(reading uint64, format uint32) (ended []*lease) {
 // never busy for long. A single lease may exceed it.
 const maxEndedKeys = 2048
 
-// queue puts a lease into due. mu is held.
-func (t *leaseTable) queue(l *lease) { heap.Push(&t.due, l) }
-
-// release detaches all keys from a lease that is about to be removed, and returns them in order.
-// Detaching them one by one, locking each time, takes twice as long.
-func (t *leaseTable) release(l *lease) []string {
-	keys := l.sortedKeys()
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	for _, key := range keys {
-		delete(t.leased, key)
-	}
-	return keys
-}
-
-// remove deletes a lease. REQUIRES: it has no keys any more.
+// remove deletes a lease. The caller deletes its keys.
 func (t *leaseTable) remove(l *lease) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	l.ended = true
+	t.recount(l)
 	delete(t.byID, l.id)
 	delete(t.renewed, l)
 	if t.owned[l.owner] > 1 {
@@ -282,20 +255,28 @@ func (m *Machine) Leases() []model.LeaseStatus {
 }
 
 // LeaseStatus returns a lease in the applied state, with its keys. It fails with
-// model.ErrLeaseNotFound (*model.InvalidError). Safe from any goroutine.
+// model.ErrLeaseNotFound (*model.InvalidError), or as Get does. Safe from any goroutine.
 func (m *Machine) LeaseStatus(id model.LeaseID) (model.LeaseStatus, error) {
 	t := m.leases
 	t.mu.RLock()
-	defer t.mu.RUnlock()
 	l := t.byID[id]
-	if l == nil {
+	t.mu.RUnlock()
+	var keys [][]byte
+	err := LeaseKeys(m, id, nil, func(key []byte) bool {
+		keys = append(keys, bytes.Clone(key))
+		return true
+	})
+	if err != nil {
+		return model.LeaseStatus{}, err
+	}
+	t.mu.RLock()
+	defer t.mu.RUnlock()
+	if l == nil || l.ended { // If it has ended meanwhile, the keys may be those of a new lease with its ID.
 		//lint:ignore SA1019 It is exported for this call.
 		return model.LeaseStatus{}, model.NoLease(id)
 	}
 	status := t.status(l)
-	for _, key := range l.sortedKeys() {
-		status.Keys = append(status.Keys, []byte(key))
-	}
+	status.Keys = keys
 	return status, nil
 }
 
@@ -308,10 +289,7 @@ func LeaseSummary(m *Machine, id model.LeaseID) (status model.LeaseStatus, keys,
 		//lint:ignore SA1019 It is exported for this call.
 		return status, 0, 0, model.NoLease(id)
 	}
-	for key := range l.keys {
-		keyBytes += len(key)
-	}
-	return m.leases.status(l), len(l.keys), keyBytes, nil
+	return m.leases.status(l), l.keys, l.keyBytes, nil
 }
 
 // LeaseOwner returns the user who granted a lease; see model.LeaseStatus.Owner. Safe from any
@@ -323,12 +301,6 @@ func LeaseOwner(m *Machine, id model.LeaseID) (owner string, found bool) {
 		return l.owner, true
 	}
 	return "", false
-}
-
-func (l *lease) sortedKeys() []string {
-	keys := slices.AppendSeq(make([]string, 0, len(l.keys)), maps.Keys(l.keys))
-	slices.Sort(keys)
-	return keys
 }
 
 // save writes the attributes of what has changed.
@@ -368,25 +340,25 @@ func (t *leaseTable) load(a statemachine.Attribute) bool {
 		if l == nil {
 			return false
 		}
-		key := string(rest)
-		l.keys[key], t.leased[key] = struct{}{}, l
+		t.count(l.id, rest, 1)
 	case tag == resultAttribute && len(rest) == 10 && len(a.Value) >= resultHeaderSize:
 		l := t.byID[model.LeaseID(binary.BigEndian.Uint64(rest))]
 		if l == nil {
 			return false
 		}
 		l.session.load(int(binary.BigEndian.Uint16(rest[8:])), a)
+		t.recount(l)
 	default:
 		return false
 	}
 	return true
 }
 
-// dueQueue is a heap of leases by deadline.
+// dueQueue is a heap of leases by deadline and ID, which is the order in which they end on every replica.
 type dueQueue []*lease
 
 func (q dueQueue) Len() int           { return len(q) }
-func (q dueQueue) Less(i, j int) bool { return q[i].deadline < q[j].deadline }
+func (q dueQueue) Less(i, j int) bool { return byDeadline(q[i], q[j]) < 0 }
 func (q dueQueue) Swap(i, j int) {
 	q[i], q[j] = q[j], q[i]
 	q[i].place, q[j].place = i+1, j+1

@@ -31,8 +31,9 @@ func TestAFullLeaseOverwritesItsOwnKeys(t *testing.T) {
 	m := newFed(t)
 	m.ok(AppendGrant(nil, 1, time.Hour))
 	m.ok(AppendGrant(nil, 2, time.Hour))
-	for i := range model.MaxLeaseKeys - 1 {
-		m.leases.bind([]byte(strconv.Itoa(i)), 1)
+	m.put("0", 1)
+	for i := 1; i < model.MaxLeaseKeys-1; i++ {
+		m.leases.bind([]byte(strconv.Itoa(i)), 0, 1)
 	}
 	m.refused(AppendTxn(nil, model.Do(leased("a", 1), leased("b", 1))), model.ErrTooLarge)
 	m.ok(AppendTxn(nil, model.Do(leased("0", 1), leased("a", 1), leased("b", 2))))

@@ -1,9 +1,8 @@
 package kvmachine
 
 import (
+	"bytes"
 	"cmp"
-	"iter"
-	"maps"
 	"slices"
 
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -18,9 +17,7 @@ type CountedLease struct {
 // LeasePage returns the first limit leases with an ID above after, among those that visible accepts.
 // It needs memory for twice the limit. visible runs under the lock of the leases, so it must not call
 // m. Safe from any goroutine. REQUIRES: limit > 0.
-func LeasePage(
-	m *Machine, after model.LeaseID, limit int, visible func(owner string, keys iter.Seq[[]byte]) bool,
-) []CountedLease {
+func LeasePage(m *Machine, after model.LeaseID, limit int, visible func(CountedLease) bool) []CountedLease {
 	t := m.leases
 	t.mu.RLock()
 	defer t.mu.RUnlock()
@@ -30,16 +27,8 @@ func LeasePage(
 		if id <= after || id > highest {
 			continue
 		}
-		status := t.status(l)
-		keys := func(yield func([]byte) bool) {
-			for key := range l.keys {
-				if !yield([]byte(key)) {
-					return
-				}
-			}
-		}
-		if visible(status.Owner, keys) {
-			page = append(page, CountedLease{status, len(l.keys)})
+		if counted := (CountedLease{t.status(l), l.keys}); visible(counted) {
+			page = append(page, counted)
 		}
 		if len(page) == 2*limit {
 			page = lowestLeases(page, limit)
@@ -55,22 +44,18 @@ func lowestLeases(leases []CountedLease, n int) []CountedLease {
 }
 
 // LeaseKeyPage returns a lease's keys from a key on, in order: at most limit, and no more once they have
-// maxBytes. next is the first key that is left out, or nil. Safe from any goroutine.
-func LeaseKeyPage(m *Machine, id model.LeaseID, from []byte, limit, maxBytes int) (keys [][]byte, next []byte) {
-	var all []string
-	m.leases.mu.RLock()
-	if l := m.leases.byID[id]; l != nil {
-		all = slices.AppendSeq(make([]string, 0, len(l.keys)), maps.Keys(l.keys))
-	}
-	m.leases.mu.RUnlock() // Sorting would hold up the applier.
-	slices.Sort(all)
-	first, _ := slices.BinarySearch(all, string(from))
-	for _, key := range all[first:] {
+// maxBytes. next is the first key that is left out, or nil. Errors are as Get's. Safe from any goroutine.
+func LeaseKeyPage(
+	m *Machine, id model.LeaseID, from []byte, limit, maxBytes int,
+) (keys [][]byte, next []byte, err error) {
+	err = LeaseKeys(m, id, from, func(key []byte) bool {
 		if len(keys) == limit || maxBytes <= 0 {
-			return keys, []byte(key)
+			next = bytes.Clone(key)
+			return false
 		}
-		keys = append(keys, []byte(key))
+		keys = append(keys, bytes.Clone(key))
 		maxBytes -= len(key)
-	}
-	return keys, nil
+		return true
+	})
+	return keys, next, err
 }

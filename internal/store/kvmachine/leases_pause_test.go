@@ -234,7 +234,7 @@ func TestARenewalInAPauseSurvivesAReload(t *testing.T) {
 	c := newHeld(t, time.Minute)
 	c.ok(AppendRenew(nil, 1))
 	c.leases.replace(newLeaseTable())
-	require.NoError(t, c.load())
+	require.NoError(t, c.load(false))
 	c.ok(AppendClock(nil, c.leases.reading()+10_000))
 	require.Equal(t, time.Minute, c.left(1))
 }

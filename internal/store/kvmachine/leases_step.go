@@ -11,7 +11,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )
 
-// byDeadline orders leases that have ended.
+// byDeadline orders leases by their end.
 func byDeadline(a, b *lease) int {
 	return cmp.Or(cmp.Compare(a.deadline, b.deadline), cmp.Compare(a.id, b.id))
 }
@@ -50,7 +50,7 @@ func (s *applier) leaseCommand(c *command) (data any, err error) {
 		t.grant(c.lease, c.number, c.owner.User)
 		if c.revival {
 			const last = session.LastSequence
-			return nil, t.byID[c.lease].session.keep(s.batch, c.lease, last, last, s.revision, nil, nil)
+			return nil, s.keepResult(t.byID[c.lease], last, last, nil, nil)
 		}
 	case commandRenew:
 		var missing MissingLeases
@@ -86,27 +86,30 @@ func (s *applier) leaseCommand(c *command) (data any, err error) {
 // reservations.
 func (s *applier) end(leases ...*lease) error {
 	for _, l := range leases {
-		for _, key := range s.leases.release(l) {
-			if err := s.remove([]byte(key)); err != nil {
-				return err
-			}
-			if err := setAttribute(s.batch, attributeKey(keyAttribute, []byte(key)), nil); err != nil {
+		keys, err := s.keysOf(l)
+		if err != nil {
+			return err
+		}
+		s.leases.remove(l) // first, so that no reader finds it with a part of its keys
+		for _, key := range keys {
+			if err := s.remove(key); err != nil {
 				return err
 			}
 		}
 		if err := l.session.forget(s.batch); err != nil {
 			return err
 		}
-		s.leases.remove(l)
 	}
 	return s.expireReservations()
 }
 
-// bind records the lease of a key that is put or deleted. id is 0 for no lease.
+// bind records the lease of a key that is about to be put or deleted. id is 0 for no lease.
 func (s *applier) bind(key []byte, id model.LeaseID) error {
-	if id == 0 && len(s.leases.leased) == 0 || !s.leases.bind(key, id) {
-		return nil
+	was, err := s.leaseOf(key)
+	if err != nil || was == id {
+		return err
 	}
+	s.leases.bind(key, was, id)
 	var value []byte
 	if id != 0 {
 		value = binary.LittleEndian.AppendUint64(nil, uint64(id))
@@ -115,7 +118,7 @@ func (s *applier) bind(key []byte, id model.LeaseID) error {
 }
 
 // refuseLeases returns the reason to refuse puts because of their leases, or nil.
-func (s *applier) refuseLeases(ops ...model.Op) error {
+func (s *applier) refuseLeases(ops ...model.Op) (refusal, err error) {
 	var added map[model.LeaseID]int
 	for i := range ops {
 		if ops[i].Kind != model.OpPut || ops[i].Lease == 0 {
@@ -124,34 +127,44 @@ func (s *applier) refuseLeases(ops ...model.Op) error {
 		l := s.leases.byID[ops[i].Lease]
 		if l == nil {
 			//lint:ignore SA1019 It is exported for this call.
-			return model.NoLease(ops[i].Lease)
+			return model.NoLease(ops[i].Lease), nil
 		}
 		more := len(ops)
-		if len(l.keys)+more > model.MaxLeaseKeys && s.format >= FormatExactLeases {
+		if l.keys+more > model.MaxLeaseKeys && s.format >= FormatExactLeases {
 			if added == nil {
-				added = s.leases.addedKeys(ops)
+				if added, err = s.addedKeys(ops); err != nil {
+					return nil, err
+				}
 			}
 			more = added[l.id]
 		}
-		if len(l.keys)+more > model.MaxLeaseKeys {
+		if l.keys+more > model.MaxLeaseKeys {
 			return &model.InvalidError{
 				Field: "lease",
 				Err:   model.ErrTooLarge,
 				Problem: fmt.Sprintf("expected at most %d keys of a lease, found %d of lease %d, and %d operations",
-					model.MaxLeaseKeys, len(l.keys), l.id, more),
-			}
+					model.MaxLeaseKeys, l.keys, l.id, more),
+			}, nil
 		}
 	}
-	return nil
+	return nil, nil
 }
 
 // addedKeys counts, for each lease, the puts of keys that it lacks.
-func (t *leaseTable) addedKeys(ops []model.Op) map[model.LeaseID]int {
+func (s *applier) addedKeys(ops []model.Op) (map[model.LeaseID]int, error) {
 	added := map[model.LeaseID]int{}
 	for i := range ops {
-		if op := &ops[i]; op.Kind == model.OpPut && t.leased[string(op.Key)] != t.byID[op.Lease] {
+		op := &ops[i]
+		if op.Kind != model.OpPut {
+			continue
+		}
+		was, err := s.leaseOf(op.Key)
+		if err != nil {
+			return nil, err
+		}
+		if was != op.Lease {
 			added[op.Lease]++
 		}
 	}
-	return added
+	return added, nil
 }

@@ -57,6 +57,7 @@ type Machine struct {
 	leases   *leaseTable
 	// access has the users and their rights. Written by the applier.
 	access       atomic.Pointer[access.State]
+	accessMemory int64 // the heap of access
 	quotas       *quotaTable
 	reservations *reservationQueue // a pointer, because the released kv.Machine is comparable
 	streams      *streamTable
@@ -96,15 +97,15 @@ func NewMachine(engine statemachine.Engine) *Machine {
 		memory.ReuseMemory() // a machine copies the items that it keeps
 	}
 	m.watchers = watch.NewHub(watchHistory{m})
-	if m.failed = m.load(); m.failed != nil {
+	if m.failed = m.load(false); m.failed != nil {
 		m.streams.committed.stop(m.failed)
 	}
 	return m
 }
 
 // load reads the leases, sessions, reservations, access records, quotas and streams from the
-// engine's attributes.
-func (m *Machine) load() error {
+// engine's attributes. restored is set if they are those of a snapshot.
+func (m *Machine) load(restored bool) error {
 	m.tally.reset(m.engine.Revision() == 0)
 	m.lastChange.Store(uint64(m.engine.Applied()))
 	engine, ok := m.engine.(statemachine.AttributeEngine)
@@ -143,6 +144,9 @@ func (m *Machine) load() error {
 	})
 	if err != nil || unknown != nil {
 		return cmp.Or(err, unknown)
+	}
+	if err := leases.loadKeys(engine, restored); err != nil {
+		return err
 	}
 	if err := streams.finish(); err != nil {
 		return err
@@ -223,6 +227,7 @@ func (m *Machine) commit(s *applier, applied statemachine.Index) error {
 	if err := s.batch.Commit(applied); err != nil {
 		return err
 	}
+	m.leases.committed()
 	m.oldest.Store(uint64(s.compacted))
 	m.streams.publish(s.revision, applied)
 	m.written.Add(s.written)
@@ -314,7 +319,7 @@ func (m *Machine) Restore(chunks statemachine.ChunkSource) error {
 	defer func() { <-m.changing }()
 	err := m.engine.Restore(m.metered.forecasting(chunks))
 	if err == nil {
-		err = m.load()
+		err = m.load(true)
 	}
 	m.measure()
 	m.watchers.Publish(nil, m.engine.Revision())
@@ -331,7 +336,7 @@ func (m *Machine) Close() error {
 		return nil
 	}
 	m.closed = true
-	m.metered.record(btree.Memory{})
+	m.metered.record(btree.Memory{}, 0)
 	return m.engine.Close()
 }
 

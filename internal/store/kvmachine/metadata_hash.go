@@ -83,7 +83,7 @@ func (m *Machine) metadata(ctx context.Context, hold *budget.Hold) (*metadata, e
 	state.leases = make([]leaseCopy, 0, len(m.leases.byID))
 	for _, l := range m.leases.byID {
 		session := sessionState{acknowledged: l.session.acknowledged, results: slices.Clone(l.session.results)}
-		state.leases = append(state.leases, leaseCopy{l.id, l.ttl, l.deadline, uint64(len(l.keys)), session, l.owner})
+		state.leases = append(state.leases, leaseCopy{l.id, l.ttl, l.deadline, uint64(l.keys), session, l.owner})
 	}
 	return state, m.ifOpen(func() error {
 		state.applied = model.Index(m.engine.Applied())

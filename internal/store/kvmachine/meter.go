@@ -23,8 +23,8 @@ type Meter struct {
 	most, reported atomic.Int64
 }
 
-// NewMeter returns a meter. B-trees count as the budget's data, and other engines as the use of caches. For
-// overflow, see Watch.
+// NewMeter returns a meter. B-trees count as the budget's data, and other engines as the use of caches. A
+// machine's tables count as data on a B-tree, and are drawn beside the caches otherwise. For overflow, see Watch.
 func NewMeter(budget *memlimit.Budget, caches *memlimit.Claim, overflow func(need int64)) *Meter {
 	return &Meter{budget: budget, caches: caches, overflow: overflow, changed: make(chan struct{}, 1)}
 }
@@ -45,6 +45,7 @@ func (t *Meter) Changed() <-chan struct{} { return t.changed }
 func (t *Meter) Count(m *Machine) {
 	m.metered.meter = t
 	m.metered.engine, _ = m.engine.(*btree.Engine)
+	m.measureTables(btree.Memory{}) // An engine on disk has a state already.
 }
 
 func (t *Meter) add(live, history, moved int64) {
@@ -70,13 +71,20 @@ type metered struct {
 	// engine is nil if the data is on disk. stored is then its size.
 	engine                         *btree.Engine
 	live, history, retired, stored atomic.Int64
+	// tables is what the machine has drawn if the data is on disk. records is the memory of leases and streams.
+	tables, records atomic.Int64
 }
 
-// record passes the changes of a machine's memory on to its meter.
-func (d *metered) record(now btree.Memory) {
+// record passes the changes in the memory of a machine's engine and tables on to its meter.
+func (d *metered) record(now btree.Memory, tables int64) {
 	if d.meter == nil {
 		return
 	}
+	if d.engine == nil {
+		d.meter.budget.Draw(tables - d.tables.Swap(tables))
+		return
+	}
+	now.Live += tables
 	live, history := now.Live-d.live.Swap(now.Live), now.History-d.history.Swap(now.History)
 	retired := now.Retired - d.retired.Swap(now.Retired)
 	d.meter.add(live, history, max(live, -live, history, -history, retired))
@@ -89,6 +97,7 @@ func (m *Machine) measure() {
 		return
 	}
 	if d.engine == nil {
+		m.measureTables(btree.Memory{})
 		m.measureCaches()
 		return
 	}
@@ -102,8 +111,14 @@ func (m *Machine) measure() {
 		// not be a reason to refuse one.
 		now.History = 0
 	}
-	d.record(now)
+	m.measureTables(now)
 	d.meter.expect(0)
+}
+
+// measureTables records the memory of the tables together with that of the engine.
+func (m *Machine) measureTables(engine btree.Memory) {
+	m.metered.records.Store(m.leases.memory + int64(len(m.streams.byName))*streamBytes)
+	m.metered.record(engine, m.tableMemory())
 }
 
 // heapCopies is how often the heap holds data that was just written to Pebble: in the write buffer, its spare, a

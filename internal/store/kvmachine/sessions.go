@@ -20,6 +20,8 @@ type sessionState struct {
 	// results has as many slots as the most writes that were ever in flight at once. A new result
 	// takes the first slot whose result is acknowledged.
 	results []keptResult
+	// bytes is the memory of their values.
+	bytes int64
 }
 
 // keptResult is the stored result of a write.
@@ -78,6 +80,7 @@ func (s *sessionState) keep(
 			if err := setAttribute(batch, r.key, nil); err != nil {
 				return err
 			}
+			s.bytes -= int64(cap(r.value))
 			r.sequence, r.value = 0, nil
 		}
 	}
@@ -92,7 +95,9 @@ func (s *sessionState) keep(
 	value := binary.LittleEndian.AppendUint64(make([]byte, 0, max(resultHeaderSize, len(r.value))), sequence)
 	value = binary.LittleEndian.AppendUint64(value, lowest)
 	value = binary.LittleEndian.AppendUint64(value, uint64(revision))
-	r.sequence, r.value = sequence, appendResult(append(value, subject...), withoutMessage(data))
+	value = appendResult(append(value, subject...), withoutMessage(data))
+	s.bytes += int64(cap(value) - cap(r.value))
+	r.sequence, r.value = sequence, value
 	return setAttribute(batch, r.key, r.value)
 }
 
@@ -106,6 +111,7 @@ func (s *sessionState) load(place int, a statemachine.Attribute) {
 		key:      bytes.Clone(a.Key),
 		value:    bytes.Clone(a.Value),
 	}
+	s.bytes += int64(cap(s.results[place].value))
 	s.acknowledged = max(s.acknowledged, binary.LittleEndian.Uint64(a.Value[8:]))
 }
 
@@ -187,5 +193,12 @@ func (s *applier) once() (revision statemachine.Revision, data any, err error) {
 	if err != nil || l.ended { // a session that has ended itself keeps nothing
 		return s.revision, data, err
 	}
-	return s.revision, data, session.keep(s.batch, l.id, lowest, w.Sequence, s.revision, subject, data)
+	return s.revision, data, s.keepResult(l, lowest, w.Sequence, subject, data)
+}
+
+// keepResult adds the result of the current command to a session.
+func (s *applier) keepResult(l *lease, lowest, sequence uint64, subject []byte, data any) error {
+	err := l.session.keep(s.batch, l.id, lowest, sequence, s.revision, subject, data)
+	s.leases.recount(l)
+	return err
 }

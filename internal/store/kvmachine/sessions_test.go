@@ -18,7 +18,7 @@ func TestASessionCanEndItself(t *testing.T) {
 	m.ok(AppendGrant(nil, 7, time.Second))
 	m.ok(inOne(AppendRevoke(nil, 7), 7, 1, 1))
 	require.Empty(t, m.Leases())
-	require.NoError(t, m.load(), "the machine can be opened again")
+	require.NoError(t, m.load(false), "the machine can be opened again")
 	m.refused(inOne(AppendRevoke(nil, 7), 7, 1, 1), model.ErrSessionEnded)
 }
 
@@ -72,7 +72,7 @@ func TestASessionForgetsLargeResults(t *testing.T) {
 		m.ok(inOne(body, 7, sequence, sequence))
 	}
 	require.Less(t, len(m.snapshot()), 2*model.MaxSessionReadBytes)
-	require.NoError(t, m.load())
+	require.NoError(t, m.load(false))
 	again := m.do(inOne(body, 7, 50, 50))
 	require.EqualValues(t, 51, again.Value)
 	require.Equal(t, statemachine.Revision(51), m.engine.Revision(), "the last one is still known")

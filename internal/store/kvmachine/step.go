@@ -72,7 +72,9 @@ func (s *applier) apply(e *statemachine.Entry, result *statemachine.Result) (err
 		data = refusal
 	} else if version := s.access.Load().Version; c.session.Allowed > 0 && c.session.Allowed != version+1 {
 		data = accessChanged(c.session.Allowed-1, version)
-	} else if c.session.Tenant.User != "" && s.leases.outdatedFor(c) {
+	} else if outdated, failure := s.outdatedFor(c); failure != nil {
+		return failure
+	} else if outdated {
 		data = leaseChanged()
 	} else if c.session.ID != 0 {
 		revision, data, err = s.once()
@@ -111,8 +113,8 @@ func (s *applier) execute() (data any, err error) {
 	case commandTxn:
 		return s.txn(&c.txn)
 	case commandPut:
-		if refusal := s.refuseLeases(c.op); refusal != nil {
-			return refusal, nil
+		if refusal, err := s.refuseLeases(c.op); refusal != nil || err != nil {
+			return refusal, err
 		}
 		if refusal, err := s.refuseQuota(c.op); refusal != nil || err != nil {
 			return refusal, err
@@ -154,6 +156,9 @@ func (s *applier) put(op *model.Op) error {
 	if err := s.account(op.Key, len(op.Value)); err != nil {
 		return err
 	}
+	if err := s.bind(op.Key, op.Lease); err != nil {
+		return err
+	}
 	item, err := s.batch.Put(op.Key, op.Value, uint64(op.Lease))
 	if err != nil {
 		return err
@@ -164,7 +169,7 @@ func (s *applier) put(op *model.Op) error {
 		s.machine.tally.noteCreate(uint64(VersionBytes + len(op.Key) + len(op.Value)))
 	}
 	s.changes.Put(op.Key, op.Value, item)
-	return s.bind(op.Key, op.Lease)
+	return nil
 }
 
 // delete executes a delete or delete range, and stops after most keys. next is where the rest
@@ -189,12 +194,15 @@ func (s *applier) remove(key []byte) error {
 	if err := s.account(key, -1); err != nil {
 		return err
 	}
+	if err := s.bind(key, 0); err != nil {
+		return err
+	}
 	if _, err := s.batch.Delete(key); err != nil {
 		return err
 	}
 	s.netKeys--
 	s.changes.Delete(key, s.revision)
-	return s.bind(key, 0)
+	return nil
 }
 
 // deleteRange deletes the keys in [from, to), and stops after most keys, which is a multiple of

@@ -42,8 +42,8 @@ func (s *applier) executeBranch(t *model.Txn, taken *branch) (data any, err erro
 	if refusal != nil || err != nil {
 		return refusal, err
 	}
-	if refusal := s.refuseLeases(taken.ops...); refusal != nil { // A lease that is kept gains no key.
-		return refusal, nil
+	if refusal, err := s.refuseLeases(taken.ops...); refusal != nil || err != nil { // A kept lease gains no key.
+		return refusal, err
 	}
 	if refusal := s.refuseStreams(ops); refusal != nil {
 		return refusal, nil

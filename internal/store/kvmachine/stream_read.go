@@ -106,6 +106,7 @@ func (t *streamTable) publish(revision statemachine.Revision, applied statemachi
 	c := &t.committed
 	c.mu.Lock()
 	for _, v := range t.changed {
+		t.recount(v)
 		before := v.committed.info
 		wasConsumable := v.consumable()
 		v.changed, v.committed.info, v.committed.index = false, v.info(), v.index

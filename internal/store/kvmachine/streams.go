@@ -28,6 +28,8 @@ type streamTable struct {
 	byEntry, byExpiry ranking
 	// messages and bytes are the totals of all streams.
 	messages, bytes uint64
+	// memory is the sum of stream.memory.
+	memory int64
 
 	// changed are the streams that have changed since the last commit, in the order of their first
 	// change. unsaved reports that the attribute of the table itself is out of date.
@@ -60,6 +62,7 @@ type stream struct {
 	entry, expiry uint64
 	// record is the attribute as it was saved last. It is never modified.
 	record []byte
+	memory int64 // see recount
 	// changed: the stream is in streamTable.changed. unsaved: record is out of date.
 	changed, unsaved, deleted bool
 

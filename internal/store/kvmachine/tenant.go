@@ -1,9 +1,10 @@
 package kvmachine
 
 import (
+	"bytes"
+	"cmp"
 	"crypto/sha256"
 	"encoding/binary"
-	"iter"
 	"slices"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/session"
@@ -36,25 +37,25 @@ func openTenant(b []byte) (t session.Tenant, size int) {
 }
 
 // LeaseDigest returns session.Tenant.Keys for a lease; a missing lease has no keys. It returns false
-// if allowed does so for a key. allowed must not keep the key. Safe from any goroutine.
-func LeaseDigest(m *Machine, id model.LeaseID, allowed func(key []byte) bool) (_ [sha256.Size]byte, ok bool) {
-	var keys []string
-	m.leases.mu.RLock()
-	if l := m.leases.byID[id]; l != nil {
-		keys = l.sortedKeys()
+// if allowed does so for a key. Otherwise it is like LeaseKeys.
+func LeaseDigest(
+	m *Machine, id model.LeaseID, allowed func(key []byte) bool,
+) (_ [sha256.Size]byte, ok bool, err error) {
+	var keys [][]byte
+	ok = true
+	err = LeaseKeys(m, id, nil, func(key []byte) bool {
+		keys = append(keys, bytes.Clone(key))
+		ok = allowed(key)
+		return ok
+	})
+	if err != nil || !ok {
+		return [sha256.Size]byte{}, false, err
 	}
-	m.leases.mu.RUnlock()
-	var key []byte
-	for _, k := range keys {
-		if key = append(key[:0], k...); !allowed(key) {
-			return [sha256.Size]byte{}, false
-		}
-	}
-	return keysDigest(keys), true
+	return keysDigest(keys), true, nil
 }
 
 // keysDigest returns the digest of keys, which are in ascending order.
-func keysDigest(keys []string) [sha256.Size]byte {
+func keysDigest(keys [][]byte) [sha256.Size]byte {
 	h, b := sha256.New(), []byte(nil)
 	for _, key := range keys {
 		b = append(binary.LittleEndian.AppendUint32(b[:0], uint32(len(key))), key...)
@@ -63,32 +64,19 @@ func keysDigest(keys []string) [sha256.Size]byte {
 	return [sha256.Size]byte(h.Sum(nil))
 }
 
-// LeaseKeys returns the keys of a lease in no order. The machine can't change leases during the
-// loop, so keep it short. Safe from any goroutine.
-func LeaseKeys(m *Machine, id model.LeaseID) iter.Seq[[]byte] {
-	return func(yield func([]byte) bool) {
-		m.leases.mu.RLock()
-		defer m.leases.mu.RUnlock()
-		if l := m.leases.byID[id]; l != nil {
-			for key := range l.keys {
-				if !yield([]byte(key)) {
-					return
-				}
-			}
-		}
-	}
-}
-
 // outdatedFor reports whether a tenant's command uses a lease of another user, or revokes a lease
 // with other keys than were checked.
-func (t *leaseTable) outdatedFor(c *command) bool {
-	tenant := &c.session.Tenant
+func (s *applier) outdatedFor(c *command) (outdated bool, err error) {
+	t, tenant := s.leases, &c.session.Tenant
+	if tenant.User == "" {
+		return false, nil
+	}
 	foreign := func(id model.LeaseID) bool {
 		l := t.byID[id]
 		return l != nil && l.owner != "" && l.owner != tenant.User
 	}
 	if foreign(model.LeaseID(c.session.ID)) {
-		return true
+		return true, nil
 	}
 	var attachesForeign func(op model.Op) bool
 	attachesForeign = func(op model.Op) bool {
@@ -96,19 +84,25 @@ func (t *leaseTable) outdatedFor(c *command) bool {
 			return slices.ContainsFunc(op.Txn.Success, attachesForeign) ||
 				slices.ContainsFunc(op.Txn.Failure, attachesForeign)
 		}
-		// A put that keeps the key's lease attaches nothing.
-		return op.Kind == model.OpPut && foreign(op.Lease) && t.leased[string(op.Key)] != t.byID[op.Lease]
+		if op.Kind != model.OpPut || !foreign(op.Lease) {
+			return false
+		}
+		was, failure := s.leaseOf(op.Key)
+		err = cmp.Or(err, failure)
+		return was != op.Lease // A put that keeps the key's lease attaches nothing.
 	}
 	switch c.kind {
 	case commandPut:
-		return attachesForeign(c.op)
+		outdated = attachesForeign(c.op)
 	case commandTxn:
-		return attachesForeign(model.Op{Kind: model.OpTxn, Txn: &c.txn})
+		outdated = attachesForeign(model.Op{Kind: model.OpTxn, Txn: &c.txn})
 	case commandRenew:
-		return slices.ContainsFunc(c.leases, foreign)
+		outdated = slices.ContainsFunc(c.leases, foreign)
 	case commandRevoke:
-		l := t.byID[c.lease]
-		return l != nil && (foreign(l.id) || keysDigest(l.sortedKeys()) != tenant.Keys)
+		if l := t.byID[c.lease]; l != nil {
+			keys, err := s.keysOf(l)
+			return foreign(l.id) || keysDigest(keys) != tenant.Keys, err
+		}
 	}
-	return false
+	return outdated, err
 }

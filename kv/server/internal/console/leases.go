@@ -18,7 +18,11 @@ func (v *visit) leases() (any, error) {
 	v.chooseStore()
 	after, r := kv.LeaseID(v.number("after")), service.Request{Op: service.OpListLeases}
 	return read(v, r, func(_ context.Context, r *service.Request, g service.Group) (*leaseList, error) {
-		l := &leaseList{Rows: r.LeasePage(g, after, pageRows+1)}
+		rows, err := r.LeasePage(g, after, pageRows+1)
+		if err != nil {
+			return nil, err
+		}
+		l := &leaseList{Rows: rows}
 		if len(l.Rows) > pageRows {
 			l.Rows, l.Next = l.Rows[:pageRows], v.Link("leases", "after", l.Rows[pageRows-1].ID)
 		}
