@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/binary"
+	"fmt"
 	"hash/maphash"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -132,11 +133,13 @@ func (v *view) SyncLeaseIndex(all leasedKeys) error {
 		return err
 	}
 	var want, have uint64 // sums of hashes, since the orders differ
+	var size uint64
 	var scratch []byte
 	seed := maphash.MakeSeed()
 	err := all(func(lease uint64, key []byte) bool {
 		scratch = e.ns.appendLeaseKey(scratch[:0], lease, key)
 		want += maphash.Bytes(seed, scratch)
+		size += uint64(len(scratch))
 		return true
 	})
 	if err != nil {
@@ -149,6 +152,13 @@ func (v *view) SyncLeaseIndex(all leasedKeys) error {
 	})
 	if err != nil || have == want {
 		return err
+	}
+	// Records that can't be flushed would block all later commits, including the deletes that free space.
+	files := e.store.files
+	need := 2 * size // Compaction copies them.
+	if usage, err := files.disk.GetDiskUsage(files.dir); err == nil && usage.AvailBytes < need {
+		return fmt.Errorf("%w: %s has %d bytes free, and the index of leases needs %d",
+			ErrNoSpace, files.dir, usage.AvailBytes, need)
 	}
 	if have != 0 {
 		if err := e.store.db.DeleteRange(lower, upper, pebble.NoSync); err != nil {

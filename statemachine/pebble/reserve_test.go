@@ -8,6 +8,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/statemachine"
 	"github.com/ledgerkv/ledgerkv/statemachine/pebble"
 )
 
@@ -118,4 +119,29 @@ func TestStartOnSpaceOfRoot(t *testing.T) {
 	require.NoError(t, s.Close())
 	_, err = d.Stat("store/RESERVE")
 	require.Error(t, err, "nothing is put aside of little")
+}
+
+func TestALeaseIndexThatDoesNotFitIsNotBegun(t *testing.T) {
+	t.Parallel()
+	s, err := pebble.Open("store", pebble.Options{FS: &smallDisk{FS: vfs.NewMem(), free: 3 << 20}})
+	require.NoError(t, err)
+	defer s.Close()
+	view, err := engine(t, s, 1, 1).View(statemachine.Latest)
+	require.NoError(t, err)
+	defer view.Close()
+	index := view.(interface {
+		SyncLeaseIndex(func(func(uint64, []byte) bool) error) error
+		LeaseKeys(uint64, []byte, func([]byte) bool) error
+	})
+	err = index.SyncLeaseIndex(func(add func(uint64, []byte) bool) error {
+		for lease := range uint64(1000) {
+			add(lease+1, make([]byte, 4000))
+		}
+		return nil
+	})
+	require.ErrorIs(t, err, pebble.ErrNoSpace)
+	require.NoError(t, index.LeaseKeys(1, nil, func([]byte) bool {
+		t.Error("the index has a key")
+		return false
+	}))
 }
