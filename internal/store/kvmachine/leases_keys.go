@@ -123,11 +123,19 @@ func (t *leaseTable) visitKeys(index leaseIndex, id model.LeaseID, from []byte, 
 		t.mu.RUnlock()
 		return nil
 	}
-	held, indexed := t.bindings.of(id, from), t.indexed
+	var scratch []byte
+	if !t.indexed { // Most callers stop at the first key, so the others are not copied.
+		defer t.mu.RUnlock()
+		t.bindings.tree.AscendGreaterOrEqual(binding{lease: id, key: string(from)}, func(b binding) bool {
+			scratch = append(scratch[:0], b.key...)
+			return b.lease == id && fn(scratch)
+		})
+		return nil
+	}
+	held := t.bindings.of(id, from)
 	t.mu.RUnlock()
 
 	more := true
-	var scratch []byte
 	visitHeld := func() {
 		if held[0].attached {
 			scratch = append(scratch[:0], held[0].key...)
@@ -135,19 +143,17 @@ func (t *leaseTable) visitKeys(index leaseIndex, id model.LeaseID, from []byte, 
 		}
 		held = held[1:]
 	}
-	if indexed {
-		err := index.LeaseKeys(uint64(id), from, func(key []byte) bool {
-			for more && len(held) > 0 && held[0].key < string(key) {
-				visitHeld()
-			}
-			if overridden := len(held) > 0 && held[0].key == string(key); more && !overridden {
-				more = fn(key)
-			}
-			return more
-		})
-		if err != nil {
-			return err
+	err := index.LeaseKeys(uint64(id), from, func(key []byte) bool {
+		for more && len(held) > 0 && held[0].key < string(key) {
+			visitHeld()
 		}
+		if overridden := len(held) > 0 && held[0].key == string(key); more && !overridden {
+			more = fn(key)
+		}
+		return more
+	})
+	if err != nil {
+		return err
 	}
 	for more && len(held) > 0 {
 		visitHeld()
