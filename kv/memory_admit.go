@@ -72,6 +72,8 @@ func (m *hostMemory) recordsCannotGrow() bool {
 		return false
 	case m.inMemory:
 		return live >= p.data
+	case m.budget.Tables() < p.heap/8:
+		return false // A large cache can fill the budget by itself, and refusing these would gain little.
 	}
 	// With Pebble, they are a part of what is drawn. HeapBeside is never below an eighth of the heap.
 	reserve := max(planMemory(p.limits, memlimit.Amount{}).buffers, p.heap/8)
@@ -89,7 +91,7 @@ type growthEstimate struct {
 func (e *growthEstimate) of(m *kvmachine.Machine) kvmachine.Growth {
 	if !e.known {
 		e.value, e.known = kvmachine.GrowthOf(m, e.entry), true
-		if session.GrantOf(e.ctx).Implicit {
+		if session.GrantOf(e.ctx).Essential {
 			e.value.Records = 0
 		}
 	}

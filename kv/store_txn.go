@@ -53,7 +53,7 @@ type sessionStore struct{ *Store }
 
 // GrantID creates the lease of the session.
 func (s sessionStore) GrantID(ctx context.Context, id LeaseID, ttl time.Duration) error {
-	return s.Store.GrantID(session.WithGrant(ctx, session.Grant{Implicit: true}), id, ttl)
+	return s.Store.GrantID(session.WithGrant(ctx, session.Grant{Essential: true}), id, ttl)
 }
 
 // Txn makes one attempt at a write of the session.

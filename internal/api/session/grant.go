@@ -21,8 +21,9 @@ type Grant struct {
 	// Revival is set if the lease may once have been a session. Its results are lost, so the grant
 	// acknowledges all writes below LastSequence. That needs entry format 8.
 	Revival bool
-	// Implicit is set for a store's own session, which a full node must grant so that it can forward deletes.
-	Implicit bool
+	// Essential is set for a lease that a full node must grant: its own session, which forwards deletes, and that of
+	// its consumers, which remove their backlog.
+	Essential bool
 }
 
 type grantKey struct{}

@@ -16,8 +16,8 @@ type Budget struct {
 	parent *Budget
 	// live and history are the data that is kept in memory.
 	live, history atomic.Int64
-	// heap and outside are what the claims use. heap includes what Draw has counted.
-	heap, outside atomic.Int64
+	// heap and outside are what the claims use. heap includes tables, which Draw counts.
+	heap, outside, tables atomic.Int64
 	// claims is the number of claims, and reserved the sum of their sizes.
 	claims, reserved atomic.Int64
 	// claiming keeps two new claims from taking the same memory.
@@ -54,8 +54,12 @@ func (b *Budget) Data() (live, history int64) { return b.live.Load(), b.history.
 func (b *Budget) Draw(heap int64) {
 	for ; b != nil; b = b.parent {
 		b.heap.Add(heap)
+		b.tables.Add(heap)
 	}
 }
+
+// Tables returns what Draw has counted.
+func (b *Budget) Tables() int64 { return b.tables.Load() }
 
 // Drawn returns what the claims use now, and what Draw has counted. Data must fit beside it.
 func (b *Budget) Drawn() Amount { return Amount{Heap: b.heap.Load(), Outside: b.outside.Load()} }
