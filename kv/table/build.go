@@ -265,7 +265,9 @@ func (t *core) purge(ctx context.Context, db model.DB, index string, last uint64
 		}
 		for g := generation; g <= last; g++ {
 			// The generations start over when the table is dropped, so this one may be in use again.
-			if r := c.Indexes[index]; r.Maintained() && r.Generation == g {
+			// With Rebuild, a restore may be writing its keys.
+			r := c.Indexes[index]
+			if r.Generation == g && (r.Maintained() || r.Rebuild) {
 				continue
 			}
 			prefix := string(t.indexKeys(index, g))
@@ -276,7 +278,14 @@ func (t *core) purge(ctx context.Context, db model.DB, index string, last uint64
 			if len(keys) == 0 {
 				continue
 			}
-			tx.DeleteRange([]byte(prefix), successor(join(prefix, keys[len(keys)-1])))
+			from := join(prefix, keys[0])
+			to := successor(join(prefix, keys[len(keys)-1]))
+			if r.Generation == g {
+				// Writers still use this guard. One that has read it as absent would miss another's put of it.
+				deleteExcept(tx, from, to, indexKeys(prefix).guard())
+			} else {
+				tx.DeleteRange(from, to)
+			}
 			tx.OnCommit(func(model.Revision) {
 				generation = g
 				if !more {
@@ -287,4 +296,14 @@ func (t *core) purge(ctx context.Context, db model.DB, index string, last uint64
 		}
 		return false, nil
 	})
+}
+
+// deleteExcept deletes the keys in [from, to), except for one.
+func deleteExcept(tx *txn.Tx, from, to, kept []byte) {
+	if end := min(string(to), string(kept)); string(from) < end {
+		tx.DeleteRange(from, []byte(end))
+	}
+	if start := max(string(from), string(successor(kept))); start < string(to) {
+		tx.DeleteRange([]byte(start), to)
+	}
 }

@@ -280,3 +280,21 @@ func TestRebuildBuildsAnIndexThatTheStoreHasNeverHad(t *testing.T) {
 		require.NoError(t, byCity.Verify(ctx, store))
 	})
 }
+
+func TestADropBetweenTwoWritersAdmitsNoDuplicate(t *testing.T) {
+	onStore(t, func(t *testing.T, ctx context.Context, store *kv.Store) {
+		fill(t, store, 3)
+		users := newUsers()
+		require.NoError(t, table.UniqueIndex(users, "email", email).Build(ctx, store))
+		require.NoError(t, users.DropIndex(ctx, store, "email"))
+		for _, left := range []string{"build", "scan"} { // An interrupted drop leaves keys on both sides of the guard.
+			putRaw(t, store, "users/index/email/1/"+left, "")
+		}
+		racing := &interposed{store, "users/row/", func() error {
+			require.NoError(t, users.On(store).Put(ctx, "eve", user{Email: "e"}))
+			return users.DropIndex(ctx, store, "email")
+		}}
+		requireDuplicate(t, users.On(racing).Put(ctx, "fay", user{Email: "e"}), "eve", "fay")
+		require.Equal(t, map[string]string{"users/index/email/1/guard": ""}, dump(t, store, "users/index/"))
+	})
+}
