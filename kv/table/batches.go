@@ -99,6 +99,8 @@ type progress struct {
 	Rows int    `msgpack:"rows"`
 	// Done is set when a migration has completed.
 	Done bool `msgpack:"done,omitempty"`
+	// First is set in a build if all earlier builds of its index were abandoned.
+	First bool `msgpack:"first,omitempty"`
 }
 
 var progressCodec = rowcodec.Msgpack(reflect.TypeFor[progress]())

@@ -3,6 +3,7 @@ package table
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -35,7 +36,7 @@ type BuildOptions struct {
 //
 // Build stops at a row that it cannot index, for example with a *DuplicateError or a *DecodeError.
 // Replace or delete that row and call Build again. If the index is dropped during the build, Build
-// fails with ErrNotBuilt.
+// fails with ErrNotBuilt. If a new index doesn't fit into the store, Build removes it and fails with kv.ErrQuota.
 func (x *Secondary[I, K, V]) Build(ctx context.Context, db model.DB) error {
 	return x.BuildWith(ctx, db, BuildOptions{})
 }
@@ -46,7 +47,11 @@ func (x *Secondary[I, K, V]) BuildWith(ctx context.Context, db model.DB, opts Bu
 		return err
 	}
 	b := builder{table: x.table, index: x.index, db: db, batchRows: opts.BatchRows, progress: opts.Progress}
-	return b.build(ctx)
+	err := b.build(ctx)
+	if errors.Is(err, model.ErrQuota) {
+		return errors.Join(err, x.table.abandon(ctx, db, x.index))
+	}
+	return err
 }
 
 // builder adds rows to one generation of an index.
@@ -73,24 +78,42 @@ func (b *builder) report(rows int) {
 }
 
 func (b *builder) build(ctx context.Context) error {
-	var r indexRecord
-	err := maintain(ctx, b.db, func(tx *txn.Tx) (err error) {
+	r, err := b.start(ctx)
+	if err != nil {
+		return err
+	}
+	return b.resume(ctx, r)
+}
+
+// start begins a build or joins one, and returns the index's record.
+func (b *builder) start(ctx context.Context) (r indexRecord, err error) {
+	err = maintain(ctx, b.db, func(tx *txn.Tx) (err error) {
 		r, err = b.begin(tx)
 		return err
 	})
 	b.generation = r.Generation
-	if err != nil || r.State == tablecatalog.Ready {
-		return err
+	if err != nil || r.Built() {
+		return r, err
+	}
+	// An interrupted drop or a restore may have left keys.
+	return r, b.table.purge(ctx, b.db, b.index.name, max(r.Generation, 1)-1)
+}
+
+// resume does what remains of a build. r is the result of start.
+func (b *builder) resume(ctx context.Context, r indexRecord) error {
+	if r.State == tablecatalog.Ready {
+		return nil
 	}
 	if !r.Built() {
-		// An interrupted drop or a restore may have left keys.
-		if err := b.table.purge(ctx, b.db, b.index.name, max(r.Generation, 1)-1); err != nil {
-			return err
-		}
 		if err := inBatches(ctx, b.db, b.batchRows, b.batch); err != nil {
 			return err
 		}
 	}
+	return b.finish(ctx)
+}
+
+// finish adds the pending rows to an index that is built.
+func (b *builder) finish(ctx context.Context) error {
 	if _, err := b.catchUp(ctx); err != nil {
 		return err
 	}
@@ -107,6 +130,9 @@ func (b *builder) begin(tx *txn.Tx) (indexRecord, error) {
 	if r.Maintained() {
 		return r, b.table.checkDefinition(b.index, r)
 	}
+	if r.Abandoned() {
+		writeProgress(tx, b.table.indexKeys(b.index.name, r.Generation+1).progress(), progress{First: true})
+	}
 	r = indexRecord{
 		State: tablecatalog.Building, Generation: r.Generation + 1, Definition: b.index.Definition,
 		Marks: true, Rebuild: r.Rebuild,
@@ -120,17 +146,42 @@ func (b *builder) readRecord(tx *txn.Tx) (catalog, indexRecord, error) {
 	c, err := b.table.readCatalog(inTx{tx})
 	r := c.Indexes[b.index.name]
 	if err == nil && (!r.Maintained() || r.Generation != b.generation) {
-		err = b.table.indexError(b.index.name, ErrNotBuilt, "it was dropped during the build")
+		err = b.table.indexError(b.index.name, ErrNotBuilt, "%w", errDropped)
+	}
+	if err == nil {
+		// The generations start over when the table is dropped, so another definition may have this one.
+		err = b.table.checkDefinition(b.index, r)
 	}
 	return c, r, err
 }
 
-// batch indexes the next rows and advances the build.
+// batch is scan, and lets queries use the index after the last row.
+func (b *builder) batch(tx *txn.Tx, limit *batchLimit) (more bool, err error) {
+	more, err = b.scan(tx, limit)
+	if more || err != nil {
+		return more, err
+	}
+	return false, b.markBuilt(tx)
+}
+
+// markBuilt lets queries use the index. REQUIRES: scan has reported in this transaction that no row remains.
+func (b *builder) markBuilt(tx *txn.Tx) error {
+	c, r, err := b.readRecord(tx)
+	if err != nil || r.Built() {
+		return err
+	}
+	r.Lagging = true
+	r.Rebuild = false
+	b.table.writeCatalog(tx, c.With(b.index.name, r))
+	return nil
+}
+
+// scan indexes the next rows and advances the build.
 //
 // It lists the rows untracked, so that busy rows cannot starve the build. That is safe because every
 // write since begin has indexed or marked its row. A row can therefore cause only one conflict.
-func (b *builder) batch(tx *txn.Tx, limit *batchLimit) (more bool, err error) {
-	c, r, err := b.readRecord(tx)
+func (b *builder) scan(tx *txn.Tx, limit *batchLimit) (more bool, err error) {
+	_, r, err := b.readRecord(tx)
 	if err != nil {
 		return false, err
 	}
@@ -159,27 +210,21 @@ func (b *builder) batch(tx *txn.Tx, limit *batchLimit) (more bool, err error) {
 	for _, rowKey := range rowKeys {
 		if _, found := slices.BinarySearchFunc(handled, rowKey, bytes.Compare); !found {
 			// The row has no entries and no mark, and a write that adds either conflicts on the row.
-			if err := b.indexOrMark(tx, r, rowKey); err != nil {
+			if err := b.indexOrMark(tx, r, at, rowKey); err != nil {
 				return false, err
 			}
 		}
 		at.pass(rowKey)
 	}
 	writeProgress(tx, b.keys().progress(), at)
-	if more {
-		return true, nil
-	}
-	r.Lagging = true
-	r.Rebuild = false
-	b.table.writeCatalog(tx, c.With(b.index.name, r))
-	return false, nil
+	return more, nil
 }
 
 // indexOrMark adds a row that has no entries and no mark to the index.
-func (b *builder) indexOrMark(tx *txn.Tx, r indexRecord, rowKey []byte) error {
+func (b *builder) indexOrMark(tx *txn.Tx, r indexRecord, at progress, rowKey []byte) error {
 	change := entryChange{index: b.index.name, record: r, keys: b.keys(), rowKey: rowKey}
 	err := b.indexRow(tx, r, change)
-	if err == nil || tx.Err() != nil || !b.keepsPending || r.Generation == 1 {
+	if err == nil || tx.Err() != nil || !b.keepsPending || isFirstBuild(r, at) {
 		return err
 	}
 	if b.table.checkSize(b.index.name, change.keys, rowKey, nil) != nil { // Even its mark would be too long.
@@ -239,8 +284,8 @@ func (t *core) drop(ctx context.Context, db model.DB, selected func(string, inde
 				continue
 			}
 			generations[name] = r.Generation
-			if dropped := (indexRecord{State: tablecatalog.Unbuilt, Generation: r.Generation}); r != dropped {
-				c = c.With(name, dropped)
+			if !isDropped(r) {
+				c = c.With(name, indexRecord{State: tablecatalog.Unbuilt, Generation: r.Generation})
 				t.writeCatalog(tx, c)
 			}
 		}

@@ -39,6 +39,10 @@ type PrepareOptions struct {
 // Replace or delete the row, and call it again. Once an index has been built, no row fails Prepare, so
 // you can always roll back. Queries and [Secondary.Verify] report such a row.
 //
+// Queries can use the new indexes once all of them are built. If one doesn't fit into the store, Prepare stops, removes
+// them, and fails with kv.ErrQuota. A replica that is building them too may fail with ErrNotBuilt. What precedes a
+// migration or the drop of a retired index is not undone.
+//
 // Prepare fails with ErrEncodingMismatch or ErrIndexMismatch if a declaration contradicts the store, for
 // example if a field has changed from a number to a string. It has then changed nothing for other programs.
 func Prepare(ctx context.Context, db model.DB, tables ...Any) error {
@@ -47,19 +51,33 @@ func Prepare(ctx context.Context, db model.DB, tables ...Any) error {
 
 // PrepareWith is Prepare with options.
 func PrepareWith(ctx context.Context, db model.DB, opts PrepareOptions, tables ...Any) error {
-	var errs []error
-	for _, t := range tables {
-		errs = append(errs, t.untyped().prepareWhenServing(ctx, db, opts))
+	p := preparation{db: db, opts: opts}
+	for i := 0; i < len(tables) && !mustAbandon(p.err()); i++ {
+		err := whenServing(ctx, func() error { return p.prepare(ctx, tables[i].untyped()) })
+		p.errs = append(p.errs, err)
 	}
-	return errors.Join(errs...)
+	if !mustAbandon(p.err()) {
+		p.errs = append(p.errs, whenServing(ctx, func() error { return p.publish(ctx) }))
+	}
+	if mustAbandon(p.err()) {
+		for _, table := range tables {
+			t := table.untyped()
+			p.errs = append(p.errs, t.abandon(ctx, db, t.declaredIndexes()...))
+		}
+	}
+	return p.err()
 }
+
+// mustAbandon reports whether this replica, or another that builds the same indexes, has run out of space.
+func mustAbandon(err error) bool { return errors.Is(err, model.ErrQuota) || errors.Is(err, errDropped) }
 
 // catchUpPause is the time between attempts on a replica that is catching up.
 const catchUpPause = 50 * time.Millisecond
 
-func (t *core) prepareWhenServing(ctx context.Context, db model.DB, opts PrepareOptions) error {
+// whenServing repeats a step while the replica is catching up.
+func whenServing(ctx context.Context, step func() error) error {
 	for {
-		err := t.prepare(ctx, db, opts) // Each step records its progress, so none is applied twice.
+		err := step() // Each step records its progress, so none is applied twice.
 		if !errors.Is(err, fault.ErrCatchingUp) {
 			return err
 		}
@@ -69,39 +87,112 @@ func (t *core) prepareWhenServing(ctx context.Context, db model.DB, opts Prepare
 	}
 }
 
-func (t *core) prepare(ctx context.Context, db model.DB, opts PrepareOptions) error {
-	t.mu.RLock()
-	indexes := t.indexes
-	migrations := t.migrations
-	t.mu.RUnlock()
-	reporter := func(step string) func(int) {
-		return func(rows int) {
-			if opts.Progress != nil {
-				opts.Progress(t.name+": "+step, rows)
-			}
+// preparation is one call of Prepare.
+type preparation struct {
+	db   model.DB
+	opts PrepareOptions
+	// staged has the new indexes that have all rows, but that no query can use yet.
+	staged []*builder
+	// errs has the results of the tables so far.
+	errs []error
+}
+
+func (p *preparation) err() error { return errors.Join(p.errs...) }
+
+func (p *preparation) reporter(t *core, step string) func(int) {
+	return func(rows int) {
+		if p.opts.Progress != nil {
+			p.opts.Progress(t.name+": "+step, rows)
 		}
 	}
-	if err := t.admit(ctx, db); err != nil {
+}
+
+// prepare does a table's work, but may leave its new indexes staged.
+func (p *preparation) prepare(ctx context.Context, t *core) error {
+	// A program without the right to write must start all the same, and admit reports other causes.
+	_ = t.purgeDropped(ctx, p.db)
+	if err := t.admit(ctx, p.db); err != nil {
 		return err
 	}
-	for _, m := range migrations {
-		if err := t.migrate(ctx, db, m, reporter("migration "+m.name)); err != nil {
-			return fmt.Errorf("table %s: migration %s: %w", t.name, m.name, err)
-		}
+	if err := p.migrate(ctx, t); err != nil {
+		return err
 	}
 	var errs []error
-	for _, x := range indexes {
-		b := builder{table: t, index: x, db: db, progress: reporter("index " + x.name), keepsPending: true}
-		err := b.build(ctx)
-		if err == nil {
-			err = txn.Read(ctx, db, func(tx *txn.Tx) error { return t.checkSample(inTx{tx}, x, b.keys()) })
-		}
+	for _, x := range t.declaredIndexes() {
+		err := p.build(ctx, t, x)
 		errs = append(errs, err)
+		if mustAbandon(err) {
+			break
+		}
 	}
 	if err := errors.Join(errs...); err != nil {
 		return err
 	}
-	return t.dropRetired(ctx, db, opts.DropUndeclared)
+	c, err := t.readAnyCatalog(&snapshot{ctx: ctx, db: p.db})
+	if err == nil && t.mayDrop(c, p.opts.DropUndeclared) {
+		// An index must outlast the build of its successor, but the next table may need its space.
+		err = p.publish(ctx)
+	}
+	if err != nil {
+		return err
+	}
+	return t.dropRetired(ctx, p.db, p.opts.DropUndeclared)
+}
+
+func (p *preparation) migrate(ctx context.Context, t *core) error {
+	var pending []migration
+	err := txn.Read(ctx, p.db, func(tx *txn.Tx) (err error) {
+		pending, err = t.pendingMigrations(inTx{tx})
+		return err
+	})
+	if err != nil || len(pending) == 0 {
+		return err
+	}
+	if err := p.publish(ctx); err != nil { // A migration may query the indexes of the earlier tables.
+		return err
+	}
+	for _, m := range pending {
+		if err := t.migrate(ctx, p.db, m, p.reporter(t, "migration "+m.name)); err != nil {
+			return fmt.Errorf("table %s: migration %s: %w", t.name, m.name, err)
+		}
+	}
+	return nil
+}
+
+// build stages a new index, or brings another up to date.
+func (p *preparation) build(ctx context.Context, t *core, x *index) error {
+	b := &builder{table: t, index: x, db: p.db, progress: p.reporter(t, "index "+x.name), keepsPending: true}
+	r, err := b.start(ctx)
+	if err != nil {
+		return err
+	}
+	if isUnfinished(r) {
+		if err := b.stage(ctx); err != nil {
+			return err
+		}
+		p.staged = append(p.staged, b)
+	} else if err := b.resume(ctx, r); err != nil {
+		return err
+	}
+	return txn.Read(ctx, p.db, func(tx *txn.Tx) error { return t.checkSample(inTx{tx}, x, b.keys()) })
+}
+
+// publish lets queries use the staged indexes.
+func (p *preparation) publish(ctx context.Context) error {
+	if len(p.staged) == 0 {
+		return nil
+	}
+	if err := publish(ctx, p.db, p.staged); err != nil {
+		return err
+	}
+	for _, b := range p.staged {
+		// It is too late to remove the index, and queries find the pending rows. So the program may start.
+		if err := b.finish(ctx); err != nil && !errors.Is(err, model.ErrQuota) {
+			return err
+		}
+	}
+	p.staged = nil
+	return nil
 }
 
 // admit registers the table for Prepare.

@@ -48,15 +48,27 @@ func (r retirement) covers(index string) bool {
 	return index == r.name || (versioned && err == nil && version <= r.version)
 }
 
+// isRetired reports whether this program retires an index in the catalog.
+func (t *core) isRetired(index string) bool {
+	t.mu.RLock()
+	defer t.mu.RUnlock()
+	covered := slices.ContainsFunc(t.retired, func(x retirement) bool { return x.covers(index) })
+	return covered && findIndex(t.indexes, index) == nil
+}
+
+// mayDrop reports whether dropRetired may drop one of a catalog's indexes.
+func (t *core) mayDrop(c catalog, undeclared bool) bool {
+	for name, r := range c.Indexes {
+		unwanted := t.isRetired(name) || (undeclared && findIndex(t.declaredIndexes(), name) == nil)
+		if unwanted && !isDropped(r) {
+			return true
+		}
+	}
+	return false
+}
+
 // dropRetired deletes the retired indexes and, if undeclared is set, those that dropUndeclared has dropped.
 func (t *core) dropRetired(ctx context.Context, db model.DB, undeclared bool) error {
-	t.mu.RLock()
-	declared := t.indexes
-	retired := t.retired
-	t.mu.RUnlock()
-	if len(retired) == 0 && !undeclared {
-		return nil
-	}
 	if undeclared {
 		needed := true
 		err := maintain(ctx, db, func(tx *txn.Tx) (err error) {
@@ -68,14 +80,7 @@ func (t *core) dropRetired(ctx context.Context, db model.DB, undeclared bool) er
 		}
 	}
 	_, err := t.drop(ctx, db, func(index string, r indexRecord) bool {
-		switch {
-		case findIndex(declared, index) != nil:
-			return false
-		case undeclared && r.State == tablecatalog.Unbuilt && !r.Rebuild:
-			// Its keys may remain. With Rebuild it is not dropped, but waits for its program after a restore.
-			return true
-		}
-		return slices.ContainsFunc(retired, func(x retirement) bool { return x.covers(index) })
+		return t.isRetired(index) || (undeclared && isDropped(r)) // The keys of a dropped one may remain.
 	})
 	return err
 }
@@ -98,10 +103,9 @@ func (t *core) dropUndeclared(tx *txn.Tx) (dropped bool, _ error) {
 	}
 	c.Drops = slices.Concat(c.Drops[max(0, len(c.Drops)+1-maxDrops):], []string{program})
 	for name, r := range c.Indexes {
-		unbuilt := indexRecord{State: tablecatalog.Unbuilt, Generation: r.Generation}
-		if findIndex(declared, name) == nil && r != unbuilt {
+		if findIndex(declared, name) == nil && !isDropped(r) {
 			dropped = true
-			c = c.With(name, unbuilt)
+			c = c.With(name, indexRecord{State: tablecatalog.Unbuilt, Generation: r.Generation})
 		}
 	}
 	t.writeCatalog(tx, c)

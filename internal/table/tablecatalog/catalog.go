@@ -94,6 +94,11 @@ func (x Index) Maintained() bool { return x.State == Ready || x.State == Buildin
 // Built reports whether every row either has its entries or is pending.
 func (x Index) Built() bool { return x.State == Ready || x.State == Building && x.Lagging }
 
+// Abandoned reports whether the index was removed for lack of space before any build had completed. Only such an
+// Unbuilt index keeps its Definition. It has no field of its own, because the restores of release 0.5 don't
+// recognize a catalog with an unknown one.
+func (x Index) Abandoned() bool { return x.State == Unbuilt && x.Type != "" }
+
 func (c Catalog) hasInvalid() bool {
 	for _, x := range c.Indexes {
 		if x.Invalid {
