@@ -101,6 +101,8 @@ type progress struct {
 	Done bool `msgpack:"done,omitempty"`
 	// First is set in a build if all earlier builds of its index were abandoned.
 	First bool `msgpack:"first,omitempty"`
+	// Checked is like Next, for the rehearsal of a conversion.
+	Checked []byte `msgpack:"checked,omitempty"`
 }
 
 var progressCodec = rowcodec.Msgpack(reflect.TypeFor[progress]())

@@ -16,10 +16,13 @@ import (
 // removed; Old can then be V. A row that decodes as a V but not as an Old stays as it is. In all other respects,
 // Convert is like [Table.Migrate].
 //
+// Prepare first calls convert for all rows without changing any. If that fails, the earlier version still works, and
+// can replace the row. If the conversion stops later, as at a duplicate, this program can replace or delete that row.
+//
 // From the first converted row on, the table refuses the writes of programs that can't read it. Stop those first.
 //
-// A row must not be converted twice. So this program's puts fail with ErrEncodingMismatch until the conversion has
-// finished, and Prepare fails with it if a migration that is declared earlier has not finished either.
+// A row must not be converted twice. So this program's other puts fail with ErrEncodingMismatch until the conversion
+// has finished, and Prepare fails with it if a migration that is declared earlier has not finished either.
 // It can't refuse them if it has a custom Codec, or if they were built with release 0.4 or earlier.
 func Convert[Old, K, V any](t *Table[K, V], name string, convert func(key K, old Old) (V, error)) *Table[K, V] {
 	codec, _, codecErr := newRowCodec(t.core.options.Codec, reflect.TypeFor[Old]())

@@ -84,7 +84,7 @@ func (t *core) skipMigrationsIfEmpty(tx *txn.Tx) error {
 	if converts, err := t.mustConvert(inTx{tx}); err != nil {
 		return err
 	} else if converts { // The conversion would take the new row for an old one.
-		return fmt.Errorf("table %s: %w: its rows are not converted yet; call Prepare", t.name, ErrEncodingMismatch)
+		return fmt.Errorf("table %s: %w: %w", t.name, ErrEncodingMismatch, errUnconverted)
 	}
 	attempt.written = append(attempt.written, t)
 	tx.OnCommit(func(model.Revision) { store.hasWritten.Store(true) })
@@ -127,9 +127,17 @@ func (t *core) migrate(ctx context.Context, db model.DB, m migration, report fun
 		if err != nil || at.Done {
 			return false, err
 		}
+		at.Checked = nil
+		earlier := at.Rows
 		for item, err := range tx.Range(startingAt(t.rows, at.Next, limit.size)) {
 			if err == nil {
 				err = t.migrateRow(tx, m, item, limit)
+			}
+			// A conversion that has begun goes right up to a bad row, so that a put can replace that one.
+			stopsShort := m.convert != nil && 0 < earlier && earlier < at.Rows
+			if err != nil && stopsShort && tx.Err() == nil {
+				more = true
+				break
 			}
 			if err != nil {
 				return false, err
@@ -169,18 +177,23 @@ func (t *core) migrateRow(tx *txn.Tx, m migration, item model.Item, limit *batch
 	if err != nil {
 		return err
 	}
+	changes, err := t.planMigrated(tx, c, item, data)
+	if err != nil {
+		return err
+	}
+	return t.writeRow(tx, c, item.Key, data, item.Lease, changes)
+}
+
+// planMigrated is planIndexes for a migration that replaces a stored row with data. It writes nothing.
+func (t *core) planMigrated(tx *txn.Tx, c catalog, item model.Item, data []byte) ([]entryChange, error) {
 	// The builds that follow the migrations check the rows that have no entries.
-	changes, err := t.planIndexes(tx, c, item.Key, data, func(tx *txn.Tx, x *index, change *entryChange) error {
+	return t.planIndexes(tx, c, item.Key, data, func(tx *txn.Tx, x *index, change *entryChange) error {
 		expired, err := t.isExpired(inTx{tx}, change.rowKey, item.Lease)
 		if err == nil && !expired && change.record.Maintained() {
 			_, err = t.checkEntries(tx, x, change)
 		}
 		return err
 	})
-	if err != nil {
-		return err
-	}
-	return t.writeRow(tx, c, item.Key, data, item.Lease, changes)
 }
 
 // mayRewrite reports whether one of the migrations would change a row, delete it or fail on it. It writes nothing.

@@ -35,7 +35,8 @@ type PrepareOptions struct {
 // If the replica is catching up, as after a restore, Prepare waits for it until ctx is done.
 //
 // A row that can't be migrated, or added to a new index, causes an error that names it, such as a
-// *DuplicateError. Prepare then continues with the next index, or after a migration with the next table.
+// *DuplicateError. Prepare then continues with the next index, or after a migration with the next table, but it
+// runs no further [Convert].
 // Replace or delete the row, and call it again. Once an index has been built, no row fails Prepare, so
 // you can always roll back. Queries and [Secondary.Verify] report such a row.
 //
@@ -152,7 +153,17 @@ func (p *preparation) migrate(ctx context.Context, t *core) error {
 		return err
 	}
 	for _, m := range pending {
-		if err := t.migrate(ctx, p.db, m, p.reporter(t, "migration "+m.name)); err != nil {
+		report := p.reporter(t, "migration "+m.name)
+		switch {
+		case m.convert == nil:
+			err = t.migrate(ctx, p.db, m, report)
+		case p.err() != nil:
+			// This version won't start, so it must not lock out the earlier one.
+			err = errors.New("the conversion was not run, because an earlier table has failed")
+		default:
+			err = t.convert(ctx, p.db, m, report)
+		}
+		if err != nil {
 			return fmt.Errorf("table %s: migration %s: %w", t.name, m.name, err)
 		}
 	}

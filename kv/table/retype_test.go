@@ -218,7 +218,7 @@ func TestConvertChangesATypeDeletesRowsAndErasesFields(t *testing.T) {
 			return nil
 		}))
 		next, byCity := parcels[string](codec, 1)
-		failAt := 280
+		failAt := -1
 		table.Convert(next, "zip", func(key int, p withPassword) (parcel[string], error) {
 			switch key {
 			case 0:
@@ -229,7 +229,8 @@ func TestConvertChangesATypeDeletesRowsAndErasesFields(t *testing.T) {
 			return parcel[string]{City: p.City, Zip: fmt.Sprint(p.Zip)}, nil
 		})
 		require.ErrorIs(t, next.On(store).Put(ctx, 1, parcel[string]{}), table.ErrEncodingMismatch)
-		require.ErrorIs(t, table.Prepare(ctx, store, next), context.Canceled)
+		afterFirstBatch := table.PrepareOptions{Progress: func(string, int) { failAt = 280 }}
+		require.ErrorIs(t, table.PrepareWith(ctx, store, afterFirstBatch, next), context.Canceled)
 		require.ErrorIs(t, old.On(store).Put(ctx, 1, withPassword{}), table.ErrEncodingMismatch)
 		require.ErrorIs(t, next.On(store).Put(ctx, 290, parcel[string]{}), table.ErrEncodingMismatch)
 		undeclared, _ := parcels[string](codec, 1)

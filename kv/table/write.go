@@ -57,9 +57,17 @@ func (t *core) putEncoded(tx *txn.Tx, storeKey, data []byte, opts PutOptions) er
 	if err == nil {
 		err = t.skipMigrationsIfEmpty(tx)
 	}
+	if errors.Is(err, errUnconverted) {
+		return t.replaceUnconvertible(tx, c, encodedRow{storeKey, data}, opts, err)
+	}
 	if err != nil {
 		return err
 	}
+	return t.putAdmitted(tx, c, storeKey, data, opts)
+}
+
+// putAdmitted is putEncoded for a program that may write the row.
+func (t *core) putAdmitted(tx *txn.Tx, c catalog, storeKey, data []byte, opts PutOptions) error {
 	changes, err := t.planIndexes(tx, c, storeKey, data, t.enforceUnique)
 	if err != nil {
 		return err
