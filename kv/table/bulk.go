@@ -38,7 +38,7 @@ func (b *bulk) committed(rows int) {
 
 // Load puts any number of rows, in a series of transactions, and returns how many it has stored. It holds one batch
 // in memory, and the sequence may reuse its memory for the next row. Others can read and write meanwhile, and see
-// each row together with its index entries.
+// each row together with its index entries. [NextID] stays above the loaded keys, even if their rows are deleted.
 //
 // Load stops at the first row that Put would refuse, and the rows before that one are stored. After kv.ErrUncertain,
 // one more batch may have been stored. To finish after any failure or a crash, load the same rows again.
@@ -106,6 +106,9 @@ func (l *loader) flush(ctx context.Context) error {
 		stored, refusal = l.table.putRows(tx, l.waiting[:min(limit.size, len(l.waiting))])
 		if tx.Err() != nil || stored == 0 {
 			return false, cmp.Or(tx.Err(), refusal)
+		}
+		if err := l.table.coverIDs(tx, l.waiting[:stored]); err != nil {
+			return false, err
 		}
 		tx.OnCommit(func(model.Revision) {
 			l.waiting = l.waiting[stored:]

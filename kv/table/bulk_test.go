@@ -99,7 +99,7 @@ func TestLoadSplitsBatchesThatAreTooLarge(t *testing.T) {
 		deleted, err := p.byTag.Query().Delete(ctx, store, opts)
 		require.NoError(t, err)
 		require.Equal(t, 2200, deleted, "a row with two values counts once")
-		require.Len(t, dump(t, store, "people/"), 1)
+		require.Len(t, dump(t, store, "people/"), 2, "the catalog and the ID counter")
 	})
 }
 
@@ -274,5 +274,25 @@ func TestIDsAreGeneratedForMoreRowsThanATransactionMayVisit(t *testing.T) {
 		id, err := table.NextID(ctx, store, flags)
 		require.NoError(t, err)
 		require.Equal(t, len(rows), id)
+	})
+}
+
+func TestNoLoadedKeyIsGeneratedAgain(t *testing.T) {
+	onEachDB(t, func(t *testing.T, ctx context.Context, db kv.DB) {
+		flags := table.New[int, bool]("flags")
+		loadAndDelete := func(db kv.DB, keys ...int) error {
+			_, err := flags.On(db).Load(ctx, func(yield func(int, bool) bool) {
+				for i := 0; i < len(keys) && yield(keys[i], true); i++ {
+				}
+			}, table.BulkOptions{})
+			require.NoError(t, err)
+			return flags.On(db).Delete(ctx, slices.Max(keys))
+		}
+		overtaken := &interposed{db, "flags/row/", func() error { return loadAndDelete(db, -4, 500, 2) }}
+		require.NoError(t, loadAndDelete(db, 1))
+		require.NoError(t, loadAndDelete(overtaken, 30))
+		id, err := table.NextID(ctx, db, flags)
+		require.NoError(t, err)
+		require.Equal(t, 501, id)
 	})
 }

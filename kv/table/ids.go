@@ -7,6 +7,7 @@ import (
 	"strconv"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/once"
+	"github.com/ledgerkv/ledgerkv/internal/table/tablekey"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/kv/txn"
 )
@@ -77,15 +78,38 @@ func (t *core) highestID(lastRow []model.Item) (int64, error) {
 	return int64(key), nil
 }
 
-// raiseCounter moves the counter past the keys that were put without it. It never lowers the counter.
-func (t *core) raiseCounter(tx *txn.Tx, highest int64) error {
-	item, found, err := inTx{tx}.get(t.counterKey())
-	if err != nil {
+// coverIDs raises the counter of a table with integer keys to the keys of rows.
+func (t *core) coverIDs(tx *txn.Tx, rows []encodedRow) error {
+	if t.encoding().Key != string(tablekey.Int) {
+		return nil
+	}
+	var highest int64
+	for _, row := range rows {
+		// A key that does not parse is negative, or greater than any ID.
+		if id, err := strconv.ParseUint(string(t.rowKey(row.storeKey)), 10, 63); err == nil {
+			highest = max(highest, int64(id))
+		}
+	}
+	// The counter never falls, so a batch below it need not conflict with NextID.
+	if last, err := t.lastID(inTx{tx}.untracked()); err != nil || last >= highest {
 		return err
 	}
-	last, err := model.Add(t.counterKey(), 0).Sum(item, found)
+	return t.raiseCounter(tx, highest)
+}
+
+// raiseCounter moves the counter past the keys that were put without it. It never lowers the counter.
+func (t *core) raiseCounter(tx *txn.Tx, highest int64) error {
+	last, err := t.lastID(inTx{tx})
 	if err == nil && last < highest {
 		tx.Put(t.counterKey(), strconv.AppendInt(nil, highest, 10))
 	}
 	return err
+}
+
+func (t *core) lastID(from source) (int64, error) {
+	item, found, err := from.get(t.counterKey())
+	if err != nil {
+		return 0, err
+	}
+	return model.Add(t.counterKey(), 0).Sum(item, found)
 }
