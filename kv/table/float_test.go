@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/table/tableview"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/table"
 )
@@ -51,5 +52,37 @@ func TestAConstantMatchesAFloat32InATuple(t *testing.T) {
 		}))
 		require.Equal(t, []int{0}, keysOf(t, byStars.Query().Prefix(0.1).Rows(ctx, store)))
 		require.Equal(t, []int{1}, keysOf(t, byStars.Query().Prefix(4).Rows(ctx, store)))
+	})
+}
+
+func TestCommandsFindAFloatAsItsRowPrintsIt(t *testing.T) {
+	type size struct {
+		Narrow float32
+		Wide   float64
+	}
+	onEachCodec(t, func(t *testing.T, ctx context.Context, store *kv.Store, codec table.Codec) {
+		sizes := table.NewWith[int, size]("sizes", table.Options{Codec: codec})
+		table.Index(sizes, "size", func(s size) size { return s })
+		// As a float32, 0.1 is rounded up and 0.7 down.
+		for key, s := range []size{{0.1, 0.1}, {0.5, float64(float32(0.3))}, {0.7, 0}} {
+			require.NoError(t, sizes.On(store).Put(ctx, key, s))
+		}
+		view, err := tableview.NewReader(store, tableview.Options{}).Open(ctx, "sizes", tableview.Declared{})
+		require.NoError(t, err)
+		for _, c := range []struct{ equal, from, to, want string }{
+			{equal: "0.1", want: "0"}, {equal: "0.10000000149011612", want: "0"}, {equal: "0.1 0.1", want: "0"},
+			{equal: "0.100000001"}, {equal: "0.5 0.3"}, {from: "0.7", want: "2"}, {from: "0.1", to: "0.7", want: "01"},
+		} {
+			words := tableview.SplitWords
+			query := tableview.Query{Index: "size", Equal: words(c.equal), From: words(c.from), To: words(c.to)}
+			selection, err := view.Select(ctx, query)
+			require.NoError(t, err)
+			keys := ""
+			for row, err := range selection.Rows(ctx) {
+				require.NoError(t, err)
+				keys += row.Key.String()
+			}
+			require.Equal(t, c.want, keys, "%+v", c)
+		}
 	})
 }

@@ -102,6 +102,12 @@ func (s *Selection) useIndex(ctx context.Context) error {
 	if s.order, err = tablekey.ParseType(x.Type, false); err != nil {
 		return fmt.Errorf("table %s: index %s needs a newer release: %w", s.t.Name, x.Name, err)
 	}
+	for _, words := range []*[]string{&s.query.Equal, &s.query.From, &s.query.To} {
+		*words, err = s.widenFloats(ctx, *words)
+		if err != nil {
+			return err
+		}
+	}
 	if x.State == "lagging" {
 		s.Pending, err = s.t.r.count(ctx, x.marks(), MaxCount)
 	}

@@ -162,7 +162,6 @@ Each line has a key, a tab and the row as JSON. With --index, the fields and the
 the index value, which then comes first on each line.
 
 ` + fieldsHelp + `
-An index holds a float32 as the nearest float64, so write it as this command prints it.
 
 A row that is not decoded is printed as a quoted Go string. That is normal for a custom codec. A
 damaged row is also reported, and the command fails after it has printed the other rows.
