@@ -87,7 +87,7 @@ func (t *core) writeCatalog(tx *txn.Tx, c catalog) { putMetadata(tx, t.catalogKe
 // register returns the catalog for a write. It fails if this program can't read the stored rows.
 func (t *core) register(tx *txn.Tx) (catalog, error) {
 	c, err := t.readCatalog(inTx{tx})
-	if err == nil {
+	if err == nil && t.needsAdmission(c) {
 		c, err = t.admitKinds(tx, c)
 	}
 	if err != nil {

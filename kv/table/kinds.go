@@ -18,6 +18,15 @@ import (
 // wrote them may still come, so the field goes on being checked as if it were unrecorded.
 const unknownKind = "unknown"
 
+// needsAdmission reports whether a put has to call admitKinds. It leaves the details that release 0.5 has not recorded
+// to Prepare, because a put that replaces a row must work in a full store.
+func (t *core) needsAdmission(c catalog) bool {
+	return c.Encoding.Codec == "" || slices.ContainsFunc(t.kinds(), func(f rowcodec.FieldKind) bool {
+		recorded := c.Fields[f.Stored]
+		return !slices.Contains(recorded, f.Kind) && (len(recorded) > 0 || !f.Detail)
+	})
+}
+
 // admitKinds records this program's kinds in the catalog, or fails if it can't read the stored rows.
 func (t *core) admitKinds(tx *txn.Tx, c catalog) (catalog, error) {
 	var changed, unrecorded []rowcodec.FieldKind
@@ -73,7 +82,7 @@ func (t *core) checkChanged(from source, c catalog, fields []rowcodec.FieldKind)
 		}
 		_, _, cause := t.decodeValue(item.Key, item.Value)
 		for _, f := range fields {
-			if f.Caused(cause) {
+			if f.Contains(cause) {
 				return t.kindMismatch(f, "a "+strings.Join(c.Fields[f.Stored], " or "), cause)
 			}
 		}
@@ -103,18 +112,25 @@ func (t *core) checkUnrecorded(from source, fields []rowcodec.FieldKind) (unknow
 			}
 		}
 	}
-	for f, count := range failures {
-		if count == rows {
+	for _, f := range fields {
+		switch failures[f] {
+		case 0:
+		case rows:
 			return nil, t.kindMismatch(f, "something else", cause)
+		default:
+			f.Kind = unknownKind
+			unknown = append(unknown, f)
 		}
-		f.Kind = unknownKind
-		unknown = append(unknown, f)
 	}
 	return unknown, nil
 }
 
 func (t *core) kindMismatch(f rowcodec.FieldKind, stored string, cause error) error {
-	return fmt.Errorf("table %s: %w: field %s is a %s here and %s in the store (%v); declare the stored type, "+
+	what := "field " + f.Go
+	if f.Go == "" {
+		what = "the row"
+	}
+	return fmt.Errorf("table %s: %w: %s is a %s here and %s in the store (%v); declare the stored type, "+
 		"store the field under a new name, or declare a table.Convert and call Prepare",
-		t.name, ErrEncodingMismatch, f.Go, f.Kind, stored, cause)
+		t.name, ErrEncodingMismatch, what, f.Kind, stored, cause)
 }

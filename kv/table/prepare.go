@@ -211,9 +211,13 @@ func (t *core) admit(ctx context.Context, db model.DB) error {
 	var checked bool
 	err := maintain(ctx, db, func(tx *txn.Tx) error {
 		checked = false
+		c, err := t.readCatalog(inTx{tx})
+		if err != nil {
+			return err
+		}
 		converts, err := t.mustConvert(inTx{tx})
 		if err == nil && !converts {
-			_, err = t.register(tx)
+			_, err = t.admitKinds(tx, c)
 		}
 		if err == nil {
 			err = t.checkIndexes(tx)

@@ -113,7 +113,8 @@ func TestTableFormat(t *testing.T) {
 				`"indexes":{` +
 				`"email":{"state":"ready","generation":1,"type":"string","unique":true,"marks":true},` +
 				`"tag":{"state":"ready","generation":1,"type":"string","marks":true}},` +
-				`"fields":{"City":["string"],"Email":["string"],"Tags":["list"],"Tags[]":["string"]}}`,
+				`"fields":{"()":["struct"],"City":["string"],"Email":["string"],` +
+				`"Tags":["list"],"Tags()":["slice"],"Tags[]":["string"]}}`,
 			"users/due/ann":                        deadline,
 			"users/index/email/1/row/ann":          "a@x ",
 			"users/index/email/1/value/a@x ann":    "",

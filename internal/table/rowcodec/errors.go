@@ -11,8 +11,8 @@ const maxPathBytes = 200
 // fieldError is an error at a place in a value, such as Items[2].Price.
 type fieldError struct {
 	path string
-	// shape is the path without indexes and keys, such as .Items[].Price.
-	shape string
+	// steps is the whole path without indexes and keys, from the inside out, such as .Price, [] and .Items.
+	steps []string
 	err   error
 }
 
@@ -26,16 +26,17 @@ func inField(name string, err error) error { return prependPath("."+name, "."+na
 
 func inElement(key any, err error) error { return prependPath(fmt.Sprintf("[%v]", key), "[]", err) }
 
-func prependPath(path, shape string, err error) error {
+func prependPath(path, step string, err error) error {
+	var steps []string
 	if inner, ok := err.(*fieldError); ok {
 		path += inner.path
-		shape += inner.shape
+		steps = inner.steps
 		err = inner.err
 	}
 	if len(path) > maxPathBytes {
 		path = strings.ToValidUTF8(path[:maxPathBytes], "") + "..."
 	}
-	return &fieldError{path: path, shape: shape[:min(len(shape), maxPathBytes)], err: err}
+	return &fieldError{path: path, steps: append(steps, step), err: err}
 }
 
 // remedy is the advice for a field that can't be stored, when no more is known about the cause.

@@ -74,7 +74,18 @@ func blameValue(p *plan, v reflect.Value, depth int) error {
 	return err
 }
 
+// decodeJSON decodes a stored row. Its error has the whole path, because that decides whether a type has changed.
 func decodeJSON(p *plan, data []byte, v reflect.Value) error {
+	err := decodeAnyJSON(p, data, v)
+	if err == nil || !json.Valid(data) {
+		return err
+	}
+	decode := func(p *plan, part []byte) error { return decodeAnyJSON(p, part, p.zero()) }
+	return cmp.Or(blameData(p, data, maxPartDepth, decode), err)
+}
+
+// decodeAnyJSON decodes the current or a former encoding.
+func decodeAnyJSON(p *plan, data []byte, v reflect.Value) error {
 	err := decodeCurrentJSON(p, data, v)
 	if err != nil && json.Valid(data) && decodeFormerJSON(p, jsonFormat.parse(data), v, maxPartDepth) {
 		return nil
@@ -88,7 +99,8 @@ func decodeCurrentJSON(p *plan, data []byte, v reflect.Value) error {
 		if !json.Valid(data) {
 			return err
 		}
-		return cmp.Or(blameData(p, data, maxBlameDepth), err)
+		decode := func(p *plan, part []byte) error { return callJSONUnmarshal(part, p.zero()) }
+		return cmp.Or(blameData(p, data, maxBlameDepth, decode), err)
 	}
 	if p.traits&hasTime != 0 {
 		detachJSON(p, v)
@@ -100,13 +112,13 @@ func decodeCurrentJSON(p *plan, data []byte, v reflect.Value) error {
 }
 
 // blameData returns the error of decoding valid JSON, with the path of the part that causes it.
-func blameData(p *plan, data []byte, depth int) error {
-	err := callJSONUnmarshal(data, p.zero())
+func blameData(p *plan, data []byte, depth int, decode func(*plan, []byte) error) error {
+	err := decode(p, data)
 	if err == nil || depth == 0 {
 		return err
 	}
 	_, inner := visitParts(p.indirect(), bytes.TrimSpace(data), func(p *plan, part []byte) error {
-		return blameData(p, part, depth-1)
+		return blameData(p, part, depth-1, decode)
 	})
 	return cmp.Or(inner, err)
 }

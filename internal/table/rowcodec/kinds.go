@@ -1,52 +1,133 @@
 package rowcodec
 
 import (
+	"crypto/sha256"
 	"errors"
+	"fmt"
+	"reflect"
 	"slices"
 	"strings"
 )
 
-// maxKinds limits the fields that Kinds describes, because every write of a table reads their record.
-const maxKinds = 256
+const (
+	// maxKinds limits the fields that Kinds describes one by one, because every write of a table reads their record.
+	maxKinds = 256
+	// restPath stands for all the other fields.
+	restPath = "..."
+)
 
-// FieldKind describes a field, or the elements of a list or map, at any depth.
+// FieldKind describes a field, or a part of its type, at any depth.
 type FieldKind struct {
 	// Stored is its path by stored names, such as "items[].price", and Go that by Go names.
 	Stored, Go string
-	// Kind is "bool", "number", "string", "blob", "time", "list", "map" or "other".
+	// Kind is "bool", "number", "string", "blob", "time", "list", "map" or "other". If Stored ends in "()", it tells
+	// apart the types that share one of those.
 	Kind string
+	// Detail is set if release 0.5 does not record the path.
+	Detail bool
+
+	// failsAt is the Go path of its errors. Those of a map's key, or from a method, have the path of the whole value.
+	failsAt string
+	outline *outline
 }
 
-// Kinds describes the first 256 fields of T, the outer ones first. Like Class, it counts as a use of the codec.
-func (c *Codec) Kinds() (kinds []FieldKind) {
-	type place struct {
-		FieldKind
-		plan *plan
-		// outer are the types that contain it. A recursive type is described once.
-		outer []*plan
+// outline is the description of a type.
+type outline struct {
+	kinds []FieldKind
+	// describedAt has the Go paths of kinds. Each maps to itself, or in a recursive type to the first occurrence.
+	describedAt map[string]string
+}
+
+// place is an occurrence of a type in T.
+type place struct {
+	FieldKind
+	plan  *plan
+	outer *place
+}
+
+// Kinds describes T, the outer fields first. Like Class, it counts as a use of the codec.
+func (c *Codec) Kinds() []FieldKind {
+	o := &outline{describedAt: map[string]string{}}
+	places := []*place{{FieldKind: FieldKind{outline: o}, plan: c.plan().indirect()}}
+	for i := 0; i < len(places) && i <= maxKinds; i++ {
+		places = append(places, o.describe(places[i])...)
 	}
-	for queue := []place{{plan: c.plan().indirect()}}; len(queue) > 0; queue = queue[1:] {
-		at := queue[0]
-		add := func(stored, goName string, p *plan) {
-			if len(kinds) == maxKinds {
-				return
-			}
-			p = p.indirect()
-			kind := FieldKind{joinPath(at.Stored, stored), joinPath(at.Go, goName), p.kind()}
-			kinds = append(kinds, kind)
-			queue = append(queue, place{kind, p, slices.Concat(at.outer, []*plan{at.plan})})
-		}
-		switch {
-		case slices.Contains(at.outer, at.plan):
-		case at.plan.form == formList, at.plan.form == formMap:
-			add("[]", "[]", at.plan.elem)
-		case at.plan.form == formStruct:
-			for _, f := range at.plan.fields {
-				add("."+f.name, "."+f.goName, f.plan)
-			}
+	if len(places) > maxKinds+1 {
+		kind := "type with the digest " + digestOf(places[maxKinds+1:])
+		o.kinds = append(o.kinds, FieldKind{
+			Stored: restPath, Go: restPath, Kind: kind, Detail: true, failsAt: restPath, outline: o,
+		})
+	}
+	return o.kinds
+}
+
+// describe adds the kinds of a place, and returns the parts that remain to be described.
+func (o *outline) describe(at *place) []*place {
+	if at.outer != nil {
+		o.kinds = append(o.kinds, at.FieldKind)
+	}
+	first := at
+	for outer := at.outer; outer != nil; outer = outer.outer {
+		if outer.plan == at.plan {
+			first = outer
 		}
 	}
-	return kinds
+	o.describedAt[at.Go] = first.Go
+	variant := at.FieldKind
+	variant.Stored += "()"
+	variant.Detail = true
+	variant.Kind = at.plan.variant()
+	var parts []*place
+	if first == at {
+		parts = at.parts()
+	} else {
+		variant.Kind = "repetition of ." + first.Stored
+	}
+	if variant.Kind != at.Kind {
+		o.kinds = append(o.kinds, variant)
+	}
+	return parts
+}
+
+// parts returns the keys, elements or fields of a place.
+func (at *place) parts() (parts []*place) {
+	add := func(stored, goName string, p *plan, isKey bool) {
+		part := &place{FieldKind: at.FieldKind, plan: p.indirect(), outer: at}
+		part.Stored = joinPath(at.Stored, stored)
+		part.Go = joinPath(at.Go, goName)
+		part.Kind = part.plan.kind()
+		part.Detail = at.Detail || isKey || at.plan.form == formCustom
+		if !part.Detail {
+			part.failsAt = part.Go
+		}
+		parts = append(parts, part)
+	}
+	if at.plan.key != nil {
+		add("[key]", "[key]", at.plan.key, true)
+	}
+	if at.plan.elem != nil && at.plan.form != formBytes {
+		add("[]", "[]", at.plan.elem, false)
+	}
+	for _, f := range at.plan.fields {
+		add("."+f.name, "."+f.goName, f.plan, false)
+	}
+	return parts
+}
+
+// digestOf identifies the kinds of places and of all their parts. It visits each type once, because types that refer to
+// each other have too many paths.
+func digestOf(places []*place) string {
+	sum := sha256.New()
+	firstAt := map[*plan]string{}
+	for i := 0; i < len(places); i++ {
+		at := places[i]
+		fmt.Fprintln(sum, at.Stored, at.Kind, at.plan.variant(), firstAt[at.plan])
+		if parts := at.parts(); len(parts) > 0 && firstAt[at.plan] == "" {
+			firstAt[at.plan] = at.Stored
+			places = append(places, parts...)
+		}
+	}
+	return fmt.Sprintf("%x", sum.Sum(nil)[:8])
 }
 
 func joinPath(outer, step string) string {
@@ -73,8 +154,57 @@ func (p *plan) kind() string {
 	return "other"
 }
 
+// variant is like kind, but differs between types of one kind that can't read each other's values.
+func (p *plan) variant() string {
+	switch kind := p.typ.Kind(); {
+	case p.form == formCustom, p.form == formInterface:
+		return fmt.Sprintf("%v (%v)", p.typ, kind)
+	case p.form == formStruct && p.asArray:
+		return fmt.Sprintf("struct of %d fields", len(p.fields))
+	case p.form == formStruct:
+		return "struct"
+	case kind == reflect.Array:
+		return fmt.Sprintf("sequence of %d", p.typ.Len())
+	case kind == reflect.Slice:
+		return "slice"
+	case kind == reflect.Map:
+		return "Go map"
+	}
+	return p.kind()
+}
+
 // Caused reports whether err is an error of Unmarshal at exactly this field.
 func (k FieldKind) Caused(err error) bool {
+	paths := k.outline.pathsTo(err)
+	return len(paths) > 1 && paths[len(paths)-1] == k.failsAt
+}
+
+// Contains reports whether err is an error of Unmarshal at this field or in one of its parts.
+func (k FieldKind) Contains(err error) bool {
+	return slices.Contains(k.outline.pathsTo(err), k.failsAt)
+}
+
+// pathsTo returns the Go paths that lead to the place of an error, beginning with that of the row.
+func (o *outline) pathsTo(err error) []string {
+	if err == nil {
+		return nil
+	}
+	paths := []string{""}
 	failed, ok := errors.AsType[*fieldError](err)
-	return ok && strings.TrimPrefix(failed.shape, ".") == k.Go
+	if !ok {
+		return paths
+	}
+	outer := ""
+	for _, step := range slices.Backward(failed.steps) {
+		path := joinPath(outer, step)
+		outer, ok = o.describedAt[path]
+		if !ok {
+			return append(paths, restPath)
+		}
+		if outer != path {
+			paths = append(paths, outer)
+		}
+		paths = append(paths, path)
+	}
+	return paths
 }
