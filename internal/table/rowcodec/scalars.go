@@ -114,7 +114,12 @@ func reveals(data []byte, text string) bool {
 		}
 		return -1
 	}
-	return bytes.Contains(bytes.Map(essence, data), bytes.Map(essence, []byte(text)))
+	whole := bytes.Map(essence, data)
+	part := bytes.Map(essence, []byte(text))
+	// A hash can have a few given characters by chance, and its input must not be stored for that.
+	const shortestHash, unlikelyRun = 16, 8
+	byChance := len(whole) >= shortestHash && len(part) < unlikelyRun
+	return !byChance && bytes.Contains(whole, part)
 }
 
 // probes returns copies of text with one character replaced: the last, or one of the first that normal doesn't keep.

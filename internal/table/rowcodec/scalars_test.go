@@ -173,7 +173,10 @@ func (e *encrypted) UnmarshalText(b []byte) error {
 
 func TestAStringThatIsHashedOrEncryptedIsNotStoredItself(t *testing.T) {
 	for _, f := range formats {
-		for _, value := range []any{boxed(password("hunter2")), boxed(password("1234")), boxed(encrypted("Ann"))} {
+		for _, value := range []any{
+			boxed(password("hunter2")), boxed(password("1234")), boxed(password("!?#%")), boxed(password("7")),
+			boxed(encrypted("Ann")),
+		} {
 			requireLibraryBytes(t, f, value)
 		}
 	}
