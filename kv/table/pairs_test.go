@@ -21,7 +21,7 @@ import (
 
 var (
 	pairSeed  = flag.Uint64("pairs.seed", 1, "the first seed of TestPairsOfSchemas")
-	pairSeeds = flag.Uint64("pairs.seeds", 150, "the number of seeds of TestPairsOfSchemas")
+	pairSeeds = flag.Uint64("pairs.seeds", 200, "the number of seeds of TestPairsOfSchemas")
 )
 
 // The row types of TestPairsOfSchemas. Each field holds a small number in the form that its type allows.
@@ -43,13 +43,27 @@ type (
 		Email, City string
 		Count       int32
 	}
+	// All members have the same Kind. A ranked one has its number in Rank too.
+	member       struct{ Kind, Name string }
+	rankedMember struct {
+		Kind, Name string
+		Rank       int32
+	}
 )
 
-// rowTypes lists each row type with the kind of its stored field Qty.
-var rowTypes = []struct {
+// rowType is a row type, with the kind of its stored field Qty.
+type rowType struct {
 	kind    string
 	declare func(table.Codec, indexSet) *program
-}{
+}
+
+// memberTypes lists pairs of row types of which the first lacks a field in its list's elements.
+var memberTypes = [][2]rowType{
+	{{"members", declareProgram[withQty[[]member]]}, {"members", declareProgram[withQty[[]rankedMember]]}},
+	{{"members", declareProgram[withQty[[][]member]]}, {"members", declareProgram[withQty[[][]rankedMember]]}},
+}
+
+var rowTypes = []rowType{
 	{"number", declareProgram[withQty[int32]]},
 	{"number", declareProgram[withQty[int64]]},
 	{"number", declareProgram[withQty[float64]]},
@@ -57,6 +71,11 @@ var rowTypes = []struct {
 	{"number", declareProgram[renamedWithTag]},
 	{"string", declareProgram[withQty[string]]},
 	{"list", declareProgram[withQty[[]int32]]},
+	{"lists of numbers", declareProgram[withQty[[][]int32]]},
+	{"lists of strings", declareProgram[withQty[[][]string]]},
+	{"numbers by name", declareProgram[withQty[map[string]int32]]},
+	{"numbers by number", declareProgram[withQty[map[int32]int32]]},
+	{"lists by name", declareProgram[withQty[map[string][]int32]]},
 	{"", declareProgram[withoutQty]},
 	{"", declareProgram[renamedWithoutTag]},
 }
@@ -119,6 +138,12 @@ type program struct {
 	table   table.Any
 	// names lists the stored names of the program's fields.
 	names []string
+	// ranks is set if the program's members have a Rank.
+	ranks bool
+	// convert declares a conversion that gives each row the fields that the function returns.
+	convert func(func(key int) (fields, error))
+	// replace puts a row without reading it.
+	replace func(ctx context.Context, db kv.DB, key int, row fields) error
 	// update reads a row, and puts it with these fields.
 	update func(tx *kv.Tx, key int, row fields) error
 	delete func(tx *kv.Tx, key int)
@@ -139,14 +164,41 @@ func setNumber(v reflect.Value, n int) {
 	case reflect.String:
 		v.SetString("N" + strconv.Itoa(n))
 	case reflect.Slice:
-		v.Set(reflect.ValueOf([]int32{int32(n)}))
+		v.Set(reflect.MakeSlice(v.Type(), 1, 1))
+		setNumber(v.Index(0), n)
+	case reflect.Map:
+		key := reflect.New(v.Type().Key()).Elem()
+		elem := reflect.New(v.Type().Elem()).Elem()
+		setNumber(key, n)
+		setNumber(elem, n)
+		v.Set(reflect.MakeMap(v.Type()))
+		v.SetMapIndex(key, elem)
+	case reflect.Struct:
+		v.Field(0).SetString("user")
+		for i := 1; i < v.NumField(); i++ {
+			setNumber(v.Field(i), n)
+		}
 	default:
 		v.Set(reflect.ValueOf(n).Convert(v.Type()))
 	}
 }
 
+// rankWeight combines a member's two numbers into one.
+const rankWeight = 100
+
 func numberOf(v reflect.Value) int {
-	n, _ := strconv.Atoi(strings.Trim(fmt.Sprint(v.Interface()), "N[]")) // An unset field counts as 0.
+	switch v.Kind() {
+	case reflect.Slice, reflect.Map:
+		sum := 0
+		for _, elem := range v.Seq2() {
+			sum += numberOf(elem)
+		}
+		return sum
+	case reflect.Struct:
+		ranked, _ := v.Interface().(rankedMember)
+		return numberOf(v.FieldByName("Name")) + rankWeight*int(ranked.Rank)
+	}
+	n, _ := strconv.Atoi(strings.Trim(fmt.Sprint(v.Interface()), "N")) // An unset field counts as 0.
 	return n
 }
 
@@ -156,15 +208,28 @@ func declareProgram[V any](codec table.Codec, indexes indexSet) *program {
 	for f := range reflect.TypeFor[V]().Fields() {
 		p.names = append(p.names, storedName(f))
 	}
-	p.update = func(tx *kv.Tx, key int, row fields) error {
-		value, err := items.Get(tx, key)
-		if err != nil && !errors.Is(err, kv.ErrNotFound) {
-			return err
-		}
+	p.ranks = strings.Contains(reflect.TypeFor[V]().Name(), "rankedMember")
+	valueOf := func(row fields) (value V) {
 		for i, name := range p.names {
 			setNumber(reflect.ValueOf(&value).Elem().Field(i), row[name])
 		}
-		items.Put(tx, key, value)
+		return value
+	}
+	p.convert = func(convert func(int) (fields, error)) {
+		table.Convert(items, "convert", func(key int, _ withoutQty) (V, error) {
+			row, err := convert(key)
+			return valueOf(row), err
+		})
+	}
+	p.replace = func(ctx context.Context, db kv.DB, key int, row fields) error {
+		return items.On(db).Put(ctx, key, valueOf(row))
+	}
+	p.update = func(tx *kv.Tx, key int, row fields) error {
+		_, err := items.Get(tx, key)
+		if err != nil && !errors.Is(err, kv.ErrNotFound) {
+			return err
+		}
+		items.Put(tx, key, valueOf(row))
 		return nil
 	}
 	p.rows = func(t *testing.T, db kv.DB) map[int]fields {
@@ -213,6 +278,8 @@ type pairRun struct {
 	random *rand.Rand
 	want   map[int]fields
 	writes int
+	// ranked has the rows whose member has a Rank.
+	ranked map[int]bool
 }
 
 func (r *pairRun) put(p *program, key int) {
@@ -222,7 +289,13 @@ func (r *pairRun) put(p *program, key int) {
 		row[name] = 1 + r.random.IntN(3)
 	}
 	row["Email"] = r.writes
-	require.NoError(r.t, kv.Update(r.t.Context(), r.db, func(tx *kv.Tx) error { return p.update(tx, key, row) }))
+	err := kv.Update(r.t.Context(), r.db, func(tx *kv.Tx) error { return p.update(tx, key, row) })
+	if r.ranked[key] && !p.ranks && row["Qty"] != r.want[key]["Qty"] {
+		require.ErrorContains(r.t, err, "either changed or replaced")
+		return
+	}
+	require.NoError(r.t, err)
+	r.ranked[key] = r.ranked[key] || p.ranks
 	if r.want[key] == nil {
 		r.want[key] = fields{}
 	}
@@ -235,6 +308,7 @@ func (r *pairRun) delete(p *program, key int) {
 		return nil
 	}))
 	delete(r.want, key)
+	delete(r.ranked, key)
 }
 
 // check compares what p reads with what was written. It does not query the indexes that other retires.
@@ -244,6 +318,9 @@ func (r *pairRun) check(p, other *program) {
 		want[key] = fields{}
 		for _, name := range p.names {
 			want[key][name] = row[name]
+		}
+		if p.ranks && r.ranked[key] {
+			want[key]["Qty"] += rankWeight * row["Qty"]
 		}
 	}
 	require.Equal(r.t, want, p.rows(r.t, r.db))
@@ -264,8 +341,51 @@ func (r *pairRun) check(p, other *program) {
 	}
 }
 
+// convert replaces old with next by a conversion that fails on one row, until a version has replaced that row.
+func (r *pairRun) convert(old, next *program) {
+	ctx := r.t.Context()
+	db := oneRowAtATime{r.db}
+	badKey := 1 + r.random.IntN(3)
+	badEmail := r.want[badKey]["Email"]
+	failsEarly := r.random.IntN(2) == 0
+	fails := failsEarly
+	next.convert(func(key int) (fields, error) {
+		if fails && r.want[key]["Email"] == badEmail {
+			return nil, errBadRow
+		}
+		return r.want[key], nil
+	})
+	afterFirstBatch := table.PrepareOptions{Progress: func(string, int) { fails = true }}
+	require.ErrorIs(r.t, table.PrepareWith(ctx, db, afterFirstBatch, next.table), errBadRow)
+	if failsEarly {
+		require.NoError(r.t, table.Prepare(ctx, db, old.table))
+		r.check(old, old)
+		r.put(old, badKey)
+	} else {
+		require.NoError(r.t, next.replace(ctx, db, badKey, r.want[badKey]))
+	}
+	require.NoError(r.t, table.Prepare(ctx, db, next.table))
+	r.check(next, next)
+}
+
+// oneRowAtATime refuses a transaction that writes several rows, so that a few rows take several batches.
+type oneRowAtATime struct{ kv.DB }
+
+func (db oneRowAtATime) Txn(ctx context.Context, txn kv.Txn) (kv.TxnResult, error) {
+	rows := 0
+	for _, op := range txn.Success {
+		if strings.HasPrefix(string(op.Key), "items/row/") {
+			rows++
+		}
+	}
+	if rows > 1 && !txn.ReadOnly() {
+		return kv.TxnResult{}, kv.ErrTooLarge
+	}
+	return db.DB.Txn(ctx, txn)
+}
+
 // TestPairsOfSchemas deploys a random version beside another. Either the new one is refused and has changed nothing,
-// or both start in any order and lose nothing.
+// or both start in any order and lose nothing, or a conversion replaces the old one.
 func TestPairsOfSchemas(t *testing.T) {
 	for seed := *pairSeed; seed < *pairSeed+*pairSeeds && !t.Failed(); seed++ {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
@@ -279,6 +399,14 @@ func deployPair(t *testing.T, db kv.DB, seed uint64) {
 	random := rand.New(rand.NewPCG(seed, 0))
 	codec := []table.Codec{nil, table.JSON{}}[random.IntN(2)]
 	from, to := rowTypes[random.IntN(len(rowTypes))], rowTypes[random.IntN(len(rowTypes))]
+	if from.kind == "numbers by number" && to.kind == "numbers by name" {
+		codec = nil // JSON stores all keys as strings, so there the new version can read the rows.
+	}
+	if random.IntN(8) == 0 {
+		pair := memberTypes[random.IntN(len(memberTypes))]
+		first := random.IntN(2)
+		from, to = pair[first], pair[1-first]
+	}
 	oldIndexes, _ := indexSet{}.evolve(random)
 	newIndexes, unversioned := oldIndexes.evolve(random)
 	declare := func(version int) *program {
@@ -289,19 +417,27 @@ func deployPair(t *testing.T, db kv.DB, seed uint64) {
 	}
 	running := [2]*program{declare(0), declare(1)}
 	t.Logf("from %T %+v to %T %+v", running[0].table, oldIndexes, running[1].table, newIndexes)
-	r := pairRun{t: t, db: db, random: random, want: map[int]fields{}}
+	r := pairRun{t: t, db: db, random: random, want: map[int]fields{}, ranked: map[int]bool{}}
 	require.NoError(t, table.Prepare(ctx, db, running[0].table))
 	for key := range 4 {
 		r.put(running[0], key)
 	}
 
+	retyped := from.kind != to.kind && from.kind != "" && to.kind != ""
+	if retyped && !unversioned && random.IntN(2) == 0 {
+		r.convert(running[0], running[1])
+		return
+	}
+	if retyped { // One row that both can read must not hide the change.
+		putRaw(t, db, "items/row/00000000000000000009", map[bool]string{true: "\x80", false: "{}"}[codec == nil])
+	}
 	before := dump(t, db, "items/")
 	err := table.Prepare(ctx, db, running[1].table)
-	retyped := from.kind != to.kind && from.kind != "" && to.kind != ""
 	if retyped || unversioned {
 		require.Error(t, err)
 		require.True(t, errors.Is(err, table.ErrEncodingMismatch) || errors.Is(err, table.ErrIndexMismatch), err)
 		require.Equal(t, before, dump(t, db, "items/"), "a refused version changes nothing")
+		r.delete(running[0], 9)
 		r.put(running[0], 0)
 		r.check(running[0], running[0])
 		return
