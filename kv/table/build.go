@@ -49,7 +49,7 @@ func (x *Secondary[I, K, V]) BuildWith(ctx context.Context, db model.DB, opts Bu
 	b := builder{table: x.table, index: x.index, db: db, batchRows: opts.BatchRows, progress: opts.Progress}
 	err := b.build(ctx)
 	if errors.Is(err, model.ErrQuota) {
-		return errors.Join(err, x.table.abandon(ctx, db, x.index))
+		return errors.Join(err, x.table.abandon(ctx, db, b.builds))
 	}
 	return err
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/clock"
@@ -62,8 +63,7 @@ func PrepareWith(ctx context.Context, db model.DB, opts PrepareOptions, tables .
 	}
 	if mustAbandon(p.err()) {
 		for _, table := range tables {
-			t := table.untyped()
-			p.errs = append(p.errs, t.abandon(ctx, db, t.declaredIndexes()...))
+			p.errs = append(p.errs, table.untyped().abandon(ctx, db, p.abandons))
 		}
 	}
 	return p.err()
@@ -99,6 +99,13 @@ type preparation struct {
 }
 
 func (p *preparation) err() error { return errors.Join(p.errs...) }
+
+// abandons reports whether a failed call removes an unfinished index. If it has not run out of space itself, it spares
+// the builds that others have begun since, which may fit.
+func (p *preparation) abandons(x *index, r indexRecord) bool {
+	own := slices.ContainsFunc(p.staged, func(b *builder) bool { return b.builds(x, r) })
+	return own || errors.Is(p.err(), model.ErrQuota)
+}
 
 func (p *preparation) reporter(t *core, step string) func(int) {
 	return func(rows int) {

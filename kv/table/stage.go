@@ -55,16 +55,21 @@ func publish(ctx context.Context, db model.DB, staged []*builder) error {
 	})
 }
 
-// abandon removes those of the indexes that are unfinished. It needs no space, because the catalog shrinks.
-func (t *core) abandon(ctx context.Context, db model.DB, indexes ...*index) error {
+// builds reports whether b works on this generation of an index.
+func (b *builder) builds(x *index, r indexRecord) bool {
+	return b.index == x && b.generation == r.Generation
+}
+
+// abandon removes the selected indexes if they are unfinished. It needs no space, because the catalog shrinks.
+func (t *core) abandon(ctx context.Context, db model.DB, selected func(*index, indexRecord) bool) error {
 	err := maintain(ctx, db, func(tx *txn.Tx) error {
 		c, err := t.readAnyCatalog(inTx{tx})
 		if err != nil {
 			return err
 		}
-		for _, x := range indexes {
+		for _, x := range t.declaredIndexes() {
 			r := c.Indexes[x.name]
-			if !isUnfinished(r) {
+			if !isUnfinished(r) || !selected(x, r) {
 				continue
 			}
 			// Other builders advance the progress all the time, but First doesn't change.
