@@ -113,9 +113,9 @@ func (t *core) checkUnrecorded(from source, fields []rowcodec.FieldKind) (unknow
 		}
 	}
 	for _, f := range fields {
-		switch failures[f] {
-		case 0:
-		case rows:
+		switch {
+		case failures[f] == 0:
+		case failures[f] == rows && !f.Detail: // Release 0.5 may have admitted this very program without its details.
 			return nil, t.kindMismatch(f, "something else", cause)
 		default:
 			f.Kind = unknownKind

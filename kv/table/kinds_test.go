@@ -16,8 +16,8 @@ func TestOnlyPrepareAddsDetailsToTheCatalogOfRelease05(t *testing.T) {
 			`"fields":{"City":["string"],"Email":["string"],"Tags":["list"],"Tags[]":["string"]}}`)
 		putRaw(t, store, "users/row/bad", "\x81\xa4Tags\x01")
 		full := func() kv.DB { return refuseWrite(store, "users/catalog", kv.ErrQuota) }
+		require.NoError(t, table.Prepare(ctx, full(), newUsers()), "its only row is bad")
 		require.NoError(t, newUsers().On(full()).Put(ctx, "ann", user{}))
-		require.NoError(t, table.Prepare(ctx, full(), newUsers()))
 		require.NoError(t, table.Prepare(ctx, store, newUsers()))
 		require.Contains(t, dump(t, store, "users/")["users/catalog"], "Tags()")
 	})
