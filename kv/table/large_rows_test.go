@@ -97,6 +97,7 @@ func TestAMigrationThatEnlargesRowsHoldsFewOfThem(t *testing.T) {
 
 func liveHeap() int {
 	runtime.GC()
+	runtime.GC() // A sync.Pool keeps its free buffers through one collection.
 	var stats runtime.MemStats
 	runtime.ReadMemStats(&stats)
 	return int(stats.HeapAlloc)

@@ -208,6 +208,9 @@ func (b *rowBuffer) release() {
 // REQUIRES: txscope.RetainsNoRequest(s.db).
 func (s *snapshot) getInto(b *rowBuffer, keys [][]byte) ([]model.Item, error) {
 	latest, err := b.gets.Get(s.ctx, s.db, keys, model.AtLeastRevision(s.revision))
+	if errors.Is(err, model.ErrTooLarge) {
+		b.gets.Reset() // It holds the values up to the limit, which are about to be read again.
+	}
 	items, err := s.atRevision(b.items[:len(keys)], keys, model.MaxTxnReadBytes, latest, err)
 	for i := range items {
 		if items[i].Key != nil {
