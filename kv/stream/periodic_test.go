@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -82,13 +83,16 @@ func TestPeriodicSkipsALongDowntimeInFewSteps(t *testing.T) {
 	})
 }
 
-// laggingDB is a store whose clock is an hour behind the caller's.
-type laggingDB struct{ kv.DB }
+// shiftedDB is a store whose clock is ahead of the caller's.
+type shiftedDB struct {
+	kv.DB
+	by time.Duration
+}
 
-func (db laggingDB) ReadStream(ctx context.Context, name string, o kv.StreamReadOptions) (model.StreamPage, error) {
+func (db shiftedDB) ReadStream(ctx context.Context, name string, o kv.StreamReadOptions) (model.StreamPage, error) {
 	page, err := db.DB.ReadStream(ctx, name, o)
 	for i := range page.Messages {
-		page.Messages[i].Time = page.Messages[i].Time.Add(-time.Hour)
+		page.Messages[i].Time = page.Messages[i].Time.Add(db.by)
 	}
 	return page, err
 }
@@ -96,7 +100,7 @@ func (db laggingDB) ReadStream(ctx context.Context, name string, o kv.StreamRead
 func TestPeriodicWaitsForTheClockOfTheStore(t *testing.T) {
 	embedded(t, func(f fixture) {
 		f.put(tickKey, "1999-12-31T23:00:00Z")
-		fixture{f.T, f.ctx, laggingDB{f.db}}.tick(stream.Every(time.Minute))
+		fixture{f.T, f.ctx, shiftedDB{f.db, -time.Hour}}.tick(stream.Every(time.Minute))
 		time.Sleep(150 * time.Second)
 		require.Equal(f, []string{"23:01:00", "23:02:00"}, f.bodies("in"))
 	})
@@ -104,7 +108,7 @@ func TestPeriodicWaitsForTheClockOfTheStore(t *testing.T) {
 
 func TestPeriodicResumesWhenAFutureTickIsDeleted(t *testing.T) {
 	embedded(t, func(f fixture) {
-		f.put(tickKey, "2100-01-01T00:00:00Z")
+		f.put(tickKey, "2001-01-01T00:00:00Z")
 		f.tick(stream.Every(time.Minute))
 		time.Sleep(90 * time.Second)
 		_, err := f.db.DeletePrefix(f.ctx, []byte(tickKey))
@@ -112,6 +116,143 @@ func TestPeriodicResumesWhenAFutureTickIsDeleted(t *testing.T) {
 		time.Sleep(2 * time.Minute)
 		require.Equal(f, []string{"00:03:00"}, f.bodies("in"))
 	})
+}
+
+// stalledDB is a store whose clock was a year ahead, so that its log's time stands still.
+type stalledDB struct{ kv.DB }
+
+func (db stalledDB) ReadStream(ctx context.Context, name string, o kv.StreamReadOptions) (model.StreamPage, error) {
+	page, err := db.DB.ReadStream(ctx, name, o)
+	for i := range page.Messages {
+		page.Messages[i].Time = time.Date(2001, 1, 1, 0, 0, 5, 0, time.UTC)
+	}
+	return page, err
+}
+
+// tickingRun is a time in which two replicas tick each minute. It begins 30 s after the minute from.
+type tickingRun struct {
+	from, minutes time.Duration
+	want          string
+}
+
+// tickInRuns gives each run a new clock and a new store, to which it copies the job's keys.
+func tickInRuns(t *testing.T, wrap func(kv.DB) kv.DB, runs ...tickingRun) {
+	state := map[string]string{}
+	for i, run := range runs {
+		synctest.Test(t, func(t *testing.T) {
+			time.Sleep(run.from*time.Minute + 30*time.Second)
+			f := fixture{t, t.Context(), kvtest.New(t, 1).Store(0)}
+			keys := []string{tickKey, tickKey + "-plan"}
+			if i > 0 {
+				f.db = wrap(f.db)
+				for _, key := range keys {
+					f.put(key, state[key])
+				}
+			}
+			f.tick(stream.Every(time.Minute))
+			f.tick(stream.Every(time.Minute))
+			time.Sleep(run.minutes*time.Minute + 5*time.Second)
+			require.Equal(t, run.want, fmt.Sprint(f.bodies("in")), "run %d", i)
+			mark := state[tickKey]
+			for _, key := range keys {
+				item, err := f.db.Get(f.ctx, []byte(key))
+				require.NoError(t, err)
+				state[key] = string(item.Value)
+			}
+			require.GreaterOrEqual(t, state[tickKey], mark, "release 0.5 would repeat ticks")
+		})
+	}
+}
+
+func TestPeriodicFollowsTheClocksAndRepeatsNoTick(t *testing.T) {
+	const year = 365 * 24 * 60
+	same := func(db kv.DB) kv.DB { return db }
+	stalled := func(db kv.DB) kv.DB { return stalledDB{db} }
+	for _, wrap := range []func(kv.DB) kv.DB{same, stalled} {
+		tickInRuns(t, wrap,
+			tickingRun{0, 2, "[00:01:00 00:02:00]"},
+			tickingRun{0, 1, "[]"}, // wrongly set back
+			tickingRun{year + 20, 1, "[00:20:00 00:21:00]"},
+			tickingRun{2, 3, "[00:03:00 00:04:00 00:05:00]"}, // corrected
+			tickingRun{2, 1, "[]"},
+			tickingRun{year + 19, 3, "[00:19:00 00:22:00]"})
+	}
+	tickInRuns(t, stalled, tickingRun{year, 0, "[]"}, tickingRun{0, 1, "[00:01:00]"})
+}
+
+func TestPeriodicDoesNotMoveBackForOneSlowClock(t *testing.T) {
+	for from, by := range map[time.Duration]time.Duration{0: time.Hour, 60: -time.Hour} {
+		shifted := func(db kv.DB) kv.DB { return shiftedDB{db, by} }
+		tickInRuns(t, shifted, tickingRun{60, 0, "[]"}, tickingRun{from, 1, "[]"})
+	}
+}
+
+// atSecond ticks once a minute.
+func atSecond(n int) stream.Schedule {
+	past := time.Duration(n) * time.Second
+	return scheduleFunc(func(t time.Time) time.Time { return stream.Every(time.Minute).Next(t.Add(-past)).Add(past) })
+}
+
+func TestPeriodicTellsAChangedScheduleFromAMissedTick(t *testing.T) {
+	type replica struct {
+		schedule stream.Schedule
+		from, to time.Duration // in seconds
+	}
+	old, moved, often := atSecond(10), atSecond(20), stream.Every(10*time.Second)
+	relative := scheduleFunc(func(t time.Time) time.Time { return t.Add(time.Minute) })
+	for name, c := range map[string]struct {
+		released []string // the seconds that release 0.5 has written to the key
+		replicas []replica
+		want     string
+	}{
+		"moved":              {nil, []replica{{old, 1, 46}, {moved, 45, 85}}, "[00:00:10 00:01:20]"},
+		"before any tick":    {nil, []replica{{moved, 1, 16}, {old, 15, 75}}, "[00:01:10]"},
+		"more often":         {nil, []replica{{old, 1, 44}, {often, 45, 55}}, "[00:00:10 00:00:50]"},
+		"side by side":       {nil, []replica{{old, 1, 85}, {moved, 45, 85}}, "[00:00:10 00:01:10 00:01:20]"},
+		"restarted":          {nil, []replica{{old, 1, 44}, {moved, 45, 46}, {moved, 75, 76}}, "[00:00:10]"},
+		"rolled back":        {nil, []replica{{old, 1, 44}, {moved, 45, 74}, {old, 75, 76}}, "[00:00:10]"},
+		"changed, then down": {nil, []replica{{old, 1, 44}, {often, 45, 46}, {often, 55, 56}}, "[00:00:10 00:00:50]"},
+		"changed while down": {nil, []replica{{old, 1, 44}, {moved, 75, 85}}, "[00:00:10 00:01:20]"},
+		"0.5, moved":         {[]string{"01", "10"}, []replica{{moved, 45, 85}}, "[00:01:20]"},
+		"0.5, missed":        {[]string{"01", "10"}, []replica{{old, 75, 76}}, "[00:01:10]"},
+		"0.5, first missed":  {[]string{"01"}, []replica{{old, 15, 16}}, "[00:00:10]"},
+		"0.5, relative":      {[]string{"01", "10"}, []replica{{relative, 75, 76}}, "[00:01:10]"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			embedded(t, func(f fixture) {
+				for _, second := range c.released {
+					f.put(tickKey, "2000-01-01T00:00:"+second+"Z")
+				}
+				var replicas sync.WaitGroup
+				for _, r := range c.replicas {
+					replicas.Go(func() {
+						ctx, cancel := context.WithTimeout(f.ctx, r.to*time.Second)
+						defer cancel()
+						time.Sleep(r.from * time.Second)
+						_ = tickOn(ctx, f.db, r.schedule)
+					})
+				}
+				replicas.Wait()
+				require.Equal(f, c.want, fmt.Sprint(f.bodies("in")))
+			})
+		})
+	}
+}
+
+func TestPeriodicNeedsNoQuotaForItsPlan(t *testing.T) {
+	for _, quota := range []access.Quota{{MaxKeys: 1}, {MaxBytes: 100}} {
+		embedded(t, func(f fixture) {
+			quota.Prefix = []byte("@consumers/")
+			_, err := f.db.(*kv.Store).ChangeAccess(f.ctx, 0, access.SetQuota(quota))
+			require.NoError(f, err)
+			f.tick(stream.Every(10 * time.Second))
+			f.tick(stream.Every(10 * time.Second))
+			time.Sleep(25 * time.Second)
+			require.Equal(f, []string{"00:00:10", "00:00:20"}, f.bodies("in"))
+			_, err = f.db.Get(f.ctx, []byte(tickKey+"-plan"))
+			require.ErrorIs(f, err, model.ErrNotFound)
+		})
+	}
 }
 
 func TestPeriodicReturnsWhenItCannotGoOn(t *testing.T) {

@@ -99,6 +99,10 @@ type progress struct {
 	Rows int    `msgpack:"rows"`
 	// Done is set when a migration has completed.
 	Done bool `msgpack:"done,omitempty"`
+	// First is set in a build if all earlier builds of its index were abandoned.
+	First bool `msgpack:"first,omitempty"`
+	// Checked is like Next, for the rehearsal of a conversion.
+	Checked []byte `msgpack:"checked,omitempty"`
 }
 
 var progressCodec = rowcodec.Msgpack(reflect.TypeFor[progress]())

@@ -4,9 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"log/slog"
 	"slices"
 	"sync"
+	"syscall"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/clock"
@@ -39,11 +41,15 @@ type Inquiry struct {
 	// Only the goroutine that calls look uses these.
 	silence silence
 	askedAt time.Time
+	// unwritable is why the last question could not be written, or nil.
+	unwritable error
 
 	mu sync.Mutex
 	// seen is the last evidence, and verdict why it forbids a restore. basis is the evidence that a restore relies on.
 	seen, basis *evidence
 	verdict     error
+	// unwritten has the claim that a read-only archive has refused, under its timeline.
+	unwritten map[uint64]claim
 }
 
 // finder is witness.Node.Find.
@@ -85,10 +91,18 @@ func (q *Inquiry) judge(ctx context.Context, e *evidence, began time.Time, find 
 		return errOtherSecret
 	}
 	wait := e.answerWait(find != nil)
-	if wait > 0 {
-		if err := q.ask(ctx, wait); err != nil {
-			return err
-		}
+	if wait > 0 || e.latest != nil { // After a clean stop, the question shows whether a claim can be written.
+		q.ask(ctx, max(wait, minAnswerWait))
+	}
+	e.readOnly = q.unwritable != nil
+	switch {
+	case !e.readOnly:
+	case wait > 0 && !isDenied(q.unwritable):
+		return q.unwritable // A full or failing archive silences a live owner too.
+	case wait > 0:
+		wait = unrecordedWait // The owner gets no question, so only its backups or a call can show it.
+	case e.latest != nil:
+		wait = minAnswerWait // A passing failure must not lead to a restore without a claim.
 	}
 	silent := q.silence.observe(e.signsOfLife(0), began)
 	if silent >= wait/2 { // Addresses that are known to be deserted must not delay the restore.
@@ -106,6 +120,10 @@ func (q *Inquiry) judge(ctx context.Context, e *evidence, began time.Time, find 
 		}
 	}
 	if silent < wait {
+		if q.unwritable != nil {
+			return fmt.Errorf("%w: it can't be asked, so it is replaced once it has not written to the archive "+
+				"for %v: %w", errMayBeAlive, wait, q.unwritable)
+		}
 		return fmt.Errorf("%w: it has not stopped cleanly, and no member answers, so it is replaced once it has "+
 			"not written to the archive for %v; if it runs, connect the networks or stop it", errMayBeAlive, wait)
 	}
@@ -115,6 +133,11 @@ func (q *Inquiry) judge(ctx context.Context, e *evidence, began time.Time, find 
 			"it is right, restore by hand", errMayBeAlive, e.wrote.UTC().Format(time.RFC3339))
 	}
 	return nil
+}
+
+// isDenied reports whether a write has failed for lack of rights.
+func isDenied(err error) bool {
+	return errors.Is(err, fs.ErrPermission) || errors.Is(err, syscall.EROFS)
 }
 
 // answerWait returns for how long the owner must be silent to count as gone.
@@ -142,19 +165,20 @@ func (e *evidence) answerWait(hasPeers bool) time.Duration {
 }
 
 // ask renews the question often enough for several answers within wait.
-func (q *Inquiry) ask(ctx context.Context, wait time.Duration) error {
+func (q *Inquiry) ask(ctx context.Context, wait time.Duration) {
 	age := time.Since(q.askedAt)
-	if age < wait/answerPolls {
-		return nil
+	if age < wait/answerPolls && q.unwritable == nil {
+		return
 	}
-	if age > wait {
-		q.silence = silence{} // Silence proves nothing while nobody asks.
-	}
-	if err := putJSON(ctx, q.Archive.Storage, questionFile, question{recordVersion, time.Now()}); err != nil {
-		return err
-	}
+	err := putJSON(ctx, q.Archive.Storage, questionFile, question{recordVersion, time.Now()})
 	q.askedAt = time.Now()
-	return nil
+	switch {
+	case age > wait+2*defaultInterval: // Looks can be over one interval apart, which is the shortest wait.
+		q.silence = silence{} // Silence proves nothing while nobody asks.
+	case (err == nil) != (q.unwritable == nil):
+		q.silence = silence{} // An outage has begun or ended, in which the owner may be unable to write, too.
+	}
+	q.unwritable = err
 }
 
 // Await blocks a node without peers until it may restore. It fails if the owner stays alive, or can't be checked.
@@ -201,9 +225,12 @@ func (q *Inquiry) Claim(ctx context.Context, timeline raft.Term) error {
 	storage := q.Archive.Storage
 	name := claimName(uint64(timeline))
 	c := claim{Version: recordVersion, Ancestors: basis.latest.Lineage, Presumed: basis.answerWait(false) > 0}
-	err := putJSON(ctx, storage, name, c)
-	if err == nil { // The question makes an owner that was only idle look for claims.
-		err = putJSON(ctx, storage, questionFile, question{recordVersion, time.Now()})
+	err := q.writeClaim(ctx, name, c)
+	if err != nil && basis.readOnly {
+		q.mu.Lock()
+		q.unwritten = map[uint64]claim{uint64(timeline): c}
+		q.mu.Unlock()
+		err = nil
 	}
 	var now *evidence
 	if err == nil {
@@ -218,4 +245,24 @@ func (q *Inquiry) Claim(ctx context.Context, timeline raft.Term) error {
 	}
 	// The storage may deny deletes. If this fails too, the claim lapses.
 	return errors.Join(err, putJSON(ctx, storage, name, claim{Version: recordVersion, Withdrawn: true}))
+}
+
+func (q *Inquiry) writeClaim(ctx context.Context, name string, c claim) error {
+	if err := putJSON(ctx, q.Archive.Storage, name, c); err != nil {
+		return err
+	}
+	// The question makes an owner that was only idle look for claims.
+	return putJSON(ctx, q.Archive.Storage, questionFile, question{recordVersion, time.Now()})
+}
+
+// repeatClaim tries again to write a claim that the archive has refused. Old voters that return go by it.
+func (q *Inquiry) repeatClaim(ctx context.Context, timeline uint64) {
+	q.mu.Lock()
+	c, refused := q.unwritten[timeline]
+	q.mu.Unlock()
+	if refused && q.writeClaim(ctx, claimName(timeline), c) == nil {
+		q.mu.Lock()
+		defer q.mu.Unlock()
+		delete(q.unwritten, timeline)
+	}
 }

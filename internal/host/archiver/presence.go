@@ -78,6 +78,7 @@ func (a *Archiver) CheckIn() {
 	checked := make(chan struct{})
 	if a.opts.RestoreIfEmpty {
 		a.host.Inquiry.publish(nil, errors.New("reading the archive"))
+		a.state.AwaitsFirst.Store(new(a.awaitsFirstBackup))
 		p.node.Consult(consulted{a.host.Inquiry, a.host.StartOver})
 	}
 	a.host.Go("keep the node's record in the archive", func(context.Context) error {
@@ -157,6 +158,9 @@ func (p *presence) turn(ctx context.Context) {
 	p.checkReturn(ctx)
 	if !a.opts.RestoreIfEmpty {
 		return
+	}
+	if a.state.RecordProblem.Load() == nil {
+		a.host.Inquiry.repeatClaim(ctx, keyOf(a.host.Node).timeline)
 	}
 	var gone bool
 	if v.Newcomer && (!bound || v.Leaderless) {

@@ -45,7 +45,7 @@ func (m *Machine) closeUnloaded() {
 }
 
 // release takes the machine off its meter.
-func (d *metered) release() { d.record(btree.Memory{}) }
+func (d *metered) release() { d.record(btree.Memory{}, 0) }
 
 // wakeAtClose reports whether m is unloaded. If so, Close will wake w.
 func (m *Machine) wakeAtClose(w *Watcher) bool {

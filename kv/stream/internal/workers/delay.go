@@ -10,31 +10,105 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
+// logDelay is a delay by the log's time, in Unix microseconds.
+type logDelay struct{ From, Until int64 }
+
 // dueTime returns the first Unix microsecond in which a message may run, or 0 if it has no delay.
 func dueTime(m *model.Message) (int64, error) {
-	due := m.Time
+	due, _, err := planDelay(m, time.Now())
+	return due, err
+}
+
+// planDelay is like dueTime. A log's time can be years ahead, so a delay counts from now if it then ends before the
+// message's time. In that case, planDelay also returns the delay that it has replaced.
+func planDelay(m *model.Message, now time.Time) (due int64, replaced *logDelay, err error) {
+	delay, at, err := parseDelay(m)
+	if err != nil {
+		return 0, nil, err
+	}
+	from := m.Time
+	if now.Add(delay).Before(m.Time) {
+		from = now
+		if delay > 0 {
+			replaced = &logDelay{From: m.Time.UnixMicro(), Until: m.Time.Add(delay).UnixMicro() + 1}
+		}
+	}
+	end := from.Add(delay)
+	if at.After(end) {
+		end = at
+	}
+	if end.Equal(from) {
+		return 0, nil, nil
+	}
+	return end.UnixMicro() + 1, replaced, nil
+}
+
+// parseDelay returns the longest delay and the latest due time in a message's headers.
+func parseDelay(m *model.Message) (longest time.Duration, latest time.Time, err error) {
 	for _, h := range m.Headers {
+		var delay time.Duration
 		var at time.Time
-		var err error
 		switch h.Name {
 		case consumerkeys.AfterHeader:
-			var delay time.Duration
 			delay, err = time.ParseDuration(h.Value)
-			at = m.Time.Add(delay)
 		case consumerkeys.AtHeader:
 			at, err = time.Parse(time.RFC3339Nano, h.Value)
 		}
 		if err != nil {
-			return 0, &model.InvalidError{Field: "header " + h.Name, Problem: err.Error()}
+			return 0, time.Time{}, &model.InvalidError{Field: "header " + h.Name, Problem: err.Error()}
 		}
-		if at.After(due) {
-			due = at
+		longest = max(longest, delay)
+		if at.After(latest) {
+			latest = at
 		}
 	}
-	if due.Equal(m.Time) {
-		return 0, nil
+	return longest, latest, nil
+}
+
+// minLead is how far in the future a message's time must be before the store is asked about it.
+const minLead = time.Second
+
+// discountLead makes the delays that planDelay has left count from now, if the log's time is ahead. The proof is that
+// another message has the same time: a log's time stands still only while it is ahead of the store's clock.
+func (t *term) discountLead(ctx context.Context, jobs []*job) error {
+	for _, j := range jobs {
+		m := j.message
+		if m == nil || j.Due == 0 || j.Replaced != nil || time.Until(m.Time) < minLead {
+			continue
+		}
+		if t.clock.answer.Before(m.Time) && time.Since(t.clock.askedAt) >= longestSleep {
+			if err := t.readClock(ctx); err != nil {
+				return err
+			}
+		}
+		if t.clock.answer.Equal(m.Time) {
+			delay, at, _ := parseDelay(m) // It has a due time, so its headers are valid.
+			j.Due = max(time.Now().Add(delay).UnixMicro(), at.UnixMicro()) + 1
+		}
 	}
-	return due.UnixMicro() + 1, nil
+	return nil
+}
+
+// isPremature reports whether a job may be due only because a slow clock has planned its delay. The sign is that its
+// message's time, which was to be in the future still, has passed.
+func (t *ticket) isPremature(now int64) bool {
+	return t.Status == delayed && t.Replaced != nil && t.Replaced.From <= now && now < t.Replaced.Until
+}
+
+// restoreDelays makes premature jobs wait by the log's time. It commits, because takeOrders reads stored tickets.
+func (s *scheduler) restoreDelays(ctx context.Context, jobs []*job) error {
+	for i, j := range jobs {
+		s.round.write(model.Delete(s.Keys.due(j.Due, j.ID)))
+		j.Due = j.Replaced.Until
+		j.Replaced = nil
+		s.putDue(j)
+		if s.roundFull() || i == len(jobs)-1 {
+			if err := s.commit(ctx); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
 }
 
 // removeDelay removes the headers of a delay that is over. In a copy of the message they would start a new delay,
@@ -54,6 +128,8 @@ type storeClock struct {
 	tight bool
 	// refusedAt is when the store last refused to be asked.
 	refusedAt time.Time
+	// answer is the stamp that the store gave when it was last asked, at the local time askedAt.
+	answer, askedAt time.Time
 }
 
 func (c *storeClock) observe(stamp, readAt time.Time, fresh bool) {
@@ -76,7 +152,15 @@ func (c *storeClock) now() int64 {
 // askClock makes the clock tight, by having a message stamped in a temporary stream. If a quota or the
 // length of the name rules that out, the local clock has to do: delayed messages may be what fills the quota.
 func (t *term) askClock(ctx context.Context) error {
-	if t.clock.tight || time.Since(t.clock.refusedAt) < longestSleep {
+	if t.clock.tight {
+		return nil
+	}
+	return t.readClock(ctx)
+}
+
+// readClock is like askClock, even if the clock is tight.
+func (t *term) readClock(ctx context.Context) error {
+	if time.Since(t.clock.refusedAt) < longestSleep {
 		return nil
 	}
 	name := string(t.Keys.key(clockName))
@@ -103,5 +187,7 @@ func (t *term) askClock(ctx context.Context) error {
 		return errStale
 	}
 	t.clock.observe(page.Messages[0].Time, stampedBy, true)
+	t.clock.answer = page.Messages[0].Time
+	t.clock.askedAt = stampedBy
 	return nil
 }
