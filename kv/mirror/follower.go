@@ -162,6 +162,10 @@ func (f *follower[K, V]) readPage() error {
 		return fmt.Errorf("loading the keys: %w", err)
 	}
 	if err := l.gauge.Add(0, paging.Size(page.Items)+len(page.Items)*model.ItemOverheadBytes); err != nil {
+		if f.mirror.current.Load().tree != nil { // The keys have fitted before, so the shortage may pass.
+			f.tree = nil
+			return fmt.Errorf("reloading the keys: %w", err)
+		}
 		// Another attempt would fill the memory again.
 		return fmt.Errorf("%w: %w", fault.Permanent("loading the keys"), err)
 	}

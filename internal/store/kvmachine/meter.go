@@ -71,7 +71,7 @@ type metered struct {
 	// engine is nil if the data is on disk. stored is then its size.
 	engine                         *btree.Engine
 	live, history, retired, stored atomic.Int64
-	// tables is what the machine has drawn if the data is on disk. records is the memory of leases and streams.
+	// tables is drawn if the data is on disk, or else a part of live. records is the memory of leases and streams.
 	tables, records atomic.Int64
 }
 
@@ -84,6 +84,7 @@ func (d *metered) record(now btree.Memory, tables int64) {
 		d.meter.budget.Draw(tables - d.tables.Swap(tables))
 		return
 	}
+	d.tables.Store(tables)
 	now.Live += tables
 	live, history := now.Live-d.live.Swap(now.Live), now.History-d.history.Swap(now.History)
 	retired := now.Retired - d.retired.Swap(now.Retired)

@@ -56,24 +56,27 @@ type forecast struct {
 func (f *forecast) Next() ([]byte, error) {
 	read, total := f.Progress()
 	memory, meter := f.into.engine.Memory(), f.into.meter
-	loaded, replaced := memory.Live+memory.History, f.oldBytes()
-	if err := f.makeRoom(loaded, replaced); err != nil {
+	loaded := memory.Live + memory.History
+	// The new tables are built after the last chunk, so the size of the old ones stands in for theirs.
+	replaced, tables := f.oldBytes()
+	if err := f.makeRoom(loaded+tables, replaced); err != nil {
 		return nil, err
 	}
 	live, history := meter.budget.Data()
 	if read > 0 && live+history-replaced+loaded > meter.most.Load()/2 { // An earlier sample may not be typical.
-		meter.expect(int64(float64(loaded)*float64(max(total, read))/float64(read)) - replaced)
+		meter.expect(int64(float64(loaded)*float64(max(total, read))/float64(read)) + tables - replaced)
 	}
 	return f.sizedChunks.Next()
 }
 
-// oldBytes returns what the budget counts for the replaced machine.
-func (f *forecast) oldBytes() int64 {
+// oldBytes returns what the budget counts for the replaced machine's engine, and for its tables, which unload keeps.
+func (f *forecast) oldBytes() (engine, tables int64) {
 	if f.old == nil {
-		return 0
+		return 0, 0
 	}
 	memory := MemoryOf(f.old)
-	return memory.Live + memory.History
+	tables = f.old.metered.tables.Load()
+	return memory.Live + memory.History - tables, tables
 }
 
 // makeRoom unloads the replaced machine unless both fit. While they do, it goes on serving reads, and survives a
