@@ -21,7 +21,8 @@ const unknownKind = "unknown"
 // needsAdmission reports whether a put has to call admitKinds. It leaves the details that release 0.5 has not recorded
 // to Prepare, because a put that replaces a row must work in a full store.
 func (t *core) needsAdmission(c catalog) bool {
-	return c.Encoding.Codec == "" || slices.ContainsFunc(t.kinds(), func(f rowcodec.FieldKind) bool {
+	isNew := c.Encoding.Codec == "" && len(c.Indexes) == 0
+	return isNew || slices.ContainsFunc(t.kinds(), func(f rowcodec.FieldKind) bool {
 		recorded := c.Fields[f.Stored]
 		return !slices.Contains(recorded, f.Kind) && (len(recorded) > 0 || !f.Detail)
 	})
