@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"errors"
 	"iter"
 	"slices"
 
@@ -39,6 +40,7 @@ func (b *bulk) committed(rows int) {
 // Load puts any number of rows, in a series of transactions, and returns how many it has stored. It holds one batch
 // in memory, and the sequence may reuse its memory for the next row. Others can read and write meanwhile, and see
 // each row together with its index entries. [NextID] stays above the loaded keys, even if their rows are deleted.
+// That takes one more key, which Load leaves out if a quota refuses it.
 //
 // Load stops at the first row that Put would refuse, and the rows before that one are stored. After kv.ErrUncertain,
 // one more batch may have been stored. To finish after any failure or a crash, load the same rows again.
@@ -97,6 +99,14 @@ func (l *loader) load(ctx context.Context, rows iter.Seq2[encodedRow, error]) er
 
 // flush stores the waiting rows, up to the first that is refused.
 func (l *loader) flush(ctx context.Context) error {
+	err := l.store(ctx, true)
+	if errors.Is(err, model.ErrQuota) { // The counter's key must not keep a full store from replacing rows.
+		return l.store(ctx, false)
+	}
+	return err
+}
+
+func (l *loader) store(ctx context.Context, raiseCounter bool) error {
 	if len(l.waiting) == 0 {
 		return nil
 	}
@@ -107,8 +117,10 @@ func (l *loader) flush(ctx context.Context) error {
 		if tx.Err() != nil || stored == 0 {
 			return false, cmp.Or(tx.Err(), refusal)
 		}
-		if err := l.table.coverIDs(tx, l.waiting[:stored]); err != nil {
-			return false, err
+		if raiseCounter {
+			if err := l.table.coverIDs(tx, l.waiting[:stored]); err != nil {
+				return false, err
+			}
 		}
 		tx.OnCommit(func(model.Revision) {
 			l.waiting = l.waiting[stored:]

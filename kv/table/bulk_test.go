@@ -296,3 +296,13 @@ func TestNoLoadedKeyIsGeneratedAgain(t *testing.T) {
 		require.Equal(t, 501, id)
 	})
 }
+
+func TestLoadNeedsNoSpaceForTheCounter(t *testing.T) {
+	onStore(t, func(t *testing.T, ctx context.Context, store *kv.Store) {
+		flags := table.New[int, bool]("flags").On(refuseWrite(store, "flags/last-id", kv.ErrQuota))
+		loaded, err := flags.Load(ctx, slices.All([]bool{true, false, true}), table.BulkOptions{})
+		require.NoError(t, err)
+		require.Equal(t, 3, loaded)
+		require.Len(t, dump(t, store, "flags/row/"), 3)
+	})
+}
