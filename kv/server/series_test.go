@@ -115,17 +115,17 @@ func TestWhatThePortTurnsAwayIsCounted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 1)
 		n, _ := c.leader("log")
-		args := &rpc.LogFollowArgs{From: 1}
+		args := &rpc.ExportArgs{Kind: rpc.ExportGroups}
 		for range 64 {
-			_, err := n.conn.Stream(c.context(), "log", rpc.VerbLogFollow, args)
+			_, err := n.conn.Stream(c.context(), "", rpc.VerbExport, args)
 			require.NoError(t, err)
 		}
-		surplus, err := n.conn.Stream(c.context(), "log", rpc.VerbLogFollow, args)
+		surplus, err := n.conn.Stream(c.context(), "", rpc.VerbExport, args)
 		require.NoError(t, err)
 		var answer *rpc.Error
-		require.ErrorAs(t, surplus.Next(c.context(), &rpc.LogPart{}), &answer)
+		require.ErrorAs(t, surplus.Next(c.context(), &rpc.ExportPart{}), &answer)
 		require.Equal(t, rpc.CodeBusy, answer.Code)
 		_, _, text := fetch(t, n, "/metrics")
-		require.Contains(t, text, `ledgerkv_requests_total{verb="log follow",code="busy"} 1`+"\n")
+		require.Contains(t, text, `ledgerkv_requests_total{verb="export",code="busy"} 1`+"\n")
 	})
 }
