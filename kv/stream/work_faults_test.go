@@ -80,6 +80,8 @@ func workWithSeeds(t *testing.T, first, count uint64) {
 func workUnderFaults(t *testing.T, seed uint64) {
 	var wrong clockError
 	cluster := kvtest.NewWith(t, 3, kvtest.Options{Seed: seed, Configure: wrong.configure})
+	// kvtest skips time on node 0 for the first election, which falsifies its first readings of the other clocks.
+	time.Sleep(2 * time.Second)
 	f := fixture{t, t.Context(), cluster.Client()}
 	checker := &choreChecker{t: t, last: map[string]uint64{}, done: map[uint64]bool{}}
 	opts := stream.WorkOptions{Concurrency: 3, TTL: time.Second, MaxAttempts: math.MaxInt, Logger: quiet,
