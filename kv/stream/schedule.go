@@ -36,7 +36,8 @@ func nextTick(s Schedule, after time.Time) (time.Time, error) {
 
 // mayTickAt reports whether a schedule can have a tick at t. One that counts from its argument can at any time.
 func mayTickAt(s Schedule, t time.Time) bool {
-	return !s.Next(t.UTC().Add(-time.Nanosecond)).Equal(s.Next(t.UTC()))
+	next := s.Next(t.UTC()) // first, because a schedule may take its first argument for the last tick
+	return !s.Next(t.UTC().Add(-time.Nanosecond)).Equal(next)
 }
 
 // latestTick returns the latest tick in (last, now], or the zero time. It bisects the interval, because a
