@@ -5,9 +5,9 @@ go 1.26.0
 require (
 	filippo.io/age v1.3.2
 	github.com/go-logr/logr v1.4.4
-	github.com/ledgerkv/ledgerkv v0.0.0-20261231223438-da8961a3559f
-	github.com/ledgerkv/ledgerkv/kv/archive/remote v0.0.0-20261231223517-1af4f6607ef5
-	github.com/ledgerkv/ledgerkv/kv/etcd v0.0.0-20261231223512-5bacbedb6434
+	github.com/ledgerkv/ledgerkv v0.0.0-20261231234257-b4531d11d491
+	github.com/ledgerkv/ledgerkv/kv/archive/remote v0.0.0-20261231234312-0cc4200125ba
+	github.com/ledgerkv/ledgerkv/kv/etcd v0.0.0-20261231234312-164382c1c031
 	github.com/spf13/cobra v1.10.2
 	github.com/spf13/pflag v1.0.10
 	github.com/stretchr/testify v1.12.1
