@@ -17,6 +17,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/base/disk"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/identity"
+	"github.com/ledgerkv/ledgerkv/internal/harness/tier"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
 	"github.com/ledgerkv/ledgerkv/kv/fsm"
@@ -311,6 +312,7 @@ func TestAnExistingClusterTurnsRestoringOnAndKeepsItsLeaderDuringASlowRestore(t 
 		c := &selfRestoring{t: t}
 		c.Cluster = kvtest.NewWith(t, 3, kvtest.Options{Configure: func(_ int, opts *kv.HostOptions) {
 			opts.Archive = archiving
+			opts.Node.TickInterval = tier.Pick(25*time.Millisecond, 0) // Fewer ticks make the waiting cheap.
 			opts.Node.ImageBytesPerSecond = 64 << 10
 		}})
 		for i := range 24 {

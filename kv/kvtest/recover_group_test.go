@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/client"
+	"github.com/ledgerkv/ledgerkv/internal/harness/tier"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/kvtest"
 	"github.com/ledgerkv/ledgerkv/node"
@@ -40,11 +41,17 @@ func takeSnapshot(t *testing.T, s *kv.Store) {
 	require.NoError(t, snapshot.Close())
 }
 
+// fewerTicks makes waiting cheaper in the short form. The interval divides the default Raft timers.
+func fewerTicks(_ int, opts *kv.HostOptions) {
+	opts.Node.TickInterval = tier.Pick(25*time.Millisecond, 0)
+}
+
 var confirmed = kv.GroupRecovery{Name: "acme", AcceptLoss: true}
 
 func TestAPlacedStoreIsRecoveredAlone(t *testing.T) {
 	for _, opts := range []kvtest.Options{{Engine: kv.BTree}, {Engine: kv.Pebble, Voters: 3}} {
 		synctest.Test(t, func(t *testing.T) {
+			opts.Configure = fewerTicks
 			c := kvtest.NewWith(t, 5, opts)
 			var last kv.Revision
 			loseMajority(t, c, false, func() {
@@ -112,7 +119,7 @@ func TestAPlacedStoreIsRecoveredAlone(t *testing.T) {
 
 func TestGroupsThatCannotBeRecoveredAloneAreRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := kvtest.New(t, 5)
+		c := kvtest.NewWith(t, 5, kvtest.Options{Configure: fewerTicks})
 		create(t, c, kv.NewGroup{Name: "healthy", Nodes: []string{"n1", "n2", "n4"}})
 		loseMajority(t, c, true, func() {})
 		time.Sleep(15 * time.Second)
@@ -143,6 +150,7 @@ func TestAnInterruptedRecoveryOfAGroupLosesNothing(t *testing.T) {
 		failing := "data/recovering/group.tmp"
 		var disk vfs.FS
 		c := kvtest.NewWith(t, 5, kvtest.Options{Configure: func(i int, o *kv.HostOptions) {
+			fewerTicks(i, o)
 			if i == survivor {
 				disk = o.Node.FS
 				o.Node.FS = failingRenames{disk, failing}

@@ -79,7 +79,13 @@ func awaitForgotten(t *testing.T, c *kvtest.Cluster) {
 // slowTicks makes the minutes until a node is forgotten cheap.
 func slowTicks(_ int, opts *kv.HostOptions) {
 	opts.Node.TickInterval = 75 * time.Millisecond
-	opts.Node.ElectionTimeout = 300 * time.Millisecond
+	// A node shortens its ticks unless the timeout is more than four of them.
+	opts.Node.ElectionTimeout = tier.Pick(310*time.Millisecond, 300*time.Millisecond)
+}
+
+// fewerTicks makes waiting cheaper in the short form. The interval divides the default Raft timers.
+func fewerTicks(_ int, opts *kv.HostOptions) {
+	opts.Node.TickInterval = tier.Pick(25*time.Millisecond, 0)
 }
 
 func increment(ctx context.Context, db kv.DB) error {
@@ -150,7 +156,7 @@ func TestHundredsOfGroupsAreHandedOverWithinTheBound(t *testing.T) {
 
 func TestSparesServeLikeVoters(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := kvtest.NewWith(t, 3, kvtest.Options{Voters: 3})
+		c := kvtest.NewWith(t, 3, kvtest.Options{Voters: 3, Configure: fewerTicks})
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		var consumers sync.WaitGroup
 		defer consumers.Wait()
@@ -220,7 +226,11 @@ func TestSparesServeLikeVoters(t *testing.T) {
 
 func TestTheArchiveFollowsReplacedNodes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newBackupTest(t, 3, kvtest.Options{Voters: 3, Configure: smallLogs}, &kv.ArchiveOptions{})
+		configure := func(i int, opts *kv.HostOptions) {
+			smallLogs(i, opts)
+			fewerTicks(i, opts)
+		}
+		b := newBackupTest(t, 3, kvtest.Options{Voters: 3, Configure: configure}, &kv.ArchiveOptions{})
 		var last kv.Index
 		for generation := range 3 {
 			if generation == 1 {
@@ -354,7 +364,7 @@ func TestAClientFollowsReplacedNodes(t *testing.T) {
 }
 
 func testClientFollows(t *testing.T, endpoints []string, idle bool) {
-	c := kvtest.NewWith(t, 3, kvtest.Options{Voters: 3})
+	c := kvtest.NewWith(t, 3, kvtest.Options{Voters: 3, Configure: fewerTicks})
 	remote := c.ClientWith(client.Options{Endpoints: endpoints, Dial: dialDeployment(c)})
 	// The limit allows for dialing the three nodes that have just left, but not for all earlier ones.
 	update := func() { require.NoError(t, increment(within(t, 8*time.Second), remote)) }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/client"
 	"github.com/ledgerkv/ledgerkv/internal/api/once"
+	"github.com/ledgerkv/ledgerkv/internal/harness/tier"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/access"
 	"github.com/ledgerkv/ledgerkv/kv/kvtest"
@@ -101,7 +102,9 @@ func withImplicitSession(t *testing.T, test func(s subject, close func())) {
 	for _, name := range []string{"store", "client"} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				c := kvtest.New(t, 3)
+				c := kvtest.NewWith(t, 3, kvtest.Options{Configure: func(_ int, opts *kv.HostOptions) {
+					opts.Node.TickInterval = tier.Pick(25*time.Millisecond, 0) // Fewer ticks make the waiting cheap.
+				}})
 				db, close := kv.DB(c.Store(0)), func() { c.Stop(0) }
 				if name == "client" {
 					remote := c.Client()
