@@ -15,13 +15,14 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/harness/tier"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/table"
 )
 
 var (
 	pairSeed  = flag.Uint64("pairs.seed", 1, "the first seed of TestPairsOfSchemas")
-	pairSeeds = flag.Uint64("pairs.seeds", 200, "the number of seeds of TestPairsOfSchemas")
+	pairSeeds = flag.Uint64("pairs.seeds", tier.Pick[uint64](100, 200), "the number of seeds of TestPairsOfSchemas")
 )
 
 // The row types of TestPairsOfSchemas. Each field holds a small number in the form that its type allows.
