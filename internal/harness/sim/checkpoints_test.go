@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/ledgerkv/ledgerkv/internal/harness/tier"
 )
 
 // The test runs seeds until the situation has occurred, so it survives a change of what the seeds
@@ -23,11 +25,13 @@ func TestReplicasStartFromCheckpoints(t *testing.T) {
 
 func TestGroupsWithCheckpointsShrinkToOneVoter(t *testing.T) {
 	t.Parallel()
-	for seed := uint64(1); seed <= 50; seed++ {
+	plansLeft := tier.Pick(4, 50)
+	for seed := uint64(1); seed <= 50 && plansLeft > 0; seed++ {
 		p := Draw(seed)
 		if !p.Checkpoints || p.Nodes != 3 || p.Streams.Turnover {
 			continue
 		}
+		plansLeft--
 		p.MinorityFull = false // A full node may become the whole quorum.
 		for i := range 8 {
 			at := p.Length/2 + time.Duration(i)*p.Length/20
