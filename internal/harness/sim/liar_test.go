@@ -174,7 +174,11 @@ func firstFailure(t *testing.T, lie func(*lyingFile)) error {
 		calm, err := play(powerOptions(seed, false, lying(lie)), 0, 0, true)
 		require.NoError(t, err, "without a power cut the lie does not show")
 		for victim := range 3 {
-			for at := 1; at <= calm.servers[victim].disk.Ops(); at += 7 {
+			const stride = 7
+			cuts := (calm.servers[victim].disk.Ops() + stride - 1) / stride
+			first := tier.Pick(30, 0) // Earlier cuts don't show the short form's lie, so they come last.
+			for i := range cuts {
+				at := 1 + (first+i)%cuts*stride
 				if _, err := play(powerOptions(seed, false, lying(lie)), victim, at, true); err != nil {
 					t.Logf("found at seed %d, I/O %d of server %d", seed, at, victim)
 					return err
