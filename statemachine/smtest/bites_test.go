@@ -312,11 +312,20 @@ func mutants() map[string]broken {
 
 func TestEngineKitBites(t *testing.T) {
 	t.Parallel()
+	var cheap, costly []func(testing.TB, Opener)
+	for _, test := range engineTests {
+		switch test.name {
+		case "Image", "ReadersWhileWriting", "Metamorphic":
+			costly = append(costly, test.run)
+		default:
+			cheap = append(cheap, test.run)
+		}
+	}
 	for name, like := range mutants() {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			for _, test := range engineTests {
-				if fails(t, func(tb testing.TB) { test.run(tb, brokenOpener{like}) }) {
+			for _, run := range slices.Concat(cheap, costly) {
+				if fails(t, func(tb testing.TB) { run(tb, brokenOpener{like}) }) {
 					return
 				}
 			}
