@@ -6,10 +6,13 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/ledgerkv/ledgerkv/internal/harness/tier"
 )
 
 func TestPruneKeepsEveryTimeInTheWindow(t *testing.T) {
-	for keep := time.Duration(0); keep < 70*time.Second; keep += 9 * time.Second {
+	for _, seconds := range tier.Pick([]int{0, 9, 45, 63}, []int{0, 9, 18, 27, 36, 45, 54, 63}) {
+		keep := time.Duration(seconds) * time.Second
 		withFixture(t, func(t *testing.T, f *fixture) {
 			f.store.retained = 4
 			for range 6 {
