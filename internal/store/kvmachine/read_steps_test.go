@@ -1,6 +1,7 @@
 package kvmachine_test
 
 import (
+	"bytes"
 	"context"
 	"encoding/binary"
 	"testing"
@@ -97,7 +98,9 @@ func TestRangesAreTheSameInSteps(t *testing.T) {
 					require.NoError(t, err)
 					require.Equal(t, len(want), got.Count, "%+v", opts)
 					for i := range want {
-						require.Equal(t, want[i].Key, got.Items[i].Key, "%+v: item %d", opts, i)
+						if !bytes.Equal(want[i].Key, got.Items[i].Key) {
+							t.Fatalf("%+v: item %d: expected %q, found %q", opts, i, want[i].Key, got.Items[i].Key)
+						}
 					}
 					opts.CountOnly = true
 					counted, err := m.Range(t.Context(), opts)
