@@ -238,7 +238,8 @@ func TestRunInterleavesSystemsAndRounds(t *testing.T) {
 	// Long enough for an election, which a busy machine may bring about.
 	for window := tier.Pick[time.Duration](100, 200) * time.Millisecond; window < 15*time.Second; window *= 4 {
 		var err error
-		r, text, err = run(t, t.Context(), "-window", window.String(), "-warm-up", "20ms", "-scale", "0.01",
+		r, text, err = run(t, t.Context(), "-window", window.String(), "-warm-up", "20ms",
+			"-scale", tier.Pick("0.001", "0.01"),
 			"-workloads", "put", "-workers", "1", "-shapes", "three-nodes,one-node", "-runs", "2")
 		require.NoError(t, err, text)
 		if len(r.Problems) == 2 {
