@@ -254,7 +254,10 @@ func (a *Archiver) announceAndBackUp(ctx context.Context, source *runSource) err
 	stop := a.announce(ctx, &source.copying)
 	defer stop()
 	err := a.backup(ctx, source)
-	if awaited && err != nil && time.Since(began) >= busyAfter {
+	// A replica that is too far behind to copy anything has announced nothing, and may lead later.
+	copying := source.copying.Load()
+	announced := copying != nil && len(*copying) > 0 && time.Since(began) >= busyAfter
+	if awaited && announced && err != nil {
 		a.failedFirstBackups++
 	}
 	return err

@@ -42,7 +42,7 @@ func (a *Archiver) watchFirstBackup(ctx context.Context) {
 		if !missing {
 			break
 		}
-		if running || !a.knowsLeader() {
+		if running || !a.knowsLeader() || a.isCatchingUp() {
 			giveUpAt = time.Now().Add(firstBackupPatience)
 		}
 		if time.Now().After(giveUpAt) {
@@ -64,6 +64,16 @@ func (a *Archiver) knowsLeader() bool {
 		}
 	}
 	return false
+}
+
+// isCatchingUp reports whether the first group has yet to apply the restored log. No backup can begin before that.
+func (a *Archiver) isCatchingUp() bool {
+	g := a.firstGroup()
+	if g == nil {
+		return false
+	}
+	term, err := g.Ledger().TermAt(g.Applied())
+	return g.Serving() != nil || (err == nil && term <= a.host.Node.Timeline())
 }
 
 // lookForFirstBackup reports whether the first backup may be missing, and whether a node has announced one.
