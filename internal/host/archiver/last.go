@@ -56,15 +56,16 @@ func (a *Archiver) reportLastBackup(err error) {
 // checkOut takes the last backup, and then records that the node has closed cleanly.
 func (a *Archiver) checkOut(ctx context.Context, asOf time.Time) {
 	defer a.tasks.Wait()
+	p := &a.presence
+	stopRenewing := p.renewWhileClosing(ctx)
 	err := a.lastBackup(ctx, asOf)
+	stopRenewing()
 	if err != nil && ctx.Err() == nil && !errors.Is(err, errReplaced) {
 		a.reportLastBackup(err)
 	}
 	if err != nil {
 		return
 	}
-	p := &a.presence
-	<-p.done
 	for _, h := range a.holds {
 		if p.mayHaveAcknowledged(h.group) > max(h.group.Committed(), h.archived) {
 			return // The backup may lack writes from before a crash.

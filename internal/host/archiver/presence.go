@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -269,6 +270,27 @@ func (p *presence) write(ctx context.Context, v witness.View, closed bool) error
 		p.stale = false
 	}
 	return err
+}
+
+// renewWhileClosing keeps writing the record after the job has ended, until stop is called. Otherwise empty replicas
+// could take a slow last backup for a crash, and restore without it. stop also waits for the job.
+func (p *presence) renewWhileClosing(ctx context.Context) (stop func()) {
+	renewing, cancel := context.WithCancel(ctx)
+	var renewer sync.WaitGroup
+	renewer.Go(func() {
+		<-p.done
+		if p.own.Time.IsZero() || p.replaced.Load() {
+			return // No restore waits for this node.
+		}
+		for clock.Sleep(renewing, p.pollInterval()) == nil {
+			// stop doesn't cancel a write, which could then overtake recordClose. The backup reports a failing archive.
+			_ = p.write(ctx, p.node.View(), false)
+		}
+	})
+	return func() {
+		cancel()
+		renewer.Wait()
+	}
 }
 
 // recordClose records that the node has closed. REQUIRES: it is drained, and its last backup has succeeded.

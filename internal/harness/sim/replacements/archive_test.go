@@ -70,6 +70,7 @@ func (s storage) Delete(ctx context.Context, name string) error {
 }
 
 func (s storage) Get(ctx context.Context, name string) (data []byte, err error) {
+	_ = clock.Sleep(ctx, time.Duration(s.user.side.readTime.Load())) // The request reports an ended context.
 	var found bool
 	if err := s.request(ctx, func() { data, found = s.files[name] }); err != nil {
 		return nil, err
@@ -84,6 +85,7 @@ func (s storage) Get(ctx context.Context, name string) (data []byte, err error) 
 }
 
 func (s storage) List(ctx context.Context, dir string) (names []string, err error) {
+	_ = clock.Sleep(ctx, time.Duration(s.user.side.readTime.Load())) // The request reports an ended context.
 	err = s.request(ctx, func() {
 		for name := range s.files {
 			if dir == "" || strings.HasPrefix(name, dir+"/") {

@@ -9,6 +9,24 @@ import (
 
 func TestAStopRightAfterARestoreLosesNothing(t *testing.T) { playOnce(t, (*run).stopAfterSlowBackup) }
 
+func TestARestoreWaitsForASlowLastBackup(t *testing.T) {
+	playOnce(t, func(r *run) {
+		r.idle.Store(false)
+		old := r.bootstrap()
+		r.network.divide(true)
+		fresh := r.newSide("new", serviceName, firstSecret, 3)
+		r.deploy(fresh)
+		time.Sleep(startTime)
+		old[0].side.readTime.Store(int64(3 * time.Second))
+		if err := r.order(old[0]); err != nil {
+			t.Error(err)
+		}
+		r.close(old)
+		r.alive.Store(nil)
+		r.expectService(fresh, startTime+crashTime)
+	})
+}
+
 func TestARestoredClusterServesIfItsBackupsFail(t *testing.T) {
 	playOnce(t, func(r *run) {
 		old := r.bootstrap()

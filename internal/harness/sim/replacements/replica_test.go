@@ -29,6 +29,8 @@ type side struct {
 
 	// snapshotTime is how long it takes to copy a snapshot to the archive.
 	snapshotTime time.Duration
+	// readTime is how long each read of the archive takes, in nanoseconds.
+	readTime atomic.Int64
 	// refusedFiles, if set, is in the names of the files that the side can't write.
 	refusedFiles atomic.Pointer[string]
 
