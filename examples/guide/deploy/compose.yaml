@@ -11,6 +11,6 @@ services:
     volumes: [/data, orders-archive:/archive]
     ports: ["127.0.0.1::8080"]
     restart: unless-stopped
-    stop_grace_period: 30s
+    stop_grace_period: 90s
 volumes:
   orders-archive: {external: true}  # so that "down --volumes" keeps it

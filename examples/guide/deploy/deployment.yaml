@@ -8,6 +8,7 @@ spec:
   template:
     metadata: {labels: {app: orders}}
     spec:
+      terminationGracePeriodSeconds: 90  # for a slow last backup
       securityContext:
         runAsNonRoot: true
         runAsUser: 65532
