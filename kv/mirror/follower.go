@@ -161,7 +161,10 @@ func (f *follower[K, V]) readPage() error {
 	if err != nil {
 		return fmt.Errorf("loading the keys: %w", err)
 	}
-	if err := l.gauge.Add(0, paging.Size(page.Items)+len(page.Items)*model.ItemOverheadBytes); err != nil {
+	if page.More { // The last page is in memory already, so refusing it would save nothing.
+		err = l.gauge.Add(0, paging.Size(page.Items)+len(page.Items)*model.ItemOverheadBytes)
+	}
+	if err != nil {
 		if f.mirror.current.Load().tree != nil { // The keys have fitted before, so the shortage may pass.
 			f.tree = nil
 			return fmt.Errorf("reloading the keys: %w", err)
