@@ -8,6 +8,8 @@ import (
 	"iter"
 	"slices"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/once"
+	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/kv/txn"
 )
@@ -40,7 +42,7 @@ func (b *bulk) committed(rows int) {
 // Load puts any number of rows, in a series of transactions, and returns how many it has stored. It holds one batch
 // in memory, and the sequence may reuse its memory for the next row. Others can read and write meanwhile, and see
 // each row together with its index entries. [NextID] stays above the loaded keys, even if their rows are deleted.
-// That takes one more key, which Load leaves out if a quota refuses it.
+// That takes one more key, which Load leaves out if a quota or the user's rights refuse it.
 //
 // Load stops at the first row that Put would refuse, and the rows before that one are stored. After kv.ErrUncertain,
 // one more batch may have been stored. To finish after any failure or a crash, load the same rows again.
@@ -100,7 +102,9 @@ func (l *loader) load(ctx context.Context, rows iter.Seq2[encodedRow, error]) er
 // flush stores the waiting rows, up to the first that is refused.
 func (l *loader) flush(ctx context.Context) error {
 	err := l.store(ctx, true)
-	if errors.Is(err, model.ErrQuota) { // The counter's key must not keep a full store from replacing rows.
+	// The counter's key must not stop a load into a full store, or by a user who may write only rows.
+	denied := errors.Is(err, fault.ErrPermanent) && !errors.Is(err, once.ErrUncertain)
+	if denied || errors.Is(err, model.ErrQuota) {
 		return l.store(ctx, false)
 	}
 	return err

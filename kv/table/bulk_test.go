@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/client"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/kv/table"
@@ -297,12 +298,14 @@ func TestNoLoadedKeyIsGeneratedAgain(t *testing.T) {
 	})
 }
 
-func TestLoadNeedsNoSpaceForTheCounter(t *testing.T) {
-	onStore(t, func(t *testing.T, ctx context.Context, store *kv.Store) {
-		flags := table.New[int, bool]("flags").On(refuseWrite(store, "flags/last-id", kv.ErrQuota))
-		loaded, err := flags.Load(ctx, slices.All([]bool{true, false, true}), table.BulkOptions{})
-		require.NoError(t, err)
-		require.Equal(t, 3, loaded)
-		require.Len(t, dump(t, store, "flags/row/"), 3)
-	})
+func TestLoadNeedsNoSpaceOrRightForTheCounter(t *testing.T) {
+	for _, refusal := range []error{kv.ErrQuota, client.ErrDenied} {
+		onStore(t, func(t *testing.T, ctx context.Context, store *kv.Store) {
+			flags := table.New[int, bool]("flags").On(refuseWrite(store, "flags/last-id", refusal))
+			loaded, err := flags.Load(ctx, slices.All([]bool{true, false, true}), table.BulkOptions{})
+			require.NoError(t, err)
+			require.Equal(t, 3, loaded)
+			require.Len(t, dump(t, store, "flags/row/"), 3)
+		})
+	}
 }
