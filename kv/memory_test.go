@@ -124,6 +124,7 @@ func TestStreamsAndLeasesDoNotOutgrowTheMemory(t *testing.T) {
 	for _, engine := range []kv.EngineKind{kv.BTree, kv.Pebble} {
 		c := kvtest.NewWith(t, 2, kvtest.Options{Engine: engine, Configure: func(_ int, opts *kv.HostOptions) {
 			opts.MemoryLimit = smallMemory
+			opts.Node.ElectionTimeout = 10 * time.Second // A busy machine must not cost the leader.
 		}})
 		ctx, db := t.Context(), c.Store(1-c.Leader())
 		change := func(round int, op func(stream string) model.Op) error {
