@@ -45,6 +45,8 @@ type health struct {
 	failures      atomic.Int64 // total number of such failures
 	retryingReads atomic.Int64 // writers that wait until they can read
 
+	abandoned atomic.Bool // set once nobody waits for Pebble's Open any more
+
 	stopping chan struct{} // closed by Stop, which ends all waits for the disk
 	closing  chan struct{} // closed when the store begins to close
 
@@ -283,7 +285,7 @@ func (h *health) Errorf(format string, args ...any) {
 
 // Fatalf is called where Pebble expects the process to exit: a write of its manifest failed,
 // leaving the file's contents unknown, or an invariant is broken. Fatalf stops the store instead,
-// and with it all writes to its directory.
+// and with it all writes to its directory. It blocks if Open was abandoned.
 func (h *health) Fatalf(format string, args ...any) {
 	stop := &fatalError{message: fmt.Sprintf(format, args...)}
 	for _, arg := range args {
@@ -292,6 +294,10 @@ func (h *health) Fatalf(format string, args ...any) {
 		}
 	}
 	_ = h.fail(stop)
+	if h.abandoned.Load() {
+		// Pebble repeats a flush without output at once, and makes no write at which disk.gate could stop it.
+		<-h.closing
+	}
 }
 
 // fatalError is an error that Pebble reported through Fatalf.
