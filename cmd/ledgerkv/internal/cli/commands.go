@@ -17,14 +17,21 @@ import (
 func init() { cobra.MousetrapHelpText = "" }
 
 // commands builds the cobra commands for the verbs: "log append" is the subcommand append of log.
-func (p *Program) commands(s *Streams) *cobra.Command {
+// If args begin with a verb, it leaves out those with another first word.
+func (p *Program) commands(s *Streams, args []string) *cobra.Command {
 	root := &cobra.Command{Use: p.Name, SilenceErrors: true, SilenceUsage: true}
 	root.SetOut(s.Out)
 	root.SetErr(s.Err)
 	root.SetFlagErrorFunc(explain)
 	root.SetHelpFunc(func(cmd *cobra.Command, _ []string) { p.mainHelp(p.verbsBelow(cmd), s.Out) })
+	// Defining the flags of all verbs would take longer than most commands do.
+	isChosen := func(v Verb) bool { return len(args) > 0 && strings.HasPrefix(v.Name+" ", args[0]+" ") }
+	all := !slices.ContainsFunc(p.Verbs, isChosen) || args[0] == "help"
 	for i := range p.Verbs {
 		v := &p.Verbs[i]
+		if !all && !isChosen(*v) {
+			continue
+		}
 		parent := root
 		if first, _, two := strings.Cut(v.Name, " "); two {
 			if parent, _, _ = root.Find([]string{first}); parent == root {

@@ -88,7 +88,7 @@ type Program struct {
 // Run executes a command line, without the program's name, and returns the exit status. Errors are
 // written to Streams.Err.
 func (p *Program) Run(ctx context.Context, args []string, s Streams) int {
-	root := p.commands(&s)
+	root := p.commands(&s, args)
 	cmd, line, err := root, args, error(nil)
 	switch last := len(args) - 1; {
 	case last > 0 && strings.HasPrefix(args[0], cobra.ShellCompRequestCmd):
