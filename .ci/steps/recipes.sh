@@ -26,7 +26,7 @@ kubernetes_control_plane() {
 		go_test -run TestKubernetes -v .
 }
 
-# kubernetes_pods SETTING... runs a cluster for each setting of DNS, all at once.
+# kubernetes_pods SETTING... runs a cluster for each setting of DNS, one after another.
 kubernetes_pods() {
 	say "the guide's StatefulSet and Deployment, and the chart, run as pods under load"
 	need_containers || return 0
@@ -41,8 +41,8 @@ kubernetes_pods() {
 	await_sandboxes
 	for dns in "$@"; do
 		sandbox --user "$logs/$dns" .ci/kubernetes "$dns" "$tmp/images.tar" "${drill[@]}" -on kubernetes -label "$dns"
+		await_sandboxes
 	done
-	await_sandboxes
 	rm -r "$logs"
 }
 

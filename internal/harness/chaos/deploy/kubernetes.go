@@ -51,8 +51,8 @@ type namespace struct {
 func kubernetesRecipes() []recipe {
 	return []recipe{
 		guideRecipe("statefulset", "statefulset", "", 1),
-		guideRecipe("deployment", "deployment", "", 10),
-		guideRecipe("deployment-limited", "deployment", "cpu: 200m", 10),
+		guideRecipe("deployment", "deployment", "", 5),
+		guideRecipe("deployment-limited", "deployment", "cpu: 200m", 5),
 		chartRecipe(),
 	}
 }
