@@ -62,7 +62,7 @@ concurrent=(./node/... ./ledger ./statemachine/pebble ./kv ./kv/{coord,stream,tx
 # Both forms omit code with one goroutine (the core, the simulator, parsers), the benchmark, and the
 # tests whose programs are built without the detector (chaos, TestEveryOrder). The short form also omits
 # the tests that repeat one scenario for each point of failure, that spend minutes of virtual time on refused
-# connections, or that repeat a scenario on Pebble or with random faults.
+# connections, that repeat a scenario on Pebble or with random faults, or that fill a disk or the memory.
 step_race() {
 	say "the short tests under the race detector"
 	need_c_compiler || return 0
@@ -80,6 +80,9 @@ step_race() {
 		skip+='|UnderRandomFaults|PeriodicUnderFaults|RolloutUnderFaults|HistoryExpiresAcrossRestarts'
 		skip+='|ServedForLong|FencedUntil|OutwaitADNSCache|NeverTakesItsArchive|AKillWhileAnEngineIsFilled'
 		skip+='|AnIdleOwner|RenewalsAlone|InheritsAnArchive|AScanCosts'
+		skip+='|Bootstrap|Fence|Founder|AnotherSecret|SpaceForAPin|HostNamesStay|OlderRelease|GrowsAndMovesOn'
+		skip+='|RotatesASecret|OnlyIfTheLogIsLong|ALargeStore|Fills|FillEvery|FullDisk|FullMember|Memory'
+		skip+='|OldMessages|ItsSpace|WithinThreeTimes|ShrinkingToOneVoter|ReadOnlyStore|StoppingTwoNodes'
 		skip+='|./^pebble$' # Last, because it matches every test in part, which hides later alternatives.
 		shuffle=1
 	fi
@@ -141,7 +144,7 @@ step_installation() {
 	if [ -n "$long" ]; then
 		.ci/install
 	else
-		.ci/install binary embedding
+		.ci/install embedding
 	fi
 }
 
