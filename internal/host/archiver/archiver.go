@@ -127,11 +127,7 @@ func (a *Archiver) Start() bool {
 		for open := a.host.Closing; open.Err() == nil; {
 			a.runInRole(open)
 		}
-		select {
-		case asOf := <-a.drained:
-			a.checkOut(ctx, asOf)
-		case <-ctx.Done():
-		}
+		a.checkOut(ctx)
 		return nil
 	})
 	return a.host.Closing.Err() == nil // Otherwise the job may not have started.

@@ -53,12 +53,18 @@ func (a *Archiver) reportLastBackup(err error) {
 	a.log.Error("the last backup has failed, so the archive may lack the latest writes", "err", err)
 }
 
-// checkOut takes the last backup, and then records that the node has closed cleanly.
-func (a *Archiver) checkOut(ctx context.Context, asOf time.Time) {
+// checkOut takes the last backup when Finish asks for it, and then records that the node has closed cleanly.
+func (a *Archiver) checkOut(ctx context.Context) {
 	defer a.tasks.Wait()
 	p := &a.presence
 	stopRenewing := p.renewWhileClosing(ctx)
-	err := a.lastBackup(ctx, asOf)
+	var err error
+	select {
+	case asOf := <-a.drained:
+		err = a.lastBackup(ctx, asOf)
+	case <-ctx.Done():
+		err = ctx.Err()
+	}
 	stopRenewing()
 	if err != nil && ctx.Err() == nil && !errors.Is(err, errReplaced) {
 		a.reportLastBackup(err)

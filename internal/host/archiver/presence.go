@@ -264,7 +264,8 @@ func (p *presence) write(ctx context.Context, v witness.View, closed bool) error
 		Version: recordVersion, Node: n.ID(), Time: time.Now(), Members: v.Members, Index: v.Index,
 		Secrets: secretsOf(a.host.Settings.TLS), Poll: p.pollInterval(), Closed: closed, Last: p.own.Last,
 	}
-	err := putJSON(ctx, a.opts.Storage, keyOf(n).recordName(n.ID()), next)
+	// This has its own time limit, and must not make the last backup look stuck.
+	err := putJSON(ctx, a.storage.storage, keyOf(n).recordName(n.ID()), next)
 	if err == nil {
 		p.own = next
 		p.stale = false
@@ -279,12 +280,13 @@ func (p *presence) renewWhileClosing(ctx context.Context) (stop func()) {
 	var renewer sync.WaitGroup
 	renewer.Go(func() {
 		<-p.done
-		if p.own.Time.IsZero() || p.replaced.Load() {
-			return // No restore waits for this node.
+		v := p.node.View()
+		if p.own.Time.IsZero() || p.replaced.Load() || (v.Leaderless && v.Newcomer) {
+			return // This node is no sign of a cluster that could serve.
 		}
 		for clock.Sleep(renewing, p.pollInterval()) == nil {
-			// stop doesn't cancel a write, which could then overtake recordClose. The backup reports a failing archive.
-			_ = p.write(ctx, p.node.View(), false)
+			// A canceled write could land after recordClose, so stop waits for it.
+			_ = p.write(ctx, p.node.View(), false) // The backup reports a failing archive.
 		}
 	})
 	return func() {
