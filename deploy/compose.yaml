@@ -19,7 +19,7 @@ x-node: &node
     - --peer=0.0.0.0:7412
     - --admin=0.0.0.0:7413
   restart: unless-stopped
-  stop_grace_period: 60s
+  stop_grace_period: 90s
   read_only: true
   cap_drop: [ALL]
 

@@ -50,7 +50,7 @@ spec:
     metadata:
       labels: {app: ledgerkv}
     spec:
-      terminationGracePeriodSeconds: 60
+      terminationGracePeriodSeconds: 90
       securityContext:
         runAsNonRoot: true
         runAsUser: 10001

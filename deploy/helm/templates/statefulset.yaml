@@ -22,7 +22,7 @@ spec:
         checksum/settings: {{ print (include "ledgerkv.settings" .) .Values.tls.sharedCertificate | sha256sum | quote }}
         {{- with .Values.podAnnotations }}{{ toYaml . | nindent 8 }}{{ end }}
     spec:
-      terminationGracePeriodSeconds: 60   # a node hands over its vote and leadership, and archives its last writes
+      terminationGracePeriodSeconds: 90   # a node hands over its vote and leadership, and archives its last writes
       {{- include "ledgerkv.pod" . | nindent 6 }}
       {{- if $certificates }}
       hostAliases: [{ip: 127.0.0.1, hostnames: [{{ $self }}]}]
