@@ -155,8 +155,8 @@ func (p *periodic) run(ctx context.Context) error {
 func (p *periodic) advance(ctx context.Context) (last, now time.Time, err error) {
 	last, now, err = p.update(ctx, true)
 	full := errors.Is(err, model.ErrQuota)
-	denied := errors.Is(err, fault.ErrPermanent) && !errors.Is(err, errBadJob) && !errors.Is(err, errBadTick)
-	if !full && !denied && !errors.Is(err, model.ErrTooLarge) {
+	permanent := errors.Is(err, fault.ErrPermanent) && !errors.Is(err, errBadJob) && !errors.Is(err, errBadTick)
+	if !full && !permanent && !errors.Is(err, model.ErrTooLarge) {
 		return last, now, err
 	}
 	// Limits and rights that suffice for release 0.5 must not stop the job, and the tick's key alone prevents repeats.

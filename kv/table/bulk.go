@@ -103,8 +103,8 @@ func (l *loader) load(ctx context.Context, rows iter.Seq2[encodedRow, error]) er
 func (l *loader) flush(ctx context.Context) error {
 	err := l.store(ctx, true)
 	// The counter's key must not stop a load into a full store, or by a user who may write only rows.
-	denied := errors.Is(err, fault.ErrPermanent) && !errors.Is(err, once.ErrUncertain)
-	if denied || errors.Is(err, model.ErrQuota) {
+	permanent := errors.Is(err, fault.ErrPermanent) && !errors.Is(err, once.ErrUncertain)
+	if permanent || errors.Is(err, model.ErrQuota) {
 		return l.store(ctx, false)
 	}
 	return err
