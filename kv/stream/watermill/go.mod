@@ -4,7 +4,7 @@ go 1.26.0
 
 require (
 	github.com/ThreeDotsLabs/watermill v1.5.3
-	github.com/ledgerkv/ledgerkv v0.0.0-20261231234257-b4531d11d491
+	github.com/ledgerkv/ledgerkv v0.0.0-20270101014852-bef262acb877
 	github.com/sony/gobreaker v1.0.0
 	github.com/stretchr/testify v1.12.1
 )
