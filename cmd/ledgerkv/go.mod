@@ -5,9 +5,9 @@ go 1.26.0
 require (
 	filippo.io/age v1.3.2
 	github.com/go-logr/logr v1.4.4
-	github.com/ledgerkv/ledgerkv v0.0.0-20261231234257-b4531d11d491
-	github.com/ledgerkv/ledgerkv/kv/archive/remote v0.0.0-20261231234312-0cc4200125ba
-	github.com/ledgerkv/ledgerkv/kv/etcd v0.0.0-20261231234312-164382c1c031
+	github.com/ledgerkv/ledgerkv v0.0.0-20270101014852-bef262acb877
+	github.com/ledgerkv/ledgerkv/kv/archive/remote v0.0.0-20270101015132-b4e9e26ecd32
+	github.com/ledgerkv/ledgerkv/kv/etcd v0.0.0-20270101015131-93ce82dbbc55
 	github.com/spf13/cobra v1.10.2
 	github.com/spf13/pflag v1.0.10
 	github.com/stretchr/testify v1.12.1
