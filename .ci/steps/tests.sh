@@ -59,6 +59,13 @@ step_library() {
 concurrent=(./node/... ./ledger ./statemachine/pebble ./kv ./kv/{coord,stream,txn,watch} ./kv/mirror/... ./client
 	./internal/api/{budget,once,rpc,txscope} ./internal/base/{fs/journal,logqueue} ./internal/store/{history,turns})
 
+# This compiles for the step race while the tests before it wait. Without a C compiler, that step installs one.
+step_race-build() {
+	say "the packages of the step race compile"
+	command -v "$(go env CC | cut -d' ' -f1)" >/dev/null || return 0
+	CGO_ENABLED=1 go list -race -export -test "${concurrent[@]}" >/dev/null
+}
+
 # Both forms omit code with one goroutine (the core, the simulator, parsers), the benchmark, and the
 # tests whose programs are built without the detector (chaos, TestEveryOrder). The short form also omits
 # the tests that repeat one scenario for each point of failure, that spend minutes of virtual time on refused
