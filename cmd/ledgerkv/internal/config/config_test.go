@@ -339,6 +339,19 @@ func TestCertificatesFromTheEnvironment(t *testing.T) {
 	require.Equal(t, &config.TLS{Cert: variable, Key: given, CA: "file"}, c.TLS)
 }
 
+func TestBootstrapWaitFromTheEnvironmentIsOnlyADefault(t *testing.T) {
+	var f config.Flags
+	f.Define(flag.NewFlagSet("server", flag.ContinueOnError))
+	t.Setenv("LEDGERKV_SERVER_BOOTSTRAP_WAIT", "20s")
+	for inFile, want := range map[time.Duration]time.Duration{0: 20 * time.Second, time.Minute: time.Minute} {
+		c := config.Config{BootstrapWait: config.Duration(inFile)}
+		require.NoError(t, f.Apply(&c))
+		require.EqualValues(t, want, c.BootstrapWait)
+	}
+	t.Setenv("LEDGERKV_SERVER_BOOTSTRAP_WAIT", "20")
+	require.ErrorContains(t, f.Apply(new(config.Config)), "expected a duration")
+}
+
 // FuzzDecode: reading never panics, and what it takes can be written and read again.
 func FuzzDecode(f *testing.F) {
 	for _, seed := range []string{

@@ -36,6 +36,9 @@ type Flags struct {
 // zoneVariable is for platforms that give each replica the same command line.
 const zoneVariable = "LEDGERKV_SERVER_ZONE"
 
+// bootstrapWaitVariable is for a chart that also runs release 0.5, which refuses the flag and the setting.
+const bootstrapWaitVariable = "LEDGERKV_SERVER_BOOTSTRAP_WAIT"
+
 // boolValue is a flag that is true, false or unset. If it is unset, the file's setting applies.
 type boolValue struct{ given *bool }
 
@@ -172,6 +175,13 @@ func (f *Flags) Apply(c *Config) error {
 	c.Zone = cmp.Or(f.zone, os.Getenv(zoneVariable), c.Zone)
 	if f.engine != "" {
 		c.Engine = kv.EngineKind(f.engine)
+	}
+	if text := os.Getenv(bootstrapWaitVariable); text != "" && c.BootstrapWait == 0 {
+		wait, err := time.ParseDuration(text)
+		if err != nil {
+			return fmt.Errorf("$%s: expected a duration such as 35s, found %q", bootstrapWaitVariable, text)
+		}
+		c.BootstrapWait = Duration(wait)
 	}
 	for _, d := range []struct {
 		from time.Duration
