@@ -2,9 +2,11 @@ package archiver
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/clock"
+	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 )
 
 // This file keeps an automatically restored cluster unready until its first backup is complete. That backup copies
@@ -72,8 +74,11 @@ func (a *Archiver) isCatchingUp() bool {
 	if g == nil {
 		return false
 	}
+	if err := g.Serving(); err != nil {
+		return errors.Is(err, fault.ErrCatchingUp) // A replica that has failed won't get there.
+	}
 	term, err := g.Ledger().TermAt(g.Applied())
-	return g.Serving() != nil || (err == nil && term <= a.host.Node.Timeline())
+	return err == nil && term <= a.host.Node.Timeline()
 }
 
 // lookForFirstBackup reports whether the first backup may be missing, and whether a node has announced one.
