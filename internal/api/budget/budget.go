@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"math"
 	"runtime"
 	"slices"
 	"sync"
@@ -46,9 +47,14 @@ type Budget struct {
 	maxAnswer atomic.Int64
 	// loads has a token for each running call of Load, and diskReads for each of FromDisk.
 	loads, diskReads chan struct{}
+	// measure is the function of FitTo, or nil. fittedAt is when it was last called.
+	measure  func() int64
+	fittedAt atomic.Pointer[time.Time]
 
-	mu    sync.Mutex
-	size  int
+	mu   sync.Mutex
+	size int
+	// free is the memory that the stores leave.
+	free  int
 	pools [kinds]pool
 	conns map[*Conn]struct{}
 	// reaping is set while a check for slow connections is scheduled.
@@ -80,7 +86,7 @@ type claim struct {
 // New returns a budget of size bytes, or of DefaultBytes if size is 0. Requests get a quarter of it
 // and answers the rest. Streams may take two thirds of the size in addition.
 func New(size int) *Budget {
-	b := &Budget{conns: map[*Conn]struct{}{}, loads: make(chan struct{}, maxLoads)}
+	b := &Budget{conns: map[*Conn]struct{}{}, loads: make(chan struct{}, maxLoads), free: math.MaxInt}
 	b.diskReads = make(chan struct{}, max(minDiskReads, 4*runtime.GOMAXPROCS(0)))
 	b.Resize(size)
 	return b
@@ -91,11 +97,17 @@ func New(size int) *Budget {
 func (b *Budget) Resize(size int) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	size = cmp.Or(size, DefaultBytes)
-	b.size = size
+	b.size = cmp.Or(size, DefaultBytes)
+	b.sizePools()
+}
+
+// sizePools divides the budget. REQUIRES: mu.
+func (b *Budget) sizePools() {
+	size := b.size
+	forRequests := max(b.free/requestShare, leastRequests)
 	for k, to := range [kinds]pool{
-		requests: {size: size / 4, share: size / 6},
-		answers:  {size: size - size/4, share: size / 6},
+		requests: {size: min(size/4, forRequests), share: min(size/6, forRequests/3*2)},
+		answers:  {size: min(size-size/4, b.free), share: min(size/6, b.free/4)},
 		streams:  {size: size / 3 * 2, share: size / 3},
 		waiting:  {size: size / 8, share: size / 12},
 	} {
@@ -266,7 +278,11 @@ func (busyError) Unwrap() error { return raft.ErrBusy }
 // tooLarge counts and returns the refusal of an answer that could never fit. REQUIRES: mu.
 func (b *Budget) tooLarge() error {
 	b.refusals++
+	setting := "memory_budget"
+	if b.pools[answers].size == b.free {
+		setting = "the node's memory limit"
+	}
 	return &model.InvalidError{Field: "answer", Err: model.ErrTooLarge, Problem: fmt.Sprintf(
 		"it needs more than the %d MiB that the node's memory budget has for answers: "+
-			"read in pages, or raise memory_budget", b.pools[answers].size>>20)}
+			"read in pages, or raise %s", b.pools[answers].size>>20, setting)}
 }

@@ -266,3 +266,20 @@ func TestResizeServesWaitingRequests(t *testing.T) {
 		requireUnused(t, b)
 	})
 }
+
+func TestThePoolsFitTheFreeMemory(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var free int64
+		b := budget.New(0)
+		b.FitTo(func() int64 { return free })
+		for _, c := range []struct{ free, requests, answers int }{{60, 10, 60}, {1, 4, 12}, {0, 48, 144}, {999, 48, 144}} {
+			free = int64(c.free * mib)
+			hold := b.Conn(func() {}).Hold(1)
+			require.True(t, hold.TryReserve(12*mib), "the largest put always fits")
+			hold.Release()
+			require.Equal(t, c.requests*mib, b.Stats().Size["requests"])
+			require.Equal(t, c.answers*mib, b.Stats().Size["answers"])
+			time.Sleep(time.Second)
+		}
+	})
+}

@@ -46,6 +46,7 @@ func (h *Hold) lock() *Budget {
 
 // TryReserve is Reserve without waiting.
 func (h *Hold) TryReserve(bytes int) bool {
+	h.conn.budget.fit()
 	b := h.lock()
 	defer b.mu.Unlock()
 	return b.try(h, requests, min(Overhead+bytes, b.pools[requests].size))
@@ -55,6 +56,7 @@ func (h *Hold) TryReserve(bytes int) bool {
 // occupied is what the request takes meanwhile. It fails with ErrBusy or ctx's error, and then holds
 // nothing. A request that is larger than the pool takes all of it.
 func (h *Hold) Reserve(ctx context.Context, bytes, occupied int) error {
+	h.conn.budget.fit()
 	b := h.lock()
 	defer b.mu.Unlock()
 	bytes = min(Overhead+bytes, b.pools[requests].size)

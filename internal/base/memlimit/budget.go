@@ -75,6 +75,19 @@ func (b *Budget) Tables() int64 { return b.tables.Load() }
 // Drawn returns what the claims use now, and what Draw has counted. Data must fit beside it.
 func (b *Budget) Drawn() Amount { return Amount{Heap: b.heap.Load(), Outside: b.outside.Load()} }
 
+// Free returns what the data and the caches leave for brief allocations, but at least 1. It returns 0 unless the process
+// would be killed at a limit. It takes some system calls.
+func (b *Budget) Free() int64 {
+	limits := b.Limits()
+	if limits.Process == 0 {
+		return 0
+	}
+	live, history := b.Data()
+	const overhead = 28 << 20    // the program's code, the runtime, and a node's buffers
+	margin := limits.Process / 8 // The heap's limit is soft, and leaves this much unused.
+	return max(limits.HeapBeside(b.Drawn())+margin-overhead-live-history, 1)
+}
+
 // Claims returns the number of claims that are not released.
 func (b *Budget) Claims() int { return int(b.claims.Load()) }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/internal/api/session"
 	"github.com/ledgerkv/ledgerkv/internal/base/clock"
+	"github.com/ledgerkv/ledgerkv/internal/base/memlimit"
 	"github.com/ledgerkv/ledgerkv/internal/serve/monitor"
 	"github.com/ledgerkv/ledgerkv/internal/serve/observe"
 	"github.com/ledgerkv/ledgerkv/kv"
@@ -86,6 +87,7 @@ type Service struct {
 // New returns a Service.
 func New(opts Options) *Service {
 	s := &Service{opts: opts, hasher: newHasher(), Budget: budget.New(int(opts.MemoryBudget))}
+	s.Budget.FitTo(memlimit.BudgetFor(0).Free)
 	s.observer = observerOf(opts.Host)
 	opts.Monitor.SetBudget(s.Budget)
 	s.recorded.Store(int32(readUsersFile(opts.Dir)))

@@ -8,6 +8,7 @@ import (
 	"io"
 	"maps"
 	"slices"
+	"unsafe"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/budget"
 	"github.com/ledgerkv/ledgerkv/kv/access"
@@ -74,7 +75,8 @@ func (m *Machine) metadata(ctx context.Context, hold *budget.Hold) (*metadata, e
 	if m.failed != nil {
 		return nil, m.failed
 	}
-	if !hold.Charge(len(m.leases.byID)+len(m.streams.byName), 0) {
+	size := len(m.leases.byID)*int(unsafe.Sizeof(leaseCopy{})) + len(m.streams.byName)*int(unsafe.Sizeof(streamCopy{}))
+	if !hold.Charge(size/budget.ItemBytes+1, 0) { // The copy is not encoded, so it counts once.
 		return nil, nil
 	}
 	state := &metadata{clock: m.leases.clock, access: m.Access(), uses: m.quotaUse(0), streams: m.streams.copy()}
