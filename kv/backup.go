@@ -10,6 +10,7 @@ import (
 	"slices"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/backup"
+	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/node"
 )
 
@@ -39,8 +40,9 @@ func (s *Store) Backup(ctx context.Context, w io.Writer) error {
 		return err
 	}
 	extras := backup.Extras{Access: state, StreamsOmitted: len(list.Streams) > 0}
-	extras.Leases = func(context.Context, Revision) ([]LeaseStatus, bool, error) {
-		return s.replica.Current().Leases(), true, nil // This replica is at least as new as the keys.
+	extras.Leases = func(ctx context.Context, _ Revision) ([]LeaseStatus, bool, error) {
+		all, err := kvmachine.CurrentLeases(ctx, s.replica) // This replica is at least as new as the keys.
+		return all, true, err
 	}
 	if _, err = backup.Write(ctx, s, Linearizable, extras, w); err == nil && extras.StreamsOmitted {
 		s.warn("the store has streams, which the backup does not include")

@@ -201,9 +201,9 @@ func (s *Store) Leases(ctx context.Context) (_ []LeaseStatus, err error) {
 		return nil, err
 	}
 	return budget.Load(ctx, c.hold, func() ([]LeaseStatus, error) {
-		all := s.replica.Current().Leases()
+		all, err := kvmachine.CurrentLeases(ctx, s.replica)
 		c.hold.Charge(len(all), 0)
-		return all, nil
+		return all, err
 	})
 }
 

@@ -143,6 +143,8 @@ func (m *hostMemory) replan(limits memlimit.Limits) {
 	m.plan.Store(p)
 	if m.inMemory {
 		m.meter.Watch(p.capacity/memorySteps, p.copies, p.most())
+	} else {
+		m.meter.Watch(0, p.copies, 0)
 	}
 }
 

@@ -49,7 +49,10 @@ type crowdedFollower struct {
 	resume chan bool
 }
 
-const crowdedKeys = 60 // over half of what fits
+const (
+	crowdedKeys  = 60 // over half of what fits
+	crowdedLease = 7
+)
 
 func newCrowdedFollower(t *testing.T, withStream bool) crowdedFollower {
 	c := crowdedFollower{resume: make(chan bool)}
@@ -84,6 +87,7 @@ func newCrowdedFollower(t *testing.T, withStream bool) crowdedFollower {
 	for i := range crowdedKeys {
 		put(i)
 	}
+	require.NoError(t, leader.GrantID(ctx, crowdedLease, time.Hour))
 	_, err := follower.Get(ctx, memoryKey(0))
 	require.NoError(t, err)
 	c.Isolate(2)
@@ -143,8 +147,13 @@ func TestCallsWaitWhileASnapshotTakesTheMemoryOfTheOldState(t *testing.T) {
 		require.ErrorIs(t, err, context.DeadlineExceeded)
 		require.Empty(t, reads)
 		require.Empty(t, watch)
+		require.Empty(t, kvmachine.Of(db.Group()).Leases(), "the old leases are freed too")
+		ttl := make(chan time.Duration, 1)
+		go func() { ttl <- kvmachine.LeaseTTL(db.Group(), crowdedLease) }()
+		synctest.Wait()
 
 		c.resume <- false
+		require.Equal(t, time.Hour, <-ttl, "a freed lease has not ended")
 		require.NoError(t, <-reads)
 		require.NoError(t, <-reads)
 		synctest.Wait()

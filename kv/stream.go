@@ -110,7 +110,7 @@ func (s *Store) awaitStream(ctx context.Context, seen StreamInfo, timeout time.D
 	for left := timeout; left > 0; left = time.Until(deadline) {
 		wait, cancel := context.WithTimeout(ctx, left)
 		stop := s.behind.Listen(func(error) { cancel() }) // A replica that has stopped wakes no reader.
-		_, err := kvmachine.Read(s.replica, func(m *kvmachine.Machine) (struct{}, error) {
+		_, err := kvmachine.ReadContext(wait, s.replica, func(m *kvmachine.Machine) (struct{}, error) {
 			return struct{}{}, kvmachine.AwaitStream(wait, m, seen)
 		})
 		woken := wait.Err() == nil

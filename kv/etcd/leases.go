@@ -94,9 +94,12 @@ func (l *leases) keepAlive(ctx context.Context, stream pb.Lease_LeaseKeepAliveSe
 			return err
 		}
 		for _, id := range ids {
-			ttl := kvmachine.LeaseTTL(l.group, id) // 0 tells the client that it has ended
+			lease, err := kvmachine.CurrentLease(ctx, kvmachine.Group{Group: l.group}, id)
+			if err != nil && !errors.Is(err, kv.ErrLeaseNotFound) { // A TTL of 0 tells the client that it has ended.
+				return err
+			}
 			if err := stream.Send(&pb.LeaseKeepAliveResponse{
-				Header: l.header(), ID: int64(id), TTL: int64(ttl / time.Second),
+				Header: l.header(), ID: int64(id), TTL: int64(lease.TTL / time.Second),
 			}); err != nil {
 				return err
 			}

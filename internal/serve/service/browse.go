@@ -2,6 +2,7 @@ package service
 
 import (
 	"bytes"
+	"context"
 	"slices"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/rights"
@@ -89,14 +90,22 @@ const leaseCandidates = 4096
 
 // LeasePage is ListLeases for the first limit leases with an ID above after. It reads locally.
 func (r *Request) LeasePage(g Group, after model.LeaseID, limit int) (page []kvmachine.CountedLease, _ error) {
-	m := kvmachine.Of(g.Replica)
+	next := func(limit int, visible func(kvmachine.CountedLease) bool) ([]kvmachine.CountedLease, error) {
+		return kvmachine.ReadLeases(context.Background(), g.machines(),
+			func(m *kvmachine.Machine) ([]kvmachine.CountedLease, error) {
+				return kvmachine.LeasePage(m, after, limit, visible), nil
+			})
+	}
 	if !r.tenant(access.Write) || !r.tenant(access.Read) {
-		return kvmachine.LeasePage(m, after, limit, func(kvmachine.CountedLease) bool { return true }), nil
+		return next(limit, func(kvmachine.CountedLease) bool { return true })
 	}
 	for { // Keys may be on disk, so they are not read while the leases are locked.
-		candidates := kvmachine.LeasePage(m, after, leaseCandidates, func(l kvmachine.CountedLease) bool {
+		candidates, err := next(leaseCandidates, func(l kvmachine.CountedLease) bool {
 			return l.Owner == r.user.Name || (l.Owner == "" && l.KeyCount > 0)
 		})
+		if err != nil {
+			return nil, err
+		}
 		for _, l := range candidates {
 			listed, err := r.lists(g, l.LeaseStatus)
 			if err != nil {

@@ -63,7 +63,9 @@ func (s *Service) ListLocks(ctx context.Context, r *Request, g Group, a *rpc.Loc
 	ctx = budget.Unlimited(ctx) // It keeps none of the small pages that it reads.
 	var unread error
 	leased := func(yield func(model.LeaseID, []byte) bool) {
-		for _, l := range kvmachine.Of(g.Replica).Leases() {
+		var all []model.LeaseStatus
+		all, unread = kvmachine.CurrentLeases(ctx, g.machines())
+		for _, l := range all {
 			for from := []byte{}; from != nil && unread == nil; {
 				var keys [][]byte
 				keys, from, unread = g.leaseKeyPage(l.ID, from, model.MaxLeaseKeys)

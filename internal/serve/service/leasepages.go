@@ -34,7 +34,7 @@ func (r *Request) LeaseKeyPage(
 		return lease, nil, err
 	}
 	// This comes second, so that a lease that has just ended is not shown without keys.
-	lease.LeaseStatus, lease.KeyCount, _, err = kvmachine.LeaseSummary(kvmachine.Of(g.Replica), r.Lease)
+	lease, err = kvmachine.CurrentLease(ctx, g.machines(), r.Lease)
 	if err != nil {
 		return kvmachine.CountedLease{}, nil, err
 	}
@@ -58,7 +58,7 @@ func (r *Request) LeaseKeyPage(
 
 // leaseKeyPage is kvmachine.LeaseKeyPage for the current machine.
 func (g Group) leaseKeyPage(id model.LeaseID, from []byte, limit int) (keys [][]byte, next []byte, err error) {
-	keys, err = kvmachine.Read(kvmachine.Group{Group: g.Replica}, func(m *kvmachine.Machine) (page [][]byte, err error) {
+	keys, err = kvmachine.Read(g.machines(), func(m *kvmachine.Machine) (page [][]byte, err error) {
 		page, next, err = kvmachine.LeaseKeyPage(m, id, from, limit, leaseKeyBytes)
 		return page, err
 	})

@@ -3,6 +3,7 @@ package service
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/budget"
@@ -43,9 +44,12 @@ func (r *Request) owns(g Group, id model.LeaseID, owner string) (owns, empty boo
 	return writable || empty, empty, nil
 }
 
+// machines returns the group as kvmachine.Read takes it.
+func (g Group) machines() kvmachine.Group { return kvmachine.Group{Group: g.Replica} }
+
 // anyLeaseKey reports whether one of a lease's keys matches. match must not keep the key.
 func (g Group) anyLeaseKey(id model.LeaseID, match func(key []byte) bool) (bool, error) {
-	return kvmachine.Read(kvmachine.Group{Group: g.Replica}, func(m *kvmachine.Machine) (found bool, err error) {
+	return kvmachine.Read(g.machines(), func(m *kvmachine.Machine) (found bool, err error) {
 		err = kvmachine.LeaseKeys(m, id, nil, func(key []byte) bool {
 			found = match(key)
 			return !found
@@ -75,12 +79,12 @@ func (s *Service) checkLeases(ctx context.Context, r *Request, g Group) error {
 	if r.Session.ID == 0 && !slices.ContainsFunc(r.Needs(), func(n rights.Need) bool { return n.Lease != 0 }) {
 		return nil
 	}
-	certain, err := r.decideLeases(g)
+	certain, err := r.decideLeases(ctx, g)
 	if !certain || r.Op == OpRevoke { // A revocation depends on all keys.
 		if err := s.waitForLevelUnlessBehind(ctx, g, kv.Linearizable); err != nil {
 			return err
 		}
-		_, err = r.decideLeases(g)
+		_, err = r.decideLeases(ctx, g)
 	}
 	if err != nil {
 		return err
@@ -88,8 +92,7 @@ func (s *Service) checkLeases(ctx context.Context, r *Request, g Group) error {
 	tenant := session.Tenant{User: r.user.Name}
 	if r.Op == OpRevoke {
 		mayWrite := func(key []byte) bool { return r.user.AllowsKey(access.Write, r.Group, key) }
-		replica := kvmachine.Group{Group: g.Replica}
-		allowed, err := kvmachine.Read(replica, func(m *kvmachine.Machine) (ok bool, err error) {
+		allowed, err := kvmachine.ReadLeases(ctx, g.machines(), func(m *kvmachine.Machine) (ok bool, err error) {
 			tenant.Keys, ok, err = kvmachine.LeaseDigest(m, r.Lease, mayWrite)
 			return ok, err
 		})
@@ -105,14 +108,19 @@ func (s *Service) checkLeases(ctx context.Context, r *Request, g Group) error {
 
 // decideLeases fails unless the request's leases count as the caller's on this replica. The decision is
 // certain if it stands even though the replica may be behind. The store reports a missing lease.
-func (r *Request) decideLeases(g Group) (certain bool, err error) {
+func (r *Request) decideLeases(ctx context.Context, g Group) (certain bool, err error) {
 	certain = true
 	use := func(id model.LeaseID, asSession bool) {
 		if id == 0 || err != nil {
 			return
 		}
-		owner, found := kvmachine.LeaseOwner(kvmachine.Of(g.Replica), id)
-		owns, empty, failure := r.owns(g, id, owner)
+		lease, failure := kvmachine.CurrentLease(ctx, g.machines(), id)
+		found := failure == nil
+		if !found && !errors.Is(failure, model.ErrLeaseNotFound) {
+			err = failure
+			return
+		}
+		owns, empty, failure := r.owns(g, id, lease.Owner)
 		if !owns {
 			err = cmp.Or(failure, r.notOwn(id))
 		}
@@ -141,7 +149,9 @@ func (r *Request) InspectLease(ctx context.Context, g Group, withKeys bool) (lea
 	if withKeys {
 		lease, err = g.Store.LeaseStatus(ctx, r.Lease)
 	} else if _, err = g.Store.View(ctx, kv.GetOptions{}); err == nil { // View makes the read linearizable.
-		lease, _, _, err = kvmachine.LeaseSummary(kvmachine.Of(g.Replica), r.Lease)
+		var counted kvmachine.CountedLease
+		counted, err = kvmachine.CurrentLease(ctx, g.machines(), r.Lease)
+		lease = counted.LeaseStatus
 	}
 	if err != nil || !r.tenant(access.Write) || !r.tenant(access.Read) {
 		return lease, err
@@ -158,9 +168,9 @@ func (r *Request) ListLeases(ctx context.Context, g Group) (all []model.LeaseSta
 		all, err = g.Store.Leases(ctx)
 	} else { // Do has reached the level.
 		all, err = budget.Load(ctx, r.Hold, func() ([]model.LeaseStatus, error) {
-			all := kvmachine.Of(g.Replica).Leases()
+			all, err := kvmachine.CurrentLeases(ctx, g.machines())
 			r.Hold.Charge(len(all), 0)
-			return all, nil
+			return all, err
 		})
 	}
 	if err != nil || !r.tenant(access.Write) || !r.tenant(access.Read) {

@@ -129,15 +129,10 @@ func demandRevision(group *node.Group, revision model.Revision) Demand {
 func AccessOf(group *node.Group) *access.State { return Of(group).Access() }
 
 // LeaseTTL returns the TTL with which a lease was granted, or 0 if this node's replica of a
-// key-value group has no such lease. It does not block.
+// key-value group has no such lease. It blocks only while the machine is unloaded.
 func LeaseTTL(group *node.Group, id model.LeaseID) time.Duration {
-	t := Of(group).leases
-	t.mu.RLock()
-	defer t.mu.RUnlock()
-	if l := t.byID[id]; l != nil {
-		return t.status(l).TTL
-	}
-	return 0
+	l, _ := CurrentLease(context.Background(), Group{group}, id)
+	return l.TTL
 }
 
 // Revisions returns the oldest readable and the newest revision of this node's replica of a

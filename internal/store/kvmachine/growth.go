@@ -28,9 +28,10 @@ type Growth struct {
 const (
 	// freeRecords is the memory that a store's leases and streams may always take. The reserve for buffers covers it.
 	freeRecords = 2 << 20
-	// freeTTL is the longest lease that is always granted. Clients need such a lease to delete data, and workers to
-	// finish jobs.
-	freeTTL = time.Minute
+	// Up to freeLeases leases with a TTL of at most freeTTL are always granted. Clients need such a lease to delete
+	// data, and workers to finish jobs.
+	freeTTL    = time.Minute
+	freeLeases = 10_000
 )
 
 // HasManyRecords reports whether Growth.Records can be above 0. Safe from any goroutine.
@@ -45,7 +46,8 @@ func GrowthOf(m *Machine, entry []byte) Growth {
 	}
 	switch c.kind {
 	case commandGrant:
-		if HasManyRecords(m) && milliseconds(c.number) > freeTTL {
+		free := milliseconds(c.number) <= freeTTL && m.leases.short.Load() < freeLeases
+		if HasManyRecords(m) && !free {
 			return Growth{Records: leaseBytes}
 		}
 	case commandPut:

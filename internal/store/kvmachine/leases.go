@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -45,6 +46,10 @@ type leaseTable struct {
 	// changed are the leases whose attribute has to be written.
 	changed []*lease
 	pause   pauseState
+	// short counts the leases with a TTL of at most freeTTL.
+	short atomic.Int64
+	// freed is set once the machine is unloaded; see ReadLeases.
+	freed atomic.Bool
 }
 
 // lease is a lease, which can also serve as a session.
@@ -97,6 +102,7 @@ func (t *leaseTable) replace(loaded *leaseTable) {
 	t.keys, t.indexed, t.bindings = loaded.keys, loaded.indexed, loaded.bindings
 	t.memory = loaded.memory
 	t.owned = loaded.owned
+	t.short.Store(loaded.short.Load())
 	t.renewed = loaded.renewed
 }
 
@@ -115,6 +121,9 @@ func (t *leaseTable) add(l *lease) {
 	l.session = sessionState{acknowledged: 1}
 	t.recount(l)
 	t.byID[l.id] = l
+	if milliseconds(l.ttl) <= freeTTL {
+		t.short.Add(1)
+	}
 	if l.owner != "" {
 		t.owned[l.owner]++
 	}
@@ -210,6 +219,9 @@ func (t *leaseTable) remove(l *lease) {
 	t.recount(l)
 	delete(t.byID, l.id)
 	delete(t.renewed, l)
+	if milliseconds(l.ttl) <= freeTTL {
+		t.short.Add(-1)
+	}
 	if t.owned[l.owner] > 1 {
 		t.owned[l.owner]--
 	} else {
@@ -284,6 +296,9 @@ func (m *Machine) LeaseStatus(id model.LeaseID) (model.LeaseStatus, error) {
 func LeaseSummary(m *Machine, id model.LeaseID) (status model.LeaseStatus, keys, keyBytes int, err error) {
 	m.leases.mu.RLock()
 	defer m.leases.mu.RUnlock()
+	if m.leases.freed.Load() {
+		return status, 0, 0, statemachine.ErrClosed
+	}
 	l := m.leases.byID[id]
 	if l == nil {
 		//lint:ignore SA1019 It is exported for this call.

@@ -118,6 +118,10 @@ func (t *leaseTable) visitKeys(index leaseIndex, id model.LeaseID, from []byte, 
 	// The bindings are read first, because a commit moves them to the index. The lock is not held while the disk is
 	// read, because the node's loop takes it too.
 	t.mu.RLock()
+	if t.freed.Load() {
+		t.mu.RUnlock()
+		return statemachine.ErrClosed
+	}
 	l := t.byID[id]
 	if l == nil || l.keys == 0 {
 		t.mu.RUnlock()

@@ -73,7 +73,7 @@ type Machine struct {
 	// memory does not take it.
 	open   sync.RWMutex
 	closed bool
-	// unloaded is set, together with closed, from unload until Close. Guarded by open.
+	// unloaded is set from unload until Close. Guarded by open.
 	unloaded *unloadedState
 }
 
@@ -319,8 +319,11 @@ func (m *Machine) Image() (statemachine.Image, error) { return m.engine.Image() 
 func (m *Machine) Restore(chunks statemachine.ChunkSource) error {
 	m.changing <- struct{}{}
 	defer func() { <-m.changing }()
-	chunks, loaded := m.metered.forecasting(chunks)
-	err := m.engine.Restore(chunks)
+	forecast, loaded := m.metered.forecasting(chunks)
+	err := m.engine.Restore(forecast)
+	if err == nil {
+		err = m.metered.makeRoomForTables(chunks)
+	}
 	if err == nil {
 		err = m.load(true)
 	}

@@ -45,7 +45,7 @@ func (d *metered) forecasting(chunks statemachine.ChunkSource) (_ statemachine.C
 type forecast struct {
 	sizedChunks
 	into *metered
-	// old is the machine that the snapshot replaces, or nil. unloaded is set once its keys are freed.
+	// old is the machine that the snapshot replaces, or nil. unloaded is set once it is freed.
 	old      *Machine
 	unloaded bool
 	// charged is this snapshot's part of Budget.AddLoading.
@@ -69,14 +69,13 @@ func (f *forecast) Next() ([]byte, error) {
 	return f.sizedChunks.Next()
 }
 
-// oldBytes returns what the budget counts for the replaced machine's engine, and for its tables, which unload keeps.
-func (f *forecast) oldBytes() (engine, tables int64) {
+// oldBytes returns what the budget counts for the replaced machine, and the part of that for its tables.
+func (f *forecast) oldBytes() (all, tables int64) {
 	if f.old == nil {
 		return 0, 0
 	}
 	memory := MemoryOf(f.old)
-	tables = f.old.metered.tables.Load()
-	return memory.Live + memory.History - tables, tables
+	return memory.Live + memory.History, f.old.metered.tables.Load()
 }
 
 // makeRoom unloads the replaced machine unless both fit. While they do, it goes on serving reads, and survives a
@@ -110,4 +109,30 @@ func (f *forecast) end() {
 	if f.unloaded {
 		f.old.metered.release()
 	}
+}
+
+// makeRoomForTables is makeRoom for an engine on disk, which has loaded the chunks. Only the tables need memory.
+func (d *metered) makeRoomForTables(chunks statemachine.ChunkSource) error {
+	sized, ok := chunks.(sizedChunks)
+	if !ok || d.meter == nil || d.engine != nil {
+		return nil
+	}
+	replaced, ok := sized.Replaced().(embedder)
+	if !ok {
+		return nil
+	}
+	old := replaced.base()
+	tables := old.metered.tables.Load()
+	live, history := d.meter.budget.Data()
+	tight := d.meter.tight.Load()
+	// The new tables may be much larger than the old ones, so only old ones that matter little are kept.
+	if tight == 0 || tables <= max(freeRecords, (tight-live-history)/8) {
+		return nil
+	}
+	if err := sized.Displace(); err != nil {
+		return err
+	}
+	old.unload()
+	old.metered.release()
+	return nil
 }
