@@ -147,7 +147,11 @@ func (s *series) settle(now int64) {
 			complete = min(complete, g.until())
 		}
 	}
-	if len(s.Missing) == 0 {
+	switch {
+	case len(s.Missing) > 0:
+	case inFuture(s.Until):
+		s.Until = complete // A wrong clock has set it, and it would prevent restores until that time.
+	default:
 		s.Until = max(s.Until, complete)
 	}
 }

@@ -204,7 +204,8 @@ func (e *evidence) signsOfLife(from uint64) []string {
 		if e.ranAfterRecords() { // A node that starts over adds old entries, which are no sign of life.
 			signs = append(signs, s.Until.String())
 		}
-		if e.wrote.After(s.Changed) { // A last backup without a quorum never gets past Changed.
+		// A last backup without a quorum never gets past Changed.
+		if e.wrote.After(s.Changed) || isMisdated(s.Changed, s) {
 			signs = append(signs, e.wrote.UTC().String())
 		}
 	}
