@@ -46,9 +46,10 @@ type Follower struct {
 	// waited is the time spent waiting for the next part of the stream.
 	waited time.Duration
 	// call is the retry state of the stream. damage collects the damage reported for the next entry.
-	call   retry.Call
-	damage damageReport
-	ended  error
+	call    retry.Call
+	damage  damageReport
+	refused refusals
+	ended   error
 }
 
 // Follow returns a Follower of the log. The Follower connects at the first call of Next. Close the
@@ -106,7 +107,7 @@ func (f *Follower) fetch(ctx context.Context) error {
 		return ctx.Err() // The next call continues or reopens the stream.
 	}
 	f.drop()
-	f.ended, err = c.prepareRetry(ctx, &f.call, &f.damage, f.from, err)
+	f.ended, err = c.prepareRetry(ctx, &f.call, &f.damage, &f.refused, f.from, err)
 	f.skipTrimmed()
 	return err
 }
@@ -124,11 +125,14 @@ func (f *Follower) skipTrimmed() {
 // prepareRetry prepares the next attempt of a streaming request that failed with err at an endpoint. ended
 // is a final error. stopped is set if ctx ended before the next attempt.
 func (c *Client) prepareRetry(
-	ctx context.Context, call *retry.Call, around *damageReport, at *endpoint, err error,
+	ctx context.Context, call *retry.Call, around *damageReport, refused *refusals, at *endpoint, err error,
 ) (ended, stopped error) {
 	step, err := c.nextStep(call, at, err)
 	if refusal := c.refused(); refusal != nil {
 		return refusal, nil
+	}
+	if refused.outlast(max(c.opts.RetryTimeout, leastRefusalPatience), err) {
+		return abandoned(errRetryTimeout, err), nil
 	}
 	switch step {
 	case retry.Finish:
@@ -170,6 +174,7 @@ func (f *Follower) receive(ctx context.Context) error {
 		return err
 	}
 	f.part, f.waited = part.Records, 0
+	f.refused = refusals{}
 	if len(f.part) == 0 && f.term == 0 {
 		f.term = part.Term
 	}

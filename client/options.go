@@ -41,8 +41,10 @@ type Options struct {
 	// ErrUncertain. If the node is alive but slow, the client keeps waiting. While a read waits for
 	// a slow node, the client also sends that read to other nodes. Default 5 s.
 	AttemptTimeout time.Duration
-	// RetryTimeout limits the duration of a request, including retries. It does not end a running
-	// watch or Follower. Default 30 s. If RetryTimeout is 0 and the call's context has a deadline,
+	// RetryTimeout limits the duration of a request, including retries. It ends a watch or a Follower
+	// only if the nodes refuse that as busy for this long, and for at least 30 s.
+	//
+	// The default is 30 s. If RetryTimeout is 0 and the call's context has a deadline,
 	// the request can outlast the default. The client then keeps trying until that deadline, as
 	// long as some node keeps responding.
 	RetryTimeout time.Duration

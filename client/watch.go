@@ -26,7 +26,8 @@ import (
 // The iteration ends after it yields an error, such as ctx's error, an *InvalidError, ErrNoGroup,
 // ErrDenied or ErrClosed. The error is ErrUnsupported if no reachable node supports watches. If the
 // next revision to deliver has been compacted, the error is a *RevisionError that wraps
-// ErrCompacted. A slow reader can get this error.
+// ErrCompacted. A slow reader can get this error. If the nodes keep refusing the watch as busy, the error is
+// ErrUnavailable; see Options.RetryTimeout.
 func (c *Client) Watch(ctx context.Context, opts WatchOptions) iter.Seq2[WatchBatch, error] {
 	opts.Prefix, opts.From, opts.To = bytes.Clone(opts.Prefix), bytes.Clone(opts.From), bytes.Clone(opts.To)
 	store := rpc.Target{Name: c.opts.Group, ID: c.storeID.Load()}
@@ -89,11 +90,12 @@ type watcher struct {
 	client *Client
 	store  rpc.Target
 	// args.Revision is the first revision that has not been received yet.
-	args   rpc.WatchArgs
-	stream *rpc.Stream
-	from   *endpoint
-	call   retry.Call
-	damage damageReport
+	args    rpc.WatchArgs
+	stream  *rpc.Stream
+	from    *endpoint
+	call    retry.Call
+	damage  damageReport
+	refused refusals
 }
 
 // next returns the next batch. It may have no events and only report the store's progress.
@@ -105,6 +107,7 @@ func (w *watcher) next(ctx context.Context) (WatchBatch, error) {
 			w.client.refreshMembersForStream(w.from)
 			w.call.NoteAlive(true)
 			w.damage = damageReport{}
+			w.refused = refusals{}
 			return batch, nil
 		case ctx.Err() != nil:
 			return WatchBatch{}, ctx.Err()
@@ -113,7 +116,7 @@ func (w *watcher) next(ctx context.Context) (WatchBatch, error) {
 			w.stream.Conn().Drain() // the node has been silent for too long
 		}
 		w.drop()
-		ended, stopped := w.client.prepareRetry(ctx, &w.call, &w.damage, w.from, err)
+		ended, stopped := w.client.prepareRetry(ctx, &w.call, &w.damage, &w.refused, w.from, err)
 		if ended != nil || stopped != nil {
 			return WatchBatch{}, errors.Join(ended, stopped)
 		}
