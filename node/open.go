@@ -43,6 +43,9 @@ func (n *Node) OpenGroup(opts GroupOptions) (*Group, error) {
 			return nil, fmt.Errorf("node: a group with id %d or name %q is open already", opts.ID, opts.Name)
 		}
 	}
+	if err := n.checkFilesToOpen(opts.ID); err != nil {
+		return nil, fmt.Errorf("node: opening group %q: %w", opts.Name, err)
+	}
 	r, err := n.openOrRepair(opts)
 	if err != nil {
 		return nil, fmt.Errorf("node: opening group %q: %w", opts.Name, err)

@@ -37,3 +37,23 @@ func TestAClientThatIsOneTooManyLearnsWhy(t *testing.T) {
 	}
 	require.Fail(t, "nobody was refused")
 }
+
+func TestANodeRefusesTheLogThatWouldTakeItsLastFiles(t *testing.T) {
+	t.Parallel()
+	base := freeBase(t)
+	startLimited(t, alone(t.TempDir(), base)...).line(t, "n1 pid=")
+	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	defer cancel()
+	connect := func() *client.Client {
+		c, err := client.Open(client.Options{Endpoints: []string{fmt.Sprintf("127.0.0.1:%d", base+11)}})
+		require.NoError(t, err)
+		t.Cleanup(func() { require.NoError(t, c.Close()) })
+		return c
+	}
+	var err error
+	for i, c := 0, connect(); err == nil; i++ {
+		_, err = c.CreateGroup(ctx, client.NewGroup{Name: fmt.Sprint("log-", i), Log: true})
+	}
+	require.ErrorContains(t, err, "limit of 256 open files allows no more")
+	require.NoError(t, connect().DropGroup(ctx, "log-0"))
+}

@@ -27,3 +27,10 @@ func SpareFiles(peers, groups int) (spare, limit int) {
 
 // MaxHandshakes bounds the connections to the peer port that have not identified themselves yet.
 func MaxHandshakes(limit int) int { return min(64, max(8, limit/16)) }
+
+// MaxGroups returns how many groups a node can keep open while an operator can still connect, and how many it should
+// accept so that there are files left for clients. limit is the result of MaxFiles.
+func MaxGroups(limit, peers int) (open, accept int) {
+	left := limit - baseFiles - peers*peerFiles
+	return left / idleGroupFiles, (left - min(limit/16, 1024)) / idleGroupFiles
+}
