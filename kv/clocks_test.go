@@ -115,3 +115,65 @@ func TestALogWhoseTimeIsAhead(t *testing.T) {
 		a.requireRound(h, 4)
 	})
 }
+
+func TestLookUpsAreRightWhileTheLogIsAhead(t *testing.T) {
+	t.Parallel()
+	for _, nodes := range []int{1, 3} {
+		synctest.Test(t, func(t *testing.T) {
+			var shift atomic.Int64
+			shift.Store(int64(clockError))
+			c := kvtest.NewWith(t, nodes, kvtest.Options{Configure: func(_ int, opts *kv.HostOptions) {
+				opts.Node.Clock = shiftedClock{opts.Node.Clock, &shift}
+			}})
+			shift.Store(0)
+			time.Sleep(5 * time.Second)
+			orders := c.Store(nodes - 1).Stream("orders")
+			times := []time.Time{time.Now()}
+			for range 6 {
+				_, err := orders.Append(t.Context(), nil)
+				require.NoError(t, err)
+				time.Sleep(time.Second)
+				times = append(times, time.Now())
+			}
+			require.Contains(t, clockProblems(c.Host(0)), "log_time_ahead")
+			for want, at := range times {
+				offset, err := orders.OffsetAt(t.Context(), at)
+				require.NoError(t, err)
+				require.EqualValues(t, want, offset)
+			}
+		})
+	}
+}
+
+func TestAnArchiveWhoseLogIsAheadIsTakenOver(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		storage := archive.Dir(t.TempDir())
+		var shift atomic.Int64
+		start := func() *kvtest.Cluster {
+			return kvtest.NewWith(t, 1, kvtest.Options{Configure: func(_ int, opts *kv.HostOptions) {
+				opts.Node.Clock = shiftedClock{opts.Node.Clock, &shift}
+				opts.Node.ElectionTimeout = 1500 * time.Millisecond // Slow timers make the minutes of waiting cheap.
+				opts.Node.TickInterval = 250 * time.Millisecond
+				opts.Node.HeartbeatInterval = 500 * time.Millisecond
+				opts.Archive = kv.ArchiveOptions{Storage: storage, RestoreIfEmpty: true}
+			}})
+		}
+		lost := start()
+		shift.Store(int64(clockError))
+		_, err := lost.Store(0).Put(t.Context(), []byte("k"), nil)
+		require.NoError(t, err)
+		shift.Store(0)
+		time.Sleep(11 * time.Second)
+		lost.Crash(0)
+
+		restored := start()
+		time.Sleep(10 * time.Minute)
+		require.NoError(t, restored.Host(0).Ready())
+		_, err = restored.Store(0).Get(t.Context(), []byte("k"))
+		require.NoError(t, err)
+		catalog, err := archive.New(storage, archive.Options{}).Open(t.Context())
+		require.NoError(t, err)
+		require.Equal(t, restored.Host(0).Node().Lineage(), catalog.Lineage)
+	})
+}

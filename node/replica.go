@@ -13,6 +13,9 @@ import (
 // replica is a group on this node. Its methods and its shared parts are safe for any goroutine. The
 // remaining parts belong to one loop each, and other goroutines reach them through the queues.
 type replica struct {
+	// receipts has a lock of its own.
+	receipts receipts
+
 	// Fixed once the replica is open. fingerprint distinguishes the group from another with the
 	// same id.
 	node        *Node

@@ -121,7 +121,11 @@ func (b *Buffer) read(
 	if target.Offset >= info.Next {
 		return page, nil
 	}
-	err := hold.FromDisk(func() error {
+	err := hold.FromDisk(func() (err error) {
+		target.Offset, err = skipEarlier(view.Index, log, target.Offset, opts.Time)
+		if err != nil || target.Offset == info.Next {
+			return err
+		}
 		first, bytes, err := b.locate(view.Index, log, target, opts)
 		if err != nil || len(b.rows) == 0 || !hold.Charge(len(b.rows), bytes) {
 			return err
