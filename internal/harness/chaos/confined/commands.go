@@ -10,9 +10,6 @@ import (
 )
 
 var commands = []operation{
-	{name: "join", from: "load", drive: join},
-	{name: "join-small-keys", from: "small-keys", drive: join},
-	{name: "join-messages", from: "append", drive: join},
 	{name: "cmd-range", from: "load", readOnly: true, drive: online("range --limit 0 -o json")},
 	{name: "cmd-inspect", from: "load", readOnly: true, drive: online("prefixes", "locks", "deletes", "table list")},
 	{name: "cmd-table-rows", from: "load", readOnly: true, drive: online("table rows rows --index number --limit 0")},
@@ -51,29 +48,19 @@ func offline(lines ...string) func(*trial) error {
 
 // online runs commands against a server.
 func online(lines ...string) func(*trial) error {
-	return func(t *trial) error {
-		server, err := t.serve("server", 1, "--dir", dataDir, "--peers", "n1="+peerAddress(1))
-		if err != nil {
-			return err
-		}
+	return served(func(t *trial) error {
 		for _, line := range lines {
 			if err := offline(line + " --timeout " + timeout.String())(t); err != nil {
 				return err
 			}
 		}
-		return server.stop()
-	}
+		return nil
+	})
 }
 
-// join adds an empty node, and compares the replicas.
-func join(t *trial) error {
-	if _, err := t.serve("server", 1, "--dir", dataDir, "--peers", "n1="+peerAddress(1), "--allow-join"); err != nil {
-		return err
-	}
-	if _, err := t.serve("joiner", 2, "--dir", "joiner", "--seeds", peerAddress(1)); err != nil {
-		return err
-	}
-	return offline("compare --timeout 5m")(t)
+// serveAlone starts the operation's node as a server.
+func (t *trial) serveAlone(flags ...string) (*process, error) {
+	return t.serve("server", 1, append(flags, "--dir", dataDir, "--peers", "n1="+peerAddress(1))...)
 }
 
 // serve starts a server, and waits until it is ready.
@@ -81,6 +68,7 @@ func (t *trial) serve(role string, node int, flags ...string) (*process, error) 
 	p, err := t.start(role, "", append([]string{
 		*binary, "server", "--id", fmt.Sprint("n", node), "--engine", string(t.engine),
 		"--client", clientAddress(node), "--peer", peerAddress(node), "--admin", adminAddress(node),
+		"--etcd", etcdAddress(node),
 	}, flags...)...)
 	for err == nil && !isReady(node) {
 		select {

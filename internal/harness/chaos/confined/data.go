@@ -15,6 +15,7 @@ const dataDir = "data"
 
 func clientAddress(node int) string { return testproc.Loopback(17401 + 10*node) }
 func peerAddress(node int) string   { return testproc.Loopback(17402 + 10*node) }
+func etcdAddress(node int) string   { return testproc.Loopback(17404 + 10*node) }
 func adminAddress(node int) string  { return testproc.Loopback(17403 + 10*node) }
 
 // withStore opens the node around some calls. "ledgerkv server" can open the same directory.

@@ -1,12 +1,15 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"sync"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
+	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/kv/undo"
 )
 
@@ -19,6 +22,11 @@ var keyOperations = []operation{
 	{name: "watch-history", from: "load", calls: withStore(watchHistory)},
 	{name: "delete-compact", from: "load", calls: withStore(deleteAndCompact)},
 	{name: "delete-small-keys", from: "small-keys", calls: withStore(deleteAndCompact)},
+	{name: "concurrent-puts", from: "load", mayRefuse: true, calls: withStore(putConcurrently)},
+	{name: "leases", mayRefuse: true, calls: withStore(grantLeases(24 * time.Hour))},
+	{name: "short-leases", mayRefuse: true, calls: withStore(grantLeases(time.Minute))},
+	{name: "lease-list", from: "leases", readOnly: true, mayRefuse: true, calls: withStore(listLeases)},
+	{name: "streams", mayRefuse: true, calls: withStore(createStreams)},
 	{name: "revoke", calls: withStore(revoke)},
 	{name: "undo", from: "load", calls: withStore(undoDelete)},
 }
@@ -77,6 +85,47 @@ func deleteAndCompact(ctx context.Context, db *kv.Store) error {
 		return err
 	}
 	return db.Compact(ctx, deleted.Revision)
+}
+
+// concurrently has each of some goroutines make a call several times, and returns the first error.
+func concurrently(goroutines, times int, call func() error) error {
+	errs := make([]error, goroutines)
+	var callers sync.WaitGroup
+	for i := range errs {
+		callers.Go(func() {
+			for n := 0; n < times && errs[i] == nil; n++ {
+				errs[i] = call()
+			}
+		})
+	}
+	callers.Wait()
+	return cmp.Or(errs...)
+}
+
+func putConcurrently(ctx context.Context, db *kv.Store) error {
+	value := make([]byte, 500_000)
+	return concurrently(16, 16, func() error { return errorOf(db.Put(ctx, []byte("large"), value)) })
+}
+
+func grantLeases(ttl time.Duration) func(context.Context, *kv.Store) error {
+	return func(ctx context.Context, db *kv.Store) error {
+		return concurrently(200, 5000, func() error { return errorOf(db.Grant(ctx, ttl)) })
+	}
+}
+
+func listLeases(ctx context.Context, db *kv.Store) error { return errorOf(db.Leases(ctx)) }
+
+func createStreams(ctx context.Context, db *kv.Store) error {
+	for batch := range 1000 {
+		ops := make([]model.Op, 1000)
+		for i := range ops {
+			ops[i] = model.SetRetention(fmt.Sprint(batch, "/", i), model.Retention{})
+		}
+		if _, err := db.Txn(ctx, model.Do(ops...)); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func revoke(ctx context.Context, db *kv.Store) error {

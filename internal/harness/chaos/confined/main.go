@@ -41,7 +41,7 @@ type operation struct {
 }
 
 func operations() []operation {
-	return slices.Concat(tableOperations, keyOperations, messageOperations, backupOperations, commands)
+	return slices.Concat(tableOperations, keyOperations, messageOperations, backupOperations, joins, commands, portOperations)
 }
 
 func find(name string) operation {
@@ -56,7 +56,7 @@ func main() {
 		run = func() error { return find(*childOf).calls(context.Background()) }
 	}
 	err := run()
-	if errors.Is(err, kv.ErrQuota) || errors.Is(err, kv.ErrTooLarge) {
+	if isRefusal(err) {
 		log.Print(err)
 		os.Exit(exitRefused)
 	}
@@ -64,6 +64,8 @@ func main() {
 		log.Fatal(err)
 	}
 }
+
+func isRefusal(err error) bool { return errors.Is(err, kv.ErrQuota) || errors.Is(err, kv.ErrTooLarge) }
 
 func runTable() error {
 	selected, err := regexp.Compile(*pattern)
