@@ -434,6 +434,7 @@ func (c *manualClock) Wall() int64 { return time.Now().UnixNano() }
 func TestLogIsRemovedByAge(t *testing.T) {
 	g := logGroup()
 	g.KeepFor = time.Hour
+	g.KeepBytes = 1 // so that only whole segments go
 	c := newTestCluster(t, 1, g)
 	clock := &manualClock{start: time.Now()}
 	o := c.options("n1")

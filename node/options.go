@@ -319,6 +319,9 @@ type GroupOptions struct {
 	KeepBytes uint64
 	// KeepFor is how long a log-only group keeps entries, even beyond KeepBytes. Time during which
 	// the node is down does not count. With 0, an entry's age does not matter.
+	//
+	// With both limits, a log keeps the larger amount, whereas a stream keeps the smaller. Without KeepBytes and
+	// TrimHours, entries are trimmed soon after they expire, as by [Group.Trim]. Otherwise only whole segments go.
 	KeepFor time.Duration
 	// TrimHours are the hours of the day, in the leader's local time, in which a log-only group
 	// removes entries older than KeepFor. Only the leader's setting counts. For example, TrimHours[4]

@@ -18,6 +18,8 @@ type ages struct {
 	samples []ageSample
 	// savedAt is when the samples were last loaded from the ages file or handed over to be saved.
 	savedAt raft.Monotonic
+	// lastData is the log's last data entry. After a truncation it may be a later entry.
+	lastData raft.Index
 }
 
 // ageSample records that the log ended with the entry last, at the position end, at a given time.
@@ -25,6 +27,7 @@ type ageSample struct {
 	at   raft.Monotonic
 	last raft.EntryID
 	end  raft.Position
+	data raft.Index // ages.lastData at that time; not saved
 }
 
 const (
@@ -46,22 +49,28 @@ func (a *ages) note(now raft.Monotonic, tip ledger.Tip, keep time.Duration) {
 	for len(a.samples) >= maxAgeSamples || len(a.samples) > 1 && now.Sub(a.samples[1].at) >= keep {
 		a.samples = a.samples[1:]
 	}
-	a.samples = append(a.samples, ageSample{now, tip.ID, tip.End})
+	a.samples = append(a.samples, ageSample{now, tip.ID, tip.End, min(a.lastData, tip.ID.Index)})
 }
 
 // truncate lowers the samples to the log's new end. Entries appended after it are new.
 func (a *ages) truncate(tip ledger.Tip) {
+	a.lastData = min(a.lastData, tip.ID.Index)
 	if i := slices.IndexFunc(a.samples, func(s ageSample) bool { return s.end >= tip.End }); i >= 0 {
-		a.samples = append(a.samples[:i], ageSample{a.samples[i].at, tip.ID, tip.End})
+		a.samples = append(a.samples[:i], ageSample{a.samples[i].at, tip.ID, tip.End, min(a.samples[i].data, a.lastData)})
 	}
 }
 
 // olderThan returns the position up to which entries are at least keep old; 0 if none is.
-func (a *ages) olderThan(now raft.Monotonic, keep time.Duration) (end raft.Position) {
+func (a *ages) olderThan(now raft.Monotonic, keep time.Duration) raft.Position {
+	return a.expired(now, keep).end
+}
+
+// expired returns the newest sample that is at least keep old, or the zero sample.
+func (a *ages) expired(now raft.Monotonic, keep time.Duration) (newest ageSample) {
 	for _, s := range a.samples {
 		if now.Sub(s.at) >= keep {
-			end = s.end
+			newest = s
 		}
 	}
-	return end
+	return newest
 }

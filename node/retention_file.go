@@ -67,14 +67,16 @@ func (t *ageTracker) update() {
 }
 
 // queue prepares the ages file for the provisioner, and reports whether it needs to be written. It
-// doesn't while the log is in its first segment, or once it shows that all entries are old enough.
+// doesn't while nothing could be removed, or once it shows that all entries are old enough.
 // Owner, Close.
 func (t *ageTracker) queue(now raft.Monotonic) bool {
 	if len(t.samples) == 0 {
 		return false
 	}
 	newest := t.samples[len(t.samples)-1]
-	if uint64(newest.end) < t.opts.SegmentSize || t.savedAt.Sub(newest.at) >= t.opts.KeepFor {
+	expiring := t.opts.expiresExactly() && uint64(newest.data) >= max(t.r.progress.trimmedTo.load(), 1)
+	removable := expiring || uint64(newest.end) >= t.opts.SegmentSize
+	if !removable || t.savedAt.Sub(newest.at) >= t.opts.KeepFor {
 		return false
 	}
 	// Only a durable entry's index and term are certain to name the same entry after a crash.
@@ -103,6 +105,7 @@ func (f *agesFile) write() {
 // load continues with the saved ages of the entries that the log still holds. All other entries
 // count as new.
 func (t *ageTracker) load() {
+	t.lastData = t.ledger.Last().Index // KeepFor may be set later.
 	if t.opts.KeepFor == 0 {
 		return
 	}
@@ -122,6 +125,28 @@ func (t *ageTracker) load() {
 	})
 	t.ages = ages{samples: samples, savedAt: now}
 	t.note(now, t.ledger.Tip(), t.opts.KeepFor)
+	t.findData()
+}
+
+// findData sets the data entries of the samples from the log. REQUIRES: the last sample is the log's end.
+func (t *ageTracker) findData() {
+	searched := t.ledger.BaseID().Index
+	for i := range t.samples {
+		s := &t.samples[i]
+		for index := s.last.Index; index > searched; index-- {
+			if !t.opts.expiresExactly() || t.mayBeData(index) {
+				t.lastData = index
+				break
+			}
+		}
+		s.data = t.lastData
+		searched = s.last.Index
+	}
+}
+
+func (t *ageTracker) mayBeData(index raft.Index) bool {
+	record, err := t.ledger.Record(index)
+	return err != nil || record.Kind == raft.KindData
 }
 
 func (t *ageTracker) header() []byte {

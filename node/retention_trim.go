@@ -262,6 +262,7 @@ func (rt *retention) segmentAt(at uint64) raft.Index {
 // apply removes the head of the log as far as the retention rules allow.
 func (rt *retention) apply() {
 	rt.formatWait.check()
+	rt.proposeExpiry()
 	rt.proposeTrim(diskUse{})
 	rt.sweeps.check()
 	rt.requestDiskUse()

@@ -10,9 +10,9 @@ import (
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
-// Retention removes whole segments. Trim is exact: it also hides the entries that share a segment
-// with the first one to keep. It appends the same trim entry twice in a row, which retention never
-// does (docs/internals/format/log.md, "Trim entries"). Older releases treat the pair as two ordinary trims, so it
+// An ordinary trim removes whole segments. Trim is exact: it also hides the entries that share a segment
+// with the first one to keep. It appends the same trim entry twice in a row
+// (docs/internals/format/log.md, "Trim entries"). Older releases treat the pair as two ordinary trims, so it
 // needs no new entry format.
 
 var errTrimLogOnly = fmt.Errorf("%w: a trim", ErrLogOnly)

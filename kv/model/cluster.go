@@ -22,7 +22,7 @@ type NewGroup struct {
 	Replicas int
 	Nodes    []string
 	// KeepBytes and KeepFor limit how much of the group's log is retained; see node.GroupOptions. Leave
-	// KeepFor zero for a store.
+	// KeepFor zero for a store. With both, a log keeps the larger amount, whereas a stream keeps the smaller.
 	KeepBytes uint64
 	KeepFor   time.Duration
 	// KeepHistory and HistoryBytes limit how long a store's old revisions stay readable; see kv.Options.

@@ -67,7 +67,8 @@ func headerBytes(headers []Header) (n int) {
 // Retention determines when the oldest messages of a stream are removed. A message can be removed
 // once it is older than KeepFor. It can also be removed once the newer messages add up to KeepBytes
 // bytes. The zero value keeps all messages. Messages are removed in batches, so a stream can hold
-// somewhat more than its limits allow.
+// somewhat more than its limits allow. With both limits, a stream keeps the smaller amount, whereas a log keeps the
+// larger.
 type Retention struct {
 	// KeepFor is how long a message is kept; 0 means no limit. A message ages only while the store
 	// has a leader, and changes of the wall clock have no effect.

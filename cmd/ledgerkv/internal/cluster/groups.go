@@ -68,7 +68,9 @@ The number of replicas and the retention cannot be changed later.` + needsAdmin,
 			flags.IntVar(&g.Replicas, "replicas", 0,
 				"`number` of nodes that hold the group (default those in --nodes, or else all)")
 			nodes := flags.String("nodes", "", "voters that get a replica, as `ID,...`; the cluster chooses any others")
-			flags.Var((*units.Lifetime)(&g.KeepFor), "keep-for", "keep a log's entries for this `duration`, such as 7d")
+			flags.Var((*units.Lifetime)(&g.KeepFor), "keep-for",
+				"keep a log's entries for this `duration`, such as 7d; "+
+					"with --keep-bytes, the larger amount stays, unlike in a stream")
 			flags.Var((*units.ByteSize)(&g.KeepBytes), "keep-bytes", "least `size` of log that trimming keeps, such as 10GiB")
 			flags.Var((*units.Lifetime)(&g.KeepHistory), "keep-history",
 				"keep a store's old revisions for this `duration` (default 10m)")

@@ -260,6 +260,9 @@ so the stream can hold more than the limit. A user who may write only some of th
 stay within the store's default retention. For each limit in the default, that user must set an
 equal or lower limit.
 
+With both --keep-for and --keep-bytes, a stream keeps the smaller amount, whereas a log keeps the
+larger.
+
 With --default instead of NAME, the command shows or sets the default retention, which a stream
 gets when an append creates it. Existing streams keep their own retention. Initially the default is
 unlimited. Showing the default requires read access to all keys; setting it requires admin rights.`,

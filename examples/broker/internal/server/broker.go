@@ -250,6 +250,11 @@ func openStore(options kv.Options) (*kv.Store, error) {
 
 // storeOptions returns the options of the broker's node, including its replication peers.
 func storeOptions(c config.Config, host string, log *slog.Logger) kv.Options {
+	if c.DeleteHours == [24]bool{} { // A log with TrimHours removes only whole files, as RocketMQ does.
+		for hour := range c.DeleteHours {
+			c.DeleteHours[hour] = true
+		}
+	}
 	o := kv.Options{
 		Dir: c.Dir, Cluster: datadir.ClusterName(c), Node: kv.NodeID(c.Self), Logger: log,
 		Groups: []kv.GroupOptions{{GroupOptions: node.GroupOptions{
