@@ -74,6 +74,15 @@ func (p *Plan) drawRetention(r *rand.Rand) {
 	}
 }
 
+// logKeepBytes returns the log's KeepBytes. It is 0 in half of the plans with an age limit and no hour, so that
+// entries expire one by one.
+func (p *Plan) logKeepBytes() uint64 {
+	if p.TrimHour == 0 && p.KeepFor.Milliseconds()%2 == 1 {
+		return 0
+	}
+	return 16 << 10
+}
+
 // noteAppends records when entries of the log first appear. Their timestamps can't tell, as clocks
 // jump.
 func (k *laws) noteAppends() {

@@ -172,7 +172,7 @@ func worldGroups(p Plan) []node.GroupOptions {
 		{ID: 1, Name: kvGroup, SegmentSize: worldSegment, ImageEveryEntries: 40, KeepBytes: 8 << 10,
 			TailBytes: p.Tail, AppendBytes: p.Append, InflightBytes: p.Inflight, Lease: p.Lease,
 			NewestFormat: p.Network != nil || (p.Streams.Count > 0 && !p.Streams.RaiseLate)},
-		{ID: 2, Name: logGroup, SegmentSize: worldSegment, KeepBytes: 16 << 10, KeepFor: p.KeepFor,
+		{ID: 2, Name: logGroup, SegmentSize: worldSegment, KeepBytes: p.logKeepBytes(), KeepFor: p.KeepFor,
 			TrimHours: hours, TrimAnyAgeFrom: full, TailBytes: p.Tail, AppendBytes: p.Append,
 			InflightBytes: p.Inflight, Lease: p.Lease},
 	}
