@@ -55,8 +55,11 @@ func (a *ages) note(now raft.Monotonic, tip ledger.Tip, keep time.Duration) {
 // truncate lowers the samples to the log's new end. Entries appended after it are new.
 func (a *ages) truncate(tip ledger.Tip) {
 	a.lastData = min(a.lastData, tip.ID.Index)
+	for i := range a.samples { // A snapshot can end at a lower index, but at a higher position.
+		a.samples[i].data = min(a.samples[i].data, a.lastData)
+	}
 	if i := slices.IndexFunc(a.samples, func(s ageSample) bool { return s.end >= tip.End }); i >= 0 {
-		a.samples = append(a.samples[:i], ageSample{a.samples[i].at, tip.ID, tip.End, min(a.samples[i].data, a.lastData)})
+		a.samples = append(a.samples[:i], ageSample{a.samples[i].at, tip.ID, tip.End, a.samples[i].data})
 	}
 }
 

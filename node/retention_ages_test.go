@@ -93,3 +93,10 @@ func TestSavedAgesDoNotApplyToReplacedEntries(t *testing.T) {
 	h.open(3, g, false)
 	require.LessOrEqual(t, h.r.driver.retention.limit(diskUse{}), Index(1))
 }
+
+func TestAgesForgetTheIndexesThatASnapshotReplaces(t *testing.T) {
+	a := ages{lastData: 200}
+	a.note(0, ledger.Tip{ID: raft.EntryID{Index: 200, Term: 1}, End: 1000}, time.Hour)
+	a.truncate(ledger.Tip{ID: raft.EntryID{Index: 150, Term: 2}, End: 9000})
+	require.EqualValues(t, 150, a.expired(raft.Monotonic(time.Hour), time.Hour).data)
+}

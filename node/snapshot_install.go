@@ -337,6 +337,7 @@ func (d *driver) installed(base raft.Base) {
 	d.progress.synced.Store(uint64(base.ID.Index))
 	// The old log may have been longer, with uncommitted entries.
 	d.retention.ages.truncate(d.ledger.Tip())
+	d.r.receipts.truncate(0)
 	d.core.Installed(base, true)
 	if d.r.snapshots.lostState.Load() != nil { // the snapshot is restored once the log has reached it
 		d.reportDisk()
