@@ -2,6 +2,7 @@ package node
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/fs"
@@ -10,19 +11,27 @@ import (
 
 // Each group keeps files open. A node that has none left accepts no connection, so nobody could drop a group.
 
-// checkFilesToCreate fails if this node would get a new group for which it has too few files. No nodes means all.
+// checkFilesToCreate fails if a node would get a new group for which it has too few files. No nodes means all.
+// This node's limit stands for those of the others.
 func (n *Node) checkFilesToCreate(s *catalog.State, nodes []NodeID) error {
-	if len(nodes) > 0 && !slices.Contains(nodes, n.ID()) {
-		return nil
-	}
-	held := 0
+	held := map[NodeID]int{}
 	for i := range s.Groups {
-		if g := &s.Groups[i]; !g.Dropped && s.Places(g, n.ID()) {
-			held++
+		if g := &s.Groups[i]; !g.Dropped {
+			for _, m := range g.Members.Members {
+				held[m.ID]++
+			}
 		}
 	}
+	if len(nodes) == 0 {
+		nodes = slices.Sorted(maps.Keys(held))
+	}
 	_, most := fs.MaxGroups(fs.MaxFiles(), len(n.peers.table.Load().order))
-	return n.checkGroupCount(held, most)
+	for _, id := range nodes {
+		if err := n.checkGroupCount(id, held[id], most); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // checkFilesToOpen fails if a group that was created at run time would take the node's last files.
@@ -31,13 +40,13 @@ func (n *Node) checkFilesToOpen(id GroupID) error {
 		return nil
 	}
 	most, _ := fs.MaxGroups(fs.MaxFiles(), len(n.peers.table.Load().order))
-	return n.checkGroupCount(len(n.dataReplicas()), most)
+	return n.checkGroupCount(n.ID(), len(n.dataReplicas()), most)
 }
 
-func (n *Node) checkGroupCount(held, most int) error {
+func (n *Node) checkGroupCount(id NodeID, held, most int) error {
 	if _, inMemory := n.opts.FS.(interface{ InMemory() }); inMemory || held < most {
 		return nil
 	}
-	return fmt.Errorf("node %s has %d groups, and its limit of %d open files allows no more: drop a group, use streams "+
-		"instead of logs, or raise that limit (ulimit -n, LimitNOFILE=)", n.ID(), held, fs.MaxFiles())
+	return fmt.Errorf("node %s has %d groups, and the limit of %d open files allows no more: drop a group, use streams "+
+		"instead of logs, or raise that limit (ulimit -n, LimitNOFILE=)", id, held, fs.MaxFiles())
 }
