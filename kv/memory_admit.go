@@ -19,6 +19,8 @@ const (
 	admitWait      = 250 * time.Millisecond
 	compactionWait = 30 * time.Second
 	admitPoll      = 5 * time.Millisecond
+	// shortLeaseMargin is what short leases may take beyond the limit, since clients need one to delete data.
+	shortLeaseMargin = 6 << 20
 )
 
 // admit fails with ErrQuota if a member has no memory for an entry. Otherwise it adds the entry's size to
@@ -55,7 +57,14 @@ func (s *Store) admit(ctx context.Context, entry []byte) error {
 // admitRecords fails with ErrQuota if this node has no memory for an entry's new leases or streams.
 func (s *Store) admitRecords(growth *growthEstimate) error {
 	m := s.replica.Current()
-	if !kvmachine.HasManyRecords(m) || !s.host.memory.recordsCannotGrow() || growth.of(m).Records == 0 {
+	if !kvmachine.HasManyRecords(m) {
+		return nil
+	}
+	excess := s.host.memory.recordsExcess()
+	switch {
+	case excess >= 0 && growth.of(m).Records > 0:
+	case excess >= shortLeaseMargin && growth.of(m).ShortLeases > 0:
+	default:
 		return nil
 	}
 	return &InvalidError{Field: once.MemoryField, Err: ErrQuota, Problem: fmt.Sprintf(
@@ -63,21 +72,22 @@ func (s *Store) admitRecords(growth *growthEstimate) error {
 		s.host.opts.Node.ID)}
 }
 
-// recordsCannotGrow reports whether the host has no memory for more leases and streams.
-func (m *hostMemory) recordsCannotGrow() bool {
+// recordsExcess returns by how much the host is over its limit for leases and streams. It is negative below that.
+func (m *hostMemory) recordsExcess() int64 {
 	p := m.plan.Load()
 	live, _ := m.budget.Data()
 	switch {
 	case p.heap == 0:
-		return false
+		return -1
 	case m.inMemory:
-		return live >= p.data
+		return live - p.data
 	case m.budget.Tables() < p.heap/8:
-		return false // A large cache can fill the budget by itself, and refusing these would gain little.
+		return -1 // A large cache can fill the budget by itself, and refusing these would gain little.
 	}
-	// With Pebble, they are a part of what is drawn. HeapBeside is never below an eighth of the heap.
+	// With Pebble, they are a part of what is drawn.
 	reserve := max(planMemory(p.limits, memlimit.Amount{}).buffers, p.heap/8)
-	return p.limits.HeapBeside(m.budget.Drawn())-live <= reserve
+	drawn := m.budget.Drawn()
+	return drawn.Heap + live + reserve - p.limits.HeapBeside(memlimit.Amount{Outside: drawn.Outside})
 }
 
 // growthEstimate computes an entry's growth on first use, because that takes a read of each key.
@@ -93,6 +103,7 @@ func (e *growthEstimate) of(m *kvmachine.Machine) kvmachine.Growth {
 		e.value, e.known = kvmachine.GrowthOf(m, e.entry), true
 		if session.GrantOf(e.ctx).Essential {
 			e.value.Records = 0
+			e.value.ShortLeases = 0
 		}
 	}
 	return e.value

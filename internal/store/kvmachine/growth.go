@@ -23,6 +23,8 @@ type Growth struct {
 	// Records is the growth of the leases and streams, which take memory with any engine. It leaves out those that
 	// a store needs to keep working while it is full; see freeRecords and freeTTL.
 	Records int64
+	// ShortLeases is the same for leases of at most freeTTL, which are refused later than other records.
+	ShortLeases int64
 }
 
 const (
@@ -46,9 +48,12 @@ func GrowthOf(m *Machine, entry []byte) Growth {
 	}
 	switch c.kind {
 	case commandGrant:
-		free := milliseconds(c.number) <= freeTTL && m.leases.short.Load() < freeLeases
-		if HasManyRecords(m) && !free {
+		switch {
+		case !HasManyRecords(m):
+		case milliseconds(c.number) > freeTTL:
 			return Growth{Records: leaseBytes}
+		case m.leases.short.Load() >= freeLeases:
+			return Growth{ShortLeases: leaseBytes}
 		}
 	case commandPut:
 		return m.growth([]model.Op{c.op})
