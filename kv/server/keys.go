@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/budget"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/internal/serve/service"
 	"github.com/ledgerkv/ledgerkv/internal/store/turns"
@@ -36,8 +37,13 @@ func rangeOver(ctx context.Context, store *kv.Store, args *rpc.RangeArgs) (rpc.M
 	if opts.MaxBytes == 0 || opts.MaxBytes > maxReadBytes {
 		opts.MaxBytes = maxReadBytes
 	}
-	r, err := store.Range(ctx, opts)
-	if err == nil && r.More && args.MaxBytes == 0 && args.Limit == 0 {
+	read := func() (kv.RangeResult, error) { return store.Range(ctx, opts) }
+	if args.MaxBytes != 0 || args.Limit != 0 {
+		r, err := budget.Paged(budget.From(ctx), read)
+		return (*rpc.RangeResult)(&r), err
+	}
+	r, err := read()
+	if err == nil && r.More {
 		return nil, &rpc.Error{Code: rpc.CodeTooLarge, Field: "range", Problem: fmt.Sprintf(
 			"the answer has more than %d bytes; set a limit or MaxBytes, and continue after the last key", maxReadBytes)}
 	}

@@ -44,7 +44,8 @@ var kindNames = [kinds]string{"requests", "answers", "streams", "waiting"}
 // Budget is the memory of one node for its clients. It is safe for concurrent use.
 type Budget struct {
 	// maxAnswer is the size of the pool of answers, for readers that don't hold mu.
-	maxAnswer atomic.Int64
+	// maxIndivisible is the size that it would have with enough free memory.
+	maxAnswer, maxIndivisible atomic.Int64
 	// loads has a token for each running call of Load, and diskReads for each of FromDisk.
 	loads, diskReads chan struct{}
 	// measure is the function of FitTo, or nil. fittedAt is when it was last called.
@@ -118,6 +119,7 @@ func (b *Budget) sizePools() {
 		}
 		b.grant(kind(k))
 	}
+	b.maxIndivisible.Store(int64(size - size/4))
 	b.maxAnswer.Store(int64(b.pools[answers].size))
 }
 

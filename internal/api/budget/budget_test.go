@@ -283,3 +283,17 @@ func TestThePoolsFitTheFreeMemory(t *testing.T) {
 		}
 	})
 }
+
+func TestOnlyAnIndivisibleAnswerExceedsTheFreeMemory(t *testing.T) {
+	b := budget.New(0)
+	b.FitTo(func() int64 { return 1 })
+	hold := b.Conn(func() {}).Hold(2)
+	require.True(t, hold.TryReserve(0))
+	read := func() (bool, error) { return hold.Charge(1, 10*mib), nil }
+	_, err := budget.Read(t.Context(), &hold, read)
+	require.ErrorContains(t, err, "raise the node's memory limit")
+	hold.Indivisible()
+	charged, err := budget.Read(t.Context(), &hold, read)
+	require.NoError(t, err)
+	require.True(t, charged)
+}

@@ -1,6 +1,10 @@
 package budget
 
-import "context"
+import (
+	"context"
+
+	"github.com/ledgerkv/ledgerkv/kv/model"
+)
 
 const (
 	// ItemBytes is what an item of an answer takes besides its key and value, in the structs of the
@@ -25,7 +29,9 @@ type reading struct {
 	accumulate bool
 	// paged is set by Paged. shortened reports that the whole result was too large.
 	paged, shortened bool
-	refusal          error
+	// indivisible is set by Indivisible.
+	indivisible bool
+	refusal     error
 }
 
 // Read calls read within the hold h, which may be nil. read must call h.Charge before it copies
@@ -117,7 +123,23 @@ func (h *Hold) charge(bytes int) bool {
 
 // Hopeless reports whether the charges exceed what any answer can have.
 func (h *Hold) Hopeless() bool {
-	return h != nil && int64(h.read.charged) > h.conn.budget.maxAnswer.Load()
+	if h == nil {
+		return false
+	}
+	r, b := &h.read, h.conn.budget
+	limit := &b.maxAnswer
+	// A client can't ask for less than one value or revision, so those take the whole pool if memory is short.
+	if r.indivisible || r.charged <= ItemBytes+(model.MaxKeyBytes+model.MaxValueBytes)*r.copies {
+		limit = &b.maxIndivisible
+	}
+	return int64(r.charged) > limit.Load()
+}
+
+// Indivisible says that the client can't ask for a part of what is charged next. h may be nil.
+func (h *Hold) Indivisible() {
+	if h != nil {
+		h.read.indivisible = true
+	}
 }
 
 // Await waits for the memory of a charge that has failed outside Read. The caller must have dropped
@@ -142,11 +164,14 @@ func (h *Hold) await(ctx context.Context, holding bool) (err error) {
 	case h.Hopeless():
 		err = b.tooLarge()
 	case !holding:
-		err = b.wait(ctx, h, answers, r.charged, occupied)
+		err = b.wait(ctx, h, answers, min(r.charged, p.size), occupied)
 	case p.used-h.held[answers]+r.charged <= p.size:
 		b.set(h, answers, r.charged)
 	default:
 		err = b.refuse(answers, r.charged)
+	}
+	if err == nil && h.held[answers] < r.charged { // It has the whole pool, and overdraws it.
+		b.set(h, answers, r.charged)
 	}
 	r.reserved, r.measured = h.held[answers], h.held[answers]
 	if ctx.Err() == nil {

@@ -89,9 +89,11 @@ func (s *Service) Readable(who rpc.Credentials, group string, prefix []byte) (_ 
 const leaseCandidates = 4096
 
 // LeasePage is ListLeases for the first limit leases with an ID above after. It reads locally.
-func (r *Request) LeasePage(g Group, after model.LeaseID, limit int) (page []kvmachine.CountedLease, _ error) {
+func (r *Request) LeasePage(
+	ctx context.Context, g Group, after model.LeaseID, limit int,
+) (page []kvmachine.CountedLease, _ error) {
 	next := func(limit int, visible func(kvmachine.CountedLease) bool) ([]kvmachine.CountedLease, error) {
-		return kvmachine.ReadLeases(context.Background(), g.machines(),
+		return kvmachine.ReadLeases(ctx, g.machines(),
 			func(m *kvmachine.Machine) ([]kvmachine.CountedLease, error) {
 				return kvmachine.LeasePage(m, after, limit, visible), nil
 			})

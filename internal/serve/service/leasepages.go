@@ -13,7 +13,7 @@ import (
 )
 
 // leaseKeyBytes ends a page of a lease's keys, so that it fits in a frame and in the smallest budget.
-const leaseKeyBytes = 8 << 20
+const leaseKeyBytes = 1 << 20
 
 // LeaseKeyPage is InspectLease for at most limit keys, from a key on. next is the first key that is left
 // out, or nil.
@@ -80,7 +80,7 @@ func (r *Request) ListLeasesAfter(
 		}
 	}
 	page, err := budget.Load(ctx, r.Hold, func() ([]kvmachine.CountedLease, error) {
-		page, err := r.LeasePage(g, after, limit+1)
+		page, err := r.LeasePage(ctx, g, after, limit+1)
 		r.Hold.Charge(len(page), 0)
 		return page, err
 	})

@@ -121,6 +121,7 @@ func NextCharged(w *Watcher, hold *budget.Hold) (batch model.WatchBatch, ok, sho
 			items, bytes = items+1, bytes+len(e.Previous.Key)+len(e.Previous.Value)
 		}
 	}
+	hold.Indivisible()
 	if hold.Charge(items, bytes) {
 		return batch, ok, false, err
 	}

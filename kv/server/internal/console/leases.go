@@ -17,8 +17,8 @@ type leaseList struct {
 func (v *visit) leases() (any, error) {
 	v.chooseStore()
 	after, r := kv.LeaseID(v.number("after")), service.Request{Op: service.OpListLeases}
-	return read(v, r, func(_ context.Context, r *service.Request, g service.Group) (*leaseList, error) {
-		rows, err := r.LeasePage(g, after, pageRows+1)
+	return read(v, r, func(ctx context.Context, r *service.Request, g service.Group) (*leaseList, error) {
+		rows, err := r.LeasePage(ctx, g, after, pageRows+1)
 		if err != nil {
 			return nil, err
 		}
