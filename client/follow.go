@@ -132,7 +132,7 @@ func (c *Client) prepareRetry(
 		return refusal, nil
 	}
 	if refused.outlast(max(c.opts.RetryTimeout, leastRefusalPatience), err) {
-		return abandoned(errRetryTimeout, err), nil
+		return fmt.Errorf("%w: it keeps being refused: %w", ErrUnavailable, err), nil
 	}
 	switch step {
 	case retry.Finish:

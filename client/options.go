@@ -42,7 +42,7 @@ type Options struct {
 	// a slow node, the client also sends that read to other nodes. Default 5 s.
 	AttemptTimeout time.Duration
 	// RetryTimeout limits the duration of a request, including retries. It ends a watch or a Follower
-	// only if the nodes refuse that as busy for this long, and for at least 30 s.
+	// only if the nodes refuse that or its connection for this long, and for at least 30 s.
 	//
 	// The default is 30 s. If RetryTimeout is 0 and the call's context has a deadline,
 	// the request can outlast the default. The client then keeps trying until that deadline, as

@@ -26,7 +26,7 @@ import (
 // The iteration ends after it yields an error, such as ctx's error, an *InvalidError, ErrNoGroup,
 // ErrDenied or ErrClosed. The error is ErrUnsupported if no reachable node supports watches. If the
 // next revision to deliver has been compacted, the error is a *RevisionError that wraps
-// ErrCompacted. A slow reader can get this error. If the nodes keep refusing the watch as busy, the error is
+// ErrCompacted. A slow reader can get this error. If the nodes keep refusing the watch, the error is
 // ErrUnavailable; see Options.RetryTimeout.
 func (c *Client) Watch(ctx context.Context, opts WatchOptions) iter.Seq2[WatchBatch, error] {
 	opts.Prefix, opts.From, opts.To = bytes.Clone(opts.Prefix), bytes.Clone(opts.From), bytes.Clone(opts.To)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
@@ -23,6 +24,8 @@ const (
 	// pageBytes bounds a page. etcd can't limit a range by size, so a larger page is discarded and
 	// requested again with fewer keys.
 	pageBytes = 16 << 20
+	// refusalPatience is how long a watch is retried while a running etcd turns it away.
+	refusalPatience = time.Minute
 )
 
 // Revision returns etcd's latest revision.
@@ -110,11 +113,20 @@ func (e *Etcd) grantedTTL(ctx context.Context, id model.LeaseID) (seconds int64,
 // watch sends the events of each revision after the given one, until ctx ends or etcd refuses the
 // watch. After a temporary failure it resumes at another member.
 func (e *Etcd) watch(ctx context.Context, after int64, out *backlog) error {
-	for {
+	for refusedSince := time.Now(); ; {
+		began, before := time.Now(), after
 		err := e.attempt(ctx, func(ctx context.Context, conn *grpc.ClientConn) (err error) {
 			after, err = watchMember(ctx, conn, after, out)
 			return err
 		})
+		refused := status.Code(err) == codes.Unauthenticated || errors.Is(err, rpctypes.ErrGRPCRequestTooManyRequests)
+		served := after > before || time.Since(began) > e.opts.Timeout
+		if served || !refused {
+			refusedSince = time.Now()
+		}
+		if time.Since(refusedSince) > refusalPatience {
+			return err
+		}
 		if !temporary(err) && !errors.Is(err, io.EOF) {
 			return err
 		}

@@ -124,6 +124,9 @@ func (in *instance) campaign(ctx context.Context, session *coord.Session, end co
 	end(err)
 }
 
+// warnEveryFailures is how many attempts in a row fail for each warning.
+const warnEveryFailures = 10
+
 // awaitElection persists through an outage, because an error would end the running handlers too.
 func (in *instance) awaitElection(ctx context.Context, session *coord.Session) (*coord.Leadership, error) {
 	for failures := 0; ; failures++ {
@@ -131,6 +134,9 @@ func (in *instance) awaitElection(ctx context.Context, session *coord.Session) (
 		in.freeReserve(ctx, err)
 		if err == nil || fault.IsPermanent(err) || once.Pause(ctx, failures) != nil {
 			return place, err
+		}
+		if failures%warnEveryFailures == warnEveryFailures-1 {
+			in.Log.Warn("the instance keeps failing to campaign for the scheduler", "err", err)
 		}
 	}
 }
