@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"os"
 	"path/filepath"
@@ -72,17 +73,30 @@ func joinAndReturn(t *trial) error {
 	return err
 }
 
-// growLog writes large entries that change nothing, so that a full store accepts them.
+// growLog writes entries that change nothing, so that a full store accepts them, until the log's present end is trimmed.
 func growLog(t *trial, c *client.Client) error {
 	key := []byte("missing")
-	for range 200 {
-		txn := model.If(model.Value(key).Equals(make([]byte, 500_000))).Then(model.Delete(key))
+	txn := model.If(model.Value(key).Equals(make([]byte, 500_000))).Then(model.Delete(key))
+	var end uint64
+	for {
 		if _, err := c.Txn(t.ctx, txn); err != nil {
 			return err
+		}
+		nodes, err := c.Status(t.ctx)
+		if err != nil {
+			return err
+		}
+		for _, g := range nodes[0].Groups {
+			if g.Name != "kv" {
+				continue
+			}
+			end = cmp.Or(end, uint64(g.Commit))
+			if uint64(g.First) > end+1 {
+				return nil
+			}
 		}
 		if err := clock.Sleep(t.ctx, 100*time.Millisecond); err != nil { // The server needs time for a snapshot.
 			return err
 		}
 	}
-	return nil
 }

@@ -41,7 +41,8 @@ type operation struct {
 }
 
 func operations() []operation {
-	return slices.Concat(tableOperations, keyOperations, messageOperations, backupOperations, joins, commands, portOperations)
+	return slices.Concat(tableOperations, keyOperations, messageOperations, backupOperations,
+		joins, commands, portOperations)
 }
 
 func find(name string) operation {
