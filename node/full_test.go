@@ -345,3 +345,22 @@ func TestSpareSegmentsGoWhenAnotherGroupNeedsTheSpace(t *testing.T) {
 		require.NoError(t, err)
 	}
 }
+
+func TestAQuietLogGivesItsSpareSegmentsBack(t *testing.T) {
+	store := handStore()
+	store.ImageEveryBytes, store.KeepBytes = 16<<16, 1
+	h := newHandNode(t, 1, store)
+	h.lead()
+	for h.r.ledger.Base().ID.Index == 0 {
+		h.submit(strings.Repeat("x", 8000))
+		h.settle()
+	}
+	busy := h.disk.Used()
+	var watch spareWatch
+	watch.check(h.r, raft.Monotonic(sparePeriod))
+	h.settle()
+	require.Equal(t, busy, h.disk.Used())
+	watch.check(h.r, raft.Monotonic(2*sparePeriod))
+	h.settle()
+	require.Less(t, h.disk.Used(), busy-10<<16)
+}

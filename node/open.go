@@ -222,7 +222,3 @@ func (r *replica) close() error {
 	}
 	return errors.Join(append(errs, r.machines.closeAll(), r.ledger.Close())...)
 }
-
-// maxSpareSegments limits the removed segment files that a group with a state machine keeps for
-// reuse. A new file has to be filled with zeros first, which doubles the writes to the device.
-const maxSpareSegments = 4

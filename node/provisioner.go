@@ -2,6 +2,7 @@ package node
 
 import (
 	"errors"
+	"sync/atomic"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/fs"
 	"github.com/ledgerkv/ledgerkv/ledger"
@@ -54,6 +55,8 @@ type provisionState struct {
 	shortage spaceWatch
 	ages     agesFile
 	upgraded agesFile
+	// sparesUnused asks for the removal of the spare segments. Owner to provisioner.
+	sparesUnused atomic.Bool
 	// diskUseUnknown: the last attempt to measure the disk failed. cleanupFailed: files that the log no
 	// longer needs could not be removed the last time.
 	diskUseUnknown, cleanupFailed bool
@@ -91,7 +94,7 @@ func (p *provisionState) turn() (more, full bool) {
 	if r.reliefNeedsSnapshot() { // No further entry may come to wake the applier.
 		r.node.applier.work.add(r)
 	}
-	if r.snapshots.shrunk() || r.relieving() {
+	if p.sparesUnused.Swap(false) || r.snapshots.shrunk() || r.relieving() {
 		p.ledger.RemoveSpares()
 	}
 	if unfinished {

@@ -61,6 +61,7 @@ type retention struct {
 	ages   *ageTracker
 	moves  moves
 	sweeps sweeps
+	spares spareWatch
 
 	formatWait *formatWait
 }

@@ -112,7 +112,7 @@ func (o *owner) runDueReplicas() {
 }
 
 // checkIdleLogs checks retention on the leaders of quiet groups whose entries are removed by age,
-// or as the disk fills up. Every replica also saves the ages of its entries, and checks its formatWait.
+// or as the disk fills up. Every replica also saves the ages of its entries, and checks its formatWait and its spares.
 func (o *owner) checkIdleLogs() {
 	for _, r := range o.node.ownedBy(o) {
 		if r.life.loading.Load() {
@@ -120,6 +120,7 @@ func (o *owner) checkIdleLogs() {
 		}
 		r.driver.retention.ages.update()
 		r.driver.formatWait.check()
+		r.driver.retention.spares.check(r, o.idleCheckedAt)
 		opts := r.driver.retention.opts
 		if d := r.driver; !d.active && d.leading && (opts.KeepFor > 0 || opts.watchesDisk()) && !r.failed() {
 			r.runOnOwner(func(d *driver) { d.retention.apply() })
