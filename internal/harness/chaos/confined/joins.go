@@ -77,7 +77,7 @@ func joinAndReturn(t *trial) error {
 func growLog(t *trial, c *client.Client) error {
 	key := []byte("missing")
 	txn := model.If(model.Value(key).Equals(make([]byte, 500_000))).Then(model.Delete(key))
-	var end uint64
+	var end client.Index
 	for {
 		if _, err := c.Txn(t.ctx, txn); err != nil {
 			return err
@@ -90,8 +90,8 @@ func growLog(t *trial, c *client.Client) error {
 			if g.Name != "kv" {
 				continue
 			}
-			end = cmp.Or(end, uint64(g.Commit))
-			if uint64(g.First) > end+1 {
+			end = cmp.Or(end, g.Commit)
+			if g.First > end+1 {
 				return nil
 			}
 		}
