@@ -43,8 +43,8 @@ type EngineOptions struct {
 
 	// disk, if set, replaces the operating system's files.
 	disk pebbleDisk
-	// memTableBytes and mergeBytes are those of pebble.Options.
-	memTableBytes, mergeBytes int64
+	// memTableBytes, mergeBytes and cacheGrowthBytes are those of pebble.Options.
+	memTableBytes, mergeBytes, cacheGrowthBytes int64
 	// watchBytes, if set, limits the changes that each machine keeps for its watchers.
 	watchBytes int
 	// meter, if set, counts the memory of the machines.
@@ -182,6 +182,7 @@ func (f *Factory) shared() (pebbleStore, error) {
 func (f *Factory) pebbleOptions() pebble.Options {
 	opts := pebble.Options{CacheBytes: f.opts.CacheBytes, MemTableBytes: f.opts.memTableBytes, Logger: f.opts.Logger}
 	opts.MergeBytes = f.opts.mergeBytes
+	opts.CacheGrowthBytes = f.opts.cacheGrowthBytes
 	if f.opts.disk != nil {
 		f.opts.disk.ConfigurePebble(&opts)
 	}

@@ -35,7 +35,7 @@ type HostOptions struct {
 	// if Node.FS is set, except in package kvtest.
 	Engine EngineKind
 	// CacheBytes is the memory for Pebble's caches, at least 1 MiB; see pebble.Options. Default: 80 MiB, or an
-	// eighth of the memory limit if that is less.
+	// eighth of the memory limit if that is less. By default, they also grow with use; see docs/operations/memory.md.
 	CacheBytes int64
 	// MemoryLimit is the memory that the node may use, in bytes; see [Options.MemoryLimit].
 	MemoryLimit int64

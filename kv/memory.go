@@ -72,8 +72,8 @@ func (p *memoryPlan) room(live int64) int64 { return max(p.capacity-live, (p.cap
 // hostMemory is a host's memory limit and its use. It is safe for concurrent use.
 type hostMemory struct {
 	inMemory bool // The engine is BTree.
-	// cacheBytes and memTableBytes are Pebble's sizes.
-	cacheBytes, memTableBytes int64
+	// cacheBytes, cacheGrowthBytes and memTableBytes are Pebble's sizes.
+	cacheBytes, cacheGrowthBytes, memTableBytes int64
 	// budget counts all hosts that share the limit. This one has claim on it, and meter charges its stores to it.
 	budget *memlimit.Budget
 	claim  *memlimit.Claim
@@ -107,7 +107,12 @@ func newHostMemory(opts *HostOptions, log *slog.Logger) *hostMemory {
 		m.cacheBytes = cmp.Or(opts.CacheBytes, memlimit.DefaultCache(free))
 		// The first host keeps memtables that are large enough to be fast, however small the limit is.
 		m.memTableBytes = memlimit.DefaultMemTable(free, max(1<<20/m.rank, 256<<10))
-		return memlimit.OfPebble(m.cacheBytes, m.memTableBytes)
+		if opts.CacheBytes == 0 {
+			m.cacheGrowthBytes = memlimit.CacheGrowth(free) / m.rank
+		}
+		amount := memlimit.OfPebble(m.cacheBytes, m.memTableBytes)
+		amount.Outside += m.cacheGrowthBytes
+		return amount
 	})
 	m.meter = kvmachine.NewMeter(m.budget, m.claim, func(need int64) { m.logOverflow(log, need) })
 	m.replan(limits)
@@ -166,6 +171,7 @@ func (p *memoryPlan) backlog() int64 { return min(max(p.heap/16, 4<<20), 64<<20)
 func (m *hostMemory) sizeEngines(opts *EngineOptions) {
 	opts.meter = m.meter
 	opts.CacheBytes, opts.memTableBytes = m.cacheBytes, m.memTableBytes
+	opts.cacheGrowthBytes = m.cacheGrowthBytes
 	if p := m.plan.Load(); p.heap > 0 {
 		opts.mergeBytes = p.heap / 16
 		opts.watchBytes = int(p.backlog())

@@ -59,7 +59,7 @@ type Options struct {
 	// process's nodes share. See docs/operations/memory.md.
 	MemoryLimit int64
 	// CacheBytes is the memory for Pebble's caches, at least 1 MiB; see pebble.Options. Default: 80 MiB, or an
-	// eighth of the memory limit if that is less.
+	// eighth of the memory limit if that is less. By default, they also grow with use; see docs/operations/memory.md.
 	CacheBytes int64
 	// KeepHistory and HistoryBytes limit how long old revisions stay readable; see
 	// Store.KeepHistory. A negative KeepHistory keeps old revisions until Compact is called. With

@@ -19,6 +19,8 @@ type cache struct {
 	heads  *heads
 	// drained is writeBuffer.drained.
 	drained *atomic.Uint64
+	// mostWords is the size up to which a shard may grow, or 0.
+	mostWords int
 }
 
 // cacheShard is a table with its lock.
@@ -27,19 +29,20 @@ type cacheShard struct {
 	cacheTable
 	// evictions counts the keys that have left the shard, or could not enter it when they were written.
 	evictions uint64
+	// coldWords is the size of what gets have read from Pebble since the shard has last grown.
+	coldWords int
 	scratch   []byte
 }
 
-// shardBytes is the approximate size of a shard.
+// shardBytes is the approximate size of a new shard.
 const shardBytes = 512 << 10
 
 func newCache(bytes int64, heads *heads, drained *atomic.Uint64) *cache {
 	c := &cache{seed: maphash.MakeSeed(), shards: make([]cacheShard, max(bytes/shardBytes, 1)), heads: heads,
 		drained: drained}
 	words := int(bytes / 8 / int64(len(c.shards)))
-	memory := allocate[uint64](&c.shards[0], words*len(c.shards))
 	for i := range c.shards {
-		c.shards[i].cacheTable = newCacheTable(memory[i*words : (i+1)*words])
+		c.shards[i].cacheTable = allocateTable(words)
 	}
 	return c
 }
@@ -55,9 +58,11 @@ func (c *cache) keyOf(scope *cacheScope, key []byte) cacheKey {
 	return cacheKey{scope.number, maphash.Bytes(c.seed, key) + uint64(scope.number)*0x9e3779b97f4a7c15, key}
 }
 
+func (c *cache) shardOf(k cacheKey) uint64 { return (k.hash >> 32) * uint64(len(c.shards)) >> 32 }
+
 // lock locks the shard of a key.
 func (c *cache) lock(k cacheKey) *cacheShard {
-	s := &c.shards[(k.hash>>32)*uint64(len(c.shards))>>32]
+	s := &c.shards[c.shardOf(k)]
 	s.mu.Lock()
 	return s
 }

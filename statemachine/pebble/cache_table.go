@@ -17,6 +17,9 @@ type cacheTable struct {
 	// space continues. Offsets and sizes are in words of 8 bytes.
 	ring []uint64
 	hand int
+	// turned is set once the hand has reached the end of the ring.
+	turned bool
+	memory *tableMemory
 }
 
 // cacheRecord is the header of a record. The key and the value follow it.
@@ -184,6 +187,7 @@ func (t *cacheTable) findRun(words int, drained uint64) (start, end int, ok bool
 	for passed := 0; end-start < words; {
 		if end == len(t.ring) {
 			start, end = 0, 0
+			t.turned = true
 		}
 		if passed > 2*len(t.ring) {
 			return 0, 0, false

@@ -97,6 +97,7 @@ func (s *Store) searchLoop() {
 		}
 		for _, e := range s.open() {
 			_ = e.preload()
+			_ = e.warm()
 			if searched, _ := e.searchGaps(); searched {
 				notify(s.search)
 			}

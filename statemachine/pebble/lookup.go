@@ -18,6 +18,9 @@ type cacheScope struct {
 	// tried is set once preload has begun.
 	tried  atomic.Bool
 	filter filterState
+	// coldGets counts the gets that have found their key only in Pebble. coldDirectory is what warm is to load, or nil.
+	coldGets      atomic.Uint64
+	coldDirectory atomic.Pointer[[]byte]
 }
 
 func (s *Store) newScope() *cacheScope { return &cacheScope{number: s.scopes.Add(1)} }
@@ -130,6 +133,9 @@ func (p *pointReader) get(key []byte, rev statemachine.Revision) (statemachine.E
 	}
 	if ev.Deleted && rev != newest { // Puts alone, which Prefetch reads for, gain too little from a filter.
 		p.engine.searchedInVain(p.scope)
+	}
+	if !ev.Deleted && rev != newest {
+		p.noteCold(k, len(ev.Item.Value))
 	}
 	if cache.fill(k, &ev, c.evictions); ev.Item.Mod > rev {
 		return p.read(key, rev)

@@ -22,6 +22,9 @@ type Options struct {
 	// Engines that often read missing keys use up to another tenth for Bloom filters, and twice that
 	// while a filter is built.
 	CacheBytes int64
+	// CacheGrowthBytes is how much the cache of the latest values may grow beyond its share of CacheBytes, when gets
+	// keep missing it. It grows to at most 64 times that share, and does not shrink. The default is 0.
+	CacheGrowthBytes int64
 	// MemTableBytes is the size of a Pebble memtable (in-memory table). It is also the size of the
 	// buffer that collects commits before they reach Pebble. In addition to CacheBytes, the
 	// database uses about seven times MemTableBytes of memory. The default is 8 MiB, and the valid
@@ -61,6 +64,9 @@ func (o Options) Validate() error {
 	}
 	if o.MemTableBytes != 0 && (o.MemTableBytes < 64<<10 || o.MemTableBytes > 1<<30) {
 		faults = append(faults, fmt.Errorf("MemTableBytes is %d, expected %d to %d", o.MemTableBytes, 64<<10, 1<<30))
+	}
+	if o.CacheGrowthBytes < 0 {
+		faults = append(faults, fmt.Errorf("CacheGrowthBytes is %d, expected at least 0", o.CacheGrowthBytes))
 	}
 	if o.MergeBytes < 0 {
 		faults = append(faults, fmt.Errorf("MergeBytes is %d, expected at least 0", o.MergeBytes))

@@ -87,6 +87,13 @@ func DefaultCache(total int64) int64 {
 	return min(max(total/8, 1<<20), largest)
 }
 
+// CacheGrowth returns how much the caches may grow beyond DefaultCache: to an eighth of total, or to a sixteenth of the
+// machine if total is 0, and to at most 560 MiB.
+func CacheGrowth(total int64) int64 {
+	const largest = 560 << 20
+	return max(min(cmp.Or(total, machine()/2)/8, largest)-DefaultCache(total), 0)
+}
+
 // DefaultMemTable is DefaultCache for one of Pebble's memtables.
 func DefaultMemTable(total, smallest int64) int64 {
 	const largest = 8 << 20

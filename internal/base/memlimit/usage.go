@@ -19,3 +19,9 @@ func Resident() int64 {
 	kib, _ := strconv.ParseInt(field(readText(os.DirFS("/"), "proc/self/status"), "RssAnon:"), 10, 64)
 	return kib << 10
 }
+
+// machine returns the bytes of the machine's memory, or 0 except on Linux.
+func machine() int64 {
+	kib, _ := strconv.ParseInt(field(readText(os.DirFS("/"), "proc/meminfo"), "MemTotal:"), 10, 64)
+	return kib << 10
+}

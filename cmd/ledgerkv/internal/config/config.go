@@ -284,7 +284,7 @@ type Timings struct {
 // Limits bound the resources that a node uses.
 type Limits struct {
 	// Memory for Pebble's caches, at least 1 MiB. Pebble's memtables use additional memory. Default:
-	// 80 MiB, or an eighth of the memory limit if that is less.
+	// 80 MiB, or an eighth of the memory limit if that is less, and [more with use](../operations/memory.md).
 	CacheBytes int64 `json:"cache_bytes,omitempty" unit:"bytes"`
 	// The node's [memory limit](../operations/memory.md#memory-limit), at least 32 MiB. With 0, the node ignores
 	// all limits and refuses no write for lack of memory. Default: the cgroup's limit, or `GOMEMLIMIT`.

@@ -1,0 +1,145 @@
+package pebble
+
+import (
+	"bytes"
+	"runtime"
+
+	"github.com/ledgerkv/ledgerkv/statemachine"
+)
+
+// The cache grows for keys that are read from Pebble. Writes alone never make it grow, because they may not be read.
+
+const (
+	// warmAfter is the first number of cold gets at which a directory is loaded. Each doubling loads another.
+	warmAfter = 4096
+	// warmStep is how many keys are loaded from one view.
+	warmStep = 4096
+	// maxShardWords bounds the pause for which a shard is copied when it grows.
+	maxShardWords = 32 << 20 / 8
+)
+
+// tableMemory owns the memory of a table. That is released once this is unreachable.
+type tableMemory struct{ words []uint64 }
+
+// allocateTable returns an empty table of a number of words.
+func allocateTable(words int) cacheTable {
+	memory := new(tableMemory)
+	memory.words = allocate[uint64](memory, words)
+	t := newCacheTable(memory.words)
+	t.memory = memory
+	return t
+}
+
+// isFull reports whether adding a record may evict another.
+func (t *cacheTable) isFull() bool {
+	return t.turned || t.hand > len(t.ring)-len(t.ring)/largestShare
+}
+
+// grow doubles a shard, up to most words, and reports whether it has grown. No record is evicted. REQUIRES: s.mu.
+func (s *cacheShard) grow(most int) bool {
+	old := s.cacheTable
+	words := len(old.slots) + len(old.ring)
+	if most < words+words/8 {
+		return false
+	}
+	t := allocateTable(min(2*words, most))
+	for offset := 0; offset < len(old.ring); offset += int(old.at(offset).words) {
+		if r := old.at(offset); r.flags != 0 {
+			copy(t.ring[t.hand:], old.ring[offset:offset+int(r.words)])
+			t.link(r.hash, t.hand)
+			t.hand += int(r.words)
+		}
+	}
+	t.at(t.hand).words = uint32(len(t.ring) - t.hand)
+	runtime.KeepAlive(old.memory)
+	s.cacheTable = t
+	s.coldWords = 0
+	return true
+}
+
+// noteCold records that a get had to read a key from Pebble. A full shard grows once such keys would fill a quarter
+// of it.
+func (c *cache) noteCold(k cacheKey, valueBytes int) {
+	s := c.lock(k)
+	defer s.mu.Unlock()
+	s.coldWords = min(s.coldWords+headerWords+(len(k.key)+valueBytes)/8, len(s.ring))
+	if s.isFull() && s.coldWords >= len(s.ring)/4 {
+		s.grow(c.mostWords)
+	}
+}
+
+// makeRoom reports whether a key can be added without an eviction, and grows its shard if necessary.
+func (c *cache) makeRoom(k cacheKey) bool {
+	s := c.lock(k)
+	defer s.mu.Unlock()
+	return !s.isFull() || s.grow(c.mostWords)
+}
+
+// evictionCounts returns cacheShard.evictions for each shard.
+func (c *cache) evictionCounts() []uint64 {
+	counts := make([]uint64, len(c.shards))
+	for i := range c.shards {
+		s := &c.shards[i]
+		s.mu.Lock()
+		counts[i] = s.evictions
+		s.mu.Unlock()
+	}
+	return counts
+}
+
+// noteCold is cache.noteCold. From time to time, it also has the key's directory loaded, such as a table's rows.
+func (p *pointReader) noteCold(k cacheKey, valueBytes int) {
+	store := p.engine.store
+	if store.cache.mostWords == 0 {
+		return
+	}
+	store.cache.noteCold(k, valueBytes)
+	n := p.scope.coldGets.Add(1)
+	if n >= warmAfter && n&(n-1) == 0 {
+		p.scope.coldDirectory.Store(new(bytes.Clone(k.key[:bytes.LastIndexByte(k.key, '/')+1])))
+		notify(store.search)
+	}
+}
+
+// warm loads the directory that noteCold has asked for, until the cache is full.
+func (e *Engine) warm() (err error) {
+	directory := e.currentScope().coldDirectory.Swap(nil)
+	if directory == nil {
+		return nil
+	}
+	// This bounds the reading of values that are too large to be cached.
+	left := 8 * int64(e.store.cache.mostWords) * int64(len(e.store.cache.shards))
+	for from := *directory; from != nil && left > 0 && err == nil; {
+		from, err = e.warmFrom(*directory, from, &left)
+	}
+	return err
+}
+
+// warmFrom loads some keys of a directory, and subtracts their size from left. It returns where to continue, or nil.
+func (e *Engine) warmFrom(directory, from []byte, left *int64) (next []byte, _ error) {
+	c := e.store.cache
+	// No commit may fall between these two, or a version that it has replaced could be taken for the latest.
+	e.publishing.Lock()
+	evictions := c.evictionCounts()
+	v, err := e.view(statemachine.Latest)
+	e.publishing.Unlock()
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = v.close() }() // It has no iterator of its own.
+	keys := 0
+	err = v.Range(statemachine.RangeOptions{From: from}, func(item statemachine.Item) bool {
+		k := c.keyOf(v.scope, item.Key)
+		if !bytes.HasPrefix(item.Key, directory) || !c.makeRoom(k) {
+			return false
+		}
+		c.fill(k, &statemachine.Event{Item: item}, evictions[c.shardOf(k)])
+		*left -= int64(len(item.Key) + len(item.Value))
+		keys++
+		if keys == warmStep {
+			next = successor(item.Key)
+		}
+		return next == nil && *left > 0
+	})
+	return next, err
+}

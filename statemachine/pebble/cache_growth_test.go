@@ -1,0 +1,72 @@
+package pebble
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/ledgerkv/ledgerkv/internal/harness/tier"
+	"github.com/ledgerkv/ledgerkv/statemachine"
+	"github.com/ledgerkv/ledgerkv/statemachine/btree"
+)
+
+func TestAGrowingCacheAgreesWithTheModel(t *testing.T) {
+	t.Parallel()
+	seed := tier.Seed()
+	r := rand.New(rand.NewPCG(seed, 2))
+	e, model := tinyCacheEngine(t, 16<<10), btree.New()
+	e.store.cache.mostWords = 48 << 10 / 8
+	randomKey := func() []byte { return fmt.Append(nil, r.IntN(4), "/", r.IntN(300)) }
+	for step := range 600 {
+		writeBoth(t, r, seed, randomKey, e, model)
+		if step%200 == 199 {
+			e.scope.coldDirectory.Store(new([]byte("1/")))
+			require.NoError(t, e.warm())
+		}
+		view, expected := mustView(t, e, statemachine.Latest), mustView(t, model, statemachine.Latest)
+		for range 8 {
+			key := randomKey()
+			want, _, _ := expected.Get(key)
+			got, _, err := view.Get(key)
+			require.NoError(t, err)
+			sameItem(t, want, got, seed)
+		}
+		require.NoError(t, view.Close())
+		require.NoError(t, expected.Close())
+	}
+	require.Len(t, e.store.cache.shards[0].memory.words, e.store.cache.mostWords, "seed %d", seed)
+}
+
+func TestColdGetsLoadTheirDirectory(t *testing.T) {
+	t.Parallel()
+	const rows = 2 * warmAfter
+	e := tinyCacheEngine(t, 16<<10)
+	e.store.cache.mostWords = 1 << 20
+	b := e.Begin()
+	b.Advance()
+	for _, directory := range []string{"t/index/", "t/row/"} {
+		for i := range rows {
+			_, err := b.Put(fmt.Append(nil, directory, i), nil, 0)
+			require.NoError(t, err)
+		}
+	}
+	require.NoError(t, b.Commit(1))
+	require.Len(t, e.store.cache.shards[0].memory.words, 16<<10/8, "writes don't make it grow")
+
+	view := mustView(t, e, statemachine.Latest)
+	for i := 0; e.scope.coldDirectory.Load() == nil; i++ {
+		_, found, err := view.Get(fmt.Append(nil, "t/row/", i))
+		require.NoError(t, err)
+		require.True(t, found)
+	}
+	require.NoError(t, view.Close())
+	require.NoError(t, e.warm())
+	for i := range rows {
+		_, _, _, cached := e.GetCached(nil, fmt.Append(nil, "t/row/", i))
+		require.True(t, cached, "row %d", i)
+	}
+	_, _, _, cached := e.GetCached(nil, []byte("t/index/0"))
+	require.False(t, cached)
+}
