@@ -35,6 +35,9 @@ type (
 	StreamInfo        = model.StreamInfo
 	StreamReadOptions = model.StreamReadOptions
 	StreamPage        = model.StreamPage
+	StreamCursor      = model.StreamCursor
+	StreamWaitOptions = model.StreamWaitOptions
+	StreamWaitResult  = model.StreamWaitResult
 	StreamListOptions = model.StreamListOptions
 	StreamList        = model.StreamList
 

@@ -31,3 +31,13 @@ func TestAnOlderNodeDoesNotSupportCountOrAdd(t *testing.T) {
 	_, err = c.Txn(t.Context(), txn)
 	require.ErrorIs(t, err, client.ErrBadCounter)
 }
+
+func TestAnOlderNodeCannotWaitForManyStreams(t *testing.T) {
+	t.Parallel()
+	n := newNode(t, "a")
+	c := newClient(t, nil, n)
+	n.do(fail(rpc.Error{Code: rpc.CodeUnsupported, Field: "verb", Problem: "this node does not know verb(42); upgrade it"}))
+	_, err := c.WaitStreams(t.Context(), client.StreamWaitOptions{Cursors: []client.StreamCursor{{Stream: "s"}}})
+	require.ErrorIs(t, err, client.ErrUnsupported)
+	require.ErrorContains(t, err, "older version without WaitStreams")
+}

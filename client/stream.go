@@ -30,8 +30,6 @@ func (c *Client) ReadStream(ctx context.Context, name string, opts StreamReadOpt
 	if err != nil {
 		return StreamPage{}, err
 	}
-	// A node that waits must not look like a slow one, nor use up the time for retries.
-	briefly := min(briefWait, c.opts.AttemptTimeout/2, c.opts.RetryTimeout/2)
 	args := rpc.ReadStreamArgs{Stream: name, StreamReadOptions: opts, AnyReplica: c.opts.ReadFrom == Any}
 	began := time.Now()
 	limitWait := func(limit time.Duration) {
@@ -45,7 +43,7 @@ func (c *Client) ReadStream(ctx context.Context, name string, opts StreamReadOpt
 		limitWait(rpc.MaxStreamWait)
 		if !idle || !c.awaitMessages(ctx, args, &page) {
 			page = rpc.StreamPage{}
-			limitWait(briefly)
+			limitWait(c.briefWait())
 			if err := c.do(ctx, c.newRead(args.Level, rpc.VerbReadStream, &args, &page)); err != nil {
 				return StreamPage{}, streamsUnknownToNode(err)
 			}
@@ -67,7 +65,10 @@ func (c *Client) ReadStream(ctx context.Context, name string, opts StreamReadOpt
 }
 
 // briefWait is the longest wait of a read that is retried and hedged like any other.
-const briefWait = 2 * time.Second
+func (c *Client) briefWait() time.Duration {
+	// A node that waits must not look like a slow one, nor use up the time for retries.
+	return min(2*time.Second, c.opts.AttemptTimeout/2, c.opts.RetryTimeout/2)
+}
 
 // awaitMessages lets a read of an idle stream wait at one node for as long as that node is alive. It
 // reports whether the read was served. Otherwise, an ordinary read finds another node or the error.
@@ -76,7 +77,12 @@ func (c *Client) awaitMessages(ctx context.Context, args rpc.ReadStreamArgs, pag
 	// A node that is cut off would spend the whole wait on reaching the level. So the page is checked instead.
 	applied := Index(args.Level.Bound)
 	args.Level = Local
-	r := c.newRead(args.Level, rpc.VerbReadStream, &args, page)
+	return c.waitAtOneNode(ctx, args.Wait, rpc.VerbReadStream, &args, page) && page.Applied >= applied
+}
+
+// waitAtOneNode sends a local read that may wait, without retries. It reports whether the read was served.
+func (c *Client) waitAtOneNode(ctx context.Context, wait time.Duration, verb rpc.Verb, args, result rpc.Message) bool {
+	r := c.newRead(Local, verb, args, result)
 	call := retry.Call{Request: r.Request}
 	e := c.target(&call)
 	if e == nil {
@@ -91,12 +97,12 @@ func (c *Client) awaitMessages(ctx context.Context, args rpc.ReadStreamArgs, pag
 		return nil
 	}
 	err := fault.Guard(ctx, refreshInterval, refresh, func(ctx context.Context) error {
-		timeouts := rpc.Timeouts{Silence: c.opts.AttemptTimeout, Total: args.Wait + c.opts.AttemptTimeout}
+		timeouts := rpc.Timeouts{Silence: c.opts.AttemptTimeout, Total: wait + c.opts.AttemptTimeout}
 		group := rpc.Target{Name: r.Group, ID: c.storeID.Load()}
 		return conn.AwaitAt(ctx, timeouts, false, group, r.verb, r.args, r.result)
 	})
 	_, err = c.nextStep(&call, e, err)
-	return err == nil && page.Applied >= applied
+	return err == nil
 }
 
 // Streams returns a page of the store's streams, sorted by name. Rights on keys also apply to

@@ -188,6 +188,18 @@ type StreamReadOptions = model.StreamReadOptions
 // See [model.StreamPage].
 type StreamPage = model.StreamPage
 
+// StreamCursor is a reader's Offset in a Generation of a Stream. It is ready if a read there would not wait.
+// See [model.StreamCursor].
+type StreamCursor = model.StreamCursor
+
+// StreamWaitOptions has the Cursors of [Store.WaitStreams], and how long to Wait for them.
+// See [model.StreamWaitOptions].
+type StreamWaitOptions = model.StreamWaitOptions
+
+// StreamWaitResult lists the cursors that were Ready when the replica had Applied an index.
+// See [model.StreamWaitResult].
+type StreamWaitResult = model.StreamWaitResult
+
 // StreamListOptions selects up to Limit streams whose names have a Prefix and come After a given name.
 // See [model.StreamListOptions].
 type StreamListOptions = model.StreamListOptions

@@ -15,7 +15,8 @@
 //   - [Store.Watch] follows changes.
 //   - [Store.Grant] creates a lease, and [Store.PutWith] writes a key that expires with it.
 //   - [Store.Stream] returns a sequence of messages, with the methods of [model.Stream].
-//   - [LogGroup] declares a [Log] for a broker's messages, and [Store.CommitLog] returns it.
+//   - [Store.WaitStreams] waits for many streams, such as a broker's partitions.
+//   - [LogGroup] declares a [Log] of entries outside the store, and [Store.CommitLog] returns it.
 //   - [ArchiveOptions] turns on continuous backups, and restores them if all nodes start empty.
 //   - [Store.Host] leads to the node's metrics, health checks and members.
 //   - [ErrNotFound] reports a missing key. After [ErrUncertain], a write may or may not take effect.

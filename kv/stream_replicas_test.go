@@ -157,3 +157,42 @@ func TestStreamsThatFillEveryDiskCanBeShortened(t *testing.T) {
 		})
 	}
 }
+
+func TestAWaitForManyStreamsOutlastsASnapshotAndEndsWithTheStore(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newStreamCluster(t, kv.BTree)
+		store := c.Store(2)
+		var result kv.StreamWaitResult
+		ended := make(chan error, 1)
+		begin := func(cursors ...kv.StreamCursor) {
+			go func() {
+				var err error
+				result, err = store.WaitStreams(t.Context(), kv.StreamWaitOptions{Cursors: cursors, Wait: time.Hour})
+				ended <- err
+			}()
+			time.Sleep(time.Second)
+		}
+		begin(kv.StreamCursor{Stream: "idle"}, kv.StreamCursor{Stream: "late"})
+		c.Isolate(2)
+		missed := c.Host(2).Group("kv").Applied() + 5
+		require.NoError(t, c.Store(0).Stream("s").Delete(c.ctx))
+		for c.Host(0).Group("kv").First() <= missed {
+			_, err := c.Store(0).Put(t.Context(), b("key"), messageBody(-1))
+			require.NoError(t, err)
+			time.Sleep(200 * time.Millisecond)
+		}
+		c.Heal()
+		time.Sleep(10 * time.Second)
+		require.Empty(t, ended)
+		_, err := c.Store(0).Stream("late").Append(t.Context(), nil)
+		require.NoError(t, err)
+		time.Sleep(time.Second)
+		require.Len(t, ended, 1)
+		require.NoError(t, <-ended)
+		require.Equal(t, []int{1}, result.Ready)
+
+		begin(kv.StreamCursor{Stream: "idle"})
+		c.Stop(2)
+		require.ErrorIs(t, <-ended, kv.ErrClosed)
+	})
+}

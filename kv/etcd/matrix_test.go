@@ -151,6 +151,8 @@ func streamRows() []row {
 			native("kv", rpc.VerbTxn, &rpc.TxnArgs{Txn: model.If(model.NextOffset(name).Equals(0))}),
 			native("kv", rpc.VerbTxn, &rpc.TxnArgs{Txn: model.If(model.StreamGeneration(name).Equals(0))})}},
 		{service.OpReadStream, readers, []request{native("kv", rpc.VerbReadStream, &rpc.ReadStreamArgs{Stream: name})}},
+		{service.OpWaitStreams, readers, []request{native("kv", rpc.VerbWaitStreams, &rpc.WaitStreamsArgs{
+			StreamWaitOptions: model.StreamWaitOptions{Cursors: []model.StreamCursor{{Stream: name}}}})}},
 		{service.OpListStreams, readers, []request{
 			native("kv", rpc.VerbStreams, &rpc.StreamsArgs{StreamListOptions: model.StreamListOptions{Prefix: "a/"}})}},
 		{service.OpListStreams, []string{"root", "writer"}, []request{

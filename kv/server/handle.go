@@ -102,6 +102,7 @@ var verbs = [rpc.Verbs]struct {
 	rpc.VerbCheckChange:  {service.OpCheckMembers, empty[rpc.ChangeArgs]},
 	rpc.VerbTrim:         {service.OpTrim, empty[rpc.TrimArgs]},
 	rpc.VerbReadStream:   {service.OpReadStream, empty[rpc.ReadStreamArgs]},
+	rpc.VerbWaitStreams:  {service.OpWaitStreams, empty[rpc.WaitStreamsArgs]},
 	rpc.VerbStreams:      {service.OpListStreams, empty[rpc.StreamsArgs]},
 	rpc.VerbExport:       {service.OpExport, empty[rpc.ExportArgs]},
 
@@ -169,6 +170,9 @@ func describe(r *service.Request, args rpc.Message) error {
 	case *rpc.ReadStreamArgs:
 		r.Stream, r.Level, r.AnyReplica = a.Stream, &a.Level, a.AnyReplica
 		return cmp.Or(model.ValidateStream(a.Stream), a.Validate())
+	case *rpc.WaitStreamsArgs:
+		r.Cursors, r.Level, r.AnyReplica = a.Cursors, &a.Level, a.AnyReplica
+		return a.Validate()
 	case *rpc.StreamsArgs:
 		r.Stream, r.Level, r.AnyReplica = a.Prefix, &a.Level, a.AnyReplica
 		return a.Validate()
@@ -227,6 +231,8 @@ func (h handler) call(
 		return nil, h.watch(ctx, r, g, call, a)
 	case *rpc.ReadStreamArgs:
 		return h.readStream(ctx, r, g, a)
+	case *rpc.WaitStreamsArgs:
+		return h.waitStreams(ctx, r, g, a)
 	case *rpc.StreamsArgs:
 		return listStreams(ctx, g.Store, a)
 	case *rpc.CompactArgs:

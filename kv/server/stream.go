@@ -22,18 +22,40 @@ func (h handler) readStream(
 	page, err := g.Store.ReadStream(openbatch.Unrelated(ctx), args.Stream, opts)
 	if args.Wait > 0 && len(page.Messages) == 0 && (err == nil || errors.Is(err, model.ErrNoStream)) {
 		opts.Wait, opts.Generation = min(args.Wait, rpc.MaxStreamWait), page.Info.Generation
-		page, err = h.awaitMessages(ctx, r, g, args.Stream, opts)
+		err = h.awaitMessages(ctx, r, g, func(ctx context.Context) (err error) {
+			page, err = g.Store.ReadStream(ctx, args.Stream, opts)
+			return err
+		})
 	}
 	return (*rpc.StreamPage)(&page), err
 }
 
-// awaitMessages is a read that waits for messages. A replica that falls behind may be missing some,
+// waitStreams finds the ready cursors. Only a call that finds none is counted as a waiting read.
+// The request's reservation of rpc.ElementBytes for each cursor also covers the wait and its result.
+func (h handler) waitStreams(
+	ctx context.Context, r *service.Request, g service.Group, args *rpc.WaitStreamsArgs,
+) (rpc.Message, error) {
+	opts := args.StreamWaitOptions
+	opts.Level = kv.Local
+	opts.Wait = 0
+	result, err := g.Store.WaitStreams(openbatch.Unrelated(ctx), opts)
+	if err == nil && args.Wait > 0 && len(result.Ready) == 0 {
+		opts.Wait = min(args.Wait, rpc.MaxStreamWait)
+		err = h.awaitMessages(ctx, r, g, func(ctx context.Context) (err error) {
+			result, err = g.Store.WaitStreams(ctx, opts)
+			return err
+		})
+	}
+	return (*rpc.WaitStreamsResult)(&result), err
+}
+
+// awaitMessages runs a read that waits for messages. A replica that falls behind may be missing some,
 // so the client is then sent to another node.
 func (h handler) awaitMessages(
-	ctx context.Context, r *service.Request, g service.Group, stream string, opts model.StreamReadOptions,
-) (model.StreamPage, error) {
+	ctx context.Context, r *service.Request, g service.Group, read func(context.Context) error,
+) error {
 	if err := g.Replica.KeepingUp(); err != nil {
-		return model.StreamPage{}, err
+		return err
 	}
 	release, err := h.svc.OpenStream(r.Who)
 	defer release()
@@ -41,7 +63,7 @@ func (h handler) awaitMessages(
 		err = r.Hold.KeepMore(0) // Waiting readers must not fill the pool of requests.
 	}
 	if err != nil {
-		return model.StreamPage{}, err
+		return err
 	}
 	r.Waited = true
 	waiting, end := context.WithCancelCause(ctx)
@@ -50,11 +72,10 @@ func (h handler) awaitMessages(
 	w := &waitingRead{group: g, permission: h.svc.Stream(r), end: end}
 	h.waitingReads.Store(w, nil)
 	defer h.waitingReads.Delete(w)
-	page, err := g.Store.ReadStream(openbatch.Unrelated(waiting), stream, opts)
-	if err != nil {
-		err = cmp.Or(context.Cause(waiting), err)
+	if err := read(openbatch.Unrelated(waiting)); err != nil {
+		return cmp.Or(context.Cause(waiting), err)
 	}
-	return page, err
+	return nil
 }
 
 // waitingRead is a read that waits for messages.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"regexp"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -239,5 +240,46 @@ func TestATenantStaysWithinTheDefaultRetention(t *testing.T) {
 			call[rpc.TxnResult](c, root, "kv", rpc.VerbTxn, args)
 		}
 		call[rpc.TxnResult](c, alice, "kv", rpc.VerbTxn, set(time.Hour, 100))
+	})
+}
+
+func TestAWaitForManyStreamsNeedsMemoryAndTheRightToEach(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1)
+		n := c.nodes[0]
+		args := &rpc.WaitStreamsArgs{StreamWaitOptions: model.StreamWaitOptions{Wait: time.Hour}}
+		for i := range 500 {
+			args.Cursors = append(args.Cursors, model.StreamCursor{Stream: fmt.Sprint("a/", i)})
+		}
+		ended := make(chan error, 1)
+		begin := func(ctx context.Context, n *testNode) {
+			go func() { ended <- n.conn.Call(ctx, "kv", rpc.VerbWaitStreams, args, &rpc.WaitStreamsResult{}) }()
+		}
+		held := func() (bytes float64) {
+			time.Sleep(time.Second)
+			_, _, metrics := fetch(t, n, "/metrics")
+			_, value, _ := strings.Cut(metrics, `ledgerkv_memory_budget_used_bytes{pool="streams"} `)
+			_, err := fmt.Sscan(value, &bytes)
+			require.NoError(t, err)
+			return bytes
+		}
+		ctx, cancel := context.WithCancel(c.context())
+		begin(ctx, n)
+		require.Greater(t, held(), 500.0*rpc.ElementBytes)
+		cancel()
+		require.Error(t, <-ended)
+		require.Zero(t, held())
+
+		root, alice := c.addUsers(n, "read kv:a/*")
+		mixed := *args
+		mixed.Cursors = []model.StreamCursor{{Stream: "a/0"}, {Stream: "b/0"}, {Stream: "a/1"}}
+		c.denied(alice, "kv", rpc.VerbWaitStreams, &mixed, `may not read the stream "b/0"`)
+		begin(c.context(), alice)
+		time.Sleep(time.Second)
+		require.Empty(t, ended)
+		call[rpc.ChangeAccessResult](c, root, "kv", rpc.VerbChangeAccess,
+			toAccess(access.SetUser(access.User{Name: "alice"})))
+		require.ErrorContains(t, <-ended, "the user alice may not read the stream")
 	})
 }

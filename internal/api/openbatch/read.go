@@ -54,6 +54,13 @@ func BeforeRead(ctx context.Context, store Store, stream string, waits bool) (Re
 // Read has the steps that may be waiting for a read.
 type Read []heldRead
 
+// Add is BeforeRead for one of the streams of a read.
+func (read *Read) Add(ctx context.Context, store Store, stream string, waits bool) error {
+	held, err := BeforeRead(ctx, store, stream, waits)
+	*read = append(*read, held...)
+	return err
+}
+
 // Err returns an error if a read that has found no message must not wait any longer.
 func (read Read) Err() error {
 	if read.Limit(stuckWait) <= 0 {

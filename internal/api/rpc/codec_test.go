@@ -34,6 +34,7 @@ func types() []Message {
 		&BusiestArgs{}, &BusiestResult{}, &Traffic{}, &KeyCount{}, &ClientCount{}, &LocksArgs{},
 		&LocksResult{}, &Lock{}, &Waiter{}, &HoldersArgs{}, &HoldersResult{}, &Place{}, &DrainArgs{},
 		&RevisionAtArgs{}, &RevisionAtResult{}, &NewGroup{}, &GroupInfo{}, &ClusterInfo{}, &DropGroupArgs{},
+		&WaitStreamsArgs{}, &WaitStreamsResult{},
 		&RecoverGroupArgs{},
 	}
 }
@@ -145,7 +146,7 @@ func byReflection(t *testing.T, m Message) []byte {
 func asDeclared(m Message) bool {
 	switch m.(type) {
 	case *GetArgs, *GetResult, *DeleteArgs, *RangeArgs, *RangeResult, *rangeOptions, *compare, *op, *txn,
-		*TxnArgs, *opResult, *TxnResult, *SwapResult,
+		*TxnArgs, *opResult, *TxnResult, *SwapResult, *WaitStreamsArgs, *WaitStreamsResult,
 		*ReadStreamArgs, *StreamPage, *StreamsArgs, *StreamList, *LocksResult, *Lock, *Waiter, *HoldersResult:
 		return false
 	}

@@ -6,14 +6,20 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
-// MaxStreamWait is the longest that a node lets one VerbReadStream wait. A client that wants to wait
-// longer asks again. Older nodes answer after 2 s.
+// MaxStreamWait is the longest that a node lets one VerbReadStream or VerbWaitStreams wait. A client
+// that wants to wait longer asks again. Older nodes answer after 2 s.
 const MaxStreamWait = time.Hour
 
 // ReadStreamArgs reads a page of a store's stream. AnyReplica is as in GetArgs.
 type ReadStreamArgs struct {
 	Stream string
 	model.StreamReadOptions
+	AnyReplica bool
+}
+
+// WaitStreamsArgs waits for any of many streams. AnyReplica is as in GetArgs.
+type WaitStreamsArgs struct {
+	model.StreamWaitOptions
 	AnyReplica bool
 }
 
@@ -29,7 +35,11 @@ type (
 	StreamPage model.StreamPage
 	// StreamList answers StreamsArgs.
 	StreamList model.StreamList
+	// WaitStreamsResult answers WaitStreamsArgs.
+	WaitStreamsResult model.StreamWaitResult
 
+	streamCursor  model.StreamCursor
+	cursorIndex   int
 	streamInfo    model.StreamInfo
 	streamMessage model.Message
 	header        model.Header
@@ -76,6 +86,27 @@ func (h *header) fields(c *codec) {
 	c.string(&h.Name)
 	c.string(&h.Value)
 }
+
+func (a *WaitStreamsArgs) fields(c *codec) {
+	listAs(c, &a.Cursors, func(s *model.StreamCursor) Message { return (*streamCursor)(s) })
+	c.duration(&a.Wait)
+	readLevel(c, &a.Level)
+	c.bool(&a.AnyReplica)
+	number(c, &a.Seen)
+}
+
+func (s *streamCursor) fields(c *codec) {
+	c.string(&s.Stream)
+	number(c, &s.Offset)
+	number(c, &s.Generation)
+}
+
+func (r *WaitStreamsResult) fields(c *codec) {
+	listAs(c, &r.Ready, func(i *int) Message { return (*cursorIndex)(i) })
+	number(c, &r.Applied)
+}
+
+func (i *cursorIndex) fields(c *codec) { c.int((*int)(i)) }
 
 func (a *StreamsArgs) fields(c *codec) {
 	c.string(&a.Prefix)

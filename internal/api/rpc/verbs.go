@@ -63,6 +63,9 @@ const (
 	VerbDropGroup     Verb = 39 // DropGroupArgs → Empty
 	VerbChangeCluster Verb = 40 // ChangeArgs without Seen → Empty
 	VerbRecoverGroup  Verb = 41 // RecoverGroupArgs → GroupInfo
+
+	// VerbWaitStreams: WaitStreamsArgs → WaitStreamsResult.
+	VerbWaitStreams Verb = 42
 )
 
 var verbNames = [...]string{
@@ -70,7 +73,7 @@ var verbNames = [...]string{
 	"status", "transfer", "members", "hash", "change members", "raise format", "watch", "grant", "renew",
 	"revoke", "leases", "append batch", "access", "change access", "check members", "trim", "read stream",
 	"streams", "raise revision", "export", "usage", "busiest", "locks", "holders", "drain", "revision at",
-	"cluster", "create group", "drop group", "change cluster", "recover group",
+	"cluster", "create group", "drop group", "change cluster", "recover group", "wait streams",
 }
 
 // Verbs is one more than the highest verb, Codes one more than the highest code: the sizes of
@@ -103,7 +106,7 @@ func (v Verb) Writes() bool {
 // hasLists reports whether the arguments have lists that take much more memory once decoded.
 func (v Verb) hasLists() bool {
 	return v == VerbTxn || v == VerbChange || v == VerbCheckChange || v == VerbAppendBatch || v == VerbChangeAccess ||
-		v == VerbHolders || v == VerbCreateGroup || v == VerbChangeCluster
+		v == VerbHolders || v == VerbCreateGroup || v == VerbChangeCluster || v == VerbWaitStreams
 }
 
 // Streams reports whether the answer to a request with this verb comes in parts.

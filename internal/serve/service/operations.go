@@ -25,6 +25,7 @@ const (
 	OpSwap
 	OpTxn
 	OpReadStream
+	OpWaitStreams
 	OpListStreams
 	OpGrant
 	OpRenew
@@ -107,6 +108,7 @@ var operations = [Ops]struct {
 	OpSwap:          {rpc.VerbSwap, access.Write, storeWrite | changesKeys},
 	OpTxn:           {rpc.VerbTxn, 0, storeWrite | changesKeys},
 	OpReadStream:    {rpc.VerbReadStream, access.Read, onStore},
+	OpWaitStreams:   {rpc.VerbWaitStreams, access.Read, onStore},
 	OpListStreams:   {rpc.VerbStreams, access.Read, onStore},
 	OpGrant:         {rpc.VerbGrant, access.Lease, storeWrite},
 	OpRenew:         {rpc.VerbRenew, access.Lease, storeWrite},

@@ -49,6 +49,8 @@ type Request struct {
 	Txn Txn
 	// Stream is the stream to read, or the prefix of those to list.
 	Stream string
+	// Cursors name the streams to wait for.
+	Cursors []model.StreamCursor
 	// Lease is the lease that is attached, revoked or inspected, and Leases are those to renew.
 	Lease  model.LeaseID
 	Leases []model.LeaseID
@@ -122,6 +124,11 @@ func (r *Request) Needs() []rights.Need {
 		r.needs = append(r.needs, rights.OnRange(right, r.From, r.To))
 	case op == OpReadStream:
 		r.needs = append(r.needs, rights.OnStream(right, r.Stream))
+	case op == OpWaitStreams:
+		r.needs = make([]rights.Need, len(r.Cursors))
+		for i := range r.Cursors {
+			r.needs[i] = rights.OnStream(right, r.Cursors[i].Stream)
+		}
 	case op == OpListStreams:
 		r.needs = append(r.needs, rights.OnStreams(right, r.Stream))
 	case (op == OpLogGet || op == OpLogFollow) && !r.Log: // The log of a store has all its keys and secrets.

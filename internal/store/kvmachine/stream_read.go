@@ -45,6 +45,8 @@ type committedStreams struct {
 	moves uint64
 	// waiters has the callers that wait for a stream, by its name, or for nextIndex or nextCommit.
 	waiters map[string]*streamWaiters
+	// cursors is nil until the first call of AwaitCursors. Only those calls add and remove elements.
+	cursors waitingCursors
 	// stopped is why the machine publishes nothing more.
 	stopped error
 }
@@ -132,6 +134,7 @@ func (t *streamTable) publish(revision statemachine.Revision, applied statemachi
 		}
 		if now := &v.committed.info; now.Generation != before.Generation || now.Next != before.Next {
 			c.wake(v.name)
+			c.cursors.update(v.name, now)
 		}
 	}
 	if c.first != t.journal.first {
@@ -159,6 +162,7 @@ func (c *committedStreams) wake(name string) {
 func (c *committedStreams) stop(err error) {
 	c.mu.Lock()
 	c.stopped = err
+	c.cursors.wakeAll()
 	for name := range c.waiters {
 		c.wake(name)
 	}

@@ -1,0 +1,87 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/ledgerkv/ledgerkv/internal/api/openbatch"
+	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
+)
+
+// WaitStreams blocks until one of opts.Cursors has something to read, or for opts.Wait, and reports
+// which cursors are ready. A deleted stream does not fail the call; see [StreamCursor]. The wait moves
+// to another node as that of ReadStream does. The client's user needs the right to read every stream.
+//
+// WaitStreams fails with ErrRestored if opts.Seen was lost, and with ErrUnsupported at a node of
+// release 0.5 or older.
+func (c *Client) WaitStreams(ctx context.Context, opts StreamWaitOptions) (StreamWaitResult, error) {
+	if err := opts.Validate(); err != nil {
+		return StreamWaitResult{}, err
+	}
+	var steps openbatch.Read
+	store := openbatch.Store{Group: c.opts.Group, Cluster: boundCluster{c}}
+	for _, cursor := range opts.Cursors {
+		if err := steps.Add(ctx, store, cursor.Stream, opts.Wait > 0); err != nil {
+			return StreamWaitResult{}, err
+		}
+	}
+	args := rpc.WaitStreamsArgs{StreamWaitOptions: opts, AnyReplica: c.opts.ReadFrom == Any}
+	began := time.Now()
+	limitWait := func(limit time.Duration) {
+		if opts.Wait > 0 {
+			left := min(opts.Wait-time.Since(began), steps.Limit(limit))
+			// Rounded down to the unit on the wire, the wait would end early and need a second request.
+			args.Wait = max(left, 0).Truncate(time.Millisecond) + time.Millisecond
+		}
+	}
+	for idle := false; ; idle = true {
+		var answer rpc.WaitStreamsResult
+		limitWait(rpc.MaxStreamWait)
+		if !idle || !c.awaitCursors(ctx, args, &answer) {
+			answer = rpc.WaitStreamsResult{}
+			limitWait(c.briefWait())
+			if err := c.do(ctx, c.newRead(args.Level, rpc.VerbWaitStreams, &args, &answer)); err != nil {
+				return StreamWaitResult{}, waitUnknownToNode(err)
+			}
+		}
+		if len(answer.Ready) > 0 || opts.Wait == 0 {
+			return checkReady(StreamWaitResult(answer), len(opts.Cursors))
+		}
+		if err := steps.Err(); err != nil {
+			return StreamWaitResult{}, err
+		}
+		if time.Since(began) >= opts.Wait {
+			return StreamWaitResult(answer), nil
+		}
+		args.Level = AtLeastIndex(answer.Applied)
+	}
+}
+
+// awaitCursors is awaitMessages for many streams.
+func (c *Client) awaitCursors(ctx context.Context, args rpc.WaitStreamsArgs, answer *rpc.WaitStreamsResult) bool {
+	applied := Index(args.Level.Bound)
+	args.Level = Local
+	return c.waitAtOneNode(ctx, args.Wait, rpc.VerbWaitStreams, &args, answer) && answer.Applied >= applied
+}
+
+// checkReady refuses an answer whose indexes would make the caller panic.
+func checkReady(result StreamWaitResult, cursors int) (StreamWaitResult, error) {
+	for _, i := range result.Ready {
+		if i >= cursors {
+			return StreamWaitResult{}, fmt.Errorf("%w: expected one of %d cursors, found index %d",
+				rpc.ErrMalformed, cursors, i)
+		}
+	}
+	return result, nil
+}
+
+// waitUnknownToNode rewords the refusal of an older node, which knows only the verb's number.
+func waitUnknownToNode(err error) error {
+	if invalid, ok := errors.AsType[*InvalidError](err); ok && invalid.Field == "verb" {
+		return &InvalidError{Field: "cursors", Err: ErrUnsupported,
+			Problem: "a node runs an older version without WaitStreams; upgrade all nodes, or wait with ReadStream"}
+	}
+	return err
+}

@@ -1,0 +1,64 @@
+package model
+
+import (
+	"errors"
+	"fmt"
+	"time"
+)
+
+// maxCursors is how many cursors one wait can have.
+const maxCursors = 1 << 14
+
+// StreamCursor is a reader's place in a stream. It is ready if the stream's next offset is above
+// Offset, or if the stream does not have the expected Generation. A read at a ready cursor returns
+// messages, or an error that says why they are gone.
+type StreamCursor struct {
+	Stream string
+	// Offset is that of the next message to read. It may be beyond the end of the stream.
+	Offset uint64
+	// Generation is as in [StreamReadOptions]. If it is 0, a missing stream counts as an empty one,
+	// and a deletion does not end the wait.
+	Generation uint64
+}
+
+// StreamWaitOptions are the arguments of WaitStreams, a method of kv.Store and client.Client.
+type StreamWaitOptions struct {
+	// Cursors has 1 to 16,384 elements, which may name the same stream. It must not change during the call.
+	Cursors []StreamCursor
+	// Wait is how long to wait if no cursor is ready. With 0, the call only checks them.
+	Wait time.Duration
+	// Level selects how up to date the replica must be when the wait begins.
+	Level ReadLevel
+	// Seen is the highest Revision of the messages that you have read, or 0. The wait fails with
+	// ErrRestored if that revision was lost when the cluster was restored or recovered.
+	Seen Revision
+}
+
+// Validate returns an error that joins one *InvalidError for each invalid field, or nil.
+func (o StreamWaitOptions) Validate() error {
+	return errors.Join(validateCursors(o.Cursors), notNegative("wait", o.Wait), o.Level.Validate())
+}
+
+func validateCursors(cursors []StreamCursor) error {
+	if len(cursors) == 0 {
+		return &InvalidError{Field: "cursors", Problem: "expected at least one, found none"}
+	}
+	if len(cursors) > maxCursors {
+		return tooLarge("cursors", "cursors", maxCursors, len(cursors))
+	}
+	for i := range cursors {
+		if err := ValidateStream(cursors[i].Stream); err != nil {
+			return fmt.Errorf("cursor %d: %w", i, err)
+		}
+	}
+	return nil
+}
+
+// StreamWaitResult is the result of WaitStreams.
+type StreamWaitResult struct {
+	// Ready has the indexes of all ready cursors, in ascending order. It is empty if the wait timed out.
+	Ready []int
+	// Applied is the index of the last log entry that the replica had applied. Read the ready streams
+	// at AtLeastIndex(Applied), which needs no further confirmation by the leader.
+	Applied Index
+}

@@ -1,0 +1,74 @@
+package kv
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/ledgerkv/ledgerkv/internal/api/openbatch"
+	"github.com/ledgerkv/ledgerkv/internal/api/revisions"
+	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
+	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
+)
+
+// WaitStreams blocks until one of opts.Cursors has something to read, or for opts.Wait, and reports
+// which cursors are ready. A deleted stream does not fail the call; see [StreamCursor]. The wait
+// continues through a change of leader and the installation of a snapshot.
+//
+// A call takes time in proportion to its cursors when it begins and ends, and none while it waits.
+// It fails with ErrRestored if opts.Seen was lost. See docs/guides/broker.md.
+func (s *Store) WaitStreams(ctx context.Context, opts StreamWaitOptions) (_ StreamWaitResult, err error) {
+	var c call
+	s.beginRead(ctx, &c, rpc.VerbWaitStreams)
+	defer s.end(&c, nil, &err)
+	c.own.Waits = opts.Wait > 0
+	if err := opts.Validate(); err != nil {
+		return StreamWaitResult{}, err
+	}
+	var steps openbatch.Read
+	store := s.identify()
+	for _, cursor := range opts.Cursors {
+		if err := steps.Add(ctx, store, cursor.Stream, opts.Wait > 0); err != nil {
+			return StreamWaitResult{}, err
+		}
+	}
+	if err := s.waitForReadLevelTimed(ctx, &c, opts.Level); err != nil {
+		return StreamWaitResult{}, err
+	}
+	for began := time.Now(); ; {
+		result, err := s.awaitCursors(ctx, opts, steps.Limit(opts.Wait-time.Since(began)))
+		if err != nil {
+			return StreamWaitResult{}, err
+		}
+		if len(result.Ready) > 0 || opts.Wait == 0 {
+			return result, nil
+		}
+		if err := cmp.Or(ctx.Err(), steps.Err(), s.waitForReadLevel(ctx, AtLeastIndex(1))); err != nil {
+			return StreamWaitResult{}, err
+		}
+		if time.Since(began) >= opts.Wait {
+			return result, nil
+		}
+	}
+}
+
+// awaitCursors waits for a ready cursor. It can return without one before the timeout.
+func (s *Store) awaitCursors(
+	ctx context.Context, opts StreamWaitOptions, timeout time.Duration,
+) (StreamWaitResult, error) {
+	wait, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	stop := s.behind.Listen(func(error) { cancel() }) // A replica that has stopped wakes no reader.
+	defer stop()
+	if err := s.replica.Serving(); err != nil {
+		return StreamWaitResult{}, err
+	}
+	return kvmachine.ReadContext(ctx, s.replica, func(m *kvmachine.Machine) (StreamWaitResult, error) {
+		if kvmachine.Gaps(m).Has(opts.Seen) {
+			what := fmt.Sprintf("revision %d, at which the streams were read,", opts.Seen)
+			return StreamWaitResult{}, revisions.Lost("seen", what)
+		}
+		return kvmachine.AwaitCursors(wait, m, opts.Cursors)
+	})
+}
