@@ -11,6 +11,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/bench/internal/delay"
 	"github.com/ledgerkv/ledgerkv/bench/internal/indexed"
+	"github.com/ledgerkv/ledgerkv/bench/internal/partitions"
 	"github.com/ledgerkv/ledgerkv/bench/internal/workqueue"
 	"github.com/ledgerkv/ledgerkv/bench/load"
 	"github.com/ledgerkv/ledgerkv/internal/benchclient"
@@ -53,6 +54,7 @@ func (s *System) Info() load.Info {
 		},
 		Kinds: slices.Concat(benchclient.Kinds, rowKinds, bulkKinds, streamKinds, coordinating,
 			[]load.Kind{indexed.Insert, indexed.Query, load.StoreUpdate},
+			[]load.Kind{partitions.Produce, partitions.Poll},
 			[]load.Kind{load.Backup, load.Count, load.DeletePrefix, workqueue.Work, workqueue.Wait, workqueue.Retry}),
 		Groups: true, Operable: true, Delays: true,
 	}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/bench/internal/indexed"
+	"github.com/ledgerkv/ledgerkv/bench/internal/partitions"
 	"github.com/ledgerkv/ledgerkv/bench/internal/workqueue"
 	"github.com/ledgerkv/ledgerkv/bench/load"
 	"github.com/ledgerkv/ledgerkv/bench/report"
@@ -215,6 +216,8 @@ func estimate(cells []*cell) time.Duration {
 				sum += time.Duration(max(c.Repeats, 1)) * episode
 			case slices.Contains(w.kinds, workqueue.Work):
 				sum += 2*c.Window + time.Duration(p.Size/fillRate)*time.Second
+			case slices.Contains(w.kinds, partitions.Produce), slices.Contains(w.kinds, partitions.Poll):
+				sum += start + c.WarmUp + c.Window
 			case w.Axis == report.BySize:
 				sum += start + time.Duration(float64(p.Size)/fillRate*float64(1+max(c.Repeats, 1)))*time.Second
 			case w.allRounds:

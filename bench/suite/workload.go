@@ -129,6 +129,7 @@ func workloads() []workload {
 	all = append(all, logs()...)
 	all = append(all, streams()...)
 	all = append(all, queues()...)
+	all = append(all, partitioned()...)
 	all = append(all, coordination()...)
 	all = append(all, mirrorLoad())
 	all = append(all, stores()...)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/ledgerkv/ledgerkv/bench/internal/partitions"
 	"github.com/ledgerkv/ledgerkv/bench/internal/workqueue"
 	"github.com/ledgerkv/ledgerkv/bench/load"
 	"github.com/ledgerkv/ledgerkv/bench/peers/trio"
@@ -58,9 +59,11 @@ func (s System) Info() load.Info {
 			"publishing waits for each acknowledgement, as an update of a bucket does",
 			"work queue: three file replicas and a durable pull consumer; each node pulls 1,024 messages ahead, " +
 				"and has as many confirmed acknowledgements (DoubleAck) in flight",
+			"topic: one stream of three file replicas with a subject for each partition, deduplicated by " +
+				"Nats-Msg-Id; one unreplicated pull consumer reads all subjects, without acknowledgements",
 		},
 		Shapes:   shapes,
-		Kinds:    []load.Kind{load.Put, load.GetLocal, load.Append, load.LogGet, workqueue.Work},
+		Kinds:    []load.Kind{load.Put, load.GetLocal, load.Append, load.LogGet, workqueue.Work, partitions.Produce},
 		Groups:   true,
 		Operable: true,
 	}

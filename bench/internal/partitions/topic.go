@@ -1,0 +1,47 @@
+package partitions
+
+import (
+	"context"
+	"time"
+
+	"github.com/ledgerkv/ledgerkv/bench/load"
+)
+
+// These kinds are not operations of load.Cluster. They say which interface a system implements.
+const (
+	// Produce stands for Broker.
+	Produce load.Kind = "produce"
+	// Poll stands for Poller.
+	Poll load.Kind = "poll"
+)
+
+// FetchBytes is the budget of a fetch.
+const FetchBytes = 1 << 20
+
+// Broker is a load.Cluster that can have one topic.
+type Broker interface {
+	// CreateTopic creates the topic, with three replicas and no retention.
+	CreateTopic(ctx context.Context, partitions int) (Topic, error)
+}
+
+// ID identifies a batch. Sequence counts the producer's earlier batches for the partition.
+type ID struct {
+	Producer, Partition int
+	Sequence            uint64
+}
+
+// Topic is safe for concurrent use.
+type Topic interface {
+	// Produce appends n messages durably, unless they repeat the producer's last batch for the partition.
+	Produce(ctx context.Context, id ID, n int, body []byte) (duplicate bool, err error)
+	// Subscribe prepares a consumer at the start of all partitions. One call of fetch reads all n messages.
+	Subscribe(ctx context.Context) (fetch func(n uint64) error, err error)
+}
+
+// Poller is a Topic with long polls. Both methods wait for a message in any partition of an empty topic.
+type Poller interface {
+	// PollAll uses one call.
+	PollAll(ctx context.Context, wait time.Duration) error
+	// PollEach uses a goroutine for each partition.
+	PollEach(ctx context.Context, wait time.Duration) error
+}
