@@ -57,7 +57,7 @@ func (h handler) awaitMessages(
 	if err := g.Replica.KeepingUp(); err != nil {
 		return err
 	}
-	release, err := h.svc.OpenStream(r.Who)
+	release, err := h.svc.OpenWait(r.Who, len(r.Cursors))
 	defer release()
 	if err == nil {
 		err = r.Hold.KeepMore(0) // Waiting readers must not fill the pool of requests.

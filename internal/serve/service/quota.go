@@ -149,12 +149,20 @@ func (s *Service) OpenWatch(who rpc.Credentials) (release func(), err error) {
 	if user == nil {
 		return func() {}, nil
 	}
-	return s.watches.add(user.Name, uint64(user.Quota.MaxWatches), "watches")
+	return s.watches.add(user.Name, 1, uint64(user.Quota.MaxWatches), "watches")
 }
 
 // OpenStream is OpenWatch for a stream or a wait for a lock or a message, which takes memory even if
 // it has no watch. Only users with a quota of watches are limited.
 func (s *Service) OpenStream(who rpc.Credentials) (release func(), err error) {
+	return s.OpenWait(who, 0)
+}
+
+// cursorsPerStream is how many cursors take about the memory of a watch.
+const cursorsPerStream = 32
+
+// OpenWait is OpenStream for a wait with a number of cursors.
+func (s *Service) OpenWait(who rpc.Credentials, cursors int) (release func(), err error) {
 	user := s.userOf(who)
 	if user == nil {
 		return func() {}, nil
@@ -163,7 +171,7 @@ func (s *Service) OpenStream(who rpc.Credentials) (release func(), err error) {
 	if q := user.Quota; q.MaxWatches > 0 {
 		most = uint64(q.MaxWatches) + uint64(q.MaxLeases) + spareStreams
 	}
-	return s.streams.add(user.Name, most, "streams and waits for locks or messages")
+	return s.streams.add(user.Name, uint64(1+cursors/cursorsPerStream), most, "streams and waits for locks or messages")
 }
 
 // userOf returns nil if authentication is not enabled, or if the caller is not a user.
@@ -174,21 +182,22 @@ func (s *Service) userOf(who rpc.Credentials) (user *access.Subject) {
 	return user
 }
 
-func (w *openCounts) add(user string, most uint64, what string) (release func(), err error) {
+func (w *openCounts) add(user string, n, most uint64, what string) (release func(), err error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if most > 0 && w.open[user] >= most {
+	if most > 0 && w.open[user]+n > most {
 		return func() {}, &model.InvalidError{Field: "quota", Err: model.ErrQuota, Problem: fmt.Sprintf(
 			"the user %s may have %d %s on each node: close some, or raise the quota", user, most, what)}
 	}
 	if w.open == nil {
 		w.open = map[string]uint64{}
 	}
-	w.open[user]++
+	w.open[user] += n
 	return func() {
 		w.mu.Lock()
 		defer w.mu.Unlock()
-		if w.open[user]--; w.open[user] == 0 {
+		w.open[user] -= n
+		if w.open[user] == 0 {
 			delete(w.open, user)
 		}
 	}, nil
