@@ -13,11 +13,23 @@ const leastRefusalPatience = 30 * time.Second
 
 // refusals is the period in which nodes have kept refusing a watch or a Follower. An outage ends by itself,
 // but a limit that is reached may not, so the caller has to learn of it.
-type refusals struct{ first, last time.Time }
+type refusals struct {
+	first, last time.Time
+	// busy is set if a node of the cluster has refused the request itself.
+	busy bool
+}
 
 // outlast records a failed attempt, and reports whether the refusals have lasted for patience.
 func (r *refusals) outlast(patience time.Duration, err error) bool {
-	if !isRefusal(err) {
+	answer, answered := errors.AsType[*rpc.Error](err)
+	switch {
+	case answered && answer.Code == rpc.CodeBusy:
+		r.busy = true
+	case errors.As(err, new(*rpc.RefusedError)), errors.As(err, new(*secure.HandshakeError)):
+	case r.busy:
+		return false
+	default:
+		*r = refusals{} // An outdated address may refuse connections while the cluster is only down.
 		return false
 	}
 	now := time.Now()
@@ -26,12 +38,4 @@ func (r *refusals) outlast(patience time.Duration, err error) bool {
 	}
 	r.last = now
 	return now.Sub(r.first) >= patience
-}
-
-// isRefusal reports whether a node that is running has turned a request or its connection away.
-func isRefusal(err error) bool {
-	if answer, ok := errors.AsType[*rpc.Error](err); ok {
-		return answer.Code == rpc.CodeBusy
-	}
-	return errors.As(err, new(*rpc.RefusedError)) || errors.As(err, new(*secure.HandshakeError))
 }
