@@ -210,7 +210,7 @@ func (m *hostMemory) reportEngine() monitor.Memory {
 	p := m.plan.Load()
 	if !m.inMemory {
 		// Garbage doubles what is on the heap, which includes a fifth of the caches.
-		used := m.cacheBytes/5*6 + 2*pebbleMemTables*m.memTableBytes
+		used := m.cacheBytes/5*6 + m.cacheGrowthBytes + 2*pebbleMemTables*m.memTableBytes
 		return monitor.Memory{Limit: p.total, Data: used, MaxData: p.total, Fixed: true}
 	}
 	live, history := m.budget.Data()

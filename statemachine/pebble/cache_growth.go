@@ -2,7 +2,6 @@ package pebble
 
 import (
 	"bytes"
-	"runtime"
 
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )
@@ -19,12 +18,15 @@ const (
 )
 
 // tableMemory owns the memory of a table. That is released once this is unreachable.
-type tableMemory struct{ words []uint64 }
+type tableMemory struct {
+	words   []uint64
+	release func()
+}
 
 // allocateTable returns an empty table of a number of words.
 func allocateTable(words int) cacheTable {
 	memory := new(tableMemory)
-	memory.words = allocate[uint64](memory, words)
+	memory.words, memory.release = allocate[uint64](memory, words)
 	t := newCacheTable(memory.words)
 	t.memory = memory
 	return t
@@ -51,7 +53,7 @@ func (s *cacheShard) grow(most int) bool {
 		}
 	}
 	t.at(t.hand).words = uint32(len(t.ring) - t.hand)
-	runtime.KeepAlive(old.memory)
+	old.memory.release() // No record is used outside the lock.
 	s.cacheTable = t
 	s.coldWords = 0
 	return true

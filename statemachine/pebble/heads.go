@@ -40,7 +40,7 @@ type heads struct {
 
 func newHeads(bytes int64) *heads {
 	h := &heads{}
-	h.sets = allocate[[headWays]head](h, int(max(bytes/(headBytes*headWays), 1)))
+	h.sets, _ = allocate[[headWays]head](h, int(max(bytes/(headBytes*headWays), 1)))
 	_, _ = rand.Read(h.salt[:]) // never fails
 	return h
 }

@@ -118,7 +118,7 @@ func (f *Flags) Define(flags *flag.FlagSet) {
 	flags.Int64Var(&f.memoryBudget, "memory-budget", 0,
 		"`bytes` of memory for the requests and answers of clients (default 192 MiB)")
 	flags.Int64Var(&f.cacheBytes, "cache-bytes", 0,
-		"`bytes` of memory for Pebble's caches (default 80 MiB, or less under a memory limit)")
+		"`bytes` of memory for Pebble's caches (default up to 80 MiB, and more with use)")
 	flags.StringVar(&f.tls.Cert, "tls-cert", os.Getenv("LEDGERKV_SERVER_TLS_CERT"),
 		"node certificate `file`; enables TLS on all ports (or set $LEDGERKV_SERVER_TLS_CERT)")
 	flags.StringVar(&f.tls.Key, "tls-key", os.Getenv("LEDGERKV_SERVER_TLS_KEY"),
