@@ -7,8 +7,15 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/base/fs"
 )
 
-// idleReadFiles is the number of unused segment files that are kept open for later reads.
-const idleReadFiles = 4
+// idleReadFiles returns how many unused segment files are kept open for later reads. Each page of a sparse stream reads
+// from many segments, so that is more if files are plentiful.
+// Tiny segments are for simulations, which must not depend on the machine.
+func idleReadFiles(segmentSize uint64) int {
+	if fs.MaxFiles() < 1<<14 || segmentSize < 1<<20 {
+		return 4
+	}
+	return 16
+}
 
 // readFile is a segment file that is open for reading.
 type readFile struct {
@@ -28,6 +35,7 @@ type readFile struct {
 type fileCache struct {
 	fs    fs.FS
 	names layout
+	keep  int // see idleReadFiles
 
 	mu     sync.Mutex
 	open   []*readFile // the most recently used last
@@ -69,7 +77,7 @@ func (c *fileCache) release(rf *readFile) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	rf.pins--
-	keep := idleReadFiles
+	keep := c.keep
 	if c.closed {
 		keep = 0
 	}
@@ -105,7 +113,7 @@ func (c *fileCache) retireAll(epoch uint32) {
 	for _, rf := range c.open {
 		rf.retired = rf.retired || rf.epoch == epoch
 	}
-	c.closeIdle(idleReadFiles)
+	c.closeIdle(c.keep)
 }
 
 // forget makes the next reader open a file by its name again.
@@ -115,7 +123,7 @@ func (c *fileCache) forget(d segmentID) {
 	for _, rf := range c.open {
 		rf.replaced = rf.replaced || rf.segmentID == d
 	}
-	c.closeIdle(idleReadFiles)
+	c.closeIdle(c.keep)
 }
 
 // retire closes a file permanently, so that it may be recycled. It returns false if the file still

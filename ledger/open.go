@@ -48,7 +48,7 @@ func Open(o Options) (*Ledger, error) {
 		}
 	}
 	l := &Ledger{opts: o, names: names, segmentSize: o.SegmentSize, idx: r.idx, group: g,
-		holds: map[segmentID]*hold{}, files: fileCache{fs: o.FS, names: names}}
+		holds: map[segmentID]*hold{}, files: fileCache{fs: o.FS, names: names, keep: idleReadFiles(o.SegmentSize)}}
 	if err := l.makeDurable(r); err != nil {
 		return nil, errors.Join(err, l.Close())
 	}
