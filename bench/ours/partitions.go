@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/bench/internal/partitions"
@@ -96,14 +97,36 @@ func (t *topic) fetch(ctx context.Context, cursors []kv.StreamCursor) (messages 
 	if err != nil {
 		return 0, err
 	}
-	budget := partitions.FetchBytes
+	ready := make(chan int, len(found.Ready))
 	for _, n := range rand.Perm(len(found.Ready)) {
-		if budget <= 0 {
-			break
-		}
-		c := &cursors[found.Ready[n]]
+		ready <- found.Ready[n]
+	}
+	close(ready)
+	errs := make([]error, min(fetchReaders, len(found.Ready)))
+	var total atomic.Uint64
+	var readers sync.WaitGroup
+	for n := range errs {
+		readers.Go(func() {
+			var read uint64
+			read, errs[n] = t.read(ctx, cursors, ready, partitions.FetchBytes/len(errs), found.Applied)
+			total.Add(read)
+		})
+	}
+	readers.Wait()
+	return total.Load(), errors.Join(errs...)
+}
+
+// fetchReaders is the number of concurrent reads of a fetch.
+const fetchReaders = 8
+
+// read is one reader's part of a fetch.
+func (t *topic) read(
+	ctx context.Context, cursors []kv.StreamCursor, ready <-chan int, budget int, applied kv.Index,
+) (messages uint64, err error) {
+	for i := range ready {
+		c := &cursors[i]
 		page, err := t.reader.ReadStream(ctx, c.Stream, kv.StreamReadOptions{
-			Offset: c.Offset, Generation: c.Generation, MaxBytes: budget, Level: kv.AtLeastIndex(found.Applied),
+			Offset: c.Offset, Generation: c.Generation, MaxBytes: budget, Level: kv.AtLeastIndex(applied),
 		})
 		if err != nil {
 			return 0, err
@@ -112,6 +135,9 @@ func (t *topic) fetch(ctx context.Context, cursors []kv.StreamCursor) (messages 
 		messages += uint64(len(page.Messages))
 		for _, m := range page.Messages {
 			budget -= m.Size()
+		}
+		if budget <= 0 {
+			break
 		}
 	}
 	return messages, nil

@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"math/rand/v2"
+	"slices"
 	"strconv"
+	"sync"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/kv"
@@ -24,7 +26,14 @@ type Fetched struct {
 	Err error
 }
 
-// Fetch waits until a partition has messages, and reads about budget bytes. It can exceed that by one message.
+// A fetch divides its budget among concurrent readers, which hides their round trips and disk reads.
+const (
+	maxReaders = 8
+	leastShare = 128 << 10
+)
+
+// Fetch waits until a partition has messages, and reads about budget bytes, which must be positive. Each reader can
+// exceed its share by one message.
 func (b Broker) Fetch(
 	ctx context.Context, cursors []kv.StreamCursor, budget int, wait time.Duration,
 ) ([]Fetched, error) {
@@ -32,22 +41,38 @@ func (b Broker) Fetch(
 	if err != nil {
 		return nil, err
 	}
-	var parts []Fetched
+	ready := make(chan int, len(found.Ready))
 	for _, n := range rand.Perm(len(found.Ready)) { // In a fixed order, a busy partition would starve the rest.
-		if budget <= 0 {
-			break
-		}
-		i := found.Ready[n]
+		ready <- found.Ready[n]
+	}
+	close(ready)
+	parts := make([][]Fetched, min(maxReaders, len(found.Ready), 1+budget/leastShare))
+	var readers sync.WaitGroup
+	for n := range parts {
+		readers.Go(func() { parts[n] = b.read(ctx, cursors, ready, budget/len(parts), found.Applied) })
+	}
+	readers.Wait()
+	return slices.Concat(parts...), nil
+}
+
+// read reads at the cursors whose indexes it receives, until the budget is used up.
+func (b Broker) read(
+	ctx context.Context, cursors []kv.StreamCursor, ready <-chan int, budget int, applied kv.Index,
+) (parts []Fetched) {
+	for i := range ready {
 		page, err := b.db.ReadStream(ctx, cursors[i].Stream, kv.StreamReadOptions{
 			Offset: cursors[i].Offset, Generation: cursors[i].Generation,
-			MaxBytes: budget, Level: kv.AtLeastIndex(found.Applied),
+			MaxBytes: budget, Level: kv.AtLeastIndex(applied),
 		})
 		parts = append(parts, Fetched{Cursor: i, Messages: page.Messages, Err: err})
 		for _, m := range page.Messages {
 			budget -= m.Size()
 		}
+		if budget <= 0 {
+			break
+		}
 	}
-	return parts, nil
+	return parts
 }
 
 // Commit records the offset at which a consumer group continues.
