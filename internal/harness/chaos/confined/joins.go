@@ -6,6 +6,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/client"
@@ -86,7 +87,8 @@ func growLog(t *trial, c *client.Client) error {
 		if err != nil {
 			return err
 		}
-		for _, g := range nodes[0].Groups {
+		server := slices.IndexFunc(nodes, func(n client.NodeStatus) bool { return n.Reachable })
+		for _, g := range nodes[server].Groups {
 			if g.Name != "kv" {
 				continue
 			}

@@ -113,7 +113,7 @@ func dropTable(ctx context.Context, db *kv.Store) error {
 
 func putExpiringRows(ctx context.Context, db *kv.Store) error {
 	sessions := table.New[int, string]("sessions")
-	for batch := range 1600 {
+	for batch := range 4000 {
 		err := kv.Update(ctx, db, func(tx *kv.Tx) error {
 			for i := range 250 {
 				sessions.PutWith(tx, batch*250+i, "user", table.PutOptions{TTL: time.Hour})
