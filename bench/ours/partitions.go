@@ -98,8 +98,9 @@ func (t *topic) fetch(ctx context.Context, cursors []kv.StreamCursor) (messages 
 		return 0, err
 	}
 	ready := make(chan int, len(found.Ready))
-	for _, n := range rand.Perm(len(found.Ready)) {
-		ready <- found.Ready[n]
+	first := rand.IntN(len(found.Ready) + 1)
+	for _, i := range slices.Concat(found.Ready[first:], found.Ready[:first]) {
+		ready <- i
 	}
 	close(ready)
 	errs := make([]error, min(fetchReaders, len(found.Ready)))

@@ -42,8 +42,9 @@ func (b Broker) Fetch(
 		return nil, err
 	}
 	ready := make(chan int, len(found.Ready))
-	for _, n := range rand.Perm(len(found.Ready)) { // In a fixed order, a busy partition would starve the rest.
-		ready <- found.Ready[n]
+	first := rand.IntN(len(found.Ready) + 1) // From a fixed start, a busy partition would starve the rest.
+	for _, i := range slices.Concat(found.Ready[first:], found.Ready[:first]) {
+		ready <- i
 	}
 	close(ready)
 	parts := make([][]Fetched, min(maxReaders, len(found.Ready), 1+budget/leastShare))
