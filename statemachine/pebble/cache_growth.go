@@ -105,10 +105,12 @@ func (p *pointReader) noteCold(k cacheKey, valueBytes int) {
 
 // warm loads the directory that noteCold has asked for, until the cache is full.
 func (e *Engine) warm() (err error) {
-	directory := e.currentScope().coldDirectory.Swap(nil)
+	scope := e.currentScope()
+	directory := scope.coldDirectory.Load()
 	if directory == nil {
 		return nil
 	}
+	defer scope.coldDirectory.Store(nil) // The gets that miss meanwhile are no reason for a second pass.
 	// This bounds the reading of values that are too large to be cached.
 	left := 8 * int64(e.store.cache.mostWords) * int64(len(e.store.cache.shards))
 	for from := *directory; from != nil && left > 0 && err == nil; {
