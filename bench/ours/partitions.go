@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
 	"math/rand/v2"
 	"slices"
 	"strconv"
@@ -59,16 +58,12 @@ func (t *topic) Produce(ctx context.Context, id partitions.ID, n int, body []byt
 		return false, err
 	}
 	p := t.starts[id.Partition]
-	end, err := db.ReadStream(ctx, p.Stream, kv.StreamReadOptions{Offset: math.MaxUint64, Generation: p.Generation})
-	if err != nil {
-		return false, err
-	}
 	key := fmt.Appendf(nil, "state/orders/%020d/%d/producer/%d", p.Generation, id.Partition, id.Producer)
 	ops := make([]kv.Op, 0, n+1)
 	for range n {
 		ops = append(ops, kv.Append(p.Stream, body))
 	}
-	ops = append(ops, kv.Put(key, strconv.AppendUint(nil, end.Info.Next, 10)))
+	ops = append(ops, kv.Put(key, []byte(strconv.Itoa(n))))
 	exists := kv.StreamGeneration(p.Stream).Equals(p.Generation)
 	result, err := db.Txn(ctx, kv.If(exists, kv.Version(key).Equals(id.Sequence)).Then(ops...).Else(kv.Get(key)))
 	return !result.Succeeded, err

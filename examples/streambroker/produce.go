@@ -30,16 +30,15 @@ func (b Broker) Produce(ctx context.Context, p Partition, batch Batch) (offset u
 	if len(batch.Messages) == 0 {
 		return 0, errEmptyBatch
 	}
-	end, err := b.End(ctx, p)
-	if err != nil {
-		return 0, err
+	if p.Generation == 0 { // It would match a missing stream.
+		return 0, errNoTopic
 	}
 	ops := make([]kv.Op, 0, len(batch.Messages)+1)
 	for _, m := range batch.Messages {
 		ops = append(ops, kv.AppendMessage(p.stream(), m))
 	}
 	key := p.key("producer", batch.Producer)
-	ops = append(ops, kv.Put(key, strconv.AppendUint(nil, end, 10)))
+	ops = append(ops, kv.Put(key, []byte(strconv.Itoa(len(batch.Messages)))))
 
 	inSequence := kv.Version(key).Equals(batch.Sequence) // A key's version counts its puts.
 	result, err := b.db.Txn(ctx, kv.If(p.exists(), inSequence).Then(ops...).Else(kv.Get(key)))
@@ -49,14 +48,15 @@ func (b Broker) Produce(ctx context.Context, p Partition, batch Batch) (offset u
 	if result.Succeeded {
 		return result.Results[0].Offset, nil
 	}
-	if _, err := b.End(ctx, p); err != nil { // The partition may have been deleted meanwhile.
+	end, err := b.End(ctx, p) // It fails if the partition was deleted.
+	if err != nil {
 		return 0, err
 	}
 	record := result.Results[0].Item
 	if record.Version != batch.Sequence+1 {
 		return 0, fmt.Errorf("%w: expected %d, found %d", errSequence, record.Version, batch.Sequence)
 	}
-	return b.originalOffset(ctx, p, record)
+	return b.originalOffset(ctx, p, record, end)
 }
 
 // End returns the offset that a partition's next message will get, or fails with kv.ErrStreamDeleted.
@@ -69,30 +69,30 @@ func (b Broker) End(ctx context.Context, p Partition) (uint64, error) {
 	return page.Info.Next, err
 }
 
-// originalOffset finds a producer's last batch. Its record says where the stream ended just before the append,
-// so only batches that were in flight at the same time can lie between.
-func (b Broker) originalOffset(ctx context.Context, p Partition, record kv.Item) (uint64, error) {
-	from, err := strconv.ParseUint(string(record.Value), 10, 64)
+// originalOffset finds a producer's last batch, which is below end. One transaction wrote the batch and its record, so
+// they have the same revision.
+func (b Broker) originalOffset(ctx context.Context, p Partition, record kv.Item, end uint64) (uint64, error) {
+	count, err := strconv.ParseUint(string(record.Value), 10, 64)
 	if err != nil {
 		return 0, err
 	}
-	opts := kv.StreamReadOptions{Offset: from, Generation: p.Generation, Seen: record.ModRevision, Limit: 256}
-	for {
+	opts := kv.StreamReadOptions{Generation: p.Generation, Seen: record.ModRevision, SkipRemoved: true, Limit: 1}
+	var last kv.Message
+	for from := uint64(0); from < end; {
+		opts.Offset = from + (end-from)/2
 		page, err := b.db.ReadStream(ctx, p.stream(), opts)
-		if errors.Is(err, kv.ErrCompacted) {
-			return 0, errExpired
-		}
 		if err != nil {
 			return 0, err
 		}
-		if len(page.Messages) == 0 {
-			return 0, fmt.Errorf("expected the batch of %s in the partition, found none", record.Key)
+		if len(page.Messages) == 0 || page.Messages[0].Revision > record.ModRevision {
+			end = opts.Offset
+		} else {
+			last = page.Messages[0]
+			from = last.Offset + 1
 		}
-		for _, m := range page.Messages {
-			if m.Revision == record.ModRevision { // One transaction wrote both.
-				return m.Offset, nil
-			}
-		}
-		opts.Offset = page.Next
 	}
+	if last.Revision != record.ModRevision {
+		return 0, errExpired
+	}
+	return last.Offset + 1 - count, nil
 }
