@@ -13,7 +13,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/bench/suite"
 )
 
-// cacheBytes is about what LedgerKV's caches take by default on Pebble.
+// cacheBytes is about what LedgerKV's caches take by default on Pebble, before they grow.
 const cacheBytes = 112 << 20
 
 var peers = []peer{boltPeer, badgerPeer, sqlitePeer, pebblePeer}
