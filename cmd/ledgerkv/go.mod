@@ -5,9 +5,9 @@ go 1.26.0
 require (
 	filippo.io/age v1.3.2
 	github.com/go-logr/logr v1.4.4
-	github.com/ledgerkv/ledgerkv v0.0.0-20270101014852-bef262acb877
-	github.com/ledgerkv/ledgerkv/kv/archive/remote v0.0.0-20270101015132-b4e9e26ecd32
-	github.com/ledgerkv/ledgerkv/kv/etcd v0.0.0-20270101015131-93ce82dbbc55
+	github.com/ledgerkv/ledgerkv v0.0.0-20270101065953-06e740f06ca8
+	github.com/ledgerkv/ledgerkv/kv/archive/remote v0.0.0-20270101070014-506c8ea55490
+	github.com/ledgerkv/ledgerkv/kv/etcd v0.0.0-20270101070014-f14c9c2963c9
 	github.com/spf13/cobra v1.10.2
 	github.com/spf13/pflag v1.0.10
 	github.com/stretchr/testify v1.12.1
