@@ -170,7 +170,7 @@ func (h *Hold) await(ctx context.Context, holding bool) (err error) {
 	default:
 		err = b.refuse(answers, r.charged)
 	}
-	if err == nil && h.held[answers] < r.charged { // It has the whole pool, and overdraws it.
+	if err == nil && h.held[answers] < r.charged && !h.Hopeless() { // It has the whole pool, and overdraws it.
 		b.set(h, answers, r.charged)
 	}
 	r.reserved, r.measured = h.held[answers], h.held[answers]
