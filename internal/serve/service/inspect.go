@@ -68,7 +68,7 @@ func (s *Service) ListLocks(ctx context.Context, r *Request, g Group, a *rpc.Loc
 		for _, l := range all {
 			for from := []byte{}; from != nil && unread == nil; {
 				var keys [][]byte
-				keys, from, unread = g.leaseKeyPage(l.ID, from, model.MaxLeaseKeys)
+				keys, from, unread = g.leaseKeyPage(l.ID, from, model.MaxLeaseKeys, leaseKeyBytes)
 				for _, key := range keys {
 					if !yield(l.ID, key) {
 						return

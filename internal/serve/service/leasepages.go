@@ -12,8 +12,8 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
-// leaseKeyBytes ends a page of a lease's keys, so that it fits in a frame and in the smallest budget.
-const leaseKeyBytes = 1 << 20
+// leaseKeyBytes ends a page of a lease's keys, so that it fits in a frame.
+const leaseKeyBytes = 8 << 20
 
 // LeaseKeyPage is InspectLease for at most limit keys, from a key on. next is the first key that is left
 // out, or nil.
@@ -24,7 +24,7 @@ func (r *Request) LeaseKeyPage(
 		return lease, nil, err
 	}
 	keys, err := budget.Load(ctx, r.Hold, func() (keys [][]byte, err error) {
-		keys, next, err = g.leaseKeyPage(r.Lease, from, limit)
+		keys, next, err = g.leaseKeyPage(r.Lease, from, limit, min(leaseKeyBytes, r.Hold.PageBytes()))
 		for _, key := range keys {
 			r.Hold.Charge(1, len(key))
 		}
@@ -57,9 +57,11 @@ func (r *Request) LeaseKeyPage(
 }
 
 // leaseKeyPage is kvmachine.LeaseKeyPage for the current machine.
-func (g Group) leaseKeyPage(id model.LeaseID, from []byte, limit int) (keys [][]byte, next []byte, err error) {
+func (g Group) leaseKeyPage(
+	id model.LeaseID, from []byte, limit, maxBytes int,
+) (keys [][]byte, next []byte, err error) {
 	keys, err = kvmachine.Read(g.machines(), func(m *kvmachine.Machine) (page [][]byte, err error) {
-		page, next, err = kvmachine.LeaseKeyPage(m, id, from, limit, leaseKeyBytes)
+		page, next, err = kvmachine.LeaseKeyPage(m, id, from, limit, maxBytes)
 		return page, err
 	})
 	return keys, next, err
