@@ -5,9 +5,9 @@ go 1.26.0
 require (
 	filippo.io/age v1.3.2
 	github.com/go-logr/logr v1.4.4
-	github.com/ledgerkv/ledgerkv v0.0.0-20270101065953-06e740f06ca8
-	github.com/ledgerkv/ledgerkv/kv/archive/remote v0.0.0-20270101070014-506c8ea55490
-	github.com/ledgerkv/ledgerkv/kv/etcd v0.0.0-20270101070014-f14c9c2963c9
+	github.com/ledgerkv/ledgerkv v0.0.0-20270101072118-9197495b495d
+	github.com/ledgerkv/ledgerkv/kv/archive/remote v0.0.0-20270101072154-d42ff1cb3b0f
+	github.com/ledgerkv/ledgerkv/kv/etcd v0.0.0-20270101072153-19460eebe390
 	github.com/spf13/cobra v1.10.2
 	github.com/spf13/pflag v1.0.10
 	github.com/stretchr/testify v1.12.1
