@@ -160,7 +160,7 @@ func TestAnArchiveWhoseLogIsAheadIsTakenOver(t *testing.T) {
 			}})
 		}
 		lost := start()
-		shift.Store(int64(clockError))
+		shift.Store(int64(3 * time.Minute)) // That time comes between the restore and the takeover.
 		_, err := lost.Store(0).Put(t.Context(), []byte("k"), nil)
 		require.NoError(t, err)
 		shift.Store(0)

@@ -54,3 +54,32 @@ func (c *checkpoint) reaches(t time.Time) bool {
 	}
 	return !t.Before(timeOf(c.validFrom()))
 }
+
+// copySkew is how much later than the start of its backup an entry may be dated, and still show when its cluster ran.
+// An automatic restore waits longer than that after a crash.
+const copySkew = 5 * time.Second
+
+// active returns Series.Active. It must not depend on the present time: once a misdated entry's time had come, a
+// lost cluster would seem to have written after its restore.
+func (s *series) active() time.Time {
+	latest := s.Until
+	for _, g := range s.Groups {
+		latest = max(latest, last(g.Chains).active())
+	}
+	return timeOf(latest)
+}
+
+func (c *chain) active() int64 {
+	if c.Until > c.End.Time { // It is the time of a backup.
+		return c.Until
+	}
+	copied := last(c.Checkpoints).Taken
+	if len(c.Log) > 0 {
+		started, _ := runStart(last(c.Log).File.Name)
+		copied = max(copied, started)
+	}
+	if c.End.Time-copied > int64(copySkew) {
+		return 0 // The copy is no sign of life either: a node that starts over adds its old entries.
+	}
+	return c.End.Time
+}

@@ -205,7 +205,7 @@ func (e *evidence) signsOfLife(from uint64) []string {
 			signs = append(signs, s.Until.String())
 		}
 		// A last backup without a quorum never gets past Changed.
-		if e.wrote.After(s.Changed) || isMisdated(s.Changed, s) {
+		if !e.wrote.Equal(s.Changed) {
 			signs = append(signs, e.wrote.UTC().String())
 		}
 	}

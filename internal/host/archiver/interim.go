@@ -214,11 +214,7 @@ func losesGroup(older, newer *archive.Catalog) bool {
 // lastActivity returns when a catalog's owner has last finished a backup, or announced a long one.
 func lastActivity(ctx context.Context, storage archive.Storage, c *archive.Catalog) (time.Time, error) {
 	s := lastSeries(c)
-	times := []time.Time{s.Until, s.Changed} // A last backup without a quorum advances only the latter.
-	for _, g := range s.Groups {
-		times = append(times, g.Ranges[len(g.Ranges)-1].Until)
-	}
-	times = slices.DeleteFunc(times, func(t time.Time) bool { return isMisdated(t, s) })
+	times := []time.Time{s.Active}
 	names, err := storage.List(ctx, fmt.Sprintf("%s/%s-%d", busyDir, cmp.Or(c.Lineage...), s.Timeline))
 	for _, name := range names {
 		data, err := storage.Get(ctx, name)
@@ -231,12 +227,6 @@ func lastActivity(ctx context.Context, storage archive.Storage, c *archive.Catal
 		}
 	}
 	return slices.MaxFunc(times, time.Time.Compare), err
-}
-
-// isMisdated reports whether t comes from a log whose time is ahead, by both this clock and that of the last backup.
-// Such a time would hide a live owner's backups, and make a lost owner look alive after the restore.
-func isMisdated(t time.Time, s *archive.Series) bool {
-	return time.Until(t) > time.Minute && t.Sub(s.Until) > time.Minute
 }
 
 // parseInterim returns the interim archive that a file belongs to. The timeline is 0 for a foreign file.
