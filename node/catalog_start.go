@@ -301,6 +301,9 @@ func (ni *nodeIdentity) recordCatalog(l identity.Lineage, f *catalog.Founding) e
 		if f.Empty {
 			file.Format = catalogFormat
 		}
+		if m, _ := f.Members.Member(ni.node.ID()); f.Empty && m.Directory == ni.node.directory {
+			file.Format = max(file.Format, ni.seedsFormat.Load())
+		}
 	})
 }
 

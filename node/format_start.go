@@ -64,7 +64,7 @@ func (s *formatState) startFormat() uint32 {
 	for _, m := range s.core.Configuration().Configuration.Members {
 		known := n.lastFormat(m.ID)
 		if known == 0 && n.identity.isBound() { // It has been down since this process began.
-			known = catalogFormat
+			known = max(catalogFormat, n.identity.clusterFile().Format)
 		}
 		format = min(format, known)
 	}

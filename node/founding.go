@@ -232,6 +232,7 @@ func (js *joinState) answerProbe(h transport.Hello) joinAnswer {
 		offer.Directory = n.directory
 		offer.Restores = js.restoresFrom()
 		offer.Voters = n.opts.Voters
+		offer.Format = n.opts.Format
 		a.Seed = &offer
 	}
 	if a.Self {

@@ -30,6 +30,8 @@ type emptySeed struct {
 	// Restores is the cluster that the node would restore from a backup: an ID, "any", or empty for none.
 	Restores string `json:"restores,omitempty"`
 	Voters   int    `json:"voters,omitempty"`
+	// Format is the node's highest entry format. Releases up to 0.5 omit it.
+	Format uint32 `json:"format,omitempty"`
 	// Loaded is set once the node has loaded that backup.
 	Loaded bool `json:"loaded,omitempty"`
 
@@ -277,7 +279,9 @@ func (j *joiner) foundWithSeeds(ctx context.Context, answers []probed) error {
 		return err
 	}
 	var members raft.Configuration
+	format := n.opts.Format
 	for _, p := range founders {
+		format = min(format, p.Seed.Format)
 		members.Members = append(members.Members,
 			raft.Member{ID: p.Seed.Name, Directory: p.Seed.Directory, Address: p.address, Voter: true})
 	}
@@ -286,6 +290,7 @@ func (j *joiner) foundWithSeeds(ctx context.Context, answers []probed) error {
 	}
 	now := n.opts.Clock.Monotonic()
 	first := founders[0]
+	n.identity.seedsFormat.Store(format)
 	f.offer.Found = identity.Of(members, 0).String()
 	if n.opts.Voters > 0 || slices.ContainsFunc(founders, func(p probed) bool { return p.shared }) {
 		// A node with a lower name may appear while the backup is loaded.

@@ -76,8 +76,10 @@ type nodeIdentity struct {
 	// foundingFormat is the newest format that all initial members knew when this process started the
 	// cluster with them; 0 if the cluster is older.
 	foundingFormat atomic.Uint32
-	home           clusterState
-	timeline       timelineState
+	// seedsFormat is the same for the empty seeds with which this node has last agreed to form a cluster.
+	seedsFormat atomic.Uint32
+	home        clusterState
+	timeline    timelineState
 }
 
 // init begins with the node file that Open has read.

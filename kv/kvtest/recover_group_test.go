@@ -51,7 +51,10 @@ var confirmed = kv.GroupRecovery{Name: "acme", AcceptLoss: true}
 func TestAPlacedStoreIsRecoveredAlone(t *testing.T) {
 	for _, opts := range []kvtest.Options{{Engine: kv.BTree}, {Engine: kv.Pebble, Voters: 3}} {
 		synctest.Test(t, func(t *testing.T) {
-			opts.Configure = fewerTicks
+			opts.Configure = func(i int, o *kv.HostOptions) {
+				fewerTicks(i, o)
+				o.Node.Format = 8 // A higher one would rule out every downgrade from the start.
+			}
 			c := kvtest.NewWith(t, 5, opts)
 			var last kv.Revision
 			loseMajority(t, c, false, func() {

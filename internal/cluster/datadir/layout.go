@@ -37,7 +37,7 @@ const (
 	// the old one's checksum chain.
 	Incarnation = 1
 	// HighestFormat is the highest entry format that this release supports.
-	HighestFormat = 8
+	HighestFormat = 9
 	// RetainFormat is the first entry format in which a state machine may retain entries.
 	RetainFormat = 6
 )
