@@ -1,6 +1,8 @@
 package tablekey_test
 
 import (
+	"slices"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -51,4 +53,24 @@ func TestInvalidFieldsAreRefused(t *testing.T) {
 	}
 	_, err := tablekey.ParseType("int,", true)
 	require.Error(t, err)
+}
+
+func TestTheShortFormKeepsTheOrderOfAnyKeys(t *testing.T) {
+	parts := []string{"", "0", "00", "000", strings.Repeat("0", 25), " ", "!", "1", "A", "_", "z"}
+	keys := []string{""}
+	for range 4 {
+		for _, key := range keys {
+			for _, part := range parts[1:] {
+				keys = append(keys, key+part)
+			}
+		}
+	}
+	slices.Sort(keys)
+	var previous string
+	for _, key := range slices.Compact(keys)[1:] {
+		short := tablekey.AppendShort(nil, []byte(key))
+		require.Less(t, previous, string(short), "%q", key)
+		require.Equal(t, key, string(tablekey.AppendLong(nil, short)))
+		previous = string(short)
+	}
 }
