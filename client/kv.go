@@ -8,6 +8,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/api/once"
 	"github.com/ledgerkv/ledgerkv/internal/api/retry"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
+	"github.com/ledgerkv/ledgerkv/internal/api/txscope"
 	"github.com/ledgerkv/ledgerkv/internal/store/turns"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
@@ -97,6 +98,11 @@ func (c *Client) Range(ctx context.Context, opts RangeOptions) (RangeResult, err
 	args := rpc.RangeArgs{RangeOptions: opts, AnyReplica: c.opts.ReadFrom == Any}
 	if err := c.do(ctx, c.newRead(opts.Level, rpc.VerbRange, &args, &result)); err != nil {
 		return RangeResult{}, err
+	}
+	if format := txscope.FormatWanted(ctx); format != nil {
+		var err error
+		*format, err = c.entryFormat(ctx)
+		return RangeResult(result), err
 	}
 	return RangeResult(result), nil
 }

@@ -4,16 +4,12 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 
 	"github.com/ledgerkv/ledgerkv/internal/table/tablecatalog"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/kv/txn"
 )
-
-// purgeKeys is how many keys of a dropped index are deleted at a time.
-const purgeKeys = 4096
 
 // BuildOptions configure the build of an index.
 type BuildOptions struct {
@@ -56,12 +52,13 @@ func (x *Secondary[I, K, V]) BuildWith(ctx context.Context, db model.DB, opts Bu
 
 // builder adds rows to one generation of an index.
 type builder struct {
-	table      *core
-	index      *index
-	db         model.DB
-	generation uint64
-	batchRows  int
-	progress   func(rows int)
+	table *core
+	index *index
+	db    model.DB
+	// record is the index's record as the builder has found it.
+	record    indexRecord
+	batchRows int
+	progress  func(rows int)
 	// keepsPending makes a row that can't be indexed stay pending without an error. In the index's first build,
 	// such a row is an error all the same, because that program has yet to start and may be the wrong one.
 	keepsPending bool
@@ -69,7 +66,7 @@ type builder struct {
 	scanned int
 }
 
-func (b *builder) keys() indexKeys { return b.table.indexKeys(b.index.name, b.generation) }
+func (b *builder) keys() indexKeys { return b.table.indexKeys(b.index.name, b.record) }
 
 func (b *builder) report(rows int) {
 	if b.progress != nil {
@@ -91,7 +88,7 @@ func (b *builder) start(ctx context.Context) (r indexRecord, err error) {
 		r, err = b.begin(tx)
 		return err
 	})
-	b.generation = r.Generation
+	b.record = r
 	if err != nil || r.Built() {
 		return r, err
 	}
@@ -122,7 +119,7 @@ func (b *builder) finish(ctx context.Context) error {
 
 // begin makes writers maintain the index, unless they already do.
 func (b *builder) begin(tx *txn.Tx) (indexRecord, error) {
-	c, err := b.table.readCatalog(inTx{tx})
+	c, err := b.table.openCatalog(tx)
 	if err != nil {
 		return indexRecord{}, err
 	}
@@ -130,22 +127,20 @@ func (b *builder) begin(tx *txn.Tx) (indexRecord, error) {
 	if r.Maintained() {
 		return r, b.table.checkDefinition(b.index, r)
 	}
+	next := newRecord(c, b.index, tablecatalog.Building)
 	if r.Abandoned() {
-		writeProgress(tx, b.table.indexKeys(b.index.name, r.Generation+1).progress(), progress{First: true})
+		writeProgress(tx, b.table.indexKeys(b.index.name, next).Progress(), progress{First: true})
 	}
-	r = indexRecord{
-		State: tablecatalog.Building, Generation: r.Generation + 1, Definition: b.index.Definition,
-		Marks: true, Rebuild: r.Rebuild,
-	}
-	b.table.writeCatalog(tx, c.With(b.index.name, r))
-	return r, nil
+	b.table.writeCatalog(tx, c.With(b.index.name, next))
+	return next, nil
 }
 
 // readRecord fails if the builder's generation is no longer maintained.
 func (b *builder) readRecord(tx *txn.Tx) (catalog, indexRecord, error) {
 	c, err := b.table.readCatalog(inTx{tx})
 	r := c.Indexes[b.index.name]
-	if err == nil && (!r.Maintained() || r.Generation != b.generation) {
+	isSame := r.Generation == b.record.Generation && r.Compact == b.record.Compact
+	if err == nil && (!r.Maintained() || !isSame) {
 		err = b.table.indexError(b.index.name, ErrNotBuilt, "%w", errDropped)
 	}
 	if err == nil {
@@ -185,7 +180,7 @@ func (b *builder) scan(tx *txn.Tx, limit *batchLimit) (more bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	at, err := readProgress(inTx{tx}, b.keys().progress())
+	at, err := readProgress(inTx{tx}, b.keys().Progress())
 	if err != nil {
 		return false, err
 	}
@@ -200,13 +195,11 @@ func (b *builder) scan(tx *txn.Tx, limit *batchLimit) (more bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	list := func(prefix string) [][]byte {
-		keys, _ := listKeys(inTx{tx}.untracked(), prefix, at.Next, limit.size+1) // An error fails the transaction.
-		return keys
+	handled, err := b.listHandled(inTx{tx}.untracked(), rowKeys)
+	if err != nil {
+		return false, err
 	}
-	handled := slices.Concat(list(b.keys().references()), list(b.keys().marks()))
-	slices.SortFunc(handled, bytes.Compare)
-	tx.Prefetch(b.table.storeKeys(rowKeys)...)
+	b.prefetch(tx, rowKeys)
 	for _, rowKey := range rowKeys {
 		if _, found := slices.BinarySearchFunc(handled, rowKey, bytes.Compare); !found {
 			// The row has no entries and no mark, and a write that adds either conflicts on the row.
@@ -216,13 +209,51 @@ func (b *builder) scan(tx *txn.Tx, limit *batchLimit) (more bool, err error) {
 		}
 		at.pass(rowKey)
 	}
-	writeProgress(tx, b.keys().progress(), at)
+	writeProgress(tx, b.keys().Progress(), at)
 	return more, nil
+}
+
+// listHandled returns the sorted keys of the rows of a batch that are indexed or pending.
+func (b *builder) listHandled(from source, batch [][]byte) ([][]byte, error) {
+	if len(batch) == 0 {
+		return nil, nil
+	}
+	keys := b.keys()
+	handled, err := listKeys(from, keys.Marks(), batch[0], len(batch))
+	if err != nil {
+		return nil, err
+	}
+	references := model.RangeOptions{
+		From: bound(keys.ReferenceKey(batch[0])),
+		To:   bound(successor(keys.ReferenceKey(batch[len(batch)-1]))),
+	}
+	for reference, err := range each(from, references) {
+		if err != nil {
+			return nil, err
+		}
+		if _, indexed := keys.Listed(reference); indexed {
+			handled = append(handled, keys.RowOfReference(reference.Key))
+		}
+	}
+	slices.SortFunc(handled, bytes.Compare)
+	return handled, nil
+}
+
+// prefetch reads ahead for indexing rows.
+func (b *builder) prefetch(tx *txn.Tx, rowKeys [][]byte) {
+	wanted := b.table.storeKeys(rowKeys)
+	if b.record.Compact {
+		keys := b.keys()
+		for _, rowKey := range rowKeys {
+			wanted = append(wanted, keys.ReferenceKey(rowKey))
+		}
+	}
+	tx.Prefetch(wanted...)
 }
 
 // indexOrMark adds a row that has no entries and no mark to the index.
 func (b *builder) indexOrMark(tx *txn.Tx, r indexRecord, at progress, rowKey []byte) error {
-	change := entryChange{index: b.index.name, record: r, keys: b.keys(), rowKey: rowKey}
+	change := entryChange{index: b.index.name, record: r, keys: b.table.indexKeys(b.index.name, r), rowKey: rowKey}
 	err := b.indexRow(tx, r, change)
 	if err == nil || tx.Err() != nil || !b.keepsPending || isFirstBuild(r, at) {
 		return err
@@ -253,102 +284,7 @@ func (b *builder) indexRow(tx *txn.Tx, r indexRecord, change entryChange) error 
 		err = t.checkStored(inTx{tx}, b.index, change.keys, item, change.new)
 	}
 	if err == nil {
-		change.apply(tx, item.Lease)
+		err = t.apply(tx, change, item.Lease)
 	}
 	return err
-}
-
-// DropIndex removes an index from the store, in all its versions, whether or not this program
-// declares it. Programs that still declare the index stop maintaining it, and their queries of it fail
-// with ErrNotBuilt. If it is unique, they enforce that by reading the table.
-//
-// If DropIndex is interrupted, call it again. DropIndex fails with kv.ErrNotFound if
-// the store has no record of the index. That record is created the first time a program that declares
-// the index puts a row or calls Build.
-func (t *Table[K, V]) DropIndex(ctx context.Context, db model.DB, name string) error {
-	dropped, err := t.core.drop(ctx, db, func(index string, _ indexRecord) bool { return isVersionOf(index, name) })
-	if err == nil && dropped == 0 {
-		err = fmt.Errorf("table %s: the store has no index %q: %w", t.core.name, name, model.ErrNotFound)
-	}
-	return err
-}
-
-// drop removes the selected indexes, and returns their number.
-func (t *core) drop(ctx context.Context, db model.DB, selected func(string, indexRecord) bool) (int, error) {
-	var generations map[string]uint64
-	err := maintain(ctx, db, func(tx *txn.Tx) error {
-		generations = map[string]uint64{}
-		c, err := t.readAnyCatalog(inTx{tx})
-		for name, r := range c.Indexes {
-			if !selected(name, r) {
-				continue
-			}
-			generations[name] = r.Generation
-			if !isDropped(r) {
-				c = c.With(name, indexRecord{State: tablecatalog.Unbuilt, Generation: r.Generation})
-				t.writeCatalog(tx, c)
-			}
-		}
-		return err
-	})
-	for name, generation := range generations {
-		if err == nil {
-			err = t.purge(ctx, db, name, generation)
-		}
-	}
-	return len(generations), err
-}
-
-// purge deletes the keys of an index up to a generation that the catalog has dropped, and that is
-// therefore no longer written.
-func (t *core) purge(ctx context.Context, db model.DB, index string, last uint64) error {
-	var generation uint64
-	return inBatches(ctx, db, purgeKeys, func(tx *txn.Tx, limit *batchLimit) (bool, error) {
-		c, err := t.readAnyCatalog(inTx{tx})
-		if err != nil {
-			return false, err
-		}
-		for g := generation; g <= last; g++ {
-			// The generations start over when the table is dropped, so this one may be in use again.
-			// With Rebuild, a restore may be writing its keys.
-			r := c.Indexes[index]
-			if r.Generation == g && (r.Maintained() || r.Rebuild) {
-				continue
-			}
-			prefix := string(t.indexKeys(index, g))
-			keys, more, err := limit.list(inTx{tx}.untracked(), prefix, nil)
-			if err != nil {
-				return false, err
-			}
-			if len(keys) == 0 {
-				continue
-			}
-			from := join(prefix, keys[0])
-			to := successor(join(prefix, keys[len(keys)-1]))
-			if r.Generation == g {
-				// Writers still use this guard. One that has read it as absent would miss another's put of it.
-				deleteExcept(tx, from, to, indexKeys(prefix).guard())
-			} else {
-				tx.DeleteRange(from, to)
-			}
-			tx.OnCommit(func(model.Revision) {
-				generation = g
-				if !more {
-					generation++
-				}
-			})
-			return true, nil
-		}
-		return false, nil
-	})
-}
-
-// deleteExcept deletes the keys in [from, to), except for one.
-func deleteExcept(tx *txn.Tx, from, to, kept []byte) {
-	if end := min(string(to), string(kept)); string(from) < end {
-		tx.DeleteRange(from, []byte(end))
-	}
-	if start := max(string(from), string(successor(kept))); start < string(to) {
-		tx.DeleteRange([]byte(start), to)
-	}
 }

@@ -2,6 +2,7 @@ package table
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -17,6 +18,7 @@ import (
 type (
 	catalog     = tablecatalog.Catalog
 	indexRecord = tablecatalog.Index
+	indexKeys   = tablecatalog.Layout
 	encoding    = tablecatalog.Encoding
 )
 
@@ -51,14 +53,14 @@ func compatible(stored, declared encoding) bool {
 	return stored.Codec == "" || stored == declared
 }
 
-// readAnyCatalog is readCatalog for operations that touch no row.
+// readAnyCatalog is readCatalog for operations that touch no row. A missing catalog has no Format.
 func (t *core) readAnyCatalog(from source) (catalog, error) {
 	if c, ok := t.cachedCatalog(from); ok {
 		return c, nil
 	}
 	item, found, err := from.get(t.catalogKey)
 	if err != nil || !found {
-		return catalog{Format: tablecatalog.Format}, err
+		return catalog{}, err
 	}
 	if last := t.parsed.Load(); last != nil && bytes.Equal(last.data, item.Value) {
 		return last.catalog, nil
@@ -82,11 +84,57 @@ func (t *core) cachedCatalog(from source) (catalog, bool) {
 	return last.catalog, cached && bytes.Equal(last.data, data)
 }
 
-func (t *core) writeCatalog(tx *txn.Tx, c catalog) { putMetadata(tx, t.catalogKey, c.Marshal()) }
+func (t *core) writeCatalog(tx *txn.Tx, c catalog) {
+	c.Format = cmp.Or(c.Format, tablecatalog.Format)
+	putMetadata(tx, t.catalogKey, c.Marshal())
+}
+
+// changeRecord modifies the record of an index as the transaction has it now.
+func (t *core) changeRecord(tx *txn.Tx, index string, change func(*indexRecord)) error {
+	c, err := t.readAnyCatalog(inTx{tx})
+	if err != nil {
+		return err
+	}
+	r := c.Indexes[index]
+	change(&r)
+	t.writeCatalog(tx, c.With(index, r))
+	return nil
+}
+
+// openCatalog is readCatalog for a transaction that may create the table. It chooses the format of a new one.
+func (t *core) openCatalog(tx *txn.Tx) (catalog, error) {
+	c, err := t.readCatalog(inTx{tx})
+	if err != nil || c.Format != 0 || t.options.LegacyLayout {
+		return c, err
+	}
+	ctx, db := inTx{tx}.store()
+	format, err := tablecatalog.HighestFormat(ctx, db, t.name)
+	if err != nil || format != tablecatalog.CompactFormat {
+		return c, inTx{tx}.fail(err)
+	}
+	// Release 0.3 writes no catalog for a table without indexes. Any other creator conflicts on the catalog.
+	empty, err := isEmpty(inTx{tx}.untracked(), t.rows)
+	if empty {
+		c.Format = tablecatalog.CompactFormat
+	}
+	return c, err
+}
+
+// newRecord returns the record of a new generation of an index.
+func newRecord(c catalog, x *index, state tablecatalog.State) indexRecord {
+	return indexRecord{
+		State:      state,
+		Generation: c.Indexes[x.name].Generation + 1,
+		Definition: x.Definition,
+		Marks:      true,
+		Rebuild:    c.Indexes[x.name].Rebuild,
+		Compact:    c.Format == tablecatalog.CompactFormat,
+	}
+}
 
 // register returns the catalog for a write. It fails if this program can't read the stored rows.
 func (t *core) register(tx *txn.Tx) (catalog, error) {
-	c, err := t.readCatalog(inTx{tx})
+	c, err := t.openCatalog(tx)
 	if err == nil && t.needsAdmission(c) {
 		c, err = t.admitKinds(tx, c)
 	}
@@ -113,7 +161,7 @@ func (t *core) recordDeclarations(tx *txn.Tx, c catalog) (catalog, error) {
 		}
 		r := indexRecord{State: tablecatalog.Unbuilt}
 		if empty {
-			r = indexRecord{State: tablecatalog.Ready, Generation: 1, Definition: x.Definition, Marks: true}
+			r = newRecord(c, x, tablecatalog.Ready)
 		}
 		c = c.With(x.name, r)
 		t.writeCatalog(tx, c)

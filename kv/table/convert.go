@@ -98,7 +98,7 @@ func (t *core) mustConvert(from source) (converts bool, _ error) {
 
 // registerUnchecked is register for a table whose rows this program may be unable to read until it has converted them.
 func (t *core) registerUnchecked(tx *txn.Tx) (catalog, error) {
-	c, err := t.readCatalog(inTx{tx})
+	c, err := t.openCatalog(tx)
 	if err != nil {
 		return c, err
 	}

@@ -3,11 +3,11 @@ package table
 import (
 	"bytes"
 	"fmt"
-	"strconv"
 	"sync"
 	"sync/atomic"
 
 	"github.com/ledgerkv/ledgerkv/internal/table/rowcodec"
+	"github.com/ledgerkv/ledgerkv/internal/table/tablecatalog"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -86,42 +86,9 @@ func (t *core) decode(item model.Item) decoded {
 	return row
 }
 
-// indexKeys is the prefix of all keys of one generation of an index.
-type indexKeys string
-
-const entriesDir, referencesDir = "value/", "row/"
-
-func (t *core) indexKeys(name string, generation uint64) indexKeys {
-	return indexKeys(t.name + "/index/" + name + "/" + strconv.FormatUint(generation, 10) + "/")
+func (t *core) indexKeys(name string, r indexRecord) indexKeys {
+	return tablecatalog.LayoutOf(t.name, name, r)
 }
-
-// entries is the prefix of the entries. An index value and a row key follow it.
-func (k indexKeys) entries() string { return string(k) + entriesDir }
-
-func (k indexKeys) entry(value string, rowKey []byte) []byte { return k.key(entriesDir, value, rowKey) }
-
-// reference returns the key of a row under references.
-func (k indexKeys) reference(rowKey []byte) []byte { return k.key(referencesDir, "", rowKey) }
-
-func (k indexKeys) key(dir, value string, rowKey []byte) []byte {
-	key := make([]byte, 0, len(k)+len(dir)+len(value)+len(rowKey))
-	key = append(append(key, k...), dir...)
-	return append(append(key, value...), rowKey...)
-}
-
-// references is the prefix of the keys that list each row's index values. Old entries are found
-// there, so removing them depends neither on decoding the old row nor on the index function.
-func (k indexKeys) references() string { return string(k) + referencesDir }
-
-// marks is the prefix of the keys that mark pending rows. It is as long as that of references.
-func (k indexKeys) marks() string { return string(k) + "new/" }
-
-// progress holds the position of a build, and releasedProgress that of a build by release 0.3.
-func (k indexKeys) progress() []byte         { return []byte(k + "scan") }
-func (k indexKeys) releasedProgress() []byte { return []byte(k + "build") }
-
-// guard makes the writers conflict that enforce an unbuilt unique index. See also touchInvalid.
-func (k indexKeys) guard() []byte { return []byte(k + "guard") }
 
 // join returns prefix followed by an encoded key.
 func join(prefix string, key []byte) []byte {

@@ -1,9 +1,9 @@
 package table
 
 import (
+	"bytes"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/ledgerkv/ledgerkv/internal/table/tablecatalog"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -16,23 +16,13 @@ type entryChange struct {
 	record indexRecord
 	keys   indexKeys
 	rowKey []byte
-	// indexed reports whether the row has a reference. old and oldLease are its values and lease.
+	// indexed reports whether the row's reference lists the index. old and oldLease are its values and lease.
 	indexed  bool
-	old      []string
+	old      tablecatalog.Listing
 	oldLease model.LeaseID
 	new      []string
 	// pending is set if the row gets a mark instead of entries.
 	pending bool
-}
-
-// A reference lists a row's encoded index values, which contain no newline, one per line.
-func formatReference(values []string) []byte { return []byte(strings.Join(values, "\n")) }
-
-func parseReference(data []byte) []string {
-	if len(data) == 0 {
-		return nil
-	}
-	return strings.FieldsFunc(string(data), func(r rune) bool { return r == '\n' })
 }
 
 func contains(sorted []string, value string) bool {
@@ -55,11 +45,7 @@ func (t *core) valuesOfRow(x *index, item model.Item) ([]string, error) {
 
 // checkSize fails if a row's keys in an index would be too long.
 func (t *core) checkSize(index string, keys indexKeys, rowKey []byte, values []string) error {
-	longest := len(referencesDir)
-	for _, value := range values {
-		longest = max(longest, len(entriesDir)+len(value))
-	}
-	if size := len(keys) + longest + len(rowKey); size > model.MaxKeyBytes {
+	if size := keys.LongestKey(values, rowKey); size > model.MaxKeyBytes {
 		return &rowError{join(t.rows, rowKey), &model.InvalidError{
 			Field: "index " + index, Err: model.ErrTooLarge,
 			Problem: fmt.Sprintf("expected an entry of at most %d bytes, found %d", model.MaxKeyBytes, size),
@@ -72,47 +58,105 @@ func (t *core) checkSize(index string, keys indexKeys, rowKey []byte, values []s
 func (t *core) planEntries(
 	tx *txn.Tx, index string, r indexRecord, rowKey []byte, values []string,
 ) (entryChange, error) {
-	change := entryChange{index: index, record: r, keys: t.indexKeys(index, r.Generation), rowKey: rowKey, new: values}
+	change := entryChange{index: index, record: r, keys: t.indexKeys(index, r), rowKey: rowKey, new: values}
 	if !r.Maintained() {
 		return change, nil
 	}
 	if err := t.checkSize(index, change.keys, rowKey, values); err != nil {
 		return change, err
 	}
-	reference, found, err := inTx{tx}.get(change.keys.reference(rowKey))
-	change.indexed = found
-	change.old = parseReference(reference.Value)
+	reference, _, err := inTx{tx}.get(change.keys.ReferenceKey(rowKey))
+	change.old, change.indexed = change.keys.Listed(reference)
 	change.oldLease = reference.Lease
 	return change, err
 }
 
-func (c entryChange) markKey() []byte { return join(c.keys.marks(), c.rowKey) }
+func (c entryChange) markKey() []byte { return join(c.keys.Marks(), c.rowKey) }
 
 // apply writes the entries that change. All of them get the row's lease, so that they expire in
-// the same revision as the row.
-func (c entryChange) apply(tx *txn.Tx, lease model.LeaseID) {
-	opts, rebind := model.PutOptions{Lease: lease}, lease != c.oldLease
-	for _, value := range c.old {
-		if !contains(c.new, value) {
-			tx.Delete(c.keys.entry(value, c.rowKey))
-		}
-	}
+// the same revision as the row. An error has failed the transaction.
+func (t *core) apply(tx *txn.Tx, c entryChange, lease model.LeaseID) error {
+	opts := model.PutOptions{Lease: lease}
+	rebind := lease != c.oldLease
+	c.deleteEntries(tx, c.new)
+	listing := tablecatalog.Listing{Values: c.new}
 	for _, value := range c.new {
-		if rebind || !contains(c.old, value) {
-			tx.PutWith(c.keys.entry(value, c.rowKey), nil, opts)
+		second, err := c.isSecond(tx, value)
+		if err != nil {
+			return err
+		}
+		if second {
+			listing.Second = append(listing.Second, value)
+		}
+		if rebind || !contains(c.old.Values, value) {
+			key, data := c.keys.Entry(value, c.rowKey, second)
+			tx.PutWith(key, data, opts)
 		}
 	}
 	if c.record.State == tablecatalog.Building && !c.indexed {
 		tx.Delete(c.markKey())
 	}
-	if rebind || !c.indexed || !slices.Equal(c.old, c.new) {
-		tx.PutWith(c.keys.reference(c.rowKey), formatReference(c.new), opts)
+	if rebind || !c.indexed || !slices.Equal(c.old.Values, c.new) {
+		key, others, err := t.readOthers(tx, c)
+		if err != nil {
+			return err
+		}
+		tx.PutWith(key, c.keys.AppendListing(others, listing), opts)
+	}
+	if len(listing.Second) == 0 || c.record.Shared {
+		return nil
+	}
+	// A second entry outlasts the first, so a missing first one no longer shows that a value is free.
+	return t.changeRecord(tx, c.index, func(r *indexRecord) { r.Shared = true })
+}
+
+// isSecond reports whether the row's entry for a value is a second one, because another row has had the first.
+func (c entryChange) isSecond(tx *txn.Tx, value string) (bool, error) {
+	if !c.keys.ByValue() || contains(c.old.Values, value) {
+		return c.old.IsSecond(value), nil
+	}
+	key, data := c.keys.Entry(value, c.rowKey, false)
+	first, found, err := inTx{tx}.get(key)
+	return found && !bytes.Equal(first.Value, data), err
+}
+
+// readOthers returns the key of the row's reference, and what that now has about other indexes that are in use.
+func (t *core) readOthers(tx *txn.Tx, c entryChange) (key, others []byte, _ error) {
+	key = c.keys.ReferenceKey(c.rowKey)
+	if !c.record.Compact {
+		return key, nil, nil
+	}
+	reference, found, err := inTx{tx}.get(key)
+	if !found {
+		return key, nil, err
+	}
+	catalog, err := t.readAnyCatalog(inTx{tx})
+	return key, catalog.WithoutDropped(c.keys.Others(reference.Value)), err
+}
+
+// deleteEntries deletes the row's old entries, except those of some values.
+func (c entryChange) deleteEntries(tx *txn.Tx, kept []string) {
+	for _, value := range c.old.Values {
+		if !contains(kept, value) {
+			key, _ := c.keys.Entry(value, c.rowKey, c.old.IsSecond(value))
+			tx.Delete(key)
+		}
 	}
 }
 
-func (c entryChange) remove(tx *txn.Tx) {
-	for _, value := range c.old {
-		tx.Delete(c.keys.entry(value, c.rowKey))
+// unindex takes a row with this lease out of the index.
+func (t *core) unindex(tx *txn.Tx, c entryChange, lease model.LeaseID) error {
+	c.deleteEntries(tx, nil)
+	key, others, err := t.readOthers(tx, c)
+	shrinkReference(tx, key, others, lease)
+	return err
+}
+
+// shrinkReference replaces a reference with a part of it.
+func shrinkReference(tx *txn.Tx, key, rest []byte, lease model.LeaseID) {
+	if len(rest) == 0 {
+		tx.Delete(key)
+	} else {
+		tx.PutWith(key, rest, model.PutOptions{Lease: lease})
 	}
-	tx.Delete(c.keys.reference(c.rowKey))
 }

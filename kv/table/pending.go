@@ -31,21 +31,19 @@ var emptyProgress = []byte{0x80}
 // so they maintain it but don't query it.
 func (t *core) markPending(tx *txn.Tx, change entryChange, lease model.LeaseID) error {
 	if change.indexed {
-		change.remove(tx)
+		if err := t.unindex(tx, change, lease); err != nil {
+			return err
+		}
 	}
 	tx.PutWith(change.markKey(), nil, model.PutOptions{Lease: lease})
-	putMetadata(tx, change.keys.releasedProgress(), emptyProgress)
+	putMetadata(tx, change.keys.ReleasedProgress(), emptyProgress)
 	if change.record.State != tablecatalog.Ready {
 		return nil
 	}
-	c, err := t.readAnyCatalog(inTx{tx})
-	if err != nil {
-		return err
-	}
-	change.record.State = tablecatalog.Building
-	change.record.Lagging = true
-	t.writeCatalog(tx, c.With(change.index, change.record))
-	return nil
+	return t.changeRecord(tx, change.index, func(r *indexRecord) {
+		r.State = tablecatalog.Building
+		r.Lagging = true
+	})
 }
 
 // pendingRows yields the rows that are marked in an index.
@@ -54,13 +52,13 @@ func (t *core) pendingRows(from source, r indexRecord, keys indexKeys) iter.Seq2
 		if r.State != tablecatalog.Building {
 			return
 		}
-		rowOf := func(mark model.Item) [][]byte { return replacePrefix([]model.Item{mark}, keys.marks(), t.rows) }
-		for marks, err := range scanAhead(from, startingAt(keys.marks(), nil, 0), rowOf) {
+		rowOf := func(mark model.Item) [][]byte { return replacePrefix([]model.Item{mark}, keys.Marks(), t.rows) }
+		for marks, err := range scanAhead(from, startingAt(keys.Marks(), nil, 0), rowOf) {
 			if err != nil {
 				yield(model.Item{}, err)
 				return
 			}
-			for storeKeys := replacePrefix(marks, keys.marks(), t.rows); len(storeKeys) > 0; {
+			for storeKeys := replacePrefix(marks, keys.Marks(), t.rows); len(storeKeys) > 0; {
 				rows, err := getLeading(from, storeKeys)
 				if err != nil {
 					yield(model.Item{}, err)
@@ -91,10 +89,10 @@ func replacePrefix(items []model.Item, old, new string) [][]byte {
 // It then restarts the source, which in a transaction is an error.
 func (t *core) refresh(from source, x *index, r indexRecord) (restarted bool, err error) {
 	ctx, db := from.store()
-	b := builder{table: t, index: x, db: db, generation: r.Generation}
+	b := builder{table: t, index: x, db: db, record: r}
 	// Release 0.3 drops Marks and Lagging when it rewrites the catalog.
 	if r.State == tablecatalog.Building && !r.Marks && !r.Lagging && !r.Rebuild {
-		reset, _, err := from.untracked().get(b.keys().releasedProgress())
+		reset, _, err := from.untracked().get(b.keys().ReleasedProgress())
 		if err != nil {
 			return false, err
 		}
@@ -110,7 +108,7 @@ func (t *core) refresh(from source, x *index, r indexRecord) (restarted bool, er
 	if !r.Lagging || from.restarts() >= maxRestarts {
 		return false, nil
 	}
-	pending, err := from.untracked().count(startingAt(b.keys().marks(), nil, manyPending))
+	pending, err := from.untracked().count(startingAt(b.keys().Marks(), nil, manyPending))
 	turn := t.stores.of(db).catchingUp
 	if err != nil || pending <= fewPending || pending < manyPending && len(turn) > 0 {
 		return false, err
@@ -136,7 +134,7 @@ func (t *core) refresh(from source, x *index, r indexRecord) (restarted bool, er
 func (b *builder) catchUp(ctx context.Context) (indexed int, err error) {
 	var next []byte
 	var stuck error
-	marks := b.keys().marks()
+	marks := b.keys().Marks()
 	err = inBatches(ctx, b.db, b.batchRows, func(tx *txn.Tx, limit *batchLimit) (more bool, err error) {
 		_, r, err := b.readRecord(tx)
 		if err != nil {
@@ -187,7 +185,7 @@ func (b *builder) settle(tx *txn.Tx) error {
 	if err != nil || !r.Lagging {
 		return err
 	}
-	if empty, err := isEmpty(inTx{tx}, b.keys().marks()); !empty || err != nil {
+	if empty, err := isEmpty(inTx{tx}, b.keys().Marks()); !empty || err != nil {
 		return err
 	}
 	r.State = tablecatalog.Ready

@@ -1,7 +1,9 @@
 package table
 
 import (
+	"bytes"
 	"iter"
+	"slices"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/txscope"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -81,7 +83,10 @@ func prefetches(tx *txn.Tx) bool { return tx.Err() == nil && !txscope.IsEmbedded
 // readPlan has the keys that a transaction is about to read, and the prefixes that it expects to be empty.
 type readPlan struct{ keys, prefixes [][]byte }
 
-func (p *readPlan) fetch(tx *txn.Tx) { txscope.Of(tx).Reader.Prefetch(p.keys, p.prefixes) }
+func (p *readPlan) fetch(tx *txn.Tx) {
+	slices.SortFunc(p.keys, bytes.Compare) // Indexes may share a reference.
+	txscope.Of(tx).Reader.Prefetch(slices.CompactFunc(p.keys, bytes.Equal), p.prefixes)
+}
 
 // planWrite adds what a put or delete of a row reads. data is the new value, or nil if there is none yet.
 func (t *core) planWrite(plan *readPlan, c catalog, storeKey, data []byte) {
@@ -94,13 +99,18 @@ func (t *core) planWrite(plan *readPlan, c catalog, storeKey, data []byte) {
 		if !r.Maintained() {
 			continue
 		}
-		keys := t.indexKeys(name, r.Generation)
-		plan.keys = append(plan.keys, join(keys.references(), rowKey))
+		keys := t.indexKeys(name, r)
+		plan.keys = append(plan.keys, keys.ReferenceKey(rowKey))
 		if x := findIndex(t.declaredIndexes(), name); x != nil && x.Unique && data != nil {
 			unique = true
 			values, _ := t.valuesOfRow(x, model.Item{Key: storeKey, Value: data}) // The put reports an error.
 			for _, value := range values {
-				plan.prefixes = append(plan.prefixes, keys.entry(value, nil))
+				if keys.ByValue() {
+					plan.keys = append(plan.keys, keys.ValuePrefix(value))
+				}
+				if !keys.OneKeyPerValue() {
+					plan.prefixes = append(plan.prefixes, keys.ValuePrefix(value))
+				}
 			}
 		}
 	}
@@ -164,10 +174,14 @@ func scanAhead(from source, opts model.RangeOptions, related relatedKeys) iter.S
 	return from.scan(opts)
 }
 
-// related returns a function for scanAhead, which lists what a query reads for one of its keys.
+// related returns a function for scanAhead, which lists what a query reads for one of its stored items.
 func (q selection) related(from source, v *view) relatedKeys {
 	return func(item model.Item) (keys [][]byte) {
-		storeKey := q.storeKeyOf(v, item.Key)
+		storeKey := item.Key
+		if q.index != nil {
+			_, rowKey := v.layout.Split(item)
+			storeKey = join(q.table.rows, rowKey)
+		}
 		if q.index != nil && !v.KeysOnly {
 			keys = append(keys, storeKey)
 		}

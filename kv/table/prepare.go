@@ -218,7 +218,7 @@ func (t *core) admit(ctx context.Context, db model.DB) error {
 	var checked bool
 	err := maintain(ctx, db, func(tx *txn.Tx) error {
 		checked = false
-		c, err := t.readCatalog(inTx{tx})
+		c, err := t.openCatalog(tx)
 		if err != nil {
 			return err
 		}
@@ -261,7 +261,7 @@ func (t *core) checkIndexes(tx *txn.Tx) error {
 		if err := t.checkDefinition(x, r); err != nil {
 			return err
 		}
-		if err := t.checkSample(inTx{tx}.untracked(), x, t.indexKeys(x.name, r.Generation), pending...); err != nil {
+		if err := t.checkSample(inTx{tx}.untracked(), x, t.indexKeys(x.name, r), pending...); err != nil {
 			return err
 		}
 	}

@@ -1,9 +1,12 @@
 package table
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"hash/maphash"
+	"maps"
+	"slices"
 
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/kv/txn"
@@ -31,7 +34,7 @@ func (b *builder) rebuild(ctx context.Context) error {
 		return err
 	}
 	r := c.Indexes[b.index.name]
-	b.generation = r.Generation
+	b.record = r
 	if r.Built() {
 		if err := b.rehearse(ctx, r); err != nil {
 			return err
@@ -96,7 +99,7 @@ func (b *builder) rehearse(ctx context.Context, r indexRecord) error {
 					holders[hash] = join(t.rows, rowKey)
 				}
 			}
-			return errors.Join(err, t.checkSize(b.index.name, t.indexKeys(b.index.name, r.Generation), rowKey, values))
+			return errors.Join(err, t.checkSize(b.index.name, t.indexKeys(b.index.name, r), rowKey, values))
 		})
 		if err != nil {
 			return err
@@ -107,30 +110,50 @@ func (b *builder) rehearse(ctx context.Context, r indexRecord) error {
 
 // markWrongRows makes the rows pending whose entries are wrong, and deletes the keys that belong to no row.
 func (b *builder) markWrongRows(ctx context.Context) error {
-	t := b.table
+	if err := b.forEach(ctx, b.table.rows, b.markIfWrong); err != nil {
+		return err
+	}
+	if err := b.forEach(ctx, b.keys().References(), b.unlistIfMissing); err != nil {
+		return err
+	}
+	return b.forEach(ctx, b.keys().Entries(), b.deleteIfUnlisted)
+}
+
+// unlistIfMissing removes the index from a reference that has no row.
+func (b *builder) unlistIfMissing(tx *txn.Tx, name []byte) error {
+	if _, _, err := b.readRecord(tx); err != nil {
+		return err
+	}
 	keys := b.keys()
-	err := b.forEach(ctx, t.rows, b.markIfWrong)
-	if err != nil {
+	key := join(keys.References(), name)
+	_, found, err := inTx{tx}.get(join(b.table.rows, keys.RowOfReference(key)))
+	if found || err != nil {
 		return err
 	}
-	err = b.forEach(ctx, keys.references(), func(tx *txn.Tx, rowKey []byte) error {
-		_, found, err := inTx{tx}.get(join(t.rows, rowKey))
-		if !found {
-			tx.Delete(join(keys.references(), rowKey))
-		}
-		return err
-	})
-	if err != nil {
+	reference, _, err := inTx{tx}.get(key)
+	shrinkReference(tx, key, keys.Others(reference.Value), reference.Lease)
+	return err
+}
+
+// deleteIfUnlisted deletes an entry that the reference of its row doesn't list.
+func (b *builder) deleteIfUnlisted(tx *txn.Tx, name []byte) error {
+	// If the table was dropped meanwhile, the entry may belong to its successor, in another layout.
+	if _, _, err := b.readRecord(tx); err != nil {
 		return err
 	}
-	return b.forEach(ctx, keys.entries(), func(tx *txn.Tx, entry []byte) error {
-		value, rowKey := b.index.split(entry)
-		reference, _, err := inTx{tx}.get(join(keys.references(), rowKey))
-		if !contains(parseReference(reference.Value), string(value)) {
-			tx.Delete(join(keys.entries(), entry))
-		}
+	keys := b.keys()
+	entry, found, err := inTx{tx}.get(join(keys.Entries(), name))
+	if !found {
 		return err
-	})
+	}
+	value, rowKey := keys.Split(entry)
+	reference, _, err := inTx{tx}.get(keys.ReferenceKey(rowKey))
+	listed, _ := keys.Listed(reference)
+	expected, _ := keys.Entry(string(value), rowKey, listed.IsSecond(string(value)))
+	if !contains(listed.Values, string(value)) || !bytes.Equal(entry.Key, expected) {
+		tx.Delete(entry.Key)
+	}
+	return err
 }
 
 func (b *builder) markIfWrong(tx *txn.Tx, rowKey []byte) error {
@@ -150,5 +173,11 @@ func (b *builder) markIfWrong(tx *txn.Tx, rowKey []byte) error {
 	if err != nil {
 		return err
 	}
+	// A wrong reference may list a unique entry that leads to another row.
+	own, err := ownEntries(inTx{tx}, change.keys, rowKey, change.old)
+	if err != nil {
+		return err
+	}
+	change.old.Values = slices.Sorted(maps.Keys(own))
 	return t.markPending(tx, change, row.Lease)
 }

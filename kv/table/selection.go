@@ -60,12 +60,19 @@ func (q selection) locate(from source) (*view, error) {
 	if err != nil {
 		return nil, err
 	}
-	v := q.under(q.table.indexKeys(q.index.name, r.Generation).entries())
+	v := q.entriesOf(q.table.indexKeys(q.index.name, r))
 	err = q.table.addPending(from, q.index, r, v)
 	if q.from != lowest || q.to != highest {
 		v.unreadable = nil // Such a row has no index value, and must not fail the queries for other rows.
 	}
 	return v, err
+}
+
+// entriesOf returns the selected entries of an index.
+func (q selection) entriesOf(keys indexKeys) *view {
+	v := q.under(keys.Entries())
+	v.layout = keys
+	return v
 }
 
 // under returns the selected keys among those with a prefix.
@@ -108,8 +115,9 @@ func (q selection) count(from source) (int, error) {
 			return 0, err
 		}
 	}
-	if !c.TTL && len(v.pending) == 0 {
-		count, err := from.count(model.RangeOptions{From: v.From, To: v.To})
+	cursorIsInexact := q.after != "" && v.layout.ByValue() // See Layout.Stored.
+	if !c.TTL && len(v.pending) == 0 && !cursorIsInexact {
+		count, err := from.count(v.layout.Stored(model.RangeOptions{From: v.From, To: v.To}))
 		return count, cmp.Or(err, v.firstUnreadable())
 	}
 	v.KeysOnly = true
@@ -157,7 +165,7 @@ func (q selection) checkCounted(from source, v *view) error {
 	}
 	r := queryRun{selection: q, source: from, view: v}
 	first := model.RangeOptions{From: v.From, To: v.To, Limit: checkedPerCount}
-	for entries, err := range scanAhead(from, first, q.related(from, v)) {
+	for entries, err := range v.layout.Long(first, scanAhead(from, v.layout.Stored(first), q.related(from, v))) {
 		if err != nil {
 			return err
 		}

@@ -57,7 +57,7 @@ func publish(ctx context.Context, db model.DB, staged []*builder) error {
 
 // builds reports whether b works on this generation of an index.
 func (b *builder) builds(x *index, r indexRecord) bool {
-	return b.index == x && b.generation == r.Generation
+	return b.index == x && b.record.Generation == r.Generation
 }
 
 // abandon removes the selected indexes if they are unfinished. It needs no space, because the catalog shrinks.
@@ -73,7 +73,7 @@ func (t *core) abandon(ctx context.Context, db model.DB, selected func(*index, i
 				continue
 			}
 			// Other builders advance the progress all the time, but First doesn't change.
-			at, err := readProgress(inTx{tx}.untracked(), t.indexKeys(x.name, r.Generation).progress())
+			at, err := readProgress(inTx{tx}.untracked(), t.indexKeys(x.name, r).Progress())
 			if err != nil {
 				return err
 			}

@@ -84,7 +84,7 @@ func TestAFullStoreRemovesTheNewIndexesOfAllTables(t *testing.T) {
 func TestABuildWithoutSpaceRemovesItsIndex(t *testing.T) {
 	onStore(t, func(t *testing.T, ctx context.Context, store *kv.Store) {
 		u := newUpgrade(t, store)
-		full := refuseWrite(store, "users/index/email/1/row/u10", kv.ErrQuota)
+		full := refuseWrite(store, "users/index/@/u10", kv.ErrQuota)
 		require.ErrorIs(t, u.byEmail.BuildWith(ctx, full, table.BuildOptions{BatchRows: 4}), kv.ErrQuota)
 		u.requireUnchanged(t, store)
 	})

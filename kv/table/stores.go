@@ -24,12 +24,12 @@ type storeState struct {
 	leases     leasePool
 
 	mu sync.Mutex
-	// sampled has the indexes that have passed checkSample.
-	sampled map[indexKeys]bool
+	// sampled has the prefixes of the indexes that have passed checkSample.
+	sampled map[string]bool
 }
 
 func newStoreState(db weak.Pointer[byte]) *storeState {
-	return &storeState{db: db, catchingUp: make(chan struct{}, 1), sampled: map[indexKeys]bool{}}
+	return &storeState{db: db, catchingUp: make(chan struct{}, 1), sampled: map[string]bool{}}
 }
 
 // storeStates finds the state of a store. A table is often a package variable, so it must not keep

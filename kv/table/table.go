@@ -32,6 +32,10 @@ type Options struct {
 	// offsets agree. Zero times, keys and the values that index functions get don't depend on Location, so it
 	// can differ between programs. NewWith panics if it is set along with a Codec other than JSON.
 	Location *time.Location
+	// LegacyLayout creates the table in the layout that programs built with release 0.5 or earlier can use too.
+	// Without it, they may be unable to write the table, even if it has no index. With it, indexes take more space, and
+	// inserts are slower. It has no effect on a table that exists.
+	LegacyLayout bool
 }
 
 // PutOptions control when a row and its index entries expire. Set at most one field. By default the

@@ -102,8 +102,7 @@ func TestRowOperations(t *testing.T) {
 // This layout is stored, and docs/internals/format.md describes it.
 func TestTableFormat(t *testing.T) {
 	onStore(t, func(t *testing.T, ctx context.Context, store *kv.Store) {
-		users := newUsers()
-		table.UniqueIndex(users, "email", email)
+		users := newDirectory(true, false).users
 		ann := user{Email: "a@x", Tags: []string{"on call", "dev", "dev"}}
 		deadline := fmt.Sprint(time.Now().Add(time.Hour).UnixMicro())
 		require.NoError(t, users.On(store).PutWith(ctx, "ann", ann, table.PutOptions{TTL: time.Hour}))
@@ -127,8 +126,8 @@ func TestTableFormat(t *testing.T) {
 			"users/ttl/ann": "",
 		}, dump(t, store, "users/"))
 
-		putRaw(t, store, "users/catalog", `{"format":2}`)
-		require.ErrorContains(t, users.On(store).Put(ctx, "bob", user{}), "expected format 1, found 2")
+		putRaw(t, store, "users/catalog", `{"format":3}`)
+		require.ErrorContains(t, users.On(store).Put(ctx, "bob", user{}), "expected format 1 or 2, found 3")
 	})
 }
 

@@ -88,7 +88,7 @@ func (t *core) rehearseRow(c catalog, m migration, item model.Item) error {
 		}
 		values, err := t.valuesOfRow(x, item)
 		if err == nil {
-			err = t.checkSize(x.name, t.indexKeys(x.name, r.Generation), t.rowKey(item.Key), values)
+			err = t.checkSize(x.name, t.indexKeys(x.name, r), t.rowKey(item.Key), values)
 		}
 		if err != nil {
 			return err

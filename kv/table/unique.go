@@ -46,10 +46,10 @@ func (t *core) checkUnindexed(tx *txn.Tx, x *index, change *entryChange, added [
 		return err
 	}
 	if !r.Maintained() {
-		if _, _, err := (inTx{tx}).get(change.keys.guard()); err != nil {
+		if _, _, err := (inTx{tx}).get(change.keys.Guard()); err != nil {
 			return err
 		}
-		tx.Put(change.keys.guard(), nil)
+		tx.Put(change.keys.Guard(), nil)
 		return t.checkRows(from, x, change.rowKey, added, nil)
 	}
 	for row, err := range t.pendingRows(from, r, change.keys) {
@@ -63,7 +63,7 @@ func (t *core) checkUnindexed(tx *txn.Tx, x *index, change *entryChange, added [
 	if r.Built() {
 		return nil
 	}
-	at, err := readProgress(from, change.keys.progress())
+	at, err := readProgress(from, change.keys.Progress())
 	if err != nil {
 		return err
 	}
@@ -75,7 +75,7 @@ func (t *core) checkUnindexed(tx *txn.Tx, x *index, change *entryChange, added [
 func (t *core) checkEntries(tx *txn.Tx, x *index, change *entryChange) (added []string, err error) {
 	// An expired row keeps its entries, although other rows may take its values.
 	settled := change.indexed && change.oldLease == 0
-	had := change.old
+	had := change.old.Values
 	if !settled {
 		had = nil
 		if row, found, err := t.getRow(inTx{tx}, join(t.rows, change.rowKey)); err != nil {
@@ -112,23 +112,34 @@ func (t *core) checkStored(from source, x *index, keys indexKeys, row model.Item
 }
 
 // checkHolders fails if another row has an entry for value, and has not expired. In a transaction, the
-// range read conflicts with a concurrent insert.
+// read conflicts with a concurrent insert.
 func (t *core) checkHolders(from source, x *index, keys indexKeys, rowKey []byte, value string) error {
-	prefix := keys.entry(value, nil)
+	prefix := keys.ValuePrefix(value)
 	if len(prefix) > model.MaxKeyBytes {
 		return nil
 	}
-	// There is usually no entry, and a count is cheaper than a scan, also for the commit.
-	if count, err := from.count(model.RangeOptions{Prefix: prefix}); count == 0 || err != nil {
+	if found, err := hasEntry(from, keys, prefix); !found || err != nil {
 		return err
 	}
-	return t.checkEntriesUnder(from, x, prefix, rowKey, value)
+	return t.checkEntriesUnder(from, x, keys, rowKey, value)
 }
 
-func (t *core) checkEntriesUnder(from source, x *index, prefix, rowKey []byte, value string) error {
-	for entry, err := range each(from, model.RangeOptions{Prefix: prefix, KeysOnly: true}) {
+// hasEntry reports whether the value with this prefix has an entry. It usually has none, and this is cheaper than a
+// scan, also for the commit.
+func hasEntry(from source, keys indexKeys, prefix []byte) (bool, error) {
+	if keys.OneKeyPerValue() {
+		_, found, err := from.get(prefix)
+		return found, err
+	}
+	count, err := from.count(model.RangeOptions{Prefix: prefix})
+	return count > 0, err
+}
+
+func (t *core) checkEntriesUnder(from source, x *index, keys indexKeys, rowKey []byte, value string) error {
+	for entry, err := range each(from, model.RangeOptions{Prefix: keys.ValuePrefix(value)}) {
 		if err == nil {
-			err = t.checkHolder(from, x, rowKey, value, entry.Key[len(prefix):], entry.Lease)
+			_, holder := keys.Split(entry)
+			err = t.checkHolder(from, x, rowKey, value, holder, entry.Lease)
 		}
 		if err != nil {
 			return err

@@ -1,10 +1,12 @@
 package table
 
 import (
+	"bytes"
 	"context"
 	"maps"
 	"slices"
 
+	"github.com/ledgerkv/ledgerkv/internal/table/tablecatalog"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -24,7 +26,7 @@ func (t *core) stale(x *index, storeKey []byte) error {
 func (t *core) checkSample(from source, x *index, keys indexKeys, pending ...migration) error {
 	state := t.stateAt(from)
 	state.mu.Lock()
-	sampled := state.sampled[keys]
+	sampled := state.sampled[keys.Prefix]
 	state.mu.Unlock()
 	if sampled {
 		return nil
@@ -37,14 +39,14 @@ func (t *core) compareSample(from source, x *index, keys indexKeys, pending []mi
 	state := t.stateAt(from)
 	sampled := false
 	for _, reverse := range []bool{false, true} {
-		opts := model.RangeOptions{Prefix: []byte(keys.references()), Limit: sampleRows, Reverse: reverse}
-		references := map[string][]byte{}
+		opts := model.RangeOptions{Prefix: []byte(keys.References()), Limit: sampleRows, Reverse: reverse}
+		references := map[string]model.Item{}
 		limit := batchLimit{size: sampleRows}
 		for item, err := range each(from, opts) {
 			if err != nil {
 				return err
 			}
-			references[string(item.Key[len(opts.Prefix):])] = item.Value
+			references[string(keys.RowOfReference(item.Key))] = item
 			limit.add(len(item.Value))
 			if limit.reached() {
 				break
@@ -57,9 +59,9 @@ func (t *core) compareSample(from source, x *index, keys indexKeys, pending []mi
 				return err
 			}
 			sampled = true
-			reference, indexed := references[string(t.rowKey(row.Key))]
+			listed, indexed := keys.Listed(references[string(t.rowKey(row.Key))])
 			values, err := t.valuesOfRow(x, row)
-			differs := indexed && err == nil && !slices.Equal(values, parseReference(reference))
+			differs := indexed && err == nil && !slices.Equal(values, listed.Values)
 			if differs && !t.mayRewrite(pending, row) {
 				return t.stale(x, row.Key)
 			}
@@ -71,7 +73,7 @@ func (t *core) compareSample(from source, x *index, keys indexKeys, pending []mi
 	}
 	state.mu.Lock()
 	defer state.mu.Unlock()
-	state.sampled[keys] = sampled && len(pending) == 0
+	state.sampled[keys.Prefix] = sampled && len(pending) == 0
 	return nil
 }
 
@@ -97,14 +99,14 @@ func (t *core) verify(from source, x *index) error {
 		values, err := t.verifyRow(from, x, r, row)
 		if err == nil {
 			// A row that was taken for expired may have come back.
-			err = t.checkStored(from, x, t.indexKeys(x.name, r.Generation), row, values)
+			err = t.checkStored(from, x, t.indexKeys(x.name, r), row, values)
 		}
 		if err != nil {
 			return err
 		}
 		expected += len(values)
 	}
-	all := selection{from: lowest, to: highest}.under(t.indexKeys(x.name, r.Generation).entries())
+	all := selection{from: lowest, to: highest}.entriesOf(t.indexKeys(x.name, r))
 	found, err := from.count(all.RangeOptions)
 	if err != nil {
 		return err
@@ -125,28 +127,57 @@ func (t *core) verifyRow(from source, x *index, r indexRecord, row model.Item) (
 	rowKey := t.rowKey(row.Key)
 	values, err := t.valuesOfRow(x, row)
 	if err == nil {
-		err = t.checkSize(x.name, t.indexKeys(x.name, r.Generation), rowKey, values)
+		err = t.checkSize(x.name, t.indexKeys(x.name, r), rowKey, values)
 	}
 	if err != nil {
 		return nil, err
 	}
-	keys := t.indexKeys(x.name, r.Generation)
-	wanted := [][]byte{join(keys.references(), rowKey)}
-	for _, value := range values {
-		wanted = append(wanted, keys.entry(value, rowKey))
-	}
-	found, err := from.getAll(wanted)
+	keys := t.indexKeys(x.name, r)
+	reference, _, err := from.get(keys.ReferenceKey(rowKey))
 	if err != nil {
 		return nil, err
 	}
-	if found[0].Key == nil && r.Lagging {
-		if _, pending, err := from.get(join(keys.marks(), rowKey)); pending || err != nil {
+	listed, indexed := keys.Listed(reference)
+	if !indexed && r.Lagging {
+		if _, pending, err := from.get(join(keys.Marks(), rowKey)); pending || err != nil {
 			return nil, err
 		}
 	}
-	wrong := func(i model.Item) bool { return i.Key == nil || i.Lease != row.Lease }
-	if slices.ContainsFunc(found, wrong) || !slices.Equal(parseReference(found[0].Value), values) {
+	if !indexed || reference.Lease != row.Lease || !slices.Equal(listed.Values, values) {
 		return nil, t.stale(x, row.Key)
 	}
+	entries, err := ownEntries(from, keys, rowKey, listed)
+	if err != nil {
+		return nil, err
+	}
+	for _, value := range values {
+		if lease, found := entries[value]; !found || lease != row.Lease {
+			return nil, t.stale(x, row.Key)
+		}
+	}
 	return values, nil
+}
+
+// ownEntries returns the leases of the listed entries that exist and lead to the row, by value.
+func ownEntries(
+	from source, keys indexKeys, rowKey []byte, listed tablecatalog.Listing,
+) (map[string]model.LeaseID, error) {
+	if len(listed.Values) == 0 {
+		return nil, nil
+	}
+	wanted := make([][]byte, len(listed.Values))
+	for i, value := range listed.Values {
+		wanted[i], _ = keys.Entry(value, rowKey, listed.IsSecond(value))
+	}
+	entries, err := from.getAll(wanted)
+	leases := map[string]model.LeaseID{}
+	for i, entry := range entries {
+		if entry.Key == nil {
+			continue
+		}
+		if _, holder := keys.Split(entry); bytes.Equal(holder, rowKey) {
+			leases[listed.Values[i]] = entry.Lease
+		}
+	}
+	return leases, err
 }

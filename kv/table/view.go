@@ -30,7 +30,7 @@ func (t *core) openIndex(from source, x *index) (indexRecord, error) {
 	case restarted:
 		return t.openIndex(from, x)
 	case r.Built():
-		return r, t.checkSample(from.untracked(), x, t.indexKeys(x.name, r.Generation))
+		return r, t.checkSample(from.untracked(), x, t.indexKeys(x.name, r))
 	case r.State == tablecatalog.Building:
 		return r, t.indexError(x.name, ErrNotBuilt, "its build has not completed; call Prepare, which resumes it")
 	case !recorded:
@@ -45,6 +45,8 @@ func (t *core) openIndex(from source, x *index) (indexRecord, error) {
 // view is a range of rows or of index entries, as a query sees it.
 type view struct {
 	model.RangeOptions
+	// layout is that of the index, whose long keys the view has. It is zero for rows.
+	layout indexKeys
 	// offset is where the position begins in each key.
 	offset int
 	// pending has the entries that pending rows would have in the range, in the order of the query.
@@ -83,7 +85,7 @@ func (t *core) addPending(from source, x *index, r indexRecord, v *view) error {
 }
 
 func (t *core) computePending(from source, x *index, r indexRecord, v *view) error {
-	keys := t.indexKeys(x.name, r.Generation)
+	keys := t.indexKeys(x.name, r)
 	holders := map[string][]byte{}
 	for row, err := range t.pendingRows(from, r, keys) {
 		if err != nil {
@@ -101,7 +103,7 @@ func (t *core) computePending(from source, x *index, r indexRecord, v *view) err
 			v.unreadable = append(v.unreadable, decoded{key: key, err: err})
 		}
 		for _, value := range values {
-			entry := model.Item{Key: keys.entry(value, rowKey), Lease: row.Lease}
+			entry := model.Item{Key: keys.LongKey(value, rowKey), Lease: row.Lease}
 			if !v.contains(entry.Key) {
 				continue
 			}
@@ -131,16 +133,20 @@ func (t *core) computePending(from source, x *index, r indexRecord, v *view) err
 // stored yields the stored keys in chunks. If expected is not 0, it reads that many at first.
 func (v *view) stored(from source, expected int, related relatedKeys) iter.Seq2[[]model.Item, error] {
 	return func(yield func([]model.Item, error) bool) {
-		opts := v.RangeOptions
+		opts := v.layout.Stored(v.RangeOptions)
 		for opts.Limit = expected; ; opts.Limit = min(2*opts.Limit, model.MaxLimit) {
 			count := 0
 			var last []byte
 			for items, err := range scanAhead(from, opts, related) {
-				if !yield(items, err) || err != nil {
+				if err != nil {
+					yield(nil, err)
 					return
 				}
 				count += len(items)
 				last = items[len(items)-1].Key
+				if !yield(items, nil) {
+					return
+				}
 			}
 			switch {
 			case expected == 0 || count < opts.Limit:
@@ -154,7 +160,7 @@ func (v *view) stored(from source, expected int, related relatedKeys) iter.Seq2[
 	}
 }
 
-// scan is like stored, but includes the entries of pending rows.
+// scan is like stored, but yields long keys, and includes the entries of pending rows.
 func (v *view) scan(from source, expected int, related relatedKeys) iter.Seq2[[]model.Item, error] {
 	// The body of a loop in a transaction may change the rows that follow.
 	size := chunkItems
@@ -171,7 +177,7 @@ func (v *view) scan(from source, expected int, related relatedKeys) iter.Seq2[[]
 			return true
 		}
 		pending := v.pending
-		for items, err := range v.stored(from, expected, related) {
+		for items, err := range v.layout.Long(v.RangeOptions, v.stored(from, expected, related)) {
 			if err != nil {
 				yield(nil, err)
 				return

@@ -230,7 +230,7 @@ func (t *core) leaseFor(
 func (t *core) touchInvalid(tx *txn.Tx, c catalog) {
 	for name, r := range c.Indexes {
 		if r.Invalid {
-			putMetadata(tx, t.indexKeys(name, r.Generation).guard(), nil)
+			putMetadata(tx, t.indexKeys(name, r).Guard(), nil)
 		}
 	}
 }
@@ -241,9 +241,11 @@ func (t *core) writeRow(
 	t.touchInvalid(tx, c)
 	tx.PutWith(storeKey, data, model.PutOptions{Lease: lease})
 	for _, change := range changes {
-		if !change.pending {
-			change.apply(tx, lease)
-		} else if err := t.markPending(tx, change, lease); err != nil {
+		write := t.apply
+		if change.pending {
+			write = t.markPending
+		}
+		if err := write(tx, change, lease); err != nil {
 			return err
 		}
 	}
@@ -275,18 +277,29 @@ func (t *core) delete(tx *txn.Tx, storeKey []byte) error {
 func (t *core) deleteRow(tx *txn.Tx, c catalog, storeKey []byte) error {
 	t.prefetchWrite(tx, c, storeKey, nil)
 	rowKey := t.rowKey(storeKey)
+	var changes []entryChange
 	for name, r := range c.Indexes {
 		// A row that is too long to be indexed has no entries. Deleting it lets the build continue.
-		if !r.Maintained() || t.checkSize(name, t.indexKeys(name, r.Generation), rowKey, nil) != nil {
+		if !r.Maintained() || t.checkSize(name, t.indexKeys(name, r), rowKey, nil) != nil {
 			continue
 		}
 		change, err := t.planEntries(tx, name, r, rowKey, nil)
 		if err != nil {
 			return err
 		}
-		change.remove(tx)
-		if r.State == tablecatalog.Building {
+		changes = append(changes, change)
+	}
+	for _, change := range changes { // They may share a reference, so all are planned first.
+		change.deleteEntries(tx, nil)
+		tx.Delete(change.keys.ReferenceKey(rowKey))
+		if change.record.State == tablecatalog.Building {
 			tx.Delete(change.markKey())
+		}
+	}
+	if c.Format == tablecatalog.CompactFormat && len(c.Indexes) > 0 && len(changes) == 0 {
+		// An unfinished purge may have left the row's values there.
+		if key := t.indexKeys("", indexRecord{Compact: true}).ReferenceKey(rowKey); len(key) <= model.MaxKeyBytes {
+			tx.Delete(key)
 		}
 	}
 	t.touchInvalid(tx, c)

@@ -9,8 +9,9 @@ import (
 )
 
 const (
-	// Format is the version of a table's layout.
-	Format = 1
+	// Format and CompactFormat are the versions of a table's layout. They differ only in the keys of indexes.
+	Format        = 1
+	CompactFormat = 2
 	// MaxNameBytes limits the names of tables, indexes and migrations.
 	MaxNameBytes = 128
 )
@@ -72,6 +73,10 @@ type Index struct {
 	// Invalid means that a Building index has to start over, as if it were Unbuilt. Its state only keeps
 	// the writers of release 0.3 checking uniqueness. Newer writers put the index's guard key.
 	Invalid bool `json:"invalid,omitempty"`
+	// Compact is set if the generation has the keys of CompactFormat.
+	Compact bool `json:"compact,omitempty"`
+	// Shared is set once a compact unique index has had a second entry for a value. See Layout.Entry.
+	Shared bool `json:"shared,omitempty"`
 }
 
 // Definition is the part of an index's declaration that programs can compare.
@@ -93,6 +98,12 @@ func (x Index) Maintained() bool { return x.State == Ready || x.State == Buildin
 
 // Built reports whether every row either has its entries or is pending.
 func (x Index) Built() bool { return x.State == Ready || x.State == Building && x.Lagging }
+
+// Uses reports whether the keys of a generation must stay. The generations start over when the table is dropped, so
+// one that was dropped may be in use again. With Rebuild, a restore may be writing its keys.
+func (x Index) Uses(generation uint64) bool {
+	return x.Generation == generation && (x.Maintained() || x.Rebuild)
+}
 
 // Abandoned reports whether the index was removed for lack of space before any build had completed. Only such an
 // Unbuilt index keeps its Definition. It has no field of its own, because the restores of release 0.5 don't
@@ -129,8 +140,8 @@ func Parse(data []byte) (Catalog, error) {
 	if err := json.Unmarshal(data, &c); err != nil {
 		return Catalog{}, err
 	}
-	if c.Format != Format {
-		return Catalog{}, fmt.Errorf("expected format %d, found %d", Format, c.Format)
+	if c.Format != Format && c.Format != CompactFormat {
+		return Catalog{}, fmt.Errorf("expected format %d or %d, found %d", Format, CompactFormat, c.Format)
 	}
 	for name, x := range c.Indexes {
 		if err := CheckName(name); err != nil {

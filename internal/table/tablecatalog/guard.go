@@ -47,6 +47,8 @@ type table struct {
 	expected digest
 	// written and rowsWritten are set once a write of any key, or of a row, was attempted.
 	written, rowsWritten bool
+	// highestFormat is the format in which the store lets the table be created, or 0 if that has not been asked.
+	highestFormat int
 }
 
 // NewGuard returns a Guard for a store. Unless timeout is 0, it limits each request of Unmark and
@@ -126,14 +128,15 @@ func (g *Guard) mark(ctx context.Context, k tableKey) error {
 // keyWrite is a put or a delete of a catalog, a row or an index key.
 type keyWrite struct {
 	tableKey
-	put bool
+	put   bool
+	value []byte
 }
 
 func writesByTable(ops []model.Op) map[string][]keyWrite {
 	writes := map[string][]keyWrite{}
 	for i := range ops {
 		if k := splitKey(ops[i].Key); k.isCatalog() || k.isContent() {
-			writes[k.table] = append(writes[k.table], keyWrite{k, ops[i].Kind == model.OpPut})
+			writes[k.table] = append(writes[k.table], keyWrite{k, ops[i].Kind == model.OpPut, ops[i].Value})
 		}
 	}
 	return writes
@@ -145,6 +148,9 @@ func (g *Guard) commit(
 ) (succeeded bool, _ error) {
 	for {
 		if err := g.checkRights(writes); err != nil {
+			return false, err
+		}
+		if err := g.askFormats(ctx, writes); err != nil {
 			return false, err
 		}
 		txn, catalogs := g.withMarks(compares, ops, writes)
@@ -172,6 +178,24 @@ func (g *Guard) commit(
 			return false, err
 		}
 	}
+}
+
+// askFormats finds out whether the source's compact tables may be compact in the store.
+func (g *Guard) askFormats(ctx context.Context, writes map[string][]keyWrite) error {
+	for _, name := range slices.Sorted(maps.Keys(writes)) {
+		t := g.tables[name]
+		if t == nil || t.source == nil || t.source.Format != CompactFormat || t.highestFormat != 0 {
+			continue
+		}
+		limited, cancel := g.limit(ctx)
+		format, err := HighestFormat(limited, g.db, name)
+		cancel()
+		if err != nil && !g.isDenied(err) { // The write reports a missing right.
+			return err
+		}
+		t.highestFormat = format
+	}
+	return nil
 }
 
 // checkRights refuses writes that could invalidate the indexes of a catalog that the caller can't read.
@@ -234,12 +258,15 @@ func (t *table) prepare(writes []keyWrite) *stored {
 	}
 	t.written = true
 	next := marked(t.current, t.source)
+	if t.current == nil && t.highestFormat != CompactFormat {
+		next.Format = Format
+	}
 	for _, w := range writes {
 		switch {
 		case w.section == "row":
 			t.rowsWritten = true
 		case w.section == "index" && w.put:
-			coverGeneration(next.Indexes, w.tableKey)
+			coverGenerations(next.Indexes, w)
 		case w.isCatalog() && t.source == nil:
 			if w.put || len(next.Indexes) == 0 && !next.TTL {
 				return nil // The new value is not a catalog, or the old one has nothing to preserve.

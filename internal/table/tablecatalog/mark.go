@@ -41,15 +41,16 @@ func encodeLike(c Catalog, originals ...*stored) *stored {
 // marked merges two catalogs, either of which may be nil, and marks for rebuilding each index that
 // one of them maintains. The caller may modify the result's Indexes.
 func marked(current, source *stored) Catalog {
-	merged := Catalog{Format: Format}
+	merged := Catalog{Format: CompactFormat}
 	indexes := map[string]Index{}
 	for _, c := range []*stored{current, source} {
 		if c == nil {
 			continue
 		}
-		hadTTL := merged.TTL
+		earlier := merged
 		merged = c.Catalog
-		merged.TTL = c.TTL || hadTTL
+		merged.TTL = c.TTL || earlier.TTL
+		merged.Format = min(c.Format, earlier.Format) // Programs with an older library may use either table.
 		for name, x := range c.Indexes {
 			other := indexes[name]
 			switch {
@@ -72,22 +73,39 @@ func invalidated(x Index) Index {
 	return Index{State: Building, Generation: x.Generation, Definition: x.Definition, Rebuild: true, Invalid: true}
 }
 
-// coverGeneration raises the generation of an unbuilt index to that of one of its keys, so that no
-// later build mistakes the key for its own.
-func coverGeneration(indexes map[string]Index, k tableKey) {
-	name, rest, _ := strings.Cut(string(k.rest), "/")
+// coverGenerations raises the generations of unbuilt indexes to those in a put of an index key, so that no
+// later build mistakes the key, or a section of a reference, for its own.
+func coverGenerations(indexes map[string]Index, w keyWrite) {
+	cover := func(path []byte) {
+		name, generation, ok := cutGeneration(path)
+		if x, recorded := indexes[name]; ok && recorded && generation > x.Generation {
+			x.Generation = generation
+			indexes[name] = x
+		}
+	}
+	cover(w.rest)
+	if bytes.HasPrefix(w.rest, []byte(compactReferencesDir)) {
+		for heading := range sectionLines(w.value) {
+			cover(heading)
+		}
+	}
+}
+
+// cutGeneration parses a path that begins with NAME/GENERATION.
+func cutGeneration(path []byte) (name string, generation uint64, ok bool) {
+	name, rest, _ := strings.Cut(string(path), "/")
 	number, _, _ := strings.Cut(rest, "/")
 	generation, err := strconv.ParseUint(number, 10, 63)
-	if x, ok := indexes[name]; ok && err == nil && generation > x.Generation {
-		x.Generation = generation
-		indexes[name] = x
-	}
+	return name, generation, err == nil
 }
 
 // unmarked returns current with the source's record of each marked index, unless that would lower
 // the index's generation.
 func unmarked(current, source Catalog) (_ Catalog, changed bool) {
 	for name, x := range source.Indexes {
+		if x.Compact && current.Format != CompactFormat {
+			continue // It has to be built in the table's format.
+		}
 		now := current.Indexes[name]
 		if x.Maintained() && !now.Maintained() && now.Rebuild && now.Generation == x.Generation {
 			current = current.With(name, x)

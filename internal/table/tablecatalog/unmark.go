@@ -78,7 +78,7 @@ func (g *Guard) unmarkInSteps(ctx context.Context, name string, t *table, next C
 	for _, index := range slices.Sorted(maps.Keys(next.Indexes)) {
 		if x := next.Indexes[index]; x != interim.Indexes[index] {
 			interim = interim.With(index, invalidated(x))
-			guard := fmt.Appendf(nil, "%s/index/%s/%d/guard", name, index, x.Generation)
+			guard := LayoutOf(name, index, x).Guard()
 			untouched = append(untouched, model.ModRevision(guard).Less(found.revision+1))
 		}
 	}

@@ -65,11 +65,12 @@ func (s *Selection) firstRow(ctx context.Context, words []string) (model.Item, e
 	if err != nil {
 		return model.Item{}, err
 	}
-	entries, err := s.t.r.Range(ctx, model.RangeOptions{From: from, To: model.PrefixEnd(from), Limit: 1})
+	first := model.RangeOptions{From: from, To: model.PrefixEnd(from), Limit: 1}
+	entries, err := s.t.r.Range(ctx, s.Index.keys.Stored(first))
 	if err != nil || len(entries.Items) == 0 {
 		return model.Item{}, err
 	}
-	_, rowKey := s.split(entries.Items[0].Key)
+	_, rowKey := s.Index.keys.Split(entries.Items[0])
 	return s.t.r.get(ctx, s.t.storeKey(rowKey))
 }
 

@@ -64,9 +64,15 @@ func (r *Reader) Range(ctx context.Context, opts model.RangeOptions) (model.Rang
 	return result, err
 }
 
-func (r *Reader) pages(ctx context.Context, opts model.RangeOptions) iter.Seq2[model.RangeResult, error] {
+func (r *Reader) pages(ctx context.Context, opts model.RangeOptions) iter.Seq2[[]model.Item, error] {
 	opts.MaxBytes = pageBytes
-	return paging.Read(ctx, r, opts, 0)
+	return func(yield func([]model.Item, error) bool) {
+		for page, err := range paging.Read(ctx, r, opts, 0) {
+			if !yield(page.Items, err) {
+				return
+			}
+		}
+	}
 }
 
 // get returns an item with a nil Key if the key does not exist.

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/table/tablecatalog"
 	"github.com/ledgerkv/ledgerkv/internal/table/tablekey"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
@@ -95,10 +96,10 @@ func (s *Selection) useIndex(ctx context.Context) error {
 	}
 	s.Index = &x
 	if s.query.Pending {
-		s.prefix = x.marks()
+		s.prefix = x.keys.Marks()
 		return nil
 	}
-	s.prefix = x.keys + "value/"
+	s.prefix = x.keys.Entries()
 	if s.order, err = tablekey.ParseType(x.Type, false); err != nil {
 		return fmt.Errorf("table %s: index %s needs a newer release: %w", s.t.Name, x.Name, err)
 	}
@@ -109,7 +110,7 @@ func (s *Selection) useIndex(ctx context.Context) error {
 		}
 	}
 	if x.State == "lagging" {
-		s.Pending, err = s.t.r.count(ctx, x.marks(), MaxCount)
+		s.Pending, err = s.t.r.count(ctx, x.keys.Marks(), MaxCount)
 	}
 	return err
 }
@@ -172,18 +173,27 @@ func (s *Selection) Rows(ctx context.Context) iter.Seq2[Row, error] {
 		if s.query.Pending && s.Index.State != "lagging" {
 			return // Release 0.3 may leave marks in a ready index.
 		}
-		for page, err := range s.t.r.pages(ctx, s.keys) {
+		for page, err := range s.scan(ctx) {
 			if err != nil {
 				yield(Row{}, err)
 				return
 			}
-			for items := range slices.Chunk(page.Items, batchRows) {
+			for items := range slices.Chunk(page, batchRows) {
 				if !s.yieldRows(ctx, items, yield) {
 					return
 				}
 			}
 		}
 	}
+}
+
+// scan yields the selected items. Those of an index have their long keys.
+func (s *Selection) scan(ctx context.Context) tablecatalog.Chunks {
+	if !s.ByValue() {
+		return s.t.r.pages(ctx, s.keys)
+	}
+	layout := s.Index.keys
+	return layout.Long(s.keys, s.t.r.pages(ctx, layout.Stored(s.keys)))
 }
 
 // yieldRows yields the rows for some of the selected keys, and reports whether to continue.

@@ -50,8 +50,7 @@ type Index struct {
 	State string
 	tablecatalog.Definition
 
-	// keys is the prefix of its keys.
-	keys string
+	keys tablecatalog.Layout
 }
 
 // Usable reports whether the index can be queried.
@@ -131,7 +130,7 @@ func (t *Table) readCatalog(data []byte) {
 		x := Index{State: string(record.State), Definition: record.Definition}
 		x.Name, x.Version = splitVersion(id)
 		x.Version = max(x.Version, 1)
-		x.keys = fmt.Sprintf("%s/index/%s/%d/", t.Name, id, record.Generation)
+		x.keys = tablecatalog.LayoutOf(t.Name, id, record)
 		switch {
 		case record.Rebuild, record.Invalid:
 			x.State = "invalid"
@@ -193,10 +192,8 @@ func (t *Table) CountPending(ctx context.Context, x Index) (*Count, error) {
 	if x.State != "lagging" {
 		return &Count{}, nil
 	}
-	return t.countIfAllowed(ctx, x.marks())
+	return t.countIfAllowed(ctx, x.keys.Marks())
 }
-
-func (x Index) marks() string { return x.keys + "new/" }
 
 func (t *Table) countIfAllowed(ctx context.Context, prefix string) (*Count, error) {
 	count, err := t.r.count(ctx, prefix, MaxCount)

@@ -40,8 +40,9 @@ type people struct {
 	indexes map[string]*table.Secondary[string, string, person]
 }
 
-func declarePeople(indexes ...string) people {
-	p := people{table.New[string, person]("people"), map[string]*table.Secondary[string, string, person]{}}
+func (r *run) declarePeople(indexes ...string) people {
+	opts := table.Options{LegacyLayout: r.seed%3 == 0}
+	p := people{table.NewWith[string, person]("people", opts), map[string]*table.Secondary[string, string, person]{}}
 	for _, name := range indexes {
 		declare := table.MultiIndex[string, string, person]
 		if name == "email" {
@@ -68,10 +69,10 @@ func (r *run) startTables() {
 	}
 	var queries []indexQuery // guarded by r.mu
 	for i := range 3 {
-		program := declarePeople("city", "email", "tag")
+		program := r.declarePeople("city", "email", "tag")
 		r.start(fmt.Sprint("table writer ", i), func(a *actor) { a.writePeople(program) })
 	}
-	outdated, current := declarePeople("city"), declarePeople("city", "email", "tag")
+	outdated, current := r.declarePeople("city"), r.declarePeople("city", "email", "tag")
 	r.start("outdated table writer", func(a *actor) { a.writePeople(outdated) })
 	for i := range 2 {
 		r.start(fmt.Sprint("index builder ", i), func(a *actor) { a.buildIndex(current) })
@@ -180,9 +181,10 @@ type tableState struct {
 }
 
 type catalogIndex struct {
-	State      string
-	Generation int
-	Lagging    bool
+	State                   string
+	Generation              int
+	Lagging                 bool
+	Unique, Compact, Shared bool
 }
 
 // checkTable checks the indexes at every revision, and that each query saw one of these revisions.
@@ -231,6 +233,9 @@ func (s *tableState) apply(events []model.Event, reached *counters) (err error) 
 			var catalog struct{ Indexes map[string]catalogIndex }
 			err = errors.Join(err, json.Unmarshal(e.Item.Value, &catalog))
 			for name, index := range catalog.Indexes {
+				if index.Shared {
+					reached.add("second entry for a unique value")
+				}
 				if old := s.indexes[name]; index.Lagging && old.State == "building" && !old.Lagging {
 					reached.add("index built")
 				}
@@ -256,7 +261,7 @@ func (s *tableState) checkIndex(name string, now time.Time) error {
 			return fmt.Errorf("the mark of row %s has another lease than the row", key)
 		}
 		for _, value := range personIndexes[name](row) {
-			entry := prefix + value + " " + key
+			entry := s.entryKey(index, prefix+value+" ", key)
 			expected[entry] = s.items["people/row/"+key].Lease
 			_, present := s.items[entry]
 			switch {
@@ -276,6 +281,19 @@ func (s *tableState) checkIndex(name string, now time.Time) error {
 		}
 	}
 	return nil
+}
+
+// entryKey returns the key of a row's entry for the value with a prefix, or one that must not exist.
+func (s *tableState) entryKey(index catalogIndex, prefix, row string) string {
+	switch {
+	case !index.Compact || !index.Unique:
+		return prefix + row
+	case string(s.items[prefix].Value) == row:
+		return prefix
+	case index.Shared:
+		return prefix + row + "+"
+	}
+	return "the first entry under " + prefix
 }
 
 // hasExpired reports whether a row has a deadline that had passed at a time.

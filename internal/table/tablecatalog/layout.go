@@ -1,0 +1,234 @@
+package tablecatalog
+
+import (
+	"bytes"
+	"iter"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/ledgerkv/ledgerkv/internal/table/tablekey"
+	"github.com/ledgerkv/ledgerkv/kv/model"
+)
+
+const (
+	entriesDir = "value/"
+	// secondMark ends the key of a second entry, and its line in a reference.
+	secondMark = '+'
+)
+
+// Layout has the keys of one generation of an index. This file and reference.go hold what differs between the formats.
+//
+// Readers work with long keys: Entries, an index value and a row key. Format 1 stores those. For a compact index,
+// Stored converts a range of them, and Long what was read. So a cursor means the same in both.
+type Layout struct {
+	// Prefix is that of the generation's own keys.
+	Prefix string
+	// tableBytes is the length of the part of Prefix that all indexes of the table share.
+	tableBytes int
+	// fields counts the fields of an index value.
+	fields int
+	// byValue is set if an entry maps an index value to a row key.
+	compact, byValue, shared bool
+}
+
+// LayoutOf returns the layout of an index with a record.
+func LayoutOf(table, index string, x Index) Layout {
+	return Layout{
+		Prefix:     table + "/index/" + index + "/" + strconv.FormatUint(x.Generation, 10) + "/",
+		tableBytes: len(table) + len("/index/"),
+		fields:     1 + strings.Count(x.Type, ","),
+		compact:    x.Compact,
+		byValue:    x.Compact && x.Unique,
+		shared:     x.Shared,
+	}
+}
+
+// Entries is the prefix of the entries.
+func (l Layout) Entries() string { return l.Prefix + entriesDir }
+
+// Marks is the prefix of the keys that mark pending rows.
+func (l Layout) Marks() string { return l.Prefix + "new/" }
+
+// Progress holds the position of a build.
+func (l Layout) Progress() []byte { return []byte(l.Prefix + "scan") }
+
+// ReleasedProgress holds the position of a build by release 0.3.
+func (l Layout) ReleasedProgress() []byte { return []byte(l.Prefix + "build") }
+
+// Guard makes the writers conflict that enforce an unbuilt unique index. Each write puts it while the index is Invalid.
+func (l Layout) Guard() []byte { return []byte(l.Prefix + "guard") }
+
+// ByValue reports whether the first entry of each value has the key ValuePrefix.
+func (l Layout) ByValue() bool { return l.byValue }
+
+// OneKeyPerValue reports whether a value has no entry if the key ValuePrefix is missing.
+func (l Layout) OneKeyPerValue() bool { return l.byValue && !l.shared }
+
+// ValuePrefix returns the prefix of the stored entries of a value.
+func (l Layout) ValuePrefix(value string) []byte {
+	return l.appendFields(l.newKey(len(value)), []byte(value))
+}
+
+// LongKey returns the long key of an entry.
+func (l Layout) LongKey(value string, rowKey []byte) []byte {
+	return append(append(l.newKey(len(value)+len(rowKey)), value...), rowKey...)
+}
+
+// Entry returns an entry as it is stored.
+//
+// An expired row keeps its entry until its lease ends, although another row may take its unique value. With ByValue,
+// that row gets a second entry under a key of its own. So no row ever writes or deletes the entry of another.
+func (l Layout) Entry(value string, rowKey []byte, second bool) (key, data []byte) {
+	key = l.appendFields(l.newKey(len(value)+len(rowKey)), []byte(value))
+	end := len(key)
+	key = l.appendFields(key, rowKey)
+	switch {
+	case !l.byValue:
+		return key, nil
+	case second:
+		return append(key, secondMark), key[end:]
+	}
+	return key[:end:end], key[end:]
+}
+
+// LongestKey returns the size that the keys of a row with these values must be allowed. It is at least that of
+// format 1, to which a restore may change the table.
+func (l Layout) LongestKey(values []string, rowKey []byte) int {
+	longest := len(l.Prefix) + len(referencesDir) + len(rowKey)
+	for _, value := range values {
+		longest = max(longest, len(l.Prefix)+len(entriesDir)+len(value)+len(rowKey))
+	}
+	if longest < model.MaxKeyBytes/2 { // No short form has twice the size.
+		return longest
+	}
+	longest = max(longest, len(l.ReferenceKey(rowKey)))
+	for _, value := range values {
+		key, _ := l.Entry(value, rowKey, false)
+		longest = max(longest, len(key))
+	}
+	return longest
+}
+
+// newKey returns Entries, with capacity for more bytes.
+func (l Layout) newKey(more int) []byte {
+	return append(append(make([]byte, 0, len(l.Prefix)+len(entriesDir)+more), l.Prefix...), entriesDir...)
+}
+
+func (l Layout) appendFields(out, fields []byte) []byte {
+	if l.compact {
+		return tablekey.AppendShort(out, fields)
+	}
+	return append(out, fields...)
+}
+
+// Stored returns the range of the stored entries for a range of long keys. If a bound has a row key, the result
+// may have more entries of that value.
+func (l Layout) Stored(long model.RangeOptions) model.RangeOptions {
+	if !l.compact {
+		return long
+	}
+	stored := long
+	stored.From = l.storedBound(long.From, false)
+	stored.To = l.storedBound(long.To, true)
+	stored.KeysOnly = long.KeysOnly && !l.byValue
+	return stored
+}
+
+func (l Layout) storedBound(long []byte, upper bool) []byte {
+	key := l.newKey(len(long))
+	fields, ok := bytes.CutPrefix(long, key)
+	if !ok {
+		return long
+	}
+	if value, rowKey := tablekey.Split(fields, l.fields); l.byValue && len(rowKey) > 0 {
+		fields = value
+		if upper {
+			fields = model.PrefixEnd(value)
+		}
+	}
+	key = tablekey.AppendShort(key, fields)
+	return key[:min(len(key), model.MaxBoundBytes)]
+}
+
+// Split returns the index value and the row key of a stored entry.
+func (l Layout) Split(entry model.Item) (value, rowKey []byte) {
+	return l.splitLong(l.appendLong(nil, entry))
+}
+
+func (l Layout) splitLong(key []byte) (value, rowKey []byte) {
+	return tablekey.Split(key[len(l.Prefix)+len(entriesDir):], l.fields)
+}
+
+// appendLong appends the long key of a stored entry.
+func (l Layout) appendLong(out []byte, entry model.Item) []byte {
+	if !l.compact {
+		return append(out, entry.Key...)
+	}
+	start := len(l.Prefix) + len(entriesDir)
+	out = append(out, entry.Key[:start]...)
+	if !l.byValue {
+		return tablekey.AppendLong(out, entry.Key[start:])
+	}
+	value, _ := tablekey.Split(entry.Key[start:], l.fields)
+	return tablekey.AppendLong(tablekey.AppendLong(out, value), entry.Value)
+}
+
+// Chunks is a scan. An error is its last element.
+type Chunks = iter.Seq2[[]model.Item, error]
+
+// Long converts a scan of Stored(long) into one of long. It modifies the chunks.
+func (l Layout) Long(long model.RangeOptions, stored Chunks) Chunks {
+	if !l.compact {
+		return stored
+	}
+	outside := func(entry model.Item) bool {
+		return bytes.Compare(entry.Key, long.From) < 0 || bytes.Compare(entry.Key, long.To) >= 0
+	}
+	return func(yield func([]model.Item, error) bool) {
+		var held []model.Item
+		for entries, err := range stored {
+			if err != nil {
+				yield(nil, err)
+				return
+			}
+			l.lengthen(entries)
+			entries = slices.DeleteFunc(entries, outside)
+			if l.shared && len(entries) > 0 {
+				entries, held = l.order(slices.Concat(held, entries), long.Reverse)
+			}
+			if len(entries) > 0 && !yield(entries, nil) {
+				return
+			}
+		}
+		if len(held) > 0 {
+			yield(held, nil)
+		}
+	}
+}
+
+// lengthen gives stored entries their long keys.
+func (l Layout) lengthen(entries []model.Item) {
+	const usualKeyBytes = 80
+	keys := make([]byte, 0, len(entries)*usualKeyBytes)
+	for i := range entries {
+		start := len(keys)
+		keys = l.appendLong(keys, entries[i])
+		entries[i].Key = slices.Clip(keys[start:])
+	}
+}
+
+// order sorts long entries, since the first entry of a value is stored before the others whatever its row key.
+// It separates those of the last value, of which the next chunk may have more.
+func (l Layout) order(entries []model.Item, reverse bool) (complete, last []model.Item) {
+	slices.SortFunc(entries, func(a, b model.Item) int { return bytes.Compare(a.Key, b.Key) })
+	if reverse {
+		slices.Reverse(entries)
+	}
+	lastValue, _ := l.splitLong(entries[len(entries)-1].Key)
+	n := slices.IndexFunc(entries, func(entry model.Item) bool {
+		value, _ := l.splitLong(entry.Key)
+		return bytes.Equal(value, lastValue)
+	})
+	return entries[:n:n], entries[n:]
+}
