@@ -22,6 +22,8 @@ type writeBuffer struct {
 
 	// draining is held while a batch is on its way to Pebble, which keeps the batches in order.
 	draining sync.Mutex
+	// demanded counts the callers of drain.
+	demanded atomic.Int32
 	sorter   recordSorter
 	spare    []byte // the memory of the previous records
 	// drained counts the batches that Pebble has. It is the generation of the last one.
@@ -72,6 +74,13 @@ func (e *Engine) commit(writes *pebble.Batch, rev statemachine.Revision, failure
 // drain passes everything that was committed before the call to Pebble. The caller is between enter
 // and leave.
 func (s *Store) drain() error {
+	s.buffer.demanded.Add(1)
+	defer s.buffer.demanded.Add(-1)
+	return s.passOn()
+}
+
+// passOn is drain, but takes its time while nobody calls that.
+func (s *Store) passOn() error {
 	b := &s.buffer
 	b.draining.Lock()
 	defer b.draining.Unlock()
@@ -100,6 +109,7 @@ func (s *Store) drain() error {
 }
 
 func (s *Store) applySorted(records []byte) error {
+	s.buffer.sorter.endStep = s.sortPauses()
 	repr, err := s.buffer.sorter.batch(records)
 	if err != nil {
 		return err
@@ -145,7 +155,7 @@ func (s *Store) drainLoop() {
 		full := len(s.buffer.records) >= s.buffer.limit
 		s.buffer.mu.Unlock()
 		if full {
-			_ = s.drain() // It fails only if the store has, which every other call reports.
+			_ = s.passOn() // It fails only if the store has, which every other call reports.
 		}
 		s.leave()
 	}

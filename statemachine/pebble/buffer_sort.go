@@ -15,6 +15,20 @@ type recordSorter struct {
 	order   []sortedRecord
 	// largest is the size of the largest record of the last batch.
 	largest int
+	// endStep, if set, is called after each stepWork of work.
+	endStep func()
+	work    int
+}
+
+// stepWork is about a millisecond of work. Comparing two words counts 1, and reading a record recordWork.
+const stepWork, recordWork = 1 << 16, 8
+
+func (s *recordSorter) count(work int) {
+	s.work += work
+	if s.work >= stepWork && s.endStep != nil {
+		s.work = 0
+		s.endStep()
+	}
 }
 
 // sortedRecord is the record in records[start:end]. word is the part of its key that is being compared.
@@ -29,6 +43,7 @@ func (s *recordSorter) batch(records []byte) ([]byte, error) {
 	s.records, s.order = records, s.order[:0]
 	defer func() { s.records = nil }()
 	for r := batchrepr.Reader(records); len(r) > 0; {
+		s.count(recordWork)
 		start := len(records) - len(r)
 		if _, _, _, _, err := r.Next(); err != nil {
 			return nil, err
@@ -40,6 +55,7 @@ func (s *recordSorter) batch(records []byte) ([]byte, error) {
 	batchrepr.SetCount(repr, uint32(len(s.order)))
 	s.largest = 0
 	for _, r := range s.order {
+		s.count(recordWork)
 		s.largest = max(s.largest, int(r.end-r.start))
 		repr = append(repr, records[r.start:r.end]...)
 	}
@@ -47,6 +63,7 @@ func (s *recordSorter) batch(records []byte) ([]byte, error) {
 }
 
 func (s *recordSorter) key(r sortedRecord) []byte {
+	s.count(recordWork)
 	_, key, _ := batchrepr.DecodeStr(s.records[r.start+1:]) // after the record's kind
 	return key
 }
@@ -72,7 +89,8 @@ func (s *recordSorter) sort(order []sortedRecord, depth int) {
 		return
 	}
 	slices.SortFunc(order, func(a, b sortedRecord) int {
-		if a.word < b.word || a.word == b.word && a.start < b.start {
+		s.count(1)
+		if a.word < b.word || (a.word == b.word && a.start < b.start) {
 			return -1
 		}
 		return 1

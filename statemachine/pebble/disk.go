@@ -14,7 +14,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/base/fs"
 )
 
-// disk wraps the file system for a store. It buffers the I/O of tables, and adds six behaviors:
+// disk wraps the file system for a store. It buffers and paces the I/O of tables, and adds six behaviors:
 //
 //   - Once the store has failed, nothing is written or removed. A background job that tries is
 //     blocked until the store closes (forever, if the store failed before it was open), because
@@ -135,7 +135,7 @@ func (d *disk) Create(name string, category vfs.DiskWriteCategory) (vfs.File, er
 	}
 	file, err = d.wrap(file, vital, err)
 	if err == nil && strings.HasSuffix(name, ".sst") {
-		file = newTableWriter(file)
+		file = newTableWriter(pacedFile{file, newPacer(d.health), category})
 	}
 	return file, err
 }

@@ -21,6 +21,7 @@ func (s *Store) follow() {
 		if s.enter() != nil {
 			return
 		}
+		s.idle.clear()
 		s.checkDepth()
 		s.health.signal()
 		_ = s.refreshDurable(s.open()) // the next flush retries; a fatal error fails the next commit

@@ -11,6 +11,10 @@ import (
 // have been minVainSearches, and one more for each bytesPerVainSearch of the engine's tables.
 const minVainSearches, bytesPerVainSearch = 256, 16 << 10
 
+// getsPerVainSearch is how many gets count as one search. Pebble's own filters answer a get, whereas a range drains the
+// write buffer and reads a block of each level.
+const getsPerVainSearch = 128
+
 // filterState has an engine's keyFilter. Only engines that often read what does not exist get one.
 type filterState struct {
 	// ready is nil or the filter. A commit adds its keys before it becomes visible, so a reader must
@@ -21,6 +25,8 @@ type filterState struct {
 	// vain counts the searches of Pebble that a filter could have saved, and credit how many more must
 	// happen before a build is considered, beyond minVainSearches.
 	vain, credit atomic.Int64
+	// vainGets counts the gets of missing keys.
+	vainGets atomic.Int64
 }
 
 // lacks reports whether a key or directory certainly does not exist at a committed revision.
@@ -39,6 +45,13 @@ func (x *filterState) due() bool {
 func (e *Engine) searchedInVain(scope *cacheScope) {
 	if scope.filter.vain.Add(1)%minVainSearches == 0 && scope.filter.due() {
 		notify(e.store.filter)
+	}
+}
+
+// gotInVain is searchedInVain for a get.
+func (e *Engine) gotInVain(scope *cacheScope) {
+	if scope.filter.vainGets.Add(1)%getsPerVainSearch == 0 {
+		e.searchedInVain(scope)
 	}
 }
 

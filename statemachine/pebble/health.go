@@ -45,6 +45,9 @@ type health struct {
 	failures      atomic.Int64 // total number of such failures
 	retryingReads atomic.Int64 // writers that wait until they can read
 
+	// searches counts the gets and ranges that have read Pebble.
+	searches atomic.Int64
+
 	abandoned atomic.Bool // set once nobody waits for Pebble's Open any more
 
 	stopping chan struct{} // closed by Stop, which ends all waits for the disk

@@ -3,8 +3,6 @@ package pebble
 import (
 	"sync/atomic"
 
-	"github.com/cockroachdb/pebble/v2"
-
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )
 
@@ -103,9 +101,8 @@ func (e *Engine) awaitCommit() {
 type pointReader struct {
 	engine *Engine
 	scope  *cacheScope
-	// iter is nil until Pebble is searched. It sees the write buffer's generations up to drained.
-	iter    *pebble.Iterator
-	drained uint64
+	// iter is zero until Pebble is searched.
+	iter pointIterator
 	// seek and copied are reused memory.
 	seek, copied []byte
 }
@@ -132,7 +129,7 @@ func (p *pointReader) get(key []byte, rev statemachine.Revision) (statemachine.E
 		return ev, err
 	}
 	if ev.Deleted && rev != newest { // Puts alone, which Prefetch reads for, gain too little from a filter.
-		p.engine.searchedInVain(p.scope)
+		p.engine.gotInVain(p.scope)
 	}
 	if !ev.Deleted && rev != newest {
 		p.noteCold(k, len(ev.Item.Value))
@@ -145,6 +142,7 @@ func (p *pointReader) get(key []byte, rev statemachine.Revision) (statemachine.E
 
 // readMissed reads the latest version of a key that is not cached.
 func (p *pointReader) readMissed(key []byte) (statemachine.Event, error) {
+	p.engine.store.health.searches.Add(1)
 	if p.scope.misses.Add(1) == preloadAfter {
 		notify(p.engine.store.search)
 	}
@@ -154,27 +152,29 @@ func (p *pointReader) readMissed(key []byte) (statemachine.Event, error) {
 // read is get for what Pebble has.
 func (p *pointReader) read(key []byte, rev statemachine.Revision) (ev statemachine.Event, err error) {
 	e := p.engine
-	if drained := e.store.buffer.drained.Load(); p.iter == nil || p.drained != drained {
+	if drained := e.store.buffer.drained.Load(); !p.isOpen() || p.iter.drained != drained {
 		if err := p.close(); err != nil {
 			return ev, err
 		}
-		if p.iter, err = e.store.db.NewIter(&e.points); err != nil {
+		if p.iter, err = e.openIterator(p.scope, drained, key); err != nil {
 			return ev, err
 		}
-		p.drained = drained
 	}
 	p.seek = e.ns.appendVersionKey(p.seek[:0], key, rev)
 	if !p.iter.SeekPrefixGE(p.seek) {
 		return statemachine.Event{Deleted: true}, p.iter.Error()
 	}
-	return versionAt(p.iter, key)
+	return versionAt(p.iter.Iterator, key)
 }
 
 // close releases the iterator. The reader can be used again.
 func (p *pointReader) close() error {
-	iter := p.iter
-	if p.iter = nil; iter == nil {
+	if !p.isOpen() {
 		return nil
 	}
-	return iter.Close()
+	iter := p.iter
+	p.iter = pointIterator{}
+	return p.engine.store.idle.release(iter)
 }
+
+func (p *pointReader) isOpen() bool { return p.iter.Iterator != nil }

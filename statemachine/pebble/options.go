@@ -23,7 +23,8 @@ type Options struct {
 	// while a filter is built.
 	CacheBytes int64
 	// CacheGrowthBytes is how much the cache of the latest values may grow beyond its share of CacheBytes, when gets
-	// keep missing it. It grows to at most 64 times that share, and does not shrink. The default is 0.
+	// keep missing it. It grows to at most 64 times that share, and does not shrink. A sixth of CacheGrowthBytes is
+	// set aside for the block cache. The default is 0.
 	CacheGrowthBytes int64
 	// MemTableBytes is the size of a Pebble memtable (in-memory table). It is also the size of the
 	// buffer that collects commits before they reach Pebble. In addition to CacheBytes, the
@@ -90,6 +91,9 @@ func (o Options) withDefaults() Options {
 	return o
 }
 
+// blockGrowth returns the block cache's part of CacheGrowthBytes. Ranges use only that cache.
+func (o Options) blockGrowth() int64 { return o.CacheGrowthBytes / 12 }
+
 // tableFiles returns Pebble's share of the files that this process may open. Compactions briefly
 // open some more.
 func tableFiles() int { return fs.EngineFiles(fs.MaxFiles()) - 20 }
@@ -106,7 +110,7 @@ func pebbleOptions(o Options, fs vfs.FS, logger pebble.Logger, listener *pebble.
 		// Pebble subtracts the memtables' memory from the cache. Without an allowance for them, a
 		// busy writer leaves no cache at all, and every read of an index or filter block goes to
 		// the file (three times slower puts).
-		CacheSize:                   o.CacheBytes/5 + (stopMemTables+1)*o.MemTableBytes,
+		CacheSize:                   o.CacheBytes/5 + o.blockGrowth() + (stopMemTables+1)*o.MemTableBytes,
 		MemTableSize:                uint64(o.MemTableBytes),
 		MemTableStopWritesThreshold: outOfReach,
 		L0CompactionThreshold:       2 * ownSublevels, // Pebble compacts at half of it.

@@ -72,6 +72,7 @@ func (s *scan) open() (err error) {
 	if err := s.engine.drainUpTo(s.rev); err != nil {
 		return err
 	}
+	s.engine.store.health.searches.Add(1)
 	var bounds pebble.IterOptions
 	bounds.LowerBound, bounds.UpperBound = s.nextPart()
 	s.iter, err = s.engine.store.db.NewIter(&bounds)

@@ -1,0 +1,96 @@
+package pebble
+
+import (
+	"bytes"
+	"hash/crc32"
+	"slices"
+	"sync"
+
+	"github.com/cockroachdb/pebble/v2"
+)
+
+// maxIdleIterators is how many iterators a store keeps between gets.
+const maxIdleIterators = 8
+
+// pointIterator is an iterator for gets.
+type pointIterator struct {
+	*pebble.Iterator
+	iteratorUse
+}
+
+// iteratorUse says for which gets an iterator can be used again.
+type iteratorUse struct {
+	scope *cacheScope
+	// drained is the last generation of the write buffer that it sees.
+	drained uint64
+	// directory is a hash of its first key's directory. The keys of one directory tend to be in the same tables.
+	directory uint32
+	// epoch is that of idleIterators.
+	epoch uint64
+}
+
+// idleIterators keeps iterators from one view to the next. If a key is missing, opening an iterator and its tables
+// costs more than the search. It is safe for concurrent use.
+type idleIterators struct {
+	// limit is 0 where memory is scarce, because an iterator holds a block of each level.
+	limit int
+
+	mu sync.Mutex
+	// list has the most recently used last.
+	list []pointIterator
+	// epoch counts the calls of clear.
+	epoch uint64
+}
+
+// openIterator returns an iterator for a get of key, which sees at least a generation of the write buffer.
+func (e *Engine) openIterator(scope *cacheScope, drained uint64, key []byte) (iter pointIterator, err error) {
+	directory := crc32.ChecksumIEEE(key[:bytes.LastIndexByte(key, '/')+1])
+	iter = e.store.idle.take(iteratorUse{scope: scope, drained: drained, directory: directory})
+	if iter.Iterator == nil {
+		iter.Iterator, err = e.store.db.NewIter(&e.points)
+	}
+	return iter, err
+}
+
+// take removes an iterator for a use in the current epoch. The result's Iterator is nil if there is none.
+func (x *idleIterators) take(use iteratorUse) pointIterator {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	use.epoch = x.epoch
+	for i, iter := range slices.Backward(x.list) {
+		if iter.iteratorUse == use {
+			x.list = slices.Delete(x.list, i, i+1)
+			return iter
+		}
+	}
+	return pointIterator{iteratorUse: use}
+}
+
+// release keeps an iterator or closes it.
+func (x *idleIterators) release(iter pointIterator) error {
+	x.mu.Lock()
+	if iter.epoch == x.epoch && iter.Error() == nil {
+		x.list = append(x.list, iter)
+		if len(x.list) <= x.limit {
+			x.mu.Unlock()
+			return nil
+		}
+		iter = x.list[0]
+		x.list = slices.Delete(x.list, 0, 1)
+	}
+	x.mu.Unlock()
+	return iter.Close()
+}
+
+// clear closes the idle iterators, and keeps those in use from becoming idle. It follows each flush and compaction,
+// because an iterator holds on to the memtables and files that those replace.
+func (x *idleIterators) clear() {
+	x.mu.Lock()
+	list := x.list
+	x.list = nil
+	x.epoch++
+	x.mu.Unlock()
+	for _, iter := range list {
+		_ = iter.Close() // It had no error when it became idle.
+	}
+}

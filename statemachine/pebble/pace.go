@@ -1,0 +1,97 @@
+package pebble
+
+import (
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+)
+
+// At full speed, a sort, a flush or a compaction takes a processor from the commits, on all replicas at the same
+// moment. So each pauses after a step, for pauseFactor times as long as that took, and at most for maxPause.
+const (
+	pauseFactor = 3
+	maxPause    = 20 * time.Millisecond
+	// busyPeriod is how long a job goes on pausing after a commit.
+	busyPeriod = 50 * time.Millisecond
+	// A job stops pausing after fewSearches, because the work that it has left makes each search of Pebble slower.
+	fewSearches = 1000
+	// compactionCategory is how Pebble labels the tables of a compaction.
+	compactionCategory vfs.DiskWriteCategory = "pebble-compaction"
+)
+
+// pacer slows one background job down, while commits arrive and are not close to waiting for it.
+type pacer struct {
+	health *health
+	// resumed is when the current step began.
+	resumed time.Time
+	// committed is the last value of health.committed, and busyUntil is busyPeriod after that was seen.
+	committed int64
+	busyUntil time.Time
+	// searches is health.searches as of the start of the job.
+	searches int64
+}
+
+func newPacer(h *health) *pacer {
+	return &pacer{health: h, resumed: time.Now(), committed: h.committed.Load(), searches: h.searches.Load()}
+}
+
+// endStep blocks for the pause after a step, and reports whether there was one.
+func (p *pacer) endStep() (paused bool) {
+	worked := time.Since(p.resumed)
+	paused = worked > 0 && p.mayPause()
+	if paused {
+		time.Sleep(min(pauseFactor*worked, maxPause))
+	}
+	p.resumed = time.Now()
+	return paused
+}
+
+func (p *pacer) mayPause() bool {
+	now := time.Now()
+	if committed := p.health.committed.Load(); committed != p.committed {
+		p.committed = committed
+		p.busyUntil = now.Add(busyPeriod)
+	}
+	searched := p.health.searches.Load()-p.searches > fewSearches
+	return now.Before(p.busyUntil) && !searched && p.health.hasSlack()
+}
+
+// hasSlack reports whether flushes and compactions are far from the point at which commits wait.
+func (h *health) hasSlack() bool {
+	flushed := h.flushed.Load()
+	return !h.failing.Load() && h.committed.Load()-flushed < h.stopBytes*2/3 && flushed >= h.awaited.Load() &&
+		h.sublevels.Load() < h.stopSublevels.Load()/3*2
+}
+
+// isFlushingBatch reports whether a full write buffer is on its way to the disk.
+func (h *health) isFlushingBatch() bool {
+	return h.drained.Load()-h.flushed.Load() >= h.stopBytes/stopMemTables
+}
+
+// pacedFile is a table for which each write ends a step.
+type pacedFile struct {
+	vfs.File
+	pacer    *pacer
+	category vfs.DiskWriteCategory
+}
+
+func (f pacedFile) Write(p []byte) (int, error) {
+	paused := f.pacer.endStep()
+	// A compaction also waits for a sort and its flush, or their shares of the processor would add up.
+	for paused && f.category == compactionCategory && f.pacer.health.isFlushingBatch() && f.pacer.mayPause() {
+		time.Sleep(maxPause)
+	}
+	n, err := f.File.Write(p)
+	f.pacer.resumed = time.Now() // Waiting for the disk is no work.
+	return n, err
+}
+
+// sortPauses returns the recordSorter.endStep of a drain that nobody has asked for. It stops pausing once somebody has.
+func (s *Store) sortPauses() func() {
+	p := newPacer(s.health)
+	return func() {
+		if s.buffer.demanded.Load() == 0 {
+			p.endStep()
+		}
+	}
+}
