@@ -28,9 +28,13 @@ func SpreadOf(values []float64) Spread {
 	return s
 }
 
-// spans reports whether the runs fall on both sides of a value, so that they don't clearly differ
-// from it.
-func (s Spread) spans(v float64) bool { return s.Min < v && v < s.Max }
+// overlaps reports whether the runs of two results fall into a common interval, so that neither is clearly ahead.
+func (s Spread) overlaps(other Spread) bool { return s.Min < other.Max && other.Min < s.Max }
+
+// times returns the spread multiplied by a positive factor.
+func (s Spread) times(factor float64) Spread {
+	return Spread{Median: s.Median * factor, Min: s.Min * factor, Max: s.Max * factor, Runs: s.Runs}
+}
 
 // Spread returns the spread of a figure over a result's runs. Runs counts those that have the figure.
 func (r *Result) Spread(f Figure) Spread {

@@ -66,7 +66,7 @@ func (r *Report) rows(w Workload, shape load.Shape) []row {
 			line := row{Result: x, Durable: s.Durable}
 			if ratio, ok := r.Ratio(x, r.Systems[0].Name, w.Shows); ok && i > 0 {
 				line.Ratio = times(ratio)
-				if SpreadOf(ratios(r.Find(r.Systems[0].Name, w.Name, shape, p), x, w.Shows)).spans(1) {
+				if r.Find(r.Systems[0].Name, w.Name, shape, p).Spread(w.Shows).overlaps(x.Spread(w.Shows)) {
 					line.Ratio += " (tie)"
 				}
 			}

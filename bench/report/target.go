@@ -65,21 +65,20 @@ func (r *Report) against(t Target, shape load.Shape) (best *Result) {
 	return best
 }
 
-// compare returns the ratios of a result, and the text of what it is compared with.
-func (r *Report) compare(t Target, of *Result) (ratio Spread, other string) {
+// compare returns the ratios of a result, and the figure and the text of what it is compared with.
+func (r *Report) compare(t Target, of *Result) (ratio, figure Spread, other string) {
 	if c := t.Constant; c != 0 {
-		s := of.Spread(t.Figure)
-		return Spread{Median: s.Median / c, Min: s.Min / c, Max: s.Max / c, Runs: s.Runs}, t.Figure.text(c)
+		return of.Spread(t.Figure).times(1 / c), SpreadOf([]float64{c}), t.Figure.text(c)
 	}
 	against := r.against(t, cmp.Or(t.AgainstShape, of.Shape))
 	if against == nil {
-		return Spread{}, ""
+		return Spread{}, Spread{}, ""
 	}
 	other = t.Figure.text(against.Spread(t.Figure).Median)
 	if len(t.BestOf) > 1 {
 		other += " (" + against.System + ")"
 	}
-	return SpreadOf(ratios(of, against, t.Figure)), other
+	return SpreadOf(ratios(of, against, t.Figure)), against.Spread(t.Figure), other
 }
 
 // targetHeading names the cells of targetLines, except the last.
@@ -93,28 +92,29 @@ func (r *Report) targetLines() (lines []string) {
 			if of == nil {
 				continue
 			}
-			if s, other := r.compare(t, of); s.Runs > 0 {
+			if s, against, other := r.compare(t, of); s.Runs > 0 {
 				lines = append(lines, fmt.Sprintf("%s\t%s\t%s\t%s\t%s\t%s to %s\t%s", t.Title, shape,
 					t.Figure.text(of.Spread(t.Figure).Median), other,
-					times(s.Median), times(s.Min), times(s.Max), t.verdict(s)))
+					times(s.Median), times(s.Min), times(s.Max), t.verdict(s, of.Spread(t.Figure), against)))
 			}
 		}
 	}
 	return lines
 }
 
-// verdict returns the goal, and whether the ratios of the rounds meet it, miss it or tie with it.
-func (t Target) verdict(ratio Spread) string {
+// verdict returns the goal, and whether a result meets it. It is a tie if the result's rounds overlap those of
+// the other one, multiplied by the goal.
+func (t Target) verdict(ratio, of, against Spread) string {
 	goal, bound, met := "at least ", t.AtLeast, ratio.Min >= t.AtLeast
 	if t.AtMost > 0 {
 		goal, bound, met = "at most ", t.AtMost, ratio.Max <= t.AtMost
 	}
 	goal += times(bound)
 	switch {
+	case of.overlaps(against.times(bound)):
+		return goal + "\ttie"
 	case met:
 		return goal + "\tmet"
-	case ratio.spans(bound):
-		return goal + "\ttie"
 	}
 	return goal + "\tMISSED"
 }

@@ -20,3 +20,13 @@ func TestATargetCanCompareWithAConstant(t *testing.T) {
 		require.Contains(t, lines[0], verdict)
 	}
 }
+
+func TestOverlappingRoundsAreATieEvenIfOneSystemWinsEach(t *testing.T) {
+	target := Target{Of: Subject{System: "a"}, Against: Subject{System: "b"}, Figure: Rate, AtLeast: 1}
+	r := &Report{Targets: []Target{target}}
+	for round, ended := range []uint64{100, 200} {
+		r.Add("a", "", load.ThreeNodes, Point{}, load.Measure{Round: round, Window: time.Second, Ended: ended + 10})
+		r.Add("b", "", load.ThreeNodes, Point{}, load.Measure{Round: round, Window: time.Second, Ended: ended})
+	}
+	require.Contains(t, r.targetLines()[0], "\ttie")
+}
