@@ -3,10 +3,10 @@ package main
 import (
 	"encoding/binary"
 	"fmt"
-
-	"github.com/vmihailenco/msgpack/v5"
+	"reflect"
 
 	"github.com/ledgerkv/ledgerkv/bench/internal/indexed"
+	"github.com/ledgerkv/ledgerkv/internal/table/rowcodec"
 )
 
 // The key-value stores have three keys for a row, as a program with hand-written indexes would:
@@ -14,6 +14,9 @@ import (
 //	'r' ID      the row, in MessagePack
 //	'e' email   the ID
 //	'o' org ID  nothing
+
+// codec is the one of LedgerKV's tables, which is faster than msgpack.Marshal and msgpack.Unmarshal.
+var codec = rowcodec.Msgpack(reflect.TypeFor[indexed.User]())
 
 // transaction is a transaction of a key-value store.
 type transaction interface {
@@ -37,7 +40,7 @@ func insert(tx transaction, users ...indexed.User) error {
 				return err
 			}
 		}
-		row, err := msgpack.Marshal(u)
+		row, err := codec.Marshal(u)
 		if err != nil {
 			return err
 		}
@@ -54,7 +57,10 @@ func insert(tx transaction, users ...indexed.User) error {
 func query(tx transaction, org int64) (rows int, err error) {
 	prefix := numberKey('o', org)
 	rowKey := numberKey('r', 0)
-	decode := func(value []byte) error { return msgpack.Unmarshal(value, new(indexed.User)) }
+	decode := func(value []byte) error {
+		_, err := codec.Unmarshal(value, new(indexed.User))
+		return err
+	}
 	err = tx.keys(prefix, func(key []byte) error {
 		copy(rowKey[1:], key[len(prefix):])
 		found, err := tx.get(rowKey, decode)

@@ -32,6 +32,9 @@ var pebblePeer = peer{
 
 type pebbleDB struct{ *pebble.DB }
 
+// Close flushes the memtables, so that the reopening replays no log.
+func (db pebbleDB) Close() error { return errors.Join(db.Flush(), db.DB.Close()) }
+
 func (pebbleDB) PrepareUsers(context.Context) error { return nil }
 
 func (db pebbleDB) LoadUsers(_ context.Context, users []indexed.User) error {

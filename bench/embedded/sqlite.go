@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"sync"
 
 	"github.com/ledgerkv/ledgerkv/bench/internal/indexed"
 )
@@ -16,6 +17,7 @@ var sqlitePeer = peer{
 	settings: []string{
 		"journal_mode=WAL, synchronous=FULL and a cache of 112 MiB",
 		"prepared statements on one connection, because SQLite has one writer at a time",
+		"the inserts that arrive during a commit share the next one",
 	},
 	open: func(dir string) (database, error) {
 		const pragmas = "?_pragma=journal_mode(WAL)&_pragma=synchronous(FULL)&_pragma=cache_size(-%d)"
@@ -32,6 +34,20 @@ var sqlitePeer = peer{
 type sqliteDB struct {
 	*sql.DB
 	insert, query *sql.Stmt
+
+	// writing is held during the transaction of a group.
+	writing sync.Mutex
+	mu      sync.Mutex
+	// waiting is the group that takes more inserts, or nil.
+	waiting *insertGroup
+}
+
+// insertGroup has the inserts that share a commit.
+type insertGroup struct {
+	users []indexed.User
+	// done is closed when err is set.
+	done chan struct{}
+	err  error
 }
 
 func (db *sqliteDB) PrepareUsers(context.Context) error {
@@ -64,8 +80,34 @@ func (db *sqliteDB) LoadUsers(_ context.Context, users []indexed.User) error {
 	return tx.Commit()
 }
 
-func (db *sqliteDB) InsertUser(_ context.Context, user indexed.User) error {
-	return execInsert(db.insert, user)
+// InsertUser works like bbolt's Batch: if the group fails, each of its inserts is repeated alone.
+func (db *sqliteDB) InsertUser(ctx context.Context, user indexed.User) error {
+	db.mu.Lock()
+	first := db.waiting == nil
+	if first {
+		db.waiting = &insertGroup{done: make(chan struct{})}
+	}
+	group := db.waiting
+	group.users = append(group.users, user)
+	db.mu.Unlock()
+	if first {
+		db.commit(ctx, group)
+	}
+	<-group.done
+	if group.err != nil {
+		return execInsert(db.insert, user)
+	}
+	return nil
+}
+
+func (db *sqliteDB) commit(ctx context.Context, group *insertGroup) {
+	db.writing.Lock()
+	defer db.writing.Unlock()
+	db.mu.Lock()
+	db.waiting = nil
+	db.mu.Unlock()
+	group.err = db.LoadUsers(ctx, group.users)
+	close(group.done)
 }
 
 func execInsert(statement *sql.Stmt, u indexed.User) error {
