@@ -6,6 +6,7 @@ import (
 	"io"
 	"os"
 	"slices"
+	"time"
 
 	"github.com/ledgerkv/ledgerkv/bench/report"
 )
@@ -69,8 +70,11 @@ func inHeadline(workload, system string) bool {
 	return true
 }
 
+// steadyWindow is long enough for Pebble to compact, and for dragonboat to take a snapshot.
+const steadyWindow = 20 * time.Second
+
 // headlineCells reduces cells to the points of the headline.
-func headlineCells(cells []*cell) []*cell {
+func (s *Settings) headlineCells(cells []*cell) []*cell {
 	return slices.DeleteFunc(cells, func(c *cell) bool {
 		c.Points = slices.DeleteFunc(slices.Clone(c.Points), func(p report.Point) bool {
 			return !slices.ContainsFunc(headline.Rows, func(row report.HeadlineRow) bool {
@@ -78,6 +82,9 @@ func headlineCells(cells []*cell) []*cell {
 			})
 		})
 		c.BulkFill = true
+		if s.steady && c.writesMuch() {
+			c.Window = steadyWindow
+		}
 		return len(c.Points) == 0 || !inHeadline(c.Workload, c.System)
 	})
 }
@@ -152,6 +159,8 @@ func engineTargets(scale float64) (targets []report.Target) {
 	at("large-10m", busy, report.Rate)
 	add("Pebble with 10,000,000 keys against the baseline", onDisk, 1, baselineOf(onDisk))
 	add("aim: Pebble with 10,000,000 keys against etcd", onDisk, 2, etcd)
+	at("put-rate", fixedRate, report.P99)
+	add("Pebble p99 against dragonboat", onDisk, 1.5, dragonboat)
 	at("idle", oneGroup, report.CPUShare)
 	add("Pebble idle CPU against etcd", onDisk, 1, etcd)
 	at("idle-leases", size(idleLeases), report.CPUShare)

@@ -38,6 +38,8 @@ func TestHeadlineMeasuresItsTargetsInEveryRoundWithinItsTime(t *testing.T) {
 	s := Define(flags, false)
 	require.NoError(t, flags.Parse([]string{"-headline"}))
 	require.NoError(t, s.finish(nil, all))
+	require.Equal(t, steadyWindow, s.plan(s.measured(all), 0)[0].Window)
+	require.NoError(t, s.finish(map[string]bool{"window": true}, all)) // The short form has the same cells.
 	var sum time.Duration
 	for round := range s.Runs {
 		s.Baseline = ""

@@ -26,18 +26,18 @@ const (
 var (
 	loadStep   = report.Point{Label: "load"}
 	reopenStep = report.Point{Label: "reopen"}
-	queryStep  = report.Point{Label: "query"}
 	insertStep = report.Point{Label: "insert"}
+	queryStep  = report.Point{Label: "query"}
 )
 
 func indexedTable() workload {
 	const about = "A table with a unique and a plain index is loaded in transactions of 1,000 rows, and reopened. " +
-		"Then one caller queries 20 rows by the plain index, and then 64 callers insert rows durably. " +
-		"An operation is a loaded row, the reopening, a query or an insert."
+		"At once, 64 callers insert rows durably. Then one caller queries 20 rows by the plain index. " +
+		"An operation is a loaded row, the reopening, an insert or a query."
 	return workload{
 		Workload: describe("indexed", "A table with two indexes", about, report.ByLabel, report.Rate),
 		kinds:    []load.Kind{indexed.Insert, indexed.Query}, shapes: []load.Shape{load.OneNode},
-		points: []report.Point{loadStep, reopenStep, queryStep, insertStep}, long: true, steps: measureIndexed,
+		points: []report.Point{loadStep, reopenStep, insertStep, queryStep}, long: true, steps: measureIndexed,
 	}
 }
 
@@ -89,12 +89,31 @@ func measureIndexed(ctx context.Context, c *cell, cluster load.Cluster) error {
 	if err != nil {
 		return err
 	}
-	phase := load.Phase{Workers: 1, WarmUp: c.WarmUp, Window: c.Window}
-	if err := c.repeatedly(ctx, queryStep, phase, calls{indexed.Query, query}); err != nil {
+	cold := load.Phase{Workers: insertCallers, Window: c.Window}
+	if err := c.repeatedly(ctx, insertStep, cold, calls{indexed.Insert, insert}); err != nil {
 		return err
 	}
-	phase.Workers = insertCallers
-	return c.repeatedly(ctx, insertStep, phase, calls{indexed.Insert, insert})
+	for began := time.Now(); time.Since(began) < c.WarmUp; {
+		if err := query(ctx); err != nil {
+			return stepError{queryStep, err}
+		}
+	}
+	c.awaitRest(cluster)
+	warm := load.Phase{Workers: 1, WarmUp: c.WarmUp, Window: c.Window}
+	return c.repeatedly(ctx, queryStep, warm, calls{indexed.Query, query})
+}
+
+// awaitRest waits until the process has nearly no background work, such as compacting or filling a cache, but for at
+// most 60 warm-ups.
+func (c *cell) awaitRest(cluster load.Cluster) {
+	for i, quiet := 0, 0; i < 120 && quiet < 2; i++ {
+		used := load.Meter(cluster, "")
+		time.Sleep(c.WarmUp / 2)
+		quiet++
+		if cpu := used().CPU; cpu != nil && *cpu > c.WarmUp/20 {
+			quiet = 0
+		}
+	}
 }
 
 func (c *cell) loadUsers(ctx context.Context, table indexed.Table) error {
@@ -134,6 +153,11 @@ func (c *cell) once(p report.Point, cluster load.Cluster, operations uint64, ste
 		return stepError{p, err}
 	}
 	m.Values = map[string]float64{string(report.Duration): m.Window.Seconds() * 1e3}
+	if p == loadStep {
+		if resident, ok := load.ResidentMemory(); ok {
+			m.Values[string(report.Resident)] = float64(resident)
+		}
+	}
 	return c.foundStep(p, m)
 }
 

@@ -52,7 +52,7 @@ func (s *Settings) plan(systems []load.System, round int) []*cell {
 		}
 	}
 	if s.Headline {
-		return headlineCells(out)
+		return s.headlineCells(out)
 	}
 	if s.tables {
 		return tableCells(out)

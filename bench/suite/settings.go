@@ -62,6 +62,8 @@ type Settings struct {
 	// List prints the available choices.
 	List bool
 
+	// steady gives the headline's heavy writes a window in which they reach their steady state.
+	steady bool
 	// queues is like Streams, for the targets of workers.
 	queues bool
 	// speed does the same for the targets with delay, contention, large values and a large store.
@@ -188,6 +190,7 @@ func (s *Settings) finish(flags map[string]bool, systems []load.System) error {
 		setUnless(flags["window"], &s.Window, 15*time.Second) // three backups of continuous archiving
 		setUnless(flags["systems"], &s.Systems, []string{"ledgerkv-pebble"})
 	}
+	s.steady = s.Headline && !flags["window"]
 	if s.Headline || s.queues || s.speed {
 		setUnless(flags["window"], &s.Window, 3*time.Second)
 		setUnless(flags["warm-up"], &s.WarmUp, 500*time.Millisecond)

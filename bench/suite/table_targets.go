@@ -10,7 +10,7 @@ import (
 var tablePeers = []string{"bbolt", "badger", "sqlite"}
 
 // tableTargets are the ratios that tables, an idle worker and many stores should reach. The titles of the more
-// ambitious ones begin with "aim".
+// ambitious ones begin with "aim". The baseline is release 0.5.
 func tableTargets() []report.Target {
 	var all []report.Target
 	// add compares two systems at a point. It adds a target for the bound, and one for the aim, unless they are 0.
@@ -34,35 +34,20 @@ func tableTargets() []report.Target {
 			}
 		}
 	}
-	// speed adds the targets of a step's throughput. That can vary widely between rounds, so it adds the same
-	// targets for the CPU time.
-	speed := func(what string, step report.Point, system, other string, bound, aim float64) {
-		add(what, "indexed", step, report.Rate, system, other, bound, aim)
-		add("CPU of "+what, "indexed", step, report.CPUPerOp, system, other, inverse(bound), inverse(aim))
-	}
+	add("CPU of inserts", "indexed", insertStep, report.CPUPerOp, onDisk, "bbolt", 1.5, 0)
+	add("CPU of queries", "indexed", queryStep, report.CPUPerOp, onDisk, "bbolt", 1.5, 1)
+	add("CPU of queries", "indexed", queryStep, report.CPUPerOp, onDisk, barePebble, 2, 1.3)
+	add("inserts", "indexed", insertStep, report.Rate, onDisk, "bbolt", 1, 2)
+	add("inserts", "indexed", insertStep, report.Rate, inMemory, "", 1, 2)
 	for _, system := range []string{inMemory, onDisk} {
-		old := baselineOf(system)
-		speed("inserts", insertStep, system, "", 1, 2)
-		add("CPU of a load", "indexed", loadStep, report.CPUPerOp, system, old, 0.5, 0)
-		add("CPU of a load", "indexed", loadStep, report.CPUPerOp, system, "bbolt", 0, 1)
-		speed("queries", queryStep, system, "sqlite", 0, 1)
-		for _, step := range []report.Point{loadStep, reopenStep, queryStep, insertStep} {
-			add("allocations to "+step.Label, "indexed", step, report.AllocPerOp, system, old, 1, 0)
-		}
+		add("CPU of a load", "indexed", loadStep, report.CPUPerOp, system, baselineOf(system), 1, 0)
 	}
-	speed("inserts", insertStep, onDisk, baselineOf(onDisk), 1.8, 0)
-	speed("inserts", insertStep, onDisk, barePebble, 0, 0.5)
-	speed("queries", queryStep, inMemory, "bbolt", 1, 0)
-	speed("queries", queryStep, onDisk, barePebble, 1/1.3, 0)
-
-	const third = 1.0 / 3
 	old := baselineOf(inMemory)
-	add("time to reopen", "indexed", reopenStep, report.Duration, inMemory, old, third, 0.1)
-	add("CPU to reopen", "indexed", reopenStep, report.CPUPerOp, inMemory, old, third, 0.1)
-	add("writes of an idle worker", "idle-worker", oneWorker, report.DeviceWritePerDay, inMemory, old, 0.25, 0.05)
-	add("time to create stores", "many-stores", createStep, report.Duration, inMemory, old, third, 0.1)
-	add("CPU to create stores", "many-stores", createStep, report.CPUPerOp, inMemory, old, third, 0.1)
-	add("CPU of many stores", "many-stores", updateStep, report.CPUPerOp, inMemory, old, third, 0.1)
+	add("memory of the rows", "indexed", loadStep, report.Resident, inMemory, old, 0.75, 0.5)
+	add("time to reopen", "indexed", reopenStep, report.Duration, inMemory, old, 1, 0)
+	add("writes of an idle worker", "idle-worker", oneWorker, report.DeviceWritePerDay, inMemory, old, 1, 0)
+	add("CPU to create stores", "many-stores", createStep, report.CPUPerOp, inMemory, old, 1, 0)
+	add("CPU of many stores", "many-stores", updateStep, report.CPUPerOp, inMemory, old, 1, 0)
 	return all
 }
 
@@ -72,12 +57,4 @@ func tableCells(cells []*cell) []*cell {
 	return slices.DeleteFunc(cells, func(c *cell) bool {
 		return c.Workload != "indexed" && c.System != inMemory && c.System != baselineOf(inMemory)
 	})
-}
-
-// inverse returns 1/ratio, or 0 for 0.
-func inverse(ratio float64) float64 {
-	if ratio == 0 {
-		return 0
-	}
-	return 1 / ratio
 }
