@@ -78,8 +78,11 @@ func (c *chain) active() int64 {
 		started, _ := runStart(last(c.Log).File.Name)
 		copied = max(copied, started)
 	}
-	if c.End.Time-copied > int64(copySkew) {
-		return 0 // The copy is no sign of life either: a node that starts over adds its old entries.
+	switch lead := time.Duration(c.End.Time - copied); {
+	case lead <= copySkew:
+		return c.End.Time
+	case lead <= writerSkew:
+		return copied // The entry may have been appended during a slow backup.
 	}
-	return c.End.Time
+	return 0 // The copy is no sign of life either: a node that starts over adds its old entries.
 }
