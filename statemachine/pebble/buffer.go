@@ -22,8 +22,6 @@ type writeBuffer struct {
 
 	// draining is held while a batch is on its way to Pebble, which keeps the batches in order.
 	draining sync.Mutex
-	// demanded counts the callers of drain.
-	demanded atomic.Int32
 	sorter   recordSorter
 	spare    []byte // the memory of the previous records
 	// drained counts the batches that Pebble has. It is the generation of the last one.
@@ -74,12 +72,12 @@ func (e *Engine) commit(writes *pebble.Batch, rev statemachine.Revision, failure
 // drain passes everything that was committed before the call to Pebble. The caller is between enter
 // and leave.
 func (s *Store) drain() error {
-	s.buffer.demanded.Add(1)
-	defer s.buffer.demanded.Add(-1)
+	s.health.waiters.Add(1)
+	defer s.health.waiters.Add(-1)
 	return s.passOn()
 }
 
-// passOn is drain, but takes its time while nobody calls that.
+// passOn drains the buffer. Its sort is paced unless the store has waiters.
 func (s *Store) passOn() error {
 	b := &s.buffer
 	b.draining.Lock()
@@ -109,7 +107,7 @@ func (s *Store) passOn() error {
 }
 
 func (s *Store) applySorted(records []byte) error {
-	s.buffer.sorter.endStep = s.sortPauses()
+	s.buffer.sorter.endStep = newPacer(s.health).endStep
 	repr, err := s.buffer.sorter.batch(records)
 	if err != nil {
 		return err

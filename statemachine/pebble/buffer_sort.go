@@ -16,7 +16,7 @@ type recordSorter struct {
 	// largest is the size of the largest record of the last batch.
 	largest int
 	// endStep, if set, is called after each stepWork of work.
-	endStep func()
+	endStep func() (paused bool)
 	work    int
 }
 

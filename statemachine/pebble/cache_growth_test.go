@@ -18,7 +18,6 @@ func TestAGrowingCacheAgreesWithTheModel(t *testing.T) {
 	r := rand.New(rand.NewPCG(seed, 2))
 	e, model := tinyCacheEngine(t, 16<<10), btree.New()
 	e.store.cache.mostWords = 48 << 10 / 8
-	e.store.idle.limit = 3
 	randomKey := func() []byte { return fmt.Append(nil, r.IntN(4), "/", r.IntN(300)) }
 	for step := range 600 {
 		writeBoth(t, r, seed, randomKey, e, model)

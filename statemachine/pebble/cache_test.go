@@ -23,6 +23,7 @@ import (
 func tinyCacheEngine(t *testing.T, cacheBytes int64) *Engine {
 	s, err := openStore("store", Options{FS: vfs.NewMem(), CacheBytes: 1 << 20, MemTableBytes: 64 << 10})
 	require.NoError(t, err)
+	s.idle.limit = 3
 	t.Cleanup(func() { require.NoError(t, s.Close()) })
 	s.cache = newCache(cacheBytes, newHeads(cacheBytes/8), &s.buffer.drained)
 	e, err := s.Engine(1, 1)

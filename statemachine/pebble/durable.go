@@ -88,6 +88,8 @@ type forced struct {
 // flush flushes all earlier commits. It returns early if the disk is full, the store has failed, or
 // stop is closed.
 func (s *Store) flush(stop <-chan struct{}) error {
+	s.health.waiters.Add(1)
+	defer s.health.waiters.Add(-1)
 	if err := s.drain(); err != nil {
 		return err
 	}

@@ -45,6 +45,8 @@ type health struct {
 	failures      atomic.Int64 // total number of such failures
 	retryingReads atomic.Int64 // writers that wait until they can read
 
+	// waiters counts the calls that wait for a drain, a flush or a compaction.
+	waiters atomic.Int32
 	// searches counts the gets and ranges that have read Pebble.
 	searches atomic.Int64
 
@@ -265,8 +267,11 @@ func (h *health) pause() {
 }
 
 // wait blocks for a moment, or until the store closes.
-func (h *health) wait() {
-	timer := time.NewTimer(h.retry)
+func (h *health) wait() { h.sleep(h.retry) }
+
+// sleep blocks for a time, or until the store closes.
+func (h *health) sleep(d time.Duration) {
+	timer := time.NewTimer(d)
 	defer timer.Stop()
 	select {
 	case <-timer.C:

@@ -92,6 +92,7 @@ func (o Options) withDefaults() Options {
 }
 
 // blockGrowth returns the block cache's part of CacheGrowthBytes. Ranges use only that cache.
+// It is half of what is set aside, because blocks are on the heap and leave as much garbage.
 func (o Options) blockGrowth() int64 { return o.CacheGrowthBytes / 12 }
 
 // tableFiles returns Pebble's share of the files that this process may open. Compactions briefly

@@ -19,7 +19,7 @@ const (
 	compactionCategory vfs.DiskWriteCategory = "pebble-compaction"
 )
 
-// pacer slows one background job down, while commits arrive and are not close to waiting for it.
+// pacer slows one job down, a sort or the writing of a table, while commits arrive.
 type pacer struct {
 	health *health
 	// resumed is when the current step began.
@@ -38,9 +38,10 @@ func newPacer(h *health) *pacer {
 // endStep blocks for the pause after a step, and reports whether there was one.
 func (p *pacer) endStep() (paused bool) {
 	worked := time.Since(p.resumed)
+	// In virtual time, work takes no time. A pause under a mutex would never end there.
 	paused = worked > 0 && p.mayPause()
 	if paused {
-		time.Sleep(min(pauseFactor*worked, maxPause))
+		p.health.sleep(min(pauseFactor*worked, maxPause))
 	}
 	p.resumed = time.Now()
 	return paused
@@ -56,10 +57,13 @@ func (p *pacer) mayPause() bool {
 	return now.Before(p.busyUntil) && !searched && p.health.hasSlack()
 }
 
-// hasSlack reports whether flushes and compactions are far from the point at which commits wait.
+// hasSlack reports whether nobody waits for background work, and commits are far from having to.
 func (h *health) hasSlack() bool {
+	if h.waiters.Load() > 0 || h.failing.Load() || h.isClosing() {
+		return false
+	}
 	flushed := h.flushed.Load()
-	return !h.failing.Load() && h.committed.Load()-flushed < h.stopBytes*2/3 && flushed >= h.awaited.Load() &&
+	return h.committed.Load()-flushed < h.stopBytes*2/3 && flushed >= h.awaited.Load() &&
 		h.sublevels.Load() < h.stopSublevels.Load()/3*2
 }
 
@@ -79,19 +83,9 @@ func (f pacedFile) Write(p []byte) (int, error) {
 	paused := f.pacer.endStep()
 	// A compaction also waits for a sort and its flush, or their shares of the processor would add up.
 	for paused && f.category == compactionCategory && f.pacer.health.isFlushingBatch() && f.pacer.mayPause() {
-		time.Sleep(maxPause)
+		f.pacer.health.sleep(maxPause)
 	}
 	n, err := f.File.Write(p)
 	f.pacer.resumed = time.Now() // Waiting for the disk is no work.
 	return n, err
-}
-
-// sortPauses returns the recordSorter.endStep of a drain that nobody has asked for. It stops pausing once somebody has.
-func (s *Store) sortPauses() func() {
-	p := newPacer(s.health)
-	return func() {
-		if s.buffer.demanded.Load() == 0 {
-			p.endStep()
-		}
-	}
 }

@@ -147,6 +147,8 @@ func (e *Engine) compactTables() error {
 
 // compact compacts a range of keys in every level. The caller is one of s.loops, between enter and leave.
 func (s *Store) compact(first, last []byte) error {
+	s.health.waiters.Add(1)
+	defer s.health.waiters.Add(-1)
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	s.loops.Go(func() {
