@@ -152,7 +152,8 @@ func (c *Client) RaiseFormat(ctx context.Context, group string, to uint32) (uint
 // entryFormat returns the active entry format of the client's store, or 0 if its node doesn't tell.
 func (c *Client) entryFormat(ctx context.Context) (uint32, error) {
 	var s rpc.NodeStatus
-	err := c.do(ctx, c.newRead(Linearizable, rpc.VerbStatus, &rpc.Empty{}, &s))
+	// With the group's name, the request goes to its last known leader.
+	err := c.do(ctx, newRequest(c.opts.Group, rpc.VerbStatus, &rpc.Empty{}, &s))
 	if err != nil && !errors.Is(err, ErrDenied) {
 		return 0, err
 	}
