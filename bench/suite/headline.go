@@ -73,6 +73,9 @@ func inHeadline(workload, system string) bool {
 // steadyWindow is long enough for Pebble to compact, and for dragonboat to take a snapshot.
 const steadyWindow = 20 * time.Second
 
+// steadyWorkloads are those that write enough for that.
+var steadyWorkloads = []string{"put", "txn-10", "put-rate"}
+
 // headlineCells reduces cells to the points of the headline.
 func (s *Settings) headlineCells(cells []*cell) []*cell {
 	return slices.DeleteFunc(cells, func(c *cell) bool {
@@ -82,7 +85,7 @@ func (s *Settings) headlineCells(cells []*cell) []*cell {
 			})
 		})
 		c.BulkFill = true
-		if s.steady && c.writesMuch() {
+		if s.steady && slices.Contains(steadyWorkloads, c.Workload) {
 			c.Window = steadyWindow
 		}
 		return len(c.Points) == 0 || !inHeadline(c.Workload, c.System)

@@ -98,17 +98,21 @@ func measureIndexed(ctx context.Context, c *cell, cluster load.Cluster) error {
 			return stepError{queryStep, err}
 		}
 	}
-	c.awaitRest(cluster)
+	c.awaitRest(ctx, cluster)
 	warm := load.Phase{Workers: 1, WarmUp: c.WarmUp, Window: c.Window}
 	return c.repeatedly(ctx, queryStep, warm, calls{indexed.Query, query})
 }
 
 // awaitRest waits until the process has nearly no background work, such as compacting or filling a cache, but for at
 // most 60 warm-ups.
-func (c *cell) awaitRest(cluster load.Cluster) {
+func (c *cell) awaitRest(ctx context.Context, cluster load.Cluster) {
 	for i, quiet := 0, 0; i < 120 && quiet < 2; i++ {
 		used := load.Meter(cluster, "")
-		time.Sleep(c.WarmUp / 2)
+		select {
+		case <-time.After(c.WarmUp / 2):
+		case <-ctx.Done():
+			return
+		}
 		quiet++
 		if cpu := used().CPU; cpu != nil && *cpu > c.WarmUp/20 {
 			quiet = 0

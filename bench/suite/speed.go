@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/bench/load"
@@ -78,22 +77,18 @@ func measureStore(ctx context.Context, c *cell, p report.Point) (m load.Measure,
 	}
 }
 
-func (c *cell) writesMuch() bool {
-	return slices.Contains([]string{"put", "put-4k", "put-rate", "txn-10", "mix-90-10", "groups"}, c.Workload)
-}
-
 // includeSweeping makes a cell that writes much to Pebble include flushes, compactions and the removal
 // of old versions. It shortens the history, fills that during the warm-up, and doubles the window.
 func (c *cell) includeSweeping() {
 	if c.System != onDisk && c.System != baselineOf(onDisk) {
 		return
 	}
-	switch {
-	case c.writesMuch():
+	switch c.Workload {
+	case "put", "put-4k", "put-rate", "txn-10", "mix-90-10", "groups":
 		c.History = cmp.Or(c.History, c.Window)
 		c.WarmUp = max(c.WarmUp, c.Window)
 		c.Window *= 2
-	case c.Workload == "store-10m": // Filling it has exceeded the history's size limit.
+	case "store-10m": // Filling it has exceeded the history's size limit.
 		c.Window *= 4
 	}
 }

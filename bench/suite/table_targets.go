@@ -36,7 +36,7 @@ func tableTargets() []report.Target {
 	}
 	add("CPU of inserts", "indexed", insertStep, report.CPUPerOp, onDisk, "bbolt", 1.5, 0)
 	add("CPU of queries", "indexed", queryStep, report.CPUPerOp, onDisk, "bbolt", 1.5, 1)
-	add("CPU of queries", "indexed", queryStep, report.CPUPerOp, onDisk, barePebble, 2, 1.3)
+	add("CPU of queries if GOMEMLIMIT is 256 MiB", "indexed", queryStep, report.CPUPerOp, onDisk, barePebble, 2, 1.3)
 	add("inserts", "indexed", insertStep, report.Rate, onDisk, "bbolt", 1, 2)
 	add("inserts", "indexed", insertStep, report.Rate, inMemory, "", 1, 2)
 	for _, system := range []string{inMemory, onDisk} {
