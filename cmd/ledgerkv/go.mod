@@ -5,9 +5,9 @@ go 1.26.0
 require (
 	filippo.io/age v1.3.2
 	github.com/go-logr/logr v1.4.4
-	github.com/ledgerkv/ledgerkv v0.0.0-20270101072118-9197495b495d
-	github.com/ledgerkv/ledgerkv/kv/archive/remote v0.0.0-20270101072154-d42ff1cb3b0f
-	github.com/ledgerkv/ledgerkv/kv/etcd v0.0.0-20270101072153-19460eebe390
+	github.com/ledgerkv/ledgerkv v0.0.0-20270101092736-16a8af37afeb
+	github.com/ledgerkv/ledgerkv/kv/archive/remote v0.0.0-20270101100256-cf3070ba98dd
+	github.com/ledgerkv/ledgerkv/kv/etcd v0.0.0-20270101100255-a83e98ff709e
 	github.com/spf13/cobra v1.10.2
 	github.com/spf13/pflag v1.0.10
 	github.com/stretchr/testify v1.12.1
