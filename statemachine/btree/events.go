@@ -7,8 +7,9 @@ import (
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )
 
-// blockEvents is the number of events in a block of the queue.
-const blockEvents = 64
+// blockEvents is the number of events in a block of the queue. With the allocator's header, 64 would exceed 2 KiB,
+// and take an eighth more.
+const blockEvents = 63
 
 // noEvent is the event number of a version that was restored from at or below a snapshot's
 // compacted revision.
