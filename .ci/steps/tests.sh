@@ -114,7 +114,7 @@ step_upgrade() {
 			go build -C "$tree" -ldflags=-s -o "$tmp/orders-$release" "$orders"
 			tests+='|TestRollback$'
 		fi
-		[ "$release" != "$last_release" ] || tests+='|TestCommandsMatchTheRelease'
+		[ "$release" != "$last_release" ] || tests+='|TestCommandsMatchTheRelease|TestReleasedTools'
 		go_test -tags "$all_tags" ./cmd/ledgerkv -run "$tests" -released "$tmp/ledgerkv-$release" \
 			-released-number "0.$minor" -released-orders "$tmp/orders-$release" -orders "$tmp/orders"
 	done

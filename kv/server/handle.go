@@ -14,6 +14,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/serve/monitor"
 	"github.com/ledgerkv/ledgerkv/internal/serve/service"
 	"github.com/ledgerkv/ledgerkv/internal/store/errcode"
+	"github.com/ledgerkv/ledgerkv/internal/table/tablecatalog"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/node"
@@ -226,6 +227,11 @@ func (h handler) call(
 	case *rpc.SwapArgs:
 		return swap(ctx, r, g.Store, a)
 	case *rpc.TxnArgs:
+		if !call.KnowsCompactTables() {
+			if err := tablecatalog.CheckOlderClient(ctx, g.Store, a.Txn); err != nil {
+				return nil, err
+			}
+		}
 		return txn(ctx, r, g.Store, a)
 	case *rpc.WatchArgs:
 		return nil, h.watch(ctx, r, g, call, a)

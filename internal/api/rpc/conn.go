@@ -137,7 +137,7 @@ func (c *Conn) handshake(reader *wire.Reader) error {
 	}
 	h := hello{
 		MinProtocol: Protocol, MaxProtocol: Protocol, Cluster: c.opts.Cluster, Agent: c.opts.Agent,
-		Token: c.opts.Token, ChecksLineage: c.opts.ChecksLineage,
+		Token: c.opts.Token, ChecksLineage: c.opts.ChecksLineage, KnowsCompactTables: true,
 	}
 	h.Process = ThisProcess()
 	if err := writeFirst(wire.NewWriter(c.conn, helloLimits), kindHello, &h); err != nil {

@@ -10,6 +10,7 @@ func (h *hello) fields(c *codec) {
 	c.string(&h.Token)
 	c.message(&h.Process)
 	c.bool(&h.ChecksLineage)
+	c.bool(&h.KnowsCompactTables)
 }
 
 func (w *Welcome) fields(c *codec) {

@@ -44,6 +44,8 @@ type hello struct {
 	Process Process
 	// ChecksLineage is ConnOptions.ChecksLineage.
 	ChecksLineage bool
+	// KnowsCompactTables is false in release 0.5 and earlier.
+	KnowsCompactTables bool
 }
 
 // Welcome introduces a node.

@@ -38,6 +38,8 @@ type serverConn struct {
 	process     Process
 	// owesLineage is true if the client checks the lineage, and the welcome had none.
 	owesLineage bool
+	// knowsCompactTables is from the hello.
+	knowsCompactTables bool
 	// mayListMembers is true if the client's last request for the members was served, and so was permitted.
 	mayListMembers atomic.Bool
 	// members, if set, is the body of the go-away frame.
@@ -123,6 +125,7 @@ func (c *serverConn) handshake() error {
 	}
 	c.credentials, c.remote = credentialsOf(c.conn, &h), c.conn.RemoteAddr().String()
 	c.process = h.Process.clipped()
+	c.knowsCompactTables = h.KnowsCompactTables
 	w := answerHello(h, c.server.opts.Cluster, c.server.opts.Node)
 	if lineage := c.server.opts.Lineage; lineage != nil {
 		w.Lineage, w.Timeline = lineage()
