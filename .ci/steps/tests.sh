@@ -114,7 +114,8 @@ step_upgrade() {
 			go build -C "$tree" -ldflags=-s -o "$tmp/orders-$release" "$orders"
 			tests+='|TestRollback$'
 		fi
-		[ "$release" != "$last_release" ] || tests+='|TestCommandsMatchTheRelease|TestReleasedTools'
+		[ "$release" != "$last_release" ] || tests+='|TestCommandsMatchTheRelease'
+		((minor < 3 || minor > 5)) || tests+='|TestReleasedTools' # They have undo, but no compact tables.
 		go_test -tags "$all_tags" ./cmd/ledgerkv -run "$tests" -released "$tmp/ledgerkv-$release" \
 			-released-number "0.$minor" -released-orders "$tmp/orders-$release" -orders "$tmp/orders"
 	done

@@ -25,7 +25,7 @@ func TestReleasedToolsLeaveCompactTables(t *testing.T) {
 	requireRefused := func(r result) {
 		t.Helper()
 		require.NotZero(t, r.status)
-		require.Contains(t, r.err, "compact has compact indexes")
+		require.Contains(t, r.err, "compact is a compact table")
 	}
 	compact := table.New[int, article]("compact")
 	legacy := table.NewWith[int, article]("legacy", table.Options{LegacyLayout: true})
@@ -45,6 +45,7 @@ func TestReleasedToolsLeaveCompactTables(t *testing.T) {
 
 	requireRefused(runRelease("undo", "compact/row/", "--revision", before))
 	requireRefused(runRelease("restore", "--overwrite", backup))
+	requireRefused(runRelease("put", "compact/row/2", "as for a row that fits no transaction"))
 	require.Regexp(t, `^ink\t1\t.*"ink".*\n$`, s.good("table", "rows", "compact", "--index", "name"))
 
 	for _, prefix := range []string{"legacy/row/", "own/"} {

@@ -14,7 +14,6 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/serve/monitor"
 	"github.com/ledgerkv/ledgerkv/internal/serve/service"
 	"github.com/ledgerkv/ledgerkv/internal/store/errcode"
-	"github.com/ledgerkv/ledgerkv/internal/table/tablecatalog"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/node"
@@ -50,6 +49,11 @@ func (h handler) Handle(ctx context.Context, call *rpc.Call) (rpc.Message, error
 		}
 		if g.Replica != nil {
 			call.ServedBy(uint64(g.Replica.ID()))
+		}
+		if !call.KnowsCompactTables() {
+			if err := h.protectCompactTables(ctx, r, g, args); err != nil {
+				return nil, err
+			}
 		}
 		return h.call(ctx, r, g, call, args)
 	})
@@ -227,11 +231,6 @@ func (h handler) call(
 	case *rpc.SwapArgs:
 		return swap(ctx, r, g.Store, a)
 	case *rpc.TxnArgs:
-		if !call.KnowsCompactTables() {
-			if err := tablecatalog.CheckOlderClient(ctx, g.Store, a.Txn); err != nil {
-				return nil, err
-			}
-		}
 		return txn(ctx, r, g.Store, a)
 	case *rpc.WatchArgs:
 		return nil, h.watch(ctx, r, g, call, a)
