@@ -1,4 +1,5 @@
 # Sourced by the scripts that run checks, from the root of the checkout.
+. .ci/flags.sh
 . .ci/origin.sh
 
 # The released commits, from 0.1 on. Every later commit has to support their API and their data.
@@ -9,18 +10,6 @@ last_release=${releases[${#releases[@]} - 1]}
 # nothing that depends on the system.
 portable=(./raft ./ledger/... ./snapshot/... ./statemachine/... ./node/... ./kv/... ./client/... ./secure/...
 	./internal/base/clock ./internal/base/fs/... ./internal/base/listen)
-
-# Stamping binaries with the commit needs a repository that git trusts, which a CI checkout may not be.
-# The steps vet and modules run all of go vet, so go test need not run a part of it again.
-export GOFLAGS="${GOFLAGS:-} -buildvcs=false -vet=off"
-
-# Releases are built without cgo, so that is the build to check.
-export CGO_ENABLED=0
-
-# Compiling takes most of the time. It takes about a third less without debug information, and with
-# fewer garbage collections.
-GOFLAGS+=" -gcflags=all=-dwarf=false"
-export GOGC=400
 
 cache=${XDG_CACHE_HOME:-$HOME/.cache}/ledgerkv
 
