@@ -28,7 +28,7 @@ type Options struct {
 	Encrypt func(plain []byte) ([]byte, error)
 	// KeyID is a name for the encryption key that Encrypt uses. The name is stored unencrypted.
 	// When KeyID changes or encryption is turned on, the next backup is a full one. Restoring that
-	// backup needs only the new key.
+	// backup needs only the new key. Until it is complete, the latest state needs both keys.
 	KeyID string
 	// Decrypt reverses Encrypt. It is called from several goroutines.
 	Decrypt func(stored []byte) ([]byte, error)

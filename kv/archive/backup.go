@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -23,9 +24,9 @@ type BackupOptions struct {
 	// last snapshot, and must also reach a threshold. The threshold is 1 GiB in the first hour
 	// after the last snapshot, and 64 MiB afterwards.
 	SnapshotEvery time.Duration
-	// Interval is roughly how often an incremental backup archives new log entries while it is
-	// copying a snapshot. Set it to keep the archived logs up to date during a long copy. By
-	// default, the backup archives log entries only before and after it copies the snapshot.
+	// Interval is roughly how often Backup archives new log entries while it copies a snapshot or a whole
+	// group. Set it to keep the archived logs up to date during a long copy. By default, Backup archives log
+	// entries only before and after the copy.
 	Interval time.Duration
 	// AllowUnconfirmed lets Backup copy a replica's data even if a majority of the voters cannot
 	// confirm that the data is up to date; see Cluster.Unconfirmed. A backup of such data is always
@@ -92,11 +93,12 @@ const maxRun = 24 * time.Hour
 // Without a quorum, neither does an unreadable group that was created at run time.
 func (a *Archive) Backup(ctx context.Context, source Source, opts BackupOptions) (Result, error) {
 	b := &backup{Archive: a, BackupOptions: opts, source: source, meter: a.newMeter(0)}
+	b.copies = map[Group]*copiedSnapshot{}
 	var checkErr error
 	if !opts.SkipCheck {
 		b.checked, checkErr = a.check(ctx)
 	}
-	result, due, err := b.update(ctx, nil)
+	result, due, err := b.update(ctx)
 	// The update has dealt with a lost manifest.
 	if len(result.Groups) > 0 && checkErr != nil && !errors.Is(checkErr, ErrEmpty) && !isDamage(checkErr) {
 		err = errors.Join(err, fmt.Errorf("looking for lost files: %w", checkErr))
@@ -104,10 +106,8 @@ func (a *Archive) Backup(ctx context.Context, source Source, opts BackupOptions)
 	for _, finding := range b.checked.findings() {
 		result.Damage = append(result.Damage, finding.Error())
 	}
-	for _, g := range due {
-		if snapshotErr := b.addSnapshot(ctx, g, &result); snapshotErr != nil {
-			err = errors.Join(err, fmt.Errorf("group %q: %w", g.Name, snapshotErr))
-		}
+	if copyErr := b.copyDue(ctx, due, &result); copyErr != nil {
+		err = errors.Join(err, copyErr)
 	}
 	result.Bytes = b.meter.Done
 	return result, err
@@ -119,15 +119,15 @@ type backup struct {
 	BackupOptions
 	source Source
 	meter  *meter
-	// timeline is the source's at the last update.
-	timeline uint64
-	checked  checker
-}
-
-// dueCopy is a group that needs a new snapshot or, if renew is set, a new chain.
-type dueCopy struct {
-	GroupState
-	renew bool
+	// timeline is the source's. It is valid once described is set.
+	timeline  uint64
+	described bool
+	checked   checker
+	// copies are those that no update has added to the manifest yet.
+	copies map[Group]*copiedSnapshot
+	// began is when the current update began, and goals are the groups as it has first seen them.
+	began time.Time
+	goals map[Group]GroupState
 }
 
 // withoutNotHeld removes the errors that each update of a call would repeat.
@@ -142,18 +142,22 @@ func withoutNotHeld(err error) (rest error) {
 	return rest
 }
 
-// update brings the logs up to date, and adds a copied snapshot if there is one. It returns the groups
-// for which a new snapshot is due.
-func (b *backup) update(ctx context.Context, copied *copiedSnapshot) (Result, []dueCopy, error) {
+// update brings the logs up to date, and adds the finished copies. It returns the copies that are due.
+func (b *backup) update(ctx context.Context) (Result, []dueCopy, error) {
 	l, err := b.loadOrReplace(ctx) // before Describe, so that the source is at least as far as the archive
+	b.began = time.Now()
+	b.goals = map[Group]GroupState{}
 	for attempt := 1; err == nil; attempt++ {
-		r := &run{backup: b, writer: b.newWriter(b.meter), copied: copied}
+		r := b.newRun(nil)
 		switch result, err := r.attempt(ctx, &l); {
 		case len(result.Groups) == 0:
 			return result, nil, err
 		case len(r.concurrent) == 0:
+			maps.DeleteFunc(b.copies, func(g Group, _ *copiedSnapshot) bool {
+				return slices.ContainsFunc(result.Groups, resultOf(g.Name))
+			})
 			return result, r.due, err
-		case attempt == maxAttempts:
+		case attempt == maxMerges, attempt == maxAttempts && result.Unconfirmed: // The latter copies all again.
 			return Result{}, nil, ErrConflict
 		}
 		l, err = b.loadConcurrent(ctx, l.manifest, r.concurrent)
@@ -161,56 +165,14 @@ func (b *backup) update(ctx context.Context, copied *copiedSnapshot) (Result, []
 	return Result{}, nil, err
 }
 
-// addSnapshot copies a snapshot for a group's last chain, or a new chain. That can take long, so it happens
-// outside an update, and the logs are kept up to date meanwhile.
-func (b *backup) addSnapshot(ctx context.Context, g dueCopy, result *Result) error {
-	b.Full = false
-	update := func(copied *copiedSnapshot) error {
-		next, _, err := b.update(ctx, copied)
-		for _, now := range next.Groups {
-			i := slices.IndexFunc(result.Groups, func(before GroupResult) bool { return before.Name == now.Name })
-			if i >= 0 {
-				before := result.Groups[i]
-				now.Full, now.Gap = now.Full || before.Full, now.Gap || before.Gap
-				result.Groups[i] = now
-			}
-		}
-		err = withoutNotHeld(err)
-		if err == nil {
-			result.Time = next.Time
-		}
-		return err
-	}
-	s, err := b.source.Snapshot(ctx, g.Name)
-	if err != nil {
-		return fmt.Errorf("taking a snapshot: %w", err)
-	}
-	if s.Close != nil {
-		defer s.Close()
-	}
-	updated, timeline := time.Now(), b.timeline
-	outside := &run{backup: b, writer: b.newWriter(b.meter)}
-	outside.writer.between = func() {
-		if b.Interval > 0 && time.Since(updated) >= b.Interval {
-			updated = time.Now()
-			_ = update(nil) // the final update reports a persistent error
-			b.meter.Group = g.Name
-		}
-	}
-	copied, err := outside.copyState(ctx, g.GroupState, s, g.renew)
-	if err != nil {
-		return err
-	}
-	copied.timeline = timeline
-	return update(copied)
-}
-
 // run is one attempt of an update.
 type run struct {
 	*backup
 	writer *writer
-	copied *copiedSnapshot
 	due    []dueCopy
+	// first is set if the run begins a series. made are the copies that it has made for that.
+	first bool
+	made  []*copiedSnapshot
 	// asOf is Cluster.AsOf.
 	asOf time.Time
 	// concurrent are the manifests that other writers stored during the attempt.
@@ -220,7 +182,7 @@ type run struct {
 // until returns the time up to which the run copies all acknowledged writes.
 func (r *run) until() time.Time {
 	if r.asOf.IsZero() {
-		return r.writer.started
+		return r.began
 	}
 	return r.asOf
 }
@@ -236,9 +198,11 @@ func (r *run) attempt(ctx context.Context, l *loaded) (Result, error) {
 	if cluster.Unconfirmed && !r.AllowUnconfirmed {
 		return Result{}, ErrNoMajority
 	}
-	if r.timeline = cluster.Timeline; r.copied != nil && r.copied.timeline != r.timeline {
+	if r.described && r.timeline != cluster.Timeline {
 		return Result{}, errors.New("archive: the cluster was restored or recovered during the backup")
 	}
+	r.timeline = cluster.Timeline
+	r.described = true
 	if len(cluster.Groups) == 0 {
 		return Result{}, errors.New("archive: the cluster has no groups")
 	}
@@ -255,12 +219,12 @@ func (r *run) attempt(ctx context.Context, l *loaded) (Result, error) {
 	}
 	groups, failed := r.copyGroups(ctx, l.seriesFor(cluster), cluster)
 	if len(groups) == 0 {
-		r.writer.discard(ctx, 0)
+		r.discard(ctx)
 		return Result{}, failed
 	}
 	began := r.writer.started.UnixNano()
-	if r.copied != nil {
-		began = r.copied.point.Taken
+	for _, copied := range r.copies {
+		began = min(began, copied.point.Taken)
 	}
 	if time.Since(time.Unix(0, began)) > maxRun { // by the wall clock, as Prune judges it
 		return Result{}, fmt.Errorf("archive: the backup took more than %v, and is discarded", maxRun)
@@ -284,6 +248,15 @@ func (r *run) attempt(ctx context.Context, l *loaded) (Result, error) {
 	return result, failed
 }
 
+// discard removes the files of a run that stores no manifest.
+func (r *run) discard(ctx context.Context) {
+	r.writer.discard(ctx)
+	for _, copied := range r.made {
+		copied.writer.discard(ctx)
+		delete(r.copies, copied.group)
+	}
+}
+
 // seriesFor makes a cluster the owner, and returns the series that it continues.
 func (m *manifest) seriesFor(c Cluster) *series {
 	for _, s := range m.Series {
@@ -303,21 +276,29 @@ func (m *manifest) seriesFor(c Cluster) *series {
 
 // copyGroups returns no results if the series must not be recorded.
 func (r *run) copyGroups(ctx context.Context, s *series, c Cluster) (results []GroupResult, failed error) {
-	first := len(s.Groups) == 0
+	r.first = len(s.Groups) == 0
+	if c.Unconfirmed { // Its entries may be replaced, so it shares nothing with other runs.
+		clear(r.copies)
+		clear(r.goals)
+		defer clear(r.copies)
+		defer clear(r.goals)
+		r.began = r.writer.started
+	}
 	for _, state := range c.Groups {
 		r.meter.Group = state.Name
 		result, err := r.copyGroup(ctx, s, state)
 		if err == nil {
-			g := s.group(state.ID)
-			g.Writer = cmp.Or(c.Writer, g.Writer)
-			g.Placement = cmp.Or(state.Placement, g.Placement)
+			if g := s.group(state.ID); g != nil {
+				g.Writer = cmp.Or(c.Writer, g.Writer)
+				g.Placement = cmp.Or(state.Placement, g.Placement)
+			}
 			results = append(results, result)
 			continue
 		}
 		failed = errors.Join(failed, fmt.Errorf("group %q: %w", state.Name, err))
 		// The survivors of a cluster may have no replica of a placed group.
 		absent := errors.Is(err, ErrNotHeld) || c.Unconfirmed && state.Placement != nil && state.Err != nil
-		if first && !absent || ctx.Err() != nil || errors.Is(err, ErrOtherCluster) {
+		if (r.first && !absent) || ctx.Err() != nil || errors.Is(err, ErrOtherCluster) {
 			return nil, failed
 		}
 	}

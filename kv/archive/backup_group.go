@@ -27,59 +27,99 @@ func trimmed(err error) bool {
 	return ok
 }
 
-// copyGroup extends the group's last chain, or starts a new one. The history stays valid after an error.
+// copyGroup extends the group's last chain. It adds the group's finished copy, or notes that one is due. The history
+// stays valid after an error.
 func (r *run) copyGroup(ctx context.Context, s *series, state GroupState) (result GroupResult, err error) {
-	if state.Err != nil {
+	g := s.group(state.ID)
+	switch {
+	case state.Err != nil:
 		return result, state.Err
-	}
-	if state.SegmentSize == 0 {
+	case state.SegmentSize == 0:
 		return result, errors.New("the source did not name its segment size")
-	}
-	g, known := s.group(state.ID), true
-	if g == nil {
-		g, known = &groupHistory{Group: state.Group, AbsentAt: s.absentAt(state, r.writer.started)}, false
-	} else if g.Group != state.Group {
+	case g == nil:
+		return r.addGroup(ctx, s, r.goal(state, new(chain)))
+	case g.Group != state.Group:
 		return result, fmt.Errorf("%w: the group is %+v in the archive and %+v in this cluster",
 			ErrOtherCluster, g.Group, state.Group)
 	}
-	result = GroupResult{Name: state.Name, Full: !known || r.Full || g.Key != r.opts.key()}
-	if known {
-		if c := last(g.Chains); !r.asOf.IsZero() && state.Commit < c.End.Index { // Another node was further.
-			return GroupResult{Name: state.Name, Index: c.End.Index, Revision: c.Revision}, nil
-		}
-		r.checked.mark(g)
-		result.Full = result.Full || last(g.Chains).Damaged
-		// Even a full backup extends the last chain, so that it leaves no gap.
-		err = r.extendChain(ctx, last(g.Chains), state)
-		if result.Gap = trimmed(err); err != nil && !result.Gap {
-			return result, err
-		}
+	c := last(g.Chains)
+	if !r.asOf.IsZero() && state.Commit < c.End.Index { // Another node was further.
+		return g.result(false, false), nil
 	}
-	if result.Full = result.Full || result.Gap; result.Full {
-		open := r.source.Snapshot
-		// Beginning as early as possible keeps the time since a group's creation restorable.
-		if source, ok := r.source.(retainingSource); ok && !known && state.Placement != nil && s.Until != 0 {
-			open = source.OldestSnapshot
-		}
-		c, err := r.newChain(ctx, state, open)
-		if err != nil {
-			return result, err
-		}
-		if known && !result.Gap {
-			g.continueWith(c)
-		} else {
-			g.Chains = append(g.Chains, c)
-		}
-		g.Key = r.opts.key()
-	} else if err := r.refresh(ctx, g, state); err != nil {
+	state = r.goal(state, c)
+	r.checked.mark(g)
+	if g.Key != r.opts.key() {
+		g.Key = "" // The chain is about to need two keys, so a return to the old one needs a full copy too.
+	}
+	// The copy goes first, because it is further behind, and a source may trim what precedes a read.
+	renewed, renewErr := r.copiedChain(ctx, state)
+	err = r.extendChain(ctx, c, state)
+	gap := trimmed(err)
+	required := r.Full || gap || c.Damaged || g.Key != r.opts.key()
+	switch copied := r.copies[state.Group]; {
+	case err != nil && !gap:
 		return result, err
+	case renewErr != nil:
+		return result, renewErr
+	case renewed != nil:
+		g.continueWith(renewed, gap)
+		g.Key = r.opts.key()
+		return g.result(required || copied.required, gap), nil
+	case required:
+		r.due = append(r.due, dueCopy{GroupState: state, withLog: true, required: true})
+	case copied != nil:
+		return g.result(false, false), c.addCheckpoint(copied)
+	case r.asOf.IsZero() && (r.renewalDue(c) || r.snapshotDue(c)):
+		r.due = append(r.due, dueCopy{GroupState: state, withLog: r.renewalDue(c)})
 	}
-	if !known {
-		g.Placement = state.Placement
-		s.add(g)
+	return g.result(false, gap), nil
+}
+
+func (g *groupHistory) result(full, gap bool) GroupResult {
+	c := last(g.Chains)
+	return GroupResult{Name: g.Name, Index: c.End.Index, Revision: c.Revision, Full: full, Gap: gap}
+}
+
+// goal returns how far to copy a group whose archived log is c. After a conflict, that is no further than the update
+// must go, so that the next attempt is short enough to fit between those of a busy writer.
+func (r *run) goal(state GroupState, c *chain) GroupState {
+	first, repeated := r.goals[state.Group]
+	if !repeated {
+		r.goals[state.Group] = state
+	} else if commit := max(first.Commit, c.End.Index); commit < state.Commit {
+		state.Commit = commit
+		state.Revision = max(first.Revision, c.Revision)
 	}
-	result.Index, result.Revision = last(g.Chains).End.Index, last(g.Chains).Revision
-	return result, nil
+	return state
+}
+
+// addGroup is copyGroup for a group that a series does not have yet.
+func (r *run) addGroup(ctx context.Context, s *series, state GroupState) (GroupResult, error) {
+	if copied := r.copies[state.Group]; copied == nil || copied.chain == nil {
+		// Beginning as early as possible keeps the time since a group's creation restorable.
+		due := dueCopy{GroupState: state, withLog: true, required: true, oldest: state.Placement != nil && s.Until != 0}
+		if !r.first {
+			r.due = append(r.due, due)
+			return GroupResult{Name: state.Name}, nil
+		}
+		// A new series gets all groups at once, and has no log to keep up to date until then.
+		release, err := r.copy(ctx, due, nil)
+		release()
+		if err != nil {
+			return GroupResult{}, err
+		}
+		r.made = append(r.made, r.copies[state.Group])
+	}
+	c, err := r.copiedChain(ctx, state)
+	if err != nil {
+		return GroupResult{}, err
+	}
+	g := &groupHistory{
+		Group: state.Group, Placement: state.Placement, AbsentAt: s.absentAt(state, r.writer.started),
+		Key: r.opts.key(), Chains: []*chain{c},
+	}
+	s.add(g)
+	return g.result(true, false), nil
 }
 
 func (r *run) extendChain(ctx context.Context, c *chain, state GroupState) error {
@@ -93,21 +133,6 @@ func (r *run) extendChain(ctx context.Context, c *chain, state GroupState) error
 	return nil
 }
 
-// refresh adds what was copied for a group outside the run, or notes that such a copy is due.
-func (r *run) refresh(ctx context.Context, g *groupHistory, state GroupState) error {
-	c := last(g.Chains)
-	copied := r.copied != nil && r.copied.group == state.Group
-	switch {
-	case copied && r.copied.chain != nil:
-		return r.addRenewed(ctx, g, state)
-	case copied:
-		return c.addCheckpoint(r.copied)
-	case r.asOf.IsZero() && (r.renewalDue(c) || r.snapshotDue(c)):
-		r.due = append(r.due, dueCopy{state, r.renewalDue(c)})
-	}
-	return nil
-}
-
 func (r *run) snapshotDue(c *chain) bool {
 	previous := last(c.Checkpoints)
 	grown, age := int64(c.End.Position-previous.End), r.writer.started.Sub(time.Unix(0, previous.Taken))
@@ -115,57 +140,6 @@ func (r *run) snapshotDue(c *chain) bool {
 		return true
 	}
 	return grown >= max(previous.Bytes, snapshotAfterBytes) && (age >= snapshotPause || grown >= snapshotAnyTimeBytes)
-}
-
-// retainingSource is a Source that can also provide the earliest state that its log continues.
-type retainingSource interface {
-	OldestSnapshot(ctx context.Context, group string) (*Snapshot, error)
-}
-
-type snapshotFunc func(ctx context.Context, group string) (*Snapshot, error)
-
-func (r *run) newChain(ctx context.Context, state GroupState, open snapshotFunc) (c *chain, err error) {
-	for range maxAttempts {
-		if c, err = r.copyChain(ctx, state, open); !trimmed(err) {
-			return c, err
-		}
-		open = r.source.Snapshot
-	}
-	return nil, fmt.Errorf("the log is trimmed faster than it can be copied: %w", err)
-}
-
-func (r *run) copyChain(ctx context.Context, state GroupState, open snapshotFunc) (*chain, error) {
-	s, err := open(ctx, state.Name)
-	if err != nil {
-		return nil, fmt.Errorf("taking a snapshot: %w", err)
-	}
-	if s.Close != nil {
-		defer s.Close()
-	}
-	copied, err := r.copyState(ctx, state, s, true)
-	if err != nil {
-		return nil, err
-	}
-	c := copied.chain
-	c.Until = max(c.Until, r.until().UnixNano())
-	return c, nil
-}
-
-// copyState copies a snapshot, and optionally the log that makes it a chain. A failure leaves no files.
-func (r *run) copyState(ctx context.Context, state GroupState, s *Snapshot, withLog bool) (*copiedSnapshot, error) {
-	before := len(r.writer.stored)
-	copied, err := r.writer.copySnapshot(ctx, state.Group, s)
-	if err == nil && withLog {
-		copied.chain = &chain{End: baseOf(s.LogBase).tip}
-		err = r.copyLog(ctx, copied.chain, state, max(s.Base.ID.Index, state.Commit), max(s.Revision, state.Revision))
-		if err == nil {
-			err = copied.chain.addCheckpoint(copied)
-		}
-	}
-	if err != nil {
-		r.writer.discard(ctx, before)
-	}
-	return copied, err
 }
 
 // copyLog extends a chain to exactly the entry until, at which a store has the given revision.

@@ -2,6 +2,7 @@ package archive
 
 import (
 	"context"
+	"slices"
 	"time"
 )
 
@@ -25,19 +26,27 @@ func (r *run) renewalDue(c *chain) bool {
 	return r.RenewAfter > 0 && r.writer.started.Sub(time.Unix(0, c.oldest())) >= r.RenewAfter
 }
 
-// addRenewed lets a chain that was copied outside the run catch up with a group's last one, and appends it.
-func (r *run) addRenewed(ctx context.Context, g *groupHistory, state GroupState) error {
-	c := r.copied.chain.clone() // The run may be repeated.
-	if err := r.extendChain(ctx, c, state); err != nil {
-		return err
+// copiedChain brings the chain that was copied for a group up to date. It returns nil if there is none.
+func (r *run) copiedChain(ctx context.Context, state GroupState) (*chain, error) {
+	copied := r.copies[state.Group]
+	if copied == nil || copied.chain == nil {
+		return nil, nil
 	}
-	g.continueWith(c)
-	return nil
+	// The copy keeps these files even if r fails, so they are not r's to discard.
+	if err := r.newRun(nil).copyLog(ctx, copied.chain, state, state.Commit, state.Revision); err != nil {
+		return nil, err
+	}
+	c := copied.chain.clone()
+	c.Until = max(c.Until, r.until().UnixNano())
+	return c, nil
 }
 
-// continueWith appends a chain that overlaps the last one.
-func (g *groupHistory) continueWith(c *chain) {
-	if g.Kind == Log { // at earlier times, it may have had more entries
+// continueWith appends a chain, which overlaps the last one unless there is a gap.
+func (g *groupHistory) continueWith(c *chain, gap bool) {
+	if slices.ContainsFunc(g.Chains, func(x *chain) bool { return x.Checkpoints[0].File == c.Checkpoints[0].File }) {
+		return // Another writer has built on an earlier attempt.
+	}
+	if g.Kind == Log && !gap { // at earlier times, it may have had more entries
 		c.Checkpoints[0].From = max(c.Checkpoints[0].From, last(g.Chains).End.Time)
 	}
 	g.Chains = append(g.Chains, c)

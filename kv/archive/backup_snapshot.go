@@ -12,14 +12,16 @@ import (
 
 // copiedSnapshot is a snapshot whose files are stored, and which no manifest names yet.
 type copiedSnapshot struct {
-	group    Group
-	point    checkpoint
-	end      tip
-	timeline uint64
+	group  Group
+	point  checkpoint
+	end    tip
+	writer *writer
 	// logTime is the time of the entry after which the snapshot needs the log.
 	logTime int64
 	// chain is set if that log was copied as well.
 	chain *chain
+	// required is dueCopy.required.
+	required bool
 }
 
 // copySnapshot stores a snapshot's files.
@@ -44,7 +46,7 @@ func (w *writer) copySnapshot(ctx context.Context, g Group, s *Snapshot) (*copie
 	if err == nil {
 		point.File, err = w.writeIndex(ctx, index)
 	}
-	return &copiedSnapshot{group: g, point: point, end: index.Base.tip, logTime: s.LogBase.LogTime}, err
+	return &copiedSnapshot{group: g, point: point, end: index.Base.tip, writer: w, logTime: s.LogBase.LogTime}, err
 }
 
 // packChunks passes the content of each file to store: chunks, each after its length. A snapshot has

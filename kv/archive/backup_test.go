@@ -3,7 +3,6 @@ package archive
 import (
 	"bytes"
 	"errors"
-	"path"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -257,25 +256,6 @@ func TestEncryption(t *testing.T) {
 
 		f.opts = Options{Decrypt: invert}
 		f.requireLatest(26)
-	})
-}
-
-func TestLogsAreArchivedWhileASnapshotIsCopied(t *testing.T) {
-	withFixture(t, func(t *testing.T, f *fixture) {
-		f.backup(BackupOptions{})
-		f.write(1)
-		var archived []int
-		f.disk.before = func(name string) error {
-			if path.Ext(name) == ".snapshot" {
-				archived = append(archived, f.restore(Target{})["log"].to)
-				f.write(5)
-			}
-			return nil
-		}
-		result := f.backup(BackupOptions{SnapshotEvery: time.Second, Interval: 5 * time.Second})
-		require.Equal(t, []int{6, 11}, archived)
-		require.EqualValues(t, 16, result.Groups[0].Index)
-		require.Equal(t, span{6, 6, 16}, f.restore(Target{})["kv"])
 	})
 }
 

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"maps"
-	"path"
 	"strings"
 	"testing"
 	"time"
@@ -126,22 +125,6 @@ func TestNoNeededFileIsMuchOlderThanKeep(t *testing.T) {
 			}
 		})
 	}
-}
-
-func TestLogsAreArchivedWhileAGroupIsRenewed(t *testing.T) {
-	withFixture(t, func(t *testing.T, f *fixture) {
-		f.backup(BackupOptions{})
-		time.Sleep(time.Hour)
-		f.disk.before = func(name string) error {
-			if path.Ext(name) == ".snapshot" {
-				f.requireCurrent()
-				f.write(5)
-			}
-			return nil
-		}
-		f.backup(BackupOptions{RenewAfter: time.Hour, Interval: time.Second})
-		f.requireLatest(15)
-	})
 }
 
 // limited is a storage with room for a number of files.

@@ -197,14 +197,14 @@ type writer struct {
 	meter *meter
 	// stored are the names of the files that were written.
 	stored []string
-	// between, if set, is called after each snapshot or log file.
-	between func()
+	// store is Archive.put, or a function that calls it.
+	store func(ctx context.Context, name string, data []byte) error
 }
 
 func (a *Archive) newWriter(meter *meter) *writer {
 	now := time.Now()
 	return &writer{
-		Archive: a, started: now, meter: meter,
+		Archive: a, started: now, meter: meter, store: a.put,
 		run: fmt.Sprintf("%016x-%08x", max(now.UnixNano(), 0), rand.Uint32()),
 	}
 }
@@ -228,26 +228,23 @@ func (w *writer) write(ctx context.Context, kind string, data []byte) (f file, e
 		}
 	}
 	f.Size, f.SHA256 = int64(len(data)), checksum(data)
-	if err := w.put(ctx, f.Name, data); err != nil {
+	if err := w.store(ctx, f.Name, data); err != nil {
 		return f, err
 	}
 	w.stored = append(w.stored, f.Name)
 	w.meter.add(f.Size)
-	if w.between != nil && kind != "index" {
-		w.between()
-	}
 	return f, nil
 }
 
-// discard removes all but the first files of the run, so that failed attempts don't fill the storage.
+// discard removes the files of the run, so that failed attempts don't fill the storage.
 // No manifest may list them.
-func (w *writer) discard(ctx context.Context, keep int) {
-	for _, name := range w.stored[keep:] {
+func (w *writer) discard(ctx context.Context) {
+	for _, name := range w.stored {
 		if w.storage.Delete(ctx, name) != nil {
 			break // Prune removes the rest.
 		}
 	}
-	w.stored = w.stored[:keep]
+	w.stored = nil
 }
 
 func (w *writer) writeIndex(ctx context.Context, index any) (file, error) {
