@@ -147,21 +147,28 @@ func (b *backup) update(ctx context.Context) (Result, []dueCopy, error) {
 	l, err := b.loadOrReplace(ctx) // before Describe, so that the source is at least as far as the archive
 	b.began = time.Now()
 	b.goals = map[Group]GroupState{}
-	for attempt := 1; err == nil; attempt++ {
+	var lost []string
+	for err == nil {
 		r := b.newRun(nil)
-		switch result, err := r.attempt(ctx, &l); {
-		case len(result.Groups) == 0:
-			return result, nil, err
-		case len(r.concurrent) == 0:
+		var result Result
+		if result, err = r.attempt(ctx, &l); len(result.Groups) == 0 {
+			break
+		}
+		if len(r.concurrent) == 0 {
 			maps.DeleteFunc(b.copies, func(g Group, _ *copiedSnapshot) bool {
 				return slices.ContainsFunc(result.Groups, resultOf(g.Name))
 			})
 			return result, r.due, err
-		case attempt == maxMerges, attempt == maxAttempts && result.Unconfirmed: // The latter copies all again.
-			return Result{}, nil, ErrConflict
+		}
+		lost = append(lost, r.writer.run)
+		// Without a majority, each attempt copies everything.
+		if len(lost) == maxMerges || (result.Unconfirmed && len(lost) >= maxAttempts) {
+			err = ErrConflict
+			break
 		}
 		l, err = b.loadConcurrent(ctx, l.manifest, r.concurrent)
 	}
+	b.withdraw(ctx, lost)
 	return Result{}, nil, err
 }
 

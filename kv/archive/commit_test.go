@@ -1,0 +1,45 @@
+package archive
+
+import (
+	"context"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+)
+
+func TestARefusedWriterDoesNotHideTheWinnersBackup(t *testing.T) {
+	for _, prunes := range []bool{true, false} {
+		withFixture(t, func(t *testing.T, f *fixture) {
+			f.history(2)
+			successor := *f
+			successor.cluster = Cluster{Name: "orders", Timeline: 5, Lineage: []string{"b", "a"}}
+			// The successor begins first, so its manifest has the lower name. It also commits first.
+			successor.Archive = &Archive{storage: slowManifests{f.disk, 2 * time.Second}, partBytes: 300, pageParts: 3}
+			go successor.backup(BackupOptions{TakeOver: true})
+			time.Sleep(time.Second)
+			f.storage = slowManifests{f.disk, 2 * time.Second}
+			var err error
+			if prunes {
+				_, err = f.PruneAs(t.Context(), "a", 0)
+			} else {
+				_, err = f.Backup(t.Context(), f, BackupOptions{})
+			}
+			require.ErrorIs(t, err, ErrOtherCluster)
+			require.Equal(t, successor.cluster.Lineage, f.catalog().Lineage)
+		})
+	}
+}
+
+type slowManifests struct {
+	*memory
+	delay time.Duration
+}
+
+func (s slowManifests) Put(ctx context.Context, name string, data []byte) error {
+	if strings.HasPrefix(name, manifestDir) {
+		time.Sleep(s.delay)
+	}
+	return s.memory.Put(ctx, name, data)
+}
