@@ -144,24 +144,34 @@ func (r *run) snapshotDue(c *chain) bool {
 
 // copyLog extends a chain to exactly the entry until, at which a store has the given revision.
 func (r *run) copyLog(ctx context.Context, c *chain, state GroupState, until raft.Index, revision int64) error {
-	var pack []byte
-	for end := c.End; end.Index < until; {
-		records, err := fetch(ctx, r.source, state.Group, end, min(requestBytes, r.partBytes))
+	var buffer []byte
+	for c.End.Index < until {
+		pack, end, err := r.readPart(ctx, state.Group, buffer, c.End, until)
 		if err != nil {
 			return err
 		}
-		for i := range records[:min(uint64(len(records)), uint64(until-end.Index))] {
-			pack, end = appendToFile(pack, records[i].Raw, r.partBytes), tipOf(&records[i])
+		if err := r.addPart(ctx, state.Group, c, end, pack); err != nil {
+			return err
 		}
-		if len(pack) >= r.partBytes || end.Index == until {
-			if err := r.addPart(ctx, c, end, pack); err != nil {
-				return err
-			}
-			pack = pack[:0]
-		}
+		buffer = pack[:0]
 	}
 	c.Revision = max(c.Revision, revision)
 	return nil
+}
+
+// readPart appends the records after end to pack, until that fills a file or has the entry until.
+func (r *run) readPart(ctx context.Context, g Group, pack []byte, end tip, until raft.Index) ([]byte, tip, error) {
+	for end.Index < until && len(pack) < r.partBytes {
+		records, err := fetch(ctx, r.source, g, end, min(requestBytes, r.partBytes))
+		if err != nil {
+			return nil, end, err
+		}
+		for i := range records[:min(uint64(len(records)), uint64(until-end.Index))] {
+			pack = appendToFile(pack, records[i].Raw, r.partBytes)
+			end = tipOf(&records[i])
+		}
+	}
+	return pack, end, nil
 }
 
 // fetch returns at least one verified record.
@@ -184,7 +194,7 @@ func fetch(ctx context.Context, source Source, g Group, after tip, maxBytes int)
 
 // addPart stores the records after the chain's end. Whenever the log ends with enough parts of one
 // level, it moves them into an index file.
-func (r *run) addPart(ctx context.Context, c *chain, end tip, records []byte) error {
+func (r *run) addPart(ctx context.Context, g Group, c *chain, end tip, records []byte) error {
 	f, err := r.writer.write(ctx, "log", records)
 	if err != nil {
 		return err
@@ -204,6 +214,7 @@ func (r *run) addPart(ctx context.Context, c *chain, end tip, records []byte) er
 		if page.File, err = r.writer.writeIndex(ctx, children); err != nil {
 			return err
 		}
+		page.Merged = r.mergePage(ctx, g, page)
 		c.Log = append(c.Log[:start], page)
 	}
 	return nil

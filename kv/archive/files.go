@@ -96,6 +96,13 @@ func (a *Archive) readIndex(ctx context.Context, f file, into any) error {
 // walk yields the parts of a log that have entries after an index, in order. It yields an index file
 // before the parts that it lists, or with an error if it can't be read.
 func (a *Archive) walk(ctx context.Context, parts []part, after raft.Index) iter.Seq2[part, error] {
+	return a.walkExcept(ctx, parts, after, func(part) bool { return false })
+}
+
+// walkExcept is like walk, but yields some index files without reading them.
+func (a *Archive) walkExcept(
+	ctx context.Context, parts []part, after raft.Index, unread func(part) bool,
+) iter.Seq2[part, error] {
 	return func(yield func(part, error) bool) {
 		for _, p := range parts {
 			if p.End.Index <= after {
@@ -103,13 +110,13 @@ func (a *Archive) walk(ctx context.Context, parts []part, after raft.Index) iter
 			}
 			var children []part
 			var err error
-			if p.Level > 0 {
+			if p.Level > 0 && !unread(p) {
 				err = a.readIndex(ctx, p.File, &children)
 			}
 			if !yield(p, err) {
 				return
 			}
-			for child, err := range a.walk(ctx, children, after) {
+			for child, err := range a.walkExcept(ctx, children, after, unread) {
 				if !yield(child, err) {
 					return
 				}

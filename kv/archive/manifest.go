@@ -117,6 +117,8 @@ type part struct {
 	// Bytes is the size of the files that hold this range's records.
 	Bytes int64 `json:"bytes"`
 	File  file  `json:"file"`
+	// Merged, if set, has all records of a part above level 0 once more. No restore depends on it.
+	Merged file `json:"merged,omitzero"`
 }
 
 type file struct {

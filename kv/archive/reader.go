@@ -204,7 +204,7 @@ func (r *Reader) Records(ctx context.Context) iter.Seq2[ledger.Record, error] {
 	return func(yield func(ledger.Record, error) bool) {
 		end, meter := baseOf(r.LogBase).tip, r.newMeter(r.logBytes)
 		through := r.Base.ID.Index // The times of the entries up to it don't matter.
-		for c := range r.archive.readAhead(ctx, r.archive.walk(ctx, r.log, end.Index)) {
+		for c := range r.contents(ctx, end.Index) {
 			if c.After.Index >= through && r.beyond(c.After.Time) && !inFuture(c.After.Time) {
 				return
 			}
