@@ -113,7 +113,7 @@ type RestoredGroup struct {
 // is higher than every revision of the archived cluster. A watch that resumes from an old revision
 // fails with ErrCompacted. Each lease restarts with its full TTL.
 //
-// RestoreArchive verifies the data before it writes to Dir, and so reads the data at least twice.
+// RestoreArchive downloads the files into Dir, and verifies them all before it builds the node there.
 // In place of a damaged snapshot it uses an older one and the log. After other damage, the error wraps an
 // *archive.DamageError, and names the last time that can be restored. If opts requests a
 // time or revision that no backup covers, the error wraps archive.ErrOutOfRange. If Dir already

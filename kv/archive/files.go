@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/memlimit"
+	"github.com/ledgerkv/ledgerkv/internal/base/spool"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
@@ -60,9 +61,11 @@ func (f file) wrongSize(size int64) error {
 	return &DamageError{f.Name, fmt.Errorf("it has %d bytes instead of %d", size, f.Size)}
 }
 
-// read returns the verified and decrypted content of a file. It returns ErrEncrypted only for an
-// intact one.
-func (a *Archive) read(ctx context.Context, f file) ([]byte, error) {
+// download returns the verified content of a file, as it is stored.
+func (a *Archive) download(ctx context.Context, f file) ([]byte, error) {
+	if data, ok := spool.From(ctx).Get(f.Name); ok && checksum(data) == f.SHA256 {
+		return data, ctx.Err()
+	}
 	data, err := a.get(ctx, f.Name)
 	switch {
 	case err != nil:
@@ -71,6 +74,18 @@ func (a *Archive) read(ctx context.Context, f file) ([]byte, error) {
 		return nil, f.wrongSize(int64(len(data)))
 	case checksum(data) != f.SHA256:
 		return nil, &DamageError{f.Name, errChecksum}
+	}
+	spool.From(ctx).Put(f.Name, data)
+	return data, nil
+}
+
+// read returns the verified and decrypted content of a file. It returns ErrEncrypted only for an
+// intact one.
+func (a *Archive) read(ctx context.Context, f file) ([]byte, error) {
+	data, err := a.download(ctx, f)
+	switch {
+	case err != nil:
+		return nil, err
 	case !f.Encrypted:
 		return data, nil
 	case a.opts.Decrypt == nil:

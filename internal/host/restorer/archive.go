@@ -5,12 +5,14 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"io/fs"
 	"iter"
+	"path"
 	"slices"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/revisions"
+	"github.com/ledgerkv/ledgerkv/internal/base/fs"
+	"github.com/ledgerkv/ledgerkv/internal/base/spool"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/ledger"
@@ -67,6 +69,8 @@ func FromArchive(ctx context.Context, from *archive.Archive, opts Options) (Resu
 	if err != nil {
 		return Result{}, err
 	}
+	ctx, discard := keepDownloads(ctx, opts.FS, opts.Dir)
+	defer discard()
 	plan, err := planRestore(ctx, catalog, opts)
 	if err != nil {
 		return Result{}, err
@@ -79,6 +83,20 @@ func FromArchive(ctx context.Context, from *archive.Archive, opts Options) (Resu
 		return Result{}, err
 	}
 	return plan.result, nil
+}
+
+// downloadsDir has the archive's files from their verification until they are restored. It is in the node's directory,
+// because that disk has to hold as much anyway.
+const downloadsDir = "downloads.tmp"
+
+// keepDownloads returns a context in which each of the archive's files is read once.
+func keepDownloads(ctx context.Context, fsys vfs.FS, dir string) (_ context.Context, discard func()) {
+	return spool.Begin(ctx, cmp.Or(fsys, fs.OS), path.Join(dir, downloadsDir))
+}
+
+// removeDownloads cleans up after a crash, since the node may go on to join a cluster instead of restoring again.
+func removeDownloads(fsys vfs.FS, dir string) {
+	_ = cmp.Or(fsys, fs.OS).RemoveAll(path.Join(dir, downloadsDir)) // node.Open reports an unusable directory.
 }
 
 // restorePlan is a restore whose data has been verified.
@@ -190,6 +208,7 @@ func (p *restorePlan) write(ctx context.Context, load func(node.RestoreOptions) 
 	opts := &p.opts
 	as := &p.result
 	opts.Step("restoring")
+	spool.From(ctx).BeginLastPass()
 	isStore := func(held node.HeldGroup) bool { return slices.Contains(p.stores, held.ID) }
 	restore := node.RestoreOptions{
 		Dir: opts.Dir, FS: opts.FS, ID: as.Node, Cluster: as.Cluster, Lineage: p.lineage, Rehearsal: opts.Rehearsal,

@@ -36,6 +36,7 @@ func (a *Automatic) declares(id node.GroupID) bool {
 // Prepare changes opts so that the node restores when it forms its cluster. A node without peers is restored
 // right away, until ctx ends.
 func (a *Automatic) Prepare(ctx context.Context, opts *node.Options) error {
+	removeDownloads(opts.FS, opts.Dir)
 	if opts.Join || opts.Replace != "" {
 		return nil
 	}
@@ -75,6 +76,8 @@ func (a *Automatic) restoreLatest(ctx context.Context, load func(node.RestoreOpt
 	if catalog == nil {
 		return err
 	}
+	ctx, discard := keepDownloads(ctx, a.Settings.FS, a.Settings.Dir)
+	defer discard()
 	plan, err := planRestore(ctx, catalog, Options{
 		Dir: a.Settings.Dir, FS: a.Settings.FS, Node: a.Settings.ID,
 		Step: func(step string) { a.Log.Info("restoring from the archive", "step", step) },
