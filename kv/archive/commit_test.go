@@ -43,3 +43,18 @@ func (s slowManifests) Put(ctx context.Context, name string, data []byte) error 
 	}
 	return s.memory.Put(ctx, name, data)
 }
+
+func TestAContinuousBackupListsOnce(t *testing.T) {
+	withFixture(t, func(t *testing.T, f *fixture) {
+		f.increments(1)
+		_, lists := f.count(func() { f.increments(1) })
+		require.Equal(t, 1, lists)
+
+		own := f.Archive
+		f.restart()
+		f.history(1)
+		f.Archive = own
+		f.increments(1)
+		require.Equal(t, span{14, 14, 15}, f.restore(Target{})["kv"], "it builds on another writer's backup")
+	})
+}

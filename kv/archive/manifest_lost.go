@@ -27,6 +27,9 @@ func (a *Archive) loadOrRecall(ctx context.Context) (loaded, error) {
 // unreadable, the archive may be another cluster's, so that needs a takeover.
 func (b *backup) loadOrReplace(ctx context.Context) (loaded, error) {
 	seen := b.seen.Load()
+	if l, ok := b.loadUnchanged(ctx, seen); ok {
+		return l, nil
+	}
 	l, err := b.loadOrRecall(ctx)
 	switch {
 	case err == nil && l.highestName == "" && seen != nil:

@@ -37,7 +37,7 @@ func TestPruneKeepsEveryTimeInTheWindow(t *testing.T) {
 			}
 			l, err := f.load(t.Context())
 			require.NoError(t, err)
-			names, _, err := f.referenced(t.Context(), l.manifest)
+			names, _, err := f.referenced(t.Context(), l.manifest, nil)
 			require.NoError(t, err)
 			require.Len(t, f.disk.files, len(names)+2)
 
@@ -118,5 +118,26 @@ func TestPruneKeepsRecentBackupsOfATimelineWithAFailedGroup(t *testing.T) {
 		require.NoError(t, err)
 		require.Len(t, catalog.Series, 2)
 		require.Equal(t, partial.Groups[0].Index, last(catalog.Series[0].Groups[1].Ranges).LastIndex)
+	})
+}
+
+func TestALargeArchiveIsSweptLessOften(t *testing.T) {
+	withFixture(t, func(t *testing.T, f *fixture) {
+		f.backup(BackupOptions{})
+		files := len(f.disk.files)
+		interrupted := f.newWriter(f.newMeter(0))
+		for range 2 * sweptPerHour {
+			_, err := interrupted.write(t.Context(), "log", nil)
+			require.NoError(t, err)
+		}
+		prune := func() { require.NoError(t, operations["prune"](f)) }
+		gets, _ := f.count(prune)
+		require.Equal(t, 4, gets, "two manifests and two index files")
+		time.Sleep(time.Hour)
+		gets, _ = f.count(prune)
+		require.Equal(t, 2, gets)
+		time.Sleep(2 * maxRun)
+		prune()
+		require.Len(t, f.disk.files, files)
 	})
 }
