@@ -8,8 +8,12 @@ import (
 	"io"
 	iofs "io/fs"
 	"os"
+	"path"
 	"path/filepath"
+	"regexp"
 	"strings"
+	"syscall"
+	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/fs"
 )
@@ -59,6 +63,43 @@ func (d directory) Put(ctx context.Context, name string, data []byte) error {
 	if err != nil {
 		return err
 	}
+	err = d.write(file, data)
+	if errors.Is(err, iofs.ErrNotExist) { // A Delete has removed the empty directory, or NFS hides a new one.
+		d.revalidate(filepath.Dir(file))
+		err = d.write(file, data)
+	}
+	if !strings.HasPrefix(name, dataDir+"/") { // Those directories are large, and Prune cleans them.
+		d.removeTemporaries(filepath.Dir(file))
+	}
+	return err
+}
+
+var temporaryName = regexp.MustCompile(`\.[A-Z2-7]{8}\.tmp$`)
+
+// removeTemporaries removes what crashed writers have left in a directory. The next Put tries again after a failure.
+func (d directory) removeTemporaries(dir string) {
+	names, _ := d.fs.List(dir)
+	for _, name := range names {
+		if !temporaryName.MatchString(name) {
+			continue
+		}
+		file := filepath.Join(dir, name)
+		if info, err := os.Stat(file); err == nil && time.Since(info.ModTime()) > 2*maxRun {
+			_ = d.fs.Remove(file)
+		}
+	}
+}
+
+// revalidate makes NFS forget which names were missing in a directory. It caches a failed lookup for up to a minute,
+// unless it sees that the parent has changed, and a listing checks that (lookupcache in nfs(5)).
+func (d directory) revalidate(dir string) {
+	if _, err := d.fs.List(dir); errors.Is(err, iofs.ErrNotExist) && filepath.Dir(dir) != dir {
+		d.revalidate(filepath.Dir(dir))
+		_, _ = d.fs.List(dir)
+	}
+}
+
+func (d directory) write(file string, data []byte) error {
 	if err := d.fs.MkdirAll(filepath.Dir(file)); err != nil {
 		return err
 	}
@@ -86,6 +127,10 @@ func (d directory) Get(ctx context.Context, name string) ([]byte, error) {
 		return nil, err
 	}
 	f, err := os.Open(file) // read-only, as the archive may be
+	if errors.Is(err, iofs.ErrNotExist) {
+		d.revalidate(filepath.Dir(file))
+		f, err = os.Open(file)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -102,8 +147,12 @@ func (d directory) Get(ctx context.Context, name string) ([]byte, error) {
 }
 
 func (d directory) List(ctx context.Context, dir string) (names []string, err error) {
-	if _, err := d.path(ctx, dir); err != nil {
+	top, err := d.path(ctx, dir)
+	if err != nil {
 		return nil, err
+	}
+	if _, err := os.Stat(top); errors.Is(err, iofs.ErrNotExist) {
+		d.revalidate(filepath.Dir(top))
 	}
 	err = iofs.WalkDir(os.DirFS(d.root), dir, func(name string, entry iofs.DirEntry, err error) error {
 		switch {
@@ -146,6 +195,13 @@ func (d directory) Delete(ctx context.Context, name string) error {
 	}
 	if err := d.fs.Remove(file); err != nil && !errors.Is(err, iofs.ErrNotExist) {
 		return err
+	}
+	// Directories below the first level are for one day or one cluster, and would pile up. Unlike Remove, Rmdir
+	// leaves a symbolic link alone.
+	for dir := path.Dir(name); strings.Contains(dir, "/"); dir = path.Dir(dir) {
+		if syscall.Rmdir(filepath.Join(d.root, dir)) != nil {
+			break
+		}
 	}
 	return nil
 }
