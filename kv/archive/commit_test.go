@@ -58,3 +58,25 @@ func TestAContinuousBackupListsOnce(t *testing.T) {
 		require.Equal(t, span{14, 14, 15}, f.restore(Target{})["kv"], "it builds on another writer's backup")
 	})
 }
+
+// staleRoot shows an earlier state of a storage until its root is listed.
+type staleRoot struct {
+	Storage
+	current Storage
+}
+
+func (s *staleRoot) List(ctx context.Context, dir string) ([]string, error) {
+	if dir == "." {
+		s.Storage = s.current
+		return []string{latestFile}, nil
+	}
+	return s.Storage.List(ctx, dir)
+}
+
+func TestAnArchiveIsEmptyOnlyIfAListingSaysSo(t *testing.T) {
+	withFixture(t, func(t *testing.T, f *fixture) {
+		f.backup(BackupOptions{})
+		f.storage = &staleRoot{new(memory), f.disk}
+		f.requireCurrent()
+	})
+}

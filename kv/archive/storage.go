@@ -18,7 +18,8 @@ type Storage interface {
 	Get(ctx context.Context, name string) ([]byte, error)
 	// List returns the names of all files in a directory and its subdirectories, in any order. Each
 	// name includes the directory, as in "data/file". The list is empty if there is no such
-	// directory.
+	// directory. The directory "." is listed only to refresh a cache of missing names, as NFS has one. A
+	// storage without such a cache may return nothing or an error for it.
 	List(ctx context.Context, dir string) ([]string, error)
 	// Delete removes a file. It returns nil if the file does not exist.
 	Delete(ctx context.Context, name string) error

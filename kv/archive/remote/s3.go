@@ -128,6 +128,9 @@ func (s *s3) Get(ctx context.Context, name string) (data []byte, err error) {
 
 // List implements archive.Storage. The client follows the continuation tokens of a paged listing.
 func (s *s3) List(ctx context.Context, dir string) ([]string, error) {
+	if dir == "." { // S3 has no cache to refresh.
+		return nil, nil
+	}
 	sizes, err := s.Sizes(ctx, dir)
 	return slices.Sorted(maps.Keys(sizes)), err
 }
