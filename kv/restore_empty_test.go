@@ -309,6 +309,7 @@ func TestAnExistingClusterTurnsRestoringOnAndKeepsItsLeaderDuringASlowRestore(t 
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		var archiving kv.ArchiveOptions
+		storage := archive.Dir(t.TempDir()) // It comes first, so that it is removed after the nodes have closed.
 		c := &selfRestoring{t: t}
 		c.Cluster = kvtest.NewWith(t, 3, kvtest.Options{Configure: func(_ int, opts *kv.HostOptions) {
 			opts.Archive = archiving
@@ -321,7 +322,7 @@ func TestAnExistingClusterTurnsRestoringOnAndKeepsItsLeaderDuringASlowRestore(t 
 			_, err := c.Store(0).Put(t.Context(), fmt.Append(nil, i), value)
 			require.NoError(t, err)
 		}
-		archiving = kv.ArchiveOptions{Storage: archive.Dir(t.TempDir()), RestoreIfEmpty: true}
+		archiving = kv.ArchiveOptions{Storage: storage, RestoreIfEmpty: true}
 		for i := range 3 {
 			c.Restart(i)
 			time.Sleep(4 * time.Second)
