@@ -39,13 +39,17 @@ func (x *Secondary[I, K, V]) Build(ctx context.Context, db model.DB) error {
 
 // BuildWith is Build with options.
 func (x *Secondary[I, K, V]) BuildWith(ctx context.Context, db model.DB, opts BuildOptions) error {
-	if err := x.table.checkBatchRows(opts.BatchRows); err != nil {
+	return x.table.build(ctx, db, x.index, opts)
+}
+
+func (t *core) build(ctx context.Context, db model.DB, x *index, opts BuildOptions) error {
+	if err := t.checkBatchRows(opts.BatchRows); err != nil {
 		return err
 	}
-	b := builder{table: x.table, index: x.index, db: db, batchRows: opts.BatchRows, progress: opts.Progress}
+	b := builder{table: t, index: x, db: db, batchRows: opts.BatchRows, progress: opts.Progress}
 	err := b.build(ctx)
 	if errors.Is(err, model.ErrQuota) {
-		return errors.Join(err, x.table.abandon(ctx, db, b.builds))
+		return errors.Join(err, t.abandon(ctx, db, b.builds))
 	}
 	return err
 }

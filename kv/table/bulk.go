@@ -47,15 +47,27 @@ func (b *bulk) committed(rows int) {
 // Load stops at the first row that Put would refuse, and the rows before that one are stored. After kv.ErrUncertain,
 // one more batch may have been stored. To finish after any failure or a crash, load the same rows again.
 func (b Bound[K, V]) Load(ctx context.Context, rows iter.Seq2[K, V], opts BulkOptions) (int, error) {
-	t := b.table.core
-	l := loader{bulk: bulk{table: t, opts: opts}, db: b.db}
+	return load(ctx, b.db, b.table.core, pointersTo(rows), opts)
+}
+
+// pointersTo yields the values as pointers, for code that does not depend on V.
+//
+//go:noinline
+func pointersTo[K, V any](rows iter.Seq2[K, V]) iter.Seq2[K, any] {
+	return func(yield func(K, any) bool) {
+		rows(func(key K, value V) bool { return yield(key, &value) })
+	}
+}
+
+func load[K any](ctx context.Context, db model.DB, t *core, rows iter.Seq2[K, any], opts BulkOptions) (int, error) {
+	l := loader{bulk: bulk{table: t, opts: opts}, db: db}
 	err := l.load(ctx, func(yield func(encodedRow, error) bool) {
 		for key, value := range rows {
 			var row encodedRow
 			var err error
-			row.storeKey, err = b.table.storeKey(key)
+			row.storeKey, err = storeKeyOf(t, key)
 			if err == nil {
-				row.data, err = t.encode(row.storeKey, &value)
+				row.data, err = t.encode(row.storeKey, value)
 			}
 			if !yield(row, err) {
 				return
@@ -142,7 +154,11 @@ func (l *loader) store(ctx context.Context, raiseCounter bool) error {
 // If the query has an index or a filter, a row that Rows would yield with an error stays. Delete removes the other
 // rows, and then returns the first such error.
 func (q Query[S, K, V]) Delete(ctx context.Context, db model.DB, opts BulkOptions) (int, error) {
-	d := deleter{bulk: bulk{table: q.table, opts: opts}, rest: q.selection}
+	return q.selection.delete(ctx, db, opts)
+}
+
+func (q *selection) delete(ctx context.Context, db model.DB, opts BulkOptions) (int, error) {
+	d := deleter{bulk: bulk{table: q.table, opts: opts}, rest: *q}
 	err := q.table.checkBatchRows(opts.BatchRows)
 	if err == nil {
 		err = inBatches(ctx, db, opts.BatchRows, d.batch)

@@ -13,17 +13,23 @@ import (
 
 // core is a table without its type parameters. It has all the logic, so that the compiler does not
 // repeat that for every Table type. Its values are pointers to V.
+//
+// The compiler also generates up to three wrappers of each generic method. Some methods are marked go:noinline, so that
+// their bodies and closures aren't copied into those.
 type core struct {
 	name string
 	// These are the prefixes of rows, of the markers of rows that own their lease, and of deadlines.
 	rows, ttls, deadlines string
 	catalogKey            []byte
 
+	keys     *keyFormat
 	codec    rowCodec
 	newValue func() any
 	parseKey func(rowKey []byte) (any, error)
 	encoding func() encoding
 	kinds    func() []rowcodec.FieldKind
+	// all selects all rows.
+	all *selection
 	// options are those of the declaration.
 	options Options
 	// localize applies Options.Location to a value, which may be nil, and returns it. Index functions must not

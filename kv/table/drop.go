@@ -15,8 +15,12 @@ import (
 // or a crash, call it again. It also deletes the rows that others write meanwhile, so it may not end while they do.
 // A later put creates the table anew.
 func (t *Table[K, V]) Drop(ctx context.Context, db model.DB, opts BulkOptions) error {
-	d := dropper{bulk: bulk{table: t.core, opts: opts}}
-	if err := t.core.checkBatchRows(opts.BatchRows); err != nil {
+	return t.core.dropTable(ctx, db, opts)
+}
+
+func (t *core) dropTable(ctx context.Context, db model.DB, opts BulkOptions) error {
+	d := dropper{bulk: bulk{table: t, opts: opts}}
+	if err := t.checkBatchRows(opts.BatchRows); err != nil {
 		return err
 	}
 	return inBatches(ctx, db, opts.BatchRows, d.batch)

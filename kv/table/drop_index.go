@@ -23,9 +23,13 @@ const purgeKeys = 4096
 // the store has no record of the index. That record is created the first time a program that declares
 // the index puts a row or calls Build.
 func (t *Table[K, V]) DropIndex(ctx context.Context, db model.DB, name string) error {
-	dropped, err := t.core.drop(ctx, db, func(index string, _ indexRecord) bool { return isVersionOf(index, name) })
+	return t.core.dropIndex(ctx, db, name)
+}
+
+func (t *core) dropIndex(ctx context.Context, db model.DB, name string) error {
+	dropped, err := t.drop(ctx, db, func(index string, _ indexRecord) bool { return isVersionOf(index, name) })
 	if err == nil && dropped == 0 {
-		err = fmt.Errorf("table %s: the store has no index %q: %w", t.core.name, name, model.ErrNotFound)
+		err = fmt.Errorf("table %s: the store has no index %q: %w", t.name, name, model.ErrNotFound)
 	}
 	return err
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"reflect"
 	"slices"
 	"strconv"
 	"strings"
@@ -26,7 +27,6 @@ const (
 type Secondary[I, K, V any] struct {
 	table *core
 	index *index
-	keys  keyCodec[I]
 }
 
 // index is the part of an index that a table uses, without the type of its values.
@@ -36,10 +36,16 @@ type index struct {
 	tablecatalog.Definition
 	// values returns the encoded index values of a row, sorted and without repetitions.
 	values func(row any) ([]string, error)
-	// decode returns an index value for an error message.
-	decode func(encoded string) any
-	// split separates an index value from the row key that follows it in an entry.
-	split func(entry []byte) (value, rowKey []byte)
+	keys   *keyFormat
+	// all selects all rows in the index.
+	all *selection
+}
+
+// decode returns one of the results of x.values, for an error message.
+func (x *index) decode(encoded string) any {
+	value := reflect.New(x.keys.typ)
+	_ = x.keys.decodeInto(value.Interface(), []byte(encoded)) // The same format has encoded it.
+	return value.Elem().Interface()
 }
 
 // Index declares an index of t. The "value" argument is the index function, which computes a row's
@@ -81,21 +87,23 @@ func UniqueMultiIndex[I, K, V any](t *Table[K, V], name string, values func(V) [
 }
 
 func declare[I, K, V any](t *Table[K, V], name string, unique bool, values func(V) []I) *Secondary[I, K, V] {
-	keys, err := newKeyCodec[I](false)
-	x := &index{Definition: tablecatalog.Definition{Type: classesOf(keys.fields), Unique: unique}, split: keys.split}
+	return &Secondary[I, K, V]{t.core, newIndex(t.core, name, unique, func(row any) []I { return values(*row.(*V)) })}
+}
+
+func newIndex[I any](t *core, name string, unique bool, values func(row any) []I) *index {
+	keys, err := newKeyFormat(reflect.TypeFor[I](), false)
+	x := &index{Definition: tablecatalog.Definition{Type: classesOf(keys.fields), Unique: unique}, keys: keys}
+	x.all = t.selectAll(x)
 	x.values = func(row any) ([]string, error) {
-		encoded, err := encodeValues(keys, values(*row.(*V)))
+		all := values(row)
+		encoded, err := encodeValues(keys, len(all), func(i int) any { return &all[i] })
 		if err != nil {
-			return nil, t.core.invalid("index "+name, err)
+			return nil, t.invalid("index "+name, err)
 		}
 		return encoded, nil
 	}
-	x.decode = func(encoded string) any {
-		value, _ := keys.decode([]byte(encoded)) // It comes from x.values.
-		return value
-	}
-	t.core.declare(x, name, err)
-	return &Secondary[I, K, V]{t.core, x, keys}
+	t.declare(x, name, err)
+	return x
 }
 
 // declare adds an index under a name, or renames it. It panics if that fails, or if err is not nil.
@@ -125,15 +133,19 @@ const versionMark = "..v"
 // [Prepare] then builds the new version beside the old one, which still serves the programs that declare
 // it. Version panics if version is below 1.
 func (x *Secondary[I, K, V]) Version(version int) *Secondary[I, K, V] {
+	x.table.setVersion(x.index, version)
+	return x
+}
+
+func (t *core) setVersion(x *index, version int) {
 	var err error
-	name := x.index.name
+	name := x.name
 	if version < 1 {
 		err = fmt.Errorf("expected a version of at least 1, found %d", version)
 	} else if version > 1 {
 		name += versionMark + strconv.Itoa(version)
 	}
-	x.table.declare(x.index, name, err)
-	return x
+	t.declare(x, name, err)
 }
 
 // isVersionOf reports whether an index in the catalog is a version of the named one.
@@ -143,14 +155,14 @@ func isVersionOf(index, name string) bool {
 	return index == name || found && err == nil
 }
 
-func encodeValues[I any](keys keyCodec[I], values []I) ([]string, error) {
-	if len(values) > maxValues {
-		return nil, fmt.Errorf("expected at most %d values for a row, found %d", maxValues, len(values))
+func encodeValues(keys *keyFormat, count int, pointerTo func(i int) any) ([]string, error) {
+	if count > maxValues {
+		return nil, fmt.Errorf("expected at most %d values for a row, found %d", maxValues, count)
 	}
-	all := make([]string, len(values))
+	all := make([]string, count)
 	buffer := make([]byte, 0, usualKeyBytes)
-	for i := range values {
-		encoded, err := keys.appendTo(buffer, &values[i])
+	for i := range count {
+		encoded, err := keys.appendTo(buffer, pointerTo(i))
 		if err != nil {
 			return nil, err
 		}
@@ -181,17 +193,21 @@ func (t *core) checkDefinition(x *index, r indexRecord) error {
 // All yields the values of the rows that have the given index value, in key order. For consistency
 // and errors, see [Query.Rows].
 func (x *Secondary[I, K, V]) All(ctx context.Context, db model.DB, value I) iter.Seq2[V, error] {
-	return valuesOf(x.Where(value).Rows(ctx, db))
+	return valuesOf[V](ctx, db, where(x.index, value))
 }
 
 // Where returns a query for the rows that have the given index value, in key order.
 func (x *Secondary[I, K, V]) Where(value I) Query[I, K, V] {
-	prefix, err := x.keys.encode(lowest, value)
-	return x.Query().narrow("value", prefix, model.PrefixEnd(prefix), err)
+	return Query[I, K, V]{where(x.index, value)}
+}
+
+func where[I any](x *index, value I) *selection {
+	prefix, err := keyCodec[I]{x.keys}.encode(lowest, value)
+	return x.all.narrow("value", prefix, model.PrefixEnd(prefix), err)
 }
 
 // Query returns a query for all rows in the index, ordered by index value and then by key. A row
 // appears once for each of its index values.
 func (x *Secondary[I, K, V]) Query() Query[I, K, V] {
-	return Query[I, K, V]{selection{table: x.table, index: x.index, from: lowest, to: highest}, x.keys}
+	return Query[I, K, V]{x.index.all}
 }

@@ -81,7 +81,11 @@ func (f field) typeIn(t reflect.Type) reflect.Type {
 }
 
 // keyCodec encodes row keys or index values of type T.
-type keyCodec[T any] struct {
+type keyCodec[T any] struct{ format *keyFormat }
+
+// keyFormat is a keyCodec without its type parameter.
+type keyFormat struct {
+	typ    reflect.Type
 	fields []field
 	// open is set for row keys. Nothing follows their last field, so it is neither escaped nor
 	// terminated.
@@ -89,31 +93,37 @@ type keyCodec[T any] struct {
 }
 
 func newKeyCodec[T any](open bool) (keyCodec[T], error) {
-	fields, err := fieldsOf(reflect.TypeFor[T](), nil)
+	format, err := newKeyFormat(reflect.TypeFor[T](), open)
+	return keyCodec[T]{format}, err
+}
+
+func newKeyFormat(t reflect.Type, open bool) (*keyFormat, error) {
+	fields, err := fieldsOf(t, nil)
 	for _, f := range fields {
 		// Floats that print alike may differ, so a row would be hard to find again by its key.
 		if open && f.class == tablekey.Float {
-			err = fmt.Errorf("expected a float only in an index, found %v in the key", f.typeIn(reflect.TypeFor[T]()))
+			err = fmt.Errorf("expected a float only in an index, found %v in the key", f.typeIn(t))
 		}
 	}
-	return keyCodec[T]{fields, open}, err
+	return &keyFormat{t, fields, open}, err
 }
 
-func (c keyCodec[T]) terminated(i int) bool { return !c.open || i < len(c.fields)-1 }
+func (c *keyFormat) terminated(i int) bool { return !c.open || i < len(c.fields)-1 }
 
 // encode returns prefix followed by the encoding of key.
 func (c keyCodec[T]) encode(prefix string, key T) ([]byte, error) {
-	if s, ok := any(key).(string); ok && c.open {
+	if s, ok := any(key).(string); ok && c.format.open {
 		return append(append(make([]byte, 0, len(prefix)+len(s)), prefix...), s...), nil
 	}
 	escaping := key // The copy keeps a string key off the heap.
-	return c.appendTo(append(make([]byte, 0, len(prefix)+32*len(c.fields)), prefix...), &escaping)
+	return c.format.appendTo(append(make([]byte, 0, len(prefix)+32*len(c.format.fields)), prefix...), &escaping)
 }
 
 // usualKeyBytes is the size of the buffers on the stack into which keys are encoded.
 const usualKeyBytes = 128
 
-func (c keyCodec[T]) appendTo(out []byte, key *T) ([]byte, error) {
+// appendTo appends the encoding of the value that key points to.
+func (c *keyFormat) appendTo(out []byte, key any) ([]byte, error) {
 	v := reflect.ValueOf(key).Elem()
 	for i, f := range c.fields {
 		var err error
@@ -126,14 +136,14 @@ func (c keyCodec[T]) appendTo(out []byte, key *T) ([]byte, error) {
 
 // encodeLeading returns prefix followed by the encoding of a key's first fields, and their number.
 // A value need only be of its field's class, so that untyped constants work.
-func (c keyCodec[T]) encodeLeading(prefix string, values []any) (out []byte, count int, err error) {
+func (c *keyFormat) encodeLeading(prefix string, values []any) (out []byte, count int, err error) {
 	out = []byte(prefix)
 	for _, value := range values {
 		if value == nil {
 			return nil, 0, fmt.Errorf("expected a value for field %d, found nil", count+1)
 		}
 		v := reflect.ValueOf(value)
-		if len(c.fields) > 1 && v.Type() == reflect.TypeFor[T]() { // Its zero fields would have to match, too.
+		if len(c.fields) > 1 && v.Type() == c.typ { // Its zero fields would have to match, too.
 			return nil, 0, fmt.Errorf("expected the leading fields as separate arguments, found a whole %v", v.Type())
 		}
 		fields, err := fieldsOf(v.Type(), nil)
@@ -148,7 +158,7 @@ func (c keyCodec[T]) encodeLeading(prefix string, values []any) (out []byte, cou
 			switch {
 			case want.class == tablekey.Float && (f.class == tablekey.Float || f.class == tablekey.Int):
 				// The constant 0.1 arrives as a float64, and has to match the float32 that the field holds.
-				scalar = scalar.Convert(want.typeIn(reflect.TypeFor[T]()))
+				scalar = scalar.Convert(want.typeIn(c.typ))
 			case f.class != want.class:
 				return nil, 0, fmt.Errorf("expected %s for field %d, found %v", want.class, count+1, scalar.Type())
 			}
@@ -162,27 +172,37 @@ func (c keyCodec[T]) encodeLeading(prefix string, values []any) (out []byte, cou
 }
 
 // split separates an index value from the row key that follows it in an entry.
-func (c keyCodec[T]) split(entry []byte) (value, rowKey []byte) {
+func (c *keyFormat) split(entry []byte) (value, rowKey []byte) {
 	return tablekey.Split(entry, len(c.fields))
 }
 
 // decode is the inverse of encode. It accepts only what encode produces.
 func (c keyCodec[T]) decode(data []byte) (T, error) {
 	var key, zero T
-	if s, ok := any(&key).(*string); ok && c.open {
+	if s, ok := any(&key).(*string); ok && c.format.open {
 		*s = string(data)
 		return key, nil
 	}
+	if err := c.format.decodeInto(&key, data); err != nil {
+		return zero, err
+	}
+	return key, nil
+}
+
+func (c *keyFormat) decodeInto(key any, data []byte) error {
 	rest := data
 	for i, f := range c.fields {
 		text := rest
 		if c.terminated(i) {
 			text, rest = tablekey.Cut(rest)
 		}
-		tablekey.SetField(f.in(reflect.ValueOf(&key).Elem()), f.class, text, c.terminated(i))
+		tablekey.SetField(f.in(reflect.ValueOf(key).Elem()), f.class, text, c.terminated(i))
 	}
-	if again, err := c.appendTo(make([]byte, 0, usualKeyBytes), &key); err != nil || !bytes.Equal(again, data) {
-		return zero, errors.New("the key is not of type " + reflect.TypeFor[T]().String())
+	if again, err := c.appendTo(make([]byte, 0, usualKeyBytes), key); err != nil || !bytes.Equal(again, data) {
+		return errors.New("the key is not of type " + c.typ.String())
 	}
-	return key, nil
+	return nil
 }
+
+// parse is decode for code without type parameters.
+func (c keyCodec[T]) parse(data []byte) (any, error) { return c.decode(data) }

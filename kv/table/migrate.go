@@ -37,6 +37,8 @@ var ErrDeleteRow = errors.New("table: delete this row")
 //
 // The name identifies the migration in the store, and follows the rules for index names. Migrate panics
 // if the name is invalid or taken, or if t already has 1,024 migrations.
+//
+//go:noinline
 func (t *Table[K, V]) Migrate(name string, change func(key K, value *V) error) *Table[K, V] {
 	t.core.addMigration(migration{
 		name:   name,

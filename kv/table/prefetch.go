@@ -14,31 +14,39 @@ import (
 // do Put and Create, except for a new value in a unique index; see PutAll. Like [txn.Tx.Prefetch], it
 // changes no result.
 func (t *Table[K, V]) Prefetch(tx *txn.Tx, keys ...K) {
+	prefetchKeys(t.core, tx, keys)
+}
+
+func prefetchKeys[K any](t *core, tx *txn.Tx, keys []K) {
 	var storeKeys [][]byte
 	for _, key := range keys {
-		if storeKey, err := t.storeKey(key); err == nil { // Get reports an invalid key.
+		if storeKey, err := storeKeyOf(t, key); err == nil { // Get reports an invalid key.
 			storeKeys = append(storeKeys, storeKey)
 		}
 	}
-	t.core.prefetchRows(tx, storeKeys)
+	t.prefetchRows(tx, storeKeys)
 }
 
 // PutAll is like a Put of each row in turn, but reads what the indexes need in a few round trips. It
 // takes all rows from the sequence before it writes the first, so they must not share memory that the
 // sequence reuses.
 func (t *Table[K, V]) PutAll(tx *txn.Tx, rows iter.Seq2[K, V]) {
+	putSequence(t.core, tx, pointersTo(rows))
+}
+
+func putSequence[K any](t *core, tx *txn.Tx, rows iter.Seq2[K, any]) {
 	var storeKeys [][]byte
 	var values []any
 	for key, value := range rows {
-		storeKey, err := t.storeKey(key)
+		storeKey, err := storeKeyOf(t, key)
 		if err != nil {
 			tx.Fail(err)
 			return
 		}
 		storeKeys = append(storeKeys, storeKey)
-		values = append(values, &value)
+		values = append(values, value)
 	}
-	tx.Fail(t.core.putAll(tx, storeKeys, values))
+	tx.Fail(t.putAll(tx, storeKeys, values))
 }
 
 func (t *core) putAll(tx *txn.Tx, storeKeys [][]byte, values []any) error {
@@ -175,7 +183,7 @@ func scanAhead(from source, opts model.RangeOptions, related relatedKeys) iter.S
 }
 
 // related returns a function for scanAhead, which lists what a query reads for one of its stored items.
-func (q selection) related(from source, v *view) relatedKeys {
+func (q *selection) related(from source, v *view) relatedKeys {
 	return func(item model.Item) (keys [][]byte) {
 		storeKey := item.Key
 		if q.index != nil {

@@ -28,17 +28,21 @@ type retirement struct {
 //
 // RetireIndex panics if the name is invalid, or version is below 1.
 func (t *Table[K, V]) RetireIndex(name string, version int) *Table[K, V] {
+	t.core.addRetirement(name, version)
+	return t
+}
+
+func (t *core) addRetirement(name string, version int) {
 	err := tablecatalog.CheckName(name)
 	if version < 1 {
 		err = fmt.Errorf("expected a version of at least 1, found %d", version)
 	}
 	if err != nil {
-		panic(fmt.Sprintf("table %s: retired index %q: %v", t.core.name, name, err))
+		panic(fmt.Sprintf("table %s: retired index %q: %v", t.name, name, err))
 	}
-	t.core.mu.Lock()
-	defer t.core.mu.Unlock()
-	t.core.retired = append(t.core.retired, retirement{name, version})
-	return t
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.retired = append(t.retired, retirement{name, version})
 }
 
 // covers reports whether an index in the catalog is one of the retired versions.

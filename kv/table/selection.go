@@ -9,7 +9,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
-// selection is a Query without its type parameters.
+// selection is a Query without its type parameters. Its methods never modify it.
 type selection struct {
 	table *core
 	// index is nil for a query by key.
@@ -39,7 +39,7 @@ type match struct {
 }
 
 // accepts reports whether a row passes the filters. One with an error does, so that the caller learns of it.
-func (q selection) accepts(row decoded) bool {
+func (q *selection) accepts(row decoded) bool {
 	for _, filter := range q.filters {
 		if row.err == nil && !filter(row) {
 			return false
@@ -49,7 +49,7 @@ func (q selection) accepts(row decoded) bool {
 }
 
 // locate returns the selected keys.
-func (q selection) locate(from source) (*view, error) {
+func (q *selection) locate(from source) (*view, error) {
 	if q.err != nil {
 		return nil, q.err
 	}
@@ -69,36 +69,37 @@ func (q selection) locate(from source) (*view, error) {
 }
 
 // entriesOf returns the selected entries of an index.
-func (q selection) entriesOf(keys indexKeys) *view {
+func (q *selection) entriesOf(keys indexKeys) *view {
 	v := q.under(keys.Entries())
 	v.layout = keys
 	return v
 }
 
 // under returns the selected keys among those with a prefix.
-func (q selection) under(prefix string) *view {
+func (q *selection) under(prefix string) *view {
+	from, to := q.from, q.to
 	if q.after != "" && q.reverse {
-		q.to = min(q.to, q.after)
+		to = min(to, q.after)
 	} else if q.after != "" {
-		q.from = max(q.from, q.after+"\x00")
+		from = max(from, q.after+"\x00")
 	}
 	v := &view{offset: len(prefix) - len(lowest), duplicates: map[string]error{}}
-	v.From = bound([]byte(prefix[:v.offset] + q.from))
-	v.To = bound([]byte(prefix[:v.offset] + q.to))
+	v.From = bound([]byte(prefix[:v.offset] + from))
+	v.To = bound([]byte(prefix[:v.offset] + to))
 	v.Reverse = q.reverse
 	return v
 }
 
 // storeKeyOf returns the key of the row to which a selected key belongs.
-func (q selection) storeKeyOf(v *view, key []byte) []byte {
+func (q *selection) storeKeyOf(v *view, key []byte) []byte {
 	if q.index == nil {
 		return key
 	}
-	_, rowKey := q.index.split(key[v.offset+len(lowest):])
+	_, rowKey := q.index.keys.split(key[v.offset+len(lowest):])
 	return join(q.table.rows, rowKey)
 }
 
-func (q selection) count(from source) (int, error) {
+func (q *selection) count(from source) (int, error) {
 	if len(q.filters) > 0 {
 		return q.countFiltered(from)
 	}
@@ -140,7 +141,7 @@ func (q selection) count(from source) (int, error) {
 }
 
 // countFiltered reads the rows. It returns the error of the first unreadable one with the number of the others.
-func (q selection) countFiltered(from source) (count int, _ error) {
+func (q *selection) countFiltered(from source) (count int, _ error) {
 	var unreadable error
 	err := q.run(from, 0, func(m match) bool {
 		if m.err == nil {
@@ -159,7 +160,7 @@ func (q selection) countFiltered(from source) (count int, _ error) {
 const checkedPerCount = 8
 
 // checkCounted fails if one of the first selected index entries disagrees with its row.
-func (q selection) checkCounted(from source, v *view) error {
+func (q *selection) checkCounted(from source, v *view) error {
 	if q.index == nil {
 		return nil
 	}
@@ -185,7 +186,7 @@ func (q selection) checkCounted(from source, v *view) error {
 
 // run calls visit for each match until it returns false. expected is the number of matches that visit
 // will take, or 0 if that is unknown.
-func (q selection) run(from source, expected int, visit func(match) bool) error {
+func (q *selection) run(from source, expected int, visit func(match) bool) error {
 	v, err := q.locate(from)
 	if err != nil {
 		return err
@@ -215,7 +216,7 @@ func (q selection) run(from source, expected int, visit func(match) bool) error 
 
 // queryRun is one run of a query.
 type queryRun struct {
-	selection
+	*selection
 	source source
 	view   *view
 	// In a transaction that can write, update is the source, and visited has the keys of the rows that an
@@ -312,7 +313,7 @@ func (r *queryRun) visitLeading(items []model.Item, storeKeys [][]byte, visit fu
 // the row was written as a raw key.
 func (r *queryRun) checkEntry(m *match, data []byte) bool {
 	storeKey := m.storeKey
-	value, _ := r.index.split(m.position[len(lowest):])
+	value, _ := r.index.keys.split(m.position[len(lowest):])
 	var current []string
 	if m.value != nil {
 		current, _ = r.index.values(r.table.codec.ForIndexes(data, m.value)) // An error leaves no values.

@@ -19,7 +19,6 @@ import (
 // To run these operations directly on a store, use [Table.On].
 type Table[K, V any] struct {
 	core *core
-	keys keyCodec[K]
 }
 
 // Options configure a table.
@@ -71,31 +70,39 @@ func New[K, V any](name string) *Table[K, V] { return NewWith[K, V](name, Option
 
 // NewWith is New with options.
 func NewWith[K, V any](name string, opts Options) *Table[K, V] {
-	keys, keyErr := newKeyCodec[K](true)
-	codec, codecName, codecErr := newRowCodec(opts.Codec, reflect.TypeFor[V]())
+	keys, err := newKeyCodec[K](true)
+	t := newCore(name, opts, reflect.TypeFor[V](), keys.format, err)
+	t.newValue = func() any { return new(V) }
+	t.parseKey = keys.parse
+	return &Table[K, V]{t}
+}
+
+func newCore(name string, opts Options, value reflect.Type, keys *keyFormat, keyErr error) *core {
+	codec, codecName, codecErr := newRowCodec(opts.Codec, value)
 	localize, zoneErr := newLocalizer(codec, opts.Location)
 	if err := errors.Join(tablecatalog.CheckTableName(name), keyErr, codecErr, zoneErr); err != nil {
 		panic(fmt.Sprintf("table %q: %v", name, err))
 	}
-	return &Table[K, V]{keys: keys, core: &core{
+	t := &core{
 		name: name, rows: name + "/row/", ttls: name + "/ttl/", deadlines: name + "/due/",
 		catalogKey: []byte(name + "/catalog"),
+		keys:       keys,
 		codec:      codec,
 		options:    opts,
 		kinds:      sync.OnceValue(codec.Kinds),
 		localize:   localize,
-		newValue:   func() any { return new(V) },
-		parseKey:   func(rowKey []byte) (any, error) { return keys.decode(rowKey) },
 		encoding: sync.OnceValue(func() encoding {
 			return encoding{Codec: codecName, Key: classesOf(keys.fields), Value: codec.Class()}
 		}),
-	}}
+	}
+	t.all = t.selectAll(nil)
+	return t
 }
 
 // Get returns the value of a row. It fails with kv.ErrNotFound if the row does not exist, and with
 // a *DecodeError if it cannot be decoded. The transaction can continue after either error.
 func (t *Table[K, V]) Get(tx *txn.Tx, key K) (value V, err error) {
-	storeKey, err := t.storeKey(key)
+	storeKey, err := storeKeyOf(t.core, key)
 	if err != nil {
 		return value, err
 	}
@@ -128,7 +135,7 @@ func (t *Table[K, V]) Create(tx *txn.Tx, key K, value V) error {
 
 // CreateWith is Create with options.
 func (t *Table[K, V]) CreateWith(tx *txn.Tx, key K, value V, opts PutOptions) error {
-	storeKey, err := t.storeKey(key)
+	storeKey, err := storeKeyOf(t.core, key)
 	if err != nil {
 		return err
 	}
@@ -138,14 +145,14 @@ func (t *Table[K, V]) CreateWith(tx *txn.Tx, key K, value V, opts PutOptions) er
 // Delete removes a row and its index entries. Deleting a missing row is not an error. If Delete
 // fails, the transaction fails with the error.
 func (t *Table[K, V]) Delete(tx *txn.Tx, key K) {
-	if err := t.delete(tx, key); err != nil {
+	if err := deleteKey(t.core, tx, key); err != nil {
 		tx.Fail(err)
 	}
 }
 
 // All yields the values of all the table's rows, in key order. See [Query.Rows].
 func (t *Table[K, V]) All(ctx context.Context, db model.DB) iter.Seq2[V, error] {
-	return valuesOf(t.Query().Rows(ctx, db))
+	return valuesOf[V](ctx, db, t.core.all)
 }
 
 // On returns a [Bound], which reads and writes the table's rows in db without an explicit
@@ -161,7 +168,7 @@ type Bound[K, V any] struct {
 
 // Get returns the value of a row, linearizably. See Table.Get.
 func (b Bound[K, V]) Get(ctx context.Context, key K) (value V, err error) {
-	storeKey, err := b.table.storeKey(key)
+	storeKey, err := storeKeyOf(b.table.core, key)
 	if err != nil {
 		return value, err
 	}
@@ -174,6 +181,8 @@ func (b Bound[K, V]) Put(ctx context.Context, key K, value V) error {
 }
 
 // PutWith is Put with options.
+//
+//go:noinline
 func (b Bound[K, V]) PutWith(ctx context.Context, key K, value V, opts PutOptions) error {
 	return txn.Update(ctx, b.db, func(tx *txn.Tx) error { return b.table.put(tx, key, value, opts) })
 }
@@ -184,37 +193,42 @@ func (b Bound[K, V]) Create(ctx context.Context, key K, value V) error {
 }
 
 // CreateWith is Create with options.
+//
+//go:noinline
 func (b Bound[K, V]) CreateWith(ctx context.Context, key K, value V, opts PutOptions) error {
 	return txn.Update(ctx, b.db, func(tx *txn.Tx) error { return b.table.CreateWith(tx, key, value, opts) })
 }
 
 // Delete removes a row. Deleting a missing row is not an error.
+//
+//go:noinline
 func (b Bound[K, V]) Delete(ctx context.Context, key K) error {
-	return txn.Update(ctx, b.db, func(tx *txn.Tx) error { return b.table.delete(tx, key) })
+	return txn.Update(ctx, b.db, func(tx *txn.Tx) error { return deleteKey(b.table.core, tx, key) })
 }
 
-func (t *Table[K, V]) storeKey(key K) ([]byte, error) {
-	storeKey, err := t.keys.encode(t.core.rows, key)
+// storeKeyOf is not a method of Table, so that tables with the same key type share its code.
+func storeKeyOf[K any](t *core, key K) ([]byte, error) {
+	storeKey, err := keyCodec[K]{t.keys}.encode(t.rows, key)
 	if err != nil {
-		return nil, t.core.invalid("key", err)
+		return nil, t.invalid("key", err)
 	}
 	return storeKey, nil
 }
 
 func (t *Table[K, V]) put(tx *txn.Tx, key K, value V, opts PutOptions) error {
-	storeKey, err := t.storeKey(key)
+	storeKey, err := storeKeyOf(t.core, key)
 	if err != nil {
 		return err
 	}
 	return t.core.put(tx, storeKey, &value, opts)
 }
 
-func (t *Table[K, V]) delete(tx *txn.Tx, key K) error {
-	storeKey, err := t.storeKey(key)
+func deleteKey[K any](t *core, tx *txn.Tx, key K) error {
+	storeKey, err := storeKeyOf(t, key)
 	if err != nil {
 		return err
 	}
-	return t.core.delete(tx, storeKey)
+	return t.delete(tx, storeKey)
 }
 
 // typedValue returns the V that pointer points to, or zero if it is nil.
@@ -232,12 +246,14 @@ func typedRow[K, V any](t *core, d decoded) (row Row[K, V], err error) {
 	return row, err
 }
 
-func valuesOf[K, V any](rows iter.Seq2[Row[K, V], error]) iter.Seq2[V, error] {
+//go:noinline
+func valuesOf[V any](ctx context.Context, db model.DB, q *selection) iter.Seq2[V, error] {
 	return func(yield func(V, error) bool) {
-		for row, err := range rows {
-			if !yield(row.Value, err) {
-				return
-			}
+		err := q.run(&snapshot{ctx: ctx, db: db}, 0, func(m match) bool {
+			return yield(typedValue[V](q.table.localize(m.value), m.err))
+		})
+		if err != nil {
+			yield(typedValue[V](nil, err))
 		}
 	}
 }

@@ -106,7 +106,7 @@ func (t *core) verify(from source, x *index) error {
 		}
 		expected += len(values)
 	}
-	all := selection{from: lowest, to: highest}.entriesOf(t.indexKeys(x.name, r))
+	all := x.all.entriesOf(t.indexKeys(x.name, r))
 	found, err := from.count(all.RangeOptions)
 	if err != nil {
 		return err

@@ -46,22 +46,37 @@ type Event[K, V any] struct {
 // Watch yields the changes of the table's rows until ctx ends. An error ends the sequence. Watch
 // yields the same errors as db.Watch, such as kv.ErrCompacted. To recover from kv.ErrCompacted
 // automatically, use [Table.Mirror] instead.
+//
+//go:noinline
 func (t *Table[K, V]) Watch(ctx context.Context, db model.DB, opts WatchOptions) iter.Seq2[Batch[K, V], error] {
-	changes := db.Watch(ctx, model.WatchOptions{
-		Prefix: []byte(t.core.rows), Initial: opts.Initial, Revision: opts.Revision, Previous: opts.Previous,
-	})
+	changes := t.core.watch(ctx, db, opts)
 	return func(yield func(Batch[K, V], error) bool) {
+		changes(func(raw model.WatchBatch, err error) bool {
+			batch := Batch[K, V]{Revision: raw.Revision, Events: make([]Event[K, V], len(raw.Events))}
+			for i := range raw.Events {
+				row, previous := t.core.decodeEvent(&raw.Events[i])
+				e := &batch.Events[i]
+				e.Row, e.Err = typedRow[K, V](t.core, row)
+				e.Deleted = raw.Events[i].Deleted
+				e.Previous, _ = previous.(*V)
+			}
+			return yield(batch, err)
+		})
+	}
+}
+
+func (t *core) watch(ctx context.Context, db model.DB, opts WatchOptions) iter.Seq2[model.WatchBatch, error] {
+	changes := db.Watch(ctx, model.WatchOptions{
+		Prefix: []byte(t.rows), Initial: opts.Initial, Revision: opts.Revision, Previous: opts.Previous,
+	})
+	return func(yield func(model.WatchBatch, error) bool) {
 		initial := opts.Initial
 		for raw, err := range changes {
 			if err == nil {
-				raw.Events, err = t.core.checkEvents(ctx, db, raw.Events, initial)
+				raw.Events, err = t.checkEvents(ctx, db, raw.Events, initial)
 			}
 			initial = false
-			batch := Batch[K, V]{Revision: raw.Revision, Events: make([]Event[K, V], len(raw.Events))}
-			for i, e := range raw.Events {
-				batch.Events[i] = t.decodeEvent(e)
-			}
-			if !yield(batch, err) || err != nil {
+			if !yield(raw, err) || err != nil {
 				return
 			}
 		}
@@ -108,21 +123,18 @@ func (t *core) watchedDeadlines(ctx context.Context, db model.DB, rows []model.I
 	return t.deadlinesOf(db, rows, func(keys [][]byte) ([]model.Item, error) { return getLatestKeys(ctx, db, keys) })
 }
 
-func (t *Table[K, V]) decodeEvent(raw model.Event) (e Event[K, V]) {
-	row := decoded{revision: raw.Item.ModRevision}
+// decodeEvent returns the row after a change, and its previous value or nil.
+func (t *core) decodeEvent(raw *model.Event) (row decoded, previous any) {
 	if raw.Deleted {
-		row.key, row.err = t.core.decodeKey(raw.Item.Key)
+		row.revision = raw.Item.ModRevision
+		row.key, row.err = t.decodeKey(raw.Item.Key)
 	} else {
-		row = t.core.decode(raw.Item)
+		row = t.decode(raw.Item)
 	}
-	e.Deleted = raw.Deleted
-	e.Row, e.Err = typedRow[K, V](t.core, row)
 	if raw.Previous != nil {
-		if previous, _, err := t.core.decodeValue(raw.Item.Key, raw.Previous.Value); err == nil {
-			e.Previous = t.core.localize(previous).(*V)
-		}
+		previous, _, _ = t.decodeValue(raw.Item.Key, raw.Previous.Value) // An error leaves it nil.
 	}
-	return e
+	return row, t.localize(previous)
 }
 
 // Mirror returns an in-memory copy of the table's rows. The copy is kept up to date until ctx ends,
@@ -130,7 +142,7 @@ func (t *Table[K, V]) decodeEvent(raw model.Event) (e Event[K, V]) {
 // copy waits until the rows are loaded.
 func (t *Table[K, V]) Mirror(ctx context.Context, db model.DB) *mirror.Mirror[K, V] {
 	return mirror.NewTyped(ctx, db, mirror.Options{Prefix: []byte(t.core.rows)}, mirror.Codec[K, V]{
-		EncodeKey: t.storeKey,
+		EncodeKey: func(key K) ([]byte, error) { return storeKeyOf(t.core, key) },
 		Decode: func(item model.Item) (K, V, error) {
 			row, err := typedRow[K, V](t.core, t.core.decode(item))
 			return row.Key, row.Value, err
