@@ -44,7 +44,9 @@ func (t *Meter) Changed() <-chan struct{} { return t.changed }
 // Count adds a new machine to the meter, until the machine is closed.
 func (t *Meter) Count(m *Machine) {
 	m.metered.meter = t
-	m.metered.engine, _ = m.engine.(*btree.Engine)
+	if memory, ok := m.engine.(*btree.Engine); ok {
+		m.metered.engine = memory
+	}
 	m.measureTables(btree.Memory{}) // An engine on disk has a state already.
 }
 
@@ -65,11 +67,18 @@ func (t *Meter) isTight() bool {
 	return tight > 0 && live+history >= tight
 }
 
+// memoryEngine is a *btree.Engine, whose type is hidden for the same reason as that of an orderedSet.
+type memoryEngine interface {
+	Memory() btree.Memory
+	Reclaim() (more bool)
+	Size() (bytes uint64, settled bool)
+}
+
 // metered is a machine's part of a Meter. Written by the applier, read by any goroutine.
 type metered struct {
 	meter *Meter
 	// engine is nil if the data is on disk. stored is then its size.
-	engine                         *btree.Engine
+	engine                         memoryEngine
 	live, history, retired, stored atomic.Int64
 	// tables is drawn if the data is on disk, or else a part of live. records is the memory of leases and streams.
 	tables, records atomic.Int64
