@@ -107,7 +107,7 @@ func (q *selection) count(from source) (int, error) {
 	if err != nil {
 		return 0, err
 	}
-	if err := q.checkCounted(from.untracked(), v); err != nil {
+	if err := q.checkLeading(from.untracked(), v, checkedPerCount, false); err != nil {
 		return 0, err
 	}
 	var c catalog
@@ -159,13 +159,13 @@ func (q *selection) countFiltered(from source) (count int, _ error) {
 // checkedPerCount is how many index entries a count compares with their rows.
 const checkedPerCount = 8
 
-// checkCounted fails if one of the first selected index entries disagrees with its row.
-func (q *selection) checkCounted(from source, v *view) error {
+// checkLeading fails if one of the first, or in reverse the last, selected index entries disagrees with its row.
+func (q *selection) checkLeading(from source, v *view, limit int, reverse bool) error {
 	if q.index == nil {
 		return nil
 	}
 	r := queryRun{selection: q, source: from, view: v}
-	first := model.RangeOptions{From: v.From, To: v.To, Limit: checkedPerCount}
+	first := model.RangeOptions{From: v.From, To: v.To, Limit: limit, Reverse: reverse}
 	for entries, err := range v.layout.Long(first, scanAhead(from, v.layout.Stored(first), q.related(from, v))) {
 		if err != nil {
 			return err

@@ -17,6 +17,8 @@ type storeState struct {
 	checkedBelow atomic.Uint64
 	// rowsOnly is set if the user may not read the catalog, and so presumably no deadlines either.
 	rowsOnly atomic.Bool
+	// readsReferences is set once the user was allowed to read the references of the compact layout.
+	readsReferences atomic.Bool
 	// hasWritten is set once a put has committed that has called skipMigrationsIfEmpty.
 	hasWritten atomic.Bool
 	// catchingUp has an element while a caller indexes pending rows.

@@ -3,9 +3,12 @@ package table
 import (
 	"bytes"
 	"context"
+	"errors"
 	"maps"
 	"slices"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/txscope"
+	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 	"github.com/ledgerkv/ledgerkv/internal/table/tablecatalog"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
@@ -31,20 +34,60 @@ func (t *core) checkSample(from source, x *index, keys indexKeys, pending ...mig
 	if sampled {
 		return nil
 	}
-	return t.compareSample(from, x, keys, pending)
+	denied, err := t.referencesDenied(from, keys)
+	switch {
+	case err != nil:
+	case denied:
+		sampled = true
+		err = compareEntries(from, x, keys)
+	default:
+		sampled, err = t.compareSample(from, x, keys, pending)
+	}
+	if err != nil {
+		return err
+	}
+	state.mu.Lock()
+	defer state.mu.Unlock()
+	state.sampled[keys.Prefix] = sampled && len(pending) == 0
+	return nil
 }
 
-// compareSample is separate from checkSample, because its loops make the arguments escape.
-func (t *core) compareSample(from source, x *index, keys indexKeys, pending []migration) error {
-	state := t.stateAt(from)
-	sampled := false
+// referencesDenied reports whether the user may not read an index's references. Those of a compact table have the
+// values of all its indexes, so the rights on one index don't cover them.
+func (t *core) referencesDenied(from source, keys indexKeys) (bool, error) {
+	ctx, db := from.store()
+	state := t.stores.of(db)
+	prefix := tablecatalog.CompactReferences(t.name)
+	if keys.References() != prefix || txscope.IsEmbedded(db) || state.readsReferences.Load() {
+		return false, nil
+	}
+	// This read bypasses the source, because a denied read would fail a transaction.
+	_, err := db.Range(ctx, model.RangeOptions{Prefix: []byte(prefix), Limit: 1, KeysOnly: true, Level: model.Local})
+	state.readsReferences.Store(err == nil)
+	if errors.Is(err, fault.ErrPermanent) {
+		return true, nil
+	}
+	return false, from.fail(err)
+}
+
+// compareEntries is the sample without references. It compares the first and the last entries with their rows.
+func compareEntries(from source, x *index, keys indexKeys) error {
+	v := x.all.entriesOf(keys)
+	if err := x.all.checkLeading(from, v, sampleRows, false); err != nil {
+		return err
+	}
+	return x.all.checkLeading(from, v, sampleRows, true)
+}
+
+// compareSample compares rows with their references, and reports whether the table has any rows.
+func (t *core) compareSample(from source, x *index, keys indexKeys, pending []migration) (sampled bool, _ error) {
 	for _, reverse := range []bool{false, true} {
 		opts := model.RangeOptions{Prefix: []byte(keys.References()), Limit: sampleRows, Reverse: reverse}
 		references := map[string]model.Item{}
 		limit := batchLimit{size: sampleRows}
 		for item, err := range each(from, opts) {
 			if err != nil {
-				return err
+				return false, err
 			}
 			references[string(keys.RowOfReference(item.Key))] = item
 			limit.add(len(item.Value))
@@ -56,14 +99,14 @@ func (t *core) compareSample(from source, x *index, keys indexKeys, pending []mi
 		size := 0
 		for row, err := range each(from, opts) {
 			if err != nil {
-				return err
+				return false, err
 			}
 			sampled = true
 			listed, indexed := keys.Listed(references[string(t.rowKey(row.Key))])
 			values, err := t.valuesOfRow(x, row)
 			differs := indexed && err == nil && !slices.Equal(values, listed.Values)
 			if differs && !t.mayRewrite(pending, row) {
-				return t.stale(x, row.Key)
+				return false, t.stale(x, row.Key)
 			}
 			size += len(row.Value)
 			if size > pageBytes {
@@ -71,10 +114,7 @@ func (t *core) compareSample(from source, x *index, keys indexKeys, pending []mi
 			}
 		}
 	}
-	state.mu.Lock()
-	defer state.mu.Unlock()
-	state.sampled[keys.Prefix] = sampled && len(pending) == 0
-	return nil
+	return sampled, nil
 }
 
 // Verify compares the index with the table's rows, reading both at the same store revision. It
