@@ -176,10 +176,10 @@ func (a *Activity) end(w *window) {
 
 func (t *traffic) result() rpc.Traffic {
 	out := rpc.Traffic{Requests: t.requests}
-	out.KeyError = t.keys.top(func(n name, count uint64) {
+	out.KeyError = top(&t.keys, func(n name, count uint64) {
 		out.Keys = append(out.Keys, rpc.KeyCount{Name: n.text, Kind: n.kind, Count: count})
 	})
-	out.ClientError = t.clients.top(func(c rpc.Client, count uint64) {
+	out.ClientError = top(&t.clients, func(c rpc.Client, count uint64) {
 		out.Clients = append(out.Clients, rpc.ClientCount{Client: c, Count: count})
 	})
 	return out
@@ -218,7 +218,9 @@ func (f *frequent[T]) add(x T, request uint64) {
 
 // top visits the MaxRows most frequent elements in descending order. It returns by how much a count
 // may be too low, also that of an element that is left out.
-func (f *frequent[T]) top(visit func(T, uint64)) (slack uint64) {
+//
+// If it were a method, every package that uses kv would compile the sort again.
+func top[T comparable](f *frequent[T], visit func(T, uint64)) (slack uint64) {
 	type row struct {
 		x     T
 		count uint64
