@@ -9,5 +9,8 @@
 // Each process gets a new cgroup below the caller's, which needs root and cgroup v1. The nodes use fixed ports, so the
 // step runs this command in .ci/sandbox. Programs that embed the library have GOMEMLIMIT=96MiB; ledgerkv has none.
 //
+// The rows fill 90% of what btree accepts. Pebble, streams and logs get 800 MiB (-mib). Values have 100 bytes, 30 KB
+// or 1 MB.
+//
 // Some operations leave the data for others, and run once. With -dir, later runs reuse that data.
 package main
