@@ -157,6 +157,6 @@ func countedStep(step time.Duration) time.Duration {
 // goroutine.
 func HasLeases(m *Machine) (some, overdue bool) { return m.leases.any() }
 
-// LastChange returns an index after which m has applied only renewals, and readings of the clock that ended no
-// lease. Safe from any goroutine.
+// LastChange returns an index after which m has applied only renewals, revocations of leases without keys, and
+// readings of the clock that ended no lease. Safe from any goroutine.
 func LastChange(m *Machine) node.Index { return node.Index(m.lastChange.Load()) }

@@ -87,7 +87,9 @@ func (s *applier) apply(e *statemachine.Entry, result *statemachine.Result) (err
 	if err != nil {
 		return err
 	}
-	if c.kind != commandRenew && c.kind != commandClock {
+	// A lease without keys, such as the session that Close revokes, would just expire after a restore.
+	keyless := c.kind == commandRevoke && !s.advanced
+	if c.kind != commandRenew && c.kind != commandClock && !keyless {
 		s.noteChange()
 	}
 	if s.noWaiter && !e.Unheard && data == nil && c.kind == commandTxn {
