@@ -43,7 +43,7 @@ func (g *Group) CopyLog(
 	ctx context.Context, peer NodeID, after ledger.Tip, maxBytes int,
 ) ([]ledger.Record, ledger.Tip, error) {
 	g = g.current()
-	raw, err := g.requestCopy(ctx, peer, after.ID, min(max(maxBytes, 0), maxCopyBytes))
+	raw, err := g.requestCopy(ctx, peer, after.ID, min(max(maxBytes, 1), maxCopyBytes))
 	if err != nil {
 		return nil, after, fmt.Errorf("node: copying the log after %v from %s: %w", after.ID, peer, err)
 	}
@@ -85,6 +85,8 @@ func decodeCopyAnswer(kind uint8, body []byte) (out Proposed, err error) {
 		err = &ledger.CompactedError{FirstIndex: Index(le.Uint64(body)), FirstPosition: Position(le.Uint64(body[8:]))}
 	case kind == callBusy:
 		err = ErrBusy
+	case kind == callFenced:
+		err = errPeerLeaves
 	case kind == callNotLeader:
 		err = errors.New("the peer does not host the group")
 	default:
@@ -117,7 +119,10 @@ func (c *remoteCaller) copyLog(h *callHead, body []byte) (malformed error) {
 	m.runOnLoop(func() {
 		defer m.queuedCopies.Add(-1)
 		raw, err := r.committedRecords(after, maxBytes)
-		if trimmed := (*ledger.CompactedError)(nil); errors.As(err, &trimmed) {
+		// This follows the read, so that a node which leaves later knows the entries to be committed by then.
+		if maxBytes == keeperProbe && r.node.catalog.policy.leaving.Load() {
+			answer(callFenced, nil)
+		} else if trimmed := (*ledger.CompactedError)(nil); errors.As(err, &trimmed) {
 			first := le.AppendUint64(nil, uint64(trimmed.FirstIndex))
 			answer(callTrimmed, le.AppendUint64(first, uint64(trimmed.FirstPosition)))
 		} else if err != nil {

@@ -154,7 +154,7 @@ func (s *calls) send(r *replica, leader raft.NodeID, p *Pending) error {
 		return &raft.NotLeaderError{}
 	}
 	s.mu.Lock()
-	if r.proposals.draining.Load() && p.kind != raft.KindFormat {
+	if r.proposals.draining.Load() && p.kind != raft.KindFormat && p.kind != 0 { // Kind 0 only reads the log.
 		s.mu.Unlock()
 		return ErrClosed
 	}

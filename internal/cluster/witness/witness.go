@@ -36,6 +36,17 @@ type Node interface {
 	Fence(reason error, abstain bool)
 	// Report adds a conflict with another cluster to the node's problems, for the next few seconds.
 	Report(conflict string)
+	// Keepers asks the other members of some groups whether they have an entry. It waits for about a second at most.
+	// A node that is leaving is no keeper, so nodes that ask after Node.Leave can't all rely on each other.
+	Keepers(ctx context.Context, entries map[raft.GroupID]raft.Index) map[raft.GroupID]Keepers
+}
+
+// Keepers describes the other members of a group that know an entry to be committed, and are not leaving.
+type Keepers struct {
+	// Any is set if there is one.
+	Any bool
+	// Continue is set if they are a quorum, or one of two voters, as in a rolling restart.
+	Continue bool
 }
 
 // Member is a member of any of a node's groups.
