@@ -30,8 +30,11 @@ const (
 // [Options.Voters], it hands this node's vote to a spare, within five seconds ([node.Node.Leave]).
 // It transfers leadership to other nodes ([Host.HandOver]). It then lets client requests and writes in
 // flight finish, takes a last backup if it archives continuously, and takes a snapshot of each B-tree store that
-// would otherwise replay much of its log. It then stops the background jobs ([Host.Go]), and closes the node. A failure
-// of that backup or snapshot is only logged. Later reads and writes fail with ErrClosed.
+// would otherwise replay much of its log. It then stops the background jobs ([Host.Go]), and closes the node. Later
+// reads and writes fail with ErrClosed.
+//
+// With an archive, Close returns an error if it leaves acknowledged writes with neither the archive nor a running
+// replica. It first retries the last backup for a minute. The writes are still in the node's directory.
 //
 // The waits for WhileOpen calls, leadership transfers, requests, writes, backup and snapshots have timeouts;
 // see docs/guides/hosting.md. Unless a timeout expires or a group loses its quorum, Close makes no write fail
@@ -65,6 +68,7 @@ func (h *Host) close() error {
 	n := h.Node()
 	h.publishing.Unlock()
 
+	var unarchived error
 	callersDue := time.Now().Add(callerTimeout)
 	if n != nil && h.graceful.ctx.Err() == nil {
 		h.leave(n)
@@ -75,14 +79,14 @@ func (h *Host) close() error {
 		h.closeSessions()
 		h.drain(n)
 		if h.archiver != nil {
-			h.archiver.Finish(h.graceful.ctx, confirmed)
+			unarchived = h.archiver.Finish(h.graceful.ctx, confirmed)
 		}
 		h.snapshotForRestart()
 	}
 	h.graceful.end()
 	h.closeSessions() // in case the steps above were skipped
 	h.running.end()
-	errs := []error{h.closeFrontends()}
+	errs := []error{unarchived, h.closeFrontends()}
 	if n != nil {
 		errs = append(errs, n.Close(), datadir.SuccessionOf(n).Close())
 	}

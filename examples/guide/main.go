@@ -139,14 +139,14 @@ func main() {
 	}
 }
 
-func run() error {
+func run() (err error) {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	store, err := open()
 	if err != nil {
 		return err
 	}
-	defer store.Close() // hands over this replica's vote, and takes a last backup
+	defer func() { err = errors.Join(err, store.Close()) }() // hands over this replica's vote, and takes a last backup
 
 	var prepared atomic.Bool
 	web := &http.Server{

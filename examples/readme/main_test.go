@@ -97,6 +97,9 @@ func Example_replicated() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	defer store.Close() // hands this replica's vote to a spare
-	<-ctx.Done()        // serve until here
+	<-ctx.Done() // serve until here
+	// Close hands this replica's vote to a spare, and takes a last backup.
+	if err := store.Close(); err != nil {
+		log.Fatal(err) // the latest writes may be only on this disk
+	}
 }

@@ -164,8 +164,8 @@ func TestAHungArchiveDelaysCloseOnlyUntilTheDeadline(t *testing.T) {
 		})
 		b.write(0, "key", 1, 10)
 		began := time.Now()
-		require.NoError(t, b.Host(0).Close())
-		require.InDelta(t, 10, time.Since(began).Seconds(), 2)
+		require.ErrorIs(t, b.Host(0).Close(), context.DeadlineExceeded)
+		require.InDelta(t, 60, time.Since(began).Seconds(), 2)
 	})
 }
 

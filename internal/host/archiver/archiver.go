@@ -49,8 +49,8 @@ type Archiver struct {
 	leads  bool
 	idle   idleState
 	upkeep upkeep
-	// drained asks for the last backup, with its archive.Cluster.AsOf. done is closed when the job ends.
-	drained chan time.Time
+	// drained asks for the last backup. done is closed when the job ends.
+	drained chan *departure
 	done    chan struct{}
 	// tasks are the goroutines of the current role.
 	tasks sync.WaitGroup
@@ -87,7 +87,7 @@ func New(host Host, opts Options) *Archiver {
 		host: host, opts: opts, storage: storage, log: host.Log, state: host.State,
 		archive: archive.New(storage, archive.Options{Encrypt: opts.Encrypt, KeyID: opts.KeyID}),
 		holds:   map[node.GroupID]*heldLog{}, pending: map[node.GroupID]*pendingSnapshot{},
-		drained: make(chan time.Time, 1), done: make(chan struct{}),
+		drained: make(chan *departure, 1), done: make(chan struct{}),
 		createdAt: time.Now(), started: make(chan struct{}), salvage: make(chan struct{}, 1),
 	}
 }

@@ -3,7 +3,10 @@ package archiver
 import (
 	"context"
 	"errors"
+	"fmt"
 	"math/rand/v2"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/clock"
@@ -17,72 +20,181 @@ import (
 // quorum: each node adds the entries that it knows to be committed, unless the archive has them.
 
 const (
-	// lastBackupTimeout is how long a stuck archive delays Close, and lastBackupLimit how long a slow backup does.
-	lastBackupTimeout = 10 * time.Second
-	lastBackupLimit   = time.Minute
+	// lastBackupLimit is how long the last backup may take. rolloutLimit replaces it if the cluster continues with
+	// all unarchived writes, and idleLimit if there are none.
+	lastBackupLimit = time.Minute
+	rolloutLimit    = 3 * time.Second
+	idleLimit       = 10 * time.Second
 	// lastBackupPause keeps nodes that close together from writing at once.
 	lastBackupPause = 300 * time.Millisecond
 )
 
-// Finish asks the job for its last backup, and waits until that is done, ctx ends or its time is up.
-// All writes that were acknowledged before asOf must have reached this node's replicas. Call Finish once, after
-// Host.Closing has ended. A failure is only logged.
-func (a *Archiver) Finish(ctx context.Context, asOf time.Time) {
-	if ctx.Err() != nil {
-		return
-	}
-	a.drained <- asOf
-	began := time.Now()
-	for pause := lastBackupTimeout; ; pause = time.Second {
-		select {
-		case <-a.done:
-			return
-		case <-ctx.Done():
-			return
-		case <-time.After(pause):
-		}
-		// The disks may go with the process, so a backup that can still finish is worth the wait.
-		if a.storage.isStuck() || time.Since(began) >= lastBackupLimit {
-			a.reportLastBackup(context.DeadlineExceeded)
-			return
-		}
-	}
+var (
+	errReplaced = errors.New("a backup would make the successor of this cluster give way")
+	errInDoubt  = errors.New("no quorum has confirmed the end of the log since this node started")
+)
+
+// departure is a call of Finish.
+type departure struct {
+	ctx  context.Context
+	asOf time.Time
+	// writes has the last entry of each group that may be an acknowledged write.
+	writes map[node.GroupID]node.Index
+	// unarchived names the groups for which the archive is not known to have that entry.
+	unarchived atomic.Pointer[map[node.GroupID]string]
+	// failed is set once an attempt at the last backup has failed.
+	failed atomic.Bool
+	err    error
 }
 
-func (a *Archiver) reportLastBackup(err error) {
-	a.log.Error("the last backup has failed, so the archive may lack the latest writes", "err", err)
+// Finish takes the last backup, until ctx ends or its time is up. It fails if acknowledged writes are left with
+// neither the archive nor a running replica. All writes that were acknowledged before asOf must have reached this
+// node's replicas. Call Finish once, after Host.Closing has ended and after the node's Leave and Drain.
+func (a *Archiver) Finish(ctx context.Context, asOf time.Time) error {
+	d := &departure{ctx: ctx, asOf: asOf}
+	a.drained <- d
+	<-a.done
+	return d.err
 }
 
-// checkOut takes the last backup when Finish asks for it, and then records that the node has closed cleanly.
-func (a *Archiver) checkOut(ctx context.Context) {
+// checkOut serves Finish, and then records that the node has closed cleanly.
+func (a *Archiver) checkOut(job context.Context) {
 	defer a.tasks.Wait()
 	p := &a.presence
+	<-p.done
+	doubtful := map[node.GroupID]node.Index{}
+	for id, h := range a.holds {
+		doubtful[id] = p.mayHaveAcknowledged(h.group)
+	}
+	ctx, cancel := context.WithCancel(job)
 	stopRenewing := p.renewWhileClosing(ctx)
-	var err error
+	defer stopRenewing()
+	defer cancel()
+	var d *departure
 	select {
-	case asOf := <-a.drained:
-		err = a.lastBackup(ctx, asOf)
+	case d = <-a.drained:
 	case <-ctx.Done():
-		err = ctx.Err()
-	}
-	stopRenewing()
-	if err != nil && ctx.Err() == nil && !errors.Is(err, errReplaced) {
-		a.reportLastBackup(err)
-	}
-	if err != nil {
 		return
 	}
-	for _, h := range a.holds {
-		if p.mayHaveAcknowledged(h.group) > max(h.group.Committed(), h.archived) {
-			return // The backup may lack writes from before a crash.
+	defer context.AfterFunc(d.ctx, cancel)()
+	a.moveHolds()
+	d.writes = map[node.GroupID]node.Index{}
+	for id, h := range a.holds {
+		d.writes[id] = lastChange(h.group)
+		if doubtful[id] > h.group.Committed() {
+			d.writes[id] = doubtful[id]
 		}
 	}
-	if err := p.recordClose(ctx); err != nil && ctx.Err() == nil {
+	if err := a.retryLastBackup(ctx, d); err != nil {
+		d.err = a.reportLastBackup(job, d, err)
+		return
+	}
+	for _, peers := range p.node.Keepers(ctx, d.writes) {
+		if peers.Continue { // The last backup may have made no request, so the archive may still hang.
+			defer time.AfterFunc(rolloutLimit, cancel).Stop()
+			break
+		}
+	}
+	stopRenewing()
+	if err := p.recordClose(ctx); err != nil {
 		a.log.Warn("the archive does not show that this node has closed, so a restore waits as after a crash", "err", err)
 	}
 }
 
-var errReplaced = errors.New("a backup would make the successor of this cluster give way")
+// retryLastBackup returns nil once the archive has d.writes.
+func (a *Archiver) retryLastBackup(ctx context.Context, d *departure) (failure error) {
+	ctx, cancel := context.WithTimeout(ctx, lastBackupLimit)
+	var watcher sync.WaitGroup
+	defer watcher.Wait()
+	defer cancel()
+	a.noteUnarchived(d)
+	watcher.Go(func() {
+		for began := time.Now(); clock.Sleep(ctx, lookInterval) == nil; {
+			if limit := a.limitOf(ctx, d); limit < lastBackupLimit && time.Since(began) >= limit {
+				cancel()
+			}
+		}
+	})
+	for {
+		_ = a.follow(ctx) // The backup reports an archive that it can't read.
+		a.noteUnarchived(d)
+		err := a.lastBackup(ctx, d.asOf)
+		switch {
+		case err == nil:
+			for id, h := range a.holds {
+				if d.writes[id] > max(h.group.Committed(), h.archived) {
+					return errInDoubt
+				}
+			}
+			return nil
+		case a.isRefusal(err):
+			return err
+		case ctx.Err() != nil:
+			return errors.Join(failure, ctx.Err())
+		}
+		failure = err
+		d.failed.Store(true)
+		if clock.Sleep(ctx, lastBackupPause) != nil {
+			return failure
+		}
+	}
+}
+
+// isRefusal reports whether another attempt at a backup would fail in the same way.
+func (a *Archiver) isRefusal(err error) bool {
+	if errors.Is(err, archive.ErrOtherCluster) {
+		return a.standing.load() != waitsForOwner
+	}
+	return isDenied(err) || errors.Is(err, errReplaced) || errors.Is(err, archive.ErrEncrypted)
+}
+
+func (a *Archiver) noteUnarchived(d *departure) {
+	names := map[node.GroupID]string{}
+	for id, h := range a.holds {
+		archived := h.archived
+		if a.progress[id].until.IsZero() {
+			archived = 0
+		}
+		// A trial's writes are not meant to last, and a group that has removed this node has continued without it.
+		if !a.host.Node.Rehearsal() && !h.group.Removed() && a.presence.hasData(h.group, archived, d.writes[id]) {
+			names[id] = h.group.Name()
+		}
+	}
+	d.unarchived.Store(&names)
+}
+
+// limitOf returns how long the last backup is worth trying. Any goroutine.
+func (a *Archiver) limitOf(ctx context.Context, d *departure) time.Duration {
+	limit := idleLimit
+	for id, peers := range a.presence.node.Keepers(ctx, d.writes) {
+		switch _, unarchived := (*d.unarchived.Load())[id]; {
+		case peers.Continue:
+			limit = rolloutLimit
+		case unarchived && !peers.Any:
+			return lastBackupLimit
+		case unarchived && !d.failed.Load():
+			return lastBackupLimit // Replicas without a quorum can start over only if this node closes cleanly.
+		}
+	}
+	if d.failed.Load() {
+		return lookInterval
+	}
+	return limit
+}
+
+// reportLastBackup logs a failure, and returns it unless the writes are safe.
+func (a *Archiver) reportLastBackup(ctx context.Context, d *departure, err error) error {
+	keepers := a.presence.node.Keepers(ctx, d.writes)
+	for id, name := range *d.unarchived.Load() {
+		if !keepers[id].Any {
+			a.log.Error("the last backup has failed, so the archive may lack the latest writes", "err", err)
+			return fmt.Errorf("kv: the last backup has failed, and neither the archive nor a running replica is known "+
+				"to have the latest writes of group %q; keep this node's directory, and start it again: %w", name, err)
+		}
+	}
+	a.log.Warn("the node closes without a last backup; no write depends on it", "err", err)
+	return nil
+}
 
 // lastBackup returns nil once the archive has all that this node knows to be committed.
 func (a *Archiver) lastBackup(ctx context.Context, asOf time.Time) error {

@@ -264,8 +264,7 @@ func (p *presence) write(ctx context.Context, v witness.View, closed bool) error
 		Version: recordVersion, Node: n.ID(), Time: time.Now(), Members: v.Members, Index: v.Index,
 		Secrets: secretsOf(a.host.Settings.TLS), Poll: p.pollInterval(), Closed: closed, Last: p.own.Last,
 	}
-	// This has its own time limit, and must not make the last backup look stuck.
-	err := putJSON(ctx, a.storage.storage, keyOf(n).recordName(n.ID()), next)
+	err := putJSON(ctx, a.storage, keyOf(n).recordName(n.ID()), next)
 	if err == nil {
 		p.own = next
 		p.stale = false
