@@ -60,11 +60,15 @@ func (r *replica) keepers(ctx context.Context, index Index) (k witness.Keepers) 
 		if x := r.node.catalog.state().Node(m.ID); m.ID != self && answers[i] == nil && (x == nil || !x.Leaving) {
 			keeps[m.ID] = true
 		}
+		if m.Voter && errors.Is(answers[i], errPeerLeaves) {
+			k.Leaving = append(k.Leaving, m.ID)
+		}
 	}
 	isKeeper := func(id NodeID) bool { return keeps[id] }
 	k.Any = len(keeps) > 0
+	k.Voter = slices.ContainsFunc(c.Voters(), isKeeper)
 	// Of two voters, neither is a quorum.
-	k.Continue = hasQuorum(c, isKeeper) || (len(c.Voters()) == 2 && slices.ContainsFunc(c.Voters(), isKeeper))
+	k.Continue = hasQuorum(c, isKeeper) || (len(c.Voters()) == 2 && k.Voter)
 	return k
 }
 

@@ -69,7 +69,8 @@ func (r *run) copyGroup(ctx context.Context, s *series, state GroupState) (resul
 		r.due = append(r.due, dueCopy{GroupState: state, withLog: true, required: true})
 	case copied != nil:
 		return g.result(false, false), c.addCheckpoint(copied)
-	case r.asOf.IsZero() && (r.renewalDue(c) || r.snapshotDue(c)):
+	case !r.asOf.IsZero() && r.SnapshotEvery == 0: // A node that shuts down has no time, unless it asks for snapshots.
+	case r.renewalDue(c) || r.snapshotDue(c):
 		r.due = append(r.due, dueCopy{GroupState: state, withLog: r.renewalDue(c)})
 	}
 	return g.result(false, gap), nil

@@ -43,10 +43,12 @@ type Node interface {
 
 // Keepers describes the other members of a group that know an entry to be committed, and are not leaving.
 type Keepers struct {
-	// Any is set if there is one.
-	Any bool
+	// Any is set if there is one, and Voter if there is one with a vote.
+	Any, Voter bool
 	// Continue is set if they are a quorum, or one of two voters, as in a rolling restart.
 	Continue bool
+	// Leaving are the other voters that have answered that they are leaving.
+	Leaving []raft.NodeID
 }
 
 // Member is a member of any of a node's groups.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -57,7 +58,7 @@ func (a *Archiver) Finish(ctx context.Context, asOf time.Time) error {
 	return d.err
 }
 
-// checkOut serves Finish, and then records that the node has closed cleanly.
+// checkOut serves Finish, does the overdue upkeep, and then records that the node has closed cleanly.
 func (a *Archiver) checkOut(job context.Context) {
 	defer a.tasks.Wait()
 	p := &a.presence
@@ -89,14 +90,16 @@ func (a *Archiver) checkOut(job context.Context) {
 		d.err = a.reportLastBackup(job, d, err)
 		return
 	}
-	for _, peers := range p.node.Keepers(ctx, d.writes) {
-		if peers.Continue { // The last backup may have made no request, so the archive may still hang.
-			defer time.AfterFunc(rolloutLimit, cancel).Stop()
-			break
-		}
+	groups := a.lastToHold(ctx, d)
+	if len(groups) == 0 { // The archive may hang although it has all writes.
+		defer time.AfterFunc(rolloutLimit, cancel).Stop()
 	}
 	stopRenewing()
-	if err := p.recordClose(ctx); err != nil {
+	err := a.finishUpkeep(ctx, d, groups)
+	if err == nil {
+		err = p.recordClose(ctx)
+	}
+	if err != nil {
 		a.log.Warn("the archive does not show that this node has closed, so a restore waits as after a crash", "err", err)
 	}
 }
@@ -287,5 +290,10 @@ func (a *Archiver) backUpCommitted(ctx context.Context, asOf time.Time) error {
 	small := files > 0 && files < smallArchive // The check of a large archive could use up the time.
 	result, err := a.destination().Backup(ctx, source, archive.BackupOptions{SkipCheck: !small})
 	a.reportDamage(result)
+	unfinished := func(g archive.GroupResult) bool { return g.Gap || g.Index == 0 }
+	extended := len(result.Groups) == len(a.holds) && !slices.ContainsFunc(result.Groups, unfinished)
+	if extended && len(result.Damage) == 0 && !a.upkeep.suspect.Load() {
+		return nil // No write depends on what has failed, such as the full copy for a new key.
+	}
 	return withoutPostponed(err)
 }

@@ -3,10 +3,13 @@ package archiver
 import (
 	"context"
 	"errors"
+	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/base/clock"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
 	"github.com/ledgerkv/ledgerkv/node"
 )
@@ -21,6 +24,8 @@ const (
 	checkInterval       = time.Minute
 	smallArchive        = 500
 	maxCheckInterval    = 6 * time.Hour
+	// upkeepAttempts is how often a closing node tries the overdue upkeep.
+	upkeepAttempts = 3
 )
 
 // upkeep prunes the archive and looks for lost files. Both run in the background, because they would delay the
@@ -115,4 +120,97 @@ func (a *Archiver) reportDamage(result archive.Result) {
 		a.log.Warn("the archive has lost files", "groups", len(result.Damage), "err", result.Damage[0])
 		a.state.NoteDamage(result.Damage[0])
 	}
+}
+
+// lastToHold returns the part of d.writes whose upkeep a closing node can't leave to a running replica.
+func (a *Archiver) lastToHold(ctx context.Context, d *departure) map[node.GroupID]node.Index {
+	groups := map[node.GroupID]node.Index{}
+	for id, peers := range a.presence.node.Keepers(ctx, d.writes) {
+		// A restore waits only for the voters, so a spare's upkeep could overlap it.
+		g := a.holds[id].group
+		if !peers.Voter && g.Members().Configuration.IsVoter(a.host.Node.ID()) {
+			groups[id] = d.writes[id]
+		}
+	}
+	return groups
+}
+
+// finishUpkeep does the overdue upkeep of a node that closes, because the next run may be just as short. It has no
+// time limit: a renewal that never fits would let the storage expire needed files. It fails if the archive hangs.
+func (a *Archiver) finishUpkeep(ctx context.Context, d *departure, groups map[node.GroupID]node.Index) error {
+	if len(groups) == 0 || keyOf(a.host.Node).id == "" || a.host.Node.Rehearsal() {
+		return nil
+	}
+	working, stop := context.WithCancel(ctx)
+	var worker sync.WaitGroup
+	defer worker.Wait()
+	defer stop()
+	worker.Go(func() {
+		defer stop()
+		a.awaitTurn(working, groups)
+		for range upkeepAttempts {
+			err := a.renewAndPrune(working, d.asOf, groups)
+			if err == nil || working.Err() != nil {
+				return
+			}
+			a.log.Warn("the archive's upkeep has failed", "err", err)
+		}
+	})
+	// The record keeps empty replicas from restoring while the archive changes. Their question ends the upkeep.
+	p := &a.presence
+	var first *question
+	for clock.Sleep(working, lookInterval) == nil {
+		if err := p.write(ctx, p.node.View(), false); errors.Is(err, context.DeadlineExceeded) {
+			return err
+		}
+		switch q, err := getJSON[question](working, a.storage, questionFile); {
+		case err != nil:
+		case first == nil:
+			first = &q
+		case !q.Time.Equal(first.Time):
+			return nil
+		}
+	}
+	return nil
+}
+
+// awaitTurn lets voters that close together go in the order of their IDs, so that only one copies a group.
+func (a *Archiver) awaitTurn(ctx context.Context, groups map[node.GroupID]node.Index) {
+	for {
+		var leaving []node.NodeID
+		for _, peers := range a.presence.node.Keepers(ctx, groups) {
+			leaving = append(leaving, peers.Leaving...)
+		}
+		if len(leaving) == 0 || slices.Min(leaving) > a.host.Node.ID() || clock.Sleep(ctx, lastBackupPause) != nil {
+			return
+		}
+	}
+}
+
+// renewAndPrune takes only the copies that were due by age when the node started, so a long run closes promptly.
+func (a *Archiver) renewAndPrune(ctx context.Context, asOf time.Time, groups map[node.GroupID]node.Index) error {
+	if a.wasOverlooked(ctx) {
+		return nil
+	}
+	source := a.host.source()
+	defer source.Close()
+	source.AsOf = asOf
+	source.Skip = func(id node.GroupID) bool {
+		_, included := groups[id]
+		return !included || a.committed(a.holds[id].group) == 0
+	}
+	keep := a.host.Keep()
+	uptime := time.Since(a.createdAt)
+	short := uptime < pruneInterval
+	opts := archive.BackupOptions{SnapshotEvery: a.opts.SnapshotEvery + uptime, SkipCheck: !short}
+	if keep > 0 {
+		opts.RenewAfter = keep/2 + uptime
+	}
+	result, err := a.destination().Backup(ctx, source, opts)
+	a.reportDamage(result)
+	if keep > 0 && short { // It follows a failed backup too, because the storage may be full.
+		_, pruneErr := a.destination().PruneAs(ctx, keyOf(a.host.Node).id, keep)
+		err = errors.Join(err, pruneErr)
+	}
+	return withoutPostponed(err)
 }
