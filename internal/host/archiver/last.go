@@ -290,6 +290,7 @@ func (a *Archiver) backUpCommitted(ctx context.Context, asOf time.Time) error {
 	small := files > 0 && files < smallArchive // The check of a large archive could use up the time.
 	result, err := a.destination().Backup(ctx, source, archive.BackupOptions{SkipCheck: !small})
 	a.reportDamage(result)
+	a.presence.archived.CompareAndSwap(false, len(result.Groups) > 0)
 	unfinished := func(g archive.GroupResult) bool { return g.Gap || g.Index == 0 }
 	extended := len(result.Groups) == len(a.holds) && !slices.ContainsFunc(result.Groups, unfinished)
 	if extended && len(result.Damage) == 0 && !a.upkeep.suspect.Load() {

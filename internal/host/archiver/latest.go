@@ -50,12 +50,11 @@ func Latest(ctx context.Context, opts Options, of Owner, log *slog.Logger) (*arc
 	case errors.Is(err, archive.ErrEmpty) && expected != "":
 		return nil, fmt.Errorf("kv: expected a backup of cluster %s: %w", expected, err)
 	case errors.Is(err, archive.ErrEmpty):
-		files, err := storage.List(ctx, "data")
-		if len(files) > 0 {
-			err = errors.New("kv: the archive has data files but no manifest; to start an empty cluster, remove them")
-		}
-		return nil, err
+		return nil, checkNeverUsed(ctx, opts)
 	case err != nil:
+		return nil, err
+	}
+	if err := checkNoLaterBackup(ctx, opts); err != nil {
 		return nil, err
 	}
 	if err := of.check(catalog); err != nil {
@@ -63,6 +62,57 @@ func Latest(ctx context.Context, opts Options, of Owner, log *slog.Logger) (*arc
 	}
 	catalog.Lineage = ancestorsWith(catalog.Lineage, owner, expected)
 	return catalog, nil
+}
+
+// checkNeverUsed returns an error if an archive without a manifest shows that it has had a backup.
+func checkNeverUsed(ctx context.Context, opts Options) error {
+	lost := errors.New("kv: the archive has files of an earlier cluster but no manifest; put the lost files back, " +
+		"or, to start an empty cluster, remove the rest")
+	for _, dir := range []string{"data", interimDir} {
+		if files, err := (&timedStorage{storage: opts.Storage}).List(ctx, dir); err != nil {
+			return err
+		} else if len(files) > 0 {
+			return lost
+		}
+	}
+	e, err := readEvidence(ctx, opts)
+	if err != nil {
+		return err
+	}
+	if len(e.claims) > 0 {
+		return lost
+	}
+	for _, rs := range e.clusters {
+		if rs.showBackup() {
+			return lost
+		}
+	}
+	return nil
+}
+
+// checkNoLaterBackup returns an error if a successor of the owner has closed cleanly, and its backups are gone.
+func checkNoLaterBackup(ctx context.Context, opts Options) error {
+	e, err := readEvidence(ctx, opts)
+	if err != nil {
+		return err
+	}
+	for k, rs := range e.clusters {
+		if k.timeline > e.owner.timeline && !e.claims[k.timeline].Yielded && rs.haveLeft(nil) && rs.showBackup() {
+			return fmt.Errorf("kv: the archive has lost the backups of its latest cluster; put them back, or, to "+
+				"restore an older state, remove %s", claimName(k.timeline))
+		}
+	}
+	return nil
+}
+
+// showBackup reports whether the cluster has had a backup. Release 0.6 does not record that, so its records count.
+func (rs records) showBackup() bool {
+	for _, r := range rs {
+		if !r.Unarchived {
+			return true
+		}
+	}
+	return false
 }
 
 // ancestorsWith shortens a lineage to what a successor can remember, without dropping the needed IDs.

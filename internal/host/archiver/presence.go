@@ -37,6 +37,8 @@ type presence struct {
 	node     witness.Node
 	// replaced is set while the node is held back for a successor.
 	replaced atomic.Bool
+	// archived is set once the node knows of a backup of its cluster.
+	archived atomic.Bool
 	// done is closed when the job has ended. Until then, only the job uses the fields below.
 	done chan struct{}
 
@@ -182,6 +184,7 @@ func (p *presence) checkReturn(ctx context.Context) {
 	before, err := getJSON[record](ctx, a.opts.Storage, keyOf(n).recordName(n.ID()))
 	if err == nil || errors.Is(err, errUnreadable) {
 		p.own.Last = before.Last
+		p.archived.CompareAndSwap(false, before.Version != 0 && !before.Unarchived)
 		err = p.write(ctx, witness.View{Members: before.Members, Index: before.Index}, false)
 	}
 	if a.opts.RestoreIfEmpty {
@@ -245,6 +248,9 @@ func (p *presence) keepRecord(ctx context.Context, v witness.View) {
 	}
 	changed := v.Index != p.own.Index || !slices.EqualFunc(v.Members, p.own.Members, same)
 	old := time.Since(p.own.Time) >= a.withinKeep(renewRecordAfter)
+	if p.own.Unarchived && p.knowsBackup() {
+		p.stale = true
+	}
 	if !changed && !old && !p.stale && slices.Equal(p.own.Secrets, secretsOf(a.host.Settings.TLS)) {
 		return
 	}
@@ -264,12 +270,19 @@ func (p *presence) write(ctx context.Context, v witness.View, closed bool) error
 		Version: recordVersion, Node: n.ID(), Time: time.Now(), Members: v.Members, Index: v.Index,
 		Secrets: secretsOf(a.host.Settings.TLS), Poll: p.pollInterval(), Closed: closed, Last: p.own.Last,
 	}
+	next.Unarchived = !p.knowsBackup()
 	err := putJSON(ctx, a.storage, keyOf(n).recordName(n.ID()), next)
 	if err == nil {
 		p.own = next
 		p.stale = false
 	}
 	return err
+}
+
+// knowsBackup stays true if the archive loses that backup, so that the record shows the loss.
+func (p *presence) knowsBackup() bool {
+	p.archived.CompareAndSwap(false, p.archiver.state.Last.Load() != 0)
+	return p.archived.Load()
 }
 
 // renewWhileClosing keeps writing the record after the job has ended, until stop is called. Otherwise empty replicas

@@ -45,6 +45,8 @@ type record struct {
 	Closed bool `json:"closed,omitempty"`
 	// Last has the end of each log when the node last closed in that way.
 	Last map[node.GroupID]node.Index `json:"last,omitempty"`
+	// Unarchived means that the node has never seen a backup of its cluster.
+	Unarchived bool `json:"unarchived,omitempty"`
 }
 
 // claim announces an automatic restore.
