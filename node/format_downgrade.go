@@ -17,6 +17,8 @@ type release struct {
 	timelines, catalog bool
 	// extended: it reads catalog format 2.
 	extended bool
+	// fences: it starts on the directory of a fenced node.
+	fences bool
 }
 
 // releases are listed oldest first, as in docs/operations/upgrading.md.
@@ -26,6 +28,7 @@ var releases = []release{
 	{name: "0.3", format: 7, timelines: true},
 	{name: "0.4", format: 8, timelines: true, catalog: true},
 	{name: "0.5", format: 8, timelines: true, catalog: true, extended: true},
+	{name: "0.6", format: 9, timelines: true, catalog: true, extended: true, fences: true},
 }
 
 // Downgrade says how far back a node can be downgraded. Its texts are for people, and may change.
@@ -55,6 +58,12 @@ func (n *Node) Downgrade() Downgrade {
 	return d
 }
 
+func (n *Node) canDowngradeTo(name string) bool {
+	return slices.ContainsFunc(releases, func(to release) bool {
+		return to.name == name && n.downgradeObstacle(to) == ""
+	})
+}
+
 // downgradeObstacle returns why a release would refuse the directory, or "".
 func (n *Node) downgradeObstacle(to release) string {
 	for _, r := range n.dataReplicas() {
@@ -64,7 +73,7 @@ func (n *Node) downgradeObstacle(to release) string {
 		}
 	}
 	switch {
-	case n.split.fencedBy.Load() != nil:
+	case !to.fences && n.split.fencedBy.Load() != nil:
 		return "the node is fenced because of another cluster"
 	case !to.extended && n.catalog.isExtended():
 		return whyExtended(n.catalog.localState())

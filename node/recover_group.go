@@ -69,7 +69,7 @@ func (c *catalogLoop) recoverGroup(ctx context.Context, opts RecoverGroupOptions
 	tip := r.ledger.Tip()
 	if !opts.AcceptLoss {
 		downgrades := ""
-		if !s.Extended && n.Downgrade().To != "" {
+		if !s.Extended && n.canDowngradeTo("0.4") {
 			downgrades = ", and the cluster could no longer be downgraded to release 0.4"
 		}
 		return 0, fmt.Errorf("the replica on %s ends with entry %v of %s, and later writes that only %q have "+

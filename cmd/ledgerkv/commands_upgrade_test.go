@@ -63,12 +63,6 @@ func TestCommandsMatchTheRelease(t *testing.T) {
 		for field := range jsonFieldTypes(t, line, got.out) {
 			delete(lost, field)
 		}
-		if strings.Contains(got.out, `"to": ""`) {
-			// This build's new cluster has no downgrade that could end. The release omits the list then, too.
-			maps.DeleteFunc(lost, func(field string, _ bool) bool {
-				return strings.Contains(field, ".downgrade.ended_by")
-			})
-		}
 		assert.Empty(t, slices.Sorted(maps.Keys(lost)), "%s: these fields are missing in %s", line.place, got.out)
 	}
 }
