@@ -53,7 +53,7 @@ help:
 	@echo 'make nightly  every step in its long form; takes hours, and resumes after an interruption'
 	@echo 'make long     the random tests with more seeds; run it after a change of replicated behavior'
 	@echo 'make dist     archives and packages for all platforms, in dist/'
-	@echo 'make pins     once before a submission: make go install and go get build the current code'
+	@echo 'make pins     once, after make check has passed: make go install and go get build the current code'
 	@echo 'make api-list regenerate docs/reference/api.txt, the list of all public names'
 	@echo 'make fuzz     every fuzz target for a minute; FUZZTIME=10m for longer'
 	@echo 'make mutants  known bugs put back, one at a time, for the simulators to notice; MUTANTS=-help for its flags'

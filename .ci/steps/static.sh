@@ -39,7 +39,8 @@ step_tidy() {
 	say "go mod tidy has nothing to change, and the pins are up to date"
 	go mod tidy -diff
 	need_history || return 0
-	.ci/pins check
+	# The pins are updated last, which also tidies the nested modules. So only CI fails on stale ones.
+	.ci/pins check || missing "fresh pins; run make pins once the other checks have passed" || return 0
 	serve_checkout "$tmp/origin"
 	local dir
 	for dir in $(nested_modules); do
