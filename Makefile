@@ -1,5 +1,8 @@
 # `make check` is everything that CI runs. Each step of .ci/check is a target too: `make race`.
 
+# As in .ci/flags.sh, so that all targets share one build cache.
+export CGO_ENABLED = 0
+
 PACKAGES ?= work
 STEPS = build $(filter-out test mutants fuzz,$(shell .ci/check --list))
 

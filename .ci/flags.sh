@@ -10,5 +10,5 @@ export GOGC=400
 
 # Stamping binaries with the commit needs a repository that git trusts, which a CI checkout may not be.
 # The steps vet and modules run all of go vet, so go test need not run a part of it again.
-# None of these flags is part of the cache's keys, so a plain go build or go test shares the cache too.
+# None of these flags is part of the cache's keys, so any go command with CGO_ENABLED=0 shares the cache too.
 export GOFLAGS="${GOFLAGS:-} -buildvcs=false -vet=off \"-toolexec=bash '$PWD/.ci/toolexec'\""

@@ -11,6 +11,11 @@ last_release=${releases[${#releases[@]} - 1]}
 portable=(./raft ./ledger/... ./snapshot/... ./statemachine/... ./node/... ./kv/... ./client/... ./secure/...
 	./internal/base/clock ./internal/base/fs/... ./internal/base/listen)
 
+# These builds share nothing with the plain cache, so they can omit debug information, which saves compile time:
+# all packages under the race detector, and our own packages in another directory, such as the tree of a release.
+race_flags=(-race -gcflags=all=-dwarf=false)
+other_tree_flag=-gcflags=$library/...=-dwarf=false
+
 cache=${XDG_CACHE_HOME:-$HOME/.cache}/ledgerkv
 
 say() { printf '\n==> %s\n' "$*"; }

@@ -18,7 +18,7 @@ step_long() {
 	go test ./statemachine/pebble -run 'TestConformance|TestPowerCuts|TestNoFailedIO' -count 2
 	go test ./internal/harness/chaos/campaign -run 'TestImageReturn|TestShort' -chaos.engines btree,pebble -chaos.rounds 1 -chaos.for 20s
 	need_c_compiler || return 0
-	CGO_ENABLED=1 go run -race ./internal/harness/sim/cmd/sim -seeds 1..24 -jobs 2
+	CGO_ENABLED=1 go run "${race_flags[@]}" ./internal/harness/sim/cmd/sim -seeds 1..24 -jobs 2
 }
 
 # Ten of the mutants that are noticed within the first seeds; the step mutants runs all of them.

@@ -94,7 +94,7 @@ step_workflows() {
 	actionlint=$(.ci/tool actionlint)
 	shellcheck=$(.ci/tool shellcheck)
 	"$actionlint" -shellcheck "$shellcheck" .github/workflows/*.yml
-	"$shellcheck" -x .ci/{kubernetes,nightly,platforms,podman,run,sandbox,test,tool,toolexec} \
+	"$shellcheck" -x .ci/{flags.sh,kubernetes,nightly,platforms,podman,run,sandbox,test,tool,toolexec} \
 		packaging/{release,test} packaging/linux/{pre,post}* examples/guide/replicas
 }
 

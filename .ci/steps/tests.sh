@@ -63,7 +63,7 @@ concurrent=(./node/... ./ledger ./statemachine/pebble ./kv ./kv/{coord,stream,tx
 step_race-build() {
 	say "the packages of the step race compile"
 	command -v "$(go env CC | cut -d' ' -f1)" >/dev/null || return 0
-	CGO_ENABLED=1 go list -race -export -test "${concurrent[@]}" >/dev/null
+	CGO_ENABLED=1 go list "${race_flags[@]}" -export -test "${concurrent[@]}" >/dev/null
 }
 
 # Both forms omit code with one goroutine (the core, the simulator, parsers), the benchmark, and the
@@ -95,7 +95,7 @@ step_race() {
 	fi
 	go build -o "$tmp/" ./internal/harness/racesplit
 	export CGO_ENABLED=1 GORACE=atexit_sleep_ms=100
-	go_test -race -exec "$tmp/racesplit" -short -skip "$skip" -shuffle "$shuffle" $packages
+	go_test "${race_flags[@]}" -exec "$tmp/racesplit" -short -skip "$skip" -shuffle "$shuffle" $packages
 }
 
 step_upgrade() {
@@ -152,7 +152,7 @@ step_installation() {
 	if [ -n "$long" ]; then
 		.ci/install
 	else
-		.ci/install embedding
+		GOFLAGS+=" $other_tree_flag" .ci/install embedding
 	fi
 }
 
