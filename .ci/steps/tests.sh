@@ -98,33 +98,54 @@ step_race() {
 	go_test "${race_flags[@]}" -exec "$tmp/racesplit" -short -skip "$skip" -shuffle "$shuffle" $packages
 }
 
+# build_released COMMIT NAME SOURCE builds a program with the library of a release, as $tmp/NAME-COMMIT.
+build_released() {
+	local tree
+	tree=$(released_tree "$1")
+	go build -C "$tree" "$other_tree_flag" -ldflags=-s -o "$tmp/$2-$1" "$3"
+}
+
+# upgrade_test TESTS FLAG... runs tests of cmd/ledgerkv, which it links only once.
+upgrade_test() (
+	cd cmd/ledgerkv
+	[ -x "$tmp/upgrade.test" ] || go test -c -tags "$all_tags" -ldflags=-s -o "$tmp/upgrade.test"
+	[ -n "$long" ] || export KVTEST_SEED=1 LEDGERKV_SEED=1
+	echo "$1"
+	"$tmp/upgrade.test" -test.paniconexit0 -test.timeout 15m -test.run "$@"
+)
+
 step_upgrade() {
 	say "released data opens, clusters are upgraded and rolled back, and commands behave as in $last_release"
-	go_test -tags "$all_tags" ./cmd/ledgerkv -run TestDataOfReleasedCommitsOpens
+	upgrade_test TestDataOfReleasedCommitsOpens
 	need_history || return 0
-	local release tree tests minor=0 orders=$PWD/cmd/ledgerkv/testdata/orders/main.go
+	local release tests minor=0 orders=$PWD/cmd/ledgerkv/testdata/orders/main.go
 	go build -ldflags=-s -o "$tmp/orders" "$orders"
 	for release in "${releases[@]}"; do
 		minor=$((minor + 1))
-		[ -n "$long" ] || [ "$release" = "$last_release" ] || continue
-		tree=$(released_tree "$release")
-		go build -C "$tree" -ldflags=-s -o "$tmp/ledgerkv-$release" ./cmd/ledgerkv
-		tests='TestAClusterIsClosed|TestRollingUpgrade'
-		if [ -d "$tree/kv/table" ]; then
-			go build -C "$tree" -ldflags=-s -o "$tmp/orders-$release" "$orders"
-			tests+='|TestRollback$'
+		tests=
+		if [[ -n $long || $release = "$last_release" ]]; then
+			tests='|TestAClusterIsClosed|TestRollingUpgrade'
+			if ((minor >= 3)); then # They have tables.
+				build_released "$release" orders "$orders"
+				tests+='|TestRollback$'
+			fi
 		fi
 		[ "$release" != "$last_release" ] || tests+='|TestCommandsMatchTheRelease'
-		((minor < 3 || minor > 5)) || tests+='|TestReleasedTools' # They have undo, but no compact tables.
-		go_test -tags "$all_tags" ./cmd/ledgerkv -run "$tests" -released "$tmp/ledgerkv-$release" \
+		# These have undo, but no compact tables. The short form tries the last of them.
+		case $minor in
+		3 | 4) [ -z "$long" ] || tests+='|TestReleasedTools' ;;
+		5) tests+='|TestReleasedTools' ;;
+		esac
+		[ -n "$tests" ] || continue
+		say "release 0.$minor"
+		build_released "$release" ledgerkv ./cmd/ledgerkv
+		upgrade_test "${tests#|}" -released "$tmp/ledgerkv-$release" \
 			-released-number "0.$minor" -released-orders "$tmp/orders-$release" -orders "$tmp/orders"
 	done
 	local worker=$PWD/cmd/ledgerkv/testdata/worker
-	tree=$(released_tree "$last_release")
-	go build -C "$tree" -ldflags=-s -o "$tmp/released-worker" "$worker/main.go"
+	build_released "$last_release" worker "$worker/main.go"
 	go build -ldflags=-s -o "$tmp/worker" "$worker"/*.go
-	go_test -tags "$all_tags" ./cmd/ledgerkv -run TestWorkersShareAConsumer \
-		-released-worker "$tmp/released-worker" -worker "$tmp/worker"
+	upgrade_test TestWorkersShareAConsumer -released-worker "$tmp/worker-$last_release" -worker "$tmp/worker"
 }
 
 step_released() {
