@@ -110,7 +110,7 @@ func TestIndexesKeepNormalFormsButNotHiddenOnes(t *testing.T) {
 				require.NoError(t, err)
 				return read
 			}
-			require.Equal(t, user{"a@x", "Ann", "a", "1"}, roundTrip(1, user{"a@x", "Ann", "a", "1"}))
+			require.Equal(t, user{"a@x", "ann", "a", "1"}, roundTrip(1, user{"a@x", "Ann", "a", "1"}))
 			byToken := table.UniqueIndex(users, "token", func(u user) secret { return u.Token })
 			require.NoError(t, table.Prepare(ctx, store, users))
 			require.Equal(t, user{"b@x", "bob", "b", "2"}, roundTrip(2, user{"B@x", "bob", "B", "2"}))
@@ -125,7 +125,9 @@ func TestIndexesKeepNormalFormsButNotHiddenOnes(t *testing.T) {
 }
 
 func TestAnIndexThatIsAddedLaterHasTheEntriesOfRelease05(t *testing.T) {
-	type user struct{ Login folded }
+	type user struct {
+		Login folded `table:"store=value"`
+	}
 	onStore(t, func(t *testing.T, ctx context.Context, store *kv.Store) {
 		users := table.New[int, user]("users")
 		require.NoError(t, users.On(store).Put(ctx, 1, user{"Ann"}))

@@ -116,7 +116,7 @@ func (t *core) keepUnknown(c catalog, stored model.Item, data []byte) ([]byte, e
 	return data, nil
 }
 
-// marshal encodes a value. Strings that their own methods normalize keep the index entries of their normal form.
+// marshal encodes a value. It refuses an untagged string that an index would have as another value.
 func (t *core) marshal(storeKey []byte, value any) ([]byte, error) {
 	builtin, ok := t.codec.(*rowcodec.Codec)
 	indexes := t.declaredIndexes()

@@ -37,42 +37,42 @@ func newCodec(t reflect.Type, f format) *Codec {
 // Marshal encodes the value at pointer, a *T. It fails if the value would not read back equal.
 func (c *Codec) Marshal(pointer any) ([]byte, error) { return c.MarshalIndexed(pointer, nil) }
 
-// MarshalIndexed is Marshal for a row with indexes. It leaves strings to the methods that normalize them if the row
-// would otherwise get other index entries, because queries, unique indexes and release 0.5 expect the normal form.
-// sameEntries reports whether two encodings have the same entries. It may be nil, and gets nil for no encoding.
+// MarshalIndexed is Marshal for a row with indexes. It refuses an untagged verbatim string that an index would have
+// as another value (see ForIndexes), because queries would miss the row.
+// sameEntries reports whether two encodings have the same entries. It may be nil.
 func (c *Codec) MarshalIndexed(pointer any, sameEntries func(a, b []byte) bool) ([]byte, error) {
 	p := c.plan()
 	v := reflect.ValueOf(pointer).Elem()
 	data, last, err := p.store(v)
-	if err == nil && last == exact && sameEntries != nil && !sameEntries(data, encodingOf(p, v)) {
-		data, err = p.storeNormalized(v)
+	if last == exact && sameEntries != nil && bytes.Contains(data, verbatimMark) {
+		var other []byte
+		other, _, err = encodeMsgpack(p, v, indexed)
+		if err == nil && !sameEntries(data, other) {
+			data = other
+			err = p.readBack(data, v)
+		}
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%w (or use another Codec)", err)
+	}
+	if last == exact {
+		p.warnOfUntagged(v)
 	}
 	return data, nil
 }
 
 // store is marshal, with a second attempt for values that their own methods refuse or change.
+// It also returns the last attempt that it has made.
 func (p *plan) store(v reflect.Value) ([]byte, attempt, error) {
 	data, refusal := p.marshal(v)
-	if refusal == nil && !p.normalizesString(v) {
+	if refusal == nil && (p.traits&hasQuietChange == 0 || !p.holdsScalar(v, (*plan).changes)) {
 		return data, byMethods, nil
 	}
-	second, err := p.marshalAgain(v, exact, refusal)
+	second, err := p.marshalAgain(v, refusal)
 	if second == nil && refusal == nil {
-		return data, byMethods, nil // The methods only normalize.
+		return data, exact, nil
 	}
 	return second, exact, err
-}
-
-// storeNormalized is like store, but leaves each string to methods that only normalize it.
-func (p *plan) storeNormalized(v reflect.Value) ([]byte, error) {
-	data, refusal := p.marshal(v)
-	if refusal != nil {
-		return p.marshalAgain(v, normalized, refusal)
-	}
-	return data, nil
 }
 
 // marshal encodes v, which is addressable, and checks that it reads back equal.
@@ -93,9 +93,8 @@ func (c *Codec) Unmarshal(data []byte, pointer any) (unknown bool, err error) {
 	return c.plan().decode(data, reflect.ValueOf(pointer).Elem())
 }
 
-// ForIndexes returns the *T that index functions get for data, which Unmarshal has decoded into pointer. A row that
-// was put before an index was declared can have verbatim strings. They are passed to their methods, because
-// release 0.5 does that, and must derive the same entries.
+// ForIndexes returns the *T that index functions get for data, which Unmarshal has decoded into pointer. Verbatim
+// strings are passed to their methods, because every release does that, and all must derive the same entries.
 func (c *Codec) ForIndexes(data []byte, pointer any) any {
 	p := c.plan()
 	if p.format != msgpackFormat || p.traits&hasCustomString == 0 || !bytes.Contains(data, verbatimMark) {

@@ -13,6 +13,13 @@ import (
 
 // compare fails unless read equals written, as the package comment defines it. Both are addressable.
 func compare(p *plan, written, read reflect.Value) error {
+	switch {
+	case !p.isCustomScalar():
+	case p.equalScalars(written, read):
+		return nil
+	case p.mayChange(written):
+		return compareChanged(p, written, read)
+	}
 	equal, decided := p.askEqual(written, read)
 	switch kind := written.Kind(); {
 	case decided && !equal:
@@ -33,11 +40,11 @@ func compare(p *plan, written, read reflect.Value) error {
 			return compare(p.elem, written.Elem(), read.Elem())
 		}
 		if p.typ != errorType {
-			return compareDynamic(p.format, written, read)
+			return compareDynamic(p, written, read)
 		}
 		equal = written.Interface().(error).Error() == read.Interface().(error).Error()
 	case kind == reflect.Interface:
-		return compareDynamic(p.format, written, read)
+		return compareDynamic(p, written, read)
 	case p.form == formBytes:
 		equal = bytes.Equal(written.Bytes(), read.Bytes())
 	case kind == reflect.Slice || kind == reflect.Array:
@@ -81,7 +88,7 @@ func (p *plan) holdsEqualValues(written, read reflect.Value) bool {
 	}
 	for _, f := range slices.Concat(p.members, p.private) {
 		value := f.of(written)
-		held := planFor(value.Type(), p.format)
+		held := p.held(value.Type())
 		// These fields may lead into a cycle, which compare would follow forever.
 		if indirect(held.typ) == p.typ || encodingOf(held, value) == nil {
 			return false
@@ -168,6 +175,10 @@ func compareMaps(p *plan, written, read reflect.Value) error {
 	}
 	for key, elem := range written.Seq2() {
 		found, ok := pairs[identity(key)]
+		if !ok && p.key.isCustomScalar() {
+			changed, _ := p.key.throughMethods(copyOf(key)) // The unmarshaling method may normalize it.
+			found, ok = pairs[identity(changed)]
+		}
 		if !ok {
 			return inElement(key, differs(p.key, key))
 		}
@@ -188,14 +199,10 @@ func compareSelfCoded(p *plan, written, read reflect.Value) error {
 		return nil
 	}
 	if p.isCustomScalar() {
-		if p.equalScalars(written, read) {
-			return nil
-		}
 		// Methods that hide a value, or give many values one name, would pass the comparison of encodings.
-		if !p.normalizes(written) {
-			return changesScalar(p.typ)
-		}
-	} else if err := findLostScalar(p, written, read); err != nil {
+		return changesScalar(p.typ)
+	}
+	if err := findLostScalar(p, written, read); err != nil {
 		return err
 	}
 	if err := findDropped(p, p, written, read); err != nil {
@@ -204,6 +211,24 @@ func compareSelfCoded(p *plan, written, read reflect.Value) error {
 	if p.privateKey == jsonKey {
 		p = planFor(p.typ, jsonFormat)
 	}
+	return compareEncodings(p, written, read)
+}
+
+// compareChanged fails unless read is the stable form to which the methods of a scalar change written.
+func compareChanged(p *plan, written, read reflect.Value) error {
+	err := compareEncodings(p, written, read)
+	if err == nil || (written.CanFloat() && p.choice == untagged) {
+		return err
+	}
+	// The encodings differ if the unmarshaling method makes the change.
+	if changed, ok := p.throughMethods(written); ok && changed.Equal(read) && !p.changes(read) {
+		return nil
+	}
+	return err
+}
+
+// compareEncodings fails unless read is encoded as written is.
+func compareEncodings(p *plan, written, read reflect.Value) error {
 	first := encodingOf(p, written)
 	// A randomized encoding, such as an encrypted one, can't be compared.
 	if sameEncoding(p.typ, first, encodingOf(p, read)) ||

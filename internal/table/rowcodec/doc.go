@@ -14,9 +14,12 @@
 //   - A type with marshaling methods or only private fields is compared by its Equal or Cmp method.
 //     It is also equal if all its fields are, private ones included. A big.Float may change its precision.
 //   - Without those, a type with its own pair of marshaling methods must encode the same again, and must not
-//     lose an exported field. A bool, number or string must stay the same, or be a string in its normal form.
+//     lose an exported field.
 //
-// A bool, number or string that its methods would change is stored without them, if it can be read that way.
+// If its methods would change a bool, number or string, the tag `table:"store=methods"` lets them, and
+// `table:"store=value"` stores it without them or refuses it. Without a tag, a string that they only normalize gets
+// its normal form. Other values are stored without them if they can be read that way, and Marshal logs a warning.
+// If they can't, a float is rounded, and the rest are refused.
 //
 // A zero value that its own methods can't store is written as null, or left out. Data that was written before
 // its type had marshaling methods is decoded without them.

@@ -9,8 +9,9 @@ import (
 
 var objectType = reflect.TypeFor[map[string]any]()
 
-// compareDynamic compares the contents of interfaces, whose types are not stored.
-func compareDynamic(f format, written, read reflect.Value) error {
+// compareDynamic compares the contents of interfaces, whose types are not stored. outer is the plan of their place.
+func compareDynamic(outer *plan, written, read reflect.Value) error {
+	f := outer.format
 	read = unwrap(read)
 	if written.Type() == errorType && read.Kind() == reflect.String && f == msgpackFormat {
 		return nil // An error is stored as its message.
@@ -22,7 +23,7 @@ func compareDynamic(f format, written, read reflect.Value) error {
 		}
 		return nil
 	}
-	p := planFor(written.Type(), f)
+	p := outer.held(written.Type())
 	written = copyOf(written)
 	switch {
 	case p.loses(written):
@@ -49,7 +50,7 @@ func compareMarshaled(p *plan, written, read reflect.Value) error {
 	if m == nil && !p.selfCoded {
 		return compareContent(p.withoutMethods(), written, read)
 	}
-	if (m != nil && storesPart(p.typ, m)) || (p.selfCoded && p.losesScalar(written)) {
+	if (m != nil && storesPart(p.typ, m)) || (p.selfCoded && p.holdsScalar(written, (*plan).loses)) {
 		if _, err := p.marshal(written); err != nil {
 			return err
 		}
@@ -99,7 +100,7 @@ func compareContent(p *plan, written, read reflect.Value) error {
 		return compareFieldContents(p, written, read)
 	case p.form == formList && read.Kind() == reflect.Slice && written.Len() == read.Len():
 		for i := range written.Len() {
-			if err := compareDynamic(p.format, written.Index(i), read.Index(i)); err != nil {
+			if err := compareDynamic(p.elem, written.Index(i), read.Index(i)); err != nil {
 				return inElement(i, err)
 			}
 		}
@@ -114,7 +115,7 @@ func compareContent(p *plan, written, read reflect.Value) error {
 			if !found.IsValid() {
 				return inElement(key, differs(p.key, key))
 			}
-			if err := compareDynamic(p.format, elem, found); err != nil {
+			if err := compareDynamic(p.elem, elem, found); err != nil {
 				return inElement(key, err)
 			}
 		}
@@ -149,7 +150,7 @@ func compareFieldContents(p *plan, written, read reflect.Value) error {
 		if !value.IsValid() || !found.IsValid() || f.quoted || p.byName[f.name] != f {
 			continue // It is omitted, stored as exact text, or shadowed.
 		}
-		if err := compareDynamic(p.format, value, found); err != nil {
+		if err := compareDynamic(f.plan, value, found); err != nil {
 			return inField(f.goName, err)
 		}
 	}

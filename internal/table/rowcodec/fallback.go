@@ -14,10 +14,10 @@ const (
 	// byMethods calls the methods of every value.
 	byMethods attempt = iota
 	// exact writes null where needsNull says so, which every release decodes as the zero value, and writes a scalar
-	// bare if its methods would change it.
+	// bare if its methods would lose it.
 	exact
-	// normalized is like exact, but leaves a string to methods that only normalize it.
-	normalized
+	// indexed is like exact, but writes a verbatim string only if a tag asks for the value.
+	indexed
 )
 
 // null returns the encoding of nil.
@@ -37,13 +37,13 @@ func (p *plan) needsNull(v reflect.Value) bool {
 	return err != nil
 }
 
-// marshalAgain is a later attempt at a value. It returns refusal if it finds no encoding.
-func (p *plan) marshalAgain(v reflect.Value, a attempt, refusal error) (data []byte, err error) {
-	j := jsonEncoder{attempt: a}
+// marshalAgain is the second attempt at a value. It returns refusal if it finds no encoding.
+func (p *plan) marshalAgain(v reflect.Value, refusal error) (data []byte, err error) {
+	var j jsonEncoder
 	if p.format == jsonFormat {
 		data, err = j.value(p, v, maxPartDepth)
 	} else {
-		data, _, err = encodeMsgpack(p, v, a)
+		data, _, err = encodeMsgpack(p, v, exact)
 	}
 	if err != nil {
 		return nil, refusal
@@ -66,7 +66,6 @@ func (p *plan) marshalAgain(v reflect.Value, a attempt, refusal error) (data []b
 
 // jsonEncoder writes JSON part by part.
 type jsonEncoder struct {
-	attempt attempt
 	// inInterface is set while the content of an interface is written.
 	inInterface bool
 	wroteBare   bool
@@ -77,7 +76,7 @@ func (j *jsonEncoder) needsNull(p *plan, v reflect.Value) bool {
 }
 
 func (j *jsonEncoder) value(p *plan, v reflect.Value, depth int) (_ json.RawMessage, err error) {
-	if data := p.bareEncoding(v, j.attempt, j.inInterface); data != nil {
+	if data := p.bareEncoding(v, exact, j.inInterface); data != nil {
 		j.wroteBare = true
 		return data, nil
 	}
@@ -87,11 +86,11 @@ func (j *jsonEncoder) value(p *plan, v reflect.Value, depth int) (_ json.RawMess
 	case j.needsNull(p, v):
 		return json.Marshal(nil)
 	case p.traits&(hasDoubt|hasInterface) == 0, nilable(p.typ) && v.IsNil():
-	case p.form == formInterface && p.losesScalar(v):
+	case p.form == formInterface && p.holdsScalar(v, (*plan).loses):
 		outer := j.inInterface
 		j.inInterface = true
 		defer func() { j.inInterface = outer }()
-		return j.value(planFor(v.Elem().Type(), jsonFormat), copyOf(v.Elem()), depth-1)
+		return j.value(p.held(v.Elem().Type()), copyOf(v.Elem()), depth-1)
 	case p.form == formPointer:
 		return j.value(p.elem, v.Elem(), depth-1)
 	case p.form == formStruct:

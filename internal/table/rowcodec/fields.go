@@ -73,7 +73,7 @@ func (b *planner) planStruct(p *plan) {
 			exported = exported || sf.IsExported()
 		case b.format.isPublic(sf):
 			exported = true
-			f.plan = b.plan(sf.Type)
+			f.plan = b.within(sf).plan(sf.Type)
 			p.members = append(p.members, f)
 		default:
 			// Methods can decode times and scalars into private fields. Other pointers may lead to shared data, and
@@ -81,7 +81,7 @@ func (b *planner) planStruct(p *plan) {
 			kind := sf.Type.Kind()
 			if kind == reflect.Struct || kind == reflect.Slice || kind == reflect.Array ||
 				isScalar(indirect(sf.Type).Kind()) {
-				f.plan = b.plan(sf.Type)
+				f.plan = b.within(sf).plan(sf.Type)
 			}
 			p.private = append(p.private, f)
 		}

@@ -68,7 +68,7 @@ func (o *outline) describe(at *place) []*place {
 	}
 	first := at
 	for outer := at.outer; outer != nil; outer = outer.outer {
-		if outer.plan == at.plan {
+		if outer.plan.typ == at.plan.typ {
 			first = outer
 		}
 	}
@@ -118,12 +118,12 @@ func (at *place) parts() (parts []*place) {
 // each other have too many paths.
 func digestOf(places []*place) string {
 	sum := sha256.New()
-	firstAt := map[*plan]string{}
+	firstAt := map[reflect.Type]string{}
 	for i := 0; i < len(places); i++ {
 		at := places[i]
-		fmt.Fprintln(sum, at.Stored, at.Kind, at.plan.variant(), firstAt[at.plan])
-		if parts := at.parts(); len(parts) > 0 && firstAt[at.plan] == "" {
-			firstAt[at.plan] = at.Stored
+		fmt.Fprintln(sum, at.Stored, at.Kind, at.plan.variant(), firstAt[at.plan.typ])
+		if parts := at.parts(); len(parts) > 0 && firstAt[at.plan.typ] == "" {
+			firstAt[at.plan.typ] = at.Stored
 			places = append(places, parts...)
 		}
 	}

@@ -67,7 +67,7 @@ func (b *planner) msgpackLayout(t reflect.Type, outer []reflect.Type) layout {
 			continue
 		}
 		f := &field{
-			plan:      b.plan(sf.Type),
+			plan:      b.within(sf).plan(sf.Type),
 			goName:    sf.Name,
 			name:      cmp.Or(tag.name, sf.Name),
 			alias:     tag.options["alias"],
@@ -75,7 +75,7 @@ func (b *planner) msgpackLayout(t reflect.Type, outer []reflect.Type) layout {
 			omitEmpty: omitAll || tag.has("omitempty"),
 			intern:    tag.has("intern"),
 		}
-		if sf.Anonymous && !tag.has("noinline") && b.inline(&l, f, tag.has("inline"), append(outer, t)) {
+		if sf.Anonymous && !tag.has("noinline") && b.within(sf).inline(&l, f, tag.has("inline"), append(outer, t)) {
 			l.bind(f.name, f)
 			continue
 		}
@@ -190,7 +190,7 @@ func (b *planner) jsonCandidates(l *layout, t reflect.Type, outer []reflect.Type
 		if strings.ContainsFunc(name, invalidInJSONTag) {
 			name = ""
 		}
-		f := &field{plan: b.plan(sf.Type), goName: sf.Name, name: cmp.Or(name, sf.Name), index: sf.Index}
+		f := &field{plan: b.within(sf).plan(sf.Type), goName: sf.Name, name: cmp.Or(name, sf.Name), index: sf.Index}
 		f.omitEmpty = strings.Contains(options, "omitempty") || strings.Contains(options, "omitzero")
 		f.quoted = slices.Contains(strings.Split(options, ","), "string") && scalarTypes[base.Kind()] != nil
 		asksIsZero := strings.Contains(options, "omitzero") && sf.Type != timeType &&
@@ -204,7 +204,7 @@ func (b *planner) jsonCandidates(l *layout, t reflect.Type, outer []reflect.Type
 		case !embedsStruct:
 			found = append(found, jsonCandidate{f, 2*len(outer) + 1})
 		default:
-			for _, c := range b.jsonCandidates(l, base, append(outer, t)) {
+			for _, c := range b.within(sf).jsonCandidates(l, base, append(outer, t)) {
 				c.moveInto(f)
 				found = append(found, c)
 			}

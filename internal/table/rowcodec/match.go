@@ -64,7 +64,7 @@ func decodeElements(p *plan, nodes []*node) []element {
 func (p *plan) idFields() []*field {
 	var tagged, named []*field
 	for _, f := range p.fields {
-		if p.typ.FieldByIndex(f.index).Tag.Get("table") == "id" {
+		if hasTableOption(p.typ.FieldByIndex(f.index), "id") {
 			tagged = append(tagged, f)
 		} else if strings.EqualFold(f.goName, "ID") {
 			named = append(named, f)
@@ -81,12 +81,8 @@ func identify(fields []*field, v reflect.Value) element {
 	numbered := false
 	for _, f := range fields {
 		if part := f.of(v); part.IsValid() {
-			// Any put may store an ID in its normal form, so all its spellings are one ID.
-			data, err := f.plan.storeNormalized(part)
-			if err != nil {
-				data = encodingOf(f.plan, part)
-			}
-			e.id += string(data)
+			// A put stores an ID in its normal form, so all its spellings are one ID.
+			e.id += string(storedForm(f.plan, part))
 			e.assigned = e.assigned || !part.IsZero()
 			numbered = numbered || part.CanInt() || part.CanUint()
 		}

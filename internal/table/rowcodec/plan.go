@@ -29,7 +29,7 @@ const (
 )
 
 // traits are facts about a type or any type in it.
-type traits uint8
+type traits uint16
 
 const (
 	hasTime traits = 1 << iota
@@ -40,6 +40,8 @@ const (
 	hasDoubt
 	hasCustomScalar
 	hasCustomString
+	// hasQuietChange is set if a first attempt can be accepted although a second would store a scalar differently.
+	hasQuietChange
 )
 
 var (
@@ -53,6 +55,7 @@ var (
 type plan struct {
 	typ       reflect.Type
 	format    format
+	choice    choice
 	form      form
 	traits    traits
 	key, elem *plan
@@ -81,20 +84,26 @@ type plan struct {
 type planKey struct {
 	typ    reflect.Type
 	format format
+	choice choice
 }
 
 var plans sync.Map // planKey to *plan
 
-func planFor(t reflect.Type, f format) *plan {
-	if p, ok := plans.Load(planKey{t, f}); ok {
+func planFor(t reflect.Type, f format) *plan { return planWith(t, f, untagged) }
+
+func planWith(t reflect.Type, f format, c choice) *plan {
+	if p, ok := plans.Load(planKey{t, f, c}); ok {
 		return p.(*plan)
 	}
-	b := planner{format: f, plans: map[reflect.Type]*plan{}}
+	b := planner{format: f, choice: c, plans: map[planKey]*plan{}}
 	p := b.plan(t)
 	b.spreadTraits()
-	plans.Store(planKey{t, f}, p)
+	plans.Store(planKey{t, f, c}, p)
 	return p
 }
+
+// held returns the plan for a value of type t that p holds.
+func (p *plan) held(t reflect.Type) *plan { return planWith(t, p.format, p.choice) }
 
 // zero returns a new, addressable value.
 func (p *plan) zero() reflect.Value { return reflect.New(p.typ).Elem() }
@@ -122,15 +131,20 @@ func (p *plan) exact() bool {
 // planner builds the plans of a type and of all types in it.
 type planner struct {
 	format format
-	plans  map[reflect.Type]*plan
+	choice choice
+	plans  map[planKey]*plan
 }
 
 func (b *planner) plan(t reflect.Type) *plan {
-	if p := b.plans[t]; p != nil {
+	key := planKey{t, b.format, b.choice}
+	if p := b.plans[key]; p != nil {
 		return p
 	}
-	p := &plan{typ: t, format: b.format, hasIsZero: t.Implements(reflect.TypeFor[zeroer]()), equal: equalityOf(t)}
-	b.plans[t] = p
+	p := &plan{
+		typ: t, format: b.format, choice: b.choice,
+		hasIsZero: t.Implements(reflect.TypeFor[zeroer]()), equal: equalityOf(t),
+	}
+	b.plans[key] = p
 	b.classify(p)
 	switch t.Kind() {
 	case reflect.Pointer:
@@ -256,7 +270,7 @@ func (p *plan) collectTraits() traits {
 	}
 	for _, f := range p.private {
 		if f.plan != nil {
-			found |= f.plan.traits & (hasTime | hasCustomScalar)
+			found |= f.plan.traits & (hasTime | hasCustomScalar | hasQuietChange)
 		}
 	}
 	if isTime(p.typ) {
@@ -267,6 +281,12 @@ func (p *plan) collectTraits() traits {
 	}
 	if p.isCustomScalar() && p.typ.Kind() == reflect.String {
 		found |= hasCustomString
+	}
+	if p.isCustomScalar() && p.choice == untagged && found&(hasFloat32|hasFloat64) != 0 {
+		found |= hasQuietChange // It may be rounded, but only if it can't be stored bare.
+	}
+	if p.format == jsonFormat && p.form == formMap && p.elem.traits&hasCustomScalar != 0 {
+		found |= hasQuietChange // In a map, encoding/json skips methods with a pointer receiver.
 	}
 	if p.doubtful {
 		found |= hasDoubt

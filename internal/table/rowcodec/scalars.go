@@ -13,8 +13,8 @@ import (
 	"github.com/vmihailenco/msgpack/v5/msgpcode"
 )
 
-// A scalar is a bool, number or string. If its marshaling methods would change it, it is stored bare, as if it had
-// none. If that is not possible, it is refused, unless it is a string that they only normalize.
+// A scalar is a bool, number or string. If its marshaling methods would lose it, it is stored bare, as if it had
+// none. If that is not possible, it is refused, unless it is an untagged float that they round.
 
 // verbatimMark begins a bare string that is also read without its method. It is a str 32 header with a length that
 // fits in 16 bits, which encoders don't write. Release 0.5 reads it as any other string.
@@ -56,6 +56,9 @@ func (p *plan) changes(v reflect.Value) bool {
 	}
 	// An interface needs no unmarshaling method, so there only the encoding can show a loss.
 	data := encodingOf(p, v)
+	if p.choice != untagged {
+		return data != nil
+	}
 	other := otherScalar(v)
 	return data != nil && !p.equalScalars(v, other) && bytes.Equal(data, encodingOf(p, other))
 }
@@ -78,8 +81,34 @@ func otherScalar(v reflect.Value) reflect.Value {
 	return other
 }
 
-// loses reports whether the methods of v change it, and not only to its normal form.
-func (p *plan) loses(v reflect.Value) bool { return p.changes(v) && !p.normalizes(v) }
+// loses reports whether the methods of v change it, and v should be stored itself. A tag decides that. Without one,
+// only a normal form is no loss.
+func (p *plan) loses(v reflect.Value) bool {
+	if p.choice == storeMethods || !p.changes(v) {
+		return false
+	}
+	return p.choice == storeValue || !p.normalizes(v)
+}
+
+// mayChange reports whether v is accepted if it reads back as its methods have changed it.
+func (p *plan) mayChange(v reflect.Value) bool {
+	if p.choice != untagged {
+		return p.choice == storeMethods
+	}
+	return (p.equal == nil && p.rounds(v)) || p.normalizes(v)
+}
+
+// rounds reports whether v, which its methods change, is a finite float that they don't hide.
+func (p *plan) rounds(v reflect.Value) bool {
+	if !v.CanFloat() || isNaN(v) || math.IsInf(v.Float(), 0) {
+		return false
+	}
+	// Methods that hide numbers write the same for all of them.
+	large := p.zero()
+	large.SetFloat(1e9)
+	data := encodingOf(p, v)
+	return !bytes.Equal(data, encodingOf(p, p.zero())) || !bytes.Equal(data, encodingOf(p, large))
+}
 
 // normalizes reports whether v is a string whose methods return a stable form that differs only in case and outer
 // spaces, or on which each of its characters has an effect. Hiding, masking and truncating don't pass.
@@ -97,7 +126,7 @@ func (p *plan) normalizes(v reflect.Value) bool {
 	if !ok || !yieldsNormal(normal.String()) {
 		return false
 	}
-	if strings.EqualFold(strings.TrimSpace(v.String()), normal.String()) {
+	if foldsTo(v, normal) {
 		return true // Probes would fail the default of an enum, because other names yield it too.
 	}
 	if !yieldsNormal(v.String()) {
@@ -106,20 +135,27 @@ func (p *plan) normalizes(v reflect.Value) bool {
 	return !slices.ContainsFunc(probes(v.String(), normal.String()), yieldsNormal)
 }
 
-// reveals reports whether data has the letters and digits of text, in any case.
-func reveals(data []byte, text string) bool {
-	essence := func(c rune) rune {
-		if unicode.IsLetter(c) || unicode.IsDigit(c) {
-			return unicode.ToLower(c)
-		}
-		return -1
+// mergesKeys reports whether p is a string whose methods normalize two keys of the map m to the same one.
+func (p *plan) mergesKeys(m reflect.Value) bool {
+	if !p.isCustomScalar() || p.typ.Kind() != reflect.String {
+		return false
 	}
-	whole := bytes.Map(essence, data)
-	part := bytes.Map(essence, []byte(text))
-	// A hash can have a few given characters by chance, and its input must not be stored for that.
-	const shortestHash, unlikelyRun = 16, 8
-	byChance := len(whole) >= shortestHash && len(part) < unlikelyRun
-	return !byChance && bytes.Contains(whole, part)
+	forms := map[string]bool{}
+	for key := range m.Seq() {
+		key = copyOf(key)
+		normal, _ := p.throughMethods(key)
+		// Any other form may be a hash, whose input must not be stored.
+		if !foldsTo(key, normal) {
+			return false
+		}
+		forms[normal.String()] = true
+	}
+	return len(forms) < m.Len()
+}
+
+// foldsTo reports whether a string differs from its normal form at most in case and outer spaces.
+func foldsTo(v, normal reflect.Value) bool {
+	return strings.EqualFold(strings.TrimSpace(v.String()), normal.String())
 }
 
 // probes returns copies of text with one character replaced: the last, or one of the first that normal doesn't keep.
@@ -163,16 +199,12 @@ func otherCharacter(c rune) string {
 // bareEncoding returns the encoding of v without its methods, or nil if the attempt leaves v to them.
 func (p *plan) bareEncoding(v reflect.Value, a attempt, inInterface bool) []byte {
 	t := scalarTypes[v.Kind()]
-	if a == byMethods || t == nil || !p.changes(v) {
+	if a == byMethods || t == nil || !p.loses(v) {
 		return nil
 	}
 	encoded := encodingOf(p, v)
-	if !bytes.Equal(encoded, encodingOf(p, v)) {
+	if p.choice == untagged && !bytes.Equal(encoded, encodingOf(p, v)) {
 		return nil // A randomized encoding is a cipher or a salted hash, whose input must not be stored.
-	}
-	// A normal form that doesn't reveal the string may be hashed or encrypted too.
-	if (a == normalized || inInterface || !reveals(encoded, v.String())) && p.normalizes(v) {
-		return nil
 	}
 	data := encodingOf(planFor(t, p.format), copyOf(v.Convert(t)))
 	if inInterface {
@@ -185,10 +217,13 @@ func (p *plan) bareEncoding(v reflect.Value, a attempt, inInterface bool) []byte
 	if p.equalScalars(v, read) {
 		return data
 	}
+	if a == indexed && p.choice == untagged {
+		return nil
+	}
 	// Release 0.5 passes a verbatim string to its method, and must get what it would have stored itself.
 	before, ok := p.throughMethods(v)
 	fits := p.format == msgpackFormat && v.Kind() == reflect.String && v.Len() <= math.MaxUint16
-	if a != exact || !fits || !ok || !read.Equal(before) {
+	if !fits || !ok || !read.Equal(before) {
 		return nil
 	}
 	return append(binary.BigEndian.AppendUint16(bytes.Clone(verbatimMark), uint16(v.Len())), v.String()...)
@@ -201,25 +236,12 @@ func (p *plan) isVerbatim(data []byte) bool {
 
 func changesScalar(t reflect.Type) error {
 	return fmt.Errorf("this %v would read back as another value; make its marshaling methods store it, "+
-		"or give it an Equal method that allows the change", t)
+		"or allow the change with the tag `table:\"store=methods\"` or an Equal method", t)
 }
 
-// normalizesString reports whether v holds a string that its methods change to a normal form that reveals it.
-func (p *plan) normalizesString(v reflect.Value) (found bool) {
-	if p.traits&hasCustomString == 0 {
-		return false
-	}
-	visitScalars(p, v, visited{}, func(p *plan, v reflect.Value) {
-		if !found && v.Kind() == reflect.String && p.changes(v) {
-			found = reveals(encodingOf(p, v), v.String()) && p.normalizes(v)
-		}
-	})
-	return found
-}
-
-// losesScalar reports whether v holds a scalar that its methods lose.
-func (p *plan) losesScalar(v reflect.Value) (found bool) {
-	visitScalars(p, v, visited{}, func(p *plan, v reflect.Value) { found = found || p.loses(v) })
+// holdsScalar reports whether v holds a scalar with marshaling methods that passes the test.
+func (p *plan) holdsScalar(v reflect.Value, test func(*plan, reflect.Value) bool) (found bool) {
+	visitScalars(p, v, func(p *plan, v reflect.Value, _ []string) { found = found || test(p, v) })
 	return found
 }
 
@@ -227,14 +249,14 @@ func (p *plan) losesScalar(v reflect.Value) (found bool) {
 // It ignores positions, because they may reorder a list.
 func findLostScalar(p *plan, written, read reflect.Value) (err error) {
 	present := map[any]bool{}
-	visitScalars(p, read, visited{}, func(_ *plan, v reflect.Value) { present[v.Interface()] = true })
+	visitScalars(p, read, func(_ *plan, v reflect.Value, _ []string) { present[v.Interface()] = true })
 	if len(present) == 0 {
 		return nil
 	}
-	visitScalars(p, written, visited{}, func(p *plan, v reflect.Value) {
+	visitScalars(p, written, func(p *plan, v reflect.Value, _ []string) {
 		// The methods of p may be in another format than the row.
 		for _, f := range []format{msgpackFormat, jsonFormat} {
-			if p := planFor(p.typ, f); !present[v.Interface()] && p.loses(v) {
+			if p := planWith(p.typ, f, p.choice); !present[v.Interface()] && p.changes(v) && !p.mayChange(v) {
 				if changed, ok := p.throughMethods(v); ok && present[changed.Interface()] {
 					err = changesScalar(p.typ)
 				}
@@ -245,34 +267,44 @@ func findLostScalar(p *plan, written, read reflect.Value) (err error) {
 }
 
 // visitScalars calls visit for each scalar with marshaling methods in v, which is addressable.
-func visitScalars(p *plan, v reflect.Value, seen visited, visit func(*plan, reflect.Value)) {
+// path has the names of the fields that lead to the scalar, and is valid only during the call.
+func visitScalars(p *plan, v reflect.Value, visit func(p *plan, v reflect.Value, path []string)) {
+	scalarWalk{seen: visited{}, visit: visit}.walk(p, v, make([]string, 0, 8))
+}
+
+type scalarWalk struct {
+	seen  visited
+	visit func(*plan, reflect.Value, []string)
+}
+
+func (w scalarWalk) walk(p *plan, v reflect.Value, path []string) {
 	kind := v.Kind()
 	switch {
 	case p.isCustomScalar():
-		visit(p, v)
+		w.visit(p, v, path)
 	case p.traits&(hasCustomScalar|hasInterface) == 0, nilable(p.typ) && v.IsNil():
-	case nilable(p.typ) && !seen.enter(v, v): // An interface in a cycle is met again at the same address.
+	case nilable(p.typ) && !w.seen.enter(v, v): // An interface in a cycle is met again at the same address.
 	case kind == reflect.Pointer:
-		visitScalars(p.elem, v.Elem(), seen, visit)
+		w.walk(p.elem, v.Elem(), path)
 	case kind == reflect.Interface:
-		visitScalars(planFor(v.Elem().Type(), p.format), copyOf(v.Elem()), seen, visit)
+		w.walk(p.held(v.Elem().Type()), copyOf(v.Elem()), path)
 	case kind == reflect.Map:
 		for key, elem := range v.Seq2() {
-			visitScalars(p.key, copyOf(key), seen, visit)
-			visitScalars(p.elem, copyOf(elem), seen, visit)
+			w.walk(p.key, copyOf(key), path)
+			w.walk(p.elem, copyOf(elem), path)
 		}
 	case kind == reflect.Slice, kind == reflect.Array:
 		for i := range v.Len() {
-			visitScalars(p.elem, v.Index(i), seen, visit)
+			w.walk(p.elem, v.Index(i), path)
 		}
 	case kind == reflect.Struct:
 		for _, f := range p.members {
-			visitScalars(f.plan, f.of(v), seen, visit)
+			w.walk(f.plan, f.of(v), append(path, f.goName))
 		}
 		for _, f := range p.private {
 			// Only methods store private fields. Otherwise those are not ours to read.
 			if f.plan != nil && (p.form == formCustom || p.privateKey != "") {
-				visitScalars(f.plan, f.of(v), seen, visit)
+				w.walk(f.plan, f.of(v), append(path, f.goName))
 			}
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"fmt"
+	"reflect"
 	"strings"
 	"testing"
 
@@ -83,7 +84,7 @@ func TestAScalarThatItsMethodsWouldChangeIsStoredItself(t *testing.T) {
 	for _, f := range formats {
 		for _, value := range []any{
 			token("a"), inPlaces(token("a")), inPlaces(token("")), map[token]int{"a": 1, "b": 2}, boxed(Redacted("a")),
-			map[token]token{"a": "b"}, inPlaces(card("1234")), inPlaces(lower("A")), map[lower]int{"A": 1, "a": 2},
+			map[token]token{"a": "b"}, inPlaces(card("1234")), map[lower]int{"A": 1, "a": 2},
 			inPlaces(level(1)), inPlaces(level(7)), inPlaces(rounded(0.25)), inPlaces(hiddenFlag(true)),
 		} {
 			requireReads(t, f, mustMarshal(t, f, value), value)
@@ -117,12 +118,12 @@ func TestAScalarThatCannotBeStoredItselfIsRefused(t *testing.T) {
 }
 
 func TestAStringThatIsNormalizedWhenReadIsAccepted(t *testing.T) {
-	for _, value := range []any{inPlaces(email("A")), map[email]int{"A": 1, "a": 2}, boxed(state("refunded"))} {
+	for _, value := range []any{map[email]int{"A": 1, "a": 2}, boxed(state("refunded"))} {
 		requireReads(t, msgpackFormat, mustMarshal(t, msgpackFormat, value), value)
 	}
-	var older email
-	require.NoError(t, libraryUnmarshal(msgpackFormat, mustMarshal(t, msgpackFormat, email("A")), &older))
-	require.Equal(t, email("a"), older)
+	var older byValue[email]
+	require.NoError(t, libraryUnmarshal(msgpackFormat, mustMarshal(t, msgpackFormat, byValue[email]{"A"}), &older))
+	require.Equal(t, email("a"), older.V)
 	requireReads(t, msgpackFormat, mustMarshal(t, msgpackFormat, "A"), email("a"))
 
 	for _, value := range []email{" Ann@Example.com", " ", "É"} {
@@ -230,12 +231,13 @@ func TestUnknownFieldsFollowANormalizedIDOrKey(t *testing.T) {
 		New int
 	}
 	for _, f := range formats {
-		row := rewrite(t, f, mustMarshal(t, f, []newer{{"Ann", 1}}), []older{{"ann"}})
+		row := rewrite(t, f, mustMarshal(t, f, []map[string]any{{"ID": "Ann", "New": 1}}), []older{{"ann"}})
 		requireReads(t, f, row, []newer{{"ann", 1}})
-		row = rewrite(t, f, row, []older{{"ANN"}})
-		requireReads(t, f, row, []newer{{"ANN", 1}})
+		row, err := newCodec(reflect.TypeFor[[]older](), f).KeepUnknown(row, mustMarshal(t, f, []older{{"ANN"}}), nil)
+		require.NoError(t, err)
+		requireReads(t, f, row, []newer{{"ann", 1}})
 
-		stored := mustMarshal(t, f, map[lower]item2{"A": {New: 1}})
+		stored := mustMarshal(t, f, map[string]item2{"A": {New: 1}})
 		if f == msgpackFormat { // JSON writes a string key without its methods.
 			requireReads(t, f, rewrite(t, f, stored, map[lower]item1{"a": {}}), map[lower]item2{"a": {New: 1}})
 		}
