@@ -128,7 +128,11 @@ func (s *scriptRun) run(line scriptLine) result {
 		last.signal(s.t, syscall.SIGTERM)
 		return result{status: last.end(s.t), err: last.errs.String()}
 	}
-	cmd := exec.CommandContext(patient(s.t), s.program)
+	ctx := s.t.Context() // A server runs for many lines, each of which has its own deadline.
+	if !line.background {
+		ctx = patient(s.t)
+	}
+	cmd := exec.CommandContext(ctx, s.program)
 	cmd.Dir = s.dir
 	for _, arg := range line.args {
 		cmd.Args = append(cmd.Args, os.Expand(arg, func(name string) string {
