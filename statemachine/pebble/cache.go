@@ -19,6 +19,8 @@ type cache struct {
 	heads  *heads
 	// drained is writeBuffer.drained.
 	drained *atomic.Uint64
+	// firstWords is the size of a shard that has not grown.
+	firstWords int
 	// mostWords is the size up to which a shard may grow, or 0.
 	mostWords int
 }
@@ -40,9 +42,9 @@ const shardBytes = 512 << 10
 func newCache(bytes int64, heads *heads, drained *atomic.Uint64) *cache {
 	c := &cache{seed: maphash.MakeSeed(), shards: make([]cacheShard, max(bytes/shardBytes, 1)), heads: heads,
 		drained: drained}
-	words := int(bytes / 8 / int64(len(c.shards)))
+	c.firstWords = int(bytes / 8 / int64(len(c.shards)))
 	for i := range c.shards {
-		c.shards[i].cacheTable = allocateTable(words)
+		c.shards[i].cacheTable = allocateTable(c.firstWords)
 	}
 	return c
 }

@@ -7,6 +7,7 @@ import (
 )
 
 // The cache grows for keys that are read from Pebble. Writes alone never make it grow, because they may not be read.
+// For the same reason, the load of a directory fills only the size that the cache starts with.
 
 const (
 	// warmAfter is the first number of cold gets at which a directory is loaded. Each doubling loads another.
@@ -37,12 +38,12 @@ func (t *cacheTable) isFull() bool {
 	return t.turned || t.hand > len(t.ring)-len(t.ring)/largestShare
 }
 
-// grow doubles a shard, up to most words, and reports whether it has grown. No record is evicted. REQUIRES: s.mu.
-func (s *cacheShard) grow(most int) bool {
+// grow doubles a shard, up to most words. No record is evicted. REQUIRES: s.mu.
+func (s *cacheShard) grow(most int) {
 	old := s.cacheTable
 	words := len(old.slots) + len(old.ring)
 	if most < words+words/8 {
-		return false
+		return
 	}
 	t := allocateTable(min(2*words, most))
 	for offset := 0; offset < len(old.ring); offset += int(old.at(offset).words) {
@@ -56,7 +57,6 @@ func (s *cacheShard) grow(most int) bool {
 	old.memory.release() // No record is used outside the lock.
 	s.cacheTable = t
 	s.coldWords = 0
-	return true
 }
 
 // noteCold records that a get had to read a key from Pebble. A full shard grows once such keys would fill a quarter
@@ -70,11 +70,11 @@ func (c *cache) noteCold(k cacheKey, valueBytes int) {
 	}
 }
 
-// makeRoom reports whether a key can be added without an eviction, and grows its shard if necessary.
-func (c *cache) makeRoom(k cacheKey) bool {
+// mayWarm reports whether a key's shard has its first size, and can take the key without an eviction.
+func (c *cache) mayWarm(k cacheKey) bool {
 	s := c.lock(k)
 	defer s.mu.Unlock()
-	return !s.isFull() || s.grow(c.mostWords)
+	return len(s.memory.words) == c.firstWords && !s.isFull()
 }
 
 // evictionCounts returns cacheShard.evictions for each shard.
@@ -103,7 +103,7 @@ func (p *pointReader) noteCold(k cacheKey, valueBytes int) {
 	}
 }
 
-// warm loads the directory that noteCold has asked for, until the cache is full.
+// warm loads the directory that noteCold has asked for, until the cache has filled its first size.
 func (e *Engine) warm() (err error) {
 	scope := e.currentScope()
 	directory := scope.coldDirectory.Load()
@@ -112,7 +112,7 @@ func (e *Engine) warm() (err error) {
 	}
 	defer scope.coldDirectory.Store(nil) // The gets that miss meanwhile are no reason for a second pass.
 	// This bounds the reading of values that are too large to be cached.
-	left := 8 * int64(e.store.cache.mostWords) * int64(len(e.store.cache.shards))
+	left := 8 * int64(e.store.cache.firstWords) * int64(len(e.store.cache.shards))
 	for from := *directory; from != nil && left > 0 && err == nil; {
 		from, err = e.warmFrom(*directory, from, &left)
 	}
@@ -134,7 +134,7 @@ func (e *Engine) warmFrom(directory, from []byte, left *int64) (next []byte, _ e
 	keys := 0
 	err = v.Range(statemachine.RangeOptions{From: from}, func(item statemachine.Item) bool {
 		k := c.keyOf(v.scope, item.Key)
-		if !bytes.HasPrefix(item.Key, directory) || !c.makeRoom(k) {
+		if !bytes.HasPrefix(item.Key, directory) || !c.mayWarm(k) {
 			return false
 		}
 		c.fill(k, &statemachine.Event{Item: item}, evictions[c.shardOf(k)])

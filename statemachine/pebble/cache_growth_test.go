@@ -39,9 +39,8 @@ func TestAGrowingCacheAgreesWithTheModel(t *testing.T) {
 	require.Len(t, e.store.cache.shards[0].memory.words, e.store.cache.mostWords, "seed %d", seed)
 }
 
-func TestColdGetsLoadTheirDirectory(t *testing.T) {
-	t.Parallel()
-	const rows = 2 * warmAfter
+// uncachedTable returns an engine whose cache may grow, and holds none of the rows or their index entries.
+func uncachedTable(t *testing.T, cacheBytes int64, rows int) *Engine {
 	e := tinyCacheEngine(t, 16<<10)
 	e.store.cache.mostWords = 1 << 20
 	b := e.Begin()
@@ -54,7 +53,14 @@ func TestColdGetsLoadTheirDirectory(t *testing.T) {
 	}
 	require.NoError(t, b.Commit(1))
 	require.Len(t, e.store.cache.shards[0].memory.words, 16<<10/8, "writes don't make it grow")
+	require.NoError(t, e.drain())
+	e.store.cache = newCache(cacheBytes, newHeads(cacheBytes/8), &e.store.buffer.drained)
+	e.store.cache.mostWords = 1 << 20
+	return e
+}
 
+// getAndWarm reads rows until the engine asks for their directory, and then loads that.
+func getAndWarm(t *testing.T, e *Engine) {
 	view := mustView(t, e, statemachine.Latest)
 	for i := 0; e.scope.coldDirectory.Load() == nil; i++ {
 		_, found, err := view.Get(fmt.Append(nil, "t/row/", i))
@@ -63,10 +69,28 @@ func TestColdGetsLoadTheirDirectory(t *testing.T) {
 	}
 	require.NoError(t, view.Close())
 	require.NoError(t, e.warm())
+}
+
+func TestColdGetsLoadTheirDirectory(t *testing.T) {
+	t.Parallel()
+	const rows = 2 * warmAfter
+	e := uncachedTable(t, 2*shardBytes, rows)
+	getAndWarm(t, e)
 	for i := range rows {
 		_, _, _, cached := e.GetCached(nil, fmt.Append(nil, "t/row/", i))
 		require.True(t, cached, "row %d", i)
 	}
 	_, _, _, cached := e.GetCached(nil, []byte("t/index/0"))
 	require.False(t, cached)
+}
+
+func TestLoadingADirectoryFillsOnlyTheCachesFirstSize(t *testing.T) {
+	t.Parallel()
+	for _, first := range []int64{shardBytes, shardBytes / 4} { // The gets alone outgrow the smaller one.
+		e := uncachedTable(t, first, 4*warmAfter)
+		getAndWarm(t, e)
+		shard := &e.store.cache.shards[0]
+		require.Equal(t, shardBytes, 8*len(shard.memory.words))
+		require.Equal(t, first == shardBytes, shard.isFull())
+	}
 }
