@@ -45,7 +45,8 @@ func (r groupReplica) proposeInSession(ctx context.Context, entry []byte) (state
 		// The session can't keep the results. It remembers this refusal, so none of its attempts takes effect.
 		return r.proposeAnywhere(ctx, entry)
 	case !hadSession && !errors.Is(err, ErrUncertain) && ctx.Err() == nil:
-		// There is no session, as after Store.Close or if the deadline is near. The entry may need less than a lease.
+		// The session is full, or there is none, as after Store.Close or if the deadline is near. No attempt can have
+		// taken effect, and the entry may need less than a lease.
 		return r.proposeAnywhere(ctx, entry)
 	}
 	return result, timing, err

@@ -54,6 +54,8 @@ type Store interface {
 type Implicit struct {
 	store Store
 	ttl   time.Duration
+	// optional is set if the writes can do without the session. They fail instead of waiting while it is full.
+	optional bool
 	// alive ends with Close, which waits for the goroutines in keepers.
 	alive   context.Context
 	stop    context.CancelFunc
@@ -121,12 +123,20 @@ func send[T any](
 	ctx context.Context, s *Implicit, l *lease, attempt func(context.Context) (T, error),
 ) (none T, _ error) {
 	defer s.release(l)
-	w, err := l.writes.Begin(ctx, nil)
+	w, err := s.begin(ctx, l)
 	if err != nil {
 		return none, err
 	}
 	defer l.writes.End(w)
 	return Resolve(ctx, w, attempt)
+}
+
+// begin numbers a write in a session that was acquired.
+func (s *Implicit) begin(ctx context.Context, l *lease) (session.Write, error) {
+	if s.optional {
+		return l.writes.tryBegin()
+	}
+	return l.writes.Begin(ctx, nil)
 }
 
 // acquire returns the current session for one write, and opens one if there is none.

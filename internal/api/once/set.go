@@ -19,7 +19,7 @@ const (
 // Set has the implicit sessions of an embedded store. Each holds a lease only while it is used.
 type Set struct {
 	// updates is not shared with forwarded writes. A commit takes its sequence before it waits for the store's
-	// admission, and a forwarded write does so afterwards. In one session they could wait for each other.
+	// admission, so one that waits long would keep a shared session full.
 	updates *Implicit
 	// forwarded has a session for each TTL, from the shortest to the longest.
 	forwarded []*Implicit
@@ -29,7 +29,9 @@ type Set struct {
 func NewSet(store Store) *Set {
 	s := &Set{updates: NewImplicit(store)}
 	for ttl := TTL; ttl <= maxTTL; ttl *= 2 {
-		s.forwarded = append(s.forwarded, newImplicit(store, ttl))
+		session := newImplicit(store, ttl)
+		session.optional = true
+		s.forwarded = append(s.forwarded, session)
 	}
 	return s
 }
@@ -40,8 +42,8 @@ func (s *Set) Txn(ctx context.Context, txn model.Txn) (model.TxnResult, error) {
 }
 
 // Do executes a forwarded write exactly once; see Resolve. The session outlasts ctx's deadline even if it can't be
-// renewed, so that a caller who is cut off meanwhile still learns the outcome. If the deadline is near and the session
-// is not open, Do fails without an attempt.
+// renewed, so that a caller who is cut off meanwhile still learns the outcome. Do fails without an attempt if the
+// session is full, or if the deadline is near and the session is not open.
 func Do[T any](ctx context.Context, s *Set, attempt func(context.Context) (T, error)) (T, error) {
 	deadline, _ := ctx.Deadline()
 	left := time.Until(deadline)
