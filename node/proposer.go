@@ -27,8 +27,10 @@ type proposer struct {
 	// votersLagTo is set if a voter lacks entries up to this index; proposals then don't wait for
 	// it. It is 0 if no voter is known to lag.
 	votersLagTo raft.Index
-	// forwardedTo is the index of the last entry that a follower has forwarded.
+	// forwardedTo is the commit index up to which a follower may be waiting for an entry that it has forwarded.
 	forwardedTo uint64
+	// forwarders has the last entry that each follower has forwarded, until that follower has acknowledged it.
+	forwarders map[raft.NodeID]raft.Index
 	// holdUntil is the syncer's turn until which proposals may wait for the last batch to commit.
 	holdUntil uint64
 	timer     batchTimer
@@ -120,6 +122,19 @@ func (pr *proposer) holdBack() bool {
 	return true
 }
 
+// noteAck has the commit index announced if a follower acknowledges entries that it may have forwarded. It could not be
+// told of their commit before, and the others may have committed later entries meanwhile, such as the lease clock's.
+func (pr *proposer) noteAck(from raft.NodeID, last raft.Index) {
+	forwarded, waits := pr.forwarders[from]
+	if !waits {
+		return
+	}
+	pr.forwardedTo = max(pr.forwardedTo, pr.progress.commit.load())
+	if last >= forwarded {
+		delete(pr.forwarders, from)
+	}
+}
+
 // propose proposes one batch and appends it to the tail. REQUIRES: the core has no output.
 func (pr *proposer) propose(batch []*Pending) {
 	pr.entries = pr.entries[:0]
@@ -129,6 +144,7 @@ func (pr *proposer) propose(batch []*Pending) {
 		pr.entries = p.appendEntries(pr.entries)
 		if p.remoteCaller != nil {
 			pr.forwardedTo = uint64(pr.ledger.Last().Index) + uint64(len(pr.entries))
+			pr.forwarders[p.remoteCaller.node] = raft.Index(pr.forwardedTo)
 		}
 		if p.ack != AckLeader {
 			propose, pr.holdUntil = pr.core.Propose, pr.r.node.syncer.turns.Load()+holdTurns

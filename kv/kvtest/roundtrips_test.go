@@ -61,3 +61,24 @@ func TestRoundTripsOfForwardedWrites(t *testing.T) {
 		}
 	})
 }
+
+// After a pause, an entry of the lease clock follows the write, and is committed with it.
+func TestRoundTripsOfAFollowersUpdateAfterAPause(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const roundTrip = 2 * time.Millisecond
+		c := kvtest.NewWith(t, 3, kvtest.Options{Latency: roundTrip / 2, Seed: 1})
+		update := func() time.Duration {
+			began := time.Now()
+			require.NoError(t, kv.Update(t.Context(), c.Store(1), func(tx *kv.Tx) error {
+				tx.Put([]byte("key"), nil)
+				return nil
+			}))
+			return time.Since(began)
+		}
+		update()
+		for i := range 12 {
+			time.Sleep(5*time.Second + 5*roundTrip)
+			assert.Equal(t, 2*roundTrip, update(), "update %d", i)
+		}
+	})
+}
