@@ -18,7 +18,7 @@ type ages struct {
 	samples []ageSample
 	// savedAt is when the samples were last loaded from the ages file or handed over to be saved.
 	savedAt raft.Monotonic
-	// lastData is the log's last data entry. After a truncation it may be a later entry.
+	// lastData is the log's last data entry. If the log has none, it is at most the log's base.
 	lastData raft.Index
 }
 

@@ -100,3 +100,23 @@ func TestAgesForgetTheIndexesThatASnapshotReplaces(t *testing.T) {
 	a.truncate(ledger.Tip{ID: raft.EntryID{Index: 150, Term: 2}, End: 9000})
 	require.EqualValues(t, 150, a.expired(raft.Monotonic(time.Hour), time.Hour).data)
 }
+
+func TestAnExpiryThatIsSetAfterARestartEndsWithADataEntry(t *testing.T) {
+	t.Parallel()
+	withSize := handLog()
+	withSize.KeepFor = time.Hour
+	withSize.KeepBytes = 1 << 30
+	for _, g := range []GroupOptions{handLog(), withSize} {
+		h := newHandNode(t, 1, g)
+		h.lead()
+		h.submit("data")
+		h.settle()
+		data := h.r.ledger.Last().Index
+		h.restart(g) // The log now ends with the entry of a new term.
+		h.restart(g)
+		group := &Group{h.r}
+		require.NoError(t, group.SetRetention(GroupOptions{KeepFor: time.Hour}))
+		h.age(2 * time.Hour)
+		require.Equal(t, data+1, group.First())
+	}
+}

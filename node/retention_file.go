@@ -105,8 +105,8 @@ func (f *agesFile) write() {
 // load continues with the saved ages of the entries that the log still holds. All other entries
 // count as new.
 func (t *ageTracker) load() {
-	t.lastData = t.ledger.Last().Index // KeepFor may be set later.
 	if t.opts.KeepFor == 0 {
+		t.lastData = t.lastDataAfter(t.ledger.BaseID().Index, t.ledger.Last().Index) // KeepFor may be set later.
 		return
 	}
 	now := t.clock.Monotonic()
@@ -133,20 +133,35 @@ func (t *ageTracker) findData() {
 	searched := t.ledger.BaseID().Index
 	for i := range t.samples {
 		s := &t.samples[i]
-		for index := s.last.Index; index > searched; index-- {
-			if !t.opts.expiresExactly() || t.mayBeData(index) {
-				t.lastData = index
-				break
-			}
-		}
+		t.lastData = max(t.lastData, t.lastDataAfter(searched, s.last.Index))
 		s.data = t.lastData
 		searched = s.last.Index
 	}
 }
 
-func (t *ageTracker) mayBeData(index raft.Index) bool {
-	record, err := t.ledger.Record(index)
-	return err != nil || record.Kind == raft.KindData
+// followTruncation forgets the entries that the log has lost.
+func (t *ageTracker) followTruncation() {
+	tip := t.ledger.Tip()
+	if t.lastData > tip.ID.Index {
+		// An expiry that went beyond the last data entry would look like a gap to a reader that has seen all data.
+		t.lastData = t.lastDataAfter(t.ledger.BaseID().Index, tip.ID.Index)
+	}
+	t.truncate(tip)
+}
+
+// lastDataAfter returns the last data entry after one index and up to another, or 0. It may read the disk. An entry
+// that can't be read counts as data, so that it still expires.
+func (t *ageTracker) lastDataAfter(after, last raft.Index) raft.Index {
+	if t.opts.Factory != nil {
+		return 0 // Only the entries of plain logs expire.
+	}
+	for index := last; index > after; index-- {
+		record, err := t.ledger.Record(index)
+		if err != nil || record.Kind == raft.KindData {
+			return index
+		}
+	}
+	return 0
 }
 
 func (t *ageTracker) header() []byte {

@@ -78,7 +78,7 @@ func (rt *retention) due() raft.Monotonic {
 
 // truncate forgets the entries from an index on, which the log has lost.
 func (rt *retention) truncate(from raft.Index) {
-	rt.ages.truncate(rt.ledger.Tip())
+	rt.ages.followTruncation()
 	rt.trims = slices.DeleteFunc(rt.trims, func(t trimEntry) bool { return t.at >= from })
 	rt.exact.truncate(from)
 	if rt.newest.at >= from {
