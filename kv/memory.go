@@ -33,8 +33,8 @@ const (
 	memoryInterval = time.Second
 	// memorySteps is how many checks there are while the stores write as much as their memory holds.
 	memorySteps = 256
-	// pebbleMemTables is about how many times the size of a memtable Pebble keeps on the heap at its peak.
-	pebbleMemTables = 9
+	// peakMemTables is about how many times the size of a memtable Pebble briefly has on the heap beyond its claim.
+	peakMemTables = 2
 )
 
 // memoryPlan divides a memory limit. All sizes are in bytes, and 0 without a limit.
@@ -209,8 +209,9 @@ func (m *hostMemory) report() monitor.Memory {
 func (m *hostMemory) reportEngine() monitor.Memory {
 	p := m.plan.Load()
 	if !m.inMemory {
-		// Garbage doubles what is on the heap, which includes a fifth of the caches.
-		used := m.cacheBytes/5*6 + m.cacheGrowthBytes + 2*pebbleMemTables*m.memTableBytes
+		claimed := memlimit.OfPebble(m.cacheBytes, m.memTableBytes)
+		heap := claimed.Heap + peakMemTables*m.memTableBytes
+		used := claimed.Outside + m.cacheGrowthBytes + 2*heap // Garbage doubles what is on the heap.
 		return monitor.Memory{Limit: p.total, Data: used, MaxData: p.total, Fixed: true}
 	}
 	live, history := m.budget.Data()

@@ -18,7 +18,8 @@ func cgroupMemory(root fs.FS) (lowest int64) {
 	const unlimited = 1 << 60 // cgroup v1 reports "no limit" as a huge number
 	consider := func(text string) {
 		limit, err := strconv.ParseInt(strings.TrimSpace(text), 10, 64)
-		if err == nil && limit < unlimited && (lowest == 0 || limit < lowest) {
+		isLimit := err == nil && limit > 0 && limit < unlimited
+		if isLimit && (lowest == 0 || limit < lowest) {
 			lowest = limit
 		}
 	}
@@ -30,6 +31,8 @@ func cgroupMemory(root fs.FS) (lowest int64) {
 		case controllers == "": // v2
 			for _, dir := range dirs {
 				consider(readText(root, dir+"/memory.max"))
+				// Beyond this one the kernel does not kill the process, but nearly stops it.
+				consider(readText(root, dir+"/memory.high"))
 			}
 		case slices.Contains(strings.Split(controllers, ","), "memory"):
 			stat := ""

@@ -12,7 +12,7 @@ const Interval = 5 * time.Second
 
 // Limits are the bounds on a process's memory, in bytes. 0 means none.
 type Limits struct {
-	// Process is the size at which the process is killed.
+	// Process is the size at which the process is killed or throttled.
 	Process int64
 	// Go is the runtime's soft limit, GOMEMLIMIT.
 	Go int64
@@ -105,6 +105,24 @@ func DefaultMemTable(total, smallest int64) int64 {
 
 // OfPebble returns the memory of a busy Pebble database with the given sizes.
 func OfPebble(cache, memTable int64) Amount {
-	const memTables = 7
-	return Amount{Heap: cache/5 + memTables*memTable, Outside: cache / 5 * 4}
+	// The buffers are the write buffer, its spare and its sorted copy. Each has the size of a memtable.
+	const buffers, memTables = 3, 4
+	engine := Amount{Heap: buffers * memTable, Outside: cache / 5 * 4}
+	return engine.plusPebble(cache/5 + memTables*memTable)
+}
+
+// OfPebbleData returns the memory of data that was just written to Pebble. It is in the write buffer and its spare,
+// in the cache of values, and in a memtable and the block cache.
+func OfPebbleData(bytes int64) Amount {
+	return Amount{Heap: 2 * bytes, Outside: bytes}.plusPebble(2 * bytes)
+}
+
+// plusPebble adds bytes of blocks and memtables. Pebble gets them from C's allocator in a build with cgo.
+func (a Amount) plusPebble(bytes int64) Amount {
+	if cgoEnabled {
+		a.Outside += bytes
+	} else {
+		a.Heap += bytes
+	}
+	return a
 }

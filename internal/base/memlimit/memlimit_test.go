@@ -1,6 +1,8 @@
 package memlimit
 
 import (
+	"runtime/debug"
+	"slices"
 	"testing"
 	"testing/fstest"
 
@@ -17,6 +19,12 @@ func TestTheCgroupsMemoryLimitIsFound(t *testing.T) {
 		"v2 container": {map[string]string{self: "0::/\n", v2 + "memory.max": "1024\n"}, 1024},
 		"v2 parent": {map[string]string{self: "0::/a/b\n", v2 + "a/b/memory.max": "max\n",
 			v2 + "a/memory.max": "7"}, 7},
+		"v2 high": {map[string]string{self: "0::/a/b\n", v2 + "a/b/memory.max": "9\n",
+			v2 + "a/b/memory.high": "max\n", v2 + "a/memory.high": "7\n"}, 7},
+		"v2 high above max": {map[string]string{self: "0::/\n", v2 + "memory.max": "7\n",
+			v2 + "memory.high": "9\n"}, 7},
+		"v2 high of 0": {map[string]string{self: "0::/\n", v2 + "memory.max": "7\n",
+			v2 + "memory.high": "0\n"}, 7},
 		"v1 container": {map[string]string{self: "2:cpu:/x\n1:memory:/x\n", v1 + "memory.limit_in_bytes": "9\n"}, 9},
 		"v1 parent": {map[string]string{self: "1:memory:/a/b\n", v1 + "a/b/memory.limit_in_bytes": "9\n",
 			v1 + "a/memory.limit_in_bytes": "8\n"}, 8},
@@ -54,4 +62,15 @@ func TestTheHeapLeavesRoomForGarbageUnlessTheCollectorKnowsTheLimit(t *testing.T
 	}
 	require.Zero(t, Find(-1))
 	require.EqualValues(t, 1<<30, Find(1<<30).Process)
+}
+
+func TestPebblesBlocksAndMemTablesAreOutsideTheHeapWithCgo(t *testing.T) {
+	build, ok := debug.ReadBuildInfo()
+	require.True(t, ok)
+	claim, use := Amount{Heap: 72, Outside: 64}, Amount{Heap: 4, Outside: 1}
+	if slices.Contains(build.Settings, debug.BuildSetting{Key: "CGO_ENABLED", Value: "1"}) {
+		claim, use = Amount{Heap: 24, Outside: 112}, Amount{Heap: 2, Outside: 3}
+	}
+	require.Equal(t, claim, OfPebble(80, 8))
+	require.Equal(t, use, OfPebbleData(1))
 }

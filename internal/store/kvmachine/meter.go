@@ -131,10 +131,6 @@ func (m *Machine) measureTables(engine btree.Memory) {
 	m.metered.record(engine, m.tableMemory())
 }
 
-// heapCopies is how often the heap holds data that was just written to Pebble: in the write buffer, its spare, a
-// memtable and the block cache.
-const heapCopies = 4
-
 // measureCaches estimates the use of the caches from the size of the data, since a small store never fills them.
 // Pebble's own figures would wait for the disk.
 func (m *Machine) measureCaches() {
@@ -148,7 +144,7 @@ func (m *Machine) measureCaches() {
 	}
 	size, _ := engine.Size()
 	stored := t.stored.Add(int64(size) - m.metered.stored.Swap(int64(size)))
-	t.caches.Use(memlimit.Amount{Heap: heapCopies * stored, Outside: stored})
+	t.caches.Use(memlimit.OfPebbleData(stored))
 }
 
 // MemoryOf returns the memory of a B-tree that a Meter counts, or zeros. Safe from any goroutine.

@@ -33,12 +33,13 @@ func limitHeap(opts *kv.HostOptions, cgroup func() int64, log *slog.Logger) (sto
 		read = func() int64 { return configured }
 	}
 	limit := read()
-	var cache int64
+	var outside int64
 	if opts.Engine == kv.Pebble {
-		cache = cmp.Or(opts.CacheBytes, memlimit.DefaultCache(limit)) // It keeps this size when the limit changes.
+		cache := cmp.Or(opts.CacheBytes, memlimit.DefaultCache(limit)) // It keeps this size when the limit changes.
+		outside = max(cache, memlimit.OfPebble(cache, memlimit.DefaultMemTable(limit, 1<<20)).Outside)
 	}
-	debug.SetMemoryLimit(heapLimit(limit, cache))
-	log.Debug("the heap follows the memory limit", "limit_bytes", limit, "heap_bytes", heapLimit(limit, cache))
+	debug.SetMemoryLimit(heapLimit(limit, outside))
+	log.Debug("the heap follows the memory limit", "limit_bytes", limit, "heap_bytes", heapLimit(limit, outside))
 
 	ctx, cancel := context.WithCancel(context.Background())
 	var follower sync.WaitGroup
@@ -46,7 +47,7 @@ func limitHeap(opts *kv.HostOptions, cgroup func() int64, log *slog.Logger) (sto
 		for clock.Sleep(ctx, clock.UntilShared(memlimit.Interval)) == nil {
 			if now := read(); now != limit {
 				limit = now
-				debug.SetMemoryLimit(heapLimit(limit, cache))
+				debug.SetMemoryLimit(heapLimit(limit, outside))
 				log.Info("the memory limit has changed", "limit_bytes", limit)
 			}
 		}
@@ -57,12 +58,12 @@ func limitHeap(opts *kv.HostOptions, cgroup func() int64, log *slog.Logger) (sto
 	}
 }
 
-// heapLimit returns GOMEMLIMIT for a memory limit, which is 0 if there is none. cache is the size of Pebble's
-// caches, which are outside the heap. Those of the default size fit in the last quarter.
-func heapLimit(limit, cache int64) int64 {
+// heapLimit returns GOMEMLIMIT for a memory limit, which is 0 if there is none. outside is the memory to leave
+// for Pebble beside the heap: its caches, and with cgo its memtables. The default caches fit in the last quarter.
+func heapLimit(limit, outside int64) int64 {
 	if limit == 0 {
 		return math.MaxInt64
 	}
 	heap := limit / 4 * 3 // the limit is soft, and sockets and the program's code count too
-	return max(min(heap, limit/8*7-cache), limit/4)
+	return max(min(heap, limit/8*7-outside), limit/4)
 }
