@@ -80,3 +80,21 @@ func TestAnArchiveIsEmptyOnlyIfAListingSaysSo(t *testing.T) {
 		f.requireCurrent()
 	})
 }
+
+// The other writer's manifest arrives before each step of the next backup, and that writer then stalls.
+func TestNothingBuildsOnAManifestThatHasLostItsRace(t *testing.T) {
+	atEveryStep(t, 1, func(t *testing.T, f *fixture, n int) bool {
+		late, err := f.load(t.Context())
+		require.NoError(t, err)
+		f.backup(BackupOptions{Full: true})
+		winner, err := f.load(t.Context())
+		require.NoError(t, err)
+		late.Sequence = winner.Sequence
+		late.Run = "ffffffffffffffff-ffffffff"
+		reached := f.disk.at(n, func() error { return f.putManifest(t.Context(), late.name(), late.manifest) })
+		f.backup(BackupOptions{})
+		again := reached()
+		require.Len(t, f.catalog().Series[0].Groups[0].Ranges, 2)
+		return again
+	})
+}
