@@ -94,7 +94,7 @@ func TestPruneRemovesOnlyOldLeftovers(t *testing.T) {
 
 func TestARunThatOutlivesItsFilesIsDiscarded(t *testing.T) {
 	withFixture(t, func(t *testing.T, f *fixture) {
-		f.disk.at(4, func() error { time.Sleep(maxRun + 1); return nil })
+		f.disk.at(6, func() error { time.Sleep(maxRun + 1); return nil })
 		require.ErrorContains(t, operations["backup"](f), "is discarded")
 	})
 }
