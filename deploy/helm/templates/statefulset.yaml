@@ -57,9 +57,6 @@ spec:
             {{- if .Values.voters }}
             - name: LEDGERKV_SERVER_ZONE
               valueFrom: {fieldRef: {fieldPath: {{ empty $zone | ternary "spec.nodeName" (printf "metadata.labels['%s']" $zone) | quote }}}}
-            {{- /* A DNS answer that lists a new pod also lists the running ones, so there is no cache to outwait. */}}
-            - name: LEDGERKV_SERVER_BOOTSTRAP_WAIT   # for pods with data that start later than empty ones
-              value: 20s
             {{- end }}
             {{- with .Values.env }}{{ toYaml . | nindent 12 }}{{ end }}
           ports:
