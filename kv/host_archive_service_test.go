@@ -132,7 +132,8 @@ func TestLeaseRenewalsAloneCauseNoBackups(t *testing.T) {
 		}
 		require.Positive(t, backupsIn(75*time.Second)) // An unused write session is revoked after a minute.
 		require.Zero(t, backupsIn(time.Minute))
-		require.LessOrEqual(t, bucket.reads.Load(), int64(15))
+		const questions = 12 // The leader reads the question every five seconds.
+		require.LessOrEqual(t, bucket.reads.Load(), int64(15+questions))
 		require.Empty(t, statusWarnings(t, c))
 
 		minutes := tier.Pick(6, 60)
@@ -141,7 +142,7 @@ func TestLeaseRenewalsAloneCauseNoBackups(t *testing.T) {
 		backupsIn(time.Duration(minutes) * time.Minute)
 		requests := bucket.reads.Load() + bucket.puts.Load() + bucket.deletes.Load()
 		t.Logf("%d requests in %d idle minutes", requests, minutes)
-		require.LessOrEqual(t, requests, int64(5*minutes))
+		require.LessOrEqual(t, requests, int64((5+questions)*minutes))
 		require.Empty(t, statusWarnings(t, c))
 
 		_, err := c.Store(0).Grant(ctx, 10*time.Second)

@@ -95,7 +95,7 @@ type Options struct {
 	Zone string
 	// BootstrapWait is how long empty nodes that share a DNS name in Seeds wait before they form a new cluster. A
 	// running cluster finds them only when its DNS cache expires, so keep it longer than that takes. Lists of nodes,
-	// a single node and nodes with Archive.RestoreIfEmpty don't wait. Default 35 s.
+	// a single node and nodes that restore an archive don't wait. Default 35 s.
 	BootstrapWait time.Duration
 	// Node names this node in its cluster. With Voters and without Peers, the default is a generated name,
 	// which the node keeps in its directory. Otherwise the default is "n1", which is meant for a single node.

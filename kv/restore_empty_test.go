@@ -171,15 +171,17 @@ func TestTheWritesOfACopyAreNotRestored(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		storage := archive.Dir(t.TempDir())
-		live := newSelfRestoring(t, 1, storage, false)
+		link := &archiveLink{Storage: storage}
+		live := newSelfRestoring(t, 1, link, false)
 		var want string
-		for range 2 { // The second time, the live cluster is itself waiting to take over.
+		for range 2 { // The second time, the live cluster was itself restored.
 			live.write("a")
-			time.Sleep(70 * time.Second) // Only an idle cluster can be overlooked.
+			link.cut.Store(true)
 			trial := newSelfRestoring(t, 1, storage, false)
 			trial.requireWords(want + "a.")
 			trial.write("junk")
 			trial.Crash(0)
+			link.cut.Store(false)
 			live.write("b")
 			live.loseAllDisks()
 			want += "a.b."
@@ -215,16 +217,19 @@ func TestOnlyAWhollyEmptyClusterWithAReadableArchiveRestores(t *testing.T) {
 	})
 }
 
-func TestACopyOfALiveClusterNeverTakesItsArchive(t *testing.T) {
+func TestACopyOfALiveClusterNeverKeepsItsArchive(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		storage := archive.Dir(t.TempDir())
-		live := newSelfRestoring(t, 1, storage, false)
+		link := &archiveLink{Storage: storage}
+		live := newSelfRestoring(t, 1, link, false)
 		live.write("a")
-		time.Sleep(70 * time.Second) // Only an idle cluster can be overlooked.
+		link.cut.Store(true)
 		trial := newSelfRestoring(t, 1, storage, false)
 		trial.requireWords("a.")
 		trial.write("junk")
+		link.cut.Store(false)
+		live.write("b")
 		time.Sleep(260 * time.Second)
 		require.Contains(t, fmt.Sprint(live.Host(0).Problems()), "a second cluster was restored")
 		live.Crash(0)
@@ -237,9 +242,7 @@ func TestACopyOfALiveClusterNeverTakesItsArchive(t *testing.T) {
 		catalog, err := archive.New(storage, archive.Options{}).Open(t.Context())
 		require.NoError(t, err)
 		require.Equal(t, live.Host(0).Node().Lineage(), catalog.Lineage)
-		kept, err := storage.List(t.Context(), "interim")
-		require.NoError(t, err)
-		require.NotEmpty(t, kept, "the copy has acknowledged writes")
+		require.Len(t, catalog.Series, 2, "the copy has acknowledged writes")
 
 		backups := archive.New(storage, archive.Options{Encrypt: trial.Host(0).Options().Archive.Encrypt})
 		_, err = trial.Host(0).Backup(t.Context(), backups, archive.BackupOptions{TakeOver: true})

@@ -1,6 +1,8 @@
 package kv_test
 
 import (
+	"bytes"
+	"context"
 	"os"
 	"path/filepath"
 	"testing"
@@ -56,9 +58,21 @@ func TestOnlyASharedSecretInheritsAnArchive(t *testing.T) {
 
 func TestARestoredNodeThatClosesBeforeItsElectionLosesNothing(t *testing.T) {
 	t.Parallel()
+	closeBeforeElection(t, archive.Dir(t.TempDir()))
+	closeBeforeElection(t, releasedClaims{archive.Dir(t.TempDir())})
+}
+
+// releasedClaims stores claims without their ends, as release 0.6 does. The first backup is then a full one.
+type releasedClaims struct{ archive.Storage }
+
+func (s releasedClaims) Put(ctx context.Context, name string, data []byte) error {
+	return s.Storage.Put(ctx, name, bytes.ReplaceAll(data, []byte(`"ends"`), []byte(`"unknown"`)))
+}
+
+func closeBeforeElection(t *testing.T, storage archive.Storage) {
 	synctest.Test(t, func(t *testing.T) {
 		c := &selfRestoring{t: t}
-		c.Cluster = archivingCluster(t, 3, &kv.ArchiveOptions{Storage: archive.Dir(t.TempDir()), RestoreIfEmpty: true},
+		c.Cluster = archivingCluster(t, 3, &kv.ArchiveOptions{Storage: storage, RestoreIfEmpty: true},
 			func(opts *kv.HostOptions) { opts.Groups = opts.Groups[:1] })
 		for _, key := range []string{"in the snapshot", "in the log"} {
 			putRevision(t, c.Store(0), key)
@@ -80,11 +94,15 @@ func TestClosingAnIdleOwnerDoesNotStopItsSuccessor(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		storage := archive.Dir(t.TempDir())
-		old := newSelfRestoring(t, 3, storage, false)
+		link := &archiveLink{Storage: storage}
+		old := newSelfRestoring(t, 3, link, false)
 		old.write("a")
 		time.Sleep(70 * time.Second)
+		link.cut.Store(true)
 		next := newSelfRestoring(t, 1, storage, false)
 		next.write("b")
+		link.cut.Store(false)
+		time.Sleep(20 * time.Second)
 		for i := range 3 {
 			old.Stop(i)
 		}

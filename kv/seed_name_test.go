@@ -37,9 +37,10 @@ func openBehindOneName(t *testing.T, storage archive.Storage) (stores []*kv.Stor
 	for _, tcp := range transports {
 		s, err := kv.Open(kv.Options{
 			Dir: t.TempDir(), Seeds: []string{"orders.internal:7412"}, Voters: 3, AllowJoin: true,
-			Logger:      slog.New(slog.DiscardHandler),
-			NodeOptions: node.Options{Transport: namedTransport{tcp, addresses}, Client: ":7411"},
-			Archive:     kv.ArchiveOptions{Storage: storage, RestoreIfEmpty: true, Interval: time.Second},
+			BootstrapWait: time.Second,
+			Logger:        slog.New(slog.DiscardHandler),
+			NodeOptions:   node.Options{Transport: namedTransport{tcp, addresses}, Client: ":7411"},
+			Archive:       kv.ArchiveOptions{Storage: storage, RestoreIfEmpty: true, Interval: time.Second},
 		})
 		require.NoError(t, err)
 		t.Cleanup(func() { _ = s.Close() })

@@ -306,7 +306,7 @@ func (j *joiner) foundWithSeeds(ctx context.Context, answers []probed) error {
 		}
 	}
 	if a := n.witness.archive; a != nil && j.loaded == nil {
-		if err := a.MayReplace(); err != nil {
+		if err := a.AcceptVerdict(); err != nil {
 			return err
 		}
 	}
@@ -329,8 +329,10 @@ func (j *joiner) foundWithSeeds(ctx context.Context, answers []probed) error {
 func (j *joiner) outwaitCaches(founders []probed, now raft.Monotonic) error {
 	o := &j.node.opts
 	f := &j.founding
+	archive := j.node.witness.archive
 	switch {
-	case o.Restore != nil: // The archive shows whether there is a cluster.
+	case j.loaded != nil, o.Restore != nil && (archive == nil || archive.KnowsCluster()):
+		// The archive shows whether its cluster is alive. An empty one may just be new to a running cluster.
 		return nil
 	case len(founders) == 1, !slices.ContainsFunc(founders, func(p probed) bool { return p.shared }):
 		return nil

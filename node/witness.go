@@ -45,6 +45,8 @@ func (w *witnessState) View() witness.View {
 	v := w.leaders()
 	v.Members = w.members()
 	v.Newcomer = w.isNewcomer(v.Leaderless)
+	s := w.node.catalog.state()
+	v.Unlisted = s.Unlisted() != "" || (len(s.Nodes) == 0 && w.node.hasOtherMembers())
 	return v
 }
 

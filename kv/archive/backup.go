@@ -220,6 +220,9 @@ func (r *run) attempt(ctx context.Context, l *loaded) (Result, error) {
 	if err := r.checkOwner(ctx, l.manifest, cluster); err != nil {
 		return Result{}, err
 	}
+	if err := r.inherit(ctx, l.manifest, cluster); err != nil {
+		return Result{}, err
+	}
 	base, err := l.clone()
 	if err != nil {
 		return Result{}, err

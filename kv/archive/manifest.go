@@ -31,6 +31,8 @@ type series struct {
 	Unconfirmed bool   `json:"unconfirmed,omitempty"`
 	// Lineage is nil until a cluster with an ID has written to the series.
 	Lineage []string `json:"lineage,omitempty"`
+	// Former are the timelines that have written to the series before, oldest first.
+	Former []uint64 `json:"former,omitempty"`
 	// Abandoned means that an earlier timeline has taken the archive back.
 	Abandoned bool `json:"abandoned,omitempty"`
 	// From is the earliest time for a restore of all groups, if Prune has removed a dropped group.

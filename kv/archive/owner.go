@@ -72,7 +72,7 @@ func (r *run) checkOwner(ctx context.Context, m *manifest, c Cluster) error {
 		return nil
 	}
 	proven, err := m.compareLogs(ctx, r.source, c)
-	if err == nil && !proven && !r.TakeOver {
+	if err == nil && !proven && !r.takesOver(m) {
 		err = fmt.Errorf("%w, or its owner can't be confirmed: there is no cluster ID to compare, and the logs "+
 			"no longer overlap; if it is this cluster's archive, %s", ErrOtherCluster, takeOverAdvice)
 	}
@@ -89,7 +89,7 @@ func (r *run) checkTakeover(m *manifest, c Cluster) error {
 		return fmt.Errorf("%w, and this one is a rehearsal; choose another destination", ErrOtherCluster)
 	case !orphan(ids, m.owner().Timeline) && !orphan(c.Lineage, c.Timeline) && !related(ids, c.Lineage):
 		return otherOwner(ids[0], c.Lineage[0])
-	case r.TakeOver:
+	case r.takesOver(m):
 		return nil
 	case m.owner().Timeline > c.Timeline:
 		return fmt.Errorf("%w: that cluster was restored or recovered after this one; choose another destination, "+

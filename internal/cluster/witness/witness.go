@@ -10,9 +10,10 @@ import (
 type Archive interface {
 	// KnowsCluster reports whether the archive shows that a cluster has existed. It does not block.
 	KnowsCluster() bool
-	// MayReplace returns nil once that cluster is gone, and otherwise says why to wait. It does not block.
-	MayReplace() error
-	// Claim announces a restore. It fails if the archive has changed since MayReplace last returned nil.
+	// AcceptVerdict returns nil once that cluster is gone, and otherwise says why to wait. A restore then relies on
+	// what the archive has shown up to this call. It does not block.
+	AcceptVerdict() error
+	// Claim announces a restore. It fails if the archive has changed since AcceptVerdict last returned nil.
 	Claim(ctx context.Context, timeline raft.Term) error
 	// Abandon discards a backup that the node has loaded and must not use. It does not block.
 	Abandon(reason error)
@@ -69,6 +70,8 @@ type View struct {
 	// Newcomer is set until a directory has finished joining. A process that started empty and joined an existing
 	// cluster remains one for another minute.
 	Newcomer bool
+	// Unlisted is set while a new catalog may lack groups that other nodes hold.
+	Unlisted bool
 }
 
 // Survey has the answers of a node's seeds.

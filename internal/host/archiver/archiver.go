@@ -24,20 +24,24 @@ const (
 	overdueAfter = time.Minute
 	// maxFirstBackupPause limits the time between attempts at a first backup.
 	maxFirstBackupPause = 10 * time.Minute
+	// promptAttempts is how often a takeover may fail before the pauses grow.
+	promptAttempts = 3
 )
 
 // Archiver is the background job of continuous archiving. It runs on every node, and one node writes
 // each group. The others follow its progress, to keep the log that they need if they take over.
 type Archiver struct {
-	host    Host
-	opts    Options
-	storage *timedStorage // It is also opts.Storage, unless that is nil.
-	archive *archive.Archive
-	log     *slog.Logger
-	state   *monitor.Archive
-	// interim replaces archive while the standing is waitsForOwner.
-	interim  *archive.Archive
+	host     Host
+	opts     Options
+	storage  *timedStorage // It is also opts.Storage, unless that is nil.
+	archive  *archive.Archive
+	log      *slog.Logger
+	state    *monitor.Archive
 	standing sharedStanding
+	// takeover is the evidence on which the next backup may take the archive over, or nil.
+	takeover *evidence
+	// inquiry asks for the owner while the standing is waitsForOwner.
+	inquiry *Inquiry
 	// holds keep unarchived log entries from being trimmed, by group.
 	holds map[node.GroupID]*heldLog
 	// pending are the snapshots that an earlier run has requested, by group.
@@ -58,8 +62,10 @@ type Archiver struct {
 	foreign bool
 	// firstBackupOver is set once the node no longer waits for a restored cluster's first backup.
 	firstBackupOver atomic.Bool
-	// failedFirstBackups counts the announced attempts at that backup that have failed.
-	failedFirstBackups int
+	// copiedAll is set if the last step has taken the snapshots of a first backup.
+	copiedAll bool
+	// tidied is set once removeReplaced has run to its end.
+	tidied atomic.Bool
 
 	presence  presence
 	activity  activity
@@ -73,6 +79,8 @@ type heldLog struct {
 	group *node.Group
 	// archived is the last entry that is known to be in the archive.
 	archived node.Index
+	// handedOn is that entry as of when another cluster took the archive over, or 0.
+	handedOn node.Index
 }
 
 // New returns an archiver that has yet to be started. Without opts.Storage it does nothing.
@@ -85,7 +93,8 @@ func New(host Host, opts Options) *Archiver {
 	}
 	return &Archiver{
 		host: host, opts: opts, storage: storage, log: host.Log, state: host.State,
-		archive: archive.New(storage, archive.Options{Encrypt: opts.Encrypt, KeyID: opts.KeyID}),
+		archive: archive.New(withoutInterim{storage}, archive.Options{Encrypt: opts.Encrypt, KeyID: opts.KeyID}),
+		inquiry: &Inquiry{Archive: opts, Owner: Owner{Cluster: host.Cluster, TLS: host.Settings.TLS}},
 		holds:   map[node.GroupID]*heldLog{}, pending: map[node.GroupID]*pendingSnapshot{},
 		drained: make(chan *departure, 1), done: make(chan struct{}),
 		createdAt: time.Now(), started: make(chan struct{}), salvage: make(chan struct{}, 1),
@@ -114,12 +123,6 @@ func (a *Archiver) Start() bool {
 	a.moveHolds()
 	a.presence.inherited = logEnds(a.host.Node)
 	close(a.started)
-	if a.opts.RestoreIfEmpty {
-		a.host.Go("wait for the first backup", func(context.Context) error {
-			a.watchFirstBackup(a.host.Closing)
-			return nil
-		})
-	}
 	a.host.Go("archive", func(ctx context.Context) error {
 		defer close(a.done)
 		defer a.state.Active.Store(false)
@@ -181,10 +184,17 @@ func (a *Archiver) runInRole(ctx context.Context) {
 		if err != nil {
 			failures++
 		}
+		standing := a.standing.load()
+		// An archive that fails must not keep the cluster out of service.
+		if standing == owns || standing == onlyCopy || failures >= promptAttempts {
+			a.firstBackupOver.Store(true)
+		}
 		switch {
-		case a.awaitsFirstBackup() && failures < promptAttempts:
+		case standing == waitsForOwner:
+			pause = min(pause, defaultInterval)
+		case a.awaitsFirstBackup(), standing == inherits && leads && failures < promptAttempts:
 			pause = min(pause, lookInterval)
-		case err != nil && a.state.Last.Load() == 0:
+		case err != nil && a.copiedAll:
 			// Each attempt at a first backup writes new snapshots, which must not keep the disk busy.
 			pause = max(pause, min(10*time.Since(began), maxFirstBackupPause))
 		}
@@ -200,8 +210,9 @@ func (a *Archiver) runInRole(ctx context.Context) {
 
 // step backs up the groups that fall to this node, if any.
 func (a *Archiver) step(ctx context.Context) error {
-	source := &runSource{Source: a.host.source(), archiver: a}
+	source := &runSource{heirSource: a.inheriting(a.host.source())}
 	defer source.Close()
+	a.copiedAll = false
 	// After a problem, the archive may have been emptied, and then this is a first backup.
 	if !a.leads || !a.holdsAll() || a.state.Problem.Load() != nil || len(a.pending) > 0 {
 		// A backup repairs a damaged manifest.
@@ -210,6 +221,9 @@ func (a *Archiver) step(ctx context.Context) error {
 			return err
 		}
 	}
+	if a.standing.load() == waitsForOwner {
+		return nil
+	}
 	if err := source.assign(ctx); err != nil {
 		return err
 	}
@@ -217,7 +231,7 @@ func (a *Archiver) step(ctx context.Context) error {
 	if len(source.assigned) == 0 {
 		a.state.DeleteProblem.Store(nil)
 		a.discardPending()
-		if a.foreign && a.standing.load() != inherits {
+		if a.foreign && a.takeover == nil {
 			return archive.ErrOtherCluster
 		}
 		return nil
@@ -231,40 +245,24 @@ func (a *Archiver) step(ctx context.Context) error {
 	if !a.isIdle(ctx, source) {
 		err = a.announceAndBackUp(ctx, source)
 	}
-	if a.standing.load() != waitsForOwner {
-		a.startUpkeep(ctx, source.assigned, err)
-	}
+	a.startUpkeep(ctx, source.assigned, err)
 	return err
 }
 
 func (a *Archiver) announceAndBackUp(ctx context.Context, source *runSource) error {
-	first := a.state.Last.Load() == 0
-	if first && a.failedFirstBackups >= promptAttempts {
-		return a.backup(ctx, source) // Announcing attempts that keep failing would keep all nodes unready.
-	}
-	awaited := first && a.awaitsFirstBackup()
-	if awaited {
+	if ends, _ := source.Restored(); ends == nil && a.standing.load() == inherits {
 		ctx = a.host.Closing // On a slow machine, leaders may change more often than a full backup takes.
 	}
-	began := time.Now()
 	stop := a.announce(ctx, &source.copying)
 	defer stop()
-	err := a.backup(ctx, source)
-	// A replica that is too far behind to copy anything has announced nothing, and may lead later.
-	copying := source.copying.Load()
-	announced := copying != nil && len(*copying) > 0 && time.Since(began) >= busyAfter
-	if awaited && announced && err != nil {
-		a.failedFirstBackups++
-	}
-	return err
+	return a.backup(ctx, source)
 }
 
 func (a *Archiver) backup(ctx context.Context, source *runSource) error {
 	suspect := a.upkeep.suspect.Load()
-	result, err := a.destination().Backup(ctx, source, archive.BackupOptions{
+	result, err := a.archive.Backup(ctx, source, archive.BackupOptions{
 		SnapshotEvery: a.opts.SnapshotEvery, Interval: a.opts.Interval,
 		RenewAfter: a.host.Keep() / 2, SkipCheck: !suspect,
-		TakeOver: a.standing.load() == inherits,
 	})
 	a.idle.backedUp = time.Time{}
 	a.state.Bytes.Add(uint64(result.Bytes))
@@ -313,7 +311,7 @@ func (a *Archiver) discardPending() {
 // follow reads the archive's progress. It also shows whether this node could reach the archive as a writer.
 func (a *Archiver) follow(ctx context.Context) error {
 	a.followedAt = time.Now()
-	catalog, err := a.destination().Open(ctx)
+	catalog, err := a.archive.Open(ctx)
 	if errors.Is(err, archive.ErrEmpty) {
 		catalog, err = &archive.Catalog{}, nil
 	}
@@ -321,12 +319,19 @@ func (a *Archiver) follow(ctx context.Context) error {
 		return err
 	}
 	var last int64
-	for _, h := range a.holds {
-		h.archived = h.group.Committed() // a first backup needs no earlier entry
-	}
 	a.resetProgress()
 	lineage := a.host.Node.Lineage()
 	a.foreign = len(lineage) > 0 && len(catalog.Lineage) > 0 && catalog.Lineage[0] != lineage[0]
+	if len(catalog.Series) > 0 && ownerOf(catalog) == keyOf(a.host.Node) {
+		a.takeover = nil // A long backup must not undo an operator's later choice.
+	}
+	// A takeover continues a relative's backups, so it needs the log after those.
+	mayTakeOver := a.takeover != nil || (a.foreign && related(lineage, catalog.Lineage))
+	if !mayTakeOver {
+		for _, h := range a.holds {
+			h.archived = h.group.Committed() // a first backup needs no earlier entry
+		}
+	}
 	for _, s := range catalog.Series {
 		foreign := len(s.Lineage) > 0 && len(lineage) > 0 && s.Lineage[0] != lineage[0]
 		if foreign || s.Unconfirmed || s.Timeline != uint64(a.host.Node.Timeline()) {
@@ -341,7 +346,9 @@ func (a *Archiver) follow(ctx context.Context) error {
 			if h := a.holds[g.ID]; h != nil {
 				h.archived = end.LastIndex
 			}
-			if p, known := a.progress[g.ID]; known {
+			// An inherited group has no writer until its first backup in this timeline.
+			inherited := g.Writer == "" && end.Until.Before(beginOf(s.Timeline))
+			if p, known := a.progress[g.ID]; known && !inherited {
 				p.until = end.Until
 				p.writer = g.Writer
 				a.progress[g.ID] = p

@@ -1,5 +1,5 @@
 // Package archiver is the background job that backs a cluster up continuously, as kv.ArchiveOptions describes.
-// Package kv/archive has the archive's format; this package decides when to back up, on which node, and where to.
+// Package kv/archive has the archive's format; this package decides when to back up, and on which node.
 //
 // A kv.Host makes an [Archiver] with [New], calls [Archiver.Hold] for each group that it opens, and then
 // [Archiver.Start]. When it closes, [Archiver.Finish] takes a last backup. The job sees the host only through [Host].
@@ -7,5 +7,5 @@
 // whether an automatic restore may begin, and [Latest] finds the backups that it reads.
 //
 // Nodes coordinate only through the archive, so two of them may write one group at the same time. That wastes work,
-// but is safe. The tests need whole hosts, and are in package kv.
+// but is safe. Most tests need whole hosts, and are in package kv.
 package archiver

@@ -124,8 +124,7 @@ func (s *runSource) assign(ctx context.Context) error {
 	if len(behind) == 0 {
 		return nil
 	}
-	_, own := a.busyName()
-	busy, err := a.busyGroups(ctx, own)
+	busy, err := a.busyGroups(ctx)
 	behind = slices.DeleteFunc(behind, func(id node.GroupID) bool { return slices.Contains(busy, id) })
 	s.assigned = append(s.assigned, behind...)
 	return err
@@ -181,9 +180,8 @@ type busyFile struct {
 
 // busyName returns the name of this node's file, and the directory that it shares with its cluster only.
 func (a *Archiver) busyName() (dir, name string) {
-	n := a.host.Node
-	dir = fmt.Sprintf("%s/%s-%d", busyDir, n.Cluster().ID, n.Timeline())
-	return dir, fmt.Sprintf("%s/%x", dir, string(n.ID()))
+	own := keyOf(a.host.Node)
+	return own.in(busyDir), own.fileOf(busyDir, a.host.Node.ID())
 }
 
 // announce keeps other nodes from stepping in during a long run, until stop is called. If the file can't be
@@ -211,9 +209,9 @@ func (a *Archiver) announce(ctx context.Context, groups *atomic.Pointer[[]node.G
 	}
 }
 
-// busyGroups returns the groups that nodes are copying. It skips the file named except.
-func (a *Archiver) busyGroups(ctx context.Context, except string) (ids []node.GroupID, err error) {
-	dir, _ := a.busyName()
+// busyGroups returns the groups that other nodes are copying.
+func (a *Archiver) busyGroups(ctx context.Context) (ids []node.GroupID, err error) {
+	dir, own := a.busyName()
 	names, err := a.storage.List(ctx, dir)
 	if err != nil {
 		return nil, fmt.Errorf("archive: listing %s: %w", dir, err)
@@ -224,7 +222,7 @@ func (a *Archiver) busyGroups(ctx context.Context, except string) (ids []node.Gr
 			return nil, fmt.Errorf("archive: reading %s: %w", name, err)
 		}
 		var f busyFile
-		if name != except && json.Unmarshal(data, &f) == nil && time.Since(f.Time).Abs() < busyFor {
+		if name != own && json.Unmarshal(data, &f) == nil && time.Since(f.Time).Abs() < busyFor {
 			ids = append(ids, f.Groups...)
 		}
 	}

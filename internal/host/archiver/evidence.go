@@ -3,12 +3,13 @@ package archiver
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
-	"log/slog"
+	"io/fs"
+	"maps"
 	"math"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/kv/archive"
@@ -24,28 +25,33 @@ type evidence struct {
 	wrote time.Time
 	// clusters are those that a restore would replace: the owner, and successors that have no backup yet.
 	clusters map[clusterKey]records
-	// claims has the claims from the owner's timeline on, unless they were withdrawn.
+	// claims has the claims from the owner's or the reader's timeline on, unless they were withdrawn.
 	claims map[uint64]claim
 	// recorded has the timelines for which there are records.
 	recorded map[uint64]bool
-	// readOnly is set by an inquiry that could not write its question.
-	readOnly bool
 }
 
 // records are those of one cluster.
 type records map[node.NodeID]record
 
 func readEvidence(ctx context.Context, opts Options) (*evidence, error) {
+	return readEvidenceFrom(ctx, opts, math.MaxUint64)
+}
+
+// readOwnEvidence includes the claims of the node's cluster and of all its successors.
+func (a *Archiver) readOwnEvidence(ctx context.Context) (*evidence, error) {
+	return readEvidenceFrom(ctx, a.opts, uint64(a.host.Node.Timeline()))
+}
+
+func readEvidenceFrom(ctx context.Context, opts Options, timeline uint64) (_ *evidence, err error) {
 	e := &evidence{clusters: map[clusterKey]records{}, claims: map[uint64]claim{}, recorded: map[uint64]bool{}}
 	storage := &timedStorage{storage: opts.Storage}
-	main, err := archive.New(storage, archive.Options{}).Open(ctx)
+	e.main, e.latest, err = readCatalogs(ctx, opts)
 	if err == nil {
-		e.main = main
-		e.latest, e.wrote, err = latestCatalog(ctx, opts, main, math.MaxUint64, slog.New(slog.DiscardHandler))
+		e.owner = ownerOf(e.latest)
+		e.wrote, err = lastActivity(ctx, storage, e.latest)
 	}
-	if err == nil {
-		e.owner = clusterKey{cmp.Or(e.latest.Lineage...), lastSeries(e.latest).Timeline}
-	} else if !errors.Is(err, archive.ErrEmpty) {
+	if err != nil && !errors.Is(err, archive.ErrEmpty) {
 		return nil, err
 	}
 	names, err := storage.List(ctx, membersDir)
@@ -53,7 +59,7 @@ func readEvidence(ctx context.Context, opts Options) (*evidence, error) {
 		return nil, fmt.Errorf("archive: listing %s: %w", membersDir, err)
 	}
 	for _, name := range names {
-		if k, ok := parseMemberFile(name); ok && k.id == "" && k.timeline >= e.owner.timeline {
+		if k, ok := parseName(name); ok && k.id == "" && k.timeline >= min(timeline, e.owner.timeline) {
 			c, err := getJSON[claim](ctx, storage, name)
 			if err != nil {
 				return nil, err
@@ -68,7 +74,7 @@ func readEvidence(ctx context.Context, opts Options) (*evidence, error) {
 
 func (e *evidence) readRecords(ctx context.Context, storage archive.Storage, names []string) error {
 	for _, name := range names {
-		k, ok := parseMemberFile(name)
+		k, ok := parseName(name)
 		if !ok || k.id == "" {
 			continue
 		}
@@ -87,6 +93,70 @@ func (e *evidence) readRecords(ctx context.Context, storage archive.Storage, nam
 		e.clusters[k][r.Node] = r
 	}
 	return nil
+}
+
+// lastActivity returns when a catalog's owner has last finished a backup, or announced a long one.
+func lastActivity(ctx context.Context, storage archive.Storage, c *archive.Catalog) (time.Time, error) {
+	latest := lastSeries(c).Active
+	names, err := storage.List(ctx, ownerOf(c).in(busyDir))
+	for _, name := range names {
+		data, err := storage.Get(ctx, name)
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return time.Time{}, err
+		}
+		var f busyFile
+		if json.Unmarshal(data, &f) == nil && f.Time.After(latest) {
+			latest = f.Time
+		}
+	}
+	return latest, err
+}
+
+func lastSeries(c *archive.Catalog) *archive.Series { return c.Series[len(c.Series)-1] }
+
+func writerOf(s *archive.Series) clusterKey { return clusterKey{cmp.Or(s.Lineage...), s.Timeline} }
+
+func ownerOf(c *archive.Catalog) clusterKey { return writerOf(lastSeries(c)) }
+
+func hasSeries(c *archive.Catalog, k clusterKey) bool {
+	return slices.ContainsFunc(c.Series, func(s *archive.Series) bool { return writerOf(s) == k })
+}
+
+func related(a, b []string) bool {
+	return slices.ContainsFunc(a, func(id string) bool { return slices.Contains(b, id) })
+}
+
+func beginOf(timeline uint64) time.Time { return time.UnixMicro(int64(timeline)) }
+
+func ageOf(timeline uint64) time.Duration { return time.Since(beginOf(timeline)) }
+
+func wroteSince(wrote time.Time, timeline uint64) bool { return wrote.After(beginOf(timeline)) }
+
+// successorOf returns the timeline of the automatic restore that has replaced a cluster, or 0. Earlier restores of
+// that cluster have ended without a backup.
+func (e *evidence) successorOf(k clusterKey) (found uint64) {
+	for timeline, c := range e.claims {
+		if timeline <= e.owner.timeline && cmp.Or(c.Ancestors...) == k.id {
+			found = max(found, timeline)
+		}
+	}
+	return found
+}
+
+// archivedEnds returns the last entry that the archive has of each of a cluster's groups.
+func (e *evidence) archivedEnds(k clusterKey) map[node.GroupID]node.Index {
+	if e.main == nil {
+		return nil
+	}
+	for _, s := range slices.Backward(e.latest.Series) {
+		if writerOf(s) == k && !s.Unconfirmed {
+			return endsOf(s)
+		}
+	}
+	if hasSeries(e.latest, k) {
+		return nil // The successor may come from an unconfirmed backup, with other entries.
+	}
+	return e.claims[e.successorOf(k)].Ends
 }
 
 // isPending reports whether a restore has claimed the archive, and neither its cluster nor the owner has taken a
@@ -122,6 +192,12 @@ func (rs records) voters() (ids []node.NodeID) {
 		}
 	}
 	return ids
+}
+
+// listen reports whether all voters would answer a question in time, also when idle.
+func (rs records) listen() bool {
+	voters := rs.voters()
+	return len(voters) > 0 && !slices.ContainsFunc(voters, func(id node.NodeID) bool { return !rs[id].Listens })
 }
 
 // haveLeft reports whether some voters have closed, and all others are among the stranded.
@@ -196,26 +272,43 @@ func (e *evidence) whereabouts() (ids, addresses []string) {
 	return ids, addresses
 }
 
-// signsOfLife returns a text for each thing that only a running cluster or restore adds, from a timeline on.
-func (e *evidence) signsOfLife(from uint64) []string {
-	signs := []string{"read"} // The silence begins with the first read.
+// sign is something that only a running cluster or restore adds to the archive.
+type sign struct {
+	kind    signKind
+	cluster clusterKey
+	node    node.NodeID
+	at      int64
+}
+
+type signKind int
+
+const (
+	firstRead signKind = iota // The silence begins with it.
+	backupSign
+	claimSign
+	recordSign
+)
+
+// signsOfLife leaves out the records from before a timeline.
+func (e *evidence) signsOfLife(from uint64) []sign {
+	signs := []sign{{kind: firstRead}}
 	if e.latest != nil {
 		s := lastSeries(e.latest)
 		if e.ranAfterRecords() { // A node that starts over adds old entries, which are no sign of life.
-			signs = append(signs, s.Until.String())
+			signs = append(signs, sign{kind: backupSign, at: s.Until.UnixNano()})
 		}
 		// A last backup without a quorum never gets past Changed.
 		if !e.wrote.Equal(s.Changed) {
-			signs = append(signs, e.wrote.UTC().String())
+			signs = append(signs, sign{kind: backupSign, at: e.wrote.UnixNano()})
 		}
 	}
 	for timeline := range e.claims {
-		signs = append(signs, claimName(timeline))
+		signs = append(signs, sign{kind: claimSign, cluster: clusterKey{timeline: timeline}})
 	}
 	for k, rs := range e.clusters {
 		for _, r := range rs {
 			if !r.Closed && k.timeline >= from {
-				signs = append(signs, fmt.Sprint(k, r.Node, r.Time.UnixNano()))
+				signs = append(signs, sign{recordSign, k, r.Node, r.Time.UnixNano()})
 			}
 		}
 	}
@@ -224,42 +317,41 @@ func (e *evidence) signsOfLife(from uint64) []string {
 
 // changedSince reports whether there is a new sign of life, or the backups end elsewhere.
 func (e *evidence) changedSince(before *evidence) bool {
-	moved := e.owner != before.owner || !slices.Equal(e.ends(), before.ends())
-	return moved || hasNew(e.signsOfLife(0), before.signsOfLife(0))
-}
-
-func (e *evidence) ends() (indexes []node.Index) {
-	if e.latest != nil {
-		for _, g := range lastSeries(e.latest).Groups {
-			indexes = append(indexes, g.Ranges[len(g.Ranges)-1].LastIndex)
-		}
+	if e.owner != before.owner || e.latest == nil {
+		return true
 	}
-	return indexes
+	known := before.signsOfLife(0)
+	isNew := func(s sign) bool { return !slices.Contains(known, s) }
+	moved := !maps.Equal(endsOf(lastSeries(e.latest)), endsOf(lastSeries(before.latest)))
+	return moved || slices.ContainsFunc(e.signsOfLife(0), isNew)
 }
 
-func hasNew(now, before []string) bool {
-	return slices.ContainsFunc(now, func(sign string) bool { return !slices.Contains(before, sign) })
+func endsOf(s *archive.Series) map[node.GroupID]node.Index {
+	ends := map[node.GroupID]node.Index{}
+	for _, g := range s.Groups {
+		ends[g.ID] = g.Ranges[len(g.Ranges)-1].LastIndex
+	}
+	return ends
 }
 
 // silence measures for how long there has been no new sign of life, on this machine's clock alone.
 type silence struct {
 	// seen has when each present sign was first seen, and since is the latest such time of any past one.
-	seen  map[string]time.Time
+	seen  map[sign]time.Time
 	since time.Time
 }
 
 // observe takes the signs of a read that began at a time, and returns the silence that they prove.
-func (s *silence) observe(signs []string, began time.Time) time.Duration {
-	isClaim := func(sign string) bool { return strings.HasPrefix(sign, claimPrefix) }
+func (s *silence) observe(signs []sign, began time.Time) time.Duration {
 	now := time.Now()
-	seen := map[string]time.Time{}
+	seen := map[sign]time.Time{}
 	for _, sign := range signs {
 		at, known := s.seen[sign]
 		if !known {
 			at = now
 		}
 		seen[sign] = at
-		if !known && !isClaim(sign) { // A claim counts only until it is withdrawn.
+		if !known && sign.kind != claimSign { // A claim counts only until it is withdrawn.
 			s.since = now
 		}
 	}

@@ -3,33 +3,14 @@ package archiver
 import (
 	"context"
 	"errors"
-	"fmt"
-	"io/fs"
 	"log/slog"
-	"slices"
 	"sync"
-	"syscall"
+	"sync/atomic"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/clock"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
 	"github.com/ledgerkv/ledgerkv/raft"
-)
-
-const (
-	// A question counts as unanswered after answerPolls of the owner's polls, and at least after minAnswerWait.
-	answerPolls   = 4
-	minAnswerWait = 5 * time.Second
-	// unrecordedWait replaces that for an archive without records. It outlasts a DNS cache of 30 s, because only
-	// a call can then show an idle owner.
-	unrecordedWait = 31 * time.Second
-)
-
-var (
-	errMayBeAlive  = errors.New("the archive's cluster may be alive")
-	errOtherSecret = fmt.Errorf("%w: it has another secret; give this service its own archive, or add that "+
-		`cluster's secret; if the secret is lost and the cluster has stopped, remove the archive's directory %q`,
-		archive.ErrOtherCluster, membersDir)
 )
 
 // Inquiry finds out whether the archive's cluster is gone, so that empty nodes may replace it
@@ -44,10 +25,15 @@ type Inquiry struct {
 	// unwritable is why the last question could not be written, or nil.
 	unwritable error
 
+	// interim is the timeline of an interim archive that a restore would have read, or 0.
+	interim atomic.Uint64
+
 	mu sync.Mutex
-	// seen is the last evidence, and verdict why it forbids a restore. basis is the evidence that a restore relies on.
-	seen, basis *evidence
+	// seen has the last facts, and verdict why they forbid a restore. basis has those that a restore relies on.
+	seen, basis facts
 	verdict     error
+	// readers are those of the restore in progress.
+	readers []*archive.Reader
 	// unwritten has the claim that a read-only archive has refused, under its timeline.
 	unwritten map[uint64]claim
 }
@@ -59,109 +45,56 @@ type finder func(ctx context.Context, clusters, addresses []string) (found, reso
 func (q *Inquiry) look(ctx context.Context, find finder) error {
 	began := time.Now()
 	e, verdict := readEvidence(ctx, q.Archive)
+	var f facts
 	if verdict == nil {
-		verdict = q.judge(ctx, e, began, find)
+		f = q.gather(ctx, e, began, find)
+		verdict = mayReplace(f)
+		if e.latest != e.main && !isDenied(f.unwritable) {
+			q.interim.Store(e.owner.timeline)
+		}
 	}
 	if ctx.Err() != nil {
 		// The node closes or starts over, which says nothing about the owner.
-		q.publish(e, ctx.Err())
+		q.publish(f, ctx.Err())
 		return ctx.Err()
 	}
 	if verdict != nil && !errors.Is(verdict, errMayBeAlive) {
 		q.silence = silence{} // The owner may have been unable to answer, too.
 	}
-	q.publish(e, verdict)
+	q.publish(f, verdict)
 	return verdict
 }
 
-func (q *Inquiry) publish(e *evidence, verdict error) {
+func (q *Inquiry) publish(f facts, verdict error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.seen = e
+	q.seen = f
 	q.verdict = verdict
 }
 
-func (q *Inquiry) judge(ctx context.Context, e *evidence, began time.Time, find finder) error {
-	if e.latest != nil {
-		if err := q.Owner.check(e.latest); err != nil {
-			return err
-		}
+// gather asks for the cluster of the evidence, which was read from the time began on.
+func (q *Inquiry) gather(ctx context.Context, e *evidence, began time.Time, find finder) facts {
+	f := facts{evidence: e, expected: q.Owner, secrets: secretsOf(q.Owner.TLS), hasPeers: find != nil}
+	if f.checkHeir() != nil {
+		return f // Another service's archive and members are left alone.
 	}
-	if !e.acceptsSecrets(secretsOf(q.Owner.TLS)) {
-		return errOtherSecret
-	}
-	wait := e.answerWait(find != nil)
-	if wait > 0 || e.latest != nil { // After a clean stop, the question shows whether a claim can be written.
+	// After a clean stop, the question shows whether a claim can be written.
+	if wait := e.answerWait(f.hasPeers); wait > 0 || e.latest != nil {
 		q.ask(ctx, max(wait, minAnswerWait))
 	}
-	e.readOnly = q.unwritable != nil
-	switch {
-	case !e.readOnly:
-	case wait > 0 && !isDenied(q.unwritable):
-		return q.unwritable // A full or failing archive silences a live owner too.
-	case wait > 0:
-		wait = unrecordedWait // The owner gets no question, so only its backups or a call can show it.
-	case e.latest != nil:
-		wait = minAnswerWait // A passing failure must not lead to a restore without a claim.
-	}
-	silent := q.silence.observe(e.signsOfLife(0), began)
-	if silent >= wait/2 { // Addresses that are known to be deserted must not delay the restore.
+	f.unwritable = q.unwritable
+	f.silent = q.silence.observe(e.signsOfLife(0), began)
+	if f.silent >= f.neededSilence()/2 { // Addresses that are known to be deserted must not delay the restore.
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, lookInterval)
 		defer cancel()
 	}
 	if find != nil {
 		ids, addresses := e.whereabouts()
-		switch found, resolving := find(ctx, ids, addresses); {
-		case found:
-			return fmt.Errorf("%w: one of its members answers", errMayBeAlive)
-		case resolving && wait > 0: // An idle cluster shows itself only to a call. Every lookup ends within a minute.
-			return fmt.Errorf("%w: DNS has not answered yet for the address of one of its members", errMayBeAlive)
-		}
+		f.found, f.resolving = find(ctx, ids, addresses)
 	}
-	if silent < wait {
-		if q.unwritable != nil {
-			return fmt.Errorf("%w: it can't be asked, so it is replaced once it has not written to the archive "+
-				"for %v: %w", errMayBeAlive, wait, q.unwritable)
-		}
-		return fmt.Errorf("%w: it has not stopped cleanly, and no member answers, so it is replaced once it has "+
-			"not written to the archive for %v; if it runs, connect the networks or stop it", errMayBeAlive, wait)
-	}
-	// A backup with a later time than the restore would count as proof that the owner is alive.
-	if e.wrote.After(time.Now()) {
-		return fmt.Errorf("%w: its last backup, of %s, is ahead of this machine's clock; set the clock, or, if "+
-			"it is right, restore by hand", errMayBeAlive, e.wrote.UTC().Format(time.RFC3339))
-	}
-	return nil
-}
-
-// isDenied reports whether a write has failed for lack of rights.
-func isDenied(err error) bool {
-	return errors.Is(err, fs.ErrPermission) || errors.Is(err, syscall.EROFS)
-}
-
-// answerWait returns for how long the owner must be silent to count as gone.
-func (e *evidence) answerWait(hasPeers bool) time.Duration {
-	if e.hasStopped() {
-		return 0
-	}
-	if len(e.clusters) == 0 {
-		continuous := func(g archive.GroupRanges) bool { return g.Writer != "" }
-		if hasPeers || e.latest == nil || slices.ContainsFunc(lastSeries(e.latest).Groups, continuous) {
-			return unrecordedWait
-		}
-		return 0 // The backups were taken by hand and nobody can call, so waiting would show nothing.
-	}
-	wait := minAnswerWait
-	if len(e.clusters) == 1 && e.clusters[e.owner].haveLeft(nil) && e.ranAfterRecords() {
-		return unrecordedWait
-	}
-	for _, rs := range e.clusters {
-		for _, r := range rs {
-			wait = max(wait, answerPolls*min(r.Poll, defaultInterval))
-		}
-	}
-	return wait
+	f.now = time.Now()
+	return f
 }
 
 // ask renews the question often enough for several answers within wait.
@@ -184,26 +117,29 @@ func (q *Inquiry) ask(ctx context.Context, wait time.Duration) {
 // Await blocks a node without peers until it may restore. It fails if the owner stays alive, or can't be checked.
 func (q *Inquiry) Await(ctx context.Context, log *slog.Logger) error {
 	deadline := time.Now().Add(2 * unrecordedWait)
-	for logged := false; errors.Is(q.look(ctx, nil), errMayBeAlive) && time.Now().Before(deadline); logged = true {
-		if !logged {
-			log.Warn("waiting before the restore", "reason", q.MayReplace())
+	for attempt := 0; ; attempt++ {
+		verdict := q.look(ctx, nil)
+		if !errors.Is(verdict, errMayBeAlive) || !time.Now().Before(deadline) {
+			return q.AcceptVerdict()
+		}
+		if attempt == 0 {
+			log.Warn("waiting before the restore", "reason", verdict)
 		}
 		if err := clock.Sleep(ctx, lookInterval); err != nil {
 			return err
 		}
 	}
-	return q.MayReplace()
 }
 
 // KnowsCluster implements witness.Archive.
 func (q *Inquiry) KnowsCluster() bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return q.seen != nil && q.seen.knowsCluster()
+	return q.seen.evidence != nil && q.seen.knowsCluster()
 }
 
-// MayReplace implements witness.Archive.
-func (q *Inquiry) MayReplace() error {
+// AcceptVerdict implements witness.Archive.
+func (q *Inquiry) AcceptVerdict() error {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.verdict == nil {
@@ -212,11 +148,18 @@ func (q *Inquiry) MayReplace() error {
 	return q.verdict
 }
 
+// Reads names the groups that a restore loads, for its claim.
+func (q *Inquiry) Reads(readers []*archive.Reader) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.readers = readers
+}
+
 // Claim implements witness.Archive. It writes before it reads, as a returning node does, so at least one of the two
 // sees the other.
 func (q *Inquiry) Claim(ctx context.Context, timeline raft.Term) error {
 	q.mu.Lock()
-	basis := q.basis
+	basis, readers := q.basis, q.readers
 	q.mu.Unlock()
 	changed := errors.New("the archive has changed during the restore, so its cluster may be alive")
 	if basis.latest == nil {
@@ -225,8 +168,15 @@ func (q *Inquiry) Claim(ctx context.Context, timeline raft.Term) error {
 	storage := q.Archive.Storage
 	name := claimName(uint64(timeline))
 	c := claim{Version: recordVersion, Ancestors: basis.latest.Lineage, Presumed: basis.answerWait(false) > 0}
+	c.Ends = map[raft.GroupID]raft.Index{}
+	for _, r := range readers {
+		c.Ends[r.ID] = r.Last.ID.Index
+		if len(r.Damaged) > 0 {
+			c.Damaged = append(c.Damaged, r.ID)
+		}
+	}
 	err := q.writeClaim(ctx, name, c)
-	if err != nil && basis.readOnly {
+	if err != nil && basis.unwritable != nil {
 		q.mu.Lock()
 		q.unwritten = map[uint64]claim{uint64(timeline): c}
 		q.mu.Unlock()
@@ -238,7 +188,7 @@ func (q *Inquiry) Claim(ctx context.Context, timeline raft.Term) error {
 	}
 	if err == nil {
 		delete(now.claims, uint64(timeline))
-		if !now.changedSince(basis) {
+		if !now.changedSince(basis.evidence) {
 			return nil
 		}
 		err = changed
@@ -251,7 +201,7 @@ func (q *Inquiry) writeClaim(ctx context.Context, name string, c claim) error {
 	if err := putJSON(ctx, q.Archive.Storage, name, c); err != nil {
 		return err
 	}
-	// The question makes an owner that was only idle look for claims.
+	// The question makes an owner that was only cut off look for claims.
 	return putJSON(ctx, q.Archive.Storage, questionFile, question{recordVersion, time.Now()})
 }
 

@@ -131,6 +131,7 @@ func (a *Archiver) retryLastBackup(ctx context.Context, d *departure) (failure e
 			}
 			return nil
 		case a.isRefusal(err):
+			a.noteUnarchived(d) // A successor may have all writes.
 			return err
 		case ctx.Err() != nil:
 			return errors.Join(failure, ctx.Err())
@@ -156,7 +157,7 @@ func (a *Archiver) noteUnarchived(d *departure) {
 	for id, h := range a.holds {
 		archived := h.archived
 		if a.progress[id].until.IsZero() {
-			archived = 0
+			archived = h.handedOn
 		}
 		// A trial's writes are not meant to last, and a group that has removed this node has continued without it.
 		if !a.host.Node.Rehearsal() && !h.group.Removed() && a.presence.hasData(h.group, archived, d.writes[id]) {
@@ -201,11 +202,11 @@ func (a *Archiver) reportLastBackup(ctx context.Context, d *departure, err error
 
 // lastBackup returns nil once the archive has all that this node knows to be committed.
 func (a *Archiver) lastBackup(ctx context.Context, asOf time.Time) error {
+	a.moveHolds()
+	standingErr := a.updateStanding(ctx, true)
 	if a.presence.replaced.Load() {
 		return errReplaced
 	}
-	a.moveHolds()
-	_ = a.updateStanding(ctx, true) // The backup reports an archive that it can't use.
 	committed := map[node.GroupID]node.Index{}
 	for id, h := range a.holds {
 		committed[id] = a.committed(h.group)
@@ -227,20 +228,21 @@ func (a *Archiver) lastBackup(ctx context.Context, asOf time.Time) error {
 				return nil
 			}
 		}
-		if err := a.backUpCommitted(ctx, asOf); !errors.Is(err, archive.ErrConflict) {
+		switch err := a.backUpCommitted(ctx, asOf); {
+		case standingErr != nil && errors.Is(err, archive.ErrOtherCluster):
+			return standingErr // The next attempt may find that this cluster inherits the archive.
+		case !errors.Is(err, archive.ErrConflict):
 			return err
 		}
 	}
 	return ctx.Err()
 }
 
-// wasOverlooked reports whether the cluster was restored while it was idle, and has had no write since. Its
+// wasOverlooked reports whether the cluster was restored while it was cut off, and has had no write since. Its
 // successor then has all the data.
 func (a *Archiver) wasOverlooked(ctx context.Context) bool {
-	for _, h := range a.holds {
-		if lastChange(h.group) > h.archived {
-			return false
-		}
+	if a.hasNewWrites() {
+		return false
 	}
 	e, err := readEvidence(ctx, a.opts)
 	own := keyOf(a.host.Node)
@@ -288,7 +290,7 @@ func (a *Archiver) backUpCommitted(ctx context.Context, asOf time.Time) error {
 	source.Skip = func(id node.GroupID) bool { return a.holds[id] == nil || a.committed(a.holds[id].group) == 0 }
 	files := a.upkeep.files.Load()
 	small := files > 0 && files < smallArchive // The check of a large archive could use up the time.
-	result, err := a.destination().Backup(ctx, source, archive.BackupOptions{SkipCheck: !small})
+	result, err := a.archive.Backup(ctx, a.inheriting(source), archive.BackupOptions{SkipCheck: !small})
 	a.reportDamage(result)
 	a.presence.archived.CompareAndSwap(false, len(result.Groups) > 0)
 	unfinished := func(g archive.GroupResult) bool { return g.Gap || g.Index == 0 }

@@ -1,12 +1,9 @@
 package archiver
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
-	"math"
 	"slices"
 	"strings"
 
@@ -35,17 +32,11 @@ func (o Owner) check(c *archive.Catalog) error {
 	return nil
 }
 
-// Latest returns the catalog that an automatic restore reads, which may be that of an interim archive. It returns
+// Latest returns the catalog that an automatic restore reads, which may include interim archives. It returns
 // nil if nothing was ever archived.
-func Latest(ctx context.Context, opts Options, of Owner, log *slog.Logger) (*archive.Catalog, error) {
-	storage := &timedStorage{storage: opts.Storage}
+func Latest(ctx context.Context, opts Options, of Owner) (*archive.Catalog, error) {
 	expected := strings.ToLower(of.ClusterID)
-	catalog, err := archive.New(storage, archive.Options{Decrypt: opts.Decrypt}).Open(ctx)
-	var owner string
-	if err == nil {
-		owner = cmp.Or(catalog.Lineage...)
-		catalog, _, err = latestCatalog(ctx, opts, catalog, math.MaxUint64, log)
-	}
+	main, catalog, err := readCatalogs(ctx, opts)
 	switch {
 	case errors.Is(err, archive.ErrEmpty) && expected != "":
 		return nil, fmt.Errorf("kv: expected a backup of cluster %s: %w", expected, err)
@@ -60,7 +51,7 @@ func Latest(ctx context.Context, opts Options, of Owner, log *slog.Logger) (*arc
 	if err := of.check(catalog); err != nil {
 		return nil, err
 	}
-	catalog.Lineage = ancestorsWith(catalog.Lineage, owner, expected)
+	catalog.Lineage = ancestorsWith(catalog.Lineage, ownerOf(main).id, expected)
 	return catalog, nil
 }
 

@@ -24,7 +24,7 @@ const (
 	// make the archive look unreachable, because the node would then serve without knowing of a successor.
 	returnTimeout  = lookup.Failover
 	returnAttempts = 3
-	// busyPeriod is for how long after a change or a question the owner keeps looking for questions.
+	// busyPeriod is for how long after a change or a question the cluster counts as busy.
 	busyPeriod = time.Minute
 	// renewRecordAfter replaces a record that the storage has expired, or that was removed.
 	renewRecordAfter = time.Hour
@@ -80,7 +80,7 @@ func (a *Archiver) CheckIn() {
 	p.returning = keyOf(a.host.Node).id != "" && !a.host.Node.Rehearsal()
 	checked := make(chan struct{})
 	if a.opts.RestoreIfEmpty {
-		a.host.Inquiry.publish(nil, errors.New("reading the archive"))
+		a.host.Inquiry.publish(facts{}, errors.New("reading the archive"))
 		a.state.AwaitsFirst.Store(new(a.awaitsFirstBackup))
 		p.node.Consult(consulted{a.host.Inquiry, a.host.StartOver})
 	}
@@ -203,20 +203,29 @@ func (p *presence) pollInterval() time.Duration {
 	return min(max(p.archiver.opts.Interval, lookInterval), defaultInterval)
 }
 
+// pauseUnlessBusy returns the time between reads that an idle cluster can mostly do without.
+func (p *presence) pauseUnlessBusy() time.Duration {
+	if min(p.archiver.unchangedFor(), time.Since(p.questionedAt)) < busyPeriod {
+		return p.pollInterval()
+	}
+	return idleBackupInterval
+}
+
 // pollQuestion makes the record stale if empty replicas ask whether the cluster is alive.
 func (p *presence) pollQuestion(ctx context.Context, v witness.View) {
 	a := p.archiver
 	first := a.firstGroup()
+	leads := first != nil && first.Role().Ready
 	switch {
 	case v.Leaderless && v.Newcomer, p.replaced.Load():
 		return // This node is no sign of a cluster that could serve.
-	case !v.Leaderless && (first == nil || !first.Role().Ready) && !a.state.Active.Load():
+	case !v.Leaderless && !leads && !a.state.Active.Load():
 		p.rivalry.report = ""
 		return // One node answers for all.
 	}
-	pause := idleBackupInterval
-	if v.Leaderless || min(a.unchangedFor(), time.Since(p.questionedAt)) < busyPeriod {
-		pause = p.pollInterval()
+	pause := p.pollInterval()
+	if !leads && !v.Leaderless {
+		pause = p.pauseUnlessBusy() // It only stands in for a leader that can't reach the archive.
 	}
 	if time.Since(p.polledAt) < pause {
 		return
@@ -233,7 +242,7 @@ func (p *presence) pollQuestion(ctx context.Context, v witness.View) {
 		p.rivalry.suspected = true
 	}
 	// Until its first backup, only the records keep a restore's claim from lapsing.
-	if a.standing.load() != noClaim && a.state.Last.Load() == 0 {
+	if a.standing.load() == inherits && a.state.Last.Load() == 0 {
 		p.questionedAt = time.Now()
 		p.stale = true
 	}
@@ -259,7 +268,7 @@ func (p *presence) keepRecord(ctx context.Context, v witness.View) {
 		a.report(&a.state.RecordProblem, "recording this node", err)
 	}
 	if first := a.firstGroup(); err == nil && (changed || old) && first != nil && first.Role().Ready {
-		p.removeDeparted(ctx, v)
+		a.removeDeparted(ctx, v)
 	}
 }
 
@@ -268,7 +277,8 @@ func (p *presence) write(ctx context.Context, v witness.View, closed bool) error
 	n := a.host.Node
 	next := record{
 		Version: recordVersion, Node: n.ID(), Time: time.Now(), Members: v.Members, Index: v.Index,
-		Secrets: secretsOf(a.host.Settings.TLS), Poll: p.pollInterval(), Closed: closed, Last: p.own.Last,
+		Secrets: secretsOf(a.host.Settings.TLS), Poll: p.pollInterval(), Listens: true,
+		Closed: closed, Last: p.own.Last,
 	}
 	next.Unarchived = !p.knowsBackup()
 	err := putJSON(ctx, a.storage, keyOf(n).recordName(n.ID()), next)
@@ -314,7 +324,11 @@ func (p *presence) recordClose(ctx context.Context) error {
 		return nil
 	}
 	p.own.Last = logEnds(n)
-	return p.write(ctx, p.node.View(), true)
+	err := p.write(ctx, p.node.View(), true)
+	if err == nil {
+		p.archiver.tidyAtClose(ctx)
+	}
+	return err
 }
 
 func logEnds(n *node.Node) map[node.GroupID]node.Index {
@@ -323,24 +337,4 @@ func logEnds(n *node.Node) map[node.GroupID]node.Index {
 		ends[g.ID()] = g.Ledger().Last().Index
 	}
 	return ends
-}
-
-// removeDeparted removes the files of former members, and of clusters from before the lineage. It gives up at the
-// first error, as those files only take space.
-func (p *presence) removeDeparted(ctx context.Context, v witness.View) {
-	a := p.archiver
-	ctx, cancel := context.WithTimeout(ctx, lookInterval) // A question must not wait for this.
-	defer cancel()
-	own := keyOf(a.host.Node)
-	owns := a.standing.load() == owns
-	names, err := a.opts.Storage.List(ctx, membersDir)
-	for _, name := range names {
-		k, ok := parseMemberFile(name)
-		isMember := slices.ContainsFunc(v.Members, func(m witness.Member) bool { return own.recordName(m.ID) == name })
-		departed := k == own && !isMember
-		forgotten := owns && k.timeline < own.timeline && !slices.Contains(a.host.Node.Lineage(), k.id)
-		if ok && err == nil && (departed || forgotten) {
-			err = a.opts.Storage.Delete(ctx, name)
-		}
-	}
 }

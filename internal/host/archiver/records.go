@@ -39,8 +39,9 @@ type record struct {
 	Members []witness.Member `json:"members"`
 	Index   node.Index       `json:"index"`
 	Secrets []string         `json:"secrets,omitempty"`
-	// Poll is how often the node looks for a question while its cluster is busy.
-	Poll time.Duration `json:"poll"`
+	// Poll is how often the node looks for a question. Without Listens, that holds only while its cluster is busy.
+	Poll    time.Duration `json:"poll"`
+	Listens bool          `json:"listens,omitempty"`
 	// Closed means that the node has stopped, and the archive has all that it knew to be committed.
 	Closed bool `json:"closed,omitempty"`
 	// Last has the end of each log when the node last closed in that way.
@@ -56,7 +57,10 @@ type claim struct {
 	Ancestors []string `json:"ancestors"`
 	// Presumed means that those had not stopped cleanly, and were only silent.
 	Presumed bool `json:"presumed,omitempty"`
-	// Withdrawn means that no cluster has come of the claim, and Yielded that its cluster has found the owner alive.
+	// Ends has the last archived entry of each restored group. Damaged are those whose newest snapshot was unusable.
+	Ends    map[node.GroupID]node.Index `json:"ends,omitempty"`
+	Damaged []node.GroupID              `json:"damaged,omitempty"`
+	// Withdrawn means that no cluster has come of the claim, and Yielded that the owner has turned out to be alive.
 	Withdrawn bool `json:"withdrawn,omitempty"`
 	Yielded   bool `json:"yielded,omitempty"`
 }
@@ -80,23 +84,26 @@ func keyOf(n *node.Node) (k clusterKey) {
 	return k
 }
 
-func (k clusterKey) in(dir string) string { return fmt.Sprintf("%s/%s-%d/", dir, k.id, k.timeline) }
+func (k clusterKey) in(dir string) string { return fmt.Sprintf("%s/%s-%d", dir, k.id, k.timeline) }
 
-func (k clusterKey) recordName(id node.NodeID) string {
-	return fmt.Sprintf("%s%x", k.in(membersDir), string(id))
+func (k clusterKey) fileOf(dir string, id node.NodeID) string {
+	return fmt.Sprintf("%s/%x", k.in(dir), string(id))
 }
+
+func (k clusterKey) recordName(id node.NodeID) string { return k.fileOf(membersDir, id) }
 
 func claimName(timeline uint64) string { return claimPrefix + strconv.FormatUint(timeline, 10) }
 
-// parseMemberFile returns the cluster of a record, or the timeline of a claim with an empty ID.
-func parseMemberFile(name string) (k clusterKey, ok bool) {
-	base, file, isRecord := strings.Cut(strings.TrimPrefix(name, membersDir+"/"), "/")
+// parseName returns the cluster in whose subdirectory a file is, or the timeline of a claim with an empty ID.
+func parseName(name string) (k clusterKey, ok bool) {
+	dir, rest, _ := strings.Cut(name, "/")
+	base, file, nested := strings.Cut(rest, "/")
 	id, number, _ := strings.Cut(base, "-")
 	timeline, err := strconv.ParseUint(number, 10, 64)
-	if !isRecord {
+	if !nested {
 		return clusterKey{timeline: timeline}, err == nil && strings.HasPrefix(name, claimPrefix)
 	}
-	temporary := strings.Contains(file, ".")
+	temporary := dir != interimDir && strings.Contains(file, ".")
 	return clusterKey{id, timeline}, err == nil && !temporary
 }
 

@@ -29,13 +29,14 @@ type rivalry struct {
 	// claimed is the silence of the restores that have claimed this node's cluster.
 	claimed silence
 	// suspected is set if the archive may have a copy of this cluster, and report describes one.
-	suspected bool
-	report    string
+	suspected  bool
+	report     string
+	searchedAt time.Time
 	// heldBack is why the node waits for a successor, or nil.
 	heldBack error
-	// yielded is set while this cluster gives way to the owner.
-	yielded   bool
-	checkedAt time.Time
+	// yielded is set while this cluster gives way to the owner. presumed is that field of its claim.
+	yielded, presumed bool
+	checkedAt         time.Time
 }
 
 // isReplaced reports whether the archive continues with a later cluster than the node's.
@@ -43,10 +44,9 @@ func (e *evidence) isReplaced(own clusterKey, lineage []string) bool {
 	if e.latest == nil || e.owner.timeline <= own.timeline {
 		return false
 	}
-	related := slices.ContainsFunc(e.latest.Lineage, func(id string) bool { return slices.Contains(lineage, id) })
 	_, automatic := e.claims[e.owner.timeline]
 	// A restore by hand may be a trial, until it takes the archive over.
-	return related && (automatic || lastSeries(e.main).Timeline > own.timeline)
+	return related(e.latest.Lineage, lineage) && (automatic || lastSeries(e.main).Timeline > own.timeline)
 }
 
 // isClaimed reports whether a restore is about to replace a cluster.
@@ -100,43 +100,52 @@ func (p *presence) followRivalry(ctx context.Context) {
 	if r.report != "" {
 		p.node.Report(r.report)
 	}
-	standing := a.standing.load()
-	if p.replaced.Load() || standing == noClaim {
+	own := keyOf(a.host.Node)
+	if p.replaced.Load() || !a.opts.RestoreIfEmpty || own.timeline == 0 {
 		return
 	}
-	if standing == owns { // An operator may have decided for this cluster.
-		r.yielded = false
-		return
-	}
-	timeline := keyOf(a.host.Node).timeline
 	// A cluster that has served for long has more to lose than one that reappears.
-	isNew := time.Since(time.UnixMicro(int64(timeline))) < newFor
-	due := r.checkedAt.IsZero() || (isNew && time.Since(r.checkedAt) >= p.pollInterval())
-	if !due {
+	givesWay := a.standing.load() == onlyCopy && ageOf(own.timeline) < newFor
+	// An idle cluster learns of a take-back only from its claim.
+	mayLose := r.presumed && ageOf(own.timeline) < takeBackFor+time.Minute
+	due := r.checkedAt.IsZero() || r.yielded || givesWay || mayLose
+	if !due || time.Since(r.checkedAt) < p.pollInterval() {
 		return
 	}
-	c, err := getJSON[claim](ctx, a.opts.Storage, claimName(timeline))
+	ctx, cancel := context.WithTimeout(ctx, recordTimeout)
+	defer cancel()
+	c, err := getJSON[claim](ctx, a.opts.Storage, claimName(own.timeline))
 	if err != nil {
 		return
 	}
 	r.checkedAt = time.Now()
+	r.presumed = c.Presumed
 	automatic := c.Version != 0
-	if automatic && isNew && standing == onlyCopy && !c.Yielded {
+	if automatic && givesWay && !c.Yielded {
 		c.Yielded = true
-		_ = putJSON(ctx, a.opts.Storage, claimName(timeline), c) // The next check repeats it.
+		_ = putJSON(ctx, a.opts.Storage, claimName(own.timeline), c) // The next check repeats it.
 	}
-	if c.Yielded && !r.yielded {
-		r.yielded = true
+	if !c.Yielded && !r.yielded {
+		return
+	}
+	catalog, err := a.archive.Open(ctx)
+	if err != nil {
+		return
+	}
+	yields := ownerOf(catalog) != own // An operator may have decided for this cluster.
+	if yields && !r.yielded {
 		a.log.Error("this node refuses writes", "reason", errYielded)
 	}
+	r.yielded = yields
 }
 
 // lookForCopies finds a cluster that was restored while this one was alive.
 func (p *presence) lookForCopies(ctx context.Context) {
 	a, r := p.archiver, &p.rivalry
-	if !r.suspected {
+	if !r.suspected || p.polledAt.Sub(r.searchedAt) < p.pauseUnlessBusy() {
 		return
 	}
+	r.searchedAt = p.polledAt
 	e, err := readEvidence(ctx, a.opts)
 	if err != nil {
 		return
@@ -145,11 +154,16 @@ func (p *presence) lookForCopies(ctx context.Context) {
 	r.suspected = false
 	r.report = ""
 	for timeline, c := range e.claims {
-		began := time.UnixMicro(int64(timeline))
+		began := beginOf(timeline)
 		if !slices.Contains(c.Ancestors, own.id) || time.Since(began) > copyReportedFor {
 			continue
 		}
 		r.suspected = true
+		tookBack := e.owner == own && hasTimelineFrom(e.main, timeline)
+		if tookBack && !c.Yielded && time.Since(began) < newFor {
+			c.Yielded = true
+			_ = putJSON(ctx, a.opts.Storage, claimName(timeline), c) // The next search repeats it.
+		}
 		if e.recorded[timeline] {
 			r.report = max(r.report, fmt.Sprintf("a second cluster was restored from the archive at %s, and may have "+
 				"taken writes; stop it, then remove %s from the archive; %s",

@@ -50,8 +50,7 @@ func (p *pendingSnapshot) discard() {
 
 // runSource is the source of one run of the archiver.
 type runSource struct {
-	*export.Source
-	archiver  *Archiver
+	heirSource
 	described bool
 	// assigned are the groups that fall to this node, and copying those of them that it can read.
 	assigned []node.GroupID
@@ -107,7 +106,8 @@ func (s *runSource) Snapshot(ctx context.Context, group string) (*archive.Snapsh
 	if replica == nil {
 		return nil, node.ErrGroupDropped
 	}
-	if a.state.Last.Load() == 0 {
+	if ends, _ := s.Restored(); ends == nil && a.state.Last.Load() == 0 {
+		a.copiedAll = true
 		return s.Source.Snapshot(ctx, group)
 	}
 	p := a.pending[replica.ID()]

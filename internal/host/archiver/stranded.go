@@ -1,13 +1,11 @@
 package archiver
 
 import (
-	"cmp"
 	"context"
 	"slices"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/cluster/witness"
-	"github.com/ledgerkv/ledgerkv/kv/archive"
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
@@ -25,7 +23,7 @@ func (p *presence) seekWayOut(ctx context.Context, v witness.View, gone bool) {
 	a := p.archiver
 	own := keyOf(a.host.Node)
 	began := time.Now()
-	e, err := readEvidence(ctx, a.opts)
+	e, err := a.readOwnEvidence(ctx)
 	if err != nil {
 		p.node.SetStranded(false)
 		return
@@ -34,7 +32,7 @@ func (p *presence) seekWayOut(ctx context.Context, v witness.View, gone bool) {
 		p.holdIfReplaced(e, began)
 	}
 	replaced := p.replaced.Load()
-	archived := p.isArchived(ctx, e, own)
+	archived := p.isArchived(e, own)
 	p.node.SetStranded(archived && !replaced && v.Leaderless)
 	if !archived {
 		select {
@@ -80,21 +78,9 @@ func allVotersAnswer(v witness.View, self node.NodeID, stranded []node.NodeID) (
 }
 
 // isArchived reports whether the archive has every write that this node may have acknowledged.
-func (p *presence) isArchived(ctx context.Context, e *evidence, own clusterKey) bool {
+func (p *presence) isArchived(e *evidence, own clusterKey) bool {
 	a := p.archiver
-	// Without the interim archive, less counts as archived.
-	interim, _ := archive.New(subdirectory{a.storage, own.in(interimDir)}, archive.Options{}).Open(ctx)
-	ends := map[node.GroupID]node.Index{}
-	for _, c := range []*archive.Catalog{e.main, interim} {
-		for _, s := range cmp.Or(c, new(archive.Catalog)).Series {
-			if s.Unconfirmed || (clusterKey{cmp.Or(s.Lineage...), s.Timeline}) != own {
-				continue
-			}
-			for _, g := range s.Groups {
-				ends[g.ID] = max(ends[g.ID], g.Ranges[len(g.Ranges)-1].LastIndex)
-			}
-		}
-	}
+	ends := e.archivedEnds(own)
 	for _, g := range a.host.Groups() {
 		if g.Replica == nil {
 			return false // Nothing is known about its data.

@@ -206,10 +206,10 @@ func (a *Archiver) renewAndPrune(ctx context.Context, asOf time.Time, groups map
 	if keep > 0 {
 		opts.RenewAfter = keep/2 + uptime
 	}
-	result, err := a.destination().Backup(ctx, source, opts)
+	result, err := a.archive.Backup(ctx, source, opts)
 	a.reportDamage(result)
 	if keep > 0 && short { // It follows a failed backup too, because the storage may be full.
-		_, pruneErr := a.destination().PruneAs(ctx, keyOf(a.host.Node).id, keep)
+		_, pruneErr := a.archive.PruneAs(ctx, keyOf(a.host.Node).id, keep)
 		err = errors.Join(err, pruneErr)
 	}
 	return withoutPostponed(err)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/host/archiver"
+	"github.com/ledgerkv/ledgerkv/kv/archive"
 	"github.com/ledgerkv/ledgerkv/node"
 )
 
@@ -72,7 +73,7 @@ func (stoppedClock) Monotonic() node.Monotonic { return 0 }
 
 // restoreLatest verifies the archive's latest state and passes it to load. It does nothing at a first start.
 func (a *Automatic) restoreLatest(ctx context.Context, load func(node.RestoreOptions) error) error {
-	catalog, err := archiver.Latest(ctx, a.Inquiry.Archive, a.Inquiry.Owner, a.Log)
+	catalog, err := archiver.Latest(ctx, a.Inquiry.Archive, a.Inquiry.Owner)
 	if catalog == nil {
 		return err
 	}
@@ -98,5 +99,10 @@ func (a *Automatic) restoreLatest(ctx context.Context, load func(node.RestoreOpt
 		a.Log.Warn("the archive is incomplete", "unconfirmed", r.Unconfirmed, "missing_groups", r.Missing,
 			"stale_groups", r.Stale, "damaged_files", r.Damaged)
 	}
+	var readers []*archive.Reader
+	for _, g := range plan.groups {
+		readers = append(readers, g.Reader)
+	}
+	a.Inquiry.Reads(readers)
 	return plan.write(ctx, load)
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/cluster/witness"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/raft"
@@ -39,6 +40,8 @@ func (s *Source) readCluster(ctx context.Context) (c node.Cluster, current bool)
 // listGroups returns the groups that a backup needs, and sets Existing. It removes the others from Groups.
 // The result begins with those that remain there.
 func (s *Source) listGroups(ctx context.Context) (states []State) {
+	// After a restore, a group that the catalog has yet to learn of must not count as dropped.
+	complete := !witness.Of(s.Node).View().Unlisted
 	c, current := s.readCluster(ctx)
 	current = current && slices.ContainsFunc(c.Groups, func(g node.ClusterGroup) bool { return !g.Starting })
 	s.Existing = nil
@@ -47,7 +50,7 @@ func (s *Source) listGroups(ctx context.Context) (states []State) {
 		if !current || !g.Starting {
 			listed[g.ID] = g
 		}
-		if current && !g.Starting {
+		if current && complete && !g.Starting {
 			s.Existing = append(s.Existing, g.ID)
 		}
 	}

@@ -78,7 +78,7 @@ type Config struct {
 	// the replicas of placed groups are spread over the zones. Default: none.
 	Zone string `json:"zone,omitempty"`
 	// How long empty nodes that share a DNS name in `seeds` wait before they form a new cluster. Keep it longer than
-	// DNS answers are cached. Lists of nodes, a single node and nodes with `archive.restore_if_empty` don't wait.
+	// DNS answers are cached. Lists of nodes, a single node and nodes that restore an archive don't wait.
 	// Default: `"35s"`.
 	BootstrapWait Duration `json:"bootstrap_wait,omitempty"`
 	// The file with [the cluster's secret](../operations/security.md#secure-a-cluster-with-a-secret), which
