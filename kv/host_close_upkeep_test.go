@@ -65,7 +65,7 @@ func endRun(t *testing.T, c *kvtest.Cluster, wipe bool) {
 func TestShortRunsRenewAndPruneTheirArchive(t *testing.T) {
 	t.Parallel()
 	for _, nodes := range []int{1, 3} {
-		for _, wipe := range []bool{false} {
+		for _, wipe := range []bool{false, true} {
 			t.Run(fmt.Sprint(nodes, wipe), func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
 					const runs = 6
