@@ -235,6 +235,13 @@ func (p *presence) pollQuestion(ctx context.Context, v witness.View) {
 	if err != nil {
 		return // The backups report an archive that can't be used.
 	}
+	// NFS would report a missing question as missing for another minute, so the file is created. That may overwrite
+	// a real question, and so is answered like one.
+	if q.Version == 0 && a.state.RecordProblem.Load() == nil {
+		_ = putJSON(ctx, a.opts.Storage, questionFile, question{Version: recordVersion}) // The next poll tries again.
+		p.stale = true
+		p.rivalry.suspected = true
+	}
 	if !q.Time.Equal(p.question.Time) {
 		p.question = q
 		p.questionedAt = time.Now()
