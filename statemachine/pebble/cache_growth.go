@@ -2,6 +2,7 @@ package pebble
 
 import (
 	"bytes"
+	"sync/atomic"
 
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )
@@ -16,7 +17,26 @@ const (
 	warmStep = 4096
 	// maxShardWords bounds the pause for which a shard is copied when it grows.
 	maxShardWords = 32 << 20 / 8
+	// tableBlockBytes is the size of Pebble's blocks, and so the least that a search reads.
+	tableBlockBytes = 4 << 10
 )
+
+// blockReserve holds back the growth of Pebble's block cache until callers have read as much as its first size.
+// Snapshots and the engine's own scans can't bypass that cache, and would fill it with blocks that nobody needs.
+type blockReserve struct {
+	unread  atomic.Int64
+	release func() // idempotent
+}
+
+// noteRead records about how many bytes a caller has read from Pebble in one search.
+func (r *blockReserve) noteRead(size int64) {
+	if r.unread.Load() <= 0 {
+		return
+	}
+	if r.unread.Add(-max(size, tableBlockBytes)) <= 0 {
+		r.release()
+	}
+}
 
 // tableMemory owns the memory of a table. That is released once this is unreachable.
 type tableMemory struct {

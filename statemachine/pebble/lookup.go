@@ -151,6 +151,7 @@ func (p *pointReader) readMissed(key []byte) (statemachine.Event, error) {
 
 // read is get for what Pebble has.
 func (p *pointReader) read(key []byte, rev statemachine.Revision) (ev statemachine.Event, err error) {
+	p.engine.store.blocks.noteRead(tableBlockBytes)
 	e := p.engine
 	if drained := e.store.buffer.drained.Load(); !p.isOpen() || p.iter.drained != drained {
 		if err := p.close(); err != nil {

@@ -14,6 +14,8 @@ type view struct {
 	reader
 	revision statemachine.Revision
 	points   pointReader
+	// forCaller is not set for the engine's own scans.
+	forCaller bool
 }
 
 var _ statemachine.View = (*view)(nil)
@@ -25,6 +27,7 @@ func (e *Engine) View(rev statemachine.Revision) (statemachine.View, error) {
 	if err != nil {
 		return nil, err
 	}
+	v.forCaller = true
 	return v, nil
 }
 
@@ -89,8 +92,10 @@ func (v *view) Range(opts statemachine.RangeOptions, fn func(statemachine.Item) 
 	if err != nil {
 		return v.engine.store.health.check(err)
 	}
+	var returned int64
 	for {
 		item, ok, nextErr := scan.next()
+		returned += int64(len(item.Key) + len(item.Value))
 		if err = nextErr; err != nil || !ok || !fn(item) {
 			break
 		}
@@ -98,6 +103,9 @@ func (v *view) Range(opts statemachine.RangeOptions, fn func(statemachine.Item) 
 			_ = scan.close()
 			return err
 		}
+	}
+	if v.forCaller {
+		v.engine.store.blocks.noteRead(returned)
 	}
 	if closeErr := scan.close(); err == nil {
 		err = closeErr
