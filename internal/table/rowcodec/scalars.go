@@ -126,7 +126,7 @@ func (p *plan) normalizes(v reflect.Value) bool {
 	if !ok || !yieldsNormal(normal.String()) {
 		return false
 	}
-	if foldsTo(v, normal) {
+	if strings.EqualFold(strings.TrimSpace(v.String()), normal.String()) {
 		return true // Probes would fail the default of an enum, because other names yield it too.
 	}
 	if !yieldsNormal(v.String()) {
@@ -145,7 +145,7 @@ func (p *plan) mergesKeys(m reflect.Value) bool {
 		key = copyOf(key)
 		normal, _ := p.throughMethods(key)
 		// Any other form may be a hash, whose input must not be stored.
-		if !foldsTo(key, normal) {
+		if alphanumerics(key.String()) != alphanumerics(normal.String()) {
 			return false
 		}
 		forms[normal.String()] = true
@@ -153,9 +153,14 @@ func (p *plan) mergesKeys(m reflect.Value) bool {
 	return len(forms) < m.Len()
 }
 
-// foldsTo reports whether a string differs from its normal form at most in case and outer spaces.
-func foldsTo(v, normal reflect.Value) bool {
-	return strings.EqualFold(strings.TrimSpace(v.String()), normal.String())
+// alphanumerics returns the letters and digits of a text, in lower case.
+func alphanumerics(text string) string {
+	return strings.Map(func(c rune) rune {
+		if unicode.IsLetter(c) || unicode.IsDigit(c) {
+			return unicode.ToLower(c)
+		}
+		return -1
+	}, text)
 }
 
 // probes returns copies of text with one character replaced: the last, or one of the first that normal doesn't keep.

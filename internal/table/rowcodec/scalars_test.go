@@ -245,3 +245,19 @@ func TestUnknownFieldsFollowANormalizedIDOrKey(t *testing.T) {
 		requireReads(t, f, row, map[lower]item2{"A": {New: 1}, "a": {}})
 	}
 }
+
+type dashless string
+
+func (d dashless) MarshalText() ([]byte, error) {
+	return []byte(strings.ReplaceAll(string(d), "-", "")), nil
+}
+
+func (d *dashless) UnmarshalText(b []byte) error {
+	*d = dashless(b)
+	return nil
+}
+
+func TestKeysThatDifferOnlyInPunctuationKeepTheirSpelling(t *testing.T) {
+	value := map[dashless]int{"1-2": 1, "12": 2}
+	requireReads(t, msgpackFormat, mustMarshal(t, msgpackFormat, value), value)
+}
