@@ -275,6 +275,7 @@ func (a *Archiver) backup(ctx context.Context, source *runSource) error {
 		a.holds[replica.ID()].archived = g.Index
 		if p, known := a.progress[replica.ID()]; known {
 			p.until = result.Time
+			p.damaged = false
 			a.progress[replica.ID()] = p
 		}
 		if g.Gap {
@@ -351,6 +352,7 @@ func (a *Archiver) follow(ctx context.Context) error {
 			if p, known := a.progress[g.ID]; known && !inherited {
 				p.until = end.Until
 				p.writer = g.Writer
+				p.damaged = g.Damaged
 				a.progress[g.ID] = p
 			}
 		}

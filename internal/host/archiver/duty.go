@@ -41,7 +41,11 @@ type groupProgress struct {
 	since, until time.Time
 	// quiet is when the group was last seen to need no backup.
 	quiet time.Time
+	// damaged is set while the group's backups continue a chain that has lost a file.
+	damaged bool
 }
+
+func (p groupProgress) isRestorable() bool { return !p.until.IsZero() && !p.damaged }
 
 func (p groupProgress) lag() time.Duration {
 	return min(time.Since(p.since), time.Since(p.until), time.Since(p.quiet))

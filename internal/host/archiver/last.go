@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -122,6 +121,7 @@ func (a *Archiver) retryLastBackup(ctx context.Context, d *departure) (failure e
 		_ = a.follow(ctx) // The backup reports an archive that it can't read.
 		a.noteUnarchived(d)
 		err := a.lastBackup(ctx, d.asOf)
+		a.noteUnarchived(d) // The attempt may have found damage, or a successor that has all writes.
 		switch {
 		case err == nil:
 			for id, h := range a.holds {
@@ -131,7 +131,6 @@ func (a *Archiver) retryLastBackup(ctx context.Context, d *departure) (failure e
 			}
 			return nil
 		case a.isRefusal(err):
-			a.noteUnarchived(d) // A successor may have all writes.
 			return err
 		case ctx.Err() != nil:
 			return errors.Join(failure, ctx.Err())
@@ -156,7 +155,7 @@ func (a *Archiver) noteUnarchived(d *departure) {
 	names := map[node.GroupID]string{}
 	for id, h := range a.holds {
 		archived := h.archived
-		if a.progress[id].until.IsZero() {
+		if !a.progress[id].isRestorable() {
 			archived = h.handedOn
 		}
 		// A trial's writes are not meant to last, and a group that has removed this node has continued without it.
@@ -228,7 +227,7 @@ func (a *Archiver) lastBackup(ctx context.Context, asOf time.Time) error {
 				return nil
 			}
 		}
-		switch err := a.backUpCommitted(ctx, asOf); {
+		switch err := a.backUpCommitted(ctx, asOf, committed); {
 		case standingErr != nil && errors.Is(err, archive.ErrOtherCluster):
 			return standingErr // The next attempt may find that this cluster inherits the archive.
 		case !errors.Is(err, archive.ErrConflict):
@@ -276,14 +275,14 @@ func (a *Archiver) committed(g *node.Group) node.Index {
 // hasArchived reports whether the archive is known to have each group up to an index.
 func (a *Archiver) hasArchived(indexes map[node.GroupID]node.Index) bool {
 	for id, index := range indexes {
-		if index > 0 && (a.progress[id].until.IsZero() || a.holds[id].archived < index) {
+		if index > 0 && (!a.progress[id].isRestorable() || a.holds[id].archived < index) {
 			return false
 		}
 	}
 	return true
 }
 
-func (a *Archiver) backUpCommitted(ctx context.Context, asOf time.Time) error {
+func (a *Archiver) backUpCommitted(ctx context.Context, asOf time.Time, committed map[node.GroupID]node.Index) error {
 	source := a.host.source()
 	defer source.Close()
 	source.AsOf = asOf
@@ -293,10 +292,15 @@ func (a *Archiver) backUpCommitted(ctx context.Context, asOf time.Time) error {
 	result, err := a.archive.Backup(ctx, a.inheriting(source), archive.BackupOptions{SkipCheck: !small})
 	a.reportDamage(result)
 	a.presence.archived.CompareAndSwap(false, len(result.Groups) > 0)
-	unfinished := func(g archive.GroupResult) bool { return g.Gap || g.Index == 0 }
-	extended := len(result.Groups) == len(a.holds) && !slices.ContainsFunc(result.Groups, unfinished)
-	if extended && len(result.Damage) == 0 && !a.upkeep.suspect.Load() {
+	err = withoutPostponed(err)
+	if err == nil || result.Time.IsZero() {
+		return err
+	}
+	// The backup has stored a manifest, and may then have used up its time on a full copy.
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), lookInterval)
+	defer cancel()
+	if a.follow(ctx) == nil && a.hasArchived(committed) {
 		return nil // No write depends on what has failed, such as the full copy for a new key.
 	}
-	return withoutPostponed(err)
+	return err
 }
