@@ -320,10 +320,17 @@ func (r *run) keepOnlySpares() {
 	time.Sleep(r.upTo(10 * time.Minute))
 	back := r.withDisksOf(spares)
 	r.deploy(back)
-	if r.bucket == nil {
-		r.expectAdviceToStart(back, lastVoters)
-	} else {
+	switch {
+	case r.bucket != nil:
 		r.expectService(back, startTime+strandedTime)
+	case 2*len(lastVoters) > len(voters):
+		r.expectAdviceToStart(back, lastVoters)
+	default:
+		// Most votes were moving to the spares. If they have arrived, the spares rightly continue the same cluster.
+		r.alive.Store(&r.firstCluster)
+		if r.await(startTime, func() bool { return slices.ContainsFunc(back, r.isReady) }) {
+			r.expectService(back, startTime)
+		}
 	}
 	time.Sleep(r.upTo(pick(r, 0, backupLag, 3*time.Minute)))
 	all = slices.Concat(back, r.withDisksOf(voters))
@@ -333,7 +340,7 @@ func (r *run) keepOnlySpares() {
 	r.maybeReplaceAgain(all)
 }
 
-// hasHandedOver reports whether a spare has seen a voter give up its vote. The first voter to close may have the time.
+// hasHandedOver reports whether a spare has seen a voter give up its vote. Voters that close early may have the time.
 func hasHandedOver(voter *replica, spares []*replica) bool {
 	return slices.ContainsFunc(spares, func(p *replica) bool {
 		return !p.store.Group().Members().Configuration.IsVoter(voter.store.Host().Node().ID())
