@@ -5,8 +5,11 @@ import (
 	"context"
 	"errors"
 	"io/fs"
+	"path"
+	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/clock"
@@ -16,11 +19,24 @@ import (
 type bucket struct {
 	// delay is how long a request takes in each direction.
 	delay time.Duration
+	// overNFS makes each replica remember the names that it has found missing.
+	overNFS bool
+	// snapshotTime is how long the upload of a snapshot takes, in nanoseconds. copies counts those that have begun.
+	snapshotTime, copies atomic.Int64
 
 	mu    sync.Mutex
-	files map[string][]byte
+	files map[string]file
+	// dirs has the directories that have ever had a file.
+	dirs map[string]bool
 	// All requests fail from outageBegins until outageEnds. Only the test's goroutine changes these.
 	outageBegins, outageEnds time.Time
+	// hangs makes those requests fail only when the outage ends.
+	hangs bool
+}
+
+type file struct {
+	data    []byte
+	written time.Time
 }
 
 // storage is one replica's archive.Storage.
@@ -29,16 +45,32 @@ type storage struct {
 	user *replica
 }
 
+// operatorStorage returns the archive as a machine sees it that has not used it before.
+func (r *run) operatorStorage() storage {
+	return storage{r.bucket, &replica{side: new(side), lookups: lookupCache{}}}
+}
+
+func (b *bucket) outage() (fails, hangs bool) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	fails = !time.Now().Before(b.outageBegins) && time.Now().Before(b.outageEnds)
+	return fails, fails && b.hangs
+}
+
 func (s storage) request(ctx context.Context, serve func()) error {
 	if err := clock.Sleep(ctx, max(s.delay, time.Until(s.user.archiveResolvedAt))); err != nil {
 		return err
 	}
-	s.mu.Lock()
-	outage := !time.Now().Before(s.outageBegins) && time.Now().Before(s.outageEnds)
+	outage, hangs := s.outage()
+	for ; hangs; _, hangs = s.outage() {
+		if err := clock.Sleep(ctx, time.Second); err != nil {
+			return err
+		}
+	}
 	if outage || s.user.killed.Load() || s.user.side.cutFromArchive.Load() {
-		s.mu.Unlock()
 		return errors.New("the storage is unavailable")
 	}
+	s.mu.Lock()
 	serve()
 	s.mu.Unlock()
 	return clock.Sleep(ctx, s.delay)
@@ -52,12 +84,17 @@ func (s storage) Put(ctx context.Context, name string, data []byte) error {
 		return errors.New("no space left")
 	}
 	if strings.HasSuffix(name, ".snapshot") {
-		if err := clock.Sleep(ctx, s.user.side.snapshotTime); err != nil {
+		s.copies.Add(1)
+		if err := clock.Sleep(ctx, time.Duration(s.snapshotTime.Load())); err != nil {
 			return err
 		}
 	}
 	return s.request(ctx, func() {
-		s.files[name] = bytes.Clone(data)
+		s.files[name] = file{bytes.Clone(data), time.Now()}
+		for dir := path.Dir(name); dir != "."; dir = path.Dir(dir) {
+			s.dirs[dir] = true
+		}
+		s.user.lookups.wrote(name)
 		s.user.side.archiveWrites.Add(1)
 	})
 }
@@ -69,10 +106,16 @@ func (s storage) Delete(ctx context.Context, name string) error {
 	})
 }
 
-func (s storage) Get(ctx context.Context, name string) (data []byte, err error) {
+func (s storage) Get(ctx context.Context, name string) ([]byte, error) {
 	_ = clock.Sleep(ctx, time.Duration(s.user.side.readTime.Load())) // The request reports an ended context.
 	var found bool
-	if err := s.request(ctx, func() { data, found = s.files[name] }); err != nil {
+	var f file
+	err := s.request(ctx, func() {
+		if s.user.lookups.finds(s.bucket, name) {
+			f, found = s.files[name]
+		}
+	})
+	if err != nil {
 		return nil, err
 	}
 	if !found {
@@ -81,19 +124,64 @@ func (s storage) Get(ctx context.Context, name string) (data []byte, err error) 
 	if strings.Contains(name, "data/") {
 		s.user.side.restoring.Store(true)
 	}
-	return bytes.Clone(data), nil
+	return bytes.Clone(f.data), nil
 }
 
 func (s storage) List(ctx context.Context, dir string) (names []string, err error) {
 	_ = clock.Sleep(ctx, time.Duration(s.user.side.readTime.Load())) // The request reports an ended context.
 	err = s.request(ctx, func() {
+		dir = path.Clean(dir)
+		if !s.user.lookups.finds(s.bucket, dir) {
+			return
+		}
+		s.user.lookups.listed(dir)
 		for name := range s.files {
-			if dir == "" || strings.HasPrefix(name, dir+"/") {
+			if isIn(dir, name) {
 				names = append(names, name)
 			}
 		}
 	})
 	return names, err
+}
+
+// find returns the sorted names that contain a word, of the files that have reached an age.
+func (b *bucket) find(word string, age time.Duration) (names []string) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for name, f := range b.files {
+		if strings.Contains(name, word) && time.Since(f.written) >= age {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
+func (r *run) loseFiles(names []string) {
+	r.bucket.mu.Lock()
+	defer r.bucket.mu.Unlock()
+	for _, name := range names {
+		r.logf("the archive loses %s", name)
+		delete(r.bucket.files, name)
+	}
+}
+
+// beginOutage lets requests fail or hang from now on. Unlike maybeOutage, it extends no time bound.
+func (r *run) beginOutage(length time.Duration) {
+	r.ignoresOutage = true
+	r.bucket.mu.Lock()
+	defer r.bucket.mu.Unlock()
+	r.bucket.outageBegins = time.Now()
+	r.bucket.outageEnds = time.Now().Add(length)
+	r.bucket.hangs = r.oneIn(3)
+	r.logf("the archive fails for %v, requests hang: %t", length, r.bucket.hangs)
+}
+
+func (r *run) endOutage() {
+	r.logf("the archive works")
+	r.bucket.mu.Lock()
+	defer r.bucket.mu.Unlock()
+	r.bucket.outageEnds = time.Now()
 }
 
 // maybeOutage lets the archive fail soon, in a quarter of the runs.

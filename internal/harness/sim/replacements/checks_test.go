@@ -24,6 +24,13 @@ const (
 	notFenced     violation = "the younger cluster keeps serving"
 	startedOver   violation = "a replica gives up on a cluster that is alive"
 	looksHealthy  violation = "refused backups look healthy"
+	mixedHistory  violation = "a restore has writes of the cluster that gave way"
+	lateBackup    violation = "a crash would lose an old write"
+	needlessCopy  violation = "data is uploaded again"
+	failedBackup  violation = "a backup by hand fails"
+	noUpkeep      violation = "overdue upkeep is not done"
+	failedClose   violation = "Close fails without need"
+	lateClose     violation = "Close returns late"
 )
 
 // The time bounds. They count from the last stale DNS answer or outage of the archive.
@@ -42,6 +49,11 @@ const (
 	reportTime = time.Minute
 	// backupLag is how long a write may wait for its backup: an interval, and the backup itself.
 	backupLag = 7 * time.Second
+	// crashLoss is how far the archive may be behind at any moment: an interval more, for a new writer or a conflict.
+	crashLoss = backupLag + 5*time.Second
+	// leaveTime covers a Close beside running replicas, and closeTime one that retries its last backup.
+	leaveTime = 10 * time.Second
+	closeTime = leaveTime + time.Minute
 	// patience tells a late service from one that does not return.
 	patience = 90 * time.Second
 )
@@ -51,8 +63,11 @@ type order struct {
 	key, cluster string
 	by           *replica
 	at           time.Time
+	revision     kv.Revision
 	// excused is set if the order may be lost with its cluster.
 	excused bool
+	// discarded is set if only the loser of a split has the order.
+	discarded bool
 }
 
 // isReady is the readiness probe. It checks that no other cluster is ready beside a live one.
@@ -71,13 +86,14 @@ func (r *run) order(p *replica) error {
 	ctx, cancel := context.WithTimeout(context.Background(), 3*time.Second)
 	defer cancel()
 	key := fmt.Sprint("order/", r.lastOrder.Add(1))
-	if _, err := p.store.Put(ctx, []byte(key), []byte(p.name)); err != nil {
+	revision, err := p.store.Put(ctx, []byte(key), []byte(p.name))
+	if err != nil {
 		return err
 	}
 	cluster := p.cluster()
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.orders = append(r.orders, &order{key: key, cluster: cluster, by: p, at: time.Now()})
+	r.orders = append(r.orders, &order{key: key, cluster: cluster, by: p, at: time.Now(), revision: revision})
 	if !slices.Contains(r.clusters, cluster) {
 		r.clusters = append(r.clusters, cluster)
 	}
@@ -103,11 +119,8 @@ func (r *run) excuseUnarchived(cluster string, at time.Time) {
 	}
 }
 
-// checkOrders checks that a replica has the acknowledged orders.
-func (r *run) checkOrders(p *replica) {
-	r.mu.Lock()
-	orders := slices.Clone(r.orders)
-	r.mu.Unlock()
+// readOrders returns the keys of a replica's orders.
+func (r *run) readOrders(p *replica) map[string]bool {
 	ctx, cancel := context.WithTimeout(context.Background(), startTime)
 	defer cancel()
 	result, err := p.store.Range(ctx, kv.RangeOptions{Prefix: []byte("order/"), Limit: 10000})
@@ -117,6 +130,20 @@ func (r *run) checkOrders(p *replica) {
 	found := map[string]bool{}
 	for _, item := range result.Items {
 		found[string(item.Key)] = true
+	}
+	return found
+}
+
+// checkOrders checks that a replica has the acknowledged orders, and no discarded one.
+func (r *run) checkOrders(p *replica) {
+	r.mu.Lock()
+	orders := slices.Clone(r.orders)
+	r.mu.Unlock()
+	found := r.readOrders(p)
+	for _, o := range orders {
+		if o.discarded && found[o.key] {
+			r.failf(mixedHistory, "%s has %s, which %s acknowledged", p.name, o.key, o.by.name)
+		}
 	}
 	missing := slices.DeleteFunc(orders, func(o *order) bool {
 		mayLack := o.excused || o.by.side.seed != serviceName || r.splitExpected.Load()
@@ -131,7 +158,7 @@ func (r *run) checkOrders(p *replica) {
 
 // undisturbedSince returns how long DNS and the archive have worked, from began on.
 func (r *run) undisturbedSince(began time.Time) time.Duration {
-	if r.bucket.failedSince(began) {
+	if r.bucket.failedSince(began) && !r.ignoresOutage {
 		began = r.bucket.outageEnds
 	}
 	r.network.mu.Lock()
@@ -153,8 +180,10 @@ func (r *run) await(bound time.Duration, condition func() bool) bool {
 func (r *run) expectService(replicas []*replica, bound time.Duration) {
 	began := time.Now()
 	waiting := slices.Clone(replicas)
+	unprobed := r.eager && r.peerless // Such a program writes as soon as Open returns.
+	serves := func(p *replica) bool { return (r.isReady(p) || unprobed) && r.order(p) == nil }
 	allServe := func() bool {
-		waiting = slices.DeleteFunc(waiting, func(p *replica) bool { return r.isReady(p) && r.order(p) == nil })
+		waiting = slices.DeleteFunc(waiting, serves)
 		return len(waiting) == 0
 	}
 	if !r.await(bound, allServe) {
@@ -167,6 +196,13 @@ func (r *run) expectService(replicas []*replica, bound time.Duration) {
 	r.logf("the %s side serves after %v", replicas[0].side.name, time.Since(began))
 	for _, p := range replicas {
 		r.checkOrders(p)
+	}
+}
+
+// expectClose checks that the replicas close without an error, within a bound.
+func (r *run) expectClose(replicas []*replica, bound time.Duration) {
+	if err := r.closeWithin(replicas, bound); err != nil {
+		r.failf(failedClose, "%v", err)
 	}
 }
 

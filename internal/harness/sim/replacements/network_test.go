@@ -79,6 +79,13 @@ func (c *dnsCache) Resolve(_ context.Context, name string) ([]string, error) {
 	return slices.Clone(c.answer), nil
 }
 
+// keepFor makes the cache repeat its answer for some time.
+func (c *dnsCache) keepFor(ttl time.Duration) {
+	c.network.mu.Lock()
+	defer c.network.mu.Unlock()
+	c.expires = time.Now().Add(ttl)
+}
+
 type resolvingTransport struct {
 	*transport.TCP
 	*dnsCache

@@ -7,8 +7,6 @@ import (
 	"github.com/ledgerkv/ledgerkv/node"
 )
 
-func TestAStopRightAfterARestoreLosesNothing(t *testing.T) { playOnce(t, (*run).stopAfterSlowBackup) }
-
 func TestARestoreWaitsForASlowLastBackup(t *testing.T) {
 	playOnce(t, func(r *run) {
 		r.idle.Store(false)
@@ -72,7 +70,7 @@ func TestFoundersWaitForASlowFirstElection(t *testing.T) {
 		for _, p := range founders {
 			nodes[p] = p.store.Host().Node()
 		}
-		time.Sleep(startTime + crashTime)
+		time.Sleep(bootstrapTime + crashTime)
 		r.network.starved.Store(false)
 		for p, first := range nodes {
 			if p.store.Host().Node() != first {

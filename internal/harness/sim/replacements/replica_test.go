@@ -2,6 +2,7 @@ package replacements
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -21,14 +22,15 @@ const (
 
 	firstSecret  = "q3Zr8LkP0vXw5TbN7yHc2JdM9sFg4AeU6iRo1KxVtBE="
 	secondSecret = "Wm7Dp2YhG9cQ4nLs0ZuK5fTa8RvJ3xEb6OiC1HgNyMA="
+
+	dataDir     = "data"
+	segmentSize = 1 << 16
 )
 
 // side is the replicas of one deployment, which have identical options.
 type side struct {
 	name, seed, secret, clusterID string
 
-	// snapshotTime is how long it takes to copy a snapshot to the archive.
-	snapshotTime time.Duration
 	// readTime is how long each read of the archive takes, in nanoseconds.
 	readTime atomic.Int64
 	// refusedFiles, if set, is in the names of the files that the side can't write.
@@ -47,11 +49,12 @@ type replica struct {
 	name, address string
 	disk          *disk.Disk
 	dns           *dnsCache
+	lookups       lookupCache
 	// archiveResolvedAt is when the lookup of the archive's host ends. Requests wait for that.
 	archiveResolvedAt time.Time
 	// store is what Open has returned. The service never asks for another.
-	store           *kv.Store
-	stopped, killed atomic.Bool
+	store                    *kv.Store
+	closing, stopped, killed atomic.Bool
 }
 
 // newSide returns empty replicas that have yet to start.
@@ -67,7 +70,7 @@ func (r *run) newSide(name, seed, secret string, count int) (replicas []*replica
 }
 
 func (r *run) newReplica(s *side, name string, d *disk.Disk) *replica {
-	p := &replica{side: s, name: name, address: r.freeAddress(), disk: d}
+	p := &replica{side: s, name: name, address: r.freeAddress(), disk: d, lookups: lookupCache{}}
 	p.dns = &dnsCache{network: r.network, ttl: pick(r, r.dnsTTL, r.dnsTTL, r.upTo(r.dnsTTL))}
 	if r.firstCluster != "" && r.oneIn(8) { // The host has looked the name up before.
 		_, _ = p.dns.Resolve(r.t.Context(), s.seed)
@@ -112,34 +115,52 @@ func (r *run) start(replicas []*replica) {
 	gap := pick(r, 0, 0, 500*time.Millisecond)
 	for _, p := range replicas {
 		time.Sleep(r.upTo(gap))
-		r.logf("%s starts at %s (DNS cache %v, ClusterID %q)", p.name, p.address, p.dns.ttl, p.side.clusterID)
-		store, err := kv.Open(r.options(p))
-		if err != nil {
+		if err := r.open(p); err != nil {
 			r.fatalf(noService, "%s does not open: %v", p.name, err)
 		}
-		p.store = store
-		r.services.Go(func() { r.serve(p) })
 	}
 }
 
-func (r *run) options(p *replica) kv.Options {
-	peers, err := r.network.newTransport(p)
+func (r *run) open(p *replica) error {
+	r.logf("%s starts at %s (DNS cache %v, ClusterID %q)", p.name, p.address, p.dns.ttl, p.side.clusterID)
+	store, err := kv.Open(r.options(p))
 	if err != nil {
-		r.t.Fatal(err)
+		return err
 	}
+	p.store = store
+	r.services.Go(func() { r.serve(p) })
+	return nil
+}
+
+func (r *run) options(p *replica) kv.Options {
 	opts := kv.Options{
-		Dir: "data", Seeds: []string{p.side.seed}, Voters: 3, Secret: p.side.secret, ClusterID: p.side.clusterID,
-		AllowJoin:   true, // The network checks the secret.
-		MemoryLimit: -1, Logger: slog.New(slog.DiscardHandler),
+		Dir: dataDir, ClusterID: p.side.clusterID, MemoryLimit: -1, Logger: slog.New(slog.DiscardHandler),
 		NodeOptions: node.Options{
-			Transport: peers, FS: p.disk, Clock: virtualClock{time.Now()}, Owners: 1, Seed: r.random.Uint64(),
+			FS: p.disk, Clock: virtualClock{time.Now()}, Owners: 1, Seed: r.random.Uint64(),
 			TickInterval: 200 * time.Millisecond, HeartbeatInterval: 330 * time.Millisecond,
 			ElectionTimeout: time.Second, ScrubBytesPerSecond: -1,
 		},
-		GroupOptions: node.GroupOptions{SegmentSize: 1 << 16},
+		GroupOptions: node.GroupOptions{SegmentSize: segmentSize},
 	}
-	if r.bucket != nil {
-		opts.Archive = kv.ArchiveOptions{Storage: storage{r.bucket, p}, RestoreIfEmpty: true}
+	if !r.peerless {
+		peers, err := r.network.newTransport(p)
+		if err != nil {
+			r.t.Fatal(err)
+		}
+		opts.NodeOptions.Transport = peers
+		opts.Seeds = []string{p.side.seed}
+		opts.Voters = r.size
+		opts.Secret = p.side.secret
+		opts.AllowJoin = true // The network checks the secret.
+	}
+	if r.trims {
+		opts.GroupOptions.ImageEveryBytes = segmentSize
+		opts.GroupOptions.KeepBytes = 1
+	}
+	if r.archives {
+		opts.Archive = r.backups
+		opts.Archive.Storage = storage{r.bucket, p}
+		opts.Archive.RestoreIfEmpty = true
 	}
 	if *nodeLogs {
 		opts.Logger = slog.New(slog.NewTextHandler(r.t.Output(), nil)).With("replica", p.name)
@@ -147,33 +168,43 @@ func (r *run) options(p *replica) kv.Options {
 	return opts
 }
 
-// serve takes orders while the replica is ready.
+// serve takes orders while the replica is ready, or all the time if the writers are eager.
 func (r *run) serve(p *replica) {
 	for ; !p.stopped.Load(); time.Sleep(2 * time.Second) {
-		if r.isReady(p) && !r.idle.Load() {
+		if (r.isReady(p) || r.eager) && !r.idle.Load() {
 			_ = r.order(p) // Only acknowledged orders are checked.
 		}
 	}
 }
 
-// close stops replicas cleanly, at about the same time.
-func (r *run) close(replicas []*replica) {
+// close stops replicas cleanly, at about the same time. It returns the errors of Close.
+func (r *run) close(replicas []*replica) error { return r.closeWithin(replicas, closeTime) }
+
+func (r *run) closeWithin(replicas []*replica, bound time.Duration) error {
+	if r.bucket != nil { // Close finishes an overdue copy.
+		bound += time.Duration(r.bucket.snapshotTime.Load())
+	}
 	began := time.Now()
 	spread := pick(r, 0, 50*time.Millisecond, 2*time.Second)
 	var closing sync.WaitGroup
-	for _, p := range replicas {
+	errs := make([]error, len(replicas))
+	for i, p := range replicas {
 		wait := r.upTo(spread)
 		closing.Go(func() {
 			time.Sleep(wait)
 			r.logf("%s closes", p.name)
-			if err := p.store.Close(); err != nil {
-				r.logf("%s: Close: %v", p.name, err)
+			p.closing.Store(true)
+			errs[i] = p.store.Close()
+			r.logf("%s: Close returns %v", p.name, errs[i])
+			if took := time.Since(began) - wait; took > bound {
+				r.failf(lateClose, "%s after %v, expected %v", p.name, took, bound)
 			}
 			p.stopped.Store(true)
 		})
 	}
 	closing.Wait()
 	r.stopWasClean = !r.bucket.failedSince(began)
+	return errors.Join(errs...)
 }
 
 // kill cuts the power of replicas, at the same time.

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/harness/tier"
+	"github.com/ledgerkv/ledgerkv/kv"
 )
 
 var (
@@ -64,6 +65,18 @@ func playOnce(t *testing.T, play func(*run)) {
 	})
 }
 
+// settings apply to the replicas that start next.
+type settings struct {
+	// size is the number of voters. peerless leaves a single one without a peer port.
+	size     int
+	peerless bool
+	// archives turns the archive on, with the options in backups.
+	archives bool
+	backups  kv.ArchiveOptions
+	// trims keeps the logs short.
+	trims bool
+}
+
 // run is one simulation.
 type run struct {
 	t       *testing.T
@@ -71,6 +84,8 @@ type run struct {
 	network *network
 	// bucket is nil if the service has no archive.
 	bucket *bucket
+	// eager makes the writers ignore readiness.
+	eager bool
 
 	// The test's goroutine owns these.
 	random          *rand.Rand
@@ -80,6 +95,8 @@ type run struct {
 	firstCluster    string
 	stopWasClean    bool
 	voterWasKilled  bool
+	ignoresOutage   bool
+	settings
 
 	services sync.WaitGroup
 	// idle keeps the service from taking orders by itself.
@@ -102,12 +119,18 @@ func (r *run) simulate(t *testing.T, hasArchive bool, play func(*run)) {
 	r.began = time.Now()
 	r.network = &network{silent: r.oneIn(2), ports: map[string]*port{}, names: map[string][]string{}}
 	if hasArchive {
-		r.bucket = &bucket{delay: pick(r, time.Millisecond, 15*time.Millisecond), files: map[string][]byte{}}
+		r.bucket = &bucket{
+			delay: pick(r, time.Millisecond, 15*time.Millisecond), overNFS: r.oneIn(3),
+			files: map[string]file{}, dirs: map[string]bool{},
+		}
+		r.logf("requests take %v, NFS: %t", 2*r.bucket.delay, r.bucket.overNFS)
 	}
+	r.settings = settings{size: 3, archives: hasArchive}
+	r.eager = r.oneIn(2)
 	r.dnsTTL = pick(r, 0, 5*time.Second, r.upTo(30*time.Second), 30*time.Second)
 	r.reusesAddresses = r.oneIn(2)
 	r.idle.Store(r.oneIn(3))
-	r.logf("idle: %t, unused addresses are silent: %t", r.idle.Load(), r.network.silent)
+	r.logf("idle: %t, eager: %t, unused addresses are silent: %t", r.idle.Load(), r.eager, r.network.silent)
 	defer func() {
 		r.logf("the run ends")
 		r.kill(r.replicas)

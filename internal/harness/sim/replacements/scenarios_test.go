@@ -24,19 +24,32 @@ var scenarios = []struct {
 	{"split", (*run).unavoidableSplit, true},
 	{"split-no-archive", (*run).unavoidableSplit, false},
 	{"spares-no-archive", (*run).keepOnlySpares, false},
-	{"slow-backup", (*run).stopAfterSlowBackup, true},
+	{"restored", withAnySize((*run).stopAfterRestore), true},
+	{"copy", withAnySize((*run).stopInAnyCopy), true},
+	{"close-outage", withAnySize((*run).closeInAnyOutage), true},
+	{"rollout-outage", (*run).rollOutInOutage, true},
+	{"short-runs", withAnySize((*run).runBrieflyWithAnyRetention), true},
+	{"lost-files", withAnySize((*run).loseAnyFiles), true},
+	{"new-archive", (*run).addArchive, true},
 	// These have the most interleavings, so they get a second turn.
 	{"hasty", (*run).ignoreReadiness, true},
 	{"return", (*run).returnOldVoters, true},
+	{"copy", withAnySize((*run).stopInAnyCopy), true},
 }
 
-// bootstrap starts the service for the first time, and lets it run until it has a backup.
-func (r *run) bootstrap() []*replica {
-	old := r.newSide("old", serviceName, firstSecret, 3)
+// startFirst starts the service for the first time.
+func (r *run) startFirst() []*replica {
+	old := r.newSide("old", serviceName, firstSecret, r.size)
 	r.deploy(old)
 	r.expectService(old, bootstrapTime)
 	r.firstCluster = old[0].cluster()
 	r.alive.Store(&r.firstCluster)
+	return old
+}
+
+// bootstrap starts the service for the first time, and lets it run until it has a backup.
+func (r *run) bootstrap() []*replica {
+	old := r.startFirst()
 	time.Sleep(backupLag + r.upTo(pick(r, 5*time.Second, 20*time.Second)))
 	return old
 }
@@ -54,12 +67,13 @@ func (r *run) lose(replicas []*replica) {
 	})
 	killed := pick(r, 0, 0, 0, 1, len(replicas), len(replicas))
 	r.kill(replicas[:killed])
-	r.close(replicas[killed:])
+	err := r.close(replicas[killed:])
 	if killed > 0 {
 		r.stopWasClean = false
-	}
-	if !r.stopWasClean {
 		r.excuseUnarchived(cluster, began)
+	}
+	if err != nil && !r.splitExpected.Load() { // No outage of these runs outlasts the retries.
+		r.failf(failedClose, "%v", err)
 	}
 }
 
@@ -75,7 +89,7 @@ func (r *run) restoreTime() time.Duration {
 func (r *run) replace(old []*replica, name, secret string) []*replica {
 	r.lose(old)
 	time.Sleep(r.upTo(pick(r, time.Second, 10*time.Minute)))
-	fresh := r.newSide(name, serviceName, secret, 3)
+	fresh := r.newSide(name, serviceName, secret, r.size)
 	r.deploy(fresh)
 	r.expectService(fresh, r.restoreTime())
 	return fresh
@@ -93,7 +107,7 @@ func (r *run) maybeReplaceAgain(replicas []*replica) {
 func (r *run) handOver(old, fresh []*replica) {
 	r.expectService(fresh, startTime)
 	time.Sleep(r.upTo(5 * time.Second))
-	r.close(old)
+	r.expectClose(old, leaveTime)
 	r.expectService(fresh, startTime)
 }
 
@@ -147,21 +161,6 @@ func (r *run) loseDisks() {
 	fresh = r.withDisksOf(fresh)
 	r.deploy(fresh)
 	r.expectService(fresh, r.restoreTime()+claimTime)
-}
-
-// stopAfterSlowBackup closes a restored cluster as soon as it serves. Its full backup takes longer than Close waits.
-func (r *run) stopAfterSlowBackup() {
-	r.lose(r.bootstrap())
-	fresh := r.newSide("new", serviceName, firstSecret, 3)
-	slow := 30*time.Second + r.upTo(15*time.Second)
-	fresh[0].side.snapshotTime = slow
-	time.Sleep(pick(r, 0, 10*time.Minute)) // After a long silence, there is no interim archive.
-	r.deploy(fresh)
-	r.expectService(fresh, r.restoreTime()+slow)
-	r.close(fresh)
-	last := r.newSide("last", serviceName, firstSecret, 3)
-	r.deploy(last)
-	r.expectService(last, startTime+crashTime)
 }
 
 // awaitRestore returns around the time of a side's restore, or when that is overdue.
@@ -391,9 +390,11 @@ func (r *run) unavoidableSplit() {
 		}
 		time.Sleep(crashTime)
 		r.expectService(fresh, startTime) // A cluster that has served for long is never stopped.
+		r.restoreAfterSplit(fresh, old)
 		return
 	}
 	r.expectReport(fresh)
 	r.expectFenced(fresh)
 	r.expectService(old, startTime)
+	r.restoreAfterSplit(old, fresh)
 }
