@@ -56,10 +56,49 @@ a failed comparison or a conflict.`,
 			"o":          {"text", "json"},
 			"ack":        {"leader", "quorum", "all"},
 		},
+		Topics: topics,
 		Verbs: slices.Concat(
 			serve.Verbs(version()), data.KeyVerbs(), cluster.DrainVerbs(), backup.Verbs(),
 			data.StreamVerbs(), cluster.Verbs(), backup.LedgerVerbs(), access.Verbs(),
 			[]cli.Verb{versionVerb(), manualVerb()}, completionVerbs(),
 		),
 	}
+}
+
+// topics name the first word of every verb.
+var topics = []cli.Topic{
+	{Title: "Run", Rows: [][2]string{
+		{"dev, server", "run a local cluster for development, or one node"},
+		{"status", "show the state of nodes and groups, and any problems"},
+	}},
+	{Title: "Data", Rows: [][2]string{
+		{"put, get, del, range", "write, read, delete and list keys"},
+		{"txn, cas, watch", "run a transaction, compare and swap, or follow changes"},
+		{"table", "list tables, and read their rows"},
+		{"stream, log", "append and read messages; manage consumers and jobs"},
+		{"lease, lock, locks", "manage leases, hold a lock, or list the locks"},
+	}},
+	{Title: "Backup and recovery", Rows: [][2]string{
+		{"backup, restore", "back up and restore a cluster, or one store"},
+		{"deletes, undo", "find and revert mistaken changes"},
+		{"recover, reinstate", "continue after a lost majority, or a split cluster"},
+		{"import-etcd", "copy the data of an etcd cluster or snapshot"},
+	}},
+	{Title: "Security", Rows: [][2]string{
+		{"user, role, token", "add and remove users, their rights and their tokens"},
+		{"auth, quota", "enable authentication, and set quotas"},
+		{"secret, cert", "create a cluster's secret, or TLS certificates"},
+	}},
+	{Title: "Maintenance", Rows: [][2]string{
+		{"member, group", "list, add and remove nodes, stores and logs"},
+		{"transfer, priority", "choose the leaders"},
+		{"drain, undrain", "take a node out of service, and put it back"},
+		{"compact, format", "discard old history; show or raise the entry format"},
+		{"top, prefixes, bench", "find busy keys and large prefixes, or measure speed"},
+		{"compare, ledger", "check running replicas, or a stopped node's files"},
+	}},
+	{Title: "This program", Rows: [][2]string{
+		{"version", "print the version"},
+		{"manual, completion", "write the man pages, or a script for shell completion"},
+	}},
 }

@@ -327,8 +327,20 @@ func TestHelpOfEveryVerb(t *testing.T) {
 	t.Parallel()
 	main := run("--help")
 	require.Zero(t, main.status)
+	require.Less(t, strings.Count(main.out, "\n"), 55)
+	var listed []string
+	for _, topic := range topics {
+		for _, row := range topic.Rows {
+			listed = append(listed, strings.Split(row[0], ", ")...)
+		}
+	}
+	for _, word := range listed {
+		require.Zero(t, run(word, "--help").status, word)
+	}
 	for _, v := range program().Verbs {
-		require.Contains(t, main.out, v.Name)
+		first := strings.Fields(v.Name)[0]
+		require.Contains(t, listed, first)
+		require.Contains(t, run(first, "--help").out, v.Name)
 		r := run(append(strings.Fields(v.Name), "--help")...)
 		require.Zero(t, r.status, v.Name)
 		for _, part := range []string{"Usage: ledgerkv " + v.Name, "Examples:\n", "Exit status:\n"} {

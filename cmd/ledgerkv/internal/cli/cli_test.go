@@ -51,6 +51,7 @@ func run(args ...string) outcome {
 		verb("save", "[FILE]", 0, 1, nil),
 		verb("save list", "DIR", 1, 1, nil),
 	}}
+	p.Topics = []cli.Topic{{Title: "Data", Rows: [][2]string{{"put, log", "write things"}}}}
 	o.status = p.Run(context.Background(), args, cli.Streams{In: strings.NewReader(""), Out: &out, Err: &errs})
 	o.out, o.err = out.String(), errs.String()
 	return o
@@ -81,9 +82,10 @@ func TestFlagsAndArgumentsMix(t *testing.T) {
 func TestWhatMakesNoSense(t *testing.T) {
 	t.Parallel()
 	for line, want := range map[string]string{
-		"":                   "expected a verb: put, log append, log get, status, quiet",
+		"":                   "expected a verb\nsee prog --help",
 		"pit k v":            `unknown verb "pit"; did you mean "put"?`,
-		"frobnicate":         `unknown verb "frobnicate"; the verbs are put, log append`,
+		"frobnicate":         "unknown verb \"frobnicate\"\nsee prog --help",
+		"logs":               `did you mean "log"?`,
 		"log":                `expected append or get after "log"`,
 		"log apend x":        `expected append or get after "log", found "apend"; did you mean "append"?`,
 		"log zzzzzz":         `found "zzzzzz"`,
@@ -136,7 +138,7 @@ func TestHelpTeaches(t *testing.T) {
 	for _, line := range []string{"--help", "help", "-h", "-help"} {
 		o := run(line)
 		require.Zero(t, o.status)
-		for _, part := range []string{"About it.", "put KEY VALUE", "does log append", "The end.", "prog COMMAND --help"} {
+		for _, part := range []string{"About it.", "Data:\n  put, log", "write things", "The end.", "prog COMMAND --help"} {
 			require.Contains(t, o.out, part, line)
 		}
 		require.Empty(t, o.err)

@@ -23,7 +23,14 @@ func (p *Program) commands(s *Streams, args []string) *cobra.Command {
 	root.SetOut(s.Out)
 	root.SetErr(s.Err)
 	root.SetFlagErrorFunc(explain)
-	root.SetHelpFunc(func(cmd *cobra.Command, _ []string) { p.mainHelp(p.verbsBelow(cmd), s.Out) })
+	root.SetHelpFunc(func(cmd *cobra.Command, _ []string) {
+		if cmd.HasParent() {
+			fmt.Fprintf(s.Out, "Usage: %s COMMAND [FLAGS] [ARGUMENTS]\n", cmd.CommandPath())
+			p.listVerbs("Commands", p.verbsBelow(cmd), s.Out)
+		} else {
+			p.mainHelp(s.Out)
+		}
+	})
 	// Defining the flags of all verbs would take longer than most commands do.
 	isChosen := func(v Verb) bool { return len(args) > 0 && strings.HasPrefix(v.Name+" ", args[0]+" ") }
 	all := !slices.ContainsFunc(p.Verbs, isChosen) || args[0] == "help"
@@ -60,7 +67,7 @@ func (p *Program) command(v *Verb, s *Streams) *cobra.Command {
 		_, added.Usage = flag.UnquoteUsage(f)
 		cmd.Flags().AddFlag(added)
 	})
-	cmd.SetHelpFunc(func(*cobra.Command, []string) { p.verbHelp(v, flags, s.Out) })
+	cmd.SetHelpFunc(func(*cobra.Command, []string) { p.verbHelp(v, p.verbsBelow(cmd), flags, s.Out) })
 	cmd.Args = func(_ *cobra.Command, args []string) error {
 		return cmp.Or(p.checkMisplaced(v, args, cmd.ArgsLenAtDash()), v.checkArgs(flags, args, cmd.ArgsLenAtDash()))
 	}

@@ -10,18 +10,33 @@ import (
 	"text/tabwriter"
 )
 
-func (p *Program) mainHelp(verbs []Verb, w io.Writer) {
-	fmt.Fprintf(w, "%s\n\nUsage: %s COMMAND [FLAGS] [ARGUMENTS]\n\n", p.About, p.Name)
+func (p *Program) mainHelp(w io.Writer) {
+	fmt.Fprintf(w, "%s\n\nUsage: %s COMMAND [FLAGS] [ARGUMENTS]\n", p.About, p.Name)
+	for _, topic := range p.Topics {
+		fmt.Fprintf(w, "\n%s:\n", topic.Title)
+		for _, row := range topic.Rows {
+			fmt.Fprintf(w, "  %-20s  %s\n", row[0], row[1])
+		}
+	}
+	fmt.Fprintf(w, "\nRun \"%s COMMAND --help\" for subcommands, details and examples.\n\n%s\n", p.Name, p.Epilogue)
+}
+
+func (p *Program) listVerbs(heading string, verbs []Verb, w io.Writer) {
+	if len(verbs) == 0 {
+		return
+	}
+	fmt.Fprintf(w, "\n%s:\n", heading)
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	for _, v := range verbs {
 		fmt.Fprintf(t, "  %s\t%s\n", strings.TrimSpace(v.Name+" "+v.Args), v.Short)
 	}
 	t.Flush()
-	fmt.Fprintf(w, "\nRun \"%s COMMAND --help\" for details and examples.\n\n%s\n", p.Name, p.Epilogue)
+	fmt.Fprintf(w, "\nAdd --help for details and examples, as in \"%s %s --help\".\n", p.Name, verbs[0].Name)
 }
 
-func (p *Program) verbHelp(v *Verb, flags *flag.FlagSet, w io.Writer) {
+func (p *Program) verbHelp(v *Verb, below []Verb, flags *flag.FlagSet, w io.Writer) {
 	fmt.Fprintf(w, "Usage: %s\n\n%s\n", p.usage(v), v.Long)
+	p.listVerbs("Subcommands", below, w)
 	if len(v.Examples) > 0 {
 		fmt.Fprint(w, "\nExamples:\n")
 		for _, e := range v.Examples {

@@ -68,6 +68,13 @@ func (c *Call) AnyGiven(flagNames ...string) bool {
 	return slices.ContainsFunc(flagNames, c.flags.Changed)
 }
 
+// Topic is a group of commands under a heading.
+type Topic struct {
+	Title string
+	// Rows each have the first words of some verbs, separated by commas, and what those do.
+	Rows [][2]string
+}
+
 // Program is a table of verbs.
 type Program struct {
 	Name string
@@ -76,6 +83,8 @@ type Program struct {
 	// About is the help's first paragraph, Epilogue its last.
 	About, Epilogue string
 	Verbs           []Verb
+	// Topics are the overview in the program's own help.
+	Topics []Topic
 	// Choices are the values that shell completion offers for a flag, by flag name.
 	Choices map[string][]string
 	// Exit, if not nil, exits the process. It is called if a verb is still running a few seconds
@@ -181,11 +190,9 @@ func (p *Program) unknown(cmd *cobra.Command, args []string) error {
 	for _, v := range p.verbsBelow(cmd) {
 		names = append(names, strings.TrimPrefix(p.Name+" "+v.Name, cmd.CommandPath()+" "))
 	}
-	all, hint := strings.Join(names, ", "), ""
-	for n := 1; n <= min(2, len(args)) && hint == ""; n++ {
-		if near := Nearest(strings.Join(args[:n], " "), names); near != "" {
-			hint = fmt.Sprintf("; did you mean %q?", near)
-		}
+	hint := ""
+	if near := nearestVerb(args, names); near != "" {
+		hint = fmt.Sprintf("; did you mean %q?", near)
 	}
 	switch {
 	case cmd.HasParent() && len(args) == 0:
@@ -193,11 +200,27 @@ func (p *Program) unknown(cmd *cobra.Command, args []string) error {
 	case cmd.HasParent():
 		return Misuse("expected %s after %q, found %q%s", alternatives(names), cmd.Name(), args[0], hint)
 	case len(args) == 0:
-		return Misuse("expected a verb: %s", all)
+		return Misuse("expected a verb")
 	case strings.HasPrefix(args[0], "-"):
-		return Misuse("expected a verb before the flag %s: %s", args[0], all)
+		return Misuse("expected a verb before the flag %s", args[0])
 	}
-	return Misuse("unknown verb %q%s", args[0], cmp.Or(hint, "; the verbs are "+all))
+	return Misuse("unknown verb %q%s", args[0], hint)
+}
+
+// nearestVerb returns the name, or the first word of a name, that args most likely mean, or "".
+func nearestVerb(args, names []string) string {
+	if len(args) == 0 {
+		return ""
+	}
+	var firstWords []string
+	for _, name := range names {
+		firstWords = append(firstWords, strings.Fields(name)[0])
+	}
+	first := Nearest(args[0], firstWords)
+	if len(args) == 1 || slices.Contains(names, first) {
+		return first
+	}
+	return cmp.Or(Nearest(args[0]+" "+args[1], names), first)
 }
 
 func alternatives(names []string) string {
