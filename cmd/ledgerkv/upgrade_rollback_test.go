@@ -110,8 +110,8 @@ func (d *deployment) rollBackAfterCrashes() {
 
 // checkDowngradeIsPossible checks that status names the release, or an older one.
 func (d *deployment) checkDowngradeIsPossible() {
-	status := d.good("status")
-	_, offer, _ := strings.Cut(status, "downgrade: possible to release ")
+	status := d.good("status", "-o", "json")
+	_, offer, _ := strings.Cut(status, `"to": "`)
 	var release, oldest int
 	_, err := fmt.Sscanf(*releaseNumber+" "+offer, "0.%d 0.%d", &release, &oldest)
 	require.NoError(d.t, err, status)

@@ -41,7 +41,9 @@ func TestTheMostRestrictedNodeLimitsADowngrade(t *testing.T) {
 		"  ended by a raise", "  ended by old messages", "  not reported by n1",
 	}, downgradeLines(nodes))
 	add("", "of format 9")
-	require.Equal(t, []string{"downgrade: no longer possible, because of format 9"}, downgradeLines(nodes))
+	require.Empty(t, downgradeLines(nodes))
+	nodes[len(nodes)-1].Downgrade.To = "0.6"
+	require.Empty(t, downgradeLines(nodes[len(nodes)-1:]), "a new cluster")
 }
 
 func TestStatusListsVotersAndSpares(t *testing.T) {

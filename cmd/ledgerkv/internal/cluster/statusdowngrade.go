@@ -9,7 +9,8 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
-// downgradeLines says how far back the cluster can go, which the most restricted node decides.
+// downgradeLines says how far back the cluster can go, which the most restricted node decides. It is silent unless
+// some event would end that, which is never so in a new cluster.
 func downgradeLines(nodes []NodeJSON) []string {
 	var reports []*model.Downgrade
 	var unknown []string
@@ -20,11 +21,9 @@ func downgradeLines(nodes []NodeJSON) []string {
 			reports = append(reports, n.Downgrade)
 		}
 	}
-	if len(reports) == 0 {
+	nothingToEnd := func(d *model.Downgrade) bool { return len(d.EndedBy) == 0 }
+	if len(reports) == 0 || slices.ContainsFunc(reports, nothingToEnd) {
 		return nil
-	}
-	if i := slices.IndexFunc(reports, func(d *model.Downgrade) bool { return d.To == "" }); i >= 0 {
-		return []string{"downgrade: no longer possible, because " + reports[i].Reason}
 	}
 	limit := slices.MaxFunc(reports, func(a, b *model.Downgrade) int {
 		return cmp.Or(cmp.Compare(len(a.To), len(b.To)), cmp.Compare(a.To, b.To)) // 0.10 follows 0.9
