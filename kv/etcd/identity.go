@@ -87,7 +87,7 @@ func (s *Server) openStream(ctx context.Context) (release func(), err error) {
 	caller := s.request(ctx, service.OpWatch).Caller
 	if release, err = s.svc.OpenStream(caller.Who); err != nil {
 		s.refused()
-		s.svc.Warn(caller, "a request was refused", "stream", err.Error())
+		s.svc.Warn(caller, "a request was refused", "long-running call", err.Error())
 		return nil, status.Error(codes.ResourceExhausted, "etcdserver: "+err.Error())
 	}
 	return release, nil

@@ -41,6 +41,9 @@ const (
 
 var kindNames = [kinds]string{"requests", "answers", "streams", "waiting"}
 
+// kindContents says in a message what each pool holds. To users, a stream is a stream of messages.
+var kindContents = [kinds]string{"requests", "answers", "watches and other long-running calls", "waiting requests"}
+
 // Budget is the memory of one node for its clients. It is safe for concurrent use.
 type Budget struct {
 	// maxAnswer is the size of the pool of answers, for readers that don't hold mu.
@@ -265,7 +268,7 @@ func (b *Budget) refuse(k kind, bytes int) error {
 	b.pools[k].missed = max(b.pools[k].missed, bytes)
 	b.reapSoon()
 	return busyError(fmt.Sprintf("the node's memory budget of %d MiB has no room for more %s; try again later",
-		b.size>>20, kindNames[k]))
+		b.size>>20, kindContents[k]))
 }
 
 // busyError is ErrBusy with a message of its own.

@@ -212,7 +212,7 @@ func (c *serverConn) admit(call *Call) (*Error, error) {
 	case call.stream && c.streamsByVerb[call.Verb] >= c.streamLimit(call.Verb):
 		return &Error{
 			Code:    CodeBusy,
-			Message: fmt.Sprintf("this connection has its limit of %d %s streams", c.streamLimit(call.Verb), call.Verb),
+			Message: fmt.Sprintf("this connection has its limit of %d open %s calls", c.streamLimit(call.Verb), call.Verb),
 		}, nil
 	}
 	c.calls[call.id] = call

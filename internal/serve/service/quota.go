@@ -171,7 +171,8 @@ func (s *Service) OpenWait(who rpc.Credentials, cursors int) (release func(), er
 	if q := user.Quota; q.MaxWatches > 0 {
 		most = uint64(q.MaxWatches) + uint64(q.MaxLeases) + spareStreams
 	}
-	return s.streams.add(user.Name, uint64(1+cursors/cursorsPerStream), most, "streams and waits for locks or messages")
+	return s.streams.add(user.Name, uint64(1+cursors/cursorsPerStream), most,
+		"long-running calls and waits for locks or messages")
 }
 
 // userOf returns nil if authentication is not enabled, or if the caller is not a user.
