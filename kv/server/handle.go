@@ -32,6 +32,7 @@ func (h handler) Handle(ctx context.Context, call *rpc.Call) (rpc.Message, error
 		Caller: service.Caller{Port: monitor.Client, Who: call.Credentials(), Address: call.Remote(),
 			Process: call.Process()},
 		Group: call.Group, GroupID: node.GroupID(call.GroupID), Session: call.Session, Forward: call.Forward,
+		PredatesCompactTables: !call.KnowsCompactTables(),
 	}
 	args := newArgs(r, call.Verb)
 	if args != nil {
@@ -49,11 +50,6 @@ func (h handler) Handle(ctx context.Context, call *rpc.Call) (rpc.Message, error
 		}
 		if g.Replica != nil {
 			call.ServedBy(uint64(g.Replica.ID()))
-		}
-		if !call.KnowsCompactTables() {
-			if err := h.protectCompactTables(ctx, r, g, args); err != nil {
-				return nil, err
-			}
 		}
 		return h.call(ctx, r, g, call, args)
 	})

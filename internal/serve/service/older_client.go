@@ -1,4 +1,4 @@
-package server
+package service
 
 import (
 	"bytes"
@@ -7,7 +7,6 @@ import (
 	"path"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
-	"github.com/ledgerkv/ledgerkv/internal/serve/service"
 	"github.com/ledgerkv/ledgerkv/internal/table/tablecatalog"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -15,16 +14,15 @@ import (
 
 // protectCompactTables refuses the requests by which an older client's undo or restore would write to a compact table.
 // Those tools take the table for plain keys, and would leave its indexes wrong.
-func (h handler) protectCompactTables(
-	ctx context.Context, r *service.Request, g service.Group, args rpc.Message,
-) error {
-	var txn model.Txn
-	switch a := args.(type) {
-	case *rpc.TxnArgs:
-		txn = a.Txn
-	case *rpc.PutArgs:
-		txn = model.Do(model.Put(a.Key, a.Value))
-	default:
+func (s *Service) protectCompactTables(ctx context.Context, r *Request, g Group) error {
+	if !r.PredatesCompactTables {
+		return nil
+	}
+	txn, _ := r.Txn.(*StoreTxn)
+	if r.Op == OpPut {
+		txn = &StoreTxn{Success: []model.Op{model.Put(r.Key, r.Value)}}
+	}
+	if txn == nil {
 		return nil
 	}
 	read, err := refuseCompactWrites(ctx, g.Store, txn.Success)
@@ -37,7 +35,7 @@ func (h handler) protectCompactTables(
 			continue
 		}
 		// The client has seen a catalog that this replica has yet to apply.
-		if err := h.svc.WaitForReadLevel(ctx, r, g, kv.Linearizable); err != nil {
+		if err := s.WaitForReadLevel(ctx, r, g, kv.Linearizable); err != nil {
 			return err
 		}
 		_, err := refuseCompactWrites(ctx, g.Store, txn.Success)
