@@ -117,7 +117,7 @@ func (q queue) join(ctx context.Context, value []byte) (place, error) {
 // leave deletes a place. A delayed attempt does nothing if the key has been reused for another place.
 func (q queue) leave(ctx context.Context, p place) error {
 	txn := model.If(p.held()).Then(model.Delete(p.key))
-	return retryUncertain(ctx, func() error {
+	return once.RetryUncertain(ctx, func() error {
 		r, err := q.session.commit(ctx, txn)
 		if err == nil {
 			q.session.noteLeft(p.created)

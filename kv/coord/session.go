@@ -195,7 +195,7 @@ func (s *Session) Close(ctx context.Context) error {
 		ctx, cancel = context.WithTimeout(ctx, lostCloseTimeout)
 		defer cancel()
 	}
-	err := retryUncertain(ctx, func() error { return s.Store.Revoke(outcome.Resending(ctx), s.id) })
+	err := once.RetryUncertain(ctx, func() error { return s.Store.Revoke(outcome.Resending(ctx), s.id) })
 	if errors.Is(err, model.ErrLeaseNotFound) {
 		return nil
 	}

@@ -141,7 +141,7 @@ func (s *Session) CompareAndSwap(
 // KeepAlive renews a lease, and retries while the outcome of the renewal is unknown. You don't need
 // to call KeepAlive for the session's own lease, which is renewed automatically.
 func (s *Session) KeepAlive(ctx context.Context, id model.LeaseID) error {
-	return retryUncertain(ctx, func() error { return s.Store.KeepAlive(ctx, id) })
+	return once.RetryUncertain(ctx, func() error { return s.Store.KeepAlive(ctx, id) })
 }
 
 // Revoke ends a lease and deletes its keys. While the session is alive, the revocation happens

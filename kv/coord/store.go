@@ -3,7 +3,6 @@ package coord
 import (
 	"context"
 	"errors"
-	"fmt"
 	"iter"
 	"time"
 
@@ -42,22 +41,5 @@ func retryUntilSettled(ctx context.Context, do func() error) {
 		if err := do(); err == nil || errors.As(err, &refused) || once.Pause(ctx, attempt) != nil {
 			return
 		}
-	}
-}
-
-// retryUncertain retries an idempotent operation until its outcome is known. An error that follows an
-// uncertain attempt is uncertain, too.
-func retryUncertain(ctx context.Context, do func() error) error {
-	var earlier error
-	for attempt := 0; ; attempt++ {
-		err := do()
-		uncertain := errors.Is(err, errUncertain)
-		if err != nil && !uncertain && earlier != nil {
-			return fmt.Errorf("%w; the next attempt failed: %w", earlier, fault.Reason(err))
-		}
-		if !uncertain || once.Pause(ctx, attempt) != nil {
-			return err
-		}
-		earlier = err
 	}
 }

@@ -195,7 +195,7 @@ func (t *term) resign(ctx context.Context) {
 	defer cancel()
 	if t.marker != nil {
 		release := model.If(model.Value(t.markerKey()).Equals(t.marker)).Then(model.Delete(t.markerKey()))
-		_ = retryUncertain(ctx, func() error {
+		_ = once.RetryUncertain(ctx, func() error {
 			_, err := t.store.Txn(outcome.Resending(ctx), release)
 			return err
 		})

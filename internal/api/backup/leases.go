@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/lockqueue"
+	"github.com/ledgerkv/ledgerkv/internal/api/once"
 	"github.com/ledgerkv/ledgerkv/internal/api/session"
 	"github.com/ledgerkv/ledgerkv/internal/base/text"
 	"github.com/ledgerkv/ledgerkv/kv/access"
@@ -161,7 +162,7 @@ func (r *restore) keepResumed(ctx context.Context, item *readItem) error {
 	again := model.If(model.Value(item.key).Equals(item.value)).
 		Then(model.PutWith(item.key, item.value, model.PutOptions{Lease: item.lease}))
 	return r.step(ctx, func(ctx context.Context) error {
-		return retryUntilCertain(ctx, func() error {
+		return once.RetryUncertain(ctx, func() error {
 			_, err := r.store.Txn(ctx, again)
 			return err
 		})
@@ -190,7 +191,7 @@ type reviver struct {
 func (v reviver) GrantID(ctx context.Context, id model.LeaseID, ttl time.Duration) error {
 	owned := session.WithGrant(ctx,
 		session.Grant{Owner: session.Owner{User: v.owners[id]}, HasOwner: true, Revival: true})
-	err := retryUntilCertain(ctx, func() error { return v.Store.GrantID(owned, id, ttl) })
+	err := once.RetryUncertain(ctx, func() error { return v.Store.GrantID(owned, id, ttl) })
 	switch {
 	case errors.Is(err, model.ErrLeaseExists):
 		return cmp.Or(v.endWritesIfEmpty(ctx, id), model.ErrLeaseExists)
@@ -216,7 +217,7 @@ func (v reviver) endWritesIfEmpty(ctx context.Context, id model.LeaseID) error {
 func (v reviver) endWrites(ctx context.Context, id model.LeaseID) error {
 	last := session.With(ctx,
 		session.Write{ID: uint64(id), Sequence: session.LastSequence, Acknowledged: session.LastSequence})
-	err := retryUntilCertain(ctx, func() error {
+	err := once.RetryUncertain(ctx, func() error {
 		_, err := v.KeepAliveAll(last, id)
 		return err
 	})
@@ -254,6 +255,6 @@ func (r *restore) withLeases(ctx context.Context, ttls leaseTTLs, put func(conte
 		return err
 	}
 	return r.step(ctx, func(ctx context.Context) error {
-		return retryUntilCertain(ctx, func() error { return r.keeper.RenewAll(ctx) })
+		return once.RetryUncertain(ctx, func() error { return r.keeper.RenewAll(ctx) })
 	})
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/once"
 	"github.com/ledgerkv/ledgerkv/internal/api/rights"
 	"github.com/ledgerkv/ledgerkv/internal/api/session"
 	"github.com/ledgerkv/ledgerkv/kv/access"
@@ -42,7 +43,7 @@ func (l *Login) Begin(ctx context.Context) context.Context { return session.With
 func (l *Login) End(ctx context.Context, change func(context.Context, uint64, ...access.Change) (uint64, error)) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), signOutTimeout)
 	defer cancel()
-	_ = retryUntilCertain(ctx, func() error {
+	_ = once.RetryUncertain(ctx, func() error {
 		_, err := change(ctx, 0, access.RemoveToken(access.HashToken(l.client.Token)))
 		return err
 	})

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/consumerkeys"
+	"github.com/ledgerkv/ledgerkv/internal/api/once"
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 	"github.com/ledgerkv/ledgerkv/internal/table/tablecatalog"
 	"github.com/ledgerkv/ledgerkv/kv/access"
@@ -252,7 +253,7 @@ func (r *restore) raise(ctx context.Context, all *survey) error {
 		minimum = 0 // Only the clock shows how far the original store can have advanced since the backup.
 	}
 	err := r.step(ctx, func(ctx context.Context) error {
-		return retryUntilCertain(ctx, func() (err error) {
+		return once.RetryUncertain(ctx, func() (err error) {
 			raised, err = r.store.RaiseRevision(ctx, minimum)
 			return err
 		})
@@ -384,7 +385,7 @@ func (r *restore) put(ctx context.Context, ops []model.Op) error {
 	if len(ops) == 0 {
 		return nil
 	}
-	err := retryUntilCertain(ctx, func() error { return r.try(ctx, ops) })
+	err := once.RetryUncertain(ctx, func() error { return r.try(ctx, ops) })
 	if errors.Is(err, model.ErrTooLarge) {
 		if half := len(ops) / 2; half > 0 {
 			if err := r.put(ctx, ops[:half]); err != nil {
@@ -392,7 +393,7 @@ func (r *restore) put(ctx context.Context, ops []model.Op) error {
 			}
 			return r.put(ctx, ops[half:])
 		}
-		err = retryUntilCertain(ctx, func() error { return r.putAlone(ctx, &ops[0]) })
+		err = once.RetryUncertain(ctx, func() error { return r.putAlone(ctx, &ops[0]) })
 	}
 	if err == nil {
 		r.result.Keys += uint64(len(ops))
@@ -439,16 +440,4 @@ func (r *restore) putAlone(ctx context.Context, op *model.Op) error {
 		}
 	}
 	return r.tables.Put(ctx, *op)
-}
-
-// retryUntilCertain repeats an attempt until its outcome is known, or ctx is done. An error that follows an
-// uncertain attempt is uncertain, too.
-func retryUntilCertain(ctx context.Context, attempt func() error) error {
-	err := attempt()
-	for errors.Is(err, errUncertain) && ctx.Err() == nil {
-		if err = attempt(); err != nil && !errors.Is(err, errUncertain) {
-			return fmt.Errorf("%w; the next attempt failed: %w", errUncertain, err)
-		}
-	}
-	return err
 }

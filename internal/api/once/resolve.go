@@ -114,3 +114,20 @@ func (e *grantError) Is(target error) bool {
 
 // As searches the cause.
 func (e *grantError) As(target any) bool { return errors.As(e.cause, target) }
+
+// RetryUncertain retries an idempotent operation until its outcome is known. An error that follows an
+// uncertain attempt is uncertain, too.
+func RetryUncertain(ctx context.Context, do func() error) error {
+	var earlier error
+	for attempt := 0; ; attempt++ {
+		err := do()
+		uncertain := errors.Is(err, ErrUncertain)
+		if err != nil && !uncertain && earlier != nil {
+			return fmt.Errorf("%w; the next attempt failed: %w", earlier, fault.Reason(err))
+		}
+		if !uncertain || Pause(ctx, attempt) != nil {
+			return err
+		}
+		earlier = err
+	}
+}
