@@ -10,7 +10,6 @@ import (
 	"errors"
 	"math/big"
 	"net"
-	"sync"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -18,6 +17,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/harness/chaos/proxy"
 	"github.com/ledgerkv/ledgerkv/node/transport"
 	"github.com/ledgerkv/ledgerkv/node/transport/transporttest"
 	"github.com/ledgerkv/ledgerkv/raft"
@@ -135,96 +135,35 @@ func TestTheListenerSurvivesErrors(t *testing.T) {
 	b.Pair()
 }
 
-// proxy passes connections on, until it is told to hold everything back without closing anything.
-type proxy struct {
-	listener net.Listener
-	target   string
-	mu       sync.Mutex
-	held     bool                  // guarded by mu
-	thawed   *sync.Cond            // on mu
-	conns    map[net.Conn]struct{} // guarded by mu
-	running  sync.WaitGroup
-}
-
-func newProxy(t *testing.T, target string) *proxy {
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	require.NoError(t, err)
-	p := &proxy{listener: listener, target: target, conns: make(map[net.Conn]struct{})}
-	p.thawed = sync.NewCond(&p.mu)
-	p.running.Go(p.acceptAll)
-	t.Cleanup(func() {
-		_ = listener.Close()
-		p.hold(false)
-		p.running.Wait()
-	})
-	return p
-}
-
-func (p *proxy) acceptAll() {
-	for {
-		in, err := p.listener.Accept()
-		if err != nil {
-			return
-		}
-		out, err := net.Dial("tcp", p.target)
-		if err != nil {
-			_ = in.Close()
-			continue
-		}
-		p.running.Go(func() { p.copy(in, out) })
-		p.running.Go(func() { p.copy(out, in) })
-	}
-}
-
-func (p *proxy) copy(from, to net.Conn) {
-	defer to.Close()
-	buf := make([]byte, 32<<10)
-	for {
-		n, err := from.Read(buf)
-		p.mu.Lock()
-		for p.held {
-			p.thawed.Wait()
-		}
-		p.mu.Unlock()
-		if err != nil {
-			return
-		}
-		if _, err := to.Write(buf[:n]); err != nil {
-			return
-		}
-	}
-}
-
-// hold holds everything back, ends of connections included, or lets it go again.
-func (p *proxy) hold(held bool) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.held = held
-	p.thawed.Broadcast()
-}
-
 // TestHalfOpenConnections: when the network swallows everything without closing anything, both
 // sides notice by themselves.
 func TestHalfOpenConnections(t *testing.T) {
 	t.Parallel()
-	var through *proxy
+	network := proxy.New()
+	t.Cleanup(network.Close)
+	setCut := func(cut bool) {
+		network.Link("n1", "n2").SetCut(cut)
+		network.Link("n2", "n1").SetCut(cut)
+	}
+	var front string
 	fabric := tcpFabric(func(o *transport.TCPOptions) {
 		o.Timeout, o.PingInterval = time.Second, 100*time.Millisecond
 		dial := o.Dial
 		o.Dial = func(ctx context.Context, address string) (net.Conn, error) {
-			if address == "n2" && through != nil {
+			if address == "n2" && front != "" {
 				var d net.Dialer
-				return d.DialContext(ctx, "tcp", through.listener.Addr().String())
+				return d.DialContext(ctx, "tcp", front)
 			}
 			return dial(ctx, address)
 		}
 	})(t)
 	b := transporttest.NewBench(t, fabric)
 	n2 := b.Start("n2")
-	through = newProxy(t, n2.Addr())
+	front, err := network.Front("n2", n2.Addr())
+	require.NoError(t, err)
 	n1 := b.Start("n1", "n2")
 	b.AwaitLinks(n1, "n2")
-	through.hold(true)
+	setCut(true)
 	timedOut := func(errs []error) bool {
 		var timeout net.Error
 		return len(errs) > 0 && errors.As(errs[len(errs)-1], &timeout) && timeout.Timeout()
@@ -232,7 +171,7 @@ func TestHalfOpenConnections(t *testing.T) {
 	for _, c := range transport.Classes {
 		b.Await("both sides to notice", func() bool { return timedOut(n1.Breaks("n2", c)) && timedOut(n2.Breaks("n1", c)) })
 	}
-	through.hold(false)
+	setCut(false)
 	b.Await("a frame through", func() bool {
 		return n1.Send("n2", transport.Bulk, []transport.Frame{{Kind: 1, Head: []byte("x")}}) == nil
 	})
