@@ -14,7 +14,6 @@ import (
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/config"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/output"
-	basefs "github.com/ledgerkv/ledgerkv/internal/base/fs"
 	"github.com/ledgerkv/ledgerkv/secure"
 )
 
@@ -94,19 +93,10 @@ func (c *Certificates) Save(name string, p secure.Pair) error {
 }
 
 func (c *Certificates) writeFile(path string, text []byte, mode fs.FileMode) error {
-	temporary, err := os.CreateTemp(c.Dir, ".new-*")
-	if err != nil {
-		return err
-	}
-	_, err = temporary.Write(text)
-	err = errors.Join(err, temporary.Chmod(mode), temporary.Sync(), temporary.Close())
-	if err == nil {
-		err = os.Rename(temporary.Name(), path)
-	}
-	if err != nil {
-		return errors.Join(err, os.Remove(temporary.Name()))
-	}
-	return basefs.OS.SyncDir(c.Dir)
+	return output.ReplaceFile(path, func(f *os.File) error {
+		_, err := f.Write(text)
+		return errors.Join(err, f.Chmod(mode))
+	})
 }
 
 // checkCertificateName refuses names that are not valid file names, and the authority's name.

@@ -90,23 +90,13 @@ func backupTo(args []string, out, warnings io.Writer, write func(io.Writer) (bac
 		_, err := write(direct)
 		return errors.Join(err, direct.Close())
 	}
-	// Another backup to the same file may be under way.
-	f, err := os.CreateTemp(filepath.Dir(name), filepath.Base(name)+".*.tmp")
+	var all backup.Found
+	err = output.ReplaceFile(name, func(f *os.File) (err error) {
+		all, err = write(f)
+		return err
+	})
 	if err != nil {
 		return err
-	}
-	all, err := write(f)
-	if err == nil {
-		err = f.Sync()
-	}
-	if err = errors.Join(err, f.Close()); err != nil {
-		return errors.Join(err, os.Remove(f.Name()))
-	}
-	if err := os.Rename(f.Name(), name); err != nil {
-		return errors.Join(err, os.Remove(f.Name()))
-	}
-	if err := fs.OS.SyncDir(filepath.Dir(name)); err != nil {
-		return fmt.Errorf("%s is complete, but not durable: %w", name, err)
 	}
 	if err := fs.MissingDirSync(fs.OS, filepath.Dir(name)); err != nil {
 		fmt.Fprintln(warnings, "warning:", err)
