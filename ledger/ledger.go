@@ -194,7 +194,8 @@ func (l *Ledger) usable() error {
 func (l *Ledger) fail(op, path string, err error) error {
 	failed := &FailedError{Op: op, Path: path, Err: fs.Lost(err)}
 	if l.latched.CompareAndSwap(nil, failed) {
-		l.opts.Logger.Error("ledger stops", "group", uint64(l.opts.Identity.Group), "op", op, "path", path, "err", err)
+		l.opts.Logger.Error("ledger stops", "group_id", uint64(l.opts.Identity.Group),
+			"op", op, "path", path, "err", err)
 	}
 	return l.latched.Load()
 }

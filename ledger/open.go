@@ -77,8 +77,8 @@ func (l *Ledger) makeDurable(r *recovery) error {
 		return err
 	}
 	if l.idx.tip.End > r.durable.End {
-		l.opts.Logger.Info("entries above the durable mark are written again", "group", uint64(l.opts.Identity.Group),
-			"mark", r.durable.ID.String(), "last", l.idx.tip.ID.String())
+		l.opts.Logger.Info("entries above the durable mark are written again",
+			"group_id", uint64(l.opts.Identity.Group), "mark", r.durable.ID.String(), "last", l.idx.tip.ID.String())
 		if err := l.rewrite(r.durable.End, l.idx.tip.End); err != nil {
 			return err
 		}

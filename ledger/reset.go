@@ -87,7 +87,7 @@ func (l *Ledger) CommitReset(r *Reset, engineEpoch uint64) error {
 	}
 	l.restartAt(r)
 	l.removeOld(l.names.base(old.baseEpoch))
-	l.opts.Logger.Info("ledger reset", "group", uint64(l.opts.Identity.Group), "base", r.base.ID.String())
+	l.opts.Logger.Info("ledger reset", "group_id", uint64(l.opts.Identity.Group), "base", r.base.ID.String())
 	return nil
 }
 

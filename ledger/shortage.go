@@ -45,8 +45,8 @@ func (l *Ledger) noteShortage(of *atomic.Pointer[NoSpaceError], err error) {
 	switch after := l.shortage.current(); {
 	case before == nil && after != nil:
 		l.opts.Logger.Warn("data is refused until the shortage ends",
-			"group", uint64(l.opts.Identity.Group), "cause", fs.Shortage(after), "err", after.Err)
+			"group_id", uint64(l.opts.Identity.Group), "cause", fs.Shortage(after), "err", after.Err)
 	case before != nil && after == nil:
-		l.opts.Logger.Info("data is accepted again", "group", uint64(l.opts.Identity.Group))
+		l.opts.Logger.Info("data is accepted again", "group_id", uint64(l.opts.Identity.Group))
 	}
 }

@@ -56,7 +56,7 @@ func (l *Ledger) moveBase(b raft.Base, gone []uint64) error {
 		}
 	}
 	l.mu.Unlock()
-	l.opts.Logger.Info("log trimmed", "group", uint64(l.opts.Identity.Group), "first", uint64(b.ID.Index)+1)
+	l.opts.Logger.Info("log trimmed", "group_id", uint64(l.opts.Identity.Group), "first", uint64(b.ID.Index)+1)
 	l.removeOld(l.names.base(old))
 	return nil
 }
