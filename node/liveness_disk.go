@@ -1,6 +1,7 @@
 package node
 
 import (
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -37,7 +38,11 @@ func (d *diskWatch) tick(n *Node, passed int) (changed bool) {
 	}
 	stalled := time.Duration(d.ticks)*n.opts.TickInterval >= raft.DefaultStallTimeout
 	was := d.stalled.Swap(stalled)
+	leads := func(r *replica) bool { return r.roles.load().Role == raft.Leader }
 	switch {
+	case stalled && !was && !slices.ContainsFunc(n.replicas(), leads):
+		// Copying a large replica can keep a disk this busy. If it lasts, the replicas report that they lag.
+		n.opts.Logger.Info("a disk flush is slow", "for", time.Duration(d.ticks)*n.opts.TickInterval)
 	case stalled && !was:
 		n.opts.Logger.Error("a disk flush hangs; this node transfers the leadership of its groups",
 			"for", time.Duration(d.ticks)*n.opts.TickInterval)
