@@ -152,7 +152,33 @@ func (g *Group) KeepingUp() error {
 		return fmt.Errorf("%w: %w", ErrBehind, err)
 	}
 	if reason := g.r.lag.reason.Load(); err == nil && reason != nil {
-		return *reason
+		err = *reason
+	}
+	if errors.Is(err, ErrBehind) {
+		if progress := g.r.lag.copying(); progress != nil {
+			return fmt.Errorf("%w (%w)", err, progress)
+		}
 	}
 	return err
+}
+
+// copying returns the progress of a replica that gets a snapshot or old entries from its leader, or nil. Any goroutine.
+func (w *lagWatch) copying() *fault.Progress {
+	r := w.r
+	if progress := r.snapshots.loading.Load(); progress != nil {
+		return progress
+	}
+	if r.snapshots.store != nil {
+		if done, total := r.snapshots.store.Receiving(); total > 0 {
+			return &fault.Progress{Step: "receiving a snapshot", Done: done, Total: total}
+		}
+	}
+	last, committed := w.progress.synced.Load(), w.leaderCommit.Load()
+	if r.roles.load().Leader == raft.None || last >= committed {
+		return nil
+	}
+	// Heartbeats don't tell the size of the leader's log.
+	step := fmt.Sprintf("receiving the log at entry %d of %d", last, committed)
+	from := r.ledger.Base().Position
+	return &fault.Progress{Step: step, Done: uint64(max(r.ledger.Tip().End, from) - from)}
 }

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 	"github.com/ledgerkv/ledgerkv/ledger"
 	"github.com/ledgerkv/ledgerkv/raft"
 	"github.com/ledgerkv/ledgerkv/snapshot"
@@ -52,6 +53,8 @@ type snapshotState struct {
 	// installing: a snapshot is being installed. The owner sets it, and the loop that ends the
 	// installation clears it.
 	installing atomic.Bool
+	// loading is set while a machine is filled from a snapshot.
+	loading atomic.Pointer[fault.Progress]
 	// sending is the lowest index of the snapshots in transit to peers, 0 if there is none.
 	// Snapshots loop.
 	sending atomic.Uint64

@@ -239,7 +239,29 @@ func (r *Receiver) Put(c Chunk) error {
 	case crcOf(c.Data) != c.CRC:
 		return fmt.Errorf("%w: chunk %d: expected CRC %08x, found %08x", ErrChecksum, c.Number, c.CRC, crcOf(c.Data))
 	}
-	return r.sink.put(c)
+	err := r.sink.put(c)
+	r.store().setReceiving(r.sink.bytes, r.meta.Bytes)
+	return err
+}
+
+// Receiving returns how many bytes of a snapshot have arrived, and its size. Both are 0 unless a [Receiver] has
+// stored a chunk and is still open. Receiving does not block.
+func (s *Store) Receiving() (done, total uint64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.received, s.expected
+}
+
+func (s *Store) setReceiving(done, total uint64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.received, s.expected = done, total
+}
+
+// release lets the snapshot be received again.
+func (r *Receiver) release() {
+	r.store().setReceiving(0, 0)
+	r.store().release(r.sink.name)
 }
 
 // Commit verifies the snapshot against its digest, makes it durable and adds it to the snapshot
@@ -259,7 +281,7 @@ func (r *Receiver) Commit() error {
 		return corrupt(r.sink.path(), 0, "expected %v, found %v", r.meta, got)
 	}
 	r.done = true
-	defer r.store().release(r.sink.name)
+	defer r.release()
 	if err := r.sink.finish(r.meta); err != nil {
 		return r.removeAfterFailedFlush(err)
 	}
@@ -285,7 +307,7 @@ func (r *Receiver) Close() error {
 		return nil
 	}
 	r.done = true
-	defer r.store().release(r.sink.name)
+	defer r.release()
 	return r.removeAfterFailedFlush(r.sink.f.Close())
 }
 
@@ -295,7 +317,7 @@ func (r *Receiver) Abort() {
 		return
 	}
 	r.done = true
-	defer r.store().release(r.sink.name)
+	defer r.release()
 	r.sink.f.Close()
 	r.sink.discard()
 }

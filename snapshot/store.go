@@ -41,6 +41,8 @@ type Store struct {
 	receiving map[string]bool
 	problems  []error
 	asides    uint64
+	// received and expected are what Receiving returns.
+	received, expected uint64
 }
 
 // image is a file that has a snapshot's name. It is guarded by Store.mu.

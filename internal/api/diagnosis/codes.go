@@ -64,7 +64,7 @@ const recoveryPage = "docs/operations/recovery.md"
 // nextSteps has the next step for each code whose step does not depend on the cluster.
 var nextSteps = map[string]string{
 	NoLeader:        "if it lasts, compare the members in ledgerkv member list with the nodes that run",
-	ReplicaLagging:  "wait, also if APPLIED stands still during a snapshot; otherwise check its log, disk and network",
+	ReplicaLagging:  "wait while it makes progress; otherwise check its log, disk and network",
 	ReplicaStalled:  "check the node's disk and state machine, save /debug/pprof/goroutine?debug=2, and restart it",
 	ReplicaFull:     "free what has run out, and writes resume by themselves; see docs/operations/disk-space.md",
 	ReplicaStopped:  `see docs/operations/troubleshooting.md, "A replica has stopped"`,
@@ -74,7 +74,7 @@ var nextSteps = map[string]string{
 	RolledBack:      "keep all other members running; see " + recoveryPage + `, "A node was reset to an older copy"`,
 	NodeStalled:     "check the node's disk, and restart the node if it does not resume",
 	Starting:        "wait until the node has finished starting",
-	Joining:         "start the nodes that it waits for; see docs/operations/membership.md",
+	Joining:         "wait, unless it names a node that is down; see docs/operations/membership.md",
 	Stopping:        "wait until the node has exited, and start it again",
 	Drained:         "finish the maintenance, and restart or undrain the node",
 	Cloned:          "stop the process that runs on a copy of the node's directory",

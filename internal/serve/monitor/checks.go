@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/diagnosis"
+	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 	"github.com/ledgerkv/ledgerkv/internal/base/listen"
 	"github.com/ledgerkv/ledgerkv/node"
 )
@@ -284,8 +285,17 @@ func notKeepingUp(_ *Monitor, g *Group) string {
 	return ""
 }
 
-// behind describes how many entries are known to be committed and are not applied.
+// copying returns the progress of a replica that is copying its data, or nil.
+func copying(g *node.Group) *fault.Progress {
+	progress, _ := errors.AsType[*fault.Progress](g.KeepingUp())
+	return progress
+}
+
+// behind describes the progress of a copy, or else how many entries are known to be committed and are not applied.
 func behind(g *node.Group) string {
+	if progress := copying(g); progress != nil {
+		return ": " + progress.Error()
+	}
 	applied, committed := g.Applied(), g.Committed()
 	if committed <= applied {
 		return ""
