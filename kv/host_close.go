@@ -246,15 +246,16 @@ func (h *Host) HandOver(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, handOverTimeout)
 	defer cancel()
 	var transfers sync.WaitGroup
+	cluster := sync.OnceValue(n.Cluster)
 	for _, g := range n.Groups() {
-		transfers.Go(func() { h.handOverGroup(ctx, n, g) })
+		transfers.Go(func() { h.handOverGroup(ctx, n, g, cluster) })
 	}
 	transfers.Wait()
 }
 
 // handOverGroup tries the other voters in turn until one takes over. Each gets a share of the time,
 // and the three round trips that a transfer takes, because the next attempt cancels it.
-func (h *Host) handOverGroup(ctx context.Context, n *node.Node, g *node.Group) {
+func (h *Host) handOverGroup(ctx context.Context, n *node.Node, g *node.Group, cluster func() node.Cluster) {
 	status, err := g.Status(ctx)
 	if err != nil {
 		return // it has stopped
@@ -273,9 +274,20 @@ func (h *Host) handOverGroup(ctx context.Context, n *node.Node, g *node.Group) {
 		}
 		errs = append(errs, err)
 	}
-	if len(errs) > 0 {
+	if len(errs) > 0 && majorityStays(status.Members.Configuration.Voters(), cluster().Nodes) {
 		log.Warn("leadership was not handed over; the others will elect a leader", "err", errors.Join(errs...))
 	}
+}
+
+// majorityStays reports whether a group goes on once the leaving nodes have stopped, and so needs a leader.
+func majorityStays(voters []NodeID, nodes []node.ClusterNode) bool {
+	staying := len(voters)
+	for _, x := range nodes {
+		if x.Leaving && slices.Contains(voters, x.ID) {
+			staying--
+		}
+	}
+	return staying > len(voters)/2
 }
 
 // longestRoundTrip returns the round trip to a node's most distant peer, or 0 if none is known.

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
 	"github.com/ledgerkv/ledgerkv/ledger"
 	"github.com/ledgerkv/ledgerkv/node/transport"
 	"github.com/ledgerkv/ledgerkv/raft"
@@ -156,5 +155,5 @@ func (n *Node) reportUnreachable(peer raft.NodeID) {
 // HasLeft reports whether a peer has announced that it stops, so that the transport need not warn of its silence.
 func (v receiver) HasLeft(peer raft.NodeID) bool {
 	x := v.node.catalog.state().Node(peer)
-	return x != nil && x.Leaving && x.Role != catalog.Voter // A voter that stays away is missed.
+	return x != nil && x.Leaving // The health checks report a voter that stays away.
 }

@@ -137,6 +137,9 @@ func (m *Monitor) explain(f *Finding, g *Group) {
 		f.detail.Code = diagnosis.ReplicaStalled
 		return
 	}
+	if progress := copying(g.Group); progress != nil {
+		f.copied = progress.Done
+	}
 	v := m.network()
 	if f.Text == noLeader+noElection {
 		m.explainElection(f, g.Group, v)

@@ -96,6 +96,8 @@ type Finding struct {
 	Text  string
 	// detail has the code, cause and next step of the problem, where they differ from the check's code and Text.
 	detail model.Problem
+	// copied is the number of bytes that the present step of a join or restore has copied.
+	copied uint64
 	// failsHealth is the result of Check.unhealthy.
 	failsHealth bool
 }

@@ -2,6 +2,7 @@ package monitor
 
 import (
 	"cmp"
+	"fmt"
 	"log/slog"
 	"maps"
 	"slices"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/api/diagnosis"
 	"github.com/ledgerkv/ledgerkv/internal/base/clock"
+	"github.com/ledgerkv/ledgerkv/node"
 )
 
 const (
@@ -17,8 +19,15 @@ const (
 	healthInterval = time.Second
 	// clusterPollPerGroup spaces the looks at the cluster, whose cost grows with its groups.
 	clusterPollPerGroup = 50 * time.Millisecond
-	// usualStart is for how long after its start a node may be unready without a warning.
+	// usualStart is for how long after its start a node may be unready without logging why.
 	usualStart = 5 * time.Second
+	// patientRuns is for how many runs a step of a deployment may show no progress before that is worth a warning.
+	// It outlasts the default BootstrapWait, and the restart of a container.
+	patientRuns = 60
+	// stopRuns is for how many runs a node may outlive its quorum when a deployer stops all nodes.
+	stopRuns = 10
+	// progressRuns is the number of runs between two lines about a copy.
+	progressRuns = 10
 	// maxLogged bounds the lines per run: a node may have thousands of groups.
 	maxLogged = 16
 	// certificateReminder is how often the warning about a certificate is repeated.
@@ -55,15 +64,17 @@ func (m *Monitor) logHealth() {
 func (m *Monitor) logChanges(readiness *healthLog, problems *problemLog) {
 	m.measureSpace() // for the next run
 	found := m.ownFindings()
-	readiness.report(found)
 	// This look also lets the first probe know for how long the catalog has been unavailable.
 	cluster := m.recentCluster
 	if problems.unsettled() {
 		cluster = m.cluster // Nothing is logged from an old look.
 	}
 	c := cluster()
+	readiness.voterHasLeft = slices.ContainsFunc(c.Nodes, func(x node.ClusterNode) bool { return x.Voter && x.Leaving })
+	readiness.report(found)
 	// The reasons why the node is not ready have their own lines.
 	found = slices.DeleteFunc(found, func(f Finding) bool { return f.Level != Warning })
+	problems.nodes = c.Nodes
 	problems.report(m.diagnose(append(found, m.clusterFindings(c)...), c))
 }
 
@@ -74,6 +85,13 @@ type healthLog struct {
 	ready  bool
 	// starting is set while it is normal not to be ready.
 	starting bool
+	// voterHasLeft is set while a voter has stopped on purpose, and has kept its vote.
+	voterHasLeft bool
+	// lastReady is the last run in which the node was ready, or 0.
+	lastReady int
+	// copied is the sum of Finding.copied, which has been the same for idleRuns of all runs.
+	copied         uint64
+	runs, idleRuns int
 	// previous holds the reasons of the last run.
 	previous map[string]bool
 	// logged maps each logged reason to its group ("" for the node), until that group is ready.
@@ -82,29 +100,68 @@ type healthLog struct {
 
 // report logs each reason once, when it is found twice in a row. A normal election is over by then.
 func (l *healthLog) report(found []Finding) {
+	l.noteProgress(found)
 	reasons, unready, lines := map[string]bool{}, map[string]bool{}, 0
 	for _, f := range found {
 		if f.Level == Warning {
 			continue
 		}
-		reason := f.Name + strings.Map(dropDigit, f.Text) + f.Group
+		code := cmp.Or(f.detail.Code, f.code)
+		usual := l.isPartOfStart(code)
+		reason := fmt.Sprint(f.Name, strings.Map(dropDigit, f.Text), f.Group, usual)
 		reasons[reason], unready[f.Group] = true, true
-		if l.starting && f.Level == Unready {
+		if f.Level == Unready && (l.starting || l.mayBeStopping()) {
 			continue
 		}
-		if _, logged := l.logged[reason]; l.previous[reason] && !logged && lines < maxLogged {
-			code := cmp.Or(f.detail.Code, f.code)
+		_, logged := l.logged[reason]
+		progressIsDue := usual && f.copied > 0 && l.runs%progressRuns == 0
+		if !l.previous[reason] || (logged && !progressIsDue) || lines >= maxLogged {
+			continue
+		}
+		if usual {
+			l.logger.Info("the node is not ready yet", "check", f.Name, "reason", f.String(), "code", code)
+		} else {
 			l.logger.Warn("the node is not ready", "check", f.Name, "reason", f.String(),
 				"code", code, "next", cmp.Or(f.detail.Next, diagnosis.NextStep(code)))
-			l.logged[reason] = f.Group
-			lines++
 		}
+		l.logged[reason] = f.Group
+		lines++
 	}
 	maps.DeleteFunc(l.logged, func(_, group string) bool { return !unready[group] })
 	if len(reasons) == 0 && !l.ready {
 		l.logger.Info("the node is ready")
 	}
 	l.previous, l.ready = reasons, len(reasons) == 0
+	if l.ready {
+		l.lastReady = l.runs
+	}
+}
+
+func (l *healthLog) noteProgress(found []Finding) {
+	var copied uint64
+	for _, f := range found {
+		copied += f.copied
+	}
+	l.runs++
+	l.idleRuns++
+	if copied != l.copied {
+		l.copied = copied
+		l.idleRuns = 0
+	}
+}
+
+// mayBeStopping reports whether the node may be the last of a service that is being stopped.
+func (l *healthLog) mayBeStopping() bool {
+	return l.voterHasLeft && l.lastReady > 0 && l.runs-l.lastReady < stopRuns
+}
+
+// isPartOfStart reports whether a healthy node can have a problem with this code now.
+func (l *healthLog) isPartOfStart(code string) bool {
+	switch code {
+	case diagnosis.Starting, diagnosis.Joining, diagnosis.NoLeader, diagnosis.ReplicaLagging:
+		return l.lastReady == 0 && l.idleRuns < patientRuns
+	}
+	return false
 }
 
 func dropDigit(r rune) rune {

@@ -33,3 +33,18 @@ func TestEveryCheckHasANextStep(t *testing.T) {
 		require.NotEmpty(t, diagnosis.NextStep(c.code), c.Name)
 	}
 }
+
+func TestAStartIsWorthAWarningOnceItStandsStill(t *testing.T) {
+	var out strings.Builder
+	log := healthLog{logger: slog.New(slog.NewTextHandler(&out, nil)), logged: map[string]string{}}
+	joining := Finding{Check: &Check{code: diagnosis.Joining, Level: Unready}, Text: "joining"}
+	for range 2 * patientRuns {
+		joining.copied++
+		log.report([]Finding{joining})
+	}
+	require.NotContains(t, out.String(), "WARN")
+	for range 2 * patientRuns {
+		log.report([]Finding{joining})
+	}
+	require.Equal(t, 1, strings.Count(out.String(), "WARN"))
+}

@@ -10,6 +10,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/api/diagnosis"
 	"github.com/ledgerkv/ledgerkv/internal/base/text"
 	"github.com/ledgerkv/ledgerkv/kv/model"
+	"github.com/ledgerkv/ledgerkv/node"
 )
 
 // steadyRuns is in how many runs in a row a problem must be present, or absent, before that is logged. A start,
@@ -20,6 +21,8 @@ const steadyRuns = 5
 type problemLog struct {
 	logger *slog.Logger
 	known  map[string]*loggedProblem
+	// nodes are those of the cluster in this run.
+	nodes []node.ClusterNode
 }
 
 type loggedProblem struct {
@@ -68,7 +71,7 @@ func (l *problemLog) report(problems []model.Problem) {
 		} else {
 			p.runs++
 		}
-		if p.runs >= steadyRuns && lines < maxLogged {
+		if p.runs >= l.runsToLog(p) && lines < maxLogged {
 			p.logged, p.runs = present[key], 0
 			l.write(p)
 			lines++
@@ -77,6 +80,20 @@ func (l *problemLog) report(problems []model.Problem) {
 			delete(l.known, key)
 		}
 	}
+}
+
+// runsToLog gives nodes that have stopped on purpose the time to come back or to be replaced, as in a rollout.
+func (l *problemLog) runsToLog(p *loggedProblem) int {
+	if p.logged || (p.Code != diagnosis.MemberDown && p.Code != diagnosis.NoMargin) {
+		return steadyRuns
+	}
+	for _, name := range p.Nodes {
+		hasLeft := func(x node.ClusterNode) bool { return x.Leaving && string(x.ID.Name()) == name }
+		if !slices.ContainsFunc(l.nodes, hasLeft) {
+			return steadyRuns
+		}
+	}
+	return patientRuns
 }
 
 func (l *problemLog) write(p *loggedProblem) {
