@@ -21,5 +21,45 @@
 // the state that each loop owns.
 package node
 
+// A map of the files, by prefix. The last column is the loop or goroutine that owns most of their state. Exported
+// methods run on their caller's goroutine.
+//
+//	node, options, open, close_replica  open and close a node and its replicas           callers
+//	group, replica, roles               a group's handle, and the state behind it        any
+//	loop, ticker, timers, watchdog      run, wake and watch the loops                    ticker
+//	append, batch, sequence, proposals  encode and queue writes, and wait for them       callers
+//	owner, proposer, acks, reads        drive the Raft cores, and append in memory       owners
+//	membership, format, drain           change a group's members, format and leader      owners
+//	retention, trim                     decide how much of a log to keep                 owners
+//	syncer, journal                     write and flush the logs                         syncer
+//	provisioner                         prepare and remove segments                      provisioner
+//	applier, replay, maintain           apply committed entries                          appliers
+//	peers, forward, copy                exchange messages and calls with other nodes     peers, links, receivers
+//	snapshot, export                    make, send and install snapshots                 snapshots
+//	scrubber, repair                    find damage, and repair it from peers            scrubber, snapshots
+//	liveness                            notice lag, and hung, full or lost disks         ticker, owners
+//	identity, admission, cluster,       keep out wiped, cloned and reverted nodes,       any, under locks
+//	clone, rollback, timeline, fence    and those of other clusters
+//	join, rejoin, founding, seeds       form or join a cluster                           joiner
+//	locator                             find members that have moved                     locator
+//	catalog, policy                     follow the cluster catalog, and choose voters    catalog
+//	restore, recover, salvage           rebuild replicas from a backup or a survivor     callers, joiner
+//	witness, succession                 serve the archive's inquiries, and start over    callers
+//	legacy                              work with releases that have no catalog          joiner, receivers
+//	harness, hooks                      let the simulator run and watch the loops        the simulator
+//
+// A write passes through these files (docs/internals/data-path.md):
+//
+//  1. append.go checks and encodes it. On a follower, forward.go sends it to the leader.
+//  2. proposals.go queues it.
+//  3. proposer.go passes a batch to the core.
+//  4. owner.go appends the core's output to the log in memory.
+//  5. owner_writes.go hands that to the syncer.
+//  6. peers_links.go sends it to the followers.
+//  7. peers_receive.go takes it in there, and later takes in their acknowledgements here.
+//  8. syncer.go flushes it on each node.
+//  9. applier.go applies it once it is committed.
+//  10. proposals_waiters.go holds the caller that then gets the result.
+//
 // In this package's comments, "Owner." says that only the owner loop may call a function or use a
 // field, and "Owner to applier." that the owner writes a field and the applier reads it.
