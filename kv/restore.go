@@ -147,7 +147,9 @@ func (h *Host) prepareRestore(opts *node.Options) error {
 		owner := archiver.Owner{Cluster: h.clusterName(), ClusterID: opts.ClusterID, TLS: opts.TLS}
 		h.inquiry = &archiver.Inquiry{Archive: archiver.Options(h.opts.Archive), Owner: owner}
 	}
-	r := &restorer.Automatic{Inquiry: h.inquiry, Settings: &h.opts.Node, Log: h.log}
+	r := &restorer.Automatic{
+		Inquiry: h.inquiry, Settings: &h.opts.Node, Log: h.log, Progress: h.monitor.Archive.Restoring.Store,
+	}
 	for _, g := range h.opts.Groups {
 		r.Groups = append(r.Groups, restorer.DeclaredGroup{ID: g.ID, Name: g.Name, Store: g.Store})
 	}

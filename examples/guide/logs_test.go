@@ -27,7 +27,7 @@ type service struct {
 	t        *testing.T
 	stopWork map[int]func()
 	orders   int
-	// slow limits each connection between the replicas to 100 KB/s.
+	// slow limits each connection between the replicas to 100 KB/s, and reads of the archive to half of that.
 	slow atomic.Bool
 
 	mu  sync.Mutex
@@ -39,7 +39,7 @@ func startService(t *testing.T) *service {
 	before := slog.Default()
 	t.Cleanup(func() { slog.SetDefault(before) })
 	slog.SetDefault(slog.New(slog.NewTextHandler(s, nil))) // The workers log there.
-	backups := archive.Dir(t.TempDir())
+	backups := slowStorage{archive.Dir(t.TempDir()), &s.slow, make(chan struct{}, 1)}
 	s.Cluster = kvtest.NewWith(t, 3, kvtest.Options{Voters: 3, Configure: func(_ int, opts *kv.HostOptions) {
 		opts.Archive = kv.ArchiveOptions{Storage: backups, Keep: 7 * 24 * time.Hour, RestoreIfEmpty: true}
 		opts.Node.Logger = slog.Default()
@@ -114,6 +114,23 @@ func (s slowTransport) Send(to node.NodeID, class transport.Class, frames []tran
 	return nil
 }
 
+type slowStorage struct {
+	archive.Storage
+	slow *atomic.Bool
+	// reading makes concurrent reads share the rate.
+	reading chan struct{}
+}
+
+func (s slowStorage) Get(ctx context.Context, name string) ([]byte, error) {
+	data, err := s.Storage.Get(ctx, name)
+	if s.slow.Load() {
+		s.reading <- struct{}{}
+		time.Sleep(time.Duration(len(data)) * 20 * time.Microsecond)
+		<-s.reading
+	}
+	return data, err
+}
+
 const alarming = "level=WARN|level=ERROR| group=.* group="
 
 func TestAHealthyServiceLogsNoWarning(t *testing.T) {
@@ -173,5 +190,19 @@ func TestASlowJoinShowsItsProgress(t *testing.T) {
 		require.NotEmpty(t, s.logged(`receiving a snapshot, [0-9.]+ of [0-9.]+ MiB`), s.logged("not ready"))
 		require.Empty(t, s.logged(alarming))
 		s.stop(s.Replicas()...)
+	})
+}
+
+func TestASlowRestoreShowsItsProgress(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := startService(t)
+		for i := range 40 {
+			require.NoError(t, place(t.Context(), s.Store(0), fmt.Sprint("large-", i), strings.Repeat("x", 20_000)))
+			time.Sleep(time.Second) // so that the archive has several files
+		}
+		s.stop(s.Replicas()...)
+		s.slow.Store(true)
+		s.AddReplicas(3)
+		require.NotEmpty(t, s.logged(`verifying group kv, [0-9.]+ of [0-9.]+ MiB`), s.logged("not ready|restor"))
 	})
 }

@@ -46,7 +46,7 @@ func (a *Archiver) readOwnEvidence(ctx context.Context) (*evidence, error) {
 func readEvidenceFrom(ctx context.Context, opts Options, timeline uint64) (_ *evidence, err error) {
 	e := &evidence{clusters: map[clusterKey]records{}, claims: map[uint64]claim{}, recorded: map[uint64]bool{}}
 	storage := &timedStorage{storage: opts.Storage}
-	e.main, e.latest, err = readCatalogs(ctx, opts)
+	e.main, e.latest, err = readCatalogs(ctx, opts, nil)
 	if err == nil {
 		e.owner = ownerOf(e.latest)
 		e.wrote, err = lastActivity(ctx, storage, e.latest)

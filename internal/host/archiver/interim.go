@@ -31,9 +31,11 @@ func (s withoutInterim) List(ctx context.Context, dir string) ([]string, error) 
 
 // readCatalogs returns an archive's own catalog, and the one that a restore reads. They are the same value unless
 // an interim archive continues the first.
-func readCatalogs(ctx context.Context, opts Options) (main, latest *archive.Catalog, err error) {
+func readCatalogs(
+	ctx context.Context, opts Options, progress func(archive.Progress),
+) (main, latest *archive.Catalog, err error) {
 	storage := &timedStorage{storage: opts.Storage}
-	reading := archive.Options{Decrypt: opts.Decrypt}
+	reading := archive.Options{Decrypt: opts.Decrypt, Progress: progress}
 	main, err = archive.New(withoutInterim{storage}, reading).Open(ctx)
 	if err != nil {
 		return nil, nil, err

@@ -33,10 +33,10 @@ func (o Owner) check(c *archive.Catalog) error {
 }
 
 // Latest returns the catalog that an automatic restore reads, which may include interim archives. It returns
-// nil if nothing was ever archived.
-func Latest(ctx context.Context, opts Options, of Owner) (*archive.Catalog, error) {
+// nil if nothing was ever archived. The catalog's readers call progress.
+func Latest(ctx context.Context, opts Options, of Owner, progress func(archive.Progress)) (*archive.Catalog, error) {
 	expected := strings.ToLower(of.ClusterID)
-	main, catalog, err := readCatalogs(ctx, opts)
+	main, catalog, err := readCatalogs(ctx, opts, progress)
 	switch {
 	case errors.Is(err, archive.ErrEmpty) && expected != "":
 		return nil, fmt.Errorf("kv: expected a backup of cluster %s: %w", expected, err)

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 	"github.com/ledgerkv/ledgerkv/internal/host/archiver"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
 	"github.com/ledgerkv/ledgerkv/node"
@@ -21,6 +22,8 @@ type Automatic struct {
 	Settings *node.Options
 	Groups   []DeclaredGroup
 	Log      *slog.Logger
+	// Progress receives how far a restore has come, and nil when it ends.
+	Progress func(*fault.Progress)
 }
 
 // DeclaredGroup is a group in the host's settings.
@@ -73,7 +76,11 @@ func (stoppedClock) Monotonic() node.Monotonic { return 0 }
 
 // restoreLatest verifies the archive's latest state and passes it to load. It does nothing at a first start.
 func (a *Automatic) restoreLatest(ctx context.Context, load func(node.RestoreOptions) error) error {
-	catalog, err := archiver.Latest(ctx, a.Inquiry.Archive, a.Inquiry.Owner)
+	var step string
+	defer a.Progress(nil)
+	catalog, err := archiver.Latest(ctx, a.Inquiry.Archive, a.Inquiry.Owner, func(at archive.Progress) {
+		a.Progress(&fault.Progress{Step: step + " group " + at.Group, Done: uint64(at.Done), Total: uint64(at.Total)})
+	})
 	if catalog == nil {
 		return err
 	}
@@ -81,7 +88,10 @@ func (a *Automatic) restoreLatest(ctx context.Context, load func(node.RestoreOpt
 	defer discard()
 	plan, err := planRestore(ctx, catalog, Options{
 		Dir: a.Settings.Dir, FS: a.Settings.FS, Node: a.Settings.ID,
-		Step: func(step string) { a.Log.Info("restoring from the archive", "step", step) },
+		Step: func(next string) {
+			step = next
+			a.Log.Info("restoring from the archive", "step", step)
+		},
 	})
 	if err != nil {
 		return err

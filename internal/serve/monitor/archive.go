@@ -6,6 +6,8 @@ import (
 	"slices"
 	"sync/atomic"
 	"time"
+
+	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 )
 
 // Archive is the state of continuous archiving. The host's archiver writes it.
@@ -29,6 +31,8 @@ type Archive struct {
 	Refused atomic.Bool
 	// AwaitsFirst, if set, reports whether the node waits for a restored cluster's first backup. It must not block.
 	AwaitsFirst atomic.Pointer[func() bool]
+	// Restoring is the progress of an automatic restore, while this node runs one.
+	Restoring atomic.Pointer[fault.Progress]
 	// Behind names the groups whose backups are overdue.
 	Behind atomic.Pointer[[]string]
 	damage atomic.Pointer[archiveDamage]

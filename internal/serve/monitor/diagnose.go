@@ -114,7 +114,11 @@ func (m *Monitor) addMembers(v *diagnosis.View, cluster *node.Cluster) {
 // nodeFinding returns the finding of a check of the node. A node that can't join may be too far away.
 func (m *Monitor) nodeFinding(c *Check, text string) Finding {
 	f := Finding{Check: c, Text: text, failsHealth: c.unhealthy != nil && c.unhealthy(m)}
-	if c.code == diagnosis.Joining {
+	starts := c.code == diagnosis.Starting || c.code == diagnosis.Joining
+	if progress := m.Archive.Restoring.Load(); progress != nil && starts {
+		f.Text = "the node is restoring its cluster from the archive: " + progress.Error()
+		f.copied = progress.Done
+	} else if c.code == diagnosis.Joining {
 		f.addObstacle(m.network())
 	}
 	return f
