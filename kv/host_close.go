@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"slices"
 	"sync"
 	"time"
@@ -195,9 +196,15 @@ func (h *Host) leave(n *node.Node) {
 func (h *Host) drain(n *node.Node) {
 	ctx, cancel := context.WithTimeout(h.graceful.ctx, drainTimeout)
 	defer cancel()
-	if err := n.Drain(ctx); err != nil {
-		h.log.Warn("some requests were interrupted", "err", err)
+	err := n.Drain(ctx)
+	if err == nil {
+		return
 	}
+	level := slog.LevelWarn
+	if cluster := n.Cluster(); cluster.Voters > 1 && !majorityStays(cluster.Catalog.Voters(), cluster.Nodes) {
+		level = slog.LevelInfo // The last voter to stop can't even commit that it is leaving.
+	}
+	h.log.Log(ctx, level, "some requests were interrupted", "err", err)
 }
 
 // minReplayBytes is the amount of log from which a snapshot shortens a restart noticeably.

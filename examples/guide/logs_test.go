@@ -166,6 +166,16 @@ func TestTheLastReplicaToStopLogsNoWarning(t *testing.T) {
 	})
 }
 
+func TestReplicasThatStopInTurnLogNoWarning(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := startService(t)
+		for _, i := range s.Replicas() {
+			s.stop(i)
+		}
+		require.Empty(t, s.logged(alarming))
+	})
+}
+
 func TestAVoterThatStaysAwayIsMissed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := startService(t)
