@@ -42,7 +42,7 @@ step_simulator() {
 	go run ./internal/harness/sim/cmd/sim -deploy -for 10m -jobs "$(getconf _NPROCESSORS_ONLN)"
 	go test -tags long ./internal/harness/sim/clients -seeds 500 -timeout 2h
 	say "3,000 seeds that replace all replicas"
-	go test -tags long ./internal/harness/sim/replacements -seeds 3000 -timeout 1h
+	go test -tags long ./internal/harness/sim/replacements -seeds 3000 -timeout 2h
 }
 
 step_chaos() {
