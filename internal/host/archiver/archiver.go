@@ -33,7 +33,7 @@ const (
 type Archiver struct {
 	host     Host
 	opts     Options
-	storage  *timedStorage // It is also opts.Storage, unless that is nil.
+	storage  *timedStorage // It wraps opts.Storage.
 	archive  *archive.Archive
 	log      *slog.Logger
 	state    *monitor.Archive
@@ -88,9 +88,6 @@ func New(host Host, opts Options) *Archiver {
 	opts.Interval = cmp.Or(opts.Interval, defaultInterval)
 	opts.SnapshotEvery = cmp.Or(opts.SnapshotEvery, defaultSnapshotEvery)
 	storage := &timedStorage{storage: opts.Storage}
-	if opts.Storage != nil {
-		opts.Storage = storage
-	}
 	return &Archiver{
 		host: host, opts: opts, storage: storage, log: host.Log, state: host.State,
 		archive: archive.New(withoutInterim{storage}, archive.Options{Encrypt: opts.Encrypt, KeyID: opts.KeyID}),

@@ -35,18 +35,20 @@ type evidence struct {
 type records map[node.NodeID]record
 
 func readEvidence(ctx context.Context, opts Options) (*evidence, error) {
-	return readEvidenceFrom(ctx, opts, math.MaxUint64)
+	return readEvidenceFrom(ctx, opts, math.MaxUint64, nil)
 }
 
 // readOwnEvidence includes the claims of the node's cluster and of all its successors.
 func (a *Archiver) readOwnEvidence(ctx context.Context) (*evidence, error) {
-	return readEvidenceFrom(ctx, a.opts, uint64(a.host.Node.Timeline()))
+	return readEvidenceFrom(ctx, a.opts, uint64(a.host.Node.Timeline()), nil)
 }
 
-func readEvidenceFrom(ctx context.Context, opts Options, timeline uint64) (_ *evidence, err error) {
+func readEvidenceFrom(
+	ctx context.Context, opts Options, timeline uint64, progress func(archive.Progress),
+) (_ *evidence, err error) {
 	e := &evidence{clusters: map[clusterKey]records{}, claims: map[uint64]claim{}, recorded: map[uint64]bool{}}
 	storage := &timedStorage{storage: opts.Storage}
-	e.main, e.latest, err = readCatalogs(ctx, opts, nil)
+	e.main, e.latest, err = readCatalogs(ctx, opts, progress)
 	if err == nil {
 		e.owner = ownerOf(e.latest)
 		e.wrote, err = lastActivity(ctx, storage, e.latest)

@@ -1,9 +1,11 @@
 package archiver
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 
@@ -36,39 +38,32 @@ func (o Owner) check(c *archive.Catalog) error {
 // nil if nothing was ever archived. The catalog's readers call progress.
 func Latest(ctx context.Context, opts Options, of Owner, progress func(archive.Progress)) (*archive.Catalog, error) {
 	expected := strings.ToLower(of.ClusterID)
-	main, catalog, err := readCatalogs(ctx, opts, progress)
+	e, err := readEvidenceFrom(ctx, opts, math.MaxUint64, progress)
 	switch {
-	case errors.Is(err, archive.ErrEmpty) && expected != "":
-		return nil, fmt.Errorf("kv: expected a backup of cluster %s: %w", expected, err)
-	case errors.Is(err, archive.ErrEmpty):
-		return nil, checkNeverUsed(ctx, opts)
 	case err != nil:
 		return nil, err
+	case e.latest == nil && expected != "":
+		return nil, fmt.Errorf("kv: expected a backup of cluster %s: %w", expected, archive.ErrEmpty)
+	case e.latest == nil:
+		return nil, e.checkNeverUsed(ctx, &timedStorage{opts.Storage})
 	}
-	if err := checkNoLaterBackup(ctx, opts); err != nil {
+	if err := cmp.Or(e.checkNoLaterBackup(), of.check(e.latest)); err != nil {
 		return nil, err
 	}
-	if err := of.check(catalog); err != nil {
-		return nil, err
-	}
-	catalog.Lineage = ancestorsWith(catalog.Lineage, ownerOf(main).id, expected)
-	return catalog, nil
+	e.latest.Lineage = ancestorsWith(e.latest.Lineage, ownerOf(e.main).id, expected)
+	return e.latest, nil
 }
 
 // checkNeverUsed returns an error if an archive without a manifest shows that it has had a backup.
-func checkNeverUsed(ctx context.Context, opts Options) error {
+func (e *evidence) checkNeverUsed(ctx context.Context, storage archive.Storage) error {
 	lost := errors.New("kv: the archive has files of an earlier cluster but no manifest; put the lost files back, " +
 		"or, to start an empty cluster, remove the rest")
 	for _, dir := range []string{"data", interimDir} {
-		if files, err := (&timedStorage{storage: opts.Storage}).List(ctx, dir); err != nil {
+		if files, err := storage.List(ctx, dir); err != nil {
 			return err
 		} else if len(files) > 0 {
 			return lost
 		}
-	}
-	e, err := readEvidence(ctx, opts)
-	if err != nil {
-		return err
 	}
 	if len(e.claims) > 0 {
 		return lost
@@ -82,11 +77,7 @@ func checkNeverUsed(ctx context.Context, opts Options) error {
 }
 
 // checkNoLaterBackup returns an error if a successor of the owner has closed cleanly, and its backups are gone.
-func checkNoLaterBackup(ctx context.Context, opts Options) error {
-	e, err := readEvidence(ctx, opts)
-	if err != nil {
-		return err
-	}
+func (e *evidence) checkNoLaterBackup() error {
 	for k, rs := range e.clusters {
 		if k.timeline > e.owner.timeline && !e.claims[k.timeline].Yielded && rs.haveLeft(nil) && rs.showBackup() {
 			return fmt.Errorf("kv: the archive has lost the backups of its latest cluster; put them back, or, to "+
