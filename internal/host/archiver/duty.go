@@ -128,8 +128,13 @@ func (s *runSource) assign(ctx context.Context) error {
 	if len(behind) == 0 {
 		return nil
 	}
-	busy, err := a.busyGroups(ctx)
-	behind = slices.DeleteFunc(behind, func(id node.GroupID) bool { return slices.Contains(busy, id) })
+	own := keyOf(s.Node)
+	busy, err := readBusy(ctx, a.storage, own)
+	for name, f := range busy {
+		if name != own.fileOf(busyDir, s.Node.ID()) && time.Since(f.Time).Abs() < busyFor {
+			behind = slices.DeleteFunc(behind, func(id node.GroupID) bool { return slices.Contains(f.Groups, id) })
+		}
+	}
 	s.assigned = append(s.assigned, behind...)
 	return err
 }
@@ -182,12 +187,6 @@ type busyFile struct {
 	Groups []node.GroupID `json:"groups"`
 }
 
-// busyName returns the name of this node's file, and the directory that it shares with its cluster only.
-func (a *Archiver) busyName() (dir, name string) {
-	own := keyOf(a.host.Node)
-	return own.in(busyDir), own.fileOf(busyDir, a.host.Node.ID())
-}
-
 // announce keeps other nodes from stepping in during a long run, until stop is called. If the file can't be
 // written, they only step in sooner. It is left to expire, because a group's progress dates from the start
 // of the run, and so looks overdue until the next one.
@@ -200,9 +199,8 @@ func (a *Archiver) announce(ctx context.Context, groups *atomic.Pointer[[]node.G
 				return
 			}
 			if ids := groups.Load(); ids != nil {
-				_, name := a.busyName()
 				data, _ := json.Marshal(busyFile{time.Now(), *ids})
-				_ = a.storage.Put(running, name, data)
+				_ = a.storage.Put(running, keyOf(a.host.Node).fileOf(busyDir, a.host.Node.ID()), data)
 				pause = busyEvery
 			}
 		}
@@ -213,22 +211,22 @@ func (a *Archiver) announce(ctx context.Context, groups *atomic.Pointer[[]node.G
 	}
 }
 
-// busyGroups returns the groups that other nodes are copying.
-func (a *Archiver) busyGroups(ctx context.Context) (ids []node.GroupID, err error) {
-	dir, own := a.busyName()
-	names, err := a.storage.List(ctx, dir)
+// readBusy returns a cluster's intact files in busyDir, by name.
+func readBusy(ctx context.Context, storage *timedStorage, k clusterKey) (map[string]busyFile, error) {
+	names, err := storage.List(ctx, k.in(busyDir))
 	if err != nil {
-		return nil, fmt.Errorf("archive: listing %s: %w", dir, err)
+		return nil, fmt.Errorf("archive: listing %s: %w", k.in(busyDir), err)
 	}
+	files := map[string]busyFile{}
 	for _, name := range names {
-		data, err := a.storage.Get(ctx, name)
+		data, err := storage.Get(ctx, name)
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return nil, fmt.Errorf("archive: reading %s: %w", name, err)
 		}
 		var f busyFile
-		if name != own && json.Unmarshal(data, &f) == nil && time.Since(f.Time).Abs() < busyFor {
-			ids = append(ids, f.Groups...)
+		if json.Unmarshal(data, &f) == nil {
+			files[name] = f
 		}
 	}
-	return ids, nil
+	return files, nil
 }

@@ -3,10 +3,8 @@ package archiver
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io/fs"
 	"maps"
 	"math"
 	"slices"
@@ -98,16 +96,11 @@ func (e *evidence) readRecords(ctx context.Context, storage archive.Storage, nam
 }
 
 // lastActivity returns when a catalog's owner has last finished a backup, or announced a long one.
-func lastActivity(ctx context.Context, storage archive.Storage, c *archive.Catalog) (time.Time, error) {
+func lastActivity(ctx context.Context, storage *timedStorage, c *archive.Catalog) (time.Time, error) {
 	latest := lastSeries(c).Active
-	names, err := storage.List(ctx, ownerOf(c).in(busyDir))
-	for _, name := range names {
-		data, err := storage.Get(ctx, name)
-		if err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return time.Time{}, err
-		}
-		var f busyFile
-		if json.Unmarshal(data, &f) == nil && f.Time.After(latest) {
+	busy, err := readBusy(ctx, storage, ownerOf(c))
+	for _, f := range busy {
+		if f.Time.After(latest) {
 			latest = f.Time
 		}
 	}
