@@ -134,10 +134,11 @@ func (a *Archiver) retryLastBackup(ctx context.Context, d *departure) (failure e
 			return err
 		case ctx.Err() != nil:
 			return errors.Join(failure, ctx.Err())
+		case !errors.Is(err, archive.ErrConflict): // A conflict shows that the archive works.
+			d.failed.Store(true)
 		}
 		failure = err
-		d.failed.Store(true)
-		if clock.Sleep(ctx, lastBackupPause) != nil {
+		if clock.Sleep(ctx, lastBackupPause/2+rand.N(lastBackupPause)) != nil {
 			return failure
 		}
 	}
@@ -218,23 +219,19 @@ func (a *Archiver) lastBackup(ctx context.Context, asOf time.Time) error {
 	if a.wasOverlooked(ctx) {
 		return errReplaced
 	}
-	for wait := standby; ctx.Err() == nil; wait = true {
-		if wait {
-			if clock.Sleep(ctx, lastBackupPause+rand.N(lastBackupPause)) != nil {
-				break
-			}
-			if a.follow(ctx) == nil && a.hasArchived(committed) {
-				return nil
-			}
-		}
-		switch err := a.backUpCommitted(ctx, asOf, committed); {
-		case standingErr != nil && errors.Is(err, archive.ErrOtherCluster):
-			return standingErr // The next attempt may find that this cluster inherits the archive.
-		case !errors.Is(err, archive.ErrConflict):
+	if standby {
+		if err := clock.Sleep(ctx, lastBackupPause+rand.N(lastBackupPause)); err != nil {
 			return err
 		}
+		if a.follow(ctx) == nil && a.hasArchived(committed) {
+			return nil
+		}
 	}
-	return ctx.Err()
+	err := a.backUpCommitted(ctx, asOf, committed)
+	if standingErr != nil && errors.Is(err, archive.ErrOtherCluster) {
+		return standingErr // The next attempt may find that this cluster inherits the archive.
+	}
+	return err
 }
 
 // wasOverlooked reports whether the cluster was restored while it was cut off, and has had no write since. Its

@@ -303,12 +303,11 @@ func (p *presence) knowsBackup() bool {
 }
 
 // renewWhileClosing keeps writing the record after the job has ended, until stop is called. Otherwise empty replicas
-// could take a slow last backup for a crash, and restore without it. stop also waits for the job.
+// could take a slow last backup for a crash, and restore without it.
 func (p *presence) renewWhileClosing(ctx context.Context) (stop func()) {
 	renewing, cancel := context.WithCancel(ctx)
 	var renewer sync.WaitGroup
 	renewer.Go(func() {
-		<-p.done
 		v := p.node.View()
 		if p.own.Time.IsZero() || p.replaced.Load() || (v.Leaderless && v.Newcomer) {
 			return // This node is no sign of a cluster that could serve.
