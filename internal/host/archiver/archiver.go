@@ -286,6 +286,7 @@ func (a *Archiver) backup(ctx context.Context, source *runSource) error {
 	}
 	if len(result.Groups) > 0 && len(result.Groups) == len(source.cluster.Groups) {
 		a.state.Last.Store(result.Time.UnixNano())
+		a.presence.archived.Store(true)
 	}
 	if failure := withoutPostponed(err); failure != nil || errors.Is(err, errSnapshotPending) {
 		return failure
@@ -338,6 +339,8 @@ func (a *Archiver) follow(ctx context.Context) error {
 		a.idle.noteChanges(s)
 		if !s.Until.IsZero() {
 			last = s.Until.UnixNano()
+			// A node without a cluster sees the backups that it may be about to restore.
+			a.presence.archived.CompareAndSwap(false, len(lineage) > 0)
 		}
 		for _, g := range s.Groups {
 			end := g.Ranges[len(g.Ranges)-1]

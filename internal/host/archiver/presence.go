@@ -37,7 +37,7 @@ type presence struct {
 	node     witness.Node
 	// replaced is set while the node is held back for a successor.
 	replaced atomic.Bool
-	// archived is set once the node knows of a backup of its cluster.
+	// archived is set once the node knows of a backup of its cluster. It stays set, so that the record shows a loss.
 	archived atomic.Bool
 	// done is closed when the job has ended. Until then, only the job uses the fields below.
 	done chan struct{}
@@ -264,7 +264,7 @@ func (p *presence) keepRecord(ctx context.Context, v witness.View) {
 	}
 	changed := v.Index != p.own.Index || !slices.EqualFunc(v.Members, p.own.Members, same)
 	old := time.Since(p.own.Time) >= a.withinKeep(renewRecordAfter)
-	if p.own.Unarchived && p.knowsBackup() {
+	if p.own.Unarchived && p.archived.Load() {
 		p.stale = true
 	}
 	if !changed && !old && !p.stale && slices.Equal(p.own.Secrets, secretsOf(a.host.Settings.TLS)) {
@@ -287,19 +287,13 @@ func (p *presence) write(ctx context.Context, v witness.View, closed bool) error
 		Secrets: secretsOf(a.host.Settings.TLS), Poll: p.pollInterval(), Listens: true,
 		Closed: closed, Last: p.own.Last,
 	}
-	next.Unarchived = !p.knowsBackup()
+	next.Unarchived = !p.archived.Load()
 	err := putJSON(ctx, a.storage, keyOf(n).recordName(n.ID()), next)
 	if err == nil {
 		p.own = next
 		p.stale = false
 	}
 	return err
-}
-
-// knowsBackup stays true if the archive loses that backup, so that the record shows the loss.
-func (p *presence) knowsBackup() bool {
-	p.archived.CompareAndSwap(false, p.archiver.state.Last.Load() != 0)
-	return p.archived.Load()
 }
 
 // renewWhileClosing keeps writing the record after the job has ended, until stop is called. Otherwise empty replicas
