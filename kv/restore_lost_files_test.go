@@ -64,3 +64,24 @@ func TestLostFilesNeverOpenAsAnEarlierCluster(t *testing.T) {
 		require.ErrorContains(t, err, "lost the backups of its latest cluster")
 	})
 }
+
+func TestLostFilesOfACrashedSuccessorAreNoticed(t *testing.T) {
+	t.Parallel()
+	runSuccession(t, func(s succession) {
+		first := s.start()
+		s.write(first, "a")
+		require.NoError(s, first.Close())
+		older := s.TempDir()
+		require.NoError(s, os.CopyFS(older, os.DirFS(s.dir)))
+		second := s.start()
+		s.write(second, "b")
+		require.NoError(s, second.Stop())
+		require.NoError(s, os.RemoveAll(filepath.Join(older, "members")))
+		require.NoError(s, os.Rename(filepath.Join(s.dir, "members"), filepath.Join(older, "members")))
+		h, err := kv.OpenHost(s.Context(), emptyWithArchive(older, ""))
+		if err == nil {
+			require.NoError(s, h.Stop())
+		}
+		require.ErrorContains(s, err, "lost the backups of its latest cluster")
+	})
+}

@@ -76,10 +76,10 @@ func (e *evidence) checkNeverUsed(ctx context.Context, storage archive.Storage) 
 	return nil
 }
 
-// checkNoLaterBackup returns an error if a successor of the owner has closed cleanly, and its backups are gone.
+// checkNoLaterBackup returns an error if a successor of the owner has taken backups, and they are gone.
 func (e *evidence) checkNoLaterBackup() error {
 	for k, rs := range e.clusters {
-		if k.timeline > e.owner.timeline && !e.claims[k.timeline].Yielded && rs.haveLeft(nil) && rs.showBackup() {
+		if k.timeline > e.owner.timeline && !e.claims[k.timeline].Yielded && rs.proveBackup() {
 			return fmt.Errorf("kv: the archive has lost the backups of its latest cluster; put them back, or, to "+
 				"restore an older state, remove %s", claimName(k.timeline))
 		}
@@ -91,6 +91,16 @@ func (e *evidence) checkNoLaterBackup() error {
 func (rs records) showBackup() bool {
 	for _, r := range rs {
 		if !r.Unarchived {
+			return true
+		}
+	}
+	return false
+}
+
+// proveBackup is like showBackup, but counts the records of release 0.6 only after a clean stop.
+func (rs records) proveBackup() bool {
+	for _, r := range rs {
+		if !r.Unarchived && (r.Listens || rs.haveLeft(nil)) { // Release 0.6 never sets Listens.
 			return true
 		}
 	}
