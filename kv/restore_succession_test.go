@@ -24,8 +24,8 @@ import (
 // archiveLink is one cluster's connection to an archive.
 type archiveLink struct {
 	archive.Storage
-	// cut fails all reads and writes, and noClaims only the reads of claims.
-	cut, noClaims atomic.Bool
+	// cut fails all reads and writes, noClaims only the reads of claims, and noManifests the writes of manifests.
+	cut, noClaims, noManifests atomic.Bool
 	// snapshotTime is how long the upload of a snapshot takes.
 	snapshotTime time.Duration
 }
@@ -40,7 +40,7 @@ func (l *archiveLink) Get(ctx context.Context, name string) ([]byte, error) {
 }
 
 func (l *archiveLink) Put(ctx context.Context, name string, data []byte) error {
-	if l.cut.Load() {
+	if l.cut.Load() || (l.noManifests.Load() && strings.HasPrefix(name, "manifests")) {
 		return errLinkCut
 	}
 	if strings.HasSuffix(name, ".snapshot") {
@@ -361,4 +361,25 @@ func TestAReplacedOwnerFailsCloseOnlyIfItHasNewWrites(t *testing.T) {
 			require.Equal(s, "ac", s.keys())
 		})
 	}
+}
+
+func TestARestoreThatALaterOneHasOvertakenRefusesWrites(t *testing.T) {
+	t.Parallel()
+	runSuccession(t, func(s succession) {
+		first := s.start()
+		s.write(first, "a")
+		require.NoError(s, first.Close())
+		link := s.link()
+		link.noManifests.Store(true)
+		overtaken := s.open(disk.New(1), link)
+		s.write(overtaken, "b")
+		link.cut.Store(true)
+		s.write(s.start(), "c")
+		link.noManifests.Store(false)
+		link.cut.Store(false)
+		time.Sleep(20 * time.Second)
+		_, err := overtaken.Store("kv").Put(s.Context(), []byte("k"), nil)
+		require.ErrorIs(s, err, node.ErrOtherCluster)
+		require.Equal(s, "ac", s.keys())
+	})
 }

@@ -40,14 +40,16 @@ func (a *Archiver) removeReplaced(ctx context.Context) {
 	if err != nil {
 		return
 	}
-	ancestors := map[uint64]bool{}
+	ancestors := []uint64{own.timeline}
 	for _, name := range names {
 		if k, ok := parseName(name); ok && slices.Contains(lineage, k.id) {
-			ancestors[k.timeline] = true
+			ancestors = append(ancestors, k.timeline)
 		}
 	}
 	a.removeFiles(ctx, membersDir, func(k clusterKey, _ string) bool {
-		return k.timeline < own.timeline && !ancestors[k.timeline]
+		// A restore that was overtaken needs its claim in order to give way.
+		mayGiveWay := k.timeline > slices.Min(ancestors) && ageOf(k.timeline) < newFor
+		return k.timeline < own.timeline && !slices.Contains(ancestors, k.timeline) && !mayGiveWay
 	})
 	a.removeFiles(ctx, busyDir, func(k clusterKey, _ string) bool { return k.timeline < own.timeline })
 	a.removeInterim(ctx)
