@@ -116,3 +116,17 @@ func TestShortRunsStopTheirUpkeepForASuccessor(t *testing.T) {
 		require.NoError(t, <-closed)
 	})
 }
+
+func TestCloseDoesNotRepeatAnUploadThatHangs(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		b := &agingBucket{Storage: archive.Dir(t.TempDir())}
+		c := newShortRuns(t, 1, b)
+		putRevision(t, c.Store(0), "k")
+		time.Sleep(11 * time.Second)
+		b.delay.Store(int64(time.Hour))
+		endRun(t, c, false)
+		putRevision(t, c.Store(0), "k")
+		require.NoError(t, closeWithin(t, c.Host(0), 6*time.Minute))
+	})
+}

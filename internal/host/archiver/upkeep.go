@@ -154,6 +154,9 @@ func (a *Archiver) finishUpkeep(ctx context.Context, d *departure, groups map[no
 				return
 			}
 			a.log.Warn("the archive's upkeep has failed", "err", err)
+			if errors.Is(err, context.DeadlineExceeded) {
+				return // Each attempt would wait for storageTimeout again.
+			}
 		}
 	})
 	// The record keeps empty replicas from restoring while the archive changes. Their question ends the upkeep.
