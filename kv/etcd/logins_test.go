@@ -223,7 +223,7 @@ func TestEmptyStreamsCountAgainstTheQuotaOfWatches(t *testing.T) {
 	for range 66 {
 		require.NoError(t, open(alice))
 	}
-	const refusal = "the user alice may have 67 streams"
+	const refusal = "the user alice may have 67 long-running calls"
 	require.ErrorContains(t, open(alice), refusal)
 	renewals, err := pb.NewLeaseClient(n.conn).LeaseKeepAlive(alice)
 	require.NoError(t, err)
