@@ -383,3 +383,20 @@ func TestARestoreThatALaterOneHasOvertakenRefusesWrites(t *testing.T) {
 		require.Equal(s, "ac", s.keys())
 	})
 }
+
+func TestANodeThatIsHeldBackSinceItsStartClosesWithoutAnError(t *testing.T) {
+	t.Parallel()
+	runSuccession(t, func(s succession) {
+		d := disk.New(1)
+		owner := s.open(d, s.link())
+		s.write(owner, "a")
+		putRevision(s.T, owner.Store("kv"), "b")
+		require.NoError(s, owner.Stop())
+		s.write(s.start(), "c")
+
+		returned := s.open(d, s.link())
+		require.ErrorContains(s, returned.Ready(), "replaces this one")
+		require.NoError(s, returned.Close())
+		require.Equal(s, "ac", s.keys())
+	})
+}

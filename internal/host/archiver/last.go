@@ -159,6 +159,11 @@ func (a *Archiver) noteUnarchived(d *departure) {
 		if !a.progress[id].isRestorable() {
 			archived = h.handedOn
 		}
+		// No backup can add what a replaced node had when it started. The earlier crash or stop has left that
+		// behind, and the node reports it by staying unready.
+		if a.presence.replaced.Load() {
+			archived = max(archived, a.presence.inherited[id])
+		}
 		// A trial's writes are not meant to last, and a group that has removed this node has continued without it.
 		if !a.host.Node.Rehearsal() && !h.group.Removed() && a.presence.hasData(h.group, archived, d.writes[id]) {
 			names[id] = h.group.Name()
