@@ -314,7 +314,11 @@ func TestStoresOnBothEnginesShareTheLimitOfTheProcess(t *testing.T) {
 			_, err := first.Store(0).Put(t.Context(), memoryKey(i), memoryValue)
 			require.NoError(t, err)
 		}
-		require.Less(t, mebibytes(tree, allowed), alone-8)
+		taken := 8.0
+		if memlimit.OfPebble(0, 1).Outside > 0 { // With cgo, blocks and memtables don't count against GOMEMLIMIT.
+			taken = 5
+		}
+		require.Less(t, mebibytes(tree, allowed), alone-taken)
 		first.Stop(0)
 		require.InDelta(t, alone, mebibytes(tree, allowed), 1, "a closed store returns its share")
 
