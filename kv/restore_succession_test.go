@@ -311,12 +311,7 @@ func TestTheFilesOfFormerWritersAreRemoved(t *testing.T) {
 		own := s.files("busy", "")
 		require.Len(s, own, 1)
 		require.NoError(s, slow.Put(s.Context(), own[0]+"ff", []byte("{}")))
-		require.NoError(s, h.Close())
-		for _, name := range s.files("members", "") { // The node's next record then shows new members.
-			require.NoError(s, slow.Delete(s.Context(), name))
-		}
-		h = s.open(d, slow)
-		s.write(h, "a")
+		time.Sleep(time.Hour + time.Minute) // The leader tidies when it renews its record.
 		require.Equal(s, own, s.files("busy", ""))
 		require.NoError(s, h.Close())
 		s.write(s.start(), "b")
