@@ -5,9 +5,9 @@ go 1.26.0
 require (
 	filippo.io/age v1.3.2
 	github.com/go-logr/logr v1.4.4
-	github.com/ledgerkv/ledgerkv v0.0.0-20270101142602-997eef236b48
-	github.com/ledgerkv/ledgerkv/kv/archive/remote v0.0.0-20270101143724-855a6621ee51
-	github.com/ledgerkv/ledgerkv/kv/etcd v0.0.0-20270101143723-539f165cc7cc
+	github.com/ledgerkv/ledgerkv v0.0.0-20270101222204-46facfee86d1
+	github.com/ledgerkv/ledgerkv/kv/archive/remote v0.0.0-20270101222204-46facfee86d1
+	github.com/ledgerkv/ledgerkv/kv/etcd v0.0.0-20270101222204-46facfee86d1
 	github.com/spf13/cobra v1.10.2
 	github.com/spf13/pflag v1.0.10
 	github.com/stretchr/testify v1.12.1
