@@ -314,16 +314,16 @@ func TestStoresOnBothEnginesShareTheLimitOfTheProcess(t *testing.T) {
 			_, err := first.Store(0).Put(t.Context(), memoryKey(i), memoryValue)
 			require.NoError(t, err)
 		}
-		taken := 8.0
+		taken, excess := 8.0, 10.0
 		if memlimit.OfPebble(0, 1).Outside > 0 { // With cgo, blocks and memtables don't count against GOMEMLIMIT.
-			taken = 5
+			taken, excess = 5, 13
 		}
 		require.Less(t, mebibytes(tree, allowed), alone-taken)
 		first.Stop(0)
 		require.InDelta(t, alone, mebibytes(tree, allowed), 1, "a closed store returns its share")
 
 		// The B-tree's data comes first this time, and the caches would fill beside it.
-		budget, data := memlimit.BudgetFor(0), int64(alone+10)<<20
+		budget, data := memlimit.BudgetFor(0), int64(alone+excess)<<20
 		budget.AddData(data, 0)
 		var err error
 		for i := 0; i < 50 && err == nil; i++ {
