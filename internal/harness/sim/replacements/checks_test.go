@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"testing/synctest"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/kv"
@@ -105,6 +106,7 @@ func (r *run) order(p *replica) error {
 
 // excuseUnarchived allows the loss of the orders that had no time for a backup before their disks were lost.
 func (r *run) excuseUnarchived(cluster string, at time.Time) {
+	synctest.Wait() // A writer may have yet to record an order that was acknowledged just before the kill.
 	archived := at.Add(-backupLag)
 	if r.bucket.failedSince(archived) && r.bucket.outageBegins.Before(at) {
 		archived = r.bucket.outageBegins.Add(-backupLag)
