@@ -89,7 +89,10 @@ func (a *Archiver) checkOut(job context.Context) {
 		d.err = a.reportLastBackup(job, d, err)
 		return
 	}
-	groups := a.lastToHold(ctx, d)
+	var groups map[node.GroupID]node.Index
+	if !p.leaving { // The service is down while a node starts over, and its next cluster does the upkeep.
+		groups = a.lastToHold(ctx, d)
+	}
 	if len(groups) == 0 { // The archive may hang although it has all writes.
 		defer time.AfterFunc(rolloutLimit, cancel).Stop()
 	}
