@@ -16,8 +16,8 @@ func isCompacted(err error) bool { return errors.Is(err, model.ErrCompacted) }
 
 // All yields all items that opts select, reading them page by page at one revision. That revision
 // is opts.Revision, or by default the revision at which the first page is read. The iteration ends
-// after All yields an error. The error is model.ErrCompacted if the revision is compacted before
-// all pages are read.
+// after All yields an error. Automatic compaction waits for the loop, within the limits of
+// docs/reference/limits.md. Beyond them, the error is model.ErrCompacted.
 func All(ctx context.Context, store Store, opts model.RangeOptions) iter.Seq2[model.Item, error] {
 	opts.Prefix, opts.From, opts.To = bytes.Clone(opts.Prefix), bytes.Clone(opts.From), bytes.Clone(opts.To)
 	return func(yield func(model.Item, error) bool) {
@@ -32,10 +32,15 @@ func All(ctx context.Context, store Store, opts model.RangeOptions) iter.Seq2[mo
 			yield(model.Item{}, err)
 			return
 		}
+		var hold paging.Hold
+		defer hold.Stop()
 		for page, err := range paging.Read(ctx, store, opts, uint64(opts.Limit)) {
 			if err != nil {
 				yield(model.Item{}, err)
 				return
+			}
+			if page.More {
+				hold.Start(ctx, store, page.Revision)
 			}
 			for _, item := range page.Items {
 				if !yield(item, nil) {

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/once"
+	"github.com/ledgerkv/ledgerkv/internal/api/paging"
 	"github.com/ledgerkv/ledgerkv/internal/api/txscope"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/kv/txn"
@@ -258,6 +259,9 @@ func (db observedDB) GetWith(ctx context.Context, key []byte, opts model.GetOpti
 // Range calls the DB and observes its error.
 func (db observedDB) Range(ctx context.Context, opts model.RangeOptions) (model.RangeResult, error) {
 	result, err := db.DB.Range(ctx, opts)
+	if paging.Renewed(&opts) != 0 {
+		return result, err // The handler never sees this error.
+	}
 	return result, db.observe(err)
 }
 

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/paging"
 	"github.com/ledgerkv/ledgerkv/internal/api/txscope"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
@@ -123,10 +124,13 @@ func (q *selection) count(from source) (int, error) {
 	}
 	v.KeysOnly = true
 	count := 0
+	var hold paging.Hold
+	defer hold.Stop()
 	for items, err := range v.scan(from, 0, q.related(from, v)) {
 		if err != nil {
 			return 0, err
 		}
+		startHold(&hold, from)
 		rows := slices.Clone(items) // An entry has the lease of its row.
 		for i := range rows {
 			rows[i].Key = q.storeKeyOf(v, rows[i].Key)
@@ -196,9 +200,14 @@ func (q *selection) run(from source, expected int, visit func(match) bool) error
 		r.update = s
 		r.visited = map[string]bool{}
 	}
+	var hold paging.Hold
+	defer hold.Stop()
 	for items, err := range v.scan(from, expected, q.related(from, v)) {
 		if err != nil {
 			return err
+		}
+		if expected == 0 || len(q.filters) > 0 { // Otherwise no code of the caller runs in the loop.
+			startHold(&hold, from)
 		}
 		more, err := r.visitRows(items, func(m match) bool { return !q.accepts(m.decoded) || visit(m) })
 		if !more {

@@ -85,6 +85,13 @@ func getLeading(from source, keys [][]byte) ([]model.Item, error) {
 	return from.getAll(keys[:1]) // A transaction reads them one by one anyway.
 }
 
+// startHold makes compaction wait for a source that has been read. A transaction has its own hold.
+func startHold(hold *paging.Hold, from source) {
+	if s, ok := from.(*snapshot); ok {
+		hold.Start(s.ctx, s.db, s.revision)
+	}
+}
+
 func isEmpty(from source, prefix string) (bool, error) {
 	n, err := from.count(startingAt(prefix, nil, 1))
 	return n == 0, err

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/paging"
 	"github.com/ledgerkv/ledgerkv/internal/api/txscope"
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 	"github.com/ledgerkv/ledgerkv/internal/table/tablecatalog"
@@ -131,6 +132,9 @@ func (t *core) verify(from source, x *index) error {
 	if err != nil {
 		return err
 	}
+	var hold paging.Hold
+	defer hold.Stop()
+	startHold(&hold, from)
 	expected := 0
 	for row, err := range each(from, startingAt(t.rows, nil, 0)) {
 		if err != nil {

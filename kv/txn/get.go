@@ -179,8 +179,13 @@ func (tx *Tx) observe(revision model.Revision, err error) error {
 
 // pin sets the transaction's revision, unless it has one.
 func (tx *Tx) pin(revision model.Revision) {
-	if !tx.pinned {
-		tx.revision = revision
-		tx.pinned = true
+	if tx.pinned {
+		return
 	}
+	tx.revision = revision
+	tx.pinned = true
+	if !tx.readOnly && tx.compactions == 0 {
+		tx.hold.Delay = updateHoldDelay
+	}
+	tx.hold.Start(tx.ctx, tx.db, revision)
 }

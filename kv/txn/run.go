@@ -4,8 +4,11 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
+	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/once"
+	"github.com/ledgerkv/ledgerkv/internal/api/paging"
 	"github.com/ledgerkv/ledgerkv/internal/api/txscope"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
@@ -15,8 +18,8 @@ import (
 // or propagates the panic.
 //
 // If a key or range that fn has read changes before the commit, the transaction conflicts. Update
-// then calls fn again after a short pause. Update also calls fn again if a read fails because the
-// transaction's revision has been compacted. Only ctx limits the number of attempts. Every call of
+// then calls fn again after a short pause. Only ctx limits the number of conflicts. Update treats the
+// compaction of the transaction's revision as [Read] does. Every call of
 // fn sees one consistent revision. That revision may be outdated, but Update checks the reads before
 // it reports any outcome of fn, even an error or a panic, and calls fn again if they have changed.
 //
@@ -43,8 +46,12 @@ func mayReadLocally(ctx context.Context) bool { return !txscope.IsMaintenance(ct
 
 // Read runs fn in a read-only transaction and returns fn's error. All reads see one revision, which
 // includes all writes that completed before Read was called. Read never conflicts with a writer,
-// and may read any number of keys. It calls fn again if the revision is compacted while fn still
-// needs it, or if the outcome of a [Tx.Require] condition changes while fn runs.
+// and may read any number of keys. It calls fn again if the outcome of a [Tx.Require] condition changes
+// while fn runs.
+//
+// Automatic compaction waits for fn, within the limits of docs/reference/limits.md. If the revision is
+// compacted all the same while fn needs it, Read calls fn again. It fails with ErrCompacted instead
+// once it has run for an hour, or has lost ten revisions in a row.
 func Read(ctx context.Context, db model.DB, fn func(*Tx) error) error {
 	return run(&Tx{ctx: ctx, db: db, readOnly: true}, fn)
 }
@@ -54,6 +61,14 @@ func Read(ctx context.Context, db model.DB, fn func(*Tx) error) error {
 var (
 	errConflict = errors.New("txn: conflict")
 	errRetry    = errors.New("txn: retry")
+)
+
+const (
+	// maxCompactions limits the successive attempts that lose their revision.
+	maxCompactions = 10
+	// updateHoldDelay postpones the hold of an Update that has not lost a revision. A hold can lengthen the store's
+	// history, and the function of an Update has to allow for a repetition anyway.
+	updateHoldDelay = 10 * time.Second
 )
 
 // run makes attempts, beginning with tx, until one commits or fails.
@@ -70,6 +85,10 @@ func run(tx *Tx, fn func(*Tx) error) error {
 	var conflicted *Tx
 	for {
 		revision, err := tx.attempt(fn)
+		if err == errRetry && tx.lostRevision() && tx.outlastsHistory() {
+			err = fmt.Errorf("txn: the function takes longer than the store keeps its revision; "+
+				"nothing was written; split it into several transactions: %w", tx.err)
+		}
 		if tx.adopted != nil {
 			err = tx.endEarlyCommit(err)
 		}
@@ -101,6 +120,14 @@ func run(tx *Tx, fn func(*Tx) error) error {
 	}
 }
 
+// lostRevision reports whether a read has failed because the attempt's revision was compacted.
+func (tx *Tx) lostRevision() bool { return tx.compacted && errors.Is(tx.err, model.ErrCompacted) }
+
+// outlastsHistory reports whether the next attempt can be expected to lose its revision too.
+func (tx *Tx) outlastsHistory() bool {
+	return tx.compactions+1 >= maxCompactions || time.Since(tx.contention.began) >= paging.MaxHold
+}
+
 // next returns the attempt that follows tx.
 func (tx *Tx) next() *Tx {
 	next := &Tx{ctx: tx.ctx, db: tx.db, readOnly: tx.readOnly, grants: tx.spareGrants(),
@@ -109,6 +136,9 @@ func (tx *Tx) next() *Tx {
 	txscope.Of(next).Restarts = txscope.Of(tx).Restarts
 	if errors.Is(tx.err, txscope.ErrRestart) {
 		txscope.Of(next).Restarts++
+	}
+	if tx.lostRevision() {
+		next.compactions = tx.compactions + 1
 	}
 	return next
 }
@@ -137,6 +167,7 @@ func (tx *Tx) callAndCommit(fn func(*Tx) error) (model.Revision, error) {
 }
 
 func (tx *Tx) call(fn func(*Tx) error) error {
+	defer tx.hold.Stop()
 	defer tx.done.Store(true)
 	shared := txscope.Of(tx)
 	shared.Context = tx.ctx

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/openbatch"
+	"github.com/ledgerkv/ledgerkv/internal/api/paging"
 	"github.com/ledgerkv/ledgerkv/internal/api/txscope"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
@@ -34,7 +35,7 @@ var (
 // Write methods such as Put buffer the write and return no error. Any error in a read or write,
 // other than ErrNotFound, makes the transaction fail. Later reads return that error, and later
 // writes do nothing. Update or Read returns the error even if your function ignores it. However, if
-// a read has failed with ErrCompacted, the transaction is retried instead.
+// a read has failed with ErrCompacted, the transaction is retried as [Read] describes.
 //
 // After your function has returned, the Tx methods that have an error result return ErrDone.
 // Methods such as Put panic with ErrDone, so that no write is lost unnoticed.
@@ -51,6 +52,8 @@ type Tx struct {
 	// revision is the one that reads see, once pinned is set. It is 0 for an empty store.
 	revision model.Revision
 	pinned   bool
+	// hold keeps revision readable while the function runs.
+	hold paging.Hold
 	// unconfirmed is set while revision may be older than the transaction; see validate.
 	unconfirmed bool
 	// storeFailed is set if a request has failed for a reason that does not depend on the reads.
@@ -93,6 +96,8 @@ type Tx struct {
 	// These are passed on from one attempt to the next.
 	contention contention
 	rechecks   rechecks
+	// compactions counts the attempts just before this one that have lost their revision.
+	compactions int
 }
 
 // scope lets Tx embed a txscope.Scope without exporting a field.

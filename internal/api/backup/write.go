@@ -47,9 +47,14 @@ func Pages(
 	ctx context.Context, store paging.Store, opts model.RangeOptions, limit uint64,
 	visit func(model.Item) error,
 ) (all Found, err error) {
+	var hold paging.Hold
+	defer hold.Stop()
 	for page, err := range paging.Read(ctx, store, opts, limit) {
 		if err != nil {
 			return all, err
+		}
+		if page.More {
+			hold.Start(ctx, store, page.Revision)
 		}
 		all.Revision, all.More = uint64(page.Revision), page.More
 		all.Count += uint64(len(page.Items))

@@ -32,11 +32,16 @@ func Scan(ctx context.Context, store paging.Store, prefix string) iter.Seq2[mode
 		opts := model.RangeOptions{
 			From: []byte(prefix), To: model.PrefixEnd([]byte(prefix)), Limit: pageKeys, MaxBytes: pageBytes,
 		}
+		var hold paging.Hold
+		defer hold.Stop()
 		for more := true; more; {
 			page, err := store.Range(ctx, opts)
 			if err != nil {
 				yield(model.Item{}, err)
 				return
+			}
+			if page.More {
+				hold.Start(ctx, store, page.Revision)
 			}
 			for _, item := range page.Items {
 				if consumer, name := split(item.Key); bytes.HasPrefix(name, []byte(workDir)) {

@@ -4,18 +4,21 @@ import (
 	"sync"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/paging"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
 const (
-	// scanIdle is how long a scan may pause between two pages.
+	// scanIdle is how long a scan may pause between two pages or renewals.
 	scanIdle = time.Minute
 	// A scan delays compaction for up to scanHistory, and until scanHistoryBytes were written.
-	scanHistory      = time.Hour
+	scanHistory      = paging.MaxHold
 	scanHistoryBytes = 4 * DefaultBytes
 	// maxScans limits the number of revisions that are kept for scans.
 	maxScans = 1024
+	// longRenewals is the number of renewals, of which a reader sends one a second, that make a scan long.
+	longRenewals = 30
 )
 
 // scans are the reads of several pages that a replica is serving, such as backups. A leader does not
@@ -29,8 +32,10 @@ type scans struct {
 // scan is the state of the scans at one revision.
 type scan struct {
 	readers int
-	// began is the first sample after the first page, or nil. read is the time of the first sample after
-	// the latest page, unless fresh says that there was none yet.
+	// renewals counts those of a paging.Hold. No page tells when such a reader is done, so its scan ends by idling.
+	renewals int
+	// began is the first sample at which the revision was history, or else the latest, or nil. read is the time of
+	// the first sample after the latest page or renewal, unless fresh says that there was none yet.
 	began *sample
 	read  time.Duration
 	fresh bool
@@ -40,7 +45,34 @@ type scan struct {
 
 // NotePage is called with each page of a range that the replica has read, so that compaction waits for the next.
 func (k *Maintainer) NotePage(opts *model.RangeOptions, page *model.RangeResult) {
-	k.scans.note(opts, page)
+	switch held := paging.Renewed(opts); {
+	case held == 0:
+		k.scans.note(opts, page)
+	case held >= kvmachine.Of(k.group).Compacted():
+		k.scans.renew(held)
+	}
+}
+
+// renew records that a reader still needs a revision.
+func (s *scans) renew(revision model.Revision) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if known := s.running[revision]; known != nil {
+		known.renewals++
+		known.fresh = true
+		return
+	}
+	s.add(revision, &scan{renewals: 1, fresh: true})
+}
+
+// add begins a scan, unless there are too many. REQUIRES: mu.
+func (s *scans) add(revision model.Revision, first *scan) {
+	if s.running == nil {
+		s.running = map[model.Revision]*scan{}
+	}
+	if len(s.running) < maxScans {
+		s.running[revision] = first
+	}
 }
 
 // note records a page that was read. Only a page that is cut short by its size begins a scan, since a
@@ -61,14 +93,11 @@ func (s *scans) note(opts *model.RangeOptions, page *model.RangeResult) {
 		}
 	case known != nil:
 		known.readers--
-		if known.readers == 0 {
+		if known.readers == 0 && known.renewals == 0 {
 			delete(s.running, page.Revision)
 		}
-	case continues && len(s.running) < maxScans:
-		if s.running == nil {
-			s.running = map[model.Revision]*scan{}
-		}
-		s.running[page.Revision] = &scan{readers: 1, fresh: true}
+	case continues:
+		s.add(page.Revision, &scan{readers: 1, fresh: true})
 	}
 }
 
@@ -78,7 +107,8 @@ func (s *scans) oldest(now sample, compacted model.Revision) model.Revision {
 	defer s.mu.Unlock()
 	oldest := now.revision
 	for revision, scan := range s.running {
-		if scan.began == nil || scan.began.written > now.written { // A new machine counts from 0.
+		// Readers of an idle store share a revision, and must not use up each other's time. A new machine counts from 0.
+		if scan.began == nil || scan.began.revision <= revision || scan.began.written > now.written {
 			scan.began = new(now)
 		}
 		if scan.fresh {
@@ -104,12 +134,14 @@ func (k *Maintainer) OldestScan(newest model.Revision) model.Revision {
 	return newest
 }
 
-// extend raises a member's limits if a scan has lasted since the previous call.
-func (s *scans) extend(limits *kvmachine.MemberSettings) {
+// extend raises a member's limits if a scan has lasted since the previous call. A leader needs that only in case
+// another member takes over, so it spends the entries on long scans alone.
+func (s *scans) extend(limits *kvmachine.MemberSettings, leads bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, scan := range s.running {
-		if scan.lasting && limits.Keep >= 0 {
+		needed := !leads || scan.renewals >= longRenewals
+		if needed && scan.lasting && limits.Keep >= 0 {
 			limits.Keep = max(limits.Keep, scanHistory)
 			limits.Bytes = max(limits.Bytes, scanHistoryBytes)
 		}

@@ -93,9 +93,7 @@ func (k *Maintainer) outdatedRecord(etcd string) []byte {
 	own := k.own
 	k.mu.Unlock()
 	own.Etcd = etcd
-	if !k.group.Role().Ready {
-		k.scans.extend(&own)
-	}
+	k.scans.extend(&own, k.group.Role().Ready)
 	recorded := kvmachine.RecordedSettings(kvmachine.Of(k.group))
 	self, isMember := k.group.Self()
 	switch {

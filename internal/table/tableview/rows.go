@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/paging"
 	"github.com/ledgerkv/ledgerkv/internal/table/tablecatalog"
 	"github.com/ledgerkv/ledgerkv/internal/table/tablekey"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -173,11 +174,14 @@ func (s *Selection) Rows(ctx context.Context) iter.Seq2[Row, error] {
 		if s.query.Pending && s.Index.State != "lagging" {
 			return // Release 0.3 may leave marks in a ready index.
 		}
+		var hold paging.Hold
+		defer hold.Stop()
 		for page, err := range s.scan(ctx) {
 			if err != nil {
 				yield(Row{}, err)
 				return
 			}
+			hold.Start(ctx, s.t.r.store, s.t.Revision())
 			for items := range slices.Chunk(page, batchRows) {
 				if !s.yieldRows(ctx, items, yield) {
 					return

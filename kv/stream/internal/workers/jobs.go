@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/paging"
 	"github.com/ledgerkv/ledgerkv/kv/coord"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
@@ -149,6 +150,9 @@ func (c Consumer) Jobs(ctx context.Context, states []string) iter.Seq2[Unfinishe
 func (l *lister) wants(state string) bool { return slices.Contains(l.states, state) }
 
 func (l *lister) list(ctx context.Context) (err error) {
+	var hold paging.Hold
+	defer hold.Stop()
+	hold.Start(ctx, l.DB, l.revision)
 	l.canceled, err = l.cancellations(ctx)
 	if err != nil {
 		return err
