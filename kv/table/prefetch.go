@@ -50,6 +50,8 @@ func putSequence[K any](t *core, tx *txn.Tx, rows iter.Seq2[K, any]) {
 }
 
 func (t *core) putAll(tx *txn.Tx, storeKeys [][]byte, values []any) error {
+	tx, guard := txscope.Lock(tx)
+	defer guard.Unlock()
 	if prefetches(tx) {
 		rows := make([]encodedRow, len(storeKeys))
 		for i, storeKey := range storeKeys {
@@ -139,6 +141,8 @@ func (t *core) prefetchWrite(tx *txn.Tx, c catalog, storeKey, data []byte) {
 // prefetchRows reads ahead for reads and writes of rows. It goes by the last catalog that the table
 // has parsed: reading that here would cause conflicts, and fail for a user who may only read rows.
 func (t *core) prefetchRows(tx *txn.Tx, storeKeys [][]byte) {
+	tx, guard := txscope.Lock(tx)
+	defer guard.Unlock()
 	if !prefetches(tx) || len(storeKeys) == 0 {
 		return
 	}

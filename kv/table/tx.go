@@ -58,6 +58,16 @@ func putMetadata(tx *txn.Tx, key, value []byte) {
 // inTx reads in a transaction.
 type inTx struct{ tx *txn.Tx }
 
+// lockSource is txscope.Lock for a source that may be a program's transaction.
+func lockSource(from source) (source, txscope.Guard) {
+	s, ok := from.(inTx)
+	if !ok {
+		return from, nil
+	}
+	tx, guard := txscope.Lock(s.tx)
+	return inTx{tx}, guard
+}
+
 // asUpdate returns the source if it is a transaction that can write.
 func asUpdate(from source) (inTx, bool) {
 	s, ok := from.(inTx)

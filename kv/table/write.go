@@ -25,6 +25,8 @@ func (o PutOptions) validate(t *core) error {
 // put writes a row. It makes all checks first, so that an error leaves the row and its entries as
 // they were.
 func (t *core) put(tx *txn.Tx, storeKey []byte, value any, opts PutOptions) error {
+	tx, guard := txscope.Lock(tx)
+	defer guard.Unlock()
 	if err := errors.Join(model.ValidateKey(storeKey), opts.validate(t)); err != nil {
 		return &rowError{storeKey, err}
 	}
@@ -255,6 +257,8 @@ func (t *core) writeRow(
 // create replaces a row that has expired, so that it agrees with get. The store may never delete such a row if
 // the program runs only briefly.
 func (t *core) create(tx *txn.Tx, storeKey []byte, value any, opts PutOptions) error {
+	tx, guard := txscope.Lock(tx)
+	defer guard.Unlock()
 	_, exists, err := t.getRow(inTx{tx}, storeKey)
 	if err != nil {
 		return err
@@ -267,6 +271,8 @@ func (t *core) create(tx *txn.Tx, storeKey []byte, value any, opts PutOptions) e
 
 // delete removes a row. It works from the catalog alone, so it needs no declared index.
 func (t *core) delete(tx *txn.Tx, storeKey []byte) error {
+	tx, guard := txscope.Lock(tx)
+	defer guard.Unlock()
 	c, err := t.readCatalog(inTx{tx})
 	if err != nil {
 		return err

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/openbatch"
+	"github.com/ledgerkv/ledgerkv/internal/api/txscope"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -19,12 +20,16 @@ import (
 // the stream before the commit. Retention and the deletion of a stream take effect at once, whatever the revision.
 func (tx *Tx) Messages(stream string, offset uint64) iter.Seq2[model.Message, error] {
 	return func(yield func(model.Message, error) bool) {
+		tx, guard := txscope.Lock(tx)
+		defer guard.Unlock()
 		err := tx.readable(model.ValidateStream(stream))
 		if err == nil {
-			err = tx.scanStream(stream, offset, func(m model.Message) bool { return yield(m, nil) })
+			err = tx.scanStream(stream, offset, func(m model.Message) bool {
+				return guard.Yield(func() bool { return yield(m, nil) })
+			})
 		}
 		if err != nil {
-			yield(model.Message{}, err)
+			guard.Yield(func() bool { return yield(model.Message{}, err) })
 		}
 	}
 }

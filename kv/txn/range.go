@@ -44,17 +44,21 @@ func (tx *Tx) Range(opts model.RangeOptions) iter.Seq2[model.Item, error] {
 		invalid = &model.InvalidError{Field: "range", Problem: "expected no CountOnly in Tx.Range; use Tx.Count"}
 	}
 	keys := intervalOf(opts)
+	_, guard := txscope.Lock(tx)
+	defer guard.Unlock()
 	related := txscope.Of(tx).Related
 	txscope.Of(tx).Related = nil
 	return func(yield func(model.Item, error) bool) {
+		tx, guard := txscope.Lock(tx)
+		defer guard.Unlock()
 		err := tx.readable(invalid)
 		if err == nil && !keys.empty() {
 			s := tx.newScan(keys, opts)
 			s.related = related
-			err = s.run(func(item model.Item) bool { return yield(item, nil) })
+			err = s.run(func(item model.Item) bool { return guard.Yield(func() bool { return yield(item, nil) }) })
 		}
 		if err != nil {
-			yield(model.Item{}, err)
+			guard.Yield(func() bool { return yield(model.Item{}, err) })
 		}
 	}
 }
@@ -63,6 +67,8 @@ func (tx *Tx) Range(opts model.RangeOptions) iter.Seq2[model.Item, error] {
 // has changed by the time Update commits the transaction's writes, Update retries the transaction.
 // A change to one of the counted keys may also cause a retry.
 func (tx *Tx) Count(opts model.RangeOptions) (count int, err error) {
+	tx, guard := txscope.Lock(tx)
+	defer guard.Unlock()
 	keys := intervalOf(opts)
 	if err := tx.readable(model.Range(opts).Validate()); err != nil || keys.empty() {
 		return 0, err

@@ -39,7 +39,7 @@ import (
 // An Update that fn calls is a separate transaction, whose commit is not undone if this one fails. If
 // such a nested Update makes this one conflict, Update returns an error instead of calling fn again.
 func Update(ctx context.Context, db model.DB, fn func(*Tx) error) error {
-	return run(&Tx{ctx: ctx, db: db, unconfirmed: mayReadLocally(ctx)}, fn)
+	return run(newTx(&state{ctx: ctx, db: db, unconfirmed: mayReadLocally(ctx)}), fn)
 }
 
 func mayReadLocally(ctx context.Context) bool { return !txscope.IsMaintenance(ctx) }
@@ -53,7 +53,7 @@ func mayReadLocally(ctx context.Context) bool { return !txscope.IsMaintenance(ct
 // compacted all the same while fn needs it, Read calls fn again. It fails with ErrCompacted instead
 // once it has run for an hour, or has lost ten revisions in a row.
 func Read(ctx context.Context, db model.DB, fn func(*Tx) error) error {
-	return run(&Tx{ctx: ctx, db: db, readOnly: true}, fn)
+	return run(newTx(&state{ctx: ctx, db: db, readOnly: true}), fn)
 }
 
 // These end an attempt that has written nothing and has to be repeated: errConflict because of another
@@ -130,8 +130,8 @@ func (tx *Tx) outlastsHistory() bool {
 
 // next returns the attempt that follows tx.
 func (tx *Tx) next() *Tx {
-	next := &Tx{ctx: tx.ctx, db: tx.db, readOnly: tx.readOnly, grants: tx.spareGrants(),
-		contention: tx.contention, rechecks: tx.rechecks}
+	next := newTx(&state{ctx: tx.ctx, db: tx.db, readOnly: tx.readOnly, grants: tx.spareGrants(),
+		contention: tx.contention, rechecks: tx.rechecks})
 	next.nesting.earlier = tx.nesting.everCommitted()
 	txscope.Of(next).Restarts = txscope.Of(tx).Restarts
 	if errors.Is(tx.err, txscope.ErrRestart) {
@@ -167,22 +167,31 @@ func (tx *Tx) callAndCommit(fn func(*Tx) error) (model.Revision, error) {
 }
 
 func (tx *Tx) call(fn func(*Tx) error) error {
-	defer tx.hold.Stop()
-	defer tx.done.Store(true)
+	defer tx.endCall()
 	shared := txscope.Of(tx)
 	shared.Context = tx.ctx
 	shared.DB = tx.db
 	shared.ReadOnly = tx.readOnly
 	shared.Buffer = &tx.buffer
 	shared.Reader = (*reader)(tx)
+	shared.Share(&tx.shared, tx)
 	if tx.readOnly {
-		return fn(tx)
+		return fn(&tx.shared)
 	}
 	shared.Stepper = (*stepper)(tx)
 	tx.derived = attemptContext{tx.ctx, tx}
 	defer tx.reportNested()
 	defer tx.endSteps()
-	return shared.Call(func() error { return fn(tx) })
+	return shared.Call(func() error { return fn(&tx.shared) })
+}
+
+// endCall ends the use of the shared handle. If the function has left a goroutine behind, each of its calls is either
+// complete before the commit, or fails with ErrDone.
+func (tx *Tx) endCall() {
+	_, guard := txscope.Lock(&tx.shared)
+	defer guard.Unlock()
+	tx.done.Store(true)
+	tx.hold.Stop()
 }
 
 // finish acts on the outcome of the last attempt.

@@ -24,8 +24,8 @@ var (
 	ErrDone = errors.New("txn: the Tx was used after its function had returned")
 )
 
-// Tx is one attempt at a transaction. It is valid until the function that received it returns, and
-// is not safe for concurrent use.
+// Tx is one attempt at a transaction. It is valid until the function that received it returns.
+// Goroutines may share it until then. Their calls run one at a time, but the bodies of their loops don't.
 //
 // Reads see the store at one revision, with the transaction's own writes applied. In an item that
 // the transaction has written, CreateRevision, ModRevision and Version are 0, because the commit
@@ -39,8 +39,21 @@ var (
 //
 // After your function has returned, the Tx methods that have an error result return ErrDone.
 // Methods such as Put panic with ErrDone, so that no write is lost unnoticed.
-type Tx struct {
+type Tx struct{ *state }
+
+// newTx returns the inner handle of a new attempt.
+func newTx(s *state) *Tx {
+	s.shared.state = s
+	s.inner.state = s
+	return &s.inner
+}
+
+// state is the content of an attempt.
+type state struct {
 	scope
+	// The program's function gets shared, and all other code uses inner; see txscope.Lock.
+	shared, inner Tx
+
 	ctx      context.Context
 	db       model.DB
 	readOnly bool
@@ -115,6 +128,8 @@ func (tx *Tx) Context() context.Context {
 // Err returns the error that made the transaction fail, or nil. Once the transaction's function has
 // returned, Err returns ErrDone.
 func (tx *Tx) Err() error {
+	tx, guard := txscope.Lock(tx)
+	defer guard.Unlock()
 	if tx.done.Load() {
 		return ErrDone
 	}
@@ -124,6 +139,8 @@ func (tx *Tx) Err() error {
 // Fail makes the transaction fail with err, unless err is nil or the transaction has already
 // failed. Helper functions can call Fail instead of returning an error.
 func (tx *Tx) Fail(err error) {
+	tx, guard := txscope.Lock(tx)
+	defer guard.Unlock()
 	if tx.active() {
 		tx.err = err
 	}
@@ -172,6 +189,8 @@ func (tx *Tx) Put(key, value []byte) { tx.PutWith(key, value, model.PutOptions{}
 
 // PutWith is Put with options. The commit fails with ErrLeaseNotFound if opts.Lease does not exist.
 func (tx *Tx) PutWith(key, value []byte, opts model.PutOptions) {
+	tx, guard := txscope.Lock(tx)
+	defer guard.Unlock()
 	if tx.buffers(model.ValidateKey(key)) {
 		tx.set(tx.buffer.entry(key), write{kind: model.OpPut, value: tx.buffer.clone(value), lease: opts.Lease})
 	}
@@ -179,6 +198,8 @@ func (tx *Tx) PutWith(key, value []byte, opts model.PutOptions) {
 
 // Delete removes key. Deleting a missing key is not an error.
 func (tx *Tx) Delete(key []byte) {
+	tx, guard := txscope.Lock(tx)
+	defer guard.Unlock()
 	switch {
 	case !tx.buffers(model.ValidateKey(key)):
 	case tx.buffer.deletes(key):
@@ -198,6 +219,8 @@ func (tx *Tx) DeleteRange(from, to []byte) { tx.deleteRange(model.DeleteRange(fr
 func (tx *Tx) DeletePrefix(prefix []byte) { tx.deleteRange(model.DeletePrefix(prefix)) }
 
 func (tx *Tx) deleteRange(op model.Op) {
+	tx, guard := txscope.Lock(tx)
+	defer guard.Unlock()
 	keys := intervalOf(op.Range)
 	if !tx.buffers(op.Validate()) || keys.empty() {
 		return
@@ -217,6 +240,8 @@ func (tx *Tx) deleteRange(op model.Op) {
 // transaction's deltas for the key together overflow an int64. If the value is not a counter or the
 // sum overflows, the transaction fails with model.ErrBadCounter.
 func (tx *Tx) Add(key []byte, delta int64) {
+	tx, guard := txscope.Lock(tx)
+	defer guard.Unlock()
 	if !tx.buffers(model.ValidateKey(key)) {
 		return
 	}
@@ -250,6 +275,8 @@ func (tx *Tx) Append(stream string, body []byte) { tx.AppendMessage(stream, mode
 
 // AppendMessage is like Append, but appends a message with the key, headers and body of m.
 func (tx *Tx) AppendMessage(stream string, m model.Message) {
+	tx, guard := txscope.Lock(tx)
+	defer guard.Unlock()
 	op := model.AppendMessage(stream, m)
 	if tx.buffers(op.Validate()) {
 		op.Key, op.Headers, op.Value = bytes.Clone(op.Key), slices.Clone(op.Headers), bytes.Clone(op.Value)
@@ -267,6 +294,8 @@ func (tx *Tx) AppendMessage(stream string, m model.Message) {
 // function returns, and Read repeats the function if their outcome has changed. A Read that loses its
 // lock therefore fails.
 func (tx *Tx) Require(conditions ...model.Compare) {
+	tx, guard := txscope.Lock(tx)
+	defer guard.Unlock()
 	for i := 0; tx.active() && i < len(conditions); i++ {
 		c := conditions[i]
 		c.Key, c.To, c.Value = bytes.Clone(c.Key), bytes.Clone(c.To), bytes.Clone(c.Value)
@@ -282,6 +311,8 @@ func (tx *Tx) Require(conditions ...model.Compare) {
 // transaction only read, they receive a revision at which its reads were current. If it neither read
 // nor wrote, they receive 0.
 func (tx *Tx) OnCommit(f func(model.Revision)) {
+	tx, guard := txscope.Lock(tx)
+	defer guard.Unlock()
 	if tx.active() {
 		tx.onCommit = append(tx.onCommit, f)
 	}

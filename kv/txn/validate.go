@@ -95,7 +95,7 @@ func (tx *Tx) validateBeforeNested() error {
 
 // readerAt returns a read-only attempt on the same store.
 func (tx *Tx) readerAt(revision model.Revision) *Tx {
-	return &Tx{ctx: tx.ctx, db: tx.db, readOnly: true, pinned: true, revision: revision}
+	return newTx(&state{ctx: tx.ctx, db: tx.db, readOnly: true, pinned: true, revision: revision})
 }
 
 // confirm makes a running attempt's revision include all writes that completed before the Update

@@ -91,7 +91,8 @@ type Attempt struct {
 	Tables any
 
 	// ticket orders the attempts of all Updates by their start.
-	ticket uint64
+	ticket  uint64
+	handles handles
 }
 
 func (s *Scope) scopeAttempt() *Attempt { return &s.attempt }
