@@ -9,6 +9,7 @@ import (
 	"reflect"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/txscope"
+	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 	"github.com/ledgerkv/ledgerkv/internal/table/rowcodec"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/kv/txn"
@@ -92,6 +93,15 @@ func inBatches(
 	}
 }
 
+// afterBatches removes an error's claim that nothing was done, which is true of the last batch alone. It leaves other
+// errors as they are, because programs may compare them.
+func afterBatches(err error) error {
+	if err == nil || fault.Reason(err).Error() == err.Error() {
+		return err
+	}
+	return fault.Reason(err)
+}
+
 // progress is the position of a build or a migration.
 type progress struct {
 	// Next is the lowest encoded row key that has not been scanned.
@@ -101,6 +111,8 @@ type progress struct {
 	Done bool `msgpack:"done,omitempty"`
 	// First is set in a build if all earlier builds of its index were abandoned.
 	First bool `msgpack:"first,omitempty"`
+	// Failure says why a build has stopped at a row. Package tableview reads it too.
+	Failure string `msgpack:"failure,omitempty"`
 	// Checked is like Next, for the rehearsal of a conversion.
 	Checked []byte `msgpack:"checked,omitempty"`
 }

@@ -31,6 +31,7 @@ type BuildOptions struct {
 // Most programs call [Prepare] instead, which builds all declared indexes.
 //
 // Build stops at a row that it cannot index, for example with a *DuplicateError or a *DecodeError.
+// The index then keeps its entries, and shows as failed in "ledgerkv table list".
 // Replace or delete that row and call Build again. If the index is dropped during the build, Build
 // fails with ErrNotBuilt. If a new index doesn't fit into the store, Build removes it and fails with kv.ErrQuota.
 func (x *Secondary[I, K, V]) Build(ctx context.Context, db model.DB) error {
@@ -68,6 +69,15 @@ type builder struct {
 	keepsPending bool
 	// scanned is the number of rows that the build has passed.
 	scanned int
+	// lastRow is the latest row of indexRow. largeRow has exceeded a transaction's limits, with the error tooLarge.
+	lastRow, largeRow rowVersion
+	tooLarge          error
+}
+
+// rowVersion identifies one value of a row.
+type rowVersion struct {
+	key      string
+	revision model.Revision
 }
 
 func (b *builder) keys() indexKeys { return b.table.indexKeys(b.index.name, b.record) }
@@ -106,7 +116,7 @@ func (b *builder) resume(ctx context.Context, r indexRecord) error {
 		return nil
 	}
 	if !r.Built() {
-		if err := inBatches(ctx, b.db, b.batchRows, b.batch); err != nil {
+		if err := b.indexInBatches(ctx, b.batch); err != nil {
 			return err
 		}
 	}
@@ -213,6 +223,7 @@ func (b *builder) scan(tx *txn.Tx, limit *batchLimit) (more bool, err error) {
 		}
 		at.pass(rowKey)
 	}
+	at.Failure = ""
 	writeProgress(tx, b.keys().Progress(), at)
 	return more, nil
 }
@@ -279,6 +290,10 @@ func (b *builder) indexRow(tx *txn.Tx, r indexRecord, change entryChange) error 
 	item, found, err := inTx{tx}.get(join(t.rows, change.rowKey))
 	if !found {
 		return err
+	}
+	b.lastRow = rowVersion{string(item.Key), item.ModRevision}
+	if b.lastRow == b.largeRow {
+		return &rowError{item.Key, b.tooLarge}
 	}
 	change.new, err = t.valuesOfRow(b.index, item)
 	if err == nil {

@@ -74,7 +74,15 @@ func load[K any](ctx context.Context, db model.DB, t *core, rows iter.Seq2[K, an
 			}
 		}
 	})
-	return l.rows, err
+	return l.result(err)
+}
+
+// result returns the number of committed rows, and an error that doesn't deny them.
+func (b *bulk) result(err error) (int, error) {
+	if b.rows > 0 {
+		err = afterBatches(err)
+	}
+	return b.rows, err
 }
 
 // encodedRow is a row as the store holds it.
@@ -163,7 +171,7 @@ func (q *selection) delete(ctx context.Context, db model.DB, opts BulkOptions) (
 	if err == nil {
 		err = inBatches(ctx, db, opts.BatchRows, d.batch)
 	}
-	return d.rows, cmp.Or(err, d.skipped)
+	return d.result(cmp.Or(err, d.skipped))
 }
 
 type deleter struct {

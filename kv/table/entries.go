@@ -43,8 +43,14 @@ func (t *core) valuesOfRow(x *index, item model.Item) ([]string, error) {
 	return values, nil
 }
 
-// checkSize fails if a row's keys in an index would be too long.
+// checkSize fails if a row's keys in an index would be too long, or too many for any transaction.
 func (t *core) checkSize(index string, keys indexKeys, rowKey []byte, values []string) error {
+	if len(values) > model.MaxOps {
+		return &rowError{join(t.rows, rowKey), &model.InvalidError{
+			Field: "index " + index, Err: model.ErrTooLarge,
+			Problem: fmt.Sprintf("expected at most %d writes in a transaction, found %d values", model.MaxOps, len(values)),
+		}}
+	}
 	if size := keys.LongestKey(values, rowKey); size > model.MaxKeyBytes {
 		return &rowError{join(t.rows, rowKey), &model.InvalidError{
 			Field: "index " + index, Err: model.ErrTooLarge,

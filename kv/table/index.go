@@ -14,12 +14,8 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
-const (
-	// maxIndexes limits the indexes that a table declares.
-	maxIndexes = 64
-	// maxValues limits the values of one row in one index.
-	maxValues = 1024
-)
+// maxIndexes limits the indexes that a table declares.
+const maxIndexes = 64
 
 // Secondary is a secondary index, which finds the rows of a Table[K, V] by index values of type I.
 // Declare it with [Index] or one of that function's variants. A Secondary is safe for concurrent
@@ -73,8 +69,8 @@ func UniqueIndex[I, K, V any](t *Table[K, V], name string, value func(V) I) *Sec
 	return declare(t, name, true, func(v V) []I { return []I{value(v)} })
 }
 
-// MultiIndex is like Index, but a row can have up to 1,024 index values. A row may also have no
-// index value.
+// MultiIndex is like Index, but a row can have several index values, or none. Each value that a write
+// adds or removes counts toward the limits of its transaction.
 func MultiIndex[I, K, V any](t *Table[K, V], name string, values func(V) []I) *Secondary[I, K, V] {
 	return declare(t, name, false, values)
 }
@@ -156,9 +152,6 @@ func isVersionOf(index, name string) bool {
 }
 
 func encodeValues(keys *keyFormat, count int, pointerTo func(i int) any) ([]string, error) {
-	if count > maxValues {
-		return nil, fmt.Errorf("expected at most %d values for a row, found %d", maxValues, count)
-	}
 	all := make([]string, count)
 	buffer := make([]byte, 0, usualKeyBytes)
 	for i := range count {

@@ -135,7 +135,7 @@ func (b *builder) catchUp(ctx context.Context) (indexed int, err error) {
 	var next []byte
 	var stuck error
 	marks := b.keys().Marks()
-	err = inBatches(ctx, b.db, b.batchRows, func(tx *txn.Tx, limit *batchLimit) (more bool, err error) {
+	err = b.indexInBatches(ctx, func(tx *txn.Tx, limit *batchLimit) (more bool, err error) {
 		_, r, err := b.readRecord(tx)
 		if err != nil {
 			return false, err
@@ -159,7 +159,7 @@ func (b *builder) catchUp(ctx context.Context) (indexed int, err error) {
 				err = b.indexRow(tx, r, change)
 			}
 			if err != nil {
-				problem = cmp.Or(problem, err)
+				problem = cmp.Or(problem, afterBatches(err))
 				continue
 			}
 			tx.Delete(join(marks, rowKey))

@@ -171,7 +171,7 @@ func (p *preparation) migrate(ctx context.Context, t *core) error {
 			err = t.convert(ctx, p.db, m, report)
 		}
 		if err != nil {
-			return fmt.Errorf("table %s: migration %s: %w", t.name, m.name, err)
+			return fmt.Errorf("table %s: migration %s: %w", t.name, m.name, fault.Reason(err))
 		}
 	}
 	return nil

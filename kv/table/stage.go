@@ -27,7 +27,7 @@ func isFirstBuild(r indexRecord, at progress) bool { return r.Generation == 1 ||
 
 // stage adds all rows to the index, including those that became pending meanwhile.
 func (b *builder) stage(ctx context.Context) error {
-	if err := inBatches(ctx, b.db, b.batchRows, b.scan); err != nil {
+	if err := b.indexInBatches(ctx, b.scan); err != nil {
 		return err
 	}
 	_, err := b.catchUp(ctx)

@@ -227,13 +227,13 @@ func TestInvalidWritesChangeNothing(t *testing.T) {
 		table.MultiIndex(users, "tag", tags)
 		on, long := users.On(store), strings.Repeat("x", 4090)
 		for want, err := range map[string]error{
-			"at most 4096 bytes":  on.Put(ctx, long, user{}),
-			"expected an entry":   on.Put(ctx, "a", user{Tags: []string{long}}),
-			"at most 1024 values": on.Put(ctx, "a", user{Tags: make([]string, 1025)}),
-			"ttl: expected 1s":    on.PutWith(ctx, "a", user{}, table.PutOptions{TTL: -1}),
-			"at most one of":      on.PutWith(ctx, "a", user{}, table.PutOptions{TTL: time.Hour, KeepTTL: true}),
-			"years 0 to 9999":     table.New[time.Time, int]("users").On(store).Put(ctx, time.Unix(1e12, 0), 1),
-			"chan int":            table.New[int, chan int]("users").On(store).Put(ctx, 1, make(chan int)),
+			"at most 4096 bytes": on.Put(ctx, long, user{}),
+			"expected an entry":  on.Put(ctx, "a", user{Tags: []string{long}}),
+			"found 20000 values": on.Put(ctx, "a", userWithTags(20000, 1)),
+			"ttl: expected 1s":   on.PutWith(ctx, "a", user{}, table.PutOptions{TTL: -1}),
+			"at most one of":     on.PutWith(ctx, "a", user{}, table.PutOptions{TTL: time.Hour, KeepTTL: true}),
+			"years 0 to 9999":    table.New[time.Time, int]("users").On(store).Put(ctx, time.Unix(1e12, 0), 1),
+			"chan int":           table.New[int, chan int]("users").On(store).Put(ctx, 1, make(chan int)),
 		} {
 			require.ErrorAs(t, err, new(*kv.InvalidError))
 			require.ErrorContains(t, err, want)

@@ -32,7 +32,7 @@ func (t *core) openIndex(from source, x *index) (indexRecord, error) {
 	case r.Built():
 		return r, t.checkSample(from.untracked(), x, t.indexKeys(x.name, r))
 	case r.State == tablecatalog.Building:
-		return r, t.indexError(x.name, ErrNotBuilt, "its build has not completed; call Prepare, which resumes it")
+		return r, t.unfinishedError(from, x, r)
 	case !recorded:
 		// The first write of a new table records its indexes. Until then, generation 0 has no entries.
 		if empty, err := isEmpty(from, t.rows); empty || err != nil {
@@ -98,6 +98,10 @@ func (t *core) computePending(from source, x *index, r indexRecord, v *view) err
 			continue
 		}
 		values, err := t.valuesOfRow(x, row)
+		if len(values) > maxPendingEntries { // One row must not fail the queries for all others.
+			err = t.checkSize(x.name, keys, rowKey, values)
+			values = nil
+		}
 		if err != nil {
 			key, _ := t.decodeKey(row.Key) // The error has no key if that can't be decoded either.
 			v.unreadable = append(v.unreadable, decoded{key: key, err: err})

@@ -4,10 +4,12 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"reflect"
 	"slices"
 	"strconv"
 	"strings"
 
+	"github.com/ledgerkv/ledgerkv/internal/table/rowcodec"
 	"github.com/ledgerkv/ledgerkv/internal/table/tablecatalog"
 	"github.com/ledgerkv/ledgerkv/internal/table/tablekey"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -46,8 +48,10 @@ type Index struct {
 	Name    string
 	Version int
 	// State is "ready", "lagging" (complete but for its pending rows), "building", "invalid" (after a
-	// restore or an undo) or "unbuilt".
+	// restore or an undo), "failed" or "unbuilt".
 	State string
+	// Failure is the reason for the state "failed".
+	Failure string
 	tablecatalog.Definition
 
 	keys tablecatalog.Layout
@@ -109,7 +113,33 @@ func (r *Reader) Open(ctx context.Context, name string, declared Declared) (*Tab
 			return nil, notFound("there is no table " + name)
 		}
 	}
+	if err := t.readFailures(ctx); err != nil {
+		return nil, err
+	}
 	return t, t.declare(declared)
+}
+
+// readFailures finds the builds that have stopped at a row.
+func (t *Table) readFailures(ctx context.Context) error {
+	for i, x := range t.Indexes {
+		if x.State != "building" {
+			continue
+		}
+		item, err := t.r.get(ctx, x.keys.Progress())
+		if err != nil && !t.r.denied(err) {
+			return err
+		}
+		var progress struct {
+			Failure string `msgpack:"failure"`
+		}
+		// A progress that is missing or damaged has no failure.
+		_, _ = rowcodec.Msgpack(reflect.TypeOf(progress)).Unmarshal(item.Value, &progress)
+		if progress.Failure != "" {
+			t.Indexes[i].State = "failed"
+			t.Indexes[i].Failure = progress.Failure
+		}
+	}
+	return nil
 }
 
 // Revision returns the revision that is read.
@@ -136,6 +166,9 @@ func (t *Table) readCatalog(data []byte) {
 			x.State = "invalid"
 		case record.State == tablecatalog.Building && record.Lagging:
 			x.State = "lagging"
+		case record.Abandoned():
+			x.State = "failed"
+			x.Failure = "the new indexes did not fit into the store's memory or quota, and were removed"
 		}
 		t.Indexes = append(t.Indexes, x)
 	}
@@ -223,6 +256,8 @@ func (t *Table) index(id string) (Index, error) {
 		case x.Name != name, version != 0 && x.Version != version:
 		case x.Usable():
 			return x, nil
+		case unusable == nil && x.Failure != "":
+			unusable = fmt.Errorf("table %s: index %s has failed, so %w: %q", t.Name, id, ErrNotBuilt, x.Failure)
 		case unusable == nil:
 			unusable = fmt.Errorf("table %s: index %s is %s, so %w; "+
 				"a program that declares it has to call table.Prepare",

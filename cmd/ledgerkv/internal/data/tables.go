@@ -119,6 +119,7 @@ type indexJSON struct {
 	Unique  bool             `json:"unique"`
 	State   string           `json:"state"`
 	Pending *tableview.Count `json:"pending"`
+	Failure string           `json:"failure,omitempty"`
 }
 
 func (x indexJSON) String() string {
@@ -180,7 +181,8 @@ func describeTable(ctx context.Context, r *tableview.Reader, name string) (table
 		if err != nil {
 			return tableJSON{}, err
 		}
-		described.Indexes = append(described.Indexes, indexJSON{x.Name, x.Version, x.Type, x.Unique, x.State, pending})
+		described.Indexes = append(described.Indexes,
+			indexJSON{x.Name, x.Version, x.Type, x.Unique, x.State, pending, x.Failure})
 	}
 	described.Rows, err = t.CountRows(ctx)
 	return described, err
@@ -193,6 +195,9 @@ func printTables(out, notes io.Writer, tables []tableJSON) error {
 		var indexes []string
 		for _, x := range t.Indexes {
 			indexes = append(indexes, x.String())
+			if x.Failure != "" {
+				warnOfTable(notes, t.Name, "the build of index "+x.Name+" has failed: "+x.Failure)
+			}
 		}
 		fmt.Fprintf(w, "%s\t%v\t%s\t%s\t%s\n", t.Name, t.Rows, output.OrDash(t.KeyType), output.OrDash(t.Codec),
 			output.OrDash(strings.Join(indexes, " ")))

@@ -1,0 +1,73 @@
+package table_test
+
+import (
+	"context"
+	"fmt"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/ledgerkv/ledgerkv/internal/table/tableview"
+	"github.com/ledgerkv/ledgerkv/kv"
+	"github.com/ledgerkv/ledgerkv/kv/table"
+)
+
+func userWithTags(count, length int) (u user) {
+	for i := range count {
+		u.Tags = append(u.Tags, fmt.Sprintf("%0*d", length, i))
+	}
+	return u
+}
+
+func TestAFailedBuildShowsItsReasonUntilItResumes(t *testing.T) {
+	for name, bad := range map[string]user{
+		"duplicate":   {Tags: []string{"taken"}},
+		"long value":  userWithTags(1, 5000),
+		"many values": userWithTags(20000, 1),
+		"many bytes":  userWithTags(60, 3000),
+	} {
+		t.Run(name, func(t *testing.T) {
+			onStore(t, func(t *testing.T, ctx context.Context, store *kv.Store) {
+				shown := func() tableview.Index {
+					view, err := tableview.NewReader(store, tableview.Options{}).Open(ctx, "users", tableview.Declared{})
+					require.NoError(t, err)
+					return view.Indexes[0]
+				}
+				users := newUsers()
+				require.NoError(t, users.On(store).Put(ctx, "ann", user{Tags: []string{"taken"}}))
+				require.NoError(t, users.On(store).Put(ctx, "bob", bad))
+				require.NoError(t, users.On(store).Put(ctx, "eve", userWithTags(1603, 6)))
+				byTag := table.UniqueMultiIndex(users, "tag", tags)
+
+				err := byTag.BuildWith(ctx, store, table.BuildOptions{BatchRows: 2})
+				require.ErrorContains(t, err, "bob")
+				require.NotContains(t, err.Error(), "nothing was")
+				require.Equal(t, "failed", shown().State)
+				require.Contains(t, shown().Failure, "bob")
+				_, err = byTag.Query().First(ctx, store)
+				require.ErrorIs(t, err, table.ErrNotBuilt)
+				require.ErrorContains(t, err, "bob")
+
+				require.NoError(t, users.On(store).Delete(ctx, "bob"))
+				require.NoError(t, table.Prepare(ctx, store, users))
+				require.Equal(t, "ready", shown().State)
+				require.NoError(t, byTag.Verify(ctx, store))
+			})
+		})
+	}
+}
+
+func TestPendingRowsThatExceedATransactionBlockNoOthers(t *testing.T) {
+	onStore(t, func(t *testing.T, ctx context.Context, store *kv.Store) {
+		users := newUsers()
+		byTag := table.MultiIndex(users, "tag", tags)
+		require.NoError(t, table.Prepare(ctx, store, users))
+		older := newUsers().On(store)
+		require.NoError(t, older.Put(ctx, "ann", userWithTags(16384, 1)))
+		require.NoError(t, older.Put(ctx, "bob", userWithTags(16384, 1)))
+		require.NoError(t, older.Put(ctx, "eve", userWithTags(1, 1)))
+		require.NoError(t, table.Prepare(ctx, store, users))
+		require.Len(t, dump(t, store, "users/index/tag/1/new/"), 2)
+		require.Equal(t, []string{"ann", "bob", "eve"}, keysOf(t, byTag.Where("0").Rows(ctx, store)))
+	})
+}
