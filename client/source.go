@@ -197,6 +197,7 @@ func (s *Source) choose(groups map[string]uint64) (complete bool) {
 			ID: raft.GroupID(g.ID), Name: name, Kind: archive.GroupKind(g.Kind), SegmentSize: g.SegmentSize,
 		}}
 		state.Placement = (*archive.Placement)(g.Placement)
+		state.Ages = string(g.Ages)
 		switch {
 		case g.Problem != "":
 			state.Err = fmt.Errorf("%w: %s: %s", ErrUnavailable, p.endpoint.address, g.Problem)

@@ -16,6 +16,7 @@ import (
 type Export struct {
 	g    *Group
 	hold *LogHold
+	ages string
 }
 
 // Export returns an [Export], which reads this replica's snapshots and log records for a backup.
@@ -32,6 +33,7 @@ func (g *Group) Export(ctx context.Context) (*Export, error) {
 		trimming := false
 		err := g.ask(ctx, func(d *driver) error {
 			trimming = d.retention.running
+			e.ages = string(d.retention.ages.export())
 			e.hold.after.Store(uint64(d.ledger.BaseID().Index))
 			return nil
 		})
@@ -44,6 +46,10 @@ func (g *Group) Export(ctx context.Context) (*Export, error) {
 		}
 	}
 }
+
+// Ages returns how old a log's entries were when the export began, in an opaque form for ReplicaData.Ages. The
+// result is empty if the group has never had GroupOptions.KeepFor.
+func (e *Export) Ages() string { return e.ages }
 
 // Records returns consecutive records of the log, starting at index after.Index+1 and ending at or
 // before last.Index. Decode them with [ledger.VerifyCopy]. The records total at most maxBytes,

@@ -116,6 +116,7 @@ func (g *Group) MaintainAlso(m Maintainer) Maintainer { return g.current().r.set
 
 func (r *replica) setMaintainer(i int, m Maintainer) Maintainer {
 	if r.maintainers[i].CompareAndSwap(nil, &m) {
+		r.runOnOwner(func(d *driver) { d.retention.ages.adopt() })
 		r.runMaintainerSoon(i)
 	}
 	return *r.maintainers[i].Load()

@@ -111,6 +111,7 @@ func (n *Node) openReplica(opts GroupOptions) (*replica, error) {
 	}
 	r.connectParts(dir)
 	ages := &ageTracker{r: r, ledger: r.ledger, opts: &r.opts, clock: n.opts.Clock, file: &r.provision.ages}
+	ages.sentIn = map[raft.NodeID]raft.Term{}
 	ages.load()
 	if err := r.machines.load(dir); err != nil {
 		return nil, errors.Join(err, r.ledger.Close())
@@ -206,6 +207,7 @@ func (r *replica) close() error {
 	var errs []error
 	if !r.failed() {
 		errs = append(errs, r.driver.writer.updateDurableMark())
+		r.driver.retention.ages.adopt()
 		r.driver.retention.ages.queue(r.node.opts.Clock.Monotonic())
 		r.provision.ages.write()
 		if r.driver.formatWait.upgradedFor > 0 {

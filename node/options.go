@@ -318,7 +318,7 @@ type GroupOptions struct {
 	// and KeepFor are 0, the log is not trimmed by size or age.
 	KeepBytes uint64
 	// KeepFor is how long a log-only group keeps entries, even beyond KeepBytes. Time during which
-	// the node is down does not count. With 0, an entry's age does not matter.
+	// the cluster is down does not count. With 0, an entry's age does not matter.
 	//
 	// With both limits, a log keeps the larger amount, whereas a stream keeps the smaller. Without KeepBytes and
 	// TrimHours, entries are trimmed soon after they expire, as by [Group.Trim]. Otherwise only whole segments go.

@@ -29,6 +29,7 @@ type link struct {
 	// cluster has the frames of the catalog loop, and clusterDue is set if there are any.
 	cluster    mailbox[transport.Frame]
 	clusterDue atomic.Bool
+	ages       mailbox[outboundAges]
 	// sentRecently: something was sent since the last heartbeat was due, which serves as one. Loop to
 	// ticker.
 	sentRecently atomic.Bool
@@ -144,6 +145,7 @@ func (l *link) turn() (more bool) {
 	l.sendMark()
 	l.sendReach()
 	l.sendClusterMessages()
+	l.sendAges()
 	sentClock := l.sendClock()
 	l.sendHeartbeat(sentClock || len(batch) > 0)
 	for len(batch) > 0 {

@@ -62,6 +62,8 @@ func (v receiver) Receive(from raft.NodeID, c transport.Class, kind uint8, head,
 		err = v.call(from, head, body)
 	case kindCluster:
 		err = n.catalog.receive(from, head)
+	case kindAges:
+		err = v.ages(from, head, body)
 	case transport.KindImage:
 		n.snapshots.receive(from, head, body)
 	}

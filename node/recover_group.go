@@ -180,7 +180,7 @@ func (c *catalogLoop) stage(
 	}
 	defer export.Close()
 	group.ID = command.ID
-	data := &rebuild.Replica{Group: group, Base: r.ledger.Base()}
+	data := &rebuild.Replica{Group: group, Base: r.ledger.Base(), Files: ageFiles(n.directory, group.ID, export.Ages())}
 	data.Records = &exportedRecords{
 		export: export, segmentSize: group.SegmentSize, tip: rebuild.TipOf(data.Base), last: tip.ID,
 	}

@@ -126,6 +126,8 @@ type inbound struct {
 	frame *receivedFrame
 	// disconnected marks the end of a connection with message.From. There is no message then.
 	disconnected bool
+	// ages, if set, are those that a leader has shared. There is no message then.
+	ages *[]byte
 }
 
 // inbox carries peers' messages to the owner, and is bounded in bytes. Beyond the limit they are

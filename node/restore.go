@@ -34,11 +34,14 @@ type ReplicaData struct {
 	// Snapshot. Stores and your own state machines need a snapshot, unless the log begins at entry 1.
 	Snapshot   statemachine.ChunkSource
 	SnapshotAt EntryID
+	// Ages is the result of [Export.Ages]. Without it, GroupOptions.KeepFor counts from the restore.
+	Ages string
 }
 
-func (r *ReplicaData) content() *rebuild.Replica {
+func (r *ReplicaData) content(directory UUID) *rebuild.Replica {
 	return &rebuild.Replica{
 		Group: datadir.Group(r.Group), Base: r.Base, Records: r.Records, Snapshot: r.Snapshot, SnapshotAt: r.SnapshotAt,
+		Files: ageFiles(directory, r.Group.ID, r.Ages),
 	}
 }
 
@@ -149,11 +152,11 @@ func Restore(ctx context.Context, opts RestoreOptions) (timeline Term, err error
 	}
 	o := Options{Dir: opts.Dir, ID: opts.ID, Cluster: opts.Cluster, FS: opts.FS, Clock: opts.Clock}
 	o.setDefaults()
+	id := &datadir.Identity{Cluster: ClusterID(o.Cluster), Node: o.ID, Directory: randomUUID()}
 	backup := restore.Backup{Parent: opts.parent(), Rehearsal: opts.Rehearsal}
 	for i := range opts.Replicas {
-		backup.Replicas = append(backup.Replicas, opts.Replicas[i].content())
+		backup.Replicas = append(backup.Replicas, opts.Replicas[i].content(id.Directory))
 	}
-	id := &datadir.Identity{Cluster: ClusterID(o.Cluster), Node: o.ID, Directory: randomUUID()}
 	dir := &rebuild.Dir{FS: o.FS, Path: o.Dir, ID: id}
 	return restore.Run(ctx, dir, backup, newTimeline(o.Clock, opts.TrustClock, opts.Begin))
 }

@@ -14,9 +14,10 @@ import (
 
 // load writes the group's log and snapshot, and returns the end of the log.
 func (g *loadedGroup) load(ctx context.Context, d *rebuild.Dir) (ledger.Tip, error) {
+	content := g.content(d.ID.Directory)
 	r := g.replica
 	if r == nil {
-		return d.Build(ctx, datadir.Replica(d.Path, g.Group.ID), g.content(), rebuild.FirstEngineEpoch)
+		return d.Build(ctx, datadir.Replica(d.Path, g.Group.ID), content, rebuild.FirstEngineEpoch)
 	}
 	b := rebuild.Log{Ledger: r.ledger, HasProvisioner: true}
 	r.life.loading.Store(true)
@@ -28,10 +29,10 @@ func (g *loadedGroup) load(ctx context.Context, d *rebuild.Dir) (ledger.Tip, err
 		err = b.StartAt(g.Base, b.EngineEpoch())
 	}
 	if err == nil {
-		err = b.CopyRecords(ctx, g.content())
+		err = b.CopyRecords(ctx, content)
 	}
 	if err == nil && g.Snapshot != nil {
-		err = rebuild.StoreSnapshot(ctx, r.snapshots.store, r.ledger, g.content())
+		err = rebuild.StoreSnapshot(ctx, r.snapshots.store, r.ledger, content)
 	}
 	return b.Tip(), err
 }
@@ -103,6 +104,8 @@ func (g *loadedGroup) resume(ctx context.Context) (err error) {
 		d.format.logged = r.ledger.Format()
 		r.life.loading.Store(false)
 		r.adoptLog(&at)
+		d.retention.ages.load()
+		d.retention.ages.inherit([]byte(g.Ages))
 	}
 	r.snapshots.installed.Store(next)
 	r.node.applier.work.add(r)

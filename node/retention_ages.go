@@ -9,9 +9,9 @@ import (
 )
 
 // ages holds lower bounds for the ages of a log's entries, measured by the monotonic clock since
-// this replica received them. The time of day and the entries' timestamps are never used: a clock
+// a replica received them. The time of day and the entries' timestamps are never used: a clock
 // that was set forward is indistinguishable from time that has passed. The ages file
-// (retention_file.go) preserves the bounds across a restart. Owner.
+// (retention_file.go) preserves the bounds across a restart, and retention_share.go passes them on. Owner.
 type ages struct {
 	// samples say where the log ended at certain times, oldest first. Dropping any of them is safe: it
 	// only makes entries look younger.
@@ -37,19 +37,22 @@ const (
 	maxAgeSamples = 256
 )
 
-// note records the log's present end, and drops samples that are no longer needed.
+// note records the log's present end.
 func (a *ages) note(now raft.Monotonic, tip ledger.Tip, keep time.Duration) {
-	n := len(a.samples)
-	switch {
-	case n > 0 && a.samples[n-1].last == tip.ID:
-		return
-	case n > 1 && now.Sub(a.samples[n-2].at) < keep/ageSteps:
+	if n := len(a.samples); n == 0 || a.samples[n-1].last != tip.ID {
+		a.add(ageSample{now, tip.ID, tip.End, min(a.lastData, tip.ID.Index)}, keep)
+	}
+}
+
+// add appends the newest sample, and drops those that are no longer needed.
+func (a *ages) add(s ageSample, keep time.Duration) {
+	if n := len(a.samples); n > 1 && s.at.Sub(a.samples[n-2].at) < keep/ageSteps {
 		a.samples = a.samples[:n-1]
 	}
-	for len(a.samples) >= maxAgeSamples || len(a.samples) > 1 && now.Sub(a.samples[1].at) >= keep {
+	for len(a.samples) >= maxAgeSamples || (len(a.samples) > 1 && s.at.Sub(a.samples[1].at) >= keep) {
 		a.samples = a.samples[1:]
 	}
-	a.samples = append(a.samples, ageSample{now, tip.ID, tip.End, min(a.lastData, tip.ID.Index)})
+	a.samples = append(a.samples, s)
 }
 
 // truncate lowers the samples to the log's new end. Entries appended after it are new.

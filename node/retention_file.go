@@ -24,6 +24,8 @@ const (
 	agesMagic    = "LKVAGE\x00\x01"
 	// The sizes in bytes of the magic with the directory's UUID and the group, and of a sample.
 	agesHeaderSize, ageSampleSize = 32, 32
+	// maxAge bounds a decoded age in nanoseconds, and leaves headroom for it to grow.
+	maxAge = math.MaxInt64 / 2
 
 	// The file is written agesSavesPerPeriod times within KeepFor, and at least every
 	// maxAgesSaveInterval. A crash loses the time since then.
@@ -46,6 +48,7 @@ type agesFile struct {
 // ageTracker keeps the ages of a log's entries up to date, and schedules saving them. Owner.
 type ageTracker struct {
 	ages
+	ageSharing
 	r      *replica
 	ledger *ledger.Ledger
 	opts   *GroupOptions
@@ -56,6 +59,7 @@ type ageTracker struct {
 // update records the end of the log and the time if entries are removed by age, and has the
 // provisioner save the ages when that is due.
 func (t *ageTracker) update() {
+	t.adopt()
 	if t.opts.KeepFor == 0 || t.r.failed() {
 		return
 	}
@@ -79,13 +83,23 @@ func (t *ageTracker) queue(now raft.Monotonic) bool {
 	if !removable || t.savedAt.Sub(newest.at) >= t.opts.KeepFor {
 		return false
 	}
-	// Only a durable entry's index and term are certain to name the same entry after a crash.
-	synced := raft.Index(t.r.progress.synced.Load())
-	durable := slices.DeleteFunc(slices.Clone(t.samples), func(s ageSample) bool { return s.last.Index > synced })
-	data := appendAges(t.header(), durable, now)
+	data := appendAges(t.header(), t.durable(), now)
 	t.file.pending.Store(&data)
 	t.savedAt = now
 	return true
+}
+
+// durable returns a copy of the samples of durable entries. Only their index and term are certain to name the same
+// entry after a crash.
+func (t *ageTracker) durable() []ageSample {
+	synced := raft.Index(t.r.progress.synced.Load())
+	return slices.DeleteFunc(slices.Clone(t.samples), func(s ageSample) bool { return s.last.Index > synced })
+}
+
+// holds reports whether a sample is true of this log. Two logs with the same entry are the same up to it.
+func (t *ageTracker) holds(s ageSample) bool {
+	term, err := t.ledger.TermAt(s.last.Index)
+	return err == nil && term == s.last.Term
 }
 
 // write writes the file if the owner has prepared one. Provisioner, Close.
@@ -118,11 +132,7 @@ func (t *ageTracker) load() {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		t.r.log.Warn("could not read the ages of the log's entries; they count as new", "file", t.file.path, "err", err)
 	}
-	// Two logs with the same entry are the same up to it, so a sample holds if its entry is there.
-	samples = slices.DeleteFunc(samples, func(s ageSample) bool {
-		term, err := t.ledger.TermAt(s.last.Index)
-		return err != nil || term != s.last.Term
-	})
+	samples = slices.DeleteFunc(samples, func(s ageSample) bool { return !t.holds(s) })
 	t.ages = ages{samples: samples, savedAt: now}
 	t.note(now, t.ledger.Tip(), t.opts.KeepFor)
 	t.findData()
@@ -164,8 +174,10 @@ func (t *ageTracker) lastDataAfter(after, last raft.Index) raft.Index {
 	return 0
 }
 
-func (t *ageTracker) header() []byte {
-	return binary.LittleEndian.AppendUint64(append([]byte(agesMagic), t.r.node.directory[:]...), uint64(t.opts.ID))
+func (t *ageTracker) header() []byte { return agesHeader(t.r.node.directory, t.opts.ID) }
+
+func agesHeader(directory UUID, group GroupID) []byte {
+	return binary.LittleEndian.AppendUint64(append([]byte(agesMagic), directory[:]...), uint64(group))
 }
 
 // appendAges appends the samples, with their ages at now, and the checksum to a header.
@@ -191,7 +203,7 @@ func decodeAges(data, header []byte, now raft.Monotonic) ([]ageSample, error) {
 	}
 	var samples []ageSample
 	for b := range slices.Chunk(data[agesHeaderSize:end], ageSampleSize) {
-		age := min(le.Uint64(b), math.MaxInt64/2) // leaves headroom for the age to grow
+		age := min(le.Uint64(b), maxAge)
 		samples = append(samples, ageSample{
 			at:   now.Add(-time.Duration(age)),
 			last: raft.EntryID{Index: raft.Index(le.Uint64(b[8:])), Term: raft.Term(le.Uint64(b[16:]))},

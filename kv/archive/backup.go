@@ -301,6 +301,7 @@ func (r *run) copyGroups(ctx context.Context, s *series, c Cluster) (results []G
 			if g := s.group(state.ID); g != nil {
 				g.Writer = cmp.Or(c.Writer, g.Writer)
 				g.Placement = cmp.Or(state.Placement, g.Placement)
+				g.Ages = []byte(state.Ages)
 			}
 			results = append(results, result)
 			continue

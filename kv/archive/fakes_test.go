@@ -180,7 +180,7 @@ func (f *fixture) Describe(context.Context) (Cluster, error) {
 	c := f.cluster
 	for _, g := range f.groups {
 		end := len(g.records)
-		c.Groups = append(c.Groups, GroupState{g.Group, raft.Index(end), int64(end), g.err, g.placement})
+		c.Groups = append(c.Groups, GroupState{g.Group, raft.Index(end), int64(end), g.err, g.placement, ""})
 	}
 	return c, nil
 }

@@ -59,6 +59,8 @@ type groupHistory struct {
 	Omitted bool `json:"omitted,omitempty"`
 	// Key names the encryption key with which the last chain was started; see Options.key.
 	Key string `json:"key,omitempty"`
+	// Ages is the GroupState.Ages of the last backup.
+	Ages []byte `json:"ages,omitempty"`
 	// Chains has at least one element, oldest first.
 	Chains []*chain `json:"chains"`
 }

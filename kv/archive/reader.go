@@ -32,6 +32,8 @@ type Reader struct {
 	// entry.
 	Last         ledger.Tip
 	LastRevision int64
+	// Ages is the GroupState.Ages of the group's last backup. It does not depend on the [Target] either.
+	Ages string
 	// Placement is nil unless the group was created at run time.
 	Placement *Placement
 	// Stale means that the group's backups end before the target's time or, for the latest state, well before
@@ -81,7 +83,7 @@ func (a *Archive) newReader(ctx context.Context, l location) (*Reader, error) {
 	at := slices.IndexFunc(l.chain.Checkpoints, func(c checkpoint) bool { return c.File.Name == l.point.File.Name })
 	r := &Reader{
 		Group: l.group.Group, Placement: l.group.Placement, Omitted: l.group.Omitted,
-		Last: newest.End.ledger(), LastRevision: newest.Revision,
+		Last: newest.End.ledger(), LastRevision: newest.Revision, Ages: string(l.group.Ages),
 		archive: a, log: l.chain.Log, end: l.chain.End.Position, older: l.chain.Checkpoints[:at],
 	}
 	return r, r.startAt(ctx, l.point)

@@ -90,7 +90,7 @@ func (e *exporter) sendGroups(ctx context.Context) error {
 		g := rpc.ExportedGroup{
 			ID: uint64(s.ID), Name: s.Name, Kind: string(s.Kind), SegmentSize: s.SegmentSize,
 			Commit: uint64(s.Commit), Revision: s.Revision, Unconfirmed: s.Unconfirmed,
-			LastTerm: uint64(s.LastTerm), Placement: (*rpc.ExportedPlacement)(s.Placement),
+			LastTerm: uint64(s.LastTerm), Placement: (*rpc.ExportedPlacement)(s.Placement), Ages: []byte(s.Ages),
 		}
 		if s.Err != nil {
 			g.Problem = s.Err.Error()

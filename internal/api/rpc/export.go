@@ -64,6 +64,7 @@ type ExportedGroup struct {
 	Unconfirmed                   bool
 	Problem                       string
 	Placement                     *ExportedPlacement
+	Ages                          []byte
 }
 
 // ExportedSnapshot is an archive.Snapshot.
@@ -124,6 +125,7 @@ func (g *ExportedGroup) fields(c *codec) {
 	c.bool(&g.Unconfirmed)
 	c.string(&g.Problem)
 	optional(c, &g.Placement)
+	c.bytes(&g.Ages)
 }
 
 func (s *ExportedSnapshot) fields(c *codec) {

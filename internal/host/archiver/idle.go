@@ -169,6 +169,7 @@ func (a *Archiver) isIdle(ctx context.Context, source *runSource) bool {
 		return false
 	}
 	for i, g := range c.Groups {
+		c.Groups[i].Ages = a.idle.cluster.Groups[i].Ages // They grow all the time.
 		// Describe has waited for the replica to apply all acknowledged writes, so this check misses none.
 		if h := a.holds[g.ID]; h != nil && h.onlyRenewed() {
 			c.Groups[i].Commit = a.idle.cluster.Groups[i].Commit

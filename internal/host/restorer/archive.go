@@ -221,6 +221,10 @@ func (p *restorePlan) write(ctx context.Context, load func(node.RestoreOptions) 
 			Group: node.HeldGroup{ID: g.ID, Name: g.Name, Machine: g.Kind != archive.Log, SegmentSize: g.SegmentSize},
 			Base:  g.LogBase, Records: &recordChunks{next: next}, SnapshotAt: g.Base.ID,
 		}
+		// At an earlier point, the latest ages would at once expire what the restore is meant to bring back.
+		if slices.ContainsFunc(as.Groups, func(r Group) bool { return r.ID == g.ID && r.Index == g.Last.ID.Index }) {
+			replica.Ages = g.Ages
+		}
 		if p := g.Placement; p != nil {
 			replica.Placement = &node.Placement{Replicas: p.Replicas, Settings: string(p.Settings)}
 		}

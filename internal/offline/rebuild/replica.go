@@ -28,6 +28,8 @@ type Replica struct {
 	Records    statemachine.ChunkSource
 	Snapshot   statemachine.ChunkSource
 	SnapshotAt raft.EntryID
+	// Files are further files of the replica's directory, by name.
+	Files map[string][]byte
 }
 
 // Dir is the locked directory of a stopped node.
@@ -73,6 +75,11 @@ func (d *Dir) Build(ctx context.Context, dir string, data *Replica, engine uint6
 	}
 	if err == nil && data.Snapshot != nil {
 		err = d.writeSnapshot(ctx, dir, l, data)
+	}
+	for name, content := range data.Files {
+		if err == nil {
+			err = fs.WriteFileAtomic(d.FS, dir, path.Join(dir, name), content)
+		}
 	}
 	return l.Tip(), errors.Join(err, l.Close())
 }
