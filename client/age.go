@@ -13,8 +13,8 @@ import (
 // RevisionAgo returns a revision that the store had already reached the given time ago. Pass it to [Client.Compact]
 // to discard only history that is older than age. The result is 0 if no revision is that old.
 //
-// age must be at least a second. Ages count only the time for which a replica has run, so RevisionAgo fails
-// unless a reachable one has run for that long. It needs the admin right.
+// age must be at least a second. Ages count only the time for which the cluster has run, and RevisionAgo fails
+// unless a reachable replica knows them that far back. It needs the admin right.
 func (c *Client) RevisionAgo(ctx context.Context, age time.Duration) (Revision, error) {
 	if age < time.Second {
 		return 0, &InvalidError{Field: "age", Problem: fmt.Sprintf("expected 1s or more, found %v", age)}

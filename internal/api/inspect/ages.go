@@ -3,6 +3,7 @@ package inspect
 import (
 	"encoding/binary"
 	"slices"
+	"sort"
 	"sync"
 	"time"
 
@@ -15,6 +16,8 @@ const (
 	// ageResolution thins out old samples: their distance grows to 1/ageResolution of their age. That
 	// leaves fewer than 2,500 after ten years.
 	ageResolution = 64
+	// summaryResolution replaces it in a Summary, which a leader sends to its followers.
+	summaryResolution = 16
 	// thinEvery is the number of new samples after which the old ones are thinned out.
 	thinEvery = 256
 )
@@ -44,15 +47,28 @@ func (a *Ages) Note(revision uint64) {
 	if a.added++; a.added%thinEvery != 0 {
 		return
 	}
-	kept := a.samples[:1]
-	for i := 1; i < len(a.samples); i++ {
+	a.samples = thin(a.samples, ageResolution)
+}
+
+// thin returns the samples that are needed for distances of 1/resolution of their age.
+func thin(samples []ageSample, resolution time.Duration) (kept []ageSample) {
+	now := time.Now()
+	for i, s := range samples {
 		// A sample can go if its neighbors are close enough to each other.
-		if i+1 == len(a.samples) ||
-			a.samples[i+1].at.Sub(kept[len(kept)-1].at) > now.Sub(a.samples[i+1].at)/ageResolution {
-			kept = append(kept, a.samples[i])
+		if i == 0 || i+1 == len(samples) ||
+			samples[i+1].at.Sub(kept[len(kept)-1].at) > now.Sub(samples[i+1].at)/resolution {
+			kept = append(kept, s)
 		}
 	}
-	a.samples = kept
+	return kept
+}
+
+// Summary returns a coarser copy of the ages of the revisions after the given one.
+func (a *Ages) Summary(after uint64) *Ages {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	first := sort.Search(len(a.samples), func(i int) bool { return a.samples[i].revision > after })
+	return &Ages{samples: thin(a.samples[first:], summaryResolution)}
 }
 
 // At returns the newest revision that the replica is known to have reached age ago. It may have been
@@ -85,16 +101,23 @@ func (a *Ages) Append(dst []byte) []byte {
 	return dst
 }
 
-// Load replaces the samples with the output of Append. The time in between does not count: only a wall
-// clock could tell it, and history would be lost if that were wrong.
+// Load adds the output of Append, and gives each revision the higher of its two ages. The time since Append does not
+// count: only a wall clock could tell it, and history would be lost if that were wrong.
 func (a *Ages) Load(b []byte) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	now := time.Now()
-	a.samples = nil
-	a.added = thinEvery - 1 // Short runs thin out the samples, too.
+	all := a.samples
 	for ; len(b) >= 16; b = b[16:] {
 		age := time.Duration(binary.LittleEndian.Uint64(b))
-		a.samples = append(a.samples, ageSample{now.Add(-age), binary.LittleEndian.Uint64(b[8:])})
+		all = append(all, ageSample{now.Add(-age), binary.LittleEndian.Uint64(b[8:])})
 	}
+	slices.SortStableFunc(all, func(x, y ageSample) int { return x.at.Compare(y.at) })
+	var rising []ageSample
+	for _, s := range all {
+		if len(rising) == 0 || s.revision > rising[len(rising)-1].revision {
+			rising = append(rising, s)
+		}
+	}
+	a.samples = thin(rising, ageResolution)
 }

@@ -29,7 +29,6 @@ type File struct {
 	maintainer *Maintainer
 	fs         fs.FS
 	dir        string
-	ages       inspect.Ages
 
 	writer      fs.Rewriter
 	opened, due time.Time
@@ -42,57 +41,77 @@ type File struct {
 func (k *Maintainer) OpenFile(fsys fs.FS, nodeDir string) *File {
 	f := &File{maintainer: k, fs: cmp.Or(fsys, fs.OS), opened: time.Now(), due: time.Now().Add(minHistorySave)}
 	f.dir = datadir.Replica(nodeDir, k.group.ID())
-	f.load()
+	if b, err := fs.ReadFile(f.fs, path.Join(f.dir, fileName)); err == nil {
+		f.deleted = k.load(b)
+	}
 	f.update()
 	return f
 }
 
 // Ages returns the ages of the store's revisions, which [Maintainer.Record] keeps up to date.
-func (f *File) Ages() *inspect.Ages { return &f.ages }
+func (f *File) Ages() *inspect.Ages { return &f.maintainer.ages }
 
-// load passes the file's content to the maintainer.
-func (f *File) load() {
-	b, err := fs.ReadFile(f.fs, path.Join(f.dir, fileName))
+// Ages returns a short history file for another replica, or nil. The node calls it.
+func (k *Maintainer) Ages() []byte {
+	ages := k.ages.Summary(uint64(kvmachine.Of(k.group).Compacted())).Append(nil)
+	if ages == nil {
+		return nil
+	}
+	return k.encode(ages)
+}
+
+// InheritAges adds the result of another replica's Ages. The node calls it.
+func (k *Maintainer) InheritAges(encoded []byte) { k.load(encoded) }
+
+// load adds the content of a history file, and returns its last large delete.
+func (k *Maintainer) load(b []byte) (deleted model.Revision) {
 	const header = len(historyMagic) + 9
 	end := len(b) - 8
-	if err != nil || end < header || !bytes.HasPrefix(b, []byte(historyMagic)) ||
+	if end < header || !bytes.HasPrefix(b, []byte(historyMagic)) ||
 		binary.LittleEndian.Uint64(b[end:]) != fs.Checksum(0, b[:end]) {
-		return
+		return 0
 	}
-	f.deleted = model.Revision(binary.LittleEndian.Uint64(b[len(historyMagic):]))
-	f.ages.Load(b[header:end])
-	k := f.maintainer
+	deleted = model.Revision(binary.LittleEndian.Uint64(b[len(historyMagic):]))
+	k.ages.Load(b[header:end])
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.inherited.Load(b[header:end])
 	k.expectsOverride = k.expectsOverride || b[header-1] != 0
-	k.deletes.revision = max(k.deletes.revision, f.deleted)
+	k.deletes.revision = max(k.deletes.revision, deleted)
+	return deleted
+}
+
+// encode returns a history file with the output of inspect.Ages.Append.
+func (k *Maintainer) encode(ages []byte) []byte {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	var overridden byte
+	if k.expectsOverride {
+		overridden = 1
+	}
+	b := binary.LittleEndian.AppendUint64([]byte(historyMagic), uint64(k.deletes.revision))
+	b = append(append(b, overridden), ages...)
+	return binary.LittleEndian.AppendUint64(b, fs.Checksum(0, b))
 }
 
 // update samples the store, and saves the file if that is due.
 func (f *File) update() {
 	k := f.maintainer
 	compacted, newest := kvmachine.Revisions(k.group)
-	f.ages.Note(uint64(newest))
+	k.ages.Note(uint64(newest))
 	if newest <= compacted || k.group.Serving() != nil {
 		return
 	}
 	k.mu.Lock()
 	k.deletes.observe(kvmachine.StatsOf(kvmachine.Of(k.group)), k.group.Ledger().SegmentSize())
 	deleted := k.deletes.revision
-	var overridden byte
-	if k.expectsOverride {
-		overridden = 1
-	}
 	k.mu.Unlock()
 	if deleted == f.deleted && time.Now().Before(f.due) {
 		return
 	}
 	f.deleted = deleted
 	f.due = time.Now().Add(min(max(time.Since(f.opened)/4, minHistorySave), maxHistorySave))
-	b := binary.LittleEndian.AppendUint64([]byte(historyMagic), uint64(deleted))
-	b = f.ages.Append(append(b, overridden))
-	b = binary.LittleEndian.AppendUint64(b, fs.Checksum(0, b))
+	b := k.encode(k.ages.Append(nil))
 	if err := f.writer.Write(f.fs, f.dir, path.Join(f.dir, fileName), b); err != nil {
 		k.log.Debug("the history file will be saved later", "err", err) // The node reports a full or failing disk.
 	}

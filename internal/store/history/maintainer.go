@@ -48,8 +48,9 @@ type Maintainer struct {
 
 	mu      sync.Mutex
 	deletes deleteWatch
-	// inherited has the ages of the revisions from before the restart; see File.
-	inherited inspect.Ages
+	// inherited has the ages of the revisions from before the restart, and from other replicas. ages has those too,
+	// and the ones that a File adds.
+	inherited, ages inspect.Ages
 	// expectsOverride is set if KeepHistory was ever called. The configured limits then ignore inherited,
 	// or they would compact at startup what the next call is meant to keep.
 	expectsOverride bool
