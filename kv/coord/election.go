@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"iter"
+	"sync"
 
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
@@ -30,6 +31,8 @@ type Leader struct {
 type Leadership struct {
 	queue queue
 	place place
+	// background keeps repeated calls of Resign from starting a goroutine each.
+	background *sync.Once
 }
 
 // Campaign enters the election and blocks until the caller is elected. [Election.Leader] and
@@ -46,7 +49,7 @@ func (e *Election) Campaign(ctx context.Context, value []byte) (*Leadership, err
 		e.queue.abandon(p)
 		return nil, err
 	}
-	return &Leadership{e.queue, p}, nil
+	return &Leadership{e.queue, p, new(sync.Once)}, nil
 }
 
 // awaitCallback blocks while a callback of WhileLeader may be running. It then deletes the marker, so
@@ -85,8 +88,15 @@ func (l *Leadership) Proclaim(ctx context.Context, value []byte) error {
 	return err
 }
 
-// Resign gives up the leadership, so that the next candidate can take over.
-func (l *Leadership) Resign(ctx context.Context) error { return l.queue.leave(ctx, l.place) }
+// Resign gives up the leadership, so that the next candidate can take over. If ctx has ended or the store fails,
+// Resign returns that error and completes in the background, so it is safe to defer.
+func (l *Leadership) Resign(ctx context.Context) error {
+	err := l.queue.leave(ctx, l.place)
+	if err != nil {
+		l.background.Do(func() { l.queue.leaveLater(ctx, l.place) })
+	}
+	return err
+}
 
 // Leader returns the current leader. ok is false if there is none.
 func (e *Election) Leader(ctx context.Context) (leader Leader, ok bool, err error) {

@@ -58,7 +58,7 @@ func (f *fixture) session() (*coord.Session, *proxy) {
 func (f *fixture) sessionOn(store coord.Store) *coord.Session {
 	s, err := coord.NewSession(f.ctx, store, coord.SessionOptions{TTL: ttl})
 	require.NoError(f.t, err)
-	f.t.Cleanup(func() { _ = s.Close(f.ctx) }) // The context has ended, so this does not block.
+	f.t.Cleanup(func() { _ = s.Close(f.ctx) }) // The context has ended, so this blocks for a second at most.
 	return s
 }
 

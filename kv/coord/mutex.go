@@ -26,6 +26,8 @@ type Mutex struct {
 	// it is not locked.
 	taken bool
 	held  place
+	// leaving is the place of an Unlock that has failed, so that the call can be repeated.
+	leaving place
 }
 
 // take claims the mutex for one locking call. It reports false if the mutex is locked, or another
@@ -87,17 +89,25 @@ func (m *Mutex) TryLock(ctx context.Context) (token Token, locked bool, err erro
 	return 0, false, err
 }
 
-// Unlock releases the lock. It returns ErrNotLocked if the mutex is not locked. After an error from
-// the store, the mutex may still be locked, and Unlock can be called again.
+// Unlock releases the lock. It returns ErrNotLocked if the mutex is not locked. If ctx has ended or the store fails,
+// Unlock returns that error and the release completes in the background, so it is safe to defer. The Mutex can be
+// locked again at once. Until it is, you can repeat a failed Unlock to wait for the release.
 func (m *Mutex) Unlock(ctx context.Context) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.held.key == nil {
+	locked := m.held.key != nil
+	if locked {
+		m.leaving = m.held
+		m.taken, m.held = false, place{}
+	}
+	if m.leaving.key == nil {
 		return ErrNotLocked
 	}
-	err := m.queue.leave(ctx, m.held)
+	err := m.queue.leave(ctx, m.leaving)
 	if err == nil {
-		m.taken, m.held = false, place{}
+		m.leaving = place{}
+	} else if locked {
+		m.queue.leaveLater(ctx, m.leaving)
 	}
 	return err
 }

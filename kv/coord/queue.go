@@ -10,6 +10,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/api/lockqueue"
 	"github.com/ledgerkv/ledgerkv/internal/api/once"
 	"github.com/ledgerkv/ledgerkv/internal/api/session"
+	"github.com/ledgerkv/ledgerkv/internal/base/clock"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -127,6 +128,19 @@ func (q queue) leave(ctx context.Context, p place) error {
 		}
 		return err
 	})
+}
+
+// leaveLater completes a leave that has failed with ctx. A deferred call ignores that error, and the place would block
+// all other waiters, so it keeps trying in the background as long as the session lives.
+func (q queue) leaveLater(ctx context.Context, p place) {
+	storeFailed := ctx.Err() == nil
+	go func() {
+		alive := q.session.alive
+		if storeFailed { // It is unlikely to do better at once.
+			_ = clock.Sleep(alive, once.MaxPause)
+		}
+		retryUntilSettled(alive, func() error { return q.leave(alive, p) })
+	}()
 }
 
 // abandonTimeout is how long abandon blocks its caller.

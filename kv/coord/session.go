@@ -176,8 +176,15 @@ const lostCloseTimeout = 5 * time.Second
 
 // Close ends the session and revokes its lease, so that the lease's keys are deleted. If the
 // revocation fails, the keys are deleted when the lease expires. If the session was lost (ErrLost),
-// Close waits at most 5 seconds for the revocation. Later calls of Close do nothing.
+// Close waits at most 5 seconds for the revocation. If ctx has already ended, as it may have in a deferred call, Close
+// still tries for up to a second. Later calls of Close do nothing.
 func (s *Session) Close(ctx context.Context) error {
+	// This is not left to the background, because the caller's next step is often to close the store or to exit.
+	if ctx.Err() != nil && !errors.Is(context.Cause(ctx), once.ErrCleanupTimeout) {
+		var cancel context.CancelFunc
+		ctx, cancel = once.Cleanup(ctx, once.CloseTimeout)
+		defer cancel()
+	}
 	s.mu.Lock()
 	revoke := !s.closed && !errors.Is(s.ended, model.ErrLeaseNotFound)
 	lost := s.ended != nil

@@ -191,7 +191,7 @@ func (q queue) read(ctx context.Context, key []byte) (model.Item, model.Revision
 // resign deletes the marker and ends the session, even if ctx has ended. If the store is
 // unreachable, the lease expires and the successor waits for the marker's TTL.
 func (t *term) resign(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), resignTimeout)
+	ctx, cancel := once.Cleanup(ctx, resignTimeout)
 	defer cancel()
 	if t.marker != nil {
 		release := model.If(model.Value(t.markerKey()).Equals(t.marker)).Then(model.Delete(t.markerKey()))

@@ -193,7 +193,7 @@ func (t *turn) hasStandby(ctx context.Context) bool {
 
 // resign deletes the marker and the place, even if ctx has ended.
 func (t *turn) resign(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), resignTimeout)
+	ctx, cancel := once.Cleanup(ctx, resignTimeout)
 	defer cancel()
 	ctx = outcome.Resending(ctx) // A follower must not spend the short time on opening a session.
 	key := t.id.markerKey()

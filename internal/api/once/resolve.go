@@ -131,3 +131,11 @@ func RetryUncertain(ctx context.Context, do func() error) error {
 		earlier = err
 	}
 }
+
+// ErrCleanupTimeout is the cause of a Cleanup context that has run out of time. Its user must not wait any longer.
+var ErrCleanupTimeout = fmt.Errorf("cleaning up: %w", context.DeadlineExceeded)
+
+// Cleanup returns a context for releasing something within timeout, even if ctx has ended.
+func Cleanup(ctx context.Context, timeout time.Duration) (context.Context, context.CancelFunc) {
+	return context.WithTimeoutCause(context.WithoutCancel(ctx), timeout, ErrCleanupTimeout)
+}

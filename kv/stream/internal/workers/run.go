@@ -144,7 +144,7 @@ func (in *instance) awaitElection(ctx context.Context, session *coord.Session) (
 // giveUp removes a key of a session, even if ctx has ended. If that fails it ends the session, because
 // the key would hold up messages for as long as the lease is renewed.
 func giveUp(ctx context.Context, session *coord.Session, remove func(context.Context) error) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), leaveTimeout)
+	ctx, cancel := once.Cleanup(ctx, leaveTimeout)
 	defer cancel()
 	if remove(ctx) != nil {
 		_ = session.Close(ctx) // If it fails, the lease expires.
