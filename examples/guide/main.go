@@ -62,11 +62,7 @@ func work(ctx context.Context, store *kv.Store, prepared *atomic.Bool) error {
 	if err := table.Prepare(ctx, store, orders); err != nil {
 		return err
 	}
-	err := kv.ErrUncertain
-	for errors.Is(err, kv.ErrUncertain) && ctx.Err() == nil { // The leader was lost, and this is safe to repeat.
-		err = store.Stream("placed").SetRetention(ctx, kv.Retention{RemoveConsumed: true})
-	}
-	if err != nil {
+	if err := store.Stream("placed").SetRetention(ctx, kv.Retention{RemoveConsumed: true}); err != nil {
 		return err
 	}
 	prepared.Store(true)

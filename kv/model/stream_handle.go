@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/openbatch"
+	"github.com/ledgerkv/ledgerkv/internal/base/outcome"
 )
 
 // Stream is a handle to a named stream of a DB. The stream need not exist, and the handle need not
@@ -41,9 +42,10 @@ func (s *Stream) AppendMessage(ctx context.Context, m Message) (offset uint64, e
 	return result.Results[0].Offset, nil
 }
 
-// SetRetention sets the stream's retention. It creates the stream if necessary.
+// SetRetention sets the stream's retention. It creates the stream if necessary. An embedded store waits for the
+// outcome through a loss of its leader, even if ctx has no deadline.
 func (s *Stream) SetRetention(ctx context.Context, r Retention) error {
-	_, err := s.db.Txn(ctx, Do(SetRetention(s.name, r)))
+	_, err := s.db.Txn(outcome.Patient(ctx), Do(SetRetention(s.name, r)))
 	return err
 }
 

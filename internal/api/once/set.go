@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/base/outcome"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -45,7 +46,7 @@ func (s *Set) Txn(ctx context.Context, txn model.Txn) (model.TxnResult, error) {
 // renewed, so that a caller who is cut off meanwhile still learns the outcome. Do fails without an attempt if the
 // session is full, or if the deadline is near and the session is not open.
 func Do[T any](ctx context.Context, s *Set, attempt func(context.Context) (T, error)) (T, error) {
-	deadline, _ := ctx.Deadline()
+	deadline, _ := outcome.Deadline(ctx)
 	left := time.Until(deadline)
 	var session *Implicit
 	for _, session = range s.forwarded {

@@ -21,7 +21,7 @@ func Resending(ctx context.Context) context.Context {
 
 // Awaited reports whether the caller that has ctx waits for the outcome of a write until its deadline.
 func Awaited(ctx context.Context) bool {
-	_, waits := deadline(ctx)
+	_, waits := Deadline(ctx)
 	return waits
 }
 
@@ -35,8 +35,21 @@ func AfterElection(ctx context.Context) context.Context {
 // AwaitsElection reports whether ctx comes from AfterElection.
 func AwaitsElection(ctx context.Context) bool { return ctx.Value(electionKey{}) != nil }
 
-func deadline(ctx context.Context) (at time.Time, waits bool) {
+type patientKey struct{}
+
+// Patient returns a context for calls that outwait any outage. A write without a deadline behaves as if it had a
+// distant one, and a stream's read does not fail because its replica is behind.
+func Patient(ctx context.Context) context.Context { return context.WithValue(ctx, patientKey{}, true) }
+
+// IsPatient reports whether ctx comes from Patient.
+func IsPatient(ctx context.Context) bool { return ctx.Value(patientKey{}) != nil }
+
+// Deadline returns the deadline of a write with ctx, and whether its caller waits for the outcome until then.
+func Deadline(ctx context.Context) (at time.Time, waits bool) {
 	at, ok := ctx.Deadline()
+	if !ok && IsPatient(ctx) {
+		at, ok = time.Now().AddDate(1, 0, 0), true
+	}
 	return at, ok && ctx.Value(PortKey{}) == nil && ctx.Value(resendingKey{}) == nil
 }
 
@@ -49,7 +62,7 @@ type Wait struct {
 
 // Begin records the choice of the caller that has ctx.
 func (w *Wait) Begin(ctx context.Context) {
-	at, waits := deadline(ctx)
+	at, waits := Deadline(ctx)
 	if !waits {
 		w.End()
 		return
