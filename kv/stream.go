@@ -27,7 +27,7 @@ func (s *Store) Stream(name string) *Stream { return model.NewStream(s, name) }
 // If retention has removed the message at opts.Offset, ReadStream fails with an *OffsetError, which
 // matches ErrCompacted. Setting opts.SkipRemoved or opts.Time prevents that error. A replica that
 // is catching up from a snapshot may not have the messages yet. ReadStream can then fail with
-// ErrStateLost; read on another node.
+// ErrStateLost; read on another node. With opts.Wait, it can fail with ErrBehind, as [Store.WaitStreams] does.
 func (s *Store) ReadStream(ctx context.Context, name string, opts StreamReadOptions) (StreamPage, error) {
 	return s.ReadStreamInto(ctx, nil, name, opts)
 }
@@ -60,10 +60,11 @@ func (s *Store) ReadStreamInto(
 	if err != nil {
 		return StreamPage{}, err
 	}
-	if err := s.waitForReadLevelTimed(ctx, &c, opts.Level); err != nil {
+	began := time.Now()
+	if err := s.awaitPollLevel(ctx, &c, opts.Level, began, opts.Wait); err != nil {
 		return StreamPage{}, err
 	}
-	for began := time.Now(); ; {
+	for {
 		page, err := budget.Read(ctx, c.hold, func() (StreamPage, error) {
 			return readPage(s.replica, streamread.Log(ctx, s.group), c.hold, name, opts)
 		})
@@ -83,7 +84,7 @@ func (s *Store) ReadStreamInto(
 		if left <= 0 {
 			return page, nil
 		}
-		if err := s.awaitStream(ctx, page.Info, steps.Limit(left)); err != nil {
+		if err := s.awaitStream(ctx, &c, page.Info, steps.Limit(left)); err != nil {
 			return StreamPage{}, err
 		}
 		opts.Generation = page.Info.Generation
@@ -105,9 +106,9 @@ func (s *Store) identify() (store openbatch.Store) {
 }
 
 // awaitStream blocks until a stream differs from seen, or for the timeout.
-func (s *Store) awaitStream(ctx context.Context, seen StreamInfo, timeout time.Duration) error {
-	deadline := time.Now().Add(timeout)
-	for left := timeout; left > 0; left = time.Until(deadline) {
+func (s *Store) awaitStream(ctx context.Context, c *call, seen StreamInfo, timeout time.Duration) error {
+	began := time.Now()
+	for left := timeout; left > 0; left = timeout - time.Since(began) {
 		wait, cancel := context.WithTimeout(ctx, left)
 		stop := s.behind.Listen(func(error) { cancel() }) // A replica that has stopped wakes no reader.
 		_, err := kvmachine.ReadContext(wait, s.replica, func(m *kvmachine.Machine) (struct{}, error) {
@@ -119,7 +120,7 @@ func (s *Store) awaitStream(ctx context.Context, seen StreamInfo, timeout time.D
 		if woken {
 			return err
 		}
-		if err := cmp.Or(ctx.Err(), s.waitForReadLevel(ctx, AtLeastIndex(1))); err != nil {
+		if err := cmp.Or(ctx.Err(), s.awaitPollLevel(ctx, c, AtLeastIndex(1), began, timeout)); err != nil {
 			return err
 		}
 	}

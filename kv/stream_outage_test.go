@@ -1,6 +1,7 @@
 package kv_test
 
 import (
+	"context"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -35,4 +36,36 @@ func TestSetRetentionOutwaitsTheLossOfItsLeader(t *testing.T) {
 			})
 		}
 	}
+}
+
+func TestLongPollsEndOnACutOffReplicaButFollowContinues(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := kvtest.New(t, 3)
+		c.SetLeader(0)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		s := c.Store(1)
+		_, err := s.Stream("s").Append(ctx, nil)
+		require.NoError(t, err)
+		c.Isolate(1)
+
+		began := time.Now()
+		cursors := []kv.StreamCursor{{Stream: "s", Offset: 1}}
+		_, err = s.WaitStreams(ctx, kv.StreamWaitOptions{Cursors: cursors, Wait: time.Second})
+		require.ErrorIs(t, err, kv.ErrBehind)
+		require.Less(t, time.Since(began), 5*time.Second)
+		t.Log("the first poll took", time.Since(began))
+
+		began = time.Now()
+		_, err = s.ReadStream(ctx, "s", kv.StreamReadOptions{Offset: 1, Wait: time.Second})
+		require.ErrorIs(t, err, kv.ErrBehind)
+		require.Equal(t, time.Second, time.Since(began))
+
+		defer time.AfterFunc(5*time.Second, c.Heal).Stop()
+		for _, err := range s.Stream("s").FollowWith(ctx, kv.StreamReadOptions{Wait: time.Second}) {
+			require.NoError(t, err)
+			break
+		}
+	})
 }

@@ -9,12 +9,15 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/api/openbatch"
 	"github.com/ledgerkv/ledgerkv/internal/api/revisions"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
+	"github.com/ledgerkv/ledgerkv/internal/base/fault"
+	"github.com/ledgerkv/ledgerkv/internal/base/outcome"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 )
 
 // WaitStreams blocks until one of opts.Cursors has something to read, or for opts.Wait, and reports
 // which cursors are ready. A deleted stream does not fail the call; see [StreamCursor]. The wait
-// continues through a change of leader and the installation of a snapshot.
+// continues through a change of leader and the installation of a snapshot. If opts.Wait has passed, and the
+// replica can't serve opts.Level because it is behind, the call fails with [ErrBehind].
 //
 // A call takes time in proportion to its cursors when it begins and ends, and none while it waits.
 // It fails with ErrRestored if opts.Seen was lost. See docs/guides/broker.md.
@@ -33,10 +36,11 @@ func (s *Store) WaitStreams(ctx context.Context, opts StreamWaitOptions) (_ Stre
 			return StreamWaitResult{}, err
 		}
 	}
-	if err := s.waitForReadLevelTimed(ctx, &c, opts.Level); err != nil {
+	began := time.Now()
+	if err := s.awaitPollLevel(ctx, &c, opts.Level, began, opts.Wait); err != nil {
 		return StreamWaitResult{}, err
 	}
-	for began := time.Now(); ; {
+	for {
 		result, err := s.awaitCursors(ctx, opts, steps.Limit(opts.Wait-time.Since(began)))
 		if err != nil {
 			return StreamWaitResult{}, err
@@ -44,13 +48,35 @@ func (s *Store) WaitStreams(ctx context.Context, opts StreamWaitOptions) (_ Stre
 		if len(result.Ready) > 0 || opts.Wait == 0 {
 			return result, nil
 		}
-		if err := cmp.Or(ctx.Err(), steps.Err(), s.waitForReadLevel(ctx, AtLeastIndex(1))); err != nil {
+		err = cmp.Or(ctx.Err(), steps.Err(), s.awaitPollLevel(ctx, &c, AtLeastIndex(1), began, opts.Wait))
+		if err != nil {
 			return StreamWaitResult{}, err
 		}
 		if time.Since(began) >= opts.Wait {
 			return result, nil
 		}
 	}
+}
+
+// pollCheckInterval is how often a long poll that waits for its read level checks the replica.
+const pollCheckInterval = 250 * time.Millisecond
+
+// awaitPollLevel waits for the read level of a call that may be a long poll. It gives up only if the poll's time has
+// passed and the replica is behind: an election must not fail a short poll, nor a short outage a long one.
+func (s *Store) awaitPollLevel(
+	ctx context.Context, c *call, level ReadLevel, began time.Time, wait time.Duration,
+) error {
+	await := func(ctx context.Context) error { return s.waitForReadLevelTimed(ctx, c, level) }
+	if wait == 0 || level == Local || outcome.IsPatient(ctx) {
+		return await(ctx)
+	}
+	overdue := func() error {
+		if time.Since(began) < wait {
+			return nil
+		}
+		return s.group.KeepingUp()
+	}
+	return fault.Guard(ctx, pollCheckInterval, overdue, await)
 }
 
 // awaitCursors waits for a ready cursor. It can return without one before the timeout.

@@ -107,7 +107,7 @@ func (s *Stream) Follow(ctx context.Context, offset uint64) iter.Seq2[Message, e
 func (s *Stream) FollowWith(ctx context.Context, opts StreamReadOptions) iter.Seq2[Message, error] {
 	opts.Wait = cmp.Or(opts.Wait, followWait)
 	return func(yield func(Message, error) bool) {
-		if err := s.follow(openbatch.Following(ctx), opts, yield); err != nil {
+		if err := s.follow(outcome.Patient(openbatch.Following(ctx)), opts, yield); err != nil {
 			yield(Message{}, err)
 		}
 	}

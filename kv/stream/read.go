@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/openbatch"
+	"github.com/ledgerkv/ledgerkv/internal/base/outcome"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -118,7 +119,7 @@ func (in *instance) readAhead(ctx context.Context) iter.Seq2[page, error] {
 func readPage(
 	ctx context.Context, db model.DB, stream string, at position, seen model.Revision, limit int, wait time.Duration,
 ) (page, error) {
-	p, err := db.ReadStream(openbatch.Unrelated(ctx), stream, model.StreamReadOptions{
+	p, err := db.ReadStream(outcome.Patient(openbatch.Unrelated(ctx)), stream, model.StreamReadOptions{
 		Offset: at.Offset, Generation: at.Generation, Seen: seen, Limit: limit, MaxBytes: pageBytes, Wait: wait,
 	})
 	if !errors.Is(err, model.ErrCompacted) && !errors.Is(err, model.ErrStreamDeleted) {

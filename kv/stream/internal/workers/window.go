@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/openbatch"
+	calloutcome "github.com/ledgerkv/ledgerkv/internal/base/outcome"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -35,7 +36,7 @@ func (c *Config) follow(ctx context.Context, opts model.StreamReadOptions, to ch
 		p := page{fresh: time.Since(reachedEnd) < promptRead}
 		opts.MaxBytes = c.pageBytes()
 		var err error
-		p.StreamPage, err = c.DB.ReadStream(openbatch.Unrelated(ctx), c.Stream, opts)
+		p.StreamPage, err = c.DB.ReadStream(calloutcome.Patient(openbatch.Unrelated(ctx)), c.Stream, opts)
 		p.readAt = time.Now()
 		p.gap = errors.Is(err, model.ErrCompacted) || errors.Is(err, model.ErrStreamDeleted)
 		if p.gap {
