@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"sync"
 
+	"github.com/ledgerkv/ledgerkv/internal/base/fs"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/statemachine"
 	"github.com/ledgerkv/ledgerkv/statemachine/btree"
@@ -99,6 +100,7 @@ func NewFactory(kind EngineKind, opts EngineOptions) (*Factory, error) {
 		opts.Logger = slog.Default()
 	}
 	if kind == Pebble && opts.disk == nil {
+		opts.Dir = fs.Resolve(nil, opts.Dir)
 		pebble.MakeRoom(opts.Dir)
 	}
 	return &Factory{kind: kind, opts: opts}, nil

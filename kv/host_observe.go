@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/base/fs"
 	"github.com/ledgerkv/ledgerkv/internal/serve/observe"
 )
 
@@ -72,7 +73,7 @@ func (h *Host) newObserver() {
 		if !filepath.IsAbs(path) {
 			path = filepath.Join(h.opts.Node.Dir, path)
 		}
-		h.audit = observe.NewAuditLog(path, string(h.opts.Node.ID), h.log)
+		h.audit = observe.NewAuditLog(fs.Resolve(nil, path), string(h.opts.Node.ID), h.log)
 	}
 	opts := observe.Options{Slow: max(0, cmp.Or(o.SlowRequest, defaultSlowRequest)), Audit: h.audit, Logger: h.log}
 	if o.Tracer != nil {

@@ -85,6 +85,7 @@ func MachineGroup(id node.GroupID, name string, factory statemachine.Factory) Gr
 }
 
 func (o *HostOptions) setDefaults() {
+	o.Node.Dir = fs.Resolve(o.Node.FS, o.Node.Dir)
 	if o.generatesName() {
 		o.Node.ID = datadir.NodeName(cmp.Or(o.Node.FS, fs.OS), o.Node.Dir, rand.Uint64())
 	}

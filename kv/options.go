@@ -25,7 +25,7 @@ const (
 // Options are the settings of Open. Zero values mean the defaults. Most programs need only the first
 // six fields: Dir for a single node, Listen, Seeds, Voters and Secret to replicate it, and Archive for backups.
 type Options struct {
-	// Dir is the node's directory, created if necessary. Required.
+	// Dir is the node's directory, created if necessary. Open resolves a relative path once. Required.
 	Dir string
 	// Listen is the address (host:port) of the peer port, to which the other nodes connect.
 	// Default: this node's address in Peers.

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
+	"github.com/ledgerkv/ledgerkv/internal/base/fs"
 	"github.com/ledgerkv/ledgerkv/internal/host/restorer"
 	"github.com/ledgerkv/ledgerkv/internal/offline/replay"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
@@ -63,6 +64,7 @@ func OpenReadOnly(ctx context.Context, dir string, opts ReadOnlyOptions) (*ReadO
 	if dir == "" {
 		return nil, &InvalidError{Field: "dir", Problem: "expected the data directory of a node, found nothing"}
 	}
+	dir = fs.Resolve(nil, dir)
 	group := cmp.Or(opts.Group, groupName)
 	checkStore := func(id node.GroupID) error {
 		if restorer.HasOtherMachine(ctx, dir, id, new(Factory)) {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
+	"github.com/ledgerkv/ledgerkv/internal/base/fs"
 	"github.com/ledgerkv/ledgerkv/internal/host/restorer"
 	"github.com/ledgerkv/ledgerkv/internal/store/clusterinfo"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -51,6 +52,8 @@ type RecoverOptions struct {
 //
 // node.Recover describes what may be lost, what happens to old members, and the errors.
 func Recover(ctx context.Context, opts RecoverOptions) (*node.Recovery, error) {
+	opts.Dir = fs.Resolve(nil, opts.Dir)
+	opts.Others = fs.ResolveAll(nil, opts.Others)
 	return restorer.Recover(ctx, restorer.RecoverOptions(opts), new(Factory))
 }
 

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/revisions"
+	"github.com/ledgerkv/ledgerkv/internal/base/fs"
 	"github.com/ledgerkv/ledgerkv/internal/host/archiver"
 	"github.com/ledgerkv/ledgerkv/internal/host/restorer"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
@@ -124,6 +125,7 @@ func RestoreArchive(ctx context.Context, from *archive.Archive, opts RestoreArch
 		return RestoredNode{}, err
 	}
 	opts.Node = cmp.Or(opts.Node, defaultNode)
+	opts.Dir = fs.Resolve(opts.FS, opts.Dir)
 	r, err := restorer.FromArchive(ctx, from, restorer.Options(opts))
 	if err != nil {
 		return RestoredNode{}, err

@@ -63,7 +63,7 @@ type SegmentFile struct {
 // reading a file. It reports other problems in Inspection.Faults and Inspection.Notes.
 func Inspect(fsys vfs.FS, dir string) (*Inspection, error) {
 	fsys = cmp.Or(fsys, fs.OS)
-	names := layout{dir}
+	names := layout{fs.Resolve(fsys, dir)}
 	g, err := readGroup(fsys, names.group())
 	if err != nil {
 		return nil, err

@@ -159,11 +159,12 @@ func validSegmentSize(s uint64) bool {
 	return s >= minSegmentSize && s <= maxSegmentSize && s&(s-1) == 0
 }
 
-// withFS fills in the file system.
+// withFS fills in the file system, and resolves Dir on it.
 func (o Options) withFS() Options {
 	if o.FS == nil {
 		o.FS = fs.OS
 	}
+	o.Dir = fs.Resolve(o.FS, o.Dir)
 	return o
 }
 

@@ -69,7 +69,8 @@ func BeginRepair(o Options, damage RepairOptions) (*Repair, error) {
 	if err := o.Validate(); err != nil {
 		return nil, err
 	}
-	r := &Repair{opts: o.withFS().withDefaults(), names: layout{o.Dir}, path: damage.Path,
+	o = o.withFS()
+	r := &Repair{opts: o.withDefaults(), names: layout{o.Dir}, path: damage.Path,
 		closed: &closedLog{opts: damage}}
 	if err := r.inspect(); err != nil {
 		return nil, err

@@ -18,6 +18,7 @@ import (
 // the log begins, and the metadata file that stores the Raft term and vote. For any other file,
 // BeginRepair returns nil. BeginRepair is safe for concurrent use and does not block.
 func (l *Ledger) BeginRepair(file string) *Repair {
+	file = fs.Resolve(l.opts.FS, file)
 	dir, name := path.Split(file)
 	isSegment := path.Dir(path.Clean(dir)) == path.Clean(l.names.dir) && scanName(name, "%016x.seg", new(uint64))
 	isBase := path.Clean(dir) == path.Clean(l.names.dir) && scanName(name, "base-%08x", new(uint32))

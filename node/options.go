@@ -392,6 +392,7 @@ func (o *Options) setDefaults() {
 	o.ID = cmp.Or(o.ID, "n1")
 	o.Cluster = cmp.Or(o.Cluster, "ledgerkv")
 	o.FS = cmp.Or(o.FS, fs.OS)
+	o.Dir = fs.Resolve(o.FS, o.Dir)
 	if o.Clock == nil {
 		o.Clock = systemClock{}
 	}

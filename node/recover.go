@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/base/fs"
 	"github.com/ledgerkv/ledgerkv/internal/offline/recovery"
 	"github.com/ledgerkv/ledgerkv/statemachine"
 	"github.com/ledgerkv/ledgerkv/vfs"
@@ -130,7 +131,8 @@ func Recover(ctx context.Context, opts RecoverOptions) (report *Recovery, err er
 	o := Options{Clock: opts.Clock}
 	o.setDefaults()
 	found, err := recovery.Run(ctx, recovery.Options{
-		Dir: opts.Dir, Others: opts.Others, DryRun: opts.DryRun, AcceptDamage: opts.AcceptDamage,
+		Dir: fs.Resolve(opts.FS, opts.Dir), Others: fs.ResolveAll(opts.FS, opts.Others),
+		DryRun: opts.DryRun, AcceptDamage: opts.AcceptDamage,
 		FS: opts.FS, Rehearsal: opts.Rehearsal, Applied: opts.Applied, Checkpointer: opts.Checkpointer,
 	}, newTimeline(o.Clock, opts.TrustClock, opts.Begin))
 	if found == nil {

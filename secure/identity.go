@@ -127,7 +127,12 @@ const reloadWait = 100 * time.Millisecond
 // Load returns the Identity that o describes. It fails if a file is missing or invalid, if the key
 // does not match the certificate, if the certificate has expired, or if the secret is weak. If SecretFile or Key
 // names no file, the error omits its value, which may be the secret itself.
-func Load(o Options) (*Identity, error) { return load(o, "") }
+func Load(o Options) (*Identity, error) {
+	for _, name := range []*string{&o.Cert, &o.Key, &o.CA, &o.CRL, &o.SecretFile} { // They are read again later.
+		*name = fs.Resolve(nil, *name)
+	}
+	return load(o, "")
+}
 
 func load(o Options, node string) (*Identity, error) {
 	i := &Identity{opts: o, node: node, versions: o.versions(), crlVersion: versionOf(o.CRL), lookedAt: time.Now()}

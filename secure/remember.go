@@ -41,7 +41,7 @@ func (i *Identity) RememberRevocations(dir string) error {
 	if err != nil {
 		return fmt.Errorf("secure: reading %s: %w; copy it from another node, or remove it", name, err)
 	}
-	i.savedIn = dir
+	i.savedIn = fs.Resolve(nil, dir)
 	i.saved = len(saved)
 	next := *i.revoked
 	maps.Copy(saved, next.final)

@@ -63,6 +63,7 @@ type image struct {
 // place and reported by Problems. Open returns ErrNoSpace if it cannot open a snapshot for lack of
 // a resource, such as file descriptors.
 func Open(fsys vfs.FS, dir string, id Identity) (*Store, error) {
+	dir = fs.Resolve(fsys, dir)
 	s := &Store{fsys: fsys, dir: dir, identity: id, receiving: map[string]bool{}}
 	if err := fsys.MkdirAll(dir); err != nil {
 		return nil, fmt.Errorf("snapshot: creating the directory %s: %w", dir, err)
@@ -99,6 +100,7 @@ func Open(fsys vfs.FS, dir string, id Identity) (*Store, error) {
 // View is like [Open], but modifies nothing. The directory need not exist. On the returned Store,
 // do not call methods that write or remove files. View blocks on the disk.
 func View(fsys vfs.FS, dir string, id Identity) (*Store, error) {
+	dir = fs.Resolve(fsys, dir)
 	s := &Store{fsys: fsys, dir: dir, identity: id}
 	names, err := fsys.List(dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {

@@ -20,7 +20,7 @@ import (
 
 // Dir returns a Storage that keeps its files in the directory dir. The first Put creates the
 // directory if necessary. On Unix, only the owner can read the files.
-func Dir(dir string) Storage { return directory{fs.OS, dir} }
+func Dir(dir string) Storage { return directory{fs.OS, fs.Resolve(nil, dir)} }
 
 type directory struct {
 	fs   fs.FS

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/budget"
+	"github.com/ledgerkv/ledgerkv/internal/base/fs"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/server/overview"
 	"github.com/ledgerkv/ledgerkv/node"
@@ -158,6 +159,7 @@ func (o *Options) setDefaults() {
 		o.ID = o.Node.ID().Name()
 	}
 	o.Cluster = cmp.Or(o.Cluster, "ledgerkv")
+	o.Dir = fs.Resolve(nil, o.Dir)
 	o.LeaderWait = cmp.Or(o.LeaderWait, time.Second)
 	o.QuietInterval = cmp.Or(o.QuietInterval, 2*time.Second)
 	if o.Metrics == nil {

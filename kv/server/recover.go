@@ -53,6 +53,7 @@ func Recover(ctx context.Context, dir, user string, token access.TokenHash) erro
 	}); err != nil {
 		return err
 	}
+	dir = fs.Resolve(nil, dir)
 	lock, err := fs.ReadOnly.Lock(filepath.Join(dir, datadir.LockFile))
 	switch {
 	case err == nil:

@@ -102,6 +102,7 @@ func (o Options) withDefaults() Options {
 	if o.FS == nil {
 		o.FS = fs.OS
 	}
+	o.Dir = fs.Resolve(o.FS, o.Dir)
 	if o.Logger == nil {
 		o.Logger = slog.Default()
 	}

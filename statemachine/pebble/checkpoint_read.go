@@ -18,7 +18,7 @@ const (
 // OpenCheckpoint returns the snapshot of the state that [Engine.Checkpoint] has stored in dir. It
 // changes nothing, and uses only opts.FS. Any error but ErrNoSpace means that the checkpoint is damaged.
 func OpenCheckpoint(dir string, opts Options) (statemachine.Image, error) {
-	e, err := openCheckpoint(dir, opts)
+	e, err := openCheckpoint(opts.resolve(dir), opts)
 	if err != nil {
 		return nil, err
 	}
@@ -46,6 +46,7 @@ func (c *checkpointImage) Close() error {
 
 // ScrubCheckpoint is like [Store.Scrub], for the checkpoint in dir. Damage ends the pass.
 func ScrubCheckpoint(dir string, opts Options) (next func() (n int, err error)) {
+	dir = opts.resolve(dir)
 	var p scrub
 	return func() (int, error) {
 		if !p.begun {

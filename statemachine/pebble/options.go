@@ -152,3 +152,11 @@ func setOption[T any](option any, value T) {
 		*option = func() T { return value }
 	}
 }
+
+// resolve returns a name for dir on o.FS that a later os.Chdir does not affect.
+func (o Options) resolve(dir string) string {
+	if o.FS != nil && o.FS != vfs.Default {
+		return dir
+	}
+	return fs.Resolve(nil, dir)
+}

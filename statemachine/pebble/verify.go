@@ -25,7 +25,7 @@ import (
 func Verify(
 	ctx context.Context, dir string, places []statemachine.Place,
 ) (applied []statemachine.Index, faults []error, err error) {
-	s, err := openReadOnly(dir)
+	s, err := openReadOnly(Options{}.resolve(dir))
 	switch {
 	case isTemporary(err):
 		return nil, []error{&shortageError{dir, err}}, nil
