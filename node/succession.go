@@ -83,6 +83,10 @@ func (s *succession) lockDirectory(opts *Options) (io.Closer, error) {
 		return nil, fmt.Errorf("node: creating %s: %w", opts.Dir, err)
 	}
 	lock, err := opts.FS.Lock(path.Join(opts.Dir, datadir.LockFile))
+	if errors.Is(err, fs.ErrLockedHere) {
+		return nil, fmt.Errorf("node: %s is already open in this process; share that store, or close it first: %w",
+			opts.Dir, err)
+	}
 	if errors.Is(err, fs.ErrLocked) {
 		return nil, fmt.Errorf("node: %s is in use by another process: %w", opts.Dir, err)
 	}

@@ -2,6 +2,7 @@ package fs
 
 import (
 	"errors"
+	"fmt"
 	"io"
 	iofs "io/fs"
 
@@ -9,7 +10,10 @@ import (
 )
 
 // ErrLocked means that the lock is already held. Test with errors.Is.
-var ErrLocked = errors.New("locked by another process")
+var ErrLocked = errors.New("already locked")
+
+// ErrLockedHere is the ErrLocked of a lock that this process holds.
+var ErrLockedHere = fmt.Errorf("%w by this process", ErrLocked)
 
 // ErrNotExist and ErrExist are the standard library's.
 var (

@@ -6,14 +6,40 @@ import (
 	iofs "io/fs"
 	"os"
 	"path/filepath"
+	"sync"
 	"syscall"
 )
 
 // heldLock is the open file on which a lock is held.
-type heldLock struct{ f *os.File }
+type heldLock struct {
+	f    *os.File
+	info os.FileInfo
+}
+
+// ownLocks has the info of each heldLock as a key. The system does not tell who holds a lock.
+var ownLocks sync.Map
+
+// hold locks an open file.
+func hold(f *os.File) (*heldLock, error) {
+	info, err := f.Stat()
+	if err == nil {
+		err = lock(f)
+	}
+	if err == nil {
+		ownLocks.Store(info, nil)
+		return &heldLock{f, info}, nil
+	}
+	for own := range ownLocks.Range {
+		if os.SameFile(own.(os.FileInfo), info) {
+			return nil, ErrLockedHere
+		}
+	}
+	return nil, err
+}
 
 // Close implements io.Closer.
 func (l *heldLock) Close() error {
+	defer ownLocks.Delete(l.info)
 	err := unlock(l.f)
 	if cerr := l.f.Close(); !errors.Is(err, os.ErrClosed) {
 		err = errors.Join(err, cerr)

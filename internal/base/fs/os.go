@@ -157,8 +157,9 @@ func locked(f *os.File, err error) (io.Closer, error) {
 	if err != nil {
 		return nil, WrapTemporary(err)
 	}
-	if err := lock(f); err != nil {
+	held, err := hold(f)
+	if err != nil {
 		return nil, errors.Join(lockFailed(f.Name(), err), f.Close())
 	}
-	return &heldLock{f}, nil
+	return held, nil
 }
