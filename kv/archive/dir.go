@@ -160,7 +160,7 @@ func (d directory) List(ctx context.Context, dir string) (names []string, err er
 			return nil
 		case err != nil:
 			return fmt.Errorf("listing %s: %w", d.root, err)
-		case !entry.IsDir():
+		case !entry.IsDir() && !fs.IsDesktopFile(entry.Name()):
 			names = append(names, name)
 		}
 		return ctx.Err()

@@ -6,6 +6,7 @@ import (
 	iofs "io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 	"syscall"
 )
 
@@ -101,17 +102,28 @@ func (s osFS) mkdir(name string) error {
 	return s.SyncDir(filepath.Dir(name))
 }
 
-// List implements FS.
+// List implements FS. It omits the files of file managers, so that no caller takes one for data.
 func (osFS) List(dir string) ([]string, error) {
 	entries, err := os.ReadDir(filepath.FromSlash(dir))
 	if err != nil {
 		return nil, WrapTemporary(err)
 	}
-	names := make([]string, len(entries))
-	for i, e := range entries {
-		names[i] = e.Name()
+	names := make([]string, 0, len(entries))
+	for _, e := range entries {
+		if !IsDesktopFile(e.Name()) {
+			names = append(names, e.Name())
+		}
 	}
 	return names, nil
+}
+
+// IsDesktopFile reports whether a name is one that file managers leave in the folders that they show or copy.
+func IsDesktopFile(name string) bool {
+	switch strings.ToLower(name) {
+	case ".ds_store", ".localized", "icon\r", "thumbs.db", "desktop.ini", ".directory", ".hidden":
+		return true
+	}
+	return strings.HasPrefix(name, "._") // On foreign file systems, macOS keeps the attributes of NAME in ._NAME.
 }
 
 // Stat implements FS.

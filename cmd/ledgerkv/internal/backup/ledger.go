@@ -172,13 +172,9 @@ func isGroupID(dir, text string) bool {
 // ledgersIn returns the ledgers in a node's directory, including any that the node file lists but
 // that are missing.
 func ledgersIn(dir string) ([]ledgerLocation, error) {
-	entries, err := os.ReadDir(filepath.Join(dir, datadir.GroupsDir))
+	ids, err := fs.ReadOnly.List(filepath.Join(dir, datadir.GroupsDir))
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return nil, err
-	}
-	var ids []string
-	for _, e := range entries {
-		ids = append(ids, e.Name())
 	}
 	names, listed, machines := groupNamesIn(dir), ids, map[string]bool{}
 	if id, err := node.ReadIdentity(fs.ReadOnly, dir); err == nil {

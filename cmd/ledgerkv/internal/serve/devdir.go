@@ -6,10 +6,13 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 	"syscall"
 
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/config"
+	"github.com/ledgerkv/ledgerkv/internal/base/fs"
 	"github.com/ledgerkv/ledgerkv/kv"
 )
 
@@ -57,7 +60,8 @@ func nodeName(i int) string { return fmt.Sprintf("n%d", i) }
 
 // Create writes the configurations of a new cluster.
 func (l *Layout) Create() ([]config.Config, error) {
-	if entries, err := os.ReadDir(l.Dir); err == nil && len(entries) > 0 {
+	isContent := func(name string) bool { return !strings.HasPrefix(name, ".") && name != "lost+found" }
+	if names, err := fs.OS.List(l.Dir); err == nil && slices.ContainsFunc(names, isContent) {
 		return nil, fmt.Errorf("%s is not empty and holds no cluster (expected %s): choose another --dir",
 			l.Dir, config.Path(filepath.Join(l.Dir, nodeName(1))))
 	}

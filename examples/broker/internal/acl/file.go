@@ -31,6 +31,7 @@ func Read(file, dir string) ([]reload.File, error) {
 			return err
 		case entry.IsDir() && strings.HasPrefix(entry.Name(), ".."): // Kubernetes keeps second copies there
 			return fs.SkipDir
+		case strings.HasPrefix(entry.Name(), "._"): // macOS keeps the attributes of another file there
 		case !entry.IsDir() && (extension == ".yml" || extension == ".yaml") && path != filepath.Clean(file):
 			paths = append(paths, path)
 		}
