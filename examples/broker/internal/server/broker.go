@@ -50,6 +50,9 @@ type Broker struct {
 
 	store    *kv.Store
 	messages *node.Group
+	// localStore and localLog are for reads that a restarted slave has to serve without its master.
+	localStore *standby.Store
+	localLog   topics.Log
 	// index finds messages by topic, queue and offset. Each broker builds it from its own log.
 	index *catalog.Index
 
@@ -118,11 +121,13 @@ func Open(starting context.Context, c config.Config, page string, log *slog.Logg
 	if err != nil {
 		return nil, err
 	}
+	stopped := b.copyStoreOfSlave(starting)
 	if err := b.openReplicas(host, page); err != nil {
-		return nil, err
+		return nil, err // The copy holds only memory.
 	}
+	b.openLocal(ctx, stopped)
 	index, err := topics.Open(topics.Options{
-		Dir: filepath.Join(c.Dir, "index"), Log: b.messages, Parse: parseRecord, Logger: log,
+		Dir: filepath.Join(c.Dir, "index"), Log: b.localLog, Parse: parseRecord, Logger: log,
 	})
 	if err != nil {
 		return nil, err

@@ -235,7 +235,8 @@ func (b *Broker) groupsOfTopic(r request) *remoting.Command {
 	groups, _ := b.allGroups()
 	for group := range groups {
 		prefix := []byte(offsetKeys + group + "/" + topic + "/")
-		saved, err := b.store.Range(r.ctx, kv.RangeOptions{Prefix: prefix, Limit: 1, KeysOnly: true, Level: kv.Local})
+		saved, err := b.localStore.Range(r.ctx,
+			kv.RangeOptions{Prefix: prefix, Limit: 1, KeysOnly: true, Level: kv.Local})
 		if err != nil {
 			return refusal(err)
 		}

@@ -51,7 +51,7 @@ func (b *Broker) groupOffsets(ctx context.Context, group string, limit int) (_ [
 	if m := b.master.Load(); m != nil { // first, or an offset that is saved meanwhile would be missed
 		offsets = m.progress.pendingUnder(prefix)
 	}
-	found, err := b.store.Range(ctx, kv.RangeOptions{Prefix: []byte(prefix), Limit: limit, Level: kv.Local})
+	found, err := b.localStore.Range(ctx, kv.RangeOptions{Prefix: []byte(prefix), Limit: limit, Level: kv.Local})
 	if err != nil {
 		return nil, false, err
 	}

@@ -23,7 +23,7 @@ func mirrorPrefix[V any](
 ) *mirror.Mirror[string, V] {
 	// A slave has to serve its topics without a master, however stale they are.
 	options := mirror.Options{Prefix: []byte(prefix), Local: true, StaleAfter: time.Hour}
-	m := mirror.NewTyped(ctx, b.store, options, mirror.Codec[string, V]{
+	m := mirror.NewTyped(ctx, b.localStore, options, mirror.Codec[string, V]{
 		EncodeKey: func(name string) ([]byte, error) { return []byte(prefix + name), nil },
 		Decode: func(item kv.Item) (string, V, error) {
 			name := string(item.Key[len(prefix):])

@@ -177,7 +177,7 @@ func (b *Broker) startOfNewQueue(ctx context.Context, queue topics.Queue, level 
 	if err != nil || first == next {
 		return first, err
 	}
-	origin, err := savedNumber(ctx, b.store, originKey(queue), level)
+	origin, err := savedNumber(ctx, b.localStore, originKey(queue), level)
 	if err != nil && !isNotFound(err) {
 		return 0, err
 	}

@@ -127,7 +127,7 @@ func (p *progress) get(ctx context.Context, key string) (int64, error) {
 }
 
 // savedNumber reads a number from the store.
-func savedNumber(ctx context.Context, store *kv.Store, key string, level kv.ReadLevel) (int64, error) {
+func savedNumber(ctx context.Context, store kv.DB, key string, level kv.ReadLevel) (int64, error) {
 	found, err := store.GetWith(ctx, []byte(key), kv.GetOptions{Level: level})
 	if err != nil {
 		return 0, err

@@ -155,7 +155,7 @@ func (b *Broker) entryAt(position int64) (ledger.Record, error) {
 	if err != nil {
 		return entry, fmt.Errorf("no message was found at %d: %w", position, err)
 	}
-	if entry.ID.Index > b.messages.Committed() {
+	if entry.ID.Index > max(b.messages.Committed(), b.localLog.Applied()) {
 		return entry, node.ErrNotCommitted
 	}
 	return entry, nil

@@ -157,7 +157,7 @@ func (b *Broker) delayInfo(ctx context.Context) map[string]any {
 		if err != nil || next == 0 {
 			continue
 		}
-		delivered, err := savedNumber(ctx, b.store, fmt.Sprint(delayKeys, queue+1), kv.Local)
+		delivered, err := savedNumber(ctx, b.localStore, fmt.Sprint(delayKeys, queue+1), kv.Local)
 		if err == nil || isNotFound(err) {
 			info[fmt.Sprint("scheduleMessageOffset_", queue+1)] = fmt.Sprintf("%d,%d", delivered, next)
 		}

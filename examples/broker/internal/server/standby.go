@@ -3,6 +3,8 @@ package server
 import (
 	"context"
 	"errors"
+	"io/fs"
+	"log/slog"
 	"path"
 	"path/filepath"
 	"slices"
@@ -20,6 +22,39 @@ import (
 
 // standbyFile has the offsets that consumers have committed at a slave.
 const standbyFile = "slave-offsets.json"
+
+// appliedFile says how much of a slave's log is committed.
+const appliedFile = "slave-applied"
+
+// copyStoreOfSlave returns a copy of a slave's store, or nil. The store must not be open yet.
+func (b *Broker) copyStoreOfSlave(ctx context.Context) *kv.ReadOnlyStore {
+	if b.config.Role != config.Slave {
+		return nil
+	}
+	stopped, err := kv.OpenReadOnly(ctx, b.config.Dir, kv.ReadOnlyOptions{Logger: slog.New(slog.DiscardHandler)})
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		b.log.Warn("this slave may need its master before it serves topics and offsets", "err", err)
+	}
+	return stopped
+}
+
+// openLocal sets localStore and localLog. stopped is the result of copyStoreOfSlave.
+func (b *Broker) openLocal(ctx context.Context, stopped *kv.ReadOnlyStore) {
+	b.localStore = standby.NewStore(b.store, stopped)
+	if b.config.Role != config.Slave {
+		b.localLog = b.messages
+		return
+	}
+	log := standby.OpenLog(b.messages, filepath.Join(b.config.Dir, appliedFile))
+	b.localLog = log
+	b.loops.Go(func() { b.localStore.AwaitReplay(ctx) })
+	b.loops.Go(func() {
+		for ctx.Err() == nil {
+			_ = log.Record(ctx) // The node reports a full disk or a failed replica.
+			sleep.For(ctx, 50*time.Millisecond)
+		}
+	})
+}
 
 // openStandby loads the offsets of a slave. A promoted slave can have some too.
 func (b *Broker) openStandby(ctx context.Context) {
@@ -43,7 +78,7 @@ func (b *Broker) commitOnSlave(r request) *remoting.Command {
 	if refused != nil {
 		return refused
 	}
-	found, err := b.store.GetWith(r.ctx, []byte(key), kv.GetOptions{Level: kv.Local})
+	found, err := b.localStore.GetWith(r.ctx, []byte(key), kv.GetOptions{Level: kv.Local})
 	if err == nil || isNotFound(err) {
 		err = b.standby.Set(key, standby.Commit{Offset: offset, Base: found.Item.ModRevision})
 	}
@@ -61,7 +96,7 @@ func (b *Broker) offsetOnSlave(ctx context.Context, key string) (int64, error) {
 		_, _ = b.store.Get(catchUp, []byte(key)) // After a failure, the local value is the best there is.
 		cancel()
 	}
-	found, err := b.store.GetWith(ctx, []byte(key), kv.GetOptions{Level: kv.Local})
+	found, err := b.localStore.GetWith(ctx, []byte(key), kv.GetOptions{Level: kv.Local})
 	if err != nil && !isNotFound(err) {
 		return 0, err
 	}
