@@ -9,6 +9,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/base/clock"
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
+	"github.com/ledgerkv/ledgerkv/internal/base/outcome"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -70,6 +71,11 @@ func (h *Hold) Stop() {
 
 // renew reports no error, since the reader's next read does that if it matters.
 func renew(ctx context.Context, store Store, revision model.Revision) {
+	// A port's request, such as a page of the console, has a memory budget that only one goroutine may use. It runs
+	// no code of the program, so it doesn't pause between its reads.
+	if ctx.Value(outcome.PortKey{}) != nil {
+		return
+	}
 	from := binary.BigEndian.AppendUint64([]byte(renewalFrom), uint64(revision))
 	opts := model.RangeOptions{From: from, To: []byte(renewalTo), Level: model.AtLeastRevision(revision)}
 	for ctx.Err() == nil {
