@@ -48,6 +48,7 @@ func (k *Maintainer) NotePage(opts *model.RangeOptions, page *model.RangeResult)
 	switch held := paging.Renewed(opts); {
 	case held == 0:
 		k.scans.note(opts, page)
+	case held > page.Revision: // No reader has that revision, and its scan would never age.
 	case held >= kvmachine.Of(k.group).Compacted():
 		k.scans.renew(held)
 	}
