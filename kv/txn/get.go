@@ -16,7 +16,7 @@ const maxCachedBytes = 4 << 20
 // find it. If the check fails, the transaction conflicts and Update retries it. Reading back the
 // transaction's own put or delete causes no conflict.
 func (tx *Tx) Get(key []byte) (model.Item, error) {
-	tx, guard := txscope.Lock(tx)
+	tx, guard := tx.lock()
 	defer guard.Unlock()
 	if err := tx.readable(model.ValidateKey(key)); err != nil {
 		return model.Item{}, err
@@ -130,7 +130,7 @@ func (tx *Tx) charge(checks, visits int) {
 // completed before the transaction began. The first call may have to ask the store. If that fails, or
 // shows that earlier reads were outdated, the attempt fails; see [Tx.Err].
 func (tx *Tx) Revision() model.Revision {
-	tx, guard := txscope.Lock(tx)
+	tx, guard := tx.lock()
 	defer guard.Unlock()
 	if tx.confirm() == nil && !tx.pinned {
 		tx.pinByReading()

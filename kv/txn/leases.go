@@ -27,7 +27,7 @@ type grant struct {
 // expires after ttl. If the transaction is known not to have committed, Update tries to revoke the
 // lease. If the commit fails because the lease has expired, the transaction is retried.
 func (tx *Tx) Grant(ttl time.Duration) (model.LeaseID, error) {
-	tx, guard := txscope.Lock(tx)
+	tx, guard := tx.lock()
 	defer guard.Unlock()
 	if tx.Err() != nil || !tx.writable(model.ValidateTTL(ttl)) {
 		return 0, tx.Err()
@@ -60,7 +60,7 @@ func (tx *Tx) grant(ttl time.Duration) (model.LeaseID, error) {
 // Revoke for a key's old lease when you attach the key to a new one. The revocation is not part of
 // the commit: if the revocation fails, the lease is left to expire.
 func (tx *Tx) Revoke(id model.LeaseID) {
-	tx, guard := txscope.Lock(tx)
+	tx, guard := tx.lock()
 	defer guard.Unlock()
 	//lint:ignore SA1019 It is exported for this call.
 	if tx.writable(model.ValidateLease(id)) {

@@ -7,7 +7,6 @@ import (
 	"slices"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/openbatch"
-	"github.com/ledgerkv/ledgerkv/internal/api/txscope"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -20,7 +19,7 @@ import (
 // the stream before the commit. Retention and the deletion of a stream take effect at once, whatever the revision.
 func (tx *Tx) Messages(stream string, offset uint64) iter.Seq2[model.Message, error] {
 	return func(yield func(model.Message, error) bool) {
-		tx, guard := txscope.Lock(tx)
+		tx, guard := tx.lock()
 		defer guard.Unlock()
 		err := tx.readable(model.ValidateStream(stream))
 		if err == nil {

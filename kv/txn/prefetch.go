@@ -35,7 +35,7 @@ func (tx *Tx) Prefetch(keys ...[]byte) { tx.prefetch(keys, nil) }
 
 // prefetch also finds out which of the prefixes are empty.
 func (tx *Tx) prefetch(keys, prefixes [][]byte) {
-	tx, guard := txscope.Lock(tx)
+	tx, guard := tx.lock()
 	defer guard.Unlock()
 	if tx.Err() != nil || txscope.IsEmbedded(tx.db) {
 		return

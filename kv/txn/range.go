@@ -44,12 +44,12 @@ func (tx *Tx) Range(opts model.RangeOptions) iter.Seq2[model.Item, error] {
 		invalid = &model.InvalidError{Field: "range", Problem: "expected no CountOnly in Tx.Range; use Tx.Count"}
 	}
 	keys := intervalOf(opts)
-	_, guard := txscope.Lock(tx)
+	_, guard := tx.lock()
 	defer guard.Unlock()
 	related := txscope.Of(tx).Related
 	txscope.Of(tx).Related = nil
 	return func(yield func(model.Item, error) bool) {
-		tx, guard := txscope.Lock(tx)
+		tx, guard := tx.lock()
 		defer guard.Unlock()
 		err := tx.readable(invalid)
 		if err == nil && !keys.empty() {
@@ -67,7 +67,7 @@ func (tx *Tx) Range(opts model.RangeOptions) iter.Seq2[model.Item, error] {
 // has changed by the time Update commits the transaction's writes, Update retries the transaction.
 // A change to one of the counted keys may also cause a retry.
 func (tx *Tx) Count(opts model.RangeOptions) (count int, err error) {
-	tx, guard := txscope.Lock(tx)
+	tx, guard := tx.lock()
 	defer guard.Unlock()
 	keys := intervalOf(opts)
 	if err := tx.readable(model.Range(opts).Validate()); err != nil || keys.empty() {

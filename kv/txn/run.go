@@ -188,7 +188,7 @@ func (tx *Tx) call(fn func(*Tx) error) error {
 // endCall ends the use of the shared handle. If the function has left a goroutine behind, each of its calls is either
 // complete before the commit, or fails with ErrDone.
 func (tx *Tx) endCall() {
-	_, guard := txscope.Lock(&tx.shared)
+	_, guard := tx.shared.lock()
 	defer guard.Unlock()
 	tx.done.Store(true)
 	tx.hold.Stop()

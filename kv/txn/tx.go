@@ -26,6 +26,7 @@ var (
 
 // Tx is one attempt at a transaction. It is valid until the function that received it returns.
 // Goroutines may share it until then. Their calls run one at a time, but the bodies of their loops don't.
+// Index functions, unmarshaling methods and wrappers of the DB run within a call, and must not use the Tx.
 //
 // Reads see the store at one revision, with the transaction's own writes applied. In an item that
 // the transaction has written, CreateRevision, ModRevision and Version are 0, because the commit
@@ -46,6 +47,14 @@ func newTx(s *state) *Tx {
 	s.shared.state = s
 	s.inner.state = s
 	return &s.inner
+}
+
+// lock begins a call; see txscope.Lock.
+func (tx *Tx) lock() (*Tx, txscope.Guard) {
+	if tx.state == nil { // A program's tests may pass a zero Tx to a function that only writes.
+		tx.state = new(state)
+	}
+	return txscope.Lock(tx)
 }
 
 // state is the content of an attempt.
@@ -119,6 +128,9 @@ type scope = txscope.Scope
 // Context returns a context with the deadline, cancellation and values of the one that was passed to
 // Update or Read. An Update that receives it is nested in this transaction, on any goroutine.
 func (tx *Tx) Context() context.Context {
+	if tx.state == nil {
+		return context.Background()
+	}
 	if tx.readOnly {
 		return tx.ctx
 	}
@@ -128,7 +140,7 @@ func (tx *Tx) Context() context.Context {
 // Err returns the error that made the transaction fail, or nil. Once the transaction's function has
 // returned, Err returns ErrDone.
 func (tx *Tx) Err() error {
-	tx, guard := txscope.Lock(tx)
+	tx, guard := tx.lock()
 	defer guard.Unlock()
 	if tx.done.Load() {
 		return ErrDone
@@ -139,7 +151,7 @@ func (tx *Tx) Err() error {
 // Fail makes the transaction fail with err, unless err is nil or the transaction has already
 // failed. Helper functions can call Fail instead of returning an error.
 func (tx *Tx) Fail(err error) {
-	tx, guard := txscope.Lock(tx)
+	tx, guard := tx.lock()
 	defer guard.Unlock()
 	if tx.active() {
 		tx.err = err
@@ -189,7 +201,7 @@ func (tx *Tx) Put(key, value []byte) { tx.PutWith(key, value, model.PutOptions{}
 
 // PutWith is Put with options. The commit fails with ErrLeaseNotFound if opts.Lease does not exist.
 func (tx *Tx) PutWith(key, value []byte, opts model.PutOptions) {
-	tx, guard := txscope.Lock(tx)
+	tx, guard := tx.lock()
 	defer guard.Unlock()
 	if tx.buffers(model.ValidateKey(key)) {
 		tx.set(tx.buffer.entry(key), write{kind: model.OpPut, value: tx.buffer.clone(value), lease: opts.Lease})
@@ -198,7 +210,7 @@ func (tx *Tx) PutWith(key, value []byte, opts model.PutOptions) {
 
 // Delete removes key. Deleting a missing key is not an error.
 func (tx *Tx) Delete(key []byte) {
-	tx, guard := txscope.Lock(tx)
+	tx, guard := tx.lock()
 	defer guard.Unlock()
 	switch {
 	case !tx.buffers(model.ValidateKey(key)):
@@ -219,7 +231,7 @@ func (tx *Tx) DeleteRange(from, to []byte) { tx.deleteRange(model.DeleteRange(fr
 func (tx *Tx) DeletePrefix(prefix []byte) { tx.deleteRange(model.DeletePrefix(prefix)) }
 
 func (tx *Tx) deleteRange(op model.Op) {
-	tx, guard := txscope.Lock(tx)
+	tx, guard := tx.lock()
 	defer guard.Unlock()
 	keys := intervalOf(op.Range)
 	if !tx.buffers(op.Validate()) || keys.empty() {
@@ -240,7 +252,7 @@ func (tx *Tx) deleteRange(op model.Op) {
 // transaction's deltas for the key together overflow an int64. If the value is not a counter or the
 // sum overflows, the transaction fails with model.ErrBadCounter.
 func (tx *Tx) Add(key []byte, delta int64) {
-	tx, guard := txscope.Lock(tx)
+	tx, guard := tx.lock()
 	defer guard.Unlock()
 	if !tx.buffers(model.ValidateKey(key)) {
 		return
@@ -275,7 +287,7 @@ func (tx *Tx) Append(stream string, body []byte) { tx.AppendMessage(stream, mode
 
 // AppendMessage is like Append, but appends a message with the key, headers and body of m.
 func (tx *Tx) AppendMessage(stream string, m model.Message) {
-	tx, guard := txscope.Lock(tx)
+	tx, guard := tx.lock()
 	defer guard.Unlock()
 	op := model.AppendMessage(stream, m)
 	if tx.buffers(op.Validate()) {
@@ -294,7 +306,7 @@ func (tx *Tx) AppendMessage(stream string, m model.Message) {
 // function returns, and Read repeats the function if their outcome has changed. A Read that loses its
 // lock therefore fails.
 func (tx *Tx) Require(conditions ...model.Compare) {
-	tx, guard := txscope.Lock(tx)
+	tx, guard := tx.lock()
 	defer guard.Unlock()
 	for i := 0; tx.active() && i < len(conditions); i++ {
 		c := conditions[i]
@@ -311,7 +323,7 @@ func (tx *Tx) Require(conditions ...model.Compare) {
 // transaction only read, they receive a revision at which its reads were current. If it neither read
 // nor wrote, they receive 0.
 func (tx *Tx) OnCommit(f func(model.Revision)) {
-	tx, guard := txscope.Lock(tx)
+	tx, guard := tx.lock()
 	defer guard.Unlock()
 	if tx.active() {
 		tx.onCommit = append(tx.onCommit, f)
