@@ -50,8 +50,6 @@ func putSequence[K any](t *core, tx *txn.Tx, rows iter.Seq2[K, any]) {
 }
 
 func (t *core) putAll(tx *txn.Tx, storeKeys [][]byte, values []any) error {
-	tx, guard := txscope.Lock(tx)
-	defer guard.Unlock()
 	if prefetches(tx) {
 		rows := make([]encodedRow, len(storeKeys))
 		for i, storeKey := range storeKeys {
@@ -72,6 +70,8 @@ func (t *core) putAll(tx *txn.Tx, storeKeys [][]byte, values []any) error {
 
 // prefetchPuts reads ahead for puts of these rows.
 func (t *core) prefetchPuts(tx *txn.Tx, rows []encodedRow) error {
+	tx, guard := txscope.Lock(tx)
+	defer guard.Unlock()
 	if !prefetches(tx) || len(rows) == 0 {
 		return nil
 	}

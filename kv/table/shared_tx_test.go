@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -60,5 +61,32 @@ func TestGoroutinesShareATx(t *testing.T) {
 		require.Len(t, dump(t, db, "raw/"), goroutines)
 		require.Equal(t, fmt.Sprint(goroutines), dump(t, db, "visits")["visits"])
 		require.NoError(t, byEmail.Verify(ctx, db))
+	})
+}
+
+// marshalHook calls a function when it is encoded.
+type marshalHook struct {
+	Call func() `json:"-"`
+}
+
+func (*marshalHook) UnmarshalJSON([]byte) error { return nil }
+
+func (h marshalHook) MarshalJSON() ([]byte, error) {
+	if h.Call != nil {
+		h.Call()
+	}
+	return []byte("{}"), nil
+}
+
+func TestAMarshalingMethodMayUseTheTx(t *testing.T) {
+	onEachDB(t, func(t *testing.T, ctx context.Context, db kv.DB) {
+		hooks := table.NewWith[int, marshalHook]("hooks", table.Options{Codec: table.JSON{}})
+		require.NoError(t, kv.Update(ctx, db, func(tx *kv.Tx) error {
+			value := marshalHook{func() { tx.Put([]byte("encoded"), nil) }}
+			hooks.Put(tx, 1, value)
+			hooks.PutAll(tx, slices.All([]marshalHook{value}))
+			return hooks.Create(tx, 2, value)
+		}))
+		require.Len(t, dump(t, db, "encoded"), 1)
 	})
 }

@@ -25,17 +25,28 @@ func (o PutOptions) validate(t *core) error {
 // put writes a row. It makes all checks first, so that an error leaves the row and its entries as
 // they were.
 func (t *core) put(tx *txn.Tx, storeKey []byte, value any, opts PutOptions) error {
-	tx, guard := txscope.Lock(tx)
-	defer guard.Unlock()
-	if err := errors.Join(model.ValidateKey(storeKey), opts.validate(t)); err != nil {
-		return &rowError{storeKey, err}
-	}
-	if txscope.Of(tx).ReadOnly {
-		return inTx{tx}.fail(txn.ErrReadOnly)
-	}
-	data, err := t.encode(storeKey, value)
+	data, err := t.encodePut(storeKey, value, opts)
 	if err != nil {
 		return err
+	}
+	return t.putKeepingUnknown(tx, storeKey, data, opts)
+}
+
+// encodePut validates a put and returns the bytes of its row. The caller must not hold the lock of the transaction,
+// because the value's marshaling methods may use that.
+func (t *core) encodePut(storeKey []byte, value any, opts PutOptions) ([]byte, error) {
+	if err := errors.Join(model.ValidateKey(storeKey), opts.validate(t)); err != nil {
+		return nil, &rowError{storeKey, err}
+	}
+	return t.encode(storeKey, value)
+}
+
+// putKeepingUnknown is putEncoded for a row that the transaction may have read.
+func (t *core) putKeepingUnknown(tx *txn.Tx, storeKey, data []byte, opts PutOptions) error {
+	tx, guard := txscope.Lock(tx)
+	defer guard.Unlock()
+	if txscope.Of(tx).ReadOnly {
+		return inTx{tx}.fail(txn.ErrReadOnly)
 	}
 	if hasUnknown(tx, storeKey) {
 		stored, _, err := inTx{tx}.get(storeKey)
@@ -257,6 +268,7 @@ func (t *core) writeRow(
 // create replaces a row that has expired, so that it agrees with get. The store may never delete such a row if
 // the program runs only briefly.
 func (t *core) create(tx *txn.Tx, storeKey []byte, value any, opts PutOptions) error {
+	data, invalid := t.encodePut(storeKey, value, opts)
 	tx, guard := txscope.Lock(tx)
 	defer guard.Unlock()
 	_, exists, err := t.getRow(inTx{tx}, storeKey)
@@ -266,7 +278,10 @@ func (t *core) create(tx *txn.Tx, storeKey []byte, value any, opts PutOptions) e
 	if exists {
 		return &rowError{storeKey, ErrExists}
 	}
-	return t.put(tx, storeKey, value, opts)
+	if invalid != nil {
+		return invalid
+	}
+	return t.putKeepingUnknown(tx, storeKey, data, opts)
 }
 
 // delete removes a row. It works from the catalog alone, so it needs no declared index.
