@@ -126,13 +126,10 @@ func (q *selection) count(from source) (int, error) {
 	}
 	v.KeysOnly = true
 	count := 0
-	var hold paging.Hold
-	defer hold.Stop()
 	for items, err := range v.scan(from, 0, q.related(from, v)) {
 		if err != nil {
 			return 0, err
 		}
-		startHold(&hold, from)
 		rows := slices.Clone(items) // An entry has the lease of its row.
 		for i := range rows {
 			rows[i].Key = q.storeKeyOf(v, rows[i].Key)
