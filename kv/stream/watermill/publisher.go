@@ -71,7 +71,7 @@ func (publisher) Close() error { return nil }
 // need no outbox. An error of Publish also makes tx fail. Once the transaction's function has returned,
 // Publish fails with txn.ErrDone. Close does nothing.
 //
-// Calls of Publish may run concurrently with each other, but not with other uses of tx.
+// Calls of Publish may run concurrently with each other, and with other uses of tx.
 func NewTxPublisher(tx *txn.Tx) message.Publisher { return &txPublisher{tx: tx} }
 
 type txPublisher struct {
