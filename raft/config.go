@@ -62,6 +62,7 @@ type Config struct {
 	// StallTimeout is how long a leader's disk may have unflushed data without making any of it
 	// durable. After that time, the leader tries to transfer leadership to an up-to-date voter. If
 	// the leader has unflushed entries, that voter must have more of the log on disk than the leader.
+	// If the voter's disk is slow too, the leader waits eight times as long as that takes to flush, up to 16 s.
 	// Default 500 ms.
 	StallTimeout time.Duration
 	// CommitTimeout is how long a leader may have uncommitted entries without committing any. After
@@ -69,8 +70,8 @@ type Config struct {
 	// Each such step-down doubles the timeout that this node uses, up to 8 times CommitTimeout. The
 	// timeout is reset when the node commits an entry as leader. CommitTimeout must be at least
 	// ElectionTimeout. The default is 1 s or ElectionTimeout plus LeaderTimeout, whichever is longer. The leader
-	// stays while a quorum is still receiving the entries; see [Core.Receiving]. Increase CommitTimeout
-	// if a quorum needs more time to flush MaxAppendBytes of entries.
+	// stays while a quorum is still receiving the entries; see [Core.Receiving]. If CommitTimeout is 0, it
+	// also stays for up to 16 s while every quorum has a stalled replica.
 	CommitTimeout time.Duration
 	// PreferenceDelay is how long a leader waits before it transfers leadership to a voter of higher
 	// priority. That voter must have been reachable and caught up for this long, and the leader must

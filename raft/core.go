@@ -51,7 +51,8 @@ type Core struct {
 	electionDeadline Monotonic
 	// After a pause of this process, missing answers don't count against any peer until graceUntil.
 	graceUntil Monotonic
-	// votesRequestedAt is when votes or pre-votes were last requested.
+	// voteRequest is the latest request for votes or pre-votes, which was first sent at votesRequestedAt.
+	voteRequest      Message
 	votesRequestedAt Monotonic
 	ownVote          ownVote
 	// yieldedTerm is the last term for which this replica has left the election to another node.
@@ -150,6 +151,8 @@ func New(cfg Config, at Restart) (*Core, error) {
 	c.votePromise.inStartup = c.cfg.LeaseDuration > 0
 	c.leadership.commitTimeout, c.preference.delay = c.cfg.CommitTimeout, c.cfg.PreferenceDelay
 	c.leadership.nextHandOver = distantPast // a clock may read below zero
+	c.disk.votesDueAt = distantPast
+	c.leadership.fixedTimeout = cfg.CommitTimeout != 0
 	c.log.sizes.seed(at.Base, at.Last.Index, at.Waypoints)
 	c.configurations = append(c.configurations, ConfigurationEntry{ID: at.Base.ID, Configuration: at.Base.Configuration})
 	c.configurations = append(c.configurations, at.Configurations...)

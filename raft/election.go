@@ -153,6 +153,9 @@ func (c *Core) electionTimedOut() {
 		c.resetElectionTimer()
 		return
 	}
+	if c.prolongElection() {
+		return
+	}
 	if c.mustWithholdVote(c.term+1, false, 0) {
 		c.electionDeadline = max(c.votePromise.until, c.votePromise.startupUntil)
 		return
@@ -205,14 +208,22 @@ func (c *Core) requestVotes(m Message) {
 	}
 	c.votesRequestedAt = c.now
 	m.Last = c.log.lastID()
+	c.voteRequest = m
 	for _, p := range c.peers {
 		p.vote = unanswered
+	}
+	c.sendVoteRequests()
+	c.tallyVotes()
+}
+
+func (c *Core) sendVoteRequests() {
+	m := c.voteRequest
+	for _, p := range c.peers {
 		if p.votes() {
 			m.To = p.ID
 			c.send(m)
 		}
 	}
-	c.tallyVotes()
 }
 
 // voteRoundTrip estimates how long votes take: as long as the pre-votes did. A forced election has none.

@@ -30,7 +30,7 @@ func (c *Core) handleLeaderMessage(m *Message, entries []Entry) error {
 			c.votePromise.extend(m)
 			answer.Lease = m.Lease
 		}
-		if c.disk.reportedStalled {
+		if c.stalled() {
 			answer.Commit = declinesLeadership
 		}
 		answer.Quiet = c.followQuiescence(m)

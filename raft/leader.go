@@ -29,7 +29,7 @@ func (c *Core) tickLeader() {
 		c.becomeFollower(c.term, None, "no contact with a quorum")
 		return
 	}
-	if c.commitStalled() {
+	if c.commitStalled() && !c.awaitsSlowQuorum() {
 		c.stepDownStalled()
 		return
 	}

@@ -106,6 +106,7 @@ func (c *Core) Output() Output {
 	o.Seq = c.seq
 	if c.hardStateChanged {
 		o.State = new(c.hardState())
+		c.disk.lastState, c.disk.stateTakenAt = c.seq, c.now
 	}
 	if o.State != nil || o.Truncate != 0 || len(o.Append) > 0 {
 		c.disk.outputTaken(c.seq, c.now)

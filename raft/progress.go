@@ -61,6 +61,8 @@ type peer struct {
 	ackedRound  uint64
 	// roundTrip is how long its last answer to a heartbeat took, up to an ElectionTimeout.
 	roundTrip time.Duration
+	// flushes are the times that its latest acknowledgements took beyond the round trip.
+	flushes [4]time.Duration
 	// reportedLast is the peer's last entry by its latest heartbeat answer. progressAt is when match
 	// or reportedLast last changed, or when the first unacknowledged append was sent. After
 	// resendAfter without progress the leader checks whether an append was lost.
@@ -75,7 +77,7 @@ type peer struct {
 	// quiet is true if the peer expects no more heartbeats.
 	quiet bool
 	// noSpace is true if the peer has no disk space for entries. declinedAt is when it last
-	// declined leadership.
+	// declined leadership, or said that it would.
 	noSpace    bool
 	declinedAt Monotonic
 	// declines is true if the peer's last heartbeat response said that it would refuse to lead.
@@ -117,14 +119,15 @@ type inflight struct {
 }
 
 type sentAppend struct {
-	last  Index
-	bytes uint64
+	last   Index
+	bytes  uint64
+	sentAt Monotonic
 }
 
 func (f *inflight) clear() { f.appends, f.bytes = f.appends[:0], 0 }
 
-func (f *inflight) add(last Index, bytes uint64) {
-	f.appends = append(f.appends, sentAppend{last, bytes})
+func (f *inflight) add(last Index, bytes uint64, now Monotonic) {
+	f.appends = append(f.appends, sentAppend{last, bytes, now})
 	f.bytes += bytes
 }
 

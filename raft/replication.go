@@ -106,7 +106,7 @@ func (c *Core) replicateTo(p *peer) {
 			if len(p.inflight.appends) == 0 {
 				p.progressAt = c.now
 			}
-			p.inflight.add(last, c.log.sizes.between(prev, last))
+			p.inflight.add(last, c.log.sizes.between(prev, last), c.now)
 			p.next = last + 1
 			c.sendAppend(p, c.log.id(prev), c.log.id(last))
 		}
@@ -148,6 +148,7 @@ func (c *Core) handleAppendAccepted(p *peer, m *Message) error {
 	if m.Last.Index > p.match {
 		p.match, p.progressAt, p.resendAfter = m.Last.Index, c.now, c.cfg.ElectionTimeout/2
 		p.matchTerm = m.Last.Term
+		p.noteFlush(c.now)
 		p.inflight.acked(p.match)
 		p.next = max(p.next, p.match+1)
 	}
@@ -198,6 +199,9 @@ func (c *Core) handleHeartbeatResp(p *peer, m *Message) error {
 	p.roundTrip = min(max(c.now.Sub(m.SentAt), 0), c.cfg.ElectionTimeout)
 	c.handlePeerSpace(p, m.Reject)
 	p.declines = m.Commit == declinesLeadership
+	if p.declines {
+		p.declinedAt = c.now
+	}
 	if m.Round > p.ackedRound {
 		p.ackedRound = m.Round
 		c.confirmReads()

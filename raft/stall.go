@@ -12,6 +12,10 @@ type disk struct {
 	// progressAt is when an output last became durable, or when the first output after that was taken,
 	// whichever is later.
 	progressAt Monotonic
+	// lastState is the latest output with a hard state, which was taken at stateTakenAt. By votesDueAt, disks
+	// as slow as this one have flushed their votes.
+	lastState                uint64
+	stateTakenAt, votesDueAt Monotonic
 	// noSpace is true if the caller has reported a full disk, at noSpaceSince.
 	noSpace      bool
 	noSpaceSince Monotonic
@@ -25,6 +29,8 @@ type leadership struct {
 	// commitTimeout is how long the commit index may fail to advance. It doubles from term to term
 	// while nothing is committed at all.
 	commitTimeout time.Duration
+	// fixedTimeout is true if the caller has set Config.CommitTimeout, which slow disks then don't extend.
+	fixedTimeout bool
 	// since is when leadership began, or when it was last offered to a preferred voter.
 	since Monotonic
 	// nextHandOver is the earliest time at which a leader whose disk stalls, is full or has lost an
@@ -66,6 +72,9 @@ func (d *disk) outputTaken(seq uint64, now Monotonic) {
 
 // persisted notes that outputs became durable.
 func (d *disk) persisted(seq uint64, now Monotonic) {
+	if d.lastPersisted < d.lastState && d.lastState <= seq {
+		d.noteStateDurable(now)
+	}
 	if seq > d.lastPersisted {
 		d.lastPersisted, d.progressAt = seq, now
 	}
@@ -155,14 +164,16 @@ func (c *Core) Unreadable(to NodeID, haveSnapshot bool) {
 	}
 }
 
-// handOverToHealthier transfers leadership because this replica's disk is stalled or full. While
-// part of the log is not durable here, the successor must have more of it on disk.
+// handOverToHealthier transfers leadership because this replica's disk is stalled or full.
 func (c *Core) handOverToHealthier() {
 	if c.transfer.target != None || c.now < c.leadership.nextHandOver {
 		return
 	}
 	next := c.bestSuccessor(nil)
-	if next == nil || !c.mayLead(next) || next.match <= c.synced && c.synced < c.log.last {
+	if !c.wouldDoBetter(next) {
+		next = c.bestSuccessor(next)
+	}
+	if !c.wouldDoBetter(next) {
 		return
 	}
 	c.leadership.nextHandOver = c.now.Add(c.cfg.ElectionTimeout + c.cfg.StallTimeout)

@@ -1,0 +1,97 @@
+package raft
+
+import (
+	"slices"
+	"time"
+)
+
+// Disks often become slow together. An election then takes several flushes and gains nothing, so the
+// rules in this file keep a leader, and let an election finish. They affect only availability.
+
+const (
+	// slowestFlush is the longest flush that the rules allow for. It bounds what they learn from a disk that has hung.
+	slowestFlush = 2 * time.Second
+	// hungFlushes is more flushes than an entry waits for on a working disk, even behind a trim or a checkpoint.
+	hungFlushes = 8
+	// slowQuorumTimeout is how long a leader waits for a quorum of slow disks. After that they count as hung, and
+	// it steps down so that its callers stop waiting.
+	slowQuorumTimeout = hungFlushes * slowestFlush
+)
+
+// flushingFor returns how long the peer has had the oldest append that it has not acknowledged.
+func (p *peer) flushingFor(now Monotonic) time.Duration {
+	if len(p.inflight.appends) == 0 {
+		return 0
+	}
+	return now.Sub(p.inflight.appends[0].sentAt) - p.roundTrip
+}
+
+// noteFlush records how long an acknowledgement took. REQUIRES: its appends are still in flight.
+func (p *peer) noteFlush(now Monotonic) {
+	copy(p.flushes[1:], p.flushes[:])
+	p.flushes[0] = p.flushingFor(now)
+}
+
+// wouldDoBetter reports whether a peer, which may be nil, should replace this leader, whose disk is stalled or full.
+func (c *Core) wouldDoBetter(p *peer) bool {
+	switch {
+	case p == nil, !c.mayLead(p):
+		return false
+	case p.declines:
+		return false // The attempt would only refuse proposals for a while.
+	case p.match <= c.synced && c.synced < c.log.last:
+		return false // It has flushed no more than this replica.
+	case c.disk.reportedStalled, c.disk.noSpace:
+		return true
+	}
+	flush := max(slices.Max(p.flushes[:]), p.flushingFor(c.now))
+	return flush <= c.cfg.StallTimeout/4 || c.now.Sub(c.disk.progressAt) >= hungFlushes*min(flush, slowestFlush)
+}
+
+// awaitsSlowQuorum reports whether every quorum of the active voters has a slow one, for which any other leader
+// would wait as well. A full disk does not count as slow, because it won't catch up.
+func (c *Core) awaitsSlowQuorum() bool {
+	if c.leadership.fixedTimeout || c.now.Sub(c.leadership.commitMovedAt) >= slowQuorumTimeout {
+		return false
+	}
+	var self uint64
+	if c.synced >= max(c.commit+1, c.termStart) || c.disk.noSpace {
+		self = 1
+	}
+	return c.quorumValue(self, func(p *peer) uint64 {
+		// A peer declines only late in a long flush, and not at all during a few shorter ones.
+		declined := c.now < p.declinedAt.Add(c.leadership.commitTimeout)
+		flushing := p.reportedLast > p.match && slices.Max(p.flushes[:]) > c.cfg.StallTimeout/2
+		slow := !p.noSpace && (declined || flushing)
+		if slow || !c.recentlyActive(p) {
+			return 0
+		}
+		return 1
+	}) == 0
+}
+
+// noteStateDurable estimates from the flush of this replica's term and vote when the others will have flushed theirs.
+// Each of them may have to finish another flush first.
+func (d *disk) noteStateDurable(now Monotonic) {
+	d.votesDueAt = now.Add(3 * min(now.Sub(d.stateTakenAt), slowestFlush))
+}
+
+// prolongElection gives the current term's election more time if its votes may be waiting for disks, and reports
+// whether it did. A new term would discard those votes, and be just as slow.
+func (c *Core) prolongElection() bool {
+	refuses := func(p *peer) bool { return p.vote == refused }
+	switch {
+	case c.termLeader != None:
+		return false
+	case c.disk.lastState > c.disk.lastPersisted:
+		// Nothing is sent before this replica's own flush ends.
+	case c.role == Candidate && !slices.ContainsFunc(c.peers, refuses) && c.now < c.disk.votesDueAt.Add(3*slowestFlush):
+		// The voters' disks may be slower than this one. Asking again replaces a lost message, and keeps
+		// those that have voted from starting an election.
+		c.sendVoteRequests()
+	case c.now >= c.disk.votesDueAt:
+		return false
+	}
+	c.resetCandidateTimer()
+	return true
+}

@@ -1,0 +1,75 @@
+package raft_test
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/ledgerkv/ledgerkv/raft"
+)
+
+func TestALeaderWaitsOnlyForAQuorumOfSlowDisks(t *testing.T) {
+	both := []raft.NodeID{"n2", "n3"}
+	for name, test := range map[string]struct {
+		stalled       []raft.NodeID
+		full          bool
+		timeout, want time.Duration
+	}{
+		"a majority":          {stalled: both, want: 16 * time.Second},
+		"a minority":          {stalled: both[:1], want: time.Second},
+		"full disks":          {stalled: both, full: true, want: time.Second},
+		"an explicit timeout": {stalled: both, timeout: time.Second, want: time.Second},
+	} {
+		t.Run(name, func(t *testing.T) {
+			config := raft.Config{ID: "n1", CommitTimeout: test.timeout}
+			core, err := raft.New(config, raft.Restart{Base: raft.Base{Configuration: three()}})
+			require.NoError(t, err)
+			start := lead(t, core, 0)
+			now := start
+			for core.Status().Role == raft.Leader && now.Sub(start) < time.Minute {
+				for _, id := range both {
+					m := raft.Message{Type: raft.MsgHeartbeatResp, From: id, To: "n1", Term: 1, Reject: test.full}
+					if slices.Contains(test.stalled, id) {
+						m.Commit = 1
+					}
+					require.NoError(t, core.Step(m, nil))
+				}
+				now = now.Add(50 * time.Millisecond)
+				core.Tick(now)
+				carryOut(core)
+			}
+			require.Equal(t, test.want, now.Sub(start))
+		})
+	}
+}
+
+func TestAHungLeaderWaitsLongerForASlowSuccessor(t *testing.T) {
+	for flush, want := range map[time.Duration]time.Duration{
+		100 * time.Millisecond: raft.DefaultStallTimeout,
+		800 * time.Millisecond: 6400 * time.Millisecond,
+	} {
+		core := newCore(t, three())
+		start := lead(t, core, 0)
+		now := start
+		answer := func(kind raft.MessageType) {
+			for _, id := range []raft.NodeID{"n2", "n3"} {
+				m := raft.Message{Type: kind, From: id, To: "n1", Term: 1, Last: core.Status().Last, SentAt: now}
+				require.NoError(t, core.Step(m, nil))
+			}
+		}
+		answer(raft.MsgAppendResp)
+		require.NoError(t, core.Propose([]raft.Entry{{Kind: raft.KindData, Size: 64}}))
+		core.Output() // It never becomes durable.
+		for core.Status().Transfer == raft.None && now.Sub(start) < time.Minute {
+			now = now.Add(50 * time.Millisecond)
+			core.Tick(now)
+			answer(raft.MsgHeartbeatResp)
+			if now.Sub(start) == flush {
+				answer(raft.MsgAppendResp)
+			}
+		}
+		require.Equal(t, want, now.Sub(start))
+	}
+}
