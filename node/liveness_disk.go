@@ -8,6 +8,15 @@ import (
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
+const (
+	// slowestFlush is the longest flush that the node's timers allow for.
+	slowestFlush = 2 * time.Second
+	// hungFlushes is more flushes than a write waits for on a working disk, even behind a trim or a checkpoint.
+	hungFlushes = 8
+	// slowDiskLasts is how long a disk that flushes nothing more is still reported as slow.
+	slowDiskLasts = time.Minute
+)
+
 // diskWatch detects a hung disk: a flush, of any group, that does not return. A core detects that
 // itself when it waits for its own flush. diskWatch is for the node's other groups, which would
 // keep leading and get stuck at their first write. It counts ticks, so that a process that was
@@ -17,14 +26,55 @@ type diskWatch struct {
 	// running. Ticker.
 	seen  uint64
 	ticks int
-	// stalled is set if that flush has not returned for raft.DefaultStallTimeout. Ticker to owners.
-	stalled atomic.Bool
+	// quorumWait is the longest that a group has waited for a commit during that flush. Ticker.
+	quorumWait time.Duration
+	// stalled is set if that flush has not returned for raft.DefaultStallTimeout, and the node then declines to
+	// lead. hung is set if it also takes far longer than this disk's recent flushes and than the other nodes'
+	// commits. Only then would another node do better with the groups that this one leads. Ticker to owners.
+	stalled, hung atomic.Bool
+
+	// recent are the durations of the latest flushes of entries or votes. Syncer.
+	recent [4]time.Duration
+	// longest is the longest of them, up to slowestFlush. slowUntil is the tick up to which the disk is reported
+	// as slow. Syncer to any goroutine.
+	longest   atomic.Int64
+	slowUntil atomic.Uint64
 }
+
+// noteFlush records how long a flush took. Syncer.
+func (d *diskWatch) noteFlush(n *Node, took time.Duration) {
+	copy(d.recent[1:], d.recent[:])
+	d.recent[0] = took
+	sorted := d.recent
+	slices.Sort(sorted[:])
+	longest := sorted[len(sorted)-1]
+	d.longest.Store(int64(min(longest, slowestFlush)))
+	switch {
+	case sorted[1] >= raft.DefaultStallTimeout: // All but one were slow.
+		d.slowUntil.Store(n.ticks.Load() + uint64(slowDiskLasts/n.opts.TickInterval))
+	case longest < raft.DefaultStallTimeout:
+		d.slowUntil.Store(0)
+	}
+}
+
+// flushTime returns how long a flush is expected to take at most. Any goroutine.
+func (d *diskWatch) flushTime() time.Duration { return time.Duration(d.longest.Load()) }
+
+// allowance returns the time to add to a timeout that has to outlast a write. Any goroutine.
+func (d *diskWatch) allowance() time.Duration { return hungFlushes * d.flushTime() }
+
+// DiskSlow reports whether most of the node's recent flushes took [raft.DefaultStallTimeout] or longer.
+//
+// DiskSlow is exported for LedgerKV's own packages. Applications don't need it.
+func (n *Node) DiskSlow() bool { return n.ticks.Load() < n.disk.slowUntil.Load() }
 
 // tick checks the syncer, and reports whether a stall has begun or ended. A new flush counts from
 // the first of the ticks that have passed, so a stall is never detected late. Ticker.
 func (d *diskWatch) tick(n *Node, passed int) (changed bool) {
 	now := n.syncer.flushes.load()
+	if now != d.seen {
+		d.quorumWait = 0
+	}
 	switch {
 	case now%2 == 0: // flushes is even while none is under way
 		d.seen, d.ticks = now, 0
@@ -36,32 +86,51 @@ func (d *diskWatch) tick(n *Node, passed int) (changed bool) {
 	if now%2 != 0 {
 		n.ticker.wakeAtNextTick()
 	}
-	stalled := time.Duration(d.ticks)*n.opts.TickInterval >= raft.DefaultStallTimeout
-	was := d.stalled.Swap(stalled)
+	waited := time.Duration(d.ticks) * n.opts.TickInterval
+	stalled := waited >= raft.DefaultStallTimeout
+	// A commit can take two flushes.
+	hung := stalled && waited >= hungFlushes*max(d.flushTime(), min(d.quorumWait/2, slowestFlush))
+	wasStalled := d.stalled.Swap(stalled)
+	wasHung := d.hung.Swap(hung)
 	leads := func(r *replica) bool { return r.roles.load().Role == raft.Leader }
 	switch {
-	case stalled && !was && !slices.ContainsFunc(n.replicas(), leads):
+	case hung && !wasHung && !slices.ContainsFunc(n.replicas(), leads):
 		// Copying a large replica can keep a disk this busy. If it lasts, the replicas report that they lag.
-		n.opts.Logger.Info("a disk flush is slow", "for", time.Duration(d.ticks)*n.opts.TickInterval)
-	case stalled && !was:
-		n.opts.Logger.Error("a disk flush hangs; this node transfers the leadership of its groups",
-			"for", time.Duration(d.ticks)*n.opts.TickInterval)
-	case was && !stalled:
+		n.opts.Logger.Info("a disk flush is slow", "for", waited)
+	case hung && !wasHung:
+		n.opts.Logger.Error("a disk flush hangs; this node transfers the leadership of its groups", "for", waited)
+	case wasHung && !stalled:
 		n.opts.Logger.Info("the disk responds again")
 	}
-	return stalled != was
+	return stalled != wasStalled || hung != wasHung
+}
+
+// watchCommit tells the diskWatch how long the group has waited for a commit during a flush. If only this
+// node's disk is slow, the others commit without it. Ticker.
+func (w *lagWatch) watchCommit(committed uint64, elapsed time.Duration) {
+	d := &w.r.node.disk
+	waits := d.ticks > 0 && committed == w.committed && w.r.roles.load().Leader != raft.None &&
+		uint64(w.r.ledger.Last().Index) > committed
+	if !waits {
+		w.committed, w.commitWait = committed, 0
+		return
+	}
+	w.commitWait += elapsed
+	d.quorumWait = max(d.quorumWait, w.commitWait)
 }
 
 // watchDisk tells the cores whether the disk stalls. Owner.
 func (o *owner) watchDisk() {
-	if stalled := o.node.disk.stalled.Load(); stalled != o.stalled {
-		o.stalled = stalled
-		for _, r := range o.node.ownedBy(o) {
-			r.driver.reportDisk()
-			if stalled && r.driver.leading && r.status.quiet.Load() {
-				r.driver.core.Wake()
-				o.work.add(r)
-			}
+	stalled, hung := o.node.disk.stalled.Load(), o.node.disk.hung.Load()
+	if stalled == o.stalled && hung == o.hung {
+		return
+	}
+	o.stalled, o.hung = stalled, hung
+	for _, r := range o.node.ownedBy(o) {
+		r.driver.reportDisk()
+		if hung && r.driver.leading && r.status.quiet.Load() {
+			r.driver.core.Wake()
+			o.work.add(r)
 		}
 	}
 }

@@ -63,6 +63,9 @@ type lagWatch struct {
 	// were entries to apply.
 	applied   uint64
 	applyWait time.Duration
+	// committed and commitWait are the same for the commit index; see watchCommit.
+	committed  uint64
+	commitWait time.Duration
 }
 
 // noteHeartbeat records the leader's commit index. Any goroutine.
@@ -89,13 +92,18 @@ func (w *lagWatch) sample(elapsed time.Duration) {
 	stored := max(w.progress.applyLimit.load(), applied) // an installed snapshot raises applied first
 	committed := max(w.progress.commit.load(), w.leaderCommit.Load())
 	obstacle := w.obstacle()
+	w.watchCommit(committed, elapsed)
 
+	timeout := lagTimeout
+	if obstacle == nil {
+		timeout += w.r.node.disk.flushTime() // An entry may have to wait for the flush before its own.
+	}
 	// After a long outage the old target is reached long before the log has caught up, so only a
 	// target that is reached in time ends the lateness.
 	if w.logWait += elapsed; obstacle == nil && stored >= w.target {
-		w.late = w.late && w.logWait >= lagTimeout && stored < committed
+		w.late = w.late && w.logWait >= timeout && stored < committed
 		w.target, w.logWait = committed, 0
-	} else if w.logWait >= lagTimeout {
+	} else if w.logWait >= timeout {
 		w.late = true
 	}
 	// A state machine that is slow but moves does not count: under overload that would be true of all
@@ -140,7 +148,7 @@ func (w *lagWatch) obstacle() *error {
 //
 // The error wraps ErrBehind if the node does not take part in its groups yet (see [Node.Admitted]).
 // It also wraps ErrBehind once one of these conditions has lasted for about 3 s:
-//   - The replica lacks an entry that the leader has committed.
+//   - The replica lacks an entry that the leader has committed. A slow disk adds up to 2 s.
 //   - The replica has no leader, is not a member, or cannot accept the leader's entries.
 //   - The replica applies nothing, although it holds committed entries that are not applied yet.
 //

@@ -202,11 +202,16 @@ func (g *Group) NoSpace() (full, behind bool) {
 // is full, its state machine can't apply entries, or its node has to refuse a member or declines to
 // lead.
 func (d *driver) reportDisk() {
+	d.core.DiskStalled(d.shouldNotLead())
+	d.core.DiskFull(d.r.space.lacking.Load())
+	d.releaseStuckWaiters()
+}
+
+func (d *driver) shouldNotLead() bool {
+	stalled := d.r.owner.hung || (d.r.owner.stalled && !d.leading)
 	cannotApply := d.r.snapshots.lostState.Load() != nil || d.r.node.engines.waiting.Load() ||
 		d.r.lag.stall.stuck.Load()
 	refusesMember := d.r.node.pins.blocked.Load()
 	declines := d.r.proposals.draining.Load() || d.r.node.declines.Load()
-	d.core.DiskStalled(d.r.owner.stalled || cannotApply || refusesMember || declines)
-	d.core.DiskFull(d.r.space.lacking.Load())
-	d.releaseStuckWaiters()
+	return stalled || cannotApply || refusesMember || declines
 }

@@ -176,9 +176,9 @@ type Options struct {
 	// same value on every node. The default and the minimum are ElectionTimeout.
 	LeaderTimeout time.Duration
 	// CommitTimeout is how long a leader with uncommitted entries may go without a commit before it
-	// steps down (for the exceptions, see raft.Config.CommitTimeout). Raise CommitTimeout if a quorum
-	// needs longer to receive and flush 1 MiB, for example over a slow link. CommitTimeout must be at
-	// least ElectionTimeout. Default 1 s, or ElectionTimeout plus LeaderTimeout if that is more.
+	// steps down (for the exceptions, see raft.Config.CommitTimeout). It must be at least ElectionTimeout.
+	// The default is 1 s, or ElectionTimeout plus LeaderTimeout if that is more, and up to 16 s while the
+	// leader waits for slow disks.
 	CommitTimeout time.Duration
 	// QuietAfter is how long a group must be idle before it stops sending heartbeats. Failures are
 	// then detected by node-to-node heartbeats, which all groups share. QuietAfter must be at least
@@ -407,7 +407,6 @@ func (o *Options) setDefaults() {
 	}
 	o.BootstrapWait = cmp.Or(o.BootstrapWait, defaultBootstrapWait)
 	o.LeaderTimeout = cmp.Or(o.LeaderTimeout, o.ElectionTimeout)
-	o.CommitTimeout = cmp.Or(o.CommitTimeout, max(raft.DefaultCommitTimeout, o.ElectionTimeout+o.LeaderTimeout))
 	o.QuietAfter = cmp.Or(o.QuietAfter, max(10*time.Second, o.HeartbeatInterval))
 	o.ImageBytesPerSecond = cmp.Or(o.ImageBytesPerSecond, 64<<20)
 	o.ScrubBytesPerSecond = cmp.Or(o.ScrubBytesPerSecond, 1<<20)
@@ -474,7 +473,7 @@ func (o Options) Validate() error {
 	if o.LeaderTimeout < o.ElectionTimeout {
 		fault("Options.LeaderTimeout is %s, expected at least ElectionTimeout (%s)", o.LeaderTimeout, o.ElectionTimeout)
 	}
-	if o.CommitTimeout < o.ElectionTimeout {
+	if o.CommitTimeout != 0 && o.CommitTimeout < o.ElectionTimeout {
 		fault("Options.CommitTimeout is %s, expected at least ElectionTimeout (%s)", o.CommitTimeout, o.ElectionTimeout)
 	}
 	if o.QuietAfter > 0 && o.QuietAfter < o.HeartbeatInterval {

@@ -23,6 +23,8 @@ type logWriter struct {
 	hardState  *raft.HardState
 	sendSynced []raft.Message
 	unsynced   []unsyncedOutput
+	// lastWrite is the last output that had something to write.
+	lastWrite uint64
 	// appendedAt is when something was last appended. markCurrent: the ledger's durable mark has been
 	// updated since.
 	appendedAt  raft.Monotonic
@@ -67,7 +69,8 @@ func (w *logWriter) markDue() raft.Monotonic {
 	if w.markCurrent {
 		return raft.Forever
 	}
-	return w.r.node.ticksAfter(w.appendedAt, markTicks)
+	// On a slow disk the writers are still waiting after markTicks, and the mark's flush would delay their next write.
+	return w.r.node.ticksAfter(w.appendedAt, markTicks).Add(w.r.node.disk.allowance())
 }
 
 // queueMark has the syncer update the durable mark.
@@ -132,6 +135,11 @@ func (w *logWriter) submit(now raft.Monotonic) (wrote bool) {
 	w.hardState = nil
 	if any {
 		w.appendedAt, w.markCurrent = now, false
+		w.lastWrite = w.seq
+	}
+	if !any && w.maySkipSyncer() {
+		w.r.node.send(w.r, w.sendSynced)
+		w.sendSynced = nil
 	}
 	if !any && len(w.sendSynced) > 0 && w.r.writes.full() {
 		// Drop the messages, as a network would. Otherwise answers to the leader would pile up behind a
@@ -148,6 +156,23 @@ func (w *logWriter) submit(now raft.Monotonic) (wrote bool) {
 		w.r.node.applier.work.add(w.r)
 	}
 	return any
+}
+
+// maySkipSyncer reports whether the waiting messages are pre-votes that would only queue behind the slow flushes of
+// other groups. They would arrive so late that every voter campaigns, and the vote is split again and again.
+func (w *logWriter) maySkipSyncer() bool {
+	n := w.r.node
+	other := func(m raft.Message) bool { return m.Type != raft.MsgPreVote && m.Type != raft.MsgPreVoteResp }
+	switch {
+	case len(w.sendSynced) == 0, slices.ContainsFunc(w.sendSynced, other):
+		return false
+	case w.progress.syncedSeq.load() < w.lastWrite:
+		return false // They report a state that is not durable yet.
+	case w.r.owner.hung:
+		return false // This replica could not flush a vote.
+	default:
+		return n.disk.flushTime() >= n.opts.ElectionTimeout/4
+	}
 }
 
 // updateDurableMark brings the durable mark of an idle ledger up to date. A late mark only makes

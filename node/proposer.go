@@ -60,7 +60,7 @@ func (pr *proposer) take() (more bool) {
 		failAll(pr.queue.take(math.MaxUint64, math.MaxUint32), &raft.NotLeaderError{Leader: pr.r.roles.load().Leader})
 		return false
 	}
-	if pr.writer.overloaded() || !pr.queue.atLeast(pr.entriesInFlight()) || pr.holdBack() {
+	if pr.writer.overloaded() || pr.awaitsLargerBatch() {
 		return false
 	}
 	pr.r.driver.maintenance.joinWrite()
@@ -84,6 +84,15 @@ func (pr *proposer) take() (more bool) {
 	pr.r.space.full.Store(true) // the ticker has the provisioner try again
 	pr.refuse(pr.refuseOutOfOrder(pr.queue.take(math.MaxUint64, math.MaxUint32)), pr.r.noSpaceError())
 	return false
+}
+
+// awaitsLargerBatch reports whether the queued proposals wait for more. They may miss a flush that way, which on a
+// slow disk costs more than any batch saves.
+func (pr *proposer) awaitsLargerBatch() bool {
+	if pr.r.node.disk.flushTime() >= raft.DefaultStallTimeout {
+		return false
+	}
+	return !pr.queue.atLeast(pr.entriesInFlight()) || pr.holdBack()
 }
 
 // entriesInFlight returns the number of entries that are neither durable here nor committed. While

@@ -156,7 +156,11 @@ func (s *syncer) flushTogether(work []syncWork) (rest []syncWork) {
 			n++
 		}
 	}
+	began := s.node.opts.Clock.Monotonic()
 	err := s.node.files.Sync(s.files)
+	if len(s.files) > 0 {
+		s.node.disk.noteFlush(s.node, s.node.opts.Clock.Monotonic().Sub(began))
+	}
 	clear(s.files)
 	s.files = s.files[:0]
 	full := errors.Is(err, fs.ErrNoSpace)

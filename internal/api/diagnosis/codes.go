@@ -36,6 +36,7 @@ const (
 	DirectoryLost   = "directory_lost"
 	DirectoryUnsafe = "directory_unsafe"
 	DiskLow         = "disk_low"
+	DiskSlow        = "disk_slow"
 	MemoryLow       = "memory_low"
 	MemoryFull      = "memory_full"
 	Certificate     = "certificate"
@@ -81,6 +82,7 @@ var nextSteps = map[string]string{
 	DirectoryLost:   "stop the node; see " + recoveryPage + `, "A node lost its disk"`,
 	DirectoryUnsafe: "move the node's directory to a local file system",
 	DiskLow:         "free some space, or lower keep_bytes or keep_for",
+	DiskSlow:        "check the device, its other users, and its limits, such as a cloud disk's burst credit",
 	MemoryLow:       memoryAdvice,
 	MemoryFull:      memoryAdvice,
 	Certificate:     "renew it; see docs/operations/security/tls.md",

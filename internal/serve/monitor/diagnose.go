@@ -33,6 +33,11 @@ func (m *Monitor) diagnose(found []Finding, cluster *node.Cluster) []model.Probl
 		v.Local = append(v.Local, diagnosis.Found(diagnosis.DiskLow, model.SeverityWarning, string(m.opts.ID), "",
 			fmt.Sprintf("is low on disk space: less than %.0f %% is free", 100*diagnosis.LowSpace)))
 	}
+	if n := m.node.Load(); n != nil && n.DiskSlow() {
+		// The cause has no measured time, so that the nodes' problems merge into one.
+		v.Local = append(v.Local, diagnosis.Found(diagnosis.DiskSlow, model.SeverityWarning, string(m.opts.ID), "",
+			"has a slow disk: most flushes take half a second or more"))
+	}
 	v.Local = append(v.Local, m.clockProblems()...)
 	return v.Problems()
 }
