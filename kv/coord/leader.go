@@ -11,6 +11,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/api/lockqueue"
 	"github.com/ledgerkv/ledgerkv/internal/api/once"
+	"github.com/ledgerkv/ledgerkv/internal/api/session"
 	"github.com/ledgerkv/ledgerkv/internal/api/txscope"
 	"github.com/ledgerkv/ledgerkv/internal/base/clock"
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
@@ -159,11 +160,12 @@ func (c *candidate) run(ctx context.Context) error {
 
 // campaign waits for its turn in a new session, and leads once.
 func (c *candidate) campaign(ctx context.Context) error {
-	session, err := NewSession(ctx, c.store, SessionOptions{TTL: c.ttl})
+	// A term confirms its place with reads, so it does not rely on the session's end.
+	s, err := NewSession(session.Fenced(ctx), c.store, SessionOptions{TTL: c.ttl})
 	if err != nil {
 		return err
 	}
-	t := &term{candidate: c, queue: newQueue(session, c.name)}
+	t := &term{candidate: c, queue: newQueue(s, c.name)}
 	defer t.resign(ctx)
 	err = whileKeepingUp(ctx, c.store, t.awaitTurn)
 	if _, deleted := errors.AsType[*model.InvalidError](err); deleted && errors.Is(err, model.ErrSessionEnded) {

@@ -36,7 +36,9 @@ type Session struct {
 	id    model.LeaseID
 	ttl   time.Duration
 	// grace is how long the session outlasts its TTL without a renewal. Only the workers of package stream have one.
-	grace  time.Duration
+	grace time.Duration
+	// fenced is explained at session.Fenced.
+	fenced bool
 	writes *once.Sequencer
 
 	// alive ends with the session.
@@ -71,21 +73,37 @@ func NewSession(ctx context.Context, store Store, opts SessionOptions) (*Session
 	if opts.TTL == 0 {
 		opts.TTL = DefaultTTL
 	}
+	s := &Session{Store: store, ttl: opts.TTL, grace: session.GraceOf(ctx), fenced: session.IsFenced(ctx),
+		done: make(chan struct{})}
 	began := clock.System().Now()
 	id, err := store.Grant(ctx, opts.TTL)
-	for err == nil && clock.System().Now()-began > opts.TTL/2 { // the lease may expire soon
+	for err == nil && !s.hasTimeToRenew(began) {
 		began = clock.System().Now()
 		err = store.KeepAlive(ctx, id)
 	}
 	if err != nil {
 		return nil, err
 	}
-	s := &Session{Store: store, id: id, ttl: opts.TTL, grace: session.GraceOf(ctx), done: make(chan struct{})}
-	s.until = began + s.ttl + s.grace
+	s.id = id
+	s.until = s.expiry(began)
 	s.writes = once.NewSequencer(id)
 	s.alive, s.stop = context.WithCancel(context.Background())
-	go s.keepAlive()
+	go s.keepAlive(began)
 	return s, nil
+}
+
+// expiry returns when the session ends, given the start of a grant or renewal that has just succeeded.
+func (s *Session) expiry(began time.Duration) time.Duration {
+	if s.fenced {
+		began = clock.System().Now()
+	}
+	return began + s.ttl + s.grace
+}
+
+// hasTimeToRenew reports whether a grant or renewal that has just succeeded leaves time for another that is as slow.
+func (s *Session) hasTimeToRenew(began time.Duration) bool {
+	now := clock.System().Now()
+	return now-began <= s.expiry(began)-now
 }
 
 // underlyingStore unwraps a Session. A write must pass through only one session: a second one would
@@ -124,12 +142,12 @@ func (s *Session) Err() error {
 	return s.ended
 }
 
-// keepAlive renews the session every third of its TTL.
-func (s *Session) keepAlive() {
+// keepAlive renews the session every third of its TTL. began is when its grant began.
+func (s *Session) keepAlive(began time.Duration) {
 	defer close(s.done)
 	defer s.stop()
-	next := func() time.Duration { return s.until - s.grace - s.ttl*2/3 - clock.System().Now() }
-	for wait := next(); ; {
+	took := clock.System().Now() - began
+	for wait := s.ttl/3 - took; ; {
 		timer := time.NewTimer(wait)
 		select {
 		case <-timer.C:
@@ -137,8 +155,10 @@ func (s *Session) keepAlive() {
 			timer.Stop()
 			return
 		}
-		began := clock.System().Now()
-		attempt, cancel := context.WithTimeout(s.alive, min(s.ttl/3, s.until-began))
+		began = clock.System().Now()
+		// Giving up early gets past a dead connection, but on a slow store no attempt would ever finish.
+		patience := max(s.ttl/3, 3*took)
+		attempt, cancel := context.WithTimeout(s.alive, min(patience, s.until-began))
 		var gaps revisions.Gaps
 		attempt = session.WithPlaces(outcome.Resending(attempt), s.currentPlaces())
 		err := s.Store.KeepAlive(revisions.WithReport(attempt, &gaps), s.id)
@@ -146,7 +166,9 @@ func (s *Session) keepAlive() {
 		if s.renewed(began, gaps, err) {
 			return
 		}
-		if wait = next(); err != nil {
+		took = clock.System().Now() - began
+		wait = s.ttl/3 - took
+		if err != nil {
 			wait = min(s.ttl/20, once.MaxPause, s.until-clock.System().Now())
 		}
 	}
@@ -161,7 +183,7 @@ func (s *Session) renewed(began time.Duration, gaps revisions.Gaps, err error) (
 	case err == nil && s.seen.lost(gaps):
 		s.ended = restoredError{}
 	case err == nil:
-		s.until = began + s.ttl + s.grace
+		s.until = s.expiry(began)
 	case errors.Is(err, model.ErrLeaseNotFound):
 		s.ended = err
 	case clock.System().Now() >= s.until:

@@ -19,3 +19,13 @@ func GraceOf(ctx context.Context) time.Duration {
 	grace, _ := ctx.Value(graceKey{}).(time.Duration)
 	return grace
 }
+
+type fencedKey struct{}
+
+// Fenced returns a context for coord.NewSession, for a caller whose safety does not depend on the session ending
+// before its lease. The session then counts its TTL from the answer to each renewal. So it survives on a slow store
+// as long as one write fits into the TTL, whereas other sessions need two to fit.
+func Fenced(ctx context.Context) context.Context { return context.WithValue(ctx, fencedKey{}, true) }
+
+// IsFenced reports whether ctx comes from Fenced.
+func IsFenced(ctx context.Context) bool { return ctx.Value(fencedKey{}) != nil }
