@@ -7,6 +7,7 @@ step_long() {
 	go test ./internal/harness/sim -run 'UnderFaults$' -join-seeds 10 -tenant-seeds 10
 	go run ./internal/harness/sim/cmd/sim -damage -seeds 1..100 -shrink 0 -jobs 2
 	go run ./internal/harness/sim/cmd/sim -network -seeds 1..1000 -jobs 2
+	go run ./internal/harness/sim/cmd/sim -disks -seeds 1..200 -jobs 2
 	go run ./internal/harness/sim/cmd/sim -cluster -seeds 1..1000 -jobs 2
 	go run ./internal/harness/sim/cmd/sim -deploy -seeds 1..1000 -jobs 2
 	go test ./internal/harness/sim/clients -seeds 20

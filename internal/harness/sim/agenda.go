@@ -18,6 +18,7 @@ const (
 	scriptEvent   // who: the step of a script; number: the index of the script's fault
 	upgradeEvent  // who: the host; number: the format that its new binary supports
 	raiseEvent    // number: the index of the format request to poll
+	flushEvent
 )
 
 // scheduledEvent is a scheduled event.

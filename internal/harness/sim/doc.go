@@ -35,7 +35,8 @@
 //     trimmed.
 //
 // A plan from [DrawNetwork] replaces steps 2 to 6 with steps on distant and slow links, in which
-// every operation has a time limit (network_run.go, network_bounds.go).
+// every operation has a time limit (network_run.go, network_bounds.go). One from [DrawSlowDisks]
+// does the same with slow disks (slow_disks.go).
 //
 // # Time
 //

@@ -90,6 +90,9 @@ type host struct {
 
 	// paused is when the node's pause ends, and stalled when its disk's stall ends.
 	paused, stalled time.Duration
+	slow            slowDisk
+	// declinedAt is when each replica last told a leader that it would refuse to lead, or 0.
+	declinedAt [groupCount]time.Duration
 	// downAt is when the node last went down.
 	downAt time.Duration
 	// full: the disk has no space at the moment.
@@ -427,6 +430,9 @@ func (l *host) before(op disk.Op) error {
 	if op.Kind < disk.OpWrite {
 		return nil
 	}
+	if op.Kind == disk.OpDatasync || op.Kind == disk.OpSyncDir {
+		l.slow.flush(w.random)
+	}
 	if w.active == l && l.busy && w.depth < maxDepth && w.chance(w.Plan.Profile.Between) {
 		w.runDuringIO(l)
 	}
@@ -435,3 +441,12 @@ func (l *host) before(op disk.Op) error {
 
 // woken reports whether a loop of the host may have been woken.
 func (l *host) woken() bool { return l.up() && l.node.Woken() > 0 }
+
+// letIn reports whether a node that must be kept out was accepted as a member: as a founder, or by
+// a leader that sent it entries.
+func (l *host) letIn() bool {
+	if !l.joins && l.node.Admitted() {
+		return true
+	}
+	return slices.ContainsFunc(l.groups[:], func(g *node.Group) bool { return g.Ledger().Last().Index > 0 })
+}

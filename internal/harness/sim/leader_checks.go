@@ -2,6 +2,7 @@ package sim
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/raft"
@@ -17,6 +18,8 @@ type leadership struct {
 	// commitLimit is an upper bound of the core's commit timeout, which doubles with each leadership
 	// while nothing is committed.
 	commitLimit time.Duration
+	// excused is the value of stuck when the leader last waited for disks.
+	excused time.Duration
 	// delivered is how many bytes had reached each host at the last tick; see quorumReceives.
 	delivered []uint64
 }
@@ -29,6 +32,8 @@ const (
 	// commitTimeout is the nodes' default, and stuckFor the margin on top of it.
 	commitTimeout = time.Second
 	stuckFor      = 2 * electionTimeout
+	// slowQuorumFor is how long a leader may wait for slow disks.
+	slowQuorumFor = 16 * time.Second
 )
 
 // checkLeaders runs at each tick of a host. It checks that a leader steps down if it hears from no
@@ -74,11 +79,23 @@ func (w *World) checkLeaderProgress(l *host, at int, o *leadership) {
 		w.violate(fmt.Errorf("liveness: %s has led group %d in term %d for %v without having heard a quorum",
 			l.id, at+1, o.term, o.withoutQuorum))
 	}
-	if o.stuck > o.commitLimit+stuckFor {
+	if o.stuck > 0 && w.waitsForDisks(at, o) {
+		o.excused = min(o.stuck, slowQuorumFor)
+	}
+	o.excused = min(o.excused, o.stuck)
+	if o.stuck > max(o.commitLimit, o.excused)+stuckFor {
 		w.violate(fmt.Errorf(
 			"liveness: %s has led group %d in term %d for %v without having committed anything, and %s waits",
 			l.id, at+1, o.term, o.stuck, last))
 	}
+}
+
+// waitsForDisks reports whether a replica is still flushing, or has just said that it stalls.
+func (w *World) waitsForDisks(at int, o *leadership) bool {
+	return slices.ContainsFunc(w.hosts, func(x *host) bool {
+		declined := x.declinedAt[at] > 0 && w.Now()-x.declinedAt[at] < o.commitLimit
+		return declined || (x.up() && x.groups[at].Ledger().UnsyncedBytes() > 0)
+	})
 }
 
 // soleVoter reports whether the replica is the only voter, so that no other can take over.

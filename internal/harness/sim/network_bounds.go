@@ -11,26 +11,29 @@ import (
 )
 
 // bound is a time limit: a fixed time, a number of the longest round trip between connected nodes,
-// and the time in which the slowest path between them carries the queued bytes.
+// a number of their longest flush, and the time in which the slowest path between them carries the queued bytes.
 type bound struct {
 	fixed      time.Duration
 	roundTrips int
+	flushes    int
 }
 
 // The bounds are listed in docs/internals/simulator.md.
 var (
 	// operationBound: a forwarded write or read takes two round trips, and may wait for an earlier
 	// one. A follower may learn of a commit only with the next heartbeat.
-	operationBound = bound{electionTimeout / 2, 4}
+	operationBound = bound{electionTimeout / 2, 4, 10}
 	// transferBound: the target catches up, is told, wins the vote and commits an entry.
-	transferBound = bound{electionTimeout / 2, 5}
+	transferBound = bound{electionTimeout / 2, 5, 0}
 	// catchUpBound: the leader finds the end of the follower's log, and may offer it a snapshot.
-	catchUpBound = bound{2 * electionTimeout, 10}
+	catchUpBound = bound{2 * electionTimeout, 10, 0}
 	// settleBound is the time from a fault until all follow a ready leader. It allows for split votes.
-	settleBound = bound{6 * electionTimeout, 10}
+	settleBound = bound{6 * electionTimeout, 10, 16}
 	// strandedBound is the time from then until the writes that the old leader took have ended.
 	// A leader that is cut off waits five election timeouts for their outcome after it has stepped down.
-	strandedBound = bound{6 * electionTimeout, 2}
+	strandedBound = bound{6 * electionTimeout, 2, 0}
+	// stallBound is the time from when a leader's disk hangs until all follow a ready successor.
+	stallBound = bound{fixed: raft.DefaultStallTimeout + 100*time.Millisecond}
 )
 
 const (
@@ -44,7 +47,9 @@ const (
 func (n *networkRun) limit(b bound, bytes int) time.Duration {
 	roundTrip, bandwidth := time.Duration(0), int64(math.MaxInt64)
 	paths := n.Plan.Network.Paths
+	var flush time.Duration
 	for _, from := range n.connected {
+		flush = max(flush, from.slow.most)
 		for _, to := range without(n.connected, from) {
 			out, back := paths[from.number][to.number], paths[to.number][from.number]
 			roundTrip = max(roundTrip, out.Delay+back.Delay)
@@ -52,7 +57,7 @@ func (n *networkRun) limit(b bound, bytes int) time.Duration {
 		}
 	}
 	wire := time.Duration(mostTraffic * float64(bytes) / float64(bandwidth) * float64(time.Second))
-	return b.fixed + time.Duration(b.roundTrips)*roundTrip + wire
+	return b.fixed + time.Duration(b.roundTrips)*roundTrip + time.Duration(b.flushes)*flush + wire
 }
 
 // within runs until missing, which names what has not happened yet, returns "". It fails if that
@@ -81,7 +86,7 @@ func (n *networkRun) pass(d time.Duration) error {
 
 // checkElection checks that a fault or a transfer explains each request for votes, in any group.
 func (n *networkRun) checkElection(from *Server, group raft.GroupID, m *raft.Message) {
-	if m.Type == raft.MsgVote && n.Now() > n.electionsUntil[group] {
+	if m.Type == raft.MsgVote && n.Now() > n.electionsUntil[group] && m.Term > n.decided[group] {
 		n.violate(fmt.Errorf("availability: %s starts an election for term %d of group %d without a fault",
 			from.id, m.Term, group))
 	}

@@ -30,9 +30,17 @@ type Path struct {
 
 // NetworkStep is a load or a fault, with the recovery from it.
 type NetworkStep struct {
-	// Kind is a key of networkSteps, and Draw seeds the step's random choices.
+	// Kind is a key of networkSteps or diskSteps, and Draw seeds the step's random choices.
 	Kind string
 	Draw uint64
+}
+
+// function returns the function that runs the step, or nil.
+func (s NetworkStep) function() func(*networkRun, *rand.Rand) error {
+	if f := networkSteps[s.Kind]; f != nil {
+		return f
+	}
+	return diskSteps[s.Kind]
 }
 
 // networkStepKinds are the kinds that are drawn. A kind that is listed twice is twice as likely.
@@ -106,7 +114,7 @@ func (p *NetworkPlan) validate(nodes, clients int) error {
 		}
 	}
 	for _, s := range p.Steps {
-		if networkSteps[s.Kind] == nil {
+		if s.function() == nil {
 			return fmt.Errorf("sim: there is no step %q", s.Kind)
 		}
 	}

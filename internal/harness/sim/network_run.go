@@ -23,6 +23,8 @@ type networkRun struct {
 	connected []*host
 	// electionsUntil is the time up to which a fault or a transfer explains elections in each group.
 	electionsUntil map[raft.GroupID]time.Duration
+	// decided is a term of each group whose election is over. Slow disks may still hold back its requests for votes.
+	decided map[raft.GroupID]raft.Term
 	// inCatalog marks the hosts that have sent or answered a heartbeat of the catalog.
 	inCatalog map[int]bool
 	// written counts the bytes that were written to each group, and traffic those sent on each path.
@@ -49,7 +51,7 @@ func (w *World) playNetwork() error {
 	}
 	for _, s := range w.Plan.Network.Steps {
 		w.note(traceEntry{what: phaseBegan, text: s.Kind})
-		if err := networkSteps[s.Kind](n, rand.New(rand.NewPCG(s.Draw, 0))); err != nil {
+		if err := s.function()(n, rand.New(rand.NewPCG(s.Draw, 0))); err != nil {
 			return fmt.Errorf("%w (step %q)", err, s.Kind)
 		}
 	}
@@ -63,7 +65,7 @@ func (w *World) playNetwork() error {
 }
 
 func newNetworkRun(w *World) *networkRun {
-	n := &networkRun{World: w, connected: slices.Clone(w.founders()),
+	n := &networkRun{World: w, connected: slices.Clone(w.founders()), decided: map[raft.GroupID]raft.Term{},
 		electionsUntil: map[raft.GroupID]time.Duration{}, inCatalog: map[int]bool{}, traffic: map[way]int{}}
 	w.calm = true
 	w.sends = n.countTraffic
@@ -260,7 +262,7 @@ func (n *networkRun) loseLeader(r *rand.Rand, kill bool) error {
 	early := r.IntN(2) == 0
 	if early {
 		write()
-		if err := n.pass(time.Duration(r.Int64N(int64(n.limit(bound{time.Millisecond, 1}, 0))))); err != nil {
+		if err := n.pass(time.Duration(r.Int64N(int64(n.limit(bound{time.Millisecond, 1, 0}, 0))))); err != nil {
 			return err
 		}
 	}
@@ -356,11 +358,11 @@ func (n *networkRun) catchUp(before [groupCount]int, writes []*probe) error {
 	}
 	b := catchUpBound
 	if n.electionsUntil[logAt+1] > n.Now() {
-		b = bound{b.fixed + settleBound.fixed, b.roundTrips + settleBound.roundTrips}
+		b = bound{b.fixed + settleBound.fixed, b.roundTrips + settleBound.roundTrips, 0}
 	}
 	lagging := n.lagging()
 	// The leader may trim its log before it has heard from the replica. A snapshot is then needed after all.
-	heardAt := n.Now() + n.limit(bound{raft.DefaultHeartbeatInterval, 1}, 0)
+	heardAt := n.Now() + n.limit(bound{raft.DefaultHeartbeatInterval, 1, 0}, 0)
 	trimmed := false
 	err := n.within(b, queued, func() string {
 		trimmed = byLog && n.Now() <= heardAt && n.needsSnapshot()

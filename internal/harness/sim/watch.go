@@ -141,6 +141,9 @@ func (w *World) sent(s *Server, to raft.NodeID, group raft.GroupID, m *raft.Mess
 	if m.Type == raft.MsgTransfer && !m.Reject && at >= 0 && at < groupCount && l.fullSince[at] > 0 {
 		w.coverage.add(leftForSpace)
 	}
+	if m.Type == raft.MsgHeartbeatResp && m.Commit != 0 && at >= 0 && at < groupCount {
+		l.declinedAt[at] = w.Now()
+	}
 	if m.Type == raft.MsgHeartbeat && at >= 0 && at < groupCount {
 		l.beats[at] = w.Now()
 	}

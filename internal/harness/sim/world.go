@@ -367,6 +367,10 @@ func (w *World) turn(r readyLoop) {
 	l, x := r.host, r.loop
 	life, kind, asked, ops := l.life, x.kind, l.asked, 0
 	w.trace.event(uint64(w.Now()), uint64(l.number)<<8|uint64(r.at))
+	if kind == syncerLoop && l.slow.most > 0 {
+		w.beginSlowTurn(l, x)
+		return
+	}
 	before := w.active
 	w.active, x.running = l, true
 	if kind == catalogLoop || x.Name() == "scrubber" {
@@ -448,15 +452,6 @@ func (w *World) maybeCutPowerSoon(l *host) {
 	}
 }
 
-// letIn reports whether a node that must be kept out was accepted as a member: as a founder, or by
-// a leader that sent it entries.
-func (l *host) letIn() bool {
-	if !l.joins && l.node.Admitted() {
-		return true
-	}
-	return slices.ContainsFunc(l.groups[:], func(g *node.Group) bool { return g.Ledger().Last().Index > 0 })
-}
-
 // crashed takes down a host whose disk has stopped at an I/O, and schedules its restart.
 func (l *host) crashed() {
 	w := l.world
@@ -534,6 +529,8 @@ func (w *World) runEvent(a scheduledEvent) {
 		w.pollMemberRequest(a.number)
 	case upgradeEvent:
 		w.upgrade(w.hosts[a.who], uint32(a.number))
+	case flushEvent:
+		w.continueSlowTurn(w.hosts[a.who])
 	case raiseEvent:
 		w.pollFormatRequest(a.number)
 	}

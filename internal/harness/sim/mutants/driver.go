@@ -65,6 +65,12 @@ var drivers = []driver{
 		},
 	},
 	{
+		name: "sim-disks", dir: "internal/harness/sim/cmd/sim", module: ".", program: true, first: from(20),
+		args: func(n int) []string {
+			return []string{"-disks", "-seeds", fmt.Sprintf("%d..%d", from(20)(n), from(20)(n+1)-1), "-shrink", "0"}
+		},
+	},
+	{
 		name: "sim-cluster", dir: "internal/harness/sim/clusters", module: ".", first: from(20),
 		args: func(n int) []string { return seeds("^(TestFixedSeeds|TestTheChecks.*)$", "seed", "seeds", n, 20) },
 	},

@@ -96,7 +96,7 @@ func runSeeds(r seedRange, o *options, out io.Writer) int {
 		fmt.Fprintf(out, "expected at most one history in %d undecided\n", perUndecided)
 		status = 1
 	}
-	allPlans := !o.streams && !o.damage && !o.network && !o.clocks
+	allPlans := !o.streams && !o.damage && !o.network && !o.clocks && !o.disks
 	if missing := t.reached.Missing(); t.runs >= sim.EnoughRuns && allPlans && len(missing) > 0 {
 		fmt.Fprintf(out, "never came about in %d runs: %v\n", t.runs, missing)
 		status = 1
@@ -122,6 +122,9 @@ func (t *tally) tooUndecided() bool { return t.undecided > 5 && t.undecided*perU
 func (o *options) planOf(seed uint64) sim.Plan {
 	if o.network {
 		return sim.DrawNetwork(seed)
+	}
+	if o.disks {
+		return sim.DrawSlowDisks(seed)
 	}
 	p := sim.Draw(seed)
 	if o.streams {
@@ -205,6 +208,9 @@ func shrink(seed uint64, o *options, out io.Writer) {
 	}
 	if o.network {
 		mode = "-network "
+	}
+	if o.disks {
+		mode = "-disks "
 	}
 	if o.clocks {
 		mode = "-clocks "

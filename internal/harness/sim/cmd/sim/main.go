@@ -44,6 +44,7 @@ type options struct {
 	streams   bool
 	damage    bool
 	network   bool
+	disks     bool
 	clocks    bool
 	cluster   bool
 	deploy    bool
@@ -74,6 +75,7 @@ func run(args []string, out, errs io.Writer) int {
 		"with -seed, -seeds or -for: run plans in which nodes repair damaged disks")
 	flags.BoolVar(&o.network, "network", false,
 		"with -seed, -seeds or -for: run plans with distant and slow links, in which operations have time limits")
+	flags.BoolVar(&o.disks, "disks", false, "with -seed, -seeds or -for: run plans in which most or all disks are slow")
 	flags.BoolVar(&o.clocks, "clocks", false, "with -seed, -seeds or -for: run plans in which one wall clock is wrong")
 	flags.BoolVar(&o.cluster, "cluster", false,
 		"with -seed, -seeds or -for: run plans that found clusters, and change their nodes and groups")
@@ -103,6 +105,8 @@ func run(args []string, out, errs io.Writer) int {
 		err = errors.New("sim: -network excludes -cluster, -deploy, -streams, -damage and -rate")
 	case o.clocks && (o.cluster || o.streams || o.damage || o.network):
 		err = errors.New("sim: -clocks excludes -cluster, -deploy, -streams, -damage and -network")
+	case o.disks && (o.cluster || o.streams || o.damage || o.network || o.clocks || o.rate != 0):
+		err = errors.New("sim: -disks excludes -cluster, -deploy, -streams, -damage, -network, -clocks and -rate")
 	case o.cluster && o.seed != 0:
 		return replayCluster(&o, out)
 	case o.plan != "":
