@@ -175,7 +175,7 @@ func (s *applyState) advance() (more bool) {
 	}
 	limit, applied := raft.Index(s.progress.applyLimit.load()), raft.Index(s.progress.applied.load())
 	if limit <= applied {
-		if s.r.wantsSnapshot() {
+		if s.r.wantsSnapshot() || s.snapshots.dueEarly() {
 			s.maybeSnapshot()
 		}
 		return false

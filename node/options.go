@@ -297,7 +297,8 @@ type GroupOptions struct {
 	// snapshot. If the last snapshot is larger than ImageEveryBytes, the log must grow by that
 	// snapshot's size instead, which limits write amplification. A checkpoint counts with at most
 	// KeepBytes. The voters of a group take turns, so a snapshot can come up to half an interval early.
-	// The setting applies only to stores and your own state machines. Default 256 MiB.
+	// The setting applies only to stores and your own state machines. Default 256 MiB. By default a small
+	// store also takes snapshots in proportion to its size, and by age (docs/operations/disk-space.md).
 	ImageEveryBytes uint64
 	// ImageEveryEntries triggers a snapshot when the log has grown by this many entries since the
 	// last snapshot, even if ImageEveryBytes has not been reached. The setting applies only to stores
@@ -312,7 +313,7 @@ type GroupOptions struct {
 	// measured backward from the last entry that the latest snapshot covers. The kept entries let a
 	// peer catch up without a snapshot after a short outage. The default for such a group is 64 MiB.
 	// After a store's data has shrunk to a quarter of its peak size, the default is temporarily
-	// capped at the size of the latest snapshot.
+	// capped at the size of the latest snapshot. By default a small store keeps 16 MiB, for a day or two.
 	//
 	// In a log-only group, KeepBytes is measured backward from the end of the log. If both KeepBytes
 	// and KeepFor are 0, the log is not trimmed by size or age.
@@ -371,9 +372,12 @@ type GroupOptions struct {
 	// members support. NewestFormat has no effect if the group already has entries when it is opened.
 	NewestFormat bool
 
-	// defaultKeepImages and defaultKeepBytes are set by setDefaults if those fields were 0.
-	defaultKeepImages, defaultKeepBytes bool
+	// These are set by setDefaults if the fields that they name were 0.
+	defaultKeepImages, defaultKeepBytes, defaultImageEveryBytes bool
 }
+
+// The defaults of ImageEveryBytes, and of KeepBytes in a group with a state machine.
+const defaultSnapshotInterval, defaultKeptLog = 256 << 20, 64 << 20
 
 // setName chooses the name of a node that has Voters and no ID. Open stores the name in the node file.
 func (o *Options) setName() {
@@ -514,13 +518,15 @@ func (o *GroupOptions) setDefaults() {
 			o.SegmentSize = 16 << 20
 		}
 	}
-	o.ImageEveryBytes = cmp.Or(o.ImageEveryBytes, 256<<20)
+	if o.ImageEveryBytes == 0 {
+		o.ImageEveryBytes, o.defaultImageEveryBytes = defaultSnapshotInterval, true
+	}
 	o.ImageEveryEntries = cmp.Or(o.ImageEveryEntries, math.MaxUint64)
 	if o.KeepImages == 0 {
 		o.KeepImages, o.defaultKeepImages = 2, true
 	}
 	if o.KeepBytes == 0 && o.Factory != nil {
-		o.KeepBytes, o.defaultKeepBytes = 64<<20, true
+		o.KeepBytes, o.defaultKeepBytes = defaultKeptLog, true
 	}
 	o.AppendBytes = cmp.Or(o.AppendBytes, maxAppendBytes)
 	o.InflightBytes = cmp.Or(o.InflightBytes, maxInflightBytes)

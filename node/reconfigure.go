@@ -17,6 +17,7 @@ func (g *Group) SetRetention(opts GroupOptions) error {
 	next.TrimHours, next.TrimAnyHourFrom, next.TrimAnyAgeFrom =
 		opts.TrimHours, opts.TrimAnyHourFrom, opts.TrimAnyAgeFrom
 	next.ImageEveryBytes, next.ImageEveryEntries = opts.ImageEveryBytes, opts.ImageEveryEntries
+	next.defaultImageEveryBytes = false
 	if err := next.Validate(); err != nil {
 		return err
 	}

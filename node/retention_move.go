@@ -12,6 +12,8 @@ import (
 type mover interface {
 	// Allowance returns how many bytes of log the machine may hold back. It must not block.
 	Allowance() uint64
+	// LastWrite returns an index after which no entry has added or removed data. It must not block.
+	LastWrite() Index
 	// NextMove returns the next entry to propose, so that the floor rises to below. Without an entry,
 	// it returns when to ask again. previous is the outcome of the last entry, or zero at the start
 	// and after a failure. If disks are full, it moves only what fits into their reserve. It reads the
@@ -64,7 +66,8 @@ func (m *moves) check(limit raft.Index) {
 	m.checkedAt = r.node.opts.Clock.Monotonic()
 	m.applied = r.progress.applied.load() // first: the floor is published before it
 	floor := raft.Index(r.progress.floor.load())
-	m.heldBack = floor < limit && r.opts.Factory != nil
+	early := m.d.retention.cleanup.moveBelow
+	m.heldBack = floor < max(limit, early) && r.opts.Factory != nil
 	if !m.needed { // The last move is over.
 		m.proposed = nil
 	}
@@ -73,7 +76,7 @@ func (m *moves) check(limit raft.Index) {
 	if !m.heldBack || source == nil || r.node.opts.Format < moveFormat {
 		return
 	}
-	below := m.allowedFloor(source, limit)
+	below := max(m.allowedFloor(source, limit), early)
 	full := r.space.lacking.Load() || r.relieving()
 	if full {
 		below = limit

@@ -63,6 +63,7 @@ type retention struct {
 	sweeps sweeps
 	spares spareWatch
 
+	cleanup    cleanup
 	formatWait *formatWait
 }
 
@@ -166,8 +167,9 @@ func (rt *retention) trimHead() {
 		return
 	}
 	rt.running = true
+	exact := rt.cleanup.exactLimit(keep)
 	rt.r.writes.push(writeBatch{frees: true, job: func() error {
-		base, moved, err := rt.ledger.Trim(keep)
+		base, moved, err := trimLog(rt.ledger, keep, exact)
 		if err != nil && !errors.Is(err, ledger.ErrNoSpace) {
 			return err
 		}
@@ -206,6 +208,7 @@ func (rt *retention) proposeTrim(disk diskUse) {
 	}
 	keep := rt.limit(disk)
 	rt.moves.check(keep)
+	keep = max(keep, rt.cleanup.keepFrom)
 	keep = rt.keepForPeers(keep)
 	keep = min(keep, raft.Index(rt.progress.commit.load()))
 	keep = min(keep, raft.Index(rt.progress.floor.load()))

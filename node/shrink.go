@@ -56,6 +56,8 @@ type shrinkage struct {
 
 // sizeWatch follows the size of a replica's state. Applier.
 type sizeWatch struct {
+	// bytes is the size of the state with its history. Any goroutine may read it.
+	bytes atomic.Uint64
 	// peak is the largest live size of the state, or size of a stored snapshot, since space was last
 	// returned. History that merely expires is no reason to give up the log, which undo needs.
 	peak uint64
@@ -85,6 +87,7 @@ func (s *applyState) watchSize() (more bool) {
 		w.armed = false
 	}
 	size, live, settled := machine.Size()
+	w.bytes.Store(size)
 	w.updatePeak(s.snapshots, live)
 	w.stuck = w.stuck && !settled
 	shrunk := size <= w.peak/shrinkFactor && w.peak-size >= shrinkSegments*s.r.opts.SegmentSize

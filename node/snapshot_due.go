@@ -10,6 +10,8 @@ import (
 type snapshotEnd struct {
 	index raft.Index
 	end   uint64
+	// time is that entry's timestamp.
+	time int64
 	// bytes is how much the snapshot holds.
 	bytes      uint64
 	checkpoint bool
@@ -26,7 +28,7 @@ func (s *snapshotState) newest() snapshotEnd {
 // note records that this replica can start again from a snapshot. An older one changes
 // nothing.
 func (s *snapshotState) note(b raft.Base) {
-	next := &snapshotEnd{index: b.ID.Index, end: uint64(b.Position)}
+	next := &snapshotEnd{index: b.ID.Index, end: uint64(b.Position), time: b.LogTime}
 	for _, meta := range s.store.List() {
 		if meta.Base.ID == b.ID {
 			next.bytes = meta.Bytes
@@ -54,7 +56,7 @@ func (s *applyState) maybeSnapshot() {
 	applied := s.progress.applied.load()
 	last, opts := s.snapshots.newest(), s.r.liveOpts.Load()
 	due := applied-uint64(last.index) >= opts.ImageEveryEntries || s.hasGrown(last, opts)
-	due = due || s.r.reliefNeedsSnapshot()
+	due = due || s.r.reliefNeedsSnapshot() || s.snapshots.dueEarly()
 	wanted := s.r.wantsSnapshot() && applied > 0
 	if !wanted && (!due || applied == uint64(last.index)) {
 		return
@@ -72,6 +74,9 @@ func (s *applyState) maybeSnapshot() {
 		s.snapshots.noteFailure(err)
 	}
 }
+
+// dueEarly reports whether the cleanup waits for a snapshot.
+func (s *snapshotState) dueEarly() bool { return uint64(s.newest().index) < s.dueAt.Load() }
 
 // hasGrown reports whether the log has grown enough for the snapshot after last.
 func (s *applyState) hasGrown(last snapshotEnd, opts *GroupOptions) bool {

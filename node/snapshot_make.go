@@ -41,6 +41,8 @@ type snapshotState struct {
 	current atomic.Pointer[currentMachine]
 	// inProgress: a snapshot is being written. wanted: a full one is needed though none is due.
 	inProgress, wanted atomic.Bool
+	// dueAt is an entry that the newest snapshot should include (retention_cleanup.go).
+	dueAt atomic.Uint64
 	// failed: the last attempt has failed. hadCheckpoint: store has held a checkpoint since it was opened.
 	failed, hadCheckpoint atomic.Bool
 	// peerWaitsUntil is when a peer's last request for a full snapshot expires, a raft.Monotonic, or 0.

@@ -44,6 +44,7 @@ func (d *driver) runTimers(now raft.Monotonic) {
 		d.retention.checkedAt = now
 		d.retention.apply()
 	}
+	d.retention.cleanup.check(now)
 	d.maintenance.runDue(now)
 }
 
@@ -112,7 +113,8 @@ func (o *owner) runDueReplicas() {
 }
 
 // checkIdleLogs checks retention on the leaders of quiet groups whose entries are removed by age,
-// or as the disk fills up. Every replica also saves the ages of its entries, and checks its formatWait and its spares.
+// or as the disk fills up. Every replica also saves the ages of its entries, and checks its formatWait, its spares
+// and its cleanup.
 func (o *owner) checkIdleLogs() {
 	for _, r := range o.node.ownedBy(o) {
 		if r.life.loading.Load() {
@@ -121,6 +123,7 @@ func (o *owner) checkIdleLogs() {
 		r.driver.retention.ages.update()
 		r.driver.formatWait.check()
 		r.driver.retention.spares.check(r, o.idleCheckedAt)
+		r.driver.retention.cleanup.check(o.idleCheckedAt)
 		opts := r.driver.retention.opts
 		if d := r.driver; !d.active && d.leading && (opts.KeepFor > 0 || opts.watchesDisk()) && !r.failed() {
 			r.runOnOwner(func(d *driver) { d.retention.apply() })

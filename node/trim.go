@@ -21,7 +21,8 @@ var errTrimLogOnly = fmt.Errorf("%w: a trim", ErrLogOnly)
 // argument "first" is the index of the first entry to keep. Trim can be called on any replica. It
 // blocks until this replica knows that the trim is committed, or until ctx is done. After a
 // successful Trim, [Group.Record] fails for the removed entries. Their disk space is freed in whole
-// segments. A removed entry can still be read through [Group.Ledger] until its segment is freed.
+// segments. A removed entry can still be read through [Group.Ledger] until its segment is freed, or it is
+// about a day old (less with a short archive retention).
 // Trimming entries that are already trimmed does nothing.
 //
 // Trim returns ErrLogOnly for stores and your own state machines. It returns ErrNotCommitted if

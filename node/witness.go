@@ -26,9 +26,13 @@ type witnessState struct {
 	// readySince is when the node was first seen to be ready. established is set once it is no newcomer.
 	readySince  atomic.Pointer[raft.Monotonic]
 	established atomic.Bool
+	// ageLimit is the time.Duration of LimitAge.
+	ageLimit atomic.Int64
 }
 
 func (w *witnessState) Consult(a witness.Archive) { w.archive = a }
+
+func (w *witnessState) LimitAge(age time.Duration) { w.ageLimit.Store(int64(age)) }
 
 func (w *witnessState) SetStranded(stranded bool) { w.stranded.Store(stranded) }
 

@@ -2,6 +2,7 @@ package witness
 
 import (
 	"context"
+	"time"
 
 	"github.com/ledgerkv/ledgerkv/raft"
 )
@@ -23,6 +24,9 @@ type Archive interface {
 type Node interface {
 	// Consult makes the node ask an archive. Call it before the node starts to join.
 	Consult(Archive)
+	// LimitAge shortens the time for which small groups keep deleted data in their logs, from where backups would
+	// copy it again. 0 means no limit.
+	LimitAge(time.Duration)
 	// View does not block.
 	View() View
 	// Find reports whether a member of one of the clusters answers at one of the addresses. The node then joins it.

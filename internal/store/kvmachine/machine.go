@@ -45,8 +45,8 @@ type Machine struct {
 	// written is the number of bytes added to the history. Written by the applier, read by any
 	// goroutine.
 	written atomic.Uint64
-	// lastChange is not part of the replicated state; see LastChange.
-	lastChange atomic.Uint64
+	// lastChange and lastWrite are not part of the replicated state; see LastChange and Indexer.LastWrite.
+	lastChange, lastWrite atomic.Uint64
 	// live estimates the size of the state without its history; see Size. Only the applier uses it.
 	live  uint64
 	tally tally
@@ -110,6 +110,7 @@ func NewMachine(engine statemachine.Engine) *Machine {
 func (m *Machine) load(restored bool) error {
 	m.tally.reset(m.engine.Revision() == 0)
 	m.lastChange.Store(uint64(m.engine.Applied()))
+	m.lastWrite.Store(uint64(m.engine.Applied()))
 	engine, ok := m.engine.(statemachine.AttributeEngine)
 	if !ok {
 		m.streams.publish(m.engine.Revision(), m.engine.Applied())

@@ -99,8 +99,13 @@ func (s *applier) apply(e *statemachine.Entry, result *statemachine.Result) (err
 	return nil
 }
 
-// noteChange records the current entry for LastChange.
-func (s *applier) noteChange() { s.machine.lastChange.Store(uint64(s.entry.Index)) }
+// noteChange records the current entry for LastChange and Indexer.LastWrite.
+func (s *applier) noteChange() {
+	s.machine.lastChange.Store(uint64(s.entry.Index))
+	if kind := s.command.kind; kind != commandIndex && kind != commandCopy && kind != commandMove {
+		s.machine.lastWrite.Store(uint64(s.entry.Index))
+	}
+}
 
 // execute executes the current command.
 func (s *applier) execute() (data any, err error) {

@@ -32,6 +32,9 @@ func (x *Indexer) Allowance() uint64 {
 	return (totals.Bytes + movedStreamBytes*min(totals.Streams, totals.Messages)) * allowancePercent / 100
 }
 
+// LastWrite is like LastChange, but ignores moves, and index entries that remove no message.
+func (x *Indexer) LastWrite() node.Index { return node.Index(Of(x.group).lastWrite.Load()) }
+
 // NextMove returns the next entry that moves the streams which need entries before below, or when to ask
 // again. previous is the outcome of the last entry, or zero. full means that disks lack space. It reads the log.
 func (x *Indexer) NextMove(

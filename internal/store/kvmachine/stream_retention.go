@@ -133,6 +133,9 @@ func (v *stream) removeSegments(n int) {
 func (s *applier) countRemoved(v *stream, first, before uint64) {
 	t := s.streams
 	firstNow, beforeNow := v.start()
+	if firstNow > first {
+		s.machine.lastWrite.Store(uint64(s.entry.Index))
+	}
 	t.messages, t.bytes = t.messages-(firstNow-first), t.bytes-(beforeNow-before)
 	s.quotas.accountStream(v.name, 0, -int64(beforeNow-before))
 }

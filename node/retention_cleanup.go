@@ -1,0 +1,222 @@
+package node
+
+import (
+	"slices"
+	"sort"
+	"time"
+
+	"github.com/ledgerkv/ledgerkv/ledger"
+	"github.com/ledgerkv/ledgerkv/raft"
+)
+
+// A small store would take months to reach the default ImageEveryBytes and KeepBytes. So its snapshots, moves and
+// trims are also due in proportion to its size, and by age (docs/internals/data-path.md, "Small stores").
+//
+// Ages come from the entries' timestamps, so they outlast processes and disks. A wrong clock only changes when the
+// work is done: the trims remove nothing that the state needs, or that a reader of a log can still see.
+
+const (
+	// cleanupAge is a little over a day, so that a daily backup finds the entries since the previous one.
+	cleanupAge = 25 * time.Hour
+	// Each bytesPerAge that have to be copied add that age again. maxAges prevents an overflow.
+	bytesPerAge, maxAges = 4 << 20, 10_000
+	// Old entries are looked up lookupsPerAge times in that age.
+	lookupsPerAge = 8
+	// A snapshot is due after logPerState times the state's size of log, and at least minSnapshotInterval.
+	logPerState, minSnapshotInterval = 8, 8 << 20
+	// The rules by size wait for busyTime, in which a store under heavy load reaches the defaults.
+	busyTime = 30 * time.Second
+	// cleanupPause is the least time between two checks.
+	cleanupPause = time.Second
+)
+
+// cleanup decides which snapshots, moves and trims are due before the settings call for them. Owner.
+type cleanup struct {
+	d         *driver
+	notBefore raft.Monotonic
+	// old is the result of the last lookup, which was for the time of day lookedUpFor.
+	old         oldEntries
+	lookedUpFor time.Time
+	lookingUp   bool
+	// keepFrom is where the log should begin, even within a segment. moveBelow is where the floor should rise to.
+	keepFrom, moveBelow raft.Index
+}
+
+// oldEntries has the indexes below which entries are old enough for a snapshot, a move and a trim.
+type oldEntries struct{ snapshot, move, trim raft.Index }
+
+// age returns after how long a small group's entries are cleaned up.
+func (c *cleanup) age() time.Duration {
+	if limit := time.Duration(c.d.r.node.witness.ageLimit.Load()); limit > 0 {
+		return min(limit, cleanupAge)
+	}
+	return cleanupAge
+}
+
+// check starts what is due. It has no timer: any turn calls it, and so does checkIdleLogs.
+func (c *cleanup) check(now raft.Monotonic) {
+	if now < c.notBefore || !c.caughtUp() {
+		return
+	}
+	c.notBefore = now.Add(min(cleanupPause, c.age()/lookupsPerAge))
+	r := c.d.r
+	wall := time.Unix(0, r.node.agreedTime(r.node.opts.Clock.Wall(), r.ledger.Tip().Time))
+	first := r.ledger.BaseID().Index + 1
+	if store := r.mover(); store != nil {
+		c.lookUp(wall, store)
+		c.planStore(wall, store)
+	} else if r.opts.Factory == nil && raft.Index(r.progress.trimmedTo.load()) > first {
+		c.lookUp(wall, nil)
+		c.keepFrom = c.old.trim
+	}
+	if c.keepFrom > first || c.moveBelow > raft.Index(r.progress.floor.load()) {
+		r.runOnOwner(func(d *driver) { d.retention.freeLog() })
+	}
+}
+
+// caughtUp reports whether the replica works, and has applied an entry of the current term.
+func (c *cleanup) caughtUp() bool {
+	r := c.d.r
+	if r.failed() || r.snapshots.lostState.Load() != nil {
+		return false
+	}
+	term, err := r.ledger.TermAt(raft.Index(r.progress.applied.load()))
+	return err == nil && term != 0 && term == r.roles.load().Term
+}
+
+// planStore sets keepFrom and moveBelow, and asks for a snapshot if one is due. The rules by age stop at the
+// store's last write. Otherwise their own entries would keep an idle store writing.
+func (c *cleanup) planStore(wall time.Time, store mover) {
+	r, opts := c.d.r, c.d.retention.opts
+	last, written := r.snapshots.newest(), store.LastWrite()
+	interval := max(minSnapshotInterval, logPerState*min(r.apply.size.bytes.Load(), defaultSnapshotInterval))
+	busySince := wall.Add(-busyTime).UnixNano()
+
+	grown := r.progress.appliedEnd.load() >= last.end+interval && last.time <= busySince
+	aged := written > last.index && c.old.snapshot > last.index+1
+	if (grown || aged) && opts.snapshotsEarly() && !r.noSpace() {
+		r.snapshots.dueAt.Store(uint64(last.index + 1))
+		r.node.applier.work.add(r)
+	}
+
+	c.keepFrom = 0
+	c.moveBelow = min(c.old.move, written+1)
+	if !opts.trimsEarly() {
+		return
+	}
+	if written > r.ledger.BaseID().Index {
+		c.keepFrom = c.old.trim
+	}
+	// Two intervals reach back to the previous snapshot, from which undo replays.
+	if keep := 2 * interval; keep < opts.KeepBytes && keep < last.end {
+		end, recent := last.end-keep, r.ledger.IndexSince(busySince)
+		c.keepFrom = max(c.keepFrom, min(recent, r.ledger.IndexAt(raft.Position(end))))
+		end -= min(end, store.Allowance())
+		c.moveBelow = max(c.moveBelow, min(recent, r.ledger.IndexAt(raft.Position(end))))
+	}
+	c.keepFrom = min(c.keepFrom, last.index+1, raft.Index(r.progress.floor.load()))
+}
+
+// snapshotsEarly reports whether the settings leave it to the node when to take snapshots. A raised KeepBytes asks for
+// a past that can be replayed, which needs an old snapshot.
+func (o *GroupOptions) snapshotsEarly() bool {
+	return o.defaultImageEveryBytes && o.defaultKeepImages && o.KeepBytes <= defaultKeptLog
+}
+
+// trimsEarly reports whether the settings leave it to the node how much of a store's log to keep.
+func (o *GroupOptions) trimsEarly() bool {
+	return o.defaultKeepBytes && o.defaultKeepImages && o.KeepFor == 0
+}
+
+// lookUp renews c.old when that is due. It reads the log on the snapshots loop. store is nil in a log-only group.
+func (c *cleanup) lookUp(wall time.Time, store mover) {
+	r, age := c.d.r, c.age()
+	wall = wall.Truncate(age / lookupsPerAge) // All replicas then find the same entries, however often they restart.
+	if c.lookingUp || wall.Equal(c.lookedUpFor) {
+		return
+	}
+	c.lookingUp = true
+	c.lookedUpFor = wall
+	period := func(copied uint64) time.Duration { return age * time.Duration(min(1+copied/bytesPerAge, maxAges)) }
+	r.node.snapshots.runOnLoop(func() {
+		if r.failed() || r.closing.requested.Load() || r.node.snapshots.closing {
+			return
+		}
+		var old oldEntries
+		if store == nil {
+			old.trim = min(r.firstSince(wall.Add(-age)), raft.Index(r.progress.trimmedTo.load()))
+		} else {
+			forKeys := period(r.apply.size.bytes.Load())
+			old.snapshot = r.firstSince(wall.Add(-forKeys))
+			old.move = r.firstSince(wall.Add(-period(store.Allowance())))
+			old.trim = r.snapshots.firstToKeep(old.snapshot, r.firstSince(wall.Add(-2*forKeys)))
+		}
+		r.runOnOwner(func(*driver) {
+			c.old = old
+			c.lookingUp = false
+			c.notBefore = 0
+			c.check(r.node.opts.Clock.Monotonic())
+		})
+	})
+}
+
+// firstSince returns the first entry that was appended at or after a time, or is not applied yet. An entry that can't
+// be read counts as new. It may read the disk.
+func (r *replica) firstSince(t time.Time) raft.Index {
+	end := raft.Index(r.progress.applied.load()) + 1
+	from := min(r.ledger.IndexSince(t.UnixNano()), end)
+	isNew := func(i int) bool {
+		entry, err := r.ledger.BaseAt(from + raft.Index(i))
+		return err != nil || entry.LogTime >= t.UnixNano()
+	}
+	if from == end || isNew(0) {
+		return from
+	}
+	return from + raft.Index(sort.Search(int(end-from), isNew))
+}
+
+// firstToKeep returns where a store's log should begin, or 0. Entries below old have reached the age, and those below
+// overdue twice that. Undo replays from a snapshot or from the first entry, so a trim ends at a snapshot if it can.
+func (s *snapshotState) firstToKeep(old, overdue raft.Index) raft.Index {
+	stored, base := s.store.List(), s.ledger.Base()
+	for _, meta := range slices.Backward(stored) {
+		if meta.Base.ID.Index < old {
+			return meta.Base.ID.Index + 1
+		}
+	}
+	switch {
+	case overdue <= base.ID.Index+1:
+		return 0
+	case base.ID.Index == 0 && len(base.Configuration.Members) > 0 && len(stored) < 2:
+		return 0 // This replica is as old as the log, so its first snapshot will probably get old too.
+	default:
+		return old // Snapshots or whole replicas are replaced too often for that.
+	}
+}
+
+// exactLimit returns the entry with which the log is to begin after a trim to keep, or 0.
+func (c *cleanup) exactLimit(keep raft.Index) raft.Index {
+	r := c.d.r
+	if r.snapshots.lostState.Load() != nil {
+		return 0
+	}
+	// The base may record where that entry begins, so the entry must be committed and durable.
+	return min(keep, c.keepFrom, raft.Index(r.progress.commit.load()), raft.Index(r.progress.synced.Load()))
+}
+
+// trimLog is ledger.Ledger.Trim, but also removes the entries below exact from the first segment that stays. That frees
+// no space, but keeps them from being copied to new replicas and backups. It may move the base and then fail. Syncer.
+func trimLog(log *ledger.Ledger, keep, exact raft.Index) (base raft.Base, moved bool, err error) {
+	base, moved, err = log.Trim(max(keep, exact+1))
+	if err != nil || exact <= log.BaseID().Index+1 {
+		return base, moved, err
+	}
+	within, err := log.BaseAt(exact - 1)
+	if err != nil || len(within.Configuration.Members) == 0 {
+		return base, moved, nil // The entry is damaged, or a base there could not name the members.
+	}
+	if trimmed, err := log.TrimTo(within); !trimmed {
+		return base, moved, err
+	}
+	return within, true, nil
+}
