@@ -80,6 +80,7 @@ func (k *laws) checkHost(l *host) {
 			k.checkFormatSupported(l, at)
 		}
 		if base := g.Ledger().BaseID().Index; base != seen.base {
+			l.noteBase(at, seen.commit)
 			if at == kvAt {
 				k.checkLogAfterSnapshots(l)
 				k.world.checkRetainedMessages(l, base)

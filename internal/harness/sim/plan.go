@@ -91,6 +91,8 @@ type Plan struct {
 	Damage bool `json:",omitempty"`
 	// Checkpoints: the store's snapshots may be checkpoints, once the entry format for that is active.
 	Checkpoints bool `json:",omitempty"`
+	// CleanupAge replaces the day after which a small group takes a snapshot, moves its streams and trims its log.
+	CleanupAge time.Duration `json:",omitempty"`
 	// Network replaces the faults and the clients' own operations; see DrawNetwork.
 	Network *NetworkPlan `json:",omitempty"`
 	// Profile holds the rates of background faults, and Faults the scheduled ones.
@@ -361,6 +363,7 @@ func Draw(seed uint64) Plan {
 	p.drawStreams(rand.New(rand.NewPCG(seed, 0x57ea3)))
 	p.drawKeeps(rand.New(rand.NewPCG(seed, 0x4ee95)))
 	p.Checkpoints = rand.New(rand.NewPCG(seed, 0xc4ec)).IntN(2) == 0
+	p.drawCleanup(rand.New(rand.NewPCG(seed, 0xc1ea)))
 	if p.Rough {
 		p.Faults = slices.DeleteFunc(p.Faults, func(f Fault) bool {
 			return f.Kind.destroysData() || f.Kind.changesMembers()

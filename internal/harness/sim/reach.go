@@ -130,6 +130,7 @@ const (
 	streamMoved
 	streamTrimmed
 	heldStreamRefused
+	trimmedByAge
 	situations
 )
 
@@ -253,6 +254,7 @@ var situationNames = [situations]string{
 	"runs with a moved stream",
 	"runs with a trimmed stream",
 	"append to a held stream refused",
+	"log trimmed by age within a segment",
 }
 
 // Reached counts the situations that runs have been in, and the faults that were injected.

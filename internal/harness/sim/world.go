@@ -169,7 +169,7 @@ func worldGroups(p Plan) []node.GroupOptions {
 		full = fullShare
 	}
 	return []node.GroupOptions{
-		{ID: 1, Name: kvGroup, SegmentSize: worldSegment, ImageEveryEntries: 40, KeepBytes: 8 << 10,
+		{ID: 1, Name: kvGroup, SegmentSize: worldSegment, ImageEveryEntries: 40, KeepBytes: p.storeKeepBytes(),
 			TailBytes: p.Tail, AppendBytes: p.Append, InflightBytes: p.Inflight, Lease: p.Lease,
 			NewestFormat: p.Network != nil || (p.Streams.Count > 0 && !p.Streams.RaiseLate)},
 		{ID: 2, Name: logGroup, SegmentSize: worldSegment, KeepBytes: p.logKeepBytes(), KeepFor: p.KeepFor,

@@ -26,6 +26,7 @@ func DrawWithWrongClock(seed uint64) Plan {
 		return f.Kind.destroysData() || f.Kind.changesMembers()
 	})
 	p.drawThroughout(JumpClock, r)
+	p.CleanupAge = d.CleanupAge
 	return p
 }
 
