@@ -229,7 +229,7 @@ type Group struct {
 	SegmentSize uint64 `json:"segment_size,omitempty" unit:"bytes"`
 	// The least amount of log that [automatic trimming](#retention) keeps, unless `trim_any_age_from`
 	// applies. In a store, only the log before the latest snapshot counts toward this amount.
-	// Default: 64 MiB for a store, or less
+	// Default: 64 MiB for a store, or less [in a small one](../operations/disk-space.md#small-stores) and
 	// [after a large delete](../operations/disk-space.md#after-a-large-delete); off for a log.
 	KeepBytes uint64 `json:"keep_bytes,omitempty" unit:"bytes"`
 	// Logs only. The age after which entries [can be trimmed](#retention), such as `"24h"`. Default:
@@ -247,7 +247,8 @@ type Group struct {
 	TrimAnyAgeFrom float64 `json:"trim_any_age_from,omitempty"`
 	// Stores only. The store takes a snapshot once its log has grown by this many bytes since the
 	// last snapshot. If the last snapshot is larger than this value, the log must grow by that
-	// snapshot's size. A checkpoint counts with at most `keep_bytes`. Default: 256 MiB.
+	// snapshot's size. A checkpoint counts with at most `keep_bytes`. Default: 256 MiB, or less
+	// [in a small store](../operations/disk-space.md#small-stores).
 	SnapshotBytes uint64 `json:"snapshot_every_bytes,omitempty" unit:"bytes"`
 	// Stores only. Also takes a snapshot when this many entries have been applied since the last
 	// snapshot. Default: off.
