@@ -28,12 +28,17 @@ const (
 	busyTime = 30 * time.Second
 	// cleanupPause is the least time between two checks.
 	cleanupPause = time.Second
+	// If the time of day leaps ahead by more than maxClockLeap, the checks pause for clockLeapPause.
+	maxClockLeap, clockLeapPause = time.Minute, time.Hour
 )
 
 // cleanup decides which snapshots, moves and trims are due before the settings call for them. Owner.
 type cleanup struct {
 	d         *driver
 	notBefore raft.Monotonic
+	// wall is the time of day of the last check, which was at checkedAt.
+	wall      time.Time
+	checkedAt raft.Monotonic
 	// old is the result of the last lookup, which was for the time of day lookedUpFor.
 	old         oldEntries
 	lookedUpFor time.Time
@@ -61,6 +66,12 @@ func (c *cleanup) check(now raft.Monotonic) {
 	c.notBefore = now.Add(min(cleanupPause, c.age()/lookupsPerAge))
 	r := c.d.r
 	wall := time.Unix(0, r.node.agreedTime(r.node.opts.Clock.Wall(), r.ledger.Tip().Time))
+	elapsed := now.Sub(c.checkedAt)
+	if !c.wall.IsZero() && wall.Sub(c.wall) > elapsed+maxClockLeap && elapsed < clockLeapPause {
+		return // A clock that is soon corrected must not cost the log that undo and backups need.
+	}
+	c.wall = wall
+	c.checkedAt = now
 	first := r.ledger.BaseID().Index + 1
 	if store := r.mover(); store != nil {
 		c.lookUp(wall, store)

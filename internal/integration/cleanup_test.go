@@ -28,6 +28,10 @@ type skippingClock struct {
 
 func (c skippingClock) Wall() int64 { return c.Clock.Wall() + c.skipped.Load() }
 
+func (c skippingClock) Monotonic() node.Monotonic {
+	return c.Clock.Monotonic().Add(time.Duration(c.skipped.Load()))
+}
+
 // withAgingStore runs a test on a store that has one message, and the retention settings of opts.
 func withAgingStore(t *testing.T, opts node.GroupOptions, test func(*testing.T, *agingStore)) {
 	synctest.Test(t, func(t *testing.T) {
@@ -81,10 +85,13 @@ func TestASmallStoreTrimsByAgeAndThenRests(t *testing.T) {
 		require.EqualValues(t, 1, g.First(), "a daily backup needs the log")
 		s.passHours(36)
 		require.Greater(t, g.First(), written)
-		end, uncovered := g.Ledger().End(), g.BytesSinceSnapshot()
+		// The log's end advances anyway, with the readings of the streams' clock.
+		snapshotEnd := func() uint64 { return uint64(g.Ledger().End()) - g.BytesSinceSnapshot() }
+		snapshot, floor, first := snapshotEnd(), g.RetainedFrom(), g.First()
 		s.passHours(72)
-		require.Equal(t, end, g.Ledger().End())
-		require.Equal(t, uncovered, g.BytesSinceSnapshot())
+		require.Equal(t, snapshot, snapshotEnd())
+		require.Equal(t, floor, g.RetainedFrom())
+		require.Equal(t, first, g.First())
 		s.Crash(0)
 		s.Restart(0)
 	})
