@@ -56,6 +56,11 @@ step_regions() {
 	go run ./internal/harness/chaos/regions -for 10m
 }
 
+step_aging() {
+	say "the costs of the guide's service level off as it ages"
+	go test -count=1 -timeout 1h -v ./examples/guide -run TestCostsLevelOff -aging-days 10
+}
+
 # soak ENGINE runs for an hour, or for the duration in SOAK_FOR.
 soak() {
 	say "three replicas on $1 stay within 256 MiB each, and their costs level off"

@@ -19,7 +19,7 @@ jobs:
           - upgrade clients page etcd interop values package installation memory drill deploy replacement kubernetes
           - mutants
           - simulator
-          - chaos regions broker
+          - chaos regions aging broker
           - soak-btree soak-pebble
           - fuzz
           - arm64 windows

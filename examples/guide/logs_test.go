@@ -68,6 +68,14 @@ func (s *service) logged(pattern string) []string {
 // start starts the workers of running replicas, and places an order at each once it is ready.
 func (s *service) start(replicas ...int) {
 	for _, i := range replicas {
+		s.startWork(i)
+		s.orders++
+		require.NoError(s.t, place(s.t.Context(), s.Store(i), fmt.Sprint(s.orders), "apples"))
+	}
+}
+
+func (s *service) startWork(replicas ...int) {
+	for _, i := range replicas {
 		ctx, cancel := context.WithCancel(s.t.Context())
 		var prepared atomic.Bool
 		var working sync.WaitGroup
@@ -78,8 +86,6 @@ func (s *service) start(replicas ...int) {
 		}
 		ready := func() bool { return prepared.Load() && s.Host(i).Ready() == nil }
 		require.Eventually(s.t, ready, time.Minute, 100*time.Millisecond)
-		s.orders++
-		require.NoError(s.t, place(ctx, s.Store(i), fmt.Sprint(s.orders), "apples"))
 	}
 }
 
