@@ -33,22 +33,30 @@ func TestEntriesExpireOnTimeWhileAllDisksAreReplaced(t *testing.T) {
 		m.Cluster = NewCluster(opts)
 		m.startAll()
 		var entries []timedEntry
+		check := func() {
+			leader := m.Leader(logGroup)
+			if leader == nil || len(entries) == 0 {
+				return
+			}
+			e := entries[0]
+			if age := m.Now() - e.at; e.index < leader.node.Group(logGroup).First() {
+				require.GreaterOrEqual(t, age, keep, "seed %d: entry %d is gone", seed, e.index)
+				entries = entries[1:]
+			} else if age > keep+late {
+				t.Fatalf("seed %d: entry %d is still there after %v", seed, e.index, age)
+			}
+		}
 		for turn := 0; m.Now() < 2*keep; turn++ {
 			entries = append(entries, m.appendTimed())
-			m.runFor(time.Second)
-			for _, e := range entries {
-				if e.index < m.Leader(logGroup).node.Group(logGroup).First() {
-					require.GreaterOrEqual(t, m.Now()-e.at, keep, "seed %d: entry %d is gone", seed, e.index)
-				} else {
-					require.Less(t, m.Now()-e.at, keep+late, "seed %d: entry %d is still there", seed, e.index)
-				}
-			}
 			ahead += 30 * 24 * time.Hour
 			s := m.servers[turn%len(m.servers)]
 			s.rejoins = true
 			s.Wipe()
 			require.NoError(t, s.Start())
-			m.until("the node to rejoin", func() bool { return s.node.Admitted() && s.node.Joining() == nil })
+			m.until("the node to rejoin", func() bool {
+				check()
+				return s.node.Admitted() && s.node.Joining() == nil
+			})
 		}
 		require.NoError(t, m.Violation(), "seed %d", seed)
 	}
