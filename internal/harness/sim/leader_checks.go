@@ -79,7 +79,7 @@ func (w *World) checkLeaderProgress(l *host, at int, o *leadership) {
 		w.violate(fmt.Errorf("liveness: %s has led group %d in term %d for %v without having heard a quorum",
 			l.id, at+1, o.term, o.withoutQuorum))
 	}
-	if o.stuck > 0 && w.waitsForDisks(at, o) {
+	if o.stuck > 0 && w.waitsForDisks(l, at, o) {
 		o.excused = min(o.stuck, slowQuorumFor)
 	}
 	o.excused = min(o.excused, o.stuck)
@@ -90,12 +90,20 @@ func (w *World) checkLeaderProgress(l *host, at int, o *leadership) {
 	}
 }
 
-// waitsForDisks reports whether a replica is still flushing, or has just said that it stalls.
-func (w *World) waitsForDisks(at int, o *leadership) bool {
-	return slices.ContainsFunc(w.hosts, func(x *host) bool {
+// waitsForDisks reports whether each quorum that a leader hears has a replica that is still flushing, or has just said
+// that it stalls.
+func (w *World) waitsForDisks(l *host, at int, o *leadership) bool {
+	slow := func(x *host) bool {
 		declined := x.declinedAt[at] > 0 && w.Now()-x.declinedAt[at] < o.commitLimit
 		return declined || (x.up() && x.groups[at].Ledger().UnsyncedBytes() > 0)
-	})
+	}
+	var ignored []raft.NodeID
+	for _, x := range w.hosts {
+		if slow(x) {
+			ignored = append(ignored, x.id.Name())
+		}
+	}
+	return len(ignored) > 0 && !w.hears(l, at, ignored...)
 }
 
 // soleVoter reports whether the replica is the only voter, so that no other can take over.
@@ -109,8 +117,8 @@ func (l *host) soleVoter(at int) bool {
 }
 
 // hears reports whether a host has received frames from a quorum of a group's voters within the
-// last election timeout.
-func (w *World) hears(l *host, at int) bool {
+// last election timeout, not counting the ignored ones.
+func (w *World) hears(l *host, at int, ignored ...raft.NodeID) bool {
 	members := l.groups[at].Members().Configuration
 	near := func(votes func(raft.Member) bool) bool {
 		voters, heard := 0, 0
@@ -119,6 +127,9 @@ func (w *World) hears(l *host, at int) bool {
 				continue
 			}
 			voters++
+			if slices.Contains(ignored, m.ID.Name()) {
+				continue
+			}
 			if m.ID == l.id || l.heard[m.ID.Name()]+electionTimeout > w.Now() {
 				heard++
 			}
