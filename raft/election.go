@@ -211,19 +211,12 @@ func (c *Core) requestVotes(m Message) {
 	c.voteRequest = m
 	for _, p := range c.peers {
 		p.vote = unanswered
-	}
-	c.sendVoteRequests()
-	c.tallyVotes()
-}
-
-func (c *Core) sendVoteRequests() {
-	m := c.voteRequest
-	for _, p := range c.peers {
 		if p.votes() {
 			m.To = p.ID
 			c.send(m)
 		}
 	}
+	c.tallyVotes()
 }
 
 // voteRoundTrip estimates how long votes take: as long as the pre-votes did. A forced election has none.
@@ -289,6 +282,10 @@ func (c *Core) handleVote(m *Message) {
 
 // handlePreVoteGranted handles a granted pre-vote, which carries the proposed term.
 func (c *Core) handlePreVoteGranted(m *Message) {
+	if c.role == Candidate && m.Term == c.term+1 {
+		c.repeatVoteRequest(m.From) // It answers remindVoters, so its vote or the request was probably lost.
+		return
+	}
 	if p := c.peer(m.From); p != nil && c.role == PreCandidate && m.Term == c.term+1 {
 		p.vote = granted
 		c.tallyVotes()

@@ -86,12 +86,30 @@ func (c *Core) prolongElection() bool {
 	case c.disk.lastState > c.disk.lastPersisted:
 		// Nothing is sent before this replica's own flush ends.
 	case c.role == Candidate && !slices.ContainsFunc(c.peers, refuses) && c.now < c.disk.votesDueAt.Add(3*slowestFlush):
-		// The voters' disks may be slower than this one. Asking again replaces a lost message, and keeps
-		// those that have voted from starting an election.
-		c.sendVoteRequests()
+		// The voters' disks may be slower than this one.
+		c.remindVoters()
 	case c.now >= c.disk.votesDueAt:
 		return false
 	}
 	c.resetCandidateTimer()
 	return true
+}
+
+// remindVoters keeps those that have voted from starting an election, and checks whether the others can answer.
+func (c *Core) remindVoters() {
+	for _, p := range c.peers {
+		switch {
+		case p.vote == granted:
+			c.repeatVoteRequest(p.ID)
+		case p.votes():
+			// A vote request would reset its timer, so a candidate that receives nothing would hold up all elections.
+			c.send(Message{Type: MsgPreVote, To: p.ID, Term: c.term + 1, Last: c.log.lastID()})
+		}
+	}
+}
+
+func (c *Core) repeatVoteRequest(to NodeID) {
+	m := c.voteRequest
+	m.To = to
+	c.send(m)
 }
