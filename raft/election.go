@@ -258,6 +258,7 @@ func (c *Core) handlePreVote(m *Message) {
 	if m.Term >= c.term && c.canGrantVote(m) && !c.hasActiveLeader() && !c.winsPreVoteTie(m) {
 		c.send(Message{Type: MsgPreVoteResp, To: m.From, Term: m.Term})
 		c.yieldPreVote(m)
+		c.disk.awaitCandidate(c.now)
 		return
 	}
 	c.noteVoteNeeded(m)

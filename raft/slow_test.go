@@ -73,3 +73,19 @@ func TestAHungLeaderWaitsLongerForASlowSuccessor(t *testing.T) {
 		require.Equal(t, want, now.Sub(start))
 	}
 }
+
+func TestASlowVoterWaitsForTheNextCandidateButNotForever(t *testing.T) {
+	core := newCore(t, three())
+	require.NoError(t, core.Step(raft.Message{Type: raft.MsgVote, From: "n2", To: "n1", Term: 1}, nil))
+	vote := core.Output()
+	var now raft.Monotonic
+	for core.Status().Role == raft.Follower && now < 60*second {
+		now = now.Add(50 * time.Millisecond)
+		core.Tick(now)
+		if now == second {
+			core.Synced(vote.Seq)
+		}
+		require.NoError(t, core.Step(raft.Message{Type: raft.MsgPreVote, From: "n3", To: "n1", Term: 2}, nil))
+	}
+	require.Equal(t, 8*time.Second, now.Sub(0).Truncate(time.Second))
+}
