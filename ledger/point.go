@@ -154,7 +154,7 @@ func (l *Ledger) recordsOver(pos raft.Position, length int) ([]Record, error) {
 		r := l.pointReader(from.index, uint64(pos-min(pos, from.pos))+uint64(length)+pageSize)
 		defer r.close()
 		if err := r.skipTo(pos); err != nil {
-			return nil, err
+			return nil, staleIfKept(err, pos)
 		}
 		var recs []Record
 		for end := raft.Position(0); end < pos+raft.Position(max(length, 1)); {
@@ -163,7 +163,7 @@ func (l *Ledger) recordsOver(pos raft.Position, length int) ([]Record, error) {
 				return nil, mismatch("positions %d to %d, the log ends at %d", pos, pos+raft.Position(length), end)
 			}
 			if err != nil {
-				return nil, err
+				return nil, staleIfKept(err, pos)
 			}
 			if len(recs) > 0 && rec.Position != end {
 				return nil, mismatch("positions %d to %d are not contiguous", pos, pos+raft.Position(length))
@@ -178,6 +178,14 @@ func (l *Ledger) recordsOver(pos raft.Position, length int) ([]Record, error) {
 		}
 		return recs, nil
 	})
+}
+
+// staleIfKept turns err into errStale if a trim has removed only records on the way from the waypoint to pos.
+func staleIfKept(err error, pos raft.Position) error {
+	if trimmed, ok := errors.AsType[*CompactedError](err); ok && trimmed.FirstPosition <= pos {
+		return errStale
+	}
+	return err
 }
 
 // pointAt returns the waypoint from which the byte at pos can be found. REQUIRES: the mutex.
