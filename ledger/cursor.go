@@ -66,8 +66,9 @@ type diskCursor struct {
 	scan scanner
 	// block is how many bytes are read at once; 0 means readBlock.
 	block int
-	// hold is the segment that a holding reader is in, or nil.
-	hold *hold
+	// hold is the segment that a holding reader is in, or nil. heldEntry is where its last read began.
+	hold      *hold
+	heldEntry raft.Index
 }
 
 // seek moves the cursor so that next returns entry i. It fails with errStale if the entry is in

@@ -1,6 +1,10 @@
 package ledger
 
-import "github.com/ledgerkv/ledgerkv/raft"
+import (
+	"slices"
+
+	"github.com/ledgerkv/ledgerkv/raft"
+)
 
 // hold keeps a segment's file from being removed or recycled while holding readers are in it. Its
 // fields are guarded by the ledger's mutex.
@@ -10,6 +14,30 @@ type hold struct {
 	// trimmed is an index of this segment alone, as it was when a trim took it out of the log; nil
 	// until then. Its entries are committed and on the disk, so it never changes.
 	trimmed *index
+	// head describes the entries that TrimTo has removed from the segment during the hold, or is nil. What it says
+	// about later entries may be outdated.
+	head *segment
+}
+
+// withHead returns the held segment s, including the entries of h.head.
+func (h *hold) withHead(s *segment) *segment {
+	if h.head == nil {
+		return s
+	}
+	terms := slices.DeleteFunc(slices.Clone(h.head.terms), func(id raft.EntryID) bool { return id.Index >= s.first.Index })
+	points := slices.DeleteFunc(slices.Clone(h.head.points), func(p waypoint) bool { return p.index >= s.first.Index })
+	whole := *h.head
+	whole.terms = append(terms, s.terms...)
+	whole.points = append(points, s.points...)
+	whole.tip = s.tip
+	return &whole
+}
+
+// only returns an index of one segment, which may begin before the base.
+func (x *index) only(s *segment) *index {
+	one := &index{epoch: x.epoch, truncations: x.truncations, tip: s.tip, segs: []*segment{s}}
+	one.base.ID.Index = s.first.Index - 1
+	return one
 }
 
 // HoldingReader is like [Ledger.Reader], but the reader can finish reading its current segment even
@@ -33,10 +61,19 @@ func (l *Ledger) HoldingReader(from raft.Index) *Reader {
 // index returns the index in which the cursor looks up entries: the ledger's, or that of the
 // trimmed segment that the cursor holds. REQUIRES: the mutex.
 func (c *diskCursor) index() *index {
-	if h := c.hold; h != nil && h.trimmed != nil && h.id.epoch == c.l.idx.epoch {
+	x, h := &c.l.idx, c.hold
+	switch {
+	case h == nil || h.id.epoch != x.epoch:
+		return x
+	case h.trimmed != nil:
 		return h.trimmed
+	case c.heldEntry < x.first() && len(x.segs) > 0 && x.segs[0].number == h.id.number:
+		whole := x.only(h.withHead(x.segs[0]))
+		whole.tail = x.tail // The rest of the segment is still in the log, and may not be on the disk yet.
+		return whole
+	default:
+		return x
 	}
-	return &c.l.idx
 }
 
 // holdEntry moves the hold to the segment of entry i, and returns that segment's last entry. If i
@@ -44,6 +81,7 @@ func (c *diskCursor) index() *index {
 // if the held segment was trimmed. It returns 0 in both cases. REQUIRES: the mutex.
 func (c *diskCursor) holdEntry(i raft.Index) raft.Index {
 	x := &c.l.idx
+	c.heldEntry = i
 	if held := c.index(); held != x {
 		if held.first() <= i && i <= held.tip.ID.Index {
 			return held.tip.ID.Index
@@ -95,6 +133,13 @@ func (l *Ledger) discard(s *segment) {
 		l.removedSegments = append(l.removedSegments, id)
 		return
 	}
-	h.trimmed = &index{epoch: x.epoch, truncations: x.truncations, tip: s.tip, segs: []*segment{s}}
-	h.trimmed.base.ID.Index = s.first.Index - 1
+	h.trimmed = x.only(h.withHead(s))
+}
+
+// keepHead lets holding readers finish the segment into which the base is about to move. REQUIRES: the mutex.
+func (l *Ledger) keepHead(b raft.Base) {
+	s := l.idx.segmentFor(b.ID.Index)
+	if h := l.holds[segmentID{epoch: l.idx.epoch, number: s.number}]; h != nil {
+		h.head = h.withHead(s)
+	}
 }

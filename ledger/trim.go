@@ -50,6 +50,7 @@ func (l *Ledger) moveBase(b raft.Base, gone []uint64) error {
 		return err
 	}
 	l.mu.Lock()
+	l.keepHead(b)
 	for _, s := range l.idx.rebase(b) {
 		if s.number < segmentOf(b.Position, l.segmentSize) {
 			l.discard(s)

@@ -41,3 +41,27 @@ func TestAReadByPositionSurvivesATrimOfTheEntriesBeforeIt(t *testing.T) {
 	_, err = r.l.RecordAt(0)
 	require.ErrorAs(t, err, new(*CompactedError))
 }
+
+func TestAHoldingReaderSurvivesTrimsWithinItsSegment(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	r.append(1, 4, 100)
+	r.evict()
+	slow, fast, plain := r.l.HoldingReader(1), r.l.HoldingReader(1), r.l.Reader(1)
+	defer slow.Close()
+	defer fast.Close()
+	defer plain.Close()
+	r.trimThrough(3)
+	r.requireCompacted(plain)
+	requireEntries(t, slow, 1, 1)
+
+	r.append(2, 4, 100)
+	r.flush()
+	r.trimThrough(6)
+	r.append(3, 2, 100)
+	requireEntries(t, fast, 1, 10)
+
+	r.append(3, 4, quarterSegment)
+	r.churn(3)
+	requireEntries(t, slow, 2, 10)
+}
