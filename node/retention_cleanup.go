@@ -73,7 +73,7 @@ func (c *cleanup) check(now raft.Monotonic) {
 	c.wall = wall
 	c.checkedAt = now
 	first := r.ledger.BaseID().Index + 1
-	if store := r.mover(); store != nil {
+	if store := r.mover(); store != nil && r.apply.size.known.Load() {
 		c.lookUp(wall, store)
 		c.planStore(wall, store)
 	} else if r.opts.Factory == nil && raft.Index(r.progress.trimmedTo.load()) > first {

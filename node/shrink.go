@@ -58,6 +58,8 @@ type shrinkage struct {
 type sizeWatch struct {
 	// bytes is the size of the state with its history. Any goroutine may read it.
 	bytes atomic.Uint64
+	// known is set once the machine has been settled. Pebble looks empty until it has measured its files.
+	known atomic.Bool
 	// peak is the largest live size of the state, or size of a stored snapshot, since space was last
 	// returned. History that merely expires is no reason to give up the log, which undo needs.
 	peak uint64
@@ -88,6 +90,9 @@ func (s *applyState) watchSize() (more bool) {
 	}
 	size, live, settled := machine.Size()
 	w.bytes.Store(size)
+	if settled {
+		w.known.Store(true)
+	}
 	w.updatePeak(s.snapshots, live)
 	w.stuck = w.stuck && !settled
 	shrunk := size <= w.peak/shrinkFactor && w.peak-size >= shrinkSegments*s.r.opts.SegmentSize

@@ -300,6 +300,7 @@ func (s *applyState) switchMachine() {
 
 // useMachine makes a machine that was filled from a snapshot the current one.
 func (s *applyState) useMachine(next *installedMachine) {
+	s.size.known.Store(false)
 	s.closeReader()
 	s.machine, s.reader = next.machine, s.ledger.Reader(next.base.ID.Index+1)
 	s.progress.noteFloor(next.machine, next.base.ID.Index)
