@@ -18,8 +18,10 @@ import (
 const (
 	// cleanupAge is a little over a day, so that a daily backup finds the entries since the previous one.
 	cleanupAge = 25 * time.Hour
-	// Each bytesPerAge that have to be copied add that age again. maxAges prevents an overflow.
-	bytesPerAge, maxAges = 4 << 20, 10_000
+	// Each bytesPerAge that have to be copied add that age again. maxPeriod prevents an overflow.
+	bytesPerAge, maxPeriod = 4 << 20, 10_000 * cleanupAge
+	// With less than minCleanupAge, each lookup could be outdated when it ends, and start the next.
+	minCleanupAge = 100 * time.Millisecond
 	// Old entries are looked up lookupsPerAge times in that age.
 	lookupsPerAge = 8
 	// A snapshot is due after logPerState times the state's size of log, and at least minSnapshotInterval.
@@ -52,10 +54,14 @@ type oldEntries struct{ snapshot, move, trim raft.Index }
 
 // age returns after how long a small group's entries are cleaned up.
 func (c *cleanup) age() time.Duration {
-	if limit := time.Duration(c.d.r.node.witness.ageLimit.Load()); limit > 0 {
-		return min(limit, cleanupAge)
+	age := cleanupAge
+	if history := c.d.retention.ages.keeper(); history != nil {
+		age = max(age, history.KeepsFor()) // Undo needs the log to find the revision of a time.
 	}
-	return cleanupAge
+	if limit := time.Duration(c.d.r.node.witness.ageLimit.Load()); limit > 0 {
+		age = min(age, max(limit, minCleanupAge))
+	}
+	return min(age, maxPeriod)
 }
 
 // check starts what is due. It has no timer: any turn calls it, and so does checkIdleLogs.
@@ -148,7 +154,9 @@ func (c *cleanup) lookUp(wall time.Time, store mover) {
 	}
 	c.lookingUp = true
 	c.lookedUpFor = wall
-	period := func(copied uint64) time.Duration { return age * time.Duration(min(1+copied/bytesPerAge, maxAges)) }
+	period := func(copied uint64) time.Duration {
+		return age * min(time.Duration(1+copied/bytesPerAge), maxPeriod/age)
+	}
 	r.node.snapshots.runOnLoop(func() {
 		if r.failed() || r.closing.requested.Load() || r.node.snapshots.closing {
 			return

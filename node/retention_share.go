@@ -31,6 +31,8 @@ type ageKeeper interface {
 	Ages() []byte
 	// InheritAges adds the result of another replica's Ages.
 	InheritAges(encoded []byte)
+	// KeepsFor returns the age at which past states are discarded. It is negative if there is no limit.
+	KeepsFor() time.Duration
 }
 
 // ageSharing is the part of an ageTracker that deals with other replicas.

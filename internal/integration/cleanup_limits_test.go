@@ -4,6 +4,7 @@ import (
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -62,5 +63,16 @@ func TestAStoreIsNotTakenForSmallBeforeItIsMeasured(t *testing.T) {
 		engine.measured.Store(true)
 		s.passHours(72)
 		require.Greater(t, g.First(), node.Index(1))
+	})
+}
+
+func TestTheLogDatesAllOfALongHistory(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newAgingStore(t, func(o *kv.HostOptions) { o.Groups[0].KeepHistory = 96 * time.Hour })
+		written, g := s.overwrite(nil), s.db().Group()
+		s.passHours(90)
+		require.EqualValues(t, 1, g.First(), "an undo to a time needs the log")
+		s.passHours(2 * 96)
+		require.Greater(t, g.First(), written)
 	})
 }

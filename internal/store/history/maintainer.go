@@ -116,6 +116,17 @@ func (k *Maintainer) SetLimits(keep time.Duration, bytes uint64) {
 	k.group.MaintainNow()
 }
 
+// KeepsFor returns the longest age limit of the history, or a negative time if there is none. The node calls it.
+func (k *Maintainer) KeepsFor() time.Duration {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	keep := k.configured.keep
+	for _, h := range k.overrides {
+		keep = max(keep, h.keep)
+	}
+	return keep
+}
+
 // Override applies the limits of a call of kv.Store.KeepHistory, until end is called.
 func (k *Maintainer) Override(keep time.Duration, bytes uint64) (end func()) {
 	h := newRetention(keep, bytes)
