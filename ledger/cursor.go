@@ -285,7 +285,7 @@ func (l *Ledger) tipAt(i raft.Index) (Tip, error) {
 		if ok {
 			return t, nil
 		}
-		c := diskCursor{l: l}
+		c := diskCursor{l: l, block: minPointRead} // It needs only the headers since a waypoint.
 		defer c.close()
 		if err := c.seek(i); err != nil {
 			return Tip{}, err

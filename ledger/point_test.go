@@ -127,3 +127,20 @@ func TestRecordAtGivesACopy(t *testing.T) {
 	r.evict()
 	r.check()
 }
+
+func TestBaseAtReadsOnlyFromTheWaypointToItsEntry(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, largeSegments)
+	r.append(1, 500, 1000)
+	r.evict()
+	var read int64
+	r.disk.Before = func(op disk.Op) error {
+		if op.Kind == disk.OpRead {
+			read += op.Len
+		}
+		return nil
+	}
+	_, err := r.l.BaseAt(10)
+	require.NoError(t, err)
+	require.EqualValues(t, minPointRead, read)
+}
