@@ -31,6 +31,9 @@ const (
 	// maxAgesSaveInterval. A crash loses the time since then.
 	agesSavesPerPeriod  = 16
 	maxAgesSaveInterval = 5 * time.Minute
+
+	// dataSearchStep is how many bytes the search for a data entry goes back at a time.
+	dataSearchStep = 64 << 10
 )
 
 // agesFile passes the content of the ages file, or of the upgraded file, from the owner to the provisioner,
@@ -120,7 +123,7 @@ func (f *agesFile) write() {
 // count as new.
 func (t *ageTracker) load() {
 	if t.opts.KeepFor == 0 {
-		t.lastData = t.lastDataAfter(t.ledger.BaseID().Index, t.ledger.Last().Index) // KeepFor may be set later.
+		t.lastData = t.lastDataInLog() // KeepFor may be set later.
 		return
 	}
 	now := t.clock.Monotonic()
@@ -141,9 +144,11 @@ func (t *ageTracker) load() {
 // findData sets the data entries of the samples from the log. REQUIRES: the last sample is the log's end.
 func (t *ageTracker) findData() {
 	searched := t.ledger.BaseID().Index
+	reader := t.ledger.Reader(searched + 1) // Samples that are close together share its disk reads.
+	defer reader.Close()
 	for i := range t.samples {
 		s := &t.samples[i]
-		t.lastData = max(t.lastData, t.lastDataAfter(searched, s.last.Index))
+		t.lastData = max(t.lastData, t.lastDataAfter(reader, searched, s.last.Index, s.end))
 		s.data = t.lastData
 		searched = s.last.Index
 	}
@@ -154,24 +159,41 @@ func (t *ageTracker) followTruncation() {
 	tip := t.ledger.Tip()
 	if t.lastData > tip.ID.Index {
 		// An expiry that went beyond the last data entry would look like a gap to a reader that has seen all data.
-		t.lastData = t.lastDataAfter(t.ledger.BaseID().Index, tip.ID.Index)
+		t.lastData = t.lastDataInLog()
 	}
 	t.truncate(tip)
 }
 
-// lastDataAfter returns the last data entry after one index and up to another, or 0. It may read the disk. An entry
-// that can't be read counts as data, so that it still expires.
-func (t *ageTracker) lastDataAfter(after, last raft.Index) raft.Index {
+// lastDataInLog returns the log's last data entry, or 0. It may read the disk.
+func (t *ageTracker) lastDataInLog() raft.Index {
+	base, tip := t.ledger.BaseID().Index, t.ledger.Tip()
+	reader := t.ledger.Reader(base + 1)
+	defer reader.Close()
+	return t.lastDataAfter(reader, base, tip.ID.Index, tip.End)
+}
+
+// lastDataAfter returns the last data entry after one index and up to last, which ends at end, or 0. It may read the
+// disk. An entry that can't be read counts as data, so that it still expires.
+func (t *ageTracker) lastDataAfter(reader *ledger.Reader, after, last raft.Index, end raft.Position) raft.Index {
 	if t.opts.Factory != nil {
 		return 0 // Only the entries of plain logs expire.
 	}
-	for index := last; index > after; index-- {
-		record, err := t.ledger.Record(index)
-		if err != nil || record.Kind == raft.KindData {
-			return index
+	// Each step back costs a disk read, and an idle log ends with the entries of many elections and changes of
+	// members. So the search goes back by whole ranges, and reads each range forward.
+	var found raft.Index
+	for found == 0 && last > after {
+		end -= min(end, dataSearchStep)
+		from := min(max(t.ledger.IndexAt(end), after+1), last)
+		for index := from; index <= last; index++ {
+			reader.Seek(index)
+			record, err := reader.Next(index)
+			if err != nil || record.Kind == raft.KindData {
+				found = index
+			}
 		}
+		last = from - 1
 	}
-	return 0
+	return found
 }
 
 func (t *ageTracker) header() []byte { return agesHeader(t.r.node.directory, t.opts.ID) }
