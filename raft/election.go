@@ -283,11 +283,16 @@ func (c *Core) handleVote(m *Message) {
 
 // handlePreVoteGranted handles a granted pre-vote, which carries the proposed term.
 func (c *Core) handlePreVoteGranted(m *Message) {
-	if c.role == Candidate && m.Term == c.term+1 {
-		c.repeatVoteRequest(m.From) // It answers remindVoters, so its vote or the request was probably lost.
+	p := c.peer(m.From)
+	if p == nil {
 		return
 	}
-	if p := c.peer(m.From); p != nil && c.role == PreCandidate && m.Term == c.term+1 {
+	p.preVoted = m.Term
+	switch {
+	case m.Term != c.term+1:
+	case c.role == Candidate:
+		c.repeatVoteRequest(m.From) // It answers remindVoters, so its vote or the request was probably lost.
+	case c.role == PreCandidate:
 		p.vote = granted
 		c.tallyVotes()
 	}

@@ -41,6 +41,8 @@ type peer struct {
 	Member
 	// vote belongs to the current election.
 	vote vote
+	// preVoted is the last term for which the peer has granted a pre-vote.
+	preVoted Term
 
 	// The fields below are used by a leader only.
 

@@ -87,13 +87,12 @@ func (d *disk) awaitCandidate(now Monotonic) {
 // prolongElection gives the current term's election more time if its votes may be waiting for disks, and reports
 // whether it did. A new term would discard those votes, and be just as slow.
 func (c *Core) prolongElection() bool {
-	refuses := func(p *peer) bool { return p.vote == refused }
 	switch {
 	case c.termLeader != None:
 		return false
 	case c.disk.lastState > c.disk.lastPersisted:
 		// Nothing is sent before this replica's own flush ends.
-	case c.role == Candidate && !slices.ContainsFunc(c.peers, refuses) && c.now < c.disk.votesDueAt.Add(3*slowestFlush):
+	case c.role == Candidate && c.mayStillWin() && c.now < c.disk.votesDueAt.Add(3*slowestFlush):
 		// The voters' disks may be slower than this one.
 		c.remindVoters()
 	case c.now >= c.disk.votesDueAt:
@@ -103,13 +102,27 @@ func (c *Core) prolongElection() bool {
 	return true
 }
 
+// mayStillWin reports whether a candidate can expect the votes that it lacks. After a refusal it counts only on voters
+// that have granted its pre-vote: the others may be down, and a split vote has to be repeated at once.
+func (c *Core) mayStillWin() bool {
+	if !slices.ContainsFunc(c.peers, func(p *peer) bool { return p.vote == refused }) {
+		return true
+	}
+	return c.quorumValue(1, func(p *peer) uint64 {
+		if p.vote == granted || (p.vote == unanswered && p.preVoted >= c.term) {
+			return 1
+		}
+		return 0
+	}) == 1
+}
+
 // remindVoters keeps those that have voted from starting an election, and checks whether the others can answer.
 func (c *Core) remindVoters() {
 	for _, p := range c.peers {
 		switch {
 		case p.vote == granted:
 			c.repeatVoteRequest(p.ID)
-		case p.votes():
+		case p.votes() && p.vote == unanswered:
 			// A vote request would reset its timer, so a candidate that receives nothing would hold up all elections.
 			c.send(Message{Type: MsgPreVote, To: p.ID, Term: c.term + 1, Last: c.log.lastID()})
 		}

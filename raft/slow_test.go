@@ -89,3 +89,26 @@ func TestASlowVoterWaitsForTheNextCandidateButNotForever(t *testing.T) {
 	}
 	require.Equal(t, 8*time.Second, now.Sub(0).Truncate(time.Second))
 }
+
+func TestACandidateWithARivalWaitsOnlyForVotersThatAreKnownToRun(t *testing.T) {
+	for rival, want := range map[raft.NodeID]raft.Role{"n2": raft.Candidate, "n3": raft.PreCandidate} {
+		core := newCore(t, three())
+		var now raft.Monotonic
+		tick := func() {
+			now = now.Add(50 * time.Millisecond)
+			core.Tick(now)
+			carryOut(core)
+		}
+		for core.Status().Role != raft.PreCandidate {
+			tick()
+		}
+		require.NoError(t, core.Step(raft.Message{Type: raft.MsgPreVoteResp, From: "n3", To: "n1", Term: 1}, nil))
+		carryOut(core)
+		refusal := raft.Message{Type: raft.MsgVoteResp, From: rival, To: "n1", Term: 1, Reject: true}
+		require.NoError(t, core.Step(refusal, nil))
+		for end := now + 2*second; now < end; {
+			tick()
+		}
+		require.Equal(t, want, core.Status().Role, "the rival is %s", rival)
+	}
+}
