@@ -2,8 +2,10 @@ package sim
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/harness/sim/check"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/node"
@@ -13,6 +15,8 @@ import (
 type probe struct {
 	ownRequest
 	name string
+	// index is the entry of a write that has succeeded.
+	index node.Index
 }
 
 // entryOverhead is an upper bound of the bytes that an operation adds to its body on a path.
@@ -21,7 +25,12 @@ const entryOverhead = 200
 // start submits an operation to a replica.
 func (n *networkRun) start(l *host, name string, op operation) *probe {
 	op.anywhere = true
-	p := &probe{ownRequest{world: n.World, group: op.group, op: op}, fmt.Sprintf("%s at %s", name, l.id)}
+	p := &probe{name: fmt.Sprintf("%s at %s", name, l.id)}
+	p.ownRequest = ownRequest{world: n.World, group: op.group, op: op}
+	p.op.answer = func(out node.Proposed) check.Result {
+		p.index = out.Index
+		return op.answer(out)
+	}
 	n.clients[l.number].began = n.Now()
 	n.written[op.group] += len(op.body) + entryOverhead
 	if p.submit(l) {
@@ -75,11 +84,27 @@ func (n *networkRun) complete(probes []*probe, also ...func() string) error {
 				return what
 			}
 		}
+		// One slow disk can delay a probe for so long that later entries are committed, whose own time is not up yet.
+		if slices.ContainsFunc(n.connected, func(l *host) bool { return l.slow.most > 0 }) {
+			return n.unapplied(probes)
+		}
 		if applied == nil {
 			applied = n.lagging()
 		}
 		return applied()
 	})
+}
+
+// unapplied names a connected replica that has not applied one of the probes, or returns "".
+func (n *networkRun) unapplied(probes []*probe) string {
+	for _, p := range probes {
+		for _, l := range n.connected {
+			if !l.up() || l.groups[p.group].Applied() < p.index {
+				return fmt.Sprintf("%s to apply %s", l.id, p.name)
+			}
+		}
+	}
+	return ""
 }
 
 // probeTTL is the TTL of the probes' leases, which are revoked long before it ends.
