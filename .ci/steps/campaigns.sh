@@ -58,7 +58,7 @@ step_regions() {
 
 step_aging() {
 	say "the costs of the guide's service level off as it ages"
-	go test -count=1 -timeout 1h -v ./examples/guide -run TestCostsLevelOff -aging-days 10
+	go test -count=1 -timeout 1h -v -tags long ./examples/guide -run TestCostsLevelOff
 }
 
 # soak ENGINE runs for an hour, or for the duration in SOAK_FOR.

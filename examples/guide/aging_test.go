@@ -1,3 +1,5 @@
+//go:build long
+
 package main
 
 import (
@@ -24,7 +26,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/vfs"
 )
 
-var agingDays = flag.Int("aging-days", 0, "the first age at which TestCostsLevelOff measures")
+var agingDays = flag.Int("aging-days", 10, "the first age at which TestCostsLevelOff measures")
 
 const (
 	// Each day the service runs for about openFor, and replaces all of its liveOrders and one replica. It is
@@ -41,9 +43,6 @@ const (
 
 // TestCostsLevelOff is the nightly step "aging".
 func TestCostsLevelOff(t *testing.T) {
-	if *agingDays == 0 {
-		t.Skip("needs -aging-days")
-	}
 	synctest.Test(t, func(t *testing.T) {
 		s := startAging(t)
 		n := *agingDays
@@ -175,9 +174,14 @@ func (s *agingService) stopForTheNight() {
 	for _, i := range replicas {
 		s.disks[i].read.Store(0)
 		s.Restart(i)
-		s.note("a start reads, KB", float64(s.disks[i].read.Load())/1e3)
 	}
 	s.startWork(replicas...)
+	synctest.Wait() // The upkeep's reads begin during Restart or just after it, so all of them are counted.
+	var read int64
+	for _, i := range replicas {
+		read += s.disks[i].read.Load()
+	}
+	s.note("a start of all reads, KB", float64(read)/1e3)
 }
 
 func (s *agingService) measure() {
