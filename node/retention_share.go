@@ -16,10 +16,11 @@ import (
 // log's (docs/internals/format/peer-protocol.md, "Ages"). They travel as durations, so no wall clock is involved, and
 // a delay or a loss only makes entries look younger.
 
+// kindAges is the kind of frame that carries a group's ages. Its head is the group's ID.
+const kindAges uint8 = 6
+
 const (
-	// kindAges is the kind of frame that carries a group's ages. Its head is the group's ID.
-	kindAges      uint8 = 6
-	agesHeadBytes       = 8
+	agesHeadBytes = 8
 	// maxAgesBytes limits encoded ages. Longer ones are ignored.
 	maxAgesBytes = 64 << 10
 )
