@@ -41,7 +41,8 @@ const (
 	allowedGrowth = 1.5
 )
 
-// TestCostsLevelOff is the nightly step "aging".
+// TestCostsLevelOff is the nightly step "aging". It prints the service's costs in space, flushes, memory and I/O.
+// The soak in internal/harness/chaos covers processes that keep running.
 func TestCostsLevelOff(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := startAging(t)

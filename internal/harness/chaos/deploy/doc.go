@@ -49,10 +49,17 @@
 // of its own, where every host has a caching resolver and the deployer sets the DNS records. They deploy the
 // service in examples/guide, or package orders if they have no archive.
 //
+// A scenario starts three empty replicas beside a cluster under load. With an archive, the service then stops and
+// returns on empty disks. A scenario fails if a replica lacks an acknowledged order, is not ready within two minutes,
+// or fails /healthz afterwards. Except in a timed overlap, no request to a ready replica may fail.
+//
 // # Recipes
 //
 // "deploy recipes" applies the guide's recipes, the Helm chart and the server's Compose file to a real platform, and
 // measures them in the same way. The steps kubernetes and containers of .ci/check start the platform and run it.
+//
+// Each recipe gets ten writes a second. In Kubernetes they go to its Service, for the guide's service each on a new
+// connection. The servers' load uses the Go client with its default retries.
 //
 // # The report
 //
