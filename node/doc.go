@@ -25,12 +25,16 @@ package node
 // methods run on their caller's goroutine.
 //
 //	node, options, open, close_replica  open and close a node and its replicas           callers
+//	reconfigure                         change settings while the node runs              callers
 //	group, replica, roles               a group's handle, and the state behind it        any
 //	loop, ticker, timers, watchdog      run, wake and watch the loops                    ticker
+//	clock, receipts                     tell the time, and when entries arrived          any, owners
 //	append, batch, sequence, proposals  encode and queue writes, and wait for them       callers
+//	timing, yield                       time a write's phases, and let batches form      callers
 //	owner, proposer, acks, reads        drive the Raft cores, and append in memory       owners
 //	membership, format, drain           change a group's members, format and leader      owners
-//	retention, trim                     decide how much of a log to keep                 owners
+//	retention, trim, spare_segments     decide how much of a log to keep                 owners
+//	shrink                              return the space of deleted data                 appliers, owners
 //	syncer, journal                     write and flush the logs                         syncer
 //	provisioner                         prepare and remove segments                      provisioner
 //	applier, replay, maintain           apply committed entries                          appliers
