@@ -1,5 +1,5 @@
 // Package fuzz runs the tree's fuzz targets on many mutations in one process. Go's own fuzzing
-// searches for inputs that reach new code, at 20 to 40 µs per execution. Once testdata/fuzz has
+// searches for inputs that reach new code, which makes each execution slow. Once testdata/fuzz has
 // inputs with good coverage, it remains to try very many similar ones, which costs no more than the
 // target itself. A target opts in with Deep:
 //

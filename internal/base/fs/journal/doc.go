@@ -1,6 +1,6 @@
 // Package journal is a file system in which one flush makes the writes to many files durable.
 //
-// Flushing each file separately costs a round trip to the device and 70 to 95 µs of CPU time per
+// Flushing each file separately costs a round trip to the device, and the CPU time of a flush, for every
 // file. FS.Sync instead copies the files' writes since their last flush to one more file, the
 // journal, and flushes only that. The writes also go to the files themselves, in the page cache.
 // When the journal is full, the files are flushed and the journal starts over (a checkpoint). Open
