@@ -93,7 +93,7 @@ func (l *Leadership) Proclaim(ctx context.Context, value []byte) error {
 func (l *Leadership) Resign(ctx context.Context) error {
 	err := l.queue.leave(ctx, l.place)
 	if err != nil {
-		l.background.Do(func() { l.queue.leaveLater(ctx, l.place) })
+		l.background.Do(func() { l.queue.leaveLater(l.place) })
 	}
 	return err
 }

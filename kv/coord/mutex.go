@@ -5,8 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/once"
 	"github.com/ledgerkv/ledgerkv/internal/base/clock"
+	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -26,8 +29,6 @@ type Mutex struct {
 	// it is not locked.
 	taken bool
 	held  place
-	// leaving is the place of an Unlock that has failed, so that the call can be repeated.
-	leaving place
 }
 
 // take claims the mutex for one locking call. It reports false if the mutex is locked, or another
@@ -89,25 +90,33 @@ func (m *Mutex) TryLock(ctx context.Context) (token Token, locked bool, err erro
 	return 0, false, err
 }
 
-// Unlock releases the lock. It returns ErrNotLocked if the mutex is not locked. If ctx has ended or the store fails,
-// Unlock returns that error and the release completes in the background, so it is safe to defer. The Mutex can be
-// locked again at once. Until it is, you can repeat a failed Unlock to wait for the release.
+// Unlock releases the lock, even if ctx has ended, so it is safe to defer. It returns ErrNotLocked if the mutex is not
+// locked. If ctx ends or the store is unavailable, Unlock tries for another second. It then returns nil, and the
+// release completes in the background, or when the session's lease ends.
+//
+// Unlock fails if the store is closed or refuses the release, or if the session has ended and the attempt has failed.
+// The Mutex then stays locked, and Unlock can be called again.
 func (m *Mutex) Unlock(ctx context.Context) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	locked := m.held.key != nil
-	if locked {
-		m.leaving = m.held
-		m.taken, m.held = false, place{}
-	}
-	if m.leaving.key == nil {
+	if m.held.key == nil {
 		return ErrNotLocked
 	}
-	err := m.queue.leave(ctx, m.leaving)
+	err := m.queue.leave(ctx, m.held)
+	if err != nil && !fault.IsPermanent(err) {
+		select {
+		case left := <-m.queue.leaveLater(m.held):
+			if left {
+				err = nil
+			}
+		case <-time.After(once.CloseTimeout):
+			err = nil
+		}
+	}
+	// An error must leave the Mutex locked. Otherwise another goroutine could lock it before the caller repeats
+	// Unlock, which would then release that goroutine's lock.
 	if err == nil {
-		m.leaving = place{}
-	} else if locked {
-		m.queue.leaveLater(ctx, m.leaving)
+		m.taken, m.held = false, place{}
 	}
 	return err
 }

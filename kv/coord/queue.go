@@ -10,7 +10,6 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/api/lockqueue"
 	"github.com/ledgerkv/ledgerkv/internal/api/once"
 	"github.com/ledgerkv/ledgerkv/internal/api/session"
-	"github.com/ledgerkv/ledgerkv/internal/base/clock"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -130,17 +129,15 @@ func (q queue) leave(ctx context.Context, p place) error {
 	})
 }
 
-// leaveLater completes a leave that has failed with ctx. A deferred call ignores that error, and the place would block
-// all other waiters, so it keeps trying in the background as long as the session lives.
-func (q queue) leaveLater(ctx context.Context, p place) {
-	storeFailed := ctx.Err() == nil
+// leaveLater completes a leave that has failed. A deferred call ignores that error, and the place would block all other
+// waiters, so it keeps trying in the background as long as the session lives. The channel reports whether it succeeded.
+func (q queue) leaveLater(p place) <-chan bool {
+	left := make(chan bool, 1)
 	go func() {
 		alive := q.session.alive
-		if storeFailed { // It is unlikely to do better at once.
-			_ = clock.Sleep(alive, once.MaxPause)
-		}
-		retryUntilSettled(alive, func() error { return q.leave(alive, p) })
+		left <- retryUntilSettled(alive, func() error { return q.leave(alive, p) })
 	}()
+	return left
 }
 
 // abandonTimeout is how long abandon blocks its caller.

@@ -182,8 +182,7 @@ func TestAMutexAnswersWhileItIsWaitedFor(t *testing.T) {
 
 		gone, cancel := context.WithCancel(ctx)
 		cancel()
-		require.Error(t, holder.Unlock(gone))
-		require.NoError(t, holder.Unlock(ctx), "it can be repeated")
+		require.NoError(t, holder.Unlock(gone))
 		require.NoError(t, <-locked)
 		require.NoError(t, mutex.Unlock(ctx))
 	})

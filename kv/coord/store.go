@@ -35,11 +35,11 @@ type Store interface {
 var errUncertain = fault.New(fault.Uncertain, "coord: the outcome of the write is unknown")
 
 // retryUntilSettled retries an idempotent operation until the store has executed or refused it, or ctx ends.
-func retryUntilSettled(ctx context.Context, do func() error) {
+func retryUntilSettled(ctx context.Context, do func() error) (executed bool) {
 	var refused *model.InvalidError
 	for attempt := 0; ; attempt++ {
 		if err := do(); err == nil || errors.As(err, &refused) || once.Pause(ctx, attempt) != nil {
-			return
+			return err == nil
 		}
 	}
 }
