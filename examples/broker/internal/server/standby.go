@@ -23,8 +23,11 @@ import (
 // standbyFile has the offsets that consumers have committed at a slave.
 const standbyFile = "slave-offsets.json"
 
-// appliedFile says how much of a slave's log is committed.
-const appliedFile = "slave-applied"
+// These files say how much of a slave's log and of its store is committed.
+const (
+	appliedFile  = "slave-applied"
+	revisionFile = "slave-revision"
+)
 
 // copyStoreOfSlave returns a copy of a slave's store, or nil. The store must not be open yet.
 func (b *Broker) copyStoreOfSlave(ctx context.Context) *kv.ReadOnlyStore {
@@ -40,7 +43,7 @@ func (b *Broker) copyStoreOfSlave(ctx context.Context) *kv.ReadOnlyStore {
 
 // openLocal sets localStore and localLog. stopped is the result of copyStoreOfSlave.
 func (b *Broker) openLocal(ctx context.Context, stopped *kv.ReadOnlyStore) {
-	b.localStore = standby.NewStore(b.store, stopped)
+	b.localStore = standby.OpenStore(ctx, b.store, stopped, filepath.Join(b.config.Dir, revisionFile))
 	if b.config.Role != config.Slave {
 		b.localLog = b.messages
 		return
@@ -48,12 +51,14 @@ func (b *Broker) openLocal(ctx context.Context, stopped *kv.ReadOnlyStore) {
 	log := standby.OpenLog(b.messages, filepath.Join(b.config.Dir, appliedFile))
 	b.localLog = log
 	b.loops.Go(func() { b.localStore.AwaitReplay(ctx) })
-	b.loops.Go(func() {
-		for ctx.Err() == nil {
-			_ = log.Record(ctx) // The node reports a full disk or a failed replica.
-			sleep.For(ctx, 50*time.Millisecond)
-		}
-	})
+	for _, record := range []func(context.Context) error{log.Record, b.localStore.Record} {
+		b.loops.Go(func() {
+			for ctx.Err() == nil {
+				_ = record(ctx) // The node reports a full disk or a failed replica.
+				sleep.For(ctx, 50*time.Millisecond)
+			}
+		})
+	}
 }
 
 // openStandby loads the offsets of a slave. A promoted slave can have some too.

@@ -1,6 +1,7 @@
 package standby
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"iter"
@@ -11,18 +12,40 @@ import (
 )
 
 // Store serves a broker's local reads. A replica that has crashed refuses them until it hears from a leader, so a slave
-// reads from a copy of its directory until then. The copy's last writes may be uncommitted, but they are topics and
-// offsets that the master has accepted.
+// reads from a copy of its directory until then. The copy's last writes may be uncommitted, so Store keeps the applied
+// revision in a file, and reads the copy at that revision.
 type Store struct {
 	*kv.Store
+	path string
+	// earlier is the last revision that an earlier run has applied.
+	earlier kv.Revision
 	// stopped is the copy, or nil. replayed is closed once it is out of use.
 	stopped  *kv.ReadOnlyStore
 	replayed chan struct{}
 }
 
-// NewStore returns a Store that reads from stopped until [Store.AwaitReplay] returns. stopped may be nil.
-func NewStore(store *kv.Store, stopped *kv.ReadOnlyStore) *Store {
-	return &Store{Store: store, stopped: stopped, replayed: make(chan struct{})}
+// OpenStore returns a Store that reads from stopped until [Store.AwaitReplay] returns. It waits for the master instead
+// if stopped is nil or lacks the revision in the file at path, or if that file is missing or damaged.
+func OpenStore(ctx context.Context, store *kv.Store, stopped *kv.ReadOnlyStore, path string) *Store {
+	s := &Store{Store: store, path: path, earlier: kv.Revision(readMark(path)), replayed: make(chan struct{})}
+	if stopped == nil {
+		return s
+	}
+	_, err := stopped.Range(ctx, kv.RangeOptions{Revision: s.earlier, Limit: 1, KeysOnly: true})
+	if err != nil || s.earlier == 0 { // Revision 0 would read the latest writes.
+		_ = stopped.Close() // It was only read.
+		return s
+	}
+	s.stopped = stopped
+	return s
+}
+
+// Record keeps the file current until ctx is done or there is an error.
+func (s *Store) Record(ctx context.Context) error {
+	return keepMark(ctx, s.path, s.Group(), func() (uint64, error) {
+		status, err := s.Status(context.WithoutCancel(ctx)) // The last call follows the end of ctx.
+		return uint64(max(s.earlier, status.Revision)), err
+	})
 }
 
 // AwaitReplay closes the copy when the replica serves reads, or ctx is done. Call it once.
@@ -49,7 +72,9 @@ func (s *Store) usesCopy() bool {
 // GetWith reads a key.
 func (s *Store) GetWith(ctx context.Context, key []byte, opts kv.GetOptions) (kv.GetResult, error) {
 	if s.usesCopy() && opts.Level != kv.Linearizable {
-		if found, err := s.stopped.GetWith(ctx, key, opts); !errors.Is(err, kv.ErrClosed) {
+		committed := opts
+		committed.Revision = cmp.Or(opts.Revision, s.earlier)
+		if found, err := s.stopped.GetWith(ctx, key, committed); !errors.Is(err, kv.ErrClosed) {
 			return found, err
 		}
 	}
@@ -59,7 +84,9 @@ func (s *Store) GetWith(ctx context.Context, key []byte, opts kv.GetOptions) (kv
 // Range reads keys.
 func (s *Store) Range(ctx context.Context, opts kv.RangeOptions) (kv.RangeResult, error) {
 	if s.usesCopy() && opts.Level != kv.Linearizable {
-		if found, err := s.stopped.Range(ctx, opts); !errors.Is(err, kv.ErrClosed) {
+		committed := opts
+		committed.Revision = cmp.Or(opts.Revision, s.earlier)
+		if found, err := s.stopped.Range(ctx, committed); !errors.Is(err, kv.ErrClosed) {
 			return found, err
 		}
 	}
@@ -67,7 +94,7 @@ func (s *Store) Range(ctx context.Context, opts kv.RangeOptions) (kv.RangeResult
 }
 
 // Watch is for mirrors. A watch of the copy reports no change. It ends with kv.ErrCompacted, so that the mirror loads
-// the replica's keys and keeps no uncommitted write.
+// the replica's keys.
 func (s *Store) Watch(ctx context.Context, opts kv.WatchOptions) iter.Seq2[kv.WatchBatch, error] {
 	if !s.usesCopy() {
 		return s.Store.Watch(ctx, opts)
