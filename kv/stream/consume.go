@@ -46,7 +46,8 @@ type Message = model.Message
 //
 // When ctx ends or an embedded store begins to close, Consume commits the messages that handle had
 // finished, if handle returns and the commit completes within half a second. The message that was
-// interrupted is handled again, whatever handle returns for it.
+// interrupted is handled again, whatever handle returns for it. A commit that is still unanswered then,
+// or when the instance stops being active, may take effect without calling its OnCommit functions.
 //
 // Consume blocks until ctx ends or a permanent error occurs, such as an invalid argument, a closed
 // or failed store, or missing permissions. After any other error, Consume logs the error and
