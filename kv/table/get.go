@@ -7,15 +7,12 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ledgerkv/ledgerkv/internal/api/txscope"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/kv/txn"
 )
 
 // get returns the value of a row in a transaction.
 func (t *core) get(tx *txn.Tx, storeKey []byte) (any, error) {
-	tx, guard := txscope.Lock(tx)
-	defer guard.Unlock()
 	item, found, err := t.getRow(inTx{tx}, storeKey)
 	if err != nil || !found {
 		return nil, &rowError{storeKey, cmp.Or(err, model.ErrNotFound)}

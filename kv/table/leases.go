@@ -8,7 +8,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/ledgerkv/ledgerkv/internal/api/txscope"
 	"github.com/ledgerkv/ledgerkv/internal/base/clock"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/kv/txn"
@@ -151,12 +150,12 @@ type sharedLease struct {
 
 // retryIfLost repeats the transaction if a shared lease no longer exists, as after a restore.
 func retryIfLost(tx *txn.Tx, lease sharedLease) {
-	state := stateOf(tx)
+	attempt, state := lockState(tx)
+	defer attempt.Mu.Unlock()
 	if slices.Contains(state.shared, lease) {
 		return
 	}
 	state.shared = append(state.shared, lease)
-	attempt := txscope.Of(tx)
 	attempt.LeaseLost = func() bool {
 		for _, lease := range state.shared {
 			if errors.Is(attempt.DB.KeepAlive(attempt.Context, lease.id), model.ErrLeaseNotFound) {

@@ -77,10 +77,10 @@ func (t *core) skipMigrationsIfEmpty(tx *txn.Tx) error {
 	if len(migrations) == 0 {
 		return nil
 	}
-	store, attempt := t.stateAt(inTx{tx}), stateOf(tx)
+	store := t.stateAt(inTx{tx})
 	// A put that writes the catalog may be the first since another program has dropped the table.
 	checked := store.hasWritten.Load() && !txscope.Of(tx).Buffer.Wrote(t.catalogKey)
-	if checked || slices.Contains(attempt.written, t) {
+	if checked || hasWritten(tx, t) {
 		return nil
 	}
 	if converts, err := t.mustConvert(inTx{tx}); err != nil {
@@ -88,7 +88,7 @@ func (t *core) skipMigrationsIfEmpty(tx *txn.Tx) error {
 	} else if converts { // The conversion would take the new row for an old one.
 		return fmt.Errorf("table %s: %w: %w", t.name, ErrEncodingMismatch, errUnconverted)
 	}
-	attempt.written = append(attempt.written, t)
+	noteWritten(tx, t)
 	tx.OnCommit(func(model.Revision) { store.hasWritten.Store(true) })
 	for _, m := range migrations {
 		at, err := readProgress(inTx{tx}.untracked(), t.migrationKey(m))

@@ -70,11 +70,13 @@ func (t *core) putAll(tx *txn.Tx, storeKeys [][]byte, values []any) error {
 
 // prefetchPuts reads ahead for puts of these rows.
 func (t *core) prefetchPuts(tx *txn.Tx, rows []encodedRow) error {
-	tx, guard := txscope.Lock(tx)
-	defer guard.Unlock()
 	if !prefetches(tx) || len(rows) == 0 {
 		return nil
 	}
+	if err := t.beginWrite(tx); err != nil {
+		return err
+	}
+	defer t.endWrite(tx)
 	c, err := t.register(tx)
 	if err != nil {
 		return err
@@ -141,8 +143,6 @@ func (t *core) prefetchWrite(tx *txn.Tx, c catalog, storeKey, data []byte) {
 // prefetchRows reads ahead for reads and writes of rows. It goes by the last catalog that the table
 // has parsed: reading that here would cause conflicts, and fail for a user who may only read rows.
 func (t *core) prefetchRows(tx *txn.Tx, storeKeys [][]byte) {
-	tx, guard := txscope.Lock(tx)
-	defer guard.Unlock()
 	if !prefetches(tx) || len(storeKeys) == 0 {
 		return
 	}
@@ -177,10 +177,9 @@ type relatedKeys = func(model.Item) [][]byte
 // scanAhead is from.scan. In a transaction, it also prefetches the keys that related returns for the
 // upcoming items.
 func scanAhead(from source, opts model.RangeOptions, related relatedKeys) iter.Seq2[[]model.Item, error] {
-	if s, ok := from.(interface{ transaction() *txn.Tx }); ok && prefetches(s.transaction()) {
-		return func(yield func([]model.Item, error) bool) {
-			txscope.Of(s.transaction()).Related = related
-			from.scan(opts)(yield)
+	if s, ok := from.(interface{ reader() txscope.Reader }); ok {
+		if _, db := from.store(); !txscope.IsEmbedded(db) {
+			return oneByOne(s.reader().Range(opts, related))
 		}
 	}
 	return from.scan(opts)

@@ -104,8 +104,6 @@ func (q *selection) count(from source) (int, error) {
 	if len(q.filters) > 0 {
 		return q.countFiltered(from)
 	}
-	from, guard := lockSource(from)
-	defer guard.Unlock()
 	v, err := q.locate(from)
 	if err != nil {
 		return 0, err
@@ -190,8 +188,6 @@ func (q *selection) checkLeading(from source, v *view, limit int, reverse bool) 
 // run calls visit for each match until it returns false. expected is the number of matches that visit
 // will take, or 0 if that is unknown.
 func (q *selection) run(from source, expected int, visit func(match) bool) error {
-	from, guard := lockSource(from)
-	defer guard.Unlock()
 	v, err := q.locate(from)
 	if err != nil {
 		return err
@@ -210,16 +206,14 @@ func (q *selection) run(from source, expected int, visit func(match) bool) error
 		if expected == 0 || len(q.filters) > 0 { // Otherwise no code of the caller runs in the loop.
 			startHold(&hold, from)
 		}
-		more, err := r.visitRows(items, func(m match) bool {
-			return guard.Yield(func() bool { return !q.accepts(m.decoded) || visit(m) })
-		})
+		more, err := r.visitRows(items, func(m match) bool { return !q.accepts(m.decoded) || visit(m) })
 		if !more {
 			return err
 		}
 	}
 	// These come last, so that they keep nobody from the other rows.
 	for _, row := range v.unreadable {
-		if !guard.Yield(func() bool { return visit(match{decoded: row}) }) {
+		if !visit(match{decoded: row}) {
 			break
 		}
 	}

@@ -3,6 +3,7 @@ package table
 import (
 	"context"
 	"iter"
+	"slices"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/txscope"
@@ -22,20 +23,28 @@ type txState struct {
 	written []*core
 }
 
-func stateOf(tx *txn.Tx) *txState {
+// lockState returns the attempt and its state, for use until the caller unlocks the attempt's Mu.
+func lockState(tx *txn.Tx) (*txscope.Attempt, *txState) {
 	attempt := txscope.Of(tx)
+	attempt.Mu.Lock()
 	if attempt.Tables == nil {
 		attempt.Tables = new(txState)
 	}
-	return attempt.Tables.(*txState)
+	return attempt, attempt.Tables.(*txState)
 }
+
+// beginWrite makes the goroutines that share a transaction write the table one after the other.
+func (t *core) beginWrite(tx *txn.Tx) error { return txscope.Of(tx).Buffer.BeginWrite(t.name) }
+
+func (t *core) endWrite(tx *txn.Tx) { txscope.Of(tx).Buffer.EndWrite(t.name) }
 
 // noteUnknown makes a later put of the row keep the fields that the reader lacks.
 func noteUnknown(tx *txn.Tx, storeKey []byte) {
 	if txscope.Of(tx).ReadOnly {
 		return
 	}
-	state := stateOf(tx)
+	attempt, state := lockState(tx)
+	defer attempt.Mu.Unlock()
 	if state.unknown == nil {
 		state.unknown = map[string]bool{}
 	}
@@ -43,14 +52,32 @@ func noteUnknown(tx *txn.Tx, storeKey []byte) {
 }
 
 func hasUnknown(tx *txn.Tx, storeKey []byte) bool {
-	state, ok := txscope.Of(tx).Tables.(*txState)
+	attempt := txscope.Of(tx)
+	attempt.Mu.Lock()
+	defer attempt.Mu.Unlock()
+	state, ok := attempt.Tables.(*txState)
 	return ok && state.unknown[string(storeKey)]
+}
+
+// noteWritten adds a table to txState.written.
+func noteWritten(tx *txn.Tx, t *core) {
+	attempt, state := lockState(tx)
+	defer attempt.Mu.Unlock()
+	state.written = append(state.written, t)
+}
+
+func hasWritten(tx *txn.Tx, t *core) bool {
+	attempt, state := lockState(tx)
+	defer attempt.Mu.Unlock()
+	return slices.Contains(state.written, t)
 }
 
 // putMetadata writes a key that belongs to no single row.
 func putMetadata(tx *txn.Tx, key, value []byte) {
 	if attempt := txscope.Of(tx); !attempt.Buffer.Wrote(key) {
+		attempt.Mu.Lock()
 		attempt.Metadata = append(attempt.Metadata, key)
+		attempt.Mu.Unlock()
 	}
 	tx.Put(key, value)
 }
@@ -58,40 +85,42 @@ func putMetadata(tx *txn.Tx, key, value []byte) {
 // inTx reads in a transaction.
 type inTx struct{ tx *txn.Tx }
 
-// lockSource is txscope.Lock for a source that may be a program's transaction.
-func lockSource(from source) (source, txscope.Guard) {
-	s, ok := from.(inTx)
-	if !ok {
-		return from, nil
-	}
-	tx, guard := txscope.Lock(s.tx)
-	return inTx{tx}, guard
-}
-
 // asUpdate returns the source if it is a transaction that can write.
 func asUpdate(from source) (inTx, bool) {
 	s, ok := from.(inTx)
 	return s, ok && !txscope.Of(s.tx).ReadOnly
 }
 
-func (s inTx) transaction() *txn.Tx { return s.tx }
+// wrote reports whether a source is a transaction that has written a key.
+func wrote(from source, key []byte) bool {
+	s, ok := from.untracked().(untracked)
+	return ok && txscope.Of(s.tx).Buffer.Wrote(key)
+}
 
-func (s inTx) confirm() error { return txscope.Of(s.tx).Reader.Confirm() }
+func (s inTx) reader() txscope.Reader { return txscope.Of(s.tx).Reader }
+
+func (s inTx) confirm() error { return s.reader().Confirm() }
 
 func (s inTx) get(key []byte) (model.Item, bool, error) { return optional(s.tx.Get(key)) }
 
-func (s inTx) getAll(keys [][]byte) (items []model.Item, err error) {
+func (s inTx) getAll(keys [][]byte) ([]model.Item, error) { return getEach(s.reader(), keys) }
+
+func getEach(from txscope.Reader, keys [][]byte) (items []model.Item, err error) {
 	items = make([]model.Item, len(keys))
 	for i := 0; i < len(keys) && err == nil; i++ {
-		items[i], _, err = s.get(keys[i])
+		items[i], _, err = optional(from.Get(keys[i]))
 	}
 	return items, err
 }
 
-// scan yields one item at a time, so that the transaction conflicts only on what was consumed.
 func (s inTx) scan(opts model.RangeOptions) iter.Seq2[[]model.Item, error] {
+	return oneByOne(s.tx.Range(opts))
+}
+
+// oneByOne yields chunks of one item, so that the transaction conflicts only on what was consumed.
+func oneByOne(items iter.Seq2[model.Item, error]) iter.Seq2[[]model.Item, error] {
 	return func(yield func([]model.Item, error) bool) {
-		for item, err := range s.tx.Range(opts) {
+		for item, err := range items {
 			if !yield([]model.Item{item}, err) {
 				return
 			}
@@ -109,7 +138,8 @@ func (s inTx) store() (context.Context, model.DB) {
 }
 
 func (s inTx) now() time.Time {
-	state := stateOf(s.tx)
+	attempt, state := lockState(s.tx)
+	defer attempt.Mu.Unlock()
 	if state.now.IsZero() {
 		state.now = time.Now()
 	}
@@ -127,36 +157,17 @@ func (s inTx) fail(err error) error {
 	return err
 }
 
-// untracked reads in a transaction, but the commit does not check these reads. That includes all
-// reads in the body of a scan.
+// untracked reads in a transaction, but the commit does not check these reads.
 type untracked struct{ inTx }
 
-// set switches the tracking off or on, and returns the previous setting.
-func (s untracked) set(off bool) bool {
-	attempt := txscope.Of(s.tx)
-	previous := attempt.Untracked
-	attempt.Untracked = off
-	return previous
-}
+func (s untracked) reader() txscope.Reader { return txscope.Of(s.tx).Untracked }
 
-func (s untracked) get(key []byte) (model.Item, bool, error) {
-	defer s.set(s.set(true))
-	return s.inTx.get(key)
-}
+func (s untracked) get(key []byte) (model.Item, bool, error) { return optional(s.reader().Get(key)) }
 
-func (s untracked) getAll(keys [][]byte) ([]model.Item, error) {
-	defer s.set(s.set(true))
-	return s.inTx.getAll(keys)
-}
+func (s untracked) getAll(keys [][]byte) ([]model.Item, error) { return getEach(s.reader(), keys) }
 
 func (s untracked) scan(opts model.RangeOptions) iter.Seq2[[]model.Item, error] {
-	return func(yield func([]model.Item, error) bool) {
-		defer s.set(s.set(true))
-		s.inTx.scan(opts)(yield)
-	}
+	return oneByOne(s.reader().Range(opts, nil))
 }
 
-func (s untracked) count(opts model.RangeOptions) (int, error) {
-	defer s.set(s.set(true))
-	return s.inTx.count(opts)
-}
+func (s untracked) count(opts model.RangeOptions) (int, error) { return s.reader().Count(opts) }

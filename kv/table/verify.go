@@ -106,7 +106,8 @@ func (t *core) compareSample(from source, x *index, keys indexKeys, pending []mi
 			listed, indexed := keys.Listed(references[string(t.rowKey(row.Key))])
 			values, err := t.valuesOfRow(x, row)
 			differs := indexed && err == nil && !slices.Equal(values, listed.Values)
-			if differs && !t.mayRewrite(pending, row) {
+			// Another goroutine of the transaction may have written the row since its reference was read.
+			if differs && !t.mayRewrite(pending, row) && !wrote(from, row.Key) {
 				return false, t.stale(x, row.Key)
 			}
 			size += len(row.Value)

@@ -38,6 +38,10 @@ func (t *core) openIndex(from source, x *index) (indexRecord, error) {
 		if empty, err := isEmpty(from, t.rows); empty || err != nil {
 			return r, err
 		}
+		// Another goroutine of the transaction may have made that write since the catalog was read.
+		if c, err := t.readCatalog(from); err == nil && c.Indexes[x.name].Maintained() {
+			return t.openIndex(from, x)
+		}
 	}
 	return r, t.indexError(x.name, ErrNotBuilt, "it was dropped, or the table had rows before it; call Prepare")
 }

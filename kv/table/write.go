@@ -29,11 +29,15 @@ func (t *core) put(tx *txn.Tx, storeKey []byte, value any, opts PutOptions) erro
 	if err != nil {
 		return err
 	}
+	if err := t.beginWrite(tx); err != nil {
+		return err
+	}
+	defer t.endWrite(tx)
 	return t.putKeepingUnknown(tx, storeKey, data, opts)
 }
 
-// encodePut validates a put and returns the bytes of its row. The caller must not hold the lock of the transaction,
-// because the value's marshaling methods may use that.
+// encodePut validates a put and returns the bytes of its row. It comes before beginWrite, so that the value's
+// marshaling methods may write the table.
 func (t *core) encodePut(storeKey []byte, value any, opts PutOptions) ([]byte, error) {
 	if err := errors.Join(model.ValidateKey(storeKey), opts.validate(t)); err != nil {
 		return nil, &rowError{storeKey, err}
@@ -43,8 +47,6 @@ func (t *core) encodePut(storeKey []byte, value any, opts PutOptions) ([]byte, e
 
 // putKeepingUnknown is putEncoded for a row that the transaction may have read.
 func (t *core) putKeepingUnknown(tx *txn.Tx, storeKey, data []byte, opts PutOptions) error {
-	tx, guard := txscope.Lock(tx)
-	defer guard.Unlock()
 	if txscope.Of(tx).ReadOnly {
 		return inTx{tx}.fail(txn.ErrReadOnly)
 	}
@@ -269,8 +271,10 @@ func (t *core) writeRow(
 // the program runs only briefly.
 func (t *core) create(tx *txn.Tx, storeKey []byte, value any, opts PutOptions) error {
 	data, invalid := t.encodePut(storeKey, value, opts)
-	tx, guard := txscope.Lock(tx)
-	defer guard.Unlock()
+	if err := t.beginWrite(tx); err != nil {
+		return err
+	}
+	defer t.endWrite(tx)
 	_, exists, err := t.getRow(inTx{tx}, storeKey)
 	if err != nil {
 		return err
@@ -286,8 +290,10 @@ func (t *core) create(tx *txn.Tx, storeKey []byte, value any, opts PutOptions) e
 
 // delete removes a row. It works from the catalog alone, so it needs no declared index.
 func (t *core) delete(tx *txn.Tx, storeKey []byte) error {
-	tx, guard := txscope.Lock(tx)
-	defer guard.Unlock()
+	if err := t.beginWrite(tx); err != nil {
+		return err
+	}
+	defer t.endWrite(tx)
 	c, err := t.readCatalog(inTx{tx})
 	if err != nil {
 		return err

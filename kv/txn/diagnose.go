@@ -65,7 +65,9 @@ func (tx *Tx) evaluate(ctx context.Context, groups [][]model.Compare) (holds []b
 		for i, compares := range chunk {
 			ops[i] = model.Nested(model.If(compares...))
 		}
-		result, err := tx.db.Txn(ctx, model.Do(ops...))
+		var result model.TxnResult
+		var err error
+		tx.unlocked(func() { result, err = tx.db.Txn(ctx, model.Do(ops...)) })
 		if err != nil {
 			return nil, 0, err
 		}

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"errors"
 
-	"github.com/ledgerkv/ledgerkv/internal/api/txscope"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -37,13 +36,17 @@ func (tx *Tx) get(key []byte, e *entry) (model.Item, error) {
 	if e != nil && e.kind == model.OpPut {
 		return e.item(), nil
 	}
+	var written write // Another call may replace it during the read.
+	if e != nil {
+		written = e.write
+	}
 	item, err := tx.load(key, e)
 	found := item.ModRevision != 0
 	switch {
 	case err != nil:
 		return model.Item{}, err
-	case e != nil && e.kind == model.OpAdd:
-		return tx.sum(key, e.delta, item, found)
+	case written.kind == model.OpAdd:
+		return tx.sum(key, written.delta, item, found)
 	case !found:
 		return model.Item{}, model.ErrNotFound
 	}
@@ -72,16 +75,16 @@ func (tx *Tx) load(key []byte, e *entry) (model.Item, error) {
 		return item, nil
 	}
 	item, fetched := tx.prefetched.get(key)
-	if !fetched && !tx.emptyStore() {
-		result, err := readFromStore(tx, func(level model.ReadLevel) (model.GetResult, error) {
-			return tx.getStored(key, level)
+	if !fetched {
+		result, err := readFromStore(tx, func(at readPoint) (model.GetResult, error) {
+			return tx.getStored(key, at)
 		})
 		if err := tx.observe(result.Revision, err); err != nil {
 			return model.Item{}, err
 		}
 		item = result.Item
 	}
-	if txscope.Of(tx).Untracked {
+	if tx.mode&untracked != 0 {
 		tx.readUntracked = true
 		return item, tx.err
 	}
@@ -91,9 +94,9 @@ func (tx *Tx) load(key []byte, e *entry) (model.Item, error) {
 	return item, tx.err
 }
 
-// getStored reads key from the store, at the transaction's revision. A missing key has a zero item.
-func (tx *Tx) getStored(key []byte, level model.ReadLevel) (model.GetResult, error) {
-	result, err := tx.db.GetWith(tx.ctx, key, model.GetOptions{Revision: tx.revision, Level: level})
+// getStored reads key from the store. A missing key has a zero item.
+func (tx *Tx) getStored(key []byte, at readPoint) (model.GetResult, error) {
+	result, err := tx.db.GetWith(tx.ctx, key, model.GetOptions{Revision: at.revision, Level: at.level})
 	if errors.Is(err, model.ErrNotFound) {
 		return model.GetResult{Revision: result.Revision}, nil
 	}
@@ -143,12 +146,9 @@ func (tx *Tx) pinByReading() { _, _ = tx.read(model.RangeOptions{From: []byte{1}
 
 // read reads a range from the store, at the transaction's revision.
 func (tx *Tx) read(opts model.RangeOptions) (model.RangeResult, error) {
-	if tx.emptyStore() {
-		return model.RangeResult{}, nil
-	}
-	opts.Revision = tx.revision
-	result, err := readFromStore(tx, func(level model.ReadLevel) (model.RangeResult, error) {
-		opts.Level = level
+	result, err := readFromStore(tx, func(at readPoint) (model.RangeResult, error) {
+		opts.Revision = at.revision
+		opts.Level = at.level
 		return tx.db.Range(tx.ctx, opts)
 	})
 	return result, tx.observe(result.Revision, err)
@@ -170,8 +170,19 @@ func (tx *Tx) level() model.ReadLevel {
 	return model.Linearizable
 }
 
+// readPoint is where an attempt reads. The result of a request is of no use if another call has changed that meanwhile.
+type readPoint struct {
+	revision model.Revision
+	level    model.ReadLevel
+}
+
+func (tx *Tx) readPoint() readPoint { return readPoint{tx.revision, tx.level()} }
+
 // observe records the outcome of a read from the store, and returns err.
 func (tx *Tx) observe(revision model.Revision, err error) error {
+	if err != nil && tx.err != nil { // Another call has failed first.
+		return tx.err
+	}
 	if err != nil {
 		tx.err, tx.compacted = err, errors.Is(err, model.ErrCompacted)
 		tx.storeFailed = !isRefusal(err)

@@ -34,7 +34,7 @@ func (tx *Tx) Grant(ttl time.Duration) (model.LeaseID, error) {
 	}
 	id, err := tx.grant(ttl)
 	if err != nil {
-		tx.err = once.GrantFailed("a lease", err)
+		tx.Fail(once.GrantFailed("a lease", err))
 		return 0, tx.err
 	}
 	tx.grants = append(tx.grants, grant{id: id, ttl: ttl, taken: true})
@@ -45,15 +45,18 @@ func (tx *Tx) Grant(ttl time.Duration) (model.LeaseID, error) {
 }
 
 // grant renews a lease that an earlier attempt has left, or else creates one.
-func (tx *Tx) grant(ttl time.Duration) (model.LeaseID, error) {
+func (tx *Tx) grant(ttl time.Duration) (id model.LeaseID, err error) {
 	if i := slices.IndexFunc(tx.grants, func(g grant) bool { return !g.taken && g.ttl == ttl }); i >= 0 {
-		if id := tx.grants[i].id; tx.db.KeepAlive(tx.ctx, id) == nil {
-			tx.grants = slices.Delete(tx.grants, i, i+1)
+		id = tx.grants[i].id
+		tx.grants[i].ttl = 0 // It is not tried again, by this call or another.
+		tx.unlocked(func() { err = tx.db.KeepAlive(tx.ctx, id) })
+		if err == nil {
+			tx.grants = slices.DeleteFunc(tx.grants, func(g grant) bool { return g.id == id })
 			return id, nil
 		}
-		tx.grants[i].ttl = 0 // It is not tried again.
 	}
-	return tx.db.Grant(tx.ctx, ttl)
+	tx.unlocked(func() { id, err = tx.db.Grant(tx.ctx, ttl) })
+	return id, err
 }
 
 // Revoke arranges for a lease to be revoked after the transaction has committed. For example, use

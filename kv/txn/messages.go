@@ -89,9 +89,13 @@ func (tx *Tx) readStream(stream string, opts model.StreamReadOptions) (model.Str
 	}
 	opts.Level = tx.level()
 	opts.Seen = tx.revision
-	page, err := tx.db.ReadStream(openbatch.Unrelated(tx.ctx), stream, opts)
+	var page model.StreamPage
+	var err error
+	tx.unlocked(func() { page, err = tx.db.ReadStream(openbatch.Unrelated(tx.ctx), stream, opts) })
 	_, removed := errors.AsType[*model.OffsetError](err)
 	switch {
+	case tx.err != nil: // Another call has failed meanwhile.
+		return model.StreamPage{}, tx.err
 	case errors.Is(err, model.ErrNoStream):
 		return model.StreamPage{}, nil
 	case removed: // Unlike a compacted revision, a retry would meet it again.

@@ -173,7 +173,10 @@ func (tx *Tx) nestedConflict() (model.Revision, error) {
 			if keys.empty() || w.revision <= tx.revision {
 				continue
 			}
-			if changed, err := tx.changedBy(w, r); changed || err != nil && sameDB(tx.db, w.db) {
+			var changed bool
+			var err error
+			tx.unlocked(func() { changed, err = tx.changedBy(w, r) })
+			if changed || (err != nil && sameDB(tx.db, w.db)) {
 				return w.revision, fmt.Errorf("txn: the transaction conflicts with its own nested Update on %v; "+
 					"the nested Update was committed, and the enclosing one was not; %s", keys, nestingAdvice)
 			}

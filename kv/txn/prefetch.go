@@ -19,6 +19,9 @@ const (
 	maxRereads = 128
 )
 
+// errMoved means that another call has changed the attempt's readPoint during a request.
+var errMoved = errors.New("txn: the revision has changed")
+
 // prefetched is a part of the store at the attempt's revision. It causes no conflict until it is read.
 type prefetched struct {
 	// items has a zero item for a key that is missing.
@@ -61,6 +64,7 @@ func (tx *Tx) prefetch(keys, prefixes [][]byte) {
 		switch err := tx.fetchAll(ops[:size]); {
 		case err == nil:
 			ops = ops[size:]
+		case err == errMoved:
 		case errors.Is(err, model.ErrTooLarge):
 			size /= 4
 		default:
@@ -79,9 +83,15 @@ func (tx *Tx) knows(key []byte) bool {
 // fetchAll executes reads in one request, which sees the newest revision. It repeats those whose
 // result may differ at the attempt's revision.
 func (tx *Tx) fetchAll(ops []model.Op) error {
-	latest, err := tx.db.Txn(tx.ctx, model.Do(ops...).At(tx.level()))
+	at := tx.readPoint()
+	var latest model.TxnResult
+	var err error
+	tx.unlocked(func() { latest, err = tx.db.Txn(tx.ctx, model.Do(ops...).At(at.level)) })
 	if err != nil || len(latest.Results) != len(ops) {
 		return err
+	}
+	if at != tx.readPoint() { // The results may be older than the revision.
+		return errMoved
 	}
 	tx.pin(latest.Revision)
 	var unknown []model.Op
@@ -104,11 +114,15 @@ func (tx *Tx) fetchAll(ops []model.Op) error {
 func (tx *Tx) reread(ops []model.Op) error {
 	results := make([]model.OpResult, len(ops))
 	failures := make([]error, len(ops))
+	at := tx.readPoint()
 	var reads sync.WaitGroup
 	for i, op := range ops {
-		reads.Go(func() { results[i], failures[i] = tx.readAtRevision(op) })
+		reads.Go(func() { results[i], failures[i] = tx.readAt(op, at) })
 	}
-	reads.Wait()
+	tx.unlocked(reads.Wait)
+	if at != tx.readPoint() {
+		return errMoved
+	}
 	for i, op := range ops {
 		if failures[i] == nil {
 			tx.prefetched.add(op, results[i])
@@ -117,13 +131,13 @@ func (tx *Tx) reread(ops []model.Op) error {
 	return errors.Join(failures...)
 }
 
-func (tx *Tx) readAtRevision(op model.Op) (model.OpResult, error) {
+func (tx *Tx) readAt(op model.Op, at readPoint) (model.OpResult, error) {
 	if op.Kind == model.OpGet {
-		result, err := tx.getStored(op.Key, tx.level())
+		result, err := tx.getStored(op.Key, at)
 		return model.OpResult{Item: result.Item}, err
 	}
-	op.Range.Revision = tx.revision
-	op.Range.Level = tx.level()
+	op.Range.Revision = at.revision
+	op.Range.Level = at.level
 	result, err := tx.db.Range(tx.ctx, op.Range)
 	return model.OpResult{Range: &result}, err
 }
@@ -154,11 +168,21 @@ func (p *prefetched) isEmpty(keys interval) bool {
 	return p.emptyPrefixes[string(keys.from)] && bytes.Equal(keys.to, model.PrefixEnd(keys.from))
 }
 
-// reader implements txscope.Reader without adding to the exported methods of Tx.
+// reader implements txscope.Reader and txscope.Buffer without adding to the exported methods of Tx.
 type reader Tx
+
+// Get implements txscope.Reader.
+func (r *reader) Get(key []byte) (model.Item, error) { return (*Tx)(r).Get(key) }
+
+// Count implements txscope.Reader.
+func (r *reader) Count(opts model.RangeOptions) (int, error) { return (*Tx)(r).Count(opts) }
 
 // Prefetch implements txscope.Reader.
 func (r *reader) Prefetch(keys, prefixes [][]byte) { (*Tx)(r).prefetch(keys, prefixes) }
 
 // Confirm implements txscope.Reader.
-func (r *reader) Confirm() error { return (*Tx)(r).confirm() }
+func (r *reader) Confirm() error {
+	tx, guard := (*Tx)(r).lock()
+	defer guard.Unlock()
+	return tx.confirm()
+}

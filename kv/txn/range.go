@@ -6,7 +6,6 @@ import (
 	"iter"
 	"slices"
 
-	"github.com/ledgerkv/ledgerkv/internal/api/txscope"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -39,17 +38,18 @@ type span struct {
 // The loop's body may write to the transaction. The loop sees the writes that the transaction made
 // before the loop began, and no later ones.
 func (tx *Tx) Range(opts model.RangeOptions) iter.Seq2[model.Item, error] {
+	return (*reader)(tx).Range(opts, nil)
+}
+
+// Range implements txscope.Reader.
+func (r *reader) Range(opts model.RangeOptions, related func(model.Item) [][]byte) iter.Seq2[model.Item, error] {
 	invalid := model.Range(opts).Validate()
 	if opts.CountOnly {
 		invalid = &model.InvalidError{Field: "range", Problem: "expected no CountOnly in Tx.Range; use Tx.Count"}
 	}
 	keys := intervalOf(opts)
-	_, guard := tx.lock()
-	defer guard.Unlock()
-	related := txscope.Of(tx).Related
-	txscope.Of(tx).Related = nil
 	return func(yield func(model.Item, error) bool) {
-		tx, guard := tx.lock()
+		tx, guard := (*Tx)(r).lock()
 		defer guard.Unlock()
 		err := tx.readable(invalid)
 		if err == nil && !keys.empty() {
@@ -97,7 +97,7 @@ func (tx *Tx) countByScan(keys interval, opts model.RangeOptions) (count int, er
 }
 
 // tracking reports whether the commit checks a range that begins now.
-func (tx *Tx) tracking() bool { return !tx.readOnly && !txscope.Of(tx).Untracked }
+func (tx *Tx) tracking() bool { return !tx.readOnly && tx.mode&untracked == 0 }
 
 // track adds a span to those that the commit checks.
 func (tx *Tx) track(s *span) {

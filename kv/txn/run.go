@@ -172,26 +172,18 @@ func (tx *Tx) call(fn func(*Tx) error) error {
 	shared.Context = tx.ctx
 	shared.DB = tx.db
 	shared.ReadOnly = tx.readOnly
-	shared.Buffer = &tx.buffer
-	shared.Reader = (*reader)(tx)
-	shared.Share(&tx.shared, tx)
+	program := &tx.handles[0]
+	shared.Buffer = (*reader)(program)
+	shared.Reader = (*reader)(program)
+	shared.Untracked = (*reader)(&tx.handles[untracked])
 	if tx.readOnly {
-		return fn(&tx.shared)
+		return fn(program)
 	}
 	shared.Stepper = (*stepper)(tx)
 	tx.derived = attemptContext{tx.ctx, tx}
 	defer tx.reportNested()
 	defer tx.endSteps()
-	return shared.Call(func() error { return fn(&tx.shared) })
-}
-
-// endCall ends the use of the shared handle. If the function has left a goroutine behind, each of its calls is either
-// complete before the commit, or fails with ErrDone.
-func (tx *Tx) endCall() {
-	_, guard := tx.shared.lock()
-	defer guard.Unlock()
-	tx.done.Store(true)
-	tx.hold.Stop()
+	return shared.Call(func() error { return fn(program) })
 }
 
 // finish acts on the outcome of the last attempt.

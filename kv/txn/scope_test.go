@@ -15,10 +15,14 @@ func TestUntrackedReadsHaveNoConflictsAndNoLimit(t *testing.T) {
 	withStore(t, []string{"a", "r1"}, func(f fixture) {
 		attempts, err := f.update(func(tx *txn.Tx, _ int) error {
 			scope := txscope.Of(tx)
-			scope.Untracked = true
-			readAndWrite(tx)
+			require.NoError(f, errorOf(scope.Untracked.Get(b("a"))))
+			require.NoError(f, errorOf(scope.Untracked.Count(model.RangeOptions{Prefix: b("r")})))
+			for _, err := range scope.Untracked.Range(model.RangeOptions{Prefix: b("r")}, nil) {
+				require.NoError(f, err)
+			}
+			tx.Put(b("out"), nil)
 			for i := range model.MaxOps + 1 {
-				_, _ = tx.Get(b(strconv.Itoa(i)))
+				_, _ = scope.Untracked.Get(b(strconv.Itoa(i)))
 			}
 			tx.DeletePrefix(b("x"))
 			require.True(f, scope.Buffer.Wrote(b("out")) && scope.Buffer.Wrote(b("x1")))

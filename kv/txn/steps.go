@@ -251,10 +251,10 @@ func (tx *Tx) getEarlier(e *entry) (model.Item, error) {
 	if e.read && e.kind == model.OpPut {
 		return tx.asCommitted(e.item(), e.stored), nil
 	}
+	item, written := e.item(), e.write // Another call may replace them during the read.
 	stored, err := tx.load(e.key, e)
-	item := e.item()
-	if err == nil && e.kind == model.OpAdd {
-		item, err = tx.sum(e.key, e.delta, stored, stored.ModRevision != 0)
+	if err == nil && written.kind == model.OpAdd {
+		item, err = tx.sum(e.key, written.delta, stored, stored.ModRevision != 0)
 	}
 	if err != nil {
 		return model.Item{}, err

@@ -238,12 +238,25 @@ func (s *steps) heldUntilEarlyCommit(reads ...model.Compare) bool {
 	return true
 }
 
+// awaitEarlyCommit waits for an early commit that has started, and reports whether there was a successful one.
+func (tx *Tx) awaitEarlyCommit() (committed bool) {
+	if s := tx.steps; s != nil {
+		tx.unlocked(func() { committed = s.batch.AwaitCommit() })
+	}
+	return committed
+}
+
 // validateBeforeEarlyCommit is validate for a step beside an early commit, which has changed what the attempt has read.
 // That commit has checked the reads of the finished steps, so the attempt moves to the revision just before it.
-func (s *steps) validateBeforeEarlyCommit(compared bool) error {
-	tx := s.tx
+func (tx *Tx) validateBeforeEarlyCommit(compared bool) error {
+	s := tx.steps
 	before := s.early.revision - 1
-	if before != tx.revision && (!compared || !s.heldUntilEarlyCommit(s.reads()...)) {
+	valid := before == tx.revision
+	if !valid && compared {
+		reads := s.reads()
+		tx.unlocked(func() { valid = s.heldUntilEarlyCommit(reads...) })
+	}
+	if !valid {
 		return errRetry
 	}
 	tx.moveTo(before)

@@ -25,8 +25,8 @@ var (
 )
 
 // Tx is one attempt at a transaction. It is valid until the function that received it returns.
-// Goroutines may share it until then. Their calls run one at a time, but the bodies of their loops don't.
-// Index functions, unmarshaling methods and wrappers of the DB run within a call, and must not use the Tx.
+// Goroutines may share it until then, and code that its calls run, such as an index function, may use it.
+// Writes to one table run one at a time, so code that runs during such a write can't write the same table.
 //
 // Reads see the store at one revision, with the transaction's own writes applied. In an item that
 // the transaction has written, CreateRevision, ModRevision and Version are 0, because the commit
@@ -40,28 +40,15 @@ var (
 //
 // After your function has returned, the Tx methods that have an error result return ErrDone.
 // Methods such as Put panic with ErrDone, so that no write is lost unnoticed.
-type Tx struct{ *state }
-
-// newTx returns the inner handle of a new attempt.
-func newTx(s *state) *Tx {
-	s.shared.state = s
-	s.inner.state = s
-	return &s.inner
-}
-
-// lock begins a call; see txscope.Lock.
-func (tx *Tx) lock() (*Tx, txscope.Guard) {
-	if tx.state == nil { // A program's tests may pass a zero Tx to a function that only writes.
-		tx.state = new(state)
-	}
-	return txscope.Lock(tx)
+type Tx struct {
+	*state
+	mode mode
 }
 
 // state is the content of an attempt.
 type state struct {
 	scope
-	// The program's function gets shared, and all other code uses inner; see txscope.Lock.
-	shared, inner Tx
+	sharing
 
 	ctx      context.Context
 	db       model.DB
@@ -265,7 +252,12 @@ func (tx *Tx) Add(key []byte, delta int64) {
 	}
 	// The value is known, or two deltas don't fit into one operation.
 	tx.noteSeen(key, e)
+	before := e.write
 	item, err := tx.get(key, e)
+	if e.kind != before.kind || e.delta != before.delta { // Another call has written the key during the read.
+		tx.Add(key, delta)
+		return
+	}
 	if item, err = tx.sum(key, delta, item, err == nil); err == nil {
 		tx.set(e, write{kind: model.OpPut, value: item.Value, lease: item.Lease})
 	}

@@ -1,6 +1,7 @@
 package txn
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 
@@ -18,16 +19,26 @@ var errStale = errors.New("txn: the transaction has read an outdated replica, an
 // mayBeStale reports whether the attempt has read at a revision that is not known to be recent.
 func (tx *Tx) mayBeStale() bool { return tx.unconfirmed && tx.pinned }
 
-// readFromStore calls read at the attempt's level. A replica that has just restarted refuses local
-// reads, but waits for a leader in a linearizable one. A client tries other replicas by itself.
-func readFromStore[T any](tx *Tx, read func(model.ReadLevel) (T, error)) (T, error) {
-	level := tx.level()
-	result, err := read(level)
-	if err == nil || level != model.Local || txscope.IsRemote(tx.db) {
-		return result, err
+// readFromStore calls read at the attempt's revision and level, without the lock. The result is zero if the store
+// is empty there.
+func readFromStore[T any](tx *Tx, read func(readPoint) (T, error)) (T, error) {
+	for !tx.emptyStore() {
+		at := tx.readPoint()
+		var result T
+		var err error
+		tx.unlocked(func() { result, err = read(at) })
+		switch {
+		case at != tx.readPoint(): // All reads must see one revision.
+		case err != nil && at.level == model.Local && !txscope.IsRemote(tx.db):
+			// A replica that has just restarted refuses local reads, but waits for a leader in a linearizable one.
+			// A client tries other replicas by itself.
+			tx.unconfirmed = false
+		default:
+			return result, err
+		}
 	}
-	tx.unconfirmed = false
-	return read(tx.level())
+	var zero T
+	return zero, nil
 }
 
 // isRefusal reports whether a store's error is about the request, and not about its own health.
@@ -49,15 +60,17 @@ func (tx *Tx) validate() error {
 		compared = false
 		compares = nil
 	}
-	result, err := tx.db.Txn(tx.ctx, model.If(compares...))
+	var result model.TxnResult
+	var err error
+	tx.unlocked(func() { result, err = tx.db.Txn(tx.ctx, model.If(compares...)) })
 	switch {
 	case isRefusal(err): // The comparisons may be too large for a request.
 		return errRetry
 	case err != nil:
 		tx.storeFailed = true
 		return err
-	case !result.Succeeded && tx.steps != nil && tx.steps.batch.AwaitCommit():
-		return tx.steps.validateBeforeEarlyCommit(compared)
+	case !result.Succeeded && tx.awaitEarlyCommit():
+		return tx.validateBeforeEarlyCommit(compared)
 	case !result.Succeeded:
 		return tx.validateBeforeNested()
 	case !compared && result.Revision != tx.revision:
@@ -69,6 +82,9 @@ func (tx *Tx) validate() error {
 
 // moveTo continues at a recent revision, at which all reads have the same results.
 func (tx *Tx) moveTo(revision model.Revision) {
+	if !tx.unconfirmed { // Another call has done so, and reads there may have followed.
+		return
+	}
 	tx.unconfirmed = false
 	if revision != tx.revision {
 		tx.revision = revision
@@ -85,7 +101,10 @@ func (tx *Tx) validateBeforeNested() error {
 	}
 	before := tx.readerAt(revision - 1)
 	for _, c := range tx.unchanged() {
-		if held, err := before.held(c, false); !held || err != nil {
+		var held bool
+		var err error
+		tx.unlocked(func() { held, err = before.held(c, false) })
+		if !held || err != nil {
 			return conflict
 		}
 	}
@@ -104,15 +123,17 @@ func (tx *Tx) confirm() error {
 	if tx.Err() != nil {
 		return tx.Err()
 	}
-	before := tx.revision
+	before, checks, readUntracked, scans := tx.revision, tx.checks, tx.readUntracked, tx.scans
 	err := tx.validate()
-	// A loop over a range may still have items of the earlier revision.
-	if err == errRetry || tx.scans > 0 && tx.revision != before {
+	// A loop over a range may still have items of the earlier revision, and nothing has validated the reads that other
+	// calls have made meanwhile.
+	unchecked := scans > 0 || tx.checks != checks || tx.readUntracked != readUntracked
+	if err == errRetry || (unchecked && tx.revision != before) {
 		err = errStale
 	}
 	tx.unconfirmed = err != nil
-	tx.err = err
-	return err
+	tx.err = cmp.Or(tx.err, err)
+	return tx.err
 }
 
 // callValidated is call, but lets a panic continue only if the reads that led to it are valid.

@@ -3,6 +3,8 @@ package txscope
 import (
 	"context"
 	"errors"
+	"iter"
+	"sync"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/openbatch"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -42,6 +44,13 @@ type Stepper interface {
 
 // Reader controls the reads of an attempt.
 type Reader interface {
+	// Get is Tx.Get.
+	Get(key []byte) (model.Item, error)
+	// Count is Tx.Count.
+	Count(opts model.RangeOptions) (int, error)
+	// Range is Tx.Range. It also prefetches the keys that related, unless nil, returns for the upcoming items.
+	// related must not use the transaction.
+	Range(opts model.RangeOptions, related func(model.Item) [][]byte) iter.Seq2[model.Item, error]
 	// Prefetch is Tx.Prefetch, and also finds out which of the prefixes have no keys.
 	Prefetch(keys, prefixes [][]byte)
 	// Confirm makes the attempt see all writes that completed before the transaction began, or fails
@@ -56,6 +65,11 @@ type Buffer interface {
 	// Cached returns the value of a key that the attempt has read and not written, if it has kept that.
 	// The caller must not modify the value.
 	Cached(key []byte) (value []byte, ok bool)
+	// BeginWrite waits until no other write to a table is in progress, or the context ends. A write consists of
+	// several calls, and two that overlap could both pass their checks. Other calls don't wait for it.
+	BeginWrite(table string) error
+	// EndWrite must follow a successful BeginWrite. The commit waits for it.
+	EndWrite(table string)
 }
 
 // Scope belongs to one attempt of a transaction. A txn.Tx embeds it.
@@ -74,13 +88,12 @@ type Attempt struct {
 	// Stepper is nil in Read.
 	Stepper Stepper
 	Reader  Reader
+	// The commit does not check the reads of Untracked, and they count toward no limit. They still see the attempt's
+	// revision and its writes.
+	Untracked Reader
 
-	// Related is taken by the next call of Tx.Range, which then prefetches the keys that it returns for
-	// the upcoming items.
-	Related func(model.Item) [][]byte
-	// While Untracked is set, the commit does not check the gets and the ranges that begin, and they
-	// count toward no limit. They still see the attempt's revision and its writes.
-	Untracked bool
+	// Mu guards Metadata, LeaseLost and Tables while the attempt's function runs. Its holder must not block.
+	Mu sync.Mutex
 	// Metadata lists written keys that only describe other keys, such as a table's catalog. If an
 	// enclosing transaction conflicts on these alone, it is retried as usual.
 	Metadata [][]byte
@@ -91,8 +104,7 @@ type Attempt struct {
 	Tables any
 
 	// ticket orders the attempts of all Updates by their start.
-	ticket  uint64
-	handles handles
+	ticket uint64
 }
 
 func (s *Scope) scopeAttempt() *Attempt { return &s.attempt }
