@@ -190,7 +190,7 @@ func (b *builder) markBuilt(tx *txn.Tx) error {
 // It lists the rows untracked, so that busy rows cannot starve the build. That is safe because every
 // write since begin has indexed or marked its row. A row can therefore cause only one conflict.
 func (b *builder) scan(tx *txn.Tx, limit *batchLimit) (more bool, err error) {
-	_, r, err := b.readRecord(tx)
+	c, r, err := b.readRecord(tx)
 	if err != nil {
 		return false, err
 	}
@@ -213,7 +213,7 @@ func (b *builder) scan(tx *txn.Tx, limit *batchLimit) (more bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	b.prefetch(tx, rowKeys)
+	b.prefetch(tx, c, rowKeys)
 	for _, rowKey := range rowKeys {
 		if _, found := slices.BinarySearchFunc(handled, rowKey, bytes.Compare); !found {
 			// The row has no entries and no mark, and a write that adds either conflicts on the row.
@@ -255,15 +255,21 @@ func (b *builder) listHandled(from source, batch [][]byte) ([][]byte, error) {
 }
 
 // prefetch reads ahead for indexing rows.
-func (b *builder) prefetch(tx *txn.Tx, rowKeys [][]byte) {
-	wanted := b.table.storeKeys(rowKeys)
-	if b.record.Compact {
-		keys := b.keys()
+func (b *builder) prefetch(tx *txn.Tx, c catalog, rowKeys [][]byte) {
+	if !prefetches(tx) {
+		return
+	}
+	plan := readPlan{keys: b.table.storeKeys(rowKeys)}
+	for name, r := range c.Indexes {
+		if !r.Maintained() {
+			continue
+		}
+		keys := b.table.indexKeys(name, r)
 		for _, rowKey := range rowKeys {
-			wanted = append(wanted, keys.ReferenceKey(rowKey))
+			plan.keys = append(plan.keys, keys.ReferenceKey(rowKey))
 		}
 	}
-	tx.Prefetch(wanted...)
+	plan.fetch(tx)
 }
 
 // indexOrMark adds a row that has no entries and no mark to the index.
@@ -298,6 +304,9 @@ func (b *builder) indexRow(tx *txn.Tx, r indexRecord, change entryChange) error 
 	change.new, err = t.valuesOfRow(b.index, item)
 	if err == nil {
 		err = t.checkSize(b.index.name, change.keys, change.rowKey, change.new)
+	}
+	if err == nil {
+		err = t.checkDeletableWith(tx, item.Key, change)
 	}
 	if err == nil {
 		err = t.checkStored(inTx{tx}, b.index, change.keys, item, change.new)

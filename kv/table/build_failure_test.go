@@ -3,12 +3,14 @@ package table_test
 import (
 	"context"
 	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/internal/table/tableview"
 	"github.com/ledgerkv/ledgerkv/kv"
+	"github.com/ledgerkv/ledgerkv/kv/kvtest"
 	"github.com/ledgerkv/ledgerkv/kv/table"
 )
 
@@ -69,5 +71,52 @@ func TestPendingRowsThatExceedATransactionBlockNoOthers(t *testing.T) {
 		require.NoError(t, table.Prepare(ctx, store, users))
 		require.Len(t, dump(t, store, "users/index/tag/1/new/"), 2)
 		require.Equal(t, []string{"ann", "bob", "eve"}, keysOf(t, byTag.Where("0").Rows(ctx, store)))
+	})
+}
+
+func TestARowCannotOutgrowOneDelete(t *testing.T) {
+	// A third of the values fits into a put, and two thirds into a delete. All of them don't.
+	for name, third := range map[string]user{"values": userWithTags(6000, 1), "bytes": userWithTags(1500, 320)} {
+		for _, legacy := range []bool{false, true} {
+			t.Run(fmt.Sprint(name, " legacy=", legacy), func(t *testing.T) {
+				onLargeStore(t, func(t *testing.T, ctx context.Context, cluster *kvtest.Cluster) {
+					store := cluster.Store(0)
+					thirds := table.NewWith[string, int]("thirds", table.Options{LegacyLayout: legacy})
+					from := func(least int) func(int) []string {
+						return func(n int) []string {
+							if n < least {
+								return nil
+							}
+							return third.Tags
+						}
+					}
+					for n := 1; n <= 3; n++ {
+						table.MultiIndex(thirds, fmt.Sprint(n), from(n))
+					}
+					on := thirds.On(store)
+					key := strings.Repeat("k", 2*len(third.Tags[0]))
+					require.NoError(t, on.Put(ctx, key, 1))
+					require.NoError(t, on.Put(ctx, key, 2))
+					putErr := on.Put(ctx, key, 3)
+					buildErr := table.MultiIndex(thirds, "built", from(1)).Build(ctx, store)
+					for _, err := range []error{putErr, buildErr} {
+						require.ErrorIs(t, err, kv.ErrTooLarge)
+						require.ErrorContains(t, err, "can delete the row")
+					}
+					require.NoError(t, on.Delete(ctx, key))
+				})
+			})
+		}
+	}
+}
+
+func TestARowWithinTheReleasedLimitsIsAccepted(t *testing.T) {
+	onStore(t, func(t *testing.T, ctx context.Context, store *kv.Store) {
+		users := newUsers()
+		require.NoError(t, users.On(store).Put(ctx, "ann", userWithTags(1024, 1)))
+		for i := range 17 {
+			require.NoError(t, table.MultiIndex(users, fmt.Sprint(i), tags).Build(ctx, store))
+		}
+		require.NoError(t, users.On(store).Put(ctx, "ann", userWithTags(1023, 1)))
 	})
 }

@@ -60,6 +60,69 @@ func (t *core) checkSize(index string, keys indexKeys, rowKey []byte, values []s
 	return nil
 }
 
+const (
+	// releasedValues is the most values that release 0.6 accepts for a row in one index.
+	releasedValues = 1024
+	// spareKeys is more than the keys, other than entries, that a delete uses for its row and for each index.
+	spareKeys = 8
+	// deleteOverhead is what the delete of a key adds to a log entry.
+	deleteOverhead = 8
+)
+
+// checkDeletable fails if one transaction could not delete a row after these changes, one for each of its indexes.
+// The limits of the running transaction don't ensure that, because the row may keep entries from earlier ones.
+func (t *core) checkDeletable(storeKey []byte, changes []entryChange) error {
+	if !slices.ContainsFunc(changes, func(c entryChange) bool { return len(c.new) > releasedValues }) {
+		return nil // Programs may rely on storing such a row.
+	}
+	spare := spareKeys * (1 + len(changes))
+	maxEntries := model.MaxOps - spare
+	maxSize := model.MaxEntryBytes - spare*model.MaxKeyBytes
+	var entries, size int
+	for _, c := range changes {
+		entries += len(c.new)
+		for _, value := range c.new {
+			key, _ := c.keys.Entry(value, c.rowKey, true)
+			// A restore may change the table to the format that stores long keys.
+			size += deleteOverhead + max(len(key), len(c.keys.LongKey(value, c.rowKey)))
+		}
+	}
+	if entries <= maxEntries && size <= maxSize {
+		return nil
+	}
+	return &rowError{storeKey, &model.InvalidError{
+		Field: "index values", Err: model.ErrTooLarge,
+		Problem: fmt.Sprintf("expected at most %d entries of %d bytes in all indexes together, so that one transaction "+
+			"can delete the row, found %d of %d bytes; give it fewer or shorter values", maxEntries, maxSize, entries, size),
+	}}
+}
+
+// checkDeletableWith is checkDeletable for a row that keeps its entries in all other indexes.
+func (t *core) checkDeletableWith(tx *txn.Tx, storeKey []byte, change entryChange) error {
+	c, err := t.readAnyCatalog(inTx{tx})
+	if err != nil {
+		return err
+	}
+	changes := []entryChange{change}
+	for name, r := range c.Indexes {
+		if name == change.index || !t.mayList(name, r, change.rowKey) {
+			continue
+		}
+		other, err := t.planEntries(tx, name, r, change.rowKey, nil)
+		if err != nil {
+			return err
+		}
+		other.new = other.old.Values
+		changes = append(changes, other)
+	}
+	return t.checkDeletable(storeKey, changes)
+}
+
+// mayList reports whether an index can have entries for a row. It has none for a row whose key is too long.
+func (t *core) mayList(index string, r indexRecord, rowKey []byte) bool {
+	return r.Maintained() && t.checkSize(index, t.indexKeys(index, r), rowKey, nil) == nil
+}
+
 // planEntries returns the change to these values for a row. It writes nothing.
 func (t *core) planEntries(
 	tx *txn.Tx, index string, r indexRecord, rowKey []byte, values []string,

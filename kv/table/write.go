@@ -207,7 +207,7 @@ func (t *core) planIndexes(
 			changes = changes[:len(changes)-1]
 		}
 	}
-	return changes, nil
+	return changes, t.checkDeletable(storeKey, changes)
 }
 
 // leaseFor returns the lease of a row that is being put, and releases its previous one.
@@ -306,8 +306,7 @@ func (t *core) deleteRow(tx *txn.Tx, c catalog, storeKey []byte) error {
 	rowKey := t.rowKey(storeKey)
 	var changes []entryChange
 	for name, r := range c.Indexes {
-		// A row that is too long to be indexed has no entries. Deleting it lets the build continue.
-		if !r.Maintained() || t.checkSize(name, t.indexKeys(name, r), rowKey, nil) != nil {
+		if !t.mayList(name, r, rowKey) { // Deleting a row that is too long to be indexed lets the build continue.
 			continue
 		}
 		change, err := t.planEntries(tx, name, r, rowKey, nil)
