@@ -313,7 +313,8 @@ func (tx *Tx) Require(conditions ...model.Compare) {
 // returns. If the transaction is retried, the callbacks from its earlier attempts are discarded.
 // Callbacks run in the order of registration, and receive the revision of the commit. If the
 // transaction only read, they receive a revision at which its reads were current. If it neither read
-// nor wrote, they receive 0.
+// nor wrote, they receive 0. They don't run if Update returns ErrUncertain, though the commit may
+// have taken effect.
 func (tx *Tx) OnCommit(f func(model.Revision)) {
 	tx, guard := tx.lock()
 	defer guard.Unlock()
