@@ -251,9 +251,7 @@ func (r *queryRun) releaseRows() {
 	}
 }
 
-func (r *queryRun) wrote(storeKey []byte) bool {
-	return r.update.tx != nil && txscope.Of(r.update.tx).Buffer.Wrote(storeKey)
-}
+func (r *queryRun) wrote(storeKey []byte) bool { return wrote(r.source, storeKey) }
 
 // visitRows calls visit with the rows for some of the selected keys. It stops if visit returns false or a read fails.
 func (r *queryRun) visitRows(items []model.Item, visit func(match) bool) (more bool, err error) {

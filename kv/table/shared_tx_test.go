@@ -209,3 +209,26 @@ func TestTheCommitWaitsForAWriteInProgress(t *testing.T) {
 		require.Equal(t, []string{"ann"}, keysOf(t, byEmail.Where("a").Rows(ctx, store)))
 	})
 }
+
+func TestACountAcceptsARowThatIsWrittenMeanwhile(t *testing.T) {
+	onStore(t, func(t *testing.T, ctx context.Context, store *kv.Store) {
+		users := newUsers()
+		var meanwhile func()
+		byEmail := table.Index(users, "email", func(u user) string {
+			if write := meanwhile; write != nil {
+				meanwhile = nil
+				write()
+			}
+			return u.Email
+		})
+		require.NoError(t, users.On(store).Put(ctx, "ann", user{Email: "a"}))
+		require.NoError(t, users.On(store).Put(ctx, "bob", user{Email: "b"}))
+		require.Len(t, keysOf(t, byEmail.Query().Rows(ctx, store)), 2) // Only the first query checks a sample.
+		require.NoError(t, kv.Update(ctx, store, func(tx *kv.Tx) error {
+			meanwhile = func() { users.Put(tx, "bob", user{Email: "c"}) }
+			count, err := byEmail.Query().CountIn(tx)
+			assert.Equal(t, 2, count)
+			return err
+		}))
+	})
+}
