@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/txscope"
 	"github.com/ledgerkv/ledgerkv/internal/table/tablecatalog"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/kv/txn"
@@ -145,9 +146,6 @@ func (c entryChange) markKey() []byte { return join(c.keys.Marks(), c.rowKey) }
 // apply writes the entries that change. All of them get the row's lease, so that they expire in
 // the same revision as the row. An error has failed the transaction.
 func (t *core) apply(tx *txn.Tx, c entryChange, lease model.LeaseID) error {
-	opts := model.PutOptions{Lease: lease}
-	rebind := lease != c.oldLease
-	c.deleteEntries(tx, c.new)
 	listing := tablecatalog.Listing{Values: c.new}
 	for _, value := range c.new {
 		second, err := c.isSecond(tx, value)
@@ -157,20 +155,17 @@ func (t *core) apply(tx *txn.Tx, c entryChange, lease model.LeaseID) error {
 		if second {
 			listing.Second = append(listing.Second, value)
 		}
-		if rebind || !contains(c.old.Values, value) {
-			key, data := c.keys.Entry(value, c.rowKey, second)
-			tx.PutWith(key, data, opts)
-		}
 	}
+	c.replaceEntries(tx, listing, lease)
 	if c.record.State == tablecatalog.Building && !c.indexed {
 		tx.Delete(c.markKey())
 	}
-	if rebind || !c.indexed || !slices.Equal(c.old.Values, c.new) {
+	if lease != c.oldLease || !c.indexed || !slices.Equal(c.old.Values, c.new) {
 		key, others, err := t.readOthers(tx, c)
 		if err != nil {
 			return err
 		}
-		tx.PutWith(key, c.keys.AppendListing(others, listing), opts)
+		tx.PutWith(key, c.keys.AppendListing(others, listing), model.PutOptions{Lease: lease})
 	}
 	if len(listing.Second) == 0 || c.record.Shared {
 		return nil
@@ -203,19 +198,31 @@ func (t *core) readOthers(tx *txn.Tx, c entryChange) (key, others []byte, _ erro
 	return key, catalog.WithoutDropped(c.keys.Others(reference.Value)), err
 }
 
-// deleteEntries deletes the row's old entries, except those of some values.
-func (c entryChange) deleteEntries(tx *txn.Tx, kept []string) {
+// replaceEntries gives the row the listed entries instead of its old ones. It does so at once, or a query on another
+// goroutine of the transaction could miss the row.
+func (c entryChange) replaceEntries(tx *txn.Tx, listing tablecatalog.Listing, lease model.LeaseID) {
+	buffer := txscope.Of(tx).Buffer
+	tx = buffer.Lock().(*txn.Tx)
+	defer buffer.Unlock()
 	for _, value := range c.old.Values {
-		if !contains(kept, value) {
+		if !contains(listing.Values, value) {
 			key, _ := c.keys.Entry(value, c.rowKey, c.old.IsSecond(value))
 			tx.Delete(key)
 		}
 	}
+	for _, value := range listing.Values {
+		if lease != c.oldLease || !contains(c.old.Values, value) {
+			key, data := c.keys.Entry(value, c.rowKey, listing.IsSecond(value))
+			tx.PutWith(key, data, model.PutOptions{Lease: lease})
+		}
+	}
 }
+
+func (c entryChange) deleteEntries(tx *txn.Tx) { c.replaceEntries(tx, tablecatalog.Listing{}, 0) }
 
 // unindex takes a row with this lease out of the index.
 func (t *core) unindex(tx *txn.Tx, c entryChange, lease model.LeaseID) error {
-	c.deleteEntries(tx, nil)
+	c.deleteEntries(tx)
 	key, others, err := t.readOthers(tx, c)
 	shrinkReference(tx, key, others, lease)
 	return err

@@ -210,6 +210,41 @@ func TestTheCommitWaitsForAWriteInProgress(t *testing.T) {
 	})
 }
 
+func TestACountSeesAllOfAConcurrentWriteOrNothing(t *testing.T) {
+	onStore(t, func(t *testing.T, ctx context.Context, store *kv.Store) {
+		const values, rounds = 200, 100
+		rows := table.New[int, int]("rows")
+		byValue := table.MultiIndex(rows, "value", func(first int) (all []int) {
+			for i := range values {
+				all = append(all, first+i)
+			}
+			return all
+		})
+		require.NoError(t, rows.On(store).Put(ctx, 1, 0))
+		require.NoError(t, kv.Update(ctx, store, func(tx *kv.Tx) error {
+			var writer sync.WaitGroup
+			defer writer.Wait()
+			writer.Go(func() {
+				for i := range rounds {
+					rows.Put(tx, 1, i%2*values)
+					rows.Put(tx, 2, 2*values)
+					rows.Delete(tx, 2)
+				}
+			})
+			for range 3 * rounds {
+				count, err := byValue.Query().CountIn(tx)
+				if err != nil {
+					return err
+				}
+				if count != values && count != 2*values {
+					return fmt.Errorf("counted %d entries", count)
+				}
+			}
+			return nil
+		}))
+	})
+}
+
 func TestACountAcceptsARowThatIsWrittenMeanwhile(t *testing.T) {
 	onStore(t, func(t *testing.T, ctx context.Context, store *kv.Store) {
 		users := newUsers()

@@ -316,7 +316,7 @@ func (t *core) deleteRow(tx *txn.Tx, c catalog, storeKey []byte) error {
 		changes = append(changes, change)
 	}
 	for _, change := range changes { // They may share a reference, so all are planned first.
-		change.deleteEntries(tx, nil)
+		change.deleteEntries(tx)
 		tx.Delete(change.keys.ReferenceKey(rowKey))
 		if change.record.State == tablecatalog.Building {
 			tx.Delete(change.markKey())

@@ -138,6 +138,15 @@ func (r *reader) EndWrite(table string) {
 	r.ended.Broadcast()
 }
 
+// Lock implements txscope.Buffer.
+func (r *reader) Lock() any {
+	r.mu.Lock()
+	return &r.handles[locked]
+}
+
+// Unlock implements txscope.Buffer.
+func (r *reader) Unlock() { r.mu.Unlock() }
+
 // Wrote implements txscope.Buffer.
 func (r *reader) Wrote(key []byte) bool {
 	r.mu.Lock()

@@ -70,6 +70,9 @@ type Buffer interface {
 	BeginWrite(table string) error
 	// EndWrite must follow a successful BeginWrite. The commit waits for it.
 	EndWrite(table string)
+	// Lock holds back all other calls until Unlock. It returns the *txn.Tx to use meanwhile, for puts and deletes only.
+	Lock() any
+	Unlock()
 }
 
 // Scope belongs to one attempt of a transaction. A txn.Tx embeds it.
