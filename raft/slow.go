@@ -11,11 +11,11 @@ import (
 const (
 	// slowestFlush is the longest flush that the rules allow for. It bounds what they learn from a disk that has hung.
 	slowestFlush = 2 * time.Second
-	// hungFlushes is more flushes than an entry waits for on a working disk, even behind a trim or a checkpoint.
+	// hungFlushes is how many flushes an entry may wait for on a working disk, behind a trim or a checkpoint.
 	hungFlushes = 8
 	// slowQuorumTimeout is how long a leader waits for a quorum of slow disks. After that they count as hung, and
-	// it steps down so that its callers stop waiting.
-	slowQuorumTimeout = hungFlushes * slowestFlush
+	// it steps down so that its callers stop waiting. The margin lets the last flush be acknowledged.
+	slowQuorumTimeout = hungFlushes*slowestFlush + 100*time.Millisecond
 )
 
 // flushingFor returns how long the peer has had the oldest append that it has not acknowledged.

@@ -17,7 +17,7 @@ func TestALeaderWaitsOnlyForAQuorumOfSlowDisks(t *testing.T) {
 		full          bool
 		timeout, want time.Duration
 	}{
-		"a majority":          {stalled: both, want: 16 * time.Second},
+		"a majority":          {stalled: both, want: 16100 * time.Millisecond},
 		"a minority":          {stalled: both[:1], want: time.Second},
 		"full disks":          {stalled: both, full: true, want: time.Second},
 		"an explicit timeout": {stalled: both, timeout: time.Second, want: time.Second},
