@@ -137,9 +137,10 @@ func (w *logWriter) submit(now raft.Monotonic) (wrote bool) {
 		w.appendedAt, w.markCurrent = now, false
 		w.lastWrite = w.seq
 	}
-	if !any && w.maySkipSyncer() {
-		w.r.node.send(w.r, w.sendSynced)
-		w.sendSynced = nil
+	if len(w.sendSynced) > 0 && w.diskIsSlow() {
+		var early []raft.Message
+		early, w.sendSynced = splitEarly(w.sendSynced, w.progress.syncedSeq.load() >= w.lastWrite)
+		w.r.node.send(w.r, early)
 	}
 	if !any && len(w.sendSynced) > 0 && w.r.writes.full() {
 		// Drop the messages, as a network would. Otherwise answers to the leader would pile up behind a
@@ -158,21 +159,33 @@ func (w *logWriter) submit(now raft.Monotonic) (wrote bool) {
 	return any
 }
 
-// maySkipSyncer reports whether the waiting messages are pre-votes that would only queue behind the slow flushes of
-// other groups. They would arrive so late that every voter campaigns, and the vote is split again and again.
-func (w *logWriter) maySkipSyncer() bool {
+// diskIsSlow reports whether flushes are too slow for the election timers, but still end. A replica whose disk hangs
+// could not flush a vote, so it should stay silent.
+func (w *logWriter) diskIsSlow() bool {
 	n := w.r.node
-	other := func(m raft.Message) bool { return m.Type != raft.MsgPreVote && m.Type != raft.MsgPreVoteResp }
-	switch {
-	case len(w.sendSynced) == 0, slices.ContainsFunc(w.sendSynced, other):
-		return false
-	case w.progress.syncedSeq.load() < w.lastWrite:
-		return false // They report a state that is not durable yet.
-	case w.r.owner.hung:
-		return false // This replica could not flush a vote.
-	default:
-		return n.disk.flushTime() >= n.opts.ElectionTimeout/4
+	return !w.r.owner.hung && n.disk.flushTime() >= n.opts.ElectionTimeout/4
+}
+
+// splitEarly separates the messages that need not wait for the syncer. Behind slow flushes they would arrive so late
+// that every voter campaigns and the vote is split, or that a new leader can't commit in time.
+// Pass durable if the replica has flushed all its writes.
+func splitEarly(messages []raft.Message, durable bool) (early, rest []raft.Message) {
+	for _, m := range messages {
+		switch {
+		case durable:
+			early = append(early, m) // It would only queue behind the flushes of other groups.
+		case m.Type == raft.MsgPreVote, m.Type == raft.MsgPreVoteResp:
+			early = append(early, m) // It promises nothing that a crash could break.
+		case m.Type == raft.MsgVote && !m.Force:
+			// A refused pre-vote announces the term, so that the voter waits for the request and does not campaign.
+			refusal := raft.Message{Type: raft.MsgPreVoteResp, From: m.From, To: m.To, Term: m.Term, Reject: true}
+			early = append(early, refusal)
+			rest = append(rest, m)
+		default:
+			rest = append(rest, m)
+		}
 	}
+	return early, rest
 }
 
 // updateDurableMark brings the durable mark of an idle ledger up to date. A late mark only makes
