@@ -258,7 +258,6 @@ func (c *Core) handlePreVote(m *Message) {
 	if m.Term >= c.term && c.canGrantVote(m) && !c.hasActiveLeader() && !c.winsPreVoteTie(m) {
 		c.send(Message{Type: MsgPreVoteResp, To: m.From, Term: m.Term})
 		c.yieldPreVote(m)
-		c.disk.awaitCandidate(c.now)
 		return
 	}
 	c.noteVoteNeeded(m)
@@ -291,7 +290,9 @@ func (c *Core) handlePreVoteGranted(m *Message) {
 	switch {
 	case m.Term != c.term+1:
 	case c.role == Candidate:
-		c.repeatVoteRequest(m.From) // It answers remindVoters, so its vote or the request was probably lost.
+		// It answers remindVoters, so its vote is still being flushed, or a message was lost.
+		c.repeatVoteRequest(m.From)
+		c.awaitVoter()
 	case c.role == PreCandidate:
 		p.vote = granted
 		c.tallyVotes()

@@ -73,15 +73,14 @@ func (c *Core) awaitsSlowQuorum() bool {
 // noteStateDurable estimates from the flush of this replica's term and vote when the others will have flushed theirs.
 // Each of them may have to finish another flush first.
 func (d *disk) noteStateDurable(now Monotonic) {
-	d.stateFlush = min(now.Sub(d.stateTakenAt), slowestFlush)
-	d.votesDueAt = now.Add(3 * d.stateFlush)
+	flush := min(now.Sub(d.stateTakenAt), slowestFlush)
+	d.votesDueAt = now.Add(3 * flush)
 }
 
-// awaitCandidate allows a node that was just granted a pre-vote to flush its own vote. It is silent until then, and
-// a second candidate would split the vote again. The wait is limited, because that node may never become a candidate.
-func (d *disk) awaitCandidate(now Monotonic) {
-	limit := d.stateTakenAt.Add(hungFlushes * d.stateFlush)
-	d.votesDueAt = max(d.votesDueAt, min(now.Add(3*d.stateFlush), limit))
+// awaitVoter restarts a candidate's wait for a voter that runs, because a new term would wait for the same disk.
+// That is limited, as the voter may never be able to flush.
+func (c *Core) awaitVoter() {
+	c.disk.votesDueAt = max(c.disk.votesDueAt, min(c.now, c.votesRequestedAt.Add(slowQuorumTimeout)))
 }
 
 // prolongElection gives the current term's election more time if its votes may be waiting for disks, and reports

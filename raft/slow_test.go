@@ -74,20 +74,20 @@ func TestAHungLeaderWaitsLongerForASlowSuccessor(t *testing.T) {
 	}
 }
 
-func TestASlowVoterWaitsForTheNextCandidateButNotForever(t *testing.T) {
+func TestASlowVoterWaitsForTheCandidateOfAnAnnouncedTermButNotForever(t *testing.T) {
 	core := newCore(t, three())
-	require.NoError(t, core.Step(raft.Message{Type: raft.MsgVote, From: "n2", To: "n1", Term: 1}, nil))
-	vote := core.Output()
+	announcement := raft.Message{Type: raft.MsgPreVoteResp, From: "n2", To: "n1", Term: 1, Reject: true}
+	require.NoError(t, core.Step(announcement, nil))
+	term := core.Output()
 	var now raft.Monotonic
 	for core.Status().Role == raft.Follower && now < 60*second {
 		now = now.Add(50 * time.Millisecond)
 		core.Tick(now)
 		if now == second {
-			core.Synced(vote.Seq)
+			core.Synced(term.Seq)
 		}
-		require.NoError(t, core.Step(raft.Message{Type: raft.MsgPreVote, From: "n3", To: "n1", Term: 2}, nil))
 	}
-	require.Equal(t, 8*time.Second, now.Sub(0).Truncate(time.Second))
+	require.Equal(t, 4*time.Second, now.Sub(0).Truncate(time.Second))
 }
 
 func TestACandidateWithARivalWaitsOnlyForVotersThatAreKnownToRun(t *testing.T) {
@@ -110,5 +110,31 @@ func TestACandidateWithARivalWaitsOnlyForVotersThatAreKnownToRun(t *testing.T) {
 			tick()
 		}
 		require.Equal(t, want, core.Status().Role, "the rival is %s", rival)
+	}
+}
+
+func TestACandidateWaitsLongerForAVoterThatRunsButNotForever(t *testing.T) {
+	for answers, want := range map[bool]time.Duration{false: 6 * time.Second, true: 22 * time.Second} {
+		core := newCore(t, three())
+		var now raft.Monotonic
+		tick := func() {
+			now = now.Add(50 * time.Millisecond)
+			core.Tick(now)
+			carryOut(core)
+		}
+		for core.Status().Role != raft.PreCandidate {
+			tick()
+		}
+		grant := raft.Message{Type: raft.MsgPreVoteResp, From: "n3", To: "n1", Term: 1}
+		require.NoError(t, core.Step(grant, nil))
+		start := now
+		grant.Term++
+		for core.Status().Role == raft.Candidate && now.Sub(start) < time.Minute {
+			if answers {
+				require.NoError(t, core.Step(grant, nil))
+			}
+			tick()
+		}
+		require.Equal(t, want, now.Sub(start).Truncate(time.Second), "the voter answers: %v", answers)
 	}
 }

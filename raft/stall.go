@@ -12,11 +12,10 @@ type disk struct {
 	// progressAt is when an output last became durable, or when the first output after that was taken,
 	// whichever is later.
 	progressAt Monotonic
-	// lastState is the latest output with a hard state, which was taken at stateTakenAt. stateFlush is how long the
-	// last such output took to flush. By votesDueAt, disks as slow as this one have flushed their votes.
+	// lastState is the latest output with a hard state, which was taken at stateTakenAt. By votesDueAt, disks as slow
+	// as this one have flushed their votes.
 	lastState                uint64
 	stateTakenAt, votesDueAt Monotonic
-	stateFlush               time.Duration
 	// noSpace is true if the caller has reported a full disk, at noSpaceSince.
 	noSpace      bool
 	noSpaceSince Monotonic
