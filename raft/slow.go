@@ -61,7 +61,11 @@ func (c *Core) awaitsSlowQuorum() bool {
 	return c.quorumValue(self, func(p *peer) uint64 {
 		// A peer declines only late in a long flush, and not at all during a few shorter ones.
 		declined := c.now < p.declinedAt.Add(c.leadership.commitTimeout)
-		flushing := p.reportedLast > p.match && slices.Max(p.flushes[:]) > c.cfg.StallTimeout/2
+		flush := slices.Max(p.flushes[:])
+		if c.commit < c.termStart {
+			flush = max(flush, p.flushingFor(c.now)) // A new leader may not have seen any flush end.
+		}
+		flushing := p.reportedLast > p.match && flush > c.cfg.StallTimeout/2
 		slow := !p.noSpace && (declined || flushing)
 		if slow || !c.recentlyActive(p) {
 			return 0

@@ -138,3 +138,23 @@ func TestACandidateWaitsLongerForAVoterThatRunsButNotForever(t *testing.T) {
 		require.Equal(t, want, now.Sub(start).Truncate(time.Second), "the voter answers: %v", answers)
 	}
 }
+
+func TestANewLeaderWaitsForTheFirstFlushOfItsVoters(t *testing.T) {
+	core := newCore(t, three())
+	start := lead(t, core, 0)
+	now := start
+	answer := func(kind raft.MessageType, last raft.EntryID) {
+		for _, id := range []raft.NodeID{"n2", "n3"} {
+			m := raft.Message{Type: kind, From: id, To: "n1", Term: 1, Last: last, SentAt: now}
+			require.NoError(t, core.Step(m, nil))
+		}
+		carryOut(core)
+	}
+	answer(raft.MsgAppendResp, raft.EntryID{}) // The probe needs no flush.
+	for core.Status().Role == raft.Leader && now.Sub(start) < time.Minute {
+		answer(raft.MsgHeartbeatResp, core.Status().Last)
+		now = now.Add(50 * time.Millisecond)
+		core.Tick(now)
+	}
+	require.Equal(t, 16*time.Second, now.Sub(start).Truncate(time.Second))
+}
