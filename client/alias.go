@@ -38,6 +38,7 @@ type (
 	StreamCursor      = model.StreamCursor
 	StreamWaitOptions = model.StreamWaitOptions
 	StreamWaitResult  = model.StreamWaitResult
+	StreamFetch       = model.StreamFetch
 	StreamListOptions = model.StreamListOptions
 	StreamList        = model.StreamList
 

@@ -1,8 +1,11 @@
 package client_test
 
 import (
+	"context"
+	"slices"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/client"
@@ -40,4 +43,29 @@ func TestAnOlderNodeCannotWaitForManyStreams(t *testing.T) {
 	_, err := c.WaitStreams(t.Context(), client.StreamWaitOptions{Cursors: []client.StreamCursor{{Stream: "s"}}})
 	require.ErrorIs(t, err, client.ErrUnsupported)
 	require.ErrorContains(t, err, "older version without WaitStreams")
+}
+
+func TestAFetchReadsEachStreamAtANodeThatOnlyWaits(t *testing.T) {
+	t.Parallel()
+	messages := []client.Message{{Stream: "whole", Offset: 5, Body: []byte("body")}}
+	read := func(_ context.Context, call *rpc.Call) (rpc.Message, error) {
+		var args rpc.ReadStreamArgs
+		if err := call.Decode(&args); err != nil {
+			return nil, err
+		}
+		assert.Equal(t, client.AtLeastIndex(9), args.Level)
+		assert.EqualValues(t, 3, args.Seen)
+		if args.Stream == "deleted" {
+			return nil, &rpc.Error{Code: rpc.CodeStreamDeleted}
+		}
+		return &rpc.StreamPage{Messages: messages, Info: client.StreamInfo{Name: args.Stream}}, nil
+	}
+	c := newClient(t, nil, newNode(t, "a", give(&rpc.WaitStreamsResult{Ready: []int{1, 2}, Applied: 9}), read))
+	cursors := []client.StreamCursor{{Stream: "idle"}, {Stream: "deleted", Generation: 1}, {Stream: "whole", Offset: 5}}
+	found, err := c.WaitStreams(t.Context(), client.StreamWaitOptions{Cursors: cursors, Seen: 3, MaxBytes: 1 << 20})
+	require.NoError(t, err)
+	require.Len(t, found.Fetched, 2)
+	slices.SortFunc(found.Fetched, func(a, b client.StreamFetch) int { return a.Cursor - b.Cursor })
+	require.ErrorIs(t, found.Fetched[0].Err, client.ErrStreamDeleted)
+	require.Equal(t, client.StreamFetch{Cursor: 2, Messages: messages}, found.Fetched[1])
 }

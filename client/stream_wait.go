@@ -7,12 +7,14 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/openbatch"
+	"github.com/ledgerkv/ledgerkv/internal/api/paging"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 )
 
 // WaitStreams blocks until one of opts.Cursors has something to read, or for opts.Wait, and reports
-// which cursors are ready. A deleted stream does not fail the call; see [StreamCursor]. The wait moves
-// to another node as that of ReadStream does. The client's user needs the right to read every stream.
+// which cursors are ready. With opts.MaxBytes, it also returns their messages, and can fail as ReadStream does.
+// A deleted stream does not fail the call; see [StreamCursor]. The wait moves to another node as that of ReadStream
+// does. The client's user needs the right to read every stream.
 //
 // WaitStreams fails with ErrRestored if opts.Seen was lost, and with ErrUnsupported at a node of
 // release 0.5 or older.
@@ -47,7 +49,7 @@ func (c *Client) WaitStreams(ctx context.Context, opts StreamWaitOptions) (Strea
 			}
 		}
 		if len(answer.Ready) > 0 || opts.Wait == 0 {
-			return checkReady(StreamWaitResult(answer), len(opts.Cursors))
+			return c.completeWait(ctx, opts, StreamWaitResult(answer))
 		}
 		if err := steps.Err(); err != nil {
 			return StreamWaitResult{}, err
@@ -66,15 +68,56 @@ func (c *Client) awaitCursors(ctx context.Context, args rpc.WaitStreamsArgs, ans
 	return c.waitAtOneNode(ctx, args.Wait, rpc.VerbWaitStreams, &args, answer) && answer.Applied >= applied
 }
 
-// checkReady refuses an answer whose indexes would make the caller panic.
-func checkReady(result StreamWaitResult, cursors int) (StreamWaitResult, error) {
-	for _, i := range result.Ready {
-		if i >= cursors {
-			return StreamWaitResult{}, fmt.Errorf("%w: expected one of %d cursors, found index %d",
-				rpc.ErrMalformed, cursors, i)
-		}
+// completeWait checks a node's answer, and adds what the node has left out.
+func (c *Client) completeWait(
+	ctx context.Context, opts StreamWaitOptions, result StreamWaitResult,
+) (_ StreamWaitResult, err error) {
+	if err := checkIndexes(result, len(opts.Cursors)); err != nil {
+		return StreamWaitResult{}, err
+	}
+	for i := range result.Fetched {
+		f := &result.Fetched[i]
+		addCursor(f, opts.Cursors[f.Cursor])
+	}
+	if len(result.Fetched) > 0 {
+		return result, nil
+	}
+	// A node of release 0.6 ignores MaxBytes.
+	result.Fetched, err = paging.Fetch(opts, result.Ready, func(name string, opts StreamReadOptions) (StreamPage, error) {
+		opts.Level = AtLeastIndex(result.Applied)
+		return c.ReadStream(openbatch.Unrelated(ctx), name, opts)
+	})
+	if err != nil {
+		return StreamWaitResult{}, err
 	}
 	return result, nil
+}
+
+// checkIndexes refuses an answer whose indexes would make the caller panic.
+func checkIndexes(result StreamWaitResult, cursors int) error {
+	last := 0
+	for _, i := range result.Ready {
+		last = max(last, i)
+	}
+	for _, f := range result.Fetched {
+		last = max(last, f.Cursor)
+	}
+	if last >= cursors {
+		return fmt.Errorf("%w: expected one of %d cursors, found index %d", rpc.ErrMalformed, cursors, last)
+	}
+	return nil
+}
+
+// addCursor fills in the fields of f that only repeat its cursor, and so are not sent.
+func addCursor(f *StreamFetch, cursor StreamCursor) {
+	for i := range f.Messages {
+		f.Messages[i].Stream = cursor.Stream
+	}
+	if removed, ok := errors.AsType[*OffsetError](f.Err); ok {
+		f.Err = &OffsetError{Stream: cursor.Stream, Asked: cursor.Offset, First: removed.First}
+	} else if f.Err != nil {
+		f.Err = fmt.Errorf("stream %q, generation %d: %w", cursor.Stream, cursor.Generation, f.Err)
+	}
 }
 
 // waitUnknownToNode rewords the refusal of an older node, which knows only the verb's number.

@@ -200,6 +200,10 @@ type StreamWaitOptions = model.StreamWaitOptions
 // See [model.StreamWaitResult].
 type StreamWaitResult = model.StreamWaitResult
 
+// StreamFetch has the Messages that [Store.WaitStreams] has read at a Cursor, or the Err that says why they are gone.
+// See [model.StreamFetch].
+type StreamFetch = model.StreamFetch
+
 // StreamListOptions selects up to Limit streams whose names have a Prefix and come After a given name.
 // See [model.StreamListOptions].
 type StreamListOptions = model.StreamListOptions

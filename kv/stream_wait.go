@@ -6,18 +6,22 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/budget"
 	"github.com/ledgerkv/ledgerkv/internal/api/openbatch"
+	"github.com/ledgerkv/ledgerkv/internal/api/paging"
 	"github.com/ledgerkv/ledgerkv/internal/api/revisions"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 	"github.com/ledgerkv/ledgerkv/internal/base/outcome"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
+	"github.com/ledgerkv/ledgerkv/internal/store/streamread"
 )
 
 // WaitStreams blocks until one of opts.Cursors has something to read, or for opts.Wait, and reports
-// which cursors are ready. A deleted stream does not fail the call; see [StreamCursor]. The wait
-// continues through a change of leader and the installation of a snapshot. If opts.Wait has passed, and the
-// replica can't serve opts.Level because it is behind, the call fails with [ErrBehind].
+// which cursors are ready. With opts.MaxBytes, it also returns their messages, and can fail as ReadStream does.
+// A deleted stream does not fail the call; see [StreamCursor]. The wait continues through a change of leader and
+// the installation of a snapshot. If opts.Wait has passed, and the replica can't serve opts.Level because it is
+// behind, the call fails with [ErrBehind].
 //
 // A call takes time in proportion to its cursors when it begins and ends, and none while it waits.
 // It fails with ErrRestored if opts.Seen was lost. See docs/guides/broker.md.
@@ -46,6 +50,10 @@ func (s *Store) WaitStreams(ctx context.Context, opts StreamWaitOptions) (_ Stre
 			return StreamWaitResult{}, err
 		}
 		if len(result.Ready) > 0 || opts.Wait == 0 {
+			result.Fetched, err = s.fetch(ctx, c.hold, opts, result.Ready)
+			if err != nil {
+				return StreamWaitResult{}, err
+			}
 			return result, nil
 		}
 		err = cmp.Or(ctx.Err(), steps.Err(), s.awaitPollLevel(ctx, &c, AtLeastIndex(1), began, opts.Wait))
@@ -56,6 +64,29 @@ func (s *Store) WaitStreams(ctx context.Context, opts StreamWaitOptions) (_ Stre
 			return result, nil
 		}
 	}
+}
+
+// fetch reads at the ready cursors. All pages count against hold, which may be nil.
+func (s *Store) fetch(
+	ctx context.Context, hold *budget.Hold, opts StreamWaitOptions, ready []int,
+) ([]StreamFetch, error) {
+	opts.MaxBytes = min(opts.MaxBytes, hold.PageBytes())
+	log := streamread.Log(ctx, s.group)
+	holding := false
+	return paging.Fetch(opts, ready, func(name string, opts StreamReadOptions) (page StreamPage, err error) {
+		readPage := func() (StreamPage, error) { return streamread.Page(s.replica, log, hold, name, opts) }
+		if !holding {
+			page, err = budget.Read(ctx, hold, readPage)
+			holding = len(page.Messages) > 0
+			return page, err
+		}
+		// A fetch that holds pages ends instead of waiting for memory, since two of them could wait for each other.
+		page, err = readPage()
+		if err == nil && len(page.Messages) == 0 && opts.Offset < page.Info.Next {
+			return StreamPage{}, ErrBusy
+		}
+		return page, err
+	})
 }
 
 // pollCheckInterval is how often a long poll that waits for its read level checks the replica.

@@ -32,11 +32,18 @@ type StreamWaitOptions struct {
 	// Seen is the highest Revision of the messages that you have read, or 0. The wait fails with
 	// ErrRestored if that revision was lost when the cluster was restored or recovered.
 	Seen Revision
+	// MaxBytes, unless it is 0, makes the call also read at the ready cursors; see [StreamWaitResult.Fetched]. It
+	// limits the sum of Message.Size, which can exceed it by one message. A value above MaxPageBytes is reduced to that.
+	//
+	// The reads begin at a random ready cursor, so no stream starves. Each gets an equal share of the bytes that are
+	// left, but at least a sixteenth of MaxBytes. Cursors that get no turn stay ready for the next call.
+	MaxBytes int
 }
 
 // Validate returns an error that joins one *InvalidError for each invalid field, or nil.
 func (o StreamWaitOptions) Validate() error {
-	return errors.Join(validateCursors(o.Cursors), notNegative("wait", o.Wait), o.Level.Validate())
+	return errors.Join(validateCursors(o.Cursors), notNegative("wait", o.Wait), notNegative("max bytes", o.MaxBytes),
+		o.Level.Validate())
 }
 
 func validateCursors(cursors []StreamCursor) error {
@@ -61,4 +68,17 @@ type StreamWaitResult struct {
 	// Applied is the index of the last log entry that the replica had applied. Read the ready streams
 	// at AtLeastIndex(Applied), which needs no further confirmation by the leader.
 	Applied Index
+	// Fetched has what was read with MaxBytes, in no particular order, and at most once for each cursor.
+	Fetched []StreamFetch
+}
+
+// StreamFetch is what WaitStreams has read at one cursor: either messages or an error.
+type StreamFetch struct {
+	// Cursor is an index into StreamWaitOptions.Cursors.
+	Cursor int
+	// Messages have consecutive offsets from the cursor's, and belong to the caller. All messages of a call may
+	// share one allocation, so retaining one of them can keep the others in memory.
+	Messages []Message
+	// Err matches ErrStreamDeleted, or is an *OffsetError if retention has passed the cursor.
+	Err error
 }

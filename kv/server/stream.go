@@ -30,8 +30,8 @@ func (h handler) readStream(
 	return (*rpc.StreamPage)(&page), err
 }
 
-// waitStreams finds the ready cursors. Only a call that finds none is counted as a waiting read.
-// The request's reservation of rpc.ElementBytes for each cursor also covers the wait and its result.
+// waitStreams finds the ready cursors, and may read at them. Only a call that finds none is counted as a waiting read.
+// The request's reservation of rpc.ElementBytes for each cursor also covers the wait and its result, except messages.
 func (h handler) waitStreams(
 	ctx context.Context, r *service.Request, g service.Group, args *rpc.WaitStreamsArgs,
 ) (rpc.Message, error) {

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/client"
+	"github.com/ledgerkv/ledgerkv/internal/api/budget"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/kv/access"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -273,6 +274,7 @@ func TestAWaitForManyStreamsNeedsMemoryAndTheRightToEach(t *testing.T) {
 
 		root, alice := c.addUsers(n, "read kv:a/*")
 		mixed := *args
+		mixed.MaxBytes = 1 << 20
 		mixed.Cursors = []model.StreamCursor{{Stream: "a/0"}, {Stream: "b/0"}, {Stream: "a/1"}}
 		c.denied(alice, "kv", rpc.VerbWaitStreams, &mixed, `may not read the stream "b/0"`)
 		begin(c.context(), alice)
@@ -281,5 +283,35 @@ func TestAWaitForManyStreamsNeedsMemoryAndTheRightToEach(t *testing.T) {
 		call[rpc.ChangeAccessResult](c, root, "kv", rpc.VerbChangeAccess,
 			toAccess(access.SetUser(access.User{Name: "alice"})))
 		require.ErrorContains(t, <-ended, "the user alice may not read the stream")
+	})
+}
+
+func TestAFetchTakesOnlyTheMemoryThatIsFree(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		store := newCluster(t, 1).Store(0)
+		opts := model.StreamWaitOptions{MaxBytes: 4 << 20}
+		for i := range 16 {
+			opts.Cursors = append(opts.Cursors, model.StreamCursor{Stream: fmt.Sprint(i)})
+			_, err := store.Txn(t.Context(), model.Do(model.Append(fmt.Sprint(i), make([]byte, 60<<10))))
+			require.NoError(t, err)
+		}
+		memory := budget.New(64 << 20)
+		fetched := func() int {
+			hold := memory.Conn(func() {}).Hold(1)
+			found, err := store.WaitStreams(context.WithValue(t.Context(), budget.Key{}, &hold), opts)
+			require.NoError(t, err)
+			return len(found.Fetched)
+		}
+		require.Equal(t, 16, fetched())
+		stats := memory.Stats()
+		require.Greater(t, stats.Used["answers"], 16*60<<10)
+
+		other := memory.Conn(func() {}).Hold(1)
+		_, err := budget.Read(t.Context(), &other, func() (bool, error) {
+			return other.Charge(0, stats.Size["answers"]-stats.Used["answers"]-600<<10), nil
+		})
+		require.NoError(t, err)
+		require.InDelta(t, 8, fetched(), 2)
 	})
 }

@@ -1,2 +1,3 @@
-// Package paging reads ranges that are too large for one answer, and holds their revision for slow readers.
+// Package paging reads ranges and streams that are too large for one answer, and holds the revision of a range for slow
+// readers.
 package paging

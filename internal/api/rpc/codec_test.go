@@ -75,6 +75,10 @@ func fill(v reflect.Value, random *rand.Rand, deep int) {
 		} else {
 			v.SetInt(int64(random.Uint64() >> random.IntN(64)))
 		}
+	case reflect.Interface: // the error of a fetch
+		if err := []error{nil, model.ErrStreamDeleted, &model.OffsetError{First: 7}}[random.IntN(3)]; err != nil {
+			v.Set(reflect.ValueOf(err))
+		}
 	case reflect.Int:
 		v.SetInt(int64(random.Uint32()))
 	default:
@@ -102,6 +106,11 @@ func possible(v reflect.Value) {
 	if page, ok := v.Addr().Interface().(*StreamPage); ok {
 		for i := range page.Messages {
 			page.Messages[i].Stream = page.Info.Name
+		}
+	}
+	if fetch, ok := v.Addr().Interface().(*model.StreamFetch); ok { // The client knows the names.
+		for i := range fetch.Messages {
+			fetch.Messages[i].Stream = ""
 		}
 	}
 	if r := v.FieldByName("Reservation"); r.IsValid() { // It travels only in TxnArgs.

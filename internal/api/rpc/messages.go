@@ -1,6 +1,7 @@
 package rpc
 
 import (
+	"errors"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -40,6 +41,7 @@ type (
 
 	streamCursor  model.StreamCursor
 	cursorIndex   int
+	streamFetch   model.StreamFetch
 	streamInfo    model.StreamInfo
 	streamMessage model.Message
 	header        model.Header
@@ -63,7 +65,7 @@ func (a *ReadStreamArgs) fields(c *codec) {
 }
 
 func (p *StreamPage) fields(c *codec) {
-	listAs(c, &p.Messages, func(m *model.Message) Message { return (*streamMessage)(m) })
+	listAs(c, &p.Messages, asStreamMessage)
 	number(c, &p.Next)
 	c.message((*streamInfo)(&p.Info))
 	number(c, &p.Applied)
@@ -72,6 +74,8 @@ func (p *StreamPage) fields(c *codec) {
 		p.Messages[i].Stream = p.Info.Name
 	}
 }
+
+func asStreamMessage(m *model.Message) Message { return (*streamMessage)(m) }
 
 func (m *streamMessage) fields(c *codec) {
 	number(c, &m.Offset)
@@ -93,6 +97,7 @@ func (a *WaitStreamsArgs) fields(c *codec) {
 	readLevel(c, &a.Level)
 	c.bool(&a.AnyReplica)
 	number(c, &a.Seen)
+	c.int(&a.MaxBytes)
 }
 
 func (s *streamCursor) fields(c *codec) {
@@ -104,6 +109,27 @@ func (s *streamCursor) fields(c *codec) {
 func (r *WaitStreamsResult) fields(c *codec) {
 	listAs(c, &r.Ready, func(i *int) Message { return (*cursorIndex)(i) })
 	number(c, &r.Applied)
+	listAs(c, &r.Fetched, func(f *model.StreamFetch) Message { return (*streamFetch)(f) })
+}
+
+// fields sends neither the name of the stream nor the details of an error that the cursor has.
+func (f *streamFetch) fields(c *codec) {
+	c.int(&f.Cursor)
+	listAs(c, &f.Messages, asStreamMessage)
+	deleted := errors.Is(f.Err, model.ErrStreamDeleted)
+	c.bool(&deleted)
+	var first uint64
+	if removed, ok := errors.AsType[*model.OffsetError](f.Err); ok {
+		first = removed.First
+	}
+	number(c, &first)
+	switch {
+	case c.out != nil:
+	case deleted:
+		f.Err = model.ErrStreamDeleted
+	case first > 0:
+		f.Err = &model.OffsetError{First: first}
+	}
 }
 
 func (i *cursorIndex) fields(c *codec) { c.int((*int)(i)) }
