@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math"
 	"reflect"
+	"slices"
 	"sync"
 	"time"
 	"unsafe"
@@ -54,9 +55,9 @@ var buffers = sync.Pool{New: func() any {
 
 var readers = sync.Pool{New: func() any { return new(codec) }}
 
-// decode overwrites m with exactly one msgpack value. The result does not alias data. If a
-// message's array is too short, the missing fields are zero. If it is too long, the unknown fields
-// are skipped. So fields may be added at the end. Numbers that overflow their field are rejected.
+// decode overwrites m with exactly one msgpack value. Only the messages of streams alias data, so
+// that must never be reused. If a message's array is too short, the missing fields are zero. If it is too long, the
+// unknown fields are skipped. So fields may be added at the end. Numbers that overflow their field are rejected.
 func decode(data []byte, m Message, s shape) error {
 	if err := s.check(data); err != nil {
 		return err
@@ -195,6 +196,15 @@ func (c *codec) bytes(v *[]byte) {
 		if text := c.text(); c.err == nil {
 			*v = append(make([]byte, 0, len(text)), text...)
 		}
+	}
+}
+
+// sharedBytes is like bytes, but decodes to a part of the input. Appending to it does not change the input.
+func (c *codec) sharedBytes(v *[]byte) {
+	if c.out != nil {
+		c.bytes(v)
+	} else if c.next() {
+		*v = slices.Clip(c.text())
 	}
 }
 

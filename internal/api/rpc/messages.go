@@ -81,9 +81,30 @@ func (m *streamMessage) fields(c *codec) {
 	number(c, &m.Offset)
 	number(c, &m.Revision)
 	c.time(&m.Time)
-	c.bytes(&m.Key)
+	c.sharedBytes(&m.Key)
 	listAs(c, &m.Headers, headerMessage)
-	c.bytes(&m.Body)
+	c.sharedBytes(&m.Body)
+}
+
+// sized is an answer that can estimate its encoded length. The estimate errs low, because the budget counts only the
+// part of a buffer that is used.
+type sized interface{ size() int }
+
+func (p *StreamPage) size() int { return sizeOf(p.Messages) }
+
+func (r *WaitStreamsResult) size() (bytes int) {
+	for i := range r.Fetched {
+		bytes += sizeOf(r.Fetched[i].Messages)
+	}
+	return bytes
+}
+
+func sizeOf(messages []model.Message) (bytes int) {
+	const leastOverhead = 16 // an empty message, most of which is its time
+	for i := range messages {
+		bytes += leastOverhead + messages[i].Size() - model.ItemOverheadBytes
+	}
+	return bytes
 }
 
 func (h *header) fields(c *codec) {

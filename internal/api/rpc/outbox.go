@@ -1,6 +1,7 @@
 package rpc
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"net"
@@ -34,9 +35,18 @@ type outgoing struct {
 // maxPooledBytes is the largest buffer that is reused for another frame.
 const maxPooledBytes = 4 << 10
 
+// pages has the memory of larger frames. It is sorted by size, because a small frame in a large buffer would hold more
+// than the budget counts.
+var pages wire.Pool
+
 // newFrame encodes a frame. Either part may be nil.
 func newFrame(kind uint8, head, body Message) outgoing {
 	b := buffers.Get().(*buffer)
+	if s, ok := body.(sized); ok {
+		if size := s.size(); size > maxPooledBytes {
+			b.Buffer = *bytes.NewBuffer(pages.Get(size))
+		}
+	}
 	b.Reset()
 	if head != nil {
 		b.codec.write(head)
@@ -58,6 +68,8 @@ func (f *outgoing) size() int { return wire.HeaderSize + f.content.Len() }
 func (f *outgoing) recycle() {
 	if f.content.Cap() <= maxPooledBytes {
 		buffers.Put(f.content)
+	} else {
+		pages.Put(f.content.Bytes())
 	}
 }
 

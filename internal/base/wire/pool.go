@@ -14,8 +14,8 @@ type Pool struct {
 	bySize [maxPooledBits + 1]sync.Pool
 }
 
-// get returns n bytes with arbitrary content. It allocates them if p is nil.
-func (p *Pool) get(n int) []byte {
+// Get returns n bytes with arbitrary content. It allocates them if p is nil.
+func (p *Pool) Get(n int) []byte {
 	size := bits.Len(uint(n - 1))
 	if p == nil || size < minPooledBits || size > maxPooledBits {
 		return make([]byte, n)
@@ -26,7 +26,7 @@ func (p *Pool) get(n int) []byte {
 	return make([]byte, n, 1<<size)
 }
 
-// Put recycles the body of a frame that a Reader returned. The body must not be used afterwards.
+// Put recycles a body, such as one that Get or a Reader returned. The body must not be used afterwards.
 func (p *Pool) Put(body []byte) {
 	if size := bits.TrailingZeros(uint(cap(body))); cap(body) == 1<<size && size >= minPooledBits && size <= maxPooledBits {
 		kept := body

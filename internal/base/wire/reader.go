@@ -130,7 +130,7 @@ func (r *Reader) grow(pool *Pool, n int, part string) ([]byte, error) {
 	if n == 0 {
 		return nil, nil
 	}
-	buf := pool.get(min(n, stepBytes))
+	buf := pool.Get(min(n, stepBytes))
 	have := 0
 	for {
 		if err := r.fill(buf[have:], part); err != nil {
