@@ -22,6 +22,8 @@ type readFile struct {
 	segmentID
 	f    fs.File
 	path string
+	// mapping is for Peek, and may be nil. It ends when f is closed, so a pin protects it too.
+	mapping *fs.Mapping
 	// pins counts the current readers. retired is set if the file is no longer part of the log; it
 	// uses disk space until it is closed. Guarded by the cache's mutex.
 	pins    int
@@ -30,12 +32,19 @@ type readFile struct {
 	replaced bool
 }
 
+func (rf *readFile) close() error {
+	rf.mapping.Close()
+	return rf.f.Close()
+}
+
 // fileCache holds the segment files that are open for reading. A pinned file is not recycled, so
 // its bytes don't change.
 type fileCache struct {
 	fs    fs.FS
 	names layout
 	keep  int // see idleReadFiles
+	// fileBytes is the size of a full segment's file.
+	fileBytes int64
 
 	mu     sync.Mutex
 	open   []*readFile // the most recently used last
@@ -67,7 +76,7 @@ func (c *fileCache) get(epoch uint32, number uint64) (*readFile, error) {
 	if err != nil {
 		return nil, err
 	}
-	rf := &readFile{segmentID: key, f: f, path: path, pins: 1}
+	rf := &readFile{segmentID: key, f: f, path: path, mapping: fs.Map(f, c.fileBytes), pins: 1}
 	c.open = append(c.open, rf)
 	return rf, nil
 }
@@ -91,7 +100,7 @@ func (c *fileCache) closeIdle(keep int) {
 	for n := len(c.open) - 1; n >= 0; n-- {
 		if rf := c.open[n]; rf.pins == 0 {
 			if idle++; idle > keep || rf.retired || rf.replaced {
-				_ = rf.f.Close()
+				_ = rf.close()
 				c.open = append(c.open[:n], c.open[n+1:]...)
 			}
 		}
@@ -137,7 +146,7 @@ func (c *fileCache) retire(d segmentID) bool {
 				rf.retired = true
 				return false
 			}
-			_ = rf.f.Close()
+			_ = rf.close()
 			c.open = append(c.open[:n], c.open[n+1:]...)
 			break
 		}
@@ -166,7 +175,7 @@ func (c *fileCache) close() error {
 	var errs []error
 	for n := len(c.open) - 1; n >= 0; n-- {
 		if rf := c.open[n]; rf.pins == 0 {
-			errs = append(errs, rf.f.Close())
+			errs = append(errs, rf.close())
 			c.open = append(c.open[:n], c.open[n+1:]...)
 		}
 	}

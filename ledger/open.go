@@ -47,8 +47,12 @@ func Open(o Options) (*Ledger, error) {
 			What: fmt.Sprintf("entry format %d is active, but this program supports only up to format %d", f, o.Format),
 		}
 	}
-	l := &Ledger{opts: o, names: names, segmentSize: o.SegmentSize, idx: r.idx, group: g,
-		holds: map[segmentID]*hold{}, files: fileCache{fs: o.FS, names: names, keep: idleReadFiles(o.SegmentSize)}}
+	l := &Ledger{
+		opts: o, names: names, segmentSize: o.SegmentSize, idx: r.idx, group: g, holds: map[segmentID]*hold{},
+		files: fileCache{
+			fs: o.FS, names: names, keep: idleReadFiles(o.SegmentSize), fileBytes: pageSize + int64(o.SegmentSize),
+		},
+	}
 	if err := l.makeDurable(r); err != nil {
 		return nil, errors.Join(err, l.Close())
 	}

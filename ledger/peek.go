@@ -44,6 +44,10 @@ func (l *Ledger) Peek(dst []byte, pos raft.Position) bool {
 		return false
 	}
 	defer l.files.release(f)
-	n, _ := f.f.ReadAt(dst, fileOffset(pos, l.segmentSize))
+	offset := fileOffset(pos, l.segmentSize)
+	if f.mapping.Copy(dst, offset) {
+		return true
+	}
+	n, _ := f.f.ReadAt(dst, offset)
 	return n == len(dst)
 }

@@ -60,6 +60,9 @@ func (j *FS) opened(name string, f fs.File, err error) (fs.File, error) {
 	return &file{File: f, journal: j, inode: n, name: name}, nil
 }
 
+// Map implements fs.Mappable.
+func (f *file) Map(size int64) *fs.Mapping { return fs.Map(f.File, size) }
+
 // closeFile closes the underlying file.
 func (j *FS) closeFile(f *file) error {
 	if f.gone.Swap(true) {
