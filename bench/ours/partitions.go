@@ -4,11 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
-	"slices"
 	"strconv"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/bench/internal/partitions"
@@ -67,76 +64,6 @@ func (t *topic) Produce(ctx context.Context, id partitions.ID, n int, body []byt
 	exists := kv.StreamGeneration(p.Stream).Equals(p.Generation)
 	result, err := db.Txn(ctx, kv.If(exists, kv.Version(key).Equals(id.Sequence)).Then(ops...).Else(kv.Get(key)))
 	return !result.Succeeded, err
-}
-
-func (t *topic) Subscribe(ctx context.Context) (func(uint64) error, error) {
-	cursors := slices.Clone(t.starts)
-	return func(n uint64) error {
-		for read := uint64(0); read < n; {
-			more, err := t.fetch(ctx, cursors)
-			if err != nil {
-				return err
-			}
-			if more == 0 {
-				return fmt.Errorf("ours: expected %d messages, found %d", n, read)
-			}
-			read += more
-		}
-		return nil
-	}, nil
-}
-
-// fetch reads within the budget, and advances the cursors.
-func (t *topic) fetch(ctx context.Context, cursors []kv.StreamCursor) (messages uint64, err error) {
-	found, err := t.reader.WaitStreams(ctx, kv.StreamWaitOptions{Cursors: cursors, Wait: time.Second})
-	if err != nil {
-		return 0, err
-	}
-	ready := make(chan int, len(found.Ready))
-	first := rand.IntN(len(found.Ready) + 1)
-	for _, i := range slices.Concat(found.Ready[first:], found.Ready[:first]) {
-		ready <- i
-	}
-	close(ready)
-	errs := make([]error, min(fetchReaders, len(found.Ready)))
-	var total atomic.Uint64
-	var readers sync.WaitGroup
-	for n := range errs {
-		readers.Go(func() {
-			var read uint64
-			read, errs[n] = t.read(ctx, cursors, ready, partitions.FetchBytes/len(errs), found.Applied)
-			total.Add(read)
-		})
-	}
-	readers.Wait()
-	return total.Load(), errors.Join(errs...)
-}
-
-// fetchReaders is the number of concurrent reads of a fetch.
-const fetchReaders = 8
-
-// read is one reader's part of a fetch.
-func (t *topic) read(
-	ctx context.Context, cursors []kv.StreamCursor, ready <-chan int, budget int, applied kv.Index,
-) (messages uint64, err error) {
-	for i := range ready {
-		c := &cursors[i]
-		page, err := t.reader.ReadStream(ctx, c.Stream, kv.StreamReadOptions{
-			Offset: c.Offset, Generation: c.Generation, MaxBytes: budget, Level: kv.AtLeastIndex(applied),
-		})
-		if err != nil {
-			return 0, err
-		}
-		c.Offset = page.Next
-		messages += uint64(len(page.Messages))
-		for _, m := range page.Messages {
-			budget -= m.Size()
-		}
-		if budget <= 0 {
-			break
-		}
-	}
-	return messages, nil
 }
 
 func (t *topic) PollAll(ctx context.Context, wait time.Duration) error {
