@@ -10,7 +10,7 @@
 // step runs this command in .ci/sandbox. Programs that embed the library have GOMEMLIMIT=96MiB; ledgerkv has none.
 //
 // The rows fill 90% of what btree accepts. Pebble, streams and logs get 800 MiB (-mib). Values have 100 bytes, 30 KB
-// or 1 MB.
+// or 1 MB. The backlog that is fetched is a quarter larger, and has messages of 1 KiB in 2,000 partitions.
 //
 // Some operations leave the data for others, and run once. With -dir, later runs reuse that data.
 package main

@@ -41,7 +41,7 @@ type operation struct {
 }
 
 func operations() []operation {
-	return slices.Concat(tableOperations, keyOperations, messageOperations, backupOperations,
+	return slices.Concat(tableOperations, keyOperations, messageOperations, fetchOperations, backupOperations,
 		joins, commands, portOperations)
 }
 
