@@ -3,7 +3,10 @@ package dragonboat
 import (
 	"context"
 	"fmt"
+	"path/filepath"
+	"strings"
 	"sync"
+	"sync/atomic"
 
 	boat "github.com/lni/dragonboat/v4"
 	"github.com/lni/dragonboat/v4/config"
@@ -16,10 +19,10 @@ import (
 
 // node is a trio.Member.
 type node struct {
-	host     *boat.NodeHost
-	spec     trio.Spec
-	machines []*machine // by group
-	gate     *trio.Gate // nil where files are not gated
+	host    *boat.NodeHost
+	spec    trio.Spec
+	applied []*atomic.Uint64 // of each group's state machine
+	gate    *trio.Gate       // nil where files are not gated
 }
 
 // shardID and replicaID count from 1, as the library requires.
@@ -46,7 +49,7 @@ func open(_ context.Context, spec trio.Spec) (*node, error) {
 		RaftAddress:    spec.Address(0),
 		ListenAddress:  spec.Listen,
 	}
-	if Store(spec.Option) == Tan {
+	if Store(strings.TrimSuffix(spec.Option, withVersions)) == Tan {
 		n.gate = &trio.Gate{}
 		conf.Expert.LogDBFactory = tan.Factory
 		conf.Expert.FS = gatedFS(n.gate)
@@ -56,15 +59,27 @@ func open(_ context.Context, spec trio.Spec) (*node, error) {
 		return nil, fmt.Errorf("dragonboat: opening the node in %s: %w", spec.Dir, err)
 	}
 	for g := range max(spec.Setup.Groups, 1) {
-		m := &machine{ignore: spec.Setup.Log}
-		n.machines = append(n.machines, m)
-		create := func(uint64, uint64) statemachine.IConcurrentStateMachine { return m }
-		if err := n.host.StartConcurrentReplica(members(spec), false, create, n.shard(g)); err != nil {
+		if err := n.startReplica(g); err != nil {
 			n.host.Close()
 			return nil, fmt.Errorf("dragonboat: starting group %d in %s: %w", g, spec.Dir, err)
 		}
 	}
 	return n, nil
+}
+
+func (n *node) keepsVersions() bool { return strings.HasSuffix(n.spec.Option, withVersions) }
+
+func (n *node) startReplica(group int) error {
+	if n.keepsVersions() {
+		v := &versions{dir: filepath.Join(n.spec.Dir, fmt.Sprint("state", group))}
+		n.applied = append(n.applied, &v.applied)
+		create := func(uint64, uint64) statemachine.IOnDiskStateMachine { return v }
+		return n.host.StartOnDiskReplica(members(n.spec), false, create, n.shard(group))
+	}
+	m := &machine{ignore: n.spec.Setup.Log}
+	n.applied = append(n.applied, &m.applied)
+	create := func(uint64, uint64) statemachine.IConcurrentStateMachine { return m }
+	return n.host.StartConcurrentReplica(members(n.spec), false, create, n.shard(group))
 }
 
 func (n *node) shard(group int) config.Config {
@@ -77,6 +92,10 @@ func (n *node) shard(group int) config.Config {
 		HeartbeatRTT:       1,
 		SnapshotEntries:    100_000,
 		CompactionOverhead: 10_000,
+	}
+	if n.keepsVersions() {
+		// Applying waits while a snapshot flushes Pebble. This is about LedgerKV's 256 MiB of small puts.
+		conf.SnapshotEntries = 1_500_000
 	}
 	if n.spec.Setup.SmallLog {
 		conf.SnapshotEntries, conf.CompactionOverhead = 1000, 500
@@ -101,7 +120,7 @@ func (n *node) HandOver(_ context.Context, group, to int) error {
 	return n.host.RequestLeaderTransfer(shardID(group), replicaID(to))
 }
 
-func (n *node) Applied(group int) uint64 { return n.machines[group].applied.Load() }
+func (n *node) Applied(group int) uint64 { return n.applied[group].Load() }
 
 // Gate is nil where the files are not gated.
 func (n *node) Gate() *trio.Gate { return n.gate }

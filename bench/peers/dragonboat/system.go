@@ -23,9 +23,26 @@ const (
 )
 
 // System is dragonboat on a store as a load.System and load.NodeServer.
-type System struct{ Store Store }
+type System struct {
+	Store Store
+	// Versions keeps the state in Pebble, with a version for each put, instead of in a map.
+	Versions bool
+}
+
+// withVersions ends the trio.Spec.Option of a system with Versions, which begins with the store.
+const withVersions = "+versions"
+
+func (s System) option() string {
+	if s.Versions {
+		return string(s.Store) + withVersions
+	}
+	return string(s.Store)
+}
 
 func (s System) name() string {
+	if s.Versions {
+		return "dragonboat-versions"
+	}
 	if s.Store == Tan {
 		return "dragonboat"
 	}
@@ -61,6 +78,18 @@ func (s System) Info() load.Info {
 	if s.Store == Tan {
 		info.Counts = "calls of fsync, in the file layer that dragonboat takes"
 	}
+	if s.Versions {
+		info.Variant = true
+		info.Kinds = []load.Kind{load.Put, load.Get, load.GetLocal, load.Txn}
+		info.Weaker = nil
+		info.Counts += "; those of Pebble's tables are not in it"
+		info.Settings = []string{
+			"as dragonboat, but the state is in Pebble, as an IOnDiskStateMachine",
+			"snapshot every 1,500,000 entries, which only flushes Pebble",
+			"each put adds a version, without reading the last one; old versions are never removed",
+			"Pebble has no WAL, a cache of 80 MiB, memtables of 8 MiB and Bloom filters, like LedgerKV's",
+		}
+	}
 	return info
 }
 
@@ -74,7 +103,7 @@ func (s System) Start(ctx context.Context, setup load.Setup) (load.Cluster, erro
 	default:
 		return nil, load.ErrUnsupported
 	}
-	specs, err := trio.Specs(setup, nodes, 1, string(s.Store))
+	specs, err := trio.Specs(setup, nodes, 1, s.option())
 	if err != nil {
 		return nil, err
 	}
