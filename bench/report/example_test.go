@@ -13,8 +13,8 @@ import (
 func ExampleTarget() {
 	ours := report.Subject{System: "ours", Workload: "put"}
 	r := &report.Report{Targets: []report.Target{
-		{Title: "aim: entries", Of: ours, Figure: report.EntriesPerOp, Constant: 1, AtMost: 2},
-		{Title: "aim: disk", Of: ours, Figure: report.NodeDisk, Against: ours, AgainstShape: load.OneNode, AtMost: 1.3},
+		{Title: "ratio of entries", Of: ours, Figure: report.EntriesPerOp, Constant: 1},
+		{Title: "ratio of disk", Of: ours, Figure: report.NodeDisk, Against: ours, AgainstShape: load.OneNode},
 	}}
 	r.Add("ours", "put", load.OneNode, report.Point{}, load.Measure{
 		Values: map[string]float64{string(report.NodeDisk): 100 << 20},
@@ -28,11 +28,11 @@ func ExampleTarget() {
 		log.Fatal(err)
 	}
 	for line := range strings.Lines(table.String()) {
-		if strings.HasPrefix(line, "aim:") && strings.Contains(line, "three-nodes") {
-			fmt.Print(line)
+		if strings.HasPrefix(line, "ratio of") && strings.Contains(line, "three-nodes") {
+			fmt.Println(strings.TrimSpace(line))
 		}
 	}
 	// Output:
-	// aim: entries  three-nodes  1.50    1.00     1.50×  1.50× to 1.50×  at most 2.00×  met
-	// aim: disk     three-nodes  157 MB  105 MB   1.50×  1.50× to 1.50×  at most 1.30×  MISSED
+	// ratio of entries  three-nodes  1.50    1.00     1.50×  1.50× to 1.50×
+	// ratio of disk     three-nodes  157 MB  105 MB   1.50×  1.50× to 1.50×
 }

@@ -69,7 +69,7 @@ func (h Headline) Markdown(r *Report) string {
 	}
 	markdownTable(&b, lines)
 	if targets := r.targetLines(); len(targets) > 0 {
-		markdownTable(&b, append([]string{targetHeading + "verdict"}, targets...))
+		markdownTable(&b, append([]string{targetHeading}, targets...))
 	}
 	for _, warning := range m.Warnings {
 		fmt.Fprintf(&b, "- Warning: %s\n", warning)

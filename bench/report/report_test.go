@@ -279,8 +279,8 @@ func TestTargetsCompareResultsRoundByRound(t *testing.T) {
 	}
 	var text bytes.Buffer
 	require.NoError(t, report.Table(&text, r))
-	require.Regexp(t, `fast .* 0.70× +0.50× to 0.90× +at least 0.80× +tie\n`, text.String())
-	require.Regexp(t, `small .* at most 3.00× +met\n`, text.String())
+	require.Regexp(t, `fast .* 0.70× +0.50× to 0.90× +at least 0.80×: tie\n`, text.String())
+	require.Regexp(t, `small .* at most 3.00×: met\n`, text.String())
 	require.NotContains(t, text.String(), "not measured")
 }
 

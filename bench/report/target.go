@@ -7,7 +7,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/bench/load"
 )
 
-// Target is a ratio that a figure of two results in the same shape should reach.
+// Target is the ratio of a figure of two results, by default in the same shape.
 type Target struct {
 	Title   string  `json:"title"`
 	Of      Subject `json:"of"`
@@ -19,9 +19,14 @@ type Target struct {
 	AgainstShape load.Shape `json:"against_shape,omitempty"`
 	// Constant, if not 0, replaces the figure of Against.
 	Constant float64 `json:"constant,omitempty"`
-	// One of AtLeast and AtMost is the bound, and the other is 0.
+	// AtLeast, if not 0, is a goal for the ratio. The report then says whether it was met.
+	//
+	// Deprecated: The benchmark sets no goals. Read the ratio.
 	AtLeast float64 `json:"at_least,omitempty"`
-	AtMost  float64 `json:"at_most,omitempty"`
+	// AtMost is like AtLeast, and excludes it.
+	//
+	// Deprecated: The benchmark sets no goals. Read the ratio.
+	AtMost float64 `json:"at_most,omitempty"`
 }
 
 // Subject names a result, except for its shape.
@@ -81,8 +86,8 @@ func (r *Report) compare(t Target, of *Result) (ratio, figure Spread, other stri
 	return SpreadOf(ratios(of, against, t.Figure)), against.Spread(t.Figure), other
 }
 
-// targetHeading names the cells of targetLines, except the last.
-const targetHeading = "target\tshape\tresult\tagainst\tratio\trounds\tgoal\t"
+// targetHeading names the cells of targetLines.
+const targetHeading = "comparison\tshape\tresult\tagainst\tratio\trounds\tnote"
 
 // targetLines returns a line of tab-separated cells for each target and shape that was measured.
 func (r *Report) targetLines() (lines []string) {
@@ -103,8 +108,14 @@ func (r *Report) targetLines() (lines []string) {
 }
 
 // verdict returns the goal, and whether a result meets it. It is a tie if the result's rounds overlap those of
-// the other one, multiplied by the goal.
+// the other one, multiplied by the goal. Without a goal, it only notes a tie.
 func (t Target) verdict(ratio, of, against Spread) string {
+	if t.AtLeast == 0 && t.AtMost == 0 {
+		if of.overlaps(against) {
+			return "tie"
+		}
+		return ""
+	}
 	goal, bound, met := "at least ", t.AtLeast, ratio.Min >= t.AtLeast
 	if t.AtMost > 0 {
 		goal, bound, met = "at most ", t.AtMost, ratio.Max <= t.AtMost
@@ -112,9 +123,9 @@ func (t Target) verdict(ratio, of, against Spread) string {
 	goal += times(bound)
 	switch {
 	case of.overlaps(against.times(bound)):
-		return goal + "\ttie"
+		return goal + ": tie"
 	case met:
-		return goal + "\tmet"
+		return goal + ": met"
 	}
-	return goal + "\tMISSED"
+	return goal + ": MISSED"
 }

@@ -10,7 +10,7 @@ import (
 )
 
 func TestATargetCanCompareWithAConstant(t *testing.T) {
-	for ended, verdict := range map[uint64]string{1800: "\tmet", 1700: "\tMISSED"} {
+	for ended, verdict := range map[uint64]string{1800: ": met", 1700: ": MISSED"} {
 		target := Target{Of: Subject{System: "s", Workload: "w"}, Figure: Rate, Constant: 1920, AtLeast: 0.9}
 		r := &Report{Targets: []Target{target}}
 		r.Add("s", "w", load.ThreeNodes, Point{}, load.Measure{Window: time.Second, Ended: ended})
@@ -22,7 +22,7 @@ func TestATargetCanCompareWithAConstant(t *testing.T) {
 }
 
 func TestOverlappingRoundsAreATieEvenIfOneSystemWinsEach(t *testing.T) {
-	target := Target{Of: Subject{System: "a"}, Against: Subject{System: "b"}, Figure: Rate, AtLeast: 1}
+	target := Target{Of: Subject{System: "a"}, Against: Subject{System: "b"}, Figure: Rate}
 	r := &Report{Targets: []Target{target}}
 	for round, ended := range []uint64{100, 200} {
 		r.Add("a", "", load.ThreeNodes, Point{}, load.Measure{Round: round, Window: time.Second, Ended: ended + 10})

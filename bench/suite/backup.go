@@ -41,7 +41,7 @@ func backups() []workload {
 	return []workload{archived, full, file}
 }
 
-// backupTargets are the ratios that backups should reach on a system.
+// backupTargets are the ratios of backups on a system.
 func backupTargets(system string, scale float64) []report.Target {
 	put := func(workload string) report.Subject {
 		return report.Subject{System: system, Workload: workload, Point: report.Point{Workers: 256}}
@@ -49,20 +49,20 @@ func backupTargets(system string, scale float64) []report.Target {
 	of := func(workload string, keys uint64) report.Subject {
 		return report.Subject{System: system, Workload: workload, Point: report.Point{Size: scaled(keys, scale)}}
 	}
-	growth := func(what string, f report.Figure, most float64) report.Target {
+	growth := func(what string, f report.Figure) report.Target {
 		return report.Target{Title: what + " with ten times the keys",
-			Of: of("backup", 10_000_000), Against: of("backup", 1_000_000), Figure: f, AtMost: most}
+			Of: of("backup", 10_000_000), Against: of("backup", 1_000_000), Figure: f}
 	}
 	return []report.Target{
 		{Title: "put with archiving against put", Of: put("put-archived"), Against: put("put"),
-			Figure: report.Rate, AtLeast: 0.9},
+			Figure: report.Rate},
 		{Title: "restore time of a file against an archive's",
-			Of: of("backup-file", 1_000_000), Against: of("backup", 1_000_000), Figure: report.RestoreTime, AtLeast: 3},
-		growth("incremental backup", report.IncrementalSize, 1.2),
-		growth("backup time", report.Duration, 12),
-		growth("restore time", report.RestoreTime, 12),
-		growth("memory of a backup", report.BackupMemory, 2),
-		growth("memory of a restore", report.RestoreMemory, 2),
+			Of: of("backup-file", 1_000_000), Against: of("backup", 1_000_000), Figure: report.RestoreTime},
+		growth("incremental backup", report.IncrementalSize),
+		growth("backup time", report.Duration),
+		growth("restore time", report.RestoreTime),
+		growth("memory of a backup", report.BackupMemory),
+		growth("memory of a restore", report.RestoreMemory),
 	}
 }
 

@@ -28,20 +28,20 @@ func tableBulk() workload {
 	}
 }
 
-// bulkTargets say that the times grow about linearly with the rows, and that the other writer never waits long.
+// bulkTargets show how the times grow with the rows, and how long the other writer waits.
 func bulkTargets(system string, scale float64) []report.Target {
 	of := func(rows uint64) report.Subject {
 		return report.Subject{System: system, Workload: "table-bulk", Point: report.Point{Size: scaled(rows, scale)}}
 	}
 	growth := func(what string, f report.Figure) report.Target {
 		return report.Target{Title: what + " with ten times the rows",
-			Of: of(1_000_000), Against: of(100_000), Figure: f, AtMost: 15}
+			Of: of(1_000_000), Against: of(100_000), Figure: f}
 	}
 	return []report.Target{
 		growth("bulk load time", report.LoadTime),
 		growth("bulk delete time", report.DeleteTime),
 		{Title: "slowest put beside a bulk load and delete, against 1 s",
-			Of: of(1_000_000), Constant: 1000, Figure: report.SlowestPut, AtMost: 1},
+			Of: of(1_000_000), Constant: 1000, Figure: report.SlowestPut},
 	}
 }
 

@@ -56,7 +56,7 @@ func idealRate(concurrency int) float64 {
 	return float64(queueNodes*concurrency) / slowHandler.Seconds()
 }
 
-// queueTargets are the ratios that workers should reach on a system.
+// queueTargets are the ratios of workers on a system.
 func queueTargets(system string, scale float64) []report.Target {
 	at := func(system, workload string, callers int) report.Subject {
 		return report.Subject{System: system, Workload: workload, Point: report.Point{Workers: callers}}
@@ -65,28 +65,28 @@ func queueTargets(system string, scale float64) []report.Target {
 		return report.Subject{System: system, Workload: workload, Point: report.Point{Size: scaled(n, scale)}}
 	}
 	empty := func(system string) report.Subject { return at(system, "work-empty", queueWorkers) }
-	unchanged := func(what, workload string, callers int) report.Target {
-		return report.Target{Title: what + " against the baseline's", Figure: report.ByteRate, AtLeast: 0.95,
+	withBaseline := func(what, workload string, callers int) report.Target {
+		return report.Target{Title: what + " against the baseline's", Figure: report.ByteRate,
 			Of: at(system, workload, callers), Against: at(baselineOf(system), workload, callers)}
 	}
 	delayed := with(onDisk, "work-delayed", manyDelayed)
 	return []report.Target{
-		{Title: "50 ms handlers against the ideal", Figure: report.Rate, AtLeast: 0.9,
+		{Title: "50 ms handlers against the ideal", Figure: report.Rate,
 			Of: at(system, "work-50ms", queueWorkers), Constant: idealRate(queueWorkers)},
-		{Title: "empty handlers against JetStream's", Figure: report.Rate, AtLeast: 2,
+		{Title: "empty handlers against JetStream's", Figure: report.Rate,
 			Of: empty(system), Against: empty("nats")},
-		{Title: "with delayed messages against none, on Pebble", Figure: report.Rate, AtLeast: 0.8,
+		{Title: "with delayed messages against none, on Pebble", Figure: report.Rate,
 			Of: delayed, Against: empty(onDisk)},
-		{Title: "memory with ten times the delayed messages", Figure: report.Resident, AtMost: 3,
+		{Title: "memory with ten times the delayed messages", Figure: report.Resident,
 			Of: delayed, Against: with(onDisk, "work-delayed", fewDelayed)},
-		{Title: "drain after an outage against the normal rate", Figure: report.Rate, AtLeast: 0.5,
+		{Title: "drain after an outage against the normal rate", Figure: report.Rate,
 			Of:      report.Subject{System: system, Workload: "work-outage", Point: afterOutage},
 			Against: report.Subject{System: system, Workload: "work-outage", Point: withoutOutage}},
-		{Title: "empty handlers against the baseline's", Figure: report.Rate, AtLeast: 0.95,
+		{Title: "empty handlers against the baseline's", Figure: report.Rate,
 			Of: empty(system), Against: empty(baselineOf(system))},
-		{Title: "idle consumers against a core", Figure: report.CPUShare, AtMost: 0.05,
+		{Title: "idle consumers against a core", Figure: report.CPUShare,
 			Of: with(system, "idle-consumers", idleConsumers), Constant: 1},
-		unchanged("stream append", "stream-append", 256),
-		unchanged("stream read", "stream-sequential", 1),
+		withBaseline("stream append", "stream-append", 256),
+		withBaseline("stream read", "stream-sequential", 1),
 	}
 }

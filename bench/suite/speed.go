@@ -93,35 +93,32 @@ func (c *cell) includeSweeping() {
 	}
 }
 
-// speedTargets are the ratios that Pebble should reach with delay, under contention and beyond the
-// cache, and the aims beyond them.
+// speedTargets are the ratios of Pebble with delay, under contention and beyond the cache.
 func speedTargets() []report.Target {
 	old := baselineOf(onDisk)
 	on := func(system, workload string, p report.Point) report.Subject {
 		return report.Subject{System: system, Workload: workload, Point: p}
 	}
-	rate := func(title, workload string, p report.Point, least float64, other string) report.Target {
-		return report.Target{Title: title, Figure: report.Rate, AtLeast: least,
+	rate := func(title, workload string, p report.Point, other string) report.Target {
+		return report.Target{Title: title, Figure: report.Rate,
 			Of: on(onDisk, workload, p), Against: on(other, workload, p)}
 	}
 	store := on(onDisk, "store-10m", busy)
 	return []report.Target{
-		rate("transfers at 2 ms against the baseline", "transfer-2ms", oneCaller, 1.8, old),
-		{Title: "aim: a transfer's latency against two round trips", Figure: report.P50, AtMost: 1,
+		rate("transfers at 2 ms against the baseline", "transfer-2ms", oneCaller, old),
+		{Title: "a transfer's latency against two round trips", Figure: report.P50,
 			Of: on(onDisk, "transfer-2ms", oneCaller), Constant: 2 * zoneDelay.Seconds()},
-		rate("contended transfers against etcd's STM", "transfer-hot-2ms", contending, 4, etcd),
-		{Title: "log entries per contended transfer", Figure: report.EntriesPerOp, AtMost: 2,
+		rate("contended transfers against etcd's STM", "transfer-hot-2ms", contending, etcd),
+		{Title: "log entries per contended transfer", Figure: report.EntriesPerOp,
 			Of: on(onDisk, "transfer-hot-2ms", contending), Constant: 1},
-		rate("aim: contended transfers against etcd's STM", "transfer-hot-2ms", contending, 10, etcd),
-		rate("10,000,000 keys against the baseline", "store-10m", busy, 2, old),
-		rate("aim: 10,000,000 keys against etcd", "store-10m", busy, 2, etcd),
-		{Title: "disk for 10,000,000 keys against the baseline", Figure: report.NodeDisk, AtMost: 0.6,
+		rate("10,000,000 keys against the baseline", "store-10m", busy, old),
+		rate("10,000,000 keys against etcd", "store-10m", busy, etcd),
+		{Title: "disk for 10,000,000 keys against the baseline", Figure: report.NodeDisk,
 			Of: store, Against: on(old, "store-10m", busy)},
-		{Title: "aim: disk for 10,000,000 keys against bare Pebble", Figure: report.NodeDisk, AtMost: 1.3,
+		{Title: "disk for 10,000,000 keys against bare Pebble", Figure: report.NodeDisk,
 			Of: store, Against: on(barePebble, "store-10m-alone", busy), AgainstShape: load.OneNode},
-		rate("put of 4 KiB against the baseline", "put-4k", busy, 1.5, old),
-		rate("aim: put of 4 KiB against the baseline", "put-4k", busy, 2, old),
-		rate("Pebble txn-10 against the baseline", "txn-10", busy, 1, old),
-		rate("aim: Pebble txn-10 against etcd", "txn-10", busy, 5, etcd),
+		rate("put of 4 KiB against the baseline", "put-4k", busy, old),
+		rate("Pebble txn-10 against the baseline", "txn-10", busy, old),
+		rate("Pebble txn-10 against etcd", "txn-10", busy, etcd),
 	}
 }

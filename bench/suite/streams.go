@@ -69,7 +69,7 @@ func streams() []workload {
 	return []workload{appends, both, consume, sequential, copied, interleaved, retained}
 }
 
-// streamTargets are the ratios that streams should reach on a system.
+// streamTargets are the ratios of streams on a system.
 func streamTargets(system string, scale float64) []report.Target {
 	at := func(workload string, callers int) report.Subject {
 		return report.Subject{System: system, Workload: workload, Point: report.Point{Workers: callers}}
@@ -77,23 +77,23 @@ func streamTargets(system string, scale float64) []report.Target {
 	retained := func(n uint64) report.Subject {
 		return report.Subject{System: system, Workload: "stream-retained", Point: report.Point{Size: scaled(n, scale)}}
 	}
-	speed := func(title string, of, against report.Subject, least float64) report.Target {
-		return report.Target{Title: title, Of: of, Against: against, Figure: report.ByteRate, AtLeast: least}
+	speed := func(title string, of, against report.Subject) report.Target {
+		return report.Target{Title: title, Of: of, Against: against, Figure: report.ByteRate}
 	}
 	growth := func(what string, f report.Figure) report.Target {
 		return report.Target{Title: what + " with ten times the messages",
-			Of: retained(10_000_000), Against: retained(1_000_000), Figure: f, AtMost: 3}
+			Of: retained(10_000_000), Against: retained(1_000_000), Figure: f}
 	}
 	appends, log, nats := at("stream-append", 256), at("log-sequential", 1), at("append", 256)
 	nats.System = "nats"
 	return []report.Target{
-		speed("stream append against a log's", appends, at("append", 256), 0.8),
-		speed("stream append against JetStream's", appends, nats, 2),
-		speed("put and append against a put of 1 KiB", at("stream-put-append", 256), at("put-1k", 256), 0.7),
-		speed("consume and append against append", at("stream-consume", 1), appends, 0.3),
-		speed("stream read against a log's", at("stream-sequential", 1), log, 0.7),
-		speed("read into new memory against a log's", at("stream-copy", 1), log, 0.7),
-		speed("read among 100 streams against a log's", at("stream-interleaved", 1), log, 0.7),
+		speed("stream append against a log's", appends, at("append", 256)),
+		speed("stream append against JetStream's", appends, nats),
+		speed("put and append against a put of 1 KiB", at("stream-put-append", 256), at("put-1k", 256)),
+		speed("consume and append against append", at("stream-consume", 1), appends),
+		speed("stream read against a log's", at("stream-sequential", 1), log),
+		speed("read into new memory against a log's", at("stream-copy", 1), log),
+		speed("read among 100 streams against a log's", at("stream-interleaved", 1), log),
 		growth("resident memory", report.Resident),
 		growth("snapshot size", report.SnapshotSize),
 		growth("restart time", report.Duration),
