@@ -54,7 +54,7 @@ func (s *System) Info() load.Info {
 		},
 		Kinds: slices.Concat(benchclient.Kinds, rowKinds, bulkKinds, streamKinds, coordinating,
 			[]load.Kind{indexed.Insert, indexed.Query, load.StoreUpdate},
-			[]load.Kind{partitions.Produce, partitions.Poll},
+			[]load.Kind{partitions.Produce, partitions.Fetch, partitions.Poll},
 			[]load.Kind{load.Backup, load.Count, load.DeletePrefix, workqueue.Work, workqueue.Wait, workqueue.Retry}),
 		Groups: true, Operable: true, Delays: true,
 	}

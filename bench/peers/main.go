@@ -16,6 +16,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/ledgerkv/ledgerkv/bench/internal/partitions"
 	"github.com/ledgerkv/ledgerkv/bench/limits"
 	"github.com/ledgerkv/ledgerkv/bench/load"
 	"github.com/ledgerkv/ledgerkv/bench/ours"
@@ -69,6 +70,9 @@ func verify(systems []load.System, args []string) error {
 			return !slices.Contains(chosen, s.Info().Name)
 		})
 	}
+	systems = slices.DeleteFunc(systems, func(s load.System) bool {
+		return *names == "" && slices.Equal(s.Info().Kinds, []load.Kind{partitions.Fetch}) // It has no writes.
+	})
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 	defer stop()
 	return flushes.Verify(ctx, systems, *puts, *dir, os.Stdout)

@@ -16,7 +16,9 @@ func peers() []load.System {
 	all := []load.System{
 		etcd.System{}, hashiraft.System{}, hashiraft.System{Strict: true}, hashiraft.System{Bolt: true},
 		dragonboat.System{Store: dragonboat.Tan}, dragonboat.System{Store: dragonboat.Pebble},
-		jetstream.System{}, jetstream.System{Default: true}, lone.Pebble{}, lone.Bolt{},
+		dragonboat.System{Store: dragonboat.Tan, Versions: true},
+		jetstream.System{}, jetstream.System{Default: true}, jetstream.System{Filtered: true},
+		lone.Pebble{}, lone.Bolt{},
 	}
 	all = append(all, broker.Systems()...)
 	if dledger.Present() {

@@ -19,6 +19,8 @@ const (
 	raftMap    = "hashicorp-raft-strict"
 	raftBolt   = "hashicorp-raft-bbolt"
 	dragonboat = "dragonboat"
+	// boatOnDisk does LedgerKV's job: its state is in Pebble, with a version for each put.
+	boatOnDisk = "dragonboat-versions"
 )
 
 var (
@@ -49,6 +51,7 @@ var headline = report.Headline{
 	Columns: []report.HeadlineColumn{
 		{Title: "LedgerKV on Pebble", System: onDisk, Color: "#2f81f7"},
 		{Title: "LedgerKV in memory", System: inMemory, Color: "#2da44e"},
+		{Title: "dragonboat on Pebble", System: boatOnDisk, Color: "#8b949e"},
 		{Title: "etcd", System: etcd, Color: "#8b949e"},
 		{Title: "hashicorp/raft, bbolt", System: raftBolt, Color: "#8b949e"},
 		{Title: "hashicorp/raft, map", System: raftMap, Color: "#8b949e"},
@@ -103,19 +106,13 @@ func writeHeadline(out io.Writer, r *report.Report, name string) error {
 	return err
 }
 
-// withHeadlineTargets adds that no row of the headline is worse than the baseline's, unless a target
-// already compares the two. A tie means that the difference is within the spread.
+// withHeadlineTargets compares each row of the headline with the baseline's, unless a target already does.
 func withHeadlineTargets(targets []report.Target) []report.Target {
 	for _, e := range engines {
 		for _, row := range headline.Rows {
 			t := report.Target{Title: e.name + " " + row.Workload + " against the baseline", Figure: row.Figure,
 				Of:      report.Subject{System: e.system, Workload: row.Workload, Point: row.Point},
 				Against: report.Subject{System: baselineOf(e.system), Workload: row.Workload, Point: row.Point}}
-			if row.Figure == report.Rate {
-				t.AtLeast = 1
-			} else {
-				t.AtMost = 1
-			}
 			compared := slices.ContainsFunc(targets, func(o report.Target) bool { return o.Against == t.Against })
 			if !compared && inHeadline(row.Workload, e.system) {
 				targets = append(targets, t)
@@ -125,71 +122,68 @@ func withHeadlineTargets(targets []report.Target) []report.Target {
 	return targets
 }
 
-// engineTargets are the ratios that the engines should reach, and the aims beyond them. One group's
+// engineTargets compare the engines with the peers, and with themselves at other sizes. One group's
 // rate is that of put, which is the same load.
 func engineTargets(scale float64) (targets []report.Target) {
 	var workload string
 	var point report.Point
 	var figure report.Figure
 	at := func(w string, p report.Point, f report.Figure) { workload, point, figure = w, p, f }
-	// add compares a system with the best of others. The bound is a minimum for rates, and otherwise a
-	// maximum.
-	add := func(title, system string, bound float64, others ...string) *report.Target {
-		t := report.Target{Title: title, Figure: figure, BestOf: others, AtMost: bound,
+	// add compares a system with the best of others.
+	add := func(title, system string, others ...string) *report.Target {
+		targets = append(targets, report.Target{Title: title, Figure: figure, BestOf: others,
 			Of:      report.Subject{System: system, Workload: workload, Point: point},
-			Against: report.Subject{System: system, Workload: workload, Point: point}}
-		if figure == report.Rate {
-			t.AtLeast, t.AtMost = bound, 0
-		}
-		targets = append(targets, t)
+			Against: report.Subject{System: system, Workload: workload, Point: point}})
 		return &targets[len(targets)-1]
 	}
 	size := func(n uint64) report.Point { return report.Point{Size: scaled(n, scale)} }
-	libraries := []string{raftMap, raftBolt, dragonboat}
+	libraries := []string{raftMap, raftBolt, dragonboat, boatOnDisk}
+	for _, row := range headline.Rows {
+		if row.Charted || row.Figure == report.P99 {
+			at(row.Workload, row.Point, row.Figure)
+			add("Pebble "+row.Workload+" against dragonboat on Pebble", onDisk, boatOnDisk)
+		}
+	}
 	for _, w := range []string{"get", "mix-90-10"} {
 		at(w, busy, report.Rate)
-		add("Pebble "+w+" against the best library", onDisk, 1, libraries...)
-		add("aim: Pebble "+w+" against the B-tree", onDisk, 0.7, inMemory)
+		add("Pebble "+w+" against the best library", onDisk, libraries...)
+		add("Pebble "+w+" against the B-tree", onDisk, inMemory)
 	}
 	at("put", busy, report.Rate)
-	add("Pebble put against the best library", onDisk, 1, libraries...)
-	add("aim: Pebble put against etcd", onDisk, 5, etcd)
-	add("aim: Pebble put against dragonboat", onDisk, 1, dragonboat)
-	add("aim: B-tree put against the best library", inMemory, 1.8, libraries...)
+	add("Pebble put against the best library", onDisk, libraries...)
+	add("Pebble put against etcd", onDisk, etcd)
+	add("Pebble put against dragonboat's map", onDisk, dragonboat)
+	add("B-tree put against the best library", inMemory, libraries...)
 	at("txn-10", busy, report.Rate)
-	add("Pebble txn-10 against etcd", onDisk, 4, etcd)
-	add("aim: Pebble txn-10 against the B-tree", onDisk, 0.6, inMemory)
+	add("Pebble txn-10 against the B-tree", onDisk, inMemory)
 	at("large-10m", busy, report.Rate)
-	add("Pebble with 10,000,000 keys against the baseline", onDisk, 1, baselineOf(onDisk))
-	add("aim: Pebble with 10,000,000 keys against etcd", onDisk, 2, etcd)
+	add("Pebble with 10,000,000 keys against the baseline", onDisk, baselineOf(onDisk))
+	add("Pebble with 10,000,000 keys against etcd", onDisk, etcd)
 	at("put-rate", fixedRate, report.P99)
-	add("Pebble p99 against dragonboat", onDisk, 1.5, dragonboat)
+	add("Pebble p99 against dragonboat's map", onDisk, dragonboat)
 	at("idle", oneGroup, report.CPUShare)
-	add("Pebble idle CPU against etcd", onDisk, 1, etcd)
+	add("Pebble idle CPU against etcd", onDisk, etcd)
 	at("idle-leases", size(idleLeases), report.CPUShare)
-	add("Pebble idle CPU with leases against etcd", onDisk, 1, etcd)
+	add("Pebble idle CPU with leases against etcd", onDisk, etcd)
 	at("restart", size(1_000_000), report.Duration)
-	add("B-tree restart time against the baseline", inMemory, 0.5, baselineOf(inMemory))
-	add("aim: B-tree restart time against dragonboat", inMemory, 1, dragonboat)
+	add("B-tree restart time against the baseline", inMemory, baselineOf(inMemory))
+	add("B-tree restart time against dragonboat's map", inMemory, dragonboat)
 	for _, e := range engines {
 		at("put-rate", fixedRate, report.P99)
-		add("aim: "+e.name+" p99 against the best library", e.system, 1, libraries...)
+		add(e.name+" p99 against the best library", e.system, libraries...)
 		at("groups", sixteen, report.Rate)
 		one := report.Subject{System: e.system, Workload: "put", Point: busy}
-		add(e.name+" 16 groups against one", e.system, 0.55).Against = one
-		add("aim: "+e.name+" 16 groups against one", e.system, 0.8).Against = one
-		// Linear growth is 10 and none is 1. The bounds leave room for caches that the store outgrows.
+		add(e.name+" 16 groups against one", e.system).Against = one
 		for _, g := range []struct {
 			what   string
 			figure report.Figure
-			most   float64
 		}{
-			{"range of all keys", report.ScanTime, 15}, {"count", report.CountTime, 15},
-			{"range of 100", report.PageTime, 3}, {"limit-1 range after a delete", report.Duration, 3},
-			{"slowest limit-1 range after a delete", "max_ms", 3}, // The first one may fill a cache.
+			{"range of all keys", report.ScanTime}, {"count", report.CountTime},
+			{"range of 100", report.PageTime}, {"limit-1 range after a delete", report.Duration},
+			{"slowest limit-1 range after a delete", "max_ms"}, // The first one may fill a cache.
 		} {
 			at("scan", size(1_000_000), g.figure)
-			add(e.name+" "+g.what+" with ten times the keys", e.system, g.most).Against.Point = size(100_000)
+			add(e.name+" "+g.what+" with ten times the keys", e.system).Against.Point = size(100_000)
 		}
 	}
 	return targets

@@ -33,7 +33,8 @@ func peer(name string, weaker ...load.Kind) load.System {
 
 func TestHeadlineMeasuresItsTargetsInEveryRoundWithinItsTime(t *testing.T) {
 	t.Parallel()
-	all := append(ours.Systems(), peer(etcd), peer("other"), peer(raftMap), peer(raftBolt), peer(dragonboat))
+	all := append(ours.Systems(), peer(etcd), peer("other"), peer(raftMap), peer(raftBolt), peer(dragonboat),
+		peer(boatOnDisk))
 	flags := flag.NewFlagSet("bench", flag.ContinueOnError)
 	s := Define(flags, false)
 	require.NoError(t, flags.Parse([]string{"-headline"}))
@@ -59,7 +60,7 @@ func TestHeadlineMeasuresItsTargetsInEveryRoundWithinItsTime(t *testing.T) {
 			}
 		}
 	}
-	require.Less(t, sum, 14*time.Minute)
+	require.Less(t, sum, 15*time.Minute)
 }
 
 func TestWeakerOperationsAreNotCompared(t *testing.T) {

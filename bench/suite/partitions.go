@@ -1,12 +1,10 @@
 package suite
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"sync"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/bench/internal/partitions"
@@ -21,6 +19,8 @@ const (
 	// topicBacklog is how many messages a consumer fetches.
 	topicBacklog = 12 * topicProducers * topicBatch
 	idlePollWait = 20 * time.Millisecond
+	// followerPause lets the followers apply the last messages, so that this doesn't count toward a fetch.
+	followerPause = 50 * time.Millisecond
 )
 
 // partitioned are the workloads of a Kafka-like broker. A point's size is the number of partitions.
@@ -37,19 +37,40 @@ func partitioned() []workload {
 			report.BySize, report.Rate), partitions.Produce, (*topicRun).produce, 1, manyPartitions),
 		onTopic(describe("topic-fetch", "Fetch, 1 KiB",
 			"One consumer reads 49,152 messages from this many partitions, 1 MiB at a time. An operation is a message.",
-			report.BySize, report.Rate), partitions.Produce, (*topicRun).fetch, 1, manyPartitions),
+			report.BySize, report.Rate), partitions.Fetch, (*topicRun).fetch, 1, manyPartitions),
+		onTopic(describe("topic-keep-up", "Fetch by a consumer that keeps up, 1 KiB",
+			"Each of this many partitions gets one new message, and then one consumer fetches them. "+
+				"Only the fetches are measured. An operation is a message.",
+			report.BySize, report.CPUPerOp), partitions.Fetch, (*topicRun).keepUp, manyPartitions),
 		onTopic(describe("topic-produce-16", "Idempotent produce, 16 × 1 KiB",
 			"Like topic-produce, but an operation is a batch of 16 messages for one partition.",
 			report.BySize, report.Rate), partitions.Produce, batched((*topicRun).produce), 1, manyPartitions),
 		onTopic(describe("topic-fetch-16", "Fetch, 16 × 1 KiB",
 			"Like topic-fetch, but the messages were produced in batches of 16. An operation is a message.",
-			report.BySize, report.Rate), partitions.Produce, batched((*topicRun).fetch), 1, manyPartitions),
+			report.BySize, report.Rate), partitions.Fetch, batched((*topicRun).fetch), 1, manyPartitions),
 		onTopic(describe("topic-poll", "Idle poll, in one call",
 			"A consumer waits 20 ms for this many empty partitions. The CPU time includes that of the three nodes.",
 			report.BySize, report.CPUPerOp), partitions.Poll, polling(partitions.Poller.PollAll), manyPartitions),
 		onTopic(describe("topic-poll-each", "Idle poll, with a goroutine for each partition",
 			"As before, but with a waiting read of each partition.",
 			report.BySize, report.CPUPerOp), partitions.Poll, polling(partitions.Poller.PollEach), manyPartitions),
+	}
+}
+
+// topicTargets compare Pebble with the faster setup of JetStream, and with the baseline.
+func topicTargets(scale float64) []report.Target {
+	against := func(other, workload string, size uint64, f report.Figure, systems ...string) report.Target {
+		of := report.Subject{System: onDisk, Workload: workload, Point: report.Point{Size: scaled(size, scale)}}
+		title := fmt.Sprintf("Pebble %s/%d against %s", workload, of.Point.Size, other)
+		return report.Target{Title: title, Of: of, Against: of, BestOf: systems, Figure: f}
+	}
+	setups := []string{"nats", "nats-filtered"}
+	return []report.Target{
+		against("JetStream", "topic-fetch", 1, report.Rate, setups...),
+		against("JetStream", "topic-fetch", manyPartitions, report.Rate, setups...),
+		against("JetStream's CPU time", "topic-keep-up", manyPartitions, report.CPUPerOp, setups...),
+		against("the baseline", "topic-produce", 1, report.Rate, baselineOf(onDisk)),
+		against("the baseline", "topic-produce", manyPartitions, report.Rate, baselineOf(onDisk)),
 	}
 }
 
@@ -120,15 +141,20 @@ func (r *topicRun) send(ctx context.Context, producer int) error {
 	n := r.sent[producer]
 	first := uint64(producer) * r.point.Size / topicProducers
 	id := partitions.ID{Producer: producer, Partition: int((first + n) % r.point.Size), Sequence: n / r.point.Size}
-	duplicate, err := r.topic.Produce(ctx, id, r.batch, r.body)
-	if err != nil {
+	if err := r.store(ctx, id); err != nil {
 		return err
 	}
 	r.sent[producer]++
-	if duplicate { // It stored nothing, so it must not count toward the rate.
+	return nil
+}
+
+// store produces a batch that must be new.
+func (r *topicRun) store(ctx context.Context, id partitions.ID) error {
+	duplicate, err := r.topic.Produce(ctx, id, r.batch, r.body)
+	if err == nil && duplicate { // It stored nothing, so it must not count toward the rate.
 		return fmt.Errorf("batch %+v was stored already", id)
 	}
-	return nil
+	return err
 }
 
 func (r *topicRun) produce(ctx context.Context) (load.Measure, error) {
@@ -148,45 +174,66 @@ func (r *topicRun) produce(ctx context.Context) (load.Measure, error) {
 func (r *topicRun) fetch(ctx context.Context) (load.Measure, error) {
 	perRound := uint64(topicProducers * r.batch)
 	share := max(scaled(topicBacklog, r.Scale)/perRound, 1)
-	errs := make([]error, topicProducers)
-	var producers sync.WaitGroup
-	for i := range errs {
-		producers.Go(func() {
-			for errs[i] == nil && r.sent[i] < share {
-				errs[i] = r.send(ctx, i)
-			}
-		})
-	}
-	producers.Wait()
-	if err := cmp.Or(errs...); err != nil {
+	err := partitions.Each(int(share)*topicProducers, topicProducers, func(i int) error {
+		return r.send(ctx, i%topicProducers)
+	})
+	if err != nil {
 		return load.Measure{}, fmt.Errorf("filling: %w", err)
 	}
-	if _, err := r.fetchFor(ctx, r.WarmUp, share*perRound); err != nil {
-		return load.Measure{}, err
-	}
-	return r.fetchFor(ctx, r.Window, share*perRound)
+	return r.fetches(share*perRound, func() (func(uint64) error, error) { return r.topic.Subscribe(ctx) })
 }
 
-// fetchFor reads all n messages again and again. The time to subscribe is not measured.
-func (r *topicRun) fetchFor(ctx context.Context, d time.Duration, n uint64) (load.Measure, error) {
-	used := load.Meter(r.cluster, r.Dir)
-	m := load.Measure{Began: time.Now()}
-	for time.Since(m.Began) < d {
-		fetch, err := r.topic.Subscribe(ctx)
-		if err != nil {
-			return m, err
+// keepUp lets one lasting consumer fetch a new message from each partition, again and again.
+func (r *topicRun) keepUp(ctx context.Context) (load.Measure, error) {
+	fetch, err := r.topic.Subscribe(ctx)
+	if err != nil {
+		return load.Measure{}, err
+	}
+	var sequence uint64
+	return r.fetches(r.point.Size, func() (func(uint64) error, error) {
+		err := partitions.Each(int(r.point.Size), topicProducers, func(i int) error {
+			return r.store(ctx, partitions.ID{Producer: i % topicProducers, Partition: i, Sequence: sequence})
+		})
+		sequence++
+		time.Sleep(followerPause)
+		return fetch, err
+	})
+}
+
+// fetches repeats a fetch of n messages during the warm-up and the window. prepare is not measured.
+func (r *topicRun) fetches(n uint64, prepare func() (fetch func(uint64) error, err error)) (m load.Measure, _ error) {
+	for _, d := range []time.Duration{r.WarmUp, r.Window} {
+		m = load.Measure{Began: time.Now()}
+		for time.Since(m.Began) < d {
+			fetch, err := prepare()
+			if err != nil {
+				return m, err
+			}
+			used := load.Meter(r.cluster, "")
+			began := time.Now()
+			if err := fetch(n); err != nil {
+				return m, err
+			}
+			m.Window += time.Since(began)
+			m.Usage = addUsage(m.Usage, used())
+			m.Ended += n
 		}
-		began := time.Now()
-		if err := fetch(n); err != nil {
-			return m, err
-		}
-		m.Window += time.Since(began)
-		m.Ended += n
 	}
 	m.Items = m.Ended
 	m.Bytes = m.Ended * largeValue
-	m.Usage = used()
 	return m, nil
+}
+
+// addUsage adds the CPU time and the allocations so far to those of the latest fetch.
+func addUsage(sum, latest load.Usage) load.Usage {
+	if sum.CPU != nil && latest.CPU != nil {
+		*latest.CPU += *sum.CPU
+	}
+	if sum.Allocations != nil {
+		*latest.Allocations += *sum.Allocations
+		*latest.Allocated += *sum.Allocated
+	}
+	return load.Usage{CPU: latest.CPU, Allocations: latest.Allocations, Allocated: latest.Allocated, Peak: latest.Peak}
 }
 
 func batched(measure topicMeasure) topicMeasure {

@@ -3,10 +3,10 @@ package suite
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/bench/internal/indexed"
-	"github.com/ledgerkv/ledgerkv/bench/internal/partitions"
 	"github.com/ledgerkv/ledgerkv/bench/internal/workqueue"
 	"github.com/ledgerkv/ledgerkv/bench/load"
 	"github.com/ledgerkv/ledgerkv/bench/report"
@@ -95,7 +95,7 @@ func (s *Settings) targetsOf(system string) (targets []report.Target) {
 	}
 	if !s.Streams && !s.Backups {
 		targets = withHeadlineTargets(slices.Concat(targets, engineTargets(s.Scale), speedTargets()))
-		targets = append(targets, bulkTargets(system, s.Scale)...)
+		targets = slices.Concat(targets, bulkTargets(system, s.Scale), topicTargets(s.Scale))
 	}
 	return targets
 }
@@ -216,7 +216,7 @@ func estimate(cells []*cell) time.Duration {
 				sum += time.Duration(max(c.Repeats, 1)) * episode
 			case slices.Contains(w.kinds, workqueue.Work):
 				sum += 2*c.Window + time.Duration(p.Size/fillRate)*time.Second
-			case slices.Contains(w.kinds, partitions.Produce), slices.Contains(w.kinds, partitions.Poll):
+			case strings.HasPrefix(w.Name, "topic-"):
 				sum += start + c.WarmUp + c.Window
 			case w.Axis == report.BySize:
 				sum += start + time.Duration(float64(p.Size)/fillRate*float64(1+max(c.Repeats, 1)))*time.Second

@@ -9,8 +9,9 @@ import (
 
 // These kinds are not operations of load.Cluster. They say which interface a system implements.
 const (
-	// Produce stands for Broker.
+	// Produce and Fetch stand for Broker. A system without Produce is measured only while it fetches.
 	Produce load.Kind = "produce"
+	Fetch   load.Kind = "fetch"
 	// Poll stands for Poller.
 	Poll load.Kind = "poll"
 )
@@ -30,11 +31,12 @@ type ID struct {
 	Sequence            uint64
 }
 
-// Topic is safe for concurrent use.
+// Topic is a set of partitions. Produce is safe for concurrent use.
 type Topic interface {
 	// Produce appends n messages durably, unless they repeat the producer's last batch for the partition.
 	Produce(ctx context.Context, id ID, n int, body []byte) (duplicate bool, err error)
-	// Subscribe prepares a consumer at the start of all partitions. One call of fetch reads all n messages.
+	// Subscribe prepares a consumer at the start of all partitions, which replaces the last one. A call of fetch
+	// reads all n messages that the consumer has not read yet. Nothing is delivered between the calls.
 	Subscribe(ctx context.Context) (fetch func(n uint64) error, err error)
 }
 

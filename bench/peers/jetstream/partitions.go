@@ -3,6 +3,7 @@ package jetstream
 import (
 	"context"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	api "github.com/nats-io/nats.go/jetstream"
@@ -17,6 +18,11 @@ type topic struct {
 	clients  [connections]*client
 	stream   api.Stream
 	subjects []string
+	// stored counts the messages of each partition.
+	stored []atomic.Uint64
+	// filtered selects a consumer for each partition, instead of one for all.
+	filtered  bool
+	consumers []api.Consumer
 }
 
 // CreateTopic implements partitions.Broker.
@@ -25,16 +31,20 @@ func (e *embedded) CreateTopic(ctx context.Context, n int) (partitions.Topic, er
 	if err != nil {
 		return nil, err
 	}
-	return createTopic(ctx, s.clients, n)
+	return createTopic(ctx, s.clients, n, e.filtered)
 }
 
 // CreateTopic implements partitions.Broker.
 func (r *remote) CreateTopic(ctx context.Context, n int) (partitions.Topic, error) {
-	return createTopic(ctx, r.clients, n)
+	return createTopic(ctx, r.clients, n, r.filtered)
 }
 
-func createTopic(ctx context.Context, clients [connections]*client, n int) (partitions.Topic, error) {
-	t := &topic{clients: clients}
+func createTopic(ctx context.Context, clients [connections]*client, n int, filtered bool) (partitions.Topic, error) {
+	t := &topic{clients: clients, stored: make([]atomic.Uint64, n), filtered: filtered}
+	t.consumers = make([]api.Consumer, 1)
+	if filtered {
+		t.consumers = make([]api.Consumer, n)
+	}
 	for i := range n {
 		t.subjects = append(t.subjects, fmt.Sprint(topicName, ".", i))
 	}
@@ -42,7 +52,8 @@ func createTopic(ctx context.Context, clients [connections]*client, n int) (part
 		var err error
 		t.stream, err = clients[0].js.CreateStream(ctx, api.StreamConfig{
 			Name: topicName, Subjects: []string{topicName + ".*"}, Storage: api.FileStorage, Replicas: 3,
-			Duplicates: 2 * time.Minute,
+			Duplicates:   2 * time.Minute,
+			MaxConsumers: n + concurrentConsumers, // The default is 1,000, and some are created twice.
 		})
 		if err != nil {
 			return nil, err
@@ -82,43 +93,8 @@ func (t *topic) Produce(ctx context.Context, id partitions.ID, n int, body []byt
 			return false, ctx.Err()
 		}
 	}
+	if !duplicate {
+		t.stored[id.Partition].Add(uint64(n))
+	}
 	return duplicate, nil
-}
-
-func (t *topic) Subscribe(ctx context.Context) (func(uint64) error, error) {
-	for {
-		consumer, err := t.stream.CreateConsumer(ctx, api.ConsumerConfig{
-			AckPolicy: api.AckNonePolicy, Replicas: 1, MemoryStorage: true,
-		})
-		if err != nil {
-			return nil, err
-		}
-		if t.isLocal(consumer.CachedInfo().Cluster) {
-			return func(n uint64) error { return pullAll(ctx, consumer, n) }, nil
-		}
-		if err := t.stream.DeleteConsumer(ctx, consumer.CachedInfo().Name); err != nil {
-			return nil, err
-		}
-	}
-}
-
-func pullAll(ctx context.Context, consumer api.Consumer, n uint64) error {
-	done := make(chan struct{})
-	// The client pulls again when half of its limit is left, so each pull asks for about FetchBytes.
-	pulling, err := consumer.Consume(func(api.Msg) {
-		n--
-		if n == 0 {
-			close(done)
-		}
-	}, api.PullMaxBytes(2*partitions.FetchBytes))
-	if err != nil {
-		return err
-	}
-	defer pulling.Stop()
-	select {
-	case <-done:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
 }

@@ -15,6 +15,8 @@ import (
 type System struct {
 	// Default keeps the server's default flush interval of two minutes.
 	Default bool
+	// Filtered gives each partition of a topic its own consumer, and so its own position.
+	Filtered bool
 }
 
 // lazily is the trio.Spec.Option of servers that flush as they do by default.
@@ -30,6 +32,9 @@ func (s System) option() string {
 func (s System) name() string {
 	if s.Default {
 		return "nats-default"
+	}
+	if s.Filtered {
+		return "nats-filtered"
 	}
 	return "nats"
 }
@@ -62,8 +67,10 @@ func (s System) Info() load.Info {
 			"topic: one stream of three file replicas with a subject for each partition, deduplicated by " +
 				"Nats-Msg-Id; one unreplicated pull consumer reads all subjects, without acknowledgements",
 		},
-		Shapes:   shapes,
-		Kinds:    []load.Kind{load.Put, load.GetLocal, load.Append, load.LogGet, workqueue.Work, partitions.Produce},
+		Shapes: shapes,
+		Kinds: []load.Kind{
+			load.Put, load.GetLocal, load.Append, load.LogGet, workqueue.Work, partitions.Produce, partitions.Fetch,
+		},
 		Groups:   true,
 		Operable: true,
 	}
@@ -71,6 +78,11 @@ func (s System) Info() load.Info {
 		info.Flushes, info.Durable = "nothing: every two minutes", false
 		info.Settings[0] = "sync_interval by default: what is acknowledged is not flushed, " +
 			"and a power cut on a quorum loses up to two minutes"
+	}
+	if s.Filtered {
+		info.Variant = true
+		info.Kinds = []load.Kind{partitions.Fetch}
+		info.Settings = []string{"as nats, but with a filtered consumer for each partition, of which 64 pull at a time"}
 	}
 	return info
 }
@@ -101,12 +113,13 @@ func (s System) Start(ctx context.Context, setup load.Setup) (load.Cluster, erro
 	}
 	switch setup.Shape {
 	case load.ThreeNodes, load.ThreeProcesses, load.OneNode:
-		return &embedded{Cluster: c}, nil
+		return &embedded{Cluster: c, filtered: s.Filtered}, nil
 	}
 	r, err := newRemote(ctx, c, specs)
 	if err != nil {
 		return nil, errors.Join(err, c.Close())
 	}
+	r.filtered = s.Filtered
 	return r, nil
 }
 
@@ -118,7 +131,8 @@ func (s System) OpenNode(ctx context.Context, spec string) (load.Node, error) {
 // embedded calls the server that leads, through a pipe in this process.
 type embedded struct {
 	*trio.Cluster[*server]
-	queue workQueue
+	queue    workQueue
+	filtered bool
 }
 
 func (e *embedded) Do(ctx context.Context, op *load.Op) (load.Done, error) {
@@ -142,7 +156,8 @@ func (e *embedded) Do(ctx context.Context, op *load.Op) (load.Done, error) {
 // remote calls the servers over TCP.
 type remote struct {
 	*trio.Cluster[*server]
-	clients [connections]*client
+	clients  [connections]*client
+	filtered bool
 }
 
 // newRemote connects to the leader's server first; the clients find the others when it is gone.
