@@ -74,6 +74,9 @@ func (s *Store) fetch(
 	log := streamread.Log(ctx, s.group)
 	holding := false
 	return paging.Fetch(opts, ready, func(name string, opts StreamReadOptions) (page StreamPage, err error) {
+		if err := ctx.Err(); err != nil { // A fetch can take thousands of reads from the disk.
+			return StreamPage{}, err
+		}
 		readPage := func() (StreamPage, error) { return streamread.Page(s.replica, log, hold, name, opts) }
 		if !holding {
 			page, err = budget.Read(ctx, hold, readPage)

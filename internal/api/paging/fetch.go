@@ -10,8 +10,9 @@ import (
 // maxShares keeps the shares of a fetch large, because each read begins with a search in its stream's index.
 const maxShares = 16
 
-// Fetch reads at the ready cursors, by the rule of model.StreamWaitOptions.MaxBytes. A failure that is not about one
-// cursor ends the fetch. Fetch returns it only if there is nothing else to return, since the next call meets it again.
+// Fetch reads at the ready cursors, by the rule of model.StreamWaitOptions.MaxBytes. A deletion or a trim is
+// reported for its cursor. Any other failure ends the fetch, and is returned only if there is nothing else to return.
+// Its cursor stays ready, so a lasting failure is reported when that cursor comes first.
 func Fetch(
 	opts model.StreamWaitOptions, ready []int, read func(string, model.StreamReadOptions) (model.StreamPage, error),
 ) ([]model.StreamFetch, error) {
