@@ -86,11 +86,19 @@ func (m *streamMessage) fields(c *codec) {
 	c.sharedBytes(&m.Body)
 }
 
-// sized is an answer that can estimate its encoded length. The estimate errs low, because the budget counts only the
+// sized is a message that can estimate its encoded length. The estimate errs low, because the budget counts only the
 // part of a buffer that is used.
 type sized interface{ size() int }
 
 func (p *StreamPage) size() int { return sizeOf(p.Messages) }
+
+func (a *WaitStreamsArgs) size() (bytes int) {
+	const leastOverhead = 4
+	for i := range a.Cursors {
+		bytes += leastOverhead + len(a.Cursors[i].Stream)
+	}
+	return bytes
+}
 
 func (r *WaitStreamsResult) size() (bytes int) {
 	for i := range r.Fetched {

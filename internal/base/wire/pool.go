@@ -6,7 +6,7 @@ import (
 )
 
 // minPooledBits and maxPooledBits bound the capacities of pooled bodies, as powers of two.
-const minPooledBits, maxPooledBits = 10, 20
+const minPooledBits, maxPooledBits = 10, 23
 
 // Pool reuses the memory of frame bodies. The zero value is ready to use. It is safe for concurrent
 // use.
