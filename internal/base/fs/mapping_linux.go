@@ -42,10 +42,7 @@ type Mapping struct {
 }
 
 // survey is the result of mincore(2) for data.
-type survey struct {
-	data, cached []byte
-	taken        time.Time
-}
+type survey struct{ data, cached []byte }
 
 // Map implements Mappable.
 func (o *osFile) Map(size int64) *Mapping { return &Mapping{file: o, size: size} }
@@ -58,7 +55,7 @@ func (m *Mapping) Copy(dst []byte, off int64) bool {
 		return false
 	}
 	s := m.latest.Load()
-	if s == nil || time.Since(s.taken) > surveyLife {
+	if s == nil {
 		if m.reads.Add(1)%readsPerSurvey == 0 {
 			m.takeSurvey()
 		}
@@ -86,11 +83,12 @@ func (m *Mapping) takeSurvey() {
 	if m.data == nil && !m.open() {
 		return
 	}
-	s := &survey{data: m.data, cached: make([]byte, (m.size+pageBytes-1)/pageBytes), taken: time.Now()}
+	s := &survey{data: m.data, cached: make([]byte, (m.size+pageBytes-1)/pageBytes)}
 	_, _, errno := syscall.Syscall(syscall.SYS_MINCORE,
 		uintptr(unsafe.Pointer(&s.data[0])), uintptr(m.size), uintptr(unsafe.Pointer(&s.cached[0])))
 	if errno == 0 {
 		m.latest.Store(s)
+		time.AfterFunc(surveyLife, func() { m.latest.CompareAndSwap(s, nil) })
 	}
 }
 
