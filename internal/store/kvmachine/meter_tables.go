@@ -12,7 +12,7 @@ const (
 	leaseBytes   = int64(unsafe.Sizeof(lease{})) + 88
 	bindingBytes = 72
 	slotBytes    = int64(unsafe.Sizeof(keptResult{})) + 24
-	streamBytes  = int64(unsafe.Sizeof(stream{})) + 224
+	streamBytes  = int64(unsafe.Sizeof(stream{})) + 272
 	userBytes    = int64(unsafe.Sizeof(access.Subject{})) + 64
 	roleBytes    = 160
 	tokenBytes   = 4 * int64(unsafe.Sizeof(access.Token{}))

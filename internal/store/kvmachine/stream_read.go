@@ -32,7 +32,9 @@ type committedStreams struct {
 	revision statemachine.Revision
 	applied  statemachine.Index
 	byName   orderedSet[namedStream]
-	totals   StreamSummary
+	// named has the same streams as byName, and is faster for the thousands of cursors of a wait.
+	named  map[string]*stream
+	totals StreamSummary
 	// consumable has the streams that a streamSweeper visits.
 	consumable orderedSet[namedStream]
 	// byHeldFrom orders streams by stream.heldFrom.
@@ -99,6 +101,7 @@ func (c *committedStreams) init() {
 	c.waiters = map[string]*streamWaiters{}
 	less := func(a, b namedStream) bool { return a.name < b.name }
 	c.byName = btree.NewG(32, less)
+	c.named = map[string]*stream{}
 	c.consumable = btree.NewG(32, less)
 	c.byHeldFrom = newRanking()
 }
@@ -124,8 +127,10 @@ func (t *streamTable) publish(revision statemachine.Revision, applied statemachi
 		if v.deleted { // A later generation comes later in the list.
 			v.committed.info = model.StreamInfo{}
 			c.byName.Delete(namedStream{name: v.name})
+			delete(c.named, v.name)
 		} else if before.Generation == 0 {
 			c.byName.ReplaceOrInsert(namedStream{v.name, v})
+			c.named[v.name] = v
 		}
 		if is := v.consumable(); is && !wasConsumable {
 			c.consumable.ReplaceOrInsert(namedStream{v.name, v})
@@ -191,13 +196,13 @@ func (m *Machine) readStreams(read func(*committedStreams)) error {
 // find returns a stream. REQUIRES: mu.
 func (c *committedStreams) find(name string) StreamView {
 	view := StreamView{Info: model.StreamInfo{Name: name}, Revision: c.revision, Applied: c.applied}
-	if found, ok := c.byName.Get(namedStream{name: name}); ok {
-		view.Info, view.Index = found.stream.committed.info, found.stream.committed.index
-		view.Moves = found.stream.committed.moves
-		view.copies = found.stream.committed.copies
-		view.delayed = found.stream.committed.delayed
-		view.held = c.isHeld(found.stream.committed.heldFrom)
-		view.entry = found.stream.committed.entry
+	if v := c.named[name]; v != nil {
+		view.Info, view.Index = v.committed.info, v.committed.index
+		view.Moves = v.committed.moves
+		view.copies = v.committed.copies
+		view.delayed = v.committed.delayed
+		view.held = c.isHeld(v.committed.heldFrom)
+		view.entry = v.committed.entry
 	}
 	return view
 }

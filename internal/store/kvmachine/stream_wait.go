@@ -70,8 +70,8 @@ func (c *committedStreams) checkCursors(cursors []model.StreamCursor) model.Stre
 	var missing model.StreamInfo
 	for i := range cursors {
 		info := &missing
-		if found, ok := c.byName.Get(namedStream{name: cursors[i].Stream}); ok {
-			info = &found.stream.committed.info
+		if v := c.named[cursors[i].Stream]; v != nil {
+			info = &v.committed.info
 		}
 		if isReady(&cursors[i], info) {
 			result.Ready = append(result.Ready, i)
