@@ -195,7 +195,7 @@ func (r *topicRun) keepUp(ctx context.Context) (load.Measure, error) {
 			return r.store(ctx, partitions.ID{Producer: i % topicProducers, Partition: i, Sequence: sequence})
 		})
 		sequence++
-		time.Sleep(followerPause)
+		load.SystemClock().Wait(ctx, followerPause)
 		return fetch, err
 	})
 }
