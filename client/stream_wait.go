@@ -83,10 +83,11 @@ func (c *Client) completeWait(
 		return result, nil
 	}
 	// A node of release 0.6 ignores MaxBytes.
-	result.Fetched, err = paging.Fetch(opts, result.Ready, func(name string, opts StreamReadOptions) (StreamPage, error) {
+	read := func(name string, opts StreamReadOptions, _ bool) (StreamPage, error) {
 		opts.Level = AtLeastIndex(result.Applied)
 		return c.ReadStream(openbatch.Unrelated(ctx), name, opts)
-	})
+	}
+	result.Fetched, err = paging.Fetch(opts, result.Ready, read)
 	if err != nil {
 		return StreamWaitResult{}, err
 	}

@@ -72,19 +72,17 @@ func (s *Store) fetch(
 ) ([]StreamFetch, error) {
 	opts.MaxBytes = min(opts.MaxBytes, hold.PageBytes())
 	log := streamread.Log(ctx, s.group)
-	holding := false
-	return paging.Fetch(opts, ready, func(name string, opts StreamReadOptions) (page StreamPage, err error) {
+	memory := &budget.Shared{Hold: hold}
+	return paging.Fetch(opts, ready, func(name string, opts StreamReadOptions, alone bool) (StreamPage, error) {
 		if err := ctx.Err(); err != nil { // A fetch can take thousands of reads from the disk.
 			return StreamPage{}, err
 		}
-		readPage := func() (StreamPage, error) { return streamread.Page(s.replica, log, hold, name, opts) }
-		if !holding {
-			page, err = budget.Read(ctx, hold, readPage)
-			holding = len(page.Messages) > 0
-			return page, err
+		readPage := func() (StreamPage, error) { return streamread.Page(s.replica, log, memory, name, opts) }
+		if alone {
+			return budget.Read(ctx, hold, readPage)
 		}
 		// A fetch that holds pages ends instead of waiting for memory, since two of them could wait for each other.
-		page, err = readPage()
+		page, err := readPage()
 		if err == nil && len(page.Messages) == 0 && opts.Offset < page.Info.Next {
 			return StreamPage{}, ErrBusy
 		}

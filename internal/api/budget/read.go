@@ -2,6 +2,7 @@ package budget
 
 import (
 	"context"
+	"sync"
 
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
@@ -101,6 +102,19 @@ func (h *Hold) FromDisk(read func() error) error {
 // until Hopeless, so that the hold learns how much is needed. A nil hold has no limit.
 func (h *Hold) Charge(items, bytes int) bool {
 	return h == nil || h.charge(items*ItemBytes+bytes*h.read.copies)
+}
+
+// Shared lets several goroutines call Charge and FromDisk of one Hold, which may be nil.
+type Shared struct {
+	*Hold
+	mu sync.Mutex
+}
+
+// Charge is Hold.Charge.
+func (s *Shared) Charge(items, bytes int) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.Hold.Charge(items, bytes)
 }
 
 func (h *Hold) charge(bytes int) bool {

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/budget"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/internal/store/streamread"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -119,7 +120,7 @@ func (l *host) checkRead(x *modelStream, opts model.StreamReadOptions) (served b
 	g := l.groups[kvAt]
 	m, _ := l.store()
 	want := x.at(raft.Index(m.Applied()))
-	page, err := streamread.Page(kvmachine.Group{Group: g}, g.Ledger(), nil, x.name, opts)
+	page, err := streamread.Page(kvmachine.Group{Group: g}, g.Ledger(), new(budget.Shared), x.name, opts)
 	_, removed := errors.AsType[*model.OffsetError](err)
 	switch {
 	case opts.Generation != 0 && opts.Generation != want.Generation && errors.Is(err, model.ErrStreamDeleted):

@@ -8,7 +8,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ledgerkv/ledgerkv/internal/api/budget"
 	"github.com/ledgerkv/ledgerkv/internal/api/revisions"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/internal/store/streamindex"
@@ -25,15 +24,21 @@ const (
 	entryBytes = 128
 )
 
+// Hold is a *budget.Hold, which may be nil, or a *budget.Shared.
+type Hold interface {
+	Charge(items, bytes int) bool
+	FromDisk(read func() error) error
+}
+
 // Page reads a page from the replica's current state, and ignores opts.Level and opts.Wait. A missing
-// stream has an empty page with generation 0. The page is charged to hold, which may be nil; if that
+// stream has an empty page with generation 0. The page is charged to hold; if that
 // fails, the result is empty, as budget.Read expects.
 //
 // It fails with *model.OffsetError, model.ErrStreamDeleted, model.ErrRestored, node.ErrStateLost while
 // the replica lacks the log, *ledger.CorruptionError, streamindex.ErrDamaged, or because the replica
 // has stopped.
 func Page(
-	r kvmachine.Replica, log streamindex.Log, hold *budget.Hold, name string, opts model.StreamReadOptions,
+	r kvmachine.Replica, log streamindex.Log, hold Hold, name string, opts model.StreamReadOptions,
 ) (model.StreamPage, error) {
 	return new(Buffer).page(r, log, hold, name, opts)
 }
@@ -50,14 +55,14 @@ type Buffer struct {
 
 // Page is like the function Page, but the messages are valid only until the next call.
 func (b *Buffer) Page(
-	r kvmachine.Replica, log streamindex.Log, hold *budget.Hold, name string, opts model.StreamReadOptions,
+	r kvmachine.Replica, log streamindex.Log, hold Hold, name string, opts model.StreamReadOptions,
 ) (model.StreamPage, error) {
 	b.inPlace = true
 	return b.page(r, log, hold, name, opts)
 }
 
 func (b *Buffer) page(
-	r kvmachine.Replica, log streamindex.Log, hold *budget.Hold, name string, opts model.StreamReadOptions,
+	r kvmachine.Replica, log streamindex.Log, hold Hold, name string, opts model.StreamReadOptions,
 ) (model.StreamPage, error) {
 	return withView(r, name, opts.Seen, func(view kvmachine.StreamView) (model.StreamPage, error) {
 		return b.read(&view, log, hold, name, opts)
@@ -103,7 +108,7 @@ func withView[T any](
 
 // read reads a page of one view.
 func (b *Buffer) read(
-	view *kvmachine.StreamView, log streamindex.Log, hold *budget.Hold, name string, opts model.StreamReadOptions,
+	view *kvmachine.StreamView, log streamindex.Log, hold Hold, name string, opts model.StreamReadOptions,
 ) (model.StreamPage, error) {
 	info := view.Info
 	info.Name = name
@@ -188,7 +193,7 @@ func (b *Buffer) load(log streamindex.Log, bytes int) (err error) {
 }
 
 // decode returns the messages that were loaded, which begin at the offset first.
-func (b *Buffer) decode(hold *budget.Hold, name string, first uint64) ([]model.Message, error) {
+func (b *Buffer) decode(hold Hold, name string, first uint64) ([]model.Message, error) {
 	b.messages = slices.Grow(b.messages[:0], len(b.encoded))
 	headers := 0
 	for i := 0; i < len(b.encoded) && headers < maxPageHeaders; i++ {
