@@ -22,12 +22,11 @@ func (c *Client) WaitStreams(ctx context.Context, opts StreamWaitOptions) (Strea
 	if err := opts.Validate(); err != nil {
 		return StreamWaitResult{}, err
 	}
-	var steps openbatch.Read
 	store := openbatch.Store{Group: c.opts.Group, Cluster: boundCluster{c}}
-	for _, cursor := range opts.Cursors {
-		if err := steps.Add(ctx, store, cursor.Stream, opts.Wait > 0); err != nil {
-			return StreamWaitResult{}, err
-		}
+	name := func(i int) string { return opts.Cursors[i].Stream }
+	steps, err := openbatch.BeforeWait(ctx, store, len(opts.Cursors), name, opts.Wait > 0)
+	if err != nil {
+		return StreamWaitResult{}, err
 	}
 	args := rpc.WaitStreamsArgs{StreamWaitOptions: opts, AnyReplica: c.opts.ReadFrom == Any}
 	began := time.Now()

@@ -33,12 +33,10 @@ func (s *Store) WaitStreams(ctx context.Context, opts StreamWaitOptions) (_ Stre
 	if err := opts.Validate(); err != nil {
 		return StreamWaitResult{}, err
 	}
-	var steps openbatch.Read
-	store := s.identify()
-	for _, cursor := range opts.Cursors {
-		if err := steps.Add(ctx, store, cursor.Stream, opts.Wait > 0); err != nil {
-			return StreamWaitResult{}, err
-		}
+	name := func(i int) string { return opts.Cursors[i].Stream }
+	steps, err := openbatch.BeforeWait(ctx, s.identify(), len(opts.Cursors), name, opts.Wait > 0)
+	if err != nil {
+		return StreamWaitResult{}, err
 	}
 	began := time.Now()
 	if err := s.awaitPollLevel(ctx, &c, opts.Level, began, opts.Wait); err != nil {

@@ -197,11 +197,21 @@ func ValidateStream(name string) error {
 			Problem: fmt.Sprintf("expected a name of 1 to %d bytes, found none", MaxStreamNameBytes)}
 	case len(name) > MaxStreamNameBytes:
 		return tooLarge("stream", "bytes", MaxStreamNameBytes, len(name))
+	case isPrintableASCII(name): // It is much faster to check, and a wait has thousands of names.
 	case !utf8.ValidString(name) || strings.ContainsFunc(name, unicode.IsControl):
 		return &InvalidError{Field: "stream",
 			Problem: fmt.Sprintf("expected a name in UTF-8 without control characters, found %q", name)}
 	}
 	return nil
+}
+
+func isPrintableASCII(s string) bool {
+	for i := range len(s) {
+		if s[i] < ' ' || s[i] > '~' {
+			return false
+		}
+	}
+	return true
 }
 
 func tooLarge(field, unit string, most, found int) error {

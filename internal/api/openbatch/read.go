@@ -54,11 +54,21 @@ func BeforeRead(ctx context.Context, store Store, stream string, waits bool) (Re
 // Read has the steps that may be waiting for a read.
 type Read []heldRead
 
-// Add is BeforeRead for one of the streams of a read.
-func (read *Read) Add(ctx context.Context, store Store, stream string, waits bool) error {
-	held, err := BeforeRead(ctx, store, stream, waits)
-	*read = append(*read, held...)
-	return err
+// BeforeWait is BeforeRead for a number of streams.
+func BeforeWait(ctx context.Context, store Store, streams int, name func(int) string, waits bool) (read Read, _ error) {
+	appenders.RLock()
+	if len(appenders.byStream) == 0 {
+		streams = min(streams, 1) // No read is held, but the origin must learn the store.
+	}
+	appenders.RUnlock()
+	for i := range streams {
+		held, err := BeforeRead(ctx, store, name(i), waits)
+		if err != nil {
+			return nil, err
+		}
+		read = append(read, held...)
+	}
+	return read, nil
 }
 
 // Err returns an error if a read that has found no message must not wait any longer.
