@@ -11,7 +11,7 @@ import (
 const (
 	// slowestFlush is the longest flush that the node's timers allow for.
 	slowestFlush = 2 * time.Second
-	// hungFlushes is more flushes than a write waits for on a working disk, even behind a trim or a checkpoint.
+	// hungFlushes is how many flushes a write may wait for on a working disk, behind a trim or a checkpoint.
 	hungFlushes = 8
 	// slowDiskLasts is how long a disk that flushes nothing more is still reported as slow.
 	slowDiskLasts = time.Minute

@@ -160,10 +160,10 @@ func (w *logWriter) submit(now raft.Monotonic) (wrote bool) {
 }
 
 // diskIsSlow reports whether flushes are too slow for the election timers, but still end. A replica whose disk hangs
-// could not flush a vote, so it should stay silent.
+// or is full could not flush a vote, so it should stay silent.
 func (w *logWriter) diskIsSlow() bool {
 	n := w.r.node
-	return !w.r.owner.hung && n.disk.flushTime() >= n.opts.ElectionTimeout/4
+	return !w.r.owner.hung && !w.r.space.writeBlocked.Load() && n.disk.flushTime() >= n.opts.ElectionTimeout/4
 }
 
 // splitEarly separates the messages that need not wait for the syncer. Behind slow flushes they would arrive so late
@@ -176,8 +176,10 @@ func splitEarly(messages []raft.Message, durable bool) (early, rest []raft.Messa
 			early = append(early, m) // It would only queue behind the flushes of other groups.
 		case m.Type == raft.MsgPreVote, m.Type == raft.MsgPreVoteResp:
 			early = append(early, m) // It promises nothing that a crash could break.
+		case m.Type == raft.MsgVoteResp && m.Reject:
+			early = append(early, m) // Nor does a refusal, without which two rivals would both count on this voter.
 		case m.Type == raft.MsgVote && !m.Force:
-			// A refused pre-vote announces the term, so that the voter waits for the request and does not campaign.
+			// A refused pre-vote announces the term, so that a slow voter waits for the request and does not campaign.
 			refusal := raft.Message{Type: raft.MsgPreVoteResp, From: m.From, To: m.To, Term: m.Term, Reject: true}
 			early = append(early, refusal)
 			rest = append(rest, m)

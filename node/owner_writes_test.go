@@ -19,6 +19,8 @@ func TestOnASlowDiskOnlyPromisesWaitForTheFlush(t *testing.T) {
 	forced.Force = true
 	announcement := message(raft.MsgPreVoteResp)
 	announcement.Reject = true
+	refusal := vote
+	refusal.Reject = true
 	for name, test := range map[string]struct {
 		durable         bool
 		in, early, rest messages
@@ -26,6 +28,7 @@ func TestOnASlowDiskOnlyPromisesWaitForTheFlush(t *testing.T) {
 		"pre-votes":       {in: preVotes, early: preVotes},
 		"a request":       {in: messages{request}, early: messages{announcement}, rest: messages{request}},
 		"a transfer":      {in: messages{forced}, rest: messages{forced}},
+		"a refusal":       {in: messages{refusal}, early: messages{refusal}},
 		"promises":        {in: messages{vote, ack}, rest: messages{vote, ack}},
 		"a durable state": {durable: true, in: messages{request, ack}, early: messages{request, ack}},
 	} {

@@ -255,7 +255,8 @@ func (c *Core) yieldPreVote(m *Message) {
 
 // handlePreVote doesn't reset the election timer when it grants a pre-vote (hashicorp/raft#609).
 func (c *Core) handlePreVote(m *Message) {
-	if m.Term >= c.term && c.canGrantVote(m) && !c.hasActiveLeader() && !c.winsPreVoteTie(m) {
+	busy := c.ownVote == voteFlushing // A vote in the next term would have to wait for that flush, and then its own.
+	if m.Term >= c.term && !busy && c.canGrantVote(m) && !c.hasActiveLeader() && !c.winsPreVoteTie(m) {
 		c.send(Message{Type: MsgPreVoteResp, To: m.From, Term: m.Term})
 		c.yieldPreVote(m)
 		return

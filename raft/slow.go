@@ -94,7 +94,7 @@ func (c *Core) prolongElection() bool {
 	case c.termLeader != None:
 		return false
 	case c.disk.lastState > c.disk.lastPersisted:
-		// Nothing is sent before this replica's own flush ends.
+		// No vote or request for one is sent before this replica's own flush ends.
 	case c.role == Candidate && c.mayStillWin() && c.now < c.disk.votesDueAt.Add(3*slowestFlush):
 		// The voters' disks may be slower than this one.
 		c.remindVoters()

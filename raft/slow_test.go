@@ -158,3 +158,22 @@ func TestANewLeaderWaitsForTheFirstFlushOfItsVoters(t *testing.T) {
 	}
 	require.Equal(t, 16*time.Second, now.Sub(start).Truncate(time.Second))
 }
+
+func TestACandidateGrantsNoPreVoteWhileItFlushesItsOwnVote(t *testing.T) {
+	core := newCore(t, three())
+	for now := raft.Monotonic(0); core.Status().Role != raft.PreCandidate; carryOut(core) {
+		now = now.Add(50 * time.Millisecond)
+		core.Tick(now)
+	}
+	require.NoError(t, core.Step(raft.Message{Type: raft.MsgPreVoteResp, From: "n3", To: "n1", Term: 1}, nil))
+	vote := core.Output().Seq
+	refuses := func() bool {
+		require.NoError(t, core.Step(raft.Message{Type: raft.MsgPreVote, From: "n3", To: "n1", Term: 2}, nil))
+		answers := core.Output().SendSynced
+		require.Len(t, answers, 1)
+		return answers[0].Reject
+	}
+	require.True(t, refuses())
+	core.Synced(vote)
+	require.False(t, refuses())
+}
