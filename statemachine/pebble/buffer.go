@@ -56,7 +56,7 @@ func (e *Engine) commit(writes *pebble.Batch, rev statemachine.Revision, failure
 		b.generation++
 	}
 	records := writes.Reader()
-	b.records = append(b.records, records...)
+	b.add(records)
 	if rev != 0 {
 		b.revisions[e] = rev
 		e.added.Add(uint64(writes.Count()))
@@ -67,6 +67,15 @@ func (e *Engine) commit(writes *pebble.Batch, rev statemachine.Revision, failure
 		notify(b.full)
 	}
 	return b.generation, nil
+}
+
+// add appends records. A buffer that fills up gets its whole capacity early: growing in steps would copy megabytes
+// into new pages again and again, while every commit waits. REQUIRES: mu.
+func (b *writeBuffer) add(records []byte) {
+	if len(b.records) > b.limit/16 && cap(b.records) < b.limit {
+		b.records = append(make([]byte, 0, b.limit+b.limit/4), b.records...)
+	}
+	b.records = append(b.records, records...)
 }
 
 // drain passes everything that was committed before the call to Pebble. The caller is between enter
