@@ -90,25 +90,23 @@ func (f *fetch) claim() (cursor, share int) {
 
 // settle ends a claim with the result of its read.
 func (f *fetch) settle(result model.StreamFetch, share int) {
-	bytes := 0
-	for i := range result.Messages {
-		bytes += result.Messages[i].Size()
-	}
-	_, removed := errors.AsType[*model.OffsetError](result.Err)
-
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.claimed -= share
+	kept := 0
+	for ; kept < len(result.Messages) && f.left > 0; kept++ { // Other reads may have exceeded their shares.
+		f.left -= result.Messages[kept].Size()
+	}
+	_, removed := errors.AsType[*model.OffsetError](result.Err)
 	switch {
-	case f.left <= 0: // Another read has exceeded its share. A second one must not add to that.
-	case bytes > 0:
+	case kept > 0:
+		result.Messages = result.Messages[:kept]
 		f.fetched = append(f.fetched, result)
-		f.left -= bytes
 		f.leastShare = max(f.leastShare, result.Messages[0].Size()) // so that few reads exceed theirs
 	case removed, errors.Is(result.Err, model.ErrStreamDeleted):
 		f.fetched = append(f.fetched, result)
-	case result.Err == nil, errors.Is(result.Err, model.ErrNoStream): // A cursor without a generation missed a deletion.
-	default:
+	case errors.Is(result.Err, model.ErrNoStream): // A deletion is no event for a cursor without a generation.
+	case result.Err != nil:
 		f.err = result.Err
 	}
 }
