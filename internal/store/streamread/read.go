@@ -26,7 +26,9 @@ const (
 
 // Hold is a *budget.Hold, which may be nil, or a *budget.Shared.
 type Hold interface {
+	// Charge reserves memory, and reports whether it could.
 	Charge(items, bytes int) bool
+	// FromDisk limits the number of concurrent reads.
 	FromDisk(read func() error) error
 }
 
