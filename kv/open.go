@@ -22,12 +22,16 @@ import (
 // other groups that opts lists. Open blocks while the groups' logs are recovered from disk. Closing
 // the returned store closes the whole node.
 //
-// A new cluster elects a leader once every initial member (Options.Peers) has been started; until
-// then, writes and linearizable reads wait. Open fails if the directory is in use or belongs to
-// another node or cluster, or if a port can't be bound. It also fails if the store "kv" is damaged
-// and can't be repaired from the peers; see Host.Open. Any other damaged group stays closed until
-// it is repaired; Host.Groups reports its error. A group that is in the directory but not in opts
-// stays closed, and Open logs a warning.
+// Open can return before the cluster has a leader. Until it has one, writes and linearizable reads wait.
+// A new cluster forms once all its initial members are running: the nodes that [Options.Seeds] leads to,
+// or those in [Options.Peers]. Nodes that share a DNS name in Seeds first wait for [Options.BootstrapWait],
+// 35 s by default, because a DNS cache may hide them from a cluster that already runs. That wait does not
+// apply to a restart, to joining a cluster, or to restoring an archive.
+//
+// Open fails if the directory is in use or belongs to another node or cluster, or if a port can't be
+// bound. It also fails if the store "kv" is damaged and can't be repaired from the peers; see Host.Open.
+// Any other damaged group stays closed until it is repaired; Host.Groups reports its error. A group that
+// is in the directory but not in opts stays closed, and Open logs a warning.
 func Open(opts Options) (*Store, error) {
 	if err := opts.Validate(); err != nil {
 		closeListeners(opts.Frontends)

@@ -14,9 +14,10 @@ type Output struct {
 	// Send holds the messages that may be sent immediately, such as appends, heartbeats and
 	// heartbeat responses.
 	Send []Message
-	// SendSynced holds the messages that may be sent only once this output and all earlier outputs
-	// are durable. These messages are vote and pre-vote requests, their responses, MsgAppendResp
-	// and MsgStateResp.
+	// SendSynced holds the messages to send once this output and all earlier outputs are durable.
+	// These messages are vote and pre-vote requests, their responses, MsgAppendResp and MsgStateResp.
+	// Only MsgPreVote, MsgPreVoteResp and a MsgVoteResp with Reject set may be sent earlier, because
+	// they promise nothing that a crash could break.
 	SendSynced []Message
 	// Commit is the commit index. It never decreases.
 	Commit Index
