@@ -16,7 +16,7 @@ require (
 	github.com/shopspring/decimal v1.4.0
 	github.com/stretchr/testify v1.12.1
 	github.com/vmihailenco/msgpack/v5 v5.4.1
-	golang.org/x/text v0.14.0
+	golang.org/x/text v0.23.0
 	gopkg.in/guregu/null.v4 v4.0.0
 )
 
