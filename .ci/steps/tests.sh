@@ -24,6 +24,11 @@ build_programs() {
 	[ -x "$LEDGERKV_BROKER_BIN" ] || go build -ldflags=-s -o "$tmp/" ./cmd/ledgerkv ./examples/broker
 }
 
+step_quick() {
+	say "the README's test command"
+	.ci/test quick
+}
+
 step_test() {
 	say "the tests of the workspace"
 	if [ -n "$long" ]; then
@@ -31,6 +36,18 @@ step_test() {
 		go_test work
 	else
 		.ci/test
+	fi
+}
+
+# Rows depend most on the standard library, so the short form tests them.
+step_newest-go() {
+	say "the tests pass with $newest_go"
+	export GOTOOLCHAIN=$newest_go
+	if [ -n "$long" ]; then
+		.ci/test -count=1
+		step_values
+	else
+		go_test ./internal/table/... ./kv/table
 	fi
 }
 

@@ -15,8 +15,8 @@ jobs:
       matrix:
         run:
           - fmt tidy workflows monitoring vet staticcheck api cross modules
-          - test race library released baseline long mutants-short
-          - upgrade clients page etcd interop values package installation memory drill deploy replacement kubernetes
+          - quick test newest-go race library released baseline long mutants-short
+          - upgrade rollout clients page etcd interop values package installation memory drill deploy replacement kubernetes
           - mutants
           - simulator
           - chaos regions aging broker
