@@ -104,7 +104,7 @@ func isNaN(v reflect.Value) bool { return v.CanFloat() && math.IsNaN(v.Float()) 
 
 func differs(p *plan, written reflect.Value) error {
 	if p.format == jsonFormat && written.Kind() == reflect.String && !utf8.ValidString(written.String()) {
-		return errors.New("JSON can't store a string that is not valid UTF-8; use []byte")
+		return errInvalidUTF8
 	}
 	return fmt.Errorf("this %v would not read back as written; %s", p.typ, p.format.remedy())
 }
@@ -217,6 +217,9 @@ func compareSelfCoded(p *plan, written, read reflect.Value) error {
 // compareChanged fails unless read is the stable form to which the methods of a scalar change written.
 func compareChanged(p *plan, written, read reflect.Value) error {
 	err := compareEncodings(p, written, read)
+	if errors.Is(err, errInvalidUTF8) && p.format == jsonFormat && p.choice == untagged {
+		return err // What encoding/json does to a string is not its normal form.
+	}
 	if err == nil || (written.CanFloat() && p.choice == untagged) {
 		return err
 	}
@@ -230,6 +233,9 @@ func compareChanged(p *plan, written, read reflect.Value) error {
 // compareEncodings fails unless read is encoded as written is.
 func compareEncodings(p *plan, written, read reflect.Value) error {
 	first := encodingOf(p, written)
+	if replacesText(first, written, read) {
+		return errInvalidUTF8
+	}
 	// A randomized encoding, such as an encrypted one, can't be compared.
 	if sameEncoding(p.typ, first, encodingOf(p, read)) ||
 		!read.IsZero() && !sameEncoding(p.typ, first, encodingOf(p, written)) {

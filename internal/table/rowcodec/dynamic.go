@@ -5,6 +5,7 @@ import (
 	"math/big"
 	"reflect"
 	"slices"
+	"unicode/utf8"
 )
 
 var objectType = reflect.TypeFor[map[string]any]()
@@ -62,13 +63,16 @@ func compareMarshaled(p *plan, written, read reflect.Value) error {
 	if err != nil {
 		return err
 	}
-	if m != nil && !p.typ.Implements(m.iface) && !decodesTo(data, read) {
+	if m != nil && !m.implementedBy(p.typ) && !decodesTo(data, read) {
 		// encoding/json skips a method with a pointer receiver if the value has no address. The difference alone
 		// doesn't show that it did, because a method may write a set in another order each time.
 		plain, err := callJSONMarshal(reflect.ValueOf(new(written.Interface())).Elem())
 		if err == nil && decodesTo(plain, read) {
 			return compareContent(p.withoutMethods(), written, read)
 		}
+	}
+	if p.choice != storeMethods && replacesText(data, written, read) {
+		return errInvalidUTF8
 	}
 	if losesDigits(jsonFormat.parse(data)) {
 		return changesContent(p, read)
@@ -147,6 +151,9 @@ func compareFieldContents(p *plan, written, read reflect.Value) error {
 			return changesContent(p, read)
 		}
 		value := f.of(written)
+		if f.quoted && f.plan.indirect().form == formString && !utf8.ValidString(unwrap(value).String()) {
+			return inField(f.goName, errInvalidUTF8)
+		}
 		if !value.IsValid() || !found.IsValid() || f.quoted || p.byName[f.name] != f {
 			continue // It is omitted, stored as exact text, or shadowed.
 		}

@@ -21,6 +21,9 @@ const (
 
 func callJSONMarshal(v reflect.Value) (_ []byte, err error) {
 	defer catchPanic(&err)
+	if p := planFor(v.Type(), jsonFormat); p.traits&hasInterface != 0 && hasPointerLoop(p, v, visited{}) {
+		return nil, errPointerLoop
+	}
 	return json.Marshal(v.Addr().Interface())
 }
 
@@ -36,9 +39,9 @@ func encodeJSON(p *plan, v reflect.Value) (data []byte, verify bool, err error) 
 		return nil, false, fmt.Errorf("%w; change the value, or %s", err, jsonFormat.remedy())
 	}
 	verify = p.traits&(hasDoubt|hasInterface) != 0 ||
-		bytes.Contains(data, []byte(`\ufffd`)) || // It replaces invalid UTF-8.
-		p.traits&hasTime != 0 && hasOddOffset(p, v) ||
-		len(data) > maxJSONDepth && tooDeep(data)
+		mayHaveReplacement(data) ||
+		(p.traits&hasTime != 0 && hasOddOffset(p, v)) ||
+		(len(data) > maxJSONDepth && tooDeep(data))
 	return data, verify, nil
 }
 
@@ -86,6 +89,13 @@ func decodeJSON(p *plan, data []byte, v reflect.Value) error {
 
 // decodeAnyJSON decodes the current or a former encoding.
 func decodeAnyJSON(p *plan, data []byte, v reflect.Value) error {
+	if p.traits&hasSecondName != 0 && json.Valid(data) {
+		// encoding/json knows only one of the names, and would skip the other without an error.
+		if decodeFormerJSON(p, jsonFormat.parse(data), v, maxPartDepth) {
+			return nil
+		}
+		v.SetZero()
+	}
 	err := decodeCurrentJSON(p, data, v)
 	if err != nil && json.Valid(data) && decodeFormerJSON(p, jsonFormat.parse(data), v, maxPartDepth) {
 		return nil

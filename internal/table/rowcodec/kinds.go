@@ -158,7 +158,7 @@ func (p *plan) kind() string {
 func (p *plan) variant() string {
 	switch kind := p.typ.Kind(); {
 	case p.form == formCustom, p.form == formInterface:
-		return fmt.Sprintf("%v (%v)", p.typ, kind)
+		return fmt.Sprintf("%v (%v)", recordedName(p.typ), kind)
 	case p.form == formStruct && p.asArray:
 		return fmt.Sprintf("struct of %d fields", len(p.fields))
 	case p.form == formStruct:
@@ -171,6 +171,16 @@ func (p *plan) variant() string {
 		return "Go map"
 	}
 	return p.kind()
+}
+
+// recordedName returns the name that t has in Go 1.26, so that programs record the same kinds with any Go release.
+// Since Go 1.27, json.RawMessage is an alias of jsontext.Value.
+func recordedName(t reflect.Type) string {
+	if t == rawJSONType {
+		return "json.RawMessage"
+	}
+	// A type argument has the whole path of its package.
+	return strings.ReplaceAll(t.String(), jsontextPath+".Value", "encoding/json.RawMessage")
 }
 
 // Caused reports whether err is an error of Unmarshal at exactly this field.

@@ -20,6 +20,9 @@ type layout struct {
 	lossy bool
 	// hasInlinable is set if one of the fields is inlinable.
 	hasInlinable bool
+	// hasEmbedOption is set if a field has the JSON option "embed". Go 1.27 inlines such a field, so the struct may
+	// be stored with other names than those in byName.
+	hasEmbedOption bool
 }
 
 func (l *layout) add(f *field) {
@@ -159,6 +162,8 @@ func (b *planner) inline(l *layout, embedded *field, forced bool, outer []reflec
 type jsonCandidate struct {
 	*field
 	rank int
+	// secondName is a name in its tag, such as "°C", that Go 1.26 ignores and Go 1.27 uses.
+	secondName string
 }
 
 func (b *planner) jsonLayout(t reflect.Type) layout {
@@ -170,6 +175,11 @@ func (b *planner) jsonLayout(t reflect.Type) layout {
 			l.lossy = true
 		} else {
 			l.add(c.field)
+		}
+	}
+	for _, c := range candidates {
+		if c.secondName != "" && l.byName[c.secondName] == nil && l.byName[c.name] == c.field {
+			l.bind(c.secondName, c.field)
 		}
 	}
 	return l
@@ -187,7 +197,10 @@ func (b *planner) jsonCandidates(l *layout, t reflect.Type, outer []reflect.Type
 			continue
 		}
 		name, options, _ := strings.Cut(sf.Tag.Get("json"), ",")
+		var secondName string
 		if strings.ContainsFunc(name, invalidInJSONTag) {
+			secondName = laterJSONName(name)
+			l.lossy = true // Another field may have that name.
 			name = ""
 		}
 		f := &field{plan: b.within(sf).plan(sf.Type), goName: sf.Name, name: cmp.Or(name, sf.Name), index: sf.Index}
@@ -197,12 +210,13 @@ func (b *planner) jsonCandidates(l *layout, t reflect.Type, outer []reflect.Type
 			reflect.PointerTo(base).Implements(reflect.TypeFor[zeroer]())
 		unexportedPointer := !sf.IsExported() && base != sf.Type
 		embedsTime := embedsStruct && base == timeType
-		l.lossy = l.lossy || asksIsZero || unexportedPointer || embedsTime
+		l.hasEmbedOption = l.hasEmbedOption || slices.Contains(strings.Split(options, ","), "embed")
+		l.lossy = l.lossy || asksIsZero || unexportedPointer || embedsTime || l.hasEmbedOption
 		switch {
 		case name != "":
-			found = append(found, jsonCandidate{f, 2 * len(outer)})
+			found = append(found, jsonCandidate{f, 2 * len(outer), ""})
 		case !embedsStruct:
-			found = append(found, jsonCandidate{f, 2*len(outer) + 1})
+			found = append(found, jsonCandidate{f, 2*len(outer) + 1, secondName})
 		default:
 			for _, c := range b.within(sf).jsonCandidates(l, base, append(outer, t)) {
 				c.moveInto(f)
@@ -211,6 +225,15 @@ func (b *planner) jsonCandidates(l *layout, t reflect.Type, outer []reflect.Type
 		}
 	}
 	return found
+}
+
+// laterJSONName returns the name that Go 1.27 takes from a tag. If that has a quote, it is the leading identifier.
+func laterJSONName(name string) string {
+	if !strings.ContainsAny(name, "\\'\"`") {
+		return name
+	}
+	end := strings.IndexFunc(name, func(r rune) bool { return r != '_' && !unicode.IsLetter(r) && !unicode.IsNumber(r) })
+	return name[:end]
 }
 
 func invalidInJSONTag(r rune) bool {

@@ -10,8 +10,12 @@ import (
 	"github.com/vmihailenco/msgpack/v5"
 )
 
+// jsontextPath is a package that can't be imported, because Go 1.26 lacks it.
+const jsontextPath = "encoding/json/jsontext"
+
 // method is a marshaling or unmarshaling method.
 type method struct {
+	// iface is nil for a method whose parameter is from package jsontext.
 	iface reflect.Type
 	// lookup calls MethodByName with a constant. With a variable, the linker would have to keep every
 	// exported method of the program.
@@ -39,12 +43,31 @@ var (
 		func(t reflect.Type) (reflect.Method, bool) { return t.MethodByName("MarshalJSON") }}
 	unmarshalJSON = &method{reflect.TypeFor[json.Unmarshaler](),
 		func(t reflect.Type) (reflect.Method, bool) { return t.MethodByName("UnmarshalJSON") }}
+	marshalJSONTo = &method{nil,
+		func(t reflect.Type) (reflect.Method, bool) { return t.MethodByName("MarshalJSONTo") }}
+	unmarshalJSONFrom = &method{nil,
+		func(t reflect.Type) (reflect.Method, bool) { return t.MethodByName("UnmarshalJSONFrom") }}
+	appendText = &method{reflect.TypeFor[encoding.TextAppender](),
+		func(t reflect.Type) (reflect.Method, bool) { return t.MethodByName("AppendText") }}
 )
+
+// implementedBy reports whether the method set of t has m.
+func (m *method) implementedBy(t reflect.Type) bool {
+	if m.iface != nil {
+		return t.Implements(m.iface)
+	}
+	found, ok := m.lookup(t)
+	if !ok || found.Type.NumIn() == 0 {
+		return false
+	}
+	// encoding/json ignores a method of this name that is written for another library.
+	return indirect(found.Type.In(found.Type.NumIn()-1)).PkgPath() == jsontextPath
+}
 
 // marshaler returns the method with which the format's library encodes t, or nil.
 func (f format) marshaler(t reflect.Type) *method {
 	if f == jsonFormat {
-		return firstMethod(reflect.PointerTo(t), marshalJSON, marshalText)
+		return jsonMethod(t, marshalJSON, marshalJSONTo, marshalText)
 	}
 	return firstMethod(t, customEncode, marshalMsgpack, marshalBinary, marshalText)
 }
@@ -52,15 +75,22 @@ func (f format) marshaler(t reflect.Type) *method {
 // unmarshaler returns the method with which the format's library decodes t, or nil.
 func (f format) unmarshaler(t reflect.Type) *method {
 	if f == jsonFormat {
-		return firstMethod(reflect.PointerTo(t), unmarshalJSON, unmarshalText)
+		return jsonMethod(t, unmarshalJSON, unmarshalJSONFrom, unmarshalText)
 	}
 	return firstMethod(t, customDecode, unmarshalMsgpack, unmarshalBinary, unmarshalText)
+}
+
+func jsonMethod(t reflect.Type, methods ...*method) *method {
+	if t == numberType {
+		return nil // It has methods only since Go 1.27, and must be read alike with every release.
+	}
+	return firstMethod(reflect.PointerTo(t), methods...)
 }
 
 func firstMethod(t reflect.Type, methods ...*method) *method {
 	for _, receiver := range []reflect.Type{t, reflect.PointerTo(t)} {
 		for _, m := range methods {
-			if receiver.Implements(m.iface) {
+			if m.implementedBy(receiver) {
 				return m
 			}
 		}

@@ -42,6 +42,8 @@ const (
 	hasCustomString
 	// hasQuietChange is set if a first attempt can be accepted although a second would store a scalar differently.
 	hasQuietChange
+	// hasSecondName is set if the JSON name of a field depends on the Go release.
+	hasSecondName
 )
 
 var (
@@ -161,7 +163,9 @@ func (b *planner) plan(t reflect.Type) *plan {
 			b.planStruct(p)
 		}
 	}
-	p.doubtful = p.doubtful || p.form == formCustom
+	// Only some Go releases call AppendText, so it must not decide the form, which is recorded.
+	mayAppend := b.format == jsonFormat && indirect(t) != timeType && appendText.in(t)
+	p.doubtful = p.doubtful || p.form == formCustom || mayAppend
 	return p
 }
 
@@ -287,6 +291,9 @@ func (p *plan) collectTraits() traits {
 	}
 	if p.format == jsonFormat && p.form == formMap && p.elem.traits&hasCustomScalar != 0 {
 		found |= hasQuietChange // In a map, encoding/json skips methods with a pointer receiver.
+	}
+	if p.format == jsonFormat && len(p.byName) > len(p.fields) {
+		found |= hasSecondName
 	}
 	if p.doubtful {
 		found |= hasDoubt

@@ -120,6 +120,9 @@ func (m *merger) merge(p *plan, stored, known, updated *node) (kept bool) {
 	}
 	p = p.indirect()
 	switch {
+	case p.hasEmbedOption && stored.shape == shapeMap:
+		// mergeStruct would take inlined fields for unknown ones, and bring their old values back.
+		return m.mergeCustom(p, stored, known, updated)
 	case p.form == formStruct && stored.shape == shapeMap:
 		return m.mergeStruct(p, stored, known, updated)
 	case p.isCustomStruct() && stored.shape == shapeMap:
