@@ -69,7 +69,7 @@ func (o *Options) readRevocations(m *material) (*revocations, error) {
 }
 
 func readLists(path string) ([]*x509.RevocationList, error) {
-	f, err := os.Open(path)
+	f, err := fs.OpenFile(path, os.O_RDONLY)
 	if err != nil {
 		return nil, err
 	}

@@ -32,7 +32,7 @@ func (o *Options) readSecrets() ([]string, error) {
 	if o.Secret != "" {
 		return nil, errors.New("secure: expected Options.Secret or Options.SecretFile, found both")
 	}
-	f, err := os.Open(o.SecretFile)
+	f, err := fs.OpenFile(o.SecretFile, os.O_RDONLY)
 	if err != nil {
 		return nil, fmt.Errorf("secure: %w", fs.SecretFileError("Options.SecretFile", err))
 	}

@@ -126,10 +126,10 @@ func (d directory) Get(ctx context.Context, name string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	f, err := os.Open(file) // read-only, as the archive may be
+	f, err := fs.OpenFile(file, os.O_RDONLY) // read-only, as the archive may be
 	if errors.Is(err, iofs.ErrNotExist) {
 		d.revalidate(filepath.Dir(file))
-		f, err = os.Open(file)
+		f, err = fs.OpenFile(file, os.O_RDONLY)
 	}
 	if err != nil {
 		return nil, err

@@ -96,7 +96,7 @@ func awaitRemoval(ctx context.Context, name string, request recovery) error {
 		select {
 		case <-ticker.C:
 		case <-ctx.Done():
-			if request.gone(name) || errors.Is(os.Remove(name), fs.ErrNotExist) {
+			if request.gone(name) || errors.Is(fs.OS.Remove(name), fs.ErrNotExist) {
 				return nil // the node removed it at the last moment
 			}
 			return context.Cause(ctx)
@@ -119,7 +119,7 @@ func publishRecovery(ctx context.Context, from, name string) error {
 			return nil
 		}
 		if _, missing := os.Lstat(name); missing != nil && !errors.Is(err, os.ErrExist) {
-			return os.Rename(from, name) // The file system has no hard links.
+			return fs.OS.Rename(from, name) // The file system has no hard links.
 		}
 		if clock.Sleep(ctx, directoryInterval/10) != nil {
 			return fmt.Errorf("server: another request is still waiting in %s: %w", name, context.Cause(ctx))
@@ -156,7 +156,7 @@ func readRecovery(name string) (r recovery, err error) {
 		return r, fmt.Errorf("expected a file of at most %d bytes, found %v of %d",
 			maxRecoverBytes, info.Mode(), info.Size())
 	}
-	f, err := os.Open(name)
+	f, err := fs.OpenFile(name, os.O_RDONLY)
 	if err != nil {
 		return r, err
 	}
@@ -240,5 +240,5 @@ func (s *Server) recoverAdmin() error {
 	if r.gone(name) {
 		return nil // It was withdrawn, and another may be waiting.
 	}
-	return os.Remove(name)
+	return fs.OS.Remove(name)
 }

@@ -31,6 +31,8 @@ import (
 //     only the marker.
 type disk struct {
 	vfs.FS
+	// dir is the directory of a store that writes.
+	dir    string
 	health *health
 	// opened reports whether the store has been opened, so that a caller will eventually close it.
 	opened func() bool
@@ -195,6 +197,13 @@ func (d *disk) ReuseForWrite(oldname, newname string, category vfs.DiskWriteCate
 
 func (d *disk) OpenDir(name string) (vfs.File, error) {
 	file, err := d.FS.OpenDir(name)
+	if errors.Is(err, os.ErrPermission) && d.FS == vfs.Default && name == d.PathDir(d.dir) {
+		// Pebble opens the parent only to make the name of its own directory durable.
+		if err := fs.SyncName(d.dir); err != nil {
+			return nil, err
+		}
+		file, err = d.FS.OpenDir(d.dir)
+	}
 	if err != nil {
 		return nil, err
 	}

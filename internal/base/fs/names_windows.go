@@ -11,30 +11,41 @@ import (
 // On Windows, an open file can be removed, renamed or replaced only if it was opened with a sharing
 // mode that allows it, and the call requests POSIX semantics. os.Root does both; functions like
 // os.Open and os.Rename do neither.
+//
+// os.Root refuses devices, links that leave the directory, and directories that the process may not list.
+// Those are left to the plain functions, whose errors also have the whole path.
 
-func openFile(name string, flag int) (*os.File, error) {
-	root, err := os.OpenRoot(filepath.Dir(name))
-	if err != nil {
-		return nil, err
+// OpenFile is os.OpenFile with mode 0600. The file can be removed or replaced while it is open.
+func OpenFile(name string, flag int) (*os.File, error) {
+	if root, err := os.OpenRoot(filepath.Dir(name)); err == nil {
+		defer root.Close()
+		if f, err := root.OpenFile(filepath.Base(name), flag, 0o600); err == nil {
+			return f, nil
+		}
 	}
-	defer root.Close()
-	f, err := root.OpenFile(filepath.Base(name), flag, 0o600)
-	var failed *iofs.PathError
-	if errors.As(err, &failed) {
-		failed.Op, failed.Path = "open", name
+	return os.OpenFile(name, flag, 0o600)
+}
+
+func remove(name string) error {
+	dir, base := filepath.Split(name)
+	if root, err := os.OpenRoot(filepath.Clean(dir)); err == nil {
+		defer root.Close()
+		if root.Remove(base) == nil {
+			return nil
+		}
 	}
-	return f, err
+	return os.Remove(name)
 }
 
 func rename(from, to string) error {
 	dir := filepath.Dir(to)
 	for {
 		old, err := filepath.Rel(dir, from)
+		if err == nil && filepath.IsLocal(old) {
+			return renameBelow(dir, old, to)
+		}
 		if err != nil || dir == filepath.Dir(dir) {
 			return os.Rename(from, to)
-		}
-		if filepath.IsLocal(old) {
-			return renameBelow(dir, old, to)
 		}
 		dir = filepath.Dir(dir)
 	}
@@ -50,7 +61,7 @@ func renameBelow(dir, old, to string) error {
 	}
 	root, err := os.OpenRoot(dir)
 	if err != nil {
-		return err
+		return os.Rename(filepath.Join(dir, old), to)
 	}
 	defer root.Close()
 	err = root.Rename(old, name)

@@ -20,12 +20,12 @@ type osFS struct{}
 
 // Create implements FS.
 func (osFS) Create(name string) (File, error) {
-	return opened(openFile(filepath.FromSlash(name), os.O_RDWR|os.O_CREATE|os.O_EXCL))
+	return opened(OpenFile(filepath.FromSlash(name), os.O_RDWR|os.O_CREATE|os.O_EXCL))
 }
 
 // Open implements FS.
 func (osFS) Open(name string) (File, error) {
-	return opened(openFile(filepath.FromSlash(name), os.O_RDWR))
+	return opened(OpenFile(filepath.FromSlash(name), os.O_RDWR))
 }
 
 func opened(f *os.File, err error) (File, error) {
@@ -40,7 +40,7 @@ func opened(f *os.File, err error) (File, error) {
 }
 
 // Remove implements FS.
-func (osFS) Remove(name string) error { return WrapTemporary(os.Remove(filepath.FromSlash(name))) }
+func (osFS) Remove(name string) error { return WrapTemporary(remove(filepath.FromSlash(name))) }
 
 // RemoveAll implements FS.
 func (osFS) RemoveAll(name string) error {
@@ -66,12 +66,17 @@ func (s osFS) MkdirAll(dir string) error {
 		}
 		missing = append(missing, found)
 	}
-	// A process that may not read the parent did not create this directory either.
-	if err := s.SyncDir(filepath.Dir(found)); err != nil && !errors.Is(err, iofs.ErrPermission) {
+	err := s.SyncDir(filepath.Dir(found))
+	if errors.Is(err, iofs.ErrPermission) {
+		// Its creator has called SyncName, unless it was killed just then. Syncing the whole file system on every
+		// call would be too slow, and a journaling one commits a new directory together with its name.
+		err = s.SyncDir(found)
+	}
+	if err != nil && !errors.Is(err, iofs.ErrPermission) {
 		return err
 	}
 	for i := len(missing) - 1; i >= 0; i-- {
-		if err := s.mkdir(missing[i]); err != nil {
+		if err := mkdir(missing[i]); err != nil {
 			return err
 		}
 	}
@@ -92,14 +97,36 @@ func isDir(name string) (bool, error) {
 	return true, nil
 }
 
-func (s osFS) mkdir(name string) error {
+func mkdir(name string) error {
 	if err := os.Mkdir(name, 0o700); err != nil {
 		// Another goroutine or process may have made it meanwhile, and not have synced it yet.
 		if is, _ := isDir(name); !is {
 			return WrapTemporary(err)
 		}
 	}
-	return s.SyncDir(filepath.Dir(name))
+	return SyncName(name)
+}
+
+// SyncName makes the name of a new file or directory durable, even if the process may not read its parent.
+func SyncName(name string) error {
+	err := OS.SyncDir(filepath.Dir(name))
+	failed, ok := errors.AsType[*iofs.PathError](err)
+	if ok && failed.Op == "open" && errors.Is(failed, iofs.ErrPermission) {
+		return syncWithoutParent(name)
+	}
+	return err
+}
+
+// syncItself syncs a file or a directory. A journaling file system commits its name with it.
+func syncItself(name string) error {
+	if is, _ := isDir(name); is {
+		return OS.SyncDir(name)
+	}
+	f, err := OpenFile(name, os.O_WRONLY)
+	if err != nil {
+		return WrapTemporary(err)
+	}
+	return WrapTemporary(errors.Join(f.Sync(), f.Close()))
 }
 
 // List implements FS. It omits the files of file managers, so that no caller takes one for data.
@@ -162,7 +189,7 @@ func (osFS) Space(dir string) (free, total uint64, err error) {
 
 // Lock implements FS.
 func (osFS) Lock(name string) (io.Closer, error) {
-	return locked(openFile(filepath.FromSlash(name), os.O_RDWR|os.O_CREATE))
+	return locked(OpenFile(filepath.FromSlash(name), os.O_RDWR|os.O_CREATE))
 }
 
 func locked(f *os.File, err error) (io.Closer, error) {

@@ -3,6 +3,8 @@ package fs
 import (
 	"cmp"
 	iofs "io/fs"
+	"os"
+	"runtime"
 	"syscall"
 	"unsafe"
 )
@@ -38,6 +40,26 @@ func (o *osFile) datasync() error {
 	}
 	if errno != 0 {
 		return o.failed("fdatasync", errno)
+	}
+	return nil
+}
+
+// sysSyncfs has the numbers of syncfs(2), which package syscall lacks on x86.
+var sysSyncfs = map[string]uintptr{"386": 344, "amd64": 306, "arm": 373, "arm64": 267}
+
+// syncWithoutParent makes a name durable by syncing its whole file system, which needs no access to the parent.
+func syncWithoutParent(name string) error {
+	trap, ok := sysSyncfs[runtime.GOARCH]
+	if !ok {
+		return syncItself(name)
+	}
+	f, err := os.Open(name)
+	if err != nil {
+		return WrapTemporary(err)
+	}
+	defer f.Close()
+	if _, _, errno := syscall.Syscall(trap, f.Fd(), 0, 0); errno != 0 {
+		return WrapTemporary(&iofs.PathError{Op: "syncfs", Path: name, Err: errno})
 	}
 	return nil
 }

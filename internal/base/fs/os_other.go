@@ -6,6 +6,9 @@ package fs
 // durable.
 func (o *osFile) datasync() error { return o.f.Sync() }
 
+// syncWithoutParent is the most that a system without syncfs(2) can do for a name whose parent can't be opened.
+func syncWithoutParent(name string) error { return syncItself(name) }
+
 // writev writes the buffers one by one.
 func (o *osFile) writev(bufs [][]byte, off int64) (total int, err error) {
 	if len(bufs) == 0 {

@@ -20,12 +20,12 @@ func refused(op, name string) error {
 
 // Open implements FS.
 func (readOnlyFS) Open(name string) (File, error) {
-	return opened(openFile(filepath.FromSlash(name), os.O_RDONLY))
+	return opened(OpenFile(filepath.FromSlash(name), os.O_RDONLY))
 }
 
 // Lock implements FS.
 func (readOnlyFS) Lock(name string) (io.Closer, error) {
-	return locked(openFile(filepath.FromSlash(name), os.O_RDONLY))
+	return locked(OpenFile(filepath.FromSlash(name), os.O_RDONLY))
 }
 
 // Create implements FS.

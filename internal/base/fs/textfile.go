@@ -16,7 +16,7 @@ const maxTextBytes = 16 << 20
 // ReadText returns the normalized text of a file of at most 16 MiB, such as a key, a certificate or
 // a token. Its errors never quote the content, which may be secret.
 func ReadText(name string) ([]byte, error) {
-	f, err := os.Open(name)
+	f, err := OpenFile(name, os.O_RDONLY)
 	if err != nil {
 		return nil, err
 	}

@@ -17,8 +17,14 @@ var badPackages = []string{"util", "utils", "common", "helper", "helpers", "misc
 // badTypes matches type names that say nothing of what the type is.
 var badTypes = regexp.MustCompile(`(Manager|Impl|Helper|Util|Utils)$|^I[A-Z][a-z]`)
 
+// plainFileCalls matches the files that may open and rename with package os: the file system layer, what is not
+// the product, and code whose files are terminals or are not replaced while they are open.
+var plainFileCalls = regexp.MustCompile(`^(internal/(base/fs|harness)|bench|examples|interop|packaging)/` +
+	`|^cmd/ledgerkv/internal/(backup/backup|config/source|data/(lock_unix|txn)|serve/(child|hangup))\.go$` +
+	`|^kv/etcd/importer/snapshot\.go$`)
+
 // Conventions finds violations of our conventions: packages and types with meaningless names, code that
-// sleeps, and leases timed by a clock that stops during a suspend.
+// sleeps, leases timed by a clock that stops during a suspend, and file calls that conflict on Windows.
 func (t *Tree) Conventions() []Finding {
 	var found []Finding
 	for _, p := range t.Packages {
@@ -34,6 +40,10 @@ func (t *Tree) Conventions() []Finding {
 			if !f.Test {
 				found = append(found, t.uses(f, "time", []string{"Sleep"},
 					"wait for what you wait for, with a timer that can be stopped")...)
+			}
+			if !f.Test && !plainFileCalls.MatchString(f.Path) {
+				found = append(found, t.uses(f, "os", []string{"Open", "OpenFile", "Create", "Rename"},
+					"on Windows, only internal/base/fs lets an open file be replaced: read its names_windows.go")...)
 			}
 			if !f.Test && p.Dir == "kv/coord" {
 				found = append(found, t.uses(f, "time", []string{"Now", "Since", "Until"},

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"sync"
 	"time"
 
@@ -39,18 +40,25 @@ func newScratch(ctx context.Context) (_ *scratch, err error) {
 	if s.dir, err = os.MkdirTemp("", "ledgerkv-replay-"); err != nil {
 		return nil, fmt.Errorf("creating a temporary directory for the replay; set TMPDIR to a writable one: %w", err)
 	}
-	engines, err := pebble.Open(s.dir, s.claimMemory())
+	engines, err := pebble.Open(s.database(), s.claimMemory())
 	if err != nil {
 		s.claim.Release()
 		if errors.Is(err, statemachine.ErrNoSpace) {
 			err = needsSpace(err)
 		}
-		return nil, errors.Join(err, os.RemoveAll(s.dir))
+		return nil, errors.Join(err, s.removeFiles())
 	}
 	s.engines = engines
 	s.guarded, s.stop = context.WithCancelCause(ctx)
 	s.guard.Go(s.failOnFullDisk)
 	return s, nil
+}
+
+// database is one level down, because os.RemoveAll reads the parent, and TMPDIR may not allow that.
+func (s *scratch) database() string { return filepath.Join(s.dir, "state") }
+
+func (s *scratch) removeFiles() error {
+	return errors.Join(os.RemoveAll(s.database()), os.RemoveAll(s.dir))
 }
 
 // claimMemory sizes the database from what the process's budget has left, as a node does.
@@ -110,5 +118,5 @@ func (s *scratch) close(m *kvmachine.Machine) {
 	}
 	_ = s.engines.Close()
 	s.claim.Release()
-	_ = os.RemoveAll(s.dir)
+	_ = s.removeFiles()
 }

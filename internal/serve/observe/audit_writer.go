@@ -6,6 +6,8 @@ import (
 	"io"
 	"os"
 	"time"
+
+	"github.com/ledgerkv/ledgerkv/internal/base/fs"
 )
 
 // auditFile is the file of an audit log. Tests replace it.
@@ -23,7 +25,7 @@ type osAuditFile struct {
 }
 
 func openAuditFile(path string) (auditFile, error) {
-	file, err := os.OpenFile(path, os.O_RDWR|os.O_APPEND|os.O_CREATE, 0o600)
+	file, err := fs.OpenFile(path, os.O_RDWR|os.O_APPEND|os.O_CREATE)
 	if err != nil {
 		return nil, fmt.Errorf("kv: opening the audit log: %w", err)
 	}

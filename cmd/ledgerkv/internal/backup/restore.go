@@ -15,6 +15,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/input"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/output"
 	"github.com/ledgerkv/ledgerkv/internal/api/backup"
+	"github.com/ledgerkv/ledgerkv/internal/base/fs"
 )
 
 const restoreHelp = `Loads keys, values and leases from FILE or standard input into a store. It accepts the output of
@@ -87,7 +88,7 @@ func restoreVerb() cli.Verb {
 				defer c.Close()
 				name := "standard input"
 				if len(call.Args) > 0 && call.Args[0] != "-" {
-					f, err := os.Open(call.Args[0])
+					f, err := fs.OpenFile(call.Args[0], os.O_RDONLY)
 					if err != nil {
 						return err
 					}

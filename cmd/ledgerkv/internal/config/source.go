@@ -50,7 +50,7 @@ func (s Source) Load() (Config, error) {
 	if info, err := os.Stat(path); err == nil && info.IsDir() {
 		return c, fmt.Errorf("%s is a directory: expected a configuration file", path)
 	}
-	f, err := os.Open(path)
+	f, err := fs.OpenFile(path, os.O_RDONLY)
 	if to, linkErr := os.Readlink(path); errors.Is(err, os.ErrNotExist) && linkErr == nil {
 		return c, fmt.Errorf("%s is a link to %s, which does not exist: is a disk not mounted?", path, to)
 	}
@@ -97,7 +97,7 @@ func (s Source) Save(c *Config) error {
 	if err != nil {
 		return err
 	}
-	if err := os.MkdirAll(filepath.Dir(s.Path()), 0o755); err != nil {
+	if err := makeDir(filepath.Dir(s.Path())); err != nil {
 		return err
 	}
 	aside := s.Path() + ".tmp"
@@ -113,10 +113,21 @@ func (s Source) Save(c *Config) error {
 		err = cerr
 	}
 	if err == nil {
-		err = os.Rename(aside, s.Path())
+		err = fs.OS.Rename(aside, s.Path())
 	}
 	if err == nil {
-		err = fs.OS.SyncDir(filepath.Dir(s.Path()))
+		err = fs.SyncName(s.Path())
 	}
 	return err
+}
+
+// makeDir durably creates a directory that everyone can read, unless it exists.
+func makeDir(dir string) error {
+	if _, err := os.Stat(dir); err == nil {
+		return nil
+	}
+	if err := os.MkdirAll(dir, 0o755); err != nil {
+		return err
+	}
+	return fs.SyncName(dir)
 }

@@ -166,7 +166,7 @@ func (c *Flags) UserToken() (string, error) {
 	case c.TokenFile == "":
 		return os.Getenv(UserTokenVariable), nil
 	}
-	f, err := os.Open(c.TokenFile)
+	f, err := fs.OpenFile(c.TokenFile, os.O_RDONLY)
 	if err != nil {
 		return "", fs.SecretFileError("--token-file", err)
 	}

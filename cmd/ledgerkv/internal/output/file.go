@@ -22,12 +22,12 @@ func ReplaceFile(name string, write func(*os.File) error) error {
 	}
 	err = errors.Join(err, f.Close())
 	if err == nil {
-		err = os.Rename(f.Name(), name)
+		err = fs.OS.Rename(f.Name(), name)
 	}
 	if err != nil {
 		return errors.Join(err, os.Remove(f.Name()))
 	}
-	if err := fs.OS.SyncDir(filepath.Dir(name)); err != nil {
+	if err := fs.SyncName(name); err != nil {
 		return fmt.Errorf("%s is complete, but not durable: %w", name, err)
 	}
 	return nil
