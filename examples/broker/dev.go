@@ -113,7 +113,7 @@ const devHints = `
 In another terminal:
   %[1]s receive orders
   %[1]s send orders hello
-  kill -9 PID                    # of the master: both go on
+  kill -9 PID                    # of the master: both go on (on Windows: taskkill /F /PID PID)
 In a browser: http://%[4]s/ shows the brokers, topics and consumers.
 Official clients take the name server %[2]s. Ctrl-C stops everything; the messages stay in %[3]s.
 

@@ -8,6 +8,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 	"syscall"
@@ -147,7 +148,7 @@ func (c *cluster) run(ctx context.Context) error {
 			return err
 		}
 	}
-	if _, err := fmt.Fprintf(c.out, "ready leader=%s\n%s", leader.ID, c.advice(leader)); err != nil {
+	if _, err := fmt.Fprintf(c.out, "ready leader=%s\n%s", leader.ID, c.advice(leader, runtime.GOOS)); err != nil {
 		return err
 	}
 	return c.watch(ctx)
@@ -196,14 +197,14 @@ func leaderOf(nodes []client.NodeStatus) (client.NodeStatus, bool) {
 	return first, len(groups) > 0 && len(led) == len(groups)
 }
 
-// advice returns suggestions of commands to try next.
-func (c *cluster) advice(leader client.NodeStatus) string {
+// advice returns suggestions of commands to try next, for the shells of the system goos.
+func (c *cluster) advice(leader client.NodeStatus, goos string) string {
 	program := output.ProgramName()
 	var b strings.Builder
 	fmt.Fprintf(&b, "\nTry, in another terminal:\n")
-	b.WriteString(c.exports())
+	b.WriteString(exports(goos, c.variables()))
 	lines := []string{
-		"put topics/orders hello", "get topics/orders", "status", "log append 'first message'",
+		"put topics/orders hello", "get topics/orders", "status", `log append "first message"`,
 		"log tail --from 1",
 	}
 	if c.files != (secure.Options{}) {
@@ -213,7 +214,7 @@ func (c *cluster) advice(leader client.NodeStatus) string {
 		fmt.Fprintf(&b, "  %s %s\n", program, line)
 	}
 	if len(c.nodes) >= 3 {
-		fmt.Fprintf(&b, "  kill -9 %d    # the leader; the others keep running\n", leader.PID)
+		b.WriteString(killAdvice(goos, leader.PID))
 	}
 	page := c.nodes[0]
 	if page.config.ID == leader.ID { // the user may kill the leader next
@@ -226,8 +227,7 @@ func (c *cluster) advice(leader client.NodeStatus) string {
 			"the browser does not trust the CA, so accept its warning.\n", page.config.Admin)
 	}
 	if etcd := c.etcdEndpoints(); etcd != "" {
-		fmt.Fprintf(&b, "etcd clients can connect to %s; for etcdctl: export ETCDCTL_ENDPOINTS=%s%s\n",
-			etcd, etcd, c.etcdFiles())
+		fmt.Fprintf(&b, "etcd clients can connect to %s; for etcdctl:%s", etcd, inlineExports(goos, c.etcdVariables()))
 	}
 	fmt.Fprintf(&b, "Ctrl-C stops the nodes; their data stays in %s\n\n", c.dir)
 	return b.String()

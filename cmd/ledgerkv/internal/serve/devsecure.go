@@ -5,14 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
-	"strings"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/client"
 	accesscmd "github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/access"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/config"
-	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/connect"
-	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/output"
 	"github.com/ledgerkv/ledgerkv/kv/access"
 	"github.com/ledgerkv/ledgerkv/secure"
 )
@@ -81,30 +78,6 @@ func (c *cluster) addFirstUser(ctx context.Context) error {
 		return fmt.Errorf("creating the first user: %w", err)
 	}
 	return nil
-}
-
-// exports returns the shell commands that point commands in another terminal at the cluster.
-func (c *cluster) exports() string {
-	var b strings.Builder
-	if endpoints := c.endpoints(); endpoints != connect.DefaultEndpoints {
-		fmt.Fprintf(&b, "  export %s=%s\n", connect.EndpointsVariable, endpoints)
-	}
-	if c.files != (secure.Options{}) {
-		fmt.Fprintf(&b, "  export %s=%s\n  export %s=%s %s=%s\n",
-			connect.CAVariable, output.ShellQuoted(c.files.CA),
-			connect.CertVariable, output.ShellQuoted(c.files.Cert), connect.KeyVariable, output.ShellQuoted(c.files.Key))
-	}
-	return b.String()
-}
-
-// etcdFiles returns the variables that make etcdctl present the certificate. The result starts with
-// a space, to be appended to other variables.
-func (c *cluster) etcdFiles() string {
-	if c.files == (secure.Options{}) {
-		return ""
-	}
-	return fmt.Sprintf(" ETCDCTL_CACERT=%s ETCDCTL_CERT=%s ETCDCTL_KEY=%s",
-		output.ShellQuoted(c.files.CA), output.ShellQuoted(c.files.Cert), output.ShellQuoted(c.files.Key))
 }
 
 // clientOptions returns the options of dev's own client.
