@@ -83,7 +83,7 @@ func (s *scrubber) setRate(rate int64) {
 	if rate >= 0 {
 		perTick = max(1, int64(float64(rate)*s.node.opts.TickInterval.Seconds()))
 	}
-	s.perTick.Store(perTick)
+	s.perTick.Store(min(perTick, math.MaxInt/2)) // A turn adds to it in an int.
 }
 
 // tick wakes the loop when it has something to do. Ticker.

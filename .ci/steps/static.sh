@@ -84,8 +84,8 @@ step_cross() {
 	product=$(go list work | grep -v /internal/harness/)
 	go build -o "$tmp/" ./internal/harness/crosscheck
 	"$tmp/crosscheck" -tests "${portable[*]}" "$product" \
-		darwin/arm64+tests windows/amd64+tests darwin/amd64 windows/arm64 linux/arm64
-	"$tmp/crosscheck" ./internal/base/fs linux/386 freebsd/amd64
+		darwin/arm64+tests windows/amd64+tests darwin/amd64 windows/arm64 linux/arm64 linux/386 linux/arm
+	"$tmp/crosscheck" ./internal/base/fs freebsd/amd64
 }
 
 step_workflows() {

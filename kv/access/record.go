@@ -266,7 +266,7 @@ const lastSecond = 253402300799
 func (r *reader) time() time.Time {
 	at := r.Uint64()
 	if at > lastSecond && r.Err == nil {
-		r.Err = fmt.Errorf("expected a time of %d seconds at most, found %d", lastSecond, at)
+		r.Err = fmt.Errorf("expected a time of %d seconds at most, found %d", int64(lastSecond), at)
 	}
 	if at == 0 || r.Err != nil {
 		return time.Time{}

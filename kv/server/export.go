@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"math"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/budget"
@@ -140,7 +141,7 @@ func (e *exporter) sendRecords(ctx context.Context, args *rpc.ExportArgs) error 
 		return err
 	}
 	err := e.sendChunk(ctx, func() ([]byte, error) {
-		return e.source.Records(ctx, e.call.Group, after, int(args.MaxBytes))
+		return e.source.Records(ctx, e.call.Group, after, int(min(args.MaxBytes, math.MaxInt32)))
 	})
 	if errors.Is(err, ledger.ErrMismatch) {
 		return e.send(ctx, &rpc.ExportPart{Mismatch: err.Error()})

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"strconv"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -57,11 +58,18 @@ const (
 	outOfReach    = 1000
 )
 
+// maxCacheBytes32 leaves half of the address space of a 32-bit process for everything else.
+const maxCacheBytes32 = 1 << 30
+
 // Validate reports every setting that is out of range.
 func (o Options) Validate() error {
 	var faults []error
 	if o.CacheBytes != 0 && o.CacheBytes < 1<<20 {
 		faults = append(faults, fmt.Errorf("CacheBytes is %d, expected at least %d", o.CacheBytes, 1<<20))
+	}
+	if strconv.IntSize == 32 && o.CacheBytes > maxCacheBytes32 {
+		faults = append(faults, fmt.Errorf("CacheBytes is %d, expected at most %d in a 32-bit process",
+			o.CacheBytes, maxCacheBytes32))
 	}
 	if o.MemTableBytes != 0 && (o.MemTableBytes < 64<<10 || o.MemTableBytes > 1<<30) {
 		faults = append(faults, fmt.Errorf("MemTableBytes is %d, expected %d to %d", o.MemTableBytes, 64<<10, 1<<30))

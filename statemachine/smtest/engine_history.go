@@ -247,12 +247,12 @@ func testSkipsRevisions(t testing.TB, open Opener) {
 		put("changed", "2")(t, b)
 		skipping.AdvanceTo(far)
 		require.NoError(t, b.Compact(far-1))
-		require.EqualValues(t, far+1, b.Advance())
+		require.EqualValues(t, uint64(far+1), b.Advance())
 		put("changed", "3")(t, b)
 		require.NoError(t, b.Commit(d.e.Applied()+1))
 		d.write(del("gone"), put("new", "1"))
 	}
-	require.EqualValues(t, far+2, d.e.Revision())
+	require.EqualValues(t, uint64(far+2), d.e.Revision())
 	require.Equal(t, m.dump(), d.dump())
 	require.Equal(t, m.dump(), driver{t, restored(t, open.Open(t), chunksOf(t, d.e))}.dump())
 	if re, ok := open.(Reopener); ok {

@@ -326,7 +326,8 @@ func (c *codec) int(v *int) {
 	if c.out != nil {
 		return // don't write to the message, which may be in use elsewhere
 	}
-	if *v = int(n); *v < 0 || uint64(*v) != n {
+	*v = int(min(n, math.MaxInt)) // A 64-bit peer may send its own math.MaxInt as a limit.
+	if n > math.MaxInt64 {
 		c.err = fmt.Errorf("%d does not fit %T", n, *v)
 	}
 }

@@ -10,7 +10,17 @@ import (
 )
 
 // Cgroup returns the memory limit of the process's cgroup (v1 or v2) in bytes, or 0 if there is none.
-func Cgroup() int64 { return cgroupMemory(os.DirFS("/")) }
+// A 32-bit process always has a limit, because it dies when its address space is full.
+func Cgroup() int64 { return addressable(cgroupMemory(os.DirFS("/")), strconv.IntSize) }
+
+// addressable lowers a limit, which is 0 if there is none, to what a process with addresses of that many bits can use.
+func addressable(limit int64, bits int) int64 {
+	const space32 = 2 << 30 // The kernel may keep the other half.
+	if bits == 32 && (limit == 0 || limit > space32) {
+		return space32
+	}
+	return limit
+}
 
 // cgroupMemory returns the lowest memory limit of the process's cgroup and its parents in bytes, or 0
 // if there is none. root is the root of the file system.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"math"
 	"runtime/metrics"
+	"strconv"
 	"time"
 )
 
@@ -25,6 +26,9 @@ type Limits struct {
 func Find(override int64) Limits {
 	if override < 0 {
 		return Limits{}
+	}
+	if override > 0 {
+		override = addressable(override, strconv.IntSize)
 	}
 	samples := []metrics.Sample{{Name: "/gc/gomemlimit:bytes"}, {Name: "/gc/gogc:percent"}}
 	metrics.Read(samples)

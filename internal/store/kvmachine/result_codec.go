@@ -340,10 +340,12 @@ func (r *cursor) resultItem() model.Item {
 	if keysOnly && valueBytes != 0 {
 		r.fail("value", "expected none, found %d bytes", valueBytes)
 	}
-	memory := append([]byte{}, r.take("key and value", keyBytes+valueBytes)...)
+	key := r.take("key", keyBytes) // On 32 bits, the sum of both lengths could overflow.
+	value := r.take("value", valueBytes)
 	if r.Err != nil {
 		return model.Item{}
 	}
+	memory := append(append(make([]byte, 0, len(key)+len(value)), key...), value...)
 	item := model.Item{
 		Key:            memory[:keyBytes:keyBytes],
 		CreateRevision: model.Revision(binary.LittleEndian.Uint64(h[8:])),

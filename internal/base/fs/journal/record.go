@@ -92,8 +92,9 @@ func writesIn(body []byte) (all []Write, err error) {
 		if len(body) < fileHead {
 			return nil, errBody
 		}
-		name, n := int(le.Uint16(body)), int(le.Uint32(body[2:]))
-		if body = body[fileHead:]; len(body) < name+n {
+		name, n := int64(le.Uint16(body)), int64(le.Uint32(body[2:]))
+		body = body[fileHead:]
+		if int64(len(body)) < name+n {
 			return nil, errBody
 		}
 		file, writes := string(body[:name]), body[name:name+n]
@@ -104,8 +105,9 @@ func writesIn(body []byte) (all []Write, err error) {
 			if len(writes) < writeHead {
 				return nil, errBody
 			}
-			off, n, zeros := int64(le.Uint64(writes)), int(le.Uint32(writes[8:])), int(le.Uint32(writes[12:]))
-			if writes = writes[writeHead:]; len(writes) < n || zeros > maxBody || off < 0 {
+			off, n, zeros := int64(le.Uint64(writes)), int64(le.Uint32(writes[8:])), le.Uint32(writes[12:])
+			writes = writes[writeHead:]
+			if int64(len(writes)) < n || zeros > maxBody || off < 0 {
 				return nil, errBody
 			}
 			data := writes[:n:n]
