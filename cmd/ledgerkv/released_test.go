@@ -69,9 +69,10 @@ func (c releasedCluster) as(user string) session {
 
 func TestDataOfReleasedCommitsOpens(t *testing.T) {
 	t.Parallel()
-	for _, name := range tier.Pick([]string{"81d5824-pebble"}, []string{
+	for _, name := range tier.Pick([]string{"c569e0b-pebble"}, []string{
 		"900c330-btree", "900c330-pebble", "c73c0b5-btree", "c73c0b5-pebble", "5f15072-btree", "5f15072-pebble",
 		"4583a7c-btree", "4583a7c-pebble", "7f3f550-btree", "7f3f550-pebble", "81d5824-btree", "81d5824-pebble",
+		"c569e0b-btree", "c569e0b-pebble",
 	}) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -96,7 +97,7 @@ func TestDataOfReleasedCommitsOpens(t *testing.T) {
 			require.NoError(t, json.Unmarshal([]byte(c.read("range.json")), &last))
 			require.Equal(t, fmt.Sprintln("revision", last.Revision+1), s.good("put", "new", "key"))
 			commit, engine, _ := strings.Cut(name, "-")
-			hasCatalog := commit == "4583a7c" || commit == "7f3f550" || commit == "81d5824"
+			hasCatalog := !slices.Contains([]string{"900c330", "c73c0b5", "5f15072"}, commit)
 			if hasCatalog {
 				c.checkCatalog()
 			}
