@@ -232,8 +232,8 @@ func laterJSONName(name string) string {
 	if !strings.ContainsAny(name, "\\'\"`") {
 		return name
 	}
-	end := strings.IndexFunc(name, func(r rune) bool { return r != '_' && !unicode.IsLetter(r) && !unicode.IsNumber(r) })
-	return name[:end]
+	endsIdentifier := func(r rune) bool { return r != '_' && !unicode.IsLetter(r) && !unicode.IsNumber(r) }
+	return name[:strings.IndexFunc(name, endsIdentifier)]
 }
 
 func invalidInJSONTag(r rune) bool {
