@@ -70,6 +70,9 @@ step_library() {
 	go_test -short -skip '^TestEveryOrder$' \
 		./client/... ./kv/... ./statemachine/... ./internal/store/kvmachine ./internal/base/text/... ./internal/api/backup/... \
 		./internal/integration
+	[ "$(uname -sm)" = "Linux x86_64" ] || missing "Linux on x86-64, to run 32-bit programs" || return 0
+	say "the decoders handle lengths that overflow an int of 32 bits"
+	GOARCH=386 go_test -run '32Bits|64Bit' ./internal/base/fs/journal ./internal/api/rpc ./internal/store/kvmachine
 }
 
 # The packages whose goroutines serve every write and read. The short form of the step race tests only these.
