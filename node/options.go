@@ -298,7 +298,7 @@ type GroupOptions struct {
 	// snapshot's size instead, which limits write amplification. A checkpoint counts with at most
 	// KeepBytes. The voters of a group take turns, so a snapshot can come up to half an interval early.
 	// The setting applies only to stores and your own state machines. Default 256 MiB. By default a small
-	// store also takes snapshots in proportion to its size, and by age (docs/operations/disk-space.md).
+	// store also takes snapshots by age and, with a continuous archive, by its size (docs/operations/disk-space.md).
 	ImageEveryBytes uint64
 	// ImageEveryEntries triggers a snapshot when the log has grown by this many entries since the
 	// last snapshot, even if ImageEveryBytes has not been reached. The setting applies only to stores
@@ -313,7 +313,8 @@ type GroupOptions struct {
 	// measured backward from the last entry that the latest snapshot covers. The kept entries let a
 	// peer catch up without a snapshot after a short outage. The default for such a group is 64 MiB.
 	// After a store's data has shrunk to a quarter of its peak size, the default is temporarily
-	// capped at the size of the latest snapshot. By default a small store keeps 16 MiB, for a day or two.
+	// capped at the size of the latest snapshot. By default a small store keeps its log for a day or two,
+	// and only 16 MiB of it if there is a continuous archive.
 	//
 	// In a log-only group, KeepBytes is measured backward from the end of the log. If both KeepBytes
 	// and KeepFor are 0, the log is not trimmed by size or age.

@@ -10,7 +10,7 @@ import (
 )
 
 // A small store would take months to reach the default ImageEveryBytes and KeepBytes. So its snapshots, moves and
-// trims are also due in proportion to its size, and by age (docs/internals/data-path.md, "Small stores").
+// trims are also due by age and, with a continuous archive, by its size (docs/internals/data-path.md, "Small stores").
 //
 // Ages come from the entries' timestamps, so they outlast processes and disks. A wrong clock only changes when the
 // work is done: the trims remove nothing that the state needs, or that a reader of a log can still see.
@@ -56,7 +56,11 @@ type oldEntries struct{ snapshot, move, trim raft.Index }
 func (c *cleanup) age() time.Duration {
 	age := cleanupAge
 	if history := c.d.retention.ages.keeper(); history != nil {
-		age = max(age, history.KeepsFor()) // Undo needs the log to find the revision of a time.
+		keep := history.KeepsFor()
+		if keep < 0 {
+			keep = maxPeriod
+		}
+		age = max(age, keep) // Undo needs the log to find the revision of a time.
 	}
 	if limit := time.Duration(c.d.r.node.witness.ageLimit.Load()); limit > 0 {
 		age = min(age, max(limit, minCleanupAge))
@@ -108,8 +112,10 @@ func (c *cleanup) planStore(wall time.Time, store mover) {
 	last, written := r.snapshots.newest(), store.LastWrite()
 	interval := max(minSnapshotInterval, logPerState*min(r.apply.size.bytes.Load(), defaultSnapshotInterval))
 	busySince := wall.Add(-busyTime).UnixNano()
+	// Without a continuous archive, undo and the next backup have only the log, however much is written in a day.
+	bySize := r.node.witness.archived.Load()
 
-	grown := r.progress.appliedEnd.load() >= last.end+interval && last.time <= busySince
+	grown := bySize && r.progress.appliedEnd.load() >= last.end+interval && last.time <= busySince
 	aged := written > last.index && c.old.snapshot > last.index+1
 	if (grown || aged) && opts.snapshotsEarly() && !r.noSpace() {
 		r.snapshots.dueAt.Store(uint64(last.index + 1))
@@ -125,7 +131,7 @@ func (c *cleanup) planStore(wall time.Time, store mover) {
 		c.keepFrom = c.old.trim
 	}
 	// Two intervals reach back to the previous snapshot, from which undo replays.
-	if keep := 2 * interval; keep < opts.KeepBytes && keep < last.end {
+	if keep := 2 * interval; bySize && keep < opts.KeepBytes && keep < last.end {
 		end, recent := last.end-keep, r.ledger.IndexSince(busySince)
 		c.keepFrom = max(c.keepFrom, min(recent, r.ledger.IndexAt(raft.Position(end))))
 		end -= min(end, store.Allowance())

@@ -26,13 +26,17 @@ type witnessState struct {
 	// readySince is when the node was first seen to be ready. established is set once it is no newcomer.
 	readySince  atomic.Pointer[raft.Monotonic]
 	established atomic.Bool
-	// ageLimit is the time.Duration of LimitAge.
+	// archived is set by NoteArchive, and ageLimit is its time.Duration.
+	archived atomic.Bool
 	ageLimit atomic.Int64
 }
 
 func (w *witnessState) Consult(a witness.Archive) { w.archive = a }
 
-func (w *witnessState) LimitAge(age time.Duration) { w.ageLimit.Store(int64(age)) }
+func (w *witnessState) NoteArchive(ageLimit time.Duration) {
+	w.ageLimit.Store(int64(ageLimit))
+	w.archived.Store(true)
+}
 
 func (w *witnessState) SetStranded(stranded bool) { w.stranded.Store(stranded) }
 

@@ -24,9 +24,10 @@ type Archive interface {
 type Node interface {
 	// Consult makes the node ask an archive. Call it before the node starts to join.
 	Consult(Archive)
-	// LimitAge shortens the time for which small groups keep deleted data in their logs, from where backups would
+	// NoteArchive says that the logs are backed up continuously, so that small stores may trim them by size.
+	// ageLimit shortens the time for which small groups keep deleted data in their logs, from where backups would
 	// copy it again. 0 means no limit.
-	LimitAge(time.Duration)
+	NoteArchive(ageLimit time.Duration)
 	// View does not block.
 	View() View
 	// Find reports whether a member of one of the clusters answers at one of the addresses. The node then joins it.

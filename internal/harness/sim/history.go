@@ -27,7 +27,7 @@ func (p *Plan) drawHistory(r *rand.Rand) {
 // boundHistory attaches the store, so that it compacts its history as the plan says, runs the lease
 // clock and maintains its streams.
 func (l *host) boundHistory() {
-	witness.Of(l.node).LimitAge(l.world.Plan.CleanupAge)
+	witness.Of(l.node).NoteArchive(l.world.Plan.CleanupAge)
 	keep := l.world.Plan.History
 	if keep == 0 {
 		if !l.world.Plan.Leases && l.world.streams == nil {

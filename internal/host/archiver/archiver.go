@@ -364,7 +364,7 @@ func (a *Archiver) follow(ctx context.Context) error {
 
 // moveHolds releases what was archived, and adjusts the holds to the free disk space.
 func (a *Archiver) moveHolds() {
-	a.presence.node.LimitAge(a.host.Keep() / 4) // A reload may have changed it.
+	a.presence.node.NoteArchive(a.host.Keep() / 4) // A reload may have changed it.
 	open := map[*node.Group]bool{}
 	for _, g := range a.host.Groups() {
 		a.Hold(g.Replica)

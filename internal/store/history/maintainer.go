@@ -120,6 +120,10 @@ func (k *Maintainer) SetLimits(keep time.Duration, bytes uint64) {
 func (k *Maintainer) KeepsFor() time.Duration {
 	k.mu.Lock()
 	defer k.mu.Unlock()
+	expires := func(h *retention) bool { return h.keep >= 0 }
+	if len(k.overrides) > 0 && !slices.ContainsFunc(k.overrides, expires) {
+		return -1 // The overrides replace the configured limit.
+	}
 	keep := k.configured.keep
 	for _, h := range k.overrides {
 		keep = max(keep, h.keep)
