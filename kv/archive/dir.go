@@ -1,6 +1,7 @@
 package archive
 
 import (
+	"bytes"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -19,7 +20,11 @@ import (
 )
 
 // Dir returns a Storage that keeps its files in the directory dir. The first Put creates the
-// directory if necessary. On Unix, only the owner can read the files.
+// directory if necessary. On Unix, only the owner can read the files. What root writes
+// goes to the user who owns the archive, or the directory in which it is created.
+//
+// A call returns within half a second of the end of its context, even if the file system hangs.
+// A Put or Delete may then still take effect, but not after a later one of this process.
 func Dir(dir string) Storage { return directory{fs.OS, fs.Resolve(nil, dir)} }
 
 type directory struct {
@@ -38,6 +43,9 @@ func (d directory) path(ctx context.Context, name string) (string, error) {
 	return filepath.Join(d.root, name), ctx.Err()
 }
 
+// locationTimeout limits CheckLocation, for which a closing node waits.
+const locationTimeout = 3 * time.Second
+
 // CheckLocation returns a warning if backups in this directory may be gone when they are needed. nodeDir is the
 // data directory that they protect, or empty.
 func (d directory) CheckLocation(nodeDir string) error {
@@ -47,8 +55,14 @@ func (d directory) CheckLocation(nodeDir string) error {
 	case nodeDir != "" && isInside(d.root, nodeDir):
 		return fmt.Errorf("the archive %s is inside the data directory, and would be lost with it", d.root)
 	}
-	_ = d.fs.SyncDir(d.root) // The directory may not exist yet, and Put reports other failures.
-	return fs.MissingDirSync(d.fs, d.root)
+	ctx, cancel := context.WithTimeout(context.Background(), locationTimeout)
+	defer cancel()
+	// The directory may not exist yet, and Put reports other failures.
+	warning, _ := abandonable(ctx, d, ".", func(root string) (warning, err error) {
+		err = d.fs.SyncDir(root)
+		return fs.MissingDirSync(d.fs, root), err
+	})
+	return warning
 }
 
 func isInside(dir, parent string) bool {
@@ -59,20 +73,25 @@ func isInside(dir, parent string) bool {
 }
 
 func (d directory) Put(ctx context.Context, name string, data []byte) error {
-	file, err := d.path(ctx, name)
-	if err != nil {
-		return err
-	}
-	err = d.write(file, data)
+	data = bytes.Clone(data) // An abandoned call still reads it.
+	_, err := abandonable(ctx, d, name, func(file string) (any, error) { return nil, d.put(ctx, name, file, data) })
+	return err
+}
+
+func (d directory) put(ctx context.Context, name, file string, data []byte) error {
+	err := d.write(ctx, file, data)
 	if errors.Is(err, iofs.ErrNotExist) { // A Delete has removed the empty directory, or NFS hides a new one.
 		d.revalidate(filepath.Dir(file))
-		err = d.write(file, data)
+		err = d.write(ctx, file, data)
 	}
 	if !strings.HasPrefix(name, dataDir+"/") { // Those directories are large, and Prune cleans them.
 		d.removeTemporaries(filepath.Dir(file))
 	}
 	return err
 }
+
+// temporaryFor returns a random name, because another process may write the same file.
+func temporaryFor(file string) string { return file + "." + rand.Text()[:8] + ".tmp" }
 
 var temporaryName = regexp.MustCompile(`\.[A-Z2-7]{8}\.tmp$`)
 
@@ -85,7 +104,7 @@ func (d directory) removeTemporaries(dir string) {
 		}
 		file := filepath.Join(dir, name)
 		if info, err := os.Stat(file); err == nil && time.Since(info.ModTime()) > 2*maxRun {
-			_ = d.fs.Remove(file)
+			_ = d.remove(file)
 		}
 	}
 }
@@ -99,11 +118,14 @@ func (d directory) revalidate(dir string) {
 	}
 }
 
-func (d directory) write(file string, data []byte) error {
+func (d directory) write(ctx context.Context, file string, data []byte) error {
+	if tree := d.userTree(); tree != nil {
+		return tree.write(ctx, file, data)
+	}
 	if err := d.fs.MkdirAll(filepath.Dir(file)); err != nil {
 		return err
 	}
-	temporary := file + "." + rand.Text()[:8] + ".tmp" // another process may write the same name
+	temporary := temporaryFor(file)
 	f, err := d.fs.Create(temporary)
 	if err != nil {
 		return err
@@ -113,7 +135,7 @@ func (d directory) write(file string, data []byte) error {
 		f.DropCache()
 	}
 	if err = errors.Join(err, f.Close()); err == nil {
-		err = d.fs.Rename(temporary, file)
+		err = inOrder(ctx, file, func() error { return d.fs.Rename(temporary, file) })
 	}
 	if err != nil {
 		return errors.Join(err, d.fs.Remove(temporary))
@@ -122,10 +144,10 @@ func (d directory) write(file string, data []byte) error {
 }
 
 func (d directory) Get(ctx context.Context, name string) ([]byte, error) {
-	file, err := d.path(ctx, name)
-	if err != nil {
-		return nil, err
-	}
+	return abandonable(ctx, d, name, d.read)
+}
+
+func (d directory) read(file string) ([]byte, error) {
 	f, err := fs.OpenFile(file, os.O_RDONLY) // read-only, as the archive may be
 	if errors.Is(err, iofs.ErrNotExist) {
 		d.revalidate(filepath.Dir(file))
@@ -146,11 +168,11 @@ func (d directory) Get(ctx context.Context, name string) ([]byte, error) {
 	return data, nil
 }
 
-func (d directory) List(ctx context.Context, dir string) (names []string, err error) {
-	top, err := d.path(ctx, dir)
-	if err != nil {
-		return nil, err
-	}
+func (d directory) List(ctx context.Context, dir string) ([]string, error) {
+	return abandonable(ctx, d, dir, func(top string) ([]string, error) { return d.list(ctx, dir, top) })
+}
+
+func (d directory) list(ctx context.Context, dir, top string) (names []string, err error) {
 	if _, err := os.Stat(top); errors.Is(err, iofs.ErrNotExist) {
 		d.revalidate(filepath.Dir(top))
 	}
@@ -169,7 +191,11 @@ func (d directory) List(ctx context.Context, dir string) (names []string, err er
 }
 
 func (d directory) Sizes(ctx context.Context, dir string) (map[string]int64, error) {
-	names, err := d.List(ctx, dir)
+	return abandonable(ctx, d, dir, func(top string) (map[string]int64, error) { return d.sizes(ctx, dir, top) })
+}
+
+func (d directory) sizes(ctx context.Context, dir, top string) (map[string]int64, error) {
+	names, err := d.list(ctx, dir, top)
 	if err != nil {
 		return nil, err
 	}
@@ -189,11 +215,13 @@ func (d directory) Sizes(ctx context.Context, dir string) (map[string]int64, err
 }
 
 func (d directory) Delete(ctx context.Context, name string) error {
-	file, err := d.path(ctx, name)
-	if err != nil {
-		return err
-	}
-	if err := d.fs.Remove(file); err != nil && !errors.Is(err, iofs.ErrNotExist) {
+	_, err := abandonable(ctx, d, name, func(file string) (any, error) { return nil, d.delete(ctx, name, file) })
+	return err
+}
+
+func (d directory) delete(ctx context.Context, name, file string) error {
+	err := inOrder(ctx, file, func() error { return d.remove(file) })
+	if err != nil && !errors.Is(err, iofs.ErrNotExist) {
 		return err
 	}
 	// Directories below the first level are for one day or one cluster, and would pile up. Unlike Remove, Rmdir
@@ -204,4 +232,17 @@ func (d directory) Delete(ctx context.Context, name string) error {
 		}
 	}
 	return nil
+}
+
+func (d directory) remove(file string) error {
+	tree := d.userTree()
+	if tree == nil {
+		return d.fs.Remove(file)
+	}
+	dir, err := tree.open(filepath.Dir(file), false)
+	if err != nil {
+		return err
+	}
+	defer dir.Close()
+	return dir.Remove(filepath.Base(file))
 }
