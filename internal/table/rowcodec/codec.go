@@ -170,6 +170,9 @@ func (p *plan) readBack(data []byte, v reflect.Value) error {
 	} else {
 		_, err = decodeMsgpack(p, data, read, false)
 	}
+	if err == nil && p.traits&hasSecondName != 0 {
+		err = decodeAnyJSON(p, data, read) // A reader may take a key for one that another Go release writes.
+	}
 	if err != nil {
 		return fmt.Errorf("%w; the value could not be read back: %s", err, p.format.remedy())
 	}

@@ -217,9 +217,6 @@ func compareSelfCoded(p *plan, written, read reflect.Value) error {
 // compareChanged fails unless read is the stable form to which the methods of a scalar change written.
 func compareChanged(p *plan, written, read reflect.Value) error {
 	err := compareEncodings(p, written, read)
-	if errors.Is(err, errInvalidUTF8) && p.format == jsonFormat && p.choice == untagged {
-		return err // What encoding/json does to a string is not its normal form.
-	}
 	if err == nil || (written.CanFloat() && p.choice == untagged) {
 		return err
 	}
@@ -233,7 +230,7 @@ func compareChanged(p *plan, written, read reflect.Value) error {
 // compareEncodings fails unless read is encoded as written is.
 func compareEncodings(p *plan, written, read reflect.Value) error {
 	first := encodingOf(p, written)
-	if replacesText(first, written, read) {
+	if replacesText(p, first, written, read) {
 		return errInvalidUTF8
 	}
 	// A randomized encoding, such as an encrypted one, can't be compared.

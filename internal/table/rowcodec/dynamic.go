@@ -5,7 +5,6 @@ import (
 	"math/big"
 	"reflect"
 	"slices"
-	"unicode/utf8"
 )
 
 var objectType = reflect.TypeFor[map[string]any]()
@@ -70,9 +69,6 @@ func compareMarshaled(p *plan, written, read reflect.Value) error {
 		if err == nil && decodesTo(plain, read) {
 			return compareContent(p.withoutMethods(), written, read)
 		}
-	}
-	if p.choice != storeMethods && replacesText(data, written, read) {
-		return errInvalidUTF8
 	}
 	if losesDigits(jsonFormat.parse(data)) {
 		return changesContent(p, read)
@@ -151,9 +147,6 @@ func compareFieldContents(p *plan, written, read reflect.Value) error {
 			return changesContent(p, read)
 		}
 		value := f.of(written)
-		if f.quoted && f.plan.indirect().form == formString && !utf8.ValidString(unwrap(value).String()) {
-			return inField(f.goName, errInvalidUTF8)
-		}
 		if !value.IsValid() || !found.IsValid() || f.quoted || p.byName[f.name] != f {
 			continue // It is omitted, stored as exact text, or shadowed.
 		}

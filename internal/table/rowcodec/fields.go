@@ -9,13 +9,17 @@ type field struct {
 	plan *plan
 	// goName is for messages. name and alias are the stored names.
 	goName, name, alias string
-	index               []int
-	embedded            bool
+	// secondName is a name in its JSON tag, such as "°C", that Go 1.26 ignores and Go 1.27 uses.
+	secondName string
+	index      []int
+	embedded   bool
 	// behindPointer is set if index leads through an embedded pointer.
 	behindPointer     bool
 	omitEmpty, intern bool
 	// quoted is set if the JSON option "string" applies.
 	quoted bool
+	// hasEmbedOption is set if it has the JSON option "embed" and no name in its tag.
+	hasEmbedOption bool
 	// inlinable is set for an embedded struct whose fields would be inlined if it had no marshaling methods.
 	inlinable bool
 }

@@ -153,12 +153,7 @@ func decodeJSONParts(p *plan, n *node, v reflect.Value, depth int) bool {
 }
 
 func decodeJSONFields(p *plan, n *node, v reflect.Value, depth int) bool {
-	fields := byField(p, n)
-	if p.hasEmbedOption && len(fields) < len(n.children) {
-		// The others may be inlined fields, which only encoding/json can place.
-		return decodeCurrentJSON(p, jsonFormat.write(n), v) == nil
-	}
-	for f, child := range fields {
+	for f, child := range byField(p, p.nest(n)) {
 		if f.quoted && string(child.raw) != jsonFormat.null() {
 			var text string
 			if json.Unmarshal(child.raw, &text) != nil || !json.Valid([]byte(text)) {

@@ -21,8 +21,8 @@ const (
 
 func callJSONMarshal(v reflect.Value) (_ []byte, err error) {
 	defer catchPanic(&err)
-	if p := planFor(v.Type(), jsonFormat); p.traits&hasInterface != 0 && hasPointerLoop(p, v, visited{}) {
-		return nil, errPointerLoop
+	if hasCycle(planFor(v.Type(), jsonFormat), v, maxJSONDepth) {
+		return nil, errCycle
 	}
 	return json.Marshal(v.Addr().Interface())
 }

@@ -20,9 +20,8 @@ type layout struct {
 	lossy bool
 	// hasInlinable is set if one of the fields is inlinable.
 	hasInlinable bool
-	// hasEmbedOption is set if a field has the JSON option "embed". Go 1.27 inlines such a field, so the struct may
-	// be stored with other names than those in byName.
-	hasEmbedOption bool
+	// embeds are the fields that only Go 1.27 inlines in JSON.
+	embeds []*field
 }
 
 func (l *layout) add(f *field) {
@@ -162,8 +161,6 @@ func (b *planner) inline(l *layout, embedded *field, forced bool, outer []reflec
 type jsonCandidate struct {
 	*field
 	rank int
-	// secondName is a name in its tag, such as "°C", that Go 1.26 ignores and Go 1.27 uses.
-	secondName string
 }
 
 func (b *planner) jsonLayout(t reflect.Type) layout {
@@ -177,9 +174,12 @@ func (b *planner) jsonLayout(t reflect.Type) layout {
 			l.add(c.field)
 		}
 	}
-	for _, c := range candidates {
-		if c.secondName != "" && l.byName[c.secondName] == nil && l.byName[c.name] == c.field {
-			l.bind(c.secondName, c.field)
+	for _, f := range l.fields {
+		if f.secondName != "" && l.byName[f.secondName] == nil {
+			l.bind(f.secondName, f)
+		}
+		if f.hasEmbedOption {
+			l.addEmbed(f)
 		}
 	}
 	return l
@@ -210,13 +210,14 @@ func (b *planner) jsonCandidates(l *layout, t reflect.Type, outer []reflect.Type
 			reflect.PointerTo(base).Implements(reflect.TypeFor[zeroer]())
 		unexportedPointer := !sf.IsExported() && base != sf.Type
 		embedsTime := embedsStruct && base == timeType
-		l.hasEmbedOption = l.hasEmbedOption || slices.Contains(strings.Split(options, ","), "embed")
-		l.lossy = l.lossy || asksIsZero || unexportedPointer || embedsTime || l.hasEmbedOption
+		f.secondName = secondName
+		f.hasEmbedOption = name == "" && secondName == "" && slices.Contains(strings.Split(options, ","), "embed")
+		l.lossy = l.lossy || asksIsZero || unexportedPointer || embedsTime || f.hasEmbedOption
 		switch {
 		case name != "":
-			found = append(found, jsonCandidate{f, 2 * len(outer), ""})
+			found = append(found, jsonCandidate{f, 2 * len(outer)})
 		case !embedsStruct:
-			found = append(found, jsonCandidate{f, 2*len(outer) + 1, secondName})
+			found = append(found, jsonCandidate{f, 2*len(outer) + 1})
 		default:
 			for _, c := range b.within(sf).jsonCandidates(l, base, append(outer, t)) {
 				c.moveInto(f)

@@ -42,7 +42,7 @@ const (
 	hasCustomString
 	// hasQuietChange is set if a first attempt can be accepted although a second would store a scalar differently.
 	hasQuietChange
-	// hasSecondName is set if the JSON name of a field depends on the Go release.
+	// hasSecondName is set if the JSON name or place of a field depends on the Go release.
 	hasSecondName
 )
 
@@ -292,7 +292,7 @@ func (p *plan) collectTraits() traits {
 	if p.format == jsonFormat && p.form == formMap && p.elem.traits&hasCustomScalar != 0 {
 		found |= hasQuietChange // In a map, encoding/json skips methods with a pointer receiver.
 	}
-	if p.format == jsonFormat && len(p.byName) > len(p.fields) {
+	if p.format == jsonFormat && (len(p.byName) > len(p.fields) || len(p.embeds) > 0) {
 		found |= hasSecondName
 	}
 	if p.doubtful {

@@ -80,16 +80,15 @@ type quotedBox[T any] struct {
 	V T `json:",string"`
 }
 
-func TestInvalidUTF8IsRefusedWhereverJSONWouldReplaceIt(t *testing.T) {
+func TestInvalidUTF8IsRefusedWhereJSONWouldReplaceIt(t *testing.T) {
 	shapes := func(s string) map[format][]any {
 		viaMethods := []any{
 			boxed(viaJSON[string]{s}), boxed(coded[[]string]{[]string{s, "\ufffd"}}), boxed(option[string]{s}),
-			boxed(viaJSON[map[string]int]{map[string]int{s: 1}}),
+			boxed(viaJSON[map[string]int]{map[string]int{s: 1}}), boxed(viaJSON[any]{boxed([]string{s})}),
 		}
 		return map[format][]any{msgpackFormat: viaMethods, jsonFormat: append([]any{
 			boxed(s), boxed(&s), boxed([]string{s}), boxed(map[string]int{s: 1}), boxed[any](s),
-			quotedBox[string]{s}, boxed[any](quotedBox[string]{s}),
-			boxed(label{[]byte(s)}), boxed[any](label{[]byte(s)}), boxed(email(s)), boxed[any](email(s)),
+			quotedBox[string]{s}, boxed(label{[]byte(s)}),
 		}, viaMethods...)}
 	}
 	for _, f := range formats {
@@ -176,4 +175,122 @@ func TestAFieldWithTheEmbedOptionCanBeCleared(t *testing.T) {
 		Inner optional[int] `json:",embed"`
 	}
 	requireUpdate(t, mustMarshal(t, jsonFormat, row{optional[int]{1}}), row{})
+}
+
+// cleaned replaces invalid UTF-8 itself.
+type cleaned struct{ text string }
+
+func (c cleaned) MarshalText() ([]byte, error) {
+	return []byte(strings.ToValidUTF8(c.text, "\ufffd")), nil
+}
+func (c *cleaned) UnmarshalText(b []byte) error {
+	c.text = string(b)
+	return nil
+}
+
+type signedBody struct {
+	Hash []byte
+	Body json.RawMessage
+}
+
+func (s signedBody) MarshalJSON() ([]byte, error) { return json.Marshal([]any{s.Hash, s.Body}) }
+
+func TestInvalidUTF8IsAcceptedWhereRelease07AcceptsIt(t *testing.T) {
+	const s = "caf\xc3"
+	for _, f := range formats {
+		for _, value := range []any{
+			boxed(cleaned{s}), boxed(cleaned{`a "` + s + `"`}), boxed[any](cleaned{s}), boxed(lower(s)),
+			boxed[any](signedBody{[]byte{0xff}, []byte(`"\ufffd"`)}),
+			boxed(email(s)), boxed[any](email(s)), boxed[any](label{[]byte(s)}), boxed[any](quotedBox[string]{s}),
+		} {
+			mustMarshal(t, f, value)
+		}
+	}
+}
+
+// attached stores only its text, and gets a second copy of it when it is read.
+type attached struct {
+	text, source string
+	shared       *map[int]string
+}
+
+func (a attached) MarshalText() ([]byte, error) { return json.Marshal(a.text) }
+func (a *attached) UnmarshalText(b []byte) error {
+	a.source = string(b)
+	return json.Unmarshal(b, &a.text)
+}
+
+func TestSharedDataIsNotSearchedForInvalidUTF8(t *testing.T) {
+	for _, f := range formats {
+		mustMarshal(t, f, boxed(attached{text: "\ufffd", shared: &map[int]string{1: "\xff"}}))
+	}
+}
+
+func requireMerges[T any](t *testing.T, stored string, updated T, want string) {
+	t.Helper()
+	merged, err := JSON(reflect.TypeFor[T]()).KeepUnknown([]byte(stored), mustMarshal(t, jsonFormat, updated), nil)
+	require.NoError(t, err)
+	require.Contains(t, string(merged), want)
+	requireReads(t, jsonFormat, merged, updated)
+}
+
+func TestAFieldWithTheEmbedOptionIsReadInBothShapes(t *testing.T) {
+	type inner struct {
+		A   int  `json:",omitzero"`
+		Sub Base `json:",omitzero"`
+	}
+	type row struct {
+		In inner `json:",embed,omitzero"`
+		Z  Base  `json:",omitzero"`
+	}
+	for _, stored := range []string{
+		`{"In":{"A":1,"Sub":{"ID":2,"New":5}}}`, `{"A":1,"Sub":{"ID":2,"New":5}}`,
+		`{"A":1,"In":{"Sub":{"ID":2},"New":5}}`, `{"A":1,"Sub":{"ID":2},"Z":{"New":5}}`,
+	} {
+		requireReads(t, jsonFormat, []byte("["+stored+"]"), []row{{In: inner{1, Base{2}}}})
+		for _, updated := range []row{{}, {In: inner{A: 3}}, {In: inner{3, Base{4}}}} {
+			requireUpdate(t, []byte(stored), updated)
+			requireMerges(t, stored, updated, `"New":5`)
+		}
+	}
+	type open struct {
+		Rest map[string]any `json:",embed"`
+		V    *optional[int] `json:",embed"`
+	}
+	for _, stored := range []string{`{"Rest":{"a":"b"},"V":{"V":1}}`, `{"a":"b","V":1}`} {
+		requireReads(t, jsonFormat, []byte(stored), open{map[string]any{"a": "b"}, &optional[int]{1}})
+		requireMerges(t, stored, open{Rest: map[string]any{"c": "d"}}, `"c":"d"`)
+	}
+	ambiguous := open{Rest: map[string]any{"Rest": map[string]any{"a": "b"}}}
+	requireReads(t, jsonFormat, mustMarshal(t, jsonFormat, ambiguous), ambiguous)
+}
+
+func TestASecondNameIsUsedOnlyIfTheFirstIsAbsent(t *testing.T) {
+	type row struct {
+		Owner int `json:"user's,omitempty"`
+	}
+	for _, stored := range []string{`{"Owner":1,"user":9}`, `{"user":9,"Owner":1}`} {
+		requireReads(t, jsonFormat, []byte(stored), row{1})
+		requireMerges(t, stored, row{3}, `"user":9`)
+		requireMerges(t, stored, row{}, `"user":9`)
+	}
+}
+
+type byAddress struct{ V any }
+
+func (*byAddress) MarshalJSON() ([]byte, error) { return []byte("1"), nil }
+
+func TestALoopIsRefusedIfJSONSkipsTheMethodThatHidesIt(t *testing.T) {
+	var loop any
+	loop = &loop
+	for _, held := range []any{byAddress{loop}, [1]byAddress{{loop}}, map[int]byAddress{1: {loop}}} {
+		_, err := marshal(jsonFormat, boxed(held))
+		require.ErrorIs(t, err, errCycle)
+	}
+	mustMarshal(t, jsonFormat, boxed[any](&byAddress{loop}))
+}
+
+func TestTheSearchForCyclesAllocatesNothingForDecodedJSON(t *testing.T) {
+	var row any = boxed(map[string]any{"a": map[string]any{"b": []any{1.0, "c"}}})
+	require.Zero(t, testing.AllocsPerRun(10, func() { holdsCycle(row, maxJSONDepth) }))
 }

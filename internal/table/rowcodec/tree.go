@@ -27,6 +27,8 @@ type node struct {
 	// key is the encoded key of a value in a map. name is its text, or its encoding if it is not a string.
 	key  []byte
 	name string
+	// inlined is set for a map whose keys are stored in its parent.
+	inlined bool
 	// sum caches hash.
 	sum uint64
 }

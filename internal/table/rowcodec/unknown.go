@@ -120,9 +120,8 @@ func (m *merger) merge(p *plan, stored, known, updated *node) (kept bool) {
 	}
 	p = p.indirect()
 	switch {
-	case p.hasEmbedOption && stored.shape == shapeMap:
-		// mergeStruct would take inlined fields for unknown ones, and bring their old values back.
-		return m.mergeCustom(p, stored, known, updated)
+	case p.form == formStruct && stored.shape == shapeMap && len(p.embeds) > 0:
+		return m.mergeNested(p, stored, known, updated)
 	case p.form == formStruct && stored.shape == shapeMap:
 		return m.mergeStruct(p, stored, known, updated)
 	case p.isCustomStruct() && stored.shape == shapeMap:
@@ -182,16 +181,20 @@ func hasUnknownValue(p *plan, stored, known *node, recorded Recorded) bool {
 
 func (m *merger) mergeStruct(p *plan, stored, known, updated *node) (kept bool) {
 	p = p.withInlined(stored)
+	storedFields := byField(p, stored)
 	var unknown []*node
 	for _, child := range stored.children {
-		if p.lookup(child.name) == nil && (p.privateKey == "" || child.name != p.privateKey) {
+		f := p.lookup(child.name)
+		if f != nil && f.prefers(storedFields[f], child) {
+			f = nil
+		}
+		if f == nil && (p.privateKey == "" || child.name != p.privateKey) {
 			unknown = append(unknown, child)
 			if child.key[0] != aliasMark || !p.repeatsKnown(stored, child) {
 				m.copied = append(m.copied, child)
 			}
 		}
 	}
-	storedFields := byField(p, stored)
 	if p.format == jsonFormat && len(storedFields)+len(unknown) < len(byKey(stored)) {
 		m.err = fmt.Errorf("the stored %v has fields whose names differ only in case; declare all of them", p.typ)
 	}
@@ -218,8 +221,30 @@ func (m *merger) mergeStruct(p *plan, stored, known, updated *node) (kept bool) 
 			updated.children = append(updated.children, &node{key: old.key, raw: explicitZero(f.plan)})
 		}
 	}
+	for _, child := range unknown {
+		if f := p.lookup(child.name); f != nil {
+			useFirstName(p, f, storedFields[f], updated)
+		}
+	}
 	updated.children = slices.Concat(unknown, updated.children)
 	return kept || len(unknown) > 0
+}
+
+// useFirstName writes f under the name of old, even if it is empty. Otherwise a kept field that has its second name
+// would be read in its place.
+func useFirstName(p *plan, f *field, old, updated *node) {
+	child := byField(p, updated)[f]
+	if child == nil {
+		child = &node{raw: []byte(jsonFormat.null())}
+		updated.children = append(updated.children, child)
+	}
+	child.key = old.key
+	child.name = old.name
+}
+
+// prefers reports whether first has the first name of f, and other its second name, which is then another field's.
+func (f *field) prefers(first, other *node) bool {
+	return f.secondName != "" && other.name == f.secondName && first != nil && first.name != f.secondName
 }
 
 // mergeCustom merges a struct whose methods write a map. A key is unknown if they neither write nor read it.
@@ -355,7 +380,7 @@ func byKey(n *node) map[string]*node {
 func byField(p *plan, n *node) map[*field]*node {
 	children := map[*field]*node{}
 	for _, child := range n.children {
-		if f := p.lookup(child.name); f != nil {
+		if f := p.lookup(child.name); f != nil && !f.prefers(children[f], child) {
 			children[f] = child
 		}
 	}
