@@ -38,6 +38,8 @@ type Archiver struct {
 	log      *slog.Logger
 	state    *monitor.Archive
 	standing sharedStanding
+	// evidence is what the standing was last decided on, or nil.
+	evidence *evidence
 	// takeover is the evidence on which the next backup may take the archive over, or nil.
 	takeover *evidence
 	// inquiry asks for the owner while the standing is waitsForOwner.
@@ -175,7 +177,7 @@ func (a *Archiver) runInRole(ctx context.Context) {
 				if standingErr == nil && (refused || err == nil) { // An outage does not resolve a refusal.
 					a.state.Refused.Store(refused)
 				}
-				a.report(&a.state.Problem, "archiving", cmp.Or(standingErr, err, a.overdue()))
+				a.report(&a.state.Problem, "archiving", cmp.Or(standingErr, a.explainRefusal(err), a.overdue()))
 			}
 		}
 		if err != nil {

@@ -27,6 +27,8 @@ type Inquiry struct {
 
 	// interim is the timeline of an interim archive that a restore would have read, or 0.
 	interim atomic.Uint64
+	// sawBackup is set once a look has found a backup. readOnly is set if the last such look was denied its question.
+	sawBackup, readOnly atomic.Bool
 
 	mu sync.Mutex
 	// seen has the last facts, and verdict why they forbid a restore. basis has those that a restore relies on.
@@ -57,6 +59,10 @@ func (q *Inquiry) look(ctx context.Context, find finder) error {
 		// The node closes or starts over, which says nothing about the owner.
 		q.publish(f, ctx.Err())
 		return ctx.Err()
+	}
+	if f.evidence != nil && f.latest != nil {
+		q.sawBackup.Store(true)
+		q.readOnly.Store(isDenied(f.unwritable))
 	}
 	if verdict != nil && !errors.Is(verdict, errMayBeAlive) {
 		q.silence = silence{} // The owner may have been unable to answer, too.

@@ -125,6 +125,9 @@ func (a *Archiver) retryLastBackup(ctx context.Context, d *departure) (failure e
 		a.noteUnarchived(d)
 		err := a.lastBackup(ctx, d.asOf)
 		a.noteUnarchived(d) // The attempt may have found damage, or a successor that has all writes.
+		if err == nil && a.lacksRestore() && len(*d.unarchived.Load()) > 0 {
+			err = errInDoubt // The backup has skipped the groups that have yet to commit the restore.
+		}
 		switch {
 		case err == nil:
 			for id, h := range a.holds {
@@ -167,8 +170,10 @@ func (a *Archiver) noteUnarchived(d *departure) {
 		if a.presence.replaced.Load() {
 			archived = max(archived, a.presence.inherited[id])
 		}
+		lacks := a.presence.hasData(h.group, archived, d.writes[id]) ||
+			(a.lacksRestore() && !a.progress[id].isRestorable())
 		// A trial's writes are not meant to last, and a group that has removed this node has continued without it.
-		if !a.host.Node.Rehearsal() && !h.group.Removed() && a.presence.hasData(h.group, archived, d.writes[id]) {
+		if !a.host.Node.Rehearsal() && !h.group.Removed() && lacks {
 			names[id] = h.group.Name()
 		}
 	}
@@ -196,6 +201,9 @@ func (a *Archiver) limitOf(ctx context.Context, d *departure) time.Duration {
 
 // reportLastBackup logs a failure, and returns it unless the writes are safe.
 func (a *Archiver) reportLastBackup(ctx context.Context, d *departure, err error) error {
+	if a.lacksRestore() {
+		err = fmt.Errorf("the cluster's restore or recovery has no known backup: %w", a.explainRefusal(err))
+	}
 	keepers := a.presence.node.Keepers(ctx, d.writes)
 	for id, name := range *d.unarchived.Load() {
 		if !keepers[id].Any {

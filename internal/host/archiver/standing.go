@@ -3,6 +3,8 @@ package archiver
 import (
 	"cmp"
 	"context"
+	"errors"
+	"fmt"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -117,6 +119,7 @@ func (a *Archiver) updateStanding(ctx context.Context, closing bool) error {
 	if err != nil {
 		return err
 	}
+	a.evidence = e
 	for id, end := range e.archivedEnds(own) {
 		if h := a.holds[id]; h != nil && ownerOf(e.main) != own {
 			h.archived = end
@@ -133,6 +136,8 @@ func (a *Archiver) updateStanding(ctx context.Context, closing bool) error {
 		}
 	case !a.opts.RestoreIfEmpty:
 		next = noClaim // Only an operator's backup takes the archive over.
+	case next == waitsForOwner && a.hasOtherSecret():
+		next = noClaim // This may be another service's copy, and the owner may only be stopped for the night.
 	case next == waitsForOwner && a.ownerIsGone(ctx, e):
 		next = inherits
 	}
@@ -153,6 +158,44 @@ func (a *Archiver) updateStanding(ctx context.Context, closing bool) error {
 	return nil
 }
 
+func (a *Archiver) hasOtherSecret() bool {
+	return a.evidence != nil && !a.evidence.acceptsSecrets(secretsOf(a.host.Settings.TLS))
+}
+
+// explainRefusal names the secret in the error of a backup, if that keeps a restored cluster from the archive.
+func (a *Archiver) explainRefusal(err error) error {
+	if errors.Is(err, archive.ErrOtherCluster) && a.lacksRestore() && a.hasOtherSecret() {
+		return fmt.Errorf("%w: it has another secret; give this cluster its own archive or, if it replaces that one, "+
+			`run "ledgerkv backup create --take-over ARCHIVE" once (in Go, set BackupOptions.TakeOver)`,
+			archive.ErrOtherCluster)
+	}
+	return err
+}
+
+// lacksRestore reports whether the cluster may come from a restore by hand or a recovery that has no backup yet.
+// An automatic restore would undo that, so it counts like an unarchived write.
+func (a *Archiver) lacksRestore() bool {
+	e, timeline := a.evidence, uint64(a.host.Node.Timeline())
+	switch {
+	case timeline == 0, a.host.Node.Rehearsal(), a.presence.archived.Load():
+		return false
+	case a.opts.RestoreIfEmpty && a.host.Inquiry.sawBackup.Load() && (e == nil || a.host.Inquiry.readOnly.Load()):
+		return false // The node has started empty, and the claim of its restore can't be read or written.
+	case e == nil:
+		return true
+	case e.claims[timeline].Version != 0:
+		return false // The restore was automatic, so the next one has the same result.
+	case a.opts.RestoreIfEmpty, e.main == nil:
+		return true
+	}
+	// This cluster never takes the archive by itself. Beside an owner that may be running, it is only a copy.
+	return len(e.clusters) > 0 && (e.hasStopped() || a.ownerIsSilent(e))
+}
+
+func (a *Archiver) ownerIsSilent(e *evidence) bool {
+	return time.Since(e.wrote) > ownerSilence+2*a.opts.Interval
+}
+
 func (a *Archiver) hasNewWrites() bool {
 	for _, h := range a.holds {
 		if lastChange(h.group) > h.archived {
@@ -164,7 +207,7 @@ func (a *Archiver) hasNewWrites() bool {
 
 // ownerIsGone makes the inquiry for a cluster that was restored by hand or recovered.
 func (a *Archiver) ownerIsGone(ctx context.Context, e *evidence) bool {
-	if time.Since(e.wrote) > ownerSilence+2*a.opts.Interval {
+	if a.ownerIsSilent(e) {
 		return true
 	}
 	if e.answerWait(false) > 0 && !e.clusters[e.owner].listen() {

@@ -32,6 +32,9 @@ type bucket struct {
 	outageBegins, outageEnds time.Time
 	// hangs makes those requests fail only when the outage ends.
 	hangs bool
+	// isLate, if set, selects the Puts and Deletes that time out. late has their effects, which are yet to come.
+	isLate func(name string) bool
+	late   []func()
 }
 
 type file struct {
@@ -76,6 +79,20 @@ func (s storage) request(ctx context.Context, serve func()) error {
 	return clock.Sleep(ctx, s.delay)
 }
 
+// change is a request that may take effect after it has failed.
+func (s storage) change(ctx context.Context, name string, apply func()) error {
+	var timeout error
+	err := s.request(ctx, func() {
+		if s.isLate == nil || !s.isLate(name) {
+			apply()
+			return
+		}
+		s.late = append(s.late, apply)
+		timeout = context.DeadlineExceeded
+	})
+	return errors.Join(err, timeout)
+}
+
 func (s storage) Put(ctx context.Context, name string, data []byte) error {
 	if refused := s.user.side.refusedFiles.Load(); refused != nil && strings.Contains(name, *refused) {
 		return fs.ErrPermission
@@ -89,8 +106,9 @@ func (s storage) Put(ctx context.Context, name string, data []byte) error {
 			return err
 		}
 	}
-	return s.request(ctx, func() {
-		s.files[name] = file{bytes.Clone(data), time.Now()}
+	data = bytes.Clone(data)
+	return s.change(ctx, name, func() {
+		s.files[name] = file{data, time.Now()}
 		for dir := path.Dir(name); dir != "."; dir = path.Dir(dir) {
 			s.dirs[dir] = true
 		}
@@ -100,7 +118,7 @@ func (s storage) Put(ctx context.Context, name string, data []byte) error {
 }
 
 func (s storage) Delete(ctx context.Context, name string) error {
-	return s.request(ctx, func() {
+	return s.change(ctx, name, func() {
 		delete(s.files, name)
 		s.user.side.archiveWrites.Add(1)
 	})

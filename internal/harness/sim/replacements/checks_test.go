@@ -25,7 +25,9 @@ const (
 	notFenced     violation = "the younger cluster keeps serving"
 	startedOver   violation = "a replica gives up on a cluster that is alive"
 	looksHealthy  violation = "refused backups look healthy"
-	mixedHistory  violation = "a restore has writes of the cluster that gave way"
+	mixedHistory  violation = "a restore has writes that were given up"
+	damaged       violation = "the archive is damaged"
+	silentClose   violation = "Close hides what the archive lacks"
 	lateBackup    violation = "a crash would lose an old write"
 	needlessCopy  violation = "data is uploaded again"
 	failedBackup  violation = "a backup by hand fails"
@@ -67,7 +69,7 @@ type order struct {
 	revision     kv.Revision
 	// excused is set if the order may be lost with its cluster.
 	excused bool
-	// discarded is set if only the loser of a split has the order.
+	// discarded is set if only the loser of a split has the order, or an operator has gone back to before it.
 	discarded bool
 }
 

@@ -159,11 +159,7 @@ func (r *run) replaceByHand(replicas []*replica) []*replica {
 func (r *run) restoreByHand() []*replica {
 	r.size = 1
 	manual := r.newSide("manual", serviceName, firstSecret, 1)
-	from := archive.New(r.operatorStorage(), archive.Options{})
-	_, err := kv.RestoreArchive(r.t.Context(), from, kv.RestoreArchiveOptions{Dir: dataDir, FS: manual[0].disk})
-	if err != nil {
-		r.fatalf(noService, "restoring by hand: %v", err)
-	}
+	r.restoreDisk(manual[0], kv.RestoreArchiveOptions{})
 	r.deploy(manual)
 	r.expectService(manual, startTime)
 	return manual

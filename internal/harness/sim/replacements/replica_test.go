@@ -30,6 +30,8 @@ const (
 // side is the replicas of one deployment, which have identical options.
 type side struct {
 	name, seed, secret, clusterID string
+	// neverRestores turns RestoreIfEmpty off.
+	neverRestores bool
 
 	// readTime is how long each read of the archive takes, in nanoseconds.
 	readTime atomic.Int64
@@ -160,7 +162,7 @@ func (r *run) options(p *replica) kv.Options {
 	if r.archives {
 		opts.Archive = r.backups
 		opts.Archive.Storage = storage{r.bucket, p}
-		opts.Archive.RestoreIfEmpty = true
+		opts.Archive.RestoreIfEmpty = !p.side.neverRestores
 	}
 	if *nodeLogs {
 		opts.Logger = slog.New(slog.NewTextHandler(r.t.Output(), nil)).With("replica", p.name)

@@ -31,10 +31,15 @@ var scenarios = []struct {
 	{"short-runs", withAnySize((*run).runBrieflyWithAnyRetention), true},
 	{"lost-files", withAnySize((*run).loseAnyFiles), true},
 	{"new-archive", (*run).addArchive, true},
+	{"by-hand", withAnySize((*run).goBackInAnyWay), true},
+	{"staging", (*run).copyToAnyStaging, true},
+	{"late-calls", withAnySize((*run).completeAnyCallsLate), true},
 	// These have the most interleavings, so they get a second turn.
 	{"hasty", (*run).ignoreReadiness, true},
 	{"return", (*run).returnOldVoters, true},
 	{"copy", withAnySize((*run).stopInAnyCopy), true},
+	{"late-calls", withAnySize((*run).completeAnyCallsLate), true},
+	{"by-hand", withAnySize((*run).goBackInAnyWay), true},
 }
 
 // startFirst starts the service for the first time.
