@@ -29,6 +29,9 @@ func TestInheritedAgesApplyOnlyToTheSameEntries(t *testing.T) {
 		m, records := h.appended(test.term, 0, 0, slices.Repeat([]raft.Kind{raft.KindData}, 60)...)
 		h.say(m, records...)
 		h.settle()
+		// A restart checks the samples again, but a trim before it can't be undone.
+		h.r.driver.retention.ages.adopt()
+		require.Equal(t, test.expired, h.r.driver.retention.limit(diskUse{}) > 1, name)
 		h.clock.now += time.Minute
 		h.first()
 		h.disk = h.disk.Clone() // a crash
