@@ -28,9 +28,6 @@ const (
 	busyPeriod = time.Minute
 	// renewRecordAfter replaces a record that the storage has expired, or that was removed.
 	renewRecordAfter = time.Hour
-	// closingRecordTimeout is how long a closing node waits for a write of its record. The upkeep at a close has no
-	// time limit, so this is what ends it when the archive falls silent.
-	closingRecordTimeout = 30 * time.Second
 )
 
 // presence is the job that keeps a node's record in the archive, and acts on those of other nodes
@@ -291,11 +288,6 @@ func (p *presence) write(ctx context.Context, v witness.View, closed bool) error
 		Closed: closed, Last: p.own.Last,
 	}
 	next.Unarchived = !p.archived.Load()
-	if a.host.Closing.Err() != nil {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, closingRecordTimeout)
-		defer cancel()
-	}
 	err := putJSON(ctx, a.storage, keyOf(n).recordName(n.ID()), next)
 	if err == nil {
 		p.own = next
