@@ -80,7 +80,12 @@ func (l Lineage) Matches(expected ID) bool {
 func (l Lineage) Successor(id ID, rehearsal bool) Lineage {
 	next := Lineage{ID: id, Rehearsal: rehearsal}
 	if !rehearsal && !l.ID.IsZero() {
-		next.Ancestors = append([]ID{l.ID}, l.Ancestors[:min(len(l.Ancestors), MaxAncestors-1)]...)
+		next.Ancestors = append([]ID{l.ID}, l.Ancestors...)
+	}
+	if n := len(next.Ancestors); n > MaxAncestors {
+		// The oldest ancestor stays, because the nodes' settings may name it as their cluster ID. Automatic restores
+		// keep that ID at the end, and a restore by hand or a recovery doesn't know the settings.
+		next.Ancestors = slices.Delete(next.Ancestors, MaxAncestors-1, n-1)
 	}
 	return next
 }

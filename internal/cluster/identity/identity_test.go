@@ -28,13 +28,15 @@ func TestMalformedIDsAreRefused(t *testing.T) {
 	}
 }
 
-func TestALineageRemembersItsLatestAncestors(t *testing.T) {
+func TestALineageRemembersItsOldestAndLatestAncestors(t *testing.T) {
 	var l Lineage
 	for i := range byte(MaxAncestors + 2) {
 		l = l.Successor(ID{i + 1}, false)
 	}
-	require.True(t, l.Matches(ID{2}))
-	require.False(t, l.Matches(ID{1}))
+	require.Len(t, l.Ancestors, MaxAncestors)
+	require.True(t, l.Matches(ID{3}))
+	require.False(t, l.Matches(ID{2}))
+	require.True(t, l.Matches(ID{1}), "the settings may still name the first cluster")
 	parsed, err := ParseLineage(l.Strings())
 	require.NoError(t, err)
 	require.Equal(t, l, parsed)
