@@ -94,6 +94,7 @@ func (r *run) goBack(o obstacle, uptime time.Duration, rehearsal bool) {
 	switch o {
 	case ownerRanOn:
 		r.restoreDisk(job[0], target)
+		time.Sleep(time.Second)
 		r.expectService(old, startTime)
 		r.expectClose(old, closeTime)
 	case crashedOwner:

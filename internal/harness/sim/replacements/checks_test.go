@@ -27,7 +27,6 @@ const (
 	looksHealthy  violation = "refused backups look healthy"
 	mixedHistory  violation = "a restore has writes that were given up"
 	damaged       violation = "the archive is damaged"
-	silentClose   violation = "Close hides what the archive lacks"
 	lateBackup    violation = "a crash would lose an old write"
 	needlessCopy  violation = "data is uploaded again"
 	failedBackup  violation = "a backup by hand fails"

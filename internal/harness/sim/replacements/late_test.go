@@ -52,7 +52,8 @@ func (r *run) completeCallsLate(word string, delayed, completed int) {
 	replicas := r.bootstrap()
 	ctx := r.t.Context()
 	// The second copy gives Prune something to remove.
-	if _, err := replicas[0].store.Host().Backup(ctx, r.operatorArchive(), archive.BackupOptions{Full: true}); err != nil {
+	full := archive.BackupOptions{Full: true}
+	if _, err := replicas[0].store.Host().Backup(ctx, r.operatorArchive(), full); err != nil {
 		r.fatalf(failedBackup, "%v", err)
 	}
 	time.Sleep(backupLag)

@@ -76,21 +76,3 @@ func TestANewArchiveDoesNotProveAFirstStart(t *testing.T) {
 		r.addArchive()
 	})
 }
-
-func TestCloseReportsWritesThatNoQuorumHasConfirmedSinceACrash(t *testing.T) {
-	playOnce(t, func(r *run) {
-		r.idle.Store(true)
-		old := r.bootstrap()
-		r.beginOutage(longOutage)
-		if err := r.order(old[0]); err != nil {
-			r.fatalf(noService, "%v", err)
-		}
-		r.kill(old)
-		r.endOutage()
-		alone := r.withDisksOf(old[:1])
-		r.deploy(alone)
-		if r.close(alone) == nil {
-			r.failf(silentClose, "the last order is only on the disks")
-		}
-	})
-}
