@@ -10,7 +10,9 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv"
+	"github.com/ledgerkv/ledgerkv/kv/archive"
 	"github.com/ledgerkv/ledgerkv/kv/kvtest"
+	"github.com/ledgerkv/ledgerkv/kv/undo"
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/statemachine"
 	"github.com/ledgerkv/ledgerkv/statemachine/btree"
@@ -74,5 +76,43 @@ func TestTheLogDatesAllOfALongHistory(t *testing.T) {
 		require.EqualValues(t, 1, g.First(), "an undo to a time needs the log")
 		s.passHours(2 * 96)
 		require.Greater(t, g.First(), written)
+	})
+}
+
+func TestUndoFindsAnyTimeOfAnEndlessHistory(t *testing.T) {
+	for name, configured := range map[string]time.Duration{"by the option": -1, "by a call": 0} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				s := newAgingStore(t, func(o *kv.HostOptions) { o.Groups[0].KeepHistory = configured })
+				db := s.db()
+				if configured == 0 {
+					go func() { _ = db.KeepHistory(t.Context(), -1, 0) }()
+				}
+				s.overwrite(nil)
+				time.Sleep(time.Second)
+				opts := undo.Options{Prefix: []byte("added/"), Time: time.Now(), DryRun: true}
+				time.Sleep(time.Second)
+				for day := range 5 {
+					_, err := db.Put(t.Context(), append([]byte("added/"), byte(day)), nil)
+					require.NoError(t, err)
+					s.passHours(24)
+				}
+				result, err := undo.Prefix(t.Context(), db, opts)
+				require.NoError(t, err)
+				require.EqualValues(t, 5, result.Keys[undo.Delete])
+			})
+		})
+	}
+}
+
+func TestAnArchiveLimitsTheLogOfAnEndlessHistory(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newAgingStore(t, func(o *kv.HostOptions) {
+			o.Groups[0].KeepHistory = -1
+			o.Archive = kv.ArchiveOptions{Storage: archive.Dir(t.TempDir()), Keep: 2 * time.Minute}
+		})
+		written := s.overwrite(nil)
+		time.Sleep(2 * time.Minute)
+		require.Greater(t, s.db().Group().First(), written, "erasure relies on this trim")
 	})
 }

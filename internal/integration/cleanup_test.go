@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/kv"
+	"github.com/ledgerkv/ledgerkv/kv/archive"
 	"github.com/ledgerkv/ledgerkv/kv/kvtest"
 	"github.com/ledgerkv/ledgerkv/kv/undo"
 	"github.com/ledgerkv/ledgerkv/node"
@@ -34,10 +35,16 @@ func (c skippingClock) Monotonic() node.Monotonic {
 
 // withAgingStore runs a test on a store that has one message, and the retention settings of opts.
 func withAgingStore(t *testing.T, opts node.GroupOptions, test func(*testing.T, *agingStore)) {
+	withArchivedStore(t, opts, kv.ArchiveOptions{}, test)
+}
+
+// withArchivedStore is like withAgingStore, with the settings of a continuous archive.
+func withArchivedStore(t *testing.T, opts node.GroupOptions, to kv.ArchiveOptions, test func(*testing.T, *agingStore)) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &agingStore{t: t}
 		s.Cluster = kvtest.NewWith(t, 1, kvtest.Options{Voters: 1, Configure: func(_ int, o *kv.HostOptions) {
 			o.Node.Clock = skippingClock{o.Node.Clock, &s.skipped}
+			o.Archive = to
 			o.Groups = o.Groups[:1]
 			o.Groups[0].KeepBytes = opts.KeepBytes
 			o.Groups[0].ImageEveryBytes = opts.ImageEveryBytes
@@ -155,7 +162,9 @@ func TestLargerStreamsAreMovedLessOften(t *testing.T) {
 
 func TestTheLogFollowsTheLiveDataUnlessSettingsDecide(t *testing.T) {
 	for _, opts := range []node.GroupOptions{{}, {KeepBytes: 64 << 20}, {ImageEveryBytes: 256 << 20}} {
-		withAgingStore(t, opts, func(t *testing.T, s *agingStore) {
+		withArchivedStore(t, opts, kv.ArchiveOptions{Storage: archive.Dir(t.TempDir())}, func(t *testing.T, s *agingStore) {
+			time.Sleep(10 * time.Second) // The first backup takes a snapshot, whatever the settings.
+			first := s.overwrite(nil)
 			for range 160 {
 				s.overwrite(make([]byte, 250<<10))
 				time.Sleep(time.Second)
@@ -166,7 +175,30 @@ func TestTheLogFollowsTheLiveDataUnlessSettingsDecide(t *testing.T) {
 				return
 			}
 			s.passHours(72)
-			require.EqualValues(t, 1, g.First())
+			require.LessOrEqual(t, g.First(), first)
 		})
 	}
+}
+
+func TestBackupsByHandCoverABusyDay(t *testing.T) {
+	withAgingStore(t, node.GroupOptions{}, func(t *testing.T, s *agingStore) {
+		backups := archive.New(archive.Dir(t.TempDir()), archive.Options{})
+		for night := range 3 {
+			result, err := s.Host(0).Backup(t.Context(), backups, archive.BackupOptions{})
+			require.NoError(t, err)
+			require.False(t, result.Groups[0].Gap, "in night %d", night)
+			s.overwrite(nil)
+			morning, err := s.db().Status(t.Context())
+			require.NoError(t, err)
+			for range 4 {
+				for range 40 {
+					s.overwrite(make([]byte, 250<<10))
+				}
+				s.passHours(6)
+			}
+			opts := undo.Options{Prefix: []byte("key"), Revision: morning.Revision, DryRun: true}
+			_, err = undo.Prefix(t.Context(), s.db(), opts)
+			require.NoError(t, err, "after night %d", night)
+		}
+	})
 }
