@@ -162,7 +162,8 @@ func TestLargerStreamsAreMovedLessOften(t *testing.T) {
 
 func TestTheLogFollowsTheLiveDataUnlessSettingsDecide(t *testing.T) {
 	for _, opts := range []node.GroupOptions{{}, {KeepBytes: 64 << 20}, {ImageEveryBytes: 256 << 20}} {
-		withArchivedStore(t, opts, kv.ArchiveOptions{Storage: archive.Dir(t.TempDir())}, func(t *testing.T, s *agingStore) {
+		to := kv.ArchiveOptions{Storage: archive.Dir(t.TempDir())}
+		withArchivedStore(t, opts, to, func(t *testing.T, s *agingStore) {
 			time.Sleep(10 * time.Second) // The first backup takes a snapshot, whatever the settings.
 			first := s.overwrite(nil)
 			for range 160 {
