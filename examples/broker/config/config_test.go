@@ -94,6 +94,38 @@ func TestMistakesAreNamed(t *testing.T) {
 	}
 }
 
+func TestOlderSpellingsGetTheWarningOfTodays(t *testing.T) {
+	t.Parallel()
+	for older, today := range map[string]string{
+		"mapedFileSizeCommitLog":    "mappedFileSizeCommitLog",
+		"mapedFileSizeConsumeQueue": "mappedFileSizeConsumeQueue",
+		"memTableFlushInterval":     "memTableFlushIntervalMs",
+		"serverLoadBalancerEnabled": "serverLoadBalancerEnable",
+		// RocketMQ prints its configuration with the names of its fields.
+		"isBrokerContainer":      "inBrokerContainer",
+		"isInBrokerContainer":    "inBrokerContainer",
+		"isEnableBatchPush":      "enableBatchPush",
+		"isScanAvailableNameSrv": "scanAvailableNameSrv",
+	} {
+		want, err := config.Parse(today + "=1")
+		require.NoError(t, err)
+		want.Warnings[0] = strings.Replace(want.Warnings[0], today, older, 1)
+		got, err := config.Parse(older + "=1")
+		require.NoError(t, err)
+		require.Equal(t, want, got)
+	}
+}
+
+func TestMisspelledKeysForDurabilityOrAccessAreRefused(t *testing.T) {
+	t.Parallel()
+	for _, key := range []string{
+		"flushDiskTyp", "brokerRol", "inSyncReplica", "storePathComitLog", "aclEnabled", "authenticationEnable",
+	} {
+		_, err := config.Parse(key + "=1")
+		require.ErrorContains(t, err, "there is no key "+key)
+	}
+}
+
 func TestRetention(t *testing.T) {
 	t.Parallel()
 	c, err := config.Parse("fileReservedTime=24\ndeleteWhen=04;16;\ndiskMaxUsedSpaceRatio=99\ndiskSpaceCleanForciblyRatio=80")

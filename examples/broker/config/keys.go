@@ -136,6 +136,7 @@ var lenientKeys = []string{
 }
 
 // ignoredText lists the official broker's other keys, grouped under the reason why they are ignored.
+// It has the spellings of all releases from 4.0 to 5.3, because an unlisted one would be refused as a typo.
 //
 //go:embed ignored.txt
 var ignoredText string
