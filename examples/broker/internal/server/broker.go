@@ -44,7 +44,7 @@ type Broker struct {
 	host    netip.AddrPort
 	// port serves listenPort, and vipPort the port two below it. vipPort may be nil.
 	port, vipPort *remoting.Server
-	// self is this broker's name in the log group, and replication is its replication address.
+	// self is this broker's name in the log group, and replication is the address that the other members dial.
 	self        kv.NodeID
 	replication string
 
@@ -168,9 +168,15 @@ func (b *Broker) openReplicas(host, page string) (err error) {
 		}
 	}
 	if page != "" {
-		options.Frontends = b.pageFrontends(host, page)
+		options.Frontends = b.pageFrontends(b.localHost(host), page)
+	}
+	if options.NodeOptions.Transport, err = b.forwardedTransport(options.NodeOptions); err != nil {
+		return err
 	}
 	if b.store, err = openStore(options); err != nil {
+		if t := options.NodeOptions.Transport; t != nil {
+			err = errors.Join(err, t.Close())
+		}
 		return err
 	}
 	b.messages = b.store.Host().Group(commitLog)

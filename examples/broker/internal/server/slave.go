@@ -22,6 +22,8 @@ const addSlave remoting.Code = 30001
 // maxSlaveBytes bounds the name and the address in that request, which are logged.
 const maxSlaveBytes = 512
 
+var errMasterNotListed = errors.New("no name server knows a master of this name")
+
 // hasJoined reports whether the broker is a member of its group. One that began with an empty
 // directory has copied the log by then, at least up to the entry that added it.
 func (b *Broker) hasJoined() bool {
@@ -62,7 +64,9 @@ func (b *Broker) joinMaster(ctx context.Context) {
 			b.log.Warn("this slave waits for its master", "name", b.config.Name, "err", err)
 			reported = err.Error()
 		}
-		if sleep.For(ctx, time.Second); b.hasJoined() {
+		sleep.For(ctx, time.Second)
+		// A master that is about to start at a new address may need the next request to find this slave.
+		if b.hasJoined() && !errors.Is(err, errMasterNotListed) {
 			sleep.For(ctx, 10*time.Second)
 		}
 	}
@@ -77,7 +81,7 @@ func (b *Broker) askMaster(ctx context.Context) error {
 func (b *Broker) callMaster(ctx context.Context, request *remoting.Command) error {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
-	failures := []error{errors.New("no name server knows a master of this name")}
+	failures := []error{errMasterNotListed}
 	for _, server := range b.config.NameServers {
 		c := b.newClient(server)
 		defer c.Close()
@@ -108,7 +112,7 @@ func (b *Broker) masterDirectory() string {
 }
 
 // addSlave adds a node to both groups as a learner, which receives all entries and has no vote. It
-// replaces a slave that had the same address and has lost its directory.
+// also records the address of a slave that has moved, and replaces one that has lost its directory.
 func (m *master) addSlave(r request) *remoting.Command {
 	id, address := kv.NodeID(r.Get("node")), r.Get("address")
 	if _, ok := datadir.ParseSlaveID(id); !ok || len(id)+len(address) > maxSlaveBytes {
@@ -128,26 +132,49 @@ func (m *master) addSlave(r request) *remoting.Command {
 			return m.refuseSlaveOfEarlierMaster(address)
 		}
 	}
-	var changes []kv.MemberChange
-	known := 0
-	inStore, inLog := m.store.Members().Configuration, m.messages.Members().Configuration
-	for _, member := range slices.Concat(inStore.Members, inLog.Members) {
-		remove := kv.MemberChange{Kind: kv.RemoveMember, ID: member.ID}
-		if member.ID == id {
-			known++
-		} else if member.Address == address && !member.Voter && !slices.Contains(changes, remove) {
-			changes = append(changes, remove)
-		}
-	}
-	if known == 2 {
+	changes := m.changesForSlave(id, address)
+	if len(changes) == 0 {
 		return done()
 	}
-	changes = append(changes, kv.MemberChange{Kind: kv.AddLearner, ID: id, Address: address})
 	if _, err := m.store.ChangeMembers(ctx, changes, nil); err != nil {
 		return refusal(fmt.Errorf("the slave can't be added: %w", err))
 	}
 	m.log.Info("a slave copies this master", "slave", id, "address", address)
 	return done()
+}
+
+// changesForSlave returns the changes after which both groups replicate to a slave, or none if they do already.
+func (m *master) changesForSlave(id kv.NodeID, address string) (changes []kv.MemberChange) {
+	store, log := m.store.Members().Configuration, m.messages.Members().Configuration
+	_, inStore := store.Member(id)
+	recorded, inLog := log.Member(id)
+	if inStore && inLog {
+		// Nodes find each other after one of them has moved. If both have, only this request has the new address.
+		if recorded.Address != address && !m.isConnected(id) {
+			return []kv.MemberChange{{Kind: kv.SetAddress, ID: id, Address: address}}
+		}
+		return nil
+	}
+	brokerID, _ := datadir.ParseSlaveID(id)
+	for _, other := range slices.Concat(store.Members, log.Members) {
+		remove := kv.MemberChange{Kind: kv.RemoveMember, ID: other.ID}
+		if other.ID == id || other.Voter || slices.Contains(changes, remove) {
+			continue
+		}
+		// Two running slaves with one brokerId must not keep removing each other.
+		otherID, _ := datadir.ParseSlaveID(other.ID)
+		if other.Address == address || (otherID == brokerID && !m.isConnected(other.ID)) {
+			changes = append(changes, remove)
+		}
+	}
+	return append(changes, kv.MemberChange{Kind: kv.AddLearner, ID: id, Address: address})
+}
+
+// isConnected reports whether this broker has a replication connection to a member.
+func (b *Broker) isConnected(id kv.NodeID) bool {
+	return slices.ContainsFunc(b.store.Host().Node().Peers(), func(p node.PeerState) bool {
+		return p.ID == id && p.Connected
+	})
 }
 
 // refuseSlaveOfEarlierMaster tells the operators of both brokers what to do about a slave whose data
