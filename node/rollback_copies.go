@@ -16,6 +16,10 @@ type runsCopies struct {
 	writers [len(runsNames)]fs.Rewriter
 	// generation is the highest one that either copy may have.
 	generation uint64
+	// intact is set if the last save succeeded, so that either copy can stand in for the other.
+	intact bool
+	// bothAreRead is set if no release that knows only the first copy can run on this directory.
+	bothAreRead bool
 }
 
 // runsNames are the names of the copies. Older releases know only the first.
@@ -72,12 +76,37 @@ func (c *runsCopies) nextGeneration() uint64 {
 // save durably writes both copies, one after the other. Neither may be skipped: an older release can follow a crash
 // at any time, and takes a first copy that lacks an announced mark for a rollback of the directory.
 func (c *runsCopies) save(raw []byte) error {
+	// The marks of departed peers stay, as those may return with an older directory. With them a save changes several
+	// sectors, for which a Rewriter creates a new file. That is needless if the other copy makes up for a torn write.
+	mayTear := c.intact && c.bothAreRead
+	c.intact = false
 	for i, name := range runsNames {
+		if mayTear && c.overwrite(name, raw) {
+			continue
+		}
 		if err := c.writers[i].Write(c.opts.FS, c.opts.Dir, path.Join(c.opts.Dir, name), raw); err != nil {
 			// This copy may be damaged, so the other must not be overwritten. A new Rewriter begins with a rename.
 			clear(c.writers[:])
 			return err
 		}
 	}
+	c.intact = true
 	return nil
+}
+
+// overwrite durably replaces a copy of the same size in place, and reports whether it has. It is not atomic.
+func (c *runsCopies) overwrite(name string, raw []byte) bool {
+	f, err := c.opts.FS.Open(path.Join(c.opts.Dir, name))
+	if err != nil {
+		return false
+	}
+	defer f.Close()
+	if size, err := f.Size(); err != nil || size != int64(len(raw)) {
+		return false
+	}
+	if _, err := f.WriteAt(raw, 0); err != nil || f.Datasync() != nil {
+		clear(c.writers[:]) // The disk may not hold what a read returns, so only a new file will do.
+		return false
+	}
+	return true
 }

@@ -80,3 +80,40 @@ func TestTheLatestIntactRunsFileIsLoaded(t *testing.T) {
 		})
 	}
 }
+
+func TestALongRunsFileIsSavedInPlaceAndSurvivesAPowerCut(t *testing.T) {
+	atStep := func(step uint64) []byte {
+		return (&runsFile{own: []runMark{{run: 1, step: step}}, peers: make([]runMark, 40), generation: step}).encode()
+	}
+	load := func(d *disk.Disk) (*runsCopies, uint64) {
+		copies := new(runsCopies)
+		f, err := copies.load(&Options{FS: d, Dir: "/", Logger: slog.New(slog.DiscardHandler)})
+		require.NoError(t, err)
+		return copies, f.latest().step
+	}
+	for _, bothAreRead := range []bool{false, true} {
+		for op, saved := 1, false; !saved; op++ {
+			require.Less(t, op, 30, "the save needs a new file")
+			d := disk.New(1)
+			copies, _ := load(d)
+			copies.bothAreRead = bothAreRead
+			require.NoError(t, copies.save(atStep(1)))
+			if bothAreRead {
+				d.Inject(disk.Fault{Ops: []disk.OpKind{disk.OpCreate}})
+			}
+			d.CrashAt(d.Ops() + op)
+			saved = copies.save(atStep(2)) == nil
+			for seed := range uint64(20) {
+				crashed := d.Crash(disk.Cut{Seed: seed})
+				if !bothAreRead {
+					require.NoError(t, crashed.Remove("/RUNS2"))
+				}
+				_, step := load(crashed)
+				require.NotZero(t, step, "the marks are lost")
+				if saved {
+					require.EqualValues(t, 2, step)
+				}
+			}
+		}
+	}
+}

@@ -3,6 +3,7 @@ package clusters
 import (
 	"bytes"
 	"encoding/binary"
+	"hash/crc32"
 	"maps"
 	"slices"
 
@@ -180,7 +181,7 @@ func durableMark(d *disk.Disk, directory node.UUID) (latest []uint64) {
 	for _, name := range []string{"data/RUNS", "data/RUNS2"} {
 		raw, _ := fs.ReadFile(d.Crash(disk.Cut{Keep: disk.Nothing, Only: name}), name) // No file has no marks.
 		at := bytes.LastIndex(raw, directory[:])
-		if at < 0 {
+		if at < 0 || isTorn(raw) {
 			continue
 		}
 		mark := []uint64{binary.LittleEndian.Uint64(raw[at+16:]), binary.LittleEndian.Uint64(raw[at+32:])}
@@ -189,4 +190,10 @@ func durableMark(d *disk.Disk, directory node.UUID) (latest []uint64) {
 		}
 	}
 	return latest
+}
+
+// isTorn reports whether a runs file fails its checksum, as one of the two may after a power cut.
+func isTorn(raw []byte) bool {
+	body, sum := raw[:len(raw)-4], raw[len(raw)-4:]
+	return crc32.Checksum(body, crc32.MakeTable(crc32.Castagnoli)) != binary.LittleEndian.Uint32(sum)
 }
