@@ -82,7 +82,8 @@ func (r Receipt) Entry(i int) Proposed {
 // If this replica loses its leader, or stops being the leader, an append waits for its outcome until
 // ctx's deadline. Without a deadline, it fails with ErrUncertain after at most five times
 // Options.ElectionTimeout. With o.Forward, an append that no leader has received waits for one until
-// ctx is done, so set a deadline.
+// ctx is done, so set a deadline. An append without a deadline also fails with ErrUncertain if this
+// node's disk hangs while the other replicas commit it.
 //
 // Several bodies form a batch. Logs accept batches, but stores and your own state machines do not.
 // The entries of a batch are consecutive, and Append reports one outcome for all of them. A batch

@@ -88,7 +88,8 @@ func (l *leaderLosses) endWaits(now raft.Monotonic) {
 	for now >= l.due() {
 		x := l.lost[0]
 		commit := raft.Index(l.r.progress.commit.load())
-		// The applier completes the proposals up to the commit index without anyone's help.
+		// The applier completes the proposals up to the commit index without anyone's help. If it waits for a hung
+		// disk, releaseDiskWaiters ends them.
 		for _, w := range l.r.waiting.takeUncommitted(x.term, commit) {
 			w.pending.complete(l.r.outcome(w, errLeaderLost))
 		}

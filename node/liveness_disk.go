@@ -1,6 +1,7 @@
 package node
 
 import (
+	"fmt"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -16,6 +17,8 @@ const (
 	// slowDiskLasts is how long a disk that flushes nothing more is still reported as slow.
 	slowDiskLasts = time.Minute
 )
+
+var errDiskHangs = fmt.Errorf("%w: a disk flush hangs; use another node, and check this one's disk", ErrBehind)
 
 // diskWatch detects a hung disk: a flush, of any group, that does not return. A core detects that
 // itself when it waits for its own flush. diskWatch is for the node's other groups, which would
@@ -86,7 +89,7 @@ func (d *diskWatch) tick(n *Node, passed int) (changed bool) {
 	if now%2 != 0 {
 		n.ticker.wakeAtNextTick()
 	}
-	waited := time.Duration(d.ticks) * n.opts.TickInterval
+	waited := d.waited(n)
 	stalled := waited >= raft.DefaultStallTimeout
 	// A commit can take two flushes.
 	hung := stalled && waited >= hungFlushes*max(d.flushTime(), min(d.quorumWait/2, slowestFlush))
@@ -103,6 +106,32 @@ func (d *diskWatch) tick(n *Node, passed int) (changed bool) {
 		n.opts.Logger.Info("the disk responds again")
 	}
 	return stalled != wasStalled || hung != wasHung
+}
+
+// waited returns how long the current flush has been running. Ticker.
+func (d *diskWatch) waited(n *Node) time.Duration {
+	return time.Duration(d.ticks) * n.opts.TickInterval
+}
+
+// releaseDiskWaiters ends the writes that other replicas have committed, but that a hung disk keeps this one from
+// applying. They get as much time as those of a lost leader, and a caller with a deadline waits on. Ticker.
+func (w *lagWatch) releaseDiskWaiters() {
+	r, n := w.r, w.r.node
+	if !n.disk.hung.Load() || n.disk.waited(n) < max(lagTimeout, outcomeTimeouts*n.opts.ElectionTimeout) {
+		return
+	}
+	// The applier completes the writes up to this index without another flush.
+	stored := raft.Index(w.progress.applyLimit.load())
+	forwarded := func(x readWait) bool { return x.answer != nil && x.index > stored && !x.caller.outwaitsLeader() }
+	endWaits(r.readWaiting.take(forwarded), errDiskHangs)
+
+	// The proposals above the commit index wait for a quorum, and leaderLosses ends those.
+	commit := raft.Index(w.progress.commit.load())
+	blocked := func(x waiter) bool { return x.at.Index > stored && x.at.Index <= commit && !x.pending.outwaitsLeader() }
+	for _, x := range r.waiting.take(blocked, nil) {
+		// Even an append to a plain log must not succeed, because a read on this node would not find it.
+		x.pending.complete(Proposed{}, uncertain(errDiskHangs))
+	}
 }
 
 // watchCommit tells the diskWatch how long the group has waited for a commit during a flush. If only this

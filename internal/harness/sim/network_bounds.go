@@ -34,6 +34,8 @@ var (
 	strandedBound = bound{6 * electionTimeout, 2, 0}
 	// stallBound is the time from when a leader's disk hangs until all follow a ready successor.
 	stallBound = bound{fixed: raft.DefaultStallTimeout + 100*time.Millisecond}
+	// hungBound is the time from when any disk hangs until the writes in progress have ended.
+	hungBound = bound{fixed: stallBound.fixed + 5*electionTimeout + 200*time.Millisecond}
 )
 
 const (

@@ -18,6 +18,7 @@ var diskSteps = map[string]func(*networkRun, *rand.Rand) error{
 	"slow disks":    func(n *networkRun, r *rand.Rand) error { return n.slowDisks(r, n.Plan.Nodes) },
 	"slow majority": func(n *networkRun, r *rand.Rand) error { return n.slowDisks(r, n.Plan.Nodes/2+1) },
 	"stall leader":  (*networkRun).stallLeader,
+	"hung disk":     (*networkRun).hangDisk,
 }
 
 // DrawSlowDisks returns a plan with a fast Network, in which all disks or a majority of them become slow.
@@ -30,7 +31,7 @@ func DrawSlowDisks(seed uint64) Plan {
 		}
 	}
 	kind := []string{"slow disks", "slow majority"}[r.IntN(2)]
-	p.Network.Steps = []NetworkStep{{kind, r.Uint64()}, {"stall leader", r.Uint64()}}
+	p.Network.Steps = []NetworkStep{{kind, r.Uint64()}, {"stall leader", r.Uint64()}, {"hung disk", r.Uint64()}}
 	return p
 }
 
@@ -198,5 +199,43 @@ func (n *networkRun) stallLeader(r *rand.Rand) error {
 	}
 	n.speedUp(old)
 	n.connected = append(n.connected, old)
+	return n.catchUp(before, nil)
+}
+
+// hangDisk makes the disk of a leader or a follower hang while every replica has callers without a deadline.
+// Their writes must end before the disk works again, and the other nodes must serve all operations.
+func (n *networkRun) hangDisk(r *rand.Rand) error {
+	if err := n.keepWriting(time.Second); err != nil { // The nodes learn that their disks are fast.
+		return err
+	}
+	hung := n.leader(n.connected, r.IntN(groupCount))
+	if r.IntN(2) == 0 {
+		hung = without(n.connected, hung)[r.IntN(len(n.connected)-1)]
+	}
+	before := n.written
+	n.allowElections()
+	n.note(traceEntry{what: phaseBegan, text: fmt.Sprintf("the disk of %s hangs", hung.id)})
+	hung.slow.least, hung.slow.most = time.Minute, time.Hour
+	var writes []*probe
+	for _, l := range n.connected {
+		c := n.clients[l.number]
+		writes = append(writes,
+			n.start(l, "the end of a put", putOf(fmt.Appendf(nil, "hung/%s", l.id), c.paddedValue(100))),
+			n.start(l, "the end of an append", appendOf(c.paddedValue(100))))
+	}
+	n.connected = without(n.connected, hung)
+	if err := n.within(hungBound, 0, func() string { return n.unended(writes) }); err != nil {
+		return err
+	}
+	for _, p := range writes {
+		if p.served && p.host == hung {
+			return fmt.Errorf("visibility: %s is a success, although that node can't apply the write", p.name)
+		}
+	}
+	if err := n.serveAll(); err != nil {
+		return err
+	}
+	n.speedUp(hung)
+	n.connected = append(n.connected, hung)
 	return n.catchUp(before, nil)
 }
