@@ -23,9 +23,10 @@ func (c *Client) RevisionAgo(ctx context.Context, age time.Duration) (Revision, 
 	if err != nil {
 		return 0, err
 	}
+	silent := silentEndpoints(nodes)
 	nodes = slices.DeleteFunc(nodes, func(n NodeStatus) bool { return n.replica(c.opts.Group) == nil })
 	if len(nodes) == 0 {
-		return 0, fmt.Errorf("%w: no node that answers has %q", ErrNoGroup, c.opts.Group)
+		return 0, fmt.Errorf("%w: no node that answers has %q%s", ErrNoGroup, c.opts.Group, silent)
 	}
 	answers := make([]rpc.RevisionAtResult, len(nodes))
 	errs := make([]error, len(nodes))

@@ -68,6 +68,8 @@ type Client struct {
 	binding chan struct{} // not a mutex, because waiting for one stops the clock of testing/synctest
 	// login replaces Options.Token while a restore or an import needs that.
 	login atomic.Pointer[session.Login]
+	// lastHandshake is how long the latest connection took to open, in nanoseconds.
+	lastHandshake atomic.Int64
 	// storeID is the rpc.Target.ID of Options.Group.
 	storeID atomic.Pointer[atomic.Uint64]
 }
@@ -277,9 +279,15 @@ func (c *Client) nextStep(call *retry.Call, e *endpoint, err error) (retry.Step,
 		}
 	case rpc.IsSent(err):
 		outcome.Status = retry.Lost
+	case !outcome.Canceled && e.isUnproven():
+		c.probeUnproven()
 	}
 	now := c.now()
 	c.mu.Lock()
+	if outcome.Leader != retry.NoEndpoint && c.endpoints[outcome.Leader].isHidden() {
+		outcome.LeaderHidden = true
+		c.endpoints[outcome.Leader].probe() // A connection ends the forwarding.
+	}
 	step := call.After(&c.routes, e.number, outcome, now)
 	if err == nil || answered {
 		unreached := outcome.Leader == retry.NoEndpoint || c.endpoints[outcome.Leader].hasFailed()
@@ -317,6 +325,9 @@ func answerError(step retry.Step, e *endpoint, answer *rpc.Error) error {
 		return publicError(answer)
 	case retry.RetryElsewhere:
 		return fmt.Errorf("%w (%s)", publicError(answer), e.address)
+	}
+	if answer.Address != "" {
+		return fmt.Errorf("%w (the client must reach %s at %s)", answer, answer.Leader, answer.Address)
 	}
 	return answer
 }

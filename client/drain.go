@@ -1,9 +1,11 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -64,9 +66,10 @@ func checkDrain(self *NodeStatus, nodes []NodeStatus, opts DrainOptions) (DrainR
 	noLeader, noQuorum := drainRisks(self, nodes)
 	switch {
 	case noLeader != nil:
-		return DrainResult{}, &InvalidError{Field: "drain", Problem: noLeader.Error()}
+		return DrainResult{}, &InvalidError{Field: "drain", Problem: noLeader.Error() + silentEndpoints(nodes)}
 	case noQuorum != nil && !opts.Force:
-		return DrainResult{}, &InvalidError{Field: "drain", Problem: noQuorum.Error(), Err: ErrNoMajority}
+		problem := noQuorum.Error() + silentEndpoints(nodes)
+		return DrainResult{}, &InvalidError{Field: "drain", Problem: problem, Err: ErrNoMajority}
 	}
 	return DrainResult{Warning: noQuorum}, nil
 }
@@ -127,23 +130,23 @@ func (c *Client) statusOfNode(ctx context.Context, id string) (*NodeStatus, []No
 	if err != nil {
 		return nil, nil, err
 	}
-	var members []string
+	members := map[string]string{} // client addresses by ID
 	for i, n := range nodes {
 		if n.Reachable && n.ID == id {
 			return &nodes[i], nodes, nil
 		}
 		for _, g := range n.Groups {
 			for _, m := range g.Members {
-				members = append(members, m.ID)
+				members[m.ID] = cmp.Or(m.Client, members[m.ID], "an unknown address")
 			}
 		}
 	}
-	if slices.Contains(members, id) {
-		return nil, nil, fmt.Errorf("%s is unreachable; a node is not drained after a restart", id)
+	if address, isMember := members[id]; isMember {
+		return nil, nil, fmt.Errorf("%s is unreachable at %s; a node is not drained after a restart", id, address)
 	}
-	slices.Sort(members)
+	ids := slices.Sorted(maps.Keys(members))
 	return nil, nil, &InvalidError{Field: "node", Err: ErrNotFound,
-		Problem: fmt.Sprintf("expected one of the nodes %s, found %q", strings.Join(slices.Compact(members), ", "), id)}
+		Problem: fmt.Sprintf("expected one of the nodes %s, found %q", strings.Join(ids, ", "), id)}
 }
 
 // awaitHandOver waits until the groups that a drained node led have other leaders, and returns their names.

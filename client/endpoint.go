@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -31,6 +32,8 @@ type endpoint struct {
 	refusal error
 	// failed is true if the last attempt to connect has failed.
 	failed bool
+	// unreachedSince is when the first attempt to connect began since the last successful one, or zero.
+	unreachedSince time.Time
 	// dialing is the running attempt to connect, shared by all callers.
 	dialing *dialing
 	// node is the id of the node that last answered here.
@@ -47,9 +50,10 @@ var errEvicted = errors.New("client: the endpoint is no longer known")
 
 // dialing is an attempt to connect; conn and err are set when done is closed.
 type dialing struct {
-	done chan struct{}
-	conn *rpc.Conn
-	err  error
+	began time.Time
+	done  chan struct{}
+	conn  *rpc.Conn
+	err   error
 }
 
 // connect returns a usable connection. Callers share an attempt to connect; ctx ends only the wait
@@ -69,18 +73,26 @@ func (e *endpoint) connect(ctx context.Context) (*rpc.Conn, error) {
 	}
 	d := e.startDial()
 	e.mu.Unlock()
-	select {
-	case <-d.done:
-		return d.conn, d.err
-	case <-ctx.Done():
-		return nil, fmt.Errorf("client: connecting to %s: %w", e.address, ctx.Err())
+	overdue := time.After(e.client.unprovenWait() - time.Since(d.began))
+	for {
+		select {
+		case <-d.done:
+			return d.conn, d.err
+		case <-ctx.Done():
+			return nil, fmt.Errorf("client: connecting to %s: %w", e.address, ctx.Err())
+		case <-overdue:
+			if e.isUnproven() && e.client.isBehindOneAddress() { // The attempt continues, for later calls.
+				return nil, fmt.Errorf("client: connecting to %s: %w", e.address, context.DeadlineExceeded)
+			}
+		}
 	}
 }
 
 // startDial starts an attempt to connect, unless one is running. REQUIRES: mu, and the endpoint is in use.
 func (e *endpoint) startDial() *dialing {
 	if e.dialing == nil {
-		e.dialing = &dialing{done: make(chan struct{})}
+		e.dialing = &dialing{began: time.Now(), done: make(chan struct{})}
+		e.unreachedSince = cmp.Or(e.unreachedSince, e.dialing.began)
 		e.client.loops.Add(1)
 		go e.dial(e.dialing)
 	}
@@ -110,11 +122,11 @@ func (e *endpoint) handshake(ctx context.Context) (*rpc.Conn, error) {
 
 func (e *endpoint) dial(d *dialing) {
 	defer e.client.loops.Done()
-	began := time.Now()
 	login := e.client.login.Load()
 	d.conn, d.err = e.handshake(e.client.ctx)
 	if d.err == nil {
-		if d.err = e.client.admit(e, d.conn, time.Since(began)); d.err != nil {
+		e.client.lastHandshake.Store(int64(time.Since(d.began)))
+		if d.err = e.client.admit(e, d.conn, time.Since(d.began)); d.err != nil {
 			d.conn.Close()
 		}
 	}
@@ -184,6 +196,7 @@ func (c *Client) refused() (err error) {
 func (e *endpoint) replace(conn *rpc.Conn) {
 	e.old, e.conn, e.node = e.live(), conn, conn.Welcome().Node
 	e.local = conn.IsLocal()
+	e.unreachedSince = time.Time{}
 }
 
 // live returns the open connections. REQUIRES: mu.

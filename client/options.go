@@ -34,7 +34,8 @@ type Options struct {
 	// "ledgerkv-client".
 	Agent string
 	// DialTimeout limits each attempt to connect to a node. Default 2 s. Unless Dial is set, a DNS lookup that
-	// takes longer continues, and a later attempt uses its answer.
+	// takes longer continues, and a later attempt uses its answer. While the client has reached only one address,
+	// calls wait about 60% of this time for a discovered one, and the attempt continues in the background.
 	DialTimeout time.Duration
 	// AttemptTimeout is how long to wait for a node that has gone silent. After that time, the
 	// client retries a read on another node. A write that can't safely be repeated fails with

@@ -27,6 +27,8 @@ type Source struct {
 	providers map[string]*provider
 	// open are all nodes that hold their logs for this source.
 	open []*provider
+	// silent is silentEndpoints for the nodes that were last asked.
+	silent string
 }
 
 // provider is a node that has described its groups, and holds their logs while stream is open.
@@ -115,6 +117,7 @@ func (s *Source) candidates(ctx context.Context) (endpoints []*endpoint, groups 
 	if err != nil {
 		return nil, nil, err
 	}
+	s.silent = silentEndpoints(nodes)
 	problems := func(n NodeStatus) (count int) {
 		for _, g := range n.Groups {
 			if g.Leader == "" || g.Unready != "" || g.Problem != "" || g.DiskFull {
@@ -200,7 +203,7 @@ func (s *Source) choose(groups map[string]uint64) (complete bool) {
 		state.Ages = string(g.Ages)
 		switch {
 		case g.Problem != "":
-			state.Err = fmt.Errorf("%w: %s: %s", ErrUnavailable, p.endpoint.address, g.Problem)
+			state.Err = fmt.Errorf("%w: %s: %s%s", ErrUnavailable, p.endpoint.address, g.Problem, s.silent)
 		case g.Unconfirmed && s.allowUnconfirmed:
 			s.cluster.Unconfirmed = true
 		case g.Unconfirmed:

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -69,7 +70,11 @@ func (c *Client) try(s *span, call *retry.Call, e *endpoint, r request) error {
 		revisions.ReportCluster(s.caller, clusterOf(conn))
 	}
 	group := rpc.Target{Name: r.Group, ID: r.groupID}
-	return conn.AwaitAt(s.caller, call.Timeouts(c.opts.AttemptTimeout, left), handOn, group, r.verb, r.args, r.result)
+	err := conn.AwaitAt(s.caller, call.Timeouts(c.opts.AttemptTimeout, left), handOn, group, r.verb, r.args, r.result)
+	if err != nil && !handOn && c.namesHiddenLeader(err) {
+		return cmp.Or(c.confirmLeader(s.context(), conn, r), err)
+	}
+	return err
 }
 
 // attempt makes the only attempt of a request that is meant for one node, connecting first if

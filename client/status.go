@@ -343,6 +343,16 @@ func (c *Client) statusOf(ctx context.Context, e *endpoint) NodeStatus {
 	return n
 }
 
+// silentEndpoints continues an error's text with the addresses that gave no status, if there are any.
+func silentEndpoints(nodes []NodeStatus) (text string) {
+	for _, n := range nodes {
+		if !n.Reachable {
+			text += "; can't reach " + n.Endpoint
+		}
+	}
+	return text
+}
+
 // oncePerNode sorts the nodes and drops duplicate responses from the same node.
 func oncePerNode(nodes []NodeStatus) []NodeStatus {
 	slices.SortFunc(nodes, func(a, b NodeStatus) int {

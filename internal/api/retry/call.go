@@ -45,6 +45,8 @@ type Outcome struct {
 	Leader Endpoint
 	// LeaderNamed is true if the node named a leader, even one for which the client has no endpoint.
 	LeaderNamed bool
+	// LeaderHidden is true if the client has failed to connect to Leader for at least ForwardAfter.
+	LeaderHidden bool
 	// Canceled is true if the caller stopped waiting. That is no evidence against the node.
 	Canceled bool
 }
@@ -58,7 +60,7 @@ const (
 	Finish Step = iota
 	// RetryAfterPause retries after a pause.
 	RetryAfterPause
-	// FollowLeader retries immediately at the leader that the node named.
+	// FollowLeader retries immediately at the leader that the node named, or through that node if the leader is hidden.
 	FollowLeader
 	// RetryElsewhere retries immediately at another endpoint, because the data is damaged or trimmed at
 	// this one.
@@ -79,6 +81,10 @@ type Call struct {
 	// when that first happened.
 	leaderUnreachable bool
 	unreachableSince  time.Duration
+	// untilForwarding, if positive, is the rest of ForwardAfter. It limits the next pause.
+	untilForwarding time.Duration
+	// forwarded is true if the current attempt asks its node to forward the request.
+	forwarded bool
 	// failed are the endpoints at which an attempt has failed.
 	failed []Endpoint
 	// uncertain is true if an attempt may have executed the write, or may still execute it.
@@ -131,6 +137,9 @@ func (c *Call) After(t *Routes, at Endpoint, o Outcome, now time.Duration) Step 
 		if !r.AnyReplica {
 			t.setLeader(r.Group, at)
 		}
+		if !r.AnyReplica && !c.forwarded {
+			delete(t.unaddressed, r.Group)
+		}
 	case Answered:
 		step = c.answered(t, at, o, now)
 	case Slow:
@@ -155,26 +164,33 @@ func (c *Call) After(t *Routes, at Endpoint, o Outcome, now time.Duration) Step 
 	if step == RetryAfterPause {
 		c.redirects = 0
 	}
+	if c.leaderUnreachable {
+		c.untilForwarding = c.unreachableSince + ForwardAfter - now
+	}
 	return step
 }
 
-// forwardAfter is how long a call tries to reach a leader that nodes name. It is longer than they
+// ForwardAfter is how long a call tries to reach a leader that nodes name. It is longer than they
 // need to elect another one.
-const forwardAfter = time.Second
+const ForwardAfter = time.Second
 
 // noteLeaderUnreachable records that the leader which a node named is unreachable.
 func (c *Call) noteLeaderUnreachable(t *Routes, now time.Duration) {
 	if !c.leaderUnreachable {
 		c.leaderUnreachable, c.unreachableSince = true, now
-	} else if now-c.unreachableSince >= forwardAfter {
+	} else if now-c.unreachableSince >= ForwardAfter {
+		if now >= t.forwardUntil[c.Request.Group] {
+			c.pause = 0 // The first forwarded attempt is likely to succeed.
+		}
 		t.startForwarding(c.Request.Group, now)
 	}
 }
 
 // ShouldForward reports whether the next node should forward the request to the leader, because the client
-// can't reach the leader. now is as in Target.
+// can't reach the leader. now is as in Target. Call it before each attempt, because After uses the result.
 func (c *Call) ShouldForward(t *Routes, now time.Duration) bool {
-	return now < t.forwardUntil[c.Request.Group]
+	c.forwarded = now < t.forwardUntil[c.Request.Group]
+	return c.forwarded
 }
 
 // answered is After for an error that a node returned.
@@ -182,9 +198,15 @@ func (c *Call) answered(t *Routes, at Endpoint, o Outcome, now time.Duration) St
 	r := &c.Request
 	switch o.Code {
 	case rpc.CodeNotLeader:
+		if o.LeaderHidden {
+			return c.forwardThrough(t, at, now)
+		}
 		if !t.redirect(r, at, o.Leader, now) {
-			// The wait begins now, but forwarding only once no untried endpoint can be the leader's.
-			if o.LeaderNamed && (!c.leaderUnreachable || c.hasTriedAll(t)) {
+			if o.LeaderNamed && !c.leaderUnreachable {
+				c.noteLeaderUnreachable(t, t.noteUnaddressed(r.Group, now))
+			}
+			// Forwarding begins only once no untried endpoint can be the leader's.
+			if o.LeaderNamed && c.hasTriedAll(t) {
 				c.noteLeaderUnreachable(t, now)
 			}
 			return RetryAfterPause
@@ -219,6 +241,18 @@ func (c *Call) answered(t *Routes, at Endpoint, o Outcome, now time.Duration) St
 	return Finish
 }
 
+// forwardThrough asks the node that has named a hidden leader to forward the group's requests.
+func (c *Call) forwardThrough(t *Routes, at Endpoint, now time.Duration) Step {
+	if c.forwarded { // Only the leader serves this request, or the node has no replica.
+		t.avoid(&c.Request, at, now)
+		return RetryAfterPause
+	}
+	c.forwarded = true // Streams never call ShouldForward, and must move on too.
+	t.startForwarding(c.Request.Group, now)
+	t.setLeader(c.Request.Group, at)
+	return FollowLeader
+}
+
 // hasTriedAll reports whether an attempt has failed at each endpoint that is present.
 func (c *Call) hasTriedAll(t *Routes) bool {
 	untried := t.next(0, c.failed)
@@ -249,7 +283,11 @@ type Source interface {
 // together don't retry together.
 func (c *Call) Pause(l Limits, random Source) time.Duration {
 	c.pause = clock.Backoff{First: l.MinPause, Max: l.MaxPause}.After(c.pause)
-	return c.pause/2 + time.Duration(random.Int64N(int64(c.pause/2+1)))
+	pause := c.pause/2 + time.Duration(random.Int64N(int64(c.pause/2+1)))
+	if c.untilForwarding > 0 {
+		return min(pause, c.untilForwarding)
+	}
+	return pause
 }
 
 // NoteAlive records that the node serving a streaming request is alive, which resets the backoff. moved

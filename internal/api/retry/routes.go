@@ -17,7 +17,7 @@ const returnAfter = 30 * time.Second
 
 // forwardFor is how long other nodes forward a client's requests to a leader that it can't reach,
 // before the client tries the leader again.
-const forwardFor = 2 * time.Minute
+const forwardFor = 10 * time.Second
 
 // Standing is what the cluster has last said about the node at an endpoint. An attempt at an address that nobody
 // has any more takes a whole timeout, so calls try the likely endpoints only.
@@ -47,6 +47,9 @@ type Routes struct {
 	leaders map[string]Endpoint
 	// forwardUntil has, for each group, the time until which its leader counts as unreachable.
 	forwardUntil map[string]time.Duration
+	// unaddressed has, for each group, the time since which nodes have named a leader without a usable address.
+	// It outlives the calls, whose deadlines may be shorter than ForwardAfter.
+	unaddressed map[string]time.Duration
 }
 
 // Add adds an endpoint and returns its number.
@@ -115,6 +118,20 @@ func (t *Routes) startForwarding(group string, now time.Duration) {
 		t.forwardUntil = map[string]time.Duration{}
 	}
 	t.forwardUntil[group] = now + forwardFor
+}
+
+// StopForwarding makes all calls try their leaders again.
+func (t *Routes) StopForwarding() { clear(t.forwardUntil) }
+
+// noteUnaddressed records that a group's leader has no usable address, and returns since when that is so.
+func (t *Routes) noteUnaddressed(group string, now time.Duration) time.Duration {
+	if t.unaddressed == nil {
+		t.unaddressed = map[string]time.Duration{}
+	}
+	if _, known := t.unaddressed[group]; !known {
+		t.unaddressed[group] = now
+	}
+	return t.unaddressed[group]
 }
 
 // avoid makes the next attempt of such a request go elsewhere.
