@@ -131,7 +131,7 @@ func hashAll(nodes []NodeJSON, hash func(endpoint string) (client.StateHash, err
 	var all sync.WaitGroup
 	for i, n := range nodes {
 		all.Go(func() {
-			if hashes[i], errs[i] = hash(n.Client); errs[i] != nil {
+			if hashes[i], errs[i] = hash(cmp.Or(n.endpoint, n.Client)); errs[i] != nil {
 				errs[i] = fmt.Errorf("%s was not compared: %w", n.ID, errs[i])
 			}
 		})

@@ -92,3 +92,14 @@ func TestCompareFailsIfAMemberWasNotAsked(t *testing.T) {
 	_, err := compareReplicas(t.Context(), replicas, []NodeJSON{{Reachable: true, NodeStatus: status}})
 	require.ErrorContains(t, err, "the member n2 was not compared")
 }
+
+func TestCompareAsksANodeWhereItHasAnswered(t *testing.T) {
+	t.Parallel()
+	report := model.NodeStatus{ID: "n1", Client: "hidden:1"}
+	nodes := describeNodes([]client.NodeStatus{{Endpoint: "tunnel:1", Reachable: true, Report: report}}, "")
+	hashes, err := hashAll(nodes, func(endpoint string) (client.StateHash, error) {
+		return client.StateHash{Hash: []byte(endpoint)}, nil
+	})
+	require.NoError(t, err)
+	require.Equal(t, "tunnel:1", string(hashes[0].Hash))
+}

@@ -26,6 +26,8 @@ type NodeJSON struct {
 	model.NodeStatus
 	// foreign is set if the client has refused the node as one of another cluster.
 	foreign bool
+	// endpoint is the address that was asked. Behind a forwarded port, it is not the one that the node advertises.
+	endpoint string
 }
 
 func statusVerb() cli.Verb {
@@ -123,7 +125,7 @@ func describeNodes(nodes []client.NodeStatus, group string) []NodeJSON {
 	}
 	var out []NodeJSON
 	for _, n := range nodes {
-		j := NodeJSON{Reachable: n.Reachable, NodeStatus: n.Report}
+		j := NodeJSON{Reachable: n.Reachable, NodeStatus: n.Report, endpoint: n.Endpoint}
 		for _, address := range []*string{&j.Client, &j.Peer, &j.Admin, &j.Etcd} {
 			*address = listen.WithHostOf(*address, n.Endpoint) // An older release reports where it listens.
 		}

@@ -14,6 +14,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/client"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/config"
+	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 	"github.com/ledgerkv/ledgerkv/internal/base/fs"
 	"github.com/ledgerkv/ledgerkv/internal/base/text"
@@ -213,11 +214,26 @@ func (c *Flags) Explain(err error) error {
 	case errors.Is(err, client.ErrDenied):
 		return c.explainDenied(err)
 	case errors.Is(err, client.ErrUnavailable), errors.Is(err, context.DeadlineExceeded):
-		return fmt.Errorf("%w\ntried %s; is the cluster running with a majority of its nodes, and are these client ports? "+
-			"Start a cluster with ledgerkv dev, or select one with --endpoints or $%s\n%s",
-			err, strings.Join(c.Addresses(), ", "), EndpointsVariable, lostMajorityHint)
+		return c.explainUnavailable(err)
 	}
 	return err
+}
+
+// explainUnavailable mentions a recovery only if a node knows no leader. While one works, a recovery would leave
+// two clusters.
+func (c *Flags) explainUnavailable(err error) error {
+	hint := "ledgerkv status shows which nodes are reachable, and what to do next"
+	if answer, ok := errors.AsType[*rpc.Error](err); ok && answer.Code == rpc.CodeNotLeader {
+		if answer.Leader != "" {
+			return fmt.Errorf("%w\nthe cluster is running, but refers this command to %s; "+
+				"make that node's client port reachable, or add an address that leads to it to --endpoints",
+				err, text.OnLine([]byte(answer.Leader)))
+		}
+		hint = lostMajorityHint
+	}
+	return fmt.Errorf("%w\ntried %s; is the cluster running with a majority of its nodes, and are these client ports? "+
+		"Start a cluster with ledgerkv dev, or select one with --endpoints or $%s\n%s",
+		err, strings.Join(c.Addresses(), ", "), EndpointsVariable, hint)
 }
 
 // checkAddresses refuses malformed endpoints, and characters that are invalid in an address, such

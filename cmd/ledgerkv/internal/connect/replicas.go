@@ -2,7 +2,6 @@ package connect
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -47,7 +46,7 @@ func FindReplicas(ctx context.Context, c *client.Client, group string) (*Replica
 	for i := range r.Nodes {
 		for _, m := range GroupOn(&r.Nodes[i], group).Members {
 			if !slices.ContainsFunc(r.Nodes, func(n client.NodeStatus) bool { return n.ID == m.ID }) {
-				r.miss(m.ID, errors.New("it is unreachable"))
+				r.miss(m.ID, fmt.Errorf("it is unreachable at %s", output.OrDash(m.Client)))
 			}
 		}
 	}

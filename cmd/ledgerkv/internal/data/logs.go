@@ -8,6 +8,7 @@ import (
 	"io"
 	"math"
 	"strconv"
+	"sync"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/client"
@@ -153,6 +154,10 @@ func (t *tail) bounds(ctx context.Context, c *client.Client) (first, last client
 		return client.Index(t.from), 0, err
 	}
 	if !t.follow {
+		// Connect to all nodes meanwhile, so that Get and logEnds share one wait for those that are silent.
+		var connecting sync.WaitGroup
+		defer connecting.Wait()
+		connecting.Go(func() { _, _ = c.Status(ctx) })
 		// Only a leader that has confirmed its leadership returns ErrNoEntry. After that, its
 		// status shows the end of the log, or an index close to it.
 		if _, err := c.Log(t.conn.Group).Get(ctx, math.MaxUint64); !errors.Is(err, client.ErrNoEntry) {
