@@ -12,6 +12,8 @@ var mayRecompile = map[string][]string{
 	"kv":         {"kv/kvtest", "kv/undo"}, // Its cluster tests need export_test.go.
 	"kv/archive": {"kv"},                   // Its examples have to be here to appear in the documentation.
 	"kv/table":   {"kv/kvtest"},            // The tests of the key encoding need unexported names.
+
+	"internal/host/archiver": {"kv/kvtest"}, // The last backup can be tested only in a cluster.
 }
 
 // Recompiled finds tests that make Go compile other packages a second time. In-package tests turn a
