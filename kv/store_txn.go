@@ -80,12 +80,23 @@ func (s *Store) writeInTurn(ctx context.Context, txn Txn) (result TxnResult, err
 	if ticket == 0 || replacedByWrapper {
 		return s.observedTxn(ctx, txn)
 	}
-	hasTurn := s.turns.Begin(turns.Caller(ctx), ticket, &txn)
+	hasTurn := s.turns.Begin(turns.Caller(ctx), ticket, &txn, func(key []byte) bool { return s.hasLocally(ctx, key) })
 	if !hasTurn {
 		return turns.Deferral(Index(s.group.Applied())), nil
 	}
 	defer func() { s.turns.End(ticket, err == nil && !result.Succeeded) }()
 	return s.observedTxn(ctx, txn)
+}
+
+// hasLocally reports whether this replica can find key. It only orders commits, so an error counts as a missing key.
+func (s *Store) hasLocally(ctx context.Context, key []byte) bool {
+	if model.ValidateKey(key) != nil { // The commit has not been validated yet.
+		return false
+	}
+	result, err := read(ctx, nil, s.replica, func(m *kvmachine.Machine) (TxnResult, error) {
+		return m.ReadTxn(ctx, model.If(model.Version(key).Greater(0)))
+	})
+	return err == nil && result.Succeeded
 }
 
 // observedTxn validates and executes a transaction, as one call in the metrics, traces and logs.

@@ -23,7 +23,7 @@ import (
 // fn sees one consistent revision. That revision may be outdated, but Update checks the reads before
 // it reports any outcome of fn, even an error or a panic, and calls fn again if they have changed.
 //
-// Updates that read and write the same keys through one node take turns. If an Update still keeps
+// Updates that read and write the same keys or ranges through one node take turns. If an Update still keeps
 // conflicting, it reserves the keys that it reads. Other Updates that write those keys, in any process,
 // then wait. If that is not enough, writes such as db.Put and db.Txn wait too, each for up to 2 s.
 // In some cases the store ignores a reservation; see [model.Reservation].

@@ -1,4 +1,4 @@
-// Package turns lets the Updates that contend for keys on one node take turns, instead of filling the
+// Package turns lets the Updates that contend for keys or ranges on one node take turns, instead of filling the
 // log with commits that fail (docs/internals/adr/0009-optimistic-transactions.md).
 //
 // An Update names itself with a [Ticket]. The node's [Queue] defers a commit whose keys another Update

@@ -30,7 +30,7 @@ const (
 	maxKeys   = 16
 )
 
-// Queue orders the commits of one replica that read and write the same keys. A claim gets all its
+// Queue orders the commits of one replica that read and write the same keys or ranges. A claim gets all its
 // keys at once, so there is no deadlock. It is safe for concurrent use.
 type Queue struct {
 	seed maphash.Seed
@@ -41,11 +41,14 @@ type Queue struct {
 	places map[string]int
 	// lines has the keys that are held or awaited, by their hash.
 	lines map[uint64]*line
+	// ranges describes those of the lines that are for a range, oldest first.
+	ranges []*rangeLine
 }
 
-// line is the state of one key.
+// line is the state of one key or range.
 type line struct {
 	hash    uint64
+	isRange bool
 	holder  *claim
 	waiting []*claim
 }
@@ -78,8 +81,10 @@ func NewQueue() *Queue {
 }
 
 // Begin reports whether to propose a commit, after which the caller must call End. Otherwise the
-// commit is deferred, and the ticket is queued.
-func (q *Queue) Begin(caller string, ticket Ticket, t *model.Txn) bool {
+// commit is deferred, and the ticket is queued. exists looks up the keys that t writes in a range that it has
+// only counted.
+func (q *Queue) Begin(caller string, ticket Ticket, t *model.Txn, exists func(key []byte) bool) bool {
+	changes := changesOf(t, exists)
 	keys := q.appendKeys(make([]uint64, 0, maxKeys), t)
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -92,8 +97,14 @@ func (q *Queue) Begin(caller string, ticket Ticket, t *model.Txn) bool {
 		return true
 	}
 	// A commit that reserves keys has its place in the replicated queue.
-	if len(keys) == 0 || q.places[caller] >= maxClaims || t.Reservation.TTL > 0 {
+	if len(keys)+len(changes) == 0 || q.places[caller] >= maxClaims || t.Reservation.TTL > 0 {
 		return true
+	}
+	firstRange := len(keys)
+	for _, change := range changes {
+		if hash := q.lineFor(change); !slices.Contains(keys, hash) {
+			keys = append(keys, hash)
+		}
 	}
 	c := &claim{ticket: ticket, caller: caller, lines: make([]*line, len(keys))}
 	q.claims[ticket] = c
@@ -101,7 +112,7 @@ func (q *Queue) Begin(caller string, ticket Ticket, t *model.Txn) bool {
 	contended := false
 	for i, hash := range keys {
 		if q.lines[hash] == nil {
-			q.lines[hash] = &line{hash: hash}
+			q.lines[hash] = &line{hash: hash, isRange: i >= firstRange}
 		} else {
 			contended = true
 		}
@@ -133,9 +144,8 @@ func (q *Queue) appendKeys(keys []uint64, t *model.Txn) []uint64 {
 		if len(ops) == 0 || !bytes.Equal(ops[0].Key, key) {
 			continue
 		}
-		kind := ops[0].Kind
 		hash := maphash.Bytes(q.seed, key)
-		if (kind == model.OpPut || kind == model.OpDelete || kind == model.OpAdd) && !slices.Contains(keys, hash) {
+		if writesKey(&ops[0]) && !slices.Contains(keys, hash) {
 			keys = append(keys, hash)
 		}
 	}
@@ -217,6 +227,9 @@ func (q *Queue) remove(c *claim) {
 		}
 		if l.holder == nil && len(l.waiting) == 0 {
 			delete(q.lines, l.hash)
+			if l.isRange {
+				q.ranges = slices.DeleteFunc(q.ranges, func(r *rangeLine) bool { return r.hash == l.hash })
+			}
 		}
 	}
 }

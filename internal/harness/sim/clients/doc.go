@@ -48,6 +48,10 @@
 // after all have crashed. The history is trimmed to fit that member, and the replicas stay equal.
 // Growth resumes after a delete, and after the limit is removed.
 //
+// A sixth has Updates contend for ranges: they add a key after the last one, take the first one, or count
+// and insert. The keys must be added and taken in order, each once. Before the faults, such a commit must
+// cost at most two log entries.
+//
 // The seed decides the faults and the clients' choices, but not the order in which goroutines run.
 // To repeat a failure, run its seed with -count 20.
 package clients
