@@ -107,7 +107,7 @@ func askNodes(ctx context.Context, c *client.Client, group string) ([]NodeJSON, 
 	reachable := func(n NodeJSON) bool { return n.Reachable }
 	has := func(n NodeJSON) bool { return len(n.Groups) > 0 }
 	if group != "" && slices.ContainsFunc(nodes, reachable) && !slices.ContainsFunc(nodes, has) {
-		return nodes, fmt.Errorf("%w: %q", client.ErrNoGroup, group)
+		return nodes, fmt.Errorf("%w: %q%s", client.ErrNoGroup, group, connect.Unreached(answers))
 	}
 	return nodes, nil
 }

@@ -18,3 +18,10 @@ func TestARecoveryIsMentionedOnlyIfANodeKnowsNoLeader(t *testing.T) {
 	require.NotContains(t, advice(&rpc.Error{Code: rpc.CodeBusy}), "recover")
 	require.NotContains(t, advice(errors.New("connection refused")), "recover")
 }
+
+func TestOnlySilentAddressesAreNamed(t *testing.T) {
+	t.Parallel()
+	nodes := []client.NodeStatus{{Endpoint: "a:7411", Reachable: true}, {Endpoint: "b:7411"}}
+	require.Empty(t, Unreached(nodes[:1]))
+	require.Equal(t, "; can't reach b:7411", Unreached(nodes))
+}

@@ -32,6 +32,16 @@ func GroupOn(n *client.NodeStatus, name string) *client.GroupStatus {
 	return nil
 }
 
+// Unreached continues the error about a missing group with the addresses that did not answer, which may have it.
+func Unreached(nodes []client.NodeStatus) (text string) {
+	for _, n := range nodes {
+		if !n.Reachable {
+			text += "; can't reach " + output.OrDash(n.Endpoint)
+		}
+	}
+	return text
+}
+
 // FindReplicas returns the reachable nodes that have a group. It fails if there are none.
 func FindReplicas(ctx context.Context, c *client.Client, group string) (*Replicas, error) {
 	nodes, err := c.Status(ctx)
@@ -39,9 +49,10 @@ func FindReplicas(ctx context.Context, c *client.Client, group string) (*Replica
 		return nil, err
 	}
 	r := &Replicas{c: c, group: group, Missing: []string{}}
+	unreached := Unreached(nodes)
 	r.Nodes = slices.DeleteFunc(nodes, func(n client.NodeStatus) bool { return GroupOn(&n, group) == nil })
 	if len(r.Nodes) == 0 {
-		return nil, fmt.Errorf("%w: no node that answers has %q", model.ErrNoGroup, group)
+		return nil, fmt.Errorf("%w: no node that answers has %q%s", model.ErrNoGroup, group, unreached)
 	}
 	for i := range r.Nodes {
 		for _, m := range GroupOn(&r.Nodes[i], group).Members {
