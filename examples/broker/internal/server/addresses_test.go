@@ -78,6 +78,31 @@ func TestAMasterAndItsSlaveBothMove(t *testing.T) {
 	require.ElementsMatch(t, []string{"before", "after"}, pullAll(t, client, c.brokers[1].address, "orders", 2))
 }
 
+func TestSlavesSwapAddressesWhileTheirMasterMoves(t *testing.T) {
+	t.Parallel()
+	port := freePorts(t, 4)
+	file := func(role string, id int) string {
+		return fmt.Sprintf("brokerName=a\nbrokerRole=%s\nbrokerId=%d\nhaListenPort=%d", role, id, port+id)
+	}
+	c := startCluster(t, file("ASYNC_MASTER", 0), file("SLAVE", 1), file("SLAVE", 2))
+	client := c.client()
+	mustSend(t, client, "orders", "before")
+	for _, slave := range c.brokers[1:] {
+		waitListed(t, client, slave)
+	}
+	c.stop(0, 3)
+
+	c.configs[0].HAPort = port + 3
+	c.configs[1].HAPort = port + 2
+	c.configs[2].HAPort = port + 1
+	c.start(0, 3)
+	client = c.client()
+	mustSend(t, client, "orders", "after")
+	for _, slave := range c.brokers[1:] {
+		require.ElementsMatch(t, []string{"before", "after"}, pullAll(t, client, slave.address, "orders", 2))
+	}
+}
+
 func TestAnEmptySlaveAtANewAddressReplacesItsPredecessor(t *testing.T) {
 	t.Parallel()
 	port := freePorts(t, 1)

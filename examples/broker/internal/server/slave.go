@@ -151,7 +151,8 @@ func (m *master) changesForSlave(id kv.NodeID, address string) (changes []kv.Mem
 	if inStore && inLog {
 		// Nodes find each other after one of them has moved. If both have, only this request has the new address.
 		if recorded.Address != address && !m.isConnected(id) {
-			return []kv.MemberChange{{Kind: kv.SetAddress, ID: id, Address: address}}
+			// Slaves can swap addresses. Without Force, each is refused the one that is still recorded for the other.
+			return []kv.MemberChange{{Kind: kv.SetAddress, ID: id, Address: address, Force: true}}
 		}
 		return nil
 	}
