@@ -84,6 +84,14 @@ func (t *core) cachedCatalog(from source) (catalog, bool) {
 	return last.catalog, cached && bytes.Equal(last.data, data)
 }
 
+// latestCatalog returns c, or the catalog with which a callback's write has replaced it.
+func (t *core) latestCatalog(tx *txn.Tx, c catalog) catalog {
+	if attempt := txscope.Of(tx); attempt.Reentered.Load() && attempt.Buffer.Wrote(t.catalogKey) {
+		c, _ = t.readAnyCatalog(inTx{tx}) // Only a failed transaction can't read its own write.
+	}
+	return c
+}
+
 func (t *core) writeCatalog(tx *txn.Tx, c catalog) {
 	c.Format = cmp.Or(c.Format, tablecatalog.Format)
 	putMetadata(tx, t.catalogKey, c.Marshal())
@@ -148,6 +156,7 @@ func (t *core) register(tx *txn.Tx) (catalog, error) {
 // is ready at once if the table is empty.
 func (t *core) recordDeclarations(tx *txn.Tx, c catalog) (catalog, error) {
 	if c.Encoding.Codec == "" && t.decodesRows(inTx{tx}.untracked()) {
+		c = t.latestCatalog(tx, c)
 		c.Encoding = t.encoding()
 		t.writeCatalog(tx, c)
 	}
@@ -158,6 +167,10 @@ func (t *core) recordDeclarations(tx *txn.Tx, c catalog) (catalog, error) {
 		empty, err := isEmpty(inTx{tx}, t.rows)
 		if err != nil {
 			return c, err
+		}
+		c = t.latestCatalog(tx, c)
+		if _, recorded := c.Indexes[x.name]; recorded {
+			continue
 		}
 		r := indexRecord{State: tablecatalog.Unbuilt}
 		if empty {

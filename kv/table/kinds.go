@@ -55,6 +55,7 @@ func (t *core) admitKinds(tx *txn.Tx, c catalog) (catalog, error) {
 	if err != nil {
 		return c, err
 	}
+	c = t.latestCatalog(tx, c)
 	c.Fields = withKinds(c.Fields, slices.Concat(t.kinds(), unknown))
 	t.writeCatalog(tx, c)
 	return c, nil

@@ -73,20 +73,18 @@ func (t *core) prefetchPuts(tx *txn.Tx, rows []encodedRow) error {
 	if !prefetches(tx) || len(rows) == 0 {
 		return nil
 	}
-	if err := t.beginWrite(tx); err != nil {
-		return err
-	}
-	defer t.endWrite(tx)
-	c, err := t.register(tx)
-	if err != nil {
-		return err
-	}
-	var plan readPlan
-	for _, row := range rows {
-		t.planWrite(&plan, c, row.storeKey, row.data)
-	}
-	plan.fetch(tx)
-	return nil
+	return txscope.Of(tx).Write(t.name, func() error {
+		c, err := t.register(tx)
+		if err != nil {
+			return err
+		}
+		var plan readPlan
+		for _, row := range rows {
+			t.planWrite(&plan, c, row.storeKey, row.data)
+		}
+		plan.fetch(tx)
+		return nil
+	})
 }
 
 // prefetches reports whether the reads of tx may cost round trips.

@@ -33,11 +33,6 @@ func lockState(tx *txn.Tx) (*txscope.Attempt, *txState) {
 	return attempt, attempt.Tables.(*txState)
 }
 
-// beginWrite makes the goroutines that share a transaction write the table one after the other.
-func (t *core) beginWrite(tx *txn.Tx) error { return txscope.Of(tx).Buffer.BeginWrite(t.name) }
-
-func (t *core) endWrite(tx *txn.Tx) { txscope.Of(tx).Buffer.EndWrite(t.name) }
-
 // noteUnknown makes a later put of the row keep the fields that the reader lacks.
 func noteUnknown(tx *txn.Tx, storeKey []byte) {
 	if txscope.Of(tx).ReadOnly {

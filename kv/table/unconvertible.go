@@ -99,7 +99,7 @@ func (t *core) rehearseRow(c catalog, m migration, item model.Item) error {
 
 // replaceUnconvertible puts the row at which a conversion has stopped, and moves the conversion past it, so that the
 // new value is not converted. For any other row it returns refusal. REQUIRES: mustConvert has returned true.
-func (t *core) replaceUnconvertible(tx *txn.Tx, c catalog, row encodedRow, opts PutOptions, refusal error) error {
+func (t *core) replaceUnconvertible(tx *txn.Tx, c catalog, row encodedRow, opts putOptions, refusal error) error {
 	pending, err := t.pendingMigrations(inTx{tx})
 	if err != nil {
 		return err

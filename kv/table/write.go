@@ -1,6 +1,7 @@
 package table
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -22,6 +23,11 @@ func (o PutOptions) validate(t *core) error {
 	return nil
 }
 
+type putOptions struct {
+	PutOptions
+	create bool
+}
+
 // put writes a row. It makes all checks first, so that an error leaves the row and its entries as
 // they were.
 func (t *core) put(tx *txn.Tx, storeKey []byte, value any, opts PutOptions) error {
@@ -29,15 +35,13 @@ func (t *core) put(tx *txn.Tx, storeKey []byte, value any, opts PutOptions) erro
 	if err != nil {
 		return err
 	}
-	if err := t.beginWrite(tx); err != nil {
-		return err
-	}
-	defer t.endWrite(tx)
-	return t.putKeepingUnknown(tx, storeKey, data, opts)
+	return txscope.Of(tx).Write(t.name, func() error {
+		return t.putKeepingUnknown(tx, storeKey, data, putOptions{PutOptions: opts})
+	})
 }
 
-// encodePut validates a put and returns the bytes of its row. It comes before beginWrite, so that the value's
-// marshaling methods may write the table.
+// encodePut validates a put and returns the bytes of its row. It comes before the wait for the table, so that
+// goroutines encode in parallel.
 func (t *core) encodePut(storeKey []byte, value any, opts PutOptions) ([]byte, error) {
 	if err := errors.Join(model.ValidateKey(storeKey), opts.validate(t)); err != nil {
 		return nil, &rowError{storeKey, err}
@@ -46,7 +50,7 @@ func (t *core) encodePut(storeKey []byte, value any, opts PutOptions) ([]byte, e
 }
 
 // putKeepingUnknown is putEncoded for a row that the transaction may have read.
-func (t *core) putKeepingUnknown(tx *txn.Tx, storeKey, data []byte, opts PutOptions) error {
+func (t *core) putKeepingUnknown(tx *txn.Tx, storeKey, data []byte, opts putOptions) error {
 	if txscope.Of(tx).ReadOnly {
 		return inTx{tx}.fail(txn.ErrReadOnly)
 	}
@@ -67,7 +71,7 @@ func (t *core) putKeepingUnknown(tx *txn.Tx, storeKey, data []byte, opts PutOpti
 }
 
 // putEncoded is put for a row whose key and options are valid.
-func (t *core) putEncoded(tx *txn.Tx, storeKey, data []byte, opts PutOptions) error {
+func (t *core) putEncoded(tx *txn.Tx, storeKey, data []byte, opts putOptions) error {
 	c, err := t.register(tx)
 	if err == nil {
 		err = t.skipMigrationsIfEmpty(tx)
@@ -82,16 +86,43 @@ func (t *core) putEncoded(tx *txn.Tx, storeKey, data []byte, opts PutOptions) er
 }
 
 // putAdmitted is putEncoded for a program that may write the row.
-func (t *core) putAdmitted(tx *txn.Tx, c catalog, storeKey, data []byte, opts PutOptions) error {
+func (t *core) putAdmitted(tx *txn.Tx, c catalog, storeKey, data []byte, opts putOptions) error {
 	changes, err := t.planIndexes(tx, c, storeKey, data, t.enforceUnique)
+	if err == nil {
+		err = t.replan(tx, storeKey, changes, opts.create)
+	}
 	if err != nil {
 		return err
 	}
-	lease, err := t.leaseFor(tx, c, storeKey, opts, changes)
+	lease, err := t.leaseFor(tx, t.latestCatalog(tx, c), storeKey, opts.PutOptions, changes)
+	if err == nil {
+		// A grant passes through wrappers too. The old lease is released by now, so a refusal fails the transaction.
+		err = inTx{tx}.fail(t.replan(tx, storeKey, changes, opts.create))
+	}
 	if err != nil {
 		return err
 	}
 	return t.writeRow(tx, c, storeKey, data, lease, changes)
+}
+
+// replan repeats the checks of a write if its callbacks may have written the row or taken a unique value.
+// It keeps the index values, since computing them would make the callbacks write again.
+func (t *core) replan(tx *txn.Tx, storeKey []byte, changes []entryChange, create bool) (err error) {
+	if !txscope.Of(tx).Reentered.Load() {
+		return nil
+	}
+	if create && txscope.Of(tx).Buffer.Wrote(storeKey) { // An expired row may have lost its deadline to this put.
+		err = t.checkAbsent(tx, storeKey)
+	}
+	for i := 0; i < len(changes) && err == nil; i++ {
+		old := changes[i]
+		changes[i], err = t.planEntries(tx, old.index, old.record, old.rowKey, old.new)
+		changes[i].pending = old.pending
+		if x := findIndex(t.declaredIndexes(), old.index); err == nil && x != nil && x.Unique && len(old.new) > 0 {
+			_, err = t.checkEntries(tx, x, &changes[i])
+		}
+	}
+	return err
 }
 
 // putRows puts rows that the transaction has not read, up to the first that is refused, and returns their number.
@@ -103,7 +134,7 @@ func (t *core) putRows(tx *txn.Tx, rows []encodedRow) (int, error) {
 		if err := model.ValidateKey(row.storeKey); err != nil {
 			return i, &rowError{row.storeKey, err}
 		}
-		if err := t.putEncoded(tx, row.storeKey, row.data, PutOptions{}); err != nil {
+		if err := t.putEncoded(tx, row.storeKey, row.data, putOptions{}); err != nil {
 			return i, err
 		}
 	}
@@ -234,6 +265,7 @@ func (t *core) leaseFor(
 		return 0, err
 	}
 	if !c.TTL {
+		c = t.latestCatalog(tx, c)
 		c.TTL = true
 		t.writeCatalog(tx, c)
 	}
@@ -271,38 +303,36 @@ func (t *core) writeRow(
 // the program runs only briefly.
 func (t *core) create(tx *txn.Tx, storeKey []byte, value any, opts PutOptions) error {
 	data, invalid := t.encodePut(storeKey, value, opts)
-	if err := t.beginWrite(tx); err != nil {
-		return err
-	}
-	defer t.endWrite(tx)
+	return txscope.Of(tx).Write(t.name, func() error {
+		if err := cmp.Or(t.checkAbsent(tx, storeKey), invalid); err != nil {
+			return err
+		}
+		return t.putKeepingUnknown(tx, storeKey, data, putOptions{PutOptions: opts, create: true})
+	})
+}
+
+func (t *core) checkAbsent(tx *txn.Tx, storeKey []byte) error {
 	_, exists, err := t.getRow(inTx{tx}, storeKey)
-	if err != nil {
-		return err
-	}
-	if exists {
+	if err == nil && exists {
 		return &rowError{storeKey, ErrExists}
 	}
-	if invalid != nil {
-		return invalid
-	}
-	return t.putKeepingUnknown(tx, storeKey, data, opts)
+	return err
 }
 
 // delete removes a row. It works from the catalog alone, so it needs no declared index.
 func (t *core) delete(tx *txn.Tx, storeKey []byte) error {
-	if err := t.beginWrite(tx); err != nil {
-		return err
-	}
-	defer t.endWrite(tx)
-	c, err := t.readCatalog(inTx{tx})
-	if err != nil {
-		return err
-	}
-	return t.deleteRow(tx, c, storeKey)
+	return txscope.Of(tx).Write(t.name, func() error {
+		c, err := t.readCatalog(inTx{tx})
+		if err != nil {
+			return err
+		}
+		return t.deleteRow(tx, c, storeKey)
+	})
 }
 
 func (t *core) deleteRow(tx *txn.Tx, c catalog, storeKey []byte) error {
 	t.prefetchWrite(tx, c, storeKey, nil)
+	c = t.latestCatalog(tx, c)
 	rowKey := t.rowKey(storeKey)
 	var changes []entryChange
 	for name, r := range c.Indexes {
@@ -314,6 +344,9 @@ func (t *core) deleteRow(tx *txn.Tx, c catalog, storeKey []byte) error {
 			return err
 		}
 		changes = append(changes, change)
+	}
+	if err := t.replan(tx, storeKey, changes, false); err != nil {
+		return err
 	}
 	for _, change := range changes { // They may share a reference, so all are planned first.
 		change.deleteEntries(tx)

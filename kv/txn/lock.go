@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+
+	"github.com/ledgerkv/ledgerkv/internal/api/txscope"
 )
 
 // Goroutines may share a Tx, so each call locks the attempt. The lock is never held while the program's code runs,
@@ -29,11 +31,18 @@ type sharing struct {
 	handles [owner + 1]Tx
 
 	mu sync.Mutex
-	// requests counts the calls that are in unlocked, and writing names the tables that are being written.
+	// requests counts the calls that are in unlocked, and writing has the writes in progress, newest first.
 	requests int
-	writing  []string
+	writing  []tableWrite
 	// ended is signaled when a request or a table's write ends.
 	ended sync.Cond
+}
+
+// tableWrite is a write to a table. Only a table's newest write runs; its others are in a callback.
+type tableWrite struct {
+	table  string
+	number uint64 // see txscope.Callers
+	awaits string // the table that its callback is waiting for, if any
 }
 
 // newTx returns the owner's handle of a new attempt.
@@ -112,29 +121,64 @@ func (tx *Tx) endCall() {
 func (r *reader) BeginWrite(table string) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if slices.Contains(r.writing, table) {
-		stop := context.AfterFunc(r.ctx, func() {
-			r.mu.Lock()
-			defer r.mu.Unlock()
-			r.ended.Broadcast()
-		})
-		defer stop()
-	}
-	for slices.Contains(r.writing, table) {
-		if err := r.ctx.Err(); err != nil {
+	if r.newestWrite(table) >= 0 {
+		if err := r.awaitTable(table); err != nil {
 			return fmt.Errorf("table %s: waiting for another write to it in the same transaction: %w", table, err)
 		}
+	}
+	r.writing = slices.Insert(r.writing, 0, tableWrite{table: table})
+	return nil
+}
+
+// awaitTable waits until no write to a table can run beside the caller's. REQUIRES: mu.
+func (r *reader) awaitTable(table string) error {
+	stop := context.AfterFunc(r.ctx, func() {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		r.ended.Broadcast()
+	})
+	defer stop()
+	callers := txscope.Callers()
+	// Only a new wait can close a cycle, so this check need not be repeated, and the chain always ends.
+	for i := r.newestWrite(table); i >= 0 && r.ctx.Err() == nil; i = r.newestWrite(r.writing[i].awaits) {
+		if slices.Contains(callers, r.writing[i].number) {
+			txscope.Of(r).Reentered.Store(true)
+			return nil // The table's write can't continue before the caller returns.
+		}
+	}
+	setAwaits := func(awaited string) {
+		for i, write := range r.writing {
+			if slices.Contains(callers, write.number) {
+				r.writing[i].awaits = awaited
+			}
+		}
+	}
+	setAwaits(table)
+	defer setAwaits("")
+	for r.newestWrite(table) >= 0 && r.ctx.Err() == nil {
 		r.ended.Wait()
 	}
-	r.writing = append(r.writing, table)
-	return nil
+	return r.ctx.Err()
+}
+
+// newestWrite returns an index into writing, or -1. REQUIRES: mu.
+func (s *sharing) newestWrite(table string) int {
+	return slices.IndexFunc(s.writing, func(write tableWrite) bool { return write.table == table })
+}
+
+// NumberWrite implements txscope.Buffer.
+func (r *reader) NumberWrite(table string, number uint64) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.writing[r.newestWrite(table)].number = number
 }
 
 // EndWrite implements txscope.Buffer.
 func (r *reader) EndWrite(table string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.writing = slices.DeleteFunc(r.writing, func(name string) bool { return name == table })
+	i := r.newestWrite(table)
+	r.writing = slices.Delete(r.writing, i, i+1)
 	r.ended.Broadcast()
 }
 

@@ -26,7 +26,7 @@ var (
 
 // Tx is one attempt at a transaction. It is valid until the function that received it returns.
 // Goroutines may share it until then, and code that its calls run, such as an index function, may use it.
-// Writes to one table run one at a time, so code that runs during such a write can't write the same table.
+// Goroutines that write the same table take turns.
 //
 // Reads see the store at one revision, with the transaction's own writes applied. In an item that
 // the transaction has written, CreateRevision, ModRevision and Version are 0, because the commit

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"iter"
 	"sync"
+	"sync/atomic"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/openbatch"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -67,7 +68,10 @@ type Buffer interface {
 	Cached(key []byte) (value []byte, ok bool)
 	// BeginWrite waits until no other write to a table is in progress, or the context ends. A write consists of
 	// several calls, and two that overlap could both pass their checks. Other calls don't wait for it.
+	// If the other write has called this one, or waits for one that has, this one runs at once and sets Reentered.
 	BeginWrite(table string) error
+	// NumberWrite records the number that the write that has just begun has on its goroutine's stack.
+	NumberWrite(table string, number uint64)
 	// EndWrite must follow a successful BeginWrite. The commit waits for it.
 	EndWrite(table string)
 	// Lock holds back all other calls until Unlock. It returns the *txn.Tx to use meanwhile, for puts and deletes only.
@@ -94,6 +98,8 @@ type Attempt struct {
 	// The commit does not check the reads of Untracked, and they count toward no limit. They still see the attempt's
 	// revision and its writes.
 	Untracked Reader
+	// Reentered is set once a table has been written during a callback of another write to it.
+	Reentered atomic.Bool
 
 	// Mu guards Metadata, LeaseLost and Tables while the attempt's function runs. Its holder must not block.
 	Mu sync.Mutex

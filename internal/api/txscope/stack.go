@@ -7,13 +7,14 @@ import (
 	"sync/atomic"
 )
 
-// This file serves only two guards that released programs rely on: against a nested Update, and against a consumer's
-// handler that waits for its own batch forever. No committed result may depend on the calling goroutine.
+// This file serves two guards that released programs rely on: against a nested Update, and against a consumer's
+// handler that waits for its own batch forever. It also tells a table's write whether another one has called it.
+// Nothing else may depend on the calling goroutine.
 //
 // The guard has to find the attempt whose function has called an Update, whatever context that was passed. Go has no
 // goroutine-local storage, and getting a goroutine's ID would cost every Update microseconds. So each running
 // attempt has a small number, and calls its function through one stack frame for each bit of that
-// number. A nested Update reads the number from its own stack.
+// number. A nested Update reads the number from its own stack. Attempts have odd numbers, and writes even ones.
 
 // running has the attempts of Update whose function has not returned.
 var running attemptTable
@@ -27,6 +28,27 @@ func (a *Attempt) Enclosing() *Attempt { return running.enclosing(a) }
 // IsCaller reports whether a is running on the caller's goroutine, even around a nested Update.
 func (a *Attempt) IsCaller() bool {
 	return running.innermost(func(other *Attempt) bool { return other == a }) != nil
+}
+
+// writeNumbers has the *uint64 that no write is using. Reuse keeps them short.
+var (
+	writeNumbers    = sync.Pool{New: func() any { return new(lastWriteNumber.Add(2)) }}
+	lastWriteNumber atomic.Uint64
+)
+
+// Write calls fn as a write to a table; see Buffer.BeginWrite.
+func (a *Attempt) Write(table string, fn func() error) error {
+	if err := a.Buffer.BeginWrite(table); err != nil {
+		return err
+	}
+	number := writeNumbers.Get().(*uint64)
+	a.Buffer.NumberWrite(table, *number)
+	err := func() error {
+		defer a.Buffer.EndWrite(table)
+		return pushBits(*number, fn)
+	}()
+	writeNumbers.Put(number) // A panic skips this, because it leaves the number on the stack.
+	return err
 }
 
 // attemptTable numbers attempts from 1. It reuses numbers to keep them short.
@@ -65,8 +87,8 @@ func (t *attemptTable) add(a *Attempt) (number uint64) {
 		number = t.free[last]
 		t.free = t.free[:last]
 	} else {
+		number = 2*t.numbers + 1
 		t.numbers++
-		number = t.numbers
 	}
 	t.tickets++
 	a.ticket = t.tickets
@@ -105,6 +127,19 @@ func (t *attemptTable) innermost(matches func(*Attempt) bool) *Attempt {
 	if t.oldest.Load() == 0 {
 		return nil
 	}
+	for _, number := range Callers() {
+		t.mu.Lock()
+		attempt := t.byNumber[number]
+		t.mu.Unlock()
+		if attempt != nil && matches(attempt.Value.(*Attempt)) {
+			return attempt.Value.(*Attempt)
+		}
+	}
+	return nil
+}
+
+// Callers returns the numbers of the attempts and writes on the caller's stack, innermost first.
+func Callers() (numbers []uint64) {
 	stack := make([]uintptr, 64)
 	depth := runtime.Callers(0, stack)
 	for depth == len(stack) {
@@ -123,14 +158,9 @@ func (t *attemptTable) innermost(matches func(*Attempt) bool) *Attempt {
 				number |= 1
 			}
 		}
-		t.mu.Lock()
-		attempt := t.byNumber[number]
-		t.mu.Unlock()
-		if attempt != nil && matches(attempt.Value.(*Attempt)) {
-			return attempt.Value.(*Attempt)
-		}
+		numbers = append(numbers, number)
 	}
-	return nil
+	return numbers
 }
 
 // bitAddresses returns the return addresses in pushZero and pushOne.
