@@ -33,16 +33,16 @@ func (w *storeMemory) trimHistory(ctx context.Context) {
 		return
 	}
 	isDefault, scanned := w.store.maintainer.Load().HasDefaultBytes(m)
-	if !isDefault {
-		return
-	}
 	share := int64(float64(allowed) * float64(own.History) / float64(used))
 	revision := m.Revision()
 	if i := slices.IndexFunc(w.marks, func(x memoryMark) bool { return own.Retired-x.retired <= share*7/8 }); i >= 0 {
 		revision = w.marks[i].revision
 	}
+	if !isDefault { // The history that was asked for stays. Only what readers have added to it gives way.
+		revision = min(revision, w.store.maintainer.Load().Expired())
+	}
 	if used < free*3/4 { // Beyond that, a scan fails so that writes need not.
-		if scanned {
+		if scanned || !isDefault {
 			return
 		}
 		revision = w.store.maintainer.Load().OldestScan(revision)

@@ -75,6 +75,9 @@ type Maintainer struct {
 	overrides []*retention
 	// lastRevision is the revision at the last call of Maintain.
 	lastRevision model.Revision
+	// unheld is configured without the limits that members have raised for scans. expired is the result of Expired.
+	unheld  retention
+	expired model.Revision
 }
 
 // MaintainerOf returns the maintainer of a group, creating it if necessary, and configures it. log
@@ -239,11 +242,16 @@ func (k *Maintainer) compact(clock node.Clock, leads bool) (entry []byte, wait t
 	at.written, at.time = kvmachine.Written(m), time.Duration(clock.Monotonic())
 	held := k.group.SnapshotBytes() / 2 // a snapshot holds the history, too
 	histories := k.overrides
+	k.expired = 0
 	if len(histories) == 0 {
-		shared := k.sharedLimits(m)
+		shared, unheld := k.sharedLimits(m, true), k.sharedLimits(m, false)
 		deleted := k.deletes.observe(kvmachine.StatsOf(m), k.group.Ledger().SegmentSize())
 		if deleted && hasDefaultAge(k.own, shared) {
-			shared.Keep = undoHistory
+			shared.Keep, unheld.Keep = undoHistory, undoHistory
+		}
+		if unheld.Keep >= 0 {
+			k.unheld.setLimits(unheld.Keep, unheld.Bytes)
+			k.expired = k.unheld.observe(m, at, held)
 		}
 		k.configured.setLimits(shared.Keep, shared.Bytes)
 		histories = []*retention{k.configured}
@@ -266,6 +274,7 @@ func (k *Maintainer) compact(clock node.Clock, leads bool) (entry []byte, wait t
 		}
 		pause, bounded = min(pause, max(h.keep/samplesPerPeriod, 1)), true
 	}
+	k.expired = max(k.expired, forget)
 	forget = min(forget, k.scans.oldest(at, m.Compacted()))
 	grown := at.revision != k.lastRevision
 	k.lastRevision = at.revision
@@ -281,6 +290,13 @@ func (k *Maintainer) compact(clock node.Clock, leads bool) (entry []byte, wait t
 		k.logShortHistory(strictest, at.time, held)
 	}
 	return entry, pause
+}
+
+// Expired returns the revision to which the store would be compacted if no member had a scan.
+func (k *Maintainer) Expired() model.Revision {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.expired
 }
 
 // logShortHistory logs a compaction to the oldest sample of h, if the byte limit has caused it.

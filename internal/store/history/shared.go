@@ -34,8 +34,9 @@ const MemoryRecord = "\xffmemory/"
 // RecordOwner returns the member that a record of a store's settings belongs to.
 func RecordOwner(name string) node.NodeID { return node.NodeID(strings.TrimPrefix(name, MemoryRecord)) }
 
-// sharedLimits returns the largest limits that this node or another member has set. REQUIRES: mu.
-func (k *Maintainer) sharedLimits(m *kvmachine.Machine) kvmachine.MemberSettings {
+// sharedLimits returns the largest limits that this node or another member has set. withScans includes those that
+// scans.extend has raised. REQUIRES: mu.
+func (k *Maintainer) sharedLimits(m *kvmachine.Machine, withScans bool) kvmachine.MemberSettings {
 	shared, recorded := k.own, kvmachine.RecordedSettings(m)
 	if len(recorded) == 0 {
 		return shared
@@ -43,7 +44,8 @@ func (k *Maintainer) sharedLimits(m *kvmachine.Machine) kvmachine.MemberSettings
 	self, _ := k.group.Self()
 	for _, member := range k.group.Members().Configuration.Members {
 		other, ok := recorded[string(member.ID)]
-		if !ok || member.ID == self.ID {
+		raised := other.Keep >= scanHistory && other.Bytes == max(k.own.Bytes, scanHistoryBytes)
+		if !ok || member.ID == self.ID || (raised && !withScans) {
 			continue
 		}
 		if shared.Keep >= 0 && (other.Keep < 0 || other.Keep > shared.Keep) {
@@ -127,7 +129,7 @@ func (k *Maintainer) HasDefaultBytes(m *kvmachine.Machine) (isDefault, scanned b
 		usesDefault := func(h *retention) bool { return h.keep >= 0 && h.bytes == DefaultBytes }
 		return slices.ContainsFunc(k.overrides, usesDefault), false
 	}
-	shared := k.sharedLimits(m)
+	shared := k.sharedLimits(m, true)
 	scanned = k.own.Bytes == 0 && shared.Bytes == scanHistoryBytes && shared.Keep >= scanHistory
 	return shared.Keep >= 0 && (shared.Bytes == 0 || scanned), scanned
 }
