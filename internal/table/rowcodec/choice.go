@@ -49,12 +49,21 @@ func (p *plan) warnOfUntagged(v reflect.Value) {
 			path = []string{"(the whole value)"}
 		}
 		w := warning{row: p.typ, scalar: scalar.typ, field: path[len(path)-1]}
-		if _, done := warned.Load(w); done || scalar.choice != untagged || !scalar.loses(v) {
+		if _, done := warned.Load(w); done || scalar.choice != untagged {
+			return
+		}
+		var problem string
+		switch {
+		case scalar.loses(v):
+			problem = "change, hide, mask or round its value, but the whole value is stored where possible"
+		case scalar.onlyMarshals() && scalar.changes(v):
+			problem = "change its value, and what they write is stored"
+		default:
 			return
 		}
 		if _, done := warned.LoadOrStore(w, true); !done {
-			slog.Warn("a field's marshaling methods hide, mask or round its value, but the whole value is stored "+
-				"where possible; choose with the tag `table:\"store=value\"` or `table:\"store=methods\"`",
+			slog.Warn("a field's marshaling methods "+problem+
+				"; choose with the tag `table:\"store=value\"` or `table:\"store=methods\"`",
 				"type", p.typ.String(), "field", strings.Join(path, "."))
 		}
 	})

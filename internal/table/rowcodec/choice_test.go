@@ -61,9 +61,50 @@ func TestAStringAlwaysGetsItsNormalForm(t *testing.T) {
 	for _, f := range formats {
 		requireBecomes(t, f, inPlaces(lower("A")), inPlaces(lower("a")))
 		requireBecomes(t, f, inPlaces(email(" A")), inPlaces(email("a")))
-		requireBecomes(t, f, map[int]lowerOut{1: "A"}, map[int]lowerOut{1: "a"})
+		requireBecomes(t, f, map[int]lowerOut{1: " A"}, map[int]lowerOut{1: "a"})
 		requireBecomes(t, f, map[lowerIn]lowerIn{"A": "B"}, map[lowerIn]lowerIn{"a": "b"})
 	}
+}
+
+// These have no unmarshaling method.
+type (
+	shouted  string
+	labeled  string
+	digested string
+)
+
+func (s shouted) MarshalText() ([]byte, error)  { return bytes.ToUpper([]byte(s)), nil }
+func (d digested) MarshalText() ([]byte, error) { return password(d).MarshalText() }
+func (l labeled) MarshalText() ([]byte, error) {
+	return []byte("#" + strings.TrimPrefix(string(l), "#")), nil
+}
+
+func TestADisplayFormIsNotStored(t *testing.T) {
+	for _, f := range formats {
+		for _, value := range []any{
+			shouted("é"), inPlaces(shouted("due")), inPlaces(labeled("7")), inPlaces(labeled("")),
+			map[shouted]lowerOut{"a": "B"},
+		} {
+			requireReads(t, f, mustMarshal(t, f, value), value)
+		}
+		requireBecomes[any](t, f, shouted("due"), "due")
+		requireBecomes(t, f, byItsMethods[shouted]{"due"}, byItsMethods[shouted]{"DUE"})
+		// Only the outer methods can store this one, and it must not be refused.
+		requireBecomes(t, f, viaJSON[shouted]{"due"}, viaJSON[shouted]{"DUE"})
+	}
+}
+
+func TestAHashWithoutAnUnmarshalingMethodIsStoredAndReported(t *testing.T) {
+	var out bytes.Buffer
+	defer log.SetOutput(log.Writer())
+	log.SetOutput(&out)
+	warned.Clear()
+	for _, f := range formats {
+		for _, value := range []digested{"hunter2", "7", ""} { // The last two occur in their hashes.
+			requireLibraryBytes(t, f, boxed(value))
+		}
+	}
+	require.Equal(t, 1, strings.Count(out.String(), "what they write is stored"))
 }
 
 func TestAFloatIsRoundedOnlyIfItCannotBeStoredItself(t *testing.T) {

@@ -65,7 +65,7 @@ func (c *Codec) MarshalIndexed(pointer any, sameEntries func(a, b []byte) bool) 
 // It also returns the last attempt that it has made.
 func (p *plan) store(v reflect.Value) ([]byte, attempt, error) {
 	data, refusal := p.marshal(v)
-	if refusal == nil && (p.traits&hasQuietChange == 0 || !p.holdsScalar(v, (*plan).changes)) {
+	if refusal == nil && (p.traits&hasQuietChange == 0 || !p.holdsScalar(v, (*plan).changesQuietly)) {
 		return data, byMethods, nil
 	}
 	second, err := p.marshalAgain(v, refusal)
@@ -73,6 +73,11 @@ func (p *plan) store(v reflect.Value) ([]byte, attempt, error) {
 		return data, exact, nil
 	}
 	return second, exact, err
+}
+
+// changesQuietly reports whether a first attempt can accept v although its methods change it; see hasQuietChange.
+func (p *plan) changesQuietly(v reflect.Value) bool {
+	return p.changes(v) && (p.format == jsonFormat || p.mayChange(v))
 }
 
 // marshal encodes v, which is addressable, and checks that it reads back equal.

@@ -289,6 +289,9 @@ func (p *plan) collectTraits() traits {
 	if p.isCustomScalar() && p.choice == untagged && found&(hasFloat32|hasFloat64) != 0 {
 		found |= hasQuietChange // It may be rounded, but only if it can't be stored bare.
 	}
+	if p.choice == untagged && p.onlyMarshals() {
+		found |= hasQuietChange // It may get its display form, but only if it can't be stored bare.
+	}
 	if p.format == jsonFormat && p.form == formMap && p.elem.traits&hasCustomScalar != 0 {
 		found |= hasQuietChange // In a map, encoding/json skips methods with a pointer receiver.
 	}

@@ -87,7 +87,30 @@ func (p *plan) loses(v reflect.Value) bool {
 	if p.choice == storeMethods || !p.changes(v) {
 		return false
 	}
-	return p.choice == storeValue || !p.normalizes(v)
+	return p.choice == storeValue || p.displays(v) || !p.normalizes(v)
+}
+
+// onlyMarshals reports whether p is a string with a marshaling method and no unmarshaling method.
+func (p *plan) onlyMarshals() bool {
+	return p.isCustomScalar() && p.typ.Kind() == reflect.String && !p.selfCoded && p.format.unmarshaler(p.typ) == nil
+}
+
+// displays reports whether v only marshals, to a form that contains it in any case. Storing v then reveals nothing.
+func (p *plan) displays(v reflect.Value) bool {
+	if !p.onlyMarshals() {
+		return false
+	}
+	fold := func(text reflect.Value) string { return strings.ToLower(strings.ToUpper(text.String())) }
+	form, ok := p.throughMethods(v)
+	if !ok || !strings.Contains(fold(form), fold(v)) {
+		return false
+	}
+	// A hash can contain a short input by chance, but not a long one too.
+	long := p.zero()
+	long.SetString("918273645")
+	longForm, ok := p.throughMethods(long)
+	mayBeHash := ok && longForm.Len() == form.Len() && !strings.Contains(longForm.String(), long.String())
+	return !mayBeHash || fold(form) == fold(v)
 }
 
 // mayChange reports whether v is accepted if it reads back as its methods have changed it.
