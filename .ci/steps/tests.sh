@@ -185,6 +185,9 @@ step_baseline() {
 	bench/build-baseline "$last_release" "$tmp/baseline"
 	say "the embedded databases that it compares keep their rows"
 	go test -C bench/embedded .
+	say "PostgreSQL and LedgerKV keep the balances and the jobs of their comparison"
+	need postgresql compgen -G '/usr/lib/postgresql/*/bin/initdb' || return 0
+	go test -C bench/embedded ./postgres
 }
 
 step_installation() {

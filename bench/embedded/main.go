@@ -1,5 +1,6 @@
 // Embedded compares LedgerKV's tables with embedded databases that are not replicated: go run . -tables, in this
-// directory. It takes the flags of the benchmark (../README.md). README.md explains each database's settings.
+// directory. With -transactions, it compares tables and jobs with PostgreSQL. It takes the flags of the benchmark
+// (../README.md). README.md explains each database's settings.
 package main
 
 import (
@@ -7,6 +8,7 @@ import (
 	"errors"
 	"os"
 
+	"github.com/ledgerkv/ledgerkv/bench/embedded/postgres"
 	"github.com/ledgerkv/ledgerkv/bench/internal/indexed"
 	"github.com/ledgerkv/ledgerkv/bench/load"
 	"github.com/ledgerkv/ledgerkv/bench/ours"
@@ -23,6 +25,7 @@ func main() {
 	for _, p := range peers {
 		systems = append(systems, p)
 	}
+	systems = append(systems, postgres.System{Root: postgres.Debian})
 	os.Exit(suite.Main(systems, os.Args[1:]))
 }
 

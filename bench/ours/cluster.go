@@ -194,14 +194,19 @@ const answerTimeout = 500 * time.Millisecond
 
 // ask sends a question to a member in its own process.
 func (s *memberSlot) ask(ctx context.Context, question string) (string, error) {
+	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
+	defer cancel()
+	return s.await(ctx, question)
+}
+
+// await is like ask, but waits for the answer until ctx is done.
+func (s *memberSlot) await(ctx context.Context, question string) (string, error) {
 	s.mu.Lock()
 	p := s.process
 	s.mu.Unlock()
 	if p == nil {
 		return "", errors.New("ours: the member is not running")
 	}
-	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
-	defer cancel()
 	return p.Ask(ctx, question)
 }
 

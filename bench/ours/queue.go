@@ -96,12 +96,17 @@ func (c *cluster) Backlog(ctx context.Context) (uint64, error) {
 	if err != nil {
 		return 0, err
 	}
-	for consumer, err := range stream.Consumers(ctx, db, queueName) {
+	return backlog(ctx, db, queueName)
+}
+
+// backlog returns the number of unfinished jobs in a stream.
+func backlog(ctx context.Context, db kv.DB, name string) (uint64, error) {
+	for consumer, err := range stream.Consumers(ctx, db, name) {
 		if err != nil || consumer.Name == consumerName {
 			return consumer.Lag, err
 		}
 	}
-	info, err := db.Stream(queueName).Info(ctx)
+	info, err := db.Stream(name).Info(ctx)
 	return info.Next, err
 }
 

@@ -8,7 +8,9 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+	"strings"
 
+	"github.com/ledgerkv/ledgerkv/bench/internal/bank"
 	"github.com/ledgerkv/ledgerkv/bench/internal/delay"
 	"github.com/ledgerkv/ledgerkv/bench/internal/indexed"
 	"github.com/ledgerkv/ledgerkv/bench/internal/partitions"
@@ -53,7 +55,7 @@ func (s *System) Info() load.Info {
 			load.ThreeProcessesRemote, load.ThreeProcessesRemoteTLS, load.OneNode, load.OneNodeRemote,
 		},
 		Kinds: slices.Concat(benchclient.Kinds, rowKinds, bulkKinds, streamKinds, coordinating,
-			[]load.Kind{indexed.Insert, indexed.Query, load.StoreUpdate},
+			[]load.Kind{indexed.Insert, indexed.Query, load.StoreUpdate, bank.TPCB},
 			[]load.Kind{partitions.Produce, partitions.Fetch, partitions.Poll},
 			[]load.Kind{load.Backup, load.Count, load.DeletePrefix, workqueue.Work, workqueue.Wait, workqueue.Retry}),
 		Groups: true, Operable: true, Delays: true,
@@ -142,6 +144,7 @@ const (
 	askLeads    = "leads"
 	askCommit   = "committed"
 	askApplied  = "applied"
+	askShare    = "share" // followed by a share of a step of the bank
 	answerDone  = "done"
 	answerLeads = "yes"
 )
@@ -152,7 +155,14 @@ type nodeProcess struct{ *member }
 // Ask answers one of the questions.
 func (p nodeProcess) Ask(question string) string {
 	g := p.groups[0]
+	question, argument, _ := strings.Cut(question, " ")
 	switch question {
+	case askShare:
+		answer, err := p.answerShare(argument)
+		if err != nil {
+			return strconv.Quote(err.Error())
+		}
+		return string(answer)
 	case askFlushes:
 		return strconv.FormatUint(p.fs.flushes.Load(), 10)
 	case askMemory:

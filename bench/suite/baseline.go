@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"os/exec"
+	"path/filepath"
 	"strings"
 
 	"github.com/ledgerkv/ledgerkv/bench/load"
@@ -45,6 +46,9 @@ func (s *Settings) withBaselines(systems []load.System) []load.System {
 func (x *session) cellCommand(c cell) (*exec.Cmd, error) {
 	system, other := strings.CutPrefix(c.System, baselinePrefix)
 	c.System = system
+	if other && c.Profiles != "" {
+		c.Profiles = filepath.Join(c.Profiles, "baseline") // Its files have the same names as this program's.
+	}
 	text, err := json.Marshal(c)
 	if err != nil {
 		return nil, err

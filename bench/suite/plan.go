@@ -65,7 +65,7 @@ func (s *Settings) plan(systems []load.System, round int) []*cell {
 
 // onlyTargets reports whether the run measures only what a set of targets compares.
 func (s *Settings) onlyTargets() bool {
-	return s.Streams || s.Backups || s.queues || s.speed || s.tables
+	return s.Streams || s.Backups || s.queues || s.speed || s.tables || s.transactions
 }
 
 // targets are those of the first system.
@@ -86,6 +86,9 @@ func (s *Settings) targetsOf(system string) (targets []report.Target) {
 	}
 	if s.tables {
 		return tableTargets()
+	}
+	if s.transactions {
+		return bankTargets(system)
 	}
 	if !s.Backups {
 		targets = streamTargets(system, s.Scale)
@@ -111,6 +114,9 @@ func (s *Settings) measured(systems []load.System) []load.System {
 			return !slices.ContainsFunc(headline.Columns, func(c report.HeadlineColumn) bool {
 				return c.System == x.Info().Name
 			})
+		}
+		if s.transactions {
+			return x.Info().Name != onDisk && x.Info().Name != postgres
 		}
 		return s.Quick && x.Info().Variant
 	}))
@@ -208,6 +214,9 @@ func estimate(cells []*cell) time.Duration {
 			switch {
 			case w.Name == "indexed":
 				sum += c.WarmUp + c.Window + time.Duration(c.orgs()*indexed.RowsPerOrg/fillRate/2)*time.Second
+			case w.Name == "bank":
+				loading := time.Duration(bankBranches*accountsPerBranch*c.Scale/bulkFillRate) * time.Second
+				sum += 2*c.WarmUp + c.Window + loading/time.Duration(len(c.Points))
 			case w.Name == "idle-worker":
 				sum += c.period() * 3 / 2
 			case w.Name == "many-stores":

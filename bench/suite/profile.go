@@ -31,15 +31,23 @@ func (c *cell) profile(p report.Point, suffix string, step func() error) error {
 	if c.Profiles == "" {
 		return step()
 	}
+	if err := os.MkdirAll(c.Profiles, 0o755); err != nil {
+		return err
+	}
 	var cpu, allocs bytes.Buffer
 	if err := pprof.StartCPUProfile(&cpu); err != nil {
 		return err
 	}
 	err := step()
 	pprof.StopCPUProfile()
-	err = errors.Join(err, pprof.Lookup("allocs").WriteTo(&allocs, 0), os.MkdirAll(c.Profiles, 0o755))
-	name := fmt.Sprintf("%s_%s_%s_%d%s", c.Workload, c.System, c.Shape, slices.Index(c.Points, p)+1, suffix)
-	name = filepath.Join(c.Profiles, name)
+	err = errors.Join(err, pprof.Lookup("allocs").WriteTo(&allocs, 0))
+	name := c.profilePath(p) + suffix
 	return errors.Join(err,
 		os.WriteFile(name+".cpu", cpu.Bytes(), 0o644), os.WriteFile(name+".allocs", allocs.Bytes(), 0o644))
+}
+
+// profilePath returns the prefix of the paths of a point's profiles.
+func (c *cell) profilePath(p report.Point) string {
+	name := fmt.Sprintf("%s_%s_%s_%d", c.Workload, c.System, c.Shape, slices.Index(c.Points, p)+1)
+	return filepath.Join(c.Profiles, name)
 }

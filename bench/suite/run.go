@@ -68,14 +68,19 @@ func measure(
 	return x.report, nil
 }
 
-// makeDir creates a new directory in parent, and creates parent if necessary.
+// makeDir creates a new directory in parent, and creates parent if necessary. Other users may pass through it,
+// because a server may refuse to run as root. The directories of the clusters in it are private.
 func makeDir(parent string) (string, error) {
 	if parent != "" {
 		if err := os.MkdirAll(parent, 0o755); err != nil {
 			return "", err
 		}
 	}
-	return os.MkdirTemp(parent, "ledgerkv-bench-")
+	dir, err := os.MkdirTemp(parent, "ledgerkv-bench-")
+	if err != nil {
+		return "", err
+	}
+	return dir, os.Chmod(dir, 0o711)
 }
 
 // begin creates the report, without results.
@@ -114,7 +119,7 @@ func (x *session) rounds(ctx context.Context) {
 			return
 		}
 		x.terminal.Say("round %d of %d; about %v left\n", round+1, x.Runs, x.left.Round(time.Second))
-		if !x.Running && !x.Headline && !x.queues && !x.speed && !x.tables {
+		if !x.Running && !x.Headline && !x.queues && !x.speed && !x.tables && !x.transactions {
 			x.terminal.Begin(report.Progress{
 				Title: "the machine's limits", Round: round + 1, Rounds: x.Runs, Done: x.done, All: x.all,
 				Left: x.left,
@@ -152,7 +157,7 @@ func (x *session) cell(ctx context.Context, c *cell) {
 		return
 	}
 	var err error
-	if c.Dir, err = os.MkdirTemp(x.dir, "cell-"); err == nil {
+	if c.Dir, err = makeDir(x.dir); err == nil {
 		err = errors.Join(x.child(ctx, c, nil, func(m message) { x.take(c, m) }), os.RemoveAll(c.Dir))
 	}
 	if err != nil && ctx.Err() == nil {

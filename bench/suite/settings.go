@@ -73,6 +73,8 @@ type Settings struct {
 	// rows, stores and period size those workloads. 0 selects the default for Scale.
 	rows, stores uint64
 	period       time.Duration
+	// transactions selects the comparison of tables and jobs with PostgreSQL, by default on Pebble.
+	transactions bool
 	// groups replaces the points of workloads that vary the number of groups.
 	groups []int
 	// delay is added to every round trip between two nodes. Systems that don't support it are skipped.
@@ -160,6 +162,7 @@ func Define(flags *flag.FlagSet, running bool) *Settings {
 	flags.BoolVar(&s.queues, "queues", false, "measure only the comparisons of work queues")
 	flags.BoolVar(&s.speed, "speed", false, "measure only the comparisons of delay, contention and size")
 	flags.BoolVar(&s.tables, "tables", false, "measure only the comparisons of tables and of idle costs")
+	flags.BoolVar(&s.transactions, "transactions", false, "measure only the comparisons with PostgreSQL")
 	flags.Uint64Var(&s.rows, "rows", 0, "`number` of rows in the workload indexed (default 1000000)")
 	flags.Uint64Var(&s.stores, "stores", 0, "`number` of stores in the workload many-stores (default 1000)")
 	flags.DurationVar(&s.period, "period", 0,
@@ -191,7 +194,7 @@ func (s *Settings) finish(flags map[string]bool, systems []load.System) error {
 		setUnless(flags["systems"], &s.Systems, []string{"ledgerkv-pebble"})
 	}
 	s.steady = s.Headline && !flags["window"]
-	if s.Headline || s.queues || s.speed {
+	if s.Headline || s.queues || s.speed || s.transactions {
 		setUnless(flags["window"], &s.Window, 3*time.Second)
 		setUnless(flags["warm-up"], &s.WarmUp, 500*time.Millisecond)
 	}
@@ -215,6 +218,9 @@ func (s *Settings) finish(flags map[string]bool, systems []load.System) error {
 	fault(s.speed && selected, "-speed excludes -quick, -streams, -backups, -queues and -headline")
 	selected = selected || s.speed
 	fault(s.tables && selected, "-tables excludes -quick, -streams, -backups, -queues, -headline and -speed")
+	selected = selected || s.tables
+	fault(s.transactions && selected,
+		"-transactions excludes -quick, -streams, -backups, -queues, -headline, -speed and -tables")
 	fault(s.rows%indexed.RowsPerOrg != 0 || s.rows > 1e9,
 		"-rows is %d, expected a multiple of %d, at most 1000000000", s.rows, indexed.RowsPerOrg)
 	fault(s.stores > 16_000, "-stores is %d, expected at most 16000", s.stores)

@@ -125,7 +125,7 @@ func workloads() []workload {
 	all = append(all, transfers()...)
 	all = append(all, reads()...)
 	all = append(all, tables()...)
-	all = append(all, tableBulk(), indexedTable())
+	all = append(all, tableBulk(), indexedTable(), bankWorkload())
 	all = append(all, logs()...)
 	all = append(all, streams()...)
 	all = append(all, queues()...)
