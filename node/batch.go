@@ -56,7 +56,7 @@ func (g *Group) newBatch(bodies [][]byte) (*batch, error) {
 
 // replacedError is the error of a proposal whose last entry was replaced by another leader's. The
 // first entries of a batch may have been committed before. REQUIRES: the entry that shows the
-// replacement is committed or applied here. Applier, owner.
+// replacement is committed or applied here. Applier, owner, ticker.
 func (r *replica) replacedError(w *waiter) error {
 	if w.pending.batch == nil {
 		return r.notLeaderError()

@@ -114,7 +114,7 @@ func (d *diskWatch) waited(n *Node) time.Duration {
 }
 
 // releaseDiskWaiters ends the writes that other replicas have committed, but that a hung disk keeps this one from
-// applying. They get as much time as those of a lost leader, and a caller with a deadline waits on. Ticker.
+// applying. They get as much time as those of a lost leader, and a local caller with a deadline waits on. Ticker.
 func (w *lagWatch) releaseDiskWaiters() {
 	r, n := w.r, w.r.node
 	if !n.disk.hung.Load() || n.disk.waited(n) < max(lagTimeout, outcomeTimeouts*n.opts.ElectionTimeout) {
@@ -127,7 +127,15 @@ func (w *lagWatch) releaseDiskWaiters() {
 
 	// The proposals above the commit index wait for a quorum, and leaderLosses ends those.
 	commit := raft.Index(w.progress.commit.load())
-	blocked := func(x waiter) bool { return x.at.Index > stored && x.at.Index <= commit && !x.pending.outwaitsLeader() }
+	needsFlush := func(x waiter) bool { return x.at.Index > stored && x.at.Index <= commit }
+	if r.opts.Factory == nil {
+		// A plain log has no result to wait for, and a caller on another node reads the entry from that node's disk.
+		remote := func(x waiter) bool { return needsFlush(x) && x.pending.remoteCaller != nil }
+		for _, x := range r.waiting.take(remote, nil) {
+			x.pending.complete(r.outcome(x, errDiskHangs))
+		}
+	}
+	blocked := func(x waiter) bool { return needsFlush(x) && !x.pending.outwaitsLeader() }
 	for _, x := range r.waiting.take(blocked, nil) {
 		// Even an append to a plain log must not succeed, because a read on this node would not find it.
 		x.pending.complete(Proposed{}, uncertain(errDiskHangs))

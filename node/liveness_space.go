@@ -166,7 +166,8 @@ func (d *driver) releaseStuckWaiters() {
 	d.r.readWaiting.abandon(raft.Index(limit), &raft.NotLeaderError{Leader: leader})
 }
 
-// outcome returns the known outcome of a write that is not applied here because of reason. Owner.
+// outcome returns the known outcome of a write that is not applied here because of reason. The log is truncated
+// before a commit index is published, so its terms up to that index are final. Owner, ticker.
 func (r *replica) outcome(w waiter, reason error) (Proposed, error) {
 	commit := raft.Index(r.progress.commit.load())
 	term, err := r.ledger.TermAt(min(w.at.Index, commit))

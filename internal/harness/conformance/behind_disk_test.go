@@ -166,6 +166,31 @@ func TestAHungDiskHoldsUpNoCallerElsewhere(t *testing.T) {
 	})
 }
 
+func TestAHungDiskLetsTheWritesOfAnotherNodeSucceed(t *testing.T) {
+	onLeaderAndFollower(t, func(t *testing.T, c *slowCluster) {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		c.flushIn(time.Hour)
+		began := time.Now()
+		var calls sync.WaitGroup
+		for i := range byte(8) { // These span the change of leader.
+			calls.Go(func() { assert.NoError(t, diskCalls["put"](ctx, c.Store(2))) })
+			calls.Go(func() {
+				appended, err := c.Log(2).Append(ctx, []byte{i})
+				if !assert.NoError(t, err) {
+					return
+				}
+				entry, err := c.Log(2).Get(ctx, appended.Index)
+				assert.NoError(t, err)
+				assert.Equal(t, []byte{i}, entry.Body)
+			})
+			time.Sleep(150 * time.Millisecond)
+		}
+		calls.Wait()
+		require.Less(t, time.Since(began), 4*time.Second)
+	})
+}
+
 func TestAHungDiskLeavesItsJobsToOtherWorkers(t *testing.T) {
 	onLeaderAndFollower(t, func(t *testing.T, c *slowCluster) {
 		ctx, cancel := context.WithCancel(t.Context())
