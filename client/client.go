@@ -282,10 +282,10 @@ func (c *Client) nextStep(call *retry.Call, e *endpoint, err error) (retry.Step,
 	case !outcome.Canceled && e.isUnproven():
 		c.probeUnproven()
 	}
+	outcome.LeaderHidden = outcome.Leader != retry.NoEndpoint && c.known()[outcome.Leader].isHidden()
 	now := c.now()
 	c.mu.Lock()
-	if outcome.Leader != retry.NoEndpoint && c.endpoints[outcome.Leader].isHidden() {
-		outcome.LeaderHidden = true
+	if outcome.LeaderHidden {
 		c.endpoints[outcome.Leader].probe() // A connection ends the forwarding.
 	}
 	step := call.After(&c.routes, e.number, outcome, now)

@@ -34,6 +34,8 @@ type endpoint struct {
 	failed bool
 	// unreachedSince is when the first attempt to connect began since the last successful one, or zero.
 	unreachedSince time.Time
+	// lastDial is when the latest attempt to connect began.
+	lastDial time.Time
 	// dialing is the running attempt to connect, shared by all callers.
 	dialing *dialing
 	// node is the id of the node that last answered here.
@@ -92,7 +94,8 @@ func (e *endpoint) connect(ctx context.Context) (*rpc.Conn, error) {
 func (e *endpoint) startDial() *dialing {
 	if e.dialing == nil {
 		e.dialing = &dialing{began: time.Now(), done: make(chan struct{})}
-		e.unreachedSince = cmp.Or(e.unreachedSince, e.dialing.began)
+		e.lastDial = e.dialing.began
+		e.unreachedSince = cmp.Or(e.unreachedSince, e.lastDial)
 		e.client.loops.Add(1)
 		go e.dial(e.dialing)
 	}

@@ -13,10 +13,17 @@ import (
 
 // This file handles nodes that run, but that a tunnel, a load balancer or a firewall hides from the client.
 
-// isHidden reports whether connecting has failed for longer than an election usually takes.
+// failureLasts is how long a failed attempt to connect counts. While a client forwards, it tries more often than that.
+const failureLasts = 20 * time.Second
+
+// isHidden reports whether connecting has failed for longer than an election usually takes. It locks Client.mu.
 func (e *endpoint) isHidden() bool {
+	tunneled := e.isUnproven() && e.client.isBehindOneAddress()
 	e.mu.Lock()
 	defer e.mu.Unlock()
+	if !tunneled && time.Since(e.lastDial) > failureLasts {
+		return false // The node may only have been restarting.
+	}
 	wait := retry.ForwardAfter
 	if e.node != "" { // The address has worked before, so a crash is more likely.
 		wait = max(wait, 2*e.client.opts.DialTimeout)

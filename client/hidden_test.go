@@ -171,3 +171,28 @@ func TestCallsThatNeedAHiddenNodeNameItsAddress(t *testing.T) {
 		require.Less(t, n.count(), 150, "the attempts back off")
 	})
 }
+
+func TestAnOldFailureDoesNotHideALeader(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		restarted, other := newPipeNode(t, "a", done), newPipeNode(t, "b", done)
+		var up atomic.Bool
+		c := newClient(t, func(o *client.Options) {
+			o.Dial = func(ctx context.Context, address string) (net.Conn, error) {
+				if address == restarted.address && !up.Load() {
+					return nil, syscall.ECONNREFUSED
+				}
+				return dialPipe(ctx, address)
+			}
+		}, restarted, other)
+		require.NoError(t, putWithin(c, time.Second))
+		up.Store(true)
+		time.Sleep(time.Hour)
+
+		other.do(forwardsOr(leads("a", restarted.address)))
+		before := other.count()
+		require.NoError(t, putWithin(c, time.Second))
+		require.Equal(t, before+1, other.count(), "one redirect")
+		require.Equal(t, 1, restarted.count())
+	})
+}
