@@ -64,7 +64,8 @@ func (b *Broker) forwardedTransport(o node.Options) (transport.Transport, error)
 		return nil, nil
 	}
 	address := net.JoinHostPort(b.config.Bind, port)
-	b.log.Warn("the advertised address is not on this machine, so the replication port listens on bindAddress",
+	b.log.Warn("the advertised address is not on this machine, so the replication port listens on bindAddress; "+
+		"unless that address is forwarded here, correct brokerIP1 or dLegerSelfId",
 		"advertised", b.replication, "listen", address)
 	t, err := transport.NewTCP(transport.TCPOptions{
 		Address: address, TLS: o.TLS, Logger: b.log,
