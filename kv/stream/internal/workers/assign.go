@@ -48,6 +48,20 @@ func (m *member) take(j *job, number uint64, trial bool, now time.Time) {
 
 func (m *member) stopping() bool { return m.report.Limit == 0 }
 
+// needsRound reports whether the executor has ended, or may run out of claims within gatherTime.
+func (m *member) needsRound() bool {
+	wanted := m.report.Limit - m.report.Concurrency
+	queued := len(m.jobs) - m.report.Concurrency
+	switch {
+	case !m.alive, m.stopping():
+		return true
+	case wanted >= maxPrefetch: // Its claims may last much less than prefetchTime.
+		return true
+	default:
+		return queued < max(wanted/2, m.report.Concurrency)
+	}
+}
+
 func (s *scheduler) claimsOf(m *member) *claimList {
 	list := &claimList{Generation: s.state.Generation, Claims: make([]claim, len(m.jobs))}
 	for i, j := range m.jobs {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"slices"
 	"sync"
 	"time"
 
@@ -22,6 +23,8 @@ const (
 	longestSleep = time.Minute
 	// replanPause is the time between rounds while the plan depends on the time.
 	replanPause = time.Second
+	// gatherTime is how long the scheduler collects acknowledgements while all executors have work for prefetchTime.
+	gatherTime = prefetchTime / 10
 )
 
 // job is an unfinished message in the scheduler's memory.
@@ -176,13 +179,36 @@ func (s *scheduler) run(ctx context.Context) error {
 	s.scout.read = read
 	for err == nil {
 		before := s.revision
+		acks := len(s.acks)
 		err = s.turn(ctx)
+		if err == nil && acks > 0 && len(s.acks) == 0 {
+			err = s.gather(ctx, changes)
+		}
 		if err == nil {
 			idle := s.revision == before && len(s.ready.canceled) == 0 && !s.needsArrivals()
 			err = s.receive(ctx, pages, changes, idle)
 		}
 	}
 	return cmp.Or(context.Cause(ctx), err)
+}
+
+// gather postpones the next round while no handler needs it. Otherwise each commit of a handler would cause a round,
+// which costs more than that commit.
+func (s *scheduler) gather(ctx context.Context, changes <-chan model.WatchBatch) error {
+	due := time.After(gatherTime)
+	for len(s.orders.unread) == 0 && !s.round.changed && !slices.ContainsFunc(s.members, (*member).needsRound) {
+		select {
+		case batch := <-changes:
+			if err := s.observe(batch); err != nil {
+				return err
+			}
+		case <-due:
+			return nil
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+	return nil
 }
 
 // receive takes in what has arrived. If idle is set, it first waits for something to do.
