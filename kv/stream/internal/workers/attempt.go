@@ -46,6 +46,8 @@ type Attempt struct {
 	outcome outcome
 	took    time.Duration
 	inDoubt bool
+	// acknowledged is set if Commit has succeeded.
+	acknowledged bool
 
 	mu     sync.Mutex
 	commit commitState
@@ -105,6 +107,7 @@ func (a *Attempt) run(membership, ctx context.Context) {
 	defer a.mu.Unlock()
 	a.over = true
 	a.inDoubt = a.commit == submitted
+	a.acknowledged = a.commit == committed
 	if a.cancelCommit != nil {
 		a.cancelCommit()
 	}

@@ -46,6 +46,8 @@ type executor struct {
 	// outcomes are those of claims that are not settled yet. unsent is set if a report is due.
 	outcomes []outcome
 	unsent   bool
+	// reportedLimit is the Limit of the last report.
+	reportedLimit int
 	// average is the recent duration of the handler, or 0 if that is unknown.
 	average  time.Duration
 	stopping bool
@@ -200,7 +202,28 @@ func (e *executor) finish(a *Attempt) {
 	e.running[a.outcome.Claim]() // This releases its context.
 	delete(e.running, a.outcome.Claim)
 	e.average = max(1, (7*cmp.Or(e.average, a.took)+a.took)/8)
+	// The scheduler settles a committed claim by its acknowledgement, so a report would only add a log entry. A stop,
+	// and the search for a job that crashes, also depend on whether the handler has returned.
+	mayBeSuspect := a.trial || a.Number > 1
+	if a.acknowledged && !mayBeSuspect && !e.stopping && !e.limitHasMoved() {
+		return
+	}
 	e.conclude(a.outcome)
+}
+
+// limit returns how many claims the executor wants while it is not stopping.
+func (e *executor) limit() int {
+	if e.average == 0 {
+		return e.Concurrency
+	}
+	return e.Concurrency + int(min(time.Duration(e.Concurrency)*prefetchTime/e.average, maxPrefetch))
+}
+
+// limitHasMoved reports whether the number of claims to prefetch has more than doubled or halved since the last report.
+func (e *executor) limitHasMoved() bool {
+	wanted := e.limit() - e.Concurrency
+	reported := e.reportedLimit - e.Concurrency
+	return wanted > 2*reported || reported > 2*wanted
 }
 
 func (e *executor) conclude(o outcome) {
@@ -219,7 +242,7 @@ func (e *executor) handBack() {
 // nextReport returns the write of the report. Failures that don't fit follow once others are settled.
 func (e *executor) nextReport() model.Op {
 	e.unsent = false
-	r := report{Concurrency: e.Concurrency, Limit: e.Concurrency, More: moreReport{Grace: e.Grace}}
+	r := report{Concurrency: e.Concurrency, Limit: e.limit(), More: moreReport{Grace: e.Grace}}
 	size := 0
 	for _, o := range e.outcomes {
 		size += len(o.Error)
@@ -230,9 +253,8 @@ func (e *executor) nextReport() model.Op {
 	if e.stopping {
 		r.Limit = 0
 		r.Left = len(e.running) == 0 && len(r.Outcomes) == len(e.outcomes)
-	} else if e.average > 0 {
-		r.Limit += int(min(time.Duration(e.Concurrency)*prefetchTime/e.average, maxPrefetch))
 	}
+	e.reportedLimit = r.Limit
 	return model.Put(e.Keys.numbered(reportDir, e.id), r.encode())
 }
 
