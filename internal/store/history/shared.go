@@ -44,9 +44,11 @@ func (k *Maintainer) sharedLimits(m *kvmachine.Machine, withScans bool) kvmachin
 	self, _ := k.group.Self()
 	for _, member := range k.group.Members().Configuration.Members {
 		other, ok := recorded[string(member.ID)]
-		raised := other.Keep >= scanHistory && other.Bytes == max(k.own.Bytes, scanHistoryBytes)
-		if !ok || member.ID == self.ID || (raised && !withScans) {
+		if !ok || member.ID == self.ID {
 			continue
+		}
+		if !withScans {
+			other = withoutScans(other)
 		}
 		if shared.Keep >= 0 && (other.Keep < 0 || other.Keep > shared.Keep) {
 			shared.Keep = other.Keep
@@ -54,6 +56,20 @@ func (k *Maintainer) sharedLimits(m *kvmachine.Machine, withScans bool) kvmachin
 		shared.Bytes = max(shared.Bytes, other.Bytes)
 	}
 	return shared
+}
+
+// withoutScans removes the limits that scans.extend may have set. Larger ones were configured, so they stay.
+func withoutScans(limits kvmachine.MemberSettings) kvmachine.MemberSettings {
+	if limits.Keep < scanHistory || limits.Bytes < scanHistoryBytes {
+		return limits
+	}
+	if limits.Keep == scanHistory {
+		limits.Keep = 0
+	}
+	if limits.Bytes == scanHistoryBytes {
+		limits.Bytes = 0
+	}
+	return limits
 }
 
 // Record keeps the recorded settings up to date until ctx is done or the group is dropped. etcd is the address of
