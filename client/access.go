@@ -92,7 +92,7 @@ func (c *Client) AwaitAuth(ctx context.Context, before []NodeStatus) (unconfirme
 		nodes, _ := c.status(ctx, absent) // Each node has its own error.
 		for _, n := range nodes {
 			answer, refused := errors.AsType[*rpc.Error](n.Err)
-			if n.Report.Auth || refused && answer.Code == rpc.CodeDenied {
+			if n.Report.Auth || (refused && answer.Code == rpc.CodeDenied) {
 				maps.DeleteFunc(endpoints, func(id, endpoint string) bool { return id == n.ID || endpoint == n.Endpoint })
 			}
 		}
@@ -117,7 +117,7 @@ func (c *Client) checkAdminRemains(ctx context.Context, seen uint64, changes []a
 	if errors.Is(err, ErrDenied) || errors.Is(err, ErrUnsupported) {
 		return nil // The node refuses the change too, and audits that.
 	}
-	if err != nil || !state.AuthEnabled() || seen != 0 && seen != state.Version {
+	if err != nil || !state.AuthEnabled() || (seen != 0 && seen != state.Version) {
 		return err
 	}
 	next, _, err := state.Apply(changes)

@@ -161,7 +161,7 @@ func (c *Client) awaitHandOver(ctx context.Context, n *NodeStatus) (moved []stri
 			if g.Leader == n.ID && !slices.Contains(moved, g.Name) {
 				moved = append(moved, g.Name)
 			}
-			if g.Leader == n.ID || g.Leader == "" && slices.Contains(moved, g.Name) {
+			if g.Leader == n.ID || (g.Leader == "" && slices.Contains(moved, g.Name)) {
 				pending = append(pending, g.Name)
 			}
 		}

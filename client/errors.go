@@ -79,7 +79,7 @@ func (e *uncertainError) Error() string {
 
 // Is matches ErrUncertain and the last error, but not ErrUnavailable, which invites a blind retry.
 func (e *uncertainError) Is(target error) bool {
-	return errors.Is(ErrUncertain, target) || target != ErrUnavailable && errors.Is(e.last, target)
+	return errors.Is(ErrUncertain, target) || (target != ErrUnavailable && errors.Is(e.last, target))
 }
 
 // As searches the last error.

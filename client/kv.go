@@ -148,7 +148,7 @@ func (c *Client) Txn(ctx context.Context, txn Txn) (TxnResult, error) {
 func hasKeepingPut(txn *Txn) bool {
 	for _, ops := range [...][]Op{txn.Success, txn.Failure} {
 		for i := range ops {
-			if op := &ops[i]; op.KeepValue || op.KeepLease || op.Kind == model.OpTxn && hasKeepingPut(op.Txn) {
+			if op := &ops[i]; op.KeepValue || op.KeepLease || (op.Kind == model.OpTxn && hasKeepingPut(op.Txn)) {
 				return true
 			}
 		}

@@ -59,13 +59,13 @@ func replaces(found, own *rpc.Welcome) bool {
 		return false
 	}
 	return slices.Contains(found.Lineage, own.Lineage[0]) ||
-		found.Timeline > own.Timeline && slices.ContainsFunc(found.Lineage, shared)
+		(found.Timeline > own.Timeline && slices.ContainsFunc(found.Lineage, shared))
 }
 
 // mayUse reports whether a node is not known to be of another cluster.
 func (c *Client) mayUse(conn *rpc.Conn) bool {
 	own := c.lineage.Load()
-	return clusterOf(conn) == "" || own != nil && own.Lineage[0] == clusterOf(conn)
+	return clusterOf(conn) == "" || (own != nil && own.Lineage[0] == clusterOf(conn))
 }
 
 // admit decides whether the client may use a new connection. It may bind the client to the node's cluster.
@@ -207,7 +207,7 @@ func (c *Client) refuse(e *endpoint, own *rpc.Welcome, found string) error {
 		return c.mayUse(conn) || replaces(new(conn.Welcome()), own)
 	})
 	// An old member that comes back must not end the calls that wait for the successor to restart.
-	if usable != nil || ancestor && int(answers.Load()) < len(known)-1 {
+	if usable != nil || (ancestor && int(answers.Load()) < len(known)-1) {
 		return err
 	}
 	return fmt.Errorf("%w: %s: %w", ErrWrongCluster, e.address, err)

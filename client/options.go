@@ -94,7 +94,7 @@ func (o Options) Validate() error {
 			faults = append(faults, fmt.Errorf("client: Options.Endpoints: expected host:port, found %q", e))
 		}
 	}
-	if id, err := hex.DecodeString(o.ClusterID); err != nil || len(id) != 0 && len(id) != 16 {
+	if id, err := hex.DecodeString(o.ClusterID); err != nil || (len(id) != 0 && len(id) != 16) {
 		faults = append(faults,
 			fmt.Errorf("client: Options.ClusterID: expected 32 hexadecimal digits, found %q", o.ClusterID))
 	}

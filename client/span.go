@@ -86,7 +86,7 @@ func (c *Client) attempt(ctx context.Context, e *endpoint, r request) error {
 	}
 	err = c.attemptOn(ctx, conn, r)
 	answer, answered := errors.AsType[*rpc.Error](err)
-	turnedAway := answered && answer.Code == rpc.CodeClosed || errors.Is(err, rpc.ErrGoingAway) && !rpc.IsSent(err)
+	turnedAway := (answered && answer.Code == rpc.CodeClosed) || (errors.Is(err, rpc.ErrGoingAway) && !rpc.IsSent(err))
 	if !turnedAway || clusterOf(conn) != "" || conn.Usable() {
 		return err
 	}

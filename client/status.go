@@ -54,7 +54,7 @@ func membersFrom(members []model.Member) []Member {
 // without the suffix.
 func (m Members) Member(id string) (Member, bool) {
 	i := slices.IndexFunc(m.Members, func(x Member) bool {
-		return x.ID == id || len(x.Directory) > 4 && fmt.Sprintf("%s~%x", x.ID, x.Directory[:4]) == id
+		return x.ID == id || (len(x.Directory) > 4 && fmt.Sprintf("%s~%x", x.ID, x.Directory[:4]) == id)
 	})
 	if i < 0 {
 		return Member{}, false

@@ -76,7 +76,7 @@ func (c *Client) watch(
 		}
 		newer := batch.Revision >= Revision(w.args.Revision)
 		w.args.Revision = max(w.args.Revision, uint64(batch.Revision)+1)
-		if len(batch.Events) > 0 || opts.Progress && (newer || !begun) {
+		if len(batch.Events) > 0 || (opts.Progress && (newer || !begun)) {
 			begun = true
 			if !yield(batch, nil) {
 				return nil

@@ -275,7 +275,7 @@ func (h *Host) handOverGroup(ctx context.Context, n *node.Node, g *node.Group, c
 		attempt, cancel := context.WithTimeout(ctx, share+3*longestRoundTrip(n))
 		err := g.Transfer(attempt, to)
 		cancel()
-		if now := g.Role().Leader; err == nil || now != "" && now != n.ID() {
+		if now := g.Role().Leader; err == nil || (now != "" && now != n.ID()) {
 			log.Info("leadership was handed over", "to", now)
 			return
 		}

@@ -245,7 +245,7 @@ func (h *Host) hasUsers(g HostedGroup) bool {
 // revokeRights removes the rules that name a group from all roles, and reports whether it has removed any.
 func (h *Host) revokeRights(ctx context.Context, name string) (revoked bool, _ error) {
 	for _, g := range h.Groups() {
-		if g.Engine == "" || h.whyNeeded(g.Name) == "" && !h.hasUsers(g) {
+		if g.Engine == "" || (h.whyNeeded(g.Name) == "" && !h.hasUsers(g)) {
 			continue
 		}
 		if g.Store == nil {

@@ -74,7 +74,7 @@ func (h *Host) Drain(ctx context.Context) error {
 func (h *Host) checkDrain(ctx context.Context, n *node.Node) error {
 	for _, g := range n.Groups() {
 		self, _ := g.Members().Configuration.Member(n.ID())
-		if !self.Voter && !self.WasVoter || g.Role().Err != nil || h.placedAlone(g) {
+		if (!self.Voter && !self.WasVoter) || g.Role().Err != nil || h.placedAlone(g) {
 			continue
 		}
 		if err := h.checkStop(ctx, n, g); err != nil {

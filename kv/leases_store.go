@@ -255,7 +255,7 @@ func (s *Store) tryRaiseFormat(ctx context.Context, format uint32, timeout time.
 				return err
 			}
 		case ctx.Err() == nil && (errors.Is(err, raft.ErrConfigurationPending) ||
-			isNotConnected(err) && time.Since(began) < timeout):
+			(isNotConnected(err) && time.Since(began) < timeout)):
 			_ = clock.Sleep(ctx, formatRetry)
 		default:
 			return err

@@ -104,7 +104,7 @@ func (l *Ledger) NeedsProvision() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	n := len(l.idx.segs)
-	return n > 1 && !l.idx.segs[n-2].sidecar || len(l.removedSegments)+len(l.oldLedgers) > 0
+	return (n > 1 && !l.idx.segs[n-2].sidecar) || len(l.removedSegments)+len(l.oldLedgers) > 0
 }
 
 // cleanupError returns a housekeeping error in a form that doesn't wrap ErrNoSpace, because the log

@@ -129,8 +129,8 @@ func (r *recovery) listUnneeded() {
 	}
 	for _, name := range entries {
 		var number uint64
-		if scanName(name, "%016x.idx", &number) && number >= last ||
-			scanName(name, "%016x.seg", &number) && number > last && !r.contiguous(last, number) {
+		if (scanName(name, "%016x.idx", &number) && number >= last) ||
+			(scanName(name, "%016x.seg", &number) && number > last && !r.contiguous(last, number)) {
 			r.unneeded = append(r.unneeded, name)
 		}
 	}

@@ -229,7 +229,7 @@ func (r *Repair) EndRound(peers []raft.NodeID) (missing string, trimmed *raft.Ba
 		if b == nil || r.request.end() || b.ID.Index < r.request.want.index {
 			continue
 		}
-		usable := len(b.Configuration.Members) > 0 || r.closed != nil && r.closed.opts.Joined
+		usable := len(b.Configuration.Members) > 0 || (r.closed != nil && r.closed.opts.Joined)
 		if usable && (trimmed == nil || b.ID.Index < trimmed.ID.Index) {
 			trimmed = b
 		}

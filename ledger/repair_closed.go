@@ -170,12 +170,12 @@ func (r *Repair) readLocalPages() error {
 			continue
 		}
 		c.badHeaders = append(c.badHeaders, number)
-		if n < pageSize || !marked && differingBytes(page[:sectorSize], r.localPageOf(number)) > maxFlippedBytes {
+		if n < pageSize || (!marked && differingBytes(page[:sectorSize], r.localPageOf(number)) > maxFlippedBytes) {
 			unmarked = append(unmarked, number)
 		}
 	}
 	r.mark = rec.mark
-	c.endLost = !c.baseKnown && r.mark == mark{} ||
+	c.endLost = (!c.baseKnown && r.mark == mark{}) ||
 		slices.ContainsFunc(unmarked, func(number uint64) bool { return number >= rec.markSegment() })
 	return nil
 }
@@ -278,7 +278,7 @@ func (r *Repair) skipSegment(s *span) bool {
 		return false
 	}
 	number, stopped := s.want.segment(size), segmentOf(s.after.End, size)
-	if _, there := r.closed.rec.sizes[number]; !there || r.closed.baseKnown && number <= stopped+1 {
+	if _, there := r.closed.rec.sizes[number]; !there || (r.closed.baseKnown && number <= stopped+1) {
 		return false
 	}
 	src, err := fs.ReadFile(r.opts.FS, r.names.sidecar(r.group.ledgerEpoch, number))

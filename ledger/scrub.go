@@ -68,7 +68,7 @@ func (s *Scrubber) Next() (n int, err error) {
 		s.l.mu.Lock()
 		piece, ok := s.l.idx.scrubPieceFrom(s.next, s.full)
 		s.l.mu.Unlock()
-		if !ok || s.full && s.next > s.pass.last {
+		if !ok || (s.full && s.next > s.pass.last) {
 			s.next, s.pass = 0, nil
 			return 0, nil
 		}

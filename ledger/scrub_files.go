@@ -71,7 +71,7 @@ func (l *Ledger) checkGroupFile() (int, error) {
 		return len(b), nil
 	}
 	// The syncer may have been writing the slots.
-	if again, err := fs.ReadFile(l.opts.FS, path); err == nil && !bytes.Equal(b, again) || l.currentGroup() != g {
+	if again, err := fs.ReadFile(l.opts.FS, path); (err == nil && !bytes.Equal(b, again)) || l.currentGroup() != g {
 		return 0, errStale
 	}
 	return len(b), damage(path, 0, 0, errors.Join(faults...))

@@ -317,7 +317,7 @@ func (ni *nodeIdentity) isAlone() bool {
 	}
 	replicas := slices.DeleteFunc(slices.Clone(n.replicas()), func(r *replica) bool { return r.life.dormant.Load() })
 	if len(replicas) == 0 {
-		return len(ni.stored.Groups) > 0 || !ni.joined() && len(n.opts.Peers) == 1
+		return len(ni.stored.Groups) > 0 || (!ni.joined() && len(n.opts.Peers) == 1)
 	}
 	return !slices.ContainsFunc(replicas, func(r *replica) bool {
 		members := r.configuration.Load().Configuration.Members

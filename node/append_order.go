@@ -94,7 +94,7 @@ func (s *calls) mayOvertake(leader raft.NodeID) bool {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return len(s.unordered) > 1 || len(s.unordered) == 1 && s.unordered[leader] == 0
+	return len(s.unordered) > 1 || (len(s.unordered) == 1 && s.unordered[leader] == 0)
 }
 
 // countUnordered adds delta to the count of calls.unordered, if c is such a call. REQUIRES: mu.

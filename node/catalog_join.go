@@ -58,7 +58,7 @@ func (js *joinState) awaitedRole() string {
 	n := js.node
 	s := n.catalog.state()
 	self := s.Node(n.ID())
-	if !self.Stays() || !self.Enrolled && !js.votesEverywhere() || s.Node(s.Resolve(n.opts.Replace)).Stays() {
+	if !self.Stays() || (!self.Enrolled && !js.votesEverywhere()) || s.Node(s.Resolve(n.opts.Replace)).Stays() {
 		return "waiting to be added"
 	}
 	for _, r := range n.dataReplicas() {

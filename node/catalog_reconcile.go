@@ -242,7 +242,7 @@ func (c *catalogLoop) finishChange(r *replica) bool {
 		x.transferred = true
 		return true
 	}
-	passing := err == errNoStep || err == errOvertaken || mayRepeatChange(err) && x.failures < quickRounds
+	passing := err == errNoStep || err == errOvertaken || (mayRepeatChange(err) && x.failures < quickRounds)
 	if !passing && err.Error() != x.problem {
 		x.problem = err.Error()
 		r.log.Warn("the members can't be changed yet; trying again", "err", err)

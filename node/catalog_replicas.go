@@ -63,7 +63,7 @@ func (c *catalogLoop) prepareReplica(g HeldGroup) (created bool, err error) {
 	n := c.node
 	d := catalog.Definition(g)
 	record := n.identity.clusterFile().Group(g.ID)
-	if _, closing := c.closing.Load(g.ID); closing || record.Dropped && record.Definition == d {
+	if _, closing := c.closing.Load(g.ID); closing || (record.Dropped && record.Definition == d) {
 		return false, ErrGroupDropped
 	}
 	if record.Definition != d && (record.Dropped || record.Placement != nil) &&
@@ -141,7 +141,7 @@ func (ni *nodeIdentity) mayHaveMissedCatalog() bool {
 // hasOtherFirstMembers reports whether a message comes from a candidate that has begun the group with other
 // members than this replica. Their majorities need not overlap. Owner.
 func (r *replica) hasOtherFirstMembers(m *raft.Message) bool {
-	if m.Type != raft.MsgPreVote && m.Type != raft.MsgVote || m.Last.Index > 0 || r.ledger.Last().Index > 0 {
+	if (m.Type != raft.MsgPreVote && m.Type != raft.MsgVote) || m.Last.Index > 0 || r.ledger.Last().Index > 0 {
 		return false
 	}
 	first := r.configuration.Load().Configuration
@@ -347,7 +347,7 @@ func (c *catalogLoop) setFirstMembers(r *replica, first Configuration) {
 	// The catalog may not know that the group has grown, so a sole voter that has lost its votes waits for
 	// another member to name the voters.
 	loss := r.status.loss.Load()
-	if loss != nil && loss.votesLost && len(first.Voters()) == 1 || r.life.booting.Load() {
+	if (loss != nil && loss.votesLost && len(first.Voters()) == 1) || r.life.booting.Load() {
 		return
 	}
 	r.life.booting.Store(true)
@@ -359,7 +359,7 @@ func (c *catalogLoop) setFirstMembers(r *replica, first Configuration) {
 		}
 		r.tellCore(func(core *raft.Core) {
 			core.SetFirstMembers(first)
-			r.driver.format.starting = r.opts.NewestFormat && r.ledger.Last().Index == 0 || r.driver.format.starting
+			r.driver.format.starting = (r.opts.NewestFormat && r.ledger.Last().Index == 0) || r.driver.format.starting
 		})
 		return nil
 	}})

@@ -249,7 +249,7 @@ func (c *catalogLoop) withOtherMembers(f *catalog.Founding) *catalog.Founding {
 	all := slices.Clone(f.Members.Members)
 	for _, r := range n.dataReplicas() {
 		members := r.configuration.Load().Configuration
-		mayRun := r.runsAsMember() || r.isMember() && isMajority(members, f.Members.IsVoter)
+		mayRun := r.runsAsMember() || (r.isMember() && isMajority(members, f.Members.IsVoter))
 		for _, m := range members.Members {
 			directory, met := n.knownNodes.directory(m.ID)
 			listed := slices.ContainsFunc(all, func(x raft.Member) bool { return x.ID == m.ID })

@@ -154,7 +154,7 @@ func (c *catalogLoop) clusterGroups(s *catalog.State) (all []ClusterGroup) {
 		placement := file.Group(d.ID).Placement
 		if g := s.Group(catalog.Definition(d)); g != nil {
 			_, nameTaken := held[d.Name]
-			x.Local = x.Local || placement != nil && !nameTaken && s.Places(g, n.ID())
+			x.Local = x.Local || (placement != nil && !nameTaken && s.Places(g, n.ID()))
 			x.Starting = !g.Active
 			x.Members = g.Members.Clone()
 			x.IntendedVoters = s.IntendedVoters(g)
@@ -200,7 +200,7 @@ func knownGroups(s *catalog.State, file *identity.File, held []HeldGroup) []Held
 func (n *Node) hasOtherMembers() bool {
 	return slices.ContainsFunc(n.dataReplicas(), func(r *replica) bool {
 		c := r.configuration.Load().Configuration
-		return n.hasOthers(c) || len(c.Members) == 0 && n.identity.joined()
+		return n.hasOthers(c) || (len(c.Members) == 0 && n.identity.joined())
 	})
 }
 

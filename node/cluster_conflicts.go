@@ -173,7 +173,7 @@ func (ni *nodeIdentity) votesSomewhere() bool { return !ni.joined() || ni.node.i
 
 // stopIfReset stops a sole voter that was reset to a copy from before its cluster grew.
 func (ni *nodeIdentity) stopIfReset(h transport.Hello, theirs identity.Greeting) {
-	if ni.node.runs.isForgotten(h.PeerMark) || theirs.ID == ni.clusterFile().ID && ni.hasNoRecordOf(h) {
+	if ni.node.runs.isForgotten(h.PeerMark) || (theirs.ID == ni.clusterFile().ID && ni.hasNoRecordOf(h)) {
 		ni.stopIfAlone(theirs.ID, fmt.Sprintf("it was reset to a copy from before %s joined", h.Node))
 	}
 }
@@ -183,7 +183,7 @@ func (ni *nodeIdentity) stopIfReset(h transport.Hello, theirs identity.Greeting)
 func (ni *nodeIdentity) hasNoRecordOf(h transport.Hello) bool {
 	n := ni.node
 	s := n.catalog.state()
-	if ni.hasCatalog() && len(s.Nodes) == 0 || s.Node(h.Node) != nil || n.runs.remembers(h.Directory) {
+	if (ni.hasCatalog() && len(s.Nodes) == 0) || s.Node(h.Node) != nil || n.runs.remembers(h.Directory) {
 		return false
 	}
 	if s.MayHaveForgotten() { // The marks of its peers still show a reset.

@@ -138,7 +138,7 @@ func (ni *nodeIdentity) updateCluster(edit func(*identity.File)) error {
 // checkBind returns an error unless the directory belongs, or may belong, to a cluster.
 func (ni *nodeIdentity) checkBind(l identity.Lineage) error {
 	mine := ni.clusterFile().ID
-	if mine == l.ID || mine.IsZero() && l.Matches(ni.home.expected) {
+	if mine == l.ID || (mine.IsZero() && l.Matches(ni.home.expected)) {
 		return nil
 	}
 	return fmt.Errorf("%w: node %s expects cluster %s, found %s",
@@ -314,7 +314,7 @@ const joinAdvice = "to add a node to a cluster, start it with an empty directory
 func (ni *nodeIdentity) checkUnboundPeer(h transport.Hello, theirs identity.Greeting) error {
 	n := ni.node
 	directory, _ := ni.recordedDirectory(h.Node)
-	mayBeEmpty := h.Blank || h.Protocol.Max < recoveryProtocol && !h.Newcomer
+	mayBeEmpty := h.Blank || (h.Protocol.Max < recoveryProtocol && !h.Newcomer)
 	founding := !ni.admitted() && ni.isInitialMember(h.Node)
 	switch {
 	case directory == h.Directory || theirs.Expects == n.directory:

@@ -37,7 +37,7 @@ func (g *Group) Export(ctx context.Context) (*Export, error) {
 			e.hold.after.Store(uint64(d.ledger.BaseID().Index))
 			return nil
 		})
-		if _, stopped := errors.AsType[*FailedError](err); stopped || err == nil && !trimming {
+		if _, stopped := errors.AsType[*FailedError](err); stopped || (err == nil && !trimming) {
 			return e, nil
 		}
 		if err = cmp.Or(err, e.g.r.node.catalog.pause(ctx)); err != nil {
@@ -86,7 +86,7 @@ func (e *Export) oldestSnapshot(from Index, orCheckpoint bool) (*snapshot.Reader
 		return nil, nil
 	}
 	for _, meta := range r.snapshots.store.List() {
-		if meta.Base.ID.Index < from || meta.Checkpoint && !orCheckpoint {
+		if meta.Base.ID.Index < from || (meta.Checkpoint && !orCheckpoint) {
 			continue
 		}
 		if term, err := r.ledger.TermAt(meta.Base.ID.Index); err != nil || term != meta.Base.ID.Term {

@@ -159,7 +159,7 @@ func (s *calls) send(r *replica, leader raft.NodeID, p *Pending) error {
 		return ErrClosed
 	}
 	cost := p.cost()
-	if s.closed != nil || s.bytes+cost > s.limit && s.bytes > 0 {
+	if s.closed != nil || (s.bytes+cost > s.limit && s.bytes > 0) {
 		defer s.mu.Unlock()
 		if s.closed != nil {
 			return s.closed

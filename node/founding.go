@@ -136,8 +136,8 @@ func (j *joiner) probe(ctx context.Context) (joins bool) {
 		atOldAddress := a.SameAddress || slices.ContainsFunc(answers, func(old probed) bool {
 			return old.Self && old.address == a.OldAddress
 		})
-		lost = lost || a.Refusal == refusedNameTaken && n.join.mayRejoin(atOldAddress)
-		outsider = outsider || a.Refusal == refusedOutsider && (n.opts.Rejoin || len(n.opts.Seeds) > 0)
+		lost = lost || (a.Refusal == refusedNameTaken && n.join.mayRejoin(atOldAddress))
+		outsider = outsider || (a.Refusal == refusedOutsider && (n.opts.Rejoin || len(n.opts.Seeds) > 0))
 		running = running || a.showsCluster()
 		if a.Refusal != "" {
 			waiting = append(waiting, a.address+": "+a.Text)
@@ -243,12 +243,12 @@ func (js *joinState) answerProbe(h transport.Hello) joinAnswer {
 	for _, r := range n.replicas() {
 		c := r.configuration.Load().Configuration
 		m, member := c.Member(h.Node)
-		initial = initial || member && m.Directory == [16]byte{}
+		initial = initial || (member && m.Directory == [16]byte{})
 		named = named || m.Directory == h.Directory
-		running = running || n.identity.admitted() && r.progress.synced.Load() > 0
+		running = running || (n.identity.admitted() && r.progress.synced.Load() > 0)
 		leads = leads || r.roles.load().Ready
 		old, _ := c.Find(h.Node.Name())
-		a.SameAddress = a.SameAddress || h.Address != "" && n.addressOf(old) == h.Address
+		a.SameAddress = a.SameAddress || (h.Address != "" && n.addressOf(old) == h.Address)
 		a.OldAddress = cmp.Or(a.OldAddress, n.addressOf(old))
 		r.addMemberAddresses(a.Members, h.Node)
 	}
@@ -268,7 +268,7 @@ func (js *joinState) answerProbe(h transport.Hello) joinAnswer {
 	case known:
 		refuse(refusedForNow, "%s knows %s by another directory, and has no entries yet", n.ID(), h.Node)
 	case pinned && n.identity.isInitialMember(h.Node):
-	case leads && !initial, named && (founding != nil && founding.Empty || n.identity.timeline.current() != 0):
+	case leads && !initial, named && ((founding != nil && founding.Empty) || n.identity.timeline.current() != 0):
 		refuse(refusedOutsider, "%s is in a cluster that began without %s among its Peers", n.ID(), h.Node)
 	case !named && (running || unopened || n.identity.hasHadCluster()):
 		// This node's view may be out of date, so only the leader can tell that the caller is no member.

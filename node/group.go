@@ -334,7 +334,7 @@ func (g *Group) awaitTransfer(ctx context.Context, after uint64) (RoleState, err
 			givenUp = status.Role == raft.Leader && status.Transfer == raft.None
 			return nil
 		})
-		if err != nil || givenUp && g.Role().Seq == after {
+		if err != nil || (givenUp && g.Role().Seq == after) {
 			return s, errors.Join(err, ErrNotTransferred)
 		}
 	}

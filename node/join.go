@@ -65,7 +65,7 @@ func (o *Options) validateJoin(fault func(format string, args ...any)) {
 		fault("Options.Seeds has %d addresses, expected at most %d", len(o.Seeds), maxSeeds)
 	}
 	for _, address := range o.Seeds {
-		if _, port, _ := net.SplitHostPort(address); port == "" && o.Transport == nil ||
+		if _, port, _ := net.SplitHostPort(address); (port == "" && o.Transport == nil) ||
 			strings.Contains(address, "=") {
 			fault("Options.Seeds has %q, expected a member's peer address as host:port", address)
 		}
@@ -255,7 +255,7 @@ func (n *Node) untilClosed() context.Context {
 // any one other node: the votes that have to move have moved, and a spare could take one.
 func (n *Node) Joining() error {
 	status := n.join.status.Load()
-	if status == nil || errors.Is(*status, ErrJoinRefused) && n.join.votesEverywhere() { // an operator has added it
+	if status == nil || (errors.Is(*status, ErrJoinRefused) && n.join.votesEverywhere()) { // an operator has added it
 		return n.catalog.delaysReadiness()
 	}
 	// A program may wait for an initial member before it opens the next node. See Cluster.Waiting instead.
@@ -293,7 +293,7 @@ func (n *Node) WaitJoined(ctx context.Context) error {
 func (j *joiner) round(ctx context.Context) (ended bool) {
 	n := j.node
 	empty := n.identity.needsProbe()
-	enrolls := j.enrolls || n.identity.hasCatalog() && n.catalog.usesCatalog()
+	enrolls := j.enrolls || (n.identity.hasCatalog() && n.catalog.usesCatalog())
 	if n.identity.isBound() {
 		j.dropPromise()
 		j.founding.seen = nil

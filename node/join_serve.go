@@ -28,7 +28,7 @@ func (v receiver) Respond(h transport.Hello, mayJoin bool, query []byte) []byte 
 	switch mine := n.identity.clusterFile().ID; {
 	case n.identity.timeline.superseded.Load() != nil: // It must not veto the cluster that has stopped it.
 		return mustJSON(joinAnswer{Refusal: refusedForNow, Text: fmt.Sprintf("%s has stopped serving", n.ID())})
-	case err != nil || !mine.IsZero() && !theirs.ID.IsZero() && mine != theirs.ID:
+	case err != nil || (!mine.IsZero() && !theirs.ID.IsZero() && mine != theirs.ID):
 		a = joinAnswer{Refusal: refusedSettings, Text: fmt.Sprintf("%s belongs to another cluster", h.Node)}
 	case q.Locate && !mine.IsZero() && mine == theirs.ID:
 		n.peers.hintCaller(h)

@@ -100,7 +100,7 @@ func (r *replica) advanceJoin(h transport.Hello, g joinGroup, replace NodeID, ma
 	case len(predecessors(active.Configuration, h)) > 0:
 		changes = rejoinStep(active.Configuration, h, g.CaughtUp)
 	case m.Voter || m.Promote:
-	case !mayJoin || member && !replaces && n.join.isRejoining(h):
+	case !mayJoin || (member && !replaces && n.join.isRejoining(h)):
 		progress.Settled = !member || g.CaughtUp // its predecessor was a learner here, or no member
 	case !member:
 		// A learner that replaces a member is promoted by a later step, as that member may come back.

@@ -42,7 +42,7 @@ func (w *lagWatch) watchApply(waited, elapsed time.Duration) {
 	if s.declineFor = max(0, s.declineFor-elapsed); slow {
 		s.declineFor = followerStall
 	}
-	stuck := waited >= lagTimeout || !leads && s.declineFor > 0
+	stuck := waited >= lagTimeout || (!leads && s.declineFor > 0)
 	if s.stuck.Swap(stuck) != stuck {
 		if stuck && leads {
 			w.r.log.Warn("committed entries are not being applied; leadership goes to a replica that does apply them",

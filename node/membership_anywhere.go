@@ -155,8 +155,8 @@ func (r *replica) isRemovalDone(changes []MemberChange) bool {
 	removesSelf := false
 	for _, c := range changes {
 		_, member := r.configuration.Load().Configuration.Find(c.ID)
-		self := c.ID == r.node.ID() || c.ID == r.node.opts.ID && !member
-		if c.Kind != raft.RemoveMember || member && !self {
+		self := c.ID == r.node.ID() || (c.ID == r.node.opts.ID && !member)
+		if c.Kind != raft.RemoveMember || (member && !self) {
 			return false
 		}
 		removesSelf = removesSelf || self
@@ -218,7 +218,7 @@ func (mc *memberChanges) inviteAdded(changes []MemberChange) (waiting error) {
 	for _, c := range changes {
 		_, member := mc.core.Configuration().Configuration.Member(c.ID)
 		described := c.Directory != [16]byte{} && mc.tooOld(c.ID) == ""
-		if c.Kind != raft.AddLearner && c.Kind != raft.AddVoter || member || described || c.Address == "" {
+		if (c.Kind != raft.AddLearner && c.Kind != raft.AddVoter) || member || described || c.Address == "" {
 			continue
 		}
 		if err := mc.node.StartInvite(c.ID, c.Address); err != nil {

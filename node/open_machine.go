@@ -54,7 +54,7 @@ func (ms *machineSet) load(dir string) error {
 			return errors.Join(err, machine.Close())
 		}
 	}
-	if applied == 0 || behind && ms.r.hasPeers() {
+	if applied == 0 || (behind && ms.r.hasPeers()) {
 		if machine, applied, err = ms.rebuild(machine, place, stored); err != nil {
 			return err
 		}
@@ -187,7 +187,7 @@ func (ms *machineSet) rebuild(
 		return nil, 0, errors.Join(err, machine.Close())
 	}
 	wholeLog := ms.ledger.BaseID().Index == 0 && ms.ledger.Last().Index > 0
-	if stored && (len(fitting) > 0 || wholeLog) || machine.Applied() > 0 {
+	if (stored && (len(fitting) > 0 || wholeLog)) || machine.Applied() > 0 {
 		if machine, err = ms.reopenEmpty(machine, place); err != nil {
 			return nil, 0, err
 		}

@@ -184,7 +184,7 @@ func (p *peers) wanted(now uint64) (addresses peerAddresses, temporary bool) {
 	needsInitial := len(n.replicas()) == 0 || !n.identity.admitted()
 	for _, r := range n.replicas() {
 		c := r.configuration.Load()
-		needsInitial = needsInitial || len(c.Configuration.Members) == 0 && !n.identity.hasCatalog()
+		needsInitial = needsInitial || (len(c.Configuration.Members) == 0 && !n.identity.hasCatalog())
 		if !r.takesPart(c) {
 			continue
 		}
@@ -226,7 +226,7 @@ func (p *peers) wanted(now uint64) (addresses peerAddresses, temporary bool) {
 	}
 	// The address of a predecessor usually leads to this node.
 	maps.DeleteFunc(addresses, func(id raft.NodeID, _ []string) bool {
-		return id == n.ID() || n.identity.hasRejoined() && id.Name() == n.opts.ID
+		return id == n.ID() || (n.identity.hasRejoined() && id.Name() == n.opts.ID)
 	})
 	return addresses, temporary
 }

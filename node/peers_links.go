@@ -96,7 +96,7 @@ func (n *Node) send(r *replica, messages []raft.Message) {
 			n.snapshots.offer(r, m.To, m.Term)
 			continue
 		}
-		if m.Type == raft.MsgStateQuery && !n.canQueryState(m.To) || n.identity.abstains(m) {
+		if (m.Type == raft.MsgStateQuery && !n.canQueryState(m.To)) || n.identity.abstains(m) {
 			continue
 		}
 		if m.Type == raft.MsgStateResp {

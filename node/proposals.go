@@ -237,7 +237,7 @@ func (q *pendingQueue) add(p *Pending) (wake bool, err error) {
 	p.queue, p.queued = q, true
 	q.items = append(q.items, p)
 	q.bytes += cost
-	return len(q.items) == 1 || len(q.items) == q.wakeAt || q.bytes >= q.limit/4 && q.bytes-cost < q.limit/4, nil
+	return len(q.items) == 1 || len(q.items) == q.wakeAt || (q.bytes >= q.limit/4 && q.bytes-cost < q.limit/4), nil
 }
 
 // detach makes a proposal independent of its caller's memory, as the caller stops waiting. One that

@@ -279,7 +279,7 @@ func (x *repairer) turn(now raft.Monotonic) (more bool) {
 	x.logs = slices.DeleteFunc(x.logs, func(p *logRepair) bool {
 		defer x.node.snapshots.loop.step()
 		ended := x.continueLog(p, now)
-		more = more || !ended && p.due() <= now
+		more = more || (!ended && p.due() <= now)
 		return ended
 	})
 	x.engines = slices.DeleteFunc(x.engines, func(e *engineRepair) bool { return x.continueEngine(e, now) })

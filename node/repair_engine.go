@@ -34,7 +34,7 @@ type engineRepair struct {
 
 // sharesEngine reports whether two groups have the same factory.
 func sharesEngine(a, b *GroupOptions) bool {
-	return a.ID == b.ID || a.Factory != nil && reflect.ValueOf(a.Factory).Comparable() && a.Factory == b.Factory
+	return a.ID == b.ID || (a.Factory != nil && reflect.ValueOf(a.Factory).Comparable() && a.Factory == b.Factory)
 }
 
 // replicasOn returns the open replicas that share a group's engine.
@@ -177,7 +177,7 @@ func (x *repairer) finishEngine(e *engineRepair) bool {
 	complete := true
 	for _, g := range groups {
 		switch r := n.replica(g.ID); {
-		case !g.Machine || slices.Contains(e.rebuilt, g.ID) || r != nil && !sharesEngine(&e.opts, &r.opts):
+		case !g.Machine || slices.Contains(e.rebuilt, g.ID) || (r != nil && !sharesEngine(&e.opts, &r.opts)):
 		case r == nil || r.snapshots.lostState.Load() != nil || !r.replay.done():
 			complete = false
 		default:

@@ -103,7 +103,7 @@ func (x *repairer) abandonLogs(id GroupID) {
 // continueLog does the work that is due in a repair, and reports whether the repair has ended.
 func (x *repairer) continueLog(p *logRepair, now raft.Monotonic) (ended bool) {
 	switch {
-	case p.done || p.replica != nil && p.replica.failed():
+	case p.done || (p.replica != nil && p.replica.failed()):
 		x.end(p.key)
 		return true
 	case now < p.due():
@@ -236,7 +236,7 @@ func (x *repairer) answer(from NodeID, h *callHead, request []byte) []byte {
 		return g.ID == h.group && g.fingerprint() == h.fingerprint
 	})
 	isCatalog := h.group == catalog.GroupID && n.identity.hasCatalog()
-	if !held && !isCatalog || n.identity.clusterFile().Group(h.group).Claim != 0 {
+	if (!held && !isCatalog) || n.identity.clusterFile().Group(h.group).Claim != 0 {
 		return nil
 	}
 	source, r := ledger.RepairSource{FS: n.opts.FS, Dir: n.groupDir(h.group)}, n.replica(h.group)

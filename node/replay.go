@@ -85,7 +85,7 @@ func (g *Group) WaitReplayed(ctx context.Context) error {
 		}
 	}
 	for !r.replay.done() {
-		if g.mayReplay() && g.awaitApplyProgress(ctx) || r.replay.done() {
+		if (g.mayReplay() && g.awaitApplyProgress(ctx)) || r.replay.done() {
 			continue
 		}
 		return cmp.Or(ctx.Err(), g.usable(), g.Serving(), ErrNotReady)

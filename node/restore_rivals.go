@@ -52,7 +52,7 @@ func (js *joinState) findRival(ctx context.Context, serving bool) (rival identit
 		}
 		older := cmp.Or(cmp.Compare(a.Restored.Timeline, n.Timeline()), cmp.Compare(a.Cluster[0], mine[0])) < 0
 		id, _ := identity.Parse(a.Cluster[0])
-		yields := !serving || a.Restored.Grown || a.Restored.Serving && older
+		yields := !serving || a.Restored.Grown || (a.Restored.Serving && older)
 		if yields && !slices.Contains(n.identity.clusterFile().Ignored, id) {
 			return id, fmt.Sprintf("its peer at %s was restored or recovered separately, as cluster %s; %s",
 				asked[i], id, rivalAdvice)

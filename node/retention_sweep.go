@@ -37,7 +37,7 @@ type sweeps struct {
 func (s *sweeps) due() raft.Monotonic {
 	r := s.d.r
 	changed := r.opts.Factory != nil && r.progress.commit.load() > s.applied
-	if !s.unfinished && !changed || !s.d.leads() || r.failed() || r.mover() == nil {
+	if (!s.unfinished && !changed) || !s.d.leads() || r.failed() || r.mover() == nil {
 		return raft.Forever
 	}
 	return s.checkedAt.Add(sweepPause)

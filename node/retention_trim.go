@@ -71,7 +71,7 @@ type retention struct {
 // replica that ran out of space retries. With a state machine little changes between two snapshots,
 // but a trim that the leader could not propose after the last one must not wait for the next.
 func (rt *retention) due() raft.Monotonic {
-	if rt.driver.leads() && !rt.r.status.quiet.Load() || rt.retry || rt.delayed || rt.mayTrimToLeaderBase() {
+	if (rt.driver.leads() && !rt.r.status.quiet.Load()) || rt.retry || rt.delayed || rt.mayTrimToLeaderBase() {
 		return min(rt.r.node.ticksAfter(rt.checkedAt, retentionTicks), rt.moves.due())
 	}
 	return min(rt.moves.due(), rt.sweeps.due())
@@ -247,7 +247,7 @@ func (rt *retention) limitBySizeAndAge(disk diskUse) raft.Index {
 	if rt.opts.KeepFor > 0 && !disk.crowded && !rt.opts.trimsAt(rt.clock.Wall()) {
 		return 0
 	}
-	if rt.opts.KeepBytes == 0 && rt.opts.KeepFor == 0 || end <= rt.keepBytes() {
+	if (rt.opts.KeepBytes == 0 && rt.opts.KeepFor == 0) || end <= rt.keepBytes() {
 		return 0
 	}
 	keep := rt.segmentAt(end - rt.keepBytes())

@@ -58,7 +58,7 @@ func (r *roles) publish(
 	}
 	s := RoleState{Role: role, Term: term, Leader: leader}
 	r.termStart = termStart
-	ready := was.Ready && was.Term == term || termStart != 0 && applied >= termStart
+	ready := (was.Ready && was.Term == term) || (termStart != 0 && applied >= termStart)
 	s.Ready = role == raft.Leader && ready
 	if s.Role == was.Role && s.Term == was.Term && s.Leader == was.Leader && s.Ready == was.Ready {
 		return was, false
@@ -107,7 +107,7 @@ func (r *roles) watch() (RoleState, <-chan struct{}) {
 func (r *roles) await(ctx context.Context, stop <-chan struct{}, after uint64) (RoleState, error) {
 	for {
 		s, changed := r.watch()
-		if errors.Is(s.Err, ErrClosed) || s.Err != nil && s.Seq <= after {
+		if errors.Is(s.Err, ErrClosed) || (s.Err != nil && s.Seq <= after) {
 			return s, s.Err
 		}
 		if s.Seq > after {

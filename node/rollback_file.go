@@ -34,7 +34,7 @@ type runMark struct {
 }
 
 func (m runMark) before(other runMark) bool {
-	return m.run < other.run || m.run == other.run && m.step < other.step
+	return m.run < other.run || (m.run == other.run && m.step < other.step)
 }
 
 func (m runMark) encode() (b transport.Mark) {

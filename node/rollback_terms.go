@@ -33,7 +33,7 @@ type termHistory struct {
 
 // contradict reports whether no log can hold both entries.
 func contradict(a, b raft.EntryID) bool {
-	return a.Index <= b.Index && a.Term > b.Term || b.Index <= a.Index && b.Term > a.Term
+	return (a.Index <= b.Index && a.Term > b.Term) || (b.Index <= a.Index && b.Term > a.Term)
 }
 
 func (h *termHistory) newest() raft.Term {

@@ -44,7 +44,7 @@ func (d *damageTable) note(scope scrubScope, err error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	found, known := d.places[scope][place]
-	if found || !known && len(d.places[scope]) >= maxDamagedPlaces {
+	if found || (!known && len(d.places[scope]) >= maxDamagedPlaces) {
 		return
 	}
 	if d.places == nil {

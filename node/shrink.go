@@ -192,7 +192,7 @@ func (m *snapshots) removeLargeSnapshots(r *replica) {
 		return
 	}
 	s := &r.snapshots
-	if !r.opts.defaultKeepImages || !s.shrunk() && !s.newest().checkpoint {
+	if !r.opts.defaultKeepImages || (!s.shrunk() && !s.newest().checkpoint) {
 		return
 	}
 	newest, opts := s.newest(), r.liveOpts.Load()

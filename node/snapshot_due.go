@@ -37,7 +37,7 @@ func (s *snapshotState) note(b raft.Base) {
 	}
 	for {
 		last := s.last.Load()
-		outdated := last != nil && (last.index > next.index || last.index == next.index && !last.checkpoint)
+		outdated := last != nil && (last.index > next.index || (last.index == next.index && !last.checkpoint))
 		if outdated || s.last.CompareAndSwap(last, next) {
 			return
 		}

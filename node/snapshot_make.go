@@ -275,7 +275,7 @@ func (m *snapshots) runTransfers(now raft.Monotonic) (more bool) {
 		m.send(f)
 	}
 	m.nextSend, m.nextFetch = out.Wake, in.Wake
-	return len(out.Frames) > 0 && out.Wake != 0 && out.Wake <= now || in.Wake != 0 && in.Wake <= now
+	return (len(out.Frames) > 0 && out.Wake != 0 && out.Wake <= now) || (in.Wake != 0 && in.Wake <= now)
 }
 
 // fetchTarget returns where a group's received snapshots are stored.
@@ -347,7 +347,7 @@ func (k *snapshotInProgress) pausing(now raft.Monotonic) bool {
 	// An in-memory state machine has nothing durable.
 	slow := k.machine.Durable() == 0 && k.replica.progress.appliedEnd.load() > k.pace
 	awaited := k.replica.wantsSnapshot() || k.replica.apply.blocked.Load()
-	return k.resume != 0 && now < k.resume && (k.made != nil || !slow && !awaited)
+	return k.resume != 0 && now < k.resume && (k.made != nil || (!slow && !awaited))
 }
 
 // wrote counts a chunk, and ends the stretch if it is long enough.

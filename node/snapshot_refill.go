@@ -137,7 +137,7 @@ func (m *snapshots) restoreLostState(r *replica, meta snapshot.Meta) bool {
 		return false
 	}
 	at := meta.Base.ID.Index
-	if n.filling || at < n.state.minIndex && at <= r.ledger.Last().Index {
+	if n.filling || (at < n.state.minIndex && at <= r.ledger.Last().Index) {
 		return true
 	}
 	covered, err := r.machines.covers(meta.Base)

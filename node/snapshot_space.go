@@ -44,7 +44,7 @@ func (s *snapshotSpace) admit(r *replica, triedCheckpoint bool) bool {
 	// An attempt that fails at once harms nothing, and may only have lacked a file descriptor.
 	harmless := !newest.Checkpoint && s.written < stretchBytes
 	pausing := s.pause != 0 && now < s.retryAt && !gainedSpace && !shrunk && !harmless
-	if !tooLarge && !pausing || freesSpace && r.relieving() {
+	if (!tooLarge && !pausing) || (freesSpace && r.relieving()) {
 		s.free = free
 		s.shrinking = shrinking
 		s.written = 0

@@ -167,7 +167,7 @@ func (ni *nodeIdentity) isMemberDirectory(h transport.Hello) bool {
 	ni.mu.Unlock()
 	return slices.ContainsFunc(ni.node.replicas(), func(r *replica) bool {
 		m, member := r.configuration.Load().Configuration.Member(h.Node)
-		return member && (m.Directory == h.Directory || pinned && pin == UUID(h.Directory))
+		return member && (m.Directory == h.Directory || (pinned && pin == UUID(h.Directory)))
 	})
 }
 
@@ -177,7 +177,7 @@ func (ni *nodeIdentity) adoptTimeline(h transport.Hello) (adopted bool, err erro
 	n := ni.node
 	ni.mu.Lock()
 	defer ni.mu.Unlock()
-	if h.Timeline == 0 || !ni.isBlank() || ni.isBound() && h.Timeline != ni.clusterFile().Timeline {
+	if h.Timeline == 0 || !ni.isBlank() || (ni.isBound() && h.Timeline != ni.clusterFile().Timeline) {
 		return false, nil
 	}
 	next := *ni.stored

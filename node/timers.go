@@ -32,7 +32,7 @@ func (n *Node) ticksAfter(since raft.Monotonic, ticks int) raft.Monotonic {
 // A leader's Deadline has passed as soon as a peer does not know the commit index. While proposals
 // are queued, their append will tell the peer, so no heartbeat is sent for it before the tick.
 func (d *driver) runTimers(now raft.Monotonic) {
-	due := now >= d.r.node.ticksAfter(d.tickedAt, 1) || now >= d.core.Deadline() && d.r.proposals.empty()
+	due := now >= d.r.node.ticksAfter(d.tickedAt, 1) || (now >= d.core.Deadline() && d.r.proposals.empty())
 	if due && d.r.node.identity.admitted() { // an only voter would elect itself
 		d.core.Tick(now)
 		d.tickedAt = now
@@ -134,9 +134,9 @@ func (o *owner) checkIdleLogs() {
 // mayIdle reports whether the replica has no timers until something happens: its group is quiet,
 // its durable mark is current, and its state machine needs nothing.
 func (d *driver) mayIdle() bool {
-	return d.r.failed() || d.r.status.quiet.Load() && d.writer.markCurrent && len(d.writer.unsynced) == 0 &&
+	return d.r.failed() || (d.r.status.quiet.Load() && d.writer.markCurrent && len(d.writer.unsynced) == 0 &&
 		!d.retention.retry && !d.retention.delayed && d.retention.moves.due() == raft.Forever &&
-		!d.r.voterAcks.any.Load() && d.maintenance.due() == raft.Forever && d.lostLeaders.due() == raft.Forever
+		!d.r.voterAcks.any.Load() && d.maintenance.due() == raft.Forever && d.lostLeaders.due() == raft.Forever)
 }
 
 // activate adds a replica to those with timers. Owner.

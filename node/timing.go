@@ -64,7 +64,7 @@ func (t Timing) Phases() iter.Seq2[string, time.Duration] {
 		default:
 			flushed, committed := raft.Monotonic(b.flushed.Load()), raft.Monotonic(b.committed.Load())
 			if phase("queue", b.appended) && phase("flush", flushed) &&
-				(committed != 0 && committed <= flushed || phase("quorum", committed)) {
+				((committed != 0 && committed <= flushed) || phase("quorum", committed)) {
 				phase("apply", 0)
 			}
 		}

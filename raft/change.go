@@ -167,8 +167,8 @@ func (m *Member) setDirectory(directory [16]byte) (reason string) {
 
 // add adds a member, or updates an existing member's vote, address and flags.
 func (c *Configuration) add(change MemberChange) (reason string) {
-	if change.Kind == AddVoter && (change.Promote || change.Replaces != None) ||
-		change.Replaces != None && !change.Promote {
+	if (change.Kind == AddVoter && (change.Promote || change.Replaces != None)) ||
+		(change.Replaces != None && !change.Promote) {
 		return "only a learner that is to be promoted can replace another member; use AddLearner with Promote"
 	}
 	at, known := c.find(change.ID)

@@ -215,7 +215,7 @@ func (c *Core) isStopping(id NodeID) bool {
 // up, so a newcomer and a learner that is being sent a snapshot count, too.
 func (k *changeCheck) stores(p *peer) bool {
 	before, member := k.match[p.ID]
-	return !member || p.match >= k.commit || p.match > before || p.state == Snapshot && !p.Voter
+	return !member || p.match >= k.commit || p.match > before || (p.state == Snapshot && !p.Voter)
 }
 
 // newcomer returns a voter of the checked configuration that is not a member yet, or nil.

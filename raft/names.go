@@ -37,7 +37,7 @@ func (c Configuration) Find(name NodeID) (found Member, ok bool) {
 		return m, true
 	}
 	for _, m := range c.Members {
-		if m.ID.Name() == name && (!ok || m.Voter && !found.Voter) {
+		if m.ID.Name() == name && (!ok || (m.Voter && !found.Voter)) {
 			found, ok = m, true
 		}
 	}

@@ -107,7 +107,7 @@ func (c *Core) announceQuiescence() {
 // operation is in progress.
 func (c *Core) allCaughtUp() bool {
 	if c.commit != c.log.last || !c.pendingReads.idle() || c.transfer.target != None || c.priorityRank > 0 ||
-		c.stalled() || c.disk.noSpace && c.writable() {
+		c.stalled() || (c.disk.noSpace && c.writable()) {
 		return false
 	}
 	if c.check != nil {

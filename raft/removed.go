@@ -44,7 +44,7 @@ func (c *Core) notifyRemovedMembers() {
 // or it was never committed. Without m.Last this node lacks committed entries and could not win an
 // election anyway.
 func (c *Core) handleRemoved(m *Message) {
-	if inForce := c.activeConfiguration().ID; m.Last.Less(inForce) || m.Last == inForce && c.self.ID != None {
+	if inForce := c.activeConfiguration().ID; m.Last.Less(inForce) || (m.Last == inForce && c.self.ID != None) {
 		return
 	}
 	c.removed = true

@@ -150,7 +150,7 @@ func (c *Core) handleStateResp(m *Message) {
 	q := &c.query
 	// Of two equal logs, the one with fewer voters knows that its last configuration is committed.
 	at, voters := m.Image.Base.ID, m.Image.Base.Configuration.Voters()
-	better := q.votersAt.Less(at) || q.votersAt == at && len(voters) < len(q.voters)
+	better := q.votersAt.Less(at) || (q.votersAt == at && len(voters) < len(q.voters))
 	if len(voters) > 0 && (better || len(q.voters) == 0) {
 		q.voters, q.votersAt = voters, at
 	}
@@ -213,7 +213,7 @@ func (c *Core) lacksAcknowledged(m *Message) bool {
 	if c.installing != nil || m.Commit <= c.commit {
 		return false
 	}
-	return m.Commit > c.log.last || m.Last.Index == m.Commit && !c.log.has(m.Last)
+	return m.Commit > c.log.last || (m.Last.Index == m.Commit && !c.log.has(m.Last))
 }
 
 // handleLostEntries answers a heartbeat for which lacksAcknowledged is true. If the vote floor does

@@ -58,8 +58,8 @@ func (c *Core) DiskStalled(stalled bool) {
 // only what the caller has reported counts.
 func (c *Core) stalled() bool {
 	return c.disk.reportedStalled ||
-		c.disk.lastToPersist > c.disk.lastPersisted && c.now >= c.graceUntil &&
-			c.now.Sub(c.disk.progressAt) >= c.cfg.StallTimeout
+		(c.disk.lastToPersist > c.disk.lastPersisted && c.now >= c.graceUntil &&
+			c.now.Sub(c.disk.progressAt) >= c.cfg.StallTimeout)
 }
 
 // outputTaken notes that an output with something to persist was taken.

@@ -57,7 +57,7 @@ func (o *Options) fromConfig() (*material, error) {
 
 // checkNodeConfig is Identity.CheckFiles for Options.Config.
 func checkNodeConfig(c *tls.Config) error {
-	if c.RootCAs == nil || len(c.Certificates) == 0 && (c.GetCertificate == nil || c.GetClientCertificate == nil) {
+	if c.RootCAs == nil || (len(c.Certificates) == 0 && (c.GetCertificate == nil || c.GetClientCertificate == nil)) {
 		return errors.New("secure: a node's Options.Config needs RootCAs, " +
 			"and either Certificates or both GetCertificate and GetClientCertificate")
 	}

@@ -157,7 +157,7 @@ func (c *Conn) refused(err error) bool {
 	case errors.As(err, &op) && (op.Op == "read" || op.Op == "write"):
 		return false
 	}
-	return !secured.ConnectionState().HandshakeComplete || op != nil && op.Op == remoteError
+	return !secured.ConnectionState().HandshakeComplete || (op != nil && op.Op == remoteError)
 }
 
 // Write implements net.Conn.

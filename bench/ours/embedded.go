@@ -76,7 +76,7 @@ func (e *embedded) Do(ctx context.Context, op *load.Op) (load.Done, error) {
 			return load.Done{}, err
 		}
 		done, err := e.at(ctx, g, op)
-		if _, elsewhere := errors.AsType[*node.NotLeaderError](err); !elsewhere && !errors.Is(err, node.ErrClosed) ||
+		if _, elsewhere := errors.AsType[*node.NotLeaderError](err); (!elsewhere && !errors.Is(err, node.ErrClosed)) ||
 			ctx.Err() != nil {
 			return done, err
 		}

@@ -125,7 +125,7 @@ func (t *Terminal) Found(r *Result) {
 	parts := []string{fmt.Sprintf("%-15s %-16s %-23s %-22s", r.Workload, r.System, r.Shape, r.Point)}
 	for _, f := range []Figure{Rate, P50, P99, CPUPerOp, Duration, CPUShare} {
 		s := one.Spread(f)
-		if s.Runs == 0 || f == Rate && m.Ended == 0 || f == CPUShare && m.Ended > 0 {
+		if s.Runs == 0 || (f == Rate && m.Ended == 0) || (f == CPUShare && m.Ended > 0) {
 			continue
 		}
 		name := map[Figure]string{P50: "p50 ", P99: "p99 ", CPUPerOp: "CPU ", CPUShare: "CPU "}[f]

@@ -19,12 +19,12 @@ func (s *Settings) plan(systems []load.System, round int) []*cell {
 	for _, w := range s.chosen() {
 		for i, shape := range s.shapesOf(&w) {
 			points := s.scaledPoints(&w, i)
-			if len(points) == 0 || w.allRounds && round > 0 {
+			if len(points) == 0 || (w.allRounds && round > 0) {
 				continue
 			}
 			for j := range systems {
 				info := systems[(j+round)%len(systems)].Info()
-				if !info.Can(shape, w.kinds...) || w.operable && !info.Operable {
+				if !info.Can(shape, w.kinds...) || (w.operable && !info.Operable) {
 					continue
 				}
 				if slices.ContainsFunc(w.kinds, func(k load.Kind) bool { return slices.Contains(info.Weaker, k) }) {

@@ -254,7 +254,7 @@ type reader struct{ byteread.Reader }
 // read begins to read the record of a change.
 func (c *Change) read() *reader {
 	r := &reader{byteread.Reader{Rest: c.Record}}
-	if h := r.Take(2); h != nil && (h[0] != recordVersion && !c.salted() || h[1] != 0) {
+	if h := r.Take(2); h != nil && ((h[0] != recordVersion && !c.salted()) || h[1] != 0) {
 		r.Err = fmt.Errorf("expected a record of version %d, found %x", recordVersion, h)
 	}
 	return r

@@ -96,7 +96,7 @@ func (s *Subject) Allows(right Right, group string, from, to []byte) bool {
 		var reached []byte
 		for i := range s.rules {
 			r := &s.rules[i]
-			if !r.applies(right, group) || r.Rights&Admin == 0 && bytes.Compare(r.From, from) > 0 {
+			if !r.applies(right, group) || (r.Rights&Admin == 0 && bytes.Compare(r.From, from) > 0) {
 				continue
 			}
 			if len(r.To) == 0 || r.Rights&Admin != 0 {
@@ -122,7 +122,7 @@ func (s *Subject) AllowsKey(right Right, group string, key []byte) bool {
 		r := &s.rules[i]
 		if r.applies(right, group) &&
 			(r.Rights&Admin != 0 ||
-				bytes.Compare(r.From, key) <= 0 && (len(r.To) == 0 || bytes.Compare(key, r.To) < 0)) {
+				(bytes.Compare(r.From, key) <= 0 && (len(r.To) == 0 || bytes.Compare(key, r.To) < 0))) {
 			return true
 		}
 	}

@@ -270,7 +270,7 @@ func (r *run) discard(ctx context.Context) {
 // seriesFor makes a cluster the owner, and returns the series that it continues.
 func (m *manifest) seriesFor(c Cluster) *series {
 	for _, s := range m.Series {
-		s.Abandoned = s.Timeline > c.Timeline || s.Abandoned && s.Timeline != c.Timeline
+		s.Abandoned = s.Timeline > c.Timeline || (s.Abandoned && s.Timeline != c.Timeline)
 	}
 	s := m.confirmed(c.Timeline)
 	// The entries of an unconfirmed backup may be replaced later, so no other run builds on it.
@@ -308,7 +308,7 @@ func (r *run) copyGroups(ctx context.Context, s *series, c Cluster) (results []G
 		}
 		failed = errors.Join(failed, fmt.Errorf("group %q: %w", state.Name, err))
 		// The survivors of a cluster may have no replica of a placed group.
-		absent := errors.Is(err, ErrNotHeld) || c.Unconfirmed && state.Placement != nil && state.Err != nil
+		absent := errors.Is(err, ErrNotHeld) || (c.Unconfirmed && state.Placement != nil && state.Err != nil)
 		if (r.first && !absent) || ctx.Err() != nil || errors.Is(err, ErrOtherCluster) {
 			return nil, failed
 		}

@@ -60,7 +60,7 @@ func packChunks(chunks statemachine.ChunkSource, fileBytes int, store func([]byt
 		} else if !done {
 			return fmt.Errorf("reading a snapshot: %w", err)
 		}
-		if len(pack) >= fileBytes || done && (len(pack) > 0 || !stored) {
+		if len(pack) >= fileBytes || (done && (len(pack) > 0 || !stored)) {
 			if err := store(pack); err != nil {
 				return err
 			}
@@ -73,7 +73,7 @@ func packChunks(chunks statemachine.ChunkSource, fileBytes int, store func([]byt
 // addCheckpoint adds a snapshot to a chain whose log has reached it.
 func (c *chain) addCheckpoint(s *copiedSnapshot) error {
 	point := s.point
-	if c.End.Index < point.Index || c.End.Index == point.Index && c.End != s.end {
+	if c.End.Index < point.Index || (c.End.Index == point.Index && c.End != s.end) {
 		return fmt.Errorf("%w: the snapshot ends at %+v, and the log at %+v", ErrOtherCluster, s.end, c.End)
 	}
 	point.Oldest = point.Taken

@@ -30,7 +30,7 @@ func (s *series) latest() time.Time {
 
 // hasEnded reports whether a group needs no backup up to a time, because it was omitted or about to be dropped.
 func (s *series) hasEnded(g *groupHistory, t time.Time) bool {
-	return g.Omitted && !t.After(timeOf(s.Until)) || t.Before(timeOf(g.DroppedAt))
+	return (g.Omitted && !t.After(timeOf(s.Until))) || t.Before(timeOf(g.DroppedAt))
 }
 
 // writerSkew is how far apart the last backups of different nodes may be without counting as stale.

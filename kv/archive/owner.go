@@ -83,7 +83,7 @@ func (r *run) checkOwner(ctx context.Context, m *manifest, c Cluster) error {
 func (r *run) checkTakeover(m *manifest, c Cluster) error {
 	ids := m.lineage(m.owner().Timeline)
 	// The successor of a cluster without an ID has no ancestors.
-	orphan := func(ids []string, timeline uint64) bool { return len(ids) == 0 || len(ids) == 1 && timeline != 0 }
+	orphan := func(ids []string, timeline uint64) bool { return len(ids) == 0 || (len(ids) == 1 && timeline != 0) }
 	switch {
 	case c.Rehearsal:
 		return fmt.Errorf("%w, and this one is a rehearsal; choose another destination", ErrOtherCluster)

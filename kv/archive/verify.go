@@ -77,7 +77,7 @@ func (v *verifier) checkChain(ctx context.Context, g *groupHistory, c *chain) bo
 	var bases []namedTip
 	for _, point := range c.Checkpoints {
 		r, err := v.newReader(ctx, location{g, c, point})
-		if !v.note(err) || err == nil && !v.checkSnapshot(ctx, r.chunks) {
+		if !v.note(err) || (err == nil && !v.checkSnapshot(ctx, r.chunks)) {
 			return false
 		}
 		if err == nil {

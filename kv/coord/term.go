@@ -90,7 +90,7 @@ func (t *term) serve(ctx context.Context) error {
 // awaitPredecessor blocks until the previous leader has returned, or must have been canceled.
 func (t *term) awaitPredecessor(ctx context.Context) error {
 	marker, revision, err := t.queue.read(ctx, t.markerKey())
-	if err != nil || marker.Key == nil || t.lastMarker != nil && bytes.Equal(marker.Value, t.lastMarker) {
+	if err != nil || marker.Key == nil || (t.lastMarker != nil && bytes.Equal(marker.Value, t.lastMarker)) {
 		return err
 	}
 	ttl, err := parseMarker(marker)

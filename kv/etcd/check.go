@@ -169,8 +169,8 @@ func (s span) without(others []span) []span {
 	for _, o := range others {
 		var next []span
 		for _, part := range left {
-			if o.to != nil && bytes.Compare(o.to, part.from) <= 0 ||
-				part.to != nil && bytes.Compare(part.to, o.from) <= 0 {
+			if (o.to != nil && bytes.Compare(o.to, part.from) <= 0) ||
+				(part.to != nil && bytes.Compare(part.to, o.from) <= 0) {
 				next = append(next, part)
 				continue
 			}

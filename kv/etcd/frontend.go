@@ -80,7 +80,7 @@ func Frontend(port PortOptions) kv.Frontend {
 // store returns the name of the store to serve.
 func (p PortOptions) store(host kv.HostOptions) (string, error) {
 	stores := slices.DeleteFunc(slices.Clone(host.Groups), func(g kv.GroupOptions) bool {
-		return !g.Store || p.Store != "" && g.Name != p.Store
+		return !g.Store || (p.Store != "" && g.Name != p.Store)
 	})
 	switch {
 	case len(stores) > 0:

@@ -43,7 +43,7 @@ type incoming struct {
 // the last one.
 func nextMessage(ctx context.Context, limit int, receive func(any) error) (incoming, error) {
 	reader, ok := grpc.ServerTransportStreamFromContext(ctx).(messageReader)
-	if !ok || reader.RecvCompress() != "" && reader.RecvCompress() != "identity" {
+	if !ok || (reader.RecvCompress() != "" && reader.RecvCompress() != "identity") {
 		return incoming{length: limit, receive: receive}, nil
 	}
 	var header [5]byte

@@ -89,7 +89,7 @@ func (s *Server) runInStream(ctx context.Context, r service.Request, call func(c
 	for {
 		attempt := r
 		err := s.run(ctx, &attempt, call)
-		if err == nil || ctx.Err() == nil && !errors.Is(err, rpctypes.ErrGRPCRequestTooManyRequests) {
+		if err == nil || (ctx.Err() == nil && !errors.Is(err, rpctypes.ErrGRPCRequestTooManyRequests)) {
 			return err
 		}
 		if clock.Sleep(ctx, 50*time.Millisecond) != nil {
@@ -105,7 +105,7 @@ type txnRequest pb.TxnRequest
 func (t *txnRequest) all(f func(*pb.RequestOp) bool) bool {
 	for _, branch := range [...][]*pb.RequestOp{t.Success, t.Failure} {
 		for _, op := range branch {
-			if inner := op.GetRequestTxn(); !f(op) || inner != nil && !(*txnRequest)(inner).all(f) {
+			if inner := op.GetRequestTxn(); !f(op) || (inner != nil && !(*txnRequest)(inner).all(f)) {
 				return false
 			}
 		}
@@ -123,7 +123,7 @@ func (t *txnRequest) serializable() bool {
 	none := t.all(func(op *pb.RequestOp) bool { return op.GetRequestRange() == nil })
 	return !none && t.all(func(op *pb.RequestOp) bool {
 		r := op.GetRequestRange()
-		return r == nil || r.Serializable && r.Revision <= 0
+		return r == nil || (r.Serializable && r.Revision <= 0)
 	})
 }
 

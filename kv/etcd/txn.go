@@ -102,7 +102,7 @@ type txnRevision struct{ now, final int64 }
 func changes(r *model.TxnResult) bool { return slices.ContainsFunc(r.Results, changed) }
 
 func changed(r model.OpResult) bool {
-	return r.Kind == model.OpPut || r.Deleted > 0 || r.Txn != nil && changes(r.Txn)
+	return r.Kind == model.OpPut || r.Deleted > 0 || (r.Txn != nil && changes(r.Txn))
 }
 
 // translation turns a transaction into one of the store's.
@@ -163,7 +163,7 @@ func probes(ops []model.Op) (out []model.Op) {
 }
 
 func probeMissed(r model.OpResult) bool {
-	return r.Range != nil && r.Range.Count == 0 || r.Txn != nil && slices.ContainsFunc(r.Txn.Results, probeMissed)
+	return (r.Range != nil && r.Range.Count == 0) || (r.Txn != nil && slices.ContainsFunc(r.Txn.Results, probeMissed))
 }
 
 // lateError refuses a transaction only if the branch that has it is taken.

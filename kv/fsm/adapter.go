@@ -43,7 +43,7 @@ func (f *factory) Open(statemachine.Place) (statemachine.Machine, error) {
 func (f *factory) create() (Machine, error) {
 	state := f.newMachine()
 	v := reflect.ValueOf(state)
-	if state == nil || v.Kind() == reflect.Pointer && v.IsNil() {
+	if state == nil || (v.Kind() == reflect.Pointer && v.IsNil()) {
 		return nil, errors.New("expected a new machine, found nil")
 	}
 	f.mu.Lock()

@@ -26,7 +26,7 @@ func checkRevisions(name string, ops []Op) error {
 				return err
 			}
 			start = i + 1
-		case op.Kind != OpPut && op.Kind != OpDelete || op.KeepValue || op.KeepLease:
+		case (op.Kind != OpPut && op.Kind != OpDelete) || op.KeepValue || op.KeepLease:
 			return &InvalidError{Field: name + " operations", Problem: fmt.Sprintf(
 				"expected only plain puts and deletes in a branch with several revisions, found %v", op.Kind)}
 		}

@@ -144,7 +144,7 @@ func TrimStream(stream string, offset uint64) Op {
 }
 
 // OnStreams reports whether operations of this kind change streams instead of keys.
-func (k OpKind) OnStreams() bool { return k >= OpAppend && k <= OpDeleteStream || k == OpTrimStream }
+func (k OpKind) OnStreams() bool { return (k >= OpAppend && k <= OpDeleteStream) || k == OpTrimStream }
 
 // OnStreams reports whether the target is a property of a stream instead of a key.
 func (t Target) OnStreams() bool { return t >= TargetNextOffset && t <= TargetSeen }

@@ -70,7 +70,7 @@ func changeCluster(ctx context.Context, host *kv.Host, args *rpc.ChangeArgs) err
 	err := invite(ctx, func(ctx context.Context) error {
 		for _, c := range changes {
 			known := slices.ContainsFunc(members, func(m model.NodeInfo) bool { return m.ID == string(c.ID.Name()) })
-			if known || c.Kind != kv.AddLearner && c.Kind != kv.AddVoter {
+			if known || (c.Kind != kv.AddLearner && c.Kind != kv.AddVoter) {
 				continue
 			}
 			if _, err := host.Node().Invite(ctx, c.ID, c.Address); err != nil {

@@ -21,7 +21,7 @@ func (s *Server) newConsole() http.Handler {
 	opts := console.Options{
 		Service: s.svc, Lookup: s.lookup, Locks: s.locks, Cluster: s.opts.Cluster, Node: string(s.opts.ID),
 		// Where the client port needs a certificate, the console must not be a way around it.
-		NeedsIdentity:    access.Data == AccessIdentity || s.opts.TLS != nil && !s.opts.TLS.OpenToClients(),
+		NeedsIdentity:    access.Data == AccessIdentity || (s.opts.TLS != nil && !s.opts.TLS.OpenToClients()),
 		NeedsCertificate: !s.opts.TLS.TakesPlain() && !s.opts.TLS.OpenToClients(),
 	}
 	if access.Data == AccessIdentity {

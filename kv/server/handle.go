@@ -300,7 +300,7 @@ func (s *Server) translate(err error) *rpc.Error {
 // lookup is service.Options.Lookup.
 func (s *Server) lookup(name string) service.Group {
 	g := s.group(name)
-	if g == nil || g.Group.Group != nil && errors.Is(g.Group.Group.Serving(), node.ErrGroupDropped) {
+	if g == nil || (g.Group.Group != nil && errors.Is(g.Group.Group.Serving(), node.ErrGroupDropped)) {
 		return service.Absent(name)
 	}
 	out := service.Group{Name: name, Replica: g.Group.Group, Store: g.Store, Log: g.Engine == "" && g.Store == nil}

@@ -107,7 +107,7 @@ func awaitRemoval(ctx context.Context, name string, request recovery) error {
 // gone reports whether the file no longer holds the request.
 func (r *recovery) gone(name string) bool {
 	now, err := readRecovery(name)
-	return errors.Is(err, fs.ErrNotExist) || err == nil && now != *r
+	return errors.Is(err, fs.ErrNotExist) || (err == nil && now != *r)
 }
 
 // publishRecovery gives a file the name of the request, once no other request has it.

@@ -91,7 +91,7 @@ func (in *instance) lastAttempt() bool {
 // exhausted reports whether the next message goes to Options.OnFailure without another attempt.
 func (in *instance) exhausted() bool {
 	r := in.record
-	return in.opts.OnFailure != nil && (r.Split || r.Crashes >= minCrashes && r.Failures >= in.opts.MaxAttempts)
+	return in.opts.OnFailure != nil && (r.Split || (r.Crashes >= minCrashes && r.Failures >= in.opts.MaxAttempts))
 }
 
 // giveUp passes the first message of a batch to Options.OnFailure.

@@ -127,7 +127,7 @@ func (in *instance) load(ctx context.Context) error {
 		tx.OnCommit(func(revision model.Revision) {
 			in.seen = revision
 			in.setRecord(r, revision)
-			in.starting = in.starting || missing && r.Generation != 0 && !in.opts.StartAtEnd
+			in.starting = in.starting || (missing && r.Generation != 0 && !in.opts.StartAtEnd)
 		})
 		return nil
 	})
@@ -158,7 +158,7 @@ func (in *instance) store(tx *txn.Tx, r record) {
 func (in *instance) update(ctx context.Context, db model.DB, change func(*txn.Tx, *record) error) error {
 	err := txn.Update(ctx, db, func(tx *txn.Tx) error {
 		stored, err := in.id.get(tx)
-		if errors.Is(err, model.ErrNotFound) || err == nil && stored.position != in.record.position {
+		if errors.Is(err, model.ErrNotFound) || (err == nil && stored.position != in.record.position) {
 			return errMoved
 		} else if err != nil {
 			return err

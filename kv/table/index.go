@@ -148,7 +148,7 @@ func (t *core) setVersion(x *index, version int) {
 func isVersionOf(index, name string) bool {
 	version, found := strings.CutPrefix(index, name+versionMark)
 	_, err := strconv.ParseUint(version, 10, 64)
-	return index == name || found && err == nil
+	return index == name || (found && err == nil)
 }
 
 func encodeValues(keys *keyFormat, count int, pointerTo func(i int) any) ([]string, error) {

@@ -110,7 +110,7 @@ func (t *core) refresh(from source, x *index, r indexRecord) (restarted bool, er
 	}
 	pending, err := from.untracked().count(startingAt(b.keys().Marks(), nil, manyPending))
 	turn := t.stores.of(db).catchingUp
-	if err != nil || pending <= fewPending || pending < manyPending && len(turn) > 0 {
+	if err != nil || pending <= fewPending || (pending < manyPending && len(turn) > 0) {
 		return false, err
 	}
 	select {
@@ -123,7 +123,7 @@ func (t *core) refresh(from source, x *index, r indexRecord) (restarted bool, er
 	indexed, err := b.catchUp(ctx)
 	// An Update that read the marks at its old revision could not commit.
 	_, tracked := asUpdate(from)
-	if err != nil && indexed == 0 || pending < manyPending && !tracked {
+	if (err != nil && indexed == 0) || (pending < manyPending && !tracked) {
 		return false, nil
 	}
 	return true, from.restart()

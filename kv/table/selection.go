@@ -290,7 +290,7 @@ func (r *queryRun) visitLeading(items []model.Item, storeKeys [][]byte, visit fu
 		return 0, err
 	}
 	for i, row := range rows {
-		if expired[i] || row.Key == nil && r.wrote(storeKeys[i]) {
+		if expired[i] || (row.Key == nil && r.wrote(storeKeys[i])) {
 			continue
 		}
 		m := match{position: items[i].Key[r.view.offset:], storeKey: storeKeys[i], size: len(row.Value)}

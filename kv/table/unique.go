@@ -86,7 +86,7 @@ func (t *core) checkEntries(tx *txn.Tx, x *index, change *entryChange) (added []
 	}
 	added = slices.DeleteFunc(slices.Clone(change.new), func(value string) bool { return contains(had, value) })
 	for _, value := range change.new {
-		if !change.record.Maintained() || settled && contains(had, value) {
+		if !change.record.Maintained() || (settled && contains(had, value)) {
 			continue
 		}
 		err := t.checkHolders(inTx{tx}, x, change.keys, change.rowKey, value)

@@ -14,7 +14,7 @@ import (
 )
 
 func (o PutOptions) validate(t *core) error {
-	if o.TTL != 0 && o.Lease != 0 || o.KeepTTL && (o.TTL != 0 || o.Lease != 0) {
+	if (o.TTL != 0 && o.Lease != 0) || (o.KeepTTL && (o.TTL != 0 || o.Lease != 0)) {
 		return t.invalid("options", errors.New("expected at most one of TTL, Lease and KeepTTL"))
 	}
 	if o.TTL != 0 {

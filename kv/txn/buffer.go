@@ -135,7 +135,7 @@ func (b *buffer) deletes(key []byte) bool {
 // Wrote reports whether the transaction has put, deleted or added to key, or deleted a range with it.
 func (b *buffer) Wrote(key []byte) bool {
 	e := b.find(key)
-	return e != nil && e.kind != 0 || b.cleared.contain(key)
+	return (e != nil && e.kind != 0) || b.cleared.contain(key)
 }
 
 // Cached returns the value of a key that the transaction has read and not written, without a copy.

@@ -74,7 +74,7 @@ func (tx *Tx) Revoke(id model.LeaseID) {
 // lostLease reports whether another attempt can replace the lease that the commit did not find.
 func (tx *Tx) lostLease() bool {
 	lost := txscope.Of(tx).LeaseLost
-	return lost != nil && lost() || tx.lostGrant()
+	return (lost != nil && lost()) || tx.lostGrant()
 }
 
 // lostGrant reports whether a lease that Grant returned in this attempt has expired.

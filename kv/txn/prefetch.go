@@ -77,7 +77,7 @@ func (tx *Tx) prefetch(keys, prefixes [][]byte) {
 func (tx *Tx) knows(key []byte) bool {
 	_, fetched := tx.prefetched.items[string(key)]
 	e := tx.buffer.find(key)
-	return fetched || tx.buffer.deletes(key) || e != nil && (e.cached || e.kind == model.OpPut)
+	return fetched || tx.buffer.deletes(key) || (e != nil && (e.cached || e.kind == model.OpPut))
 }
 
 // fetchAll executes reads in one request, which sees the newest revision. It repeats those whose
@@ -96,7 +96,7 @@ func (tx *Tx) fetchAll(ops []model.Op) error {
 	tx.pin(latest.Revision)
 	var unknown []model.Op
 	for i, r := range latest.Results {
-		if latest.Revision == tx.revision || r.Found && r.Item.ModRevision <= tx.revision {
+		if latest.Revision == tx.revision || (r.Found && r.Item.ModRevision <= tx.revision) {
 			tx.prefetched.add(ops[i], r)
 		} else {
 			unknown = append(unknown, ops[i])

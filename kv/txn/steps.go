@@ -168,7 +168,7 @@ func (s *steps) hidesEffect(r replacedWrite) bool {
 		return !slices.ContainsFunc(s.tx.grants, func(g grant) bool { return g.id == r.write.lease })
 	}
 	// A delete resets the version and the create revision of a stored key.
-	deleted := r.write.kind == model.OpDelete || r.write.kind == 0 && s.before.cleared.contain(e.key)
+	deleted := r.write.kind == model.OpDelete || (r.write.kind == 0 && s.before.cleared.contain(e.key))
 	return deleted && e.kind == model.OpPut && (!e.read || e.stored.ModRevision != 0)
 }
 

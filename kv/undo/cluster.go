@@ -73,7 +73,7 @@ func (r remote) openLog(ctx context.Context) (retainedLog, archive.GroupState, e
 	case errors.Is(err, client.ErrDenied):
 		err = fmt.Errorf("the retained log needs the admin right, unlike a revision in the history: %w", err)
 	case err != nil:
-	case i < 0 || all.Groups[i].Err == nil && all.Groups[i].Kind != archive.Store:
+	case i < 0 || (all.Groups[i].Err == nil && all.Groups[i].Kind != archive.Store):
 		err = fmt.Errorf("%w: expected the name of a store, found %q", model.ErrNoGroup, r.name())
 	case all.Groups[i].Err == nil:
 		return source, all.Groups[i], nil

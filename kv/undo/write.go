@@ -135,7 +135,7 @@ func (w *writer) write(ctx context.Context, changes []*Change) error {
 		ops[i], guards[i] = c.op()
 	}
 	done, err := w.commit(ctx, guards, ops)
-	divisible := err == nil && !done || errors.Is(err, model.ErrTooLarge) || errors.Is(err, model.ErrLeaseNotFound)
+	divisible := (err == nil && !done) || errors.Is(err, model.ErrTooLarge) || errors.Is(err, model.ErrLeaseNotFound)
 	switch half := len(changes) / 2; {
 	case errors.Is(err, kv.ErrUncertain), err != nil && !divisible:
 		return err

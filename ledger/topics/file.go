@@ -163,7 +163,7 @@ func decodeHead(b []byte) (h head, crc uint32, err error) {
 	at, names := headFixed, string(b) // one string for all topics
 	for len(h.queues) < int(n) {
 		q, size := decodeQueue(b[at:end], names[at:])
-		if size == 0 || len(h.queues) > 0 && compareQueues(h.queues[len(h.queues)-1].id, q.id) >= 0 {
+		if size == 0 || (len(h.queues) > 0 && compareQueues(h.queues[len(h.queues)-1].id, q.id) >= 0) {
 			return h, 0, fmt.Errorf("queue %d of %d is malformed", len(h.queues), n)
 		}
 		h.queues = append(h.queues, q)

@@ -283,7 +283,7 @@ func (x *Index) OffsetAt(q Queue, t time.Time) (offset int64, err error) {
 		if err != nil {
 			return err
 		}
-		if s.run < begin.run || s.run == begin.run && s.at < begin.at {
+		if s.run < begin.run || (s.run == begin.run && s.at < begin.at) {
 			s = begin
 		}
 		if v.ended(s) {

@@ -32,7 +32,7 @@ func (h *Hello) cutTimeline(b []byte) (rest []byte, err error) {
 		return nil, fmt.Errorf("%w: the timeline is missing", ErrHello)
 	}
 	h.Timeline, h.Blank = raft.Term(binary.LittleEndian.Uint64(b)), b[8] != 0
-	if h.Timeline > maxTimeline || h.Blank && h.Timeline != 0 {
+	if h.Timeline > maxTimeline || (h.Blank && h.Timeline != 0) {
 		return nil, fmt.Errorf("%w: the timeline %d is out of range", ErrHello, h.Timeline)
 	}
 	return b[9:], nil

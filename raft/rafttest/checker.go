@@ -135,7 +135,7 @@ func checkQuorumHolds(id raft.EntryID, config raft.Configuration, all []*replica
 		var holders []raft.NodeID
 		for _, r := range all {
 			at, ok := r.disk.log.id(id.Index)
-			if contains(half, r.id) && (ok && at == id || id.Index < r.disk.log.base.ID.Index) {
+			if contains(half, r.id) && ((ok && at == id) || id.Index < r.disk.log.base.ID.Index) {
 				holders = append(holders, r.id)
 			}
 		}
@@ -163,7 +163,7 @@ func (k *checker) checkSend(r *replica, m *raft.Message) error {
 		if m.Type == raft.MsgVote {
 			candidate = r.id
 		}
-		if s := r.disk.state; s.Term < m.Term || s.Term == m.Term && s.Vote != candidate {
+		if s := r.disk.state; s.Term < m.Term || (s.Term == m.Term && s.Vote != candidate) {
 			return fmt.Errorf("law 5: %s sends %s, but its disk says %+v", r.id, describe(m), s)
 		}
 		b := ballot{r.id, m.Term}
@@ -175,7 +175,7 @@ func (k *checker) checkSend(r *replica, m *raft.Message) error {
 		d := &r.disk
 		at, ok := d.log.id(m.Last.Index)
 		if m.Term > d.state.Term ||
-			m.Term == d.state.Term && m.Last.Index >= d.log.base.ID.Index && (!ok || at != m.Last) {
+			(m.Term == d.state.Term && m.Last.Index >= d.log.base.ID.Index && (!ok || at != m.Last)) {
 			return fmt.Errorf("law 5: %s sends %s, but its disk says %+v and has %s there",
 				r.id, describe(m), d.state, at)
 		}

@@ -96,7 +96,7 @@ func (c *cluster) sync(r *replica, n int) error {
 			}
 			c.send(r, &o.SendSynced[i])
 		}
-		r.installable = r.installable || o.Install != nil && r.received != nil
+		r.installable = r.installable || (o.Install != nil && r.received != nil)
 	}
 	return c.apply(r)
 }
@@ -136,7 +136,7 @@ func (c *cluster) send(r *replica, m *raft.Message) {
 func (c *cluster) lost(p *packet) bool {
 	to := c.replica(p.To)
 	return to == nil || to.core == nil || !to.hasSpaceFor(p.entries) ||
-		c.cut[link{p.From, p.To}] || c.lose != nil && c.lose(p)
+		c.cut[link{p.From, p.To}] || (c.lose != nil && c.lose(p))
 }
 
 // remove takes the packet at i off the network, keeping the order of the others.

@@ -98,7 +98,7 @@ func (s *simulation) converged() bool {
 		for _, r := range s.replicas {
 			_, member := st.Configuration.Configuration.Member(r.id)
 			all = all && (!member ||
-				r.core.Status().Reads == 0 && r.machine == leader.machine && r.machine.index == st.Last.Index)
+				(r.core.Status().Reads == 0 && r.machine == leader.machine && r.machine.index == st.Last.Index))
 		}
 		if all {
 			return true

@@ -251,7 +251,7 @@ func (s *scriptRunner) settle(trace bool) error {
 	for turn := 0; turn < 10_000; turn++ {
 		idle := len(s.network) == 0
 		for _, r := range s.replicas {
-			if r.core == nil || !r.core.HasOutput() && (len(r.unsynced) == 0 || r.stalled) {
+			if r.core == nil || (!r.core.HasOutput() && (len(r.unsynced) == 0 || r.stalled)) {
 				continue
 			}
 			idle = false

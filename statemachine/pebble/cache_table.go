@@ -194,7 +194,7 @@ func (t *cacheTable) findRun(words int, drained uint64) (start, end int, ok bool
 		}
 		r := t.at(end)
 		end, passed = end+int(r.words), passed+int(r.words)
-		if r.flags&recordUsed != 0 || r.flags != 0 && r.generation > drained {
+		if r.flags&recordUsed != 0 || (r.flags != 0 && r.generation > drained) {
 			r.flags &^= recordUsed
 			start = end
 		}

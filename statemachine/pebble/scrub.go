@@ -140,7 +140,7 @@ func (f *storeFiles) checkMetadata() (n int, path string, err error) {
 	if err != nil {
 		return 0, f.dir, err
 	}
-	if !desc.Exists || desc.FormatMajorVersion < f.version || f.options != nil && desc.OptionsFilename == "" {
+	if !desc.Exists || desc.FormatMajorVersion < f.version || (f.options != nil && desc.OptionsFilename == "") {
 		return 0, f.dir, errors.New("a marker or the options file is missing")
 	}
 	data, err := readAll(fs, desc.ManifestFilename)

@@ -47,7 +47,7 @@ func Start[M Member](ctx context.Context, system string, open Open[M], specs []S
 		hints: make([]atomic.Int32, max(setup.Groups, 1)),
 	}
 	for i := range c.nodes {
-		c.nodes[i].apart = setup.Shape == load.ThreeProcessesRemote || setup.Shape == load.ThreeProcesses && i > 0
+		c.nodes[i].apart = setup.Shape == load.ThreeProcessesRemote || (setup.Shape == load.ThreeProcesses && i > 0)
 		specs[i].Listen = specs[i].Address(0)
 		if setup.Delay > 0 {
 			relay, err := delay.Listen(specs[i].Address(0), setup.Delay)

@@ -81,7 +81,7 @@ func nearest(key string, others map[string]string) (near string, changes int) {
 	changes = len(key) + 1
 	try := func(known string) {
 		d := distance(strings.ToLower(key), strings.ToLower(known))
-		if d < changes || d == changes && known < near {
+		if d < changes || (d == changes && known < near) {
 			near, changes = known, d
 		}
 	}

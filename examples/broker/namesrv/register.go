@@ -108,7 +108,7 @@ func decodeRegistration(request *remoting.Command) (Registration, error) {
 	// One bad topic must not cost a broker its other routes.
 	maps.DeleteFunc(r.Topics, func(name string, t Topic) bool {
 		_, ofGroup := names.GroupOf(name)
-		return names.Client(name) != nil || ofGroup && names.Topic(name) != nil ||
+		return names.Client(name) != nil || (ofGroup && names.Topic(name) != nil) ||
 			min(t.Read, t.Write) < 0 || max(t.Read, t.Write) > maxQueues
 	})
 	return r, nil

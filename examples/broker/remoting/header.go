@@ -77,7 +77,7 @@ func (r *headerReader) expect(c byte) { r.ok = r.next(c) && r.ok }
 
 func (r *headerReader) number() int32 {
 	begin := r.at
-	for r.at < len(r.text) && (r.text[r.at] == '-' || r.text[r.at] >= '0' && r.text[r.at] <= '9') {
+	for r.at < len(r.text) && (r.text[r.at] == '-' || (r.text[r.at] >= '0' && r.text[r.at] <= '9')) {
 		r.at++
 	}
 	n, err := strconv.ParseInt(r.text[begin:r.at], 10, 32)

@@ -279,7 +279,7 @@ func (r *restore) raise(ctx context.Context, all *survey) error {
 // original store has.
 func (r *restore) checkReached(ctx context.Context, revision model.Revision) error {
 	there, err := r.store.Range(ctx, model.RangeOptions{Limit: 1, KeysOnly: true})
-	if err != nil && !r.opts.Refused(err) || there.Revision >= revision {
+	if (err != nil && !r.opts.Refused(err)) || there.Revision >= revision {
 		return err
 	}
 	return fmt.Errorf("%w: raising the revision needs admin rights, and all members running and upgraded: %w",

@@ -34,7 +34,7 @@ func (s *sealed) Read(p []byte) (int, error) {
 	n, err := s.in.Read(p)
 	zero := bytes.IndexByte(p[:n], 0)
 	// In UTF-16, the opening "{" has a zero byte.
-	if n > 0 && s.length == 0 && p[0] != '{' || zero >= 0 && s.length+int64(zero) < 2 {
+	if (n > 0 && s.length == 0 && p[0] != '{') || (zero >= 0 && s.length+int64(zero) < 2) {
 		s.other = true
 	}
 	if s.other || zero < 0 {

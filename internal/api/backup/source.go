@@ -108,7 +108,7 @@ type survey struct {
 }
 
 // isExport reports whether the file may have only some of a store's keys.
-func (s *survey) isExport() bool { return s.more != "" || s.revision == 0 && !s.checksums.announced }
+func (s *survey) isExport() bool { return s.more != "" || (s.revision == 0 && !s.checksums.announced) }
 
 // check reads the whole backup, and returns an error if anything is wrong with it.
 func (s *source) check(ctx context.Context, opts *Options) (survey, error) {

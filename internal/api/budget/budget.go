@@ -128,7 +128,7 @@ func (b *Budget) sizePools() {
 
 // Validate checks a size from a node's settings. 0 means the default.
 func Validate(size int64) error {
-	if size != 0 && size < MinBytes || int64(int(size)) != size {
+	if (size != 0 && size < MinBytes) || int64(int(size)) != size {
 		return fmt.Errorf("expected 0 for the default or at least %d MiB, found %d bytes", MinBytes>>20, size)
 	}
 	return nil

@@ -131,7 +131,7 @@ func (b *Budget) reap(lag time.Duration) {
 	for _, c := range b.slowConns(time.Now().Add(-4 * lag)) {
 		inTheWay := false
 		for k, held := range c.held {
-			inTheWay = inTheWay || short[k] > 0 && held > allowance
+			inTheWay = inTheWay || (short[k] > 0 && held > allowance)
 		}
 		if !inTheWay {
 			continue

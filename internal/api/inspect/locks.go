@@ -146,10 +146,10 @@ func MergeHolders(locks []rpc.Lock, answer *rpc.HoldersResult) error {
 				continue // That node is behind or ahead.
 			}
 			// A node that knows the place, too, does not describe an earlier lease with this ID.
-			if other.Client.Port != "" && (w.Client.Port == "" || w.Requested.IsZero() && !other.Requested.IsZero()) {
+			if other.Client.Port != "" && (w.Client.Port == "" || (w.Requested.IsZero() && !other.Requested.IsZero())) {
 				w.Client = other.Client
 			}
-			if w.Requested.IsZero() || w.Acquired.IsZero() && !other.Acquired.IsZero() {
+			if w.Requested.IsZero() || (w.Acquired.IsZero() && !other.Acquired.IsZero()) {
 				w.Requested, w.Acquired = other.Requested, other.Acquired
 			}
 		}

@@ -47,7 +47,7 @@ func (s *Stream) Check() error {
 	now := s.applied()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if now == nil || !now.AuthEnabled() || now == s.state && s.who.Token == ([32]byte{}) { // a token may have expired
+	if now == nil || !now.AuthEnabled() || (now == s.state && s.who.Token == ([32]byte{})) { // a token may have expired
 		return nil
 	}
 	if _, denied := Check(now, s.who, s.group, s.needs); denied != nil {

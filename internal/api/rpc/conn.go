@@ -173,7 +173,7 @@ func (c *Conn) Address() string { return c.address }
 func (c *Conn) IsLocal() bool {
 	from, _ := c.conn.LocalAddr().(*net.TCPAddr)
 	to, ok := c.conn.RemoteAddr().(*net.TCPAddr)
-	return !ok || to.IP.IsLoopback() || from != nil && from.IP.Equal(to.IP)
+	return !ok || to.IP.IsLoopback() || (from != nil && from.IP.Equal(to.IP))
 }
 
 // Done is closed when the connection has failed or is closed.

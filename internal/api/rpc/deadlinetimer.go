@@ -19,7 +19,7 @@ type deadlineTimer struct {
 
 // set makes the timer fire at t or earlier; zero means never.
 func (a *deadlineTimer) set(t time.Time) {
-	if t.IsZero() || !a.at.IsZero() && !t.Before(a.at) {
+	if t.IsZero() || (!a.at.IsZero() && !t.Before(a.at)) {
 		return
 	}
 	a.at = t

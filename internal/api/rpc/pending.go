@@ -58,7 +58,7 @@ func millis(ctx context.Context, deadline, now time.Time) uint32 {
 	if !limited && deadline.IsZero() {
 		return 0
 	}
-	if !limited || !deadline.IsZero() && deadline.Before(by) {
+	if !limited || (!deadline.IsZero() && deadline.Before(by)) {
 		by = deadline
 	}
 	return uint32(min(max(by.Sub(now).Milliseconds(), 1), math.MaxUint32))

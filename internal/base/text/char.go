@@ -56,7 +56,7 @@ func invisible(r rune) bool {
 func IsDash(r rune) bool { return r > 0x7f && unicode.Is(unicode.Dash, r) }
 
 // isQuote reports whether a character can be mistaken for an ASCII quote.
-func isQuote(r rune) bool { return r > 0x7f && unicode.Is(unicode.Quotation_Mark, r) || r == '´' }
+func isQuote(r rune) bool { return (r > 0x7f && unicode.Is(unicode.Quotation_Mark, r)) || r == '´' }
 
 var singleQuotes = []rune{'‘', '’', '‚', '‛', '‹', '›', '´', '＇'}
 

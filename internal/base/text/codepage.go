@@ -18,7 +18,7 @@ type Misread struct {
 // Examine examines text from the file. False positives are rare: correct text with accents is almost
 // never valid UTF-8 when it is encoded with a code page.
 func (m *Misread) Examine(text []byte) {
-	if m.found && m.pages == nil || ascii(text) || !utf8.Valid(text) {
+	if (m.found && m.pages == nil) || ascii(text) || !utf8.Valid(text) {
 		return
 	}
 	if !m.found {

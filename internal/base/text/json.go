@@ -65,7 +65,7 @@ func (j *JSON) Kind() (Kind, error) {
 		return Bool, nil
 	case c == 'n':
 		return Null, nil
-	case c == '-' || c >= '0' && c <= '9':
+	case c == '-' || (c >= '0' && c <= '9'):
 		return Number, nil
 	case letterOrDigit(c), c == '+', c == '.':
 		_, err = j.Word() // Word reports what is wrong with it
@@ -84,7 +84,7 @@ func (j *JSON) peekToken() (rune, error) {
 		} else if err == io.EOF {
 			err = j.Fault("%w", ErrEnd)
 		}
-		if err != nil || c != ' ' && c != '\t' && c != '\n' && c != '\r' {
+		if err != nil || (c != ' ' && c != '\t' && c != '\n' && c != '\r') {
 			return c, err
 		}
 		if _, err := j.r.Rune(); err != nil {
@@ -103,7 +103,7 @@ func (j *JSON) unexpected(c rune, expected string) error {
 		return j.Fault("expected JSON: found %c: JSON has no comments; remove it", c)
 	case c == '\'':
 		return j.Fault(`expected JSON: found ': strings and names need double quotes`)
-	case invisible(c) || isQuote(c) || IsDash(c) && expected == "a value":
+	case invisible(c) || isQuote(c) || (IsDash(c) && expected == "a value"):
 		return j.Fault("expected JSON: found %s: %s", shown(c), remedy(c))
 	}
 	return j.Fault("expected JSON: found %s, expected %s", shown(c), expected)
@@ -198,7 +198,7 @@ func (j *JSON) Word() (string, error) {
 	for word.Len() < maxWord {
 		c, err := j.r.Peek()
 		ended = err == io.EOF
-		if ended || err == nil && !strings.ContainsRune("+-.", c) && !letterOrDigit(c) {
+		if ended || (err == nil && !strings.ContainsRune("+-.", c) && !letterOrDigit(c)) {
 			break
 		}
 		if err != nil {
@@ -219,7 +219,7 @@ func (j *JSON) Word() (string, error) {
 }
 
 func letterOrDigit(c rune) bool {
-	return c >= '0' && c <= '9' || c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || c == '_'
+	return (c >= '0' && c <= '9') || (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || c == '_'
 }
 
 // Skip consumes the next value, whatever its type.

@@ -80,7 +80,7 @@ func Hidden(argument string) error {
 		switch {
 		case i == 0 && (isQuote(r) || IsDash(r)):
 			return suspiciousCharError(argument, i, r)
-		case r == '\n' || r == '\t' || r == '\r' && rest != "" && rest[0] == '\n': // lines and columns
+		case r == '\n' || r == '\t' || (r == '\r' && rest != "" && rest[0] == '\n'): // lines and columns
 		case unicode.Is(unicode.Zs, r) && prose && i > 0 && rest != "":
 		case invisible(r) && !joins(before, r):
 			return suspiciousCharError(argument, i, r)
@@ -94,9 +94,9 @@ func Hidden(argument string) error {
 // some scripts.
 func joins(before, r rune) bool {
 	const nonJoiner, joiner = 0x200c, 0x200d
-	return before > 0x7f && !invisible(before) &&
-		(r == nonJoiner || r == joiner || unicode.Is(unicode.Variation_Selector, r)) ||
-		unicode.Is(unicode.Variation_Selector, before) && r == joiner
+	return (before > 0x7f && !invisible(before) &&
+		(r == nonJoiner || r == joiner || unicode.Is(unicode.Variation_Selector, r))) ||
+		(unicode.Is(unicode.Variation_Selector, before) && r == joiner)
 }
 
 func suspiciousCharError(s string, at int, r rune) error {

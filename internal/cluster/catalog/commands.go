@@ -204,7 +204,7 @@ func (s *State) CheckDeclare(d Definition) error {
 		if g.ID == d.ID && g.Dropped && g.Active {
 			return fmt.Errorf("the ID %d belongs to the dropped group %q; choose another", g.ID, g.Name)
 		}
-		if g.Placement != nil && (g.ID == d.ID || g.Name == d.Name && !s.Stopped(&g)) {
+		if g.Placement != nil && (g.ID == d.ID || (g.Name == d.Name && !s.Stopped(&g))) {
 			return fmt.Errorf("group %d %q was created at run time; remove it from the settings", g.ID, g.Name)
 		}
 	}
@@ -229,7 +229,7 @@ func (s *State) Lacks(r *Register) bool {
 	case !g.Active:
 		return r.Started || g.Claim(r.Node) != r.Number
 	}
-	return g.Claim(r.Node) == 0 || len(g.Members.Members) == 0 && len(r.Members.Members) > 0
+	return g.Claim(r.Node) == 0 || (len(g.Members.Members) == 0 && len(r.Members.Members) > 0)
 }
 
 func (s *State) register(r *Register) {

@@ -36,7 +36,7 @@ func (s *State) CheckJoin(j *Join) (needed bool, err error) {
 	case !n.Stays():
 		return false, fmt.Errorf("%s %w", j.ID, ErrRemoved)
 	}
-	return !n.Enrolled || len(s.replacedByJoin(j)) > 0 || j.Address != "" && j.Address != n.Address, nil
+	return !n.Enrolled || len(s.replacedByJoin(j)) > 0 || (j.Address != "" && j.Address != n.Address), nil
 }
 
 // hasLostItsName reports whether another directory runs under the name of a node that may have been forgotten.
@@ -259,7 +259,7 @@ func (s *State) addNode(c raft.MemberChange) error {
 		s.Nodes = append(s.Nodes, Node{ID: c.ID, Directory: c.Directory})
 	}
 	n := s.Node(c.ID)
-	if n.Directory == [16]byte{} || c.Directory != [16]byte{} && c.Directory != n.Directory {
+	if n.Directory == [16]byte{} || (c.Directory != [16]byte{} && c.Directory != n.Directory) {
 		return errors.New("its directory is unknown, or differs from the recorded one; choose a new id for it")
 	}
 	if n.Role == Removed {

@@ -107,7 +107,7 @@ func (s *State) plannedVoters(g *Group) (ids []raft.NodeID) {
 		}
 	}
 	for _, goal := range g.Goals {
-		if goal.Kind == raft.AddVoter || goal.Promote || goal.Kind == raft.PromoteMember && s.Places(g, goal.ID) {
+		if goal.Kind == raft.AddVoter || goal.Promote || (goal.Kind == raft.PromoteMember && s.Places(g, goal.ID)) {
 			ids = append(ids, goal.ID)
 		}
 	}

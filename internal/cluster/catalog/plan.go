@@ -110,7 +110,7 @@ func (s *State) described(c raft.MemberChange) raft.MemberChange {
 func (s *State) openGoals(g *Group, c raft.Configuration, version uint64) (open []Goal) {
 	for _, goal := range g.Goals {
 		_, needed := s.changeFor(goal, c)
-		arrives := roleIn(c, goal.ID) == Removed && len(s.predecessors(c, goal.ID)) > 0 ||
+		arrives := (roleIn(c, goal.ID) == Removed && len(s.predecessors(c, goal.ID)) > 0) ||
 			slices.ContainsFunc(open, func(x Goal) bool { return x.ID == goal.ID && adds(x.Kind) })
 		if needed || arrives || goal.Version > version {
 			open = append(open, goal)
@@ -224,7 +224,7 @@ func (s *State) getsVote(c raft.Configuration, n *Node, peers Peers) bool {
 func (s *State) losesVote(c raft.Configuration, n *Node, peers Peers) bool {
 	if by := s.Node(n.ReplacedBy); by != nil && by.Role == Voter {
 		m, member := c.Member(by.ID)
-		return m.Voter || member && m.Address == by.Address && s.getsVote(c, by, peers)
+		return m.Voter || (member && m.Address == by.Address && s.getsVote(c, by, peers))
 	}
 	if n.Role == Voter {
 		return false

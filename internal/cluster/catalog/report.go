@@ -62,7 +62,7 @@ func (s *State) report(r *Report) {
 	g.At = r.At
 	g.Term = r.Term
 	for x := range s.running {
-		x.Omitted = x != g && (x.Omitted || marksOmitted && slices.Contains(r.Omitted, x.ID))
+		x.Omitted = x != g && (x.Omitted || (marksOmitted && slices.Contains(r.Omitted, x.ID)))
 	}
 	for _, id := range unasked {
 		switch n := s.Node(id); {
@@ -110,7 +110,7 @@ func (s *State) unasked(g *Group, r *Report) (ids []raft.NodeID) {
 		changed := before != after || unseen || slices.Contains(r.Passed, n.ID)
 		replaced := n.ReplacedBy != raft.None && (n.Role != Removed || after <= before || n.ID.Name() == n.ReplacedBy.Name())
 		arrives := after != Removed && (g.hasGoal(n.ID) || len(s.predecessors(g.Members, n.ID)) > 0)
-		leaves := after == Removed && (n.Role == Removed || before != Removed && g.hasGoal(n.ID))
+		leaves := after == Removed && (n.Role == Removed || (before != Removed && g.hasGoal(n.ID)))
 		if changed && !replaced && !arrives && !leaves {
 			ids = append(ids, n.ID)
 		}
@@ -141,7 +141,7 @@ func (s *State) learnNodes(before, after raft.Configuration) {
 			})
 			continue
 		}
-		if wasMember && old.Address != m.Address || !wasMember && n.Role == Removed {
+		if (wasMember && old.Address != m.Address) || (!wasMember && n.Role == Removed) {
 			n.Address = m.Address
 		}
 		if wasMember && old.Priority != m.Priority {

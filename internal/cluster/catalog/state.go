@@ -233,7 +233,7 @@ func (s *State) Named(name string) (found *Group) {
 		if g.Name != name || s.Stopped(g) {
 			continue
 		}
-		if found == nil || !found.Active && (g.Active || len(g.Claims) > len(found.Claims)) {
+		if found == nil || (!found.Active && (g.Active || len(g.Claims) > len(found.Claims))) {
 			found = g
 		}
 	}
@@ -251,7 +251,7 @@ func (s *State) IsDropped(d Definition) bool {
 // Stopped reports whether a group is dropped, and has too few replicas left to commit a write. It may have
 // made its pending changes without reporting them.
 func (s *State) Stopped(g *Group) bool {
-	return g == nil || g.Dropped && !g.majorityClaimed(g.Members.Voters()) && !g.majorityClaimed(s.plannedVoters(g))
+	return g == nil || (g.Dropped && !g.majorityClaimed(g.Members.Voters()) && !g.majorityClaimed(s.plannedVoters(g)))
 }
 
 // delaysDrop reports whether a dropped group that has not stopped has a replica on a node.

@@ -73,7 +73,7 @@ func Flags(c *Coder, flags ...*bool) {
 func (c *Coder) length(n int) int {
 	count := uint64(n)
 	Uint(c, &count)
-	if c.failed || c.decoding && count > uint64(len(c.b)) {
+	if c.failed || (c.decoding && count > uint64(len(c.b))) {
 		c.failed = true
 		return 0
 	}

@@ -146,7 +146,7 @@ func (f *File) CopyGroups(s *catalog.State, held func(catalog.Definition) bool) 
 		}
 	}
 	for i, g := range f.Groups {
-		f.Groups[i].Dropped = g.Dropped || s.IsDropped(g.Definition) && !held(g.Definition)
+		f.Groups[i].Dropped = g.Dropped || (s.IsDropped(g.Definition) && !held(g.Definition))
 	}
 	f.Groups = slices.DeleteFunc(f.Groups, func(g Group) bool { return g.Dropped && g.Placement != nil && g.Retired == 0 })
 }

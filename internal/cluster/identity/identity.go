@@ -104,7 +104,7 @@ const (
 func (l Lineage) RelationOf(other Lineage, timeline, otherTimeline raft.Term) Relation {
 	byTimeline := (l.ID.IsZero() || other.ID.IsZero()) && !other.Rehearsal
 	switch {
-	case other.Succeeds(l.ID) || byTimeline && otherTimeline > timeline:
+	case other.Succeeds(l.ID) || (byTimeline && otherTimeline > timeline):
 		return Successor
 	case l.Succeeds(other.ID) || otherTimeline < timeline:
 		return Predecessor

@@ -43,7 +43,7 @@ func Overlay(root string, changed map[string]string) (map[string]string, error) 
 		}
 		name := filepath.ToSlash(rel)
 		if entry.IsDir() {
-			if name != "." && strings.HasPrefix(entry.Name(), ".") || slices.Contains(skippedDirs, name) {
+			if (name != "." && strings.HasPrefix(entry.Name(), ".")) || slices.Contains(skippedDirs, name) {
 				return filepath.SkipDir
 			}
 			return nil

@@ -86,7 +86,7 @@ func (c *commented) covered(n ast.Node, name string, own ...*ast.CommentGroup) b
 
 // need reports a symbol that has no comment.
 func (c *commented) need(n ast.Node, owner, name string, own ...*ast.CommentGroup) {
-	if c.covered(n, name, own...) || !ast.IsExported(name) || owner != "" && (!ast.IsExported(owner) || obvious[name]) {
+	if c.covered(n, name, own...) || !ast.IsExported(name) || (owner != "" && (!ast.IsExported(owner) || obvious[name])) {
 		return
 	}
 	if owner != "" {
@@ -231,7 +231,7 @@ func (s *symbols) has(typ, member string) bool {
 		return true
 	}
 	for _, e := range s.embedded[typ] {
-		if e == "" || e != typ && s.has(e, member) {
+		if e == "" || (e != typ && s.has(e, member)) {
 			return true
 		}
 	}

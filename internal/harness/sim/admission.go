@@ -287,7 +287,7 @@ func (w *World) checkEntryAllowed(l *host, e *statemachine.Entry, body uint64, r
 	for i := range authors {
 		a := &authors[i]
 		// A request without a stamp may have been in flight when the first user was added.
-		may = may || now.allows(&a.userRequest, kvGroup) || a.allowed == 0 && a.open
+		may = may || now.allows(&a.userRequest, kvGroup) || (a.allowed == 0 && a.open)
 	}
 	if !may {
 		w.violate(fmt.Errorf("rights: %s carries out entry %d, a %v, which change %d does not allow",

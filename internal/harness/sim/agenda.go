@@ -31,7 +31,7 @@ type scheduledEvent struct {
 }
 
 func (a *scheduledEvent) before(b *scheduledEvent) bool {
-	return a.at < b.at || a.at == b.at && a.seq < b.seq
+	return a.at < b.at || (a.at == b.at && a.seq < b.seq)
 }
 
 // eventQueue is a heap of scheduled events, earliest first.

@@ -451,7 +451,7 @@ func (w *World) wipe(l *host, f *Fault) bool {
 	for at := range groupCount {
 		known = known || w.laws.members[at].named(l.id)
 	}
-	if !l.node.Admitted() || !known || !l.joins && w.otherFoundersWiped(l) {
+	if !l.node.Admitted() || !known || (!l.joins && w.otherFoundersWiped(l)) {
 		return false
 	}
 	l.die(false)

@@ -130,7 +130,7 @@ func (k *laws) checkHost(l *host) {
 func (k *laws) moved(l *host, g *node.Group, seen *ledger.Tip, tip ledger.Tip) {
 	old := *seen
 	*seen = tip
-	if old.ID.Index == 0 || old.ID.Term == tip.ID.Term && old.ID.Index <= tip.ID.Index ||
+	if old.ID.Index == 0 || (old.ID.Term == tip.ID.Term && old.ID.Index <= tip.ID.Index) ||
 		old.ID.Index <= g.Ledger().BaseID().Index {
 		return
 	}
@@ -237,7 +237,7 @@ func (k *laws) checkCommit(l *host, at int, commit raft.Index) {
 		return
 	}
 	sum, ok := log.ChecksumAt(raft.EntryID{Index: commit, Term: term})
-	if term != want.term || ok && sum != want.checksum {
+	if term != want.term || (ok && sum != want.checksum) {
 		k.world.violate(fmt.Errorf(
 			"law 2: %s takes %d(t%d) with checksum %08x for committed in group %d, others %d(t%d) with %08x",
 			l.id, commit, term, sum, at+1, commit, want.term, want.checksum))
@@ -500,7 +500,7 @@ func (k *laws) checkElection(l *host, at int, term raft.Term) {
 	voted := func(id raft.NodeID) bool {
 		v, ok := w.votes[ballot{id, raft.GroupID(at + 1), term}]
 		m, _ := c.Configuration.Member(id)
-		return id == l.id || ok && v.choice == l.id && (m.Directory == [16]byte{} || m.Directory == v.directory)
+		return id == l.id || (ok && v.choice == l.id && (m.Directory == [16]byte{} || m.Directory == v.directory))
 	}
 	if !isQuorum(&c.Configuration, voted) {
 		w.violate(fmt.Errorf("law 7: %s leads group %d in term %d, and those who voted for it are no quorum of %v",

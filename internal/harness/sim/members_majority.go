@@ -51,7 +51,7 @@ func (a *absences) updateFull(at int) {
 func (a *absences) includes(l *host, now time.Duration) bool {
 	life, down := a.down[l]
 	_, full := a.full[l]
-	return down && life == l.life || now < min(a.paused[l], l.paused) || full && now-a.since < electionTimeout
+	return (down && life == l.life) || now < min(a.paused[l], l.paused) || (full && now-a.since < electionTimeout)
 }
 
 // checkReachable checks a configuration that a leader has appended after from: unless the operator
@@ -59,7 +59,7 @@ func (a *absences) includes(l *host, now time.Duration) bool {
 func (w *World) checkReachable(leader *host, at int, from *raft.Configuration, c *raft.ConfigurationEntry) {
 	to := &c.Configuration
 	promoted := slices.ContainsFunc(from.Members, func(m raft.Member) bool {
-		return (m.Promote || !m.Voter && w.hosts[w.number(m.ID)].rejoin != nil) && to.IsVoter(m.ID)
+		return (m.Promote || (!m.Voter && w.hosts[w.number(m.ID)].rejoin != nil)) && to.IsVoter(m.ID)
 	})
 	if from.Joint || promoted || slices.Equal(from.Voters(), to.Voters()) {
 		return // the leader's own step, or one that needs no check

@@ -48,7 +48,7 @@ func (w *World) requestMemberChange(i int, f *Fault, r *rand.Rand) bool {
 	for n := range groupCount {
 		at := (first + n) % groupCount
 		changes := w.drawMemberChanges(f.Kind, at, newcomer, r)
-		if len(changes) == 0 || n > 0 && !both {
+		if len(changes) == 0 || (n > 0 && !both) {
 			continue
 		}
 		w.memberRequests = append(w.memberRequests, &memberRequest{
@@ -187,7 +187,7 @@ func (w *World) highestTermLeader(at int) *host {
 // pollMemberRequest polls a membership change, and retries it if needed.
 func (w *World) pollMemberRequest(i int) {
 	x := w.memberRequests[i]
-	if w.calm || w.Now() > x.until && x.pending == nil {
+	if w.calm || (w.Now() > x.until && x.pending == nil) {
 		return
 	}
 	x.absent.updateFull(x.at)

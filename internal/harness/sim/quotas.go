@@ -53,8 +53,8 @@ func (w *World) checkQuotas(m *recordedMachine) {
 				m.Applied(), m.host.id, u.Keys, u.Bytes, u.Prefix, keys, size))
 		}
 		if m.usesOf == version &&
-			(u.MaxKeys > 0 && keys > max(u.MaxKeys, m.uses[i].Keys) ||
-				u.MaxBytes > 0 && size > max(u.MaxBytes, m.uses[i].Bytes)) {
+			((u.MaxKeys > 0 && keys > max(u.MaxKeys, m.uses[i].Keys)) ||
+				(u.MaxBytes > 0 && size > max(u.MaxBytes, m.uses[i].Bytes))) {
 			w.violate(fmt.Errorf(
 				"quotas: at entry %d %s lets %q grow to %d keys and %d bytes, and its limits are %d and %d",
 				m.Applied(), m.host.id, u.Prefix, keys, size, u.MaxKeys, u.MaxBytes))

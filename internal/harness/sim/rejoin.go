@@ -67,13 +67,13 @@ func (w *World) loseDisk(f *Fault, r *rand.Rand) *host {
 // mayLoseDisk reports whether a host is a member that the cluster can spare, and that will still have a
 // place to take.
 func (w *World) mayLoseDisk(l *host) bool {
-	if !l.up() || w.Plan.Streams.Turnover || l.rejoin == nil && l.harmed() || !w.othersIntact(l) || !w.mayLose(l) {
+	if !l.up() || w.Plan.Streams.Turnover || (l.rejoin == nil && l.harmed()) || !w.othersIntact(l) || !w.mayLose(l) {
 		return false
 	}
 	member := false
 	for at := range groupCount {
 		m := &w.laws.members[at]
-		if len(m.open) > 0 && l.rejoin == nil || m.last().Configuration.Joint && l.rejoin == nil ||
+		if (len(m.open) > 0 && l.rejoin == nil) || (m.last().Configuration.Joint && l.rejoin == nil) ||
 			slices.ContainsFunc(m.last().Configuration.Members, func(m raft.Member) bool { return m.Promote }) {
 			return false
 		}

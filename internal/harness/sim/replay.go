@@ -84,20 +84,20 @@ func (p Plan) Validate() error {
 			p.Length, p.Tick, p.Think, p.Profile)
 	case p.Clients < 1 || p.Keys < 1:
 		return fmt.Errorf("sim: expected at least one client and one key, found %d and %d", p.Clients, p.Keys)
-	case p.Streams.Count < 0 || p.Streams.Turnover && p.Spares < p.Nodes:
+	case p.Streams.Count < 0 || (p.Streams.Turnover && p.Spares < p.Nodes):
 		return fmt.Errorf("sim: expected 0 or more streams, and a spare for each node in a turnover, found %+v and %d",
 			p.Streams, p.Spares)
-	case p.Lease < 0 || p.Lease > electionTimeout || p.Lease > 0 && p.Lease < 100*time.Millisecond:
+	case p.Lease < 0 || p.Lease > electionTimeout || (p.Lease > 0 && p.Lease < 100*time.Millisecond):
 		return fmt.Errorf("sim: expected no leases, or some of 100 ms to %v, found %v", electionTimeout, p.Lease)
 	}
 	for _, skew := range p.Skew {
-		if skew <= -1_000_000 || p.Lease > 0 && (skew > mostSkew || skew < -mostSkew) {
+		if skew <= -1_000_000 || (p.Lease > 0 && (skew > mostSkew || skew < -mostSkew)) {
 			return fmt.Errorf("sim: expected a skew above -1,000,000 ppm, and with leases of at most %d, found %d",
 				mostSkew, skew)
 		}
 	}
 	for i, f := range p.Faults {
-		if f.Kind >= faultKinds || f.At < 0 || f.For < 0 || f.For == 0 && pace[f.Kind].most > 0 {
+		if f.Kind >= faultKinds || f.At < 0 || f.For < 0 || (f.For == 0 && pace[f.Kind].most > 0) {
 			return fmt.Errorf("sim: fault %d can't be: %+v", i, f)
 		}
 	}

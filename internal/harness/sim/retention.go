@@ -242,7 +242,7 @@ func (k *laws) checkLogAfterSnapshots(l *host) {
 // read the entries after the first snapshot has to send another one.
 func (k *laws) checkInstall(l *host, index raft.Index) {
 	w, role := k.world, l.groups[kvAt].Role()
-	if term, sent := k.sentIn[index]; role.Leader == raft.None || sent && term < role.Term {
+	if term, sent := k.sentIn[index]; role.Leader == raft.None || (sent && term < role.Term) {
 		return
 	}
 	leader := w.hosts[w.number(role.Leader)]

@@ -214,7 +214,7 @@ func (w *World) awaitsAllVoters() bool {
 func (w *World) recoverFromRollbacks() error {
 	return w.run("recovery from rollbacks", convergeWithin, func() bool {
 		return !slices.ContainsFunc(w.healthy(), func(l *host) bool {
-			return l.isMember(kvAt) && !l.hasRecovered(kvAt) || l.isMember(logAt) && !l.hasRecovered(logAt)
+			return (l.isMember(kvAt) && !l.hasRecovered(kvAt)) || (l.isMember(logAt) && !l.hasRecovered(logAt))
 		})
 	})
 }

@@ -151,8 +151,8 @@ func permits(rules []access.Rule, d *userRequest) bool {
 
 func permitsTxn(reads, writes []access.Rule, t *model.Txn) bool {
 	for _, c := range t.Compares {
-		if c.Interval && !coversAll(reads, &model.RangeOptions{From: c.Key, To: c.To}) ||
-			!c.Interval && !covers(reads, c.Key) {
+		if (c.Interval && !coversAll(reads, &model.RangeOptions{From: c.Key, To: c.To})) ||
+			(!c.Interval && !covers(reads, c.Key)) {
 			return false
 		}
 	}

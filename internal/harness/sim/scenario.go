@@ -250,7 +250,7 @@ func (s *Scenario) appendTo(x *Server) error {
 		}
 		g := x.node.Group(kvGroup)
 		last := g.Ledger().Last().Index
-		return last > before && g.Synced() == last || g.Role().Role != raft.Leader
+		return (last > before && g.Synced() == last) || g.Role().Role != raft.Leader
 	})
 }
 

@@ -66,7 +66,7 @@ func (w *World) fillPermanently(l *host) bool {
 func (w *World) checkWriteOutcome(at int, err error) {
 	since := &w.refusals.refused[at]
 	switch refused := errors.Is(err, node.ErrDiskFull); {
-	case err == nil || refused && w.lacksQuorumAfterLoss(at):
+	case err == nil || (refused && w.lacksQuorumAfterLoss(at)):
 		*since = 0
 	case refused && *since == 0:
 		*since = w.Now()

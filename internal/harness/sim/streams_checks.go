@@ -162,7 +162,7 @@ func (s *streamState) sameRefusal(opts model.StreamReadOptions, err error) error
 
 func (s *streamState) samePage(opts model.StreamReadOptions, page *model.StreamPage) error {
 	from, ok := s.start(opts)
-	if !ok || opts.Generation != 0 && opts.Generation != s.Generation || page.Info != s.StreamInfo {
+	if !ok || (opts.Generation != 0 && opts.Generation != s.Generation) || page.Info != s.StreamInfo {
 		return fmt.Errorf("expected an error or another stream, found a page of %+v", page.Info)
 	}
 	want := s.messages[min(from, s.Next):s.Next]

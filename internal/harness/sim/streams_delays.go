@@ -39,7 +39,7 @@ func (s *streamModel) judgeHeld(taken []takenOp, refused bool, pending int) erro
 			return fmt.Errorf("a delayed message holds %d bytes, and the stream still grows: %+v", held, now.StreamInfo)
 		}
 		mayBeTooOld := now.Retention.KeepFor > 0 && now.Bytes > allowance
-		justified = justified || held > 0 && (tooLarge(now.Bytes) || mayBeTooOld)
+		justified = justified || (held > 0 && (tooLarge(now.Bytes) || mayBeTooOld))
 	}
 	if refused && !justified {
 		return errors.New("an append is refused, although no stream is held far beyond its limits")

@@ -185,7 +185,7 @@ func (s *streamModel) judge(write *streamWrite, e *statemachine.Entry, got *stat
 	}
 	var taken []takenOp
 	want = s.choose(&write.txn, &taken)
-	supported := e.Format >= kvmachine.FormatMoves || e.Format >= kvmachine.FormatStreams && !kvmachine.Trims(&write.txn)
+	supported := e.Format >= kvmachine.FormatMoves || (e.Format >= kvmachine.FormatStreams && !kvmachine.Trims(&write.txn))
 	if supported && !write.refused {
 		write.refused = slices.ContainsFunc(taken, func(t takenOp) bool { return t.op.Lease == missingLease })
 	}
@@ -244,8 +244,8 @@ func (s *streamModel) holds(c model.Compare) bool {
 	default:
 		n = bit(s.keys[string(c.Key)])
 	}
-	return c.Operator == model.Equal && n == c.Number || c.Operator == model.NotEqual && n != c.Number ||
-		c.Operator == model.Less && n < c.Number || c.Operator == model.Greater && n > c.Number
+	return (c.Operator == model.Equal && n == c.Number) || (c.Operator == model.NotEqual && n != c.Number) ||
+		(c.Operator == model.Less && n < c.Number) || (c.Operator == model.Greater && n > c.Number)
 }
 
 // execute changes the model, and records the transaction in the history, which then checks that

@@ -59,7 +59,7 @@ func (p *Plan) addStreams(r *rand.Rand) {
 		IndexRows: 1 + r.IntN(16), IndexDelay: between(r, 100*time.Millisecond, time.Second),
 		IndexBytes: [...]int{0, 0, 300}[r.IntN(3)], MaxPending: [...]int{0, 0, 8}[r.IntN(3)],
 	}
-	p.Leases = p.Leases || !p.Nested && r.IntN(8) == 0 // for sessions
+	p.Leases = p.Leases || (!p.Nested && r.IntN(8) == 0) // for sessions
 	p.Think = time.Duration(p.Clients) * between(r, 20*time.Millisecond, 50*time.Millisecond)
 	if !p.MinorityFull {
 		p.Length = min(p.Length, longestWithStreams)

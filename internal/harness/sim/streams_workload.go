@@ -27,7 +27,7 @@ func (c *client) onStreams() operation {
 func (c *client) streamTxn() model.Txn {
 	plan := &c.world.Plan.Streams
 	switch n := c.random.IntN(100); {
-	case plan.Retention && (n < 3 || n < 50 && c.world.streams.retention == model.Retention{}):
+	case plan.Retention && (n < 3 || (n < 50 && c.world.streams.retention == model.Retention{})):
 		return c.setRetention()
 	case plan.Deletes && n >= 96:
 		return c.deleteStream()

@@ -49,7 +49,7 @@ func (w *World) indexTopics(l *host, all bool) {
 // all is set, it runs until the end of the log.
 func (x *topicIndex) follow(all bool) {
 	l := x.host
-	if !l.isHealthy() || !l.up() || l.disk.Crashed() || !all && x.random.IntN(3) == 0 {
+	if !l.isHealthy() || !l.up() || l.disk.Crashed() || (!all && x.random.IntN(3) == 0) {
 		return
 	}
 	l.disk.Peek(func() {

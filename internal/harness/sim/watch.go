@@ -217,7 +217,7 @@ func (w *World) checkVoteDurable(l *host, at int, m *raft.Message) {
 			l.id, m.Term, at+1, err))
 		return
 	}
-	if in.State.Term < m.Term || in.State.Term == m.Term && in.State.Vote != choice {
+	if in.State.Term < m.Term || (in.State.Term == m.Term && in.State.Vote != choice) {
 		w.violate(fmt.Errorf(
 			"law 5: %s votes for %s in term %d of group %d, and a power cut would leave the vote for %q in term %d",
 			l.id, choice, m.Term, at+1, string(in.State.Vote), in.State.Term))

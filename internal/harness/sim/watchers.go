@@ -73,7 +73,7 @@ func (w *World) watch(l *host) {
 			continue
 		}
 		// The first watcher stays while a snapshot replaces its machine.
-		if x.at != nil && (x.host.life != x.life || x.host.lost || x.number > 0 && x.random.IntN(50) == 0) {
+		if x.at != nil && (x.host.life != x.life || x.host.lost || (x.number > 0 && x.random.IntN(50) == 0)) {
 			x.leave()
 			x.away = w.Now() + time.Duration(x.random.Int64N(int64(3*time.Second)))*time.Duration(x.random.IntN(2))
 		}
@@ -238,11 +238,11 @@ func (x *watcher) look(batch *model.WatchBatch) {
 		key, at := string(e.Item.Key), e.Item.ModRevision
 		before, there := x.items[key]
 		switch {
-		case at < x.next || at > batch.Revision || i > 0 && at < batch.Events[i-1].Item.ModRevision:
+		case at < x.next || at > batch.Revision || (i > 0 && at < batch.Events[i-1].Item.ModRevision):
 			x.violate("gets a change of revision %d in a batch up to %d", at, batch.Revision)
 		case e.Deleted && !there,
 			!e.Deleted && (e.Item.Version != before.Version+1 ||
-				there && e.Item.CreateRevision != before.CreateRevision):
+				(there && e.Item.CreateRevision != before.CreateRevision)):
 			x.violate("gets a change of %s at revision %d that does not follow version %d", key, at, before.Version)
 		case x.opts.Previous && (e.Previous != nil) != there, e.Previous != nil && !sameItem(*e.Previous, before):
 			x.violate("gets a change of %s at revision %d with another item before it than version %d",

@@ -146,7 +146,7 @@ func (c *client) key() []byte { return fmt.Appendf(nil, "key-%d", c.random.IntN(
 func (c *client) value() []byte {
 	size := c.random.IntN(100)
 	switch n := c.random.IntN(12); {
-	case n == 0 || c.world.Plan.Large && n < 6:
+	case n == 0 || (c.world.Plan.Large && n < 6):
 		size = c.random.IntN(10_000)
 	case n < 3:
 		size = c.random.IntN(2_000)

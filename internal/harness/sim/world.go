@@ -318,7 +318,7 @@ func (w *World) collect() (wait time.Duration) {
 				continue
 			}
 			left--
-			if x.running || l.busy && x.kind.usesDisk() {
+			if x.running || (l.busy && x.kind.usesDisk()) {
 				continue
 			}
 			until := max(x.held, l.paused)

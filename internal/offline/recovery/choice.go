@@ -105,8 +105,8 @@ func extendBack(top *run, all []*run) []*run {
 		for _, r := range all {
 			adjacent := next.before != nil && r.last.ID.Index+1 == next.base.ID.Index && r.last.Checksum == *next.before
 			earlier := r.base.ID.Index < next.base.ID.Index || r.rooted
-			better := best == nil || r.rooted && !best.rooted ||
-				r.rooted == best.rooted && r.base.ID.Index < best.base.ID.Index
+			better := best == nil || (r.rooted && !best.rooted) ||
+				(r.rooted == best.rooted && r.base.ID.Index < best.base.ID.Index)
 			if earlier && better && (adjacent || r.has(next.base.ID)) {
 				best = r
 			}

@@ -234,7 +234,7 @@ func (r *recovery) neverStarted(g datadir.Group) bool {
 		return false
 	}
 	x := s.Group(catalog.Definition(g))
-	return x == nil && r.parent.Group(g.ID).Placement == nil || x != nil && !x.Active
+	return (x == nil && r.parent.Group(g.ID).Placement == nil) || (x != nil && !x.Active)
 }
 
 // describeAbsent returns the report for a group of which no survivor has a started replica.

@@ -371,7 +371,7 @@ func portRefusals(at *scrape) {
 func portRequests(at *scrape) {
 	for port := range Peer {
 		at.eachCount(port, func(verb rpc.Verb, code rpc.Code, n uint64) {
-			if n > 0 || verb == rpc.VerbStatus && code == rpc.CodeOK {
+			if n > 0 || (verb == rpc.VerbStatus && code == rpc.CodeOK) {
 				at.add(float64(n), port.String(), VerbName(verb), code.String())
 			}
 		})

@@ -25,7 +25,7 @@ func (g *Group) opening() bool { return g.Group == nil && g.Err == nil }
 // dropped reports whether the replica has ended because its group was dropped or has moved.
 func (g *Group) dropped() bool {
 	return errors.Is(g.Err, node.ErrGroupDropped) ||
-		g.Group != nil && errors.Is(g.Group.Role().Err, node.ErrGroupDropped)
+		(g.Group != nil && errors.Is(g.Group.Role().Err, node.ErrGroupDropped))
 }
 
 // replica is this node's part of a group.

@@ -50,7 +50,7 @@ func VerbName(v rpc.Verb) string {
 
 // known returns verb, or 0 if the port doesn't have it.
 func (p Port) known(verb rpc.Verb) rpc.Verb {
-	if verb >= verbs || p == Client && int(verb) >= rpc.Verbs {
+	if verb >= verbs || (p == Client && int(verb) >= rpc.Verbs) {
 		return 0
 	}
 	return verb

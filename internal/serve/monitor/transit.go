@@ -42,7 +42,7 @@ func (r *replica) arriving(g *Group) bool {
 	if self.Voter && g.Group.Recovering() != nil { // The group counts on what this replica has lost.
 		return false
 	}
-	return self.Promote || r.empty.Load() && !r.caughtUp.Load()
+	return self.Promote || (r.empty.Load() && !r.caughtUp.Load())
 }
 
 // leaving reports whether a group that was created at run time has moved to other nodes.

@@ -177,7 +177,7 @@ type auditLine struct {
 func (a *AuditLog) record(r *Report, e *Effects, admitted bool) {
 	var outcome rpc.Code
 	var line []byte
-	changed := e.uncertain || e.done && (len(e.Changes) > 0 || e.What != "")
+	changed := e.uncertain || (e.done && (len(e.Changes) > 0 || e.What != ""))
 	switch {
 	case e.uncertain:
 		outcome = rpc.CodeUncertain

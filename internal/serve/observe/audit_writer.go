@@ -81,7 +81,7 @@ func (w *auditWriter) run() {
 		if !abandoned && (!w.failing || tick || next != nil) {
 			w.write()
 		}
-		if abandoned || stopped && len(w.lines) == 0 {
+		if abandoned || (stopped && len(w.lines) == 0) {
 			w.closeFile()
 			return
 		}
@@ -100,7 +100,7 @@ func (w *auditWriter) take(tick bool) (next auditFile, stopped, abandoned bool) 
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	stop := a.closing && a.running == 0
-	if a.denials.omitted > 0 && (stop || tick && !w.failing) {
+	if a.denials.omitted > 0 && (stop || (tick && !w.failing)) {
 		a.add(a.encode(&auditLine{Event: "denials_omitted", Count: a.denials.takeOmitted()}))
 	}
 	if stop {

@@ -23,7 +23,7 @@ func (s *Service) authorize(ctx context.Context, r *Request, g Group) error {
 		known.Newest = newest
 		s.recordFirstUsers(known)
 		reach, denied := s.checkEvidence(ctx, r, g, users, &known)
-		known.HadUsers = known.HadUsers || known.inherited && s.opts.Users != ""
+		known.HadUsers = known.HadUsers || (known.inherited && s.opts.Users != "")
 		// A node that is only a member of another group never catches up with the users' store. Without the
 		// catalog's word, it serves that group only without TLS, where its peer port is unauthenticated anyway.
 		if !known.CaughtUp && known.State != nil && !known.HadUsers && !r.Users {
@@ -138,7 +138,7 @@ func (s *Service) Stream(r *Request) *rights.Stream {
 // stale reports whether there are users, and the node may miss changes to them.
 func (s *Service) stale() bool {
 	k, _ := s.known()
-	return k.CutOff || s.locked(k) || k.State == nil && k.HadUsers
+	return k.CutOff || s.locked(k) || (k.State == nil && k.HadUsers)
 }
 
 const (

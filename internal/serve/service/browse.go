@@ -48,7 +48,7 @@ func (s Spans) Contains(key []byte) bool {
 	i, found := slices.BinarySearchFunc(s, key, func(span model.Span, key []byte) int {
 		return bytes.Compare(span.From, key)
 	})
-	return found || i > 0 && (s[i-1].To == nil || bytes.Compare(key, s[i-1].To) < 0)
+	return found || (i > 0 && (s[i-1].To == nil || bytes.Compare(key, s[i-1].To) < 0))
 }
 
 // Readable narrows a prefix to what a caller may read, so that a tenant can browse from the root.
@@ -73,7 +73,7 @@ func (s *Service) Readable(who rpc.Credentials, group string, prefix []byte) (_ 
 	slices.SortFunc(all, func(a, b model.Span) int { return bytes.Compare(a.From, b.From) })
 	for _, span := range all.Within(whole.From, whole.To) {
 		switch last := len(merged) - 1; {
-		case last < 0 || merged[last].To != nil && bytes.Compare(merged[last].To, span.From) < 0:
+		case last < 0 || (merged[last].To != nil && bytes.Compare(merged[last].To, span.From) < 0):
 			merged = append(merged, span)
 		case merged[last].To != nil && (span.To == nil || bytes.Compare(span.To, merged[last].To) > 0):
 			merged[last].To = span.To

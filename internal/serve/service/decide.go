@@ -72,7 +72,7 @@ func (r *Request) Decide(k Known) (reach bool, denied *rpc.Error) {
 	r.state, r.user, r.allowed = k.State, nil, 0
 	if k.State == nil {
 		// The leader would assume that a forwarded write is authorized.
-		if k.HadUsers && !r.Op.has(diagnostic) || r.Users && r.Forward && r.writes() {
+		if (k.HadUsers && !r.Op.has(diagnostic)) || (r.Users && r.Forward && r.writes()) {
 			return false, rights.Unknown()
 		}
 		return false, nil
@@ -85,7 +85,7 @@ func (r *Request) Decide(k Known) (reach bool, denied *rpc.Error) {
 		return !k.Newest && !r.trustsNoUsers(k), nil
 	}
 	// Another node may ask, for its cluster page.
-	if r.Op.has(anonymous) || r.Who.Node && r.Op.has(diagnostic|forNodes) {
+	if r.Op.has(anonymous) || (r.Who.Node && r.Op.has(diagnostic|forNodes)) {
 		return false, nil
 	}
 	r.user, denied = rights.Check(k.State, r.Who, r.Group, r.Needs())
@@ -108,7 +108,7 @@ func (r *Request) trustsNoUsers(k Known) bool {
 		return true
 	}
 	// Reads of a cluster without users need no majority; writes do anyway.
-	return !r.writes() && (k.HadNone || !k.HadUsers && r.Users)
+	return !r.writes() && (k.HadNone || (!k.HadUsers && r.Users))
 }
 
 // Allowed returns session.Write.Allowed for the entry of a write that Decide has allowed.
@@ -162,8 +162,8 @@ func (r *Request) CheckReplay(results ...model.OpResult) error {
 	hidden := func(item model.Item) bool { return !r.user.AllowsKey(access.Read, r.Group, item.Key) }
 	for i := range results {
 		x := &results[i]
-		if x.Found && hidden(x.Item) || x.Range != nil && slices.ContainsFunc(x.Range.Items, hidden) ||
-			x.Txn != nil && r.CheckReplay(x.Txn.Results...) != nil {
+		if (x.Found && hidden(x.Item)) || (x.Range != nil && slices.ContainsFunc(x.Range.Items, hidden)) ||
+			(x.Txn != nil && r.CheckReplay(x.Txn.Results...) != nil) {
 			return rights.Denied("the user %s may not read the result of another write of this session", r.user.Name)
 		}
 	}

@@ -35,18 +35,18 @@ func (s *Service) evidenceBeyond(users Group, state *access.State) (e evidence) 
 	}
 	view := s.authView()
 	for _, store := range view.Enabled {
-		if store.Name == s.opts.Users || users.Replica != nil && users.Replica.ID() == store.ID {
+		if store.Name == s.opts.Users || (users.Replica != nil && users.Replica.ID() == store.ID) {
 			e.exist = e.exist || state == nil || state.Version < store.Version
 		} else { // Older releases left unused users in other stores. A node that has both knows which one counts.
 			e.exist = e.exist || s.opts.Users == "" ||
-				errors.Is(s.opts.Lookup(store.Name).Err, ErrAbsent) && s.opts.Node().Group(store.Name) == nil
+				(errors.Is(s.opts.Lookup(store.Name).Err, ErrAbsent) && s.opts.Node().Group(store.Name) == nil)
 		}
 	}
 	e.pending = view.Pending && !(users.isDefault() && users.serving() && s.connected(users))
 	for _, name := range s.opts.OtherStores {
 		caughtUp := s.opts.Monitor.CaughtUp(name) // read first, so the state is at least as new
 		if g := s.opts.Lookup(name); !errors.Is(g.Err, ErrAbsent) {
-			e.exist = e.exist || g.serving() && kvmachine.AccessOf(g.Replica).AuthEnabled()
+			e.exist = e.exist || (g.serving() && kvmachine.AccessOf(g.Replica).AuthEnabled())
 			e.pending = e.pending || !g.serving() || !caughtUp
 		}
 	}
@@ -64,7 +64,7 @@ func (s *Service) authView() catalog.AuthView {
 }
 
 // isDefault reports whether nodes with more stores would take the users from this one, too.
-func (g Group) isDefault() bool { return g.Name == "kv" || g.Replica != nil && g.Replica.ID() == 1 }
+func (g Group) isDefault() bool { return g.Name == "kv" || (g.Replica != nil && g.Replica.ID() == 1) }
 
 // isMember reports whether the replica is in service and belongs to its group.
 func (g Group) isMember() bool {
@@ -77,10 +77,10 @@ func (g Group) isMember() bool {
 
 // unsure reports whether a request has to wait for an answer.
 func (s *Service) unsure(r *Request, k Known, users Group) bool {
-	if !k.pending || r.Users && users.isDefault() && len(s.opts.OtherStores) == 0 { // Decide protects that store.
+	if !k.pending || (r.Users && users.isDefault() && len(s.opts.OtherStores) == 0) { // Decide protects that store.
 		return false
 	}
-	return k.HadUsers || k.inherited || r.writes() && s.opts.Monitor.Uptime() < catalogWait
+	return k.HadUsers || k.inherited || (r.writes() && s.opts.Monitor.Uptime() < catalogWait)
 }
 
 // checkEvidence refuses a request that the access state would allow for want of users, if there are or may be some.
@@ -112,7 +112,7 @@ func (s *Service) checkEvidence(ctx context.Context, r *Request, g, users Group,
 
 // locked reports whether callers must authenticate although the access state does not say so.
 func (s *Service) locked(k Known) bool {
-	return k.exist || s.opts.RequireAuth && (k.State == nil || !k.State.AuthEnabled())
+	return k.exist || (s.opts.RequireAuth && (k.State == nil || !k.State.AuthEnabled()))
 }
 
 func unknownBecause(reason string) *rpc.Error {

@@ -31,7 +31,7 @@ func (s *Service) noteActivity(r *Request, err error) {
 		}
 		a.Count(r.Group, r.client(), r.Invalid == nil && r.writes(), accesses)
 	}
-	if err != nil || r.Op != OpGrant && r.Op != OpRenew {
+	if err != nil || (r.Op != OpGrant && r.Op != OpRenew) {
 		return
 	}
 	if r.Granted != 0 {

@@ -129,7 +129,7 @@ func (r *Request) retry(ctx context.Context, g Group, start time.Time, err error
 	if err == nil || r.RetryFor == 0 {
 		return false, err
 	}
-	if code := errcode.Of(err); code != rpc.CodeNotLeader && code != rpc.CodeUnavailable || !g.serving() {
+	if code := errcode.Of(err); (code != rpc.CodeNotLeader && code != rpc.CodeUnavailable) || !g.serving() {
 		return false, err
 	}
 	if time.Since(start) < r.RetryFor {

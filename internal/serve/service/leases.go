@@ -137,7 +137,7 @@ func (r *Request) decideLeases(ctx context.Context, g Group) (certain bool, err 
 // allowedGrant returns the options of a new lease. It belongs to the caller, but an administrator may
 // name another owner, as a restore does.
 func (r *Request) allowedGrant() session.Grant {
-	if r.user == nil || r.Grant.HasOwner && r.user.Has(access.Admin, r.Group) {
+	if r.user == nil || (r.Grant.HasOwner && r.user.Has(access.Admin, r.Group)) {
 		return r.Grant
 	}
 	caller := session.Owner{User: r.user.Name, MaxLeases: r.user.Quota.MaxLeases}

@@ -55,12 +55,12 @@ func (s *Service) recordFirstUsers(k Known) {
 	}
 }
 
-func (k Known) showsUsers() bool { return k.exist || k.State != nil && k.State.AuthEnabled() }
+func (k Known) showsUsers() bool { return k.exist || (k.State != nil && k.State.AuthEnabled()) }
 
 // currentRecord returns what usersFile should say.
 func (s *Service) currentRecord(old usersRecord) usersRecord {
 	k, users := s.known()
-	outside := s.opts.Users == "" || k.State != nil && !users.isMember()
+	outside := s.opts.Users == "" || (k.State != nil && !users.isMember())
 	switch {
 	case k.showsUsers():
 		return usersExist

@@ -22,7 +22,7 @@ func (s *Source) readCluster(ctx context.Context) (c node.Cluster, current bool)
 	for {
 		changed := s.Node.ClusterChanged()
 		c = s.Node.Cluster()
-		if c.Unavailable != nil || c.ID != "" && !s.AsOf.IsZero() {
+		if c.Unavailable != nil || (c.ID != "" && !s.AsOf.IsZero()) {
 			return c, false
 		}
 		if c.ID != "" {
@@ -57,7 +57,7 @@ func (s *Source) listGroups(ctx context.Context) (states []State) {
 	var hosted []Group
 	for _, g := range s.Groups {
 		x, exists := listed[g.ID]
-		if !errors.Is(g.Err, node.ErrGroupDropped) && (exists || g.Replica == nil && g.Err == nil && !current) {
+		if !errors.Is(g.Err, node.ErrGroupDropped) && (exists || (g.Replica == nil && g.Err == nil && !current)) {
 			states = append(states, newState(g.ID, g.Name, x.Placement))
 			hosted = append(hosted, g)
 			delete(listed, g.ID)

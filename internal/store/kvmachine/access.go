@@ -128,7 +128,7 @@ func (r *cursor) accessCommand(c *command) {
 		nameBytes, recordBytes := int(binary.LittleEndian.Uint16(h[2:])), int(binary.LittleEndian.Uint32(h[4:]))
 		change.Name = string(r.take("name", nameBytes))
 		record := r.take("record", recordBytes)
-		if removed := h[1]; removed > 1 || removed == 1 && recordBytes > 0 || removed == 0 && recordBytes == 0 {
+		if removed := h[1]; removed > 1 || (removed == 1 && recordBytes > 0) || (removed == 0 && recordBytes == 0) {
 			r.fail("access", "expected a record, or none and its removal, found %d bytes and %d", recordBytes, removed)
 		} else if removed == 0 {
 			change.Record = slices.Clone(record)

@@ -32,7 +32,7 @@ func (r *cursor) leaseCommand(c *command) {
 	if owned {
 		r.zero("command", h[2:4])
 		c.owner = session.Owner{User: string(r.take("owner", int(h[1]))), MaxLeases: binary.LittleEndian.Uint32(h[4:])}
-		if h[1] == 0 && !c.revival || h[1] > access.MaxNameBytes {
+		if (h[1] == 0 && !c.revival) || h[1] > access.MaxNameBytes {
 			r.fail("owner", "expected 1 to %d bytes, found %d", access.MaxNameBytes, h[1])
 		}
 	} else {

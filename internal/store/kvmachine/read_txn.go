@@ -137,7 +137,7 @@ func ChargeResults(m *Machine, hold *budget.Hold, t *model.Txn) error {
 // returnsItems reports whether a transaction has a get or a range.
 func returnsItems(t *model.Txn) bool {
 	reads := func(op model.Op) bool {
-		return op.Kind == model.OpGet || op.Kind == model.OpRange || op.Kind == model.OpTxn && returnsItems(op.Txn)
+		return op.Kind == model.OpGet || op.Kind == model.OpRange || (op.Kind == model.OpTxn && returnsItems(op.Txn))
 	}
 	return slices.ContainsFunc(t.Success, reads) || slices.ContainsFunc(t.Failure, reads)
 }

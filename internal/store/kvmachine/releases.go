@@ -36,8 +36,8 @@ func (m *Machine) Releases(body []byte) bool {
 	other := func(op model.Op) bool {
 		return op.Kind != model.OpDeleteStream && op.Kind != model.OpSetRetention && op.Kind != model.OpTrimStream
 	}
-	return c.index.releases || len(c.txn.Success) > 0 && len(body) <= maxTxnBytes &&
-		!slices.ContainsFunc(c.txn.Success, other) && !slices.ContainsFunc(c.txn.Failure, other)
+	return c.index.releases || (len(c.txn.Success) > 0 && len(body) <= maxTxnBytes &&
+		!slices.ContainsFunc(c.txn.Success, other) && !slices.ContainsFunc(c.txn.Failure, other))
 }
 
 // WouldRelease implements statemachine.Releaser. A transaction has to delete or trim a stream that holds
@@ -51,7 +51,7 @@ func (m *Machine) WouldRelease(body []byte) bool {
 	case commandCompact:
 		newest := m.Revision()
 		routine := uint64(c.revision) == m.releasing.routine.Load()
-		return c.revision > m.Compacted() && (c.revision == newest || c.revision < newest && !routine)
+		return c.revision > m.Compacted() && (c.revision == newest || (c.revision < newest && !routine))
 	case commandCopy, commandMove:
 		return m.releasing.moves.Load()
 	case commandConsumed:
@@ -61,8 +61,8 @@ func (m *Machine) WouldRelease(body []byte) bool {
 		view, err := Stream(m, op.Stream)
 		was, now := view.Info.Retention, op.Retention
 		return err == nil && view.Info.First < view.Info.Next && (op.Kind == model.OpDeleteStream ||
-			op.Offset > view.Info.First && op.Offset <= view.Info.Next ||
-			now.RemoveConsumed && !was.RemoveConsumed ||
+			(op.Offset > view.Info.First && op.Offset <= view.Info.Next) ||
+			(now.RemoveConsumed && !was.RemoveConsumed) ||
 			isLower(now.KeepFor, was.KeepFor) || isLower(now.KeepBytes, was.KeepBytes))
 	}
 	return c.index.releases ||
@@ -85,6 +85,6 @@ func (c *committedStreams) pendingHoldsLog() bool {
 		info := &row.stream.committed.info
 		indexed := row.stream.committed.index.End.Offset
 		return info.Generation == 0 || info.First > indexed || isLower(info.Retention.KeepBytes, info.Bytes) ||
-			info.First == indexed && info.Retention.KeepFor > 0
+			(info.First == indexed && info.Retention.KeepFor > 0)
 	})
 }

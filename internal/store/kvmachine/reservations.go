@@ -140,7 +140,7 @@ func (s *applier) settleReservation(want *model.Reservation, failed bool) error 
 func (s *applier) mayReserve(session model.LeaseID) bool {
 	list, owner, own := s.reservations.list, s.leases.byID[session].owner, 0
 	for i := range list {
-		if list[i].session == session || owner != "" && s.leases.byID[list[i].session].owner == owner {
+		if list[i].session == session || (owner != "" && s.leases.byID[list[i].session].owner == owner) {
 			own++
 		}
 	}

@@ -75,7 +75,7 @@ func recordedOffset(record []byte, info model.StreamInfo) uint64 {
 	}
 	generation, _ := strconv.ParseUint(string(match[1]), 10, 64) // An overflow yields the largest number.
 	offset, _ := strconv.ParseUint(string(match[2]), 10, 64)
-	if generation != 0 && generation != info.Generation || offset > info.Next {
+	if (generation != 0 && generation != info.Generation) || offset > info.Next {
 		return 0
 	}
 	return offset

@@ -53,7 +53,7 @@ func isDelayed(op *model.Op) bool {
 func Delays(t *model.Txn) bool {
 	for _, ops := range [...][]model.Op{t.Success, t.Failure} {
 		for i := range ops {
-			if isDelayed(&ops[i]) || ops[i].Kind == model.OpTxn && Delays(ops[i].Txn) {
+			if isDelayed(&ops[i]) || (ops[i].Kind == model.OpTxn && Delays(ops[i].Txn)) {
 				return true
 			}
 		}

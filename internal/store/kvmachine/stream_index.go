@@ -94,7 +94,7 @@ func (p *blockPlan) add(v *stream) {
 // index applies an index entry. One that is stale or wrong is refused and changes nothing.
 func (s *applier) index(c *indexCommand) (refusal, err error) {
 	t := s.streams
-	if c.rows > 0 && c.first != t.journal.first || c.rows > len(t.journal.rows) {
+	if (c.rows > 0 && c.first != t.journal.first) || c.rows > len(t.journal.rows) {
 		return &model.InvalidError{Field: "index", Problem: fmt.Sprintf(
 			"expected up to %d rows from %d, found %d from %d",
 			len(t.journal.rows), t.journal.first, c.rows, c.first)}, nil

@@ -119,7 +119,7 @@ func (t *streamTable) trigger() indexTrigger {
 func (g indexTrigger) due(delay time.Duration) (reading uint64, ok bool) {
 	ms := func(d time.Duration) uint64 { return uint64(d / time.Millisecond) }
 	switch {
-	case g.full || g.expiry != 0 && g.expiry <= g.clock:
+	case g.full || (g.expiry != 0 && g.expiry <= g.clock):
 		return 0, true
 	case g.pending:
 		return g.clock + ms(delay), true
@@ -232,7 +232,7 @@ func (c *committedStreams) indexCommand(maxBytes int) indexCommand {
 				scratch = v.committed.index.AppendBlock(scratch[:0], nil)
 				left -= blockHeaderSize + len(scratch)
 			}
-			if left < 0 && len(plan.blocks) > 0 || len(plan.blocks) == maxIndexBlocks {
+			if (left < 0 && len(plan.blocks) > 0) || len(plan.blocks) == maxIndexBlocks {
 				break
 			}
 			plan.add(v)

@@ -86,7 +86,7 @@ func (v *stream) addCopies(block []byte, at raft.Position) bool {
 	}
 	tree = tree.Add(streamindex.ExtentOf(at, block), rows)
 	complete := tree.End == v.index.End
-	if tree.End.Offset <= first || tree.End.Offset >= v.index.End.Offset && !complete {
+	if tree.End.Offset <= first || (tree.End.Offset >= v.index.End.Offset && !complete) {
 		return false
 	}
 	for i := range v.segments {

@@ -78,7 +78,7 @@ func (v *stream) agesOut(segment int) uint64 {
 
 // removable reports whether the stream's retention allows removing a segment and all before it.
 func (v *stream) removable(segment int, clock uint64) bool {
-	if at := v.expires(segment); at != 0 && at <= clock || v.end(segment) <= v.trimmed.before {
+	if at := v.expires(segment); (at != 0 && at <= clock) || v.end(segment) <= v.trimmed.before {
 		return true
 	}
 	return !v.awaitsWorkers(segment) && v.displaced(segment)
@@ -199,7 +199,7 @@ type ranked struct {
 
 func newRanking() ranking {
 	return ranking{btree.NewG(32, func(a, b ranked) bool {
-		return a.rank < b.rank || a.rank == b.rank && a.generation < b.generation
+		return a.rank < b.rank || (a.rank == b.rank && a.generation < b.generation)
 	})}
 }
 

@@ -21,7 +21,7 @@ type trimPoint struct{ offset, before uint64 }
 func Trims(t *model.Txn) bool {
 	for _, ops := range [...][]model.Op{t.Success, t.Failure} {
 		for i := range ops {
-			if ops[i].Kind == model.OpTrimStream || ops[i].Kind == model.OpTxn && Trims(ops[i].Txn) {
+			if ops[i].Kind == model.OpTrimStream || (ops[i].Kind == model.OpTxn && Trims(ops[i].Txn)) {
 				return true
 			}
 		}

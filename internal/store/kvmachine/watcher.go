@@ -98,7 +98,7 @@ func (w *Watcher) Next() (model.WatchBatch, bool, error) {
 			err = w.replica.Fail(err)
 		case err == nil && !ok && w.report:
 			w.report, ok = false, batch.Revision > w.reportedRevision ||
-				batch.Revision == w.reportedRevision && !w.begun
+				(batch.Revision == w.reportedRevision && !w.begun)
 		}
 		if ok {
 			w.reportedRevision, w.begun = batch.Revision, true

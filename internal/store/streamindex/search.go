@@ -38,7 +38,7 @@ type Target struct {
 }
 
 // after reports whether the target is after m.
-func (t Target) after(m Mark) bool { return m.Offset <= t.Offset || t.Time != 0 && m.Time < t.Time }
+func (t Target) after(m Mark) bool { return m.Offset <= t.Offset || (t.Time != 0 && m.Time < t.Time) }
 
 // Found is a row with its place in the stream.
 type Found struct {

@@ -198,7 +198,7 @@ func (q *Queue) Wait(ctx context.Context, ticket Ticket) {
 // grant begins the turn of a waiting claim, if its keys are available.
 func (q *Queue) grant(c *claim) {
 	for _, l := range c.lines {
-		if first := l.waiting[0]; l.holder != nil || first != c && first.blocksOthers() {
+		if first := l.waiting[0]; l.holder != nil || (first != c && first.blocksOthers()) {
 			return
 		}
 	}

@@ -144,7 +144,7 @@ func (c *Codec) StoresNothing() error {
 		slices.ContainsFunc(reflect.VisibleFields(t), reflect.StructField.IsExported) {
 		return nil
 	}
-	if c.format == msgpackFormat && (isTime(t) || marshalJSON.in(t) && unmarshalJSON.in(t)) {
+	if c.format == msgpackFormat && (isTime(t) || (marshalJSON.in(t) && unmarshalJSON.in(t))) {
 		return nil
 	}
 	return fmt.Errorf("expected exported fields in %v, or a marshaling method for its codec; only those are stored", t)

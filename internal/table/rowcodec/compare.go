@@ -26,9 +26,9 @@ func compare(p *plan, written, read reflect.Value) error {
 		return fmt.Errorf("this %v would read back as a value that its Equal or Cmp method finds different; "+
 			"use a type whose marshaling methods store all of it", p.typ)
 	case decided:
-	case p.selfCoded || p.opaque && p.privateKey == jsonKey:
+	case p.selfCoded || (p.opaque && p.privateKey == jsonKey):
 		return compareSelfCoded(p, written, read)
-	case p.typ == timeType || p.opaque && isTime(p.typ):
+	case p.typ == timeType || (p.opaque && isTime(p.typ)):
 		equal = timeIn(written).Equal(*timeIn(read))
 		if !equal && !timeIn(read).IsZero() {
 			return errors.New("the time would read back as another instant; convert it to UTC")
@@ -54,7 +54,7 @@ func compare(p *plan, written, read reflect.Value) error {
 	case kind == reflect.Func:
 		equal = written.IsNil() == read.IsNil()
 	default:
-		equal = written.Equal(read) || isNaN(written) && isNaN(read)
+		equal = written.Equal(read) || (isNaN(written) && isNaN(read))
 	}
 	if !equal {
 		return differs(p, written)
@@ -235,7 +235,7 @@ func compareEncodings(p *plan, written, read reflect.Value) error {
 	}
 	// A randomized encoding, such as an encrypted one, can't be compared.
 	if sameEncoding(p.typ, first, encodingOf(p, read)) ||
-		!read.IsZero() && !sameEncoding(p.typ, first, encodingOf(p, written)) {
+		(!read.IsZero() && !sameEncoding(p.typ, first, encodingOf(p, written))) {
 		return nil
 	}
 	return fmt.Errorf("this %v would not read back as written; "+
@@ -269,8 +269,8 @@ func encodingOf(p *plan, v reflect.Value) []byte {
 
 // sameEncoding ignores the order of bytes if t may hold a map, which a method can write in any order.
 func sameEncoding(t reflect.Type, a, b []byte) bool {
-	return bytes.Equal(a, b) || mayHoldMap(t, map[reflect.Type]bool{}) &&
-		bytes.Equal(slices.Sorted(slices.Values(a)), slices.Sorted(slices.Values(b)))
+	return bytes.Equal(a, b) || (mayHoldMap(t, map[reflect.Type]bool{}) &&
+		bytes.Equal(slices.Sorted(slices.Values(a)), slices.Sorted(slices.Values(b))))
 }
 
 func mayHoldMap(t reflect.Type, seen map[reflect.Type]bool) bool {

@@ -352,7 +352,7 @@ func (p *plan) isInherited(f *field) bool {
 func looksEmpty(p *plan, v reflect.Value) bool {
 	kind := v.Kind()
 	switch {
-	case kind == reflect.Pointer || kind == reflect.Interface || nilable(p.typ) && v.IsNil():
+	case kind == reflect.Pointer || kind == reflect.Interface || (nilable(p.typ) && v.IsNil()):
 		return v.IsNil()
 	case p.hasIsZero:
 		return p.inherits != nil || v.Addr().Interface().(zeroer).IsZero()

@@ -97,12 +97,12 @@ func (b *planner) planStruct(p *plan) {
 		p.layout = b.msgpackLayout(p.typ, nil)
 		p.addExtra()
 	}
-	p.doubtful = p.lossy || p.opaque && p.privateKey != timeKey
+	p.doubtful = p.lossy || (p.opaque && p.privateKey != timeKey)
 }
 
 func (f format) excludes(sf reflect.StructField) bool {
 	tag := sf.Tag.Get(string(f))
-	return tag == "-" || f == msgpackFormat && parseTag(tag).name == "-"
+	return tag == "-" || (f == msgpackFormat && parseTag(tag).name == "-")
 }
 
 // isPublic reports whether a field is exported, or embeds an unexported type that has content to store.

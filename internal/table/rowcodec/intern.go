@@ -21,7 +21,7 @@ func isReference(t *msgpackscan.Token) bool {
 func (d *decoder) internedField(f *field, v reflect.Value) (err error) {
 	defer catchPanic(&err)
 	var t msgpackscan.Token
-	if _, err := t.Read(d.rest); err != nil || !isText(&t) && !isReference(&t) {
+	if _, err := t.Read(d.rest); err != nil || (!isText(&t) && !isReference(&t)) {
 		return d.value(f.plan, v)
 	}
 	d.lib.UseInternedStrings(true)

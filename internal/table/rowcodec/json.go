@@ -115,7 +115,7 @@ func decodeCurrentJSON(p *plan, data []byte, v reflect.Value) error {
 	if p.traits&hasTime != 0 {
 		detachJSON(p, v)
 	}
-	if p.traits&(hasArray|hasFloat32) != 0 || p.traits&hasFloat64 != 0 && hasLongInteger(data) {
+	if p.traits&(hasArray|hasFloat32) != 0 || (p.traits&hasFloat64 != 0 && hasLongInteger(data)) {
 		return checkFit(p, bytes.TrimSpace(data))
 	}
 	return nil

@@ -64,8 +64,8 @@ func (b *planner) msgpackLayout(t reflect.Type, outer []reflect.Type) layout {
 	omitAll := false
 	for sf := range t.Fields() {
 		tag := parseTag(sf.Tag.Get("msgpack"))
-		omitAll = omitAll || sf.Name == "_msgpack" && tag.has("omitempty")
-		if tag.name == "-" || !sf.IsExported() && !sf.Anonymous {
+		omitAll = omitAll || (sf.Name == "_msgpack" && tag.has("omitempty"))
+		if tag.name == "-" || (!sf.IsExported() && !sf.Anonymous) {
 			continue
 		}
 		f := &field{
@@ -93,7 +93,7 @@ func (b *planner) msgpackLayout(t reflect.Type, outer []reflect.Type) layout {
 // addExtra stores each extra field under its name, if that is free. An array has no room for them.
 func (l *layout) addExtra() {
 	for _, f := range l.extra {
-		if owner := l.byName[f.name]; l.asArray || owner != nil && owner != f {
+		if owner := l.byName[f.name]; l.asArray || (owner != nil && owner != f) {
 			l.lossy = true
 			continue
 		}
@@ -193,7 +193,7 @@ func (b *planner) jsonCandidates(l *layout, t reflect.Type, outer []reflect.Type
 	for sf := range t.Fields() {
 		base := indirect(sf.Type)
 		embedsStruct := sf.Anonymous && base.Kind() == reflect.Struct
-		if jsonFormat.excludes(sf) || !sf.IsExported() && !embedsStruct {
+		if jsonFormat.excludes(sf) || (!sf.IsExported() && !embedsStruct) {
 			continue
 		}
 		name, options, _ := strings.Cut(sf.Tag.Get("json"), ",")

@@ -227,7 +227,7 @@ func (b *planner) formOfKind(t reflect.Type) form {
 		return formString
 	case reflect.Slice, reflect.Array:
 		if t.Elem().Kind() == reflect.Uint8 &&
-			(b.format == msgpackFormat || t.Kind() == reflect.Slice && b.format.marshaler(t.Elem()) == nil) {
+			(b.format == msgpackFormat || (t.Kind() == reflect.Slice && b.format.marshaler(t.Elem()) == nil)) {
 			return formBytes
 		}
 		return formList

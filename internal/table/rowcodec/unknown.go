@@ -275,7 +275,7 @@ func (m *merger) mergeCustom(p *plan, stored, known, updated *node) (kept bool) 
 	}
 	m.copied = append(m.copied, unknown...)
 	merged.children = slices.Concat(unknown, merged.children)
-	if !kept && len(unknown) == 0 || !p.decodeAlike(original, p.format.write(merged)) {
+	if (!kept && len(unknown) == 0) || !p.decodeAlike(original, p.format.write(merged)) {
 		return false
 	}
 	updated.children = merged.children
@@ -346,8 +346,8 @@ func (p *plan) decodeAlike(a, b []byte) bool {
 	}
 	// DeepEqual is false for any value with a NaN or a function.
 	return reflect.DeepEqual(first.Interface(), second.Interface()) ||
-		compare(p, first, second) == nil && compare(p, second, first) == nil &&
-			sameEncoding(p.typ, encodingOf(p, first), encodingOf(p, second))
+		(compare(p, first, second) == nil && compare(p, second, first) == nil &&
+			sameEncoding(p.typ, encodingOf(p, first), encodingOf(p, second)))
 }
 
 // allocated reports whether decoding the present fields allocates the embedded pointers that lead to f.

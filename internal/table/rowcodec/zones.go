@@ -31,7 +31,7 @@ func (w *zoneWalk) walk(p *plan, v reflect.Value) bool {
 	if p.form == formCustom && w.custom != nil {
 		return w.custom(p, v)
 	}
-	if p.typ == timeType || p.opaque && isTime(p.typ) {
+	if p.typ == timeType || (p.opaque && isTime(p.typ)) {
 		at := timeIn(v)
 		zone := w.zone(*at)
 		if zone != nil {

@@ -94,10 +94,10 @@ func (d Definition) String() string {
 }
 
 // Maintained reports whether writers have to update the index.
-func (x Index) Maintained() bool { return x.State == Ready || x.State == Building && !x.Invalid }
+func (x Index) Maintained() bool { return x.State == Ready || (x.State == Building && !x.Invalid) }
 
 // Built reports whether every row either has its entries or is pending.
-func (x Index) Built() bool { return x.State == Ready || x.State == Building && x.Lagging }
+func (x Index) Built() bool { return x.State == Ready || (x.State == Building && x.Lagging) }
 
 // Uses reports whether the keys of a generation must stay. The generations start over when the table is dropped, so
 // one that was dropped may be in use again. With Rebuild, a restore may be writing its keys.

@@ -268,7 +268,7 @@ func (t *table) prepare(writes []keyWrite) *stored {
 		case w.section == "index" && w.put:
 			coverGenerations(next.Indexes, w)
 		case w.isCatalog() && t.source == nil:
-			if w.put || len(next.Indexes) == 0 && !next.TTL {
+			if w.put || (len(next.Indexes) == 0 && !next.TTL) {
 				return nil // The new value is not a catalog, or the old one has nothing to preserve.
 			}
 			next.Encoding = Encoding{}

@@ -18,7 +18,7 @@ import (
 // be migrated twice. RevertMigrations returns the names of such tables.
 func (g *Guard) RevertMigrations(ctx context.Context, onlyRange bool) (mixed []string, _ error) {
 	for _, name := range slices.Sorted(maps.Keys(g.tables)) {
-		if t := g.tables[name]; !t.rowsWritten || onlyRange && t.source == nil {
+		if t := g.tables[name]; !t.rowsWritten || (onlyRange && t.source == nil) {
 			continue
 		}
 		var deletes []model.Op

@@ -121,7 +121,7 @@ func (at *s3Location) setParameters(rawQuery string) error {
 		return nil
 	}
 	u, err := url.Parse(endpoint)
-	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" || u.User != nil ||
+	if err != nil || (u.Scheme != "http" && u.Scheme != "https") || u.Host == "" || u.User != nil ||
 		strings.Trim(u.Path, "/") != "" || u.RawQuery != "" {
 		return errors.New("expected an endpoint of the form https://HOST:PORT or http://HOST:PORT, " +
 			"in the parameter endpoint or in $AWS_ENDPOINT_URL")

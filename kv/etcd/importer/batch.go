@@ -48,7 +48,7 @@ func (w *writer) flush(ctx context.Context) error {
 		}
 		// Near a limit or a quota, the store may refuse revisions together that it accepts one by one.
 		_, err := w.session.Txn(ctx, model.Do(ops...))
-		if errors.Is(err, errUncertain) || !errors.Is(err, model.ErrTooLarge) && !errors.Is(err, model.ErrQuota) {
+		if errors.Is(err, errUncertain) || (!errors.Is(err, model.ErrTooLarge) && !errors.Is(err, model.ErrQuota)) {
 			return err
 		}
 	}

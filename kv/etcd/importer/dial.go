@@ -96,7 +96,7 @@ func (e *Etcd) call(ctx context.Context, method string, request, response any, o
 			defer cancel()
 			return conn.Invoke(ctx, method, request, response, opts...)
 		})
-		if !temporary(err) || attempts >= len(e.conns) && time.Now().After(deadline) {
+		if !temporary(err) || (attempts >= len(e.conns) && time.Now().After(deadline)) {
 			return err
 		}
 		if err := clock.Sleep(ctx, retryPause); err != nil {

@@ -67,5 +67,5 @@ func isProtected(ctx context.Context, store Store) bool {
 		return false
 	}
 	state, err := own.read(ctx)
-	return errors.Is(err, client.ErrDenied) || err == nil && state.AuthEnabled()
+	return errors.Is(err, client.ErrDenied) || (err == nil && state.AuthEnabled())
 }

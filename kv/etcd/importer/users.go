@@ -93,7 +93,7 @@ func (w *writer) copyUsers(ctx context.Context, a accounts) error {
 		err = w.addAccounts(ctx, a, &result)
 	}
 	w.rootToken = result.Token
-	if w.opts.Users != nil && (err == nil && !a.preliminary || result != Users{}) {
+	if w.opts.Users != nil && ((err == nil && !a.preliminary) || result != Users{}) {
 		w.opts.Users(result)
 	}
 	if err == nil {

@@ -38,7 +38,7 @@ func planAccounts(a accounts, state *access.State, store string, salted bool) *p
 	users := slices.Clone(a.users)
 	isRoot := func(u *authpb.User) bool { return string(u.Name) == roles.Root }
 	// An etcd cluster with authentication always has the user root.
-	if (a.rootAdded || a.enabled && !state.AuthEnabled()) && !slices.ContainsFunc(users, isRoot) {
+	if (a.rootAdded || (a.enabled && !state.AuthEnabled())) && !slices.ContainsFunc(users, isRoot) {
 		users = append(users, &authpb.User{Name: []byte(roles.Root), Roles: []string{roles.Root}})
 	}
 	var existing, invalid, fewerRoles, noPassword []string

@@ -85,7 +85,7 @@ func (c *Cluster) membersOf(g *Group) (members map[string]*model.Member, last ui
 	for i := range c.Nodes {
 		n := &c.Nodes[i]
 		s := n.groups[g.ID]
-		if s == nil || !n.up() && g.Leader != "" {
+		if s == nil || (!n.up() && g.Leader != "") {
 			continue
 		}
 		if n.ID == g.Leader {

@@ -102,7 +102,7 @@ func (h *history) noteAnswer(id string, s model.NodeStatus, err error, now time.
 
 // up reports whether the node's status is current.
 func (n *nodeHistory) up(now time.Time) bool {
-	return n.asked && (n.err == nil || n.err == errNoResponse && now.Sub(n.answered) < silentAfter)
+	return n.asked && (n.err == nil || (n.err == errNoResponse && now.Sub(n.answered) < silentAfter))
 }
 
 // connected reports whether peer messages arrive from the node, whether or not it can be polled.

@@ -69,7 +69,7 @@ func (q *quotaCommand) defineTarget(flags *flag.FlagSet, action string) {
 
 // prefix returns the prefix that the arguments name. It is empty with --all and --user.
 func (q *quotaCommand) prefix(call *cli.Call) ([]byte, error) {
-	if hasPrefix := len(call.Args) > 0; q.user == "" && q.all == hasPrefix || q.user != "" && (q.all || hasPrefix) {
+	if hasPrefix := len(call.Args) > 0; (q.user == "" && q.all == hasPrefix) || (q.user != "" && (q.all || hasPrefix)) {
 		return nil, cli.Misuse("expected a PREFIX, or --all for the whole store, or --user NAME")
 	}
 	return []byte(strings.Join(call.Args, "")), nil

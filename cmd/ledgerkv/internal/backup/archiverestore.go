@@ -220,8 +220,8 @@ func declareGroups(c *config.Config, catalog *archive.Catalog, groups []kv.Resto
 		for _, g := range s.Groups {
 			restored := slices.ContainsFunc(groups, func(x kv.RestoredGroup) bool { return x.ID == g.ID })
 			c.Groups = slices.DeleteFunc(c.Groups, func(x config.Group) bool {
-				return restored && g.Placement != nil && x.Name == g.Name ||
-					!restored && !g.Dropped.IsZero() && x.ID == uint64(g.ID)
+				return (restored && g.Placement != nil && x.Name == g.Name) ||
+					(!restored && !g.Dropped.IsZero() && x.ID == uint64(g.ID))
 			})
 		}
 	}

@@ -77,7 +77,7 @@ func ClusterFileIn(dir string) *identity.File {
 func (o *offline) withoutHidden(places []ledgerLocation) []ledgerLocation {
 	current := slices.ContainsFunc(places, func(p ledgerLocation) bool { return !p.retired && p.name == o.group })
 	return slices.DeleteFunc(places, func(p ledgerLocation) bool {
-		return p.retired && (o.group == "" || current) || p.isCatalog() && o.group == "" && !o.withCatalog
+		return (p.retired && (o.group == "" || current)) || (p.isCatalog() && o.group == "" && !o.withCatalog)
 	})
 }
 

@@ -63,7 +63,7 @@ a store on Pebble is copied into $TMPDIR instead, if that has the space.`,
 
 // isLog reports whether the group is known not to be a store.
 func (p ledgerLocation) isLog() bool {
-	if p.isCatalog() || p.retired && !p.machine {
+	if p.isCatalog() || (p.retired && !p.machine) {
 		return true
 	}
 	id, err := node.ReadIdentity(fs.ReadOnly, p.node)

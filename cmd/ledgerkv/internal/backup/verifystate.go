@@ -81,7 +81,7 @@ type engineJSON struct {
 func verifyEngine(ctx context.Context, source config.Source, ledgers []LedgerJSON, live bool) (*engineJSON, error) {
 	dir := source.Dir
 	e := &engineJSON{Dir: filepath.Join(dir, datadir.EnginesDir)}
-	if c, err := source.Load(); err == nil && c.Engine == kv.BTree || !isDir(e.Dir) {
+	if c, err := source.Load(); (err == nil && c.Engine == kv.BTree) || !isDir(e.Dir) {
 		return nil, nil
 	}
 	// A running node's log and state are read at different times, so they can't be compared.

@@ -189,7 +189,7 @@ func compareMetadata(ctx context.Context, c hasher, nodes []NodeJSON) (keysOnly 
 			}
 			current, atIndex[h.MetadataApplied], seen[s] = append(current, nodes[i]), s, true
 			for _, n := range nodes {
-				agreed[n.ID] = agreed[n.ID] || seen[sample{current[0].ID, s.hash}] && seen[sample{n.ID, s.hash}]
+				agreed[n.ID] = agreed[n.ID] || (seen[sample{current[0].ID, s.hash}] && seen[sample{n.ID, s.hash}])
 			}
 		}
 		nodes = current

@@ -165,7 +165,7 @@ func catalogHas(ctx context.Context, cl *client.Client, w goal) bool {
 // goalIn returns the goal for a group. While the cluster is changing the group, the goal only waits.
 func (a *clusterChange) goalIn(group string, w goal) goal {
 	placed := slices.Contains(a.placed, group)
-	if !a.recorded || a.applied && !placed {
+	if !a.recorded || (a.applied && !placed) {
 		return w
 	}
 	pending := false

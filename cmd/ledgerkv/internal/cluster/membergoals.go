@@ -90,7 +90,7 @@ func addNode(id, address string, voter, promote bool) goal {
 				return nil, fmt.Errorf("%s is a member already, at %s; to move it, run: ledgerkv member address %s=%s",
 					id, x.Peer, id, address)
 			}
-			if member && (x.Voter || !voter && x.Promote == promote) {
+			if member && (x.Voter || (!voter && x.Promote == promote)) {
 				return nil, nil
 			}
 			return []client.MemberChange{{Kind: kind, ID: id, Address: address, Promote: promote && !voter}}, nil

@@ -475,7 +475,7 @@ func (c *Config) peer(id string) (Peer, bool) {
 // Joins reports whether a new directory is for a node that joins a running cluster.
 func (c *Config) Joins() bool {
 	_, listed := c.peer(c.ID)
-	return c.Join || len(c.Seeds) > 0 && !listed
+	return c.Join || (len(c.Seeds) > 0 && !listed)
 }
 
 // Members returns the nodes of the cluster: Peers, or this node alone if Peers does not list it.

@@ -217,7 +217,7 @@ func (f *Flags) Apply(c *Config) error {
 
 func (f *Flags) applyTLS(c *Config) error {
 	plain := f.acceptPlain.given
-	if f.tls == (TLS{}) && (plain == nil || c.TLS == nil && !*plain) {
+	if f.tls == (TLS{}) && (plain == nil || (c.TLS == nil && !*plain)) {
 		return nil
 	}
 	t := TLS{}

@@ -235,7 +235,7 @@ func (t *tail) print(ctx context.Context, call *cli.Call, c *client.Client, firs
 			}
 			printed++
 		}
-		if t.count > 0 && printed == t.count || !t.follow && r.Index >= last {
+		if (t.count > 0 && printed == t.count) || (!t.follow && r.Index >= last) {
 			return nil
 		}
 	}

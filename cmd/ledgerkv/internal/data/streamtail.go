@@ -137,7 +137,7 @@ func (t *streamTail) run(ctx context.Context, call *cli.Call) error {
 	defer c.Close()
 	stream := c.Stream(call.Args[0])
 	info, err := stream.Info(limited)
-	if err == nil || t.follow && errors.Is(err, client.ErrNoStream) {
+	if err == nil || (t.follow && errors.Is(err, client.ErrNoStream)) {
 		opts, end := t.bounds(call, info)
 		err = t.print(ctx, call.Out, stream, opts, end)
 	}
@@ -176,7 +176,7 @@ func (t *streamTail) print(
 		if t.follow && errors.Is(err, client.ErrUnavailable) {
 			continue
 		}
-		if err != nil || !t.follow && len(page.Messages) == 0 {
+		if err != nil || (!t.follow && len(page.Messages) == 0) {
 			return err
 		}
 		for i := range page.Messages {

@@ -105,7 +105,7 @@ func (l *lines) word(quoted bool) (word, error) {
 			return word{}, errLong
 		}
 		c, err := l.in.Peek()
-		if err == io.EOF || err == nil && (c == '\n' || c == '\r' || (!quoted || closed) && (c == ' ' || c == '\t')) {
+		if err == io.EOF || (err == nil && (c == '\n' || c == '\r' || ((!quoted || closed) && (c == ' ' || c == '\t')))) {
 			break
 		}
 		if err != nil {
@@ -143,7 +143,7 @@ var errLong = errors.New("the word is too long")
 
 // tooLong returns the error for an overlong word. It infers the word's role from the words before it.
 func tooLong(before []word) error {
-	if n := len(before); n == 3 && before[1].text == "put" || n == 4 && before[0].text == "if" {
+	if n := len(before); (n == 3 && before[1].text == "put") || (n == 4 && before[0].text == "if") {
 		return fmt.Errorf("the value is too long: expected at most %d bytes, "+
 			"unless the group's segments are larger than usual, found more than %d",
 			model.MaxValueBytes, MaxLineBytes)

@@ -29,7 +29,7 @@ func hostOptions(dir, version string, c *config.Config, log *slog.Logger) (kv.Ho
 func hostOptionsWith(
 	identity *secure.Identity, dir, version string, c *config.Config, log *slog.Logger,
 ) (_ kv.HostOptions, err error) {
-	foundsWithSeeds := len(c.Seeds) > 0 && !c.Join && (len(c.Peers) == 0 || c.Archive.RestoreIfEmpty && c.Joins())
+	foundsWithSeeds := len(c.Seeds) > 0 && !c.Join && (len(c.Peers) == 0 || (c.Archive.RestoreIfEmpty && c.Joins()))
 	opts := kv.HostOptions{Engine: c.Engine, CacheBytes: c.Limits.CacheBytes, Node: node.Options{
 		Dir: dir, ID: node.NodeID(c.ID), Cluster: c.Cluster, Listen: c.Peer, Client: c.Self().Client,
 		TLS: identity, Logger: log, ClusterID: c.ClusterID, KeepDropped: time.Duration(c.KeepDropped),

@@ -99,7 +99,7 @@ func checkEnvironment() (bool, error) {
 	if protocol := setting("PROTOCOL"); protocol != "" && protocol != "http/protobuf" {
 		return false, fmt.Errorf("OTEL_EXPORTER_OTLP_PROTOCOL: expected http/protobuf, found %q", protocol)
 	}
-	if u, err := url.Parse(endpoint); err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "" {
+	if u, err := url.Parse(endpoint); err != nil || (u.Scheme != "http" && u.Scheme != "https") || u.Hostname() == "" {
 		return false, errors.New("OTEL_EXPORTER_OTLP_ENDPOINT: expected a URL that starts with http:// or https://")
 	}
 	return true, nil

@@ -28,7 +28,7 @@ var otherLayouts = []string{
 func Time(text string, now time.Time) (time.Time, error) {
 	text = strings.Join(strings.Fields(text), " ")
 	written, ago := strings.CutSuffix(text, "ago")
-	if age, err := Duration(written); err == nil && (age > 0 || age == 0 && ago) {
+	if age, err := Duration(written); err == nil && (age > 0 || (age == 0 && ago)) {
 		return now.Add(-age).Round(0), nil
 	}
 	if m := timestamp.FindStringSubmatch(strings.ToUpper(text)); m != nil {

@@ -59,7 +59,7 @@ func parseRange(pattern string) (addressRange, bool) {
 		switch {
 		case part == "*":
 			lows[i], highs[i], open = "0", highest, true
-		case open || isRange && (low == "" || high == ""):
+		case open || (isRange && (low == "" || high == "")):
 			return addressRange{}, false
 		case isRange:
 			lows[i], highs[i], open = low, high, true

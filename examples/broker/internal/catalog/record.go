@@ -28,7 +28,7 @@ type Record struct {
 
 // Outlived reports whether the topic was deleted after the log accepted a message for it.
 func (r *Record) Outlived(accepted time.Time) bool {
-	return r.Deleted || r.Since != 0 && accepted.UnixNano() < r.Since
+	return r.Deleted || (r.Since != 0 && accepted.UnixNano() < r.Since)
 }
 
 // Config is a topic as RocketMQ's tools send and receive it.

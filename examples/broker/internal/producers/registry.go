@@ -81,7 +81,7 @@ func (r *Registry) join(p Producer) error {
 		return fmt.Errorf("a connection has at most %d producers", MaxPerConn)
 	case before != nil && before.host == p.host:
 		r.remove(before)
-	case r.hosts[p.host] >= hostTotal || g != nil && g.hosts[p.host] >= hostPerGroup:
+	case r.hosts[p.host] >= hostTotal || (g != nil && g.hosts[p.host] >= hostPerGroup):
 		return fmt.Errorf("host %s has its share of producers: %d in a group, or %d in all",
 			p.host, hostPerGroup, hostTotal)
 	case before != nil:

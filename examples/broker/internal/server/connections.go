@@ -184,7 +184,7 @@ func (b *Broker) consumeDirectly(r request) *remoting.Command {
 	const ipv4ID, ipv6ID, positionDigits = 32, 56, 16
 	id := r.Get("msgId")
 	position, err := strconv.ParseInt(id[max(0, len(id)-positionDigits):], 16, 64)
-	if err != nil || len(id) != ipv4ID && len(id) != ipv6ID {
+	if err != nil || (len(id) != ipv4ID && len(id) != ipv6ID) {
 		return illegal(fmt.Errorf("expected the ID that the broker gave a message in msgId, found %.60q", id))
 	}
 	if !r.from.Reserve(r.Command) { // a small request makes the broker read a large message

@@ -56,7 +56,7 @@ func (b *Broker) subscriptionOf(r request) (subscription, *remoting.Command) {
 	}
 	switch {
 	case r.Int("sysFlag")&pullSubscribes != 0:
-		s.sql = s.sql || known.own.sql && known.own.expression == s.expression // the Go client says TAG
+		s.sql = s.sql || (known.own.sql && known.own.expression == s.expression) // the Go client says TAG
 	case known.hasOwn && known.own.version >= s.version:
 		return known.own, b.checkFilter(known.own, "", filterInvalid)
 	case s.sql && !b.config.PropertyFilter: // refused below
@@ -74,7 +74,7 @@ func (b *Broker) subscriptionOf(r request) (subscription, *remoting.Command) {
 // does not filter messages itself. The Go client's push consumer says TAG, without a version, even
 // if it has an SQL filter; before 2.1.2 it does not apply tags either.
 func (b *Broker) mayRelyOnFilter(kind string, version int64, known knownSubscriptions) bool {
-	return version == 0 && (known.anySQL || kind == tagFilter && (b.config.PropertyFilter || known.anyFilter))
+	return version == 0 && (known.anySQL || (kind == tagFilter && (b.config.PropertyFilter || known.anyFilter)))
 }
 
 // checkFilter returns nil if the broker can apply a subscription, and otherwise the answer. kind is

@@ -25,7 +25,7 @@ func (v *enumValue) UnmarshalJSON(b []byte) error {
 // among returns the name that v stands for, or names[fallback] if it is unknown.
 func (v enumValue) among(fallback int, names ...string) string {
 	for i, name := range names {
-		if strings.EqualFold(string(v), name) || len(v) == 1 && int(v[0]-'0') == i {
+		if strings.EqualFold(string(v), name) || (len(v) == 1 && int(v[0]-'0') == i) {
 			return name
 		}
 	}

@@ -214,7 +214,7 @@ func (b *Broker) scan(r request, queue topics.Queue, offset int64, s subscriptio
 	}
 	records, got, scanned := make([]byte, 0, min(size, room)), 0, 0
 	for _, p := range places {
-		if got == wanted || scanned >= scanBytes || got > 0 && len(records)+p.Length > room {
+		if got == wanted || scanned >= scanBytes || (got > 0 && len(records)+p.Length > room) {
 			break
 		}
 		if filter != nil && filter.Work() >= filterWork {

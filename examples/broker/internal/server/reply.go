@@ -168,11 +168,11 @@ func (b *Broker) replyConns(address string) []*remoting.Conn {
 	if owner := b.security.ownerOf(producer); owner != nil {
 		own := replyAddress(client, owner.String())
 		undisputed := !bound && len(b.requesters.Conns(own)) == len(askers)
-		if own == address || undisputed || owner.IsAdmin() && len(askers) == 0 {
+		if own == address || undisputed || (owner.IsAdmin() && len(askers) == 0) {
 			return []*remoting.Conn{producer}
 		}
 	}
-	if bound || producer == nil && len(askers) == 1 {
+	if bound || (producer == nil && len(askers) == 1) {
 		return askers
 	}
 	return nil

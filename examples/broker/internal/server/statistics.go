@@ -85,7 +85,7 @@ func (b *Broker) viewStats(r request) *remoting.Command {
 	case "BROKER_GET_NUMS":
 		_, s = b.stats.Broker()
 	}
-	if s.Messages == 0 || strings.HasPrefix(name, "BROKER_") && key != b.config.Cluster {
+	if s.Messages == 0 || (strings.HasPrefix(name, "BROKER_") && key != b.config.Cluster) {
 		// The tools take this code for "no traffic".
 		return remoting.Answer(remoting.SystemError, fmt.Sprintf("The stats <%.64s> <%.400s> not exist", name, key))
 	}

@@ -238,7 +238,7 @@ func (m *master) loadGroups(ctx context.Context) error {
 // does so only once, because a deleted group can keep its offsets.
 func (m *master) adoptGroups(ctx context.Context) error {
 	mark, err := m.store.Get(ctx, []byte(adoptedKey))
-	if err != nil && !errors.Is(err, kv.ErrNotFound) || string(mark.Value) == adoptedAll {
+	if (err != nil && !errors.Is(err, kv.ErrNotFound)) || string(mark.Value) == adoptedAll {
 		return err
 	}
 	hasStandard := err == nil

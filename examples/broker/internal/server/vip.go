@@ -36,5 +36,5 @@ func isPortConfigured(c config.Config, port int) bool {
 			return true
 		}
 	}
-	return port == c.Port || port == c.HAPort && c.Role != config.Elected
+	return port == c.Port || (port == c.HAPort && c.Role != config.Elected)
 }

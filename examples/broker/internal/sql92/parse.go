@@ -92,7 +92,7 @@ func (p *parser) condition(t term) evaluator {
 
 // number checks that a term can be ordered.
 func (p *parser) number(t term) evaluator {
-	if t.isCondition || t.isLiteral && !t.literal.isNumber() {
+	if t.isCondition || (t.isLiteral && !t.literal.isNumber()) {
 		p.fail(t.at, "expected a number or a property; strings, conditions and NULL have no order")
 	}
 	return t.evaluate

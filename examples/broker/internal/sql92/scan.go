@@ -89,7 +89,7 @@ func scan(s string) (t token, problem string) {
 		return token{symbol: endToken}, ""
 	case s[0] == '\'':
 		return scanString(s)
-	case isDigit(s[0]) || s[0] == '.' && len(s) > 1 && isDigit(s[1]):
+	case isDigit(s[0]) || (s[0] == '.' && len(s) > 1 && isDigit(s[1])):
 		return scanNumber(s)
 	case isLetter(s[0]):
 		return scanWord(s), ""
@@ -106,7 +106,7 @@ func scan(s string) (t token, problem string) {
 func isDigit(c byte) bool { return '0' <= c && c <= '9' }
 
 func isLetter(c byte) bool {
-	return 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z' || c == '_' || c == '$'
+	return ('a' <= c && c <= 'z') || ('A' <= c && c <= 'Z') || c == '_' || c == '$'
 }
 
 func scanWord(s string) token {
@@ -165,7 +165,7 @@ func scanNumber(s string) (t token, problem string) {
 		return token{symbol: literalToken, source: s[:end], value: value{kind: double, x: x}}, ""
 	}
 	n, err := strconv.ParseInt(s[:end], 10, 64)
-	if err != nil || s[0] == '0' && end > 1 {
+	if err != nil || (s[0] == '0' && end > 1) {
 		return t, "an integer must fit 64 bits and have no leading zero"
 	}
 	if n != 0 && has(end, "lL") {

@@ -113,7 +113,7 @@ func parseDouble(s string) (float64, bool) {
 	case unsigned == "NaN":
 		return math.NaN(), true
 	case unsigned == "Infinity":
-	case unsigned == "" || !isDigit(unsigned[0]) && unsigned[0] != '.' || strings.Contains(s, "_"):
+	case unsigned == "" || (!isDigit(unsigned[0]) && unsigned[0] != '.') || strings.Contains(s, "_"):
 		return 0, false
 	case strings.IndexByte("fFdD", s[len(s)-1]) >= 0:
 		s = s[:len(s)-1]

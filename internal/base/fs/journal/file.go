@@ -339,7 +339,7 @@ func (f *file) Datasync() error {
 	if f.closed.Load() {
 		return f.errClosed("datasync")
 	}
-	if !f.live() || !f.held.Load() && f.copied() == 0 {
+	if !f.live() || (!f.held.Load() && f.copied() == 0) {
 		return f.flush()
 	}
 	return f.journal.Sync([]fs.File{f})

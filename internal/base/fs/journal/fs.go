@@ -230,7 +230,7 @@ func (j *FS) commit(batch []*file) error {
 	for _, f := range batch {
 		live := f.live()
 		any = any || live
-		inPlace := f.unsettled() || !live && (f.copied() > maxShare || j.relative(f) == "")
+		inPlace := f.unsettled() || (!live && (f.copied() > maxShare || j.relative(f) == ""))
 		if inPlace {
 			flushed = append(flushed, f)
 		}

@@ -54,7 +54,7 @@ func (h *header) put(b []byte) {
 // headerAt decodes a header; ok is false where there is none.
 func headerAt(b []byte) (h header, ok bool) {
 	le := binary.LittleEndian
-	if len(b) < headerSize || string(b[:8]) != magic && string(b[:8]) != magic1 ||
+	if len(b) < headerSize || (string(b[:8]) != magic && string(b[:8]) != magic1) ||
 		le.Uint32(b[52:]) != crc32.Checksum(b[:52], castagnoli) {
 		return h, false
 	}
@@ -193,7 +193,7 @@ func readAfter(c contents, fsys fs.FS, name string, id ID) (_ contents, err erro
 		if body == nil && at == 0 {
 			return c, corrupt(at, "the first record is damaged, or a newer program wrote it")
 		}
-		if body == nil || at > 0 && (h.salt != c.salt || h.seq != c.next) {
+		if body == nil || (at > 0 && (h.salt != c.salt || h.seq != c.next)) {
 			break
 		}
 		if h.id != id {
@@ -209,7 +209,7 @@ func readAfter(c contents, fsys fs.FS, name string, id ID) (_ contents, err erro
 	// Each record is durable before the next one is begun. So a valid record after the end proves
 	// that the records in between have been lost.
 	for look := at + pageSize; look < min(at+size(maxBody)+1, c.size); look += pageSize {
-		if h, body, err := recordAt(f, look); err != nil || body != nil && h.salt == c.salt && h.seq > c.next {
+		if h, body, err := recordAt(f, look); err != nil || (body != nil && h.salt == c.salt && h.seq > c.next) {
 			return c, errors.Join(err, corrupt(at, "record %d is damaged: record %d follows it", c.next, h.seq))
 		}
 	}

@@ -133,7 +133,7 @@ func (w *watcher) take(batch *client.WatchBatch) {
 			items[i] = itemOf(events[i].Item)
 		}
 		events = events[n:]
-		if at < w.next || w.prefix == "" && at > w.next || revision > batch.Revision {
+		if at < w.next || (w.prefix == "" && at > w.next) || revision > batch.Revision {
 			w.violate("gets revision %d in a batch up to %d; expected %d", at, batch.Revision, w.next)
 		}
 		w.next = at + 1

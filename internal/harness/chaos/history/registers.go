@@ -151,7 +151,7 @@ type step struct {
 // project returns the steps of an operation, by key. Operations that certainly did not take place
 // have none.
 func (c *checker) project(o *Op, add func(key string, s step)) {
-	if o.Outcome == Failed || o.Outcome == Uncertain && (o.Kind == Get || o.Kind == Range) {
+	if o.Outcome == Failed || (o.Outcome == Uncertain && (o.Kind == Get || o.Kind == Range)) {
 		return
 	}
 	s := step{value: o.Value, expected: o.ExpectedValue, known: o.Outcome == OK, swapped: o.Swapped}
@@ -248,8 +248,8 @@ func (s state) reads(item *Item) (bool, state) {
 	if item == nil || !s.present {
 		return item == nil && !s.present, s
 	}
-	if s.value != item.Value || s.version != item.Version || s.mod != 0 && s.mod != item.Mod ||
-		s.mod == 0 && item.Mod <= s.above {
+	if s.value != item.Value || s.version != item.Version || (s.mod != 0 && s.mod != item.Mod) ||
+		(s.mod == 0 && item.Mod <= s.above) {
 		return false, s
 	}
 	s.mod, s.above = item.Mod, item.Mod

@@ -73,7 +73,7 @@ func (c *checker) revisions() {
 			}
 			owners[revision] = o
 		}
-		if newest != nil && !o.Local && (revision < newest.Revision || changes && revision == newest.Revision) {
+		if newest != nil && !o.Local && (revision < newest.Revision || (changes && revision == newest.Revision)) {
 			c.violate(rule,
 				fmt.Sprintf("revision %d had been answered before this one began", newest.Revision), o, newest)
 		}

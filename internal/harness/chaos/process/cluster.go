@@ -240,7 +240,7 @@ func (c *Cluster) Converged(ctx context.Context) error {
 		seen := 0
 		for _, n := range nodes {
 			for _, g := range n.Groups {
-				if want, known := last[g.Name]; g.Problem != "" || g.Applied != g.Last || known && want != g.Last {
+				if want, known := last[g.Name]; g.Problem != "" || g.Applied != g.Last || (known && want != g.Last) {
 					return false
 				}
 				last[g.Name] = g.Last

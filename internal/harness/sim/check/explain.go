@@ -62,7 +62,7 @@ func (r *replay) missingWrite(rev uint64) *Violation {
 func (r *replay) mismatch(s *state, id OpID, rev uint64) *Violation {
 	involved := []OpID{id}
 	if s.at >= 0 {
-		if mod := s.cells[s.at].mod; mod > 0 && mod < rev || mod == rev && r.writer[mod] != id {
+		if mod := s.cells[s.at].mod; (mod > 0 && mod < rev) || (mod == rev && r.writer[mod] != id) {
 			involved = append(involved, r.writer[mod])
 		} else {
 			involved = append(involved, r.lastWrite(s.at, rev, id))

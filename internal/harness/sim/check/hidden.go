@@ -65,7 +65,7 @@ func (s *spans) contain(rev uint64) bool {
 func (h *hidden) forbids(changes []change, state *state, rev uint64) bool {
 	for i := range changes {
 		facts := h.of[changes[i].key]
-		if facts.quiet.contain(rev) || state.cells[changes[i].key].version > 0 && facts.absent.contain(rev) {
+		if facts.quiet.contain(rev) || (state.cells[changes[i].key].version > 0 && facts.absent.contain(rev)) {
 			return true
 		}
 	}
@@ -84,8 +84,8 @@ func (s *storeCheck) findHidden() hidden {
 			}
 			// If a read has revealed a transaction's revision, its branch is still unknown.
 			_, isTxn := s.h.ops[id].Request.(Txn)
-			h.of[key].unsure = h.of[key].unsure || known && isTxn
-			h.of[key].mayDelete = h.of[key].mayDelete || deletes && (!known || isTxn)
+			h.of[key].unsure = h.of[key].unsure || (known && isTxn)
+			h.of[key].mayDelete = h.of[key].mayDelete || (deletes && (!known || isTxn))
 		})
 	}
 	slices.Sort(h.touched)

@@ -19,7 +19,7 @@ type Moment struct {
 
 // Before reports whether m is known to be earlier than other.
 func (m Moment) Before(other Moment) bool {
-	return m.At < other.At || m.At == other.At && m.Seq < other.Seq
+	return m.At < other.At || (m.At == other.At && m.Seq < other.Seq)
 }
 
 func (m Moment) compare(other Moment) int {

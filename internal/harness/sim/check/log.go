@@ -115,8 +115,8 @@ func (l *logCheck) read(reader OpID, e *Entry) *Violation {
 		return l.h.violation(RuleEntry, []OpID{f.witness(), reader}, "expected entry %d to be %s, found %s",
 			e.Index, describeEntry(known), describeEntry(e))
 	}
-	if known.Term != 0 && e.Term != 0 && known.Term != e.Term ||
-		known.Position != 0 && e.Position != 0 && known.Position != e.Position {
+	if (known.Term != 0 && e.Term != 0 && known.Term != e.Term) ||
+		(known.Position != 0 && e.Position != 0 && known.Position != e.Position) {
 		return l.h.violation(RuleEntry, []OpID{f.witness(), f.reader, reader},
 			"expected entry %d to be of term %d at position %d, found term %d and position %d",
 			e.Index, known.Term, known.Position, e.Term, e.Position)
@@ -288,7 +288,7 @@ func (l *logCheck) contiguous(id OpID, r *Tail, entries []Entry) *Violation {
 	next := max(r.From, 1)
 	for i := range entries {
 		index := entries[i].Index
-		if index < next || index > next && !r.DataOnly {
+		if index < next || (index > next && !r.DataOnly) {
 			return l.h.violation(RuleGap, []OpID{id, l.at(next)}, "expected entry %d next, found %d", next, index)
 		}
 		if skipped, ok := l.dataIn(next, index); ok {

@@ -37,7 +37,7 @@ func findOrderViolation(stamps []stamped) (earlier, later *stamped, ok bool) {
 			}
 			ended++
 		}
-		if highest != nil && (highest.at > s.at || highest.at == s.at && s.first) {
+		if highest != nil && (highest.at > s.at || (highest.at == s.at && s.first)) {
 			return highest, s, false
 		}
 	}

@@ -28,7 +28,7 @@ func (q *Reservations) find(session model.LeaseID, id uint64) int {
 // Ahead returns the number of reservations to which a transaction has to yield. session is 0 for none.
 func (q *Reservations) Ahead(session model.LeaseID, t model.Txn) (ahead int) {
 	for _, r := range q.queue {
-		if t.Reservation.ID == 0 || r.session == session && r.id == t.Reservation.ID {
+		if t.Reservation.ID == 0 || (r.session == session && r.id == t.Reservation.ID) {
 			break
 		}
 		writes := false

@@ -18,10 +18,10 @@ type cell struct {
 
 // is reports whether the cell of a key matches the item that a client read.
 func (c *cell) is(key string, found bool, seen *model.Item, keysOnly bool) bool {
-	return found == (c.version > 0) && (!found || string(seen.Key) == key &&
-		(keysOnly && len(seen.Value) == 0 || !keysOnly && bytes.Equal(seen.Value, c.value)) &&
+	return found == (c.version > 0) && (!found || (string(seen.Key) == key &&
+		((keysOnly && len(seen.Value) == 0) || (!keysOnly && bytes.Equal(seen.Value, c.value))) &&
 		uint64(seen.CreateRevision) == c.create && uint64(seen.ModRevision) == c.mod && seen.Version == c.version &&
-		seen.Lease == c.lease)
+		seen.Lease == c.lease))
 }
 
 // change is what a key was before it was written.
@@ -123,7 +123,7 @@ func (s *state) run(op *Op, rev uint64) (wrote, ok bool) {
 	}
 	_, isTxn := op.Request.(Txn)
 	onStreams := func(c executedOp) bool { return c.op.Kind.OnStreams() }
-	return len(s.trail) > before || isTxn && slices.ContainsFunc(s.taken, onStreams), ok
+	return len(s.trail) > before || (isTxn && slices.ContainsFunc(s.taken, onStreams)), ok
 }
 
 func (s *state) sameCount(op *model.Op, expected, found uint64) bool {
@@ -287,8 +287,8 @@ func (s *state) sameRange(opts *model.RangeOptions, r *model.RangeResult) bool {
 		if s.cells[key].version == 0 {
 			continue
 		}
-		if opts.Limit > 0 && count == opts.Limit ||
-			opts.MaxBytes > 0 && !opts.CountOnly && count > 0 && count == len(r.Items) {
+		if (opts.Limit > 0 && count == opts.Limit) ||
+			(opts.MaxBytes > 0 && !opts.CountOnly && count > 0 && count == len(r.Items)) {
 			more = true
 			break
 		}
@@ -302,7 +302,7 @@ func (s *state) sameRange(opts *model.RangeOptions, r *model.RangeResult) bool {
 		return s.fail(s.keys.id(extra.Key), extra, "expected %d items, found %d, the next being %s, %s",
 			count, len(r.Items), quote(extra.Key), describeItem(true, extra))
 	}
-	if opts.CountOnly && len(r.Items) > 0 || r.Count != count || r.More != more {
+	if (opts.CountOnly && len(r.Items) > 0) || r.Count != count || r.More != more {
 		return s.fail(-1, nil, "expected a count of %d and more to be %v, found %d and %v with %d items",
 			count, more, r.Count, r.More, len(r.Items))
 	}

@@ -85,7 +85,7 @@ func (s *storeCheck) levels() *Violation {
 
 func (s *storeCheck) atLeast(id OpID, read Read, at uint64) *Violation {
 	applied := appliedBy(&s.h.ops[id])
-	if applied > 0 && applied < read.Index || at < uint64(read.Revision) {
+	if (applied > 0 && applied < read.Index) || at < uint64(read.Revision) {
 		return s.h.violation(RuleLevel, []OpID{id},
 			"expected at least index %d and revision %d, found index %d and revision %d",
 			read.Index, read.Revision, applied, at)
@@ -125,7 +125,7 @@ func (s *storeCheck) appliedIndexes() *Violation {
 	slices.SortStableFunc(all, func(a, b seen) int { return cmp.Compare(a.index, b.index) })
 	for i := 1; i < len(all); i++ {
 		a, b := all[i-1], all[i]
-		if a.rev > b.rev || a.index == b.index && a.rev != b.rev {
+		if a.rev > b.rev || (a.index == b.index && a.rev != b.rev) {
 			return s.h.violation(RuleApplied, []OpID{a.op, b.op},
 				"expected revisions to follow the applied indexes, found revision %d at index %d and %d at index %d",
 				a.rev, a.index, b.rev, b.index)

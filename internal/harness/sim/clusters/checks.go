@@ -38,7 +38,7 @@ func (h *host) checkBinding(id string) {
 }
 
 func checkFrame(from, to *host) {
-	if from.cluster != to.cluster || from.boundTo != to.boundTo && from.boundTo != "" && to.boundTo != "" {
+	if from.cluster != to.cluster || (from.boundTo != to.boundTo && from.boundTo != "" && to.boundTo != "") {
 		violate("a frame passes between two clusters, from %v to %v", from, to)
 	}
 }

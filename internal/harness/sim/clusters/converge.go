@@ -78,7 +78,7 @@ func (c *cluster) groupDivergence(g *group, members []*host) error {
 	roleOf := g.roleOf
 	if g.replicas > 0 {
 		want, got := min(g.replicas, len(c.with(voter))), len(active.Configuration.Voters())
-		if got < want || got > want && !g.mayExceed {
+		if got < want || (got > want && !g.mayExceed) {
 			return fmt.Errorf("expected %d voters, found %v", want, active.Configuration)
 		}
 		roleOf = func(h *host) role {

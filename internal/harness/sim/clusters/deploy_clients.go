@@ -23,7 +23,7 @@ type request struct {
 // serve sometimes begins a request on a ready replica, and follows it.
 func (d *deployment) serve(h *host) {
 	x := h.request
-	if x != nil && !x.pending && x.err == nil || !h.serves() {
+	if (x != nil && !x.pending && x.err == nil) || !h.serves() {
 		x = nil
 	}
 	if x == nil && h.serves() && !d.writesPaused && d.oneIn(2*len(d.hosts)) {

@@ -96,7 +96,7 @@ func (w *world) copyDisks() bool {
 			return err != nil || g.replicas == 1 || slices.Equal(durable.Configuration.Voters(), []node.NodeID{h.id})
 		})
 		decidesCatalog := h.startsAlone() && w.format != olderFormat && len(h.node.Cluster().Catalog.Voters()) < 3
-		if !h.rolledBack && (alone || !decides && !decidesCatalog) {
+		if !h.rolledBack && (alone || (!decides && !decidesCatalog)) {
 			h.copied = &diskCopy{h.disk.Crash(disk.Cut{Seed: w.random.Uint64()}), h.node.Directory(), alone}
 		}
 	}

@@ -35,7 +35,7 @@ type write struct {
 func (h *host) maybeWrite(r *node.Group) {
 	w, g := h.world, h.cluster.group(r.ID())
 	eager := g.takesLargeWrites() || g.last == 0 || g.dropping || h.rolledBack
-	if w.writesPaused || !r.Role().Ready || !eager && !w.oneIn(8) {
+	if w.writesPaused || !r.Role().Ready || (!eager && !w.oneIn(8)) {
 		return
 	}
 	_ = h.write(r, node.AppendOptions{Async: true}, nil) // The next one may succeed.

@@ -166,7 +166,7 @@ func (t *trial) try(ctx context.Context, m *mutant, limit time.Duration) verdict
 	if known, ok := t.results.get(v.Of); ok {
 		v.result = known
 	}
-	if v.Killed || v.CPU >= limit.Seconds() || d.last > 0 && v.Ranges >= d.last {
+	if v.Killed || v.CPU >= limit.Seconds() || (d.last > 0 && v.Ranges >= d.last) {
 		return v
 	}
 	overlay, err := t.overlay(&d.driver, m.name, changed)

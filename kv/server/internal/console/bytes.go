@@ -24,7 +24,7 @@ const (
 func visible(r rune) bool {
 	const brailleBlank = 0x2800
 	return strconv.IsPrint(r) && (r < utf8.RuneSelf ||
-		r != brailleBlank && !unicode.In(r, unicode.Other_Default_Ignorable_Code_Point, unicode.Variation_Selector))
+		(r != brailleBlank && !unicode.In(r, unicode.Other_Default_Ignorable_Code_Point, unicode.Variation_Selector)))
 }
 
 // writeText writes bytes as HTML. Invalid UTF-8 and invisible characters become highlighted Go escapes.
@@ -33,7 +33,7 @@ func writeText(out *strings.Builder, b []byte, lines bool) {
 	escaping := false
 	for len(b) > 0 {
 		r, size := utf8.DecodeRune(b)
-		plain := visible(r) && (r != utf8.RuneError || size > 1) || lines && (r == '\n' || r == '\t')
+		plain := (visible(r) && (r != utf8.RuneError || size > 1)) || (lines && (r == '\n' || r == '\t'))
 		if plain && escaping {
 			out.WriteString("</span>")
 		} else if !plain && !escaping {
@@ -138,7 +138,7 @@ func isText(value []byte) bool {
 // isMsgpack reports whether a value is a MessagePack map, array or string. Almost any short run of
 // bytes is a valid number, so those don't count.
 func isMsgpack(value []byte) bool {
-	return len(value) > 0 && (value[0] >= 0x80 && value[0] < 0xc0 || value[0] >= 0xd9 && value[0] < 0xe0) &&
+	return len(value) > 0 && ((value[0] >= 0x80 && value[0] < 0xc0) || (value[0] >= 0xd9 && value[0] < 0xe0)) &&
 		msgpackscan.Check(value) == nil
 }
 

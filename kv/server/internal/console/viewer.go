@@ -24,7 +24,7 @@ const maxFormBytes = 128 << 10
 func (c *console) checkSite(r *http.Request) error {
 	site := r.Header.Get("Sec-Fetch-Site")
 	foreign := site == "cross-site" || site == "same-site" // another port is the same site
-	if c.origins.Check(r) != nil || foreign && r.Header.Get("Sec-Fetch-Dest") != "document" {
+	if c.origins.Check(r) != nil || (foreign && r.Header.Get("Sec-Fetch-Dest") != "document") {
 		return rights.Denied("the console does not serve requests from other sites")
 	}
 	return nil

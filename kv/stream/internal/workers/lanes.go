@@ -32,7 +32,7 @@ func (s *scheduler) loadLanes(ctx context.Context, jobs []*job) error {
 	var unknown []*lane
 	var keys [][]byte
 	for _, j := range jobs {
-		if j.Lane == "" || s.lanes[j.Lane] != nil || j.inWindow && j.Outside {
+		if j.Lane == "" || s.lanes[j.Lane] != nil || (j.inWindow && j.Outside) {
 			continue
 		}
 		l := &lane{name: j.Lane}

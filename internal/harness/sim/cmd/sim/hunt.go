@@ -146,7 +146,7 @@ func (o *options) planOf(seed uint64) sim.Plan {
 func (t *tally) take(r seedRange, o *options) (seed uint64, ok bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.next > r.to || t.next < r.from || !r.deadline.IsZero() && time.Now().After(r.deadline) ||
+	if t.next > r.to || t.next < r.from || (!r.deadline.IsZero() && time.Now().After(r.deadline)) ||
 		len(t.failures) >= max(o.stopAfter, 1) {
 		return 0, false
 	}
