@@ -58,7 +58,8 @@ func Restore(ctx context.Context, c *client.Client, r io.Reader, opts RestoreOpt
 // refusedByCluster is backup.Options.Refused.
 func refusedByCluster(err error) bool {
 	invalid, ok := errors.AsType[*client.InvalidError](err)
-	return errors.Is(err, client.ErrDenied) || errors.Is(err, client.ErrUnsupported) || (ok && invalid.Field == "format")
+	return errors.Is(err, client.ErrDenied) ||
+		errors.Is(err, client.ErrUnsupported) || (ok && invalid.Field == "format")
 }
 
 // accessStore is a client as a backup.AccessStore.

@@ -95,7 +95,8 @@ func (k *LeaseKeeper) Grant(ctx context.Context, id model.LeaseID, ttl time.Dura
 			k.held[id] = &keptLease{ttl: ttl, renewed: began}
 			k.mu.Unlock()
 		}
-		if (!errors.Is(err, errUncertain) && !errors.Is(err, model.ErrLeaseNotFound)) || clock.Sleep(ctx, leasePause) != nil {
+		if (!errors.Is(err, errUncertain) && !errors.Is(err, model.ErrLeaseNotFound)) ||
+			clock.Sleep(ctx, leasePause) != nil {
 			return err
 		}
 	}

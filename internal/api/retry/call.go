@@ -127,7 +127,8 @@ func (c *Call) Timeouts(silence, left time.Duration) rpc.Timeouts {
 // After returns what to do after an attempt at an endpoint.
 func (c *Call) After(t *Routes, at Endpoint, o Outcome, now time.Duration) Step {
 	r := &c.Request
-	c.uncertain = c.uncertain || (r.Writes && (o.Status == Lost || (o.Status == Answered && o.Code == rpc.CodeUncertain)))
+	c.uncertain = c.uncertain ||
+		(r.Writes && (o.Status == Lost || (o.Status == Answered && o.Code == rpc.CodeUncertain)))
 	if o.Status != Served && !slices.Contains(c.failed, at) {
 		c.failed = append(c.failed, at)
 	}

@@ -86,7 +86,8 @@ func (c *commented) covered(n ast.Node, name string, own ...*ast.CommentGroup) b
 
 // need reports a symbol that has no comment.
 func (c *commented) need(n ast.Node, owner, name string, own ...*ast.CommentGroup) {
-	if c.covered(n, name, own...) || !ast.IsExported(name) || (owner != "" && (!ast.IsExported(owner) || obvious[name])) {
+	if c.covered(n, name, own...) || !ast.IsExported(name) ||
+		(owner != "" && (!ast.IsExported(owner) || obvious[name])) {
 		return
 	}
 	if owner != "" {

@@ -185,7 +185,8 @@ func (s *streamModel) judge(write *streamWrite, e *statemachine.Entry, got *stat
 	}
 	var taken []takenOp
 	want = s.choose(&write.txn, &taken)
-	supported := e.Format >= kvmachine.FormatMoves || (e.Format >= kvmachine.FormatStreams && !kvmachine.Trims(&write.txn))
+	supported := e.Format >= kvmachine.FormatMoves ||
+		(e.Format >= kvmachine.FormatStreams && !kvmachine.Trims(&write.txn))
 	if supported && !write.refused {
 		write.refused = slices.ContainsFunc(taken, func(t takenOp) bool { return t.op.Lease == missingLease })
 	}

@@ -105,7 +105,8 @@ func (l *lines) word(quoted bool) (word, error) {
 			return word{}, errLong
 		}
 		c, err := l.in.Peek()
-		if err == io.EOF || (err == nil && (c == '\n' || c == '\r' || ((!quoted || closed) && (c == ' ' || c == '\t')))) {
+		if err == io.EOF ||
+			(err == nil && (c == '\n' || c == '\r' || ((!quoted || closed) && (c == ' ' || c == '\t')))) {
 			break
 		}
 		if err != nil {

@@ -72,7 +72,8 @@ func Standard(name string) bool {
 }
 
 func forbidden(c rune) bool {
-	return !(('a' <= c && c <= 'z') || ('A' <= c && c <= 'Z') || ('0' <= c && c <= '9') || strings.ContainsRune("_-%|", c))
+	return !(('a' <= c && c <= 'z') || ('A' <= c && c <= 'Z') ||
+		('0' <= c && c <= '9') || strings.ContainsRune("_-%|", c))
 }
 
 // invalid quotes only the start of the name, which can be as long as a frame.
