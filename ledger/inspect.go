@@ -171,7 +171,8 @@ func (in *Inspection) Walk(visit func(Record) error) (d Digest, faults []error, 
 		err = w.segment(number)
 		number++
 	}
-	if in.Leftovers = nil; err == nil && !w.lost {
+	in.Leftovers = nil
+	if err == nil && !w.lost {
 		err = w.leftovers()
 	}
 	return w.digest, w.faults, err

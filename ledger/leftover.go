@@ -47,7 +47,8 @@ func leftoverIn(fsys fs.FS, path string, off int64) (Leftover, error) {
 			}
 			left.Bytes = off + int64(len(b)) - left.Offset
 		}
-		if off += int64(n); err == io.EOF || (n == 0 && err == nil) {
+		off += int64(n)
+		if err == io.EOF || (n == 0 && err == nil) {
 			return left, nil
 		} else if err != nil {
 			return Leftover{Path: path, Offset: off}, err

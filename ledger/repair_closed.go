@@ -93,7 +93,8 @@ func (r *Repair) inspect() (err error) {
 		return err
 	}
 	base, err := readBase(r.opts.FS, r.names.base(r.group.baseEpoch))
-	if c.baseKnown = err == nil; isCorruption(err) {
+	c.baseKnown = err == nil
+	if isCorruption(err) {
 		base = raft.Base{}
 	} else if err != nil {
 		return err
@@ -151,7 +152,8 @@ func (r *Repair) readLocalPages() error {
 		}
 		page := make([]byte, pageSize)
 		n, err := f.ReadAt(page, 0)
-		if _ = f.Close(); err != nil && err != io.EOF {
+		_ = f.Close()
+		if err != nil && err != io.EOF {
 			return fmt.Errorf("ledger: reading %s: %w", rec.path(number), err)
 		}
 		m, _, marked := bestMark(page)
@@ -384,7 +386,8 @@ func (r *Repair) suspect(s *span) raft.EntryID {
 		}
 		scan := scanner{f: f, number: number, segmentSize: r.group.segmentSize, block: headerSize}
 		h, _, err := scan.next(before, false, true)
-		if _ = f.Close(); err == nil && (h.ID.Term == s.known.Term || s.want.matches(h.tip())) {
+		_ = f.Close()
+		if err == nil && (h.ID.Term == s.known.Term || s.want.matches(h.tip())) {
 			return h.ID
 		}
 		if !errors.Is(err, errSegmentEnd) {

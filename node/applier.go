@@ -153,7 +153,8 @@ func (s *applyState) turn() (more bool) {
 	}
 	if g, ok := s.machine.(gate); ok {
 		entered, err := g.TryEnter(func() { s.r.node.applier.work.add(s.r) })
-		if s.blocked.Store(!entered); err != nil {
+		s.blocked.Store(!entered)
+		if err != nil {
 			s.r.fail(err)
 		}
 		if !entered {

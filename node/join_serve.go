@@ -297,7 +297,8 @@ func (r *replica) checkFormerMember(h transport.Hello) (joinRefusal, error) {
 	former, isMember := log[0].Configuration.Member(h.Node)
 	for _, e := range log[1:] {
 		if m, has := e.Configuration.Member(h.Node); e.ID.Index <= commit {
-			if isMember = has; has {
+			isMember = has
+			if has {
 				former = m
 			}
 		}

@@ -39,7 +39,8 @@ func (w *lagWatch) watchApply(waited, elapsed time.Duration) {
 	}
 	s, role := &w.stall, w.r.roles.load()
 	leads, slow := role.Role == raft.Leader, waited >= followerStall
-	if s.declineFor = max(0, s.declineFor-elapsed); slow {
+	s.declineFor = max(0, s.declineFor-elapsed)
+	if slow {
 		s.declineFor = followerStall
 	}
 	stuck := waited >= lagTimeout || (!leads && s.declineFor > 0)
@@ -50,7 +51,8 @@ func (w *lagWatch) watchApply(waited, elapsed time.Duration) {
 		}
 		w.r.runOnOwner((*driver).reportDisk)
 	}
-	if s.following += elapsed; !slow || leads || role.Leader == raft.None {
+	s.following += elapsed
+	if !slow || leads || role.Leader == raft.None {
 		s.following = 0
 	}
 	if s.following >= lagTimeout {

@@ -100,7 +100,8 @@ func (w *lagWatch) sample(elapsed time.Duration) {
 	}
 	// After a long outage the old target is reached long before the log has caught up, so only a
 	// target that is reached in time ends the lateness.
-	if w.logWait += elapsed; obstacle == nil && stored >= w.target {
+	w.logWait += elapsed
+	if obstacle == nil && stored >= w.target {
 		w.late = w.late && w.logWait >= timeout && stored < committed
 		w.target, w.logWait = committed, 0
 	} else if w.logWait >= timeout {
@@ -108,7 +109,8 @@ func (w *lagWatch) sample(elapsed time.Duration) {
 	}
 	// A state machine that is slow but moves does not count: under overload that would be true of all
 	// replicas at once. If it alone is slow, its backlog soon holds up the log.
-	if w.applyWait += elapsed; applied != w.applied || applied == stored {
+	w.applyWait += elapsed
+	if applied != w.applied || applied == stored {
 		w.applied, w.applyWait = applied, 0
 	}
 	if w.r.snapshots.lostState.Load() != nil {

@@ -355,7 +355,8 @@ func (mc *memberChanges) abandon(why error) {
 	for _, w := range mc.pending {
 		err := uncertain(why)
 		if w.checking() { // it was never appended
-			if err = why; !mc.r.failed() {
+			err = why
+			if !mc.r.failed() {
 				err = &raft.NotLeaderError{}
 			}
 		}

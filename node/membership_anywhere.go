@@ -191,7 +191,8 @@ func (g *Group) submitChangeAnywhere(request changeRequest, attempt int) (*Pendi
 	}
 	if !r.isMember() {
 		peers := n.peers.table.Load().order
-		if leader = raft.None; len(peers) > 0 {
+		leader = raft.None
+		if len(peers) > 0 {
 			leader = peers[attempt%len(peers)].id
 		}
 	}

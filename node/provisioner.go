@@ -82,7 +82,8 @@ func (p *provisionState) turn() (more, full bool) {
 		return false, full
 	}
 	if cleanupFailed := err != nil && !full; cleanupFailed != p.cleanupFailed {
-		if p.cleanupFailed = cleanupFailed; cleanupFailed {
+		p.cleanupFailed = cleanupFailed
+		if cleanupFailed {
 			r.log.Warn("could not clean up the log's files; retrying after the next write", "err", err)
 		}
 	}

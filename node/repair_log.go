@@ -75,7 +75,8 @@ func (x *repairer) beginOpen(r *replica, cause *ledger.CorruptionError) {
 	key, running := repairKey{r.opts.ID, cause.Path}, 0
 	for _, p := range x.logs {
 		if p.key == key {
-			if p.again = !p.done; p.done { // It has not been removed yet.
+			p.again = !p.done
+			if p.done { // It has not been removed yet.
 				p.work, p.done = r.ledger.BeginRepair(cause.Path), false
 			}
 			return
@@ -144,7 +145,8 @@ func (x *repairer) handleStep(p *logRepair, done bool, err error) {
 		if p.work.Changed() {
 			x.node.reportRepair(p.group, RepairedLog)
 		}
-		if p.done = !p.again; p.again {
+		p.done = !p.again
+		if p.again {
 			p.work, p.again = p.replica.ledger.BeginRepair(p.key.file), false
 		}
 		if p.replica != nil {
@@ -160,10 +162,12 @@ func (x *repairer) pause(p *logRepair, missing string) {
 		p.stuck, p.stuckSince, p.loggedAt = true, now, 0
 	}
 	x.setMissing(p.key, missing)
-	if p.resumeAt = now.Add(repairPause); now.Sub(p.stuckSince) < repairStuckAfter {
+	p.resumeAt = now.Add(repairPause)
+	if now.Sub(p.stuckSince) < repairStuckAfter {
 		return
 	}
-	if p.resumeAt = now.Add(failurePause); p.loggedAt == 0 || now.Sub(p.loggedAt) >= time.Minute {
+	p.resumeAt = now.Add(failurePause)
+	if p.loggedAt == 0 || now.Sub(p.loggedAt) >= time.Minute {
 		p.loggedAt = now
 		p.log.Error(`the repair can't proceed; see "A file is damaged" in docs/operations/recovery.md`, "missing", missing)
 	}
@@ -191,7 +195,8 @@ func (x *repairer) beginRound(p *logRepair, now raft.Monotonic) {
 
 // endRound ends a round in which no peer has supplied what is missing.
 func (x *repairer) endRound(p *logRepair) {
-	if p.asking = false; p.source != raft.None {
+	p.asking = false
+	if p.source != raft.None {
 		p.source = raft.None
 		return
 	}

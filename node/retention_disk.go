@@ -44,7 +44,8 @@ func (p *provisionState) measureDisk() {
 		err = errors.New("the file system reports no size")
 	}
 	if unknown := err != nil; unknown != p.diskUseUnknown {
-		if p.diskUseUnknown = unknown; unknown {
+		p.diskUseUnknown = unknown
+		if unknown {
 			p.r.log.Warn("can't measure the disk usage; meanwhile the log is trimmed only by size and age", "err", err)
 		}
 	}

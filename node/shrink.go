@@ -201,7 +201,8 @@ func (m *snapshots) removeLargeSnapshots(r *replica) {
 			if meta.Base.ID.Index >= newest.index {
 				break
 			}
-			if all++; !opts.defaultKeepBytes && newest.end-uint64(meta.Base.Position) <= opts.KeepBytes {
+			all++
+			if !opts.defaultKeepBytes && newest.end-uint64(meta.Base.Position) <= opts.KeepBytes {
 				needed++
 			}
 		}

@@ -186,7 +186,8 @@ func (s *syncer) prepare(w *syncWork) bool {
 	dirty := false
 	for i := range w.batches {
 		u := &w.batches[i]
-		if dirty = dirty || u.dirty; u.job != nil {
+		dirty = dirty || u.dirty
+		if u.job != nil {
 			return false
 		}
 	}

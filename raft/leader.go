@@ -42,7 +42,8 @@ func (c *Core) tickLeader() {
 	if c.priorityRank > 0 && !c.stalled() {
 		c.handOverToPreferred()
 	}
-	if c.announceQuiescence(); c.quiescence.quiet {
+	c.announceQuiescence()
+	if c.quiescence.quiet {
 		return
 	}
 	if c.now >= c.heartbeatDue {

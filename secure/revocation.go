@@ -168,7 +168,8 @@ func (i *Identity) admit(c *Conn, chain []*x509.Certificate) error {
 	if c.raw.closing.Load() {
 		return errors.New("the connection is closed")
 	}
-	if (*i.watched)[c] = chain; i.poll == nil {
+	(*i.watched)[c] = chain
+	if i.poll == nil {
 		i.poll = time.AfterFunc(reloadInterval, i.pollFiles)
 	}
 	return nil
@@ -178,7 +179,8 @@ func (i *Identity) admit(c *Conn, chain []*x509.Certificate) error {
 func (i *Identity) forget(c *Conn) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	if delete(*i.watched, c); len(*i.watched) == 0 && i.poll != nil {
+	delete(*i.watched, c)
+	if len(*i.watched) == 0 && i.poll != nil {
 		i.poll.Stop()
 		i.poll = nil
 	}

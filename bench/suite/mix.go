@@ -95,7 +95,8 @@ func (s *source) Next(op *load.Op, before load.Done) {
 	op.Group = 0
 	switch op.Kind {
 	case load.Put, load.SessionPut:
-		if op.Value = s.values.Next(); s.inserts {
+		op.Value = s.values.Next()
+		if s.inserts {
 			op.Key = load.AppendKey(s.key[:0], s.traffic.keys+s.inserted.Add(1)-1)
 			return
 		}

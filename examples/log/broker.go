@@ -162,7 +162,8 @@ func (b *Broker) dispatchNext(reader *ledger.Reader) error {
 func (b *Broker) note(at node.Index, topic string, p Place, err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.err = err; err == nil {
+	b.err = err
+	if err == nil {
 		b.dispatched = at
 	}
 	if topic != "" {

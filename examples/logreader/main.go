@@ -106,7 +106,8 @@ func consume(ctx context.Context, store *kv.Store, last kv.Index, handle func(kv
 		if err != nil {
 			return err
 		}
-		if handle(record); record.Index >= last {
+		handle(record)
+		if record.Index >= last {
 			break
 		}
 	}

@@ -25,7 +25,8 @@ func (t *tail) follow(l *client.Log) error {
 		ctx, cancel := context.WithCancel(context.Background())
 		t.cancel, t.ended, t.waiting = cancel, make(chan struct{}), map[chan<- error]client.Index{}
 		at, err := l.Append(ctx, []byte("the tail begins here"))
-		if t.err = err; err != nil {
+		t.err = err
+		if err != nil {
 			close(t.ended)
 			return
 		}

@@ -332,7 +332,8 @@ func (c *Change) token() (Token, error) {
 	t := Token{Created: r.time(), Expires: r.time(), User: r.text()}
 	var fault error
 	if c.salted() {
-		if copy(t.Salt[:], r.Fixed(len(t.Salt))); t.Salt == [16]byte{} || !t.IsPassword() {
+		copy(t.Salt[:], r.Fixed(len(t.Salt)))
+		if t.Salt == [16]byte{} || !t.IsPassword() {
 			fault = errors.New("expected a password with a salt in a record of version 2")
 		}
 	}

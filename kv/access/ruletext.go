@@ -86,7 +86,8 @@ func parseRule(text string) (r Rule, err error) {
 	if err != nil {
 		return r, err
 	}
-	if r.Group = group.text; group.text == "*" && !group.quoted {
+	r.Group = group.text
+	if group.text == "*" && !group.quoted {
 		r.Group = ""
 	}
 	switch {

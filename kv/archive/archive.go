@@ -120,7 +120,8 @@ func (a *Archive) newMeter(total int64) *meter {
 }
 
 func (m *meter) add(bytes int64) {
-	if m.Done += bytes; m.report != nil {
+	m.Done += bytes
+	if m.report != nil {
 		m.report(m.Progress)
 	}
 }

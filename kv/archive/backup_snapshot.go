@@ -55,7 +55,8 @@ func packChunks(chunks statemachine.ChunkSource, fileBytes int, store func([]byt
 	var pack []byte
 	for done, stored := chunks == nil, false; !done; {
 		chunk, err := chunks.Next()
-		if done = err == io.EOF; err == nil {
+		done = err == io.EOF
+		if err == nil {
 			pack = appendToFile(binary.LittleEndian.AppendUint32(pack, uint32(len(chunk))), chunk, fileBytes)
 		} else if !done {
 			return fmt.Errorf("reading a snapshot: %w", err)

@@ -99,7 +99,8 @@ func (v *verifier) checkSnapshot(ctx context.Context, files []file) bool {
 		for len(c.data) > 0 && c.err == nil {
 			_, c.err = c.cutChunk()
 		}
-		if v.count(c); !v.note(c.err) {
+		v.count(c)
+		if !v.note(c.err) {
 			return false
 		}
 	}
@@ -122,7 +123,8 @@ func (v *verifier) checkLog(ctx context.Context, g *groupHistory, ch *chain, bas
 				err = &DamageError{b.file, fmt.Errorf("its entry %v is not the one in %s", b.id(), c.File.Name)}
 			}
 		}
-		if v.count(c); !v.note(err) {
+		v.count(c)
+		if !v.note(err) {
 			return false
 		}
 		end = c.End

@@ -210,7 +210,8 @@ func (s *Session) Close(ctx context.Context) error {
 	s.mu.Lock()
 	revoke := !s.closed && !errors.Is(s.ended, model.ErrLeaseNotFound)
 	lost := s.ended != nil
-	if s.closed = true; !lost {
+	s.closed = true
+	if !lost {
 		s.ended = fault.New(fault.Closed, "coord: the session was closed")
 	}
 	s.mu.Unlock()

@@ -109,7 +109,8 @@ func (q queue) awaitMarker(ctx context.Context, revision model.Revision, ttl tim
 	for attempt := 0; wait.Err() == nil; attempt++ {
 		_, _ = q.awaitDelete(wait, key, revision) // The read decides, however the watch ends.
 		if marker, at, err := q.read(wait, key); err == nil {
-			if revision = at; marker.Key == nil {
+			revision = at
+			if marker.Key == nil {
 				break
 			}
 		}

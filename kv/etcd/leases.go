@@ -49,7 +49,8 @@ func (l *leases) LeaseGrant(ctx context.Context, r *pb.LeaseGrantRequest) (*pb.L
 // leaseRequest returns a request about one lease.
 func (l *leases) leaseRequest(ctx context.Context, op service.Op, id int64) service.Request {
 	request := l.request(ctx, op)
-	if request.Lease = kv.LeaseID(id); id == 0 {
+	request.Lease = kv.LeaseID(id)
+	if id == 0 {
 		request.Invalid = kv.ErrLeaseNotFound
 	}
 	return request

@@ -219,7 +219,8 @@ func (s *heldStream) receive(request any) error {
 		if err := s.incoming.Keep(total); err != nil {
 			return refusal(err)
 		}
-		if s.kept = total; s.ctx.Err() != nil {
+		s.kept = total
+		if s.ctx.Err() != nil {
 			s.incoming.Release()
 		}
 	}

@@ -148,12 +148,14 @@ func (t *txnRequest) AppendNeeds(needs []rights.Need) []rights.Need {
 			need(access.Read, r.Key, r.RangeEnd)
 		}
 		if r := op.GetRequestPut(); r != nil {
-			if needs = append(needs, rights.ToPut(r.Key, r.Value, kv.LeaseID(r.Lease))); r.PrevKv {
+			needs = append(needs, rights.ToPut(r.Key, r.Value, kv.LeaseID(r.Lease)))
+			if r.PrevKv {
 				need(access.Read, r.Key, nil)
 			}
 		}
 		if r := op.GetRequestDeleteRange(); r != nil {
-			if need(access.Write, r.Key, r.RangeEnd); r.PrevKv {
+			need(access.Write, r.Key, r.RangeEnd)
+			if r.PrevKv {
 				need(access.Read, r.Key, r.RangeEnd)
 			}
 		}

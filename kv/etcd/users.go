@@ -35,7 +35,8 @@ func (a *auth) UserAdd(ctx context.Context, r *pb.AuthUserAddRequest) (*pb.AuthU
 		default:
 			user.Roles = []string{access.AdminRole}
 		}
-		if changes = append(changes, access.SetUser(user)); noPassword {
+		changes = append(changes, access.SetUser(user))
+		if noPassword {
 			return changes, nil
 		}
 		password, err := setPassword()

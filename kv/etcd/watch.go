@@ -202,7 +202,8 @@ func (s *watchStream) create(r *pb.WatchCreateRequest) error {
 	err := s.server.streamError(ctx, s.server.store.WhileKeepingUp(ctx,
 		func(ctx context.Context) error { return s.server.runInStream(ctx, request, begin) }))
 	if err != nil {
-		if release(); status.Code(err) == codes.Unavailable {
+		release()
+		if status.Code(err) == codes.Unavailable {
 			return err // the client watches on another member
 		}
 		return refuse(cmp.Or(overQuota, err).Error())

@@ -91,7 +91,8 @@ func (img *image) Close() error {
 func (m *adapter) Restore(chunks statemachine.ChunkSource) error {
 	r := &chunkReader{chunks: chunks}
 	var magic strings.Builder
-	if _, _ = io.CopyN(&magic, r, int64(len(snapshotMagic))); magic.String() != snapshotMagic {
+	_, _ = io.CopyN(&magic, r, int64(len(snapshotMagic)))
+	if magic.String() != snapshotMagic {
 		m.fail(errForeign)
 	}
 	if m.failed() == nil {

@@ -132,7 +132,8 @@ func newArgs(r *service.Request, verb rpc.Verb) rpc.Message {
 			Problem: fmt.Sprintf("this node does not know %v; upgrade it", verb)}
 		return nil
 	}
-	if r.Op = verbs[verb].op; verbs[verb].args == nil {
+	r.Op = verbs[verb].op
+	if verbs[verb].args == nil {
 		return nil
 	}
 	return verbs[verb].args()
@@ -158,13 +159,15 @@ func describe(r *service.Request, args rpc.Message) error {
 	case *rpc.SwapArgs:
 		r.Key, r.Value = a.Key, a.Value
 	case *rpc.DeleteArgs:
-		if r.Key = a.Key; a.Range != nil {
+		r.Key = a.Key
+		if a.Range != nil {
 			r.Op = service.OpDeleteRange
 			r.From, r.To = a.Range.Bounds()
 			return model.Op{Kind: model.OpDeleteRange, Range: *a.Range}.Validate()
 		}
 	case *rpc.TxnArgs:
-		if r.Txn = (*service.StoreTxn)(&a.Txn); a.Txn.ReadOnly() {
+		r.Txn = (*service.StoreTxn)(&a.Txn)
+		if a.Txn.ReadOnly() {
 			r.Level, r.AnyReplica = &a.Txn.Level, a.AnyReplica
 		}
 		return a.Txn.Validate()

@@ -80,7 +80,8 @@ func (s *Server) drain(r *service.Request, drained bool) error {
 	if n == nil {
 		return &rpc.Error{Code: rpc.CodeUnavailable, Message: "this node is being opened"}
 	}
-	if r.Change = "undrain"; drained {
+	r.Change = "undrain"
+	if drained {
 		r.Change = "drain"
 	}
 	n.DeclineLeadership(drained)

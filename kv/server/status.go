@@ -79,7 +79,8 @@ func (s *Server) Report(ctx context.Context) model.NodeStatus {
 func (s *Server) groupStatus(r *monitor.Status) model.GroupStatus {
 	out := model.GroupStatus{ID: uint64(r.Group.ID), Name: r.Group.Name}
 	if r.Group.Group == nil {
-		if out.Role = RoleOpening; r.Err != nil {
+		out.Role = RoleOpening
+		if r.Err != nil {
 			out.Role, out.Problem = RoleStopped, r.Err.Error()
 		}
 		out.Members = s.membersOf(raft.Configuration{})

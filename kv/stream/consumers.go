@@ -88,7 +88,8 @@ func Consumers(ctx context.Context, db model.DB, stream string) iter.Seq2[Consum
 				continue
 			}
 			// The keys of a consumer's instances sort before its record.
-			if running.add(id, item); !bytes.Equal(item.Key, id.recordKey()) {
+			running.add(id, item)
+			if !bytes.Equal(item.Key, id.recordKey()) {
 				continue
 			}
 			if info.Name != id.stream {
@@ -139,7 +140,8 @@ func describe(item model.Item, running instances, info model.StreamInfo) Consume
 	if err != nil {
 		c.Error = errorText(err)
 	} else if gap := findGap(r.position, info); gap != nil { // No instance may be running to report it.
-		if c.Error = errorText(gap); gap.Deleted {
+		c.Error = errorText(gap)
+		if gap.Deleted {
 			c.Lag = info.Next
 		}
 	}

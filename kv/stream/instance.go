@@ -111,7 +111,8 @@ func (in *instance) load(ctx context.Context) error {
 			if err != nil {
 				return err
 			}
-			if r.position = (position{info.Generation, info.First}); in.opts.StartAtEnd {
+			r.position = position{info.Generation, info.First}
+			if in.opts.StartAtEnd {
 				r.Offset = info.Next
 			}
 		} else if err != nil {
@@ -219,7 +220,8 @@ func (in *instance) passGap(ctx context.Context, gap *GapError) error {
 		return gap
 	}
 	err := in.transact(ctx, func(tx *txn.Tx, r *record) error {
-		if r.moveTo(gap.end); starting {
+		r.moveTo(gap.end)
+		if starting {
 			return nil
 		}
 		r.Skipped += gap.To - gap.From
@@ -228,7 +230,8 @@ func (in *instance) passGap(ctx context.Context, gap *GapError) error {
 	if err != nil {
 		return err
 	}
-	if in.starting = starting; !starting {
+	in.starting = starting
+	if !starting {
 		in.log.Warn("the consumer has moved past a gap", "err", gap)
 	}
 	return errMoved

@@ -173,7 +173,8 @@ func (s *scan) run(yield func(model.Item) bool) error {
 		if !exists {
 			continue
 		}
-		if count++; !yield(item) {
+		count++
+		if !yield(item) {
 			return nil
 		}
 	}

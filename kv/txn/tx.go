@@ -266,7 +266,8 @@ func (tx *Tx) Add(key []byte, delta int64) {
 // sum returns the item that results from adding delta to a counter, or fails the transaction.
 func (tx *Tx) sum(key []byte, delta int64, item model.Item, found bool) (model.Item, error) {
 	sum, err := model.Add(key, delta).Sum(item, found)
-	if tx.Fail(err); tx.err != nil {
+	tx.Fail(err)
+	if tx.err != nil {
 		return model.Item{}, tx.err
 	}
 	return model.Item{Key: bytes.Clone(key), Value: strconv.AppendInt(nil, sum, 10), Lease: item.Lease}, nil

@@ -74,7 +74,8 @@ func (s *search) add(step *burst, firstKey []byte) {
 	switch {
 	case p != nil && bytes.Compare(firstKey, p.lastKey) > 0 && step.Time.Sub(p.lastTime) <= maxStepGap &&
 		(full || segment(step.Prefix) == segment(p.Prefix) || segment(p.Prefix) == ""):
-		if p.extend(step); !full {
+		p.extend(step)
+		if !full {
 			s.keep(p)
 			s.partial = nil
 		}
@@ -109,7 +110,8 @@ func (s *search) addSmall(step *burst) {
 		b.extend(step)
 		return
 	}
-	if s.keep(s.bursts[name]); len(s.bursts) == maxBursts {
+	s.keep(s.bursts[name])
+	if len(s.bursts) == maxBursts {
 		delete(s.bursts, name)
 		s.endBursts()
 	}

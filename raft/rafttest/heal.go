@@ -44,7 +44,8 @@ func (s *simulation) round() error {
 	s.time = s.time.Add(tick)
 	s.rounds++
 	for _, r := range s.replicas {
-		if r.clock = s.clock(r); r.core != nil {
+		r.clock = s.clock(r)
+		if r.core != nil {
 			if err := tickLazily(r.core, r.clock); err != nil {
 				return err
 			}

@@ -112,7 +112,8 @@ func (l *ledger) restart(state raft.HardState) raft.Restart {
 			at.Terms = append(at.Terms, e.ID)
 			term = e.ID.Term
 		}
-		if end += raft.Position(e.Size); e.ID.Index%8 == 0 {
+		end += raft.Position(e.Size)
+		if e.ID.Index%8 == 0 {
 			at.Waypoints = append(at.Waypoints, raft.Waypoint{Index: e.ID.Index, End: end})
 		}
 	}

@@ -212,7 +212,8 @@ func (s *simulation) work(r *replica) error {
 }
 
 func (s *simulation) count(o *raft.Output) {
-	if s.stats.Reads += len(o.Reads); o.Role != raft.Leader {
+	s.stats.Reads += len(o.Reads)
+	if o.Role != raft.Leader {
 		s.stats.Forwarded += len(o.Reads)
 	}
 	s.stats.ReadsFailed += len(o.ReadsFailed)

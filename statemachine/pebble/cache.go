@@ -93,7 +93,8 @@ func (c *cache) get(k cacheKey, rev statemachine.Revision, buf *[]byte) (result 
 	s := c.lock(k)
 	defer s.mu.Unlock()
 	r := s.find(k)
-	if s.describe(r, &result); result.whole && !result.Deleted && r.mod <= rev {
+	s.describe(r, &result)
+	if result.whole && !result.Deleted && r.mod <= rev {
 		*buf = append((*buf)[:0], r.data()...)
 		result.Item.Key, result.Item.Value = (*buf)[:r.keyBytes:r.keyBytes], (*buf)[r.keyBytes:]
 	}
@@ -101,7 +102,8 @@ func (c *cache) get(k cacheKey, rev statemachine.Revision, buf *[]byte) (result 
 }
 
 func (s *cacheShard) describe(r *cacheRecord, result *cached) {
-	if result.evictions = s.evictions; r != nil {
+	result.evictions = s.evictions
+	if r != nil {
 		r.flags |= recordUsed
 		result.Event, result.found, result.whole = r.head(), true, r.flags&recordPartial == 0
 	}

@@ -134,7 +134,8 @@ func (p *pointReader) get(key []byte, rev statemachine.Revision) (statemachine.E
 	if !ev.Deleted && rev != newest {
 		p.noteCold(k, len(ev.Item.Value))
 	}
-	if cache.fill(k, &ev, c.evictions); ev.Item.Mod > rev {
+	cache.fill(k, &ev, c.evictions)
+	if ev.Item.Mod > rev {
 		return p.read(key, rev)
 	}
 	return ev, nil

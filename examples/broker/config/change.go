@@ -43,7 +43,8 @@ func ParseChanges(text string) (map[string]string, error) {
 			return nil, fmt.Errorf("%.80q cannot change while the broker runs; only these keys can: %s",
 				p.key, strings.Join(changeable, ", "))
 		}
-		if changes[p.key] = p.value; p.value == "" {
+		changes[p.key] = p.value
+		if p.value == "" {
 			continue
 		}
 		if err := keys[p.key](&scratch, p.value); err != nil {

@@ -203,7 +203,8 @@ func (f *file) warn(key, reason string) {
 func (f *file) complete() {
 	c := f.config
 	fault := func(format string, args ...any) { f.faults = append(f.faults, fmt.Errorf(format, args...)) }
-	if c.Dir = filepath.Clean(f.log); f.log == "" {
+	c.Dir = filepath.Clean(f.log)
+	if f.log == "" {
 		c.Dir = filepath.Join(c.Root, "commitlog")
 	}
 	if !f.forcibly {

@@ -57,7 +57,8 @@ func (r *headerReader) object(value func(key string)) {
 	for r.ok {
 		key := r.string()
 		r.expect(':')
-		if value(key); r.next('}') {
+		value(key)
+		if r.next('}') {
 			return
 		}
 		r.expect(',')

@@ -109,7 +109,8 @@ func (k *LeaseKeeper) GrantAll(ctx context.Context, ttls map[model.LeaseID]time.
 	var running sync.WaitGroup
 	slots := make(chan struct{}, concurrentGrants)
 	for id, ttl := range ttls {
-		if slots <- struct{}{}; ctx.Err() != nil {
+		slots <- struct{}{}
+		if ctx.Err() != nil {
 			break
 		}
 		running.Go(func() {

@@ -251,7 +251,8 @@ func (r *restore) withLeases(ctx context.Context, ttls leaseTTLs, put func(conte
 	}
 	stop(nil)
 	<-stopped
-	if r.result.Leases = len(r.keeper.IDs()); err != nil {
+	r.result.Leases = len(r.keeper.IDs())
+	if err != nil {
 		return err
 	}
 	return r.step(ctx, func(ctx context.Context) error {

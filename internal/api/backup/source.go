@@ -126,7 +126,8 @@ func (s *source) check(ctx context.Context, opts *Options) (survey, error) {
 		misread.Examine(item.key)
 		misread.Examine(item.value)
 		waiter := false
-		if all.items = item.number; item.lease != 0 {
+		all.items = item.number
+		if item.lease != 0 {
 			used[item.lease] = true
 			all.leased++
 			_, waiter = item.queue()

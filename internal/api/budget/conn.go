@@ -55,7 +55,8 @@ func (c *Conn) Close() {
 	delete(b.conns, c)
 	for next := c.first; next != nil; {
 		h := next
-		if next = h.next; h.sent {
+		next = h.next
+		if h.sent {
 			h.release()
 		}
 	}

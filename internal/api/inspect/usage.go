@@ -52,7 +52,8 @@ func UsagePage(ctx context.Context, store paging.Store, a *rpc.UsageArgs) (*rpc.
 		slices.SortFunc(between, func(x, y rpc.UsageRow) int { return bytes.Compare(x.Prefix, y.Prefix) })
 		rows = slices.Concat(rows[:1], between, rows[n-1:])
 	}
-	if out.Rows = rows; page.More && len(page.Items) > 0 {
+	out.Rows = rows
+	if page.More && len(page.Items) > 0 {
 		out.Next = append(bytes.Clone(page.Items[len(page.Items)-1].Key), 0)
 	}
 	return out, nil

@@ -166,7 +166,8 @@ func (c *serverConn) fail(err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.failure == nil {
-		if c.failure = err; err == nil {
+		c.failure = err
+		if err == nil {
 			c.failure = io.EOF
 		}
 		c.cancel(c.failure)

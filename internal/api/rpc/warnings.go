@@ -41,7 +41,8 @@ func (w *Warnings) due(host, text string, now time.Time) bool {
 	defer w.mu.Unlock()
 	h, known := w.hosts[host]
 	if !known && len(w.hosts) >= maxWarned {
-		if maps.DeleteFunc(w.hosts, over); len(w.hosts) >= maxWarned {
+		maps.DeleteFunc(w.hosts, over)
+		if len(w.hosts) >= maxWarned {
 			return false
 		}
 	}

@@ -28,7 +28,8 @@ func JSONWithin(data []byte, limit int) ([]byte, error) {
 		return nil, err
 	}
 	c := converter{in: data, limit: limit}
-	if c.value(); c.full() {
+	c.value()
+	if c.full() {
 		return nil, fmt.Errorf("its JSON form exceeds %.3g MiB", float64(limit)/(1<<20))
 	}
 	return c.out, nil
@@ -84,12 +85,14 @@ func (c *converter) list(opening, closing byte, count uint64, element func()) {
 
 func (c *converter) pair() {
 	start := len(c.out)
-	if c.value(); !c.full() && c.out[start] != '"' {
+	c.value()
+	if !c.full() && c.out[start] != '"' {
 		key := string(c.out[start:])
 		c.out = c.out[:start]
 		c.string(key)
 	}
-	if c.out = append(c.out, ':'); !c.full() {
+	c.out = append(c.out, ':')
+	if !c.full() {
 		c.value()
 	}
 }

@@ -115,7 +115,8 @@ func (id *Identity) appendTimeline(b []byte) []byte {
 func (f *decoder) timeline(id *Identity) {
 	id.Timeline, id.SupersededBy, id.RecoveringFrom = raft.Term(f.Uint64()), raft.Term(f.Uint64()), raft.Term(f.Uint64())
 	restoring := f.Byte()
-	if id.Restoring = restoring == 1; f.Err == nil && (restoring > 1 || !id.hasTimeline()) {
+	id.Restoring = restoring == 1
+	if f.Err == nil && (restoring > 1 || !id.hasTimeline()) {
 		f.Err = errors.New("the fields of the timeline are invalid")
 	}
 }

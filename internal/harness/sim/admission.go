@@ -59,7 +59,8 @@ func (d *userRequest) request(group int, forward bool) service.Request {
 	case *rpc.SwapArgs:
 		r.Key = a.Key
 	case *rpc.DeleteArgs:
-		if r.Key = a.Key; a.Range != nil {
+		r.Key = a.Key
+		if a.Range != nil {
 			r.Op = service.OpDeleteRange
 			r.From, r.To = a.Range.Bounds()
 		}

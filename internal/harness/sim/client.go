@@ -205,7 +205,8 @@ func (c *client) arrive() {
 		return
 	}
 	c.op.anywhere = c.op.anywhere || c.call.ShouldForward(&c.routes, c.world.Now())
-	if c.wait = c.op.submit(l); !c.poll() {
+	c.wait = c.op.submit(l)
+	if !c.poll() {
 		c.stage = waiting
 		l.waiting = append(l.waiting, c)
 	}

@@ -65,7 +65,8 @@ func (w *World) corrupt(f *Fault, r *rand.Rand) (struck *host) {
 	alone := true
 	for _, l := range w.hosts {
 		if l.harmed() {
-			if alone = false; !l.corruption.shared || len(l.repairs) > 1 || !l.corruption.active {
+			alone = false
+			if !l.corruption.shared || len(l.repairs) > 1 || !l.corruption.active {
 				return nil
 			}
 		}
@@ -96,7 +97,8 @@ func (w *World) corrupt(f *Fault, r *rand.Rand) (struck *host) {
 		}
 		l.noteCorruption(at, shared)
 		w.coverage.addRepair(what)
-		if struck = l; restart || what == lastSegmentLost {
+		struck = l
+		if restart || what == lastSegmentLost {
 			l.die(what == lastSegmentLost || r.IntN(2) == 0)
 			l.restartIn(f.For)
 		}
@@ -286,7 +288,8 @@ func (c *corruption) damagedSince(at int, since time.Duration) bool {
 // intactAgain reports whether the host runs on intact files.
 func (l *host) intactAgain() bool {
 	var err error
-	if l.disk.Peek(func() { err = l.remainingDamage() }); err == nil {
+	l.disk.Peek(func() { err = l.remainingDamage() })
+	if err == nil {
 		l.corruption = corruption{struck: l.corruption.struck, repairedAt: l.world.Now()}
 	}
 	return err == nil

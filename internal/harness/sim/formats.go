@@ -76,7 +76,8 @@ func (w *World) startRollingUpgrade(i int, f *Fault, r *rand.Rand) {
 // upgrade returns a node a binary that supports a format. It takes effect at the node's next start
 // at the latest.
 func (w *World) upgrade(l *host, format uint32) {
-	if l.format = max(l.format, format); !l.up() || w.calm {
+	l.format = max(l.format, format)
+	if !l.up() || w.calm {
 		return
 	}
 	l.die(w.random.IntN(3) > 0)
@@ -211,7 +212,8 @@ func (w *World) tryOlder(l *host, away time.Duration) bool {
 func (k *laws) checkFormatSupported(l *host, at int) {
 	g, seen := l.groups[at], &l.seen[at]
 	before, now := seen.format, g.Ledger().Format()
-	if seen.format = now; now == before {
+	seen.format = now
+	if now == before {
 		return
 	}
 	switch {

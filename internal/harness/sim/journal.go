@@ -100,7 +100,8 @@ func (l *host) replay(d *disk.Disk, name string) error {
 
 // lagsJournal reports whether a file lacks a write that is in the journal.
 func (l *host) lagsJournal() bool {
-	if l.journaled(""); len(l.journal.writes) == 0 {
+	l.journaled("")
+	if len(l.journal.writes) == 0 {
 		return false
 	}
 	for _, name := range slices.Sorted(maps.Keys(l.journal.writes)) {

@@ -85,7 +85,8 @@ func (k *laws) checkHost(l *host) {
 				k.checkLogAfterSnapshots(l)
 				k.world.checkRetainedMessages(l, base)
 			}
-			if seen.base = base; seen.commit > 0 {
+			seen.base = base
+			if seen.commit > 0 {
 				k.world.maybeCutPowerSoon(l) // it was trimmed
 			}
 			if commit > seen.commit {

@@ -66,7 +66,8 @@ func (w *World) checkLeaders(l *host) {
 // checkLeaderProgress checks a leader that has run for another tick.
 func (w *World) checkLeaderProgress(l *host, at int, o *leadership) {
 	last := l.groups[at].Ledger().Last()
-	if o.withoutQuorum += w.Plan.Tick; w.hears(l, at) {
+	o.withoutQuorum += w.Plan.Tick
+	if w.hears(l, at) {
 		o.withoutQuorum = 0
 	}
 	if !w.quorumReceives(l, at, o) { // Stepping down would only restart a slow transfer.

@@ -101,7 +101,8 @@ func (w *World) checkOwners(
 	// stayed are the leases that exist now, with the position of their last grant in entries.
 	stayed := map[model.LeaseID]int{}
 	for _, l := range m.Leases() {
-		if stayed[l.ID] = -1; l.Owner != w.leaseOwners[l.ID] {
+		stayed[l.ID] = -1
+		if l.Owner != w.leaseOwners[l.ID] {
 			violate("lease %d has the owner %q, and was granted to %q", l.ID, l.Owner, w.leaseOwners[l.ID])
 		}
 	}

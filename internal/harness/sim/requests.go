@@ -94,7 +94,8 @@ func (d *ownRequest) ask(l *host) bool {
 func (w *World) submitRoundRead(l *host, at int) {
 	asker := w.clients[0]
 	d := &ownRequest{world: w, group: at, op: asker.lookup(asker.key(), model.Linearizable, model.Latest)}
-	if d.op.rules = (retry.Request{}); at == logAt {
+	d.op.rules = retry.Request{}
+	if at == logAt {
 		d.op = asker.entry(l.groups[at].Committed() + 1)
 	}
 	if d.submit(l) {

@@ -38,7 +38,8 @@ func (w *World) rollBack(f *Fault, r *rand.Rand) *host {
 		if !l.up() || l.disk.Crashed() {
 			continue
 		}
-		if up = append(up, l); l.copied == nil && l.node.Admitted() && !l.harmed() && !l.mayStartAlone() {
+		up = append(up, l)
+		if l.copied == nil && l.node.Admitted() && !l.harmed() && !l.mayStartAlone() {
 			l.copied = l.disk.Crash(disk.Cut{Seed: r.Uint64()})
 		}
 		if w.mayRollBack(l) {

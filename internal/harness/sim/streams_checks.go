@@ -36,7 +36,8 @@ func (w *World) appliesFirst(e *statemachine.Entry, known *appliedEntry) {
 	if err == nil && known.data != 0 && known.data != want {
 		err = errors.New("a replica returns another result than a machine that has never restarted")
 	}
-	if known.data = want; err != nil {
+	known.data = want
+	if err != nil {
 		w.violate(fmt.Errorf("streams: entry %d: %w", e.Index, err))
 	}
 }
@@ -93,7 +94,8 @@ func (w *World) installedWithMessages(l *host, index raft.Index) {
 func (w *World) promotedWithMessages(id raft.NodeID) {
 	l := w.hosts[w.number(id)]
 	forced := l.forcedVoter
-	if l.forcedVoter = false; w.streams == nil || forced {
+	l.forcedVoter = false
+	if w.streams == nil || forced {
 		return
 	}
 	var added raft.Index

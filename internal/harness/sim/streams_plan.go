@@ -65,7 +65,8 @@ func (p *Plan) addStreams(r *rand.Rand) {
 		p.Length = min(p.Length, longestWithStreams)
 	}
 	p.Faults = slices.DeleteFunc(p.Faults, func(f Fault) bool { return f.At >= p.Length })
-	if p.Large = p.Large || r.IntN(4) > 0; !p.MinorityFull {
+	p.Large = p.Large || r.IntN(4) > 0
+	if !p.MinorityFull {
 		p.drawAppendBursts(r)
 	}
 	if p.Streams.Retention && p.KeepFor == 0 && r.IntN(3) == 0 {
@@ -141,7 +142,8 @@ func (w *World) finishTurnover() error {
 	}
 	for i, founder := range w.founders() {
 		spare := w.hosts[w.Plan.Nodes+i]
-		if spare.format = w.program; spare.up() && spare.knows < w.program { // or the leader would refuse it
+		spare.format = w.program
+		if spare.up() && spare.knows < w.program { // or the leader would refuse it
 			spare.die(true)
 			spare.restartIn(time.Millisecond)
 		}

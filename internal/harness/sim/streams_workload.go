@@ -100,7 +100,8 @@ func (c *client) writeStreams(txn model.Txn, session bool) operation {
 
 // notExecuted notes that the client was told that the transaction has failed.
 func (w *World) notExecuted(write *streamWrite) {
-	if write.failed = true; write.result != nil {
+	write.failed = true
+	if write.result != nil {
 		w.violate(fmt.Errorf("streams: a client is told that the transaction of revision %d has failed",
 			write.result.Revision))
 	}
@@ -127,7 +128,8 @@ func (c *client) appendTxn(depth int) model.Txn {
 	default:
 		return model.Do(c.appendBranch(depth)...)
 	}
-	if txn = txn.Then(c.appendBranch(depth)...); r.IntN(2) == 0 {
+	txn = txn.Then(c.appendBranch(depth)...)
+	if r.IntN(2) == 0 {
 		txn = txn.Else(c.appendBranch(depth)...)
 	}
 	return txn

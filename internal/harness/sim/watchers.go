@@ -185,7 +185,8 @@ func (x *watcher) nextBatch() (batch model.WatchBatch, ok bool, err error) {
 		return x.at.Next()
 	}
 	err = x.rights.Read(func() (err error) {
-		if x.runOtherEvents(); x.host.life != x.life {
+		x.runOtherEvents()
+		if x.host.life != x.life {
 			return errBroken
 		}
 		batch, ok, err = x.at.Next()
@@ -205,7 +206,8 @@ func (x *watcher) runOtherEvents() {
 	w.depth++
 	until := g.Applied() + node.Index(x.random.IntN(10))
 	for range 500 {
-		if w.step(); w.violation != nil || x.host.life != x.life || g.Applied() >= until {
+		w.step()
+		if w.violation != nil || x.host.life != x.life || g.Applied() >= until {
 			break
 		}
 	}
@@ -248,7 +250,8 @@ func (x *watcher) look(batch *model.WatchBatch) {
 			x.violate("gets a change of %s at revision %d with another item before it than version %d",
 				key, at, before.Version)
 		}
-		if delete(x.items, key); !e.Deleted {
+		delete(x.items, key)
+		if !e.Deleted {
 			x.items[key] = e.Item
 		}
 	}

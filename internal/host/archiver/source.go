@@ -43,7 +43,8 @@ type pendingSnapshot struct {
 }
 
 func (p *pendingSnapshot) discard() {
-	if <-p.done; p.err == nil {
+	<-p.done
+	if p.err == nil {
 		p.snapshot.Close()
 	}
 }
@@ -135,7 +136,8 @@ func (p *pendingSnapshot) prepare(ctx context.Context, source *export.Source, gr
 	}
 	closeFile := p.snapshot.Close
 	p.snapshot.Close = func() {
-		if source.Close(); closeFile != nil {
+		source.Close()
+		if closeFile != nil {
 			closeFile()
 		}
 	}

@@ -92,7 +92,8 @@ func findEntryAfter(ctx context.Context, r *archive.Reader, revision model.Revis
 		if err != nil {
 			return next, &groupError{r.Name, entryTime(next.Time), err}
 		}
-		if next.Time = record.Time; store.Revision() > revision {
+		next.Time = record.Time
+		if store.Revision() > revision {
 			next.ID = record.ID
 			break
 		}

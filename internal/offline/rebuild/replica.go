@@ -169,7 +169,8 @@ func (b Log) CopyRecords(ctx context.Context, data *Replica) error {
 		for i := 0; i < len(records) && err == nil; i++ {
 			_, err = b.Append(records[i].Entry(), records[i].BodyCRC, records[i].Time)
 		}
-		if tip = next; err != nil || b.UnsyncedBytes() < flushBytes {
+		tip = next
+		if err != nil || b.UnsyncedBytes() < flushBytes {
 			return err
 		}
 		return b.flush(nil)

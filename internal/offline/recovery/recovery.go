@@ -247,7 +247,8 @@ func (r *recovery) mark(d *rebuild.Dir) error {
 	if err := id.Save(d.FS, d.Path); err != nil {
 		return err
 	}
-	if d.ID = &id; !id.Journaled {
+	d.ID = &id
+	if !id.Journaled {
 		return d.FS.RemoveAll(path.Join(d.Path, journal.Name)) // the next start creates one
 	}
 	files, _, err := journal.Open(d.FS,

@@ -108,7 +108,8 @@ func (s *Service) DescribeHolders(
 }
 
 func (s *Service) describeWaiter(r *Request, g Group, w *rpc.Waiter) {
-	if s.opts.Monitor.Holders.Describe(r.Group, w); w.Client.User == "" {
+	s.opts.Monitor.Holders.Describe(r.Group, w)
+	if w.Client.User == "" {
 		w.Client.User, _ = kvmachine.LeaseOwner(kvmachine.Of(g.Replica), model.LeaseID(w.Lease))
 	}
 }

@@ -192,7 +192,8 @@ func (s *Service) attempt(ctx context.Context, r *Request, g Group, call func(co
 	if err := r.call.Admit(); err != nil {
 		return err
 	}
-	if r.Session.Allowed = r.allowed; r.Session != (session.Write{}) || (r.Op.has(onStore|audited) && r.writes()) {
+	r.Session.Allowed = r.allowed
+	if r.Session != (session.Write{}) || (r.Op.has(onStore|audited) && r.writes()) {
 		ctx = &writeContext{ctx, r.Session, &r.call}
 	}
 	if r.Op == OpGrant {

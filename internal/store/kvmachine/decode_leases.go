@@ -43,7 +43,8 @@ func (r *cursor) leaseCommand(c *command) {
 		c.number = first
 		return
 	}
-	if c.lease = model.LeaseID(first); first == 0 {
+	c.lease = model.LeaseID(first)
+	if first == 0 {
 		r.fail("lease", "expected one, found 0")
 	}
 	if c.kind == commandGrant {

@@ -74,7 +74,8 @@ func (s *applier) recordSettings(member string, settings MemberSettings) (refusa
 	next := map[string]MemberSettings{}
 	maps.Copy(next, RecordedSettings(s.machine))
 	var value []byte
-	if delete(next, member); settings != (MemberSettings{}) {
+	delete(next, member)
+	if settings != (MemberSettings{}) {
 		next[member], value = settings, settings.append(nil)
 	}
 	if len(next) > maxSettings {

@@ -23,7 +23,8 @@ func (t *streamTable) save(batch statemachine.Batch) error {
 		if !v.unsaved {
 			continue
 		}
-		if v.unsaved, v.record = false, nil; !v.deleted {
+		v.unsaved, v.record = false, nil
+		if !v.deleted {
 			t.scratch = v.appendRecord(t.scratch[:0])
 			v.record = bytes.Clone(t.scratch)
 		}

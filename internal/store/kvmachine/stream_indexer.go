@@ -181,7 +181,8 @@ func (s *indexSchedule) entry(
 		s.moves = trigger.moves
 	}
 	if s.stalled && s.stalledClock != trigger.clock {
-		if s.stalled, s.releases = false, s.releases+1; !s.releasing {
+		s.stalled, s.releases = false, s.releases+1
+		if !s.releasing {
 			s.releases = 0
 		}
 	}

@@ -117,7 +117,8 @@ func NextCharged(w *Watcher, hold *budget.Hold) (batch model.WatchBatch, ok, sho
 	items, bytes := len(batch.Events), 0
 	for i := range batch.Events {
 		e := &batch.Events[i]
-		if bytes += len(e.Item.Key) + len(e.Item.Value); e.Previous != nil {
+		bytes += len(e.Item.Key) + len(e.Item.Value)
+		if e.Previous != nil {
 			items, bytes = items+1, bytes+len(e.Previous.Key)+len(e.Previous.Value)
 		}
 	}

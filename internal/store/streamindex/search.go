@@ -22,7 +22,8 @@ func load(log Log, dst []byte, e Extent) error {
 	if err != nil {
 		return err
 	}
-	if copy(dst, b); !e.matches(dst) {
+	copy(dst, b)
+	if !e.matches(dst) {
 		return damaged("the %d bytes at position %d do not have the checksum %#x", e.Length, e.Position, e.Checksum)
 	}
 	return nil
@@ -101,7 +102,8 @@ func (w *walker) block(l Link) (more bool, err error) {
 	}
 	d, at := newDecoder(rows), older.End
 	for r := (Row{}); d.more(); {
-		if d.row(&r); d.Err != nil || !w.row(&at, &r) {
+		d.row(&r)
+		if d.Err != nil || !w.row(&at, &r) {
 			return false, d.damage()
 		}
 	}

@@ -329,7 +329,8 @@ func (p *peer) standing() standing {
 	case raft.StatePreCandidate:
 		s.role = ours.PreCandidate
 	case raft.StateFollower:
-		if s.role = ours.Follower; !p.config.Configuration.IsVoter(p.id) {
+		s.role = ours.Follower
+		if !p.config.Configuration.IsVoter(p.id) {
 			s.role = ours.Learner
 		}
 	}

@@ -56,7 +56,8 @@ func (w *watch) observe(id raft.NodeID, o *raft.Output, committed []raft.EntryID
 		o.Send, o.SendSynced, o.Reads, committed)
 	kind := w.kinds[id]
 	counts := &w.result.Kinds[kind]
-	if counts.Reads += len(o.Reads); o.Role != raft.Leader {
+	counts.Reads += len(o.Reads)
+	if o.Role != raft.Leader {
 		counts.Forwarded += len(o.Reads)
 	}
 	if _, known := w.led[o.Term]; !known && o.Role == raft.Leader {

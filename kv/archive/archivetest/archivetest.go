@@ -30,7 +30,8 @@ func TestStorage(t *testing.T, s archive.Storage, listed int) {
 			data := bytes.Repeat([]byte{byte(size)}, size)
 			must(t, s.Put(t.Context(), "replaced/file", data))
 			got, err := s.Get(t.Context(), "replaced/file")
-			if must(t, err); !bytes.Equal(got, data) {
+			must(t, err)
+			if !bytes.Equal(got, data) {
 				t.Errorf("Get returned %d bytes that differ from the %d that were put", len(got), size)
 			}
 			expectSize(t, s, "replaced", "replaced/file", size)
@@ -72,7 +73,8 @@ func expectList(t *testing.T, s archive.Storage, dir string, want []string) {
 	t.Helper()
 	got, err := s.List(t.Context(), dir)
 	must(t, err)
-	if slices.Sort(got); !slices.Equal(got, want) {
+	slices.Sort(got)
+	if !slices.Equal(got, want) {
 		t.Errorf("List(%q) returned %d names, expected %d: %.200s", dir, len(got), len(want), fmt.Sprint(got))
 	}
 }

@@ -210,7 +210,8 @@ func (f *follower) copyRevision(ctx context.Context, events []*mvccpb.Event) err
 		if err := f.add(ctx, opsOf(events)); err != nil {
 			return err
 		}
-		if f.backlog.bytes.Add(-sizeOf(events)); waiting == 0 {
+		f.backlog.bytes.Add(-sizeOf(events))
+		if waiting == 0 {
 			break
 		}
 		events = <-f.backlog.revisions

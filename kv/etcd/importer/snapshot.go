@@ -167,7 +167,8 @@ func (c *content) addLatest(ctx context.Context, changes *sorter) error {
 			return err
 		}
 		latest := previous == nil || !bytes.Equal(change.key, previous)
-		if previous = change.key; !latest || change.size < 0 {
+		previous = change.key
+		if !latest || change.size < 0 {
 			continue
 		}
 		if _, ok := c.leases[model.LeaseID(change.lease)]; !ok {

@@ -48,7 +48,8 @@ func (s *spool) close() {
 	if s == nil {
 		return
 	}
-	if _ = s.file.Close(); !s.unlinked {
+	_ = s.file.Close()
+	if !s.unlinked {
 		_ = os.Remove(s.file.Name())
 	}
 }

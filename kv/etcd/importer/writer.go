@@ -182,7 +182,8 @@ func (w *writer) raise(ctx context.Context, above int64) error {
 			_, err = store.RaiseRevision(ctx, model.Revision(above)+1)
 		}
 	}
-	if w.raised = err == nil; !errors.Is(err, model.ErrUnsupported) && !errors.Is(err, fault.ErrPermanent) {
+	w.raised = err == nil
+	if !errors.Is(err, model.ErrUnsupported) && !errors.Is(err, fault.ErrPermanent) {
 		return err
 	}
 	w.warn(fmt.Errorf("the revision was not raised above etcd's; restart all clients that remember one. "+

@@ -130,7 +130,8 @@ func addUsers(ctx context.Context, c *client.Client, cmd *Command, users []acces
 			}
 			changes = append(changes, access.SetUser(u))
 		}
-		if admin, disabled = "", authDisabled(state); state.HasUsers() {
+		admin, disabled = "", authDisabled(state)
+		if state.HasUsers() {
 			return changes, nil
 		}
 		if admin = firstAdmin(users, cmd.conn.Identity.Name()); admin == "" {

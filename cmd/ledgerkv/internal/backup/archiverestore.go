@@ -148,7 +148,8 @@ func (r *archiveRestore) run(ctx context.Context, call *cli.Call) error {
 		Time: r.point.time.Time, Revision: kv.Revision(r.point.revision), Store: r.store,
 		MinRevision: kv.Revision(r.minRevision), Rehearsal: r.rehearsal, Groups: r.only, UsersStore: c.UsersGroup(),
 	})
-	if progress.Clear(); err != nil {
+	progress.Clear()
+	if err != nil {
 		return explainArchive(call.Args[0], err)
 	}
 	if restored.Unconfirmed {

@@ -56,7 +56,8 @@ can be older than --since, and are not combined into a series.`,
 					opts.Since, opts.Archive = since.Time, from
 					opts.ArchiveClusterID = past.owner
 					found, err := undo.Deletes(ctx, c, opts)
-					if progress.Clear(); err != nil {
+					progress.Clear()
+					if err != nil {
 						return err
 					}
 					if past.out == output.JSON {

@@ -145,7 +145,8 @@ func (u *undoCommand) run(ctx context.Context, call *cli.Call) error {
 			return u.printChange(w, &change)
 		}
 		result, err := undo.Prefix(ctx, c, u.opts)
-		if progress.Clear(); err == nil {
+		progress.Clear()
+		if err == nil {
 			err = u.printResult(w, &result)
 		}
 		err = errors.Join(err, w.Flush())

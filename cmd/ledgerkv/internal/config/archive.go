@@ -115,7 +115,8 @@ func (f *archiveFlags) apply(a *Archive) (err error) {
 	if f.recipients != "" {
 		a.Recipients = strings.Split(strings.ReplaceAll(f.recipients, " ", ""), ",")
 	}
-	if a.To = cmp.Or(f.To, a.To); f.To != "" && !remote.IsURL(f.To) {
+	a.To = cmp.Or(f.To, a.To)
+	if f.To != "" && !remote.IsURL(f.To) {
 		a.To, err = filepath.Abs(f.To)
 	}
 	return err

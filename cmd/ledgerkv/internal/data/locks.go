@@ -101,7 +101,8 @@ func listLocks(
 		args.After, args.Limit = page.Next, args.Limit-len(page.Locks)
 		progress.Show(fmt.Sprintf("read %d locks", len(locks)))
 	}
-	if progress.Clear(); nodes != nil {
+	progress.Clear()
+	if nodes != nil {
 		nodes.Warn(stderr)
 	}
 	return locks, more, err
@@ -145,7 +146,8 @@ func describeLocks(locks []rpc.Lock) []LockJSON {
 		for _, w := range l.Waiters {
 			x := waiterJSON{clientJSON: describeClient(w.Client), Since: since(&w), Requested: w.Requested.UTC(),
 				Lease: strconv.FormatUint(w.Lease, 10), Token: w.Token}
-			if x.Key, x.KeyBase64 = text.OrBase64(w.Key); len(w.Value) > 0 {
+			x.Key, x.KeyBase64 = text.OrBase64(w.Key)
+			if len(w.Value) > 0 {
 				x.Value, x.ValueBase64 = text.OrBase64(w.Value)
 			}
 			all = append(all, x)

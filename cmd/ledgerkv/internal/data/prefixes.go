@@ -50,7 +50,8 @@ pages, and --timeout applies to each page.`,
 				if *sort != "bytes" && *sort != "keys" {
 					return cli.Misuse("--sort: expected bytes or keys, found %q", *sort)
 				}
-				if args.Delimiter, args.ByKeys = []byte(*delimiter), *sort == "keys"; len(call.Args) > 0 {
+				args.Delimiter, args.ByKeys = []byte(*delimiter), *sort == "keys"
+				if len(call.Args) > 0 {
 					args.Prefix = []byte(call.Args[0])
 				}
 				if err := inspect.ValidateUsage(&args); err != nil {

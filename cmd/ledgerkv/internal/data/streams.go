@@ -142,7 +142,8 @@ func listStreams(ctx context.Context, call *cli.Call, c *client.Client, out outp
 		if err != nil {
 			return err
 		}
-		if all = append(all, list.Streams...); !list.More || len(list.Streams) == 0 {
+		all = append(all, list.Streams...)
+		if !list.More || len(list.Streams) == 0 {
 			break
 		}
 	}

@@ -154,7 +154,8 @@ const tailWait = 30 * time.Second
 func (t *streamTail) bounds(call *cli.Call, info client.StreamInfo) (opts client.StreamReadOptions, end uint64) {
 	opts = client.StreamReadOptions{Offset: t.from, Time: t.since.at, Generation: info.Generation}
 	if !call.AnyGiven("from", "since") {
-		if opts.SkipRemoved = true; !t.all {
+		opts.SkipRemoved = true
+		if !t.all {
 			opts.Offset = info.Next - min(info.Next, tailBefore)
 		}
 	}
@@ -188,7 +189,8 @@ func (t *streamTail) print(
 			return err
 		}
 		opts.Seen = max(opts.Seen, page.Revision)
-		if opts.Generation = page.Info.Generation; len(page.Messages) > 0 {
+		opts.Generation = page.Info.Generation
+		if len(page.Messages) > 0 {
 			opts.Offset, opts.SkipRemoved, opts.Time = page.Next, false, time.Time{}
 			left -= uint64(len(page.Messages))
 		}

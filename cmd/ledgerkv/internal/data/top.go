@@ -60,12 +60,14 @@ can be too low. The output then states the largest possible undercount.`,
 					stop := countDown(output.NewProgressLine(call.Err, ""), *window)
 					answers, err := connect.AskReplicas[rpc.BusiestResult](ctx, nodes, rpc.VerbBusiest,
 						&rpc.BusiestArgs{Duration: *window})
-					if stop(); err != nil {
+					stop()
+					if err != nil {
 						return err
 					}
 					nodes.Warn(call.Err)
 					top := mergeTop(answers, *limit)
-					if top.Missing = nodes.Missing; out == output.JSON {
+					top.Missing = nodes.Missing
+					if out == output.JSON {
 						return output.WriteJSON(call.Out, top)
 					}
 					return top.print(call.Out)
@@ -220,7 +222,8 @@ func (t trafficJSON) print(w io.Writer, title string, seconds float64) {
 	for _, k := range t.Keys {
 		fmt.Fprintf(w, "%d\t%.1f\t%s\t%s\n", k.Count, float64(k.Count)/seconds, k.Kind, text.OnLine([]byte(k.name)))
 	}
-	if note(t.KeyError); len(t.Clients) > 0 {
+	note(t.KeyError)
+	if len(t.Clients) > 0 {
 		fmt.Fprintf(w, "\n%s\tPER SECOND\t%s\n", title, clientColumns)
 	}
 	for _, c := range t.Clients {

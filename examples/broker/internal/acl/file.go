@@ -140,7 +140,8 @@ func (p *parser) account(n *yaml.Node) {
 // entry reads NAME=PERMISSION. An invalid name is refused, or "orders*=DENY" would deny nothing.
 func (p *parser) entry(n *yaml.Node, checkName func(string) error) (string, Permission) {
 	name, permission, ok := strings.Cut(p.text(n), "=")
-	if name = strings.TrimSpace(name); !ok {
+	name = strings.TrimSpace(name)
+	if !ok {
 		p.fault(n, "expected NAME=PERMISSION, such as orders=SUB")
 		return "", 0
 	}

@@ -180,7 +180,8 @@ func (c *Client) Send(ctx context.Context, topic string, body []byte, properties
 		if err == nil || IsFinal(err) {
 			return s, err
 		}
-		if sleep.For(ctx, 50*time.Millisecond); ctx.Err() != nil {
+		sleep.For(ctx, 50*time.Millisecond)
+		if ctx.Err() != nil {
 			return s, fmt.Errorf("%w: %w", ctx.Err(), err)
 		}
 	}

@@ -66,7 +66,8 @@ func (t *Table) setPhase(c *cursor, p phase) {
 	if c.waiting() {
 		t.waiting--
 	}
-	if c.phase = p; c.waiting() {
+	c.phase = p
+	if c.waiting() {
 		t.waiting++
 	}
 }
@@ -170,7 +171,8 @@ func (t *Table) Pulled(key string) int64 {
 func (t *Table) Forget(key string) {
 	if c := t.cursors[key]; c != nil {
 		t.setPhase(c, none)
-		if c.pulled = 0; len(c.pulls) == 0 {
+		c.pulled = 0
+		if len(c.pulls) == 0 {
 			delete(t.cursors, key)
 		}
 	}

@@ -60,7 +60,8 @@ func (s *Scheduler) groupsToCheck(now int64) (names []string) {
 func (s *Scheduler) setChecking(name string, checking bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.checking[name] = true; !checking {
+	s.checking[name] = true
+	if !checking {
 		delete(s.checking, name)
 	}
 }

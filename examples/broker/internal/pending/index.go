@@ -154,7 +154,8 @@ func (x *index) remove(id int64) {
 	if e.state == half {
 		g := x.groups[e.Group]
 		heap.Remove(&g.queue, e.at)
-		if delete(g.unanswered, id); len(g.queue) == 0 {
+		delete(g.unanswered, id)
+		if len(g.queue) == 0 {
 			delete(x.groups, e.Group)
 		}
 	} else if e.at >= 0 {

@@ -121,10 +121,12 @@ func (r *Registry) remove(p *Producer) {
 	if g.members = slices.DeleteFunc(g.members, func(m *Producer) bool { return m == p }); len(g.members) == 0 {
 		delete(r.groups, p.Group)
 	}
-	if delete(r.clients[p.Client], p.Group); len(r.clients[p.Client]) == 0 {
+	delete(r.clients[p.Client], p.Group)
+	if len(r.clients[p.Client]) == 0 {
 		delete(r.clients, p.Client)
 	}
-	if delete(r.conns[p.Conn], p); len(r.conns[p.Conn]) == 0 {
+	delete(r.conns[p.Conn], p)
+	if len(r.conns[p.Conn]) == 0 {
 		delete(r.conns, p.Conn)
 	}
 	g.hosts.add(p.host, -1)

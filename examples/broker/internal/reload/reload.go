@@ -114,10 +114,12 @@ func (v *Value[T]) Poll() (changed bool, err error) {
 		now = reading{failure: err.Error()}
 	}
 	settled := now.equal(v.seen)
-	if v.seen = now; !settled || now.equal(v.handled) {
+	v.seen = now
+	if !settled || now.equal(v.handled) {
 		return false, nil
 	}
-	if v.handled = now; err != nil {
+	v.handled = now
+	if err != nil {
 		return false, err
 	}
 	next, err := v.parse(files)

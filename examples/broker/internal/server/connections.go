@@ -243,7 +243,8 @@ func (b *Broker) consumerOffsets(r request) *remoting.Command {
 			}
 		})
 	}
-	if calls.Wait(); size > maxReportBytes {
+	calls.Wait()
+	if size > maxReportBytes {
 		return refusal(errReportTooLarge)
 	}
 	answer := done()

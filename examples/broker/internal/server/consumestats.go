@@ -98,7 +98,8 @@ func (b *Broker) statsOf(group string, offsets []groupOffset, topicNames ...stri
 			}
 			// Messages that were removed are not lag.
 			p := queueProgress{End: next, Committed: max(committed[q], first)}
-			if p.Pulled = p.Committed; m != nil {
+			p.Pulled = p.Committed
+			if m != nil {
 				p.Pulled = max(p.Committed, m.progress.pulled(offsetKey(group, q)))
 			}
 			if p.LastTime, err = b.storeTime(q, p.Committed-1); err != nil {
@@ -146,7 +147,8 @@ func (b *Broker) consumeStats(r request) *remoting.Command {
 		return illegal(err)
 	}
 	only := ""
-	if slices.Sort(wanted); len(wanted) == 1 {
+	slices.Sort(wanted)
+	if len(wanted) == 1 {
 		only = wanted[0]
 	}
 	offsets, err := b.allOffsets(r.ctx, group, only)

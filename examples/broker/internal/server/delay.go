@@ -107,7 +107,8 @@ func (m *master) deliverDue(ctx context.Context, queue topics.Queue, key string)
 	delay := delays[queue.ID]
 	found := time.Now() // The messages are no newer than this, even if the log's time is ahead.
 	left := func(p topics.Place) time.Duration { return min(time.Until(p.Time.Add(delay)), delay-time.Since(found)) }
-	if sleep.For(ctx, left(places[0])); ctx.Err() != nil {
+	sleep.For(ctx, left(places[0]))
+	if ctx.Err() != nil {
 		return ctx.Err()
 	}
 	var due []*message.Message

@@ -124,7 +124,8 @@ func (g *groups) subscriptions(group, topic string, conn *remoting.Conn) (known 
 // inheritConn records that m replaces the member before. After a failover, a client can reach the new
 // master at both its own address and masterAddress, and sends heartbeats to both.
 func (m *member) inheritConn(before *member) {
-	if m.otherConn = before.otherConn; before.conn != m.conn {
+	m.otherConn = before.otherConn
+	if before.conn != m.conn {
 		m.otherConn = weak.Make(before.conn)
 	}
 }

@@ -119,7 +119,8 @@ func (m *master) storePending(
 		return 0, errNoSlave
 	}
 	aside := *msg
-	if divert(&aside, setAsideTopic); aside.Check() != nil {
+	divert(&aside, setAsideTopic)
+	if aside.Check() != nil {
 		return 0, fmt.Errorf("no room is left for the broker's properties: %w", aside.Check())
 	}
 	// A message from before Since is dropped, and an earlier master's clock can have been ahead.

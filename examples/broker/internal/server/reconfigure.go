@@ -57,7 +57,8 @@ func (b *Broker) permission() int {
 
 func (b *Broker) configuration(request) *remoting.Command {
 	c := *b.current()
-	if c.ID = b.slaveNumber(); b.master.Load() != nil {
+	c.ID = b.slaveNumber()
+	if b.master.Load() != nil {
 		c.ID = 0
 	}
 	answer := done()

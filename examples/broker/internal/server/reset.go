@@ -116,7 +116,8 @@ func (m *master) resetOffset(r request) *remoting.Command {
 		if err != nil {
 			return refusal(err)
 		}
-		if table = append(table, queuemap.Entry[int64]{Queue: m.wireQueue(q), Value: target}); moves {
+		table = append(table, queuemap.Entry[int64]{Queue: m.wireQueue(q), Value: target})
+		if moves {
 			changed[offsetKey(group, q)] = target
 		}
 	}

@@ -36,7 +36,8 @@ func (m *master) countBatch(batch []*arrivals.Arrival, err error) {
 				if i+1 < len(a.Messages) && a.Messages[i+1].Topic == msg.Topic {
 					continue
 				}
-				if put.Topic, put.Took = msg.Topic, now.Sub(msg.Stored); !yield(put) {
+				put.Topic, put.Took = msg.Topic, now.Sub(msg.Stored)
+				if !yield(put) {
 					return
 				}
 				put = stats.Put{}

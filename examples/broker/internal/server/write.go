@@ -24,7 +24,8 @@ const maxLinger = 2 * time.Millisecond
 func (m *master) write(ctx context.Context) {
 	defer m.arrivals.Close()
 	for {
-		if m.arrivals.Await(ctx, 1, nil); ctx.Err() != nil {
+		m.arrivals.Await(ctx, 1, nil)
+		if ctx.Err() != nil {
 			return
 		}
 		batch, began := m.arrivals.Take(), time.Now()

@@ -110,7 +110,8 @@ func (f *file) forget() {
 	f.copies = f.copies[:copy(f.copies, f.copies[f.covered:])]
 	f.covered = 0
 	if b := f.copies; len(b) == 0 && b != nil {
-		if f.copies = nil; cap(b) <= 4*maxShare {
+		f.copies = nil
+		if cap(b) <= 4*maxShare {
 			buffers.Put(&b)
 		}
 	}

@@ -332,7 +332,8 @@ func (j *FS) checkpoint(more []*file, full bool) error {
 		f.forget()
 	}
 	for _, f := range t.holding {
-		if f.held.Store(false); f.closed.Load() {
+		f.held.Store(false)
+		if f.closed.Load() {
 			_ = j.closeFile(f) // it was flushed
 		}
 	}

@@ -81,7 +81,8 @@ func (j *FS) rename(from, to string, do func() error) error {
 			continue
 		}
 		delete(j.inodes, name)
-		if n.name = ""; to != "" && below(name, from) {
+		n.name = ""
+		if to != "" && below(name, from) {
 			n.name = to + name[len(from):]
 			moved[n.name] = n
 		}

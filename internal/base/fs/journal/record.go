@@ -98,7 +98,8 @@ func writesIn(body []byte) (all []Write, err error) {
 			return nil, errBody
 		}
 		file, writes := string(body[:name]), body[name:name+n]
-		if body = body[name+n:]; !local(file) {
+		body = body[name+n:]
+		if !local(file) {
 			return nil, fmt.Errorf("a record names the file %q, which is not below the directory", file)
 		}
 		for len(writes) > 0 {

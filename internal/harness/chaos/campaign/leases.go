@@ -36,7 +36,8 @@ func (w *workload) hold(c *client.Client, clock *leaseClock, id int) {
 		if h.begin() {
 			renewals := rand.IntN(8) * rand.IntN(2)
 			for range renewals {
-				if w.rest(h.ttl / 3); w.ctx.Err() == nil {
+				w.rest(h.ttl / 3)
+				if w.ctx.Err() == nil {
 					h.renew()
 				}
 			}

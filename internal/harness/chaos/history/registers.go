@@ -24,7 +24,8 @@ func (c *checker) registers(perKey time.Duration) {
 	for i := range c.ops {
 		o := &c.ops[i]
 		c.project(o, func(key string, s step) {
-			if s.until = math.MaxUint64; !o.Local {
+			s.until = math.MaxUint64
+			if !o.Local {
 				call, end := c.times(o)
 				byTime[key] = append(byTime[key], porcupine.Operation{
 					ClientId: o.Client, Input: s, Call: call, Return: end, Metadata: o,

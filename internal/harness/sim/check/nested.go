@@ -109,7 +109,8 @@ func (s *state) holds(c *model.Compare) bool {
 	none := true
 	for lo, hi := s.keys.span(c.Bounds()); lo < hi; lo++ {
 		if item, found := s.item(int32(lo)); found {
-			if none = false; !c.Holds(item, true) {
+			none = false
+			if !c.Holds(item, true) {
 				return false
 			}
 		}

@@ -72,7 +72,8 @@ func (q *Reservations) Executed(session model.LeaseID, want model.Reservation, s
 		}
 		q.queue = slices.Delete(q.queue, at, at+1)
 	}
-	if next.failures = 0; keep {
+	next.failures = 0
+	if keep {
 		q.queue = append(q.queue, next)
 	}
 	return demoted

@@ -19,7 +19,8 @@ type table struct {
 
 // row prints a mutant's line.
 func (t *table) row(v *verdict) {
-	if t.rows++; t.json {
+	t.rows++
+	if t.json {
 		return
 	}
 	fmt.Fprintf(t.out, "%3d/%-3d ", t.rows, t.of)
@@ -63,7 +64,8 @@ func countOf(verdicts []verdict) count {
 			times = append(times, v.CPU)
 		}
 	}
-	if slices.Sort(times); len(times) > 0 {
+	slices.Sort(times)
+	if len(times) > 0 {
 		c.Median, c.Worst = times[len(times)/2], times[len(times)-1]
 	}
 	return c

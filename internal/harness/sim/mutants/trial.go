@@ -145,7 +145,8 @@ func (t *trial) sound(ctx context.Context, d *reference, n int) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	if d.passes[n] = !o.failed; o.failed {
+	d.passes[n] = !o.failed
+	if o.failed {
 		fmt.Fprintf(t.notes,
 			"the driver %s fails on the unchanged tree from seed %d on (%s); mutants are not held against that\n",
 			d.name, d.first(n), reason(o))

@@ -117,7 +117,8 @@ func writeDelta(w io.Writer, before, after io.Reader, d time.Duration) error {
 			values = append(values, field{number: value})
 		}
 		delete(earlier, key)
-		if sample[sampleValues] = values; slices.ContainsFunc(values, func(f field) bool { return f.number != 0 }) {
+		sample[sampleValues] = values
+		if slices.ContainsFunc(values, func(f field) bool { return f.number != 0 }) {
 			changed = append(changed, field{data: sample.encode()})
 		}
 	})

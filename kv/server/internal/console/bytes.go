@@ -123,7 +123,8 @@ func beginningHTML(value []byte, limit int) template.HTML {
 	var out strings.Builder
 	out.WriteString(`<span class="bytes">`)
 	end := runeStart(value, limit)
-	if writeText(&out, value[:end], false); end < len(value) {
+	writeText(&out, value[:end], false)
+	if end < len(value) {
 		out.WriteString("…")
 	}
 	return template.HTML(out.String() + "</span>")
@@ -183,7 +184,8 @@ func jsonHTML(b []byte, limit int) (_ template.HTML, ok bool) {
 			out.Write([]byte{c, rest[0]})
 			rest = bytes.TrimLeft(rest[1:], space)
 		case c == '{' || c == '[' || c == ',':
-			if out.WriteByte(c); c != ',' {
+			out.WriteByte(c)
+			if c != ',' {
 				depth++
 			}
 			newLine()

@@ -249,7 +249,8 @@ func link(page string, query url.Values, pairs []any) string {
 		if b, ok := value.([]byte); ok {
 			value = string(b)
 		}
-		if query.Set(name, fmt.Sprint(value)); reflect.ValueOf(value).IsZero() {
+		query.Set(name, fmt.Sprint(value))
+		if reflect.ValueOf(value).IsZero() {
 			query.Del(name)
 		}
 	}

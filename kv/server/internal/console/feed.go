@@ -49,7 +49,8 @@ func (f *feed) open(v *visit, first, end uint64) {
 	if f.Continues = f.from > 0 && f.from <= end; !f.Continues {
 		f.from = 0
 	}
-	if f.from = max(f.from, first); v.Live {
+	f.from = max(f.from, first)
+	if v.Live {
 		f.before = end
 	}
 	f.before = min(f.before, end)
@@ -57,7 +58,8 @@ func (f *feed) open(v *visit, first, end uint64) {
 
 // close sets the links. The rows that were not read are those below rest. params name the feed.
 func (f *feed) close(v *visit, rest uint64, skip int, params ...any) {
-	if f.Gap = f.Continues && rest > f.from; rest > f.First {
+	f.Gap = f.Continues && rest > f.from
+	if rest > f.First {
 		f.Older = v.Link(v.name, append([]any{"before", rest, "skip", skip}, params...)...)
 	}
 	if v.Live {

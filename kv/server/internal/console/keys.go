@@ -67,7 +67,8 @@ func pathOf(key []byte) (path []pathPart) {
 	const maxParts = 12
 	end := 0
 	for _, name := range bytes.SplitAfterN(key, []byte("/"), maxParts) {
-		if end += len(name); len(name) > 0 {
+		end += len(name)
+		if len(name) > 0 {
 			path = append(path, pathPart{name, key[:end]})
 		}
 	}
@@ -171,10 +172,12 @@ func (l *keyList) countAll(ctx context.Context, complete bool) (err error) {
 	folders(ctx, l.Rows[:untimed], firstCount)
 	ctx, cancel := context.WithTimeout(ctx, scanTime)
 	defer cancel()
-	if folders(ctx, l.Rows[untimed:], firstCount); !complete && !l.Total.Exact && err == nil {
+	folders(ctx, l.Rows[untimed:], firstCount)
+	if !complete && !l.Total.Exact && err == nil {
 		err = l.count(ctx, l.Prefix, 0, &l.Total)
 	}
-	if folders(ctx, l.Rows, 0); complete && !l.Total.Exact {
+	folders(ctx, l.Rows, 0)
+	if complete && !l.Total.Exact {
 		l.Total.Exact = err == nil
 		for _, row := range l.Rows {
 			l.Total.N += max(row.Count.N, 1)
@@ -196,7 +199,8 @@ func (l *keyList) count(ctx context.Context, prefix []byte, limit int, result *k
 			result.N = max(result.N, n+found.Count)
 			return err
 		}
-		if n += found.Count; found.More {
+		n += found.Count
+		if found.More {
 			*result = keyCount{N: n}
 			return nil
 		}
@@ -237,12 +241,14 @@ func (v *visit) key() (any, error) {
 			return nil, err
 		}
 		found, err := g.Store.GetWith(ctx, key, kv.GetOptions{Level: kv.Local, Revision: at})
-		if p.Found = err == nil; errors.Is(err, kv.ErrNotFound) {
+		p.Found = err == nil
+		if errors.Is(err, kv.ErrNotFound) {
 			err = nil
 		}
 		p.Item, p.Bytes, p.Revision = found.Item, found.Item.Value, found.Revision
 		p.pinned = []any{"at", found.Revision}
-		if p.Item.Key = key; !p.Found && err == nil && v.query.Has("download") {
+		p.Item.Key = key
+		if !p.Found && err == nil && v.query.Has("download") {
 			err = errNotFound("the key does not exist")
 		}
 		return p, err

@@ -75,7 +75,8 @@ func (v *visit) log() (any, error) {
 			record, err := readEntry(ctx, g, index)
 			row := feedRow{Position: index, Time: record.Time, Size: len(record.Body),
 				Link: v.Link("entry", "index", index)}
-			if row.Kind = kindNames[record.Kind]; record.Kind == model.KindData {
+			row.Kind = kindNames[record.Kind]
+			if record.Kind == model.KindData {
 				row.Preview = previewHTML(record.Body)
 			}
 			return row, err
