@@ -39,6 +39,42 @@ var bites = []bite{
 		"kv/archive/x_test.go:3: makes Go compile kv/server again",
 		"mixed/x_test.go:4: makes Go compile kv/server, kv again, because mixed/in_test.go",
 	}},
+	{"Conditions", "mixed operators", map[string]string{
+		"kv/a.go": `package kv
+var _ = a && b || c
+var _ = f(a || b || c && d)
+var _ = a && (b || c && !d)
+var _ = (a && b) || !(c && d) || f(a && b)
+var _ = a && b && (c || d)
+`,
+	}, []string{"kv/a.go:2: mixes && and ||; put parentheses around a && b", "a.go:3:", "a.go:4:"}},
+	{"Conditions", "hidden statements", map[string]string{
+		"kv/a.go": `package kv
+func f() {
+	if r.state = 1; r.empty {}
+	if n++; done {}
+	if g(); done {}
+	switch { default: if n += 2; done {} }
+	select { default: if c <- 1; done {} }
+}
+`,
+	}, []string{"kv/a.go:3: the condition names nothing", "a.go:4:", "a.go:5:", "a.go:6:", "a.go:7:"}},
+	{"Conditions", "statements that are used or can't move", map[string]string{
+		"kv/a.go": `package kv
+func f() {
+	if n, r.err = g(); r.err != nil {}
+	if m[k]++; m[k] > 1 {}
+	if n := g(); done {} else if n = 1; late {}
+again:
+	if n++; done { goto again }
+}
+`,
+	}, nil},
+	{"Conditions", "tests and listed files", map[string]string{
+		"raft/a_test.go": "package raft\nvar _ = a && b || c\n",
+		"raft/core.go":   "package raft\nvar _ = a && b || c\n",
+		"raft/new.go":    "package raft\nvar _ = a && b || c\n",
+	}, []string{"raft/new.go:2:"}},
 	{"Exposed", "internal types in the API", map[string]string{
 		"kv/a.go": `package kv
 import "m.org/m/internal/base/fs"

@@ -35,6 +35,23 @@ func TestTheTree(t *testing.T) {
 	}
 }
 
+// TestConditionsOutsideTheWorkspace covers the modules that have a go.work of their own, which Load skips.
+func TestConditionsOutsideTheWorkspace(t *testing.T) {
+	t.Parallel()
+	for _, pattern := range []string{"bench/*/go.work", "interop/*/go.work", "interop/*/*/go.work"} {
+		workspaces, err := filepath.Glob("../../../" + pattern)
+		require.NoError(t, err)
+		require.NotEmpty(t, workspaces, pattern)
+		for _, name := range workspaces {
+			tree, err := lint.Load(filepath.Dir(name))
+			require.NoError(t, err)
+			for _, f := range tree.Conditions() {
+				t.Errorf("%s/%s", tree.Root, f)
+			}
+		}
+	}
+}
+
 // rules are all rules by name.
 var rules = map[string]func(*lint.Tree) ([]lint.Finding, error){
 	"ForbiddenImports": func(t *lint.Tree) ([]lint.Finding, error) { return t.ForbiddenImports(), nil },
@@ -42,6 +59,7 @@ var rules = map[string]func(*lint.Tree) ([]lint.Finding, error){
 	"Lengths":          func(t *lint.Tree) ([]lint.Finding, error) { return t.Lengths(), nil },
 	"Comments":         func(t *lint.Tree) ([]lint.Finding, error) { return t.Comments(), nil },
 	"Conventions":      func(t *lint.Tree) ([]lint.Finding, error) { return t.Conventions(), nil },
+	"Conditions":       func(t *lint.Tree) ([]lint.Finding, error) { return t.Conditions(), nil },
 	"Names":            func(t *lint.Tree) ([]lint.Finding, error) { return t.Names(), nil },
 	"Exposed":          func(t *lint.Tree) ([]lint.Finding, error) { return t.Exposed(), nil },
 	"PageNames":        (*lint.Tree).PageNames,
