@@ -124,8 +124,6 @@ func (w *lagWatch) sample(elapsed time.Duration) {
 		w.reason.Store(&errApplyStalls)
 	case w.late:
 		w.reason.Store(cmp.Or(obstacle, &errLogLags))
-	case w.r.node.disk.waited(w.r.node) >= hungFlushes*slowestFlush:
-		w.reason.Store(&errDiskHangs) // A sole voter never lags, because nothing is committed without it.
 	default:
 		w.reason.Store(nil)
 	}
@@ -156,8 +154,6 @@ func (w *lagWatch) obstacle() *error {
 //   - The replica lacks an entry that the leader has committed. A slow disk adds up to 2 s.
 //   - The replica has no leader, is not a member, or cannot accept the leader's entries.
 //   - The replica applies nothing, although it holds committed entries that are not applied yet.
-//
-// It wraps ErrBehind in any case once a disk flush has taken 16 s.
 //
 // Other errors are ErrStateLost, ErrClosed and *FailedError.
 func (g *Group) KeepingUp() error {
