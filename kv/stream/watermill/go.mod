@@ -4,7 +4,7 @@ go 1.26.0
 
 require (
 	github.com/ThreeDotsLabs/watermill v1.5.3
-	github.com/ledgerkv/ledgerkv v0.0.0-20270102050555-c3192a31b44a
+	github.com/ledgerkv/ledgerkv v0.0.0-20270102114848-e75eabbf1b87
 	github.com/sony/gobreaker v1.0.0
 	github.com/stretchr/testify v1.12.1
 )
