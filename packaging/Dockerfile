@@ -2,7 +2,7 @@
 #
 #   docker build --file packaging/Dockerfile --tag ledgerkv:1.2.3 \
 #       --build-arg VERSION=v1.2.3 --build-arg COMMIT="$(git rev-parse --short=12 HEAD)" .
-FROM --platform=$BUILDPLATFORM golang:1.26 AS build
+FROM --platform=$BUILDPLATFORM golang:1.27 AS build
 ARG TARGETOS TARGETARCH VERSION COMMIT
 WORKDIR /src
 COPY . .
