@@ -2,12 +2,14 @@ package kv_test
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -31,6 +33,8 @@ type selfRestoring struct {
 	*kvtest.Cluster
 	t        *testing.T
 	expected string
+	// expectedBy has the ClusterID of single nodes.
+	expectedBy map[int]string
 	// decrypted counts the files that were read. keyLost makes that fail.
 	decrypted atomic.Int64
 	keyLost   atomic.Bool
@@ -38,8 +42,8 @@ type selfRestoring struct {
 
 func newSelfRestoring(t *testing.T, nodes int, storage archive.Storage, rejoin bool) *selfRestoring {
 	c := &selfRestoring{t: t}
-	c.Cluster = kvtest.NewWith(t, nodes, kvtest.Options{Configure: func(_ int, opts *kv.HostOptions) {
-		opts.Node.ClusterID = c.expected
+	c.Cluster = kvtest.NewWith(t, nodes, kvtest.Options{Configure: func(i int, opts *kv.HostOptions) {
+		opts.Node.ClusterID = cmp.Or(c.expectedBy[i], c.expected)
 		opts.Node.Rejoin = rejoin
 		opts.Node.ElectionTimeout = 1500 * time.Millisecond // Slow timers make the minutes of waiting cheap.
 		opts.Node.HeartbeatInterval = 500 * time.Millisecond
@@ -423,7 +427,9 @@ func TestAProgramRestoresMoreOftenThanItsLineageIsLong(t *testing.T) {
 				time.Sleep(time.Hour)
 			}
 			opts := inMemory(disk.New(uint64(run)))
-			opts.Node.ClusterID = firstID
+			if run != last-1 { // A run without the setting must not drop the ID from the lineage.
+				opts.Node.ClusterID = firstID
+			}
 			opts.Archive = kv.ArchiveOptions{Storage: storage, RestoreIfEmpty: true}
 			h := openArchivedHost(t, opts)
 			putRevision(t, h.Store("kv"), "runs")
@@ -463,5 +469,37 @@ func TestEveryNodeNamesTheSettingThatHoldsUpARestore(t *testing.T) {
 			require.ErrorContains(t, c.Host(i).WaitJoined(restoring.within(5*time.Second)), "without join, replace")
 		}
 		require.Contains(t, statusWarnings(t, c), "this one is set to join or replace")
+	})
+}
+
+func TestTheClusterIDOfOneFounderBindsAll(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		dir := t.TempDir()
+		c := newSelfRestoring(t, 3, archive.Dir(dir), false)
+		id := c.Host(0).Node().Lineage()[0]
+		other := strings.Repeat("1", len(id))
+		requireWaiting := func(ids map[int]string, reason string) {
+			t.Helper()
+			c.expectedBy = ids
+			c.loseAllDisks()
+			require.ErrorContains(t, c.Host(0).WaitJoined(c.within(time.Minute)), reason)
+			require.Empty(t, c.Host(0).Node().Lineage())
+		}
+		c.write("a")
+		requireWaiting(map[int]string{2: other}, "expected a backup of "+other)
+		requireWaiting(map[int]string{1: id, 2: other}, "set the same value on all nodes")
+
+		for _, i := range []int{0, 2} {
+			c.expectedBy = map[int]string{i: id}
+			c.loseAllDisks()
+			c.requireWords("a.")
+		}
+
+		for i := range c.Size() {
+			c.Wipe(i)
+		}
+		require.NoError(t, os.RemoveAll(dir))
+		requireWaiting(map[int]string{2: id}, "no backup of the expected cluster")
 	})
 }

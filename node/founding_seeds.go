@@ -55,6 +55,8 @@ type seedFounding struct {
 	outage, slowest time.Duration
 	// seen are the addresses at which this node or another has seen an empty seed in the last round.
 	seen []string
+	// expected is the cluster that the founders must restore, or zero for any.
+	expected identity.ID
 	// promise is the content of the promise file, or nil. attempts counts this process's proposals.
 	promise  *promise
 	attempts uint64
@@ -211,9 +213,8 @@ func (j *joiner) founders(answers []probed) (founders []probed, err error) {
 	}
 	for _, p := range answers {
 		switch {
-		case p.Seed.Restores != n.join.restoresFrom():
-			return nil, fmt.Errorf(
-				"the node at %s differs in whether it restores an empty cluster, or in its ClusterID", p.address)
+		case (p.Seed.Restores != "") != (n.opts.Restore != nil):
+			return nil, fmt.Errorf("the node at %s differs in whether it restores an empty cluster", p.address)
 		case p.Seed.Voters != n.opts.Voters:
 			return nil, fmt.Errorf("the node at %s has Voters %d, and this one %d; set the same value on all nodes",
 				p.address, p.Seed.Voters, n.opts.Voters)
@@ -277,6 +278,19 @@ func (j *joiner) foundWithSeeds(ctx context.Context, answers []probed) error {
 	founders, err := j.founders(answers)
 	if err != nil {
 		return err
+	}
+	expected, err := expectedCluster(founders)
+	if err != nil {
+		return err
+	}
+	if expected != f.expected {
+		f.expected = expected
+		before.Proposal = "" // It may be for an empty cluster, which a ClusterID rules out.
+	}
+	if j.loaded != nil { // A founder with a ClusterID may have appeared since the backup was loaded.
+		if err := j.loaded.checkCluster(expected); err != nil {
+			return err
+		}
 	}
 	var members raft.Configuration
 	format := n.opts.Format

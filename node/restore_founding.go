@@ -54,13 +54,41 @@ func (o *Options) founderAddresses() []string {
 	return all
 }
 
+// restoresAny is emptySeed.Restores of a node without a ClusterID.
+const restoresAny = "any"
+
 // restoresFrom returns emptySeed.Restores.
 func (js *joinState) restoresFrom() string {
 	n := js.node
 	if n.opts.Restore == nil {
 		return ""
 	}
-	return cmp.Or(n.identity.home.expected.String(), "any")
+	return cmp.Or(n.identity.home.expected.String(), restoresAny)
+}
+
+// expectedCluster returns the founders' ClusterID, or zero if none has one. One founder's ID binds them all,
+// because a rollout adds that setting to one node at a time.
+func expectedCluster(founders []probed) (identity.ID, error) {
+	var expected string
+	for _, p := range founders {
+		if p.Seed.Restores == restoresAny {
+			continue
+		}
+		if expected != "" && p.Seed.Restores != expected {
+			return identity.ID{}, fmt.Errorf("the node at %s has ClusterID %q, and another seed has %q; "+
+				"set the same value on all nodes", p.address, p.Seed.Restores, expected)
+		}
+		expected = p.Seed.Restores
+	}
+	return identity.Parse(expected)
+}
+
+// checkCluster returns an error if a node with this ClusterID would refuse the restored cluster.
+func (b *loadedBackup) checkCluster(expected identity.ID) error {
+	if !b.parent.Successor(identity.ID{}, false).Matches(expected) {
+		return fmt.Errorf("%w: expected a backup of %s, found one of %q", ErrOtherCluster, expected, b.parent.ID)
+	}
+	return nil
 }
 
 // loadLatestBackup tries to load the backup. It returns false if a new cluster is to be formed instead.
@@ -81,10 +109,10 @@ func (j *joiner) loadLatestBackup(ctx context.Context) (restores bool, err error
 	switch {
 	case n.join.loading.Load():
 		return true, j.stopRestore(err)
-	case err == nil && n.identity.home.expected.IsZero():
+	case err == nil && j.founding.expected.IsZero():
 		return false, nil
 	case err == nil:
-		err = fmt.Errorf("there is no backup of the expected cluster %s", n.identity.home.expected)
+		err = fmt.Errorf("there is no backup of the expected cluster %s", j.founding.expected)
 	}
 	now := n.opts.Clock.Monotonic()
 	j.restoreAt = now.Add(max(now.Sub(began), restoreTimeouts*n.opts.ElectionTimeout))
@@ -123,9 +151,8 @@ func (j *joiner) loadBackup(ctx context.Context, backup *RestoreOptions) (*loade
 		return nil, err
 	}
 	b := &loadedBackup{parent: backup.parent(), start: newTimeline(n.opts.Clock, backup.TrustClock, backup.Begin)}
-	if !b.parent.Successor(identity.ID{}, false).Matches(n.identity.home.expected) {
-		return nil, fmt.Errorf("%w: expected a backup of %s, found one of %q",
-			ErrOtherCluster, n.identity.home.expected, b.parent.ID)
+	if err := b.checkCluster(j.founding.expected); err != nil {
+		return nil, err
 	}
 	var err error
 	if b.groups, err = j.matchGroups(backup.Replicas); err != nil {
