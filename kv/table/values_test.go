@@ -145,3 +145,50 @@ func TestAnIndexThatIsAddedLaterHasTheEntriesOfRelease05(t *testing.T) {
 		require.NoError(t, byLogin.Verify(ctx, store))
 	})
 }
+
+// These have no unmarshaling method.
+type (
+	shownLower  string
+	shownMasked string
+)
+
+func (s shownLower) MarshalText() ([]byte, error) { return lowered(s).MarshalText() }
+func (shownMasked) MarshalText() ([]byte, error)  { return []byte("***"), nil }
+
+func TestOnlyAnIndexedFieldGetsItsDisplayForm(t *testing.T) {
+	type user struct {
+		Name, Email, Team shownLower
+		Card              shownMasked
+	}
+	for _, codec := range []table.Codec{nil, table.JSON{}} {
+		onStore(t, func(t *testing.T, ctx context.Context, store *kv.Store) {
+			users := table.NewWith[shownLower, user]("users", table.Options{Codec: codec})
+			byEmail := table.UniqueIndex(users, "email", func(u user) string { return string(u.Email) })
+			byTeam := table.Index(users, "team", func(u user) shownLower { return u.Team })
+			table.UniqueIndex(users, "card", func(u user) shownMasked { return u.Card })
+			rows := users.On(store)
+			require.NoError(t, rows.Put(ctx, "A", user{"ann", "ann@x", "ops", "1"})) // As release 0.7 stores it.
+			require.ErrorIs(t, rows.Put(ctx, "B", user{"Ann", "Ann@x", "Ops", "2"}), table.ErrDuplicate)
+			require.NoError(t, rows.Put(ctx, "B", user{"Bob", "Bob@x", "Ops", "2"}))
+			row, err := byEmail.Where("bob@x").First(ctx, store)
+			require.NoError(t, err)
+			require.Equal(t, shownLower("B"), row.Key)
+			require.Equal(t, user{"Bob", "bob@x", "ops", "2"}, row.Value)
+			count, err := byTeam.Where("ops").Count(ctx, store)
+			require.NoError(t, err)
+			require.EqualValues(t, 2, count)
+			require.NoError(t, byEmail.Verify(ctx, store))
+		})
+	}
+}
+
+func TestAMigrationStoresDisplayFormsForANewIndex(t *testing.T) {
+	onStore(t, func(t *testing.T, ctx context.Context, store *kv.Store) {
+		emails := table.New[int, shownLower]("emails")
+		require.NoError(t, emails.On(store).Put(ctx, 1, "Ann@x"))
+		table.UniqueIndex(emails, "email", func(e shownLower) shownLower { return e })
+		emails.Migrate("rewrite", func(int, *shownLower) error { return nil })
+		require.NoError(t, table.Prepare(ctx, store, emails))
+		require.ErrorIs(t, emails.On(store).Put(ctx, 2, "ANN@x"), table.ErrDuplicate)
+	})
+}

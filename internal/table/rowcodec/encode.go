@@ -41,19 +41,26 @@ type encoder struct {
 	// inInterface is set while the content of an interface is written.
 	inInterface bool
 	attempt     attempt
+	forms       displayForms
 }
 
 var buffers = sync.Pool{New: func() any { return new(bytes.Buffer) }}
 
 func encodeMsgpack(p *plan, v reflect.Value, a attempt) (data []byte, verify bool, err error) {
+	e := encoder{attempt: a}
+	return e.encode(p, v)
+}
+
+func (e *encoder) encode(p *plan, v reflect.Value) (data []byte, verify bool, err error) {
 	defer catchPanic(&err)
-	e := encoder{out: buffers.Get().(*bytes.Buffer), lib: msgpack.GetEncoder(), attempt: a}
+	e.out = buffers.Get().(*bytes.Buffer)
+	e.lib = msgpack.GetEncoder()
 	defer buffers.Put(e.out)
 	defer msgpack.PutEncoder(e.lib)
 	e.out.Reset()
 	e.lib.Reset(e.out)
 	e.lib.UseCompactInts(true)
-	if p.form == formCustom && v.Kind() != reflect.Pointer && a == byMethods {
+	if p.form == formCustom && v.Kind() != reflect.Pointer && e.attempt == byMethods {
 		err = e.custom(v.Addr())
 	} else {
 		err = e.value(p, v)
@@ -140,7 +147,7 @@ func (e *encoder) container(p *plan, v reflect.Value) (err error) {
 
 // bareOrCustom writes v bare if it must. Otherwise it calls the method of receiver, which is v or its address.
 func (e *encoder) bareOrCustom(p *plan, v, receiver reflect.Value) error {
-	if data := p.bareEncoding(v, e.attempt, e.inInterface); data != nil {
+	if data := p.bareEncoding(v, e.attempt, e.inInterface); data != nil && !e.forms.includes(p, v) {
 		e.out.Write(data)
 		return nil
 	}
@@ -310,6 +317,9 @@ func (e *encoder) field(f *field, v reflect.Value) error {
 	if !v.IsValid() {
 		return e.lib.EncodeNil()
 	}
+	outer := e.forms.current
+	e.forms.current = f
+	defer func() { e.forms.current = outer }()
 	if !f.intern {
 		return e.value(f.plan, v)
 	}
