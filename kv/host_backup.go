@@ -3,9 +3,18 @@ package kv
 import (
 	"cmp"
 	"context"
+	"errors"
+	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/base/clock"
 	"github.com/ledgerkv/ledgerkv/internal/store/export"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
+)
+
+// Backup waits for inheritWait until a restored cluster owns its archive, with inheritPause between attempts.
+const (
+	inheritWait  = 5 * time.Second
+	inheritPause = 500 * time.Millisecond
 )
 
 // Backup backs up all groups of the cluster to an archive. The first backup is a full copy. Later
@@ -16,6 +25,9 @@ import (
 //
 // A group that is placed only on other nodes fails with archive.ErrNotHeld, and the others are backed
 // up. Call Backup on one of that group's nodes as well, or use client.Client.Backup, which reads all nodes.
+//
+// With RestoreIfEmpty, a restored cluster takes its archive over in the background. Backup waits up
+// to 5 s for that before it fails with archive.ErrOtherCluster.
 //
 // If a group has no leader for 5 s, Backup fails with archive.ErrNoMajority. With
 // opts.AllowUnconfirmed, Backup instead copies this node's replica of that group, including
@@ -32,10 +44,21 @@ func (h *Host) Backup(ctx context.Context, a *archive.Archive, opts archive.Back
 	defer source.Close()
 	source.AllowUnconfirmed = opts.AllowUnconfirmed
 	result, err := a.Backup(open, source, opts)
+	for began := time.Now(); errors.Is(err, archive.ErrOtherCluster) && h.mayInheritArchive(); {
+		if time.Since(began) >= inheritWait || clock.Sleep(open, inheritPause) != nil {
+			break
+		}
+		result, err = a.Backup(open, source, opts)
+	}
 	if err != nil && h.closing.ctx.Err() != nil {
 		err = ErrClosed
 	}
 	return result, err
+}
+
+// mayInheritArchive reports whether the continuous backups may take the archive over from an ancestor.
+func (h *Host) mayInheritArchive() bool {
+	return h.Options().Archive.RestoreIfEmpty && h.Node().Timeline() != 0 && !h.Node().Rehearsal()
 }
 
 // exportedGroups returns the groups of this node, as a backup reads them.
