@@ -42,8 +42,10 @@ type Archiver struct {
 	evidence *evidence
 	// takeover is the evidence on which the next backup may take the archive over, or nil.
 	takeover *evidence
-	// inquiry asks for the owner while the standing is waitsForOwner.
+	// inquiry asks for the owner while the standing is waitsForOwner, and before a mere copy closes.
 	inquiry *Inquiry
+	// unanswered is set if the owner has not answered the question of this closing node.
+	unanswered bool
 	// holds keep unarchived log entries from being trimmed, by group.
 	holds map[node.GroupID]*heldLog
 	// pending are the snapshots that an earlier run has requested, by group.

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/base/clock"
 	"github.com/ledgerkv/ledgerkv/internal/store/export"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
 	"github.com/ledgerkv/ledgerkv/node"
@@ -172,9 +173,12 @@ func (a *Archiver) explainRefusal(err error) error {
 	return err
 }
 
-// lacksRestore reports whether the cluster may come from a restore by hand or a recovery that has no backup yet.
-// An automatic restore would undo that, so it counts like an unarchived write.
-func (a *Archiver) lacksRestore() bool {
+// lacksRestore reports whether the cluster's origin counts like an unarchived write, because an automatic restore
+// would undo it.
+func (a *Archiver) lacksRestore() bool { return a.isUnarchivedRestore() && !a.mayBeCopy() }
+
+// isUnarchivedRestore reports whether the cluster may come from a restore by hand or a recovery that has no backup yet.
+func (a *Archiver) isUnarchivedRestore() bool {
 	e, timeline := a.evidence, uint64(a.host.Node.Timeline())
 	switch {
 	case timeline == 0, a.host.Node.Rehearsal(), a.presence.archived.Load():
@@ -183,13 +187,36 @@ func (a *Archiver) lacksRestore() bool {
 		return false // The node has started empty, and the claim of its restore can't be read or written.
 	case e == nil:
 		return true
-	case e.claims[timeline].Version != 0:
-		return false // The restore was automatic, so the next one has the same result.
-	case a.opts.RestoreIfEmpty, e.main == nil:
-		return true
 	}
-	// This cluster never takes the archive by itself. Beside an owner that may be running, it is only a copy.
-	return len(e.clusters) > 0 && (e.hasStopped() || a.ownerIsSilent(e))
+	return e.claims[timeline].Version == 0 // After an automatic restore, the next one has the same result.
+}
+
+// mayBeCopy reports whether the cluster never takes the archive by itself, and the owner may be running.
+func (a *Archiver) mayBeCopy() bool {
+	e := a.evidence
+	if a.opts.RestoreIfEmpty || e == nil || e.main == nil || a.unanswered {
+		return false
+	}
+	return len(e.clusters) == 0 || (!e.hasStopped() && !a.ownerIsSilent(e))
+}
+
+// ownerFailsToAnswer asks the owner for a sign of life, and waits for it. It returns false if the owner can't be asked.
+func (a *Archiver) ownerFailsToAnswer(ctx context.Context) bool {
+	before, q := a.evidence, a.inquiry
+	if !before.clusters[before.owner].listen() {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, unrecordedWait)
+	defer cancel()
+	for {
+		verdict := q.look(ctx, nil)
+		if !errors.Is(verdict, errMayBeAlive) {
+			return verdict == nil
+		}
+		if q.unwritable != nil || q.seen.changedSince(before) || clock.Sleep(ctx, lookInterval) != nil {
+			return false
+		}
+	}
 }
 
 func (a *Archiver) ownerIsSilent(e *evidence) bool {

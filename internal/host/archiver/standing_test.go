@@ -1,0 +1,124 @@
+package archiver_test
+
+import (
+	"context"
+	"fmt"
+	"io/fs"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/ledgerkv/ledgerkv/kv"
+	"github.com/ledgerkv/ledgerkv/kv/archive"
+	"github.com/ledgerkv/ledgerkv/kv/kvtest"
+)
+
+// share is a storage whose writes take some time, and can be denied.
+type share struct {
+	archive.Storage
+	denied atomic.Bool
+}
+
+func (s *share) Put(ctx context.Context, name string, data []byte) error {
+	if s.denied.Load() {
+		return fs.ErrPermission
+	}
+	time.Sleep(50 * time.Millisecond)
+	return s.Storage.Put(ctx, name, data)
+}
+
+// startService returns a cluster that restores itself, and has archived a write.
+func startService(t *testing.T, nodes int, storage archive.Storage) *kvtest.Cluster {
+	c := kvtest.NewWith(t, nodes, kvtest.Options{Configure: func(_ int, opts *kv.HostOptions) {
+		opts.Archive = kv.ArchiveOptions{Storage: storage, RestoreIfEmpty: true}
+	}})
+	_, err := c.Store(0).Put(t.Context(), []byte("order"), nil)
+	require.NoError(t, err)
+	time.Sleep(12 * time.Second)
+	return c
+}
+
+func TestCloseAsksWhetherARestoreByHandIsOnlyACopy(t *testing.T) {
+	for name, test := range map[string]struct {
+		crashed, readOnly bool
+		want              error
+		within            time.Duration
+	}{
+		"the owner has just crashed": {crashed: true, want: archive.ErrOtherCluster, within: 25 * time.Second},
+		"the owner runs":             {within: 8 * time.Second},
+		"the owner can't be asked":   {readOnly: true, within: 2 * time.Second},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				dir := archive.Dir(t.TempDir())
+				owner := startService(t, 1, dir)
+				if test.crashed {
+					owner.Crash(0)
+				}
+				storage := &share{Storage: dir}
+				storage.denied.Store(test.readOnly)
+				job := kvtest.NewWith(t, 1, kvtest.Options{Configure: func(_ int, opts *kv.HostOptions) {
+					opts.Archive.Storage = storage
+					as := kv.RestoreArchiveOptions{Dir: opts.Node.Dir, FS: opts.Node.FS, Node: opts.Node.ID}
+					_, err := kv.RestoreArchive(t.Context(), archive.New(dir, archive.Options{}), as)
+					require.NoError(t, err)
+				}})
+				began := time.Now()
+				require.ErrorIs(t, job.Host(0).Close(), test.want)
+				require.Less(t, time.Since(began), test.within)
+			})
+		})
+	}
+}
+
+func TestABackupByHandMayFollowAnAutomaticRestoreAtOnce(t *testing.T) {
+	for _, nodes := range []int{1, 3} {
+		t.Run(fmt.Sprint(nodes), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				storage := &share{Storage: archive.Dir(t.TempDir())}
+				backups := archive.New(storage, archive.Options{})
+				c := startService(t, nodes, storage)
+				for i := range nodes {
+					c.Wipe(i)
+				}
+				for i := range nodes {
+					c.Restart(i)
+				}
+				ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+				defer cancel()
+				_, err := c.Store(0).Get(ctx, []byte("order"))
+				require.NoError(t, err)
+				result, err := c.Host(0).Backup(ctx, backups, archive.BackupOptions{Full: true})
+				require.NoError(t, err)
+				require.True(t, result.Groups[0].Full)
+				verified, err := backups.Verify(ctx)
+				require.NoError(t, err)
+				require.Len(t, verified.Catalog.Series, 1, "the cluster continues the series")
+
+				foreign := archive.New(archive.Dir(t.TempDir()), archive.Options{})
+				_, err = kvtest.New(t, 1).Host(0).Backup(ctx, foreign, archive.BackupOptions{})
+				require.NoError(t, err)
+				_, err = c.Host(0).Backup(ctx, foreign, archive.BackupOptions{})
+				require.ErrorIs(t, err, archive.ErrOtherCluster)
+				require.NoError(t, ctx.Err())
+			})
+		})
+	}
+}
+
+func TestStatusWarnsOfDeniedBackups(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		storage := &share{Storage: archive.Dir(t.TempDir())}
+		c := startService(t, 1, storage)
+		storage.denied.Store(true)
+		_, err := c.Store(0).Put(t.Context(), []byte("order"), nil)
+		require.NoError(t, err)
+		time.Sleep(6 * time.Second)
+		nodes, err := c.Client().Status(t.Context())
+		require.NoError(t, err)
+		require.Regexp(t, "the archive is failing.*permission denied", nodes[0].Report.Warning)
+	})
+}
