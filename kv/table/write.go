@@ -162,7 +162,7 @@ func (t *core) keepUnknown(c catalog, stored model.Item, data []byte) ([]byte, e
 	return data, nil
 }
 
-// marshal encodes a value. What is stored for an untagged string can depend on the indexes; see MarshalIndexed.
+// marshal encodes a value. It refuses an untagged string that an index would have as another value.
 func (t *core) marshal(storeKey []byte, value any) ([]byte, error) {
 	builtin, ok := t.codec.(*rowcodec.Codec)
 	indexes := t.declaredIndexes()

@@ -38,8 +38,7 @@ func newCodec(t reflect.Type, f format) *Codec {
 func (c *Codec) Marshal(pointer any) ([]byte, error) { return c.MarshalIndexed(pointer, nil) }
 
 // MarshalIndexed is Marshal for a row with indexes. It refuses an untagged verbatim string that an index would have
-// as another value (see ForIndexes), because queries would miss the row. A field gets its display form if the
-// row's entries depend on that.
+// as another value (see ForIndexes), because queries would miss the row.
 // sameEntries reports whether two encodings have the same entries. It may be nil.
 func (c *Codec) MarshalIndexed(pointer any, sameEntries func(a, b []byte) bool) ([]byte, error) {
 	p := c.plan()
@@ -52,9 +51,6 @@ func (c *Codec) MarshalIndexed(pointer any, sameEntries func(a, b []byte) bool) 
 			data = other
 			err = p.readBack(data, v)
 		}
-	}
-	if err == nil && last == exact && sameEntries != nil && p.holdsScalar(v, (*plan).hasDisplayForm) {
-		data, err = p.withIndexedForms(v, data, sameEntries)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%w (or use another Codec)", err)

@@ -19,8 +19,7 @@
 // If its methods would change a bool, number or string, the tag `table:"store=methods"` lets them, and
 // `table:"store=value"` stores it without them or refuses it. Without a tag, a string that they only normalize gets
 // its normal form. Other values are stored without them if they can be read that way, and Marshal logs a warning.
-// If they can't, a float is rounded, and the rest are refused. A string with no unmarshaling method, whose normal form
-// contains it, gets that form only if an index depends on it.
+// If they can't, a float is rounded, and the rest are refused.
 //
 // A zero value that its own methods can't store is written as null, or left out. Data that was written before
 // its type had marshaling methods is decoded without them.

@@ -41,26 +41,19 @@ type encoder struct {
 	// inInterface is set while the content of an interface is written.
 	inInterface bool
 	attempt     attempt
-	forms       displayForms
 }
 
 var buffers = sync.Pool{New: func() any { return new(bytes.Buffer) }}
 
 func encodeMsgpack(p *plan, v reflect.Value, a attempt) (data []byte, verify bool, err error) {
-	e := encoder{attempt: a}
-	return e.encode(p, v)
-}
-
-func (e *encoder) encode(p *plan, v reflect.Value) (data []byte, verify bool, err error) {
 	defer catchPanic(&err)
-	e.out = buffers.Get().(*bytes.Buffer)
-	e.lib = msgpack.GetEncoder()
+	e := encoder{out: buffers.Get().(*bytes.Buffer), lib: msgpack.GetEncoder(), attempt: a}
 	defer buffers.Put(e.out)
 	defer msgpack.PutEncoder(e.lib)
 	e.out.Reset()
 	e.lib.Reset(e.out)
 	e.lib.UseCompactInts(true)
-	if p.form == formCustom && v.Kind() != reflect.Pointer && e.attempt == byMethods {
+	if p.form == formCustom && v.Kind() != reflect.Pointer && a == byMethods {
 		err = e.custom(v.Addr())
 	} else {
 		err = e.value(p, v)
@@ -147,7 +140,7 @@ func (e *encoder) container(p *plan, v reflect.Value) (err error) {
 
 // bareOrCustom writes v bare if it must. Otherwise it calls the method of receiver, which is v or its address.
 func (e *encoder) bareOrCustom(p *plan, v, receiver reflect.Value) error {
-	if data := p.bareEncoding(v, e.attempt, e.inInterface); data != nil && !e.forms.includes(p, v) {
+	if data := p.bareEncoding(v, e.attempt, e.inInterface); data != nil {
 		e.out.Write(data)
 		return nil
 	}
@@ -317,9 +310,6 @@ func (e *encoder) field(f *field, v reflect.Value) error {
 	if !v.IsValid() {
 		return e.lib.EncodeNil()
 	}
-	outer := e.forms.current
-	e.forms.current = f
-	defer func() { e.forms.current = outer }()
 	if !f.intern {
 		return e.value(f.plan, v)
 	}

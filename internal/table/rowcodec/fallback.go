@@ -69,7 +69,6 @@ type jsonEncoder struct {
 	// inInterface is set while the content of an interface is written.
 	inInterface bool
 	wroteBare   bool
-	forms       displayForms
 }
 
 func (j *jsonEncoder) needsNull(p *plan, v reflect.Value) bool {
@@ -77,7 +76,7 @@ func (j *jsonEncoder) needsNull(p *plan, v reflect.Value) bool {
 }
 
 func (j *jsonEncoder) value(p *plan, v reflect.Value, depth int) (_ json.RawMessage, err error) {
-	if data := p.bareEncoding(v, exact, j.inInterface); data != nil && !j.forms.includes(p, v) {
+	if data := p.bareEncoding(v, exact, j.inInterface); data != nil {
 		j.wroteBare = true
 		return data, nil
 	}
@@ -126,10 +125,7 @@ func (j *jsonEncoder) object(p *plan, v reflect.Value, depth int) (json.RawMessa
 		if !value.IsValid() || j.needsNull(f.plan, value) || (f.omitEmpty && value.IsZero()) {
 			continue
 		}
-		outer := j.forms.current
-		j.forms.current = f
 		part, err := j.value(f.plan, value, depth)
-		j.forms.current = outer
 		if err == nil && f.quoted && string(part) != jsonFormat.null() {
 			part, err = json.Marshal(string(part))
 		}

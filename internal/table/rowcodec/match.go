@@ -81,7 +81,8 @@ func identify(fields []*field, v reflect.Value) element {
 	numbered := false
 	for _, f := range fields {
 		if part := f.of(v); part.IsValid() {
-			e.id += string(normalID(f.plan, part))
+			// A put stores an ID in its normal form, so all its spellings are one ID.
+			e.id += string(storedForm(f.plan, part))
 			e.assigned = e.assigned || !part.IsZero()
 			numbered = numbered || part.CanInt() || part.CanUint()
 		}
@@ -91,16 +92,6 @@ func identify(fields []*field, v reflect.Value) element {
 		e.id = "" // Numbers can start at 0, but an empty ID identifies nothing.
 	}
 	return e
-}
-
-// normalID encodes an ID. A put may store it in its normal form, so all its spellings are one ID.
-func normalID(p *plan, v reflect.Value) []byte {
-	if p.holdsScalar(v, (*plan).hasDisplayForm) {
-		if data, err := p.encodeWithForms(v, func(*field) bool { return true }); err == nil {
-			return data
-		}
-	}
-	return storedForm(p, v)
 }
 
 // pair matches two elements if both are free, and reports whether they were.
