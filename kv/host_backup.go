@@ -45,10 +45,12 @@ func (h *Host) Backup(ctx context.Context, a *archive.Archive, opts archive.Back
 	source.AllowUnconfirmed = opts.AllowUnconfirmed
 	result, err := a.Backup(open, source, opts)
 	for began := time.Now(); errors.Is(err, archive.ErrOtherCluster) && h.mayInheritArchive(); {
-		if time.Since(began) >= inheritWait || clock.Sleep(open, inheritPause) != nil {
+		if time.Since(began) >= inheritWait {
 			break
 		}
-		result, err = a.Backup(open, source, opts)
+		if err = clock.Sleep(open, inheritPause); err == nil {
+			result, err = a.Backup(open, source, opts)
+		}
 	}
 	if err != nil && h.closing.ctx.Err() != nil {
 		err = ErrClosed
