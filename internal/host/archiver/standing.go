@@ -210,11 +210,16 @@ func (a *Archiver) ownerFailsToAnswer(ctx context.Context) bool {
 	defer cancel()
 	for {
 		verdict := q.look(ctx, nil)
-		if !errors.Is(verdict, errMayBeAlive) {
-			return verdict == nil
-		}
-		if q.unwritable != nil || q.seen.changedSince(before) || clock.Sleep(ctx, lookInterval) != nil {
+		switch now := q.seen.evidence; {
+		case verdict == nil:
+			return true
+		case errors.Is(verdict, archive.ErrOtherCluster), isDenied(q.unwritable):
 			return false
+		case now != nil && now.changedSince(before):
+			return len(now.claims) > len(before.claims) // A new claim is from replicas that undo the restore.
+		}
+		if clock.Sleep(ctx, lookInterval) != nil {
+			return true // A failing archive does not show that the owner runs.
 		}
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io/fs"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -16,15 +17,18 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv/kvtest"
 )
 
-// share is a storage whose writes take some time, and can be denied.
+// share is a storage whose writes take some time, and can fail.
 type share struct {
 	archive.Storage
-	denied atomic.Bool
+	denied, full atomic.Bool
 }
 
 func (s *share) Put(ctx context.Context, name string, data []byte) error {
 	if s.denied.Load() {
 		return fs.ErrPermission
+	}
+	if s.full.Load() {
+		return syscall.ENOSPC
 	}
 	time.Sleep(50 * time.Millisecond)
 	return s.Storage.Put(ctx, name, data)
@@ -43,11 +47,12 @@ func startService(t *testing.T, nodes int, storage archive.Storage) *kvtest.Clus
 
 func TestCloseAsksWhetherARestoreByHandIsOnlyACopy(t *testing.T) {
 	for name, test := range map[string]struct {
-		crashed, readOnly bool
-		want              error
-		within            time.Duration
+		crashed, readOnly, full bool
+		want                    error
+		within                  time.Duration
 	}{
 		"the owner has just crashed": {crashed: true, want: archive.ErrOtherCluster, within: 25 * time.Second},
+		"the archive is full":        {crashed: true, full: true, want: archive.ErrOtherCluster, within: time.Minute},
 		"the owner runs":             {within: 8 * time.Second},
 		"the owner can't be asked":   {readOnly: true, within: 2 * time.Second},
 	} {
@@ -60,6 +65,7 @@ func TestCloseAsksWhetherARestoreByHandIsOnlyACopy(t *testing.T) {
 				}
 				storage := &share{Storage: dir}
 				storage.denied.Store(test.readOnly)
+				storage.full.Store(test.full)
 				job := kvtest.NewWith(t, 1, kvtest.Options{Configure: func(_ int, opts *kv.HostOptions) {
 					opts.Archive.Storage = storage
 					as := kv.RestoreArchiveOptions{Dir: opts.Node.Dir, FS: opts.Node.FS, Node: opts.Node.ID}

@@ -67,12 +67,14 @@ const (
 	archiveReadOnly  obstacle = "the archive is read-only"
 	ownerRanOn       obstacle = "the owner has written after the restore"
 	noRestoreIfEmpty obstacle = "RestoreIfEmpty is off"
+	looksLikeACopy   obstacle = "RestoreIfEmpty is off, and the owner has crashed"
 )
 
 var (
 	// Close has to overcome the passing obstacles, and may report the others.
 	passingObstacles = []obstacle{noObstacle, crashedOwner, slowCopy}
-	obstacles        = append(passingObstacles, longCopy, archiveDown, archiveReadOnly, ownerRanOn, noRestoreIfEmpty)
+	obstacles        = append(passingObstacles,
+		longCopy, archiveDown, archiveReadOnly, ownerRanOn, noRestoreIfEmpty, looksLikeACopy)
 )
 
 func (r *run) goBackInAnyWay() {
@@ -97,7 +99,7 @@ func (r *run) goBack(o obstacle, uptime time.Duration, rehearsal bool) {
 		time.Sleep(time.Second)
 		r.expectService(old, startTime)
 		r.expectClose(old, closeTime)
-	case crashedOwner:
+	case crashedOwner, looksLikeACopy:
 		r.kill(old)
 		r.restoreDisk(job[0], target)
 	default:
@@ -131,7 +133,7 @@ func (r *run) goBack(o obstacle, uptime time.Duration, rehearsal bool) {
 func (r *run) obstruct(s *side, o obstacle) {
 	copyTimes := map[obstacle]time.Duration{slowCopy: 20 * time.Second, longCopy: 2 * time.Minute}
 	r.bucket.snapshotTime.Store(int64(copyTimes[o]))
-	s.neverRestores = o == noRestoreIfEmpty
+	s.neverRestores = o == noRestoreIfEmpty || o == looksLikeACopy
 	s.cutFromArchive.Store(o == archiveDown)
 	s.refusedFiles.Store(nil)
 	if o == archiveReadOnly {
