@@ -203,7 +203,8 @@ func (a *Archiver) runInRole(ctx context.Context) {
 		select {
 		case <-time.After(pause - time.Since(began)):
 		case <-a.salvage:
-			_ = a.lastBackup(ctx, time.Unix(0, 0)) // The node asks again until the archive has its data.
+			// The node asks again until the archive has its data.
+			_ = a.lastBackup(ctx, &departure{asOf: time.Unix(0, 0)})
 		case <-ctx.Done():
 		}
 	}

@@ -34,7 +34,7 @@ var (
 	errInDoubt  = errors.New("no quorum has confirmed the end of the log since this node started")
 )
 
-// departure is a call of Finish.
+// departure is a request for a last backup, usually a call of Finish.
 type departure struct {
 	ctx  context.Context
 	asOf time.Time
@@ -128,7 +128,7 @@ func (a *Archiver) retryLastBackup(ctx context.Context, d *departure) (failure e
 	for {
 		_ = a.follow(ctx) // The backup reports an archive that it can't read.
 		a.noteUnarchived(d)
-		err := a.lastBackup(ctx, d.asOf)
+		err := a.lastBackup(ctx, d)
 		a.noteUnarchived(d) // The attempt may have found damage, or a successor that has all writes.
 		if err == nil && a.lacksRestore() && len(*d.unarchived.Load()) > 0 {
 			err = errInDoubt // The backup has skipped the groups that have yet to commit the restore.
@@ -235,9 +235,10 @@ func (a *Archiver) reportLastBackup(ctx context.Context, d *departure, err error
 }
 
 // lastBackup returns nil once the archive has all that this node knows to be committed.
-func (a *Archiver) lastBackup(ctx context.Context, asOf time.Time) error {
+func (a *Archiver) lastBackup(ctx context.Context, d *departure) error {
 	a.moveHolds()
 	standingErr := a.updateStanding(ctx, true)
+	a.noteUnarchived(d) // A node that has just joined may only now see that the restore was by hand.
 	if a.presence.replaced.Load() {
 		return errReplaced
 	}
@@ -261,7 +262,7 @@ func (a *Archiver) lastBackup(ctx context.Context, asOf time.Time) error {
 			return nil
 		}
 	}
-	err := a.backUpCommitted(ctx, asOf, committed)
+	err := a.backUpCommitted(ctx, d.asOf, committed)
 	if standingErr != nil && errors.Is(err, archive.ErrOtherCluster) {
 		return standingErr // The next attempt may find that this cluster inherits the archive.
 	}

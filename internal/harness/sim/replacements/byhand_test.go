@@ -187,6 +187,11 @@ func TestARestoreByHandSticks(t *testing.T) {
 	}
 }
 
+// With this seed, the copy is slow, and two replicas close within a second of joining the restored one.
+func TestNewMembersWaitForTheBackupOfARestore(t *testing.T) {
+	playSeed(t, 236, withAnySize((*run).goBackInAnyWay))
+}
+
 func TestARehearsalClosesCleanly(t *testing.T) {
 	playAlone(t, func(r *run) { r.goBack(noObstacle, time.Second, true) })
 }

@@ -57,10 +57,12 @@ func TestReplacementsLeaveOneCluster(t *testing.T) {
 }
 
 // playOnce runs a scenario with an archive and a fixed seed.
-func playOnce(t *testing.T, play func(*run)) {
+func playOnce(t *testing.T, play func(*run)) { playSeed(t, 1, play) }
+
+func playSeed(t *testing.T, seed uint64, play func(*run)) {
 	defer debug.SetGCPercent(debug.SetGCPercent(400))
 	synctest.Test(t, func(t *testing.T) {
-		r := &run{random: rand.New(rand.NewPCG(1, 0))}
+		r := &run{random: rand.New(rand.NewPCG(seed, 0))}
 		r.simulate(t, true, play)
 	})
 }
