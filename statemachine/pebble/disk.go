@@ -136,10 +136,18 @@ func (d *disk) Create(name string, category vfs.DiskWriteCategory) (vfs.File, er
 		file = &manifestFile{File: file, disk: d, written: manifestExtent{name: d.PathBase(name)}}
 	}
 	file, err = d.wrap(file, vital, err)
-	if err == nil && strings.HasSuffix(name, ".sst") {
-		file = newTableWriter(pacedFile{file, newPacer(d.health), category})
+	switch {
+	case err != nil:
+		return nil, err
+	case strings.HasSuffix(name, ".sst"):
+		return newTableWriter(pacedFile{file, newPacer(d.health), category}), nil
+	case strings.HasSuffix(name, ".log"):
+		// Pebble creates a write-ahead log although it is disabled. Like a table, it would stay open if
+		// its last sync failed, and Windows could then neither rename nor remove the directory.
+		return newTableWriter(file), nil
+	default:
+		return file, nil
 	}
-	return file, err
 }
 
 func (d *disk) create(name string, vital bool, category vfs.DiskWriteCategory) (file vfs.File, err error) {

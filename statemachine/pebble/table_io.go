@@ -22,7 +22,7 @@ var (
 	readBuffers  = sync.Pool{New: func() any { return new([tableReadBytes]byte) }}
 )
 
-// tableWriter is a table that is being written. Pebble only appends to it, and syncs it before use.
+// tableWriter is a table or log that is being written. Pebble only appends to it, and syncs it before use.
 type tableWriter struct {
 	vfs.File
 	buffer *bufio.Writer // nil once the file is closed
