@@ -1,3 +1,7 @@
+// Windows has no checkpoints, because it can't remove any link to a file that is open.
+
+//go:build !windows
+
 package pebble_test
 
 import (

@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"runtime"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -75,9 +76,12 @@ func withContent(t *testing.T, pattern string, change func([]byte) [][]byte, che
 	require.NoError(t, os.WriteFile(name, good, 0o600))
 }
 
-// damaged returns a file removed, truncated, and with a flipped bit at each of many places.
-func damaged(good []byte) [][]byte {
-	all := [][]byte{nil}
+// damaged returns a file removed, and damaged in place.
+func damaged(good []byte) [][]byte { return append([][]byte{nil}, damagedInPlace(good)...) }
+
+// damagedInPlace returns a file truncated, and with a flipped bit at each of many places.
+func damagedInPlace(good []byte) [][]byte {
+	var all [][]byte
 	if len(good) > 0 {
 		all = append(all, good[:len(good)/2], good[:0])
 	}
@@ -94,7 +98,11 @@ func TestScrubFindsDamageInEveryKindOfFile(t *testing.T) {
 	s, dir := storeWithTables(t)
 	require.Empty(t, scrubAll(s))
 	for _, pattern := range []string{"*.sst", "MANIFEST-*", "OPTIONS-*", "marker.manifest.*", "marker.format-version.*"} {
-		withContent(t, filepath.Join(dir, pattern), damaged, func(what string) {
+		change := damaged
+		if runtime.GOOS == "windows" && (pattern == "*.sst" || pattern == "MANIFEST-*") {
+			change = damagedInPlace // Windows lets nobody remove a file that the store has open.
+		}
+		withContent(t, filepath.Join(dir, pattern), change, func(what string) {
 			faults := scrubAll(s)
 			require.Len(t, faults, 1, what)
 			require.ErrorIs(t, faults[0], statemachine.ErrDamaged, what)
