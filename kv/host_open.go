@@ -186,7 +186,7 @@ func (h *Host) checkOmittedGroups(n *node.Node) error {
 		if opts.FS == nil {
 			_, err = os.Stat(dir)
 		} else {
-			_, err = opts.FS.List(dir)
+			_, err = opts.FS.List(filepath.ToSlash(dir))
 		}
 		if !errors.Is(err, fs.ErrNotExist) {
 			omitted = append(omitted, fmt.Errorf("kv: %s holds %s, %w: add it to the groups. If it is retired on "+
