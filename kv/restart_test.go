@@ -2,9 +2,11 @@ package kv_test
 
 import (
 	"context"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"testing"
+	"testing/fstest"
 	"testing/synctest"
 	"time"
 
@@ -62,10 +64,20 @@ func onTwoNodes(t *testing.T, test func(context.Context, *testing.T, *kvtest.Clu
 	}
 }
 
+// liveDirectory reads the directory of an open store.
+type liveDirectory struct{ fs.FS }
+
+func (d liveDirectory) Open(name string) (fs.File, error) {
+	if name == "engines/LOCK" { // The file is empty, and on Windows nobody can open it while Pebble holds it.
+		return fstest.MapFS{name: {}}.Open(name)
+	}
+	return d.FS.Open(name)
+}
+
 // afterKill returns a directory with what a killed process would leave in dir.
 func afterKill(t *testing.T, dir string) string {
 	to := filepath.Join(t.TempDir(), "copy")
-	require.NoError(t, os.CopyFS(to, os.DirFS(dir)))
+	require.NoError(t, os.CopyFS(to, liveDirectory{os.DirFS(dir)}))
 	return to
 }
 
