@@ -399,6 +399,9 @@ func (m *material) peerConfig() *tls.Config {
 	return c
 }
 
+// wsaConnectionReset is the Windows error number. On Windows, syscall.ECONNRESET is an invented value.
+const wsaConnectionReset = syscall.Errno(10054)
+
 // DialPeer connects to another node. It does not check the certificate against the host in address.
 // Call [Identity.CheckNode] afterwards to verify that the certificate belongs to the expected node.
 func (i *Identity) DialPeer(ctx context.Context, address string) (net.Conn, error) {
@@ -406,7 +409,8 @@ func (i *Identity) DialPeer(ctx context.Context, address string) (net.Conn, erro
 	config.NextProtos = seedtag.FromContext(ctx)
 	conn, err := i.dial(ctx, address, config)
 	var noTLS tls.RecordHeaderError
-	hungUp := errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) // its response may be lost
+	reset := errors.Is(err, syscall.ECONNRESET) || errors.Is(err, wsaConnectionReset)
+	hungUp := reset || errors.Is(err, io.EOF) // its response may be lost
 	if i.opts.AcceptPlain && (hungUp || errors.As(err, &noTLS)) {
 		if conn, err = lookup.Dial(ctx, address); err == nil {
 			return &Conn{raw: &rawConn{Conn: conn}}, nil

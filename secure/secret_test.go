@@ -8,7 +8,9 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -249,7 +251,11 @@ func TestASecretInPlaceOfItsFileIsNotShown(t *testing.T) {
 	} {
 		_, err := Load(o)
 		require.ErrorContains(t, err, option)
-		require.ErrorIs(t, err, os.ErrNotExist)
+		want := os.ErrNotExist
+		if runtime.GOOS == "windows" && (o.Cert == key || o.CA == key) {
+			want = syscall.Errno(123) // ERROR_INVALID_NAME, because of the line breaks
+		}
+		require.ErrorIs(t, err, want)
 		var cause *os.PathError
 		require.ErrorAs(t, err, &cause)
 		require.NotContains(t, err.Error()+cause.Path, newSecret[:8])

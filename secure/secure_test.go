@@ -9,6 +9,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"syscall"
 	"testing"
 	"time"
 
@@ -257,7 +258,7 @@ func TestWhatCantBeLoaded(t *testing.T) {
 	require.NoError(t, os.WriteFile(f.path("half.crt"), half, 0o600))
 	for want, o := range map[string]Options{
 		"only 1 of 2 certificates":         {CA: f.path("half.crt")},
-		"no such file":                     f.options("none"),
+		syscall.ENOENT.Error():             f.options("none"),
 		"expected certificates in PEM":     {CA: f.path("n1.key")},
 		"private key does not match":       {Cert: f.path("n1.crt"), Key: f.path("alice.key")},
 		"expected a certificate and its":   {Cert: f.path("n1.crt")},
@@ -272,6 +273,26 @@ func TestWhatCantBeLoaded(t *testing.T) {
 	}
 	_, err = f.authority.Client("alice", 40*day)
 	require.ErrorContains(t, err, "before the certificate would")
+}
+
+func TestAPeerThatResetsTheHandshakeIsDialedWithoutTLS(t *testing.T) {
+	n1 := newFiles(t, "prod").node("n1", func(o *Options) { o.AcceptPlain = true })
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	require.NoError(t, err)
+	defer l.Close()
+	reset := make(chan error, 1)
+	go func() {
+		conn, err := l.Accept()
+		if err == nil {
+			_, err = conn.Read(make([]byte, 1))
+			err = errors.Join(err, conn.(*net.TCPConn).SetLinger(0), conn.Close())
+		}
+		reset <- err
+	}()
+	conn, err := n1.DialPeer(t.Context(), l.Addr().String())
+	require.NoError(t, err)
+	require.NoError(t, conn.Close())
+	require.NoError(t, <-reset)
 }
 
 // TestCloseWaitsForNobody: Close waits neither for a silent peer nor for one that reads nothing.
