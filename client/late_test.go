@@ -21,7 +21,8 @@ func TestNothingIsSentAfterTheTime(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, "a", hang)
 	c := newClient(t, func(o *client.Options) { o.RetryTimeout = time.Nanosecond }, n)
-	for range 2000 { // the first ones only connect
+	client.SetRetryDefault(c, 0) // On a coarse clock, as on Windows, a nanosecond lasts until the next tick.
+	for range 2000 {             // the first ones only connect
 		_, err := c.Put(context.Background(), []byte("k"), []byte("v"))
 		require.NotErrorIs(t, err, client.ErrUncertain)
 	}

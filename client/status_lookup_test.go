@@ -3,6 +3,7 @@ package client_test
 import (
 	"context"
 	"net"
+	"runtime"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -32,6 +33,10 @@ func TestStatusOutwaitsADeadNameServer(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 		defer cancel()
 		_, err = c.Status(ctx)
-		require.ErrorIs(t, err, syscall.ECONNREFUSED, "the address was never dialed")
+		refused := syscall.ECONNREFUSED
+		if runtime.GOOS == "windows" {
+			refused = 10061 // WSAECONNREFUSED, which package syscall lacks
+		}
+		require.ErrorIs(t, err, refused, "the address was never dialed")
 	})
 }
