@@ -2,6 +2,7 @@ package archive
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -118,6 +119,24 @@ func (d directory) revalidate(dir string) {
 	}
 }
 
+// checkReachable returns nil if a file that was not found is really absent: its nearest existing ancestor is a
+// directory. Windows also reports ErrNotExist for a path through a regular file, a missing drive or an unreachable
+// server. Such an archive must not count as empty, so the error never wraps ErrNotExist.
+func checkReachable(file string) error {
+	dir := filepath.Dir(file)
+	info, err := os.Stat(dir)
+	switch {
+	case err == nil && !info.IsDir():
+		return fmt.Errorf("archive: %s is not a directory", dir)
+	case !errors.Is(err, iofs.ErrNotExist):
+		return err
+	case filepath.Dir(dir) == dir:
+		return fmt.Errorf("archive: the drive or share %s can't be reached: %v", dir, err)
+	default:
+		return checkReachable(dir)
+	}
+}
+
 func (d directory) write(ctx context.Context, file string, data []byte) error {
 	if tree := d.userTree(); tree != nil {
 		return tree.write(ctx, file, data)
@@ -153,6 +172,9 @@ func (d directory) read(file string) ([]byte, error) {
 		d.revalidate(filepath.Dir(file))
 		f, err = fs.OpenFile(file, os.O_RDONLY)
 	}
+	if errors.Is(err, iofs.ErrNotExist) {
+		return nil, cmp.Or(checkReachable(file), err)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -179,7 +201,7 @@ func (d directory) list(ctx context.Context, dir, top string) (names []string, e
 	err = iofs.WalkDir(os.DirFS(d.root), dir, func(name string, entry iofs.DirEntry, err error) error {
 		switch {
 		case errors.Is(err, iofs.ErrNotExist):
-			return nil
+			return checkReachable(filepath.Join(d.root, name))
 		case err != nil:
 			return fmt.Errorf("listing %s: %w", d.root, err)
 		case !entry.IsDir() && !fs.IsDesktopFile(entry.Name()):
@@ -209,6 +231,8 @@ func (d directory) sizes(ctx context.Context, dir, top string) (map[string]int64
 			sizes[name] = info.Size()
 		} else if !errors.Is(err, iofs.ErrNotExist) {
 			return nil, err
+		} else if err := checkReachable(file); err != nil {
+			return nil, err
 		}
 	}
 	return sizes, nil
@@ -221,7 +245,10 @@ func (d directory) Delete(ctx context.Context, name string) error {
 
 func (d directory) delete(ctx context.Context, name, file string) error {
 	err := inOrder(ctx, file, func() error { return d.remove(file) })
-	if err != nil && !errors.Is(err, iofs.ErrNotExist) {
+	if errors.Is(err, iofs.ErrNotExist) {
+		err = checkReachable(file)
+	}
+	if err != nil {
 		return err
 	}
 	// Directories below the first level are for one day or one cluster, and would pile up. Unlike Remove, Rmdir

@@ -15,6 +15,21 @@ func TestDir(t *testing.T) {
 	archivetest.TestStorage(t, archive.Dir(filepath.Join(t.TempDir(), "new", "archive")), 10)
 }
 
+func TestDirBehindAFileIsNotEmpty(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "file")
+	require.NoError(t, os.WriteFile(file, nil, 0o600))
+	for _, root := range []string{file, filepath.Join(file, "below", "archive")} {
+		dir := archive.Dir(root)
+		_, getErr := dir.Get(t.Context(), "data/file")
+		_, listErr := dir.List(t.Context(), "data")
+		_, sizesErr := dir.(archive.Sizer).Sizes(t.Context(), "data")
+		for _, err := range []error{getErr, listErr, sizesErr, dir.Delete(t.Context(), "data/file")} {
+			require.ErrorContains(t, err, "not a directory")
+			require.NotErrorIs(t, err, os.ErrNotExist)
+		}
+	}
+}
+
 func TestDirStaysInItsDirectory(t *testing.T) {
 	parent := t.TempDir()
 	outside := filepath.Join(parent, "outside")

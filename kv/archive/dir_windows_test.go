@@ -1,10 +1,21 @@
 package archive
 
 import (
+	"os"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 )
+
+func TestDirOnAMissingVolumeIsNotEmpty(t *testing.T) {
+	dir := Dir(`\\?\Volume{00000000-0000-0000-0000-000000000000}\archive`)
+	_, getErr := dir.Get(t.Context(), "data/file")
+	_, listErr := dir.List(t.Context(), "data")
+	for _, err := range []error{getErr, listErr} {
+		require.ErrorContains(t, err, "can't be reached")
+		require.NotErrorIs(t, err, os.ErrNotExist)
+	}
+}
 
 func TestDirKeepsANetworkShare(t *testing.T) {
 	for _, root := range []string{`\\nas\share\x`, `//nas/share/x/`} {
