@@ -68,7 +68,7 @@ func (r *Reservation) lock(n int, offsets []int) error {
 			if !allowed(port) {
 				return fmt.Errorf("port %d is not for tests", port)
 			}
-			lock, err := net.ListenPacket("udp", Loopback(port))
+			lock, err := lockPort(port)
 			if err != nil {
 				return err
 			}
