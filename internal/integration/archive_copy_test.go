@@ -19,8 +19,8 @@ import (
 func TestTheManualsCopyOfALiveArchiveIsComplete(t *testing.T) {
 	page, err := os.ReadFile("../../docs/operations/backup.md")
 	require.NoError(t, err)
-	loop := regexp.MustCompile(`for part in (.*); do`).FindStringSubmatch(string(page))
-	require.NotNil(t, loop)
+	line := regexp.MustCompile(`(?m)^copy (.* && copy .*)$`).FindStringSubmatch(string(page))
+	require.NotNil(t, line)
 	synctest.Test(t, func(t *testing.T) {
 		ctx := t.Context()
 		c := kvtest.NewWith(t, 1, kvtest.Options{Configure: func(_ int, o *kv.HostOptions) { o.Groups = o.Groups[:1] }})
@@ -41,7 +41,7 @@ func TestTheManualsCopyOfALiveArchiveIsComplete(t *testing.T) {
 		for range 6 {
 			passMinute()
 		}
-		for part := range strings.FieldsSeq(loop[1]) {
+		for part := range strings.SplitSeq(line[1], " && copy ") {
 			copyFiles(t, from, to, part)
 			require.NotZero(t, passMinute())
 		}
