@@ -427,9 +427,7 @@ func TestAProgramRestoresMoreOftenThanItsLineageIsLong(t *testing.T) {
 				time.Sleep(time.Hour)
 			}
 			opts := inMemory(disk.New(uint64(run)))
-			if run != last-1 { // A run without the setting must not drop the ID from the lineage.
-				opts.Node.ClusterID = firstID
-			}
+			opts.Node.ClusterID = firstID
 			opts.Archive = kv.ArchiveOptions{Storage: storage, RestoreIfEmpty: true}
 			h := openArchivedHost(t, opts)
 			putRevision(t, h.Store("kv"), "runs")

@@ -50,9 +50,6 @@ func Latest(ctx context.Context, opts Options, of Owner, progress func(archive.P
 	if err := cmp.Or(e.checkNoLaterBackup(), of.check(e.latest)); err != nil {
 		return nil, err
 	}
-	if n := len(e.latest.Lineage); expected == "" && n > 0 {
-		expected = e.latest.Lineage[n-1] // Other nodes may have the oldest ID as their ClusterID.
-	}
 	e.latest.Lineage = ancestorsWith(e.latest.Lineage, ownerOf(e.main).id, expected)
 	return e.latest, nil
 }
