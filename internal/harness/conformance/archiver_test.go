@@ -105,7 +105,10 @@ func TestAGapInTheArchiveIsCounted(t *testing.T) {
 		b.settings = nil
 		b.Stop(0)
 		b.Restart(0)
-		last := b.write(0, "key", 30, 8000)
+		b.write(0, "key", 29, 8000)
+		// If the first snapshot outlasts those writes, only a further write starts the one that allows a trim.
+		time.Sleep(time.Second)
+		last := b.write(0, "last", 1, 8000)
 		time.Sleep(time.Second)
 		b.settings = &kv.ArchiveOptions{}
 		b.Stop(0)
