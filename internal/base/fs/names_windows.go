@@ -72,6 +72,18 @@ func renameBelow(dir, old, to string) error {
 	return err
 }
 
+// createDir is os.Mkdir. Both hold the new directory open for a moment, but os.Mkdir does so with a sharing mode
+// that can fail another caller's use of it.
+func createDir(name string) error {
+	if root, err := os.OpenRoot(filepath.Dir(name)); err == nil {
+		defer root.Close()
+		if root.Mkdir(filepath.Base(name), 0o700) == nil {
+			return nil
+		}
+	}
+	return os.Mkdir(name, 0o700)
+}
+
 // openDir opens a directory so that it can be synced, which requires write access.
 func openDir(name string) (*os.File, error) {
 	p, err := syscall.UTF16PtrFromString(name)

@@ -98,7 +98,7 @@ func isDir(name string) (bool, error) {
 }
 
 func mkdir(name string) error {
-	if err := os.Mkdir(name, 0o700); err != nil {
+	if err := createDir(name); err != nil {
 		// Another goroutine or process may have made it meanwhile, and not have synced it yet.
 		if is, _ := isDir(name); !is {
 			return WrapTemporary(err)

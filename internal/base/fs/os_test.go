@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strconv"
 	"syscall"
 	"testing"
 
@@ -58,6 +59,24 @@ func TestLockAgainstAnotherProcess(t *testing.T) {
 	held, err := fs.OS.Lock(name)
 	require.NoError(t, err)
 	require.NoError(t, held.Close())
+}
+
+func TestConcurrentCallsMakeTheSameDirectory(t *testing.T) {
+	const callers = 8
+	top := t.TempDir()
+	for round := range 50 {
+		dir := filepath.Join(top, strconv.Itoa(round), "a", "b")
+		results := make(chan error, callers)
+		for range callers {
+			go func() { results <- fs.OS.MkdirAll(dir) }()
+		}
+		var err error
+		for range callers {
+			err = errors.Join(err, <-results)
+		}
+		require.NoError(t, err)
+		require.DirExists(t, dir)
+	}
 }
 
 // TestMkdirAllRelative: every level's parent exists, also where a path is relative.
