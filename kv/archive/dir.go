@@ -119,11 +119,17 @@ func (d directory) revalidate(dir string) {
 	}
 }
 
-// checkReachable returns nil if a file that was not found is really absent: its nearest existing ancestor is a
-// directory. Windows also reports ErrNotExist for a path through a regular file, a missing drive or an unreachable
-// server. Such an archive must not count as empty, so the error never wraps ErrNotExist.
-func checkReachable(file string) error {
-	dir := filepath.Dir(file)
+// badNetPath is Windows' error for an unreachable server. Only there does it match ErrNotExist.
+const badNetPath = syscall.Errno(53)
+
+// checkReachable returns nil if a name in dir, for which a call has returned notFound, is really absent: its nearest
+// existing ancestor is a directory. ErrNotExist also results from a link to an unmounted disk, and on Windows from a
+// path through a regular file, a missing drive or an unreachable server. Such an archive must not count as empty, so
+// the error never wraps ErrNotExist.
+func checkReachable(dir string, notFound error) error {
+	if errors.Is(notFound, badNetPath) { // The server may be back already, so a second look proves nothing.
+		return fmt.Errorf("archive: the share can't be reached: %v", notFound)
+	}
 	info, err := os.Stat(dir)
 	switch {
 	case err == nil && !info.IsDir():
@@ -132,9 +138,11 @@ func checkReachable(file string) error {
 		return err
 	case filepath.Dir(dir) == dir:
 		return fmt.Errorf("archive: the drive or share %s can't be reached: %v", dir, err)
-	default:
-		return checkReachable(dir)
 	}
+	if target, err := os.Readlink(dir); err == nil {
+		return fmt.Errorf("archive: %s is a link to %s, which does not exist; mount or create it", dir, target)
+	}
+	return checkReachable(filepath.Dir(dir), err)
 }
 
 func (d directory) write(ctx context.Context, file string, data []byte) error {
@@ -173,7 +181,7 @@ func (d directory) read(file string) ([]byte, error) {
 		f, err = fs.OpenFile(file, os.O_RDONLY)
 	}
 	if errors.Is(err, iofs.ErrNotExist) {
-		return nil, cmp.Or(checkReachable(file), err)
+		return nil, cmp.Or(checkReachable(filepath.Dir(file), err), err)
 	}
 	if err != nil {
 		return nil, err
@@ -201,7 +209,7 @@ func (d directory) list(ctx context.Context, dir, top string) (names []string, e
 	err = iofs.WalkDir(os.DirFS(d.root), dir, func(name string, entry iofs.DirEntry, err error) error {
 		switch {
 		case errors.Is(err, iofs.ErrNotExist):
-			return checkReachable(filepath.Join(d.root, name))
+			return checkReachable(filepath.Join(d.root, name), err)
 		case err != nil:
 			return fmt.Errorf("listing %s: %w", d.root, err)
 		case !entry.IsDir() && !fs.IsDesktopFile(entry.Name()):
@@ -231,7 +239,7 @@ func (d directory) sizes(ctx context.Context, dir, top string) (map[string]int64
 			sizes[name] = info.Size()
 		} else if !errors.Is(err, iofs.ErrNotExist) {
 			return nil, err
-		} else if err := checkReachable(file); err != nil {
+		} else if err := checkReachable(filepath.Dir(file), err); err != nil {
 			return nil, err
 		}
 	}
@@ -246,7 +254,7 @@ func (d directory) Delete(ctx context.Context, name string) error {
 func (d directory) delete(ctx context.Context, name, file string) error {
 	err := inOrder(ctx, file, func() error { return d.remove(file) })
 	if errors.Is(err, iofs.ErrNotExist) {
-		err = checkReachable(file)
+		err = checkReachable(filepath.Dir(file), err)
 	}
 	if err != nil {
 		return err

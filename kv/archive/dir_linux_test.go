@@ -2,6 +2,7 @@ package archive
 
 import (
 	"cmp"
+	"os"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -27,4 +28,25 @@ func TestALocationThatProtectsNothingIsReported(t *testing.T) {
 	require.ErrorContains(t, directory{fs.OS, data + "/backups"}.CheckLocation(data), "inside the data directory")
 	require.ErrorContains(t, directory{fs.OS, "s3://backups"}.CheckLocation(data), "use remote.Open")
 	require.NoError(t, directory{fs.OS, data + "-backups"}.CheckLocation(data))
+}
+
+func TestDirBehindADanglingLinkIsNotEmpty(t *testing.T) {
+	for _, below := range []string{"", "/", "/orders/archive"} {
+		link := t.TempDir() + "/backups"
+		target := t.TempDir() + "/unmounted"
+		require.NoError(t, os.Symlink(target, link))
+		dir := Dir(link + below)
+		_, getErr := dir.Get(t.Context(), "data/file")
+		_, listErr := dir.List(t.Context(), "data")
+		_, rootErr := dir.List(t.Context(), ".")
+		for _, err := range []error{getErr, listErr, rootErr, dir.Delete(t.Context(), "data/file")} {
+			require.ErrorContains(t, err, "is a link to "+target)
+			require.NotErrorIs(t, err, os.ErrNotExist)
+		}
+
+		require.NoError(t, os.Mkdir(target, 0o700))
+		names, err := dir.List(t.Context(), "data")
+		require.NoError(t, err)
+		require.Empty(t, names)
+	}
 }

@@ -17,6 +17,14 @@ func TestDirOnAMissingVolumeIsNotEmpty(t *testing.T) {
 	}
 }
 
+func TestAShareThatHasJustReturnedIsNotEmpty(t *testing.T) {
+	outage := &os.PathError{Op: "open", Path: "file", Err: badNetPath}
+	require.ErrorIs(t, outage, os.ErrNotExist)
+	err := checkReachable(t.TempDir(), outage)
+	require.ErrorContains(t, err, "can't be reached")
+	require.NotErrorIs(t, err, os.ErrNotExist)
+}
+
 func TestDirKeepsANetworkShare(t *testing.T) {
 	for _, root := range []string{`\\nas\share\x`, `//nas/share/x/`} {
 		file, err := Dir(root).(directory).path(t.Context(), "data/file")
