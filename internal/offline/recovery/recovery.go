@@ -65,6 +65,9 @@ func Run(ctx context.Context, opts Options, start rebuild.Timeline) (report *Rep
 	if err := r.decide(ctx); err != nil {
 		return nil, err
 	}
+	if err := r.checkPresent(); err != nil {
+		return nil, err
+	}
 	own := r.survivors[0]
 	r.report.Node, r.report.Timeline = own.id.Node, r.start.Term
 	if lost := r.losses(); len(lost) > 0 && !opts.AcceptDamage {

@@ -160,6 +160,34 @@ func TestARecoveryRefusesWrongInput(t *testing.T) {
 	})
 }
 
+// unmounting hides the survivor n2 when its groups are listed.
+type unmounting struct{ fs.FS }
+
+func (u unmounting) List(dir string) ([]string, error) {
+	if dir == "n2/groups" {
+		if err := u.Rename("n2", "unmounted"); err != nil {
+			return nil, err
+		}
+	}
+	return u.FS.List(dir)
+}
+
+func TestARecoveryRefusesASurvivorThatDisappears(t *testing.T) {
+	offlinetest.Run(t, func(t *testing.T, c *offlinetest.Lost) {
+		c.Damage("data", "log", 39)
+		opts := node.RecoverOptions{Dir: "data", Others: []string{"n2"}, AcceptDamage: true, FS: unmounting{c.Disk}}
+		offlinetest.Unchanged(t, c.Disk, "data", func() {
+			_, err := node.Recover(t.Context(), opts)
+			require.ErrorContains(t, err, "n2 has become unreachable")
+		})
+
+		require.NoError(t, c.Disk.Rename("unmounted", "n2"))
+		_, err := recoverFrom(t, c, opts)
+		require.NoError(t, err)
+		c.Serves(40, 0, 40)
+	})
+}
+
 func TestARecoveryThatFindsNoSpaceLeavesAnOldMember(t *testing.T) {
 	offlinetest.Run(t, func(t *testing.T, c *offlinetest.Lost) {
 		require.NoError(t, c.Disk.RemoveAll(offlinetest.GroupDir("data", "log")))

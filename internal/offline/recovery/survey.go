@@ -209,6 +209,17 @@ func isDamage(err error) bool {
 	return !passes && (corrupt || corruptSnapshot || errors.Is(err, fs.ErrNotExist))
 }
 
+// checkPresent refuses a survivor whose disk has gone since it was opened. Its files would count as absent or
+// damaged, and the recovery would give up entries that still exist.
+func (r *recovery) checkPresent() error {
+	for _, s := range r.survivors {
+		if _, err := cmp.Or(r.opts.FS, fs.ReadOnly).Stat(path.Join(s.dir, datadir.NodeFile)); err != nil {
+			return fmt.Errorf("node: %s has become unreachable: %w; nothing was changed", s.dir, err)
+		}
+	}
+	return nil
+}
+
 func listIfThere(fsys fs.FS, dir string) ([]string, error) {
 	names, err := fsys.List(dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
