@@ -126,7 +126,7 @@ const badNetPath = syscall.Errno(53)
 // existing ancestor is a directory. ErrNotExist also results from a link to an unmounted disk, and on Windows from a
 // path through a regular file, a missing drive or an unreachable server. Such an archive must not count as empty, so
 // the error never wraps ErrNotExist.
-func checkReachable(dir string, notFound error) error {
+func (d directory) checkReachable(dir string, notFound error) error {
 	if errors.Is(notFound, badNetPath) { // The server may be back already, so a second look proves nothing.
 		return fmt.Errorf("archive: the share can't be reached: %v", notFound)
 	}
@@ -139,10 +139,11 @@ func checkReachable(dir string, notFound error) error {
 	case filepath.Dir(dir) == dir:
 		return fmt.Errorf("archive: the drive or share %s can't be reached: %v", dir, err)
 	}
-	if target, err := os.Readlink(dir); err == nil {
+	// Files behind a dangling link within the archive count as lost, so that the next backup replaces them.
+	if target, err := os.Readlink(dir); err == nil && isInside(d.root, dir) {
 		return fmt.Errorf("archive: %s is a link to %s, which does not exist; mount or create it", dir, target)
 	}
-	return checkReachable(filepath.Dir(dir), err)
+	return d.checkReachable(filepath.Dir(dir), err)
 }
 
 func (d directory) write(ctx context.Context, file string, data []byte) error {
@@ -181,7 +182,7 @@ func (d directory) read(file string) ([]byte, error) {
 		f, err = fs.OpenFile(file, os.O_RDONLY)
 	}
 	if errors.Is(err, iofs.ErrNotExist) {
-		return nil, cmp.Or(checkReachable(filepath.Dir(file), err), err)
+		return nil, cmp.Or(d.checkReachable(filepath.Dir(file), err), err)
 	}
 	if err != nil {
 		return nil, err
@@ -209,7 +210,7 @@ func (d directory) list(ctx context.Context, dir, top string) (names []string, e
 	err = iofs.WalkDir(os.DirFS(d.root), dir, func(name string, entry iofs.DirEntry, err error) error {
 		switch {
 		case errors.Is(err, iofs.ErrNotExist):
-			return checkReachable(filepath.Join(d.root, name), err)
+			return d.checkReachable(filepath.Join(d.root, name), err)
 		case err != nil:
 			return fmt.Errorf("listing %s: %w", d.root, err)
 		case !entry.IsDir() && !fs.IsDesktopFile(entry.Name()):
@@ -239,7 +240,7 @@ func (d directory) sizes(ctx context.Context, dir, top string) (map[string]int64
 			sizes[name] = info.Size()
 		} else if !errors.Is(err, iofs.ErrNotExist) {
 			return nil, err
-		} else if err := checkReachable(filepath.Dir(file), err); err != nil {
+		} else if err := d.checkReachable(filepath.Dir(file), err); err != nil {
 			return nil, err
 		}
 	}
@@ -254,7 +255,7 @@ func (d directory) Delete(ctx context.Context, name string) error {
 func (d directory) delete(ctx context.Context, name, file string) error {
 	err := inOrder(ctx, file, func() error { return d.remove(file) })
 	if errors.Is(err, iofs.ErrNotExist) {
-		err = checkReachable(filepath.Dir(file), err)
+		err = d.checkReachable(filepath.Dir(file), err)
 	}
 	if err != nil {
 		return err

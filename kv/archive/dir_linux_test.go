@@ -50,3 +50,13 @@ func TestDirBehindADanglingLinkIsNotEmpty(t *testing.T) {
 		require.Empty(t, names)
 	}
 }
+
+func TestFilesBehindADanglingLinkWithinTheArchiveAreLost(t *testing.T) {
+	root := t.TempDir()
+	require.NoError(t, os.Symlink("gone", root+"/day"))
+	_, err := Dir(root).Get(t.Context(), "day/file")
+	require.ErrorIs(t, err, os.ErrNotExist)
+	names, err := Dir(root).List(t.Context(), "day")
+	require.NoError(t, err)
+	require.Empty(t, names)
+}

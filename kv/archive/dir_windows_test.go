@@ -20,7 +20,8 @@ func TestDirOnAMissingVolumeIsNotEmpty(t *testing.T) {
 func TestAShareThatHasJustReturnedIsNotEmpty(t *testing.T) {
 	outage := &os.PathError{Op: "open", Path: "file", Err: badNetPath}
 	require.ErrorIs(t, outage, os.ErrNotExist)
-	err := checkReachable(t.TempDir(), outage)
+	dir := Dir(t.TempDir()).(directory)
+	err := dir.checkReachable(dir.root, outage)
 	require.ErrorContains(t, err, "can't be reached")
 	require.NotErrorIs(t, err, os.ErrNotExist)
 }
