@@ -2,6 +2,7 @@ package kv_test
 
 import (
 	"testing"
+	"testing/synctest"
 
 	"github.com/stretchr/testify/require"
 
@@ -10,17 +11,20 @@ import (
 
 func TestCloseTakesASnapshotOnlyIfTheLogIsLong(t *testing.T) {
 	t.Parallel()
-	dir := t.TempDir()
-	value := make([]byte, 1<<20)
-	for _, puts := range []int{1, 64} {
-		s := open(t, dir, kv.BTree)
-		for range puts {
-			_, err := s.Put(t.Context(), b("key"), value)
-			require.NoError(t, err)
+	// In virtual time, a slow machine does not make Close give up on the snapshot.
+	synctest.Test(t, func(t *testing.T) {
+		dir := t.TempDir()
+		value := make([]byte, 1<<20)
+		for _, puts := range []int{1, 64} {
+			s := open(t, dir, kv.BTree)
+			for range puts {
+				_, err := s.Put(t.Context(), b("key"), value)
+				require.NoError(t, err)
+			}
+			require.NoError(t, s.Close())
+			s = open(t, dir, kv.BTree)
+			require.Equal(t, puts == 64, s.Host().Groups()[0].Group.SnapshotBytes() > 0)
+			require.NoError(t, s.Close())
 		}
-		require.NoError(t, s.Close())
-		s = open(t, dir, kv.BTree)
-		require.Equal(t, puts == 64, s.Host().Groups()[0].Group.SnapshotBytes() > 0)
-		require.NoError(t, s.Close())
-	}
+	})
 }
