@@ -46,7 +46,6 @@ func openWithOwnSecret(t *testing.T, seed string, next *node.Node) *node.Node {
 	n, err = node.Open(node.Options{
 		Dir: "data", FS: disk.New(1), ID: "n1", Seeds: []string{seed}, Voters: 1, AllowJoin: true,
 		Transport: switchedName{tcp, target}, Logger: slog.New(slog.DiscardHandler),
-		ElectionTimeout: 150 * time.Millisecond, HeartbeatInterval: 30 * time.Millisecond,
 	})
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = n.Close() })
