@@ -45,7 +45,12 @@ func less(a, b attribute) bool {
 	return bytes.Compare(a.Key, b.Key) < 0
 }
 
-func newAttributes() *attributes { return &attributes{tree: btree.NewG(32, less)} }
+// spareNodes is how many emptied nodes, of 4 KiB each, the tree keeps for reuse. Engine.Memory does not count them.
+const spareNodes = 4
+
+func newAttributes() *attributes {
+	return &attributes{tree: btree.NewWithFreeListG(32, less, btree.NewFreeListG[attribute](spareNodes))}
+}
 
 // commit applies changes and publishes the state that they belong to, atomically with respect to
 // the snapshot method.
