@@ -183,8 +183,8 @@ func TestContradictoryJoinOptionsAreRejected(t *testing.T) {
 	}
 }
 
+// The test is not parallel, because its TLS handshakes have deadlines in real time.
 func TestACertificateCanPermitJoining(t *testing.T) {
-	t.Parallel()
 	authority, ca, err := secure.NewAuthority("ledgerkv", 2*time.Hour)
 	require.NoError(t, err)
 	type issuer = func(string, []string, time.Duration) (secure.Pair, error)

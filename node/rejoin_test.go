@@ -446,8 +446,8 @@ func TestRejoinOptionsAreChecked(t *testing.T) {
 	}
 }
 
+// The test is not parallel, because its TLS handshakes have deadlines in real time.
 func TestANodeRejoinsWithItsOldCertificate(t *testing.T) {
-	t.Parallel()
 	authority, ca, err := secure.NewAuthority("ledgerkv", 2*time.Hour)
 	require.NoError(t, err)
 	start := func(name node.NodeID, certified string, seeds ...string) *node.Node {

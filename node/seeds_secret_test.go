@@ -18,6 +18,9 @@ import (
 	"github.com/ledgerkv/ledgerkv/secure"
 )
 
+// These tests are not parallel. Their TLS handshakes have deadlines in real time, and the tests in virtual time would
+// take most of a slow processor.
+
 // switchedName resolves every name to one address.
 type switchedName struct {
 	*transport.TCP
@@ -61,7 +64,6 @@ func awaitText(t *testing.T, want string, get func() any) {
 }
 
 func TestANodeWithAnotherSecretWaitsWhileItsClusterCalls(t *testing.T) {
-	t.Parallel()
 	green := openWithOwnSecret(t, serviceName, nil)
 	blue := openWithOwnSecret(t, serviceName, green)
 	blue.StartJoin()
@@ -75,7 +77,6 @@ func TestANodeWithAnotherSecretWaitsWhileItsClusterCalls(t *testing.T) {
 }
 
 func TestStrangersDoNotDelayABootstrap(t *testing.T) {
-	t.Parallel()
 	n := openWithOwnSecret(t, serviceName, nil)
 	other := openWithOwnSecret(t, "billing.internal:7412", n)
 	other.StartJoin()
