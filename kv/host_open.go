@@ -90,6 +90,9 @@ func (h *Host) openNode(open func(node.Options) (*node.Node, error)) (n *node.No
 	engines := EngineOptions{Dir: filepath.Join(opts.Dir, datadir.EnginesDir), Logger: h.log}
 	h.memory.sizeEngines(&engines)
 	engines.disk, _ = opts.FS.(pebbleDisk)
+	if engines.disk != nil {
+		engines.Dir = filepath.ToSlash(engines.Dir) // An in-memory disk has slashes on Windows too.
+	}
 	if h.factory, err = NewFactory(h.opts.Engine, engines); err != nil {
 		return nil, err
 	}
