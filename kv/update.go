@@ -27,3 +27,8 @@ func Update(ctx context.Context, db DB, fn func(*Tx) error) error { return txn.U
 
 // Read runs fn in a read-only transaction, in which all reads see the same revision. See [txn.Read].
 func Read(ctx context.Context, db DB, fn func(*Tx) error) error { return txn.Read(ctx, db, fn) }
+
+// ReadAt is like [Read], but level chooses the revision. See [txn.ReadAt].
+func ReadAt(ctx context.Context, db DB, level ReadLevel, fn func(*Tx) error) error {
+	return txn.ReadAt(ctx, db, level, fn)
+}

@@ -53,9 +53,7 @@ func (b *builder) recordFailure(ctx context.Context, cause error) error {
 
 // unfinishedError explains to a query why an index's build has not completed.
 func (t *core) unfinishedError(from source, x *index, r indexRecord) error {
-	ctx, db := from.store()
-	// This read bypasses the source, because a denied read would fail a transaction.
-	at, _ := readProgress(&snapshot{ctx: ctx, db: db}, t.indexKeys(x.name, r).Progress())
+	at, _ := readProgress(bypass(from), t.indexKeys(x.name, r).Progress())
 	if at.Failure != "" {
 		return t.indexError(x.name, ErrNotBuilt,
 			"its build has not completed, because it failed on a row: %s; change the row and call Prepare", at.Failure)

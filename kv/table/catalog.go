@@ -62,21 +62,22 @@ func (t *core) readAnyCatalog(from source) (catalog, error) {
 	if err != nil || !found {
 		return catalog{}, err
 	}
-	if last := t.parsed.Load(); last != nil && bytes.Equal(last.data, item.Value) {
+	parsed := &t.statesAt(from).parsed
+	if last := parsed.Load(); last != nil && bytes.Equal(last.data, item.Value) {
 		return last.catalog, nil
 	}
 	c, err := tablecatalog.Parse(item.Value)
 	if err != nil {
 		return c, fmt.Errorf("table %s: key %s is %w: %w", t.name, t.catalogKey, errBadCatalog, err)
 	}
-	t.parsed.Store(&parsedCatalog{bytes.Clone(item.Value), c})
+	parsed.Store(&parsedCatalog{bytes.Clone(item.Value), c})
 	return c, nil
 }
 
 // cachedCatalog returns the catalog if a transaction has read it before. A get would copy it for each written row.
 func (t *core) cachedCatalog(from source) (catalog, bool) {
 	s, ok := from.(inTx)
-	last := t.parsed.Load()
+	last := t.statesAt(from).parsed.Load()
 	if !ok || last == nil || s.tx.Err() != nil {
 		return catalog{}, false
 	}
@@ -203,29 +204,38 @@ func (t *core) checkEncoding(ctx context.Context, db model.DB, written model.Rev
 	if uint64(written) < state.checkedBelow.Load() {
 		return nil
 	}
-	from := &snapshot{ctx: ctx, db: db}
+	below, err := t.readEncoding(&snapshot{ctx: ctx, db: db}, written)
+	if err == nil {
+		state.checkedBelow.Store(uint64(below))
+	}
+	return err
+}
+
+// readEncoding is the read of checkEncoding. Rows that were written below its result need no further check.
+func (t *core) readEncoding(from *snapshot, written model.Revision) (below model.Revision, _ error) {
 	c, err := t.readCatalog(from)
 	switch {
 	case errors.Is(err, ErrEncodingMismatch):
-		return err
+		return 0, err
 	case fault.IsPermanent(err):
 		// The user may have the right to read only rows.
-		state.rowsOnly.Store(true)
-		state.checkedBelow.Store(uint64(written) + 1)
-		return nil
+		t.stateAt(from).rowsOnly.Store(true)
+		return written + 1, nil
 	case err != nil && !errors.Is(err, errBadCatalog):
-		return err
-	case c.Encoding.Codec == "":
-		state.checkedBelow.Store(uint64(from.revision) + 1)
-	default:
-		state.checkedBelow.Store(math.MaxUint64)
+		return 0, err
 	}
-	state.rowsOnly.Store(false)
-	return nil
+	t.stateAt(from).rowsOnly.Store(false)
+	if c.Encoding.Codec == "" {
+		return from.revision + 1, nil
+	}
+	return math.MaxUint64, nil
 }
 
-// checkEncodingAt is checkEncoding for the store of a source.
+// checkEncodingAt is checkEncoding for the store of a source, or checkSchema if the source may be stale.
 func (t *core) checkEncodingAt(from source, written model.Revision) error {
+	if mayBeStale(from) {
+		return t.checkSchema(from, written)
+	}
 	ctx, db := from.store()
 	return from.fail(t.checkEncoding(ctx, db, written))
 }

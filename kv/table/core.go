@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"fmt"
 	"sync"
-	"sync/atomic"
 
 	"github.com/ledgerkv/ledgerkv/internal/table/rowcodec"
 	"github.com/ledgerkv/ledgerkv/internal/table/tablecatalog"
@@ -36,9 +35,9 @@ type core struct {
 	// see the result, or programs in different zones would disagree on a row's entries.
 	localize func(value any) any
 
-	// parsed saves parsing the same catalog on every write.
-	parsed atomic.Pointer[parsedCatalog]
-	stores storeStates
+	// stores has what current reads have learned, and replicas what stale reads have. They are apart, so that a
+	// replica that lags can't weaken or undo the checks of writes and linearizable reads.
+	stores, replicas storeStates
 
 	mu sync.RWMutex
 	// These are only appended to.

@@ -30,7 +30,7 @@ func deadlineOf(row, stored model.Item) time.Time {
 
 // deadlinesOf returns the deadline of each row, or zero. It needs only the rows' keys and leases.
 func (t *core) deadlinesOf(
-	db model.DB, rows []model.Item, getAll func(keys [][]byte) ([]model.Item, error),
+	state *storeState, rows []model.Item, getAll func(keys [][]byte) ([]model.Item, error),
 ) ([]time.Time, error) {
 	deadlines := make([]time.Time, len(rows))
 	var keys [][]byte
@@ -41,7 +41,7 @@ func (t *core) deadlinesOf(
 			leased = append(leased, i)
 		}
 	}
-	if len(keys) == 0 || t.stores.of(db).rowsOnly.Load() {
+	if len(keys) == 0 || state.rowsOnly.Load() {
 		return deadlines, nil
 	}
 	items, err := getAll(keys)
@@ -62,9 +62,8 @@ func (t *core) expiredAmong(from source, rows []model.Item) ([]bool, error) {
 	if !slices.ContainsFunc(rows, func(row model.Item) bool { return row.Lease != 0 }) {
 		return expired, nil
 	}
-	_, db := from.store()
 	// A deadline changes only with its row, so a transaction need not track it.
-	deadlines, err := t.deadlinesOf(db, rows, from.untracked().getAll)
+	deadlines, err := t.deadlinesOf(t.stateAt(from), rows, from.untracked().getAll)
 	for i, deadline := range deadlines {
 		expired[i] = hasPassed(deadline, from.now())
 	}

@@ -25,8 +25,8 @@ func (t *core) get(tx *txn.Tx, storeKey []byte) (any, error) {
 }
 
 // getOn returns the value of a row in a store.
-func (t *core) getOn(ctx context.Context, db model.DB, storeKey []byte) (any, error) {
-	item, found, err := t.getLatest(ctx, db, storeKey)
+func (t *core) getOn(ctx context.Context, db model.DB, level model.ReadLevel, storeKey []byte) (any, error) {
+	item, found, err := t.getAt(ctx, db, level, storeKey)
 	if err != nil || !found {
 		return nil, &rowError{storeKey, cmp.Or(err, model.ErrNotFound)}
 	}
@@ -49,7 +49,19 @@ func (t *core) getRow(from source, storeKey []byte) (model.Item, bool, error) {
 	return item, true, nil
 }
 
-// getLatest is getRow outside a transaction. It takes one read, and a second if the row has a lease.
+// getAt is getRow outside a transaction.
+func (t *core) getAt(ctx context.Context, db model.DB, level model.ReadLevel, key []byte) (model.Item, bool, error) {
+	if level == model.Linearizable {
+		return t.getLatest(ctx, db, key)
+	}
+	item, found, err := t.getRow(&snapshot{ctx: ctx, db: db, asked: level}, key)
+	if err == errRestarted {
+		return t.getLatest(ctx, db, key)
+	}
+	return item, found, err
+}
+
+// getLatest is a linearizable getAt. It takes one read, and a second if the row has a lease.
 func (t *core) getLatest(ctx context.Context, db model.DB, storeKey []byte) (model.Item, bool, error) {
 	item, found, err := optional(db.Get(ctx, storeKey))
 	if err == nil {

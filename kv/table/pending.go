@@ -86,7 +86,8 @@ func replacePrefix(items []model.Item, old, new string) [][]byte {
 }
 
 // refresh builds an index that a restore has invalidated, or indexes its pending rows if they are many.
-// It then restarts the source, which in a transaction is an error.
+// It then restarts the source, which in a transaction is an error. It does neither for a read at a weak level,
+// which must not write or wait for a quorum.
 func (t *core) refresh(from source, x *index, r indexRecord) (restarted bool, err error) {
 	ctx, db := from.store()
 	b := builder{table: t, index: x, db: db, record: r}
@@ -98,6 +99,10 @@ func (t *core) refresh(from source, x *index, r indexRecord) (restarted bool, er
 		}
 		r.Rebuild = bytes.Equal(reset.Value, emptyProgress)
 	}
+	weak := from.level().OfReplica()
+	if r.Rebuild && weak {
+		return false, t.indexError(x.name, ErrNotBuilt, "a restore has invalidated it; call Prepare")
+	}
 	if r.Rebuild {
 		b.keepsPending = true // The query reports a row that can't be indexed.
 		if err := b.build(ctx); err != nil {
@@ -105,7 +110,7 @@ func (t *core) refresh(from source, x *index, r indexRecord) (restarted bool, er
 		}
 		return true, from.restart()
 	}
-	if !r.Lagging || from.restarts() >= maxRestarts {
+	if weak || !r.Lagging || from.restarts() >= maxRestarts {
 		return false, nil
 	}
 	pending, err := from.untracked().count(startingAt(b.keys().Marks(), nil, manyPending))

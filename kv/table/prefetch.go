@@ -146,7 +146,7 @@ func (t *core) prefetchRows(tx *txn.Tx, storeKeys [][]byte) {
 	}
 	_ = t.checkEncodingAt(inTx{tx}, 0) // It parses the catalog on first use. An error is kept in tx.
 	var c catalog
-	if last := t.parsed.Load(); last != nil && !t.stateAt(inTx{tx}).rowsOnly.Load() {
+	if last := t.statesAt(inTx{tx}).parsed.Load(); last != nil && !t.stateAt(inTx{tx}).rowsOnly.Load() {
 		c = last.catalog
 	}
 	var plan readPlan

@@ -28,6 +28,10 @@ type source interface {
 	confirm() error
 	// now returns the time that decides which rows have expired. It is the same for every call.
 	now() time.Time
+	// level returns the read level that the caller has asked for.
+	level() model.ReadLevel
+	// at returns the revision. It makes the first read if there has been none.
+	at() (model.Revision, error)
 
 	// store returns the store, for calls outside the state.
 	store() (context.Context, model.DB)
@@ -104,12 +108,16 @@ const (
 	chunkItems = txscope.MaxBufferedGets
 )
 
-// snapshot reads a store at the revision of its first read, which is linearizable.
+// snapshot reads a store at the revision of its first read.
 type snapshot struct {
-	ctx      context.Context
-	db       model.DB
+	ctx context.Context
+	db  model.DB
+	// asked is the level of the first read. That after a restart is linearizable.
+	asked    model.ReadLevel
 	pinned   bool
 	revision model.Revision
+	// schemaChecked is set once checkSchema has accepted the revision.
+	schemaChecked bool
 	// time is zero until it is needed.
 	time      time.Time
 	restarted int
@@ -120,6 +128,26 @@ func (s *snapshot) store() (context.Context, model.DB) { return s.ctx, s.db }
 func (s *snapshot) confirm() error                     { return nil }
 func (s *snapshot) fail(err error) error               { return err }
 func (s *snapshot) restarts() int                      { return s.restarted }
+func (s *snapshot) level() model.ReadLevel             { return s.asked }
+
+func (s *snapshot) at() (_ model.Revision, err error) {
+	if !s.pinned {
+		_, err = s.Range(s.ctx, model.RangeOptions{From: []byte{1}, To: []byte{0}}) // An empty range needs no right.
+	}
+	return s.revision, err
+}
+
+// readPoint returns the revision and the level of the next request.
+func (s *snapshot) readPoint() model.GetOptions {
+	switch {
+	case s.pinned:
+		return model.GetOptions{Revision: s.revision, Level: model.AtLeastRevision(s.revision)}
+	case s.restarted > 0:
+		return model.GetOptions{Level: model.Linearizable}
+	default:
+		return model.GetOptions{Level: s.asked}
+	}
+}
 
 func (s *snapshot) restart() error {
 	s.pinned = false
@@ -139,9 +167,8 @@ func (s *snapshot) Range(ctx context.Context, opts model.RangeOptions) (model.Ra
 	if s.isEmpty() {
 		return model.RangeResult{}, nil
 	}
-	if s.pinned {
-		opts.Revision, opts.Level = s.revision, model.AtLeastRevision(s.revision)
-	}
+	at := s.readPoint()
+	opts.Revision, opts.Level = at.Revision, at.Level
 	result, err := s.db.Range(ctx, opts)
 	if err == nil {
 		s.pin(result.Revision)
@@ -168,11 +195,7 @@ func (s *snapshot) get(key []byte) (model.Item, bool, error) {
 		}
 		return result.Items[0], true, nil
 	}
-	var opts model.GetOptions
-	if s.pinned {
-		opts = model.GetOptions{Revision: s.revision, Level: model.AtLeastRevision(s.revision)}
-	}
-	result, err := s.db.GetWith(s.ctx, key, opts)
+	result, err := s.db.GetWith(s.ctx, key, s.readPoint())
 	item, found, err := optional(result.Item, err)
 	if err == nil {
 		s.pin(result.Revision)

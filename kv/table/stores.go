@@ -15,6 +15,8 @@ type storeState struct {
 	db weak.Pointer[byte]
 	// The encoding of rows that were written below the revision checkedBelow needs no further check.
 	checkedBelow atomic.Uint64
+	// checkedSchema takes the place of checkedBelow for stale reads.
+	checkedSchema atomic.Pointer[checkedSchema]
 	// rowsOnly is set if the user may not read the catalog, and so presumably no deadlines either.
 	rowsOnly atomic.Bool
 	// readsReferences is set once the user was allowed to read the references of the compact layout.
@@ -38,6 +40,8 @@ func newStoreState(db weak.Pointer[byte]) *storeState {
 // closed stores in memory.
 type storeStates struct {
 	last atomic.Pointer[storeState]
+	// parsed saves parsing the same catalog on every write and query.
+	parsed atomic.Pointer[parsedCatalog]
 
 	mu  sync.Mutex
 	all map[weak.Pointer[byte]]*storeState
@@ -70,8 +74,16 @@ func (s *storeStates) of(db model.DB) *storeState {
 	return s.all[key]
 }
 
+// statesAt returns the states that a source may use and change.
+func (t *core) statesAt(from source) *storeStates {
+	if mayBeStale(from) {
+		return &t.replicas
+	}
+	return &t.stores
+}
+
 // stateAt returns the state of a source's store.
 func (t *core) stateAt(from source) *storeState {
 	_, db := from.store()
-	return t.stores.of(db)
+	return t.statesAt(from).of(db)
 }

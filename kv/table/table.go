@@ -157,22 +157,29 @@ func (t *Table[K, V]) All(ctx context.Context, db model.DB) iter.Seq2[V, error] 
 
 // On returns a [Bound], which reads and writes the table's rows in db without an explicit
 // transaction. db is a *kv.Store, a *client.Client or a *coord.Session.
-func (t *Table[K, V]) On(db model.DB) Bound[K, V] { return Bound[K, V]{t, db} }
+func (t *Table[K, V]) On(db model.DB) Bound[K, V] { return Bound[K, V]{table: t, db: db} }
 
 // Bound is a table that Table.On has bound to one store. Each write is a transaction of its own,
 // with the guarantees and errors of kv.Update.
 type Bound[K, V any] struct {
 	table *Table[K, V]
 	db    model.DB
+	level model.ReadLevel
 }
 
-// Get returns the value of a row, linearizably. See Table.Get.
+// At returns a copy of b whose Get reads at a level, as [Query.At] describes. Its writes are not affected.
+func (b Bound[K, V]) At(level model.ReadLevel) Bound[K, V] {
+	b.level = level
+	return b
+}
+
+// Get returns the value of a row. The read is linearizable, unless At has set another level. See Table.Get.
 func (b Bound[K, V]) Get(ctx context.Context, key K) (value V, err error) {
 	storeKey, err := storeKeyOf(b.table.core, key)
 	if err != nil {
 		return value, err
 	}
-	return typedValue[V](b.table.core.getOn(ctx, b.db, storeKey))
+	return typedValue[V](b.table.core.getOn(ctx, b.db, b.level, storeKey))
 }
 
 // Put creates or replaces a row. See Table.Put.
@@ -249,7 +256,7 @@ func typedRow[K, V any](t *core, d decoded) (row Row[K, V], err error) {
 //go:noinline
 func valuesOf[V any](ctx context.Context, db model.DB, q *selection) iter.Seq2[V, error] {
 	return func(yield func(V, error) bool) {
-		err := q.run(&snapshot{ctx: ctx, db: db}, 0, func(m match) bool {
+		err := q.run(q.snapshot(ctx, db), 0, func(m match) bool {
 			return yield(typedValue[V](q.table.localize(m.value), m.err))
 		})
 		if err != nil {

@@ -141,6 +141,10 @@ func (s inTx) now() time.Time {
 	return state.now
 }
 
+func (s inTx) level() model.ReadLevel { return txscope.Of(s.tx).Level }
+
+func (s inTx) at() (model.Revision, error) { return s.tx.Revision(), s.tx.Err() }
+
 func (s inTx) restarts() int { return txscope.Of(s.tx).Restarts }
 
 func (s inTx) restart() error { return s.fail(txscope.ErrRestart) }

@@ -57,7 +57,7 @@ func (t *core) checkSample(from source, x *index, keys indexKeys, pending ...mig
 // values of all its indexes, so the rights on one index don't cover them.
 func (t *core) referencesDenied(from source, keys indexKeys) (bool, error) {
 	ctx, db := from.store()
-	state := t.stores.of(db)
+	state := t.stateAt(from)
 	prefix := tablecatalog.CompactReferences(t.name)
 	if keys.References() != prefix || txscope.IsEmbedded(db) || state.readsReferences.Load() {
 		return false, nil

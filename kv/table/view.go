@@ -16,6 +16,9 @@ const maxPendingEntries = 1 << 16
 // openIndex returns the record of an index that can be queried.
 func (t *core) openIndex(from source, x *index) (indexRecord, error) {
 	c, err := t.readCatalog(from)
+	if err == nil {
+		err = t.checkWholeSchema(from)
+	}
 	if err != nil {
 		return indexRecord{}, err
 	}

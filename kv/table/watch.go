@@ -120,7 +120,8 @@ func (t *core) watchedDeadlines(ctx context.Context, db model.DB, rows []model.I
 	if err := t.checkEncoding(ctx, db, newest); err != nil {
 		return nil, err
 	}
-	return t.deadlinesOf(db, rows, func(keys [][]byte) ([]model.Item, error) { return getLatestKeys(ctx, db, keys) })
+	getAll := func(keys [][]byte) ([]model.Item, error) { return getLatestKeys(ctx, db, keys) }
+	return t.deadlinesOf(t.stores.of(db), rows, getAll)
 }
 
 // decodeEvent returns the row after a change, and its previous value or nil.

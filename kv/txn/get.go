@@ -129,8 +129,8 @@ func (tx *Tx) charge(checks, visits int) {
 	}
 }
 
-// Revision returns the store revision at which the transaction reads, which includes all writes that
-// completed before the transaction began. The first call may have to ask the store. If that fails, or
+// Revision returns the store revision at which the transaction reads. Except in [ReadAt], that includes all
+// writes that completed before the transaction began. The first call may have to ask the store. If that fails, or
 // shows that earlier reads were outdated, the attempt fails; see [Tx.Err].
 func (tx *Tx) Revision() model.Revision {
 	tx, guard := tx.lock()
@@ -167,7 +167,7 @@ func (tx *Tx) level() model.ReadLevel {
 	if tx.unconfirmed {
 		return model.Local
 	}
-	return model.Linearizable
+	return tx.firstLevel
 }
 
 // readPoint is where an attempt reads. The result of a request is of no use if another call has changed that meanwhile.

@@ -53,7 +53,22 @@ func mayReadLocally(ctx context.Context) bool { return !txscope.IsMaintenance(ct
 // compacted all the same while fn needs it, Read calls fn again. It fails with ErrCompacted instead
 // once it has run for an hour, or has lost ten revisions in a row.
 func Read(ctx context.Context, db model.DB, fn func(*Tx) error) error {
-	return run(newTx(&state{ctx: ctx, db: db, readOnly: true}), fn)
+	return ReadAt(ctx, db, model.Linearizable, fn)
+}
+
+// ReadAt is like [Read], but level chooses the revision that all reads see, those of tables included. So fn can run
+// without a round trip, and at some levels without a majority.
+//
+// The conditions of [Tx.Require] are still checked with a quorum, because they may guard a lock. If their outcome
+// differs from that at the chosen revision, or a table has an unfinished migration there, ReadAt calls fn again
+// and reads linearizably.
+func ReadAt(ctx context.Context, db model.DB, level model.ReadLevel, fn func(*Tx) error) error {
+	if err := level.Validate(); err != nil {
+		return err
+	}
+	tx := newTx(&state{ctx: ctx, db: db, readOnly: true, firstLevel: level})
+	txscope.Of(tx).Level = level
+	return run(tx, fn)
 }
 
 // These end an attempt that has written nothing and has to be repeated: errConflict because of another
@@ -134,6 +149,11 @@ func (tx *Tx) next() *Tx {
 		contention: tx.contention, rechecks: tx.rechecks})
 	next.nesting.earlier = tx.nesting.everCommitted()
 	txscope.Of(next).Restarts = txscope.Of(tx).Restarts
+	txscope.Of(next).Level = txscope.Of(tx).Level
+	// Any other retry needs a newer revision, which a replica that lags would not provide.
+	if tx.compacted {
+		next.firstLevel = tx.firstLevel
+	}
 	if errors.Is(tx.err, txscope.ErrRestart) {
 		txscope.Of(next).Restarts++
 	}

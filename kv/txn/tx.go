@@ -61,6 +61,8 @@ type state struct {
 	// revision is the one that reads see, once pinned is set. It is 0 for an empty store.
 	revision model.Revision
 	pinned   bool
+	// firstLevel is the level of the read that chooses revision, unless unconfirmed is set.
+	firstLevel model.ReadLevel
 	// hold keeps revision readable while the function runs.
 	hold paging.Hold
 	// unconfirmed is set while revision may be older than the transaction; see validate.

@@ -29,7 +29,7 @@ func readFromStore[T any](tx *Tx, read func(readPoint) (T, error)) (T, error) {
 		tx.unlocked(func() { result, err = read(at) })
 		switch {
 		case at != tx.readPoint(): // All reads must see one revision.
-		case err != nil && at.level == model.Local && !txscope.IsRemote(tx.db):
+		case err != nil && tx.unconfirmed && at.level == model.Local && !txscope.IsRemote(tx.db):
 			// A replica that has just restarted refuses local reads, but waits for a leader in a linearizable one.
 			// A client tries other replicas by itself.
 			tx.unconfirmed = false

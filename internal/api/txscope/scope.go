@@ -89,6 +89,8 @@ type Attempt struct {
 	// DB is the transaction's store. ReadOnly is set in Read.
 	DB       model.DB
 	ReadOnly bool
+	// Level is the one that was passed to ReadAt. An attempt after a restart reads linearizably all the same.
+	Level model.ReadLevel
 	// Restarts counts the earlier attempts that ended with ErrRestart.
 	Restarts int
 	Buffer   Buffer
