@@ -93,7 +93,7 @@ func (p *plan) marshal(v reflect.Value) ([]byte, error) {
 }
 
 // Unmarshal decodes data into pointer, a *T that points to a zero value. It neither modifies nor retains data.
-// If unknown is false, data has no fields that T lacks.
+// If unknown is false, data has no fields that T lacks. After an error, the value may be partly set.
 func (c *Codec) Unmarshal(data []byte, pointer any) (unknown bool, err error) {
 	return c.plan().decode(data, reflect.ValueOf(pointer).Elem())
 }

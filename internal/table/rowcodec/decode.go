@@ -40,6 +40,9 @@ type decoder struct {
 var decoders = sync.Pool{New: func() any { return new(decoder) }}
 
 func decodeMsgpack(p *plan, data []byte, v reflect.Value, ignoreVerbatim bool) (_ findings, err error) {
+	if p.flat && p.decodeFlat(data, v) {
+		return findings{}, nil
+	}
 	// After this, lengths and depth can be trusted.
 	if err := msgpackscan.Check(data); err != nil {
 		return findings{}, err

@@ -96,6 +96,7 @@ func (b *planner) planStruct(p *plan) {
 	} else {
 		p.layout = b.msgpackLayout(p.typ, nil)
 		p.addExtra()
+		p.flat = p.isFlat()
 	}
 	p.doubtful = p.lossy || (p.opaque && p.privateKey != timeKey)
 }

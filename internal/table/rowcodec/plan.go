@@ -80,6 +80,8 @@ type plan struct {
 	wraps bool
 	// privateKey is the map key under which private fields are stored, if they are.
 	privateKey string
+	// flat is set if decodeFlat applies.
+	flat bool
 	layout
 }
 

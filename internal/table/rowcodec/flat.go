@@ -1,0 +1,119 @@
+package rowcodec
+
+import (
+	"encoding/binary"
+	"math"
+	"reflect"
+	"time"
+
+	"github.com/vmihailenco/msgpack/v5/msgpcode"
+
+	"github.com/ledgerkv/ledgerkv/internal/base/msgpackscan"
+)
+
+// A flat struct has only scalars and times, without marshaling methods. Its usual encoding is decoded in one pass.
+// Everything else is left to the general decoder, which defines all results and errors.
+
+const (
+	// maxShortName is the length of the longest name whose header is one byte.
+	maxShortName = 31
+	// timeExtension is the type of MessagePack's timestamps, -1.
+	timeExtension = 0xff
+)
+
+// isFlat reports whether p, which has a MessagePack layout, is a flat struct.
+func (p *plan) isFlat() bool {
+	if p.form != formStruct || p.inherits != nil {
+		return false
+	}
+	for _, f := range p.fields {
+		switch {
+		case !f.plan.exact() && f.plan.form != formFloat && f.plan.form != formTime:
+			return false
+		case f.intern:
+			return false // Its string must enter the dictionary.
+		case f.alias != "":
+			return false // It is stored under both names.
+		case p.byName[f.name] != f:
+			return false // Its name decodes into another field.
+		case len(f.name) > maxShortName:
+			return false
+		}
+	}
+	return true
+}
+
+// decodeFlat decodes a map of known fields in their declared order, and reports whether data is exactly that.
+// If not, it may have set the first fields. The general decoder sets those again, unless it fails.
+func (p *plan) decodeFlat(data []byte, v reflect.Value) bool {
+	var t msgpackscan.Token
+	data, err := t.Read(data)
+	if err != nil || t.Kind != msgpackscan.Map {
+		return false
+	}
+	pairs := t.Number
+	var decoded uint64
+	for _, f := range p.fields {
+		value, found := cutName(data, f.name)
+		if !found {
+			continue // The field may have been omitted.
+		}
+		data, err = t.Read(value)
+		if err != nil || !setFlat(f.plan, f.allocate(v), &t) {
+			return false
+		}
+		decoded++
+	}
+	return decoded == pairs && len(data) == 0
+}
+
+// cutName returns what follows a short name, and whether data begins with it.
+func cutName(data []byte, name string) (rest []byte, found bool) {
+	end := 1 + len(name)
+	if len(data) < end || data[0] != msgpcode.FixedStrLow|byte(len(name)) || string(data[1:end]) != name {
+		return nil, false
+	}
+	return data[end:], true
+}
+
+// setFlat sets a field of a flat struct, and reports whether the token is of a usual kind for it and fits.
+func setFlat(p *plan, v reflect.Value, t *msgpackscan.Token) bool {
+	switch {
+	case p.form == formString && t.Kind == msgpackscan.String:
+		v.SetString(string(t.Bytes))
+	case t.Kind == msgpackscan.Int || t.Kind == msgpackscan.Uint:
+		return setInteger(p, v, t) == nil
+	case p.form == formBool && t.Kind == msgpackscan.Bool:
+		v.SetBool(t.Number == 1)
+	case v.Kind() == reflect.Float64 && t.Kind == msgpackscan.Float64:
+		v.SetFloat(math.Float64frombits(t.Number))
+	case p.form == formFloat && t.Kind == msgpackscan.Float32:
+		v.SetFloat(float64(math.Float32frombits(uint32(t.Number))))
+	case p.form == formTime && t.Kind == msgpackscan.Extension && t.Bytes[0] == timeExtension:
+		return setTimestamp(v, t.Bytes[1:])
+	default:
+		return false
+	}
+	return true
+}
+
+// setTimestamp sets a time, and reports whether content has one of the three sizes of a timestamp.
+func setTimestamp(v reflect.Value, content []byte) bool {
+	var seconds, nanos uint64
+	switch len(content) {
+	case 4:
+		seconds = uint64(binary.BigEndian.Uint32(content))
+	case 8:
+		const secondsBits = 34
+		both := binary.BigEndian.Uint64(content)
+		nanos = both >> secondsBits
+		seconds = both & (1<<secondsBits - 1)
+	case 12:
+		nanos = uint64(binary.BigEndian.Uint32(content))
+		seconds = binary.BigEndian.Uint64(content[4:])
+	default:
+		return false
+	}
+	*timeIn(v) = time.Unix(int64(seconds), int64(nanos)).UTC()
+	return true
+}
