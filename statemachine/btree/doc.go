@@ -8,7 +8,8 @@
 // have a second one, which only a range at a revision before the last 2,048 deletes reads. A queue holds
 // the events (puts and deletes) in revision order. Each event links a key's new version to the
 // key's previous version. A [statemachine.View] copies nothing: for each key, it reads the latest
-// version at or below the view's revision.
+// version at or below the view's revision. A store's count of a range adds up the sizes of the B-tree's
+// pages, and reads only those in which a key was created or deleted after the view's revision.
 //
 // Only one goroutine writes. A batch writes directly into the hash table, but readers cannot see
 // the batch's revisions yet. Commit makes those revisions visible atomically. Reading a key's

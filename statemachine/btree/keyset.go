@@ -6,6 +6,8 @@ import (
 	"slices"
 
 	"github.com/google/btree"
+
+	"github.com/ledgerkv/ledgerkv/statemachine"
 )
 
 const (
@@ -42,6 +44,8 @@ type page struct {
 	keys []extent
 	// shared is the length of the common prefix of low and next.low. Every key between the two has that prefix.
 	shared int
+	// since is a revision after which no key in the page's range was created or deleted; see keySet.touch.
+	since statemachine.Revision
 }
 
 // extent locates a key in page.data.
@@ -172,6 +176,13 @@ func (s *keySet) pageToChange(key []byte) *page {
 	return s.changed
 }
 
+// touch records that a key is created or deleted at a revision. It must precede add or remove, which pass the
+// revision on to any page that takes over a part of the range.
+func (s *keySet) touch(key []byte, revision statemachine.Revision) {
+	p := s.pageToChange(key)
+	p.since = max(p.since, revision)
+}
+
 // add adds a copy of a key, unless the set has it.
 func (s *keySet) add(key []byte) {
 	p := s.pageToChange(key)
@@ -215,7 +226,7 @@ func (s *keySet) split(p *page, added int) {
 
 // insertAfter adds an empty page for the keys from low on.
 func (s *keySet) insertAfter(p *page, low []byte) *page {
-	upper := &page{low: bytes.Clone(low), previous: p, next: p.next}
+	upper := &page{low: bytes.Clone(low), previous: p, next: p.next, since: p.since}
 	p.next = upper
 	s.relink(upper)
 	s.pages.ReplaceOrInsert(pageRef{upper.low, upper})
@@ -245,6 +256,7 @@ func (s *keySet) remove(key []byte) {
 		s.pages.Delete(pageRef{low: p.low})
 		s.changed = p.previous
 		s.changed.next = p.next
+		s.changed.since = max(s.changed.since, p.since)
 		s.relink(s.changed)
 		s.changed.updateHints()
 	case p.used < len(p.data)/2:

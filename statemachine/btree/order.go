@@ -47,6 +47,7 @@ func (o *order) change(was, v *version) {
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
+	o.live.touch(v.key(), v.mod)
 	if v.live() {
 		o.live.add(v.key())
 		if was != nil {
@@ -70,6 +71,7 @@ func (o *order) change(was, v *version) {
 func (o *order) restored(v *version) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
+	o.live.touch(v.key(), v.mod) // The snapshot may have earlier revisions, at which the key came or went.
 	if v.live() {
 		o.live.addHighest(v.key())
 		return

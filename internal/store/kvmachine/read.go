@@ -202,6 +202,10 @@ func (r *rangeScan) step() error {
 	if isEmpty(r.left.From, r.left.To) {
 		return nil
 	}
+	// A count with a limit reads keys, because it may need far fewer than a part has.
+	if view, ok := r.view.(countingView); ok && r.sink.opts.CountOnly && r.sink.opts.Limit == 0 {
+		return r.countStep(view)
+	}
 	r.stepItems, r.stepBytes = 0, 0
 	return r.view.Range(r.left, func(item statemachine.Item) bool {
 		if !r.sink.add(item) {
@@ -220,6 +224,22 @@ func (r *rangeScan) step() error {
 		}
 		return false
 	})
+}
+
+// countingView is a view that can count keys without reading each, as that of package btree does.
+type countingView interface {
+	// CountPart counts the first keys in [from, to), with a bounded amount of work. The keys from rest on remain to
+	// be counted, unless rest is nil.
+	CountPart(from, to []byte) (count int, rest []byte, err error)
+}
+
+// countStep is step for a count without a limit, which is the same in both directions.
+func (r *rangeScan) countStep(view countingView) error {
+	count, rest, err := view.CountPart(r.left.From, r.left.To)
+	r.sink.result.Count += count
+	r.left.From = rest
+	r.more = rest != nil
+	return err
 }
 
 // view opens a view. On success the caller has to release m.open, which is locked for reading.

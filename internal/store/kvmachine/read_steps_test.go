@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/binary"
+	"errors"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -135,4 +136,55 @@ func pick(all []model.Item, opts model.RangeOptions) []model.Item {
 		picked = append(picked, item)
 	}
 	return picked
+}
+
+// countOnlyEngine has views that can count, but fail to read a range.
+type countOnlyEngine struct{ statemachine.Engine }
+
+type partCounter interface {
+	CountPart(from, to []byte) (int, []byte, error)
+}
+
+type countOnlyView struct {
+	statemachine.View
+	partCounter
+}
+
+func (e countOnlyEngine) View(rev statemachine.Revision) (statemachine.View, error) {
+	v, err := e.Engine.View(rev)
+	if err != nil {
+		return nil, err
+	}
+	return countOnlyView{v, v.(partCounter)}, nil
+}
+
+func (countOnlyView) Range(statemachine.RangeOptions, func(statemachine.Item) bool) error {
+	return errors.New("a range was read")
+}
+
+func TestCountsInMemoryDoNotReadTheRange(t *testing.T) {
+	t.Parallel()
+	const keys = 10_000
+	m := machine(t, countOnlyEngine{btree.New()})
+	fillKeys(t, m, "k", keys)
+	past := m.Revision()
+	txn(t, m, model.Txn{Success: []model.Op{model.Put(b("k002000a"), nil), model.Put(b("k007000a"), nil)}})
+	for _, c := range []struct {
+		opts model.RangeOptions
+		want int
+	}{
+		{model.RangeOptions{}, keys + 2},
+		{model.RangeOptions{Revision: past}, keys},
+		{model.RangeOptions{Revision: past, Reverse: true, MaxBytes: 1}, keys},
+		{model.RangeOptions{Prefix: b("k002")}, 1001},
+		{model.RangeOptions{Prefix: b("l")}, 0},
+		{model.RangeOptions{From: b("k001000"), To: b("k009000"), Revision: past}, 8000},
+		{model.RangeOptions{From: b("k001000"), To: b("k001000")}, 0},
+	} {
+		c.opts.CountOnly = true
+		got, err := m.Range(t.Context(), c.opts)
+		require.NoError(t, err)
+		require.Equal(t, c.want, got.Count, "%+v", c.opts)
+		require.False(t, got.More)
+	}
 }
