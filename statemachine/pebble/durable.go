@@ -21,8 +21,10 @@ func (s *Store) follow() {
 		if s.enter() != nil {
 			return
 		}
-		s.idle.clear()
 		s.checkDepth()
+		// Pebble reports a compaction just before it hides the old files from new iterators. It does both under a
+		// lock that checkDepth has waited for, so no iterator of the next epoch holds those files.
+		s.idle.clear()
 		s.health.signal()
 		_ = s.refreshDurable(s.open()) // the next flush retries; a fatal error fails the next commit
 		s.leave()
