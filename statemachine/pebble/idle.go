@@ -9,21 +9,28 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 )
 
-// maxIdleIterators is how many iterators a store keeps between gets.
-const maxIdleIterators = 8
+const (
+	// maxIdleIterators is how many iterators a store keeps between reads.
+	maxIdleIterators = 8
+	// maxIteratorSteps is how many records the scans of one iterator pass before it is closed. Only then does Pebble
+	// learn which tables they have found worth compacting.
+	maxIteratorSteps = 4096
+)
 
-// pointIterator is an iterator for gets.
-type pointIterator struct {
+// reusableIterator is an iterator that can become idle.
+type reusableIterator struct {
 	*pebble.Iterator
 	iteratorUse
 }
 
-// iteratorUse says for which gets an iterator can be used again.
+// iteratorUse says for which reads an iterator can be used again.
 type iteratorUse struct {
 	scope *cacheScope
 	// drained is the last generation of the write buffer that it sees.
 	drained uint64
-	// directory is a hash of its first key's directory. The keys of one directory tend to be in the same tables.
+	// forScans is set if each use gives it new bounds. An iterator for gets has those of the engine.
+	forScans bool
+	// directory is a hash of the directory of its first get. The keys of one directory tend to be in the same tables.
 	directory uint32
 	// epoch is that of idleIterators.
 	epoch uint64
@@ -37,13 +44,13 @@ type idleIterators struct {
 
 	mu sync.Mutex
 	// list has the most recently used last.
-	list []pointIterator
+	list []reusableIterator
 	// epoch counts the calls of clear.
 	epoch uint64
 }
 
 // openIterator returns an iterator for a get of key, which sees at least a generation of the write buffer.
-func (e *Engine) openIterator(scope *cacheScope, drained uint64, key []byte) (iter pointIterator, err error) {
+func (e *Engine) openIterator(scope *cacheScope, drained uint64, key []byte) (iter reusableIterator, err error) {
 	directory := crc32.ChecksumIEEE(key[:bytes.LastIndexByte(key, '/')+1])
 	iter = e.store.idle.take(iteratorUse{scope: scope, drained: drained, directory: directory})
 	if iter.Iterator == nil {
@@ -52,8 +59,21 @@ func (e *Engine) openIterator(scope *cacheScope, drained uint64, key []byte) (it
 	return iter, err
 }
 
+// openScanIterator returns an iterator with the given bounds, which it copies. It sees all that has been drained.
+func (e *Engine) openScanIterator(scope *cacheScope, lower, upper []byte) (iter reusableIterator, err error) {
+	// An iterator sees no later writes, so it serves only until the next drain. All versions reach Pebble that way,
+	// also those of a restore. Store.Drop bypasses the buffer, but the next engine has another scope.
+	iter = e.store.idle.take(iteratorUse{scope: scope, drained: e.store.buffer.drained.Load(), forScans: true})
+	if iter.Iterator == nil {
+		iter.Iterator, err = e.store.db.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper})
+		return iter, err
+	}
+	iter.SetBounds(lower, upper)
+	return iter, nil
+}
+
 // take removes an iterator for a use in the current epoch. The result's Iterator is nil if there is none.
-func (x *idleIterators) take(use iteratorUse) pointIterator {
+func (x *idleIterators) take(use iteratorUse) reusableIterator {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	use.epoch = x.epoch
@@ -63,11 +83,11 @@ func (x *idleIterators) take(use iteratorUse) pointIterator {
 			return iter
 		}
 	}
-	return pointIterator{iteratorUse: use}
+	return reusableIterator{iteratorUse: use}
 }
 
 // release keeps an iterator or closes it.
-func (x *idleIterators) release(iter pointIterator) error {
+func (x *idleIterators) release(iter reusableIterator) error {
 	x.mu.Lock()
 	if iter.epoch == x.epoch && iter.Error() == nil {
 		x.list = append(x.list, iter)

@@ -102,7 +102,7 @@ type pointReader struct {
 	engine *Engine
 	scope  *cacheScope
 	// iter is zero until Pebble is searched.
-	iter pointIterator
+	iter reusableIterator
 	// seek and copied are reused memory.
 	seek, copied []byte
 }
@@ -175,7 +175,7 @@ func (p *pointReader) close() error {
 		return nil
 	}
 	iter := p.iter
-	p.iter = pointIterator{}
+	p.iter = reusableIterator{}
 	return p.engine.store.idle.release(iter)
 }
 

@@ -28,7 +28,10 @@ func versionAt(iter *pebble.Iterator, key []byte) (statemachine.Event, error) {
 type scan struct {
 	engine *Engine
 	scope  *cacheScope
-	iter   *pebble.Iterator // nil for an empty range
+	iter   *pebble.Iterator // nil for an empty range, and after close
+	use    iteratorUse
+	// earlierSteps is how many records the iterator has passed for other scans.
+	earlierSteps int
 	// parts are the parts of the range between its gaps that remain after the current one, in ascending order.
 	parts    []keyRange
 	onePart  [1]keyRange
@@ -68,15 +71,19 @@ func (e *Engine) scan(scope *cacheScope, opts statemachine.RangeOptions, rev sta
 }
 
 // open opens the iterator for the first part.
-func (s *scan) open() (err error) {
+func (s *scan) open() error {
 	if err := s.engine.drainUpTo(s.rev); err != nil {
 		return err
 	}
 	s.engine.store.health.searches.Add(1)
-	var bounds pebble.IterOptions
-	bounds.LowerBound, bounds.UpperBound = s.nextPart()
-	s.iter, err = s.engine.store.db.NewIter(&bounds)
-	return err
+	lower, upper := s.nextPart()
+	iter, err := s.engine.openScanIterator(s.scope, lower, upper)
+	if err != nil {
+		return err
+	}
+	s.iter, s.use = iter.Iterator, iter.iteratorUse
+	s.earlierSteps = s.steps()
+	return nil
 }
 
 // nextPart begins the next part, and returns its bounds. They are valid until the scan's next move.
@@ -122,7 +129,7 @@ func (s *scan) steps() int {
 	stats := s.iter.Stats()
 	seeks := stats.ForwardSeekCount[pebble.InterfaceCall] + stats.ReverseSeekCount[pebble.InterfaceCall]
 	return stats.ForwardStepCount[pebble.InternalIterCall] + stats.ReverseStepCount[pebble.InternalIterCall] +
-		seekSteps*seeks
+		seekSteps*seeks - s.earlierSteps
 }
 
 // close ends the scan. If it was slow, it queues the range that it covered for a search for gaps.
@@ -133,7 +140,8 @@ func (s *scan) close() error {
 	if s.ended && s.returned == 0 && s.whole.isName() {
 		s.engine.searchedInVain(s.scope)
 	}
-	if steps := s.steps(); steps >= slowScanSteps && steps >= minGapSteps*s.returned {
+	steps := s.steps()
+	if steps >= slowScanSteps && steps >= minGapSteps*s.returned {
 		covered := s.whole
 		if s.iter.Valid() {
 			prefix, _ := splitVersionKey(s.iter.Key())
@@ -146,7 +154,12 @@ func (s *scan) close() error {
 		own := keyRange{append([]byte{}, covered.from...), bytes.Clone(covered.to)}
 		s.engine.queueGapSearch(suspect{own, s.returned + maxSearchKeys})
 	}
-	return s.iter.Close()
+	iter := reusableIterator{s.iter, s.use}
+	s.iter = nil // Another scan may get it.
+	if s.earlierSteps+steps >= maxIteratorSteps {
+		return iter.Close()
+	}
+	return s.engine.store.idle.release(iter)
 }
 
 // next returns the next item, which is valid until the following call. ok is false after the last.
