@@ -69,10 +69,10 @@ func (c releasedCluster) as(user string) session {
 
 func TestDataOfReleasedCommitsOpens(t *testing.T) {
 	t.Parallel()
-	for _, name := range tier.Pick([]string{"c569e0b-pebble"}, []string{
+	for _, name := range tier.Pick([]string{"6eff4b1-pebble"}, []string{
 		"900c330-btree", "900c330-pebble", "c73c0b5-btree", "c73c0b5-pebble", "5f15072-btree", "5f15072-pebble",
 		"4583a7c-btree", "4583a7c-pebble", "7f3f550-btree", "7f3f550-pebble", "81d5824-btree", "81d5824-pebble",
-		"c569e0b-btree", "c569e0b-pebble",
+		"c569e0b-btree", "c569e0b-pebble", "6eff4b1-btree", "6eff4b1-pebble",
 	}) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
