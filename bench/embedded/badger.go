@@ -36,7 +36,7 @@ func (db badgerDB) InsertUser(ctx context.Context, user indexed.User) error {
 
 func (db badgerDB) QueryUsers(_ context.Context, org int64) (rows int, err error) {
 	err = db.View(func(tx *badger.Txn) (err error) {
-		rows, err = query(badgerTx{tx}, org)
+		rows, err = query(badgerTx{tx}, org, decodeUser)
 		return err
 	})
 	return rows, err

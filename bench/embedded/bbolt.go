@@ -6,9 +6,11 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/vmihailenco/msgpack/v5"
 	"go.etcd.io/bbolt"
 
 	"github.com/ledgerkv/ledgerkv/bench/internal/indexed"
+	"github.com/ledgerkv/ledgerkv/bench/load"
 )
 
 var boltPeer = peer{
@@ -18,20 +20,36 @@ var boltPeer = peer{
 			"(default 1,000 or 10 ms, which 64 callers would wait for)",
 		"free list as a map",
 	},
+	kinds: []load.Kind{indexed.Insert, indexed.Query, indexed.Read},
+	open:  func(dir string) (database, error) { return openBolt(dir, decodeUser) },
+}
+
+// boltMsgpackPeer differs only in how it decodes, so only its reads are measured.
+var boltMsgpackPeer = peer{
+	name: "bbolt-msgpack", version: boltPeer.version, flushes: boltPeer.flushes,
+	settings: []string{"like bbolt, but decodes rows with msgpack.Unmarshal"},
+	kinds:    []load.Kind{indexed.Read},
 	open: func(dir string) (database, error) {
-		db, err := bbolt.Open(filepath.Join(dir, "bbolt"), 0o600, &bbolt.Options{FreelistType: bbolt.FreelistMapType})
-		if err != nil {
-			return nil, err
-		}
-		db.MaxBatchSize = 64
-		db.MaxBatchDelay = time.Millisecond
-		return boltDB{db}, nil
+		return openBolt(dir, func(value []byte, user *indexed.User) error { return msgpack.Unmarshal(value, user) })
 	},
+}
+
+func openBolt(dir string, decode decoder) (database, error) {
+	db, err := bbolt.Open(filepath.Join(dir, "bbolt"), 0o600, &bbolt.Options{FreelistType: bbolt.FreelistMapType})
+	if err != nil {
+		return nil, err
+	}
+	db.MaxBatchSize = 64
+	db.MaxBatchDelay = time.Millisecond
+	return boltDB{db, decode}, nil
 }
 
 var bucket = []byte("users")
 
-type boltDB struct{ *bbolt.DB }
+type boltDB struct {
+	*bbolt.DB
+	decode decoder
+}
 
 func (db boltDB) PrepareUsers(context.Context) error {
 	return db.Update(func(tx *bbolt.Tx) error {
@@ -50,7 +68,7 @@ func (db boltDB) InsertUser(_ context.Context, user indexed.User) error {
 
 func (db boltDB) QueryUsers(_ context.Context, org int64) (rows int, err error) {
 	err = db.View(func(tx *bbolt.Tx) (err error) {
-		rows, err = query(boltTx{tx.Bucket(bucket)}, org)
+		rows, err = query(boltTx{tx.Bucket(bucket)}, org, db.decode)
 		return err
 	})
 	return rows, err

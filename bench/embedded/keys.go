@@ -18,6 +18,14 @@ import (
 // codec is the one of LedgerKV's tables, which is faster than msgpack.Marshal and msgpack.Unmarshal.
 var codec = rowcodec.Msgpack(reflect.TypeFor[indexed.User]())
 
+// decoder decodes a row.
+type decoder func(value []byte, user *indexed.User) error
+
+func decodeUser(value []byte, user *indexed.User) error {
+	_, err := codec.Unmarshal(value, user)
+	return err
+}
+
 // transaction is a transaction of a key-value store.
 type transaction interface {
 	// get calls use with a key's value, if it exists. The value is valid only during the call.
@@ -54,16 +62,13 @@ func insert(tx transaction, users ...indexed.User) error {
 	return nil
 }
 
-func query(tx transaction, org int64) (rows int, err error) {
+func query(tx transaction, org int64, decode decoder) (rows int, err error) {
 	prefix := numberKey('o', org)
 	rowKey := numberKey('r', 0)
-	decode := func(value []byte) error {
-		_, err := codec.Unmarshal(value, new(indexed.User))
-		return err
-	}
+	use := func(value []byte) error { return decode(value, new(indexed.User)) }
 	err = tx.keys(prefix, func(key []byte) error {
 		copy(rowKey[1:], key[len(prefix):])
-		found, err := tx.get(rowKey, decode)
+		found, err := tx.get(rowKey, use)
 		if err == nil && !found {
 			return fmt.Errorf("the index entry %x has no row", key)
 		}

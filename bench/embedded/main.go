@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"os"
+	"slices"
 
 	"github.com/ledgerkv/ledgerkv/bench/embedded/postgres"
 	"github.com/ledgerkv/ledgerkv/bench/internal/indexed"
@@ -18,7 +19,7 @@ import (
 // cacheBytes is about what LedgerKV's caches take by default on Pebble, before they grow.
 const cacheBytes = 112 << 20
 
-var peers = []peer{boltPeer, badgerPeer, sqlitePeer, pebblePeer}
+var peers = []peer{boltPeer, boltMsgpackPeer, badgerPeer, sqlitePeer, pebblePeer}
 
 func main() {
 	systems := ours.Systems()
@@ -42,13 +43,19 @@ type database interface {
 type peer struct {
 	name, version, flushes string
 	settings               []string
-	open                   func(dir string) (database, error)
+	// kinds are the supported operations. Default: inserts and queries.
+	kinds []load.Kind
+	open  func(dir string) (database, error)
 }
 
 func (p peer) Info() load.Info {
+	kinds := p.kinds
+	if kinds == nil {
+		kinds = []load.Kind{indexed.Insert, indexed.Query}
+	}
 	return load.Info{
 		Name: p.name, Version: p.version, Flushes: p.flushes, Durable: true, Settings: p.settings,
-		Shapes: []load.Shape{load.OneNode}, Kinds: []load.Kind{indexed.Insert, indexed.Query},
+		Shapes: []load.Shape{load.OneNode}, Kinds: kinds,
 	}
 }
 
@@ -59,6 +66,9 @@ func (p peer) Start(ctx context.Context, setup load.Setup) (load.Cluster, error)
 	n := &node{peer: p, dir: setup.Dir}
 	if err := n.OpenFiles(ctx); err != nil {
 		return nil, err
+	}
+	if slices.Contains(p.kinds, indexed.Read) {
+		return readingNode{n}, nil
 	}
 	return n, nil
 }
@@ -93,3 +103,22 @@ func (n *node) Close() error {
 func (n *node) Do(context.Context, *load.Op) (load.Done, error) {
 	return load.Done{}, load.ErrUnsupported
 }
+
+// readingNode is a node whose database is an indexed.Reader.
+type readingNode struct{ *node }
+
+func (n readingNode) reader() indexed.Reader { return n.database.(indexed.Reader) }
+
+func (n readingNode) GetUser(ctx context.Context, id int64) (indexed.User, error) {
+	return n.reader().GetUser(ctx, id)
+}
+
+func (n readingNode) FindUser(ctx context.Context, email string) (indexed.User, error) {
+	return n.reader().FindUser(ctx, email)
+}
+
+func (n readingNode) PageUsers(ctx context.Context, from int64) (int, error) {
+	return n.reader().PageUsers(ctx, from)
+}
+
+func (n readingNode) CountUsers(ctx context.Context) (int, error) { return n.reader().CountUsers(ctx) }

@@ -51,7 +51,7 @@ func (db pebbleDB) InsertUser(ctx context.Context, user indexed.User) error {
 }
 
 func (db pebbleDB) QueryUsers(_ context.Context, org int64) (int, error) {
-	return query(pebbleTx{db: db.DB}, org)
+	return query(pebbleTx{db: db.DB}, org, decodeUser)
 }
 
 // pebbleTx reads the database, and writes to a batch.

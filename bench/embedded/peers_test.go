@@ -41,6 +41,32 @@ func TestEverySystemKeepsItsRowsAndRefusesDuplicates(t *testing.T) {
 				require.NoError(t, err)
 				require.Equal(t, want, found, "organization %d", org)
 			}
+			if system.Info().Can(load.OneNode, indexed.Read) {
+				checkReads(t, cluster.(indexed.Reader), append(users, indexed.NewUser(rows, orgs)))
+			}
 		})
 	}
+}
+
+// checkReads compares the reads of a table with its rows, which are fewer than a page.
+func checkReads(t *testing.T, table indexed.Reader, users []indexed.User) {
+	ctx := t.Context()
+	for _, want := range users {
+		got, err := table.GetUser(ctx, want.ID)
+		require.NoError(t, err)
+		require.Equal(t, want, got)
+		got, err = table.FindUser(ctx, want.Email)
+		require.NoError(t, err)
+		require.Equal(t, want, got)
+		found, err := table.PageUsers(ctx, want.ID)
+		require.NoError(t, err)
+		require.Equal(t, len(users)-int(want.ID), found)
+	}
+	count, err := table.CountUsers(ctx)
+	require.NoError(t, err)
+	require.Equal(t, len(users), count)
+	_, err = table.GetUser(ctx, int64(len(users)))
+	require.Error(t, err)
+	_, err = table.FindUser(ctx, "nobody")
+	require.Error(t, err)
 }

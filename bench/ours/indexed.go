@@ -11,9 +11,9 @@ import (
 // This file uses only the API of release 0.4, so that it builds as a baseline.
 
 var (
-	users      = table.New[int64, indexed.User]("users")
-	_          = table.UniqueIndex(users, "email", func(u indexed.User) string { return u.Email })
-	usersByOrg = table.Index(users, "org", func(u indexed.User) int64 { return u.Org })
+	users        = table.New[int64, indexed.User]("users")
+	usersByEmail = table.UniqueIndex(users, "email", func(u indexed.User) string { return u.Email })
+	usersByOrg   = table.Index(users, "org", func(u indexed.User) int64 { return u.Org })
 )
 
 // PrepareUsers implements indexed.Table.
@@ -23,7 +23,11 @@ func (c *cluster) PrepareUsers(ctx context.Context) error {
 
 // LoadUsers implements indexed.Table.
 func (c *cluster) LoadUsers(ctx context.Context, rows []indexed.User) error {
-	return kv.Update(ctx, c.replica(0), func(tx *kv.Tx) error {
+	leader, err := c.calls.store(ctx, 0)
+	if err != nil {
+		return err
+	}
+	return kv.Update(ctx, leader, func(tx *kv.Tx) error {
 		for _, u := range rows {
 			if err := users.Create(tx, u.ID, u); err != nil {
 				return err

@@ -55,7 +55,7 @@ func (s *System) Info() load.Info {
 			load.ThreeProcessesRemote, load.ThreeProcessesRemoteTLS, load.OneNode, load.OneNodeRemote,
 		},
 		Kinds: slices.Concat(benchclient.Kinds, rowKinds, bulkKinds, streamKinds, coordinating,
-			[]load.Kind{indexed.Insert, indexed.Query, load.StoreUpdate, bank.TPCB},
+			[]load.Kind{indexed.Insert, indexed.Query, indexed.Read, indexed.FollowerRead, load.StoreUpdate, bank.TPCB},
 			[]load.Kind{partitions.Produce, partitions.Fetch, partitions.Poll},
 			[]load.Kind{load.Backup, load.Count, load.DeletePrefix, workqueue.Work, workqueue.Wait, workqueue.Retry}),
 		Groups: true, Operable: true, Delays: true,

@@ -43,7 +43,11 @@ func indexedTable() workload {
 
 // orgs returns the number of organizations among the loaded rows.
 func (c *cell) orgs() int64 {
-	return int64(cmp.Or(c.Rows, scaled(indexedRows, c.Scale)) / indexed.RowsPerOrg)
+	rows := uint64(indexedRows)
+	if c.Workload == indexedReads || c.Workload == followerReads {
+		rows = readRows
+	}
+	return int64(cmp.Or(c.Rows, scaled(rows, c.Scale)) / indexed.RowsPerOrg)
 }
 
 // measureIndexed measures all steps on one table, because loading it takes most of the time.

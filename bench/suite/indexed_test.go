@@ -31,7 +31,7 @@ type tablePeer struct {
 
 func (p tablePeer) Info() load.Info {
 	return load.Info{Name: p.name, Shapes: []load.Shape{load.OneNode},
-		Kinds: []load.Kind{indexed.Insert, indexed.Query}}
+		Kinds: []load.Kind{indexed.Insert, indexed.Query, indexed.Read}}
 }
 
 func TestTablesMeasureEveryStepOfEveryPeerInOneCell(t *testing.T) {
@@ -48,5 +48,6 @@ func TestTablesMeasureEveryStepOfEveryPeerInOneCell(t *testing.T) {
 			require.Equal(t, indexedTable().points, c.Points, c.System)
 		}
 	}
-	require.Equal(t, map[string]int{"indexed": 8, "idle-worker": 2, "many-stores": 2}, cells)
+	want := map[string]int{"indexed": 8, indexedReads: 8, followerReads: 4, "idle-worker": 2, "many-stores": 2}
+	require.Equal(t, want, cells)
 }

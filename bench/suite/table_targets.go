@@ -1,13 +1,21 @@
 package suite
 
 import (
+	"fmt"
 	"slices"
 
+	"github.com/ledgerkv/ledgerkv/bench/load"
 	"github.com/ledgerkv/ledgerkv/bench/report"
 )
 
+// bolt decodes rows with LedgerKV's codec, and boltMsgpack with msgpack.Unmarshal.
+const (
+	bolt        = "bbolt"
+	boltMsgpack = "bbolt-msgpack"
+)
+
 // tablePeers are the unreplicated databases of bench/embedded that have transactions.
-var tablePeers = []string{"bbolt", "badger", "sqlite"}
+var tablePeers = []string{bolt, "badger", "sqlite"}
 
 // tableTargets are the ratios of tables, an idle worker and many stores.
 func tableTargets() []report.Target {
@@ -24,10 +32,10 @@ func tableTargets() []report.Target {
 		t.Title = what + ", " + system + " against " + other
 		all = append(all, t)
 	}
-	add("CPU of inserts", "indexed", insertStep, report.CPUPerOp, onDisk, "bbolt")
-	add("CPU of queries", "indexed", queryStep, report.CPUPerOp, onDisk, "bbolt")
+	add("CPU of inserts", "indexed", insertStep, report.CPUPerOp, onDisk, bolt)
+	add("CPU of queries", "indexed", queryStep, report.CPUPerOp, onDisk, bolt)
 	add("CPU of queries if GOMEMLIMIT is 256 MiB", "indexed", queryStep, report.CPUPerOp, onDisk, barePebble)
-	add("inserts", "indexed", insertStep, report.Rate, onDisk, "bbolt")
+	add("inserts", "indexed", insertStep, report.Rate, onDisk, bolt)
 	add("inserts", "indexed", insertStep, report.Rate, inMemory, "")
 	for _, system := range []string{inMemory, onDisk} {
 		add("CPU of a load", "indexed", loadStep, report.CPUPerOp, system, baselineOf(system))
@@ -38,6 +46,34 @@ func tableTargets() []report.Target {
 	add("writes of an idle worker", "idle-worker", oneWorker, report.DeviceWritePerDay, inMemory, old)
 	add("CPU to create stores", "many-stores", createStep, report.CPUPerOp, inMemory, old)
 	add("CPU of many stores", "many-stores", updateStep, report.CPUPerOp, inMemory, old)
+	return append(all, readTargets()...)
+}
+
+// readTargets are the ratios of a table's reads. Above 1, LedgerKV is ahead.
+func readTargets() (all []report.Target) {
+	onOneNode := func(system string, step report.Point) report.Subject {
+		return report.Subject{System: system, Workload: indexedReads, Point: step}
+	}
+	for _, e := range engines {
+		for _, other := range []string{bolt, boltMsgpack, baselineOf(e.system)} {
+			for _, step := range readSteps {
+				all = append(all, report.Target{
+					Title:  fmt.Sprintf("CPU of a %s, %s against %s", step.Label, other, e.name),
+					Figure: report.CPUPerOp, Of: onOneNode(other, step), Against: onOneNode(e.system, step),
+				})
+			}
+		}
+		for _, step := range followerSteps {
+			for _, level := range readLevels {
+				p := atLevel(step, level)
+				all = append(all, report.Target{
+					Title:  fmt.Sprintf("%s on a follower, %s against %s", p.Label, e.name, bolt),
+					Figure: report.Rate, Of: report.Subject{System: e.system, Workload: followerReads, Point: p},
+					Against: onOneNode(bolt, step), AgainstShape: load.OneNode,
+				})
+			}
+		}
+	}
 	return all
 }
 
@@ -45,6 +81,7 @@ func tableTargets() []report.Target {
 // default engine, which their targets compare.
 func tableCells(cells []*cell) []*cell {
 	return slices.DeleteFunc(cells, func(c *cell) bool {
-		return c.Workload != "indexed" && c.System != inMemory && c.System != baselineOf(inMemory)
+		onAll := slices.Contains([]string{"indexed", indexedReads, followerReads}, c.Workload)
+		return !onAll && c.System != inMemory && c.System != baselineOf(inMemory)
 	})
 }

@@ -26,20 +26,25 @@ type User struct {
 // random order, and an organization's rows are spread over the table. Rows with higher IDs belong to other
 // organizations, so that they change no query's result.
 func NewUser(id, orgs int64) User {
-	scattered := uint64(id) * 0x9e3779b97f4a7c15 // An odd factor keeps different IDs different.
+	scattered := scatter(id)
 	return User{
 		ID:      id,
 		Org:     id/(orgs*RowsPerOrg)*orgs + id%orgs,
 		Created: 1_700_000_000 + id,
-		Email:   strconv.FormatUint(scattered, 36) + "@example.com",
+		Email:   Email(id),
 		Name:    "User " + strconv.FormatInt(id, 10),
 		Note: "invited by " + strconv.FormatUint(scattered*scattered, 16) +
 			" with the single-use code " + strconv.FormatUint(^scattered*31, 16),
 	}
 }
 
-// Table is a load.Cluster in the shape OneNode with a table of users. Only InsertUser and QueryUsers are called
-// concurrently.
+// Email returns the email of the row with an ID.
+func Email(id int64) string { return strconv.FormatUint(scatter(id), 36) + "@example.com" }
+
+// scatter multiplies by an odd factor, which keeps different IDs different.
+func scatter(id int64) uint64 { return uint64(id) * 0x9e3779b97f4a7c15 }
+
+// Table is a load.Cluster with a table of users. Only InsertUser and QueryUsers are called concurrently.
 type Table interface {
 	// PrepareUsers creates the table and its indexes, unless they exist.
 	PrepareUsers(ctx context.Context) error
@@ -49,7 +54,7 @@ type Table interface {
 	InsertUser(ctx context.Context, user User) error
 	// QueryUsers finds an organization's rows through the index, decodes them and counts them.
 	QueryUsers(ctx context.Context, org int64) (int, error)
-	// CloseFiles closes the database cleanly, and OpenFiles opens it again.
+	// CloseFiles closes the database cleanly, and OpenFiles opens it again. They need the shape OneNode.
 	CloseFiles(ctx context.Context) error
 	OpenFiles(ctx context.Context) error
 }
