@@ -122,9 +122,8 @@ func withHeadlineTargets(targets []report.Target) []report.Target {
 	return targets
 }
 
-// engineTargets compare the engines with the peers, and with themselves at other sizes. One group's
-// rate is that of put, which is the same load.
-func engineTargets(scale float64) (targets []report.Target) {
+// engineTargets compare the engines with the peers, and with themselves at other sizes.
+func (s *Settings) engineTargets() (targets []report.Target) {
 	var workload string
 	var point report.Point
 	var figure report.Figure
@@ -136,7 +135,7 @@ func engineTargets(scale float64) (targets []report.Target) {
 			Against: report.Subject{System: system, Workload: workload, Point: point}})
 		return &targets[len(targets)-1]
 	}
-	size := func(n uint64) report.Point { return report.Point{Size: scaled(n, scale)} }
+	size := func(n uint64) report.Point { return report.Point{Size: scaled(n, s.Scale)} }
 	libraries := []string{raftMap, raftBolt, dragonboat, boatOnDisk}
 	for _, row := range headline.Rows {
 		if row.Charted || row.Figure == report.P99 {
@@ -172,7 +171,10 @@ func engineTargets(scale float64) (targets []report.Target) {
 		at("put-rate", fixedRate, report.P99)
 		add(e.name+" p99 against the best library", e.system, libraries...)
 		at("groups", sixteen, report.Rate)
-		one := report.Subject{System: e.system, Workload: "put", Point: busy}
+		one := report.Subject{System: e.system, Workload: "groups", Point: groupsOf(sixteen.Workers, 1)[0]}
+		if s.Headline {
+			one.Workload, one.Point = "put", busy // Its only row with one group has the same load.
+		}
 		add(e.name+" 16 groups against one", e.system).Against = one
 		for _, g := range []struct {
 			what   string

@@ -63,6 +63,21 @@ func TestHeadlineMeasuresItsTargetsInEveryRoundWithinItsTime(t *testing.T) {
 	require.Less(t, sum, 15*time.Minute)
 }
 
+func TestSixteenGroupsAreComparedWithinTheirOwnTable(t *testing.T) {
+	t.Parallel()
+	s := Settings{Quick: true, Scale: 1}
+	var against []report.Subject
+	for _, target := range s.engineTargets() {
+		if target.Of.Workload == "groups" {
+			against = append(against, target.Against)
+		}
+	}
+	one := report.Point{Workers: 256, Groups: 1}
+	require.Equal(t, []report.Subject{
+		{System: onDisk, Workload: "groups", Point: one}, {System: inMemory, Workload: "groups", Point: one},
+	}, against)
+}
+
 func TestWeakerOperationsAreNotCompared(t *testing.T) {
 	t.Parallel()
 	s := Settings{Workloads: []string{"put", "get", "mix-90-10"}}

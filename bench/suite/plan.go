@@ -97,7 +97,7 @@ func (s *Settings) targetsOf(system string) (targets []report.Target) {
 		targets = append(targets, backupTargets(system, s.Scale)...)
 	}
 	if !s.Streams && !s.Backups {
-		targets = withHeadlineTargets(slices.Concat(targets, engineTargets(s.Scale), speedTargets()))
+		targets = withHeadlineTargets(slices.Concat(targets, s.engineTargets(), speedTargets()))
 		targets = slices.Concat(targets, bulkTargets(system, s.Scale), topicTargets(s.Scale))
 	}
 	return targets
