@@ -3,6 +3,7 @@ package report
 import (
 	"fmt"
 	"math"
+	"slices"
 
 	"github.com/ledgerkv/ledgerkv/bench/load"
 )
@@ -21,7 +22,7 @@ type ratioChart struct {
 func (r *Report) ratioCharts() []ratioChart {
 	var out []ratioChart
 	for _, other := range r.Systems[min(1, len(r.Systems)):] {
-		c := ratioChart{Against: other.Name, Flushed: other.Durable}
+		c := ratioChart{Against: label(other.Name), Flushed: other.Durable}
 		type found struct {
 			name, why string
 			ratio     float64
@@ -91,16 +92,17 @@ func (c ratioChart) Left(b bar) float64 { return min(c.Even, b.Mark) }
 // Length returns the bar's length, in percent of the chart's width.
 func (c ratioChart) Length(b bar) float64 { return math.Abs(b.Mark - c.Even) }
 
-// shares are the results of the first system that have a bound.
+// shares are the results of the subjects that have a bound.
 func (r *Report) shares() []bar {
 	var out []bar
+	subjects := r.subjects()
 	for _, w := range r.Workloads {
 		for _, x := range r.Results {
 			share, ok := x.Share()
-			if x.Workload != w.Name || x.System != r.Systems[0].Name || !ok {
+			if x.Workload != w.Name || !slices.Contains(subjects, x.System) || !ok {
 				continue
 			}
-			out = append(out, bar{Name: w.Title + ", " + x.Point.String() + inShape(x.Shape),
+			out = append(out, bar{Name: w.Title + ", " + x.Point.String() + inShape(x.Shape) + ", " + label(x.System),
 				Value: fmt.Sprintf("%.0f %%", share*100), Width: min(100, share*100),
 				Why: fmt.Sprintf("of %s: %s", x.Bound.Of.text(x.Bound.Value), x.Bound.Why)})
 		}

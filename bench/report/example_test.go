@@ -33,6 +33,6 @@ func ExampleTarget() {
 		}
 	}
 	// Output:
-	// ratio of entries  three-nodes  1.50    1.00     1.50×  1.50× to 1.50×
-	// ratio of disk     three-nodes  157 MB  105 MB   1.50×  1.50× to 1.50×
+	// ratio of entries  ours    three-nodes  1.50    1.00     1.50×  1.50× to 1.50×
+	// ratio of disk     ours    three-nodes  157 MB  105 MB   1.50×  1.50× to 1.50×
 }

@@ -15,7 +15,7 @@ import (
 //go:embed page.html
 var pageText string
 
-var pageTemplate = template.Must(template.New("page").Parse(pageText))
+var pageTemplate = template.Must(template.New("page").Funcs(template.FuncMap{"label": label}).Parse(pageText))
 
 // page is what the template shows.
 type page struct {
@@ -33,7 +33,7 @@ type page struct {
 }
 
 // card is a figure at the top of the page.
-type card struct{ Title, Value, About string }
+type card struct{ Title, System, Value, About string }
 
 // tableSection is a section whose cells are text.
 type tableSection struct {
@@ -124,7 +124,7 @@ func (r *Report) first(name string) (Workload, load.Shape, bool) {
 	return Workload{}, "", false
 }
 
-// cards returns the first system's key figures.
+// cards returns the key figures of the subjects.
 func (r *Report) cards() []card {
 	var out []card
 	for _, want := range []struct {
@@ -142,31 +142,33 @@ func (r *Report) cards() []card {
 			continue
 		}
 		p, _ := r.showcase(w, shape)
-		x := r.Find(r.Systems[0].Name, w.Name, shape, p)
-		if x == nil || x.Spread(want.figure).Runs == 0 {
-			continue
+		for _, system := range r.subjects() {
+			x := r.Find(system, w.Name, shape, p)
+			if x == nil || x.Spread(want.figure).Runs == 0 {
+				continue
+			}
+			c := card{
+				Title: want.title, System: label(system), Value: want.figure.text(x.Spread(want.figure).Median),
+				About: p.String() + ", " + shape.Title(),
+			}
+			if best, name := r.best(x, want.figure); name != "" {
+				c.About += fmt.Sprintf(" — %s of %s", times(best), label(name))
+			}
+			out = append(out, c)
 		}
-		c := card{
-			Title: want.title, Value: want.figure.text(x.Spread(want.figure).Median),
-			About: p.String() + ", " + shape.Title(),
-		}
-		if best, name := r.best(w, shape, p, want.figure); name != "" {
-			c.About += fmt.Sprintf(" — %s of %s", times(best), name)
-		}
-		out = append(out, c)
 	}
 	return out
 }
 
-// best returns the first system's lead in a figure over its closest durable competitor from another
+// best returns a subject's lead in a figure over its closest durable competitor from another
 // family, and that competitor's name.
-func (r *Report) best(w Workload, shape load.Shape, p Point, f Figure) (least float64, name string) {
+func (r *Report) best(of *Result, f Figure) (least float64, name string) {
 	for _, s := range r.Systems[1:] {
-		x := r.Find(s.Name, w.Name, shape, p)
+		x := r.Find(s.Name, of.Workload, of.Shape, of.Point)
 		if x == nil || !s.Durable || s.Kin() == r.Systems[0].Kin() {
 			continue
 		}
-		if ratio, ok := r.Ratio(x, r.Systems[0].Name, f); ok && (name == "" || ratio < least) {
+		if ratio, ok := r.Ratio(x, of.System, f); ok && (name == "" || ratio < least) {
 			least, name = ratio, s.Name
 		}
 	}
@@ -185,7 +187,7 @@ func (r *Report) table(s section) tableSection {
 	last := ""
 	for _, x := range s.Rows {
 		row := tableRow{
-			Point: x.Point.tick(s.Workload.Axis), System: x.System, Ratio: x.Ratio, Notes: x.notes(),
+			Point: x.Point.tick(s.Workload.Axis), System: label(x.System), Ratio: x.Ratio, Notes: x.notes(),
 			Colour: r.colour(x.System) % palette,
 		}
 		row.First = row.Point != last

@@ -36,19 +36,11 @@ func (r *Report) colour(system string) int {
 	return slices.IndexFunc(r.Systems, func(s load.Info) bool { return s.Name == system })
 }
 
-// nameOf returns a system's name with any caveat that readers must see.
-func nameOf(s load.Info) string {
-	if !s.Durable {
-		return s.Name + " (not flushed)"
-	}
-	return s.Name
-}
-
 // curves draws a figure of a workload over its points, a line for each system, or for each shape
 // where there is one system alone. Plots that would have no line with two points are left out.
 func (r *Report) curves(w Workload, f Figure) []plot {
 	if len(r.Systems) == 1 {
-		c := emptyCurve(w, f, w.Title)
+		c := emptyCurve(w, f, w.Title+", "+label(r.Systems[0].Name))
 		for i, shape := range load.Shapes {
 			c.add(r, w, shape, r.Systems[0].Name, shape.Title(), i, f)
 		}

@@ -167,7 +167,7 @@ func (x row) cell(f Figure, shows Figure) string {
 func (x row) notes() string {
 	var notes []string
 	if share, ok := x.Share(); ok {
-		notes = append(notes, fmt.Sprintf("%.0f %% of limit", share*100))
+		notes = append(notes, fmt.Sprintf("%.0f %% of the machine's limit", share*100))
 	}
 	if failed, all := x.Failed(); failed > 0 {
 		notes = append(notes, fmt.Sprintf("%s of %s failed", count(float64(failed)), count(float64(all))))
@@ -203,11 +203,11 @@ func Table(out io.Writer, r *Report) error {
 			say("\t%s", f.heading())
 		}
 		if len(r.Systems) > 1 {
-			say("\t%s against it", r.Systems[0].Name)
+			say("\t%s against it", label(r.Systems[0].Name))
 		}
-		say("\t\n")
+		say("\tnotes\n")
 		for _, x := range s.Rows {
-			say("%s\t%s", x.Point.tick(s.Workload.Axis), x.System)
+			say("%s\t%s", x.Point.tick(s.Workload.Axis), label(x.System))
 			for _, f := range s.Columns {
 				say("\t%s", x.cell(f, s.Workload.Shows))
 			}
@@ -225,7 +225,7 @@ func Table(out io.Writer, r *Report) error {
 			say("\nflushes of durable puts, by system calls\n")
 		}
 		a := &r.Audits[i]
-		say("%s\t%s\t%s\t%s\n", a.System, a.Shape, a.Point, a.Says())
+		say("%s\t%s\t%s\t%s\n", label(a.System), a.Shape, a.Point, a.Says())
 	}
 	for i, p := range r.Problems {
 		if i == 0 {

@@ -81,13 +81,13 @@ func (r *Report) compare(t Target, of *Result) (ratio, figure Spread, other stri
 	}
 	other = t.Figure.text(against.Spread(t.Figure).Median)
 	if len(t.BestOf) > 1 {
-		other += " (" + against.System + ")"
+		other += " (" + label(against.System) + ")"
 	}
 	return SpreadOf(ratios(of, against, t.Figure)), against.Spread(t.Figure), other
 }
 
 // targetHeading names the cells of targetLines.
-const targetHeading = "comparison\tshape\tresult\tagainst\tratio\trounds\tnote"
+const targetHeading = "comparison\tsystem\tshape\tresult\tagainst\tratio\trounds\tnote"
 
 // targetLines returns a line of tab-separated cells for each target and shape that was measured.
 func (r *Report) targetLines() (lines []string) {
@@ -98,8 +98,8 @@ func (r *Report) targetLines() (lines []string) {
 				continue
 			}
 			if s, against, other := r.compare(t, of); s.Runs > 0 {
-				lines = append(lines, fmt.Sprintf("%s\t%s\t%s\t%s\t%s\t%s to %s\t%s", t.Title, shape,
-					t.Figure.text(of.Spread(t.Figure).Median), other,
+				lines = append(lines, fmt.Sprintf("%s\t%s\t%s\t%s\t%s\t%s\t%s to %s\t%s",
+					t.Title, label(of.System), shape, t.Figure.text(of.Spread(t.Figure).Median), other,
 					times(s.Median), times(s.Min), times(s.Max), t.verdict(s, of.Spread(t.Figure), against)))
 			}
 		}

@@ -122,7 +122,7 @@ func (t *Terminal) Ended(p Point, n uint64) {
 func (t *Terminal) Found(r *Result) {
 	m := &r.Runs[len(r.Runs)-1]
 	one := &Result{Runs: r.Runs[len(r.Runs)-1:]}
-	parts := []string{fmt.Sprintf("%-15s %-16s %-23s %-22s", r.Workload, r.System, r.Shape, r.Point)}
+	parts := []string{fmt.Sprintf("%-15s %-17s %-23s %-22s", r.Workload, label(r.System), r.Shape, r.Point)}
 	for _, f := range []Figure{Rate, P50, P99, CPUPerOp, Duration, CPUShare} {
 		s := one.Spread(f)
 		if s.Runs == 0 || (f == Rate && m.Ended == 0) || (f == CPUShare && m.Ended > 0) {
