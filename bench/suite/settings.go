@@ -144,7 +144,7 @@ func Define(flags *flag.FlagSet, running bool) *Settings {
 	flags.Uint64Var(&s.Seed, "seed", 1, "random seed")
 	flags.BoolVar(&s.List, "list", false,
 		"show the systems, workloads and shapes (a shape says where the nodes run and how they are called)")
-	flags.BoolVar(&s.Quick, "quick", false, "run a sample of the workloads in under five minutes")
+	flags.BoolVar(&s.Quick, "quick", false, "run a sample of the workloads, with a default -budget of 4m30s")
 	if running {
 		return s
 	}
@@ -187,7 +187,11 @@ func (s *Settings) finish(flags map[string]bool, systems []load.System) error {
 		setUnless(flags["warm-up"], &s.WarmUp, 500*time.Millisecond)
 		setUnless(flags["scale"], &s.Scale, 0.2)
 		setUnless(flags["repeats"], &s.Repeats, 1)
-		setUnless(flags["runs"], &s.Runs, 2)
+		rounds := 1 // Two rounds of both engines would exceed the budget.
+		if s.Running {
+			rounds = 2
+		}
+		setUnless(flags["runs"], &s.Runs, rounds)
 		setUnless(flags["budget"], &s.Budget, 4*time.Minute+30*time.Second)
 	}
 	if s.Backups {

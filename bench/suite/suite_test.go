@@ -360,12 +360,24 @@ func TestQuickIsShort(t *testing.T) {
 	for round := range s.Runs {
 		sum += estimate(s.plan(s.measured(ours.Systems()), round))
 	}
-	require.Less(t, sum, 5*time.Minute)
+	require.Less(t, sum, s.Budget*9/10, "the rest is for the machine's limits")
 	require.LessOrEqual(t, s.Budget, 5*time.Minute)
 	require.Equal(t, time.Second, s.Window)
 	given := &Settings{Quick: true, Runs: 3, Window: 3 * time.Second, Repeats: 3, Scale: 1, Procs: 1}
 	require.NoError(t, given.finish(map[string]bool{"window": true}, systems()))
 	require.Equal(t, 3*time.Second, given.Window, "what was said counts")
+}
+
+func TestQuickMeasuresBothEnginesAlike(t *testing.T) {
+	t.Parallel()
+	s := &Settings{Quick: true, Scale: 1}
+	planned := map[string][]string{}
+	for _, c := range s.plan(s.measured(ours.Systems()), 0) {
+		planned[c.System] = append(planned[c.System], fmt.Sprint(c.Workload, c.Shape, c.Points))
+	}
+	require.Len(t, planned, 2)
+	require.NotEmpty(t, planned[onDisk])
+	require.Equal(t, planned[inMemory], planned[onDisk])
 }
 
 func TestTracesAreCounted(t *testing.T) {
