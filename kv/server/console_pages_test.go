@@ -211,6 +211,35 @@ func TestConsumersAreListedForThoseWhoMayReadThem(t *testing.T) {
 	s.get(http.StatusForbidden, "/console/consumers?name=u")
 }
 
+// addDeadLetters writes the keys of workers with dead letters.
+func (s *site) addDeadLetters(stream, consumer string, dead int) {
+	prefix := "@consumers/" + stream + "@" + consumer + "/"
+	s.apply(model.Put([]byte(prefix+"offset"), []byte(`{"offset":0,"work":{}}`)),
+		model.Put([]byte(prefix+"count/dead"), fmt.Append(nil, dead)))
+}
+
+func TestStreamsAreListedWithTheirDeadLetters(t *testing.T) {
+	s := newSite(t)
+	s.apply(model.Append("a", nil), model.Append("b", nil), model.Append("c", nil), model.Append("d", nil))
+	s.addDeadLetters("a", "mailer", 7)
+	s.addDeadLetters("a", "sender", 2)
+	s.addDeadLetters("c", "sender", 4)
+	for i := range 101 {
+		s.addDeadLetters("d", fmt.Sprint("sender", i), 1)
+	}
+	column := func() []string {
+		return find(s.get(http.StatusOK, "/console/streams"), `>(\w+)(?:</\w+>)?<td class="number">unlimited`)
+	}
+	require.Equal(t, []string{"9", "0", "4", "unknown"}, column(), "d has too many consumers")
+	require.Regexp(t, `/console/consumers\?[^"]*name=a[^"]*">9<`, s.get(http.StatusOK, "/console/streams"))
+
+	s.addUsers("a", "b", "c", "@consumers/a@sender/", "@consumers/c@")
+	s.signIn("alice", "alice-token")
+	require.Equal(t, []string{"unknown", "unknown", "4"}, column())
+	s.changeAccess(readRole("a"))
+	require.Equal(t, []string{"unknown"}, column())
+}
+
 func TestBackupsAreListed(t *testing.T) {
 	dir := t.TempDir()
 	s := newSite(t, func(o *kv.HostOptions, _ *server.PortOptions) {
