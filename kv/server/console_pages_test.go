@@ -15,6 +15,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
+	"github.com/ledgerkv/ledgerkv/kv/coord"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/kv/server"
 )
@@ -249,7 +250,18 @@ func TestBackupsAreListed(t *testing.T) {
 	require.Eventually(t, func() bool {
 		return strings.Contains(s.request("/console/backups", nil).Body.String(), " to 1<td")
 	}, time.Minute, 20*time.Millisecond)
-	require.Contains(t, s.get(http.StatusOK, "/console/backups"), "writes the archive")
+	require.Contains(t, s.get(http.StatusOK, "/console/backups"), "<dd>writes the archive")
+}
+
+func TestTheNumbersOfALockAreExplained(t *testing.T) {
+	s := newSite(t)
+	holder, err := coord.NewSession(t.Context(), s.store, coord.SessionOptions{TTL: time.Hour})
+	require.NoError(t, err)
+	defer holder.Close(t.Context())
+	_, err = coord.NewMutex(holder, "l").Lock(t.Context())
+	require.NoError(t, err)
+	require.Regexp(t, `(?s)>Fencing token<.*>holder<.*A fencing token is a revision.*A lease is the ID`,
+		s.get(http.StatusOK, "/console/locks"))
 }
 
 func TestTrimmedEntriesAreNotCounted(t *testing.T) {
