@@ -111,6 +111,44 @@ func ExampleConsume() {
 	// invoices: 120 cents for order 1
 }
 
+type Click struct{ Link string }
+
+var clicks = stream.New[Click]("clicks")
+
+func countClicks(ctx context.Context, db kv.DB) error {
+	if err := db.Stream("clicks").SetRetention(ctx, kv.Retention{RemoveConsumed: true}); err != nil {
+		return err
+	}
+	return stream.Consume(ctx, db, "clicks", "counter", func(tx *kv.Tx, msg stream.Message) error {
+		click, err := clicks.Decode(msg)
+		if err != nil {
+			return err
+		}
+		tx.Add([]byte("clicks/"+click.Link), 1)
+		return nil
+	})
+}
+
+func ExampleTyped_Decode() {
+	ctx, db, done := exampleStore()
+	defer done()
+	check(kv.Update(ctx, db, func(tx *kv.Tx) error {
+		clicks.Append(tx, Click{Link: "home"})
+		return nil
+	}))
+
+	go countClicks(ctx, db)
+
+	for batch, err := range db.Watch(ctx, kv.WatchOptions{Prefix: []byte("clicks/"), Revision: 1}) {
+		check(err)
+		if len(batch.Events) > 0 {
+			fmt.Printf("%s = %s\n", batch.Events[0].Item.Key, batch.Events[0].Item.Value)
+			break
+		}
+	}
+	// Output: clicks/home = 1
+}
+
 func ExampleConsumeBatches() {
 	ctx, db, done := exampleStore("250", "120", "990")
 	defer done()
