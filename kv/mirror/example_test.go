@@ -59,6 +59,20 @@ func Example() {
 	// routes/orders host-a <nil>
 }
 
+func Example_shutdown() {
+	ctx, sigterm := context.WithCancel(context.Background())
+	db, cleanUp := openStore("routes/orders", "host-a")
+	defer cleanUp()
+
+	routes := mirror.New(context.WithoutCancel(ctx), db, mirror.Options{Prefix: []byte("routes/")})
+	defer routes.Close() // after the last request has been served
+
+	sigterm()
+	value, err := routes.Get(context.Background(), "routes/orders")
+	fmt.Println(string(value), err)
+	// Output: host-a <nil>
+}
+
 func ExampleNewTyped() {
 	ctx := context.Background()
 	db, cleanUp := openStore("limits/ann", "10", "limits/bob", "many", "limits/eve", "30")
