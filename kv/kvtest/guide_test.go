@@ -14,6 +14,8 @@ import (
 	"github.com/ledgerkv/ledgerkv/client"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/kvtest"
+	"github.com/ledgerkv/ledgerkv/kv/stream"
+	"github.com/ledgerkv/ledgerkv/kv/table"
 )
 
 // This file has the code of docs/guides/testing-your-service.md.
@@ -118,6 +120,61 @@ func TestIDsSurviveADeployment(t *testing.T) {
 		second, err := NextID(t.Context(), c.Store(green[0]))
 		if err != nil || second <= first {
 			t.Fatalf("after %d came %d, %v", first, second, err)
+		}
+	})
+}
+
+var (
+	links   = table.New[string, string]("links")
+	reports = stream.New[string]("reports")
+)
+
+// nightly appends a report at each midnight in UTC.
+func nightly(ctx context.Context, db kv.DB) error {
+	return reports.Periodic(ctx, db, "nightly", stream.Every(24*time.Hour), func(tick time.Time) string {
+		return tick.Format(time.DateOnly)
+	})
+}
+
+// skip lets time pass while the three nodes are stopped, which costs no CPU time.
+func skip(c *kvtest.Cluster, d time.Duration) {
+	for i := range 3 {
+		c.Stop(i)
+	}
+	time.Sleep(d)
+	for i := range 3 {
+		c.Restart(i)
+	}
+	c.Leader() // waits for the election
+}
+
+func TestANightlyJobAndATTL(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) { // The clock starts at midnight on 1 January 2000.
+		c := kvtest.New(t, 3)
+		serve := func(d time.Duration) { // runs the service for that long
+			ctx, cancel := context.WithTimeout(t.Context(), d)
+			defer cancel()
+			if err := nightly(ctx, c.Store(0)); ctx.Err() == nil {
+				t.Fatal(err)
+			}
+		}
+		err := links.On(c.Store(0)).PutWith(t.Context(), "home", "/", table.PutOptions{TTL: 24 * time.Hour})
+		if err != nil {
+			t.Fatal(err)
+		}
+		serve(time.Second) // A new job begins with its next tick, so it must have run before.
+
+		skip(c, 24*time.Hour-time.Minute)
+		if _, err := links.On(c.Store(0)).Get(t.Context(), "home"); err != nil {
+			t.Fatalf("the link expired early: %v", err)
+		}
+		serve(2 * time.Minute) // across midnight
+
+		if _, err := links.On(c.Store(0)).Get(t.Context(), "home"); !errors.Is(err, kv.ErrNotFound) {
+			t.Fatalf("expected an expired link, found %v", err)
+		}
+		if info, err := c.Store(0).Stream("reports").Info(t.Context()); err != nil || info.Next != 1 {
+			t.Fatalf("expected one report, found %d, %v", info.Next, err)
 		}
 	})
 }
