@@ -31,9 +31,10 @@ type Options struct {
 	// Default: this node's address in Peers.
 	Listen string
 	// Seeds are the peer addresses (see Listen) of some nodes, and can be the same on every node.
-	// An empty node asks them all. If they have a cluster, it joins as a voter; see Host.WaitJoined. If
-	// they are all empty and have the same Seeds, they form a cluster, unless Peers, Join, Replace or
-	// ClusterID is set. A node in Peers forms that cluster once all seeds have answered and are empty.
+	// An empty node asks them all. If they have a cluster, it joins that: as a spare with Voters, and
+	// otherwise as a voter; see Host.WaitJoined. If they are all empty and have the same Seeds, they
+	// form a cluster, unless Peers, Join, Replace or ClusterID is set. A node in Peers forms that
+	// cluster once all seeds have answered and are empty.
 	// A seed may be a DNS name of many nodes. Seeds requires Listen, and Node or Voters.
 	Seeds []string
 	// Voters, from 1 to 9, turns on automatic membership: that many nodes vote, and the others are spares,

@@ -92,8 +92,9 @@ type Options struct {
 	// at the listed addresses. Join has no effect on a directory that has taken part in a cluster.
 	Join bool
 	// Seeds are the peer addresses of up to 64 nodes, and can be the same on every node forever. An empty
-	// node asks them all; see [Node.StartJoin]. If they have a cluster, it joins as a voter. If they are all
-	// empty and have the same Seeds, they form a cluster, unless Peers, Join, Replace or ClusterID is set.
+	// node asks them all; see [Node.StartJoin]. If they have a cluster, it joins that: as a spare with Voters,
+	// and otherwise as a voter. If they are all empty and have the same Seeds, they form a cluster, unless
+	// Peers, Join, Replace or ClusterID is set.
 	// If Peers lists the node, it forms the cluster of Peers once all seeds have answered and are empty.
 	//
 	// A seed may be a DNS name of many nodes. They form a cluster once at least Voters of them, or two without

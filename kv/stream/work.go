@@ -52,9 +52,11 @@ type WorkOptions struct {
 	// TTL is how long after a crash of this instance its messages go to others. The default is 5 s,
 	// and the valid range is 1 s to 24 h.
 	//
-	// TTL also decides how long an outage of the store may last. Without contact to the store, handlers
-	// keep running for TTL and a grace period, which is the shorter of TTL and 5 s. So that a key's
-	// messages still run one at a time, an interrupted message with a key waits for the grace period too.
+	// TTL also decides how long an outage of the store may last. Handlers keep running for TTL and a grace
+	// period, which is the shorter of TTL and 5 s. That time counts from the last renewal of the instance's
+	// lease, which can be a third of TTL before the outage. By default, they outlast an outage of 8 s.
+	// An interrupted message with a key waits for the grace period too, so that a key's messages still run
+	// one at a time.
 	TTL time.Duration
 	// Instance and Logger are as in Options.
 	Instance string
