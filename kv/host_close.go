@@ -57,15 +57,21 @@ func (h *Host) Stop() error {
 	return h.Close()
 }
 
+// close first stops what could add work, then finishes the work that needs a running node, and then closes each
+// thing after its users. Stop skips the middle part, or cuts it short, by ending h.graceful.
 func (h *Host) close() error {
-	defer h.flushLog()
-	defer h.memory.claim.Release()
-	h.monitor.Close() // /readyz fails from here on
-	h.mu.Lock()       // Go starts no job from here on
+	defer h.flushLog()             // last, because every step logs
+	defer h.memory.claim.Release() // Other hosts may use the memory only once the engines have closed.
+	// /readyz fails from here on, so that load balancers send nothing more while the node still serves.
+	h.monitor.Close()
+	// Go and WhileOpen check h.closing under mu, so the waits below miss no job or caller.
+	h.mu.Lock()
 	h.closing.end()
 	h.mu.Unlock()
+	// The end of h.closing has interrupted Open and startOver. Holding their lock keeps the node from being replaced.
 	h.opening <- struct{}{}
 	defer func() { <-h.opening }()
+	// This waits for a group that is being handed to the frontends. Later ones see h.closing, and are not published.
 	h.publishing.Lock()
 	n := h.Node()
 	h.publishing.Unlock()
@@ -74,29 +80,37 @@ func (h *Host) close() error {
 	callersDue := time.Now().Add(callerTimeout)
 	if n != nil && h.graceful.ctx.Err() == nil {
 		h.leave(n)
+		// The callers release their locks and jobs, so they need a store that still takes writes.
 		h.awaitCallers(h.graceful.ctx, callersDue)
+		// This needs a leader and a quorum, which the later steps can take away if all nodes stop together.
 		confirmed := h.confirmReplicas()
+		// The ports are still open, so clients learn of the new leader from an answer, and not from a lost connection.
 		h.HandOver(h.graceful.ctx)
+		// Requests in flight and the revocation of the sessions write, so they come before drain refuses writes.
 		h.shutDownFrontends()
 		h.closeSessions()
 		h.drain(n)
 		if h.archiver != nil {
+			// This node acknowledges no write after drain, so the last backup can cover them all.
 			unarchived = h.archiver.Finish(h.graceful.ctx, confirmed)
 		}
+		// A snapshot only speeds up the next start, so it is the step that a SIGKILL may best cut off.
 		h.snapshotForRestart()
 	}
 	h.graceful.end()
 	h.closeSessions() // in case the steps above were skipped
-	h.running.end()
+	h.running.end()   // not earlier, because the archiver is one of the jobs
 	errs := []error{unarchived, h.closeFrontends()}
 	if n != nil {
 		errs = append(errs, n.Close(), datadir.SuccessionOf(n).Close())
 	}
+	// These waits follow the node's Close, which ends the calls that callers and jobs may be blocked in.
 	if !h.awaitCallers(context.Background(), callersDue) {
 		h.log.Warn("a function passed to WhileLeader or WhileOpen has not returned; closing without it")
 	}
 	h.run.Load().jobs.Wait()
 	h.jobs.Wait()
+	// Requests write to the audit log, and the node's engines belong to the factory, so those two close last.
 	if h.audit != nil {
 		errs = append(errs, h.audit.Close())
 	}
