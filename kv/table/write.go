@@ -29,7 +29,15 @@ type putOptions struct {
 }
 
 // put writes a row. It makes all checks first, so that an error leaves the row and its entries as
-// they were.
+// they were. Its steps are:
+//
+//  1. encodePut validates the key and the options, and encodes the value. The put then waits until no other
+//     goroutine of the transaction writes the table.
+//  2. putKeepingUnknown adds the stored fields that this program doesn't know, if the transaction has read the row.
+//  3. putEncoded registers the program's encoding in the table's catalog, or finds that it may not write the table.
+//     Bulk writes begin here.
+//  4. putAdmitted computes the changes of the index entries, checks the unique ones, and chooses the row's lease.
+//  5. writeRow adds the row and its entries to the transaction.
 func (t *core) put(tx *txn.Tx, storeKey []byte, value any, opts PutOptions) error {
 	data, err := t.encodePut(storeKey, value, opts)
 	if err != nil {
