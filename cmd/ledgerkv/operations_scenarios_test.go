@@ -51,8 +51,20 @@ var scenarios = map[string]scenario{
 			"ledgerkv restore": func(o *operator) { o.startCluster(1) },
 		},
 	},
-	"console.md":    {slow: true},
-	"deploy.md":     {slow: true, setup: func(o *operator) { o.startCluster(3) }},
+	"console.md": {slow: true},
+	"deploy.md": {
+		slow:  true,
+		setup: func(*operator) {},
+		before: preparations{
+			"export LEDGERKV_ENDPOINTS": func(o *operator) {
+				o.startCluster(3, "--voters", "3", "--secret-file", o.path("orders.secret"))
+			},
+			"ledgerkv status --endpoints": func(o *operator) {
+				o.prelude += "unset LEDGERKV_SECRET_FILE\n" // as the page does
+				o.startCluster(3)
+			},
+		},
+	},
 	"disk-space.md": {setup: (*operator).startWithAKey},
 	"inspecting.md": {
 		slow:  true,
