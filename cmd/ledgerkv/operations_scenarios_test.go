@@ -186,7 +186,8 @@ var scenarios = map[string]scenario{
 		o.createDeadLetter()
 		o.good("stream", "pause", "jobs", "mailer")
 	}},
-	"upgrading.md": {slow: true, before: preparations{
+	"upgrading.md": {slow: true},
+	"upgrading-older.md": {slow: true, before: preparations{
 		"ledgerkv reinstate": func(o *operator) {
 			o.values["DIR"] = o.nodeDir(1)
 			o.stopCluster()
