@@ -43,7 +43,7 @@ var (
 	otherFields = []any{Level(0), Redacted(""), Registered{}, Date{}, Stamp{}, Base{}, new(0), []byte{}}
 	// declaredRows have what reflect.StructOf can't make.
 	declaredRows = []any{
-		withPrivate{}, withPromotedMethods{}, struct{ *base }{}, struct{ base }{}, struct{}{},
+		withPrivate{private: ""}, withPromotedMethods{}, struct{ *base }{}, struct{ base }{}, struct{}{},
 		Tuple{}, Sparse{}, Shadowed{}, Secret{}, Stamp{}, Date{}, Payment{}, Money{}, Registered{}, Mapped{},
 	}
 )
