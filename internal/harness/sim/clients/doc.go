@@ -31,7 +31,8 @@
 //
 // A second test runs clients of package kv/table under the same faults, while indexes are dropped
 // and built. At every revision a ready index must equal its table, and every query must return the
-// rows of one recent revision.
+// rows of one recent revision. TestTableLevelsUnderFaults and TestTableLevelsAcrossRestores add readers at
+// every level, migrations and restores; see docs/internals/simulator.md.
 //
 // A third runs kv.Update and kv.Read on embedded stores, clients and a session. Each transaction must
 // have read what the store held just before its commit, and is applied exactly once. So transfers

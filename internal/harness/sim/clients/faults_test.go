@@ -49,7 +49,7 @@ func (r *run) injectFaults() {
 		duration := between(r.random, 10*time.Millisecond, pick(r.random, 300*time.Millisecond, 6*time.Second))
 		if time.Now().After(nextNodeFault) {
 			nextNodeFault = time.Now().Add(duration + between(r.random, 400*time.Millisecond, 2*time.Second))
-			begin(pick(r.random, nodeFaults...), duration)
+			begin(pick(r.random, r.nodeFaults...), duration)
 		} else {
 			begin(pick(r.random, clientFaults...), duration)
 		}
@@ -57,7 +57,7 @@ func (r *run) injectFaults() {
 	for _, e := range active {
 		e.end()
 	}
-	description, _ := pick(r.random, lastingFaults...)(r)
+	description, _ := pick(r.random, r.lastingFaults...)(r)
 	r.t.Logf("%v: %s until the end", time.Since(r.began), description)
 }
 

@@ -3,6 +3,8 @@ package clients
 import (
 	"context"
 	"reflect"
+	"slices"
+	"sort"
 	"sync"
 	"time"
 
@@ -17,10 +19,8 @@ type history struct {
 	run *run
 
 	mu sync.Mutex
-	// revisions[i] are the changes of revision i+1, with their previous items.
-	revisions [][]model.Event
-	// seenAt[i] is a time by which revision i+1 had been committed.
-	seenAt []time.Time
+	// commits has the revisions in ascending order. Only a restore of the cluster skips some.
+	commits []commit
 	// items is the store's content at the newest revision.
 	items map[string]model.Item
 	// onDelete has the key of each session, and a function to call when it is deleted.
@@ -29,6 +29,18 @@ type history struct {
 	compacted model.Revision
 	// entries[i] is entry i+1 of the log.
 	entries []entry
+}
+
+// commit is a revision of the store.
+type commit struct {
+	revision model.Revision
+	// events are its changes, with their previous items.
+	events []model.Event
+	// seenAt is a time by which it had been committed.
+	seenAt time.Time
+	// restored is set for the first revision of a restored cluster. It has lost the revisions after kept.
+	restored bool
+	kept     model.Revision
 }
 
 // entry is a committed log entry.
@@ -73,20 +85,20 @@ func (h *history) readStore(ctx context.Context, n *kv.Host) {
 func (h *history) addChanges(events []model.Event) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	known := model.Revision(len(h.revisions))
+	known := h.newest()
 	for _, e := range events {
 		revision, key := e.Item.ModRevision, string(e.Item.Key)
 		if revision <= known {
 			continue
 		}
-		for int(revision) > len(h.revisions) {
-			h.revisions = append(h.revisions, nil)
-			h.seenAt = append(h.seenAt, time.Now())
+		for revision > h.newest() {
+			h.commits = append(h.commits, commit{revision: h.newest() + 1, seenAt: time.Now()})
 		}
 		if previous, ok := h.items[key]; ok {
 			e.Previous = &previous
 		}
-		h.revisions[revision-1] = append(h.revisions[revision-1], e)
+		last := &h.commits[len(h.commits)-1]
+		last.events = append(last.events, e)
 		h.items[key] = e.Item
 		if e.Deleted {
 			delete(h.items, key)
@@ -95,6 +107,29 @@ func (h *history) addChanges(events []model.Event) {
 			}
 		}
 	}
+}
+
+// addRestore records the first revision of a restored cluster, as one that replaces all keys.
+func (h *history) addRestore(content model.RangeResult, first, kept model.Revision) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	c := commit{revision: first, seenAt: time.Now(), restored: true, kept: kept}
+	for _, item := range h.items {
+		c.events = append(c.events, model.Event{Item: model.Item{Key: item.Key}, Deleted: true, Previous: &item})
+	}
+	clear(h.items)
+	for _, item := range content.Items {
+		c.events = append(c.events, model.Event{Item: item})
+		h.items[string(item.Key)] = item
+	}
+	h.commits = append(h.commits, c)
+}
+
+// isLost reports whether a restore that has been recorded has lost a revision.
+func (h *history) isLost(revision model.Revision) bool {
+	return slices.ContainsFunc(h.recorded(), func(c commit) bool {
+		return c.restored && c.kept < revision && revision < c.revision
+	})
 }
 
 // readLog records entries until the replica fails or has removed the next one.
@@ -122,7 +157,32 @@ func (h *history) readLog(ctx context.Context, n *kv.Host) {
 func (h *history) revision() model.Revision {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return model.Revision(len(h.revisions))
+	return h.newest()
+}
+
+// newest is revision for a caller that holds h.mu.
+func (h *history) newest() model.Revision {
+	if len(h.commits) == 0 {
+		return 0
+	}
+	return h.commits[len(h.commits)-1].revision
+}
+
+// revisionBefore returns the newest revision that was known to be committed before a time.
+func (h *history) revisionBefore(at time.Time) model.Revision {
+	for _, c := range slices.Backward(h.recorded()) {
+		if c.seenAt.Before(at) {
+			return c.revision
+		}
+	}
+	return 0
+}
+
+// recorded returns the revisions that have been recorded. The caller must not modify them.
+func (h *history) recorded() []commit {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.commits
 }
 
 func (h *history) lastIndex() client.Index {
@@ -133,10 +193,10 @@ func (h *history) lastIndex() client.Index {
 
 // changes returns the changes of the revisions in [from, to).
 func (h *history) changes(from, to model.Revision) (events []model.Event) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	for r := from; r < to && int(r) <= len(h.revisions); r++ {
-		events = append(events, h.revisions[r-1]...)
+	commits := h.recorded()
+	first := sort.Search(len(commits), func(i int) bool { return commits[i].revision >= from })
+	for i := first; i < len(commits) && commits[i].revision < to; i++ {
+		events = append(events, commits[i].events...)
 	}
 	return events
 }
@@ -179,9 +239,9 @@ func (h *history) complete() {
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if int(content.Revision) != len(h.revisions) || len(content.Items) != len(h.items) {
+	if content.Revision != h.newest() || len(content.Items) != len(h.items) {
 		r.failf("the store has %d keys at revision %d, the history %d at revision %d",
-			len(content.Items), content.Revision, len(h.items), len(h.revisions))
+			len(content.Items), content.Revision, len(h.items), h.newest())
 	}
 	for _, item := range content.Items {
 		if !reflect.DeepEqual(normalized(item), normalized(h.items[string(item.Key)])) {
@@ -191,9 +251,9 @@ func (h *history) complete() {
 			r.failf("key %s has outlived its session", item.Key)
 		}
 	}
-	for i, events := range h.revisions {
-		if len(events) == 0 {
-			r.failf("the history has no change of revision %d", i+1)
+	for _, c := range h.commits {
+		if len(c.events) == 0 && !c.restored {
+			r.failf("the history has no change of revision %d", c.revision)
 		}
 	}
 }
@@ -204,11 +264,4 @@ func normalized(item model.Item) model.Item {
 		item.Value = nil
 	}
 	return item
-}
-
-// committedBy returns a time by which a revision had been committed.
-func (h *history) committedBy(revision model.Revision) time.Time {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	return h.seenAt[revision-1]
 }

@@ -40,6 +40,8 @@ type restorable struct {
 	lineage []string
 	// restores counts the restores, and restored those that have a directory.
 	restores, restored int
+	// floor is the revision at which the last restore continued.
+	floor model.Revision
 }
 
 func withRestorable(t *testing.T, test func(ctx context.Context, c *restorable)) {
@@ -93,6 +95,7 @@ func (c *restorable) configure(_ int, opts *kv.HostOptions) {
 		Lineage: c.lineage,
 		Begin: func(_ node.HeldGroup, now, written time.Time) (node.FirstCommand, error) {
 			floor, err := revisions.Floor(now, written, 0, 0)
+			c.floor = floor
 			return node.FirstCommand{Format: kvmachine.FormatRaise, Body: kvmachine.AppendRaise(nil, floor)}, err
 		}}
 	for group, records := range c.logs {

@@ -69,8 +69,18 @@ func forSeeds(t *testing.T, count int, test func(t *testing.T, seed uint64)) {
 
 // runSeedCount is runSeeds with a given number of seeds.
 func runSeedCount(t *testing.T, count int, start func(*run), situations []string) {
+	runClusters(t, count, situations, func(r *run) {
+		r.cluster = r.newCluster(len(r.disks), r.configure)
+		r.simulate(start)
+	})
+}
+
+// runClusters calls simulate for each of count seeds, with a run that has no cluster yet.
+func runClusters(t *testing.T, count int, situations []string, simulate func(*run)) {
 	reached := &counters{counts: map[string]int{}}
-	forSeeds(t, count, func(t *testing.T, seed uint64) { runSeed(t, seed, start, reached) })
+	forSeeds(t, count, func(t *testing.T, seed uint64) {
+		synctest.Test(t, func(t *testing.T) { simulate(newRun(t, seed, reached)) })
+	})
 	for _, name := range slices.Sorted(maps.Keys(reached.counts)) {
 		t.Logf("%7d %s", reached.counts[name], name)
 	}
@@ -116,6 +126,8 @@ type run struct {
 	disks  [3]boundedDisk
 	// reconfigure, if set, changes the options of a node after configure.
 	reconfigure func(i int, opts *kv.HostOptions)
+	// nodeFaults and lastingFaults are the faults to choose from. A test may change them before the faults begin.
+	nodeFaults, lastingFaults []fault
 
 	// ctx ends the clients, and actors waits for them.
 	ctx    context.Context
@@ -131,16 +143,17 @@ type run struct {
 	failures int
 }
 
-func runSeed(t *testing.T, seed uint64, start func(*run), reached *counters) {
-	random := rand.New(rand.NewPCG(seed, 0))
-	synctest.Test(t, func(t *testing.T) {
-		r := &run{t: t, seed: seed, began: time.Now(), reached: reached, random: random}
-		opts := kvtest.Options{Seed: seed, Latency: 2 * time.Millisecond, Configure: r.configure}
-		r.cluster = kvtest.NewWith(t, len(r.disks), opts)
-		r.pending = map[string]bool{}
-		r.history = newHistory(r)
-		r.simulate(start)
-	})
+func newRun(t *testing.T, seed uint64, reached *counters) *run {
+	r := &run{
+		t: t, seed: seed, began: time.Now(), reached: reached, random: rand.New(rand.NewPCG(seed, 0)),
+		nodeFaults: nodeFaults, lastingFaults: lastingFaults, pending: map[string]bool{},
+	}
+	r.history = newHistory(r)
+	return r
+}
+
+func (r *run) newCluster(nodes int, configure func(int, *kv.HostOptions)) *kvtest.Cluster {
+	return kvtest.NewWith(r.t, nodes, kvtest.Options{Seed: r.seed, Latency: 2 * time.Millisecond, Configure: configure})
 }
 
 // configure sets the options of a node that starts.

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -53,7 +54,9 @@ func (r *run) declarePeople(indexes ...string) people {
 	return p
 }
 
-func TestTablesUnderFaults(t *testing.T) { runSeeds(t, (*run).startTables, tableSituations) }
+func TestTablesUnderFaults(t *testing.T) {
+	runSeeds(t, func(r *run) { r.startTables(12) }, tableSituations)
+}
 
 // tableSituations must occur in a long test.
 var tableSituations = []string{
@@ -61,40 +64,49 @@ var tableSituations = []string{
 	"duplicate found by a build", "row marked as pending", "index queried",
 }
 
+// tables is the workload on the table "people".
+type tables struct {
+	*run
+	// keys is the number of different keys that it writes.
+	keys int
+	// overwritten is set before a backup is first restored over the table, which invalidates its indexes.
+	overwritten atomic.Bool
+	// reads is guarded by run.mu.
+	reads []tableRead
+}
+
 // startTables starts clients that write and query a table while its indexes are dropped and built.
-func (r *run) startTables() {
+func (r *run) startTables(keys int) *tables {
 	// Range reads in transactions need format 5, and raising it needs all nodes.
 	if err := r.cluster.Store(0).RaiseFormat(r.ctx, kvmachine.FormatCounts); err != nil {
 		r.t.Fatalf("seed %d: %v", r.seed, err)
 	}
-	var queries []indexQuery // guarded by r.mu
+	w := &tables{run: r, keys: keys}
 	for i := range 3 {
 		program := r.declarePeople("city", "email", "tag")
-		r.start(fmt.Sprint("table writer ", i), func(a *actor) { a.writePeople(program) })
+		r.start(fmt.Sprint("table writer ", i), func(a *actor) { w.write(a, program) })
 	}
 	outdated, current := r.declarePeople("city"), r.declarePeople("city", "email", "tag")
-	r.start("outdated table writer", func(a *actor) { a.writePeople(outdated) })
+	r.start("outdated table writer", func(a *actor) { w.write(a, outdated) })
 	for i := range 2 {
 		r.start(fmt.Sprint("index builder ", i), func(a *actor) { a.buildIndex(current) })
 	}
-	r.start("index reader", func(a *actor) {
-		if q, ok := a.queryIndex(current); ok {
-			r.mu.Lock()
-			defer r.mu.Unlock()
-			queries = append(queries, q)
-		}
-	})
-	r.atEnd(func() { r.checkTable(queries) })
+	r.start("index reader", func(a *actor) { w.queryIndex(a, current) })
+	r.atEnd(w.check)
+	return w
 }
 
-func (a *actor) writePeople(p people) {
+func (w *tables) drawKey(a *actor) string   { return fmt.Sprint("p", a.random.IntN(w.keys)) }
+func (w *tables) drawEmail(a *actor) string { return fmt.Sprint("e", a.random.IntN(w.keys*5/2)) }
+
+func (w *tables) write(a *actor, p people) {
 	ctx, cancel := a.callContext()
 	defer cancel()
 	err := client.Update(ctx, a.client, func(tx *client.Tx) error {
 		for range 1 + a.random.IntN(2) {
-			key := fmt.Sprint("p", a.random.IntN(12))
+			key := w.drawKey(a)
 			row := person{ID: a.random.Uint64(), City: pick(a.random, "a", "b")}
-			row.Email = fmt.Sprint("e", a.random.IntN(30))
+			row.Email = w.drawEmail(a)
 			for range a.random.IntN(3) {
 				row.Tags = append(row.Tags, pick(a.random, "a", "b", "c"))
 			}
@@ -120,6 +132,7 @@ func (a *actor) writePeople(p people) {
 		a.progressed()
 	case errors.Is(err, table.ErrDuplicate):
 		a.reached.add("duplicate refused")
+	case errors.Is(err, table.ErrNotBuilt) && w.overwritten.Load(): // A unique index has to be built again.
 	case errors.Is(err, table.ErrIndexMismatch), errors.Is(err, table.ErrNotBuilt):
 		a.failf("%s was refused because of the schema: %v", a.name, err)
 	}
@@ -144,32 +157,26 @@ func (a *actor) buildIndex(p people) {
 	}
 }
 
-// indexQuery is the result of a query that began after a revision was committed.
-type indexQuery struct {
-	index, value string
-	after        model.Revision
-	ids          []uint64
-	began, ended time.Time
-}
-
-func (a *actor) queryIndex(p people) (indexQuery, bool) {
+// queryIndex runs a query without choosing a level.
+func (w *tables) queryIndex(a *actor, p people) {
 	ctx, cancel := a.callContext()
 	defer cancel()
-	q := indexQuery{index: pick(a.random, "city", "tag"), value: pick(a.random, "a", "b"), after: a.history.revision()}
-	q.began = time.Now()
+	read := w.beginRead(a)
+	q := answer{form: formRows, index: pick(a.random, "city", "tag"), value: pick(a.random, "a", "b")}
 	for row, err := range p.indexes[q.index].All(ctx, a.client, q.value) {
 		if errors.Is(err, table.ErrIndexMismatch) {
 			a.failf("%s: %v", a.name, err)
 		}
 		if err != nil {
-			return q, false
+			return
 		}
 		q.ids = append(q.ids, row.ID)
 	}
-	q.ended = time.Now()
+	read.answers = []answer{q}
+	read.ended = time.Now()
+	w.keep(read)
 	a.reached.add("index queried")
 	a.progressed()
-	return q, true
 }
 
 // tableState is the table at one revision. It is decoded as docs/internals/format.md describes, without
@@ -178,6 +185,14 @@ type tableState struct {
 	items   map[string]model.Item
 	rows    map[string]person
 	indexes map[string]catalogIndex
+	// keys has the keys of rows, in order.
+	keys []string
+	// migrating is set while a migration has passed only a part of the rows.
+	migrating bool
+	// migrated has the migrations that have ever finished. A restore may have undone them since.
+	migrated map[string]bool
+	// restored is set from the first revision of a restored cluster on.
+	restored bool
 }
 
 type catalogIndex struct {
@@ -185,28 +200,35 @@ type catalogIndex struct {
 	Generation              int
 	Lagging                 bool
 	Unique, Compact, Shared bool
+	Rebuild, Invalid        bool
 }
 
-// checkTable checks the indexes at every revision, and that each query saw one of these revisions.
-func (r *run) checkTable(queries []indexQuery) {
-	s := tableState{items: map[string]model.Item{}, rows: map[string]person{}}
-	for revision := range r.history.revision() + 1 {
-		if revision > 0 {
-			if err := s.apply(r.history.changes(revision, revision+1), r.reached); err != nil {
-				r.failf("revision %d: %v", revision, err)
-			}
+// isBuilt reports whether queries can use the index as it is.
+func (x catalogIndex) isBuilt() bool { return (x.State == "ready" || x.Lagging) && !x.Rebuild }
+
+// check checks the indexes at every revision, and that each read saw one of the revisions that its level allows.
+func (w *tables) check() {
+	s := tableState{items: map[string]model.Item{}, rows: map[string]person{}, migrated: map[string]bool{}}
+	for _, c := range append([]commit{{}}, w.history.recorded()...) {
+		if err := s.apply(c.events, w.reached); err != nil {
+			w.failf("revision %d: %v", c.revision, err)
 		}
+		s.restored = s.restored || c.restored
 		for name := range s.indexes {
-			if err := s.checkIndex(name, r.history.committedBy(revision)); err != nil {
-				r.failf("revision %d: index %s: %v", revision, name, err)
+			if err := s.checkIndex(name, c.seenAt); err != nil {
+				w.failf("revision %d: index %s: %v", c.revision, name, err)
 			}
 		}
-		queries = slices.DeleteFunc(queries, func(q indexQuery) bool {
-			return q.after <= revision && s.explains(q)
+		w.reads = slices.DeleteFunc(w.reads, func(read tableRead) bool {
+			explained := s.explains(read, c.revision)
+			if explained {
+				s.countSituations(read, w.reached)
+			}
+			return explained
 		})
 	}
-	for _, q := range queries {
-		r.failf("no revision from %d on has the rows %v for %s=%s", q.after, q.ids, q.index, q.value)
+	for _, read := range w.reads {
+		w.failf("no revision explains %s", read.describe(w.began))
 	}
 }
 
@@ -229,6 +251,19 @@ func (s *tableState) apply(events []model.Event, reached *counters) (err error) 
 			}
 		case strings.Contains(key, "/new/"):
 			reached.add("row marked as pending")
+		case strings.HasPrefix(key, "people/migration/"):
+			var progress struct {
+				Done bool `msgpack:"done"`
+			}
+			if !e.Deleted {
+				err = errors.Join(err, msgpack.Unmarshal(e.Item.Value, &progress))
+			}
+			s.migrating = !e.Deleted && !progress.Done
+			if progress.Done {
+				s.migrated[strings.TrimPrefix(key, "people/migration/")] = true
+			}
+		case key == "people/catalog" && e.Deleted:
+			s.indexes = nil
 		case key == "people/catalog":
 			var catalog struct{ Indexes map[string]catalogIndex }
 			err = errors.Join(err, json.Unmarshal(e.Item.Value, &catalog))
@@ -243,6 +278,7 @@ func (s *tableState) apply(events []model.Event, reached *counters) (err error) 
 			s.indexes = catalog.Indexes
 		}
 	}
+	s.keys = slices.Sorted(maps.Keys(s.rows))
 	return err
 }
 
@@ -250,13 +286,13 @@ func (s *tableState) apply(events []model.Event, reached *counters) (err error) 
 // lagging index may lack only the rows that are marked.
 func (s *tableState) checkIndex(name string, now time.Time) error {
 	index := s.indexes[name]
-	if index.State == "unbuilt" {
+	if index.State == "unbuilt" || index.Invalid {
 		return nil
 	}
 	prefix := fmt.Sprintf("people/index/%s/%d/value/", name, index.Generation)
 	expected, owners := map[string]model.LeaseID{}, map[string]string{}
 	for key, row := range s.rows {
-		mark, marked := s.items[fmt.Sprintf("people/index/%s/%d/new/%s", name, index.Generation, key)]
+		mark, marked := s.items[markKey(name, index, key)]
 		if marked && mark.Lease != s.items["people/row/"+key].Lease {
 			return fmt.Errorf("the mark of row %s has another lease than the row", key)
 		}
@@ -301,18 +337,4 @@ func (s *tableState) hasExpired(key string, at time.Time) bool {
 	due, found := s.items["people/due/"+key]
 	micros, _ := strconv.ParseInt(string(due.Value), 10, 64) // A wrong value makes the checks fail.
 	return found && due.Lease == s.items["people/row/"+key].Lease && micros <= at.UnixMicro()
-}
-
-// explains reports whether a query has found exactly the rows that have its value, in key order. A row that
-// expired during the query may be missing.
-func (s *tableState) explains(q indexQuery) bool {
-	var ids []uint64
-	for _, key := range slices.Sorted(maps.Keys(s.rows)) {
-		row := s.rows[key]
-		hidden := s.hasExpired(key, q.began) || s.hasExpired(key, q.ended) && !slices.Contains(q.ids, row.ID)
-		if !hidden && slices.Contains(personIndexes[q.index](row), q.value) {
-			ids = append(ids, row.ID)
-		}
-	}
-	return slices.Equal(q.ids, ids)
 }
