@@ -222,6 +222,10 @@ var drivers = []driver{
 		args: func(n int) []string { return seeds("^TestTablesUnderFaults$", "seed", "seeds", n, 2) },
 	},
 	{
+		name: "table-levels", dir: "internal/harness/sim/clients", module: ".", first: from(2),
+		args: func(n int) []string { return seeds("^TestTableLevelsUnderFaults$", "seed", "seeds", n, 2) },
+	},
+	{
 		name: "transactions", dir: "internal/harness/sim/clients", module: ".", first: from(2),
 		args: func(n int) []string { return seeds("^TestTransactionsUnderFaults$", "seed", "seeds", n, 2) },
 	},
