@@ -159,3 +159,35 @@ func TestTransactionWritesWhileItIterates(t *testing.T) {
 		require.NoError(t, byCity.Verify(ctx, store))
 	})
 }
+
+func TestALookupInAUniqueIndexKeepsTheBoundsOfItsQuery(t *testing.T) {
+	onEachDB(t, func(t *testing.T, ctx context.Context, db kv.DB) {
+		users := newUsers()
+		byEmail := table.UniqueIndex(users, "email", email)
+		for key, address := range map[string]string{"ann": "a", "bob": "ab", "cyd": ""} {
+			require.NoError(t, users.On(db).Put(ctx, key, user{Email: address}))
+		}
+		_, afterAnn, err := byEmail.Query().From("a").Page(ctx, db, 1)
+		require.NoError(t, err)
+		for i, c := range []struct {
+			query table.Query[string, string, user]
+			want  []string
+		}{
+			{byEmail.Where("a"), []string{"ann"}},
+			{byEmail.Where("a").Reverse(), []string{"ann"}},
+			{byEmail.Where(""), []string{"cyd"}},
+			{byEmail.Where("ab").After(afterAnn), []string{"bob"}},
+			{byEmail.Where("a").After(afterAnn), nil},
+			{byEmail.Where("a").From("ab"), nil},
+			{byEmail.Where("ab").To("ab"), nil},
+			{byEmail.Where("b"), nil},
+			{byEmail.Where(strings.Repeat("a", 5000)), nil},
+		} {
+			require.Equal(t, c.want, keysOf(t, c.query.Rows(ctx, db)), i)
+			require.NoError(t, kv.Update(ctx, db, func(tx *kv.Tx) error {
+				require.Equal(t, c.want, keysOf(t, c.query.RowsIn(tx)), i)
+				return nil
+			}))
+		}
+	})
+}

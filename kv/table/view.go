@@ -56,6 +56,8 @@ type view struct {
 	layout indexKeys
 	// offset is where the position begins in each key.
 	offset int
+	// only, if set, is the one stored key that the range can have. A get is much cheaper than a scan.
+	only []byte
 	// pending has the entries that pending rows would have in the range, in the order of the query.
 	pending []model.Item
 	// duplicates has an error for each value of a unique index that a pending row shares with another row.
@@ -144,6 +146,12 @@ func (t *core) computePending(from source, x *index, r indexRecord, v *view) err
 // stored yields the stored keys in chunks. If expected is not 0, it reads that many at first.
 func (v *view) stored(from source, expected int, related relatedKeys) iter.Seq2[[]model.Item, error] {
 	return func(yield func([]model.Item, error) bool) {
+		if v.only != nil && len(v.only) <= model.MaxKeyBytes { // A get would refuse a longer key.
+			if entry, found, err := from.get(v.only); found || err != nil {
+				yield([]model.Item{entry}, err)
+			}
+			return
+		}
 		opts := v.layout.Stored(v.RangeOptions)
 		for opts.Limit = expected; ; opts.Limit = min(2*opts.Limit, model.MaxLimit) {
 			count := 0
