@@ -54,9 +54,10 @@ func (t *core) getAt(ctx context.Context, db model.DB, level model.ReadLevel, ke
 	if level == model.Linearizable {
 		return t.getLatest(ctx, db, key)
 	}
-	item, found, err := t.getRow(&snapshot{ctx: ctx, db: db, asked: level}, key)
-	if err == errRestarted {
-		return t.getLatest(ctx, db, key)
+	from := &snapshot{ctx: ctx, db: db, asked: level}
+	item, found, err := t.getRow(from, key)
+	if restartAfter(from, err) {
+		return t.getRow(from, key)
 	}
 	return item, found, err
 }

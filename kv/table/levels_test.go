@@ -203,14 +203,16 @@ func TestAReplicaFromBeforeAMigrationIsNotRead(t *testing.T) {
 	onThreeNodes(t, func(t *testing.T, ctx context.Context, cluster *kvtest.Cluster) {
 		putAnn(t, cluster.Store(0), "Bern")
 		db := leaveBehind(t, cluster)
-		users := newUsers().Migrate("move", moveToOslo)
+		users := newUsers()
 		byCity := table.Index(users, "city", city)
-		require.NoError(t, table.Prepare(ctx, db, users))
+		_, err := users.On(db).At(kv.Local).Get(ctx, "ann")
+		require.NoError(t, err)
+		require.NoError(t, table.Prepare(ctx, db, users.Migrate("move", moveToOslo)))
 		requireInOslo(t, ctx, db, kv.Local, 0, false)
 		requireInOslo(t, ctx, db, kv.Local, 1, true)
 
 		// A check on a current replica says nothing about an older one.
-		for _, level := range []kv.ReadLevel{kv.MaxStaleness(time.Second), kv.Local} {
+		for _, level := range []kv.ReadLevel{kv.Local, kv.MaxStaleness(time.Second), kv.Local} {
 			for name, read := range userReads(ctx, db, level, byCity, users) {
 				n, err := read()
 				require.NoError(t, err, name)
@@ -311,17 +313,38 @@ func TestAStaleReadHidesARowByTheDeadlineAtItsRevision(t *testing.T) {
 	})
 }
 
-func TestRightsOnRowsSufficeForStaleReads(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		cluster, ctx := kvtest.New(t, 1), t.Context()
-		putAnn(t, cluster.Store(0), "Oslo")
-		db := clientWithRules(t, cluster, "read kv:users/row/*")
-		users := newUsers().Migrate("move", moveToOslo)
+func TestAStaleReadStartsAgainIfItsRevisionIsCompacted(t *testing.T) {
+	onThreeNodes(t, func(t *testing.T, ctx context.Context, cluster *kvtest.Cluster) {
+		putAnn(t, cluster.Store(0), "Bern")
+		db := leaveBehind(t, cluster)
+		users := newUsers()
 		reads := userReads(ctx, db, kv.Local, table.Index(users, "city", city), users)
-		for _, name := range []string{"transaction get", "get", "first"} {
+		n, err := reads["get"]()
+		require.NoError(t, err)
+		require.Zero(t, n)
+
+		putAnn(t, cluster.Store(0), "Oslo")
+		require.NoError(t, cluster.Store(0).Compact(ctx, currentRevision(t, db)))
+		for _, name := range []string{"get", "first", "rows", "page", "count"} {
 			n, err := reads[name]()
 			require.NoError(t, err, name)
 			require.Equal(t, 1, n, name)
+		}
+	})
+}
+
+func TestRightsOnRowsSufficeForStaleReads(t *testing.T) {
+	onThreeNodes(t, func(t *testing.T, ctx context.Context, cluster *kvtest.Cluster) {
+		putAnn(t, cluster.Store(0), "Bern")
+		leaveBehind(t, cluster)
+		require.NoError(t, table.Prepare(ctx, cluster.Store(0), newUsers().Migrate("move", moveToOslo)))
+		db := &lagging{DB: clientWithRules(t, cluster, "read kv:users/row/*"), old: cluster.Store(2)}
+		for _, name := range []string{"transaction get", "get", "first"} {
+			for want, users := range []*table.Table[string, user]{newUsers(), newUsers().Migrate("move", moveToOslo)} {
+				n, err := userReads(ctx, db, kv.Local, table.Index(users, "city", city), users)[name]()
+				require.NoError(t, err, name)
+				require.Equal(t, want, n, name)
+			}
 		}
 	})
 }

@@ -116,8 +116,6 @@ type snapshot struct {
 	asked    model.ReadLevel
 	pinned   bool
 	revision model.Revision
-	// schemaChecked is set once checkSchema has accepted the revision.
-	schemaChecked bool
 	// time is zero until it is needed.
 	time      time.Time
 	restarted int
