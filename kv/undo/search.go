@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/paging"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -21,6 +22,8 @@ type search struct {
 	opts DeletesOptions
 	// partial is the last delete if it was a full step of a delete range, which may continue.
 	partial *burst
+	// stepKeys is the size of its last full step.
+	stepKeys uint64
 	// bursts are the groups of small deletes that may continue, by the first segment of their keys.
 	bursts map[string]*burst
 	found  Found
@@ -70,12 +73,15 @@ func (s *search) observe(events []model.Event, at time.Time) {
 
 // add processes the deletes of one revision.
 func (s *search) add(step *burst, firstKey []byte) {
-	full, p := step.Keys == model.MaxDeleteKeys, s.partial
+	full, p := step.Keys == model.MaxDeleteKeys || paging.IsDeleteStep(step.Keys), s.partial
+	if full {
+		s.stepKeys = step.Keys
+	}
 	switch {
 	case p != nil && bytes.Compare(firstKey, p.lastKey) > 0 && step.Time.Sub(p.lastTime) <= maxStepGap &&
 		(full || segment(step.Prefix) == segment(p.Prefix) || segment(p.Prefix) == ""):
 		p.extend(step)
-		if !full {
+		if !full && !s.isNearlyFull(step) {
 			s.keep(p)
 			s.partial = nil
 		}
@@ -87,6 +93,12 @@ func (s *search) add(step *burst, firstKey []byte) {
 	default:
 		s.addSmall(step)
 	}
+}
+
+// isNearlyFull reports whether step may be a small step whose keys other clients changed after it was sized.
+func (s *search) isNearlyFull(step *burst) bool {
+	slack := s.stepKeys / 16
+	return paging.IsDeleteStep(s.stepKeys) && step.Keys >= s.stepKeys-slack && step.Keys <= s.stepKeys+slack
 }
 
 // maxStepGap is the longest pause between the steps of one delete range.

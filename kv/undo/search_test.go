@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/paging"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -29,5 +30,26 @@ func TestStepsOfADeleteRangeAreOneDelete(t *testing.T) {
 	require.Equal(t, []LargeDelete{
 		{Revision: 1, LastRevision: 4, Keys: 2*full + 1, Prefix: []byte("a/")},
 		{Revision: 5, LastRevision: 5, Keys: 10, Prefix: []byte("a/491")},
+	}, s.finish().Deletes)
+}
+
+func TestSmallStepsOfADeleteRangeAreOneDelete(t *testing.T) {
+	s := &search{opts: DeletesOptions{MinKeys: 10, Limit: 10}, bursts: map[string]*burst{}}
+	const full = paging.DeleteStepKeys
+	deleted := 0
+	// Another client changes two steps, and one has large values. The last two deletes are separate ones.
+	for revision, keys := range []int{full, full + 2, full, full - 1, 61, full, 500, 1000, 1000} {
+		events := make([]model.Event, keys)
+		for i := range events {
+			item := model.Item{Key: fmt.Appendf(nil, "a/%04d", deleted), ModRevision: model.Revision(revision + 1)}
+			events[i] = model.Event{Item: item, Deleted: true}
+			deleted++
+		}
+		s.observe(events, time.Time{})
+	}
+	require.Equal(t, []LargeDelete{
+		{Revision: 1, LastRevision: 7, Keys: 5*full + 562, Prefix: []byte("a/")},
+		{Revision: 8, LastRevision: 8, Keys: 1000, Prefix: []byte("a/")},
+		{Revision: 9, LastRevision: 9, Keys: 1000, Prefix: []byte("a/")},
 	}, s.finish().Deletes)
 }

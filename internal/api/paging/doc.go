@@ -1,3 +1,3 @@
 // Package paging reads ranges and streams that are too large for one answer, and holds the revision of a range for slow
-// readers.
+// readers. It also has the sizes of the steps in which a large range is deleted.
 package paging
