@@ -65,7 +65,7 @@ func (c *Client) Delete(ctx context.Context, key []byte) (DeleteResult, error) {
 
 // DeleteRange removes the keys in [from, to). If "from" or "to" is empty, the range is unbounded on
 // that side. A range of up to [model.MaxDeleteKeys] keys is deleted atomically, at one revision. A
-// larger range is deleted in several steps, in ascending key order. Each step has its own revision,
+// larger range is deleted in small steps, in ascending key order. Each step has its own revision,
 // and the result has the revision of the last step. Other clients can read and write between the
 // steps. After ErrUncertain, the range may be partly deleted.
 func (c *Client) DeleteRange(ctx context.Context, from, to []byte) (DeleteResult, error) {

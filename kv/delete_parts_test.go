@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/paging"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
@@ -26,14 +27,15 @@ func TestAStoreDeletesManyKeysInSteps(t *testing.T) {
 		}
 		put, err := s.Put(ctx, b("l"), nil)
 		require.NoError(t, err)
+		last := put + keys/paging.DeleteStepKeys + 1
 		deleted, err := s.DeletePrefix(ctx, b("k"))
 		require.NoError(t, err)
-		require.Equal(t, kv.DeleteResult{Revision: put + 3, Deleted: keys}, deleted)
+		require.Equal(t, kv.DeleteResult{Revision: last, Deleted: keys}, deleted)
 		left, err := s.Range(ctx, kv.RangeOptions{KeysOnly: true})
 		require.NoError(t, err)
 		require.Len(t, left.Items, 1)
 		again, err := s.DeletePrefix(ctx, b("k"))
 		require.NoError(t, err)
-		require.Equal(t, kv.DeleteResult{Revision: put + 3}, again)
+		require.Equal(t, kv.DeleteResult{Revision: last}, again)
 	})
 }

@@ -1,12 +1,14 @@
 package coord
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/once"
+	"github.com/ledgerkv/ledgerkv/internal/api/paging"
 	"github.com/ledgerkv/ledgerkv/internal/api/session"
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -59,7 +61,7 @@ func (s *Session) Delete(ctx context.Context, key []byte) (model.DeleteResult, e
 }
 
 // DeleteRange removes the keys in [from, to). If "to" is empty, the range has no upper bound. Up to
-// model.MaxTxnVisits keys are removed at one revision. A larger range is removed in several steps,
+// model.MaxTxnVisits keys are removed at one revision. A larger range is removed in small steps,
 // in ascending key order. Each step happens exactly once. Removing a range in steps requires the
 // right to read the keys, in addition to the right to write them. If a step fails after earlier
 // steps have removed keys, the error matches kv.ErrUncertain.
@@ -90,11 +92,18 @@ func (s *Session) deleteRange(ctx context.Context, op model.Op) (model.DeleteRes
 		return sum, err
 	}
 	from, to := op.Range.Bounds()
+	var began model.Revision
+	limit := paging.DeleteStepKeys
 	for more := true; more; {
 		var step model.DeleteResult
 		page, err := s.Store.Range(ctx, model.RangeOptions{
-			From: from, To: to, KeysOnly: true, Limit: model.MaxDeleteKeys, MaxBytes: model.MaxTxnReadBytes,
+			From: from, To: to, KeysOnly: true, Limit: limit, MaxBytes: model.MaxTxnReadBytes,
 		})
+		began = cmp.Or(began, page.Revision)
+		limit = paging.DeleteStepKeys
+		if !slices.ContainsFunc(page.Items, func(item model.Item) bool { return item.CreateRevision <= began }) {
+			limit = model.MaxDeleteKeys // Small steps might never catch up with the writer of these keys.
+		}
 		end := to
 		if more = page.More; more {
 			end = append(page.Items[len(page.Items)-1].Key, 0)

@@ -29,8 +29,8 @@ const (
 	// [ErrTooLarge].
 	MaxTxnVisits = 1 << 17
 	// MaxDeleteKeys limits the number of keys that a range delete removes at one revision. A larger
-	// delete is split into several revisions, so that no replica stalls. For a delete in a
-	// transaction or a session, the limit is [MaxTxnVisits] instead.
+	// delete takes small steps, each at its own revision, so that no replica stalls. For a
+	// delete in a transaction or a session, the limit is [MaxTxnVisits] instead.
 	MaxDeleteKeys = 1 << 14
 	// ItemOverheadBytes is added to the length of an item's key and value when the item is counted
 	// against MaxTxnReadBytes or RangeOptions.MaxBytes.
