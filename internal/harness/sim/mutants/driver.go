@@ -243,6 +243,10 @@ var drivers = []driver{
 		name: "memory", dir: "internal/harness/sim/clients", module: ".", first: from(1),
 		args: func(n int) []string { return seeds("^TestAMemberShortOfMemory$", "seed", "seeds", n, 1) },
 	},
+	{
+		name: "deletes", dir: "internal/harness/sim/clients", module: ".", first: from(8),
+		args: func(n int) []string { return seeds("^TestLargeDeletesUnderFaults$", "seed", "seeds", n, 8) },
+	},
 	everyOrder("btree", "statemachine/btree"),
 	everyOrder("pebble", "statemachine/pebble"),
 	everyOrder("rpc", "internal/api/rpc"),
