@@ -98,7 +98,7 @@ func (s *Settings) targetsOf(system string) (targets []report.Target) {
 	}
 	if !s.Streams && !s.Backups {
 		targets = withHeadlineTargets(slices.Concat(targets, s.engineTargets(), speedTargets()))
-		targets = slices.Concat(targets, bulkTargets(system, s.Scale), topicTargets(s.Scale))
+		targets = slices.Concat(targets, bulkTargets(system, s.Scale), choreTargets(system), topicTargets(s.Scale))
 	}
 	return targets
 }
