@@ -296,15 +296,18 @@ func (w *levels) loadAndRead(a *actor) {
 	ctx, cancel := a.callContext()
 	defer cancel()
 	outdated := a.declarePeople()
-	err := client.Update(ctx, a.client, func(tx *client.Tx) error {
-		for i := range w.keys {
-			row := person{ID: a.random.Uint64(), City: pick(a.random, "a", "b"), Email: fmt.Sprint("e", i)}
-			outdated.Put(tx, fmt.Sprint("p", i), row)
+	const batch = 20 // The 32 rows of the larger table can exceed a segment of the simulated log.
+	for first := 0; first < w.keys; first += batch {
+		err := client.Update(ctx, a.client, func(tx *client.Tx) error {
+			for i := first; i < min(first+batch, w.keys); i++ {
+				row := person{ID: a.random.Uint64(), City: pick(a.random, "a", "b"), Email: fmt.Sprint("e", i)}
+				outdated.Put(tx, fmt.Sprint("p", i), row)
+			}
+			return nil
+		})
+		if err != nil {
+			return
 		}
-		return nil
-	})
-	if err != nil {
-		return
 	}
 	for range 4 {
 		w.read(a, a.declarePeople("city", "email", "tag"), a.cluster.Store(a.random.IntN(a.cluster.Size())))
