@@ -244,7 +244,7 @@ func (h handler) call(
 	case *rpc.RaiseRevisionArgs:
 		return raiseRevision(ctx, g.Store, a)
 	case *rpc.HashArgs:
-		return hash(ctx, r.Hold, g.Store, a)
+		return h.hash(ctx, r.Hold, g.Store, a)
 	case *rpc.GrantArgs:
 		return &rpc.Empty{}, grant(ctx, r, g.Store, a)
 	case *rpc.RenewArgs:

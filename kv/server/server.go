@@ -65,6 +65,8 @@ type Server struct {
 	mu           sync.Mutex
 	ended        bool
 	adminServers []*http.Server
+	// hashedKeys maps each runningHash to an *atomic.Uint64 with the number of keys that it has read.
+	hashedKeys sync.Map
 }
 
 type serviceHolder = service.Holder

@@ -399,6 +399,7 @@ func (g *groupStatus) fields(c *codec) {
 func (h *HashArgs) fields(c *codec) {
 	number(c, &h.Revision)
 	c.bool(&h.MetadataOnly)
+	c.bool(&h.ProgressOnly)
 }
 
 func (h *HashResult) fields(c *codec) {
@@ -407,6 +408,8 @@ func (h *HashResult) fields(c *codec) {
 	number(c, &h.Applied)
 	c.bytes(&h.Metadata)
 	number(c, &h.MetadataApplied)
+	c.bool(&h.Hashing)
+	number(c, &h.HashedKeys)
 }
 
 func (w *WatchArgs) fields(c *codec) {

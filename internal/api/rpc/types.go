@@ -231,10 +231,12 @@ type FormatResult struct {
 }
 
 // HashArgs asks for the hash of the keys at a revision, 0 for the newest, and for that of the
-// present metadata. Older nodes ignore MetadataOnly.
+// present metadata. Older nodes ignore MetadataOnly and ProgressOnly.
 type HashArgs struct {
 	Revision     uint64
 	MetadataOnly bool
+	// ProgressOnly asks for no hash, but for the progress of another request with the same Revision.
+	ProgressOnly bool
 }
 
 // HashResult has the hashes of the state that was read. Older nodes leave Metadata empty.
@@ -244,6 +246,9 @@ type HashResult struct {
 	Applied         uint64
 	Metadata        []byte
 	MetadataApplied uint64
+	// Hashing answers ProgressOnly. It is true if such a request is running, which has then read HashedKeys keys.
+	Hashing    bool
+	HashedKeys uint64
 }
 
 // WatchArgs streams the changes to the keys in [From, To) until it is canceled. An empty To means
