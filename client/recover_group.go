@@ -26,7 +26,9 @@ func (c *Client) RecoverGroup(ctx context.Context, r GroupRecovery) (GroupInfo, 
 	var info rpc.GroupInfo
 	args := (*rpc.RecoverGroupArgs)(&r)
 	if survivor := mostAdvanced(nodes, r.Name); survivor != nil {
-		err = c.callEndpoint(ctx, survivor.Endpoint, newRequest("", rpc.VerbRecoverGroup, args, &info))
+		copying := newRequest("", rpc.VerbRecoverGroup, args, &info)
+		copying.lengthy = true
+		err = c.callEndpoint(ctx, survivor.Endpoint, copying)
 	} else { // Any node can say why not.
 		err = c.callCluster(ctx, rpc.VerbRecoverGroup, args, &info)
 	}
