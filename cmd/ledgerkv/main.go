@@ -57,11 +57,11 @@ a failed comparison or a conflict.`,
 			"ack":        {"leader", "quorum", "all"},
 		},
 		Topics: topics,
-		Verbs: slices.Concat(
+		Verbs: withActivities(slices.Concat(
 			serve.Verbs(version()), data.KeyVerbs(), cluster.DrainVerbs(), backup.Verbs(),
 			data.StreamVerbs(), cluster.Verbs(), backup.LedgerVerbs(), access.Verbs(),
 			[]cli.Verb{versionVerb(), manualVerb()}, completionVerbs(),
-		),
+		)),
 	}
 }
 

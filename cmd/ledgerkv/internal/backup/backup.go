@@ -53,9 +53,11 @@ to each page, not to the whole backup.`,
 				}
 				defer cancel()
 				defer c.Close()
+				activity := output.StartActivity(&call.Out, &call.Err, "backing up")
+				defer activity.Stop()
 				opts := backupfile.WriteOptions{Level: level, AllowMissingLeases: *allowMissing}
 				err = backupTo(call.Args, call.Out, call.Err, func(w io.Writer) (backup.Found, error) {
-					written, err := backupfile.Write(ctx, c, w, opts)
+					written, err := backupfile.Write(ctx, c, &reportingWriter{w: w, activity: activity}, opts)
 					for _, warning := range written.Warnings {
 						fmt.Fprintln(call.Err, warning)
 					}
@@ -69,6 +71,21 @@ to each page, not to the whole backup.`,
 			}
 		},
 	}
+}
+
+// reportingWriter shows how much of a backup has been written.
+type reportingWriter struct {
+	w        io.Writer
+	activity *output.Activity
+	bytes    int64
+}
+
+// Write implements io.Writer.
+func (r *reportingWriter) Write(p []byte) (int, error) {
+	n, err := r.w.Write(p)
+	r.bytes += int64(n)
+	r.activity.Set("wrote " + output.DescribeBytes(r.bytes))
+	return n, err
 }
 
 // StreamsNote warns that a backup file lacks the store's streams.

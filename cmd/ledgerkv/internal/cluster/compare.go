@@ -25,10 +25,11 @@ func compareVerb() cli.Verb {
 		Short: "check a store's replicas for differences",
 		Long: `Compares the replicas of a running store. The comparison covers the keys as of one revision, and the
 leases, sessions, users, quotas and stream metadata. Stream messages are not read. The command
-requires admin rights. Comparing the keys takes a full scan, so raise --timeout for a large store.
+requires admin rights. Each node reads all its keys. A node of release 0.8 or older does not report
+its progress, and gets up to 10 minutes while it responds.
 
 The command fails if it can't reach a member. Some older versions of LedgerKV support only the
-comparison of keys. If the command succeeds, it lists any nodes that run such a version.`,
+comparison of keys. If the command succeeds, it lists any nodes that run such a version.` + connect.WorkHelp,
 		Examples: [][2]string{{"@ compare", "compare the replicas of the store kv"}},
 		Exits: map[int]string{
 			cli.ExitUnequal: "two replicas differ",
@@ -40,13 +41,16 @@ comparison of keys. If the command succeeds, it lists any nodes that run such a 
 			conn.Define(flags, "kv")
 			out.Define(flags)
 			return func(ctx context.Context, call *cli.Call) error {
-				return conn.With(ctx, func(ctx context.Context, c *client.Client) error {
-					nodes, err := askNodes(ctx, c, conn.Group)
+				return conn.WithLengthyWork(ctx, call, func(ctx context.Context, c *client.Client, w *connect.Work) error {
+					brief, cancel := connect.Brief(ctx)
+					defer cancel()
+					nodes, err := askNodes(brief, c, conn.Group)
 					if err != nil {
 						return err
 					}
 					nodes = withoutUnusedDefaults(&conn, nodes)
-					result, err := compareReplicas(ctx, c, nodes)
+					watched := &watchedHasher{Client: c, work: w, scans: map[string]*scan{}}
+					result, err := compareReplicas(ctx, watched, nodes)
 					if err != nil {
 						return err
 					}
@@ -166,6 +170,8 @@ const comparePause = 20 * time.Millisecond
 // reported, or until two report different hashes at the same index. Different hashes at different
 // indexes prove nothing. It returns the nodes whose version is too old to be compared.
 func compareMetadata(ctx context.Context, c hasher, nodes []NodeJSON) (keysOnly []string, err error) {
+	ctx, cancel := connect.Brief(ctx)
+	defer cancel()
 	type sample struct{ node, hash string }
 	atIndex, seen, agreed := map[client.Index]sample{}, map[sample]bool{}, map[string]bool{}
 	for {

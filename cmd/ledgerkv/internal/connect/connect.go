@@ -88,6 +88,7 @@ func (c *Flags) Define(flags *flag.FlagSet, group string) {
 		"`file` containing a user's token (or set $"+UserTokenVariable+" to the token)")
 	flags.StringVar(&c.token, "token", "", "a user's `token`; visible in the process list, so prefer --token-file")
 	flags.DurationVar(&c.Timeout, "timeout", defaultTimeout, "how long to wait for the cluster, including retries; "+
+		`without this flag, a command goes on while it makes progress; `+
 		`long-running commands, such as "watch", "lock" and "bench", can wait longer`)
 }
 
@@ -114,30 +115,39 @@ func (c *Flags) Addresses() []string {
 
 // Open connects, and returns a context that expires after the timeout.
 func (c *Flags) Open(ctx context.Context) (*client.Client, context.Context, context.CancelFunc, error) {
+	cl, err := c.connect(c.Timeout)
+	if err != nil {
+		return nil, nil, nil, err
+	}
+	limited, cancel := context.WithTimeout(ctx, c.Timeout)
+	return cl, limited, cancel, nil
+}
+
+// connect returns a client that gives up on a request after requestLimit.
+func (c *Flags) connect(requestLimit time.Duration) (*client.Client, error) {
 	if c.Timeout <= 0 {
-		return nil, nil, nil, cli.Misuse("--timeout can't be %v: expected more than 0", c.Timeout)
+		return nil, cli.Misuse("--timeout can't be %v: expected more than 0", c.Timeout)
 	}
 	if err := c.checkAddresses(); err != nil {
-		return nil, nil, nil, err
+		return nil, err
 	}
 	opts := client.Options{
 		Endpoints: c.Addresses(), Group: c.Group, Cluster: c.Cluster, Agent: "ledgerkv",
-		RetryTimeout: c.Timeout, AttemptTimeout: min(c.Timeout, 5*time.Second),
+		RetryTimeout: requestLimit, AttemptTimeout: min(c.Timeout, 5*time.Second),
 	}
 	if c.nearest {
 		opts.ReadFrom = client.Any
 	}
 	var err error
 	if opts.Token, err = c.LoadCredentials(); err != nil {
-		return nil, nil, nil, err
+		return nil, err
 	}
 	opts.TLS = c.Identity
 	cl, err := client.Open(opts)
 	if err != nil {
-		return nil, nil, nil, cli.Misuse("%v", err)
+		return nil, cli.Misuse("%v", err)
 	}
-	limited, cancel := context.WithTimeout(ctx, c.Timeout)
-	return cl, limited, cancel, nil
+	return cl, nil
 }
 
 // LoadCredentials sets c.Identity, and returns the user's token.

@@ -41,7 +41,7 @@ for which a replica has run.`,
 				if err != nil {
 					return err
 				}
-				return conn.With(ctx, func(ctx context.Context, c *client.Client) error {
+				return conn.WithWork(ctx, call, func(ctx context.Context, c *client.Client, _ *connect.Work) error {
 					result, err := compact(ctx, c, to, *age, *dryRun)
 					if err != nil {
 						return err
@@ -100,8 +100,7 @@ func (r compactJSON) String() string {
 func compact(
 	ctx context.Context, c *client.Client, to client.Revision, age time.Duration, dryRun bool,
 ) (compactJSON, error) {
-	// An empty range, to learn the revision.
-	now, err := c.Range(ctx, client.RangeOptions{From: []byte{1}, To: []byte{0}})
+	now, err := c.Range(ctx, emptyRange)
 	if err != nil {
 		return compactJSON{}, err
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/client"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
+	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/connect"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/output"
 	"github.com/ledgerkv/ledgerkv/internal/base/text"
 	"github.com/ledgerkv/ledgerkv/kv/stream"
@@ -43,19 +44,22 @@ func streamConsumersVerb() cli.Verb {
 column OFFSET is the saved offset of the next message that the consumer expects, and LAG is how many
 messages the consumer is behind. ERROR shows any known error that blocks the consumer. If there are
 workers, RETRYING, DELAYED and DEAD count the messages that they have set aside. The column
-PAUSED appears if any workers are paused.`,
+PAUSED appears if any workers are paused.` + connect.WorkHelp,
 		Examples: [][2]string{
 			{"@ stream consumers orders", "print the consumers of a stream"},
 			{"@ stream consumers -o json", "print all consumers as JSON"},
 		},
-		Define: storeCommand(func(ctx context.Context, call *cli.Call, c *client.Client, out output.Format) error {
+		Define: workCommand(func(
+			ctx context.Context, call *cli.Call, c *client.Client, w *connect.Work, out output.Format,
+		) error {
 			all := []consumerJSON{}
-			for x, err := range stream.Consumers(ctx, c, optionalArgument(call)) {
+			for x, err := range stream.Consumers(ctx, &reportingDB{DB: c, work: w}, optionalArgument(call)) {
 				if err != nil {
 					return err
 				}
 				all = append(all, consumerJSON{x.Stream, x.Name, x.Offset, x.Lag, x.Skipped, x.Instances, x.Active,
 					x.Error, x.Failures, x.FailingSince.UTC(), x.Workers, x.Retrying, x.Delayed, x.Dead, x.Paused})
+				w.Progress("read %d consumers", len(all))
 			}
 			if out == output.JSON {
 				return output.WriteJSON(call.Out, map[string]any{"consumers": all})
@@ -141,11 +145,13 @@ func streamForgetVerb() cli.Verb {
 the consumer. The command fails while the consumer has running instances, which "stream consumers"
 counts in the column INSTANCES. A process that was killed or cannot reach the cluster counts as
 running until its lease expires (see stream.Options.TTL in the Go API). If the consumer runs again,
-it behaves like a new consumer.`,
+it behaves like a new consumer.` + connect.WorkHelp,
 		Examples: [][2]string{{"@ stream forget orders billing", "delete a consumer"}},
 		Exits:    map[int]string{cli.ExitNotFound: "the consumer does not exist"},
-		Define: storeCommand(func(ctx context.Context, call *cli.Call, c *client.Client, out output.Format) error {
-			err := stream.DeleteConsumer(ctx, c, call.Args[0], call.Args[1])
+		Define: workCommand(func(
+			ctx context.Context, call *cli.Call, c *client.Client, w *connect.Work, out output.Format,
+		) error {
+			err := stream.DeleteConsumer(ctx, &reportingDB{DB: c, work: w}, call.Args[0], call.Args[1])
 			switch {
 			case err != nil:
 				return err

@@ -131,7 +131,7 @@ keys and the store's revision. A large delete is split over several revisions an
 docs/reference/limits.md.
 
 An empty KEY is an error, which guards against an unset shell variable. To delete every key, use
---all.`,
+--all.` + connect.WorkHelp,
 		Examples: [][2]string{
 			{"@ del topics/orders", "delete a key"},
 			{"@ del --prefix topics/", "delete all keys that start with topics/"},
@@ -158,21 +158,15 @@ An empty KEY is an error, which guards against an unset shell variable. To delet
 				case !*all:
 					key = []byte(call.Args[0])
 				}
+				if *prefix || *all {
+					return deleteMany(ctx, call, &conn, out, key)
+				}
 				return conn.With(ctx, func(ctx context.Context, c *client.Client) error {
-					remove := c.Delete
-					switch {
-					case *prefix:
-						remove = c.DeletePrefix
-					case *all:
-						remove = func(ctx context.Context, _ []byte) (client.DeleteResult, error) {
-							return consumerkeys.DeleteOthers(ctx, c)
-						}
-					}
-					r, err := remove(ctx, key)
+					r, err := c.Delete(ctx, key)
 					if err == nil {
 						err = printDeleted(call, out, r)
 					}
-					if err == nil && r.Deleted == 0 && !*prefix && !*all {
+					if err == nil && r.Deleted == 0 {
 						return cli.Exit(cli.ExitNotFound, fmt.Errorf("%s: %w", text.OnLine(key), client.ErrNotFound))
 					}
 					return err
@@ -180,6 +174,24 @@ An empty KEY is an error, which guards against an unset shell variable. To delet
 			}
 		},
 	}
+}
+
+// deleteMany deletes the keys that begin with prefix or, if that is nil, all keys but those of consumers.
+func deleteMany(ctx context.Context, call *cli.Call, conn *connect.Flags, out output.Format, prefix []byte) error {
+	return conn.WithLengthyWork(ctx, call, func(ctx context.Context, c *client.Client, w *connect.Work) error {
+		spans := []model.Span{{From: prefix, To: model.PrefixEnd(prefix)}}
+		remove := func() (client.DeleteResult, error) { return c.DeletePrefix(ctx, prefix) }
+		if prefix == nil {
+			others := consumerkeys.Others()
+			spans = others[:]
+			remove = func() (client.DeleteResult, error) { return consumerkeys.DeleteOthers(ctx, c) }
+		}
+		r, err := watchDelete(ctx, c, w, spans, remove)
+		if err != nil {
+			return err
+		}
+		return printDeleted(call, out, r)
+	})
 }
 
 func printDeleted(call *cli.Call, out output.Format, r client.DeleteResult) error {

@@ -201,7 +201,11 @@ lease, and then its keys, one per line; you need the right to read or write each
 						return err
 					}
 				}
-				return conn.With(ctx, func(ctx context.Context, c *client.Client) error {
+				defer output.StartActivity(&call.Out, &call.Err, "reading").Stop()
+				return conn.With(ctx, func(limited context.Context, c *client.Client) error {
+					if call.AnyGiven("timeout") { // Otherwise the client limits each page.
+						ctx = limited
+					}
 					list, err := leasesOf(ctx, c, id)
 					if err != nil {
 						return err

@@ -131,6 +131,9 @@ entry.`,
 }
 
 func (t *tail) run(ctx context.Context, call *cli.Call) error {
+	if !t.follow {
+		defer output.StartActivity(&call.Out, &call.Err, "reading").Stop()
+	}
 	c, limited, cancel, err := t.conn.Open(ctx)
 	if err != nil {
 		return err

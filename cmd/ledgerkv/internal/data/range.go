@@ -6,7 +6,6 @@ import (
 	"context"
 	"flag"
 	"fmt"
-	"math"
 
 	"github.com/ledgerkv/ledgerkv/client"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
@@ -39,7 +38,7 @@ character or starts with a double quote. Instead of PREFIX, you can give a range
 and --to. To print all keys, omit PREFIX and both flags.
 
 All results come from one revision. An empty result is not an error. Values that --msgpack does not
-decode are printed as they would be without the flag. To list a table's rows, use "table rows".`,
+decode are printed as they would be without the flag. To list a table's rows, use "table rows".` + connect.WorkHelp,
 		Examples: [][2]string{
 			{"@ range topics/", "list all keys that start with topics/"},
 			{"@ range --from a --to c --limit 10 --reverse", "list the last ten keys in [a, c)"},
@@ -86,26 +85,25 @@ func (s *selection) run(ctx context.Context, call *cli.Call) error {
 	}
 	opts.From, opts.To = opts.Bounds()
 	opts.Prefix = nil
-	return s.conn.Read(ctx, call, func(ctx context.Context, c model.DB) error {
+	return s.conn.ReadWithWork(ctx, call, func(ctx context.Context, c model.DB, work *connect.Work) error {
 		if s.countOnly {
-			return s.count(ctx, call, c, opts)
+			return s.count(ctx, call, c, work, opts)
 		}
-		return s.print(ctx, call, c, opts)
+		return s.print(ctx, call, c, work, opts)
 	})
 }
 
-func (s *selection) count(ctx context.Context, call *cli.Call, c model.DB, opts client.RangeOptions) error {
-	opts.Limit = int(min(s.limit, math.MaxInt32))
-	r, err := c.Range(ctx, opts)
+func (s *selection) count(
+	ctx context.Context, call *cli.Call, c model.DB, work *connect.Work, opts client.RangeOptions,
+) error {
+	found, err := countKeys(ctx, c, work, opts, s.limit)
 	if err != nil {
 		return err
 	}
 	if s.out == output.JSON {
-		return output.WriteJSON(call.Out, RangeJSON{Found: backup.Found{
-			Revision: uint64(r.Revision), Count: uint64(r.Count), More: r.More,
-		}})
+		return output.WriteJSON(call.Out, RangeJSON{Found: found})
 	}
-	_, err = fmt.Fprintln(call.Out, r.Count)
+	_, err = fmt.Fprintln(call.Out, found.Count)
 	return err
 }
 
@@ -115,22 +113,21 @@ type RangeJSON struct {
 	Items []itemJSON `json:"items,omitempty"`
 }
 
-func (s *selection) print(ctx context.Context, call *cli.Call, c model.DB, opts client.RangeOptions) error {
+func (s *selection) print(
+	ctx context.Context, call *cli.Call, c model.DB, work *connect.Work, opts client.RangeOptions,
+) error {
 	w := bufio.NewWriter(call.Out)
 	list := jsonRange{w: w, values: s.values}
-	all, err := backup.Pages(ctx, c, opts, s.limit, func(item client.Item) error {
+	all, err := readPages(ctx, c, work, "read", opts, s.limit, func(item client.Item) error {
 		if s.out == output.JSON {
 			return list.add(item, !s.keysOnly)
 		}
 		return s.line(w, item)
 	})
-	if err != nil {
-		return err
-	}
-	if s.out == output.JSON {
+	if err == nil && s.out == output.JSON {
 		err = list.end(all)
 	}
-	return cmp.Or(err, w.Flush())
+	return cmp.Or(err, w.Flush()) // also after an error, so that the output doesn't end in the middle of a line
 }
 
 // heldBytes is how much of a range is collected before its JSON is printed.

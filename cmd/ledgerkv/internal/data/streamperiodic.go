@@ -9,6 +9,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/client"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
+	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/connect"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/output"
 	"github.com/ledgerkv/ledgerkv/internal/api/consumerkeys"
 )
@@ -28,10 +29,12 @@ func streamPeriodicVerb() cli.Verb {
 		Short: "list periodic jobs and their ticks",
 		Long: `Prints the periodic jobs of the stream NAME, or of all streams. LAST is the last tick that was
 appended, and NEXT is the tick that the job waits for, both in UTC. If NEXT stays in the past, no
-replica is appending the job. Programs built with release 0.5 don't record NEXT.`,
+replica is appending the job. Programs built with release 0.5 don't record NEXT.` + connect.WorkHelp,
 		Examples: [][2]string{{"@ stream periodic", "print all periodic jobs"}},
-		Define: storeCommand(func(ctx context.Context, call *cli.Call, c *client.Client, out output.Format) error {
-			jobs, err := consumerkeys.PeriodicJobs(ctx, c, optionalArgument(call))
+		Define: workCommand(func(
+			ctx context.Context, call *cli.Call, c *client.Client, w *connect.Work, out output.Format,
+		) error {
+			jobs, err := consumerkeys.PeriodicJobs(ctx, &reportingDB{DB: c, work: w}, optionalArgument(call))
 			if err != nil {
 				return err
 			}

@@ -88,6 +88,23 @@ func storeCommand(
 	}
 }
 
+// workCommand is storeCommand for work that grows with the data, and that --timeout limits as a whole.
+func workCommand(
+	run func(context.Context, *cli.Call, *client.Client, *connect.Work, output.Format) error,
+) func(*flag.FlagSet) func(context.Context, *cli.Call) error {
+	return func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
+		var conn connect.Flags
+		var out output.Format
+		conn.Define(flags, "kv")
+		out.Define(flags)
+		return func(ctx context.Context, call *cli.Call) error {
+			return conn.WithWork(ctx, call, func(ctx context.Context, c *client.Client, w *connect.Work) error {
+				return run(ctx, call, c, w, out)
+			})
+		}
+	}
+}
+
 // longStoreCommand is storeCommand for work that grows with the data. --timeout limits each of its requests.
 func longStoreCommand(
 	run func(context.Context, *cli.Call, *client.Client, output.Format) error,
@@ -126,16 +143,16 @@ func streamListVerb() cli.Verb {
 		Short: "list streams",
 		Long: `Prints the streams whose names begin with PREFIX. Without PREFIX, it prints all streams. A stream
 holds the messages from the offset in the column FIRST up to, but not including, the offset in the
-column NEXT. You need read access to all keys that begin with PREFIX.`,
+column NEXT. You need read access to all keys that begin with PREFIX.` + connect.WorkHelp,
 		Examples: [][2]string{
 			{"@ stream list", "print all streams"},
 			{"@ stream list orders/ -o json", "print the streams whose names begin with orders/, as JSON"},
 		},
-		Define: storeCommand(listStreams),
+		Define: workCommand(listStreams),
 	}
 }
 
-func listStreams(ctx context.Context, call *cli.Call, c *client.Client, out output.Format) error {
+func listStreams(ctx context.Context, call *cli.Call, c *client.Client, w *connect.Work, out output.Format) error {
 	var all []client.StreamInfo
 	for opts := (client.StreamListOptions{Prefix: optionalArgument(call)}); ; opts.After = all[len(all)-1].Name {
 		list, err := c.Streams(ctx, opts)
@@ -143,6 +160,7 @@ func listStreams(ctx context.Context, call *cli.Call, c *client.Client, out outp
 			return err
 		}
 		all = append(all, list.Streams...)
+		w.Progress("read %d streams", len(all))
 		if !list.More || len(list.Streams) == 0 {
 			break
 		}

@@ -129,6 +129,9 @@ func (t *streamTail) run(ctx context.Context, call *cli.Call) error {
 	if call.AnyGiven("from") && call.AnyGiven("since") {
 		return cli.Misuse("expected --from or --since, found both")
 	}
+	if !t.follow {
+		defer output.StartActivity(&call.Out, &call.Err, "reading").Stop()
+	}
 	c, limited, cancel, err := t.conn.Open(ctx)
 	if err != nil {
 		return err

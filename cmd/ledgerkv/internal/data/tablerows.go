@@ -192,14 +192,16 @@ damaged row is also reported, and the command fails after it has printed the oth
 				q.query.From = tableview.SplitWords(q.from)
 				q.query.To = tableview.SplitWords(q.to)
 				q.query.Expired = q.expired
-				return q.withTable(ctx, call, func(t *tableview.Table) error { return q.print(ctx, call, t) })
+				activity := output.StartActivity(&call.Out, &call.Err, "reading")
+				defer activity.Stop()
+				return q.withTable(ctx, call, func(t *tableview.Table) error { return q.print(ctx, call, t, activity) })
 			}
 		},
 	}
 }
 
 // print writes each row as it arrives, so that its memory does not depend on the size of the table.
-func (q *rowQuery) print(ctx context.Context, call *cli.Call, t *tableview.Table) error {
+func (q *rowQuery) print(ctx context.Context, call *cli.Call, t *tableview.Table, activity *output.Activity) error {
 	s, err := t.Select(ctx, q.query)
 	if err != nil {
 		return err
@@ -233,6 +235,7 @@ func (q *rowQuery) print(ctx context.Context, call *cli.Call, t *tableview.Table
 			return err
 		}
 		printed++
+		activity.Set(fmt.Sprintf("read %d rows", printed))
 		last = row
 	}
 	switch {

@@ -77,7 +77,7 @@ func watchKeys(
 	defer cancel()
 	defer c.Close()
 	// A watch would retry a wrong endpoint forever.
-	newest, err := c.Range(limited, client.RangeOptions{From: []byte{1}, To: []byte{0}})
+	newest, err := c.Range(limited, emptyRange)
 	if err != nil {
 		return err
 	}

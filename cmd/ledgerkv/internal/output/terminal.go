@@ -23,10 +23,14 @@ type Terminal struct {
 
 // EscapeOnTerminal wraps f if it is a terminal.
 func EscapeOnTerminal(f *os.File) io.Writer {
-	if info, err := f.Stat(); err == nil && info.Mode()&os.ModeCharDevice != 0 {
-		return &Terminal{File: f}
+	info, err := f.Stat()
+	if err != nil || info.Mode()&os.ModeCharDevice == 0 {
+		return f
 	}
-	return f
+	if null, err := os.Stat(os.DevNull); err == nil && os.SameFile(info, null) { // a device that shows nothing
+		return f
+	}
+	return &Terminal{File: f}
 }
 
 // IsTerminal reports whether EscapeOnTerminal has found w to be a terminal.

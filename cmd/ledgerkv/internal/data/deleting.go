@@ -1,0 +1,110 @@
+package data
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/ledgerkv/ledgerkv/client"
+	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/connect"
+	"github.com/ledgerkv/ledgerkv/internal/api/paging"
+	"github.com/ledgerkv/ledgerkv/kv/model"
+)
+
+// emptyRange returns the store's revision, and needs no right on any key.
+var emptyRange = client.RangeOptions{From: []byte{1}, To: []byte{0}}
+
+// watchDelete calls remove, which deletes the keys in spans, and reports its progress. The command does not split the
+// delete, since only the store can tell whether it must be atomic, and the user may lack the right to read.
+func watchDelete(
+	ctx context.Context, store paging.Store, w *connect.Work, spans []model.Span,
+	remove func() (client.DeleteResult, error),
+) (client.DeleteResult, error) {
+	brief, cancel := connect.Brief(ctx)
+	defer cancel()
+	before, err := store.Range(brief, emptyRange)
+	if errors.Is(err, context.DeadlineExceeded) { // A node that merely refuses the read may still accept the delete.
+		return client.DeleteResult{}, err
+	}
+	d := deletion{
+		store: store, work: w, rest: slices.Clone(spans), began: before.Revision, seen: before.Revision,
+		unreadable: err != nil,
+	}
+	defer w.Poll(ctx, d.probe)()
+	return remove()
+}
+
+// probeBytes is the size of the pages in which a probe looks for the position of a delete.
+const probeBytes = 16 << 10
+
+// deletion follows a running delete, which removes keys in ascending order.
+type deletion struct {
+	store paging.Store
+	work  *connect.Work
+	began client.Revision
+	// rest is what the delete had not reached at the last probe, and deleted counts the keys before it.
+	rest    []model.Span
+	deleted int
+	// unreadable is true if the user may not read the keys. The evidence is then a revision above seen.
+	unreadable bool
+	seen       client.Revision
+}
+
+// probe reports any progress. A read that fails is no evidence, and the delete returns its own error.
+func (d *deletion) probe(ctx context.Context) {
+	if !d.unreadable {
+		d.unreadable = errors.Is(d.follow(ctx), client.ErrDenied)
+		return
+	}
+	if now, err := d.store.Range(ctx, emptyRange); err == nil && now.Revision > d.seen {
+		d.seen = now.Revision
+		d.work.Progress("deleted keys up to revision %d", now.Revision)
+	}
+}
+
+// follow moves rest to the position of the delete, and counts the keys that it has passed.
+func (d *deletion) follow(ctx context.Context) error {
+	for len(d.rest) > 0 {
+		span := d.rest[0]
+		next, err := d.firstOldKey(ctx, span)
+		if err != nil || (next != nil && bytes.Equal(next, span.From)) {
+			return err
+		}
+		passed := client.RangeOptions{From: span.From, To: span.To, CountOnly: true, Revision: d.began}
+		if next != nil {
+			passed.To = next
+		}
+		gone, err := d.store.Range(ctx, passed)
+		if err != nil && !errors.Is(err, client.ErrCompacted) {
+			return err
+		}
+		if gone.Count > 0 || err != nil {
+			d.deleted += gone.Count
+			d.work.Progress("deleted at least %d keys", d.deleted)
+		}
+		if next != nil {
+			d.rest[0].From = next
+			return nil
+		}
+		d.rest = d.rest[1:]
+	}
+	return nil
+}
+
+// firstOldKey returns the first key that is left of those that a span had when the delete began, or nil. Newer keys say
+// nothing, since they may have been written behind the delete.
+func (d *deletion) firstOldKey(ctx context.Context, span model.Span) ([]byte, error) {
+	opts := client.RangeOptions{From: span.From, To: span.To, KeysOnly: true, MaxBytes: probeBytes}
+	for page, err := range paging.Read(ctx, d.store, opts, 0) {
+		if err != nil {
+			return nil, err
+		}
+		for _, item := range page.Items {
+			if item.CreateRevision <= d.began {
+				return item.Key, nil
+			}
+		}
+	}
+	return nil, nil
+}
