@@ -78,8 +78,7 @@ func (s *search) add(step *burst, firstKey []byte) {
 		s.stepKeys = step.Keys
 	}
 	switch {
-	case p != nil && bytes.Compare(firstKey, p.lastKey) > 0 && step.Time.Sub(p.lastTime) <= maxStepGap &&
-		(full || segment(step.Prefix) == segment(p.Prefix) || segment(p.Prefix) == ""):
+	case p != nil && p.isContinuedBy(step, firstKey):
 		p.extend(step)
 		if !full && !s.isNearlyFull(step) {
 			s.keep(p)
@@ -92,6 +91,21 @@ func (s *search) add(step *burst, firstKey []byte) {
 		s.keep(step)
 	default:
 		s.addSmall(step)
+	}
+}
+
+// isContinuedBy reports whether step may be the next step of the delete range b.
+func (b *burst) isContinuedBy(step *burst, firstKey []byte) bool {
+	switch {
+	case bytes.Compare(firstKey, b.lastKey) <= 0, step.Time.Sub(b.lastTime) > maxStepGap:
+		return false
+	case step.Keys == model.MaxDeleteKeys, segment(b.Prefix) == "":
+		return true
+	case paging.IsDeleteStep(step.Keys) && segment(step.Prefix) == "":
+		return segment(firstKey) == segment(b.Prefix) // The step leads from one segment into the next.
+	default:
+		// A small step's size is weak evidence, and two deletes that are merged suggest too wide an undo.
+		return segment(step.Prefix) == segment(b.Prefix)
 	}
 }
 

@@ -53,3 +53,20 @@ func TestSmallStepsOfADeleteRangeAreOneDelete(t *testing.T) {
 		{Revision: 9, LastRevision: 9, Keys: 1000, Prefix: []byte("a/")},
 	}, s.finish().Deletes)
 }
+
+func TestSmallStepsUnderAnotherPrefixAreAnotherDelete(t *testing.T) {
+	s := &search{opts: DeletesOptions{MinKeys: 10, Limit: 10}, bursts: map[string]*burst{}}
+	const full = paging.DeleteStepKeys
+	for revision, keys := range []int{full, full - 1, full, 500} {
+		events := make([]model.Event, keys)
+		for i := range events {
+			key := fmt.Appendf(nil, "%c/%d%04d", "aazz"[revision], revision, i)
+			events[i] = model.Event{Item: model.Item{Key: key, ModRevision: model.Revision(revision + 1)}, Deleted: true}
+		}
+		s.observe(events, time.Time{})
+	}
+	require.Equal(t, []LargeDelete{
+		{Revision: 1, LastRevision: 2, Keys: 2*full - 1, Prefix: []byte("a/")},
+		{Revision: 3, LastRevision: 4, Keys: full + 500, Prefix: []byte("z/")},
+	}, s.finish().Deletes)
+}
