@@ -4,8 +4,10 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/inspect"
+	"github.com/ledgerkv/ledgerkv/internal/api/paging"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
@@ -76,13 +78,15 @@ func (s *Store) delete(ctx context.Context, op model.Op) (result DeleteResult, e
 func (s *Store) deleteInSteps(ctx context.Context, c *call, op model.Op) (DeleteResult, error) {
 	var sum DeleteResult
 	from, to := op.Range.Bounds()
+	var began time.Time
 	var largeAt Revision // a revision at which the range was too large to be atomic, or 0
 	if op.Kind == model.OpDeleteRange {
+		began = time.Now()
 		largeAt = s.confirmLarge(ctx, from, to)
 	}
 	for {
 		var next []byte // where the rest begins after this step
-		if largeAt != 0 {
+		if largeAt != 0 && paging.HasTimeForSmallSteps(ctx, began) {
 			next = s.deleteStepEnd(ctx, c, from, to, largeAt)
 		}
 		if next != nil {

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -122,4 +124,22 @@ func TestALargeDeleteOvertakesAWriter(t *testing.T) {
 	deleted, err := s.DeletePrefix(t.Context(), []byte("k"))
 	require.NoError(t, err)
 	require.EqualValues(t, keys, deleted.Deleted)
+}
+
+func TestADeleteTakesFullStepsToMeetItsDeadline(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, r := fakeStore()
+		putNumbered(t, r, 0, 2*model.MaxDeleteKeys, 0)
+		r.onPropose = func() error {
+			time.Sleep(time.Second)
+			return nil
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+		defer cancel()
+		before := r.current.Revision()
+		deleted, err := s.DeletePrefix(ctx, []byte("k"))
+		require.NoError(t, err)
+		const small, full = 5, 2
+		require.Equal(t, DeleteResult{Revision: before + small + full, Deleted: 2 * model.MaxDeleteKeys}, deleted)
+	})
 }

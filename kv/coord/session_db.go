@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/once"
 	"github.com/ledgerkv/ledgerkv/internal/api/paging"
@@ -92,6 +93,7 @@ func (s *Session) deleteRange(ctx context.Context, op model.Op) (model.DeleteRes
 		return sum, err
 	}
 	from, to := op.Range.Bounds()
+	start := time.Now()
 	var began model.Revision
 	limit := paging.DeleteStepKeys
 	for more := true; more; {
@@ -103,6 +105,9 @@ func (s *Session) deleteRange(ctx context.Context, op model.Op) (model.DeleteRes
 		limit = paging.DeleteStepKeys
 		if !slices.ContainsFunc(page.Items, func(item model.Item) bool { return item.CreateRevision <= began }) {
 			limit = model.MaxDeleteKeys // Small steps might never catch up with the writer of these keys.
+		}
+		if !paging.HasTimeForSmallSteps(ctx, start) {
+			limit = model.MaxDeleteKeys
 		}
 		end := to
 		if more = page.More; more {
