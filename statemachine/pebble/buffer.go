@@ -61,9 +61,10 @@ func (e *Engine) commit(writes *pebble.Batch, rev statemachine.Revision, failure
 		b.revisions[e] = rev
 		e.added.Add(uint64(writes.Count()))
 	}
-	s.health.committed.Add(int64(len(records)))
+	committed := s.health.noteCommit(int64(len(records)))
 	e.unmeasured.Add(int64(len(records)))
 	if len(b.records) >= b.limit {
+		s.health.filled.Store(committed)
 		notify(b.full)
 	}
 	return b.generation, nil

@@ -48,8 +48,8 @@ type Engine struct {
 	state   state       // of the last commit
 	scope   *cacheScope // changed with writer held too
 	closed  bool
-	readers *reader               // the open ones
-	swept   statemachine.Revision // history up to here has been removed; moved under sweeping
+	readers *reader    // the open ones
+	swept   sweepPoint // moved under sweeping
 	space   space
 }
 
@@ -85,7 +85,7 @@ func (e *Engine) load() error {
 	}
 	defer iter.Close()
 	if e.state, e.used, err = e.ns.readState(iter); err == nil {
-		e.swept, err = e.ns.readSwept(iter)
+		e.swept.revision, err = e.ns.readSwept(iter)
 	}
 	if err != nil {
 		return s.health.check(err)

@@ -185,6 +185,6 @@ func TestASearchDoesNotDelayTheSweeper(t *testing.T) {
 	commitKey(t, swept, true)
 	require.Eventually(t, func() bool {
 		done, floor := swept.floor()
-		return done == floor
+		return done.revision == floor
 	}, time.Minute, time.Millisecond)
 }

@@ -39,6 +39,8 @@ type health struct {
 	flushing      atomic.Int64
 	flushed       atomic.Int64
 	awaited       atomic.Int64 // commits wait until flushed reaches it; see Store.noteBatch
+	filled        atomic.Int64 // the value of committed when the write buffer was last full
+	sweepDue      atomic.Int64 // once committed reaches it, the sweeper goes on even if the disk is busy
 	sublevels     atomic.Int64 // of L0, as of the last check
 	compacting    atomic.Int64 // the compactions in progress
 	failing       atomic.Bool  // the last background job hit a temporary failure, such as a full disk
@@ -219,6 +221,15 @@ func (h *health) isClosing() bool {
 	default:
 		return false
 	}
+}
+
+// noteCommit counts a commit of size bytes, wakes the sweeper if that makes it due, and returns the new total.
+func (h *health) noteCommit(size int64) int64 {
+	committed := h.committed.Add(size)
+	if due := h.sweepDue.Load(); committed-size < due && due <= committed {
+		h.signal()
+	}
+	return committed
 }
 
 // isBehind reports whether commits have to wait for flushes or compactions.

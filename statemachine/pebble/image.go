@@ -196,7 +196,7 @@ func (e *Engine) Restore(chunks statemachine.ChunkSource) error {
 	}
 	e.drained.Store(uint64(at.revision))
 	e.mu.Lock()
-	e.state, e.swept, e.scope = at, at.compacted, e.store.newScope()
+	e.state, e.swept, e.scope = at, sweepPoint{revision: at.compacted}, e.store.newScope()
 	e.mu.Unlock()
 	return e.Flush()
 }

@@ -173,7 +173,7 @@ func putDuringFilterBuild(t *testing.T, together func(...func())) {
 func dropDuringSweep(t *testing.T, together func(...func())) {
 	e := (&orders{store: openOrders(t)}).engine(t)
 	commitKey(t, e, true)
-	writes, _, err := e.sweepBatch(0, 1)
+	writes, _, err := e.sweepBatch(sweepPoint{}, 1)
 	require.NoError(t, err)
 	together(func() {
 		if _, err := e.commit(writes, 0, noFailureLimit); err != nil {

@@ -101,8 +101,8 @@ func (e *Engine) detach(r *reader) {
 	}
 }
 
-// floor returns the revisions up to which history has been removed, and may be removed now.
-func (e *Engine) floor() (swept, floor statemachine.Revision) {
+// floor returns how far history has been removed, and the revision up to which it may be removed now.
+func (e *Engine) floor() (swept sweepPoint, floor statemachine.Revision) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	floor = e.state.compacted

@@ -54,7 +54,7 @@ func (s *space) noteSweep(added, deleted uint64) {
 func (e *Engine) Size() (bytes uint64, settled bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	return e.size(), e.space.measured && e.swept >= e.state.compacted && !e.needsSettling()
+	return e.size(), e.space.measured && e.swept.revision >= e.state.compacted && !e.needsSettling()
 }
 
 // size is the first result of Size. REQUIRES: mu.

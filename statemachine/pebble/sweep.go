@@ -12,8 +12,16 @@ import (
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )
 
-// sweepChanges is about how many changes are swept in one step, in one small batch of deletes.
-const sweepChanges = 1024
+// A step of sweeping is one small batch. It ends with the block that takes it to sweepChanges records or
+// sweepBytes.
+const sweepChanges, sweepBytes = 1024, 64 << 10
+
+// sweepPoint is how far history has been removed: up to a revision, and the first changes of the next one.
+// Only the revision is stored, because the blocks of those changes are removed with them.
+type sweepPoint struct {
+	revision statemachine.Revision
+	changes  uint32
+}
 
 // sweepLoop removes history that compaction has hidden and that no reader needs. It only removes
 // versions that were replaced or deleted at or below the floor, and a floor is never above what is
@@ -46,11 +54,13 @@ func (s *Store) sweepLoop() {
 
 // sweepEngines sweeps until there is nothing left to remove, or the store closes or has failed.
 func (s *Store) sweepEngines() {
+	s.health.sweepDue.Store(s.health.committed.Load())
 	for again := true; again && !s.health.isClosing() && s.health.err() == nil; {
 		again = false
 		for _, e := range s.open() {
 			more, err := false, e.measureIfOutdated()
 			if err == nil {
+				s.health.awaitSweep()
 				more, err = e.sweepStep()
 			}
 			// After any other error the store has stopped, or this engine was closed.
@@ -63,12 +73,40 @@ func (s *Store) sweepEngines() {
 	}
 }
 
+// awaitSweep blocks the sweeper while the disk is busy. It is much faster than a flush, so it would take all the
+// room in which commits wait for the disk, and stop them. It still gets its share; see chargeSweep.
+func (h *health) awaitSweep() {
+	if !h.isDiskBusy() {
+		h.sweepDue.Store(h.committed.Load())
+		return
+	}
+	blocked := func() bool { return h.committed.Load() < h.sweepDue.Load() && h.isDiskBusy() }
+	_ = h.waitWhile(blocked, noFailureLimit) // The next step reports a failure.
+}
+
+// chargeSweep accounts for a step of size bytes, which count as committed too. While the disk is busy, the next
+// step waits until others have committed half as much. A delete is no larger than the record that it removes,
+// so the sweeper may remove history at least twice as fast as any writer adds it.
+func (h *health) chargeSweep(size int64) { h.sweepDue.Add(size + size/2) }
+
+// isDiskBusy reports whether a flush is due, or a compaction that commits may soon have to wait for. Either ends
+// without further commits, so the sweeper can wait for it in an idle store.
+func (h *health) isDiskBusy() bool {
+	// Pebble may keep its current memtable, and half as much in older ones, without flushing them.
+	memTable := h.stopBytes / stopMemTables
+	if h.flushed.Load() < h.filled.Load() || h.drained.Load()-h.flushed.Load() >= memTable+memTable/2 {
+		return true
+	}
+	stop := h.stopSublevels.Load()
+	return h.sublevels.Load() >= stop-stop/3 && h.compacting.Load() > 0
+}
+
 // sweepStep sweeps some blocks. more reports whether others remain.
 func (e *Engine) sweepStep() (more bool, err error) {
 	e.sweeping.Lock()
 	defer e.sweeping.Unlock()
 	swept, floor := e.floor()
-	if swept >= floor {
+	if swept.revision >= floor {
 		return false, nil
 	}
 	batch, reached, err := e.sweepBatch(swept, floor)
@@ -79,41 +117,40 @@ func (e *Engine) sweepStep() (more bool, err error) {
 	if _, err := e.commit(batch, 0, noFailureLimit); err != nil {
 		return false, err
 	}
+	e.store.health.chargeSweep(int64(len(batch.Reader())))
 	e.mu.Lock()
 	e.swept = reached
 	e.space.noteSweep(e.added.Swap(0), uint64(batch.Count()-1)) // all but the record of reached
 	e.mu.Unlock()
-	return reached < floor, nil
+	return reached.revision < floor, nil
 }
 
 // sweepBatch builds the batch that removes all or part of the history in (swept, floor], and
-// returns the revision that it reaches.
-func (e *Engine) sweepBatch(swept, floor statemachine.Revision) (*pebble.Batch, statemachine.Revision, error) {
+// returns the point that it reaches.
+func (e *Engine) sweepBatch(swept sweepPoint, floor statemachine.Revision) (*pebble.Batch, sweepPoint, error) {
 	s := e.store
 	if err := e.enter(); err != nil {
-		return nil, 0, err
+		return nil, sweepPoint{}, err
 	}
 	defer s.leave()
 	if err := e.drainUpTo(floor); err != nil {
-		return nil, 0, err
+		return nil, sweepPoint{}, err
 	}
 	iter, err := s.db.NewIter(&pebble.IterOptions{
-		LowerBound: e.ns.blockKey(swept+1, 0), UpperBound: e.ns.table(tableBlocks + 1),
+		LowerBound: e.ns.blockKey(swept.revision+1, swept.changes), UpperBound: e.ns.table(tableBlocks + 1),
 	})
 	if err != nil {
-		return nil, 0, s.health.check(err)
+		return nil, sweepPoint{}, s.health.check(err)
 	}
-	w := sweepWriter{ns: e.ns, batch: s.db.NewBatch(), swept: swept, floor: floor}
-	reached := floor
+	w := sweepWriter{ns: e.ns, batch: s.db.NewBatch(), swept: swept.revision, floor: floor}
+	reached := sweepPoint{revision: floor}
 	for ok := iter.First(); ok && err == nil; ok = iter.Next() {
-		var last statemachine.Revision
-		if last, err = w.block(iter); err != nil || last > floor {
+		var last change
+		if last, err = w.block(iter); err != nil || last.rev > floor {
 			break
 		}
-		// A revision may continue in the next block, which is then read again. Only the revisions
-		// below last are certain to be complete.
-		if w.batch.Count() >= sweepChanges && last-1 > swept {
-			reached = last - 1
+		if w.batch.Count() >= sweepChanges || w.batch.Len() >= sweepBytes {
+			reached = sweepPoint{last.rev - 1, last.sub + 1} // The revision may continue in the next block.
 			break
 		}
 	}
@@ -121,11 +158,11 @@ func (e *Engine) sweepBatch(swept, floor statemachine.Revision) (*pebble.Batch, 
 		err = closeErr
 	}
 	if err == nil {
-		err = w.batch.Set(e.ns.table(tableSwept), appendSwept(nil, reached), nil)
+		err = w.batch.Set(e.ns.table(tableSwept), appendSwept(nil, reached.revision), nil)
 	}
 	if err = s.health.check(err); err != nil {
 		_ = w.batch.Close()
-		return nil, 0, err
+		return nil, sweepPoint{}, err
 	}
 	return w.batch, reached, nil
 }
@@ -138,11 +175,11 @@ type sweepWriter struct {
 	scratch      []byte
 }
 
-// block sweeps the block at an iterator's position, and returns the revision of its last change.
-func (w *sweepWriter) block(iter *pebble.Iterator) (last statemachine.Revision, err error) {
+// block sweeps the block at an iterator's position, and returns the last change that it has read.
+func (w *sweepWriter) block(iter *pebble.Iterator) (last change, err error) {
 	record, err := iter.ValueAndErr()
 	if err != nil {
-		return 0, err
+		return change{}, err
 	}
 	block, err := readBlock(record)
 	for ok := true; err == nil; {
@@ -150,7 +187,7 @@ func (w *sweepWriter) block(iter *pebble.Iterator) (last statemachine.Revision, 
 		if c, ok, err = block.next(); err != nil || !ok {
 			break
 		}
-		last = c.rev
+		last = c
 		if c.rev > w.floor {
 			return last, nil
 		}
@@ -159,7 +196,7 @@ func (w *sweepWriter) block(iter *pebble.Iterator) (last statemachine.Revision, 
 		}
 	}
 	if err != nil {
-		return 0, fmt.Errorf("key %s: %w", formattedKey(iter.Key()), err)
+		return change{}, fmt.Errorf("key %s: %w", formattedKey(iter.Key()), err)
 	}
 	return last, w.batch.Delete(iter.Key(), nil)
 }
