@@ -23,6 +23,8 @@ const (
 	// the engine must also have shrunk by one in flushShare: steady updates never rewrite all tables.
 	flushShare   = 8
 	compactShare = 4
+	// compactMemTables is about the size of the tables that one step of that compaction takes, in memtables.
+	compactMemTables = 8
 )
 
 // tableUsage is an engine's share of the tables. bytes is before compression, and records includes
@@ -137,12 +139,33 @@ func (e *Engine) settleIfPaused() error {
 }
 
 // compactTables compacts the engine's tables. It blocks until that is done or the store closes.
+//
+// It works in steps, because only one compaction runs at a time, and commits stop if L0 waits too long for its turn.
 func (e *Engine) compactTables() error {
 	if err := e.enter(); err != nil {
 		return err
 	}
-	defer e.store.leave()
-	return e.store.compact(e.ns.table(tableStart), e.ns.table(tableEnd))
+	s := e.store
+	defer s.leave()
+	first, last := e.ns.table(tableStart), e.ns.table(tableEnd)
+	levels, err := s.db.SSTables(pebble.WithKeyRangeFilter(first, last))
+	if err != nil {
+		return s.health.check(err)
+	}
+	tables := slices.Concat(levels...)
+	slices.SortFunc(tables, func(a, b pebble.SSTableInfo) int { return compare(a.Smallest.UserKey, b.Smallest.UserKey) })
+	var size uint64
+	for _, t := range tables {
+		next := t.Smallest.UserKey
+		if size >= compactMemTables*uint64(s.buffer.limit) && compare(first, next) < 0 && compare(next, last) < 0 {
+			if err := s.compact(first, next); err != nil {
+				return err
+			}
+			first, size = next, 0
+		}
+		size += t.Size
+	}
+	return s.compact(first, last)
 }
 
 // compact compacts a range of keys in every level. The caller is one of s.loops, between enter and leave.
