@@ -129,9 +129,9 @@ type Result struct {
 // at a past revision or time.
 //
 // Prefix first determines all the changes that are needed, and keeps them in a temporary file. It
-// then writes the changes in transactions of at most 4,096 keys and 1 MiB. An item above that size
-// is written on its own. An undo is atomic only if it fits into one transaction. Changes that need
-// no additional space in the store are written first.
+// then writes them. An undo is atomic only if it fits into one transaction of 4,096 keys and 1 MiB.
+// A larger one takes smaller steps, so that it does not hold up other clients. An item above 1 MiB
+// is written on its own. Changes that need no additional space in the store are written first.
 //
 // If another client writes a key after Prefix has read it, that key is left alone (SkipConflict).
 // The check for such a conflict is atomic with the write. If a value nearly fills a log entry, which

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/consumerkeys"
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
@@ -19,15 +20,21 @@ const (
 	txnBytes = 1 << 20
 )
 
+// stepKeys replaces txnKeys in an undo that does not fit into one transaction. That can't be atomic anyway, and
+// other clients wait for each transaction.
+const stepKeys = 512
+
 // writer makes the changes of a plan.
 type writer struct {
 	db     model.DB
 	tables *tablecatalog.Guard
 	opts   *Options
 	result Result
-	// next are the changes of the next transaction, and bytes is their size.
+	// next are the queued changes, which fit into one transaction, and bytes is their size.
 	next  []*Change
 	bytes int
+	// inSteps is set once the changes have exceeded one transaction.
+	inSteps bool
 	// conflicted has the tables in which a key was skipped because another client has written it.
 	conflicted map[string]bool
 	// tooLarge is the error of the first item that could not be written with a guard.
@@ -65,7 +72,7 @@ func (w *writer) apply(ctx context.Context, p *plan) error {
 			return err
 		}
 	}
-	if err := w.write(ctx, w.next); err != nil {
+	if err := w.flush(ctx); err != nil {
 		return err
 	}
 	if err := w.revertMigrations(ctx, migrations); err != nil {
@@ -115,21 +122,33 @@ func (w *writer) add(ctx context.Context, c *Change) error {
 		size += len(c.Current.Value) / 16 // It is not sent, but stays in memory until it is reported.
 	}
 	if len(w.next) == txnKeys || w.bytes+size > txnBytes {
-		if err := w.write(ctx, w.next); err != nil {
+		w.inSteps = w.inSteps || len(w.next) > 0
+		if err := w.flush(ctx); err != nil {
 			return err
 		}
-		w.next, w.bytes = nil, 0
 	}
 	w.next, w.bytes = append(w.next, c), w.bytes+size
+	return nil
+}
+
+// flush writes the queued changes.
+func (w *writer) flush(ctx context.Context) error {
+	keys := txnKeys
+	if w.inSteps {
+		keys = stepKeys
+	}
+	for changes := range slices.Chunk(w.next, keys) {
+		if err := w.write(ctx, changes); err != nil {
+			return err
+		}
+	}
+	w.next, w.bytes = nil, 0
 	return nil
 }
 
 // write makes changes in one transaction. If some of them can't be made, it halves them until it has
 // found those.
 func (w *writer) write(ctx context.Context, changes []*Change) error {
-	if len(changes) == 0 {
-		return nil
-	}
 	ops, guards := make([]model.Op, len(changes)), make([]model.Compare, len(changes))
 	for i, c := range changes {
 		ops[i], guards[i] = c.op()
