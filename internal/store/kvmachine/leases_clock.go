@@ -19,6 +19,8 @@ const (
 	maxJoins = 4
 	// retryInterval is how often the leader offers a reading that ends a lease while an earlier one is in flight.
 	retryInterval = ClockInterval / 10
+	// maxExpiryPause limits the pause between two steps, when many keys expire together; see giveWay.
+	maxExpiryPause = ClockInterval / 2
 )
 
 // LeaseClock makes the entries by which a leader advances the lease clock of a store.
@@ -61,6 +63,11 @@ type LeaseClock struct {
 	joining bool
 	// retrying is set if a reading that ends a lease was dropped, because an earlier one was in flight.
 	retrying bool
+	// netKeys is tally.netKeys at the last entry, and stepAt about when the current step of an expiry was proposed.
+	// resumeAt is the end of the pause after that step, or 0.
+	netKeys  int64
+	stepAt   time.Duration
+	resumeAt time.Duration
 	estimate clockEstimate
 }
 
@@ -105,12 +112,21 @@ func (c *LeaseClock) Entry(
 	if term != c.term {
 		c.begin(term, now, estimated)
 	}
+	netKeys := m.tally.netKeys.Load()
+	if wait := c.giveWay(now, netKeys); overdue && wait > 0 {
+		return nil, wait
+	}
 	urgent := joining || c.retrying || overdue || PauseInterrupted(m)
 	if passed := now - c.last; passed < ClockInterval && !urgent {
 		return nil, ClockInterval - passed
 	}
 	c.last = now
 	c.retrying = false
+	if !overdue || netKeys != c.netKeys { // Otherwise the entry repeats one that is in flight.
+		c.stepAt = now
+	}
+	c.netKeys = netKeys
+	c.resumeAt = 0
 	reading := c.reading + countedStep(now-c.since)
 	limit = min(limit, recorded-c.first)
 	// The last entry that a busy store has applied may happen to be the clock's own.
@@ -138,6 +154,19 @@ func (c *LeaseClock) Entry(
 		wait = retryInterval
 	}
 	return AppendClock(nil, uint64(reading/time.Millisecond)), wait
+}
+
+// giveWay returns how long the next step of an expiry should wait. The pause is as long as the last step took, or
+// each call of another client would wait for a step. There is none unless the store has shrunk by half a step, so
+// that expiry keeps up with writers.
+func (c *LeaseClock) giveWay(now time.Duration, netKeys int64) time.Duration {
+	if c.netKeys-netKeys < maxEndedKeys/2 {
+		return 0
+	}
+	if c.resumeAt == 0 {
+		c.resumeAt = now + min(now-c.stepAt, maxExpiryPause)
+	}
+	return c.resumeAt - now
 }
 
 // begin starts a term at a reading.

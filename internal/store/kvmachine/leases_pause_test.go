@@ -1,6 +1,7 @@
 package kvmachine
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
@@ -247,4 +248,40 @@ func TestAPauseDoesNotDelayALeaseWhoseReadingRepeatsTheLastOne(t *testing.T) {
 	require.Len(t, c.Leases(), 1)
 	c.pass(3 * ClockInterval)
 	require.Empty(t, c.Leases())
+}
+
+func TestAnExpiryPausesBetweenStepsUnlessWritersKeepUp(t *testing.T) {
+	c := newClocked(t, month)
+	add := func(prefix, id model.LeaseID) {
+		for part := range 4 {
+			var txn model.Txn
+			for i := range maxEndedKeys / 4 {
+				txn = txn.Then(leased(fmt.Sprintf("%d/%d/%d", prefix, part, i), id))
+			}
+			c.ok(AppendTxn(nil, txn))
+		}
+	}
+	for id := model.LeaseID(2); id <= 5; id++ {
+		c.ok(AppendGrant(nil, id, time.Second))
+		add(id, id)
+	}
+	for len(c.Leases()) == 5 {
+		c.now += ClockInterval
+		c.pass(0)
+	}
+	require.Len(t, c.Leases(), 4)
+	const step = 30 * time.Millisecond
+	c.now += step
+	entry, wait := c.leader.Entry(c.Machine, c.now, c.term, node.Index(c.Applied()))
+	require.Nil(t, entry)
+	require.Equal(t, step, wait)
+	c.now += wait
+	require.Equal(t, 1, c.pass(0))
+	require.Len(t, c.Leases(), 3)
+
+	c.now += step
+	require.Zero(t, c.pass(0))
+	add(1, 1)
+	require.Equal(t, 1, c.pass(0), "as many keys were added as have expired")
+	require.Len(t, c.Leases(), 2)
 }
