@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
+	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
 	"github.com/ledgerkv/ledgerkv/ledger"
 	"github.com/ledgerkv/ledgerkv/raft"
@@ -39,7 +40,7 @@ func (s *Source) snapshot(ctx context.Context, group string, kind rpc.ExportKind
 	var stream *rpc.Stream
 	var part rpc.ExportPart
 	err := s.withProvider(ctx, group, func(conn *rpc.Conn) (err error) {
-		stream, part, err = s.request(ctx, conn, group, &rpc.ExportArgs{Kind: kind})
+		stream, part, err = s.request(ctx, conn, group, &rpc.ExportArgs{Kind: kind, Progress: true})
 		return err
 	})
 	if err != nil {
@@ -138,7 +139,7 @@ func (s *Source) Records(ctx context.Context, group string, after raft.EntryID, 
 	return records, err
 }
 
-// request sends an export request, and returns its first part.
+// request sends an export request, and returns its first part that is no progress report.
 func (s *Source) request(
 	ctx context.Context, conn *rpc.Conn, group string, args *rpc.ExportArgs,
 ) (stream *rpc.Stream, first rpc.ExportPart, err error) {
@@ -149,11 +150,17 @@ func (s *Source) request(
 	if stream, err = conn.StreamAt(ctx, s.client.opts.AttemptTimeout, target, rpc.VerbExport, args); err != nil {
 		return nil, first, err
 	}
-	if err = stream.Next(ctx, &first); err != nil {
-		stream.Close()
-		return nil, first, exportError(err)
+	for {
+		if err = stream.Next(ctx, &first); err != nil {
+			stream.Close()
+			return nil, first, exportError(err)
+		}
+		if !first.Waiting {
+			return stream, first, nil
+		}
+		step := "waiting for the node to write a snapshot of " + group
+		fault.ReportProgress(ctx, &fault.Progress{Step: step, Done: first.Written})
 	}
-	return stream, first, nil
 }
 
 // exportError converts a node's error to the one that callers and package archive expect.

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 
+	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 	"github.com/ledgerkv/ledgerkv/ledger"
 	"github.com/ledgerkv/ledgerkv/snapshot"
 )
@@ -113,6 +114,7 @@ func (e *Export) NewSnapshot(ctx context.Context) (*snapshot.Reader, error) {
 	}
 	s.exports.Add(1)
 	defer s.exports.Add(-1)
+	reportAt := s.clock.Monotonic().Add(progressInterval)
 	for lastFailure := s.notBefore.Load(); ; {
 		writing := s.inProgress.Load() // first: a snapshot is stored before this is cleared
 		if reader, err := e.oldestSnapshot(applied, false); reader != nil || err != nil {
@@ -124,6 +126,10 @@ func (e *Export) NewSnapshot(ctx context.Context) (*snapshot.Reader, error) {
 		if !writing {
 			s.wanted.Store(true)
 			r.node.applier.work.add(r)
+		}
+		if now := s.clock.Monotonic(); now >= reportAt {
+			reportAt = now.Add(progressInterval)
+			fault.ReportProgress(ctx, &fault.Progress{Step: stepPhrases[stepWriting].own, Done: s.progress.written.Load()})
 		}
 		if err := e.g.r.node.catalog.pause(ctx); err != nil {
 			return nil, err

@@ -83,6 +83,7 @@ func (n *Node) sampleLag(tick uint64) {
 	}
 	for _, r := range n.replicas() {
 		r.lag.sample(every * n.opts.TickInterval)
+		r.reportProgress(every * n.opts.TickInterval)
 	}
 }
 
@@ -176,17 +177,15 @@ func (g *Group) KeepingUp() error {
 // copying returns the progress of a replica that gets a snapshot or old entries from its leader, or nil. Any goroutine.
 func (w *lagWatch) copying() *fault.Progress {
 	r := w.r
-	if progress := r.snapshots.loading.Load(); progress != nil {
+	if progress := r.snapshots.awaitedSnapshot(); progress != nil {
 		return progress
-	}
-	if r.snapshots.store != nil {
-		if done, total := r.snapshots.store.Receiving(); total > 0 {
-			return &fault.Progress{Step: "receiving a snapshot", Done: done, Total: total}
-		}
 	}
 	last, committed := w.progress.synced.Load(), w.leaderCommit.Load()
 	if r.roles.load().Leader == raft.None || last >= committed {
 		return nil
+	}
+	if last == 0 { // A leader of an older release doesn't say that it is writing a snapshot.
+		return &fault.Progress{Step: "waiting for the leader's log or snapshot"}
 	}
 	// Heartbeats don't tell the size of the leader's log.
 	step := fmt.Sprintf("receiving the log at entry %d of %d", last, committed)

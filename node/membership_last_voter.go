@@ -30,7 +30,7 @@ func (mc *memberChanges) prepareLastVoter(changes []MemberChange) error {
 		if r.hasOwnCopy() {
 			return nil
 		}
-		mc.node.snapshots.wantForPeer(r)
+		mc.node.snapshots.wantForPeer(r, self.ID)
 	case !last.Voter || last.Priority < self.Priority: // It can't lead before the change.
 		return nil
 	case mc.nextHandover == 0 || now >= mc.nextHandover: // Only it knows its snapshots, so it has to decide.

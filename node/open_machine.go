@@ -244,6 +244,7 @@ func (ms *machineSet) restore(
 	if err != nil {
 		return err
 	}
+	ms.snapshots.loading.Store(&snapshotReport{step: stepLoading, total: meta.Bytes})
 	defer ms.snapshots.loading.Store(nil)
 	chunks := &pacedReader{chunks: reader, pause: pause, total: meta.Bytes, replica: ms.r, replaced: replaced}
 	if err := errors.Join(machine.Restore(chunks), reader.Close()); err != nil {

@@ -64,6 +64,8 @@ func (v receiver) Receive(from raft.NodeID, c transport.Class, kind uint8, head,
 		err = n.catalog.receive(from, head)
 	case kindAges:
 		err = v.ages(from, head, body)
+	case kindProgress:
+		v.progress(from, head)
 	case transport.KindImage:
 		n.snapshots.receive(from, head, body)
 	}

@@ -62,7 +62,8 @@ func (s *snapshotState) newestFull() (end raft.Index) {
 }
 
 // wantForPeer asks for a full snapshot, and keeps checkpoints from replacing it before it is sent.
-func (m *snapshots) wantForPeer(r *replica) {
+func (m *snapshots) wantForPeer(r *replica, peer raft.NodeID) {
+	r.snapshots.progress.addWaiting(peer)
 	r.snapshots.peerWaitsUntil.Store(int64(m.node.opts.Clock.Monotonic().Add(peerWaitLasts)))
 	r.snapshots.wanted.Store(true)
 	m.node.applier.work.add(r)

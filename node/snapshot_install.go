@@ -8,7 +8,6 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 	"github.com/ledgerkv/ledgerkv/ledger"
 	"github.com/ledgerkv/ledgerkv/raft"
 	"github.com/ledgerkv/ledgerkv/snapshot"
@@ -141,7 +140,7 @@ func (p *pacedReader) SkipDigest() { p.chunks.SkipDigest() }
 func (p *pacedReader) Next() ([]byte, error) {
 	if p.bytes >= fillBytes {
 		p.bytes = 0
-		p.replica.snapshots.loading.Store(&fault.Progress{Step: "loading a snapshot", Done: p.read, Total: p.total})
+		p.replica.snapshots.loading.Store(&snapshotReport{step: stepLoading, done: p.read, total: p.total})
 		if !p.pause(struct{}{}) {
 			return nil, errClosing
 		}

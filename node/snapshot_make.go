@@ -9,7 +9,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 	"github.com/ledgerkv/ledgerkv/ledger"
 	"github.com/ledgerkv/ledgerkv/raft"
 	"github.com/ledgerkv/ledgerkv/snapshot"
@@ -56,7 +55,8 @@ type snapshotState struct {
 	// installation clears it.
 	installing atomic.Bool
 	// loading is set while a machine is filled from a snapshot.
-	loading atomic.Pointer[fault.Progress]
+	loading  atomic.Pointer[snapshotReport]
+	progress snapshotProgress
 	// sending is the lowest index of the snapshots in transit to peers, 0 if there is none.
 	// Snapshots loop.
 	sending atomic.Uint64
@@ -321,6 +321,7 @@ func (m *snapshots) arrived(a snapshot.Arrival) {
 	if r == nil || r.closing.requested.Load() {
 		return
 	}
+	r.snapshots.progress.leaderUntil.Store(0)
 	if a.Meta.Base.Format > m.node.opts.Format {
 		r.log.Error("refusing a snapshot", "err", m.node.newerFormat(a.Meta.Base.Format), "from", a.From)
 		return
@@ -356,6 +357,7 @@ func (k *snapshotInProgress) wrote(bytes int, began, now raft.Monotonic) {
 	k.spent += now.Sub(began)
 	k.pace += uint64(bytes)
 	k.replica.snapshots.space.written += int64(bytes)
+	k.replica.snapshots.progress.written.Add(uint64(bytes))
 	if k.bytes >= stretchBytes {
 		if k.replica.snapshots.exports.Load() == 0 || k.nodeApplied != k.replica.node.appliedBytes() {
 			k.resume = now.Add(pauseFactor * k.spent)
@@ -419,6 +421,8 @@ func (m *snapshots) writeNext(k *snapshotInProgress) (more bool) {
 func (m *snapshots) endWriting(k *snapshotInProgress) {
 	k.release()
 	k.replica.snapshots.inProgress.Store(false)
+	k.replica.snapshots.progress.written.Store(0)
+	k.replica.snapshots.progress.waiting.Store(nil) // A peer that still waits asks again.
 	m.node.applier.work.add(k.replica)
 }
 

@@ -120,7 +120,7 @@ func (m *snapshots) handleStateRequest(from raft.NodeID, group raft.GroupID, min
 	}
 	newest, ok := r.snapshots.store.Newest()
 	if !ok || newest.Checkpoint || newest.Base.ID.Index < max(minIndex, r.ledger.Base().ID.Index) {
-		m.wantForPeer(r)
+		m.wantForPeer(r, from)
 		return // the peer asks again
 	}
 	m.offer(r, from, role.Term)

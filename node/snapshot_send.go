@@ -47,7 +47,7 @@ func (m *snapshots) offer(r *replica, to raft.NodeID, term raft.Term) {
 			if !errors.Is(err, errNoSnapshot) {
 				r.log.Warn("no snapshot to send", "peer", to, "err", err)
 			}
-			m.wantForPeer(r)
+			m.wantForPeer(r, to)
 			m.reportLater(r, true, func(d *driver) { d.core.SnapshotSent(to, raft.EntryID{}, false) })
 			return
 		}

@@ -10,6 +10,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/api/budget"
 	"github.com/ledgerkv/ledgerkv/internal/api/rights"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
+	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 	"github.com/ledgerkv/ledgerkv/internal/serve/service"
 	"github.com/ledgerkv/ledgerkv/internal/store/export"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
@@ -42,6 +43,9 @@ func (h handler) export(ctx context.Context, r *service.Request, call *rpc.Call,
 		h.opts.Logger.Info("a client is reading a backup", "user", r.User(), "address", r.Address)
 		return e.sendGroups(ctx)
 	case rpc.ExportNewSnapshot:
+		if args.Progress {
+			ctx = e.withProgress(ctx)
+		}
 		return e.sendSnapshot(ctx, source.Snapshot)
 	case rpc.ExportOldestSnapshot:
 		return e.sendSnapshot(ctx, source.OldestSnapshot)
@@ -72,6 +76,13 @@ func (e *exporter) send(ctx context.Context, part *rpc.ExportPart) error {
 		return err
 	}
 	return e.call.Send(ctx, part)
+}
+
+// withProgress returns a context with which the client is told how much of its snapshot is written.
+func (e *exporter) withProgress(ctx context.Context) context.Context {
+	return fault.WithProgress(ctx, func(p *fault.Progress) {
+		_ = e.send(ctx, &rpc.ExportPart{Waiting: true, Written: p.Done}) // Sending the header meets the same error.
+	})
 }
 
 // sendGroups describes the groups, and holds their logs until the request ends.

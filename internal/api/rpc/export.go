@@ -19,10 +19,12 @@ const (
 // ExportArgs asks one node for a part of a backup.
 type ExportArgs struct {
 	Kind ExportKind
-	// The rest is for ExportRecords. Unconfirmed includes entries that are not known to be committed.
+	// The next four are for ExportRecords. Unconfirmed includes entries that are not known to be committed.
 	AfterIndex, AfterTerm uint64
 	MaxBytes              uint32
 	Unconfirmed           bool
+	// Progress allows parts with Waiting before a snapshot's header. Older clients would fail on them.
+	Progress bool
 }
 
 // ExportPart has a header, or a piece of a chunk. Partial means that the chunk continues in the next
@@ -33,6 +35,9 @@ type ExportPart struct {
 	Mismatch string
 	Cluster  *ExportedCluster
 	Snapshot *ExportedSnapshot
+	// Waiting marks a part that only says how many bytes of the snapshot the node has Written.
+	Waiting bool
+	Written uint64
 }
 
 // ExportedCluster is what a node can provide.
@@ -88,6 +93,7 @@ func (a *ExportArgs) fields(c *codec) {
 	number(c, &a.AfterTerm)
 	number(c, &a.MaxBytes)
 	c.bool(&a.Unconfirmed)
+	c.bool(&a.Progress)
 }
 
 func (p *ExportPart) fields(c *codec) {
@@ -96,6 +102,8 @@ func (p *ExportPart) fields(c *codec) {
 	c.string(&p.Mismatch)
 	optional(c, &p.Cluster)
 	optional(c, &p.Snapshot)
+	c.bool(&p.Waiting)
+	number(c, &p.Written)
 }
 
 func (e *ExportedCluster) fields(c *codec) {

@@ -1,6 +1,7 @@
 package fault
 
 import (
+	"context"
 	"errors"
 	"fmt"
 )
@@ -17,10 +18,28 @@ type Progress struct {
 }
 
 // Error describes the progress.
-func (p *Progress) Error() string {
+func (p *Progress) Error() string { return p.Step + ", " + Amount(p.Done, p.Total) }
+
+// Amount describes a number of bytes, out of a total unless that is 0.
+func Amount(done, total uint64) string {
 	const mebibyte = 1 << 20
-	if p.Total == 0 {
-		return fmt.Sprintf("%s, %.1f MiB so far", p.Step, float64(p.Done)/mebibyte)
+	if total == 0 {
+		return fmt.Sprintf("%.1f MiB so far", float64(done)/mebibyte)
 	}
-	return fmt.Sprintf("%s, %.1f of %.1f MiB", p.Step, float64(p.Done)/mebibyte, float64(p.Total)/mebibyte)
+	return fmt.Sprintf("%.1f of %.1f MiB", float64(done)/mebibyte, float64(total)/mebibyte)
+}
+
+type progressKey struct{}
+
+// WithProgress returns a context with which a backup calls report while it waits for a snapshot to be written.
+// The calls are made by the goroutine that waits.
+func WithProgress(ctx context.Context, report func(*Progress)) context.Context {
+	return context.WithValue(ctx, progressKey{}, report)
+}
+
+// ReportProgress calls the function that was passed to WithProgress, if any.
+func ReportProgress(ctx context.Context, p *Progress) {
+	if report, ok := ctx.Value(progressKey{}).(func(*Progress)); ok {
+		report(p)
+	}
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/connect"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/output"
+	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 	"github.com/ledgerkv/ledgerkv/internal/base/fs"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
 	"github.com/ledgerkv/ledgerkv/kv/archive/remote"
@@ -115,6 +116,7 @@ func createBackup(
 	}
 	defer cancel()
 	defer c.Close()
+	ctx = fault.WithProgress(ctx, func(p *fault.Progress) { progress.Show(p.Error()) })
 	result, err := c.Backup(ctx, a, opts)
 	switch {
 	case errors.Is(err, archive.ErrEncrypted):
