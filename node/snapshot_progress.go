@@ -58,7 +58,7 @@ func (p snapshotReport) isLogged() bool { return p.number%logEveryReports == log
 // snapshotProgress is a replica's part in these reports.
 type snapshotProgress struct {
 	// written is the size of the snapshot in progress so far, and waiting are the peers that have asked for
-	// it. The snapshots loop writes both, and never modifies a stored slice.
+	// it. A stored slice is never modified.
 	written atomic.Uint64
 	waiting atomic.Pointer[[]raft.NodeID]
 	// leaderWritten is from the leader's last report, which counts until leaderUntil, a raft.Monotonic, or 0.
@@ -77,7 +77,8 @@ func (p *snapshotProgress) waitingPeers() []raft.NodeID {
 	return nil
 }
 
-// addWaiting records that a peer waits for a snapshot to be written. Snapshots loop.
+// addWaiting records that a peer waits for a snapshot to be written. Concurrent calls may lose a peer, which only
+// misses reports until it asks again.
 func (p *snapshotProgress) addWaiting(peer raft.NodeID) {
 	if peers := p.waitingPeers(); !slices.Contains(peers, peer) {
 		p.waiting.Store(new(append(slices.Clip(peers), peer)))
