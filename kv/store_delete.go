@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/inspect"
 	"github.com/ledgerkv/ledgerkv/internal/api/paging"
@@ -78,15 +77,15 @@ func (s *Store) delete(ctx context.Context, op model.Op) (result DeleteResult, e
 func (s *Store) deleteInSteps(ctx context.Context, c *call, op model.Op) (DeleteResult, error) {
 	var sum DeleteResult
 	from, to := op.Range.Bounds()
-	var began time.Time
+	var pace paging.DeletePace
 	var largeAt Revision // a revision at which the range was too large to be atomic, or 0
 	if op.Kind == model.OpDeleteRange {
-		began = time.Now()
+		pace = paging.NewDeletePace(ctx)
 		largeAt = s.confirmLarge(ctx, from, to)
 	}
 	for {
 		var next []byte // where the rest begins after this step
-		if largeAt != 0 && paging.HasTimeForSmallSteps(ctx, began) {
+		if largeAt != 0 && pace.AllowsSmallSteps() {
 			next = s.deleteStepEnd(ctx, c, from, to, largeAt)
 		}
 		if next != nil {

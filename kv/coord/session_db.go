@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/once"
 	"github.com/ledgerkv/ledgerkv/internal/api/paging"
@@ -93,7 +92,7 @@ func (s *Session) deleteRange(ctx context.Context, op model.Op) (model.DeleteRes
 		return sum, err
 	}
 	from, to := op.Range.Bounds()
-	start := time.Now()
+	pace := paging.NewDeletePace(ctx)
 	var began model.Revision
 	limit := paging.DeleteStepKeys
 	for more := true; more; {
@@ -106,7 +105,7 @@ func (s *Session) deleteRange(ctx context.Context, op model.Op) (model.DeleteRes
 		if !slices.ContainsFunc(page.Items, func(item model.Item) bool { return item.CreateRevision <= began }) {
 			limit = model.MaxDeleteKeys // Small steps might never catch up with the writer of these keys.
 		}
-		if !paging.HasTimeForSmallSteps(ctx, start) {
+		if !pace.AllowsSmallSteps() {
 			limit = model.MaxDeleteKeys
 		}
 		end := to

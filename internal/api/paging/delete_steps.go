@@ -25,9 +25,17 @@ func IsDeleteStep(keys uint64) bool {
 	return keys == DeleteStepKeys || keys == mediumDeleteStepKeys || keys == leastDeleteStepKeys
 }
 
-// HasTimeForSmallSteps reports whether less than half of the time from began to the deadline of ctx has passed.
-// Each step costs a commit, so over a slow link small steps could miss a deadline that full ones would meet.
-func HasTimeForSmallSteps(ctx context.Context, began time.Time) bool {
-	deadline, limited := ctx.Deadline()
-	return !limited || time.Since(began) < time.Until(deadline)
+// DeletePace chooses between small and full steps. Each step costs a commit, so over a slow link small steps could miss
+// a deadline that full ones would meet.
+type DeletePace struct{ fullFrom time.Time }
+
+// NewDeletePace allows small steps for half of the time until the deadline of ctx, if it has one.
+func NewDeletePace(ctx context.Context) DeletePace {
+	if deadline, limited := ctx.Deadline(); limited {
+		return DeletePace{deadline.Add(-time.Until(deadline) / 2)}
+	}
+	return DeletePace{}
 }
+
+// AllowsSmallSteps reports whether the next step may be small.
+func (p DeletePace) AllowsSmallSteps() bool { return p.fullFrom.IsZero() || time.Now().Before(p.fullFrom) }
