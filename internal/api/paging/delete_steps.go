@@ -38,4 +38,6 @@ func NewDeletePace(ctx context.Context) DeletePace {
 }
 
 // AllowsSmallSteps reports whether the next step may be small.
-func (p DeletePace) AllowsSmallSteps() bool { return p.fullFrom.IsZero() || time.Now().Before(p.fullFrom) }
+func (p DeletePace) AllowsSmallSteps() bool {
+	return p.fullFrom.IsZero() || time.Now().Before(p.fullFrom)
+}
