@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"time"
 
 	"github.com/ledgerkv/ledgerkv/client"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/connect"
@@ -27,10 +28,8 @@ func watchDelete(
 	if errors.Is(err, context.DeadlineExceeded) { // A node that merely refuses the read may still accept the delete.
 		return client.DeleteResult{}, err
 	}
-	d := deletion{
-		store: store, work: w, rest: slices.Clone(spans), began: before.Revision, seen: before.Revision,
-		unreadable: err != nil,
-	}
+	d := deletion{store: store, progress: w.Progress, started: time.Now(), rest: slices.Clone(spans)}
+	d.begin(before, err)
 	defer w.Poll(ctx, d.probe)()
 	return remove()
 }
@@ -38,11 +37,18 @@ func watchDelete(
 // probeBytes is the size of the pages in which a probe looks for the position of a delete.
 const probeBytes = 16 << 10
 
+// unreadableDeleteTime is how long new revisions count as progress of a delete whose keys the user may not read. It is
+// limited because they may be other clients' writes.
+const unreadableDeleteTime = 10 * time.Minute
+
 // deletion follows a running delete, which removes keys in ascending order.
 type deletion struct {
-	store paging.Store
-	work  *connect.Work
+	store    paging.Store
+	progress func(format string, args ...any)
+	started  time.Time
+	// began is the first revision that the command has learned, if known is true.
 	began client.Revision
+	known bool
 	// rest is what the delete had not reached at the last probe, and deleted counts the keys before it.
 	rest    []model.Span
 	deleted int
@@ -51,15 +57,25 @@ type deletion struct {
 	seen       client.Revision
 }
 
+// begin takes the outcome of a read of emptyRange as the point from which the delete is followed.
+func (d *deletion) begin(now client.RangeResult, err error) {
+	d.began = now.Revision
+	d.seen = now.Revision
+	d.known = err == nil
+}
+
 // probe reports any progress. A read that fails is no evidence, and the delete returns its own error.
 func (d *deletion) probe(ctx context.Context) {
-	if !d.unreadable {
+	switch {
+	case !d.known:
+		d.begin(d.store.Range(ctx, emptyRange))
+	case !d.unreadable:
 		d.unreadable = errors.Is(d.follow(ctx), client.ErrDenied)
-		return
-	}
-	if now, err := d.store.Range(ctx, emptyRange); err == nil && now.Revision > d.seen {
-		d.seen = now.Revision
-		d.work.Progress("deleted keys up to revision %d", now.Revision)
+	case time.Since(d.started) < unreadableDeleteTime:
+		if now, err := d.store.Range(ctx, emptyRange); err == nil && now.Revision > d.seen {
+			d.seen = now.Revision
+			d.progress("the store is at revision %d", now.Revision)
+		}
 	}
 }
 
@@ -81,7 +97,7 @@ func (d *deletion) follow(ctx context.Context) error {
 		}
 		if gone.Count > 0 || err != nil {
 			d.deleted += gone.Count
-			d.work.Progress("deleted at least %d keys", d.deleted)
+			d.progress("deleted at least %d keys", d.deleted)
 		}
 		if next != nil {
 			d.rest[0].From = next
