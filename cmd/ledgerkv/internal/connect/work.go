@@ -91,8 +91,12 @@ func (c *Flags) withWork(
 	defer cancel()
 	err = run(limited)
 	if done, advancing := w.advancing(); advancing && isTimeout(err) && time.Until(deadline) < answerMargin {
-		return fmt.Errorf("--timeout %v ended the command while it was making progress: %s; "+
+		ended := fmt.Errorf("--timeout %v ended the command while it was making progress: %s; "+
 			"run it again without --timeout, or with a longer one", c.Timeout, done)
+		if errors.Is(err, client.ErrUncertain) {
+			return c.Explain(fmt.Errorf("%w\n%w", ended, client.ErrUncertain))
+		}
+		return ended
 	}
 	return c.Explain(err)
 }
