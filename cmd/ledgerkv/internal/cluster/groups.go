@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 	"text/tabwriter"
+	"time"
 
 	"github.com/ledgerkv/ledgerkv/client"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
@@ -28,7 +29,13 @@ You need a role with the rule "admin *".`
 func groupCommand(
 	flags *flag.FlagSet, run func(context.Context, *cli.Call, *client.Client, output.Format) error,
 ) func(context.Context, *cli.Call) error {
-	var conn connect.Flags
+	return groupCommandWith(new(connect.Flags), flags, run)
+}
+
+// groupCommandWith is groupCommand for a verb that adjusts its connection.
+func groupCommandWith(
+	conn *connect.Flags, flags *flag.FlagSet, run func(context.Context, *cli.Call, *client.Client, output.Format) error,
+) func(context.Context, *cli.Call) error {
 	var out output.Format
 	cli.DefineSome(flags, func(all *flag.FlagSet) { conn.Define(all, "") }, false, "group")
 	out.Define(flags)
@@ -227,12 +234,15 @@ func groupRecoverVerb() cli.Verb {
 it only if most of the group's nodes can't return. Writes that only they held are lost. Without
 --accept-loss, the command changes nothing, and says where the group would continue.
 
-The surviving node copies its replica, so it needs the space, and a large group needs a longer
---timeout. The group gets a new ID, and regains its replicas by itself. Restart its clients.
+The surviving node copies its replica, so it needs the space. Without --timeout, the command waits
+up to an hour for the copy, as long as that node answers.
+
+The group gets a new ID, and regains its replicas by itself. Restart its clients.
 Afterwards the cluster can't be downgraded to release 0.4.` + needsAdmin,
 		Examples: [][2]string{{"@ group recover orders --accept-loss", "give up the writes of the lost nodes"}},
 		Exits:    map[int]string{cli.ExitNotFound: "there is no such group"},
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
+			var conn connect.Flags
 			var r client.GroupRecovery
 			flags.BoolVar(&r.AcceptLoss, "accept-loss", false, "give up the writes that only the lost nodes have")
 			run := func(ctx context.Context, call *cli.Call, c *client.Client, out output.Format) error {
@@ -247,7 +257,32 @@ Afterwards the cluster can't be downgraded to release 0.4.` + needsAdmin,
 				_, err = fmt.Fprintln(call.Out, "recovered", groupText(&recovered))
 				return err
 			}
-			return groupCommand(flags, run)
+			command := groupCommandWith(&conn, flags, run)
+			return func(ctx context.Context, call *cli.Call) error {
+				if r.AcceptLoss && !call.AnyGiven("timeout") {
+					if err := checkRecovery(ctx, &conn, call.Args[0]); err != nil {
+						return err
+					}
+					conn.Timeout = recoveryCopyTime
+				}
+				return command(ctx, call)
+			}
 		},
 	}
+}
+
+// recoveryCopyTime is how long "group recover" waits for the copy without --timeout. The node reports no progress, but
+// the client gives up earlier if it stops answering.
+const recoveryCopyTime = time.Hour
+
+// checkRecovery asks for a recovery that changes nothing, so that a cluster that is down isn't retried for
+// recoveryCopyTime. The recovery itself reports any other error.
+func checkRecovery(ctx context.Context, conn *connect.Flags, name string) error {
+	return conn.With(ctx, func(ctx context.Context, c *client.Client) error {
+		_, err := c.RecoverGroup(ctx, client.GroupRecovery{Name: name})
+		if errors.Is(err, client.ErrUnavailable) || errors.Is(err, context.DeadlineExceeded) {
+			return err
+		}
+		return nil
+	})
 }
