@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"math"
+	"time"
 
 	"github.com/ledgerkv/ledgerkv/client"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/connect"
@@ -11,11 +12,21 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/api/paging"
 )
 
-// countKeys counts up to limit keys, or all if it is 0, at one revision. A single request is fastest, but a node that
-// counts can't be told from one that hangs. So if that request is slow, the keys are also counted in pages, and the
-// first result is returned.
+// countAtOnce counts up to limit keys, or all if it is 0, in a single request.
+func countAtOnce(
+	ctx context.Context, store paging.Store, opts client.RangeOptions, limit uint64,
+) (backup.Found, error) {
+	opts.Limit = int(min(limit, math.MaxInt32))
+	r, err := store.Range(ctx, opts)
+	return backup.Found{Revision: uint64(r.Revision), Count: uint64(r.Count), More: r.More}, err
+}
+
+// countKeys is countAtOnce for a cluster. A single request is fastest, but a node that counts can't be told from one
+// that hangs. So if that request takes longer than patience, the keys are also counted in pages, at one revision, and
+// the first result is returned.
 func countKeys(
 	ctx context.Context, store paging.Store, w *connect.Work, opts client.RangeOptions, limit uint64,
+	patience time.Duration,
 ) (backup.Found, error) {
 	type outcome struct {
 		found backup.Found
@@ -28,8 +39,9 @@ func countKeys(
 	pages.CountOnly = false
 	pages.KeysOnly = true
 	begun := false
+	asked := time.Now()
 	defer w.Poll(ctx, func(ctx context.Context) {
-		if begun {
+		if begun || time.Since(asked) < patience {
 			return
 		}
 		begun = true
@@ -40,10 +52,9 @@ func countKeys(
 		}
 	})()
 
-	opts.Limit = int(min(limit, math.MaxInt32))
-	r, err := store.Range(single, opts)
+	found, err := countAtOnce(single, store, opts, limit)
 	if err == nil {
-		return backup.Found{Revision: uint64(r.Revision), Count: uint64(r.Count), More: r.More}, nil
+		return found, nil
 	}
 	if single.Err() == nil && !errors.Is(err, context.DeadlineExceeded) {
 		return backup.Found{}, err

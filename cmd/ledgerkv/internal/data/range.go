@@ -96,7 +96,13 @@ func (s *selection) run(ctx context.Context, call *cli.Call) error {
 func (s *selection) count(
 	ctx context.Context, call *cli.Call, c model.DB, work *connect.Work, opts client.RangeOptions,
 ) error {
-	found, err := countKeys(ctx, c, work, opts, s.limit)
+	var found backup.Found
+	var err error
+	if call.AnyGiven("dir") { // There is no node that could hang.
+		found, err = countAtOnce(ctx, c, opts, s.limit)
+	} else {
+		found, err = countKeys(ctx, c, work, opts, s.limit, s.conn.Timeout/2)
+	}
 	if err != nil {
 		return err
 	}
