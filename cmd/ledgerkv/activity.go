@@ -15,6 +15,7 @@ var activities = map[string]string{
 	"backup prune":   "pruning",
 	"backup restore": "restoring",
 	"backup verify":  "verifying",
+	"compact":        "compacting",
 	"deletes":        "searching",
 	"group recover":  "copying the replica",
 	"import-etcd":    "importing",

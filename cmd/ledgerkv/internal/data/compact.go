@@ -41,7 +41,7 @@ for which a replica has run.`,
 				if err != nil {
 					return err
 				}
-				return conn.WithWork(ctx, call, func(ctx context.Context, c *client.Client, _ *connect.Work) error {
+				return conn.With(ctx, func(ctx context.Context, c *client.Client) error {
 					result, err := compact(ctx, c, to, *age, *dryRun)
 					if err != nil {
 						return err
