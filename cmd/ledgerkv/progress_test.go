@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -31,6 +32,8 @@ type slowNode struct {
 
 	mu              sync.Mutex
 	deleted, hashed int
+	// paged is true once a page of keys was requested.
+	paged atomic.Bool
 }
 
 func slowKey(i int) []byte { return fmt.Appendf(nil, "k/%03d", i) }
@@ -63,11 +66,18 @@ func (n *slowNode) Handle(ctx context.Context, call *rpc.Call) (rpc.Message, err
 	case rpc.VerbStatus:
 		return &rpc.NodeStatus{ID: "n1", Groups: []model.GroupStatus{{ID: 1, Name: "kv", Revision: 1, Last: 1}}}, nil
 	case rpc.VerbRecoverGroup:
+		var args rpc.RecoverGroupArgs
+		if err := call.Decode(&args); err != nil || !args.AcceptLoss {
+			return nil, &rpc.Error{Code: rpc.CodeUnsupported}
+		}
 		return &rpc.GroupInfo{Name: "kv"}, n.walk(ctx, new(int))
 	case rpc.VerbMembers:
 		return &rpc.MembersResult{}, nil
 	case rpc.VerbDelete:
-		return &rpc.DeleteResult{Deleted: slowKeys, Revision: 1 + slowKeys}, n.walk(ctx, &n.deleted)
+		if n.walk(ctx, &n.deleted) != nil {
+			return nil, &rpc.Error{Code: rpc.CodeUncertain}
+		}
+		return &rpc.DeleteResult{Deleted: slowKeys, Revision: 1 + slowKeys}, nil
 	case rpc.VerbHash:
 		var args rpc.HashArgs
 		if err := call.Decode(&args); err != nil {
@@ -102,6 +112,7 @@ func (n *slowNode) read(ctx context.Context, opts model.RangeOptions, deleted in
 		result.Count = slowKeys
 		return result, n.walk(ctx, new(int))
 	}
+	n.paged.Store(true)
 	if opts.Revision != 0 {
 		result.Revision = opts.Revision
 	}
@@ -149,6 +160,7 @@ func TestACommandGivesUpOnlyWithoutProgress(t *testing.T) {
 		{count, &slowNode{}, "120\n", ""},
 		{del, &slowNode{}, "deleted 120, revision 121\n", ""},
 		{del, &slowNode{writeOnly: true}, "deleted 120, revision 121\n", ""},
+		{"group recover kv --accept-loss", &slowNode{}, "the store kv on -\n", ""},
 		{"compare", &slowNode{}, "at revision 1\n", ""},
 		{"compare", &slowNode{older: true}, "at revision 1\n", ""},
 
@@ -161,6 +173,9 @@ func TestACommandGivesUpOnlyWithoutProgress(t *testing.T) {
 		{list + " --timeout 3s", &slowNode{}, "\tv\n", cutShort + "read "},
 		{count + " --timeout 3s", &slowNode{}, "", cutShort + "counted "},
 		{del + " --timeout 3s", &slowNode{}, "", cutShort + "deleted at least "},
+		{del + " --timeout 3s", &slowNode{}, "", "the outcome of the write is unknown"},
+		{del + " --timeout 3s", &slowNode{writeOnly: true}, "", cutShort + "the store is at revision "},
+		{count + " --timeout 1h", &slowNode{}, "120\n", ""},
 		{"compare --timeout 3s", &slowNode{}, "", cutShort + "each node has read at least "},
 		{"group recover kv --accept-loss --timeout 1m", &slowNode{}, "the store kv on -\n", ""},
 		{list + " --timeout 5s", &slowNode{hangs: true}, "k/004\tv\n", "is the cluster running"},
@@ -177,6 +192,9 @@ func TestACommandGivesUpOnlyWithoutProgress(t *testing.T) {
 		r := results[i]
 		name := fmt.Sprintf("case %d, %s: %s", i, c.command, r.err)
 		require.True(t, strings.HasSuffix(r.out, c.out), "%s printed %q", name, r.out)
+		if c.command == count+" --timeout 1h" {
+			require.False(t, c.node.paged.Load(), "%s scanned twice", name)
+		}
 		if c.says == "" {
 			require.Zero(t, r.status, name)
 			require.Empty(t, r.err, name)
@@ -210,6 +228,7 @@ func TestEveryActivityBelongsToAVerb(t *testing.T) {
 	for _, v := range program().Verbs {
 		names = append(names, v.Name)
 	}
+	require.Contains(t, activities, "compact")
 	for name := range activities {
 		require.Contains(t, names, name)
 	}
