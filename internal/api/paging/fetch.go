@@ -81,6 +81,9 @@ func (f *fetch) claim() (cursor, share int) {
 	if free <= 0 || waiting == 0 || f.err != nil {
 		return 0, 0
 	}
+	if free < f.leastShare && f.claimed > 0 {
+		return 0, 0 // The running reads may return a part of their shares, so the last reader takes the rest.
+	}
 	cursor = f.ready[(f.first+f.turns)%len(f.ready)]
 	share = min(max(free/waiting, f.leastShare), free)
 	f.turns++
