@@ -82,6 +82,7 @@ func TestAFailingArchiveIsReportedAndBlocksNoWrite(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			b := newBackupTest(t, 1, kvtest.Options{Configure: smallLogs}, &kv.ArchiveOptions{})
 			time.Sleep(time.Second)
+			synctest.Wait() // The node rewrites its record at this instant, and a hang of that has another warning.
 			b.storage.onPut(fault)
 			last := b.write(0, "key", 40, 8000)
 			time.Sleep(80 * time.Second)
