@@ -29,6 +29,8 @@ type slowNode struct {
 	hangs bool
 	// writeOnly denies reads, and older reports no progress of a hash.
 	writeOnly, older bool
+	// late makes a delete remove 100 keys just as its time ends, and none before.
+	late bool
 
 	mu              sync.Mutex
 	deleted, hashed int
@@ -74,6 +76,12 @@ func (n *slowNode) Handle(ctx context.Context, call *rpc.Call) (rpc.Message, err
 	case rpc.VerbMembers:
 		return &rpc.MembersResult{}, nil
 	case rpc.VerbDelete:
+		if n.late {
+			<-ctx.Done()
+			n.mu.Lock()
+			n.deleted = 100
+			n.mu.Unlock()
+		}
 		if n.walk(ctx, &n.deleted) != nil {
 			return nil, &rpc.Error{Code: rpc.CodeUncertain}
 		}
@@ -165,6 +173,7 @@ func TestACommandGivesUpOnlyWithoutProgress(t *testing.T) {
 		{"compare", &slowNode{older: true}, "at revision 1\n", ""},
 
 		{list, &slowNode{hangs: true}, "k/004\tv\n", "is the cluster running"},
+		{list, &slowNode{hangs: true}, "k/004\tv\n", "read 5 keys, and then: "},
 		{count, &slowNode{hangs: true}, "", "is the cluster running"},
 		{del, &slowNode{hangs: true}, "", "deleted at least 5 keys, and then: no progress for 10s"},
 		{del, &slowNode{hangs: true, writeOnly: true}, "", "no progress for 10s"},
@@ -174,6 +183,7 @@ func TestACommandGivesUpOnlyWithoutProgress(t *testing.T) {
 		{count + " --timeout 3s", &slowNode{}, "", cutShort + "counted "},
 		{del + " --timeout 3s", &slowNode{}, "", cutShort + "deleted at least "},
 		{del + " --timeout 3s", &slowNode{}, "", "the outcome of the write is unknown"},
+		{del + " --timeout 3s", &slowNode{late: true}, "", cutShort + "deleted at least 100 keys"},
 		{del + " --timeout 3s", &slowNode{writeOnly: true}, "", cutShort + "the store is at revision "},
 		{count + " --timeout 1h", &slowNode{}, "120\n", ""},
 		{"compare --timeout 3s", &slowNode{}, "", cutShort + "each node has read at least "},

@@ -164,10 +164,14 @@ func (w *Work) whileAdvancing(ctx context.Context, run func(context.Context) err
 	})
 	err := run(watched)
 	stop()
-	if err == nil || watched.Err() == nil || ctx.Err() != nil {
+	switch {
+	case err == nil, ctx.Err() != nil:
+		return err
+	case watched.Err() != nil:
+		err = fmt.Errorf("%w: %w", stallError{w.timeout}, err)
+	case !isTimeout(err):
 		return err
 	}
-	err = fmt.Errorf("%w: %w", stallError{w.timeout}, err)
 	if done, _ := w.state(); done != "" {
 		return FailedAfter(done, err)
 	}

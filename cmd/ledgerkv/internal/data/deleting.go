@@ -30,9 +30,20 @@ func watchDelete(
 	}
 	d := deletion{store: store, progress: w.Progress, started: time.Now(), rest: slices.Clone(spans)}
 	d.begin(before, err)
-	defer w.Poll(ctx, d.probe)()
-	return remove()
+	stop := w.Poll(ctx, d.probe)
+	result, err := remove()
+	stop()
+	if _, limited := ctx.Deadline(); limited && errors.Is(err, client.ErrUncertain) {
+		// The error says what was done, and the last probe may be many steps behind.
+		last, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastProbeTime)
+		defer cancel()
+		d.probe(last)
+	}
+	return result, err
 }
+
+// lastProbeTime is how long a delete that --timeout has ended may take to find out how far it came.
+const lastProbeTime = time.Second
 
 // probeBytes is the size of the pages in which a probe looks for the position of a delete.
 const probeBytes = 16 << 10
