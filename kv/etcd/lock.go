@@ -78,7 +78,7 @@ func (q queue) resign(ctx context.Context, r *resignRequest) (*headerResponse, e
 }
 
 func (q queue) leader(ctx context.Context, r *leaderRequest) (*leaderResponse, error) {
-	first, header, err := q.first(ctx, lockqueue.Named(string(r.Name)))
+	first, header, err := q.first(ctx, lockqueue.Named(string(r.Name)), false)
 	if err == nil && first == nil {
 		err = errNobodyLeads
 	}
@@ -94,7 +94,7 @@ func (q queue) observe(stream grpc.ServerStream) error {
 	}
 	ctx, line := pinLogin(stream.Context()), lockqueue.Named(string(r.Name))
 	for told := int64(0); ; {
-		first, header, err := q.first(ctx, line)
+		first, header, err := q.first(ctx, line, true)
 		if err != nil {
 			return err
 		}

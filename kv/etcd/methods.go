@@ -200,7 +200,8 @@ func (s *heldStream) SendMsg(response any) error {
 // RecvMsg implements grpc.ServerStream.
 func (s *heldStream) RecvMsg(request any) error {
 	err := s.receive(request)
-	if err != nil && !errors.Is(err, io.EOF) {
+	// If the client has ended the stream, that must remain the cause: it is no error in the metrics.
+	if err != nil && !errors.Is(err, io.EOF) && s.ServerStream.Context().Err() == nil {
 		s.fail(err)
 	}
 	return err

@@ -124,7 +124,7 @@ func (q queue) leave(ctx context.Context, own *pb.Compare) (*pb.ResponseHeader, 
 func (q queue) await(ctx context.Context, line lockqueue.Queue, p place) (*pb.ResponseHeader, error) {
 	for {
 		var at lockqueue.Position
-		err := q.read(ctx, line, func(ctx context.Context) (err error) {
+		err := q.read(ctx, line, true, func(ctx context.Context) (err error) {
 			at, err = line.Find(ctx, q.keys.store, kv.Local, p.key, inRevision(p.created))
 			return err
 		})
@@ -145,17 +145,21 @@ func (q queue) await(ctx context.Context, line lockqueue.Queue, p place) (*pb.Re
 }
 
 // read calls do for a linearizable read, if the caller may read all keys with the prefix of a queue.
-func (q queue) read(ctx context.Context, line lockqueue.Queue, do func(context.Context) error) error {
+// For lasts, see service.Request.Lasts.
+func (q queue) read(ctx context.Context, line lockqueue.Queue, lasts bool, do func(context.Context) error) error {
 	request := q.keys.request(ctx, service.OpRange)
 	request.From, request.To, request.Level = []byte(line), model.PrefixEnd([]byte(line)), &kv.Linearizable
+	request.Lasts = lasts
 	return q.keys.run(ctx, &request, do)
 }
 
 // first returns the key at the head, nil if the queue is empty.
-func (q queue) first(ctx context.Context, line lockqueue.Queue) (*mvccpb.KeyValue, *pb.ResponseHeader, error) {
+func (q queue) first(
+	ctx context.Context, line lockqueue.Queue, lasts bool,
+) (*mvccpb.KeyValue, *pb.ResponseHeader, error) {
 	var item kv.Item
 	var at kv.Revision
-	err := q.read(ctx, line, func(ctx context.Context) (err error) {
+	err := q.read(ctx, line, lasts, func(ctx context.Context) (err error) {
 		item, at, err = line.First(ctx, q.keys.store, kv.Local)
 		return err
 	})

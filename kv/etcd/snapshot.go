@@ -41,6 +41,7 @@ func (m *maintenance) Snapshot(_ *pb.SnapshotRequest, stream pb.Maintenance_Snap
 	save := func(level *kv.ReadLevel, write func(context.Context, io.Writer) error) error {
 		request := m.request(stream.Context(), service.OpBackup)
 		request.Level = level
+		request.Lasts = true
 		return m.run(stream.Context(), &request, func(ctx context.Context) (err error) {
 			discard()
 			if file, err = os.CreateTemp("", "ledgerkv-snapshot-*.tmp"); err != nil {

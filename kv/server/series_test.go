@@ -1,6 +1,7 @@
 package server_test
 
 import (
+	"context"
 	"go/ast"
 	"go/parser"
 	"go/token"
@@ -8,10 +9,12 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
+	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
@@ -127,5 +130,37 @@ func TestWhatThePortTurnsAwayIsCounted(t *testing.T) {
 		require.Equal(t, rpc.CodeBusy, answer.Code)
 		_, _, text := fetch(t, n, "/metrics")
 		require.Contains(t, text, `ledgerkv_requests_total{verb="export",code="busy"} 1`+"\n")
+	})
+}
+
+func TestLongRequestsThatTheirCallersEndAreNoErrors(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1)
+		n, _ := c.leader("kv")
+		remote, wait := c.Client(), model.StreamReadOptions{Wait: time.Hour}
+		ctx, cancel := context.WithCancel(t.Context())
+		go func() {
+			for range remote.Watch(ctx, model.WatchOptions{Prefix: b("k")}) {
+			}
+		}()
+		go func() { _, _ = remote.ReadStream(ctx, "s", wait) }()
+		go func() { _, _ = c.Store(0).ReadStream(ctx, "s", wait) }()
+		time.Sleep(time.Second)
+		cancel()
+		time.Sleep(time.Second)
+		_, _, text := fetch(t, n, "/metrics")
+		for _, series := range []string{
+			`port="client",verb="watch"`, `port="client",verb="read stream"`, `port="embedded",verb="read stream"`,
+		} {
+			require.Contains(t, text, "ledgerkv_port_requests_total{"+series+`,code="ok"} 1`+"\n")
+		}
+		require.NotRegexp(t, `code="timeout"\} [1-9]`, text)
+
+		ctx, cancel = context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		require.Error(t, n.conn.Call(ctx, "kv", rpc.VerbReadStream, awaitingAt(0), &rpc.StreamPage{}))
+		_, _, text = fetch(t, n, "/metrics")
+		require.Contains(t, text, `ledgerkv_port_errors_total{port="client",code="timeout"} 1`+"\n")
 	})
 }

@@ -25,6 +25,9 @@ type Call struct {
 	body       []byte
 	requestCtx requestContext
 	stream     bool
+	// canceled is true if the client ended the call or left, or if the node ended it to shut down.
+	// It is set when the handler has finished.
+	canceled bool
 
 	// kept is true once Keep was called. It belongs to the goroutine that runs Handle.
 	kept bool

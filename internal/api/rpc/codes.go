@@ -154,6 +154,9 @@ func (c Code) String() string {
 	return codes[c].name
 }
 
+// Interrupted reports whether the code is one that a request gets when its context ends.
+func (c Code) Interrupted() bool { return c == CodeTimeout || c == CodeUncertain }
+
 // Cause returns the error of package model that the code stands for, or nil.
 func (c Code) Cause() error {
 	if int(c) >= len(codes) {

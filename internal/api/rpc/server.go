@@ -37,7 +37,8 @@ type ServerOptions struct {
 	// Handler is required.
 	Handler Handler
 	// Answered is called once for each request, with the code that the client gets, even if the
-	// Handler never saw the request. It must not block. May be nil.
+	// Handler never saw the request. The normal end of a request whose Verb.Lasts is reported as
+	// CodeOK. It must not block. May be nil.
 	Answered func(verb Verb, code Code)
 	// Log receives connection events. By default nothing is logged.
 	Log *slog.Logger

@@ -245,6 +245,8 @@ func (c *serverConn) finish(call *Call) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	delete(c.calls, call.id)
+	dropped := errors.Is(c.failure, errEvicted) || errors.Is(c.failure, ErrSlowReader)
+	call.canceled = errors.Is(call.requestCtx.err, context.Canceled) && !dropped
 	call.requestCtx.end(context.Canceled) // stops any work that the handler left running
 	if call.stream {
 		c.streams--
@@ -325,6 +327,9 @@ func (c *serverConn) send(call *Call, code Code, result Message) error {
 	}
 	if f.hold = &call.requestCtx.hold; f.hold.Send(f.size()) != nil {
 		return &Error{Code: CodeBusy, Message: "the node's memory budget has no room for the answer; try again later"}
+	}
+	if call.canceled && call.Verb.Lasts() && code.Interrupted() {
+		code = CodeOK // only for the count
 	}
 	c.server.opts.Answered(call.Verb, code) // before sending, so that the client sees it counted
 	c.out.push(f)

@@ -111,3 +111,9 @@ func (v Verb) hasLists() bool {
 
 // Streams reports whether the answer to a request with this verb comes in parts.
 func (v Verb) Streams() bool { return v == VerbLogFollow || v == VerbWatch || v == VerbExport }
+
+// Lasts reports whether the verb is that of a stream, of a long poll or of a keep-alive. These go on
+// until the client has had enough, so a cancellation is their normal end.
+func (v Verb) Lasts() bool {
+	return v.Streams() || v == VerbReadStream || v == VerbWaitStreams || v == VerbBusiest || v == VerbRenew
+}

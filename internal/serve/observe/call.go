@@ -2,6 +2,7 @@ package observe
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
@@ -38,7 +39,11 @@ type Call struct {
 	Verb rpc.Verb
 	// Waits is set for a request that is expected to take long. It is never logged as slow.
 	Waits bool
+	// Lasts is set for a step of a request that goes on until its caller ends it, if Verb.Lasts doesn't say so.
+	Lasts bool
 
+	// ctx is the request's context, or nil if Begin was not called.
+	ctx context.Context
 	// exact: times are not taken from the coarse clock.
 	exact bool
 	// admitted: the audit log waits for the call to end.
@@ -64,8 +69,9 @@ func From(ctx context.Context) *Call {
 }
 
 // Begin starts to time a call, which is otherwise only counted. queued is how long the request has
-// already waited for memory.
+// already waited for memory. If o is nil, the call is not timed.
 func (c *Call) Begin(ctx context.Context, o *Observer, queued time.Duration) {
+	c.ctx = ctx
 	if o == nil {
 		return
 	}
@@ -172,12 +178,37 @@ func (c *Call) Recording() bool { return c.Counters != nil || c.observer != nil 
 // End counts a request, and passes it to the audit log, the slow log and the tracer. It calls describe
 // only if one of these three wants the request.
 func (c *Call) End(code rpc.Code, describe func() *Report) {
+	code = c.outcome(code)
 	if c.Counters != nil {
 		c.Counters.Request(c.Port, c.Verb, code)
 	}
 	if c.observer != nil && (c.endTrace != nil || c.effects != nil || c.slow()) {
 		c.report(code, describe())
 	}
+}
+
+// outcome returns the code to record. The normal end of a long request is no error.
+func (c *Call) outcome(code rpc.Code) rpc.Code {
+	if code.Interrupted() && (c.Lasts || c.Verb.Lasts()) && c.canceled() {
+		return rpc.CodeOK
+	}
+	return code
+}
+
+// deadlineMargin is how long before a request's deadline a cancellation counts as a timeout. A gRPC
+// client cancels at its own deadline, and that can arrive before the node's timer fires.
+const deadlineMargin = 100 * time.Millisecond
+
+// canceled reports whether the caller has ended the request before its deadline.
+func (c *Call) canceled() bool {
+	if c.ctx == nil || !errors.Is(c.ctx.Err(), context.Canceled) {
+		return false
+	}
+	if deadline, ok := c.ctx.Deadline(); ok && time.Until(deadline) < deadlineMargin {
+		return false
+	}
+	// A port gives a cause if it ends a request itself, as when the replica is behind.
+	return c.Port == monitor.Embedded || errors.Is(context.Cause(c.ctx), context.Canceled)
 }
 
 func (c *Call) slow() bool {

@@ -29,11 +29,12 @@ func (s *Service) beginCall(ctx context.Context, r *Request, g Group) {
 	if observer == nil && g.Store != nil { // The port was made before the host, or beside it.
 		observer = observerOf(g.Store.Host())
 	}
-	r.call = observe.Call{Port: r.Port, Verb: operations[r.Op].label, Waits: r.Op.has(lengthy)}
+	r.call = observe.Call{Port: r.Port, Verb: operations[r.Op].label, Waits: r.Op.has(lengthy), Lasts: r.Lasts}
 	if r.Port != monitor.Client { // That port counts answers as they leave, including its own refusals.
 		r.call.Counters = s.opts.Monitor.Counters
 	}
 	if r.Op.has(streams) {
+		r.call.Begin(ctx, nil, 0)
 		return
 	}
 	r.call.Begin(ctx, observer, r.Hold.TakeWait())

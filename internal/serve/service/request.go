@@ -74,6 +74,8 @@ type Request struct {
 	// RetryFor is how long Do repeats the request while the node has no leader or is behind. It is
 	// for clients that don't retry by themselves.
 	RetryFor time.Duration
+	// Lasts is set for a step of a long request, such as a wait for a lock. Canceling it is no error.
+	Lasts bool
 
 	// Hold is the request's memory, or nil. Do takes it from its context.
 	Hold *budget.Hold
