@@ -8,6 +8,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/api/consumerkeys"
 	"github.com/ledgerkv/ledgerkv/kv/model"
+	"github.com/ledgerkv/ledgerkv/kv/stream/internal/workers/policy"
 )
 
 // logDelay is a delay by the log's time, in Unix microseconds.
@@ -158,6 +159,37 @@ func (t *term) askClock(ctx context.Context) error {
 	return t.readClock(ctx)
 }
 
+// recheckClock reads the store's clock again if the estimate is far behind the local clock, and a job depends on it.
+// The estimate advances by the monotonic clock, so it misses a suspend and a step of the store's clock. The local clock
+// can't replace it, because that may be the wrong one.
+func (s *scheduler) recheckClock(ctx context.Context) error {
+	local, estimate := time.Now().UnixMicro(), s.clock.now()
+	heldBack := estimate < s.due.next && s.due.next <= local
+	age := time.Since(s.clock.askedAt)
+	switch {
+	case local-estimate <= longestSleep.Microseconds():
+		return nil // Ordinary differences between clocks must cause no writes.
+	case heldBack && age >= longestSleep:
+		return s.readClock(ctx)
+	case age >= minLead && s.mayPlanPause():
+		return s.readClock(ctx) // A pause that counted from an outdated estimate would end with the next reading.
+	default:
+		return nil
+	}
+}
+
+// mayPlanPause reports whether a claim has ended without success, so that settle may give its job a due time.
+func (s *scheduler) mayPlanPause() bool {
+	for _, m := range s.members {
+		for _, j := range m.jobs {
+			if o, _, ended := s.outcomeOf(m, j); ended && o.Result != policy.Succeeded {
+				return true
+			}
+		}
+	}
+	return false
+}
+
 // readClock is like askClock, even if the clock is tight.
 func (t *term) readClock(ctx context.Context) error {
 	if time.Since(t.clock.refusedAt) < longestSleep {
@@ -169,7 +201,7 @@ func (t *term) readClock(ctx context.Context) error {
 	switch {
 	case errors.Is(err, model.ErrQuota), errors.Is(err, model.ErrTooLarge):
 		t.clock.refusedAt = stampedBy
-		t.Log.Warn("the store's clock can't be read, so delays end by the local clock", "err", err)
+		t.Log.Warn("the store's clock can't be read, so delays end by the local clock or an estimate", "err", err)
 		return nil
 	case err != nil:
 		return err

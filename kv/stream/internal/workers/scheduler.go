@@ -19,7 +19,7 @@ const (
 	// windowJobs and scheduler.share limit the window, and separately the parked messages that are loaded.
 	windowJobs = 4096
 	pageJobs   = 1024
-	// longestSleep limits how late a step of the clock makes a delayed message.
+	// longestSleep is how often the clocks are checked while a job waits. A step of a clock is noticed within twice that.
 	longestSleep = time.Minute
 	// replanPause is the time between rounds while the plan depends on the time.
 	replanPause = time.Second
@@ -269,6 +269,9 @@ func (s *scheduler) turn(ctx context.Context) error {
 		s.overQuota = nil
 	}
 	s.takeShare()
+	if err := s.recheckClock(ctx); err != nil {
+		return err
+	}
 	if err := s.loadDue(ctx); err != nil {
 		return err
 	}
