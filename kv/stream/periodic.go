@@ -45,7 +45,8 @@ var (
 //
 // A tick is due when both the local clock and that of the store's leader have reached it. Periodic reads
 // the leader's clock through a temporary stream. If a quota or the length of the name rules that out, it
-// logs a warning and uses the local clock. Between ticks it sends no requests.
+// logs a warning and uses the local clock. Between ticks it sends no requests. While a tick is overdue by the
+// local clock alone, it reads the leader's clock once a minute.
 //
 // If both clocks are set back to over a minute before the last tick, the job continues from the new time.
 // It appends only ticks that it has passed over, as it does when clocks jump ahead, so none is repeated.
@@ -142,7 +143,7 @@ func (p *periodic) run(ctx context.Context) error {
 		default:
 			pause = 0
 			p.awaited = wake
-			err = sleepByBothClocks(ctx, wake.Sub(p.now()))
+			err = sleepByBothClocks(ctx, p.sleepTime(wake))
 		}
 		if err != nil {
 			return err
@@ -315,9 +316,19 @@ func (p *periodic) wakeTime(last, now time.Time) (time.Time, error) {
 	return nextTick(p.schedule, last)
 }
 
+// sleepTime returns how long to sleep for a tick. A store's clock that is far behind can be corrected at any time,
+// and only a new reading shows that. So the sleep is short once the local clock has passed the tick.
+func (p *periodic) sleepTime(tick time.Time) time.Duration {
+	left := tick.Sub(p.now())
+	if local := max(time.Until(tick), 0); left-local > clockTrust {
+		return local + clockTrust
+	}
+	return left
+}
+
 // knowsClock reports whether the last result of readClock still holds.
 func (p *periodic) knowsClock() bool {
-	return !p.readAt.IsZero() && time.Since(p.readAt) <= clockTrust && !clockWasSet(p.readAt)
+	return !p.readAt.IsZero() && time.Since(p.readAt) < clockTrust && !clockWasSet(p.readAt)
 }
 
 // storeTime returns the time by the store's clock, if that is known.

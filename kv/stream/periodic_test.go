@@ -106,6 +106,21 @@ func TestPeriodicWaitsForTheClockOfTheStore(t *testing.T) {
 	})
 }
 
+func TestPeriodicTicksSoonAfterTheStoresClockStepsPastATick(t *testing.T) {
+	withStoreBehind(t, 8*time.Hour, func(f fixture, wrong *clockError) {
+		f.tick(stream.Every(6 * time.Hour))
+		time.Sleep(90 * time.Second)
+		wrong.set(-9 * time.Hour)
+		time.Sleep(2 * time.Minute)
+		require.Empty(f, f.bodies("in"))
+
+		wrong.set(0)
+		time.Sleep(time.Minute)
+		require.Equal(f, []string{"00:00:00"}, f.bodies("in"))
+		f.requireNoWritesFor(3 * time.Minute)
+	})
+}
+
 func TestPeriodicResumesWhenAFutureTickIsDeleted(t *testing.T) {
 	embedded(t, func(f fixture) {
 		f.put(tickKey, "2001-01-01T00:00:00Z")
