@@ -35,6 +35,9 @@ var delays = [...]time.Duration{
 // deliveredAtOnce is the maximum number of delayed messages of a level that are appended at a time.
 const deliveredAtOnce = 64
 
+// maxDelaySleep bounds how long a suspend or a step of the clock goes unnoticed. A timer counts neither.
+const maxDelaySleep = time.Second
+
 // delayLevelOf returns the delay level in a message's properties, or 0 if there is none.
 func delayLevelOf(p message.Properties) int {
 	text := p.Get(message.DelayLevel)
@@ -106,8 +109,13 @@ func (m *master) deliverDue(ctx context.Context, queue topics.Queue, key string)
 	}
 	delay := delays[queue.ID]
 	found := time.Now() // The messages are no newer than this, even if the log's time is ahead.
-	left := func(p topics.Place) time.Duration { return min(time.Until(p.Time.Add(delay)), delay-time.Since(found)) }
-	sleep.For(ctx, left(places[0]))
+	left := func(p topics.Place) time.Duration {
+		return min(p.Time.Add(delay).Sub(m.wall()), delay-time.Since(found))
+	}
+	end := time.Now().Add(left(places[0])) // A clock that is set back does not prolong the wait.
+	for ctx.Err() == nil && time.Now().Before(end) && left(places[0]) > 0 {
+		sleep.For(ctx, min(time.Until(end), maxDelaySleep))
+	}
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}

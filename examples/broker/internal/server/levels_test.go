@@ -1,9 +1,11 @@
 package server
 
 import (
+	"context"
 	"fmt"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -89,4 +91,21 @@ func TestADelayedMessageGoesToAQueueThatStillExists(t *testing.T) {
 	o.must(remoting.SendMessage, "late", "topic", "orders", "queueId", 3, "properties", withLevel(1))
 	o.must(remoting.SendMessage, "last", "topic", "orders", "queueId", 0, "properties", withLevel(1))
 	require.Equal(t, "late", string(o.storedAt("orders", 0).Body))
+}
+
+func TestADefaultDelayEndsWhenTheClockStepsPastIt(t *testing.T) {
+	t.Parallel()
+	o := startOne(t)
+	var step, readings atomic.Int64
+	o.broker.master.Load().wall = func() time.Time {
+		defer readings.Add(1)
+		return time.Now().Add(time.Duration(step.Load()))
+	}
+	o.must(remoting.SendMessage, "in two hours", "topic", "orders", "properties", withLevel(18))
+	require.Eventually(t, func() bool { return readings.Load() >= 2 }, patience, 5*time.Millisecond)
+
+	step.Store(int64(8 * time.Hour))
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	defer cancel()
+	require.NoError(t, o.broker.index.WaitMessage(ctx, topics.Queue{Topic: "orders"}, 0))
 }

@@ -49,6 +49,8 @@ type master struct {
 	sharedHost atomic.Pointer[netip.AddrPort]
 
 	arrivals *arrivals.Queue
+	// wall returns the time of day for the delay levels. Tests replace it.
+	wall func() time.Time
 
 	mu sync.Mutex
 	// tails are the ends of all queues.
@@ -78,6 +80,7 @@ func newMaster(b *Broker, term node.Term) *master {
 		Broker: b, term: term, ack: ack, progress: newProgress(b.store, masterName(term)),
 		slaves: newSlaveTracker(b.messages, b.store.Group(), b.config),
 		locks:  newLocks(b.store), arrivals: arrivals.NewQueue(), tails: map[topics.Queue]*tail{},
+		wall: time.Now,
 	}
 	m.offsetQuota = newOffsetQuota(m.progress)
 	m.pending = newScheduler(m)
