@@ -94,6 +94,28 @@ func TestMistakesAreNamed(t *testing.T) {
 	}
 }
 
+func TestNamesOfClustersAndBrokersAreKeptAsWritten(t *testing.T) {
+	t.Parallel()
+	for _, name := range []string{"east@broker-a", "a@b@c", "a|b%c+d#1", "杭州@broker-a", strings.Repeat("a", 255)} {
+		c, err := config.Parse("brokerClusterName=" + name + "\nbrokerName=" + name)
+		require.NoError(t, err)
+		require.Equal(t, name, c.Cluster)
+		require.Equal(t, name, c.Name)
+	}
+}
+
+func TestAmbiguousNamesOfClustersAndBrokersAreRefused(t *testing.T) {
+	t.Parallel()
+	for _, name := range []string{
+		"a/b", "a:8", "a;b", "a,{b", `a"b`, `a\\b`, `a\u0001b`, `a\ud800`, "a\xff", "a\u200bb", strings.Repeat("é", 128),
+	} {
+		for _, key := range []string{"brokerClusterName", "brokerName"} {
+			_, err := config.Parse(key + "=" + name)
+			require.ErrorContains(t, err, "expected letters, digits", "%s=%q", key, name)
+		}
+	}
+}
+
 func TestOlderSpellingsGetTheWarningOfTodays(t *testing.T) {
 	t.Parallel()
 	for older, today := range map[string]string{

@@ -32,8 +32,8 @@ type file struct {
 // keys has a parser for each supported key. A parser stores the value, or returns an error that
 // says what it expects.
 var keys = map[string]func(f *file, value string) error{
-	"brokerClusterName": func(f *file, v string) error { return takeName(&f.config.Cluster, v) },
-	"brokerName":        func(f *file, v string) error { return takeName(&f.config.Name, v) },
+	"brokerClusterName": func(f *file, v string) error { return takeRouteName(&f.config.Cluster, v) },
+	"brokerName":        func(f *file, v string) error { return takeRouteName(&f.config.Name, v) },
 	"brokerIP1":         func(f *file, v string) error { f.config.Host = v; return nil },
 	"bindAddress":       func(f *file, v string) error { f.config.Bind = v; return nil },
 	"listenPort":        func(f *file, v string) error { return takeInt(&f.config.Port, v, 0, 65535) },
@@ -72,7 +72,7 @@ var keys = map[string]func(f *file, value string) error{
 	"storePathCommitLog":    func(f *file, v string) error { f.log = v; return nil },
 	"enableDLegerCommitLog": func(f *file, v string) error { return takeBool(&f.elected, v) },
 	"dLegerGroup":           func(f *file, v string) error { return nil }, // the broker's name serves this purpose
-	"dLegerSelfId":          func(f *file, v string) error { return takeName(&f.config.Self, v) },
+	"dLegerSelfId":          func(f *file, v string) error { return takeNodeID(&f.config.Self, v) },
 	"dLegerRejoin":          func(f *file, v string) error { return takeBool(&f.config.Rejoin, v) },
 	"dLegerPeers":           takePeers,
 	"brokerPermission":      takePermission,

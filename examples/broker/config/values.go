@@ -8,6 +8,10 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/ledgerkv/ledgerkv/examples/broker/internal/names"
 )
 
 // listed returns the items of a list that is separated by semicolons.
@@ -50,12 +54,31 @@ func takeBool(to *bool, v string) error {
 	return nil
 }
 
-// names matches the names that are safe in routes, which the official Go client splits without a
-// JSON parser.
-var names = regexp.MustCompile(`^[\w.-]{1,255}$`)
+// separators can't be part of the name of a cluster or a broker group:
+//   - A slash joins the two in the name of the LedgerKV cluster, which must belong to one pair only.
+//   - The routes of ordered topics have the form "broker-a:8;broker-b:8".
+//   - The official Go client splits tables of queues at JSON's punctuation instead of parsing them.
+const separators = `/:;,"\{}[]`
 
-func takeName(to *string, v string) error {
-	if !names.MatchString(v) {
+// takeRouteName takes the name of a cluster or a broker group, such as ROOM@NAME for RocketMQ's
+// allocation of queues by machine room. The name is used unchanged everywhere.
+func takeRouteName(to *string, v string) error {
+	unfit := func(c rune) bool {
+		// JSON replaces all invalid UTF-8 with RuneError, which would give two groups one name.
+		return c == utf8.RuneError || c == ' ' || !unicode.IsPrint(c) || strings.ContainsRune(separators, c)
+	}
+	if v == "" || len(v) > names.MaxClient || strings.ContainsFunc(v, unfit) {
+		return fmt.Errorf("expected letters, digits and punctuation other than %s, in 1 to %d bytes of UTF-8",
+			separators, names.MaxClient)
+	}
+	*to = v
+	return nil
+}
+
+var nodeIDs = regexp.MustCompile(`^[\w.-]{1,255}$`)
+
+func takeNodeID(to *string, v string) error {
+	if !nodeIDs.MatchString(v) {
 		return errors.New("expected letters, digits, _, - and dots")
 	}
 	*to = v
