@@ -60,7 +60,19 @@ func (s *Server) gateway() (http.Handler, error) {
 	})
 	s.serveHealth(mux)
 	s.serveMetrics(mux)
-	return mux, nil
+	return acceptOptions(mux), nil
+}
+
+// acceptOptions answers OPTIONS, the default method of HAProxy's checks. Like etcd, it answers 200
+// for every path, whatever the node's health.
+func acceptOptions(next http.Handler) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		if r.Method == http.MethodOptions {
+			w.WriteHeader(http.StatusOK)
+			return
+		}
+		next.ServeHTTP(w, r)
+	}
 }
 
 // passedHeader selects the headers that become metadata, besides Authorization. Methods see no others.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"io"
 	"net/http"
+	"slices"
 	"time"
 
 	"google.golang.org/grpc/health/grpc_health_v1"
@@ -46,8 +47,12 @@ func (s *Server) serveHealth(mux *http.ServeMux) {
 		writeJSON(w, http.StatusOK, map[string]string{"health": "true", "reason": ""})
 	})
 	for _, path := range []string{"/readyz", "/livez"} {
-		mux.HandleFunc("GET "+path, func(w http.ResponseWriter, _ *http.Request) {
-			if problem := s.problem(monitor.Probes[path]); problem != "" {
+		mux.HandleFunc("GET "+path, func(w http.ResponseWriter, r *http.Request) {
+			level := monitor.Probes[path]
+			if slices.Contains(r.URL.Query()["exclude"], "linearizable_read") { // etcd's check that needs a leader
+				level = max(level, monitor.Unhealthy)
+			}
+			if problem := s.problem(level); problem != "" {
 				http.Error(w, problem, http.StatusServiceUnavailable)
 				return
 			}

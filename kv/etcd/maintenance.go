@@ -3,6 +3,7 @@ package etcd
 import (
 	"context"
 	"encoding/binary"
+	"fmt"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
@@ -44,10 +45,19 @@ func (m *maintenance) Status(ctx context.Context, _ *pb.StatusRequest) (*pb.Stat
 	if self, ok := m.group.Self(); ok {
 		response.IsLearner = !self.Voter
 	}
-	if st.DiskFull {
-		response.Errors = append(response.Errors, "memberID:"+m.opts.Node+" alarm:NOSPACE")
-	}
+	response.Errors = statusErrors(st, idOf(m.opts.Node))
 	return response, nil
+}
+
+// statusErrors lists a member's problems in etcd's words and order.
+func statusErrors(st kv.Status, member uint64) (problems []string) {
+	if st.Role.Leader == "" {
+		problems = append(problems, rpctypes.ErrNoLeader.Error())
+	}
+	if st.DiskFull {
+		problems = append(problems, fmt.Sprintf("memberID:%d alarm:NOSPACE", member))
+	}
+	return problems
 }
 
 // Alarm lists the active alarms. An alarm clears by itself when there is disk space again.

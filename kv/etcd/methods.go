@@ -29,6 +29,8 @@ type methods struct {
 	refused func()
 	// unauthenticated reports whether authentication is enabled and the caller is not a user.
 	unauthenticated func(context.Context) bool
+	// checkLeader refuses a call that requires a leader while the node has none.
+	checkLeader func(context.Context) error
 	// openStream charges a stream or a lock waiter to the caller's quota until release is called.
 	openStream func(context.Context) (release func(), err error)
 	metrics    monitor.EtcdPort
@@ -88,7 +90,10 @@ func (m *method) call(ctx context.Context, decode func(any) error) (_ any, err e
 		if errors.Is(err, rpctypes.ErrGRPCRequestTooManyRequests) {
 			m.all.refused()
 		}
-		return err
+		if err != nil {
+			return err
+		}
+		return m.all.checkLeader(ctx) // It can wait, so the request's memory is reserved first.
 	}, limitTime)
 	return response, explain(hold, err)
 }
@@ -111,6 +116,9 @@ func (m *method) run(stream grpc.ServerStream) (err error) {
 	// users.
 	if m.all.unauthenticated(stream.Context()) {
 		hold.BeginTransfer()
+	}
+	if err := m.all.checkLeader(stream.Context()); err != nil {
+		return err
 	}
 	return explain(hold, m.stream(m.service, stream))
 }

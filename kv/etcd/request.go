@@ -16,6 +16,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/serve/service"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/access"
+	"github.com/ledgerkv/ledgerkv/node"
 )
 
 // How long a request waits on a node without a leader. Many clients set no deadline, never retry a
@@ -29,6 +30,26 @@ const (
 func requiresLeader(ctx context.Context) bool {
 	required := metadata.ValueFromIncomingContext(ctx, rpctypes.MetadataRequireLeaderKey)
 	return slices.Contains(required, rpctypes.MetadataHasLeader)
+}
+
+// checkLeader refuses a call that requires a leader if this node has none, even if the node could
+// answer by itself. etcd refuses at once. This waits for an election that has just begun, or for the
+// node's start, because etcd's Go client ends a watch for good after the error.
+func (s *Server) checkLeader(ctx context.Context) error {
+	if !requiresLeader(ctx) {
+		return nil
+	}
+	for began := time.Now(); s.group.Role().Leader == ""; {
+		lag := s.group.KeepingUp()
+		longLost := errors.Is(lag, kv.ErrBehind) && !errors.Is(lag, node.ErrNotAdmitted)
+		if longLost || time.Since(began) >= requiredLeaderWait {
+			return rpctypes.ErrGRPCNoLeader
+		}
+		if err := clock.Sleep(ctx, 20*time.Millisecond); err != nil {
+			return toEtcdError(err)
+		}
+	}
+	return nil
 }
 
 // request returns a request of the client that ctx belongs to.

@@ -136,7 +136,7 @@ func New(opts Options) (*Server, error) {
 	s.grpc = grpc.NewServer(grpcOptions(opts.Limits)...)
 	s.methods = &methods{grpc: s.grpc, byName: map[string]*method{},
 		refused: s.refused, unauthenticated: s.unauthenticated,
-		limits: opts.Limits, openStream: s.openStream}
+		limits: opts.Limits, openStream: s.openStream, checkLeader: s.checkLeader}
 	pb.RegisterKVServer(s.methods, &keys{Server: s})
 	pb.RegisterWatchServer(s.methods, &watches{Server: s})
 	pb.RegisterLeaseServer(s.methods, &leases{Server: s})

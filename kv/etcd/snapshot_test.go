@@ -12,7 +12,6 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/metadata"
 
 	"github.com/ledgerkv/ledgerkv/internal/harness/behind"
 	"github.com/ledgerkv/ledgerkv/kv"
@@ -48,8 +47,7 @@ func TestSurvivorSavesASnapshotOfItsWholeLog(t *testing.T) {
 		c.Restart(0)
 		_, conn := serveFirst(t, c)
 
-		required := metadata.AppendToOutgoingContext(ctx, rpctypes.MetadataRequireLeaderKey, rpctypes.MetadataHasLeader)
-		_, err = saveSnapshot(required, conn)
+		_, err = saveSnapshot(withRequireLeader(ctx), conn)
 		require.ErrorIs(t, err, rpctypes.ErrGRPCNoLeader)
 		file, err := saveSnapshot(ctx, conn)
 		require.NoError(t, err)
