@@ -193,6 +193,8 @@ func TestProposeRefuses(t *testing.T) {
 	require.ErrorAs(t, follower.Propose([]raft.Entry{{Kind: raft.KindData, Size: 64}}), &notLeader)
 	require.Equal(t, raft.None, notLeader.Leader)
 	require.ErrorContains(t, notLeader, "no leader is known")
+	require.ErrorContains(t, notLeader, "no majority")
+	require.NotContains(t, notLeader.Error(), "not the leader", "no other replica would do better")
 	_, err := follower.ChangeMembers(nil, nil)
 	require.ErrorAs(t, err, &notLeader)
 	require.ErrorAs(t, follower.ReadIndex(raft.ReadID{}), &notLeader)

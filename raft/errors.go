@@ -81,10 +81,11 @@ type NotLeaderError struct {
 	Leader NodeID
 }
 
-// Error names the leader, when one is known.
+// Error names the leader, or says why none may be known.
 func (e *NotLeaderError) Error() string {
 	if e.Leader == None {
-		return "raft: not the leader, and no leader is known; nothing was done, try again"
+		return "raft: no leader is known: an election is under way, or no majority of the voters is reachable; " +
+			"nothing was done, try again"
 	}
 	return fmt.Sprintf("raft: not the leader; nothing was done, ask %s", e.Leader)
 }
