@@ -173,8 +173,12 @@ func (o *HostOptions) validateMembers() error {
 	var p problems
 	hasOthers := len(o.Node.Peers) > 1 || o.Node.Join || len(o.Node.Seeds) > 0
 	if o.Node.ID == "" && !o.generatesName() && hasOthers {
+		var alternative string
+		if len(o.Node.Seeds) > 0 && len(o.Node.Peers) == 0 {
+			alternative = "; or set Options.Voters or HostOptions.Node.Voters, with which each node generates its name"
+		}
 		p.addf("the node has no name: set Options.Node or HostOptions.Node.ID, as the default %q is meant for a "+
-			"node that is alone", defaultNode)
+			"node that is alone%s", defaultNode, alternative)
 	}
 	owners := map[string]NodeID{}
 	for _, peer := range o.Node.Peers {

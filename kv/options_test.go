@@ -125,3 +125,15 @@ func TestAPortThatFailsFailsOpen(t *testing.T) {
 	require.True(t, port.closed)
 	require.NoError(t, open(t, dir, kv.BTree).Close(), "everything was closed")
 }
+
+func TestSeedsAloneNameWhatIsMissing(t *testing.T) {
+	opts := kv.Options{Dir: "somewhere", Node: "n1", Seeds: []string{"a:1"}}
+	require.ErrorContains(t, opts.Validate(), "Options.Seeds needs Options.Listen")
+	require.NotContains(t, opts.Validate().Error(), "Join")
+	opts.Node = ""
+	opts.Listen = "b:1"
+	require.ErrorContains(t, opts.Validate(), "or set Options.Voters")
+	opts.Voters = 3
+	opts.AllowJoin = true
+	require.NoError(t, opts.Validate())
+}

@@ -171,7 +171,7 @@ func TestAllNodesStartFromTheSameOptions(t *testing.T) {
 func TestContradictoryJoinOptionsAreRejected(t *testing.T) {
 	seeds := []string{"a:1"}
 	for want, opts := range map[string]node.Options{
-		"so does Options.Seeds":   {Seeds: seeds},
+		"Options.Seeds needs":     {Seeds: seeds},
 		"AllowJoin needs":         {AllowJoin: true},
 		"it needs Options.Seeds":  {Listen: "b:1", Replace: "n2"},
 		"needs a new ID":          {Listen: "b:1", Seeds: seeds, Replace: "n1"},

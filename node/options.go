@@ -449,8 +449,13 @@ func (o Options) Validate() error {
 	if len(o.ID) > datadir.MaxNodeIDBytes {
 		fault("Options.ID has %d bytes, at most %d are possible", len(o.ID), datadir.MaxNodeIDBytes)
 	}
-	if o.Join && o.Listen == "" && o.Transport == nil {
-		fault("Options.Join needs Options.Listen, where the cluster reaches this node; so does Options.Seeds")
+	switch {
+	case !o.Join, o.Listen != "", o.Transport != nil:
+	case len(o.Seeds) > 0: // setDefaults may have set Join.
+		fault("Options.Seeds needs Options.Listen, where the cluster reaches this node; " +
+			"Options.Listen takes host:port, and so does Options.Seeds")
+	default:
+		fault("Options.Join needs Options.Listen, where the cluster reaches this node")
 	}
 	if _, err := identity.Parse(o.ClusterID); err != nil {
 		fault("Options.ClusterID: %w", err)
