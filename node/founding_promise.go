@@ -59,7 +59,7 @@ func (j *joiner) loadPromise() error {
 func (j *joiner) promiseTo(first probed) error {
 	n := j.node
 	if p := j.founding.promise; p != nil && p.Directory != first.Seed.Directory.String() {
-		return fmt.Errorf("%s at %s may have formed a cluster with this node; start it again, or, if it is lost, "+
+		return fmt.Errorf("%s at %s may have formed a cluster with this node; start it again; if it is lost, "+
 			"empty the directories of all seeds", p.Name, p.Address)
 	}
 	if j.founding.promise != nil || first.Seed.Proposal == "" || first.Seed.Directory == n.directory {

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/clock"
+	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 	"github.com/ledgerkv/ledgerkv/internal/base/fs"
 	"github.com/ledgerkv/ledgerkv/internal/base/lookup"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
@@ -144,6 +145,9 @@ type joiner struct {
 	reconnected bool
 	// unchanged counts the rounds since the status last changed.
 	unchanged int
+	// awaited is the status without its last resorts, which has been the same since awaitedSince.
+	awaited      string
+	awaitedSince raft.Monotonic
 	// began is when the joiner was created, and explained is set once the current status is in the log.
 	began     raft.Monotonic
 	explained bool
@@ -377,6 +381,7 @@ func (r *replica) lacksVote() bool {
 // report publishes the status, and logs it if it is new.
 func (j *joiner) report(refused bool, text string) {
 	n := j.node
+	text = j.withholdLastResort(text)
 	status := errors.New("node: joining: " + text)
 	if refused {
 		status = fmt.Errorf("%w: %s", ErrJoinRefused, text)
@@ -401,6 +406,19 @@ func (j *joiner) report(refused bool, text string) {
 	case j.unchanged == 0:
 		n.opts.Logger.Debug("joining the cluster", "status", text)
 	}
+}
+
+// withholdLastResort returns a status without its last resorts, until it has been the same for a while.
+func (j *joiner) withholdLastResort(status string) string {
+	now := j.node.opts.Clock.Monotonic()
+	if awaited := fault.WithoutLastResort(status); awaited != j.awaited {
+		j.awaited = awaited
+		j.awaitedSince = now
+	}
+	if now.Sub(j.awaitedSince) < fault.LastResortDelay {
+		return j.awaited
+	}
+	return status
 }
 
 // end records that the node must never ask again, and reports whether that succeeded. removed is

@@ -27,7 +27,8 @@ var ErrSuperseded = errors.New("node: the cluster was recovered without this nod
 const rejoinAdvice = "start it with an empty directory and let it join the new cluster through --seeds " +
 	`(docs/operations/recovery.md, "The majority is lost")`
 
-// lostMajorityAdvice ends an error that a missing majority may have caused.
+// lostMajorityAdvice ends an error that a missing majority may have caused. It is a last resort; see
+// fault.WithoutLastResort.
 const lostMajorityAdvice = "if the majority is lost for good, a surviving voter or spare can recover it: " +
 	`see docs/operations/recovery.md, "The majority is lost"`
 

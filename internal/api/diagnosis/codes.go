@@ -99,18 +99,8 @@ var nextSteps = map[string]string{
 // NextStep returns the next step for a problem that a node finds in itself.
 func NextStep(code string) string { return nextSteps[code] }
 
-// WithoutRecovery removes the advice to recover the cluster from the end of an error of package node. That error does
-// not know whether the other voters still run, and a recovery would then leave two clusters. NoQuorum knows more.
-func WithoutRecovery(cause string) string {
-	cause, _, _ = strings.Cut(cause, "; if the majority is lost for good")
-	return cause
-}
-
 // Found returns a problem that a node has found in itself, or in its replica of a group. group may be empty.
 func Found(code string, severity model.Severity, node, group, cause string) model.Problem {
-	if code == NoCatalog || code == ReplicaLagging {
-		cause = WithoutRecovery(cause)
-	}
 	p := model.Problem{Code: code, Severity: severity, Nodes: []string{node}, Cause: cause, Next: nextSteps[code]}
 	if group != "" {
 		p.Groups = []string{group}

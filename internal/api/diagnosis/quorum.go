@@ -102,13 +102,14 @@ func someOf(count int, ids []raft.NodeID) string {
 	return fmt.Sprintf("%d of %s", count, text.Names(names(ids...)))
 }
 
-// recovery says how to recover a group whose voters are lost.
+// recovery says how to recover a group whose voters are lost. It has no semicolon, which would end the clause that
+// fault.WithoutLastResort removes.
 func recovery(g *Group) string {
 	if g.Replicas > 0 {
-		return "run ledgerkv group recover " + Argument(g.Name, "NAME") + "; see " + recoveryPage +
+		return "run ledgerkv group recover " + Argument(g.Name, "NAME") + ": see " + recoveryPage +
 			`, "A placed group is lost"`
 	}
-	return "run ledgerkv recover on a voter or a spare; see " + recoveryPage + `, "The majority is lost"`
+	return "run ledgerkv recover on a voter or a spare: see " + recoveryPage + `, "The majority is lost"`
 }
 
 // margin returns a warning if a group has a majority, and would lose it with one more voter. A single voter is

@@ -144,7 +144,7 @@ func lacksCatalog(m *Monitor, c *node.Cluster) string {
 		return ""
 	}
 	return "nodes can't join, and groups can't be created or dropped: " +
-		diagnosis.WithoutRecovery(nodeProblem(c.Unavailable))
+		nodeProblem(c.Unavailable)
 }
 
 // listed returns one line with a heading and the first items, or "" if there are none.

@@ -39,7 +39,11 @@ func (m *Monitor) diagnose(found []Finding, cluster *node.Cluster) []model.Probl
 			"has a slow disk: most flushes take half a second or more"))
 	}
 	v.Local = append(v.Local, m.clockProblems()...)
-	return v.Problems()
+	problems := v.Problems()
+	for i := range problems {
+		m.startup.withholdLastResort(&problems[i].Next)
+	}
+	return problems
 }
 
 // problemsOf returns a problem for each line of a finding.

@@ -147,7 +147,15 @@ func (m *Monitor) ownFindings() []Finding {
 		}
 		found = append(found, *f)
 	}
+	m.startup.observe(found)
+	for i := range found {
+		m.withholdLastResort(&found[i])
+	}
 	return found
+}
+
+func (m *Monitor) withholdLastResort(f *Finding) {
+	m.startup.withholdLastResort(&f.Text, &f.detail.Cause, &f.detail.Next)
 }
 
 // GroupProblem returns the first failed check of a group, or nil if all pass or there is no such group.
@@ -156,7 +164,11 @@ func (m *Monitor) GroupProblem(name string) *Finding {
 	if r == nil {
 		return nil
 	}
-	return m.checkGroup(r.group.Load())
+	f := m.checkGroup(r.group.Load())
+	if f != nil {
+		m.withholdLastResort(f)
+	}
+	return f
 }
 
 func (m *Monitor) checkGroup(g *Group) *Finding {

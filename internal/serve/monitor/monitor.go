@@ -52,6 +52,7 @@ type Monitor struct {
 
 	opts     Options
 	start    time.Time
+	startup  startup
 	replicas replicaSet
 	// catalogLost is when the catalog was first found unavailable, or nil while it is available.
 	catalogLost atomic.Pointer[time.Time]
@@ -114,6 +115,7 @@ func (m *Monitor) SetNode(n *node.Node) {
 	}
 	if m.node.Swap(n) != n {
 		m.linksDue.Store(new(time.Now().Add(linkWait)))
+		m.startup.begin()
 		m.lastCluster.Store(nil)
 		m.catalogLost.Store(nil)
 	}
