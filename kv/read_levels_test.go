@@ -5,11 +5,13 @@ import (
 	"context"
 	"fmt"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/kv"
+	"github.com/ledgerkv/ledgerkv/kv/kvtest"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -159,5 +161,18 @@ func TestAReadAtTheIndexOfTheGroup(t *testing.T) {
 		got, err := s.GetWith(ctx, b("k"), kv.GetOptions{Level: kv.AtLeastIndex(applied)})
 		require.NoError(t, err)
 		require.GreaterOrEqual(t, got.Applied, applied)
+	})
+}
+
+func TestAReadThatTimesOutNamesTheRevisions(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := kvtest.New(t, 1)
+		written, err := c.Store(0).Put(t.Context(), b("a"), b("0"))
+		require.NoError(t, err)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		_, err = c.Store(0).GetWith(ctx, b("a"), kv.GetOptions{Level: kv.AtLeastRevision(99)})
+		require.ErrorIs(t, err, context.DeadlineExceeded)
+		require.ErrorContains(t, err, fmt.Sprintf("revision 99, while this replica is at revision %d", written))
 	})
 }

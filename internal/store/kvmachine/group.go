@@ -36,6 +36,10 @@ func WaitForReadLevel(ctx context.Context, group *node.Group, level model.ReadLe
 		case d.Index > 0:
 			err = group.WaitApplied(ctx, d.Index)
 		}
+		if d.Again && errors.Is(err, context.DeadlineExceeded) {
+			return fmt.Errorf("waiting for revision %d, while this replica is at revision %d: %w",
+				level.Bound, revisionOf(group), err)
+		}
 		if err != nil {
 			return err
 		}
@@ -117,11 +121,14 @@ func DemandOf(group *node.Group, level model.ReadLevel) Demand {
 // a restore skips revisions.
 func demandRevision(group *node.Group, revision model.Revision) Demand {
 	applied := group.Applied() // read before the revision, so that the revision is at least as new
-	at := group.Machine().(interface{ Revision() model.Revision }).Revision()
-	if at >= revision {
+	if revisionOf(group) >= revision {
 		return Demand{}
 	}
 	return Demand{Index: applied + 1, Again: true}
+}
+
+func revisionOf(group *node.Group) model.Revision {
+	return group.Machine().(interface{ Revision() model.Revision }).Revision()
 }
 
 // AccessOf returns the access state that a replica of a key-value group has applied, for checking
