@@ -299,7 +299,7 @@ func (b *builder) indexRow(tx *txn.Tx, r indexRecord, change entryChange) error 
 	}
 	b.lastRow = rowVersion{string(item.Key), item.ModRevision}
 	if b.lastRow == b.largeRow {
-		return &rowError{item.Key, b.tooLarge}
+		return b.table.errorOfRow(item.Key, b.tooLarge)
 	}
 	change.new, err = t.valuesOfRow(b.index, item)
 	if err == nil {

@@ -38,7 +38,7 @@ func Convert[Old, K, V any](t *Table[K, V], name string, convert func(key K, old
 		localize(old)
 		value, err := convert(key.(K), *old)
 		if err != nil {
-			return nil, &rowError{row.Key, err}
+			return nil, t.core.errorOfRow(row.Key, err)
 		}
 		return &value, nil
 	}})

@@ -39,7 +39,7 @@ func (t *core) valuesOfRow(x *index, item model.Item) ([]string, error) {
 	}
 	values, err := x.values(t.codec.ForIndexes(item.Value, row.value))
 	if err != nil {
-		return nil, &rowError{item.Key, err}
+		return nil, t.errorOfRow(item.Key, err)
 	}
 	return values, nil
 }
@@ -47,16 +47,16 @@ func (t *core) valuesOfRow(x *index, item model.Item) ([]string, error) {
 // checkSize fails if a row's keys in an index would be too long, or too many for any transaction.
 func (t *core) checkSize(index string, keys indexKeys, rowKey []byte, values []string) error {
 	if len(values) > model.MaxOps {
-		return &rowError{join(t.rows, rowKey), &model.InvalidError{
+		return t.errorOfRow(join(t.rows, rowKey), &model.InvalidError{
 			Field: "index " + index, Err: model.ErrTooLarge,
 			Problem: fmt.Sprintf("expected at most %d writes in a transaction, found %d values", model.MaxOps, len(values)),
-		}}
+		})
 	}
 	if size := keys.LongestKey(values, rowKey); size > model.MaxKeyBytes {
-		return &rowError{join(t.rows, rowKey), &model.InvalidError{
+		return t.errorOfRow(join(t.rows, rowKey), &model.InvalidError{
 			Field: "index " + index, Err: model.ErrTooLarge,
 			Problem: fmt.Sprintf("expected an entry of at most %d bytes, found %d", model.MaxKeyBytes, size),
-		}}
+		})
 	}
 	return nil
 }
@@ -91,11 +91,11 @@ func (t *core) checkDeletable(storeKey []byte, changes []entryChange) error {
 	if entries <= maxEntries && size <= maxSize {
 		return nil
 	}
-	return &rowError{storeKey, &model.InvalidError{
+	return t.errorOfRow(storeKey, &model.InvalidError{
 		Field: "index values", Err: model.ErrTooLarge,
 		Problem: fmt.Sprintf("expected at most %d entries of %d bytes in all indexes together, so that one transaction "+
 			"can delete the row, found %d of %d bytes; give it fewer or shorter values", maxEntries, maxSize, entries, size),
-	}}
+	})
 }
 
 // checkDeletableWith is checkDeletable for a row that keeps its entries in all other indexes.

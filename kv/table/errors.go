@@ -69,7 +69,7 @@ func (e *DecodeError) Error() string {
 
 func (e *DecodeError) Unwrap() error { return e.Err }
 
-// rowError adds a row's key to an error. It formats lazily, because a missing row is common.
+// rowError adds a row's key in the store to an error.
 type rowError struct {
 	storeKey []byte
 	err      error
@@ -78,3 +78,29 @@ type rowError struct {
 func (e *rowError) Error() string { return fmt.Sprintf("table: row %.200q: %v", e.storeKey, e.err) }
 
 func (e *rowError) Unwrap() error { return e.err }
+
+// keyError is a rowError that names the row by the key that the program knows. It formats lazily, because a missing
+// row is common.
+type keyError struct {
+	table *core
+	row   rowError
+}
+
+// errorOfRow adds the table and the key of a row to an error.
+func (t *core) errorOfRow(storeKey []byte, err error) error {
+	return &keyError{t, rowError{storeKey, err}}
+}
+
+func (e *keyError) Error() string {
+	key, err := e.table.decodeKey(e.row.storeKey)
+	if err != nil {
+		return e.row.Error()
+	}
+	name := printable(key)
+	if _, isText := key.(string); isText { // Then the store's key is readable too, and programs may look for it.
+		name += fmt.Sprintf(" (key %.200q)", e.row.storeKey)
+	}
+	return fmt.Sprintf("table %s: row %s: %v", e.table.name, name, e.row.err)
+}
+
+func (e *keyError) Unwrap() error { return &e.row }

@@ -15,7 +15,7 @@ import (
 func (t *core) get(tx *txn.Tx, storeKey []byte) (any, error) {
 	item, found, err := t.getRow(inTx{tx}, storeKey)
 	if err != nil || !found {
-		return nil, &rowError{storeKey, cmp.Or(err, model.ErrNotFound)}
+		return nil, t.errorOfRow(storeKey, cmp.Or(err, model.ErrNotFound))
 	}
 	value, unknown, err := t.decodeValue(storeKey, item.Value)
 	if unknown {
@@ -28,7 +28,7 @@ func (t *core) get(tx *txn.Tx, storeKey []byte) (any, error) {
 func (t *core) getOn(ctx context.Context, db model.DB, level model.ReadLevel, storeKey []byte) (any, error) {
 	item, found, err := t.getAt(ctx, db, level, storeKey)
 	if err != nil || !found {
-		return nil, &rowError{storeKey, cmp.Or(err, model.ErrNotFound)}
+		return nil, t.errorOfRow(storeKey, cmp.Or(err, model.ErrNotFound))
 	}
 	value, _, err := t.decodeValue(storeKey, item.Value)
 	return t.localize(value), err

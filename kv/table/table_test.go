@@ -407,3 +407,16 @@ func TestTypedGetIsOneRawGetAndDecoding(t *testing.T) {
 	require.NoError(t, err)
 	require.LessOrEqual(t, allocations, 2.0, "the store's key and the value")
 }
+
+func TestErrorsNameARowByItsKey(t *testing.T) {
+	onEachDB(t, func(t *testing.T, ctx context.Context, db kv.DB) {
+		links := table.New[int, string]("links").On(db)
+		_, err := links.Get(ctx, 999)
+		require.ErrorIs(t, err, kv.ErrNotFound)
+		require.EqualError(t, err, "table links: row 999: "+kv.ErrNotFound.Error())
+		require.NoError(t, links.Create(ctx, 7, "a"))
+		require.ErrorContains(t, links.Create(ctx, 7, "b"), "table links: row 7: the row exists already")
+		_, err = newUsers().On(db).Get(ctx, "ann")
+		require.ErrorContains(t, err, `table users: row "ann"`)
+	})
+}

@@ -75,10 +75,10 @@ func (t *core) rehearseRow(c catalog, m migration, item model.Item) error {
 		return err
 	}
 	if len(data) > model.MaxValueBytes {
-		return &rowError{item.Key, &model.InvalidError{
+		return t.errorOfRow(item.Key, &model.InvalidError{
 			Field: "value", Err: model.ErrTooLarge,
 			Problem: fmt.Sprintf("expected at most %d bytes, found %d", model.MaxValueBytes, len(data)),
-		}}
+		})
 	}
 	item.Value = data
 	for _, x := range t.declaredIndexes() {

@@ -52,7 +52,7 @@ func (t *core) put(tx *txn.Tx, storeKey []byte, value any, opts PutOptions) erro
 // goroutines encode in parallel.
 func (t *core) encodePut(storeKey []byte, value any, opts PutOptions) ([]byte, error) {
 	if err := errors.Join(model.ValidateKey(storeKey), opts.validate(t)); err != nil {
-		return nil, &rowError{storeKey, err}
+		return nil, t.errorOfRow(storeKey, err)
 	}
 	return t.encode(storeKey, value)
 }
@@ -140,7 +140,7 @@ func (t *core) putRows(tx *txn.Tx, rows []encodedRow) (int, error) {
 	}
 	for i, row := range rows {
 		if err := model.ValidateKey(row.storeKey); err != nil {
-			return i, &rowError{row.storeKey, err}
+			return i, t.errorOfRow(row.storeKey, err)
 		}
 		if err := t.putEncoded(tx, row.storeKey, row.data, putOptions{}); err != nil {
 			return i, err
@@ -153,7 +153,7 @@ func (t *core) putRows(tx *txn.Tx, rows []encodedRow) (int, error) {
 func (t *core) encode(storeKey []byte, value any) ([]byte, error) {
 	data, err := t.marshal(storeKey, value)
 	if err != nil {
-		return nil, &rowError{storeKey, t.invalid("value", err)}
+		return nil, t.errorOfRow(storeKey, t.invalid("value", err))
 	}
 	return data, nil
 }
@@ -165,7 +165,7 @@ func (t *core) keepUnknown(c catalog, stored model.Item, data []byte) ([]byte, e
 	}
 	data, err := t.codec.KeepUnknown(stored.Value, data, c.Fields)
 	if err != nil {
-		return nil, &rowError{stored.Key, t.invalid("value", err)}
+		return nil, t.errorOfRow(stored.Key, t.invalid("value", err))
 	}
 	return data, nil
 }
@@ -226,13 +226,13 @@ func (t *core) planIndexes(
 		// Index the row as readers and builds will see it: a codec may drop or round fields.
 		if value == nil {
 			if value, _, err = t.decodeValue(storeKey, data); err != nil {
-				return nil, &rowError{storeKey, t.invalid("value", fmt.Errorf("it cannot be read back: %w", err))}
+				return nil, t.errorOfRow(storeKey, t.invalid("value", fmt.Errorf("it cannot be read back: %w", err)))
 			}
 			value = t.codec.ForIndexes(data, value)
 		}
 		values, err := x.values(value)
 		if err != nil {
-			return nil, &rowError{storeKey, err}
+			return nil, t.errorOfRow(storeKey, err)
 		}
 		change, err := t.planEntries(tx, x.name, r, t.rowKey(storeKey), values)
 		changes = append(changes, change)
@@ -322,7 +322,7 @@ func (t *core) create(tx *txn.Tx, storeKey []byte, value any, opts PutOptions) e
 func (t *core) checkAbsent(tx *txn.Tx, storeKey []byte) error {
 	_, exists, err := t.getRow(inTx{tx}, storeKey)
 	if err == nil && exists {
-		return &rowError{storeKey, ErrExists}
+		return t.errorOfRow(storeKey, ErrExists)
 	}
 	return err
 }
