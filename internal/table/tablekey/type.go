@@ -2,6 +2,7 @@ package tablekey
 
 import (
 	"bytes"
+	"encoding/base64"
 	"encoding/hex"
 	"fmt"
 	"reflect"
@@ -45,8 +46,8 @@ func (t Type) String() string {
 func (t Type) Terminated(i int) bool { return !t.Open || i < len(t.Classes)-1 }
 
 // Encode returns prefix followed by the encoding of the leading fields. Each word is one field: a decimal
-// number, true or false, an RFC 3339 time or a date, an array in hexadecimal, or a string. A word that starts
-// with a double quote is a quoted Go string.
+// number, true or false, an RFC 3339 time or a date, an array in hexadecimal or base64, or a string. A word that
+// starts with a double quote is a quoted Go string.
 func (t Type) Encode(prefix string, words []string) ([]byte, error) {
 	if len(words) > len(t.Classes) {
 		return nil, fmt.Errorf("expected at most the fields (%v), found %d values", t, len(words))
@@ -77,8 +78,12 @@ func parse(c Class, word string) (value any, err error) {
 	case String:
 		return word, nil
 	case Array:
-		expected = "hexadecimal bytes"
+		expected = "hexadecimal bytes or base64"
 		value, err = hex.DecodeString(strings.ReplaceAll(word, "-", "")) // A UUID has dashes.
+		if err != nil {
+			// A row's JSON has its arrays in base64. A word that is valid in both forms is hexadecimal.
+			value, err = base64.StdEncoding.Strict().DecodeString(word)
+		}
 	case Int:
 		expected = "an integer"
 		if value, err = strconv.ParseInt(word, 10, 64); err != nil {

@@ -74,3 +74,21 @@ func TestTheShortFormKeepsTheOrderOfAnyKeys(t *testing.T) {
 		previous = string(short)
 	}
 }
+
+func TestAnArrayIsReadInHexadecimalOrBase64(t *testing.T) {
+	array := tablekey.Type{Classes: []tablekey.Class{tablekey.Array}, Open: true}
+	const uuid = "fbff4567e89b12d3a456426614174000"
+	for word, want := range map[string]string{
+		uuid:                                   uuid,
+		"FBFF4567-E89B-12D3-A456-426614174000": uuid,
+		"+/9FZ+ibEtOkVkJmFBdAAA==":             uuid,
+		`"+/9FZ+ibEtOkVkJmFBdAAA=="`:           uuid,
+		"abcd":                                 "abcd", // This is also base64.
+	} {
+		key, err := array.Encode("", []string{word})
+		require.NoError(t, err, word)
+		require.Equal(t, want, string(key), word)
+	}
+	_, err := array.Encode("", []string{uuid[1:]})
+	require.ErrorContains(t, err, "expected hexadecimal bytes or base64")
+}

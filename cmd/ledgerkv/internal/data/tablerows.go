@@ -19,7 +19,8 @@ import (
 )
 
 const fieldsHelp = `Write a field as a decimal number, true or false, an RFC 3339 time or a date, a byte array in
-hexadecimal, or a string. A field that starts with a double quote is read as a quoted Go string.`
+hexadecimal or else base64, or a string. A field that starts with a double quote is read as a quoted
+Go string.`
 
 // rowFlags are the flags of the verbs that print rows.
 type rowFlags struct {
