@@ -372,3 +372,26 @@ func FuzzDecode(f *testing.F) {
 		require.Equal(t, c.ID, again.ID)
 	}))
 }
+
+func TestYAMLIsCalledYAML(t *testing.T) {
+	t.Parallel()
+	const settings = "name: 'default'\ndata-dir:\nlisten-client-urls: http://localhost:2379\n"
+	for _, start := range []string{"", "\n", "# etcd\n\n  # M\u00fcller\n", "---\n", "# etcd\n---\n", "%YAML 1.2\n---\n"} {
+		file := start + settings
+		wide := []byte{0xff, 0xfe}
+		for _, u := range utf16.Encode([]rune(file)) {
+			wide = binary.LittleEndian.AppendUint16(wide, u)
+		}
+		for _, variant := range []string{
+			file, "\ufeff" + file, strings.ReplaceAll(file, "\n", "\r\n"), strings.ReplaceAll(file, "\n", "\r"),
+			strings.ReplaceAll(file, "\u00fc", "\xfc"), string(wide),
+		} {
+			_, err := load(t, variant)
+			require.ErrorContains(t, err, "config.json: expected JSON, found YAML: write the settings", "%q", variant)
+		}
+	}
+	for _, file := range []string{"# note: mine\n{}", "// note: mine\n{}", "{\n# note: mine\n}", "# note: mine"} {
+		_, err := load(t, file)
+		require.ErrorContains(t, err, "JSON has no comments", file)
+	}
+}

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"bufio"
 	"cmp"
 	"encoding/json"
 	"errors"
@@ -62,7 +63,12 @@ func (s Source) Load() (Config, error) {
 		return c, fmt.Errorf("reading the configuration: %w", err)
 	}
 	defer f.Close()
-	in := text.NewReader(f)
+	buffered := bufio.NewReaderSize(f, headBytes)
+	head, _ := buffered.Peek(headBytes) // Decoding reads on, and reports an error that lasts.
+	if isYAML(head) {
+		return c, fmt.Errorf("%s: %w", path, errYAML)
+	}
+	in := text.NewReader(buffered)
 	// An existing node whose names were once read from a file in another encoding has U+FFFD in
 	// them permanently, and must still start. CheckNames refuses such names for a new node.
 	_, err = os.Stat(filepath.Join(s.Dir, datadir.NodeFile))
