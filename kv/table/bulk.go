@@ -69,6 +69,9 @@ func load[K any](ctx context.Context, db model.DB, t *core, rows iter.Seq2[K, an
 			if err == nil {
 				row.data, err = t.encode(row.storeKey, value)
 			}
+			if err == nil {
+				row.respelled = t.respell(value)
+			}
 			if !yield(row, err) {
 				return
 			}
@@ -86,7 +89,11 @@ func (b *bulk) result(err error) (int, error) {
 }
 
 // encodedRow is a row as the store holds it.
-type encodedRow struct{ storeKey, data []byte }
+type encodedRow struct {
+	storeKey, data []byte
+	// respelled is the result of core.respell for the row.
+	respelled []byte
+}
 
 type loader struct {
 	bulk

@@ -53,8 +53,11 @@ func (t *core) putAll(tx *txn.Tx, storeKeys [][]byte, values []any) error {
 	if prefetches(tx) {
 		rows := make([]encodedRow, len(storeKeys))
 		for i, storeKey := range storeKeys {
-			data, _ := t.encode(storeKey, values[i]) // The put reports an error.
-			rows[i] = encodedRow{storeKey, data}
+			data, err := t.encode(storeKey, values[i]) // The put reports an error.
+			rows[i] = encodedRow{storeKey: storeKey, data: data}
+			if err == nil {
+				rows[i].respelled = t.respell(values[i])
+			}
 		}
 		if err := t.prefetchPuts(tx, rows); err != nil {
 			return err
@@ -81,6 +84,9 @@ func (t *core) prefetchPuts(tx *txn.Tx, rows []encodedRow) error {
 		var plan readPlan
 		for _, row := range rows {
 			t.planWrite(&plan, c, row.storeKey, row.data)
+			if row.respelled != nil {
+				t.planWrite(&plan, c, row.storeKey, row.respelled)
+			}
 		}
 		plan.fetch(tx)
 		return nil

@@ -96,7 +96,10 @@ func (t *core) checkEntries(tx *txn.Tx, x *index, change *entryChange) (added []
 			return added, err
 		}
 	}
-	return added, nil
+	if len(added) == 0 || len(change.respelled) == 0 {
+		return added, nil
+	}
+	return t.checkSecondSpellings(tx, x, change, added)
 }
 
 // checkStored fails if the index is unique, and a stored row shares one of its values with another.

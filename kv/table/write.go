@@ -26,6 +26,8 @@ func (o PutOptions) validate(t *core) error {
 type putOptions struct {
 	PutOptions
 	create bool
+	// respelled is the result of core.respell for the row.
+	respelled []byte
 }
 
 // put writes a row. It makes all checks first, so that an error leaves the row and its entries as
@@ -43,8 +45,9 @@ func (t *core) put(tx *txn.Tx, storeKey []byte, value any, opts PutOptions) erro
 	if err != nil {
 		return err
 	}
+	options := putOptions{PutOptions: opts, respelled: t.respell(value)}
 	return txscope.Of(tx).Write(t.name, func() error {
-		return t.putKeepingUnknown(tx, storeKey, data, putOptions{PutOptions: opts})
+		return t.putKeepingUnknown(tx, storeKey, data, options)
 	})
 }
 
@@ -85,7 +88,7 @@ func (t *core) putEncoded(tx *txn.Tx, storeKey, data []byte, opts putOptions) er
 		err = t.skipMigrationsIfEmpty(tx)
 	}
 	if errors.Is(err, errUnconverted) {
-		return t.replaceUnconvertible(tx, c, encodedRow{storeKey, data}, opts, err)
+		return t.replaceUnconvertible(tx, c, encodedRow{storeKey: storeKey, data: data}, opts, err)
 	}
 	if err != nil {
 		return err
@@ -95,7 +98,10 @@ func (t *core) putEncoded(tx *txn.Tx, storeKey, data []byte, opts putOptions) er
 
 // putAdmitted is putEncoded for a program that may write the row.
 func (t *core) putAdmitted(tx *txn.Tx, c catalog, storeKey, data []byte, opts putOptions) error {
-	changes, err := t.planIndexes(tx, c, storeKey, data, t.enforceUnique)
+	changes, err := t.planIndexes(tx, c, storeKey, data, func(tx *txn.Tx, x *index, change *entryChange) error {
+		change.respelled = t.respelledValues(x, storeKey, opts.respelled)
+		return t.enforceUnique(tx, x, change)
+	})
 	if err == nil {
 		err = t.replan(tx, storeKey, changes, opts.create)
 	}
@@ -126,6 +132,7 @@ func (t *core) replan(tx *txn.Tx, storeKey []byte, changes []entryChange, create
 		old := changes[i]
 		changes[i], err = t.planEntries(tx, old.index, old.record, old.rowKey, old.new)
 		changes[i].pending = old.pending
+		changes[i].respelled = old.respelled
 		if x := findIndex(t.declaredIndexes(), old.index); err == nil && x != nil && x.Unique && len(old.new) > 0 {
 			_, err = t.checkEntries(tx, x, &changes[i])
 		}
@@ -142,7 +149,7 @@ func (t *core) putRows(tx *txn.Tx, rows []encodedRow) (int, error) {
 		if err := model.ValidateKey(row.storeKey); err != nil {
 			return i, t.errorOfRow(row.storeKey, err)
 		}
-		if err := t.putEncoded(tx, row.storeKey, row.data, putOptions{}); err != nil {
+		if err := t.putEncoded(tx, row.storeKey, row.data, putOptions{respelled: row.respelled}); err != nil {
 			return i, err
 		}
 	}
@@ -311,11 +318,15 @@ func (t *core) writeRow(
 // the program runs only briefly.
 func (t *core) create(tx *txn.Tx, storeKey []byte, value any, opts PutOptions) error {
 	data, invalid := t.encodePut(storeKey, value, opts)
+	options := putOptions{PutOptions: opts, create: true}
+	if invalid == nil {
+		options.respelled = t.respell(value)
+	}
 	return txscope.Of(tx).Write(t.name, func() error {
 		if err := cmp.Or(t.checkAbsent(tx, storeKey), invalid); err != nil {
 			return err
 		}
-		return t.putKeepingUnknown(tx, storeKey, data, putOptions{PutOptions: opts, create: true})
+		return t.putKeepingUnknown(tx, storeKey, data, options)
 	})
 }
 

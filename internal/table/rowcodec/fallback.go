@@ -18,6 +18,8 @@ const (
 	exact
 	// indexed is like exact, but writes a verbatim string only if a tag asks for the value.
 	indexed
+	// respelled is like exact, but writes the marshaled form of a string that has a second spelling.
+	respelled
 )
 
 // null returns the encoding of nil.
@@ -39,7 +41,7 @@ func (p *plan) needsNull(v reflect.Value) bool {
 
 // marshalAgain is the second attempt at a value. It returns refusal if it finds no encoding.
 func (p *plan) marshalAgain(v reflect.Value, refusal error) (data []byte, err error) {
-	var j jsonEncoder
+	j := jsonEncoder{attempt: exact}
 	if p.format == jsonFormat {
 		data, err = j.value(p, v, maxPartDepth)
 	} else {
@@ -66,6 +68,7 @@ func (p *plan) marshalAgain(v reflect.Value, refusal error) (data []byte, err er
 
 // jsonEncoder writes JSON part by part.
 type jsonEncoder struct {
+	attempt attempt
 	// inInterface is set while the content of an interface is written.
 	inInterface bool
 	wroteBare   bool
@@ -76,7 +79,7 @@ func (j *jsonEncoder) needsNull(p *plan, v reflect.Value) bool {
 }
 
 func (j *jsonEncoder) value(p *plan, v reflect.Value, depth int) (_ json.RawMessage, err error) {
-	if data := p.bareEncoding(v, exact, j.inInterface); data != nil {
+	if data := p.bareEncoding(v, j.attempt, j.inInterface); data != nil {
 		j.wroteBare = true
 		return data, nil
 	}

@@ -1,0 +1,105 @@
+package table_test
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/ledgerkv/ledgerkv/kv"
+	"github.com/ledgerkv/ledgerkv/kv/table"
+)
+
+// mailbox only marshals, to its normal form. Marshaling a label twice changes it twice, so that is no normal form.
+type (
+	mailbox string
+	label   string
+)
+
+func (m mailbox) MarshalText() ([]byte, error) { return []byte(strings.ToLower(string(m))), nil }
+func (l label) MarshalText() ([]byte, error)   { return []byte("#" + l), nil }
+
+type subscriber struct {
+	Main   mailbox
+	Others []mailbox
+	ByRole map[string]*mailbox
+	Any    any
+	Exact  mailbox `table:"store=value"`
+	Label  label
+	Visits int
+}
+
+func (s subscriber) addresses() (all []string) {
+	all = append(all, string(s.Main), string(s.Exact), string(s.Label))
+	for _, m := range s.Others {
+		all = append(all, string(m))
+	}
+	for _, m := range s.ByRole {
+		all = append(all, string(*m))
+	}
+	if s.Any != nil {
+		all = append(all, fmt.Sprintf("%s", s.Any)) // MessagePack reads a marshaled text back as bytes.
+	}
+	return slices.DeleteFunc(all, func(address string) bool { return address == "" })
+}
+
+func eachSubscribersTable(t *testing.T, test func(*testing.T, context.Context, kv.DB, *table.Table[int, subscriber])) {
+	onEachDB(t, func(t *testing.T, ctx context.Context, db kv.DB) {
+		for name, codec := range map[string]table.Codec{"msgpack": nil, "json": table.JSON{}} {
+			subscribers := table.NewWith[int, subscriber](name, table.Options{Codec: codec})
+			table.UniqueMultiIndex(subscribers, "address", subscriber.addresses)
+			test(t, ctx, db, subscribers)
+		}
+	})
+}
+
+func TestAUniqueIndexRefusesTheSecondSpellingOfAStoredValue(t *testing.T) {
+	eachSubscribersTable(t, func(t *testing.T, ctx context.Context, db kv.DB, subscribers *table.Table[int, subscriber]) {
+		rows := subscribers.On(db)
+		require.NoError(t, rows.Put(ctx, 1, subscriber{Main: "ann@x"}))
+		second := mailbox("Ann@x")
+		for _, s := range []subscriber{
+			{Main: second}, {Others: []mailbox{"Bob@x", second}}, {ByRole: map[string]*mailbox{"a": &second}}, {Any: second},
+		} {
+			var duplicate *table.DuplicateError
+			require.ErrorAs(t, rows.Put(ctx, 2, s), &duplicate, "%+v", s)
+			require.EqualValues(t, 1, duplicate.Other)
+			require.ErrorIs(t, rows.Create(ctx, 2, s), table.ErrDuplicate)
+			_, err := rows.Load(ctx, maps.All(map[int]subscriber{2: s}), table.BulkOptions{})
+			require.ErrorIs(t, err, table.ErrDuplicate)
+		}
+		require.NoError(t, rows.Put(ctx, 1, subscriber{Main: second}), "a row does not collide with itself")
+		stored, err := rows.Get(ctx, 1)
+		require.NoError(t, err)
+		require.Equal(t, second, stored.Main)
+	})
+}
+
+func TestSecondSpellingsRefuseNothingElse(t *testing.T) {
+	eachSubscribersTable(t, func(t *testing.T, ctx context.Context, db kv.DB, subscribers *table.Table[int, subscriber]) {
+		rows := subscribers.On(db)
+		for key, s := range []subscriber{
+			{Main: "Ann@x"}, {Main: "ann@x"}, {Exact: "ANN@x", Main: "Bob@x"}, {Label: "#a"}, {Label: "a"},
+		} {
+			require.NoError(t, rows.Put(ctx, key, s))
+		}
+		// A row stays writable although another has its second spelling.
+		require.NoError(t, rows.Put(ctx, 0, subscriber{Main: "Ann@x", Visits: 1}))
+		require.NoError(t, rows.Put(ctx, 0, subscriber{Main: "Ann@x", Others: []mailbox{"Eve@x"}}))
+	})
+}
+
+func TestAnUnbuiltUniqueIndexRefusesASecondSpelling(t *testing.T) {
+	onStore(t, func(t *testing.T, ctx context.Context, store *kv.Store) {
+		subscribers := table.New[int, subscriber]("subscribers")
+		rows := subscribers.On(store)
+		require.NoError(t, rows.Put(ctx, 1, subscriber{Main: "ann@x"}))
+		table.UniqueIndex(subscribers, "main", func(s subscriber) mailbox { return s.Main })
+		require.ErrorIs(t, rows.Put(ctx, 2, subscriber{Main: "Ann@x"}), table.ErrDuplicate)
+		require.NoError(t, rows.Put(ctx, 2, subscriber{Main: "Bob@x"}))
+	})
+}
