@@ -444,6 +444,49 @@ func TestAProgramRestoresMoreOftenThanItsLineageIsLong(t *testing.T) {
 	})
 }
 
+func TestJobsWithoutTheClusterIDDoNotLockTheServiceOut(t *testing.T) {
+	t.Parallel()
+	const full = identity.MaxAncestors
+	for name, c := range map[string]struct{ namedRun, serviceRuns, jobs uint64 }{
+		"the first ID, and more jobs than ancestors": {1, 2, 2*full + 2},
+		"an ID that is not yet the oldest":           {2, full + 1, 2},
+	} {
+		t.Run(name, func(t *testing.T) {
+			runSuccession(t, func(s succession) {
+				var runs uint64
+				var named string
+				run := func(clusterID string) {
+					runs++
+					time.Sleep(time.Hour)
+					opts := inMemory(disk.New(runs))
+					opts.Node.ClusterID = clusterID
+					opts.Archive = kv.ArchiveOptions{Storage: s.link(), RestoreIfEmpty: true}
+					h := openArchivedHost(s.T, opts)
+					require.NoError(s, h.WaitJoined(s.Context()))
+					putRevision(s.T, h.Store("kv"), "runs")
+					item, err := h.Store("kv").Get(s.Context(), []byte("runs"))
+					require.NoError(s, err)
+					require.EqualValues(s, runs, item.Version)
+					if runs == c.namedRun {
+						time.Sleep(11 * time.Second)
+						named = h.Node().Lineage()[0]
+					}
+					require.NoError(s, h.Close())
+				}
+				for range c.serviceRuns {
+					run(named)
+				}
+				for range c.jobs {
+					run("")
+				}
+				run(named)
+				run(named)
+				require.LessOrEqual(s, len(s.files("members", "")), 2*(full+2)+1)
+			})
+		})
+	}
+}
+
 func TestEveryNodeNamesTheSettingThatHoldsUpARestore(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

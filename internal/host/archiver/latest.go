@@ -34,11 +34,33 @@ func (o Owner) check(c *archive.Catalog) error {
 	return nil
 }
 
+// readEvidence completes the archive's lineage with the expected ID, if only the claims of its ancestors still have
+// that. A restore that doesn't know the ID may have dropped it.
+func (o Owner) readEvidence(ctx context.Context, opts Options, progress func(archive.Progress)) (*evidence, error) {
+	expected := strings.ToLower(o.ClusterID)
+	e, err := readEvidenceFrom(ctx, opts, math.MaxUint64, progress)
+	if err != nil || e.latest == nil || expected == "" || slices.Contains(e.latest.Lineage, expected) {
+		return e, err
+	}
+	earlier, err := readEvidenceFrom(ctx, opts, 0, nil)
+	if err != nil {
+		return nil, err
+	}
+	for _, c := range earlier.claims {
+		// A claim has the lineage of the cluster that it replaces.
+		if slices.Contains(c.Ancestors, expected) && slices.Contains(e.latest.Lineage, c.Ancestors[0]) {
+			e.latest.Lineage = append(slices.Clone(e.latest.Lineage), expected)
+			break
+		}
+	}
+	return e, nil
+}
+
 // Latest returns the catalog that an automatic restore reads, which may include interim archives. It returns
 // nil if nothing was ever archived. The catalog's readers call progress.
 func Latest(ctx context.Context, opts Options, of Owner, progress func(archive.Progress)) (*archive.Catalog, error) {
 	expected := strings.ToLower(of.ClusterID)
-	e, err := readEvidenceFrom(ctx, opts, math.MaxUint64, progress)
+	e, err := of.readEvidence(ctx, opts, progress)
 	switch {
 	case err != nil:
 		return nil, err
@@ -49,6 +71,10 @@ func Latest(ctx context.Context, opts Options, of Owner, progress func(archive.P
 	}
 	if err := cmp.Or(e.checkNoLaterBackup(), of.check(e.latest)); err != nil {
 		return nil, err
+	}
+	if expected == "" && len(e.latest.Lineage) > 0 {
+		// Other programs may expect an ID. Their restores keep that, so in time it is the oldest.
+		expected = e.latest.Lineage[len(e.latest.Lineage)-1]
 	}
 	e.latest.Lineage = ancestorsWith(e.latest.Lineage, ownerOf(e.main).id, expected)
 	return e.latest, nil
