@@ -1,4 +1,5 @@
 # Prometheus alerts for the metrics of the admin port; see docs/operations/monitoring.md.
+# Targets may have any other labels. If a metric has a label of the same name, Prometheus renames that to exported_NAME.
 groups:
   - name: ledgerkv
     rules:
@@ -37,11 +38,14 @@ groups:
           runbook_url: https://github.com/ledgerkv/ledgerkv/blob/main/docs/operations/troubleshooting.md#alerts
 
       - alert: LedgerKVClusterIDsDiffer
-        expr: count without (cluster_id) (count without (instance, pod) (ledgerkv_cluster_info)) > 1
+        # Other labels of a target, such as its zone, may differ within a cluster.
+        expr: >-
+          count without (cluster_id) (
+          count by (job, namespace, cluster, exported_cluster, cluster_id) (ledgerkv_cluster_info)) > 1
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "The nodes of {{ $labels.cluster }} are in {{ $value }} different clusters."
+          summary: "The nodes of {{ or $labels.exported_cluster $labels.cluster }} are in {{ $value }} different clusters."
           runbook_url: https://github.com/ledgerkv/ledgerkv/blob/main/docs/operations/troubleshooting.md#alerts
 
       - alert: LedgerKVTooFewVoters
@@ -153,15 +157,16 @@ groups:
 
       - alert: LedgerKVFormatsDiffer
         expr: |-
-          max without (instance, pod) (
-            ledgerkv_replica_format * ignoring (group, node, cluster, version) group_left (cluster) ledgerkv_node_info
-          ) > min without (instance, pod) (
-            ledgerkv_replica_format * ignoring (group, node, cluster, version) group_left (cluster) ledgerkv_node_info
-          )
+          stddev by (job, namespace, cluster, exported_cluster, group) (
+            label_replace(ledgerkv_replica_format, "group", "$1", "exported_group", "(.+)")
+            * ignoring (group, node, cluster, version,
+              exported_group, exported_node, exported_cluster, exported_version)
+            group_left (cluster, exported_cluster) ledgerkv_node_info
+          ) > 0
         for: 30m
         labels: {severity: warning}
         annotations:
-          summary: "The replicas of {{ $labels.group }} in {{ $labels.cluster }} use different entry formats."
+          summary: "The replicas of {{ $labels.group }} in {{ or $labels.exported_cluster $labels.cluster }} use different entry formats."
           runbook_url: https://github.com/ledgerkv/ledgerkv/blob/main/docs/operations/troubleshooting.md#alerts
 
       - alert: LedgerKVApplyingLags
@@ -263,7 +268,7 @@ groups:
       # Choose the threshold for your message rate, in both places. Paused workers are left to the next alert.
       - alert: LedgerKVConsumerLags
         expr: ledgerkv_stream_consumer_max_lag_messages > 1000
-          unless on (job, instance, group) max by (job, instance, group) (
+          unless max without (consumer) (
           ledgerkv_stream_consumer_messages{state="lag"} - ignoring (state) ledgerkv_stream_consumer_paused_messages
           ) <= 1000
         for: 10m

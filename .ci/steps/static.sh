@@ -95,7 +95,7 @@ step_workflows() {
 	shellcheck=$(.ci/tool shellcheck)
 	"$actionlint" -shellcheck "$shellcheck" .github/workflows/*.yml
 	"$shellcheck" -x .ci/{flags.sh,kubernetes,nightly,platforms,podman,run,sandbox,test,tool,toolexec} \
-		packaging/{release,test} packaging/linux/{pre,post}* examples/guide/replicas
+		packaging/{release,test} packaging/linux/{pre,post}* examples/guide/replicas monitoring/test-labels
 }
 
 # The last release is compatible with the earlier ones, so the short form compares only with it.
@@ -118,7 +118,8 @@ step_monitoring() {
 	local promtool
 	promtool=$(.ci/tool promtool)
 	"$promtool" check rules --lint-fatal monitoring/rules.yml
-	"$promtool" test rules monitoring/rules_test.yml
+	"$promtool" test rules monitoring/rules_test.yml monitoring/clusters_test.yml
+	monitoring/test-labels "$promtool"
 	{
 		echo 'groups: [{name: dashboard, rules: ['
 		sed -nE 's/\$__rate_interval/5m/g; s/^ *"expr": (".*"),?$/{record: panel, expr: \1},/p' monitoring/dashboard.json

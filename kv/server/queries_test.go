@@ -17,12 +17,14 @@ var (
 	promMatcher  = regexp.MustCompile(`(\w+)(=~|!~|!=|=)"([^"]*)"`)
 	promGrouping = regexp.MustCompile(`\b(?:by|without|on|ignoring|group_left|group_right) ?\(([^)]*)\)`)
 	promRange    = regexp.MustCompile(`\[[^\]]*\]`)
+	// promArgument matches a string that is an argument of a function.
+	promArgument = regexp.MustCompile(`, "[^"]*"`)
 	// promWord matches a keyword, a function with its parenthesis, or a metric with its matchers.
 	promWord      = regexp.MustCompile(`\b([a-zA-Z_]\w*)(\(|\{[^}]*\})?`)
-	templateLabel = regexp.MustCompile(`\{\{ ?(?:\$labels\.)?(\w+) ?\}\}`)
+	templateLabel = regexp.MustCompile(`\{\{ ?(?:or \S+ )?(?:\$labels\.)?(\w+) ?\}\}`)
 
-	promKeywords = strings.Fields("and or unless offset sum min max count")
-	targetLabels = strings.Fields("job instance pod")
+	promKeywords = strings.Fields("and or unless offset sum min max count stddev")
+	targetLabels = strings.Fields("job instance namespace")
 )
 
 // scraped has the labels of each series, by metric.
@@ -62,6 +64,7 @@ func (all scraped) check(query, text string) error {
 	}
 	known, metrics := slices.Clone(targetLabels), 0
 	bare := promRange.ReplaceAllString(promGrouping.ReplaceAllString(query, " "), "")
+	bare = promArgument.ReplaceAllString(bare, "")
 	for _, word := range promWord.FindAllStringSubmatch(bare, -1) {
 		if word[2] == "(" || slices.Contains(promKeywords, word[1]) {
 			continue
@@ -82,7 +85,7 @@ func (all scraped) check(query, text string) error {
 			}
 		}
 		for label := range series[0] {
-			known = append(known, label)
+			known = append(known, label, "exported_"+label)
 		}
 		metrics++
 	}
