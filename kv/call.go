@@ -89,6 +89,7 @@ func (s *Store) end(c *call, key []byte, err *error) {
 func (s *Store) count(ctx context.Context, verb rpc.Verb, err error) {
 	var c call
 	s.begin(ctx, &c, verb)
+	c.own.Begin(ctx, nil, 0)
 	s.end(&c, nil, &err)
 }
 

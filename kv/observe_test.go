@@ -5,6 +5,8 @@ import (
 	"context"
 	"encoding/json"
 	"log/slog"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
@@ -111,6 +113,21 @@ func TestTracesShowWhereTheTimeWent(t *testing.T) {
 		_, err := c.Store(1).Put(ctx, key, nil)
 		require.NoError(t, err)
 		require.GreaterOrEqual(t, o.phases(t, "embedded put")["forward"], 2*roundTrip)
+	})
+}
+
+func TestAWatchThatIsCanceledAsItStartsIsNoError(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := kvtest.NewWith(t, 3, kvtest.Options{Latency: 20 * time.Millisecond})
+		putRevision(t, c.Store(0), "k")
+		ctx, cancel := context.WithCancel(t.Context())
+		time.AfterFunc(time.Millisecond, cancel)
+		for _, err := range c.Store(0).Watch(ctx, kv.WatchOptions{Prefix: []byte("k")}) {
+			require.ErrorIs(t, err, context.Canceled)
+		}
+		page := httptest.NewRecorder()
+		c.Host(0).Handler().ServeHTTP(page, httptest.NewRequest(http.MethodGet, "/metrics", nil))
+		require.Contains(t, page.Body.String(), `{port="embedded",verb="watch",code="ok"} 1`+"\n")
 	})
 }
 
