@@ -6,7 +6,8 @@
 //
 // A Cluster runs real nodes in the test's process, with an in-memory network and in-memory disks. A
 // Cluster starts in milliseconds and is closed when the test ends. It opens no socket and no file,
-// so it also works inside testing/synctest, where elections and timeouts take no real time. Nodes
+// so it also works inside testing/synctest, where nothing waits for an election or a timeout. Running
+// nodes still use CPU time for each virtual second, so stop them while a test skips hours. Nodes
 // are numbered from 0. By default each node has a store named "kv" and a log named "log".
 //
 // With Options.Voters, Cluster.AddReplicas and Cluster.StopReplicas act as a deployer or an autoscaler.
