@@ -69,38 +69,30 @@ func (e *DecodeError) Error() string {
 
 func (e *DecodeError) Unwrap() error { return e.Err }
 
-// rowError adds a row's key in the store to an error.
+// rowError adds a row's key to an error. It formats lazily, because a missing row is common.
 type rowError struct {
+	// table is nil if the row is to be named by its key in the store.
+	table    *core
 	storeKey []byte
 	err      error
 }
 
-func (e *rowError) Error() string { return fmt.Sprintf("table: row %.200q: %v", e.storeKey, e.err) }
-
-func (e *rowError) Unwrap() error { return e.err }
-
-// keyError is a rowError that names the row by the key that the program knows. It formats lazily, because a missing
-// row is common.
-type keyError struct {
-	table *core
-	row   rowError
-}
-
 // errorOfRow adds the table and the key of a row to an error.
-func (t *core) errorOfRow(storeKey []byte, err error) error {
-	return &keyError{t, rowError{storeKey, err}}
-}
+func (t *core) errorOfRow(storeKey []byte, err error) error { return &rowError{t, storeKey, err} }
 
-func (e *keyError) Error() string {
-	key, err := e.table.decodeKey(e.row.storeKey)
-	if err != nil {
-		return e.row.Error()
+func (e *rowError) Error() string {
+	var key any
+	if e.table != nil {
+		key, _ = e.table.decodeKey(e.storeKey)
+	}
+	if key == nil {
+		return fmt.Sprintf("table: row %.200q: %v", e.storeKey, e.err)
 	}
 	name := printable(key)
 	if _, isText := key.(string); isText { // Then the store's key is readable too, and programs may look for it.
-		name += fmt.Sprintf(" (key %.200q)", e.row.storeKey)
+		name += fmt.Sprintf(" (key %.200q)", e.storeKey)
 	}
-	return fmt.Sprintf("table %s: row %s: %v", e.table.name, name, e.row.err)
+	return fmt.Sprintf("table %s: row %s: %v", e.table.name, name, e.err)
 }
 
-func (e *keyError) Unwrap() error { return &e.row }
+func (e *rowError) Unwrap() error { return e.err }

@@ -221,7 +221,10 @@ func (t *core) changed(c catalog, m migration, item model.Item) ([]byte, error) 
 		return nil, row.err
 	}
 	if err := m.change(row.key, t.localize(row.value)); err != nil {
-		return nil, &rowError{item.Key, err}
+		if _, isText := row.key.(string); isText { // The store's key is readable, and programs look for this text.
+			return nil, &rowError{storeKey: item.Key, err: err}
+		}
+		return nil, t.errorOfRow(item.Key, err)
 	}
 	data, err := t.encode(item.Key, row.value)
 	if err != nil || !row.unknown {
