@@ -10,6 +10,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/api/once"
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
+	"github.com/ledgerkv/ledgerkv/internal/table/rowcodec"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/kv/txn"
 )
@@ -92,7 +93,7 @@ func (b *bulk) result(err error) (int, error) {
 type encodedRow struct {
 	storeKey, data []byte
 	// respelled is the result of core.respell for the row.
-	respelled []byte
+	respelled *rowcodec.Spelling
 }
 
 type loader struct {
@@ -237,7 +238,7 @@ func (t *core) deleteRows(tx *txn.Tx, c catalog, storeKeys [][]byte) error {
 		var plan readPlan
 		for _, storeKey := range storeKeys {
 			plan.keys = append(plan.keys, storeKey)
-			t.planWrite(&plan, c, storeKey, nil)
+			t.planWrite(&plan, c, storeKey, nil, nil)
 		}
 		plan.fetch(tx)
 	}

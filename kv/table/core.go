@@ -25,6 +25,8 @@ type core struct {
 	codec    rowCodec
 	newValue func() any
 	parseKey func(rowKey []byte) (any, error)
+	// storeKey is storeKeyOf for a key that decodeKey has returned.
+	storeKey func(key any) ([]byte, error)
 	encoding func() encoding
 	kinds    func() []rowcodec.FieldKind
 	// all selects all rows.

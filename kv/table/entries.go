@@ -22,8 +22,6 @@ type entryChange struct {
 	old      tablecatalog.Listing
 	oldLease model.LeaseID
 	new      []string
-	// respelled has the values of a unique index for the new row's second spelling; see spelling.go.
-	respelled []string
 	// pending is set if the row gets a mark instead of entries.
 	pending bool
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/txscope"
+	"github.com/ledgerkv/ledgerkv/internal/table/rowcodec"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/kv/txn"
 )
@@ -83,10 +84,7 @@ func (t *core) prefetchPuts(tx *txn.Tx, rows []encodedRow) error {
 		}
 		var plan readPlan
 		for _, row := range rows {
-			t.planWrite(&plan, c, row.storeKey, row.data)
-			if row.respelled != nil {
-				t.planWrite(&plan, c, row.storeKey, row.respelled)
-			}
+			t.planWrite(&plan, c, row.storeKey, row.data, row.respelled)
 		}
 		plan.fetch(tx)
 		return nil
@@ -105,7 +103,7 @@ func (p *readPlan) fetch(tx *txn.Tx) {
 }
 
 // planWrite adds what a put or delete of a row reads. data is the new value, or nil if there is none yet.
-func (t *core) planWrite(plan *readPlan, c catalog, storeKey, data []byte) {
+func (t *core) planWrite(plan *readPlan, c catalog, storeKey, data []byte, respelled *rowcodec.Spelling) {
 	rowKey := t.rowKey(storeKey)
 	if c.TTL {
 		plan.keys = append(plan.keys, join(t.ttls, rowKey))
@@ -120,7 +118,7 @@ func (t *core) planWrite(plan *readPlan, c catalog, storeKey, data []byte) {
 		if x := findIndex(t.declaredIndexes(), name); x != nil && x.Unique && data != nil {
 			unique = true
 			values, _ := t.valuesOfRow(x, model.Item{Key: storeKey, Value: data}) // The put reports an error.
-			for _, value := range values {
+			for _, value := range append(values, t.respelledValues(x, storeKey, respelled)...) {
 				if keys.ByValue() {
 					plan.keys = append(plan.keys, keys.ValuePrefix(value))
 				}
@@ -139,7 +137,7 @@ func (t *core) planWrite(plan *readPlan, c catalog, storeKey, data []byte) {
 func (t *core) prefetchWrite(tx *txn.Tx, c catalog, storeKey, data []byte) {
 	if prefetches(tx) {
 		var plan readPlan
-		t.planWrite(&plan, c, storeKey, data)
+		t.planWrite(&plan, c, storeKey, data, nil)
 		plan.fetch(tx)
 	}
 }
@@ -162,7 +160,7 @@ func (t *core) prefetchRows(tx *txn.Tx, storeKeys [][]byte) {
 			plan.keys = append(plan.keys, join(t.deadlines, t.rowKey(storeKey)))
 		}
 		if !txscope.Of(tx).ReadOnly {
-			t.planWrite(&plan, c, storeKey, nil)
+			t.planWrite(&plan, c, storeKey, nil, nil)
 		}
 	}
 	plan.fetch(tx)

@@ -1,6 +1,7 @@
 package table
 
 import (
+	"errors"
 	"slices"
 
 	"github.com/ledgerkv/ledgerkv/internal/table/rowcodec"
@@ -11,8 +12,8 @@ import (
 // A string with only a marshaling method can have a second spelling: release 0.7 stored the input Ann@x as ann@x, and
 // later ones store it as it is. A unique index looks up both, or it would accept the same input a second time.
 
-// respell returns the encoding of a value in its second spelling, or nil if it has none or no index needs it.
-func (t *core) respell(value any) []byte {
+// respell returns the second spelling of a row's value, or nil if it has none or no index needs it.
+func (t *core) respell(value any) *rowcodec.Spelling {
 	builtin, ok := t.codec.(*rowcodec.Codec)
 	if !ok || !slices.ContainsFunc(t.declaredIndexes(), func(x *index) bool { return x.Unique }) {
 		return nil
@@ -20,38 +21,66 @@ func (t *core) respell(value any) []byte {
 	return builtin.Respell(value)
 }
 
-// respelledValues returns the index values for a result of respell.
-func (t *core) respelledValues(x *index, storeKey, respelled []byte) []string {
+// respelledValues returns the index values of a row's second spelling, which may be nil.
+func (t *core) respelledValues(x *index, storeKey []byte, respelled *rowcodec.Spelling) []string {
 	if respelled == nil {
 		return nil
 	}
-	values, _ := t.valuesOfRow(x, model.Item{Key: storeKey, Value: respelled}) // No release stored a row that fails.
+	// The index function need not expect this spelling. If it fails or panics, no stored row has that spelling.
+	defer func() { _ = recover() }()
+	values, _ := t.valuesOfRow(x, model.Item{Key: storeKey, Value: respelled.Data})
 	return values
 }
 
-// checkSecondSpellings is checkEntries for change.respelled. It returns added together with the new ones among those.
-func (t *core) checkSecondSpellings(tx *txn.Tx, x *index, change *entryChange, added []string) ([]string, error) {
-	row, found, err := t.getRow(inTx{tx}, join(t.rows, change.rowKey))
-	if err != nil {
-		return added, err
+// checkSecondSpelling is enforceUnique for the second spelling of the row that is being put.
+func (t *core) checkSecondSpelling(tx *txn.Tx, x *index, change entryChange, respelled *rowcodec.Spelling) error {
+	if respelled == nil {
+		return nil
 	}
-	// Release 0.8 accepted both spellings, and its rows must stay writable.
-	var had, hadRespelled []string
-	if found {
-		had, _ = t.valuesOfRow(x, row) // A row that can't be decoded has no values.
-		if old := t.decode(row); old.err == nil {
-			hadRespelled = t.respelledValues(x, row.Key, t.respell(old.value))
-		}
-	}
-	for _, value := range change.respelled {
-		if contains(change.new, value) || contains(had, value) || contains(hadRespelled, value) {
+	for _, value := range t.respelledValues(x, join(t.rows, change.rowKey), respelled) {
+		if contains(change.new, value) {
 			continue
 		}
-		added = append(added, value)
-		if err == nil && change.record.Maintained() {
-			err = t.checkHolders(inTx{tx}, x, change.keys, change.rowKey, value)
+		probe := change
+		probe.new = []string{value}
+		refusal := t.enforceUnique(tx, x, &probe)
+		if duplicate, ok := errors.AsType[*DuplicateError](refusal); ok {
+			if repeats, err := t.repeatsInput(tx, x, change, respelled, value, duplicate.Other); err != nil || !repeats {
+				refusal = err
+			}
+		}
+		if refusal != nil {
+			return refusal
 		}
 	}
-	slices.Sort(added)
-	return added, err
+	return nil
+}
+
+// repeatsInput reports whether a put newly stores what the row holder has in its second spelling, with this value.
+func (t *core) repeatsInput(
+	tx *txn.Tx, x *index, change entryChange, respelled *rowcodec.Spelling, value string, holder any,
+) (bool, error) {
+	holderKey, err := t.storeKey(holder)
+	if err != nil {
+		return false, err
+	}
+	other, _, err := t.getRow(inTx{tx}, holderKey)
+	if err != nil || !respelled.OccursIn(other.Value) {
+		return false, err // An index function may return a default for a spelling that it doesn't know.
+	}
+	row, found, err := t.getRow(inTx{tx}, join(t.rows, change.rowKey))
+	if err != nil {
+		return false, err
+	}
+	if !found {
+		return true, nil
+	}
+	old := t.decode(row)
+	if old.err != nil {
+		return true, nil
+	}
+	// A table can already have both spellings, and those rows must stay writable.
+	had, _ := t.valuesOfRow(x, row)
+	adds := slices.ContainsFunc(change.new, func(value string) bool { return !contains(had, value) })
+	return adds && !contains(t.respelledValues(x, row.Key, t.respell(old.value)), value), nil
 }

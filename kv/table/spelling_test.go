@@ -103,3 +103,21 @@ func TestAnUnbuiltUniqueIndexRefusesASecondSpelling(t *testing.T) {
 		require.NoError(t, rows.Put(ctx, 2, subscriber{Main: "Bob@x"}))
 	})
 }
+
+func TestAnIndexFunctionNeedNotKnowTheSecondSpelling(t *testing.T) {
+	onEachDB(t, func(t *testing.T, ctx context.Context, db kv.DB) {
+		ranks := map[mailbox]int{"Ann@x": 0, "Bob@x": 1}
+		subscribers := table.New[int, subscriber]("subscribers")
+		table.UniqueIndex(subscribers, "rank", func(s subscriber) int { return ranks[s.Main] })
+		table.UniqueIndex(subscribers, "strict", func(s subscriber) int {
+			rank, ok := ranks[s.Main]
+			if !ok {
+				panic("unknown address")
+			}
+			return rank
+		})
+		require.NoError(t, subscribers.On(db).Put(ctx, 1, subscriber{Main: "Ann@x"}))
+		_, err := subscribers.On(db).Load(ctx, maps.All(map[int]subscriber{2: {Main: "Bob@x"}}), table.BulkOptions{})
+		require.NoError(t, err)
+	})
+}

@@ -74,6 +74,7 @@ func NewWith[K, V any](name string, opts Options) *Table[K, V] {
 	t := newCore(name, opts, reflect.TypeFor[V](), keys.format, err)
 	t.newValue = func() any { return new(V) }
 	t.parseKey = keys.parse
+	t.storeKey = func(key any) ([]byte, error) { return storeKeyOf(t, key.(K)) }
 	return &Table[K, V]{t}
 }
 

@@ -96,10 +96,7 @@ func (t *core) checkEntries(tx *txn.Tx, x *index, change *entryChange) (added []
 			return added, err
 		}
 	}
-	if len(added) == 0 || len(change.respelled) == 0 {
-		return added, nil
-	}
-	return t.checkSecondSpellings(tx, x, change, added)
+	return added, nil
 }
 
 // checkStored fails if the index is unique, and a stored row shares one of its values with another.

@@ -27,7 +27,7 @@ type putOptions struct {
 	PutOptions
 	create bool
 	// respelled is the result of core.respell for the row.
-	respelled []byte
+	respelled *rowcodec.Spelling
 }
 
 // put writes a row. It makes all checks first, so that an error leaves the row and its entries as
@@ -99,8 +99,10 @@ func (t *core) putEncoded(tx *txn.Tx, storeKey, data []byte, opts putOptions) er
 // putAdmitted is putEncoded for a program that may write the row.
 func (t *core) putAdmitted(tx *txn.Tx, c catalog, storeKey, data []byte, opts putOptions) error {
 	changes, err := t.planIndexes(tx, c, storeKey, data, func(tx *txn.Tx, x *index, change *entryChange) error {
-		change.respelled = t.respelledValues(x, storeKey, opts.respelled)
-		return t.enforceUnique(tx, x, change)
+		if err := t.enforceUnique(tx, x, change); err != nil {
+			return err
+		}
+		return t.checkSecondSpelling(tx, x, *change, opts.respelled)
 	})
 	if err == nil {
 		err = t.replan(tx, storeKey, changes, opts.create)
@@ -132,7 +134,6 @@ func (t *core) replan(tx *txn.Tx, storeKey []byte, changes []entryChange, create
 		old := changes[i]
 		changes[i], err = t.planEntries(tx, old.index, old.record, old.rowKey, old.new)
 		changes[i].pending = old.pending
-		changes[i].respelled = old.respelled
 		if x := findIndex(t.declaredIndexes(), old.index); err == nil && x != nil && x.Unique && len(old.new) > 0 {
 			_, err = t.checkEntries(tx, x, &changes[i])
 		}

@@ -61,27 +61,6 @@ func (c *Codec) MarshalIndexed(pointer any, sameEntries func(a, b []byte) bool) 
 	return data, nil
 }
 
-// Respell encodes the value at pointer, a *T, with the marshaled form of each string that release 0.7 stored in that
-// form, and that Marshal stores itself. It returns nil if there is no such string, or no such encoding.
-func (c *Codec) Respell(pointer any) (data []byte) {
-	p := c.plan()
-	v := reflect.ValueOf(pointer).Elem()
-	if p.traits&(hasQuietChange|hasInterface) == 0 || !p.holdsScalar(v, (*plan).hasSecondSpelling) {
-		return nil
-	}
-	var err error
-	if p.format == jsonFormat {
-		j := jsonEncoder{attempt: respelled}
-		data, err = j.value(p, v, maxPartDepth)
-	} else {
-		data, _, err = encodeMsgpack(p, v, respelled)
-	}
-	if err != nil {
-		return nil
-	}
-	return data
-}
-
 // store is marshal, with a second attempt for values that their own methods refuse or change.
 // It also returns the last attempt that it has made.
 func (p *plan) store(v reflect.Value) ([]byte, attempt, error) {

@@ -113,11 +113,6 @@ func (p *plan) displays(v reflect.Value) bool {
 	return !mayBeHash || fold(form) == fold(v)
 }
 
-// hasSecondSpelling reports whether v is stored itself, although release 0.7 stored its marshaled form.
-func (p *plan) hasSecondSpelling(v reflect.Value) bool {
-	return p.choice == untagged && p.onlyMarshals() && p.changes(v) && p.displays(v) && p.normalizes(v)
-}
-
 // mayChange reports whether v is accepted if it reads back as its methods have changed it.
 func (p *plan) mayChange(v reflect.Value) bool {
 	if p.choice != untagged {

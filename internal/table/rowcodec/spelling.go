@@ -1,0 +1,60 @@
+package rowcodec
+
+import (
+	"bytes"
+	"reflect"
+	"slices"
+)
+
+// Spelling is a row as release 0.7 stored it, with the marshaled form of strings that Marshal stores themselves.
+type Spelling struct {
+	// Data is the encoded row.
+	Data []byte
+	// forms are the marshaled forms, as they appear in an encoded row.
+	forms [][]byte
+}
+
+// Respell returns the second spelling of the value at pointer, a *T. It returns nil if there is none.
+func (c *Codec) Respell(pointer any) *Spelling {
+	p := c.plan()
+	if p.traits&(hasQuietChange|hasInterface) == 0 {
+		return nil
+	}
+	row := reflect.ValueOf(pointer).Elem()
+	var forms [][]byte
+	visitScalars(p, row, func(p *plan, v reflect.Value, _ []string) {
+		switch {
+		case !p.hasSecondSpelling(v):
+		case p.format == jsonFormat:
+			forms = append(forms, encodingOf(p, v))
+		default:
+			form, _ := p.throughMethods(v) // Its header would differ for a plain string.
+			forms = append(forms, []byte(form.String()))
+		}
+	})
+	if len(forms) == 0 {
+		return nil
+	}
+	var data []byte
+	var err error
+	if p.format == jsonFormat {
+		j := jsonEncoder{attempt: respelled}
+		data, err = j.value(p, row, maxPartDepth)
+	} else {
+		data, _, err = encodeMsgpack(p, row, respelled)
+	}
+	if err != nil {
+		return nil // Release 0.7 could not store the row.
+	}
+	return &Spelling{Data: data, forms: forms}
+}
+
+// OccursIn reports whether an encoded row has one of the marshaled forms.
+func (s *Spelling) OccursIn(row []byte) bool {
+	return slices.ContainsFunc(s.forms, func(form []byte) bool { return bytes.Contains(row, form) })
+}
+
+// hasSecondSpelling reports whether v is stored itself, although release 0.7 stored its marshaled form.
+func (p *plan) hasSecondSpelling(v reflect.Value) bool {
+	return p.choice == untagged && p.onlyMarshals() && p.changes(v) && p.displays(v) && p.normalizes(v)
+}
