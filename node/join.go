@@ -145,9 +145,9 @@ type joiner struct {
 	reconnected bool
 	// unchanged counts the rounds since the status last changed.
 	unchanged int
-	// awaited is the status without its last resorts, which has been the same since awaitedSince.
-	awaited      string
-	awaitedSince raft.Monotonic
+	// suspectsLoss is set while the status has a last resort, and suspectedAt is when that began.
+	suspectsLoss bool
+	suspectedAt  raft.Monotonic
 	// began is when the joiner was created, and explained is set once the current status is in the log.
 	began     raft.Monotonic
 	explained bool
@@ -408,15 +408,17 @@ func (j *joiner) report(refused bool, text string) {
 	}
 }
 
-// withholdLastResort returns a status without its last resorts, until it has been the same for a while.
+// withholdLastResort returns a status without its last resorts, until every status has had one for a while. A change
+// of the other text is no progress, since each failed dial can have another error.
 func (j *joiner) withholdLastResort(status string) string {
 	now := j.node.opts.Clock.Monotonic()
-	if awaited := fault.WithoutLastResort(status); awaited != j.awaited {
-		j.awaited = awaited
-		j.awaitedSince = now
+	awaited := fault.WithoutLastResort(status)
+	if !j.suspectsLoss {
+		j.suspectedAt = now
 	}
-	if now.Sub(j.awaitedSince) < fault.LastResortDelay {
-		return j.awaited
+	j.suspectsLoss = awaited != status
+	if now.Sub(j.suspectedAt) < fault.LastResortDelay {
+		return awaited
 	}
 	return status
 }
