@@ -225,8 +225,8 @@ func (c *catalogLoop) catalogProblem() error {
 	case !r.isMember():
 		why = fmt.Sprintf("%s is not a member of the cluster", n.ID())
 	case r.roles.load().Leader == raft.None || self == nil:
-		why = fmt.Sprintf("waiting for a leader, which needs a majority of %q",
-			r.configuration.Load().Configuration.Voters())
+		why = fmt.Sprintf("waiting for a leader, which needs a majority of %q; %s",
+			r.configuration.Load().Configuration.Voters(), noQuorumManual)
 	case self.Unlisted:
 		why = "it is recording the groups"
 	default:

@@ -32,8 +32,8 @@ var ErrBehind = errors.New("node: this replica is behind")
 
 var (
 	errNotMember = fmt.Errorf("%w: it is not a member of the group; use another node", ErrBehind)
-	errCutOff    = fmt.Errorf("%w: it has had no leader for %v; use another node, or start the missing ones",
-		ErrBehind, lagTimeout)
+	errCutOff    = fmt.Errorf("%w: it has had no leader for %v; use another node, or start the missing ones; %s",
+		ErrBehind, lagTimeout, noQuorumManual)
 	errLogLags = fmt.Errorf("%w: its log lags the leader's by more than %v; check its disk and its network",
 		ErrBehind, lagTimeout)
 	errApplyStalls = fmt.Errorf("%w: %w for %v although entries are committed; "+

@@ -32,7 +32,7 @@ import (
 // may have applied before the restart. Nothing was done. Ask another replica, or try again when the
 // group has a leader.
 var ErrNotReady = errors.New("node: this replica is not ready: it has not replayed its log since the restart, " +
-	"which may need a leader; ask another node, or start the missing ones")
+	"which may need a leader; ask another node, or start the missing ones; " + noQuorumManual)
 
 // replay tracks how far a restarted replica has to apply its log.
 type replay struct {

@@ -27,6 +27,9 @@ var ErrSuperseded = errors.New("node: the cluster was recovered without this nod
 const rejoinAdvice = "start it with an empty directory and let it join the new cluster through --seeds " +
 	`(docs/operations/recovery.md, "The majority is lost")`
 
+// noQuorumManual ends an error that a missing majority may have caused, if it can't tell for how long.
+const noQuorumManual = "if that lasts, see no_quorum in docs/operations/troubleshooting.md"
+
 // lostMajorityAdvice ends an error that a missing majority may have caused. It is a last resort; see
 // fault.WithoutLastResort.
 const lostMajorityAdvice = "if the majority is lost for good, a surviving voter or spare can recover it: " +

@@ -143,8 +143,7 @@ func lacksCatalog(m *Monitor, c *node.Cluster) string {
 	if since := m.catalogLost.Load(); since == nil || c.Unavailable == nil || time.Since(*since) < catalogGrace {
 		return ""
 	}
-	return "nodes can't join, and groups can't be created or dropped: " +
-		nodeProblem(c.Unavailable)
+	return "nodes can't join, and groups can't be created or dropped: " + nodeProblem(c.Unavailable)
 }
 
 // listed returns one line with a heading and the first items, or "" if there are none.
