@@ -46,7 +46,7 @@ type finder func(ctx context.Context, clusters, addresses []string) (found, reso
 // look reads the archive, and updates the verdict. find may be nil.
 func (q *Inquiry) look(ctx context.Context, find finder) error {
 	began := time.Now()
-	e, verdict := q.Owner.readEvidence(ctx, q.Archive, nil)
+	e, verdict := readEvidenceOf(ctx, q.Archive, q.Owner, nil)
 	var f facts
 	if verdict == nil {
 		f = q.gather(ctx, e, began, find)

@@ -34,9 +34,9 @@ func (o Owner) check(c *archive.Catalog) error {
 	return nil
 }
 
-// readEvidence completes the archive's lineage with the expected ID, if only the claims of its ancestors still have
+// readEvidenceOf completes the archive's lineage with the expected ID, if only the claims of its ancestors still have
 // that. A restore that doesn't know the ID may have dropped it.
-func (o Owner) readEvidence(ctx context.Context, opts Options, progress func(archive.Progress)) (*evidence, error) {
+func readEvidenceOf(ctx context.Context, opts Options, o Owner, progress func(archive.Progress)) (*evidence, error) {
 	expected := strings.ToLower(o.ClusterID)
 	e, err := readEvidenceFrom(ctx, opts, math.MaxUint64, progress)
 	if err != nil || e.latest == nil || expected == "" || slices.Contains(e.latest.Lineage, expected) {
@@ -60,7 +60,7 @@ func (o Owner) readEvidence(ctx context.Context, opts Options, progress func(arc
 // nil if nothing was ever archived. The catalog's readers call progress.
 func Latest(ctx context.Context, opts Options, of Owner, progress func(archive.Progress)) (*archive.Catalog, error) {
 	expected := strings.ToLower(of.ClusterID)
-	e, err := of.readEvidence(ctx, opts, progress)
+	e, err := readEvidenceOf(ctx, opts, of, progress)
 	switch {
 	case err != nil:
 		return nil, err
