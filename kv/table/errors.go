@@ -42,10 +42,14 @@ func (e *DuplicateError) Error() string {
 
 // printable formats a key or an index value. All but numbers are quoted, as they may hold any text.
 func printable(v any) string {
-	if r := reflect.ValueOf(v); r.CanInt() || r.CanUint() {
+	_, prints := v.(fmt.Stringer)
+	switch r := reflect.ValueOf(v); {
+	case r.CanInt(), r.CanUint():
 		return fmt.Sprintf("%d", v)
-	} else if r.CanFloat() {
+	case r.CanFloat():
 		return fmt.Sprintf("%g", v)
+	case r.Kind() == reflect.Array && r.Type().Elem().Kind() == reflect.Uint8 && !prints:
+		v = fmt.Sprintf("%x", v) // as the command line takes it
 	}
 	return fmt.Sprintf("%.200q", fmt.Sprint(v))
 }

@@ -418,5 +418,7 @@ func TestErrorsNameARowByItsKey(t *testing.T) {
 		require.ErrorContains(t, links.Create(ctx, 7, "b"), "table links: row 7: the row exists already")
 		_, err = newUsers().On(db).Get(ctx, "ann")
 		require.ErrorContains(t, err, `table users: row "ann"`)
+		_, err = table.New[[2]byte, string]("hashes").On(db).Get(ctx, [2]byte{7, 0xab})
+		require.ErrorContains(t, err, `table hashes: row "07ab"`)
 	})
 }
