@@ -376,7 +376,9 @@ func FuzzDecode(f *testing.F) {
 func TestYAMLIsCalledYAML(t *testing.T) {
 	t.Parallel()
 	const settings = "name: 'default'\ndata-dir:\nlisten-client-urls: http://localhost:2379\n"
-	for _, start := range []string{"", "\n", "# etcd\n\n  # M\u00fcller\n", "---\n", "# etcd\n---\n", "%YAML 1.2\n---\n"} {
+	for _, start := range []string{
+		"", "\n", "# etcd\n\n  # M\u00fcller\n", "---\n", "# etcd\n---\n", "%YAML 1.2\n---\n", "\"debug\": true\n",
+	} {
 		file := start + settings
 		wide := []byte{0xff, 0xfe}
 		for _, u := range utf16.Encode([]rune(file)) {

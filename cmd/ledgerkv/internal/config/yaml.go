@@ -15,8 +15,8 @@ const headBytes = 64 << 10
 var errYAML = errors.New(`expected JSON, found YAML: write the settings as a JSON object, such as {"id": "n1"}; ` +
 	"the keys are not etcd's, see docs/reference/configuration.md")
 
-// yamlStart matches empty lines and comments, and then a document marker, a directive or an unquoted key.
-var yamlStart = regexp.MustCompile(`^(\s|#[^\r\n]*[\r\n])*(---|%YAML|[\w.-]+[ \t]*:(\s|$))`)
+// yamlStart matches empty lines and comments, and then a document marker, a directive or a key.
+var yamlStart = regexp.MustCompile(`^(\s|#[^\r\n]*[\r\n])*(---|%YAML|['"]?[\w.-]+['"]?[ \t]*:(\s|$))`)
 
 // isYAML reports whether the start of a file, in any encoding that Load accepts, is YAML and can't be JSON.
 func isYAML(head []byte) bool {
