@@ -457,7 +457,7 @@ func TestJobsWithoutTheClusterIDDoNotLockTheServiceOut(t *testing.T) {
 				var named string
 				run := func(clusterID string) {
 					runs++
-					time.Sleep(time.Hour)
+					time.Sleep(time.Second)
 					opts := inMemory(disk.New(runs))
 					opts.Node.ClusterID = clusterID
 					opts.Archive = kv.ArchiveOptions{Storage: s.link(), RestoreIfEmpty: true}

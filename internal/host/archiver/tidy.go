@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/ledgerkv/ledgerkv/internal/cluster/identity"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/witness"
 )
 
@@ -41,14 +42,21 @@ func (a *Archiver) removeReplaced(ctx context.Context) {
 		return
 	}
 	ancestors := []uint64{own.timeline}
+	// The last ID of a full lineage may be much older than the others, with forgotten ancestors in between.
+	recent := lineage[:min(len(lineage), identity.MaxAncestors)]
+	recentSince := own.timeline
 	for _, name := range names {
-		if k, ok := parseName(name); ok && slices.Contains(lineage, k.id) {
+		k, ok := parseName(name)
+		if ok && slices.Contains(lineage, k.id) {
 			ancestors = append(ancestors, k.timeline)
+		}
+		if ok && slices.Contains(recent, k.id) {
+			recentSince = min(recentSince, k.timeline)
 		}
 	}
 	a.removeFiles(ctx, membersDir, func(k clusterKey, _ string) bool {
 		// A restore that was overtaken needs its claim in order to give way.
-		mayGiveWay := k.timeline > slices.Min(ancestors) && ageOf(k.timeline) < newFor
+		mayGiveWay := k.timeline > recentSince && ageOf(k.timeline) < newFor
 		return k.timeline < own.timeline && !slices.Contains(ancestors, k.timeline) && !mayGiveWay
 	})
 	a.removeFiles(ctx, busyDir, func(k clusterKey, _ string) bool { return k.timeline < own.timeline })
