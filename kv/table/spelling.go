@@ -32,18 +32,24 @@ func (t *core) respelledValues(x *index, storeKey []byte, respelled *rowcodec.Sp
 	return values
 }
 
-// checkSecondSpelling is enforceUnique for the second spelling of the row that is being put.
-func (t *core) checkSecondSpelling(tx *txn.Tx, x *index, change entryChange, respelled *rowcodec.Spelling) error {
-	if respelled == nil {
-		return nil
+// checkBothSpellings calls check for the row that is being written, and for its second spelling, which may be nil.
+func (t *core) checkBothSpellings(
+	tx *txn.Tx, x *index, change *entryChange, respelled *rowcodec.Spelling, check uniqueCheck,
+) error {
+	if err := check(tx, x, change); err != nil || respelled == nil {
+		return err
 	}
-	for _, value := range t.respelledValues(x, join(t.rows, change.rowKey), respelled) {
+	values := t.respelledValues(x, join(t.rows, change.rowKey), respelled)
+	if containsAll(values, change.new) {
+		return nil // No value is respelled. Any others come from a condition in the index function.
+	}
+	for _, value := range values {
 		if contains(change.new, value) {
 			continue
 		}
-		probe := change
+		probe := *change
 		probe.new = []string{value}
-		refusal := t.enforceUnique(tx, x, &probe)
+		refusal := check(tx, x, &probe)
 		if duplicate, ok := errors.AsType[*DuplicateError](refusal); ok {
 			if repeats, err := t.repeatsInput(tx, x, change, respelled, value, duplicate.Other); err != nil || !repeats {
 				refusal = err
@@ -56,9 +62,9 @@ func (t *core) checkSecondSpelling(tx *txn.Tx, x *index, change entryChange, res
 	return nil
 }
 
-// repeatsInput reports whether a put newly stores what the row holder has in its second spelling, with this value.
+// repeatsInput reports whether a write newly stores what the row holder has in its second spelling, with this value.
 func (t *core) repeatsInput(
-	tx *txn.Tx, x *index, change entryChange, respelled *rowcodec.Spelling, value string, holder any,
+	tx *txn.Tx, x *index, change *entryChange, respelled *rowcodec.Spelling, value string, holder any,
 ) (bool, error) {
 	holderKey, err := t.storeKey(holder)
 	if err != nil {
@@ -75,12 +81,15 @@ func (t *core) repeatsInput(
 	if !found {
 		return true, nil
 	}
+	// A table can already have both spellings, and those rows must stay writable.
 	old := t.decode(row)
 	if old.err != nil {
-		return true, nil
+		return !containsAll(change.old.Values, change.new), nil
 	}
-	// A table can already have both spellings, and those rows must stay writable.
 	had, _ := t.valuesOfRow(x, row)
-	adds := slices.ContainsFunc(change.new, func(value string) bool { return !contains(had, value) })
-	return adds && !contains(t.respelledValues(x, row.Key, t.respell(old.value)), value), nil
+	return !containsAll(had, change.new) && !contains(t.respelledValues(x, row.Key, t.respell(old.value)), value), nil
+}
+
+func containsAll(sorted, values []string) bool {
+	return !slices.ContainsFunc(values, func(value string) bool { return !contains(sorted, value) })
 }

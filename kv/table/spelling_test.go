@@ -121,3 +121,32 @@ func TestAnIndexFunctionNeedNotKnowTheSecondSpelling(t *testing.T) {
 		require.NoError(t, err)
 	})
 }
+
+func TestAConditionOfAnIndexFunctionMakesNoSecondSpelling(t *testing.T) {
+	type account struct {
+		Email, State mailbox
+		Phone, Note  string
+	}
+	onEachDB(t, func(t *testing.T, ctx context.Context, db kv.DB) {
+		for name, codec := range map[string]table.Codec{"msgpack": nil, "json": table.JSON{}} {
+			accounts := table.NewWith[int, account](name, table.Options{Codec: codec})
+			table.UniqueMultiIndex(accounts, "live", func(a account) []string {
+				switch a.State {
+				case "Deleted":
+					return nil
+				case "Moved":
+					return []string{"moved"}
+				default:
+					return []string{string(a.Email), a.Phone}
+				}
+			})
+			rows := accounts.On(db)
+			require.NoError(t, rows.Put(ctx, 1, account{Email: "ann@x", State: "Live", Phone: "1", Note: "has moved once"}))
+			require.NoError(t, rows.Put(ctx, 2, account{Email: "Ann@x", State: "Deleted", Phone: "1"}))
+			require.NoError(t, rows.Put(ctx, 3, account{Email: "ann@x", State: "Moved", Phone: "1"}))
+
+			require.NoError(t, rows.Put(ctx, 4, account{Email: "eve@x", State: "Live", Phone: "bob@x"}))
+			require.ErrorIs(t, rows.Put(ctx, 5, account{Email: "Bob@x", State: "Live", Phone: "5"}), table.ErrDuplicate)
+		}
+	})
+}

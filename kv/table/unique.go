@@ -10,6 +10,9 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv/txn"
 )
 
+// uniqueCheck fails if a change would give a unique index a duplicate.
+type uniqueCheck func(*txn.Tx, *index, *entryChange) error
+
 // enforceUnique fails if a put adds a value to a unique index that another row has, whether or not that
 // row has been indexed.
 func (t *core) enforceUnique(tx *txn.Tx, x *index, change *entryChange) error {

@@ -99,10 +99,7 @@ func (t *core) putEncoded(tx *txn.Tx, storeKey, data []byte, opts putOptions) er
 // putAdmitted is putEncoded for a program that may write the row.
 func (t *core) putAdmitted(tx *txn.Tx, c catalog, storeKey, data []byte, opts putOptions) error {
 	changes, err := t.planIndexes(tx, c, storeKey, data, func(tx *txn.Tx, x *index, change *entryChange) error {
-		if err := t.enforceUnique(tx, x, change); err != nil {
-			return err
-		}
-		return t.checkSecondSpelling(tx, x, *change, opts.respelled)
+		return t.checkBothSpellings(tx, x, change, opts.respelled, t.enforceUnique)
 	})
 	if err == nil {
 		err = t.replan(tx, storeKey, changes, opts.create)
@@ -202,7 +199,7 @@ func (t *core) marshal(storeKey []byte, value any) ([]byte, error) {
 // planIndexes returns what writing a row changes in each maintained index. It calls enforce for each
 // declared unique index, maintained or not.
 func (t *core) planIndexes(
-	tx *txn.Tx, c catalog, storeKey, data []byte, enforce func(*txn.Tx, *index, *entryChange) error,
+	tx *txn.Tx, c catalog, storeKey, data []byte, enforce uniqueCheck,
 ) (changes []entryChange, err error) {
 	t.prefetchWrite(tx, c, storeKey, data)
 	declared := t.declaredIndexes()

@@ -4,13 +4,15 @@ import (
 	"bytes"
 	"reflect"
 	"slices"
+
+	"github.com/vmihailenco/msgpack/v5"
 )
 
 // Spelling is a row as release 0.7 stored it, with the marshaled form of strings that Marshal stores themselves.
 type Spelling struct {
 	// Data is the encoded row.
 	Data []byte
-	// forms are the marshaled forms, as they appear in an encoded row.
+	// forms are the encoded marshaled forms. Their lengths or quotes keep them from matching a part of a string.
 	forms [][]byte
 }
 
@@ -23,13 +25,14 @@ func (c *Codec) Respell(pointer any) *Spelling {
 	row := reflect.ValueOf(pointer).Elem()
 	var forms [][]byte
 	visitScalars(p, row, func(p *plan, v reflect.Value, _ []string) {
-		switch {
-		case !p.hasSecondSpelling(v):
-		case p.format == jsonFormat:
-			forms = append(forms, encodingOf(p, v))
-		default:
-			form, _ := p.throughMethods(v) // Its header would differ for a plain string.
-			forms = append(forms, []byte(form.String()))
+		if !p.hasSecondSpelling(v) {
+			return
+		}
+		forms = append(forms, encodingOf(p, v))
+		if p.format != jsonFormat { // In MessagePack, a plain string has another header than a marshaled text.
+			form, _ := p.throughMethods(v)
+			plain, _ := msgpack.Marshal(form.String())
+			forms = append(forms, plain)
 		}
 	})
 	if len(forms) == 0 {
