@@ -150,3 +150,27 @@ func TestAConditionOfAnIndexFunctionMakesNoSecondSpelling(t *testing.T) {
 		}
 	})
 }
+
+func TestAMigrationMayKeepASecondSpellingButNotAddOne(t *testing.T) {
+	onStore(t, func(t *testing.T, ctx context.Context, store *kv.Store) {
+		subscribers := table.New[int, subscriber]("subscribers")
+		table.UniqueIndex(subscribers, "main", func(s subscriber) mailbox { return s.Main })
+		require.NoError(t, table.Prepare(ctx, store, subscribers))
+		for key, main := range []mailbox{"Ann@x", "ann@x", "bob@x", "eve@x"} {
+			require.NoError(t, subscribers.On(store).Put(ctx, key, subscriber{Main: main}))
+		}
+		subscribers.Migrate("visit", func(_ int, s *subscriber) error {
+			s.Visits++
+			return nil
+		})
+		require.NoError(t, table.Prepare(ctx, store, subscribers))
+
+		subscribers.Migrate("rename", func(_ int, s *subscriber) error {
+			if s.Main == "eve@x" {
+				s.Main = "Bob@x"
+			}
+			return nil
+		})
+		require.ErrorIs(t, table.Prepare(ctx, store, subscribers), table.ErrDuplicate)
+	})
+}
