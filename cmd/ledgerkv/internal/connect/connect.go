@@ -229,21 +229,18 @@ func (c *Flags) Explain(err error) error {
 	return err
 }
 
-// explainUnavailable mentions a recovery only if a node knows no leader. While one works, a recovery would leave
-// two clusters.
+// explainUnavailable suggests no recovery, which would leave two clusters if the voters are only starting or cut off.
+// The status knows more.
 func (c *Flags) explainUnavailable(err error) error {
-	hint := "ledgerkv status shows which nodes are reachable, and what to do next"
-	if answer, ok := errors.AsType[*rpc.Error](err); ok && answer.Code == rpc.CodeNotLeader {
-		if answer.Leader != "" {
-			return fmt.Errorf("%w\nthe cluster is running, but refers this command to %s; "+
-				"make that node's client port reachable, or add an address that leads to it to --endpoints",
-				err, text.OnLine([]byte(answer.Leader)))
-		}
-		hint = lostMajorityHint
+	if answer, ok := errors.AsType[*rpc.Error](err); ok && answer.Code == rpc.CodeNotLeader && answer.Leader != "" {
+		return fmt.Errorf("%w\nthe cluster is running, but refers this command to %s; "+
+			"make that node's client port reachable, or add an address that leads to it to --endpoints",
+			err, text.OnLine([]byte(answer.Leader)))
 	}
 	return fmt.Errorf("%w\ntried %s; is the cluster running with a majority of its nodes, and are these client ports? "+
-		"Start a cluster with ledgerkv dev, or select one with --endpoints or $%s\n%s",
-		err, strings.Join(c.Addresses(), ", "), EndpointsVariable, hint)
+		"Start a cluster with ledgerkv dev, or select one with --endpoints or $%s\n"+
+		"ledgerkv status shows which nodes are reachable, and what to do next",
+		err, strings.Join(c.Addresses(), ", "), EndpointsVariable)
 }
 
 // checkAddresses refuses malformed endpoints, and characters that are invalid in an address, such
@@ -267,7 +264,3 @@ func (c *Flags) checkAddresses() error {
 	}
 	return nil
 }
-
-// lostMajorityHint ends an error that a missing majority may have caused.
-const lostMajorityHint = `if the majority is lost for good, see ledgerkv recover --help ` +
-	`and docs/operations/recovery.md, "The majority is lost"`

@@ -10,10 +10,11 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 )
 
-func TestARecoveryIsMentionedOnlyIfANodeKnowsNoLeader(t *testing.T) {
+func TestAnUnavailableClusterIsNoReasonToSuggestARecovery(t *testing.T) {
 	t.Parallel()
 	advice := func(last error) string { return new(Flags).Explain(errors.Join(client.ErrUnavailable, last)).Error() }
-	require.Contains(t, advice(&rpc.Error{Code: rpc.CodeNotLeader}), "ledgerkv recover")
+	require.Contains(t, advice(&rpc.Error{Code: rpc.CodeNotLeader}), "ledgerkv status")
+	require.NotContains(t, advice(&rpc.Error{Code: rpc.CodeNotLeader}), "recover")
 	require.NotContains(t, advice(&rpc.Error{Code: rpc.CodeNotLeader, Leader: "n1"}), "recover")
 	require.NotContains(t, advice(&rpc.Error{Code: rpc.CodeBusy}), "recover")
 	require.NotContains(t, advice(errors.New("connection refused")), "recover")
