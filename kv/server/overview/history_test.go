@@ -134,3 +134,22 @@ func TestTexts(t *testing.T) {
 		web.Duration(125 * time.Second), web.Duration(3 * time.Hour), web.Duration(49 * time.Hour)})
 	require.Equal(t, []string{"0", "0.3", "12"}, []string{rateText(0), rateText(0.26), rateText(12.4)})
 }
+
+func TestAStartingNodeDoesNotAdviseToReplaceAPeer(t *testing.T) {
+	adviceAfter := func(seconds uint64) string {
+		h := newHistory()
+		h.setMembers([]Member{{ID: "n1"}, {ID: "n2", Client: "b:1", Linked: true}}, noon)
+		own := replicaOf("n1", "follower", "", 0, 0)
+		own.UptimeSeconds = seconds
+		h.noteAnswer("n1", own, nil, noon)
+		h.noteAnswer("n2", model.NodeStatus{}, errRefused, noon)
+		for _, p := range h.cluster(&Options{Node: "n1"}, noon).Problems {
+			if p.Code == "member_down" {
+				return p.Next
+			}
+		}
+		return ""
+	}
+	require.Equal(t, "start it again, or repair its network", adviceAfter(5))
+	require.Contains(t, adviceAfter(60), "ledgerkv member replace n2")
+}
