@@ -50,8 +50,16 @@ func printable(v any) string {
 		return fmt.Sprintf("%g", v)
 	case r.Kind() == reflect.Array && r.Type().Elem().Kind() == reflect.Uint8 && !prints:
 		v = fmt.Sprintf("%x", v) // as the command line takes it
+	case r.Kind() == reflect.Slice && r.Type().Elem().Kind() == reflect.Uint8 && !prints:
+		v = string(r.Bytes())
 	}
 	return fmt.Sprintf("%.200q", fmt.Sprint(v))
+}
+
+// isInteger reports whether a key is an integer, whose form in the store is padded and hard to recognize.
+func isInteger(key any) bool {
+	r := reflect.ValueOf(key)
+	return r.CanInt() || r.CanUint()
 }
 
 func (e *DuplicateError) Unwrap() error { return ErrDuplicate }
@@ -93,7 +101,7 @@ func (e *rowError) Error() string {
 		return fmt.Sprintf("table: row %.200q: %v", e.storeKey, e.err)
 	}
 	name := printable(key)
-	if _, isText := key.(string); isText { // Then the store's key is readable too, and programs may look for it.
+	if !isInteger(key) { // Then the store's key is readable too, and programs may look for it.
 		name += fmt.Sprintf(" (key %.200q)", e.storeKey)
 	}
 	return fmt.Sprintf("table %s: row %s: %v", e.table.name, name, e.err)

@@ -229,7 +229,7 @@ func (t *core) changed(c catalog, m migration, item model.Item) ([]byte, error) 
 		return nil, row.err
 	}
 	if err := m.change(row.key, t.localize(row.value)); err != nil {
-		if _, isText := row.key.(string); isText { // The store's key is readable, and programs look for this text.
+		if !isInteger(row.key) { // The store's key is readable, and programs look for this text.
 			return nil, &rowError{storeKey: item.Key, err: err}
 		}
 		return nil, t.errorOfRow(item.Key, err)

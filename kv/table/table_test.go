@@ -420,5 +420,9 @@ func TestErrorsNameARowByItsKey(t *testing.T) {
 		require.ErrorContains(t, err, `table users: row "ann"`)
 		_, err = table.New[[2]byte, string]("hashes").On(db).Get(ctx, [2]byte{7, 0xab})
 		require.ErrorContains(t, err, `table hashes: row "07ab"`)
+		_, err = table.New[[]byte, string]("raw").On(db).Get(ctx, []byte("ann"))
+		require.ErrorContains(t, err, `table raw: row "ann" (key "raw/row/ann")`)
+		_, err = table.New[time.Time, string]("days").On(db).Get(ctx, time.Unix(1e9, 0))
+		require.ErrorContains(t, err, "days/row/2001-09-09T01:46:40")
 	})
 }
