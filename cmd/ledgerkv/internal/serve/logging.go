@@ -58,6 +58,9 @@ func (grpcErrors) Write(line []byte) (int, error) {
 	if _, message, found := strings.Cut(text, "ERROR: "); found { // after the time
 		text = message
 	}
-	slog.Error(text, "library", "grpc")
+	// The etcd port's gateway logs this when a stream is refused before its first request. The client gets the reason.
+	if text != "Failed to send request: EOF" {
+		slog.Error(text, "library", "grpc")
+	}
 	return len(line), nil
 }
