@@ -49,7 +49,8 @@ var (
 	ErrNotAdmitted = node.ErrNotAdmitted
 	// ErrStateLost means that this replica has no usable state. Nothing was done; use another replica.
 	ErrStateLost = node.ErrStateLost
-	// ErrNotReady means that the replica has not replayed its log since its restart. Nothing was done.
+	// ErrNotReady means that the replica is new and has yet to catch up, or has not replayed its log since its
+	// restart. Nothing was done.
 	ErrNotReady = node.ErrNotReady
 	// ErrNoMajority means that a membership change would leave no reachable majority. Nothing was done.
 	ErrNoMajority = node.ErrNoMajority

@@ -59,6 +59,12 @@ func (r groupReplica) proposeHere(ctx context.Context, body []byte) (statemachin
 func (r groupReplica) waitForReadLevel(ctx context.Context, level ReadLevel) error {
 	for role := (node.RoleState{}); ; {
 		err := kvmachine.WaitForReadLevel(ctx, r.Group.Group, level)
+		if err != nil && level != Linearizable && kvmachine.IsNew(r.Group.Group) {
+			if err := r.WaitReplayed(ctx); err != nil {
+				return err
+			}
+			continue
+		}
 		// If the error names a leader, the read round or the leader's term ended before the answer.
 		if _, elsewhere := errors.AsType[*node.NotLeaderError](err); !elsewhere && !isLeaderUnknown(err) {
 			return err

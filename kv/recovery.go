@@ -10,6 +10,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/base/fs"
 	"github.com/ledgerkv/ledgerkv/internal/host/restorer"
 	"github.com/ledgerkv/ledgerkv/internal/store/clusterinfo"
+	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/node"
 )
@@ -104,7 +105,7 @@ func (h *Host) RecoverGroup(ctx context.Context, r GroupRecovery) (GroupInfo, er
 // nothing. It matters only if a MinRevision has put the store ahead of the clock.
 func (h *Host) revisionBound(ctx context.Context, name string) Revision {
 	g := h.hosted(name)
-	if g.Store == nil {
+	if g.Store == nil || kvmachine.IsNew(g.Group) {
 		return 0
 	}
 	unapplied := g.Group.Ledger().Last().Index - g.Group.Applied()

@@ -106,6 +106,9 @@ func (s *Store) watch(
 		case <-progress:
 			w.Report()
 		case <-behind:
+			if kvmachine.IsNew(s.group) {
+				continue
+			}
 			// End the watch if the replica has stopped, but not if it has yet to replay its log.
 			if err := s.waitForReadLevel(ctx, AtLeastIndex(1)); err != nil && !errors.Is(err, ErrNotReady) {
 				return err

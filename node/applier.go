@@ -221,6 +221,7 @@ func (s *applyState) advance() (more bool) {
 
 // announceApplied tells the readers and a new leader how far the log is applied.
 func (s *applyState) announceApplied() {
+	s.r.hasCaughtUp() // It remembers a membership that ends before the first read.
 	s.completeWaits()
 	if role, changed := s.r.roles.applied(raft.Index(s.progress.applied.load())); changed {
 		s.r.notifyRoleChange(role)

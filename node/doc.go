@@ -37,7 +37,7 @@ package node
 //	shrink                              return the space of deleted data                 appliers, owners
 //	syncer, journal                     write and flush the logs                         syncer
 //	provisioner                         prepare and remove segments                      provisioner
-//	applier, replay, maintain           apply committed entries                          appliers
+//	applier, replay*, maintain          apply committed entries                          appliers
 //	peers, forward, copy                exchange messages and calls with other nodes     peers, links, receivers
 //	snapshot, export                    make, send and install snapshots                 snapshots
 //	scrubber, repair                    find damage, and repair it from peers            scrubber, snapshots

@@ -28,9 +28,9 @@ import (
 // Until then a read that goes directly to the machine would see the state go back in time.
 // WaitReplayed prevents that.
 
-// ErrNotReady means that this replica was restarted and has not yet applied all the entries that it
-// may have applied before the restart. Nothing was done. Ask another replica, or try again when the
-// group has a leader.
+// ErrNotReady means that this replica is new and has yet to catch up, or that it was restarted and has
+// not yet applied all the entries that it may have applied before. Nothing was done. Ask another replica,
+// or try again when the group has a leader.
 var ErrNotReady = errors.New("node: this replica is not ready: it has not replayed its log since the restart, " +
 	"which may need a leader; ask another node, or start the missing ones; " + noQuorumManual)
 
@@ -46,6 +46,8 @@ type replay struct {
 	target atomic.Uint64
 	// committed is the index from the applied file, or 0. It is fixed once the replica is open.
 	committed raft.Index
+	// caughtUp is set for good once replica.hasCaughtUp is true. Any goroutine.
+	caughtUp atomic.Bool
 }
 
 // limit records that earlier runs have applied nothing above index. Any goroutine.
@@ -62,6 +64,9 @@ func (p *replay) limit(index raft.Index) {
 // before the node was last stopped. Before you read from [Group.Machine] without a read barrier
 // ([Group.Read]), check that WaitReplayed and [Group.Serving] both return nil. WaitReplayed returns
 // at once in a group without a state machine.
+//
+// On a new replica, WaitReplayed also waits for the entry that made the replica a member, even without
+// a leader. If ctx ends first, the error matches both ErrNotReady and ctx's error.
 //
 // The state of a [statemachine.Retainer] refers to old log entries. If some of those entries are
 // already trimmed, WaitReplayed also waits until the state has advanced and no longer refers to
@@ -84,7 +89,10 @@ func (g *Group) WaitReplayed(ctx context.Context) error {
 			return cmp.Or(ctx.Err(), g.Role().Err, errStartingOver)
 		}
 	}
-	for !r.replay.done() {
+	for !r.replay.done() || !r.hasCaughtUp() {
+		if err := g.awaitFirstCatchUp(ctx); err != nil {
+			return err
+		}
 		if (g.mayReplay() && g.awaitApplyProgress(ctx)) || r.replay.done() {
 			continue
 		}

@@ -155,13 +155,14 @@ func (r *Replica[M]) Read(ctx context.Context, read func(M) error) error {
 // a restart, ReadLocal waits until the replica has replayed its log, so that the state is not older
 // than it was before the restart. After a crash, the replica may need a leader to tell it which
 // entries are committed. If the replica needs a leader and knows of none, ReadLocal fails with
-// kv.ErrNotReady.
+// kv.ErrNotReady. A new replica waits until it has caught up; if ctx ends first, the error also
+// matches kv.ErrNotReady.
 func (r *Replica[M]) ReadLocal(ctx context.Context, read func(M) error) error {
-	if err := r.group.WaitApplied(ctx, 0); err != nil && !errors.Is(err, node.ErrNotAdmitted) {
-		return err // the replica has stopped or has lost its state
-	}
 	if err := r.group.WaitReplayed(ctx); err != nil {
 		return err
+	}
+	if err := r.group.WaitApplied(ctx, 0); err != nil && !errors.Is(err, node.ErrNotAdmitted) {
+		return err // the replica has stopped or has lost its state
 	}
 	return r.view(ctx, read)
 }

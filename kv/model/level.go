@@ -38,7 +38,7 @@ var (
 	// Local reads see whatever the replica has applied, however old. They work even if the replica
 	// is cut off from the other nodes. However, if authentication is enabled, such a replica may
 	// refuse remote clients. After a crash, Local reads may fail with node.ErrNotReady until the
-	// group has a leader.
+	// group has a leader. A new replica answers only once it has caught up for the first time.
 	Local = ReadLevel{Kind: LevelLocal}
 	// Lease reads are linearizable reads that use a leader lease. A leader lease is a quorum's
 	// time-limited promise to elect no other leader. While the leader holds that lease, it serves

@@ -37,6 +37,9 @@ func (h handler) hash(
 		}
 		return &out, nil
 	}
+	if kvmachine.IsNew(store.Group()) {
+		return nil, kvmachine.ErrNew
+	}
 	metadata := func(ctx context.Context) error {
 		sum, applied, err := kvmachine.MetadataHash(ctx, hold, store.Group())
 		out.Metadata, out.MetadataApplied = sum, uint64(applied)

@@ -9,6 +9,19 @@ import (
 // ErrCatchingUp is wrapped by the errors of a replica that will serve again once it has fetched the log.
 var ErrCatchingUp = errors.New("the replica is catching up")
 
+// NewReplicaError refuses a read of a replica whose state is older than its membership. It wraps node.ErrNotReady,
+// whose own text is about a restart.
+type NewReplicaError struct{ NotReady error }
+
+// Error names the cause and the next step.
+func (NewReplicaError) Error() string {
+	return "node: this replica is not ready: it is new, and has yet to receive the group's data from a leader; " +
+		"ask another node, or start the missing ones"
+}
+
+// Unwrap returns e.NotReady.
+func (e NewReplicaError) Unwrap() error { return e.NotReady }
+
 // Progress is wrapped by the error of a replica that is copying its data, and says how far that has come.
 type Progress struct {
 	// Step is a phrase such as "receiving a snapshot".

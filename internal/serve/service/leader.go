@@ -84,6 +84,9 @@ func (s *Service) roleWithLeader(ctx context.Context, g Group) (node.RoleState, 
 // WaitForReadLevel waits until this replica has applied what a read of a level has to see. Do calls it for
 // Request.Level; a call that learns only later that it needs a level calls it itself.
 func (s *Service) WaitForReadLevel(ctx context.Context, r *Request, g Group, level kv.ReadLevel) error {
+	if level.OfReplica() && kvmachine.IsNew(g.Replica) {
+		return kvmachine.ErrNew // The store would wait, but the client can ask another node.
+	}
 	// A client can name a revision that never comes. That must not keep memory from others.
 	if r.Hold != nil && level.OfReplica() && level != kv.Local {
 		r.Hold.BeginTransfer()
