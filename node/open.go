@@ -116,9 +116,7 @@ func (n *Node) openReplica(opts GroupOptions) (*replica, error) {
 	if err := r.machines.load(dir); err != nil {
 		return nil, errors.Join(err, r.ledger.Close())
 	}
-	if opts.Factory != nil {
-		r.replay.begin()
-	}
+	r.replay.begin(opts.Factory != nil)
 	if err := r.openCore(ages); err != nil {
 		return nil, errors.Join(err, r.machines.closeAll(), r.ledger.Close())
 	}
@@ -217,6 +215,8 @@ func (r *replica) close() error {
 		if r.apply.machine != nil {
 			errs = append(errs, r.apply.machine.Flush())
 			r.replay.saveApplied(r.apply.machine)
+		} else if r.opts.Factory == nil {
+			r.replay.saveApplied(nil)
 		}
 	}
 	if r.apply.reader != nil {

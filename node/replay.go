@@ -145,9 +145,11 @@ func (p *replay) encodeApplied(applied raft.Index) []byte {
 // begin sets the target of the replay. It removes the applied file, which is outdated as soon
 // as this run applies more. A file that is missing or damaged means a crash. REQUIRES: the replica
 // is being opened.
-func (p *replay) begin() {
+func (p *replay) begin(hasMachine bool) {
 	last := p.ledger.Last().Index
-	p.target.Store(uint64(last))
+	if hasMachine { // A plain log has no state that could go back.
+		p.target.Store(uint64(last))
+	}
 	fsys, dir := p.fs, p.dir
 	b, err := fs.ReadFile(fsys, path.Join(dir, appliedFile))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -169,11 +171,19 @@ func (p *replay) begin() {
 
 // saveApplied writes the applied file, unless the machine has stored the whole log's state, or it is
 // not known how far earlier runs got. Without the file local reads only wait for a leader, so an
-// error is just logged. REQUIRES: every loop has ended, and the machine is flushed.
+// error is just logged. machine is nil for a plain log.
+// REQUIRES: every loop has ended, and the machine is flushed.
 func (p *replay) saveApplied(machine statemachine.Machine) {
 	applied := p.progress.applied.load()
 	reached := max(applied, p.target.Load())
-	if reached > max(applied, p.progress.commit.load()) || raft.Index(machine.Durable()) >= p.ledger.Last().Index {
+	last := p.ledger.Last().Index
+	durable := p.ledger.BaseID().Index
+	if machine == nil {
+		reached = min(p.progress.commit.load(), uint64(last)) // A plain log is read up to its commit index.
+	} else {
+		durable = raft.Index(machine.Durable())
+	}
+	if reached > max(applied, p.progress.commit.load()) || durable >= last {
 		return
 	}
 	err := fs.WriteFileAtomic(p.fs, p.dir, path.Join(p.dir, appliedFile), p.encodeApplied(raft.Index(reached)))
