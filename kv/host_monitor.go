@@ -30,6 +30,13 @@ func (h *Host) Handler() http.Handler { return h.monitor.Handler() }
 // returns an error while the node is starting, stopping or drained ([Host.Drain]).
 func (h *Host) Ready() error { return h.problems(monitor.Unready) }
 
+// Readable is like [Host.Ready], but needs no leader. It returns nil if [Local] reads work, and the node is not
+// stopping, drained or fenced. A store that is only just moving to the node does not fail it. The probe
+// /readyz?exclude=linearizable_read runs the same checks.
+//
+// A new node is readable before it votes. So let a rollout wait for Ready once, and use Readable from then on.
+func (h *Host) Readable() error { return errorOf(h.monitor.Unreadable()) }
+
 // Healthy is like [Host.Ready], but reports only the serious problems that fail the /healthz probe.
 // It returns an error if the node's event loops have stalled, or if the data directory was cloned
 // or lost. It also returns an error if a replica has stopped, could not be opened or has lost its
@@ -47,8 +54,10 @@ func (h *Host) Problems() []Problem {
 	return problems
 }
 
-func (h *Host) problems(level monitor.Level) error {
-	if lines := h.monitor.Problems(level); lines != nil {
+func (h *Host) problems(level monitor.Level) error { return errorOf(h.monitor.Problems(level)) }
+
+func errorOf(lines []string) error {
+	if lines != nil {
 		return errors.New(strings.Join(lines, "\n"))
 	}
 	return nil

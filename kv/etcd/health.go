@@ -1,21 +1,33 @@
 package etcd
 
 import (
+	"cmp"
 	"context"
 	"io"
 	"net/http"
-	"slices"
 	"time"
 
 	"google.golang.org/grpc/health/grpc_health_v1"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/clock"
 	"github.com/ledgerkv/ledgerkv/internal/serve/monitor"
+	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 )
 
 // problem returns a failed check of the store or its node of at least the given level, or "".
 func (s *Server) problem(level monitor.Level) string {
 	return s.monitor.EtcdProblem(s.group.Name(), level)
+}
+
+// serializableProblem returns why the port can't serve serializable reads, or "".
+func (s *Server) serializableProblem() string {
+	if problem := s.problem(monitor.Unhealthy); problem != "" {
+		return problem
+	}
+	if kvmachine.Readable(s.group) != nil || s.svc.ReadsNeedLeader(s.group.Name()) {
+		return cmp.Or(s.problem(monitor.Unready), "REPLICA BEHIND")
+	}
+	return ""
 }
 
 // reportHealth keeps gRPC's health service up to date until ctx is done.
@@ -48,11 +60,11 @@ func (s *Server) serveHealth(mux *http.ServeMux) {
 	})
 	for _, path := range []string{"/readyz", "/livez"} {
 		mux.HandleFunc("GET "+path, func(w http.ResponseWriter, r *http.Request) {
-			level := monitor.Probes[path]
-			if slices.Contains(r.URL.Query()["exclude"], "linearizable_read") { // etcd's check that needs a leader
-				level = max(level, monitor.Unhealthy)
+			problem := s.problem(monitor.Probes[path])
+			if path == "/readyz" && monitor.ExcludesLeader(r) {
+				problem = s.serializableProblem()
 			}
-			if problem := s.problem(level); problem != "" {
+			if problem != "" {
 				http.Error(w, problem, http.StatusServiceUnavailable)
 				return
 			}

@@ -20,6 +20,7 @@ import (
 //	/healthz   503 with the problems that Server.Unhealthy returns, or 200 if there are none
 //	/livez     503 with the problems that Server.NeedsRestart returns, or 200 if there are none
 //	/readyz    503 with the problems that Server.Unready returns, or 200 if there are none
+//	           (with ?exclude=linearizable_read, those of kv.Host.Readable)
 //	/metrics   Prometheus metrics
 //	/status    the result of Server.Report as JSON
 //	/debug/pprof/

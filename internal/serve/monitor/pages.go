@@ -25,7 +25,13 @@ func (m *Monitor) Handler() http.Handler {
 	m.Expose()
 	mux := http.NewServeMux()
 	for path, level := range Probes {
-		mux.HandleFunc("GET "+path, func(w http.ResponseWriter, _ *http.Request) { m.probe(w, level) })
+		mux.HandleFunc("GET "+path, func(w http.ResponseWriter, r *http.Request) {
+			if level == Unready && ExcludesLeader(r) {
+				m.answerProbe(w, m.Unreadable(), nil)
+			} else {
+				m.probe(w, level)
+			}
+		})
 	}
 	registry := prometheus.NewRegistry()
 	process := collectors.NewProcessCollector(collectors.ProcessCollectorOpts{})
@@ -51,6 +57,10 @@ func (m *Monitor) probe(w http.ResponseWriter, level Level) {
 			warnings = append(warnings, f.String())
 		}
 	}
+	m.answerProbe(w, problems, warnings)
+}
+
+func (m *Monitor) answerProbe(w http.ResponseWriter, problems, warnings []string) {
 	status, code := http.StatusOK, rpc.CodeOK
 	if len(problems) > 0 {
 		status, code = http.StatusServiceUnavailable, rpc.CodeUnavailable

@@ -65,6 +65,16 @@ func (s *Service) known() (Known, Group) {
 	return k, users
 }
 
+// ReadsNeedLeader reports whether even a local read of a store needs a leader now, to check the caller's rights.
+func (s *Service) ReadsNeedLeader(store string) bool {
+	k, _ := s.known()
+	if k.State == nil {
+		return k.HadUsers
+	}
+	mayHaveUsers := k.HadUsers || k.inherited || (!k.HadNone && store != s.opts.Users)
+	return k.CutOff || (mayHaveUsers && !k.CaughtUp)
+}
+
 // connected reports whether an open replica is a member and knows a leader at this moment.
 func (s *Service) connected(g Group) bool {
 	role := g.Replica.Role()
