@@ -19,6 +19,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/harness/behind"
 	"github.com/ledgerkv/ledgerkv/kv"
+	"github.com/ledgerkv/ledgerkv/kv/access"
 )
 
 // loseMajority stops all nodes but the first, and waits until that one has long been without a leader.
@@ -163,4 +164,33 @@ func TestACallThatRequiresALeaderOutlastsAnElection(t *testing.T) {
 		c.Restart(1)
 		require.NoError(t, <-put)
 	})
+}
+
+func TestReadinessWithoutTheLeaderNeedsSerializableReads(t *testing.T) {
+	t.Parallel()
+	for name, lose := range map[string]func(*testing.T, *behind.Cluster){
+		"after a crash": func(_ *testing.T, c *behind.Cluster) {
+			loseMajority(c)
+			c.Crash(0)
+			c.Restart(0)
+		},
+		"with users": func(t *testing.T, c *behind.Cluster) {
+			root := access.User{Name: "root", Roles: []string{access.AdminRole}}
+			_, err := c.Store(0).ChangeAccess(t.Context(), 0, access.SetUser(root))
+			require.NoError(t, err)
+			loseMajority(c)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c := behind.Start(t, 0)
+				lose(t, c)
+				s, _ := serveFirst(t, c)
+				require.Equal(t, http.StatusServiceUnavailable,
+					statusOf(s, http.MethodGet, "/readyz?exclude=linearizable_read"))
+				require.Equal(t, http.StatusOK, statusOf(s, http.MethodGet, "/livez"))
+				require.Equal(t, http.StatusOK, statusOf(s, http.MethodGet, "/health?serializable=true"))
+			})
+		})
+	}
 }
