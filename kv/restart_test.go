@@ -92,7 +92,7 @@ func TestLocalReadsOfANewStoreWithoutAMajority(t *testing.T) {
 			dir = "empty"
 			c.Restart(0)
 			for name, err := range localReads(testContext(t), c.Store(0)) {
-				require.ErrorIs(t, err, kv.ErrNotFound, "%s on %s", name, engine)
+				require.ErrorIs(t, err, kv.ErrNotReady, "%s on %s", name, engine)
 			}
 		})
 	}
