@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/raft"
@@ -46,6 +47,9 @@ func (b *readBatch) complete(index raft.Index, err error) {
 
 // readQueue carries reads from any goroutine to the owner.
 type readQueue struct {
+	// background is the batch that Group.refresh joined last.
+	background atomic.Pointer[readBatch]
+
 	mu     sync.Mutex
 	closed error
 	// open is the batch that reads join, nil while there is none.

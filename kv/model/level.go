@@ -68,8 +68,11 @@ func AtLeastRevision(revision Revision) ReadLevel {
 
 // MaxStaleness returns a level that lets a read be out of date by at most d. The read sees every
 // write that completed at least d before the read began. If the replica knows that it was up to
-// date at most d ago, the read contacts no other node. Otherwise the read is Linearizable. d must
+// date at most d ago, the read waits for no other node. Otherwise the read is Linearizable. d must
 // not be negative.
+//
+// Once that knowledge is older than d/2, a read renews it in the background. So a replica that is
+// read steadily keeps answering for between about d/2 and d after it loses the majority.
 func MaxStaleness(d time.Duration) ReadLevel {
 	return ReadLevel{Kind: LevelMaxStaleness, Bound: uint64(d)}
 }
