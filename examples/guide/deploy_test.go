@@ -51,8 +51,8 @@ type replica struct {
 	web string
 }
 
-// start starts a replica with an empty disk at each peer address, and waits until all are ready.
-func (d *deployment) start(addresses ...string) (started []replica) {
+// launch starts a replica with an empty disk at each peer address.
+func (d *deployment) launch(addresses ...string) (started []replica) {
 	program, err := os.Executable()
 	require.NoError(d, err)
 	for _, listen := range addresses {
@@ -63,6 +63,12 @@ func (d *deployment) start(addresses ...string) (started []replica) {
 			"ORDERS_DIR="+d.TempDir(), "ORDERS_HTTP="+web, "ORDERS_LISTEN="+listen, "ORDERS_CLIENT=127.0.0.1:0")
 		started = append(started, replica{testproc.Start(d, cmd), web})
 	}
+	return started
+}
+
+// start launches replicas, and waits until all are ready.
+func (d *deployment) start(addresses ...string) []replica {
+	started := d.launch(addresses...)
 	for _, r := range started {
 		d.await(r, "GET", "/readyz", "200")
 	}
@@ -127,6 +133,24 @@ func TestOrdersSurviveScalingAndTheLossOfAllDisks(t *testing.T) {
 
 	d.stop(first[2], added[0], added[1])
 	d.order(d.start(d.seeds...)[2])
+}
+
+func TestTheLastReplicaServesItsOrders(t *testing.T) {
+	d := &deployment{T: t, secret: newSecret(), archive: t.TempDir()}
+	d.seeds = []string{testproc.Address(t), testproc.Address(t), testproc.Address(t)}
+	replicas := d.start(d.seeds...)
+	last := replicas[2]
+	d.order(last)
+	replicas[0].Kill()
+	replicas[1].Kill()
+
+	empty := d.launch(d.seeds[0])[0]
+	d.await(empty, "GET", "/livez", "200")
+	require.Regexp(t, "^503", empty.request("GET", "/orders/0"))
+	require.Regexp(t, "^503", last.request("PUT", "/orders/1?item=pears"))
+	require.Regexp(t, "^503", empty.request("GET", "/readyz"))
+	require.Equal(t, "200 ", last.request("GET", "/readyz"))
+	require.Contains(t, last.request("GET", "/orders/0"), `200 {"Item":"apples","Confirmed":true}`)
 }
 
 // The guide starts with one node that has no port.

@@ -70,6 +70,15 @@ func work(ctx context.Context, store *kv.Store, prepared *atomic.Bool) error {
 	return placed.Work(ctx, store, "confirmations", opts, confirm)
 }
 
+// find reads an order from this replica, which works without a majority.
+func find(ctx context.Context, db kv.DB, id string) (Order, error) {
+	order, err := orders.On(db).At(kv.Local).Get(ctx, id)
+	if errors.Is(err, kv.ErrNotFound) {
+		return orders.On(db).Get(ctx, id) // It may just have been placed at another replica.
+	}
+	return order, err
+}
+
 func routes(store *kv.Store, prepared *atomic.Bool) http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("PUT /orders/{id}", func(w http.ResponseWriter, r *http.Request) {
@@ -78,20 +87,14 @@ func routes(store *kv.Store, prepared *atomic.Bool) http.Handler {
 		}
 	})
 	mux.HandleFunc("GET /orders/{id}", func(w http.ResponseWriter, r *http.Request) {
-		order, err := orders.On(store).Get(r.Context(), r.PathValue("id"))
+		order, err := find(r.Context(), store, r.PathValue("id"))
 		if err != nil {
 			fail(w, err)
 			return
 		}
 		_ = json.NewEncoder(w).Encode(order)
 	})
-	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, r *http.Request) {
-		if err := store.Host().Ready(); err != nil {
-			http.Error(w, err.Error(), http.StatusServiceUnavailable)
-		} else if !prepared.Load() {
-			http.Error(w, "preparing the store", http.StatusServiceUnavailable)
-		}
-	})
+	mux.Handle("GET /readyz", readiness(store.Host(), prepared))
 	mux.Handle("/", store.Host().Handler()) // /livez, /healthz and /metrics
 	return http.TimeoutHandler(mux, 3*time.Second, "timeout; repeat the request\n")
 }
@@ -106,6 +109,25 @@ func fail(w http.ResponseWriter, err error) {
 		http.Error(w, err.Error(), http.StatusBadRequest)
 	default:
 		http.Error(w, err.Error(), http.StatusServiceUnavailable)
+	}
+}
+
+// readiness fails until the replica has started. From then on, it passes while the replica can serve local reads.
+func readiness(host *kv.Host, prepared *atomic.Bool) http.HandlerFunc {
+	var started atomic.Bool
+	return func(w http.ResponseWriter, _ *http.Request) {
+		check := host.Ready
+		if started.Load() {
+			check = host.Readable
+		}
+		switch err := check(); {
+		case err != nil:
+			http.Error(w, err.Error(), http.StatusServiceUnavailable)
+		case !prepared.Load():
+			http.Error(w, "preparing the store", http.StatusServiceUnavailable)
+		default:
+			started.Store(true)
+		}
 	}
 }
 

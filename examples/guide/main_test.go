@@ -32,7 +32,8 @@ func TestAnOrderSurvivesACrash(t *testing.T) {
 
 func TestTheHTTPAPI(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		store := kvtest.New(t, 3).Store(1)
+		cluster := kvtest.New(t, 3)
+		store := cluster.Store(1)
 		var prepared atomic.Bool
 		handler := routes(store, &prepared)
 		expect := func(method, path string, status int, response string) {
@@ -62,6 +63,16 @@ func TestTheHTTPAPI(t *testing.T) {
 		expect("GET", "/metrics", http.StatusOK, "ledgerkv_")
 		stop()
 		require.ErrorIs(t, <-ended, context.Canceled)
+
+		cluster.Isolate(1)
+		time.Sleep(10 * time.Second)
+		require.NoError(t, place(t.Context(), cluster.Store(0), "18", "pears"))
+		require.Error(t, store.Host().Ready())
+		expect("GET", "/readyz", http.StatusOK, "")
+		expect("GET", "/orders/17", http.StatusOK, "apples")
+		expect("GET", "/orders/18", http.StatusServiceUnavailable, "")
+		require.NoError(t, store.Host().Close())
+		expect("GET", "/readyz", http.StatusServiceUnavailable, "")
 	})
 }
 
