@@ -61,7 +61,7 @@ func (g *Group) requestCopy(ctx context.Context, peer NodeID, after EntryID, max
 	}
 	le := binary.LittleEndian
 	body := le.AppendUint64(le.AppendUint64(nil, uint64(after.Index)), uint64(after.Term))
-	p, err := g.forward(g.r.node.newPending(0, le.AppendUint32(body, uint32(maxBytes)), 0), peer)
+	p, err := g.forward(g.r.node.newPending(kindNoEntry, le.AppendUint32(body, uint32(maxBytes)), 0), peer)
 	var out Proposed
 	if err == nil {
 		out, err = p.waitOnce(ctx)

@@ -154,7 +154,7 @@ func (s *calls) send(r *replica, leader raft.NodeID, p *Pending) error {
 		return &raft.NotLeaderError{}
 	}
 	s.mu.Lock()
-	if r.proposals.draining.Load() && p.kind != raft.KindFormat && p.kind != 0 { // Kind 0 only reads the log.
+	if r.proposals.draining.Load() && p.kind != raft.KindFormat && p.kind != kindNoEntry {
 		s.mu.Unlock()
 		return ErrClosed
 	}
@@ -188,7 +188,7 @@ func (s *calls) send(r *replica, leader raft.NodeID, p *Pending) error {
 		kind = callChange
 	case p.kind == raft.KindTrim:
 		kind = callTrim
-	case p.kind == 0:
+	case p.kind == kindNoEntry:
 		kind = callCopy
 	case p.batch != nil:
 		kind, body = callBatch, p.batch.appendBodies(nil)
@@ -307,7 +307,7 @@ func (s *calls) handleAnswer(from raft.NodeID, h *callHead, body []byte) {
 	if h.boot != s.r.node.boot || c == nil || c.to != from || !s.take(c) {
 		return // it was given up, or is a call of an earlier process
 	}
-	if c.pending.kind == 0 {
+	if c.pending.kind == kindNoEntry {
 		c.pending.complete(decodeCopyAnswer(h.kind, body))
 		return
 	}

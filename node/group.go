@@ -147,7 +147,7 @@ func (g *Group) awaitIndex(ctx context.Context, x readWait) error {
 	if err := errors.Join(g.usable(), g.Serving()); err != nil || g.Applied() >= x.index {
 		return err
 	}
-	p := g.r.node.newPending(0, nil, 0)
+	p := g.r.node.newPending(kindNoEntry, nil, 0)
 	x.caller = p
 	if !g.r.readWaiting.wait(x, &g.r.progress.applied) {
 		p.recycle()

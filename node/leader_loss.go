@@ -124,7 +124,7 @@ func (s *calls) abandon(leader raft.NodeID, term raft.Term) {
 		if c.sent && c.pending.outwaitsLeader() {
 			return false
 		}
-		return c.to == leader && c.term <= term && c.pending.kind != 0
+		return c.to == leader && c.term <= term && c.pending.kind != kindNoEntry
 	}
 	s.endWith(lost, &raft.NotLeaderError{}, uncertain(errLeaderLost))
 }

@@ -26,10 +26,14 @@ type Proposed struct {
 	Result statemachine.Result
 }
 
+// kindNoEntry is the kind of a Pending that appends nothing: a read, WaitApplied or CopyLog. Of these, only CopyLog
+// is sent to another node as a call.
+const kindNoEntry raft.Kind = 0
+
 // Pending is a request in progress: a linearizable read, or a proposal to append to the log. Only
 // one goroutine may wait for it.
 type Pending struct {
-	// kind is that of the proposed entry; 0 for a read, WaitApplied and CopyLog.
+	// kind is that of the proposed entry, or kindNoEntry.
 	kind raft.Kind
 	ack  Ack
 	body []byte
@@ -162,7 +166,7 @@ func (p *Pending) GiveUp() bool {
 	if p.call != nil {
 		return p.call.giveUp(p)
 	}
-	return p.kind == 0
+	return p.kind == kindNoEntry
 }
 
 // Poll returns the outcome of the proposal or read. While the request is in progress, Poll returns

@@ -77,7 +77,7 @@ func TestAReplicaServesOnlyOnceItHasFetchedTheRetainedLog(t *testing.T) {
 	source := newRetainingFollower(t, RetainingStore(40), 110)
 	h := newRetainingFollower(t, RetainingStore(40), 5)
 	g := &Group{h.r}
-	waiting := h.newPending(0, nil, 0)
+	waiting := h.newPending(kindNoEntry, nil, 0)
 	require.True(t, h.r.readWaiting.wait(readWait{index: 30, caller: waiting}, &h.r.progress.applied))
 	o, err := h.receiveSnapshot(source)
 	require.NoError(t, err)
