@@ -45,7 +45,8 @@ func (l *Loop) Turn() bool {
 // know it. The second result reports whether this node has an open connection to that peer, for
 // example after [Node.StartInvite].
 //
-// Deprecated: It is exported only for LedgerKV's simulator. Use [Node.Invite].
+// Deprecated: Use [Node.Invite], which waits for the connection. Met is a step of the node's own
+// admission of members, and programs need not call it.
 func (n *Node) Met(id NodeID) (UUID, bool) {
 	n.knownNodes.mu.Lock()
 	defer n.knownNodes.mu.Unlock()
