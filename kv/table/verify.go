@@ -17,7 +17,8 @@ import (
 // sampleRows is how many rows checkSample reads at each end of a table.
 const sampleRows = 128
 
-func (t *core) stale(x *index, storeKey []byte) error {
+// mismatchError returns the error for a row whose entries in an index differ from those that it should have.
+func (t *core) mismatchError(x *index, storeKey []byte) error {
 	return t.indexError(x.name, ErrIndexMismatch, "its entries for %q differ from the row; "+
 		"if the index function has changed, declare a new Version or call Rebuild", storeKey)
 }
@@ -108,7 +109,7 @@ func (t *core) compareSample(from source, x *index, keys indexKeys, pending []mi
 			differs := indexed && err == nil && !slices.Equal(values, listed.Values)
 			// Another goroutine of the transaction may have written the row since its reference was read.
 			if differs && !t.mayRewrite(pending, row) && !wrote(from, row.Key) {
-				return false, t.stale(x, row.Key)
+				return false, t.mismatchError(x, row.Key)
 			}
 			size += len(row.Value)
 			if size > pageBytes {
@@ -189,7 +190,7 @@ func (t *core) verifyRow(from source, x *index, r indexRecord, row model.Item) (
 		}
 	}
 	if !indexed || reference.Lease != row.Lease || !slices.Equal(listed.Values, values) {
-		return nil, t.stale(x, row.Key)
+		return nil, t.mismatchError(x, row.Key)
 	}
 	entries, err := ownEntries(from, keys, rowKey, listed)
 	if err != nil {
@@ -197,7 +198,7 @@ func (t *core) verifyRow(from source, x *index, r indexRecord, row model.Item) (
 	}
 	for _, value := range values {
 		if lease, found := entries[value]; !found || lease != row.Lease {
-			return nil, t.stale(x, row.Key)
+			return nil, t.mismatchError(x, row.Key)
 		}
 	}
 	return values, nil
