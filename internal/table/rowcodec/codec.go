@@ -75,7 +75,12 @@ func (p *plan) store(v reflect.Value) ([]byte, attempt, error) {
 	return second, exact, err
 }
 
-// changesQuietly reports whether a first attempt can accept v although its methods change it; see hasQuietChange.
+// changesQuietly reports whether v is a scalar that its marshaling methods change without making marshal fail. An
+// example is a price of 1.239 that they write as "1.24". Since no error shows the loss, store has to look for such
+// values, and then tries to encode them without their methods.
+//
+// marshal accepts the changes that mayChange allows. With JSON it can miss any other too, because encoding/json skips
+// methods with a pointer receiver for the values of a map.
 func (p *plan) changesQuietly(v reflect.Value) bool {
 	return p.changes(v) && (p.format == jsonFormat || p.mayChange(v))
 }
