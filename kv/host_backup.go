@@ -17,7 +17,7 @@ const (
 	inheritPause = 500 * time.Millisecond
 )
 
-// Backup backs up all groups of the cluster to an archive. The first backup is a full copy. Later
+// Backup backs up the groups on this node to an archive. The first backup is a full copy. Later
 // backups normally copy only the new Raft log entries. Backup reads this node's replicas, whether
 // they are leaders or followers. The backup includes every write that was acknowledged before the
 // call, and does not block writers. To back up a store that [Open] returned, call

@@ -168,10 +168,14 @@ func latestMembers(ctx context.Context, g *node.Group) ConfigurationEntry {
 // For example, joining is not permitted, the node's ID is taken, or the node was removed.
 var ErrJoinRefused = node.ErrJoinRefused
 
-// WaitJoined blocks until this node has joined its cluster. If the node joins through
-// Options.Seeds, the wait ends when the node is a voter in every group. If the node started with
-// Options.Rejoin and an empty directory, the wait ends when the node has rejoined. That wait also
-// ends if the node forms a new cluster with the other initial members. Any other node counts as joined.
+// WaitJoined blocks until this node has joined its cluster:
+//
+//   - With Options.Voters, the node has caught up, and is a voter or a spare. It is then safe to stop
+//     the next node of a rollout. "Readiness" in docs/operations/membership.md lists the conditions.
+//   - Without Voters, a node that joins through Options.Seeds votes in every group that is on all nodes.
+//   - A node that started with Options.Rejoin and an empty directory has rejoined, or has formed a new
+//     cluster with the other initial members.
+//   - Any other node counts as joined.
 //
 // WaitJoined then waits for the replicas that are catching up, as after a restore, until they can serve. It
 // does not wait for an election, so a program may call it before it opens the cluster's next node.
