@@ -6,8 +6,28 @@
 //	item, err := c.Get(ctx, []byte("topics/orders"))
 //
 // A [Client] reads and writes with the same methods and types as the embedded store in package kv.
-// [Update] runs a function as a transaction, and [Client.Log] appends to and reads logs. The client
-// discovers all nodes from the endpoints it is given, and follows leader changes.
+// It discovers all nodes from the endpoints it is given, and follows leader changes.
+//
+// # What to learn first
+//
+//   - [Open] returns a [Client]. [Options] names its endpoints, credentials and store.
+//     [Client.Close] closes its connections.
+//   - [Client.Get] and [Client.Range] read keys. Reads are linearizable by default.
+//   - [Client.Put], [Client.Delete] and [Client.CompareAndSwap] write keys.
+//   - [Update] and [Read] run a function as a transaction.
+//   - [Client.Watch] follows changes.
+//   - [Client.Grant] creates a lease, and [Client.PutWith] writes a key that expires with it.
+//   - [Client.Stream] returns a sequence of messages, and [Client.Log] a log outside the store.
+//   - [ErrNotFound] reports a missing key. After [ErrUncertain], a write may or may not take effect.
+//
+// # Going further
+//
+//   - Pass a Client to the packages kv/table, kv/stream, kv/coord and kv/mirror for typed rows, workers,
+//     locks and local copies.
+//   - [If] and [Do] build a transaction that [Client.Txn] runs in one step.
+//   - A [ReadLevel], as in [Client.GetWith], selects weaker consistency.
+//   - [Client.Status], [Client.CreateGroup], [Client.ChangeMembers], [Client.UpdateAccess] and
+//     [Client.Backup] administer the cluster.
 //
 // # Retries
 //
