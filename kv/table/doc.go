@@ -35,27 +35,6 @@
 //
 // A table's keys in the store start with its name and a slash. Write them only through the table.
 //
-// # Marshaling methods that change a value
-//
-// Tag a field whose marshaling methods change its value: `table:"store=methods"` stores what the methods write, and
-// `table:"store=value"` stores the value itself. Without a tag, these rules apply, and the first put logs the field's
-// name to slog.Default:
-//
-//   - A string that the methods only normalize is stored in its normal form. So is a hash that the methods leave
-//     unchanged when they are applied to it again.
-//   - A string with no unmarshaling method is stored itself if its marshaled form contains it, ignoring case. So
-//     "open" stays "open" although MarshalText displays "OPEN". Since release 0.7 stored "OPEN", a unique index
-//     refuses "open" if another row has that.
-//   - Any other value is treated as with store=value, except that a float that can't be stored itself is rounded.
-//
-// # Writes from callbacks
-//
-// Index functions, marshaling methods and wrappers of the DB may use the transaction, and may write any table.
-//
-// The goroutines of a transaction take turns to write the same table, and a put keeps its turn while it calls such
-// code. That code must therefore not wait for another goroutine's write to the put's table: both would wait until the
-// context ends. A put runs some of its reads on goroutines of their own, so the same happens if a wrapper of the DB
-// writes the put's table during one of those reads.
-//
+// [Table.Put] has the rules for marshaling methods that change a value, and for callbacks that write.
 // docs/guides/tables.md is the guide, and docs/internals/format/keys.md describes the keys.
 package table
