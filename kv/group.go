@@ -24,6 +24,7 @@ type groupReplica struct {
 
 var _ replica = groupReplica{}
 
+// propose chooses an entry's route by the deadline and the values of ctx; see docs/internals/contexts.md.
 func (r groupReplica) propose(ctx context.Context, body []byte) (statemachine.Result, node.Timing, error) {
 	kvmachine.AwaitGate(ctx, r.Current(), body)
 	if r.leaderOnly {
