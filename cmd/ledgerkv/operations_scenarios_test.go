@@ -122,6 +122,14 @@ var scenarios = map[string]scenario{
 			o.values["DIR"] = o.nodeDir(1)
 		},
 		before: preparations{
+			"ledgerkv backup acme.json": func(o *operator) {
+				o.good("group", "create", "acme")
+				o.good("put", "--group", "acme", "k", "v")
+			},
+			"ledgerkv restore acme.json": func(o *operator) {
+				o.good("group", "drop", "acme")
+				o.good("group", "create", "acme")
+			},
 			"ledgerkv ledger verify": (*operator).stopCluster,
 			"ledgerkv status":        func(o *operator) { o.startCluster(3) },
 			"ledgerkv reinstate":     (*operator).markStoppedByATrial,
