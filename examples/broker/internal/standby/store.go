@@ -78,6 +78,9 @@ func (s *Store) GetWith(ctx context.Context, key []byte, opts kv.GetOptions) (kv
 			return found, err
 		}
 	}
+	if err := s.refuseIfNew(ctx, opts.Level); err != nil {
+		return kv.GetResult{}, err
+	}
 	return s.Store.GetWith(ctx, key, opts)
 }
 
@@ -90,7 +93,24 @@ func (s *Store) Range(ctx context.Context, opts kv.RangeOptions) (kv.RangeResult
 			return found, err
 		}
 	}
+	if err := s.refuseIfNew(ctx, opts.Level); err != nil {
+		return kv.RangeResult{}, err
+	}
 	return s.Store.Range(ctx, opts)
+}
+
+// refuseIfNew fails a local read that would wait for a new replica to catch up. The broker's metrics and status
+// page must answer meanwhile.
+func (s *Store) refuseIfNew(ctx context.Context, level kv.ReadLevel) error {
+	if level != kv.Local {
+		return nil
+	}
+	ended, cancel := context.WithCancel(ctx)
+	cancel()
+	if errors.Is(s.Group().WaitReplayed(ended), kv.ErrNotReady) {
+		return kv.ErrNotReady
+	}
+	return nil
 }
 
 // Watch is for mirrors. A watch of the copy reports no change. It ends with kv.ErrCompacted, so that the mirror loads
