@@ -67,6 +67,13 @@ func TestANewReplicaWaitsForItsData(t *testing.T) {
 				require.ErrorIs(t, err, kv.ErrNotReady, level)
 				require.ErrorIs(t, err, context.DeadlineExceeded, level)
 			}
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+			err := kv.Update(ctx, c.Store(2), func(tx *kv.Tx) error {
+				_, err := tx.Get([]byte("old"))
+				return err
+			})
+			cancel()
+			require.ErrorIs(t, err, kv.ErrNotReady)
 			requireReadable(t, c.Host(2), false)
 		}
 		c.Restart(0)

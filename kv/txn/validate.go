@@ -29,6 +29,8 @@ func readFromStore[T any](tx *Tx, read func(readPoint) (T, error)) (T, error) {
 		tx.unlocked(func() { result, err = read(at) })
 		switch {
 		case at != tx.readPoint(): // All reads must see one revision.
+		case tx.ctx.Err() != nil: // Another attempt would only hide why this one has waited.
+			return result, err
 		case err != nil && tx.unconfirmed && at.level == model.Local && !txscope.IsRemote(tx.db):
 			// A replica that has just restarted refuses local reads, but waits for a leader in a linearizable one.
 			// A client tries other replicas by itself.
