@@ -31,7 +31,7 @@ func (h *Host) Handler() http.Handler { return h.monitor.Handler() }
 func (h *Host) Ready() error { return h.problems(monitor.Unready) }
 
 // Readable is like [Host.Ready], but needs no leader. It returns nil if [Local] reads work, and the node is not
-// stopping, drained or fenced. A store that is only just moving to the node does not fail it. The probe
+// stopping, drained, fenced or removed. A store that is only just moving to the node does not fail it. The probe
 // /readyz?exclude=linearizable_read runs the same checks.
 //
 // A new node is readable before it votes. So let a rollout wait for Ready once, and use Readable from then on.

@@ -159,3 +159,14 @@ func TestAStoreThatArrivesLeavesItsNodeReadable(t *testing.T) {
 		require.NoError(t, readOldKey(t, store, kv.Local, time.Minute))
 	})
 }
+
+func TestARemovedNodeAnswersButIsNotReadable(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := kvtest.NewWith(t, 3, kvtest.Options{Configure: func(_ int, o *kv.HostOptions) { o.Groups = o.Groups[:1] }})
+		writeOldKey(t, c.Store(0))
+		require.NoError(t, c.Host(0).ChangeMembers(t.Context(), []kv.MemberChange{{Kind: kv.RemoveMember, ID: c.ID(2)}}))
+		time.Sleep(10 * time.Second)
+		requireReadable(t, c.Host(2), false)
+		require.NoError(t, readOldKey(t, c.Store(2), kv.Local, time.Second))
+	})
+}

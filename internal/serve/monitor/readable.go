@@ -38,8 +38,8 @@ func (m *Monitor) Unreadable() []string {
 		if text == "" || g.dropped() {
 			continue
 		}
-		// A new group, or one that moves here, must not take a working node out of service.
-		if isNew(g) && established() && isPlacedOrStarting(g, cluster()) {
+		// A new group, or one that moves, must not take a working node out of service.
+		if isInTransit(g) && established() && isPlacedOrStarting(g, cluster()) {
 			continue
 		}
 		lines = append(lines, "group "+g.Name+" "+text)
@@ -60,22 +60,26 @@ func refusesLocalReads(m *Monitor, g *Group) string {
 	if err := kvmachine.Readable(g.Group); err != nil {
 		return "serves no local reads: " + nodeProblem(err)
 	}
-	if isNew(g) {
-		return "has yet to receive its entries from a leader"
+	if !isMember(g.Group) { // Its data would stay as it is forever.
+		return "does not have this node as a member"
 	}
 	return ""
 }
 
-// isNew reports whether an open replica has yet to catch up for the first time.
-func isNew(g *Group) bool {
-	switch {
-	case g.Group == nil:
+func isMember(g *node.Group) bool {
+	_, listed := g.Self()
+	return listed && !g.Removed()
+}
+
+// isInTransit reports whether an open replica has yet to catch up for the first time, or has left its group.
+func isInTransit(g *Group) bool {
+	if g.Group == nil {
 		return false
-	case g.Group.Machine() == nil:
-		_, member := g.Group.Self()
-		return !member
 	}
-	return kvmachine.IsNew(g.Group)
+	if self, _ := g.Group.Self(); self.Voter && g.Group.Recovering() != nil {
+		return false // It has lost data that it had.
+	}
+	return !isMember(g.Group) || kvmachine.IsNew(g.Group)
 }
 
 func isPlacedOrStarting(g *Group, c *node.Cluster) bool {
