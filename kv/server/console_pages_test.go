@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -16,6 +17,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
 	"github.com/ledgerkv/ledgerkv/kv/coord"
+	"github.com/ledgerkv/ledgerkv/kv/kvtest"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/kv/server"
 )
@@ -304,4 +306,22 @@ func TestPagesFollowCreatedAndDroppedGroups(t *testing.T) {
 	require.NoError(t, s.host.DropGroup(t.Context(), "events"))
 	require.NotContains(t, s.get(http.StatusOK, "/console/logs"), "events")
 	s.get(http.StatusNotFound, "/console/log?group=events")
+}
+
+func TestANewReplicaShowsNothingAsEmpty(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := kvtest.NewWith(t, 3, kvtest.Options{Configure: func(_ int, o *kv.HostOptions) {
+			o.Frontends[0] = server.Frontend(server.PortOptions{
+				ClientListener: o.Frontends[0].Endpoints[0].Listener,
+				AdminAccess:    server.AdminAccess{Data: server.AccessOpen},
+			})
+		}})
+		c.Crash(0)
+		c.Wipe(2)
+		c.Restart(2)
+		s := &site{t, c.Host(2), c.Store(2), server.Of(c.Host(2)).Admin(), http.Header{}}
+		s.get(http.StatusServiceUnavailable, "/console/keys")
+		s.get(http.StatusServiceUnavailable, "/console/log?group=log")
+		require.Contains(t, s.get(http.StatusOK, "/console/logs"), "not ready on this node")
+	})
 }

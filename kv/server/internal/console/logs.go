@@ -2,6 +2,7 @@ package console
 
 import (
 	"context"
+	"slices"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/budget"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
@@ -10,6 +11,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/node"
+	"github.com/ledgerkv/ledgerkv/raft"
 )
 
 // logList is a page of the node's logs. It shows only what the status shows to every user.
@@ -39,7 +41,7 @@ func (v *visit) logs() (any, error) {
 				l.Next = v.Link("logs", "from", i)
 				break
 			}
-			row := logRow{Name: g.Name, Open: g.Err == nil}
+			row := logRow{Name: g.Name, Open: g.Err == nil && knowsBounds(g.Replica)}
 			if row.Open {
 				first, end := boundsOf(g.Replica)
 				row.Entries, row.Last, row.Leader = end-first, end-1, string(g.Replica.Role().Leader.Name())
@@ -47,6 +49,17 @@ func (v *visit) logs() (any, error) {
 			l.Rows = append(l.Rows, row)
 		}
 		return l, nil
+	})
+}
+
+// knowsBounds reports whether a replica has committed the log up to its own membership. A new replica would show
+// the log as empty or short.
+func knowsBounds(g *node.Group) bool {
+	self, _ := g.Self()
+	committed := g.Committed()
+	return committed > 0 && slices.ContainsFunc(g.Ledger().Configurations(), func(e raft.ConfigurationEntry) bool {
+		_, listed := e.Configuration.Member(self.ID)
+		return (listed || g.Removed()) && e.ID.Index <= committed
 	})
 }
 
@@ -68,6 +81,9 @@ func (v *visit) logRequest() service.Request {
 func (v *visit) log() (any, error) {
 	window := v.newFeed()
 	return read(v, v.logRequest(), func(ctx context.Context, _ *service.Request, g service.Group) (*feed, error) {
+		if !knowsBounds(g.Replica) {
+			return nil, kv.ErrNotReady
+		}
 		f := window
 		first, end := boundsOf(g.Replica)
 		f.open(v, first, end)
