@@ -186,7 +186,11 @@ func (h *handNode) appended(term raft.Term, prev, commit raft.Index, kinds ...ra
 		case raft.KindFormat:
 			body = binary.LittleEndian.AppendUint32(nil, HighestFormat)
 		case raft.KindConfig:
-			body = raft.AppendConfiguration(nil, h.opts.members())
+			members := h.opts.members()
+			if h.identity.joined() { // A leader names the directory of a node that it adds.
+				members.Members[0].Directory = h.directory
+			}
+			body = raft.AppendConfiguration(nil, members)
 		}
 		segment := raft.Position(h.r.opts.SegmentSize)
 		if left := segment - at.Position%segment; left < raft.Position(raft.RecordSize(len(body))) {
