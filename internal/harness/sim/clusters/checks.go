@@ -90,5 +90,6 @@ func (h *host) checkRemoval(path string) {
 			violate("%v deletes the files of group %q, in which it votes", h, g.Name)
 		}
 		h.world.reached[filesDeleted]++
+		h.noteNoFiles(g)
 	}
 }

@@ -77,6 +77,7 @@ func (w *world) playDeployment() {
 	w.pauseFaults()
 	d.settle()
 	w.awaitIdle()
+	w.awaitAnswers()
 }
 
 // setClean turns the random faults off or on. Frames are delayed in either case.

@@ -204,8 +204,7 @@ func (d *deployment) supervise(h *host) {
 	}
 	leads := slices.ContainsFunc(h.allReplicas(), func(r *node.Group) bool { return r.Role().Leader == h.id })
 	if !leads || d.now >= h.closeBy {
-		h.checkError(h.node.Close())
-		h.stop(h.disk.Crashed())
+		h.close()
 	}
 }
 

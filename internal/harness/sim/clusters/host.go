@@ -39,6 +39,10 @@ type host struct {
 	// stray: it is a lone founder that has forgotten its cluster. stopped: it has learned of that.
 	stray, stopped bool
 
+	// readers has the local reads of each group. lost has its last acknowledged index when the disk was last emptied.
+	readers map[*group]*reader
+	lost    map[*group]node.Index
+
 	// off keeps it down. Otherwise it starts at startAt.
 	off     bool
 	startAt time.Duration
@@ -68,6 +72,7 @@ func (w *world) newHost(c *cluster, name node.NodeID, r role) *host {
 	h := &host{
 		world: w, cluster: c, endpoint: node.NodeID(fmt.Sprintf("a%d", len(w.hosts)+1)), id: name,
 		role: r, mayVote: r == voter, disk: disk.New(w.random.Uint64()), startAt: w.now + w.upTo(electionTimeout),
+		readers: map[*group]*reader{}, lost: map[*group]node.Index{},
 	}
 	h.settings = node.Options{
 		Dir: "data", ID: name, AllowJoin: true, Format: w.format, Manual: true, Owners: 1, Clock: w,
@@ -133,6 +138,23 @@ func (h *host) start() {
 
 // stop kills the process or cuts the power. The host restarts soon, unless it is off.
 func (h *host) stop(cutPower bool) {
+	for _, x := range h.readers {
+		x.answered = false // After a crash, a replica needs a leader.
+	}
+	h.exit(cutPower)
+}
+
+// close stops the node cleanly, unless its disk fails.
+func (h *host) close() {
+	h.checkError(h.node.Close())
+	if h.disk.Crashed() || h.full {
+		h.stop(h.disk.Crashed())
+	} else {
+		h.exit(false)
+	}
+}
+
+func (h *host) exit(cutPower bool) {
 	w := h.world
 	w.tracef("%v stops; power cut: %t", h, cutPower)
 	h.disk.Halt()
@@ -175,6 +197,7 @@ func (h *host) tick() {
 		h.checkError(h.openDeclared())
 	}
 	h.followCluster()
+	h.checkReads()
 	for _, r := range h.node.Groups() {
 		h.checkReplica(r)
 		h.maybeWrite(r)
@@ -225,6 +248,12 @@ func (h *host) open(g node.HeldGroup) error {
 		opts.KeepImages = 1
 		opts.KeepBytes = 1
 	}
+	if h.world.plan.Trickle {
+		opts.KeepBytes = 1 << 30
+		opts.AppendBytes = 1
+		opts.InflightBytes = 1
+	}
+	h.noteOpening(h.cluster.group(g.ID))
 	if _, err := h.node.OpenGroup(opts); !errors.Is(err, node.ErrGroupDropped) {
 		return err
 	}
@@ -260,6 +289,12 @@ func (h *host) turnLoops() (busy bool) {
 	if h.disk.Crashed() {
 		w.reached[powerCut]++
 		h.stop(true)
+	}
+	if busy {
+		h.checkReads()
+	}
+	if busy && w.plan.Reads && !w.calm && (w.deployment == nil || !w.deployment.clean) {
+		h.maybeRestartHalfway()
 	}
 	return busy
 }

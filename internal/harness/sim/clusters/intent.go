@@ -55,6 +55,9 @@ type group struct {
 
 	// committed are the latest members that a leader had committed.
 	committed node.ConfigurationEntry
+	// history has all committed configurations up to the index followed.
+	history  []node.ConfigurationEntry
+	followed node.Index
 	// acknowledged are the successful writes, and last is their highest index.
 	acknowledged []entry
 	last         node.Index
@@ -67,7 +70,7 @@ const segmentSize = 1 << 16
 // newCluster sets up the founders of a cluster.
 func (w *world) newCluster(founding Founding, names []node.NodeID) *cluster {
 	c := &cluster{votes: map[ballot]node.NodeID{}}
-	c.addGroup(1, "first", w.plan.Seed%4 == 0).declared = true
+	c.addGroup(1, "first", w.plan.Seed%4 == 0 || w.plan.Reads).declared = true
 	var peers []node.Peer
 	for _, name := range names {
 		h := w.newHost(c, name, voter)

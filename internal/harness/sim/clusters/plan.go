@@ -16,6 +16,10 @@ type Plan struct {
 	FaultRate float64
 	// Older makes all nodes act as the last release without a cluster ID and a catalog, for the whole run.
 	Older bool
+	// Reads gives every group a state machine, and restarts nodes while their new replicas catch up.
+	Reads bool
+	// Trickle keeps whole logs and sends them entry by entry, so that a new replica passes through every old state.
+	Trickle bool
 	// Service is set if a deployer runs the cluster, and not an operator; see [DrawDeployment].
 	Service Service
 }
@@ -55,6 +59,12 @@ const (
 	Upgrade       Step = "cluster upgraded"
 	LoseAll       Step = "all disks lost"
 	Settle        Step = "cluster converged"
+)
+
+// The steps that test local reads. [Draw] does not choose them.
+const (
+	MoveBack     Step = "group moved away and back"
+	RestartAlone Step = "node restarted alone"
 )
 
 // stories are the sequences of which plans are made.

@@ -27,6 +27,8 @@ const (
 	copyLacksGroup    = "rollback to before a group"
 	copyLacksCatalog  = "rollback to before the catalog"
 	founderStopped    = "lone founder stopped"
+	restartedHalfway  = "restart while a new replica catches up"
+	returnedAnswers   = "local read of a group that has returned to a node"
 	catalogReelected  = "catalog changed its leader"
 )
 

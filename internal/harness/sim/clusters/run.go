@@ -68,6 +68,9 @@ var steps = map[Step]func(*world) bool{
 	Settle: (*world).settle, LoseAll: (*world).loseAllDisks,
 }
 
+// readSteps is the same for the steps that are not drawn.
+var readSteps = map[Step]func(*world) bool{MoveBack: (*world).moveAndReturn, RestartAlone: (*world).restartAlone}
+
 var catalogSteps = []Step{AddLearner, Promote, Demote, Remove, Create, Move, Drop}
 
 func (w *world) play() {
@@ -82,7 +85,11 @@ func (w *world) play() {
 			continue
 		}
 		w.tracef("next step: %s", step)
-		if steps[step](w) {
+		take, drawn := steps[step]
+		if !drawn {
+			take = readSteps[step]
+		}
+		if take(w) {
 			w.reached[string(step)]++
 		}
 		w.sleep(w.upTo(electionTimeout))
@@ -91,6 +98,7 @@ func (w *world) play() {
 	w.pauseFaults()
 	w.settle()
 	w.awaitIdle()
+	w.awaitAnswers()
 }
 
 func (w *world) found() {

@@ -46,7 +46,7 @@ func (w *world) wipe(h *host) bool {
 		return false
 	}
 	w.tracef("%v is wiped", h)
-	h.replaceDisk(disk.New(w.random.Uint64()))
+	h.emptyDisk()
 	if h.startsAlone() {
 		w.awaitStop(h)
 		return true
@@ -58,12 +58,20 @@ func (w *world) wipe(h *host) bool {
 	return true
 }
 
+func (h *host) emptyDisk() {
+	h.replaceDisk(disk.New(h.world.random.Uint64()))
+	for _, g := range h.cluster.groups {
+		h.lost[g] = g.last
+	}
+}
+
 func (h *host) replaceDisk(d *disk.Disk) {
 	h.stop(true)
 	h.disk = d
 	h.disk.SetCapacity(0)
 	h.boundTo = ""
 	h.copied = nil
+	clear(h.readers)
 	h.world.fragile = true
 }
 

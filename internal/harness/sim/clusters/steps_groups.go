@@ -13,7 +13,8 @@ import (
 // declare adds a group to the settings. Each node opens it a little later.
 func (w *world) declare() bool {
 	c := w.main
-	c.addGroup(node.GroupID(len(c.groups)+1), fmt.Sprintf("declared%d", len(c.groups)), w.oneIn(4)).declared = true
+	machine := w.oneIn(4) || w.plan.Reads
+	c.addGroup(node.GroupID(len(c.groups)+1), fmt.Sprintf("declared%d", len(c.groups)), machine).declared = true
 	if len(c.hosts) == 1 {
 		w.settle()
 	}
@@ -26,7 +27,8 @@ func (w *world) create() bool { return w.createWithOneOf([]int{0, 0, 1, 2, 3, 3}
 // createWithOneOf is create with a choice of numbers of replicas.
 func (w *world) createWithOneOf(replicas []int) bool {
 	c := w.main
-	spec := node.NewGroup{Name: fmt.Sprintf("created%d", len(c.groups)), Machine: w.oneIn(4), SegmentSize: segmentSize}
+	spec := node.NewGroup{Name: fmt.Sprintf("created%d", len(c.groups)), SegmentSize: segmentSize}
+	spec.Machine = w.oneIn(4) || w.plan.Reads
 	spec.Settings = strconv.Itoa(len(c.groups))
 	spec.Replicas = min(pick(w.random, replicas), len(c.with(voter)))
 	for _, old := range c.groups {

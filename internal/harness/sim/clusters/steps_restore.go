@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/ledgerkv/ledgerkv/internal/base/disk"
 	"github.com/ledgerkv/ledgerkv/internal/base/fs"
 	"github.com/ledgerkv/ledgerkv/node"
 )
@@ -32,6 +31,8 @@ func (w *world) loseAllDisks() bool {
 		}
 		backup = append(backup, b)
 		g.committed = node.ConfigurationEntry{}
+		g.history = nil
+		g.followed = 0
 	}
 	lineage := c.hosts[0].node.Lineage()
 	unreachable := w.oneIn(2)
@@ -39,7 +40,7 @@ func (w *world) loseAllDisks() bool {
 	expected := pick(w.random, []string{"", c.id})
 	for _, h := range c.hosts {
 		h.settings.ClusterID = expected
-		h.replaceDisk(disk.New(w.random.Uint64()))
+		h.emptyDisk()
 		h.settings.Restore = func(_ context.Context, load func(node.RestoreOptions) error) error {
 			if c.id != "" {
 				violate("%v restores, although cluster %s exists", h, c.id)

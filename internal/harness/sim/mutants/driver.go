@@ -75,6 +75,10 @@ var drivers = []driver{
 		args: func(n int) []string { return seeds("^(TestFixedSeeds|TestTheChecks.*)$", "seed", "seeds", n, 20) },
 	},
 	{
+		name: "sim-reads", dir: "internal/harness/sim/clusters", module: ".", first: from(20),
+		args: func(n int) []string { return seeds("^TestLocalReadsOfNewReplicas$", "seed", "seeds", n, 20) },
+	},
+	{
 		name: "sim-deploy", dir: "internal/harness/sim/cmd/sim", module: ".", program: true, first: from(20),
 		args: func(n int) []string {
 			return []string{"-deploy", "-seeds", fmt.Sprintf("%d..%d", from(20)(n), from(20)(n+1)-1)}

@@ -21,6 +21,7 @@ func (r *run) operatorArchive() *archive.Archive {
 func (r *run) restoreDisk(p *replica, opts kv.RestoreArchiveOptions) {
 	opts.Dir = dataDir
 	opts.FS = p.disk
+	p.firstStart = opts.Time
 	if _, err := kv.RestoreArchive(r.t.Context(), r.operatorArchive(), opts); err != nil {
 		r.fatalf(noService, "restoring by hand: %v", err)
 	}

@@ -16,6 +16,7 @@ type violation string
 
 const (
 	lostWrite     violation = "an acknowledged write is missing"
+	earlyRead     violation = "a local read is older than its replica"
 	secondCluster violation = "a second cluster serves"
 	noService     violation = "the service does not return"
 	lateService   violation = "the service returns late"
@@ -130,11 +131,20 @@ func (r *run) readOrders(p *replica) map[string]bool {
 	if err != nil || result.More {
 		r.fatalf(noService, "reading all orders: %v; %s", err, p.describe())
 	}
+	return keysOf(result)
+}
+
+func keysOf(result kv.RangeResult) map[string]bool {
 	found := map[string]bool{}
 	for _, item := range result.Items {
 		found[string(item.Key)] = true
 	}
 	return found
+}
+
+// mayLack reports whether a cluster need not have an order.
+func (r *run) mayLack(cluster string, o *order) bool {
+	return o.cluster != cluster && (o.excused || o.by.side.seed != serviceName || r.splitExpected.Load())
 }
 
 // checkOrders checks that a replica has the acknowledged orders, and no discarded one.
@@ -148,10 +158,7 @@ func (r *run) checkOrders(p *replica) {
 			r.failf(mixedHistory, "%s has %s, which %s acknowledged", p.name, o.key, o.by.name)
 		}
 	}
-	missing := slices.DeleteFunc(orders, func(o *order) bool {
-		mayLack := o.excused || o.by.side.seed != serviceName || r.splitExpected.Load()
-		return found[o.key] || (mayLack && o.cluster != p.cluster())
-	})
+	missing := slices.DeleteFunc(orders, func(o *order) bool { return found[o.key] || r.mayLack(p.cluster(), o) })
 	if len(missing) > 0 {
 		o := missing[0]
 		r.failf(lostWrite, "%s lacks %d orders, first %s, which %s acknowledged at %v",

@@ -54,6 +54,8 @@ type replica struct {
 	lookups       lookupCache
 	// archiveResolvedAt is when the lookup of the archive's host ends. Requests wait for that.
 	archiveResolvedAt time.Time
+	// firstStart is when the first process started on its disk, or the time to which an operator has restored the disk.
+	firstStart time.Time
 	// store is what Open has returned. The service never asks for another.
 	store                    *kv.Store
 	closing, stopped, killed atomic.Bool
@@ -99,6 +101,7 @@ func (r *run) withDisksOf(stopped []*replica) (replicas []*replica) {
 	moves := r.oneIn(3)
 	for _, p := range stopped {
 		next := r.newReplica(p.side, p.name, p.disk.Crash(disk.Cut{}))
+		next.firstStart = p.firstStart
 		if !moves && r.isFree(p.address) {
 			next.address = p.address
 		}
@@ -125,12 +128,16 @@ func (r *run) start(replicas []*replica) {
 
 func (r *run) open(p *replica) error {
 	r.logf("%s starts at %s (DNS cache %v, ClusterID %q)", p.name, p.address, p.dns.ttl, p.side.clusterID)
+	if p.firstStart.IsZero() {
+		p.firstStart = time.Now()
+	}
 	store, err := kv.Open(r.options(p))
 	if err != nil {
 		return err
 	}
 	p.store = store
 	r.services.Go(func() { r.serve(p) })
+	r.services.Go(func() { r.readLocally(p) })
 	return nil
 }
 

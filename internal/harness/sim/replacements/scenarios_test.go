@@ -286,6 +286,7 @@ func (r *run) rotateSecret() {
 			for i, p := range replicas {
 				r.close(replicas[i : i+1])
 				replicas[i] = r.newReplica(next, p.name, p.disk.KillProcess())
+				replicas[i].firstStart = p.firstStart
 				r.network.publish(serviceName, replicas)
 				r.start(replicas[i : i+1])
 				r.expectService(replicas, startTime)
