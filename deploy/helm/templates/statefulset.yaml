@@ -55,6 +55,8 @@ spec:
             {{- end }}
             {{- $zone := hasKey .Values "zoneLabel" | ternary .Values.zoneLabel "topology.kubernetes.io/zone" }}
             {{- if .Values.voters }}
+            - name: LEDGERKV_SERVER_RESTARTS_IN_PLACE   # --restarts-in-place, in a form that older images ignore
+              value: "true"
             - name: LEDGERKV_SERVER_ZONE
               valueFrom: {fieldRef: {fieldPath: {{ empty $zone | ternary "spec.nodeName" (printf "metadata.labels['%s']" $zone) | quote }}}}
             {{- end }}

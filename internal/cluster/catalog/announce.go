@@ -25,7 +25,8 @@ type Announcement struct {
 	Leaving bool
 	// Able is set if the node's replicas have caught up and can store entries, so that it could take a vote.
 	Able bool
-	// Starting is set until the node is ready.
+	// Starting is set until the node is ready. Together with Leaving, it says that the node expects to start again
+	// with its disk. Releases up to 0.9 ignore it in a leaving node.
 	Starting bool
 }
 

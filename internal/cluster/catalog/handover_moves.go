@@ -39,6 +39,7 @@ func (s *State) movesDelayStop(v View) string {
 		}
 		planned := s.plannedVoters(g)
 		hasTaker := slices.ContainsFunc(takers, func(n *Node) bool { return !g.Members.IsVoter(n.ID) })
+		staysHere := slices.Contains(planned, v.Self) && s.awaitsRestart(g, s.Node(v.Self), v.Reaches)
 		switch {
 		case !votes && g.departure(v.Self) != nil:
 			// Its leader may not have seen yet that the move to this node is cancelled.
@@ -52,7 +53,7 @@ func (s *State) movesDelayStop(v View) string {
 				return fmt.Sprintf("waiting for the move of group %q to this node to be cancelled", g.Name)
 			}
 		// A node that keeps its replica waits too, because the other moves need the old majority.
-		case hasTaker, len(g.Members.Voters()) > len(planned):
+		case hasTaker && !staysHere, len(g.Members.Voters()) > len(planned):
 			return fmt.Sprintf("waiting for group %q to be copied to another node", g.Name)
 		}
 	}

@@ -466,3 +466,45 @@ func (f *fleet) churn(rng *rand.Rand) {
 		}
 	}
 }
+
+func TestReplicasWaitForANodeThatRestartsAlone(t *testing.T) {
+	restarting := Announcement{Able: true, Leaving: true, Starting: true}
+	for name, c := range map[string]struct {
+		event func(*fleet)
+		moves bool
+	}{
+		"it is alone":               {func(*fleet) {}, false},
+		"it is absent":              {func(f *fleet) { f.contact["a1"] = Lost }, false},
+		"another has just returned": {func(f *fleet) { f.says("a2", Announcement{Starting: true}) }, false},
+		"it lacks the option":       {func(f *fleet) { f.leaves("a1") }, true},
+		"it stays away":             {func(f *fleet) { f.contact["a1"] = Gone }, true},
+		"another stops":             {func(f *fleet) { f.says("a5", restarting) }, true},
+		"another has just crashed":  {func(f *fleet) { f.contact["a2"] = Silent }, true},
+		"another replica is full":   {func(f *fleet) { f.says("a2", Announcement{}) }, true},
+		"it is replaced": {func(f *fleet) {
+			f.contact["a1"] = Lost
+			f.starts("a6")
+		}, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := newFleet(t, 3, "a1 a2 a3 a4? a5?")
+			f.place("g", "a1", "a2", "a3")
+			f.says("a1", restarting)
+			c.event(f)
+			if f.runs("a1") {
+				require.Equal(t, c.moves, f.movesDelayStop(f.view("a1")) != "")
+			}
+			require.Equal(t, c.moves, len(f.decides()) > 0)
+		})
+	}
+}
+
+func TestAGroupThatNeedsARestartingNodeMoves(t *testing.T) {
+	f := newFleet(t, 3, "a1 a2 a3")
+	f.place("one", "a1")
+	f.place("two", "a1", "a2")
+	f.says("a1", Announcement{Able: true, Leaving: true, Starting: true})
+	require.NotEmpty(t, f.movesDelayStop(f.view("a1")))
+	f.rests()
+	require.Zero(t, f.loads()["a1"])
+}

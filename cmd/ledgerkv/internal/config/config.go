@@ -77,6 +77,10 @@ type Config struct {
 	// The node's failure domain, such as a rack or an availability zone, in up to 64 bytes. Automatic voters and
 	// the replicas of placed groups are spread over the zones. Default: none.
 	Zone string `json:"zone,omitempty"`
+	// Says that the node usually returns with its disk. With `voters`, its placed replicas then
+	// [wait for it](../operations/membership.md#restart-without-copying) if it stops alone.
+	// Default: `$LEDGERKV_SERVER_RESTARTS_IN_PLACE`, or else false.
+	RestartsInPlace *bool `json:"restarts_in_place,omitempty"`
 	// How long empty nodes that share a DNS name in `seeds` wait before they form a new cluster. Keep it longer than
 	// DNS answers are cached. Lists of nodes, a single node and nodes that restore an archive don't wait.
 	// Default: `"35s"`.

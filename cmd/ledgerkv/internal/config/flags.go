@@ -17,7 +17,7 @@ import (
 // Flags are the settings as flags. They override the file.
 type Flags struct {
 	seeds, replace, clusterID                                               string
-	join, rejoin, allowJoin, acceptPlain, requireAuth                       boolValue
+	join, rejoin, allowJoin, acceptPlain, requireAuth, restartsInPlace      boolValue
 	id, cluster, client, peer, admin, peers, clients, engine, groups, level string
 	tick, heartbeat, election, lease, keepDropped, bootstrapWait            time.Duration
 	cacheBytes, memoryBudget, snapshotBytesPerSecond, imageBytesPerSecond   int64
@@ -38,6 +38,9 @@ const zoneVariable = "LEDGERKV_SERVER_ZONE"
 
 // bootstrapWaitVariable is for a chart that also runs release 0.5, which refuses the flag and the setting.
 const bootstrapWaitVariable = "LEDGERKV_SERVER_BOOTSTRAP_WAIT"
+
+// restartsInPlaceVariable is for a chart that also runs release 0.9, which refuses the flag and the setting.
+const restartsInPlaceVariable = "LEDGERKV_SERVER_RESTARTS_IN_PLACE"
 
 // boolValue is a flag that is true, false or unset. If it is unset, the file's setting applies.
 type boolValue struct{ given *bool }
@@ -98,6 +101,8 @@ func (f *Flags) Define(flags *flag.FlagSet) {
 		"how long empty nodes behind one DNS name wait for a running cluster before they form one (default 35s)")
 	flags.StringVar(&f.zone, "zone", "",
 		"`name` of the node's failure domain; voters are spread over the zones (or set $"+zoneVariable+")")
+	flags.Var(&f.restartsInPlace, "restarts-in-place",
+		"the node returns with its disk, so its placed replicas wait for it if it stops alone")
 	f.secret.Define(flags, "enables TLS on all ports, and admits new nodes")
 	flags.StringVar(&f.replace, "replace", "", "`ID` of a lost member that this node replaces; needs --seeds")
 	flags.Var(&f.rejoin, "rejoin", "if the data directory was lost, rejoin the cluster under the same ID")
@@ -149,7 +154,7 @@ var Names = []string{
 	"etcd-max-request-bytes", "seeds", "replace", "rejoin", "allow-join", "snapshot-bytes-per-second",
 	"log-format", "slow-request", "audit-log", "archive", "archive-interval", "archive-snapshot-every",
 	"archive-keep", "archive-recipients", "cluster-id", "keep-dropped", "require-auth",
-	"voters", "zone", "secret-file", "bootstrap-wait",
+	"voters", "zone", "secret-file", "bootstrap-wait", "restarts-in-place",
 }
 
 // Apply overrides a configuration with the flags that were set.
@@ -212,7 +217,16 @@ func (f *Flags) Apply(c *Config) error {
 	if err := cmp.Or(f.applyTLS(c), f.archive.apply(&c.Archive), f.applySnapshotRate(&c.Limits)); err != nil {
 		return err
 	}
-	return cmp.Or(f.secret.apply(c), f.log.apply(c), f.applyLists(c))
+	return cmp.Or(f.secret.apply(c), f.log.apply(c), f.applyLists(c), f.applyRestartsInPlace(c))
+}
+
+func (f *Flags) applyRestartsInPlace(c *Config) error {
+	var variable boolValue
+	if text := os.Getenv(restartsInPlaceVariable); text != "" && variable.Set(text) != nil {
+		return fmt.Errorf("$%s: expected true or false, found %q", restartsInPlaceVariable, text)
+	}
+	c.RestartsInPlace = cmp.Or(f.restartsInPlace.given, c.RestartsInPlace, variable.given)
+	return nil
 }
 
 func (f *Flags) applyTLS(c *Config) error {

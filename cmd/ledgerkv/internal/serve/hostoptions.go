@@ -40,6 +40,7 @@ func hostOptionsWith(
 		ElectionTimeout: time.Duration(c.Timings.Election), CommitTimeout: time.Duration(c.Timings.Commit),
 		ImageBytesPerSecond: c.Limits.SnapshotRate(), ScrubBytesPerSecond: c.Limits.Scrub(),
 	}}
+	opts.Node.RestartsInPlace = c.RestartsInPlace != nil && *c.RestartsInPlace
 	opts.MemoryLimit = c.Limits.Memory()
 	opts.Observe = c.Observe()
 	if opts.Archive, err = c.Archive.Load(dir); err != nil {

@@ -1,0 +1,58 @@
+package kvtest_test
+
+import (
+	"fmt"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/ledgerkv/ledgerkv/kv"
+	"github.com/ledgerkv/ledgerkv/kv/kvtest"
+	"github.com/ledgerkv/ledgerkv/node"
+)
+
+// inPlaceCluster starts five nodes that restart in place, with ten placed stores.
+func inPlaceCluster(t *testing.T, voters int) (c *kvtest.Cluster, stores []string) {
+	c = kvtest.NewWith(t, 5, kvtest.Options{Voters: voters, Configure: func(_ int, opts *kv.HostOptions) {
+		opts.Node.RestartsInPlace = true
+	}})
+	for i := range 10 {
+		stores = append(stores, fmt.Sprint("tenant-", i))
+		_, err := c.Host(0).CreateGroup(t.Context(), kv.NewGroup{Name: stores[i], Replicas: 3})
+		require.NoError(t, err)
+	}
+	time.Sleep(time.Second)
+	return c, stores
+}
+
+// restartBackToBack stops each node as soon as the last one is ready.
+func restartBackToBack(t *testing.T, c *kvtest.Cluster, downtime time.Duration) {
+	for i := range c.Size() {
+		c.Stop(i)
+		time.Sleep(downtime)
+		c.Restart(i)
+		require.Eventually(t, func() bool { return c.Host(i).Ready() == nil }, time.Minute, time.Millisecond)
+	}
+}
+
+func TestARollingRestartInPlaceCopiesNothing(t *testing.T) {
+	for _, voters := range []int{3, 5} {
+		synctest.Test(t, func(t *testing.T) {
+			c, stores := inPlaceCluster(t, voters)
+			memberships := func() map[string]node.EntryID {
+				ids := map[string]node.EntryID{}
+				for _, name := range stores {
+					ids[name] = c.Host(c.LeaderOf(name)).Store(name).Group().Members().ID
+				}
+				return ids
+			}
+			before := memberships()
+			for _, downtime := range []time.Duration{0, 7 * time.Second} {
+				restartBackToBack(t, c, downtime)
+				require.Equal(t, before, memberships(), "%d voters, each down for %v", voters, downtime)
+			}
+		})
+	}
+}
