@@ -1,7 +1,6 @@
 package coord
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,7 +9,6 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/api/once"
 	"github.com/ledgerkv/ledgerkv/internal/api/paging"
 	"github.com/ledgerkv/ledgerkv/internal/api/session"
-	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -87,43 +85,7 @@ func (s *Session) delete(ctx context.Context, op model.Op) (model.DeleteResult, 
 }
 
 func (s *Session) deleteRange(ctx context.Context, op model.Op) (model.DeleteResult, error) {
-	sum, err := s.delete(ctx, op)
-	if !errors.Is(err, model.ErrTooLarge) || errors.Is(err, errUncertain) || op.Validate() != nil {
-		return sum, err
-	}
-	from, to := op.Range.Bounds()
-	pace := paging.NewDeletePace(ctx)
-	var began model.Revision
-	limit := paging.DeleteStepKeys
-	for more := true; more; {
-		var step model.DeleteResult
-		page, err := s.Store.Range(ctx, model.RangeOptions{
-			From: from, To: to, KeysOnly: true, Limit: limit, MaxBytes: model.MaxTxnReadBytes,
-		})
-		began = cmp.Or(began, page.Revision)
-		limit = paging.DeleteStepKeys
-		if !slices.ContainsFunc(page.Items, func(item model.Item) bool { return item.CreateRevision <= began }) {
-			limit = model.MaxDeleteKeys // Small steps might never catch up with the writer of these keys.
-		}
-		if !pace.AllowsSmallSteps() {
-			limit = model.MaxDeleteKeys
-		}
-		end := to
-		if more = page.More; more {
-			end = append(page.Items[len(page.Items)-1].Key, 0)
-		}
-		if err == nil {
-			step, err = s.delete(ctx, model.DeleteRange(from, end))
-		}
-		if err != nil && sum.Deleted > 0 {
-			err = fmt.Errorf("%w: %d keys were removed: %w", errUncertain, sum.Deleted, fault.Reason(err))
-		}
-		if err != nil {
-			return model.DeleteResult{}, err
-		}
-		sum.Revision, sum.Deleted, from = step.Revision, sum.Deleted+step.Deleted, end
-	}
-	return sum, nil
+	return paging.Delete(ctx, op, s.Store.Range, s.delete)
 }
 
 // CompareAndSwap sets key to value, exactly once, if the key's mod revision equals expected. Set

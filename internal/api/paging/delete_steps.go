@@ -1,8 +1,16 @@
 package paging
 
 import (
+	"cmp"
 	"context"
+	"errors"
+	"fmt"
+	"slices"
 	"time"
+
+	"github.com/ledgerkv/ledgerkv/internal/api/once"
+	"github.com/ledgerkv/ledgerkv/internal/base/fault"
+	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
 // A range delete that is too large to be atomic takes small steps, because other requests wait for each step.
@@ -40,4 +48,56 @@ func NewDeletePace(ctx context.Context) DeletePace {
 // AllowsSmallSteps reports whether the next step may be small.
 func (p DeletePace) AllowsSmallSteps() bool {
 	return p.fullFrom.IsZero() || time.Now().Before(p.fullFrom)
+}
+
+// Delete executes a range delete with remove, which deletes all keys or none. If they are too many, it takes steps.
+func Delete(
+	ctx context.Context, op model.Op, read func(context.Context, model.RangeOptions) (model.RangeResult, error),
+	remove func(context.Context, model.Op) (model.DeleteResult, error),
+) (model.DeleteResult, error) {
+	sum, err := remove(ctx, op)
+	if !errors.Is(err, model.ErrTooLarge) || errors.Is(err, once.ErrUncertain) || op.Validate() != nil {
+		return sum, err
+	}
+	return DeleteInSteps(ctx, op, read, remove)
+}
+
+// DeleteInSteps is Delete for a range that is known to be large.
+func DeleteInSteps(
+	ctx context.Context, op model.Op, read func(context.Context, model.RangeOptions) (model.RangeResult, error),
+	remove func(context.Context, model.Op) (model.DeleteResult, error),
+) (sum model.DeleteResult, _ error) {
+	from, to := op.Range.Bounds()
+	pace := NewDeletePace(ctx)
+	var began model.Revision
+	limit := DeleteStepKeys
+	for more := true; more; {
+		var step model.DeleteResult
+		page, err := read(ctx, model.RangeOptions{
+			From: from, To: to, KeysOnly: true, Limit: limit, MaxBytes: model.MaxTxnReadBytes,
+		})
+		began = cmp.Or(began, page.Revision)
+		limit = DeleteStepKeys
+		if !slices.ContainsFunc(page.Items, func(item model.Item) bool { return item.CreateRevision <= began }) {
+			limit = model.MaxDeleteKeys // Small steps might never catch up with the writer of these keys.
+		}
+		if !pace.AllowsSmallSteps() {
+			limit = model.MaxDeleteKeys
+		}
+		end := to
+		if more = page.More; more {
+			end = append(page.Items[len(page.Items)-1].Key, 0)
+		}
+		if err == nil {
+			step, err = remove(ctx, model.DeleteRange(from, end))
+		}
+		if err != nil && sum.Deleted > 0 {
+			err = fmt.Errorf("%w: %d keys were removed: %w", once.ErrUncertain, sum.Deleted, fault.Reason(err))
+		}
+		if err != nil {
+			return model.DeleteResult{}, err
+		}
+		sum.Revision, sum.Deleted, from = step.Revision, sum.Deleted+step.Deleted, end
+	}
+	return sum, nil
 }
