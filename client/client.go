@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/handle"
 	"github.com/ledgerkv/ledgerkv/internal/api/once"
 	"github.com/ledgerkv/ledgerkv/internal/api/retry"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
@@ -26,7 +27,18 @@ type remoteDB = txscope.Remote
 type Client struct {
 	//lint:ignore U1000 txscope finds the mark by its method.
 	remoteDB
+	*connections
 	opts Options
+	// implicit is the session in which Update commits.
+	implicit *once.Implicit
+	// storeID is the rpc.Target.ID of Options.Group.
+	storeID atomic.Pointer[atomic.Uint64]
+	inspectCaller
+	nodeAdopter
+}
+
+// connections is the part of a Client that all stores share.
+type connections struct {
 	// ctx is canceled when the client is closed.
 	ctx   context.Context
 	stop  context.CancelFunc
@@ -38,14 +50,15 @@ type Client struct {
 	extendRetries bool
 	// streamTimeout is how long a node may stay silent while the client follows its log.
 	streamTimeout time.Duration
-	// implicit is the session in which Update commits.
-	implicit *once.Implicit
 	// listed is closed by noteListed, when the first request for the members has ended.
 	listed     chan struct{}
 	noteListed func()
 	// endLookups ends the client's use of lookup.System.
 	endLookups func()
-	inspectCaller
+	// handles has the stores of DB.
+	handles *handle.Table
+	// node is nil unless the client is that of a kv.Host.
+	node handle.Node
 
 	mu sync.Mutex
 	// endpoints are the configured endpoints, followed by the discovered ones. It is never empty.
@@ -70,8 +83,6 @@ type Client struct {
 	login atomic.Pointer[session.Login]
 	// lastHandshake is how long the latest connection took to open, in nanoseconds.
 	lastHandshake atomic.Int64
-	// storeID is the rpc.Target.ID of Options.Group.
-	storeID atomic.Pointer[atomic.Uint64]
 }
 
 // Open returns a client. The client connects on first use, so Open fails only for invalid options.
@@ -82,7 +93,8 @@ func Open(opts Options) (*Client, error) {
 	if err := opts.loadSecret(); err != nil {
 		return nil, err
 	}
-	c := &Client{opts: opts.withDefaults(), opened: clock.System().Now(), extendRetries: opts.RetryTimeout == 0}
+	c := &Client{opts: opts.withDefaults()}
+	c.connections = &connections{opened: clock.System().Now(), extendRetries: opts.RetryTimeout == 0}
 	c.streamTimeout = max(streamTimeoutAttempts*c.opts.AttemptTimeout, minStreamTimeout)
 	c.ctx, c.stop = context.WithCancel(context.Background())
 	for _, address := range opts.Endpoints {
@@ -99,6 +111,8 @@ func Open(opts Options) (*Client, error) {
 	c.storeID.Store(new(atomic.Uint64))
 	c.implicit = once.NewImplicit(c)
 	c.inspectCaller = c.inspect
+	c.nodeAdopter = c.workFor
+	c.handles = handle.NewTable(remotes{c}, nil)
 	return c, nil
 }
 
@@ -110,7 +124,10 @@ func (c *Client) Group() string { return c.opts.Group }
 // All other running calls fail with ErrClosed. If calls of [Update] are committing, Close first
 // gives them up to a second to finish.
 func (c *Client) Close() error {
+	var sessions sync.WaitGroup
+	sessions.Go(func() { c.handles.Close(c.ctx) })
 	c.implicit.Close(c.ctx)
+	sessions.Wait()
 	c.stop()
 	c.mu.Lock()
 	c.closed = true

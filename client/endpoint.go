@@ -112,7 +112,12 @@ func (e *endpoint) handshake(ctx context.Context) (*rpc.Conn, error) {
 	if login != nil {
 		opts.Token = login.Token
 	}
+	node := ""
+	if e.client.node != nil {
+		node = e.client.node.Name()
+	}
 	return e.dialAnyFamily(ctx, rpc.ConnOptions{
+		Node:          node,
 		Cluster:       cluster,
 		Agent:         opts.Agent,
 		Token:         opts.Token,

@@ -70,6 +70,9 @@ func (c *Client) mayUse(conn *rpc.Conn) bool {
 
 // admit decides whether the client may use a new connection. It may bind the client to the node's cluster.
 func (c *Client) admit(e *endpoint, conn *rpc.Conn, handshake time.Duration) error {
+	if c.node != nil {
+		return c.admitForNode(conn)
+	}
 	found := new(conn.Welcome())
 	for len(found.Lineage) > 0 {
 		var err error

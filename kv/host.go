@@ -26,6 +26,7 @@ type Host struct {
 	flushLog func()
 	monitor  *monitor.Monitor
 	memory   *hostMemory
+	stores   *hostStores
 	// userHooks are the node's hooks without those of the monitor.
 	userHooks node.Hooks
 	observer  *observe.Observer
@@ -140,6 +141,7 @@ func NewHost(opts HostOptions) (*Host, error) {
 		closing: newPhase(), graceful: newPhase(), running: newPhase(), callerReturned: make(chan struct{}, 1),
 		opening: make(chan struct{}, 1),
 	}
+	h.stores = newHostStores(h)
 	h.beginRun()
 	h.log, h.flushLog = logqueue.Wrap(opts.Node.Logger) // a single queue keeps messages in order
 	if opts.flushLog != nil {
@@ -191,7 +193,7 @@ func (h *Host) groupCount() int {
 }
 
 // Store returns the named store. It returns nil if this node has no such store, or if the store is
-// damaged or not open yet. Use Host.Groups to tell these cases apart.
+// damaged or not open yet. Use Host.Groups to tell these cases apart. [Host.DB] reaches a store on any node.
 //
 // If the result is the store that the function [Open] returned, [Store.Close] closes the whole
 // host. For the host's other stores, Store.Close does nothing.

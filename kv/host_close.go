@@ -131,10 +131,13 @@ func (h *Host) close() error {
 // without calling the function. A store that [Attach] returned has no host, so its WhileOpen just
 // calls do(ctx).
 func (s *Store) WhileOpen(ctx context.Context, do func(context.Context) error) error {
-	h := s.host
-	if h == nil {
+	if s.host == nil {
 		return do(ctx)
 	}
+	return s.host.whileOpen(ctx, do)
+}
+
+func (h *Host) whileOpen(ctx context.Context, do func(context.Context) error) error {
 	if !h.addCaller() {
 		return ErrClosed
 	}
@@ -189,6 +192,7 @@ func (h *Host) awaitCallers(ctx context.Context, deadline time.Time) bool {
 // closeSessions ends the sessions that the stores use to commit the transactions of Update.
 func (h *Host) closeSessions() {
 	var closing sync.WaitGroup
+	closing.Go(func() { h.stores.close(h.graceful.ctx) })
 	for _, g := range h.Groups() {
 		if g.Store != nil {
 			closing.Go(func() { g.Store.implicit.Close(h.graceful.ctx) })

@@ -70,7 +70,7 @@ func (h *Host) runningNode() (*node.Node, error) {
 
 // CreateGroup creates a store or a log on the running cluster. The hosts that get a replica open it by
 // themselves, now and after each restart. CreateGroup blocks until a majority of them has done so. If this host
-// is one of them, [Host.Store] or [Host.Log] then returns the group. Otherwise use package client.
+// is one of them, [Host.Store] or [Host.Log] then returns the group. [Host.DB] reaches a store from any host.
 //
 // The group gets the SegmentSize of the first group of its kind in HostOptions.Groups.
 //

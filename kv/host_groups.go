@@ -27,6 +27,7 @@ func (h *Host) unopened(id node.GroupID, name string, store bool) HostedGroup {
 // setGroup adds a group to the list, or replaces its state.
 func (h *Host) setGroup(g HostedGroup) {
 	h.monitor.SetGroup(monitor.Group{ID: g.ID, Name: g.Name, Group: g.Group, Err: g.Err})
+	defer h.stores.update(g.Name)
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if i := slices.IndexFunc(h.groups, func(x HostedGroup) bool { return x.ID == g.ID }); i >= 0 {
@@ -77,6 +78,7 @@ func (h *Host) removeGroup(g HostedGroup) error {
 	h.mu.Lock()
 	h.groups = slices.DeleteFunc(h.groups, func(x HostedGroup) bool { return x.ID == g.ID })
 	h.mu.Unlock()
+	h.stores.update(g.Name)
 	h.monitor.RemoveGroup(g.ID)
 	return h.updateFrontends()
 }

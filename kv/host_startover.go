@@ -131,6 +131,7 @@ func (h *Host) forgetCreated() {
 	for _, g := range h.Groups() {
 		if created(g) && g.Store != nil {
 			g.Store.implicit.Close(h.nodeClosing())
+			defer h.stores.update(g.Name)
 		}
 	}
 	h.mu.Lock()

@@ -96,8 +96,9 @@ func (c *Cluster) hostOptions(m *member) (kv.HostOptions, error) {
 	}
 	opts := kv.HostOptions{
 		Node: node.Options{
-			Dir: "data", ID: self.ID, Peers: c.peers, Transport: peers, FS: m.disk, Clock: m.clock, Owners: 1,
-			Seed: c.opts.Seed<<16 + uint64(m.index)<<8 + m.starts, Logger: slog.New(slog.DiscardHandler),
+			Dir: "data", ID: self.ID, Peers: c.peers, Transport: peers, FS: m.disk, Owners: 1,
+			Clock: surroundings{m.clock, m.link},
+			Seed:  c.opts.Seed<<16 + uint64(m.index)<<8 + m.starts, Logger: slog.New(slog.DiscardHandler),
 		},
 		Groups:    defaultGroups(),
 		Engine:    c.opts.Engine,
@@ -116,6 +117,18 @@ func (c *Cluster) hostOptions(m *member) (kv.HostOptions, error) {
 		c.prepareRejoin(m, &opts.Node)
 	}
 	return opts, nil
+}
+
+// surroundings lets kv.Host.DB reach the other nodes over the node's own link. It is passed as the clock, because
+// tests replace the transport and the ports, and expect the transport to be a *transport.TCP.
+type surroundings struct {
+	*clock
+	link *Link
+}
+
+// DialClientPort connects to the client port of a node.
+func (s surroundings) DialClientPort(ctx context.Context, address string) (net.Conn, error) {
+	return s.link.Dial(ctx, address)
 }
 
 // prepareRejoin gives a node from Add the seeds that it needs after a Wipe. Until then it has none,

@@ -35,6 +35,7 @@ func (h handler) Handle(ctx context.Context, call *rpc.Call) (rpc.Message, error
 		PredatesCompactTables: !call.KnowsCompactTables(),
 	}
 	args := newArgs(r, call.Verb)
+	r.Who.Embedded = h.isEmbedded(call, r.Op)
 	if args != nil {
 		r.Invalid = call.Decode(args)
 	}
@@ -58,7 +59,7 @@ func (h handler) Handle(ctx context.Context, call *rpc.Call) (rpc.Message, error
 		err = cmp.Or(call.CheckLineage(), err)
 	}
 	if err != nil {
-		return nil, h.translate(err)
+		return nil, h.translate(unlessNewMember(call, r.Op, err))
 	}
 	return result, nil
 }

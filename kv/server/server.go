@@ -33,6 +33,8 @@ type Server struct {
 	ownsMonitor bool
 	// node is nil while it is being opened.
 	node atomic.Pointer[node.Node]
+	// memberNames is the cache of isEmbedded.
+	memberNames atomic.Pointer[memberNames]
 	// groups is replaced as a whole, under changing.
 	groups   atomic.Pointer[groupTable]
 	changing sync.Mutex
@@ -101,6 +103,7 @@ func New(opts Options) (*Server, error) {
 	port := s.clientPort()
 	port.Cluster, port.Node, port.Handler, port.Log = opts.Cluster, string(opts.ID), handler{s}, opts.Logger
 	port.Answered = func(verb rpc.Verb, code rpc.Code) { s.monitor.Request(monitor.Client, verb, code) }
+	port.TLS = opts.TLS
 	port.Lineage = s.lineage
 	port.Members = s.nodes
 	port.Budget = s.svc.Budget

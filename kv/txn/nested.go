@@ -148,8 +148,10 @@ func (tx *Tx) refuseNested() error {
 	return nil
 }
 
-// sameDB reports whether a and b are the same value. Different values can still be the same store.
-func sameDB(a, b model.DB) bool { return reflect.ValueOf(a).Comparable() && a == b }
+// sameDB reports whether a and b are known to be the same store.
+func sameDB(a, b model.DB) bool {
+	return reflect.ValueOf(a).Comparable() && txscope.Identity(a) == txscope.Identity(b)
+}
 
 // nestedConflict returns an error if a nested Update has changed what a conflicting attempt has read.
 // Another attempt would repeat the nested write, and conflict again. It also returns the revision

@@ -97,6 +97,11 @@ func (s *Implicit) Txn(ctx context.Context, txn model.Txn) (model.TxnResult, err
 	return run(ctx, s, s.acquire, func(ctx context.Context) (model.TxnResult, error) { return s.store.Txn(ctx, txn) })
 }
 
+// Run is Implicit.Txn for any write.
+func Run[T any](ctx context.Context, s *Implicit, attempt func(context.Context) (T, error)) (T, error) {
+	return run(ctx, s, s.acquire, attempt)
+}
+
 // run executes a write exactly once, in a new session if the current one has ended.
 func run[T any](
 	ctx context.Context, s *Implicit, acquire func(context.Context) (*lease, error),

@@ -168,3 +168,10 @@ func (t *Routes) redirect(r *Request, from, to Endpoint, now time.Duration) bool
 	t.setLeader(r.Group, to)
 	return true
 }
+
+// Forget frees what is known about a group.
+func (t *Routes) Forget(group string) {
+	delete(t.leaders, group)
+	delete(t.forwardUntil, group)
+	delete(t.unaddressed, group)
+}

@@ -21,6 +21,8 @@ type Credentials struct {
 	Token [sha256.Size]byte
 	// Login is the content of the token if that is a login token.
 	Login *Login
+	// Embedded is set by the client port for a call of kv.Host.DB on a member of the cluster. It needs no user.
+	Embedded bool
 }
 
 // WithToken returns the credentials with a token added. An empty token changes nothing.
@@ -158,3 +160,17 @@ func (a *ChangeAccessArgs) fields(c *codec) {
 }
 
 func (a *ChangeAccessResult) fields(c *codec) { number(c, &a.Version) }
+
+// ProvenNode returns the name of the node that the client has claimed and proved to be, or "". A program that only
+// uses a node's certificate makes no such claim.
+func (c *Call) ProvenNode() string { return c.conn.provenNode }
+
+// proves reports whether the connection's certificate is that of the node which the hello names.
+func (c *serverConn) proves(h *hello) bool {
+	opts := &c.server.opts
+	// CheckNode alone would pass a plaintext connection, and a user's certificate that has the name of a node.
+	if h.Node == "" || h.Token != "" || !c.credentials.Node || opts.TLS == nil {
+		return false
+	}
+	return opts.TLS.CheckNode(c.conn, h.Node, opts.Cluster) == nil
+}

@@ -23,6 +23,8 @@ type ConnOptions struct {
 	ChecksLineage bool
 	// Agent names the client's program in the node's log.
 	Agent string
+	// Node is the name of the node whose embedded calls the connection carries, or empty; see Call.ProvenNode.
+	Node string
 	// Token authenticates the client. It is not sent to another machine without TLS, unless PlainToken is set.
 	Token      string
 	PlainToken bool
@@ -137,7 +139,7 @@ func (c *Conn) handshake(reader *wire.Reader) error {
 	}
 	h := hello{
 		MinProtocol: Protocol, MaxProtocol: Protocol, Cluster: c.opts.Cluster, Agent: c.opts.Agent,
-		Token: c.opts.Token, ChecksLineage: c.opts.ChecksLineage, KnowsCompactTables: true,
+		Token: c.opts.Token, ChecksLineage: c.opts.ChecksLineage, KnowsCompactTables: true, Node: c.opts.Node,
 	}
 	h.Process = ThisProcess()
 	if err := writeFirst(wire.NewWriter(c.conn, helloLimits), kindHello, &h); err != nil {

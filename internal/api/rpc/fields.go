@@ -11,6 +11,7 @@ func (h *hello) fields(c *codec) {
 	c.message(&h.Process)
 	c.bool(&h.ChecksLineage)
 	c.bool(&h.KnowsCompactTables)
+	c.string(&h.Node)
 }
 
 func (w *Welcome) fields(c *codec) {

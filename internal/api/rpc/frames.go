@@ -46,6 +46,8 @@ type hello struct {
 	ChecksLineage bool
 	// KnowsCompactTables is false in release 0.5 and earlier.
 	KnowsCompactTables bool
+	// Node is ConnOptions.Node.
+	Node string
 }
 
 // Welcome introduces a node.

@@ -30,6 +30,8 @@ type ServerOptions struct {
 	// Cluster and Node are sent to clients in the handshake. Clients of another cluster are refused.
 	Cluster string
 	Node    string
+	// TLS checks the certificates of clients that say that they are nodes. May be nil.
+	TLS *secure.Identity
 	// Lineage returns Welcome.Lineage and Welcome.Timeline. It must not block. May be nil.
 	Lineage func() ([]string, uint64)
 	// Members returns the cluster's nodes, which Shutdown passes on to the clients. May be nil.

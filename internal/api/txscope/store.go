@@ -12,44 +12,82 @@ type Embedded struct{}
 // Remote marks client.Client.
 type Remote struct{}
 
+// Routed marks the handle of Host.DB and Client.DB, which is embedded at some times and remote at others.
+type Routed struct{}
+
+// Router is a DB with the mark Routed.
+type Router interface {
+	isRouted()
+	// Route returns a pointer that the handles of a store share, and whether they use a replica in this process.
+	Route() (shared any, embedded bool)
+}
+
+func (Routed) isRouted()     {}
 func (Embedded) isEmbedded() {}
 func (Remote) isRemote()     {}
 
 // IsEmbedded reports whether db is known to read from a replica in this process.
-func IsEmbedded(db model.DB) bool { return wraps[interface{ isEmbedded() }](db) }
+func IsEmbedded(db model.DB) bool {
+	inner := unwrap(db)
+	if router, ok := inner.(Router); ok {
+		_, embedded := router.Route()
+		return embedded
+	}
+	_, ok := inner.(interface{ isEmbedded() })
+	return ok
+}
 
 // IsRemote reports whether db is known to be a client.
-func IsRemote(db model.DB) bool { return wraps[interface{ isRemote() }](db) }
+func IsRemote(db model.DB) bool {
+	switch unwrap(db).(type) {
+	case Router:
+		return !IsEmbedded(db)
+	case interface{ isRemote() }:
+		return true
+	}
+	return false
+}
 
-// IsUnwrapped reports whether db is a store or a client itself. Those have their mark as the first field.
+// IsUnwrapped reports whether db is a store, a client or a handle itself. Those have their mark as the first field.
 func IsUnwrapped(db any) bool {
 	v := reflect.Indirect(reflect.ValueOf(db))
 	if v.Kind() != reflect.Struct || v.NumField() == 0 {
 		return false
 	}
 	mark := v.Field(0).Type()
-	return mark == reflect.TypeFor[Embedded]() || mark == reflect.TypeFor[Remote]()
+	return mark == reflect.TypeFor[Embedded]() || mark == reflect.TypeFor[Remote]() || mark == reflect.TypeFor[Routed]()
 }
 
 // RetainsNoRequest reports whether db is known to be done with a model.Txn once it has returned its result.
 // A wrapper might keep it.
 func RetainsNoRequest(db model.DB) bool { return IsEmbedded(db) && IsUnwrapped(db) }
 
-func wraps[T any](db model.DB) bool {
+// unwrap returns the pointer that db is or wraps, or nil.
+func unwrap(db model.DB) any {
 	pointer := pointerIn(reflect.ValueOf(db))
 	if !pointer.IsValid() {
-		return false
+		return nil
 	}
-	_, ok := reflect.Zero(pointer.Type()).Interface().(T)
-	return ok
+	if !pointer.CanInterface() { // It is in an unexported field.
+		pointer = reflect.NewAt(pointer.Type().Elem(), pointer.UnsafePointer())
+	}
+	return pointer.Interface()
 }
 
 // AddressOf identifies a DB that is a pointer, or a struct that wraps one. It returns nil for others.
 func AddressOf(db model.DB) *byte {
-	if pointer := pointerIn(reflect.ValueOf(db)); pointer.IsValid() {
-		return (*byte)(pointer.UnsafePointer())
+	if pointer := Identity(unwrap(db)); pointer != nil {
+		return (*byte)(reflect.ValueOf(pointer).UnsafePointer())
 	}
 	return nil
+}
+
+// Identity returns db, or for a Router what it shares with the other handles of its store.
+func Identity(db any) any {
+	if router, ok := db.(Router); ok {
+		db, _ = router.Route()
+	}
+	return db
 }
 
 // pointerIn does not look behind a pointer, where a wrapper may be changing its fields.

@@ -2,6 +2,7 @@ package conformance
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"iter"
@@ -49,6 +50,36 @@ var implementations = map[string]func(t *testing.T, c *kvtest.Cluster, link *kvt
 	"session on a client": func(t *testing.T, c *kvtest.Cluster, link *kvtest.Link) kv.DB {
 		return sessionOn(t, c.ClientWith(client.Options{Dial: link.Dial}))
 	},
+	"handle of a client": func(_ *testing.T, c *kvtest.Cluster, link *kvtest.Link) kv.DB {
+		return c.ClientWith(client.Options{Dial: link.Dial, Group: "another"}).DB("kv")
+	},
+	"handle with a replica": func(_ *testing.T, c *kvtest.Cluster, _ *kvtest.Link) kv.DB { return c.Host(0).DB("kv") },
+	"handle without a replica": func(t *testing.T, c *kvtest.Cluster, _ *kvtest.Link) kv.DB {
+		_, err := c.Host(0).CreateGroup(t.Context(), kv.NewGroup{Name: "placed", Replicas: c.Size()})
+		require.NoError(t, err)
+		outsider := c.Host(c.Add())
+		require.Nil(t, outsider.Store("placed"))
+		subject{T: t, ctx: t.Context(), cluster: c}.setLeader(0)
+		return outsider.DB("placed")
+	},
+}
+
+// replicas returns those of the subject's store, by node.
+func (s subject) replicas() (stores []*kv.Store) {
+	name := cmp.Or(s.cluster.Host(0).Store("placed"), s.cluster.Store(0)).Group().Name()
+	for i := range s.cluster.Size() {
+		if store := s.cluster.Host(i).Store(name); store != nil {
+			stores = append(stores, store)
+		}
+	}
+	return stores
+}
+
+func (s subject) setLeader(i int) {
+	s.cluster.SetLeader(i)
+	if leader := s.cluster.LeaderOf(s.replicas()[0].Group().Name()); leader != i {
+		require.NoError(s, s.replicas()[leader].Transfer(s.ctx, s.cluster.ID(i)))
+	}
 }
 
 // onEach runs a test on each implementation, in virtual time.
@@ -110,7 +141,7 @@ func TestGetReadsWhatWasPut(t *testing.T) {
 
 		_, err = s.db.GetWith(s.ctx, b("k"), kv.GetOptions{Revision: last + 1})
 		require.ErrorIs(s, err, kv.ErrFutureRevision)
-		require.NoError(s, s.cluster.Store(0).Compact(s.ctx, second))
+		require.NoError(s, s.replicas()[0].Compact(s.ctx, second))
 		_, err = s.db.GetWith(s.ctx, b("k"), kv.GetOptions{Revision: first})
 		var compacted *kv.RevisionError
 		require.ErrorAs(s, err, &compacted)

@@ -28,14 +28,14 @@ func increment(tx *kv.Tx) error {
 
 func TestUpdateResolvesACommitWhoseAnswerIsLost(t *testing.T) {
 	onEach(t, 3, func(s subject, link *kvtest.Link) {
-		s.cluster.SetLeader(1)
+		s.setLeader(1)
 		require.NoError(s, kv.Update(s.ctx, s.db, increment))
 		link.StallAnswers()
 		s.cluster.Cut(1, 0)
 		done := make(chan error)
 		go func() { done <- kv.Update(s.ctx, s.db, increment) }()
 		time.Sleep(100 * time.Millisecond)
-		item, err := s.cluster.Store(1).Get(s.ctx, b("n"))
+		item, err := s.replicas()[1].Get(s.ctx, b("n"))
 		require.NoError(s, err)
 		require.Equal(s, "2", string(item.Value), "it is committed, and the caller does not know")
 		s.cluster.Crash(1)

@@ -55,7 +55,8 @@ func (s subject) page(opts kv.StreamReadOptions) string {
 
 // later executes an operation on the embedded store of the last node after a delay.
 func (s subject) later(delay time.Duration, op kv.Op) {
-	store := s.cluster.Store(s.cluster.Size() - 1)
+	stores := s.replicas()
+	store := stores[len(stores)-1]
 	done := make(chan struct{})
 	s.Cleanup(func() { <-done })
 	time.AfterFunc(delay, func() {
@@ -198,7 +199,7 @@ func TestAReadWaitsForAMessage(t *testing.T) {
 
 func TestAFollowerSurvivesAFailoverAndNoticesADeletion(t *testing.T) {
 	onEachStream(t, 3, func(s subject, stream *kv.Stream) {
-		s.cluster.SetLeader(1)
+		s.setLeader(1)
 		next, stop := iter.Pull2(stream.Follow(s.ctx, 1))
 		defer stop()
 		expect := func(body string) {

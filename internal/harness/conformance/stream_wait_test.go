@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/handle"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/kvtest"
 )
@@ -22,13 +23,17 @@ type waiter struct {
 }
 
 func onEachWaiter(t *testing.T, nodes int, test func(s waiter)) {
-	for _, name := range []string{"embedded", "remote"} {
+	for _, name := range []string{"embedded", "remote", "handle with a replica", "handle without a replica"} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				c := kvtest.New(t, nodes)
 				s := waiter{subject{t, t.Context(), c.Store(0), c}, c.Store(0).WaitStreams}
 				if name == "remote" {
 					s.waitStreams = c.Client().WaitStreams
+				}
+				if open := implementations[name]; open != nil {
+					s.db = open(t, c, nil)
+					s.waitStreams = s.db.(*handle.Handle).WaitStreams
 				}
 				test(s)
 			})
@@ -101,7 +106,7 @@ func TestAWaitForManyStreamsHasLimits(t *testing.T) {
 		_, err := s.waitStreams(ctx, opts)
 		require.ErrorIs(s, err, context.DeadlineExceeded)
 
-		_, err = s.cluster.Store(0).RaiseRevision(s.ctx, 1000) // as a restore does
+		_, err = s.replicas()[0].RaiseRevision(s.ctx, 1000) // as a restore does
 		require.NoError(s, err)
 		opts.Seen = 500
 		_, err = s.waitStreams(s.ctx, opts)
@@ -111,7 +116,7 @@ func TestAWaitForManyStreamsHasLimits(t *testing.T) {
 
 func TestAWaitForManyStreamsSurvivesAFailover(t *testing.T) {
 	onEachWaiter(t, 3, func(s waiter) {
-		s.cluster.SetLeader(1)
+		s.setLeader(1)
 		s.later(15*time.Second, kv.Append("b", nil))
 		ready := make(chan []int)
 		go func() { ready <- s.ready(15*time.Second, cursorAt("a", 0), cursorAt("b", 0)) }()

@@ -18,6 +18,9 @@ import (
 func (s *Service) authorize(ctx context.Context, r *Request, g Group) error {
 	r.Log = g.Log
 	r.Users = r.Group == s.opts.Users && r.Group != ""
+	if r.Who.Embedded { // Its rights don't depend on the users, so it need not wait for their store.
+		return nil
+	}
 	for newest := false; ; newest = true {
 		known, users := s.known()
 		known.Newest = newest
@@ -132,6 +135,9 @@ func (s *Service) Identify(who rpc.Credentials) (name string, err error) {
 
 // Stream returns what checks the later parts of an answer.
 func (s *Service) Stream(r *Request) *rights.Stream {
+	if r.Who.Embedded {
+		return nil
+	}
 	r.Log = s.groupOf(r).Log
 	stream := rights.NewStream(r.Who, r.Group, r.Needs(), s.AccessState)
 	stream.Stale = s.stale

@@ -151,3 +151,13 @@ func (op Op) OnCluster() bool { return op.has(onCluster) }
 
 // String returns the operation's label in metrics.
 func (op Op) String() string { return monitor.VerbName(operations[op].label) }
+
+// OfDB reports whether a handle of kv.Host.DB sends the operation.
+func (op Op) OfDB() bool {
+	switch op {
+	case OpGet, OpRange, OpWatch, OpPut, OpDelete, OpDeleteRange, OpSwap, OpTxn,
+		OpReadStream, OpWaitStreams, OpListStreams, OpGrant, OpRenew, OpRevoke:
+		return true
+	}
+	return false
+}

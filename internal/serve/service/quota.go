@@ -177,7 +177,7 @@ func (s *Service) OpenWait(who rpc.Credentials, cursors int) (release func(), er
 
 // userOf returns nil if authentication is not enabled, or if the caller is not a user.
 func (s *Service) userOf(who rpc.Credentials) (user *access.Subject) {
-	if state := s.AccessState(); state != nil && state.AuthEnabled() {
+	if state := s.AccessState(); state != nil && state.AuthEnabled() && !who.Embedded {
 		user, _ = rights.Identify(state, who, time.Now())
 	}
 	return user

@@ -183,7 +183,7 @@ func (s *Service) attempt(ctx context.Context, r *Request, g Group, call func(co
 	if err := s.checkLeases(ctx, r, g); err != nil {
 		return err
 	}
-	if !r.charged { // after the rights check, so that a denied caller consumes no rate
+	if !r.charged && !r.Who.Embedded { // after the rights check, so that a denied caller consumes no rate
 		if err := s.throttle(r, g); err != nil {
 			return err
 		}

@@ -1,0 +1,72 @@
+package client
+
+import (
+	"fmt"
+	"sync/atomic"
+
+	"github.com/ledgerkv/ledgerkv/internal/api/handle"
+	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
+)
+
+// DB returns a handle for the named store, which uses this client's connections, credentials and options. It does not
+// block, needs no Close, and is cheap enough to call for each request. The handle's writes are resent in a session
+// until their outcome is known, as those of [Update] are.
+//
+// If there is no such store, the handle's calls fail with ErrNoGroup. A handle stays with the store that it first
+// reached, and fails for good once that is dropped. Call DB again for a new store of the same name.
+func (c *Client) DB(name string) DB { return c.handles.Handle(name, nil) }
+
+// remotes implements handle.Remotes.
+type remotes struct{ client *Client }
+
+// Open returns a Client without a session, because a handle has its own.
+func (r remotes) Open(name string, id *atomic.Uint64) handle.Store {
+	c := &Client{connections: r.client.connections, opts: r.client.opts}
+	c.opts.Group = name
+	c.storeID.Store(id)
+	return c
+}
+
+// Forget frees the route to a store's leader.
+func (r remotes) Forget(name string) {
+	r.client.mu.Lock()
+	defer r.client.mu.Unlock()
+	r.client.routes.Forget(name)
+}
+
+type nodeAdopter = handle.Adopter
+
+// workFor implements handle.Adopt.
+func (c *Client) workFor(n handle.Node) handle.Remotes {
+	c.node = n
+	c.followNode()
+	return remotes{c}
+}
+
+// followNode takes the cluster and its members from the client's node, if it has one. The node still knows them after
+// all members that the client knew have been replaced, or after it has started over in another cluster.
+func (c *Client) followNode() {
+	if c.node == nil {
+		return
+	}
+	for _, address := range c.node.Endpoints() {
+		c.endpointAt(address)
+	}
+	lineage := c.node.Lineage()
+	if own := c.lineage.Load(); len(lineage) == 0 || (own != nil && own.Lineage[0] == lineage[0]) {
+		return
+	}
+	c.lineage.Store(&rpc.Welcome{Lineage: lineage})
+	for _, e := range c.known() {
+		e.closeForeign()
+	}
+}
+
+// admitForNode is admit for a node's client, which never chooses a cluster by itself.
+func (c *Client) admitForNode(conn *rpc.Conn) error {
+	c.followNode()
+	if !c.mayUse(conn) {
+		return &foreignError{fmt.Sprintf("this node is not a member of cluster %q", clusterOf(conn))}
+	}
+	return nil
+}

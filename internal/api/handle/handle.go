@@ -1,0 +1,108 @@
+package handle
+
+import (
+	"context"
+	"errors"
+	"sync/atomic"
+
+	"github.com/ledgerkv/ledgerkv/internal/api/once"
+	"github.com/ledgerkv/ledgerkv/internal/api/txscope"
+	"github.com/ledgerkv/ledgerkv/kv/model"
+)
+
+// maxNameBytes is the length of the longest name of a group. A much longer one would not fit into a request.
+const maxNameBytes = 255
+
+// Handle is a store, wherever its replicas are. It is safe for concurrent use.
+//
+// Handles are not shared between callers, because only a request can tell that a store was dropped: an old handle must
+// then fail, and a new one must find the store that has the name now.
+type Handle struct {
+	txscope.Routed
+	table  *Table
+	name   string
+	onDrop func()
+	// bound is the route of the store that the handle has reached first.
+	bound atomic.Pointer[route]
+}
+
+var _ model.DB = (*Handle)(nil)
+
+// likelyRoute returns the route that the next call tries first, or nil.
+func (h *Handle) likelyRoute() *route {
+	if r := h.bound.Load(); r != nil {
+		return r
+	}
+	return h.table.find(h.name)
+}
+
+// Route implements txscope.Router.
+func (h *Handle) Route() (shared any, embedded bool) {
+	if r := h.likelyRoute(); r != nil {
+		return r, r.replica.Load() != nil
+	}
+	return h, false
+}
+
+// WhileOpen is kv.Store.WhileOpen. The handle of a client just calls do.
+func (h *Handle) WhileOpen(ctx context.Context, do func(context.Context) error) error {
+	if h.table.host == nil {
+		return do(ctx)
+	}
+	return h.table.host.WhileOpen(ctx, do)
+}
+
+// call runs do with the handle's route.
+func call[T any](ctx context.Context, h *Handle, do func(*route) (T, error)) (result T, err error) {
+	if r := h.bound.Load(); r != nil {
+		result, err = do(r)
+		err = h.table.checkDropped(r, err)
+	} else {
+		result, err = firstCall(ctx, h, do)
+	}
+	if h.onDrop != nil && errors.Is(err, model.ErrNoGroup) {
+		h.onDrop()
+	}
+	return result, err
+}
+
+// firstCall binds a handle if do reaches a store.
+func firstCall[T any](ctx context.Context, h *Handle, do func(*route) (T, error)) (none T, _ error) {
+	if h.name == "" || len(h.name) > maxNameBytes {
+		return none, noStore(h.name)
+	}
+	for attempt := 0; ; attempt++ {
+		r, held, err := h.table.acquire(h.name)
+		if err != nil {
+			return none, err
+		}
+		result, err := do(r)
+		reached := answered(err) || errors.Is(err, once.ErrUncertain)
+		if reached && r.id.Load() != 0 {
+			h.bound.CompareAndSwap(nil, r)
+		}
+		if held {
+			h.table.release(r)
+		}
+		err = h.table.checkDropped(r, err)
+		if reached || r.dropped.Load() == nil || h.bound.Load() == r {
+			return result, err
+		}
+		// The route was that of an earlier store, and the name may have a new one.
+		if stopped := once.Pause(ctx, attempt); stopped != nil {
+			return none, stopped
+		}
+	}
+}
+
+// checkDropped frees a route if its store is gone, and returns the error of a call that has ended with err.
+func (t *Table) checkDropped(r *route, err error) error {
+	if err == nil || r.dropped.Load() == nil {
+		return err
+	}
+	t.drop(r)
+	if errors.Is(err, once.ErrUncertain) {
+		return err
+	}
+	return r.ended() // A session would only say that it is closed.
+}

@@ -1,0 +1,71 @@
+package handle
+
+import (
+	"context"
+	"errors"
+	"sync/atomic"
+	"time"
+
+	"github.com/ledgerkv/ledgerkv/kv/model"
+)
+
+// Store is one path to a store: a replica or a client.
+type Store interface {
+	model.DB
+	// GrantID creates a lease. It does not repeat an attempt whose outcome is unknown.
+	GrantID(ctx context.Context, id model.LeaseID, ttl time.Duration) error
+	// WaitStreams blocks until a cursor has something to read.
+	WaitStreams(ctx context.Context, opts model.StreamWaitOptions) (model.StreamWaitResult, error)
+}
+
+// Replica is a store's replica in this process.
+type Replica struct {
+	Store Store
+	// ID is that of the group.
+	ID uint64
+	// Unable reports whether an error of Store is about this replica, so that another one may serve the call.
+	Unable func(error) bool
+	// Guard runs a long wait, and ends it with such an error if the replica is no longer up to date.
+	Guard func(ctx context.Context, wait func(context.Context) error) error
+}
+
+// Remotes are the stores behind a client's connections.
+type Remotes interface {
+	// Open returns a path to a store, without blocking. id is as rpc.Target.ID.
+	Open(name string, id *atomic.Uint64) Store
+	// Forget frees what the client has learned about a store.
+	Forget(name string)
+}
+
+// Host is a kv.Host, as its handles use it.
+type Host interface {
+	// Replica returns the replica that calls should try first, or nil. It does not block.
+	Replica(name string) *Replica
+	// Reach returns nil if the Remotes can be asked for a store, whose id may be 0. It can fail with ErrOpening.
+	Reach(ctx context.Context, name string, id uint64) error
+	// Explain adds what a host's caller needs to know to an error of the Remotes.
+	Explain(err error, id uint64) error
+	// WhileOpen is kv.Store.WhileOpen.
+	WhileOpen(ctx context.Context, do func(context.Context) error) error
+}
+
+// ErrOpening means that only this node's replica can serve a call, and that it is not open yet.
+var ErrOpening = errors.New("this node has not opened its replica yet")
+
+// Node is the node for which a client works. Its methods do not block.
+type Node interface {
+	// Name returns the name that the node's certificate proves.
+	Name() string
+	// Lineage returns the ID of the node's cluster and those of its ancestors, or nil.
+	Lineage() []string
+	// Endpoints returns the client ports of the other members.
+	Endpoints() []string
+}
+
+// Adopter is embedded in client.Client under an unexported name, so that users see nothing of [Adopt].
+type Adopter func(Node) Remotes
+
+func (a Adopter) adopt(n Node) Remotes { return a(n) }
+
+// Adopt makes a client that has not been used yet work for a node.
+func Adopt(client interface{ adopt(Node) Remotes }, n Node) Remotes { return client.adopt(n) }

@@ -1,0 +1,191 @@
+package handle
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"iter"
+	"slices"
+	"time"
+
+	"github.com/ledgerkv/ledgerkv/kv/model"
+)
+
+// pageBytes is the size of the parts of a range that is too large for one response.
+const pageBytes = 4 << 20
+
+// noKeys selects nothing, and so reads only the revision.
+func noKeys(level model.ReadLevel) model.RangeOptions {
+	return model.RangeOptions{From: []byte{1}, To: []byte{0}, Level: level}
+}
+
+func read[T any](
+	ctx context.Context, h *Handle, level model.ReadLevel, do func(Store, model.ReadLevel) (T, error),
+) (T, error) {
+	return call(ctx, h, func(r *route) (T, error) {
+		return try(ctx, r, func(s Store, on path) (T, error) {
+			return atLevel(r, on, level, func(level model.ReadLevel) (T, error) { return do(s, level) })
+		})
+	})
+}
+
+// poll is read for a call that may wait for messages. It sets *wait to the time that is left for each attempt.
+func poll[T any](
+	ctx context.Context, h *Handle, level model.ReadLevel, wait *time.Duration,
+	do func(context.Context, Store, model.ReadLevel) (T, error),
+) (T, error) {
+	total := *wait
+	if total <= 0 {
+		return read(ctx, h, level, func(s Store, level model.ReadLevel) (T, error) { return do(ctx, s, level) })
+	}
+	began := time.Now()
+	return call(ctx, h, func(r *route) (T, error) {
+		return tryWaiting(ctx, r, func(ctx context.Context, s Store, on path) (T, error) {
+			*wait = max(total-time.Since(began), 1)
+			return atLevel(r, on, level, func(level model.ReadLevel) (T, error) { return do(ctx, s, level) })
+		})
+	})
+}
+
+// Get implements model.DB.
+func (h *Handle) Get(ctx context.Context, key []byte) (model.Item, error) {
+	result, err := h.GetWith(ctx, key, model.GetOptions{})
+	return result.Item, err
+}
+
+// GetWith implements model.DB.
+func (h *Handle) GetWith(ctx context.Context, key []byte, opts model.GetOptions) (result model.GetResult, err error) {
+	// A local get is so fast that the layers of read would slow it noticeably.
+	if r := h.likelyRoute(); r != nil && r.unseen[local].Load() == 0 {
+		if replica := r.replica.Load(); replica != nil {
+			result, err = replica.Store.GetWith(ctx, key, opts)
+			found := err == nil || err == model.ErrNotFound
+			if found && h.bound.Load() == nil {
+				h.bound.CompareAndSwap(nil, r)
+			}
+			if found || !replica.Unable(err) {
+				return result, err
+			}
+		}
+	}
+	return read(ctx, h, opts.Level, func(s Store, level model.ReadLevel) (model.GetResult, error) {
+		opts.Level = level
+		return s.GetWith(ctx, key, opts)
+	})
+}
+
+// Range implements model.DB.
+func (h *Handle) Range(ctx context.Context, opts model.RangeOptions) (model.RangeResult, error) {
+	return read(ctx, h, opts.Level, func(s Store, level model.ReadLevel) (model.RangeResult, error) {
+		opts.Level = level
+		result, err := s.Range(ctx, opts)
+		// A replica returns a range of any size, so a host's call must not begin to fail when the replica leaves.
+		unlimited := h.table.host != nil && opts.Limit == 0 && opts.MaxBytes == 0
+		if unlimited && errors.Is(err, model.ErrTooLarge) && opts.Validate() == nil {
+			return rangeInPages(ctx, s, opts)
+		}
+		return result, err
+	})
+}
+
+// rangeInPages reads a whole range at one revision.
+func rangeInPages(ctx context.Context, s Store, opts model.RangeOptions) (model.RangeResult, error) {
+	opts.From, opts.To = opts.Bounds()
+	opts.Prefix = nil
+	opts.MaxBytes = pageBytes
+	all, err := s.Range(ctx, opts)
+	opts.Revision = all.Revision
+	opts.Level = model.AtLeastRevision(all.Revision)
+	for err == nil && all.More {
+		if last := all.Items[len(all.Items)-1].Key; opts.Reverse {
+			opts.To = last
+		} else {
+			opts.From = slices.Concat(last, []byte{0})
+		}
+		var page model.RangeResult
+		page, err = s.Range(ctx, opts)
+		all.Items = append(all.Items, page.Items...)
+		all.Count += page.Count
+		all.More = page.More
+	}
+	if err != nil {
+		return model.RangeResult{}, err
+	}
+	return all, nil
+}
+
+// Stream implements model.DB.
+func (h *Handle) Stream(name string) *model.Stream { return model.NewStream(h, name) }
+
+// Streams implements model.DB.
+func (h *Handle) Streams(ctx context.Context, opts model.StreamListOptions) (model.StreamList, error) {
+	return read(ctx, h, opts.Level, func(s Store, level model.ReadLevel) (model.StreamList, error) {
+		opts.Level = level
+		return s.Streams(ctx, opts)
+	})
+}
+
+// ReadStream implements model.DB.
+func (h *Handle) ReadStream(ctx context.Context, name string, opts model.StreamReadOptions) (model.StreamPage, error) {
+	return poll(ctx, h, opts.Level, &opts.Wait,
+		func(ctx context.Context, s Store, level model.ReadLevel) (model.StreamPage, error) {
+			opts.Level = level
+			return s.ReadStream(ctx, name, opts)
+		})
+}
+
+// WaitStreams is kv.Store.WaitStreams.
+func (h *Handle) WaitStreams(ctx context.Context, opts model.StreamWaitOptions) (model.StreamWaitResult, error) {
+	return poll(ctx, h, opts.Level, &opts.Wait,
+		func(ctx context.Context, s Store, level model.ReadLevel) (model.StreamWaitResult, error) {
+			opts.Level = level
+			return s.WaitStreams(ctx, opts)
+		})
+}
+
+// Watch implements model.DB.
+func (h *Handle) Watch(ctx context.Context, opts model.WatchOptions) iter.Seq2[model.WatchBatch, error] {
+	opts.Prefix, opts.From, opts.To = bytes.Clone(opts.Prefix), bytes.Clone(opts.From), bytes.Clone(opts.To)
+	err := opts.Validate()
+	if err == nil && opts.Revision == 0 && !opts.Initial { // Another path must know where to resume.
+		var newest model.RangeResult
+		newest, err = h.Range(ctx, noKeys(model.Linearizable))
+		opts.Revision = newest.Revision + 1
+	}
+	return func(yield func(model.WatchBatch, error) bool) {
+		ended := err
+		if ended == nil {
+			ended = h.watch(ctx, opts, yield)
+		}
+		if ended != nil {
+			yield(model.WatchBatch{}, ended)
+		}
+	}
+}
+
+// watch yields batches until there is an error or yield returns false.
+func (h *Handle) watch(ctx context.Context, opts model.WatchOptions, yield func(model.WatchBatch, error) bool) error {
+	wantsProgress := opts.Progress
+	// Without progress, a watch of quiet keys would resume at a revision that has long been compacted.
+	opts.Progress = true
+	_, err := call(ctx, h, func(r *route) (struct{}, error) {
+		return tryWaiting(ctx, r, func(ctx context.Context, s Store, _ path) (none struct{}, _ error) {
+			for batch, err := range s.Watch(ctx, opts) {
+				if err != nil {
+					return none, err
+				}
+				if h.bound.Load() == nil && r.id.Load() != 0 {
+					h.bound.CompareAndSwap(nil, r)
+				}
+				wanted := opts.Initial || len(batch.Events) > 0 || wantsProgress
+				opts.Revision = max(opts.Revision, batch.Revision+1)
+				opts.Initial = false
+				if wanted && !yield(batch, nil) {
+					break
+				}
+			}
+			return none, nil
+		})
+	})
+	return err
+}

@@ -1,0 +1,123 @@
+package kv
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/ledgerkv/ledgerkv/internal/api/handle"
+	"github.com/ledgerkv/ledgerkv/internal/base/fault"
+	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
+	"github.com/ledgerkv/ledgerkv/node"
+	"github.com/ledgerkv/ledgerkv/statemachine"
+)
+
+// DB returns a handle for the named store, wherever its replicas are. It does not block, needs no Close, and is cheap
+// enough to call for each request.
+//
+// The handle uses this node's replica while that has caught up, and the client ports of the other nodes otherwise. A
+// move of the store fails no call, repeats no write, and ends no watch, mirror, lock or worker; the exceptions are in
+// docs/reference/known-limitations.md. Calls have the rights of embedded ones. In a cluster with users, that needs a
+// secret or node certificates.
+//
+// If there is no such store, calls fail with ErrNoGroup. A handle stays with the store that it first reached, and fails
+// for good once that is dropped, with an error that also matches ErrGroupDropped. Call DB again for a new store of the
+// same name.
+func (h *Host) DB(name string) DB { return h.stores.handles.Handle(name, nil) }
+
+// Replica implements handle.Host.
+func (s *hostStores) Replica(name string) *handle.Replica {
+	found, _ := s.open.Load(name)
+	store, _ := found.(*Store)
+	if store == nil || isDropped(store.group) {
+		return nil
+	}
+	if (!isMember(store.group) || kvmachine.IsNew(store.group)) && s.hasOthers() {
+		return nil
+	}
+	r := &yieldingReplica{groupReplica: store.replica.(groupReplica), stores: s}
+	view := &Store{
+		replica: r, group: store.group, behind: store.behind, implicit: store.implicit, turns: store.turns, host: s.host,
+	}
+	view.maintainer.Store(store.maintainer.Load())
+	return &handle.Replica{
+		Store: view, ID: uint64(store.group.ID()), Unable: r.unable, Guard: fault.NewAlarm(keepUpInterval, r.check).Guard,
+	}
+}
+
+func isMember(g *node.Group) bool {
+	_, member := g.Self()
+	return member
+}
+
+// yieldInterval is how often a call that waits for a replica checks whether to go to another node.
+const yieldInterval = 100 * time.Millisecond
+
+var errRemoved = fmt.Errorf("%w: it is no longer a member of its group", ErrBehind)
+
+// yieldingReplica fails a call that other nodes can serve, where a Store would wait. A replica that was removed from
+// its group hears of no leader again, and stays open if its node is leaving the cluster.
+type yieldingReplica struct {
+	groupReplica
+	stores *hostStores
+}
+
+// check returns why calls that need the leader should go to another node, or nil.
+func (r *yieldingReplica) check() error {
+	err := cmp.Or(r.KeepingUp(), kvmachine.Readable(r.Group.Group))
+	if err == nil && !isMember(r.Group.Group) {
+		err = errRemoved
+	}
+	if err == nil || !r.unable(err) {
+		return nil
+	}
+	return err
+}
+
+// replicaErrors say nothing about a request, or about the store's other replicas.
+var replicaErrors = []error{ErrBehind, ErrNotReady, ErrStateLost, ErrNotAdmitted, ErrNotLeader, ErrClosed}
+
+// unable is handle.Replica.Unable.
+func (r *yieldingReplica) unable(err error) bool {
+	if err == ErrNotFound {
+		return false
+	}
+	if errors.Is(err, ErrGroupDropped) || isDropped(r.Group.Group) {
+		return true
+	}
+	_, failed := errors.AsType[*FailedError](err)
+	ofReplica := failed || slices.ContainsFunc(replicaErrors, func(target error) bool { return errors.Is(err, target) })
+	return ofReplica && r.stores.hasOthers()
+}
+
+func (r *yieldingReplica) propose(
+	ctx context.Context, body []byte,
+) (result statemachine.Result, timing node.Timing, err error) {
+	if err := r.check(); err != nil {
+		return result, timing, err
+	}
+	err = fault.Guard(ctx, yieldInterval, r.check, func(ctx context.Context) (err error) {
+		result, timing, err = r.groupReplica.propose(ctx, body)
+		return err
+	})
+	return result, timing, err
+}
+
+func (r *yieldingReplica) waitForReadLevel(ctx context.Context, level ReadLevel) error {
+	// Most reads need no guard: a read round fails without a leader, and an applied index is there in any outage.
+	if d := kvmachine.DemandOf(r.Group.Group, level); d.Round || (!d.Again && d.Index <= r.Applied()) {
+		behind := d.Round && r.KeepingUp() != nil
+		if !behind && kvmachine.WaitForReadLevel(ctx, r.Group.Group, level) == nil {
+			return nil
+		}
+	}
+	if err := r.check(); err != nil {
+		return err
+	}
+	return fault.Guard(ctx, yieldInterval, r.check, func(ctx context.Context) error {
+		return r.groupReplica.waitForReadLevel(ctx, level)
+	})
+}

@@ -1,0 +1,204 @@
+package kv
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/ledgerkv/ledgerkv/client"
+	"github.com/ledgerkv/ledgerkv/internal/api/handle"
+	"github.com/ledgerkv/ledgerkv/internal/base/fault"
+	"github.com/ledgerkv/ledgerkv/internal/base/listen"
+	"github.com/ledgerkv/ledgerkv/internal/base/lookup"
+	"github.com/ledgerkv/ledgerkv/node"
+)
+
+// hostStores connects the handles of Host.DB to the host's replicas and to the other nodes.
+type hostStores struct {
+	host    *Host
+	handles *handle.Table
+	// open has the *Store of each name. Unlike Host.Store, a lookup does not slow down with the number of stores.
+	open sync.Map
+	// changed is closed and replaced when open changes.
+	changed atomic.Pointer[chan struct{}]
+
+	// remotes is set once another node is known to have a client port.
+	remotes atomic.Pointer[handle.Remotes]
+	mu      sync.Mutex
+	client  *client.Client
+	closed  bool
+}
+
+func newHostStores(h *Host) *hostStores {
+	s := &hostStores{host: h}
+	s.handles = handle.NewTable(s, s)
+	s.changed.Store(new(make(chan struct{})))
+	return s
+}
+
+// update follows a change of the named group in Host.Groups.
+func (s *hostStores) update(name string) {
+	s.mu.Lock()
+	if store := s.host.Store(name); store != nil {
+		s.open.Store(name, store)
+	} else {
+		s.open.Delete(name)
+	}
+	s.mu.Unlock()
+	s.handles.ReplicaChanged(name)
+	close(*s.changed.Swap(new(make(chan struct{}))))
+}
+
+// close ends the handles' sessions, and then their connections.
+func (s *hostStores) close(ctx context.Context) {
+	s.handles.Close(ctx)
+	s.mu.Lock()
+	s.closed = true
+	c := s.client
+	s.client = nil
+	s.mu.Unlock()
+	if c != nil {
+		_ = c.Close() // It never fails.
+	}
+}
+
+// hasOthers reports whether other nodes can be asked. The first time, it opens the client, which does not block.
+func (s *hostStores) hasOthers() bool {
+	if s.remotes.Load() != nil {
+		return true
+	}
+	others := s.Endpoints()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if len(others) == 0 || s.closed || s.client != nil {
+		return s.client != nil
+	}
+	// A client never gives up on a configured endpoint, and only this node is sure to remain a member.
+	n := s.host.Node()
+	first := cmp.Or(listen.WithHostOf(n.ClientOf(n.ID()), ""), others[0])
+	c, err := client.Open(client.Options{Endpoints: []string{first}, Agent: "node " + s.Name(), Dial: s.dial})
+	if err != nil {
+		return false // The address is malformed, which Reach reports as a missing port.
+	}
+	s.client = c
+	s.remotes.Store(new(handle.Adopt(c, s)))
+	return true
+}
+
+var errNoClientPort = fault.Permanent("no other node has a client port: " +
+	"add server.Frontend to the Frontends of every node")
+
+// Reach implements handle.Host.
+func (s *hostStores) Reach(ctx context.Context, name string, id uint64) error {
+	if s.hasOthers() {
+		return nil
+	}
+	n, err := s.host.runningNode()
+	if errors.Is(err, ErrNotReady) {
+		return fmt.Errorf("%w: %w", ErrNotReady, handle.ErrOpening)
+	}
+	if err != nil {
+		return err
+	}
+	// This also waits for the peers of a node that has just started, which announce their ports as they connect.
+	c, err := n.ReadCluster(ctx)
+	i := slices.IndexFunc(c.Groups, func(g node.ClusterGroup) bool {
+		return g.Name == name && (id == 0 || uint64(g.ID) == id)
+	})
+	switch here := s.host.hosted(name); {
+	case s.hasOthers():
+		return nil
+	case c.Waiting != nil:
+		return fmt.Errorf("%w: %w", handle.ErrOpening, c.Waiting)
+	case err != nil:
+		return err
+	case i < 0:
+		return ErrNoGroup
+	case !c.Groups[i].Machine || (here.Group != nil && here.ID == c.Groups[i].ID && here.Store == nil):
+		return &InvalidError{Field: "group", Problem: fmt.Sprintf("expected the name of a store, found %q", name)}
+	case c.Groups[i].Local || c.Groups[i].Members.IsVoter(n.ID()):
+		return cmp.Or(here.Err, handle.ErrOpening)
+	}
+	return fmt.Errorf("kv: the store %q is on other nodes, but %w", name, errNoClientPort)
+}
+
+// Explain implements handle.Host.
+func (s *hostStores) Explain(err error, id uint64) error {
+	switch {
+	case errors.Is(err, ErrNoGroup) && id != 0:
+		return fmt.Errorf("%w (%w)", err, ErrGroupDropped)
+	case errors.Is(err, client.ErrDenied):
+		return fmt.Errorf("kv: this node could not prove to another that it is a member: give every node the same "+
+			"Secret, or TLS with a node certificate, and upgrade all nodes: %w", err)
+	}
+	return err
+}
+
+// WhileOpen implements handle.Host.
+func (s *hostStores) WhileOpen(ctx context.Context, do func(context.Context) error) error {
+	return s.host.whileOpen(ctx, do)
+}
+
+// Open implements handle.Remotes. REQUIRES: hasOthers.
+func (s *hostStores) Open(name string, id *atomic.Uint64) handle.Store {
+	return (*s.remotes.Load()).Open(name, id)
+}
+
+// Forget implements handle.Remotes.
+func (s *hostStores) Forget(name string) {
+	if remotes := s.remotes.Load(); remotes != nil {
+		(*remotes).Forget(name)
+	}
+}
+
+// Name implements handle.Node.
+func (s *hostStores) Name() string { return string(s.host.Node().ID().Name()) }
+
+// Lineage implements handle.Node.
+func (s *hostStores) Lineage() []string { return s.host.Node().Lineage() }
+
+// Endpoints implements handle.Node.
+func (s *hostStores) Endpoints() (endpoints []string) {
+	n := s.host.Node()
+	if n == nil {
+		return nil
+	}
+	for _, p := range n.Peers() {
+		if address := listen.WithHostOf(n.ClientOf(p.ID), cmp.Or(p.Addresses...)); p.Connected && address != "" {
+			endpoints = append(endpoints, address)
+		}
+	}
+	return endpoints
+}
+
+// simulatedNetwork is implemented by the clock of a node in package kvtest.
+type simulatedNetwork interface {
+	DialClientPort(ctx context.Context, address string) (net.Conn, error)
+}
+
+// dial connects to a client port. As on the peer port, the certificate must name a node, and need not name the address.
+func (s *hostStores) dial(ctx context.Context, address string) (net.Conn, error) {
+	opts := &s.host.opts.Node
+	if network, ok := opts.Clock.(simulatedNetwork); ok {
+		return network.DialClientPort(ctx, address)
+	}
+	if opts.TLS == nil {
+		return lookup.Dial(ctx, address)
+	}
+	conn, err := opts.TLS.DialPeer(ctx, address)
+	if err != nil {
+		return nil, err
+	}
+	n := s.host.Node()
+	for _, p := range append(n.Peers(), node.PeerState{ID: n.ID()}) {
+		if opts.TLS.CheckNode(conn, string(p.ID.Name()), cmp.Or(opts.Cluster, "ledgerkv")) == nil {
+			return conn, nil
+		}
+	}
+	return nil, errors.Join(errors.New("its certificate names no node of this cluster"), conn.Close())
+}
