@@ -47,6 +47,7 @@ type lifecycle struct {
 	// hasRead is set once firstRead has succeeded; see catalogLoop.readOnce.
 	hasRead   bool
 	firstRead catalogCall
+	leader    plannedLeader
 	reconciliation
 }
 

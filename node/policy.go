@@ -37,6 +37,7 @@ type policyState struct {
 	// warned: the log has the warning of outgrownSeeds.
 	warned bool
 	write  catalogCall
+	plan   leaderPlan
 }
 
 // reaches reports whether a node is connected, and was heard within a LeaderTimeout. Any goroutine.

@@ -1,0 +1,165 @@
+package node
+
+import (
+	"slices"
+	"sync/atomic"
+
+	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
+	"github.com/ledgerkv/ledgerkv/raft"
+)
+
+// This file hands the groups that this node leads to the leaders that the policy plans (docs/internals/adr/0018).
+
+const (
+	// spreadAfterTimeouts is for how many ElectionTimeouts a group's term and its planned leader must have lasted.
+	spreadAfterTimeouts = 20
+	// maxSpreadDoublings limits how often that wait doubles for a node that fails to take or keep the leadership.
+	maxSpreadDoublings = 3
+	// A round has one transfer, and one more for every groupsPerTransfer groups, up to maxRoundTransfers.
+	groupsPerTransfer = 200
+	maxRoundTransfers = 8
+)
+
+// leaderPlan is the policy's choice of leaders, and this node's progress toward it. Catalog loop.
+type leaderPlan struct {
+	// leaders were computed from state.
+	state   *catalog.State
+	leaders map[GroupID]NodeID
+	// roundAt is the tick from which the next round of transfers may begin.
+	roundAt uint64
+}
+
+// appointment says that a leader was chosen for a term by a transfer.
+type appointment struct {
+	by   NodeID
+	term Term
+}
+
+// plannedLeader is a replica's part of the leaderPlan.
+type plannedLeader struct {
+	// appointed is the last transfer to this replica, until the loop has seen it. Any goroutine to the loop.
+	appointed atomic.Pointer[appointment]
+
+	// Catalog loop only from here on. standing is an appointment that overrules the plan.
+	standing appointment
+	// id is the planned leader, or None. attempts counts the transfers to it.
+	id       NodeID
+	attempts int
+	// term is that of this replica's leadership, and dueAt the tick of the next attempt in it, or 0.
+	term  Term
+	dueAt uint64
+	// target is the commit index of an earlier round, which the planned leader must have reached, or 0.
+	target Index
+}
+
+// noteAppointment records that a leader has chosen this replica to lead in a term. Any goroutine.
+func (r *replica) noteAppointment(by NodeID, term Term) {
+	r.life.leader.appointed.Store(&appointment{by, term})
+	if c := r.node.catalog; c.policy.active.Load() {
+		c.loop.notify()
+	}
+}
+
+// spreadLeaders starts the transfers that are due. It asks for no turn while this node leads only what it should.
+func (c *catalogLoop) spreadLeaders(s *catalog.State) {
+	if !s.Automatic() {
+		return
+	}
+	p := &c.policy.plan
+	regrouped := false
+	if p.state != s {
+		regrouped = p.state != nil && !s.SameNodesAndGroups(p.state)
+		p.state = s
+		p.leaders = s.Leaders()
+	}
+	var due []*replica
+	for _, r := range c.node.replicas() {
+		r.followPlan(p, regrouped)
+		if c.isTransferDue(r, s) {
+			due = append(due, r)
+		}
+	}
+	if len(due) > 0 && c.reached(p.roundAt) {
+		c.runTransferRound(due)
+	}
+}
+
+// followPlan notes the planned leader, and whether a transfer overrules it. regrouped says that nodes or groups have
+// come or gone. Catalog loop.
+func (r *replica) followPlan(p *leaderPlan, regrouped bool) {
+	x := &r.life.leader
+	if id := p.leaders[r.opts.ID]; id != x.id {
+		x.id = id
+		x.attempts = 0
+		x.dueAt = 0
+	}
+	if regrouped {
+		x.standing = appointment{}
+	}
+	// A transfer that agrees with the plan is the policy's own, and must not overrule a later plan.
+	if a := x.appointed.Swap(nil); a != nil && x.id != raft.None && x.id != r.node.ID() {
+		x.standing = *a
+	}
+	// A leader that is drained or full, or loses its vote, hands over without an operator's choice.
+	if x.standing.by != raft.None && !p.state.MayLead(p.state.Group(r.definition()), x.standing.by) {
+		x.standing = appointment{}
+	}
+}
+
+// isTransferDue reports whether a replica has led for long enough in the place of the planned leader.
+func (c *catalogLoop) isTransferDue(r *replica, s *catalog.State) bool {
+	x := &r.life.leader
+	role := r.roles.load()
+	misplaced := role.Ready && x.id != raft.None && x.id != c.node.ID()
+	if !misplaced || x.standing.term == role.Term {
+		x.dueAt = 0
+		return false
+	}
+	if x.dueAt == 0 || x.term != role.Term {
+		x.term = role.Term
+		x.target = 0
+		x.dueAt = c.after(spreadAfterTimeouts * c.node.opts.ElectionTimeout << min(x.attempts, maxSpreadDoublings))
+	}
+	if g := s.Placed(r.opts.ID); g != nil && len(g.Goals) > 0 {
+		return false // Another leader would begin the copy of a moving replica anew.
+	}
+	return c.reached(x.dueAt)
+}
+
+// runTransferRound starts the transfers that the last round has chosen, and chooses the next ones.
+func (c *catalogLoop) runTransferRound(due []*replica) {
+	n := c.node
+	p := &c.policy.plan
+	room := min(1+len(p.leaders)/groupsPerTransfer, maxRoundTransfers)
+	for _, r := range due {
+		switch x := &r.life.leader; {
+		case x.target != 0:
+			to, term, target := x.id, x.term, x.target
+			r.runOnOwner(func(d *driver) { d.transferIfCaughtUp(to, term, target) })
+			x.attempts++
+			x.dueAt = 0
+		case room > 0:
+			x.target = Index(r.progress.commit.load())
+			room--
+		}
+	}
+	p.roundAt = c.after(n.opts.ElectionTimeout/2 + n.longestRoundTrip())
+	c.wakeBy(p.roundAt)
+}
+
+// transferIfCaughtUp starts a transfer only if it will be quick, because writes wait until it ends. Owner.
+func (d *driver) transferIfCaughtUp(to NodeID, term Term, target Index) {
+	if d.r.failed() || !d.r.node.catalog.reaches(to) {
+		return
+	}
+	status := d.core.Status()
+	if _, settled := d.r.settledMembers(); !settled || status.State.Term != term || status.Transfer != raft.None {
+		return
+	}
+	caughtUp := slices.ContainsFunc(status.Peers, func(p raft.PeerStatus) bool {
+		return p.ID == to && !p.Full && p.Match >= target
+	})
+	if caughtUp && d.core.Transfer(to) == nil {
+		d.r.log.Info("transferring leadership to spread the leaders", "to", to)
+	}
+}
