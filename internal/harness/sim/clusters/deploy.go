@@ -48,10 +48,12 @@ var deploySteps = map[Step]func(*deployment) bool{
 	LoseZone: (*deployment).loseZone, Forget: (*deployment).forget, Return: (*deployment).returnDeparted,
 	Place: (*deployment).place, FixVoter: (*deployment).fixVoter, FixLearner: (*deployment).fixLearner,
 	Expel: (*deployment).expel, Declare: (*deployment).declare, Drop: (*deployment).drop, Settle: (*deployment).settle,
+	AddTenants: (*deployment).addTenants, ShrinkInTurn: (*deployment).scaleDownInTurn,
+	SpreadLeaders: (*deployment).spreadLeaders,
 }
 
 // cleanSteps measure a time, or take long, and so run without random faults.
-var cleanSteps = []Step{SilenceVoter, FreezeLeader, LoseZone, Forget}
+var cleanSteps = []Step{SilenceVoter, FreezeLeader, LoseZone, Forget, ShrinkInTurn, SpreadLeaders}
 
 func (w *world) playDeployment() {
 	d := &deployment{

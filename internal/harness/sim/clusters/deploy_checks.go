@@ -131,6 +131,9 @@ func (d *deployment) checkHandOver(h *host, waiting error) {
 	}
 	manual := slices.ContainsFunc(d.hosts, func(x *host) bool { return x.settings.Voters == 0 })
 	staying := filter(d.eligible(), func(x *host) bool { return x.ready && !x.off })
+	if !manual && len(staying) >= max(placedReplicas, d.most)-1 {
+		d.checkPlacedMajorities(h)
+	}
 	if manual || len(staying) < d.most {
 		return
 	}

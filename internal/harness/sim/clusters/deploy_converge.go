@@ -191,7 +191,7 @@ func (d *deployment) placedDivergence(g *group) error {
 		switch x := d.state.Node(m.ID); {
 		case m.Voter == (x.Fixed == catalog.Learner): // A node that an operator has demoted keeps its replica.
 			return fmt.Errorf("%s has the wrong role: %v", m.ID, c)
-		case m.Voter && x.Leaving && len(holders) < len(d.eligible()):
+		case m.Voter && x.Leaving && len(holders) < len(d.eligible()) && !d.mayAwaitRestart():
 			return fmt.Errorf("%s has left, and keeps its replica", m.ID)
 		}
 	}

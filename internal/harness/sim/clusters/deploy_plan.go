@@ -2,6 +2,7 @@ package clusters
 
 import (
 	"math/rand/v2"
+	"slices"
 	"time"
 )
 
@@ -20,6 +21,8 @@ type Service struct {
 	// DNSLag is the greatest age of a DNS answer. With ReadyOnly, DNS hides unready replicas unless all are unready.
 	DNSLag    time.Duration
 	ReadyOnly bool
+	// InPlace is Options.RestartsInPlace.
+	InPlace bool
 }
 
 // ByName is the way in which a service begins, unless its plan has the step Adopt.
@@ -48,6 +51,10 @@ const (
 	FixVoter     Step = "operator promotes"
 	FixLearner   Step = "operator demotes"
 	Expel        Step = "operator removes"
+
+	AddTenants    Step = "groups created for tenants"
+	ShrinkInTurn  Step = "scaled down in turn"
+	SpreadLeaders Step = "leaders spread"
 )
 
 // rollouts are the sequences of which the plans with a service are made.
@@ -64,6 +71,12 @@ var longRollouts = [][]Step{
 	{FixLearner, Churn, Return},
 }
 
+// tenantRollouts come between AddTenants and SpreadLeaders.
+var tenantRollouts = [][]Step{
+	{Restart}, {Restart}, {ShrinkInTurn}, {ShrinkInTurn}, {ScaleUp, ScaleDown}, {StopVoters}, {BlueGreen},
+	{StartFirst}, {StopFirst}, {RestartAll}, {SilenceVoter},
+}
+
 // DrawDeployment returns the plan of a seed in which a deployer and an autoscaler run a service.
 func DrawDeployment(seed uint64) Plan {
 	r := rand.New(rand.NewPCG(seed, 0xd1))
@@ -78,6 +91,11 @@ func DrawDeployment(seed uint64) Plan {
 		p.Founding = pick(r, []Founding{BySeeds, ByPeers})
 		p.Service.Replicas = max(3, s.Replicas)
 		p.Steps = append(p.Steps, Adopt)
+	}
+	if seed%4 == 0 {
+		p.Service.InPlace = r.IntN(4) > 0
+		p.Steps = slices.Concat(p.Steps, []Step{AddTenants}, pick(r, tenantRollouts), []Step{SpreadLeaders})
+		return p
 	}
 	if r.IntN(4) == 0 {
 		p.Steps = append(p.Steps, Place)

@@ -68,6 +68,7 @@ func (d *deployment) add(count int) (added []*host) {
 // configure gives a host the service's current options.
 func (d *deployment) configure(h *host) {
 	h.settings.Voters = d.voters
+	h.settings.RestartsInPlace = d.plan.Service.InPlace
 	h.settings.Seeds = []string{serviceName}
 	h.settings.BootstrapWait = time.Millisecond
 	if h.settings.Zone == "" && d.plan.Service.Zones > 0 {

@@ -32,6 +32,8 @@
 //   - in a clean step, a write on any ready replica succeeds within 1.4 election timeouts;
 //   - in a clean step, a node leaves within its bound, and without a vote if enough others stay;
 //   - in a clean step, no healthy node becomes absent, even if the catalog's leader is paused or cut off;
+//   - in a clean step, no stop costs a placed group its majority if enough others stay, even with RestartsInPlace;
+//   - the leaders of created groups become about even within 240 election timeouts, and stop moving;
 //   - a spare takes a silent voter's vote within 30 s;
 //   - once a new replica is ready, every group can do without any one node;
 //   - no group's number of voters falls by itself, and the target changes only once the replicas agree;

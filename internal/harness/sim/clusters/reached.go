@@ -47,6 +47,8 @@ const (
 	nodeAbsent        = "node absent"
 	nodeForgotten     = "node forgotten"
 	forgottenReturns  = "forgotten node returns"
+	replicaWaits      = "clean stop with a placed replica"
+	leaderMoved       = "leader moved in a settled cluster"
 )
 
 // EnoughRuns is the number of drawn plans in which every situation has to occur.
@@ -78,9 +80,9 @@ func (r Reached) MissingInDeployments() []string {
 		string(ByName), string(BySeeds), string(ByPeers), killed, powerCut, diskFull, partitioned, framesHeld,
 		framesLost, loopDelayed, addressReused, snapshotInstalled, staleAnswer, partialAnswer, longOutage, longPause,
 		longPartition, addressChanged, addressesSwapped, voteHandedOver, leaveTimedOut, votersBroughtBack, nodeAbsent,
-		nodeForgotten, forgottenReturns,
+		nodeForgotten, forgottenReturns, replicaWaits, leaderMoved,
 	}
-	for _, rollout := range slices.Concat(rollouts, longRollouts, [][]Step{{Adopt, Place}}) {
+	for _, rollout := range slices.Concat(rollouts, longRollouts, tenantRollouts, [][]Step{{Adopt, Place}}) {
 		for _, step := range rollout {
 			all = append(all, string(step))
 		}
