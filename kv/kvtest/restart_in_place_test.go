@@ -56,3 +56,18 @@ func TestARollingRestartInPlaceCopiesNothing(t *testing.T) {
 		})
 	}
 }
+
+func TestScalingDownKeepsTheStoresOfNodesThatRestartInPlace(t *testing.T) {
+	for _, stops := range [][][]int{{{0, 1, 2}}, {{0}, {1}, {2}}} {
+		synctest.Test(t, func(t *testing.T) {
+			c, stores := inPlaceCluster(t, 3)
+			for _, nodes := range stops {
+				c.StopReplicas(nodes...)
+			}
+			for _, name := range stores {
+				_, err := c.Host(c.LeaderOf(name)).Store(name).Put(t.Context(), []byte("k"), []byte("v"))
+				require.NoError(t, err, "%s after the stops %v", name, stops)
+			}
+		})
+	}
+}
