@@ -28,7 +28,8 @@ const (
 	// AddLearner adds a non-voting member. See also MemberChange.Promote.
 	AddLearner ChangeKind = 1
 	// AddVoter adds a voter without waiting for it to catch up. Prefer AddLearner with
-	// MemberChange.Promote set.
+	// MemberChange.Promote set. In a group from [Client.CreateGroup], the node is first added as such a
+	// learner, in a step of its own, and gets its vote once it has a replica.
 	AddVoter ChangeKind = 2
 	// RemoveMember removes a node from the group.
 	RemoveMember ChangeKind = 3

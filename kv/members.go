@@ -247,7 +247,13 @@ func Invite(ctx context.Context, n *node.Node, group *node.Group, changes []Memb
 		if _, member := members.Find(c.ID); member {
 			continue
 		}
-		if _, err := n.Invite(ctx, c.ID, c.Address); err != nil {
+		id := c.ID
+		for _, known := range n.Cluster().Nodes {
+			if known.ID.Name() == c.ID { // It has another ID if it has rejoined.
+				id = known.ID
+			}
+		}
+		if _, err := n.Invite(ctx, id, c.Address); err != nil {
 			return err
 		}
 	}

@@ -36,6 +36,10 @@ func cloneEntry(e raft.ConfigurationEntry) raft.ConfigurationEntry {
 // way. If a change adds a node without setting MemberChange.Directory, the call also waits until
 // that node answers at MemberChange.Address.
 //
+// In a group that was created at run time, a node gets its replica before its vote, even with Force. [AddVoter]
+// then takes two steps, and needs the catalog's quorum. The first step checks "seen", and adds a learner with
+// Promote. The second waits for the learner's replica, and makes the remaining changes.
+//
 // A member ID belongs to one data directory forever, so a node that has lost its directory rejoins
 // under a new ID (docs/internals/adr/0005). In a change, you can identify a rejoined member either by its new
 // ID or by its Options.ID.
@@ -60,7 +64,7 @@ func (g *Group) ChangeMembers(
 	ctx context.Context, changes []MemberChange, seen *raft.EntryID,
 ) (raft.ConfigurationEntry, error) {
 	g = g.current()
-	entry, err := g.requestChange(ctx, changeRequest{changes: changes, seen: cloneID(seen)})
+	entry, err := g.changeInSteps(ctx, changes, cloneID(seen))
 	takesVote := func(c MemberChange) bool { return c.Kind == RemoveMember || c.Kind == DemoteMember }
 	if err == nil && slices.ContainsFunc(changes, takesVote) {
 		g.r.node.catalog.awaitCatalogMembers(ctx, []*replica{g.r})
@@ -206,15 +210,15 @@ func (mc *memberChanges) begin(request *changeRequest) error {
 		return raft.ErrConfigurationPending
 	}
 	if !request.exact {
-		request.changes = resolveNames(func(name NodeID) NodeID {
-			m, _ := mc.core.Configuration().Configuration.Find(name)
-			return m.ID
-		}, request.changes)
+		request.changes = resolveNames(mc.currentID, request.changes)
 	}
 	if request.invite {
 		if err := mc.inviteAdded(request.changes); err != nil {
 			return err
 		}
+	}
+	if err := mc.checkNewVoters(request); err != nil {
+		return err
 	}
 	named, err := mc.withDirectories(request.changes)
 	if err != nil {
@@ -242,6 +246,17 @@ func (mc *memberChanges) begin(request *changeRequest) error {
 		return mc.appendChange(request)
 	}
 	return nil
+}
+
+// currentID returns the ID of the node with a name, or None. A node may have rejoined while it was not in this group.
+func (mc *memberChanges) currentID(name NodeID) NodeID {
+	if m, member := mc.core.Configuration().Configuration.Find(name); member {
+		return m.ID
+	}
+	if s := mc.node.catalog.state(); s.Node(s.Resolve(name)).Stays() {
+		return s.Resolve(name)
+	}
+	return raft.None
 }
 
 // dialNewVoters connects to the nodes that are to be added as voters and were not invited, so that

@@ -99,6 +99,8 @@ func (g *Group) requestChange(ctx context.Context, request changeRequest) (Confi
 		case err == nil:
 			g.awaitConfiguration(ctx, entry.ID)
 			return entry, nil
+		case errors.Is(err, ErrGroupDropped) && g.r.hasLeft() && g.r.arePromotionsDone(request.changes):
+			return g.Members(), nil // While the request waited, the learner caught up and replaced this replica.
 		case g.retired(): // The next node may be in another cluster.
 			return ConfigurationEntry{}, err
 		case request.checkOnly && errors.Is(err, ErrUncertain): // a check changes nothing

@@ -1,0 +1,110 @@
+package node
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/ledgerkv/ledgerkv/internal/base/fault"
+	"github.com/ledgerkv/ledgerkv/raft"
+)
+
+// A node opens a group that was created at run time only once the catalog lists it there, and the catalog learns
+// only of committed members. A change that needs the new node's vote to commit would therefore stop the group for
+// good. So a node gets its replica first, as a learner, and then its vote. Force does not override that.
+
+func (r *replica) createdAtRunTime() bool {
+	return r.node.identity.clusterFile().Group(r.opts.ID).Placement != nil
+}
+
+// learnersFirst returns the changes that add the new voters as learners, if those have yet to open the group.
+func (r *replica) learnersFirst(changes []MemberChange) (learners []MemberChange) {
+	for _, c := range changes {
+		_, member := r.configuration.Load().Configuration.Find(c.ID)
+		if c.Kind == AddVoter && !member && r.createdAtRunTime() {
+			c.Kind = AddLearner
+			c.Promote = true // The copy may outlast the call.
+			learners = append(learners, c)
+		}
+	}
+	return learners
+}
+
+// changeInSteps makes changes, after it has added the learners that they need.
+func (g *Group) changeInSteps(ctx context.Context, changes []MemberChange, seen *EntryID) (ConfigurationEntry, error) {
+	learners := g.r.learnersFirst(changes)
+	if len(learners) == 0 {
+		return g.requestChange(ctx, changeRequest{changes: changes, seen: seen})
+	}
+	// An invalid request must not leave learners behind.
+	if _, err := g.requestChange(ctx, changeRequest{changes: changes, seen: seen, checkOnly: true}); err != nil {
+		return ConfigurationEntry{}, err
+	}
+	if _, err := g.requestChange(ctx, changeRequest{changes: learners, seen: seen}); err != nil {
+		return ConfigurationEntry{}, err
+	}
+	entry, err := g.requestChange(ctx, changeRequest{changes: changes})
+	if err != nil {
+		partial := fault.New(fault.Uncertain,
+			"node: the new nodes were added as learners, and vote once they have caught up; repeat the call to finish")
+		return ConfigurationEntry{}, fmt.Errorf("%w: %w", partial, fault.Reason(err))
+	}
+	return entry, nil
+}
+
+// arePromotionsDone reports whether changes only promote nodes that this replica knows as voters.
+func (r *replica) arePromotionsDone(changes []MemberChange) bool {
+	return !slices.ContainsFunc(changes, func(c MemberChange) bool {
+		m, _ := r.configuration.Load().Configuration.Find(c.ID)
+		return c.Kind != PromoteMember || !m.Voter
+	})
+}
+
+// checkNewVoters returns nil unless a request has to wait for the replica of a node to which it gives a vote.
+func (mc *memberChanges) checkNewVoters(request *changeRequest) error {
+	// An exact request comes from the catalog, which has told the nodes to open the group.
+	if request.exact || !mc.r.createdAtRunTime() {
+		return nil
+	}
+	active := mc.core.Configuration().Configuration
+	voters := votersAfter(active, request.changes)
+	var lacking []NodeID
+	for _, id := range slices.Clone(voters) {
+		m, _ := active.Member(id)
+		voters = slices.DeleteFunc(voters, func(old NodeID) bool { return old == m.Replaces })
+		if !m.Voter && !mc.hasReplica(id) {
+			lacking = append(lacking, id)
+		}
+	}
+	// Without Force, the check of the majority refuses a change that depends on these nodes.
+	forced := slices.ContainsFunc(request.changes, func(c MemberChange) bool { return c.Force })
+	stopsGroup := forced && 2*len(lacking) >= len(voters)
+	for i, c := range request.changes {
+		switch _, member := active.Member(c.ID); {
+		case !slices.Contains(lacking, c.ID):
+		case member:
+			if stopsGroup || mc.node.catalog.isConnected(c.ID) {
+				return waitingError(fmt.Sprintf("node: %s can vote only once its replica of the group answers; "+
+					"make sure that it is running, and that the cluster has a majority", c.ID))
+			}
+		case request.checkOnly && c.Kind == AddVoter:
+			// The node can't answer for the group yet, so the majority is checked when it gets its vote.
+			request.changes[i].Force = true
+		case stopsGroup:
+			return &raft.ChangeError{Position: i, Change: c, Reason: "it is not a member; add it as a learner first"}
+		}
+	}
+	return nil
+}
+
+// hasReplica reports whether a learner has answered this leader, and will keep its replica.
+func (mc *memberChanges) hasReplica(id NodeID) bool {
+	// A node that was removed a moment ago may answer from a replica that it is about to close.
+	s := mc.node.catalog.state()
+	if g := s.Group(mc.r.definition()); g != nil && !s.Places(g, id) {
+		return false
+	}
+	return slices.ContainsFunc(mc.core.Status().Peers, func(p raft.PeerStatus) bool {
+		return p.ID == id && (p.Match > 0 || p.State != raft.Probe)
+	})
+}
