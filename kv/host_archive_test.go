@@ -102,7 +102,7 @@ func TestBackupsFollowGroupsThatAreCreatedAndDropped(t *testing.T) {
 			for at, want := range wants {
 				require.Equal(t, want, p.restored("jobs", at), at)
 			}
-			past := undo.Options{All: true, Time: second, Archive: p.archive}
+			past := undo.Options{All: true, Time: dropped, Archive: p.archive}
 			_, err := undo.Prefix(ctx, p.Host(2).Store("jobs"), past)
 			require.ErrorIs(t, err, undo.ErrUnavailable)
 

@@ -6,6 +6,7 @@ import (
 	"os"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -122,13 +123,14 @@ var scenarios = map[string]scenario{
 			o.values["DIR"] = o.nodeDir(1)
 		},
 		before: preparations{
-			"ledgerkv backup acme.json": func(o *operator) {
+			"ledgerkv group create acme": func(o *operator) {
 				o.good("group", "create", "acme")
 				o.good("put", "--group", "acme", "k", "v")
-			},
-			"ledgerkv restore acme.json": func(o *operator) {
+				o.values[`"2h ago"`] = `"$$THEN"` // A value is a template, in which $$ is a dollar sign.
+				o.env = append(o.env, "THEN="+time.Now().Format(time.RFC3339Nano))
+				o.values["/mnt/backups"] = o.path("dropped")
+				succeed(o.t, "backup", "create", o.path("dropped"), "--endpoints", o.endpoints)
 				o.good("group", "drop", "acme")
-				o.good("group", "create", "acme")
 			},
 			"ledgerkv ledger verify": (*operator).stopCluster,
 			"ledgerkv status":        func(o *operator) { o.startCluster(3) },

@@ -60,6 +60,7 @@ func (p *plan) fromArchive(ctx context.Context) error {
 	}
 	target.Time = p.opts.Time
 	target.Revision = int64(p.opts.Revision)
+	target.GroupID = storeAt(ctx, catalog, target)
 	series, err := catalog.Find(target)
 	if err != nil {
 		return err

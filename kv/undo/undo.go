@@ -24,7 +24,8 @@ type Options struct {
 	// Revision is the revision to return to: the last revision before the mistake.
 	Revision model.Revision
 	// Time is the time to return to. It selects the last revision that the leader had appended to
-	// its Raft log by then, according to the leader's clock.
+	// its Raft log by then, according to the leader's clock. In Archive, it selects the store that had
+	// the name then, even if that was since dropped or recovered. A Revision is always one of the present store.
 	Time time.Time
 	// Archive, if set, is a backup archive in which to look for the past state. The store's Raft
 	// log is then tried only if the archive lacks that state. The archive is not used if Revision

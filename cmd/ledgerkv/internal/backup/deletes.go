@@ -9,6 +9,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/client"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
+	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/connect"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/output"
 	"github.com/ledgerkv/ledgerkv/internal/base/text"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
@@ -29,6 +30,9 @@ To find the deletes, the command replays the part of the store's Raft log that t
 With authentication, reading the log requires a role with the rule "admin *". With --archive, the
 command replays backups instead, but only those in the last table that "backup list" prints for the
 archive. $TMPDIR needs space for the whole store.
+
+With --archive and --since, the list includes stores that had the name and were since dropped or
+recovered. Their revisions don't apply to the present store, so UNDO TO shows a time instead.
 
 The replay may start from a snapshot of the store. The command then finds deletes from before the
 snapshot only if the snapshot's revision history still holds them. Those deletes have no timestamp,
@@ -60,17 +64,40 @@ can be older than --since, and are not combined into a series.`,
 					if err != nil {
 						return err
 					}
+					var created time.Time
+					if from != nil && !since.Time.IsZero() && len(found.Deletes) > 0 {
+						created = creationTime(ctx, c)
+					}
+					if since.Time.Before(created) && found.Deletes[0].Time.Before(created) {
+						fmt.Fprintf(call.Err, "the present store was created at %s; undo a delete from before then with --time, "+
+							"not --revision, and use --dry-run if its time is unknown\n", created.UTC().Format(time.RFC3339Nano))
+					}
 					if past.out == output.JSON {
 						return output.WriteJSON(call.Out, newDeletesJSON(&found))
 					}
-					return printDeletes(call, &found)
+					return printDeletes(call, &found, created)
 				})
 			}
 		},
 	}
 }
 
-func printDeletes(call *cli.Call, found *undo.Found) error {
+// creationTime returns when the client's store was created at run time, which is its ID. For any other store, the
+// result is before all deletes.
+func creationTime(ctx context.Context, c *client.Client) time.Time {
+	ctx, cancel := context.WithTimeout(ctx, connect.StatusWait(ctx))
+	defer cancel()
+	nodes, _ := c.Status(ctx) // A search of an archive needs no right to the status.
+	var id uint64
+	for i := range nodes {
+		if g := connect.GroupOn(&nodes[i], c.Group()); g != nil {
+			id = max(id, g.ID)
+		}
+	}
+	return time.UnixMilli(int64(id))
+}
+
+func printDeletes(call *cli.Call, found *undo.Found, created time.Time) error {
 	w := tabwriter.NewWriter(call.Out, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(w, "REVISION\tTIME\tKEYS\tUNDO TO\tPREFIX")
 	for _, d := range found.Deletes {
@@ -81,7 +108,11 @@ func printDeletes(call *cli.Call, found *undo.Found) error {
 		if len(d.Prefix) > 0 {
 			prefix = text.OnLine(d.Prefix)
 		}
-		fmt.Fprintf(w, "%d\t%s\t%d\t%d\t%s\n", d.Revision, at, d.Keys, d.Revision-1, prefix)
+		undoTo := fmt.Sprint(d.Revision - 1)
+		if !d.Time.IsZero() && d.Time.Before(created) {
+			undoTo = d.Time.Add(-time.Nanosecond).Format(time.RFC3339Nano)
+		}
+		fmt.Fprintf(w, "%d\t%s\t%d\t%s\t%s\n", d.Revision, at, d.Keys, undoTo, prefix)
 	}
 	err := w.Flush()
 	switch {

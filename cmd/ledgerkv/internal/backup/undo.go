@@ -28,7 +28,8 @@ The command looks for the past state first in the store's history, then in the b
 by --archive, and then in the retained part of the store's Raft log. With authentication, reading
 the log requires a role with the rule "admin *". When using an archive or the log, the command
 rebuilds the past state in $TMPDIR, which needs space for the whole store. The history has no
-timestamps, so --time always uses an archive or the log.
+timestamps, so --time always uses an archive or the log. In an archive, --time selects the store that
+had the name then, even if that was since dropped. --revision always refers to the present store.
 
 The command restores keys with ordinary writes, which get new revisions. A large undo takes several
 transactions, so it is not atomic. You can repeat an interrupted undo while the past state is still

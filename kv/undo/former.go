@@ -1,0 +1,53 @@
+package undo
+
+import (
+	"context"
+	"time"
+
+	"github.com/ledgerkv/ledgerkv/kv/archive"
+	"github.com/ledgerkv/ledgerkv/raft"
+)
+
+// A store gets a new ID when it is dropped and created again, or recovered. A time then selects the store that had
+// the name. A revision never does, because each store counts its own.
+
+// minCreatedID is below the ID of any group that was created at run time, which is that time in Unix milliseconds.
+const minCreatedID = 1 << 39
+
+// storeAt returns the GroupID that selects the store which had the present one's name at the target's time.
+func storeAt(ctx context.Context, catalog *archive.Catalog, present archive.Target) raft.GroupID {
+	if present.Time.IsZero() || !knowsOwner(catalog) {
+		return present.GroupID
+	}
+	if present.GroupID < minCreatedID || present.Time.Before(time.UnixMilli(int64(present.GroupID))) {
+		return 0 // The archive chooses.
+	}
+	// The archive may not know yet that the present store had replaced an earlier one by then. But a later one can
+	// have had the name, if a restore has brought the present store back.
+	byName := archive.Target{Group: present.Group, Time: present.Time}
+	if series, err := catalog.Find(byName); err == nil {
+		if readers, err := series.Read(ctx, byName); err == nil {
+			return max(present.GroupID, readers[0].ID)
+		}
+	}
+	return present.GroupID
+}
+
+// knowsOwner reports whether an archive names its cluster. Otherwise a store with another ID may be a stranger's.
+func knowsOwner(catalog *archive.Catalog) bool { return len(catalog.Lineage) > 0 }
+
+// storesSince returns the present store in the archive's newest series, after the others that have had its name
+// since a time. If that time is zero, it returns no others.
+func storesSince(catalog *archive.Catalog, present archive.Target, since time.Time) (stores []archive.GroupRanges) {
+	for _, g := range catalog.Series[len(catalog.Series)-1].Groups {
+		switch {
+		case g.Name != present.Group, g.Kind != archive.Store:
+		case g.Dropped.IsZero() && (present.GroupID == 0 || g.ID == present.GroupID):
+			stores = append(stores, g)
+		case since.IsZero(), !knowsOwner(catalog):
+		case g.Dropped.IsZero(), g.Dropped.After(since):
+			stores = append(stores, g)
+		}
+	}
+	return stores
+}

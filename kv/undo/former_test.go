@@ -1,0 +1,86 @@
+package undo_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/ledgerkv/ledgerkv/client"
+	"github.com/ledgerkv/ledgerkv/kv"
+	"github.com/ledgerkv/ledgerkv/kv/archive"
+	"github.com/ledgerkv/ledgerkv/kv/undo"
+)
+
+// moment returns a time that is a second away from all writes.
+func moment() time.Time {
+	time.Sleep(time.Second)
+	defer time.Sleep(time.Second)
+	return time.Now()
+}
+
+func (f *fixture) createAcme(nodes ...string) {
+	_, err := f.Host(0).CreateGroup(f.ctx, kv.NewGroup{Name: "acme", Nodes: nodes})
+	require.NoError(f.t, err)
+}
+
+func TestATimeSelectsTheStoreThatHadTheName(t *testing.T) {
+	for name, renew := range map[string]func(*fixture){
+		"dropped": func(f *fixture) {
+			require.NoError(f.t, f.Host(0).DropGroup(f.ctx, "acme"))
+			f.createAcme("n1")
+		},
+		"recovered": func(f *fixture) {
+			f.Crash(2)
+			time.Sleep(10 * time.Second)
+			_, err := f.Client().RecoverGroup(f.ctx, client.GroupRecovery{Name: "acme", AcceptLoss: true})
+			require.NoError(f.t, err)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			run(t, 3, nil, func(t *testing.T, f *fixture) { checkFormerStore(t, f, renew) })
+		})
+	}
+}
+
+func checkFormerStore(t *testing.T, f *fixture, renew func(*fixture)) {
+	backups := archive.New(archive.Dir(t.TempDir()), archive.Options{})
+	backUp := func() {
+		_, err := f.Client().Backup(f.ctx, backups, archive.BackupOptions{})
+		require.NoError(t, err)
+	}
+	deletesSince := func(since time.Time) (prefixes []string) {
+		opts := undo.DeletesOptions{Since: since, MinKeys: 2, Archive: backups}
+		found, err := undo.Deletes(f.ctx, f.ClientWith(client.Options{Group: "acme"}), opts)
+		require.NoError(t, err)
+		for _, d := range found.Deletes {
+			prefixes = append(prefixes, string(d.Prefix))
+		}
+		return prefixes
+	}
+	f.createAcme("n1", "n3")
+	f.store = f.Host(0).Store("acme")
+	f.write("a/1=old a/2=old")
+	backUp()
+	early := moment()
+	f.write("a/")
+	backUp()
+	renew(f)
+	time.Sleep(5 * time.Second)
+	f.store = f.Host(0).Store("acme")
+	f.write("a/1=new b/1=x b/2=x")
+	late := moment()
+	f.write("b/")
+
+	for _, archived := range [][]string{{"a/"}, {"a/", "b/"}} { // before and after the archive has the new store
+		require.Equal(t, archived, deletesSince(early))
+		f.undo(undo.Options{Time: early, Archive: backups})
+		require.Equal(t, "a/1=old a/2=old", f.content("a/"))
+		time.Sleep(2 * time.Second)
+		f.undo(undo.Options{Time: late, Archive: backups})
+		require.Equal(t, "a/1=new", f.content("a/"))
+		time.Sleep(2 * time.Second)
+		backUp()
+	}
+	require.Equal(t, []string{"b/"}, deletesSince(late))
+}
