@@ -28,6 +28,7 @@ func (s *Server) newConsole() http.Handler {
 		opts.Identify = s.opts.Identify
 	}
 	opts.Groups = s.groupNames
+	opts.NodesOf = s.otherNodesOf
 	self := s.opts.member(s.opts.ID)
 	for _, address := range []string{self.Admin, self.Client, self.Peer} {
 		if host, _, err := net.SplitHostPort(address); err == nil && host != "" {
@@ -40,4 +41,20 @@ func (s *Server) newConsole() http.Handler {
 		}
 	}
 	return console.New(opts)
+}
+
+// otherNodesOf returns the names of a group's members, apart from this node.
+func (s *Server) otherNodesOf(group string) (names []string) {
+	n := s.node.Load()
+	if n == nil {
+		return nil
+	}
+	for _, g := range n.Cluster().Groups {
+		for _, m := range g.Members.Members {
+			if g.Name == group && m.ID != n.ID() {
+				names = append(names, string(g.Members.Label(m.ID)))
+			}
+		}
+	}
+	return names
 }

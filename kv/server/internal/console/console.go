@@ -42,6 +42,8 @@ type Options struct {
 	// Groups returns the names of the node's current groups, and Lookup is service.Options.Lookup.
 	Groups func() []string
 	Lookup func(name string) service.Group
+	// NodesOf returns the nodes on which the cluster has placed a group, or nil.
+	NodesOf func(group string) []string
 	// Cluster and Node are the names to show.
 	Cluster, Node string
 	// Hosts are the node's own host names.
@@ -310,6 +312,13 @@ func download(w http.ResponseWriter, value []byte) {
 
 // fail sends the page for an error.
 func (v *visit) fail(w http.ResponseWriter, err error) {
+	if errors.Is(err, service.ErrAbsent) {
+		if nodes := v.c.NodesOf(v.Group); len(nodes) > 0 {
+			v.problem(w, http.StatusMisdirectedRequest, "On other nodes", fmt.Sprintf(
+				"The group %q is on %s. Open the console of one of those nodes.", v.Group, strings.Join(nodes, ", ")))
+			return
+		}
+	}
 	e := errcode.Wire(err)
 	status, title := statusOf(e.Code)
 	v.problem(w, status, title, cmp.Or(e.Message, e.Field+": "+e.Problem))
