@@ -2,7 +2,6 @@ package access
 
 import (
 	"context"
-	"errors"
 	"flag"
 	"fmt"
 	"io"
@@ -30,30 +29,12 @@ func (a *Command) Define(flags *flag.FlagSet) {
 	a.out.Define(flags)
 }
 
-// with runs f with a client of the store that holds the users.
+// with runs a change with a client of the store that --group names, or else of the one that holds the users.
 func (a *Command) with(ctx context.Context, f func(context.Context, *client.Client) error) error {
 	if a.conn.Group != "" {
-		return a.conn.With(ctx, f)
+		return withNamedStore(ctx, &a.conn, f)
 	}
-	other := ""
-	err := a.conn.With(ctx, func(ctx context.Context, c *client.Client) error {
-		state, _, err := c.Access(ctx) // try the group kv, where most clusters keep their users
-		if errors.Is(err, client.ErrDenied) || errors.Is(err, client.ErrUnavailable) {
-			return err
-		}
-		if err != nil || !state.HasUsers() {
-			if other, err = firstStore(ctx, c); err != nil || other != "kv" {
-				return err
-			}
-		}
-		other = ""
-		return f(ctx, c)
-	})
-	if err == nil && other != "" {
-		a.conn.Group = other
-		return a.conn.With(ctx, f)
-	}
-	return err
+	return withUsers(ctx, &a.conn, f)
 }
 
 // defineList returns the cli.Verb.Define of a verb that prints rows of the access state, either as
@@ -64,7 +45,7 @@ func defineList[T any](name string, rows func(state *access.State, args []string
 		var cmd Command
 		cmd.Define(flags)
 		return func(ctx context.Context, call *cli.Call) error {
-			return cmd.with(ctx, func(ctx context.Context, c *client.Client) error {
+			return withUsers(ctx, &cmd.conn, func(ctx context.Context, c *client.Client) error {
 				state, _, err := c.Access(ctx)
 				if err != nil {
 					return err
@@ -81,26 +62,6 @@ func defineList[T any](name string, rows func(state *access.State, args []string
 			})
 		}
 	}
-}
-
-// firstStore returns the key-value group with the lowest id.
-func firstStore(ctx context.Context, c *client.Client) (string, error) {
-	nodes, err := c.Status(ctx)
-	if err != nil {
-		return "", err
-	}
-	var first client.GroupStatus
-	for _, n := range nodes {
-		for _, g := range n.Groups {
-			if g.Machine != "" && (first.ID == 0 || g.ID < first.ID) {
-				first = g
-			}
-		}
-	}
-	if first.ID == 0 {
-		return "", errors.New("the cluster has no key-value group, and so no users")
-	}
-	return first.Name, nil
 }
 
 // change applies the changes that want returns, and prints done.

@@ -89,7 +89,7 @@ func quotaOf(state *access.State, prefix []byte) (quota access.Quota, found bool
 func (q *quotaCommand) change(
 	ctx context.Context, call *cli.Call, want func(*access.State) ([]access.Change, error),
 ) error {
-	return q.conn.With(ctx, func(ctx context.Context, c *client.Client) error {
+	update := func(ctx context.Context, c *client.Client) error {
 		if err := c.UpdateAccess(ctx, want); err != nil {
 			return err
 		}
@@ -97,7 +97,11 @@ func (q *quotaCommand) change(
 			return connect.FailedAfter("the quota was changed", err)
 		}
 		return nil
-	})
+	}
+	if q.user != "" {
+		return withNamedStore(ctx, &q.conn, update)
+	}
+	return q.conn.With(ctx, update)
 }
 
 func (q *quotaCommand) print(ctx context.Context, call *cli.Call, c *client.Client) error {
