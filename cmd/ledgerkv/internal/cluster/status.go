@@ -40,6 +40,9 @@ entries in the replica's log, the byte position of the log's end, and a checksum
 entries up to that end. To check that the replicas of an idle group agree, compare the columns LAST,
 POSITION and CHECKSUM. A member that is contacted but does not respond is listed as unreachable.
 
+With more than 20 groups, a terminal shows one line for each node, and only the replicas of groups
+that have a problem or no leader. JSON and output to a pipe or a file are always complete.
+
 The table is followed by the cluster's ID, the oldest release to which the nodes can be downgraded,
 what would end that possibility, and any problems. Each problem has a severity, a code that never
 changes, its cause and the next step. In JSON, each node has the field
@@ -158,7 +161,7 @@ func oncePerMember(nodes []NodeJSON) []NodeJSON {
 	})
 }
 
-func printNodes(w io.Writer, nodes []NodeJSON, problems []model.Problem) error {
+func printReplicas(w io.Writer, nodes []NodeJSON) error {
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(t, "NODE\tPID\tCLIENT\tGROUP\tROLE\tTERM\tLEADER\tCOMMIT\tAPPLIED\tSYNCED\tFIRST\tLAST\tPOSITION\tCHECKSUM")
 	for _, n := range nodes {
@@ -171,7 +174,16 @@ func printNodes(w io.Writer, nodes []NodeJSON, problems []model.Problem) error {
 				g.Commit, g.Applied, g.Synced, g.First, g.Last, g.Position, g.Checksum)
 		}
 	}
-	if err := t.Flush(); err != nil {
+	return t.Flush()
+}
+
+func printNodes(w io.Writer, nodes []NodeJSON, problems []model.Problem) (err error) {
+	if needs := needAttention(nodes, problems); output.IsTerminal(w) && len(needs) > maxGroupsOnTerminal {
+		err = printSummary(w, nodes, needs)
+	} else {
+		err = printReplicas(w, nodes)
+	}
+	if err != nil {
 		return err
 	}
 	lines := slices.Concat(clusterLines(nodes), membershipLines(nodes), downgradeLines(nodes), problemLines(problems))
