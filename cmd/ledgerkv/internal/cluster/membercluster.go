@@ -34,10 +34,15 @@ func (c *MemberCommand) inCluster(
 		return c.refuseAll(call, groups, err)
 	}
 	asked := clusterChange{placed: placed, recorded: isReplacing(&cluster, w)}
-	changes, err := neededChanges(ctx, cl, everywhere, placed, w)
+	whole := w
+	partial := w.only != nil && hasNodes(&cluster, w.nodes)
+	if partial {
+		w = forMembers(w)
+	}
+	changes, err := neededChanges(ctx, cl, everywhere, placed, whole)
 	switch {
 	case asked.recorded:
-	case errors.Is(err, errPartlyAdded):
+	case errors.Is(err, errPartlyAdded), err != nil && partial:
 		return c.inGroups(ctx, call, cl, groups, w, clusterChange{})
 	case err != nil: // It is no goal for the whole cluster. Each group has its own outcome.
 		return c.inGroups(ctx, call, cl, everywhere, w, clusterChange{})
@@ -69,6 +74,16 @@ func (c *MemberCommand) inCluster(
 	return c.inGroups(ctx, call, cl, groups, w, asked)
 }
 
+// hasNodes reports whether all the nodes are in the cluster.
+func hasNodes(cluster *model.ClusterInfo, ids []string) bool {
+	for _, id := range ids {
+		if !slices.ContainsFunc(cluster.Nodes, func(n model.NodeInfo) bool { return n.ID == id }) {
+			return false
+		}
+	}
+	return true
+}
+
 // errPartlyAdded means that a node can't be added to the cluster as a learner, because it votes in a group.
 var errPartlyAdded = errors.New("the node votes in some groups")
 
@@ -86,6 +101,9 @@ func neededChanges(
 		needed, err := w.changes(group, m)
 		if err != nil && i < len(everywhere) {
 			return nil, err
+		}
+		if w.only != nil {
+			needed, _ = forMembers(w).changes(group, m) // Only a missing member makes it fail.
 		}
 		for _, x := range m.Members {
 			votes[x.ID] = votes[x.ID] || x.Voter

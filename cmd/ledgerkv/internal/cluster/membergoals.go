@@ -28,6 +28,34 @@ type goal struct {
 	finalError func() error
 	// replaces is set if the second node takes the place of the first.
 	replaces bool
+	// only, if not nil, returns the goal for some of the nodes.
+	only func(ids []string) goal
+	// doneIn, if not nil, takes the place of done.
+	doneIn func(m client.Members) string
+}
+
+// forMembers returns a goal that leaves out, in each group, the nodes that are not its members.
+func forMembers(w goal) goal {
+	part := func(m client.Members) goal {
+		return w.only(slices.DeleteFunc(slices.Clone(w.nodes), func(id string) bool {
+			_, member := m.Member(id)
+			return !member
+		}))
+	}
+	partial := w
+	partial.changes = func(group string, m client.Members) ([]client.MemberChange, error) {
+		return part(m).changes(group, m)
+	}
+	partial.doneIn = func(m client.Members) string { return part(m).done }
+	return partial
+}
+
+// outcome returns what is printed when a group has reached the goal.
+func (w goal) outcome(m client.Members) string {
+	if w.doneIn != nil {
+		return w.doneIn(m)
+	}
+	return w.done
 }
 
 const membersChanging = "the members are changing"
@@ -78,6 +106,7 @@ func addNode(id, address string, voter, promote bool) goal {
 		standing = "a voter"
 	}
 	seen := seenMember{id: id}
+	added := map[string]bool{} // the groups that lacked the node
 	return goal{
 		nodes: []string{id},
 		done:  id + " is " + standing,
@@ -93,6 +122,10 @@ func addNode(id, address string, voter, promote bool) goal {
 			if member && (x.Voter || (!voter && x.Promote == promote)) {
 				return nil, nil
 			}
+			if voter && x.Promote && added[group] { // Its copy of a placed group has outlasted the request.
+				return nil, nil
+			}
+			added[group] = !member
 			return []client.MemberChange{{Kind: kind, ID: id, Address: address, Promote: promote && !voter}}, nil
 		},
 		remaining: func(m client.Members) string {
@@ -200,6 +233,23 @@ func changeEach(
 		},
 		remaining: uncommittedChange,
 	}
+}
+
+// setPriorities is the goal of priority, for those of the nodes that are in ids.
+func setPriorities(ids []string, numbers map[string]uint16) goal {
+	done := "the priorities are set:"
+	for _, id := range ids {
+		done += fmt.Sprintf(" %s=%d", id, numbers[id])
+	}
+	if len(ids) == 0 {
+		done = "unchanged, as none of these nodes is a member"
+	}
+	w := changeEach(ids, done, func(m client.Member) bool { return m.Priority == numbers[m.ID] },
+		func(id string) client.MemberChange {
+			return client.MemberChange{Kind: client.SetPriority, ID: id, Priority: numbers[id]}
+		})
+	w.only = func(some []string) goal { return setPriorities(some, numbers) }
+	return w
 }
 
 // pairs parses arguments of the form id=value.

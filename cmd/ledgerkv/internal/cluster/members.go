@@ -222,7 +222,7 @@ func (c *MemberCommand) inGroup(
 				return waiting, err
 			}
 		} else if waiting = w.remaining(m); waiting == "" {
-			say("%s", w.done)
+			say("%s", w.outcome(m))
 			return "", nil
 		} else if !c.wait {
 			say("%s", waiting)

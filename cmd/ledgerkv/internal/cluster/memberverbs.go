@@ -3,7 +3,6 @@ package cluster
 import (
 	"context"
 	"flag"
-	"fmt"
 	"strconv"
 
 	"github.com/ledgerkv/ledgerkv/client"
@@ -34,7 +33,7 @@ its disk is full.
 
 With --voter, the leader first checks that a majority of the new set of voters responds. In a store
 that holds stream messages, only nodes that have caught up count toward that majority. --force skips
-this check.` + repeatable,
+this check. In a group from "group create", the node gets its replica before its vote.` + repeatable,
 		Examples: [][2]string{
 			{"@ member add n4=host-d:7412", "add a voter, which starts as a learner"},
 			{"@ member add n4=host-d:7412 --no-promote", "add a permanent learner, such as a read replica"},
@@ -213,27 +212,24 @@ than the leader, the leader tries to transfer leadership to the one with the hig
 does so only while it is healthy and not drained, and the group can accept writes. The leader
 considers only voters that have disk space and have been up to date for a few seconds. A drained
 voter declines the transfer. If the transfer fails, or if the old leader soon becomes leader again,
-that leader doubles its delay between attempts, up to a limit.`,
+that leader doubles its delay between attempts, up to a limit.
+
+Each group gets the priorities of those nodes that are its members, and its line lists them.`,
 		Examples: [][2]string{{"@ priority n1=10 n2=5", "prefer n1 as leader, then n2"}},
-		Exits:    map[int]string{cli.ExitNotFound: "NODE is missing from a selected group"},
+		Exits:    map[int]string{cli.ExitNotFound: "NODE is not in the cluster, or not in the group that --group names"},
 	}, func(args []string) (goal, error) {
 		ids, values, err := pairs(args, "NODE=N with N from 0 to 255")
 		if err != nil {
 			return goal{}, err
 		}
 		numbers := map[string]uint16{}
-		done := "the priorities are set:"
 		for i, id := range ids {
 			n, err := strconv.ParseUint(values[i], 10, 8)
 			if err != nil {
 				return goal{}, cli.Misuse("expected a priority from 0 to 255 for %s, found %q", id, values[i])
 			}
 			numbers[id] = uint16(n)
-			done += fmt.Sprintf(" %s=%d", id, n)
 		}
-		return changeEach(ids, done, func(m client.Member) bool { return m.Priority == numbers[m.ID] },
-			func(id string) client.MemberChange {
-				return client.MemberChange{Kind: client.SetPriority, ID: id, Priority: numbers[id]}
-			}), nil
+		return setPriorities(ids, numbers), nil
 	})
 }
