@@ -163,17 +163,25 @@ func (s *hostStores) Name() string { return string(s.host.Node().ID().Name()) }
 func (s *hostStores) Lineage() []string { return s.host.Node().Lineage() }
 
 // Endpoints implements handle.Node.
-func (s *hostStores) Endpoints() (endpoints []string) {
+func (s *hostStores) Endpoints() []string {
 	n := s.host.Node()
 	if n == nil {
 		return nil
 	}
+	var connected, others []string
 	for _, p := range n.Peers() {
-		if address := listen.WithHostOf(n.ClientOf(p.ID), cmp.Or(p.Addresses...)); p.Connected && address != "" {
-			endpoints = append(endpoints, address)
+		switch address := listen.WithHostOf(n.ClientOf(p.ID), cmp.Or(p.Addresses...)); {
+		case address == "":
+		case p.Connected:
+			connected = append(connected, address)
+		default:
+			others = append(others, address)
 		}
 	}
-	return endpoints
+	if len(connected) == 0 { // The node is cut off or was removed, so it can't tell who is running.
+		return others
+	}
+	return connected
 }
 
 // simulatedNetwork is implemented by the clock of a node in package kvtest.
