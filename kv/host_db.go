@@ -107,12 +107,8 @@ func (r *yieldingReplica) propose(
 }
 
 func (r *yieldingReplica) waitForReadLevel(ctx context.Context, level ReadLevel) error {
-	// Most reads need no guard: a read round fails without a leader, and an applied index is there in any outage.
-	if d := kvmachine.DemandOf(r.Group.Group, level); d.Round || (!d.Again && d.Index <= r.Applied()) {
-		behind := d.Round && r.KeepingUp() != nil
-		if !behind && kvmachine.WaitForReadLevel(ctx, r.Group.Group, level) == nil {
-			return nil
-		}
+	if r.needsNoGuard(level) && kvmachine.WaitForReadLevel(ctx, r.Group.Group, level) == nil {
+		return nil
 	}
 	if err := r.check(); err != nil {
 		return err
@@ -120,4 +116,14 @@ func (r *yieldingReplica) waitForReadLevel(ctx context.Context, level ReadLevel)
 	return fault.Guard(ctx, yieldInterval, r.check, func(ctx context.Context) error {
 		return r.groupReplica.waitForReadLevel(ctx, level)
 	})
+}
+
+// needsNoGuard reports whether one attempt to reach a level ends by itself, which saves most reads a context.
+func (r *yieldingReplica) needsNoGuard(level ReadLevel) bool {
+	if level != Linearizable {
+		if d := kvmachine.DemandOf(r.Group.Group, level); !d.Round {
+			return !d.Again && d.Index <= r.Applied() // What is applied can be read in any outage.
+		}
+	}
+	return r.KeepingUp() == nil // A read round fails without a leader.
 }

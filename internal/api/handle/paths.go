@@ -18,9 +18,16 @@ type Store interface {
 	WaitStreams(ctx context.Context, opts model.StreamWaitOptions) (model.StreamWaitResult, error)
 }
 
+// LocalStore is a kv.Store.
+type LocalStore interface {
+	Store
+	// GetInto is GetWith with a buffer, which may be nil.
+	GetInto(ctx context.Context, buf, key []byte, opts model.GetOptions) (model.GetResult, error)
+}
+
 // Replica is a store's replica in this process.
 type Replica struct {
-	Store Store
+	Store LocalStore
 	// ID is that of the group.
 	ID uint64
 	// Unable reports whether an error of Store is about this replica, so that another one may serve the call.

@@ -5,14 +5,11 @@ import (
 	"context"
 	"errors"
 	"iter"
-	"slices"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/paging"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
-
-// pageBytes is the size of the parts of a range that is too large for one response.
-const pageBytes = 4 << 20
 
 // noKeys selects nothing, and so reads only the revision.
 func noKeys(level model.ReadLevel) model.RangeOptions {
@@ -47,23 +44,45 @@ func poll[T any](
 	})
 }
 
+// shortcut returns the replica if a get can go straight to it. A get there is so fast that the layers of read, or even
+// another copy of its result, would slow it noticeably.
+func (r *route) shortcut() *Replica {
+	if r == nil || r.unseen[local].Load() != 0 {
+		return nil
+	}
+	return r.replica.Load()
+}
+
 // Get implements model.DB.
 func (h *Handle) Get(ctx context.Context, key []byte) (model.Item, error) {
-	result, err := h.GetWith(ctx, key, model.GetOptions{})
+	if replica := h.bound.Load().shortcut(); replica != nil {
+		result, err := replica.Store.GetInto(ctx, nil, key, model.GetOptions{})
+		if err == nil || !replica.Unable(err) {
+			return result.Item, err
+		}
+	}
+	result, err := h.get(ctx, key, model.GetOptions{})
 	return result.Item, err
 }
 
 // GetWith implements model.DB.
 func (h *Handle) GetWith(ctx context.Context, key []byte, opts model.GetOptions) (result model.GetResult, err error) {
-	// A local get is so fast that the layers of read would slow it noticeably.
-	if r := h.likelyRoute(); r != nil && r.unseen[local].Load() == 0 {
-		if replica := r.replica.Load(); replica != nil {
-			result, err = replica.Store.GetWith(ctx, key, opts)
-			found := err == nil || err == model.ErrNotFound
-			if found && h.bound.Load() == nil {
+	if replica := h.bound.Load().shortcut(); replica != nil {
+		result, err = replica.Store.GetInto(ctx, nil, key, opts)
+		if err == nil || !replica.Unable(err) {
+			return result, err
+		}
+	}
+	return h.get(ctx, key, opts)
+}
+
+// get serves a handle's first get, and those that its replica can't serve.
+func (h *Handle) get(ctx context.Context, key []byte, opts model.GetOptions) (result model.GetResult, err error) {
+	if h.bound.Load() == nil {
+		r := h.table.find(h.name)
+		if replica := r.shortcut(); replica != nil {
+			if result, err = replica.Store.GetInto(ctx, nil, key, opts); answered(err) {
 				h.bound.CompareAndSwap(nil, r)
-			}
-			if found || !replica.Unable(err) {
 				return result, err
 			}
 		}
@@ -89,27 +108,18 @@ func (h *Handle) Range(ctx context.Context, opts model.RangeOptions) (model.Rang
 }
 
 // rangeInPages reads a whole range at one revision.
-func rangeInPages(ctx context.Context, s Store, opts model.RangeOptions) (model.RangeResult, error) {
-	opts.From, opts.To = opts.Bounds()
-	opts.Prefix = nil
-	opts.MaxBytes = pageBytes
-	all, err := s.Range(ctx, opts)
-	opts.Revision = all.Revision
-	opts.Level = model.AtLeastRevision(all.Revision)
-	for err == nil && all.More {
-		if last := all.Items[len(all.Items)-1].Key; opts.Reverse {
-			opts.To = last
-		} else {
-			opts.From = slices.Concat(last, []byte{0})
+func rangeInPages(ctx context.Context, s Store, opts model.RangeOptions) (all model.RangeResult, _ error) {
+	var gauge paging.Gauge
+	for page, err := range paging.Read(ctx, s, opts, 0) {
+		if err == nil && page.More {
+			err = gauge.Add(len(page.Items), paging.Size(page.Items))
 		}
-		var page model.RangeResult
-		page, err = s.Range(ctx, opts)
-		all.Items = append(all.Items, page.Items...)
-		all.Count += page.Count
-		all.More = page.More
-	}
-	if err != nil {
-		return model.RangeResult{}, err
+		if err != nil {
+			return model.RangeResult{}, err
+		}
+		page.Items = append(all.Items, page.Items...)
+		page.Count += all.Count
+		all = page
 	}
 	return all, nil
 }
