@@ -7,7 +7,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv/txn"
 )
 
-// DB is the interface that *kv.Store, *client.Client and *coord.Session implement.
+// DB is the interface that *kv.Store, *client.Client and *coord.Session implement, and [Host.DB] returns.
 // See [model.DB] for its methods.
 type DB = model.DB
 
