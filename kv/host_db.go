@@ -35,7 +35,8 @@ func (s *hostStores) Replica(name string) *handle.Replica {
 	if store == nil || isDropped(store.group) {
 		return nil
 	}
-	if (!isMember(store.group) || kvmachine.IsNew(store.group)) && s.hasOthers() {
+	// hasOthers comes first, because it notes the peers' ports, which a node forgets when it is removed.
+	if s.hasOthers() && (!isMember(store.group) || kvmachine.IsNew(store.group)) {
 		return nil
 	}
 	r := &yieldingReplica{groupReplica: store.replica.(groupReplica), stores: s}
