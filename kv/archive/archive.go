@@ -17,6 +17,8 @@ type Archive struct {
 	partBytes, pageParts int
 	// seen is the manifest that was last read or written.
 	seen atomic.Pointer[storedManifest]
+	// winner is the manifest that was last known to be in latestFile.
+	winner atomic.Pointer[winner]
 	// nextSweep is when Prune looks for abandoned files again, in Unix nanoseconds.
 	nextSweep atomic.Int64
 }

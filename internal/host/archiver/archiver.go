@@ -92,9 +92,10 @@ func New(host Host, opts Options) *Archiver {
 	opts.Interval = cmp.Or(opts.Interval, defaultInterval)
 	opts.SnapshotEvery = cmp.Or(opts.SnapshotEvery, defaultSnapshotEvery)
 	storage := &timedStorage{storage: opts.Storage}
+	polling := polled{withoutInterim{storage}, host.Closing}
 	return &Archiver{
 		host: host, opts: opts, storage: storage, log: host.Log, state: host.State,
-		archive: archive.New(withoutInterim{storage}, archive.Options{Encrypt: opts.Encrypt, KeyID: opts.KeyID}),
+		archive: archive.New(polling, archive.Options{Encrypt: opts.Encrypt, KeyID: opts.KeyID}),
 		inquiry: &Inquiry{Archive: opts, Owner: Owner{Cluster: host.Cluster, TLS: host.Settings.TLS}},
 		holds:   map[node.GroupID]*heldLog{}, pending: map[node.GroupID]*pendingSnapshot{},
 		drained: make(chan *departure, 1), done: make(chan struct{}),
@@ -310,6 +311,21 @@ func (a *Archiver) discardPending() {
 		a.tasks.Go(p.discard)
 	}
 	clear(a.pending)
+}
+
+// polled makes Archive.Open download only a manifest that is new to the node. Backups and checks find damaged ones.
+type polled struct {
+	withoutInterim
+	closing context.Context
+}
+
+// Polled returns false once the node closes, because it then relies on the stored manifest to be intact.
+func (s polled) Polled() bool { return s.closing.Err() == nil }
+
+// uncached returns the archive as a restore would find it. A node reads that before it removes files or gives way,
+// because the manifest in its memory does not prove that the stored one is intact.
+func (a *Archiver) uncached() *archive.Archive {
+	return archive.New(withoutInterim{a.storage}, archive.Options{})
 }
 
 // follow reads the archive's progress. It also shows whether this node could reach the archive as a writer.

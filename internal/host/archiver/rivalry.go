@@ -128,7 +128,7 @@ func (p *presence) followRivalry(ctx context.Context) {
 	if !c.Yielded && !r.yielded {
 		return
 	}
-	catalog, err := a.archive.Open(ctx)
+	catalog, err := a.uncached().Open(ctx)
 	if err != nil {
 		return
 	}

@@ -71,7 +71,7 @@ func (a *Archiver) tidyAtClose(ctx context.Context) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, 2*lookInterval)
 	defer cancel()
-	if c, err := a.archive.Open(ctx); err == nil && isComplete(c, keyOf(a.host.Node)) {
+	if c, err := a.uncached().Open(ctx); err == nil && isComplete(c, keyOf(a.host.Node)) {
 		a.removeReplaced(ctx)
 	}
 }
