@@ -154,21 +154,42 @@ func (a *Archiver) noteQuiet() {
 	}
 }
 
-// isIdle reports whether a quorum confirms that a backup would only repeat this node's last one.
+// isSettled reports whether the replica keeps up with its leader, and has applied all that it has received.
+func (h *heldLog) isSettled() bool {
+	return h.group.KeepingUp() == nil && h.group.Applied() >= h.group.Ledger().Last().Index
+}
+
+// isIdle reports whether a backup would only repeat this node's last one.
+//
+// A quorum confirms that for the catalog and the declared groups, so a node that is cut off finds out. The other
+// groups may be many, and a read in each interval would keep their heartbeats running, so a settled replica answers
+// for those. If a write has yet to reach it, the backup only comes later: the archive records nothing unconfirmed.
 func (a *Archiver) isIdle(ctx context.Context, source *runSource) bool {
 	if a.upkeep.suspect.Load() || time.Since(a.idle.backedUp) >= a.withinKeep(idleBackupInterval) {
 		return false
 	}
+	settled := map[node.GroupID]bool{}
 	for _, g := range a.idle.cluster.Groups {
-		if g.Err == nil && !a.isQuiet(g.ID) {
+		if g.Err != nil {
+			continue
+		}
+		if h := a.holds[g.ID]; h != nil && g.Placement != nil {
+			settled[g.ID] = h.isSettled() && slices.Contains(source.assigned, g.ID)
+		}
+		if !a.isQuiet(g.ID) {
 			return false
 		}
 	}
-	c, err := source.describeAssigned(ctx)
+	c, err := source.describeAssigned(ctx, settled)
 	if err != nil || len(c.Groups) != len(a.idle.cluster.Groups) {
 		return false
 	}
 	for i, g := range c.Groups {
+		if before := a.idle.cluster.Groups[i]; settled[g.ID] && g.ID == before.ID {
+			c.Groups[i] = before
+			c.Groups[i].Placement = g.Placement
+			continue
+		}
 		c.Groups[i].Ages = a.idle.cluster.Groups[i].Ages // They grow all the time.
 		// Describe has waited for the replica to apply all acknowledged writes, so this check misses none.
 		if h := a.holds[g.ID]; h != nil && h.onlyRenewed() {

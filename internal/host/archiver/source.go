@@ -81,7 +81,7 @@ func (s *runSource) Describe(ctx context.Context) (archive.Cluster, error) {
 		}
 	}
 	s.described = true
-	c, err := s.describeAssigned(ctx)
+	c, err := s.describeAssigned(ctx, nil)
 	s.cluster = c
 	var copying []node.GroupID
 	for _, g := range c.Groups {
@@ -93,8 +93,8 @@ func (s *runSource) Describe(ctx context.Context) (archive.Cluster, error) {
 	return c, err
 }
 
-func (s *runSource) describeAssigned(ctx context.Context) (archive.Cluster, error) {
-	s.Skip = func(id node.GroupID) bool { return !slices.Contains(s.assigned, id) }
+func (s *runSource) describeAssigned(ctx context.Context, except map[node.GroupID]bool) (archive.Cluster, error) {
+	s.Skip = func(id node.GroupID) bool { return except[id] || !slices.Contains(s.assigned, id) }
 	c, err := s.Source.Describe(ctx)
 	c.Writer = string(s.Node.ID())
 	return c, err
