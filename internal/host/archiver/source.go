@@ -97,7 +97,27 @@ func (s *runSource) describeAssigned(ctx context.Context, except map[node.GroupI
 	s.Skip = func(id node.GroupID) bool { return except[id] || !slices.Contains(s.assigned, id) }
 	c, err := s.Source.Describe(ctx)
 	c.Writer = string(s.Node.ID())
+	for i, g := range c.Groups {
+		// Another node steps in for such a group. If none does, the group is reported as overdue.
+		if g.Err != nil && g.Placement != nil && s.isMoving(g.ID) {
+			c.Groups[i].Err = archive.ErrNotHeld
+		}
+	}
 	return c, err
+}
+
+// isMoving reports whether a replica is arriving at this node, or leaving it.
+func (s *runSource) isMoving(id node.GroupID) bool {
+	i := slices.IndexFunc(s.Groups, func(g export.Group) bool { return g.ID == id })
+	if i < 0 || s.Groups[i].Err != nil {
+		return false
+	}
+	g := s.Groups[i].Replica
+	if g == nil || g.Removed() || errors.Is(g.Role().Err, node.ErrGroupDropped) {
+		return true
+	}
+	self, member := g.Self()
+	return !member || self.Promote || self.Leaves || (self.WasVoter && !self.Voter)
 }
 
 // Snapshot does not wait long, unless this may be the first backup, which needs all snapshots at once.

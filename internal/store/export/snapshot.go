@@ -18,11 +18,12 @@ import (
 
 // Snapshot implements archive.Source. If the replica can't write a new snapshot, as on a full disk,
 // it returns OldestSnapshot.
-func (s *Source) Snapshot(ctx context.Context, group string) (*archive.Snapshot, error) {
+func (s *Source) Snapshot(ctx context.Context, group string) (_ *archive.Snapshot, err error) {
 	g, e, err := s.open(ctx, group)
 	if err != nil {
 		return nil, err
 	}
+	defer func() { err = orDropped(g, err) }()
 	// The floor never falls, so a later snapshot refers to no entry up to start.
 	start := g.Applied()
 	if floor := g.RetainedFrom(); floor != 0 {
@@ -47,11 +48,12 @@ func (s *Source) Snapshot(ctx context.Context, group string) (*archive.Snapshot,
 
 // OldestSnapshot returns the earliest state from which the retained log can be replayed. Its LogBase
 // is the base of that log. It has no Chunks if the log is complete.
-func (s *Source) OldestSnapshot(ctx context.Context, group string) (*archive.Snapshot, error) {
+func (s *Source) OldestSnapshot(ctx context.Context, group string) (_ *archive.Snapshot, err error) {
 	g, e, err := s.open(ctx, group)
 	if err != nil {
 		return nil, err
 	}
+	defer func() { err = orDropped(g, err) }()
 	base := g.Ledger().Base()
 	if base.ID.Index == 0 || g.Machine() == nil {
 		return &archive.Snapshot{Base: base, LogBase: base}, nil
