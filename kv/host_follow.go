@@ -76,6 +76,7 @@ func (f *catalogFollower) update() {
 	maps.DeleteFunc(f.failed, func(id node.GroupID, _ failedOpen) bool { return !local[id] })
 	// open spares most groups the search by name in shouldOpen.
 	open := make(map[string]bool, len(groups))
+	removed := false
 	for _, g := range h.Groups() {
 		gone := !local[g.ID]
 		if g.Group != nil {
@@ -85,7 +86,12 @@ func (f *catalogFollower) update() {
 		// A node with other settings may drop a group that this one needs. It stays listed, as a stopped replica.
 		if gone && (!h.declares(g.ID) || h.whyNeeded(g.Name) == "") {
 			f.report(g.Name, h.removeGroup(g))
+			removed = true
 		}
+	}
+	if removed {
+		// A replica may have left since the list was read. It would still count as local, and be opened again.
+		groups = f.node.Cluster().Groups
 	}
 	for _, g := range groups {
 		if open[g.Name] || h.nodeClosing().Err() != nil {
