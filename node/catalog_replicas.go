@@ -285,7 +285,11 @@ func (c *catalogLoop) mayWake(r *replica, g *catalog.Group) bool {
 	}
 	if !r.life.forgetting {
 		r.life.forgetting = true
-		r.log.Warn("this node has had a replica of the group before; the new one asks all voters what it has missed")
+		log := r.log.Warn
+		if g.Placement != nil && !g.Members.IsVoter(c.node.ID()) {
+			log = r.log.Info // The group moves back here, and counts on nothing that the earlier replica had.
+		}
+		log("this node has had a replica of the group before; the new one asks all voters what it has missed")
 		r.runOnOwner(func(d *driver) { d.loss.inherited = true })
 	}
 	c.wakeBy(c.now + 1)
