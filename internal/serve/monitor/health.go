@@ -136,9 +136,13 @@ func (m *Monitor) ownFindings() []Finding {
 		g := r.group.Load()
 		f := m.checkGroup(g)
 		if f == nil || g.dropped() {
+			r.movingSince.Store(nil)
 			continue
 		}
 		if f.Level == Unready && established() && (r.arriving(g) || leaving(g, cluster)) {
+			if isPlaced(cluster(), g.ID) && r.noteMoving() < usualMove {
+				continue
+			}
 			f.Check, f.detail = &inTransit, model.Problem{}
 		} else if f.Level == Unready && established() && m.lacksPartners(r, g, cluster()) {
 			// An earlier check may have found only a consequence.

@@ -39,6 +39,8 @@ type replica struct {
 	// caughtUp is set once the replica has applied what was committed when it was opened.
 	caughtUp  atomic.Bool
 	consumers sharedCall[ConsumerSummary]
+	// movingSince is since when the replica has failed its checks because it moves, or nil.
+	movingSince atomic.Pointer[time.Time]
 }
 
 // replicaSet holds the node's replicas. Requests look them up without a lock.

@@ -2,6 +2,7 @@ package monitor
 
 import (
 	"slices"
+	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/diagnosis"
 	"github.com/ledgerkv/ledgerkv/node"
@@ -10,6 +11,18 @@ import (
 // inTransit replaces the failed readiness check of a replica that arrives at a working member, or leaves it.
 // Otherwise a new group would take all its nodes out of service, and stall the rolling restart that adds it.
 var inTransit = Check{Name: "transit", code: diagnosis.ReplicaMoving, Level: Warning}
+
+// usualMove is for how long the move of a placed replica needs nobody's attention.
+const usualMove = time.Minute
+
+// noteMoving records that the replica is in transit, and returns for how long it has been.
+func (r *replica) noteMoving() time.Duration {
+	if since := r.movingSince.Load(); since != nil {
+		return time.Since(*since)
+	}
+	r.movingSince.Store(new(time.Now()))
+	return 0
+}
 
 // established reports whether the node is a member that has finished its first start.
 func (m *Monitor) established() bool {
