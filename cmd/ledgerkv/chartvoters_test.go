@@ -52,7 +52,7 @@ func TestChartScalesWithoutMembershipCommands(t *testing.T) {
 	const values = "voters=3,clusterSecretName=secret,serviceMonitor.enabled=true"
 	r.upgrade(values)
 	require.Contains(t, fmt.Sprint(r.objects["StatefulSet"]), "LEDGERKV_SERVER_ZONE")
-	require.Contains(t, fmt.Sprint(r.objects["StatefulSet"]), "LEDGERKV_SERVER_RESTARTS_IN_PLACE value:true")
+	require.Contains(t, fmt.Sprint(r.objects["StatefulSet"]), "LEDGERKV_SERVER_RESTARTS_IN_PLACE true")
 	require.NotContains(t, r.objects["ConfigMap"].Data["node.json"], "allow_join")
 	s.good("put", "order", "paid")
 	before := r.objects["StatefulSet"].Spec.Template
