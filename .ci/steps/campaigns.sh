@@ -18,6 +18,7 @@ step_long() {
 	go test ./internal/base/fs/journal -run 'TestPowerCuts' -power.seeds 400
 	go test ./statemachine/pebble -run 'TestConformance|TestPowerCuts|TestNoFailedIO' -count 2
 	go test ./internal/harness/chaos/campaign -run 'TestImageReturn|TestShort' -chaos.engines btree,pebble -chaos.rounds 1 -chaos.for 20s
+	go test ./examples/tenants
 	need_c_compiler || return 0
 	CGO_ENABLED=1 go run "${race_flags[@]}" ./internal/harness/sim/cmd/sim -seeds 1..24 -jobs 2
 }

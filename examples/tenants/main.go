@@ -1,0 +1,154 @@
+// Command tenants is an order service with a store for each tenant. Each store is on three of the replicas, and every
+// replica serves every tenant. docs/guides/tenants.md explains it, and shows how to run it.
+package main
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"log"
+	"net/http"
+	"os"
+	"os/signal"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/ledgerkv/ledgerkv/kv"
+	"github.com/ledgerkv/ledgerkv/kv/archive"
+	"github.com/ledgerkv/ledgerkv/kv/server"
+	"github.com/ledgerkv/ledgerkv/kv/stream"
+	"github.com/ledgerkv/ledgerkv/kv/table"
+	"github.com/ledgerkv/ledgerkv/node"
+)
+
+// prefix begins the name of each tenant's store, so that no request can name another kind of store.
+const prefix = "tenant-"
+
+type Order struct {
+	Item      string
+	Confirmed bool
+}
+
+var (
+	orders = table.New[string, Order]("orders")
+	placed = stream.New[string]("placed") // the IDs of the orders to confirm
+)
+
+// work prepares a tenant's store, and confirms its orders while this replica holds it.
+func work(ctx context.Context, name string, db kv.DB) error {
+	if !strings.HasPrefix(name, prefix) {
+		return nil
+	}
+	if err := table.Prepare(ctx, db, orders); err != nil {
+		return err
+	}
+	if err := db.Stream("placed").SetRetention(ctx, kv.Retention{RemoveConsumed: true}); err != nil {
+		return err
+	}
+	opts := stream.WorkOptions{TTL: time.Minute} // An idle worker renews its lease three times per TTL.
+	return placed.Work(ctx, db, "confirmations", opts, confirm)
+}
+
+func confirm(ctx context.Context, job stream.Job[string]) error {
+	return job.Commit(ctx, func(tx *kv.Tx) error {
+		order, err := orders.Get(tx, job.Value)
+		if err != nil {
+			return err
+		}
+		order.Confirmed = true
+		orders.Put(tx, job.Value, order)
+		return nil
+	})
+}
+
+func routes(host *kv.Host) http.Handler {
+	mux := http.NewServeMux()
+	mux.HandleFunc("PUT /tenants/{tenant}", func(w http.ResponseWriter, r *http.Request) {
+		_, err := host.CreateGroup(r.Context(), kv.NewGroup{Name: prefix + r.PathValue("tenant"), Replicas: 3})
+		respond(w, "created", err)
+	})
+	mux.HandleFunc("DELETE /tenants/{tenant}", func(w http.ResponseWriter, r *http.Request) {
+		respond(w, "deleted", host.DropGroup(r.Context(), prefix+r.PathValue("tenant")))
+	})
+	mux.HandleFunc("PUT /tenants/{tenant}/orders/{id}", func(w http.ResponseWriter, r *http.Request) {
+		db := host.DB(prefix + r.PathValue("tenant"))
+		err := kv.Update(r.Context(), db, func(tx *kv.Tx) error {
+			placed.Append(tx, r.PathValue("id"))
+			return orders.Create(tx, r.PathValue("id"), Order{Item: r.FormValue("item")})
+		})
+		respond(w, "placed", err)
+	})
+	mux.HandleFunc("GET /tenants/{tenant}/orders/{id}", func(w http.ResponseWriter, r *http.Request) {
+		db := host.DB(prefix + r.PathValue("tenant"))
+		order, err := orders.On(db).Get(r.Context(), r.PathValue("id"))
+		respond(w, order, err)
+	})
+	mux.Handle("/", host.Handler()) // /readyz, /livez, /healthz and /metrics
+	return http.TimeoutHandler(mux, 30*time.Second, "timeout; repeat the request\n")
+}
+
+func respond(w http.ResponseWriter, result any, err error) {
+	switch {
+	case err == nil:
+		_ = json.NewEncoder(w).Encode(result)
+	case errors.Is(err, kv.ErrNoGroup), errors.Is(err, kv.ErrNotFound):
+		http.Error(w, err.Error(), http.StatusNotFound)
+	case errors.Is(err, kv.ErrGroupExists), errors.Is(err, table.ErrExists):
+		http.Error(w, err.Error(), http.StatusConflict)
+	case errors.As(err, new(*kv.InvalidError)):
+		http.Error(w, err.Error(), http.StatusBadRequest)
+	default:
+		http.Error(w, err.Error(), http.StatusServiceUnavailable)
+	}
+}
+
+func open(ctx context.Context) (*kv.Host, error) {
+	backups := os.Getenv("TENANTS_ARCHIVE")
+	if backups == "" {
+		return nil, errors.New("set TENANTS_ARCHIVE to a directory that all replicas share")
+	}
+	port := server.PortOptions{Client: cmp.Or(os.Getenv("TENANTS_CLIENT"), ":7411")}
+	return kv.OpenHost(ctx, kv.HostOptions{
+		Node: node.Options{
+			Dir:             cmp.Or(os.Getenv("TENANTS_DIR"), "data"),
+			Listen:          cmp.Or(os.Getenv("TENANTS_LISTEN"), ":7412"),
+			Seeds:           strings.Split(os.Getenv("TENANTS_SEEDS"), ","),
+			Voters:          3,
+			RestartsInPlace: true, // The replicas keep their disks.
+		},
+		Secret:    os.Getenv("TENANTS_SECRET"),
+		Groups:    []kv.GroupOptions{kv.StoreGroup(1, "kv")}, // on all replicas, for data that tenants share
+		Frontends: []kv.Frontend{server.Frontend(port)},      // Host.DB calls this port on other replicas.
+		Archive:   kv.ArchiveOptions{Storage: archive.Dir(backups), Keep: 7 * 24 * time.Hour, RestoreIfEmpty: true},
+	})
+}
+
+func main() {
+	if err := run(); err != nil {
+		log.Fatal(err) // Not in run, because log.Fatal would skip host.Close.
+	}
+}
+
+func run() (err error) {
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	defer stop()
+	host, err := open(ctx)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, host.Close()) }() // also ends EachStore
+
+	address := cmp.Or(os.Getenv("TENANTS_HTTP"), ":8080")
+	web := &http.Server{Addr: address, Handler: routes(host), ReadHeaderTimeout: 10 * time.Second}
+	ended := make(chan error, 2)
+	go func() { ended <- web.ListenAndServe() }()
+	go func() { ended <- host.EachStore(context.Background(), work) }()
+	select {
+	case err := <-ended:
+		return err
+	case <-ctx.Done():
+		return web.Shutdown(context.Background()) // The handlers have a timeout.
+	}
+}
