@@ -9,7 +9,7 @@ const StoreUpdate Kind = "store-update"
 type StoreCreator interface {
 	// AwaitCatalog blocks until stores can be created.
 	AwaitCatalog(ctx context.Context) error
-	// CreateStore creates the store with a number on all nodes, and blocks until it has committed a write.
+	// CreateStore creates the store with a number, and blocks until it has committed a write.
 	CreateStore(ctx context.Context, number int) error
 	// UpdateStore performs a StoreUpdate.
 	UpdateStore(ctx context.Context, number int) error

@@ -9,7 +9,10 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv/table"
 )
 
-// visits has one row in each created store.
+// createdKey is in each created store.
+var createdKey = []byte("created")
+
+// visits counts the updates of a created store.
 var visits = table.New[string, int64]("visits")
 
 func tenantName(number int) string { return fmt.Sprint("tenant-", number) }
@@ -34,26 +37,33 @@ func (c *cluster) AwaitCatalog(ctx context.Context) error {
 	return nil
 }
 
-// CreateStore implements load.StoreCreator.
-func (c *cluster) CreateStore(ctx context.Context, number int) error {
-	host, name := c.tenantHost(number), tenantName(number)
+// createGroup creates a store with so many replicas, or on all nodes if that is 0.
+func (c *cluster) createGroup(ctx context.Context, number, replicas int) error {
 	// Creating many stores can saturate the machine. The time of any retry counts as part of the creation.
 	err := untilCertain(ctx, func() error {
-		_, err := host.CreateGroup(ctx, kv.NewGroup{Name: name})
+		_, err := c.tenantHost(number).CreateGroup(ctx, kv.NewGroup{Name: tenantName(number), Replicas: replicas})
 		return err
 	})
-	if err != nil && !errors.Is(err, kv.ErrGroupExists) {
+	if errors.Is(err, kv.ErrGroupExists) {
+		return nil
+	}
+	return err
+}
+
+// CreateStore implements load.StoreCreator.
+func (c *cluster) CreateStore(ctx context.Context, number int) error {
+	if err := c.createGroup(ctx, number, 0); err != nil {
 		return err
 	}
 	db, err := poll(ctx, func() (*kv.Store, bool) {
-		db := host.Store(name)
+		db := c.tenantHost(number).Store(tenantName(number))
 		return db, db != nil
 	})
 	if err != nil {
 		return err
 	}
 	return untilCertain(ctx, func() error {
-		_, err := db.Put(ctx, []byte("created"), nil)
+		_, err := db.Put(ctx, createdKey, nil)
 		return err
 	})
 }
@@ -69,12 +79,17 @@ func untilCertain(ctx context.Context, write func() error) error {
 
 // UpdateStore implements load.StoreCreator.
 func (c *cluster) UpdateStore(ctx context.Context, number int) error {
-	return kv.Update(ctx, c.tenantHost(number).Store(tenantName(number)), func(tx *kv.Tx) error {
-		count, err := visits.Get(tx, "count")
+	return visit(ctx, c.tenantHost(number).Store(tenantName(number)), "count")
+}
+
+// visit increments a row of visits.
+func visit(ctx context.Context, db kv.DB, row string) error {
+	return kv.Update(ctx, db, func(tx *kv.Tx) error {
+		count, err := visits.Get(tx, row)
 		if err != nil && !errors.Is(err, kv.ErrNotFound) {
 			return err
 		}
-		visits.Put(tx, "count", count+1)
+		visits.Put(tx, row, count+1)
 		return nil
 	})
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/bench/internal/delay"
 	"github.com/ledgerkv/ledgerkv/bench/internal/indexed"
 	"github.com/ledgerkv/ledgerkv/bench/internal/partitions"
+	"github.com/ledgerkv/ledgerkv/bench/internal/placed"
 	"github.com/ledgerkv/ledgerkv/bench/internal/workqueue"
 	"github.com/ledgerkv/ledgerkv/bench/load"
 	"github.com/ledgerkv/ledgerkv/internal/benchclient"
@@ -67,6 +68,9 @@ func Version() string { return benchclient.Version() }
 
 // Start starts a cluster; see load.System.
 func (s *System) Start(ctx context.Context, setup load.Setup) (load.Cluster, error) {
+	if setup.Shape == placed.Shape {
+		return s.startPlaced(ctx, setup)
+	}
 	nodes, processes := 3, 0
 	shape, secured := setup.Shape.Plain()
 	switch shape {

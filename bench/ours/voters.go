@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"path/filepath"
 
+	"github.com/ledgerkv/ledgerkv/bench/internal/placed"
 	"github.com/ledgerkv/ledgerkv/bench/load"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/node"
@@ -21,7 +22,7 @@ type automatic struct {
 }
 
 // automaticSystems returns the systems with automatic membership. For a library without it,
-// bench/build-baseline replaces this file, so no other file may use its other names.
+// bench/build-baseline replaces this file, so only placed.go may use its other names.
 func automaticSystems() []load.System {
 	return []load.System{automatic{"ledgerkv-voters", 0}, automatic{"ledgerkv-spares", 7}}
 }
@@ -46,6 +47,14 @@ func (a automatic) Start(ctx context.Context, setup load.Setup) (load.Cluster, e
 	if setup.Shape != load.ThreeNodes {
 		return nil, load.ErrUnsupported
 	}
+	c, err := a.start(ctx, setup, kv.BTree)
+	if err != nil {
+		return nil, err
+	}
+	return c, nil
+}
+
+func (a automatic) start(ctx context.Context, setup load.Setup, engine kv.EngineKind) (*cluster, error) {
 	c := &cluster{system: a.name, shape: setup.Shape}
 	at, err := c.ports(voters + a.spares)
 	if err != nil {
@@ -56,15 +65,21 @@ func (a automatic) Start(ctx context.Context, setup load.Setup) (load.Cluster, e
 		seeds = append(seeds, p.Peer)
 	}
 	for _, p := range at {
-		c.seats = append(c.seats, &memberSlot{spec: spec{
-			ID: p.ID, Dir: filepath.Join(setup.Dir, p.ID), Engine: string(kv.BTree), Groups: 1, History: setup.History,
+		s := spec{
+			ID: p.ID, Dir: filepath.Join(setup.Dir, p.ID), Engine: string(engine), Groups: 1, History: setup.History,
 			configure: func(o *node.Options) {
 				o.Listen = p.Peer
 				o.Seeds = seeds
 				o.Voters = voters
 				o.AllowJoin = true
 			},
-		}})
+		}
+		if setup.Shape == placed.Shape {
+			s.Peers = []port{p}
+			s.Serve = true
+			s.Archive = filepath.Join(setup.Dir, "archive")
+		}
+		c.seats = append(c.seats, &memberSlot{spec: s})
 	}
 	if err = c.start(ctx, false); err == nil {
 		err = a.awaitRoles(ctx, c)

@@ -195,6 +195,7 @@ var figureTitles = map[Figure]string{
 	MirrorMemory:      "memory/key",
 	Resident:          "resident memory",
 	SnapshotSize:      "snapshot",
+	"sockets":         "sockets",
 	WatchMemory:       "memory/watcher",
 	BackupSize:        "full backup",
 	IncrementalSize:   "incremental",

@@ -21,7 +21,7 @@ var (
 		BackupMemory, BackupSize, IncrementalSize, RestoreTime, RestoreMemory,
 		PageTime, ScanTime, CountTime, DiskFull, DiskLeft, MemoryFull, MemoryLeft,
 		LoadTime, DeleteTime, CPUPerOp, AllocPerOp, Peak, PutsAlone, PutsInLoad, PutsInDelete, SlowestPut}
-	idleColumns = []Figure{CPUShare, FlushRate, WritePerOp, DeviceWritePerDay, Peak}
+	idleColumns = []Figure{CPUShare, FlushRate, WritePerOp, DeviceWritePerDay, Peak, "sockets"}
 )
 
 // section is a workload in a shape, as it is shown.

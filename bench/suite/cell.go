@@ -175,7 +175,8 @@ func (c *cell) start(ctx context.Context, groups int) (load.Cluster, error) {
 		return nil, fmt.Errorf("suite: %w", err)
 	}
 	setup := c.work.setup
-	setup.Shape, setup.Dir, setup.Groups = c.Shape, dir, max(groups, 1)
+	setup.Shape = cmp.Or(setup.Shape, c.Shape)
+	setup.Dir, setup.Groups = dir, max(groups, 1)
 	setup.Delay = cmp.Or(c.Delay, setup.Delay)
 	setup.History = cmp.Or(c.History, setup.History)
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)

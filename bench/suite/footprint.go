@@ -57,15 +57,19 @@ func measureIdleWorker(ctx context.Context, c *cell, p report.Point) (load.Measu
 	c.WarmUp = c.period() / 2
 	c.Window = c.period()
 	m, err := onQueue((*queueRun).idle)(ctx, c, p)
-	if err != nil || m.Usage.DeviceWritten == nil {
-		return m, err
+	m.Values = dailyWrites(m, queueNodes)
+	return m, err
+}
+
+// dailyWrites returns new Values for m, with report.DeviceWritePerDay if that is known.
+func dailyWrites(m load.Measure, nodes float64) map[string]float64 {
+	values := map[string]float64{}
+	if m.Usage.DeviceWritten != nil {
+		const sector, day = 512, 24 * time.Hour
+		written := max(*m.Usage.DeviceWritten, sector) // The report shows no ratio of 0.
+		values[string(report.DeviceWritePerDay)] = float64(written) / nodes * day.Seconds() / m.Window.Seconds()
 	}
-	const sector, day = 512, 24 * time.Hour
-	written := max(*m.Usage.DeviceWritten, sector) // The report shows no ratio of 0.
-	m.Values = map[string]float64{
-		string(report.DeviceWritePerDay): float64(written) / queueNodes * day.Seconds() / m.Window.Seconds(),
-	}
-	return m, nil
+	return values
 }
 
 // measureManyStores creates the stores, and then updates them in turn. It measures the second period, because a
@@ -81,7 +85,7 @@ func measureManyStores(ctx context.Context, c *cell, cluster load.Cluster) error
 		return err
 	}
 	stores := c.stores()
-	err := c.once(createStep, cluster, uint64(stores), func() error { return c.createStores(creating, creator) })
+	err := c.once(createStep, cluster, uint64(stores), func() error { return c.createStores(creating, creator, stores) })
 	if err != nil {
 		return err
 	}
@@ -92,12 +96,12 @@ func measureManyStores(ctx context.Context, c *cell, cluster load.Cluster) error
 	return c.repeatedly(ctx, updateStep, phase, calls{load.StoreUpdate, update})
 }
 
-func (c *cell) createStores(ctx context.Context, creator load.StoreCreator) error {
+func (c *cell) createStores(ctx context.Context, creator load.StoreCreator, stores int) error {
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
 	var creators sync.WaitGroup
 	free := make(chan struct{}, storeCreators)
-	for number := 0; number < c.stores() && ctx.Err() == nil; number++ {
+	for number := 0; number < stores && ctx.Err() == nil; number++ {
 		free <- struct{}{}
 		creators.Go(func() {
 			if err := creator.CreateStore(ctx, number); err != nil {

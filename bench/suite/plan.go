@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/bench/internal/indexed"
+	"github.com/ledgerkv/ledgerkv/bench/internal/placed"
 	"github.com/ledgerkv/ledgerkv/bench/internal/workqueue"
 	"github.com/ledgerkv/ledgerkv/bench/load"
 	"github.com/ledgerkv/ledgerkv/bench/report"
@@ -220,7 +221,9 @@ func estimate(cells []*cell) time.Duration {
 			case w.Name == "bank":
 				loading := time.Duration(bankBranches*accountsPerBranch*c.Scale/bulkFillRate) * time.Second
 				sum += 2*c.WarmUp + c.Window + loading/time.Duration(len(c.Points))
-			case w.Name == "idle-worker":
+			case w.Name == "placed-calls":
+				sum += c.WarmUp + c.Window
+			case w.Name == "idle-worker", w.setup.Shape == placed.Shape:
 				sum += c.period() * 3 / 2
 			case w.Name == "many-stores":
 				sum += c.period() + time.Duration(c.stores())*50*time.Millisecond

@@ -165,9 +165,10 @@ func Define(flags *flag.FlagSet, running bool) *Settings {
 	flags.BoolVar(&s.transactions, "transactions", false, "measure only the comparisons with PostgreSQL")
 	flags.Uint64Var(&s.rows, "rows", 0,
 		"`number` of rows in the workloads indexed (default 1000000), indexed-reads and follower-reads (200000)")
-	flags.Uint64Var(&s.stores, "stores", 0, "`number` of stores in the workload many-stores (default 1000)")
+	flags.Uint64Var(&s.stores, "stores", 0, "`number` of stores in many-stores (default 1000) and placed-workers (100)")
 	flags.DurationVar(&s.period, "period", 0,
-		"time between a store's updates in many-stores, and the window of idle-worker (default 1m)")
+		"time between a store's updates in many-stores, and the window of idle-worker, placed-idle\n"+
+			"and placed-workers (default 1m)")
 	flags.DurationVar(&s.delay, "delay", 0, "add this to every round trip between two nodes, at most 100ms")
 	flags.DurationVar(&s.history, "history", 0, "how long LedgerKV keeps old versions (default depends on the run)")
 	flags.BoolVar(&s.Headline, "headline", false, "run the headline comparison, and also write .md and .svg reports")

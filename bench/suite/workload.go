@@ -140,6 +140,7 @@ func workloads() []workload {
 	all = append(all, backups()...)
 	all = append(all, episodes()...)
 	all = append(all, footprints()...)
+	all = append(all, placedStores()...)
 	return append(all, ycsb()...)
 }
 

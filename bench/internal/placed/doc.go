@@ -1,0 +1,2 @@
+// Package placed defines the operations of the workloads whose stores are each on some of the nodes.
+package placed

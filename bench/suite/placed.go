@@ -1,0 +1,158 @@
+package suite
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/ledgerkv/ledgerkv/bench/internal/placed"
+	"github.com/ledgerkv/ledgerkv/bench/load"
+	"github.com/ledgerkv/ledgerkv/bench/report"
+)
+
+const (
+	routeCallers = 64
+	workerStores = 100
+)
+
+var routes = []placed.Route{placed.Store, placed.LocalDB, placed.Client, placed.RemoteDB}
+
+func byRoute(step report.Point, route placed.Route) report.Point {
+	return report.Point{Label: step.Label + "-" + string(route)}
+}
+
+// placedStores are the workloads of a service that has a store for each tenant.
+func placedStores() []workload {
+	const about = "Six nodes have automatic membership and an archive, and each store is on three of them. "
+	var steps []report.Point
+	for _, step := range []report.Point{getStep, updateStep} {
+		for _, route := range routes {
+			steps = append(steps, byRoute(step, route))
+		}
+	}
+	kinds := []load.Kind{load.StoreUpdate}
+	setup := load.Setup{Shape: placed.Shape}
+	return []workload{
+		{Workload: describe("placed-calls", "Calls of a placed store",
+			about+"64 callers use one store: through Host.Store and Host.DB on its leader, through a client, "+
+				"and through Host.DB on a node without a replica.", report.ByLabel, report.Rate),
+			kinds: kinds, shapes: embedded, setup: setup, points: steps, long: true, steps: measureRoutes},
+		{Workload: describe("placed-idle", "Idle placed stores",
+			about+"There is no load. Afterwards every node reads every store, and the sockets are counted.",
+			report.ByGroups, report.CPUShare),
+			kinds: kinds, shapes: embedded, setup: setup, points: groupsOf(0, 100, 1000),
+			fresh: true, long: true, measure: measurePlacedIdle},
+		{Workload: describe("placed-workers", "Idle workers on placed stores",
+			about+"Each replica of 100 stores has an idle worker with this TTL.", report.ByLabel, report.CPUShare),
+			kinds: kinds, shapes: embedded, setup: setup, points: labels("5s", "1m"),
+			fresh: true, long: true, measure: measurePlacedWorkers},
+	}
+}
+
+// placeStores creates so many stores.
+func (c *cell) placeStores(ctx context.Context, cluster load.Cluster, stores int) (placed.Cluster, error) {
+	nodes, ok := cluster.(placed.Cluster)
+	if !ok {
+		return nil, load.ErrUnsupported
+	}
+	ctx, cancel := context.WithTimeout(ctx, createTimeout)
+	defer cancel()
+	if err := nodes.AwaitCatalog(ctx); err != nil {
+		return nil, err
+	}
+	return nodes, c.createStores(ctx, nodes, stores)
+}
+
+func measureRoutes(ctx context.Context, c *cell, cluster load.Cluster) error {
+	nodes, err := c.placeStores(ctx, cluster, 1)
+	if err != nil {
+		return err
+	}
+	order := slices.Clone(routes)
+	if c.Round%2 == 1 {
+		slices.Reverse(order) // The store's history grows, which must not always count against the same route.
+	}
+	phase := load.Phase{Workers: routeCallers, WarmUp: c.WarmUp, Window: c.Window}
+	for _, step := range []report.Point{getStep, updateStep} {
+		for _, route := range order {
+			store, err := nodes.Reach(ctx, route)
+			if err != nil {
+				return err
+			}
+			operation := calls{load.Get, store.Get}
+			if step == updateStep {
+				operation = calls{load.StoreUpdate, store.Update}
+			}
+			if err := c.repeatedly(ctx, byRoute(step, route), phase, operation); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+func measurePlacedIdle(ctx context.Context, c *cell, p report.Point) (load.Measure, error) {
+	return c.idleStores(ctx, p, p.Groups, 0)
+}
+
+func measurePlacedWorkers(ctx context.Context, c *cell, p report.Point) (load.Measure, error) {
+	ttl, err := time.ParseDuration(p.Label)
+	if err != nil {
+		return load.Measure{}, err
+	}
+	return c.idleStores(ctx, p, cmp.Or(int(c.Stores), max(2, int(workerStores*c.Scale))), ttl)
+}
+
+// idleStores lets so many stores settle for half a period, and measures them for a whole one. They have workers unless
+// ttl is 0.
+func (c *cell) idleStores(
+	ctx context.Context, p report.Point, stores int, ttl time.Duration,
+) (m load.Measure, err error) {
+	cluster, err := c.start(ctx, 1)
+	if err != nil {
+		return m, err
+	}
+	defer func() { err = errors.Join(err, c.stop(cluster)) }()
+	nodes, err := c.placeStores(ctx, cluster, stores)
+	if err != nil {
+		return m, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, stepTimeout+c.WarmUp+2*c.period())
+	defer cancel()
+	if ttl > 0 {
+		if err := nodes.StartWorkers(ctx, stores, ttl); err != nil {
+			return m, err
+		}
+	}
+	load.ResidentMemory() // Otherwise the garbage of the start is collected in the window.
+	rest(ctx, max(c.WarmUp, c.period()/2))
+	m.Window = c.period()
+	err = c.profile(p, "", func() (err error) {
+		m.Usage, err = load.Watch(ctx, cluster, c.Dir, 0, m.Window)
+		return err
+	})
+	for number := 0; number < stores && err == nil; number++ {
+		err = nodes.ReadEverywhere(ctx, number)
+	}
+	m.Values = dailyWrites(m, placed.Nodes)
+	if n := openSockets(); n > 0 {
+		m.Values["sockets"] = float64(n)
+	}
+	return m, err
+}
+
+// openSockets counts the sockets of this process. It returns 0 without /proc.
+func openSockets() (n int) {
+	files, _ := filepath.Glob("/proc/self/fd/*") // The pattern is valid.
+	for _, file := range files {
+		if target, err := os.Readlink(file); err == nil && strings.HasPrefix(target, "socket:") {
+			n++
+		}
+	}
+	return n
+}
