@@ -14,12 +14,19 @@ import (
 // minCreatedID is below the ID of any group that was created at run time, which is that time in Unix milliseconds.
 const minCreatedID = 1 << 39
 
+func createdAt(id raft.GroupID) time.Time { return time.UnixMilli(int64(id)) }
+
+// isPresent reports whether an archived store is the one that has its name now.
+func isPresent(g archive.GroupRanges, present archive.Target) bool {
+	return g.Dropped.IsZero() && (present.GroupID == 0 || g.ID == present.GroupID)
+}
+
 // storeAt returns the GroupID that selects the store which had the present one's name at the target's time.
 func storeAt(ctx context.Context, catalog *archive.Catalog, present archive.Target) raft.GroupID {
 	if present.Time.IsZero() || !knowsOwner(catalog) {
 		return present.GroupID
 	}
-	if present.GroupID < minCreatedID || present.Time.Before(time.UnixMilli(int64(present.GroupID))) {
+	if present.GroupID < minCreatedID || present.Time.Before(createdAt(present.GroupID)) {
 		return 0 // The archive chooses.
 	}
 	// The archive may not know yet that the present store had replaced an earlier one by then. But a later one can
@@ -42,7 +49,7 @@ func storesSince(catalog *archive.Catalog, present archive.Target, since time.Ti
 	for _, g := range catalog.Series[len(catalog.Series)-1].Groups {
 		switch {
 		case g.Name != present.Group, g.Kind != archive.Store:
-		case g.Dropped.IsZero() && (present.GroupID == 0 || g.ID == present.GroupID):
+		case isPresent(g, present):
 			stores = append(stores, g)
 		case since.IsZero(), !knowsOwner(catalog):
 		case g.Dropped.IsZero(), g.Dropped.After(since):

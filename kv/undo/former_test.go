@@ -54,6 +54,15 @@ func checkFormerStore(t *testing.T, f *fixture, renew func(*fixture)) {
 		found, err := undo.Deletes(f.ctx, f.ClientWith(client.Options{Group: "acme"}), opts)
 		require.NoError(t, err)
 		for _, d := range found.Deletes {
+			before := undo.Options{Prefix: d.Prefix, Revision: d.Revision - 1, Archive: backups, DryRun: true}
+			result, err := undo.Prefix(f.ctx, f.store, before)
+			if d.Revision != 0 {
+				require.NoError(t, err)
+				require.Equal(t, d.Keys, result.Keys[undo.Create]+result.Keys[undo.Update], "another store's revision")
+			} else {
+				require.Error(t, err)
+				require.Equal(t, "a/", string(d.Prefix), "the present store's delete has no revision")
+			}
 			prefixes = append(prefixes, string(d.Prefix))
 		}
 		return prefixes

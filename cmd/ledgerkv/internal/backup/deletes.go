@@ -4,12 +4,12 @@ import (
 	"context"
 	"flag"
 	"fmt"
+	"slices"
 	"text/tabwriter"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/client"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
-	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/connect"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/output"
 	"github.com/ledgerkv/ledgerkv/internal/base/text"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
@@ -32,7 +32,8 @@ command replays backups instead, but only those in the last table that "backup l
 archive. $TMPDIR needs space for the whole store.
 
 With --archive and --since, the list includes stores that had the name and were since dropped or
-recovered. Their revisions don't apply to the present store, so UNDO TO shows a time instead.
+recovered. Their revisions don't apply to the present store, so they are left out, and UNDO TO shows
+a time, or "-" if that is unknown.
 
 The replay may start from a snapshot of the store. The command then finds deletes from before the
 snapshot only if the snapshot's revision history still holds them. Those deletes have no timestamp,
@@ -64,40 +65,23 @@ can be older than --since, and are not combined into a series.`,
 					if err != nil {
 						return err
 					}
-					var created time.Time
-					if from != nil && !since.Time.IsZero() && len(found.Deletes) > 0 {
-						created = creationTime(ctx, c)
-					}
-					if since.Time.Before(created) && found.Deletes[0].Time.Before(created) {
-						fmt.Fprintf(call.Err, "the present store was created at %s; undo a delete from before then with --time, "+
-							"not --revision, and use --dry-run if its time is unknown\n", created.UTC().Format(time.RFC3339Nano))
+					if slices.ContainsFunc(found.Deletes, inFormerStore) {
+						fmt.Fprintln(call.Err, "a delete without a revision was in an earlier store of this name; "+
+							"undo it with --time, and use --dry-run if its time is unknown")
 					}
 					if past.out == output.JSON {
 						return output.WriteJSON(call.Out, newDeletesJSON(&found))
 					}
-					return printDeletes(call, &found, created)
+					return printDeletes(call, &found)
 				})
 			}
 		},
 	}
 }
 
-// creationTime returns when the client's store was created at run time, which is its ID. For any other store, the
-// result is before all deletes.
-func creationTime(ctx context.Context, c *client.Client) time.Time {
-	ctx, cancel := context.WithTimeout(ctx, connect.StatusWait(ctx))
-	defer cancel()
-	nodes, _ := c.Status(ctx) // A search of an archive needs no right to the status.
-	var id uint64
-	for i := range nodes {
-		if g := connect.GroupOn(&nodes[i], c.Group()); g != nil {
-			id = max(id, g.ID)
-		}
-	}
-	return time.UnixMilli(int64(id))
-}
+func inFormerStore(d undo.LargeDelete) bool { return d.Revision == 0 }
 
-func printDeletes(call *cli.Call, found *undo.Found, created time.Time) error {
+func printDeletes(call *cli.Call, found *undo.Found) error {
 	w := tabwriter.NewWriter(call.Out, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(w, "REVISION\tTIME\tKEYS\tUNDO TO\tPREFIX")
 	for _, d := range found.Deletes {
@@ -108,11 +92,14 @@ func printDeletes(call *cli.Call, found *undo.Found, created time.Time) error {
 		if len(d.Prefix) > 0 {
 			prefix = text.OnLine(d.Prefix)
 		}
-		undoTo := fmt.Sprint(d.Revision - 1)
-		if !d.Time.IsZero() && d.Time.Before(created) {
+		revision, undoTo := "-", "-"
+		switch {
+		case !inFormerStore(d):
+			revision, undoTo = fmt.Sprint(d.Revision), fmt.Sprint(d.Revision-1)
+		case !d.Time.IsZero():
 			undoTo = d.Time.Add(-time.Nanosecond).Format(time.RFC3339Nano)
 		}
-		fmt.Fprintf(w, "%d\t%s\t%d\t%s\t%s\n", d.Revision, at, d.Keys, undoTo, prefix)
+		fmt.Fprintf(w, "%s\t%s\t%d\t%s\t%s\n", revision, at, d.Keys, undoTo, prefix)
 	}
 	err := w.Flush()
 	switch {
@@ -138,8 +125,8 @@ type deletesJSON struct {
 }
 
 type deleteJSON struct {
-	Revision     client.Revision `json:"revision"`
-	LastRevision client.Revision `json:"last_revision"`
+	Revision     client.Revision `json:"revision,omitzero"`
+	LastRevision client.Revision `json:"last_revision,omitzero"`
 	Time         time.Time       `json:"time,omitzero"`
 	Keys         uint64          `json:"keys"`
 	Prefix       *string         `json:"prefix,omitempty"`
