@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -40,16 +41,47 @@ func (g *Group) changeInSteps(ctx context.Context, changes []MemberChange, seen 
 	if _, err := g.requestChange(ctx, changeRequest{changes: changes, seen: seen, checkOnly: true}); err != nil {
 		return ConfigurationEntry{}, err
 	}
-	if _, err := g.requestChange(ctx, changeRequest{changes: learners, seen: seen}); err != nil {
+	entry, err := g.requestChange(ctx, changeRequest{changes: learners, seen: seen})
+	if err != nil {
 		return ConfigurationEntry{}, err
 	}
-	entry, err := g.requestChange(ctx, changeRequest{changes: changes})
+	if seen == nil {
+		entry, err = g.requestChange(ctx, changeRequest{changes: changes})
+	} else {
+		entry, err = g.changeAfter(ctx, changes, entry)
+	}
 	if err != nil {
-		partial := fault.New(fault.Uncertain,
-			"node: the new nodes were added as learners, and vote once they have caught up; repeat the call to finish")
+		partial := fault.New(fault.Uncertain, "node: the new nodes were added as learners, and vote once they have "+
+			"caught up; to finish, read the members and repeat the call")
 		return ConfigurationEntry{}, fmt.Errorf("%w: %w", partial, fault.Reason(err))
 	}
 	return entry, nil
+}
+
+// changeAfter makes changes on the condition that only the promotions which an entry asks for have followed it.
+func (g *Group) changeAfter(
+	ctx context.Context, changes []MemberChange, added ConfigurationEntry,
+) (ConfigurationEntry, error) {
+	sameOrPromoted := func(was, is raft.Member) bool {
+		is.WasVoter = was.WasVoter
+		if was.Promote && is.Voter {
+			was.Promote = false
+			was.Voter = true
+		}
+		return was == is
+	}
+	for seen := added; ; {
+		entry, err := g.requestChange(ctx, changeRequest{changes: changes, seen: new(seen.ID)})
+		changed, ok := errors.AsType[*raft.ConfigurationChangedError](err)
+		if !ok {
+			return entry, err
+		}
+		g.awaitConfiguration(ctx, changed.InForce)
+		seen = g.Members()
+		if !slices.EqualFunc(added.Configuration.Members, seen.Configuration.Members, sameOrPromoted) {
+			return ConfigurationEntry{}, err
+		}
+	}
 }
 
 // arePromotionsDone reports whether changes only promote nodes that this replica knows as voters.

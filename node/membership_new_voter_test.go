@@ -86,3 +86,30 @@ func TestForceDoesNotMakeAGroupDependOnAMissingReplica(t *testing.T) {
 		require.Equal(t, []node.NodeID{"n1", "n2"}, g.Members().Configuration.Voters())
 	})
 }
+
+func TestAConditionalSwapYieldsToAChangeBetweenItsSteps(t *testing.T) {
+	for _, overtaken := range []bool{false, true} {
+		withThree(t, bySeeds, func(t *testing.T, c *seeded) {
+			g, ctx := c.placeJobs(), testContext(t)
+			add := node.MemberChange{Kind: node.AddVoter, ID: "n2", Address: "memory:n2", Force: true}
+			add.Directory, _ = c.nodes["n1"].Met("n2")
+			c.stop("n2")
+			swapped := make(chan error, 1)
+			go func() {
+				_, err := g.ChangeMembers(ctx, []node.MemberChange{add, remove("n1")}, new(g.Members().ID))
+				swapped <- err
+			}()
+			time.Sleep(time.Second)
+			if overtaken {
+				other := node.MemberChange{Kind: node.AddLearner, ID: "n3", Address: "memory:n3"}
+				_, err := g.ChangeMembers(ctx, []node.MemberChange{other}, nil)
+				require.NoError(t, err)
+			}
+			c.run("n2")
+			err := <-swapped
+			require.Equal(t, overtaken, err != nil, "%v", err)
+			time.Sleep(5 * time.Second)
+			require.Equal(t, overtaken, c.nodes["n2"].Group("jobs").Members().Configuration.IsVoter("n1"))
+		})
+	}
+}
