@@ -15,6 +15,8 @@ const (
 	spreadAfterTimeouts = 20
 	// maxSpreadDoublings limits how often that wait doubles for a node that fails to take or keep the leadership.
 	maxSpreadDoublings = 3
+	// excuseTimeouts is how many ElectionTimeouts the catalog may take to show why a leader had to hand over.
+	excuseTimeouts = 4
 	// A round has one transfer, and one more for every groupsPerTransfer groups, up to maxRoundTransfers.
 	groupsPerTransfer = 200
 	maxRoundTransfers = 8
@@ -42,7 +44,10 @@ type plannedLeader struct {
 
 	// Catalog loop only from here on. standing is an appointment that overrules the plan.
 	standing appointment
-	// id is the planned leader, or None. attempts counts the transfers to it.
+	// firmAt is the tick from which standing counts as an operator's, whatever becomes of the previous leader.
+	firmAt uint64
+	// id is the planned leader, or None. attempts counts the transfers since nodes or groups came or went, so that
+	// a node which keeps losing its groups waits longer for them.
 	id       NodeID
 	attempts int
 	// term is that of this replica's leadership, and dueAt the tick of the next attempt in it, or 0.
@@ -74,7 +79,7 @@ func (c *catalogLoop) spreadLeaders(s *catalog.State) {
 	}
 	var due []*replica
 	for _, r := range c.node.replicas() {
-		r.followPlan(p, regrouped)
+		c.followPlan(r, regrouped)
 		if c.isTransferDue(r, s) {
 			due = append(due, r)
 		}
@@ -85,23 +90,29 @@ func (c *catalogLoop) spreadLeaders(s *catalog.State) {
 }
 
 // followPlan notes the planned leader, and whether a transfer overrules it. regrouped says that nodes or groups have
-// come or gone. Catalog loop.
-func (r *replica) followPlan(p *leaderPlan, regrouped bool) {
+// come or gone.
+func (c *catalogLoop) followPlan(r *replica, regrouped bool) {
+	p := &c.policy.plan
 	x := &r.life.leader
 	if id := p.leaders[r.opts.ID]; id != x.id {
 		x.id = id
+		x.dueAt = 0
+	}
+	if regrouped && x.attempts > 0 {
 		x.attempts = 0
 		x.dueAt = 0
 	}
 	if regrouped {
 		x.standing = appointment{}
 	}
-	// A transfer that agrees with the plan is the policy's own, and must not overrule a later plan.
-	if a := x.appointed.Swap(nil); a != nil && x.id != raft.None && x.id != r.node.ID() {
+	// Another node's transfer that agrees with the plan may be the policy's own, and must not overrule a later plan.
+	self := c.node.ID()
+	if a := x.appointed.Swap(nil); a != nil && x.id != raft.None && (x.id != self || a.by == self) {
 		x.standing = *a
+		x.firmAt = c.after(excuseTimeouts * c.node.opts.ElectionTimeout)
 	}
 	// A leader that is drained or full, or loses its vote, hands over without an operator's choice.
-	if x.standing.by != raft.None && !p.state.MayLead(p.state.Group(r.definition()), x.standing.by) {
+	if c.now < x.firmAt && !p.state.MayLead(p.state.Group(r.definition()), x.standing.by) {
 		x.standing = appointment{}
 	}
 }
@@ -118,7 +129,8 @@ func (c *catalogLoop) isTransferDue(r *replica, s *catalog.State) bool {
 	if x.dueAt == 0 || x.term != role.Term {
 		x.term = role.Term
 		x.target = 0
-		x.dueAt = c.after(spreadAfterTimeouts * c.node.opts.ElectionTimeout << min(x.attempts, maxSpreadDoublings))
+		doublings := min(max(x.attempts-1, 0), maxSpreadDoublings) // One return, as after a drain, is normal.
+		x.dueAt = c.after(spreadAfterTimeouts * c.node.opts.ElectionTimeout << doublings)
 	}
 	if g := s.Placed(r.opts.ID); g != nil && len(g.Goals) > 0 {
 		return false // Another leader would begin the copy of a moving replica anew.

@@ -92,3 +92,34 @@ func TestANodeGetsItsLeadersBackAfterADrainOrABriefPartition(t *testing.T) {
 		require.Equal(t, []int{2, 2, 2}, countLeaders(c, stores))
 	})
 }
+
+func TestAnOperatorsTransferOutlastsADrainOfThePreviousLeader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, stores := clusterWithSixStores(t)
+		time.Sleep(20 * time.Second)
+		for _, name := range stores {
+			require.NoError(t, c.Host(c.LeaderOf(name)).Store(name).Transfer(t.Context(), c.ID(1)))
+		}
+		time.Sleep(3 * time.Second)
+		for _, declines := range []bool{true, false} {
+			c.Host(0).Node().DeclineLeadership(declines)
+			time.Sleep(2 * time.Minute)
+			require.Equal(t, []int{0, 6, 0}, countLeaders(c, stores))
+		}
+	})
+}
+
+func TestANodeThatKeepsBecomingUnfitStopsGettingLeaders(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, stores := clusterWithSixStores(t)
+		for range 6 {
+			c.Host(0).Node().DeclineLeadership(true)
+			time.Sleep(15 * time.Second)
+			c.Host(0).Node().DeclineLeadership(false)
+			time.Sleep(15 * time.Second)
+		}
+		require.Zero(t, countLeaders(c, stores)[0])
+		time.Sleep(2 * time.Minute)
+		require.Equal(t, []int{2, 2, 2}, countLeaders(c, stores))
+	})
+}
