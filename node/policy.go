@@ -22,6 +22,8 @@ type policyState struct {
 	active atomic.Bool
 	// leaving is set by Node.Leave, and ready once Node.Joining has first returned nil.
 	leaving, ready atomic.Bool
+	// needed is set once a placed group turns out to depend on this leaving node. It overrules RestartsInPlace.
+	needed atomic.Bool
 	// quorumAt is the last raft.Monotonic at which a leaving node has reached a quorum of the catalog.
 	quorumAt atomic.Int64
 	// leaderlessAt is when readiness first waited for the leader of a group.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/fs"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
@@ -20,7 +21,20 @@ import (
 //
 // kv.Host.Close calls Leave.
 func (n *Node) Leave(ctx context.Context) error {
-	n.catalog.startLeave()
+	c := n.catalog
+	c.startLeave()
+	if err := n.awaitHandover(ctx); err != nil {
+		return err
+	}
+	if c.restartsAlone() && !c.othersKeepMajorities(ctx) {
+		c.policy.needed.Store(true)
+		c.loop.notify()
+		return n.awaitHandover(ctx)
+	}
+	return nil
+}
+
+func (n *Node) awaitHandover(ctx context.Context) error {
 	for {
 		delay := n.catalog.delaysStop()
 		if delay == nil {
@@ -58,10 +72,51 @@ func (c *catalogLoop) delaysStop() error {
 	if n.opts.Voters > 0 && !c.current.Load() {
 		return errors.New("node: leaving: reading the cluster's catalog")
 	}
+	if c.policy.needed.Load() && c.restartsAlone() {
+		return errors.New("node: leaving: asking for its placed replicas to be moved")
+	}
 	if delay := c.state().DelaysStop(view); delay != "" {
 		return errors.New("node: leaving: " + delay)
 	}
 	return nil
+}
+
+// restartsAlone reports whether the catalog lets placed replicas wait for this node. Any goroutine.
+func (c *catalogLoop) restartsAlone() bool {
+	s := c.state()
+	self := s.Node(c.node.ID())
+	return c.node.opts.RestartsInPlace && self.Stays() && s.RestartsAlone(self, c.isConnected)
+}
+
+// maxMajorityChecks is how many groups a leaving node asks at a time.
+const maxMajorityChecks = 32
+
+// othersKeepMajorities reports whether the leaders of this node's placed groups confirm that they can do without it.
+// The catalog can't tell, because a node stays able when one of its placed replicas fails. Any goroutine.
+func (c *catalogLoop) othersKeepMajorities(ctx context.Context) bool {
+	n := c.node
+	ctx, refuse := context.WithCancel(ctx)
+	defer refuse()
+	var checks sync.WaitGroup
+	slots := make(chan struct{}, maxMajorityChecks)
+	for _, r := range n.dataReplicas() {
+		g := c.state().Placed(r.opts.ID)
+		if g == nil || r.failed() || !g.Members.IsVoter(n.ID()) {
+			continue
+		}
+		slots <- struct{}{}
+		checks.Go(func() {
+			defer func() { <-slots }()
+			brief, cancel := context.WithTimeout(ctx, 3*n.opts.ElectionTimeout) // It may need an election.
+			defer cancel()
+			stop := changeRequest{changes: []MemberChange{{Kind: raft.StopMember, ID: n.ID()}}, checkOnly: true}
+			if _, err := (&Group{r}).requestChange(brief, stop); err != nil && !errors.Is(err, ErrGroupDropped) {
+				refuse()
+			}
+		})
+	}
+	checks.Wait()
+	return ctx.Err() == nil
 }
 
 // hasLostQuorum reports whether a leaving node can give up on the catalog. The old voters stop as soon as the new

@@ -83,3 +83,20 @@ func TestReadinessWaitsALimitedTimeForAPlacedGroupsLeader(t *testing.T) {
 	h.clock.now += lostAfterTimeouts * h.opts.ElectionTimeout
 	require.Empty(t, h.catalog.awaitedLeader(s))
 }
+
+func TestANodeThatCannotCatchUpDoesNotCountAsStarting(t *testing.T) {
+	h := newHandNode(t, 3, handLog())
+	h.opts.RestartsInPlace = true
+	c := h.catalog
+	starting := func() bool {
+		c.commands = nil
+		c.announceSelf(threeVoters())
+		return c.commands[0].Announce.Starting
+	}
+	require.True(t, starting())
+	h.declines.Store(true)
+	require.False(t, starting(), "it is unfit")
+	h.declines.Store(false)
+	c.now += uint64(goneAfterTimeouts * h.opts.ElectionTimeout / h.opts.TickInterval)
+	require.False(t, starting(), "it has taken too long")
+}

@@ -1,6 +1,7 @@
 package kvtest_test
 
 import (
+	"errors"
 	"fmt"
 	"testing"
 	"testing/synctest"
@@ -70,4 +71,34 @@ func TestScalingDownKeepsTheStoresOfNodesThatRestartInPlace(t *testing.T) {
 			}
 		})
 	}
+}
+
+// holdersOf returns the nodes with a replica of a store, and the others.
+func holdersOf(c *kvtest.Cluster, store string) (holders, others []int) {
+	for i := range c.Size() {
+		if c.Host(i).Store(store) != nil {
+			holders = append(holders, i)
+		} else {
+			others = append(others, i)
+		}
+	}
+	return holders, others
+}
+
+func requireWritable(t *testing.T, c *kvtest.Cluster, store string) {
+	time.Sleep(5 * time.Second)
+	_, err := c.Host(c.LeaderOf(store)).Store(store).Put(t.Context(), []byte("k"), []byte("v"))
+	require.NoError(t, err)
+}
+
+func TestAStoreWithAFailedReplicaDoesNotWaitForARestart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, stores := inPlaceCluster(t, 3)
+		holders, _ := holdersOf(c, stores[0])
+		_ = c.Host(holders[1]).Store(stores[0]).Group().Fail(errors.New("broken"))
+		time.Sleep(3 * time.Second)
+		c.Stop(holders[0])
+		requireWritable(t, c, stores[0])
+		c.Crash(holders[1])
+	})
 }
