@@ -20,6 +20,7 @@ import (
 // Time limits of the steps of Close.
 const (
 	leaveTimeout    = 5 * time.Second
+	rescueTimeout   = 25 * time.Second // instead of leaveTimeout, while a placed group depends on this node
 	callerTimeout   = 2 * time.Second
 	handOverTimeout = 2 * time.Second
 	requestTimeout  = 3 * time.Second
@@ -29,6 +30,7 @@ const (
 
 // Close shuts the host down gracefully. It cancels the running calls of [Store.WhileOpen]. With
 // [Options.Voters], it hands this node's vote to a spare, within five seconds ([node.Node.Leave]).
+// With RestartsInPlace, it waits up to 25 seconds for the copies without which a group would lose its majority.
 // It transfers leadership to other nodes ([Host.HandOver]). It then lets client requests and writes in
 // flight finish, takes a last backup if it archives continuously, and takes a snapshot of each B-tree store that
 // would otherwise replay much of its log. It then stops the background jobs ([Host.Go]), and closes the node. Later
@@ -203,12 +205,35 @@ func (h *Host) closeSessions() {
 
 // leave comes first, so that the votes have moved before a deployer loses patience with a later step.
 func (h *Host) leave(n *node.Node) {
-	ctx, cancel := context.WithTimeout(h.graceful.ctx, leaveTimeout)
+	ctx, cancel := context.WithTimeout(h.graceful.ctx, rescueTimeout)
 	defer cancel()
-	if err := n.Leave(ctx); err != nil {
+	attempt := func() error {
+		ctx, cancel := context.WithTimeout(ctx, leaveTimeout)
+		defer cancel()
+		return n.Leave(ctx)
+	}
+	err := attempt()
+	// The replicas of a node that stopped earlier have waited for it, so their copies have only just begun.
+	for errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil && h.awaitsRescue(n) {
+		err = attempt()
+	}
+	if err != nil {
 		h.log.Warn("this node stops before its votes have moved; the others continue if they are a majority",
 			"err", err)
 	}
+}
+
+// awaitsRescue reports whether this node restarts in place, and votes in a placed group whose majority is leaving.
+func (h *Host) awaitsRescue(n *node.Node) bool {
+	cluster := n.Cluster()
+	for i, x := range cluster.Nodes {
+		if x.ID == n.ID() {
+			cluster.Nodes[i].Leaving = true // A slow catalog may not have recorded it yet.
+		}
+	}
+	return h.opts.Node.RestartsInPlace && slices.ContainsFunc(cluster.Groups, func(g node.ClusterGroup) bool {
+		return g.Placement != nil && g.Members.IsVoter(n.ID()) && !majorityStays(g.Members.Voters(), cluster.Nodes)
+	})
 }
 
 func (h *Host) drain(n *node.Node) {

@@ -102,3 +102,18 @@ func TestAStoreWithAFailedReplicaDoesNotWaitForARestart(t *testing.T) {
 		c.Crash(holders[1])
 	})
 }
+
+func TestTheSecondNodeToStopWaitsForASlowCopy(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, stores := inPlaceCluster(t, 5)
+		holders, others := holdersOf(c, stores[0])
+		c.Stop(holders[0])
+		time.Sleep(time.Minute)
+		for _, i := range others {
+			c.FillDisk(i)
+			time.AfterFunc(12*time.Second, func() { c.FreeDisk(i) })
+		}
+		c.Stop(holders[1])
+		requireWritable(t, c, stores[0])
+	})
+}
