@@ -10,7 +10,7 @@ import (
 
 // DB returns a handle for the named store, which uses this client's connections, credentials and options. It does not
 // block, needs no Close, and is cheap enough to call for each request. The handle's writes are resent in a session
-// until their outcome is known, as those of [Update] are.
+// until their outcome is known, as those of [Update] are; the exceptions are in docs/reference/known-limitations.md.
 //
 // If there is no such store, the handle's calls fail with ErrNoGroup. A handle stays with the store that it first
 // reached, and fails for good once that is dropped. Call DB again for a new store of the same name.

@@ -36,17 +36,30 @@ func (do change[T]) resend(ctx context.Context, r *route) (T, error) {
 		sent = true
 		return do.send(ctx, r)
 	})
-	if sent || ctx.Err() != nil || errors.Is(err, context.DeadlineExceeded) || errors.Is(err, model.ErrNoGroup) {
+	if sent || ctx.Err() != nil || !refusesLease(err) {
 		return result, err
 	}
 	// The lease was refused, as by a quota. The caller did not ask for one, and the write may need less.
 	return do.send(ctx, r)
 }
 
+// refusesLease reports whether a grant has failed for a reason that may not apply to a write. After an outage or Close,
+// a write without a session would only risk an unknown outcome.
+func refusesLease(err error) bool {
+	if errors.Is(err, model.ErrNoGroup) {
+		return false
+	}
+	_, invalid := errors.AsType[*model.InvalidError](err)
+	return invalid || errors.Is(err, model.ErrQuota) || errors.Is(err, model.ErrUnsupported) ||
+		errors.Is(err, fault.ErrPermanent) || errors.Is(err, fault.New(fault.DiskFull, ""))
+}
+
 func write[T any](ctx context.Context, h *Handle, do change[T]) (T, error) {
 	return call(ctx, h, func(r *route) (T, error) {
 		result, err := do.resend(ctx, r)
-		if errors.Is(err, model.ErrTooLarge) && !errors.Is(err, once.ErrUncertain) && session.Of(ctx).ID == 0 {
+		// If only the answer was too large, the write has been executed.
+		refused := errors.Is(err, model.ErrTooLarge) && once.RefusesEveryAttempt(err)
+		if refused && !errors.Is(err, once.ErrUncertain) && session.Of(ctx).ID == 0 {
 			return do.send(ctx, r) // A session has lower limits. None of its attempts takes effect.
 		}
 		return result, err
