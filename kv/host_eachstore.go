@@ -110,7 +110,11 @@ func (e *storeRunner) repeat(name string, r storeRun) {
 	db := e.host.stores.handles.Handle(name, r.wanted.end)
 	for pause := time.Duration(0); ; {
 		began := time.Now()
-		err := e.run(ctx, name, db)
+		// Reading no keys binds the handle. The function's first call may come when the name has another store.
+		_, err := db.Range(ctx, RangeOptions{From: []byte{1}, To: []byte{0}, Level: Local})
+		if err == nil {
+			err = e.run(ctx, name, db)
+		}
 		if err == nil || ctx.Err() != nil || isDropped(r.store.group) || e.host.closing.ctx.Err() != nil {
 			return
 		}

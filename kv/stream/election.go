@@ -50,7 +50,7 @@ type candidate struct {
 // campaign takes turns as the active instance until ctx ends or an error is permanent.
 func (c *candidate) campaign(ctx context.Context) error {
 	c.marker = []byte(rand.Text())
-	c.lease = shareLease(c.db, c.opts.TTL, 0)
+	c.lease = shareLease(ctx, c.db, c.opts.TTL, 0)
 	defer c.lease.release(ctx)
 	for attempt := 0; ; attempt++ {
 		began := time.Now()

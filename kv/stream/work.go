@@ -131,7 +131,7 @@ func (s *Typed[T]) Work(
 		return handle(ctx, Job[T]{Value: value, Message: *a.Message, Attempt: a.Number, attempt: a})
 	}
 	run := func(open context.Context) error {
-		lease := shareLease(db, config.TTL, config.Grace)
+		lease := shareLease(ctx, db, config.TTL, config.Grace)
 		defer lease.release(ctx)
 		config.Session = lease.session
 		config.Trial = lease.trial

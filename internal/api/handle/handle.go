@@ -72,12 +72,15 @@ func firstCall[T any](ctx context.Context, h *Handle, do func(*route) (T, error)
 		return none, noStore(h.name)
 	}
 	for attempt := 0; ; attempt++ {
+		if h.bound.Load() != nil { // Another call has chosen the store meanwhile.
+			return call(ctx, h, do)
+		}
 		r, held, err := h.table.acquire(h.name)
 		if err != nil {
 			return none, err
 		}
 		result, err := do(r)
-		reached := answered(err) || errors.Is(err, once.ErrUncertain)
+		reached := answered(err) || refusedByState(err) || errors.Is(err, once.ErrUncertain)
 		if reached && r.id.Load() != 0 {
 			h.bound.CompareAndSwap(nil, r)
 		}
@@ -93,6 +96,23 @@ func firstCall[T any](ctx context.Context, h *Handle, do func(*route) (T, error)
 			return none, stopped
 		}
 	}
+}
+
+// refusedByState reports whether an error tells the caller about a store's history or leases.
+func refusedByState(err error) bool {
+	_, offset := errors.AsType[*model.OffsetError](err)
+	_, revision := errors.AsType[*model.RevisionError](err)
+	return offset || revision || errors.Is(err, model.ErrLeaseNotFound)
+}
+
+// bind chooses the handle's store before a long wait. Otherwise a drop during the wait would look like an outdated
+// route, and the call would continue in the next store of the name, at an offset or revision of the dropped one.
+func (h *Handle) bind(ctx context.Context, level model.ReadLevel) error {
+	if h.bound.Load() != nil {
+		return nil
+	}
+	_, err := h.Range(ctx, noKeys(level))
+	return err
 }
 
 // checkDropped frees a route if its store is gone, and returns the error of a call that has ended with err.

@@ -30,12 +30,15 @@ func read[T any](
 func poll[T any](
 	ctx context.Context, h *Handle, level model.ReadLevel, wait *time.Duration,
 	do func(context.Context, Store, model.ReadLevel) (T, error),
-) (T, error) {
+) (none T, _ error) {
 	total := *wait
 	if total <= 0 {
 		return read(ctx, h, level, func(s Store, level model.ReadLevel) (T, error) { return do(ctx, s, level) })
 	}
 	began := time.Now()
+	if err := h.bind(ctx, level); err != nil {
+		return none, err
+	}
 	return call(ctx, h, func(r *route) (T, error) {
 		return tryWaiting(ctx, r, func(ctx context.Context, s Store, on path) (T, error) {
 			*wait = max(total-time.Since(began), 1)
@@ -46,8 +49,8 @@ func poll[T any](
 
 // shortcut returns the replica if a get can go straight to it. A get there is so fast that the layers of read, or even
 // another copy of its result, would slow it noticeably.
-func (r *route) shortcut() *Replica {
-	if r == nil || r.unseen[local].Load() != 0 {
+func (r *route) shortcut(level model.ReadLevel) *Replica {
+	if r == nil || (r.unseen[local].Load() != 0 && level == model.Local) {
 		return nil
 	}
 	return r.replica.Load()
@@ -55,7 +58,7 @@ func (r *route) shortcut() *Replica {
 
 // Get implements model.DB.
 func (h *Handle) Get(ctx context.Context, key []byte) (model.Item, error) {
-	if replica := h.bound.Load().shortcut(); replica != nil {
+	if replica := h.bound.Load().shortcut(model.Linearizable); replica != nil {
 		result, err := replica.Store.GetInto(ctx, nil, key, model.GetOptions{})
 		if err == nil || !replica.Unable(err) {
 			return result.Item, err
@@ -67,7 +70,7 @@ func (h *Handle) Get(ctx context.Context, key []byte) (model.Item, error) {
 
 // GetWith implements model.DB.
 func (h *Handle) GetWith(ctx context.Context, key []byte, opts model.GetOptions) (result model.GetResult, err error) {
-	if replica := h.bound.Load().shortcut(); replica != nil {
+	if replica := h.bound.Load().shortcut(opts.Level); replica != nil {
 		result, err = replica.Store.GetInto(ctx, nil, key, opts)
 		if err == nil || !replica.Unable(err) {
 			return result, err
@@ -80,7 +83,7 @@ func (h *Handle) GetWith(ctx context.Context, key []byte, opts model.GetOptions)
 func (h *Handle) get(ctx context.Context, key []byte, opts model.GetOptions) (result model.GetResult, err error) {
 	if h.bound.Load() == nil {
 		r := h.table.find(h.name)
-		if replica := r.shortcut(); replica != nil {
+		if replica := r.shortcut(opts.Level); replica != nil {
 			if result, err = replica.Store.GetInto(ctx, nil, key, opts); answered(err) {
 				h.bound.CompareAndSwap(nil, r)
 				return result, err
@@ -175,6 +178,13 @@ func (h *Handle) Watch(ctx context.Context, opts model.WatchOptions) iter.Seq2[m
 
 // watch yields batches until there is an error or yield returns false.
 func (h *Handle) watch(ctx context.Context, opts model.WatchOptions, yield func(model.WatchBatch, error) bool) error {
+	level := model.Local // A watch from a revision needs no leader.
+	if opts.Revision == 0 {
+		level = model.Linearizable
+	}
+	if err := h.bind(ctx, level); err != nil {
+		return err
+	}
 	wantsProgress := opts.Progress
 	// Without progress, a watch of quiet keys would resume at a revision that has long been compacted.
 	opts.Progress = true
@@ -183,9 +193,6 @@ func (h *Handle) watch(ctx context.Context, opts model.WatchOptions, yield func(
 			for batch, err := range s.Watch(ctx, opts) {
 				if err != nil {
 					return none, err
-				}
-				if h.bound.Load() == nil && r.id.Load() != 0 {
-					h.bound.CompareAndSwap(nil, r)
 				}
 				wanted := opts.Initial || len(batch.Events) > 0 || wantsProgress
 				opts.Revision = max(opts.Revision, batch.Revision+1)

@@ -86,7 +86,9 @@ func (t *Table) release(r *route) {
 
 // remove reports whether the table had r. REQUIRES: mu.
 func (t *Table) remove(r *route) bool {
-	t.remotes.Forget(r.name)
+	if current := t.find(r.name); current == nil || current == r { // Otherwise the client knows the next store.
+		t.remotes.Forget(r.name)
+	}
 	if !t.routes.CompareAndDelete(r.name, r) {
 		return false
 	}

@@ -91,3 +91,30 @@ func TestALocalReadSeesTheWritesOfTheOtherPath(t *testing.T) {
 		require.Equal(t, model.AtLeastRevision(8), levelOn(remote))
 	}
 }
+
+func TestARemoteWriteSlowsOnlyLocalGets(t *testing.T) {
+	var r route
+	r.replica.Store(&Replica{})
+	r.noteWrite(remote, 7)
+	require.Nil(t, r.shortcut(model.Local))
+	require.NotNil(t, r.shortcut(model.Linearizable))
+}
+
+func TestADeadHandleLeavesTheNextStoreAlone(t *testing.T) {
+	var remotes fakeRemotes
+	table := NewTable(&remotes, nil)
+	defer table.Close(t.Context())
+	use := func(h *Handle) error {
+		_, err := h.Range(t.Context(), model.RangeOptions{})
+		return err
+	}
+	old := table.Handle("store", nil)
+	remotes.stores.Store("store", true)
+	require.NoError(t, use(old))
+	remotes.stores.Clear()
+	require.ErrorIs(t, use(old), model.ErrNoGroup)
+	remotes.stores.Store("store", true)
+	require.NoError(t, use(table.Handle("store", nil)))
+	require.ErrorIs(t, use(old), model.ErrNoGroup)
+	require.Equal(t, 1, sizeOf(&remotes.remembered))
+}
