@@ -97,7 +97,7 @@ func (c *Cluster) hostOptions(m *member) (kv.HostOptions, error) {
 	opts := kv.HostOptions{
 		Node: node.Options{
 			Dir: "data", ID: self.ID, Peers: c.peers, Transport: peers, FS: m.disk, Owners: 1,
-			Clock: surroundings{m.clock, m.link},
+			Clock: m.clock,
 			Seed:  c.opts.Seed<<16 + uint64(m.index)<<8 + m.starts, Logger: slog.New(slog.DiscardHandler),
 		},
 		Groups:    defaultGroups(),
@@ -113,6 +113,9 @@ func (c *Cluster) hostOptions(m *member) (kv.HostOptions, error) {
 	if c.opts.Configure != nil {
 		c.opts.Configure(m.index, &opts)
 	}
+	if opts.Node.Clock != nil { // This follows Configure, whose wrapper would hide DialClientPort.
+		opts.Node.Clock = surroundings{opts.Node.Clock, m.link}
+	}
 	if m.index >= len(c.peers) && len(opts.Node.Seeds) == 0 {
 		c.prepareRejoin(m, &opts.Node)
 	}
@@ -122,7 +125,7 @@ func (c *Cluster) hostOptions(m *member) (kv.HostOptions, error) {
 // surroundings lets kv.Host.DB reach the other nodes over the node's own link. It is passed as the clock, because
 // tests replace the transport and the ports, and expect the transport to be a *transport.TCP.
 type surroundings struct {
-	*clock
+	node.Clock
 	link *Link
 }
 
