@@ -31,7 +31,7 @@ func (s *Server) locate(ctx context.Context, name string, id node.GroupID) error
 	return cmp.Or(s.redirect(name, id), s.noSuchGroup(name, id))
 }
 
-// redirect sends the client to a voter of a group that was created at run time, or returns nil if it knows no such
+// redirect sends the client to a voter of a group that is on other nodes, or returns nil if it knows no such
 // group. It names that voter as the leader, which clients of all releases follow.
 func (s *Server) redirect(name string, id node.GroupID) error {
 	n := s.node.Load()
@@ -40,7 +40,9 @@ func (s *Server) redirect(name string, id node.GroupID) error {
 	}
 	groups := n.Cluster().Groups
 	i := slices.IndexFunc(groups, func(g node.ClusterGroup) bool {
-		return g.Name == name && g.Placement != nil && (id == 0 || g.ID == id)
+		// A declared group that this node holds and does not serve is not meant for clients.
+		declaredElsewhere := !g.Local && len(g.Members.Members) > 0
+		return g.Name == name && (g.Placement != nil || declaredElsewhere) && (id == 0 || g.ID == id)
 	})
 	if i < 0 {
 		return nil
