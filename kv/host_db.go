@@ -78,6 +78,14 @@ func (r *yieldingReplica) check() error {
 	return err
 }
 
+// Serving also refuses the Local reads of a removed replica, if other nodes can serve them.
+func (r *yieldingReplica) Serving() error {
+	if r.Removed() && r.stores.hasOthers() {
+		return errRemoved
+	}
+	return r.groupReplica.Serving()
+}
+
 // replicaErrors say nothing about a request, or about the store's other replicas.
 var replicaErrors = []error{ErrBehind, ErrNotReady, ErrStateLost, ErrNotAdmitted, ErrNotLeader, ErrClosed}
 
@@ -123,7 +131,8 @@ func (r *yieldingReplica) waitForReadLevel(ctx context.Context, level ReadLevel)
 func (r *yieldingReplica) needsNoGuard(level ReadLevel) bool {
 	if level != Linearizable {
 		if d := kvmachine.DemandOf(r.Group.Group, level); !d.Round {
-			return !d.Again && d.Index <= r.Applied() // What is applied can be read in any outage.
+			// What is applied can be read in any outage. A removed replica would return the same data for ever.
+			return !d.Again && d.Index <= r.Applied() && !r.Removed()
 		}
 	}
 	return r.KeepingUp() == nil // A read round fails without a leader.

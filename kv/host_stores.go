@@ -131,12 +131,22 @@ func (s *hostStores) Reach(ctx context.Context, name string, id uint64) error {
 func (s *hostStores) Explain(err error, id uint64) error {
 	switch {
 	case errors.Is(err, ErrNoGroup) && id != 0:
+		s.forgetDropped(id)
 		return fmt.Errorf("%w (%w)", err, ErrGroupDropped)
 	case errors.Is(err, client.ErrDenied):
 		return fmt.Errorf("kv: this node could not prove to another that it is a member: give every node the same "+
 			"Secret, or TLS with a node certificate, and upgrade all nodes: %w", err)
 	}
 	return err
+}
+
+// forgetDropped hides a replica that has not heard of its drop yet, so that no new handle stays with it.
+func (s *hostStores) forgetDropped(id uint64) {
+	for name, store := range s.open.Range {
+		if uint64(store.(*Store).group.ID()) == id {
+			s.open.CompareAndDelete(name, store)
+		}
+	}
 }
 
 // WhileOpen implements handle.Host.
@@ -203,8 +213,15 @@ func (s *hostStores) dial(ctx context.Context, address string) (net.Conn, error)
 		return nil, err
 	}
 	n := s.host.Node()
-	for _, p := range append(n.Peers(), node.PeerState{ID: n.ID()}) {
-		if opts.TLS.CheckNode(conn, string(p.ID.Name()), cmp.Or(opts.Cluster, "ledgerkv")) == nil {
+	known := []NodeID{n.ID()}
+	for _, p := range n.Peers() {
+		known = append(known, p.ID)
+	}
+	for _, member := range n.Cluster().Nodes { // A removed node has no peers, but still has its catalog.
+		known = append(known, member.ID)
+	}
+	for _, id := range known {
+		if opts.TLS.CheckNode(conn, string(id.Name()), cmp.Or(opts.Cluster, "ledgerkv")) == nil {
 			return conn, nil
 		}
 	}

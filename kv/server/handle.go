@@ -46,7 +46,7 @@ func (h handler) Handle(ctx context.Context, call *rpc.Call) (rpc.Message, error
 		if r.Op.OnCluster() {
 			return h.serveCluster(ctx, r, call, args)
 		}
-		if err := call.CheckLineage(); err != nil {
+		if err := cmp.Or(call.CheckLineage(), checkNotRemoved(call, g)); err != nil {
 			return nil, err
 		}
 		if g.Replica != nil {

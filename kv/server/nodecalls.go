@@ -3,8 +3,10 @@ package server
 import (
 	"errors"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/rights"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/internal/serve/service"
+	"github.com/ledgerkv/ledgerkv/kv/access"
 )
 
 // This file recognizes the calls that another node makes for kv.Host.DB.
@@ -19,7 +21,8 @@ type memberNames struct {
 // a connection and a certificate outlast it.
 func (s *Server) isEmbedded(call *rpc.Call, op service.Op) bool {
 	n := s.node.Load()
-	if call.ProvenNode() == "" || !op.OfDB() || n == nil {
+	name, proven := call.Node()
+	if !proven || !op.OfDB() || n == nil {
 		return false
 	}
 	members := s.memberNames.Load()
@@ -30,15 +33,36 @@ func (s *Server) isEmbedded(call *rpc.Call, op service.Op) bool {
 		}
 		s.memberNames.Store(members)
 	}
-	return members.names[call.ProvenNode()]
+	return members.names[name]
+}
+
+// checkNotRemoved sends a node's call on if the replica was removed, since its Local reads would never advance.
+// The caller may be this node itself.
+func checkNotRemoved(call *rpc.Call, g service.Group) error {
+	if name, _ := call.Node(); name == "" || g.Replica == nil || !g.Replica.Removed() {
+		return nil
+	}
+	return &rpc.Error{Code: rpc.CodeUnavailable, Message: "this node is no longer a member of the group"}
+}
+
+// watchPermission returns what checks the parts of a watch. A node's watch needs no user, and ends with the node's
+// membership. The caller then sends it again, and is treated like any client.
+func (s *Server) watchPermission(r *service.Request, call *rpc.Call) *rights.Stream {
+	if !r.Who.Embedded {
+		return s.svc.Stream(r)
+	}
+	permission := rights.NewStream(r.Who, r.Group, nil, func() *access.State { return nil })
+	permission.Stale = func() bool { return !s.isEmbedded(call, r.Op) }
+	return permission
 }
 
 // unlessNewMember turns the denial of a node's call into a reason to retry, since this node may not have heard yet
 // that the caller has joined.
 func unlessNewMember(call *rpc.Call, op service.Op, err error) error {
+	name, proven := call.Node()
 	denied, ok := errors.AsType[*rpc.Error](err)
-	if !ok || denied.Code != rpc.CodeDenied || call.ProvenNode() == "" || !op.OfDB() {
+	if !ok || denied.Code != rpc.CodeDenied || !proven || !op.OfDB() {
 		return err
 	}
-	return &rpc.Error{Code: rpc.CodeUnavailable, Message: "this node does not know " + call.ProvenNode() + " as a member"}
+	return &rpc.Error{Code: rpc.CodeUnavailable, Message: "this node does not know " + name + " as a member"}
 }

@@ -50,7 +50,8 @@ type Host interface {
 	Replica(name string) *Replica
 	// Reach returns nil if the Remotes can be asked for a store, whose id may be 0. It can fail with ErrOpening.
 	Reach(ctx context.Context, name string, id uint64) error
-	// Explain adds what a host's caller needs to know to an error of the Remotes.
+	// Explain adds what a host's caller needs to know to an error of the Remotes. If the error says that the group with
+	// the id is gone, Replica no longer returns that group.
 	Explain(err error, id uint64) error
 	// WhileOpen is kv.Store.WhileOpen.
 	WhileOpen(ctx context.Context, do func(context.Context) error) error

@@ -161,9 +161,9 @@ func (a *ChangeAccessArgs) fields(c *codec) {
 
 func (a *ChangeAccessResult) fields(c *codec) { number(c, &a.Version) }
 
-// ProvenNode returns the name of the node that the client has claimed and proved to be, or "". A program that only
-// uses a node's certificate makes no such claim.
-func (c *Call) ProvenNode() string { return c.conn.provenNode }
+// Node returns the name that a calling node has given, or "", and whether its certificate proves that name.
+// A program that only uses a node's certificate gives no name.
+func (c *Call) Node() (name string, proven bool) { return c.conn.node, c.conn.nodeProven }
 
 // proves reports whether the connection's certificate is that of the node which the hello names.
 func (c *serverConn) proves(h *hello) bool {

@@ -23,7 +23,7 @@ type ConnOptions struct {
 	ChecksLineage bool
 	// Agent names the client's program in the node's log.
 	Agent string
-	// Node is the name of the node whose embedded calls the connection carries, or empty; see Call.ProvenNode.
+	// Node is the name of the node whose embedded calls the connection carries, or empty; see Call.Node.
 	Node string
 	// Token authenticates the client. It is not sent to another machine without TLS, unless PlainToken is set.
 	Token      string

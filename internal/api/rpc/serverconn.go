@@ -36,8 +36,9 @@ type serverConn struct {
 	credentials Credentials
 	remote      string
 	process     Process
-	// provenNode is Call.ProvenNode.
-	provenNode string
+	// node and nodeProven are the results of Call.Node.
+	node       string
+	nodeProven bool
 	// owesLineage is true if the client checks the lineage, and the welcome had none.
 	owesLineage bool
 	// knowsCompactTables is from the hello.
@@ -126,9 +127,8 @@ func (c *serverConn) handshake() error {
 		return ErrClosed
 	}
 	c.credentials, c.remote = credentialsOf(c.conn, &h), c.conn.RemoteAddr().String()
-	if c.proves(&h) {
-		c.provenNode = h.Node
-	}
+	c.node = h.Node
+	c.nodeProven = c.proves(&h)
 	c.process = h.Process.clipped()
 	c.knowsCompactTables = h.KnowsCompactTables
 	w := answerHello(h, c.server.opts.Cluster, c.server.opts.Node)

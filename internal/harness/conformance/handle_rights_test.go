@@ -1,7 +1,9 @@
 package conformance_test
 
 import (
+	"context"
 	"fmt"
+	"iter"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -49,7 +51,8 @@ func TestHandlesHaveEmbeddedRightsWithCertificates(t *testing.T) {
 	})
 }
 
-func testEmbeddedRights(t *testing.T, user *secure.Identity, ofNode func(name string) *secure.Identity) {
+// openSecurePair starts the nodes n1 and n2.
+func openSecurePair(t *testing.T, ofNode func(name string) *secure.Identity) []*kv.Host {
 	ctx := within(t, time.Minute)
 	base := testproc.Ports(t, 2)
 	peers := []node.Peer{
@@ -68,6 +71,37 @@ func testEmbeddedRights(t *testing.T, user *secure.Identity, ofNode func(name st
 		t.Cleanup(func() { require.NoError(t, h.Stop()) })
 		hosts = append(hosts, h)
 	}
+	return hosts
+}
+
+// removeSecond removes n2, and waits until n1's catalog says so.
+func removeSecond(t *testing.T, hosts []*kv.Host) {
+	removal := []kv.MemberChange{{Kind: kv.RemoveMember, ID: "n2"}}
+	require.NoError(t, hosts[0].ChangeMembers(within(t, time.Minute), removal))
+	require.Eventually(t, func() bool { return len(hosts[0].Node().Cluster().Nodes) == 1 }, time.Minute, time.Millisecond)
+}
+
+func TestHandlesOfARemovedNodeConnectWithASecret(t *testing.T) {
+	ctx := within(t, 20*time.Second)
+	identity, err := secure.Load(secure.Options{Secret: "Zk3vQ8pLr1XwT7uYb2NcH5dJm9AeG4sKo6fVi0RxWqE="})
+	require.NoError(t, err)
+	hosts := openSecurePair(t, func(name string) *secure.Identity {
+		own, err := identity.ForNode(name)
+		require.NoError(t, err)
+		return own
+	})
+	_, err = hosts[1].CreateGroup(ctx, kv.NewGroup{Name: tenant, Nodes: []string{"n1"}})
+	require.NoError(t, err)
+	require.NoError(t, increment(ctx, hosts[1].Store("kv")))
+	require.NoError(t, increment(ctx, hosts[1].DB("kv")))
+	removeSecond(t, hosts)
+	require.Eventually(t, func() bool { return len(hosts[1].Node().Peers()) == 0 }, 15*time.Second, time.Millisecond)
+	require.NoError(t, increment(ctx, hosts[1].DB(tenant)))
+}
+
+func testEmbeddedRights(t *testing.T, user *secure.Identity, ofNode func(name string) *secure.Identity) {
+	ctx := within(t, time.Minute)
+	hosts := openSecurePair(t, ofNode)
 	_, err := hosts[0].Store("kv").ChangeAccess(ctx, 0,
 		access.SetUser(access.User{Name: "root", Roles: []string{access.AdminRole}}))
 	require.NoError(t, err)
@@ -106,4 +140,16 @@ func testEmbeddedRights(t *testing.T, user *secure.Identity, ofNode func(name st
 	expect(rpc.CodeDenied, rpc.ConnOptions{Node: "n2", Dial: ofNode("n2").Dial, Token: "token"}, rpc.VerbGet, get)
 	expect(rpc.CodeDenied, rpc.ConnOptions{Node: "n2", Dial: ofNode("n2").Dial}, rpc.VerbCompact,
 		&rpc.CompactArgs{Revision: 1})
+
+	watching, cancel := context.WithCancel(ctx)
+	defer cancel()
+	next, stop := iter.Pull2(db.Watch(watching, kv.WatchOptions{Revision: 1}))
+	defer stop()
+	_, err, _ = next()
+	require.NoError(t, err)
+	removeSecond(t, hosts)
+	require.NoError(t, increment(ctx, hosts[0].Store(tenant)))
+	time.AfterFunc(time.Second, cancel)
+	_, err, _ = next()
+	require.Error(t, err, "a removed node has received a change")
 }
