@@ -128,6 +128,10 @@ func TestStartOverRestoresAndKeepsHandles(t *testing.T) {
 			t.expect(err, nil)
 			t.expect(t.put(c.Host(0).Store("placed"), "old"), nil)
 			t.expect(t.put(store, "old"), nil)
+			handles := []kv.DB{c.Host(0).DB("kv"), c.Host(0).DB("placed"), remote.DB("placed")}
+			for _, db := range handles {
+				t.expect(t.put(db, "handle"), nil)
+			}
 			records, stop := iter.Pull2(log.Records(t.ctx, kv.FollowOptions{}))
 			defer stop()
 			appendAndRead := func() {
@@ -158,7 +162,14 @@ func TestStartOverRestoresAndKeepsHandles(t *testing.T) {
 			}
 			prepared := make(chan error, 1)
 			go func() { prepared <- table.Prepare(t.ctx, store, table.New[int, string]("orders")) }()
-			time.Sleep(15 * time.Second)
+			for _, db := range handles {
+				brief, cancel := context.WithTimeout(t.ctx, 5*time.Second)
+				if _, err := db.Get(brief, []byte("handle")); errors.Is(err, kv.ErrNoGroup) {
+					t.Fatalf("a store is reported missing before it is restored: %v", err)
+				}
+				<-brief.Done()
+				cancel()
+			}
 			t.expectNoAnonymousRead(c)
 			c.Heal()
 			t.expect(t.put(store, "new"), nil)
@@ -173,6 +184,9 @@ func TestStartOverRestoresAndKeepsHandles(t *testing.T) {
 			appendAndRead()
 			t.expect(t.put(remote, "remote"), nil)
 			t.expect(t.get(c.Host(0).Store("placed"), "old", kv.Linearizable), nil)
+			for _, db := range handles {
+				t.expect(t.put(db, "handle"), nil)
+			}
 			if c.Store(0) != store || c.Host(0).Node().Timeline() == 0 {
 				t.Fatal("expected the same store in a restored cluster")
 			}
