@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ledgerkv/ledgerkv/internal/api/paging"
+	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -20,10 +20,11 @@ const (
 // search groups the deletes of consecutive revisions, and keeps the newest large groups.
 type search struct {
 	opts DeletesOptions
-	// partial is the last delete if it was a full step of a delete range, which may continue.
-	partial *burst
-	// stepKeys is the size of its last full step.
-	stepKeys uint64
+	// read reads the replayed store. entry is the body of the last log entry that was applied to it.
+	read  func(model.RangeOptions) (model.RangeResult, error)
+	entry []byte
+	// open are the range deletes that may continue, in the order of their last steps.
+	open []*rangeDelete
 	// bursts are the groups of small deletes that may continue, by the first segment of their keys.
 	bursts map[string]*burst
 	found  Found
@@ -73,50 +74,19 @@ func (s *search) observe(events []model.Event, at time.Time) {
 
 // add processes the deletes of one revision.
 func (s *search) add(step *burst, firstKey []byte) {
-	full, p := step.Keys == model.MaxDeleteKeys || paging.IsDeleteStep(step.Keys), s.partial
-	if full {
-		s.stepKeys = step.Keys
+	// A snapshot has no times and no commands. Its history shows only which keys were deleted.
+	span := &model.Span{From: firstKey, To: keyAfter(step.lastKey)}
+	if !step.Time.IsZero() {
+		span = kvmachine.DeletedRange(s.entry)
 	}
 	switch {
-	case p != nil && p.isContinuedBy(step, firstKey):
-		p.extend(step)
-		if !full && !s.isNearlyFull(step) {
-			s.keep(p)
-			s.partial = nil
-		}
-	case full:
-		s.keep(p)
-		s.partial = step
+	case span != nil && s.follow(step, *span):
 	case step.Keys >= s.opts.MinKeys || step.Time.IsZero():
 		s.keep(step)
 	default:
 		s.addSmall(step)
 	}
 }
-
-// isContinuedBy reports whether step may be the next step of the delete range b.
-func (b *burst) isContinuedBy(step *burst, firstKey []byte) bool {
-	switch {
-	case bytes.Compare(firstKey, b.lastKey) <= 0, step.Time.Sub(b.lastTime) > maxStepGap:
-		return false
-	case step.Keys == model.MaxDeleteKeys, segment(b.Prefix) == "":
-		return true
-	case paging.IsDeleteStep(step.Keys) && segment(step.Prefix) == "":
-		return segment(firstKey) == segment(b.Prefix) // The step leads from one segment into the next.
-	default:
-		// A small step's size is weak evidence, and two deletes that are merged suggest too wide an undo.
-		return segment(step.Prefix) == segment(b.Prefix)
-	}
-}
-
-// isNearlyFull reports whether step may be a small step whose keys other clients changed after it was sized.
-func (s *search) isNearlyFull(step *burst) bool {
-	slack := s.stepKeys / 16
-	return paging.IsDeleteStep(s.stepKeys) && step.Keys >= s.stepKeys-slack && step.Keys <= s.stepKeys+slack
-}
-
-// maxStepGap is the longest pause between the steps of one delete range.
-const maxStepGap = 10 * time.Second
 
 // segment returns a key up to and including its first slash, not counting one at the start. It
 // returns "" if there is none.
@@ -170,7 +140,9 @@ func (s *search) trim() {
 }
 
 func (s *search) finish() Found {
-	s.keep(s.partial)
+	for _, d := range s.open {
+		s.keep(&d.burst)
+	}
 	s.endBursts()
 	s.trim()
 	return s.found

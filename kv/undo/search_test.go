@@ -11,8 +11,10 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
+func readNothing(model.RangeOptions) (model.RangeResult, error) { return model.RangeResult{}, nil }
+
 func TestStepsOfADeleteRangeAreOneDelete(t *testing.T) {
-	s := &search{opts: DeletesOptions{MinKeys: 10, Limit: 10}, bursts: map[string]*burst{}}
+	s := &search{opts: DeletesOptions{MinKeys: 10, Limit: 10}, bursts: map[string]*burst{}, read: readNothing}
 	step := func(revision model.Revision, prefix string, from, n int) {
 		events := make([]model.Event, n)
 		for i := range events {
@@ -34,7 +36,7 @@ func TestStepsOfADeleteRangeAreOneDelete(t *testing.T) {
 }
 
 func TestSmallStepsOfADeleteRangeAreOneDelete(t *testing.T) {
-	s := &search{opts: DeletesOptions{MinKeys: 10, Limit: 10}, bursts: map[string]*burst{}}
+	s := &search{opts: DeletesOptions{MinKeys: 10, Limit: 10}, bursts: map[string]*burst{}, read: readNothing}
 	const full = paging.DeleteStepKeys
 	deleted := 0
 	// Another client changes two steps, and one has large values. The last two deletes are separate ones.
@@ -55,7 +57,7 @@ func TestSmallStepsOfADeleteRangeAreOneDelete(t *testing.T) {
 }
 
 func TestSmallStepsUnderAnotherPrefixAreAnotherDelete(t *testing.T) {
-	s := &search{opts: DeletesOptions{MinKeys: 10, Limit: 10}, bursts: map[string]*burst{}}
+	s := &search{opts: DeletesOptions{MinKeys: 10, Limit: 10}, bursts: map[string]*burst{}, read: readNothing}
 	const full = paging.DeleteStepKeys
 	for revision, keys := range []int{full, full - 1, full, 500} {
 		events := make([]model.Event, keys)

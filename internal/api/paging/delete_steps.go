@@ -15,8 +15,8 @@ import (
 
 // A range delete that is too large to be atomic takes small steps, because other requests wait for each step.
 //
-// A step has one of these numbers of keys. Nothing in a store's history marks the steps of one delete, so package undo
-// recognizes them by their size. The numbers are primes, which other deletes seldom hit.
+// A step has one of these numbers of keys. Nothing in a store's history marks a step that others follow, so package
+// undo recognizes it by its size. The numbers are primes, which other deletes seldom hit.
 const (
 	// DeleteStepKeys is the usual size of a step.
 	DeleteStepKeys = 1021

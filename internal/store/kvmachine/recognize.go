@@ -23,3 +23,21 @@ func RaisesTo(body []byte) model.Revision {
 	}
 	return c.revision
 }
+
+// DeletedRange returns the bounds of an entry's range delete, which may be the only operation of a transaction.
+// It returns nil for any other command. The bounds may be parts of body.
+func DeletedRange(body []byte) *model.Span {
+	var c command
+	if c.decode(body, node.HighestFormat) != nil {
+		return nil
+	}
+	op := c.op
+	if len(c.txn.Success) == 1 && len(c.txn.Failure) == 0 {
+		op = c.txn.Success[0]
+	}
+	if op.Kind != model.OpDeleteRange {
+		return nil
+	}
+	from, to := op.Range.Bounds()
+	return &model.Span{From: from, To: to}
+}
