@@ -238,7 +238,7 @@ func (t *core) deleteRows(tx *txn.Tx, c catalog, storeKeys [][]byte) error {
 		var plan readPlan
 		for _, storeKey := range storeKeys {
 			plan.keys = append(plan.keys, storeKey)
-			t.planWrite(&plan, c, storeKey, nil, nil)
+			t.planWrite(&plan, c, storeKey, nil)
 		}
 		plan.fetch(tx)
 	}

@@ -198,6 +198,13 @@ func (t *core) planMigrated(tx *txn.Tx, c catalog, item model.Item, data []byte)
 		if err != nil || expired || !change.record.Maintained() {
 			return err
 		}
+		adds, err := t.addsValue(tx, x, change)
+		if err != nil {
+			return err
+		}
+		if !adds { // This saves decoding and respelling the row.
+			return checkEntries(tx, x, change)
+		}
 		value, _, err := t.decodeValue(item.Key, data)
 		if err != nil {
 			return err

@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/txscope"
-	"github.com/ledgerkv/ledgerkv/internal/table/rowcodec"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/kv/txn"
 )
@@ -84,11 +83,36 @@ func (t *core) prefetchPuts(tx *txn.Tx, rows []encodedRow) error {
 		}
 		var plan readPlan
 		for _, row := range rows {
-			t.planWrite(&plan, c, row.storeKey, row.data, row.respelled)
+			t.planWrite(&plan, c, row.storeKey, row.data)
 		}
 		plan.fetch(tx)
+		t.prefetchSpellings(tx, c, rows)
 		return nil
 	})
+}
+
+// prefetchSpellings reads ahead for the second spellings of rows that get a new value. The puts report any errors.
+func (t *core) prefetchSpellings(tx *txn.Tx, c catalog, rows []encodedRow) {
+	var plan readPlan
+	for _, x := range t.declaredIndexes() {
+		r := c.Indexes[x.name]
+		for _, row := range rows {
+			if row.respelled == nil || !x.Unique || !r.Maintained() {
+				continue
+			}
+			values, _ := t.valuesOfRow(x, model.Item{Key: row.storeKey, Value: row.data})
+			change, err := t.planEntries(tx, x.name, r, t.rowKey(row.storeKey), values)
+			if err != nil {
+				continue
+			}
+			if adds, _ := t.addsValue(tx, x, &change); adds {
+				plan.addLookups(change.keys, t.secondSpellings(x, &change, row.respelled))
+			}
+		}
+	}
+	if len(plan.keys)+len(plan.prefixes) > 0 { // Even an empty fetch may discard what was prefetched.
+		plan.fetch(tx)
+	}
 }
 
 // prefetches reports whether the reads of tx may cost round trips.
@@ -102,8 +126,20 @@ func (p *readPlan) fetch(tx *txn.Tx) {
 	txscope.Of(tx).Reader.Prefetch(slices.CompactFunc(p.keys, bytes.Equal), p.prefixes)
 }
 
+// addLookups adds the reads that find the holders of values in a unique index.
+func (p *readPlan) addLookups(keys indexKeys, values []string) {
+	for _, value := range values {
+		if keys.ByValue() {
+			p.keys = append(p.keys, keys.ValuePrefix(value))
+		}
+		if !keys.OneKeyPerValue() {
+			p.prefixes = append(p.prefixes, keys.ValuePrefix(value))
+		}
+	}
+}
+
 // planWrite adds what a put or delete of a row reads. data is the new value, or nil if there is none yet.
-func (t *core) planWrite(plan *readPlan, c catalog, storeKey, data []byte, respelled *rowcodec.Spelling) {
+func (t *core) planWrite(plan *readPlan, c catalog, storeKey, data []byte) {
 	rowKey := t.rowKey(storeKey)
 	if c.TTL {
 		plan.keys = append(plan.keys, join(t.ttls, rowKey))
@@ -118,14 +154,7 @@ func (t *core) planWrite(plan *readPlan, c catalog, storeKey, data []byte, respe
 		if x := findIndex(t.declaredIndexes(), name); x != nil && x.Unique && data != nil {
 			unique = true
 			values, _ := t.valuesOfRow(x, model.Item{Key: storeKey, Value: data}) // The put reports an error.
-			for _, value := range append(values, t.respelledValues(x, storeKey, respelled)...) {
-				if keys.ByValue() {
-					plan.keys = append(plan.keys, keys.ValuePrefix(value))
-				}
-				if !keys.OneKeyPerValue() {
-					plan.prefixes = append(plan.prefixes, keys.ValuePrefix(value))
-				}
-			}
+			plan.addLookups(keys, values)
 		}
 	}
 	if unique {
@@ -137,7 +166,7 @@ func (t *core) planWrite(plan *readPlan, c catalog, storeKey, data []byte, respe
 func (t *core) prefetchWrite(tx *txn.Tx, c catalog, storeKey, data []byte) {
 	if prefetches(tx) {
 		var plan readPlan
-		t.planWrite(&plan, c, storeKey, data, nil)
+		t.planWrite(&plan, c, storeKey, data)
 		plan.fetch(tx)
 	}
 }
@@ -160,7 +189,7 @@ func (t *core) prefetchRows(tx *txn.Tx, storeKeys [][]byte) {
 			plan.keys = append(plan.keys, join(t.deadlines, t.rowKey(storeKey)))
 		}
 		if !txscope.Of(tx).ReadOnly {
-			t.planWrite(&plan, c, storeKey, nil, nil)
+			t.planWrite(&plan, c, storeKey, nil)
 		}
 	}
 	plan.fetch(tx)

@@ -2,9 +2,13 @@ package table
 
 import (
 	"errors"
+	"maps"
+	"reflect"
 	"slices"
+	"strings"
 
 	"github.com/ledgerkv/ledgerkv/internal/table/rowcodec"
+	"github.com/ledgerkv/ledgerkv/internal/table/tablekey"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/kv/txn"
 )
@@ -32,6 +36,62 @@ func (t *core) respelledValues(x *index, storeKey []byte, respelled *rowcodec.Sp
 	return values
 }
 
+// secondSpellings returns the values that a change must look up besides its own. respelled may be nil.
+func (t *core) secondSpellings(x *index, change *entryChange, respelled *rowcodec.Spelling) []string {
+	values := slices.DeleteFunc(t.respelledValues(x, join(t.rows, change.rowKey), respelled),
+		func(value string) bool { return contains(change.new, value) })
+	if len(values) == 0 {
+		return nil
+	}
+	// A value that differs in more than the spelling of its strings comes from a condition in the index function.
+	unify := spellingUnifier(respelled)
+	own := map[string]bool{}
+	for _, value := range change.new {
+		own[unify.Replace(value)] = true
+	}
+	return slices.DeleteFunc(values, func(value string) bool { return !own[unify.Replace(value)] })
+}
+
+// spellingUnifier replaces both spellings of a string, in an encoded index value, with the same one.
+func spellingUnifier(respelled *rowcodec.Spelling) *strings.Replacer {
+	unified := map[string]string{}
+	for text, form := range respelled.Strings {
+		if text == "" { // It can't be searched for.
+			text, form = form, text
+		}
+		unified[text] = form
+		unified[form] = form
+	}
+	delete(unified, "")
+	longestFirst := func(a, b string) int { return len(b) - len(a) } // One string may be a part of another.
+	var pairs []string
+	for _, text := range slices.SortedFunc(maps.Keys(unified), longestFirst) {
+		pairs = append(pairs, asInIndex(text), asInIndex(unified[text]))
+	}
+	return strings.NewReplacer(pairs...)
+}
+
+// asInIndex escapes a string as an index value does.
+func asInIndex(text string) string {
+	terminated, _ := tablekey.AppendField(nil, classString, reflect.ValueOf(text), true) // Any string is valid.
+	return string(terminated[:len(terminated)-1])
+}
+
+// addsValue reports whether a change gives its row a new index value. It reads only what checkEntries reads.
+func (t *core) addsValue(tx *txn.Tx, x *index, change *entryChange) (bool, error) {
+	had := change.old.Values
+	if !change.indexed || change.oldLease != 0 {
+		row, found, err := t.getRow(inTx{tx}, join(t.rows, change.rowKey))
+		if err != nil || !found { // An expired row keeps its entries, but has no claim to their values.
+			return len(change.new) > 0, err
+		}
+		if !change.indexed {
+			had, _ = t.valuesOfRow(x, row) // A row that can't be decoded has no values.
+		}
+	}
+	return !containsAll(had, change.new), nil
+}
+
 // checkBothSpellings calls check for the row that is being written, and for its second spelling, which may be nil.
 func (t *core) checkBothSpellings(
 	tx *txn.Tx, x *index, change *entryChange, respelled *rowcodec.Spelling, check uniqueCheck,
@@ -39,14 +99,10 @@ func (t *core) checkBothSpellings(
 	if err := check(tx, x, change); err != nil || respelled == nil {
 		return err
 	}
-	values := t.respelledValues(x, join(t.rows, change.rowKey), respelled)
-	if containsAll(values, change.new) {
-		return nil // No value is respelled. Any others come from a condition in the index function.
+	if adds, err := t.addsValue(tx, x, change); err != nil || !adds {
+		return err
 	}
-	for _, value := range values {
-		if contains(change.new, value) {
-			continue
-		}
+	for _, value := range t.secondSpellings(x, change, respelled) {
 		probe := *change
 		probe.new = []string{value}
 		refusal := check(tx, x, &probe)
@@ -83,11 +139,7 @@ func (t *core) repeatsInput(
 	}
 	// A table can already have both spellings, and those rows must stay writable.
 	old := t.decode(row)
-	if old.err != nil {
-		return !containsAll(change.old.Values, change.new), nil
-	}
-	had, _ := t.valuesOfRow(x, row)
-	return !containsAll(had, change.new) && !contains(t.respelledValues(x, row.Key, t.respell(old.value)), value), nil
+	return old.err != nil || !contains(t.respelledValues(x, row.Key, t.respell(old.value)), value), nil
 }
 
 func containsAll(sorted, values []string) bool {

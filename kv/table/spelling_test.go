@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -172,5 +173,64 @@ func TestAMigrationMayKeepASecondSpellingButNotAddOne(t *testing.T) {
 			return nil
 		})
 		require.ErrorIs(t, table.Prepare(ctx, store, subscribers), table.ErrDuplicate)
+	})
+}
+
+func TestAWriteThatAddsNoValueIgnoresTheSecondSpelling(t *testing.T) {
+	onEachDB(t, func(t *testing.T, ctx context.Context, db kv.DB) {
+		seen := map[mailbox]bool{}
+		subscribers := table.New[int, subscriber]("subscribers")
+		table.UniqueIndex(subscribers, "main", func(s subscriber) mailbox {
+			seen[s.Main] = true
+			return s.Main
+		})
+		rows := map[int]subscriber{0: {Main: "Ann@x"}, 1: {Main: "Bob@x"}}
+		require.NoError(t, subscribers.On(db).Put(ctx, 0, rows[0]))
+		require.NoError(t, subscribers.On(db).PutWith(ctx, 1, rows[1], table.PutOptions{TTL: time.Hour}))
+		clear(seen)
+		require.NoError(t, kv.Update(ctx, db, func(tx *kv.Tx) error {
+			subscribers.PutAll(tx, maps.All(rows))
+			return nil
+		}))
+		require.Equal(t, map[mailbox]bool{"Ann@x": true, "Bob@x": true}, seen)
+	})
+}
+
+func TestAConversionKeepsBothSpellings(t *testing.T) {
+	type former struct{ Mail mailbox }
+	onStore(t, func(t *testing.T, ctx context.Context, store *kv.Store) {
+		for name, ttl := range map[string]time.Duration{"lasting": 0, "expiring": time.Hour} {
+			old := table.New[int, former](name)
+			table.UniqueIndex(old, "main", func(f former) mailbox { return f.Mail })
+			for key, mail := range []mailbox{"Ann@x", "ann@x"} {
+				require.NoError(t, old.On(store).PutWith(ctx, key, former{mail}, table.PutOptions{TTL: ttl}))
+			}
+			subscribers := table.New[int, subscriber](name)
+			table.UniqueIndex(subscribers, "main", func(s subscriber) mailbox { return s.Main })
+			table.Convert(subscribers, "rename", func(_ int, f former) (subscriber, error) {
+				return subscriber{Main: f.Mail}, nil
+			})
+			require.NoError(t, table.Prepare(ctx, store, subscribers))
+		}
+	})
+}
+
+func TestOnlyAStringInTheIndexValueHasASecondSpelling(t *testing.T) {
+	type address struct{ Kind, Contact mailbox }
+	type slot struct {
+		Billing bool
+		Contact mailbox
+	}
+	onStore(t, func(t *testing.T, ctx context.Context, store *kv.Store) {
+		kinds := table.New[int, address]("kinds")
+		table.UniqueIndex(kinds, "slot", func(a address) bool { return a.Kind == "Billing" })
+		contacts := table.New[int, address]("contacts")
+		table.UniqueIndex(contacts, "slot", func(a address) slot { return slot{a.Kind == "Billing", a.Contact} })
+		for _, addresses := range []*table.Table[int, address]{kinds, contacts} {
+			rows := addresses.On(store)
+			require.NoError(t, rows.Put(ctx, 1, address{"Shipping", "ann b\t@x"}))
+			require.NoError(t, rows.Put(ctx, 2, address{"Billing", "Ann B\t@x"}))
+			require.ErrorIs(t, rows.Put(ctx, 3, address{"A", "Ann B\t@x"}), table.ErrDuplicate)
+		}
 	})
 }

@@ -12,6 +12,8 @@ import (
 type Spelling struct {
 	// Data is the encoded row.
 	Data []byte
+	// Strings has the marshaled form of each string that has a second spelling.
+	Strings map[string]string
 	// forms are the encoded marshaled forms. Their lengths or quotes keep them from matching a part of a string.
 	forms [][]byte
 }
@@ -24,13 +26,18 @@ func (c *Codec) Respell(pointer any) *Spelling {
 	}
 	row := reflect.ValueOf(pointer).Elem()
 	var forms [][]byte
+	var texts map[string]string
 	visitScalars(p, row, func(p *plan, v reflect.Value, _ []string) {
 		if !p.hasSecondSpelling(v) {
 			return
 		}
+		if texts == nil {
+			texts = map[string]string{}
+		}
+		form, _ := p.throughMethods(v)
+		texts[v.String()] = form.String()
 		forms = append(forms, encodingOf(p, v))
 		if p.format != jsonFormat { // In MessagePack, a plain string has another header than a marshaled text.
-			form, _ := p.throughMethods(v)
 			plain, _ := msgpack.Marshal(form.String())
 			forms = append(forms, plain)
 		}
@@ -49,7 +56,7 @@ func (c *Codec) Respell(pointer any) *Spelling {
 	if err != nil {
 		return nil // Release 0.7 could not store the row.
 	}
-	return &Spelling{Data: data, forms: forms}
+	return &Spelling{Data: data, Strings: texts, forms: forms}
 }
 
 // OccursIn reports whether an encoded row has one of the marshaled forms.
