@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
@@ -13,6 +14,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/base/fs"
+	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/kvtest"
 	"github.com/ledgerkv/ledgerkv/vfs"
@@ -258,4 +261,34 @@ func TestAClusterLeavesARealDataDirectoryAlone(t *testing.T) {
 	files, err := os.ReadDir("data")
 	require.NoError(t, err)
 	require.Empty(t, files)
+}
+
+func TestPebbleStaysInMemoryWithAWrappedFS(t *testing.T) {
+	dir := t.TempDir()
+	t.Chdir(dir)
+	synctest.Test(t, func(t *testing.T) {
+		wrap := func(_ int, opts *kv.HostOptions) { opts.Node.FS = struct{ vfs.FS }{opts.Node.FS} }
+		c := kvtest.NewWith(t, 1, kvtest.Options{Engine: kv.Pebble, Configure: wrap})
+		put(t, c.Store(0), "before")
+		c.Crash(0)
+		c.Restart(0)
+		put(t, c.Store(0), "after")
+	})
+	files, err := os.ReadDir(dir)
+	require.NoError(t, err)
+	require.Empty(t, files)
+}
+
+func TestPebbleUsesRealFilesWithAWrapperOfThem(t *testing.T) {
+	dir := t.TempDir()
+	synctest.Test(t, func(t *testing.T) {
+		c := kvtest.NewWith(t, 1, kvtest.Options{Engine: kv.Pebble, Configure: func(_ int, opts *kv.HostOptions) {
+			opts.Node.Dir = dir
+			opts.Node.FS = struct{ vfs.FS }{fs.OS}
+		}})
+		put(t, c.Store(0), "value")
+	})
+	files, err := os.ReadDir(filepath.Join(dir, datadir.EnginesDir))
+	require.NoError(t, err)
+	require.NotEmpty(t, files)
 }

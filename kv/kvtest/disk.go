@@ -1,6 +1,7 @@
 package kvtest
 
 import (
+	"os"
 	"sync/atomic"
 	"syscall"
 
@@ -36,6 +37,39 @@ func (d *memoryDisk) ConfigurePebble(opts *pebble.Options) {
 		return nil
 	}))
 }
+
+// behind returns the file system for a node whose Node.FS is fsys after Options.Configure.
+func (d *memoryDisk) behind(fsys fs.FS) fs.FS {
+	_, holdsPebble := fsys.(interface{ ConfigurePebble(*pebble.Options) })
+	if holdsPebble || fsys == nil || fsys == fs.OS || isReal(fsys) {
+		return fsys
+	}
+	return wrappedDisk{fsys, d}
+}
+
+// isReal reports whether fsys leads to the operating system's files, where Pebble's then belong too.
+func isReal(fsys fs.FS) bool {
+	program, err := os.Executable()
+	if err == nil {
+		_, err = fsys.Stat(program)
+	}
+	return err == nil
+}
+
+// wrappedDisk restores the methods of a memoryDisk that a test's wrapper hides. Without them, the node uses real files.
+type wrappedDisk struct {
+	fs.FS
+	disk *memoryDisk
+}
+
+// ConfigurePebble is that of the memoryDisk.
+func (w wrappedDisk) ConfigurePebble(opts *pebble.Options) { w.disk.ConfigurePebble(opts) }
+
+// InMemory marks the disk as simulated.
+func (wrappedDisk) InMemory() {}
+
+// MissingDirSync is that of the test's wrapper, if it has one.
+func (w wrappedDisk) MissingDirSync(dir string) error { return fs.MissingDirSync(w.FS, dir) }
 
 // cutPower fails all further operations of the node.
 func (d *memoryDisk) cutPower() {

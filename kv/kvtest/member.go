@@ -113,6 +113,7 @@ func (c *Cluster) hostOptions(m *member) (kv.HostOptions, error) {
 	if c.opts.Configure != nil {
 		c.opts.Configure(m.index, &opts)
 	}
+	opts.Node.FS = m.disk.behind(opts.Node.FS)
 	if opts.Node.Clock != nil { // This follows Configure, whose wrapper would hide DialClientPort.
 		opts.Node.Clock = surroundings{opts.Node.Clock, m.link}
 	}
