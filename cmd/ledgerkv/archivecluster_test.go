@@ -114,3 +114,19 @@ func TestARestoreKeepsTheSeedsThatIncludeItsNode(t *testing.T) {
 		require.Len(t, saved.Seeds, seeds, flags)
 	}
 }
+
+func TestARestoreOfChosenGroupsLeavesOutTheOthers(t *testing.T) {
+	t.Parallel()
+	_, backups := nodeWithReusedName(t)
+	restore := func(only string) result {
+		return run("backup", "restore", backups, "--dir", t.TempDir(), "--only", only)
+	}
+	for only, hasJobs := range map[string]bool{"kv": false, "kv,jobs": true} {
+		r := restore(only)
+		require.Zero(t, r.status, r.err)
+		require.Equal(t, hasJobs, strings.Contains(r.out, "jobs: up to entry"), r.out)
+	}
+	require.Contains(t, restore("").err, "--only is empty")
+	require.Contains(t, restore("jobs").err, "holds the users")
+	require.Contains(t, restore("kv,job").err, `there is no group "job"`)
+}

@@ -106,3 +106,22 @@ func TestTokensAndCertificatesMayBeSavedOnWindows(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, "secret", token)
 }
+
+// checkEmptyArguments would refuse every value of a flag that does not print it, such as one of flag.Func.
+func TestNoFlagLooksEmptyOnceItIsSet(t *testing.T) {
+	t.Parallel()
+	for _, v := range program().Verbs {
+		flags := flag.NewFlagSet(v.Name, flag.ContinueOnError)
+		v.Define(flags)
+		flags.VisitAll(func(f *flag.Flag) {
+			accepted := false
+			for _, text := range []string{"0", "1", "0s", "1h", "a=b", "json", "all", "2026-03-01T09:30:00Z"} {
+				if f.Value.Set(text) == nil {
+					accepted = true
+					require.NotEmpty(t, f.Value.String(), "%s --%s %s", v.Name, f.Name, text)
+				}
+			}
+			require.True(t, accepted, "add a value for %s --%s", v.Name, f.Name)
+		})
+	}
+}

@@ -77,11 +77,8 @@ func backupRestoreVerb() cli.Verb {
 			r.source.Define(flags)
 			flags.StringVar(&r.store, "group", "",
 				"`name` of the store that --revision refers to (default the store with the lowest group ID)")
-			flags.Func("only", "comma-separated `names` of the groups to restore, including the store that holds "+
-				"the users (default all)", func(names string) error {
-				r.only = append(r.only, strings.Split(names, ",")...)
-				return nil
-			})
+			flags.Var(&r.only, "only", "comma-separated `names` of the groups to restore, including the store that holds "+
+				"the users (default all)")
 			flags.Uint64Var(&r.minRevision, "min-revision", 0,
 				"raise each store to at least this `revision`, and proceed even if this machine's clock is "+
 					"behind the timestamps in the archive")
@@ -99,7 +96,7 @@ type archiveRestore struct {
 	out         output.Format
 	source      config.Source
 	store       string
-	only        []string
+	only        listValue
 	minRevision uint64
 	rehearsal   bool
 }
