@@ -130,3 +130,12 @@ func TestARestoreOfChosenGroupsLeavesOutTheOthers(t *testing.T) {
 	require.Contains(t, restore("jobs").err, "holds the users")
 	require.Contains(t, restore("kv,job").err, `there is no group "job"`)
 }
+
+func TestARestoreUnderAnotherNameAdvisesNoTakeover(t *testing.T) {
+	t.Parallel()
+	_, backups := nodeWithReusedName(t)
+	for name, advised := range map[string]bool{"ledgerkv": true, "renamed": false} {
+		out := succeed(t, "backup", "restore", backups, "--dir", t.TempDir(), "--cluster", name)
+		require.Equal(t, advised, strings.Contains(out, "--take-over"), out)
+	}
+}

@@ -48,8 +48,9 @@ node's entry if the peer address changes. It keeps "seeds" if the node is one of
 has no "peers" and keeps its ID and address.
 
 The new cluster is the archived one's successor, which its clients follow. It writes to the archive
-only after "backup create --take-over". For a trial, pass --rehearsal. The settings are then saved in
---dir, without the archive and the other nodes, and a file named with --config stays unchanged.
+only after "backup create --take-over". With another name (--cluster), it needs a new archive. For a
+trial, pass --rehearsal. The settings are then saved in --dir, without the archive and the other
+nodes, and a file named with --config stays unchanged.
 
 The command refuses a directory that already holds a node's groups. If the command is interrupted,
 run it again with a new directory.`
@@ -165,6 +166,7 @@ func (r *archiveRestore) run(ctx context.Context, call *cli.Call) error {
 			restored.Damaged)
 	}
 	report := RestoreJSON{RestoredNode: restored, Dir: r.source.Dir, rehearsal: r.rehearsal}
+	report.renamed = restored.Cluster != catalog.Cluster
 	if !slices.ContainsFunc(restored.Groups, func(g kv.RestoredGroup) bool { return g.Kind == archive.Machine }) {
 		if c, err = r.saveSettings(catalog, restored.Groups, moved); err != nil {
 			return fmt.Errorf("the data was restored, but not the settings; remove %s and repeat: %w",
@@ -360,6 +362,8 @@ type RestoreJSON struct {
 	Join  string `json:"join_command,omitempty"`
 
 	rehearsal bool
+	// renamed: the archive has another cluster name, so it refuses a takeover.
+	renamed bool
 }
 
 func (r *RestoreJSON) print(w io.Writer, c *config.Config, file string) error {
@@ -390,7 +394,11 @@ func (r *RestoreJSON) print(w io.Writer, c *config.Config, file string) error {
 		if c.SecretFile != "" {
 			text.WriteString("It also needs the secret, with --secret-file.\n")
 		}
-		text.WriteString(takeOverText)
+		if r.renamed {
+			text.WriteString("A cluster with a new name can't continue the old archive. Back it up to a new one.\n")
+		} else {
+			text.WriteString(takeOverText)
+		}
 	}
 	_, err := io.WriteString(w, text.String())
 	return err

@@ -106,6 +106,7 @@ Start it on other addresses, and add:
 
 const takeOverText = `To continue the old cluster's archive, run this once the node is up:
   ledgerkv backup create --take-over ARCHIVE
+If the archive is encrypted, add your --recipient.
 `
 
 // recoveredText names only the flags to add, because the directory need not hold the node's settings.
