@@ -29,11 +29,25 @@ func adapt(tracer trace.Tracer) kv.Tracer {
 			span.SetAttributes(attribute.String("db.system.name", "ledgerkv"),
 				attribute.String("db.operation.name", op), attribute.String("db.namespace", t.Group),
 				attribute.String("ledgerkv.port", t.Port), attribute.String("ledgerkv.outcome", t.Outcome))
-			if t.Outcome != "ok" && t.Outcome != "not found" {
+			if serverFailed(t) {
+				span.SetAttributes(attribute.String("error.type", t.Outcome))
 				span.SetStatus(codes.Error, t.Outcome)
 			}
 			span.End(trace.WithTimestamp(t.End))
 		}
+	}
+}
+
+// serverFailed reports whether a request's span is an error. By OpenTelemetry's conventions for servers, a
+// redirect or a caller's mistake is none.
+func serverFailed(t kv.Trace) bool {
+	switch t.Outcome {
+	case "busy", "uncertain", "disk full", "corrupt", "closed", "timeout", "unavailable", "failed":
+		return true
+	case "not leader":
+		return t.Port == "etcd" // That port forwards instead of redirecting, so it has found no leader.
+	default:
+		return false
 	}
 }
 

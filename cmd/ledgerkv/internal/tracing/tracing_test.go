@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -15,10 +16,15 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	"go.opentelemetry.io/otel/attribute"
+	"go.opentelemetry.io/otel/codes"
+	sdktrace "go.opentelemetry.io/otel/sdk/trace"
+	"go.opentelemetry.io/otel/sdk/trace/tracetest"
 	tracepb "go.opentelemetry.io/proto/otlp/trace/v1"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/kv"
 )
 
@@ -132,4 +138,23 @@ func TestTracingIsOffUnlessItCanWork(t *testing.T) {
 		require.Contains(t, log.String(), c.warning)
 		require.Equal(t, c.warning == "", log.Len() == 0)
 	}
+}
+
+func TestOnlyTheServersFailuresAreErrors(t *testing.T) {
+	setEnvironment(t)
+	recorder := tracetest.NewSpanRecorder()
+	tracer := adapt(sdktrace.NewTracerProvider(sdktrace.WithSpanProcessor(recorder)).Tracer(""))
+	check := func(port string, code rpc.Code, failed bool) {
+		recorder.Reset()
+		tracer(t.Context(), "put", time.Now())(kv.Trace{Port: port, Outcome: code.String()})
+		span := recorder.Ended()[0]
+		require.Equal(t, failed, span.Status().Code == codes.Error, code)
+		require.Equal(t, failed, slices.Contains(span.Attributes(), attribute.String("error.type", code.String())), code)
+	}
+	failures := []rpc.Code{rpc.CodeBusy, rpc.CodeUncertain, rpc.CodeDiskFull, rpc.CodeCorrupt, rpc.CodeClosed,
+		rpc.CodeTimeout, rpc.CodeUnavailable, rpc.CodeFailed}
+	for code := range rpc.Code(rpc.Codes) {
+		check("client", code, slices.Contains(failures, code))
+	}
+	check("etcd", rpc.CodeNotLeader, true)
 }
