@@ -19,6 +19,7 @@ import (
 type maintenance struct {
 	pb.UnimplementedMaintenanceServer
 	*Server
+	inUse sizeInUse
 }
 
 func (m *maintenance) status(ctx context.Context) (kv.Status, error) {
@@ -37,7 +38,7 @@ func (m *maintenance) Status(ctx context.Context, _ *pb.StatusRequest) (*pb.Stat
 	}
 	size := max(int64(st.Position)-int64(m.group.Ledger().Base().Position), 0) + int64(m.group.SnapshotBytes())
 	response := &pb.StatusResponse{Header: m.header(), Version: version.Version, StorageVersion: "3.6.0",
-		DbSize: size, DbSizeInUse: size,
+		DbSize: size, DbSizeInUse: min(m.inUse.estimate(kvmachine.Of(m.group)), size),
 		RaftIndex: uint64(st.Last), RaftTerm: uint64(st.Role.Term), RaftAppliedIndex: uint64(st.Applied)}
 	if st.Role.Leader != "" {
 		response.Leader = idOf(string(st.Role.Leader.Name()))
@@ -77,11 +78,12 @@ func (m *maintenance) Alarm(ctx context.Context, r *pb.AlarmRequest) (*pb.AlarmR
 	return response, nil
 }
 
-// Defragment does nothing: space is freed in the background.
+// Defragment only measures the size in use: space is freed in the background.
 func (m *maintenance) Defragment(ctx context.Context, _ *pb.DefragmentRequest) (*pb.DefragmentResponse, error) {
 	if _, err := m.status(ctx); err != nil {
 		return nil, err
 	}
+	m.inUse.measure(m.ctx, kvmachine.Of(m.group))
 	return &pb.DefragmentResponse{Header: m.header()}, nil
 }
 

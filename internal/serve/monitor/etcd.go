@@ -103,6 +103,7 @@ var etcdFamilies = []family{
 		failedProposals),
 	ofEtcd("etcd_mvcc_db_total_size_in_bytes", "Size of the store's log and its newest snapshot.",
 		func(at *scrape) float64 { return at.etcd.size() }),
+	// With Status's size in use, a long log would raise etcd's alert for fragmentation, which Defragment can't clear.
 	ofEtcd("etcd_mvcc_db_total_size_in_use_in_bytes", "The same as etcd_mvcc_db_total_size_in_bytes.",
 		func(at *scrape) float64 { return at.etcd.size() }),
 	newFamily("etcd_server_quota_backend_bytes", "", "The database size plus the free space of the disk.",
