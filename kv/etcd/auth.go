@@ -99,7 +99,7 @@ func (a *auth) AuthEnable(ctx context.Context, _ *pb.AuthEnableRequest) (*pb.Aut
 			if state.AuthEnabled() {
 				return nil, nil
 			}
-			return []access.Change{access.EnableAuth()}, checkRoot(state.User(root), senderOf(ctx).Name)
+			return []access.Change{access.EnableAuth()}, checkRoot(state.User(root), a.senderOf(ctx).Name)
 		})
 	}
 	return &pb.AuthEnableResponse{Header: a.header()}, err

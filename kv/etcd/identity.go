@@ -5,7 +5,6 @@ import (
 	"context"
 	"net"
 	"strings"
-	"time"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc/codes"
@@ -65,13 +64,13 @@ func identityOf(ctx context.Context) (id identity) {
 	return id
 }
 
-// senderOf returns a request's credentials: its certificate, or a token from Authenticate.
-func senderOf(ctx context.Context) (who rpc.Credentials) {
+// senderOf returns a request's credentials: its certificate, or a token from Authenticate, which it extends.
+func (s *Server) senderOf(ctx context.Context) (who rpc.Credentials) {
 	id := identityOf(ctx)
 	who.Name, who.Node = id.name, id.node
 	token := cmp.Or(firstValue(ctx, rpctypes.TokenFieldNameGRPC), firstValue(ctx, rpctypes.TokenFieldNameSwagger))
 	if who = who.WithToken(strings.TrimPrefix(token, "Bearer ")); who.Login != nil {
-		who.Login.Pinned = ctx.Value(pinnedLogin{}) != nil || time.Now().Unix() < who.Login.Expires
+		who.Login.Pinned = s.useLogin(*who.Login) || ctx.Value(pinnedLogin{}) != nil
 	}
 	return who
 }
@@ -79,7 +78,7 @@ func senderOf(ctx context.Context) (who rpc.Credentials) {
 // unauthenticated reports whether authentication is enabled and the sender of a request is not a user.
 func (s *Server) unauthenticated(ctx context.Context) bool {
 	state := s.svc.AccessState()
-	return state != nil && state.AuthEnabled() && userOf(state, senderOf(ctx)) == ""
+	return state != nil && state.AuthEnabled() && userOf(state, s.senderOf(ctx)) == ""
 }
 
 // openStream is service.Service.OpenStream for the sender of a request. It counts and logs a refusal.
@@ -99,8 +98,8 @@ type pinnedLogin struct{}
 // pinLogin returns the context for a stream or a long wait. If the client's login is valid now, it
 // does not expire for the requests that are made with that context, because etcd's clients can't
 // renew the token of an open stream. A change of the password still ends it.
-func pinLogin(ctx context.Context) context.Context {
-	if login := senderOf(ctx).Login; login != nil && login.Pinned {
+func (s *Server) pinLogin(ctx context.Context) context.Context {
+	if login := s.senderOf(ctx).Login; login != nil && login.Pinned {
 		return context.WithValue(ctx, pinnedLogin{}, true)
 	}
 	return ctx

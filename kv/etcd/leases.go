@@ -70,7 +70,7 @@ const renewalsAhead = 1024
 // renewal is a log entry, so the requests that arrive meanwhile share the next one. The stream ends
 // when the replica falls behind, so that the client renews at another member.
 func (l *leases) LeaseKeepAlive(stream pb.Lease_LeaseKeepAliveServer) error {
-	err := l.store.WhileKeepingUp(pinLogin(stream.Context()), func(ctx context.Context) error {
+	err := l.store.WhileKeepingUp(l.pinLogin(stream.Context()), func(ctx context.Context) error {
 		return l.keepAlive(ctx, stream)
 	})
 	return l.streamError(stream.Context(), err)

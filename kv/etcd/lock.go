@@ -92,7 +92,7 @@ func (q queue) observe(stream grpc.ServerStream) error {
 	if err := stream.RecvMsg(r); err != nil {
 		return err
 	}
-	ctx, line := pinLogin(stream.Context()), lockqueue.Named(string(r.Name))
+	ctx, line := q.keys.pinLogin(stream.Context()), lockqueue.Named(string(r.Name))
 	for told := int64(0); ; {
 		first, header, err := q.first(ctx, line, true)
 		if err != nil {

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -21,6 +22,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/access"
+	"github.com/ledgerkv/ledgerkv/kv/kvtest"
 	"github.com/ledgerkv/ledgerkv/kv/server"
 	"github.com/ledgerkv/ledgerkv/node"
 )
@@ -138,14 +140,55 @@ func TestLoginsBelowFormat5SuitOlderNodesAndStayOutOfTheLog(t *testing.T) {
 
 func TestAStreamOutlastsItsLogin(t *testing.T) {
 	t.Parallel()
+	s, err := New(Options{Store: kvtest.New(t, 1).Store(0)})
+	require.NoError(t, err)
+	defer s.Close()
 	expired := rights.PasswordKey{1}.LoginToken(root, time.Now().Add(-time.Second))
 	ctx := metadata.NewIncomingContext(t.Context(), metadata.Pairs(rpctypes.TokenFieldNameGRPC, expired))
-	require.False(t, senderOf(pinLogin(ctx)).Login.Pinned)
+	require.False(t, s.senderOf(s.pinLogin(ctx)).Login.Pinned)
 
 	valid := rights.PasswordKey{1}.LoginToken(root, time.Now().Add(time.Hour))
-	ctx = pinLogin(metadata.NewIncomingContext(t.Context(), metadata.Pairs(rpctypes.TokenFieldNameGRPC, valid)))
+	ctx = s.pinLogin(metadata.NewIncomingContext(t.Context(), metadata.Pairs(rpctypes.TokenFieldNameGRPC, valid)))
 	later := metadata.NewIncomingContext(ctx, metadata.Pairs(rpctypes.TokenFieldNameGRPC, expired))
-	require.True(t, senderOf(later).Login.Pinned)
+	require.True(t, s.senderOf(later).Login.Pinned)
+}
+
+func TestUseExtendsALogin(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := kvtest.New(t, 1)
+		s, err := New(Options{Store: c.Store(0), Server: server.Of(c.Host(0))})
+		require.NoError(t, err)
+		defer s.Close()
+		a := &auth{Server: s}
+		require.NoError(t, errOf(a.UserAdd(t.Context(), &pb.AuthUserAddRequest{Name: root, Password: "p"})))
+		with := func(token string) context.Context {
+			return metadata.NewIncomingContext(t.Context(), metadata.Pairs(rpctypes.TokenFieldNameGRPC, token))
+		}
+		login := func() context.Context {
+			r, err := a.Authenticate(t.Context(), &pb.AuthenticateRequest{Name: root, Password: "p"})
+			require.NoError(t, err)
+			time.Sleep(time.Minute) // Logins of the same second have the same token.
+			return with(r.Token)
+		}
+		put := func(ctx context.Context) error {
+			return errOf((&keys{Server: s}).Put(ctx, &pb.PutRequest{Key: []byte("k")}))
+		}
+		busy, usedOnce, unused := login(), login(), login()
+		require.NoError(t, put(usedOnce))
+		for range 3 {
+			time.Sleep(21 * time.Minute)
+			require.NoError(t, put(busy))
+		}
+		forged := with(rights.PasswordKey{1}.LoginToken(root, time.Now().Add(time.Minute)))
+		for _, ctx := range []context.Context{usedOnce, unused, forged} {
+			require.ErrorIs(t, put(ctx), rpctypes.ErrGRPCInvalidAuthToken)
+		}
+		require.Len(t, s.logins.expires, 1)
+
+		require.NoError(t, errOf(a.UserChangePassword(busy, &pb.AuthUserChangePasswordRequest{Name: root, Password: "q"})))
+		require.ErrorIs(t, put(busy), rpctypes.ErrGRPCInvalidAuthToken)
+	})
 }
 
 func TestQuotasOfAUserAtTheEtcdPort(t *testing.T) {

@@ -48,7 +48,7 @@ var (
 func (q queue) enter(
 	ctx context.Context, name []byte, lease int64, value []byte,
 ) (p place, header *pb.ResponseHeader, err error) {
-	ctx = pinLogin(ctx)
+	ctx = q.keys.pinLogin(ctx)
 	if lease == 0 {
 		granted, err := (&leases{Server: q.keys.Server}).LeaseGrant(ctx, &pb.LeaseGrantRequest{TTL: queueTTL})
 		if err != nil {
@@ -173,7 +173,7 @@ func (q queue) first(
 // history has been compacted.
 func (q queue) awaitChange(ctx context.Context, from, to []byte, revision int64, counts func(*model.Event) bool) error {
 	budget.From(ctx).Drop() // the wait can be long
-	release, err := q.keys.svc.OpenWatch(senderOf(ctx))
+	release, err := q.keys.svc.OpenWatch(q.keys.senderOf(ctx))
 	if err != nil {
 		return toEtcdError(err)
 	}

@@ -57,7 +57,7 @@ func (s *Server) request(ctx context.Context, op service.Op) service.Request {
 	r := service.Request{Op: op, Group: s.served.Name, Served: &s.served, Forward: true, RetryFor: leaderWait}
 	r.Port, r.Address = monitor.Etcd, identityOf(ctx).address
 	if s.opts.Server != nil { // Otherwise every client is anonymous.
-		r.Who = senderOf(ctx)
+		r.Who = s.senderOf(ctx)
 	}
 	if requiresLeader(ctx) {
 		r.RetryFor = requiredLeaderWait

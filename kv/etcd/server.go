@@ -101,6 +101,7 @@ type Server struct {
 	health  *health.Server
 	monitor *monitor.Monitor
 	counts  counts
+	logins  extendedLogins
 	// boundID is the result of clusterID once that is final, or 0.
 	boundID atomic.Uint64
 	// background are the goroutines that Close waits for.

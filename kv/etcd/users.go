@@ -29,7 +29,7 @@ func (a *auth) UserAdd(ctx context.Context, r *pb.AuthUserAddRequest) (*pb.AuthU
 		case state.HasUsers():
 		case a.opts.ExplicitAuth:
 			changes = append(changes, access.DisableAuth())
-		case r.Name != root || (noPassword && senderOf(ctx).Name != root):
+		case r.Name != root || (noPassword && a.senderOf(ctx).Name != root):
 			return nil, status.Error(codes.FailedPrecondition,
 				"etcdserver: the first user enables authentication: add root first, with a password or with its certificate")
 		default:

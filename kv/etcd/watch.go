@@ -53,7 +53,7 @@ type watchStream struct {
 
 // Watch serves the watches of a client.
 func (w *watches) Watch(stream pb.Watch_WatchServer) (err error) {
-	s := &watchStream{server: w.Server, stream: stream, ctx: pinLogin(stream.Context()),
+	s := &watchStream{server: w.Server, stream: stream, ctx: w.pinLogin(stream.Context()),
 		all: map[int64]*watcher{}, signal: make(chan struct{}, 1)}
 	defer func() {
 		for _, x := range s.all {

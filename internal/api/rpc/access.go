@@ -39,8 +39,8 @@ type Login struct {
 	// Expires is in seconds since the Unix epoch.
 	Expires int64
 	Proof   [sha256.Size]byte
-	// Pinned means that the token is not checked for expiry any more: it was valid when the stream that
-	// uses it began. It is not part of the token.
+	// Pinned means that the token is not checked for expiry any more: it was valid, or extended by use, when
+	// its request or stream began. It is not part of the token.
 	Pinned bool
 }
 

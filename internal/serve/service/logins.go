@@ -15,8 +15,8 @@ import (
 )
 
 const (
-	// loginLifetime is how long a login token is valid.
-	loginLifetime = time.Hour
+	// LoginLifetime is how long a login token is valid. Use at the etcd port extends it.
+	LoginLifetime = time.Hour
 	// markTimeout bounds each write with which a login marks a password of an older version.
 	markTimeout = time.Second
 )
@@ -60,7 +60,7 @@ func (s *Service) Login(ctx context.Context, r *Request, g Group, name, password
 	if g.Replica.Format() < kvmachine.FormatOwners {
 		return key.Token(), nil // the only kind that older nodes accept
 	}
-	return key.LoginToken(name, time.Now().Add(loginLifetime)), nil
+	return key.LoginToken(name, time.Now().Add(LoginLifetime)), nil
 }
 
 // saltsOf returns the salts of a user's passwords. There are several only if an older version restored

@@ -65,6 +65,6 @@ func TestALoginExpiresEvenIfItsPasswordCannotBeMarked(t *testing.T) {
 	who := rpc.Credentials{}.WithToken(token)
 	_, problem := rights.Identify(state, who, time.Now())
 	require.Empty(t, problem)
-	_, problem = rights.Identify(state, who, time.Now().Add(2*loginLifetime))
+	_, problem = rights.Identify(state, who, time.Now().Add(2*LoginLifetime))
 	require.Contains(t, problem, "expired")
 }
