@@ -310,3 +310,10 @@ func TestChartRefusesWrongValues(t *testing.T) {
 		require.ErrorContains(t, err, reason, values)
 	}
 }
+
+func TestChartKeepsTheInstanceOfARecreatedPod(t *testing.T) {
+	rendered, err := newRelease(t).render("serviceMonitor.enabled=true")
+	require.NoError(t, err)
+	require.Regexp(t, `\[__meta_kubernetes_namespace, __meta_kubernetes_pod_name\]\s+separator: /\s+targetLabel: instance`,
+		string(rendered))
+}

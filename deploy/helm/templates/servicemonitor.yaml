@@ -11,6 +11,11 @@ spec:
     - port: admin
       path: /metrics
       interval: {{ .Values.serviceMonitor.interval }}
+      relabelings:   # The alerts know a node by its instance, and a recreated pod has a new address.
+        - action: replace
+          sourceLabels: [__meta_kubernetes_namespace, __meta_kubernetes_pod_name]
+          separator: /
+          targetLabel: instance
       {{- if include "ledgerkv.certificates" . }}
       scheme: https
       tlsConfig:
