@@ -22,7 +22,9 @@ type Router interface {
 	Route() (shared any, embedded bool)
 }
 
-func (Routed) isRouted()     {}
+//lint:ignore U1000 A type of another package implements Router by embedding the mark.
+func (Routed) isRouted() {}
+
 func (Embedded) isEmbedded() {}
 func (Remote) isRemote()     {}
 
