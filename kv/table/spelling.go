@@ -38,10 +38,9 @@ func (t *core) respelledValues(x *index, storeKey []byte, respelled *rowcodec.Sp
 
 // secondSpellings returns the values that a change must look up besides its own. respelled may be nil.
 func (t *core) secondSpellings(x *index, change *entryChange, respelled *rowcodec.Spelling) []string {
-	values := slices.DeleteFunc(t.respelledValues(x, join(t.rows, change.rowKey), respelled),
-		func(value string) bool { return contains(change.new, value) })
-	if len(values) == 0 {
-		return nil
+	values := t.respelledValues(x, join(t.rows, change.rowKey), respelled)
+	if len(values) == 0 || containsAll(values, change.new) {
+		return nil // No value is respelled. Any others come from a condition in the index function.
 	}
 	// A value that differs in more than the spelling of its strings comes from a condition in the index function.
 	unify := spellingUnifier(respelled)
@@ -49,7 +48,9 @@ func (t *core) secondSpellings(x *index, change *entryChange, respelled *rowcode
 	for _, value := range change.new {
 		own[unify.Replace(value)] = true
 	}
-	return slices.DeleteFunc(values, func(value string) bool { return !own[unify.Replace(value)] })
+	return slices.DeleteFunc(values, func(value string) bool {
+		return contains(change.new, value) || !own[unify.Replace(value)]
+	})
 }
 
 // spellingUnifier replaces both spellings of a string, in an encoded index value, with the same one.

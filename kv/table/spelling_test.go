@@ -234,3 +234,22 @@ func TestOnlyAStringInTheIndexValueHasASecondSpelling(t *testing.T) {
 		}
 	})
 }
+
+func TestAStringThatAConditionLeavesOutHasNoSecondSpelling(t *testing.T) {
+	type account struct {
+		Login        string
+		Email, State mailbox
+	}
+	onEachDB(t, func(t *testing.T, ctx context.Context, db kv.DB) {
+		accounts := table.New[int, account]("accounts")
+		table.UniqueMultiIndex(accounts, "names", func(a account) []string {
+			if a.State == "Unverified" {
+				return []string{a.Login}
+			}
+			return []string{a.Login, string(a.Email)}
+		})
+		rows := accounts.On(db)
+		require.NoError(t, rows.Put(ctx, 1, account{Login: "ann", Email: "ann@x"}))
+		require.NoError(t, rows.Put(ctx, 2, account{Login: "Ann@x", Email: "Ann@x", State: "Unverified"}))
+	})
+}
