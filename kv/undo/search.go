@@ -20,6 +20,8 @@ const (
 // search groups the deletes of consecutive revisions, and keeps the newest large groups.
 type search struct {
 	opts DeletesOptions
+	// since is the first revision from opts.Since on, or 0 until that is reached. last is the last one that was read.
+	since, last model.Revision
 	// read reads the replayed store. entry is the body of the last log entry that was applied to it.
 	read  func(model.RangeOptions) (model.RangeResult, error)
 	entry []byte
@@ -81,6 +83,7 @@ func (s *search) add(step *burst, firstKey []byte) {
 	}
 	switch {
 	case span != nil && s.follow(step, *span):
+	case s.isTooEarly(step):
 	case step.Keys >= s.opts.MinKeys || step.Time.IsZero():
 		s.keep(step)
 	default:
@@ -121,9 +124,12 @@ func (s *search) endBursts() {
 	clear(s.bursts)
 }
 
-// keep adds a group that has ended to the result, unless it is nil or too small.
+// isTooEarly reports whether b ended before opts.Since.
+func (s *search) isTooEarly(b *burst) bool { return s.since == 0 || b.LastRevision < s.since }
+
+// keep adds a group that has ended to the result, unless it is nil, too small or too early.
 func (s *search) keep(b *burst) {
-	if b == nil || b.Keys < s.opts.MinKeys {
+	if b == nil || b.Keys < s.opts.MinKeys || s.isTooEarly(b) {
 		return
 	}
 	if s.found.Deletes = append(s.found.Deletes, b.LargeDelete); len(s.found.Deletes)/2 >= s.opts.Limit {

@@ -14,7 +14,7 @@ import (
 func readNothing(model.RangeOptions) (model.RangeResult, error) { return model.RangeResult{}, nil }
 
 func TestStepsOfADeleteRangeAreOneDelete(t *testing.T) {
-	s := &search{opts: DeletesOptions{MinKeys: 10, Limit: 10}, bursts: map[string]*burst{}, read: readNothing}
+	s := &search{opts: DeletesOptions{MinKeys: 10, Limit: 10}, bursts: map[string]*burst{}, read: readNothing, since: 1}
 	step := func(revision model.Revision, prefix string, from, n int) {
 		events := make([]model.Event, n)
 		for i := range events {
@@ -36,7 +36,7 @@ func TestStepsOfADeleteRangeAreOneDelete(t *testing.T) {
 }
 
 func TestSmallStepsOfADeleteRangeAreOneDelete(t *testing.T) {
-	s := &search{opts: DeletesOptions{MinKeys: 10, Limit: 10}, bursts: map[string]*burst{}, read: readNothing}
+	s := &search{opts: DeletesOptions{MinKeys: 10, Limit: 10}, bursts: map[string]*burst{}, read: readNothing, since: 1}
 	const full = paging.DeleteStepKeys
 	deleted := 0
 	// Another client changes two steps, and one has large values. The last two deletes are separate ones.
@@ -57,7 +57,7 @@ func TestSmallStepsOfADeleteRangeAreOneDelete(t *testing.T) {
 }
 
 func TestSmallStepsUnderAnotherPrefixAreAnotherDelete(t *testing.T) {
-	s := &search{opts: DeletesOptions{MinKeys: 10, Limit: 10}, bursts: map[string]*burst{}, read: readNothing}
+	s := &search{opts: DeletesOptions{MinKeys: 10, Limit: 10}, bursts: map[string]*burst{}, read: readNothing, since: 1}
 	const full = paging.DeleteStepKeys
 	for revision, keys := range []int{full, full - 1, full, 500} {
 		events := make([]model.Event, keys)

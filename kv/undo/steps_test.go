@@ -11,6 +11,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/api/paging"
 	"github.com/ledgerkv/ledgerkv/kv"
+	"github.com/ledgerkv/ledgerkv/kv/archive"
 	"github.com/ledgerkv/ledgerkv/kv/coord"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/kv/undo"
@@ -93,11 +94,13 @@ func TestADeleteIsOneLineAlthoughOthersChangeItsSteps(t *testing.T) {
 	})
 }
 
+// largerWrites is shortLog with room for the transactions of fill.
+func largerWrites(g *kv.GroupOptions) {
+	shortLog(g)
+	g.SegmentSize = 1 << 18
+}
+
 func TestInterleavedDeletesAreFollowedFromASnapshotIntoTheLog(t *testing.T) {
-	largerWrites := func(g *kv.GroupOptions) {
-		shortLog(g)
-		g.SegmentSize = 1 << 18
-	}
 	run(t, 1, largerWrites, func(t *testing.T, f *fixture) {
 		const keys = 5*stepKeys + 500
 		f.fill("x/a/", keys)
@@ -115,4 +118,40 @@ func TestInterleavedDeletesAreFollowedFromASnapshotIntoTheLog(t *testing.T) {
 		f.trimLog()
 		require.Equal(t, []int{keys, keys}, f.sizes(0))
 	})
+}
+
+func TestSinceDoesNotCutADeleteInTwo(t *testing.T) {
+	for _, start := range []string{"log", "snapshot"} {
+		t.Run(start, func(t *testing.T) {
+			run(t, 1, largerWrites, func(t *testing.T, f *fixture) {
+				const keys = 2*stepKeys + 5
+				backups := archive.New(archive.Dir(t.TempDir()), archive.Options{})
+				backUp := func() {
+					_, err := f.Host(0).Backup(f.ctx, backups, archive.BackupOptions{})
+					require.NoError(t, err)
+				}
+				f.fill("earlier/", 30)
+				f.deleteNumbers("earlier/", 0, 30)
+				before := f.fill("a/", keys)
+				f.deleteNumbers("a/", 0, stepKeys)
+				if start == "snapshot" {
+					f.trimLog()
+				}
+				from := f.write("other=1") + 1
+				backUp()
+				time.Sleep(time.Second)
+				since := time.Now()
+				f.deleteNumbers("a/", stepKeys, 2*stepKeys)
+				f.deleteNumbers("a/", 2*stepKeys, keys)
+				backUp()
+				for _, source := range []*archive.Archive{nil, backups} {
+					found, lines := f.deletes(undo.DeletesOptions{Since: since, Archive: source})
+					require.Equal(t, []string{line(before+1, from+1, keys, "a/0")}, lines)
+					require.Equal(t, from, found.From)
+					found, _ = f.deletes(undo.DeletesOptions{Since: time.Now().Add(time.Second), Archive: source})
+					require.Zero(t, found)
+				}
+			})
+		})
+	}
 }
