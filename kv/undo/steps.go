@@ -117,7 +117,7 @@ func (s *search) hasOldKey(from, to []byte, d, step *burst) bool {
 	const sample = 64
 	left, err := s.read(model.RangeOptions{From: from, To: to, Revision: step.Revision, KeysOnly: true, Limit: sample})
 	isOld := func(item model.Item) bool { return item.CreateRevision < d.Revision }
-	return err == nil && (left.More || slices.ContainsFunc(left.Items, isOld))
+	return err == nil && slices.ContainsFunc(left.Items, isOld)
 }
 
 // isFull reports whether a step that is not the last one is meant to have that many keys.

@@ -155,3 +155,42 @@ func TestSinceDoesNotCutADeleteInTwo(t *testing.T) {
 		})
 	}
 }
+
+func TestWhatOthersDoBetweenTwoStepsDoesNotSplitADelete(t *testing.T) {
+	for name, c := range map[string]struct {
+		meanwhile  func(*fixture)
+		lost       int
+		inSnapshot bool
+	}{
+		"writes behind it":     {func(f *fixture) { f.fill("a/01020/", 100) }, 0, true},
+		"deletes its next key": {func(f *fixture) { f.write("a/01021") }, 1, false},
+		"deletes many keys":    {func(f *fixture) { f.write("a/015 a/02500") }, 101, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			run(t, 1, largerWrites, func(t *testing.T, f *fixture) {
+				const keys = 3*stepKeys + 500
+				f.fill("a/", keys)
+				f.deleteNumbers("a/", 0, stepKeys)
+				c.meanwhile(f)
+				for i := 1; i < 4; i++ {
+					f.deleteNumbers("a/", i*stepKeys, (i+1)*stepKeys)
+				}
+				if c.inSnapshot {
+					f.trimLog()
+				}
+				require.Equal(t, []int{keys - c.lost}, f.sizes(200))
+			})
+		})
+	}
+}
+
+func TestARepeatedCallContinuesADeleteUnlessItComesMuchLater(t *testing.T) {
+	run(t, 1, nil, func(t *testing.T, f *fixture) {
+		f.fill("a/", 3*stepKeys)
+		f.deleteNumbers("a/", 0, stepKeys)
+		f.deleteNumbers("a/", 0, 2*stepKeys)
+		time.Sleep(time.Minute)
+		f.deleteNumbers("a/", 0, 3*stepKeys)
+		require.Equal(t, []int{2 * stepKeys, stepKeys}, f.sizes(0))
+	})
+}
