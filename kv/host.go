@@ -167,7 +167,19 @@ func NewHost(opts HostOptions) (*Host, error) {
 func (h *Host) Options() HostOptions {
 	opts := *cmp.Or(h.reloaded.Load(), &h.opts)
 	opts.Groups, opts.Frontends = slices.Clone(opts.Groups), slices.Clone(opts.Frontends)
+	if h.openCalled.Load() { // The ports start earlier, and need to see whether the disk is simulated.
+		opts.Node.FS = asConfigured(opts.Node.FS)
+		opts.Node.Clock = asConfigured(opts.Node.Clock)
+	}
 	return opts
+}
+
+// asConfigured removes the wrapper that package kvtest puts around a test's own value.
+func asConfigured[T any](value T) T {
+	if wrapper, ok := any(value).(interface{ ConfiguredByTest() T }); ok {
+		return wrapper.ConfiguredByTest()
+	}
+	return value
 }
 
 // groupOptions returns the current settings of the group at index i.

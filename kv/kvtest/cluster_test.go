@@ -18,6 +18,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/kvtest"
+	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/vfs"
 )
 
@@ -291,4 +292,17 @@ func TestPebbleUsesRealFilesWithAWrapperOfThem(t *testing.T) {
 	files, err := os.ReadDir(filepath.Join(dir, datadir.EnginesDir))
 	require.NoError(t, err)
 	require.NotEmpty(t, files)
+}
+
+func TestAHostsOptionsHaveTheTestsOwnWrappers(t *testing.T) {
+	type disk struct{ vfs.FS }
+	type clock struct{ node.Clock }
+	synctest.Test(t, func(t *testing.T) {
+		c := kvtest.NewWith(t, 1, kvtest.Options{Configure: func(_ int, opts *kv.HostOptions) {
+			opts.Node.FS = disk{opts.Node.FS}
+			opts.Node.Clock = clock{opts.Node.Clock}
+		}})
+		require.IsType(t, disk{}, c.Host(0).Options().Node.FS)
+		require.IsType(t, clock{}, c.Host(0).Options().Node.Clock)
+	})
 }

@@ -65,6 +65,9 @@ type wrappedDisk struct {
 // ConfigurePebble is that of the memoryDisk.
 func (w wrappedDisk) ConfigurePebble(opts *pebble.Options) { w.disk.ConfigurePebble(opts) }
 
+// ConfiguredByTest returns the value for kv.Host.Options.
+func (w wrappedDisk) ConfiguredByTest() fs.FS { return w.FS }
+
 // InMemory marks the disk as simulated.
 func (wrappedDisk) InMemory() {}
 

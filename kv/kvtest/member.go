@@ -130,6 +130,9 @@ type surroundings struct {
 	link *Link
 }
 
+// ConfiguredByTest returns the value for kv.Host.Options.
+func (s surroundings) ConfiguredByTest() node.Clock { return s.Clock }
+
 // DialClientPort connects to the client port of a node.
 func (s surroundings) DialClientPort(ctx context.Context, address string) (net.Conn, error) {
 	return s.link.Dial(ctx, address)
