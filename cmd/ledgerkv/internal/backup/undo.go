@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"strconv"
+	"time"
 
 	"github.com/ledgerkv/ledgerkv/client"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
@@ -151,6 +152,11 @@ func (u *undoCommand) run(ctx context.Context, call *cli.Call) error {
 			err = u.printResult(w, &result)
 		}
 		err = errors.Join(err, w.Flush())
+		if err == nil && result.Origin == undo.FromArchive && !u.opts.Time.IsZero() {
+			if catalog, err := from.Open(ctx); err == nil { // The undo has succeeded either way.
+				warnIfUnarchived(call.Err, catalog, c.Group(), u.opts.Time)
+			}
+		}
 		switch conflicts := result.Keys[undo.SkipConflict]; {
 		case errors.Is(err, undo.ErrUnavailable):
 			return cli.Exit(cli.ExitNotFound, err)
@@ -160,6 +166,19 @@ func (u *undoCommand) run(ctx context.Context, call *cli.Call) error {
 		}
 		return err
 	})
+}
+
+// warnIfUnarchived says so if a time is between a store's last backup and its drop.
+func warnIfUnarchived(w io.Writer, catalog *archive.Catalog, store string, at time.Time) {
+	for _, series := range catalog.Series {
+		for _, g := range series.Groups {
+			if until := g.Ranges[len(g.Ranges)-1].Until; g.Name == store && at.After(until) && at.Before(g.Dropped) {
+				fmt.Fprintf(w, "the dropped store's last backup was at %s; the archive has none of its later writes\n",
+					until.UTC().Format(time.RFC3339Nano))
+				return
+			}
+		}
+	}
 }
 
 // changeJSON is a key that differs, as it is printed.
