@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -52,6 +53,7 @@ func TestARestoreFitsTheSettingsToItsCluster(t *testing.T) {
 	expect(other)
 	require.Contains(t, run("backup", "restore", backups, "--dir", live.Dir).err, "expects cluster")
 	require.Contains(t, run("backup", "prune", backups, "--keep", "0", "--cluster-id", other).err, "another cluster")
+	succeed(t, "backup", "prune", backups, "--keep", "1h", "--cluster-id", id)
 
 	expect(id)
 	trial := t.TempDir()
@@ -129,6 +131,45 @@ func TestARestoreOfChosenGroupsLeavesOutTheOthers(t *testing.T) {
 	require.Contains(t, restore("").err, "--only is empty")
 	require.Contains(t, restore("jobs").err, "holds the users")
 	require.Contains(t, restore("kv,job").err, `there is no group "job"`)
+}
+
+func TestARestoreOfChosenGroupsStopsAtATimeOrRevision(t *testing.T) {
+	t.Parallel()
+	s, backups := oneNode(t), t.TempDir()
+	s.good("group", "create", "jobs")
+	s.good("group", "create", "other")
+	backUp := func(value string) {
+		for _, group := range []string{"other", "jobs", "kv"} {
+			s.good("put", "k", value, "--group", group)
+		}
+		r := s.createBackup(backups)
+		require.Zero(t, r.status, r.err)
+	}
+	backUp("old")
+	then := time.Now().Format(time.RFC3339Nano)
+	backUp("new")
+	restore := func(dir, flags string) result {
+		return run(append([]string{"backup", "restore", backups, "--dir", dir}, strings.Fields(flags)...)...)
+	}
+	for flags, want := range map[string]map[string]string{
+		"--only kv --time " + then:                 {"kv": "old"},
+		"--only kv,jobs --time " + then:            {"kv": "old", "jobs": "old"},
+		"--only kv --revision 1":                   {"kv": "old"},
+		"--only kv,jobs --revision 2":              {"kv": "new", "jobs": "new"},
+		"--only kv,jobs --revision 1 --group jobs": {"kv": "old", "jobs": "old"},
+	} {
+		dir := t.TempDir()
+		r := restore(dir, flags+" -o json")
+		require.Zero(t, r.status, "%s: %s", flags, r.err)
+		got := map[string]string{}
+		for _, g := range decode[backup.RestoreJSON](t, r.out).Groups {
+			got[g.Name] = succeed(t, "get", "k", "--dir", dir, "--group", g.Name)
+		}
+		require.Equal(t, want, got, flags)
+	}
+	r := restore(t.TempDir(), "--only kv --revision 1 --group jobs")
+	require.Equal(t, cli.ExitMisuse, r.status)
+	require.Contains(t, r.err, `expected --only to include "jobs"`)
 }
 
 func TestARestoreUnderAnotherNameAdvisesNoTakeover(t *testing.T) {

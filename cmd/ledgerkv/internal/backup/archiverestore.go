@@ -124,6 +124,10 @@ func (r *archiveRestore) run(ctx context.Context, call *cli.Call) error {
 	if r.store != "" && !call.AnyGiven("revision") {
 		return cli.Misuse("--group needs --revision; to choose groups, use --only")
 	}
+	if r.store != "" && len(r.only) > 0 && !slices.Contains(r.only, r.store) {
+		return cli.Misuse("expected --only to include %q, the store that --revision refers to, found %q",
+			r.store, r.only.String())
+	}
 	if err := r.point.check(call); err != nil {
 		return err
 	}
