@@ -256,3 +256,36 @@ func TestAQuotaEndsWithItsLastLimit(t *testing.T) {
 	require.Contains(t, s.good("quota", "set", "--user", "root", "--leases", "1"), "root")
 	require.NotContains(t, s.good("quota", "set", "--user", "root", "--leases", "0"), "root")
 }
+
+func TestAccessVerbsTakeAStoreAndPrintJSON(t *testing.T) {
+	t.Parallel()
+	dir, base := t.TempDir(), freeBase(t)
+	start(t, alone(dir, base, "--engine", "btree", "--groups", "1:main:kv")...)
+	s := newSession(t, base, 1)
+	s.flags = []string{"--token", strings.TrimSpace(s.good("user", "add", "root=admin", "--group", "main"))}
+	object := func(line string) map[string]any {
+		return decode[map[string]any](t, s.good(strings.Fields(line+" --group main -o json")...))
+	}
+	object("user add alice")
+	for _, line := range []string{
+		"auth enable", "role set readers read", "user grant alice readers", "user withdraw alice readers",
+		"role remove readers", fmt.Sprint("token revoke ", object("token create alice")["id"]), "user remove alice",
+	} {
+		require.Equal(t, map[string]any{"done": true}, object(line), line)
+	}
+	require.Len(t, object("user list")["users"], 1)
+	require.Len(t, object("quota set a/ --keys 2")["quotas"], 1)
+	require.Empty(t, object("quota remove a/")["quotas"])
+
+	recovered := succeed(t, "user", "recover", "bob", "--dir", dir, "--timeout", patience.String(), "-o", "json")
+	s.flags = []string{"--token", decode[struct{ Token string }](t, recovered).Token}
+	require.Len(t, object("user list")["users"], 2)
+}
+
+func TestRecoveringAUserEndsAtTheTimeout(t *testing.T) {
+	t.Parallel()
+	m := &members{session: session{t: t}, dir: t.TempDir(), base: freeBase(t)}
+	m.server(1, "n1", m.initial()...).line(t, "n1 pid=") // It has no quorum.
+	r := run("user", "recover", "root", "--dir", filepath.Join(m.dir, "n1"), "--timeout", "10ms")
+	require.Contains(t, r.err, "has not applied the request within 10ms")
+}

@@ -143,6 +143,9 @@ func testDamagedArchive(t *testing.T, dir, identity string) {
 		}
 		if !strings.HasPrefix(name, "data/") {
 			succeed(t, "backup", "restore", dir, "--dir", t.TempDir(), "--identity", identity, "--salvage")
+			require.Equal(t, cli.ExitFailed, run("backup", "list", dir).status, name)
+			listed := succeed(t, "backup", "list", dir, "--salvage", "-o", "json")
+			require.Equal(t, "dev", decode[struct{ Cluster string }](t, listed).Cluster)
 		}
 		return os.WriteFile(file, intact, 0o600)
 	}))
@@ -169,11 +172,12 @@ func testRestoredSettings(t *testing.T, dir, identity string) {
 	r = run("backup", "restore", dir, "--dir", target, "--identity", identity)
 	require.Contains(t, r.err, "already holds the node n2")
 
-	target, r = restore(old, "--id", "a")
+	target, r = restore(old, "--id", "a", "--etcd", "127.0.0.1:9")
 	require.Zero(t, r.status, r.err)
 	c, err := config.Load(target)
 	require.NoError(t, err)
 	require.True(t, c.ID == "a" && c.Peers == nil && c.Groups[1].KeepFor > 0, "%+v", c)
+	require.Equal(t, "127.0.0.1:9", c.Etcd)
 
 	target, r = restore(`{"groups": [{"id": 1, "name": "kv", "kind": "log"}]}`)
 	require.Contains(t, r.err, `group 1 "kv" differs from the archive`)
@@ -342,4 +346,24 @@ func TestProgressIsPrintedOnlyForLongRuns(t *testing.T) {
 		require.Equal(t, "copying kv: 2 MiB of 4 MiB (50%)\n", file.String())
 		require.Equal(t, "copying kv: 1 MiB of 4 MiB (25%)\r\x1b[Kcopying kv: 2 MiB of 4 MiB (50%)\r\x1b[K", screen.String())
 	})
+}
+
+func TestABackupTakesASnapshotWhenOneIsDue(t *testing.T) {
+	t.Parallel()
+	s, dir := oneNode(t), t.TempDir()
+	snapshotsAfter := func(every string) (n int) {
+		s.good("put", "k", every)
+		r := s.createBackup(dir, "--snapshot-every", every)
+		require.Zero(t, r.status, r.err)
+		require.NoError(t, filepath.WalkDir(dir, func(name string, _ fs.DirEntry, err error) error {
+			if filepath.Ext(name) == ".snapshot" {
+				n++
+			}
+			return err
+		}))
+		return n
+	}
+	first := snapshotsAfter("0")
+	require.Equal(t, first, snapshotsAfter("1h"))
+	require.Equal(t, first+1, snapshotsAfter("1ns"))
 }

@@ -107,6 +107,11 @@ func TestRestoreVerifiesTheChecksumAndBringsLeasesBack(t *testing.T) {
 	r = to.runIn(from.run("backup", "--local").out, "restore", "--overwrite")
 	require.Equal(t, "restored 1 keys with 1 leases\n", r.out)
 	require.Contains(t, r.err, "without a majority")
+
+	ahead := to.good("backup") // Its revision is ahead of the clock.
+	require.Contains(t, from.runIn(ahead, "restore", "--overwrite").err, "--allow-lower-revision restores anyway")
+	r = from.runIn(ahead, "restore", "--overwrite", "--allow-lower-revision")
+	require.Equal(t, "restored 2 keys with 1 leases\n", r.out, r.err)
 }
 
 // TestRestoreInAnyEncoding: a backup that an editor or a shell has saved again comes back byte for

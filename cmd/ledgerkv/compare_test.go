@@ -13,4 +13,6 @@ func TestCompareFindsTheReplicasOfAClusterEqual(t *testing.T) {
 	s := newSession(t, base, 3)
 	s.good("put", "a", "1", "--ttl", "1m")
 	require.Contains(t, s.good("compare"), "no differences between 3 replicas")
+	compared := decode[struct{ Nodes []string }](t, s.good("compare", "-o", "json"))
+	require.ElementsMatch(t, []string{"n1", "n2", "n3"}, compared.Nodes)
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"encoding/json"
 	"net/http"
 	"os"
@@ -8,11 +9,13 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cluster"
+	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -156,4 +159,33 @@ func TestASplitIsReportedAndTheSameSeedsEndIt(t *testing.T) {
 	s.awaitProbe(1, http.StatusOK, "")
 	require.Equal(t, "v", s.good("get", "k", "--nearest", "--endpoints", s.port(1, 1)))
 	eventually(t, "the split is over", func() bool { return s.run("status").status == 0 })
+}
+
+// instantRecovery is a node that recovers the group kv at once.
+type instantRecovery struct{}
+
+func (instantRecovery) Handle(ctx context.Context, call *rpc.Call) (rpc.Message, error) {
+	if call.Verb == rpc.VerbRecoverGroup {
+		return &rpc.GroupInfo{Name: "kv"}, nil
+	}
+	return new(scriptedNode).Handle(ctx, call)
+}
+
+func TestGroupFlags(t *testing.T) {
+	t.Parallel()
+	s := oneNode(t)
+	s.good("group", "create", "events", "--log", "--keep-bytes", "3GiB")
+	require.EqualValues(t, uint64(3<<30), s.groupList()["events"].KeepBytes)
+	created := decode[model.GroupInfo](t,
+		s.good("group", "create", "orders", "--keep-history", "2d", "--keep-history-bytes", "5MiB", "-o", "json"))
+	for _, g := range []model.GroupInfo{created, s.groupList()["orders"]} {
+		require.Equal(t, 48*time.Hour, g.KeepHistory)
+		require.EqualValues(t, 5<<20, g.HistoryBytes)
+	}
+	s.good("group", "drop", "log", "--force")
+	require.NotContains(t, s.groupList(), "log")
+
+	s = sessionWith(t, instantRecovery{})
+	recovered := decode[model.GroupInfo](t, s.good("group", "recover", "kv", "--accept-loss", "-o", "json"))
+	require.Equal(t, "kv", recovered.Name)
 }

@@ -3,8 +3,10 @@ package main
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"os"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -50,12 +52,61 @@ func TestInspectingVerbs(t *testing.T) {
 	require.NotZero(t, who.Since)
 	require.Regexp(t, `jobs/x +holds +20\d\d-`, s.good("locks", "jobs/"))
 	require.NotContains(t, s.good("locks", "other"), "jobs/x")
+	second := start(t, "lock", "jobs/y", "--ttl", "7m", "--endpoints", s.endpoints, "--timeout", patience.String())
+	second.line(t, "token")
+	require.Contains(t, s.good("lease", "list"), " 7m0s ")
+	require.Len(t, decode[struct{ Locks []any }](t, s.good("locks", "--limit", "1", "-o", "json")).Locks, 1)
+	s.checkPrefixGrouping()
+	s.checkTopLimit()
+	eventually(t, "the first revisions are a second old", func() bool {
+		return strings.HasPrefix(s.run("compact", "--older-than", "1s").out, "compacted to revision")
+	})
 
 	for _, misuse := range []string{"compact", "compact 0", "compact 1h", "compact 1 --older-than 1h", "top --for 1h",
 		"compact --older-than 0s", "top --limit 0", "prefixes --depth 0", "prefixes --sort x", "locks --limit 0",
 		"drain n1 --group kv"} {
 		require.Equal(t, cli.ExitMisuse, s.run(strings.Fields(misuse)...).status, misuse)
 	}
+}
+
+func (s session) checkPrefixGrouping() {
+	revision := number.FindString(s.good("put", "p:large/x/1", strings.Repeat("v", 100)))
+	s.good("put", "p:many/x/1", "")
+	s.good("put", "p:many/y/1", "")
+	for flags, want := range map[string]string{
+		"":                       "[{p:large/} {p:many/}]",
+		"--sort keys":            "[{p:many/} {p:large/}]",
+		"--depth 2":              "[{p:large/x/} {p:many/x/} {p:many/y/}]",
+		"--delimiter :":          "[{p:}]",
+		"--revision " + revision: "[{p:large/}]",
+	} {
+		out := s.good(strings.Fields("prefixes p -o json " + flags)...)
+		listed := decode[struct{ Prefixes []struct{ Prefix string } }](s.t, out)
+		require.Equal(s.t, want, fmt.Sprint(listed.Prefixes), flags)
+	}
+}
+
+func (s session) checkTopLimit() {
+	c := clientOfTables(s.t, s.endpoints)
+	ctx, stop := context.WithCancel(s.t.Context())
+	var reader sync.WaitGroup
+	defer reader.Wait()
+	defer stop()
+	reader.Go(func() {
+		for i := 0; ctx.Err() == nil; i++ {
+			_, _ = c.Get(ctx, fmt.Append(nil, "missing/", i%3))
+		}
+	})
+	type traffic struct {
+		Requests int
+		Keys     []any
+	}
+	var reads traffic
+	eventually(s.t, "top has counted reads of all three keys", func() bool {
+		reads = decode[struct{ Reads traffic }](s.t, s.good("top", "--for", "50ms", "--limit", "2", "-o", "json")).Reads
+		return reads.Requests >= 3
+	})
+	require.Len(s.t, reads.Keys, 2)
 }
 
 func TestADrainedNodeLeadsOnlyAsALastResort(t *testing.T) {

@@ -55,6 +55,7 @@ func TestLeaseVerbs(t *testing.T) {
 
 	s.good("put", "brief", "x", "--ttl", "1s")
 	require.Eventually(t, func() bool { return s.run("get", "brief").status == cli.ExitNotFound }, time.Minute, 50*time.Millisecond)
+	require.Equal(t, "1h0m0s", decode[map[string]string](t, s.good("lease", "grant", "1h", "-o", "json"))["ttl"])
 }
 
 // TestLockVerb: a command runs with the lock, and the next in line follows.

@@ -262,7 +262,7 @@ func TestRemovingTheWrongMemberIsRefused(t *testing.T) {
 // TestMembersGrowAndShrink: the other verbs, and what they refuse.
 func TestMembersGrowAndShrink(t *testing.T) {
 	t.Parallel()
-	m := &members{session: session{t: t}, dir: t.TempDir(), base: freeBase(t)}
+	m := &members{session: session{t: t}, dir: t.TempDir(), base: freeBase(t), election: longElection}
 	m.endpoints = m.port(1, 1)
 	m.server(1, "n1", "--peers", "n1="+m.port(1, 2))
 	m.good("put", "k", "v")
@@ -292,6 +292,11 @@ func TestMembersGrowAndShrink(t *testing.T) {
 	m.good("member", "promote", "n2")
 	require.Equal(t, []string{"n1 voter", "n2 voter"}, m.roles("log"))
 	require.Contains(t, m.run("member", "add", "n2="+m.port(3, 2)).err, "member address n2=")
+	eventually(t, "n1 is ready, but no majority", func() bool {
+		return strings.Contains(m.run("drain", "n2").err, "--force drains it anyway")
+	})
+	require.Contains(t, m.good("drain", "n2", "--force", "-o", "json"), `"drained": true`)
+	require.Contains(t, m.good("undrain", "n2", "-o", "json"), `"drained": false`)
 	m.good("member", "demote", "n2")
 	require.JSONEq(t, `{"groups": [{"group": "kv", "done": true}, {"group": "log", "done": true}]}`,
 		m.good("member", "demote", "n2", "-o", "json"))

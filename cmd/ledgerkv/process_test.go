@@ -260,7 +260,7 @@ func (s session) run(args ...string) result { return s.runIn("", args...) }
 
 func (s session) runIn(in string, args ...string) result {
 	verb := 1
-	nouns := []string{"log", "lease", "member", "user", "role", "token", "quota", "stream", "group", "table"}
+	nouns := []string{"auth", "log", "lease", "member", "user", "role", "token", "quota", "stream", "group", "table"}
 	if slices.Contains(nouns, args[0]) || len(args) > 1 && args[1] == "raise" {
 		verb = 2
 	}

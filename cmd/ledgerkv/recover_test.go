@@ -13,6 +13,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/backup"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
+	"github.com/ledgerkv/ledgerkv/internal/offline/offlinetest"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/node"
 )
@@ -88,4 +89,24 @@ func TestRecoverChecksTheNamesOfStateMachines(t *testing.T) {
 	r := run("recover", "--dry-run", "--machine", "kv", dir)
 	require.Equal(t, cli.ExitFailed, r.status)
 	require.Contains(t, r.err, `group "kv": it is a store, but is named as a group with its own state machine`)
+}
+
+func TestRecoverRaisesTheStoreBesideAStateMachine(t *testing.T) {
+	t.Parallel()
+	opts := kv.Options{Dir: t.TempDir(), Groups: []kv.GroupOptions{kv.MachineGroup(2, "own", offlinetest.Lists{})}}
+	write := func() kv.Revision {
+		store, err := kv.Open(opts)
+		require.NoError(t, err)
+		defer store.Close()
+		eventually(t, "all groups have a leader", func() bool { return store.Host().Ready() == nil })
+		_, err = store.Host().Group("own").Propose(inMinute(t), []byte("entry"))
+		require.NoError(t, err)
+		revision, err := store.Put(inMinute(t), []byte("k"), nil)
+		require.NoError(t, err)
+		return revision
+	}
+	write()
+	require.Contains(t, run("recover", opts.Dir).err, "its data is not that of a store")
+	succeed(t, "recover", opts.Dir, "--machine", "own", "--min-revision", "8000000000000000")
+	require.Greater(t, write(), kv.Revision(8e15))
 }

@@ -77,6 +77,8 @@ func TestOperatorsSeeAndSteerJobs(t *testing.T) {
 
 	s.good("stream", "append", "q", "\x81\xa2To\xa3ann", "--key", "k")
 	awaitJobs("3\tretrying\t")
+	require.Contains(t, s.good(args("jobs", "--msgpack")...), `{"To":"ann"}`)
+	require.Contains(t, s.good("stream", "tail", "q", "--follow=false", "--msgpack"), `{"To":"ann"}`)
 	require.Regexp(t, `^OFFSET +STATE .* KEY +BODY\n2 .* - +later\n3 .* k +\{"To":"ann"\}\n$`,
 		s.onTerminal(args("jobs")...))
 	require.Equal(t, s.good(args("jobs")...), s.onTerminal(args("jobs", "-o", "text")...))

@@ -191,10 +191,11 @@ func (s session) checkDeadLetters(c *client.Client) {
 	require.Equal(t, "resent 0\n", s.good("stream", "resend", "jobs", "w", "--all"))
 
 	calls.Store(1) // Two more jobs fail.
-	s.good("stream", "append", "jobs", "d", "e")
+	s.good("stream", "append", "jobs", "d", "\x81\xa2To\xa3ann")
 	eventually(t, "both are dead", func() bool {
 		return strings.Count(s.good("stream", "dead", "jobs", "w"), "\n") == 2
 	})
+	require.Contains(t, s.good("stream", "dead", "jobs", "w", "--msgpack"), `{"To":"ann"}`)
 	require.JSONEq(t, `{"discarded":2}`, s.good("stream", "discard", "jobs", "w", "--all", "-o", "json"))
 	require.Empty(t, s.good("stream", "dead", "jobs", "w"))
 	stop()

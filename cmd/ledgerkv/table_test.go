@@ -152,6 +152,7 @@ func TestTableCommandsReportUnusualRows(t *testing.T) {
 	require.NotContains(t, s.good("table", "rows", "items")+s.good("table", "rows", "items", "--index", "name"),
 		"pencil")
 	require.Contains(t, s.good("table", "rows", "items", "--expired"), "pencil")
+	require.Equal(t, pencilJSON+"\n", s.good("table", "get", "items", "7", "--expired"))
 
 	// A program without the indexes writes a row.
 	require.NoError(t, table.New[int, article]("items").On(c).Put(ctx, 10, article{"ink", 1}))
@@ -173,6 +174,21 @@ func TestTableCommandsReportUnusualRows(t *testing.T) {
 	require.Contains(t, s.good("table", "list", "old"), "old    1     -    -      -")
 	require.Contains(t, s.run("table", "rows", "old").err, "try --key-type string,int")
 	require.Equal(t, `{"A":1}`+"\n", s.good("table", "get", "old", "ann", "7", "--key-type", "string,int"))
+	require.Equal(t, "ann 7\t"+`{"A":1}`+"\n", s.good("table", "rows", "old", "--key-type", "string,int"))
+
+	// This row is valid in both codecs.
+	revision := number.FindString(s.good("put", "digits/row/k", "5"))
+	for codec, want := range map[string]string{"json": "5\n", "msgpack": "53\n"} {
+		require.Equal(t, want, s.good("table", "get", "digits", "k", "--codec", codec))
+		require.Equal(t, "k\t"+want, s.good("table", "rows", "digits", "--codec", codec))
+	}
+
+	s.good("del", "--prefix", "items/")
+	s.good("del", "--prefix", "shop/")
+	require.NotContains(t, s.good("table", "list"), "items")
+	require.Contains(t, s.good("table", "list", "--revision", revision), "items")
+	require.Contains(t, s.good("table", "get", "items", "10", "--revision", revision), "ink")
+	require.Equal(t, "a 1\t[1]\n", s.good("table", "rows", "shop/orders", "a", "--revision", revision))
 }
 
 func TestTablesOfAStoppedNode(t *testing.T) {

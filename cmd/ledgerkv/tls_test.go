@@ -2,16 +2,20 @@ package main
 
 import (
 	"crypto/tls"
+	"crypto/x509"
 	"flag"
 	"io"
 	"net/http"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
+	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/config"
 )
 
 // securePage gets a page of an admin port that has TLS.
@@ -47,4 +51,33 @@ func TestCertificatesAreNotOverwritten(t *testing.T) {
 	require.Equal(t, cli.ExitMisuse, run("cert", "client", "ca", "--dir", dir, "--replace").status)
 	require.Zero(t, run("cert", "client", "alice", "--dir", dir).status)
 	require.Zero(t, run("cert", "client", "alice", "--dir", dir, "--replace").status)
+}
+
+// issue runs a cert command that writes name.crt, and returns that certificate.
+func issue(t *testing.T, dir, name, line string) *x509.Certificate {
+	t.Helper()
+	runCert(t, dir, strings.Fields(line)...)
+	pair, err := tls.LoadX509KeyPair(filepath.Join(dir, name+".crt"), filepath.Join(dir, name+".key"))
+	require.NoError(t, err)
+	return pair.Leaf
+}
+
+func TestCertificateFlags(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	for _, c := range []struct{ name, line string }{{"ca", "ca"}, {"n1", "node n1 host-a"}, {"bob", "client bob"}} {
+		require.Empty(t, issue(t, dir, c.name, c.line).Subject.OrganizationalUnit)
+		replaced := issue(t, dir, c.name, c.line+" --replace --days 2")
+		require.WithinDuration(t, time.Now().Add(48*time.Hour), replaced.NotAfter, time.Hour, c.line)
+		runCert(t, dir, "ca", "--replace")
+	}
+	require.Equal(t, []string{"ledgerkv-join"}, issue(t, dir, "n2", "node n2 host-b --join").Subject.OrganizationalUnit)
+}
+
+func TestAnAuthorityIsDerivedFromTheSecretOnlyOnRequest(t *testing.T) {
+	t.Setenv(config.SecretVariable, strings.TrimSpace(succeed(t, "secret")))
+	key := func(line string) []byte { return issue(t, t.TempDir(), "ca", line).RawSubjectPublicKeyInfo }
+	derived := key("ca --from-secret")
+	require.Equal(t, derived, key("ca --from-secret"))
+	require.NotEqual(t, derived, key("ca"))
 }

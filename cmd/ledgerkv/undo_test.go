@@ -1,9 +1,11 @@
 package main
 
 import (
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -50,4 +52,36 @@ dry run, nothing was changed; would restore revision 2 from the history: `+
 	} {
 		s.refused(cli.ExitMisuse, want, args...)
 	}
+}
+
+func TestUndoAndDeletesReadADamagedEncryptedArchiveOfAnotherCluster(t *testing.T) {
+	t.Parallel()
+	old, s, backups := oneNode(t), oneNode(t), t.TempDir()
+	recipient, identity := newKey(t)
+	old.good("group", "create", "extra") // A cluster with a created group has its ID.
+	s.good("group", "create", "extra")
+	id := old.nodes()[0].Cluster.ID
+	old.good("put", "a/1", "v", "--ttl", "1h")
+	old.good("put", "b/1", "v")
+	require.Zero(t, old.createBackup(backups, "--recipient", recipient).status)
+	before := time.Now().Format(time.RFC3339Nano)
+	old.good("del", "a/1")
+	between := time.Now().Format(time.RFC3339Nano)
+	old.good("del", "b/1")
+	require.Zero(t, old.createBackup(backups, "--recipient", recipient).status)
+	require.NoError(t, os.Truncate(filepath.Join(backups, "latest"), 5))
+
+	s.flags = []string{"--archive", backups}
+	for _, needed := range [][]string{{"--salvage"}, {"--archive-cluster-id", id}, {"--identity", identity}} {
+		require.Contains(t, s.run("deletes").err, needed[0])
+		require.Contains(t, s.run("undo", "--all", "--time", before).err, needed[0])
+		s.flags = append(s.flags, needed...)
+	}
+	require.Regexp(t, `PREFIX\n.* a/1\n.* b/1\n$`, s.good("deletes", "--min-keys", "1"))
+	require.Regexp(t, `PREFIX\n.* b/1\n$`, s.good("deletes", "--min-keys", "1", "--limit", "1"))
+	require.Regexp(t, `PREFIX\n.* b/1\n$`, s.good("deletes", "--min-keys", "1", "--since", between))
+	require.Contains(t, s.good("undo", "--all", "--time", before), "lease-ended a/1")
+	require.Contains(t, s.good("undo", "--all", "--time", before, "--detach-ended"), "1 created")
+	s.flags = nil
+	require.Equal(t, "a/1\tv\nb/1\tv\n", s.good("range"))
 }

@@ -32,6 +32,8 @@ func TestKeyVerbs(t *testing.T) {
 	s := oneNode(t)
 	require.Equal(t, "revision 1\n", s.good("put", "a", "1"))
 	require.Equal(t, "1", s.good("get", "a"), "the value and nothing else")
+	require.Equal(t, "1", s.good("get", "a", "--cluster", "dev"))
+	require.Contains(t, s.run("get", "a", "--cluster", "other").err, "other")
 	r := s.run("get", "none")
 	require.Equal(t, result{cli.ExitNotFound, "", "ledgerkv get: none: kv: the key does not exist\n"}, r)
 	r = s.runIn("binary \x00\xff\n", "put", "-o", "json", "b", "-")
@@ -81,6 +83,7 @@ func TestKeyVerbs(t *testing.T) {
 	require.Equal(t, cli.ExitFailed, s.run("put", "", "x").status)
 	require.Contains(t, s.run("put", strings.Repeat("k", 5000), "x").err, "expected at most 4096 bytes")
 	require.Contains(t, s.run("put", "--group", "nope", "k", "x").err, "expected one of kv, log, found \"nope\"")
+	require.JSONEq(t, `{"swapped": true, "revision": 8}`, s.good("cas", "a", "--mod-revision", "4", "3", "-o", "json"))
 }
 
 func TestRangeVerb(t *testing.T) {

@@ -1,9 +1,8 @@
 package main
 
-//lint:file-ignore SA1019 This file tests with the deprecated node.Options.Manual.
-
 import (
 	"encoding/json"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"strings"
@@ -14,6 +13,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/backup"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
+	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/node"
 )
 
@@ -138,4 +138,29 @@ func TestWithoutJournal(t *testing.T) {
 		require.Equal(t, 1, strings.Count(r.err, "the journal is missing"), r.err)
 		require.Contains(t, r.err, "entries may be missing")
 	}
+}
+
+func TestADirectoryInUseNeedsTheLiveFlag(t *testing.T) {
+	t.Parallel()
+	dir, _ := storeOnDisk(t, kv.BTree, 0)
+	// The node opens no group, because a write in progress may look like damage.
+	n, err := node.Open(node.Options{Dir: dir, Logger: slog.New(slog.DiscardHandler)})
+	require.NoError(t, err)
+	defer n.Close()
+	for verb, want := range map[string]string{"verify": "kv: good", "digest": "kv", "backup": "key-149"} {
+		require.Contains(t, run("ledger", verb, dir, "--group", "kv").err, "in use by a running node")
+		require.Contains(t, succeed(t, "ledger", verb, dir, "--group", "kv", "--live"), want)
+	}
+}
+
+func TestVerifyReadsTheNamedConfiguration(t *testing.T) {
+	t.Parallel()
+	dir, _ := storeOnDisk(t, kv.BTree, 0)
+	file := filepath.Join(t.TempDir(), "node.json")
+	require.NoError(t, os.WriteFile(file, []byte(`{"engine": "btree"}`), 0o600))
+	succeed(t, "ledger", "verify", dir, "--config", file)
+	require.NoError(t, os.Truncate(file, 5))
+	r := run("ledger", "verify", dir, "--config", file)
+	require.Equal(t, cli.ExitFailed, r.status)
+	require.Contains(t, r.out, file)
 }
