@@ -18,11 +18,13 @@ import (
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/serve"
 )
 
-func main() {
+func main() { runAndExit(program()) }
+
+// runAndExit runs the command line of this process.
+func runAndExit(p *cli.Program) {
 	serve.CaptureLibraryLogs()
 	serve.LimitCommandHeap()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	p := program()
 	p.Exit = os.Exit
 	ctx = serve.RouteHangups(ctx, p)
 	context.AfterFunc(ctx, stop) // the second signal ends the program at once

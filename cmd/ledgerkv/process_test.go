@@ -32,7 +32,7 @@ const asProgram = "LEDGERKV_TEST_AS_PROGRAM"
 func TestMain(m *testing.M) {
 	if os.Getenv(asProgram) != "" {
 		net.DefaultResolver = &net.Resolver{PreferGo: true, Dial: noNames}
-		main()
+		runAndExit(recordedProgram())
 	}
 	if signal.Ignored(syscall.SIGHUP) { // Under nohup, the programs would inherit that.
 		signal.Notify(make(chan os.Signal, 1), syscall.SIGHUP)
@@ -50,7 +50,7 @@ func TestMain(m *testing.M) {
 	os.Setenv(connect.EndpointsVariable, nobody.Addr().String())
 	os.Setenv("AWS_ENDPOINT_URL_S3", "http://"+nobody.Addr().String())
 	os.Setenv("OTEL_SDK_DISABLED", "true") // nor must a node find a collector
-	os.Exit(m.Run())
+	os.Exit(runAndCheckFlags(m))
 }
 
 // noNames keeps the program from asking the network for names: it finds those of the hosts file.
@@ -234,7 +234,7 @@ func runIn(in string, args ...string) result {
 	var out, errs bytes.Buffer
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
-	status := program().Run(ctx, args, cli.Streams{In: strings.NewReader(in), Out: &out, Err: &errs})
+	status := recordedProgram().Run(ctx, args, cli.Streams{In: strings.NewReader(in), Out: &out, Err: &errs})
 	return result{status, out.String(), errs.String()}
 }
 
