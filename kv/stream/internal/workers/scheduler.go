@@ -109,14 +109,21 @@ type scheduler struct {
 	acks map[uint64]bool
 }
 
+func newTerm(config *Config, elected model.Compare) *term {
+	return &term{Config: config, elected: elected, maxBytes: roundBytes, entryBytes: smallestEntry, maxParts: roundOps}
+}
+
+func (t *term) newScheduler() *scheduler {
+	return &scheduler{term: t, round: newRound(), due: dueCursor{from: t.Keys.key(dueDir)}, dueLimit: duePage,
+		loaded: map[uint64]*job{}, lanes: map[string]*lane{}, acks: map[uint64]bool{}}
+}
+
 // schedule runs schedulers until the instance is no longer elected, or an error is permanent.
 func schedule(ctx context.Context, config *Config, elected model.Compare) error {
-	t := &term{Config: config, elected: elected, maxBytes: roundBytes, entryBytes: smallestEntry, maxParts: roundOps}
+	t := newTerm(config, elected)
 	for failures := 0; ; failures++ {
 		began := time.Now()
-		s := &scheduler{term: t, round: newRound(), due: dueCursor{from: t.Keys.key(dueDir)}, dueLimit: duePage,
-			loaded: map[uint64]*job{}, lanes: map[string]*lane{}, acks: map[uint64]bool{}}
-		err := s.run(ctx)
+		err := t.newScheduler().run(ctx)
 		switch {
 		case ctx.Err() != nil:
 			return context.Cause(ctx)
