@@ -1,6 +1,7 @@
 package workers
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -170,7 +171,9 @@ func (s *scheduler) parkBlocked() {
 			blocked = append(blocked, l)
 		}
 	}
-	slices.SortFunc(blocked, func(a, b *lane) int { return len(b.window) - len(a.window) })
+	slices.SortFunc(blocked, func(a, b *lane) int {
+		return cmp.Or(len(b.window)-len(a.window), cmp.Compare(a.window[0].Offset, b.window[0].Offset))
+	})
 	for _, l := range blocked {
 		for len(l.window) > 0 && s.canPark() {
 			s.park(l.window[0])
