@@ -15,6 +15,8 @@ type member struct {
 	id     uint64
 	alive  bool
 	report report
+	// graceEnd is set once the executor has ended with a claim that has to last until its handlers have stopped.
+	graceEnd time.Time
 	// inTrial is set while the executor has a key in trialDir.
 	inTrial bool
 	// outcomes are those of the report, by claim.
@@ -47,6 +49,8 @@ func (m *member) take(j *job, number uint64, trial bool, now time.Time) {
 }
 
 func (m *member) stopping() bool { return m.report.Limit == 0 }
+
+func (m *member) awaitsGrace() bool { return !m.graceEnd.IsZero() }
 
 // needsRound reports whether the executor has ended, or may run out of claims within gatherTime.
 func (m *member) needsRound() bool {

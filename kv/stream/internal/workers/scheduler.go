@@ -254,14 +254,15 @@ func (s *scheduler) receive(ctx context.Context, pages <-chan page, changes <-ch
 // alarm fires when time alone gives the scheduler something to do.
 func (s *scheduler) alarm() <-chan time.Time {
 	timed := s.due.next != never && (!s.loadedFull() || s.hasBlockedParked())
-	if !timed && s.overQuota == nil && !s.plan.Timed {
+	replans := s.plan.Timed || slices.ContainsFunc(s.members, (*member).awaitsGrace)
+	if !timed && s.overQuota == nil && !replans {
 		return nil
 	}
 	wait := longestSleep
 	if s.overQuota != nil {
 		wait = time.Until(s.quotaUntil)
 	}
-	if s.plan.Timed {
+	if replans {
 		wait = min(wait, replanPause)
 	}
 	if left := s.due.next - s.clock.now(); timed && left < wait.Microseconds() {
