@@ -188,7 +188,7 @@ func (d *decision) forget() {
 			return false
 		case d.state.role(n.ID) != Learner: // Only this decision demotes it, and no group has followed yet.
 			return false
-		case d.state.highestRole(n.ID) == Voter, d.state.mayGetPlacedVote(n.ID): // A quorum counts it, or soon may.
+		case d.state.highestRole(n.ID) == Voter, d.state.mayGetVote(n.ID): // A quorum counts it, or soon may.
 			return false
 		default:
 			// Its replica of a dropped group may still commit writes, so the group's name must stay taken.
@@ -200,4 +200,19 @@ func (d *decision) forget() {
 			n.Role = Removed
 		}
 	}
+}
+
+// mayGetVote reports whether a group's leader may be promoting a node, or has yet to report that it has done so. That
+// is possible even if the policy has changed its mind since.
+func (s *State) mayGetVote(id raft.NodeID) bool {
+	return s.anyRunning(func(g *Group) bool {
+		switch {
+		case roleIn(g.Members, id) == Removed:
+			return false
+		case g.isPlaced():
+			return g.hasGoal(id)
+		default:
+			return g.sharesVoters() && g.departure(id) != nil
+		}
+	})
 }

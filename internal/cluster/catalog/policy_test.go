@@ -209,6 +209,19 @@ func TestASpareThatLeavesDuringItsPromotionHandsTheVoteOn(t *testing.T) {
 	require.Empty(t, a.DelaysStop(a.viewOf("e")))
 }
 
+func TestASpareThatDiesDuringItsPromotionIsNotForgottenBeforeTheGroupReports(t *testing.T) {
+	a := withVoters(t, "d", "e")
+	a.leave("a")
+	a.decide()
+	a.contacts["e"] = Gone
+	a.decide()
+	a.decide()
+	a.tell(a.group, "a? b c d? e")
+	require.Empty(t, a.Plan(a.Group(a.group), peers(false, false)), "e keeps its vote until d has caught up")
+	require.Equal(t, "[b c d]", a.settled())
+	require.True(t, a.Node("e").Forgotten)
+}
+
 func TestADecisionFromAnOutdatedStateIsIgnored(t *testing.T) {
 	a := withVoters(t, "d")
 	a.leave("a")
