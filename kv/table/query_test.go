@@ -178,12 +178,16 @@ func TestALookupInAUniqueIndexKeepsTheBoundsOfItsQuery(t *testing.T) {
 			{byEmail.Where(""), []string{"cyd"}},
 			{byEmail.Where("ab").After(afterAnn), []string{"bob"}},
 			{byEmail.Where("a").After(afterAnn), nil},
+			{byEmail.Query().After(afterAnn), []string{"bob"}},
 			{byEmail.Where("a").From("ab"), nil},
 			{byEmail.Where("ab").To("ab"), nil},
 			{byEmail.Where("b"), nil},
 			{byEmail.Where(strings.Repeat("a", 5000)), nil},
 		} {
 			require.Equal(t, c.want, keysOf(t, c.query.Rows(ctx, db)), i)
+			count, err := c.query.Count(ctx, db)
+			require.NoError(t, err)
+			require.Len(t, c.want, count, i)
 			require.NoError(t, kv.Update(ctx, db, func(tx *kv.Tx) error {
 				require.Equal(t, c.want, keysOf(t, c.query.RowsIn(tx)), i)
 				return nil
