@@ -141,3 +141,21 @@ func TestALargeArchiveIsSweptLessOften(t *testing.T) {
 		require.Len(t, f.disk.files, files)
 	})
 }
+
+func TestPruneKeepsTheGroupsThatASurvivorsBackupLacks(t *testing.T) {
+	withFixture(t, func(t *testing.T, f *fixture) {
+		f.log.placement = &Placement{Replicas: 1}
+		f.backup(BackupOptions{})
+		f.cluster.Unconfirmed = true
+		f.history(2)
+		time.Sleep(2 * time.Hour)
+		_, err := f.Backup(t.Context(), holder{f, f.store.ID}, BackupOptions{AllowUnconfirmed: true})
+		require.ErrorIs(t, err, ErrNotHeld)
+		f.requireLatest(19)
+
+		_, err = f.Prune(t.Context(), time.Hour)
+		require.NoError(t, err)
+		f.requireLatest(19)
+		require.Len(t, f.catalog().Series, 3, "only the first unconfirmed backup has expired")
+	})
+}
