@@ -16,7 +16,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/harness/tier"
 )
 
-var firstSeed = flag.Uint64("seed", tier.Seed(), "the first seed of TestASuccessfulBackupRestores")
+var firstSeed = flag.Uint64("seed", tier.Seed(), "the first seed of the randomized tests")
 
 // drill is an archive under random events.
 type drill struct {
@@ -30,24 +30,29 @@ type drill struct {
 
 const drillKeep = 6 * time.Hour
 
-func TestASuccessfulBackupRestores(t *testing.T) {
-	for seed := *firstSeed; seed < *firstSeed+tier.Pick[uint64](6, 200); seed++ {
+// withSeeds runs a test with a new archive for each seed.
+func withSeeds(t *testing.T, seeds uint64, test func(*testing.T, *fixture, uint64)) {
+	for seed := *firstSeed; seed < *firstSeed+seeds; seed++ {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
-			withFixture(t, func(t *testing.T, f *fixture) {
-				d := &drill{fixture: f, random: rand.New(rand.NewPCG(seed, 0)), backups: map[time.Time]int{}}
-				events := []func(){d.failOver, d.pruneOld, d.trimLog, d.intrude, d.closeFollower}
-				if seed%3 != 0 {
-					events = append(events, d.loseFiles, d.loseFiles)
-				}
-				for range 25 {
-					d.backUp()
-					time.Sleep(time.Duration(1+d.random.IntN(90)) * time.Minute)
-					d.write(d.random.IntN(4))
-					events[d.random.IntN(len(events))]()
-				}
-			})
+			withFixture(t, func(t *testing.T, f *fixture) { test(t, f, seed) })
 		})
 	}
+}
+
+func TestASuccessfulBackupRestores(t *testing.T) {
+	withSeeds(t, tier.Pick[uint64](6, 200), func(_ *testing.T, f *fixture, seed uint64) {
+		d := &drill{fixture: f, random: rand.New(rand.NewPCG(seed, 0)), backups: map[time.Time]int{}}
+		events := []func(){d.failOver, d.pruneOld, d.trimLog, d.intrude, d.closeFollower}
+		if seed%3 != 0 {
+			events = append(events, d.loseFiles, d.loseFiles)
+		}
+		for range 25 {
+			d.backUp()
+			time.Sleep(time.Duration(1+d.random.IntN(90)) * time.Minute)
+			d.write(d.random.IntN(4))
+			events[d.random.IntN(len(events))]()
+		}
+	})
 }
 
 func (d *drill) options() BackupOptions {
