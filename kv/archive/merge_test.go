@@ -1,0 +1,96 @@
+package archive
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/ledgerkv/ledgerkv/raft"
+)
+
+// copiedTo returns a manifest whose groups 1, 2, ... end at the given entries, which are also their times.
+func copiedTo(ends ...raft.Index) *manifest {
+	s := &series{Lineage: []string{"a"}, Until: 1}
+	for i, end := range ends {
+		s.Groups = append(s.Groups, &groupHistory{
+			Group:  Group{ID: raft.GroupID(i + 1), Name: string(rune('a' + i)), SegmentSize: 1},
+			Chains: []*chain{{Checkpoints: []checkpoint{{}}, End: tip{Index: end}, Until: int64(end)}},
+		})
+	}
+	m := numbered(0, 1)
+	m.Series = []*series{s}
+	return m
+}
+
+func TestAWriterStartsOverWithTheFurthestCopyOfEachGroup(t *testing.T) {
+	withFixture(t, func(t *testing.T, f *fixture) {
+		lower := copiedTo(9, 3, 5, 7)
+		lower.Series[0].group(3).Chains[0].Until++
+		higher := copiedTo(5, 5, 5)
+		higher.Sequence++
+		higher.Series[0].group(1).DroppedAt = 20
+		f.storeManifests(lower, lower, higher)
+		l, err := f.loadConcurrent(t.Context(), numbered(0, 0), []string{lower.name(), higher.name()})
+		require.NoError(t, err)
+
+		want := copiedTo(9, 5, 5, 7).Series[0]
+		want.group(3).Chains[0].Until++
+		want.group(1).DroppedAt = 20
+		require.Equal(t, want, l.Series[0])
+	})
+}
+
+func TestAnUnrelatedHistoryIsNotAbsorbed(t *testing.T) {
+	for name, change := range map[string]func(*series){
+		"unconfirmed":      func(s *series) { s.Unconfirmed = true },
+		"another cluster":  func(s *series) { s.Lineage = []string{"x"} },
+		"another timeline": func(s *series) { s.Timeline++ },
+	} {
+		other := copiedTo(9)
+		change(other.Series[0])
+		m := copiedTo(5)
+		m.absorb(other)
+		require.Equal(t, copiedTo(5), m, name)
+	}
+}
+
+func newMerger() *run { return (&backup{Archive: New(&memory{}, Options{})}).newRun(nil) }
+
+func TestAMergeKeepsWhatBothWritersHaveLearned(t *testing.T) {
+	mine := copiedTo(8, 5, 5)
+	mine.Series[0].group(3).DroppedAt = 6
+	theirs := copiedTo(5, 9, 5)
+	require.True(t, newMerger().merge(copiedTo(5, 5, 5), mine, theirs))
+	want := copiedTo(8, 9, 5)
+	want.Series[0].group(3).DroppedAt = 6
+	want.Series[0].Until = 8
+	require.Equal(t, want, theirs)
+
+	mine.Series[0].Missing = []Group{{ID: 4}}
+	require.True(t, newMerger().merge(copiedTo(5, 5, 5), mine, theirs))
+	require.Equal(t, mine.Series[0].Missing, theirs.Series[0].Missing)
+}
+
+func TestAMergeRefusesAConflictingManifest(t *testing.T) {
+	for name, change := range map[string]func(*manifest){
+		"the same group":  func(m *manifest) { *m = *copiedTo(9) },
+		"encrypted":       func(m *manifest) { m.Encrypted = true },
+		"another cluster": func(m *manifest) { m.Series[0].Lineage = []string{"x"} },
+		"taken over":      func(m *manifest) { m.Series = append(m.Series, &series{Timeline: 5}) },
+	} {
+		theirs := copiedTo(5)
+		change(theirs)
+		require.False(t, newMerger().merge(copiedTo(5), copiedTo(8), theirs), name)
+	}
+}
+
+func TestRepeatedMergesAddAnUnconfirmedBackupOnce(t *testing.T) {
+	mine := copiedTo(5)
+	mine.Series = append(mine.Series, copiedTo(8).Series[0])
+	mine.Series[1].Unconfirmed = true
+	theirs := copiedTo(5)
+	for range 2 {
+		require.True(t, newMerger().merge(copiedTo(5), mine, theirs))
+		require.Equal(t, mine, theirs)
+	}
+}
