@@ -101,3 +101,14 @@ func TestDeletesBeforeTheRetainedLog(t *testing.T) {
 		}
 	})
 }
+
+func TestAPauseSeparatesTwoBursts(t *testing.T) {
+	run(t, 1, nil, func(t *testing.T, f *fixture) {
+		f.write("a/1= a/2= a/3= a/4=")
+		first := line(f.write("a/1"), f.write("a/2"), 2, "a/")
+		time.Sleep(2 * time.Second)
+		second := line(f.write("a/3"), f.write("a/4"), 2, "a/")
+		_, lines := f.deletes(undo.DeletesOptions{MinKeys: 2})
+		require.Equal(t, []string{first, second}, lines)
+	})
+}

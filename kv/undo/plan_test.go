@@ -4,8 +4,11 @@ import (
 	"encoding/gob"
 	"io"
 	"testing"
+	"testing/synctest"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/ledgerkv/ledgerkv/kv/kvtest"
 )
 
 func TestAPlanFailsIfItsFileIsTruncated(t *testing.T) {
@@ -23,4 +26,25 @@ func TestAPlanFailsIfItsFileIsTruncated(t *testing.T) {
 		err := p.each(func(*Change) error { return nil })
 		require.Equal(t, size < p.size, err != nil, "%d bytes: %v", size, err)
 	}
+}
+
+// A compaction can end the comparison with one origin, and the next one may find fewer differences.
+func TestAPlanKeepsNothingOfAnEarlierComparison(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store := kvtest.New(t, 1).Store(0)
+		good, err := store.Put(t.Context(), []byte("key"), []byte("good"))
+		require.NoError(t, err)
+		p, err := newPlan(embedded{store}, &Options{})
+		require.NoError(t, err)
+		defer p.close()
+		for _, value := range []string{"bad", "good"} {
+			_, err := store.Put(t.Context(), []byte("key"), []byte(value))
+			require.NoError(t, err)
+			require.NoError(t, p.compare(t.Context(), store, good))
+		}
+		require.NoError(t, p.each(func(c *Change) error {
+			t.Errorf("found a change of %q", c.Key)
+			return nil
+		}))
+	})
 }

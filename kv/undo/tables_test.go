@@ -77,3 +77,31 @@ func TestUndoTreatsKeysThatOnlyLookLikeCatalogsAsAnyOthers(t *testing.T) {
 		require.Equal(t, past, f.content(""))
 	})
 }
+
+func TestMigrationRecordsStayUnlessAllRowsGoBack(t *testing.T) {
+	run(t, 1, nil, func(t *testing.T, f *fixture) {
+		good := f.write(pastTable + " a/t/migration/m=begun")
+		f.write("a/t/migration/ a/t/row/1=new")
+		_, err := undo.Prefix(f.ctx, f.store, undo.Options{Prefix: []byte("a/t/row/"), Revision: good, OnlyMissing: true})
+		require.NoError(t, err)
+		require.Empty(t, f.content("a/t/migration/"))
+
+		f.write("a/t/migration/m=done " + marker)
+		_, err = undo.Prefix(f.ctx, f.store, undo.Options{All: true, Revision: good, OnChange: func(undo.Change) error {
+			f.write("a/t/row/1=concurrent")
+			return nil
+		}})
+		require.NoError(t, err)
+		require.Equal(t, "a/t/migration/m=done", f.content("a/t/migration/"))
+	})
+}
+
+func TestOnlyMissingBringsBackNoDroppedIndex(t *testing.T) {
+	run(t, 1, nil, func(t *testing.T, f *fixture) {
+		good := f.write(readyCatalog + " a/t/row/1=old")
+		f.write(`a/t/catalog={"format":1,"indexes":{}} a/t/row/`)
+		f.undo(undo.Options{Revision: good, OnlyMissing: true})
+		require.Equal(t, "a/t/row/1=old", f.content("a/t/row/"))
+		require.NotContains(t, f.content("a/t/catalog"), `"i"`)
+	})
+}

@@ -158,7 +158,11 @@ func Prefix[S Store](ctx context.Context, store S, opts Options) (Result, error)
 	if err := opts.Validate(); err != nil {
 		return Result{}, err
 	}
-	c := clusterOf(store)
+	return restore(ctx, clusterOf(store), opts)
+}
+
+// restore is Prefix with valid options.
+func restore(ctx context.Context, c cluster, opts Options) (Result, error) {
 	p, err := newPlan(c, &opts)
 	if err != nil {
 		return Result{}, err

@@ -1,13 +1,20 @@
 package undo_test
 
 import (
+	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/kv"
+	"github.com/ledgerkv/ledgerkv/kv/access"
+	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/kv/undo"
 )
+
+// marker is skipped. That is reported before the first write, which lets a test act between the two phases.
+const marker = "a/boss/~running=1"
 
 func TestAnUndoIsAtomicOrTakesSmallSteps(t *testing.T) {
 	run(t, 1, nil, func(t *testing.T, f *fixture) {
@@ -26,5 +33,76 @@ func TestAnUndoIsAtomicOrTakesSmallSteps(t *testing.T) {
 			}
 			require.Equal(t, c.largest, largest, "%d keys", c.keys)
 		}
+	})
+}
+
+func TestValuesShrinkBeforeOthersGrow(t *testing.T) {
+	run(t, 1, shortLog, func(t *testing.T, f *fixture) {
+		size := f.store.Group().MaxBody() * 2 / 3 // Two values don't fit into a transaction.
+		large := strings.Repeat("x", size)
+		quota := access.Quota{Prefix: []byte("a/"), MaxBytes: uint64(2*size + 100)}
+		_, err := f.store.ChangeAccess(f.ctx, 0, access.SetQuota(quota))
+		require.NoError(t, err)
+		f.write("a/3= a/1=" + large)
+		good := f.write("a/4= a/2=" + large)
+		want := f.content("")
+		f.write("a/1= a/3=" + large)
+		f.write("a/2= a/4=" + large)
+		f.undo(undo.Options{Revision: good})
+		require.True(t, want == f.content(""))
+	})
+}
+
+func TestAnItemThatFillsAnEntryIsNotWrittenUnchecked(t *testing.T) {
+	run(t, 1, largerWrites, func(t *testing.T, f *fixture) {
+		key := strings.Repeat("k", model.MaxKeyBytes)
+		lose := func(spare int) undo.Options {
+			f.write("z=1")
+			good, err := f.store.Put(f.ctx, []byte(key), make([]byte, f.store.Group().MaxBody()-len(key)-spare))
+			require.NoError(t, err)
+			f.write("k z")
+			return undo.Options{All: true, Revision: good}
+		}
+		_, err := undo.Prefix(f.ctx, f.store, lose(100))
+		require.ErrorIs(t, err, model.ErrTooLarge)
+		require.Equal(t, "z=1", f.content(""))
+
+		opts := lose(4000)
+		f.write(marker)
+		opts.OnChange = func(c undo.Change) error {
+			if c.Action == undo.SkipLock {
+				f.write(key + "=concurrent")
+			}
+			return nil
+		}
+		_, err = undo.Prefix(f.ctx, f.store, opts)
+		require.NoError(t, err)
+		require.True(t, key+"=concurrent" == f.content("k"))
+	})
+}
+
+func TestOnlyLostConsumersComeBackUnlessThePrefixNamesThem(t *testing.T) {
+	run(t, 1, nil, func(t *testing.T, f *fixture) {
+		const lost, running = "@consumers/s@lost/", "@consumers/s@running/"
+		_, err := f.store.Stream("s").Append(f.ctx, nil)
+		require.NoError(t, err)
+		info, err := f.store.Stream("s").Info(f.ctx)
+		require.NoError(t, err)
+		record := fmt.Sprintf(`offset={"generation":%d}`, info.Generation)
+		good := f.write(lost + record + " " + lost + "work/1=job " + running + record)
+		want := f.content("")
+		f.write(lost + " " + running + "offset=later")
+
+		var written []string
+		_, err = undo.Prefix(f.ctx, f.store, undo.Options{All: true, Revision: good, OnChange: func(c undo.Change) error {
+			written = append(written, string(c.Key))
+			return nil
+		}})
+		require.NoError(t, err)
+		require.Equal(t, []string{lost + "work/1", lost + "offset"}, written, "the record makes a consumer exist")
+
+		_, err = undo.Prefix(f.ctx, f.store, undo.Options{Prefix: []byte(running), Revision: good})
+		require.NoError(t, err)
+		require.Equal(t, want, f.content(""))
 	})
 }
