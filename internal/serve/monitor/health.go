@@ -134,12 +134,13 @@ func (m *Monitor) ownFindings() []Finding {
 	cluster := sync.OnceValue(m.cluster)
 	for _, r := range m.replicas.all() {
 		g := r.group.Load()
+		wasArriving := r.arriving(g) // It may catch up just after a check has failed.
 		f := m.checkGroup(g)
 		if f == nil || g.dropped() {
 			r.movingSince.Store(nil)
 			continue
 		}
-		if f.Level == Unready && established() && (r.arriving(g) || leaving(g, cluster)) {
+		if f.Level == Unready && established() && (wasArriving || r.arriving(g) || leaving(g, cluster)) {
 			if isPlaced(cluster(), g.ID) && r.noteMoving() < usualMove {
 				continue
 			}

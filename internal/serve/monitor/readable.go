@@ -34,12 +34,13 @@ func (m *Monitor) Unreadable() []string {
 		if g.opening() { // isOpening has reported it, unless it is only just arriving.
 			continue
 		}
+		wasInTransit := isInTransit(g) // It may catch up just after the check has failed.
 		text := refusesLocalReads(m, g)
 		if text == "" || g.dropped() {
 			continue
 		}
 		// A new group, or one that moves, must not take a working node out of service.
-		if isInTransit(g) && established() && isPlacedOrStarting(g, cluster()) {
+		if (wasInTransit || isInTransit(g)) && established() && isPlacedOrStarting(g, cluster()) {
 			continue
 		}
 		lines = append(lines, "group "+g.Name+" "+text)
