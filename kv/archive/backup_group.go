@@ -43,10 +43,11 @@ func (r *run) copyGroup(ctx context.Context, s *series, state GroupState) (resul
 			ErrOtherCluster, g.Group, state.Group)
 	}
 	c := last(g.Chains)
+	// The goal comes first, because merge checks only the groups that have one.
+	state = r.goal(state, c)
 	if !r.asOf.IsZero() && state.Commit < c.End.Index { // Another node was further.
 		return g.result(false, false), nil
 	}
-	state = r.goal(state, c)
 	r.checked.mark(g)
 	if g.Key != r.opts.key() {
 		g.Key = "" // The chain is about to need two keys, so a return to the old one needs a full copy too.
