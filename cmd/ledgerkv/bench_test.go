@@ -52,7 +52,7 @@ func TestBenchFlags(t *testing.T) {
 	s, dir := oneNode(t), t.TempDir()
 	out := filepath.Join(dir, "report")
 	bench := func(status int, flags string, more ...string) *report.Report {
-		args := strings.Fields("bench --window 200ms --warm-up 20ms --workers 1 --runs 1 " + flags)
+		args := strings.Fields("bench --window 2s --warm-up 20ms --workers 1 --runs 1 " + flags)
 		args = append(args, "--out", out, "--endpoints", s.endpoints, "--timeout", patience.String())
 		require.Equal(t, status, start(t, append(args, more...)...).end(t))
 		r, err := report.Read(out + ".json")
