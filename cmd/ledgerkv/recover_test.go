@@ -99,7 +99,7 @@ func TestRecoverRaisesTheStoreBesideAStateMachine(t *testing.T) {
 		require.NoError(t, err)
 		defer store.Close()
 		eventually(t, "all groups have a leader", func() bool { return store.Host().Ready() == nil })
-		_, err = store.Host().Group("own").Propose(inMinute(t), []byte("entry"))
+		_, err = store.Host().Group("own").Append(inMinute(t), node.AppendOptions{}, []byte("entry"))
 		require.NoError(t, err)
 		revision, err := store.Put(inMinute(t), []byte("k"), nil)
 		require.NoError(t, err)
