@@ -296,10 +296,10 @@ func (g *Group) Transfer(ctx context.Context, to NodeID) error {
 		to = m.ID
 	}
 	if before.Role == raft.Leader && to == g.r.node.ID() {
-		g.r.noteAppointment(to, before.Term)
+		g.r.noteAppointment(before.Term)
 		return nil
 	}
-	if err := g.ask(ctx, func(d *driver) error { return d.core.Transfer(to) }); err != nil {
+	if err := g.ask(ctx, func(d *driver) error { return d.transferOnRequest(to) }); err != nil {
 		return err
 	}
 	for s := before; ; {

@@ -64,8 +64,11 @@ func (g *Group) StartTransfer(to NodeID) error {
 	if err := g.usable(); err != nil {
 		return err
 	}
-	g.r.tellCore(func(core *raft.Core) {
-		if err := core.Transfer(to); err != nil {
+	g.r.runOnOwner(func(d *driver) {
+		if d.r.failed() {
+			return
+		}
+		if err := d.transferOnRequest(to); err != nil {
 			g.r.log.Warn("leadership is not transferred", "to", to, "err", err)
 		}
 	})

@@ -15,8 +15,6 @@ const (
 	spreadAfterTimeouts = 20
 	// maxSpreadDoublings limits how often that wait doubles for a node that fails to take or keep the leadership.
 	maxSpreadDoublings = 3
-	// excuseTimeouts is how many ElectionTimeouts the catalog may take to show why a leader had to hand over.
-	excuseTimeouts = 4
 	// A round has one transfer, and one more for every groupsPerTransfer groups, up to maxRoundTransfers.
 	groupsPerTransfer = 200
 	maxRoundTransfers = 8
@@ -31,21 +29,26 @@ type leaderPlan struct {
 	roundAt uint64
 }
 
-// appointment says that a leader was chosen for a term by a transfer.
-type appointment struct {
-	by   NodeID
+// automaticTransfer is the Commit of a MsgTransfer that no operator has asked for. Releases up to 0.9 ignore the
+// field and send 0, so an operator's transfer from one of them stands too.
+const automaticTransfer = 1
+
+// transferRequest says that an operator has asked the leader of a term to hand over to a node.
+type transferRequest struct {
+	to   NodeID
 	term Term
 }
 
 // plannedLeader is a replica's part of the leaderPlan.
 type plannedLeader struct {
-	// appointed is the last transfer to this replica, until the loop has seen it. Any goroutine to the loop.
-	appointed atomic.Pointer[appointment]
+	// requested is the last transfer that an operator has asked of this replica. Owner to any goroutine.
+	requested atomic.Pointer[transferRequest]
+	// appointed is the term for which an operator has chosen this replica, until the loop has seen it, or 0.
+	// Any goroutine to the loop.
+	appointed atomic.Uint64
 
-	// Catalog loop only from here on. standing is an appointment that overrules the plan.
-	standing appointment
-	// firmAt is the tick from which standing counts as an operator's, whatever becomes of the previous leader.
-	firmAt uint64
+	// Catalog loop only from here on. standing is the term in which an operator's choice overrules the plan, or 0.
+	standing Term
 	// id is the planned leader, or None. attempts counts the transfers since nodes or groups came or went, so that
 	// a node which keeps losing its groups waits longer for them.
 	id       NodeID
@@ -57,9 +60,29 @@ type plannedLeader struct {
 	target Index
 }
 
-// noteAppointment records that a leader has chosen this replica to lead in a term. Any goroutine.
-func (r *replica) noteAppointment(by NodeID, term Term) {
-	r.life.leader.appointed.Store(&appointment{by, term})
+// transferOnRequest starts a transfer that an operator or a program has asked for. Owner.
+func (d *driver) transferOnRequest(to NodeID) error {
+	if err := d.core.Transfer(to); err != nil {
+		return err
+	}
+	// A node that is about to stop asks for transfers too, but takes any successor that it can get.
+	if !d.r.node.catalog.policy.leaving.Load() {
+		d.r.life.leader.requested.Store(&transferRequest{to, d.core.Status().State.Term})
+	}
+	return nil
+}
+
+// markTransfer tells the target of a transfer if no operator has chosen it. The target can't find that out, because
+// a leader also hands over after a stall that the catalog never records. Any goroutine.
+func (r *replica) markTransfer(m *raft.Message) {
+	if q := r.life.leader.requested.Load(); q == nil || *q != (transferRequest{m.To, m.Term}) {
+		m.Commit = automaticTransfer
+	}
+}
+
+// noteAppointment records that an operator has chosen this replica to lead in a term. Any goroutine.
+func (r *replica) noteAppointment(term Term) {
+	r.life.leader.appointed.Store(uint64(term))
 	if c := r.node.catalog; c.policy.active.Load() {
 		c.loop.notify()
 	}
@@ -89,7 +112,7 @@ func (c *catalogLoop) spreadLeaders(s *catalog.State) {
 	}
 }
 
-// followPlan notes the planned leader, and whether a transfer overrules it. regrouped says that nodes or groups have
+// followPlan notes the planned leader, and whether an operator overrules it. regrouped says that nodes or groups have
 // come or gone.
 func (c *catalogLoop) followPlan(r *replica, regrouped bool) {
 	p := &c.policy.plan
@@ -103,17 +126,10 @@ func (c *catalogLoop) followPlan(r *replica, regrouped bool) {
 		x.dueAt = 0
 	}
 	if regrouped {
-		x.standing = appointment{}
+		x.standing = 0
 	}
-	// Another node's transfer that agrees with the plan may be the policy's own, and must not overrule a later plan.
-	self := c.node.ID()
-	if a := x.appointed.Swap(nil); a != nil && x.id != raft.None && (x.id != self || a.by == self) {
-		x.standing = *a
-		x.firmAt = c.after(excuseTimeouts * c.node.opts.ElectionTimeout)
-	}
-	// A leader that is drained or full, or loses its vote, hands over without an operator's choice.
-	if c.now < x.firmAt && !p.state.MayLead(p.state.Group(r.definition()), x.standing.by) {
-		x.standing = appointment{}
+	if term := Term(x.appointed.Swap(0)); term != 0 {
+		x.standing = term
 	}
 }
 
@@ -122,7 +138,7 @@ func (c *catalogLoop) isTransferDue(r *replica, s *catalog.State) bool {
 	x := &r.life.leader
 	role := r.roles.load()
 	misplaced := role.Ready && x.id != raft.None && x.id != c.node.ID()
-	if !misplaced || x.standing.term == role.Term {
+	if !misplaced || x.standing == role.Term {
 		x.dueAt = 0
 		return false
 	}

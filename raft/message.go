@@ -124,6 +124,8 @@ type Message struct {
 	// MsgHeartbeat, Commit is capped at the last entry that the receiver is known to share with the
 	// leader. In a MsgReadIndexResp it is the index at which the reads may be served.
 	// In a MsgHeartbeatResp it is 1 if the sender declines leadership ([Core.DiskStalled]), or else 0.
+	// In a MsgTransfer the core ignores it, and package node sets it to 1 if no operator has asked
+	// for the transfer.
 	Commit Index
 	// Round numbers the rounds of heartbeats that a leader sends during its term. In a MsgTransfer,
 	// Round is the round in which the leader gave up its read lease (see [Core.LeaseRead]). The

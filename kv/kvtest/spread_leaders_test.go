@@ -123,3 +123,47 @@ func TestANodeThatKeepsBecomingUnfitStopsGettingLeaders(t *testing.T) {
 		require.Equal(t, []int{2, 2, 2}, countLeaders(c, stores))
 	})
 }
+
+func TestANodeGetsItsLeadersBackAfterAStallThatTheCatalogMisses(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, stores := clusterWithSixStores(t)
+		time.Sleep(20 * time.Second)
+		for i := range c.Size() {
+			c.Host(i).Node().DeclineLeadership(true)
+			for countLeaders(c, stores)[i] > 0 {
+				time.Sleep(time.Millisecond)
+			}
+			c.Host(i).Node().DeclineLeadership(false)
+			time.Sleep(time.Minute)
+			require.Equal(t, []int{2, 2, 2}, countLeaders(c, stores))
+		}
+	})
+}
+
+func TestAnOperatorsTransferToThePlannedLeaderOutlastsThatPlan(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, stores := clusterWithSixStores(t)
+		c.Host(0).Node().DeclineLeadership(true)
+		time.Sleep(30 * time.Second)
+		for _, name := range stores {
+			planned := c.LeaderOf(name)
+			other := 3 - planned
+			require.NoError(t, c.Host(planned).Store(name).Transfer(t.Context(), c.ID(other)))
+			time.Sleep(time.Second)
+			require.NoError(t, c.Host(other).Store(name).Transfer(t.Context(), c.ID(planned)))
+		}
+		c.Host(0).Node().DeclineLeadership(false)
+		time.Sleep(2 * time.Minute)
+		require.Equal(t, []int{0, 3, 3}, countLeaders(c, stores))
+	})
+}
+
+func TestLeadersSpreadAfterANodeHasStoppedForGood(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, stores := clusterWithSixStores(t)
+		time.Sleep(20 * time.Second)
+		c.Stop(0)
+		time.Sleep(time.Minute)
+		require.Equal(t, []int{0, 3, 3}, countLeaders(c, stores))
+	})
+}

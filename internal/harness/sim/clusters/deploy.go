@@ -49,11 +49,14 @@ var deploySteps = map[Step]func(*deployment) bool{
 	Place: (*deployment).place, FixVoter: (*deployment).fixVoter, FixLearner: (*deployment).fixLearner,
 	Expel: (*deployment).expel, Declare: (*deployment).declare, Drop: (*deployment).drop, Settle: (*deployment).settle,
 	AddTenants: (*deployment).addTenants, ShrinkInTurn: (*deployment).scaleDownInTurn,
-	SpreadLeaders: (*deployment).spreadLeaders,
+	SpreadLeaders: (*deployment).spreadLeaders, ChooseLeader: (*deployment).chooseLeader,
+	StallLeader: (*deployment).stallLeader,
 }
 
 // cleanSteps measure a time, or take long, and so run without random faults.
-var cleanSteps = []Step{SilenceVoter, FreezeLeader, LoseZone, Forget, ShrinkInTurn, SpreadLeaders}
+var cleanSteps = []Step{
+	SilenceVoter, FreezeLeader, LoseZone, Forget, ShrinkInTurn, SpreadLeaders, ChooseLeader, StallLeader,
+}
 
 func (w *world) playDeployment() {
 	d := &deployment{

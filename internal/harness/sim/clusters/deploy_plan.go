@@ -55,6 +55,8 @@ const (
 	AddTenants    Step = "groups created for tenants"
 	ShrinkInTurn  Step = "scaled down in turn"
 	SpreadLeaders Step = "leaders spread"
+	ChooseLeader  Step = "operator transfers a leadership"
+	StallLeader   Step = "leader stalls for a moment"
 )
 
 // rollouts are the sequences of which the plans with a service are made.
@@ -95,6 +97,12 @@ func DrawDeployment(seed uint64) Plan {
 	if seed%4 == 0 {
 		p.Service.InPlace = r.IntN(4) > 0
 		p.Steps = slices.Concat(p.Steps, []Step{AddTenants}, pick(r, tenantRollouts), []Step{SpreadLeaders})
+		switch seed % 16 {
+		case 0:
+			p.Steps = append(p.Steps, ChooseLeader)
+		case 8:
+			p.Steps = append(p.Steps, StallLeader)
+		}
 		return p
 	}
 	if r.IntN(4) == 0 {

@@ -1,5 +1,7 @@
 package clusters
 
+//lint:file-ignore SA1019 The calls that drive a node by hand are exported for the simulator.
+
 import (
 	"fmt"
 	"maps"
@@ -76,6 +78,68 @@ func (d *deployment) spreadLeaders() bool {
 		}
 	}
 	return true
+}
+
+// chooseLeader requires that an operator's transfer against the plan stands.
+func (d *deployment) chooseLeader() bool {
+	id, planned := d.pickPlanned()
+	others := filter(d.replicas(), func(h *host) bool { return h.id != planned && d.votesIn(id, h) })
+	if len(others) == 0 || d.leaderOf(id) != planned {
+		return false
+	}
+	to := pick(d.random, others)
+	if err := d.leading(id).StartTransfer(to.id); err != nil {
+		violate("the transfer of group %d to %v is refused: %w", id, to, err)
+	}
+	d.sleep(2 * electionTimeout)
+	if d.leaderOf(id) != to.id {
+		return false
+	}
+	d.sleep(2 * restFor)
+	if leader := d.leaderOf(id); leader != to.id {
+		violate("an operator has given group %d to %v, but %q leads it", id, to, leader)
+	}
+	return true
+}
+
+// stallLeader requires that a planned leader gets its group back after it has handed it over by itself.
+func (d *deployment) stallLeader() bool {
+	id, planned := d.pickPlanned()
+	stalled := filter(d.replicas(), func(h *host) bool { return h.id == planned })
+	if len(stalled) == 0 || d.leaderOf(id) != planned {
+		return false
+	}
+	stalled[0].node.DeclineLeadership(true)
+	d.sleep(d.upTo(electionTimeout))
+	stalled[0].node.DeclineLeadership(false)
+	d.sleep(2 * electionTimeout)
+	if d.leaderOf(id) == planned {
+		return false
+	}
+	for due := d.now + spreadWithin; d.leaderOf(id) != planned; d.sleep(electionTimeout) {
+		if d.now > due {
+			violate("%v does not get group %d back after a stall; %q leads it", stalled[0], id, d.leaderOf(id))
+		}
+	}
+	return true
+}
+
+// pickPlanned returns a random group with its planned leader, or zeros if no leader is planned.
+func (d *deployment) pickPlanned() (node.GroupID, node.NodeID) {
+	plan := d.state.Leaders()
+	if len(plan) == 0 {
+		return 0, ""
+	}
+	id := pick(d.random, slices.Sorted(maps.Keys(plan)))
+	return id, plan[id]
+}
+
+// leaderOf returns the leader of a group, or "".
+func (d *deployment) leaderOf(id node.GroupID) node.NodeID {
+	if r := d.leading(id); r != nil {
+		return r.Role().Leader
+	}
+	return ""
 }
 
 // terms returns the term of each group that has a leader.

@@ -33,6 +33,7 @@ func TestRareDeployments(t *testing.T) {
 		"a member is down while the last one restarts with Voters":   3055,
 		"a sole voter restarts before its placed group's majority":   2566,
 		"a placed group elects its leader after a full restart":      2613,
+		"a leader stalls too briefly for the catalog to record it":   972,
 	} {
 		require.NoError(t, Run(DrawDeployment(seed), RunOptions{}).Violation, name)
 	}

@@ -82,7 +82,7 @@ func (r Reached) MissingInDeployments() []string {
 		longPartition, addressChanged, addressesSwapped, voteHandedOver, leaveTimedOut, votersBroughtBack, nodeAbsent,
 		nodeForgotten, forgottenReturns, replicaWaits, leaderMoved,
 	}
-	for _, rollout := range slices.Concat(rollouts, longRollouts, tenantRollouts, [][]Step{{Adopt, Place}}) {
+	for _, rollout := range slices.Concat(rollouts, longRollouts, tenantRollouts, [][]Step{{Adopt, Place, ChooseLeader, StallLeader}}) {
 		for _, step := range rollout {
 			all = append(all, string(step))
 		}
