@@ -1,7 +1,10 @@
 package archive
 
 import (
+	"context"
+	"sync"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -93,4 +96,54 @@ func TestRepeatedMergesAddAnUnconfirmedBackupOnce(t *testing.T) {
 		require.True(t, newMerger().merge(copiedTo(5), mine, theirs))
 		require.Equal(t, mine, theirs)
 	}
+}
+
+// closingHolder is a closing node that lacks the last entry of the group "kv". It calls loaded once its backup has
+// loaded a manifest.
+type closingHolder struct {
+	*fixture
+	loaded func()
+}
+
+func (h closingHolder) Describe(ctx context.Context) (Cluster, error) {
+	h.loaded()
+	c, err := lagging{h.fixture}.Describe(ctx)
+	c.Groups[1].Err = ErrNotHeld
+	return c, err
+}
+
+func TestALastBackupDoesNotRelyOnEntriesInAManifestThatHasLost(t *testing.T) {
+	withFixture(t, func(t *testing.T, f *fixture) {
+		f.backup(BackupOptions{})
+		f.write(2)
+		f.restart()
+		winner := f.startRacer(f.log.ID, false, BackupOptions{})
+		winner.step()
+		time.Sleep(time.Second) // The later run has the higher name.
+		loser := f.startRacer(f.store.ID, true, BackupOptions{})
+		loser.step()
+		winner.step()
+		// The loser stores its manifest between the winner's listing and its Put of "latest".
+		var result Result
+		var err error
+		resume := make(chan struct{})
+		f.disk.at(2, func() error {
+			for loser.step() {
+			}
+			loaded := sync.OnceFunc(func() { resume <- struct{}{}; <-resume })
+			go func() {
+				defer close(resume)
+				result, err = f.Backup(t.Context(), closingHolder{f, loaded}, BackupOptions{SkipCheck: true})
+			}()
+			<-resume
+			return nil
+		})
+		for winner.step() {
+		}
+		resume <- struct{}{}
+		<-resume
+		require.NoError(t, withoutNotHeld(err))
+		require.EqualValues(t, 6, result.Groups[0].Index)
+		require.Equal(t, 6, f.restore(Target{})["kv"].to)
+	})
 }
