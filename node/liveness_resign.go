@@ -66,6 +66,7 @@ func (d *driver) resignStopped() {
 		return
 	}
 	out := d.core.Output()
+	d.markTransfers(out.Send)
 	for i := range out.Send {
 		if out.Send[i].Type == raft.MsgTransfer {
 			d.r.node.send(d.r, out.Send[i:i+1])

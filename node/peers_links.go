@@ -102,9 +102,6 @@ func (n *Node) send(r *replica, messages []raft.Message) {
 		if m.Type == raft.MsgStateResp {
 			r.addVoterAddresses(m)
 		}
-		if m.Type == raft.MsgTransfer && !m.Reject {
-			r.markTransfer(m)
-		}
 		if p := n.peers.find(m.To); p != nil && classOf(m) == transport.Bulk {
 			p.bulk.push(outbound{r, *m})
 		} else if p != nil {

@@ -101,9 +101,6 @@ func (v receiver) messages(from raft.NodeID, head, body []byte) error {
 		if m.Type == raft.MsgHeartbeat {
 			r.lag.noteHeartbeat(&in.message)
 		}
-		if m.Type == raft.MsgTransfer && !m.Reject && m.Commit != automaticTransfer {
-			r.noteAppointment(m.Term + 1)
-		}
 		if r.inbox.push(in) {
 			r.owner.work.add(r)
 		} else {

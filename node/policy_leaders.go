@@ -30,19 +30,11 @@ type leaderPlan struct {
 }
 
 // automaticTransfer is the Commit of a MsgTransfer that no operator has asked for. Releases up to 0.9 ignore the
-// field and send 0, so an operator's transfer from one of them stands too.
+// field and send 0, so all of their transfers count as an operator's.
 const automaticTransfer = 1
-
-// transferRequest says that an operator has asked the leader of a term to hand over to a node.
-type transferRequest struct {
-	to   NodeID
-	term Term
-}
 
 // plannedLeader is a replica's part of the leaderPlan.
 type plannedLeader struct {
-	// requested is the last transfer that an operator has asked of this replica. Owner to any goroutine.
-	requested atomic.Pointer[transferRequest]
 	// appointed is the term for which an operator has chosen this replica, until the loop has seen it, or 0.
 	// Any goroutine to the loop.
 	appointed atomic.Uint64
@@ -67,16 +59,32 @@ func (d *driver) transferOnRequest(to NodeID) error {
 	}
 	// A node that is about to stop asks for transfers too, but takes any successor that it can get.
 	if !d.r.node.catalog.policy.leaving.Load() {
-		d.r.life.leader.requested.Store(&transferRequest{to, d.core.Status().State.Term})
+		d.chosen = to
 	}
 	return nil
 }
 
-// markTransfer tells the target of a transfer if no operator has chosen it. The target can't find that out, because
-// a leader also hands over after a stall that the catalog never records. Any goroutine.
-func (r *replica) markTransfer(m *raft.Message) {
-	if q := r.life.leader.requested.Load(); q == nil || *q != (transferRequest{m.To, m.Term}) {
-		m.Commit = automaticTransfer
+// markTransfers tells the target of a transfer if no operator has chosen it. The target can't find that out, because
+// a leader also hands over after a stall that the catalog never records. Owner.
+func (d *driver) markTransfers(messages []raft.Message) {
+	if d.chosen != raft.None && d.core.Status().Transfer != d.chosen {
+		d.chosen = raft.None // The operator's transfer has ended, so a later one to that node is not the operator's.
+	}
+	for i := range messages {
+		if m := &messages[i]; m.Type == raft.MsgTransfer && !m.Reject && m.To != d.chosen {
+			m.Commit = automaticTransfer
+		}
+	}
+}
+
+// noteTransfer records an operator's transfer to this replica, after the core has handled its message. Owner.
+func (d *driver) noteTransfer(m *raft.Message) {
+	if m.Reject || m.Commit == automaticTransfer {
+		return
+	}
+	// A transfer that was declined or has arrived late starts no election, and so must not decide about any term.
+	if status := d.core.Status(); status.Role == raft.Candidate && status.State.Term == m.Term+1 {
+		d.r.noteAppointment(status.State.Term)
 	}
 }
 

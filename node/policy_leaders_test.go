@@ -6,6 +6,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/node/transport"
+	"github.com/ledgerkv/ledgerkv/raft"
 )
 
 func TestAPlannedLeaderThatLagsGetsNoTransfer(t *testing.T) {
@@ -25,4 +26,24 @@ func TestAPlannedLeaderThatLagsGetsNoTransfer(t *testing.T) {
 	require.Empty(t, attempt())
 	h.ackedBy("n3")
 	require.EqualValues(t, "n3", attempt())
+}
+
+func TestOnlyAnOperatorsTransferThatStartsAnElectionAppointsALeader(t *testing.T) {
+	h := newHandNode(t, 3, handLog())
+	appointedAfter := func(m raft.Message) uint64 {
+		m.Type = raft.MsgTransfer
+		m.From = "n2"
+		h.say(m)
+		h.settle()
+		return h.r.life.leader.appointed.Load()
+	}
+	require.Zero(t, appointedAfter(raft.Message{Term: 2, Commit: automaticTransfer}))
+	require.Equal(t, raft.Candidate, h.r.roles.load().Role)
+	h.DeclineLeadership(true)
+	h.settle()
+	require.Zero(t, appointedAfter(raft.Message{Term: 5}), "a declined transfer")
+	h.DeclineLeadership(false)
+	h.settle()
+	require.EqualValues(t, 6, appointedAfter(raft.Message{Term: 5}))
+	require.EqualValues(t, 6, appointedAfter(raft.Message{Term: 3}), "a delayed message")
 }

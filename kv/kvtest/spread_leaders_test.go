@@ -159,11 +159,35 @@ func TestAnOperatorsTransferToThePlannedLeaderOutlastsThatPlan(t *testing.T) {
 }
 
 func TestLeadersSpreadAfterANodeHasStoppedForGood(t *testing.T) {
+	for _, handsOverFirst := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			c, stores := clusterWithSixStores(t)
+			time.Sleep(20 * time.Second)
+			if handsOverFirst {
+				c.Host(0).HandOver(t.Context())
+			}
+			c.Stop(0)
+			time.Sleep(time.Minute)
+			require.Equal(t, []int{0, 3, 3}, countLeaders(c, stores))
+		})
+	}
+}
+
+func TestAnOperatorsFailedTransferMakesNoLaterOneStand(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, stores := clusterWithSixStores(t)
 		time.Sleep(20 * time.Second)
-		c.Stop(0)
+		c.Host(1).Node().DeclineLeadership(true)
+		time.Sleep(time.Second)
+		for _, name := range stores {
+			require.Error(t, c.Host(c.LeaderOf(name)).Store(name).Transfer(t.Context(), c.ID(1)))
+		}
+		c.Host(1).Node().DeclineLeadership(false)
 		time.Sleep(time.Minute)
-		require.Equal(t, []int{0, 3, 3}, countLeaders(c, stores))
+		c.Host(0).Node().DeclineLeadership(true)
+		time.Sleep(20 * time.Second)
+		c.Host(0).Node().DeclineLeadership(false)
+		time.Sleep(2 * time.Minute)
+		require.Equal(t, []int{2, 2, 2}, countLeaders(c, stores))
 	})
 }
