@@ -29,6 +29,7 @@ const (
 	mixedHistory  violation = "a restore has writes that were given up"
 	damaged       violation = "the archive is damaged"
 	lateBackup    violation = "a crash would lose an old write"
+	hastyTakeover violation = "a cluster takes the archive without asking its owner"
 	needlessCopy  violation = "data is uploaded again"
 	failedBackup  violation = "a backup by hand fails"
 	noUpkeep      violation = "overdue upkeep is not done"
@@ -40,6 +41,8 @@ const (
 const (
 	// startTime covers a join, or a restore after a clean stop. It is 15 election timeouts.
 	startTime = 15 * time.Second
+	// answerTime is how long the archive's owner is given to show that it is alive.
+	answerTime = 20 * time.Second
 	// crashTime is added if the old cluster has not stopped cleanly.
 	crashTime = 30 * time.Second
 	// strandedTime is added if the new replicas have data of the old cluster.

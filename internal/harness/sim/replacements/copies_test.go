@@ -20,9 +20,10 @@ type copyCause struct {
 }
 
 var (
-	newKey     = copyCause{"a new key", (*run).changeKey, true}
-	lostFile   = copyCause{"a lost file", (*run).loseDataFile, false}
-	copyCauses = []copyCause{
+	newKey        = copyCause{"a new key", (*run).changeKey, true}
+	lostFile      = copyCause{"a lost file", (*run).loseDataFile, false}
+	manualRestore = copyCause{"a restore by hand", (*run).replaceByHand, false}
+	copyCauses    = []copyCause{
 		newKey,
 		{"a full backup by hand", (*run).backUpInFull, true},
 		{"a renewal", (*run).awaitRenewal, true},
@@ -30,7 +31,7 @@ var (
 		lostFile,
 		{"an emptied archive", (*run).emptyArchive, false},
 		{"a gap", (*run).trimUnarchived, false},
-		{"a restore by hand", (*run).replaceByHand, false},
+		manualRestore,
 	}
 )
 
@@ -65,13 +66,38 @@ func (r *run) stopInCopy(cause copyCause, length, after time.Duration) {
 	}
 	// Nothing can be restored until the copy is complete, so only Close can protect the writes.
 	if r.oneIn(2) {
+		ownerCrashed := cause.name == manualRestore.name && (!r.stopWasClean || r.voterWasKilled)
 		time.Sleep(after)
 		if r.close(replicas) == nil {
 			r.restore("last")
 			return
 		}
-		replicas = r.restart(replicas)
+		if ownerCrashed {
+			replicas = r.restartAndAskOwner(replicas)
+		} else {
+			replicas = r.restart(replicas)
+		}
 	}
+	r.finishCopy(replicas, length)
+}
+
+// restartAndAskOwner restarts a cluster that was restored by hand and has no backup yet, and waits for its copy to
+// begin. The archive's owner has crashed, and may have returned meanwhile. So it must be asked once more.
+func (r *run) restartAndAskOwner(stopped []*replica) []*replica {
+	began := time.Now()
+	copies := r.bucket.copies.Load()
+	replicas := r.restart(stopped)
+	if !r.await(crashTime, func() bool { return r.bucket.copies.Load() > copies }) {
+		r.fatalf(lateBackup, "the copy does not begin again:%s", describeAll(replicas))
+	}
+	if waited := time.Since(began); waited < answerTime {
+		r.failf(hastyTakeover, "the copy begins %v after the restart", waited)
+	}
+	return replicas
+}
+
+// finishCopy requires that a copy of the given length ends, and that the backups then keep up.
+func (r *run) finishCopy(replicas []*replica, length time.Duration) {
 	time.Sleep(length + backupLag)
 	r.watchBackups(crashLoss + backupLag)
 	r.replace(replicas, "last", firstSecret)

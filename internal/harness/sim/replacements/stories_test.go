@@ -40,6 +40,23 @@ func TestCloseFinishesTheCopyForALostFile(t *testing.T) {
 	})
 }
 
+func TestARestoreByHandAsksTheOwnerAgainAfterARestart(t *testing.T) {
+	playAlone(t, func(r *run) {
+		const length = 80 * time.Second
+		crashAndRestore := func(r *run, replicas []*replica) []*replica {
+			cluster := replicas[0].cluster()
+			r.kill(replicas)
+			r.excuseUnarchived(cluster, time.Now())
+			return r.restoreByHand()
+		}
+		replicas := r.beginCopy(copyCause{name: "a restore after a crash", provoke: crashAndRestore}, length)
+		if r.close(replicas) == nil {
+			r.t.Fatal("expected Close to report that the copy is incomplete")
+		}
+		r.finishCopy(r.restartAndAskOwner(replicas), length)
+	})
+}
+
 func TestCloseOutlastsAShortOutage(t *testing.T) {
 	playAlone(t, func(r *run) { r.closeInOutage(20 * time.Second) })
 }
