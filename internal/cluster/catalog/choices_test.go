@@ -119,6 +119,6 @@ func TestAReplicaThatStartsOrMovesAwayIsNotChosenToLead(t *testing.T) {
 	f.moves(d, "a", "d")
 	f.starts("b")
 	for id, want := range map[raft.NodeID]bool{"a": false, "b": false, "c": true, "d": false} {
-		require.Equal(t, want, f.MayLead(f.Group(d), id), id)
+		require.Equal(t, want, f.mayLead(f.Group(d), id), id)
 	}
 }

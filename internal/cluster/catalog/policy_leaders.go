@@ -27,8 +27,8 @@ type contest struct {
 	leader     *contender
 }
 
-// MayLead reports whether the policy can choose a node as the leader of a group, which may be nil.
-func (s *State) MayLead(g *Group, id raft.NodeID) bool {
+// mayLead reports whether the policy can choose a node as the leader of a group, which may be nil.
+func (s *State) mayLead(g *Group, id raft.NodeID) bool {
 	n := s.Node(id)
 	if g == nil || !n.Stays() || n.isAway() || n.Starting || !n.Able {
 		return false
@@ -62,7 +62,7 @@ func (s *State) contests() (contests []contest, contenders map[raft.NodeID]*cont
 		}
 		c := contest{group: g.ID}
 		for _, m := range g.Members.Members {
-			if !s.MayLead(g, m.ID) {
+			if !s.mayLead(g, m.ID) {
 				continue
 			}
 			if contenders[m.ID] == nil {
