@@ -114,6 +114,10 @@ var scenarios = map[string]scenario{
 		},
 	},
 	"memory.md": {setup: (*operator).startWithAKey},
+	"placed-groups.md": {slow: true, setup: func(o *operator) {
+		o.startCluster(4, "--voters", "3")
+		o.values["n6"] = "n4"
+	}},
 	"recovery.md": {
 		slow: true,
 		setup: func(o *operator) {
