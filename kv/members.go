@@ -171,7 +171,7 @@ var ErrJoinRefused = node.ErrJoinRefused
 // WaitJoined blocks until this node has joined its cluster:
 //
 //   - With Options.Voters, the node has caught up, and is a voter or a spare. It is then safe to stop
-//     the next node of a rollout. "Readiness" in docs/operations/membership.md lists the conditions.
+//     the next node of a rollout. "Health checks" in docs/operations/monitoring.md lists the conditions.
 //   - Without Voters, a node that joins through Options.Seeds votes in every group that is on all nodes.
 //   - A node that started with Options.Rejoin and an empty directory has rejoined, or has formed a new
 //     cluster with the other initial members.
