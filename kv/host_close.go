@@ -29,8 +29,8 @@ const (
 )
 
 // Close shuts the host down gracefully. It cancels the running calls of [Store.WhileOpen]. With
-// [Options.Voters], it hands this node's vote to a spare, within five seconds ([node.Node.Leave]).
-// With RestartsInPlace, it waits up to 25 seconds for the copies without which a group would lose its majority.
+// [Options.Voters], it hands this node's vote to a spare ([node.Node.Leave]).
+// With RestartsInPlace, it waits longer for the copies without which a group would lose its majority.
 // It transfers leadership to other nodes ([Host.HandOver]). It then lets client requests and writes in
 // flight finish, takes a last backup if it archives continuously, and takes a snapshot of each B-tree store that
 // would otherwise replay much of its log. It then stops the background jobs ([Host.Go]), and closes the node. Later
@@ -40,7 +40,7 @@ const (
 // replica. It first retries the last backup for a minute. The writes are still in the node's directory. If no other
 // voter keeps running, Close also finishes the archive's overdue snapshots, renewals and pruning, without a limit.
 //
-// The waits for WhileOpen calls, leadership transfers, requests, writes, backup and snapshots have timeouts;
+// The waits for votes, WhileOpen calls, leadership transfers, requests, writes, backup and snapshots have timeouts;
 // see docs/guides/hosting.md. Unless a timeout expires or a group loses its quorum, Close makes no write fail
 // with ErrUncertain, on this node or any other.
 //
