@@ -128,8 +128,8 @@ func (t *Table[K, V]) Get(tx *txn.Tx, key K) (value V, err error) {
 //   - A string that the methods only normalize is stored in its normal form. So is a hash that the methods leave
 //     unchanged when they are applied to it again.
 //   - A string with no unmarshaling method is stored itself if its marshaled form contains it, ignoring case. So
-//     "open" stays "open" although MarshalText displays "OPEN". Since release 0.7 stored "OPEN", a unique index
-//     refuses "open" if another row has that.
+//     "open" stays "open" although MarshalText displays "OPEN". A unique index refuses "open" if another
+//     row has "OPEN".
 //   - Any other value is treated as with store=value, except that a float that can't be stored itself is rounded.
 //
 // # Writes from callbacks

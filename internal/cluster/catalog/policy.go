@@ -7,8 +7,8 @@ import (
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
-// This file is the policy of automatic membership (docs/internals/adr/0018). Only the catalog's leader runs it, so
-// it can change without a new format.
+// This file is the policy of automatic membership (docs/internals/adr/0018). Only the catalog's leader chooses roles
+// and moves, so those rules can change without a new format. That does not hold for policy_leaders.go.
 
 // Contact says for how long the catalog's leader has not heard from a node.
 type Contact uint8

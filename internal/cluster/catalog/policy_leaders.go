@@ -10,7 +10,7 @@ import (
 )
 
 // This file is the part of the policy that spreads leaders (docs/internals/adr/0018). Every node runs it, and nothing
-// records the result.
+// records the result. So keep the plan stable: two releases with different plans could pass a group back and forth.
 
 // contender is a node that can lead groups.
 type contender struct {
