@@ -24,6 +24,7 @@
 //
 //   - Pass a Client to the packages kv/table, kv/stream, kv/coord and kv/mirror for typed rows, workers,
 //     locks and local copies.
+//   - [Client.DB] returns a handle for any other store of the cluster, over the same connections.
 //   - [If] and [Do] build a transaction that [Client.Txn] runs in one step.
 //   - A [ReadLevel], as in [Client.GetWith], selects weaker consistency.
 //   - [Client.Status], [Client.CreateGroup], [Client.ChangeMembers], [Client.UpdateAccess] and
@@ -37,8 +38,9 @@
 // That is the case if the node was not the leader, was busy or was unreachable, for example.
 //
 // If the connection breaks or time runs out after a write was sent, the write's outcome is unknown.
-// The client retries such a write only if the write is idempotent or belongs to a session (package
-// kv/coord). A session lets the store detect duplicates. [Client.Compact], [Log.Trim] and
+// The client retries such a write only if the write is idempotent or belongs to a session, which
+// lets the store detect duplicates. [Update] and the handles of [Client.DB] open a session by
+// themselves, and package kv/coord has one for other writes. [Client.Compact], [Log.Trim] and
 // [Client.KeepAlive] are examples of idempotent writes. If the outcome remains unknown, the write
 // fails with [ErrUncertain]. A write that fails with any other error had no effect.
 //

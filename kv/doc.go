@@ -36,12 +36,17 @@
 //   - [OpenReadOnly] reads a stopped node's directory. [Recover] revives a cluster that has lost its majority.
 //   - [Options.Groups] adds stores, a [Log] or your own state machine. [OpenHost] starts a node
 //     without the default store "kv".
+//   - [Host.CreateGroup] adds a store to a running cluster, such as one for each tenant. [Host.DB] reaches a store
+//     from any node, and [Host.EachStore] runs a function for each store on this node; see docs/guides/tenants.md.
+//   - [Host.Ready] tells a rollout when to go on. [Host.Readable] says whether [Local] reads work, even in an outage.
 //
 // Other packages build on this one:
 //
 //   - [github.com/ledgerkv/ledgerkv/kv/table]: typed tables with indexes
 //   - [github.com/ledgerkv/ledgerkv/kv/stream]: consumers and workers
 //   - [github.com/ledgerkv/ledgerkv/kv/coord]: locks, elections and writes that are safe to retry
+//   - [github.com/ledgerkv/ledgerkv/kv/mirror]: local copies that follow the store
+//   - [github.com/ledgerkv/ledgerkv/kv/undo]: reverts keys to an earlier revision or time
 //   - [github.com/ledgerkv/ledgerkv/kv/fsm]: your own state machine
 //   - [github.com/ledgerkv/ledgerkv/kv/server]: ports for clients and operators
 //   - [github.com/ledgerkv/ledgerkv/kv/etcd]: a port for etcd's clients

@@ -76,3 +76,24 @@ func ExampleHost_Collector() {
 	// orders 1
 	// users 1
 }
+
+// A load balancer's probe keeps a node in service for as long as its local reads work, even without a leader.
+func ExampleHost_Readable() {
+	store, done := exampleStore()
+	ctx := context.Background()
+	if _, err := store.Put(ctx, []byte("greeting"), []byte("hello")); err != nil {
+		log.Fatal(err)
+	}
+	host := store.Host()
+
+	fmt.Println("readable:", host.Readable() == nil)
+	got, err := store.GetWith(ctx, []byte("greeting"), kv.GetOptions{Level: kv.Local})
+	fmt.Println(string(got.Item.Value), err)
+
+	done()
+	fmt.Println("readable after Close:", host.Readable() == nil)
+	// Output:
+	// readable: true
+	// hello <nil>
+	// readable after Close: false
+}
