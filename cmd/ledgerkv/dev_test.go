@@ -80,8 +80,8 @@ func (s session) converged(nodes int) {
 	})
 }
 
-// TestKillTheLeader is the walk that the README invites to, with what a stranger would look at on
-// the way.
+// TestKillTheLeader is the walk that docs/guides/cli.md invites to, with what a stranger would look at
+// on the way.
 func TestKillTheLeader(t *testing.T) {
 	t.Parallel()
 	for _, engine := range tier.Pick([]string{"pebble"}, []string{"pebble", "btree"}) {

@@ -1,4 +1,4 @@
-// Command readme is the program in the repository's README. Its tests add a stream and a log.
+// Command readme is the program in the repository's README. Its tests have the README's further steps.
 package main
 
 import (
@@ -10,9 +10,9 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv/table"
 )
 
-type Topic struct{ Queues int }
+type Order struct{ Quantity int }
 
-var topics = table.New[string, Topic]("topics")
+var orders = table.New[string, Order]("orders")
 
 func main() {
 	ctx := context.Background()
@@ -21,13 +21,8 @@ func main() {
 		log.Fatal(err)
 	}
 	defer store.Close()
-	err = kv.Update(ctx, store, func(tx *kv.Tx) error { // runs again on a conflict, commits at most once
-		topics.Put(tx, "orders", Topic{Queues: 8})
-		return nil
-	})
-	if err != nil {
+	if err := orders.On(store).Put(ctx, "17", Order{Quantity: 8}); err != nil {
 		log.Fatal(err)
 	}
-	cache := topics.Mirror(ctx, store)    // a local copy that follows the store
-	fmt.Println(cache.Get(ctx, "orders")) // {8} <nil>
+	fmt.Println(orders.On(store).Get(ctx, "17")) // {8} <nil>
 }

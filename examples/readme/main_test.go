@@ -7,13 +7,38 @@ import (
 	"log/slog"
 	"os"
 	"os/signal"
+	"strings"
 	"syscall"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
 	"github.com/ledgerkv/ledgerkv/kv/stream"
+	"github.com/ledgerkv/ledgerkv/kv/table"
 )
+
+var placed = stream.New[string]("placed") // the IDs of the orders to bill
+var invoices = table.New[string, int]("invoices")
+
+func place(ctx context.Context, db kv.DB, id string, order Order) error {
+	return kv.Update(ctx, db, func(tx *kv.Tx) error { // runs again on a conflict, commits at most once
+		orders.Put(tx, id, order)
+		placed.Append(tx, id) // the row and its job, or neither
+		return nil
+	})
+}
+
+func bill(ctx context.Context, job stream.Job[string]) error {
+	log.Print("billing order ", job.Value)
+	return job.Commit(ctx, func(tx *kv.Tx) error { // also acknowledges the job
+		order, err := orders.Get(tx, job.Value)
+		if err != nil {
+			return err
+		}
+		invoices.Put(tx, job.Value, 5*order.Quantity)
+		return nil
+	})
+}
 
 func check(err error) {
 	if err != nil {
@@ -21,84 +46,45 @@ func check(err error) {
 	}
 }
 
-// open opens a store in a temporary directory. done cancels ctx and removes the directory.
-func open() (ctx context.Context, store *kv.Store, done func()) {
+func Example_job() {
 	dir, err := os.MkdirTemp("", "ledgerkv")
 	check(err)
-	store, err = kv.Open(kv.Options{Dir: dir, Logger: slog.New(slog.DiscardHandler)})
+	defer os.RemoveAll(dir)
+	store, err := kv.Open(kv.Options{Dir: dir, Logger: slog.New(slog.DiscardHandler)})
 	check(err)
-	ctx, cancel := context.WithCancel(context.Background())
-	return ctx, store, func() {
-		cancel()
-		check(store.Close())
-		check(os.RemoveAll(dir))
-	}
-}
-
-func invoiceFor(order []byte) []byte { return fmt.Appendf(nil, "invoice for %s", order) }
-
-func Example_stream() {
-	ctx, store, done := open()
-	defer done()
-	order := []byte("3 apples")
-
-	err := kv.Update(ctx, store, func(tx *kv.Tx) error {
-		tx.Put([]byte("order/17"), order)
-		tx.Append("orders", order) // both, or neither
-		return nil
-	})
-	go stream.Consume(ctx, store, "orders", "billing", func(tx *kv.Tx, msg stream.Message) error {
-		tx.Append("invoices", invoiceFor(msg.Body)) // exactly once, even across a failover
-		return nil
-	})
-
-	check(err)
-	for msg, err := range store.Stream("invoices").Follow(ctx, 0) {
-		fmt.Println(string(msg.Body), err)
-		break
-	}
-	// Output: invoice for 3 apples <nil>
-}
-
-// Example_log is only compiled, because its loop never ends.
-func Example_log() {
-	ctx := context.Background()
-	store, err := kv.Open(kv.Options{Dir: "data", Groups: []kv.GroupOptions{kv.LogGroup(2, "events")}})
-	if err != nil {
-		log.Fatal(err)
-	}
 	defer store.Close()
-	events := store.CommitLog("events")
-	at, err := events.Append(ctx, []byte("created")) // returns when a majority has flushed it
-	if err != nil {
-		log.Fatal(err)
-	}
-	for record, err := range events.Records(ctx, kv.FollowOptions{From: at.Index}) {
-		fmt.Println(string(record.Body), err) // then waits for the next entry
-	}
+	ctx, stop := context.WithCancel(context.Background())
+	defer stop()
+
+	check(place(ctx, store, "18", Order{Quantity: 3}))
+	_ = placed.Work(ctx, store, "billing", stream.WorkOptions{}, func(ctx context.Context, job stream.Job[string]) error {
+		defer stop() // after the first job
+		return bill(ctx, job)
+	})
+	fmt.Println(invoices.On(store).Get(context.Background(), "18"))
+	// Output: 15 <nil>
 }
 
-// Example_replicated needs other hosts, so it is only compiled.
+// Example_replicated needs other processes, so it is only compiled.
 func Example_replicated() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	store, err := kv.Open(kv.Options{
-		Dir:    "data",
-		Listen: ":7412",
-		Seeds:  []string{"orders.internal:7412"}, // one DNS name for all replicas
-		Voters: 3,                                // further replicas are spares
-		Secret: os.Getenv("ORDERS_SECRET"),       // from: openssl rand -base64 32
-		Archive: kv.ArchiveOptions{
-			Storage:        archive.Dir("/mnt/backups/orders"), // shared by all replicas, and outlives them
-			Keep:           7 * 24 * time.Hour,
-			RestoreIfEmpty: true, // if all replicas start with empty disks
-		},
+		Dir:     os.Getenv("DIR"),
+		Listen:  os.Getenv("LISTEN"),
+		Seeds:   strings.Split(os.Getenv("SEEDS"), ","), // the nodes' addresses, or one DNS name for all
+		Voters:  3,                                      // further nodes are spares
+		Secret:  os.Getenv("SECRET"),
+		Archive: kv.ArchiveOptions{Storage: archive.Dir("backups"), Keep: 7 * 24 * time.Hour, RestoreIfEmpty: true},
 	})
 	if err != nil {
 		log.Fatal(err)
 	}
-	<-ctx.Done() // serve until here
-	// Close hands this replica's vote to a spare, and takes a last backup.
+	if err := place(ctx, store, os.Getenv("ORDER"), Order{Quantity: 3}); err != nil {
+		log.Print(err)
+	}
+	log.Print(placed.Work(ctx, store, "billing", stream.WorkOptions{}, bill)) // until SIGTERM
+	// Close hands this node's vote to a spare, and takes a last backup.
 	if err := store.Close(); err != nil {
 		log.Fatal(err) // the latest writes may be only on this disk
 	}
