@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )
 
@@ -99,11 +100,11 @@ func (m *adapter) failed() error {
 func protect(what string, call func() error) (err error) {
 	defer func() {
 		if v := recover(); v != nil {
-			err = fmt.Errorf("fsm: %s panicked: %v\n\n%s", what, v, debug.Stack())
+			err = fmt.Errorf("fsm: %s panicked: %s\n\n%s", what, fault.Text(v), debug.Stack())
 		}
 	}()
 	if err := call(); err != nil {
-		return fmt.Errorf("fsm: %s failed: %w", what, err)
+		return fmt.Errorf("fsm: %s failed: %w", what, fault.Contain(err))
 	}
 	return nil
 }
@@ -140,7 +141,7 @@ func (m *adapter) Apply(
 
 func (m *adapter) apply(e *statemachine.Entry, out *statemachine.Result) error {
 	result, err := m.state.Apply(Entry{Index: e.Index, Time: time.Unix(0, e.Time).UTC(), Body: bytes.Clone(e.Body)})
-	if errors.Is(err, ErrRejected) {
+	if fault.Is(err, ErrRejected) {
 		text := err.Error()
 		out.Value, result = outcomeRejected, []byte(text[:min(len(text), MaxResultBytes)])
 	} else if err != nil {

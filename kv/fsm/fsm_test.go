@@ -297,6 +297,32 @@ func TestAFaultOfTheMachineStopsOnlyThatReplica(t *testing.T) {
 	}
 }
 
+// explosive panics with itself, which package fmt does not survive.
+type explosive struct{}
+
+func (e explosive) Error() string { panic(e) }
+
+func TestAnErrorWhoseMethodsPanicStopsOnlyThatReplica(t *testing.T) {
+	faults := map[string]func() error{
+		"a nil pointer of type *strconv.NumError": func() error { return (*strconv.NumError)(nil) },
+		"panics when it is printed":               func() error { panic(explosive{}) },
+	}
+	for _, method := range []string{"Apply", "Snapshot"} {
+		for text, fault := range faults {
+			synctest.Test(t, func(t *testing.T) {
+				c := newCluster(t, 3, false)
+				c.on(2, method, fault)
+				c.grow(0, 30)
+				time.Sleep(8 * time.Second)
+				_, err := c.replica(2).Propose(t.Context(), nil)
+				require.ErrorContains(t, err, text)
+				require.NotErrorIs(t, err, errBug)
+				require.Equal(t, "1", c.propose(1, "a"), "the other replicas")
+			})
+		}
+	}
+}
+
 func testFault(t *testing.T, when, how string, fault func() error) {
 	c := newCluster(t, 3, false)
 	method, _, _ := strings.Cut(when, " ")

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"runtime/debug"
 	"slices"
 	"strings"
@@ -14,6 +13,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/api/once"
 	"github.com/ledgerkv/ledgerkv/internal/api/paging"
 	"github.com/ledgerkv/ledgerkv/internal/api/txscope"
+	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/kv/txn"
 )
@@ -33,7 +33,14 @@ const (
 var errCommittedEarly = errors.New("stream: the batch has already been committed")
 
 // handlerError is a failure that is due to the user's code or to the message, and not to the store.
-type handlerError struct{ error }
+type handlerError struct {
+	// error is safe to examine; see fault.Contain.
+	error
+	// original is for Options.OnFailure, which may compare it or assert its type.
+	original error
+}
+
+func newHandlerError(err error) error { return &handlerError{fault.Contain(err), err} }
 
 // Unwrap returns the failure.
 func (e *handlerError) Unwrap() error { return e.error }
@@ -88,7 +95,7 @@ func (in *instance) handleBatch(ctx context.Context, generation uint64, batch []
 		}
 		return 0, nil
 	case fromHandler && in.lastAttempt():
-		return in.giveUp(ctx, generation, batch, failure.error)
+		return in.giveUp(ctx, generation, batch, failure.original)
 	}
 	return n, err
 }
@@ -190,10 +197,13 @@ func (in *instance) transact(ctx context.Context, change func(*txn.Tx, *record) 
 		in.slowest = max(in.slowest, time.Since(began))
 		return nil
 	}
-	if err == errMoved || errors.Is(err, txscope.ErrContended) || calls == 0 || db.failed.Load() || ctx.Err() != nil {
+	if err == errMoved || calls == 0 {
 		return err
 	}
-	return &handlerError{err}
+	if fault.Is(err, txscope.ErrContended) || db.failed.Load() || ctx.Err() != nil {
+		return fault.Contain(err) // The user's code may have replaced the store's error.
+	}
+	return newHandlerError(err)
 }
 
 // protect calls the user's code, and turns a panic into an error. Otherwise one message would crash
@@ -201,7 +211,7 @@ func (in *instance) transact(ctx context.Context, change func(*txn.Tx, *record) 
 func (in *instance) protect(call func() error) (err error) {
 	defer func() {
 		if value := recover(); value != nil {
-			err = fmt.Errorf("panic: %v", value)
+			err = errors.New("panic: " + fault.Text(value))
 			in.log.Error("the consumer's handler has panicked", "err", err, "stack", string(debug.Stack()))
 		}
 	}()

@@ -8,6 +8,7 @@ import (
 	"strconv"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/consumerkeys"
+	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/kv/txn"
 )
@@ -117,11 +118,11 @@ func (in *instance) giveUp(ctx context.Context, generation uint64, batch []Messa
 			return in.giveUp(ctx, generation, batch, cause)
 		}
 	}
-	if failure, ok := errors.AsType[*handlerError](err); ok && !errors.Is(failure.error, cause) {
-		return 0, &handlerError{fmt.Errorf("%w; OnFailure: %w", cause, failure.error)}
+	if failure, ok := errors.AsType[*handlerError](err); ok && !fault.Is(failure.original, cause) {
+		return 0, newHandlerError(fmt.Errorf("%w; OnFailure: %w", fault.Contain(cause), failure.error))
 	} else if err != nil {
 		return 0, err
 	}
-	in.log.Warn("the consumer has given up on a message", "offset", offset, "err", cause)
+	in.log.Warn("the consumer has given up on a message", "offset", offset, "err", fault.LogValue(cause))
 	return 1, nil
 }

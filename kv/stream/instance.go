@@ -174,7 +174,7 @@ func (in *instance) update(ctx context.Context, db model.DB, change func(*txn.Tx
 		tx.OnCommit(func(revision model.Revision) { in.setRecord(r, revision) })
 		return nil
 	})
-	if errors.Is(err, txn.ErrConditionFailed) {
+	if fault.Is(err, txn.ErrConditionFailed) {
 		if r, err := db.Txn(ctx, model.If(model.StreamSeen(in.id.stream, in.seen))); err == nil && !r.Succeeded {
 			return errMoved
 		}

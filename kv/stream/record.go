@@ -90,7 +90,7 @@ func (r *record) fail(cause error) {
 
 // errorText returns the text of err as a record keeps it.
 func errorText(err error) string {
-	text := err.Error()
+	text := fault.Text(err)
 	if text == "" {
 		return fmt.Sprintf("%T", err)
 	}

@@ -2,13 +2,13 @@ package txn
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/once"
+	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -87,8 +87,8 @@ func endedBy(ctx context.Context, err error) bool {
 	if deadline, ok := ctx.Deadline(); ctx.Err() == nil && (!ok || time.Now().Before(deadline)) {
 		return false
 	}
-	return errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled) ||
-		errors.Is(err, once.ErrUncertain)
+	return fault.Is(err, context.DeadlineExceeded) || fault.Is(err, context.Canceled) ||
+		fault.Is(err, once.ErrUncertain)
 }
 
 // gaveUp returns the error of a transaction whose context has ended. conflicted is the last attempt
@@ -102,7 +102,7 @@ func (tx *Tx) gaveUp(conflicted *Tx, cause error) error {
 	if tx.nesting.everCommitted() {
 		outcome = "; only its nested Updates were committed"
 	}
-	if errors.Is(cause, once.ErrUncertain) {
+	if fault.Is(cause, once.ErrUncertain) {
 		outcome = ""
 	}
 	return fmt.Errorf("txn: gave up after %d conflicts%s%s: %w", tx.contention.conflicts, where, outcome, cause)

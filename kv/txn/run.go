@@ -10,6 +10,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/api/once"
 	"github.com/ledgerkv/ledgerkv/internal/api/paging"
 	"github.com/ledgerkv/ledgerkv/internal/api/txscope"
+	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -136,7 +137,7 @@ func run(tx *Tx, fn func(*Tx) error) error {
 }
 
 // lostRevision reports whether a read has failed because the attempt's revision was compacted.
-func (tx *Tx) lostRevision() bool { return tx.compacted && errors.Is(tx.err, model.ErrCompacted) }
+func (tx *Tx) lostRevision() bool { return tx.compacted && fault.Is(tx.err, model.ErrCompacted) }
 
 // outlastsHistory reports whether the next attempt can be expected to lose its revision too.
 func (tx *Tx) outlastsHistory() bool {
@@ -154,7 +155,7 @@ func (tx *Tx) next() *Tx {
 	if tx.compacted {
 		next.firstLevel = tx.firstLevel
 	}
-	if errors.Is(tx.err, txscope.ErrRestart) {
+	if fault.Is(tx.err, txscope.ErrRestart) {
 		txscope.Of(next).Restarts++
 	}
 	if tx.lostRevision() {
@@ -178,7 +179,7 @@ func (tx *Tx) callAndCommit(fn func(*Tx) error) (model.Revision, error) {
 	switch {
 	case tx.mustRestart():
 		return 0, errRetry
-	case tx.err != nil && !errors.Is(err, tx.err): // fn ignored a failure, so its result is meaningless
+	case tx.err != nil && !fault.Is(err, tx.err): // fn ignored a failure, so its result is meaningless
 		return 0, tx.err
 	case err != nil:
 		return 0, err
@@ -208,7 +209,7 @@ func (tx *Tx) call(fn func(*Tx) error) error {
 
 // finish acts on the outcome of the last attempt.
 func (tx *Tx) finish(revision model.Revision, err error) {
-	if err == nil || errors.Is(err, once.ErrUncertain) {
+	if err == nil || fault.Is(err, once.ErrUncertain) {
 		tx.keepTakenGrants()
 	}
 	if err != nil {

@@ -154,7 +154,8 @@ func (tx *Tx) callValidated(fn func(*Tx) error) (err error) {
 		}
 		value := recover()
 		if err != errRetry {
-			err = fmt.Errorf("txn: the function panicked (%v) on reads that may be outdated: %w", value, err)
+			err = fmt.Errorf("txn: the function panicked (%s) on reads that may be outdated: %w",
+				fault.Text(value), err)
 		}
 		tx.unconfirmed = false
 		if !tx.mustRestart() {
@@ -168,5 +169,5 @@ func (tx *Tx) callValidated(fn func(*Tx) error) (err error) {
 
 // mustRestart reports whether the attempt has failed in a way that a retry can fix.
 func (tx *Tx) mustRestart() bool {
-	return tx.compacted || tx.err == errStale || errors.Is(tx.err, txscope.ErrRestart)
+	return tx.compacted || tx.err == errStale || fault.Is(tx.err, txscope.ErrRestart)
 }

@@ -8,7 +8,6 @@
 // wrapped again.
 //
 // Values that could change before a line is written are converted to text when it is queued. Errors
-// are kept as they are, because handlers inspect them with errors.As, so they must be immutable.
-//
-// The package depends only on the standard library.
+// are kept as they are, because handlers inspect them with errors.As, so they must be immutable. An error that
+// panics when it is printed becomes text, since it would end the process on the queue's goroutine.
 package logqueue

@@ -7,6 +7,8 @@ import (
 	"reflect"
 	"sync/atomic"
 	"time"
+
+	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 )
 
 // Wrap returns a logger that never waits for l's handler, and a flush function. flush waits until
@@ -123,8 +125,8 @@ func immutableValue(v slog.Value) slog.Value {
 // immutableAny converts a value that refers to mutable data to the text that slog's TextHandler would
 // print. Errors are kept; see the package comment.
 func immutableAny(v slog.Value) slog.Value {
-	if _, is := v.Any().(error); is {
-		return v
+	if err, is := v.Any().(error); is {
+		return fault.LogValue(err)
 	}
 	switch x := reflect.ValueOf(v.Any()); x.Kind() {
 	case reflect.Pointer, reflect.Map, reflect.Slice:
@@ -147,7 +149,7 @@ func size(a slog.Attr) int {
 		}
 	case slog.KindAny:
 		if err, ok := a.Value.Any().(error); ok {
-			bytes += len(fmt.Sprint(err)) // Sprint recovers if Error panics on a nil pointer
+			bytes += len(fault.Text(err))
 		}
 	}
 	return bytes

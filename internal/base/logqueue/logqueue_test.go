@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -277,4 +278,12 @@ func BenchmarkLine(b *testing.B) {
 			})
 		}
 	}
+}
+
+func TestAnErrorThatPanicsIsLoggedAsText(t *testing.T) {
+	var b bytes.Buffer
+	log, flush := logqueue.Wrap(bare(&b, nil))
+	log.Info("failed", "err", (*strconv.NumError)(nil))
+	flush()
+	require.Contains(t, b.String(), `err="a nil pointer of type *strconv.NumError"`)
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/once"
+	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/kv/stream/internal/workers/policy"
 	"github.com/ledgerkv/ledgerkv/kv/txn"
@@ -142,17 +143,17 @@ func (a *Attempt) classify(err error) outcome {
 	return o
 }
 
-// call calls the handler, and turns a panic into an error.
+// call calls the handler, and turns a panic into an error. No method of the error that it sends panics.
 func (a *Attempt) call(done chan<- error) {
 	err := errExited
 	defer func() {
 		if value := recover(); value != nil {
-			err = fmt.Errorf("panic: %v", value)
+			err = errors.New("panic: " + fault.Text(value))
 			a.executor.Log.Error("a job's handler has panicked", "err", err, "stack", string(debug.Stack()))
 		}
 		done <- err
 	}()
-	err = a.executor.Handle(a.ctx, a)
+	err = fault.Contain(a.executor.Handle(a.ctx, a))
 }
 
 // awaitCanceled waits for a handler whose context has ended, or abandons it.
@@ -214,13 +215,13 @@ func (a *Attempt) Commit(ctx context.Context, fn func(*txn.Tx) error) error {
 		tx.Put(e.Keys.numbered(ackDir, a.outcome.Claim), nil)
 		return a.enter(ctx, submitted)
 	})
-	e.freeReserve(detached, err)
+	e.freeReserve(detached, fault.Contain(err))
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.storeFailed = err != nil && storeFailed && detached.Err() == nil
 	if err == nil {
 		a.commit = committed
-	} else if a.commit == preparing || !errors.Is(err, once.ErrUncertain) {
+	} else if a.commit == preparing || !fault.Is(err, once.ErrUncertain) {
 		a.commit = uncommitted
 	}
 	return err
