@@ -19,7 +19,7 @@ import (
 type maintenance struct {
 	pb.UnimplementedMaintenanceServer
 	*Server
-	inUse sizeInUse
+	sizes sizes
 }
 
 func (m *maintenance) status(ctx context.Context) (kv.Status, error) {
@@ -29,16 +29,15 @@ func (m *maintenance) status(ctx context.Context) (kv.Status, error) {
 	})
 }
 
-// Status returns this node's status. The version is that of the etcd API, and the size is that of
-// the log and the newest snapshot.
+// Status returns this node's status. The version is that of the etcd API.
 func (m *maintenance) Status(ctx context.Context, _ *pb.StatusRequest) (*pb.StatusResponse, error) {
 	st, err := m.status(ctx)
 	if err != nil {
 		return nil, err
 	}
-	size := max(int64(st.Position)-int64(m.group.Ledger().Base().Position), 0) + int64(m.group.SnapshotBytes())
+	size, inUse := m.sizes.report(kvmachine.Of(m.group), m.storedBytes(st))
 	response := &pb.StatusResponse{Header: m.header(), Version: version.Version, StorageVersion: "3.6.0",
-		DbSize: size, DbSizeInUse: min(m.inUse.estimate(kvmachine.Of(m.group)), size),
+		DbSize: size, DbSizeInUse: inUse,
 		RaftIndex: uint64(st.Last), RaftTerm: uint64(st.Role.Term), RaftAppliedIndex: uint64(st.Applied)}
 	if st.Role.Leader != "" {
 		response.Leader = idOf(string(st.Role.Leader.Name()))
@@ -48,6 +47,11 @@ func (m *maintenance) Status(ctx context.Context, _ *pb.StatusRequest) (*pb.Stat
 	}
 	response.Errors = statusErrors(st, idOf(m.opts.Node))
 	return response, nil
+}
+
+// storedBytes returns the size of the log and the newest snapshot.
+func (m *maintenance) storedBytes(st kv.Status) int64 {
+	return max(int64(st.Position)-int64(m.group.Ledger().Base().Position), 0) + int64(m.group.SnapshotBytes())
 }
 
 // statusErrors lists a member's problems in etcd's words and order.
@@ -78,12 +82,12 @@ func (m *maintenance) Alarm(ctx context.Context, r *pb.AlarmRequest) (*pb.AlarmR
 	return response, nil
 }
 
-// Defragment only measures the size in use: space is freed in the background.
+// Defragment only changes the sizes that Status reports: space is freed in the background.
 func (m *maintenance) Defragment(ctx context.Context, _ *pb.DefragmentRequest) (*pb.DefragmentResponse, error) {
 	if _, err := m.status(ctx); err != nil {
 		return nil, err
 	}
-	m.inUse.measure(m.ctx, kvmachine.Of(m.group))
+	m.sizes.defragment(m.ctx, kvmachine.Of(m.group))
 	return &pb.DefragmentResponse{Header: m.header()}, nil
 }
 

@@ -14,10 +14,11 @@ import (
 // measureTimeout is well below etcdctl's timeout. A store that takes longer to read keeps its engine's estimate.
 const measureTimeout = time.Second
 
-// sizeInUse estimates etcd's dbSizeInUse. The engine's size alone may not fall in an idle store: it keeps what the
-// compacted revision itself has deleted, for watches, and Pebble frees small amounts only with later writes.
-type sizeInUse struct {
-	last atomic.Pointer[measurement]
+// sizes estimates etcd's dbSize and dbSizeInUse. The engine's size alone may not fall in an idle store: it keeps what
+// the compacted revision itself has deleted, for watches, and Pebble frees small amounts only with later writes.
+type sizes struct {
+	last         atomic.Pointer[measurement]
+	defragmented atomic.Pointer[defragmentation]
 
 	mu sync.Mutex
 	// compacted is the compacted revision at the last attempt to measure.
@@ -30,7 +31,38 @@ type measurement struct {
 	bytes, written uint64
 }
 
-func (s *sizeInUse) estimate(m *kvmachine.Machine) int64 {
+// defragmentation is the size in use at the last Defragment, and the compacted revision at that time.
+type defragmentation struct {
+	measurement
+	compacted kv.Revision
+}
+
+// report returns dbSize and dbSizeInUse. stored is the size of the log and the newest snapshot, which limits both.
+//
+// Jobs defragment until the two are about equal, and Defragment can't shorten the log. So after it, dbSize behaves like
+// etcd's file: it begins at the size in use, grows with writes, and has unused space only after a compaction.
+func (s *sizes) report(m *kvmachine.Machine, stored int64) (size, inUse int64) {
+	last := s.defragmented.Load() // first, so that its count of written bytes is the older one
+	inUse = min(s.estimate(m), stored)
+	switch {
+	case last == nil || last.machine.Value() != m:
+		return stored, inUse
+	case last.compacted == m.Compacted():
+		return inUse, inUse
+	}
+	grown := int64(last.bytes + kvmachine.Written(m) - last.written)
+	return min(max(grown, inUse), stored), inUse
+}
+
+// defragment measures the size in use, and lowers dbSize to it. REQUIRES: as for measure.
+func (s *sizes) defragment(ctx context.Context, m *kvmachine.Machine) {
+	s.measure(ctx, m)
+	s.defragmented.Store(&defragmentation{
+		measurement{machine: weak.Make(m), bytes: uint64(s.estimate(m)), written: kvmachine.Written(m)}, m.Compacted(),
+	})
+}
+
+func (s *sizes) estimate(m *kvmachine.Machine) int64 {
 	last := s.last.Load() // first, so that its count of written bytes is the older one
 	stats := kvmachine.StatsOf(m)
 	if last != nil && last.machine.Value() == m {
@@ -41,7 +73,7 @@ func (s *sizeInUse) estimate(m *kvmachine.Machine) int64 {
 
 // measure reads the keys and values, at most once for each compaction.
 // REQUIRES: ctx has no memory budget, which would add up the pages and then drop their items.
-func (s *sizeInUse) measure(ctx context.Context, m *kvmachine.Machine) {
+func (s *sizes) measure(ctx context.Context, m *kvmachine.Machine) {
 	ctx, cancel := context.WithTimeout(ctx, measureTimeout)
 	defer cancel()
 	s.mu.Lock()
