@@ -61,6 +61,8 @@ type Host struct {
 
 	mu     sync.Mutex
 	groups []HostedGroup // see Groups
+	// byName indexes groups. It is nil after a change, until the next lookup.
+	byName map[string]int
 	jobs   sync.WaitGroup
 	// callers counts the running calls of Store.WhileOpen. callerReturned wakes Close when one ends.
 	callers        atomic.Int64
@@ -218,7 +220,13 @@ func (h *Host) Group(name string) *node.Group { return h.hosted(name).Group }
 func (h *Host) hosted(name string) HostedGroup {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if i := slices.IndexFunc(h.groups, func(g HostedGroup) bool { return g.Name == name }); i >= 0 {
+	if h.byName == nil {
+		h.byName = make(map[string]int, len(h.groups))
+		for i, g := range slices.Backward(h.groups) { // The first group with a name wins.
+			h.byName[g.Name] = i
+		}
+	}
+	if i, found := h.byName[name]; found {
 		return h.groups[i]
 	}
 	return HostedGroup{}

@@ -35,6 +35,7 @@ func (h *Host) setGroup(g HostedGroup) {
 	} else {
 		h.groups = append(h.groups, g)
 	}
+	h.byName = nil
 }
 
 // publish publishes the outcome of opening a group, unless the node is closing.
@@ -77,6 +78,7 @@ func (h *Host) removeGroup(g HostedGroup) error {
 	}
 	h.mu.Lock()
 	h.groups = slices.DeleteFunc(h.groups, func(x HostedGroup) bool { return x.ID == g.ID })
+	h.byName = nil
 	h.mu.Unlock()
 	h.stores.update(g.Name)
 	h.monitor.RemoveGroup(g.ID)

@@ -137,6 +137,7 @@ func (h *Host) forgetCreated() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.groups = slices.DeleteFunc(h.groups, created)
+	h.byName = nil
 }
 
 // acrossNodes calls wait with the host's node, and again with the next one if the host starts over meanwhile.

@@ -98,9 +98,7 @@ func (n *Node) Cluster() Cluster {
 	if reason := n.Fenced(); reason != nil {
 		c.Conflicts = append([]string{reason.Error()}, c.Conflicts...)
 	}
-	if status := n.join.status.Load(); status != nil && (!n.identity.admitted() || n.Joining() != nil) {
-		c.Waiting = *status
-	}
+	c.Waiting = n.finders().Waiting()
 	if r := n.catalog.replica(); r != nil {
 		c.Catalog = r.configuration.Load().Configuration.Clone()
 		if r.failed() {
@@ -126,10 +124,7 @@ func (n *Node) Cluster() Cluster {
 // ReadCluster is like [Node.Cluster], but its result includes all changes that were committed before the
 // call. It fails with ErrNoCatalog if ctx is done before the catalog has a quorum.
 func (n *Node) ReadCluster(ctx context.Context) (Cluster, error) {
-	if !n.identity.hasCatalog() {
-		return n.Cluster(), nil
-	}
-	_, err := n.catalog.readCatalog(ctx)
+	err := n.finders().CatchUp(ctx)
 	return n.Cluster(), err
 }
 
@@ -145,29 +140,39 @@ func (c *catalogLoop) clusterGroups(s *catalog.State) (all []ClusterGroup) {
 	known := knownGroups(s, file, heldGroups)
 	all = slices.Grow(all, len(known))
 	for _, d := range known {
-		_, closing := c.closing.Load(d.ID)
-		x := ClusterGroup{HeldGroup: d, Local: held[d.Name] == d && !closing}
-		// A dropped replica is listed until it was opened, so that the state of its machine is dropped, too.
-		if s.IsDropped(catalog.Definition(d)) && (!x.Local || n.replica(d.ID) != nil) {
-			continue
+		if x, listed := c.clusterGroup(s, file, held, d); listed {
+			all = append(all, x)
 		}
-		placement := file.Group(d.ID).Placement
-		if g := s.Group(catalog.Definition(d)); g != nil {
-			_, nameTaken := held[d.Name]
-			x.Local = x.Local || (placement != nil && !nameTaken && s.Places(g, n.ID()))
-			x.Starting = !g.Active
-			x.Members = g.Members.Clone()
-			x.IntendedVoters = s.IntendedVoters(g)
-			placement = g.Placement
-		} else if r := n.replica(d.ID); r != nil {
-			x.Members = r.configuration.Load().Configuration.Clone()
-		}
-		if placement != nil {
-			x.Placement = &Placement{int(placement.Replicas), placement.Settings}
-		}
-		all = append(all, x)
 	}
 	return all
+}
+
+// clusterGroup describes one of knownGroups. held has the groups of the node file by name.
+func (c *catalogLoop) clusterGroup(
+	s *catalog.State, file *identity.File, held map[string]HeldGroup, d HeldGroup,
+) (x ClusterGroup, listed bool) {
+	n := c.node
+	_, closing := c.closing.Load(d.ID)
+	x = ClusterGroup{HeldGroup: d, Local: held[d.Name] == d && !closing}
+	// A dropped replica is listed until it was opened, so that the state of its machine is dropped, too.
+	if s.IsDropped(catalog.Definition(d)) && (!x.Local || n.replica(d.ID) != nil) {
+		return x, false
+	}
+	placement := file.Group(d.ID).Placement
+	if g := s.Group(catalog.Definition(d)); g != nil {
+		_, nameTaken := held[d.Name]
+		x.Local = x.Local || (placement != nil && !nameTaken && s.Places(g, n.ID()))
+		x.Starting = !g.Active
+		x.Members = g.Members.Clone()
+		x.IntendedVoters = s.IntendedVoters(g)
+		placement = g.Placement
+	} else if r := n.replica(d.ID); r != nil {
+		x.Members = r.configuration.Load().Configuration.Clone()
+	}
+	if placement != nil {
+		x.Placement = &Placement{int(placement.Replicas), placement.Settings}
+	}
+	return x, true
 }
 
 // knownGroups returns the groups of the catalog, the cluster file and the node file, sorted by ID. The

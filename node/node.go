@@ -37,6 +37,7 @@ type Node struct {
 	authViewer
 	catalogSubmitter
 	witnessHolder
+	finders
 	successions
 	succession *succession
 	// retired: another node will follow this one. startedOver: the directory has data that was set aside.

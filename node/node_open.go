@@ -101,6 +101,8 @@ func open(opts Options, s *succession, foundsWithSeeds bool, lock io.Closer, flu
 		cluster: id.Cluster, directory: id.Directory, transport: opts.Transport,
 		stop: make(chan struct{}), knownNodes: newKnownNodes(id), flushLog: flushLog,
 		pendings: new(sync.Pool), ticker: newTicker(&opts), succession: s, startedOver: startedOver}
+	finder := &groupFinder{node: n}
+	n.finders = func() *groupFinder { return finder }
 	n.successions = func() *succession { return s }
 	n.catalogSubmitter = func() catalogWrites { return catalogWrites{n} }
 	n.join.init(n)

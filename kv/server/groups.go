@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/inspect"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
@@ -16,6 +17,8 @@ import (
 type groupTable struct {
 	all    []*served
 	byName map[string]*served
+	// suggestions returns the names for the error about an unknown group.
+	suggestions func() string
 }
 
 // served is a group and the state needed to serve it.
@@ -75,6 +78,7 @@ func newGroupTable(all []*served) *groupTable {
 	for _, g := range all {
 		t.byName[g.Name] = g
 	}
+	t.suggestions = sync.OnceValue(func() string { return suggest(t.byName) })
 	return t
 }
 

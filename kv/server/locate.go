@@ -5,11 +5,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"slices"
 	"strings"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
+	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
 	"github.com/ledgerkv/ledgerkv/node"
 )
 
@@ -38,11 +40,11 @@ func (s *Server) redirect(name string, id node.GroupID) error {
 	if n == nil {
 		return nil
 	}
-	groups := n.Cluster().Groups
+	groups := catalog.FinderOf(n).Named(name)
 	i := slices.IndexFunc(groups, func(g node.ClusterGroup) bool {
 		// A declared group that this node holds and does not serve is not meant for clients.
 		declaredElsewhere := !g.Local && len(g.Members.Members) > 0
-		return g.Name == name && (g.Placement != nil || declaredElsewhere) && (id == 0 || g.ID == id)
+		return (g.Placement != nil || declaredElsewhere) && (id == 0 || g.ID == id)
 	})
 	if i < 0 {
 		return nil
@@ -59,15 +61,20 @@ func (s *Server) redirect(name string, id node.GroupID) error {
 }
 
 func (s *Server) noSuchGroup(name string, id node.GroupID) error {
-	names := slices.Sorted(slices.Values(s.groupNames()))
-	if len(names) > maxListedGroups {
-		names = append(names[:maxListedGroups], "…")
-	}
-	problem := fmt.Sprintf("expected one of %s, found %q", strings.Join(names, ", "), name)
+	problem := fmt.Sprintf("expected one of %s, found %q", s.groups.Load().suggestions(), name)
 	if id != 0 {
 		problem = fmt.Sprintf("%q with the ID %d was dropped; a new group of that name needs a new client", name, id)
 	}
 	return &rpc.Error{Code: rpc.CodeNotFound, Field: rpc.FieldGroup, Problem: problem}
+}
+
+// suggest lists the first names of some groups.
+func suggest(groups map[string]*served) string {
+	names := slices.Sorted(maps.Keys(groups))
+	if len(names) > maxListedGroups {
+		names = append(names[:maxListedGroups], "…")
+	}
+	return strings.Join(names, ", ")
 }
 
 // catchUpWithCatalog fails soon if this node may lack changes to the catalog, so that the client tries another one.
@@ -78,14 +85,16 @@ func (s *Server) catchUpWithCatalog(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, s.opts.LeaderWait)
 	defer cancel()
-	c, err := n.ReadCluster(ctx)
-	hasMembers := func(g node.ClusterGroup) bool { return len(g.Members.Members) > 0 }
-	switch {
-	case err != nil && !lacksCatalog(ctx, err):
+	finder := catalog.FinderOf(n)
+	if err := finder.CatchUp(ctx); err != nil && !lacksCatalog(ctx, err) {
 		return err
-	case len(c.Nodes) == 0 && c.Waiting != nil:
-		return &rpc.Error{Code: rpc.CodeUnavailable, Message: c.Waiting.Error()}
-	case !slices.ContainsFunc(c.Groups, hasMembers):
+	}
+	if !finder.KnowsNodes() {
+		if waiting := finder.Waiting(); waiting != nil {
+			return &rpc.Error{Code: rpc.CodeUnavailable, Message: waiting.Error()}
+		}
+	}
+	if !finder.KnowsMembers() {
 		return &rpc.Error{Code: rpc.CodeUnavailable, Message: "the node is not a member of a cluster yet"}
 	}
 	return nil

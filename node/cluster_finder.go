@@ -1,0 +1,101 @@
+package node
+
+import (
+	"context"
+	"slices"
+	"sync/atomic"
+
+	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
+	"github.com/ledgerkv/ledgerkv/internal/cluster/identity"
+)
+
+type finders = catalog.Finders[*groupFinder]
+
+// groupFinder returns parts of Node.Cluster without listing the groups, so that requests may call it. Any goroutine.
+type groupFinder struct {
+	node  *Node
+	index atomic.Pointer[groupIndex]
+}
+
+// groupIndex has the groups that a node knows. It is never modified.
+type groupIndex struct {
+	// These are its sources. A change replaces them, so their addresses show whether the index is current.
+	recorded []catalog.Group
+	file     *identity.File
+	held     []HeldGroup
+
+	known      []HeldGroup
+	byName     map[string][]HeldGroup
+	heldByName map[string]HeldGroup
+}
+
+// indexOf returns the index for a state of the catalog, and for the node's current files.
+func (f *groupFinder) indexOf(s *catalog.State) *groupIndex {
+	file := f.node.identity.clusterFile()
+	held := f.node.identity.heldGroups()
+	x := f.index.Load()
+	if x != nil && x.file == file && sameSlice(x.recorded, s.Groups) && sameSlice(x.held, held) {
+		return x
+	}
+	x = &groupIndex{recorded: s.Groups, file: file, held: held, known: knownGroups(s, file, held)}
+	x.byName = make(map[string][]HeldGroup, len(x.known))
+	for _, g := range x.known {
+		x.byName[g.Name] = append(x.byName[g.Name], g)
+	}
+	x.heldByName = make(map[string]HeldGroup, len(held))
+	for _, g := range held {
+		x.heldByName[g.Name] = g
+	}
+	f.index.Store(x)
+	return x
+}
+
+func sameSlice[T any](a, b []T) bool { return len(a) == len(b) && (len(a) == 0 || &a[0] == &b[0]) }
+
+// CatchUp waits as Node.ReadCluster does.
+func (f *groupFinder) CatchUp(ctx context.Context) error {
+	if !f.node.identity.hasCatalog() {
+		return nil
+	}
+	_, err := f.node.catalog.readCatalog(ctx)
+	return err
+}
+
+// Named returns those of Cluster.Groups that have a name.
+func (f *groupFinder) Named(name string) (found []ClusterGroup) {
+	c := f.node.catalog
+	s := c.state()
+	x := f.indexOf(s)
+	for _, d := range x.byName[name] {
+		if g, listed := c.clusterGroup(s, x.file, x.heldByName, d); listed {
+			found = append(found, g)
+		}
+	}
+	return found
+}
+
+// KnowsMembers reports whether any of Cluster.Groups has members.
+func (f *groupFinder) KnowsMembers() bool {
+	c := f.node.catalog
+	s := c.state()
+	x := f.indexOf(s)
+	return slices.ContainsFunc(x.known, func(d HeldGroup) bool {
+		g, listed := c.clusterGroup(s, x.file, x.heldByName, d)
+		return listed && len(g.Members.Members) > 0
+	})
+}
+
+// KnowsNodes reports whether Cluster.Nodes has any.
+func (f *groupFinder) KnowsNodes() bool {
+	nodes := f.node.catalog.state().Nodes
+	return slices.ContainsFunc(nodes, func(x catalog.Node) bool { return x.Role != catalog.Removed })
+}
+
+// Waiting returns Cluster.Waiting.
+func (f *groupFinder) Waiting() error {
+	n := f.node
+	if status := n.join.status.Load(); status != nil && (!n.identity.admitted() || n.Joining() != nil) {
+		return *status
+	}
+	return nil
+}
