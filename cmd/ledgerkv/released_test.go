@@ -25,14 +25,19 @@ type releasedCluster struct {
 	dir string
 }
 
-func startReleased(t *testing.T, name string) releasedCluster {
+// unpackReleased returns a cluster that has not started, and the base of its ports.
+func unpackReleased(t *testing.T, name string) (releasedCluster, int) {
 	archive, err := zip.OpenReader(filepath.Join("testdata", "released", name+".zip"))
 	require.NoError(t, err)
 	defer archive.Close()
 	base := freeBase(t)
 	c := releasedCluster{session: newSession(t, base, 3), dir: t.TempDir()}
 	require.NoError(t, os.CopyFS(c.dir, archive))
+	return c, base
+}
 
+func startReleased(t *testing.T, name string) releasedCluster {
+	c, base := unpackReleased(t, name)
 	for _, node := range []string{"n1", "n2", "n3"} {
 		dir := c.moveToPorts(node, base)
 		r := run("ledger", "verify", dir)
@@ -107,6 +112,12 @@ func TestDataOfReleasedCommitsOpens(t *testing.T) {
 				c.checkArchive(engine)
 			}
 			c.checkBackup()
+		})
+	}
+	for _, name := range tier.Pick([]string{"e3f7470-btree"}, []string{"e3f7470-btree", "e3f7470-pebble"}) {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			checkRestartInPlace(t, name)
 		})
 	}
 }
