@@ -50,6 +50,7 @@ type object struct {
 			Spec     struct {
 				Containers []container
 				Account    string `yaml:"serviceAccountName"`
+				Grace      int    `yaml:"terminationGracePeriodSeconds"`
 			}
 		}
 	}

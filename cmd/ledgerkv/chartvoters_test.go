@@ -52,7 +52,6 @@ func TestChartScalesWithoutMembershipCommands(t *testing.T) {
 	const values = "voters=3,clusterSecretName=secret,serviceMonitor.enabled=true"
 	r.upgrade(values)
 	require.Contains(t, fmt.Sprint(r.objects["StatefulSet"]), "LEDGERKV_SERVER_ZONE")
-	require.Contains(t, fmt.Sprint(r.objects["StatefulSet"]), "LEDGERKV_SERVER_RESTARTS_IN_PLACE true")
 	require.NotContains(t, r.objects["ConfigMap"].Data["node.json"], "allow_join")
 	s.good("put", "order", "paid")
 	before := r.objects["StatefulSet"].Spec.Template
@@ -73,6 +72,30 @@ func TestChartScalesWithoutMembershipCommands(t *testing.T) {
 	r.refuses("voters=1,replicas=1,clusterSecretName=secret", "lower voters first")
 	r.refuses("clusterSecretName=secret", "cannot return to 0")
 	r.refuses(values+",adopted=true", "set adopted=false")
+}
+
+func TestChartRestartsInPlaceOnlyOnRequest(t *testing.T) {
+	t.Parallel()
+	const values = "voters=3,clusterSecretName=secret"
+	for _, x := range []struct {
+		values            string
+		variable, setting bool
+		grace             int
+	}{
+		{values: values, grace: 90},
+		{values: values + ",restartsInPlace=null", grace: 90}, // as with --reuse-values from an earlier chart
+		{values: values + ",restartsInPlace=true", variable: true, grace: 120},
+		{values: values + ",config.restarts_in_place=true", setting: true, grace: 120},
+	} {
+		r := newRelease(t)
+		r.apply(x.values)
+		pod := r.objects["StatefulSet"].Spec.Template.Spec
+		require.Equal(t, x.variable, strings.Contains(fmt.Sprint(pod), "LEDGERKV_SERVER_RESTARTS_IN_PLACE true"), x.values)
+		// Release 0.9 refuses the setting.
+		require.Equal(t, x.setting, strings.Contains(fmt.Sprint(r.objects["ConfigMap"]), "restarts_in_place"), x.values)
+		require.Equal(t, x.grace, pod.Grace, x.values)
+	}
+	newRelease(t).refuses(values+",restartsInPlace=no", "restartsInPlace")
 }
 
 func TestChartMovesFromCertificatesToAutomaticMembership(t *testing.T) {

@@ -14,6 +14,9 @@ voters: 0
 adopted: false
 # With voters, the label of a pod that names its zone. Votes are spread over the zones. Empty: each machine is a zone.
 zoneLabel: topology.kubernetes.io/zone
+# With voters, a restart copies no placed replicas. But a second pod that leaves within five minutes can then stop
+# a store for good, so never combine this with an autoscaler.
+restartsInPlace: false
 
 # The number of nodes: at least voters, or else an odd number. Nodes that are added join by themselves.
 replicas: 3

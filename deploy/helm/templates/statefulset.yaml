@@ -22,7 +22,10 @@ spec:
         checksum/settings: {{ print (include "ledgerkv.settings" .) .Values.tls.sharedCertificate | sha256sum | quote }}
         {{- with .Values.podAnnotations }}{{ toYaml . | nindent 8 }}{{ end }}
     spec:
-      terminationGracePeriodSeconds: 90   # a node hands over its vote and leadership, and archives its last writes
+      {{- /* The period covers preStop and the time limits of Close, whose first step is longer with this option. */}}
+      {{- $inPlace := or .Values.restartsInPlace (.Values.config).restarts_in_place }}
+      # A node hands over its vote and leadership, and archives its last writes.
+      terminationGracePeriodSeconds: {{ empty $inPlace | ternary 90 120 }}
       {{- include "ledgerkv.pod" . | nindent 6 }}
       {{- if $certificates }}
       hostAliases: [{ip: 127.0.0.1, hostnames: [{{ $self }}]}]
@@ -54,9 +57,11 @@ spec:
               value: /cluster-secret/secret
             {{- end }}
             {{- $zone := hasKey .Values "zoneLabel" | ternary .Values.zoneLabel "topology.kubernetes.io/zone" }}
-            {{- if .Values.voters }}
+            {{- if .Values.restartsInPlace }}
             - name: LEDGERKV_SERVER_RESTARTS_IN_PLACE   # --restarts-in-place, in a form that older images ignore
               value: "true"
+            {{- end }}
+            {{- if .Values.voters }}
             - name: LEDGERKV_SERVER_ZONE
               valueFrom: {fieldRef: {fieldPath: {{ empty $zone | ternary "spec.nodeName" (printf "metadata.labels['%s']" $zone) | quote }}}}
             {{- end }}
