@@ -35,7 +35,6 @@ var (
 
 const (
 	asReplica = "TENANTS_TEST_REPLICA"
-	secret    = "kTq0mX3v8Zr1bN6wYc4HfJ9sLd2PgA7eUo5RiV0xBtM="
 	callers   = 4
 	// patience bounds each wait. It allows for a busy machine.
 	patience = 5 * time.Minute
@@ -139,7 +138,7 @@ func newDrill(t *testing.T) *drill {
 		r := &replica{name: fmt.Sprint("r", i+1), dir: t.TempDir(), address: testproc.Address(t)}
 		r.env = append(os.Environ(), asReplica+"=1", "TENANTS_SECRET="+secret, "TENANTS_ARCHIVE="+backups,
 			"TENANTS_SEEDS="+strings.Join(peers[:3], ","), "TENANTS_DIR="+r.dir, "TENANTS_HTTP="+r.address,
-			"TENANTS_LISTEN="+peers[i], "TENANTS_CLIENT="+clients[i])
+			"TENANTS_LISTEN="+peers[i], "TENANTS_CLIENT="+clients[i], "TENANTS_RESTARTS_IN_PLACE=true")
 		d.replicas = append(d.replicas, r)
 	}
 	var err error

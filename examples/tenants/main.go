@@ -1,5 +1,8 @@
 // Command tenants is an order service with a store for each tenant. Each store is on three of the replicas, and every
 // replica serves every tenant. docs/guides/tenants.md explains it, and shows how to run it.
+//
+// With TENANTS_RESTARTS_IN_PLACE=true, a restart copies no stores. A second replica that leaves within five minutes can
+// then stop a store for good, so set it only if the replicas keep their disks, and never with an autoscaler.
 package main
 
 import (
@@ -116,7 +119,7 @@ func open(ctx context.Context) (*kv.Host, error) {
 			Listen:          cmp.Or(os.Getenv("TENANTS_LISTEN"), ":7412"),
 			Seeds:           strings.Split(os.Getenv("TENANTS_SEEDS"), ","),
 			Voters:          3,
-			RestartsInPlace: true, // The replicas keep their disks.
+			RestartsInPlace: os.Getenv("TENANTS_RESTARTS_IN_PLACE") == "true",
 		},
 		Secret:    os.Getenv("TENANTS_SECRET"),
 		Groups:    []kv.GroupOptions{kv.StoreGroup(1, "kv")}, // on all replicas, for data that tenants share

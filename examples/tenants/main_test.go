@@ -10,8 +10,29 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/harness/testproc"
 	"github.com/ledgerkv/ledgerkv/kv/kvtest"
 )
+
+const secret = "kTq0mX3v8Zr1bN6wYc4HfJ9sLd2PgA7eUo5RiV0xBtM="
+
+func TestReplicasRestartInPlaceOnlyOnRequest(t *testing.T) {
+	for value, want := range map[string]bool{"": false, "false": false, "true": true} {
+		peer := testproc.Address(t)
+		t.Setenv("TENANTS_RESTARTS_IN_PLACE", value)
+		t.Setenv("TENANTS_SECRET", secret)
+		t.Setenv("TENANTS_ARCHIVE", t.TempDir())
+		t.Setenv("TENANTS_DIR", t.TempDir())
+		t.Setenv("TENANTS_SEEDS", peer)
+		t.Setenv("TENANTS_LISTEN", peer)
+		t.Setenv("TENANTS_CLIENT", testproc.Address(t))
+		host, err := open(t.Context())
+		require.NoError(t, err)
+		inPlace := host.Options().Node.RestartsInPlace
+		require.NoError(t, host.Close())
+		require.Equal(t, want, inPlace, "%q", value)
+	}
+}
 
 func TestEveryReplicaServesEveryTenant(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
