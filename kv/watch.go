@@ -106,7 +106,7 @@ func (s *Store) watch(
 		case <-progress:
 			w.Report()
 		case <-behind:
-			if kvmachine.IsNew(s.group) {
+			if kvmachine.IsNew(s.group) || s.group.Starting() != nil {
 				continue
 			}
 			// End the watch if the replica has stopped, but not if it has yet to replay its log.

@@ -108,6 +108,12 @@ func (w *lagWatch) sample(elapsed time.Duration) {
 	} else if w.logWait >= timeout {
 		w.late = true
 	}
+	// A group that has not begun has nothing to fall behind. Otherwise the node would be unfit for the vote that the
+	// group needs to begin, and the replica would start out late.
+	if w.r.mayConfirmNotBegun() {
+		w.late = false
+		w.logWait = 0
+	}
 	// A state machine that is slow but moves does not count: under overload that would be true of all
 	// replicas at once. If it alone is slow, its backlog soon holds up the log.
 	w.applyWait += elapsed

@@ -216,7 +216,7 @@ func (c *catalogLoop) awaitedLeader(s *catalog.State) string {
 	n := c.node
 	mayRun := func(id NodeID) bool { return s.Node(id).Stays() && !s.Node(id).Absent }
 	for _, r := range n.dataReplicas() {
-		if r.roles.load().Leader != raft.None {
+		if r.roles.load().Leader != raft.None || r.beginsLater() {
 			continue
 		}
 		if g := s.Placed(r.opts.ID); g != nil && (!g.Members.IsVoter(n.ID()) || !g.HasMajority(mayRun)) {

@@ -66,11 +66,13 @@ func (p *replay) limit(index raft.Index) {
 // at once in a group without a state machine.
 //
 // On a new replica, WaitReplayed also waits for the entry that made the replica a member, even without
-// a leader. If ctx ends first, the error matches both ErrNotReady and ctx's error.
+// a leader. If ctx ends first, the error matches both ErrNotReady and ctx's error. A declared group that
+// has not begun is empty, so WaitReplayed returns as soon as a quorum of the cluster's catalog confirms that.
 //
 // The state of a [statemachine.Retainer] refers to old log entries. If some of those entries are
 // already trimmed, WaitReplayed also waits until the state has advanced and no longer refers to
-// them. Apart from that wait, WaitReplayed returns at once after an earlier call has succeeded.
+// them. Apart from that wait, WaitReplayed returns at once after an earlier call has succeeded in a
+// group that had begun.
 //
 // WaitReplayed blocks while the log is being replayed. After a crash, the replica needs a leader to
 // learn which entries are committed. If the replica needs a leader and knows none, WaitReplayed
@@ -90,7 +92,7 @@ func (g *Group) WaitReplayed(ctx context.Context) error {
 		}
 	}
 	for !r.replay.done() || !r.hasCaughtUp() {
-		if err := g.awaitFirstCatchUp(ctx); err != nil {
+		if empty, err := g.awaitFirstCatchUp(ctx); empty || err != nil {
 			return err
 		}
 		if (g.mayReplay() && g.awaitApplyProgress(ctx)) || r.replay.done() {

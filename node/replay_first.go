@@ -10,34 +10,87 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/base/clock"
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
+	"github.com/ledgerkv/ledgerkv/internal/cluster/apply"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
-// A new replica begins empty, and passes through the group's whole history. It serves no local read until it has
-// applied the entry that made it a member. The log shows which entry that is, so the rule holds across restarts.
+// A new replica begins empty, and passes through the group's whole history. Until it has applied the entry that made
+// it a member, a local read could deny a key that was written long before. The log shows which entry that is, so the
+// rule holds across restarts. These are the histories that it tells apart, and when each replica answers:
+//
+//  1. A founder, which Options.Peers lists: as soon as the node is admitted. Peers form a cluster only if all of them
+//     are empty, so nothing is older than the replica.
+//  2. A first member of any other group: from the first entry. A majority may have begun the group without it.
+//  3. A joiner: from the entry that added it.
+//  4. A node with a wiped disk: as a joiner. It looks like a founder until it is refused admission, and the old entries
+//     that name it are about another directory.
+//  5. A restored replica: from the first entry of the new timeline. Earlier ones name the members of the lost cluster.
+//  6. A placed replica that returns to a node: from the entry that added it again. The log also has its earlier stay.
+//  7. A replica of a declared group that has not begun: at once, if a quorum of the catalog confirms that for this
+//     read. The group is empty then. The node's own copy of the catalog is no proof, because the group can begin
+//     while the node is cut off.
 
 // firstCatchUpPoll paces the reads that wait for a new replica. Before the node is admitted, they can't wait for
 // an entry.
 var firstCatchUpPoll = clock.Backoff{First: time.Millisecond, Max: 50 * time.Millisecond}
 
-// awaitFirstCatchUp blocks while the replica is new. It leaves the entries that an earlier run may have applied to
-// the replay, which does not wait for a missing leader.
-func (g *Group) awaitFirstCatchUp(ctx context.Context) error {
-	r := g.r
+// awaitFirstCatchUp blocks while the replica is new, or until its group turns out to be empty.
+func (g *Group) awaitFirstCatchUp(ctx context.Context) (empty bool, err error) {
 	var pause time.Duration
-	for !r.hasCaughtUp() && (r.replay.done() || !r.isMemberAt(raft.Index(r.replay.target.Load()))) {
-		if g.retired() {
-			return errStartingOver
+	for g.r.isNew() {
+		if err := g.cannotCatchUp(); err != nil {
+			return false, err
 		}
-		if err := g.usable(); err != nil && !errors.Is(err, ErrNotAdmitted) {
-			return cmp.Or(r.closedError(), err)
+		if g.r.confirmNotBegun(ctx) {
+			return true, nil
 		}
 		pause = firstCatchUpPoll.After(pause)
 		if err := clock.Sleep(ctx, pause); err != nil {
-			return fmt.Errorf("%w (gave up waiting: %w)", fault.NewReplicaError{NotReady: ErrNotReady}, err)
+			return false, fmt.Errorf("%w (gave up waiting: %w)", fault.NewReplicaError{NotReady: ErrNotReady}, err)
 		}
 	}
-	return nil
+	return false, nil
+}
+
+// cannotCatchUp returns why it is in vain to wait for a new replica, or nil.
+func (g *Group) cannotCatchUp() error {
+	switch err := g.usable(); {
+	case g.retired():
+		return errStartingOver
+	case err == nil, errors.Is(err, ErrNotAdmitted):
+		return nil
+	default:
+		return cmp.Or(g.r.closedError(), err)
+	}
+}
+
+func init() { apply.StateOf = func(group any) apply.State { return group.(*Group).current().state() } }
+
+// state says what WaitReplayed would wait for. It does not block.
+func (g *Group) state() apply.State {
+	r := g.r
+	state := apply.State{BeginsLater: r.beginsLater()}
+	switch {
+	case g.retired():
+		state.Err = errStartingOver
+	case r.unconfirmed.Load():
+		state.Err = ErrNotReady
+	case r.isNew():
+		state.Err = g.cannotCatchUp()
+		if state.Err == nil && !r.mayConfirmNotBegun() {
+			state.Err = ErrNotReady
+			state.New = true
+		}
+	case !r.replay.done():
+		state.Err = ErrNotReady
+	}
+	return state
+}
+
+// isNew reports whether the replica has yet to catch up for the first time. It leaves the entries that an earlier run
+// may have applied to the replay, which does not wait for a missing leader. Any goroutine.
+func (r *replica) isNew() bool {
+	return !r.hasCaughtUp() && (r.replay.done() || !r.isMemberAt(raft.Index(r.replay.target.Load())))
 }
 
 // hasCaughtUp reports whether the machine is at least as new as the replica's membership. Any goroutine.
@@ -49,7 +102,7 @@ func (r *replica) hasCaughtUp() bool {
 	if !r.isMemberAt(applied) {
 		return false
 	}
-	if applied > 0 { // An empty node may yet find that its cluster runs without it.
+	if applied > 0 { // A founder without entries may yet turn out to be a node with a wiped disk.
 		r.replay.caughtUp.Store(true)
 	}
 	return true
@@ -59,13 +112,12 @@ func (r *replica) hasCaughtUp() bool {
 func (r *replica) isMemberAt(index raft.Index) bool {
 	n := r.node
 	if !n.identity.admitted() || r.life.loading.Load() {
-		return false
+		return false // Histories 4 and 5: the disk may have been wiped, or a restore is still filling the log.
 	}
 	if term, err := r.ledger.TermAt(index); err != nil || term < n.Timeline() {
-		return false // A restored log names the members of the lost cluster.
+		return false // History 5: the entry belongs to the lost cluster.
 	}
-	// A placed group can return to a node, and its history then names the node's earlier replica. The log has that
-	// replica's removal once it has reached the vote floor; see catalog.Group.VoteFloor.
+	// History 6: the log has the earlier replica's removal only once it has reached catalog.Group.VoteFloor.
 	mayHaveReturned := n.identity.clusterFile().Group(r.opts.ID).Placement != nil
 	if mayHaveReturned && r.status.loss.Load() != nil {
 		return false
@@ -74,15 +126,52 @@ func (r *replica) isMemberAt(index raft.Index) bool {
 	for _, entry := range slices.Backward(r.ledger.Configurations()) {
 		m, listed := entry.Configuration.Member(n.ID())
 		founder := m.Directory == [16]byte{} && !n.identity.joined()
-		listed = listed && (founder || m.Directory == n.directory)
+		listed = listed && (founder || m.Directory == n.directory) // History 4: the name alone is not enough.
 		switch {
 		case listed && entry.ID.Index <= index:
-			// A cluster is formed by all its initial members. Any other group may have begun without this one.
-			return founder || index > 0
+			return founder || index > 0 // History 1, or else 2 and 3.
 		case !listed && (listedLater || mayHaveReturned):
-			return false
+			return false // Histories 3 and 6: the latest membership begins after the entry.
 		}
 		listedLater = listed
 	}
 	return false
+}
+
+// confirmNotBegun reports whether the group had not begun at some moment during the call (history 7).
+func (r *replica) confirmNotBegun(ctx context.Context) bool {
+	own := r.node.catalog.replica()
+	if ctx.Err() != nil || own == nil || !r.seemsNotBegun() {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, 2*r.node.opts.ElectionTimeout) // The replica may catch up meanwhile.
+	defer cancel()
+	_, err := (&Group{own}).Read(ctx)
+	return err == nil && r.seemsNotBegun()
+}
+
+// mayConfirmNotBegun reports whether confirmNotBegun can be expected to succeed. Any goroutine.
+func (r *replica) mayConfirmNotBegun() bool {
+	own := r.node.catalog.replica()
+	return own != nil && own.roles.load().Leader != raft.None && r.seemsNotBegun()
+}
+
+// seemsNotBegun reports whether this node's copy of the catalog says that the group has not begun. Any goroutine.
+func (r *replica) seemsNotBegun() bool {
+	if len(r.configuration.Load().Configuration.Members) > 0 || r.life.loading.Load() {
+		return false // The replica has more than the catalog knows.
+	}
+	return r.node.catalog.state().HasNotBegun(r.definition())
+}
+
+// beginsLater is apply.State.BeginsLater. The nodes that form a cluster begin its groups together, so they do wait
+// for all of them. Any goroutine.
+func (r *replica) beginsLater() bool {
+	n := r.node
+	if !r.seemsNotBegun() {
+		return false
+	}
+	self, _ := n.identity.clusterFile().Catalog.Members.Member(n.ID())
+	formsCluster := n.identity.home.startedEmpty && self.Directory == n.directory
+	return !formsCluster
 }

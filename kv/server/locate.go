@@ -51,7 +51,10 @@ func (s *Server) redirect(name string, id node.GroupID) error {
 	}
 	members := groups[i].Members
 	peers := slices.DeleteFunc(slices.Clone(n.Peers()), func(p node.PeerState) bool {
-		return !p.Connected || !members.IsVoter(p.ID)
+		// In a rollout, only a spare may have opened a declared group so far. It can say that the group is empty.
+		_, member := members.Member(p.ID)
+		mayServe := members.IsVoter(p.ID) || (member && groups[i].Starting)
+		return !p.Connected || !mayServe
 	})
 	where := fmt.Sprintf("group %q is on the nodes %q", name, members.Voters())
 	if len(peers) == 0 {

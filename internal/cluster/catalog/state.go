@@ -316,6 +316,19 @@ func (g *Group) Claim(id raft.NodeID) uint64 {
 // the catalog, groups began on the founders, so only a founder can rule that out.
 func (g *Group) MayRunElsewhere() bool { return !g.Active && g.Inherited && !g.Vouched }
 
+// HasNotBegun reports whether a declared group is known to have no entry on any node.
+func (s *State) HasNotBegun(d Definition) bool {
+	g := s.Group(d)
+	switch {
+	case g == nil, g.Active, g.Dropped, g.Placement != nil:
+		return false
+	case s.Unlisted() != raft.None, g.MayRunElsewhere():
+		return false // The group may be older than the catalog, as it is after a restore.
+	}
+	// A node with wrong settings has a record of its own, while the group that it means runs on the others.
+	return !s.anyRunning(func(x *Group) bool { return x.ID == d.ID || x.Name == d.Name })
+}
+
 // Everywhere reports whether the group is meant for all nodes.
 func (g *Group) Everywhere() bool { return g.Placement == nil || g.Placement.Replicas == 0 }
 

@@ -35,12 +35,13 @@ func (m *Monitor) Unreadable() []string {
 			continue
 		}
 		wasInTransit := isInTransit(g) // It may catch up just after the check has failed.
+		isBeginning := r.beginsLater(g) && !r.caughtUp.Load()
 		text := refusesLocalReads(m, g)
 		if text == "" || g.dropped() {
 			continue
 		}
 		// A new group, or one that moves, must not take a working node out of service.
-		if (wasInTransit || isInTransit(g)) && established() && isPlacedOrStarting(g, cluster()) {
+		if (wasInTransit || isInTransit(g)) && established() && (isBeginning || isPlacedOrStarting(g, cluster())) {
 			continue
 		}
 		lines = append(lines, "group "+g.Name+" "+text)

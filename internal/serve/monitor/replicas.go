@@ -36,6 +36,8 @@ type replica struct {
 	late bool
 	// empty is set if the replica knew no members when it was opened.
 	empty atomic.Bool
+	// notBegun is set once the group was seen not to have begun; see beginsLater.
+	notBegun atomic.Bool
 	// caughtUp is set once the replica has applied what was committed when it was opened.
 	caughtUp  atomic.Bool
 	consumers sharedCall[ConsumerSummary]

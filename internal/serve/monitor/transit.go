@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/diagnosis"
+	"github.com/ledgerkv/ledgerkv/internal/cluster/apply"
 	"github.com/ledgerkv/ledgerkv/node"
 )
 
@@ -29,7 +30,9 @@ func (m *Monitor) established() bool {
 	member, caughtUp := false, true
 	for _, r := range m.replicas.all() {
 		g := r.group.Load()
-		caughtUp = caughtUp && (r.late || r.caughtUp.Load())
+		if !r.late && !r.caughtUp.Load() && !r.beginsLater(g) {
+			caughtUp = false
+		}
 		if g.Group == nil || g.Group.Removed() {
 			continue
 		}
@@ -41,6 +44,15 @@ func (m *Monitor) established() bool {
 		}
 	}
 	return member && caughtUp
+}
+
+// beginsLater reports whether the group had not begun when this node looked for it. That stays so once it begins, or
+// its first election would take all its nodes out of service together.
+func (r *replica) beginsLater(g *Group) bool {
+	if g.Group != nil && apply.StateOf(g.Group).BeginsLater {
+		r.notBegun.Store(true)
+	}
+	return r.notBegun.Load()
 }
 
 // arriving reports whether the replica is new on this node, and has yet to take up its role.

@@ -13,6 +13,7 @@
 //   - each term of each group, including the catalog, has one leader, and each voter votes once in it;
 //   - every member of a group has all its acknowledged writes;
 //   - no replica answers a local read from a state that is older than its membership;
+//   - no replica takes a group that it has known with entries for one that has not begun;
 //   - a member that has answered one keeps answering until it crashes;
 //   - a group has its full set of voters before its first write, and a new ID;
 //   - a group acknowledges nothing after its drop has completed, and no voter deletes its files before;

@@ -29,6 +29,7 @@ const (
 	founderStopped    = "lone founder stopped"
 	restartedHalfway  = "restart while a new replica catches up"
 	returnedAnswers   = "local read of a group that has returned to a node"
+	notBegunAnswers   = "local read of a group that has not begun"
 	catalogReelected  = "catalog changed its leader"
 )
 

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/ledgerkv/ledgerkv/internal/cluster/apply"
 	"github.com/ledgerkv/ledgerkv/node"
 )
 
@@ -98,6 +99,14 @@ func (h *host) checkRead(g *group, r *node.Group) {
 	if x == nil || x.id != h.node.ID() {
 		x = &reader{id: h.node.ID()}
 		h.readers[g] = x
+	}
+	// A read of a group that has not begun also asks the catalog's quorum, and so may block. The node has already done
+	// that since its start, which covers all that was written before.
+	if apply.StateOf(r).Err == nil && r.WaitReplayed(ended) != nil {
+		h.world.reached[notBegunAnswers]++
+		if had := max(h.lost[g], x.shown); had > 0 {
+			violate("early read: %v takes group %q for one that has not begun, but it had entry %d", h, g.Name, had)
+		}
 	}
 	if err := refusal(r); err != nil {
 		replaying := r.Applied() < x.shown

@@ -11,9 +11,9 @@ import (
 func TestLocalReadsOfNewReplicas(t *testing.T) {
 	stories := [][]Step{
 		{Grow, AddLearner}, {Wipe, WipeFounder}, {MoveBack}, {Create, LoseAll}, {Grow, MoveBack}, {Create, Replace},
-		{Declare, ChangeGroup, ChangeGroup},
+		{Declare, ChangeGroup, ChangeGroup}, {Declare, Wipe}, {Declare, LoseAll},
 	}
-	runReadPlans(t, func(seed uint64) Plan {
+	runReadPlans(t, []string{notBegunAnswers}, func(seed uint64) Plan {
 		return Plan{
 			Founding: []Founding{BySeeds, ByPeers}[seed%2],
 			Steps:    slices.Concat([]Step{Settle}, stories[seed%uint64(len(stories))], []Step{RestartAlone}),
@@ -23,12 +23,12 @@ func TestLocalReadsOfNewReplicas(t *testing.T) {
 
 // With Voters, a placed group moves away from nodes that stop, and so comes back to those that have restarted.
 func TestLocalReadsInAService(t *testing.T) {
-	runReadPlans(t, func(uint64) Plan {
+	runReadPlans(t, nil, func(uint64) Plan {
 		return Plan{Founding: ByName, Service: Service{Voters: 3, Replicas: 4}, Steps: []Step{Place, Settle, Restart}}
 	})
 }
 
-func runReadPlans(t *testing.T, draw func(seed uint64) Plan) {
+func runReadPlans(t *testing.T, alsoReaches []string, draw func(seed uint64) Plan) {
 	reached := Reached{}
 	for seed := *firstSeed; seed < *firstSeed+*seedCount; seed++ {
 		p := draw(seed)
@@ -48,7 +48,7 @@ func runReadPlans(t *testing.T, draw func(seed uint64) Plan) {
 	}
 	t.Logf("reached:\n%v", reached)
 	if *seedCount >= 50 {
-		for _, name := range []string{returnedAnswers, restartedHalfway, snapshotInstalled} {
+		for _, name := range append(alsoReaches, returnedAnswers, restartedHalfway, snapshotInstalled) {
 			require.Positive(t, reached[name], name)
 		}
 	}
