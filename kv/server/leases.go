@@ -12,7 +12,7 @@ import (
 )
 
 func grantOf(args *rpc.GrantArgs) session.Grant {
-	g := session.Grant{HasOwner: args.HasOwner, Revival: args.Revival}
+	g := session.Grant{HasOwner: args.HasOwner, Revival: args.Revival, Optional: args.Optional}
 	if args.HasOwner {
 		g.Owner.User = args.Owner
 	}

@@ -14,8 +14,8 @@ type GrantArgs struct {
 	// It is ignored unless the caller is an administrator.
 	HasOwner bool
 	Owner    string
-	// Revival is as in session.Grant.
-	Revival bool
+	// Revival and Optional are as in session.Grant.
+	Revival, Optional bool
 }
 
 // LeaseID is a lease in a list.
@@ -75,6 +75,7 @@ func (g *GrantArgs) fields(c *codec) {
 	c.bool(&g.HasOwner)
 	c.string(&g.Owner)
 	c.bool(&g.Revival)
+	c.bool(&g.Optional)
 }
 
 func (l *LeaseID) fields(c *codec)    { number(c, &l.ID) }

@@ -136,12 +136,19 @@ func (r *Request) decideLeases(ctx context.Context, g Group) (certain bool, err 
 
 // allowedGrant returns the options of a new lease. It belongs to the caller, but an administrator may
 // name another owner, as a restore does.
-func (r *Request) allowedGrant() session.Grant {
+func (r *Request) allowedGrant() (session.Grant, error) {
 	if r.user == nil || (r.Grant.HasOwner && r.user.Has(access.Admin, r.Group)) {
-		return r.Grant
+		return r.Grant, nil
 	}
 	caller := session.Owner{User: r.user.Name, MaxLeases: r.user.Quota.MaxLeases}
-	return session.Grant{Owner: caller, HasOwner: true, Revival: r.Grant.Revival}
+	if r.Grant.Optional {
+		if caller.MaxLeases == 1 { // Half of it would mean no limit.
+			return session.Grant{}, &model.InvalidError{Field: "lease", Err: model.ErrQuota,
+				Problem: "the only lease of a quota is kept for a request that needs it"}
+		}
+		caller.MaxLeases /= 2
+	}
+	return session.Grant{Owner: caller, HasOwner: true, Revival: r.Grant.Revival}, nil
 }
 
 // InspectLease is the call of OpInspectLease. It returns the lease's keys only if asked to.

@@ -197,7 +197,11 @@ func (s *Service) attempt(ctx context.Context, r *Request, g Group, call func(co
 		ctx = &writeContext{ctx, r.Session, &r.call}
 	}
 	if r.Op == OpGrant {
-		ctx = session.WithGrant(ctx, r.allowedGrant())
+		grant, err := r.allowedGrant()
+		if err != nil {
+			return err
+		}
+		ctx = session.WithGrant(ctx, grant)
 	}
 	return s.route(ctx, r, g, call)
 }
