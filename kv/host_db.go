@@ -40,12 +40,10 @@ func (s *hostStores) Replica(name string) *handle.Replica {
 		return nil
 	}
 	r := &yieldingReplica{groupReplica: store.replica.(groupReplica), stores: s}
-	view := &Store{
-		replica: r, group: store.group, behind: store.behind, implicit: store.implicit, turns: store.turns, host: s.host,
-	}
-	view.maintainer.Store(store.maintainer.Load())
+	view := *store
+	view.replica = r
 	return &handle.Replica{
-		Store: view, ID: uint64(store.group.ID()), Unable: r.unable, Guard: fault.NewAlarm(keepUpInterval, r.check).Guard,
+		Store: &view, ID: uint64(store.group.ID()), Unable: r.unable, Guard: fault.NewAlarm(keepUpInterval, r.check).Guard,
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"sync/atomic"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/once"
@@ -132,7 +133,7 @@ func attach(group *node.Group, opts AttachOptions, log *slog.Logger) (*Store, er
 	if err != nil {
 		return nil, err
 	}
-	s := &Store{group: group, turns: turns.NewQueue()}
+	s := &Store{group: group, maintainer: new(atomic.Pointer[history.Maintainer]), turns: turns.NewQueue()}
 	s.maintainer.Store(maintainer)
 	s.behind = fault.NewAlarm(keepUpInterval, group.KeepingUp)
 	s.implicit = once.NewSet(sessionStore{s})

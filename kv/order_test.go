@@ -54,7 +54,7 @@ func readWhileReplaced(t *testing.T, together func(...func())) {
 	before, after := machineWith(t, 1), machineWith(t, 2)
 	r := &replacedReplica{fakeReplica: &fakeReplica{}}
 	r.machines.Store(before)
-	s := &Store{replica: r}
+	s := storeOn(r)
 	together(func() {
 		item, err := s.Get(ctx, key)
 		require.NoError(t, err)

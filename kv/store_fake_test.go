@@ -5,12 +5,14 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"syscall"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
+	"github.com/ledgerkv/ledgerkv/internal/store/history"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/node"
@@ -82,7 +84,9 @@ func (r *fakeReplica) MaxBody() int { return r.limit }
 
 func fakeStore() (*Store, *fakeReplica) {
 	r := &fakeReplica{current: kvmachine.NewMachine(btree.New()), limit: 1 << 14}
-	return &Store{replica: r, behind: fault.NewAlarm(keepUpInterval, func() error { return r.failure })}, r
+	s := storeOn(r)
+	s.behind = fault.NewAlarm(keepUpInterval, func() error { return r.failure })
+	return s, r
 }
 
 var (
@@ -302,7 +306,8 @@ func TestAReadOfAFailedMachineStopsTheReplica(t *testing.T) {
 func TestADeleteHasItsOwnRevision(t *testing.T) {
 	t.Parallel()
 	r := &fakeReplica{current: kvmachine.NewMachine(btree.New()), limit: 1 << 24}
-	s := &Store{replica: r, behind: fault.NewAlarm(keepUpInterval, func() error { return r.failure })}
+	s := storeOn(r)
+	s.behind = fault.NewAlarm(keepUpInterval, func() error { return r.failure })
 	var txn Txn
 	for i := range model.MaxDeleteKeys {
 		txn.Success = append(txn.Success, Put(fmt.Appendf(nil, "k%06d", i), nil))
@@ -320,4 +325,9 @@ func TestADeleteHasItsOwnRevision(t *testing.T) {
 	deleted, err := s.DeletePrefix(t.Context(), []byte("k"))
 	require.NoError(t, err)
 	require.Equal(t, DeleteResult{Revision: 2, Deleted: model.MaxDeleteKeys}, deleted)
+}
+
+// storeOn returns a store without a group.
+func storeOn(r replica) *Store {
+	return &Store{replica: r, maintainer: new(atomic.Pointer[history.Maintainer])}
 }
