@@ -57,6 +57,7 @@ type connections struct {
 	endLookups func()
 	// handles has the stores of DB.
 	handles *handle.Table
+	stores  knownStores
 	// node is nil unless the client is that of a kv.Host.
 	node handle.Node
 
@@ -121,13 +122,20 @@ func Open(opts Options) (*Client, error) {
 func (c *Client) Group() string { return c.opts.Group }
 
 // Close closes all connections. A running write that has already been sent fails with ErrUncertain.
-// All other running calls fail with ErrClosed. If calls of [Update] are committing, Close first
-// gives them up to a second to finish.
+// All other running calls fail with ErrClosed. Close first gives the commits of [Update] and the writes of
+// [Client.DB] up to a second to finish.
 func (c *Client) Close() error {
+	ctx, cancel := context.WithTimeout(c.ctx, once.CloseTimeout)
+	defer cancel()
 	var sessions sync.WaitGroup
-	sessions.Go(func() { c.handles.Close(c.ctx) })
-	c.implicit.Close(c.ctx)
+	sessions.Go(func() { c.handles.Close(ctx) })
+	c.implicit.Close(ctx)
 	sessions.Wait()
+	c.handles.Disconnect(ctx, c.disconnect)
+	return nil
+}
+
+func (c *Client) disconnect() {
 	c.stop()
 	c.mu.Lock()
 	c.closed = true
@@ -138,7 +146,6 @@ func (c *Client) Close() error {
 	}
 	c.loops.Wait()
 	c.endLookups()
-	return nil
 }
 
 // request describes a call. All attempts of the call share it.

@@ -27,6 +27,9 @@ var ErrGroupExists = model.ErrGroupExists
 func (c *Client) Cluster(ctx context.Context) (ClusterInfo, error) {
 	var info rpc.ClusterInfo
 	err := c.callCluster(ctx, rpc.VerbCluster, &rpc.Empty{}, &info)
+	if err == nil {
+		c.stores.add(info.Groups...)
+	}
 	return ClusterInfo(info), err
 }
 
@@ -41,6 +44,9 @@ func (c *Client) CreateGroup(ctx context.Context, g NewGroup) (GroupInfo, error)
 	}
 	var info rpc.GroupInfo
 	err := c.callCluster(ctx, rpc.VerbCreateGroup, (*rpc.NewGroup)(&g), &info)
+	if err == nil {
+		c.stores.add(GroupInfo(info))
+	}
 	if err == nil && g.Name == c.opts.Group {
 		id := new(atomic.Uint64) // Running watches keep the old one.
 		id.Store(info.ID)

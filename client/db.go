@@ -2,6 +2,7 @@ package client
 
 import (
 	"fmt"
+	"sync"
 	"sync/atomic"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/handle"
@@ -27,11 +28,47 @@ func (r remotes) Open(name string, id *atomic.Uint64) handle.Store {
 	return c
 }
 
-// Forget frees the route to a store's leader.
-func (r remotes) Forget(name string) {
+// Forget frees a store's ID, and the route to its leader.
+func (r remotes) Forget(name string, id uint64) {
+	r.client.stores.remove(name, id)
 	r.client.mu.Lock()
 	defer r.client.mu.Unlock()
 	r.client.routes.Forget(name)
+}
+
+// KnownID returns what the client's calls about the cluster have shown.
+func (r remotes) KnownID(name string) uint64 {
+	r.client.stores.mu.RLock()
+	defer r.client.stores.mu.RUnlock()
+	return r.client.stores.ids[name]
+}
+
+// maxKnownStores bounds a client that keeps creating stores, and never hears that they were dropped.
+const maxKnownStores = 1 << 16
+
+// knownStores has the IDs of the stores that a client has created or listed.
+type knownStores struct {
+	mu  sync.RWMutex
+	ids map[string]uint64
+}
+
+func (k *knownStores) add(groups ...GroupInfo) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if k.ids == nil || len(k.ids) >= maxKnownStores {
+		k.ids = map[string]uint64{}
+	}
+	for _, g := range groups {
+		k.ids[g.Name] = max(k.ids[g.Name], g.ID)
+	}
+}
+
+func (k *knownStores) remove(name string, id uint64) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if k.ids[name] == id {
+		delete(k.ids, name)
+	}
 }
 
 type nodeAdopter = handle.Adopter

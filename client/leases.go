@@ -55,10 +55,18 @@ func (c *Client) grant(ctx context.Context, id LeaseID, ttl time.Duration, repea
 		return err
 	}
 	g := session.GrantOf(ctx)
-	args := &rpc.GrantArgs{Lease: uint64(id), TTL: ttl, HasOwner: g.HasOwner, Owner: g.Owner.User, Revival: g.Revival}
+	args := &rpc.GrantArgs{
+		Lease: uint64(id), TTL: ttl, HasOwner: g.HasOwner, Owner: g.Owner.User, Revival: g.Revival, Optional: g.Optional,
+	}
 	r := newRequest(c.opts.Group, rpc.VerbGrant, args, &rpc.Empty{})
 	r.Repeatable = repeatable
-	return c.do(ctx, r)
+	err := c.do(ctx, r)
+	lacksRoom := errors.Is(err, model.ErrQuota) && !errors.Is(err, ErrUncertain)
+	// A session would answer a second attempt with the refusal that it has kept.
+	if lacksRoom && !g.Optional && session.Of(ctx).ID == 0 && c.handles.FreeLeases(ctx, c.opts.Group) {
+		return c.do(ctx, r)
+	}
+	return err
 }
 
 // KeepAlive renews a lease for its full TTL, counted from this call. If the lease does not exist,

@@ -32,6 +32,9 @@ func (c *Client) RecoverGroup(ctx context.Context, r GroupRecovery) (GroupInfo, 
 	} else { // Any node can say why not.
 		err = c.callCluster(ctx, rpc.VerbRecoverGroup, args, &info)
 	}
+	if err == nil {
+		c.stores.add(GroupInfo(info))
+	}
 	return GroupInfo(info), err
 }
 

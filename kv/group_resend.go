@@ -14,19 +14,20 @@ import (
 
 // proposeInSession forwards an entry in an implicit session. The answer to a forwarded write is lost with its
 // connection or its leader, and only a session can ask again without applying the entry twice.
-//
-// The caller did not ask for a session, so the write must not fail or change because of it. An entry that the session
-// can't carry is sent once without it.
 func (r groupReplica) proposeInSession(ctx context.Context, entry []byte) (statemachine.Result, node.Timing, error) {
 	hasSessions := r.Format() >= kvmachine.FormatLeases // Raising the format would end downgrades.
 	if !hasSessions || len(entry)+kvmachine.MaxStampBytes > r.MaxBody() || !kvmachine.SameInSession(entry) {
 		return r.proposeAnywhere(ctx, entry)
 	}
 	var timing node.Timing
-	hadSession := false
 	result, err := once.Do(ctx, r.implicit, func(ctx context.Context) (result statemachine.Result, err error) {
+		w := session.Of(ctx)
+		if w.ID == 0 {
+			result, timing, err = r.proposeAnywhere(ctx, entry)
+			return result, err
+		}
 		stamped := bodies.Get().(*body)
-		stamped.bytes = kvmachine.StampInto(stamped.bytes, entry, session.Of(ctx))
+		stamped.bytes = kvmachine.StampInto(stamped.bytes, entry, w)
 		result, timing, err = r.proposeAnywhere(ctx, stamped.bytes)
 		stamped.recycle(err)
 		refusal, _ := result.Data.(error)
@@ -34,21 +35,11 @@ func (r groupReplica) proposeInSession(ctx context.Context, entry []byte) (state
 			// A restore from a file revives the lease without its results, and it then refuses every sequence.
 			refusal = &InvalidError{Field: invalid.Field, Problem: invalid.Problem, Err: model.ErrSessionEnded}
 		}
-		hadSession = !errors.Is(refusal, model.ErrSessionEnded)
-		if concernsOneAttempt(refusal) {
+		if concernsOneAttempt(refusal) || errors.Is(refusal, model.ErrTooLarge) { // Do decides what follows these.
 			return statemachine.Result{}, refusal
 		}
 		return result, err
 	})
-	switch refusal, _ := result.Data.(error); {
-	case errors.Is(refusal, model.ErrTooLarge):
-		// The session can't keep the results. It remembers this refusal, so none of its attempts takes effect.
-		return r.proposeAnywhere(ctx, entry)
-	case !hadSession && !errors.Is(err, ErrUncertain) && ctx.Err() == nil:
-		// The session is full, or there is none, as after Store.Close or if the deadline is near. No attempt can have
-		// taken effect, and the entry may need less than a lease.
-		return r.proposeAnywhere(ctx, entry)
-	}
 	return result, timing, err
 }
 

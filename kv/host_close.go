@@ -101,7 +101,8 @@ func (h *Host) close() error {
 	}
 	h.graceful.end()
 	h.closeSessions() // in case the steps above were skipped
-	h.running.end()   // not earlier, because the archiver is one of the jobs
+	h.stores.disconnect()
+	h.running.end() // not earlier, because the archiver is one of the jobs
 	errs := []error{unarchived, h.closeFrontends()}
 	if n != nil {
 		errs = append(errs, n.Close(), datadir.SuccessionOf(n).Close())
@@ -194,7 +195,7 @@ func (h *Host) awaitCallers(ctx context.Context, deadline time.Time) bool {
 // closeSessions ends the sessions that the stores use to commit the transactions of Update.
 func (h *Host) closeSessions() {
 	var closing sync.WaitGroup
-	closing.Go(func() { h.stores.close(h.graceful.ctx) })
+	closing.Go(func() { h.stores.handles.Close(h.graceful.ctx) })
 	for _, g := range h.Groups() {
 		if g.Store != nil {
 			closing.Go(func() { g.Store.implicit.Close(h.graceful.ctx) })
@@ -239,6 +240,9 @@ func (h *Host) awaitsRescue(n *node.Node) bool {
 func (h *Host) drain(n *node.Node) {
 	ctx, cancel := context.WithTimeout(h.graceful.ctx, drainTimeout)
 	defer cancel()
+	var handles sync.WaitGroup
+	defer handles.Wait()
+	handles.Go(func() { h.stores.handles.Disconnect(ctx, h.stores.disconnect) })
 	err := n.Drain(ctx)
 	if err == nil {
 		return

@@ -106,15 +106,13 @@ func (e *storeRunner) update(ctx context.Context) (pending bool) {
 func (e *storeRunner) repeat(name string, r storeRun) {
 	defer r.active.end()
 	ctx := r.wanted.ctx
-	// The handle can learn of a drop before the host does. Workers log an error unless their context has ended by then.
-	db := e.host.stores.handles.Handle(name, r.wanted.end)
+	db := e.bind(name, r)
+	if db == nil {
+		return
+	}
 	for pause := time.Duration(0); ; {
 		began := time.Now()
-		// Reading no keys binds the handle. The function's first call may come when the name has another store.
-		_, err := db.Range(ctx, RangeOptions{From: []byte{1}, To: []byte{0}, Level: Local})
-		if err == nil {
-			err = e.run(ctx, name, db)
-		}
+		err := e.run(ctx, name, db)
 		if err == nil || ctx.Err() != nil || isDropped(r.store.group) || e.host.closing.ctx.Err() != nil {
 			return
 		}
@@ -125,6 +123,23 @@ func (e *storeRunner) repeat(name string, r storeRun) {
 		e.host.log.Error("the function of EachStore has failed; running it again", "group", name, "in", pause, "err", err)
 		if clock.Sleep(ctx, pause) != nil {
 			return
+		}
+	}
+}
+
+// bind returns a handle that reaches only the store of a run's replica, or nil once the run is no longer wanted.
+func (e *storeRunner) bind(name string, r storeRun) DB {
+	ctx := r.wanted.ctx
+	for pause := time.Duration(0); ; {
+		// The handle can learn of a drop before the host does. Workers log an error unless their context has ended.
+		db := e.host.stores.handles.Handle(name, r.wanted.end)
+		// If the name leads elsewhere, this replica is about to close, or the other store was dropped.
+		if id, _ := db.Bind(ctx, Local); id == uint64(r.store.group.ID()) {
+			return db
+		}
+		pause = rerunPause.After(pause)
+		if clock.Sleep(ctx, pause) != nil {
+			return nil
 		}
 	}
 }

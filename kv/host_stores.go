@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 
@@ -15,6 +16,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 	"github.com/ledgerkv/ledgerkv/internal/base/listen"
 	"github.com/ledgerkv/ledgerkv/internal/base/lookup"
+	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
 	"github.com/ledgerkv/ledgerkv/node"
 )
 
@@ -22,10 +24,11 @@ import (
 type hostStores struct {
 	host    *Host
 	handles *handle.Table
-	// open has the *Store of each name. Unlike Host.Store, a lookup does not slow down with the number of stores.
+	// open has the *Store of each name, unless that is known to have been dropped.
 	open sync.Map
 	// changed is closed and replaced when open changes.
 	changed atomic.Pointer[chan struct{}]
+	known   atomic.Pointer[knownStores]
 
 	// remotes is set once another node is known to have a client port.
 	remotes atomic.Pointer[handle.Remotes]
@@ -54,9 +57,8 @@ func (s *hostStores) update(name string) {
 	close(*s.changed.Swap(new(make(chan struct{}))))
 }
 
-// close ends the handles' sessions, and then their connections.
-func (s *hostStores) close(ctx context.Context) {
-	s.handles.Close(ctx)
+// disconnect closes the connections to the other nodes.
+func (s *hostStores) disconnect() {
 	s.mu.Lock()
 	s.closed = true
 	c := s.client
@@ -106,32 +108,35 @@ func (s *hostStores) Reach(ctx context.Context, name string, id uint64) error {
 		return err
 	}
 	// This also waits for the peers of a node that has just started, which announce their ports as they connect.
-	c, err := n.ReadCluster(ctx)
-	i := slices.IndexFunc(c.Groups, func(g node.ClusterGroup) bool {
-		return g.Name == name && (id == 0 || uint64(g.ID) == id)
-	})
-	switch here := s.host.hosted(name); {
+	finder := catalog.FinderOf(n)
+	err = finder.CatchUp(ctx)
+	named := finder.Named(name)
+	i := slices.IndexFunc(named, func(g node.ClusterGroup) bool { return id == 0 || uint64(g.ID) == id })
+	switch here, waiting := s.host.hosted(name), finder.Waiting(); {
 	case s.hasOthers():
 		return nil
-	case c.Waiting != nil:
-		return fmt.Errorf("%w: %w", handle.ErrOpening, c.Waiting)
+	case waiting != nil:
+		return fmt.Errorf("%w: %w", handle.ErrOpening, waiting)
 	case err != nil:
 		return err
 	case i < 0:
 		return ErrNoGroup
-	case !c.Groups[i].Machine || (here.Group != nil && here.ID == c.Groups[i].ID && here.Store == nil):
+	case !named[i].Machine || (here.Group != nil && here.ID == named[i].ID && here.Store == nil):
 		return &InvalidError{Field: "group", Problem: fmt.Sprintf("expected the name of a store, found %q", name)}
-	case c.Groups[i].Local || c.Groups[i].Members.IsVoter(n.ID()):
+	case named[i].Local || named[i].Members.IsVoter(n.ID()):
 		return cmp.Or(here.Err, handle.ErrOpening)
 	}
 	return fmt.Errorf("kv: the store %q is on other nodes, but %w", name, errNoClientPort)
 }
 
-// Explain implements handle.Host.
-func (s *hostStores) Explain(err error, id uint64) error {
+// NoteFailure implements handle.Host.
+func (s *hostStores) NoteFailure(err error, name string, id uint64) error {
 	switch {
 	case errors.Is(err, ErrNoGroup) && id != 0:
-		s.forgetDropped(id)
+		// The replica may not have heard of its drop yet, and no new handle may stay with it.
+		if store, open := s.open.Load(name); open && uint64(store.(*Store).group.ID()) == id {
+			s.open.CompareAndDelete(name, store)
+		}
 		return fmt.Errorf("%w (%w)", err, ErrGroupDropped)
 	case errors.Is(err, client.ErrDenied):
 		return fmt.Errorf("kv: this node could not prove to another that it is a member: give every node the same "+
@@ -140,13 +145,33 @@ func (s *hostStores) Explain(err error, id uint64) error {
 	return err
 }
 
-// forgetDropped hides a replica that has not heard of its drop yet, so that no new handle stays with it.
-func (s *hostStores) forgetDropped(id uint64) {
-	for name, store := range s.open.Range {
-		if uint64(store.(*Store).group.ID()) == id {
-			s.open.CompareAndDelete(name, store)
-		}
+// knownStores has the results of KnownID that are not 0, while node.Node.ClusterChanged returns asOf.
+type knownStores struct {
+	asOf <-chan struct{}
+	ids  sync.Map
+}
+
+// KnownID implements handle.Remotes. Each new handle calls it, so its results are kept.
+func (s *hostStores) KnownID(name string) (id uint64) {
+	n := s.host.Node()
+	if n == nil {
+		return 0
 	}
+	known := s.known.Load()
+	if now := n.ClusterChanged(); known == nil || known.asOf != now {
+		known = &knownStores{asOf: now}
+		s.known.Store(known)
+	}
+	if found, ok := known.ids.Load(name); ok {
+		return found.(uint64)
+	}
+	for _, g := range catalog.FinderOf(n).Named(name) {
+		id = max(id, uint64(g.ID))
+	}
+	if id != 0 {
+		known.ids.Store(strings.Clone(name), id)
+	}
+	return id
 }
 
 // WhileOpen implements handle.Host.
@@ -160,9 +185,9 @@ func (s *hostStores) Open(name string, id *atomic.Uint64) handle.Store {
 }
 
 // Forget implements handle.Remotes.
-func (s *hostStores) Forget(name string) {
+func (s *hostStores) Forget(name string, id uint64) {
 	if remotes := s.remotes.Load(); remotes != nil {
-		(*remotes).Forget(name)
+		(*remotes).Forget(name, id)
 	}
 }
 

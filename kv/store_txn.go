@@ -4,12 +4,10 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/inspect"
 	"github.com/ledgerkv/ledgerkv/internal/api/once"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
-	"github.com/ledgerkv/ledgerkv/internal/api/session"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/internal/store/turns"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -50,11 +48,6 @@ func (s *Store) Txn(ctx context.Context, txn Txn) (TxnResult, error) {
 
 // sessionStore is a Store as its implicit session uses it.
 type sessionStore struct{ *Store }
-
-// GrantID creates the lease of the session.
-func (s sessionStore) GrantID(ctx context.Context, id LeaseID, ttl time.Duration) error {
-	return s.Store.GrantID(session.WithGrant(ctx, session.Grant{Essential: true}), id, ttl)
-}
 
 // Txn makes one attempt at a write of the session.
 func (s sessionStore) Txn(ctx context.Context, txn Txn) (TxnResult, error) {

@@ -40,6 +40,13 @@ import (
 // An Update that fn calls is a separate transaction, whose commit is not undone if this one fails. If
 // such a nested Update makes this one conflict, Update returns an error instead of calling fn again.
 func Update(ctx context.Context, db model.DB, fn func(*Tx) error) error {
+	if handle, ok := db.(txscope.Router); ok {
+		return handle.OnPresentStore(func(db model.DB) error { return update(ctx, db, fn) })
+	}
+	return update(ctx, db, fn)
+}
+
+func update(ctx context.Context, db model.DB, fn func(*Tx) error) error {
 	return run(newTx(&state{ctx: ctx, db: db, unconfirmed: mayReadLocally(ctx)}), fn)
 }
 

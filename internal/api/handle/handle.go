@@ -7,6 +7,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/api/once"
 	"github.com/ledgerkv/ledgerkv/internal/api/txscope"
+	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -56,7 +57,7 @@ func (h *Handle) WhileOpen(ctx context.Context, do func(context.Context) error) 
 func call[T any](ctx context.Context, h *Handle, do func(*route) (T, error)) (result T, err error) {
 	if r := h.bound.Load(); r != nil {
 		result, err = do(r)
-		err = h.table.checkDropped(r, err)
+		err = h.table.dropIfGone(r, err)
 	} else {
 		result, err = firstCall(ctx, h, do)
 	}
@@ -71,11 +72,12 @@ func firstCall[T any](ctx context.Context, h *Handle, do func(*route) (T, error)
 	if h.name == "" || len(h.name) > maxNameBytes {
 		return none, noStore(h.name)
 	}
+	var gone uint64
 	for attempt := 0; ; attempt++ {
 		if h.bound.Load() != nil { // Another call has chosen the store meanwhile.
 			return call(ctx, h, do)
 		}
-		r, held, err := h.table.acquire(h.name)
+		r, held, err := h.table.acquire(h.name, gone)
 		if err != nil {
 			return none, err
 		}
@@ -87,11 +89,15 @@ func firstCall[T any](ctx context.Context, h *Handle, do func(*route) (T, error)
 		if held {
 			h.table.release(r)
 		}
-		err = h.table.checkDropped(r, err)
+		if held && ctx.Err() == nil { // After a timeout, the route may still be opening a session.
+			h.table.dropIfUnused(r)
+		}
+		err = h.table.dropIfGone(r, err)
 		if reached || r.dropped.Load() == nil || h.bound.Load() == r {
 			return result, err
 		}
 		// The route was that of an earlier store, and the name may have a new one.
+		gone = max(gone, r.id.Load())
 		if stopped := once.Pause(ctx, attempt); stopped != nil {
 			return none, stopped
 		}
@@ -105,18 +111,34 @@ func refusedByState(err error) bool {
 	return offset || revision || errors.Is(err, model.ErrLeaseNotFound)
 }
 
-// bind chooses the handle's store before a long wait. Otherwise a drop during the wait would look like an outdated
-// route, and the call would continue in the next store of the name, at an offset or revision of the dropped one.
-func (h *Handle) bind(ctx context.Context, level model.ReadLevel) error {
-	if h.bound.Load() != nil {
-		return nil
+// Bind implements txscope.Router.
+func (h *Handle) Bind(ctx context.Context, level model.ReadLevel) (id uint64, err error) {
+	if h.bound.Load() == nil {
+		_, err = h.Range(ctx, noKeys(level))
 	}
-	_, err := h.Range(ctx, noKeys(level))
-	return err
+	if r := h.bound.Load(); r != nil {
+		return r.id.Load(), nil
+	}
+	return 0, err
 }
 
-// checkDropped frees a route if its store is gone, and returns the error of a call that has ended with err.
-func (t *Table) checkDropped(r *route, err error) error {
+// OnPresentStore implements txscope.Router.
+func (h *Handle) OnPresentStore(do func(model.DB) error) error {
+	for h.bound.Load() == nil {
+		trial := h.table.Handle(h.name, h.onDrop)
+		err := do(trial)
+		r := trial.bound.Load()
+		wasGone := r != nil && r.dropped.Load() != nil && fault.Is(err, model.ErrNoGroup)
+		if !wasGone || fault.Is(err, once.ErrUncertain) {
+			h.bound.CompareAndSwap(nil, r)
+			return err
+		}
+	}
+	return do(h)
+}
+
+// dropIfGone frees a route if its store is gone, and returns the error of a call that has ended with err.
+func (t *Table) dropIfGone(r *route, err error) error {
 	if err == nil || r.dropped.Load() == nil {
 		return err
 	}

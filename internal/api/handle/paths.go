@@ -40,8 +40,10 @@ type Replica struct {
 type Remotes interface {
 	// Open returns a path to a store, without blocking. id is as rpc.Target.ID.
 	Open(name string, id *atomic.Uint64) Store
-	// Forget frees what the client has learned about a store.
-	Forget(name string)
+	// Forget frees what the client has learned about a store that is gone. id is 0 if it was never reached.
+	Forget(name string, id uint64)
+	// KnownID returns the ID of the latest store that was created with a name, as far as is known without asking, or 0.
+	KnownID(name string) uint64
 }
 
 // Host is a kv.Host, as its handles use it.
@@ -50,9 +52,9 @@ type Host interface {
 	Replica(name string) *Replica
 	// Reach returns nil if the Remotes can be asked for a store, whose id may be 0. It can fail with ErrOpening.
 	Reach(ctx context.Context, name string, id uint64) error
-	// Explain adds what a host's caller needs to know to an error of the Remotes. If the error says that the group with
-	// the id is gone, Replica no longer returns that group.
-	Explain(err error, id uint64) error
+	// NoteFailure adds what a host's caller needs to know to an error of the Remotes. If the error says that the group
+	// with the id is gone, Replica no longer returns that group.
+	NoteFailure(err error, name string, id uint64) error
 	// WhileOpen is kv.Store.WhileOpen.
 	WhileOpen(ctx context.Context, do func(context.Context) error) error
 }

@@ -36,7 +36,9 @@ func poll[T any](
 		return read(ctx, h, level, func(s Store, level model.ReadLevel) (T, error) { return do(ctx, s, level) })
 	}
 	began := time.Now()
-	if err := h.bind(ctx, level); err != nil {
+	// Otherwise a drop during the wait would look like an outdated route, and the call would continue in the next store
+	// of the name, at an offset of the dropped one.
+	if _, err := h.Bind(ctx, level); err != nil {
 		return none, err
 	}
 	return call(ctx, h, func(r *route) (T, error) {
@@ -82,7 +84,7 @@ func (h *Handle) GetWith(ctx context.Context, key []byte, opts model.GetOptions)
 // get serves a handle's first get, and those that its replica can't serve.
 func (h *Handle) get(ctx context.Context, key []byte, opts model.GetOptions) (result model.GetResult, err error) {
 	if h.bound.Load() == nil {
-		r := h.table.find(h.name)
+		r := h.table.current(h.name)
 		if replica := r.shortcut(opts.Level); replica != nil {
 			if result, err = replica.Store.GetInto(ctx, nil, key, opts); answered(err) {
 				h.bound.CompareAndSwap(nil, r)
@@ -182,7 +184,7 @@ func (h *Handle) watch(ctx context.Context, opts model.WatchOptions, yield func(
 	if opts.Revision == 0 {
 		level = model.Linearizable
 	}
-	if err := h.bind(ctx, level); err != nil {
+	if _, err := h.Bind(ctx, level); err != nil { // as in poll
 		return err
 	}
 	wantsProgress := opts.Progress

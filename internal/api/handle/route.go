@@ -20,12 +20,21 @@ const (
 	remote
 )
 
+func (p path) other() path {
+	if p == local {
+		return remote
+	}
+	return local
+}
+
 // route is what the handles of one store share.
 type route struct {
 	table *Table
 	name  string
 	// id is the group's, from the first path that reaches it. Both paths then refuse any other group of the name.
 	id atomic.Uint64
+	// knownAtFirst is Remotes.KnownID at the route's creation. Only a higher ID is news.
+	knownAtFirst uint64
 	// replica caches Host.Replica. It is set under choosing, so that no outdated answer overwrites a reset.
 	replica  atomic.Pointer[Replica]
 	choosing sync.Mutex
@@ -33,19 +42,23 @@ type route struct {
 	remote func() Store
 	// unseen has, for each path, the revision of the latest write on the other one, or 0.
 	unseen [2]atomic.Uint64
-	// updates and writes are the sessions of Update and of plain writes. They are apart for the reason in once.Set.
-	updates, writes *once.Implicit
+	// sessions belong to neither path, so that a write that began on one can be resent on the other.
+	sessions *once.Set
 	// dropped is the error of all calls, once the store is known to be gone.
 	dropped atomic.Pointer[error]
 	// holders is guarded by Table.mu.
 	holders int
 }
 
-func newRoute(t *Table, name string) *route {
+// newRoute returns a route to the store that is known to have a name, unless it is no later than the ID gone.
+func newRoute(t *Table, name string, gone uint64) *route {
 	r := &route{table: t, name: strings.Clone(name)} // The name may be a part of a large request.
+	r.knownAtFirst = t.remotes.KnownID(name)
+	if r.knownAtFirst > gone {
+		r.id.Store(r.knownAtFirst)
+	}
 	r.remote = sync.OnceValue(func() Store { return t.remotes.Open(r.name, &r.id) })
-	r.updates = once.NewImplicit(r)
-	r.writes = once.NewImplicit(r)
+	r.sessions = once.NewHandleSet(r)
 	return r
 }
 
@@ -53,8 +66,7 @@ func newRoute(t *Table, name string) *route {
 func (r *route) abandonSessions() {
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
-	r.updates.Close(ctx)
-	r.writes.Close(ctx)
+	r.sessions.Close(ctx)
 }
 
 // ended returns why no call can succeed any more, or nil.
@@ -137,10 +149,10 @@ func tryEach[T any](
 		}
 		if err == nil {
 			result, err := elsewhere(r.remote())
-			return result, r.explain(err, asked)
+			return result, r.noteFailure(err, asked)
 		}
 		if !errors.Is(err, ErrOpening) {
-			return none, r.explain(err, asked)
+			return none, r.noteFailure(err, asked)
 		}
 		if stopped := once.Pause(ctx, attempt); stopped != nil {
 			return none, fmt.Errorf("store %q: %w: %w", r.name, err, stopped)
@@ -148,8 +160,8 @@ func tryEach[T any](
 	}
 }
 
-// explain returns the caller's error for that of a request about the group with an id, and notes if that is gone.
-func (r *route) explain(cause error, id uint64) error {
+// noteFailure ends the route if a request has found that the group with an id is gone. It returns the caller's error.
+func (r *route) noteFailure(cause error, id uint64) error {
 	if cause == nil {
 		return nil
 	}
@@ -159,7 +171,7 @@ func (r *route) explain(cause error, id uint64) error {
 		err = noStore(r.name) // A node's message suggests the names of other stores.
 	}
 	if host := r.table.host; host != nil {
-		err = host.Explain(err, id)
+		err = host.NoteFailure(err, r.name, id)
 	}
 	if missing && id != 0 {
 		r.dropped.Store(new(err))
@@ -177,7 +189,7 @@ func noStore(name string) error {
 
 // noteWrite records the revision of a write on a path, which Local reads on the other path must then see.
 func (r *route) noteWrite(on path, revision model.Revision) {
-	unseen := &r.unseen[remote-on]
+	unseen := &r.unseen[on.other()]
 	for old := unseen.Load(); old < uint64(revision); old = unseen.Load() {
 		unseen.CompareAndSwap(old, uint64(revision))
 	}

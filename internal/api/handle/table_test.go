@@ -17,7 +17,9 @@ import (
 // fakeRemotes has the names of the stores that exist, and of those that it remembers.
 type fakeRemotes struct{ stores, remembered sync.Map }
 
-func (f *fakeRemotes) Forget(name string) { f.remembered.Delete(name) }
+func (f *fakeRemotes) Forget(name string, _ uint64) { f.remembered.Delete(name) }
+
+func (*fakeRemotes) KnownID(string) uint64 { return 0 }
 
 func (f *fakeRemotes) Open(name string, id *atomic.Uint64) Store {
 	f.remembered.Store(name, true)

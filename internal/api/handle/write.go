@@ -3,7 +3,6 @@ package handle
 import (
 	"context"
 	"errors"
-	"slices"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/once"
@@ -18,51 +17,27 @@ type change[T any] func(context.Context, Store) (T, model.Revision, error)
 
 // send makes one attempt, in the session of ctx if it has one.
 func (do change[T]) send(ctx context.Context, r *route) (T, error) {
-	return try(ctx, r, func(s Store, on path) (T, error) {
+	return try(ctx, r, func(s Store, on path) (none T, _ error) {
+		if on == remote { // A node drains the writes of its own replicas.
+			if !r.table.beginRemoteWrite() {
+				return none, once.ErrClosed
+			}
+			defer r.table.remoteWrites.Done()
+		}
 		result, revision, err := do(ctx, s)
 		r.noteWrite(on, revision)
 		return result, err
 	})
 }
 
-// resend sends the write until its outcome is known. The answer is lost if a replica or a leader leaves, and only a
+// write sends a write until its outcome is known. The answer is lost if a replica or a leader leaves, and only a
 // session can ask again without applying the write twice.
-func (do change[T]) resend(ctx context.Context, r *route) (T, error) {
-	if session.Of(ctx).ID != 0 { // The caller resends it.
-		return do.send(ctx, r)
-	}
-	sent := false
-	result, err := once.Run(ctx, r.writes, func(ctx context.Context) (T, error) {
-		sent = true
-		return do.send(ctx, r)
-	})
-	if sent || ctx.Err() != nil || !refusesLease(err) {
-		return result, err
-	}
-	// The lease was refused, as by a quota. The caller did not ask for one, and the write may need less.
-	return do.send(ctx, r)
-}
-
-// refusesLease reports whether a grant has failed for a reason that may not apply to a write. After an outage or Close,
-// a write without a session would only risk an unknown outcome.
-func refusesLease(err error) bool {
-	if errors.Is(err, model.ErrNoGroup) {
-		return false
-	}
-	_, invalid := errors.AsType[*model.InvalidError](err)
-	return invalid || errors.Is(err, model.ErrQuota) || errors.Is(err, model.ErrUnsupported) ||
-		errors.Is(err, fault.ErrPermanent) || errors.Is(err, fault.New(fault.DiskFull, ""))
-}
-
 func write[T any](ctx context.Context, h *Handle, do change[T]) (T, error) {
 	return call(ctx, h, func(r *route) (T, error) {
-		result, err := do.resend(ctx, r)
-		// If only the answer was too large, the write has been executed.
-		refused := errors.Is(err, model.ErrTooLarge) && once.RefusesEveryAttempt(err)
-		if refused && !errors.Is(err, once.ErrUncertain) && session.Of(ctx).ID == 0 {
-			return do.send(ctx, r) // A session has lower limits. None of its attempts takes effect.
+		if session.Of(ctx).ID != 0 { // The caller resends it.
+			return do.send(ctx, r)
 		}
-		return result, err
+		return once.Do(ctx, r.sessions, func(ctx context.Context) (T, error) { return do.send(ctx, r) })
 	})
 }
 
@@ -91,7 +66,7 @@ func (h *Handle) CompareAndSwap(
 
 // Delete implements model.DB.
 func (h *Handle) Delete(ctx context.Context, key []byte) (model.DeleteResult, error) {
-	return write(ctx, h, deleting(model.Delete(key)))
+	return h.delete(ctx, model.Delete(key))
 }
 
 // DeleteRange implements model.DB.
@@ -104,35 +79,28 @@ func (h *Handle) DeletePrefix(ctx context.Context, prefix []byte) (model.DeleteR
 	return h.deleteRange(ctx, model.DeletePrefix(prefix))
 }
 
-// deleteRange takes the steps of a large delete itself, because a replica that leaves would take their count along.
+// deleteRange takes the steps of a large delete itself. If a replica took them and left, nobody would know how many
+// keys it had deleted.
 func (h *Handle) deleteRange(ctx context.Context, op model.Op) (model.DeleteResult, error) {
 	if err := op.Validate(); err != nil {
 		return model.DeleteResult{}, err
 	}
-	step := func(ctx context.Context, op model.Op) (model.DeleteResult, error) {
-		return call(ctx, h, func(r *route) (model.DeleteResult, error) { return deleting(op).resend(ctx, r) })
-	}
 	if session.Of(ctx).ID != 0 { // The caller has numbered only one write.
-		return step(ctx, op)
+		return h.delete(ctx, op)
 	}
 	from, to := op.Range.Bounds()
 	counted, err := h.Range(ctx, model.RangeOptions{From: from, To: to, CountOnly: true, Limit: model.MaxDeleteKeys})
-	if err != nil && !errors.Is(err, fault.ErrPermanent) {
+	if err != nil && !errors.Is(err, fault.ErrPermanent) { // A user may delete keys without the right to read them.
 		return model.DeleteResult{}, err
 	}
 	if counted.More { // One transaction could delete more keys, but would hold up the store's other requests.
-		return paging.DeleteInSteps(ctx, op, h.Range, step)
+		return paging.DeleteInSteps(ctx, op, h.Range, h.delete)
 	}
-	result, err := paging.Delete(ctx, op, h.Range, step)
-	if errors.Is(err, fault.ErrPermanent) && !errors.Is(err, once.ErrUncertain) {
-		// The user may lack the right to read the keys, which a node's own steps don't need.
-		return call(ctx, h, func(r *route) (model.DeleteResult, error) { return deleting(op).send(ctx, r) })
-	}
-	return result, err
+	return h.delete(ctx, op)
 }
 
-func deleting(op model.Op) change[model.DeleteResult] {
-	return func(ctx context.Context, s Store) (result model.DeleteResult, _ model.Revision, err error) {
+func (h *Handle) delete(ctx context.Context, op model.Op) (model.DeleteResult, error) {
+	return write(ctx, h, func(ctx context.Context, s Store) (result model.DeleteResult, _ model.Revision, err error) {
 		if op.Kind == model.OpDelete {
 			result, err = s.Delete(ctx, op.Key)
 		} else {
@@ -140,7 +108,7 @@ func deleting(op model.Op) change[model.DeleteResult] {
 			result, err = s.DeleteRange(ctx, from, to)
 		}
 		return result, result.Revision, err
-	}
+	})
 }
 
 // Txn implements model.DB.
@@ -153,22 +121,15 @@ func (h *Handle) Txn(ctx context.Context, txn model.Txn) (model.TxnResult, error
 	}
 	ctx = once.Restore(ctx, &txn)
 	if once.Requested(ctx) {
-		return call(ctx, h, func(r *route) (model.TxnResult, error) { return r.updates.Txn(ctx, txn) })
+		return call(ctx, h, func(r *route) (model.TxnResult, error) { return r.sessions.Txn(ctx, txn) })
 	}
 	if err := txn.Validate(); err != nil {
 		return model.TxnResult{}, err
 	}
-	if txn.Reservation.ID != 0 || returnsRange(&txn) { // A session would change it; see kvmachine.SameInSession.
+	if !once.Carries(&txn) {
 		return call(ctx, h, func(r *route) (model.TxnResult, error) { return r.Txn(ctx, txn) })
 	}
 	return write(ctx, h, committing(&txn))
-}
-
-func returnsRange(txn *model.Txn) bool {
-	returns := func(op model.Op) bool {
-		return (op.Kind == model.OpRange && !op.Range.CountOnly) || (op.Kind == model.OpTxn && returnsRange(op.Txn))
-	}
-	return slices.ContainsFunc(txn.Success, returns) || slices.ContainsFunc(txn.Failure, returns)
 }
 
 func committing(txn *model.Txn) change[model.TxnResult] {
@@ -192,7 +153,7 @@ func (h *Handle) repeat(ctx context.Context, do func(context.Context, *route) er
 func (h *Handle) Grant(ctx context.Context, ttl time.Duration) (model.LeaseID, error) {
 	id := once.NewLeaseID()
 	err := h.repeat(ctx, func(ctx context.Context, r *route) error {
-		err := r.try(ctx, func(s Store) error { return s.GrantID(ctx, id, ttl) })
+		err := r.GrantID(ctx, id, ttl)
 		if errors.Is(err, model.ErrLeaseExists) { // Only an earlier attempt can have granted it.
 			return nil
 		}
@@ -222,25 +183,26 @@ func (h *Handle) Revoke(ctx context.Context, id model.LeaseID) error {
 	})
 }
 
-func (r *route) try(ctx context.Context, do func(Store) error) error {
-	_, err := try(ctx, r, func(s Store, _ path) (struct{}, error) { return struct{}{}, do(s) })
+// changeLease is change.send for a write without a result.
+func (r *route) changeLease(ctx context.Context, do func(Store) error) error {
+	attempt := func(_ context.Context, s Store) (struct{}, model.Revision, error) { return struct{}{}, 0, do(s) }
+	_, err := change[struct{}](attempt).send(ctx, r)
 	return err
 }
 
 // GrantID implements once.Store.
 func (r *route) GrantID(ctx context.Context, id model.LeaseID, ttl time.Duration) error {
-	ctx = session.WithGrant(ctx, session.Grant{Essential: true})
-	return r.try(ctx, func(s Store) error { return s.GrantID(ctx, id, ttl) })
+	return r.changeLease(ctx, func(s Store) error { return s.GrantID(ctx, id, ttl) })
 }
 
 // KeepAlive implements once.Store.
 func (r *route) KeepAlive(ctx context.Context, id model.LeaseID) error {
-	return r.try(ctx, func(s Store) error { return s.KeepAlive(ctx, id) })
+	return r.changeLease(ctx, func(s Store) error { return s.KeepAlive(ctx, id) })
 }
 
 // Revoke implements once.Store.
 func (r *route) Revoke(ctx context.Context, id model.LeaseID) error {
-	return r.try(ctx, func(s Store) error { return s.Revoke(ctx, id) })
+	return r.changeLease(ctx, func(s Store) error { return s.Revoke(ctx, id) })
 }
 
 // Txn implements once.Store.

@@ -25,7 +25,9 @@ func (s *failingStore) Open(_ string, id *atomic.Uint64) Store {
 	return s
 }
 
-func (s *failingStore) Forget(string) {}
+func (s *failingStore) Forget(string, uint64) {}
+
+func (s *failingStore) KnownID(string) uint64 { return 0 }
 
 func (s *failingStore) GrantID(context.Context, model.LeaseID, time.Duration) error {
 	return s.grantErr

@@ -54,8 +54,8 @@ type Store interface {
 type Implicit struct {
 	store Store
 	ttl   time.Duration
-	// optional is set if the writes can do without the session. They fail instead of waiting while it is full.
-	optional bool
+	// optional is set if the writes can do without the session. With impatient, they don't wait while it is full.
+	optional, impatient bool
 	// alive ends with Close, which waits for the goroutines in keepers.
 	alive   context.Context
 	stop    context.CancelFunc
@@ -69,8 +69,10 @@ type Implicit struct {
 	mu      sync.Mutex
 	current *lease
 	closed  bool
-	// opening is set while joinOrOpenLater opens a session.
+	// opening is set while openLater opens a session.
 	opening bool
+	// refused is when the user was last refused an optional session. It is zero once one has opened.
+	refused time.Time
 }
 
 // lease is one of the successive sessions of an Implicit.
@@ -95,11 +97,6 @@ func newImplicit(store Store, ttl time.Duration) *Implicit {
 // Txn executes a transaction exactly once; see Resolve.
 func (s *Implicit) Txn(ctx context.Context, txn model.Txn) (model.TxnResult, error) {
 	return run(ctx, s, s.acquire, func(ctx context.Context) (model.TxnResult, error) { return s.store.Txn(ctx, txn) })
-}
-
-// Run is Implicit.Txn for any write.
-func Run[T any](ctx context.Context, s *Implicit, attempt func(context.Context) (T, error)) (T, error) {
-	return run(ctx, s, s.acquire, attempt)
 }
 
 // run executes a write exactly once, in a new session if the current one has ended.
@@ -138,7 +135,7 @@ func send[T any](
 
 // begin numbers a write in a session that was acquired.
 func (s *Implicit) begin(ctx context.Context, l *lease) (session.Write, error) {
-	if s.optional {
+	if s.impatient {
 		return l.writes.tryBegin()
 	}
 	return l.writes.Begin(ctx, nil)
@@ -149,6 +146,19 @@ func (s *Implicit) acquire(ctx context.Context) (*lease, error) {
 	if l, err := s.join(); l != nil || err != nil {
 		return l, err
 	}
+	if err := ctx.Err(); err != nil {
+		return nil, err
+	}
+	l, err := s.open(ctx)
+	if err != nil && ctx.Err() != nil {
+		// The next write may have no more time than this one, and would first have to revoke the orphan.
+		s.openLater()
+	}
+	return l, err
+}
+
+// open is acquire, but stops opening the session when ctx ends.
+func (s *Implicit) open(ctx context.Context) (*lease, error) {
 	select {
 	case s.turn <- struct{}{}:
 		defer func() { <-s.turn }()
@@ -159,57 +169,57 @@ func (s *Implicit) acquire(ctx context.Context) (*lease, error) {
 		return l, err
 	}
 	id, err := s.grant(ctx)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.optional && refusesUser(err) {
+		s.refused = time.Now()
+	}
 	if err != nil {
 		return nil, GrantFailed("the lease of its session", err)
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
 	if s.closed {
 		s.orphan = id
 		return nil, ErrClosed
 	}
 	l := &lease{writes: NewSequencer(id), users: 1}
 	s.current = l
+	s.refused = time.Time{}
 	s.keepers.Go(func() { s.keep(l) })
 	return l, nil
 }
 
-var errNotOpen = errors.New("the session is not open yet")
-
-// joinOrOpenLater is acquire for a write that has no time to open a session. If there is none, it fails, and opens
-// one for later writes.
-func (s *Implicit) joinOrOpenLater(context.Context) (*lease, error) {
-	if l, err := s.join(); l != nil || err != nil {
-		return l, err
-	}
+// openLater opens a session in the background.
+func (s *Implicit) openLater() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.closed || s.opening {
-		return nil, errNotOpen
+		return
 	}
 	s.opening = true
 	s.keepers.Go(func() {
 		ctx, cancel := context.WithTimeout(s.alive, openTime)
 		defer cancel()
-		if l, err := s.acquire(ctx); err == nil { // If it fails, the next write tries again.
+		if l, err := s.open(ctx); err == nil { // If it fails, the next write tries again.
 			s.release(l)
 		}
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		s.opening = false
 	})
-	return nil, errNotOpen
 }
 
-// join is acquire without opening a session. It returns nil if there is none.
+// join is acquire without opening a session. It returns nil if there is none, and errNotOpen if it is too early to ask
+// for one again.
 func (s *Implicit) join() (*lease, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.closed {
+	switch {
+	case s.closed:
 		return nil, ErrClosed
-	}
-	if s.current != nil {
+	case s.current != nil:
 		s.current.users++
+	case time.Since(s.refused) < refusalPause:
+		return nil, errNotOpen
 	}
 	return s.current, nil
 }
@@ -247,9 +257,7 @@ func (s *Implicit) forget(l *lease) {
 // executed a second time. REQUIRES: the caller holds turn.
 func (s *Implicit) grant(ctx context.Context) (model.LeaseID, error) {
 	ctx = outcome.Resending(ctx)
-	if session.GrantOf(ctx) != (session.Grant{}) { // The write is itself a grant, and these are its options.
-		ctx = session.WithGrant(ctx, session.Grant{})
-	}
+	ctx = session.WithGrant(ctx, session.Grant{Essential: true, Optional: s.optional})
 	for attempt := 0; ; attempt++ {
 		err := s.revokeOrphan(ctx)
 		if err == nil {

@@ -3,38 +3,43 @@ package once
 import (
 	"context"
 	"sync"
-	"time"
 
-	"github.com/ledgerkv/ledgerkv/internal/base/outcome"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
-const (
-	// maxTTL limits how long the lease of a crashed process remains.
-	maxTTL = 128 * TTL
-	// A forwarded write waits for its session to open only if it has more than openTime left. That takes one or
-	// two commits, which a shorter deadline may not allow for.
-	openTime = 10 * time.Second
-)
+// maxTTL limits how long the lease of a crashed process remains.
+const maxTTL = 128 * TTL
 
-// Set has the implicit sessions of an embedded store. Each holds a lease only while it is used.
+// Set has the implicit sessions of an embedded store or of its handles. Each holds a lease only while it is used.
 type Set struct {
-	// updates is not shared with forwarded writes. A commit takes its sequence before it waits for the store's
+	// updates is not shared with plain writes. A commit takes its sequence before it waits for the store's
 	// admission, so one that waits long would keep a shared session full.
 	updates *Implicit
-	// forwarded has a session for each TTL, from the shortest to the longest.
-	forwarded []*Implicit
+	// optional has the sessions of plain writes, from the shortest TTL to the longest.
+	optional []*Implicit
 }
 
-// NewSet returns the implicit sessions of a store. It does not call the store.
+// NewSet returns the implicit sessions of a kv.Store. It does not call the store.
+//
+// Only a follower's writes use a session, and they should be no slower than the leader's. So they never wait for one
+// that is full, or for one to open if their deadline is near.
 func NewSet(store Store) *Set {
 	s := &Set{updates: NewImplicit(store)}
 	for ttl := TTL; ttl <= maxTTL; ttl *= 2 {
 		session := newImplicit(store, ttl)
 		session.optional = true
-		s.forwarded = append(s.forwarded, session)
+		session.impatient = true
+		s.optional = append(s.optional, session)
 	}
 	return s
+}
+
+// NewHandleSet is NewSet for the handles of a store. Their writes wait for the session, since a move must fail none of
+// them. They share one, since each lease counts towards a user's quota.
+func NewHandleSet(store Store) *Set {
+	session := NewImplicit(store)
+	session.optional = true
+	return &Set{updates: NewImplicit(store), optional: []*Implicit{session}}
 }
 
 // Txn is Implicit.Txn.
@@ -42,29 +47,10 @@ func (s *Set) Txn(ctx context.Context, txn model.Txn) (model.TxnResult, error) {
 	return s.updates.Txn(ctx, txn)
 }
 
-// Do executes a forwarded write exactly once; see Resolve. The session outlasts ctx's deadline even if it can't be
-// renewed, so that a caller who is cut off meanwhile still learns the outcome. Do fails without an attempt if the
-// session is full, or if the deadline is near and the session is not open.
-func Do[T any](ctx context.Context, s *Set, attempt func(context.Context) (T, error)) (T, error) {
-	deadline, _ := outcome.Deadline(ctx)
-	left := time.Until(deadline)
-	var session *Implicit
-	for _, session = range s.forwarded {
-		// A lease is renewed after a third of its TTL, so more than half of it is always left.
-		if left <= session.ttl/2 {
-			break
-		}
-	}
-	if left <= openTime {
-		return run(ctx, session, session.joinOrOpenLater, attempt)
-	}
-	return run(ctx, session, session.acquire, attempt)
-}
-
 // Reset is Implicit.Reset for all sessions.
 func (s *Set) Reset() {
 	s.updates.Reset()
-	for _, session := range s.forwarded {
+	for _, session := range s.optional {
 		session.Reset()
 	}
 }
@@ -72,7 +58,7 @@ func (s *Set) Reset() {
 // Close is Implicit.Close for all sessions. They close concurrently, so it takes no longer than CloseTimeout.
 func (s *Set) Close(ctx context.Context) {
 	var closing sync.WaitGroup
-	for _, session := range s.forwarded {
+	for _, session := range s.optional {
 		closing.Go(func() { session.Close(ctx) })
 	}
 	s.updates.Close(ctx)

@@ -1,6 +1,7 @@
 package txscope
 
 import (
+	"context"
 	"reflect"
 
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -20,6 +21,11 @@ type Router interface {
 	isRouted()
 	// Route returns a pointer that the handles of a store share, and whether they use a replica in this process.
 	Route() (shared any, embedded bool)
+	// Bind chooses the handle's store with a read at a level, unless it has one already. It returns the store's ID.
+	Bind(ctx context.Context, level model.ReadLevel) (id uint64, err error)
+	// OnPresentStore runs a transaction whose first reads may be outdated. If they have led a new handle to a store
+	// that turns out to be dropped, it runs the transaction again, on the store that has the name now.
+	OnPresentStore(transaction func(model.DB) error) error
 }
 
 //lint:ignore U1000 A type of another package implements Router by embedding the mark.

@@ -182,6 +182,7 @@ func TestHandlesWriteOnceThroughMovesAndCrashes(t *testing.T) {
 			l.write(db, fmt.Sprint("own", i))
 		}
 		random := rand.New(rand.NewPCG(seed, 0))
+		names := &nameReuse{T: t, cluster: c, random: random}
 		for round := range tier.Pick(4, 20) {
 			from, to := random.IntN(len(on)), random.IntN(len(off))
 			if i := slices.Index(on, round%2); i >= 0 {
@@ -198,6 +199,7 @@ func TestHandlesWriteOnceThroughMovesAndCrashes(t *testing.T) {
 			time.Sleep(time.Duration(random.Int64N(int64(time.Second))))
 			c.Restart(victim)
 			time.Sleep(2 * time.Second)
+			names.round(ctx)
 		}
 		l.stopping.Store(true)
 		l.writers.Wait()

@@ -213,7 +213,9 @@ func TestUnansweredGrantsDoNotAddUp(t *testing.T) {
 			require.NotErrorIs(t, err, kv.ErrUncertain, "the commit was not sent")
 			require.LessOrEqual(t, len(s.leases()), 1)
 			link.Break()
-			time.Sleep(100 * time.Millisecond)
+			time.Sleep(time.Second)
+			require.Len(t, s.leases(), 1, "the session has opened in place of the unanswered grant")
+			time.Sleep(once.IdleTime + 3*time.Second)
 		}
 		require.NoError(t, kv.Update(s.ctx, s.db, increment))
 		require.Len(t, s.leases(), 1)

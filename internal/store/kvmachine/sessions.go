@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/once"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )
@@ -144,19 +145,7 @@ func SameInSession(entry []byte) bool {
 		return true
 	}
 	var c command
-	return c.decode(entry, math.MaxUint32) == nil && c.txn.Reservation.ID == 0 && !returnsRange(&c.txn)
-}
-
-func returnsRange(t *model.Txn) bool {
-	for _, ops := range [...][]model.Op{t.Success, t.Failure} {
-		for i := range ops {
-			switch op := &ops[i]; {
-			case op.Kind == model.OpRange && !op.Range.CountOnly, op.Kind == model.OpTxn && returnsRange(op.Txn):
-				return true
-			}
-		}
-	}
-	return false
+	return c.decode(entry, math.MaxUint32) == nil && once.Carries(&c.txn)
 }
 
 // once executes the current command, unless its session has already done so. In that case it
