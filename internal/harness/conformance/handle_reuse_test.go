@@ -133,6 +133,29 @@ func TestNewHandlesAvoidAStoreThatIsKnownToBeReplaced(t *testing.T) {
 	}
 }
 
+func TestEachStoreRunsForAStoreWhoseNameItsNodeHasUsedBefore(t *testing.T) {
+	withTenant(t, kvtest.Options{}, func(ctx context.Context, t *testing.T, c *kvtest.Cluster) {
+		passName(ctx, t, c, c.Host(0), 1, 2, 0, 1)
+		if leader := c.LeaderOf(reused); leader != 2 {
+			require.NoError(t, c.Host(leader).Store(reused).Transfer(ctx, c.ID(2)))
+		}
+		_, err := generationOf(ctx, c.Host(3).DB(reused), kv.Linearizable)
+		require.NoError(t, err)
+		var working atomic.Int32
+		var each sync.WaitGroup
+		defer each.Wait()
+		running, stop := context.WithCancel(ctx)
+		defer stop()
+		each.Go(func() { trackEachStore(running, t, c.Host(3), &working) })
+		c.Isolate(2)
+		time.Sleep(3 * time.Second)
+		passName(ctx, t, c, c.Host(0), 2, 0, 1, 3)
+		c.Heal()
+		time.Sleep(5 * time.Second)
+		require.EqualValues(t, 2, working.Load())
+	})
+}
+
 func TestCallsOfEachStoreForOneNameNeverOverlap(t *testing.T) {
 	withTenant(t, kvtest.Options{}, func(ctx context.Context, t *testing.T, c *kvtest.Cluster) {
 		var running, calls atomic.Int64
@@ -166,7 +189,9 @@ type nameReuse struct {
 	// present is the generation of the latest store that was created and marked. passing is set until the next one is.
 	present atomic.Int32
 	passing atomic.Bool
-	nodes   []int
+	// cut is set while a node is cut off.
+	cut   atomic.Bool
+	nodes []int
 }
 
 // round cuts off one of the nodes from 2 on, and passes the name to a store on three others.
@@ -182,13 +207,15 @@ func (r *nameReuse) round(ctx context.Context) {
 	defer stop()
 	working := make([]atomic.Int32, c.Size())
 	for i := range c.Size() {
-		users.Go(func() { r.use(using, c.Host(i).DB) })
-		users.Go(func() { r.work(using, c.Host(i), &working[i]) })
+		rests := r.random.IntN(3) > 0
+		users.Go(func() { r.use(using, c.Host(i).DB, rests) })
+		users.Go(func() { trackEachStore(using, r.T, c.Host(i), &working[i]) })
 	}
 	remote := c.Client()
-	users.Go(func() { r.use(using, remote.DB) })
+	users.Go(func() { r.use(using, remote.DB, false) })
 	time.Sleep(time.Second)
 
+	r.cut.Store(true)
 	c.Isolate(victim)
 	time.Sleep(time.Duration(r.random.Int64N(int64(4 * time.Second))))
 	r.nodes = slices.DeleteFunc(r.random.Perm(c.Size()), func(i int) bool { return i == victim })[:3]
@@ -198,6 +225,7 @@ func (r *nameReuse) round(ctx context.Context) {
 	r.passing.Store(false)
 	time.Sleep(time.Duration(r.random.Int64N(int64(2 * time.Second))))
 	c.Heal()
+	r.cut.Store(false)
 	time.Sleep(5 * time.Second)
 	for i := range working {
 		want := int32(0)
@@ -208,8 +236,8 @@ func (r *nameReuse) round(ctx context.Context) {
 	}
 }
 
-// use makes calls through new handles until ctx ends.
-func (r *nameReuse) use(ctx context.Context, open func(string) kv.DB) {
+// use makes calls through new handles until ctx ends. If it rests during the cut, its route is outdated afterwards.
+func (r *nameReuse) use(ctx context.Context, open func(string) kv.DB, rests bool) {
 	var known byte // the latest generation that this node or client has reached
 	calls := []func(kv.DB) (byte, error){
 		func(db kv.DB) (byte, error) { return generationOf(ctx, db, kv.Local) },
@@ -224,6 +252,10 @@ func (r *nameReuse) use(ctx context.Context, open func(string) kv.DB) {
 		},
 	}
 	for n := 0; ctx.Err() == nil; n++ {
+		for rests && r.cut.Load() && ctx.Err() == nil {
+			time.Sleep(time.Millisecond)
+			n = 1 // An Update comes first, as in a request.
+		}
 		kind, before, wasPassing := n%len(calls), r.present.Load(), r.passing.Load()
 		generation, err := calls[kind](open(reused))
 		hadStore := before > 0 && !wasPassing && !r.passing.Load() && r.present.Load() == before
@@ -240,8 +272,8 @@ func (r *nameReuse) use(ctx context.Context, open func(string) kv.DB) {
 	}
 }
 
-// work runs EachStore, and keeps in working the generation for which its function runs.
-func (r *nameReuse) work(ctx context.Context, host *kv.Host, working *atomic.Int32) {
+// trackEachStore runs EachStore, and keeps in working the generation for which its function runs.
+func trackEachStore(ctx context.Context, t *testing.T, host *kv.Host, working *atomic.Int32) {
 	err := host.EachStore(ctx, func(ctx context.Context, name string, db kv.DB) error {
 		if name != reused {
 			return nil
@@ -249,11 +281,11 @@ func (r *nameReuse) work(ctx context.Context, host *kv.Host, working *atomic.Int
 		defer working.Store(0)
 		for ctx.Err() == nil {
 			if generation, _ := generationOf(ctx, db, kv.Local); generation != 0 { // An error shows as a missing run.
-				assert.Contains(r, []int32{0, int32(generation)}, working.Swap(int32(generation)))
+				assert.Contains(t, []int32{0, int32(generation)}, working.Swap(int32(generation)))
 			}
 			time.Sleep(200 * time.Millisecond)
 		}
 		return nil
 	})
-	assert.ErrorIs(r, err, context.Canceled)
+	assert.ErrorIs(t, err, context.Canceled)
 }
