@@ -78,7 +78,7 @@ type Config struct {
 	// the replicas of placed groups are spread over the zones. Default: none.
 	Zone string `json:"zone,omitempty"`
 	// Says that the node usually returns with its disk. With `voters`, its placed replicas then
-	// [wait for it](../operations/membership.md#restart-without-copying) if it stops alone.
+	// [wait for it](../operations/placed-groups.md#restart-without-copying) if it stops alone.
 	// Default: `$LEDGERKV_SERVER_RESTARTS_IN_PLACE`, or else false.
 	RestartsInPlace *bool `json:"restarts_in_place,omitempty"`
 	// How long empty nodes that share a DNS name in `seeds` wait before they form a new cluster. Keep it longer than
