@@ -61,7 +61,8 @@ func (c *Client) grant(ctx context.Context, id LeaseID, ttl time.Duration, repea
 	r := newRequest(c.opts.Group, rpc.VerbGrant, args, &rpc.Empty{})
 	r.Repeatable = repeatable
 	err := c.do(ctx, r)
-	lacksRoom := errors.Is(err, model.ErrQuota) && !errors.Is(err, ErrUncertain)
+	refusal, _ := err.(*InvalidError) // not one inside ErrUncertain
+	lacksRoom := refusal != nil && errors.Is(refusal, model.ErrQuota) && refusal.Field != once.MemoryField
 	// A session would answer a second attempt with the refusal that it has kept.
 	if lacksRoom && !g.Optional && session.Of(ctx).ID == 0 && c.handles.FreeLeases(ctx, c.opts.Group) {
 		return c.do(ctx, r)
