@@ -14,7 +14,8 @@ import (
 // until their outcome is known, as those of [Update] are; the exceptions are in docs/reference/known-limitations.md.
 //
 // If there is no such store, the handle's calls fail with ErrNoGroup. A handle stays with the store that it first
-// reached, and fails for good once that is dropped. Call DB again for a new store of the same name.
+// reached, and fails for good once that is dropped. Call DB again for a new store of the same name. A new handle's
+// [Update] counts as one call: if the store is replaced before it commits, it runs again on the new one.
 func (c *Client) DB(name string) DB { return c.handles.Handle(name, nil) }
 
 // remotes implements handle.Remotes.
@@ -59,7 +60,9 @@ func (k *knownStores) add(groups ...GroupInfo) {
 		k.ids = map[string]uint64{}
 	}
 	for _, g := range groups {
-		k.ids[g.Name] = max(k.ids[g.Name], g.ID)
+		if !g.Declared { // The IDs of declared groups are the user's choice, so a higher one means nothing.
+			k.ids[g.Name] = max(k.ids[g.Name], g.ID)
+		}
 	}
 }
 

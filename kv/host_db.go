@@ -25,7 +25,8 @@ import (
 //
 // If there is no such store, calls fail with ErrNoGroup. A handle stays with the store that it first reached, and fails
 // for good once that is dropped, with an error that also matches ErrGroupDropped. Call DB again for a new store of the
-// same name.
+// same name. A new handle's [Update] counts as one call: if the store is replaced before it commits, it runs again on
+// the new one.
 func (h *Host) DB(name string) DB { return h.stores.handles.Handle(name, nil) }
 
 // Replica implements handle.Host.

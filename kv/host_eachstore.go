@@ -134,10 +134,14 @@ func (e *storeRunner) bind(name string, r storeRun) DB {
 		// The handle can learn of a drop before the host does. Workers log an error unless their context has ended.
 		db := e.host.stores.handles.Handle(name, r.wanted.end)
 		// If the name leads elsewhere, this replica is about to close, or the other store was dropped.
-		if id, _ := db.Bind(ctx, Local); id == uint64(r.store.group.ID()) {
+		id, err := db.Bind(ctx, Local)
+		if id == uint64(r.store.group.ID()) {
 			return db
 		}
 		pause = rerunPause.After(pause)
+		if pause == rerunPause.Max && ctx.Err() == nil {
+			e.host.log.Error("EachStore can't reach this node's store; trying again", "group", name, "found", id, "err", err)
+		}
 		if clock.Sleep(ctx, pause) != nil {
 			return nil
 		}

@@ -138,6 +138,8 @@ func (s *hostStores) NoteFailure(err error, name string, id uint64) error {
 			s.open.CompareAndDelete(name, store)
 		}
 		return fmt.Errorf("%w (%w)", err, ErrGroupDropped)
+	case errors.Is(err, ErrNoGroup) && s.isStarting(name):
+		return fmt.Errorf("%w: %w", ErrNotReady, handle.ErrOpening)
 	case errors.Is(err, client.ErrDenied):
 		return fmt.Errorf("kv: this node could not prove to another that it is a member: give every node the same "+
 			"Secret, or TLS with a node certificate, and upgrade all nodes: %w", err)
@@ -145,7 +147,13 @@ func (s *hostStores) NoteFailure(err error, name string, id uint64) error {
 	return err
 }
 
-// knownStores has the results of KnownID that are not 0, while node.Node.ClusterChanged returns asOf.
+// isStarting reports whether this node declares a store that the other nodes may not have heard of yet.
+func (s *hostStores) isStarting(name string) bool {
+	g := s.host.hosted(name)
+	return g.Store != nil && s.host.declares(g.ID) && !isDropped(g.Group) && g.Group.Starting() != nil
+}
+
+// knownStores has the results of KnownID for groups that exist, while node.Node.ClusterChanged returns asOf.
 type knownStores struct {
 	asOf <-chan struct{}
 	ids  sync.Map
@@ -165,10 +173,13 @@ func (s *hostStores) KnownID(name string) (id uint64) {
 	if found, ok := known.ids.Load(name); ok {
 		return found.(uint64)
 	}
-	for _, g := range catalog.FinderOf(n).Named(name) {
-		id = max(id, uint64(g.ID))
+	named := catalog.FinderOf(n).Named(name)
+	for _, g := range named {
+		if g.Placement != nil { // The IDs of declared groups are the user's choice, so a higher one means nothing.
+			id = max(id, uint64(g.ID))
+		}
 	}
-	if id != 0 {
+	if len(named) > 0 {
 		known.ids.Store(strings.Clone(name), id)
 	}
 	return id

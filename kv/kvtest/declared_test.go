@@ -13,6 +13,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/kvtest"
+	"github.com/ledgerkv/ledgerkv/node"
 )
 
 // rollout is a service whose next version declares the store "flags" and the log "audit".
@@ -157,5 +158,42 @@ func TestNewReplicasThatDeclareGroupsBecomeAndStayReady(t *testing.T) {
 		}
 		r.put(added)
 		r.LeaderOf("audit")
+	})
+}
+
+func TestAHandleFindsADeclaredStoreBeforeTheOtherNodesKnowIt(t *testing.T) {
+	for delay := time.Duration(0); delay <= 100*time.Millisecond; delay += 20 * time.Millisecond {
+		synctest.Test(t, func(t *testing.T) {
+			r := newRollout(t, kvtest.Options{})
+			r.Restart(0)
+			time.Sleep(delay)
+			require.ErrorIs(t, r.get(r.Host(0).DB("flags"), kv.Local), kv.ErrNotFound, delay)
+		})
+	}
+}
+
+func TestANodeWithAnotherIDForAStoreLeavesItsHandlesAlone(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		declares := false
+		c := kvtest.NewWith(t, 3, kvtest.Options{Configure: func(i int, opts *kv.HostOptions) {
+			if declares {
+				opts.Groups = append(opts.Groups, kv.StoreGroup([]node.GroupID{3, 3, 7}[i], "flags"))
+			}
+		}})
+		r := &rollout{Cluster: c, t: t}
+		time.Sleep(2 * time.Second)
+		declares = true
+		r.upgrade(0)
+		r.upgrade(1)
+		bound := c.Host(0).DB("flags")
+		require.ErrorIs(t, r.get(bound, kv.Linearizable), kv.ErrNotFound)
+		c.Restart(2)
+		time.Sleep(5 * time.Second)
+		remote := c.Client()
+		_, err := remote.Cluster(t.Context())
+		require.NoError(t, err)
+		for i, db := range []kv.DB{c.Host(0).DB("flags"), bound, remote.DB("flags")} {
+			require.ErrorIs(t, r.get(db, kv.Linearizable), kv.ErrNotFound, i)
+		}
 	})
 }

@@ -53,7 +53,7 @@ type Host interface {
 	// Reach returns nil if the Remotes can be asked for a store, whose id may be 0. It can fail with ErrOpening.
 	Reach(ctx context.Context, name string, id uint64) error
 	// NoteFailure adds what a host's caller needs to know to an error of the Remotes. If the error says that the group
-	// with the id is gone, Replica no longer returns that group.
+	// with the id is gone, Replica no longer returns that group. The result can be ErrOpening.
 	NoteFailure(err error, name string, id uint64) error
 	// WhileOpen is kv.Store.WhileOpen.
 	WhileOpen(ctx context.Context, do func(context.Context) error) error

@@ -147,12 +147,13 @@ func tryEach[T any](
 		if host := r.table.host; host != nil {
 			err = host.Reach(ctx, r.name, asked)
 		}
+		result := none
 		if err == nil {
-			result, err := elsewhere(r.remote())
-			return result, r.noteFailure(err, asked)
+			result, err = elsewhere(r.remote())
 		}
-		if !errors.Is(err, ErrOpening) {
-			return none, r.noteFailure(err, asked)
+		err = r.noteFailure(err, asked)
+		if !errors.Is(err, ErrOpening) || errors.Is(err, once.ErrUncertain) {
+			return result, err
 		}
 		if stopped := once.Pause(ctx, attempt); stopped != nil {
 			return none, fmt.Errorf("store %q: %w: %w", r.name, err, stopped)
