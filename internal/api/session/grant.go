@@ -24,8 +24,8 @@ type Grant struct {
 	// Essential is set for a lease that a full node must grant: its own session, which forwards deletes, and that of
 	// its consumers, which remove their backlog.
 	Essential bool
-	// Optional is set for the session of writes that can do without one. Such leases fill at most half of a user's
-	// quota, so that the user's other processes find room for the leases that they need.
+	// Optional is set for the session of writes that can do without one. It never takes the last lease of a user's
+	// quota, which another process of the user may need.
 	Optional bool
 }
 

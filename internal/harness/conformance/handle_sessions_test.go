@@ -110,7 +110,7 @@ func TestAPutLeavesItsClientTheWholeQuotaOfLeases(t *testing.T) {
 	}
 }
 
-func TestPutsLeaveOtherClientsHalfTheQuotaOfLeases(t *testing.T) {
+func TestPutsLeaveOtherClientsTheLastLeaseOfAQuota(t *testing.T) {
 	for _, quota := range []int{1, 4} {
 		withTenant(t, kvtest.Options{}, func(ctx context.Context, t *testing.T, c *kvtest.Cluster) {
 			addTenantUser(ctx, t, c, access.Read|access.Write|access.Lease, quota)
@@ -119,10 +119,8 @@ func TestPutsLeaveOtherClientsHalfTheQuotaOfLeases(t *testing.T) {
 			}
 			leases, err := c.Host(0).Store(tenant).Leases(ctx)
 			require.NoError(t, err)
-			require.Len(t, leases, quota/2, "the puts have sessions while there is room")
-			for range quota - quota/2 {
-				require.NoError(t, blindUpdate(ctx, clientOfUser(c)))
-			}
+			require.Len(t, leases, quota-1, "the puts have sessions while there is room")
+			require.NoError(t, blindUpdate(ctx, clientOfUser(c)))
 		})
 	}
 }

@@ -141,12 +141,12 @@ func (r *Request) allowedGrant() (session.Grant, error) {
 		return r.Grant, nil
 	}
 	caller := session.Owner{User: r.user.Name, MaxLeases: r.user.Quota.MaxLeases}
-	if r.Grant.Optional {
-		if caller.MaxLeases == 1 { // Half of it would mean no limit.
+	if r.Grant.Optional && caller.MaxLeases > 0 {
+		if caller.MaxLeases == 1 { // One less would mean no limit.
 			return session.Grant{}, &model.InvalidError{Field: "lease", Err: model.ErrQuota,
 				Problem: "the only lease of a quota is kept for a request that needs it"}
 		}
-		caller.MaxLeases /= 2
+		caller.MaxLeases--
 	}
 	return session.Grant{Owner: caller, HasOwner: true, Revival: r.Grant.Revival}, nil
 }
