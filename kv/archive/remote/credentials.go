@@ -111,19 +111,3 @@ func awsFile(variable, name string) string {
 	}
 	return cmp.Or(os.Getenv(variable), filepath.Join(home, ".aws", name))
 }
-
-// readSection returns the settings in a section of an AWS file. A missing file has none.
-func readSection(file, section string) (map[string]string, error) {
-	text, err := fs.ReadText(file)
-	if errors.Is(err, os.ErrNotExist) {
-		return nil, nil
-	}
-	if err != nil {
-		return nil, fmt.Errorf("reading the AWS profile: %w", fs.SecretFileError(profileVariables, err))
-	}
-	parsed, err := ini.Load(text)
-	if err != nil { // it quotes the line, which may hold a key
-		return nil, fmt.Errorf("%s has a line that is neither [PROFILE] nor NAME = VALUE; %w", file, errNoCredentials)
-	}
-	return parsed.Section(section).KeysHash(), nil
-}
