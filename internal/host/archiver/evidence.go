@@ -334,6 +334,8 @@ type silence struct {
 	// seen has when each present sign was first seen, and since is the latest such time of any past one.
 	seen  map[sign]time.Time
 	since time.Time
+	// discount is the part of the silence that does not count.
+	discount time.Duration
 }
 
 // observe takes the signs of a read that began at a time, and returns the silence that they prove.
@@ -355,5 +357,5 @@ func (s *silence) observe(signs []sign, began time.Time) time.Duration {
 	for _, at := range seen {
 		silent = min(silent, began.Sub(at))
 	}
-	return max(0, silent)
+	return max(0, silent-s.discount)
 }

@@ -21,7 +21,11 @@ type Inquiry struct {
 
 	// Only the goroutine that calls look uses these.
 	silence silence
+	// askedAt is when this node last wrote the question, or found that another had.
 	askedAt time.Time
+	// question is the last one that this node has read or written, or nil. checkedAt is when it last tried to.
+	question  *question
+	checkedAt time.Time
 	// unwritable is why the last question could not be written, or nil.
 	unwritable error
 
@@ -103,20 +107,55 @@ func (q *Inquiry) gather(ctx context.Context, e *evidence, began time.Time, find
 	return f
 }
 
-// ask renews the question often enough for several answers within wait.
+// ask renews the question often enough for several answers within wait. The replicas share that work, because some
+// buckets take only one write a second to a name.
 func (q *Inquiry) ask(ctx context.Context, wait time.Duration) {
 	age := time.Since(q.askedAt)
-	if age < wait/answerPolls && q.unwritable == nil {
+	lapsed := age > wait+2*defaultInterval // Looks can be over one interval apart, which is the shortest wait.
+	renewed := q.readQuestion(ctx)
+	unwatched := time.Since(q.checkedAt)
+	q.checkedAt = time.Now()
+	switch {
+	case lapsed, isDenied(q.unwritable):
+		// Only its own write shows whether this node may claim the archive.
+	case renewed:
+		q.noteAsked(nil)
+		// The question may be as old as the previous look, so the owner gets that much longer to answer.
+		q.silence.discount = max(q.silence.discount, unwatched)
+		return
+	case age < wait/answerPolls && q.unwritable == nil:
 		return
 	}
-	err := putJSON(ctx, q.Archive.Storage, questionFile, question{recordVersion, time.Now()})
-	q.askedAt = time.Now()
-	switch {
-	case age > wait+2*defaultInterval: // Looks can be over one interval apart, which is the shortest wait.
+	next := question{recordVersion, time.Now()}
+	err := putJSON(ctx, q.Archive.Storage, questionFile, next)
+	if lapsed {
 		q.silence = silence{} // Silence proves nothing while nobody asks.
-	case (err == nil) != (q.unwritable == nil):
+	}
+	q.noteAsked(err)
+	q.checkedAt = time.Now()
+	if err == nil {
+		q.question = &next
+	}
+}
+
+// readQuestion reports whether the question has changed since this node last read or wrote it.
+func (q *Inquiry) readQuestion(ctx context.Context) (renewed bool) {
+	found, err := getJSON[question](ctx, q.Archive.Storage, questionFile)
+	if err != nil {
+		q.question = nil // A later change could be of any age.
+		return false
+	}
+	renewed = q.question != nil && found.Version != 0 && !found.Time.Equal(q.question.Time)
+	q.question = &found
+	return renewed
+}
+
+// noteAsked records the result of renewing the question.
+func (q *Inquiry) noteAsked(err error) {
+	if (err == nil) != (q.unwritable == nil) {
 		q.silence = silence{} // An outage has begun or ended, in which the owner may be unable to write, too.
 	}
+	q.askedAt = time.Now()
 	q.unwritable = err
 }
 
@@ -207,8 +246,18 @@ func (q *Inquiry) writeClaim(ctx context.Context, name string, c claim) error {
 	if err := putJSON(ctx, q.Archive.Storage, name, c); err != nil {
 		return err
 	}
-	// The question makes an owner that was only cut off look for claims.
-	return putJSON(ctx, q.Archive.Storage, questionFile, question{recordVersion, time.Now()})
+	// A question makes an owner that was only cut off look for claims. Any that follows the claim will do, such as
+	// the one for which the bucket refuses this write.
+	before, readErr := getJSON[question](ctx, q.Archive.Storage, questionFile)
+	err := putJSON(ctx, q.Archive.Storage, questionFile, question{recordVersion, time.Now()})
+	if err == nil || readErr != nil {
+		return err
+	}
+	after, readErr := getJSON[question](ctx, q.Archive.Storage, questionFile)
+	if readErr == nil && after.Version != 0 && !after.Time.Equal(before.Time) {
+		return nil
+	}
+	return err
 }
 
 // repeatClaim tries again to write a claim that the archive has refused. Old voters that return go by it.
