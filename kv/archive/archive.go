@@ -15,6 +15,8 @@ type Archive struct {
 	// partBytes is the size at which a data file is closed, and pageParts the number of parts that an
 	// index file lists.
 	partBytes, pageParts int
+	// uploadFiles is the number of files that a backup may store in the background.
+	uploadFiles int
 	// seen is the manifest that was last read or written.
 	seen atomic.Pointer[storedManifest]
 	// winner is the manifest that was last known to be in latestFile.
@@ -62,7 +64,7 @@ type Progress struct {
 
 // New returns an Archive that uses storage. It does not access the storage.
 func New(storage Storage, opts Options) *Archive {
-	return &Archive{storage: storage, opts: opts, partBytes: 8 << 20, pageParts: 32}
+	return &Archive{storage: storage, opts: opts, partBytes: 8 << 20, pageParts: 32, uploadFiles: maxUploads}
 }
 
 var (
@@ -126,4 +128,12 @@ func (m *meter) add(bytes int64) {
 	if m.report != nil {
 		m.report(m.Progress)
 	}
+}
+
+// addTo is add for a group that need not be the current one.
+func (m *meter) addTo(group string, bytes int64) {
+	current := m.Group
+	m.Group = group
+	m.add(bytes)
+	m.Group = current
 }

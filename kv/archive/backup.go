@@ -91,6 +91,9 @@ const maxRun = 24 * time.Hour
 // ends before the logs are copied, or if the archive holds the backups of another cluster
 // ([ErrOtherCluster]). A group that fails with [ErrNotHeld] never keeps the others from being recorded.
 // Without a quorum, neither does an unreadable group that was created at run time.
+//
+// Backup stores the files of several groups at a time. If the source sets Cluster.AsOf, Backup stops copying
+// logs shortly before ctx's deadline, and records the groups that it has finished.
 func (a *Archive) Backup(ctx context.Context, source Source, opts BackupOptions) (Result, error) {
 	b := &backup{Archive: a, BackupOptions: opts, source: source, meter: a.newMeter(0)}
 	b.copies = map[Group]*copiedSnapshot{}
@@ -128,6 +131,8 @@ type backup struct {
 	// began is when the current update began, and goals are the groups as it has first seen them.
 	began time.Time
 	goals map[Group]GroupState
+	// loadTime is how long that update has taken to read the manifest.
+	loadTime time.Duration
 }
 
 // withoutNotHeld removes the errors that each update of a call would repeat.
@@ -144,12 +149,14 @@ func withoutNotHeld(err error) (rest error) {
 
 // update brings the logs up to date, and adds the finished copies. It returns the copies that are due.
 func (b *backup) update(ctx context.Context) (Result, []dueCopy, error) {
+	loadBegan := time.Now()
 	l, err := b.loadOrReplace(ctx) // before Describe, so that the source is at least as far as the archive
 	b.began = time.Now()
+	b.loadTime = b.began.Sub(loadBegan)
 	b.goals = map[Group]GroupState{}
 	var lost []string
 	for err == nil {
-		r := b.newRun(nil)
+		r := b.newRun(b.newUploader())
 		var result Result
 		if result, err = r.attempt(ctx, &l); len(result.Groups) == 0 {
 			break
@@ -180,6 +187,8 @@ type run struct {
 	// first is set if the run begins a series. made are the copies that it has made for that.
 	first bool
 	made  []*copiedSnapshot
+	// extended has the chains of the copies that the run has brought up to date.
+	extended map[Group]*chain
 	// asOf is Cluster.AsOf.
 	asOf time.Time
 	// concurrent are the manifests that other writers stored during the attempt.
@@ -260,6 +269,7 @@ func (r *run) attempt(ctx context.Context, l *loaded) (Result, error) {
 
 // discard removes the files of a run that stores no manifest.
 func (r *run) discard(ctx context.Context) {
+	r.writer.uploader.awaitAll(ctx)
 	r.writer.discard(ctx)
 	for _, copied := range r.made {
 		copied.writer.discard(ctx)
@@ -294,28 +304,110 @@ func (r *run) copyGroups(ctx context.Context, s *series, c Cluster) (results []G
 		defer clear(r.goals)
 		r.began = r.writer.started
 	}
+	copying, cancel := r.leaveTimeToCommit(ctx)
+	defer cancel()
+	r.extended = map[Group]*chain{}
+	var outcomes []outcome
 	for _, state := range c.Groups {
-		r.meter.Group = state.Name
-		result, err := r.copyGroup(ctx, s, state)
-		if err == nil {
-			if g := s.group(state.ID); g != nil {
+		o := r.startGroup(s, state, func() (GroupResult, error) { return r.copyGroup(copying, s, state) })
+		outcomes = append(outcomes, o)
+		if r.endsRun(ctx, c, o) || (r.first && r.writer.uploader.failed) {
+			break
+		}
+	}
+	r.writer.uploader.awaitAll(ctx)
+	ended, late := false, false
+	for _, o := range outcomes {
+		o.settle(s)
+		if o.err == nil {
+			if g := s.group(o.state.ID); g != nil {
 				g.Writer = cmp.Or(c.Writer, g.Writer)
-				g.Placement = cmp.Or(state.Placement, g.Placement)
-				g.Ages = []byte(state.Ages)
+				g.Placement = cmp.Or(o.state.Placement, g.Placement)
+				g.Ages = []byte(o.state.Ages)
 			}
-			results = append(results, result)
+			results = append(results, o.result)
 			continue
 		}
-		failed = errors.Join(failed, fmt.Errorf("group %q: %w", state.Name, err))
-		// The survivors of a cluster may have no replica of a placed group.
-		absent := errors.Is(err, ErrNotHeld) || (c.Unconfirmed && state.Placement != nil && state.Err != nil)
-		if (r.first && !absent) || ctx.Err() != nil || errors.Is(err, ErrOtherCluster) {
-			return nil, failed
+		delete(r.extended, o.state.Group)
+		r.due = slices.DeleteFunc(r.due, func(due dueCopy) bool { return due.ID == o.state.ID })
+		ended = ended || r.endsRun(ctx, c, o)
+		timedOut := copying.Err() != nil && errors.Is(o.err, copying.Err())
+		if !timedOut || !late { // One error stands for all the groups that were left.
+			failed = errors.Join(failed, fmt.Errorf("group %q: %w", o.state.Name, o.err))
 		}
+		late = late || timedOut
+	}
+	if ended || len(outcomes) < len(c.Groups) {
+		return nil, failed
+	}
+	for g, extended := range r.extended {
+		r.copies[g].chain = extended
 	}
 	s.noteGroups(c, r.writer.started.UnixNano())
 	if s.Unconfirmed { // No later run completes it.
 		s.Until = r.writer.started.UnixNano()
 	}
 	return results, failed
+}
+
+// endsRun reports whether a group's failure keeps the others from being recorded.
+func (r *run) endsRun(ctx context.Context, c Cluster, o outcome) bool {
+	// The survivors of a cluster may have no replica of a placed group.
+	absent := errors.Is(o.err, ErrNotHeld) || (c.Unconfirmed && o.state.Placement != nil && o.state.Err != nil)
+	return o.err != nil && ((r.first && !absent) || ctx.Err() != nil || errors.Is(o.err, ErrOtherCluster))
+}
+
+// A commit is given minCommitTime, or commitLoads times as long as it took to read the manifest.
+const (
+	minCommitTime = 5 * time.Second
+	commitLoads   = 5
+)
+
+// leaveTimeToCommit returns the context in which to copy the logs. No later backup follows that of a node that shuts
+// down, so some groups are better than none.
+func (r *run) leaveTimeToCommit(ctx context.Context) (context.Context, context.CancelFunc) {
+	deadline, limited := ctx.Deadline()
+	if !limited || r.asOf.IsZero() || r.first {
+		return ctx, func() {}
+	}
+	reserve := min(max(minCommitTime, commitLoads*r.loadTime), deadline.Sub(r.began)/2)
+	return context.WithDeadline(ctx, deadline.Add(-reserve))
+}
+
+// outcome is the result of copying a group, provided that its pending files get stored.
+type outcome struct {
+	state   GroupState
+	result  GroupResult
+	err     error
+	pending uploads
+	// before is the history without those files, or nil if the series did not have the group.
+	before *groupHistory
+}
+
+// startGroup calls a function that changes one group's history.
+func (r *run) startGroup(s *series, state GroupState, change func() (GroupResult, error)) outcome {
+	o := outcome{state: state}
+	if g := s.group(state.ID); g != nil {
+		o.before = new(*g)
+		o.before.Chains = slices.Clone(g.Chains)
+		o.before.Chains[len(g.Chains)-1] = last(g.Chains).clone()
+	}
+	r.meter.Group = state.Name
+	o.result, o.err = change()
+	o.pending = r.writer.takePending()
+	return o
+}
+
+// settle undoes the change if a file was not stored. REQUIRES: the uploads have ended.
+func (o *outcome) settle(s *series) {
+	err := o.pending.failure()
+	if err == nil {
+		return
+	}
+	o.err = err
+	if o.before == nil {
+		s.Groups = slices.DeleteFunc(s.Groups, func(g *groupHistory) bool { return g.ID == o.state.ID })
+	} else {
+		*s.group(o.state.ID) = *o.before
+	}
 }

@@ -1,6 +1,7 @@
 package archive
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -37,39 +38,89 @@ type copier struct {
 	// updatedAt is when the last update began, and updateErr is its error.
 	updatedAt time.Time
 	updateErr error
+	uploader  *uploader
+	// uploading are the copies whose files may still be pending.
+	uploading []*copiedSnapshot
+	// failed has the errors of the groups in uncopied.
+	failed   error
+	uncopied map[string]bool
 }
 
-func (b *backup) copyDue(ctx context.Context, due []dueCopy, result *Result) (failed error) {
+func (b *backup) copyDue(ctx context.Context, due []dueCopy, result *Result) error {
 	b.Full = false
-	c := &copier{backup: b, result: result, updatedAt: b.began}
-	uncopied := map[string]bool{}
+	c := &copier{backup: b, result: result, updatedAt: b.began, uploader: b.newUploader(), uncopied: map[string]bool{}}
+	c.uploader.beside = c
 	batchBegan := time.Now()
-	for _, g := range due {
+	for rest := due; len(rest) > 0; {
 		before := c.updatedAt
-		release, err := b.copy(ctx, g, c)
-		if err != nil {
-			failed = errors.Join(failed, fmt.Errorf("group %q: %w", g.Name, err))
-			uncopied[g.Name] = true
+		// After an update, only the open snapshot holds the log that a copy has yet to catch up with.
+		updateDue := func() bool { return c.updatedAt.After(before) || time.Since(batchBegan) >= batchCopiesFor }
+		var releases []func()
+		for len(rest) > 0 {
+			releases = append(releases, c.start(ctx, rest[0]))
+			rest = rest[1:]
+			if len(releases) >= b.uploadFiles || updateDue() {
+				break
+			}
 		}
-		// After an update, only the open snapshot holds the log that the copy has yet to catch up with.
-		if c.updatedAt.After(before) || time.Since(batchBegan) >= batchCopiesFor {
+		c.uploader.awaitAll(ctx)
+		c.collect(ctx)
+		if updateDue() {
 			c.advance(ctx)
 			batchBegan = time.Now()
 		}
-		release()
+		for _, release := range releases {
+			release()
+		}
 	}
 	if len(b.copies) > 0 {
 		c.advance(ctx)
 	}
 	for _, g := range due {
-		if g.required && (uncopied[g.Name] || b.copies[g.Group] != nil) {
+		if g.required && (c.uncopied[g.Name] || b.copies[g.Group] != nil) {
 			result.Groups = slices.DeleteFunc(result.Groups, resultOf(g.Name))
 		}
 	}
 	if len(b.copies) == 0 {
 		c.updateErr = withoutNotHeld(c.updateErr)
 	}
-	return errors.Join(failed, c.updateErr)
+	return errors.Join(c.failed, c.updateErr)
+}
+
+// start reads a copy, and begins its uploads. The caller must call release once those have ended.
+func (c *copier) start(ctx context.Context, g dueCopy) (release func()) {
+	copied, release, err := c.copy(ctx, g, c.uploader)
+	if err != nil {
+		c.fail(g.Name, err)
+	} else {
+		c.uploading = append(c.uploading, copied)
+	}
+	if g.withLog && c.Interval > 0 { // An update during the uploads would let the source trim the log.
+		return release
+	}
+	release()
+	return func() {}
+}
+
+// collect hands the copies whose files are all stored to the next update.
+func (c *copier) collect(ctx context.Context) {
+	c.uploading = slices.DeleteFunc(c.uploading, func(copied *copiedSnapshot) bool {
+		if copied.writer.pending.running() {
+			return false
+		}
+		if err := copied.writer.flush(ctx); err != nil {
+			copied.writer.discard(ctx)
+			c.fail(copied.group.Name, err)
+		} else {
+			c.copies[copied.group] = copied
+		}
+		return true
+	})
+}
+
+func (c *copier) fail(group string, err error) {
+	c.failed = errors.Join(c.failed, fmt.Errorf("group %q: %w", group, err))
+	c.uncopied[group] = true
 }
 
 func resultOf(group string) func(GroupResult) bool {
@@ -80,6 +131,7 @@ func resultOf(group string) func(GroupResult) bool {
 func (c *copier) advance(ctx context.Context) {
 	copying := c.meter.Group
 	defer func() { c.meter.Group = copying }()
+	c.collect(ctx)
 	c.updatedAt = time.Now()
 	next, _, err := c.update(ctx)
 	c.updateErr = err
@@ -101,46 +153,32 @@ func (c *copier) advance(ctx context.Context) {
 	}
 }
 
-// putAndAdvance stores a file, and runs the updates that become due meanwhile. It is the upload that gets another
-// goroutine, because a Source is not safe for concurrent use.
-func (c *copier) putAndAdvance(ctx context.Context, name string, data []byte) error {
-	done := make(chan error, 1)
-	go func() { done <- c.put(ctx, name, data) }()
-	for {
-		select {
-		case err := <-done:
-			return err
-		case <-time.After(c.Interval - time.Since(c.updatedAt)):
-			c.advance(ctx)
-		}
-	}
-}
-
-// newRun returns a run with a writer of its own. If beside is not nil, that updates the logs during the uploads.
-func (b *backup) newRun(beside *copier) *run {
+// newRun returns a run with a writer of its own. If u is not nil, that stores the files.
+func (b *backup) newRun(u *uploader) *run {
 	r := &run{backup: b, writer: b.newWriter(b.meter)}
-	if beside != nil && b.Interval > 0 {
-		r.writer.store = beside.putAndAdvance
-	}
+	r.writer.uploader = cmp.Or(u, r.writer.uploader)
 	return r
 }
 
-// copy adds to b.copies. The caller must release the source's snapshot, even after an error.
-func (b *backup) copy(ctx context.Context, g dueCopy, beside *copier) (release func(), err error) {
+// copy returns a copy whose files may be pending. The caller must release the source's snapshot, even after an error.
+func (b *backup) copy(ctx context.Context, g dueCopy, u *uploader) (copied *copiedSnapshot, release func(), err error) {
 	for range maxAttempts {
-		release, err = b.copyOnce(ctx, g, beside)
+		copied, release, err = b.copyOnce(ctx, g, u)
 		if !trimmed(err) {
-			return release, err
+			return copied, release, err
 		}
 		release()
 		g.oldest = false
-		beside = nil // A source may take an update's reads as permission to trim the earlier entries.
+		if beside := u.beside; beside != nil {
+			u.beside = nil // A source may take an update's reads as permission to trim the earlier entries.
+			defer func() { u.beside = beside }()
+		}
 	}
-	return func() {}, fmt.Errorf("the log is trimmed faster than it can be copied: %w", err)
+	return nil, func() {}, fmt.Errorf("the log is trimmed faster than it can be copied: %w", err)
 }
 
 // copyOnce leaves no files if it fails.
-func (b *backup) copyOnce(ctx context.Context, g dueCopy, beside *copier) (release func(), err error) {
+func (b *backup) copyOnce(ctx context.Context, g dueCopy, u *uploader) (_ *copiedSnapshot, release func(), err error) {
 	release = func() {}
 	open := b.source.Snapshot
 	if source, ok := b.source.(retainingSource); ok && g.oldest {
@@ -148,23 +186,22 @@ func (b *backup) copyOnce(ctx context.Context, g dueCopy, beside *copier) (relea
 	}
 	s, err := open(ctx, g.Name)
 	if err != nil {
-		return release, fmt.Errorf("taking a snapshot: %w", err)
+		return nil, release, fmt.Errorf("taking a snapshot: %w", err)
 	}
 	if s.Close != nil {
 		release = s.Close
 	}
-	r := b.newRun(beside)
+	r := b.newRun(u)
 	copied, err := r.copyState(ctx, g, s)
-	if err == nil && g.withLog && beside != nil {
-		err = beside.catchUp(ctx, g, copied.chain)
+	if err == nil && g.withLog && u.beside != nil {
+		err = u.beside.catchUp(ctx, g, copied.chain)
 	}
 	if err != nil {
 		r.writer.discard(ctx)
-		return release, err
+		return nil, release, err
 	}
 	copied.required = g.required
-	b.copies[g.Group] = copied
-	return release, nil
+	return copied, release, nil
 }
 
 // copyState copies a snapshot, and optionally the log that makes it a chain.
@@ -186,9 +223,20 @@ func (r *run) copyState(ctx context.Context, g dueCopy, s *Snapshot) (*copiedSna
 func (c *copier) catchUp(ctx context.Context, g dueCopy, copied *chain) error {
 	for range maxAttempts {
 		goal := c.goals[g.Group]
-		if err := c.newRun(c).copyLog(ctx, copied, g.GroupState, goal.Commit, goal.Revision); trimmed(err) {
+		if err := c.extendCopy(ctx, c.uploader, copied, g.GroupState, goal); trimmed(err) {
 			return err
 		}
 	}
 	return nil
+}
+
+// extendCopy extends a copy's chain to a goal, and waits for the files. The chain stays valid after an error.
+func (b *backup) extendCopy(ctx context.Context, u *uploader, c *chain, state, goal GroupState) error {
+	r, before := b.newRun(u), c.clone()
+	err := r.copyLog(ctx, c, state, goal.Commit, goal.Revision)
+	if failure := r.writer.flush(ctx); failure != nil {
+		*c = *before
+		return failure
+	}
+	return err
 }

@@ -105,12 +105,14 @@ func (r *run) addGroup(ctx context.Context, s *series, state GroupState) (GroupR
 			return GroupResult{Name: state.Name}, nil
 		}
 		// A new series gets all groups at once, and has no log to keep up to date until then.
-		release, err := r.copy(ctx, due, nil)
+		copied, release, err := r.copy(ctx, due, r.writer.uploader)
 		release()
 		if err != nil {
 			return GroupResult{}, err
 		}
-		r.made = append(r.made, r.copies[state.Group])
+		r.copies[state.Group] = copied
+		r.made = append(r.made, copied)
+		r.writer.pending = append(r.writer.pending, copied.writer.pending...)
 	}
 	c, err := r.copiedChain(ctx, state)
 	if err != nil {

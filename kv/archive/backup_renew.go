@@ -32,11 +32,11 @@ func (r *run) copiedChain(ctx context.Context, state GroupState) (*chain, error)
 	if copied == nil || copied.chain == nil {
 		return nil, nil
 	}
-	// The copy keeps these files even if r fails, so they are not r's to discard.
-	if err := r.newRun(nil).copyLog(ctx, copied.chain, state, state.Commit, state.Revision); err != nil {
+	c := copied.chain.clone()
+	if err := r.copyLog(ctx, c, state, state.Commit, state.Revision); err != nil {
 		return nil, err
 	}
-	c := copied.chain.clone()
+	r.extended[state.Group] = c.clone() // The copy may outlast the run, so it gets the files only once they are stored.
 	c.Until = max(c.Until, r.until().UnixNano())
 	return c, nil
 }

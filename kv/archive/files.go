@@ -1,6 +1,7 @@
 package archive
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -219,14 +220,16 @@ type writer struct {
 	meter *meter
 	// stored are the names of the files that were written.
 	stored []string
-	// store is Archive.put, or a function that calls it.
-	store func(ctx context.Context, name string, data []byte) error
+	// pending are the files that write has left to the uploader.
+	pending  uploads
+	uploader *uploader
 }
 
+// newWriter returns a writer that waits for each file.
 func (a *Archive) newWriter(meter *meter) *writer {
 	now := time.Now()
 	return &writer{
-		Archive: a, started: now, meter: meter, store: a.put,
+		Archive: a, started: now, meter: meter, uploader: &uploader{Archive: a, ended: make(chan *upload, 1)},
 		run: fmt.Sprintf("%016x-%08x", max(now.UnixNano(), 0), rand.Uint32()),
 	}
 }
@@ -240,8 +243,11 @@ func appendToFile(content, data []byte, fileBytes int) []byte {
 	return append(content, data...)
 }
 
-// write stores a file of a kind, which becomes its extension.
+// write stores a file of a kind, which becomes its extension. The file may still be pending when it returns.
 func (w *writer) write(ctx context.Context, kind string, data []byte) (f file, err error) {
+	if err := cmp.Or(ctx.Err(), w.pending.failure()); err != nil {
+		return f, err
+	}
 	w.files++
 	f.Name = fmt.Sprintf("%s/%s/%s-%06d.%s", dataDir, w.started.UTC().Format(time.DateOnly), w.run, w.files, kind)
 	if f.Encrypted = w.opts.Encrypt != nil && kind != "index"; f.Encrypted {
@@ -250,17 +256,32 @@ func (w *writer) write(ctx context.Context, kind string, data []byte) (f file, e
 		}
 	}
 	f.Size, f.SHA256 = int64(len(data)), checksum(data)
-	if err := w.store(ctx, f.Name, data); err != nil {
-		return f, err
+	started := w.uploader.start(ctx, w, f.Name, data)
+	if started.ended {
+		return f, started.err
 	}
-	w.stored = append(w.stored, f.Name)
-	w.meter.add(f.Size)
+	w.pending = append(w.pending, started)
 	return f, nil
+}
+
+// flush waits for the pending files.
+func (w *writer) flush(ctx context.Context) error {
+	for w.pending.running() {
+		w.uploader.awaitNext(ctx)
+	}
+	return w.takePending().failure()
+}
+
+func (w *writer) takePending() uploads {
+	pending := w.pending
+	w.pending = nil
+	return pending
 }
 
 // discard removes the files of the run, so that failed attempts don't fill the storage.
 // No manifest may list them.
 func (w *writer) discard(ctx context.Context) {
+	_ = w.flush(ctx) // A file that has failed needs no removal.
 	for _, name := range w.stored {
 		if w.storage.Delete(ctx, name) != nil {
 			break // Prune removes the rest.
