@@ -164,6 +164,7 @@ type Options struct {
 	ScrubInterval time.Duration
 	// KeepDropped is how long the node keeps the log and snapshots of a group that was dropped or has moved. The
 	// state of its machine is dropped at once. Default 1 h.
+	// With continuous archiving, a dropped group's files stay up to a day longer while the archive lacks them.
 	KeepDropped time.Duration
 	// Format is the highest entry format that this node supports. An entry format is a version number
 	// that determines the kinds of entries in a log. The node announces Format to its peers, and

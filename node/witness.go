@@ -29,6 +29,7 @@ type witnessState struct {
 	// archived is set by NoteArchive, and ageLimit is its time.Duration.
 	archived atomic.Bool
 	ageLimit atomic.Int64
+	closed   closedReplicas
 }
 
 func (w *witnessState) Consult(a witness.Archive) { w.archive = a }

@@ -4,7 +4,10 @@ import (
 	"context"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
+	"github.com/ledgerkv/ledgerkv/ledger"
 	"github.com/ledgerkv/ledgerkv/raft"
+	"github.com/ledgerkv/ledgerkv/snapshot"
 )
 
 // Archive is what an empty node asks before it forms a cluster.
@@ -45,6 +48,27 @@ type Node interface {
 	// Keepers asks the other members of some groups whether they have an entry. It waits for about a second at most.
 	// A node that is leaving is no keeper, so nodes that ask after Node.Leave can't all rely on each other.
 	Keepers(ctx context.Context, entries map[raft.GroupID]raft.Index) map[raft.GroupID]Keepers
+	// DroppedGroups returns the groups that this node knows to be dropped. A drop is final, so that needs no quorum.
+	DroppedGroups() []raft.GroupID
+	// DroppedReplicas returns the dropped groups whose files the node keeps for the archive, until ReleaseDropped.
+	DroppedReplicas() []raft.GroupID
+	// ReadDropped opens the files of one of those for a call of read. The calls must not overlap. The error wraps
+	// fs.ErrNotExist if there are no files.
+	ReadDropped(id raft.GroupID, read func(DroppedReplica)) error
+	// ReleaseDropped lets the node delete the files when their time is up.
+	ReleaseDropped(raft.GroupID)
+}
+
+// DroppedReplica is what a node has kept of a dropped group.
+type DroppedReplica struct {
+	catalog.Definition
+	Placement *catalog.Placement
+	// Closed is a time at which the replica was closed, at most a second late.
+	Closed time.Time
+	// Revision is a store's revision just before that, or 0 if the node has restarted since.
+	Revision  int64
+	Log       *ledger.Ledger
+	Snapshots *snapshot.Store
 }
 
 // Keepers describes the other members of a group that know an entry to be committed, and are not leaving.

@@ -1,0 +1,145 @@
+package node
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/ledgerkv/ledgerkv/internal/base/fs"
+	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
+	"github.com/ledgerkv/ledgerkv/internal/cluster/identity"
+	"github.com/ledgerkv/ledgerkv/internal/cluster/witness"
+	"github.com/ledgerkv/ledgerkv/ledger"
+	"github.com/ledgerkv/ledgerkv/snapshot"
+	"github.com/ledgerkv/ledgerkv/statemachine"
+)
+
+// This file lets the archive read the retired replicas of dropped groups (docs/internals/adr/0011).
+
+// maxArchiveWait is how much longer than Options.KeepDropped a replica's files wait for the archive.
+const maxArchiveWait = 24 * time.Hour
+
+// closedReplicas has what the node knows of its closed replicas, until their files are deleted. Any goroutine.
+type closedReplicas struct {
+	mu   sync.Mutex
+	byID map[GroupID]closedReplica
+}
+
+type closedReplica struct {
+	// noted is set if this process has closed the replica, and has set revision and snapshots. Only that store can
+	// read checkpoints.
+	noted     bool
+	revision  statemachine.Revision
+	snapshots *snapshot.Store
+	// reading is set while the archive has the files open. released is set once it won't open them again.
+	reading, released bool
+}
+
+// edit changes a replica's state, and returns the result.
+func (c *closedReplicas) edit(id GroupID, change func(*closedReplica)) closedReplica {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.byID == nil {
+		c.byID = map[GroupID]closedReplica{}
+	}
+	r := c.byID[id]
+	change(&r)
+	c.byID[id] = r
+	return r
+}
+
+func (c *closedReplicas) get(id GroupID) closedReplica {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.byID[id]
+}
+
+func (c *closedReplicas) forget(id GroupID) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	delete(c.byID, id)
+}
+
+// note remembers what the files of a replica that is about to close don't show.
+func (c *closedReplicas) note(r *replica) {
+	var revision statemachine.Revision
+	if m, ok := (&Group{r}).Machine().(interface{ Revision() statemachine.Revision }); ok {
+		revision = m.Revision()
+	}
+	c.edit(r.opts.ID, func(x *closedReplica) {
+		*x = closedReplica{noted: true, revision: revision, snapshots: r.snapshots.store}
+	})
+}
+
+// takeFromArchive reports whether the files of a retired replica may be deleted, and if so keeps the archive from them.
+func (c *catalogLoop) takeFromArchive(g identity.Group) bool {
+	n := c.node
+	if !g.Dropped {
+		return true
+	}
+	var waits bool
+	switch replicas := n.dataReplicas(); {
+	case c.unixSeconds() >= g.Retired+uint64((n.opts.KeepDropped+maxArchiveWait)/time.Second):
+	case slices.ContainsFunc(replicas, (*replica).noSpace): // The groups that remain come first.
+	case !n.witness.closed.get(g.ID).noted && !c.reached(c.openingEnds()):
+		waits = true // After a restart, the program has yet to say whether it archives.
+	default:
+		waits = n.witness.archived.Load() && len(replicas) > 0
+	}
+	state := n.witness.closed.edit(g.ID, func(r *closedReplica) { r.released = r.released || !waits })
+	return state.released && !state.reading
+}
+
+func (w *witnessState) DroppedGroups() []GroupID {
+	s := w.node.catalog.state()
+	dropped := slices.Clone(s.Dropped)
+	for _, g := range s.Groups {
+		if g.Dropped && g.Active { // One that never started may share its ID with one that has.
+			dropped = append(dropped, g.ID)
+		}
+	}
+	return dropped
+}
+
+func (w *witnessState) DroppedReplicas() (ids []GroupID) {
+	for _, g := range w.node.identity.clusterFile().Groups {
+		if g.Dropped && g.Retired != 0 && !w.closed.get(g.ID).released {
+			ids = append(ids, g.ID)
+		}
+	}
+	return ids
+}
+
+func (w *witnessState) ReleaseDropped(id GroupID) {
+	w.closed.edit(id, func(r *closedReplica) { r.released = true })
+}
+
+func (w *witnessState) ReadDropped(id GroupID, read func(witness.DroppedReplica)) error {
+	n := w.node
+	g := n.identity.clusterFile().Group(id)
+	state := w.closed.edit(id, func(r *closedReplica) { r.reading = !r.released })
+	defer w.closed.edit(id, func(r *closedReplica) { r.reading = false })
+	if !state.reading || g.Retired == 0 {
+		return fmt.Errorf("node: the files of the dropped group %d: %w", id, fs.ErrNotExist)
+	}
+	lo := n.ledgerOptions(GroupOptions{ID: id}, n.opts.Logger.With("group", g.Name))
+	lo.FS = n.opts.FS // The journal has released the directory.
+	log, err := ledger.Open(lo)
+	if err != nil {
+		return fmt.Errorf("node: opening the log of the dropped group %q: %w", g.Name, err)
+	}
+	snapshots := state.snapshots
+	if snapshots == nil {
+		owner := snapshot.Identity{Cluster: n.cluster, Group: id, Incarnation: datadir.Incarnation}
+		snapshots, err = snapshot.View(n.opts.FS, datadir.Snapshots(lo.Dir), owner)
+	}
+	if err == nil {
+		read(witness.DroppedReplica{
+			Definition: g.Definition, Placement: g.Placement, Closed: time.Unix(int64(g.Retired)+1, 0),
+			Revision: int64(state.revision), Log: log, Snapshots: snapshots,
+		})
+	}
+	return errors.Join(err, log.Close())
+}
