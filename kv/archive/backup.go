@@ -158,10 +158,11 @@ func (b *backup) update(ctx context.Context) (Result, []dueCopy, error) {
 	for err == nil {
 		r := b.newRun(b.newUploader())
 		var result Result
-		if result, err = r.attempt(ctx, &l); len(result.Groups) == 0 {
+		if result, err = r.attempt(ctx, &l); result.Time.IsZero() {
 			break
 		}
 		if len(r.concurrent) == 0 {
+			r.releaseClosed()
 			maps.DeleteFunc(b.copies, func(g Group, _ *copiedSnapshot) bool {
 				return slices.ContainsFunc(result.Groups, resultOf(g.Name))
 			})
@@ -189,6 +190,8 @@ type run struct {
 	made  []*copiedSnapshot
 	// extended has the chains of the copies that the run has brought up to date.
 	extended map[Group]*chain
+	// closed has the members of the dropped groups whose replicas the run has compared.
+	closed map[raft.GroupID]raft.Configuration
 	// asOf is Cluster.AsOf.
 	asOf time.Time
 	// concurrent are the manifests that other writers stored during the attempt.
@@ -237,7 +240,7 @@ func (r *run) attempt(ctx context.Context, l *loaded) (Result, error) {
 		return Result{}, err
 	}
 	groups, failed := r.copyGroups(ctx, l.seriesFor(cluster), cluster)
-	if len(groups) == 0 {
+	if len(groups) == 0 && len(r.closed) == 0 {
 		r.discard(ctx)
 		return Result{}, failed
 	}
@@ -294,7 +297,7 @@ func (m *manifest) seriesFor(c Cluster) *series {
 	return s
 }
 
-// copyGroups returns no results if the series must not be recorded.
+// copyGroups returns no results, and leaves r.closed empty, if the series must not be recorded.
 func (r *run) copyGroups(ctx context.Context, s *series, c Cluster) (results []GroupResult, failed error) {
 	r.first = len(s.Groups) == 0
 	if c.Unconfirmed { // Its entries may be replaced, so it shares nothing with other runs.
@@ -320,7 +323,7 @@ func (r *run) copyGroups(ctx context.Context, s *series, c Cluster) (results []G
 	for _, o := range outcomes {
 		o.settle(s)
 		if o.err == nil {
-			if g := s.group(o.state.ID); g != nil {
+			if g := s.group(o.state.ID); g != nil && (len(g.ClosedBy) == 0 || r.asOf.IsZero()) {
 				g.Writer = cmp.Or(c.Writer, g.Writer)
 				g.Placement = cmp.Or(o.state.Placement, g.Placement)
 				g.Ages = []byte(o.state.Ages)
@@ -343,6 +346,10 @@ func (r *run) copyGroups(ctx context.Context, s *series, c Cluster) (results []G
 	for g, extended := range r.extended {
 		r.copies[g].chain = extended
 	}
+	if err := r.copyDropped(copying, s, c); err != nil {
+		failed = errors.Join(failed, err)
+	}
+	s.noteDropped(r.droppedGroups(), c, r.writer.started.UnixNano())
 	s.noteGroups(c, r.writer.started.UnixNano())
 	if s.Unconfirmed { // No later run completes it.
 		s.Until = r.writer.started.UnixNano()

@@ -42,6 +42,9 @@ func (r *run) copyGroup(ctx context.Context, s *series, state GroupState) (resul
 		return result, fmt.Errorf("%w: the group is %+v in the archive and %+v in this cluster",
 			ErrOtherCluster, g.Group, state.Group)
 	}
+	if len(g.ClosedBy) > 0 && !r.asOf.IsZero() { // This node has yet to learn of the drop.
+		return g.result(false, false), nil
+	}
 	c := last(g.Chains)
 	// The goal comes first, because merge checks only the groups that have one.
 	state = r.goal(state, c)

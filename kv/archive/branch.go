@@ -113,6 +113,7 @@ func (a *Archive) branch(
 		g.Writer = ""
 		if timeOf(g.DroppedAt).After(time.UnixMicro(int64(split))) {
 			g.DroppedAt = 0
+			g.ClosedBy = nil
 		}
 		for _, c := range whole.Chains {
 			c, err := a.cutChain(ctx, c, func(t tip) bool { return shared(whole, t) })

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"slices"
 	"time"
+
+	"github.com/ledgerkv/ledgerkv/raft"
 )
 
 // This file tracks which groups a cluster has at which time. A group is known by its ID, because the name
@@ -89,7 +91,13 @@ func (m *manifest) withMissing(s *series) *series {
 // backup of a dropped one arrives late.
 func (s *series) add(g *groupHistory) {
 	i := slices.IndexFunc(s.Groups, func(x *groupHistory) bool {
-		return x.Name == g.Name && x.Placement != nil && g.Placement != nil && x.ID > g.ID
+		if x.Name != g.Name || g.Placement == nil {
+			return false
+		}
+		if x.Placement == nil { // The IDs of declared groups have no order.
+			return g.DroppedAt != 0 && x.DroppedAt == 0 && x.until() > g.until()
+		}
+		return x.ID > g.ID
 	})
 	if i < 0 {
 		i = len(s.Groups)
@@ -121,6 +129,7 @@ func (s *series) noteGroups(c Cluster, now int64) {
 			g.Omitted = i < 0
 			if i >= 0 && c.Groups[i].Err == nil { // A new catalog learns of the groups one by one.
 				g.DroppedAt = 0
+				g.ClosedBy = nil
 			}
 		case managed && c.Existing != nil:
 			g.DroppedAt = cmp.Or(g.DroppedAt, now)
@@ -129,6 +138,15 @@ func (s *series) noteGroups(c Cluster, now int64) {
 		}
 	}
 	s.settle(now)
+}
+
+// noteDropped dates the drops that a source knows of, even if it can't tell which groups exist.
+func (s *series) noteDropped(dropped []raft.GroupID, c Cluster, now int64) {
+	for _, g := range s.Groups {
+		if slices.Contains(dropped, g.ID) && !slices.Contains(c.Existing, g.ID) {
+			g.DroppedAt = cmp.Or(g.DroppedAt, now)
+		}
+	}
 }
 
 // settle derives what follows from the groups' histories, after a run that began at the time now.

@@ -53,6 +53,9 @@ type groupHistory struct {
 	DroppedAt int64 `json:"dropped_at,omitempty"`
 	// Writer is the last Cluster.Writer that has copied the group.
 	Writer string `json:"writer,omitempty"`
+	// ClosedBy are the nodes that have compared their replica of the dropped group with Chains. Writer is empty once
+	// they are a majority.
+	ClosedBy []string `json:"closed_by,omitempty"`
 	// AbsentAt is the latest time at which the group is known not to have existed yet, or 0.
 	AbsentAt int64 `json:"absent_at,omitempty"`
 	// Omitted means that the source no longer listed this group in the last run.

@@ -57,6 +57,7 @@ type Archiver struct {
 	leads  bool
 	idle   idleState
 	upkeep upkeep
+	drops  dropState
 	// drained asks for the last backup. done is closed when the job ends.
 	drained chan *departure
 	done    chan struct{}
@@ -201,13 +202,29 @@ func (a *Archiver) runInRole(ctx context.Context) {
 			pause = max(pause, min(10*time.Since(began), maxFirstBackupPause))
 		}
 		a.moveHolds()
+		a.backUpDropped(ctx)
+		a.pause(ctx, pause-time.Since(began))
+	}
+}
+
+// pause waits for the next step, and takes the backups that can't wait for it.
+func (a *Archiver) pause(ctx context.Context, length time.Duration) {
+	over := time.After(length)
+	for {
+		changed := a.host.Node.ClusterChanged()
+		if a.hasNewDrop() {
+			a.backUpDropped(ctx)
+		}
 		select {
-		case <-time.After(pause - time.Since(began)):
+		case <-changed:
+			continue
+		case <-over:
 		case <-a.salvage:
 			// The node asks again until the archive has its data.
 			_ = a.lastBackup(ctx, &departure{asOf: time.Unix(0, 0)})
 		case <-ctx.Done():
 		}
+		return
 	}
 }
 
@@ -358,6 +375,7 @@ func (a *Archiver) follow(ctx context.Context) error {
 			continue
 		}
 		a.idle.noteChanges(s)
+		a.drops.note(s)
 		if !s.Until.IsZero() {
 			last = s.Until.UnixNano()
 			// A node without a cluster sees the backups that it may be about to restore.

@@ -1,10 +1,13 @@
 package archiver
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"math/rand/v2"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -192,8 +195,13 @@ func (a *Archiver) noteUnarchived(d *departure) {
 			(a.lacksRestore() && !a.progress[id].isRestorable())
 		// A trial's writes are not meant to last, and a group that has removed this node has continued without it.
 		if !a.host.Node.Rehearsal() && !h.group.Removed() && lacks {
-			names[id] = h.group.Name()
+			names[id] = fmt.Sprintf("group %q", h.group.Name())
 		}
+	}
+	// A dropped group has no running replica. A node that continues with the first group records the drop instead.
+	if len(d.writes) > 0 && a.lacksDrop() && !a.host.Node.Rehearsal() && !a.presence.replaced.Load() {
+		first := slices.Min(slices.Collect(maps.Keys(d.writes)))
+		names[first] = cmp.Or(names[first], "a dropped group")
 	}
 	d.unarchived.Store(&names)
 }
@@ -227,7 +235,7 @@ func (a *Archiver) reportLastBackup(ctx context.Context, d *departure, err error
 		if !keepers[id].Any {
 			a.log.Error("the last backup has failed, so the archive may lack the latest writes", "err", err)
 			return fmt.Errorf("kv: the last backup has failed, and neither the archive nor a running replica is known "+
-				"to have the latest writes of group %q; keep this node's directory, and start it again: %w", name, err)
+				"to have the latest writes of %s; keep this node's directory, and start it again: %w", name, err)
 		}
 	}
 	a.log.Warn("the node closes without a last backup; no write depends on it", "err", err)
@@ -304,8 +312,11 @@ func (a *Archiver) committed(g *node.Group) node.Index {
 	return index
 }
 
-// hasArchived reports whether the archive is known to have each group up to an index.
+// hasArchived reports whether the archive is known to have each group up to an index, and each drop.
 func (a *Archiver) hasArchived(indexes map[node.GroupID]node.Index) bool {
+	if a.lacksDrop() {
+		return false
+	}
 	for id, index := range indexes {
 		if index > 0 && (!a.progress[id].isRestorable() || a.holds[id].archived < index) {
 			return false

@@ -249,12 +249,11 @@ func (a *Archiver) ownerIsGone(ctx context.Context, e *evidence) bool {
 }
 
 // heirSource is a source that takes the archive over if the standing allows that; see archive's heirSource.
-type heirSource struct {
-	*export.Source
-	archiver *Archiver
-}
+type heirSource struct{ dropSource }
 
-func (a *Archiver) inheriting(source *export.Source) heirSource { return heirSource{source, a} }
+func (a *Archiver) inheriting(source *export.Source) heirSource {
+	return heirSource{dropSource{source, a}}
+}
 
 // MayTakeOver repeats the decision for the catalog that a backup is about to replace.
 func (s heirSource) MayTakeOver(c *archive.Catalog) bool {

@@ -34,6 +34,7 @@ const (
 	failedBackup  violation = "a backup by hand fails"
 	noUpkeep      violation = "overdue upkeep is not done"
 	failedClose   violation = "Close fails without need"
+	undropped     violation = "a dropped store returns"
 	lateClose     violation = "Close returns late"
 )
 

@@ -40,6 +40,7 @@ var scenarios = []struct {
 	{"copy", withAnySize((*run).stopInAnyCopy), true},
 	{"late-calls", withAnySize((*run).completeAnyCallsLate), true},
 	{"by-hand", withAnySize((*run).goBackInAnyWay), true},
+	{"drop", (*run).dropInAnyWay, true},
 }
 
 // startFirst starts the service for the first time.
