@@ -24,6 +24,10 @@ type Command struct {
 	Announce *Announce
 	Assign   *Assign
 	Recover  *Recover
+	// Restore, Reply and Abandon need catalog format 3. Abandon drops a restored group that is still waiting.
+	Restore *Restore
+	Reply   *Reply
+	Abandon raft.GroupID
 }
 
 // Founding is the record with which a catalog begins. It is immutable.
@@ -118,7 +122,7 @@ func (s *State) apply(c *Command, now uint64) error {
 	case c.Change != nil:
 		return s.change(c.Change)
 	case c.Create != nil:
-		return s.create(c.Create, now)
+		return s.create(c.Create, nil, now)
 	case c.Drop != nil:
 		s.drop(s.Group(*c.Drop))
 	case c.Register != nil:
@@ -131,6 +135,12 @@ func (s *State) apply(c *Command, now uint64) error {
 		s.assign(c.Assign)
 	case c.Recover != nil:
 		return s.recover(c.Recover)
+	case c.Restore != nil:
+		return s.restore(c.Restore, now)
+	case c.Reply != nil:
+		s.reply(c.Reply)
+	case c.Abandon != 0:
+		s.abandon(c.Abandon)
 	case c.Auth != nil && s.LacksAuth(c.Auth):
 		s.Group(c.Auth.Definition).Auth = c.Auth.Auth
 	case s.Node(c.Listed) != nil:
@@ -153,7 +163,8 @@ func (s *State) found(f *Founding) {
 
 var errTooManyGroups = fmt.Errorf("the cluster has reached its limit of %d groups", MaxGroups)
 
-func (s *State) create(c *Create, now uint64) error {
+// create adds a group. source may be nil.
+func (s *State) create(c *Create, source *Source, now uint64) error {
 	switch g := s.Named(c.Name); {
 	case g != nil && g.Request == c.Request:
 		return nil
@@ -164,8 +175,13 @@ func (s *State) create(c *Create, now uint64) error {
 	case len(s.Groups) >= MaxGroups:
 		return errTooManyGroups
 	}
-	g := Group{Definition: c.Definition, Placement: &c.Placement, Request: c.Request}
+	g := Group{Definition: c.Definition, Placement: &c.Placement, Request: c.Request, Source: source}
 	g.Members = s.membersOf(&g, c.Nodes)
+	if g.Resumes() {
+		s.LastID = max(s.LastID, g.ID)
+		s.insert(g)
+		return nil
+	}
 	// Taking the ID from the clock keeps it unique after a restore, which forgets the tombstones.
 	for taken := true; taken; {
 		s.LastID = max(s.LastID+1, raft.GroupID(now))

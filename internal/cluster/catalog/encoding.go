@@ -12,10 +12,13 @@ import (
 const (
 	basicFormat    = 1
 	extendedFormat = 2
+	restoreFormat  = 3
 )
 
 func (x *Command) format() uint8 {
 	switch {
+	case x.Restore != nil, x.Reply != nil, x.Abandon != 0:
+		return restoreFormat
 	case x.Announce != nil, x.Assign != nil, x.Recover != nil: // The basic format lacks these commands.
 		return extendedFormat
 	case x.Report != nil && x.Report.Term != 0: // Its reports have no term.
@@ -26,6 +29,9 @@ func (x *Command) format() uint8 {
 }
 
 func (s *State) format() uint8 {
+	if s.Restored {
+		return restoreFormat
+	}
 	if s.Extended {
 		return extendedFormat
 	}
@@ -53,7 +59,7 @@ func encode(format uint8, code func(*codec.Coder)) []byte {
 }
 
 func decode(b []byte, code func(*codec.Coder)) error {
-	if len(b) == 0 || b[0] < basicFormat || b[0] > extendedFormat {
+	if len(b) == 0 || b[0] < basicFormat || b[0] > restoreFormat {
 		return codec.ErrMalformed
 	}
 	return codec.Decode(b[1:], inFormat(b[0], code))
@@ -92,6 +98,62 @@ func (x *Command) Code(c *codec.Coder) {
 		codec.Optional(c, &x.Assign)
 		codec.Optional(c, &x.Recover)
 	}
+	if c.Format >= restoreFormat {
+		codec.Optional(c, &x.Restore)
+		codec.Optional(c, &x.Reply)
+		codec.Uint(c, &x.Abandon)
+	}
+}
+
+// EncodeRestores returns a format byte, followed by the list.
+func EncodeRestores(list []Restore) []byte {
+	return encode(restoreFormat, func(c *codec.Coder) { codec.Records(c, &list) })
+}
+
+// DecodeRestores reverses EncodeRestores.
+func DecodeRestores(b []byte) (list []Restore, err error) {
+	err = decode(b, func(c *codec.Coder) { codec.Records(c, &list) })
+	return list, err
+}
+
+// Code codes the fields.
+func (r *Restore) Code(c *codec.Coder) {
+	r.Create.Code(c)
+	r.Source.Code(c)
+	codec.List(c, &r.Unreachable, codec.String)
+}
+
+// Code codes the fields.
+func (s *Source) Code(c *codec.Coder) {
+	codec.Uint(c, &s.Group)
+	codec.String(c, &s.Name)
+	codec.Uint(c, &s.Timeline)
+	codec.Flags(c, &s.Resumes, &s.Whole)
+	codec.Uint(c, &s.Last.Index)
+	codec.Uint(c, &s.Last.Term)
+	codec.Uint(c, &s.Written)
+	codec.Uint(c, &s.Time)
+	codec.Uint(c, &s.Bytes)
+	codec.Uint(c, &s.Share)
+	codec.Uint(c, &s.Term)
+	codec.Uint(c, &s.Now)
+	codec.Uint(c, &s.Format)
+	codec.String(c, &s.Command)
+	codec.Configuration(c, &s.Members)
+	codec.Records(c, &s.Answers)
+}
+
+// Code codes the fields.
+func (a *Answer) Code(c *codec.Coder) {
+	codec.String(c, &a.Node)
+	codec.Uint(c, &a.Obstacle)
+	codec.String(c, &a.Reason)
+}
+
+// Code codes the fields.
+func (r *Reply) Code(c *codec.Coder) {
+	r.Answer.Code(c)
+	codec.List(c, &r.Groups, codec.Uint)
 }
 
 // Code codes the fields.
@@ -215,6 +277,9 @@ func (s *State) Code(c *codec.Coder) {
 		codec.Uint(c, &s.Target)
 		codec.Flags(c, &s.Extended)
 	}
+	if c.Format >= restoreFormat {
+		codec.Flags(c, &s.Restored)
+	}
 }
 
 // Code codes the fields.
@@ -261,6 +326,9 @@ func (g *Group) Code(c *codec.Coder) {
 	if c.Format >= extendedFormat {
 		codec.Uint(c, &g.Term)
 		codec.Flags(c, &g.Reused)
+	}
+	if c.Format >= restoreFormat {
+		codec.Optional(c, &g.Source)
 	}
 }
 

@@ -27,6 +27,8 @@ func (s *State) settle() {
 		switch g := &s.Groups[i]; {
 		case g.Dropped:
 			g.Claims = slices.DeleteFunc(g.Claims, func(c Claim) bool { return lost[c.Node] })
+		case g.Waits():
+			s.settleWaiting(g, load)
 		case !g.Active:
 			g.Members = s.firstMembers(g, load)
 			listed := listed || s.needsNoLists(g)

@@ -64,8 +64,12 @@ func (s *State) recover(r *Recover) error {
 	old.Claims = nil
 	s.insert(g)
 	s.LastID = max(s.LastID, r.ID)
-	for i, n := range s.Nodes {
-		s.Nodes[i].Unreachable = slices.Contains(r.Unreachable, n.ID)
-	}
+	s.markUnreachable(r.Unreachable)
 	return nil
+}
+
+func (s *State) markUnreachable(ids []raft.NodeID) {
+	for i, n := range s.Nodes {
+		s.Nodes[i].Unreachable = slices.Contains(ids, n.ID)
+	}
 }

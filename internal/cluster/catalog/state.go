@@ -48,6 +48,8 @@ type State struct {
 	Target uint8
 	// Extended is set from the first Announce on. The state then needs catalog format 2.
 	Extended bool
+	// Restored is set from the first Restore on. The state then needs catalog format 3.
+	Restored bool
 }
 
 // Node is a node with one data directory.
@@ -121,6 +123,8 @@ type Group struct {
 	Goals  []Goal
 	Claims []Claim
 	Auth   Auth
+	// Source is set for a group that comes from the archive. It needs catalog format 3.
+	Source *Source
 }
 
 // Goal is a membership change that a group has yet to make. Goals of one version are made together.
