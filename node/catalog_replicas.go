@@ -17,8 +17,8 @@ import (
 // ErrGroupDropped means that a group was dropped, or that it is no longer placed on this node.
 var ErrGroupDropped = errors.New("node: the group was dropped, or has moved to other nodes")
 
-// unclaimed is the number of a replica that was created before its node knew the catalog.
-const unclaimed = 1
+// unclaimed is the number of a replica that was created before its node knew the catalog, or from loaded data.
+const unclaimed = catalog.Loaded
 
 // unopenedTimeouts is for how many ElectionTimeouts a process may still open a group that it holds.
 const unopenedTimeouts = 20
@@ -211,7 +211,8 @@ func (c *catalogLoop) register(s *catalog.State) {
 			add(release)
 		}
 	}
-	if self.Unlisted {
+	c.claimLoaded(s)
+	if c.recordPostponed(s) && self.Unlisted {
 		c.commands = append(c.commands, catalog.Command{Listed: n.ID()})
 	}
 	// As long as a node is alone, its settings say where others will reach it.

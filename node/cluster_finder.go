@@ -54,8 +54,8 @@ func sameSlice[T any](a, b []T) bool { return len(a) == len(b) && (len(a) == 0 |
 
 // CatchUp waits as Node.ReadCluster does.
 func (f *groupFinder) CatchUp(ctx context.Context) error {
-	if !f.node.identity.hasCatalog() {
-		return nil
+	if err := f.node.groupLoader.awaitGroups(ctx); err != nil || !f.node.identity.hasCatalog() {
+		return err
 	}
 	_, err := f.node.catalog.readCatalog(ctx)
 	return err

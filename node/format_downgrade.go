@@ -73,6 +73,8 @@ func (n *Node) downgradeObstacle(to release) string {
 		}
 	}
 	switch {
+	case n.catalog.localState().Restored:
+		return "a group was restored from the archive on the running cluster"
 	case !to.fences && n.split.fencedBy.Load() != nil:
 		return "the node is fenced because of another cluster"
 	case !to.extended && n.catalog.isExtended():

@@ -45,8 +45,10 @@ const (
 	policyProtocol = orderProtocol + 1
 	// hostsProtocol is the first version in which a caller lists its IP addresses (transport.Hello.Hosts).
 	hostsProtocol = policyProtocol + 1
+	// restoreProtocol is the first one whose nodes read catalog format 3.
+	restoreProtocol = hostsProtocol + 1
 	// highestProtocol is the newest version of the peer protocol that this program speaks.
-	highestProtocol = hostsProtocol
+	highestProtocol = restoreProtocol
 )
 
 // errCallLost is the reason why a call's outcome is unknown.

@@ -38,8 +38,10 @@ type Node struct {
 	catalogSubmitter
 	witnessHolder
 	finders
+	loaders
 	successions
-	succession *succession
+	groupLoader *groupLoader
+	succession  *succession
 	// retired: another node will follow this one. startedOver: the directory has data that was set aside.
 	retired     atomic.Bool
 	startedOver bool

@@ -2,6 +2,7 @@ package node
 
 import (
 	"errors"
+	"fmt"
 	"io"
 	"math/rand/v2"
 	"sync"
@@ -103,6 +104,8 @@ func open(opts Options, s *succession, foundsWithSeeds bool, lock io.Closer, flu
 		pendings: new(sync.Pool), ticker: newTicker(&opts), succession: s, startedOver: startedOver}
 	finder := &groupFinder{node: n}
 	n.finders = func() *groupFinder { return finder }
+	n.groupLoader = &groupLoader{node: n}
+	n.loaders = func() *groupLoader { return n.groupLoader }
 	n.successions = func() *succession { return s }
 	n.catalogSubmitter = func() catalogWrites { return catalogWrites{n} }
 	n.join.init(n)
@@ -130,6 +133,9 @@ func open(opts Options, s *succession, foundsWithSeeds bool, lock io.Closer, flu
 	n.directoryWatch.begin(&n.opts)
 	n.makeLoops()
 	n.authViewer = n.catalog.authView
+	if err := n.groupLoader.open(); err != nil {
+		return nil, fmt.Errorf("node: reading what a restore has left: %w", err)
+	}
 	if err := n.join.prepareJoin(); err != nil {
 		return nil, err
 	}

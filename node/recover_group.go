@@ -136,16 +136,8 @@ func (c *catalogLoop) survivor(s *catalog.State, name string) (r *replica, missi
 		return nil, nil, fmt.Errorf("a majority of %q is running, or has been silent for less than %v",
 			g.Members.Voters(), lostAfterTimeouts*n.opts.ElectionTimeout)
 	}
-	for _, x := range s.Nodes {
-		// The command would stop the member's replica of the catalog.
-		protocol := n.announcedProtocol(x.ID)
-		if x.Stays() && x.ID != n.ID() && protocol < policyProtocol && alive(x.ID) {
-			if protocol == 0 {
-				return nil, nil, fmt.Errorf("%s has just stopped or is not connected yet; try again in %v",
-					x.ID, lostAfterTimeouts*n.opts.ElectionTimeout)
-			}
-			return nil, nil, fmt.Errorf("%s runs an older release; upgrade it", x.ID)
-		}
+	if err := c.checkProtocols(s, policyProtocol); err != nil {
+		return nil, nil, err
 	}
 	return r, slices.DeleteFunc(g.Members.Voters(), alive), nil
 }
@@ -196,9 +188,7 @@ func (c *catalogLoop) stage(
 		return errors.New("this replica has no intact snapshot; try another node, or restore a backup")
 	}
 
-	// As on a node that has joined, the sole member is known by its directory.
-	id := &datadir.Identity{Cluster: n.cluster, Node: n.ID(), Directory: n.directory, Joined: true}
-	d := &rebuild.Dir{FS: n.opts.FS, Path: n.opts.Dir, ID: id}
+	d := n.rebuilder()
 	temp := c.stagingDir(stagedTemp)
 	cut := rebuild.Cut{After: tip.ID.Index, First: first, Members: c.state().Node(n.ID()).Alone()}
 	_, err = d.Build(ctx, temp, data, rebuild.FirstEngineEpoch)
@@ -271,11 +261,14 @@ func (c *catalogLoop) removeStaged(s *catalog.State) {
 	}
 }
 
-// adoptRecovered moves the copy of a recovered group into place, if this node has one. groupsMu is held.
+// adoptRecovered moves the copy of a recovered or restored group into place, if this node has one. groupsMu is held.
 func (c *catalogLoop) adoptRecovered(g HeldGroup) error {
 	n := c.node
 	if n.identity.clusterFile().Group(g.ID).Placement == nil {
 		return nil
+	}
+	if err := n.groupLoader.beginLoaded(g); err != nil {
+		return err
 	}
 	copies, err := c.stagedCopies()
 	old, staged := copies[g.ID]

@@ -29,6 +29,8 @@ import (
 //  7. A replica of a declared group that has not begun: at once, if a quorum of the catalog confirms that for this
 //     read. The group is empty then. The node's own copy of the catalog is no proof, because the group can begin
 //     while the node is cut off.
+//  8. A replica of a group that was restored or recovered alone: from the configuration with which that began a term.
+//     Earlier entries are those of the original group, which may have been on the same node.
 
 // firstCatchUpPoll paces the reads that wait for a new replica. Before the node is admitted, they can't wait for
 // an entry.
@@ -128,6 +130,8 @@ func (r *replica) isMemberAt(index raft.Index) bool {
 		founder := m.Directory == [16]byte{} && !n.identity.joined()
 		listed = listed && (founder || m.Directory == n.directory) // History 4: the name alone is not enough.
 		switch {
+		case entry.ID.Index > index && r.beginsTerm(entry.ID):
+			return false // History 8: a leader begins its term with an empty entry, and never with a configuration.
 		case listed && entry.ID.Index <= index:
 			return founder || index > 0 // History 1, or else 2 and 3.
 		case !listed && (listedLater || mayHaveReturned):
@@ -136,6 +140,12 @@ func (r *replica) isMemberAt(index raft.Index) bool {
 		listedLater = listed
 	}
 	return false
+}
+
+// beginsTerm reports whether an entry follows one of an earlier term.
+func (r *replica) beginsTerm(id EntryID) bool {
+	before, err := r.ledger.TermAt(id.Index - 1)
+	return err == nil && before < id.Term
 }
 
 // confirmNotBegun reports whether the group had not begun at some moment during the call (history 7).

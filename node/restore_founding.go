@@ -154,7 +154,10 @@ func (j *joiner) loadBackup(ctx context.Context, backup *RestoreOptions) (*loade
 	if err := b.checkCluster(j.founding.expected); err != nil {
 		return nil, err
 	}
-	var err error
+	err := n.groupLoader.followPostponed(&b.start)
+	if err != nil {
+		return nil, err
+	}
 	if b.groups, err = j.matchGroups(backup.Replicas); err != nil {
 		return nil, err
 	}
@@ -235,6 +238,9 @@ func (j *joiner) beginRestored(ctx context.Context, b *loadedBackup, founders ra
 			return fmt.Errorf("group %q: %w", g.Group.Name, err)
 		}
 	}
+	if err := n.groupLoader.savePostponed(b.start); err != nil {
+		return err
+	}
 	if err := n.identity.publishLoaded(b); err != nil {
 		return err
 	}
@@ -245,6 +251,9 @@ func (j *joiner) beginRestored(ctx context.Context, b *loadedBackup, founders ra
 		}
 	}
 	n.join.loading.Store(false)
+	if len(n.groupLoader.postponedGroups()) > 0 {
+		n.catalog.demand()
+	}
 	n.catalog.announce()
 	n.opts.Logger.Warn("all nodes were empty, so the cluster was restored from its backup", "lineage", n.Lineage())
 	return nil

@@ -39,9 +39,18 @@ type Dir struct {
 	ID   *datadir.Identity
 }
 
+// chunkBytes is how much space a log takes at a time. A node that has joined a cluster may build many small replicas,
+// and so uses the default.
+func (d *Dir) chunkBytes() uint64 {
+	if d.ID.Joined {
+		return 0
+	}
+	return flushBytes
+}
+
 func (d *Dir) ledgerOptions(dir string, g datadir.Group) ledger.Options {
 	return ledger.Options{
-		FS: d.FS, Dir: dir, SegmentSize: g.SegmentSize, Format: datadir.HighestFormat, ChunkBytes: flushBytes,
+		FS: d.FS, Dir: dir, SegmentSize: g.SegmentSize, Format: datadir.HighestFormat, ChunkBytes: d.chunkBytes(),
 		Identity: ledger.Identity{
 			Cluster: d.ID.Cluster, Group: g.ID, Incarnation: datadir.Incarnation,
 			Node: d.ID.Node, Directory: d.ID.Directory,

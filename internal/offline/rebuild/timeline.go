@@ -79,6 +79,8 @@ type Cut struct {
 	EngineEpoch uint64
 	// Members are the first voters. Default: this node.
 	Members raft.Configuration
+	// Loaded is set if a majority of Members has the log, and appends the same entries.
+	Loaded bool
 }
 
 // Begin durably appends the first entries of a timeline to a group's log. If this node is their only
@@ -117,8 +119,12 @@ func (d *Dir) AppendFirst(l Log, s Timeline, at Cut) error {
 	if at.First.Body != nil {
 		entries = append(entries, raft.Entry{Kind: raft.KindData, Body: at.First.Body})
 	}
-	if len(at.Members.Members) > 0 { // They come last, so that only a node with all entries can be elected.
-		entries = append(entries[1:], raft.Entry{Kind: raft.KindConfig, Body: raft.AppendConfiguration(nil, at.Members)})
+	members := raft.Entry{Kind: raft.KindConfig, Body: raft.AppendConfiguration(nil, at.Members)}
+	switch {
+	case at.Loaded:
+		entries[0] = members // Each quorum has a member with all entries, which votes for no shorter log.
+	case len(at.Members.Members) > 0: // They come last, so that only a node with all entries can be elected.
+		entries = append(entries[1:], members)
 	}
 	for _, e := range entries {
 		e.ID = raft.EntryID{Index: l.Last().Index + 1, Term: s.Term}

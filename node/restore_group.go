@@ -1,0 +1,265 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/ledgerkv/ledgerkv/internal/base/fs"
+	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
+	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
+	"github.com/ledgerkv/ledgerkv/internal/offline/rebuild"
+)
+
+// This file restores one group on a running cluster (docs/internals/adr/0023). The host reads the archive. The node
+// keeps the data in the staging directory, and claims the group. Once the catalog has fixed the group's members, the
+// node adds the first entries, and opens the group as it does a recovered one.
+
+type loaders = catalog.Loaders[*groupLoader]
+
+// groupLoader has the methods that package restorer calls. Any goroutine.
+type groupLoader struct {
+	node *Node
+	// loaded has the IDs of the groups whose data is in loadedFormat.
+	loaded sync.Map
+	// postponed are the groups of a restored cluster that this node has yet to record in the catalog.
+	postponed atomic.Pointer[[]catalog.Restore]
+}
+
+// The names of a group's data in the staging directory, while it is written and once it is durable.
+const (
+	loadingFormat = "loading-%016x"
+	loadedFormat  = "loaded-%016x"
+)
+
+func (l *groupLoader) dir(format string, id GroupID) string {
+	return l.node.catalog.stagingDir(fmt.Sprintf(format, id))
+}
+
+// open finds what an earlier process has left.
+func (l *groupLoader) open() error {
+	files := l.node.opts.FS
+	names, err := files.List(l.node.catalog.stagingDir(""))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	for _, name := range names {
+		var id GroupID
+		if _, mismatch := fmt.Sscanf(name, loadedFormat, &id); mismatch == nil {
+			l.loaded.Store(id, true)
+		} else if _, mismatch := fmt.Sscanf(name, loadingFormat, &id); mismatch == nil {
+			err = errors.Join(err, files.RemoveAll(l.dir(loadingFormat, id)))
+		}
+	}
+	return errors.Join(err, l.readPostponed())
+}
+
+// State returns the catalog, which is empty until this process has read it. It must not be modified.
+func (l *groupLoader) State() *catalog.State { return l.node.catalog.state() }
+
+// Check returns why no group can be restored under a name now, or nil.
+func (l *groupLoader) Check(ctx context.Context, name string) error {
+	c := l.node.catalog
+	s, err := c.readCatalog(ctx)
+	if err != nil {
+		return err
+	}
+	if g := s.Named(name); g != nil && !g.Dropped {
+		return ErrGroupExists
+	}
+	return c.checkProtocols(s, restoreProtocol)
+}
+
+// Create records a group that begins with a source, whose first entries it chooses.
+func (l *groupLoader) Create(
+	ctx context.Context, g NewGroup, source catalog.Source, trustClock bool, begin BeginFunc,
+) (GroupID, error) {
+	c := l.node.catalog
+	start := newTimeline(l.node.opts.Clock, trustClock, begin)
+	start.Term = max(start.Term, l.node.Timeline()) // Configurations before it would count as empty.
+	if err := followSource(&start, &source, datadir.Group{Name: g.Name, Machine: g.Machine}); err != nil {
+		return 0, err
+	}
+	beginSource(start, &source)
+	request := rand.Uint64() | 1
+	err := c.writeGroups(ctx, func(s *catalog.State) (catalog.Command, error) {
+		if err := c.checkProtocols(s, restoreProtocol); err != nil {
+			return catalog.Command{}, err
+		}
+		command, err := c.createCommand(s, g, request)
+		if err != nil {
+			return catalog.Command{}, err
+		}
+		restore := &catalog.Restore{Create: *command.Create, Source: source}
+		for _, x := range s.Nodes {
+			if x.Stays() && !c.isConnected(x.ID) {
+				restore.Unreachable = append(restore.Unreachable, x.ID)
+			}
+		}
+		return catalog.Command{Restore: restore}, nil
+	})
+	if err != nil {
+		return 0, err
+	}
+	if created := c.state().Named(g.Name); created != nil && created.Request == request {
+		return created.ID, nil
+	}
+	return 0, uncertain(ErrGroupDropped)
+}
+
+// followSource makes a timeline begin after a source's last entry, and sets the source's first command.
+func followSource(start *rebuild.Timeline, source *catalog.Source, g datadir.Group) error {
+	first, err := start.Follow(g, source.Last.Term, int64(source.Written))
+	source.Format = first.Format
+	source.Command = string(first.Body)
+	return err
+}
+
+// beginSource sets the term and the time of a source's first entries, once the timeline follows all its groups.
+func beginSource(start rebuild.Timeline, source *catalog.Source) {
+	source.Term = start.Term
+	source.Now = uint64(start.Now.UnixNano())
+}
+
+// Abandon drops a group unless it has started.
+func (l *groupLoader) Abandon(ctx context.Context, id GroupID) error {
+	return l.node.catalog.writeCatalog(ctx, func(*catalog.State) (catalog.Command, error) {
+		return catalog.Command{Abandon: id}, nil
+	})
+}
+
+// maxReplyGroups keeps a command within an entry of the catalog.
+const maxReplyGroups = 1024
+
+// Reply records this node's answer about some waiting groups.
+func (l *groupLoader) Reply(ctx context.Context, why catalog.Obstacle, reason string, groups []GroupID) error {
+	answer := catalog.Answer{Node: l.node.ID(), Obstacle: why, Reason: reason[:min(len(reason), catalog.MaxReasonBytes)]}
+	for some := range slices.Chunk(groups, maxReplyGroups) {
+		err := l.node.catalog.writeCatalog(ctx, func(*catalog.State) (catalog.Command, error) {
+			return catalog.Command{Reply: &catalog.Reply{Answer: answer, Groups: some}}, nil
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// IsLoaded reports whether the node has a group's data, and has not opened the group yet.
+func (l *groupLoader) IsLoaded(id GroupID) bool {
+	_, loaded := l.loaded.Load(id)
+	return loaded
+}
+
+// Load durably stores the data of a waiting group. The node then claims the group.
+//
+// The caller must not open the group until Load has returned. An empty replica could otherwise vote, and then be
+// replaced by the loaded one, which knows nothing of that.
+func (l *groupLoader) Load(ctx context.Context, g *catalog.Group, data ReplicaData) error {
+	n := l.node
+	data.Group = HeldGroup(g.Definition)
+	temp := l.dir(loadingFormat, g.ID)
+	tip, err := n.rebuilder().Build(ctx, temp, data.content(n.directory), rebuild.FirstEngineEpoch)
+	if err == nil && tip.ID != g.Source.Last { // The first replicas must have the same log.
+		err = fmt.Errorf("the archived log ends with entry %v, expected %v", tip.ID, g.Source.Last)
+	}
+	if err == nil {
+		err = errors.Join(rebuild.Move(n.opts.FS, temp, l.dir(loadedFormat, g.ID)), n.opts.FS.SyncDir(n.opts.Dir))
+	}
+	if err != nil {
+		return errors.Join(err, n.opts.FS.RemoveAll(temp), l.remove(g.ID))
+	}
+	l.loaded.Store(g.ID, true)
+	n.catalog.loop.notify()
+	return nil
+}
+
+// remove deletes a group's data. It goes by way of the temporary name, so that a crash leaves no part of it as loaded.
+func (l *groupLoader) remove(id GroupID) error {
+	files, temp := l.node.opts.FS, l.dir(loadingFormat, id)
+	if err := rebuild.Move(files, l.dir(loadedFormat, id), temp); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	l.loaded.Delete(id)
+	return files.RemoveAll(temp)
+}
+
+// claimLoaded claims the waiting groups that this node has loaded, and deletes the data that it no longer needs.
+//
+// While a group waits, its data stays even if the group is planned elsewhere. The group may come back, and the claim
+// would then count again.
+func (c *catalogLoop) claimLoaded(s *catalog.State) {
+	n := c.node
+	var ids []GroupID
+	for id := range n.groupLoader.loaded.Range {
+		ids = append(ids, id.(GroupID))
+	}
+	slices.Sort(ids)
+	for _, id := range ids {
+		switch g := s.Created(id); {
+		case g.Waits() && g.Claim(n.ID()) == 0:
+			claim := catalog.Claim{Node: n.ID(), Number: catalog.Loaded}
+			c.commands = append(c.commands, catalog.Command{Register: &catalog.Register{Definition: g.Definition, Claim: claim}})
+		case g.Waits():
+		case g == nil || g.Dropped || !s.Places(g, n.ID()):
+			c.withFiles(func() error { return c.withGroupsLocked(func() error { return n.groupLoader.remove(id) }) })
+		}
+	}
+}
+
+// beginLoaded adds the first entries to a group's loaded data, which makes it a complete copy. groupsMu is held.
+func (l *groupLoader) beginLoaded(held HeldGroup) error {
+	n := l.node
+	g := n.catalog.state().Created(held.ID)
+	switch {
+	case g.Waits():
+		return errors.New("the group is being restored from the archive, and can't be opened yet")
+	case !l.IsLoaded(held.ID):
+		return nil
+	case g == nil || !g.Active || g.Dropped:
+		return ErrGroupDropped
+	}
+	source := g.Source
+	cut := rebuild.Cut{After: source.Last.Index, Members: source.Members, Loaded: true}
+	if source.Command != "" {
+		cut.First = rebuild.FirstCommand{Format: source.Format, Body: []byte(source.Command)}
+	}
+	start := rebuild.Timeline{Now: time.Unix(0, int64(source.Now)), Term: source.Term}
+	dir := l.dir(loadedFormat, held.ID)
+	if _, err := n.rebuilder().BeginAt(dir, datadir.Group(held), start, cut); err != nil {
+		return err
+	}
+	err := rebuild.Move(n.opts.FS, dir, n.catalog.stagingDir(stagedName(held.ID, held.ID)))
+	if _, missing := n.opts.FS.List(dir); errors.Is(missing, fs.ErrNotExist) { // Move can fail after the rename.
+		l.loaded.Delete(held.ID)
+	}
+	return err
+}
+
+// rebuilder writes replicas for this node. As on a node that has joined, their sole member is known by its directory.
+func (n *Node) rebuilder() *rebuild.Dir {
+	id := &datadir.Identity{Cluster: n.cluster, Node: n.ID(), Directory: n.directory, Joined: true}
+	return &rebuild.Dir{FS: n.opts.FS, Path: n.opts.Dir, ID: id}
+}
+
+// checkProtocols returns an error if a running member may be unable to read a command of the catalog, which would stop
+// its replica. checkRelease refuses those that return later.
+func (c *catalogLoop) checkProtocols(s *catalog.State, needed uint32) error {
+	n := c.node
+	for _, x := range s.Nodes {
+		switch protocol := n.announcedProtocol(x.ID); {
+		case !x.Stays(), x.ID == n.ID(), protocol >= needed, !n.join.isAlive(x.ID):
+		case protocol == 0:
+			return fmt.Errorf("%s has just stopped or is not connected yet; try again in %v",
+				x.ID, lostAfterTimeouts*n.opts.ElectionTimeout)
+		default:
+			return fmt.Errorf("%s runs an older release; upgrade it", x.ID)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,138 @@
+package node
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"hash/crc32"
+
+	"github.com/ledgerkv/ledgerkv/internal/base/fs"
+	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
+	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
+	"github.com/ledgerkv/ledgerkv/internal/offline/rebuild"
+)
+
+// A founder that restores a cluster may postpone its placed groups, which other nodes then load
+// (docs/internals/adr/0023). The catalog begins only later, so the founder keeps their list in a file until the catalog
+// has it. It records them as it does the groups that it holds: before it counts as listed.
+
+// postponedFile is in the staging directory.
+const postponedFile = "postponed"
+
+// Postpone sets the groups that the next restore of the cluster records without loading them.
+func (l *groupLoader) Postpone(groups []catalog.Restore) { l.postponed.Store(&groups) }
+
+func (l *groupLoader) postponedGroups() []catalog.Restore {
+	if groups := l.postponed.Load(); groups != nil {
+		return *groups
+	}
+	return nil
+}
+
+// followPostponed makes a timeline begin after the postponed groups.
+func (l *groupLoader) followPostponed(start *rebuild.Timeline) error {
+	groups := l.postponedGroups()
+	for i := range groups {
+		if err := followSource(start, &groups[i].Source, datadir.Group(groups[i].Definition)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// savePostponed writes the list. It comes before the restore's commit point, or a crash could lose those groups.
+func (l *groupLoader) savePostponed(start rebuild.Timeline) error {
+	n := l.node
+	groups := l.postponedGroups()
+	if len(groups) == 0 {
+		return nil
+	}
+	for i := range groups {
+		groups[i].Request = uint64(start.Term)
+		beginSource(start, &groups[i].Source)
+	}
+	list := catalog.EncodeRestores(groups)
+	list = binary.LittleEndian.AppendUint32(list, crc32.ChecksumIEEE(list))
+	dir := n.catalog.stagingDir("")
+	if err := errors.Join(n.opts.FS.MkdirAll(dir), n.opts.FS.SyncDir(n.opts.Dir)); err != nil {
+		return err
+	}
+	return fs.WriteFileAtomic(n.opts.FS, dir, n.catalog.stagingDir(postponedFile), list)
+}
+
+func (l *groupLoader) readPostponed() error {
+	n := l.node
+	name := n.catalog.stagingDir(postponedFile)
+	list, err := fs.ReadFile(n.opts.FS, name)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	end := max(len(list)-crc32.Size, 0)
+	groups, err := catalog.DecodeRestores(list[:end])
+	if err != nil || len(groups) == 0 || binary.LittleEndian.Uint32(list[end:]) != crc32.ChecksumIEEE(list[:end]) {
+		return fmt.Errorf("%s is damaged; empty the directories of all nodes, so that they restore again", name)
+	}
+	if groups[0].Source.Term != n.Timeline() { // The restore was interrupted before its commit point.
+		return n.opts.FS.Remove(name)
+	}
+	l.Postpone(groups)
+	n.catalog.demand()
+	return nil
+}
+
+// recordPostponed adds the commands for the postponed groups that the catalog lacks, and reports whether it has all.
+func (c *catalogLoop) recordPostponed(s *catalog.State) (recorded bool) {
+	n := c.node
+	groups := n.groupLoader.postponedGroups()
+	switch {
+	case len(groups) == 0, groups[0].Source.Term != n.Timeline():
+		return true
+	case !s.Node(n.ID()).Unlisted:
+		c.withFiles(func() error {
+			if err := n.opts.FS.Remove(c.stagingDir(postponedFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+				return err
+			}
+			n.groupLoader.Postpone(nil)
+			return nil
+		})
+		return true
+	}
+	if err := c.checkProtocols(s, restoreProtocol); err != nil {
+		c.withFiles(func() error { return fmt.Errorf("the placed groups can't be restored yet: %w", err) })
+		return false
+	}
+	recorded = true
+	for i := range groups {
+		if !s.IsTaken(groups[i].ID) && s.Named(groups[i].Name) == nil { // The catalog would refuse it for ever.
+			c.commands = append(c.commands, catalog.Command{Restore: &groups[i]})
+			recorded = false
+		}
+	}
+	return recorded
+}
+
+// MayLackGroups reports whether the cluster has restored itself, and its catalog may not have all groups yet.
+func (l *groupLoader) MayLackGroups() bool {
+	n := l.node
+	if n.opts.Restore == nil || n.Timeline() == 0 {
+		return false
+	}
+	s := n.catalog.state()
+	return s.Unlisted() != "" || (len(s.Nodes) == 0 && (n.hasOtherMembers() || len(l.postponedGroups()) > 0))
+}
+
+// awaitGroups waits while MayLackGroups, because a name that the catalog lacks may still belong to a group.
+func (l *groupLoader) awaitGroups(ctx context.Context) error {
+	for l.MayLackGroups() {
+		l.node.catalog.demand()
+		if stopped := l.node.catalog.pause(ctx); stopped != nil {
+			return fmt.Errorf("%w: the restored cluster has yet to record its groups (gave up waiting: %w)",
+				ErrNoCatalog, stopped)
+		}
+	}
+	return nil
+}
