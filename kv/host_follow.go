@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/clock"
+	"github.com/ledgerkv/ledgerkv/internal/host/restorer"
 	"github.com/ledgerkv/ledgerkv/internal/store/clusterinfo"
 	"github.com/ledgerkv/ledgerkv/node"
 )
@@ -18,6 +19,8 @@ const maxReopenPause = 30 * time.Second
 type catalogFollower struct {
 	host *Host
 	node *node.Node
+	// loader loads the groups that come from the archive.
+	loader *restorer.Loader
 	// failed has the groups that could not be opened.
 	failed map[node.GroupID]failedOpen
 }
@@ -60,6 +63,7 @@ func (f *catalogFollower) run(context.Context) error {
 		select {
 		case <-changed:
 		case <-retry:
+		case <-f.loader.Finished:
 		case <-f.host.nodeClosing().Done():
 			return nil
 		}
@@ -97,7 +101,7 @@ func (f *catalogFollower) update() {
 		if open[g.Name] || h.nodeClosing().Err() != nil {
 			continue
 		}
-		if h.shouldOpen(g) && !time.Now().Before(f.failed[g.ID].retryAt) {
+		if h.shouldOpen(g) && !time.Now().Before(f.failed[g.ID].retryAt) && !f.loader.IsLoading(g.ID) {
 			f.open(g)
 		}
 	}

@@ -105,6 +105,7 @@ func (h *Host) openNode(open func(node.Options) (*node.Node, error)) (n *node.No
 	}
 	h.listCreated(n)
 	first := h.node.Swap(n) == nil
+	h.awaitRestored(n)
 	h.monitor.SetNode(n)
 	h.goWithNode("watch the memory", h.watchMemory)
 	if h.audit != nil && first { // Only now is it certain that no other process writes the file for this node.
@@ -138,10 +139,14 @@ func (h *Host) openGroups(n *node.Node) error {
 	if len(damaged) == len(h.opts.Groups) {
 		return fmt.Errorf("kv: no group could be opened: %w", errors.Join(damaged...))
 	}
-	follower := &catalogFollower{host: h, node: n, failed: map[node.GroupID]failedOpen{}}
+	follower := &catalogFollower{host: h, node: n, loader: h.newLoader(n), failed: map[node.GroupID]failedOpen{}}
 	follower.update()
 	h.following.Store(true)
 	h.goWithNode("follow the catalog", follower.run)
+	h.goWithNode("load groups from the archive", func(context.Context) error {
+		follower.loader.Run(h.nodeClosing())
+		return nil
+	})
 	n.StartJoin()
 	if archiver.Start() {
 		h.archiver = archiver

@@ -151,6 +151,7 @@ func (h *Host) prepareRestore(opts *node.Options) error {
 	}
 	r := &restorer.Automatic{
 		Inquiry: h.inquiry, Settings: &h.opts.Node, Log: h.log, Progress: h.monitor.Archive.Restoring.Store,
+		Node: h.Node,
 	}
 	for _, g := range h.opts.Groups {
 		r.Groups = append(r.Groups, restorer.DeclaredGroup{ID: g.ID, Name: g.Name, Store: g.Store})

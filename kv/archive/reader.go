@@ -10,6 +10,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/base/spool"
 	"github.com/ledgerkv/ledgerkv/ledger"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
@@ -53,7 +54,10 @@ type Reader struct {
 	log      []part
 	logBytes int64
 	until    time.Time
+	snapshotSize
 }
+
+type snapshotSize = spool.Sized
 
 // Read returns a reader for each group that a target selects. Unless the target names a group, Read
 // skips groups known to have been created after the target's time, or dropped before it. The error wraps
@@ -104,6 +108,7 @@ func (r *Reader) startAt(ctx context.Context, point checkpoint) error {
 	r.Revision = point.Revision
 	r.HasSnapshot = len(index.Chunks) > 0
 	r.chunks = index.Chunks
+	r.snapshotSize = snapshotSize(point.Bytes)
 	r.logBytes = int64(r.end - logBase.Position)
 	return nil
 }

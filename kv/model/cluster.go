@@ -40,6 +40,17 @@ type GroupRecovery struct {
 	AcceptLoss bool
 }
 
+// GroupRestore is a request to create a store or a log from the cluster's archive.
+type GroupRestore struct {
+	// Name is that of the new group, as in [NewGroup]. No group may have it.
+	Name string
+	// From is the name of the archived group. Default: Name.
+	From string
+	// Time selects the group that had that name then, and its state. Default: the latest state of the latest such
+	// group, even if that was dropped.
+	Time time.Time
+}
+
 var groupName = regexp.MustCompile(`^[A-Za-z0-9][\w.-]{0,63}$`)
 
 // Validate returns an *InvalidError for each problem, joined into one error, or nil.

@@ -66,6 +66,8 @@ const (
 
 	// VerbWaitStreams: WaitStreamsArgs → WaitStreamsResult.
 	VerbWaitStreams Verb = 42
+	// VerbRestoreGroup is about the whole cluster.
+	VerbRestoreGroup Verb = 43
 )
 
 var verbNames = [...]string{
@@ -74,6 +76,7 @@ var verbNames = [...]string{
 	"revoke", "leases", "append batch", "access", "change access", "check members", "trim", "read stream",
 	"streams", "raise revision", "export", "usage", "busiest", "locks", "holders", "drain", "revision at",
 	"cluster", "create group", "drop group", "change cluster", "recover group", "wait streams",
+	"restore group",
 }
 
 // Verbs is one more than the highest verb, Codes one more than the highest code: the sizes of

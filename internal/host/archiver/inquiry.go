@@ -213,6 +213,7 @@ func (q *Inquiry) Claim(ctx context.Context, timeline raft.Term) error {
 	storage := q.Archive.Storage
 	name := claimName(uint64(timeline))
 	c := claim{Version: recordVersion, Ancestors: basis.latest.Lineage, Presumed: basis.answerWait(false) > 0}
+	c.Nodes = basis.spreadOver()
 	c.Ends = map[raft.GroupID]raft.Index{}
 	for _, r := range readers {
 		c.Ends[r.ID] = r.Last.ID.Index

@@ -13,6 +13,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/api/revisions"
 	"github.com/ledgerkv/ledgerkv/internal/base/fs"
 	"github.com/ledgerkv/ledgerkv/internal/base/spool"
+	"github.com/ledgerkv/ledgerkv/internal/offline/rebuild"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/ledger"
@@ -71,7 +72,7 @@ func FromArchive(ctx context.Context, from *archive.Archive, opts Options) (Resu
 	}
 	ctx, discard := keepDownloads(ctx, opts.FS, opts.Dir)
 	defer discard()
-	plan, err := planRestore(ctx, catalog, opts)
+	plan, err := planRestore(ctx, catalog, opts, nil)
 	if err != nil {
 		return Result{}, err
 	}
@@ -111,7 +112,10 @@ type restorePlan struct {
 	trustClock bool
 }
 
-func planRestore(ctx context.Context, catalog *archive.Catalog, opts Options) (*restorePlan, error) {
+// planRestore verifies the groups that a restore loads. If postpones is not nil, it selects groups to leave unread.
+func planRestore(
+	ctx context.Context, catalog *archive.Catalog, opts Options, postpones func(archivedGroup) bool,
+) (*restorePlan, error) {
 	floor, err := floorAbove(catalog, opts.MinRevision)
 	if err != nil {
 		return nil, err
@@ -126,7 +130,7 @@ func planRestore(ctx context.Context, catalog *archive.Catalog, opts Options) (*
 		}
 		catalog = catalog.Only(opts.Groups...)
 	}
-	p.groups, err = verifyGroups(ctx, catalog, &opts, &p.result)
+	p.groups, err = verifyGroups(ctx, catalog, &opts, &p.result, postpones)
 	if isArchiveDamage(err) {
 		return nil, explainDamage(ctx, catalog, opts, err)
 	}
@@ -140,7 +144,7 @@ func planRestore(ctx context.Context, catalog *archive.Catalog, opts Options) (*
 
 // verifyGroups selects and reads what is to be restored, and describes it in result.
 func verifyGroups(
-	ctx context.Context, catalog *archive.Catalog, opts *Options, result *Result,
+	ctx context.Context, catalog *archive.Catalog, opts *Options, result *Result, postpones func(archivedGroup) bool,
 ) ([]archivedGroup, error) {
 	series, groups, err := selectGroups(ctx, catalog, opts)
 	if err != nil {
@@ -157,13 +161,20 @@ func verifyGroups(
 	}
 	opts.Step("verifying")
 	for _, g := range groups {
+		if g.Stale {
+			result.Stale = append(result.Stale, g.Name)
+		}
+		if postpones != nil && postpones(g) {
+			continue
+		}
+		wasStale := g.Stale
 		restored, err := g.verify(ctx)
 		if err != nil {
 			return nil, &groupError{g.Name, restored.Time, err}
 		}
 		result.Groups = append(result.Groups, restored)
 		result.Damaged = append(result.Damaged, g.Damaged...)
-		if g.Stale {
+		if g.Stale && !wasStale { // Reading the log has found misdated entries.
 			result.Stale = append(result.Stale, g.Name)
 		}
 	}
@@ -243,6 +254,8 @@ type archivedGroup struct {
 	*archive.Reader
 	// before is the first entry that is left out, or 0 if the Reader ends in the right place.
 	before raft.Index
+	// end is the last entry that verify has read.
+	end ledger.Tip
 }
 
 func (g archivedGroup) records(ctx context.Context) iter.Seq2[ledger.Record, error] {
@@ -259,7 +272,7 @@ func (g archivedGroup) records(ctx context.Context) iter.Seq2[ledger.Record, err
 }
 
 // verify reads everything that will be restored. It returns where that ends, or where the intact log ends.
-func (g archivedGroup) verify(ctx context.Context) (Group, error) {
+func (g *archivedGroup) verify(ctx context.Context) (Group, error) {
 	for err := g.verifySnapshot(ctx); err != nil; err = g.verifySnapshot(ctx) {
 		if err := g.FallBack(ctx, err); err != nil {
 			return Group{}, err
@@ -268,10 +281,12 @@ func (g archivedGroup) verify(ctx context.Context) (Group, error) {
 	restored := Group{
 		Group: g.Group, Index: g.LogBase.ID.Index, Time: entryTime(g.LogBase.LogTime), Placement: g.Placement,
 	}
+	g.end = rebuild.TipOf(g.LogBase)
 	for record, err := range g.records(ctx) {
 		if err != nil {
 			return restored, err
 		}
+		g.end = ledger.Tip{ID: record.ID, End: record.End(), Checksum: record.Checksum, Time: record.Time}
 		restored.Index = record.ID.Index
 		restored.Time = entryTime(record.Time)
 	}

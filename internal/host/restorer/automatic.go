@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
+	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
 	"github.com/ledgerkv/ledgerkv/internal/host/archiver"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
 	"github.com/ledgerkv/ledgerkv/node"
@@ -24,6 +25,8 @@ type Automatic struct {
 	Log      *slog.Logger
 	// Progress receives how far a restore has come, and nil when it ends.
 	Progress func(*fault.Progress)
+	// Node returns the node that was opened with the options.
+	Node func() *node.Node
 }
 
 // DeclaredGroup is a group in the host's settings.
@@ -37,6 +40,10 @@ func (a *Automatic) declares(id node.GroupID) bool {
 	return slices.ContainsFunc(a.Groups, func(g DeclaredGroup) bool { return g.ID == id })
 }
 
+func (a *Automatic) declaresName(name string) bool {
+	return slices.ContainsFunc(a.Groups, func(g DeclaredGroup) bool { return g.Name == name })
+}
+
 // Prepare changes opts so that the node restores when it forms its cluster. A node without peers is restored
 // right away, until ctx ends.
 func (a *Automatic) Prepare(ctx context.Context, opts *node.Options) error {
@@ -45,7 +52,9 @@ func (a *Automatic) Prepare(ctx context.Context, opts *node.Options) error {
 		return nil
 	}
 	if opts.RestoresAsFounder() {
-		opts.Restore = a.restoreLatest
+		opts.Restore = func(ctx context.Context, load func(node.RestoreOptions) error) error {
+			return a.restoreLatest(ctx, a.Node(), load)
+		}
 		return nil
 	}
 	switch id, err := node.ReadIdentity(opts.FS, opts.Dir); {
@@ -57,7 +66,7 @@ func (a *Automatic) Prepare(ctx context.Context, opts *node.Options) error {
 	if err := a.Inquiry.Await(ctx, a.Log); err != nil {
 		return err
 	}
-	return a.restoreLatest(ctx, func(backup node.RestoreOptions) error {
+	return a.restoreLatest(ctx, nil, func(backup node.RestoreOptions) error {
 		now := time.Now()
 		if err := a.Inquiry.Claim(ctx, node.Term(now.UnixMicro())); err != nil {
 			return err
@@ -75,7 +84,15 @@ func (c stoppedClock) Wall() int64             { return int64(c) }
 func (stoppedClock) Monotonic() node.Monotonic { return 0 }
 
 // restoreLatest verifies the archive's latest state and passes it to load. It does nothing at a first start.
-func (a *Automatic) restoreLatest(ctx context.Context, load func(node.RestoreOptions) error) error {
+// founder is nil for a node without peers. Otherwise it is left to record the groups that other nodes will load.
+func (a *Automatic) restoreLatest(ctx context.Context, founder *node.Node, load func(node.RestoreOptions) error) error {
+	var nodes int
+	if founder != nil {
+		nodes = a.Inquiry.SpreadOver()
+	}
+	postpones := func(g archivedGroup) bool {
+		return archiver.IsSpread(g.Placement, nodes) && !g.Omitted && !a.declaresName(g.Name)
+	}
 	var step string
 	defer a.Progress(nil)
 	catalog, err := archiver.Latest(ctx, a.Inquiry.Archive, a.Inquiry.Owner, func(at archive.Progress) {
@@ -92,7 +109,7 @@ func (a *Automatic) restoreLatest(ctx context.Context, load func(node.RestoreOpt
 			step = next
 			a.Log.Info("restoring from the archive", "step", step)
 		},
-	})
+	}, postpones)
 	if err != nil {
 		return err
 	}
@@ -114,5 +131,30 @@ func (a *Automatic) restoreLatest(ctx context.Context, load func(node.RestoreOpt
 		readers = append(readers, g.Reader)
 	}
 	a.Inquiry.Reads(readers)
+	if founder != nil {
+		postpone(founder, catalog, plan.groups, postpones, nodes)
+		plan.groups = slices.DeleteFunc(plan.groups, postpones)
+	}
 	return plan.write(ctx, load)
+}
+
+// postpone hands a founder the list of the groups that were spread over a number of nodes.
+func postpone(founder *node.Node, c *archive.Catalog, all []archivedGroup, postpones func(archivedGroup) bool, nodes int) {
+	var list []catalog.Restore
+	replicas := 0
+	for _, g := range all {
+		if !postpones(g) {
+			continue
+		}
+		r := catalog.Restore{Source: g.source(c.Series[len(c.Series)-1], g.Last)}
+		r.Definition = catalog.Definition{ID: g.ID, Name: g.Name, Machine: g.Kind != archive.Log, SegmentSize: g.SegmentSize}
+		r.Placement = catalog.Placement{Replicas: uint16(g.Placement.Replicas), Settings: string(g.Placement.Settings)}
+		r.Source.Resumes = true
+		list = append(list, r)
+		replicas += g.Placement.Replicas
+	}
+	for i := range list {
+		list[i].Source.Share = uint32((replicas + nodes - 1) / nodes)
+	}
+	catalog.LoaderOf(founder).Postpone(list)
 }

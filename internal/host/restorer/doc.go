@@ -2,8 +2,8 @@
 // or a recovery that knows about archives and stores; package node writes the directory.
 //
 // [FromArchive] restores an archive to a time or a revision, and [Automatic] does so when an empty cluster starts.
-// [Recover] continues from the directories of surviving nodes. In each case a store's first new entry comes from
-// [RaiseRevision], so that no client sees a revision twice.
+// [Recover] continues from the directories of surviving nodes. A [Loader] restores single groups on a running cluster.
+// In each case a store's first new command comes from [RaiseRevision], so that no client sees a revision twice.
 //
-// Package kv has the public types, and validates the options. The tests need whole hosts, and are there too.
+// Package kv has the public types, and validates the options. The tests need whole hosts, and most are there too.
 package restorer

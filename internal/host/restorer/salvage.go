@@ -38,7 +38,7 @@ func explainDamage(ctx context.Context, catalog *archive.Catalog, opts Options, 
 		if opts.Time.IsZero() {
 			break
 		}
-		_, err = verifyGroups(ctx, catalog, &opts, new(Result))
+		_, err = verifyGroups(ctx, catalog, &opts, new(Result), nil)
 		if err == nil {
 			return fmt.Errorf("%w; the last restorable time is %s (--time), or choose other groups (--only)",
 				damage, opts.Time.UTC().Format(time.RFC3339Nano))

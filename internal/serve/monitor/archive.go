@@ -33,6 +33,10 @@ type Archive struct {
 	AwaitsFirst atomic.Pointer[func() bool]
 	// Restoring is the progress of an automatic restore, while this node runs one.
 	Restoring atomic.Pointer[fault.Progress]
+	// Loading, if set, returns which groups of a restored cluster the node waits for, or "". It must not block.
+	Loading atomic.Pointer[func() string]
+	// LoadProblem is why the node has not loaded a group from the archive.
+	LoadProblem atomic.Pointer[string]
 	// Behind names the groups whose backups are overdue.
 	Behind atomic.Pointer[[]string]
 	damage atomic.Pointer[archiveDamage]
@@ -86,6 +90,15 @@ func lacksFirstBackup(m *Monitor) string {
 	}
 	return "the cluster was restored, and the node waits until the archive shows its first backup"
 }
+
+func loadsGroups(m *Monitor) string {
+	if loading := m.Archive.Loading.Load(); loading != nil {
+		return (*loading)()
+	}
+	return ""
+}
+
+func failsToLoad(m *Monitor) string { return *cmp.Or(m.Archive.LoadProblem.Load(), new("")) }
 
 func archiveRefuses(m *Monitor) bool { return m.Archive.Refused.Load() }
 

@@ -1,0 +1,119 @@
+package restorer_test
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/ledgerkv/ledgerkv/kv"
+)
+
+const (
+	tenants = 12
+	// smallDisk has room for half of the tenants with 32 keys, and not for all.
+	smallDisk = 24 << 20
+)
+
+func tenant(i int) string { return fmt.Sprint("tenant-", i) }
+
+// createTenants returns the IDs of the tenants' stores, once the archive has them.
+func (c *cluster) createTenants(keys int) (ids []uint64) {
+	for i := range tenants {
+		ids = append(ids, c.create(tenant(i), keys).ID)
+	}
+	c.awaitBackup()
+	return ids
+}
+
+// wipeAll loses all disks. The next nodes have the first three as their seeds, and so need no others to begin.
+func (c *cluster) wipeAll() {
+	c.seeds = []string{"n1:7410", "n2:7410", "n3:7410"}
+	for i := range c.Size() {
+		c.Wipe(i)
+	}
+}
+
+func (c *cluster) startAndAwait(nodes ...int) {
+	for _, i := range nodes {
+		c.Restart(i)
+	}
+	for _, i := range nodes {
+		for began := time.Now(); c.Host(i).Ready() != nil; time.Sleep(10 * time.Millisecond) {
+			require.Less(c.t, time.Since(began), 2*time.Minute, "node %d: %v", i, c.Host(i).Ready())
+		}
+	}
+}
+
+func (c *cluster) requireTenants(ids []uint64, keys int) {
+	info, err := c.Host(0).Cluster(c.ctx)
+	require.NoError(c.t, err)
+	for i, id := range ids {
+		require.Len(c.t, c.keys(c.Host(0).DB(tenant(i)), kv.Linearizable), keys)
+		require.True(c.t, slices.ContainsFunc(info.Groups, func(g kv.GroupInfo) bool { return g.ID == id }))
+	}
+}
+
+func TestNodesThatStartOneAfterAnotherNeedOnlyTheirShare(t *testing.T) {
+	withCluster(t, 6, nil, func(c *cluster) {
+		const keys = 32
+		ids := c.createTenants(keys)
+		c.capacity = smallDisk
+		c.wipeAll()
+		c.startAndAwait(0, 1, 2)
+		require.True(t, slices.ContainsFunc(c.Host(0).Problems(), func(p kv.Problem) bool { return p.Code == "archive" }))
+		_, err := c.Host(1).CreateGroup(c.ctx, kv.NewGroup{Name: tenant(tenants - 1), Replicas: 3})
+		require.ErrorIs(t, err, kv.ErrGroupExists)
+		for i := 3; i < 6; i++ {
+			c.startAndAwait(i)
+		}
+		c.requireTenants(ids, keys)
+		for i := range tenants {
+			c.put(tenant(i), "later")
+		}
+	})
+}
+
+func TestFewerNodesAreReadyOnceTheyHaveAllStores(t *testing.T) {
+	withCluster(t, 5, nil, func(c *cluster) {
+		c.createTenants(1)
+		c.wipeAll()
+		for i := range 3 {
+			c.Restart(i)
+		}
+		for ready := map[int]bool{}; len(ready) < 3; time.Sleep(5 * time.Millisecond) {
+			require.NoError(t, c.ctx.Err())
+			for i := range 3 {
+				if ready[i] || c.Host(i).Ready() != nil {
+					continue
+				}
+				ready[i] = true
+				for n := range tenants {
+					require.NotNil(t, c.Host(i).Store(tenant(n)), "node %d, tenant %d", i, n)
+				}
+			}
+		}
+		require.Len(t, c.keys(c.Host(2).Store(tenant(0)), kv.Linearizable), 1)
+	})
+}
+
+func TestASecondLossRestoresTheStoresThatWereStillWaiting(t *testing.T) {
+	withCluster(t, 6, func(_ int, o *kv.HostOptions) { o.Archive.Keep = 10 * time.Second }, func(c *cluster) {
+		const keys = 32
+		ids := c.createTenants(keys)
+		c.capacity = smallDisk
+		c.wipeAll()
+		c.startAndAwait(0, 1, 2)
+		for range 6 {
+			c.put("kv", "busy")
+			time.Sleep(10 * time.Second)
+		}
+		_, err := c.Host(0).DB(tenant(tenants-1)).Get(c.within(time.Second), []byte("0"))
+		require.ErrorContains(t, err, "deadline", "the last store waits")
+		c.wipeAll()
+		c.startAndAwait(0, 1, 2, 3, 4, 5)
+		c.requireTenants(ids, keys)
+	})
+}

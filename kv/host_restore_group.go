@@ -1,0 +1,114 @@
+package kv
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync/atomic"
+
+	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
+	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
+	"github.com/ledgerkv/ledgerkv/internal/host/archiver"
+	"github.com/ledgerkv/ledgerkv/internal/host/restorer"
+	"github.com/ledgerkv/ledgerkv/internal/store/clusterinfo"
+	"github.com/ledgerkv/ledgerkv/kv/archive"
+	"github.com/ledgerkv/ledgerkv/kv/model"
+	"github.com/ledgerkv/ledgerkv/node"
+)
+
+// GroupRestore is the request of [Host.RestoreGroup].
+type GroupRestore = model.GroupRestore
+
+// RestoreGroup creates a store or a log from the cluster's archive, while the cluster runs. The new group has the
+// keys, leases, quotas, streams, consumers and jobs that the archived one had at the requested time, and its settings
+// and number of replicas. A store continues at a higher revision, and each lease restarts. Calls of the group wait
+// until it is complete.
+//
+// RestoreGroup verifies the backup, and then blocks until a majority of the group's nodes has loaded it. Those nodes
+// and this one need [Options.Archive], with Decrypt if that is encrypted. Afterwards the cluster refuses nodes of
+// releases that lack this method.
+//
+// It never replaces a group, and fails with ErrGroupExists instead. To go back in place, drop the group first. It
+// returns an *InvalidError if no backup covers the time, if the archive or its key is missing, if the nodes lack the
+// room, or if a member runs an older release. After ErrUncertain the cluster may go on restoring the group. After any
+// other error nothing is left behind.
+func (h *Host) RestoreGroup(ctx context.Context, r GroupRestore) (GroupInfo, error) {
+	n, err := h.runningNode()
+	if err = cmp.Or(NewGroup{Name: r.Name}.Validate(), err); err != nil {
+		return GroupInfo{}, err
+	}
+	var info GroupInfo
+	restore := func(ctx context.Context) (err error) {
+		info, err = h.restoreGroup(ctx, n, r)
+		return err
+	}
+	what := fmt.Sprintf("%q from %.80q at %v", r.Name, cmp.Or(r.From, r.Name), archive.Target{Time: r.Time})
+	err = h.administer(ctx, rpc.VerbRestoreGroup, "", what, func() error { return h.whileOpen(ctx, restore) })
+	return info, err
+}
+
+func (h *Host) restoreGroup(ctx context.Context, n *node.Node, r GroupRestore) (GroupInfo, error) {
+	if h.whyNeeded(r.Name) != "" {
+		return GroupInfo{}, fmt.Errorf("kv: %w: %q", ErrGroupExists, r.Name)
+	}
+	id, err := h.newLoader(n).RestoreGroup(ctx, r)
+	if errors.As(err, new(restorer.ReadError)) {
+		return GroupInfo{}, fmt.Errorf("kv: nothing was restored: %w", err)
+	}
+	if err != nil {
+		return GroupInfo{}, catalogError(r.Name, err)
+	}
+	named := catalog.FinderOf(n).Named(r.Name)
+	i := slices.IndexFunc(named, func(g node.ClusterGroup) bool { return g.ID == id })
+	if i < 0 {
+		return GroupInfo{}, partlyDone("the group was restored", ErrGroupDropped)
+	}
+	if _, local := named[i].Members.Member(n.ID()); local {
+		err = h.awaitServing(ctx, named[i].HeldGroup)
+	}
+	return clusterinfo.Group(named[i]), partlyDone("the group was restored, but this node does not serve it yet", err)
+}
+
+func (h *Host) newLoader(n *node.Node) *restorer.Loader {
+	return &restorer.Loader{
+		Node: n, Archive: archiver.Options(h.opts.Archive), Cluster: h.clusterName(), OnDisk: h.opts.Engine == Pebble,
+		Log: h.log, Problem: h.monitor.Archive.LoadProblem.Store, Finished: make(chan struct{}, 1),
+	}
+}
+
+// awaitRestored keeps the node of a restored cluster unready until it has opened the groups that it is to load, so
+// that a program finds them through Host.Store. It does not wait for groups that need an operator or more nodes.
+func (h *Host) awaitRestored(n *node.Node) {
+	var over atomic.Bool
+	h.monitor.Archive.Loading.Store(new(func() string {
+		if over.Load() {
+			return ""
+		}
+		groups := catalog.LoaderOf(n)
+		if groups.MayLackGroups() && h.inquiry.SpreadOver() > 0 {
+			return "the cluster was restored, and has yet to record its placed groups"
+		}
+		s, left := groups.State(), 0
+		for i := range s.Groups {
+			if g := &s.Groups[i]; g.Resumes() && !g.Dropped && s.Places(g, n.ID()) && h.isYetToOpen(g) {
+				left++
+			}
+		}
+		if left > 0 {
+			return fmt.Sprintf("the cluster was restored, and the node has yet to load %d groups from the archive", left)
+		}
+		// Groups that come later must not take a working node out of service.
+		over.Store(len(s.Nodes) > 0 && !groups.MayLackGroups())
+		return ""
+	}))
+}
+
+func (h *Host) isYetToOpen(g *catalog.Group) bool {
+	if g.Waits() {
+		return g.Blocked() == nil
+	}
+	hosted := h.hosted(g.Name)
+	return hosted.Group == nil && hosted.Err == nil
+}
