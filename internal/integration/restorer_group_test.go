@@ -1,4 +1,4 @@
-package restorer_test
+package integration_test
 
 import (
 	"bytes"
@@ -66,6 +66,20 @@ func TestATimeSelectsTheGroupThatHadTheName(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, []string{"first"}, c.keys(c.Host(1).Store("old"), kv.Local))
 	})
+}
+
+func TestAStoreComesBackWithItsLastWriteRightAfterItsDrop(t *testing.T) {
+	for _, age := range []time.Duration{0, 15 * time.Second} {
+		withCluster(t, 5, nil, func(c *cluster) {
+			c.create("acme", 1)
+			time.Sleep(age)
+			c.put("acme", "last")
+			require.NoError(t, c.Host(0).DropGroup(c.ctx, "acme"))
+			_, err := c.Host(4).RestoreGroup(c.ctx, kv.GroupRestore{Name: "acme"})
+			require.NoError(t, err)
+			require.Equal(t, []string{"0", "last"}, c.keys(c.Host(0).DB("acme"), kv.Linearizable))
+		})
+	}
 }
 
 func TestALogAndADeclaredStoreCanBeCopied(t *testing.T) {

@@ -1,4 +1,4 @@
-package restorer_test
+package integration_test
 
 import (
 	"fmt"
