@@ -231,3 +231,28 @@ func TestATrimmedStoreIsArchivedOnlyAfterItsDrop(t *testing.T) {
 		require.GreaterOrEqual(t, readers[0].Last.ID.Index, end)
 	})
 }
+
+func TestARestoreWaitsForTheLastWritesOfADroppedStore(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newTenantCluster(t, 3, 3)
+		leader := c.LeaderOf("acme")
+		behind := (leader + 1) % c.Size()
+		c.setDown(true)
+		c.Crash(behind)
+		c.order(leader, "last order")
+		require.NoError(t, c.Host(leader).DropGroup(t.Context(), "acme"))
+		c.Restart(behind)
+		c.buckets[behind].down.Store(false)
+		time.Sleep(10 * time.Second)
+		g, log := c.archived()
+		require.NotZero(t, g.Dropped)
+		require.False(t, strings.Contains(log, "last order"))
+
+		defer time.AfterFunc(2*time.Second, func() { c.setDown(false) }).Stop()
+		_, err := c.Host(behind).RestoreGroup(t.Context(), kv.GroupRestore{Name: "acme"})
+		require.NoError(t, err)
+		item, err := c.Host(behind).DB("acme").Get(t.Context(), []byte("order"))
+		require.NoError(t, err)
+		require.Equal(t, "last order", string(item.Value))
+	})
+}

@@ -108,6 +108,7 @@ func (l *Loader) awaitBackup(ctx context.Context, r model.GroupRestore) (*archiv
 		}
 		behind := l.findLag(c, r, patience)
 		switch {
+		case behind == "" && mayGrow(c, r, patience) && time.Now().Before(deadline):
 		case behind == "":
 			return c, nil
 		case time.Now().After(deadline):
@@ -119,6 +120,15 @@ func (l *Loader) awaitBackup(ctx context.Context, r model.GroupRestore) (*archiv
 			return nil, err
 		}
 	}
+}
+
+// mayGrow reports whether the nodes of a group that was just dropped have yet to add its last writes. The archive dates
+// a drop before that. They may never do so, for example if they are lost, so this is no reason to refuse a restore.
+func mayGrow(c *archive.Catalog, r model.GroupRestore, patience time.Duration) bool {
+	return slices.ContainsFunc(c.Series[len(c.Series)-1].Groups, func(g archive.GroupRanges) bool {
+		concerned := g.Name == r.From && (r.Time.IsZero() || r.Time.After(g.Ranges[len(g.Ranges)-1].Until))
+		return concerned && g.Writer != "" && time.Since(g.Dropped) < patience
+	})
 }
 
 // checkOwner refuses the archive of an unrelated cluster. A rehearsal has forgotten where it came from.
