@@ -226,7 +226,8 @@ func (r *recovery) absentVoters() []raft.NodeID {
 	return absent
 }
 
-// neverStarted reports whether a group had not started as of the survivors' catalog.
+// neverStarted reports whether a group had not started as of the survivors' catalog. One that waits for its
+// archived data is not empty, so its loss must be reported.
 func (r *recovery) neverStarted(g datadir.Group) bool {
 	s := r.catalog
 	unlisted := slices.ContainsFunc(s.Nodes, func(n catalog.Node) bool { return n.Unlisted })
@@ -234,7 +235,7 @@ func (r *recovery) neverStarted(g datadir.Group) bool {
 		return false
 	}
 	x := s.Group(catalog.Definition(g))
-	return (x == nil && r.parent.Group(g.ID).Placement == nil) || (x != nil && !x.Active)
+	return (x == nil && r.parent.Group(g.ID).Placement == nil) || (x != nil && !x.Active && !x.Waits())
 }
 
 // describeAbsent returns the report for a group of which no survivor has a started replica.
