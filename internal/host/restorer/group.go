@@ -204,7 +204,7 @@ func chooseSource(
 	}
 	source = g.source(series, g.end)
 	// With a time, the loaders pass over a snapshot that is archived meanwhile.
-	source.Time = max(source.Written, uint64(time.Now().UnixNano())) + 1
+	source.Time = source.Written + 1
 	if !r.Time.IsZero() {
 		source.Time = uint64(r.Time.UnixNano())
 	}
