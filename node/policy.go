@@ -95,7 +95,11 @@ func (c *catalogLoop) decide(own *replica, s *catalog.State) {
 		p.silentSince = nil
 		p.term = role.Term
 	}
-	if !trustsEvidence || !s.Automatic() {
+	if !trustsEvidence {
+		return
+	}
+	c.answerForLostNodes(s)
+	if !s.Automatic() {
 		return
 	}
 	c.noteSilence(s)

@@ -95,13 +95,7 @@ func (l *groupLoader) Create(
 		if err != nil {
 			return catalog.Command{}, err
 		}
-		restore := &catalog.Restore{Create: *command.Create, Source: source}
-		for _, x := range s.Nodes {
-			if x.Stays() && !c.isConnected(x.ID) {
-				restore.Unreachable = append(restore.Unreachable, x.ID)
-			}
-		}
-		return catalog.Command{Restore: restore}, nil
+		return catalog.Command{Restore: &catalog.Restore{Create: *command.Create, Source: source}}, nil
 	})
 	if err != nil {
 		return 0, err
@@ -208,6 +202,26 @@ func (c *catalogLoop) claimLoaded(s *catalog.State) {
 		case g.Waits():
 		case g == nil || g.Dropped || !s.Places(g, n.ID()):
 			c.withFiles(func() error { return c.withGroupsLocked(func() error { return n.groupLoader.remove(id) }) })
+		}
+	}
+}
+
+// answerForLostNodes keeps waiting groups from waiting for a node that is down. It runs on the catalog's leader.
+func (c *catalogLoop) answerForLostNodes(s *catalog.State) {
+	for i := range s.Groups {
+		g := &s.Groups[i]
+		if !g.Waits() {
+			continue
+		}
+		c.wakeBy(c.after(c.node.opts.ElectionTimeout))
+		for _, m := range g.Members.Members {
+			last := g.Answer(m.ID)
+			answered := g.Claim(m.ID) != 0 || (last != nil && last.Obstacle == catalog.Failing)
+			if answered || m.ID == c.node.ID() || c.node.join.isAlive(m.ID) {
+				continue
+			}
+			down := catalog.Answer{Node: m.ID, Obstacle: catalog.Failing, Reason: "it is unreachable"}
+			c.commands = append(c.commands, catalog.Command{Reply: &catalog.Reply{Answer: down, Groups: []GroupID{g.ID}}})
 		}
 	}
 }

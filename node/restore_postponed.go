@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"slices"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/fs"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
@@ -19,6 +20,15 @@ import (
 
 // postponedFile is in the staging directory.
 const postponedFile = "postponed"
+
+// MayPostpone reports whether the other founders can take part in loading a group. One of an older release would keep
+// the postponed groups out of the catalog.
+func (l *groupLoader) MayPostpone() bool {
+	return !slices.ContainsFunc(l.node.opts.Peers, func(p Peer) bool {
+		protocol := l.node.announcedProtocol(p.ID)
+		return protocol != 0 && protocol < restoreProtocol
+	})
+}
 
 // Postpone sets the groups that the next restore of the cluster records without loading them.
 func (l *groupLoader) Postpone(groups []catalog.Restore) { l.postponed.Store(&groups) }

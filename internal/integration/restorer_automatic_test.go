@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
 	"github.com/ledgerkv/ledgerkv/kv"
 )
 
@@ -115,5 +116,42 @@ func TestASecondLossRestoresTheStoresThatWereStillWaiting(t *testing.T) {
 		c.wipeAll()
 		c.startAndAwait(0, 1, 2, 3, 4, 5)
 		c.requireTenants(ids, keys)
+	})
+}
+
+func TestStoresOfUnequalSizeComeBackOntoTheDisksThatTheyHad(t *testing.T) {
+	withCluster(t, 6, nil, func(c *cluster) {
+		for i := range 12 {
+			c.create(tenant(i), 1+(i/6)*63)
+		}
+		c.awaitBackup()
+		c.capacity = smallDisk
+		c.wipeAll()
+		c.startAndAwait(0, 1, 2)
+		for i := 3; i < 6; i++ {
+			c.startAndAwait(i)
+		}
+		for i := range 12 {
+			require.Len(t, c.keys(c.Host(0).DB(tenant(i)), kv.Linearizable), 1+(i/6)*63)
+		}
+	})
+}
+
+func TestAWaitingStoreReturnsToNodesThatHaveGainedRoom(t *testing.T) {
+	withCluster(t, 6, nil, func(c *cluster) {
+		c.create("large", 128)
+		c.awaitBackup()
+		c.capacity = 8 << 20
+		c.wipeAll()
+		c.startAndAwait(0, 1, 2, 3, 4, 5)
+		time.Sleep(30 * time.Second)
+		waiting := catalog.LoaderOf(c.Host(0).Node()).State().Named("large")
+		require.True(t, waiting.Waits())
+		for i := range 6 {
+			if _, planned := waiting.Members.Member(c.ID(i)); !planned {
+				c.disks[i].SetCapacity(64 << 20)
+			}
+		}
+		require.Len(t, c.keys(c.Host(0).DB("large"), kv.Linearizable), 128)
 	})
 }

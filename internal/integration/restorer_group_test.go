@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -14,6 +15,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
+	"github.com/ledgerkv/ledgerkv/kv/kvtest"
 )
 
 func TestACopyHasTheStateOfItsTime(t *testing.T) {
@@ -233,5 +235,55 @@ func TestARestoreOutlastsItsCallerAndAnOutageOfTheArchive(t *testing.T) {
 		c.Restart(0)
 		c.buckets[1].lacksLogs.Store(false)
 		require.Len(t, c.keys(c.Host(2).DB("copy"), kv.Linearizable), 3)
+	})
+}
+
+func TestARestoreDoesNotWaitForANodeThatIsDown(t *testing.T) {
+	withOptions(t, 3, kvtest.Options{}, nil, func(c *cluster) {
+		c.create("acme", 1)
+		c.awaitBackup()
+		c.SetLeader(0)
+		c.Isolate(2)
+		_, err := c.Host(0).RestoreGroup(c.within(time.Minute), kv.GroupRestore{Name: "copy", From: "acme"})
+		require.NoError(t, err)
+		require.Equal(t, []string{"0"}, c.keys(c.Host(0).DB("copy"), kv.Linearizable))
+	})
+}
+
+// slowLogs delays each download of a log file.
+type slowLogs struct{ archive.Storage }
+
+func (s slowLogs) Get(ctx context.Context, name string) ([]byte, error) {
+	if strings.Contains(name, ".log") {
+		time.Sleep(2 * time.Second)
+	}
+	return s.Storage.Get(ctx, name)
+}
+
+func TestACopyPassesOverASnapshotThatIsArchivedWhileItIsVerified(t *testing.T) {
+	configure := func(i int, opts *kv.HostOptions) {
+		opts.Archive.SnapshotEvery = 3 * time.Second
+		if i == 0 {
+			opts.Archive.Storage = slowLogs{opts.Archive.Storage}
+		}
+	}
+	withCluster(t, 3, configure, func(c *cluster) {
+		c.create("acme", 1)
+		var writer sync.WaitGroup
+		defer writer.Wait()
+		writing, stop := context.WithCancel(c.ctx)
+		defer stop()
+		writer.Go(func() {
+			for writing.Err() == nil {
+				_, _ = c.Host(0).DB("acme").Put(writing, []byte("x"), nil)
+				time.Sleep(300 * time.Millisecond)
+			}
+		})
+		time.Sleep(10 * time.Second)
+		for i := range 5 {
+			_, err := c.Host(0).RestoreGroup(c.ctx, kv.GroupRestore{Name: tenant(i), From: "acme"})
+			require.NoError(t, err)
+			time.Sleep(700 * time.Millisecond)
+		}
 	})
 }

@@ -93,13 +93,18 @@ type cluster struct {
 }
 
 func withCluster(t *testing.T, nodes int, configure func(int, *kv.HostOptions), test func(*cluster)) {
+	withOptions(t, nodes, kvtest.Options{Voters: 3}, configure, test)
+}
+
+func withOptions(t *testing.T, nodes int, opts kvtest.Options, configure func(int, *kv.HostOptions), test func(*cluster)) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
 		defer cancel()
 		c := &cluster{t: t, ctx: ctx, bucket: &bucket{files: map[string][]byte{}}, configure: configure}
 		c.buckets = make([]nodeBucket, nodes)
 		c.disks = make([]sizedDisk, nodes)
-		c.Cluster = kvtest.NewWith(t, nodes, kvtest.Options{Voters: 3, Configure: c.configureNode})
+		opts.Configure = c.configureNode
+		c.Cluster = kvtest.NewWith(t, nodes, opts)
 		test(c)
 	})
 }

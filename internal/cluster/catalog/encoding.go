@@ -120,7 +120,6 @@ func DecodeRestores(b []byte) (list []Restore, err error) {
 func (r *Restore) Code(c *codec.Coder) {
 	r.Create.Code(c)
 	r.Source.Code(c)
-	codec.List(c, &r.Unreachable, codec.String)
 }
 
 // Code codes the fields.

@@ -20,8 +20,6 @@ const MaxReasonBytes = 512
 type Restore struct {
 	Create
 	Source Source
-	// Unreachable are the nodes for whose answers the group should not wait.
-	Unreachable []raft.NodeID
 }
 
 // Source says what the first replicas of a restored group load, and which entries they add. It is immutable.
@@ -40,8 +38,8 @@ type Source struct {
 	Whole bool
 	// Bytes is the size of the snapshot and the log.
 	Bytes uint64
-	// Share is how many placed replicas each node of the archived cluster had on average, or 0 unless Resumes is set.
-	Share uint32
+	// Share is the average size of the placed replicas on a node of the archived cluster, or 0 unless Resumes is set.
+	Share uint64
 
 	// The first entries have the term Term and the time Now. Command is the machine's, if any, and needs Format.
 	Term    raft.Term
@@ -60,7 +58,7 @@ type Obstacle uint8
 const (
 	// NoObstacle means that the node has room for the group, and is about to load it.
 	NoObstacle Obstacle = iota
-	// Failing means that the node could not read the archive this time.
+	// Failing means that the node could not read the archive this time, or is down.
 	Failing
 	// Unable means that the node lacks the archive or its key, or that the data is damaged or gone.
 	Unable
@@ -134,11 +132,7 @@ func (s *State) restore(r *Restore, now uint64) error {
 	if r.Source.Resumes && s.IsTaken(r.Source.Group) { // The command is repeated, perhaps after a drop.
 		return nil
 	}
-	if err := s.create(&r.Create, &r.Source, now); err != nil {
-		return err
-	}
-	s.markUnreachable(r.Unreachable)
-	return nil
+	return s.create(&r.Create, &r.Source, now)
 }
 
 // markRestored notes that every replica has had to read an entry in format 3.
@@ -157,7 +151,10 @@ func (s *State) reply(r *Reply) {
 		source.Answers = slices.DeleteFunc(slices.Clone(source.Answers), func(x Answer) bool {
 			return x.Node == r.Node || s.role(x.Node) == Removed
 		})
-		source.Answers = append(source.Answers, r.Answer)
+		// Any other node only withdraws its refusal. Its room may be gone by the time the group is planned for it.
+		if r.Obstacle != NoObstacle || roleIn(g.Members, r.Node) != Removed {
+			source.Answers = append(source.Answers, r.Answer)
+		}
 		g.Source = &source
 	}
 }
@@ -180,6 +177,7 @@ func (s *State) settleWaiting(g *Group, load *load) {
 		return
 	}
 	// A member that has yet to answer may lack the room, and the leader would fill its disk.
+	// The catalog's leader answers for one that is down.
 	silent := func(m raft.Member) bool { return g.Claim(m.ID) == 0 && g.Answer(m.ID) == nil && s.available(m.ID) }
 	if slices.ContainsFunc(g.Members.Members, silent) {
 		return

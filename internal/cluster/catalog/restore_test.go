@@ -103,6 +103,6 @@ func TestGoldenRestore(t *testing.T) {
 	reply := &Reply{Answer: Answer{Node: "n1", Obstacle: Full, Reason: "r"}, Groups: []raft.GroupID{waitingID}}
 	body, _ := Entry([]Command{{Restore: new(sampleRestore)}, {Reply: reply}, {Abandon: waitingID}}, 1<<16)
 	const golden = "0303000000000000000000000000014601610100030000014601610201090304050607080a0701630000000000000000" +
-		"0000000000000000000001026e31030172014600000000000000000000000000000046"
+		"00000000000000000001026e31030172014600000000000000000000000000000046"
 	require.Equal(t, golden, hex.EncodeToString(body))
 }

@@ -87,7 +87,7 @@ func (stoppedClock) Monotonic() node.Monotonic { return 0 }
 // founder is nil for a node without peers. Otherwise it is left to record the groups that other nodes will load.
 func (a *Automatic) restoreLatest(ctx context.Context, founder *node.Node, load func(node.RestoreOptions) error) error {
 	var nodes int
-	if founder != nil {
+	if founder != nil && catalog.LoaderOf(founder).MayPostpone() {
 		nodes = a.Inquiry.SpreadOver()
 	}
 	postpones := func(g archivedGroup) bool {
@@ -141,7 +141,7 @@ func (a *Automatic) restoreLatest(ctx context.Context, founder *node.Node, load 
 // postpone hands a founder the list of the groups that were spread over a number of nodes.
 func postpone(founder *node.Node, c *archive.Catalog, all []archivedGroup, postpones func(archivedGroup) bool, nodes int) {
 	var list []catalog.Restore
-	replicas := 0
+	var total uint64
 	for _, g := range all {
 		if !postpones(g) {
 			continue
@@ -151,10 +151,10 @@ func postpone(founder *node.Node, c *archive.Catalog, all []archivedGroup, postp
 		r.Placement = catalog.Placement{Replicas: uint16(g.Placement.Replicas), Settings: string(g.Placement.Settings)}
 		r.Source.Resumes = true
 		list = append(list, r)
-		replicas += g.Placement.Replicas
+		total += uint64(g.Placement.Replicas) * weight(&r.Source)
 	}
 	for i := range list {
-		list[i].Source.Share = uint32((replicas + nodes - 1) / nodes)
+		list[i].Source.Share = total / uint64(nodes)
 	}
 	catalog.LoaderOf(founder).Postpone(list)
 }

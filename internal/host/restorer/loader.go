@@ -135,10 +135,13 @@ func (l *Loader) update(ctx context.Context, ended chan struct{}) (answers map[n
 	}
 	p := planLoads(s, self, d, groups.IsLoaded)
 	answers = map[node.GroupID]answer{}
-	for _, id := range p.refused {
-		if _, loading := l.loads[id]; !loading { // Otherwise its own files have taken the room.
-			answers[id] = answer{catalog.Full, p.reason}
+	for _, g := range p.refused {
+		if _, loading := l.loads[g.ID]; !loading { // Otherwise its own files have taken the room.
+			answers[g.ID] = answer{catalog.Full, p.reason}
 		}
+	}
+	for _, g := range p.offered {
+		answers[g.ID] = answer{obstacle: catalog.NoObstacle}
 	}
 	for _, g := range p.accepted {
 		answers[g.ID] = l.failed[g.ID].answer

@@ -46,54 +46,92 @@ func (d disk) needs(g *catalog.Group) uint64 {
 	return g.Source.Bytes + d.engineBytes(g) + preallocated + smallFiles
 }
 
-// loadPlan has a node's decision about the waiting groups that it has not loaded. A group in neither list is undecided.
+// weight is how much of a node's share a group takes. source is nil unless the group was restored.
+func weight(source *catalog.Source) uint64 {
+	if source == nil {
+		return smallFiles
+	}
+	return source.Bytes + smallFiles
+}
+
+// loadPlan has a node's decision about the waiting groups that it has not loaded. A group in no list is undecided.
 type loadPlan struct {
 	accepted []*catalog.Group
-	refused  []node.GroupID
+	refused  []*catalog.Group
+	// offered are groups that the node has refused, but now has room for, and that wait for room elsewhere.
+	offered []*catalog.Group
 	// reason is for the refused groups.
 	reason string
 }
 
-// planLoads accepts the groups that fit, up to the node's share. It accepts more only if all of them fit.
-func planLoads(s *catalog.State, self node.NodeID, d disk, isLoaded func(node.GroupID) bool) (p loadPlan) {
-	room := uint64(math.MaxInt64)
-	if d.total > 0 {
-		room = d.free - min(d.free, d.total/reserveShare, maxReserve)
+// budget is what a node has left while it plans.
+type budget struct {
+	disk
+	// held is the weight of its placed groups.
+	room, held uint64
+}
+
+// take accepts the groups that fit, up to the node's share. It accepts more only if all of them fit.
+func (b *budget) take(groups []*catalog.Group) (accepted, refused []*catalog.Group) {
+	var wanted uint64
+	for _, g := range groups {
+		if b.needs(g) <= b.room { // One that is too large by itself holds up no other.
+			wanted += b.needs(g)
+		}
 	}
-	var planned []*catalog.Group
-	var held uint32
+	allFit := wanted <= b.room
+	for _, g := range groups {
+		withinShare := !g.Resumes() || b.held < g.Source.Share
+		switch {
+		case !withinShare && b.awaitsNodes:
+		case b.needs(g) <= b.room && (withinShare || allFit):
+			accepted = append(accepted, g)
+			b.room -= b.needs(g)
+			b.held += weight(g.Source)
+		default:
+			refused = append(refused, g)
+		}
+	}
+	return accepted, refused
+}
+
+// mayReturn reports whether a group that has left a node after its refusal found no room on the others.
+func mayReturn(g *catalog.Group, self node.NodeID) bool {
+	if !g.Waits() {
+		return false
+	}
+	own, others := g.Refusal(self), g.Blocked()
+	return own != nil && own.Obstacle != catalog.Unable && others != nil && others.Obstacle == catalog.Full
+}
+
+func planLoads(s *catalog.State, self node.NodeID, d disk, isLoaded func(node.GroupID) bool) (p loadPlan) {
+	b := budget{disk: d, room: math.MaxInt64}
+	if d.total > 0 {
+		b.room = d.free - min(d.free, d.total/reserveShare, maxReserve)
+	}
+	var planned, returning []*catalog.Group
 	for i := range s.Groups {
 		switch g := &s.Groups[i]; {
-		case g.Dropped || g.Placement == nil || !s.Places(g, self):
+		case g.Dropped || g.Placement == nil:
+		case !s.Places(g, self):
+			if mayReturn(g, self) {
+				returning = append(returning, g)
+			}
 		case isLoaded(g.ID):
-			room -= min(room, d.engineBytes(g))
-			held++
+			b.room -= min(b.room, d.engineBytes(g))
+			b.held += weight(g.Source)
 		case g.Waits():
 			planned = append(planned, g)
 		case !g.Everywhere():
-			held++
+			b.held += weight(g.Source)
 		}
 	}
-	var wanted, lacking uint64
-	for _, g := range planned {
-		if d.needs(g) <= room { // One that is too large by itself holds up no other.
-			wanted += d.needs(g)
-		}
+	p.accepted, p.refused = b.take(planned)
+	var lacking uint64
+	for _, g := range p.refused {
+		lacking += d.needs(g)
 	}
-	allFit := wanted <= room
-	for _, g := range planned {
-		withinShare := !g.Resumes() || held < g.Source.Share
-		switch {
-		case !withinShare && d.awaitsNodes:
-		case d.needs(g) <= room && (withinShare || allFit):
-			p.accepted = append(p.accepted, g)
-			room -= d.needs(g)
-			held++
-		default:
-			p.refused = append(p.refused, g.ID)
-			lacking += d.needs(g)
-		}
-	}
-	p.reason = fmt.Sprintf("it has room for %s; add a node, or disk space", fault.Amount(room, lacking))
+	p.reason = fmt.Sprintf("it has room for %s; add a node, or disk space", fault.Amount(b.room, lacking))
+	p.offered, _ = b.take(returning)
 	return p
 }

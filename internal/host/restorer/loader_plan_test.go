@@ -31,17 +31,20 @@ func TestANodeLoadsMoreThanItsShareOnlyIfAllGroupsFit(t *testing.T) {
 					Definition: catalog.Definition{ID: node.GroupID(i + 1), Machine: true},
 					Placement:  &catalog.Placement{Replicas: 1},
 					Members:    raft.Configuration{Members: []raft.Member{{ID: "n1", Voter: true}}},
-					Source:     &catalog.Source{Resumes: true, Share: 2, Bytes: size * mib},
+					Source:     &catalog.Source{Resumes: true, Share: 20 * mib, Bytes: size * mib},
 				})
 			}
 			test.disk.total = 100 * mib
 			p := planLoads(&s, "n1", test.disk, func(node.GroupID) bool { return false })
-			var accepted []node.GroupID
-			for _, g := range p.accepted {
-				accepted = append(accepted, g.ID)
-			}
-			require.Equal(t, test.accepted, accepted)
-			require.Equal(t, test.refused, p.refused)
+			require.Equal(t, test.accepted, idsOf(p.accepted))
+			require.Equal(t, test.refused, idsOf(p.refused))
 		})
 	}
+}
+
+func idsOf(groups []*catalog.Group) (ids []node.GroupID) {
+	for _, g := range groups {
+		ids = append(ids, g.ID)
+	}
+	return ids
 }
