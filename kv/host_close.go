@@ -91,7 +91,7 @@ func (h *Host) close() error {
 		// Requests in flight and the revocation of the sessions write, so they come before drain refuses writes.
 		h.shutDownFrontends()
 		h.closeSessions()
-		h.drain(n)
+		h.drainAndDisconnect(n)
 		if h.archiver != nil {
 			// This node acknowledges no write after drain, so the last backup can cover them all.
 			unarchived = h.archiver.Finish(h.graceful.ctx, confirmed)
@@ -237,12 +237,19 @@ func (h *Host) awaitsRescue(n *node.Node) bool {
 	})
 }
 
-func (h *Host) drain(n *node.Node) {
+// drainAndDisconnect also ends the calls of Host.DB to other nodes, for good. A host that starts over must keep those.
+func (h *Host) drainAndDisconnect(n *node.Node) {
 	ctx, cancel := context.WithTimeout(h.graceful.ctx, drainTimeout)
 	defer cancel()
 	var handles sync.WaitGroup
 	defer handles.Wait()
 	handles.Go(func() { h.stores.handles.Disconnect(ctx, h.stores.disconnect) })
+	h.drain(n)
+}
+
+func (h *Host) drain(n *node.Node) {
+	ctx, cancel := context.WithTimeout(h.graceful.ctx, drainTimeout)
+	defer cancel()
 	err := n.Drain(ctx)
 	if err == nil {
 		return

@@ -194,6 +194,23 @@ func TestStartOverRestoresAndKeepsHandles(t *testing.T) {
 	}
 }
 
+func TestStartOverKeepsTheWayToOtherNodes(t *testing.T) {
+	runStartOver(t, "a store elsewhere", func(t startOverTest) {
+		c := kvtest.NewWith(t.T, 4, kvtest.Options{Voters: 3})
+		_, err := c.Host(0).CreateGroup(t.ctx, kv.NewGroup{Name: "placed", Nodes: []string{"n1", "n2", "n3"}})
+		t.expect(err, nil)
+		t.expect(t.put(c.Host(3).DB("placed"), "before"), nil)
+		old := c.Host(3).Node()
+		kv.StartOver(c.Host(3))
+		for c.Host(3).Node() == old {
+			t.expect(t.ctx.Err(), nil)
+			time.Sleep(20 * time.Millisecond)
+		}
+		t.awaitReady(c.Host(3))
+		t.expect(t.put(c.Host(3).DB("placed"), "after"), nil)
+	})
+}
+
 func TestStartOverKeepsCallsWaiting(t *testing.T) {
 	for _, want := range []error{nil, kv.ErrClosed} {
 		runStartOver(t, fmt.Sprint(want), func(t startOverTest) {
