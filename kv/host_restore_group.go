@@ -88,7 +88,11 @@ func (h *Host) awaitRestored(n *node.Node) {
 		}
 		groups := catalog.LoaderOf(n)
 		if groups.MayLackGroups() && h.inquiry.SpreadOver() > 0 {
-			return "the cluster was restored, and has yet to record its placed groups"
+			why := "the cluster was restored, and has yet to record its placed groups"
+			if id := groups.State().Unlisted(); id != "" {
+				why += fmt.Sprintf("; it waits for %s", id)
+			}
+			return why
 		}
 		s, left := groups.State(), 0
 		for i := range s.Groups {
