@@ -125,7 +125,7 @@ func TestAClaimNeedsAQuestionThatFollowsIt(t *testing.T) {
 				return nil
 			}}}}
 			err := q.writeClaim(t.Context(), claimName(1), claim{Version: recordVersion})
-			require.Equal(t, renewedAt == questionFile, err == nil, "renewed before the write of %s: %v", renewedAt, err)
+			require.Equal(t, renewedAt == questionFile, err == nil, "renewed at %s: %v", renewedAt, err)
 		}
 	})
 }

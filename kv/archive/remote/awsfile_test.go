@@ -20,7 +20,8 @@ func TestKeysInAnAWSFileAreReadWhole(t *testing.T) {
 			"\naws_access_key_id:"+written+"\naws_session_token = # none\n"))
 		keys, err := new(userCredentials).fromProfile(nil, "default")
 		if assert.NoError(t, err, written) {
-			assert.Equal(t, []string{want, want, ""}, []string{keys.AccessKeyID, keys.SecretAccessKey, keys.SessionToken})
+			assert.Equal(t, []string{want, want}, []string{keys.AccessKeyID, keys.SecretAccessKey})
+			assert.Empty(t, keys.SessionToken)
 		}
 	}
 }
