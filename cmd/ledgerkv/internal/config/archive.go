@@ -57,19 +57,24 @@ func (a Archive) Options() (kv.ArchiveOptions, error) {
 	return opts, errors.Join(faults...)
 }
 
-// Load is Options with the private key. It refuses a key that could not restore what the node archives.
+// Load is Options with the private key. With RestoreIfEmpty, it refuses a key that could not restore what the node
+// archives. Otherwise the node runs without the key, and only the restore of a group fails.
 func (a Archive) Load(dir string) (kv.ArchiveOptions, error) {
 	opts, err := a.Options()
-	if err != nil || !a.RestoreIfEmpty || a.IdentityFile == "" {
+	if err != nil || a.IdentityFile == "" {
 		return opts, err
 	}
 	if !filepath.IsAbs(a.IdentityFile) {
 		a.IdentityFile = filepath.Join(dir, a.IdentityFile)
 	}
 	if opts.Decrypt, err = remote.Decrypt(a.IdentityFile); err != nil {
-		return opts, fmt.Errorf("archive.identity_file: %w", err)
+		unreadable := fmt.Errorf("archive.identity_file: %w", err)
+		if a.RestoreIfEmpty {
+			return opts, unreadable
+		}
+		opts.Decrypt = func([]byte) ([]byte, error) { return nil, unreadable }
 	}
-	if opts.Encrypt == nil {
+	if opts.Encrypt == nil || !a.RestoreIfEmpty {
 		return opts, nil
 	}
 	sample, err := opts.Encrypt(nil)

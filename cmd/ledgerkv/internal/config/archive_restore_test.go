@@ -26,3 +26,12 @@ func TestRestoreIfEmptyNeedsAReadableKeyForAnEncryptedArchive(t *testing.T) {
 		require.ErrorContains(t, err, want)
 	}
 }
+
+func TestWithoutRestoreIfEmptyAnUnreadableKeyFailsOnlyARestore(t *testing.T) {
+	dir := t.TempDir()
+	opts, err := Archive{To: dir, IdentityFile: "missing"}.Load(dir)
+	require.NoError(t, err)
+	require.NotNil(t, opts.Decrypt)
+	_, err = opts.Decrypt(nil)
+	require.ErrorContains(t, err, "archive.identity_file")
+}

@@ -160,8 +160,8 @@ type Archive struct {
 	// [Restore the latest backup](../operations/backup.md#restore-automatically) when all peers and seeds start empty.
 	// Default: `false`.
 	RestoreIfEmpty bool `json:"restore_if_empty,omitempty"`
-	// The file with the private key, which `restore_if_empty` needs for an encrypted archive. A relative
-	// path starts at the data directory. Default: none.
+	// The file with the private key, which `restore_if_empty` and `group restore` need for an encrypted archive. A
+	// relative path starts at the data directory. Default: none.
 	IdentityFile string `json:"identity_file,omitempty"`
 }
 
