@@ -45,19 +45,24 @@ func (c *Client) CreateGroup(ctx context.Context, g NewGroup) (GroupInfo, error)
 	var info rpc.GroupInfo
 	err := c.callCluster(ctx, rpc.VerbCreateGroup, (*rpc.NewGroup)(&g), &info)
 	if err == nil {
-		c.stores.add(GroupInfo(info))
-	}
-	if err == nil && g.Name == c.opts.Group {
-		id := new(atomic.Uint64) // Running watches keep the old one.
-		id.Store(info.ID)
-		c.storeID.Store(id)
+		c.noteCreated(GroupInfo(info))
 	}
 	return GroupInfo(info), err
 }
 
+// noteCreated lets the client use a group that it has created, also in place of a dropped one.
+func (c *Client) noteCreated(g GroupInfo) {
+	c.stores.add(g)
+	if g.Name == c.opts.Group {
+		id := new(atomic.Uint64) // Running watches keep the old one.
+		id.Store(g.ID)
+		c.storeID.Store(id)
+	}
+}
+
 // DropGroup removes a group, all its data and the rules of roles that name it. It blocks until the group can commit
 // no more writes. A Client or Log that has used the group then fails with ErrNoGroup, even if another group gets the
-// name. Only a Client that itself creates its store again continues with the new one.
+// name. Only a Client that itself creates or restores its store continues with the new one.
 //
 // DropGroup returns an *InvalidError for a group that the node needs, such as the first one or the store with
 // the users. After ErrUncertain, repeat the call.

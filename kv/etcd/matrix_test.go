@@ -215,6 +215,7 @@ func otherRows(unique uint64) []row {
 		{service.OpCreateGroup, admins, []request{native("", rpc.VerbCreateGroup, &rpc.NewGroup{Name: "kv"})}},
 		{service.OpDropGroup, admins, []request{native("", rpc.VerbDropGroup, &rpc.DropGroupArgs{Name: "kv"})}},
 		{service.OpRecoverGroup, admins, []request{native("", rpc.VerbRecoverGroup, &rpc.RecoverGroupArgs{Name: "kv"})}},
+		{service.OpRestoreGroup, admins, []request{native("", rpc.VerbRestoreGroup, &rpc.RestoreGroupArgs{Name: "kv"})}},
 		{service.OpChangeCluster, operators, []request{native("", rpc.VerbChangeCluster, members)}},
 		{service.OpCompact, admins, []request{native("kv", rpc.VerbCompact, &rpc.CompactArgs{Revision: 1 << 40}),
 			viaEtcd("KV/Compact", &pb.CompactionRequest{Revision: 1 << 40})}},
@@ -244,7 +245,8 @@ func otherRows(unique uint64) []row {
 // rejected are the operations whose requests above are invalid, so that they leave the node as it is.
 var rejected = []service.Op{service.OpAppendBatch, service.OpTransfer, service.OpCheckMembers,
 	service.OpChangeMembers, service.OpCompact, service.OpRaiseRevision, service.OpRaiseFormat,
-	service.OpCreateGroup, service.OpDropGroup, service.OpChangeCluster, service.OpRecoverGroup}
+	service.OpCreateGroup, service.OpDropGroup, service.OpChangeCluster, service.OpRecoverGroup,
+	service.OpRestoreGroup}
 
 // Leases have no owner in format 4.
 func TestEveryPortHasTheSameVerdict(t *testing.T) {

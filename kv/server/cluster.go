@@ -5,8 +5,10 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
+	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 	"github.com/ledgerkv/ledgerkv/internal/serve/service"
 	"github.com/ledgerkv/ledgerkv/internal/store/clusterinfo"
 	"github.com/ledgerkv/ledgerkv/kv"
@@ -51,6 +53,9 @@ func (s *Server) serveCluster(
 		var info kv.GroupInfo
 		info, err = host.RecoverGroup(ctx, kv.GroupRecovery(*a))
 		result = (*rpc.GroupInfo)(&info)
+	case *rpc.RestoreGroupArgs:
+		r.Change = describeRestore(a)
+		err = restoreGroup(ctx, host, call, a)
 	case *rpc.ChangeArgs:
 		r.Change = fmt.Sprintf("%+v", a.Changes)
 		err = changeCluster(ctx, host, a)
@@ -59,6 +64,32 @@ func (s *Server) serveCluster(
 		err = &rpc.Error{Code: rpc.CodeUnsupported, Field: "cluster", Problem: err.Error()}
 	}
 	return result, err
+}
+
+func describeRestore(args *rpc.RestoreGroupArgs) string {
+	when := "the latest state"
+	if !args.Time.IsZero() {
+		when = args.Time.UTC().Format(time.RFC3339Nano)
+	}
+	return fmt.Sprintf("%.80q from %.80q at %s", args.Name, cmp.Or(args.From, args.Name), when)
+}
+
+// restoreGroup sends the progress of a restore, and then its group.
+func restoreGroup(ctx context.Context, host *kv.Host, call *rpc.Call, args *rpc.RestoreGroupArgs) error {
+	reporting := fault.WithProgress(ctx, func(p *fault.Progress) {
+		// A slow client misses a report, and does not hold up the restore.
+		_, _ = call.Offer(&rpc.RestorePart{Step: p.Step, Done: p.Done, Total: p.Total})
+	})
+	info, err := host.RestoreGroup(reporting, kv.GroupRestore(*args))
+	if err != nil {
+		return err
+	}
+	if err := call.Send(ctx, &rpc.RestorePart{Group: rpc.GroupInfo(info)}); err != nil {
+		// Any other code would tell the client that nothing was done.
+		return &rpc.Error{Code: rpc.CodeUncertain,
+			Message: "the group was restored, but the answer could not be sent: " + err.Error()}
+	}
+	return nil
 }
 
 func changeCluster(ctx context.Context, host *kv.Host, args *rpc.ChangeArgs) error {

@@ -121,6 +121,7 @@ var verbs = [rpc.Verbs]struct {
 	rpc.VerbCreateGroup:   {service.OpCreateGroup, empty[rpc.NewGroup]},
 	rpc.VerbDropGroup:     {service.OpDropGroup, empty[rpc.DropGroupArgs]},
 	rpc.VerbRecoverGroup:  {service.OpRecoverGroup, empty[rpc.RecoverGroupArgs]},
+	rpc.VerbRestoreGroup:  {service.OpRestoreGroup, empty[rpc.RestoreGroupArgs]},
 	rpc.VerbChangeCluster: {service.OpChangeCluster, empty[rpc.ChangeArgs]},
 }
 

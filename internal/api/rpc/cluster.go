@@ -27,6 +27,31 @@ func (a *RecoverGroupArgs) fields(c *codec) {
 	c.bool(&a.AcceptLoss)
 }
 
+// RestoreGroupArgs creates a group from the cluster's archive.
+type RestoreGroupArgs model.GroupRestore
+
+func (a *RestoreGroupArgs) fields(c *codec) {
+	c.string(&a.Name)
+	c.string(&a.From)
+	c.time(&a.Time)
+}
+
+// RestorePart answers RestoreGroupArgs. The last part has the group, and the others report progress.
+type RestorePart struct {
+	// Step, Done and Total are as in fault.Progress.
+	Step        string
+	Done, Total uint64
+	// Group has an ID of 0 until the restore is complete.
+	Group GroupInfo
+}
+
+func (p *RestorePart) fields(c *codec) {
+	c.string(&p.Step)
+	number(c, &p.Done)
+	number(c, &p.Total)
+	c.message(&p.Group)
+}
+
 func (g *NewGroup) fields(c *codec) {
 	c.string(&g.Name)
 	c.bool(&g.Log)

@@ -35,7 +35,7 @@ func types() []Message {
 		&LocksResult{}, &Lock{}, &Waiter{}, &HoldersArgs{}, &HoldersResult{}, &Place{}, &DrainArgs{},
 		&RevisionAtArgs{}, &RevisionAtResult{}, &NewGroup{}, &GroupInfo{}, &ClusterInfo{}, &DropGroupArgs{},
 		&WaitStreamsArgs{}, &WaitStreamsResult{},
-		&RecoverGroupArgs{},
+		&RecoverGroupArgs{}, &RestoreGroupArgs{}, &RestorePart{},
 	}
 }
 
@@ -156,7 +156,8 @@ func asDeclared(m Message) bool {
 	switch m.(type) {
 	case *GetArgs, *GetResult, *DeleteArgs, *RangeArgs, *RangeResult, *rangeOptions, *compare, *op, *txn,
 		*TxnArgs, *opResult, *TxnResult, *SwapResult, *WaitStreamsArgs, *WaitStreamsResult,
-		*ReadStreamArgs, *StreamPage, *StreamsArgs, *StreamList, *LocksResult, *Lock, *Waiter, *HoldersResult:
+		*ReadStreamArgs, *StreamPage, *StreamsArgs, *StreamList, *LocksResult, *Lock, *Waiter, *HoldersResult,
+		*RestoreGroupArgs:
 		return false
 	}
 	return true

@@ -100,7 +100,7 @@ func (v Verb) Writes() bool {
 	switch v {
 	case VerbPut, VerbDelete, VerbTxn, VerbCompact, VerbSwap, VerbAppend, VerbTransfer, VerbChange, VerbFormat,
 		VerbGrant, VerbRenew, VerbRevoke, VerbAppendBatch, VerbChangeAccess, VerbTrim, VerbRaiseRevision, VerbDrain,
-		VerbCreateGroup, VerbDropGroup, VerbChangeCluster, VerbRecoverGroup:
+		VerbCreateGroup, VerbDropGroup, VerbChangeCluster, VerbRecoverGroup, VerbRestoreGroup:
 		return true
 	}
 	return false
@@ -113,10 +113,15 @@ func (v Verb) hasLists() bool {
 }
 
 // Streams reports whether the answer to a request with this verb comes in parts.
-func (v Verb) Streams() bool { return v == VerbLogFollow || v == VerbWatch || v == VerbExport }
+func (v Verb) Streams() bool {
+	return v == VerbLogFollow || v == VerbWatch || v == VerbExport || v == VerbRestoreGroup
+}
 
 // Lasts reports whether the verb is that of a stream, of a long poll or of a keep-alive. These go on
 // until the client has had enough, so a cancellation is their normal end.
 func (v Verb) Lasts() bool {
+	if v == VerbRestoreGroup { // It has an end of its own.
+		return false
+	}
 	return v.Streams() || v == VerbReadStream || v == VerbWaitStreams || v == VerbBusiest || v == VerbRenew
 }

@@ -59,6 +59,7 @@ const (
 	OpDropGroup
 	OpChangeCluster
 	OpRecoverGroup
+	OpRestoreGroup
 
 	// Ops is the number of operations.
 	Ops
@@ -142,6 +143,8 @@ var operations = [Ops]struct {
 	OpDropGroup:     {rpc.VerbDropGroup, access.Admin, write | onCluster | audited | lengthy},
 	OpChangeCluster: {rpc.VerbChangeCluster, access.Members, write | onCluster | audited | lengthy},
 	OpRecoverGroup:  {rpc.VerbRecoverGroup, access.Admin, write | onCluster | audited | lengthy},
+	// Its parts have no data, so it lacks the trait streams, which would keep it out of the audit log.
+	OpRestoreGroup: {rpc.VerbRestoreGroup, access.Admin, write | onCluster | audited | lengthy},
 }
 
 func (op Op) has(t trait) bool { return operations[op].traits&t != 0 }

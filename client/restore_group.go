@@ -1,0 +1,58 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+
+	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
+	"github.com/ledgerkv/ledgerkv/internal/base/fault"
+	"github.com/ledgerkv/ledgerkv/kv/model"
+)
+
+// GroupRestore is the request of [Client.RestoreGroup].
+type GroupRestore = model.GroupRestore
+
+// RestoreGroup creates a store or a log from the cluster's own archive, while the cluster runs. The new group has
+// the keys, leases, quotas, streams, consumers and jobs that the group r.From had at r.Time, and its settings and
+// number of replicas. It never replaces a group, so to go back in place, call [Client.DropGroup] first.
+//
+// RestoreGroup blocks until the group serves, which can take hours. Options.RetryTimeout only limits the search for
+// a node that accepts the request. The call then waits until ctx ends, as long as that node answers. It needs the
+// same majority and right as [Client.CreateGroup], and fails with ErrUnsupported at a node of an older release.
+//
+// After ErrUncertain, the group may exist or still appear, which [Client.Cluster] shows. After any other error,
+// nothing was done. That includes ErrGroupExists, and an *InvalidError for a missing archive or key, or for a time
+// that no backup covers.
+func (c *Client) RestoreGroup(ctx context.Context, r GroupRestore) (GroupInfo, error) {
+	var info rpc.GroupInfo
+	if err := c.callCluster(ctx, rpc.VerbRestoreGroup, (*rpc.RestoreGroupArgs)(&r), &info); err != nil {
+		return GroupInfo{}, err
+	}
+	c.noteCreated(GroupInfo(info))
+	return GroupInfo(info), nil
+}
+
+// awaitRestore makes one attempt of RestoreGroup, and passes the node's progress on to ctx.
+func (c *Client) awaitRestore(ctx context.Context, conn *rpc.Conn, r request) error {
+	stream, err := conn.StreamAt(ctx, c.opts.AttemptTimeout, rpc.Target{}, r.verb, r.args)
+	if err != nil {
+		return err
+	}
+	defer stream.Close()
+	for {
+		var part rpc.RestorePart
+		switch err := stream.Next(ctx, &part); {
+		case errors.Is(err, io.EOF) && !rpc.IsSent(err): // A connection that ends wraps io.EOF too.
+			return &rpc.CallError{Sent: true, Err: fmt.Errorf("%w: the answer has no group", rpc.ErrMalformed)}
+		case err != nil:
+			return err
+		case part.Group.ID != 0:
+			*r.result.(*rpc.GroupInfo) = part.Group
+			_ = stream.Next(ctx, &part) // The node has recorded the request once it ends the answer.
+			return nil
+		}
+		fault.ReportProgress(ctx, &fault.Progress{Step: part.Step, Done: part.Done, Total: part.Total})
+	}
+}
