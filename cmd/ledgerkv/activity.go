@@ -18,6 +18,7 @@ var activities = map[string]string{
 	"compact":        "compacting",
 	"deletes":        "searching",
 	"group recover":  "copying the replica",
+	"group restore":  "restoring",
 	"import-etcd":    "importing",
 	"ledger backup":  "backing up",
 	"ledger digest":  "reading",

@@ -127,14 +127,16 @@ var scenarios = map[string]scenario{
 			o.values["DIR"] = o.nodeDir(1)
 		},
 		before: preparations{
-			"ledgerkv group create acme": func(o *operator) {
-				o.good("group", "create", "acme")
-				o.good("put", "--group", "acme", "k", "v")
-				o.values[`"2h ago"`] = `"$$THEN"` // A value is a template, in which $$ is a dollar sign.
-				o.env = append(o.env, "THEN="+time.Now().Format(time.RFC3339Nano))
-				o.values["/mnt/backups"] = o.path("dropped")
-				succeed(o.t, "backup", "create", o.path("dropped"), "--endpoints", o.endpoints)
+			"ledgerkv group restore acme": func(o *operator) {
+				o.startArchiving("dropped", "acme")
 				o.good("group", "drop", "acme")
+			},
+			"for name in": (*operator).restoreOnlyDeclaredGroups,
+			"ledgerkv group restore acme-copy": func(o *operator) {
+				o.startArchiving("earlier", "acme")
+				o.values[`"24h ago"`] = `"$$THEN"` // A value is a template, in which $$ is a dollar sign.
+				o.env = append(o.env, "THEN="+time.Now().Format(time.RFC3339Nano))
+				o.backUp("earlier")
 			},
 			"ledgerkv ledger verify": (*operator).stopCluster,
 			"ledgerkv status":        func(o *operator) { o.startCluster(3) },
@@ -214,6 +216,33 @@ var scenarios = map[string]scenario{
 func (o *operator) startWithAKey() {
 	o.startCluster(1)
 	o.good("put", "topics/orders", "v")
+}
+
+// startArchiving starts a node with a continuous archive, which has some stores with a key.
+func (o *operator) startArchiving(archive string, stores ...string) {
+	o.startCluster(1, "--archive", o.path(archive))
+	for _, name := range stores {
+		o.good("group", "create", name, "--replicas", "1")
+		o.good("put", "--group", name, "k", "v")
+	}
+	o.backUp(archive)
+}
+
+// restoreOnlyDeclaredGroups replaces a cluster by one that has its archive, and lacks its placed stores.
+func (o *operator) restoreOnlyDeclaredGroups() {
+	o.startArchiving("large", "tenant-a", "tenant-b")
+	o.stopCluster()
+	require.NoError(o.t, os.RemoveAll(o.nodeDir(1)))
+	o.configure(1, "--archive", o.path("large"))
+	succeed(o.t, "backup", "restore", o.path("large"), "--dir", o.nodeDir(1), "--only", "kv,log")
+	o.startNode(1)
+	takeOver := o.createBackup("--take-over", o.path("large"))
+	require.Zero(o.t, takeOver.status, takeOver.err)
+}
+
+// backUp returns once the cluster's archive, which has this name, has all writes so far.
+func (o *operator) backUp(name string) {
+	succeed(o.t, "backup", "create", o.path(name), "--endpoints", o.endpoints)
 }
 
 func (o *operator) createSecret() { writeSecret(o.t, o.path("orders.secret"), succeed(o.t, "secret")) }

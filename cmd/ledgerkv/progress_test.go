@@ -73,6 +73,11 @@ func (n *slowNode) Handle(ctx context.Context, call *rpc.Call) (rpc.Message, err
 			return nil, &rpc.Error{Code: rpc.CodeUnsupported}
 		}
 		return &rpc.GroupInfo{Name: "kv"}, n.walk(ctx, new(int))
+	case rpc.VerbRestoreGroup:
+		if err := n.walk(ctx, new(int)); err != nil {
+			return nil, &rpc.Error{Code: rpc.CodeUncertain}
+		}
+		return nil, call.Send(ctx, &rpc.RestorePart{Group: rpc.GroupInfo{ID: 2, Name: "kv"}})
 	case rpc.VerbMembers:
 		return &rpc.MembersResult{}, nil
 	case rpc.VerbDelete:
@@ -169,6 +174,7 @@ func TestACommandGivesUpOnlyWithoutProgress(t *testing.T) {
 		{del, &slowNode{}, "deleted 120, revision 121\n", ""},
 		{del, &slowNode{writeOnly: true}, "deleted 120, revision 121\n", ""},
 		{"group recover kv --accept-loss", &slowNode{}, "the store kv on -\n", ""},
+		{"group restore kv", &slowNode{}, "restored the store kv on -\n", ""},
 		{"compare", &slowNode{}, "at revision 1\n", ""},
 		{"compare", &slowNode{older: true}, "at revision 1\n", ""},
 
@@ -188,6 +194,7 @@ func TestACommandGivesUpOnlyWithoutProgress(t *testing.T) {
 		{count + " --timeout 1h", &slowNode{}, "120\n", ""},
 		{"compare --timeout 3s", &slowNode{}, "", cutShort + "each node has read at least "},
 		{"group recover kv --accept-loss --timeout 1m", &slowNode{}, "the store kv on -\n", ""},
+		{"group restore kv --timeout 3s", &slowNode{}, "", "the restore may still complete"},
 		{list + " --timeout 5s", &slowNode{hangs: true}, "k/004\tv\n", "is the cluster running"},
 	}
 	// The cases mostly sleep, so they all run at once.

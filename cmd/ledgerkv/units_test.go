@@ -13,7 +13,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/backup"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/config"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/connect"
@@ -49,7 +48,7 @@ func TestEveryFlagHasTheSameUnits(t *testing.T) {
 			switch value.(type) {
 			case time.Duration, *units.Lifetime:
 				same("36h", "1d12h")
-			case *backup.TimeValue, *data.SinceFlag:
+			case *units.TimeValue, *data.SinceFlag:
 				same("2026-03-01T09:30:00+09:00", "2026-03-01 09:30 +0900")
 			case *units.ByteSize:
 				same("1536", "1.5Ki")

@@ -7,7 +7,6 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"time"
 
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/output"
@@ -88,7 +87,7 @@ func CheckArchiveAsFile(v *cli.Verb, call *cli.Call) error {
 
 // pointFlags select a past state by its time or revision.
 type pointFlags struct {
-	time     TimeValue
+	time     units.TimeValue
 	revision uint64
 }
 
@@ -106,25 +105,6 @@ func (f *pointFlags) check(call *cli.Call) error {
 		return cli.Misuse("--revision can't be %d: expected a revision of the store, from 1 on", f.revision)
 	}
 	return nil
-}
-
-// TimeValue is a flag that holds a point in time.
-type TimeValue struct{ time.Time }
-
-func (v *TimeValue) String() string {
-	if v.IsZero() {
-		return ""
-	}
-	return v.Format(time.RFC3339Nano)
-}
-
-// Set refuses times up to 1970, which come from unset variables. The zero time would mean the latest state.
-func (v *TimeValue) Set(text string) (err error) {
-	v.Time, err = units.Time(text, time.Now())
-	if err == nil && v.Unix() <= 0 {
-		return units.ErrTime
-	}
-	return err
 }
 
 // listValue is a flag that may be repeated, and whose values may be separated by commas.

@@ -11,6 +11,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/client"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/output"
+	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/units"
 	"github.com/ledgerkv/ledgerkv/internal/base/text"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
 	"github.com/ledgerkv/ledgerkv/kv/undo"
@@ -45,7 +46,7 @@ can be older than --since, and are not combined into a series.`,
 		Exits: map[int]string{cli.ExitNotFound: exitNoBackup},
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
 			var past pastFlags
-			var since TimeValue
+			var since units.TimeValue
 			var opts undo.DeletesOptions
 			past.define(flags)
 			flags.Var(&since, "since",

@@ -13,6 +13,7 @@ func Verbs() []cli.Verb {
 		statusVerb(), compareVerb(), transferVerb(),
 		memberListVerb(), memberAddVerb(), memberReplaceVerb(), memberRemoveVerb(),
 		memberPromoteVerb(), memberDemoteVerb(), memberAddressVerb(), priorityVerb(),
-		groupCreateVerb(), groupListVerb(), groupDropVerb(), groupRecoverVerb(), formatVerb(), formatRaiseVerb(),
+		groupCreateVerb(), groupListVerb(), groupDropVerb(), groupRestoreVerb(), groupRecoverVerb(),
+		formatVerb(), formatRaiseVerb(),
 	}
 }

@@ -47,3 +47,22 @@ func Time(text string, now time.Time) (time.Time, error) {
 	}
 	return time.Time{}, ErrTime
 }
+
+// TimeValue is a flag that holds a point in time.
+type TimeValue struct{ time.Time }
+
+func (v *TimeValue) String() string {
+	if v.IsZero() {
+		return ""
+	}
+	return v.Format(time.RFC3339Nano)
+}
+
+// Set refuses times up to 1970, which come from unset variables. The zero time would mean the latest state.
+func (v *TimeValue) Set(text string) (err error) {
+	v.Time, err = Time(text, time.Now())
+	if err == nil && v.Unix() <= 0 {
+		return ErrTime
+	}
+	return err
+}
