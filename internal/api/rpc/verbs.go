@@ -66,7 +66,7 @@ const (
 
 	// VerbWaitStreams: WaitStreamsArgs → WaitStreamsResult.
 	VerbWaitStreams Verb = 42
-	// VerbRestoreGroup is about the whole cluster.
+	// VerbRestoreGroup: RestoreGroupArgs → RestorePart, many; without a group.
 	VerbRestoreGroup Verb = 43
 )
 
