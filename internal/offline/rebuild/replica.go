@@ -49,11 +49,16 @@ func (d *Dir) chunkBytes() uint64 {
 }
 
 func (d *Dir) ledgerOptions(dir string, g datadir.Group) ledger.Options {
+	// A node that has rejoined is a member under a new ID, but opens its ledgers under its name.
+	name := d.ID.Node
+	if name == name.Name().WithDirectory(d.ID.Directory) {
+		name = name.Name()
+	}
 	return ledger.Options{
 		FS: d.FS, Dir: dir, SegmentSize: g.SegmentSize, Format: datadir.HighestFormat, ChunkBytes: d.chunkBytes(),
 		Identity: ledger.Identity{
 			Cluster: d.ID.Cluster, Group: g.ID, Incarnation: datadir.Incarnation,
-			Node: d.ID.Node, Directory: d.ID.Directory,
+			Node: name, Directory: d.ID.Directory,
 		},
 	}
 }
