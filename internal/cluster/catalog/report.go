@@ -44,6 +44,7 @@ func (s *State) report(r *Report) {
 	case r.Since != g.At, r.At < g.At: // A stale report would take the catalog back to earlier members.
 		return
 	}
+	known := slices.Clone(s.Nodes)
 	s.learnNodes(g.Members, r.Members)
 	unasked := s.unasked(g, r)
 	for _, id := range unasked {
@@ -65,8 +66,11 @@ func (s *State) report(r *Report) {
 		x.Omitted = x != g && (x.Omitted || (marksOmitted && slices.Contains(r.Omitted, x.ID)))
 	}
 	for _, id := range unasked {
+		isNew := !slices.ContainsFunc(known, func(n Node) bool { return n.ID == id })
 		switch n := s.Node(id); {
 		case !s.Automatic():
+			s.adoptRole(g, n)
+		case imported && isNew && !n.Forgotten: // It has joined before the catalog began, and nobody has removed it.
 			s.adoptRole(g, n)
 		case g.Everywhere() && (!imported || n.Role == Removed):
 			s.adoptEverywhere(n, roleIn(before, id), roleIn(g.Members, id))

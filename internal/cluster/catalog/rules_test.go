@@ -264,6 +264,16 @@ func TestAnyReplicaReportsANodeAddedBeforeItsGroupWasRecorded(t *testing.T) {
 	require.False(t, f.AddsOutsider(f.Group(d), members("n1 n2")))
 }
 
+func TestANodeThatJoinedBeforeTheCatalogStaysWithAutomaticMembership(t *testing.T) {
+	f := &fixture{t: t}
+	f.must(Command{Found: &Founding{Members: members("n1")}})
+	d := Definition{ID: 1, Name: "a"}
+	f.must(Command{Register: &Register{Definition: d, Claim: Claim{"n1", 1}, Started: true, Members: members("n1 n2")}})
+	f.Target = 3 // Automatic membership begins before the group's first report.
+	f.tell(d, "n1 n2")
+	require.Equal(t, Voter, f.role("n2"))
+}
+
 func TestAGroupFromBeforeTheCatalogStartsOnlyWithAFounder(t *testing.T) {
 	f := founded(t, "n1 n2 n3")
 	d := Definition{ID: 1, Name: "a"}
