@@ -12,6 +12,7 @@ step_long() {
 	go run ./internal/harness/sim/cmd/sim -deploy -seeds 1..1000 -jobs 2
 	go test ./internal/harness/sim/clients -seeds 20
 	go test ./internal/harness/sim/replacements -seeds 130
+	go test ./internal/harness/sim/restores -seeds 60
 	go test ./ledger -run 'PowerCut|TestFlipEveryByte' -crash.seeds 8 -flip.every 1
 	go test ./ledger/topics -run 'TestModel' -model.seeds 60
 	go test ./raft/rafttest -run 'TestSimulate' -seeds 600
@@ -45,6 +46,8 @@ step_simulator() {
 	go test -tags long ./internal/harness/sim/clients -seeds 500 -timeout 2h
 	say "3,000 seeds that replace all replicas"
 	go test -tags long ./internal/harness/sim/replacements -seeds 3000 -timeout 2h
+	say "1,000 seeds that restore groups from the archive"
+	go test -tags long ./internal/harness/sim/restores -seeds 1000 -timeout 2h
 }
 
 step_chaos() {
