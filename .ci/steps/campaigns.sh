@@ -20,6 +20,9 @@ step_long() {
 	go test ./statemachine/pebble -run 'TestConformance|TestPowerCuts|TestNoFailedIO' -count 2
 	go test ./internal/harness/chaos/campaign -run 'TestImageReturn|TestShort' -chaos.engines btree,pebble -chaos.rounds 1 -chaos.for 20s
 	go test ./examples/tenants
+	if [ "$(uname)/$(id -u)" = Linux/0 ] || missing "root on Linux, to mount small disks"; then
+		go test -tags long,drill ./examples/tenants -run TestTenantsComeBack
+	fi
 	need_c_compiler || return 0
 	CGO_ENABLED=1 go run "${race_flags[@]}" ./internal/harness/sim/cmd/sim -seeds 1..24 -jobs 2
 }

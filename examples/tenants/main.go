@@ -3,13 +3,20 @@
 //
 // With TENANTS_RESTARTS_IN_PLACE=true, a restart copies no stores. A second replica that leaves within five minutes can
 // then stop a store for good, so set it only if the replicas keep their disks, and never with an autoscaler.
+//
+// TENANTS_ENGINE=pebble keeps the keys on disk. TENANTS_ARCHIVE_KEY, 32 bytes in base64, encrypts the archive.
 package main
 
 import (
 	"cmp"
 	"context"
+	"crypto/aes"
+	"crypto/cipher"
+	"crypto/sha256"
+	"encoding/base64"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"log"
 	"net/http"
 	"os"
@@ -75,6 +82,10 @@ func routes(host *kv.Host) http.Handler {
 	mux.HandleFunc("DELETE /tenants/{tenant}", func(w http.ResponseWriter, r *http.Request) {
 		respond(w, "deleted", host.DropGroup(r.Context(), prefix+r.PathValue("tenant")))
 	})
+	mux.HandleFunc("POST /tenants/{tenant}/restore", func(w http.ResponseWriter, r *http.Request) {
+		_, err := host.RestoreGroup(r.Context(), kv.GroupRestore{Name: prefix + r.PathValue("tenant")})
+		respond(w, "restored", err)
+	})
 	mux.HandleFunc("PUT /tenants/{tenant}/orders/{id}", func(w http.ResponseWriter, r *http.Request) {
 		db := host.DB(prefix + r.PathValue("tenant"))
 		err := kv.Update(r.Context(), db, func(tx *kv.Tx) error {
@@ -107,10 +118,38 @@ func respond(w http.ResponseWriter, result any, err error) {
 	}
 }
 
+func archiveOptions() (kv.ArchiveOptions, error) {
+	dir := os.Getenv("TENANTS_ARCHIVE")
+	if dir == "" {
+		return kv.ArchiveOptions{}, errors.New("set TENANTS_ARCHIVE to a directory that all replicas share")
+	}
+	opts := kv.ArchiveOptions{Storage: archive.Dir(dir), Keep: 7 * 24 * time.Hour, RestoreIfEmpty: true}
+	encoded := os.Getenv("TENANTS_ARCHIVE_KEY")
+	if encoded == "" {
+		return opts, nil
+	}
+	key, err := base64.StdEncoding.DecodeString(encoded)
+	if err != nil || len(key) != 32 {
+		return opts, errors.New("expected 32 bytes in base64 in TENANTS_ARCHIVE_KEY: run openssl rand -base64 32")
+	}
+	block, err := aes.NewCipher(key)
+	if err != nil {
+		return opts, err
+	}
+	gcm, err := cipher.NewGCMWithRandomNonce(block)
+	if err != nil {
+		return opts, err
+	}
+	opts.KeyID = fmt.Sprintf("%.8x", sha256.Sum256(key))
+	opts.Encrypt = func(plain []byte) ([]byte, error) { return gcm.Seal(nil, nil, plain, nil), nil }
+	opts.Decrypt = func(stored []byte) ([]byte, error) { return gcm.Open(nil, nil, stored, nil) }
+	return opts, nil
+}
+
 func open(ctx context.Context) (*kv.Host, error) {
-	backups := os.Getenv("TENANTS_ARCHIVE")
-	if backups == "" {
-		return nil, errors.New("set TENANTS_ARCHIVE to a directory that all replicas share")
+	backups, err := archiveOptions()
+	if err != nil {
+		return nil, err
 	}
 	port := server.PortOptions{Client: cmp.Or(os.Getenv("TENANTS_CLIENT"), ":7411")}
 	return kv.OpenHost(ctx, kv.HostOptions{
@@ -124,7 +163,8 @@ func open(ctx context.Context) (*kv.Host, error) {
 		Secret:    os.Getenv("TENANTS_SECRET"),
 		Groups:    []kv.GroupOptions{kv.StoreGroup(1, "kv")}, // on all replicas, for data that tenants share
 		Frontends: []kv.Frontend{server.Frontend(port)},      // Host.DB calls this port on other replicas.
-		Archive:   kv.ArchiveOptions{Storage: archive.Dir(backups), Keep: 7 * 24 * time.Hour, RestoreIfEmpty: true},
+		Engine:    kv.EngineKind(os.Getenv("TENANTS_ENGINE")),
+		Archive:   backups,
 	})
 }
 
