@@ -215,8 +215,7 @@ func (c *catalogLoop) answerForLostNodes(s *catalog.State) {
 		}
 		c.wakeBy(c.after(c.node.opts.ElectionTimeout))
 		for _, m := range g.Members.Members {
-			last := g.Answer(m.ID)
-			answered := g.Claim(m.ID) != 0 || (last != nil && last.Obstacle == catalog.Failing)
+			answered := g.Claim(m.ID) != 0 || g.Refusal(m.ID) != nil // A node without room has none when it returns.
 			if answered || m.ID == c.node.ID() || c.node.join.isAlive(m.ID) {
 				continue
 			}

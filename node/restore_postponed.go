@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
-	"slices"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/fs"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
@@ -24,10 +23,15 @@ const postponedFile = "postponed"
 // MayPostpone reports whether the other founders can take part in loading a group. One of an older release would keep
 // the postponed groups out of the catalog.
 func (l *groupLoader) MayPostpone() bool {
-	return !slices.ContainsFunc(l.node.opts.Peers, func(p Peer) bool {
-		protocol := l.node.announcedProtocol(p.ID)
-		return protocol != 0 && protocol < restoreProtocol
-	})
+	known := l.node.knownNodes
+	known.mu.Lock()
+	defer known.mu.Unlock()
+	for _, x := range known.nodes { // All founders have answered before a restore begins.
+		if x.protocol != 0 && x.protocol < restoreProtocol {
+			return false
+		}
+	}
+	return true
 }
 
 // Postpone sets the groups that the next restore of the cluster records without loading them.

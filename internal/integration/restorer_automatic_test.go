@@ -1,8 +1,11 @@
 package integration_test
 
 import (
+	"context"
 	"fmt"
 	"slices"
+	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -10,6 +13,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
 	"github.com/ledgerkv/ledgerkv/kv"
+	"github.com/ledgerkv/ledgerkv/kv/archive"
 )
 
 const (
@@ -152,6 +156,62 @@ func TestAWaitingStoreReturnsToNodesThatHaveGainedRoom(t *testing.T) {
 				c.disks[i].SetCapacity(64 << 20)
 			}
 		}
+		require.Len(t, c.keys(c.Host(0).DB("large"), kv.Linearizable), 128)
+	})
+}
+
+// countedLogs counts the downloads of log files.
+type countedLogs struct {
+	archive.Storage
+	count *atomic.Int64
+}
+
+func (s countedLogs) Get(ctx context.Context, name string) ([]byte, error) {
+	if strings.Contains(name, ".log") {
+		s.count.Add(1)
+	}
+	return s.Storage.Get(ctx, name)
+}
+
+func TestAStoreThatFailsOnTheOnlyNodeWithRoomIsTriedAtAPace(t *testing.T) {
+	var downloads atomic.Int64
+	configure := func(_ int, o *kv.HostOptions) { o.Archive.Storage = countedLogs{o.Archive.Storage, &downloads} }
+	withCluster(t, 6, configure, func(c *cluster) {
+		for i := range 4 {
+			c.create(tenant(i), 1)
+		}
+		c.create("large", 128)
+		c.awaitBackup()
+		c.capacity = 8 << 20
+		c.wipeAll()
+		c.startAndAwait(0, 1, 2)
+		time.Sleep(20 * time.Second)
+		c.startAndAwait(3, 4, 5)
+		time.Sleep(20 * time.Second)
+		c.buckets[0].lacksLogs.Store(true)
+		c.disks[0].SetCapacity(64 << 20)
+		downloads.Store(0)
+		time.Sleep(20 * time.Second)
+		require.Positive(t, downloads.Load())
+		require.Less(t, downloads.Load(), int64(50))
+	})
+}
+
+func TestAStoreDoesNotStartOnAFullNodeThatIsDown(t *testing.T) {
+	withCluster(t, 4, nil, func(c *cluster) {
+		c.create("large", 128)
+		c.awaitBackup()
+		c.wipeAll()
+		c.Restart(0)
+		c.Restart(1)
+		c.capacity = 6 << 20
+		c.Restart(2)
+		time.Sleep(70 * time.Second)
+		c.Crash(2)
+		time.Sleep(20 * time.Second)
+		require.True(t, catalog.LoaderOf(c.Host(0).Node()).State().Named("large").Waits())
+		c.capacity = 64 << 20
+		c.Restart(2)
 		require.Len(t, c.keys(c.Host(0).DB("large"), kv.Linearizable), 128)
 	})
 }

@@ -22,13 +22,20 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv/kvtest"
 )
 
+var errUnavailable = errors.New("the bucket is unavailable")
+
 // bucket is an archive.Storage in memory.
 type bucket struct {
 	mu    sync.Mutex
 	files map[string][]byte
+	// down fails all writes and reads.
+	down atomic.Bool
 }
 
 func (b *bucket) Put(_ context.Context, name string, data []byte) error {
+	if b.down.Load() {
+		return errUnavailable
+	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.files[name] = bytes.Clone(data)
@@ -36,6 +43,9 @@ func (b *bucket) Put(_ context.Context, name string, data []byte) error {
 }
 
 func (b *bucket) Get(_ context.Context, name string) ([]byte, error) {
+	if b.down.Load() {
+		return nil, errUnavailable
+	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if data, ok := b.files[name]; ok {
@@ -67,7 +77,7 @@ type nodeBucket struct {
 
 func (b *nodeBucket) Get(ctx context.Context, name string) ([]byte, error) {
 	if b.lacksLogs.Load() && strings.Contains(name, ".log") {
-		return nil, errors.New("the bucket is unavailable")
+		return nil, errUnavailable
 	}
 	return b.bucket.Get(ctx, name)
 }

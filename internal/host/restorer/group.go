@@ -80,7 +80,7 @@ func explainArchive(err error) error {
 	case errors.As(err, new(*model.InvalidError)):
 		return err
 	case isLasting(err):
-		return refusal("archive", err, "%v", err)
+		return refusal("archive", err, "%s", strings.TrimPrefix(err.Error(), "archive: "))
 	}
 	return ReadError{err}
 }

@@ -126,10 +126,7 @@ func (l *Loader) update(ctx context.Context, ended chan struct{}) (answers map[n
 			running.cancel()
 		}
 	}
-	maps.DeleteFunc(l.failed, func(id node.GroupID, _ failure) bool {
-		g := s.Created(id)
-		return !g.Waits() || !s.Places(g, self)
-	})
+	maps.DeleteFunc(l.failed, func(id node.GroupID, _ failure) bool { return !s.Created(id).Waits() })
 	if !d.measured {
 		return nil, false
 	}
@@ -141,7 +138,11 @@ func (l *Loader) update(ctx context.Context, ended chan struct{}) (answers map[n
 		}
 	}
 	for _, g := range p.offered {
-		answers[g.ID] = answer{obstacle: catalog.NoObstacle}
+		// The pause outlasts the plan, or a group whose loads fail would go back and forth without any.
+		if f := l.failed[g.ID]; !time.Now().Before(f.retryAt) {
+			l.failed[g.ID] = failure{pause: f.pause}
+			answers[g.ID] = answer{obstacle: catalog.NoObstacle}
+		}
 	}
 	for _, g := range p.accepted {
 		answers[g.ID] = l.failed[g.ID].answer
