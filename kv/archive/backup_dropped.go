@@ -78,8 +78,9 @@ func (r *run) copyClosed(ctx context.Context, s *series, replica Cluster, log *l
 	state, now := replica.Groups[0], r.writer.started.UnixNano()
 	g := s.group(state.ID)
 	if g == nil {
-		// Of a declared group, the replica does not tell which machine it had. One from before s.From was pruned.
-		if state.Placement == nil || state.Commit == 0 || !replica.AsOf.After(timeOf(s.From)) {
+		// Of a declared group, the replica does not tell which machine it had. One that ends before s.From was
+		// pruned, even if this node has only just learned of the drop.
+		if state.Placement == nil || state.Commit == 0 || log.Tip().Time <= s.From {
 			return nil
 		}
 		c, err := r.copyWhole(ctx, state)

@@ -42,10 +42,11 @@ func (r *run) copyGroup(ctx context.Context, s *series, state GroupState) (resul
 		return result, fmt.Errorf("%w: the group is %+v in the archive and %+v in this cluster",
 			ErrOtherCluster, g.Group, state.Group)
 	}
-	if len(g.ClosedBy) > 0 && !r.asOf.IsZero() { // This node has yet to learn of the drop.
+	c := last(g.Chains)
+	// This node has yet to learn of the drop, and may have writes that the closed replicas lacked.
+	if len(g.ClosedBy) > 0 && !r.asOf.IsZero() && (g.Writer == "" || state.Commit <= c.End.Index) {
 		return g.result(false, false), nil
 	}
-	c := last(g.Chains)
 	// The goal comes first, because merge checks only the groups that have one.
 	state = r.goal(state, c)
 	if !r.asOf.IsZero() && state.Commit < c.End.Index { // Another node was further.

@@ -81,6 +81,10 @@ func (a *Archiver) backUpDropped(ctx context.Context) {
 	if err = withoutPostponed(err); err != nil && ctx.Err() == nil {
 		a.log.Debug("the last entries of a dropped group are not archived yet", "err", err)
 	}
+	// Close must know that the drop is recorded, even if the archive fails before the next step.
+	if err == nil {
+		_ = a.follow(ctx) // The next step reports a failure.
+	}
 }
 
 // dropSource is a source that also provides the node's dropped groups; see archive's droppingSource.
