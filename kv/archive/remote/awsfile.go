@@ -39,7 +39,7 @@ func readSection(file, section string) (map[string]string, error) {
 var (
 	withoutQuotes = strings.NewReplacer(`"`, "", "'", "")
 
-	keyLine = regexp.MustCompile(`(?i)^(aws_access_key_id|aws_secret_access_key)\s*[=:]\s*(.*)$`)
+	keyLine = regexp.MustCompile(`(?i)^(aws_access_key_id|aws_secret_access_key|aws_session_token)\s*[=:]\s*(.*)$`)
 	// quotedValue has one group for each kind of quotes. A comment may follow them.
 	quotedValue = regexp.MustCompile(`^(?:"""(.*)"""|\x60(.*)\x60|"([^"]*)"|'([^']*)')\s*(?:[#;].*)?$`)
 	// comment is set off by a space. Elsewhere, # and ; are part of a key.
