@@ -56,7 +56,7 @@ backup:
   keep: 168h
   recipients: []           # age public keys
   identitySecretName: ""   # a Secret with the private keys as key.txt, for restores
-  restoreIfEmpty: false    # restore the latest backup when all pods start empty; gives them the private keys
+  restoreIfEmpty: false    # restore the latest backup when all pods start empty; gives them the private keys, which "group restore" needs too
 
 # While an action is set, no node runs.
 recovery:
