@@ -90,7 +90,7 @@ func (h *Host) awaitRestored(n *node.Node) {
 		if groups.MayLackGroups() && h.inquiry.SpreadOver() > 0 {
 			why := "the cluster was restored, and has yet to record its placed groups"
 			if id := groups.State().Unlisted(); id != "" {
-				why += fmt.Sprintf("; it waits for %s", id)
+				why += fmt.Sprintf("; start %s, or if its disk is lost, empty all nodes so that they restore again", id)
 			}
 			return why
 		}

@@ -6,11 +6,13 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"slices"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/fs"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
 	"github.com/ledgerkv/ledgerkv/internal/offline/rebuild"
+	"github.com/ledgerkv/ledgerkv/raft"
 )
 
 // A founder that restores a cluster may postpone its placed groups, which other nodes then load
@@ -137,6 +139,26 @@ func (l *groupLoader) MayLackGroups() bool {
 	}
 	s := n.catalog.state()
 	return s.Unlisted() != "" || (len(s.Nodes) == 0 && (n.hasOtherMembers() || len(l.postponedGroups()) > 0))
+}
+
+// checkRemovals refuses to give up on a founder that may have the only list of the postponed groups. The archive would
+// count those as dropped.
+func (l *groupLoader) checkRemovals(s *catalog.State, changes []MemberChange) error {
+	if !l.MayLackGroups() || slices.ContainsFunc(changes, func(c MemberChange) bool { return c.Force }) {
+		return nil
+	}
+	for i, change := range changes {
+		removed := change.Replaces
+		if change.Kind == RemoveMember {
+			removed = change.ID
+		}
+		if x := s.Node(s.Resolve(removed)); x != nil && x.Unlisted {
+			reason := fmt.Sprintf("%s has yet to record its groups in the restored cluster, which could lose them; "+
+				"start it, or empty the directories of all nodes so that they restore again", x.ID)
+			return &raft.ChangeError{Position: i, Change: change, Reason: reason}
+		}
+	}
+	return nil
 }
 
 // awaitGroups waits while MayLackGroups, because a name that the catalog lacks may still belong to a group.

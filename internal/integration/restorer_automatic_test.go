@@ -14,6 +14,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
+	"github.com/ledgerkv/ledgerkv/node"
 )
 
 const (
@@ -213,5 +214,28 @@ func TestAStoreDoesNotStartOnAFullNodeThatIsDown(t *testing.T) {
 		c.capacity = 64 << 20
 		c.Restart(2)
 		require.Len(t, c.keys(c.Host(0).DB("large"), kv.Linearizable), 128)
+	})
+}
+
+func TestAFounderIsNotRemovedBeforeItHasRecordedItsStores(t *testing.T) {
+	withCluster(t, 4, nil, func(c *cluster) {
+		c.create("acme", 1)
+		c.awaitBackup()
+		c.wipeAll()
+		for i := range 3 {
+			c.Restart(i)
+		}
+		for c.Host(1).Node().Timeline() == 0 || len(catalog.LoaderOf(c.Host(1).Node()).State().Nodes) == 0 {
+			require.NoError(t, c.ctx.Err())
+			time.Sleep(100 * time.Microsecond)
+		}
+		c.Crash(0)
+		time.Sleep(20 * time.Second)
+		require.ErrorContains(t, c.Host(1).Ready(), "start n1")
+		remove := []node.MemberChange{{Kind: node.RemoveMember, ID: "n1"}}
+		err := c.Host(1).ChangeMembers(c.within(10*time.Second), remove)
+		require.ErrorContains(t, err, "n1 has yet to record its groups")
+		c.startAndAwait(0)
+		require.Len(t, c.keys(c.Host(1).DB("acme"), kv.Linearizable), 1)
 	})
 }
