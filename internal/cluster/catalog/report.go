@@ -70,7 +70,9 @@ func (s *State) report(r *Report) {
 		switch n := s.Node(id); {
 		case !s.Automatic():
 			s.adoptRole(g, n)
-		case imported && isNew && !n.Forgotten: // It has joined before the catalog began, and nobody has removed it.
+		// It has joined before the catalog began, and nobody has removed it. Release 0.10 lacks this rule, so replicas
+		// would diverge if it applied before format 3.
+		case s.Restored && imported && isNew && !n.Forgotten:
 			s.adoptRole(g, n)
 		case g.Everywhere() && (!imported || n.Role == Removed):
 			s.adoptEverywhere(n, roleIn(before, id), roleIn(g.Members, id))

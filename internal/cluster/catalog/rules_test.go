@@ -264,14 +264,20 @@ func TestAnyReplicaReportsANodeAddedBeforeItsGroupWasRecorded(t *testing.T) {
 	require.False(t, f.AddsOutsider(f.Group(d), members("n1 n2")))
 }
 
-func TestANodeThatJoinedBeforeTheCatalogStaysWithAutomaticMembership(t *testing.T) {
-	f := &fixture{t: t}
-	f.must(Command{Found: &Founding{Members: members("n1")}})
-	d := Definition{ID: 1, Name: "a"}
-	f.must(Command{Register: &Register{Definition: d, Claim: Claim{"n1", 1}, Started: true, Members: members("n1 n2")}})
-	f.Target = 3 // Automatic membership begins before the group's first report.
-	f.tell(d, "n1 n2")
-	require.Equal(t, Voter, f.role("n2"))
+func TestANodeThatJoinedBeforeTheCatalogStaysInARestoredCluster(t *testing.T) {
+	// In format 2, the result must be that of release 0.10.
+	for restored, want := range map[bool]Role{true: Voter, false: Removed} {
+		f := &fixture{t: t}
+		f.must(Command{Found: &Founding{Members: members("n1")}})
+		d := Definition{ID: 1, Name: "a"}
+		f.must(Command{Register: &Register{Definition: d, Claim: Claim{"n1", 1}, Started: true, Members: members("n1 n2")}})
+		f.Target = 3 // Automatic membership begins before the group's first report.
+		if restored {
+			f.markRestored()
+		}
+		f.tell(d, "n1 n2")
+		require.Equal(t, want, f.role("n2"))
+	}
 }
 
 func TestAGroupFromBeforeTheCatalogStartsOnlyWithAFounder(t *testing.T) {
