@@ -81,13 +81,14 @@ func (h *Host) newLoader(n *node.Node) *restorer.Loader {
 // awaitRestored keeps the node of a restored cluster unready until it has opened the groups that it is to load, so
 // that a program finds them through Host.Store. It does not wait for groups that need an operator or more nodes.
 func (h *Host) awaitRestored(n *node.Node) {
+	groups := catalog.LoaderOf(n)
+	groups.NoteSpread(func() bool { return h.inquiry.SpreadOver() > 0 })
 	var over atomic.Bool
 	h.monitor.Archive.Loading.Store(new(func() string {
 		if over.Load() {
 			return ""
 		}
-		groups := catalog.LoaderOf(n)
-		if groups.MayLackGroups() && h.inquiry.SpreadOver() > 0 {
+		if groups.AwaitsPostponed() {
 			why := "the cluster was restored, and has yet to record its placed groups"
 			if id := groups.State().Unlisted(); id != "" {
 				why += fmt.Sprintf("; start %s, or if its disk is lost, empty all nodes so that they restore again", id)

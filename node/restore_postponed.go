@@ -141,12 +141,22 @@ func (l *groupLoader) MayLackGroups() bool {
 	return s.Unlisted() != "" || (len(s.Nodes) == 0 && (n.hasOtherMembers() || len(l.postponedGroups()) > 0))
 }
 
+// NoteSpread sets how the node learns whether the archived cluster had groups that a restore postpones.
+func (l *groupLoader) NoteSpread(isSpread func() bool) { l.isSpread.Store(&isSpread) }
+
+// AwaitsPostponed reports whether the groups that the catalog may lack include postponed ones.
+func (l *groupLoader) AwaitsPostponed() bool {
+	isSpread := l.isSpread.Load()
+	return isSpread != nil && l.MayLackGroups() && (*isSpread)()
+}
+
 // checkRemovals refuses to give up on a founder that may have the only list of the postponed groups. The archive would
 // count those as dropped.
-func (l *groupLoader) checkRemovals(s *catalog.State, changes []MemberChange) error {
-	if !l.MayLackGroups() || slices.ContainsFunc(changes, func(c MemberChange) bool { return c.Force }) {
+func (l *groupLoader) checkRemovals(changes []MemberChange) error {
+	if !l.AwaitsPostponed() || slices.ContainsFunc(changes, func(c MemberChange) bool { return c.Force }) {
 		return nil
 	}
+	s := l.State()
 	for i, change := range changes {
 		removed := change.Replaces
 		if change.Kind == RemoveMember {
@@ -154,7 +164,7 @@ func (l *groupLoader) checkRemovals(s *catalog.State, changes []MemberChange) er
 		}
 		if x := s.Node(s.Resolve(removed)); x != nil && x.Unlisted {
 			reason := fmt.Sprintf("%s has yet to record its groups in the restored cluster, which could lose them; "+
-				"start it, or empty the directories of all nodes so that they restore again", x.ID)
+				"start it, or empty all nodes so that they restore again, or force the change", x.ID)
 			return &raft.ChangeError{Position: i, Change: change, Reason: reason}
 		}
 	}

@@ -221,21 +221,38 @@ func TestAFounderIsNotRemovedBeforeItHasRecordedItsStores(t *testing.T) {
 	withCluster(t, 4, nil, func(c *cluster) {
 		c.create("acme", 1)
 		c.awaitBackup()
-		c.wipeAll()
-		for i := range 3 {
-			c.Restart(i)
-		}
-		for c.Host(1).Node().Timeline() == 0 || len(catalog.LoaderOf(c.Host(1).Node()).State().Nodes) == 0 {
-			require.NoError(t, c.ctx.Err())
-			time.Sleep(100 * time.Microsecond)
-		}
-		c.Crash(0)
-		time.Sleep(20 * time.Second)
+		c.crashAsTheCatalogBegins(0)
 		require.ErrorContains(t, c.Host(1).Ready(), "start n1")
 		remove := []node.MemberChange{{Kind: node.RemoveMember, ID: "n1"}}
 		err := c.Host(1).ChangeMembers(c.within(10*time.Second), remove)
 		require.ErrorContains(t, err, "n1 has yet to record its groups")
+		_, err = c.Host(1).Node().Group("kv").ChangeMembers(c.within(10*time.Second), remove, nil)
+		require.ErrorContains(t, err, "n1 has yet to record its groups")
 		c.startAndAwait(0)
 		require.Len(t, c.keys(c.Host(1).DB("acme"), kv.Linearizable), 1)
 	})
+}
+
+func TestAFounderOfARestoreWithoutPlacedStoresCanBeRemoved(t *testing.T) {
+	withCluster(t, 3, nil, func(c *cluster) {
+		c.put("kv", "a")
+		c.awaitBackup()
+		c.crashAsTheCatalogBegins(2)
+		remove := []node.MemberChange{{Kind: node.RemoveMember, ID: "n3"}}
+		require.NoError(t, c.Host(1).Node().Group("kv").CheckMemberChanges(c.within(10*time.Second), remove))
+	})
+}
+
+// crashAsTheCatalogBegins restores three nodes, and crashes the first or the last of them.
+func (c *cluster) crashAsTheCatalogBegins(victim int) {
+	c.wipeAll()
+	for i := range 3 {
+		c.Restart(i)
+	}
+	for c.Host(1).Node().Timeline() == 0 || len(catalog.LoaderOf(c.Host(1).Node()).State().Nodes) == 0 {
+		require.NoError(c.t, c.ctx.Err())
+		time.Sleep(100 * time.Microsecond)
+	}
+	c.Crash(victim)
+	time.Sleep(20 * time.Second)
 }
