@@ -57,8 +57,8 @@ type ArchiveOptions struct {
 	// restored by hand or recovered takes the archive over with a full backup, once the old one is gone. Neither
 	// does so if the old one has made a backup since the restore.
 	RestoreIfEmpty bool
-	// Decrypt reverses Encrypt, for RestoreIfEmpty. Each node also tries it in the background when it starts,
-	// and warns in its log and status if it fails.
+	// Decrypt reverses Encrypt, for RestoreIfEmpty and [Host.RestoreGroup]. Each node also tries it in the
+	// background when it starts, and warns in its log and status if it fails.
 	Decrypt func(stored []byte) ([]byte, error)
 }
 

@@ -43,7 +43,8 @@ func (r *run) copyGroup(ctx context.Context, s *series, state GroupState) (resul
 			ErrOtherCluster, g.Group, state.Group)
 	}
 	c := last(g.Chains)
-	// This node has yet to learn of the drop, and may have writes that the closed replicas lacked.
+	// This node has yet to learn of the drop, and may have writes that the closed replicas lacked. If a longer,
+	// uncommitted tail hides those, the node adds them once it has closed its own replica.
 	if len(g.ClosedBy) > 0 && !r.asOf.IsZero() && (g.Writer == "" || state.Commit <= c.End.Index) {
 		return g.result(false, false), nil
 	}
