@@ -379,7 +379,9 @@ func (a *Archiver) follow(ctx context.Context) error {
 		if !s.Until.IsZero() {
 			last = s.Until.UnixNano()
 			// A node without a cluster sees the backups that it may be about to restore.
-			a.presence.archived.CompareAndSwap(false, len(lineage) > 0)
+			if len(lineage) > 0 && !a.presence.archived.Load() && (s.Timeline == 0 || a.isCommitted(ctx, s.Timeline)) {
+				a.presence.archived.Store(true)
+			}
 		}
 		for _, g := range s.Groups {
 			end := g.Ranges[len(g.Ranges)-1]
