@@ -162,11 +162,17 @@ func (l *groupLoader) checkRemovals(changes []MemberChange) error {
 		if change.Kind == RemoveMember {
 			removed = change.ID
 		}
-		if x := s.Node(s.Resolve(removed)); x != nil && x.Unlisted {
-			reason := fmt.Sprintf("%s has yet to record its groups in the restored cluster, which could lose them; "+
+		var reason string
+		switch x := s.Node(s.Resolve(removed)); {
+		case removed != raft.None && len(s.Nodes) == 0:
+			reason = "the cluster was restored, and this node has yet to read its catalog; try again, or force the change"
+		case x != nil && x.Unlisted:
+			reason = fmt.Sprintf("%s has yet to record its groups in the restored cluster, which could lose them; "+
 				"start it, or empty all nodes so that they restore again, or force the change", x.ID)
-			return &raft.ChangeError{Position: i, Change: change, Reason: reason}
+		default:
+			continue
 		}
+		return &raft.ChangeError{Position: i, Change: change, Reason: reason}
 	}
 	return nil
 }

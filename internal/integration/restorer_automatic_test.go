@@ -14,6 +14,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
+	"github.com/ledgerkv/ledgerkv/kv/kvtest"
 	"github.com/ledgerkv/ledgerkv/node"
 )
 
@@ -233,6 +234,36 @@ func TestAFounderIsNotRemovedBeforeItHasRecordedItsStores(t *testing.T) {
 	})
 }
 
+func TestAnEmptyNodeDoesNotReplaceAFounderThatHasYetToRecordItsStores(t *testing.T) {
+	withOptions(t, 4, kvtest.Options{}, func(_ int, o *kv.HostOptions) { o.Node.Seeds = nil }, func(c *cluster) {
+		c.create("acme", 1)
+		c.awaitBackup()
+		c.wipeAll()
+		for i := range 4 {
+			c.Restart(i)
+		}
+		for len(catalog.LoaderOf(c.Host(1).Node()).State().Nodes) == 0 {
+			require.NoError(t, c.ctx.Err())
+			time.Sleep(100 * time.Microsecond)
+		}
+		c.Crash(0)
+		time.Sleep(20 * time.Second)
+		for i := 1; i < 4; i++ {
+			c.Crash(i)
+			c.Restart(i)
+		}
+		c.Wipe(0)
+		c.Restart(0)
+		time.Sleep(time.Minute)
+		// Now and then the list was already on its way, and the store runs.
+		_, err := c.Host(1).DB("acme").Get(c.within(3*time.Second), []byte("0"))
+		require.NotErrorIs(t, err, kv.ErrNoGroup)
+		c.wipeAll()
+		c.startAndAwait(0, 1, 2, 3)
+		require.Len(t, c.keys(c.Host(1).DB("acme"), kv.Linearizable), 1)
+	})
+}
+
 func TestAFounderOfARestoreWithoutPlacedStoresCanBeRemoved(t *testing.T) {
 	withCluster(t, 3, nil, func(c *cluster) {
 		c.put("kv", "a")
@@ -243,16 +274,24 @@ func TestAFounderOfARestoreWithoutPlacedStoresCanBeRemoved(t *testing.T) {
 	})
 }
 
-// crashAsTheCatalogBegins restores three nodes, and crashes the first or the last of them.
+// crashAsTheCatalogBegins restores three founders, and crashes one of them.
 func (c *cluster) crashAsTheCatalogBegins(victim int) {
 	c.wipeAll()
 	for i := range 3 {
 		c.Restart(i)
 	}
-	for c.Host(1).Node().Timeline() == 0 || len(catalog.LoaderOf(c.Host(1).Node()).State().Nodes) == 0 {
-		require.NoError(c.t, c.ctx.Err())
-		time.Sleep(100 * time.Microsecond)
+	// The catalog has yet to elect its leader then, so no founder has recorded anything.
+	for i := range 3 {
+		for !c.hasCatalog(i) {
+			require.NoError(c.t, c.ctx.Err())
+			time.Sleep(100 * time.Microsecond)
+		}
 	}
 	c.Crash(victim)
 	time.Sleep(20 * time.Second)
+}
+
+func (c *cluster) hasCatalog(i int) bool {
+	_, err := c.disks[i].List("data/catalog")
+	return err == nil
 }

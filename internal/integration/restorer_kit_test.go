@@ -86,6 +86,7 @@ func (b *nodeBucket) Get(ctx context.Context, name string) ([]byte, error) {
 type sizedDisk interface {
 	SetCapacity(bytes uint64)
 	Used() uint64
+	List(dir string) ([]string, error)
 }
 
 // cluster has Voters and an archive.

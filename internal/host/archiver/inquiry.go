@@ -19,6 +19,9 @@ type Inquiry struct {
 	Archive Options
 	Owner   Owner
 
+	// claimsSpread is set if this node has started with data, and its cluster's claim has a number of nodes.
+	claimsSpread atomic.Bool
+
 	// Only the goroutine that calls look uses these.
 	silence silence
 	// askedAt is when this node last wrote the question, or found that another had.

@@ -192,6 +192,7 @@ func (p *presence) checkReturn(ctx context.Context) {
 		e, readErr := readEvidence(ctx, a.opts)
 		if readErr == nil {
 			p.holdIfReplaced(e, began)
+			a.host.Inquiry.claimsSpread.Store(e.claims[keyOf(n).timeline].Nodes > 0)
 		}
 		err = cmp.Or(err, readErr)
 	}

@@ -30,6 +30,9 @@ func (q *Inquiry) SpreadOver() int {
 	return q.seen.spreadOver()
 }
 
+// WasSpread reports whether the restore of this node's cluster may have postponed groups, even after a restart.
+func (q *Inquiry) WasSpread() bool { return q.claimsSpread.Load() || q.SpreadOver() > 0 }
+
 func (f *facts) spreadOver() (nodes int) {
 	e := f.evidence
 	if e == nil || e.main == nil || e.latest != e.main || e.owner.id == "" {
