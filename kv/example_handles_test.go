@@ -46,7 +46,7 @@ func ExampleHost_EachStore() {
 	go func() {
 		ended <- host.EachStore(ctx, func(ctx context.Context, name string, db kv.DB) error {
 			started <- name
-			<-ctx.Done() // Prepare the tables of db and run its workers here, until the store leaves this node.
+			<-ctx.Done() // Run the workers of db here, until the store leaves this node.
 			return nil
 		})
 	}()

@@ -22,10 +22,12 @@ import (
 	"os"
 	"os/signal"
 	"strings"
+	"sync"
 	"syscall"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/kv"
+	"github.com/ledgerkv/ledgerkv/kv/access"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
 	"github.com/ledgerkv/ledgerkv/kv/server"
 	"github.com/ledgerkv/ledgerkv/kv/stream"
@@ -33,73 +35,127 @@ import (
 	"github.com/ledgerkv/ledgerkv/node"
 )
 
-// prefix begins the name of each tenant's store, so that no request can name another kind of store.
-const prefix = "tenant-"
+const (
+	// prefix begins the name of each tenant's store, so that no request can name another kind of store.
+	prefix = "tenant-"
+	// quotaBytes limits each tenant's orders, with their indexes.
+	quotaBytes = 256 << 20
+)
 
 type Order struct {
 	Item      string
 	Confirmed bool
 }
 
-var (
-	orders = table.New[string, Order]("orders")
-	placed = stream.New[string]("placed") // the IDs of the orders to confirm
-)
+// service is one replica.
+type service struct {
+	host   *kv.Host
+	orders *table.Table[string, Order]
+	placed *stream.Typed[string] // the IDs of the orders to confirm
+	// prepared has, by name, the kv.DB of each store that this replica has prepared for requests.
+	prepared sync.Map
+}
 
-// work prepares a tenant's store, and confirms its orders while this replica holds it.
-func work(ctx context.Context, name string, db kv.DB) error {
+func newService(host *kv.Host) *service {
+	return &service{host: host, orders: table.New[string, Order]("orders"), placed: stream.New[string]("placed")}
+}
+
+// withStore calls do with a tenant's store, once its migrations have run and its indexes are built.
+func (s *service) withStore(r *http.Request, do func(db kv.DB) error) error {
+	name := prefix + r.PathValue("tenant")
+	if db, ok := s.prepared.Load(name); ok {
+		err := do(db.(kv.DB))
+		if !errors.Is(err, kv.ErrNoGroup) || errors.Is(err, kv.ErrUncertain) {
+			return err
+		}
+		// The store was dropped, and nothing was done. A new or restored one may have its name.
+		s.prepared.CompareAndDelete(name, db)
+	}
+	db := s.host.DB(name) // A handle stays with the store that it first reaches.
+	if err := table.Prepare(r.Context(), db, s.orders); err != nil {
+		return fmt.Errorf("preparing the store: %w", err)
+	}
+	s.prepared.Store(name, db)
+	return do(db)
+}
+
+// work sets up a tenant's store, and confirms its orders while this replica holds it.
+func (s *service) work(ctx context.Context, name string, db kv.DB) error {
 	if !strings.HasPrefix(name, prefix) {
 		return nil
 	}
-	if err := table.Prepare(ctx, db, orders); err != nil {
+	if err := s.ensureQuota(ctx, name); err != nil {
+		return err
+	}
+	if err := table.Prepare(ctx, db, s.orders); err != nil {
 		return err
 	}
 	if err := db.Stream("placed").SetRetention(ctx, kv.Retention{RemoveConsumed: true}); err != nil {
 		return err
 	}
 	opts := stream.WorkOptions{TTL: time.Minute} // An idle worker renews its lease three times per TTL.
-	return placed.Work(ctx, db, "confirmations", opts, confirm)
+	return s.placed.Work(ctx, db, "confirmations", opts, s.confirm)
 }
 
-func confirm(ctx context.Context, job stream.Job[string]) error {
+// ensureQuota limits a store that this replica holds, unless it has a quota already.
+func (s *service) ensureQuota(ctx context.Context, name string) error {
+	store := s.host.Store(name)
+	if store == nil {
+		return errors.New("the store has left this replica")
+	}
+	state, err := store.Access(ctx)
+	if err != nil || len(state.Quotas()) > 0 {
+		return err
+	}
+	// A quota on the whole store would also stop the workers, which write keys of their own.
+	quota := access.Quota{Prefix: []byte("orders/"), MaxBytes: quotaBytes}
+	_, err = store.ChangeAccess(ctx, state.Version, access.SetQuota(quota))
+	return err
+}
+
+func (s *service) confirm(ctx context.Context, job stream.Job[string]) error {
 	return job.Commit(ctx, func(tx *kv.Tx) error {
-		order, err := orders.Get(tx, job.Value)
+		order, err := s.orders.Get(tx, job.Value)
 		if err != nil {
 			return err
 		}
 		order.Confirmed = true
-		orders.Put(tx, job.Value, order)
+		s.orders.Put(tx, job.Value, order)
 		return nil
 	})
 }
 
-func routes(host *kv.Host) http.Handler {
+func (s *service) routes() http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("PUT /tenants/{tenant}", func(w http.ResponseWriter, r *http.Request) {
-		_, err := host.CreateGroup(r.Context(), kv.NewGroup{Name: prefix + r.PathValue("tenant"), Replicas: 3})
+		_, err := s.host.CreateGroup(r.Context(), kv.NewGroup{Name: prefix + r.PathValue("tenant"), Replicas: 3})
 		respond(w, "created", err)
 	})
 	mux.HandleFunc("DELETE /tenants/{tenant}", func(w http.ResponseWriter, r *http.Request) {
-		respond(w, "deleted", host.DropGroup(r.Context(), prefix+r.PathValue("tenant")))
+		respond(w, "deleted", s.host.DropGroup(r.Context(), prefix+r.PathValue("tenant")))
 	})
 	mux.HandleFunc("POST /tenants/{tenant}/restore", func(w http.ResponseWriter, r *http.Request) {
-		_, err := host.RestoreGroup(r.Context(), kv.GroupRestore{Name: prefix + r.PathValue("tenant")})
+		_, err := s.host.RestoreGroup(r.Context(), kv.GroupRestore{Name: prefix + r.PathValue("tenant")})
 		respond(w, "restored", err)
 	})
 	mux.HandleFunc("PUT /tenants/{tenant}/orders/{id}", func(w http.ResponseWriter, r *http.Request) {
-		db := host.DB(prefix + r.PathValue("tenant"))
-		err := kv.Update(r.Context(), db, func(tx *kv.Tx) error {
-			placed.Append(tx, r.PathValue("id"))
-			return orders.Create(tx, r.PathValue("id"), Order{Item: r.FormValue("item")})
+		err := s.withStore(r, func(db kv.DB) error {
+			return kv.Update(r.Context(), db, func(tx *kv.Tx) error {
+				s.placed.Append(tx, r.PathValue("id"))
+				return s.orders.Create(tx, r.PathValue("id"), Order{Item: r.FormValue("item")})
+			})
 		})
 		respond(w, "placed", err)
 	})
 	mux.HandleFunc("GET /tenants/{tenant}/orders/{id}", func(w http.ResponseWriter, r *http.Request) {
-		db := host.DB(prefix + r.PathValue("tenant"))
-		order, err := orders.On(db).Get(r.Context(), r.PathValue("id"))
+		var order Order
+		err := s.withStore(r, func(db kv.DB) (err error) {
+			order, err = s.orders.On(db).Get(r.Context(), r.PathValue("id"))
+			return err
+		})
 		respond(w, order, err)
 	})
-	mux.Handle("/", host.Handler()) // /readyz, /livez, /healthz and /metrics
+	mux.Handle("/", s.host.Handler()) // /readyz, /livez, /healthz and /metrics
 	return http.TimeoutHandler(mux, 30*time.Second, "timeout; repeat the request\n")
 }
 
@@ -107,10 +163,14 @@ func respond(w http.ResponseWriter, result any, err error) {
 	switch {
 	case err == nil:
 		_ = json.NewEncoder(w).Encode(result)
+	case errors.Is(err, kv.ErrUncertain): // It can wrap the errors below, whose answers say that nothing was done.
+		http.Error(w, err.Error(), http.StatusServiceUnavailable)
 	case errors.Is(err, kv.ErrNoGroup), errors.Is(err, kv.ErrNotFound):
 		http.Error(w, err.Error(), http.StatusNotFound)
 	case errors.Is(err, kv.ErrGroupExists), errors.Is(err, table.ErrExists):
 		http.Error(w, err.Error(), http.StatusConflict)
+	case errors.Is(err, kv.ErrQuota):
+		http.Error(w, err.Error(), http.StatusInsufficientStorage)
 	case errors.As(err, new(*kv.InvalidError)):
 		http.Error(w, err.Error(), http.StatusBadRequest)
 	default:
@@ -183,11 +243,12 @@ func run() (err error) {
 	}
 	defer func() { err = errors.Join(err, host.Close()) }() // also ends EachStore
 
+	s := newService(host)
 	address := cmp.Or(os.Getenv("TENANTS_HTTP"), ":8080")
-	web := &http.Server{Addr: address, Handler: routes(host), ReadHeaderTimeout: 10 * time.Second}
+	web := &http.Server{Addr: address, Handler: s.routes(), ReadHeaderTimeout: 10 * time.Second}
 	ended := make(chan error, 2)
 	go func() { ended <- web.ListenAndServe() }()
-	go func() { ended <- host.EachStore(context.Background(), work) }()
+	go func() { ended <- host.EachStore(context.Background(), s.work) }()
 	select {
 	case err := <-ended:
 		return err
