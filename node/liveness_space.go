@@ -84,21 +84,32 @@ type engineWatch struct {
 	reason  atomic.Pointer[string]
 }
 
-// observe polls the factories of all machines. Ticker.
-func (w *engineWatch) observe(n *Node) {
-	var wait error
+// engineWait returns what the first engine that waits is waiting for, or nil. Any goroutine.
+func engineWait(n *Node) error {
 	for _, r := range n.replicas() {
-		if f, ok := r.opts.Factory.(statemachine.Waiter); ok && wait == nil {
-			wait = f.Waits()
+		if f, ok := r.opts.Factory.(statemachine.Waiter); ok {
+			if wait := f.Waits(); wait != nil {
+				return wait
+			}
 		}
 	}
+	return nil
+}
+
+// observe polls the factories of all machines. Ticker.
+func (w *engineWatch) observe(n *Node) {
+	wait := engineWait(n)
 	if wait != nil {
 		lack := cmp.Or(fs.Shortage(wait), wait.Error())
 		w.reason.Store(&lack)
 	}
 	long := w.shortage.observe(n.opts.Clock.Monotonic(), wait != nil)
-	if w.waiting.Swap(long) == long && !long {
+	was := w.waiting.Swap(long)
+	if !was && !long {
 		return
+	}
+	if !was {
+		n.catalog.loop.notify() // It may have dropped groups to delete.
 	}
 	for _, r := range n.replicas() {
 		r.runOnOwner((*driver).reportDisk)

@@ -165,6 +165,7 @@ type Options struct {
 	// KeepDropped is how long the node keeps the log and snapshots of a group that was dropped or has moved. The
 	// state of its machine is dropped at once. Default 1 h.
 	// With continuous archiving, a dropped group's files stay up to a day longer while the archive lacks them.
+	// A node that is out of space deletes a dropped group's files at once, unless KeepDropped is above the default.
 	KeepDropped time.Duration
 	// Format is the highest entry format that this node supports. An entry format is a version number
 	// that determines the kinds of entries in a log. The node announces Format to its peers, and
@@ -381,7 +382,7 @@ func (o *Options) setDefaults() {
 	o.QuietAfter = cmp.Or(o.QuietAfter, max(10*time.Second, o.HeartbeatInterval))
 	o.ImageBytesPerSecond = cmp.Or(o.ImageBytesPerSecond, 64<<20)
 	o.ScrubBytesPerSecond = cmp.Or(o.ScrubBytesPerSecond, 1<<20)
-	o.KeepDropped = cmp.Or(o.KeepDropped, time.Hour)
+	o.KeepDropped = cmp.Or(o.KeepDropped, defaultKeepDropped)
 	o.ScrubInterval = cmp.Or(o.ScrubInterval, 24*time.Hour)
 	if o.Logger == nil {
 		o.Logger = slog.Default()

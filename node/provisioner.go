@@ -74,8 +74,12 @@ func (p *provisionState) turn() (more, full bool) {
 		r.node.syncer.work.add(r) // it has kept the write that ran out of space
 	}
 	lacksSpace := p.shortage.observe(r.node.opts.Clock.Monotonic(), full || r.space.writeBlocked.Load())
-	if r.space.lacking.Swap(lacksSpace) != lacksSpace || lacksSpace {
+	lacked := r.space.lacking.Swap(lacksSpace)
+	if lacked || lacksSpace {
 		r.runOnOwner((*driver).reportDisk)
+	}
+	if lacksSpace && !lacked {
+		r.node.catalog.loop.notify() // It may have dropped groups to delete.
 	}
 	if failed := (*ledger.FailedError)(nil); errors.As(err, &failed) {
 		r.fail(err)

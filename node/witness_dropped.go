@@ -35,6 +35,10 @@ type closedReplica struct {
 	snapshots *snapshot.Store
 	// reading is set while the archive has the files open. released is set once it won't open them again.
 	reading, released bool
+	// attempted is set once a backup of the files has ended, whatever its result.
+	attempted bool
+	// deleted is set if the files are deleted, although the node file still lists the replica.
+	deleted bool
 }
 
 // edit changes a replica's state, and returns the result.
@@ -74,21 +78,24 @@ func (c *closedReplicas) note(r *replica) {
 }
 
 // takeFromArchive reports whether the files of a retired replica may be deleted, and if so keeps the archive from them.
-func (c *catalogLoop) takeFromArchive(g identity.Group) bool {
+func (c *catalogLoop) takeFromArchive(g identity.Group, outOfSpace bool) bool {
 	n := c.node
 	if !g.Dropped {
 		return true
 	}
 	var waits bool
-	switch replicas := n.dataReplicas(); {
+	switch {
 	case c.unixSeconds() >= g.Retired+uint64((n.opts.KeepDropped+maxArchiveWait)/time.Second):
-	case slices.ContainsFunc(replicas, (*replica).noSpace): // The groups that remain come first.
+	case outOfSpace && n.witness.closed.get(g.ID).attempted: // The groups that remain come first.
 	case !n.witness.closed.get(g.ID).noted && !c.reached(c.openingEnds()):
 		waits = true // After a restart, the program has yet to say whether it archives.
 	default:
-		waits = n.witness.archived.Load() && len(replicas) > 0
+		waits = n.witness.archived.Load() && len(n.dataReplicas()) > 0
 	}
 	state := n.witness.closed.edit(g.ID, func(r *closedReplica) { r.released = r.released || !waits })
+	if outOfSpace {
+		c.wakeBy(c.after(time.Second)) // The archive does not wake the loop.
+	}
 	return state.released && !state.reading
 }
 
@@ -104,8 +111,8 @@ func (w *witnessState) DroppedGroups() []GroupID {
 }
 
 func (w *witnessState) DroppedReplicas() (ids []GroupID) {
-	for _, g := range w.node.identity.clusterFile().Groups {
-		if g.Dropped && g.Retired != 0 && !w.closed.get(g.ID).released {
+	for _, g := range w.node.catalog.retiredReplicas() {
+		if g.Dropped && !w.closed.get(g.ID).released {
 			ids = append(ids, g.ID)
 		}
 	}
@@ -116,14 +123,35 @@ func (w *witnessState) ReleaseDropped(id GroupID) {
 	w.closed.edit(id, func(r *closedReplica) { r.released = true })
 }
 
+func (w *witnessState) NoteAttempt(ids []GroupID) {
+	for _, id := range ids {
+		w.closed.edit(id, func(r *closedReplica) { r.attempted = true })
+	}
+}
+
+func (w *witnessState) NeededReplicas() (ids []GroupID) {
+	c := w.node.catalog
+	if !c.isOutOfSpace() {
+		return nil
+	}
+	for _, g := range c.retiredReplicas() {
+		if r := w.closed.get(g.ID); g.Dropped && c.isDue(g, true) && (r.reading || !r.released) {
+			ids = append(ids, g.ID)
+		}
+	}
+	return ids
+}
+
 func (w *witnessState) ReadDropped(id GroupID, read func(witness.DroppedReplica)) error {
 	n := w.node
-	g := n.identity.clusterFile().Group(id)
+	retired := n.catalog.retiredReplicas()
+	i := slices.IndexFunc(retired, func(g identity.Group) bool { return g.ID == id })
 	state := w.closed.edit(id, func(r *closedReplica) { r.reading = !r.released })
 	defer w.closed.edit(id, func(r *closedReplica) { r.reading = false })
-	if !state.reading || g.Retired == 0 {
+	if !state.reading || i < 0 {
 		return fmt.Errorf("node: the files of the dropped group %d: %w", id, fs.ErrNotExist)
 	}
+	g := retired[i]
 	lo := n.ledgerOptions(GroupOptions{ID: id}, n.opts.Logger.With("group", g.Name))
 	lo.FS = n.opts.FS // The journal has released the directory.
 	log, err := ledger.Open(lo)

@@ -66,7 +66,12 @@ var scenarios = map[string]scenario{
 			},
 		},
 	},
-	"disk-space.md": {setup: (*operator).startWithAKey},
+	"disk-space.md": {
+		setup: (*operator).startWithAKey,
+		before: preparations{
+			"ledgerkv quota set --group acme": func(o *operator) { o.good("group", "create", "acme") },
+		},
+	},
 	"inspecting.md": {
 		slow:  true,
 		setup: (*operator).startShop,

@@ -57,6 +57,10 @@ type Node interface {
 	ReadDropped(id raft.GroupID, read func(DroppedReplica)) error
 	// ReleaseDropped lets the node delete the files when their time is up.
 	ReleaseDropped(raft.GroupID)
+	// NoteAttempt says that a backup of some of those has ended. A node that is out of space waits for no other.
+	NoteAttempt([]raft.GroupID)
+	// NeededReplicas returns those that only the archive keeps a node that is out of space from deleting.
+	NeededReplicas() []raft.GroupID
 }
 
 // DroppedReplica is what a node has kept of a dropped group.

@@ -92,7 +92,7 @@ type heldLog struct {
 func New(host Host, opts Options) *Archiver {
 	opts.Interval = cmp.Or(opts.Interval, defaultInterval)
 	opts.SnapshotEvery = cmp.Or(opts.SnapshotEvery, defaultSnapshotEvery)
-	storage := &timedStorage{storage: opts.Storage}
+	storage := &timedStorage{storage: opts.Storage, givesUp: func() bool { return giveUpForSpace(host.Node) }}
 	polling := polled{withoutInterim{storage}, host.Closing}
 	return &Archiver{
 		host: host, opts: opts, storage: storage, log: host.Log, state: host.State,

@@ -61,6 +61,7 @@ func (a *Archiver) backUpDropped(ctx context.Context) {
 		return
 	}
 	a.drops.tried = n.DroppedReplicas()
+	defer n.NoteAttempt(a.drops.tried)
 	if a.standing.load() == inherits {
 		_ = a.updateStanding(ctx, false) // A standby may not have seen the cluster's first backup yet.
 	}
@@ -85,6 +86,14 @@ func (a *Archiver) backUpDropped(ctx context.Context) {
 	if err == nil {
 		_ = a.follow(ctx) // The next step reports a failure.
 	}
+}
+
+// giveUpForSpace is called while a request to the archive hangs. If the node waits for the archive to free space, that
+// counts as a failed attempt, and the result is true.
+func giveUpForSpace(n *node.Node) bool {
+	needed := witness.Of(n).NeededReplicas()
+	witness.Of(n).NoteAttempt(needed)
+	return len(needed) > 0
 }
 
 // dropSource is a source that also provides the node's dropped groups; see archive's droppingSource.

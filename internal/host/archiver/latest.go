@@ -67,7 +67,7 @@ func Latest(ctx context.Context, opts Options, of Owner, progress func(archive.P
 	case e.latest == nil && expected != "":
 		return nil, fmt.Errorf("kv: expected a backup of cluster %s: %w", expected, archive.ErrEmpty)
 	case e.latest == nil:
-		return nil, e.checkNeverUsed(ctx, &timedStorage{opts.Storage})
+		return nil, e.checkNeverUsed(ctx, &timedStorage{storage: opts.Storage})
 	}
 	if err := cmp.Or(e.checkNoLaterBackup(), of.check(e.latest)); err != nil {
 		return nil, err

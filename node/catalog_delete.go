@@ -1,0 +1,144 @@
+package node
+
+import (
+	"errors"
+	"fmt"
+	"path"
+	"slices"
+	"time"
+
+	"github.com/ledgerkv/ledgerkv/internal/base/fs"
+	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
+	"github.com/ledgerkv/ledgerkv/internal/cluster/identity"
+)
+
+// This file deletes the files of retired replicas (docs/internals/adr/0015).
+
+const defaultKeepDropped = time.Hour
+
+// retiredReplicas returns the replicas whose files are yet to be deleted. Any goroutine.
+//
+// A disk without a free block can't record that a replica is retired, so there a closed replica of a dropped group
+// counts too. After a crash, the node takes its missing files for damage, and retires it without opening it.
+func (c *catalogLoop) retiredReplicas() (retired []identity.Group) {
+	n := c.node
+	var unrecorded []HeldGroup
+	if c.lacksSpaceForFiles() {
+		unrecorded = slices.DeleteFunc(slices.Clone(n.identity.heldGroups()), func(g HeldGroup) bool {
+			return !c.lacksSpaceToRetire(catalog.Definition(g))
+		})
+	}
+	file := n.identity.clusterFile() // It is read last, so that a replica that retires meanwhile is not missed.
+	for _, g := range file.Groups {
+		if g.Retired != 0 && !slices.Contains(unrecorded, HeldGroup(g.Definition)) {
+			retired = append(retired, g)
+		}
+	}
+	for _, held := range unrecorded {
+		if !n.witness.closed.get(held.ID).deleted {
+			retired = append(retired, identity.Group{
+				Definition: catalog.Definition(held), Placement: file.Group(held.ID).Placement,
+				Dropped: true, Retired: c.unixSeconds(),
+			})
+		}
+	}
+	return retired
+}
+
+// lacksSpaceToRetire reports whether a dropped group's replica is closed, and the disk is too full to record that.
+func (c *catalogLoop) lacksSpaceToRetire(d catalog.Definition) bool {
+	if !c.lacksSpaceForFiles() {
+		return false
+	}
+	closed, _ := c.closing.Load(d.ID)
+	return closed == true && c.state().IsDropped(d)
+}
+
+func (c *catalogLoop) lacksSpaceForFiles() bool {
+	problem := c.problem.Load()
+	return problem != nil && fs.IsFull(*problem)
+}
+
+// isOutOfSpace reports whether the node refuses writes that it would take if it had more disk space. A lack of file
+// descriptors also refuses writes, but is no reason to delete data early.
+func (c *catalogLoop) isOutOfSpace() bool {
+	n := c.node
+	if c.lacksSpaceForFiles() || (n.engines.waiting.Load() && fs.IsFull(engineWait(n))) {
+		return true
+	}
+	return slices.ContainsFunc(n.replicas(), func(r *replica) bool {
+		return r.space.lacking.Load() && fs.IsFull(r.ledger.Shortage())
+	})
+}
+
+// isDue reports whether the delay before the deletion of a retired replica is over.
+func (c *catalogLoop) isDue(g identity.Group, outOfSpace bool) bool {
+	keep := c.node.opts.KeepDropped
+	switch {
+	case c.unixSeconds() >= g.Retired+uint64(keep/time.Second):
+		return true
+	case !g.Dropped:
+		return false // The group is in use, and this copy is what remains if its other nodes fail.
+	case keep > defaultKeepDropped:
+		return false // The operator has asked for that time.
+	default:
+		return outOfSpace
+	}
+}
+
+// deleteRetired deletes the files of one replica whose delay is over.
+func (c *catalogLoop) deleteRetired() {
+	n := c.node
+	retired := c.retiredReplicas()
+	if len(retired) == 0 {
+		return
+	}
+	c.wakeBy(c.after(min(time.Minute, max(time.Second, n.opts.KeepDropped/4))))
+	outOfSpace := c.isOutOfSpace()
+	for _, g := range retired {
+		if !c.isDue(g, outOfSpace) || !c.reached(c.deleteAt[g.ID]) {
+			continue
+		}
+		// A crash has interrupted the retirement of a held replica, so the program may open it again.
+		if slices.Contains(n.identity.heldGroups(), HeldGroup(g.Definition)) && !c.lacksSpaceToRetire(g.Definition) {
+			continue
+		}
+		if !c.takeFromArchive(g, outOfSpace) {
+			continue
+		}
+		err := c.withGroupsLocked(func() error { return c.deleteReplica(g) })
+		if err == nil && outOfSpace && g.Dropped {
+			n.opts.Logger.Info("the disk is full, so the files of a dropped group are deleted now", "group", g.Name)
+		}
+		if err == nil || err == errGroupsLocked || err == ErrClosed {
+			delete(c.deleteAt, g.ID)
+			c.wakeBy(c.now + 1)
+			return
+		}
+		if c.deleteAt[g.ID] == 0 {
+			n.opts.Logger.Warn("a retired replica can't be deleted; trying again", "group", g.Name, "err", err)
+		}
+		c.deleteAt[g.ID] = c.after(queryTimeouts * n.opts.ElectionTimeout)
+	}
+}
+
+// deleteReplica deletes the files of a replica if it is still retired. groupsMu is held.
+func (c *catalogLoop) deleteReplica(g identity.Group) error {
+	n := c.node
+	unrecorded := c.lacksSpaceToRetire(g.Definition)
+	if n.replica(g.ID) != nil || (n.identity.clusterFile().Group(g.ID).Retired == 0 && !unrecorded) {
+		return nil
+	}
+	dir := n.groupDir(g.ID)
+	if err := errors.Join(n.opts.FS.RemoveAll(dir), n.opts.FS.SyncDir(path.Dir(dir))); err != nil {
+		return fmt.Errorf("deleting %s: %w", dir, err)
+	}
+	if unrecorded {
+		n.witness.closed.edit(g.ID, func(r *closedReplica) { r.deleted = true })
+		return nil
+	}
+	defer n.witness.closed.forget(g.ID)
+	return n.identity.updateCluster(func(f *identity.File) {
+		f.Edit(g.Definition, func(g *identity.Group) { g.Retired = 0 })
+	})
+}
