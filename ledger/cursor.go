@@ -281,8 +281,9 @@ func (l *Ledger) tipAt(i raft.Index) (Tip, error) {
 	return retryStale(func() (Tip, error) {
 		l.mu.Lock()
 		t, ok := l.idx.tipInMemory(i)
+		trimmed := i < l.idx.base.ID.Index // The tail drops only whole chunks, so it may still have the entry.
 		l.mu.Unlock()
-		if ok {
+		if ok && !trimmed {
 			return t, nil
 		}
 		c := diskCursor{l: l, block: minPointRead} // It needs only the headers since a waypoint.

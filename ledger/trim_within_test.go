@@ -65,3 +65,13 @@ func TestAHoldingReaderSurvivesTrimsWithinItsSegment(t *testing.T) {
 	r.churn(3)
 	requireEntries(t, slow, 2, 10)
 }
+
+func TestATrimmedEntryThatIsStillInMemoryHasNoBase(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	r.append(1, 6, 100)
+	r.flush()
+	r.trimThrough(5)
+	_, err := r.l.BaseAt(3)
+	require.ErrorAs(t, err, new(*CompactedError))
+}
