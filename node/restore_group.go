@@ -29,7 +29,7 @@ type groupLoader struct {
 	loaded sync.Map
 	// postponed are the groups of a restored cluster that this node has yet to record in the catalog.
 	postponed atomic.Pointer[[]catalog.Restore]
-	isSpread  atomic.Pointer[func() bool]
+	isSpread  atomic.Pointer[func() (spread, known bool)]
 }
 
 // The names of a group's data in the staging directory, while it is written and once it is durable.

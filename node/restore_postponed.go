@@ -142,18 +142,28 @@ func (l *groupLoader) MayLackGroups() bool {
 }
 
 // NoteSpread sets how the node learns whether the archived cluster had groups that a restore postpones.
-func (l *groupLoader) NoteSpread(isSpread func() bool) { l.isSpread.Store(&isSpread) }
+func (l *groupLoader) NoteSpread(isSpread func() (spread, known bool)) { l.isSpread.Store(&isSpread) }
 
-// AwaitsPostponed reports whether the groups that the catalog may lack include postponed ones.
+func (l *groupLoader) wasSpread() (spread, known bool) {
+	if isSpread := l.isSpread.Load(); isSpread != nil {
+		return (*isSpread)()
+	}
+	return false, true // Only package kv postpones groups.
+}
+
+// AwaitsPostponed reports whether the groups that the catalog may lack are known to include postponed ones.
 func (l *groupLoader) AwaitsPostponed() bool {
-	isSpread := l.isSpread.Load()
-	return isSpread != nil && l.MayLackGroups() && (*isSpread)()
+	spread, _ := l.wasSpread()
+	return spread && l.MayLackGroups()
 }
 
 // checkRemovals refuses to give up on a founder that may have the only list of the postponed groups. The archive would
-// count those as dropped.
+// count those as dropped. A node that can't read the archive must assume that there is such a list.
 func (l *groupLoader) checkRemovals(changes []MemberChange) error {
-	if !l.AwaitsPostponed() || slices.ContainsFunc(changes, func(c MemberChange) bool { return c.Force }) {
+	if spread, known := l.wasSpread(); known && !spread {
+		return nil
+	}
+	if !l.MayLackGroups() || slices.ContainsFunc(changes, func(c MemberChange) bool { return c.Force }) {
 		return nil
 	}
 	s := l.State()

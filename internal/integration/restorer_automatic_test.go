@@ -222,7 +222,7 @@ func TestAFounderIsNotRemovedBeforeItHasRecordedItsStores(t *testing.T) {
 	withCluster(t, 4, nil, func(c *cluster) {
 		c.create("acme", 1)
 		c.awaitBackup()
-		c.crashAsTheCatalogBegins(0)
+		c.crashAsTheCatalogBegins(3, 0)
 		require.ErrorContains(t, c.Host(1).Ready(), "start n1")
 		remove := []node.MemberChange{{Kind: node.RemoveMember, ID: "n1"}}
 		err := c.Host(1).ChangeMembers(c.within(10*time.Second), remove)
@@ -235,53 +235,48 @@ func TestAFounderIsNotRemovedBeforeItHasRecordedItsStores(t *testing.T) {
 }
 
 func TestAnEmptyNodeDoesNotReplaceAFounderThatHasYetToRecordItsStores(t *testing.T) {
-	withOptions(t, 4, kvtest.Options{}, func(_ int, o *kv.HostOptions) { o.Node.Seeds = nil }, func(c *cluster) {
-		c.create("acme", 1)
-		c.awaitBackup()
-		c.wipeAll()
-		for i := range 4 {
-			c.Restart(i)
-		}
-		for len(catalog.LoaderOf(c.Host(1).Node()).State().Nodes) == 0 {
-			require.NoError(t, c.ctx.Err())
-			time.Sleep(100 * time.Microsecond)
-		}
-		c.Crash(0)
-		time.Sleep(20 * time.Second)
-		for i := 1; i < 4; i++ {
-			c.Crash(i)
-			c.Restart(i)
-		}
-		c.Wipe(0)
-		c.Restart(0)
-		time.Sleep(time.Minute)
-		// Now and then the list was already on its way, and the store runs.
-		_, err := c.Host(1).DB("acme").Get(c.within(3*time.Second), []byte("0"))
-		require.NotErrorIs(t, err, kv.ErrNoGroup)
-		c.wipeAll()
-		c.startAndAwait(0, 1, 2, 3)
-		require.Len(t, c.keys(c.Host(1).DB("acme"), kv.Linearizable), 1)
-	})
+	for _, archiveDown := range []bool{false, true} {
+		withOptions(t, 4, kvtest.Options{}, func(_ int, o *kv.HostOptions) { o.Node.Seeds = nil }, func(c *cluster) {
+			c.create("acme", 1)
+			c.awaitBackup()
+			c.crashAsTheCatalogBegins(4, 0)
+			c.bucket.down.Store(archiveDown)
+			for i := 1; i < 4; i++ {
+				c.Crash(i)
+				c.Restart(i)
+			}
+			c.Wipe(0)
+			c.Restart(0)
+			time.Sleep(time.Minute)
+			c.bucket.down.Store(false)
+			time.Sleep(20 * time.Second)
+			_, err := c.Host(1).DB("acme").Get(c.within(3*time.Second), []byte("0"))
+			require.NotErrorIs(t, err, kv.ErrNoGroup)
+			c.wipeAll()
+			c.startAndAwait(0, 1, 2, 3)
+			require.Len(t, c.keys(c.Host(1).DB("acme"), kv.Linearizable), 1)
+		})
+	}
 }
 
 func TestAFounderOfARestoreWithoutPlacedStoresCanBeRemoved(t *testing.T) {
 	withCluster(t, 3, nil, func(c *cluster) {
 		c.put("kv", "a")
 		c.awaitBackup()
-		c.crashAsTheCatalogBegins(2)
+		c.crashAsTheCatalogBegins(3, 2)
 		remove := []node.MemberChange{{Kind: node.RemoveMember, ID: "n3"}}
 		require.NoError(t, c.Host(1).Node().Group("kv").CheckMemberChanges(c.within(10*time.Second), remove))
 	})
 }
 
-// crashAsTheCatalogBegins restores three founders, and crashes one of them.
-func (c *cluster) crashAsTheCatalogBegins(victim int) {
+// crashAsTheCatalogBegins restores some founders, and crashes one of them.
+func (c *cluster) crashAsTheCatalogBegins(founders, victim int) {
 	c.wipeAll()
-	for i := range 3 {
+	for i := range founders {
 		c.Restart(i)
 	}
 	// The catalog has yet to elect its leader then, so no founder has recorded anything.
-	for i := range 3 {
+	for i := range founders {
 		for !c.hasCatalog(i) {
 			require.NoError(c.t, c.ctx.Err())
 			time.Sleep(100 * time.Microsecond)

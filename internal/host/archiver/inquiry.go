@@ -20,7 +20,8 @@ type Inquiry struct {
 	Owner   Owner
 
 	// claimsSpread is set if this node has started with data, and its cluster's claim has a number of nodes.
-	claimsSpread atomic.Bool
+	// knowsSpread is set once the node has read that claim, or has no need to.
+	claimsSpread, knowsSpread atomic.Bool
 
 	// Only the goroutine that calls look uses these.
 	silence silence

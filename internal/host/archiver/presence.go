@@ -78,6 +78,7 @@ func (a *Archiver) CheckIn() {
 	p.node = witness.Of(a.host.Node)
 	p.done = make(chan struct{})
 	p.returning = keyOf(a.host.Node).id != "" && !a.host.Node.Rehearsal()
+	a.host.Inquiry.knowsSpread.Store(!p.returning)
 	checked := make(chan struct{})
 	if a.opts.RestoreIfEmpty {
 		a.host.Inquiry.publish(facts{}, errors.New("reading the archive"))
@@ -193,6 +194,7 @@ func (p *presence) checkReturn(ctx context.Context) {
 		if readErr == nil {
 			p.holdIfReplaced(e, began)
 			a.host.Inquiry.claimsSpread.Store(e.claims[keyOf(n).timeline].Nodes > 0)
+			a.host.Inquiry.knowsSpread.Store(true)
 		}
 		err = cmp.Or(err, readErr)
 	}

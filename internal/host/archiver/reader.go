@@ -30,8 +30,12 @@ func (q *Inquiry) SpreadOver() int {
 	return q.seen.spreadOver()
 }
 
-// WasSpread reports whether the restore of this node's cluster may have postponed groups, even after a restart.
-func (q *Inquiry) WasSpread() bool { return q.claimsSpread.Load() || q.SpreadOver() > 0 }
+// WasSpread reports whether the restore of this node's cluster may have postponed groups. After a restart, that is
+// known only once the node has read the archive.
+func (q *Inquiry) WasSpread() (spread, known bool) {
+	known = q.knowsSpread.Load()
+	return q.claimsSpread.Load() || q.SpreadOver() > 0, known
+}
 
 func (f *facts) spreadOver() (nodes int) {
 	e := f.evidence
