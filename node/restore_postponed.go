@@ -153,17 +153,20 @@ func (l *groupLoader) wasSpread() (spread, known bool) {
 
 // AwaitsPostponed reports whether the groups that the catalog may lack are known to include postponed ones.
 func (l *groupLoader) AwaitsPostponed() bool {
+	if !l.MayLackGroups() {
+		return false
+	}
 	spread, _ := l.wasSpread()
-	return spread && l.MayLackGroups()
+	return spread
 }
 
 // checkRemovals refuses to give up on a founder that may have the only list of the postponed groups. The archive would
 // count those as dropped. A node that can't read the archive must assume that there is such a list.
 func (l *groupLoader) checkRemovals(changes []MemberChange) error {
-	if spread, known := l.wasSpread(); known && !spread {
+	if !l.MayLackGroups() || slices.ContainsFunc(changes, func(c MemberChange) bool { return c.Force }) {
 		return nil
 	}
-	if !l.MayLackGroups() || slices.ContainsFunc(changes, func(c MemberChange) bool { return c.Force }) {
+	if spread, known := l.wasSpread(); known && !spread {
 		return nil
 	}
 	s := l.State()
