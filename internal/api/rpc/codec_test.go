@@ -6,6 +6,7 @@ import (
 	"reflect"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -311,15 +312,34 @@ func FuzzDecode(f *testing.F) {
 	}))
 }
 
+func TestGroupsTakeTurnsInAFullQueue(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := newSemaphore(1)
+		b.take(1, "a", nil, nil)
+		served := make(chan string)
+		for _, name := range []string{"a1", "a2", "a3", "b1", "c1", "b2"} {
+			go func() {
+				b.take(1, name[:1], nil, nil)
+				served <- name
+			}()
+			synctest.Wait()
+		}
+		for _, name := range []string{"a1", "b1", "c1", "a2", "b2", "a3"} {
+			b.give(1)
+			require.Equal(t, name, <-served)
+		}
+	})
+}
+
 func TestABudgetIsFairAndCanBeLeft(t *testing.T) {
 	b := newSemaphore(10)
-	n, ok := b.take(100, nil, nil)
+	n, ok := b.take(100, "g", nil, nil)
 	require.True(t, ok)
 	require.Equal(t, 10, n, "more than all is all")
 	stop := make(chan struct{})
 	left := make(chan bool)
 	go func() {
-		_, ok := b.take(8, nil, stop)
+		_, ok := b.take(8, "g", nil, stop)
 		left <- ok
 	}()
 	waiting := func(n int) func() bool {
@@ -332,7 +352,7 @@ func TestABudgetIsFairAndCanBeLeft(t *testing.T) {
 	require.Eventually(t, waiting(1), 1e10, 1e5)
 	small := make(chan bool)
 	go func() {
-		_, ok := b.take(1, nil, nil)
+		_, ok := b.take(1, "g", nil, nil)
 		small <- ok
 	}()
 	require.Eventually(t, waiting(2), 1e10, 1e5)

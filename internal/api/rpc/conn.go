@@ -369,7 +369,7 @@ func (c *Conn) begin(
 	if err := c.register(head.ID, call); err != nil {
 		return nil, &CallError{Err: err}
 	}
-	if err := c.queue(ctx, f, call); err != nil {
+	if err := c.queue(ctx, f, group.Name, call); err != nil {
 		call.claim.Store(claimWithdrawn)
 		return nil, c.abandon(head.ID, call, err)
 	}
@@ -390,7 +390,7 @@ func (c *Conn) register(id uint64, call *pendingCall) error {
 
 // queue adds a request to the outbox. It waits for space until ctx is done, or until the call's
 // silence or total timeout has passed.
-func (c *Conn) queue(ctx context.Context, f outgoing, call *pendingCall) error {
+func (c *Conn) queue(ctx context.Context, f outgoing, group string, call *pendingCall) error {
 	if c.out.offer(f) {
 		return nil
 	}
@@ -403,7 +403,7 @@ func (c *Conn) queue(ctx context.Context, f outgoing, call *pendingCall) error {
 		ctx, cancel = context.WithTimeout(ctx, limit)
 		defer cancel()
 	}
-	if !c.out.put(f, ctx.Done()) {
+	if !c.out.put(f, group, ctx.Done()) {
 		return cmp.Or(ctx.Err(), c.reason())
 	}
 	return nil

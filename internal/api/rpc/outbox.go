@@ -125,10 +125,10 @@ func (o *outbox) close() {
 	o.closed, o.queue = true, nil
 }
 
-// put queues a frame, waiting for space. It returns false if the connection ends or cancel is
+// put queues a request for a group, waiting for space. It returns false if the connection ends or cancel is
 // closed first.
-func (o *outbox) put(f outgoing, cancel <-chan struct{}) (ok bool) {
-	if f.took, ok = o.capacity.take(f.size(), o.stop, cancel); ok {
+func (o *outbox) put(f outgoing, group string, cancel <-chan struct{}) (ok bool) {
+	if f.took, ok = o.capacity.take(f.size(), group, o.stop, cancel); ok {
 		o.push(f)
 	}
 	return ok

@@ -1,8 +1,12 @@
 package rpc
 
-import "sync"
+import (
+	"slices"
+	"sync"
+)
 
-// semaphore limits the bytes that a client queues. take waits in order of arrival while too few are left.
+// semaphore limits the bytes that a client queues. take waits while too few are left. Groups then take turns, so
+// that one group's backlog doesn't hold up the others, and each group's claims are served in order of arrival.
 type semaphore struct {
 	mu      sync.Mutex
 	size    int
@@ -12,6 +16,9 @@ type semaphore struct {
 
 type claim struct {
 	n     int
+	group string
+	// round orders the waiting claims. A group has one claim in each round.
+	round int
 	ready chan struct{}
 }
 
@@ -35,15 +42,15 @@ func (b *semaphore) grab(n int) (int, bool) {
 
 // take waits for n bytes, at most the whole size, and takes them. It returns their number, for
 // give, or false once stop or cancel is closed; either may be nil.
-func (b *semaphore) take(n int, stop, cancel <-chan struct{}) (int, bool) {
+func (b *semaphore) take(n int, group string, stop, cancel <-chan struct{}) (int, bool) {
 	n = min(n, b.size)
 	b.mu.Lock()
 	if took, ok := b.grab(n); ok {
 		b.mu.Unlock()
 		return took, true
 	}
-	c := &claim{n: n, ready: make(chan struct{})}
-	b.waiting = append(b.waiting, c)
+	c := &claim{n: n, group: group, ready: make(chan struct{})}
+	b.enqueue(c)
 	b.mu.Unlock()
 	select {
 	case <-c.ready:
@@ -53,6 +60,19 @@ func (b *semaphore) take(n int, stop, cancel <-chan struct{}) (int, bool) {
 	}
 	b.withdraw(c)
 	return 0, false
+}
+
+// enqueue adds a claim to the first round after those of its group. REQUIRES: mu.
+func (b *semaphore) enqueue(c *claim) {
+	for _, earlier := range slices.Backward(b.waiting) {
+		c.round = earlier.round
+		if earlier.group == c.group {
+			c.round++
+			break
+		}
+	}
+	at, _ := slices.BinarySearchFunc(b.waiting, c.round+1, func(c *claim, round int) int { return c.round - round })
+	b.waiting = slices.Insert(b.waiting, at, c)
 }
 
 // withdraw removes a claim, granted or not.
