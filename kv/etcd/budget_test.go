@@ -55,7 +55,7 @@ func serveSmall(t *testing.T) smallPort {
 		for _, memory := range []*budget.Budget{p.memory, p.jsonMemory} {
 			require.Eventually(t, func() bool {
 				used := memory.Stats().Used
-				return used["requests"]+used["answers"]+used["streams"]+used["waiting"] == 0
+				return used["requests"]+used["answers"]+used["streams"]+used["waiting"]+used["stalled"] == 0
 			}, time.Minute, time.Millisecond, "all memory is released when the clients have gone")
 		}
 	})

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/budget"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
 	"github.com/ledgerkv/ledgerkv/node"
@@ -86,10 +87,16 @@ func (s *Server) catchUpWithCatalog(ctx context.Context) error {
 	if n == nil {
 		return &rpc.Error{Code: rpc.CodeUnavailable, Message: "the node is starting"}
 	}
+	hold := budget.From(ctx)
+	if !hold.Enter(budget.Lane{Wait: budget.ForLeader}) {
+		return &rpc.Error{Code: rpc.CodeUnavailable, Message: "too many requests are waiting for the cluster catalog"}
+	}
 	ctx, cancel := context.WithTimeout(ctx, s.opts.LeaderWait)
 	defer cancel()
 	finder := catalog.FinderOf(n)
-	if err := finder.CatchUp(ctx); err != nil && !lacksCatalog(ctx, err) {
+	err := finder.CatchUp(ctx)
+	hold.Leave(err == nil)
+	if err != nil && !lacksCatalog(ctx, err) {
 		return err
 	}
 	if !finder.KnowsNodes() {

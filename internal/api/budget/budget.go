@@ -36,13 +36,16 @@ const (
 	answers              // answers that are being built or sent
 	streams              // watches, streams and lock waiters, which are long-lived
 	waiting              // what requests occupy while they wait for another pool
+	stalled              // requests that wait for a group which doesn't answer
 	kinds
 )
 
-var kindNames = [kinds]string{"requests", "answers", "streams", "waiting"}
+var kindNames = [kinds]string{"requests", "answers", "streams", "waiting", "stalled"}
 
 // kindContents says in a message what each pool holds. To users, a stream is a stream of messages.
-var kindContents = [kinds]string{"requests", "answers", "watches and other long-running calls", "waiting requests"}
+var kindContents = [kinds]string{
+	"requests", "answers", "watches and other long-running calls", "waiting requests", "stalled requests",
+}
 
 // Budget is the memory of one node for its clients. It is safe for concurrent use.
 type Budget struct {
@@ -64,6 +67,12 @@ type Budget struct {
 	// reaping is set while a check for slow connections is scheduled.
 	reaping           bool
 	refusals, evicted uint64
+	// lanes has the lanes that were in use since the last sweep. sweeping is set while the next one is scheduled.
+	lanes    map[Lane]*lane
+	sweeping bool
+	// stalledLanes counts the lanes with stalled requests. stalledAnyOrder is the stalled bytes of the connections
+	// without InOrder.
+	stalledLanes, stalledAnyOrder int
 }
 
 // pool is a part of the budget.
@@ -84,13 +93,15 @@ type pool struct {
 type claim struct {
 	hold          *Hold
 	bytes, finish int
-	granted       chan struct{}
+	// decided is closed when the claim leaves the queue, with or without its memory.
+	decided chan struct{}
 }
 
 // New returns a budget of size bytes, or of DefaultBytes if size is 0. Requests get a quarter of it
-// and answers the rest. Streams may take two thirds of the size in addition.
+// and answers the rest. In addition, streams may take two thirds of the size, and stalled requests a quarter.
 func New(size int) *Budget {
 	b := &Budget{conns: map[*Conn]struct{}{}, loads: make(chan struct{}, maxLoads), free: math.MaxInt}
+	b.lanes = map[Lane]*lane{}
 	b.diskReads = make(chan struct{}, max(minDiskReads, 4*runtime.GOMAXPROCS(0)))
 	b.Resize(size)
 	return b
@@ -114,13 +125,16 @@ func (b *Budget) sizePools() {
 		answers:  {size: min(size-size/4, b.free), share: min(size/6, b.free/4)},
 		streams:  {size: size / 3 * 2, share: size / 3},
 		waiting:  {size: size / 8, share: size / 12},
+		stalled:  {size: min(size/4, forRequests)},
 	} {
 		p := &b.pools[k]
 		p.size, p.share = to.size, to.share
 		for _, c := range p.queue {
 			c.bytes = min(c.bytes, p.size) // A larger claim would block the queue forever.
 		}
-		b.grant(kind(k))
+	}
+	for k := range kinds { // One pool's room depends on the size of another.
+		b.grant(k)
 	}
 	b.maxIndivisible.Store(int64(size - size/4))
 	b.maxAnswer.Store(int64(b.pools[answers].size))
@@ -159,6 +173,10 @@ func (b *Budget) set(h *Hold, k kind, bytes int) {
 	h.held[k] = bytes
 	h.conn.held[k] += more
 	b.pools[k].used += more
+	if k == stalled {
+		b.noteStalled(h, more)
+		k = requests // Stalled requests can take room there.
+	}
 	if more < 0 && len(b.pools[k].queue) > 0 {
 		b.grant(k)
 	}
@@ -168,8 +186,9 @@ func (b *Budget) set(h *Hold, k kind, bytes int) {
 // there may overtake the queue, since finishing it frees that memory. REQUIRES: mu.
 func (b *Budget) try(h *Hold, k kind, bytes int) bool {
 	p, more := &b.pools[k], bytes-h.held[k]
-	fits := p.used+more <= p.size && h.conn.held[k]-h.held[k] < p.share && (!p.blocked || h.held[k] > 0)
-	if !fits && more > 0 && h.conn.held[k]+more > allowance {
+	load := h.conn.load(k)
+	fits := p.used+more <= b.room(h.conn, k) && load-h.held[k] < p.share && (!p.blocked || h.held[k] > 0)
+	if !fits && more > 0 && load+more > allowance {
 		return false
 	}
 	b.set(h, k, bytes)
@@ -200,7 +219,7 @@ func (b *Budget) wait(ctx context.Context, h *Hold, k kind, bytes, occupied int)
 	c := b.enqueue(h, k, bytes)
 	b.mu.Unlock()
 	select {
-	case <-c.granted:
+	case <-c.decided:
 	case <-ctx.Done():
 	case <-timeout:
 	}
@@ -208,8 +227,10 @@ func (b *Budget) wait(ctx context.Context, h *Hold, k kind, bytes, occupied int)
 	if h.held[k] > 0 {
 		return nil
 	}
-	b.dequeue(k, slices.Index(b.pools[k].queue, c))
-	b.grant(k)
+	if i := slices.Index(b.pools[k].queue, c); i >= 0 {
+		b.dequeue(k, i)
+		b.grant(k)
+	}
 	if err := ctx.Err(); err != nil {
 		return err
 	}
@@ -224,7 +245,7 @@ func (b *Budget) enqueue(h *Hold, k kind, bytes int) *claim {
 		turn.finish = p.clock + h.conn.held[k]
 	}
 	turn.finish = max(turn.finish, p.clock) + bytes
-	c := &claim{hold: h, bytes: bytes, finish: turn.finish, granted: make(chan struct{})}
+	c := &claim{hold: h, bytes: bytes, finish: turn.finish, decided: make(chan struct{})}
 	at, _ := slices.BinarySearchFunc(p.queue, c.finish+1, func(c *claim, finish int) int { return c.finish - finish })
 	p.queue = slices.Insert(p.queue, at, c)
 	b.grant(k)
@@ -247,14 +268,20 @@ func (b *Budget) grant(k kind) {
 	p.blocked = false
 	for i := 0; i < len(p.queue); {
 		c := p.queue[i]
-		if !b.try(c.hold, k, c.bytes) {
-			p.blocked = p.blocked || c.hold.conn.held[k] < p.share
+		conn := c.hold.conn
+		// Such a claim has to outwait stalled requests, so nothing may wait behind it.
+		behindStalled := c.bytes > b.room(conn, k)
+		switch {
+		case b.try(c.hold, k, c.bytes):
+			p.clock += c.bytes / p.waitingConns
+		case behindStalled && conn.InOrder: // It is refused.
+		default:
+			p.blocked = p.blocked || (conn.load(k) < p.share && !behindStalled)
 			i++
 			continue
 		}
-		p.clock += c.bytes / p.waitingConns
 		b.dequeue(k, i)
-		close(c.granted)
+		close(c.decided)
 	}
 	if p.blocked {
 		b.reapSoon()

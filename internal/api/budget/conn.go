@@ -16,6 +16,10 @@ const (
 
 // Conn is one connection's part of a budget. It is safe for concurrent use.
 type Conn struct {
+	// InOrder says that the connection reads nothing while one of its requests waits for memory, and that its client
+	// repeats refused requests. They are then refused rather than wait for stalled ones. Set it before the first use.
+	InOrder bool
+
 	budget *Budget
 	evict  func()
 	// diskReads has a token for each of the connection's disk reads.
@@ -121,7 +125,7 @@ func (b *Budget) reap(lag time.Duration) {
 		p := &b.pools[k]
 		short[k], p.missed = p.used+p.missed-p.size, 0
 		for _, c := range p.queue {
-			if c.hold.conn.held[k] < p.share {
+			if c.hold.conn.load(kind(k)) < p.share {
 				short[k] += c.bytes
 			}
 		}

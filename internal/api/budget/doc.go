@@ -19,4 +19,10 @@
 // of a pool for further requests. Waiting connections are served by weighted fair queueing, so small
 // claims overtake large ones but don't starve them. When memory is short, connections that are slow
 // to send a request or to read an answer are closed, the slowest first.
+//
+// # Stalled requests
+//
+// Nothing waits for the memory of a request whose group doesn't answer. Such a request moves to a pool
+// of its own, and a group that has used its part of that pool gets its further requests refused; see
+// Hold.Enter. A group that is only busy makes requests wait in order instead.
 package budget

@@ -25,6 +25,8 @@ type Hold struct {
 
 	// The rest is guarded by the budget's lock.
 	held [kinds]int
+	// lane is set between Enter and Leave.
+	lane *lane
 	// since, previous and next are set while the hold waits for the client.
 	since          time.Time
 	previous, next *Hold
@@ -88,7 +90,7 @@ func (h *Hold) Keep(bytes int) error {
 // KeepMore is Keep for all that the request has, and bytes more. Any goroutine may call it.
 func (h *Hold) KeepMore(bytes int) error {
 	defer h.lock().mu.Unlock()
-	return h.keep(h.held[requests] + h.held[streams] + bytes)
+	return h.keep(h.held[requests] + h.held[stalled] + h.held[streams] + bytes)
 }
 
 // keep is Keep. REQUIRES: the budget's lock.
@@ -101,6 +103,8 @@ func (h *Hold) keep(bytes int) error {
 		return b.refuse(streams, bytes)
 	}
 	b.set(h, requests, 0)
+	b.set(h, stalled, 0)
+	h.leave() // A long poll must not keep the sweeps running.
 	return nil
 }
 
@@ -136,6 +140,7 @@ func (h *Hold) Send(bytes int) error {
 	}
 	b.set(h, requests, small)
 	b.set(h, streams, 0)
+	b.set(h, stalled, 0)
 	h.handOver(now)
 	return nil
 }

@@ -97,7 +97,7 @@ func requireUnused(t *testing.T, memory *budget.Budget) {
 	t.Helper()
 	require.Eventually(t, func() bool {
 		used := memory.Stats().Used
-		return used["requests"]+used["answers"]+used["streams"]+used["waiting"] == 0
+		return used["requests"]+used["answers"]+used["streams"]+used["waiting"]+used["stalled"] == 0
 	}, patience, time.Millisecond)
 }
 

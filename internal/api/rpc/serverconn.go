@@ -67,6 +67,7 @@ func newServerConn(s *Server, conn net.Conn) *serverConn {
 	c.out = newOutbox(conn, frameLimits(s.opts.MaxFrame), 0, s.opts.WriteTimeout, c.ctx.Done(), c.otherCalls)
 	c.timer.fire = c.expire
 	c.memory = s.opts.Budget.Conn(func() { go c.fail(errEvicted) })
+	c.memory.InOrder = true
 	return c
 }
 

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/budget"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/internal/base/clock"
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
@@ -76,6 +77,9 @@ func (s *Service) roleWithLeader(ctx context.Context, g Group) (node.RoleState, 
 	if !member && !errors.Is(g.Replica.KeepingUp(), node.ErrNotAdmitted) {
 		return role, &node.NotLeaderError{} // removed, or not added yet: the client should ask another node
 	}
+	if !budget.From(ctx).Stall() {
+		return role, &node.NotLeaderError{} // The client waits instead.
+	}
 	wait, cancel := context.WithTimeout(ctx, s.opts.LeaderWait)
 	defer cancel()
 	return g.Replica.AwaitLeader(wait, 0)
@@ -88,9 +92,8 @@ func (s *Service) WaitForReadLevel(ctx context.Context, r *Request, g Group, lev
 		return kvmachine.ErrNew // The store would wait, but the client can ask another node.
 	}
 	// A client can name a revision that never comes. That must not keep memory from others.
-	if r.Hold != nil && level.OfReplica() && level != kv.Local {
-		r.Hold.BeginTransfer()
-		defer r.Hold.EndTransfer()
+	if level.OfReplica() && lacksLevel(g, level) && !r.Hold.Stall() {
+		return tooManyStalled(g)
 	}
 	switch {
 	case r.Forward:

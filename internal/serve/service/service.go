@@ -169,7 +169,7 @@ var ErrAbsent = &rpc.Error{Code: rpc.CodeNotFound, Field: rpc.FieldGroup, Proble
 func Absent(name string) Group { return Group{Name: name, Log: true, Err: ErrAbsent} }
 
 // attempt takes a request through the policies once.
-func (s *Service) attempt(ctx context.Context, r *Request, g Group, call func(context.Context) error) error {
+func (s *Service) attempt(ctx context.Context, r *Request, g Group, call func(context.Context) error) (err error) {
 	r.call.Enter(observe.Rights)
 	if err := s.authorize(ctx, r, g); err != nil {
 		return err
@@ -179,6 +179,12 @@ func (s *Service) attempt(ctx context.Context, r *Request, g Group, call func(co
 	}
 	if err := r.checkRetention(g); err != nil {
 		return err
+	}
+	if lane, waits := r.lane(g); waits {
+		if !r.Hold.Enter(lane) {
+			return tooManyStalled(g)
+		}
+		defer func() { r.Hold.Leave(err == nil) }()
 	}
 	if err := s.checkLeases(ctx, r, g); err != nil {
 		return err

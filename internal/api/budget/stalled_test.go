@@ -1,0 +1,119 @@
+package budget_test
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/ledgerkv/ledgerkv/internal/api/budget"
+	"github.com/ledgerkv/ledgerkv/raft"
+)
+
+func connectInOrder(t *testing.T, b *budget.Budget) *client {
+	c := connect(t, b)
+	c.InOrder = true
+	return c
+}
+
+// write begins a write of some MiB to a group. It returns nil if that can't be done at once.
+func (c *client) write(group string, mibs int) *budget.Hold {
+	_, hold := c.request()
+	if !hold.TryReserve(mibs*mib-budget.Overhead) || !hold.Enter(budget.Lane{Group: group}) {
+		hold.Release()
+		return nil
+	}
+	return hold
+}
+
+func finish(succeeded bool, holds ...*budget.Hold) {
+	for _, hold := range holds {
+		hold.Leave(succeeded)
+		hold.Release()
+	}
+}
+
+func TestAStuckGroupIsRefusedAndLeavesItsMemoryToOthers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := budget.New(0)
+		c := connectInOrder(t, b)
+		stuck, brief := c.write("stuck", 40), connectInOrder(t, b).write("other", 1)
+		require.Nil(t, c.write("other", 40))
+		time.Sleep(time.Second)
+		require.Equal(t, 41*mib, b.Stats().Used["stalled"])
+		require.Nil(t, c.write("stuck", 1))
+		other := c.write("other", 40)
+		require.NotNil(t, other, "the group has less than its part")
+		finish(false, stuck, brief, other)
+		again := c.write("stuck", 1)
+		require.NotNil(t, again)
+		finish(true, again)
+		requireUnused(t, b)
+	})
+}
+
+func TestRequestsOfAGroupThatAnswersDoNotStall(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := budget.New(0)
+		c := connectInOrder(t, b)
+		slow := c.write("busy", 30)
+		for range 20 {
+			time.Sleep(300 * time.Millisecond)
+			finish(true, c.write("busy", 1))
+		}
+		require.Zero(t, b.Stats().Used["stalled"])
+		finish(true, slow)
+	})
+}
+
+func TestStalledRequestsAreBoundedAndNothingWaitsForThem(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := budget.New(0)
+		c := connectInOrder(t, b)
+		first := c.write("a", 45)
+		time.Sleep(time.Second)
+		second := c.write("b", 45)
+		began := time.Now()
+		_, err := c.ask(10*mib, 0)
+		require.ErrorIs(t, err, raft.ErrBusy)
+		require.Less(t, time.Since(began), time.Second)
+		require.Zero(t, c.call(t, 5*mib, 0))
+		finish(false, first, second)
+		requireUnused(t, b)
+	})
+}
+
+func TestKnownWaitsLeaveRoomForOtherGroups(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := budget.New(0)
+		c := connectInOrder(t, b)
+		first, second, other := c.write("a", 24), c.write("a", 1), c.write("b", 1)
+		require.True(t, first.Stall())
+		require.False(t, second.Stall())
+		require.True(t, other.Stall())
+		require.NoError(t, other.KeepMore(0))
+		require.Equal(t, mib, b.Stats().Used["streams"])
+		finish(false, first, second, other)
+		requireUnused(t, b)
+	})
+}
+
+// etcd's clients don't repeat refused requests.
+func TestOtherConnectionsWaitForTheirStalledRequestsAlone(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := budget.New(0)
+		stuck := connect(t, b).write("stuck", 40)
+		time.Sleep(time.Second)
+		admitted := connect(t, b).write("stuck", 1)
+		require.NotNil(t, admitted)
+		waited := make(chan time.Duration)
+		go func() { waited <- connect(t, b).call(t, 10*mib, 0) }()
+		synctest.Wait()
+		require.Zero(t, connectInOrder(t, b).call(t, 30*mib, 0))
+		time.Sleep(3 * time.Second)
+		finish(false, stuck, admitted)
+		require.Equal(t, 3*time.Second, <-waited)
+		requireUnused(t, b)
+	})
+}
