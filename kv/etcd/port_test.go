@@ -11,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/serve/monitor"
 	"github.com/ledgerkv/ledgerkv/kv"
 )
 
@@ -49,6 +50,8 @@ func TestThePortBearsTooManyClients(t *testing.T) {
 	require.NoError(t, err)
 	_, err = ask()
 	require.Error(t, err)
+	require.Contains(t, s.monitor.Problems(monitor.Warning), "the etcd port has too many connections, and refuses new ones")
+	require.Empty(t, s.monitor.Problems(monitor.Unready))
 	require.NoError(t, first.Close())
 	require.Eventually(t, func() bool { _, err := ask(); return err == nil }, time.Minute, 10*time.Millisecond)
 	require.NoError(t, s.Close())

@@ -188,7 +188,10 @@ func (s *Server) Serve(l net.Listener) error {
 	var serving sync.WaitGroup
 	serving.Go(func() { _ = s.grpc.Serve(p.grpc) }) // they end when the port does
 	serving.Go(func() { _ = s.web.Serve(p.web) })
-	err := p.run(s.refused)
+	err := p.run(func() {
+		s.refused()
+		s.monitor.PortFull(monitor.Etcd)
+	})
 	serving.Wait()
 	if s.ctx.Err() != nil {
 		return nil

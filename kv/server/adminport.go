@@ -72,7 +72,10 @@ func (s *Server) ServeAdmin(l net.Listener) error {
 		Listener: l,
 		served:   listen.NewQuota(s.limits.admin),
 		surplus:  listen.NewQuota(s.limits.admin),
-		refused:  refused,
+		refused: func() {
+			refused()
+			s.monitor.PortFull(monitor.Admin)
+		},
 	})
 	if errors.Is(err, http.ErrServerClosed) {
 		return nil
@@ -89,6 +92,7 @@ func (s *Server) adminRequests() http.Handler {
 		if v.overLimit {
 			w.Header().Set("Connection", "close")
 			if _, probe := monitor.Probes[r.URL.Path]; !probe {
+				s.monitor.PortFull(monitor.Admin)
 				reason := fmt.Sprintf(
 					"this port is at its limit of %d connections, or your host has most of them: try again later; %s",
 					s.limits.admin, s.limits.reason)

@@ -39,6 +39,7 @@ const (
 	DiskSlow        = "disk_slow"
 	MemoryLow       = "memory_low"
 	MemoryFull      = "memory_full"
+	PortFull        = "port_full"
 	Certificate     = "certificate"
 	Archive         = "archive"
 	ClusterSplit    = "cluster_split"
@@ -85,6 +86,7 @@ var nextSteps = map[string]string{
 	DiskSlow:        "check the device, its other users, and its limits, such as a cloud disk's burst credit",
 	MemoryLow:       memoryAdvice,
 	MemoryFull:      memoryAdvice,
+	PortFull:        `find the programs that hold the connections; see docs/reference/limits.md, "Ports"`,
 	Certificate:     "renew it; see docs/operations/security/tls.md",
 	Archive:         "fix the cause, and the node retries; see docs/operations/backup.md",
 	ClusterSplit:    "see " + recoveryPage + `, "Nodes disagree about their cluster"`,

@@ -83,6 +83,7 @@ var checks = []Check{
 	{Name: "archive_settings", code: diagnosis.Archive, Level: Warning, node: archiveMisconfigured},
 	{Name: "archive_load", code: diagnosis.Archive, Level: Warning, node: failsToLoad},
 	{Name: "directory_sync", code: diagnosis.DirectoryUnsafe, Level: Warning, node: lacksDirSync},
+	{Name: "connections", code: diagnosis.PortFull, Level: Warning, node: portsFull},
 	{Name: "split", code: diagnosis.ClusterSplit, Level: Warning, cluster: isSplit},
 	{Name: "voters", code: diagnosis.TooFewVoters, Level: Warning, cluster: lacksVoters},
 	{Name: "membership", code: diagnosis.Membership, Level: Warning, cluster: membershipWarning, advice: true},

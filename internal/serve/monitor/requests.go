@@ -70,6 +70,8 @@ type requests struct {
 
 	// clientsRefused counts connections over the client port's limit.
 	clientsRefused atomic.Uint64
+	// lastFull has the time of each port's last PortFull, or nil.
+	lastFull [Admin + 1]atomic.Pointer[time.Time]
 }
 
 const shardBits = 5
@@ -109,6 +111,7 @@ func (r *requests) Refused(port Port) { r.refusals[port].Add(1) }
 func (r *requests) RefusedClient() {
 	r.clientsRefused.Add(1)
 	r.Refused(Client)
+	r.PortFull(Client)
 }
 
 // eachCount calls f with the count of every verb and code of a port.
