@@ -104,6 +104,10 @@ func (e *endpoint) startDial() *dialing {
 
 // handshake opens a connection, without checking the cluster's ID.
 func (e *endpoint) handshake(ctx context.Context) (*rpc.Conn, error) {
+	return e.dialAnyFamily(ctx, e.connOptions())
+}
+
+func (e *endpoint) connOptions() rpc.ConnOptions {
 	opts, cluster := e.client.opts, e.client.opts.Cluster
 	if met := e.client.cluster.Load(); cluster == "" && met != nil && int(e.number) >= e.client.configured {
 		cluster = *met // the address may lead to another cluster from here, or have been reassigned
@@ -116,7 +120,7 @@ func (e *endpoint) handshake(ctx context.Context) (*rpc.Conn, error) {
 	if e.client.node != nil {
 		node = e.client.node.Name()
 	}
-	return e.dialAnyFamily(ctx, rpc.ConnOptions{
+	return rpc.ConnOptions{
 		Node:          node,
 		Cluster:       cluster,
 		Agent:         opts.Agent,
@@ -125,7 +129,7 @@ func (e *endpoint) handshake(ctx context.Context) (*rpc.Conn, error) {
 		Dial:          opts.Dial,
 		HelloTimeout:  opts.DialTimeout,
 		ChecksLineage: true,
-	})
+	}
 }
 
 func (e *endpoint) dial(d *dialing) {

@@ -287,6 +287,9 @@ func (c *Client) statusOf(ctx context.Context, e *endpoint) NodeStatus {
 	var s rpc.NodeStatus
 	r := newRequest("", rpc.VerbStatus, &rpc.Empty{}, &s)
 	err := c.attempt(ctx, e, r)
+	if errors.As(err, new(*rpc.RefusedError)) && c.askFullPort(ctx, e, r) {
+		err = nil
+	}
 	reachable := err == nil
 	if foreign, ok := errors.AsType[*foreignError](err); ok {
 		err = fmt.Errorf("%w: %s: %w", ErrWrongCluster, e.address, foreign)
@@ -341,6 +344,24 @@ func (c *Client) statusOf(ctx context.Context, e *endpoint) NodeStatus {
 		})
 	}
 	return n
+}
+
+// askFullPort asks for the status on a connection that a node accepts even if it has too many. It reports success.
+func (c *Client) askFullPort(ctx context.Context, e *endpoint, r request) bool {
+	opts := e.connOptions()
+	opts.OnlyStatus = true
+	conn, err := e.dialAnyFamily(ctx, opts)
+	if err != nil {
+		return false
+	}
+	defer conn.Close()
+	if c.lineage.Load() != nil && !c.mayUse(conn) {
+		return false
+	}
+	e.mu.Lock()
+	e.local = conn.IsLocal() // Without that, Status would skip the loopback addresses of the other nodes.
+	e.mu.Unlock()
+	return c.attemptOn(ctx, conn, r) == nil
 }
 
 // silentEndpoints continues an error's text with the addresses that gave no status, if there are any.

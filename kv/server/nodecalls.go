@@ -20,9 +20,14 @@ type memberNames struct {
 // isEmbedded reports whether a call has the rights of an embedded one. Membership is checked for each request, because
 // a connection and a certificate outlast it.
 func (s *Server) isEmbedded(call *rpc.Call, op service.Op) bool {
-	n := s.node.Load()
 	name, proven := call.Node()
-	if !proven || !op.OfDB() || n == nil {
+	return proven && op.OfDB() && s.isMember(name)
+}
+
+// isMember reports whether the cluster has a node of that name, as far as this node knows.
+func (s *Server) isMember(name string) bool {
+	n := s.node.Load()
+	if n == nil {
 		return false
 	}
 	members := s.memberNames.Load()

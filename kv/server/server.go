@@ -33,7 +33,7 @@ type Server struct {
 	ownsMonitor bool
 	// node is nil while it is being opened.
 	node atomic.Pointer[node.Node]
-	// memberNames is the cache of isEmbedded.
+	// memberNames is the cache of isMember.
 	memberNames atomic.Pointer[memberNames]
 	// groups is replaced as a whole, under changing.
 	groups   atomic.Pointer[groupTable]
@@ -106,6 +106,7 @@ func New(opts Options) (*Server, error) {
 	port.TLS = opts.TLS
 	port.Lineage = s.lineage
 	port.Members = s.nodes
+	port.IsMember = s.isMember
 	port.Budget = s.svc.Budget
 	s.rpc = rpc.NewServer(port)
 	s.monitor.SetClientPort(opts.Version, s.rpc.Conns, s.limits.clients)

@@ -25,6 +25,8 @@ type ConnOptions struct {
 	Agent string
 	// Node is the name of the node whose embedded calls the connection carries, or empty; see Call.Node.
 	Node string
+	// OnlyStatus promises to send only VerbStatus. A node that has too many connections then accepts this one briefly.
+	OnlyStatus bool
 	// Token authenticates the client. It is not sent to another machine without TLS, unless PlainToken is set.
 	Token      string
 	PlainToken bool
@@ -140,6 +142,7 @@ func (c *Conn) handshake(reader *wire.Reader) error {
 	h := hello{
 		MinProtocol: Protocol, MaxProtocol: Protocol, Cluster: c.opts.Cluster, Agent: c.opts.Agent,
 		Token: c.opts.Token, ChecksLineage: c.opts.ChecksLineage, KnowsCompactTables: true, Node: c.opts.Node,
+		OnlyStatus: c.opts.OnlyStatus,
 	}
 	h.Process = ThisProcess()
 	if err := writeFirst(wire.NewWriter(c.conn, helloLimits), kindHello, &h); err != nil {

@@ -12,6 +12,7 @@ func (h *hello) fields(c *codec) {
 	c.bool(&h.ChecksLineage)
 	c.bool(&h.KnowsCompactTables)
 	c.string(&h.Node)
+	c.bool(&h.OnlyStatus)
 }
 
 func (w *Welcome) fields(c *codec) {

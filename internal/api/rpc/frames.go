@@ -48,6 +48,8 @@ type hello struct {
 	KnowsCompactTables bool
 	// Node is ConnOptions.Node.
 	Node string
+	// OnlyStatus is ConnOptions.OnlyStatus.
+	OnlyStatus bool
 }
 
 // Welcome introduces a node.

@@ -115,6 +115,9 @@ func (c *serverConn) receive(call *Call, f *wire.Frame, bodyBytes int) (refusal 
 		bytes, refusal = 0, &Error{Code: CodeTooLarge, Field: "request",
 			Problem: fmt.Sprintf("expected at most %d bytes, found %d", streamBodyBytes, bodyBytes)}
 	}
+	if c.onlyStatus && (call.Verb != VerbStatus || bodyBytes > streamBodyBytes) {
+		bytes, refusal = 0, BadRequest("verb", "expected only short requests for the status, as the hello has said")
+	}
 	if refusal = cmp.Or(c.reserve(hold, bytes, 0), refusal); refusal != nil {
 		return refusal, c.reader.Skip()
 	}

@@ -44,10 +44,13 @@ type ServerOptions struct {
 	Answered func(verb Verb, code Code)
 	// Log receives connection events. By default nothing is logged.
 	Log *slog.Logger
-	// MaxConns bounds the connections. Default 1,024. Up to MaxSurplus more are refused with a
-	// reason, and any further ones are closed without one. MaxSurplus defaults to MaxConns.
+	// MaxConns bounds the connections. Default 1,024. Up to MaxSurplus more may be open: those of
+	// members, those that only ask for the status, and those that are being refused with a reason.
+	// MaxSurplus defaults to MaxConns.
 	MaxConns   int
 	MaxSurplus int
+	// IsMember reports whether a node is a member of the cluster. It must not block. May be nil.
+	IsMember func(name string) bool
 	// ConnsReason explains the limit and what to do about it. Refused clients receive it together
 	// with MaxConns. May be empty.
 	ConnsReason string
@@ -116,6 +119,7 @@ type Server struct {
 	mu        sync.Mutex
 	listeners map[net.Listener]bool
 	conns     map[*serverConn]bool
+	slots     slots
 	stopping  bool
 	watching  bool // closeIdle runs
 }
@@ -125,8 +129,10 @@ func NewServer(opts ServerOptions) *Server {
 	if opts.Handler == nil {
 		panic("rpc: NewServer without a Handler")
 	}
+	opts = opts.withDefaults()
 	return &Server{
-		opts:      opts.withDefaults(),
+		opts:      opts,
+		slots:     slots{limit: opts.MaxConns, maxSurplus: opts.MaxSurplus, regular: map[*serverConn]bool{}},
 		stop:      make(chan struct{}),
 		listeners: map[net.Listener]bool{},
 		conns:     map[*serverConn]bool{},
@@ -191,17 +197,16 @@ func (s *Server) trackListener(l net.Listener, on bool) bool {
 // serveConn serves a connection on goroutines of its own.
 func (s *Server) serveConn(conn net.Conn) {
 	c := newServerConn(s, conn)
-	open, ok := s.addConn(c)
+	displaced, ok := s.addConn(c)
 	if !ok {
-		if open > 0 {
-			s.reportSurplus()
-			s.warn(conn,
-				"a connection was closed at once: there are too many even to send each a refusal",
-				"connections", open, "allowed", s.opts.MaxConns,
-				"reason", s.opts.ConnsReason)
-		}
 		c.fail(ErrClosed)
 		return
+	}
+	if displaced != nil {
+		s.reportSurplus()
+		s.warn(displaced.conn, "a connection was closed at once: there are too many even to send each a refusal",
+			"allowed", s.opts.MaxConns, "reason", s.opts.ConnsReason)
+		displaced.fail(errDisplaced)
 	}
 	go func() {
 		defer s.wg.Done()
@@ -209,24 +214,39 @@ func (s *Server) serveConn(conn net.Conn) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		delete(s.conns, c)
+		s.slots.remove(c)
 	}()
 }
 
-// addConn registers a connection, and returns the number of open ones. It returns false when the
-// server is stopping, or when there are too many even to refuse this one with a reason.
-func (s *Server) addConn(c *serverConn) (open int, ok bool) {
+var errDisplaced = errors.New("rpc: a newer connection has taken this one's place beyond the limit")
+
+// addConn registers a connection, and returns the one to close for it, if any. It returns false when
+// the server is stopping.
+func (s *Server) addConn(c *serverConn) (displaced *serverConn, ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.stopping {
-		return 0, false
+		return nil, false
 	}
-	if len(s.conns) >= s.opts.MaxConns+s.opts.MaxSurplus {
-		return len(s.conns), false
-	}
-	c.overLimit = len(s.conns) >= s.opts.MaxConns
 	s.conns[c] = true
 	s.wg.Add(1)
-	return len(s.conns), true
+	return s.slots.add(c), true
+}
+
+// keepIfMember reports whether a connection beyond the limit may stay because it is a member's. That gives it no right.
+func (s *Server) keepIfMember(c *serverConn) bool {
+	// Without TLS nobody can prove a name, and the peer port takes a node at its word too.
+	credible := c.nodeProven || (s.opts.TLS == nil && c.node != "")
+	if !credible || s.opts.IsMember == nil || !s.opts.IsMember(c.node) {
+		return false
+	}
+	s.mu.Lock()
+	displaced, kept := s.slots.keepMember(c)
+	s.mu.Unlock()
+	if displaced != nil {
+		displaced.fail(errDisplaced)
+	}
+	return kept
 }
 
 // reportSurplus calls the hook for a connection that is refused because there are too many.

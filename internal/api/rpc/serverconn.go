@@ -30,8 +30,8 @@ type serverConn struct {
 	ctx      context.Context
 	cancel   context.CancelCauseFunc
 	handlers sync.WaitGroup
-	// overLimit is true if this connection is refused because there are too many.
-	overLimit bool
+	// overLimit is true if the connection came when there were too many. onlyStatus is from the hello.
+	overLimit, onlyStatus bool
 	// credentials and remote, the client's address, are set before the first request.
 	credentials Credentials
 	remote      string
@@ -86,6 +86,9 @@ func (c *serverConn) serve() error {
 		c.fail(c.out.run())
 	}()
 	c.started()
+	if c.overLimit && c.onlyStatus {
+		defer time.AfterFunc(c.server.opts.HelloTimeout, c.drain).Stop()
+	}
 	c.fail(c.read())
 	c.handlers.Wait()
 	<-writing
@@ -132,12 +135,13 @@ func (c *serverConn) handshake() error {
 	c.nodeProven = c.proves(&h)
 	c.process = h.Process.clipped()
 	c.knowsCompactTables = h.KnowsCompactTables
+	c.onlyStatus = h.OnlyStatus
 	w := answerHello(h, c.server.opts.Cluster, c.server.opts.Node)
 	if lineage := c.server.opts.Lineage; lineage != nil {
 		w.Lineage, w.Timeline = lineage()
 		c.owesLineage = h.ChecksLineage && len(w.Lineage) == 0
 	}
-	if w.Refused == "" && c.overLimit {
+	if w.Refused == "" && c.overLimit && !c.onlyStatus && !c.server.keepIfMember(c) {
 		w.Refused = strings.TrimSuffix(fmt.Sprintf(
 			"this node has reached its limit of %d connections: try another one, or later; %s",
 			c.server.opts.MaxConns, c.server.opts.ConnsReason), "; ")

@@ -63,6 +63,7 @@ func (l *nodeConn) request(ctx context.Context, m *Member, opts *Options) (model
 	}
 	if l.conn == nil {
 		connect := rpc.ConnOptions{Cluster: opts.Cluster, Agent: "cluster page of " + opts.Node, Dial: opts.Dial}
+		connect.OnlyStatus = true
 		if opts.TLS != nil {
 			connect.Dial = func(ctx context.Context, address string) (net.Conn, error) {
 				return dialNode(ctx, address, m.ID, opts)
