@@ -82,7 +82,9 @@ func (h *Host) newLoader(n *node.Node) *restorer.Loader {
 // that a program finds them through Host.Store. It does not wait for groups that need an operator or more nodes.
 func (h *Host) awaitRestored(n *node.Node) {
 	groups := catalog.LoaderOf(n)
-	groups.NoteSpread(h.inquiry.WasSpread)
+	if h.inquiry != nil {
+		groups.NoteSpread(h.inquiry.WasSpread)
+	}
 	var over atomic.Bool
 	h.monitor.Archive.Loading.Store(new(func() string {
 		if over.Load() {

@@ -78,9 +78,9 @@ func (a *Archiver) CheckIn() {
 	p.node = witness.Of(a.host.Node)
 	p.done = make(chan struct{})
 	p.returning = keyOf(a.host.Node).id != "" && !a.host.Node.Rehearsal()
-	a.host.Inquiry.knowsSpread.Store(!p.returning)
 	checked := make(chan struct{})
 	if a.opts.RestoreIfEmpty {
+		a.host.Inquiry.knowsSpread.Store(!p.returning)
 		a.host.Inquiry.publish(facts{}, errors.New("reading the archive"))
 		a.state.AwaitsFirst.Store(new(a.awaitsFirstBackup))
 		p.node.Consult(consulted{a.host.Inquiry, a.host.StartOver})
