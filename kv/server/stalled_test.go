@@ -116,10 +116,15 @@ func TestRequestsThatWaitForOneStoreHoldUpNoOther(t *testing.T) {
 // Refusals would let the writers that have just succeeded overtake the others again and again.
 func TestABusyStoreServesLargeWritesInOrder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := kvtest.NewWith(t, 2, kvtest.Options{Seed: 1, Latency: 100 * time.Millisecond,
-			Configure: func(_ int, o *kv.HostOptions) { o.Groups[0].SegmentSize = 8 << 20 }})
+		c := kvtest.NewWith(t, 2, kvtest.Options{Seed: 1, Latency: 350 * time.Millisecond,
+			Configure: func(_ int, o *kv.HostOptions) {
+				o.Groups[0].SegmentSize = 8 << 20
+				o.Node.ElectionTimeout = 5 * time.Second
+			}})
 		remote := c.ClientWith(client.Options{MinPause: time.Hour}) // A refused put would time out.
 		value := make([]byte, 1<<20)
+		_, err := remote.Put(t.Context(), []byte("k"), nil)
+		require.NoError(t, err)
 		var writers sync.WaitGroup
 		for range 60 {
 			writers.Go(func() {

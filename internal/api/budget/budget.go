@@ -67,7 +67,7 @@ type Budget struct {
 	// reaping is set while a check for slow connections is scheduled.
 	reaping           bool
 	refusals, evicted uint64
-	// lanes has the lanes that were in use since the last sweep. sweeping is set while the next one is scheduled.
+	// lanes has the lanes that are in use, or were just now. sweeping is set while the next one is scheduled.
 	lanes    map[Lane]*lane
 	sweeping bool
 	// stalledLanes counts the lanes with stalled requests. stalledAnyOrder is the stalled bytes of the connections

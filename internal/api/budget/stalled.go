@@ -5,8 +5,9 @@ import "time"
 // This file keeps the requests that wait for one group from holding up those for another.
 
 const (
-	// stallAfter is how long a request waits, with no success in its lane, before it counts as stalled.
-	stallAfter = 500 * time.Millisecond
+	// minPatience and maxPatience bound lane.patience.
+	minPatience = 500 * time.Millisecond
+	maxPatience = 2 * time.Second
 	// sweepInterval is how often a budget that is in use looks for such requests.
 	sweepInterval = 100 * time.Millisecond
 )
@@ -33,11 +34,19 @@ type Lane struct {
 type lane struct {
 	// entered has the time at which each request began to wait.
 	entered map[*Hold]time.Time
-	// succeeded is when a request last ended without an error.
+	// succeeded is when a request last ended without an error, and took is how long that one had waited.
 	succeeded time.Time
+	took      time.Duration
 	// stalled is what the requests hold in the pool of that name.
 	stalled int
 }
+
+// patience is how long a request waits, with no success in the lane, before it counts as stalled. It follows the
+// group's speed, because refusals would slow down a burst of writes to distant replicas.
+func (l *lane) patience() time.Duration { return min(minPatience+l.took, maxPatience) }
+
+// answers reports whether the lane has had a recent success.
+func (l *lane) answers(now time.Time) bool { return now.Sub(l.succeeded) < l.patience() }
 
 // Enter notes that the request waits in a lane until Leave. It returns false if the request has to be refused, because
 // the lane is stuck and has used its part of the memory for stalled requests. h may be nil.
@@ -57,7 +66,7 @@ func (h *Hold) Enter(name Lane) bool {
 		b.lanes[name] = l
 		b.sweepSoon()
 	}
-	if h.conn.InOrder && now.Sub(l.succeeded) >= stallAfter && b.exceedsPart(l, 0) {
+	if h.conn.InOrder && !l.answers(now) && b.exceedsPart(l, 0) {
 		b.refusals++
 		return false
 	}
@@ -74,8 +83,9 @@ func (h *Hold) Leave(succeeded bool) {
 	}
 	now := time.Now()
 	defer h.lock().mu.Unlock()
-	if succeeded && h.lane != nil {
-		h.lane.succeeded = now
+	if l := h.lane; succeeded && l != nil {
+		l.succeeded = now
+		l.took = now.Sub(l.entered[h])
 	}
 	h.leave()
 }
@@ -179,25 +189,26 @@ func (b *Budget) sweepSoon() {
 	}
 }
 
-// sweep moves the requests that have stalled. It drops empty lanes, so that an idle node has no timer for it.
+// sweep moves the requests that have stalled. It drops unused lanes, so that an idle node has no timer for it.
 func (b *Budget) sweep() {
 	now := time.Now()
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.sweeping = false
 	for name, l := range b.lanes {
-		if len(l.entered) == 0 {
-			delete(b.lanes, name)
-			continue
-		}
-		b.sweepSoon()
-		if now.Sub(l.succeeded) < stallAfter {
+		if l.answers(now) {
 			continue // The group is only busy. Its requests are served in order, which refusals would upset.
 		}
+		if len(l.entered) == 0 {
+			delete(b.lanes, name)
+		}
 		for h, entered := range l.entered {
-			if now.Sub(entered) >= stallAfter {
+			if now.Sub(entered) >= l.patience() {
 				b.stall(h)
 			}
 		}
+	}
+	if len(b.lanes) > 0 {
+		b.sweepSoon()
 	}
 }

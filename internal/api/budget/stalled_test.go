@@ -67,6 +67,23 @@ func TestRequestsOfAGroupThatAnswersDoNotStall(t *testing.T) {
 	})
 }
 
+func TestAGroupThatIsKnownToBeSlowStallsLater(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := budget.New(0)
+		c := connectInOrder(t, b)
+		first := c.write("distant", 1)
+		time.Sleep(time.Second)
+		finish(true, first)
+		time.Sleep(time.Second)
+		next := c.write("distant", 30)
+		time.Sleep(1200 * time.Millisecond)
+		require.Zero(t, b.Stats().Used["stalled"])
+		time.Sleep(time.Second)
+		require.Equal(t, 30*mib, b.Stats().Used["stalled"])
+		finish(false, next)
+	})
+}
+
 func TestStalledRequestsAreBoundedAndNothingWaitsForThem(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := budget.New(0)
