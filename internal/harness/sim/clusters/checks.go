@@ -86,6 +86,12 @@ func (h *host) checkRemoval(path string) {
 		if path != g.directory() {
 			continue
 		}
+		// The leader may have committed the removal since its last tick.
+		for _, other := range h.cluster.hosts {
+			if other != h && other.replica(g) != nil {
+				other.checkReplica(other.replica(g))
+			}
+		}
 		if !g.dropping && !h.rolledBack && g.committed.Configuration.IsVoter(h.id) {
 			violate("%v deletes the files of group %q, in which it votes", h, g.Name)
 		}
