@@ -363,6 +363,7 @@ func (v receiver) Connected(peer raft.NodeID, c transport.Class) {
 	n.catalog.loop.notify()
 	if p := n.peers.find(peer); p != nil && c == transport.Control {
 		p.announce()
+		n.peers.greetWithSpace(p)
 	}
 	for _, r := range n.replicas() {
 		r.mismatchedPeers.Delete(peer) // it may have been restarted with other groups

@@ -298,6 +298,7 @@ func (n *Node) runPeriodic(t uint64) {
 	}
 	n.sampleLag(t)
 	n.peers.shareClock(t)
+	n.peers.requestSpace(t)
 	n.peers.heartbeat(t)
 	if t%recheckTicks == 0 && n.peers.recheck.Load() {
 		n.peers.loop.notify()

@@ -27,6 +27,7 @@ type peers struct {
 	expiring map[raft.NodeID]uint64
 	// shared is the last report to the peers. Ticker only.
 	shared reach
+	space  ownSpace
 }
 
 // peerTable is an immutable view of a node's peers.

@@ -37,6 +37,7 @@ type link struct {
 	arrival arrival
 	reach   linkReach
 	clock   linkClock
+	space   linkSpace
 
 	mu         sync.Mutex
 	queue      []outbound
@@ -144,6 +145,7 @@ func (l *link) turn() (more bool) {
 	}
 	l.sendMark()
 	l.sendReach()
+	l.sendSpace()
 	l.sendClusterMessages()
 	l.sendAges()
 	sentClock := l.sendClock()

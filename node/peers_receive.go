@@ -58,6 +58,7 @@ func (v receiver) Receive(from raft.NodeID, c transport.Class, kind uint8, head,
 		n.runs.receive(from, head)
 		n.peers.receiveReach(from, head)
 		n.peers.receiveClock(from, head)
+		n.peers.receiveSpace(from, head)
 	case transport.KindCall:
 		err = v.call(from, head, body)
 	case kindCluster:

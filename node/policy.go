@@ -45,8 +45,8 @@ type policyState struct {
 // reaches reports whether a node is connected, and was heard within a LeaderTimeout. Any goroutine.
 func (c *catalogLoop) reaches(id NodeID) bool { return c.isConnected(id) && !c.node.peers.dead(id) }
 
-// watchPeers wakes the loop if a peer has appeared or fallen silent, or this node's fitness has changed. An idle
-// cluster thus needs no turns of the loop. Ticker.
+// watchPeers wakes the loop if a peer has appeared or fallen silent, or a node's space or this node's fitness has
+// changed. An idle cluster thus needs no turns of the loop. Ticker.
 func (c *catalogLoop) watchPeers(tick uint64) {
 	o := &c.node.opts
 	if !c.policy.active.Load() || tick%max(1, uint64(o.ElectionTimeout/o.TickInterval/2)) != 0 {
@@ -68,11 +68,13 @@ func (c *catalogLoop) noteSample(s *catalog.State) {
 
 // sample returns a hash of the inputs of the policy and of this node's announcement that no event reports.
 func (c *catalogLoop) sample() (hash uint64) {
+	peers := c.node.peers
+	hash = 2 * uint64(peers.spaceOf(c.node.ID()))
 	if c.isFit() {
-		hash = 1
+		hash++
 	}
-	for _, p := range c.node.peers.table.Load().order {
-		hash *= 3
+	for _, p := range peers.table.Load().order {
+		hash = 7*hash + 2*uint64(peers.spaceOf(p.id))
 		if c.reaches(p.id) {
 			hash++
 		}
@@ -103,7 +105,7 @@ func (c *catalogLoop) decide(own *replica, s *catalog.State) {
 		return
 	}
 	c.noteSilence(s)
-	decision := s.Decide(c.contact)
+	decision := s.Decide(c.contact, c.node.peers.spaceOf)
 	if decision == nil {
 		return
 	}

@@ -27,6 +27,7 @@ func newProvisioner(n *Node) *provisioner {
 func (p *provisioner) turn() (more bool) {
 	p.node.directoryWatch.checkIfDue(p.node)
 	p.node.runs.saveIfDue()
+	p.node.peers.shareSpaceIfDue()
 	var withoutSpace []*replica
 	for _, r := range p.work.take() {
 		if r.failed() {

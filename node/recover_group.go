@@ -96,7 +96,7 @@ func (c *catalogLoop) recoverGroup(ctx context.Context, opts RecoverGroupOptions
 			if _, _, err := c.survivor(s, opts.Name); err != nil || r.ledger.Last() != tip.ID {
 				return catalog.Command{}, errors.Join(errors.New("the group has changed during the copy"), err)
 			}
-			command.Unreachable = slices.DeleteFunc(s.Voters(), c.isConnected)
+			command.Unreachable = s.Avoided(c.proposer(), nil)
 			sent = true
 		}
 		return catalog.Command{Recover: command}, nil

@@ -4,6 +4,7 @@ import (
 	"regexp"
 	"strings"
 
+	"github.com/ledgerkv/ledgerkv/internal/base/fs"
 	"github.com/ledgerkv/ledgerkv/internal/base/text"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
@@ -53,7 +54,7 @@ const (
 )
 
 // LowSpace is the fraction of free disk space below which a node reports DiskLow.
-const LowSpace = 0.1
+const LowSpace = fs.LowSpace
 
 // LowMemory is the fraction of the memory for data above which a node reports MemoryLow.
 const LowMemory = 0.75

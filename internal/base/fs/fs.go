@@ -72,3 +72,6 @@ func WriteFileAtomic(fsys FS, dir, name string, data []byte) error {
 	}
 	return err
 }
+
+// LowSpace is the fraction of free space below which a disk is low on space.
+const LowSpace = 0.1

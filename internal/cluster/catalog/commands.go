@@ -62,7 +62,7 @@ type Join struct {
 // Change is an operator's change of the members of the whole cluster.
 type Change struct {
 	Changes []raft.MemberChange
-	// Unreachable are the nodes to which groups should not move.
+	// Unreachable are the nodes to which groups should not move; see [State.Avoided].
 	Unreachable []raft.NodeID
 }
 
@@ -70,7 +70,7 @@ type Change struct {
 type Create struct {
 	Definition
 	Placement Placement
-	// Nodes are the group's voters, if Placement.Replicas is not 0.
+	// Nodes are voters of the group, if Placement.Replicas is not 0. The catalog chooses any that are missing.
 	Nodes   []raft.NodeID
 	Request uint64
 }

@@ -18,6 +18,7 @@ type fleet struct {
 	*fixture
 	voters  uint8
 	contact map[raft.NodeID]Contact
+	space   map[raft.NodeID]Space
 	// actual are the groups' committed members.
 	actual map[raft.GroupID]raft.Configuration
 	// swaps counts the changes that have moved a vote.
@@ -26,7 +27,7 @@ type fleet struct {
 
 func newFleet(t *testing.T, voters uint8, nodes string) *fleet {
 	f := &fleet{
-		fixture: founded(t, nodes), voters: voters,
+		fixture: founded(t, nodes), voters: voters, space: map[raft.NodeID]Space{},
 		contact: map[raft.NodeID]Contact{}, actual: map[raft.GroupID]raft.Configuration{},
 	}
 	f.Extended = true // The learners are spares, and no operator has demoted them.
@@ -56,12 +57,18 @@ func (f *fleet) leaves(ids ...raft.NodeID) {
 
 func (f *fleet) runs(id raft.NodeID) bool { return f.contact[id] == Answers }
 
+func (f *fleet) spaceOf(id raft.NodeID) Space { return f.space[id] }
+
+func (f *fleet) proposer(id raft.NodeID) Proposer {
+	return Proposer{Self: id, Reaches: f.runs, Space: f.spaceOf}
+}
+
 func (f *fleet) view(id raft.NodeID) View { return View{Self: id, Reaches: f.runs} }
 
 // spread creates groups where Place puts them.
 func (f *fleet) spread(groups, replicas int) {
 	for range groups {
-		nodes, err := f.Place(nil, replicas, f.runs)
+		nodes, _, err := f.Place(nil, replicas, f.proposer(""))
 		require.NoError(f.t, err)
 		f.place(fmt.Sprint("g", len(f.Groups)), nodes...)
 	}
@@ -69,7 +76,7 @@ func (f *fleet) spread(groups, replicas int) {
 
 // decides applies the policy's next decision, after a round trip through its encoding.
 func (f *fleet) decides() []Move {
-	a := f.Decide(func(id raft.NodeID) Contact { return f.contact[id] })
+	a := f.Decide(func(id raft.NodeID) Contact { return f.contact[id] }, f.spaceOf)
 	if a == nil {
 		return nil
 	}
@@ -188,7 +195,7 @@ func TestReplicasAreSpreadOverZonesAlsoAfterARemoval(t *testing.T) {
 func TestSparesVoteInPlacedGroups(t *testing.T) {
 	f := newFleet(t, 1, "a1 a2? a3? a4?")
 	f.ask(raft.DemoteMember, "a4")
-	_, err := f.Place([]raft.NodeID{"a4"}, 1, f.runs)
+	_, _, err := f.Place([]raft.NodeID{"a4"}, 1, f.proposer(""))
 	require.ErrorContains(t, err, "among the voters and spares")
 	f.spread(1, 3)
 	d := f.Groups[0].Definition
@@ -346,7 +353,7 @@ func TestAMoveIsIgnoredIfItsTargetHasLeftTheGroupSinceTheDecision(t *testing.T) 
 	f.leads(&f.State, d) // removes a4
 
 	f.contact["a3"] = Gone
-	late := f.Decide(func(id raft.NodeID) Contact { return f.contact[id] })
+	late := f.Decide(func(id raft.NodeID) Contact { return f.contact[id] }, f.spaceOf)
 	require.Equal(t, []Move{{d.ID, "a3", "a4"}}, late.Moves)
 	f.leads(&f.State, d) // reports the removal, so a4 deletes its replica
 	f.must(Command{Assign: late})

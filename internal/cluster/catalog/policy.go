@@ -33,15 +33,16 @@ const maxAbsentSpares = 16
 type decision struct {
 	state   *State
 	contact func(raft.NodeID) Contact
+	space   func(raft.NodeID) Space
 	nodes   []*Node
 }
 
 // Decide returns the next write of the policy, or nil if there is nothing to do. It is a pure function.
-func (s *State) Decide(contact func(raft.NodeID) Contact) *Assign {
+func (s *State) Decide(contact func(raft.NodeID) Contact, space func(raft.NodeID) Space) *Assign {
 	if !s.Automatic() {
 		return nil
 	}
-	d := decision{state: s, contact: contact}
+	d := decision{state: s, contact: contact, space: space}
 	for n := range s.staying {
 		d.nodes = append(d.nodes, new(*n))
 	}

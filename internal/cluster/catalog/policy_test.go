@@ -54,7 +54,7 @@ func (a *automatic) leave(ids ...raft.NodeID) {
 func (a *automatic) contact(id raft.NodeID) Contact { return a.contacts[id] }
 
 func (a *automatic) decide() {
-	if d := a.Decide(a.contact); d != nil {
+	if d := a.Decide(a.contact, hasRoom); d != nil {
 		a.must(Command{Assign: d})
 	}
 }
@@ -91,7 +91,7 @@ func (a *automatic) follow() {
 // settled runs the policy to its end, and returns the group's voters.
 func (a *automatic) settled() string {
 	for range 10 {
-		if a.follow(); a.Decide(a.contact) == nil {
+		if a.follow(); a.Decide(a.contact, hasRoom) == nil {
 			return fmt.Sprint(a.Group(a.group).Members.Voters())
 		}
 		a.decide()
@@ -225,7 +225,7 @@ func TestASpareThatDiesDuringItsPromotionIsNotForgottenBeforeTheGroupReports(t *
 func TestADecisionFromAnOutdatedStateIsIgnored(t *testing.T) {
 	a := withVoters(t, "d")
 	a.leave("a")
-	late := a.Decide(a.contact)
+	late := a.Decide(a.contact, hasRoom)
 	a.leave("d")
 	a.must(Command{Assign: late})
 	require.Equal(t, []raft.NodeID{"a", "b", "c"}, a.Voters())
@@ -287,7 +287,7 @@ func TestAnOperatorsRoleWins(t *testing.T) {
 	a.says("d", func(x *Announcement) { x.Able = false })
 	a.ask(raft.PromoteMember, "d")
 	a.decide()
-	require.Nil(t, a.Decide(a.contact), "the policy waits for d to catch up")
+	require.Nil(t, a.Decide(a.contact, hasRoom), "the policy waits for d to catch up")
 	a.says("d", func(x *Announcement) { x.Able = true })
 	require.Equal(t, "[b c d]", a.settled())
 	a.contacts["d"] = Lost
@@ -345,3 +345,5 @@ func TestOnlyAnAnnouncementNeedsFormat2(t *testing.T) {
 	require.True(t, restored.State().Automatic())
 	require.Equal(t, m.State().Nodes, restored.State().Nodes)
 }
+
+func hasRoom(raft.NodeID) Space { return HasRoom }

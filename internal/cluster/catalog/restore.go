@@ -178,7 +178,10 @@ func (s *State) settleWaiting(g *Group, load *load) {
 	}
 	// A member that has yet to answer may lack the room, and the leader would fill its disk.
 	// The catalog's leader answers for one that is down.
-	silent := func(m raft.Member) bool { return g.Claim(m.ID) == 0 && g.Answer(m.ID) == nil && s.available(m.ID) }
+	silent := func(m raft.Member) bool {
+		stopped := s.Automatic() && s.Node(m.ID).isAway() // Unreachable would also skip a node that is short of space.
+		return g.Claim(m.ID) == 0 && g.Answer(m.ID) == nil && !stopped
+	}
 	if slices.ContainsFunc(g.Members.Members, silent) {
 		return
 	}
@@ -200,7 +203,9 @@ func (s *State) settleWaiting(g *Group, load *load) {
 func (l *load) improve(g *Group, voters []raft.NodeID) []raft.NodeID {
 	s := l.state
 	for i, id := range voters {
-		if g.Claim(id) != 0 || (g.Refusal(id) == nil && !l.isAboveOthers(id)) {
+		// The proposer of a single group has passed over the nodes that are short of space, which have few replicas.
+		spreads := g.Resumes() && l.isAboveOthers(id)
+		if g.Claim(id) != 0 || (g.Refusal(id) == nil && !spreads) {
 			continue
 		}
 		others := slices.Delete(slices.Clone(voters), i, i+1)

@@ -66,7 +66,7 @@ type Node struct {
 	// ReplacedBy takes this node's place in every group. With IfLost, it waits while this node is reachable.
 	ReplacedBy raft.NodeID
 	IfLost     bool
-	// Unreachable is set if the node was down at the last Change.
+	// Unreachable is set if the node was down or short of space at the last Change.
 	Unreachable bool
 
 	// Announcement is the node's last one, if Announced is set.

@@ -1,0 +1,131 @@
+package node
+
+import (
+	"slices"
+	"sync/atomic"
+
+	"github.com/ledgerkv/ledgerkv/internal/base/fs"
+	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
+	"github.com/ledgerkv/ledgerkv/node/transport"
+	"github.com/ledgerkv/ledgerkv/raft"
+)
+
+// A node that is short of space tells its peers, which then place new replicas elsewhere. The catalog does not record
+// that: a full node may be unable to write to it, and older releases could not read the record. See ADR 18.
+
+const (
+	// spaceHeadBytes is shorter than a transport.Mark and than a clock reading, so older releases ignore the head.
+	spaceHeadBytes = 1
+	// spaceLifetime is for how many election timeouts a report counts. It is repeated after one.
+	spaceLifetime = 4
+	// outOfSpace is the fraction of free space below which a disk counts as full, even if no write has failed yet.
+	outOfSpace = 0.01
+)
+
+// ownSpace is what this node reports about its disk.
+type ownSpace struct {
+	// due asks for a measurement. Ticker to provisioner.
+	due atomic.Bool
+	// last is a catalog.Space. Written by the provisioner; any goroutine may read it.
+	last atomic.Uint32
+}
+
+// linkSpace holds the reports of a control link.
+type linkSpace struct {
+	// due is set if the peer is to get a report. Any goroutine to the link's loop.
+	due atomic.Bool
+	// received is written by the receiver; any goroutine may read it.
+	received atomic.Pointer[peerSpace]
+}
+
+// peerSpace is a peer's report, with the tick at which it arrived. It is immutable.
+type peerSpace struct {
+	space catalog.Space
+	tick  uint64
+}
+
+// requestSpace has the provisioner measure the disk, as that may block. Ticker.
+func (p *peers) requestSpace(now uint64) {
+	if now != 1 && now%max(1, p.node.electionTicks()) != 0 {
+		return
+	}
+	p.space.due.Store(true)
+	if p.node.opts.Manual { // A simulated disk answers at once, and more turns would change the recorded schedules.
+		p.shareSpaceIfDue()
+		return
+	}
+	p.node.provisioner.loop.notify()
+}
+
+// shareSpaceIfDue reports to all peers while this node is short of space, and once more when that ends. Provisioner.
+func (p *peers) shareSpaceIfDue() {
+	if !p.space.due.Swap(false) {
+		return
+	}
+	space := p.node.measureSpace()
+	before := catalog.Space(p.space.last.Swap(uint32(space)))
+	if space == catalog.HasRoom && before == catalog.HasRoom {
+		return
+	}
+	for _, x := range p.table.Load().order {
+		x.reportSpace()
+	}
+}
+
+// greetWithSpace reports to a peer that has just connected, if this node is short of space. Any goroutine.
+func (p *peers) greetWithSpace(x *peer) {
+	if p.spaceOf(p.node.ID()) != catalog.HasRoom {
+		x.reportSpace()
+	}
+}
+
+func (x *peer) reportSpace() {
+	x.control.space.due.Store(true)
+	x.control.loop.notify()
+}
+
+// measureSpace takes a disk of unknown size to have room, until a write fails.
+func (n *Node) measureSpace() catalog.Space {
+	if slices.ContainsFunc(n.replicas(), (*replica).noSpace) {
+		return catalog.OutOfSpace
+	}
+	switch free, total, err := n.Space(); {
+	case err != nil:
+	case float64(free) < outOfSpace*float64(total):
+		return catalog.OutOfSpace
+	case float64(free) < fs.LowSpace*float64(total):
+		return catalog.LowOnSpace
+	}
+	return catalog.HasRoom
+}
+
+// sendSpace sends the report that is due. A link that is down drops it.
+func (l *link) sendSpace() {
+	if l.space.due.Swap(false) {
+		head := []byte{byte(l.node.peers.space.last.Load())}
+		_ = l.node.transport.Send(l.peer, l.class, []transport.Frame{{Kind: transport.KindBeat, Head: head}})
+	}
+}
+
+// receiveSpace keeps the report in the head of a node heartbeat, if it has one. Receiver.
+func (p *peers) receiveSpace(from raft.NodeID, head []byte) {
+	if x := p.find(from); x != nil && len(head) == spaceHeadBytes {
+		space := min(catalog.Space(head[0]), catalog.OutOfSpace)
+		x.control.space.received.Store(&peerSpace{space: space, tick: p.node.ticks.Load()})
+	}
+}
+
+// spaceOf returns what a node has recently said about its disk. The node may be this one. Any goroutine.
+func (p *peers) spaceOf(id raft.NodeID) catalog.Space {
+	n := p.node
+	if id == n.ID() {
+		return catalog.Space(p.space.last.Load())
+	}
+	if x := p.find(id); x != nil {
+		r := x.control.space.received.Load()
+		if r != nil && n.ticks.Load() <= r.tick+spaceLifetime*n.electionTicks() {
+			return r.space
+		}
+	}
+	return catalog.HasRoom
+}
