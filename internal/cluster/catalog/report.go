@@ -54,6 +54,9 @@ func (s *State) report(r *Report) {
 	}
 	before, imported := g.Members, g.Imported
 	resized := !g.Imported && !g.Everywhere() && len(unasked) > 0
+	if changesVoters(g.Members, r.Members) {
+		g.arranged = resized
+	}
 	g.Goals = s.openGoals(g, r.Members, r.Version)
 	// Otherwise two leaders that each omit the other's group would report in turn forever.
 	marksOmitted := !g.Omitted || !g.Members.Equal(r.Members)
@@ -83,6 +86,13 @@ func (s *State) report(r *Report) {
 	if resized {
 		g.Placement = &Placement{Replicas: uint16(max(1, len(s.plannedVoters(g)))), Settings: g.Placement.Settings}
 	}
+}
+
+// changesVoters reports whether two configurations differ in the members that vote, or that Raft is to promote.
+func changesVoters(before, after raft.Configuration) bool {
+	return slices.ContainsFunc(slices.Concat(before.Members, after.Members), func(m raft.Member) bool {
+		return (roleIn(before, m.ID) == Voter) != (roleIn(after, m.ID) == Voter)
+	})
 }
 
 // adoptRole makes an operator's change of one group the intent.

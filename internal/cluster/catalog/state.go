@@ -125,6 +125,10 @@ type Group struct {
 	Auth   Auth
 	// Source is set for a group that comes from the archive. It needs catalog format 3.
 	Source *Source
+
+	// arranged is set if an operator has made the last change of a placed group's voters. No format has room for it,
+	// so it is lost in a snapshot, and replicas may differ in it. Only the policy may read it.
+	arranged bool
 }
 
 // Goal is a membership change that a group has yet to make. Goals of one version are made together.
