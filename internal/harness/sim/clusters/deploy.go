@@ -20,6 +20,8 @@ type deployment struct {
 	taken int
 	// clean: no random fault has begun since then. incident: a step has made a node fail since then.
 	clean, incident bool
+	// short is the host that all others know to be short of space, or nil.
+	short *host
 
 	// names and addresses count those that were given out.
 	names, addresses int
@@ -50,12 +52,14 @@ var deploySteps = map[Step]func(*deployment) bool{
 	Expel: (*deployment).expel, Declare: (*deployment).declare, Drop: (*deployment).drop, Settle: (*deployment).settle,
 	AddTenants: (*deployment).addTenants, ShrinkInTurn: (*deployment).scaleDownInTurn,
 	SpreadLeaders: (*deployment).spreadLeaders, ChooseLeader: (*deployment).chooseLeader,
-	StallLeader: (*deployment).stallLeader,
+	StallLeader: (*deployment).stallLeader, CreateTogether: (*deployment).createTogether,
+	RunLow: (*deployment).runLow, FillDisk: (*deployment).fillDisk, MoveByHand: (*deployment).moveByHand,
 }
 
 // cleanSteps measure a time, or take long, and so run without random faults.
 var cleanSteps = []Step{
 	SilenceVoter, FreezeLeader, LoseZone, Forget, ShrinkInTurn, SpreadLeaders, ChooseLeader, StallLeader,
+	CreateTogether, RunLow, FillDisk, MoveByHand,
 }
 
 func (w *world) playDeployment() {

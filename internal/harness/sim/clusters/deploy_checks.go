@@ -64,6 +64,7 @@ func (d *deployment) checkFixedRoles(r *node.Group, c node.Configuration) {
 }
 
 func (d *deployment) checkCatalog(s *catalog.State) {
+	d.checkRoom(s)
 	forgotten := 0
 	for _, x := range s.Nodes {
 		if x.Forgotten {

@@ -200,7 +200,7 @@ func (d *deployment) placedDivergence(g *group) error {
 			return fmt.Errorf("%v keeps a replica, and is no member", h)
 		}
 	}
-	if len(holders) < g.replicas {
+	if len(holders) < g.replicas || d.isArranged(g) { // An operator may choose uneven zones.
 		return nil
 	}
 	return checkSpread(holders, holders, d.eligible())

@@ -57,6 +57,11 @@ const (
 	SpreadLeaders Step = "leaders spread"
 	ChooseLeader  Step = "operator transfers a leadership"
 	StallLeader   Step = "leader stalls for a moment"
+
+	CreateTogether Step = "groups created together"
+	RunLow         Step = "groups placed while a disk is low on space"
+	FillDisk       Step = "groups placed while a disk is full"
+	MoveByHand     Step = "operator moves a placed replica"
 )
 
 // rollouts are the sequences of which the plans with a service are made.
@@ -78,6 +83,9 @@ var tenantRollouts = [][]Step{
 	{Restart}, {Restart}, {ShrinkInTurn}, {ShrinkInTurn}, {ScaleUp, ScaleDown}, {StopVoters}, {BlueGreen},
 	{StartFirst}, {StopFirst}, {RestartAll}, {SilenceVoter},
 }
+
+// placements create the first placed groups of a service.
+var placements = []Step{CreateTogether, RunLow, FillDisk}
 
 // DrawDeployment returns the plan of a seed in which a deployer and an autoscaler run a service.
 func DrawDeployment(seed uint64) Plan {
@@ -103,6 +111,10 @@ func DrawDeployment(seed uint64) Plan {
 		case 8:
 			p.Steps = append(p.Steps, StallLeader)
 		}
+		return p
+	}
+	if seed%8 == 3 {
+		p.Steps = slices.Concat(p.Steps, []Step{placements[seed/8%3], MoveByHand}, pick(r, tenantRollouts))
 		return p
 	}
 	if r.IntN(4) == 0 {

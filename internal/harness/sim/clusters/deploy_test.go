@@ -45,3 +45,11 @@ func TestTheSameSeedGivesTheSameDeployment(t *testing.T) {
 		require.Equal(t, Run(p, RunOptions{}), Run(p, RunOptions{}), "seed %d", seed)
 	}
 }
+
+func TestPlacementMeetsShortDisksAndAnOperatorsMoves(t *testing.T) {
+	for i, step := range placements {
+		p := Plan{Seed: *firstSeed + uint64(i), Founding: ByName, Service: Service{Voters: 3, Replicas: 3, Zones: i}}
+		p.Steps = []Step{step, MoveByHand}
+		require.NoError(t, Run(p, RunOptions{}).Violation, "%s, seed %d", step, p.Seed)
+	}
+}

@@ -32,6 +32,8 @@ type host struct {
 	boundTo string
 	copied  *diskCopy
 	full    bool
+	// low: its disk reports little free space.
+	low bool
 	// omitted are the declared groups that its settings lack.
 	omitted []*group
 	// rolledBack: its disk was reset since the cluster last converged.
@@ -114,7 +116,7 @@ func (h *host) start() {
 		h.disk.CrashAt(h.disk.Ops() + 1 + w.random.IntN(80))
 	}
 	opts := h.settings
-	opts.FS = h.disk
+	opts.FS = gaugedDisk{h.disk, h}
 	opts.Transport = h.transport
 	if w.deployment != nil {
 		opts.Transport = resolver{h.transport}

@@ -44,7 +44,9 @@ type group struct {
 	// declared: the nodes' settings list it.
 	declared bool
 	// replicas is 0 for a group on all nodes. It may be exceeded once a learner of the group was promoted.
-	replicas  int
+	replicas int
+	// arranged are the voters after the last move by an operator of a service.
+	arranged  []node.NodeID
 	mayExceed bool
 	// exceptions are the nodes whose role in this group differs from that in the cluster.
 	exceptions map[*host]role

@@ -83,7 +83,8 @@ func (r Reached) MissingInDeployments() []string {
 		longPartition, addressChanged, addressesSwapped, voteHandedOver, leaveTimedOut, votersBroughtBack, nodeAbsent,
 		nodeForgotten, forgottenReturns, replicaWaits, leaderMoved,
 	}
-	for _, rollout := range slices.Concat(rollouts, longRollouts, tenantRollouts, [][]Step{{Adopt, Place, ChooseLeader, StallLeader}}) {
+	others := [][]Step{placements, {Adopt, Place, ChooseLeader, StallLeader, MoveByHand}}
+	for _, rollout := range slices.Concat(rollouts, longRollouts, tenantRollouts, others) {
 		for _, step := range rollout {
 			all = append(all, string(step))
 		}
