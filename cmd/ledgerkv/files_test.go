@@ -5,7 +5,9 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -29,7 +31,12 @@ func TestAClientThatIsOneTooManyLearnsWhy(t *testing.T) {
 		c, err := client.Open(client.Options{Endpoints: []string{fmt.Sprintf("127.0.0.1:%d", base+11)}})
 		require.NoError(t, err)
 		defer c.Close()
-		if _, err := c.Status(ctx); err != nil {
+		nodes, err := c.Status(ctx) // A full port still answers this.
+		require.NoError(t, err)
+		if strings.Contains(nodes[0].Report.Warning, "the client port has too many connections") {
+			brief, cancel := context.WithTimeout(ctx, 2*time.Second)
+			defer cancel()
+			_, err := c.Get(brief, []byte("k"))
 			require.ErrorContains(t, err, "this node has reached its limit of")
 			require.ErrorContains(t, err, "open file limit of 256 restricts its connections: raise that limit (ulimit -n, LimitNOFILE=)")
 			return
