@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/fs"
+	"github.com/ledgerkv/ledgerkv/internal/base/memlimit"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/statemachine"
 	"github.com/ledgerkv/ledgerkv/statemachine/btree"
@@ -46,7 +47,8 @@ type EngineOptions struct {
 	disk pebbleDisk
 	// memTableBytes, mergeBytes and cacheGrowthBytes are those of pebble.Options.
 	memTableBytes, mergeBytes, cacheGrowthBytes int64
-	// watchBytes, if set, limits the changes that each machine keeps for its watchers.
+	// watches, if set, is the memory for the changes that the machines keep for their watchers. Each may use watchBytes.
+	watches    *memlimit.Pool
 	watchBytes int
 	// meter, if set, counts the memory of the machines.
 	meter *kvmachine.Meter
@@ -128,8 +130,8 @@ func (f *Factory) newMachine(engine statemachine.Engine) *kvmachine.Machine {
 	if f.opts.meter != nil {
 		f.opts.meter.Count(m)
 	}
-	if f.opts.watchBytes > 0 {
-		kvmachine.LimitWatchWindow(m, f.opts.watchBytes)
+	if f.opts.watches != nil {
+		kvmachine.ShareWatchWindow(m, f.opts.watchBytes, f.opts.watches)
 	}
 	return m
 }

@@ -35,6 +35,8 @@ const (
 	memorySteps = 256
 	// peakMemTables is about how many times the size of a memtable Pebble briefly has on the heap beyond its claim.
 	peakMemTables = 2
+	// maxWindowBytes is the most that a store keeps of its newest changes for watches.
+	maxWindowBytes = 16 << 20
 )
 
 // memoryPlan divides a memory limit. All sizes are in bytes, and 0 without a limit.
@@ -172,13 +174,17 @@ func (m *hostMemory) sizeEngines(opts *EngineOptions) {
 	opts.meter = m.meter
 	opts.CacheBytes, opts.memTableBytes = m.cacheBytes, m.memTableBytes
 	opts.cacheGrowthBytes = m.cacheGrowthBytes
+	window, allWindows := int64(maxWindowBytes), int64(4*maxWindowBytes)
 	if p := m.plan.Load(); p.heap > 0 {
 		opts.mergeBytes = p.heap / 16
-		opts.watchBytes = int(p.backlog())
+		window = min(p.backlog(), window)
 		if m.rank > 1 {
-			opts.watchBytes = int(min(max(p.heap/16/m.rank, 1<<20), p.backlog()))
+			window = min(max(p.heap/16/m.rank, 1<<20), window)
 		}
+		allWindows = max(p.heap/16/m.rank, 2*window) // One store never has to give up a part of its window.
 	}
+	opts.watchBytes = int(window)
+	opts.watches = memlimit.NewPool(window, allWindows)
 }
 
 // sizeBuffers lowers the default buffers of one of the host's groups to fit the limit. None of them refuses a

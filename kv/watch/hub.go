@@ -40,8 +40,10 @@ type Hub struct {
 	// revision is the one up to which changes were published.
 	revision model.Revision
 	index    index
-	watchers int
+	watchers []*Watcher
 	window   window
+	// addToPool is nil unless the window is shared; see ShareWindow.
+	addToPool func(bytes int64)
 }
 
 // NewHub returns a [Hub] to which one state machine publishes its changes. The hub's watchers read
@@ -63,11 +65,35 @@ func (h *Hub) LimitWindow(bytes int) {
 // Changes collects a state machine's changes until they are passed to Hub.Publish.
 type Changes struct{ events []model.Event }
 
+// keptChanges is the largest buffer, in events, that a hub keeps between batches. Larger ones go to spareChanges, so
+// that a store that was busy once does not hold one for good.
+const keptChanges = 64
+
+var spareChanges sync.Pool // of *[]model.Event
+
+func (c *Changes) add(e model.Event) {
+	if c.events == nil {
+		if spare, ok := spareChanges.Get().(*[]model.Event); ok {
+			c.events = *spare
+		}
+	}
+	c.events = append(c.events, e)
+}
+
+func (c *Changes) reset() {
+	clear(c.events)
+	c.events = c.events[:0]
+	if cap(c.events) > keptChanges {
+		spareChanges.Put(new(c.events))
+		c.events = nil
+	}
+}
+
 // Put records that a key was set. key and value must not be modified until [Hub.Publish] returns.
 // Put does nothing if the receiver is nil.
 func (c *Changes) Put(key, value []byte, item statemachine.Item) {
 	if c != nil {
-		c.events = append(c.events, model.Event{Item: model.Item{
+		c.add(model.Event{Item: model.Item{
 			Key: key, Value: value, Version: item.Version, Lease: model.LeaseID(item.Lease),
 			CreateRevision: model.Revision(item.Create), ModRevision: model.Revision(item.Mod),
 		}})
@@ -78,8 +104,7 @@ func (c *Changes) Put(key, value []byte, item statemachine.Item) {
 // Delete does nothing if the receiver is nil.
 func (c *Changes) Delete(key []byte, revision statemachine.Revision) {
 	if c != nil {
-		c.events = append(c.events,
-			model.Event{Item: model.Item{Key: key, ModRevision: model.Revision(revision)}, Deleted: true})
+		c.add(model.Event{Item: model.Item{Key: key, ModRevision: model.Revision(revision)}, Deleted: true})
 	}
 }
 
@@ -103,7 +128,8 @@ func (h *Hub) Publish(changes *Changes, revision statemachine.Revision) {
 	}
 	var told []*Watcher
 	h.mu.Lock()
-	if to := model.Revision(revision); to > h.revision {
+	before := h.window.bytes
+	if to := model.Revision(revision); to > h.revision && !h.closed {
 		if changes == nil {
 			told = h.skip(to)
 		} else {
@@ -111,10 +137,9 @@ func (h *Hub) Publish(changes *Changes, revision statemachine.Revision) {
 		}
 		h.revision = to
 	}
-	h.mu.Unlock()
+	h.unlockAndReport(before)
 	if changes != nil {
-		clear(changes.events)
-		changes.events = changes.events[:0]
+		changes.reset()
 	}
 	for _, w := range told {
 		w.wake()
@@ -170,11 +195,13 @@ func (s *subject) wakeIdle(first, last model.Revision, told []*Watcher) []*Watch
 func (h *Hub) Close() {
 	var told []*Watcher
 	h.mu.Lock()
+	before := h.window.bytes
 	if !h.closed {
 		h.closed = true
+		h.window.reset(h.revision)
 		h.index.each(func(s *subject) { told = s.wakeIdle(h.revision+1, math.MaxUint64, told) })
 	}
-	h.mu.Unlock()
+	h.unlockAndReport(before)
 	for _, w := range told {
 		w.wake()
 	}

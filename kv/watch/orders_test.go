@@ -161,6 +161,7 @@ func TestWatchersComeAndGoAtAnyStepOfABatch(t *testing.T) {
 func comeAndGo(t *testing.T, random *rand.Rand) {
 	m := newApplying()
 	m.hub.LimitWindow([]int{0, 300, 700, 1 << 20}[random.IntN(4)])
+	pool := m.share()
 	keys := func() string { return []string{"a", "b", "c", "ab", "abc"}[random.IntN(5)] }
 	steps := []func(){func() { m.write([]string{keys(), keys(), keys()}[:random.IntN(4)]...) }, m.commit, m.publish}
 	cursors := make([]*cursor, 1+random.IntN(4))
@@ -177,6 +178,8 @@ func comeAndGo(t *testing.T, random *rand.Rand) {
 		case choice == 4:
 			c.Close()
 			cursors[i] = nil
+		case choice == 5:
+			pool.release(random.Int64N(1000))
 		default:
 			c.read()
 		}
@@ -191,6 +194,7 @@ func comeAndGo(t *testing.T, random *rand.Rand) {
 		}
 	}
 	m.hub.Close()
+	require.Zero(t, pool.bytes)
 	for _, c := range slices.DeleteFunc(cursors, func(c *cursor) bool { return c == nil }) {
 		require.False(t, c.waiting)
 		c.check()

@@ -1,6 +1,8 @@
 package watch
 
 import (
+	"slices"
+
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )
@@ -21,6 +23,8 @@ type Watcher struct {
 
 	// The rest is guarded by the hub's mu. subject is nil once the watcher is closed.
 	subject *subject
+	// slot is its index in the hub's watchers.
+	slot int
 	// next is the first revision that may have undelivered changes. A watcher is idle if it has
 	// none up to the hub's revision, regardless of next. It is then in its subject's idle list, at
 	// the index place.
@@ -48,7 +52,9 @@ func (h *Hub) Watch(opts model.WatchOptions, wake func()) (*Watcher, error) {
 	if oldest := h.history.Oldest(); opts.Revision < oldest {
 		return nil, &model.RevisionError{Asked: opts.Revision, Bound: oldest, Err: model.ErrCompacted}
 	}
-	if h.watchers++; h.watchers == 1 {
+	w.slot = len(h.watchers)
+	h.watchers = append(h.watchers, w)
+	if len(h.watchers) == 1 {
 		// Every later commit is published, because the machine checks watched after each commit,
 		// and the revision is read after watched is set.
 		h.watched.Store(true)
@@ -168,7 +174,7 @@ func (w *Watcher) Cursor() model.Revision {
 func (w *Watcher) Close() {
 	h, s := w.hub, w.subject
 	h.mu.Lock()
-	defer h.mu.Unlock()
+	defer h.unlockAndReport(h.window.bytes)
 	if s == nil {
 		return
 	}
@@ -182,7 +188,11 @@ func (w *Watcher) Close() {
 	if s.watchers--; s.watchers == 0 {
 		h.index.remove(s)
 	}
-	if h.watchers--; h.watchers == 0 {
+	last := len(h.watchers) - 1
+	h.watchers[w.slot] = h.watchers[last]
+	h.watchers[w.slot].slot = w.slot
+	h.watchers = slices.Delete(h.watchers, last, last+1)
+	if len(h.watchers) == 0 {
 		h.watched.Store(false)
 		h.window.reset(h.revision)
 	}

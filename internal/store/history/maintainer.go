@@ -44,7 +44,8 @@ type Maintainer struct {
 	// clock belongs to the node's owner loop.
 	clock kvmachine.LeaseClock
 
-	scans scans
+	scans   scans
+	watches slowWatches
 
 	mu      sync.Mutex
 	deletes deleteWatch
@@ -276,6 +277,9 @@ func (k *Maintainer) compact(clock node.Clock, leads bool) (entry []byte, wait t
 	}
 	k.expired = max(k.expired, forget)
 	forget = min(forget, k.scans.oldest(at, m.Compacted()))
+	if leads && forget > m.Compacted() { // Only then, because this visits every watch.
+		forget = min(forget, k.watches.oldest(at, kvmachine.OldestWatch(m)))
+	}
 	grown := at.revision != k.lastRevision
 	k.lastRevision = at.revision
 	switch {

@@ -125,8 +125,11 @@ func (s *scans) oldest(now sample, compacted model.Revision) model.Revision {
 	return oldest
 }
 
-// OldestScan returns the oldest revision that a scan is reading, or newest.
+// OldestScan returns the oldest revision that a scan is reading or a slow watch needs, or newest.
 func (k *Maintainer) OldestScan(newest model.Revision) model.Revision {
+	if cursor := kvmachine.OldestWatch(kvmachine.Of(k.group)); cursor != 0 {
+		newest = min(newest, cursor-1)
+	}
 	k.scans.mu.Lock()
 	defer k.scans.mu.Unlock()
 	for revision := range k.scans.running {
@@ -142,10 +145,17 @@ func (s *scans) extend(limits *kvmachine.MemberSettings, leads bool) {
 	defer s.mu.Unlock()
 	for _, scan := range s.running {
 		needed := !leads || scan.renewals >= longRenewals
-		if needed && scan.lasting && limits.Keep >= 0 {
-			limits.Keep = max(limits.Keep, scanHistory)
-			limits.Bytes = max(limits.Bytes, scanHistoryBytes)
+		if needed && scan.lasting {
+			raiseForScan(limits)
 		}
 		scan.lasting = true
+	}
+}
+
+// raiseForScan raises a member's limits to those of a scan, unless its history never expires.
+func raiseForScan(limits *kvmachine.MemberSettings) {
+	if limits.Keep >= 0 {
+		limits.Keep = max(limits.Keep, scanHistory)
+		limits.Bytes = max(limits.Bytes, scanHistoryBytes)
 	}
 }

@@ -112,7 +112,9 @@ func (k *Maintainer) outdatedRecord(etcd string) []byte {
 	k.mu.Unlock()
 	own.Etcd = etcd
 	k.scans.extend(&own, k.group.Role().Ready)
-	recorded := kvmachine.RecordedSettings(kvmachine.Of(k.group))
+	m := kvmachine.Of(k.group)
+	k.watches.extend(&own, kvmachine.OldestWatch(m), m.Revision())
+	recorded := kvmachine.RecordedSettings(m)
 	self, isMember := k.group.Self()
 	switch {
 	case len(recorded) == 0 && own == (kvmachine.MemberSettings{}):

@@ -337,6 +337,9 @@ func (m *Machine) Restore(chunks statemachine.ChunkSource) error {
 // Close closes the engine. Running steps of reads are not disturbed; later reads fail.
 func (m *Machine) Close() error {
 	m.watchers.Close()
+	if m.metered.counted.Swap(false) {
+		m.metered.meter.machines.Add(-1)
+	}
 	m.streams.committed.stop(statemachine.ErrClosed)
 	m.closeUnloaded()
 	m.open.Lock()

@@ -10,6 +10,8 @@ import (
 // Meter charges the memory of a node's machines to a budget. It is safe for concurrent use.
 type Meter struct {
 	budget *memlimit.Budget
+	// machines is the number of those that are open.
+	machines atomic.Int64
 	// caches is the memory of an engine that keeps its data on disk, and stored the size of that data.
 	caches *memlimit.Claim
 	stored atomic.Int64
@@ -44,6 +46,8 @@ func (t *Meter) Changed() <-chan struct{} { return t.changed }
 // Count adds a new machine to the meter, until the machine is closed.
 func (t *Meter) Count(m *Machine) {
 	m.metered.meter = t
+	m.metered.counted.Store(true)
+	t.machines.Add(1)
 	if memory, ok := m.engine.(*btree.Engine); ok {
 		m.metered.engine = memory
 	}
@@ -77,6 +81,8 @@ type memoryEngine interface {
 // metered is a machine's part of a Meter. Written by the applier, read by any goroutine.
 type metered struct {
 	meter *Meter
+	// counted is set while the machine is one of the meter's machines.
+	counted atomic.Bool
 	// engine is nil if the data is on disk. stored is then its size.
 	engine                         memoryEngine
 	live, history, retired, stored atomic.Int64

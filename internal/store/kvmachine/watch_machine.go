@@ -3,6 +3,7 @@ package kvmachine
 import (
 	"errors"
 
+	"github.com/ledgerkv/ledgerkv/internal/base/memlimit"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/kv/watch"
 	"github.com/ledgerkv/ledgerkv/statemachine"
@@ -15,8 +16,20 @@ func (m *Machine) Watch(opts model.WatchOptions, wake func()) (*watch.Watcher, e
 	return m.watchers.Watch(opts, wake)
 }
 
-// LimitWatchWindow calls watch.Hub.LimitWindow for m's watchers.
-func LimitWatchWindow(m *Machine, bytes int) { m.watchers.LimitWindow(bytes) }
+// ShareWatchWindow limits the changes that a new machine keeps for its watchers, and takes their memory from a pool.
+func ShareWatchWindow(m *Machine, bytes int, pool *memlimit.Pool) {
+	m.watchers.LimitWindow(bytes)
+	m.watchers.ShareWindow(pool.Join)
+}
+
+// OldestWatch returns watch.Hub.OldestCursor, or 0 if the node has no other machine that could take the memory of
+// m's window. Safe from any goroutine.
+func OldestWatch(m *Machine) model.Revision {
+	if meter := m.metered.meter; meter == nil || meter.machines.Load() < 2 {
+		return 0
+	}
+	return m.watchers.OldestCursor()
+}
 
 // watchHistory provides a machine's history to its watchers.
 type watchHistory struct{ *Machine }

@@ -1,0 +1,45 @@
+package history
+
+import (
+	"sync"
+
+	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
+	"github.com/ledgerkv/ledgerkv/kv/model"
+)
+
+// slowWatches makes compaction wait for watches as it does for scans. A store that is alone serves a slow watch from
+// its window of recent changes, even if they are compacted. But the node's other stores can take that memory at any
+// time, and then the history has the only copy. It is safe for concurrent use.
+type slowWatches struct {
+	mu sync.Mutex
+	// cursor is the last result of kvmachine.OldestWatch, which it has had since the sample began.
+	cursor model.Revision
+	began  sample
+	// latest is the store's revision at the last call of extend.
+	latest model.Revision
+}
+
+// oldest returns the revision up to which a store whose oldest watch is at cursor may be compacted.
+func (w *slowWatches) oldest(now sample, cursor model.Revision) model.Revision {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if cursor != w.cursor || w.began.written > now.written { // A new machine counts from 0.
+		w.cursor = cursor
+		w.began = now
+	}
+	if cursor == 0 || now.time-w.began.time >= scanHistory || now.written-w.began.written >= scanHistoryBytes {
+		return now.revision
+	}
+	return cursor - 1
+}
+
+// extend raises a member's limits if a watch has not read what the store had at the previous call. A leader does
+// that too, because any member may compact a store to save memory.
+func (w *slowWatches) extend(limits *kvmachine.MemberSettings, cursor, latest model.Revision) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if cursor != 0 && cursor <= w.latest {
+		raiseForScan(limits)
+	}
+	w.latest = latest
+}

@@ -1,0 +1,162 @@
+package kv_test
+
+import (
+	"fmt"
+	"iter"
+	"runtime"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
+	"github.com/ledgerkv/ledgerkv/kv"
+	"github.com/ledgerkv/ledgerkv/kv/kvtest"
+	"github.com/ledgerkv/ledgerkv/node"
+)
+
+// pausedWatch is a watch whose caller has stopped reading.
+type pausedWatch struct {
+	next  func() (kv.WatchBatch, error, bool)
+	first kv.Revision
+}
+
+func pauseWatch(t *testing.T, store *kv.Store) pausedWatch {
+	next, stop := iter.Pull2(store.Watch(t.Context(), kv.WatchOptions{Progress: true}))
+	t.Cleanup(stop)
+	batch, err, _ := next()
+	require.NoError(t, err)
+	return pausedWatch{next, batch.Revision + 1}
+}
+
+// requireChanges reads n changes, which must have consecutive revisions.
+func (w pausedWatch) requireChanges(t *testing.T, n int) {
+	for want := w.first; want < w.first+kv.Revision(n); {
+		batch, err, _ := w.next()
+		require.NoError(t, err)
+		for _, e := range batch.Events {
+			require.Equal(t, want, e.Item.ModRevision)
+			want++
+		}
+	}
+}
+
+// putLarge writes n revisions of 128 KiB.
+func putLarge(t *testing.T, store *kv.Store, n int) {
+	for range n {
+		_, err := store.Put(t.Context(), []byte("k"), make([]byte, 128<<10))
+		require.NoError(t, err)
+	}
+}
+
+func manyStores(n int) (groups []kv.GroupOptions) {
+	for i := range n {
+		groups = append(groups, kv.StoreGroup(node.GroupID(i+1), fmt.Sprint("s", i)))
+	}
+	return groups
+}
+
+// openStores returns n stores of a host on Pebble.
+func openStores(t *testing.T, n int, limit int64) (stores []*kv.Store) {
+	host, err := kv.OpenHost(t.Context(), kv.HostOptions{
+		Node: node.Options{Dir: t.TempDir()}, Engine: kv.Pebble, MemoryLimit: limit, Groups: manyStores(n),
+	})
+	require.NoError(t, err)
+	t.Cleanup(func() { require.NoError(t, host.Close()) })
+	for i := range n {
+		stores = append(stores, host.Store(fmt.Sprint("s", i)))
+	}
+	return stores
+}
+
+// heapFrom returns about how much of the live heap the function with the given name has allocated.
+func heapFrom(function string) (bytes int64) {
+	runtime.GC()
+	runtime.GC()
+	n, _ := runtime.MemProfile(nil, false)
+	records := make([]runtime.MemProfileRecord, n+1000)
+	n, _ = runtime.MemProfile(records, false)
+	for _, r := range records[:n] {
+		for frames, more := runtime.CallersFrames(r.Stack()), true; more; {
+			var frame runtime.Frame
+			if frame, more = frames.Next(); frame.Function == "github.com/ledgerkv/ledgerkv/"+function {
+				bytes += r.InUseBytes()
+				break
+			}
+		}
+	}
+	return bytes
+}
+
+// profileAllAllocations makes heapFrom exact for large objects. The test must not be parallel.
+func profileAllAllocations(t *testing.T) {
+	rate := runtime.MemProfileRate
+	runtime.MemProfileRate = 4 << 10
+	t.Cleanup(func() { runtime.MemProfileRate = rate })
+}
+
+func TestStoresWithStuckWatchesShareTheMemoryForChanges(t *testing.T) {
+	profileAllAllocations(t)
+	const windows = "kv/watch.(*window).add"
+	before := heapFrom(windows)
+	stores := openStores(t, 8, 128<<20)
+	quiet := pauseWatch(t, stores[0])
+	putLarge(t, stores[0], 4)
+	require.NoError(t, stores[0].Compact(t.Context(), quiet.first+3))
+	var busy []pausedWatch
+	for _, store := range stores[1:] {
+		busy = append(busy, pauseWatch(t, store))
+		putLarge(t, store, 24)
+	}
+	require.InDelta(t, 6<<20, heapFrom(windows)-before, 3<<20)
+	quiet.requireChanges(t, 4)
+	for _, w := range busy {
+		w.requireChanges(t, 24)
+	}
+}
+
+func TestAStoreKeepsItsWholeWindowIfTheOthersNeedNone(t *testing.T) {
+	stores := openStores(t, 4, 128<<20)
+	for _, store := range stores[1:] {
+		w := pauseWatch(t, store)
+		putLarge(t, store, 24)
+		w.requireChanges(t, 24)
+	}
+	w := pauseWatch(t, stores[0])
+	putLarge(t, stores[0], 31)
+	require.NoError(t, stores[0].Compact(t.Context(), w.first+30))
+	w.requireChanges(t, 31)
+}
+
+func TestCompactionWaitsForAWatchWhoseWindowOtherStoresTake(t *testing.T) {
+	t.Parallel()
+	keep := []time.Duration{100 * time.Millisecond, 5 * time.Second} // A follower needs 2 s to tell the leader.
+	for role, watching := range map[string]int{"leader": 0, "follower": 1} {
+		t.Run(role, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c := kvtest.NewWith(t, 2, kvtest.Options{Configure: func(_ int, opts *kv.HostOptions) {
+					opts.MemoryLimit = 128 << 20
+					opts.Groups[0].KeepHistory = keep[watching]
+					opts.Groups = append(opts.Groups[:1], manyStores(4)[1:]...)
+				}})
+				c.SetLeader(0)
+				store := c.Store(watching)
+				require.NoError(t, c.Store(0).RaiseFormat(t.Context(), kvmachine.FormatSettings))
+				w := pauseWatch(t, store)
+				putLarge(t, store, 24)
+				time.Sleep(time.Minute)
+				for i := 1; i < 4; i++ {
+					other := store.Host().Store(fmt.Sprint("s", i))
+					pauseWatch(t, other)
+					putLarge(t, other, 24)
+				}
+				w.requireChanges(t, 24)
+
+				time.Sleep(time.Minute)
+				_, err := store.Range(t.Context(), kv.RangeOptions{Revision: w.first})
+				require.ErrorIs(t, err, kv.ErrCompacted)
+			})
+		})
+	}
+}
