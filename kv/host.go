@@ -200,12 +200,6 @@ func (h *Host) Groups() []HostedGroup {
 	return slices.Clone(h.groups)
 }
 
-func (h *Host) groupCount() int {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	return len(h.groups)
-}
-
 // Store returns the named store. It returns nil if this node has no such store, or if the store is
 // damaged or not open yet. Use Host.Groups to tell these cases apart. [Host.DB] reaches a store on any node.
 //

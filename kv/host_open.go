@@ -158,10 +158,11 @@ func (h *Host) openGroup(n *node.Node, opts GroupOptions) (group *node.Group, st
 	if opts.Store {
 		opts.Factory, opts.NewestFormat = h.factory, true
 	}
-	h.memory.sizeBuffers(&opts.GroupOptions, h.groupCount())
+	h.memory.sizeBuffers(&opts.GroupOptions)
 	if group, err = n.OpenGroup(opts.GroupOptions); err != nil {
 		return nil, nil, err
 	}
+	h.memory.shareTail(group)
 	if opts.Store {
 		if store, err = attach(group, opts.AttachOptions, h.log.With("group", group.Name())); err != nil {
 			return nil, nil, err

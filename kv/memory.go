@@ -80,6 +80,9 @@ type hostMemory struct {
 	budget *memlimit.Budget
 	claim  *memlimit.Claim
 	meter  *kvmachine.Meter
+	// tails is the memory for the newest entries of the groups' logs. Each may use tailBytes.
+	tails     *memlimit.Pool
+	tailBytes int64
 	// rank is the number of those hosts when this one was created, including itself.
 	rank int64
 	plan atomic.Pointer[memoryPlan]
@@ -118,6 +121,7 @@ func newHostMemory(opts *HostOptions, log *slog.Logger) *hostMemory {
 	})
 	m.meter = kvmachine.NewMeter(m.budget, m.claim, func(need int64) { m.logOverflow(log, need) })
 	m.replan(limits)
+	m.sizeTails()
 	return m
 }
 
@@ -189,7 +193,7 @@ func (m *hostMemory) sizeEngines(opts *EngineOptions) {
 
 // sizeBuffers lowers the default buffers of one of the host's groups to fit the limit. None of them refuses a
 // write when it is full.
-func (m *hostMemory) sizeBuffers(opts *node.GroupOptions, groups int) {
+func (m *hostMemory) sizeBuffers(opts *node.GroupOptions) {
 	p := m.plan.Load()
 	if p.heap == 0 {
 		return
@@ -198,8 +202,22 @@ func (m *hostMemory) sizeBuffers(opts *node.GroupOptions, groups int) {
 	opts.UnsyncedBytes = cmp.Or(opts.UnsyncedBytes, backlog)
 	opts.UnappliedBytes = cmp.Or(opts.UnappliedBytes, backlog)
 	opts.InflightBytes = cmp.Or(opts.InflightBytes, min(backlog, raft.DefaultMaxInflightBytes))
-	tail := min(max(p.heap/32/m.rank/int64(max(groups, 1)), 64<<10), ledger.DefaultTailBytes)
-	opts.TailBytes = cmp.Or(opts.TailBytes, int(tail))
+}
+
+// sizeTails divides the memory for the newest entries of the host's logs.
+func (m *hostMemory) sizeTails() {
+	all := int64(8 * ledger.DefaultTailBytes)
+	if heap := m.plan.Load().heap; heap > 0 {
+		all = heap / 32 / m.rank
+	}
+	m.tailBytes = min(max(all, 64<<10), ledger.DefaultTailBytes)
+	all = max(all, 2*m.tailBytes) // One log never has to give up a part of its tail, or its spare buffers.
+	m.tails = memlimit.NewPool(all, all)
+}
+
+// shareTail has a group's log take its default cache from the host's pool, unless it does so already.
+func (m *hostMemory) shareTail(group *node.Group) {
+	group.Ledger().ShareTail(int(m.tailBytes), m.tails.Join)
 }
 
 // report describes the memory for the metrics and health checks.
@@ -246,6 +264,9 @@ func (h *Host) watchMemory(ctx context.Context) error {
 		h.memory.replan(limits)
 		open := make(map[*Store]*storeMemory, len(watched))
 		for _, g := range h.Groups() {
+			if g.Group != nil {
+				h.memory.shareTail(g.Group) // A repair opens the log anew.
+			}
 			if g.Store == nil || isDropped(g.Group) || errors.Is(g.Store.group.Serving(), node.ErrNotAdmitted) {
 				continue
 			}

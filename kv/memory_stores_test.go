@@ -160,3 +160,13 @@ func TestCompactionWaitsForAWatchWhoseWindowOtherStoresTake(t *testing.T) {
 		})
 	}
 }
+
+func TestGroupsShareTheMemoryForTheirNewestEntries(t *testing.T) {
+	profileAllAllocations(t)
+	const tails = "ledger.(*tail).grow"
+	before := heapFrom(tails)
+	for _, store := range openStores(t, 16, -1) {
+		putLarge(t, store, 32)
+	}
+	require.InDelta(t, 26<<20, heapFrom(tails)-before, 8<<20)
+}

@@ -134,7 +134,7 @@ func (l *Ledger) publish(r *Record, p specialEntry, prev Tip, size uint32) {
 	c, from := l.idx.tail.publish(int(size), r.Checksum)
 	r.Raw = c.buf[from:]
 	l.idx.extend(r, p, l.segmentSize)
-	l.idx.tail.evict(l.opts.TailBytes)
+	l.idx.tail.evict(l.tailShare.limit)
 	l.mu.Unlock()
 	if filler := r.Position - prev.End; filler > 0 {
 		b := make([]byte, fillerSize)

@@ -41,6 +41,7 @@ type Ledger struct {
 	oldLedgers []uint32
 	// sidecarsFrom is the first segment whose sidecar was not removed to free disk space.
 	sidecarsFrom uint64
+	tailShare    tailShare
 
 	owner    ownerState
 	sync     syncerState
@@ -219,5 +220,6 @@ func (l *Ledger) Close() error {
 	if l.closed.Swap(true) {
 		return nil
 	}
+	l.releaseTail(0)
 	return errors.Join(l.sync.close(), l.space.close(), l.files.close())
 }

@@ -36,7 +36,9 @@ func Open(o Options) (*Ledger, error) {
 			Want: fmt.Sprint(o.SegmentSize), Found: fmt.Sprint(g.segmentSize)}
 	}
 	o.SegmentSize = g.segmentSize
+	share := tailShare{isDefault: o.TailBytes == 0}
 	o = o.withDefaults()
+	share.limit = o.TailBytes
 	r := &recovery{fs: o.FS, names: names, group: g, progress: o.Progress}
 	if err := r.run(); err != nil {
 		return nil, err
@@ -49,6 +51,7 @@ func Open(o Options) (*Ledger, error) {
 	}
 	l := &Ledger{
 		opts: o, names: names, segmentSize: o.SegmentSize, idx: r.idx, group: g, holds: map[segmentID]*hold{},
+		tailShare: share,
 		files: fileCache{
 			fs: o.FS, names: names, keep: idleReadFiles(o.SegmentSize), fileBytes: pageSize + int64(o.SegmentSize),
 		},

@@ -171,8 +171,8 @@ func (l *Ledger) EndFlush() error {
 		l.idx.truncatedFrom, l.idx.durable = 0, s.durable
 	}
 	l.idx.tail.synced = s.appended
-	l.idx.tail.evict(l.opts.TailBytes)
-	l.mu.Unlock()
+	l.idx.tail.evict(l.tailShare.limit)
+	l.unlockAndReportTail(true)
 	return nil
 }
 
@@ -283,10 +283,7 @@ func (l *Ledger) Idle() error {
 		}
 		wf.dirty = false
 	}
-	l.mu.Lock()
-	l.idx.tail.evict(0)
-	l.idx.tail.spare = nil
-	l.mu.Unlock()
+	l.releaseTail(0)
 	l.files.closeAllIdle()
 	return nil
 }

@@ -307,7 +307,8 @@ type GroupOptions struct {
 	// log. Beyond the limit, proposals fail with ErrBusy. Default 16 MiB.
 	QueueBytes int
 	// TailBytes is the size of the in-memory cache of the newest flushed entries. The cache serves
-	// reads of the log and replication to followers. Default 4 MiB.
+	// reads of the log and replication to followers. Default 4 MiB. The groups of a kv.Host that use the
+	// default share one allowance; see docs/internals/memory.md.
 	TailBytes int
 	// AppendBytes is the approximate size of the entries in one message to a follower. The default
 	// and maximum is 1 MiB.
