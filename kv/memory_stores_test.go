@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
@@ -169,4 +170,38 @@ func TestGroupsShareTheMemoryForTheirNewestEntries(t *testing.T) {
 		putLarge(t, store, 32)
 	}
 	require.InDelta(t, 26<<20, heapFrom(tails)-before, 8<<20)
+}
+
+func TestIdleStoresKeepNothingOfTheirLargestBatch(t *testing.T) {
+	profileAllAllocations(t)
+	const stores = 8
+	before := map[string]int64{}
+	for _, function := range []string{
+		"internal/store/kvmachine.AppendPut", "internal/base/wire.(*Reader).Body",
+		"ledger.(*scanner).fill", "ledger.(*tail).grow",
+		"statemachine/pebble.(*overlay).set", "statemachine/pebble.(*overlay).copy",
+	} {
+		before[function] = heapFrom(function)
+	}
+	synctest.Test(t, func(t *testing.T) {
+		c := kvtest.NewWith(t, 2, kvtest.Options{Configure: func(_ int, opts *kv.HostOptions) {
+			opts.Engine, opts.MemoryLimit = kv.Pebble, 64<<20
+			opts.Groups = append(opts.Groups[:1], manyStores(stores + 1)[1:]...)
+		}})
+		var puts []kv.Op
+		for i := range 4000 {
+			puts = append(puts, kv.Put(fmt.Append(nil, i), nil))
+		}
+		for i := 1; i <= stores; i++ {
+			store := c.Store(0).Host().Store(fmt.Sprint("s", i))
+			_, err := store.Txn(t.Context(), kv.Do(puts...))
+			require.NoError(t, err)
+			_, err = store.Put(t.Context(), []byte("large"), make([]byte, 1<<20))
+			require.NoError(t, err)
+		}
+		time.Sleep(3 * time.Second)
+		for function, bytes := range before {
+			assert.Less(t, heapFrom(function)-bytes, int64(3<<20), function)
+		}
+	})
 }

@@ -101,12 +101,17 @@ func (r *Reader) BorrowBatch(loan *Loan, limit raft.Index, maxBytes int, recs []
 		if n := x.tail.search(r.next); n >= 0 {
 			r.runs, _, _ = x.tail.records(loan, n, r.next-1, stop, maxBytes, r.runs[:0])
 			r.l.mu.Unlock()
+			r.disk.scan.buf = nil // A reader that has caught up needs no buffer.
 			return r.decode(recs), nil
 		}
+		last := x.tip.ID.Index
 		r.l.mu.Unlock()
 		recs, err := r.read(stop, maxBytes, recs)
 		if err != nil {
 			r.disk.close() // The next call reads the file again, which may have been repaired.
+		}
+		if r.next > last {
+			r.disk.scan.buf = nil // It would stay while the log is idle.
 		}
 		return recs, err
 	})

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"sync"
 	"sync/atomic"
 
 	"github.com/ledgerkv/ledgerkv/internal/cluster/apply"
@@ -26,9 +27,6 @@ type applyState struct {
 	machine statemachine.Machine
 	reader  *ledger.Reader
 	loan    ledger.Loan
-	records []ledger.Record
-	entries []statemachine.Entry
-	results []statemachine.Result
 	done    []waiter
 	// term is that of the last entry whose callers were completed.
 	term raft.Term
@@ -228,37 +226,54 @@ func (s *applyState) announceApplied() {
 	}
 }
 
+// applyBuffers hold a batch while it is applied. All groups share them, so that an idle group keeps none.
+type applyBuffers struct {
+	records []ledger.Record
+	entries []statemachine.Entry
+	results []statemachine.Result
+}
+
+var spareApplyBuffers = sync.Pool{New: func() any { return new(applyBuffers) }}
+
+func (b *applyBuffers) release() {
+	clear(b.records)
+	clear(b.entries)
+	clear(b.results)
+	b.records, b.entries, b.results = b.records[:0], b.entries[:0], b.results[:0]
+	spareApplyBuffers.Put(b)
+}
+
 // applyBatch applies one batch and completes the proposals that wait for its entries.
 func (s *applyState) applyBatch(limit raft.Index) (raft.Index, error) {
 	var err error
 	defer s.loan.Return()
-	s.records, err = s.reader.BorrowBatch(&s.loan, limit, applyBytes, s.records[:0])
+	b := spareApplyBuffers.Get().(*applyBuffers)
+	defer b.release()
+	b.records, err = s.reader.BorrowBatch(&s.loan, limit, applyBytes, b.records)
 	if err != nil && !errors.Is(err, io.EOF) {
 		return 0, err
 	}
-	if len(s.records) == 0 {
+	if len(b.records) == 0 {
 		return 0, fmt.Errorf("node: no entry at %d in the ledger, though %d is committed and synced",
 			s.progress.applied.load()+1, limit)
 	}
 	// Entries below the first waiter are Unheard: no caller here waits for their results.
-	firstWaiter, format := s.waiting.first(), s.ledger.FormatAt(s.records[0].ID.Index-1)
-	s.entries, _ = apply.Entries(s.entries[:0], s.records, format, firstWaiter)
-	if cap(s.results) < len(s.entries) {
-		s.results = make([]statemachine.Result, len(s.entries), 2*len(s.entries))
+	firstWaiter, format := s.waiting.first(), s.ledger.FormatAt(b.records[0].ID.Index-1)
+	b.entries, _ = apply.Entries(b.entries, b.records, format, firstWaiter)
+	if cap(b.results) < len(b.entries) {
+		b.results = make([]statemachine.Result, len(b.entries), 2*len(b.entries))
 	}
-	s.results = s.results[:len(s.entries)]
-	clear(s.results)
-	end := &s.records[len(s.records)-1]
+	b.results = b.results[:len(b.entries)]
+	end := &b.records[len(b.records)-1]
 	before := s.r.auth()
-	if err := s.machine.Apply(s.entries, statemachine.Index(end.ID.Index), s.results); err != nil {
-		return 0, fmt.Errorf("node: applying entries %d to %d: %w", s.records[0].ID.Index, end.ID.Index, err)
+	if err := s.machine.Apply(b.entries, statemachine.Index(end.ID.Index), b.results); err != nil {
+		return 0, fmt.Errorf("node: applying entries %d to %d: %w", b.records[0].ID.Index, end.ID.Index, err)
 	}
 	s.r.noteAuth(before)
 	s.progress.noteFloor(s.machine, end.ID.Index)
 	s.progress.applied.raise(uint64(end.ID.Index))
 	s.progress.appliedEnd.raise(uint64(end.Position) + uint64(len(end.Raw)))
-	s.completeBatch(end.ID.Index)
-	clear(s.records)
+	s.completeBatch(b, end.ID.Index)
 	return end.ID.Index, nil
 }
 
@@ -271,33 +286,33 @@ func (s *applyState) completeWaits() {
 
 // completeBatch completes the proposals among the records just applied. An entry of another term at
 // a proposal's index means that the proposal was permanently replaced.
-func (s *applyState) completeBatch(last raft.Index) {
+func (s *applyState) completeBatch(b *applyBuffers, last raft.Index) {
 	s.answering.Store(true)
 	defer s.answering.Store(false)
 	s.done = s.waiting.takeUpTo(last, s.done[:0])
 	i, result := 0, 0
 	for _, w := range s.done {
-		for i < len(s.records) && s.records[i].ID.Index < w.at.Index {
-			if s.records[i].Kind == raft.KindData {
+		for i < len(b.records) && b.records[i].ID.Index < w.at.Index {
+			if b.records[i].Kind == raft.KindData {
 				result++
 			}
 			i++
 		}
 		switch {
-		case i == len(s.records) || s.records[i].ID.Index != w.at.Index:
+		case i == len(b.records) || b.records[i].ID.Index != w.at.Index:
 			w.pending.complete(Proposed{}, uncertain(errReplaced))
-		case s.records[i].ID.Term != w.at.Term:
+		case b.records[i].ID.Term != w.at.Term:
 			w.pending.complete(Proposed{}, s.r.notLeaderError())
 		default:
 			out := w.proposed()
-			if s.records[i].Kind == raft.KindData {
-				out.Result = s.results[result]
+			if b.records[i].Kind == raft.KindData {
+				out.Result = b.results[result]
 			}
 			w.pending.complete(out, nil)
 		}
 	}
 	clear(s.done)
-	s.completeReplaced(s.records[len(s.records)-1].ID.Term)
+	s.completeReplaced(b.records[len(b.records)-1].ID.Term)
 }
 
 // notLeaderError returns an error that redirects the caller to the current leader. If this node is

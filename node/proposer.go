@@ -159,6 +159,7 @@ func (pr *proposer) propose(batch []*Pending) {
 			propose, pr.holdUntil = pr.core.Propose, pr.r.node.syncer.turns.Load()+holdTurns
 		}
 	}
+	defer clear(pr.entries) // An idle group would keep the bodies in memory.
 	if err := propose(pr.entries); err != nil {
 		if errors.Is(err, raft.ErrNoSpace) {
 			pr.refuse(batch, errOthersFull)

@@ -3,6 +3,7 @@ package pebble
 import (
 	"bytes"
 	"slices"
+	"sync"
 
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )
@@ -10,6 +11,12 @@ import (
 // overlay holds the newest version of each key that a batch has written, and the memory of the
 // slices that the batch has returned.
 type overlay struct {
+	overlayTable
+	arena []byte
+}
+
+// overlayTable is the part of an overlay to which no returned slice refers, so another engine can reuse it.
+type overlayTable struct {
 	// index is a hash table with linear probing, at most half full. A slot holds an index into
 	// events plus 1, or 0. hashes has the hash of each event's key.
 	index  []int32
@@ -17,28 +24,45 @@ type overlay struct {
 	hashes []uint64
 	sorted []int32 // events in order of key, made by merge
 	added  []int32 // reused by order
-	arena  []byte
 }
 
 const (
 	// arenaBytes is the size of a piece of memory that slices are cut from.
 	arenaBytes = 64 << 10
-	// keptEvents is the maximum size of an overlay that is reused.
+	// keptEvents is the maximum size of a table that is reused, and ownEvents that of one which an engine keeps.
 	keptEvents = 16 << 10
+	ownEvents  = 64
 	// minSlots is the initial size of the index, a power of two.
 	minSlots = 64
 )
 
+// spareTables has the large tables between batches, so that an engine that was busy once does not hold one for good.
+var spareTables sync.Pool // of *overlayTable
+
 // reset empties the overlay. The memory of the slices that copy returned may be reused afterwards.
 func (o *overlay) reset() {
-	if o.index == nil || len(o.events) > keptEvents {
-		*o = overlay{index: make([]int32, minSlots)}
-		return
+	if o.index == nil {
+		if spare, ok := spareTables.Get().(*overlayTable); ok {
+			o.overlayTable = *spare
+		} else {
+			o.index = make([]int32, minSlots)
+		}
 	}
 	o.index = o.index[:minSlots]
 	clear(o.index)
-	clear(o.events)
 	o.events, o.hashes, o.sorted, o.arena = o.events[:0], o.hashes[:0], o.sorted[:0], o.arena[:0]
+}
+
+// release lets go of the batch's values, and of a large table. The slices that copy returned stay valid.
+func (o *overlay) release() {
+	clear(o.events)
+	if cap(o.events) <= ownEvents {
+		return
+	}
+	if len(o.events) <= keptEvents {
+		spareTables.Put(new(o.overlayTable))
+	}
+	o.overlayTable = overlayTable{}
 }
 
 // copy returns a copy that is valid until reset.
