@@ -8,10 +8,12 @@ import (
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
-// operatorSets lets a group's leader report members that the catalog has not asked for.
+// operatorSets lets a group's leader report members that the catalog has not asked for. The nodes that have
+// left release their claims, so that the group could return to them.
 func (f *fleet) operatorSets(d Definition, c raft.Configuration) {
 	f.actual[d.ID] = c
 	f.leads(&f.State, d)
+	f.claim(d, 0, f.hosts(c.Voters())...)
 }
 
 // evenFleet has four nodes with three replicas each. The group big is on the first three.
@@ -39,6 +41,10 @@ func TestAnOperatorsMoveIsNotCancelledDuringItsCopy(t *testing.T) {
 	copying.Members[3].Replaces = "a1"
 	f.must(Command{Report: &Report{Definition: big, Version: f.Version, At: 1, Members: copying, Term: 1}})
 	require.Empty(t, f.decides())
+	f.says("a4", Announcement{})
+	require.Empty(t, f.decides(), "the target has restarted")
+	f.space["a4"] = OutOfSpace
+	require.Equal(t, []Move{{Group: big.ID, From: "a4", To: "a1"}}, f.decides())
 }
 
 func TestAnOperatorsMoveStandsAgainstTheZones(t *testing.T) {

@@ -34,6 +34,7 @@ func TestRareDeployments(t *testing.T) {
 		"a sole voter restarts before its placed group's majority":   2566,
 		"a placed group elects its leader after a full restart":      2613,
 		"a leader stalls too briefly for the catalog to record it":   972,
+		"the target of an operator's move restarts as the move ends": 203,
 	} {
 		require.NoError(t, Run(DrawDeployment(seed), RunOptions{}).Violation, name)
 	}
