@@ -124,6 +124,9 @@ func (r *replica) report(s *catalog.State) *catalog.Report {
 	if g == nil || !g.Active || g.Dropped || commit < max(1, g.At) {
 		return nil
 	}
+	if g.IsCurrent(r.configuration.Load()) {
+		return nil // Each turn asks every group, and a copy of the log's configurations is slow.
+	}
 	log := r.ledger.Configurations()
 	if last := log[len(log)-1]; last.ID.Index > commit || last.Configuration.Joint || len(last.Configuration.Members) == 0 {
 		return nil

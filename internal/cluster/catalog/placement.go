@@ -34,6 +34,7 @@ func (s *State) settle() {
 			listed := listed || s.needsNoLists(g)
 			g.Active = listed && !g.MayRunElsewhere() && g.majorityClaimed(g.Members.Voters())
 			g.Initial = g.Active
+		case !g.Everywhere() && s.isComplete(g): // Nearly all groups are, and each entry visits them.
 		case !g.Everywhere() && !g.Imported:
 			if s.Automatic() {
 				s.moveToSuccessors(g)
@@ -46,6 +47,21 @@ func (s *State) settle() {
 		}
 	}
 	s.prune()
+}
+
+// isComplete returns true only if a placed group has all its voters, and none of them is to be replaced.
+func (s *State) isComplete(g *Group) bool {
+	if len(g.Goals) > 0 || len(g.Members.Members) < int(g.Placement.Replicas) {
+		return false
+	}
+	for i := range g.Members.Members {
+		m := &g.Members.Members[i]
+		n := s.Node(m.ID)
+		if !m.Voter || m.Replaces != raft.None || !n.Stays() || !s.mayVote(g, n) {
+			return false
+		}
+	}
+	return true
 }
 
 // needsNoLists reports whether no unlisted node can have begun a group with other voters. That is so if the

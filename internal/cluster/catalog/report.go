@@ -165,3 +165,11 @@ func (s *State) learnNodes(before, after raft.Configuration) {
 		}
 	}
 }
+
+// IsCurrent returns true only if a leader whose log ends with this configuration has nothing to report.
+func (g *Group) IsCurrent(last *raft.ConfigurationEntry) bool {
+	if g.Imported || g.Omitted || len(g.Goals) > 0 {
+		return false
+	}
+	return last.ID.Index <= g.At && last.Configuration.Equal(g.Members)
+}
