@@ -4,9 +4,11 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"slices"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/clock"
+	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
 	"github.com/ledgerkv/ledgerkv/internal/host/restorer"
 	"github.com/ledgerkv/ledgerkv/internal/store/clusterinfo"
 	"github.com/ledgerkv/ledgerkv/node"
@@ -55,7 +57,9 @@ func (h *Host) shouldOpen(g node.ClusterGroup) bool {
 func (f *catalogFollower) run(context.Context) error {
 	for {
 		changed := f.node.ClusterChanged()
-		f.update()
+		if f.mayHaveWork() {
+			f.update()
+		}
 		var retry <-chan time.Time
 		if len(f.failed) > 0 {
 			retry = time.After(reopenPause)
@@ -68,6 +72,14 @@ func (f *catalogFollower) run(context.Context) error {
 			return nil
 		}
 	}
+}
+
+// mayHaveWork returns false if the host has exactly its groups open. Most changes of the catalog concern other nodes,
+// and update lists every group of the cluster.
+func (f *catalogFollower) mayHaveWork() bool {
+	isStopped := func(g HostedGroup) bool { return g.Group == nil || isDropped(g.Group) }
+	return len(f.failed) > 0 || slices.ContainsFunc(f.host.Groups(), isStopped) ||
+		catalog.FinderOf(f.node).MayLackReplica()
 }
 
 func (f *catalogFollower) update() {

@@ -253,7 +253,7 @@ func (s *hostStores) dial(ctx context.Context, address string) (net.Conn, error)
 	for _, p := range n.Peers() {
 		known = append(known, p.ID)
 	}
-	for _, member := range n.Cluster().Nodes { // A removed node has no peers, but still has its catalog.
+	for _, member := range catalog.FinderOf(n).Nodes() { // A removed node has no peers, but still has its catalog.
 		known = append(known, member.ID)
 	}
 	for _, id := range known {

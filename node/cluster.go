@@ -108,17 +108,22 @@ func (n *Node) Cluster() Cluster {
 	if n.identity.hasCatalog() || n.hasOtherMembers() {
 		c.Unavailable = n.catalog.catalogProblem()
 	}
+	c.Nodes = clusterNodes(s)
+	c.Voters = int(s.Target)
+	c.Warning = cmp.Or(n.catalog.outgrownSeeds(s), n.catalog.pendingSettings(s))
+	return c
+}
+
+func clusterNodes(s *catalog.State) (nodes []ClusterNode) {
 	for _, x := range s.Nodes {
 		if x.Role != catalog.Removed {
-			c.Nodes = append(c.Nodes, ClusterNode{
+			nodes = append(nodes, ClusterNode{
 				ID: x.ID, Address: x.Address, Voter: x.Role == catalog.Voter, ReplacedBy: x.ReplacedBy,
 				Zone: x.Zone, Leaving: x.Leaving, Absent: x.Absent,
 			})
 		}
 	}
-	c.Voters = int(s.Target)
-	c.Warning = cmp.Or(n.catalog.outgrownSeeds(s), n.catalog.pendingSettings(s))
-	return c
+	return nodes
 }
 
 // ReadCluster is like [Node.Cluster], but its result includes all changes that were committed before the

@@ -85,10 +85,23 @@ func (f *groupFinder) KnowsMembers() bool {
 	})
 }
 
-// KnowsNodes reports whether Cluster.Nodes has any.
-func (f *groupFinder) KnowsNodes() bool {
-	nodes := f.node.catalog.state().Nodes
-	return slices.ContainsFunc(nodes, func(x catalog.Node) bool { return x.Role != catalog.Removed })
+// Nodes returns Cluster.Nodes.
+func (f *groupFinder) Nodes() []ClusterNode { return clusterNodes(f.node.catalog.state()) }
+
+// MayLackReplica returns false if each of Cluster.Groups that is Local has an open replica. It visits all groups,
+// but is much cheaper than listing them.
+func (f *groupFinder) MayLackReplica() bool {
+	n := f.node
+	if slices.ContainsFunc(n.identity.heldGroups(), func(g HeldGroup) bool { return n.replica(g.ID) == nil }) {
+		return true
+	}
+	s := n.catalog.state()
+	for i := range s.Groups {
+		if g := &s.Groups[i]; g.Placement != nil && n.replica(g.ID) == nil && s.Places(g, n.ID()) {
+			return true
+		}
+	}
+	return false
 }
 
 // Waiting returns Cluster.Waiting.

@@ -99,7 +99,7 @@ func (s *Server) catchUpWithCatalog(ctx context.Context) error {
 	if err != nil && !lacksCatalog(ctx, err) {
 		return err
 	}
-	if !finder.KnowsNodes() {
+	if len(finder.Nodes()) == 0 {
 		if waiting := finder.Waiting(); waiting != nil {
 			return &rpc.Error{Code: rpc.CodeUnavailable, Message: waiting.Error()}
 		}

@@ -5,6 +5,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/api/rights"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
+	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
 	"github.com/ledgerkv/ledgerkv/internal/serve/service"
 	"github.com/ledgerkv/ledgerkv/kv/access"
 )
@@ -33,7 +34,7 @@ func (s *Server) isMember(name string) bool {
 	members := s.memberNames.Load()
 	if now := n.ClusterChanged(); members == nil || members.asOf != now {
 		members = &memberNames{asOf: now, names: map[string]bool{}}
-		for _, x := range n.Cluster().Nodes {
+		for _, x := range catalog.FinderOf(n).Nodes() {
 			members.names[string(x.ID.Name())] = true
 		}
 		s.memberNames.Store(members)
