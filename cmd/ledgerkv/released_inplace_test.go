@@ -15,7 +15,7 @@ import (
 // checkRestartInPlace opens an archive of 0.10, which has four nodes with Voters and restarts_in_place. n4 has stopped
 // after 10 writes to each group, and the others after 15. The files in expected have a JSON array for each entry or key.
 func checkRestartInPlace(t *testing.T, name string) {
-	c, base := unpackReleased(t, name)
+	c, base := unpackReleased(t, filepath.Join("in-place", name))
 	var ports []string
 	for node, first := range []int{base + 10, base + 20, base + 30, base} {
 		for port := 1; port <= 3; port++ {
