@@ -217,7 +217,7 @@ func (m *hostMemory) sizeTails() {
 
 // shareTail has a group's log take its default cache from the host's pool, unless it does so already.
 func (m *hostMemory) shareTail(group *node.Group) {
-	group.Ledger().ShareTail(int(m.tailBytes), m.tails.Join)
+	memlimit.CacheOf(group.Ledger()).Share(int(m.tailBytes), m.tails)
 }
 
 // report describes the memory for the metrics and health checks.

@@ -15,6 +15,8 @@ import (
 // provisioner preallocates space and removes old files. The package comment lists the methods that
 // each goroutine may call.
 type Ledger struct {
+	caches
+
 	// Set by Open and never changed.
 	opts        Options
 	names       layout

@@ -29,6 +29,7 @@ type History interface {
 
 // Hub delivers the changes of a state machine to its watchers.
 type Hub struct {
+	caches
 	history History
 	// watched is set while there are watchers. The machine then collects its changes.
 	watched atomic.Bool
@@ -42,14 +43,16 @@ type Hub struct {
 	index    index
 	watchers []*Watcher
 	window   window
-	// addToPool is nil unless the window is shared; see ShareWindow.
+	// addToPool is nil unless the window is shared; see sharedWindow.
 	addToPool func(bytes int64)
 }
 
 // NewHub returns a [Hub] to which one state machine publishes its changes. The hub's watchers read
 // older changes from history, which must belong to the same state machine.
 func NewHub(history History) *Hub {
-	return &Hub{history: history, window: window{maxBytes: windowBytes}}
+	h := &Hub{history: history, window: window{maxBytes: windowBytes}}
+	h.caches = func() sharedWindow { return sharedWindow{h} }
+	return h
 }
 
 // LimitWindow lowers the memory for the newest changes, by default 16 MiB, to the given number of

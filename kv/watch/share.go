@@ -1,25 +1,29 @@
 package watch
 
-import "github.com/ledgerkv/ledgerkv/kv/model"
+import (
+	"github.com/ledgerkv/ledgerkv/internal/base/memlimit"
+	"github.com/ledgerkv/ledgerkv/kv/model"
+)
 
-// ShareWindow makes the memory for the newest changes a part of an allowance that many hubs share. The hub reports
-// each change in the size of that memory to the function that join returns. When release is called, the hub drops the
-// changes that all its watchers have read, and then the oldest ones until at most keep bytes are left. Call
-// ShareWindow at most once, before [Hub.Watch].
-//
-// ShareWindow is exported for LedgerKV's own packages. Applications don't need it.
-func (h *Hub) ShareWindow(join func(release func(keep int64)) (add func(bytes int64))) {
+type caches = memlimit.Caches[sharedWindow]
+
+// sharedWindow has the methods of a hub that only LedgerKV's own packages need.
+type sharedWindow struct{ hub *Hub }
+
+// Share makes the window a part of a pool, given its method Join. When the pool asks for memory, the hub drops the
+// changes that all its watchers have read, and then the oldest ones. Call Share at most once, before [Hub.Watch].
+func (s sharedWindow) Share(join func(release func(keep int64)) (add func(bytes int64))) {
+	h := s.hub
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.addToPool = join(h.release)
 }
 
 // OldestCursor returns the lowest [Watcher.Cursor] of the watchers that have changes to read, or 0 if there is none.
-// It leaves out those that are further behind than the hub's own limit for the newest changes. The others don't need
-// the [History], unless [Hub.ShareWindow] takes their changes away. So it should keep that revision.
-//
-// OldestCursor is exported for LedgerKV's own packages. Applications don't need it.
-func (h *Hub) OldestCursor() model.Revision {
+// It leaves out those that are further behind than the window's own limit. The others don't need the [History],
+// unless the pool takes their changes away. So it should keep that revision.
+func (s sharedWindow) OldestCursor() model.Revision {
+	h := s.hub
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if oldest := h.oldestCursorAbove(h.window.ownFloor); oldest <= h.revision {
