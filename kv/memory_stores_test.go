@@ -205,3 +205,27 @@ func TestIdleStoresKeepNothingOfTheirLargestBatch(t *testing.T) {
 		}
 	})
 }
+
+func TestCompactionDoesNotWaitForAWatchThatItHasOvertaken(t *testing.T) {
+	t.Parallel()
+	for role, watching := range map[string]int{"leader": 0, "follower": 1} {
+		t.Run(role, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c := kvtest.NewWith(t, 2, kvtest.Options{Configure: func(_ int, opts *kv.HostOptions) {
+					opts.Groups[0].KeepHistory = 5 * time.Second
+					opts.Groups = append(opts.Groups[:1], manyStores(2)[1:]...)
+				}})
+				c.SetLeader(0)
+				store := c.Store(watching)
+				require.NoError(t, c.Store(0).RaiseFormat(t.Context(), kvmachine.FormatSettings))
+				w := pauseWatch(t, store)
+				putLarge(t, store, 4)
+				require.NoError(t, store.Compact(t.Context(), w.first+1))
+				time.Sleep(time.Minute)
+				_, err := store.Range(t.Context(), kv.RangeOptions{Revision: w.first + 2})
+				require.ErrorIs(t, err, kv.ErrCompacted)
+				w.requireChanges(t, 4)
+			})
+		})
+	}
+}

@@ -20,13 +20,14 @@ func (s sharedWindow) Share(join func(release func(keep int64)) (add func(bytes 
 }
 
 // OldestCursor returns the lowest [Watcher.Cursor] of the watchers that have changes to read, or 0 if there is none.
-// It leaves out those that are further behind than the window's own limit. The others don't need the [History],
-// unless the pool takes their changes away. So it should keep that revision.
+// The [History] should keep that revision, in case the pool takes those changes away. OldestCursor leaves out the
+// watchers that are further behind than the window's own limit, and those whose next changes the History has lost.
 func (s sharedWindow) OldestCursor() model.Revision {
 	h := s.hub
+	compacted := h.history.Oldest() - 1
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if oldest := h.oldestCursorAbove(h.window.ownFloor); oldest <= h.revision {
+	if oldest := h.oldestCursorAbove(max(h.window.ownFloor, compacted)); oldest <= h.revision {
 		return oldest
 	}
 	return 0
