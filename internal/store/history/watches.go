@@ -12,9 +12,8 @@ import (
 // time, and then the history has the only copy. It is safe for concurrent use.
 type slowWatches struct {
 	mu sync.Mutex
-	// cursor is the last result of kvmachine.OldestWatch, which it has had since the sample began.
-	cursor model.Revision
-	began  sample
+	// began is the sample at which compaction began to wait, or zero.
+	began sample
 	// latest is the store's revision at the last call of extend.
 	latest model.Revision
 }
@@ -23,11 +22,16 @@ type slowWatches struct {
 func (w *slowWatches) oldest(now sample, cursor model.Revision) model.Revision {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if cursor != w.cursor || w.began.written > now.written { // A new machine counts from 0.
-		w.cursor = cursor
+	switch {
+	case cursor == 0:
+		w.began = sample{}
+		return now.revision
+	case cursor > w.began.revision: // If any progress renewed the wait, a watch that crawls could prolong it at will.
+		w.began = now
+	case w.began.written > now.written: // A new machine counts from 0.
 		w.began = now
 	}
-	if cursor == 0 || now.time-w.began.time >= scanHistory || now.written-w.began.written >= scanHistoryBytes {
+	if now.time-w.began.time >= scanHistory || now.written-w.began.written >= scanHistoryBytes {
 		return now.revision
 	}
 	return cursor - 1
