@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"path"
@@ -31,14 +32,15 @@ func (c *catalogLoop) retiredReplicas() (retired []identity.Group) {
 	file := n.identity.clusterFile() // It is read last, so that a replica that retires meanwhile is not missed.
 	for _, g := range file.Groups {
 		if g.Retired != 0 && !slices.Contains(unrecorded, HeldGroup(g.Definition)) {
+			g.Dropped = g.Dropped || c.state().IsDropped(g.Definition) // A full disk keeps the file out of date.
 			retired = append(retired, g)
 		}
 	}
 	for _, held := range unrecorded {
-		if !n.witness.closed.get(held.ID).deleted {
+		if closed := n.witness.closed.get(held.ID); !closed.deleted {
 			retired = append(retired, identity.Group{
 				Definition: catalog.Definition(held), Placement: file.Group(held.ID).Placement,
-				Dropped: true, Retired: c.unixSeconds(),
+				Dropped: true, Retired: cmp.Or(closed.at, c.unixSeconds()),
 			})
 		}
 	}

@@ -28,9 +28,10 @@ type closedReplicas struct {
 }
 
 type closedReplica struct {
-	// noted is set if this process has closed the replica, and has set revision and snapshots. Only that store can
-	// read checkpoints.
+	// noted is set if this process has closed the replica, and has set at, revision and snapshots. Only that store
+	// can read checkpoints. at is in Unix seconds.
 	noted     bool
+	at        uint64
 	revision  statemachine.Revision
 	snapshots *snapshot.Store
 	// reading is set while the archive has the files open. released is set once it won't open them again.
@@ -73,7 +74,7 @@ func (c *closedReplicas) note(r *replica) {
 		revision = m.Revision()
 	}
 	c.edit(r.opts.ID, func(x *closedReplica) {
-		*x = closedReplica{noted: true, revision: revision, snapshots: r.snapshots.store}
+		*x = closedReplica{noted: true, at: r.node.catalog.unixSeconds(), revision: revision, snapshots: r.snapshots.store}
 	})
 }
 

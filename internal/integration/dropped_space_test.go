@@ -156,7 +156,7 @@ func TestALongerKeepDroppedHoldsOnAFullDisk(t *testing.T) {
 	})
 }
 
-func TestAReplicaThatMovedStaysOnAFullDisk(t *testing.T) {
+func TestAReplicaThatMovedStaysOnAFullDiskUntilItsGroupIsDropped(t *testing.T) {
 	withOptions(t, 3, kvtest.Options{}, withoutArchive, func(c *cluster) {
 		moved, err := c.Host(0).CreateGroup(c.ctx, kv.NewGroup{Name: "moved", Replicas: 3})
 		require.NoError(t, err)
@@ -170,6 +170,14 @@ func TestAReplicaThatMovedStaysOnAFullDisk(t *testing.T) {
 		c.fill("kv")
 		time.Sleep(2 * time.Minute)
 		require.True(t, c.hasFiles(2, moved))
+
+		for _, disk := range c.disks[:2] {
+			disk.SetCapacity(0)
+		}
+		time.Sleep(5 * time.Second)
+		require.NoError(t, c.Host(0).DropGroup(c.within(20*time.Second), "moved"))
+		time.Sleep(5 * time.Second)
+		require.False(t, c.hasFiles(2, moved))
 	})
 }
 
