@@ -13,6 +13,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
 	"github.com/ledgerkv/ledgerkv/kv"
+	"github.com/ledgerkv/ledgerkv/kv/access"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
 	"github.com/ledgerkv/ledgerkv/kv/kvtest"
 	"github.com/ledgerkv/ledgerkv/node"
@@ -142,6 +143,30 @@ func TestDroppedStoresAreDeletedWhenTheDiskFillsLater(t *testing.T) {
 		}
 		time.Sleep(5 * time.Second)
 		c.requireWrites("other")
+	})
+}
+
+func TestAStoreThatARoleNamesIsDroppedWhenAllStoresAreFull(t *testing.T) {
+	withCluster(t, 3, withoutArchive, func(c *cluster) {
+		role := access.Role{Name: "tenant", Rules: []access.Rule{{Group: "greedy", Rights: access.Read}}}
+		_, err := c.Store(c.Leader()).ChangeAccess(c.ctx, 0, access.SetRole(role))
+		require.NoError(t, err)
+		c.fillWithTenant()
+		c.fill("kv")
+		time.Sleep(5 * time.Second)
+
+		role.Rules = append(role.Rules, access.Rule{Group: "other", Rights: access.Read})
+		_, err = c.Store(c.Leader()).ChangeAccess(c.ctx, 0, access.SetRole(role))
+		require.ErrorIs(t, err, kv.ErrDiskFull, "only a role that shrinks may use the reserve")
+
+		follower := (c.Leader() + 1) % 3
+		require.NoError(t, c.Host(follower).DropGroup(c.within(20*time.Second), "greedy"))
+		time.Sleep(5 * time.Second)
+		c.requireWrites("other")
+		state, err := c.Store(0).Access(c.ctx)
+		require.NoError(t, err)
+		role, _ = state.Role("tenant")
+		require.Empty(t, role.Rules)
 	})
 }
 

@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/kv/access"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -22,7 +23,7 @@ func NoteRoutineCompaction(m *Machine, to model.Revision) { m.releasing.routine.
 
 // Releases implements statemachine.Releaser. It accepts transactions that only delete or trim streams or set
 // their retention, compactions, moves, and the index entry that the leader proposes when the others are not
-// getting through.
+// getting through. It also accepts the change of one role, because a group is dropped only after its rules.
 func (m *Machine) Releases(body []byte) bool {
 	var c command
 	if c.decode(body, FormatMoves) != nil {
@@ -31,6 +32,8 @@ func (m *Machine) Releases(body []byte) bool {
 	switch c.kind {
 	case commandCompact, commandCopy, commandMove, commandConsumed:
 		return true
+	case commandAccess:
+		return c.setsOneRole()
 	}
 	const maxTxnBytes = 4 << 10
 	other := func(op model.Op) bool {
@@ -41,7 +44,7 @@ func (m *Machine) Releases(body []byte) bool {
 }
 
 // WouldRelease implements statemachine.Releaser. A transaction has to delete or trim a stream that holds
-// messages, or lower one of its limits.
+// messages, or lower one of its limits. A role has to shrink.
 func (m *Machine) WouldRelease(body []byte) bool {
 	var c command
 	if c.decode(body, FormatMoves) != nil {
@@ -56,6 +59,8 @@ func (m *Machine) WouldRelease(body []byte) bool {
 		return m.releasing.moves.Load()
 	case commandConsumed:
 		return true
+	case commandAccess:
+		return c.setsOneRole() && m.shrinksRole(c.access[0])
 	}
 	shortens := func(op model.Op) bool {
 		view, err := Stream(m, op.Stream)
@@ -67,6 +72,15 @@ func (m *Machine) WouldRelease(body []byte) bool {
 	}
 	return c.index.releases ||
 		slices.ContainsFunc(c.txn.Success, shortens) || slices.ContainsFunc(c.txn.Failure, shortens)
+}
+
+func (c *command) setsOneRole() bool {
+	return len(c.access) == 1 && c.access[0].Kind == access.KindRole && c.access[0].Record != nil
+}
+
+func (m *Machine) shrinksRole(change access.Change) bool {
+	role, found := m.Access().Role(change.Name)
+	return found && len(change.Record) < len(access.SetRole(role).Record)
 }
 
 // isLower compares two limits, of which 0 means none.
