@@ -41,9 +41,19 @@ func TestAnOperatorsMoveIsNotCancelledDuringItsCopy(t *testing.T) {
 	copying.Members[3].Replaces = "a1"
 	f.must(Command{Report: &Report{Definition: big, Version: f.Version, At: 1, Members: copying, Term: 1}})
 	require.Empty(t, f.decides())
-	f.says("a4", Announcement{})
+	f.says("a4", Announcement{Starting: true})
 	require.Empty(t, f.decides(), "the target has restarted")
 	f.space["a4"] = OutOfSpace
+	require.Equal(t, []Move{{Group: big.ID, From: "a4", To: "a1"}}, f.decides())
+}
+
+func TestAnOperatorsMoveToANodeThatStaysUnableIsGivenUp(t *testing.T) {
+	f := newFleet(t, 3, "a1 a2 a3 a4?")
+	big := f.place("big", "a1", "a2", "a3")
+	copying := members("a1 a2 a3 a4+")
+	copying.Members[3].Replaces = "a1"
+	f.must(Command{Report: &Report{Definition: big, Version: f.Version, At: 1, Members: copying, Term: 1}})
+	f.says("a4", Announcement{})
 	require.Equal(t, []Move{{Group: big.ID, From: "a4", To: "a1"}}, f.decides())
 }
 
