@@ -36,6 +36,8 @@ type policyState struct {
 	// silentSince has the tick from which this node has missed another one, as the leader of term.
 	silentSince map[NodeID]uint64
 	term        Term
+	// overflows are those that this node has seen as the leader of term.
+	overflows catalog.Overflows
 	// warned: the log has the warning of outgrownSeeds.
 	warned bool
 	write  catalogCall
@@ -91,6 +93,9 @@ func (c *catalogLoop) decide(own *replica, s *catalog.State) {
 		return
 	}
 	role := own.roles.load()
+	if p.term != role.Term { // Nodes may have restarted while another one led.
+		p.overflows = catalog.Overflows{}
+	}
 	// A leader that is new, was paused or is cut off misses healthy nodes too, so it starts to count anew.
 	trustsEvidence := role.Ready && hasQuorum(own.configuration.Load().Configuration, c.reaches)
 	if !trustsEvidence || p.term != role.Term {
@@ -105,7 +110,7 @@ func (c *catalogLoop) decide(own *replica, s *catalog.State) {
 		return
 	}
 	c.noteSilence(s)
-	decision := s.Decide(c.contact, c.node.peers.spaceOf)
+	decision := s.Decide(c.contact, c.node.peers.spaceOf, &p.overflows)
 	if decision == nil {
 		return
 	}

@@ -16,9 +16,10 @@ import (
 // fleet is a catalog with the policy and the leaders of its placed groups. A node's zone is its name's first letter.
 type fleet struct {
 	*fixture
-	voters  uint8
-	contact map[raft.NodeID]Contact
-	space   map[raft.NodeID]Space
+	voters    uint8
+	contact   map[raft.NodeID]Contact
+	space     map[raft.NodeID]Space
+	overflows Overflows
 	// actual are the groups' committed members.
 	actual map[raft.GroupID]raft.Configuration
 	// swaps counts the changes that have moved a vote.
@@ -76,7 +77,7 @@ func (f *fleet) spread(groups, replicas int) {
 
 // decides applies the policy's next decision, after a round trip through its encoding.
 func (f *fleet) decides() []Move {
-	a := f.Decide(func(id raft.NodeID) Contact { return f.contact[id] }, f.spaceOf)
+	a := f.Decide(func(id raft.NodeID) Contact { return f.contact[id] }, f.spaceOf, &f.overflows)
 	if a == nil {
 		return nil
 	}
@@ -353,7 +354,7 @@ func TestAMoveIsIgnoredIfItsTargetHasLeftTheGroupSinceTheDecision(t *testing.T) 
 	f.leads(&f.State, d) // removes a4
 
 	f.contact["a3"] = Gone
-	late := f.Decide(func(id raft.NodeID) Contact { return f.contact[id] }, f.spaceOf)
+	late := f.Decide(func(id raft.NodeID) Contact { return f.contact[id] }, f.spaceOf, &f.overflows)
 	require.Equal(t, []Move{{d.ID, "a3", "a4"}}, late.Moves)
 	f.leads(&f.State, d) // reports the removal, so a4 deletes its replica
 	f.must(Command{Assign: late})

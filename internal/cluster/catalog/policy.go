@@ -31,18 +31,20 @@ const maxAbsentSpares = 16
 
 // decision is the policy's work on copies of the records of the nodes that stay.
 type decision struct {
-	state   *State
-	contact func(raft.NodeID) Contact
-	space   func(raft.NodeID) Space
-	nodes   []*Node
+	state     *State
+	contact   func(raft.NodeID) Contact
+	space     func(raft.NodeID) Space
+	overflows *Overflows
+	nodes     []*Node
 }
 
-// Decide returns the next write of the policy, or nil if there is nothing to do. It is a pure function.
-func (s *State) Decide(contact func(raft.NodeID) Contact, space func(raft.NodeID) Space) *Assign {
+// Decide returns the next write of the policy, or nil if there is nothing to do. It depends only on its
+// arguments, and changes only o.
+func (s *State) Decide(contact func(raft.NodeID) Contact, space func(raft.NodeID) Space, o *Overflows) *Assign {
 	if !s.Automatic() {
 		return nil
 	}
-	d := decision{state: s, contact: contact, space: space}
+	d := decision{state: s, contact: contact, space: space, overflows: o}
 	for n := range s.staying {
 		d.nodes = append(d.nodes, new(*n))
 	}

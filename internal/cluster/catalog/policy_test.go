@@ -54,7 +54,7 @@ func (a *automatic) leave(ids ...raft.NodeID) {
 func (a *automatic) contact(id raft.NodeID) Contact { return a.contacts[id] }
 
 func (a *automatic) decide() {
-	if d := a.Decide(a.contact, hasRoom); d != nil {
+	if d := a.Decide(a.contact, hasRoom, &Overflows{}); d != nil {
 		a.must(Command{Assign: d})
 	}
 }
@@ -91,7 +91,7 @@ func (a *automatic) follow() {
 // settled runs the policy to its end, and returns the group's voters.
 func (a *automatic) settled() string {
 	for range 10 {
-		if a.follow(); a.Decide(a.contact, hasRoom) == nil {
+		if a.follow(); a.Decide(a.contact, hasRoom, &Overflows{}) == nil {
 			return fmt.Sprint(a.Group(a.group).Members.Voters())
 		}
 		a.decide()
@@ -225,7 +225,7 @@ func TestASpareThatDiesDuringItsPromotionIsNotForgottenBeforeTheGroupReports(t *
 func TestADecisionFromAnOutdatedStateIsIgnored(t *testing.T) {
 	a := withVoters(t, "d")
 	a.leave("a")
-	late := a.Decide(a.contact, hasRoom)
+	late := a.Decide(a.contact, hasRoom, &Overflows{})
 	a.leave("d")
 	a.must(Command{Assign: late})
 	require.Equal(t, []raft.NodeID{"a", "b", "c"}, a.Voters())
@@ -287,7 +287,7 @@ func TestAnOperatorsRoleWins(t *testing.T) {
 	a.says("d", func(x *Announcement) { x.Able = false })
 	a.ask(raft.PromoteMember, "d")
 	a.decide()
-	require.Nil(t, a.Decide(a.contact, hasRoom), "the policy waits for d to catch up")
+	require.Nil(t, a.Decide(a.contact, hasRoom, &Overflows{}), "the policy waits for d to catch up")
 	a.says("d", func(x *Announcement) { x.Able = true })
 	require.Equal(t, "[b c d]", a.settled())
 	a.contacts["d"] = Lost
