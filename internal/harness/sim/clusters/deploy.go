@@ -54,12 +54,13 @@ var deploySteps = map[Step]func(*deployment) bool{
 	SpreadLeaders: (*deployment).spreadLeaders, ChooseLeader: (*deployment).chooseLeader,
 	StallLeader: (*deployment).stallLeader, CreateTogether: (*deployment).createTogether,
 	RunLow: (*deployment).runLow, FillDisk: (*deployment).fillDisk, MoveByHand: (*deployment).moveByHand,
+	Overflow: (*deployment).overflow,
 }
 
 // cleanSteps measure a time, or take long, and so run without random faults.
 var cleanSteps = []Step{
 	SilenceVoter, FreezeLeader, LoseZone, Forget, ShrinkInTurn, SpreadLeaders, ChooseLeader, StallLeader,
-	CreateTogether, RunLow, FillDisk, MoveByHand,
+	CreateTogether, RunLow, FillDisk, Overflow, MoveByHand,
 }
 
 func (w *world) playDeployment() {

@@ -203,5 +203,5 @@ func (d *deployment) placedDivergence(g *group) error {
 	if len(holders) < g.replicas || d.isArranged(g) { // An operator may choose uneven zones.
 		return nil
 	}
-	return checkSpread(holders, holders, d.eligible())
+	return checkSpread(holders, holders, filter(d.eligible(), func(h *host) bool { return !h.wasFull }))
 }

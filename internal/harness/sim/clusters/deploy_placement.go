@@ -18,7 +18,8 @@ import (
 // The moves have ended if no group has changed its members for movesRestFor.
 const movesRestFor = 15 * electionTimeout
 
-// gaugedDisk is a host's disk. While the host is low on space, it reports a large disk of which 5% are free.
+// gaugedDisk is a host's disk. It reports a large disk of which 5% are free while the host is low on space, and
+// nothing while a copy fills it.
 type gaugedDisk struct {
 	*disk.Disk
 	host *host
@@ -27,6 +28,9 @@ type gaugedDisk struct {
 // Space implements fs.FS.
 func (d gaugedDisk) Space(dir string) (free, total uint64, err error) {
 	free, total, err = d.Disk.Space(dir)
+	if d.host.copying {
+		return 0, 100 << 30, err
+	}
 	if d.host.low {
 		return 5 << 30, 100 << 30, err
 	}
@@ -73,6 +77,40 @@ func (d *deployment) runShort(begin func(*host)) bool {
 	short.full = false
 	short.disk.SetCapacity(0)
 	return d.awaitEvenReplicas()
+}
+
+// overflow requires that balancing stops filling a node that has room only without a copy, until that node restarts.
+func (d *deployment) overflow() bool {
+	d.createTogether()
+	h := d.add(1)[0]
+	h.cramped = true
+	d.await("no replica moves to a new node", func() error { return need(h.copies > 0, "%v has no copy", h) })
+	d.sleep(2 * movesRestFor) // The new node may take the vote of the catalog's leader, whose successor tries again.
+	before := h.copies
+	d.sleep(2 * movesRestFor)
+	if h.copying || h.copies > before {
+		violate("copies keep filling the disk of %v: %d so far", h, h.copies)
+	}
+	d.tracef("%v gets a larger disk", h)
+	d.incident = true
+	h.disturbed = true
+	h.stop(false)
+	h.cramped = false
+	h.startAt = d.now + 3*electionTimeout
+	return d.awaitEvenReplicas()
+}
+
+// withholdCopies returns the groups that a cramped host can open, and notes whether it is to hold another.
+func (h *host) withholdCopies(groups []node.ClusterGroup) []node.ClusterGroup {
+	fitting := filter(groups, func(g node.ClusterGroup) bool {
+		return !g.Local || g.Placement == nil || g.Placement.Replicas == 0
+	})
+	copying := len(fitting) < len(groups)
+	if copying && !h.copying {
+		h.copies++
+	}
+	h.copying = copying
+	return fitting
 }
 
 // checkRoom requires that no placed group has a member that is short of space. The step has left enough other nodes.
@@ -187,7 +225,7 @@ func (d *deployment) awaitEvenReplicas() bool {
 	d.awaitEndOfMoves()
 	held := d.replicaCounts()
 	for _, from := range d.replicas() {
-		for _, to := range d.replicas() {
+		for _, to := range filter(d.replicas(), func(h *host) bool { return !h.wasFull }) {
 			mayMove := func(g *group) bool { return !d.isArranged(g) && d.votesIn(g.ID, from) && !d.votesIn(g.ID, to) }
 			placed := filter(d.main.liveGroups(), func(g *group) bool { return g.replicas > 0 })
 			if from.settings.Zone == to.settings.Zone && held[from] >= held[to]+2 && slices.ContainsFunc(placed, mayMove) {

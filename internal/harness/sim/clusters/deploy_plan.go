@@ -61,6 +61,7 @@ const (
 	CreateTogether Step = "groups created together"
 	RunLow         Step = "groups placed while a disk is low on space"
 	FillDisk       Step = "groups placed while a disk is full"
+	Overflow       Step = "a copy fills its target"
 	MoveByHand     Step = "operator moves a placed replica"
 )
 
@@ -85,7 +86,7 @@ var tenantRollouts = [][]Step{
 }
 
 // placements create the first placed groups of a service.
-var placements = []Step{CreateTogether, RunLow, FillDisk}
+var placements = []Step{CreateTogether, RunLow, FillDisk, Overflow}
 
 // DrawDeployment returns the plan of a seed in which a deployer and an autoscaler run a service.
 func DrawDeployment(seed uint64) Plan {
@@ -114,7 +115,7 @@ func DrawDeployment(seed uint64) Plan {
 		return p
 	}
 	if seed%8 == 3 {
-		p.Steps = slices.Concat(p.Steps, []Step{placements[seed/8%3], MoveByHand}, pick(r, tenantRollouts))
+		p.Steps = slices.Concat(p.Steps, []Step{placements[seed/8%4], MoveByHand}, pick(r, tenantRollouts))
 		return p
 	}
 	if r.IntN(4) == 0 {

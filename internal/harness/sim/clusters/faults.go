@@ -47,6 +47,7 @@ func (w *world) beginFault(h *host) {
 		h.cutAtFile = pick(w.random, []string{"CLUSTER", "CLUSTER", "NODE", "catalog", "GROUP"})
 	case 4:
 		h.full = true
+		h.wasFull = true
 		h.disk.SetCapacity(h.disk.Used() + 1)
 		w.endLater(h, diskFull, func() {
 			h.full = false

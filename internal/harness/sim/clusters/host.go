@@ -34,6 +34,13 @@ type host struct {
 	full    bool
 	// low: its disk reports little free space.
 	low bool
+	// cramped: no placed replica fits on its disk. It completes no copy, and its disk is full while it has one.
+	cramped bool
+	// copying: it is cramped, and has been given a placed replica. copies counts how often that has begun.
+	copying bool
+	copies  int
+	// wasFull: a random fault has filled its disk, perhaps during a copy, so balancing may skip it.
+	wasFull bool
 	// omitted are the declared groups that its settings lack.
 	omitted []*group
 	// rolledBack: its disk was reset since the cluster last converged.
@@ -230,6 +237,9 @@ func (h *host) followCluster() {
 	h.changed = h.node.ClusterChanged()
 	view := h.node.Cluster()
 	h.checkBinding(view.ID)
+	if h.cramped {
+		view.Groups = h.withholdCopies(view.Groups)
+	}
 	for _, g := range view.Groups {
 		if g.Placement == nil {
 			continue
