@@ -324,11 +324,28 @@ func TestGroupsTakeTurnsInAFullQueue(t *testing.T) {
 			}()
 			synctest.Wait()
 		}
-		for _, name := range []string{"a1", "b1", "c1", "a2", "b2", "a3"} {
+		for _, name := range []string{"a1", "a2", "b1", "c1", "a3", "b2"} {
 			b.give(1)
 			require.Equal(t, name, <-served)
 		}
 	})
+}
+
+func TestGroupsWithOneCallerEachDoNotStarveOneWithTwo(t *testing.T) {
+	b := newSemaphore(1)
+	for _, group := range []string{"a", "a", "b", "c"} {
+		b.enqueue(&claim{group: group})
+	}
+	served := map[string]int{}
+	for range 10 {
+		group := b.waiting[0].group
+		b.waiting = b.waiting[1:]
+		served[group]++
+		if group != "a" {
+			b.enqueue(&claim{group: group})
+		}
+	}
+	require.Equal(t, 2, served["a"])
 }
 
 func TestABudgetIsFairAndCanBeLeft(t *testing.T) {

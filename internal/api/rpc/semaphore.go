@@ -62,12 +62,12 @@ func (b *semaphore) take(n int, group string, stop, cancel <-chan struct{}) (int
 	return 0, false
 }
 
-// enqueue adds a claim to the first round after those of its group. REQUIRES: mu.
+// enqueue adds a claim to the first round after those of its group. It never joins the round that is being served,
+// or that round might never end. REQUIRES: mu.
 func (b *semaphore) enqueue(c *claim) {
 	for _, earlier := range slices.Backward(b.waiting) {
-		c.round = earlier.round
+		c.round = earlier.round + 1
 		if earlier.group == c.group {
-			c.round++
 			break
 		}
 	}
