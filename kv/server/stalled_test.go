@@ -135,3 +135,26 @@ func TestABusyStoreServesLargeWritesInOrder(t *testing.T) {
 		writers.Wait()
 	})
 }
+
+// The store counts as stalled after each batch, and the refused puts must not take a detour through a follower.
+func TestABurstOfLargeWritesReachesVeryDistantReplicasInTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := kvtest.NewWith(t, 2, kvtest.Options{Seed: 1, Latency: 1100 * time.Millisecond,
+			Configure: func(_ int, o *kv.HostOptions) {
+				o.Groups[0].SegmentSize = 8 << 20
+				o.Node.ElectionTimeout = 10 * time.Second
+			}})
+		remote := c.ClientWith(client.Options{DialTimeout: 10 * time.Second})
+		value := make([]byte, 1<<20)
+		_, err := remote.Put(t.Context(), []byte("k"), nil)
+		require.NoError(t, err)
+		var writers sync.WaitGroup
+		for range 100 {
+			writers.Go(func() {
+				_, err := remote.Put(t.Context(), []byte("k"), value)
+				assert.NoError(t, err)
+			})
+		}
+		writers.Wait()
+	})
+}

@@ -31,9 +31,13 @@ func lacksLevel(g Group, level kv.ReadLevel) bool {
 	return d.Round || d.Again || d.Index > g.Replica.Applied()
 }
 
-// tooManyStalled refuses a request that the memory budget doesn't let wait. The code sends the client to another
-// node, because this one may be cut off from a majority that works.
+// tooManyStalled refuses a request that the memory budget doesn't let wait.
 func tooManyStalled(g Group) error {
-	return &rpc.Error{Code: rpc.CodeUnavailable,
+	// The client tries another node, because this one may be cut off from a majority that works.
+	code := rpc.CodeUnavailable
+	if g.Replica != nil && g.Replica.Role().Ready {
+		code = rpc.CodeBusy // Another node would only send the request back.
+	}
+	return &rpc.Error{Code: code,
 		Message: fmt.Sprintf("too many requests are waiting for group %q on this node; try again later", g.Name)}
 }
