@@ -28,7 +28,13 @@ func (s *Server) locate(ctx context.Context, name string, id node.GroupID) error
 	if answer := s.redirect(name, id); answer != nil {
 		return answer
 	}
-	if err := s.catchUpWithCatalog(ctx); err != nil {
+	hold := budget.From(ctx)
+	if !hold.Enter(budget.Lane{Wait: budget.ForLeader}) {
+		return &rpc.Error{Code: rpc.CodeUnavailable, Message: "too many requests are waiting for the cluster catalog"}
+	}
+	err := s.catchUpWithCatalog(ctx)
+	hold.Leave(err == nil)
+	if err != nil {
 		return err
 	}
 	return cmp.Or(s.redirect(name, id), s.noSuchGroup(name, id))
@@ -87,16 +93,10 @@ func (s *Server) catchUpWithCatalog(ctx context.Context) error {
 	if n == nil {
 		return &rpc.Error{Code: rpc.CodeUnavailable, Message: "the node is starting"}
 	}
-	hold := budget.From(ctx)
-	if !hold.Enter(budget.Lane{Wait: budget.ForLeader}) {
-		return &rpc.Error{Code: rpc.CodeUnavailable, Message: "too many requests are waiting for the cluster catalog"}
-	}
 	ctx, cancel := context.WithTimeout(ctx, s.opts.LeaderWait)
 	defer cancel()
 	finder := catalog.FinderOf(n)
-	err := finder.CatchUp(ctx)
-	hold.Leave(err == nil)
-	if err != nil && !lacksCatalog(ctx, err) {
+	if err := finder.CatchUp(ctx); err != nil && !lacksCatalog(ctx, err) {
 		return err
 	}
 	if len(finder.Nodes()) == 0 {
