@@ -178,7 +178,8 @@ func (m *hostMemory) sizeEngines(opts *EngineOptions) {
 	opts.meter = m.meter
 	opts.CacheBytes, opts.memTableBytes = m.cacheBytes, m.memTableBytes
 	opts.cacheGrowthBytes = m.cacheGrowthBytes
-	window, allWindows := int64(maxWindowBytes), int64(4*maxWindowBytes)
+	// Without a limit, no watch loses its unread changes to other stores, because Compact may have left no other copy.
+	window, allWindows := int64(maxWindowBytes), int64(memlimit.Unbounded)
 	if p := m.plan.Load(); p.heap > 0 {
 		opts.mergeBytes = p.heap / 16
 		window = min(p.backlog(), window)

@@ -130,6 +130,20 @@ func TestAStoreKeepsItsWholeWindowIfTheOthersNeedNone(t *testing.T) {
 	w.requireChanges(t, 31)
 }
 
+func TestWithoutAMemoryLimitSlowWatchesOutlastCompactInAllStores(t *testing.T) {
+	const changes = 100
+	var watches []pausedWatch
+	for _, store := range openStores(t, 8, -1) {
+		w := pauseWatch(t, store)
+		putLarge(t, store, changes)
+		require.NoError(t, store.Compact(t.Context(), w.first+changes-1))
+		watches = append(watches, w)
+	}
+	for _, w := range watches {
+		w.requireChanges(t, changes)
+	}
+}
+
 func TestCompactionWaitsForAWatchWhoseWindowOtherStoresTake(t *testing.T) {
 	t.Parallel()
 	keep := []time.Duration{100 * time.Millisecond, 5 * time.Second} // A follower needs 2 s to tell the leader.
@@ -212,6 +226,7 @@ func TestCompactionDoesNotWaitForAWatchThatItHasOvertaken(t *testing.T) {
 		t.Run(role, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				c := kvtest.NewWith(t, 2, kvtest.Options{Configure: func(_ int, opts *kv.HostOptions) {
+					opts.MemoryLimit = 128 << 20
 					opts.Groups[0].KeepHistory = 5 * time.Second
 					opts.Groups = append(opts.Groups[:1], manyStores(2)[1:]...)
 				}})

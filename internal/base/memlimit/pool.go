@@ -31,6 +31,12 @@ type share struct {
 	place   *list.Element
 }
 
+// Unbounded is the largest size of a pool that frees only what no reader waits for.
+const Unbounded = math.MaxInt64
+
+// IsBounded reports whether the pool may free what a reader waits for.
+func (p *Pool) IsBounded() bool { return p.largest != Unbounded }
+
 // NewPool returns a pool with the given sizes in bytes. REQUIRES: usual <= largest.
 func NewPool(usual, largest int64) *Pool {
 	return &Pool{usual: usual, largest: largest, trimAbove: usual}

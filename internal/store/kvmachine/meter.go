@@ -83,6 +83,8 @@ type metered struct {
 	meter *Meter
 	// counted is set while the machine is one of the meter's machines.
 	counted atomic.Bool
+	// windowMayShrink is set, before the machine is used, if its window for watches is in a bounded pool.
+	windowMayShrink bool
 	// engine is nil if the data is on disk. stored is then its size.
 	engine                         memoryEngine
 	live, history, retired, stored atomic.Int64

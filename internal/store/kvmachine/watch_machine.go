@@ -19,13 +19,14 @@ func (m *Machine) Watch(opts model.WatchOptions, wake func()) (*watch.Watcher, e
 // ShareWatchWindow limits the changes that a new machine keeps for its watchers, and takes their memory from a pool.
 func ShareWatchWindow(m *Machine, bytes int, pool *memlimit.Pool) {
 	m.watchers.LimitWindow(bytes)
+	m.metered.windowMayShrink = pool.IsBounded()
 	memlimit.CacheOf(m.watchers).Share(pool.Join)
 }
 
-// OldestWatch returns the OldestCursor of m's window, or 0 if the node has no other machine that could take the
-// window's memory. Safe from any goroutine.
+// OldestWatch returns the OldestCursor of m's window, or 0 if no other machine could take its unread changes.
+// Safe from any goroutine.
 func OldestWatch(m *Machine) model.Revision {
-	if meter := m.metered.meter; meter == nil || meter.machines.Load() < 2 {
+	if meter := m.metered.meter; !m.metered.windowMayShrink || meter == nil || meter.machines.Load() < 2 {
 		return 0
 	}
 	return memlimit.CacheOf(m.watchers).OldestCursor()
