@@ -84,7 +84,8 @@ func (c *catalogLoop) isDue(g identity.Group, outOfSpace bool) bool {
 	case keep > defaultKeepDropped:
 		return false // The operator has asked for that time.
 	default:
-		return outOfSpace
+		// The machine's state goes first, which may end the shortage for a moment.
+		return outOfSpace || c.node.witness.closed.get(g.ID).onFullDisk
 	}
 }
 

@@ -9,12 +9,15 @@ import (
 	"sync/atomic"
 
 	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
+	"github.com/ledgerkv/ledgerkv/statemachine"
 )
 
 // closeState tracks the closing of a replica (docs/internals/threads.md, "Closing one replica"). Any goroutine.
 type closeState struct {
 	// requested is set by closeReplica, after the replica has stopped.
 	requested atomic.Bool
+	// stateRemains is set, before the closing ends, if only a lack of space has kept the machine from being dropped.
+	stateRemains bool
 
 	mu sync.Mutex
 	// claimed: closeReplica or Node.Close has begun to close the replica. ended: err is the outcome.
@@ -179,8 +182,11 @@ func (r *replica) release() {
 	n := r.node
 	r.ownApplier.stop()
 	r.apply.closeReader()
-	err := errors.Join(r.machines.closeAll(), r.ledger.Close(),
-		n.files.Release(n.groupDir(r.opts.ID)), r.machines.dropAll())
+	machineErr := r.machines.closeAll()
+	logErr := errors.Join(r.ledger.Close(), n.files.Release(n.groupDir(r.opts.ID)))
+	machineErr = errors.Join(machineErr, r.machines.dropAll())
+	r.closing.stateRemains = logErr == nil && errors.Is(machineErr, statemachine.ErrNoSpace)
+	err := errors.Join(machineErr, logErr)
 	if err != nil {
 		err = fmt.Errorf("node: closing group %q: %w", r.opts.Name, err)
 	}

@@ -34,6 +34,8 @@ type closedReplica struct {
 	at        uint64
 	revision  statemachine.Revision
 	snapshots *snapshot.Store
+	// onFullDisk is set if the node was out of space at that time.
+	onFullDisk bool
 	// reading is set while the archive has the files open. released is set once it won't open them again.
 	reading, released bool
 	// attempted is set once a backup of the files has ended, whatever its result.
@@ -68,13 +70,16 @@ func (c *closedReplicas) forget(id GroupID) {
 }
 
 // note remembers what the files of a replica that is about to close don't show.
-func (c *closedReplicas) note(r *replica) {
+func (c *closedReplicas) note(r *replica, outOfSpace bool) {
 	var revision statemachine.Revision
 	if m, ok := (&Group{r}).Machine().(interface{ Revision() statemachine.Revision }); ok {
 		revision = m.Revision()
 	}
 	c.edit(r.opts.ID, func(x *closedReplica) {
-		*x = closedReplica{noted: true, at: r.node.catalog.unixSeconds(), revision: revision, snapshots: r.snapshots.store}
+		*x = closedReplica{
+			noted: true, at: r.node.catalog.unixSeconds(), revision: revision, snapshots: r.snapshots.store,
+			onFullDisk: outOfSpace,
+		}
 	})
 }
 

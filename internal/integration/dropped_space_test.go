@@ -11,12 +11,15 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/base/fs"
+	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/access"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
 	"github.com/ledgerkv/ledgerkv/kv/kvtest"
 	"github.com/ledgerkv/ledgerkv/node"
+	"github.com/ledgerkv/ledgerkv/statemachine"
 )
 
 func (c *cluster) setCapacity(of func(used uint64) uint64) {
@@ -221,6 +224,56 @@ func TestADropEndsOnADiskWithoutAFreeBlock(t *testing.T) {
 		_, err := c.Host(0).RestoreGroup(c.ctx, kv.GroupRestore{Name: "greedy"})
 		require.NoError(t, err)
 		require.Len(t, c.keys(c.Host(0).DB("greedy"), kv.Linearizable), 128)
+	})
+}
+
+// needsSpaceToDrop is like Pebble, which must flush the deletion of a store's keys.
+type needsSpaceToDrop struct {
+	statemachine.Factory
+	full, dropped *atomic.Bool
+}
+
+func (f needsSpaceToDrop) Drop(statemachine.Place) error {
+	if f.full.Load() {
+		return fmt.Errorf("%w: %w", statemachine.ErrNoSpace, fs.ErrNoSpace)
+	}
+	f.dropped.Store(true)
+	return nil
+}
+
+func TestADropFreesTheLogWhileTheEngineLacksSpace(t *testing.T) {
+	var full, dropped atomic.Bool
+	machine := node.GroupOptions{ID: 9, Name: "machine"}
+	machine.Factory = needsSpaceToDrop{&catalog.Factory{Changed: func() {}}, &full, &dropped}
+	configure := func(i int, o *kv.HostOptions) {
+		withoutArchive(i, o)
+		o.Groups = append(o.Groups, kv.GroupOptions{GroupOptions: machine})
+	}
+	withOptions(t, 3, kvtest.Options{}, configure, func(c *cluster) {
+		time.Sleep(5 * time.Second) // The catalog begins.
+		full.Store(true)
+		dropped.Store(false)
+		require.ErrorIs(t, c.Host(0).DropGroup(c.within(10*time.Second), "machine"), kv.ErrUncertain)
+		require.False(t, c.hasFiles(0, kv.GroupInfo{ID: 9}))
+
+		full.Store(false)
+		time.Sleep(5 * time.Second)
+		require.True(t, dropped.Load())
+		c.create("machine", 1)
+	})
+}
+
+func TestADropOnAFullDiskDeletesTheLogEvenIfTheShortageEnds(t *testing.T) {
+	var delay atomic.Int64
+	configure := func(_ int, o *kv.HostOptions) { o.Archive.Storage = slowBucket{o.Archive.Storage, &delay} }
+	withCluster(t, 3, configure, func(c *cluster) {
+		greedy, _ := c.fillWithTenant()
+		time.Sleep(3 * time.Second)
+		delay.Store(int64(time.Second))
+		require.NoError(t, c.Host(0).DropGroup(c.ctx, "greedy"))
+		c.setCapacity(func(uint64) uint64 { return 0 })
+		time.Sleep(2 * time.Minute)
+		require.False(t, c.hasFiles(0, greedy))
 	})
 }
 
