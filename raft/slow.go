@@ -98,6 +98,9 @@ func (c *Core) prolongElection() bool {
 	case c.role == Candidate && c.mayStillWin() && c.now < c.disk.votesDueAt.Add(3*slowestFlush):
 		// The voters' disks may be slower than this one.
 		c.remindVoters()
+		// The next reminder must arrive before any voter's timer ends, or that voter would begin a new term.
+		c.electionDeadline = c.now.Add(c.cfg.ElectionTimeout / 2)
+		return true
 	case c.now >= c.disk.votesDueAt:
 		return false
 	}

@@ -139,6 +139,30 @@ func TestACandidateWaitsLongerForAVoterThatRunsButNotForever(t *testing.T) {
 	}
 }
 
+func TestACandidateRemindsItsVotersBeforeTheirTimersEnd(t *testing.T) {
+	core := newCore(t, three())
+	var now raft.Monotonic
+	for core.Status().Role != raft.PreCandidate {
+		now = now.Add(10 * time.Millisecond)
+		core.Tick(now)
+		carryOut(core)
+	}
+	require.NoError(t, core.Step(raft.Message{Type: raft.MsgPreVoteResp, From: "n3", To: "n1", Term: 1}, nil))
+	carryOut(core)
+	var reminders []raft.Monotonic
+	for end := now.Add(5 * time.Second); now < end; {
+		now = now.Add(10 * time.Millisecond)
+		core.Tick(now)
+		if out := carryOut(core); len(out.Send)+len(out.SendSynced) > 0 {
+			reminders = append(reminders, now)
+		}
+	}
+	require.Greater(t, len(reminders), 2)
+	for i := range reminders[1:] {
+		require.Less(t, reminders[i+1].Sub(reminders[i]), raft.DefaultElectionTimeout)
+	}
+}
+
 func TestANewLeaderWaitsForTheFirstFlushOfItsVoters(t *testing.T) {
 	core := newCore(t, three())
 	start := lead(t, core, 0)
