@@ -4,7 +4,7 @@ import (
 	"context"
 	"io"
 	"path"
-	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -86,11 +86,19 @@ func TestABackupHasEveryGroupAndEveryAcknowledgedWrite(t *testing.T) {
 
 // atFirstPut runs f before the first file with an extension is stored.
 func (b *backupTest) atFirstPut(extension string, f func()) {
-	var once sync.Once
+	// Files are stored side by side. With a sync.Once, the others would stop virtual time while f sleeps.
+	var begun atomic.Bool
+	done := make(chan struct{})
 	b.storage.onPut(func(_ context.Context, name string) error {
-		if path.Ext(name) == extension {
-			once.Do(f)
+		if path.Ext(name) != extension {
+			return nil
 		}
+		if begun.Swap(true) {
+			<-done
+			return nil
+		}
+		defer close(done)
+		f()
 		return nil
 	})
 }
