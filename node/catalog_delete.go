@@ -10,6 +10,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/base/fs"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
+	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/identity"
 )
 
@@ -20,7 +21,7 @@ const defaultKeepDropped = time.Hour
 // retiredReplicas returns the replicas whose files are yet to be deleted. Any goroutine.
 //
 // A disk without a free block can't record that a replica is retired, so there a closed replica of a dropped group
-// counts too. After a crash, the node takes its missing files for damage, and retires it without opening it.
+// counts too; see emptyUnrecorded.
 func (c *catalogLoop) retiredReplicas() (retired []identity.Group) {
 	n := c.node
 	var unrecorded []HeldGroup
@@ -133,15 +134,48 @@ func (c *catalogLoop) deleteReplica(g identity.Group) error {
 		return nil
 	}
 	dir := n.groupDir(g.ID)
-	if err := errors.Join(n.opts.FS.RemoveAll(dir), n.opts.FS.SyncDir(path.Dir(dir))); err != nil {
-		return fmt.Errorf("deleting %s: %w", dir, err)
-	}
 	if unrecorded {
+		if err := emptyUnrecorded(n.opts.FS, dir); err != nil {
+			return fmt.Errorf("emptying %s: %w", dir, err)
+		}
 		n.witness.closed.edit(g.ID, func(r *closedReplica) { r.deleted = true })
 		return nil
+	}
+	if err := errors.Join(n.opts.FS.RemoveAll(dir), n.opts.FS.SyncDir(path.Dir(dir))); err != nil {
+		return fmt.Errorf("deleting %s: %w", dir, err)
 	}
 	defer n.witness.closed.forget(g.ID)
 	return n.identity.updateCluster(func(f *identity.File) {
 		f.Edit(g.Definition, func(g *identity.Group) { g.Retired = 0 })
 	})
+}
+
+// emptyUnrecorded deletes the files of a dropped group's replica that the node file still lists. It first leaves a
+// mark, or a restart would take the missing files for damage. The mark is a renamed file, which needs no free block.
+func emptyUnrecorded(fsys fs.FS, dir string) error {
+	names, err := fsys.List(dir)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err == nil && slices.Contains(names, "GROUP") {
+		err = fsys.Rename(path.Join(dir, "GROUP"), path.Join(dir, datadir.DroppedFile))
+	}
+	if err != nil {
+		return err
+	}
+	if err := fsys.SyncDir(dir); err != nil {
+		return err
+	}
+	for _, name := range names {
+		if name != "GROUP" && name != datadir.DroppedFile {
+			err = errors.Join(err, fsys.RemoveAll(path.Join(dir, name)))
+		}
+	}
+	return err
+}
+
+// isMarkedDropped reports whether emptyUnrecorded has begun to delete a replica's files.
+func (c *catalogLoop) isMarkedDropped(id GroupID) bool {
+	names, _ := c.node.opts.FS.List(c.node.groupDir(id)) // Opening the replica reports any error.
+	return slices.Contains(names, datadir.DroppedFile)
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/rand"
 	"fmt"
+	"slices"
 	"strconv"
 	"sync/atomic"
 	"testing"
@@ -57,7 +58,7 @@ func (c *cluster) fillWithTenant() (greedy kv.GroupInfo, lastKey string) {
 
 func (c *cluster) hasFiles(i int, g kv.GroupInfo) bool {
 	names, _ := c.disks[i].List(datadir.Replica("data", node.GroupID(g.ID)))
-	return len(names) > 0
+	return slices.ContainsFunc(names, func(name string) bool { return name != datadir.DroppedFile })
 }
 
 func (c *cluster) requireWrites(name string) {
@@ -294,6 +295,10 @@ func TestNodesRestartAfterADeletionThatTheyCouldNotRecord(t *testing.T) {
 			c.capacity = 1 << 30
 			for i := range nodes {
 				c.Restart(i)
+				time.Sleep(time.Second)
+				for _, problem := range c.Host(i).Problems() {
+					require.NotContains(t, problem.Groups, "greedy", "%+v", problem)
+				}
 			}
 			time.Sleep(time.Minute)
 			for i := range nodes {

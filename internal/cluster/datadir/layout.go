@@ -30,6 +30,8 @@ const (
 const (
 	SnapshotsDir = "images"
 	EnginePrefix = "engine-"
+	// DroppedFile marks a replica of a dropped group whose files are deleted, although the node file lists it.
+	DroppedFile = "DROPPED"
 )
 
 const (
