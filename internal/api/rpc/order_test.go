@@ -119,14 +119,14 @@ func leaveWhileAnswered(t *testing.T, together func(...func())) {
 // gets it.
 func roomWhileGivenUp(t *testing.T, together func(...func())) {
 	b := newSemaphore(2)
-	b.take(2, nil, nil)
+	b.take(2, "g", nil, nil)
 	cancel := make(chan struct{})
 	together(func() {
-		if took, ok := b.take(2, nil, cancel); ok {
+		if took, ok := b.take(2, "g", nil, cancel); ok {
 			b.give(took)
 		}
 	}, func() {
-		took, ok := b.take(1, nil, nil)
+		took, ok := b.take(1, "g", nil, nil)
 		require.True(t, ok)
 		b.give(took)
 	}, func() {
