@@ -174,8 +174,24 @@ func emptyUnrecorded(fsys fs.FS, dir string) error {
 	return err
 }
 
-// isMarkedDropped reports whether emptyUnrecorded has begun to delete a replica's files.
-func (c *catalogLoop) isMarkedDropped(id GroupID) bool {
-	names, _ := c.node.opts.FS.List(c.node.groupDir(id)) // Opening the replica reports any error.
-	return slices.Contains(names, datadir.DroppedFile)
+// isMarkedDropped reports whether emptyUnrecorded has begun to delete the files of a replica that is being opened.
+func (r *replica) isMarkedDropped() bool {
+	n := r.node
+	names, _ := n.opts.FS.List(n.groupDir(r.opts.ID)) // Opening the log reports any error.
+	return slices.Contains(names, datadir.DroppedFile) && slices.Contains(n.identity.heldGroups(), r.opts.heldGroup())
+}
+
+// dropRemainingState drops what the machine of such a replica may have kept for lack of space.
+func (r *replica) dropRemainingState() {
+	if r.opts.Factory == nil {
+		return
+	}
+	machines := machineSet{r: r, factory: r.opts.Factory}
+	epochs, err := r.opts.Factory.Epochs(uint64(r.opts.ID), r.node.groupDir(r.opts.ID))
+	for _, epoch := range epochs {
+		err = errors.Join(err, r.opts.Factory.Drop(machines.place(epoch)))
+	}
+	if err != nil {
+		r.log.Warn("the state of the dropped group could not be deleted", "err", err)
+	}
 }

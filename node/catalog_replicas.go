@@ -67,9 +67,6 @@ func (c *catalogLoop) prepareReplica(g HeldGroup) (created bool, err error) {
 	if _, closing := c.closing.Load(g.ID); closing || (record.Dropped && record.Definition == d) {
 		return false, ErrGroupDropped
 	}
-	if c.isMarkedDropped(g.ID) && slices.Contains(n.identity.heldGroups(), g) {
-		return false, ErrGroupDropped
-	}
 	if record.Definition != d && (record.Dropped || record.Placement != nil) &&
 		!slices.ContainsFunc(n.identity.heldGroups(), func(held HeldGroup) bool { return held.ID == g.ID }) {
 		return false, fmt.Errorf("the ID %d belongs to the dropped or run-time group %q; choose another", g.ID, record.Name)

@@ -98,6 +98,10 @@ func (n *Node) openReplica(opts GroupOptions) (*replica, error) {
 	if err != nil {
 		return nil, err
 	}
+	if r.isMarkedDropped() {
+		r.dropRemainingState()
+		return nil, ErrGroupDropped
+	}
 	if r.life.created, err = n.catalog.prepareReplica(opts.heldGroup()); err != nil {
 		return nil, err
 	}

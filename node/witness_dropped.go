@@ -34,7 +34,7 @@ type closedReplica struct {
 	at        uint64
 	revision  statemachine.Revision
 	snapshots *snapshot.Store
-	// onFullDisk is set if the node was out of space at that time.
+	// onFullDisk is set if the group was dropped while the node was out of space.
 	onFullDisk bool
 	// reading is set while the archive has the files open. released is set once it won't open them again.
 	reading, released bool
@@ -70,7 +70,7 @@ func (c *closedReplicas) forget(id GroupID) {
 }
 
 // note remembers what the files of a replica that is about to close don't show.
-func (c *closedReplicas) note(r *replica, outOfSpace bool) {
+func (c *closedReplicas) note(r *replica, onFullDisk bool) {
 	var revision statemachine.Revision
 	if m, ok := (&Group{r}).Machine().(interface{ Revision() statemachine.Revision }); ok {
 		revision = m.Revision()
@@ -78,7 +78,7 @@ func (c *closedReplicas) note(r *replica, outOfSpace bool) {
 	c.edit(r.opts.ID, func(x *closedReplica) {
 		*x = closedReplica{
 			noted: true, at: r.node.catalog.unixSeconds(), revision: revision, snapshots: r.snapshots.store,
-			onFullDisk: outOfSpace,
+			onFullDisk: onFullDisk,
 		}
 	})
 }

@@ -231,37 +231,53 @@ func TestADropEndsOnADiskWithoutAFreeBlock(t *testing.T) {
 // needsSpaceToDrop is like Pebble, which must flush the deletion of a store's keys.
 type needsSpaceToDrop struct {
 	statemachine.Factory
-	full, dropped *atomic.Bool
+	full, stored *atomic.Bool
+}
+
+func (f needsSpaceToDrop) Epochs(uint64, string) ([]uint64, error) {
+	if f.stored.Load() {
+		return []uint64{1}, nil
+	}
+	return nil, nil
 }
 
 func (f needsSpaceToDrop) Drop(statemachine.Place) error {
 	if f.full.Load() {
 		return fmt.Errorf("%w: %w", statemachine.ErrNoSpace, fs.ErrNoSpace)
 	}
-	f.dropped.Store(true)
+	f.stored.Store(false)
 	return nil
 }
 
 func TestADropFreesTheLogWhileTheEngineLacksSpace(t *testing.T) {
-	var full, dropped atomic.Bool
-	machine := node.GroupOptions{ID: 9, Name: "machine"}
-	machine.Factory = needsSpaceToDrop{&catalog.Factory{Changed: func() {}}, &full, &dropped}
-	configure := func(i int, o *kv.HostOptions) {
-		withoutArchive(i, o)
-		o.Groups = append(o.Groups, kv.GroupOptions{GroupOptions: machine})
-	}
-	withOptions(t, 3, kvtest.Options{}, configure, func(c *cluster) {
-		time.Sleep(5 * time.Second) // The catalog begins.
-		full.Store(true)
-		dropped.Store(false)
-		require.ErrorIs(t, c.Host(0).DropGroup(c.within(10*time.Second), "machine"), kv.ErrUncertain)
-		require.False(t, c.hasFiles(0, kv.GroupInfo{ID: 9}))
+	for _, restarts := range []bool{false, true} {
+		var full atomic.Bool
+		var stored [3]atomic.Bool
+		configure := func(i int, o *kv.HostOptions) {
+			withoutArchive(i, o)
+			factory := needsSpaceToDrop{&catalog.Factory{Changed: func() {}}, &full, &stored[i]}
+			machine := node.GroupOptions{ID: 9, Name: "machine", Factory: factory}
+			o.Groups = append(o.Groups, kv.GroupOptions{GroupOptions: machine})
+		}
+		withOptions(t, 3, kvtest.Options{}, configure, func(c *cluster) {
+			time.Sleep(5 * time.Second) // The catalog begins.
+			full.Store(true)
+			stored[0].Store(true)
+			require.ErrorIs(t, c.Host(0).DropGroup(c.within(10*time.Second), "machine"), kv.ErrUncertain)
+			require.False(t, c.hasFiles(0, kv.GroupInfo{ID: 9}))
 
-		full.Store(false)
-		time.Sleep(5 * time.Second)
-		require.True(t, dropped.Load())
-		c.create("machine", 1)
-	})
+			if restarts {
+				c.Crash(0)
+			}
+			full.Store(false)
+			if restarts {
+				c.Restart(0)
+			}
+			time.Sleep(time.Minute)
+			require.False(t, stored[0].Load())
+			c.create("machine", 1)
+		})
+	}
 }
 
 func TestADropOnAFullDiskDeletesTheLogEvenIfTheShortageEnds(t *testing.T) {
