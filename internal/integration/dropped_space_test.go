@@ -89,10 +89,14 @@ func TestAFullNodeDeletesADroppedStoreAfterItsLastBackup(t *testing.T) {
 		o.Archive.Interval = 10 * time.Minute
 	}
 	withCluster(t, 3, configure, func(c *cluster) {
-		_, lastKey := c.fillWithTenant()
+		greedy, lastKey := c.fillWithTenant()
 		delay.Store(int64(time.Second))
 		require.NoError(t, c.Host(0).DropGroup(c.ctx, "greedy"))
-		time.Sleep(25 * time.Second)
+		// The nodes take turns at the archive, after random pauses.
+		for i := range c.disks {
+			require.Eventually(t, func() bool { return !c.hasFiles(i, greedy) }, 2*time.Minute, time.Second)
+		}
+		time.Sleep(5 * time.Second)
 		c.requireWrites("other")
 
 		c.setCapacity(func(uint64) uint64 { return 0 })

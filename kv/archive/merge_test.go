@@ -2,10 +2,13 @@ package archive
 
 import (
 	"context"
+	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/raft"
@@ -146,4 +149,43 @@ func TestALastBackupDoesNotRelyOnEntriesInAManifestThatHasLost(t *testing.T) {
 		require.EqualValues(t, 6, result.Groups[0].Index)
 		require.Equal(t, 6, f.restore(Target{})["kv"].to)
 	})
+}
+
+// slowCommits takes a second to store a manifest, and counts them.
+type slowCommits struct {
+	*memory
+	count *atomic.Int64
+}
+
+func (s slowCommits) Put(ctx context.Context, name string, data []byte) error {
+	if strings.HasPrefix(name, manifestDir) {
+		s.count.Add(1)
+		time.Sleep(time.Second / 2)
+		defer time.Sleep(time.Second / 2)
+	}
+	return s.memory.Put(ctx, name, data)
+}
+
+func TestWritersThatCommitTogetherOnASlowStorageSoonTakeTurns(t *testing.T) {
+	const rounds = 40
+	var commits atomic.Int64
+	for range rounds {
+		withFixture(t, func(t *testing.T, f *fixture) {
+			f.backup(BackupOptions{})
+			f.write(1)
+			var writers sync.WaitGroup
+			for _, g := range f.groups {
+				a := &Archive{storage: slowCommits{f.disk, &commits}, partBytes: f.partBytes, pageParts: f.pageParts}
+				writers.Go(func() {
+					_, err := a.Backup(t.Context(), holder{f, g.ID}, BackupOptions{SkipCheck: true})
+					assert.NoError(t, withoutNotHeld(err))
+				})
+			}
+			writers.Wait()
+			restored := f.restore(Target{})
+			require.Equal(t, 6, restored["kv"].to)
+			require.Equal(t, 6, restored["log"].to)
+		})
+	}
+	require.Less(t, commits.Load(), int64(12*rounds), "the random pauses lead to 7 commits a round on average")
 }
