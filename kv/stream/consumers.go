@@ -21,7 +21,7 @@ var (
 	// ErrConsumerRunning means that a consumer can't be deleted, because one of its instances is
 	// running. An instance is a call of Consume or one of its variants. A running instance would
 	// recreate the consumer after the deletion. The instance of a crashed process counts as running
-	// until its Options.TTL has passed.
+	// until its Options.TTL has passed. A sleeping one does not; see WorkOptions.SleepAfter.
 	ErrConsumerRunning = errors.New("the consumer is running; stop its instances first")
 
 	errOfWorkers = fault.Permanent("stream: the consumer belongs to Work; use another name, or delete the consumer")
@@ -42,7 +42,7 @@ type ConsumerInfo struct {
 	Skipped uint64
 	// Instances is the number of running instances, that is, calls of Consume or its variants for
 	// this consumer. Only one instance handles messages at a time. Active is that instance's name
-	// (Options.Instance).
+	// (Options.Instance). Sleeping workers are not counted; see WorkOptions.SleepAfter.
 	Instances int
 	Active    string
 	// Error describes why the consumer is not advancing, in at most 1 KiB. It is empty if no problem

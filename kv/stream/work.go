@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"math/rand/v2"
 	"sync/atomic"
@@ -58,6 +59,13 @@ type WorkOptions struct {
 	// An interrupted message with a key waits for the grace period too, so that a key's messages still run
 	// one at a time.
 	TTL time.Duration
+	// SleepAfter is how long the instance may have no job before it gives up its lease. It then writes nothing
+	// until a job arrives or is almost due. It stays awake while any job of the consumer is running or ready to run.
+	// By default it never sleeps, and renews its lease three times per TTL.
+	//
+	// A sleeping instance does not count as running: ConsumerInfo.Instances omits it, and [DeleteConsumer]
+	// succeeds. Work then returns an error that matches [ErrNoConsumer].
+	SleepAfter time.Duration
 	// Instance and Logger are as in Options.
 	Instance string
 	Logger   *slog.Logger
@@ -78,6 +86,9 @@ func (o WorkOptions) validate() error {
 	}
 	if o.StopTimeout < 0 {
 		problems = append(problems, invalid("StopTimeout", "expected 0 or more, found %v", o.StopTimeout))
+	}
+	if o.SleepAfter < 0 {
+		problems = append(problems, invalid("SleepAfter", "expected 0 or more, found %v", o.SleepAfter))
 	}
 	return errors.Join(problems...)
 }
@@ -130,13 +141,11 @@ func (s *Typed[T]) Work(
 		}
 		return handle(ctx, Job[T]{Value: value, Message: *a.Message, Attempt: a.Number, attempt: a})
 	}
-	run := func(open context.Context) error {
+	config.ShareLease = func(ctx context.Context) workers.Lease {
 		lease := shareLease(ctx, db, config.TTL, config.Grace)
-		defer lease.release(ctx)
-		config.Session = lease.session
-		config.Trial = lease.trial
-		return workers.Run(ctx, open, config)
+		return workers.Lease{Session: lease.session, Trial: lease.trial, Release: lease.release}
 	}
+	run := func(open context.Context) error { return workers.Run(ctx, open, config) }
 	if embedded, ok := db.(closingDB); ok {
 		err = embedded.WhileOpen(context.WithoutCancel(ctx), run)
 	} else {
@@ -144,6 +153,9 @@ func (s *Typed[T]) Work(
 	}
 	if ctx.Err() != nil {
 		return ctx.Err()
+	}
+	if errors.Is(err, workers.ErrDeleted) {
+		err = id.wrap(fmt.Errorf("%w: %w", ErrNoConsumer, err))
 	}
 	if !errors.Is(err, once.ErrClosed) {
 		config.Log.Error("the workers have stopped", "err", err)
@@ -165,6 +177,7 @@ func (o WorkOptions) config(db model.DB, id consumerID) *workers.Config {
 		MaxAttempts: shared.MaxAttempts,
 		Timeout:     cmp.Or(o.Timeout, time.Minute),
 		StopTimeout: o.StopTimeout,
+		SleepAfter:  o.SleepAfter,
 		TTL:         shared.TTL,
 		Grace:       min(shared.TTL, maxGrace),
 		Backoff:     o.Backoff,

@@ -75,6 +75,8 @@ type day struct {
 	cluster *kvtest.Cluster
 	client  kv.DB
 	random  *rand.Rand
+	// sleepAfter is set for even seeds.
+	sleepAfter time.Duration
 
 	mu    sync.Mutex
 	tasks []*task
@@ -98,6 +100,9 @@ func runDay(t *testing.T, seed uint64) {
 	d := &day{t: t, random: rand.New(rand.NewPCG(seed, 0)), lanes: map[string][]*task{}}
 	d.cluster = kvtest.NewWith(t, 3, kvtest.Options{Seed: seed})
 	d.client = d.cluster.Client()
+	if seed%2 == 0 {
+		d.sleepAfter = shortSleep
+	}
 	for i := range d.lives {
 		d.start(i)
 	}
@@ -109,6 +114,9 @@ func runDay(t *testing.T, seed uint64) {
 		<-ctx.Done()
 		return nil
 	})
+	if d.sleepAfter > 0 {
+		d.trickle(f)
+	}
 	events := []func(){d.deploy, d.canary, d.outage, d.slowReplica, d.addHotKey, d.crash}
 	for _, i := range d.random.Perm(len(events)) {
 		d.addMix()
@@ -156,6 +164,7 @@ func (d *day) start(replica int) {
 	opts := stream.WorkOptions{
 		Concurrency: dayHandlers, MaxAttempts: math.MaxInt, Logger: quiet,
 		StopTimeout: time.Duration(d.random.IntN(2)) * time.Second,
+		SleepAfter:  d.sleepAfter,
 		Backoff:     func(int) time.Duration { return dayBackoff },
 	}
 	db := d.cluster.Store(replica)
@@ -195,6 +204,16 @@ func (d *day) addMix() {
 	}
 	d.add(1, task{key: fmt.Sprint("long", len(d.tasks)), takes: 15 * time.Second})
 	d.add(1, task{takes: 15 * time.Second})
+}
+
+// trickle adds single jobs at about the time when the instances fall asleep. The other events leave no lull.
+func (d *day) trickle(f fixture) {
+	f.awaitSleep()
+	for range 20 {
+		d.add(1, task{key: "a"[:d.random.IntN(2)], flaky: d.random.IntN(8) == 0, sleepy: d.random.IntN(8) == 0})
+		f.eventually(func() bool { return len(d.unfinished()) == 0 || d.t.Failed() }, func() any { return d.unfinished() })
+		time.Sleep(time.Duration(d.random.Int64N(int64(3 * d.sleepAfter))))
+	}
 }
 
 func (d *day) deploy() {

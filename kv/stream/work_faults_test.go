@@ -67,17 +67,24 @@ func (c *choreChecker) handle(ctx context.Context, job stream.Job[chore]) error 
 	})
 }
 
-func TestWorkUnderFaultsLosesNothingAndKeepsTimeAndOrder(t *testing.T) { workWithSeeds(t, 1, 2) }
+func TestWorkUnderFaultsLosesNothingAndKeepsTimeAndOrder(t *testing.T) { workWithSeeds(t, 1, 2, 0) }
 
-func workWithSeeds(t *testing.T, first, count uint64) {
+func TestSleepingWorkersUnderFaultsLoseNothingAndKeepTimeAndOrder(t *testing.T) {
+	workWithSeeds(t, 1, 2, shortSleep)
+}
+
+// shortSleep is the SleepAfter of the seeded tests.
+const shortSleep = 50 * time.Millisecond
+
+func workWithSeeds(t *testing.T, first, count uint64, sleepAfter time.Duration) {
 	for seed := first; seed < first+count; seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) { workUnderFaults(t, seed) })
+			synctest.Test(t, func(t *testing.T) { workUnderFaults(t, seed, sleepAfter) })
 		})
 	}
 }
 
-func workUnderFaults(t *testing.T, seed uint64) {
+func workUnderFaults(t *testing.T, seed uint64, sleepAfter time.Duration) {
 	var wrong clockError
 	cluster := kvtest.NewWith(t, 3, kvtest.Options{Seed: seed, Configure: wrong.configure})
 	// kvtest skips time on node 0 for the first election, which falsifies its first readings of the other clocks.
@@ -85,7 +92,12 @@ func workUnderFaults(t *testing.T, seed uint64) {
 	f := fixture{t, t.Context(), cluster.Client()}
 	checker := &choreChecker{t: t, last: map[string]uint64{}, done: map[uint64]bool{}}
 	opts := stream.WorkOptions{Concurrency: 3, TTL: time.Second, MaxAttempts: math.MaxInt, Logger: quiet,
-		Backoff: func(int) time.Duration { return 200 * time.Millisecond }}
+		SleepAfter: sleepAfter, Backoff: func(int) time.Duration { return 200 * time.Millisecond }}
+	// The instances sleep only while no job is left, so they then get few jobs.
+	batch, duration := 6, 15*time.Second
+	if sleepAfter > 0 {
+		batch, duration = 1, 30*time.Second
+	}
 	for i := range 3 {
 		random := rand.New(rand.NewPCG(seed, uint64(i)))
 		f.background(func(ctx context.Context) error {
@@ -100,11 +112,14 @@ func workUnderFaults(t *testing.T, seed uint64) {
 	f.background(func(ctx context.Context) error { return chores.Work(ctx, f.db, "c", opts, checker.handle) })
 	random := rand.New(rand.NewPCG(seed, 3))
 	jumps := rand.New(rand.NewPCG(seed, 4))
-	cluster.RunFaults(15*time.Second, func(ctx context.Context) {
+	cluster.RunFaults(duration, func(ctx context.Context) {
 		wrong.jump(jumps)
 		time.Sleep(300 * time.Millisecond)
+		if sleepAfter > 0 {
+			time.Sleep(time.Duration(random.IntN(2000)) * time.Millisecond)
+		}
 		_ = kv.Update(ctx, f.db, func(tx *kv.Tx) error { // The stream shows what was appended.
-			for range 6 {
+			for range batch {
 				c := chore{
 					Delay:    time.Duration(max(0, random.IntN(12)-8)) * time.Second,
 					Takes:    time.Duration(random.IntN(300)) * time.Millisecond,

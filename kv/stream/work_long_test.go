@@ -24,7 +24,8 @@ func TestWorkUnderRandomFaults(t *testing.T) {
 		first, err = strconv.ParseUint(text, 10, 64)
 		require.NoError(t, err)
 	}
-	workWithSeeds(t, first, 100)
+	t.Run("awake", func(t *testing.T) { workWithSeeds(t, first, 100, 0) })
+	t.Run("sleeping", func(t *testing.T) { workWithSeeds(t, first, 50, shortSleep) })
 }
 
 func TestWorkPassesAMillionMessagesBehindASlowKey(t *testing.T) { passSlowKey(t, 1_000_000) }

@@ -498,11 +498,15 @@ func TestWorkNeedsOnlyTheRightsOfAConsumer(t *testing.T) {
 		require.NoError(t, err)
 		ann := fixture{t, f.ctx, cluster.ClientWith(client.Options{Token: "secret"})}
 		f.enqueue(0, 2, stream.Key("a"), stream.After(time.Second))
-		ann.work(stream.WorkOptions{MaxAttempts: 2}, func(ctx context.Context, job intJob) error {
+		opts := stream.WorkOptions{MaxAttempts: 2, SleepAfter: time.Second}
+		ann.work(opts, func(ctx context.Context, job intJob) error {
 			return job.Commit(ctx, func(*kv.Tx) error { return []error{errBroken, nil}[job.Value] })
 		})
 		f.await(func(c stream.ConsumerInfo) bool { return c.Dead == 1 })
 		require.NoError(t, stream.Discard(f.ctx, ann.db, "in", "c", ann.deadJobs()[0].ID))
+		f.awaitDrained()
+		f.awaitSleep()
+		f.enqueue(1, 2)
 		f.awaitDrained()
 		require.ErrorIs(t, ints.Work(f.ctx, ann.db, "other", stream.WorkOptions{Logger: quiet}, commitJob), client.ErrDenied)
 	})
@@ -545,9 +549,10 @@ func TestWorkDoesNotPoll(t *testing.T) {
 
 func TestWorkRefusesInvalidArguments(t *testing.T) {
 	embedded(t, func(f fixture) {
-		opts := stream.WorkOptions{Concurrency: math.MaxInt, Timeout: -1, MaxAttempts: -1, TTL: 1, Logger: quiet}
+		opts := stream.WorkOptions{Concurrency: math.MaxInt, Timeout: -1, MaxAttempts: -1, TTL: 1, Logger: quiet,
+			SleepAfter: -1}
 		err := ints.Work(f.ctx, f.db, "a/b", opts, nil)
-		for _, field := range []string{"consumer", "Concurrency", "Timeout", "MaxAttempts", "ttl", "handle"} {
+		for _, field := range []string{"consumer", "Concurrency", "Timeout", "MaxAttempts", "ttl", "SleepAfter", "handle"} {
 			require.ErrorContains(f, err, field)
 		}
 		require.ErrorContains(f, kv.Update(f.ctx, f.db, func(tx *kv.Tx) error {

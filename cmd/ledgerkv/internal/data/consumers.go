@@ -44,7 +44,8 @@ func streamConsumersVerb() cli.Verb {
 column OFFSET is the saved offset of the next message that the consumer expects, and LAG is how many
 messages the consumer is behind. ERROR shows any known error that blocks the consumer. If there are
 workers, RETRYING, DELAYED and DEAD count the messages that they have set aside. The column
-PAUSED appears if any workers are paused.` + connect.WorkHelp,
+PAUSED appears if any workers are paused. INSTANCES omits workers that sleep until their next job
+(see stream.WorkOptions.SleepAfter in the Go API), so 0 is normal while no job is ready to run.` + connect.WorkHelp,
 		Examples: [][2]string{
 			{"@ stream consumers orders", "print the consumers of a stream"},
 			{"@ stream consumers -o json", "print all consumers as JSON"},
@@ -145,7 +146,7 @@ func streamForgetVerb() cli.Verb {
 the consumer. The command fails while the consumer has running instances, which "stream consumers"
 counts in the column INSTANCES. A process that was killed or cannot reach the cluster counts as
 running until its lease expires (see stream.Options.TTL in the Go API). If the consumer runs again,
-it behaves like a new consumer.` + connect.WorkHelp,
+it behaves like a new consumer. Sleeping workers don't count as running, and end with an error.` + connect.WorkHelp,
 		Examples: [][2]string{{"@ stream forget orders billing", "delete a consumer"}},
 		Exits:    map[int]string{cli.ExitNotFound: "the consumer does not exist"},
 		Define: workCommand(func(

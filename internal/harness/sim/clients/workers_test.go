@@ -50,3 +50,26 @@ func TestWorkersSkipNoMessageOfARestoredStream(t *testing.T) {
 		require.ElementsMatch(t, []string{"kept", "new 1", "new 2"}, copied)
 	})
 }
+
+func TestASleepingWorkerStartsAgainIfARestoreLosesItsConsumer(t *testing.T) {
+	withRestorable(t, func(ctx context.Context, c *restorable) {
+		var worker sync.WaitGroup
+		defer worker.Wait()
+		ctx, cancel := context.WithCancel(ctx)
+		defer cancel()
+		handled := make(chan string, 8)
+		handle := func(_ context.Context, job stream.Job[[]byte]) error {
+			handled <- string(job.Value)
+			return nil
+		}
+		c.backUp()
+		opts := stream.WorkOptions{SleepAfter: time.Second, Logger: slog.New(slog.DiscardHandler)}
+		worker.Go(func() { _ = stream.New[[]byte]("s").Work(ctx, c.remote, "copy", opts, handle) })
+		c.publish("lost")
+		time.Sleep(5 * time.Second)
+		c.restore(func() { c.publish("new") })
+		time.Sleep(30 * time.Second)
+		require.Len(t, handled, 2)
+		require.Equal(t, []string{"lost", "new"}, []string{<-handled, <-handled})
+	})
+}

@@ -8,5 +8,7 @@
 // The scheduler keeps a window of unfinished messages in memory, and stores only their offsets. A
 // message that has to wait is parked: it is copied into keys, and no longer depends on the stream.
 //
+// An instance with Config.SleepAfter stops while the consumer has nothing to do, and starts again when it has.
+//
 // docs/internals/adr/0016-workers.md has the reasons, and docs/internals/format/keys.md the keys.
 package workers

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/once"
@@ -34,7 +35,12 @@ var errExpelled = errors.New("stream: the instance has lost its claims, because 
 type executor struct {
 	*instance
 	session *coord.Session
-	id      uint64
+	// trials is Lease.Trial.
+	trials chan struct{}
+	id     uint64
+	// delivered is the time from joined to the last delivery of claims.
+	joined    time.Time
+	delivered atomic.Int64
 	// member holds until the scheduler may give the claims to others.
 	member model.Compare
 
@@ -51,6 +57,8 @@ type executor struct {
 	// average is the recent duration of the handler, or 0 if that is unknown.
 	average  time.Duration
 	stopping bool
+	// lull is set if the executor is stopping in order to sleep.
+	lull *lull
 }
 
 // join registers the executor for as long as its session lasts.
@@ -63,6 +71,7 @@ func (e *executor) join(ctx context.Context) error {
 	))
 	e.member = model.ModRevision(key).Equals(r.Revision)
 	e.seen = r.Revision
+	e.joined = time.Now()
 	return err
 }
 
@@ -82,6 +91,11 @@ func (e *executor) run(ctx context.Context) error {
 	finished := make(chan *Attempt, e.Concurrency)
 	sent := make(chan error, 1)
 	tasks.Go(func() { cancel(e.receive(ctx, deliveries)) })
+	var lulls chan *lull
+	if e.SleepAfter > 0 {
+		lulls = make(chan *lull)
+		tasks.Go(func() { e.offerLulls(ctx, lulls) })
+	}
 	var stalled, overdue <-chan time.Time
 	for sending := false; ctx.Err() == nil; {
 		select {
@@ -102,6 +116,8 @@ func (e *executor) run(ctx context.Context) error {
 			if len(e.queue) > 0 && time.Since(e.queue[0].arrived) >= maxQueueTime {
 				e.handBack()
 			}
+		case l := <-lulls:
+			e.stopIfIdle(l)
 		case <-stop:
 		case <-interrupt:
 			interrupt = nil
@@ -138,6 +154,17 @@ func (e *executor) run(ctx context.Context) error {
 	return context.Cause(ctx)
 }
 
+// stopIfIdle begins a clean stop for a lull, unless a job has arrived since. A stopping executor waits for its handlers
+// and takes no claims, so other jobs would wait for that one.
+func (e *executor) stopIfIdle(l *lull) {
+	if len(e.claims) > 0 || len(e.running) > 0 || e.stopping {
+		return
+	}
+	e.lull = l
+	e.stopping = true
+	e.unsent = true
+}
+
 // start passes queued claims to the free handlers.
 func (e *executor) start(membership context.Context, tasks *sync.WaitGroup, finished chan<- *Attempt) {
 	for len(e.queue) > 0 && len(e.running) < e.Concurrency && membership.Err() == nil {
@@ -169,6 +196,7 @@ func (e *executor) accept(d delivery) {
 	e.outcomes = slices.DeleteFunc(e.outcomes, func(o outcome) bool { return !e.holds(o.Claim) })
 	e.unsent = e.unsent || slices.ContainsFunc(e.outcomes, func(o outcome) bool { return o.Error != "" })
 	now := time.Now()
+	e.delivered.Store(int64(now.Sub(e.joined)))
 	for _, a := range d.added {
 		a.arrived = now
 		if a.Message == nil {

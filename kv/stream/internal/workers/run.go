@@ -23,6 +23,7 @@ type Config struct {
 	Log                      *slog.Logger
 	Concurrency, MaxAttempts int
 	Timeout, StopTimeout     time.Duration
+	SleepAfter               time.Duration
 	Backoff                  func(attempt int) time.Duration
 	StartAtEnd, SkipGaps     bool
 
@@ -32,10 +33,8 @@ type Config struct {
 	Handle func(context.Context, *Attempt) error
 	// Classify returns what a handler's error asks for.
 	Classify func(error) (_ policy.Result, snooze time.Duration)
-	// Session returns a live session, which other instances may share.
-	Session func(context.Context, model.DB) (*coord.Session, error)
-	// Trial has an element while a handler of any consumer has a message that may crash the process.
-	Trial chan struct{}
+	// ShareLease is called at the start, and whenever the instance wakes.
+	ShareLease func(context.Context) Lease
 	// Gap describes the gap at a position, or returns nil.
 	Gap func(generation, offset uint64, info model.StreamInfo) error
 	// Update is txn.Update, and also reports whether an error is the store's fault.
@@ -43,6 +42,16 @@ type Config struct {
 
 	// heap returns the live heap that the memory limit allows, or 0 without a limit. Run sets it.
 	heap func() int64
+}
+
+// Lease is an instance's share of the lease that it has in common with others in its process.
+type Lease struct {
+	// Session returns a live session.
+	Session func(context.Context, model.DB) (*coord.Session, error)
+	// Trial has an element while a handler of any consumer has a message that may crash the process.
+	Trial chan struct{}
+	// Release ends the share, and with the last share the session.
+	Release func(context.Context)
 }
 
 // instance is one call of Run.
@@ -59,20 +68,40 @@ func Run(ctx, open context.Context, config *Config) error {
 	ctx, signals, release := watchForStop(ctx, open, config.StopTimeout)
 	defer release()
 	in := &instance{Config: config, stopSignals: signals, abandoned: make(chan struct{}, maxAbandoned)}
+	for {
+		l, err := in.work(ctx)
+		if err != nil {
+			return err
+		}
+		if err := in.sleep(ctx, l); err != nil {
+			return err
+		}
+	}
+}
+
+// work holds a share of the lease, and serves until the instance has stopped for a lull, ctx ends, or an error is
+// permanent.
+func (in *instance) work(ctx context.Context) (*lull, error) {
+	lease := in.ShareLease(ctx)
+	defer lease.Release(ctx)
 	for failures := 0; ; failures++ {
 		began := time.Now()
-		session, err := in.Session(ctx, in.DB)
+		var l *lull
+		session, err := lease.Session(ctx, in.DB)
 		if err == nil {
-			err = in.serve(context.WithoutCancel(ctx), session)
+			l, err = in.serve(context.WithoutCancel(ctx), session, lease.Trial)
 		}
 		if ctx.Err() != nil {
-			return ctx.Err()
+			return nil, ctx.Err()
 		}
 		if outer, ok := in.DB.(*coord.Session); ok && outer.Err() != nil {
-			return outer.Err()
+			return nil, outer.Err()
+		}
+		if err == nil && l != nil {
+			return l, nil
 		}
 		if fault.IsPermanent(err) {
-			return err
+			return nil, err
 		}
 		in.freeReserve(ctx, err)
 		in.Log.Warn("the instance joins the workers again", "err", err)
@@ -80,13 +109,14 @@ func Run(ctx, open context.Context, config *Config) error {
 			failures = 0
 		}
 		if err := once.Pause(ctx, failures); err != nil {
-			return err
+			return nil, err
 		}
 	}
 }
 
-// serve runs an executor, and the scheduler once it is elected, until either ends.
-func (in *instance) serve(ctx context.Context, session *coord.Session) (err error) {
+// serve runs an executor, and the scheduler once it is elected, until either ends. It returns the lull for which the
+// executor has stopped, if any.
+func (in *instance) serve(ctx context.Context, session *coord.Session, trial chan struct{}) (*lull, error) {
 	var tasks sync.WaitGroup
 	defer tasks.Wait()
 	ctx, end := context.WithCancelCause(ctx)
@@ -98,9 +128,9 @@ func (in *instance) serve(ctx context.Context, session *coord.Session) (err erro
 		case <-ctx.Done():
 		}
 	})
-	e := &executor{instance: in, session: session, id: uint64(once.NewLeaseID()),
+	e := &executor{instance: in, session: session, trials: trial, id: uint64(once.NewLeaseID()),
 		running: map[uint64]context.CancelFunc{}}
-	err = e.join(ctx)
+	err := e.join(ctx)
 	if err == nil {
 		defer giveUp(ctx, session, e.leave)
 		tasks.Go(func() { in.campaign(ctx, session, end) })
@@ -109,9 +139,9 @@ func (in *instance) serve(ctx context.Context, session *coord.Session) (err erro
 		defer giveUp(ctx, session, session.Close)
 	}
 	if session.Err() != nil { // Another instance may have closed it, which is not permanent.
-		return errExpelled
+		return nil, errExpelled
 	}
-	return err
+	return e.lull, err
 }
 
 // campaign runs the scheduler once the instance is elected, and passes its error to end.

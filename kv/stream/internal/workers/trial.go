@@ -15,7 +15,7 @@ const (
 	longestTurn = time.Minute
 )
 
-// HoldTurn is called after a send to Config.Trial. The turn lasts until end is called, or for a limited time,
+// HoldTurn is called after a send to Lease.trials. The turn lasts until end is called, or for a limited time,
 // since a handler may hang. If the waiters gave up instead, all those in a long queue would run together.
 func HoldTurn(trial chan struct{}, limit time.Duration) (end func()) {
 	expiry := time.AfterFunc(min(limit, longestTurn), func() { <-trial })
@@ -32,8 +32,8 @@ func (a *Attempt) runTrial(membership, wanted context.Context) {
 	e := a.executor
 	a.outcome = outcome{Claim: a.outcome.Claim, Result: policy.Returned}
 	select {
-	case e.Trial <- struct{}{}:
-		defer HoldTurn(e.Trial, longestTurn)()
+	case e.trials <- struct{}{}:
+		defer HoldTurn(e.trials, longestTurn)()
 	case <-e.stop:
 		return
 	case <-wanted.Done():
