@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"math"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -230,6 +231,24 @@ func TestPermanentFailuresAreDeadAtOnceAndCanAllBeResent(t *testing.T) {
 		_, err = stream.ResendAll(f.ctx, f.db, "in", "c", nil)
 		require.NoError(f, err)
 		f.requireFirstAttempts(300)
+	})
+}
+
+func TestResendAllLeavesALetterThatDiesMeanwhile(t *testing.T) {
+	embedded(t, func(f fixture) {
+		const last = 299 // It is not on the first page.
+		f.enqueue(0, last+1)
+		f.work(stream.WorkOptions{}, func(context.Context, intJob) error { return stream.ErrPermanent })
+		allDead := func(c stream.ConsumerInfo) bool { return c.Dead == last+1 }
+		f.await(allDead)
+		id := f.deadJobs()[last].ID
+		dieAgain := sync.OnceFunc(func() {
+			require.NoError(f, stream.Resend(f.ctx, f.db, "in", "c", id))
+			f.await(allDead)
+		})
+		resent, err := stream.ResendAll(f.ctx, f.db, "in", "c", func(int) { dieAgain() })
+		require.NoError(f, err)
+		require.Equal(f, last, resent)
 	})
 }
 
