@@ -59,7 +59,9 @@ func run(ctx context.Context, dir string, out io.Writer) (err error) {
 	working, stop := context.WithCancel(ctx)
 	var workers sync.WaitGroup
 	workers.Go(func() {
-		opts := stream.WorkOptions{MaxAttempts: 300, StopTimeout: 20 * time.Second, Logger: logger}
+		opts := stream.WorkOptions{
+			MaxAttempts: 300, StopTimeout: 20 * time.Second, SleepAfter: time.Minute, Logger: logger,
+		}
 		// Work logs any error other than the end of its context.
 		_ = emails.Work(working, store, "sender", opts, func(_ context.Context, job stream.Job[email]) error {
 			return send(job, out)
