@@ -180,10 +180,13 @@ func TestGroupsShareTheMemoryForTheirNewestEntries(t *testing.T) {
 	profileAllAllocations(t)
 	const tails = "ledger.(*tail).grow"
 	before := heapFrom(tails)
-	for _, store := range openStores(t, 16, -1) {
-		putLarge(t, store, 32)
-	}
-	require.InDelta(t, 26<<20, heapFrom(tails)-before, 8<<20)
+	// In real time, a slow machine would leave the first logs idle for so long that they release their entries.
+	synctest.Test(t, func(t *testing.T) {
+		for _, store := range openStores(t, 16, -1) {
+			putLarge(t, store, 32)
+		}
+		require.InDelta(t, 26<<20, heapFrom(tails)-before, 8<<20)
+	})
 }
 
 func TestIdleStoresKeepNothingOfTheirLargestBatch(t *testing.T) {
