@@ -18,9 +18,7 @@ type Archive struct {
 	// uploadFiles is the number of files that a backup may store in the background.
 	uploadFiles int
 	// seen is the manifest that was last read or written.
-	seen atomic.Pointer[storedManifest]
-	// winner is the manifest that was last known to be in latestFile.
-	winner atomic.Pointer[winner]
+	seen atomic.Pointer[seenManifest]
 	// nextSweep is when Prune looks for abandoned files again, in Unix nanoseconds.
 	nextSweep atomic.Int64
 }

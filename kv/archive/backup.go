@@ -150,7 +150,7 @@ func withoutNotHeld(err error) (rest error) {
 // update brings the logs up to date, and adds the finished copies. It returns the copies that are due.
 func (b *backup) update(ctx context.Context) (Result, []dueCopy, error) {
 	loadBegan := time.Now()
-	l, err := b.loadOrReplace(ctx) // before Describe, so that the source is at least as far as the archive
+	l, err := b.loadOrReplace(ctx, false) // before Describe, so that the source is at least as far as the archive
 	b.began = time.Now()
 	b.loadTime = b.began.Sub(loadBegan)
 	b.goals = map[Group]GroupState{}

@@ -7,12 +7,6 @@ import (
 	"time"
 )
 
-// storedManifest is a file in manifestDir.
-type storedManifest struct {
-	name string
-	data []byte
-}
-
 // loadOrRecall is like load, but uses the copy in memory if the current manifest has no other.
 func (a *Archive) loadOrRecall(ctx context.Context) (loaded, error) {
 	l, err := a.load(ctx)
@@ -25,10 +19,16 @@ func (a *Archive) loadOrRecall(ctx context.Context) (loaded, error) {
 
 // loadOrReplace is like loadOrRecall, but continues if both copies of the manifest are lost. If they are only
 // unreadable, the archive may be another cluster's, so that needs a takeover.
-func (b *backup) loadOrReplace(ctx context.Context) (loaded, error) {
+//
+// With poll, a polled storage is not asked for a manifest that is in memory, so damage to its copies goes unreported.
+func (b *backup) loadOrReplace(ctx context.Context, poll bool) (loaded, error) {
 	seen := b.seen.Load()
-	if l, ok := b.loadUnchanged(ctx, seen); ok {
-		return l, nil
+	switch w, err := b.knownWinner(ctx, poll); {
+	case err != nil:
+		return loaded{}, err
+	case w != nil:
+		m, err := decodeManifest(w.data)
+		return loaded{manifest: m, highestName: w.name, winner: w.name}, err
 	}
 	l, err := b.loadOrRecall(ctx)
 	switch {
@@ -51,7 +51,7 @@ func (b *backup) loadOrReplace(ctx context.Context) (loaded, error) {
 
 // recallIfIntact returns a deleted manifest if its owner's files are all there. Otherwise it returns an
 // empty one, since the archive may have been emptied on purpose.
-func (a *Archive) recallIfIntact(ctx context.Context, seen *storedManifest) (*manifest, error) {
+func (a *Archive) recallIfIntact(ctx context.Context, seen *seenManifest) (*manifest, error) {
 	m, err := decodeManifest(seen.data)
 	if err != nil || m.owner() == nil {
 		return new(manifest), err

@@ -1,6 +1,7 @@
 package archive
 
 import (
+	"bytes"
 	"context"
 	"sync"
 )
@@ -12,24 +13,37 @@ import (
 // the manifest. Backup, Check, Prune and Verify read both copies with any storage.
 type polledStorage interface{ Polled() bool }
 
-// winner is a manifest that was read from latestFile or written to it, so its writer has met no other.
-type winner struct {
-	storedManifest
+// seenManifest is the manifest that an Archive has in memory.
+type seenManifest struct {
+	// name is that of its copy in manifestDir.
+	name string
+	data []byte
+	// won is set if it was also found in latestFile, or written there. A writer puts a manifest there only after its
+	// listing has shown no rival.
+	won bool
 	// shared decodes the manifest once, for callers that don't change it.
 	shared func() (*manifest, error)
 }
 
-func newWinner(name string, data []byte) *winner {
-	decode := func() (*manifest, error) { return decodeManifest(data) }
-	return &winner{storedManifest{name, data}, sync.OnceValues(decode)}
+// remember notes a manifest that was read from a file or written to it.
+func (a *Archive) remember(file string, m *manifest, data []byte) {
+	won := file == latestFile
+	switch old := a.seen.Load(); {
+	case m.Sequence == 0: // It only marks a new archive, and has no other copy that could be lost.
+	case old != nil && old.won && bytes.Equal(old.data, data):
+	default:
+		decode := func() (*manifest, error) { return decodeManifest(data) }
+		a.seen.Store(&seenManifest{name: m.name(), data: data, won: won, shared: sync.OnceValues(decode)})
+	}
 }
 
-// currentWinner returns the current manifest, with one download if it is new and none otherwise. It returns nil if
-// the storage is not polled, or only load can tell which one that is.
+// pollWinner returns the current manifest, with one download if it is new and none otherwise. It returns nil if the
+// storage is not polled, or only load can tell which one that is.
 //
-// A writer that has reported success since has left a higher name. A higher name that is not in latestFile may also
-// be late, or have lost a race.
-func (a *Archive) currentWinner(ctx context.Context) (*winner, error) {
+// For example, with names written as generation-sequence: 1-5 is in memory, and has won. A writer stores 1-6 before it
+// reports success, so 1-5 is current as long as the listing ends with it. If the listing ends with 1-6 and latestFile
+// has that too, then 1-6 is current. If latestFile has another, 1-6 may be unfinished, late, or the loser of a race.
+func (a *Archive) pollWinner(ctx context.Context) (*seenManifest, error) {
 	if s, ok := a.storage.(polledStorage); !ok || !s.Polled() {
 		return nil, nil
 	}
@@ -37,23 +51,26 @@ func (a *Archive) currentWinner(ctx context.Context) (*winner, error) {
 	if err != nil || len(names) == 0 {
 		return nil, err
 	}
-	if w := a.winner.Load(); w != nil && w.name == last(names) {
+	if w := a.seenWinner(last(names)); w != nil {
 		return w, nil
 	}
 	if _, err := a.readManifest(ctx, latestFile); err != nil && !isDamage(err) {
 		return nil, err
 	}
-	w := a.winner.Load()
-	if w == nil || w.name != last(names) {
-		return nil, nil
+	return a.seenWinner(last(names)), nil
+}
+
+// seenWinner returns the manifest in memory if it has a name and has won, and otherwise nil.
+func (a *Archive) seenWinner(name string) *seenManifest {
+	if seen := a.seen.Load(); seen != nil && seen.won && seen.name == name {
+		return seen
 	}
-	a.seen.Store(&w.storedManifest)
-	return w, nil
+	return nil
 }
 
 // loadForCatalog is like load, but the caller must not change the manifest.
 func (a *Archive) loadForCatalog(ctx context.Context) (loaded, error) {
-	w, err := a.currentWinner(ctx)
+	w, err := a.pollWinner(ctx)
 	if err != nil {
 		return loaded{}, err
 	}
@@ -64,15 +81,23 @@ func (a *Archive) loadForCatalog(ctx context.Context) (loaded, error) {
 	return loaded{manifest: m}, err
 }
 
-// reload is like loadOrReplace, for a backup that has already looked for damage.
-func (b *backup) reload(ctx context.Context) (loaded, error) {
-	w, err := b.currentWinner(ctx)
-	if err != nil {
-		return loaded{}, err
+// knownWinner returns the current manifest if that takes fewer requests than load, and otherwise nil.
+func (b *backup) knownWinner(ctx context.Context, poll bool) (*seenManifest, error) {
+	seen := b.seen.Load()
+	if poll {
+		if w, err := b.pollWinner(ctx); w != nil || err != nil {
+			return w, err
+		}
 	}
-	if w == nil {
-		return b.loadOrReplace(ctx)
+	if seen == nil || !b.SkipCheck {
+		return nil, nil
 	}
-	m, err := decodeManifest(w.data)
-	return loaded{manifest: m, highestName: w.name, winner: w.name}, err
+	// A continuous backup needs no listing if both copies are the one that it saw last. A writer that has reported
+	// success has replaced them, and commit finds any other.
+	for _, file := range []string{latestFile, seen.name} {
+		if data, err := b.get(ctx, file); err != nil || !bytes.Equal(data, seen.data) {
+			return nil, nil // load finds out why.
+		}
+	}
+	return seen, nil
 }
