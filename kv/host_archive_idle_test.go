@@ -51,3 +51,36 @@ func TestTheArchiveLetsIdlePlacedStoresRest(t *testing.T) {
 		require.NoError(t, err)
 	})
 }
+
+func TestBackupsLetIdleGroupsGoQuiet(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		storage := archive.Dir(t.TempDir())
+		c := archivingCluster(t, 3, &kv.ArchiveOptions{Storage: storage})
+		_, err := c.Host(0).CreateGroup(t.Context(), kv.NewGroup{Name: "acme", Replicas: 3})
+		require.NoError(t, err)
+		// restsDuring reports whether a group's heartbeats pause within two backup intervals.
+		restsDuring := func(name string, eachSecond func()) (rested bool) {
+			leader := c.Host(c.LeaderOf(name)).Group(name) // LeaderOf wakes the group.
+			for range 10 {
+				eachSecond()
+				time.Sleep(time.Second)
+				status, err := leader.Status(t.Context())
+				require.NoError(t, err)
+				rested = rested || status.Now.Sub(status.Peers[0].Heard) > 1500*time.Millisecond
+			}
+			return rested
+		}
+		time.Sleep(30 * time.Second)
+		require.True(t, restsDuring("kv", func() {}), "a declared store, while nothing changes")
+
+		write := func() { putRevision(t, c.Host(c.LeaderOf("kv")).Store("kv"), "k") }
+		require.False(t, restsDuring("kv", write))
+		began := time.Now()
+		require.True(t, restsDuring("acme", write), "an idle store beside a busy one")
+		catalog, err := archive.New(storage, archive.Options{}).Open(t.Context())
+		require.NoError(t, err)
+		_, err = catalog.Find(archive.Target{Group: "acme", Time: began})
+		require.NoError(t, err, "its backups keep up with the time")
+	})
+}

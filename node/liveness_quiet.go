@@ -18,6 +18,43 @@ func (d *driver) noteQuiet(out *raft.Output) {
 		d.r.peerDied(out.Leader)
 	}
 	d.r.status.quiet.Store(out.Quiet)
+	if out.Quiet {
+		d.lastRead.quietIndex = out.Commit
+	}
+}
+
+// readPauseBeats is the number of heartbeat intervals for which a read keeps an idle group awake. Their heartbeats
+// cost about as many messages as going quiet and waking again.
+const readPauseBeats = 2
+
+// readWatch follows the reads that reach a replica's core. Owner.
+type readWatch struct {
+	// forwarded counts the requests of other members. total also counts this replica's rounds, and last grew at seenAt.
+	forwarded, total uint64
+	seenAt           raft.Monotonic
+	// restedTotal is total at the last call of Core.Rest.
+	restedTotal uint64
+	// quietIndex is the end of the log when the group was last quiet.
+	quietIndex raft.Index
+}
+
+// restAfterReads lets an idle group go quiet soon after its last read. The core would wait for QuietAfter again, so
+// a read every few seconds, such as that of a backup, would keep the heartbeats running forever. It needs no timer,
+// because a leader that is awake has a turn for each heartbeat.
+func (d *driver) restAfterReads(now raft.Monotonic) {
+	w, opts := &d.lastRead, &d.r.node.opts
+	if total := w.forwarded + d.rounds.next; total != w.total {
+		w.total = total
+		w.seenAt = now
+	}
+	switch {
+	case w.total == w.restedTotal, now.Sub(w.seenAt) < readPauseBeats*opts.HeartbeatInterval:
+	case d.r.opts.Lease > 0: // The heartbeats renew the lease, which spares the next reads their rounds.
+	case d.ledger.Last().Index != w.quietIndex && now.Sub(d.writer.appendedAt) < opts.QuietAfter: // It is not idle.
+	default:
+		w.restedTotal = w.total
+		d.core.Rest()
+	}
 }
 
 // peerDied tells a quiet group that a node is dead: a follower looks for another leader if it was

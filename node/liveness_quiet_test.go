@@ -141,3 +141,87 @@ func TestALeaderThatSleepsNoticesThatItIsAlone(t *testing.T) {
 	}
 	require.NotEqual(t, raft.Leader, h.r.roles.load().Role)
 }
+
+// newQuietLeader returns the leader of a quiet group, and a function that lets time pass while its followers answer.
+// That function reports whether the group is quiet afterwards.
+func newQuietLeader(t *testing.T, opts GroupOptions) (*handNode, func(time.Duration) bool) {
+	h := newHandNode(t, 3, opts)
+	s := &recorder{}
+	h.transport = s
+	h.lead()
+	quietAfter := func(d time.Duration) bool {
+		for range d / h.opts.TickInterval {
+			h.tick()
+			h.settle()
+			sent := s.sent
+			s.sent = nil
+			for _, m := range sent {
+				answer := raft.Message{From: m.To, Term: m.Term, Last: h.r.ledger.Last()}
+				if m.Type == raft.MsgHeartbeat {
+					answer.Type = raft.MsgHeartbeatResp
+					answer.Round, answer.SentAt, answer.Quiet = m.Round, m.SentAt, m.Quiet
+					h.say(answer)
+				} else if m.Type == raft.MsgAppend {
+					answer.Type = raft.MsgAppendResp
+					h.say(answer)
+				}
+			}
+			h.peers.noteContact("n2")
+			h.peers.noteContact("n3")
+			h.settle()
+		}
+		return h.r.status.quiet.Load()
+	}
+	h.say(raft.Message{Type: raft.MsgAppendResp, From: "n3", Term: 1, Last: h.r.ledger.Last()})
+	require.True(t, quietAfter(h.opts.QuietAfter+time.Second))
+	return h, quietAfter
+}
+
+func (h *handNode) startRead() {
+	_, err := (&Group{h.r}).SubmitRead()
+	require.NoError(h.t, err)
+	h.settle()
+}
+
+func TestAnIdleGroupIsQuietSoonAfterARead(t *testing.T) {
+	for name, read := range map[string]func(*handNode){
+		"on the leader": (*handNode).startRead,
+		"on a follower": func(h *handNode) {
+			h.say(raft.Message{Type: raft.MsgReadIndex, From: "n2", Term: 1, Read: raft.ReadID{Boot: 1, Counter: 1}})
+			h.settle()
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			h, quietAfter := newQuietLeader(t, handLog())
+			beat, wait := h.opts.HeartbeatInterval, h.opts.QuietAfter
+			for range 10 {
+				read(h)
+				require.False(t, quietAfter(beat), "steady reads keep the group awake")
+			}
+			require.True(t, quietAfter(4*beat))
+
+			h.submit("x")
+			for range 3 {
+				read(h)
+				require.False(t, quietAfter(wait*3/10), "a read does not shorten the wait after a write")
+			}
+			require.True(t, quietAfter(wait*2/10), "a read does not extend it")
+
+			h.submit("renewal")
+			require.False(t, quietAfter(beat))
+			h.r.tellCore((*raft.Core).Rest)
+			require.True(t, quietAfter(4*beat))
+			read(h)
+			require.True(t, quietAfter(5*beat), "upkeep is no reason to wait")
+		})
+	}
+}
+
+func TestAReadKeepsALeaderLeaseAlive(t *testing.T) {
+	opts := handLog()
+	opts.Lease = 200 * time.Millisecond
+	h, quietAfter := newQuietLeader(t, opts)
+	h.startRead()
+	require.False(t, quietAfter(h.opts.QuietAfter*9/10))
+	require.True(t, quietAfter(h.opts.QuietAfter/5))
+}

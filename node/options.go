@@ -150,7 +150,8 @@ type Options struct {
 	// HeartbeatInterval, and the same on every node. Default 10 s, or HeartbeatInterval if that is
 	// more. With a negative value, heartbeats never stop. A store that only renews leases, none of
 	// which ends within 10 s, counts as idle. After an isolated write, such a store waits only a tenth
-	// of QuietAfter.
+	// of QuietAfter. A read keeps an idle group awake for only two HeartbeatIntervals, or for
+	// QuietAfter if the group has a GroupOptions.Lease.
 	QuietAfter time.Duration
 	// ImageBytesPerSecond limits the total rate at which this node sends snapshots. Default
 	// 64 MiB/s.

@@ -162,7 +162,7 @@ func (h *heldLog) isSettled() bool {
 // isIdle reports whether a backup would only repeat this node's last one.
 //
 // A quorum confirms that for the catalog and the declared groups, so a node that is cut off finds out. The other
-// groups may be many, and a read in each interval would keep their heartbeats running, so a settled replica answers
+// groups may be many, and a read in each interval would wake them all, so a settled replica answers
 // for those. If a write has yet to reach it, the backup only comes later: the archive records nothing unconfirmed.
 func (a *Archiver) isIdle(ctx context.Context, source *runSource) bool {
 	if a.upkeep.suspect.Load() || time.Since(a.idle.backedUp) >= a.withinKeep(idleBackupInterval) {
