@@ -10,7 +10,8 @@ import (
 // have: a name is never used for other content, so a listing shows whether the archive has changed.
 
 // polledStorage is the storage of continuous archiving. While Polled returns true, Open may overlook a damaged copy of
-// the manifest. Backup, Check, Prune and Verify read both copies with any storage.
+// the manifest, and Backup with SkipCheck may replace one without reporting it. Check, Prune and Verify read both
+// copies with any storage.
 type polledStorage interface{ Polled() bool }
 
 // seenManifest is the manifest that an Archive has in memory.
@@ -81,10 +82,14 @@ func (a *Archive) loadForCatalog(ctx context.Context) (loaded, error) {
 	return loaded{manifest: m}, err
 }
 
-// knownWinner returns the current manifest if that takes fewer requests than load, and otherwise nil.
+// largeManifest is the size in bytes from which a listing costs less than the download of both copies.
+const largeManifest = 32 << 10
+
+// knownWinner returns the current manifest if it can tell that more cheaply than load, and otherwise nil.
 func (b *backup) knownWinner(ctx context.Context, poll bool) (*seenManifest, error) {
 	seen := b.seen.Load()
-	if poll {
+	large := seen != nil && len(seen.data) >= largeManifest
+	if poll || (large && b.SkipCheck) { // The commit replaces both copies, so neither has to be intact.
 		if w, err := b.pollWinner(ctx); w != nil || err != nil {
 			return w, err
 		}

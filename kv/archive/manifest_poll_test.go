@@ -2,6 +2,7 @@ package archive
 
 import (
 	"context"
+	"strings"
 	"sync/atomic"
 	"testing"
 
@@ -65,5 +66,53 @@ func TestAPollChoosesTheManifestThatALoadDoes(t *testing.T) {
 			require.NoError(t, err, name)
 			require.Equal(t, test.current.name(), l.name(), name)
 		})
+	}
+}
+
+// withLargeManifest makes the fixture's storage a polled one, and its manifest large.
+func withLargeManifest(t *testing.T, test func(*testing.T, *fixture, *countedPolls)) {
+	withFixture(t, func(t *testing.T, f *fixture) {
+		storage := &countedPolls{Storage: f.storage}
+		f.storage = storage
+		f.cluster.Name = strings.Repeat("n", largeManifest)
+		f.backup(BackupOptions{})
+		storage.gets.Store(0)
+		test(t, f, storage)
+	})
+}
+
+func TestAContinuousBackupDownloadsALargeManifestOnlyIfItIsNew(t *testing.T) {
+	withLargeManifest(t, func(t *testing.T, f *fixture, storage *countedPolls) {
+		f.backup(BackupOptions{SkipCheck: true})
+		require.Zero(t, storage.gets.Load())
+
+		other := *f
+		other.restart()
+		other.history(1)
+		storage.gets.Store(0)
+		f.backup(BackupOptions{SkipCheck: true})
+		require.EqualValues(t, 1, storage.gets.Load())
+		f.requireLatest(12)
+	})
+}
+
+func TestDamageToALargeManifestIsFoundAndRepaired(t *testing.T) {
+	for harm := range harms {
+		for _, both := range []bool{false, true} {
+			withLargeManifest(t, func(t *testing.T, f *fixture, _ *countedPolls) {
+				for _, skipCheck := range []bool{true, false} {
+					harms[harm](f.disk.files, latestFile)
+					if both {
+						harms[harm](f.disk.files, f.seen.Load().name)
+					}
+					_, err := f.Check(t.Context())
+					require.Error(t, err, harm)
+					result := f.backup(BackupOptions{SkipCheck: skipCheck})
+					require.True(t, skipCheck || result.Repaired != "", harm)
+					_, err = New(f.disk, Options{}).Check(t.Context())
+					require.NoError(t, err, harm)
+				}
+			})
+		}
 	}
 }
