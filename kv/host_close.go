@@ -102,6 +102,7 @@ func (h *Host) close() error {
 	h.graceful.end()
 	h.closeSessions() // in case the steps above were skipped
 	h.stores.disconnect()
+	h.saveHistories()
 	h.running.end() // not earlier, because the archiver is one of the jobs
 	errs := []error{unarchived, h.closeFrontends()}
 	if n != nil {

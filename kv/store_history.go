@@ -2,6 +2,7 @@ package kv
 
 import (
 	"context"
+	"sync"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/store/history"
@@ -62,4 +63,24 @@ func (s *Store) recordSettings(ctx context.Context) error {
 	defer s.host.monitor.Ages.Delete(s.group)
 	s.maintainer.Load().Record(ctx, file, s.host.Addr("etcd"))
 	return nil
+}
+
+// historySavers is the number of history files that a closing host writes at a time.
+const historySavers = 16
+
+// saveHistories saves the ages of the idle stores' revisions. The node must still be open.
+func (h *Host) saveHistories() {
+	var saves sync.WaitGroup
+	slots := make(chan struct{}, historySavers)
+	for _, g := range h.Groups() {
+		if g.Store == nil {
+			continue
+		}
+		slots <- struct{}{}
+		saves.Go(func() {
+			g.Store.maintainer.Load().SavePostponed()
+			<-slots
+		})
+	}
+	saves.Wait()
 }

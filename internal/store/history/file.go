@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"encoding/binary"
 	"path"
+	"sync"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/inspect"
@@ -21,6 +22,9 @@ const (
 	// The time between two saves is a quarter of the time since the start, within these bounds.
 	minHistorySave = 5 * time.Second
 	maxHistorySave = time.Minute
+	// Once a store has not changed for maxHistorySave, the next save waits until that time has grown by idleGrowth.
+	// A crash then forgets up to three quarters of it, which only makes the history last longer.
+	idleGrowth = 4
 )
 
 // File keeps the ages of a store's revisions, and its last large delete, across restarts.
@@ -30,10 +34,19 @@ type File struct {
 	fs         fs.FS
 	dir        string
 
+	mu          sync.Mutex
 	writer      fs.Rewriter
 	opened, due time.Time
 	// deleted is deleteWatch.revision at the last save.
 	deleted model.Revision
+	// newest and overridden are the store's revision and Maintainer.expectsOverride since changedAt.
+	newest     model.Revision
+	overridden bool
+	changedAt  time.Time
+	// savedAt is the time of the last save that has succeeded.
+	savedAt time.Time
+	// postponed is set while a save is due, but waits because the store has not changed.
+	postponed bool
 }
 
 // OpenFile loads the store's history file from the node's directory, and takes a first sample. It ignores a file
@@ -45,6 +58,7 @@ func (k *Maintainer) OpenFile(fsys fs.FS, nodeDir string) *File {
 		f.deleted = k.load(b)
 	}
 	f.update()
+	k.file.Store(f)
 	return f
 }
 
@@ -104,15 +118,51 @@ func (f *File) update() {
 	}
 	k.mu.Lock()
 	k.deletes.observe(kvmachine.StatsOf(kvmachine.Of(k.group)), k.group.Ledger().SegmentSize())
-	deleted := k.deletes.revision
+	deleted, overridden := k.deletes.revision, k.expectsOverride
 	k.mu.Unlock()
-	if deleted == f.deleted && time.Now().Before(f.due) {
-		return
+
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if newest != f.newest || overridden != f.overridden {
+		f.newest = newest
+		f.overridden = overridden
+		f.changedAt = time.Now()
 	}
-	f.deleted = deleted
+	switch idle := time.Since(f.changedAt); {
+	case deleted != f.deleted:
+		f.deleted = deleted
+		f.save()
+	case time.Now().Before(f.due):
+	case idle >= maxHistorySave && idle < idleGrowth*f.savedAt.Sub(f.changedAt):
+		f.postponed = true
+	default:
+		f.save()
+	}
+}
+
+// save writes the file. REQUIRES: mu.
+func (f *File) save() {
+	k := f.maintainer
+	f.postponed = false
 	f.due = time.Now().Add(min(max(time.Since(f.opened)/4, minHistorySave), maxHistorySave))
 	b := k.encode(k.ages.Append(nil))
 	if err := f.writer.Write(f.fs, f.dir, path.Join(f.dir, fileName), b); err != nil {
 		k.log.Debug("the history file will be saved later", "err", err) // The node reports a full or failing disk.
+		return
+	}
+	f.savedAt = time.Now()
+}
+
+// SavePostponed saves the history file of an idle store, so that a clean restart keeps its ages. Call it before the
+// node closes.
+func (k *Maintainer) SavePostponed() {
+	f := k.file.Load()
+	if f == nil || k.group.Serving() != nil {
+		return
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.postponed {
+		f.save()
 	}
 }

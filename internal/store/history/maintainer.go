@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/inspect"
@@ -46,6 +47,8 @@ type Maintainer struct {
 
 	scans   scans
 	watches slowWatches
+	// file is nil until OpenFile is called.
+	file atomic.Pointer[File]
 
 	mu      sync.Mutex
 	deletes deleteWatch
