@@ -7,7 +7,6 @@ import (
 	"strconv"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/ledgerkv/ledgerkv/bench/internal/placed"
 	"github.com/ledgerkv/ledgerkv/bench/load"
@@ -21,6 +20,8 @@ type placedCluster struct {
 	*cluster
 	client  *client.Client
 	workers sync.WaitGroup
+	// awaited maps a store's name to a channel that its next job closes.
+	awaited sync.Map
 }
 
 // startPlaced starts a placed.Cluster. For a library without Host.DB, bench/build-baseline replaces this file.
@@ -99,18 +100,19 @@ func (c *placedCluster) Reach(ctx context.Context, by placed.Route) (placed.Call
 	}, nil
 }
 
-func (c *placedCluster) StartWorkers(ctx context.Context, stores int, ttl time.Duration) error {
-	var worked sync.Map
-	opts := stream.WorkOptions{TTL: ttl, Logger: slog.New(slog.DiscardHandler)}
+func (c *placedCluster) StartWorkers(ctx context.Context, stores int, workers placed.Workers) error {
+	opts := stream.WorkOptions{TTL: workers.TTL, Logger: slog.New(slog.DiscardHandler)}
+	if err := setSleepAfter(&opts, workers.SleepAfter); err != nil {
+		return err
+	}
 	work := func(ctx context.Context, name string, db kv.DB) error {
 		if name == groupName(false, 0) {
 			return nil
 		}
-		if _, err := db.Stream(queueName).Append(ctx, nil); err != nil {
-			return err
-		}
 		return queue.Work(ctx, db, consumerName, opts, func(context.Context, stream.Job[[]byte]) error {
-			worked.Store(name, true)
+			if begun, ok := c.awaited.LoadAndDelete(name); ok {
+				close(begun.(chan struct{}))
+			}
 			return nil
 		})
 	}
@@ -119,9 +121,24 @@ func (c *placedCluster) StartWorkers(ctx context.Context, stores int, ttl time.D
 		c.workers.Go(func() { _ = host.EachStore(context.Background(), work) }) // It returns only ErrClosed.
 	}
 	for number := range stores {
-		if _, err := poll(ctx, func() (any, bool) { return worked.Load(tenantName(number)) }); err != nil {
+		if err := c.RunJob(ctx, number); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+func (c *placedCluster) RunJob(ctx context.Context, number int) error {
+	name := tenantName(number)
+	begun := make(chan struct{})
+	c.awaited.Store(name, begun)
+	if _, err := c.tenantHost(number).DB(name).Stream(queueName).Append(ctx, nil); err != nil {
+		return err
+	}
+	select {
+	case <-begun:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
 }

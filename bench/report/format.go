@@ -147,7 +147,7 @@ func (f Figure) text(v float64) string {
 		DeviceWritePerDay:
 		return bytesOf(v)
 	case Duration, WatchLag, Slowest, RestoreTime, PageTime, ScanTime, CountTime, LoadTime, DeleteTime, SlowestPut,
-		"max_ms":
+		"max_ms", "job-ms":
 		return seconds(v / 1e3)
 	}
 	return threeDigits(v)
@@ -196,6 +196,7 @@ var figureTitles = map[Figure]string{
 	Resident:          "resident memory",
 	SnapshotSize:      "snapshot",
 	"sockets":         "sockets",
+	"job-ms":          "first job",
 	WatchMemory:       "memory/watcher",
 	BackupSize:        "full backup",
 	IncrementalSize:   "incremental",

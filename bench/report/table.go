@@ -21,7 +21,7 @@ var (
 		BackupMemory, BackupSize, IncrementalSize, RestoreTime, RestoreMemory,
 		PageTime, ScanTime, CountTime, DiskFull, DiskLeft, MemoryFull, MemoryLeft,
 		LoadTime, DeleteTime, CPUPerOp, AllocPerOp, Peak, PutsAlone, PutsInLoad, PutsInDelete, SlowestPut}
-	idleColumns = []Figure{CPUShare, FlushRate, WritePerOp, DeviceWritePerDay, Peak, "sockets"}
+	idleColumns = []Figure{CPUShare, FlushRate, WritePerOp, DeviceWritePerDay, Peak, "sockets", "job-ms"}
 )
 
 // section is a workload in a shape, as it is shown.

@@ -48,8 +48,10 @@ func placedStores() []workload {
 			kinds: kinds, shapes: embedded, setup: setup, points: groupsOf(0, 100, 1000),
 			fresh: true, long: true, measure: measurePlacedIdle},
 		{Workload: describe("placed-workers", "Idle workers on placed stores",
-			about+"Each replica of 100 stores has an idle worker with this TTL.", report.ByLabel, report.CPUShare),
-			kinds: kinds, shapes: embedded, setup: setup, points: labels("5s", "1m"),
+			about+"Each replica of 100 stores has an idle worker with this TTL, or one that sleeps. "+
+				"Afterwards each store gets a job, and the median time until it begins is shown.",
+			report.ByLabel, report.CPUShare),
+			kinds: kinds, shapes: embedded, setup: setup, points: labels("5s", "1m", "sleeping"),
 			fresh: true, long: true, measure: measurePlacedWorkers},
 	}
 }
@@ -97,21 +99,21 @@ func measureRoutes(ctx context.Context, c *cell, cluster load.Cluster) error {
 }
 
 func measurePlacedIdle(ctx context.Context, c *cell, p report.Point) (load.Measure, error) {
-	return c.idleStores(ctx, p, p.Groups, 0)
+	return c.idleStores(ctx, p, p.Groups, nil)
 }
 
 func measurePlacedWorkers(ctx context.Context, c *cell, p report.Point) (load.Measure, error) {
-	ttl, err := time.ParseDuration(p.Label)
-	if err != nil {
-		return load.Measure{}, err
+	workers := map[string]*placed.Workers{
+		"5s":       {TTL: 5 * time.Second},
+		"1m":       {TTL: time.Minute},
+		"sleeping": {SleepAfter: c.period() / 4},
 	}
-	return c.idleStores(ctx, p, cmp.Or(int(c.Stores), max(2, int(workerStores*c.Scale))), ttl)
+	return c.idleStores(ctx, p, cmp.Or(int(c.Stores), max(2, int(workerStores*c.Scale))), workers[p.Label])
 }
 
-// idleStores lets so many stores settle for half a period, and measures them for a whole one. They have workers unless
-// ttl is 0.
+// idleStores lets so many stores settle for half a period, and measures them for a whole one. workers may be nil.
 func (c *cell) idleStores(
-	ctx context.Context, p report.Point, stores int, ttl time.Duration,
+	ctx context.Context, p report.Point, stores int, workers *placed.Workers,
 ) (m load.Measure, err error) {
 	cluster, err := c.start(ctx, 1)
 	if err != nil {
@@ -124,8 +126,8 @@ func (c *cell) idleStores(
 	}
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout+c.WarmUp+2*c.period())
 	defer cancel()
-	if ttl > 0 {
-		if err := nodes.StartWorkers(ctx, stores, ttl); err != nil {
+	if workers != nil {
+		if err := nodes.StartWorkers(ctx, stores, *workers); err != nil {
 			return m, err
 		}
 	}
@@ -136,14 +138,31 @@ func (c *cell) idleStores(
 		m.Usage, err = load.Watch(ctx, cluster, c.Dir, 0, m.Window)
 		return err
 	})
+	m.Values = dailyWrites(m, placed.Nodes)
+	if workers != nil && err == nil {
+		m.Values["job-ms"], err = medianJobMillis(ctx, nodes, stores)
+	}
 	for number := 0; number < stores && err == nil; number++ {
 		err = nodes.ReadEverywhere(ctx, number)
 	}
-	m.Values = dailyWrites(m, placed.Nodes)
 	if n := openSockets(); n > 0 {
 		m.Values["sockets"] = float64(n)
 	}
 	return m, err
+}
+
+// medianJobMillis runs a job in one store after the other, and returns the median time from its append to its start.
+func medianJobMillis(ctx context.Context, nodes placed.Cluster, stores int) (float64, error) {
+	times := make([]time.Duration, stores)
+	for number := range times {
+		began := time.Now()
+		if err := nodes.RunJob(ctx, number); err != nil {
+			return 0, err
+		}
+		times[number] = time.Since(began)
+	}
+	slices.Sort(times)
+	return times[stores/2].Seconds() * 1e3, nil
 }
 
 // openSockets counts the sockets of this process. It returns 0 without /proc.

@@ -43,5 +43,12 @@ type Cluster interface {
 	ReadEverywhere(ctx context.Context, number int) error
 	// StartWorkers starts a worker on each replica of each created store, and blocks until a job has run in each of
 	// so many stores. The workers run until the cluster is closed.
-	StartWorkers(ctx context.Context, stores int, ttl time.Duration) error
+	StartWorkers(ctx context.Context, stores int, workers Workers) error
+	// RunJob appends a job to a store that has workers, and blocks until its handler begins.
+	RunJob(ctx context.Context, number int) error
+}
+
+// Workers has the fields of stream.WorkOptions that affect an idle worker.
+type Workers struct {
+	TTL, SleepAfter time.Duration
 }
