@@ -325,3 +325,23 @@ func TestAJobThatArrivesAsAnInstanceFallsAsleepHoldsUpNoOther(t *testing.T) {
 		f.requireOut("1", "0")
 	})
 }
+
+func TestAnOutageAsAnInstanceFallsAsleepHoldsUpNoJob(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cluster := kvtest.New(t, 3)
+		f := fixture{t, t.Context(), cluster.Store(0)}
+		opts := drowsy
+		opts.TTL = time.Minute
+		db := &lateLullDB{DB: f.db, after: func() { cluster.Isolate(0) }}
+		db.done.Store(true) // The scheduler reads the same keys when it starts.
+		fixture{t, f.ctx, db}.work(opts, commitJob)
+		time.Sleep(opts.SleepAfter / 2)
+		db.done.Store(false)
+		time.Sleep(10 * time.Second)
+		require.True(t, db.done.Load())
+		cluster.Heal()
+		time.Sleep(5 * time.Second)
+		f.enqueue(0, 1)
+		f.requireOut("0")
+	})
+}

@@ -147,6 +147,9 @@ func (e *executor) run(ctx context.Context) error {
 		case !e.stopping, len(e.running) > 0:
 		case !sending && len(e.claims) == 0:
 			return nil
+		case e.lull != nil && !isClosed(e.stop):
+			// Nobody waits for a sleep. Giving up in an outage would end the shared session without revoking its
+			// lease, and jobs would wait for that to expire.
 		case overdue == nil:
 			overdue = time.After(leaveTimeout)
 		}
