@@ -345,3 +345,22 @@ func TestAnOutageAsAnInstanceFallsAsleepHoldsUpNoJob(t *testing.T) {
 		f.requireOut("0")
 	})
 }
+
+func TestARetryAfterASleepPrefersAnInstanceThatItHasNotTried(t *testing.T) {
+	embedded(t, func(f fixture) {
+		const jobs, backoff = 20, 10 * time.Second
+		opts := drowsy
+		opts.MaxAttempts = 3
+		opts.Backoff = func(int) time.Duration { return backoff }
+		for range 2 {
+			f.work(opts, func(context.Context, intJob) error { return errBroken })
+		}
+		f.work(opts, commitJob)
+		for n := range jobs {
+			f.awaitSleep()
+			f.enqueue(n, n+1)
+			time.Sleep(3 * backoff)
+		}
+		f.requireOut(numbers(0, jobs)...)
+	})
+}

@@ -60,6 +60,8 @@ type instance struct {
 	stopSignals
 	// abandoned has an element for each handler that ignores its context.
 	abandoned chan struct{}
+	// nextID is the ID of the next executor. Only the goroutine of Run uses it.
+	nextID uint64
 }
 
 // Run works until ctx or open ends, or an error is permanent. The end of open means that the store is about to close.
@@ -68,6 +70,7 @@ func Run(ctx, open context.Context, config *Config) error {
 	ctx, signals, release := watchForStop(ctx, open, config.StopTimeout)
 	defer release()
 	in := &instance{Config: config, stopSignals: signals, abandoned: make(chan struct{}, maxAbandoned)}
+	in.nextID = uint64(once.NewLeaseID())
 	for {
 		l, err := in.work(ctx)
 		if err != nil {
@@ -98,8 +101,10 @@ func (in *instance) work(ctx context.Context) (*lull, error) {
 			return nil, outer.Err()
 		}
 		if err == nil && l != nil {
+			in.nextID = policy.IDAfterSleep(in.nextID)
 			return l, nil
 		}
+		in.nextID = uint64(once.NewLeaseID())
 		if fault.IsPermanent(err) {
 			return nil, err
 		}
@@ -128,8 +133,7 @@ func (in *instance) serve(ctx context.Context, session *coord.Session, trial cha
 		case <-ctx.Done():
 		}
 	})
-	e := &executor{instance: in, session: session, trials: trial, id: uint64(once.NewLeaseID()),
-		running: map[uint64]context.CancelFunc{}}
+	e := &executor{instance: in, session: session, trials: trial, id: in.nextID, running: map[uint64]context.CancelFunc{}}
 	err := e.join(ctx)
 	if err == nil {
 		defer giveUp(ctx, session, e.leave)

@@ -268,7 +268,7 @@ func (p *planner) findParked(in *slot) bool {
 
 // avoids reports whether a job is kept from an instance for the sake of another one.
 func (p *planner) avoids(j *Job, in *slot) bool {
-	rank := slices.Index(j.Tried, in.ID)
+	rank := slices.IndexFunc(j.Tried, sameInstance(in.ID))
 	if rank < 0 {
 		return false
 	}
@@ -276,7 +276,7 @@ func (p *planner) avoids(j *Job, in *slot) bool {
 	better, untried := 0, 0
 	for i := range p.slots {
 		other := &p.slots[i]
-		otherRank := slices.Index(j.Tried, other.ID)
+		otherRank := slices.IndexFunc(j.Tried, sameInstance(other.ID))
 		if otherRank >= rank {
 			continue
 		}

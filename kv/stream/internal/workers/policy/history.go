@@ -52,6 +52,15 @@ func (h History) IsSuspect(maxAttempts int) bool { return h.share(maxAttempts) !
 
 // tried returns Tried after a failure on an instance.
 func (h History) tried(instance uint64) []uint64 {
-	others := slices.DeleteFunc(slices.Clone(h.Tried), func(id uint64) bool { return id == instance })
+	others := slices.DeleteFunc(slices.Clone(h.Tried), sameInstance(instance))
 	return append(others[max(0, len(others)+1-MaxTried):], instance)
+}
+
+// IDAfterSleep returns an instance's next ID. Its keys need a new one, but the lower half stays, so that jobs remember
+// where they have failed.
+func IDAfterSleep(id uint64) uint64 { return id + 1<<32 }
+
+// sameInstance returns a function that matches the IDs that an instance has before and after its sleeps.
+func sameInstance(id uint64) func(uint64) bool {
+	return func(other uint64) bool { return uint32(other) == uint32(id) }
 }
