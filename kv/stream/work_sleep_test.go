@@ -364,3 +364,22 @@ func TestARetryAfterASleepPrefersAnInstanceThatItHasNotTried(t *testing.T) {
 		f.requireOut(numbers(0, jobs)...)
 	})
 }
+
+func TestASleepingInstanceEndsWithAConsumerThatIsDeletedInSteps(t *testing.T) {
+	embedded(t, func(f fixture) {
+		ended := make(chan error)
+		f.enqueue(0, 600, stream.After(time.Hour))
+		go func() { ended <- ints.Work(f.ctx, f.db, "c", drowsy, commitJob) }()
+		f.awaitSleep()
+		require.NoError(f, stream.DeleteConsumer(f.ctx, slowRangeDB{f.db}, "in", "c"))
+		require.ErrorIs(f, <-ended, stream.ErrNoConsumer)
+	})
+}
+
+// slowRangeDB leaves time between the steps of a deletion.
+type slowRangeDB struct{ kv.DB }
+
+func (db slowRangeDB) Range(ctx context.Context, opts kv.RangeOptions) (kv.RangeResult, error) {
+	time.Sleep(100 * time.Millisecond)
+	return db.DB.Range(ctx, opts)
+}

@@ -54,6 +54,8 @@ func (c Consumer) findLull(ctx context.Context, seen model.Revision) (*lull, err
 	}
 	r, err := decodeRecord(read.Results[0].Item)
 	switch {
+	case errors.Is(err, errDeleting):
+		return nil, ErrDeleted
 	case err != nil:
 		return nil, err
 	case r.Work == nil, r.Work.Reset:

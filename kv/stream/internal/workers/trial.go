@@ -15,7 +15,7 @@ const (
 	longestTurn = time.Minute
 )
 
-// HoldTurn is called after a send to Lease.trials. The turn lasts until end is called, or for a limited time,
+// HoldTurn is called after a send to Lease.Trial. The turn lasts until end is called, or for a limited time,
 // since a handler may hang. If the waiters gave up instead, all those in a long queue would run together.
 func HoldTurn(trial chan struct{}, limit time.Duration) (end func()) {
 	expiry := time.AfterFunc(min(limit, longestTurn), func() { <-trial })
