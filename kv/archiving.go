@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/cluster/witness"
 	"github.com/ledgerkv/ledgerkv/internal/host/archiver"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
 	"github.com/ledgerkv/ledgerkv/node"
@@ -94,6 +95,9 @@ func (h *Host) newArchiver(n *node.Node) *archiver.Archiver {
 		Closing: h.nodeClosing(), Go: h.goWithNode, Groups: h.exportedGroups, Declares: h.declares,
 		Keep:    func() time.Duration { return h.Options().Archive.Keep },
 		Inquiry: h.inquiry, StartOver: h.startOver,
+	}
+	if h.opts.Archive.Storage != nil {
+		witness.Of(n).ExpectArchive()
 	}
 	a := archiver.New(host, archiver.Options(h.opts.Archive))
 	a.CheckIn()

@@ -26,6 +26,8 @@ type witnessState struct {
 	// readySince is when the node was first seen to be ready. established is set once it is no newcomer.
 	readySince  atomic.Pointer[raft.Monotonic]
 	established atomic.Bool
+	// archiveExpected is set by ExpectArchive.
+	archiveExpected atomic.Bool
 	// archived is set by NoteArchive, and ageLimit is its time.Duration.
 	archived atomic.Bool
 	ageLimit atomic.Int64
@@ -33,6 +35,8 @@ type witnessState struct {
 }
 
 func (w *witnessState) Consult(a witness.Archive) { w.archive = a }
+
+func (w *witnessState) ExpectArchive() { w.archiveExpected.Store(true) }
 
 func (w *witnessState) NoteArchive(ageLimit time.Duration) {
 	w.ageLimit.Store(int64(ageLimit))

@@ -95,6 +95,8 @@ func (c *catalogLoop) takeFromArchive(g identity.Group, outOfSpace bool) bool {
 	case outOfSpace && n.witness.closed.get(g.ID).attempted: // The groups that remain come first.
 	case !n.witness.closed.get(g.ID).noted && !c.reached(c.openingEnds()):
 		waits = true // After a restart, the program has yet to say whether it archives.
+	case n.witness.archiveExpected.Load() && !n.witness.archived.Load():
+		waits = true // The archiver starts once the other groups are open, which can take minutes.
 	default:
 		waits = n.witness.archived.Load() && len(n.dataReplicas()) > 0
 	}

@@ -27,6 +27,9 @@ type Archive interface {
 type Node interface {
 	// Consult makes the node ask an archive. Call it before the node starts to join.
 	Consult(Archive)
+	// ExpectArchive says that NoteArchive will follow once the groups are open. Until then, the node keeps the files
+	// of dropped groups.
+	ExpectArchive()
 	// NoteArchive says that the logs are backed up continuously, so that small stores may trim them by size.
 	// ageLimit shortens the time for which small groups keep deleted data in their logs, from where backups would
 	// copy it again. 0 means no limit.
