@@ -56,6 +56,28 @@ func forward(t *testing.T, sessions *once.Set, timeout time.Duration) {
 	require.NoError(t, err)
 }
 
+func TestAnUncertainWriteIsNotRepeatedAfterItsSessionHasEnded(t *testing.T) {
+	sets := map[string]func(once.Store) *once.Set{"follower": once.NewSet, "handle": once.NewHandleSet}
+	for name, newSet := range sets {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				sessions := newSet(&slowStore{})
+				defer sessions.Close(t.Context())
+				ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+				defer cancel()
+				answers := []error{once.ErrUncertain, model.ErrSessionEnded, nil}
+				attempts := 0
+				_, err := once.Do(ctx, sessions, func(context.Context) (int, error) {
+					attempts++
+					return 0, answers[attempts-1]
+				})
+				require.ErrorIs(t, err, once.ErrUncertain)
+				require.Equal(t, 2, attempts)
+			})
+		})
+	}
+}
+
 func TestForwardedWritesAndACommitDoNotAffectEachOther(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := &slowStore{}
