@@ -16,8 +16,10 @@ import (
 // failingStore is the only store of its Remotes. It counts its puts.
 type failingStore struct {
 	Store
-	grantErr, putErr error
-	puts             int
+	grantErr error
+	// putErrs has the errors of the first puts. Later ones succeed.
+	putErrs []error
+	puts    int
 }
 
 func (s *failingStore) Open(_ string, id *atomic.Uint64) Store {
@@ -35,18 +37,26 @@ func (s *failingStore) GrantID(context.Context, model.LeaseID, time.Duration) er
 
 func (s *failingStore) Revoke(context.Context, model.LeaseID) error { return nil }
 
+func (s *failingStore) Range(context.Context, model.RangeOptions) (model.RangeResult, error) {
+	return model.RangeResult{}, nil
+}
+
 func (s *failingStore) PutWith(context.Context, []byte, []byte, model.PutOptions) (model.Revision, error) {
 	s.puts++
-	return 0, s.putErr
+	if s.puts > len(s.putErrs) {
+		return 1, nil
+	}
+	return 0, s.putErrs[s.puts-1]
 }
 
 func TestAWriteLeavesItsSessionOnlyAfterARefusal(t *testing.T) {
+	largeAnswer := &model.InvalidError{Field: "answer", Err: model.ErrTooLarge}
 	for name, test := range map[string]struct {
 		store failingStore
 		puts  int
 	}{
-		"large answer": {failingStore{putErr: &model.InvalidError{Field: "answer", Err: model.ErrTooLarge}}, 1},
-		"large entry":  {failingStore{putErr: model.ErrTooLarge}, 2},
+		"large answer": {failingStore{putErrs: []error{largeAnswer}}, 1},
+		"large entry":  {failingStore{putErrs: []error{model.ErrTooLarge, model.ErrTooLarge}}, 2},
 		"quota":        {failingStore{grantErr: model.ErrQuota}, 1},
 		"closed":       {failingStore{grantErr: once.ErrClosed}, 0},
 		"outage":       {failingStore{grantErr: errors.New("unavailable")}, 0},
