@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/client"
+	"github.com/ledgerkv/ledgerkv/internal/api/session"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/access"
 	"github.com/ledgerkv/ledgerkv/kv/kvtest"
@@ -178,6 +179,32 @@ func TestHandlesReadAndDeleteLargeRanges(t *testing.T) {
 			assert.False(t, c.Host(1).Store(tenant).Members().Configuration.IsVoter(c.ID(0)), "it has ended too early")
 		})
 		changeTenant(t, c, 1, kv.MemberChange{Kind: kv.RemoveMember, ID: c.ID(0)})
+	})
+}
+
+func TestALargeDeleteInTheCallersSessionIsOneWrite(t *testing.T) {
+	withTenant(t, kvtest.Options{}, func(ctx context.Context, t *testing.T, c *kvtest.Cluster) {
+		db := c.Host(0).DB(tenant)
+		const batch, keys = 128, model.MaxDeleteKeys + 128
+		for first := 0; first < keys; first += batch {
+			var puts []kv.Op
+			for i := range batch {
+				puts = append(puts, model.Put(fmt.Append(nil, "k", first+i), nil))
+			}
+			_, err := db.Txn(ctx, kv.Do(puts...))
+			require.NoError(t, err)
+		}
+		lease, err := db.Grant(ctx, time.Hour)
+		require.NoError(t, err)
+		numbered := session.With(ctx, session.Write{ID: uint64(lease), Sequence: 1, Acknowledged: 1})
+		for range 2 { // The second call is a resend.
+			result, err := db.DeletePrefix(numbered, []byte("k"))
+			require.NoError(t, err)
+			require.EqualValues(t, keys, result.Deleted)
+			left, err := db.Range(ctx, kv.RangeOptions{Prefix: []byte("k"), CountOnly: true})
+			require.NoError(t, err)
+			require.Zero(t, left.Count)
+		}
 	})
 }
 
