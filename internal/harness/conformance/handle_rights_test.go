@@ -52,7 +52,9 @@ func TestHandlesHaveEmbeddedRightsWithCertificates(t *testing.T) {
 }
 
 // openSecurePair starts the nodes n1 and n2.
-func openSecurePair(t *testing.T, ofNode func(name string) *secure.Identity) []*kv.Host {
+func openSecurePair(
+	t *testing.T, ofNode func(name string) *secure.Identity, configure ...func(*kv.HostOptions),
+) []*kv.Host {
 	ctx := within(t, time.Minute)
 	base := testproc.Ports(t, 2)
 	peers := []node.Peer{
@@ -60,13 +62,17 @@ func openSecurePair(t *testing.T, ofNode func(name string) *secure.Identity) []*
 	}
 	var hosts []*kv.Host
 	for _, p := range peers {
-		h, err := kv.OpenHost(ctx, kv.HostOptions{
+		opts := kv.HostOptions{
 			Node: node.Options{
 				Dir: t.TempDir(), ID: p.ID, Peers: peers, TLS: ofNode(string(p.ID)), Logger: slog.New(slog.DiscardHandler),
 			},
 			Groups:    []kv.GroupOptions{kv.StoreGroup(1, "kv")},
 			Frontends: []kv.Frontend{server.Frontend(server.PortOptions{Client: "127.0.0.1:0"})},
-		})
+		}
+		for _, change := range configure {
+			change(&opts)
+		}
+		h, err := kv.OpenHost(ctx, opts)
 		require.NoError(t, err)
 		t.Cleanup(func() { require.NoError(t, h.Stop()) })
 		hosts = append(hosts, h)
