@@ -349,38 +349,40 @@ func TestGroupsWithOneCallerEachDoNotStarveOneWithTwo(t *testing.T) {
 }
 
 func TestABudgetIsFairAndCanBeLeft(t *testing.T) {
-	b := newSemaphore(10)
-	n, ok := b.take(100, "g", nil, nil)
-	require.True(t, ok)
-	require.Equal(t, 10, n, "more than all is all")
-	stop := make(chan struct{})
-	left := make(chan bool)
-	go func() {
-		_, ok := b.take(8, "g", nil, stop)
-		left <- ok
-	}()
-	waiting := func(n int) func() bool {
-		return func() bool {
-			b.mu.Lock()
-			defer b.mu.Unlock()
-			return len(b.waiting) == n
+	synctest.Test(t, func(t *testing.T) {
+		b := newSemaphore(10)
+		n, ok := b.take(100, "g", nil, nil)
+		require.True(t, ok)
+		require.Equal(t, 10, n, "more than all is all")
+		stop := make(chan struct{})
+		left := make(chan bool)
+		go func() {
+			_, ok := b.take(8, "g", nil, stop)
+			left <- ok
+		}()
+		waiting := func(n int) func() bool {
+			return func() bool {
+				b.mu.Lock()
+				defer b.mu.Unlock()
+				return len(b.waiting) == n
+			}
 		}
-	}
-	require.Eventually(t, waiting(1), 1e10, 1e5)
-	small := make(chan bool)
-	go func() {
-		_, ok := b.take(1, "g", nil, nil)
-		small <- ok
-	}()
-	require.Eventually(t, waiting(2), 1e10, 1e5)
-	b.give(5)
-	require.True(t, waiting(2)(), "nobody overtakes")
-	close(stop)
-	require.False(t, <-left)
-	require.True(t, <-small)
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	require.Equal(t, 4, b.left)
+		require.Eventually(t, waiting(1), 1e10, 1e5)
+		small := make(chan bool)
+		go func() {
+			_, ok := b.take(1, "g", nil, nil)
+			small <- ok
+		}()
+		require.Eventually(t, waiting(2), 1e10, 1e5)
+		b.give(5)
+		require.True(t, waiting(2)(), "nobody overtakes")
+		close(stop)
+		require.False(t, <-left)
+		require.True(t, <-small)
+		b.mu.Lock()
+		defer b.mu.Unlock()
+		require.Equal(t, 4, b.left)
+	})
 }
 
 // TestAListOfNothingIsRefused: an element that is left out takes a byte here and hundreds in
