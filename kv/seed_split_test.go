@@ -67,6 +67,9 @@ func TestAFencedStoreIsUnreadyAndStillReadable(t *testing.T) {
 	require.ErrorIs(t, err, node.ErrOtherCluster)
 	require.ErrorContains(t, err, "nothing was done")
 	require.ErrorContains(t, green.Host().Ready(), "beside the older cluster")
+	// Its data no longer follows the older cluster's, so a load balancer must not send it local reads either.
+	require.ErrorContains(t, green.Host().Readable(), "beside the older cluster")
+	requireReadable(t, green.Host(), false)
 	var codes []string
 	for _, p := range green.Host().Problems() {
 		codes = append(codes, p.Code)
