@@ -67,6 +67,21 @@ func TestDeletesListsLargeDeletesAndBursts(t *testing.T) {
 	})
 }
 
+func TestASeriesOfDeletesLastsUntilItPausesForMoreThanASecond(t *testing.T) {
+	run(t, 1, nil, func(t *testing.T, f *fixture) {
+		f.fill("a/", 11)
+		var revisions []kv.Revision
+		for i := range 10 {
+			time.Sleep(900 * time.Millisecond)
+			revisions = append(revisions, f.write(fmt.Sprintf("a/%05d", i)))
+		}
+		time.Sleep(1100 * time.Millisecond)
+		f.write("a/00010")
+		_, lines := f.deletes(undo.DeletesOptions{})
+		require.Equal(t, []string{line(revisions[0], revisions[9], 10, "a/0000")}, lines)
+	})
+}
+
 func TestDeletesBeforeTheRetainedLog(t *testing.T) {
 	run(t, 1, shortLog, func(t *testing.T, f *fixture) {
 		backups := archive.New(archive.Dir(t.TempDir()), archive.Options{})
