@@ -34,7 +34,7 @@ func (c *Client) Watch(ctx context.Context, opts WatchOptions) iter.Seq2[WatchBa
 	err := opts.Validate()
 	if err == nil && opts.Revision == 0 && !opts.Initial {
 		var newest RangeResult
-		newest, err = c.Range(ctx, RangeOptions{From: []byte{1}, To: []byte{0}}) // reads only the revision
+		newest, err = c.Range(ctx, paging.NoKeys(Linearizable))
 		opts.Revision = newest.Revision + 1
 	}
 	return func(yield func(WatchBatch, error) bool) {

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/paging"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/internal/base/fs"
 	"github.com/ledgerkv/ledgerkv/internal/host/restorer"
@@ -109,7 +110,7 @@ func (h *Host) revisionBound(ctx context.Context, name string) Revision {
 		return 0
 	}
 	unapplied := g.Group.Ledger().Last().Index - g.Group.Applied()
-	at, err := g.Store.Range(ctx, RangeOptions{From: []byte{1}, To: []byte{0}, Level: Local})
+	at, err := g.Store.Range(ctx, paging.NoKeys(Local))
 	if err != nil {
 		return 0
 	}

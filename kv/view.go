@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/budget"
+	"github.com/ledgerkv/ledgerkv/internal/api/paging"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
@@ -27,7 +28,8 @@ func (s *Store) View(ctx context.Context, opts GetOptions) (*View, error) {
 	if err := s.waitForReadLevel(ctx, opts.Level); kvmachine.StopsRead(err, opts.Level, opts.Revision) {
 		return nil, err
 	}
-	nothing := RangeOptions{Revision: opts.Revision, From: []byte{1}, To: []byte{0}}
+	nothing := paging.NoKeys(Linearizable)
+	nothing.Revision = opts.Revision
 	at, err := kvmachine.ReadContext(ctx, s.replica, func(m *kvmachine.Machine) (RangeResult, error) {
 		return m.Range(ctx, nothing)
 	})

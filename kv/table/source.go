@@ -130,7 +130,7 @@ func (s *snapshot) level() model.ReadLevel             { return s.asked }
 
 func (s *snapshot) at() (_ model.Revision, err error) {
 	if !s.pinned {
-		_, err = s.Range(s.ctx, model.RangeOptions{From: []byte{1}, To: []byte{0}}) // An empty range needs no right.
+		_, err = s.Range(s.ctx, paging.NoKeys(model.Linearizable))
 	}
 	return s.revision, err
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/paging"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -142,7 +143,7 @@ func (tx *Tx) Revision() model.Revision {
 }
 
 // pinByReading reads an empty range to get a revision. An error is kept in tx.
-func (tx *Tx) pinByReading() { _, _ = tx.read(model.RangeOptions{From: []byte{1}, To: []byte{0}}) }
+func (tx *Tx) pinByReading() { _, _ = tx.read(paging.NoKeys(model.Linearizable)) }
 
 // read reads a range from the store, at the transaction's revision.
 func (tx *Tx) read(opts model.RangeOptions) (model.RangeResult, error) {

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/once"
+	"github.com/ledgerkv/ledgerkv/internal/api/paging"
 	"github.com/ledgerkv/ledgerkv/internal/api/txscope"
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -114,7 +115,7 @@ func refusedByState(err error) bool {
 // Bind implements txscope.Router.
 func (h *Handle) Bind(ctx context.Context, level model.ReadLevel) (id uint64, err error) {
 	if h.bound.Load() == nil {
-		_, err = h.Range(ctx, noKeys(level))
+		_, err = h.Range(ctx, paging.NoKeys(level))
 	}
 	if r := h.bound.Load(); r != nil {
 		return r.id.Load(), nil

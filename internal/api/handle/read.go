@@ -11,11 +11,6 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
-// noKeys selects nothing, and so reads only the revision.
-func noKeys(level model.ReadLevel) model.RangeOptions {
-	return model.RangeOptions{From: []byte{1}, To: []byte{0}, Level: level}
-}
-
 func read[T any](
 	ctx context.Context, h *Handle, level model.ReadLevel, do func(Store, model.ReadLevel) (T, error),
 ) (T, error) {
@@ -164,7 +159,7 @@ func (h *Handle) Watch(ctx context.Context, opts model.WatchOptions) iter.Seq2[m
 	err := opts.Validate()
 	if err == nil && opts.Revision == 0 && !opts.Initial { // Another path must know where to resume.
 		var newest model.RangeResult
-		newest, err = h.Range(ctx, noKeys(model.Linearizable))
+		newest, err = h.Range(ctx, paging.NoKeys(model.Linearizable))
 		opts.Revision = newest.Revision + 1
 	}
 	return func(yield func(model.WatchBatch, error) bool) {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/once"
+	"github.com/ledgerkv/ledgerkv/internal/api/paging"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -146,7 +147,7 @@ func (t *Table) sweep() {
 		}
 		ctx, cancel := context.WithTimeout(t.alive, sweepTimeout)
 		_, err := try(ctx, r, func(s Store, _ path) (model.RangeResult, error) {
-			return s.Range(ctx, noKeys(model.Local))
+			return s.Range(ctx, paging.NoKeys(model.Local))
 		})
 		cancel()
 		if errors.Is(err, model.ErrNoGroup) {

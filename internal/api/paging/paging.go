@@ -17,6 +17,11 @@ type Store interface {
 	Range(ctx context.Context, opts model.RangeOptions) (model.RangeResult, error)
 }
 
+// NoKeys selects nothing. Reading it returns the store's revision, and needs no right on any key.
+func NoKeys(level model.ReadLevel) model.RangeOptions {
+	return model.RangeOptions{From: []byte{1}, To: []byte{0}, Level: level}
+}
+
 // Read yields the items that opts select in pages, all at the revision of the first page. It yields
 // up to limit items, or all of them if limit is 0, and ignores opts.Limit. An error is the last
 // element.

@@ -13,8 +13,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
-// emptyRange returns the store's revision, and needs no right on any key.
-var emptyRange = client.RangeOptions{From: []byte{1}, To: []byte{0}}
+var emptyRange = paging.NoKeys(client.Linearizable)
 
 // watchDelete calls remove, which deletes the keys in spans, and reports its progress. The command does not split the
 // delete, since only the store can tell whether it must be atomic, and the user may lack the right to read.
