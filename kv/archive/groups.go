@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
@@ -107,9 +108,8 @@ func (s *series) add(g *groupHistory) {
 
 // absentAt returns the AbsentAt of a new group.
 func (s *series) absentAt(state GroupState, now time.Time) int64 {
-	// The catalog takes a group's ID from the time of its creation.
 	if state.Placement != nil && uint64(state.ID) <= uint64(now.UnixMilli()) {
-		return time.UnixMilli(int64(state.ID)).UnixNano() - 1
+		return catalog.CreatedAt(state.ID).UnixNano() - 1
 	}
 	return s.Until
 }

@@ -4,17 +4,13 @@ import (
 	"context"
 	"time"
 
+	clustercatalog "github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
 // A store gets a new ID when it is dropped and created again, or recovered. A time then selects the store that had
 // the name. A revision never does, because each store counts its own.
-
-// minCreatedID is below the ID of any group that was created at run time, which is that time in Unix milliseconds.
-const minCreatedID = 1 << 39
-
-func createdAt(id raft.GroupID) time.Time { return time.UnixMilli(int64(id)) }
 
 // isPresent reports whether an archived store is the one that has its name now.
 func isPresent(g archive.GroupRanges, present archive.Target) bool {
@@ -26,7 +22,7 @@ func storeAt(ctx context.Context, catalog *archive.Catalog, present archive.Targ
 	if present.Time.IsZero() || !knowsOwner(catalog) {
 		return present.GroupID
 	}
-	if present.GroupID < minCreatedID || present.Time.Before(createdAt(present.GroupID)) {
+	if present.GroupID < clustercatalog.MinCreatedID || present.Time.Before(clustercatalog.CreatedAt(present.GroupID)) {
 		return 0 // The archive chooses.
 	}
 	// The archive may not know yet that the present store had replaced an earlier one by then. But a later one can

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/ledgerkv/ledgerkv/client"
+	"github.com/ledgerkv/ledgerkv/internal/offline/rebuild"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
@@ -52,11 +53,9 @@ func (e embedded) compareLog(ctx context.Context, catalog *archive.Catalog) erro
 	}
 	defer log.Close()
 	described := archive.Cluster{Groups: []archive.GroupState{state}}
-	// Only a restore or a recovery, which takes its term from the clock, leads to a term this high.
-	const restoredTerm = 1 << 40
 	if h := e.Host(); h != nil {
 		described.Timeline = uint64(h.Node().Timeline())
-	} else if e.Group().Role().Term >= restoredTerm {
+	} else if e.Group().Role().Term >= rebuild.MinTerm {
 		return nil
 	}
 	return catalog.CheckSource(ctx, log, described)

@@ -182,7 +182,7 @@ func (s *State) create(c *Create, source *Source, now uint64) error {
 		s.insert(g)
 		return nil
 	}
-	// Taking the ID from the clock keeps it unique after a restore, which forgets the tombstones.
+	// See CreatedAt.
 	for taken := true; taken; {
 		s.LastID = max(s.LastID+1, raft.GroupID(now))
 		_, taken = s.find(s.LastID)

@@ -158,20 +158,19 @@ func (l *Loader) findLag(c *archive.Catalog, r model.GroupRestore, patience time
 			return "the archive lacks the last writes of the dropped group"
 		}
 	}
-	if g := s.Named(r.From); g != nil && g.Active && !archived[g.ID] && mayConcern(createdAt(g.ID)) {
+	if g := s.Named(r.From); g != nil && g.Active && !archived[g.ID] && mayConcern(catalog.CreatedAt(g.ID)) {
 		return "the group has no backup yet"
 	}
 	// The catalog forgets the name of a dropped group, so any that was created a moment ago may be the one.
-	recent := func(id node.GroupID) bool { return !archived[id] && time.Since(createdAt(id)) < patience-archivePoll }
+	recent := func(id node.GroupID) bool {
+		return !archived[id] && time.Since(catalog.CreatedAt(id)) < patience-archivePoll
+	}
 	dropsRecent := func(g catalog.Group) bool { return g.Dropped && g.Active && recent(g.ID) }
 	if slices.ContainsFunc(s.Dropped, recent) || slices.ContainsFunc(s.Groups, dropsRecent) {
 		return "a group was dropped before its first backup"
 	}
 	return ""
 }
-
-// createdAt returns when a group was created at run time. For a declared group it is near the Unix epoch.
-func createdAt(id node.GroupID) time.Time { return time.UnixMilli(int64(id)) }
 
 // chooseSource selects the data of a request, and reads all of it.
 func chooseSource(
@@ -198,7 +197,7 @@ func chooseSource(
 		return g, source, err
 	}
 	// A copy or a recovered group has entries from before its creation, but did not have the name then.
-	notYetCreated := g.Placement != nil && r.Time.Before(createdAt(g.ID))
+	notYetCreated := g.Placement != nil && r.Time.Before(catalog.CreatedAt(g.ID))
 	if !r.Time.IsZero() && (notYetCreated || restored.Index == 0) {
 		return g, source, outOfRange()
 	}
@@ -233,8 +232,8 @@ func describeTimes(c *archive.Catalog, name string) string {
 			}
 			for _, r := range g.Ranges {
 				from := "its start"
-				if g.Placement != nil && createdAt(g.ID).After(r.From) {
-					r.From = createdAt(g.ID).UTC()
+				if g.Placement != nil && catalog.CreatedAt(g.ID).After(r.From) {
+					r.From = catalog.CreatedAt(g.ID).UTC()
 				}
 				if !r.From.IsZero() {
 					from = r.From.Format(time.RFC3339Nano)

@@ -37,6 +37,9 @@ type Timeline struct {
 	begin      BeginFunc
 }
 
+// MinTerm is below the Term of any Timeline, and far above the terms that elections alone lead to.
+const MinTerm raft.Term = 1 << 40
+
 // NewTimeline returns a timeline that begins now. If trust is set, Follow accepts a clock that is behind.
 // begin may be nil.
 func NewTimeline(now time.Time, trust bool, begin BeginFunc) Timeline {
