@@ -3,11 +3,10 @@ package undo
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/consumerkeys"
-	"github.com/ledgerkv/ledgerkv/internal/base/fault"
+	"github.com/ledgerkv/ledgerkv/internal/api/once"
 	"github.com/ledgerkv/ledgerkv/internal/base/outcome"
 	"github.com/ledgerkv/ledgerkv/internal/table/tablecatalog"
 	"github.com/ledgerkv/ledgerkv/kv"
@@ -184,12 +183,10 @@ func (w *writer) write(ctx context.Context, changes []*Change) error {
 // commit repeats a transaction until its outcome is known. Its guards fail if it was applied before.
 func (w *writer) commit(ctx context.Context, guards []model.Compare, ops []model.Op) (succeeded bool, _ error) {
 	ctx = outcome.Resending(ctx)
-	succeeded, err := w.tables.Txn(ctx, guards, ops)
-	for uncertain := err; errors.Is(err, kv.ErrUncertain) && ctx.Err() == nil; {
-		if succeeded, err = w.tables.Txn(ctx, guards, ops); err != nil && !errors.Is(err, kv.ErrUncertain) {
-			return false, fmt.Errorf("%w; the next attempt failed: %w", uncertain, fault.Reason(err))
-		}
-	}
+	err := once.RetryUncertain(ctx, func() (err error) {
+		succeeded, err = w.tables.Txn(ctx, guards, ops)
+		return err
+	})
 	return succeeded, err
 }
 
