@@ -25,8 +25,12 @@ func storeAt(ctx context.Context, catalog *archive.Catalog, present archive.Targ
 	if present.GroupID < clustercatalog.MinCreatedID || present.Time.Before(clustercatalog.CreatedAt(present.GroupID)) {
 		return 0 // The archive chooses.
 	}
-	// The archive may not know yet that the present store had replaced an earlier one by then. But a later one can
-	// have had the name, if a restore has brought the present store back.
+	// The present store, B, was created before the target's time, and the archive may name another for that time:
+	//
+	//   - A, which B had replaced. The archive has not learned of that yet, so B is right.
+	//   - C, which had replaced B. A restore has brought B back since, so C is right.
+	//
+	// IDs grow with time, A < B < C, so the higher one is right in both cases.
 	byName := archive.Target{Group: present.Group, Time: present.Time}
 	if series, err := catalog.Find(byName); err == nil {
 		if readers, err := series.Read(ctx, byName); err == nil {
