@@ -26,6 +26,9 @@ type Check struct {
 	group func(*Monitor, *Group) string
 	// cluster is like node, for a warning about the whole cluster.
 	cluster func(*Monitor, *node.Cluster) string
+	// localReads is set for a check of the node that also counts where only local reads are asked for, which need no
+	// leader. See Unreadable.
+	localReads bool
 	// advice is set for a warning that a healthy cluster can have for good. /readyz omits it, and still says "ok".
 	advice bool
 	// unhealthy reports whether a warning of the node also fails /healthz. That is for a danger to the data which all
@@ -50,16 +53,20 @@ const (
 
 // checks are in order of cause and effect: for each group only the first that fails is reported.
 var checks = []Check{
-	{Name: "loops", code: diagnosis.NodeStalled, Level: NeedsRestart, Etcd: "NODE STALLED", node: loopsStalled},
-	{Name: "stopping", code: diagnosis.Stopping, Level: Unready, Etcd: "STOPPING", node: isStopping},
-	{Name: "drained", code: diagnosis.Drained, Level: Unready, Etcd: "DRAINED", node: isDrained},
-	{Name: "fenced", code: diagnosis.ClusterSplit, Level: Unready, Etcd: "CLUSTER SPLIT", node: isFenced},
-	{Name: "opening", code: diagnosis.Starting, Level: Unready, node: isOpening},
+	{Name: "loops", code: diagnosis.NodeStalled, Level: NeedsRestart, Etcd: "NODE STALLED",
+		node: loopsStalled, localReads: true},
+	{Name: "stopping", code: diagnosis.Stopping, Level: Unready, Etcd: "STOPPING", node: isStopping, localReads: true},
+	{Name: "drained", code: diagnosis.Drained, Level: Unready, Etcd: "DRAINED", node: isDrained, localReads: true},
+	{Name: "fenced", code: diagnosis.ClusterSplit, Level: Unready, Etcd: "CLUSTER SPLIT",
+		node: isFenced, localReads: true},
+	{Name: "opening", code: diagnosis.Starting, Level: Unready, node: isOpening, localReads: true},
 	{Name: "group_opening", code: diagnosis.Starting, Level: Unready, Etcd: "REPLAYING LOG", group: isBeingOpened},
-	{Name: "recognised", code: diagnosis.Joining, Level: Unready, Etcd: "NOT A MEMBER YET", node: notRecognised},
+	{Name: "recognised", code: diagnosis.Joining, Level: Unready, Etcd: "NOT A MEMBER YET",
+		node: notRecognised, localReads: true},
 	{Name: "joining", code: diagnosis.Joining, Level: Unready, Etcd: "NOT A MEMBER YET", node: isJoining},
-	{Name: "clone", code: diagnosis.Cloned, Level: Unhealthy, Etcd: "NODE CLONED", node: isClone},
-	{Name: "directory", code: diagnosis.DirectoryLost, Level: Unhealthy, Etcd: "DIRECTORY LOST", node: lostDirectory},
+	{Name: "clone", code: diagnosis.Cloned, Level: Unhealthy, Etcd: "NODE CLONED", node: isClone, localReads: true},
+	{Name: "directory", code: diagnosis.DirectoryLost, Level: Unhealthy, Etcd: "DIRECTORY LOST",
+		node: lostDirectory, localReads: true},
 	{Name: "opened", code: diagnosis.ReplicaStopped, Level: Unhealthy, Etcd: "STORE STOPPED", group: notOpened},
 	{Name: "stopped", code: diagnosis.ReplicaStopped, Level: NeedsRestart, Etcd: "STORE STOPPED",
 		group: hasStopped, cluster: catalogStopped},

@@ -14,17 +14,14 @@ func ExcludesLeader(r *http.Request) bool {
 	return slices.Contains(r.URL.Query()["exclude"], "linearizable_read")
 }
 
-// readableChecks are the checks of the node that also count without a leader.
-var readableChecks = []func(*Monitor) string{
-	loopsStalled, isStopping, isDrained, isFenced, isOpening, notRecognised, isClone, lostDirectory,
-}
-
 // Unreadable returns a line for each reason not to send local reads to the node, or nil. It does not block.
 func (m *Monitor) Unreadable() []string {
 	var lines []string
-	for _, check := range readableChecks {
-		if text := check(m); text != "" {
-			lines = append(lines, text)
+	for i := range checks {
+		if c := &checks[i]; c.localReads {
+			if text := c.node(m); text != "" {
+				lines = append(lines, text)
+			}
 		}
 	}
 	established := sync.OnceValue(m.established)
