@@ -59,26 +59,10 @@ func refusesLocalReads(m *Monitor, g *Group) string {
 	if err := kvmachine.Readable(g.Group); err != nil {
 		return "serves no local reads: " + nodeProblem(err)
 	}
-	if !isMember(g.Group) { // Its data would stay as it is forever.
+	if _, member := membership(g); !member { // Its data would stay as it is forever.
 		return "does not have this node as a member"
 	}
 	return ""
-}
-
-func isMember(g *node.Group) bool {
-	_, listed := g.Self()
-	return listed && !g.Removed()
-}
-
-// isInTransit reports whether an open replica has yet to catch up for the first time, or has left its group.
-func isInTransit(g *Group) bool {
-	if g.Group == nil {
-		return false
-	}
-	if self, _ := g.Group.Self(); self.Voter && g.Group.Recovering() != nil {
-		return false // It has lost data that it had.
-	}
-	return !isMember(g.Group) || kvmachine.IsNew(g.Group)
 }
 
 func isPlacedOrStarting(g *Group, c *node.Cluster) bool {

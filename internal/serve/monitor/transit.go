@@ -6,6 +6,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/api/diagnosis"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/apply"
+	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/node"
 )
 
@@ -33,10 +34,7 @@ func (m *Monitor) established() bool {
 		if !r.late && !r.caughtUp.Load() && !r.beginsLater(g) {
 			caughtUp = false
 		}
-		if g.Group == nil || g.Group.Removed() {
-			continue
-		}
-		if self, in := g.Group.Self(); in && !self.Promote {
+		if self, in := membership(g); in && !self.Promote {
 			if !r.empty.Load() {
 				return true
 			}
@@ -55,6 +53,31 @@ func (r *replica) beginsLater(g *Group) bool {
 	return r.notBegun.Load()
 }
 
+// membership returns this node's record in a group, and whether the replica is open and a member. A replica that was
+// told of its removal is none, even if its own configuration still lists it.
+func membership(g *Group) (self node.Member, member bool) {
+	if g.Group == nil || g.Group.Removed() {
+		return node.Member{}, false
+	}
+	return g.Group.Self()
+}
+
+// hasLostData reports whether a voter lacks data that its group counts on. It may look new, but is not in transit.
+func hasLostData(g *node.Group) bool {
+	self, _ := g.Self()
+	return self.Voter && g.Recovering() != nil
+}
+
+// isInTransit reports whether an open replica has yet to catch up for the first time, or has left its group. That is
+// the span without local reads. Readiness has a longer one, from arriving and leaving, because it also needs a role.
+func isInTransit(g *Group) bool {
+	if g.Group == nil || hasLostData(g.Group) {
+		return false
+	}
+	_, member := membership(g)
+	return !member || kvmachine.IsNew(g.Group)
+}
+
 // arriving reports whether the replica is new on this node, and has yet to take up its role.
 func (r *replica) arriving(g *Group) bool {
 	if g.Group == nil {
@@ -63,10 +86,10 @@ func (r *replica) arriving(g *Group) bool {
 	if len(g.Group.MismatchedPeers()) > 0 { // Waiting does not correct the settings.
 		return false
 	}
-	self, _ := g.Group.Self()
-	if self.Voter && g.Group.Recovering() != nil { // The group counts on what this replica has lost.
+	if hasLostData(g.Group) {
 		return false
 	}
+	self, _ := g.Group.Self()
 	return self.Promote || (r.empty.Load() && !r.caughtUp.Load())
 }
 
@@ -75,7 +98,7 @@ func leaving(g *Group, cluster func() *node.Cluster) bool {
 	if g.Group == nil {
 		return false
 	}
-	if self, member := g.Group.Self(); member && !self.Leaves && !g.Group.Removed() {
+	if self, member := membership(g); member && !self.Leaves {
 		return false
 	}
 	return slices.ContainsFunc(cluster().Groups, func(x node.ClusterGroup) bool {
