@@ -20,7 +20,7 @@ import (
 // Time limits of the steps of Close.
 const (
 	leaveTimeout    = 5 * time.Second
-	rescueTimeout   = 25 * time.Second // instead of leaveTimeout, while a placed group depends on this node
+	copyTimeout     = 25 * time.Second // instead of leaveTimeout, while a placed group depends on this node
 	callerTimeout   = 2 * time.Second
 	handOverTimeout = 2 * time.Second
 	requestTimeout  = 3 * time.Second
@@ -207,7 +207,7 @@ func (h *Host) closeSessions() {
 
 // leave comes first, so that the votes have moved before a deployer loses patience with a later step.
 func (h *Host) leave(n *node.Node) {
-	ctx, cancel := context.WithTimeout(h.graceful.ctx, rescueTimeout)
+	ctx, cancel := context.WithTimeout(h.graceful.ctx, copyTimeout)
 	defer cancel()
 	attempt := func() error {
 		ctx, cancel := context.WithTimeout(ctx, leaveTimeout)
@@ -216,7 +216,7 @@ func (h *Host) leave(n *node.Node) {
 	}
 	err := attempt()
 	// The replicas of a node that stopped earlier have waited for it, so their copies have only just begun.
-	for errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil && h.awaitsRescue(n) {
+	for errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil && h.awaitsCopies(n) {
 		err = attempt()
 	}
 	if err != nil {
@@ -225,16 +225,13 @@ func (h *Host) leave(n *node.Node) {
 	}
 }
 
-// awaitsRescue reports whether this node restarts in place, and votes in a placed group whose majority is leaving.
-func (h *Host) awaitsRescue(n *node.Node) bool {
+// awaitsCopies reports whether this node restarts in place, and votes in a group that was created at run time and
+// whose majority is leaving.
+func (h *Host) awaitsCopies(n *node.Node) bool {
 	cluster := n.Cluster()
-	for i, x := range cluster.Nodes {
-		if x.ID == n.ID() {
-			cluster.Nodes[i].Leaving = true // A slow catalog may not have recorded it yet.
-		}
-	}
+	self := n.ID() // A slow catalog may not have recorded yet that it is leaving.
 	return h.opts.Node.RestartsInPlace && slices.ContainsFunc(cluster.Groups, func(g node.ClusterGroup) bool {
-		return g.Placement != nil && g.Members.IsVoter(n.ID()) && !majorityStays(g.Members.Voters(), cluster.Nodes)
+		return g.Placement != nil && g.Members.IsVoter(self) && !majorityStays(g.Members.Voters(), cluster.Nodes, self)
 	})
 }
 
@@ -342,10 +339,12 @@ func (h *Host) handOverGroup(ctx context.Context, n *node.Node, g *node.Group, c
 }
 
 // majorityStays reports whether a group goes on once the leaving nodes have stopped, and so needs a leader.
-func majorityStays(voters []NodeID, nodes []node.ClusterNode) bool {
+// The nodes in alsoLeaving count as leaving, whatever their records say.
+func majorityStays(voters []NodeID, nodes []node.ClusterNode, alsoLeaving ...NodeID) bool {
 	staying := len(voters)
 	for _, x := range nodes {
-		if x.Leaving && slices.Contains(voters, x.ID) {
+		leaves := x.Leaving || slices.Contains(alsoLeaving, x.ID)
+		if leaves && slices.Contains(voters, x.ID) {
 			staying--
 		}
 	}
