@@ -25,10 +25,16 @@ type Announcement struct {
 	Leaving bool
 	// Able is set if the node's replicas have caught up and can store entries, so that it could take a vote.
 	Able bool
-	// Starting is set until the node is ready. Together with Leaving, it says that the node expects to start again
-	// with its disk. Releases up to 0.9 ignore it in a leaving node.
+	// Starting has two meanings, so read it through isStarting and restartsInPlace.
 	Starting bool
 }
+
+// isStarting reports whether the node has started, and is not ready yet.
+func (a *Announcement) isStarting() bool { return a.Starting && !a.Leaving }
+
+// restartsInPlace reports whether the node stops, and expects to start again with its disk. Releases up to 0.9 ignore
+// Starting in a leaving node.
+func (a *Announcement) restartsInPlace() bool { return a.Starting && a.Leaving }
 
 // Announce replaces a node's Announcement.
 type Announce struct {

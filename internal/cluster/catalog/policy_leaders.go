@@ -30,7 +30,7 @@ type contest struct {
 // mayLead reports whether the policy can choose a node as the leader of a group, which may be nil.
 func (s *State) mayLead(g *Group, id raft.NodeID) bool {
 	n := s.Node(id)
-	if g == nil || !n.Stays() || n.isAway() || n.Starting || !n.Able {
+	if g == nil || !n.Stays() || n.isAway() || n.isStarting() || !n.Able {
 		return false
 	}
 	return g.Members.IsVoter(id) && g.departure(id) == nil

@@ -42,7 +42,7 @@ func (s *State) conditionOf(n *Node, space Space) condition {
 	switch {
 	case space == OutOfSpace:
 		return outOfSpace
-	case !able && !n.Starting:
+	case !able && !n.isStarting() && !n.restartsInPlace():
 		return unable
 	case space == LowOnSpace:
 		return lowOnSpace
