@@ -74,7 +74,7 @@ func (js *joinState) awaitedRole() string {
 			continue
 		}
 		// A group from the nodes' settings can't start here unless this node's settings have it, too.
-		if g.Placement == nil && (r == nil || r.definition() != g.Definition) {
+		if !g.CreatedAtRunTime() && (r == nil || r.definition() != g.Definition) {
 			continue
 		}
 		started = true

@@ -92,7 +92,7 @@ func (c *catalogLoop) reportOutsiders(r *replica, s *catalog.State) {
 
 func (c *catalogLoop) addReport(report *catalog.Report, s *catalog.State) {
 	for i := range s.Groups {
-		if g := &s.Groups[i]; g.Placement == nil && g.Active && !g.Dropped && c.node.replica(g.ID) == nil {
+		if g := &s.Groups[i]; !g.CreatedAtRunTime() && g.Active && !g.Dropped && c.node.replica(g.ID) == nil {
 			report.Omitted = append(report.Omitted, g.ID)
 		}
 	}

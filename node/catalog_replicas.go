@@ -287,7 +287,7 @@ func (c *catalogLoop) mayWake(r *replica, g *catalog.Group) bool {
 	if !r.life.forgetting {
 		r.life.forgetting = true
 		log := r.log.Warn
-		if g.Placement != nil && !g.Members.IsVoter(c.node.ID()) {
+		if g.CreatedAtRunTime() && !g.Members.IsVoter(c.node.ID()) {
 			log = r.log.Info // The group moves back here, and counts on nothing that the earlier replica had.
 		}
 		log("this node has had a replica of the group before; the new one asks all voters what it has missed")
@@ -317,7 +317,7 @@ func (c *catalogLoop) hasVoteFloor(r *replica, floor EntryID) bool {
 // start of the timeline to its creation. That stays below a later timeline, which counts microseconds.
 func (r *replica) firstTerm() Term {
 	n := r.node
-	if r.opts.Factory != nil || n.identity.clusterFile().Group(r.opts.ID).Placement == nil {
+	if r.opts.Factory != nil || !r.createdAtRunTime() {
 		return 0
 	}
 	if g := n.catalog.state().Group(r.definition()); g != nil && g.Active {

@@ -97,7 +97,7 @@ func (f *groupFinder) MayLackReplica() bool {
 	}
 	s := n.catalog.state()
 	for i := range s.Groups {
-		if g := &s.Groups[i]; g.Placement != nil && n.replica(g.ID) == nil && s.Places(g, n.ID()) {
+		if g := &s.Groups[i]; g.CreatedAtRunTime() && n.replica(g.ID) == nil && s.Places(g, n.ID()) {
 			return true
 		}
 	}

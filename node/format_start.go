@@ -25,7 +25,7 @@ type formatState struct {
 func (r *replica) needsStartFormat() bool {
 	f := r.node.identity.clusterFile()
 	isNew := r.ledger.Last().Index == 0 && (!r.node.identity.joined() || r.life.dormant.Load())
-	interrupted := r.ledger.Format() == ledger.FormatInitial && (f.Format > 0 || f.Group(r.opts.ID).Placement != nil)
+	interrupted := r.ledger.Format() == ledger.FormatInitial && (f.Format > 0 || f.CreatedAtRunTime(r.opts.ID))
 	return r.opts.NewestFormat && (isNew || interrupted)
 }
 

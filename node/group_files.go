@@ -36,7 +36,7 @@ func (n *Node) checkFilesToCreate(s *catalog.State, nodes []NodeID) error {
 
 // checkFilesToOpen fails if a group that was created at run time would take the node's last files.
 func (n *Node) checkFilesToOpen(id GroupID) error {
-	if n.identity.clusterFile().Group(id).Placement == nil {
+	if !n.identity.clusterFile().CreatedAtRunTime(id) {
 		return nil
 	}
 	most, _ := fs.MaxGroups(fs.MaxFiles(), len(n.peers.table.Load().order))

@@ -15,7 +15,7 @@ import (
 // good. So a node gets its replica first, as a learner, and then its vote. Force does not override that.
 
 func (r *replica) createdAtRunTime() bool {
-	return r.node.identity.clusterFile().Group(r.opts.ID).Placement != nil
+	return r.node.identity.clusterFile().CreatedAtRunTime(r.opts.ID)
 }
 
 // learnersFirst returns the changes that add the new voters as learners, if those have yet to open the group.

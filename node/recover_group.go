@@ -264,7 +264,7 @@ func (c *catalogLoop) removeStaged(s *catalog.State) {
 // adoptRecovered moves the copy of a recovered or restored group into place, if this node has one. groupsMu is held.
 func (c *catalogLoop) adoptRecovered(g HeldGroup) error {
 	n := c.node
-	if n.identity.clusterFile().Group(g.ID).Placement == nil {
+	if !n.identity.clusterFile().CreatedAtRunTime(g.ID) {
 		return nil
 	}
 	if err := n.groupLoader.beginLoaded(g); err != nil {

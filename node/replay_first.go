@@ -120,7 +120,7 @@ func (r *replica) isMemberAt(index raft.Index) bool {
 		return false // History 5: the entry belongs to the lost cluster.
 	}
 	// History 6: the log has the earlier replica's removal only once it has reached catalog.Group.VoteFloor.
-	mayHaveReturned := n.identity.clusterFile().Group(r.opts.ID).Placement != nil
+	mayHaveReturned := r.createdAtRunTime()
 	if mayHaveReturned && r.status.loss.Load() != nil {
 		return false
 	}

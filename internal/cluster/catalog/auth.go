@@ -25,7 +25,7 @@ type AuthReport struct {
 func (s *State) LacksAuth(r *AuthReport) bool {
 	g := s.Group(r.Definition)
 	switch {
-	case g == nil, g.Placement != nil: // AuthView lists only declared stores.
+	case g == nil, g.CreatedAtRunTime(): // AuthView lists only declared stores.
 		return false
 	case !r.Enabled && !g.Auth.Enabled: // Changes of users and roles need no entry while authentication is off.
 		return false
@@ -58,7 +58,7 @@ func (s *State) AuthView() AuthView {
 	v := AuthView{Known: len(s.Nodes) > 0 && s.Unlisted() == raft.None}
 	for i := range s.Groups {
 		g := &s.Groups[i]
-		if !g.Machine || g.Placement != nil || g.Dropped {
+		if !g.Machine || g.CreatedAtRunTime() || g.Dropped {
 			continue
 		}
 		v.Known = v.Known && !g.Imported

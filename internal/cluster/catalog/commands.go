@@ -197,7 +197,7 @@ func (s *State) drop(g *Group) {
 		return
 	}
 	// A replica that is older than its node's catalog runs before it is claimed, and has to confirm its end, too.
-	mayRunUnclaimed := g.Active && g.Placement == nil
+	mayRunUnclaimed := g.Active && !g.CreatedAtRunTime()
 	for _, n := range s.Nodes {
 		hasReplica := n.Stays() && s.Places(g, n.ID)
 		if mayRunUnclaimed && hasReplica && g.Claim(n.ID) == 0 {
@@ -220,7 +220,7 @@ func (s *State) CheckDeclare(d Definition) error {
 		if g.ID == d.ID && g.Dropped && g.Active {
 			return fmt.Errorf("the ID %d belongs to the dropped group %q; choose another", g.ID, g.Name)
 		}
-		if g.Placement != nil && (g.ID == d.ID || (g.Name == d.Name && !s.Stopped(&g))) {
+		if g.CreatedAtRunTime() && (g.ID == d.ID || (g.Name == d.Name && !s.Stopped(&g))) {
 			return fmt.Errorf("group %d %q was created at run time; remove it from the settings", g.ID, g.Name)
 		}
 	}

@@ -148,7 +148,7 @@ func (s *State) IntendedVoters(g *Group) int {
 // prune keeps the tombstones within their limits.
 func (s *State) prune() {
 	s.Groups = slices.DeleteFunc(s.Groups, func(g Group) bool {
-		gone := g.Placement != nil && s.Stopped(&g) &&
+		gone := g.CreatedAtRunTime() && s.Stopped(&g) &&
 			!slices.ContainsFunc(g.Claims, func(c Claim) bool { return s.role(c.Node) != Removed })
 		if gone {
 			s.Dropped = append(s.Dropped, g.ID)

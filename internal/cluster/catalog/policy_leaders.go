@@ -57,7 +57,7 @@ func (s *State) contests() (contests []contest, contenders map[raft.NodeID]*cont
 	contenders = map[raft.NodeID]*contender{}
 	hasPriority := func(m raft.Member) bool { return m.Priority > 0 }
 	for g := range s.running {
-		if g.Placement == nil || slices.ContainsFunc(g.Members.Members, hasPriority) {
+		if !g.CreatedAtRunTime() || slices.ContainsFunc(g.Members.Members, hasPriority) {
 			continue
 		}
 		c := contest{group: g.ID}

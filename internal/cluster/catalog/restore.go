@@ -121,7 +121,7 @@ func (g *Group) Blocked() *Answer {
 
 // Created returns the group with an ID if it was created at run time, or nil.
 func (s *State) Created(id raft.GroupID) *Group {
-	if i, found := s.find(id); found && s.Groups[i].Placement != nil {
+	if i, found := s.find(id); found && s.Groups[i].CreatedAtRunTime() {
 		return &s.Groups[i]
 	}
 	return nil

@@ -328,7 +328,7 @@ func (g *Group) MayRunElsewhere() bool { return !g.Active && g.Inherited && !g.V
 func (s *State) HasNotBegun(d Definition) bool {
 	g := s.Group(d)
 	switch {
-	case g == nil, g.Active, g.Dropped, g.Placement != nil:
+	case g == nil, g.Active, g.Dropped, g.CreatedAtRunTime():
 		return false
 	case s.Unlisted() != raft.None, g.MayRunElsewhere():
 		return false // The group may be older than the catalog, as it is after a restore.
@@ -336,6 +336,10 @@ func (s *State) HasNotBegun(d Definition) bool {
 	// A node with wrong settings has a record of its own, while the group that it means runs on the others.
 	return !s.anyRunning(func(x *Group) bool { return x.ID == d.ID || x.Name == d.Name })
 }
+
+// CreatedAtRunTime reports whether a call has created the group, and no settings declare it. Such a group may still be
+// on all nodes; see Everywhere.
+func (g *Group) CreatedAtRunTime() bool { return g.Placement != nil }
 
 // Everywhere reports whether the group is meant for all nodes.
 func (g *Group) Everywhere() bool { return g.Placement == nil || g.Placement.Replicas == 0 }

@@ -118,6 +118,9 @@ func (f *File) Group(id raft.GroupID) Group {
 	return Group{}
 }
 
+// CreatedAtRunTime reports whether the file lists a group as created at run time.
+func (f *File) CreatedAtRunTime(id raft.GroupID) bool { return f.Group(id).Placement != nil }
+
 // HasManagedGroups reports whether the file lists a group that was created at run time or dropped.
 func (f *File) HasManagedGroups() bool {
 	return slices.ContainsFunc(f.Groups, func(g Group) bool { return g.Placement != nil || g.Dropped })

@@ -116,6 +116,11 @@ func lacksVoters(_ *Monitor, c *node.Cluster) string {
 // could take all other nodes out of service.
 var placedLeader = Check{Name: "leader", code: diagnosis.NoLeader, Level: Warning}
 
+// createdAtRunTime reports whether a group is from CreateGroup, be it placed or on all nodes.
+func createdAtRunTime(c *node.Cluster, id node.GroupID) bool {
+	return slices.ContainsFunc(c.Groups, func(x node.ClusterGroup) bool { return x.ID == id && x.Placement != nil })
+}
+
 // isPlaced reports whether a group is on only some nodes.
 func isPlaced(c *node.Cluster, id node.GroupID) bool {
 	return slices.ContainsFunc(c.Groups, func(x node.ClusterGroup) bool {

@@ -38,8 +38,10 @@ func (m *Monitor) Unreadable() []string {
 			continue
 		}
 		// A new group, or one that moves, must not take a working node out of service.
-		if (wasInTransit || isInTransit(g)) && established() && (isBeginning || isPlacedOrStarting(g, cluster())) {
-			continue
+		if (wasInTransit || isInTransit(g)) && established() {
+			if isBeginning || isStarting(cluster(), g.ID) || createdAtRunTime(cluster(), g.ID) {
+				continue
+			}
 		}
 		lines = append(lines, "group "+g.Name+" "+text)
 	}
@@ -65,8 +67,6 @@ func refusesLocalReads(m *Monitor, g *Group) string {
 	return ""
 }
 
-func isPlacedOrStarting(g *Group, c *node.Cluster) bool {
-	return slices.ContainsFunc(c.Groups, func(x node.ClusterGroup) bool {
-		return x.ID == g.ID && (x.Placement != nil || x.Starting)
-	})
+func isStarting(c *node.Cluster, id node.GroupID) bool {
+	return slices.ContainsFunc(c.Groups, func(x node.ClusterGroup) bool { return x.ID == id && x.Starting })
 }

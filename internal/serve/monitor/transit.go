@@ -1,7 +1,6 @@
 package monitor
 
 import (
-	"slices"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/diagnosis"
@@ -101,7 +100,5 @@ func leaving(g *Group, cluster func() *node.Cluster) bool {
 	if self, member := membership(g); member && !self.Leaves {
 		return false
 	}
-	return slices.ContainsFunc(cluster().Groups, func(x node.ClusterGroup) bool {
-		return x.ID == g.ID && x.Placement != nil
-	})
+	return createdAtRunTime(cluster(), g.ID)
 }
