@@ -223,7 +223,7 @@ func (mc *memberChanges) begin(request *changeRequest) error {
 			return err
 		}
 	}
-	if err := mc.checkNewVoters(request); err != nil {
+	if err := mc.prepareNewVoters(request); err != nil {
 		return err
 	}
 	named, err := mc.withDirectories(request.changes)

@@ -92,8 +92,9 @@ func (r *replica) arePromotionsDone(changes []MemberChange) bool {
 	})
 }
 
-// checkNewVoters returns nil unless a request has to wait for the replica of a node to which it gives a vote.
-func (mc *memberChanges) checkNewVoters(request *changeRequest) error {
+// prepareNewVoters returns nil unless a request has to wait for the replica of a node to which it gives a vote. In a
+// request that is only a check, it sets Force on the changes that add such a node.
+func (mc *memberChanges) prepareNewVoters(request *changeRequest) error {
 	// An exact request comes from the catalog, which has told the nodes to open the group.
 	if request.exact || !mc.r.createdAtRunTime() {
 		return nil
