@@ -39,8 +39,8 @@ type plannedLeader struct {
 	// Any goroutine to the loop.
 	appointed atomic.Uint64
 
-	// Catalog loop only from here on. standing is the term in which an operator's choice overrules the plan, or 0.
-	standing Term
+	// Catalog loop only from here on. overruledIn is the term in which an operator's choice overrules the plan, or 0.
+	overruledIn Term
 	// id is the planned leader, or None. attempts counts the transfers since nodes or groups came or went, so that
 	// a node which keeps losing its groups waits longer for them.
 	id       NodeID
@@ -134,10 +134,10 @@ func (c *catalogLoop) followPlan(r *replica, regrouped bool) {
 		x.dueAt = 0
 	}
 	if regrouped {
-		x.standing = 0
+		x.overruledIn = 0
 	}
 	if term := Term(x.appointed.Swap(0)); term != 0 {
-		x.standing = term
+		x.overruledIn = term
 	}
 }
 
@@ -146,7 +146,7 @@ func (c *catalogLoop) isTransferDue(r *replica, s *catalog.State) bool {
 	x := &r.life.leader
 	role := r.roles.load()
 	misplaced := role.Ready && x.id != raft.None && x.id != c.node.ID()
-	if !misplaced || x.standing == role.Term {
+	if !misplaced || x.overruledIn == role.Term {
 		x.dueAt = 0
 		return false
 	}
