@@ -166,7 +166,10 @@ func (c *catalogLoop) clusterGroup(
 	placement := file.Group(d.ID).Placement
 	if g := s.Group(catalog.Definition(d)); g != nil {
 		_, nameTaken := held[d.Name]
-		x.Local = x.Local || (placement != nil && !nameTaken && s.Places(g, n.ID()) && !g.Waits())
+		createdAtRunTime := placement != nil
+		mayOpen := createdAtRunTime && !nameTaken && !g.Waits()
+		isToOpen := mayOpen && s.Places(g, n.ID())
+		x.Local = x.Local || isToOpen
 		x.Starting = !g.Active && !g.Resumes() // The archive must not take a group that waits there for a dropped one.
 		x.Members = g.Members.Clone()
 		x.IntendedVoters = s.IntendedVoters(g)
