@@ -139,7 +139,9 @@ func (a *Automatic) restoreLatest(ctx context.Context, founder *node.Node, load 
 }
 
 // postpone hands a founder the list of the groups that were spread over a number of nodes.
-func postpone(founder *node.Node, c *archive.Catalog, all []archivedGroup, postpones func(archivedGroup) bool, nodes int) {
+func postpone(
+	founder *node.Node, c *archive.Catalog, all []archivedGroup, postpones func(archivedGroup) bool, nodes int,
+) {
 	var list []catalog.Restore
 	var total uint64
 	for _, g := range all {
@@ -147,7 +149,9 @@ func postpone(founder *node.Node, c *archive.Catalog, all []archivedGroup, postp
 			continue
 		}
 		r := catalog.Restore{Source: g.source(c.Series[len(c.Series)-1], g.Last)}
-		r.Definition = catalog.Definition{ID: g.ID, Name: g.Name, Machine: g.Kind != archive.Log, SegmentSize: g.SegmentSize}
+		r.Definition = catalog.Definition{
+			ID: g.ID, Name: g.Name, Machine: g.Kind != archive.Log, SegmentSize: g.SegmentSize,
+		}
 		r.Placement = catalog.Placement{Replicas: uint16(g.Placement.Replicas), Settings: string(g.Placement.Settings)}
 		r.Source.Resumes = true
 		list = append(list, r)
