@@ -3,6 +3,7 @@ package kv_test
 import (
 	"bytes"
 	"path"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -27,6 +28,7 @@ func newIdleHistory(t *testing.T) *idleHistory {
 	h := &idleHistory{t: t}
 	h.Cluster = kvtest.NewWith(t, 1, kvtest.Options{Configure: func(_ int, opts *kv.HostOptions) {
 		opts.Groups[0].KeepHistory = time.Hour
+		slices.Reverse(opts.Groups) // The log, which has no history, comes first.
 		h.node = opts.Node
 	}})
 	return h
