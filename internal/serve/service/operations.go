@@ -84,6 +84,7 @@ const (
 	lengthy     // it is expected to take long, and is never logged as slow
 	forNodes    // other nodes may call it, too
 	onCluster   // it has no group, and needs its right on all groups
+	ofDB        // a handle of kv.Host.DB sends it, so a member of the cluster needs no user for it
 
 	storeWrite = write | viaLeader | onStore
 )
@@ -100,20 +101,20 @@ var operations = [Ops]struct {
 	OpLogin:         {monitor.VerbLogin, 0, anonymous | lengthy},
 	OpStatus:        {rpc.VerbStatus, 0, diagnostic},
 	OpMembers:       {rpc.VerbMembers, 0, diagnostic},
-	OpGet:           {rpc.VerbGet, access.Read, onStore},
-	OpRange:         {rpc.VerbRange, access.Read, onStore},
-	OpWatch:         {rpc.VerbWatch, access.Read, onStore | streams},
-	OpPut:           {rpc.VerbPut, access.Write, storeWrite | changesKeys},
-	OpDelete:        {rpc.VerbDelete, access.Write, storeWrite | changesKeys},
-	OpDeleteRange:   {rpc.VerbDelete, access.Write, storeWrite | changesKeys},
-	OpSwap:          {rpc.VerbSwap, access.Write, storeWrite | changesKeys},
-	OpTxn:           {rpc.VerbTxn, 0, storeWrite | changesKeys},
-	OpReadStream:    {rpc.VerbReadStream, access.Read, onStore},
-	OpWaitStreams:   {rpc.VerbWaitStreams, access.Read, onStore},
-	OpListStreams:   {rpc.VerbStreams, access.Read, onStore},
-	OpGrant:         {rpc.VerbGrant, access.Lease, storeWrite},
-	OpRenew:         {rpc.VerbRenew, access.Lease, storeWrite},
-	OpRevoke:        {rpc.VerbRevoke, access.Lease, storeWrite | changesKeys},
+	OpGet:           {rpc.VerbGet, access.Read, onStore | ofDB},
+	OpRange:         {rpc.VerbRange, access.Read, onStore | ofDB},
+	OpWatch:         {rpc.VerbWatch, access.Read, onStore | streams | ofDB},
+	OpPut:           {rpc.VerbPut, access.Write, storeWrite | changesKeys | ofDB},
+	OpDelete:        {rpc.VerbDelete, access.Write, storeWrite | changesKeys | ofDB},
+	OpDeleteRange:   {rpc.VerbDelete, access.Write, storeWrite | changesKeys | ofDB},
+	OpSwap:          {rpc.VerbSwap, access.Write, storeWrite | changesKeys | ofDB},
+	OpTxn:           {rpc.VerbTxn, 0, storeWrite | changesKeys | ofDB},
+	OpReadStream:    {rpc.VerbReadStream, access.Read, onStore | ofDB},
+	OpWaitStreams:   {rpc.VerbWaitStreams, access.Read, onStore | ofDB},
+	OpListStreams:   {rpc.VerbStreams, access.Read, onStore | ofDB},
+	OpGrant:         {rpc.VerbGrant, access.Lease, storeWrite | ofDB},
+	OpRenew:         {rpc.VerbRenew, access.Lease, storeWrite | ofDB},
+	OpRevoke:        {rpc.VerbRevoke, access.Lease, storeWrite | changesKeys | ofDB},
 	OpInspectLease:  {rpc.VerbLeases, access.Lease, viaLeader | onStore},
 	OpListLeases:    {rpc.VerbLeases, access.Lease, viaLeader | onStore},
 	OpAppend:        {rpc.VerbAppend, access.Write, write | viaLeader | onLog},
@@ -156,11 +157,4 @@ func (op Op) OnCluster() bool { return op.has(onCluster) }
 func (op Op) String() string { return monitor.VerbName(operations[op].label) }
 
 // OfDB reports whether a handle of kv.Host.DB sends the operation.
-func (op Op) OfDB() bool {
-	switch op {
-	case OpGet, OpRange, OpWatch, OpPut, OpDelete, OpDeleteRange, OpSwap, OpTxn,
-		OpReadStream, OpWaitStreams, OpListStreams, OpGrant, OpRenew, OpRevoke:
-		return true
-	}
-	return false
-}
+func (op Op) OfDB() bool { return op.has(ofDB) }
