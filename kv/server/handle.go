@@ -35,7 +35,7 @@ func (h handler) Handle(ctx context.Context, call *rpc.Call) (rpc.Message, error
 		PredatesCompactTables: !call.KnowsCompactTables(),
 	}
 	args := newArgs(r, call.Verb)
-	r.Who.Embedded = h.isEmbedded(call, r.Op)
+	r.Who.Embedded = h.isFromMember(call, r.Op)
 	if args != nil {
 		r.Invalid = call.Decode(args)
 	}

@@ -18,9 +18,9 @@ type memberNames struct {
 	names map[string]bool
 }
 
-// isEmbedded reports whether a call has the rights of an embedded one. Membership is checked for each request, because
-// a connection and a certificate outlast it.
-func (s *Server) isEmbedded(call *rpc.Call, op service.Op) bool {
+// isFromMember reports whether a member of the cluster makes a call for kv.Host.DB, which gives it the rights of an
+// embedded one. Membership is checked for each request, because a connection and a certificate outlast it.
+func (s *Server) isFromMember(call *rpc.Call, op service.Op) bool {
 	name, proven := call.Node()
 	return proven && op.OfDB() && s.isMember(name)
 }
@@ -58,7 +58,7 @@ func (s *Server) watchPermission(r *service.Request, call *rpc.Call) *rights.Str
 		return s.svc.Stream(r)
 	}
 	permission := rights.NewStream(r.Who, r.Group, nil, func() *access.State { return nil })
-	permission.Stale = func() bool { return !s.isEmbedded(call, r.Op) }
+	permission.Stale = func() bool { return !s.isFromMember(call, r.Op) }
 	return permission
 }
 
