@@ -36,8 +36,9 @@ func (s *hostStores) Replica(name string) *handle.Replica {
 	if store == nil || isDropped(store.group) {
 		return nil
 	}
-	// hasOthers comes first, because it notes the peers' ports, which a node forgets when it is removed.
-	if s.hasOthers() && (!isMember(store.group) || kvmachine.IsNew(store.group)) {
+	// Open the client even if the replica is usable: a node forgets its peers' ports when it is removed.
+	hasClient := s.ensureClient()
+	if hasClient && (!isMember(store.group) || kvmachine.IsNew(store.group)) {
 		return nil
 	}
 	r := &yieldingReplica{groupReplica: store.replica.(groupReplica), stores: s}
@@ -79,7 +80,7 @@ func (r *yieldingReplica) check() error {
 
 // Serving also refuses the Local reads of a removed replica, if other nodes can serve them.
 func (r *yieldingReplica) Serving() error {
-	if r.Removed() && r.stores.hasOthers() {
+	if r.Removed() && r.stores.ensureClient() {
 		return errRemoved
 	}
 	return r.groupReplica.Serving()
@@ -98,7 +99,7 @@ func (r *yieldingReplica) unable(err error) bool {
 	}
 	_, failed := errors.AsType[*FailedError](err)
 	ofReplica := failed || slices.ContainsFunc(replicaErrors, func(target error) bool { return errors.Is(err, target) })
-	return ofReplica && r.stores.hasOthers()
+	return ofReplica && r.stores.ensureClient()
 }
 
 func (r *yieldingReplica) propose(

@@ -69,8 +69,8 @@ func (s *hostStores) disconnect() {
 	}
 }
 
-// hasOthers reports whether other nodes can be asked. The first time, it opens the client, which does not block.
-func (s *hostStores) hasOthers() bool {
+// ensureClient opens the client once another node has a client port, and reports whether it has. It does not block.
+func (s *hostStores) ensureClient() bool {
 	if s.remotes.Load() != nil {
 		return true
 	}
@@ -97,7 +97,7 @@ var errNoClientPort = fault.Permanent("no other node has a client port: " +
 
 // Reach implements handle.Host.
 func (s *hostStores) Reach(ctx context.Context, name string, id uint64) error {
-	if s.hasOthers() {
+	if s.ensureClient() {
 		return nil
 	}
 	n, err := s.host.runningNode()
@@ -113,7 +113,7 @@ func (s *hostStores) Reach(ctx context.Context, name string, id uint64) error {
 	named := finder.Named(name)
 	i := slices.IndexFunc(named, func(g node.ClusterGroup) bool { return id == 0 || uint64(g.ID) == id })
 	switch here, waiting := s.host.hosted(name), finder.Waiting(); {
-	case s.hasOthers():
+	case s.ensureClient():
 		return nil
 	case waiting != nil:
 		return fmt.Errorf("%w: %w", handle.ErrOpening, waiting)
@@ -190,7 +190,7 @@ func (s *hostStores) WhileOpen(ctx context.Context, do func(context.Context) err
 	return s.host.whileOpen(ctx, do)
 }
 
-// Open implements handle.Remotes. REQUIRES: hasOthers.
+// Open implements handle.Remotes. REQUIRES: ensureClient.
 func (s *hostStores) Open(name string, id *atomic.Uint64) handle.Store {
 	return (*s.remotes.Load()).Open(name, id)
 }
