@@ -80,7 +80,8 @@ func (s *hostStores) ensureClient() bool {
 	if len(others) == 0 || s.closed || s.client != nil {
 		return s.client != nil
 	}
-	// A client never gives up on a configured endpoint, and only this node is sure to remain a member.
+	// Configure this node's own address, if it has one. A client keeps its configured endpoints for ever, so it would
+	// go on dialing a peer that has left. It learns the peers from Endpoints instead.
 	n := s.host.Node()
 	first := cmp.Or(listen.WithHostOf(n.ClientOf(n.ID()), ""), others[0])
 	c, err := client.Open(client.Options{Endpoints: []string{first}, Agent: "node " + s.Name(), Dial: s.dial})
