@@ -38,12 +38,18 @@ func (h *Handle) likelyRoute() *route {
 	return h.table.find(h.name)
 }
 
-// Route implements txscope.Router.
-func (h *Handle) Route() (shared any, embedded bool) {
+// Identity implements txscope.Router.
+func (h *Handle) Identity() any {
 	if r := h.likelyRoute(); r != nil {
-		return r, r.replica.Load() != nil
+		return r
 	}
-	return h, false
+	return h
+}
+
+// IsEmbedded implements txscope.Router.
+func (h *Handle) IsEmbedded() bool {
+	r := h.likelyRoute()
+	return r != nil && r.replica.Load() != nil
 }
 
 // WhileOpen is kv.Store.WhileOpen. The handle of a client just calls do.

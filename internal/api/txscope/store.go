@@ -19,8 +19,10 @@ type Routed struct{}
 // Router is a DB with the mark Routed.
 type Router interface {
 	isRouted()
-	// Route returns a pointer that the handles of a store share, and whether they use a replica in this process.
-	Route() (shared any, embedded bool)
+	// Identity returns a pointer that the handles of a store share.
+	Identity() any
+	// IsEmbedded reports whether calls now go to a replica in this process.
+	IsEmbedded() bool
 	// Bind chooses the handle's store with a read at a level, unless it has one already. It returns the store's ID.
 	Bind(ctx context.Context, level model.ReadLevel) (id uint64, err error)
 	// OnPresentStore runs a transaction whose first reads may be outdated. If they have led a new handle to a store
@@ -38,8 +40,7 @@ func (Remote) isRemote()     {}
 func IsEmbedded(db model.DB) bool {
 	inner := unwrap(db)
 	if router, ok := inner.(Router); ok {
-		_, embedded := router.Route()
-		return embedded
+		return router.IsEmbedded()
 	}
 	_, ok := inner.(interface{ isEmbedded() })
 	return ok
@@ -93,7 +94,7 @@ func AddressOf(db model.DB) *byte {
 // Identity returns db, or for a Router what it shares with the other handles of its store.
 func Identity(db any) any {
 	if router, ok := db.(Router); ok {
-		db, _ = router.Route()
+		return router.Identity()
 	}
 	return db
 }
