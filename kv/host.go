@@ -15,6 +15,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/serve/monitor"
 	"github.com/ledgerkv/ledgerkv/internal/serve/observe"
 	"github.com/ledgerkv/ledgerkv/node"
+	"github.com/ledgerkv/ledgerkv/vfs"
 )
 
 // Host runs one node of a cluster: its groups, its ports and its background jobs. [NewHost] binds
@@ -169,19 +170,11 @@ func NewHost(opts HostOptions) (*Host, error) {
 func (h *Host) Options() HostOptions {
 	opts := *cmp.Or(h.reloaded.Load(), &h.opts)
 	opts.Groups, opts.Frontends = slices.Clone(opts.Groups), slices.Clone(opts.Frontends)
-	if h.openCalled.Load() { // The ports start earlier, and need to see whether the disk is simulated.
-		opts.Node.FS = asConfigured(opts.Node.FS)
-		opts.Node.Clock = asConfigured(opts.Node.Clock)
+	// Package kvtest wraps a test's own file system. The ports start before Open, and need to see that it is simulated.
+	if wrapper, ok := opts.Node.FS.(interface{ ConfiguredByTest() vfs.FS }); ok && h.openCalled.Load() {
+		opts.Node.FS = wrapper.ConfiguredByTest()
 	}
 	return opts
-}
-
-// asConfigured removes the wrapper that package kvtest puts around a test's own value.
-func asConfigured[T any](value T) T {
-	if wrapper, ok := any(value).(interface{ ConfiguredByTest() T }); ok {
-		return wrapper.ConfiguredByTest()
-	}
-	return value
 }
 
 // groupOptions returns the current settings of the group at index i.

@@ -11,6 +11,7 @@ import (
 	"slices"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/fs"
+	"github.com/ledgerkv/ledgerkv/internal/base/lookup"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/raft"
@@ -54,7 +55,11 @@ type HostOptions struct {
 	flushLog func()
 	// secretSum is the SHA-256 of the Secret that Node.TLS was made from, or zero.
 	secretSum [sha256.Size]byte
+	// Package kvtest sets this, so that Host.DB reaches the other nodes over its simulated network.
+	dialClientPort
 }
+
+type dialClientPort = lookup.Dialer
 
 // GroupOptions configure one group of a Host. Start from StoreGroup, LogGroup or MachineGroup.
 type GroupOptions struct {

@@ -231,17 +231,12 @@ func (s *hostStores) Endpoints() []string {
 	return connected
 }
 
-// simulatedNetwork is implemented by the clock of a node in package kvtest.
-type simulatedNetwork interface {
-	DialClientPort(ctx context.Context, address string) (net.Conn, error)
-}
-
 // dial connects to a client port. As on the peer port, the certificate must name a node, and need not name the address.
 func (s *hostStores) dial(ctx context.Context, address string) (net.Conn, error) {
-	opts := &s.host.opts.Node
-	if network, ok := opts.Clock.(simulatedNetwork); ok {
-		return network.DialClientPort(ctx, address)
+	if simulated := s.host.opts.dialClientPort; simulated != nil {
+		return simulated(ctx, address)
 	}
+	opts := &s.host.opts.Node
 	if opts.TLS == nil {
 		return lookup.Dial(ctx, address)
 	}

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/base/lookup"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/server"
 	"github.com/ledgerkv/ledgerkv/node"
@@ -114,28 +115,11 @@ func (c *Cluster) hostOptions(m *member) (kv.HostOptions, error) {
 		c.opts.Configure(m.index, &opts)
 	}
 	opts.Node.FS = m.disk.behind(opts.Node.FS)
-	if opts.Node.Clock != nil { // This follows Configure, whose wrapper would hide DialClientPort.
-		opts.Node.Clock = surroundings{opts.Node.Clock, m.link}
-	}
+	lookup.SetDialer(&opts, m.link.Dial)
 	if m.index >= len(c.peers) && len(opts.Node.Seeds) == 0 {
 		c.prepareRejoin(m, &opts.Node)
 	}
 	return opts, nil
-}
-
-// surroundings lets kv.Host.DB reach the other nodes over the node's own link. It is passed as the clock, because
-// tests replace the transport and the ports, and expect the transport to be a *transport.TCP.
-type surroundings struct {
-	node.Clock
-	link *Link
-}
-
-// ConfiguredByTest returns the value for kv.Host.Options.
-func (s surroundings) ConfiguredByTest() node.Clock { return s.Clock }
-
-// DialClientPort connects to the client port of a node.
-func (s surroundings) DialClientPort(ctx context.Context, address string) (net.Conn, error) {
-	return s.link.Dial(ctx, address)
 }
 
 // prepareRejoin gives a node from Add the seeds that it needs after a Wipe. Until then it has none,
