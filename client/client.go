@@ -56,7 +56,7 @@ type connections struct {
 	// endLookups ends the client's use of lookup.System.
 	endLookups func()
 	// handles has the stores of DB.
-	handles *handle.Table
+	handles *handle.Registry
 	stores  knownStores
 	// node is nil unless the client is that of a kv.Host.
 	node handle.Node
@@ -113,7 +113,7 @@ func Open(opts Options) (*Client, error) {
 	c.implicit = once.NewImplicit(c)
 	c.inspectCaller = c.inspect
 	c.nodeAdopter = c.workFor
-	c.handles = handle.NewTable(remotes{c}, nil)
+	c.handles = handle.NewRegistry(remotes{c}, nil)
 	return c, nil
 }
 

@@ -23,7 +23,7 @@ import (
 // hostStores connects the handles of Host.DB to the host's replicas and to the other nodes.
 type hostStores struct {
 	host    *Host
-	handles *handle.Table
+	handles *handle.Registry
 	// open has the *Store of each name, unless that is known to have been dropped.
 	open sync.Map
 	// changed is closed and replaced when open changes.
@@ -39,7 +39,7 @@ type hostStores struct {
 
 func newHostStores(h *Host) *hostStores {
 	s := &hostStores{host: h}
-	s.handles = handle.NewTable(s, s)
+	s.handles = handle.NewRegistry(s, s)
 	s.changed.Store(new(make(chan struct{})))
 	return s
 }

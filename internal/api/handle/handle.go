@@ -21,9 +21,9 @@ const maxNameBytes = 255
 // then fail, and a new one must find the store that has the name now.
 type Handle struct {
 	txscope.Routed
-	table  *Table
-	name   string
-	onDrop func()
+	registry *Registry
+	name     string
+	onDrop   func()
 	// bound is the route of the store that the handle has reached first.
 	bound atomic.Pointer[route]
 }
@@ -35,7 +35,7 @@ func (h *Handle) likelyRoute() *route {
 	if r := h.bound.Load(); r != nil {
 		return r
 	}
-	return h.table.find(h.name)
+	return h.registry.find(h.name)
 }
 
 // Identity implements txscope.Router.
@@ -54,17 +54,17 @@ func (h *Handle) IsEmbedded() bool {
 
 // WhileOpen is kv.Store.WhileOpen. The handle of a client just calls do.
 func (h *Handle) WhileOpen(ctx context.Context, do func(context.Context) error) error {
-	if h.table.host == nil {
+	if h.registry.host == nil {
 		return do(ctx)
 	}
-	return h.table.host.WhileOpen(ctx, do)
+	return h.registry.host.WhileOpen(ctx, do)
 }
 
 // call runs do with the handle's route.
 func call[T any](ctx context.Context, h *Handle, do func(*route) (T, error)) (result T, err error) {
 	if r := h.bound.Load(); r != nil {
 		result, err = do(r)
-		err = h.table.dropIfGone(r, err)
+		err = h.registry.dropIfGone(r, err)
 	} else {
 		result, err = firstCall(ctx, h, do)
 	}
@@ -84,7 +84,7 @@ func firstCall[T any](ctx context.Context, h *Handle, do func(*route) (T, error)
 		if h.bound.Load() != nil { // Another call has chosen the store meanwhile.
 			return call(ctx, h, do)
 		}
-		r, held, err := h.table.acquire(h.name, gone)
+		r, held, err := h.registry.acquire(h.name, gone)
 		if err != nil {
 			return none, err
 		}
@@ -94,12 +94,12 @@ func firstCall[T any](ctx context.Context, h *Handle, do func(*route) (T, error)
 			h.bound.CompareAndSwap(nil, r)
 		}
 		if held {
-			h.table.release(r)
+			h.registry.release(r)
 		}
 		if held && ctx.Err() == nil { // After a timeout, the route may still be opening a session.
-			h.table.dropIfUnused(r)
+			h.registry.dropIfUnused(r)
 		}
-		err = h.table.dropIfGone(r, err)
+		err = h.registry.dropIfGone(r, err)
 		if reached || r.dropped.Load() == nil || h.bound.Load() == r {
 			return result, err
 		}
@@ -132,7 +132,7 @@ func (h *Handle) Bind(ctx context.Context, level model.ReadLevel) (id uint64, er
 // OnPresentStore implements txscope.Router.
 func (h *Handle) OnPresentStore(do func(model.DB) error) error {
 	for h.bound.Load() == nil {
-		trial := h.table.Handle(h.name, h.onDrop)
+		trial := h.registry.Handle(h.name, h.onDrop)
 		err := do(trial)
 		r := trial.bound.Load()
 		wasGone := r != nil && r.dropped.Load() != nil && fault.Is(err, model.ErrNoGroup)
@@ -145,11 +145,11 @@ func (h *Handle) OnPresentStore(do func(model.DB) error) error {
 }
 
 // dropIfGone frees a route if its store is gone, and returns the error of a call that has ended with err.
-func (t *Table) dropIfGone(r *route, err error) error {
+func (reg *Registry) dropIfGone(r *route, err error) error {
 	if err == nil || r.dropped.Load() == nil {
 		return err
 	}
-	t.drop(r)
+	reg.drop(r)
 	if errors.Is(err, once.ErrUncertain) {
 		return err
 	}

@@ -79,7 +79,7 @@ func (h *Handle) GetWith(ctx context.Context, key []byte, opts model.GetOptions)
 // get serves a handle's first get, and those that its replica can't serve.
 func (h *Handle) get(ctx context.Context, key []byte, opts model.GetOptions) (result model.GetResult, err error) {
 	if h.bound.Load() == nil {
-		r := h.table.current(h.name)
+		r := h.registry.current(h.name)
 		if replica := r.shortcut(opts.Level); replica != nil {
 			if result, err = replica.Store.GetInto(ctx, nil, key, opts); answered(err) {
 				h.bound.CompareAndSwap(nil, r)
@@ -99,7 +99,7 @@ func (h *Handle) Range(ctx context.Context, opts model.RangeOptions) (model.Rang
 		opts.Level = level
 		result, err := s.Range(ctx, opts)
 		// A replica returns a range of any size, so a host's call must not begin to fail when the replica leaves.
-		unlimited := h.table.host != nil && opts.Limit == 0 && opts.MaxBytes == 0
+		unlimited := h.registry.host != nil && opts.Limit == 0 && opts.MaxBytes == 0
 		if unlimited && errors.Is(err, model.ErrTooLarge) && opts.Validate() == nil {
 			return rangeInPages(ctx, s, opts)
 		}

@@ -29,8 +29,8 @@ func (p path) other() path {
 
 // route is what the handles of one store share.
 type route struct {
-	table *Table
-	name  string
+	registry *Registry
+	name     string
 	// id is the group's, from the first path that reaches it. Both paths then refuse any other group of the name.
 	id atomic.Uint64
 	// knownAtFirst is Remotes.KnownID at the route's creation. Only a higher ID is news.
@@ -46,18 +46,18 @@ type route struct {
 	sessions *once.Set
 	// dropped is the error of all calls, once the store is known to be gone.
 	dropped atomic.Pointer[error]
-	// holders is guarded by Table.mu.
+	// holders is guarded by Registry.mu.
 	holders int
 }
 
 // newRoute returns a route to the store that is known to have a name, unless it is no later than the ID gone.
-func newRoute(t *Table, name string, gone uint64) *route {
-	r := &route{table: t, name: strings.Clone(name)} // The name may be a part of a large request.
-	r.knownAtFirst = t.remotes.KnownID(name)
+func newRoute(reg *Registry, name string, gone uint64) *route {
+	r := &route{registry: reg, name: strings.Clone(name)} // The name may be a part of a large request.
+	r.knownAtFirst = reg.remotes.KnownID(name)
 	if r.knownAtFirst > gone {
 		r.id.Store(r.knownAtFirst)
 	}
-	r.remote = sync.OnceValue(func() Store { return t.remotes.Open(r.name, &r.id) })
+	r.remote = sync.OnceValue(func() Store { return reg.remotes.Open(r.name, &r.id) })
 	r.sessions = once.NewHandleSet(r)
 	return r
 }
@@ -74,7 +74,7 @@ func (r *route) ended() error {
 	if err := r.dropped.Load(); err != nil {
 		return *err
 	}
-	if r.table.alive.Err() != nil {
+	if r.registry.alive.Err() != nil {
 		return once.ErrClosed
 	}
 	return nil
@@ -82,12 +82,12 @@ func (r *route) ended() error {
 
 // localReplica returns the replica to try first, or nil.
 func (r *route) localReplica() *Replica {
-	if known := r.replica.Load(); known != nil || r.table.host == nil {
+	if known := r.replica.Load(); known != nil || r.registry.host == nil {
 		return known
 	}
 	r.choosing.Lock()
 	defer r.choosing.Unlock()
-	found := r.table.host.Replica(r.name)
+	found := r.registry.host.Replica(r.name)
 	if found == nil || r.ended() != nil {
 		return nil
 	}
@@ -144,7 +144,7 @@ func tryEach[T any](
 		}
 		asked := r.id.Load()
 		var err error
-		if host := r.table.host; host != nil {
+		if host := r.registry.host; host != nil {
 			err = host.Reach(ctx, r.name, asked)
 		}
 		result := none
@@ -171,7 +171,7 @@ func (r *route) noteFailure(cause error, id uint64) error {
 	if missing {
 		err = noStore(r.name) // A node's message suggests the names of other stores.
 	}
-	if host := r.table.host; host != nil {
+	if host := r.registry.host; host != nil {
 		err = host.NoteFailure(err, r.name, id)
 	}
 	if missing && id != 0 {

@@ -21,10 +21,10 @@ func TestAnUpdateMovesToTheNextStoreOnlyIfItHasWrittenNothing(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				table := NewTable(&failingStore{putErrs: test.putErrs}, nil)
-				defer table.Close(t.Context())
+				registry := NewRegistry(&failingStore{putErrs: test.putErrs}, nil)
+				defer registry.Close(t.Context())
 				runs := 0
-				err := table.Handle("store", nil).OnPresentStore(func(db model.DB) error {
+				err := registry.Handle("store", nil).OnPresentStore(func(db model.DB) error {
 					runs++
 					_, err := db.Range(t.Context(), model.RangeOptions{})
 					require.NoError(t, err)

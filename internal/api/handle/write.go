@@ -19,10 +19,10 @@ type change[T any] func(context.Context, Store) (T, model.Revision, error)
 func (do change[T]) send(ctx context.Context, r *route) (T, error) {
 	return try(ctx, r, func(s Store, on path) (none T, _ error) {
 		if on == remote { // A node drains the writes of its own replicas.
-			if !r.table.beginRemoteWrite() {
+			if !r.registry.beginRemoteWrite() {
 				return none, once.ErrClosed
 			}
-			defer r.table.remoteWrites.Done()
+			defer r.registry.remoteWrites.Done()
 		}
 		result, revision, err := do(ctx, s)
 		r.noteWrite(on, revision)

@@ -62,9 +62,9 @@ func TestAWriteLeavesItsSessionOnlyAfterARefusal(t *testing.T) {
 		"outage":       {failingStore{grantErr: errors.New("unavailable")}, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
-			table := NewTable(&test.store, nil)
-			defer table.Close(t.Context())
-			_, err := table.Handle("store", nil).Put(t.Context(), []byte("k"), nil)
+			registry := NewRegistry(&test.store, nil)
+			defer registry.Close(t.Context())
+			_, err := registry.Handle("store", nil).Put(t.Context(), []byte("k"), nil)
 			require.Equal(t, test.puts, test.store.puts, err)
 		})
 	}

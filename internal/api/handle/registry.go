@@ -12,14 +12,14 @@ import (
 )
 
 const (
-	// firstSweep is the number of routes at which a table first looks for those of dropped stores.
+	// firstSweep is the number of routes at which a registry first looks for those of dropped stores.
 	firstSweep = 32
 	// sweepTimeout limits the question about one store.
 	sweepTimeout = time.Second
 )
 
-// Table has the routes of a host or a client. It is safe for concurrent use.
-type Table struct {
+// Registry has the routes of a host or a client. It is safe for concurrent use.
+type Registry struct {
 	remotes Remotes
 	host    Host // nil for a client
 	// alive ends with Close.
@@ -36,31 +36,31 @@ type Table struct {
 	size, sweepAt int
 }
 
-// NewTable returns an empty table. host is nil for a client.
-func NewTable(remotes Remotes, host Host) *Table {
-	t := &Table{remotes: remotes, host: host, sweepAt: firstSweep}
-	t.alive, t.stop = context.WithCancel(context.Background())
-	return t
+// NewRegistry returns an empty registry. host is nil for a client.
+func NewRegistry(remotes Remotes, host Host) *Registry {
+	reg := &Registry{remotes: remotes, host: host, sweepAt: firstSweep}
+	reg.alive, reg.stop = context.WithCancel(context.Background())
+	return reg
 }
 
 // Handle returns a new handle. onDrop, if not nil, is called before a call reports that there is no such store.
-func (t *Table) Handle(name string, onDrop func()) *Handle {
-	return &Handle{table: t, name: name, onDrop: onDrop}
+func (reg *Registry) Handle(name string, onDrop func()) *Handle {
+	return &Handle{registry: reg, name: name, onDrop: onDrop}
 }
 
-func (t *Table) find(name string) *route {
-	found, _ := t.routes.Load(name)
+func (reg *Registry) find(name string) *route {
+	found, _ := reg.routes.Load(name)
 	r, _ := found.(*route)
 	return r
 }
 
 // current is find, but first drops a route whose store is known to have been replaced.
-func (t *Table) current(name string) *route {
-	r := t.find(name)
+func (reg *Registry) current(name string) *route {
+	r := reg.find(name)
 	if r == nil {
 		return nil
 	}
-	known := t.remotes.KnownID(name)
+	known := reg.remotes.KnownID(name)
 	if known <= r.knownAtFirst {
 		return r
 	}
@@ -70,131 +70,131 @@ func (t *Table) current(name string) *route {
 		return r
 	}
 	_ = r.noteFailure(model.ErrNoGroup, id) // The route keeps the error for its handles.
-	t.drop(r)
+	reg.drop(r)
 	return nil
 }
 
 // acquire returns the route of a name. If it has not reached a store yet, it is held, and the caller must release it.
 // gone is the ID of a store that the caller has found dropped, or 0.
-func (t *Table) acquire(name string, gone uint64) (r *route, held bool, _ error) {
-	if r = t.current(name); r != nil && r.id.Load() != 0 {
+func (reg *Registry) acquire(name string, gone uint64) (r *route, held bool, _ error) {
+	if r = reg.current(name); r != nil && r.id.Load() != 0 {
 		return r, false, nil
 	}
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if t.alive.Err() != nil {
+	reg.mu.Lock()
+	defer reg.mu.Unlock()
+	if reg.alive.Err() != nil {
 		return nil, false, once.ErrClosed
 	}
-	if r = t.find(name); r == nil {
-		r = newRoute(t, name, gone)
-		t.routes.Store(r.name, r)
-		t.size++
+	if r = reg.find(name); r == nil {
+		r = newRoute(reg, name, gone)
+		reg.routes.Store(r.name, r)
+		reg.size++
 	}
 	r.holders++
-	if t.sweepAt != 0 && t.size >= t.sweepAt {
-		t.sweepAt = 0
-		t.sweeper.Go(t.sweep)
+	if reg.sweepAt != 0 && reg.size >= reg.sweepAt {
+		reg.sweepAt = 0
+		reg.sweeper.Go(reg.sweep)
 	}
 	return r, true, nil
 }
 
-func (t *Table) release(r *route) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
+func (reg *Registry) release(r *route) {
+	reg.mu.Lock()
+	defer reg.mu.Unlock()
 	r.holders--
 }
 
 // dropIfUnused frees a route that has reached no store, unless a call holds it.
-func (t *Table) dropIfUnused(r *route) {
-	t.mu.Lock()
-	unused := r.holders == 0 && r.id.Load() == 0 && t.remove(r)
-	t.mu.Unlock()
+func (reg *Registry) dropIfUnused(r *route) {
+	reg.mu.Lock()
+	unused := r.holders == 0 && r.id.Load() == 0 && reg.remove(r)
+	reg.mu.Unlock()
 	if unused {
 		r.abandonSessions()
 	}
 }
 
-// remove reports whether the table had r. REQUIRES: mu.
-func (t *Table) remove(r *route) bool {
-	if current := t.find(r.name); current == nil || current == r { // Otherwise the client knows the next store.
-		t.remotes.Forget(r.name, r.id.Load())
+// remove reports whether the registry had r. REQUIRES: mu.
+func (reg *Registry) remove(r *route) bool {
+	if current := reg.find(r.name); current == nil || current == r { // Otherwise the client knows the next store.
+		reg.remotes.Forget(r.name, r.id.Load())
 	}
-	if !t.routes.CompareAndDelete(r.name, r) {
+	if !reg.routes.CompareAndDelete(r.name, r) {
 		return false
 	}
-	t.size--
+	reg.size--
 	return true
 }
 
 // drop frees the route of a store that was dropped.
-func (t *Table) drop(r *route) {
-	t.mu.Lock()
-	removed := t.remove(r)
-	t.mu.Unlock()
+func (reg *Registry) drop(r *route) {
+	reg.mu.Lock()
+	removed := reg.remove(r)
+	reg.mu.Unlock()
 	if removed {
 		r.abandonSessions()
 	}
 }
 
-// sweep frees the routes of stores that were dropped after their last call. It runs whenever the table has doubled,
-// so that the table's size follows the stores that exist, and an idle table does nothing.
-func (t *Table) sweep() {
-	for _, found := range t.routes.Range {
+// sweep frees the routes of stores that were dropped after their last call. It runs whenever the registry has doubled,
+// so that the registry's size follows the stores that exist, and an idle registry does nothing.
+func (reg *Registry) sweep() {
+	for _, found := range reg.routes.Range {
 		r := found.(*route)
 		if r.id.Load() == 0 {
-			t.dropIfUnused(r)
+			reg.dropIfUnused(r)
 			continue
 		}
-		ctx, cancel := context.WithTimeout(t.alive, sweepTimeout)
+		ctx, cancel := context.WithTimeout(reg.alive, sweepTimeout)
 		_, err := try(ctx, r, func(s Store, _ path) (model.RangeResult, error) {
 			return s.Range(ctx, paging.NoKeys(model.Local))
 		})
 		cancel()
 		if errors.Is(err, model.ErrNoGroup) {
-			t.drop(r)
+			reg.drop(r)
 		}
 	}
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.sweepAt = max(firstSweep, 2*t.size)
+	reg.mu.Lock()
+	defer reg.mu.Unlock()
+	reg.sweepAt = max(firstSweep, 2*reg.size)
 }
 
 // ReplicaChanged makes the next call of a store ask the host for its replica again.
-func (t *Table) ReplicaChanged(name string) {
-	if r := t.find(name); r != nil {
+func (reg *Registry) ReplicaChanged(name string) {
+	if r := reg.find(name); r != nil {
 		r.forgetReplica()
 	}
 }
 
 // FreeLeases is once.Set.FreeLeases for the handles of a store.
-func (t *Table) FreeLeases(ctx context.Context, name string) bool {
-	r := t.find(name)
+func (reg *Registry) FreeLeases(ctx context.Context, name string) bool {
+	r := reg.find(name)
 	return r != nil && r.sessions.FreeLeases(ctx)
 }
 
-// beginRemoteWrite adds a write to remoteWrites, unless the table is closed.
-func (t *Table) beginRemoteWrite() bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if t.alive.Err() != nil {
+// beginRemoteWrite adds a write to remoteWrites, unless the registry is closed.
+func (reg *Registry) beginRemoteWrite() bool {
+	reg.mu.Lock()
+	defer reg.mu.Unlock()
+	if reg.alive.Err() != nil {
 		return false
 	}
-	t.remoteWrites.Add(1)
+	reg.remoteWrites.Add(1)
 	return true
 }
 
 // Close ends the sessions as once.Implicit.Close does. Later calls fail with once.ErrClosed.
-func (t *Table) Close(ctx context.Context) {
+func (reg *Registry) Close(ctx context.Context) {
 	var closing sync.WaitGroup
-	for _, found := range t.routes.Range {
+	for _, found := range reg.routes.Range {
 		closing.Go(func() { found.(*route).sessions.Close(ctx) })
 	}
 	closing.Wait() // Their revocation needs the routes.
-	t.mu.Lock()
-	t.stop()
-	t.mu.Unlock()
-	t.sweeper.Wait()
-	for _, found := range t.routes.Range {
+	reg.mu.Lock()
+	reg.stop()
+	reg.mu.Unlock()
+	reg.sweeper.Wait()
+	for _, found := range reg.routes.Range {
 		r := found.(*route)
 		r.forgetReplica()
 		r.abandonSessions() // The route may have been added meanwhile.
@@ -203,9 +203,9 @@ func (t *Table) Close(ctx context.Context) {
 
 // Disconnect calls disconnect once no write waits for another node, or ctx has ended. A write that loses its connection
 // can't learn its outcome. REQUIRES: Close has returned, and disconnect ends those writes.
-func (t *Table) Disconnect(ctx context.Context, disconnect func()) {
+func (reg *Registry) Disconnect(ctx context.Context, disconnect func()) {
 	disconnect = sync.OnceFunc(disconnect)
 	defer context.AfterFunc(ctx, disconnect)()
-	t.remoteWrites.Wait()
+	reg.remoteWrites.Wait()
 	disconnect()
 }

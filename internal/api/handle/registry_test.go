@@ -51,28 +51,28 @@ func sizeOf(m *sync.Map) (n int) {
 func TestOnlyStoresThatExistKeepMemory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var remotes fakeRemotes
-		table := NewTable(&remotes, nil)
-		defer table.Close(t.Context())
+		registry := NewRegistry(&remotes, nil)
+		defer registry.Close(t.Context())
 		use := func(name string) error {
-			_, err := table.Handle(name, nil).Range(t.Context(), model.RangeOptions{})
+			_, err := registry.Handle(name, nil).Range(t.Context(), model.RangeOptions{})
 			synctest.Wait()
 			return err
 		}
 		require.ErrorIs(t, use("unknown"), model.ErrNoGroup)
-		require.Zero(t, sizeOf(&table.routes)+sizeOf(&remotes.remembered))
+		require.Zero(t, sizeOf(&registry.routes)+sizeOf(&remotes.remembered))
 
 		remotes.stores.Store("kept", true)
 		require.NoError(t, use("kept"))
-		address := txscope.AddressOf(table.Handle("kept", nil))
+		address := txscope.AddressOf(registry.Handle("kept", nil))
 		for i := range 10 * firstSweep {
 			name := fmt.Sprint(i)
 			remotes.stores.Store(name, true)
 			require.NoError(t, use(name))
 			remotes.stores.Delete(name)
 		}
-		require.Less(t, max(sizeOf(&table.routes), sizeOf(&remotes.remembered)), firstSweep)
+		require.Less(t, max(sizeOf(&registry.routes), sizeOf(&remotes.remembered)), firstSweep)
 		type hidden = model.DB
-		require.Same(t, address, txscope.AddressOf(struct{ hidden }{table.Handle("kept", nil)}))
+		require.Same(t, address, txscope.AddressOf(struct{ hidden }{registry.Handle("kept", nil)}))
 	})
 }
 
@@ -104,19 +104,19 @@ func TestARemoteWriteSlowsOnlyLocalGets(t *testing.T) {
 
 func TestADeadHandleLeavesTheNextStoreAlone(t *testing.T) {
 	var remotes fakeRemotes
-	table := NewTable(&remotes, nil)
-	defer table.Close(t.Context())
+	registry := NewRegistry(&remotes, nil)
+	defer registry.Close(t.Context())
 	use := func(h *Handle) error {
 		_, err := h.Range(t.Context(), model.RangeOptions{})
 		return err
 	}
-	old := table.Handle("store", nil)
+	old := registry.Handle("store", nil)
 	remotes.stores.Store("store", true)
 	require.NoError(t, use(old))
 	remotes.stores.Clear()
 	require.ErrorIs(t, use(old), model.ErrNoGroup)
 	remotes.stores.Store("store", true)
-	require.NoError(t, use(table.Handle("store", nil)))
+	require.NoError(t, use(registry.Handle("store", nil)))
 	require.ErrorIs(t, use(old), model.ErrNoGroup)
 	require.Equal(t, 1, sizeOf(&remotes.remembered))
 }
