@@ -236,9 +236,9 @@ func (h handler) call(
 	case *rpc.WatchArgs:
 		return nil, h.watch(ctx, r, g, call, a)
 	case *rpc.ReadStreamArgs:
-		return h.readStream(ctx, r, g, a)
+		return h.readStream(ctx, r, g, call, a)
 	case *rpc.WaitStreamsArgs:
-		return h.waitStreams(ctx, r, g, a)
+		return h.waitStreams(ctx, r, g, call, a)
 	case *rpc.StreamsArgs:
 		return listStreams(ctx, g.Store, a)
 	case *rpc.CompactArgs:

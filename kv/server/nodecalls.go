@@ -51,9 +51,9 @@ func checkNotRemoved(call *rpc.Call, g service.Group) error {
 	return &rpc.Error{Code: rpc.CodeUnavailable, Message: "this node is no longer a member of the group"}
 }
 
-// watchPermission returns what checks the parts of a watch. A node's watch needs no user, and ends with the node's
-// membership. The caller then sends it again, and is treated like any client.
-func (s *Server) watchPermission(r *service.Request, call *rpc.Call) *rights.Stream {
+// streamPermission returns what checks a watch or a waiting read. That of a node needs no user, and ends with the
+// node's membership. The caller then sends it again, and is treated like any client.
+func (s *Server) streamPermission(r *service.Request, call *rpc.Call) *rights.Stream {
 	if !r.Who.Embedded {
 		return s.svc.Stream(r)
 	}

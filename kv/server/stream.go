@@ -15,14 +15,14 @@ import (
 
 // readStream reads a page of a stream. Only a read that finds nothing is counted as a waiting one.
 func (h handler) readStream(
-	ctx context.Context, r *service.Request, g service.Group, args *rpc.ReadStreamArgs,
+	ctx context.Context, r *service.Request, g service.Group, call *rpc.Call, args *rpc.ReadStreamArgs,
 ) (rpc.Message, error) {
 	opts := args.StreamReadOptions
 	opts.Level, opts.Wait = kv.Local, 0
 	page, err := g.Store.ReadStream(openbatch.Unrelated(ctx), args.Stream, opts)
 	if args.Wait > 0 && len(page.Messages) == 0 && (err == nil || errors.Is(err, model.ErrNoStream)) {
 		opts.Wait, opts.Generation = min(args.Wait, rpc.MaxStreamWait), page.Info.Generation
-		err = h.awaitMessages(ctx, r, g, func(ctx context.Context) (err error) {
+		err = h.awaitMessages(ctx, r, g, call, func(ctx context.Context) (err error) {
 			page, err = g.Store.ReadStream(ctx, args.Stream, opts)
 			return err
 		})
@@ -33,7 +33,7 @@ func (h handler) readStream(
 // waitStreams finds the ready cursors, and may read at them. Only a call that finds none is counted as a waiting read.
 // The request's reservation of rpc.ElementBytes for each cursor also covers the wait and its result, except messages.
 func (h handler) waitStreams(
-	ctx context.Context, r *service.Request, g service.Group, args *rpc.WaitStreamsArgs,
+	ctx context.Context, r *service.Request, g service.Group, call *rpc.Call, args *rpc.WaitStreamsArgs,
 ) (rpc.Message, error) {
 	opts := args.StreamWaitOptions
 	opts.Level = kv.Local
@@ -41,7 +41,7 @@ func (h handler) waitStreams(
 	result, err := g.Store.WaitStreams(openbatch.Unrelated(ctx), opts)
 	if err == nil && args.Wait > 0 && len(result.Ready) == 0 {
 		opts.Wait = min(args.Wait, rpc.MaxStreamWait)
-		err = h.awaitMessages(ctx, r, g, func(ctx context.Context) (err error) {
+		err = h.awaitMessages(ctx, r, g, call, func(ctx context.Context) (err error) {
 			result, err = g.Store.WaitStreams(ctx, opts)
 			return err
 		})
@@ -52,7 +52,7 @@ func (h handler) waitStreams(
 // awaitMessages runs a read that waits for messages. A replica that falls behind may be missing some,
 // so the client is then sent to another node.
 func (h handler) awaitMessages(
-	ctx context.Context, r *service.Request, g service.Group, read func(context.Context) error,
+	ctx context.Context, r *service.Request, g service.Group, call *rpc.Call, read func(context.Context) error,
 ) error {
 	if err := g.Replica.KeepingUp(); err != nil {
 		return err
@@ -69,10 +69,10 @@ func (h handler) awaitMessages(
 	waiting, end := context.WithCancelCause(ctx)
 	defer end(nil)
 	defer context.AfterFunc(h.accepting, func() { end(kv.ErrClosed) })()
-	w := &waitingRead{group: g, permission: h.svc.Stream(r), end: end}
+	w := &waitingRead{group: g, permission: h.streamPermission(r, call), end: end}
 	h.waitingReads.Store(w, nil)
 	defer h.waitingReads.Delete(w)
-	if err := read(openbatch.Unrelated(waiting)); err != nil {
+	if err := w.permission.Read(func() error { return read(openbatch.Unrelated(waiting)) }); err != nil {
 		return cmp.Or(context.Cause(waiting), err)
 	}
 	return nil

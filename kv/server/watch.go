@@ -38,7 +38,7 @@ func (h handler) watch(
 	if err != nil {
 		return err
 	}
-	w := &remoteWatch{all: &h.watches, group: g, ctx: ctx, call: call, permission: h.watchPermission(r, call),
+	w := &remoteWatch{all: &h.watches, group: g, ctx: ctx, call: call, permission: h.streamPermission(r, call),
 		wantsProgress: args.Progress, sentRevision: opts.Revision - 1, release: release}
 	w.hold = r.Hold
 	w.changes = chargedWatcher{kvmachine.NewWatcher(w.group.Group.Group, opts, w.wake), w.hold}

@@ -153,9 +153,17 @@ func testEmbeddedRights(t *testing.T, user *secure.Identity, ofNode func(name st
 	defer stop()
 	_, err, _ = next()
 	require.NoError(t, err)
+	pages := make(chan kv.StreamPage, 1)
+	go func() {
+		page, _ := db.ReadStream(watching, "jobs", kv.StreamReadOptions{Wait: time.Minute})
+		pages <- page
+	}()
 	removeSecond(t, hosts)
 	require.NoError(t, increment(ctx, hosts[0].Store(tenant)))
+	_, err = hosts[0].Store(tenant).Stream("jobs").Append(ctx, nil)
+	require.NoError(t, err)
 	time.AfterFunc(time.Second, cancel)
 	_, err, _ = next()
 	require.Error(t, err, "a removed node has received a change")
+	require.Empty(t, (<-pages).Messages, "a removed node has received a message")
 }

@@ -134,7 +134,7 @@ func (s *Service) Identify(who rpc.Credentials) (name string, err error) {
 }
 
 // Stream returns what checks the later parts of an answer. The call of a member needs no user, so it gets nil. Only the
-// client port knows the members, and it ends their watches itself.
+// client port knows the members, and it ends their watches and waiting reads itself.
 func (s *Service) Stream(r *Request) *rights.Stream {
 	if r.Who.Embedded {
 		return nil
