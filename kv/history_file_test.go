@@ -2,12 +2,15 @@ package kv_test
 
 import (
 	"bytes"
+	"fmt"
 	"path"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/fs"
@@ -15,6 +18,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/kvtest"
 	"github.com/ledgerkv/ledgerkv/node"
+	"github.com/ledgerkv/ledgerkv/vfs"
 )
 
 // idleHistory is a node whose store keeps its history for an hour.
@@ -94,4 +98,48 @@ func TestTheAgesOfAnIdleStoreOutlastARestart(t *testing.T) {
 			})
 		})
 	}
+}
+
+// slowHistoryFS delays each attempt to write a history file.
+type slowHistoryFS struct {
+	vfs.FS
+	delay *atomic.Int64
+}
+
+func (s slowHistoryFS) Open(name string) (vfs.File, error) {
+	if path.Base(name) == "HISTORY" {
+		time.Sleep(time.Duration(s.delay.Load()))
+	}
+	return s.FS.Open(name)
+}
+
+func TestASlowDiskDoesNotHoldUpAStopForEachIdleStore(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		const stores, saveTime = 20, 4 * time.Second
+		var delay atomic.Int64
+		c := kvtest.NewWith(t, 1, kvtest.Options{Configure: func(_ int, opts *kv.HostOptions) {
+			opts.Node.FS = slowHistoryFS{opts.Node.FS, &delay}
+		}})
+		host := c.Host(0)
+		for i := range stores {
+			name := fmt.Sprint("tenant", i)
+			_, err := host.CreateGroup(t.Context(), kv.NewGroup{Name: name})
+			require.NoError(t, err)
+			require.Eventually(t, func() bool { return host.Store(name) != nil }, time.Minute, time.Millisecond)
+			putRevision(t, host.Store(name), "k")
+		}
+		time.Sleep(150 * time.Second)
+		delay.Store(int64(saveTime))
+
+		store := c.Store(0)
+		began := time.Now()
+		stopped := make(chan error)
+		go func() { stopped <- host.Stop() }()
+		time.Sleep(3 * time.Second)
+		_, err := store.Get(t.Context(), []byte("k"))
+		assert.ErrorIs(t, err, kv.ErrClosed, "the node does not wait for the disk")
+		require.NoError(t, <-stopped)
+		require.Equal(t, saveTime, time.Since(began), "only the saves that have begun are awaited")
+	})
 }

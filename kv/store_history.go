@@ -65,22 +65,31 @@ func (s *Store) recordSettings(ctx context.Context) error {
 	return nil
 }
 
-// historySavers is the number of history files that a closing host writes at a time.
-const historySavers = 16
+// A closing host writes historySavers history files at a time, and waits for them for up to historySaveTimeout.
+const (
+	historySavers      = 16
+	historySaveTimeout = 2 * time.Second
+)
 
-// saveHistories saves the ages of the idle stores' revisions. The node must still be open.
+// saveHistories saves the ages of the idle stores' revisions. A store that it skips keeps its history longer, as after
+// a crash. The node must still be open.
 func (h *Host) saveHistories() {
+	ctx, cancel := context.WithTimeout(context.Background(), historySaveTimeout)
+	defer cancel()
 	var saves sync.WaitGroup
 	slots := make(chan struct{}, historySavers)
-	for _, g := range h.Groups() {
-		if g.Store == nil {
-			continue
+	h.jobs.Go(func() { // A save that hangs must not keep the node open. Close waits for the jobs afterwards.
+		defer cancel()
+		defer saves.Wait()
+		for _, g := range h.Groups() {
+			slots <- struct{}{}
+			saves.Go(func() {
+				if g.Store != nil && ctx.Err() == nil {
+					g.Store.maintainer.Load().SavePostponed()
+				}
+				<-slots
+			})
 		}
-		slots <- struct{}{}
-		saves.Go(func() {
-			g.Store.maintainer.Load().SavePostponed()
-			<-slots
-		})
-	}
-	saves.Wait()
+	})
+	<-ctx.Done()
 }

@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"encoding/binary"
 	"path"
-	"sync"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/inspect"
@@ -34,7 +33,8 @@ type File struct {
 	fs         fs.FS
 	dir        string
 
-	mu          sync.Mutex
+	// lock guards the other fields. It is held during a write, and a wait for a mutex would stop virtual time.
+	lock        chan struct{}
 	writer      fs.Rewriter
 	opened, due time.Time
 	// deleted is deleteWatch.revision at the last save.
@@ -53,6 +53,7 @@ type File struct {
 // that is missing or damaged. A nil fsys is the operating system's. The maintainer must have a logger.
 func (k *Maintainer) OpenFile(fsys fs.FS, nodeDir string) *File {
 	f := &File{maintainer: k, fs: cmp.Or(fsys, fs.OS), opened: time.Now(), due: time.Now().Add(minHistorySave)}
+	f.lock = make(chan struct{}, 1)
 	f.dir = datadir.Replica(nodeDir, k.group.ID())
 	if b, err := fs.ReadFile(f.fs, path.Join(f.dir, fileName)); err == nil {
 		f.deleted = k.load(b)
@@ -121,8 +122,8 @@ func (f *File) update() {
 	deleted, overridden := k.deletes.revision, k.expectsOverride
 	k.mu.Unlock()
 
-	f.mu.Lock()
-	defer f.mu.Unlock()
+	f.lock <- struct{}{}
+	defer func() { <-f.lock }()
 	if newest != f.newest || overridden != f.overridden {
 		f.newest = newest
 		f.overridden = overridden
@@ -140,7 +141,7 @@ func (f *File) update() {
 	}
 }
 
-// save writes the file. REQUIRES: mu.
+// save writes the file. REQUIRES: lock.
 func (f *File) save() {
 	k := f.maintainer
 	f.postponed = false
@@ -160,8 +161,8 @@ func (k *Maintainer) SavePostponed() {
 	if f == nil || k.group.Serving() != nil {
 		return
 	}
-	f.mu.Lock()
-	defer f.mu.Unlock()
+	f.lock <- struct{}{}
+	defer func() { <-f.lock }()
 	if f.postponed {
 		f.save()
 	}
