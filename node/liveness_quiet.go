@@ -17,6 +17,9 @@ func (d *driver) noteQuiet(out *raft.Output) {
 	if out.Quiet && !d.r.status.quiet.Load() && d.r.node.peers.dead(out.Leader) {
 		d.r.peerDied(out.Leader)
 	}
+	if !out.Quiet && d.r.status.quiet.Load() {
+		d.wokeAt = d.r.node.opts.Clock.Monotonic()
+	}
 	d.r.status.quiet.Store(out.Quiet)
 	if out.Quiet {
 		d.lastRead.quietIndex = out.Commit
@@ -62,8 +65,10 @@ func (d *driver) restAfterReads(now raft.Monotonic) {
 func (r *replica) peerDied(peer raft.NodeID) {
 	r.tellCore(func(core *raft.Core) {
 		// A follower that woke during the silence has restarted its timer, and would wait a second LeaderTimeout.
-		longTimeout := r.node.opts.LeaderTimeout > r.node.opts.ElectionTimeout
-		if r.status.quiet.Load() || (longTimeout && r.roles.load().Leader == peer) {
+		opts, wokeAt := &r.node.opts, r.driver.wokeAt
+		woke := wokeAt != 0 && opts.Clock.Monotonic().Sub(wokeAt) < opts.LeaderTimeout
+		longTimeout := opts.LeaderTimeout > opts.ElectionTimeout
+		if r.status.quiet.Load() || ((woke || longTimeout) && r.roles.load().Leader == peer) {
 			core.Unreachable(peer)
 		}
 	})

@@ -95,6 +95,23 @@ func TestAWakeDoesNotExtendTheLeaderTimeout(t *testing.T) {
 	require.Equal(t, raft.PreCandidate, h.r.roles.load().Role)
 }
 
+// A program that reads every second wakes its idle group that often.
+func TestAReadDoesNotDelayTheElectionInAQuietGroup(t *testing.T) {
+	h, _ := newQuietFollower(t)
+	pass := func(d time.Duration) {
+		for range d / h.opts.TickInterval {
+			h.tick()
+			h.settle()
+		}
+	}
+	pass(h.opts.ElectionTimeout * 9 / 10)
+	h.startRead()
+	require.False(t, h.r.status.quiet.Load())
+	require.EqualValues(t, "n2", h.r.roles.load().Leader)
+	pass(h.opts.ElectionTimeout * 8 / 10)
+	require.Equal(t, raft.PreCandidate, h.r.roles.load().Role)
+}
+
 // Without requests, the follower stays quiet.
 func TestAFollowerThatSleepsIsLeftAlone(t *testing.T) {
 	h, s := newQuietFollower(t)
