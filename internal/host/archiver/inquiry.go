@@ -114,14 +114,17 @@ func (q *Inquiry) gather(ctx context.Context, e *evidence, began time.Time, find
 // ask renews the question often enough for several answers within wait. The replicas share that work, because some
 // buckets take only one write a second to a name.
 func (q *Inquiry) ask(ctx context.Context, wait time.Duration) {
+	const longestGap = 2 * defaultInterval // Looks can be over one interval apart, which is the shortest wait.
 	age := time.Since(q.askedAt)
-	lapsed := age > wait+2*defaultInterval // Looks can be over one interval apart, which is the shortest wait.
+	lapsed := age > wait+longestGap
 	renewed := q.readQuestion(ctx)
 	unwatched := time.Since(q.checkedAt)
 	q.checkedAt = time.Now()
 	switch {
 	case lapsed, isDenied(q.unwritable):
 		// Only its own write shows whether this node may claim the archive.
+	case unwatched > longestGap:
+		// After an outage, a question of its own costs less time than one of unknown age.
 	case renewed:
 		q.noteAsked(nil)
 		// The question may be as old as the previous look, so the owner gets that much longer to answer.

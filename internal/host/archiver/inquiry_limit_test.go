@@ -129,3 +129,22 @@ func TestAClaimNeedsAQuestionThatFollowsIt(t *testing.T) {
 		}
 	})
 }
+
+func TestAPauseOfTheLooksDoesNotProlongTheWait(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const wait = answerPolls * defaultInterval
+		storage := archive.Dir(t.TempDir())
+		recordOwner(t, storage, defaultInterval)
+		q := Inquiry{Archive: Options{Storage: storage}}
+		require.ErrorIs(t, q.look(t.Context(), nil), errMayBeAlive)
+		time.Sleep(wait + defaultInterval) // as in an outage of the archive
+		renewQuestion(t, storage)
+		recordOwner(t, storage, defaultInterval)
+		began := time.Now()
+		for q.look(t.Context(), nil) != nil {
+			require.Less(t, time.Since(began), wait)
+			time.Sleep(lookInterval)
+		}
+		require.Equal(t, wait, time.Since(began))
+	})
+}
