@@ -4,7 +4,7 @@ go 1.26.0
 
 require (
 	filippo.io/age v1.3.2
-	github.com/ledgerkv/ledgerkv v0.0.0-20270104135359-e2671a739539
+	github.com/ledgerkv/ledgerkv v0.0.0-20270104164936-7a9222974975
 	github.com/minio/minio-go/v7 v7.4.1
 	github.com/stretchr/testify v1.12.1
 	gopkg.in/ini.v1 v1.67.3

@@ -4,7 +4,7 @@ go 1.26.0
 
 require (
 	github.com/ThreeDotsLabs/watermill v1.5.3
-	github.com/ledgerkv/ledgerkv v0.0.0-20270104135359-e2671a739539
+	github.com/ledgerkv/ledgerkv v0.0.0-20270104164936-7a9222974975
 	github.com/sony/gobreaker v1.0.0
 	github.com/stretchr/testify v1.12.1
 )
