@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"math"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/paging"
 	"github.com/ledgerkv/ledgerkv/internal/api/txscope"
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 	"github.com/ledgerkv/ledgerkv/internal/table/tablecatalog"
@@ -218,7 +219,11 @@ func (t *core) readEncoding(from *snapshot, written model.Revision) (below model
 	case errors.Is(err, ErrEncodingMismatch):
 		return 0, err
 	case fault.IsPermanent(err):
-		// The user may have the right to read only rows.
+		// The user may have the right to read only rows. Unlike such a user, a store that has closed or failed also
+		// refuses a read that needs no right. Its rows must not skip the checks of their encoding and deadline.
+		if _, probe := from.db.Range(from.ctx, paging.NoKeys(model.Local)); fault.IsPermanent(probe) {
+			return 0, err
+		}
 		t.stateAt(from).rowsOnly.Store(true)
 		return written + 1, nil
 	case err != nil && !errors.Is(err, errBadCatalog):
