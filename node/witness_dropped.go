@@ -98,7 +98,7 @@ func (c *catalogLoop) takeFromArchive(g identity.Group, outOfSpace bool) bool {
 	case n.witness.archiveExpected.Load() && !n.witness.archived.Load():
 		waits = true // The archiver starts once the other groups are open, which can take minutes.
 	default:
-		waits = n.witness.archived.Load() && len(n.dataReplicas()) > 0
+		waits = n.witness.archived.Load()
 	}
 	state := n.witness.closed.edit(g.ID, func(r *closedReplica) { r.released = r.released || !waits })
 	if outOfSpace {
