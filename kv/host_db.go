@@ -37,7 +37,7 @@ func (s *hostStores) Replica(name string) *handle.Replica {
 		return nil
 	}
 	// Open the client even if the replica is usable: a node forgets its peers' ports when it is removed.
-	hasClient := s.ensureClient()
+	hasClient := s.ensureClient() == nil
 	if hasClient && (!isMember(store.group) || kvmachine.IsNew(store.group)) {
 		return nil
 	}
@@ -80,7 +80,7 @@ func (r *yieldingReplica) check() error {
 
 // Serving also refuses the Local reads of a removed replica, if other nodes can serve them.
 func (r *yieldingReplica) Serving() error {
-	if r.Removed() && r.stores.ensureClient() {
+	if r.Removed() && r.stores.ensureClient() == nil {
 		return errRemoved
 	}
 	return r.groupReplica.Serving()
@@ -99,7 +99,7 @@ func (r *yieldingReplica) unable(err error) bool {
 	}
 	_, failed := errors.AsType[*FailedError](err)
 	ofReplica := failed || slices.ContainsFunc(replicaErrors, func(target error) bool { return errors.Is(err, target) })
-	return ofReplica && r.stores.ensureClient()
+	return ofReplica && r.stores.ensureClient() == nil
 }
 
 func (r *yieldingReplica) propose(

@@ -69,16 +69,25 @@ func (s *hostStores) disconnect() {
 	}
 }
 
-// ensureClient opens the client once another node has a client port, and reports whether it has. It does not block.
-func (s *hostStores) ensureClient() bool {
+var (
+	errNoClientPort = fault.Permanent("no other node has a client port: " +
+		"add server.Frontend to the Frontends of every node")
+	errBadClientPort = fault.Permanent("a node's Client address is malformed")
+)
+
+// ensureClient opens the client once another node has a client port, or returns why it can't. It does not block.
+func (s *hostStores) ensureClient() error {
 	if s.remotes.Load() != nil {
-		return true
+		return nil
 	}
 	others := s.Endpoints()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if len(others) == 0 || s.closed || s.client != nil {
-		return s.client != nil
+	if s.client != nil {
+		return nil
+	}
+	if len(others) == 0 || s.closed {
+		return errNoClientPort
 	}
 	// Configure this node's own address, if it has one. A client keeps its configured endpoints for ever, so it would
 	// go on dialing a peer that has left. It learns the peers from Endpoints instead.
@@ -86,19 +95,16 @@ func (s *hostStores) ensureClient() bool {
 	first := cmp.Or(listen.WithHostOf(n.ClientOf(n.ID()), ""), others[0])
 	c, err := client.Open(client.Options{Endpoints: []string{first}, Agent: "node " + s.Name(), Dial: s.dial})
 	if err != nil {
-		return false // The address is malformed, which Reach reports as a missing port.
+		return fmt.Errorf("%w: %w", errBadClientPort, err)
 	}
 	s.client = c
 	s.remotes.Store(new(handle.Adopt(c, s)))
-	return true
+	return nil
 }
-
-var errNoClientPort = fault.Permanent("no other node has a client port: " +
-	"add server.Frontend to the Frontends of every node")
 
 // Reach implements handle.Host.
 func (s *hostStores) Reach(ctx context.Context, name string, id uint64) error {
-	if s.ensureClient() {
+	if s.ensureClient() == nil {
 		return nil
 	}
 	n, err := s.host.runningNode()
@@ -113,8 +119,10 @@ func (s *hostStores) Reach(ctx context.Context, name string, id uint64) error {
 	err = finder.CatchUp(ctx)
 	named := finder.Named(name)
 	i := slices.IndexFunc(named, func(g node.ClusterGroup) bool { return id == 0 || uint64(g.ID) == id })
-	switch here, waiting := s.host.hosted(name), finder.Waiting(); {
-	case s.ensureClient():
+	here, waiting := s.host.hosted(name), finder.Waiting()
+	noClient := s.ensureClient()
+	switch {
+	case noClient == nil:
 		return nil
 	case waiting != nil:
 		return fmt.Errorf("%w: %w", handle.ErrOpening, waiting)
@@ -127,7 +135,7 @@ func (s *hostStores) Reach(ctx context.Context, name string, id uint64) error {
 	case named[i].Local || named[i].Members.IsVoter(n.ID()):
 		return cmp.Or(here.Err, handle.ErrOpening)
 	}
-	return fmt.Errorf("kv: the store %q is on other nodes, but %w", name, errNoClientPort)
+	return fmt.Errorf("kv: the store %q is on other nodes, but %w", name, noClient)
 }
 
 // NoteFailure implements handle.Host.

@@ -64,6 +64,11 @@ func TestHandlesSayWhatToSet(t *testing.T) {
 		require.ErrorContains(t, increment(ctx, c.Host(3).DB(tenant)), "client port")
 		require.ErrorIs(t, increment(ctx, c.Host(3).DB("unknown")), kv.ErrNoGroup)
 	})
+	malformed := kvtest.Options{Configure: func(_ int, o *kv.HostOptions) { o.Node.Client = "no-port" }}
+	withTenant(t, malformed, func(ctx context.Context, t *testing.T, c *kvtest.Cluster) {
+		require.NoError(t, increment(ctx, c.Host(2).DB(tenant)))
+		require.ErrorContains(t, increment(ctx, c.Host(3).DB(tenant)), `expected host:port, found "no-port"`)
+	})
 	withTenant(t, kvtest.Options{}, func(ctx context.Context, t *testing.T, c *kvtest.Cluster) {
 		_, err := c.Store(0).ChangeAccess(ctx, 0,
 			access.SetUser(access.User{Name: "root", Roles: []string{access.AdminRole}}))
