@@ -95,10 +95,9 @@ func (c *catalogLoop) takeFromArchive(g identity.Group, outOfSpace bool) bool {
 	case outOfSpace && n.witness.closed.get(g.ID).attempted: // The groups that remain come first.
 	case !n.witness.closed.get(g.ID).noted && !c.reached(c.openingEnds()):
 		waits = true // After a restart, the program has yet to say whether it archives.
-	case n.witness.archiveExpected.Load() && !n.witness.archived.Load():
-		waits = true // The archiver starts once the other groups are open, which can take minutes.
 	default:
-		waits = n.witness.archived.Load()
+		// The archiver starts only once the other groups are open, which can take minutes.
+		waits = n.witness.archiveExpected.Load() || n.witness.archived.Load()
 	}
 	state := n.witness.closed.edit(g.ID, func(r *closedReplica) { r.released = r.released || !waits })
 	if outOfSpace {
