@@ -34,7 +34,7 @@ func (f fixture) requireOut(want ...string) {
 	require.Equal(f, want, f.bodies("out"))
 }
 
-// requireNoEntries checks that a store's log stands still, once the implicit sessions have closed.
+// requireNoEntries checks that a store's log gets no new entry, once the implicit sessions have closed.
 func requireNoEntries(t *testing.T, store *kv.Store) {
 	t.Helper()
 	applied := func() any {
