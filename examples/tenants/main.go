@@ -1,8 +1,8 @@
-// Command tenants is an order service with a store for each tenant. Each store is on three of the replicas, and every
-// replica serves every tenant. docs/guides/tenants.md explains it, and shows how to run it.
+// Command tenants is an order service with a store for each tenant. Each store is on three of the nodes, and every
+// node serves every tenant. docs/guides/tenants.md explains it, and shows how to run it.
 //
-// With TENANTS_RESTARTS_IN_PLACE=true, a restart copies no stores. A second replica that leaves within five minutes can
-// then stop a store for good, so set it only if the replicas keep their disks, and never with an autoscaler.
+// With TENANTS_RESTARTS_IN_PLACE=true, a restart copies no stores. A second node that leaves within five minutes can
+// then stop a store for good, so set it only if the nodes keep their disks, and never with an autoscaler.
 //
 // TENANTS_ENGINE=pebble keeps the keys on disk. TENANTS_ARCHIVE_KEY, 32 bytes in base64, encrypts the archive.
 package main
@@ -47,12 +47,12 @@ type Order struct {
 	Confirmed bool
 }
 
-// service is one replica.
+// service is one node.
 type service struct {
 	host   *kv.Host
 	orders *table.Table[string, Order]
 	placed *stream.Typed[string] // the IDs of the orders to confirm
-	// prepared has, by name, the kv.DB of each store that this replica has prepared for requests.
+	// prepared has, by name, the kv.DB of each store that this node has prepared for requests.
 	prepared sync.Map
 }
 
@@ -79,7 +79,7 @@ func (s *service) withStore(r *http.Request, do func(db kv.DB) error) error {
 	return do(db)
 }
 
-// work sets up a tenant's store, and confirms its orders while this replica holds it.
+// work sets up a tenant's store, and confirms its orders while this node holds it.
 func (s *service) work(ctx context.Context, name string, db kv.DB) error {
 	if !strings.HasPrefix(name, prefix) {
 		return nil
@@ -97,11 +97,11 @@ func (s *service) work(ctx context.Context, name string, db kv.DB) error {
 	return s.placed.Work(ctx, db, "confirmations", opts, s.confirm)
 }
 
-// ensureQuota limits a store that this replica holds, unless it has a quota already.
+// ensureQuota limits a store that this node holds, unless it has a quota already.
 func (s *service) ensureQuota(ctx context.Context, name string) error {
 	store := s.host.Store(name)
 	if store == nil {
-		return errors.New("the store has left this replica")
+		return errors.New("the store has left this node")
 	}
 	state, err := store.Access(ctx)
 	if err != nil || len(state.Quotas()) > 0 {
@@ -181,7 +181,7 @@ func respond(w http.ResponseWriter, result any, err error) {
 func archiveOptions() (kv.ArchiveOptions, error) {
 	dir := os.Getenv("TENANTS_ARCHIVE")
 	if dir == "" {
-		return kv.ArchiveOptions{}, errors.New("set TENANTS_ARCHIVE to a directory that all replicas share")
+		return kv.ArchiveOptions{}, errors.New("set TENANTS_ARCHIVE to a directory that all nodes share")
 	}
 	opts := kv.ArchiveOptions{Storage: archive.Dir(dir), Keep: 7 * 24 * time.Hour, RestoreIfEmpty: true}
 	encoded := os.Getenv("TENANTS_ARCHIVE_KEY")
@@ -221,8 +221,8 @@ func open(ctx context.Context) (*kv.Host, error) {
 			RestartsInPlace: os.Getenv("TENANTS_RESTARTS_IN_PLACE") == "true",
 		},
 		Secret:    os.Getenv("TENANTS_SECRET"),
-		Groups:    []kv.GroupOptions{kv.StoreGroup(1, "kv")}, // on all replicas, for data that tenants share
-		Frontends: []kv.Frontend{server.Frontend(port)},      // Host.DB calls this port on other replicas.
+		Groups:    []kv.GroupOptions{kv.StoreGroup(1, "kv")}, // on all nodes, for data that tenants share
+		Frontends: []kv.Frontend{server.Frontend(port)},      // Host.DB calls this port on other nodes.
 		Engine:    kv.EngineKind(os.Getenv("TENANTS_ENGINE")),
 		Archive:   backups,
 	})
