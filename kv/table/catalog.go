@@ -221,8 +221,8 @@ func (t *core) readEncoding(from *snapshot, written model.Revision) (below model
 	case fault.IsPermanent(err):
 		// The user may have the right to read only rows. Unlike such a user, a store that has closed or failed also
 		// refuses a read that needs no right. Its rows must not skip the checks of their encoding and deadline.
-		if _, probe := from.db.Range(from.ctx, paging.NoKeys(model.Local)); fault.IsPermanent(probe) {
-			return 0, err
+		if _, probe := from.db.Range(from.ctx, paging.NoKeys(model.Local)); probe != nil {
+			return 0, probe
 		}
 		t.stateAt(from).rowsOnly.Store(true)
 		return written + 1, nil
