@@ -338,6 +338,14 @@ type silence struct {
 	discount time.Duration
 }
 
+// skip leaves a past span of time out of the present silence. Unlike discount, it does not affect a later silence.
+func (s *silence) skip(span time.Duration) {
+	s.since = s.since.Add(span)
+	for sign, at := range s.seen {
+		s.seen[sign] = at.Add(span)
+	}
+}
+
 // observe takes the signs of a read that began at a time, and returns the silence that they prove.
 func (s *silence) observe(signs []sign, began time.Time) time.Duration {
 	now := time.Now()

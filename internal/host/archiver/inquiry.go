@@ -120,6 +120,11 @@ func (q *Inquiry) ask(ctx context.Context, wait time.Duration) {
 	renewed := q.readQuestion(ctx)
 	unwatched := time.Since(q.checkedAt)
 	q.checkedAt = time.Now()
+	if unwatched > longestGap {
+		// The owner may have had no question while a request hung. The gap still counts as one poll, so that the wait
+		// also ends on a storage that is always this slow.
+		q.silence.skip(max(0, unwatched-wait/answerPolls))
+	}
 	switch {
 	case lapsed, isDenied(q.unwritable):
 		// Only its own write shows whether this node may claim the archive.

@@ -148,3 +148,56 @@ func TestAPauseOfTheLooksDoesNotProlongTheWait(t *testing.T) {
 		require.Equal(t, wait, time.Since(began))
 	})
 }
+
+// slowListings calls a function before each listing.
+type slowListings struct {
+	archive.Storage
+	before func()
+}
+
+func (s slowListings) List(ctx context.Context, dir string) ([]string, error) {
+	s.before()
+	return s.Storage.List(ctx, dir)
+}
+
+func TestAHangOfTheArchiveIsNoSilenceOfTheOwner(t *testing.T) {
+	for name, otherAsks := range map[string]bool{"alone": false, "with another node": true} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				storage := archive.Dir(t.TempDir())
+				recordOwner(t, storage, defaultInterval)
+				hang := func() {}
+				q := Inquiry{Archive: Options{Storage: slowListings{storage, func() { hang() }}}}
+				require.ErrorIs(t, q.look(t.Context(), nil), errMayBeAlive)
+				time.Sleep(lookInterval)
+				recordOwner(t, storage, defaultInterval) // The owner answers.
+				require.ErrorIs(t, q.look(t.Context(), nil), errMayBeAlive)
+
+				hang = sync.OnceFunc(func() {
+					time.Sleep(answerPolls*defaultInterval + 2*time.Second)
+					if otherAsks {
+						renewQuestion(t, storage)
+					}
+				})
+				require.ErrorIs(t, q.look(t.Context(), nil), errMayBeAlive)
+				for range 2 * defaultInterval / lookInterval { // The owner has yet to read the new question twice.
+					time.Sleep(lookInterval)
+					require.ErrorIs(t, q.look(t.Context(), nil), errMayBeAlive)
+				}
+			})
+		})
+	}
+}
+
+func TestTheWaitEndsEvenIfAllLooksAreFarApart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		storage := archive.Dir(t.TempDir())
+		recordOwner(t, storage, defaultInterval)
+		q := Inquiry{Archive: Options{Storage: storage}}
+		for range answerPolls {
+			require.ErrorIs(t, q.look(t.Context(), nil), errMayBeAlive)
+			time.Sleep(3 * defaultInterval)
+		}
+		require.NoError(t, q.look(t.Context(), nil))
+	})
+}
