@@ -9,6 +9,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/api/inspect"
 	"github.com/ledgerkv/ledgerkv/internal/api/once"
+	"github.com/ledgerkv/ledgerkv/internal/api/rights"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/internal/api/session"
 	"github.com/ledgerkv/ledgerkv/internal/serve/monitor"
@@ -60,6 +61,9 @@ func (h handler) Handle(ctx context.Context, call *rpc.Call) (rpc.Message, error
 	}
 	if err != nil {
 		return nil, h.translate(unlessNewMember(call, r.Op, err))
+	}
+	if h.hasLeftDuringRead(r, call) {
+		return nil, rights.Unknown()
 	}
 	return result, nil
 }

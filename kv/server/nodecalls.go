@@ -51,6 +51,13 @@ func checkNotRemoved(call *rpc.Call, g service.Group) error {
 	return &rpc.Error{Code: rpc.CodeUnavailable, Message: "this node is no longer a member of the group"}
 }
 
+// hasLeftDuringRead reports whether the caller of a read has stopped being a member since its call began. A read can
+// wait for its level, so its result may have later writes. The caller sends it again, and is treated like any client.
+func (s *Server) hasLeftDuringRead(r *service.Request, call *rpc.Call) bool {
+	isRead := !r.Writes() && !call.Verb.Streams() // streamPermission checks a watch.
+	return r.Who.Embedded && isRead && !s.isFromMember(call, r.Op)
+}
+
 // streamPermission returns what checks a watch or a waiting read. That of a node needs no user, and ends with the
 // node's membership. The caller then sends it again, and is treated like any client.
 func (s *Server) streamPermission(r *service.Request, call *rpc.Call) *rights.Stream {

@@ -158,6 +158,13 @@ func testEmbeddedRights(t *testing.T, user *secure.Identity, ofNode func(name st
 		page, _ := db.ReadStream(watching, "jobs", kv.StreamReadOptions{Wait: time.Minute})
 		pages <- page
 	}()
+	newest, err := hosts[0].Store(tenant).Range(ctx, kv.RangeOptions{Limit: 1})
+	require.NoError(t, err)
+	gets := make(chan error, 1)
+	go func() {
+		_, err := db.GetWith(watching, []byte("count"), kv.GetOptions{Level: kv.AtLeastRevision(newest.Revision + 1)})
+		gets <- err
+	}()
 	removeSecond(t, hosts)
 	require.NoError(t, increment(ctx, hosts[0].Store(tenant)))
 	_, err = hosts[0].Store(tenant).Stream("jobs").Append(ctx, nil)
@@ -166,4 +173,5 @@ func testEmbeddedRights(t *testing.T, user *secure.Identity, ofNode func(name st
 	_, err, _ = next()
 	require.Error(t, err, "a removed node has received a change")
 	require.Empty(t, (<-pages).Messages, "a removed node has received a message")
+	require.Error(t, <-gets, "a removed node has read a later write")
 }

@@ -72,7 +72,7 @@ func (r *Request) Decide(k Known) (reach bool, denied *rpc.Error) {
 	r.state, r.user, r.allowed = k.State, nil, 0
 	if k.State == nil {
 		// The leader would assume that a forwarded write is authorized.
-		if (k.HadUsers && !r.Op.has(diagnostic)) || (r.Users && r.Forward && r.writes()) {
+		if (k.HadUsers && !r.Op.has(diagnostic)) || (r.Users && r.Forward && r.Writes()) {
 			return false, rights.Unknown()
 		}
 		return false, nil
@@ -93,7 +93,7 @@ func (r *Request) Decide(k Known) (reach bool, denied *rpc.Error) {
 		return true, nil
 	}
 	if (!k.CaughtUp || k.CutOff) && !k.Newest && !r.Op.has(diagnostic) {
-		return r.allowed == 0 || !r.writes(), nil // other writes are checked where they are applied
+		return r.allowed == 0 || !r.Writes(), nil // other writes are checked where they are applied
 	}
 	return false, denied
 }
@@ -101,14 +101,14 @@ func (r *Request) Decide(k Known) (reach bool, denied *rpc.Error) {
 // trustsNoUsers reports whether a state without users is recent enough to allow the request.
 func (r *Request) trustsNoUsers(k Known) bool {
 	switch {
-	case k.CaughtUp && r.Users && r.Forward && r.allowed == 0 && r.writes():
+	case k.CaughtUp && r.Users && r.Forward && r.allowed == 0 && r.Writes():
 		// Nothing refuses this write where it is applied, and a follower may be behind.
 		return k.Replica.Role().Role == raft.Leader
 	case k.CaughtUp, r.Op.has(diagnostic):
 		return true
 	}
 	// Reads of a cluster without users need no majority; writes do anyway.
-	return !r.writes() && (k.HadNone || (!k.HadUsers && r.Users))
+	return !r.Writes() && (k.HadNone || (!k.HadUsers && r.Users))
 }
 
 // Allowed returns session.Write.Allowed for the entry of a write that Decide has allowed.
@@ -146,7 +146,7 @@ func (r *Request) After(now *access.State, err error) Next {
 			return Finish // it is not the version that the client has seen
 		}
 		return Repeat
-	case err == nil && changed && !r.writes() && !r.Op.has(streams):
+	case err == nil && changed && !r.Writes() && !r.Op.has(streams):
 		return Recheck
 	}
 	return Finish

@@ -80,7 +80,7 @@ func (s *Service) unsure(r *Request, k Known, users Group) bool {
 	if !k.pending || (r.Users && users.isDefault() && len(s.opts.OtherStores) == 0) { // Decide protects that store.
 		return false
 	}
-	return k.HadUsers || k.inherited || (r.writes() && s.opts.Monitor.Uptime() < catalogWait)
+	return k.HadUsers || k.inherited || (r.Writes() && s.opts.Monitor.Uptime() < catalogWait)
 }
 
 // checkEvidence refuses a request that the access state would allow for want of users, if there are or may be some.

@@ -29,7 +29,7 @@ func (s *Service) noteActivity(r *Request, err error) {
 				accesses = append(accesses, inspect.NewAccess(key, kind, n.Right == access.Write))
 			}
 		}
-		a.Count(r.Group, r.client(), r.Invalid == nil && r.writes(), accesses)
+		a.Count(r.Group, r.client(), r.Invalid == nil && r.Writes(), accesses)
 	}
 	if err != nil || (r.Op != OpGrant && r.Op != OpRenew) {
 		return

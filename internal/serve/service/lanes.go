@@ -16,7 +16,7 @@ func (r *Request) lane(g Group) (budget.Lane, bool) {
 		return budget.Lane{Group: g.Name, Wait: budget.ForReplica}, lacksLevel(g, *r.Level)
 	case r.Level == nil && !r.Op.has(viaLeader|atLeader|onCluster):
 		return budget.Lane{}, false
-	case r.writes():
+	case r.Writes():
 		return budget.Lane{Group: g.Name, Wait: budget.ForCommit}, true
 	}
 	return budget.Lane{Group: g.Name, Wait: budget.ForLeader}, true

@@ -73,7 +73,7 @@ func (r *Request) notOwn(id model.LeaseID) error {
 // r.Session.Tenant, so that the entry is refused if they change before it is applied.
 func (s *Service) checkLeases(ctx context.Context, r *Request, g Group) error {
 	r.Session.Tenant = session.Tenant{}
-	if g.Store == nil || !r.tenant(access.Write) || !r.writes() {
+	if g.Store == nil || !r.tenant(access.Write) || !r.Writes() {
 		return nil
 	}
 	if r.Session.ID == 0 && !slices.ContainsFunc(r.Needs(), func(n rights.Need) bool { return n.Lease != 0 }) {

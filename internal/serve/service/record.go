@@ -38,7 +38,7 @@ func (s *Service) beginCall(ctx context.Context, r *Request, g Group) {
 		return
 	}
 	r.call.Begin(ctx, observer, r.Hold.TakeWait())
-	if r.Op.has(audited) || (r.Op.has(changesKeys) && r.writes()) {
+	if r.Op.has(audited) || (r.Op.has(changesKeys) && r.Writes()) {
 		r.call.Audit()
 	}
 }

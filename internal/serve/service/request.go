@@ -102,8 +102,8 @@ type Txn interface {
 	AppendNeeds([]rights.Need) []rights.Need
 }
 
-// writes reports whether the request may change something.
-func (r *Request) writes() bool {
+// Writes reports whether the request may change something.
+func (r *Request) Writes() bool {
 	return r.Op.has(write) && (r.Txn == nil || !r.Txn.ReadOnly())
 }
 

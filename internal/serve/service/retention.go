@@ -13,7 +13,7 @@ import (
 // log, so a message that is kept longer also keeps everything that others write after it.
 func (r *Request) checkRetention(g Group) error {
 	txn, ok := r.Txn.(*StoreTxn)
-	if !ok || !r.tenant(access.Write) || !r.writes() {
+	if !ok || !r.tenant(access.Write) || !r.Writes() {
 		return nil
 	}
 	most := kvmachine.StreamTotals(kvmachine.Of(g.Replica)).Default

@@ -199,7 +199,7 @@ func (s *Service) attempt(ctx context.Context, r *Request, g Group, call func(co
 		return err
 	}
 	r.Session.Allowed = r.allowed
-	if r.Session != (session.Write{}) || (r.Op.has(onStore|audited) && r.writes()) {
+	if r.Session != (session.Write{}) || (r.Op.has(onStore|audited) && r.Writes()) {
 		ctx = &writeContext{ctx, r.Session, &r.call}
 	}
 	if r.Op == OpGrant {
