@@ -338,11 +338,12 @@ type silence struct {
 	discount time.Duration
 }
 
-// skip leaves a past span of time out of the present silence. Unlike discount, it does not affect a later silence.
-func (s *silence) skip(span time.Duration) {
-	s.since = s.since.Add(span)
+// skip leaves the span that ends at a time out of the silence. Unlike discount, it does not affect a later silence.
+func (s *silence) skip(span time.Duration, end time.Time) {
+	later := func(at time.Time) time.Time { return at.Add(min(span, end.Sub(at))) }
+	s.since = later(s.since)
 	for sign, at := range s.seen {
-		s.seen[sign] = at.Add(span)
+		s.seen[sign] = later(at)
 	}
 }
 

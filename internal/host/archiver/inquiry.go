@@ -32,6 +32,9 @@ type Inquiry struct {
 	checkedAt time.Time
 	// unwritable is why the last question could not be written, or nil.
 	unwritable error
+	// lookedAt is when the last look began, and lookTime how long its requests to the archive took.
+	lookedAt time.Time
+	lookTime time.Duration
 
 	// interim is the timeline of an interim archive that a restore would have read, or 0.
 	interim atomic.Uint64
@@ -47,6 +50,10 @@ type Inquiry struct {
 	// unwritten has the claim that a read-only archive has refused, under its timeline.
 	unwritten map[uint64]claim
 }
+
+// longestGap is the most time between two regular looks. They can be over one interval apart, which is the shortest
+// wait.
+const longestGap = 2 * defaultInterval
 
 // finder is witness.Node.Find.
 type finder func(ctx context.Context, clusters, addresses []string) (found, resolving bool)
@@ -97,6 +104,7 @@ func (q *Inquiry) gather(ctx context.Context, e *evidence, began time.Time, find
 		q.ask(ctx, max(wait, minAnswerWait))
 	}
 	f.unwritable = q.unwritable
+	q.skipStall(began, max(f.neededSilence(), minAnswerWait))
 	f.silent = q.silence.observe(e.signsOfLife(0), began)
 	if f.silent >= f.neededSilence()/2 { // Addresses that are known to be deserted must not delay the restore.
 		var cancel context.CancelFunc
@@ -111,20 +119,26 @@ func (q *Inquiry) gather(ctx context.Context, e *evidence, began time.Time, find
 	return f
 }
 
+// skipStall counts the time since the last look as only one poll, if the archive or this node has stalled. The owner
+// may have had no question meanwhile, or no way to answer. One poll does count, so that the wait also ends on a
+// storage that is always this slow.
+func (q *Inquiry) skipStall(began time.Time, wait time.Duration) {
+	gap := began.Sub(q.lookedAt)
+	if gap > longestGap || q.lookTime > wait/2 {
+		q.silence.skip(max(0, gap-wait/answerPolls), began)
+	}
+	q.lookedAt = began
+	q.lookTime = time.Since(began)
+}
+
 // ask renews the question often enough for several answers within wait. The replicas share that work, because some
 // buckets take only one write a second to a name.
 func (q *Inquiry) ask(ctx context.Context, wait time.Duration) {
-	const longestGap = 2 * defaultInterval // Looks can be over one interval apart, which is the shortest wait.
 	age := time.Since(q.askedAt)
 	lapsed := age > wait+longestGap
 	renewed := q.readQuestion(ctx)
 	unwatched := time.Since(q.checkedAt)
 	q.checkedAt = time.Now()
-	if unwatched > longestGap {
-		// The owner may have had no question while a request hung. The gap still counts as one poll, so that the wait
-		// also ends on a storage that is always this slow.
-		q.silence.skip(max(0, unwatched-wait/answerPolls))
-	}
 	switch {
 	case lapsed, isDenied(q.unwritable):
 		// Only its own write shows whether this node may claim the archive.
@@ -176,7 +190,9 @@ func (q *Inquiry) Await(ctx context.Context, log *slog.Logger) error {
 	deadline := time.Now().Add(2 * unrecordedWait)
 	for attempt := 0; ; attempt++ {
 		verdict := q.look(ctx, nil)
-		if !errors.Is(verdict, errMayBeAlive) || !time.Now().Before(deadline) {
+		// On a slow storage, the wait takes a number of looks instead of a time; see skipStall.
+		overdue := !time.Now().Before(deadline) && attempt >= 2*answerPolls
+		if !errors.Is(verdict, errMayBeAlive) || overdue {
 			return q.AcceptVerdict()
 		}
 		if attempt == 0 {
