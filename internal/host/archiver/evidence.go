@@ -336,14 +336,16 @@ type silence struct {
 	since time.Time
 	// discount is the part of the silence that does not count.
 	discount time.Duration
+	// stalled is set if a stall has been left out since the last sign.
+	stalled bool
 }
 
-// skip leaves the span that ends at a time out of the silence. Unlike discount, it does not affect a later silence.
-func (s *silence) skip(span time.Duration, end time.Time) {
-	later := func(at time.Time) time.Time { return at.Add(min(span, end.Sub(at))) }
-	s.since = later(s.since)
-	for sign, at := range s.seen {
-		s.seen[sign] = later(at)
+// noteStall leaves a span that ends at a time out of the silence, because the owner may have had no question in it.
+// Only the first one is left out: a question has followed it, and the wait must also end on a storage that stays slow.
+func (s *silence) noteStall(span time.Duration, end time.Time) {
+	if !s.stalled {
+		s.stalled = true
+		s.since = s.since.Add(min(span, end.Sub(s.since)))
 	}
 }
 
@@ -359,6 +361,7 @@ func (s *silence) observe(signs []sign, began time.Time) time.Duration {
 		seen[sign] = at
 		if !known && sign.kind != claimSign { // A claim counts only until it is withdrawn.
 			s.since = now
+			s.stalled = false
 		}
 	}
 	s.seen = seen

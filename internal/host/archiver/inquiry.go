@@ -51,8 +51,7 @@ type Inquiry struct {
 	unwritten map[uint64]claim
 }
 
-// longestGap is the most time between two regular looks. They can be over one interval apart, which is the shortest
-// wait.
+// longestGap is the most time between two regular looks. A longer gap is a stall.
 const longestGap = 2 * defaultInterval
 
 // finder is witness.Node.Find.
@@ -104,7 +103,7 @@ func (q *Inquiry) gather(ctx context.Context, e *evidence, began time.Time, find
 		q.ask(ctx, max(wait, minAnswerWait))
 	}
 	f.unwritable = q.unwritable
-	q.skipStall(began, max(f.neededSilence(), minAnswerWait))
+	q.noteLook(began, max(f.neededSilence(), minAnswerWait))
 	f.silent = q.silence.observe(e.signsOfLife(0), began)
 	if f.silent >= f.neededSilence()/2 { // Addresses that are known to be deserted must not delay the restore.
 		var cancel context.CancelFunc
@@ -119,13 +118,11 @@ func (q *Inquiry) gather(ctx context.Context, e *evidence, began time.Time, find
 	return f
 }
 
-// skipStall counts the time since the last look as only one poll, if the archive or this node has stalled. The owner
-// may have had no question meanwhile, or no way to answer. One poll does count, so that the wait also ends on a
-// storage that is always this slow.
-func (q *Inquiry) skipStall(began time.Time, wait time.Duration) {
-	gap := began.Sub(q.lookedAt)
-	if gap > longestGap || q.lookTime > wait/2 {
-		q.silence.skip(max(0, gap-wait/answerPolls), began)
+// noteLook records the times of a look that has finished its requests. It tells the silence if the archive or this node
+// has stalled since the previous look began.
+func (q *Inquiry) noteLook(began time.Time, wait time.Duration) {
+	if gap := began.Sub(q.lookedAt); gap > longestGap || q.lookTime > wait/2 {
+		q.silence.noteStall(gap, began)
 	}
 	q.lookedAt = began
 	q.lookTime = time.Since(began)
@@ -190,9 +187,7 @@ func (q *Inquiry) Await(ctx context.Context, log *slog.Logger) error {
 	deadline := time.Now().Add(2 * unrecordedWait)
 	for attempt := 0; ; attempt++ {
 		verdict := q.look(ctx, nil)
-		// On a slow storage, the wait takes a number of looks instead of a time; see skipStall.
-		overdue := !time.Now().Before(deadline) && attempt >= 2*answerPolls
-		if !errors.Is(verdict, errMayBeAlive) || overdue {
+		if !errors.Is(verdict, errMayBeAlive) || !time.Now().Before(deadline) {
 			return q.AcceptVerdict()
 		}
 		if attempt == 0 {
