@@ -127,7 +127,7 @@ func Parse(text string) (Config, error) {
 	c.DeleteHours[4] = true
 	c.Pending = defaultPending()
 	c.Root = filepath.Join(home, "store")
-	f := file{config: &c, lines: map[string]int{}, values: map[string]string{}, fixed: fixedKeys(), forcibly: true}
+	f := file{config: &c, lines: map[string]int{}, values: map[string]string{}, fixed: fixedKeys()}
 	for _, p := range parse(text) {
 		f.take(p)
 	}

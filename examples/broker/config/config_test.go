@@ -39,7 +39,7 @@ func TestTheTutorialsFile(t *testing.T) {
 			{ID: "n1", Address: "127.0.0.1:40912"},
 			{ID: "n2", Address: "127.0.0.1:40913"},
 		},
-		Keep: 72 * time.Hour, DeleteHours: [24]bool{4: true}, AnyHourFrom: 0.75, AnyAgeFrom: 0.85,
+		Keep: 72 * time.Hour, DeleteHours: [24]bool{4: true}, AnyHourFrom: 0.75,
 		MaxMessageBytes: 4 << 20, AutoCreateTopics: true, TopicQueues: 8,
 		Pending: config.Pending{
 			Megabytes: 1024, Timers: true, MaxDelay: 72 * time.Hour,
@@ -155,10 +155,20 @@ func TestRetention(t *testing.T) {
 	require.Equal(t, 24*time.Hour, c.Keep)
 	require.Equal(t, [24]bool{4: true, 16: true}, c.DeleteHours)
 	require.Equal(t, 0.95, c.AnyHourFrom)
-	require.Equal(t, 0.8, c.AnyAgeFrom)
-	c, err = config.Parse("cleanFileForciblyEnable=false")
-	require.NoError(t, err)
-	require.Zero(t, c.AnyAgeFrom)
+	require.Len(t, c.Warnings, 1)
+	require.Contains(t, c.Warnings[0], "only cleanFileForciblyEnable=true")
+}
+
+func TestMessagesAreRemovedBeforeTheyExpireOnlyIfTheFileSaysSo(t *testing.T) {
+	t.Parallel()
+	for text, want := range map[string]float64{
+		"": 0, "diskSpaceCleanForciblyRatio=80": 0, "cleanFileForciblyEnable=false": 0, "cleanFileForciblyEnable=true": 0.85,
+		"diskSpaceCleanForciblyRatio=80\ncleanFileForciblyEnable=true": 0.8,
+	} {
+		c, err := config.Parse(text)
+		require.NoError(t, err)
+		require.Equal(t, want, c.AnyAgeFrom, text)
+	}
 }
 
 func TestOlderKinds(t *testing.T) {

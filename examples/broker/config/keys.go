@@ -207,8 +207,11 @@ func (f *file) complete() {
 	if f.log == "" {
 		c.Dir = filepath.Join(c.Root, "commitlog")
 	}
-	if !f.forcibly {
+	if !f.forcibly { // RocketMQ's default is true, which lets any program that fills the disk delete unread messages.
 		c.AnyAgeFrom = 0
+		if _, given := f.lines["diskSpaceCleanForciblyRatio"]; given {
+			f.warn("diskSpaceCleanForciblyRatio", "only cleanFileForciblyEnable=true removes messages before they expire")
+		}
 	}
 	if c.HAPort == 0 {
 		c.HAPort = c.Port + 1
