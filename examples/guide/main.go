@@ -66,7 +66,7 @@ func work(ctx context.Context, store *kv.Store, prepared *atomic.Bool) error {
 		return err
 	}
 	prepared.Store(true)
-	opts := stream.WorkOptions{MaxAttempts: 300, StopTimeout: 2 * time.Second, SleepAfter: time.Minute}
+	opts := stream.WorkOptions{MaxAttempts: 300, StopTimeout: 2 * time.Second}
 	return placed.Work(ctx, store, "confirmations", opts, confirm)
 }
 

@@ -83,7 +83,7 @@ func Example_replicated() {
 	if err := place(ctx, store, os.Getenv("ORDER"), Order{Quantity: 3}); err != nil {
 		log.Print(err)
 	}
-	log.Print(placed.Work(ctx, store, "billing", stream.WorkOptions{SleepAfter: time.Minute}, bill)) // until SIGTERM
+	log.Print(placed.Work(ctx, store, "billing", stream.WorkOptions{}, bill)) // until SIGTERM
 	// Close hands this node's vote to a spare, and takes a last backup.
 	if err := store.Close(); err != nil {
 		log.Fatal(err) // the latest writes may be only on this disk

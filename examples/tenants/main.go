@@ -93,7 +93,7 @@ func (s *service) work(ctx context.Context, name string, db kv.DB) error {
 	if err := db.Stream("placed").SetRetention(ctx, kv.Retention{RemoveConsumed: true}); err != nil {
 		return err
 	}
-	opts := stream.WorkOptions{TTL: time.Minute, SleepAfter: time.Minute} // An idle tenant then writes nothing.
+	opts := stream.WorkOptions{TTL: time.Minute} // A worker that is awake then writes less.
 	return s.placed.Work(ctx, db, "confirmations", opts, s.confirm)
 }
 

@@ -60,7 +60,7 @@ func run(ctx context.Context, dir string, out io.Writer) (err error) {
 	var workers sync.WaitGroup
 	workers.Go(func() {
 		opts := stream.WorkOptions{
-			MaxAttempts: 300, StopTimeout: 20 * time.Second, SleepAfter: time.Minute, Logger: logger,
+			MaxAttempts: 300, StopTimeout: 20 * time.Second, Logger: logger,
 		}
 		// Work logs any error other than the end of its context.
 		_ = emails.Work(working, store, "sender", opts, func(_ context.Context, job stream.Job[email]) error {

@@ -20,7 +20,7 @@ func sendEmails(ctx context.Context, db kv.DB) error {
 	if err := db.Stream("emails").SetRetention(ctx, kv.Retention{RemoveConsumed: true}); err != nil {
 		return err
 	}
-	opts := stream.WorkOptions{MaxAttempts: 300, StopTimeout: 20 * time.Second, SleepAfter: time.Minute}
+	opts := stream.WorkOptions{MaxAttempts: 300, StopTimeout: 20 * time.Second}
 	return emails.Work(ctx, db, "sender", opts, func(ctx context.Context, job stream.Job[Email]) error {
 		return send(ctx, job.Value)
 	})

@@ -84,6 +84,21 @@ func TestAnInstanceSleepsOnlyAfterItsLastJob(t *testing.T) {
 	})
 }
 
+func TestAnInstanceSleepsAfterAMinuteUnlessItIsToldNeverTo(t *testing.T) {
+	embedded(t, func(f fixture) {
+		f.work(stream.WorkOptions{}, commitJob)
+		f.work(stream.WorkOptions{SleepAfter: -1}, commitJob) // as one of release 0.11 with its defaults
+		time.Sleep(59 * time.Second)
+		require.Equal(f, 2, f.consumers("in")[0].Instances)
+		time.Sleep(2 * time.Second)
+		require.Equal(f, 1, f.consumers("in")[0].Instances)
+		time.Sleep(5 * time.Minute)
+		require.Equal(f, 1, f.consumers("in")[0].Instances)
+		f.enqueue(0, 3, stream.Key("k"))
+		f.requireOut("0", "1", "2")
+	})
+}
+
 func TestSleepingWorkersRunDelaysRetriesSnoozesAndTicksInTime(t *testing.T) {
 	both(t, func(f fixture) {
 		opts := drowsy

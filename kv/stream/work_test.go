@@ -549,10 +549,9 @@ func TestWorkDoesNotPoll(t *testing.T) {
 
 func TestWorkRefusesInvalidArguments(t *testing.T) {
 	embedded(t, func(f fixture) {
-		opts := stream.WorkOptions{Concurrency: math.MaxInt, Timeout: -1, MaxAttempts: -1, TTL: 1, Logger: quiet,
-			SleepAfter: -1}
+		opts := stream.WorkOptions{Concurrency: math.MaxInt, Timeout: -1, MaxAttempts: -1, TTL: 1, Logger: quiet}
 		err := ints.Work(f.ctx, f.db, "a/b", opts, nil)
-		for _, field := range []string{"consumer", "Concurrency", "Timeout", "MaxAttempts", "ttl", "SleepAfter", "handle"} {
+		for _, field := range []string{"consumer", "Concurrency", "Timeout", "MaxAttempts", "ttl", "handle"} {
 			require.ErrorContains(f, err, field)
 		}
 		require.ErrorContains(f, kv.Update(f.ctx, f.db, func(tx *kv.Tx) error {
