@@ -2,8 +2,8 @@
 . .ci/flags.sh
 . .ci/origin.sh
 
-# The released commits, from 0.1 on. Every later commit has to support their API and their data.
-releases=(900c330 c73c0b5 5f15072 4583a7c 7f3f550 81d5824 c569e0b 6eff4b1 0dd2fc3 e3f7470)
+# The released commits, from 0.1 on. Every later commit has to open their data.
+releases=(900c330 c73c0b5 5f15072 4583a7c 7f3f550 81d5824 c569e0b 6eff4b1 0dd2fc3 e3f7470 b0cc290)
 last_release=${releases[${#releases[@]} - 1]}
 
 # The packages whose short tests run on other platforms. The other tests need Unix signals, or test

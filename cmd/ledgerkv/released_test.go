@@ -120,6 +120,14 @@ func TestDataOfReleasedCommitsOpens(t *testing.T) {
 			checkRestartInPlace(t, name)
 		})
 	}
+	for _, name := range tier.Pick([]string{"b0cc290-btree-killed"}, []string{
+		"b0cc290-btree-killed", "b0cc290-btree-postponed", "b0cc290-btree-waiting", "b0cc290-pebble-closed",
+	}) {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			checkRestoredCluster(t, name)
+		})
+	}
 }
 
 func (c releasedCluster) checkUsers() {

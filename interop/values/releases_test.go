@@ -14,7 +14,7 @@ import (
 )
 
 // readers are the releases that must be able to read every new row.
-var readers = []string{"4583a7c", "7f3f550", "81d5824", "c569e0b", "6eff4b1", "0dd2fc3", "e3f7470"}
+var readers = []string{"4583a7c", "7f3f550", "81d5824", "c569e0b", "6eff4b1", "0dd2fc3", "e3f7470", "b0cc290"}
 
 // sources has the paths of each release's codecs. The rest of a release only stores their bytes.
 var sources = map[string][]string{
@@ -26,6 +26,7 @@ var sources = map[string][]string{
 	"6eff4b1": {"internal/table/rowcodec/", "internal/base/msgpackscan/"},
 	"0dd2fc3": {"internal/table/rowcodec/", "internal/base/msgpackscan/"},
 	"e3f7470": {"internal/table/rowcodec/", "internal/base/msgpackscan/"},
+	"b0cc290": {"internal/table/rowcodec/", "internal/base/msgpackscan/"},
 }
 
 // releases has the codecs by release and format. It is set only in the binary that rerunWithReleases builds.
