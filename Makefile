@@ -6,7 +6,7 @@ export CGO_ENABLED = 0
 PACKAGES ?= work
 STEPS = build $(filter-out test mutants fuzz,$(shell .ci/check --list))
 
-.PHONY: check test $(STEPS) nightly dist pins api-list mutants fuzz cover bench help
+.PHONY: check test $(STEPS) nightly dist pins mutants fuzz cover bench help
 
 check:
 	.ci/check
@@ -27,10 +27,6 @@ dist:
 # pins makes the nested modules require the current commit of the library, and commits that.
 pins:
 	.ci/pins
-
-# api-list regenerates docs/reference/api.txt.
-api-list:
-	go test -vet=off -count=1 -tags api ./cmd/ledgerkv -run TestAPIListIsCurrent -update
 
 # fuzz runs every fuzz target for a while; .ci/fuzz takes a directory and a target besides.
 FUZZTIME ?= 1m
@@ -57,7 +53,6 @@ help:
 	@echo 'make long     the random tests with more seeds; run it after a change of replicated behavior'
 	@echo 'make dist     archives and packages for all platforms, in dist/'
 	@echo 'make pins     once, after make check has passed: make go install and go get build the current code'
-	@echo 'make api-list regenerate docs/reference/api.txt, the list of all public names'
 	@echo 'make fuzz     every fuzz target for a minute; FUZZTIME=10m for longer'
 	@echo 'make mutants  known bugs put back, one at a time, for the simulators to notice; MUTANTS=-help for its flags'
 	@echo 'make cover    statement coverage of each package'

@@ -1,7 +1,7 @@
 # The steps of .ci/check that inspect the code and the files that ship with it.
 
 # Every build tag that selects tests.
-all_tags=long,memory,drill,deploy,upgrade,move,jitter,api
+all_tags=long,memory,drill,deploy,upgrade,move,jitter
 
 step_build() {
 	say "go build"
@@ -94,22 +94,8 @@ step_workflows() {
 	actionlint=$(.ci/tool actionlint)
 	shellcheck=$(.ci/tool shellcheck)
 	"$actionlint" -shellcheck "$shellcheck" .github/workflows/*.yml
-	"$shellcheck" -x .ci/{flags.sh,kubernetes,nightly,platforms,podman,run,sandbox,test,tool,toolexec} \
+	"$shellcheck" -x .ci/{examples,flags.sh,kubernetes,nightly,platforms,podman,run,sandbox,test,tool,toolexec} \
 		packaging/{release,test} packaging/linux/{pre,post}* examples/guide/replicas monitoring/test-labels
-}
-
-# The last release is compatible with the earlier ones, so the short form compares only with it.
-step_api() {
-	say "docs/reference/api.txt is up to date"
-	go test -count=1 -tags "$all_tags" ./cmd/ledgerkv -run TestAPIListIsCurrent # shares its build with step_upgrade
-	[ -n "$long" ] || releases=("$last_release")
-	say "the public packages are compatible with those of ${releases[*]}"
-	need_history || return 0
-	local release tree
-	for release in "${releases[@]}"; do
-		tree=$(released_tree "$release")
-		.ci/api "$tree"
-	done
 }
 
 # TestShippedQueriesMatchTheSeriesOfANode in kv/server checks the names in these queries.

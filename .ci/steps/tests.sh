@@ -168,15 +168,10 @@ step_upgrade() {
 	upgrade_test TestWorkersShareAConsumer -released-worker "$tmp/worker-$last_release" -worker "$tmp/worker"
 }
 
-step_released() {
-	say "the external tests of $last_release pass with this library"
+step_examples() {
+	say "the README programs, guide snippets and examples of $last_release work with this library"
 	need_history || return 0
-	build_programs
-	if [ -n "$long" ]; then
-		RELEASED_PATIENCE=30s .ci/released-tests
-	else
-		.ci/released-tests --edited
-	fi
+	.ci/examples
 }
 
 step_baseline() {

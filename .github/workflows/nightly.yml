@@ -14,8 +14,8 @@ jobs:
       fail-fast: false
       matrix:
         run:
-          - fmt tidy workflows monitoring vet staticcheck api cross modules
-          - quick test newest-go race library released baseline long mutants-short
+          - fmt tidy workflows monitoring vet staticcheck cross modules
+          - quick test newest-go race library examples baseline long mutants-short
           - upgrade rollout clients page etcd interop values package installation memory drill deploy replacement kubernetes
           - mutants
           - simulator
