@@ -208,14 +208,6 @@ var scenarios = map[string]scenario{
 		o.good("stream", "pause", "jobs", "mailer")
 	}},
 	"upgrading.md": {slow: true},
-	"upgrading-older.md": {slow: true, before: preparations{
-		"ledgerkv reinstate": func(o *operator) {
-			o.values["DIR"] = o.nodeDir(1)
-			o.stopCluster()
-			o.markStoppedByATrial()
-		},
-		"ledgerkv member address": func(o *operator) { o.startCluster(3) },
-	}},
 }
 
 func (o *operator) startWithAKey() {

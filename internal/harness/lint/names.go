@@ -146,12 +146,12 @@ var (
 	link = regexp.MustCompile(`\]\(([^)\s:#"]+)(?:#[^)\s]*)?\)`) // not New[K, V]("name")
 )
 
-// PageNames finds references in the pages (README.md and everything under docs) to things that do
-// not exist: path/file.go:Name, path/file.go, and the targets of relative links.
+// PageNames finds references in the pages (README.md, CHANGELOG.md and everything under docs) to things
+// that do not exist: path/file.go:Name, path/file.go, and the targets of relative links.
 func (t *Tree) PageNames() ([]Finding, error) {
 	var found []Finding
 	for _, page := range t.Pages {
-		if page != "README.md" && !within(page, "docs") {
+		if page != "README.md" && page != "CHANGELOG.md" && !within(page, "docs") {
 			continue
 		}
 		data, err := os.ReadFile(filepath.Join(t.Root, filepath.FromSlash(page)))
