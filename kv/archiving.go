@@ -20,8 +20,8 @@ import (
 //
 // The writers look for lost files, and copy the affected groups again. [Host.Close] takes a last backup.
 //
-// Without RestoreIfEmpty, a restored or recovered cluster archives only after a takeover; see
-// archive.BackupOptions.TakeOver.
+// A cluster that was restored by hand or recovered takes the archive over with a full backup, once the old one is
+// gone. If the old one has another secret, or has made a backup since, that needs archive.BackupOptions.TakeOver.
 //
 // The cluster keeps accepting writes if archiving fails. The failure is logged, counted in the
 // metrics and shown as a warning in the node's status. So that archiving can catch up later, each
@@ -54,9 +54,8 @@ type ArchiveOptions struct {
 	// once if it has stopped cleanly, and otherwise after about 20 s without a sign of it. They never restore
 	// the archive of a cluster with another secret. See docs/operations/backup.md.
 	//
-	// The restored cluster appends to the archive, so its first backup is an ordinary increment. A cluster that was
-	// restored by hand or recovered takes the archive over with a full backup, once the old one is gone. Neither
-	// does so if the old one has made a backup since the restore.
+	// The restored cluster appends to the archive, so its first backup is an ordinary increment. It does not if the
+	// old one has made a backup since the restore.
 	RestoreIfEmpty bool
 	// Decrypt reverses Encrypt, for RestoreIfEmpty and [Host.RestoreGroup]. Each node also tries it in the
 	// background when it starts, and warns in its log and status if it fails.

@@ -65,7 +65,7 @@ func (p *placed) restore(as kv.RestoreArchiveOptions) *kv.Host {
 
 // restored returns a store's value after a restore, or "" if there is no such store.
 func (p *placed) restored(name string, at time.Time) string {
-	h := p.restore(kv.RestoreArchiveOptions{Time: at})
+	h := p.restore(kv.RestoreArchiveOptions{Time: at, Rehearsal: true})
 	defer h.Close()
 	if h.Store(name) == nil {
 		return ""
@@ -140,7 +140,7 @@ func TestAGroupIsArchivedWhoeverLeadsOrIsNamed(t *testing.T) {
 	})
 }
 
-func TestARestoredClusterArchivesOnlyAfterATakeover(t *testing.T) {
+func TestARestoreBesideItsOwnerArchivesOnlyAfterATakeover(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p, ctx := newPlaced(t, 3), t.Context()
 		time.Sleep(6 * time.Second)

@@ -26,7 +26,7 @@ const (
 // A group that is placed only on other nodes fails with archive.ErrNotHeld, and the others are backed
 // up. Call Backup on one of that group's nodes as well, or use client.Client.Backup, which reads all nodes.
 //
-// With RestoreIfEmpty, a restored cluster takes its archive over in the background. Backup waits up
+// With HostOptions.Archive, a restored cluster takes its archive over in the background. Backup waits up
 // to 5 s for that before it fails with archive.ErrOtherCluster.
 //
 // If a group has no leader for 5 s, Backup fails with archive.ErrNoMajority. With
@@ -60,7 +60,7 @@ func (h *Host) Backup(ctx context.Context, a *archive.Archive, opts archive.Back
 
 // mayInheritArchive reports whether the continuous backups may take the archive over from an ancestor.
 func (h *Host) mayInheritArchive() bool {
-	return h.Options().Archive.RestoreIfEmpty && h.Node().Timeline() != 0 && !h.Node().Rehearsal()
+	return h.Options().Archive.Storage != nil && h.Node().Timeline() != 0 && !h.Node().Rehearsal()
 }
 
 // exportedGroups returns the groups of this node, as a backup reads them.

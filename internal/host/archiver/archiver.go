@@ -42,10 +42,8 @@ type Archiver struct {
 	evidence *evidence
 	// takeover is the evidence on which the next backup may take the archive over, or nil.
 	takeover *evidence
-	// inquiry asks for the owner while the standing is waitsForOwner, and before a mere copy closes.
+	// inquiry asks for the owner while the standing is waitsForOwner.
 	inquiry *Inquiry
-	// unanswered is set if the owner has not answered the question of this closing node.
-	unanswered bool
 	// holds keep unarchived log entries from being trimmed, by group.
 	holds map[node.GroupID]*heldLog
 	// pending are the snapshots that an earlier run has requested, by group.
@@ -181,7 +179,8 @@ func (a *Archiver) runInRole(ctx context.Context) {
 				if standingErr == nil && (refused || err == nil) { // An outage does not resolve a refusal.
 					a.state.Refused.Store(refused)
 				}
-				a.report(&a.state.Problem, "archiving", cmp.Or(standingErr, a.explainRefusal(err), a.overdue()))
+				problem := cmp.Or(standingErr, a.explainRefusal(err), a.awaitedOwner(), a.overdue())
+				a.report(&a.state.Problem, "archiving", problem)
 			}
 		}
 		if err != nil {

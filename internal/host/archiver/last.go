@@ -89,11 +89,6 @@ func (a *Archiver) checkOut(job context.Context) {
 		}
 	}
 	if err := a.retryLastBackup(ctx, d); err != nil {
-		// An owner that has just crashed looks like a running one, but its next replicas would undo the restore.
-		if errors.Is(err, archive.ErrOtherCluster) && a.closesAsCopy(ctx, d) {
-			a.unanswered = a.ownerFailsToAnswer(ctx)
-			a.noteUnarchived(d)
-		}
 		d.err = a.reportLastBackup(job, d, err)
 		return
 	}
@@ -156,19 +151,6 @@ func (a *Archiver) retryLastBackup(ctx context.Context, d *departure) (failure e
 			return failure
 		}
 	}
-}
-
-// closesAsCopy reports whether Finish would succeed only because the archive's owner may be running.
-func (a *Archiver) closesAsCopy(ctx context.Context, d *departure) bool {
-	if !a.isUnarchivedRestore() || !a.mayBeCopy() || len(*d.unarchived.Load()) > 0 {
-		return false
-	}
-	for _, peers := range a.presence.node.Keepers(ctx, d.writes) {
-		if !peers.Any {
-			return true
-		}
-	}
-	return false
 }
 
 // isRefusal reports whether another attempt at a backup would fail in the same way.

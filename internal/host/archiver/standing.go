@@ -9,7 +9,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/ledgerkv/ledgerkv/internal/base/clock"
 	"github.com/ledgerkv/ledgerkv/internal/store/export"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
 	"github.com/ledgerkv/ledgerkv/node"
@@ -22,7 +21,13 @@ const (
 	ownerSilence = idleBackupInterval + time.Minute
 	// takeBackFor is for how long after an automatic restore the former owner may take the archive back.
 	takeBackFor = 4 * time.Minute
+
+	takeOverCommand = `run "ledgerkv backup create --take-over ARCHIVE" once (in Go, set BackupOptions.TakeOver)`
+	wayOut          = "give this cluster its own archive or, if it replaces that one, " + takeOverCommand
 )
+
+var errOwnerMayRun = fmt.Errorf("%w, which may still run: this one was restored or recovered, and takes the archive "+
+	"over once that one has stopped or is silent; otherwise %s", archive.ErrOtherCluster, wayOut)
 
 // standing is a cluster's relation to the archive.
 type standing int
@@ -135,8 +140,6 @@ func (a *Archiver) updateStanding(ctx context.Context, closing bool) error {
 		if closing || !a.hasNewWrites() {
 			next = noClaim
 		}
-	case !a.opts.RestoreIfEmpty:
-		next = noClaim // Only an operator's backup takes the archive over.
 	case next == waitsForOwner && a.hasOtherSecret():
 		next = noClaim // This may be another service's copy, and the owner may only be stopped for the night.
 	case next == waitsForOwner && a.ownerIsGone(ctx, e):
@@ -163,22 +166,34 @@ func (a *Archiver) hasOtherSecret() bool {
 	return a.evidence != nil && !a.evidence.acceptsSecrets(secretsOf(a.host.Settings.TLS))
 }
 
-// explainRefusal names the secret in the error of a backup, if that keeps a restored cluster from the archive.
+// explainRefusal names the cause and the way out, if the archive refuses the backup of a restored cluster.
 func (a *Archiver) explainRefusal(err error) error {
-	if errors.Is(err, archive.ErrOtherCluster) && a.lacksRestore() && a.hasOtherSecret() {
-		return fmt.Errorf("%w: it has another secret; give this cluster its own archive or, if it replaces that one, "+
-			`run "ledgerkv backup create --take-over ARCHIVE" once (in Go, set BackupOptions.TakeOver)`,
-			archive.ErrOtherCluster)
+	if !errors.Is(err, archive.ErrOtherCluster) || !a.lacksRestore() {
+		return err
+	}
+	switch standing := a.standing.load(); {
+	case a.hasOtherSecret():
+		return fmt.Errorf("%w: it has another secret; %s", archive.ErrOtherCluster, wayOut)
+	case standing == onlyCopy:
+		return fmt.Errorf("%w: it has taken a backup since this one was restored or recovered; %s",
+			archive.ErrOtherCluster, wayOut)
+	case standing == waitsForOwner:
+		return errOwnerMayRun
 	}
 	return err
 }
 
-// lacksRestore reports whether the cluster's origin counts like an unarchived write, because an automatic restore
-// would undo it.
-func (a *Archiver) lacksRestore() bool { return a.isUnarchivedRestore() && !a.mayBeCopy() }
+// awaitedOwner returns the problem of a cluster that takes no backups because it waits for the archive's owner.
+func (a *Archiver) awaitedOwner() error {
+	if a.standing.load() == waitsForOwner {
+		return errOwnerMayRun
+	}
+	return nil
+}
 
-// isUnarchivedRestore reports whether the cluster may come from a restore by hand or a recovery that has no backup yet.
-func (a *Archiver) isUnarchivedRestore() bool {
+// lacksRestore reports whether the cluster may come from a restore by hand or a recovery that has no backup yet. That
+// counts like an unarchived write, because an automatic restore would undo it.
+func (a *Archiver) lacksRestore() bool {
 	e, timeline := a.evidence, uint64(a.host.Node.Timeline())
 	switch {
 	case timeline == 0, a.host.Node.Rehearsal(), a.presence.archived.Load():
@@ -189,39 +204,6 @@ func (a *Archiver) isUnarchivedRestore() bool {
 		return true
 	}
 	return e.claims[timeline].Version == 0 // After an automatic restore, the next one has the same result.
-}
-
-// mayBeCopy reports whether the cluster never takes the archive by itself, and the owner may be running.
-func (a *Archiver) mayBeCopy() bool {
-	e := a.evidence
-	if a.opts.RestoreIfEmpty || e == nil || e.main == nil || a.unanswered {
-		return false
-	}
-	return len(e.clusters) == 0 || (!e.hasStopped() && !a.ownerIsSilent(e))
-}
-
-// ownerFailsToAnswer asks the owner for a sign of life, and waits for it. It returns false if the owner can't be asked.
-func (a *Archiver) ownerFailsToAnswer(ctx context.Context) bool {
-	before, q := a.evidence, a.inquiry
-	if !before.clusters[before.owner].listen() {
-		return false
-	}
-	ctx, cancel := context.WithTimeout(ctx, unrecordedWait)
-	defer cancel()
-	for {
-		verdict := q.look(ctx, nil)
-		switch now := q.seen.evidence; {
-		case verdict == nil:
-			return true
-		case errors.Is(verdict, archive.ErrOtherCluster), isDenied(q.unwritable):
-			return false
-		case now != nil && now.changedSince(before):
-			return len(now.claims) > len(before.claims) // A new claim is from replicas that undo the restore.
-		}
-		if clock.Sleep(ctx, lookInterval) != nil {
-			return true // A failing archive does not show that the owner runs.
-		}
-	}
 }
 
 func (a *Archiver) ownerIsSilent(e *evidence) bool {

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io/fs"
 	"sync/atomic"
-	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -20,15 +19,12 @@ import (
 // share is a storage whose writes take some time, and can fail.
 type share struct {
 	archive.Storage
-	denied, full atomic.Bool
+	denied atomic.Bool
 }
 
 func (s *share) Put(ctx context.Context, name string, data []byte) error {
 	if s.denied.Load() {
 		return fs.ErrPermission
-	}
-	if s.full.Load() {
-		return syscall.ENOSPC
 	}
 	time.Sleep(50 * time.Millisecond)
 	return s.Storage.Put(ctx, name, data)
@@ -45,39 +41,70 @@ func startService(t *testing.T, nodes int, storage archive.Storage) *kvtest.Clus
 	return c
 }
 
-func TestCloseAsksWhetherARestoreByHandIsOnlyACopy(t *testing.T) {
+func TestARestoreByHandTakesTheArchiveOrSaysWhyNot(t *testing.T) {
 	for name, test := range map[string]struct {
-		crashed, readOnly, full bool
-		want                    error
-		within                  time.Duration
+		crashed, backsUp, readOnly, rehearsal bool
+		// problem is in the node's problems after a minute. Close then fails, except in a rehearsal.
+		problem string
 	}{
-		"the owner has just crashed": {crashed: true, want: archive.ErrOtherCluster, within: 25 * time.Second},
-		"the archive is full":        {crashed: true, full: true, want: archive.ErrOtherCluster, within: time.Minute},
-		"the owner runs":             {within: 8 * time.Second},
-		"the owner can't be asked":   {readOnly: true, within: 2 * time.Second},
+		"the owner has just crashed": {crashed: true},
+		"the owner runs":             {problem: "may still run.*--take-over"},
+		"the owner has backed up":    {backsUp: true, crashed: true, problem: "a backup since.*--take-over"},
+		"the owner can't be asked":   {readOnly: true, problem: "permission denied"},
+		"a rehearsal":                {crashed: true, rehearsal: true, problem: "rehearsal"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				dir := archive.Dir(t.TempDir())
+				backups := archive.New(dir, archive.Options{})
 				owner := startService(t, 1, dir)
-				if test.crashed {
-					owner.Crash(0)
-				}
+				id := owner.Host(0).Node().Cluster().ID
 				storage := &share{Storage: dir}
 				storage.denied.Store(test.readOnly)
-				storage.full.Store(test.full)
 				job := kvtest.NewWith(t, 1, kvtest.Options{Configure: func(_ int, opts *kv.HostOptions) {
 					opts.Archive.Storage = storage
-					as := kv.RestoreArchiveOptions{Dir: opts.Node.Dir, FS: opts.Node.FS, Node: opts.Node.ID}
-					_, err := kv.RestoreArchive(t.Context(), archive.New(dir, archive.Options{}), as)
+					_, err := kv.RestoreArchive(t.Context(), backups, kv.RestoreArchiveOptions{
+						Dir: opts.Node.Dir, FS: opts.Node.FS, Node: opts.Node.ID, Rehearsal: test.rehearsal,
+					})
 					require.NoError(t, err)
+					if test.backsUp {
+						time.Sleep(time.Second)
+						_, err = owner.Store(0).Put(t.Context(), []byte("later"), nil)
+						require.NoError(t, err)
+						time.Sleep(6 * time.Second)
+					}
+					if test.crashed {
+						owner.Crash(0)
+					}
 				}})
-				began := time.Now()
-				require.ErrorIs(t, job.Host(0).Close(), test.want)
-				require.Less(t, time.Since(began), test.within)
+				h := job.Host(0)
+				time.Sleep(6 * time.Second)
+				require.NotEmpty(t, archiveProblem(h), "the cluster has no backup yet")
+				time.Sleep(time.Minute)
+				if test.problem == "" {
+					require.Empty(t, archiveProblem(h))
+					id = h.Node().Cluster().ID
+				}
+				require.Regexp(t, test.problem, archiveProblem(h))
+				err := h.Close()
+				require.Equal(t, test.problem != "" && !test.rehearsal, err != nil, "Close returns %v", err)
+				job.Crash(0)
+				catalog, err := backups.Open(t.Context())
+				require.NoError(t, err)
+				require.Equal(t, id, catalog.Lineage[0])
 			})
 		})
 	}
+}
+
+// archiveProblem returns the causes of a host's problems with its archive.
+func archiveProblem(h *kv.Host) (causes string) {
+	for _, p := range h.Problems() {
+		if p.Code == "archive" {
+			causes += p.Cause
+		}
+	}
+	return causes
 }
 
 func TestABackupByHandMayFollowAnAutomaticRestoreAtOnce(t *testing.T) {

@@ -73,9 +73,8 @@ const (
 
 var (
 	// Close has to overcome the passing obstacles, and may report the others.
-	passingObstacles = []obstacle{noObstacle, crashedOwner, slowCopy}
-	obstacles        = append(passingObstacles,
-		longCopy, archiveDown, archiveReadOnly, ownerRanOn, noRestoreIfEmpty, looksLikeACopy)
+	passingObstacles = []obstacle{noObstacle, crashedOwner, slowCopy, noRestoreIfEmpty, looksLikeACopy}
+	obstacles        = append(passingObstacles, longCopy, archiveDown, archiveReadOnly, ownerRanOn)
 )
 
 func (r *run) goBackInAnyWay() {
