@@ -51,8 +51,11 @@ func (p *placed) put(name string, on int, value string) {
 	require.NoError(p.t, err)
 }
 
-func (p *placed) restore(as kv.RestoreArchiveOptions) *kv.Host {
-	opts := kv.HostOptions{Groups: p.Host(0).Options().Groups, Archive: kv.ArchiveOptions{Storage: p.storage}}
+// restore opens a restored node that has no archive.
+func (p *placed) restore(as kv.RestoreArchiveOptions) *kv.Host { return p.restoreWith(nil, as) }
+
+func (p *placed) restoreWith(storage archive.Storage, as kv.RestoreArchiveOptions) *kv.Host {
+	opts := kv.HostOptions{Groups: p.Host(0).Options().Groups, Archive: kv.ArchiveOptions{Storage: storage}}
 	as.Dir = "data"
 	as.FS = disk.New(1)
 	opts.Node.Dir = as.Dir
@@ -65,7 +68,7 @@ func (p *placed) restore(as kv.RestoreArchiveOptions) *kv.Host {
 
 // restored returns a store's value after a restore, or "" if there is no such store.
 func (p *placed) restored(name string, at time.Time) string {
-	h := p.restore(kv.RestoreArchiveOptions{Time: at, Rehearsal: true})
+	h := p.restore(kv.RestoreArchiveOptions{Time: at})
 	defer h.Close()
 	if h.Store(name) == nil {
 		return ""
@@ -144,8 +147,8 @@ func TestARestoreBesideItsOwnerArchivesOnlyAfterATakeover(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p, ctx := newPlaced(t, 3), t.Context()
 		time.Sleep(6 * time.Second)
-		rehearsal := p.restore(kv.RestoreArchiveOptions{Rehearsal: true})
-		successor := p.restore(kv.RestoreArchiveOptions{})
+		rehearsal := p.restoreWith(p.storage, kv.RestoreArchiveOptions{Rehearsal: true})
+		successor := p.restoreWith(p.storage, kv.RestoreArchiveOptions{})
 		require.Equal(t, p.Host(0).Node().Lineage(), successor.Node().Lineage()[1:])
 		p.put("kv", 0, "production")
 		past := undo.Options{All: true, Time: time.Now(), Archive: p.archive}
