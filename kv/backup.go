@@ -17,34 +17,49 @@ import (
 // ErrNotEmpty means that Restore found keys in the store, and RestoreOptions.Overwrite is not set.
 var ErrNotEmpty = backup.ErrNotEmpty
 
-// Backup writes all keys and values to w, as of a single revision, but no streams. To back up everything,
-// use an archive: set [Options.Archive], or call [Host.Backup].
+// Backup writes all keys and values to w, as of a single revision. It fails if the store has streams, which
+// the format can't hold. Use an archive then: set [Options.Archive], or call [Host.Backup].
 //
 // Backup does not block writes to the store. The backup has the same format as the output of
 // "ledgerkv backup". The backup contains a checksum, which Restore and "ledgerkv restore" verify.
 // After an error, w holds an incomplete backup.
 //
 // The backup also includes users, roles, quotas, the hashes of authentication tokens, and the
-// leases that the keys are attached to. If the store has streams, Backup logs a warning, and so
-// does a later Restore.
+// leases that the keys are attached to.
 //
 // Automatic compaction waits for a backup, within the limits in docs/reference/limits.md. Beyond those, or after
 // [Store.Compact], Backup can fail with ErrCompacted.
 func (s *Store) Backup(ctx context.Context, w io.Writer) error {
+	err := s.writeBackup(ctx, w, false)
+	if errors.Is(err, backup.ErrStreams) {
+		return fmt.Errorf("%w (in Go: Host.Backup, or Store.BackupKeys)", err)
+	}
+	return err
+}
+
+// BackupKeys is like [Store.Backup], but leaves out the store's streams and their jobs, as
+// "ledgerkv backup --keys-only" does. If there are any, it logs a warning, and so does a later Restore.
+func (s *Store) BackupKeys(ctx context.Context, w io.Writer) error {
+	return s.writeBackup(ctx, w, true)
+}
+
+func (s *Store) writeBackup(ctx context.Context, w io.Writer, keysOnly bool) error {
 	state, err := s.Access(ctx)
 	if err != nil {
 		return err
 	}
-	list, err := s.Streams(ctx, StreamListOptions{Limit: 1})
-	if err != nil {
-		return err
+	streams := false
+	extras := backup.Extras{Access: state, KeysOnly: keysOnly}
+	extras.HasStreams = func(ctx context.Context, _ Revision) (bool, error) {
+		list, err := s.Streams(ctx, StreamListOptions{Limit: 1})
+		streams = len(list.Streams) > 0
+		return streams, err
 	}
-	extras := backup.Extras{Access: state, StreamsOmitted: len(list.Streams) > 0}
 	extras.Leases = func(ctx context.Context, _ Revision) ([]LeaseStatus, bool, error) {
 		all, err := kvmachine.CurrentLeases(ctx, s.replica) // This replica is at least as new as the keys.
 		return all, true, err
 	}
-	if _, err = backup.Write(ctx, s, Linearizable, extras, w); err == nil && extras.StreamsOmitted {
+	if _, err = backup.Write(ctx, s, Linearizable, extras, w); err == nil && streams {
 		s.warn("the store has streams, which the backup does not include")
 	}
 	return err

@@ -21,7 +21,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
-func TestBackupAndRestoreWarnOfStreams(t *testing.T) {
+func TestBackupRefusesStreamsAndBackupKeysWarnsOfThem(t *testing.T) {
 	t.Parallel()
 	ctx := testContext(t)
 	logFile, err := os.Create(filepath.Join(t.TempDir(), "log"))
@@ -33,11 +33,14 @@ func TestBackupAndRestoreWarnOfStreams(t *testing.T) {
 	require.NoError(t, err)
 	for range 2 { // without a stream, and with one
 		var file bytes.Buffer
-		require.NoError(t, store.Backup(ctx, &file))
+		require.NoError(t, store.BackupKeys(ctx, &file))
 		require.NoError(t, kv.Restore(ctx, store, &file, kv.RestoreOptions{}))
 		_, err = store.Stream("events").Append(ctx, b("1"))
 		require.NoError(t, err)
 	}
+	var refused bytes.Buffer
+	require.Regexp(t, "backup create.*--keys-only.*BackupKeys", store.Backup(ctx, &refused))
+	require.Zero(t, refused.Len())
 	require.NoError(t, store.Close())
 	logged, err := os.ReadFile(logFile.Name())
 	require.NoError(t, err)

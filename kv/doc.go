@@ -32,7 +32,7 @@
 //   - Old revisions are compacted by age and size; see [DefaultKeepHistory] and [Store.KeepHistory].
 //   - [Host.Backup] takes one backup, [RestoreArchive] restores one, and package [archive] verifies and
 //     prunes them; see docs/operations/backup.md.
-//   - [Store.Backup] and [Restore] copy one store's keys through a file, without its streams.
+//   - [Store.Backup] and [Restore] copy a store that has no streams through a file.
 //   - [OpenReadOnly] reads a stopped node's directory. [Recover] revives a cluster that has lost its majority.
 //   - [Options.Groups] adds stores, a [Log] or your own state machine. [OpenHost] starts a node
 //     without the default store "kv".

@@ -4,6 +4,6 @@
 //	written, err := backupfile.Write(ctx, from, w, backupfile.WriteOptions{})
 //	restored, err := backupfile.Restore(ctx, to, r, backupfile.RestoreOptions{})
 //
-// The file has the format of kv.Store.Backup. It holds keys, leases, users and quotas, but no streams or logs;
-// [client.Client.Backup] includes those.
+// The file has the format of kv.Store.Backup. It holds keys, leases, users and quotas, but no streams or logs, so
+// Write refuses a store with streams. [client.Client.Backup] includes those.
 package backupfile

@@ -19,6 +19,8 @@ type WriteOptions struct {
 	Level client.ReadLevel
 	// AllowMissingLeases accepts that the leases can't be listed. Restored keys then never expire.
 	AllowMissingLeases bool
+	// KeysOnly leaves out the store's streams and their jobs. By default, Write fails if there are any.
+	KeysOnly bool
 }
 
 // Written describes a backup.
@@ -30,10 +32,13 @@ type Written struct {
 }
 
 // Write writes the client's store to w, as of one revision. After an error, w holds an incomplete backup, which
-// Restore refuses. A local backup fails if a node without a leader has applied only part of its log.
+// Restore refuses. Write fails if the store has streams, unless opts.KeysOnly is set. A local backup fails if a node
+// without a leader has applied only part of its log.
 func Write(ctx context.Context, c *client.Client, w io.Writer, opts WriteOptions) (Written, error) {
 	s := &source{client: c, opts: opts}
-	extras := backup.Extras{Leases: s.leases, WithoutMajority: opts.Level == client.Local}
+	extras := backup.Extras{
+		Leases: s.leases, HasStreams: s.hasStreams, KeysOnly: opts.KeysOnly, WithoutMajority: opts.Level == client.Local,
+	}
 	var err error
 	if extras.WithoutMajority {
 		s.warn("the backup has no users, roles, tokens and quotas, as these need a leader")
@@ -44,16 +49,13 @@ func Write(ctx context.Context, c *client.Client, w io.Writer, opts WriteOptions
 	if err != nil {
 		return Written{}, err
 	}
-	list, err := c.Streams(ctx, model.StreamListOptions{Limit: 1, Level: opts.Level})
-	// An older node has no streams. A user who may not list them may not read all keys either.
-	if err != nil && !errors.Is(err, client.ErrUnsupported) && !errors.Is(err, client.ErrDenied) {
-		return Written{}, err
+	found, err := backup.Write(ctx, c, opts.Level, extras, w)
+	if errors.Is(err, backup.ErrStreams) {
+		return Written{}, fmt.Errorf("%w (in Go: Client.Backup, or WriteOptions.KeysOnly)", err)
 	}
-	if len(list.Streams) > 0 {
-		extras.StreamsOmitted = true
+	if s.streams {
 		s.warn(backup.StreamsNote)
 	}
-	found, err := backup.Write(ctx, c, opts.Level, extras, w)
 	return Written{Keys: found.Count, Revision: client.Revision(found.Revision), Warnings: s.warnings}, err
 }
 
@@ -62,9 +64,25 @@ type source struct {
 	client   *client.Client
 	opts     WriteOptions
 	warnings []string
+	// streams is the last result of hasStreams.
+	streams bool
 }
 
 func (s *source) warn(text string) { s.warnings = append(s.warnings, text) }
+
+// hasStreams is backup.Extras.HasStreams.
+func (s *source) hasStreams(ctx context.Context, revision model.Revision) (bool, error) {
+	at := s.opts.Level
+	if at.OfReplica() && revision > 0 {
+		at = client.AtLeastRevision(revision)
+	}
+	list, err := s.client.Streams(ctx, model.StreamListOptions{Limit: 1, Level: at})
+	if errors.Is(err, client.ErrUnsupported) { // An older node has no streams.
+		return false, nil
+	}
+	s.streams = len(list.Streams) > 0
+	return s.streams, err
+}
 
 // leases is backup.Extras.Leases.
 func (s *source) leases(ctx context.Context, revision model.Revision) ([]model.LeaseStatus, bool, error) {

@@ -83,7 +83,22 @@ func TestBackupAndRestore(t *testing.T) {
 
 	require.Empty(t, s.run("backup").err)
 	require.Zero(t, s.runIn("then append events lost\n", "txn").status)
-	withStreams := s.run("backup")
+	dir := t.TempDir()
+	earlier := filepath.Join(dir, "earlier.json")
+	require.NoError(t, os.WriteFile(earlier, []byte("kept"), 0o600))
+	for _, args := range [][]string{{earlier}, {filepath.Join(dir, "new.json")}, {"-"}, {"--local"}} {
+		r := s.run(append([]string{"backup"}, args...)...)
+		require.Equal(t, cli.ExitFailed, r.status, args)
+		require.Regexp(t, "backup create.*--keys-only", r.err)
+		require.Empty(t, r.out)
+	}
+	left, err := filepath.Glob(filepath.Join(dir, "*"))
+	require.NoError(t, err)
+	require.Equal(t, []string{earlier}, left)
+	kept, err := os.ReadFile(earlier)
+	require.NoError(t, err)
+	require.Equal(t, "kept", string(kept))
+	withStreams := s.run("backup", "--keys-only")
 	require.Contains(t, withStreams.err, backupcmd.StreamsNote)
 	require.Equal(t, backupcmd.StreamsNotRestored+"\n", s.runIn(withStreams.out, "restore", "--overwrite").err)
 }
@@ -234,13 +249,13 @@ func TestBackupsNeedLeasesAndKeepTheirOwners(t *testing.T) {
 	alice := s.as("alice")
 	alice.good("put", "a/k", "v", "--ttl", "1h")
 	bob := s.as("bob")
-	refused := bob.run("backup")
+	refused := bob.run("backup", "--keys-only")
 	require.Equal(t, cli.ExitFailed, refused.status)
 	require.Contains(t, refused.err, "--allow-missing-leases")
-	require.Zero(t, bob.run("backup", "--allow-missing-leases").status)
+	require.Zero(t, bob.run("backup", "--keys-only", "--allow-missing-leases").status)
 
 	other := oneNode(t)
-	r := other.runIn(s.run("backup").out, "restore")
+	r := other.runIn(s.run("backup", "--keys-only").out, "restore")
 	require.Zero(t, r.status, r.err)
 	other.flags = s.flags
 	require.Equal(t, s.good("token", "list"), other.good("token", "list"), "the token of the restore is gone")

@@ -22,7 +22,7 @@ import (
 func fileOf(t *testing.T, s *kv.Store) string {
 	t.Helper()
 	var file bytes.Buffer
-	require.NoError(t, s.Backup(t.Context(), &file))
+	require.NoError(t, s.BackupKeys(t.Context(), &file))
 	return file.String()
 }
 

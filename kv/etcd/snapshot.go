@@ -28,6 +28,8 @@ const snapshotPart = 64 << 10
 // in a temporary file, because its length is sent first, and a slow client must not outlast the
 // store's history.
 //
+// It leaves out streams, which etcd's clients can't reach.
+//
 // A member without a leader sends its own data, as etcd does. That file is marked as such.
 func (m *maintenance) Snapshot(_ *pb.SnapshotRequest, stream pb.Maintenance_SnapshotServer) error {
 	var file *os.File // It is created once the caller is allowed, and anew for each attempt.
@@ -51,7 +53,7 @@ func (m *maintenance) Snapshot(_ *pb.SnapshotRequest, stream pb.Maintenance_Snap
 			return write(ctx, file)
 		})
 	}
-	err := save(&kv.Linearizable, m.store.Backup)
+	err := save(&kv.Linearizable, m.store.BackupKeys)
 	if errors.Is(err, rpctypes.ErrGRPCNoLeader) && !requiresLeader(stream.Context()) && m.isSurvivor() {
 		err = save(nil, m.backUpSurvivor)
 	}
@@ -91,7 +93,7 @@ func (m *maintenance) backUpSurvivor(ctx context.Context, out io.Writer) error {
 	if err := store.Run(ctx, func(*ledger.Record) bool { return false }); err != nil {
 		return err
 	}
-	all, streams, err := replay.WriteBackup(ctx, store.Machine, out)
+	all, streams, err := replay.WriteBackup(ctx, store.Machine, out, true)
 	if err == nil {
 		m.opts.Logger.Warn("an etcd snapshot was taken without a majority; it may lack acknowledged writes, "+
 			`and have some that were never committed; see docs/operations/recovery.md, "The majority is lost"`,

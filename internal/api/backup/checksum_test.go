@@ -35,8 +35,9 @@ func sample(t *testing.T) string {
 	}
 	live := []model.LeaseStatus{{ID: 9, TTL: time.Hour}, {ID: 1<<63 + 1, TTL: 1500 * time.Millisecond}}
 	extras := Extras{
-		Access: state, StreamsOmitted: true, WithoutMajority: true,
-		Leases: func(context.Context, model.Revision) ([]model.LeaseStatus, bool, error) { return live, true, nil },
+		Access: state, KeysOnly: true, WithoutMajority: true,
+		HasStreams: func(context.Context, model.Revision) (bool, error) { return true, nil },
+		Leases:     func(context.Context, model.Revision) ([]model.LeaseStatus, bool, error) { return live, true, nil },
 	}
 	var out bytes.Buffer
 	_, err = Write(t.Context(), items, model.Local, extras, &out)

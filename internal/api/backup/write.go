@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 
@@ -74,10 +75,28 @@ type Extras struct {
 	// Leases lists the leases at or after the revision of the keys. It is called only if a key has a
 	// lease. If ok is false, the file has no TTLs, and its keys are restored without leases.
 	Leases func(context.Context, model.Revision) (list []model.LeaseStatus, ok bool, err error)
-	// StreamsOmitted records that the store had streams, so that a restore can report their loss.
-	StreamsOmitted bool
+	// HasStreams reports whether the store has streams, at or after a revision. Nil stands for none.
+	HasStreams func(context.Context, model.Revision) (bool, error)
+	// KeysOnly accepts a store with streams. The file records that it had some, so that a restore can report their loss.
+	KeysOnly bool
 	// WithoutMajority records that no majority confirmed the state, which may lack acknowledged writes.
 	WithoutMajority bool
+}
+
+// ErrStreams refuses a backup that would lack the store's streams.
+var ErrStreams = errors.New(`the store has streams, whose messages and jobs a backup file can't hold: ` +
+	`back up everything with "ledgerkv backup create", or leave the streams out with --keys-only`)
+
+// omitsStreams reports whether the backup lacks streams, and fails if that was not asked for.
+func (e *Extras) omitsStreams(ctx context.Context, revision model.Revision) (bool, error) {
+	if e.HasStreams == nil {
+		return false, nil
+	}
+	has, err := e.HasStreams(ctx, revision)
+	if err == nil && has && !e.KeysOnly {
+		err = ErrStreams
+	}
+	return has, err
 }
 
 // leasedItem is an item as a backup has it.
@@ -91,6 +110,9 @@ type leasedItem struct {
 func Write(
 	ctx context.Context, store paging.Store, level model.ReadLevel, extras Extras, out io.Writer,
 ) (Found, error) {
+	if _, err := extras.omitsStreams(ctx, 0); err != nil {
+		return Found{}, err
+	}
 	sum := newTextSum()
 	w := bufio.NewWriterSize(io.MultiWriter(out, sum), 64<<10)
 	fmt.Fprintf(w, `{%q: %s, "items": [`, versionMember, version)
@@ -108,6 +130,11 @@ func Write(
 	if err != nil {
 		return all, err
 	}
+	// A transaction since the first check may have written a row, and the first job of a new stream.
+	omitted, err := extras.omitsStreams(ctx, model.Revision(all.Revision))
+	if err != nil {
+		return all, err
+	}
 	fmt.Fprint(w, "], ")
 	if len(used) > 0 {
 		live, ok, err := extras.Leases(ctx, model.Revision(all.Revision))
@@ -121,7 +148,7 @@ func Write(
 	if err := writeAccess(w, extras.Access); err != nil {
 		return all, err
 	}
-	if extras.StreamsOmitted {
+	if omitted {
 		fmt.Fprint(w, `"streams_omitted": true, `)
 	}
 	if extras.WithoutMajority {

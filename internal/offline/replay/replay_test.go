@@ -115,7 +115,7 @@ func TestARunningStoreIsReplayedUpToItsCommitIndex(t *testing.T) {
 	require.Equal(t, "new", valueIn(t, past.Machine))
 
 	var file bytes.Buffer
-	written, streams, err := replay.WriteBackup(t.Context(), past.Machine, &file)
+	written, streams, err := replay.WriteBackup(t.Context(), past.Machine, &file, false)
 	require.NoError(t, err)
 	require.EqualValues(t, 1, written.Count)
 	require.EqualValues(t, past.Revision(), written.Revision)

@@ -17,6 +17,8 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/base/fs"
 )
 
+const keysOnlyUsage = "leave out the store's streams and their jobs, instead of failing"
+
 func backupVerb() cli.Verb {
 	return cli.Verb{
 		Name: "backup", Args: "[FILE]", Max: 1,
@@ -24,8 +26,11 @@ func backupVerb() cli.Verb {
 		Long: `Writes all keys and values of a running store, as of one revision, to FILE or standard output. The
 backup is JSON with a checksum; load it with "restore". The backup includes the keys' leases, which
 needs the right "lease". If you have admin rights and do not pass --local, the
-backup also includes the store's users, roles, quotas and token hashes. Streams are not included.
-For an incremental backup, or a backup of the whole cluster, use "backup create".
+backup also includes the store's users, roles, quotas and token hashes.
+
+The file can't hold streams, so the command fails for a store that has any, unless you pass
+--keys-only. For streams and their jobs, an incremental backup, or a backup of the whole cluster, use
+"backup create".
 
 Unless FILE is a pipe, a device or "-", it is written under a temporary name ending in .tmp, and
 renamed once it is complete and flushed. The command reads the keys in pages, and --timeout applies
@@ -42,6 +47,7 @@ to each page, not to the whole backup.`,
 			read.Define(flags, &conn)
 			allowMissing := flags.Bool("allow-missing-leases", false,
 				"succeed even if the leases can't be listed; restored keys then never expire")
+			keysOnly := flags.Bool("keys-only", false, keysOnlyUsage)
 			return func(ctx context.Context, call *cli.Call) error {
 				level, err := read.Level(call)
 				if err != nil {
@@ -55,7 +61,7 @@ to each page, not to the whole backup.`,
 				defer c.Close()
 				activity := output.StartActivity(&call.Out, &call.Err, "backing up")
 				defer activity.Stop()
-				opts := backupfile.WriteOptions{Level: level, AllowMissingLeases: *allowMissing}
+				opts := backupfile.WriteOptions{Level: level, AllowMissingLeases: *allowMissing, KeysOnly: *keysOnly}
 				err = backupTo(call.Args, call.Out, call.Err, func(w io.Writer) (backup.Found, error) {
 					written, err := backupfile.Write(ctx, c, &reportingWriter{w: w, activity: activity}, opts)
 					for _, warning := range written.Warnings {

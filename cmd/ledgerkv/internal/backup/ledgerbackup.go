@@ -30,7 +30,8 @@ applies the later log entries, including any that were never committed. It print
 of the last entry that the backup covers. If you run the command on several nodes, keep the backup
 with the highest term. If the terms are equal, keep the backup with the highest index.
 
-The backup does not include streams. To keep them, use "ledgerkv recover" instead.
+The file can't hold streams, so the command fails for a store that has any, unless you pass
+--keys-only. To keep them, use "ledgerkv recover" instead.
 
 The command stops applying entries at the first damaged entry after the snapshot. If the command detects
 that entries may be missing, it exits with an error, but first backs up whatever data it has loaded.
@@ -44,6 +45,7 @@ a store on Pebble is copied into $TMPDIR instead, if that has the space.`,
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
 			var o offline
 			o.defineWhere(flags)
+			keysOnly := flags.Bool("keys-only", false, keysOnlyUsage)
 			return func(ctx context.Context, call *cli.Call) error {
 				places, err := o.find(call.Args[0])
 				if err != nil {
@@ -54,7 +56,7 @@ a store on Pebble is copied into $TMPDIR instead, if that has the space.`,
 						"name the directory of one node and, with --group, one of its stores", locationNames(places))
 				}
 				return inspectAll(call, places, func(p ledgerLocation, in *ledger.Inspection) error {
-					return backupFromDisk(ctx, call, p, in)
+					return backupFromDisk(ctx, call, p, in, *keysOnly)
 				})
 			}
 		},
@@ -84,7 +86,7 @@ func locationNames(places []ledgerLocation) string {
 }
 
 // backupFromDisk writes the content of a store from its node's disk.
-func backupFromDisk(ctx context.Context, call *cli.Call, p ledgerLocation, in *ledger.Inspection) error {
+func backupFromDisk(ctx context.Context, call *cli.Call, p ledgerLocation, in *ledger.Inspection, keysOnly bool) error {
 	inMemory, err := kv.NewFactory(kv.BTree, kv.EngineOptions{})
 	if err != nil {
 		return err
@@ -100,7 +102,10 @@ func backupFromDisk(ctx context.Context, call *cli.Call, p ledgerLocation, in *l
 	fmt.Fprintf(call.Err, "%s: everything up to entry %d of term %d; the last entries may never have been committed\n",
 		p.named(in), s.Last.Index, s.Last.Term)
 	err = backupTo(call.Args[1:], call.Out, call.Err, func(w io.Writer) (backup.Found, error) {
-		all, streams, err := replay.WriteBackup(ctx, store.Machine, w)
+		all, streams, err := replay.WriteBackup(ctx, store.Machine, w, keysOnly)
+		if errors.Is(err, backup.ErrStreams) {
+			return all, fmt.Errorf(`%w. If the cluster can't start, "ledgerkv recover" keeps the streams`, err)
+		}
 		if streams {
 			fmt.Fprintln(call.Err, StreamsNote)
 		}
