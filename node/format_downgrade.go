@@ -19,6 +19,8 @@ type release struct {
 	extended bool
 	// fences: it starts on the directory of a fenced node.
 	fences bool
+	// restores: it reads catalog format 3.
+	restores bool
 }
 
 // releases are listed oldest first, as in docs/operations/upgrading.md.
@@ -29,6 +31,7 @@ var releases = []release{
 	{name: "0.4", format: 8, timelines: true, catalog: true},
 	{name: "0.5", format: 8, timelines: true, catalog: true, extended: true},
 	{name: "0.6", format: 9, timelines: true, catalog: true, extended: true, fences: true},
+	{name: "0.11", format: 9, timelines: true, catalog: true, extended: true, fences: true, restores: true},
 }
 
 // Downgrade says how far back a node can be downgraded. Its texts are for people, and may change.
@@ -73,7 +76,7 @@ func (n *Node) downgradeObstacle(to release) string {
 		}
 	}
 	switch {
-	case n.catalog.localState().Restored:
+	case !to.restores && n.catalog.localState().Restored:
 		return "a group was restored from the archive on the running cluster"
 	case !to.fences && n.split.fencedBy.Load() != nil:
 		return "the node is fenced because of another cluster"
