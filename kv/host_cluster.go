@@ -10,6 +10,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
+	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
 	"github.com/ledgerkv/ledgerkv/internal/store/clusterinfo"
 	"github.com/ledgerkv/ledgerkv/internal/store/errcode"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
@@ -195,7 +196,8 @@ func (h *Host) dropGroup(ctx context.Context, n *node.Node, name string) error {
 	if why != "" {
 		return &InvalidError{Field: "group", Problem: fmt.Sprintf("%q can't be dropped, because %s", name, why)}
 	}
-	c, err := n.ReadCluster(ctx)
+	err := catalog.FinderOf(n).AwaitDroppable(ctx, name)
+	c := n.Cluster()
 	if err = cmp.Or(err, c.Unavailable); err != nil {
 		return err
 	}

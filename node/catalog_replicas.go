@@ -183,6 +183,8 @@ func (c *catalogLoop) register(s *catalog.State) {
 			c.commands = append(c.commands, catalog.Command{Register: new(x)}) // With &x, every call would allocate.
 		}
 	}
+	holdsNames := n.groupLoader.holdsNames(s)
+	var rival *catalog.Group
 	for _, g := range held {
 		record := file.Group(g.ID)
 		x := catalog.Register{Definition: catalog.Definition(g), Placement: record.Placement}
@@ -192,9 +194,21 @@ func (c *catalogLoop) register(s *catalog.State) {
 		if r := n.replica(g.ID); r != nil {
 			x.Members = r.configuration.Load().Configuration
 			x.Started = len(x.Members.Members) > 0 || r.progress.synced.Load() > 0
-			add(x)
 		} else if x.Inherited {
 			x.Started = true
+		} else {
+			continue
+		}
+		switch {
+		case n.Timeline() == 0, s.Group(x.Definition) != nil:
+			add(x)
+		case x.Inherited && x.Placement != nil && rivalOf(s, x.Definition) != nil:
+			rival = rivalOf(s, x.Definition)
+		case x.Started:
+			add(x)
+		case !holdsNames: // Otherwise the settings may declare the name of a restored group.
+			_, first := file.Catalog.Members.Member(n.ID())
+			x.Inherited = first && record.Claim == 0 // The node has been listed while it waited.
 			add(x)
 		}
 	}
@@ -212,7 +226,10 @@ func (c *catalogLoop) register(s *catalog.State) {
 		}
 	}
 	c.claimLoaded(s)
-	if c.recordPostponed(s) && self.Unlisted {
+	recorded, other := c.recordPostponed(s)
+	rival = cmp.Or(rival, other)
+	n.groupLoader.noteRival(rival)
+	if recorded && rival == nil && self.Unlisted {
 		c.commands = append(c.commands, catalog.Command{Listed: n.ID()})
 	}
 	// As long as a node is alone, its settings say where others will reach it.

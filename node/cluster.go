@@ -241,7 +241,7 @@ func (c *catalogLoop) catalogProblem() error {
 		why = fmt.Sprintf("waiting for a leader, which needs a majority of %q; %s",
 			r.configuration.Load().Configuration.Voters(), noQuorumManual)
 	case self.Unlisted:
-		why = "it is recording the groups"
+		why = *cmp.Or(n.groupLoader.obstacle.Load(), new("it is recording the groups"))
 	default:
 		return nil
 	}
@@ -266,10 +266,10 @@ func (g *Group) Starting() error {
 	case x != nil && !x.Active:
 		return fmt.Errorf("node: the group starts once a majority of %q has opened it with the same settings",
 			x.Members.Voters())
-	case !r.life.dormant.Load():
-		return nil
 	case x == nil && s.CheckDeclare(r.definition()) != nil:
 		return fmt.Errorf("node: %w", s.CheckDeclare(r.definition()))
+	case !r.life.dormant.Load():
+		return nil
 	}
 	return cmp.Or(n.catalog.catalogProblem(),
 		errors.New("node: the replica is being registered in the cluster's catalog"))

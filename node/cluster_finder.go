@@ -54,10 +54,19 @@ func sameSlice[T any](a, b []T) bool { return len(a) == len(b) && (len(a) == 0 |
 
 // CatchUp waits as Node.ReadCluster does.
 func (f *groupFinder) CatchUp(ctx context.Context) error {
-	if err := f.node.groupLoader.awaitGroups(ctx); err != nil || !f.node.identity.hasCatalog() {
-		return err
+	if !f.node.groupLoader.MayLackGroups() && !f.node.identity.hasCatalog() {
+		return nil
 	}
-	_, err := f.node.catalog.readCatalog(ctx)
+	_, err := f.node.catalog.readGroups(ctx)
+	return err
+}
+
+// AwaitDroppable waits as Node.DropGroup does before it looks for the name.
+func (f *groupFinder) AwaitDroppable(ctx context.Context, name string) error {
+	if !f.node.groupLoader.MayLackGroups() && !f.node.identity.hasCatalog() {
+		return nil
+	}
+	_, err := f.node.catalog.readForDrop(ctx, name)
 	return err
 }
 

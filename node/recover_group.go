@@ -58,7 +58,7 @@ func (c *catalogLoop) recoverGroup(ctx context.Context, opts RecoverGroupOptions
 		return 0, errors.New("this node is recovering a group already; wait for that")
 	}
 	defer c.recovering.Unlock()
-	s, err := c.readCatalog(ctx)
+	s, err := c.readGroups(ctx)
 	if err != nil {
 		return 0, err
 	}

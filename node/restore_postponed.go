@@ -1,7 +1,6 @@
 package node
 
 import (
-	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -101,12 +100,13 @@ func (l *groupLoader) readPostponed() error {
 }
 
 // recordPostponed adds the commands for the postponed groups that the catalog lacks, and reports whether it has all.
-func (c *catalogLoop) recordPostponed(s *catalog.State) (recorded bool) {
+// rival is set if another group is in the way of one.
+func (c *catalogLoop) recordPostponed(s *catalog.State) (recorded bool, rival *catalog.Group) {
 	n := c.node
 	groups := n.groupLoader.postponedGroups()
 	switch {
 	case len(groups) == 0, groups[0].Source.Term != n.Timeline():
-		return true
+		return true, nil
 	case !s.Node(n.ID()).Unlisted:
 		c.withFiles(func() error {
 			if err := n.opts.FS.Remove(c.stagingDir(postponedFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -115,30 +115,36 @@ func (c *catalogLoop) recordPostponed(s *catalog.State) (recorded bool) {
 			n.groupLoader.Postpone(nil)
 			return nil
 		})
-		return true
+		return true, nil
 	}
 	if err := c.checkProtocols(s, restoreProtocol); err != nil {
 		c.withFiles(func() error { return fmt.Errorf("the placed groups can't be restored yet: %w", err) })
-		return false
+		return false, nil
 	}
 	recorded = true
 	for i := range groups {
-		if !s.IsTaken(groups[i].ID) && s.Named(groups[i].Name) == nil { // The catalog would refuse it for ever.
+		if other := rivalOf(s, groups[i].Definition); other != nil {
+			rival = other
+			recorded = false
+		} else if !s.IsTaken(groups[i].ID) {
 			c.commands = append(c.commands, catalog.Command{Restore: &groups[i]})
 			recorded = false
 		}
 	}
-	return recorded
+	return recorded, rival
 }
 
 // MayLackGroups reports whether the cluster has restored itself, and its catalog may not have all groups yet.
 func (l *groupLoader) MayLackGroups() bool {
 	n := l.node
-	if n.opts.Restore == nil || n.Timeline() == 0 {
+	switch s := n.catalog.state(); {
+	case n.Timeline() == 0:
 		return false
+	case len(s.Nodes) > 0:
+		return l.holdsNames(s)
+	default: // The node has yet to read the catalog.
+		return len(l.postponedGroups()) > 0 || (n.opts.Restore != nil && n.hasOtherMembers())
 	}
-	s := n.catalog.state()
-	return s.Unlisted() != "" || (len(s.Nodes) == 0 && (n.hasOtherMembers() || len(l.postponedGroups()) > 0))
 }
 
 // NoteSpread sets how the node learns whether the archived cluster had groups that a restore postpones.
@@ -186,18 +192,6 @@ func (l *groupLoader) checkRemovals(changes []MemberChange) error {
 			continue
 		}
 		return &raft.ChangeError{Position: i, Change: change, Reason: reason}
-	}
-	return nil
-}
-
-// awaitGroups waits while MayLackGroups, because a name that the catalog lacks may still belong to a group.
-func (l *groupLoader) awaitGroups(ctx context.Context) error {
-	for l.MayLackGroups() {
-		l.node.catalog.demand()
-		if stopped := l.node.catalog.pause(ctx); stopped != nil {
-			return fmt.Errorf("%w: the restored cluster has yet to record its groups (gave up waiting: %w)",
-				ErrNoCatalog, stopped)
-		}
 	}
 	return nil
 }
