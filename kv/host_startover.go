@@ -8,10 +8,15 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
+	"syscall"
+	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/clock"
+	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
+	"github.com/ledgerkv/ledgerkv/ledger"
 	"github.com/ledgerkv/ledgerkv/node"
+	"github.com/ledgerkv/ledgerkv/statemachine"
 )
 
 // nodeRun has the jobs of one of the host's successive nodes.
@@ -35,7 +40,8 @@ func (h *Host) goWithNode(name string, job func(ctx context.Context) error) {
 }
 
 // startOver sets the node's data aside, and continues with an empty node of the same name. It does not block, and
-// does nothing while the host is starting over or closing, or after a failure to start over.
+// does nothing while the host is starting over or closing, or after a failure to start over. A node whose restore was
+// interrupted keeps its directory instead, because that may be past the restore's commit point.
 func (h *Host) startOver(reason string) {
 	o := &h.opts.Node
 	if h.opts.Archive.RestoreIfEmpty && !o.RestoresAsFounder() && !o.Join && o.Replace == "" {
@@ -53,9 +59,7 @@ func (h *Host) startOver(reason string) {
 		if h.closing.ctx.Err() != nil {
 			return nil
 		}
-		h.log.Warn("this node sets its data aside, and starts over as an empty node", "reason", reason,
-			"dir", filepath.Join(o.Dir, datadir.AsideDir))
-		err := h.replaceNode()
+		err := h.replaceNode(reason)
 		if err == nil {
 			h.startingOver.Store(false)
 			return nil
@@ -70,37 +74,86 @@ func (h *Host) startOver(reason string) {
 }
 
 // replaceNode does the work of startOver. REQUIRES: opening.
-func (h *Host) replaceNode() error {
+func (h *Host) replaceNode(reason string) error {
 	old := h.Node()
 	succession := datadir.SuccessionOf(old)
+	setsAside := !catalog.LoaderOf(old).WasInterrupted()
 	h.beginClosingNode()
 	succession.Retire(old, h.declares)
-	confirmed := h.confirmReplicas()
-	h.drain(old)
-	if h.archiver != nil {
-		h.archiver.Finish(h.graceful.ctx, confirmed)
+	if setsAside {
+		h.log.Warn("this node sets its data aside, and starts over as an empty node", "reason", reason,
+			"dir", filepath.Join(h.opts.Node.Dir, datadir.AsideDir))
+		confirmed := h.confirmReplicas()
+		h.drain(old)
+		if h.archiver != nil {
+			h.archiver.Finish(h.graceful.ctx, confirmed)
+		}
 	}
+	h.closeRetired()
+	if setsAside {
+		if err := h.awaitSpace(func() error { return h.setAside(old) }); err != nil {
+			return err
+		}
+	}
+	return h.awaitSpace(func() error {
+		last := h.Node()
+		h.beginRun()
+		err := h.openWith(succession.Open)
+		if lacksSpace(err) {
+			h.beginClosingNode()
+			if n := h.Node(); n != last {
+				succession.Retire(n, h.declares)
+			}
+			h.closeRetired()
+		}
+		return err
+	})
+}
+
+// closeRetired closes a node that another one follows. REQUIRES: opening.
+func (h *Host) closeRetired() {
 	if err := h.closeNode(); err != nil {
 		h.log.Warn("the node did not close cleanly before it started over", "err", err)
 	}
 	h.forgetCreated()
-	if h.closing.ctx.Err() != nil {
-		return ErrClosed
-	}
-	if err := succession.SetAside(old); err != nil {
+}
+
+func (h *Host) setAside(old *node.Node) error {
+	if err := datadir.SuccessionOf(old).SetAside(old); err != nil || h.opts.Node.FS == nil {
 		return err
 	}
-	if h.opts.Node.FS != nil { // Pebble's files may be on another file system, where they have not moved.
-		err := h.factory.Discard()
-		if err == nil {
-			err = h.factory.RemoveDiscarded()
-		}
-		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+	err := h.factory.Discard() // Pebble's files may be on another file system, where they have not moved.
+	if err == nil {
+		err = h.factory.RemoveDiscarded()
+	}
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	return err
+}
+
+// spacePoll is how often a node that starts over tries again on a full disk.
+const spacePoll = time.Second
+
+func lacksSpace(err error) bool {
+	return errors.Is(err, ledger.ErrNoSpace) || errors.Is(err, statemachine.ErrNoSpace) || errors.Is(err, syscall.ENOSPC)
+}
+
+// awaitSpace repeats a step of replaceNode while the disk is full. A restart of the process would not help.
+func (h *Host) awaitSpace(step func() error) error {
+	for first := true; h.closing.ctx.Err() == nil; first = false {
+		err := step()
+		if !lacksSpace(err) {
 			return err
 		}
+		why := fmt.Sprintf("the node starts again once its disk has space: %v", err)
+		h.monitor.Archive.Loading.Store(new(func() string { return why }))
+		if first {
+			h.log.Error(why)
+		}
+		_ = clock.Sleep(h.closing.ctx, spacePoll)
 	}
-	h.beginRun()
-	return h.openWith(succession.Open)
+	return ErrClosed
 }
 
 // beginClosingNode makes the host unready. Afterwards the node starts no job and publishes no group.

@@ -393,7 +393,7 @@ func (j *joiner) foundAsFirst(ctx context.Context, founders []probed, members ra
 				return j.abandonRestore(err)
 			}
 		}
-		return j.stopRestore(j.beginRestored(ctx, j.loaded, members))
+		return j.retryRestore(ctx, j.beginRestored(ctx, j.loaded, members))
 	}
 	lineage := identity.Lineage{ID: identity.Of(members, 0)}
 	return n.catalog.adoptCatalog(lineage, &catalog.Founding{Members: members, Empty: true})

@@ -155,6 +155,8 @@ type joiner struct {
 	loaded     *loadedBackup
 	restoreErr error
 	restoreAt  raft.Monotonic
+	// restoreBegan is when the last attempt began.
+	restoreBegan raft.Monotonic
 	// abandoned is set once the node is about to be replaced by an empty one.
 	abandoned bool
 

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/ledgerkv/ledgerkv/internal/base/clock"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/identity"
 	"github.com/ledgerkv/ledgerkv/internal/offline/rebuild"
@@ -97,7 +98,7 @@ func (j *joiner) loadLatestBackup(ctx context.Context) (restores bool, err error
 	if n.opts.Clock.Monotonic() < j.restoreAt && j.restoreErr != nil {
 		return true, j.restoreErr
 	}
-	began := n.opts.Clock.Monotonic()
+	j.restoreBegan = n.opts.Clock.Monotonic()
 	err = n.opts.Restore(ctx, func(backup RestoreOptions) (err error) {
 		j.report(false, "restoring the cluster from its backup")
 		loading := j.founding.offer
@@ -108,14 +109,13 @@ func (j *joiner) loadLatestBackup(ctx context.Context) (restores bool, err error
 	})
 	switch {
 	case n.join.loading.Load():
-		return true, j.stopRestore(err)
+		return true, j.retryRestore(ctx, err)
 	case err == nil && j.founding.expected.IsZero():
 		return false, nil
 	case err == nil:
 		err = fmt.Errorf("there is no backup of the expected cluster %s", j.founding.expected)
 	}
-	now := n.opts.Clock.Monotonic()
-	j.restoreAt = now.Add(max(now.Sub(began), restoreTimeouts*n.opts.ElectionTimeout))
+	j.delayRestore()
 	j.restoreErr = fmt.Errorf("the cluster can't be restored: %w", err)
 	n.opts.Logger.Error("all nodes are empty, and the cluster can't be restored; trying again", "err", err)
 	return true, j.restoreErr
@@ -124,7 +124,43 @@ func (j *joiner) loadLatestBackup(ctx context.Context) (restores bool, err error
 // restoreTimeouts is the least number of ElectionTimeouts between two attempts to read a backup.
 const restoreTimeouts = 20
 
-// stopRestore stops the node if a restore has failed after it changed the logs.
+// delayRestore sets the time of the next attempt, after one has failed. Each downloads the backup again.
+func (j *joiner) delayRestore() {
+	o := &j.node.opts
+	now := o.Clock.Monotonic()
+	j.restoreAt = now.Add(max(now.Sub(j.restoreBegan), restoreTimeouts*o.ElectionTimeout))
+}
+
+// retryRestore has the host open the node again, if a restore has failed after it changed the logs. As after a crash,
+// the next node discards those, or continues from the commit point. Calls keep waiting meanwhile.
+func (j *joiner) retryRestore(ctx context.Context, cause error) error {
+	n := j.node
+	if cause == nil || n.witness.archive == nil {
+		return j.stopRestore(cause)
+	}
+	n.opts.Logger.Error("the restore has failed; trying again", "err", cause)
+	j.report(false, fmt.Sprintf("the restore has failed, and is tried again; if the disk is full, free space: %v", cause))
+	j.delayRestore()
+	left, _, _ := n.Space() // Without a size, only the time ends the wait.
+	for n.opts.Clock.Monotonic() < j.restoreAt {
+		if clock.Sleep(ctx, n.opts.ElectionTimeout) != nil {
+			return cause
+		}
+		if free, _, _ := n.Space(); free > left+freedBytes {
+			break
+		}
+	}
+	n.groupLoader.interrupted.Store(true)
+	return j.abandonRestore(cause)
+}
+
+// freedBytes is how much more space makes a failed restore try again at once.
+const freedBytes = 16 << 20
+
+// WasInterrupted reports whether the node's directory must be kept when the node abandons its restore.
+func (l *groupLoader) WasInterrupted() bool { return l.interrupted.Load() }
+
+// stopRestore stops a node that no host can open again, if cause is not nil.
 func (j *joiner) stopRestore(cause error) error {
 	if cause != nil {
 		j.node.identity.stopReplicas(fmt.Errorf("node: the restore has failed; restart the node: %w", cause))
