@@ -41,6 +41,7 @@ const (
 	writtenMeanwhile = "a restored group takes a write"
 	newReplicaWaits  = "a local read waits for a new replica"
 	nameRefused      = "a create of a restored name is refused"
+	earlyCreate      = "a create that began on an empty node is refused"
 	lostWhileWaiting = "all disks are lost while a listed group waits"
 	awaitsFounder    = "an operator empties a cluster that waits for a lost founder"
 	staggeredStart   = "the nodes start one after another"
@@ -50,7 +51,7 @@ func mustReach() []string {
 	names := []string{
 		callSucceeded, callFailed, callAbandoned, uncertainDone, uncertainUndone, inPlace, copyOfRestored,
 		prunedMeanwhile, writtenMeanwhile, newReplicaWaits, nameRefused, lostWhileWaiting, staggeredStart,
-		string(create), string(secondLoss), string(founderLoss),
+		earlyCreate, string(create), string(secondLoss), string(founderLoss), string(founderIsolation),
 	}
 	for _, s := range slices.Concat(groupSteps, clusterSteps) {
 		names = append(names, "a fault at "+string(s))
@@ -115,8 +116,8 @@ func (r *run) checkRead(ctx context.Context, from handle, g *group, opts kv.Rang
 	return found, err
 }
 
-// checkNameIsTaken tries to create a group that exists.
-func (r *run) checkNameIsTaken(ctx context.Context, m *machine, h *kv.Host, g *group) {
+// checkNameIsTaken tries to create a group that exists, and reports whether the cluster has said so.
+func (r *run) checkNameIsTaken(ctx context.Context, m *machine, h *kv.Host, g *group) bool {
 	var taken bool
 	r.update(func() {
 		taken = g.exists && !g.mayBeDropped
@@ -125,7 +126,7 @@ func (r *run) checkNameIsTaken(ctx context.Context, m *machine, h *kv.Host, g *g
 		}
 	})
 	if !taken {
-		return
+		return false
 	}
 	info, err := h.CreateGroup(ctx, kv.NewGroup{Name: g.name, Log: g.log, Replicas: 3})
 	if err != nil && !errors.Is(err, kv.ErrUncertain) {
@@ -137,6 +138,7 @@ func (r *run) checkNameIsTaken(ctx context.Context, m *machine, h *kv.Host, g *g
 	case err == nil && !r.know(g).mayBeDropped:
 		r.failf(createdAnew, "%s has created %s with the ID %d", m.name, g.name, info.ID)
 	}
+	return errors.Is(err, kv.ErrGroupExists)
 }
 
 // lookUp returns the cluster's group of a name, or nil.

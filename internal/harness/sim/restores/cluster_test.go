@@ -65,6 +65,9 @@ func (r *run) configure(i int, opts *kv.HostOptions) {
 		Storage: storage{r, m}, RestoreIfEmpty: true, Interval: 2 * time.Second,
 		Keep: r.keep, SnapshotEvery: r.snapshotEvery,
 	}
+	if r.reconfigure != nil {
+		r.reconfigure(i, opts)
+	}
 	if *nodeLogs {
 		opts.Node.Logger = slog.New(slog.NewTextHandler(r.output, nil)).With("machine", m.name)
 	}
@@ -85,7 +88,9 @@ func (r *run) start(m *machine) {
 	r.logf("%s starts", m.name)
 	r.free(m)
 	r.cluster.Restart(m.index)
-	m.host.Store(r.cluster.Host(m.index))
+	h := r.cluster.Host(m.index)
+	m.host.Store(h)
+	r.ensureGroups(m, h)
 }
 
 func (r *run) crash(m *machine) {
@@ -96,14 +101,6 @@ func (r *run) crash(m *machine) {
 func (r *run) free(m *machine) {
 	r.cluster.FreeDisk(m.index)
 	m.disk.SetCapacity(0)
-}
-
-// makeRoom ends a full disk. It restarts a founder that asks for that, because its restore has failed.
-func (r *run) makeRoom(m *machine) {
-	r.free(m)
-	if h := m.host.Load(); h != nil && strings.Contains(fmt.Sprint(h.Ready()), "the restore has failed; restart") {
-		r.cutPower(0, m)
-	}
 }
 
 func (r *run) running() []*machine {

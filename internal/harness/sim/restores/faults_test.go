@@ -29,38 +29,43 @@ const (
 	success      step = "the call's success"
 	founding     step = "the founder's download"
 	commitPoint  step = "the founder's commit point"
+	catalogStart step = "the catalog's start"
 	listing      step = "the listing"
 	firstBackup  step = "the first backup"
+	anyWrite     step = "any change of a disk"
 )
 
 var (
 	groupSteps   = []step{verification, recording, download, loading, claim, start, opening, success}
-	clusterSteps = []step{founding, commitPoint, listing, download, loading, claim, start, opening, firstBackup}
+	clusterSteps = []step{
+		founding, commitPoint, catalogStart, listing, download, loading, claim, start, opening, firstBackup, anyWrite,
+	}
 )
 
 // fault is what happens to the node that has reached a step, or around it.
 type fault string
 
 const (
-	powerCut       fault = "a power cut"
-	blackout       fault = "a power cut of all nodes"
-	nodeLoss       fault = "the loss of the node"
-	diskLoss       fault = "the loss of the disk"
-	founderLoss    fault = "the loss of the founder's disk"
-	isolation      fault = "a partition"
-	oneWayCut      fault = "a partition in one direction"
-	fullDisk       fault = "a full disk"
-	littleRoom     fault = "a nearly full disk"
-	outage         fault = "an outage of the archive"
-	readsFail      fault = "failing reads"
-	othersCantRead fault = "failing reads on the other nodes"
-	noneCanRead    fault = "failing reads on all nodes"
-	readsAreSlow   fault = "slow reads"
-	readsAreWrong  fault = "damaged reads"
-	allReadWrong   fault = "damaged reads on all nodes"
-	drop           fault = "a drop"
-	create         fault = "a create of the name"
-	secondLoss     fault = "a second loss of all disks"
+	powerCut         fault = "a power cut"
+	blackout         fault = "a power cut of all nodes"
+	nodeLoss         fault = "the loss of the node"
+	diskLoss         fault = "the loss of the disk"
+	founderLoss      fault = "the loss of the founder's disk"
+	isolation        fault = "a partition"
+	founderIsolation fault = "a partition around the founder"
+	oneWayCut        fault = "a partition in one direction"
+	fullDisk         fault = "a full disk"
+	littleRoom       fault = "a nearly full disk"
+	outage           fault = "an outage of the archive"
+	readsFail        fault = "failing reads"
+	othersCantRead   fault = "failing reads on the other nodes"
+	noneCanRead      fault = "failing reads on all nodes"
+	readsAreSlow     fault = "slow reads"
+	readsAreWrong    fault = "damaged reads"
+	allReadWrong     fault = "damaged reads on all nodes"
+	drop             fault = "a drop"
+	create           fault = "a create of the name"
+	secondLoss       fault = "a second loss of all disks"
 )
 
 var anyFaults = []fault{
@@ -125,6 +130,9 @@ func (r *run) drawTraps(steps []step, more ...fault) (traps []trap) {
 			t.fault = pick(r, t.fault, nodeLoss, diskLoss)
 		case verification, founding, firstBackup:
 			t.skip = r.random.IntN(2)
+		case anyWrite:
+			t.fault = fullDisk
+			t.skip = r.random.IntN(pick(r, 100, 400, 1200))
 		default:
 			t.skip = r.random.IntN(pick(r, 1, 4, 12))
 		}
@@ -133,11 +141,11 @@ func (r *run) drawTraps(steps []step, more ...fault) (traps []trap) {
 	return traps
 }
 
-// arrive notes a step, and reports whether the node's power is to fail at once. REQUIRES: mu.
-func (d *round) arrive(m *machine, s step) (cutsPower bool) {
+// arrive notes a step, and returns the faults that strike. REQUIRES: mu.
+func (d *round) arrive(m *machine, s step) (struck []fault) {
 	d.seen[s] = true
 	if m.host.Load() == nil { // kvtest requires that a node opens.
-		return false
+		return nil
 	}
 	var left []trap
 	for _, t := range d.traps {
@@ -149,10 +157,10 @@ func (d *round) arrive(m *machine, s step) (cutsPower bool) {
 			continue
 		}
 		d.strikes <- strike{t, m}
-		cutsPower = cutsPower || slices.Contains([]fault{powerCut, blackout}, t.fault)
+		struck = append(struck, t.fault)
 	}
 	d.traps = left
-	return cutsPower
+	return struck
 }
 
 // observe calls note with the round locked, if there is one.
@@ -164,13 +172,22 @@ func (r *run) observe(note func(*round)) {
 	}
 }
 
+// observeDisk starts the faults of a disk that can't wait for the test's goroutine.
 func (r *run) observeDisk(m *machine, files *disk.Disk, op disk.Op) {
 	if op.Kind < disk.OpWrite {
 		return
 	}
 	r.observe(func(d *round) {
-		if s := d.stepOf(m, op); s != "" && d.arrive(m, s) {
+		var struck []fault
+		if s := d.stepOf(m, op); s != "" {
+			struck = d.arrive(m, s)
+		}
+		struck = append(struck, d.arrive(m, anyWrite)...)
+		if slices.Contains(struck, powerCut) || slices.Contains(struck, blackout) {
 			files.Halt()
+		}
+		if slices.Contains(struck, fullDisk) {
+			files.SetCapacity(1)
 		}
 		if op.Kind == disk.OpDatasync && strings.Contains(op.Path, datadir.GroupsDir) {
 			select {
@@ -206,6 +223,9 @@ func (d *round) stepOf(m *machine, op disk.Op) step {
 		return claim
 	case d.seen[verification] && !d.seen[loading]:
 		return recording
+	case d.seen[commitPoint] && !d.seen[catalogStart] && op.Kind == disk.OpDatasync && m != d.founder &&
+		strings.HasSuffix(name, ".seg"):
+		return catalogStart
 	case d.seen[commitPoint] && !d.seen[loading]:
 		return listing
 	}
@@ -285,10 +305,10 @@ func (r *run) endure(d *round, isDone func() bool) {
 
 func (r *run) inject(d *round, s strike) {
 	m := s.victim
-	if s.fault == founderLoss {
+	if meant, ok := map[fault]fault{founderLoss: diskLoss, founderIsolation: isolation}[s.fault]; ok {
 		r.reach(string(s.fault))
 		r.observe(func(d *round) { m = cmp.Or(d.founder, m) })
-		s.fault = diskLoss
+		s.fault = meant
 	}
 	if (s.fault == nodeLoss || s.fault == diskLoss) && r.hasLostNode {
 		s.fault = powerCut // A group of three survives only one.
@@ -320,10 +340,10 @@ func (r *run) inject(d *round, s strike) {
 		r.after(s.lasts, r.cluster.Heal)
 	case fullDisk:
 		r.cluster.FillDisk(m.index)
-		r.after(s.lasts, func() { r.makeRoom(m) })
+		r.after(s.lasts, func() { r.free(m) })
 	case littleRoom:
 		m.disk.SetCapacity(m.disk.Used() + r.random.Uint64N(4*segmentSize))
-		r.after(s.lasts, func() { r.makeRoom(m) })
+		r.after(s.lasts, func() { r.free(m) })
 	case drop, create:
 		r.meddle(d, s.fault)
 	case secondLoss:

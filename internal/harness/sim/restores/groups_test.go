@@ -109,20 +109,24 @@ func (r *run) createTenants() {
 	tenants := []kv.NewGroup{{Name: "acme", Replicas: 3}, {Name: "events", Replicas: 3, Log: true}}
 	tenants = append(tenants, kv.NewGroup{Name: "bolt", Replicas: pick(r, 0, 3, 3)})
 	for i, tenant := range tenants {
-		g := &group{name: tenant.Name, log: tenant.Log, replicas: tenant.Replicas}
-		info, err := r.anyHost().CreateGroup(r.ctx, tenant)
-		if err != nil {
-			r.fatalf(noService, "creating %s: %v", g.name, err)
-		}
-		g.id = info.ID
-		g.exists = true
-		r.update(func() { r.groups = append(r.groups, g) })
 		if r.large && i == 0 {
-			r.fill(g, 120, segmentSize/5)
+			r.createTenant(tenant, 120, segmentSize/5)
 		} else {
-			r.fill(g, 2+r.random.IntN(8), segmentSize/16)
+			r.createTenant(tenant, 2+r.random.IntN(8), segmentSize/16)
 		}
 	}
+}
+
+func (r *run) createTenant(tenant kv.NewGroup, count, size int) {
+	g := &group{name: tenant.Name, log: tenant.Log, replicas: tenant.Replicas}
+	info, err := r.anyHost().CreateGroup(r.ctx, tenant)
+	if err != nil {
+		r.fatalf(noService, "creating %s: %v", g.name, err)
+	}
+	g.id = info.ID
+	g.exists = true
+	r.update(func() { r.groups = append(r.groups, g) })
+	r.fill(g, count, size)
 }
 
 // fill writes items to a group while there are no faults.
@@ -253,6 +257,24 @@ func (r *run) use(m *machine) {
 			_, _ = r.checkRead(ctx, db, g, kv.RangeOptions{KeysOnly: true, Level: levels[random.IntN(len(levels))]})
 		}
 		cancel()
+	}
+}
+
+// ensureGroups is a program that creates its groups at each start, and takes ErrGroupExists for success. Its calls
+// begin while the node is empty, and last through the restore.
+func (r *run) ensureGroups(m *machine, h *kv.Host) {
+	if d := r.round.Load(); d == nil || d.group != nil {
+		return
+	}
+	for _, g := range r.allGroups() {
+		r.users.Go(func() {
+			ctx, cancel := context.WithTimeout(r.ctx, patience)
+			defer cancel()
+			isEmpty := h.Node().Timeline() == 0
+			if r.checkNameIsTaken(ctx, m, h, g) && isEmpty {
+				r.reach(earlyCreate)
+			}
+		})
 	}
 }
 

@@ -91,6 +91,8 @@ type run struct {
 	// mayNeedOperator is set if that loss came while the cluster needed its founders.
 	mayNeedOperator bool
 	copies          int
+	// reconfigure changes the settings of the nodes that start, unless it is nil.
+	reconfigure func(int, *kv.HostOptions)
 
 	mu     sync.Mutex
 	groups []*group

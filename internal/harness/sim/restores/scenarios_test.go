@@ -20,7 +20,8 @@ func (r *run) playAnything() {
 		case len(groups) == 0:
 		case r.oneIn(2):
 			gap := pick(r, 0, 0, r.upTo(time.Second), r.upTo(15*time.Second))
-			r.restoreCluster(gap, r.drawTraps(clusterSteps, secondLoss, secondLoss, secondLoss, founderLoss))
+			more := []fault{secondLoss, secondLoss, secondLoss, founderLoss, founderIsolation}
+			r.restoreCluster(gap, r.drawTraps(clusterSteps, more...))
 		default:
 			how := pick(r, atATime, atATime, latest, afterDrop)
 			r.restoreGroup(pick(r, groups...), how, r.drawTraps(groupSteps, create, create))

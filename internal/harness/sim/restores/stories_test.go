@@ -71,3 +71,21 @@ func TestTheArchiveKeepsTheGroupsThatWait(t *testing.T) {
 		trap{step: listing, fault: noneCanRead, lasts: 10 * time.Second},
 		trap{step: claim, fault: secondLoss})
 }
+
+// The founder is cut off from the catalog that has just begun, so the other founders are listed before it.
+func TestNoProgramTakesANameBeforeTheFounderHasRecordedIt(t *testing.T) {
+	for _, voters := range []int{0, 3} {
+		t.Run(fmt.Sprint(voters), func(t *testing.T) {
+			playCluster(t, shape{size: 4, voters: voters},
+				trap{step: catalogStart, fault: founderIsolation, lasts: 5 * time.Second})
+		})
+	}
+}
+
+func TestARestoreResumesOnceAFullDiskHasSpace(t *testing.T) {
+	for _, at := range []trap{{step: founding}, {step: commitPoint}, {step: commitPoint, skip: 8}, {step: listing}} {
+		t.Run(fmt.Sprint(at.step, at.skip), func(t *testing.T) {
+			playCluster(t, fourNodes, trap{step: at.step, skip: at.skip, fault: fullDisk, lasts: 30 * time.Second})
+		})
+	}
+}

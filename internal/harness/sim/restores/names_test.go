@@ -1,0 +1,96 @@
+package restores
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
+	"github.com/ledgerkv/ledgerkv/kv"
+	"github.com/ledgerkv/ledgerkv/node"
+)
+
+// These runs take a restored group's name in other ways than with Host.CreateGroup on a founder.
+
+// restoreUntilCatalog loses all disks, and cuts the founder off before it has recorded a group in the new catalog.
+// It returns once the second node has recorded its own.
+func (r *run) restoreUntilCatalog() *kv.Host {
+	r.awaitBackup(r.allGroups()...)
+	for _, m := range r.nodes {
+		r.crash(m)
+		r.cluster.Wipe(m.index)
+	}
+	for _, m := range r.nodes {
+		r.start(m)
+	}
+	hasCatalog := func(i int) bool { return catalog.Submit(r.cluster.Host(i).Node()).Replica() != nil }
+	for began := time.Now(); !hasCatalog(1) || !hasCatalog(2); time.Sleep(time.Millisecond) {
+		require.Less(r.t, time.Since(began), patience)
+	}
+	r.cluster.Isolate(0)
+	time.Sleep(10 * time.Second)
+	h := r.cluster.Host(1)
+	require.EqualValues(r.t, "n1", catalog.LoaderOf(h.Node()).State().Unlisted())
+	return h
+}
+
+func TestANodeThatJoinsARestoreTakesNoName(t *testing.T) {
+	r := newRun(1)
+	r.simulate(t, fourNodes, func() {
+		r.reconfigure = func(i int, opts *kv.HostOptions) { opts.Archive.RestoreIfEmpty = i < founders }
+		r.restoreUntilCatalog()
+		h := r.cluster.Host(founders)
+		require.NotEmpty(r.t, catalog.LoaderOf(h.Node()).State().Nodes, "the node has joined")
+		ctx, cancel := context.WithTimeout(r.ctx, 10*time.Second)
+		defer cancel()
+		_, err := h.CreateGroup(ctx, kv.NewGroup{Name: "acme"})
+		require.ErrorIs(r.t, err, kv.ErrNoCatalog)
+		r.cluster.Heal()
+		r.checkRecovery()
+	})
+}
+
+func TestSettingsTakeNoNameFromARestore(t *testing.T) {
+	r := newRun(1)
+	r.simulate(t, fourNodes, func() {
+		r.reconfigure = func(i int, opts *kv.HostOptions) {
+			if i == 1 {
+				opts.Groups = append(opts.Groups, kv.StoreGroup(7, "acme"))
+			}
+		}
+		h := r.restoreUntilCatalog()
+		r.cluster.Heal()
+		require.Equal(r.t, r.know(r.allGroups()[0]).id, r.lookUp("acme").ID)
+		require.ErrorContains(r.t, h.Group("acme").Starting(), "remove it from the settings")
+	})
+}
+
+// Release 0.11 creates a group although a founder is unlisted.
+func TestATakenNameIsReportedUntilItIsDropped(t *testing.T) {
+	for _, name := range []string{"acme", "everywhere"} { // The founder loads only the second itself.
+		t.Run(name, func(t *testing.T) {
+			r := newRun(1)
+			r.simulate(t, fourNodes, func() {
+				r.createTenant(kv.NewGroup{Name: "everywhere"}, 3, 16)
+				h := r.restoreUntilCatalog()
+				_, err := catalog.Submit(h.Node()).CreateGroup(node.NewGroup{Name: name, SegmentSize: segmentSize})
+				require.NoError(r.t, err)
+				time.Sleep(time.Second)
+				r.cluster.Heal()
+				r.await(noService, "waiting for the report", func(context.Context) error {
+					if !strings.Contains(r.describe(), `"`+name+`" has taken its place; drop that group`) {
+						return errors.New("no node reports the name")
+					}
+					return nil
+				})
+				time.Sleep(time.Minute) // The backups must keep the archived group.
+				r.await(noService, "dropping "+name, func(ctx context.Context) error { return h.DropGroup(ctx, name) })
+				r.checkRecovery()
+			})
+		})
+	}
+}
