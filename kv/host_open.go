@@ -87,6 +87,9 @@ func (h *Host) openNode(open func(node.Options) (*node.Node, error)) (n *node.No
 	if err := h.prepareRestore(&opts); err != nil {
 		return nil, err
 	}
+	if err := h.guardBootstrap(&opts); err != nil {
+		return nil, err
+	}
 	engines := EngineOptions{Dir: filepath.Join(opts.Dir, datadir.EnginesDir), Logger: h.log}
 	h.memory.sizeEngines(&engines)
 	engines.disk, _ = opts.FS.(pebbleDisk)

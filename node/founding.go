@@ -37,7 +37,7 @@ func (o *Options) otherSeeds() []string {
 	})
 }
 
-// foundingVeto returns why an empty node knows that its cluster exists, or nil.
+// foundingVeto returns why an empty node must assume that its cluster exists, or nil.
 func (ni *nodeIdentity) foundingVeto() error {
 	n := ni.node
 	if ni.isBound() { // Another founder has finished first.
@@ -49,7 +49,7 @@ func (ni *nodeIdentity) foundingVeto() error {
 	if calls, _ := ni.conflicts(); len(calls) > 0 {
 		return errors.New(calls[0])
 	}
-	return nil
+	return ni.check.objection()
 }
 
 // tryFounding forms the cluster of Options.Peers once every other initial member has recorded this
@@ -167,6 +167,13 @@ func (j *joiner) probe(ctx context.Context) (joins bool) {
 	default:
 		j.meetFounders(raw)
 		n.identity.noteSeeds(seedsAgree)
+	}
+	if objection := n.identity.check.objection(); objection != nil {
+		// The other nodes only repeat it, and its advice is wrong for a node that has found its cluster.
+		waiting = slices.DeleteFunc(waiting, func(text string) bool { return strings.HasSuffix(text, objection.Error()) })
+		if running && err == objection {
+			err = nil
+		}
 	}
 	if err != nil {
 		waiting = append(waiting, err.Error())

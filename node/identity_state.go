@@ -80,6 +80,7 @@ type nodeIdentity struct {
 	seedsFormat atomic.Uint32
 	home        clusterState
 	timeline    timelineState
+	check       bootstrapCheck
 }
 
 // init begins with the node file that Open has read.

@@ -224,6 +224,7 @@ func (n *Node) start() {
 		n.run(l, nil)
 	}
 	n.locator.start()
+	n.identity.check.start()
 	task := &watchedTask{Name: "ticker", Timeout: promptStep}
 	n.watchdog.Watch(task)
 	woken := n.ticker.start()

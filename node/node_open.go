@@ -84,7 +84,13 @@ func open(opts Options, s *succession, foundsWithSeeds bool, lock io.Closer, flu
 	if err != nil {
 		return nil, err
 	}
-	id, err := loadIdentity(opts.FS, opts.Dir, ClusterID(opts.Cluster), opts.ID, opts.Join && !opts.Rejoin, newUUID)
+	joins := opts.Join && !opts.Rejoin
+	if joins && opts.Restore != nil {
+		// An initial member that has waited for its cluster turns into a joiner later, as with Rejoin.
+		_, err := ReadIdentity(opts.FS, opts.Dir)
+		joins = err != nil
+	}
+	id, err := loadIdentity(opts.FS, opts.Dir, ClusterID(opts.Cluster), opts.ID, joins, newUUID)
 	if err != nil {
 		return nil, err
 	}
@@ -139,6 +145,7 @@ func open(opts Options, s *succession, foundsWithSeeds bool, lock io.Closer, flu
 	if err := n.join.prepareJoin(); err != nil {
 		return nil, err
 	}
+	n.identity.check.begin(n)
 	if err := n.connect(); err != nil {
 		return nil, err
 	}

@@ -98,6 +98,10 @@ type Options struct {
 	// empty unless ClusterID is set. load uses Replicas, Lineage, Begin and TrustClock. After an error the call is
 	// repeated, or the node stops if load has begun to write. See also [Options.RestoresAsFounder].
 	Restore func(ctx context.Context, load func(RestoreOptions) error) error
+	// MayBootstrap, if set, returns nil if the node may form a new cluster, and otherwise why it has to wait.
+	// A kv.Host sets it to check its archive. An empty node calls it every few seconds, and can join a running
+	// cluster whatever it returns. Open waits for the first call, whose ctx ends after a second.
+	MayBootstrap func(ctx context.Context) error
 	// AllowJoin lets new nodes add themselves to the cluster (see Seeds). Any node that can reach
 	// this node's peer port may then join. If TLS is set, the joining node still needs a node
 	// certificate. Set AllowJoin on every member. Without AllowJoin, a new member can join through

@@ -2,12 +2,14 @@ package server_test
 
 import (
 	"bytes"
+	"context"
 	"fmt"
 	"net/http"
 	"os"
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -276,10 +278,24 @@ func TestTrimmedEntriesAreNotCounted(t *testing.T) {
 	require.Contains(t, s.get(http.StatusOK, "/console/logs"), fmt.Sprintf(">%d<", remaining))
 }
 
+// failingLater is a storage whose listings can be made to fail.
+type failingLater struct {
+	archive.Storage
+	fails atomic.Bool
+}
+
+func (s *failingLater) List(ctx context.Context, dir string) ([]string, error) {
+	if s.fails.Load() {
+		return nil, os.ErrPermission
+	}
+	return s.Storage.List(ctx, dir)
+}
+
 func TestAnUnreadableArchiveIsReported(t *testing.T) {
-	file := t.TempDir() + "/file"
-	require.NoError(t, os.WriteFile(file, nil, 0o600))
-	s := newSite(t, func(o *kv.HostOptions, _ *server.PortOptions) { o.Archive.Storage = archive.Dir(file) })
+	storage := &failingLater{Storage: archive.Dir(t.TempDir())}
+	s := newSite(t, func(o *kv.HostOptions, _ *server.PortOptions) { o.Archive.Storage = storage })
+	storage.fails.Store(true)
+	defer storage.fails.Store(false)
 	require.Contains(t, s.get(http.StatusOK, "/console/backups"), "The archive can&#39;t be read")
 }
 

@@ -80,23 +80,24 @@ func Latest(ctx context.Context, opts Options, of Owner, progress func(archive.P
 	return e.latest, nil
 }
 
+var errNoManifest = errors.New("kv: the archive has files of an earlier cluster but no manifest; put the lost files " +
+	"back, or, to start an empty cluster, remove the rest")
+
 // checkNeverUsed returns an error if an archive without a manifest shows that it has had a backup.
 func (e *evidence) checkNeverUsed(ctx context.Context, storage archive.Storage) error {
-	lost := errors.New("kv: the archive has files of an earlier cluster but no manifest; put the lost files back, " +
-		"or, to start an empty cluster, remove the rest")
 	for _, dir := range []string{"data", interimDir} {
 		if files, err := storage.List(ctx, dir); err != nil {
 			return err
 		} else if len(files) > 0 {
-			return lost
+			return errNoManifest
 		}
 	}
 	if len(e.claims) > 0 {
-		return lost
+		return errNoManifest
 	}
 	for _, rs := range e.clusters {
 		if rs.showBackup() {
-			return lost
+			return errNoManifest
 		}
 	}
 	return nil

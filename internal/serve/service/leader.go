@@ -3,12 +3,14 @@ package service
 import (
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/budget"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/internal/base/clock"
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
+	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
 	"github.com/ledgerkv/ledgerkv/internal/serve/observe"
 	"github.com/ledgerkv/ledgerkv/internal/store/errcode"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
@@ -75,7 +77,7 @@ func (s *Service) roleWithLeader(ctx context.Context, g Group) (node.RoleState, 
 	}
 	_, member := g.Replica.Self()
 	if !member && !errors.Is(g.Replica.KeepingUp(), node.ErrNotAdmitted) {
-		return role, &node.NotLeaderError{} // removed, or not added yet: the client should ask another node
+		return role, s.explainEmpty(&node.NotLeaderError{}) // removed, or not added yet: ask another node
 	}
 	if !budget.From(ctx).Stall() {
 		return role, &node.NotLeaderError{} // The client waits instead.
@@ -83,6 +85,21 @@ func (s *Service) roleWithLeader(ctx context.Context, g Group) (node.RoleState, 
 	wait, cancel := context.WithTimeout(ctx, s.opts.LeaderWait)
 	defer cancel()
 	return g.Replica.AwaitLeader(wait, 0)
+}
+
+// explainEmpty adds to a refusal what the node waits for, if it has no cluster yet.
+func (s *Service) explainEmpty(refusal error) error {
+	if s.opts.Node == nil {
+		return refusal
+	}
+	n := s.opts.Node()
+	if n == nil || len(n.Lineage()) > 0 {
+		return refusal
+	}
+	if waiting := catalog.FinderOf(n).Waiting(); waiting != nil {
+		return fmt.Errorf("%w; %v", refusal, waiting)
+	}
+	return refusal
 }
 
 // WaitForReadLevel waits until this replica has applied what a read of a level has to see. Do calls it for
