@@ -19,8 +19,6 @@ import (
 
 // Time limits of the steps of Close.
 const (
-	leaveTimeout    = 5 * time.Second
-	copyTimeout     = 25 * time.Second // instead of leaveTimeout, while a placed group depends on this node
 	callerTimeout   = 2 * time.Second
 	handOverTimeout = 2 * time.Second
 	requestTimeout  = 3 * time.Second
@@ -30,11 +28,14 @@ const (
 
 // Close shuts the host down gracefully. It cancels the running calls of [Store.WhileOpen]. With
 // [Options.Voters], it hands this node's vote to a spare ([node.Node.Leave]).
-// With RestartsInPlace, it waits longer for the copies without which a group would lose its majority.
 // It transfers leadership to other nodes ([Host.HandOver]). It then lets client requests and writes in
 // flight finish, takes a last backup if it archives continuously, and takes a snapshot of each B-tree store that
 // would otherwise replay much of its log. It then stops the background jobs ([Host.Go]), and closes the node. Later
 // reads and writes fail with ErrClosed.
+//
+// While a group would have no majority without the nodes that are closing, and a node that stays is copying it, Close
+// waits as long as the copies make progress, and keeps taking backups. After a minute without progress, or if
+// [Host.Stop] cuts the wait short, it returns an error that names the groups. Keep the node's directory then.
 //
 // With an archive, Close returns an error if it leaves acknowledged writes with neither the archive nor a running
 // replica. It first retries the last backup for a minute. The writes are still in the node's directory. If no other
@@ -78,10 +79,10 @@ func (h *Host) close() error {
 	n := h.Node()
 	h.publishing.Unlock()
 
-	var unarchived error
+	var uncopied, unarchived error
 	callersDue := time.Now().Add(callerTimeout)
 	if n != nil && h.graceful.ctx.Err() == nil {
-		h.leave(n)
+		uncopied = h.leave(n)
 		// The callers release their locks and jobs, so they need a store that still takes writes.
 		h.awaitCallers(h.graceful.ctx, callersDue)
 		// This needs a leader and a quorum, which the later steps can take away if all nodes stop together.
@@ -104,7 +105,7 @@ func (h *Host) close() error {
 	h.stores.disconnect()
 	h.saveHistories()
 	h.running.end() // not earlier, because the archiver is one of the jobs
-	errs := []error{unarchived, h.closeFrontends()}
+	errs := []error{uncopied, unarchived, h.closeFrontends()}
 	if n != nil {
 		errs = append(errs, n.Close(), datadir.SuccessionOf(n).Close())
 	}
@@ -203,36 +204,6 @@ func (h *Host) closeSessions() {
 		}
 	}
 	closing.Wait()
-}
-
-// leave comes first, so that the votes have moved before a deployer loses patience with a later step.
-func (h *Host) leave(n *node.Node) {
-	ctx, cancel := context.WithTimeout(h.graceful.ctx, copyTimeout)
-	defer cancel()
-	attempt := func() error {
-		ctx, cancel := context.WithTimeout(ctx, leaveTimeout)
-		defer cancel()
-		return n.Leave(ctx)
-	}
-	err := attempt()
-	// The replicas of a node that stopped earlier have waited for it, so their copies have only just begun.
-	for errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil && h.awaitsCopies(n) {
-		err = attempt()
-	}
-	if err != nil {
-		h.log.Warn("this node stops before its votes have moved; the others continue if they are a majority",
-			"err", err)
-	}
-}
-
-// awaitsCopies reports whether this node restarts in place, and votes in a group that was created at run time and
-// whose majority is leaving.
-func (h *Host) awaitsCopies(n *node.Node) bool {
-	cluster := n.Cluster()
-	self := n.ID() // A slow catalog may not have recorded yet that it is leaving.
-	return h.opts.Node.RestartsInPlace && slices.ContainsFunc(cluster.Groups, func(g node.ClusterGroup) bool {
-		return g.Placement != nil && g.Members.IsVoter(self) && !majorityStays(g.Members.Voters(), cluster.Nodes, self)
-	})
 }
 
 // drainAndDisconnect also ends the calls of Host.DB to other nodes, for good. A host that starts over must keep those.
@@ -339,12 +310,10 @@ func (h *Host) handOverGroup(ctx context.Context, n *node.Node, g *node.Group, c
 }
 
 // majorityStays reports whether a group goes on once the leaving nodes have stopped, and so needs a leader.
-// The nodes in alsoLeaving count as leaving, whatever their records say.
-func majorityStays(voters []NodeID, nodes []node.ClusterNode, alsoLeaving ...NodeID) bool {
+func majorityStays(voters []NodeID, nodes []node.ClusterNode) bool {
 	staying := len(voters)
 	for _, x := range nodes {
-		leaves := x.Leaving || slices.Contains(alsoLeaving, x.ID)
-		if leaves && slices.Contains(voters, x.ID) {
+		if x.Leaving && slices.Contains(voters, x.ID) {
 			staying--
 		}
 	}

@@ -67,6 +67,8 @@ func (v receiver) Receive(from raft.NodeID, c transport.Class, kind uint8, head,
 		err = v.ages(from, head, body)
 	case kindProgress:
 		v.progress(from, head)
+	case kindCopyProgress:
+		v.copyProgress(head)
 	case transport.KindImage:
 		n.snapshots.receive(from, head, body)
 	}

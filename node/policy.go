@@ -24,6 +24,8 @@ type policyState struct {
 	leaving, ready atomic.Bool
 	// needed is set once a placed group turns out to depend on this leaving node. It overrules RestartsInPlace.
 	needed atomic.Bool
+	// copies are those that a leaving node waits for.
+	copies copyWatch
 	// quorumAt is the last raft.Monotonic at which a leaving node has reached a quorum of the catalog.
 	quorumAt atomic.Int64
 	// leaderlessAt is when readiness first waited for the leader of a group.

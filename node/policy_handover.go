@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/fs"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
@@ -16,8 +17,9 @@ import (
 
 // Leave tells a cluster with [Options.Voters] that this node is about to stop, and blocks until spares have taken
 // its votes. It returns nil at once in any other cluster. It also returns nil as soon as no running node can take
-// the votes; the node then keeps them until it is back or a spare appears. The node keeps serving, but gets no new
-// vote until it is opened again. Leave fails if ctx is done first, and says what it was waiting for.
+// the votes; the node then keeps them until it is back or a spare appears. But if a group has no majority without the
+// leaving nodes, and a node that was copying it fails, Leave waits for that node. The node keeps serving, but gets no
+// new vote until it is opened again. Leave fails if ctx is done first, and says what it was waiting for.
 //
 // kv.Host.Close calls Leave.
 func (n *Node) Leave(ctx context.Context) error {
@@ -58,11 +60,14 @@ func (c *catalogLoop) startLeave() {
 func (c *catalogLoop) delaysStop() error {
 	n := c.node
 	own := c.replica()
-	switch {
-	case own == nil, own.failed(), !own.isMember():
-		return nil // Without a working replica of the catalog, the node can't follow a handover.
-	case own.noSpace(), n.DirectoryLost() != nil:
-		return nil // It can't store the entries that would move its vote.
+	if own == nil || !own.isMember() {
+		return nil
+	}
+	if wait := c.awaitedCopies(own); wait != nil {
+		return wait
+	}
+	if !followsHandover(own) {
+		return nil
 	}
 	// A connection counts even if it is silent, as a busy machine must not cut a handover short.
 	view := c.localView(own, c.isConnected)
@@ -81,6 +86,11 @@ func (c *catalogLoop) delaysStop() error {
 	return nil
 }
 
+// followsHandover reports whether a replica of the catalog works, and can store the entries that would move its vote.
+func followsHandover(own *replica) bool {
+	return !own.failed() && !own.noSpace() && own.node.DirectoryLost() == nil
+}
+
 // restartsAlone reports whether the catalog lets placed replicas wait for this node. Any goroutine.
 func (c *catalogLoop) restartsAlone() bool {
 	s := c.state()
@@ -95,8 +105,7 @@ const maxMajorityChecks = 32
 // The catalog can't tell, because a node stays able when one of its placed replicas fails. Any goroutine.
 func (c *catalogLoop) othersKeepMajorities(ctx context.Context) bool {
 	n := c.node
-	ctx, refuse := context.WithCancel(ctx)
-	defer refuse()
+	var refused atomic.Bool
 	var checks sync.WaitGroup
 	slots := make(chan struct{}, maxMajorityChecks)
 	for _, r := range n.dataReplicas() {
@@ -111,12 +120,15 @@ func (c *catalogLoop) othersKeepMajorities(ctx context.Context) bool {
 			defer cancel()
 			stop := changeRequest{changes: []MemberChange{{Kind: raft.StopMember, ID: n.ID()}}, checkOnly: true}
 			if _, err := (&Group{r}).requestChange(brief, stop); err != nil && !errors.Is(err, ErrGroupDropped) {
-				refuse()
+				refused.Store(true)
+				if ctx.Err() == nil {
+					c.policy.copies.addNeedy(r.opts.ID)
+				}
 			}
 		})
 	}
 	checks.Wait()
-	return ctx.Err() == nil
+	return !refused.Load()
 }
 
 // hasLostQuorum reports whether a leaving node can give up on the catalog. The old voters stop as soon as the new

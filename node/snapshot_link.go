@@ -39,6 +39,19 @@ func (l *snapshotLink) push(f transport.Frame) {
 	l.loop.notify()
 }
 
+// maxQueuedReports is the length of the queue from which reports are dropped.
+const maxQueuedReports = 1024
+
+// pushReport drops the frame if the peer is slow, because the next report replaces it.
+func (l *snapshotLink) pushReport(f transport.Frame) {
+	l.mu.Lock()
+	if len(l.queue) < maxQueuedReports {
+		l.queue = append(l.queue, f)
+	}
+	l.mu.Unlock()
+	l.loop.notify()
+}
+
 func (l *snapshotLink) turn() (more bool) {
 	l.mu.Lock()
 	frames := l.queue

@@ -13,7 +13,7 @@ import (
 
 // A replica that needs a large snapshot waits through three steps: the leader writes the snapshot,
 // and the replica receives and then loads it. Only the node that does a step knows how far it is, so
-// that node tells the other one, and both log it. Nothing but messages depends on these reports.
+// that node tells the other one, and both log it. The leader passes it on (copy_progress.go).
 
 const (
 	// kindProgress is the kind of frame that carries a snapshotReport. Releases up to 0.8 ignore it.
@@ -134,6 +134,9 @@ func (r *replica) reportProgress(elapsed time.Duration) {
 	if report.step == stepWriting {
 		to = p.waitingPeers()
 	}
+	if report.step == stepWriting && len(to) > 0 {
+		r.node.catalog.shareCopy(copyReport{copyStep{group: r.opts.ID, step: stepWriting}, report.done, 0})
+	}
 	for _, id := range to {
 		if peer := r.node.peers.find(id); peer != nil {
 			peer.snapshots.push(transport.Frame{Kind: kindProgress, Head: report.encode(r.opts.ID)})
@@ -170,6 +173,8 @@ func (v receiver) progress(from raft.NodeID, head []byte) {
 		}
 		r.snapshots.progress.leaderWritten.Store(report.done)
 		r.snapshots.progress.leaderUntil.Store(int64(v.node.opts.Clock.Monotonic().Add(reportLasts)))
+	} else {
+		v.node.catalog.shareCopy(copyReport{copyStep{r.opts.ID, from, report.step}, report.done, report.total})
 	}
 	if report.isLogged() {
 		r.log.Info(stepPhrases[report.step].peers, "progress", fault.Amount(report.done, report.total), "peer", from)

@@ -1,0 +1,126 @@
+package node
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"sync"
+
+	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
+	"github.com/ledgerkv/ledgerkv/raft"
+)
+
+// This file keeps a leaving node running while groups depend on it and are being copied (docs/internals/adr/0018).
+
+// reliesAfterTimeouts is after how many ElectionTimeouts a leaving node relies on the takers of a group. When a whole
+// cluster stops, they look like takers for a moment, and their announcements may never arrive.
+const reliesAfterTimeouts = 2
+
+// copyWatch is what a leaving node remembers of the copies that it waits for. Any goroutine.
+type copyWatch struct {
+	mu sync.Mutex
+	// needy are the placed groups whose leaders have not confirmed that they can do without this node.
+	needy []GroupID
+	// awaited has the groups that have had takers ever since they became dependent.
+	awaited map[GroupID]awaitedCopy
+	// marks has how far each step of each copy has come.
+	marks map[copyStep]*copyMark
+	// votesToMove is the last result of catalog.State.VotesToMove.
+	votesToMove int
+	// progress describes the latest progress, and progressAt is its time, or the beginning of the wait.
+	progress   string
+	progressAt raft.Monotonic
+}
+
+type awaitedCopy struct {
+	since  raft.Monotonic
+	takers []NodeID
+}
+
+func (w *copyWatch) addNeedy(id GroupID) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.needy = append(w.needy, id)
+}
+
+// awaitedCopies returns the copies that a leaving node must wait for, or nil. Any goroutine.
+func (c *catalogLoop) awaitedCopies(own *replica) *catalog.CopyWait {
+	n := c.node
+	w := &c.policy.copies
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	s := c.localState()
+	now := n.opts.Clock.Monotonic()
+	self := s.Node(n.ID())
+	announced := !self.Stays() || self.Leaving
+	var names []string
+	awaited := map[GroupID]awaitedCopy{}
+	for _, d := range s.Dependents(c.localView(own, c.reaches), w.needy) {
+		x, known := w.awaited[d.ID]
+		if !known {
+			x.since = now
+		}
+		takers := d.Takers
+		if !followsHandover(own) {
+			takers = nil
+		}
+		if now.Sub(x.since) >= reliesAfterTimeouts*n.opts.ElectionTimeout {
+			// A taker that crashes or is cut off ends no wait, or the node would report success without a copy.
+			for _, id := range x.takers {
+				if s.Remains(id) && !slices.Contains(d.Voters, id) && !slices.Contains(takers, id) {
+					takers = append(takers, id)
+				}
+			}
+		}
+		if len(takers) == 0 {
+			continue
+		}
+		names = append(names, d.Name)
+		if announced {
+			awaited[d.ID] = awaitedCopy{since: x.since, takers: takers}
+		}
+	}
+	w.awaited = awaited
+	votes := s.VotesToMove()
+	if names == nil || w.progressAt == 0 {
+		w.progressAt = now
+	} else if votes < w.votesToMove { // Small groups move too quickly for a report.
+		w.progress = fmt.Sprintf("%d votes are left to move", votes)
+		w.progressAt = now
+	}
+	w.votesToMove = votes
+	if names == nil {
+		return nil
+	}
+	return &catalog.CopyWait{Groups: names, Progress: cmp.Or(w.progress, "none yet"), Idle: now.Sub(w.progressAt)}
+}
+
+// noteCopy takes in a leader's report. Every copy in the cluster counts, because they queue for the same nodes.
+// Any goroutine.
+func (c *catalogLoop) noteCopy(report copyReport) {
+	if !c.policy.leaving.Load() {
+		return
+	}
+	w := &c.policy.copies
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	mark := w.marks[report.copyStep]
+	if mark == nil {
+		if w.marks == nil {
+			w.marks = map[copyStep]*copyMark{}
+		}
+		mark = newCopyMark(report)
+		w.marks[report.copyStep] = mark
+	}
+	if !mark.advance(report) {
+		return
+	}
+	name := fmt.Sprint(report.group)
+	for _, g := range c.localState().Groups {
+		if g.ID == report.group && !g.Dropped {
+			name = g.Name
+		}
+	}
+	w.progress = fmt.Sprintf("group %q: %v", name, report)
+	w.progressAt = c.node.opts.Clock.Monotonic()
+}
