@@ -80,12 +80,11 @@ func TestChartRestartsInPlaceOnlyOnRequest(t *testing.T) {
 	for _, x := range []struct {
 		values            string
 		variable, setting bool
-		grace             int
 	}{
-		{values: values, grace: 90},
-		{values: values + ",restartsInPlace=null", grace: 90}, // as with --reuse-values from an earlier chart
-		{values: values + ",restartsInPlace=true", variable: true, grace: 120},
-		{values: values + ",config.restarts_in_place=true", setting: true, grace: 120},
+		{values: values},
+		{values: values + ",restartsInPlace=null"}, // as with --reuse-values from an earlier chart
+		{values: values + ",restartsInPlace=true", variable: true},
+		{values: values + ",config.restarts_in_place=true", setting: true},
 	} {
 		r := newRelease(t)
 		r.apply(x.values)
@@ -93,7 +92,6 @@ func TestChartRestartsInPlaceOnlyOnRequest(t *testing.T) {
 		require.Equal(t, x.variable, strings.Contains(fmt.Sprint(pod), "LEDGERKV_SERVER_RESTARTS_IN_PLACE true"), x.values)
 		// Release 0.9 refuses the setting.
 		require.Equal(t, x.setting, strings.Contains(fmt.Sprint(r.objects["ConfigMap"]), "restarts_in_place"), x.values)
-		require.Equal(t, x.grace, pod.Grace, x.values)
 	}
 	newRelease(t).refuses(values+",restartsInPlace=no", "restartsInPlace")
 }
@@ -118,4 +116,18 @@ func TestChartMovesFromCertificatesToAutomaticMembership(t *testing.T) {
 	require.Equal(t, 2*3, strings.Count(s.good("member", "list"), "voter"), "the new pod is a spare")
 	r.loseVolume(1)
 	require.Equal(t, "paid", s.good("get", "order"))
+}
+
+func TestChartAllowsTimeForCopiesAndKeepsItsLog(t *testing.T) {
+	t.Parallel()
+	for values, grace := range map[string]int{
+		"":                                    900,
+		",terminationGracePeriodSeconds=null": 900, // as with --reuse-values from an earlier chart
+		",terminationGracePeriodSeconds=3600": 3600,
+	} {
+		r := newRelease(t)
+		r.apply("voters=3,clusterSecretName=secret" + values)
+		require.Equal(t, grace, r.objects["StatefulSet"].Spec.Template.Spec.Grace, values)
+		require.NotContains(t, fmt.Sprint(r.objects["ConfigMap"]), "keep_for")
+	}
 }

@@ -14,9 +14,11 @@ voters: 0
 adopted: false
 # With voters, the label of a pod that names its zone. Votes are spread over the zones. Empty: each machine is a zone.
 zoneLabel: topology.kubernetes.io/zone
-# With voters, a restart copies no placed replicas. But a second pod that leaves within five minutes can then stop
-# a store for good, so never combine this with an autoscaler.
+# With voters, a restart copies no placed replicas.
 restartsInPlace: false
+# Pods that stop together wait until their stores are copied. This allows for 10 GiB on each pod; add 80 for each
+# further GiB. A pod that no store depends on stops within seconds.
+terminationGracePeriodSeconds: 900
 
 # The number of nodes: at least voters, or else an odd number. Nodes that are added join by themselves.
 replicas: 3
@@ -35,7 +37,7 @@ storage:
 # The groups and their retention, as in docs/reference/configuration.md.
 groups:
   - {id: 1, name: kv, kind: kv}
-  - {id: 2, name: log, kind: log, keep_for: 168h}
+  - {id: 2, name: log, kind: log}
 
 tls:
   # A Secret with ca.crt, and POD.crt and POD.key for each pod. Empty: no certificates.

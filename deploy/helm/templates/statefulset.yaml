@@ -22,10 +22,8 @@ spec:
         checksum/settings: {{ print (include "ledgerkv.settings" .) .Values.tls.sharedCertificate | sha256sum | quote }}
         {{- with .Values.podAnnotations }}{{ toYaml . | nindent 8 }}{{ end }}
     spec:
-      {{- /* The period covers preStop and the time limits of Close, whose first step is longer with this option. */}}
-      {{- $inPlace := or .Values.restartsInPlace (.Values.config).restarts_in_place }}
-      # A node hands over its vote and leadership, and archives its last writes.
-      terminationGracePeriodSeconds: {{ empty $inPlace | ternary 90 120 }}
+      # A node hands over its vote and leadership, waits for the copies of its stores, and archives its last writes.
+      terminationGracePeriodSeconds: {{ .Values.terminationGracePeriodSeconds | default 900 | int }}
       {{- include "ledgerkv.pod" . | nindent 6 }}
       {{- if $certificates }}
       hostAliases: [{ip: 127.0.0.1, hostnames: [{{ $self }}]}]
