@@ -20,6 +20,8 @@ type deployment struct {
 	taken int
 	// clean: no random fault has begun since then. incident: a step has made a node fail since then.
 	clean, incident bool
+	// copiesAreSlow: a node may stop before a group that no longer needs it has been copied.
+	copiesAreSlow bool
 	// short is the host that all others know to be short of space, or nil.
 	short *host
 
@@ -54,13 +56,13 @@ var deploySteps = map[Step]func(*deployment) bool{
 	SpreadLeaders: (*deployment).spreadLeaders, ChooseLeader: (*deployment).chooseLeader,
 	StallLeader: (*deployment).stallLeader, CreateTogether: (*deployment).createTogether,
 	RunLow: (*deployment).runLow, FillDisk: (*deployment).fillDisk, MoveByHand: (*deployment).moveByHand,
-	Overflow: (*deployment).overflow,
+	Overflow: (*deployment).overflow, SlowBlueGreen: (*deployment).slowBlueGreen,
 }
 
 // cleanSteps measure a time, or take long, and so run without random faults.
 var cleanSteps = []Step{
 	SilenceVoter, FreezeLeader, LoseZone, Forget, ShrinkInTurn, SpreadLeaders, ChooseLeader, StallLeader,
-	CreateTogether, RunLow, FillDisk, Overflow, MoveByHand,
+	CreateTogether, RunLow, FillDisk, Overflow, MoveByHand, SlowBlueGreen,
 }
 
 func (w *world) playDeployment() {

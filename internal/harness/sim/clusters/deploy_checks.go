@@ -120,14 +120,14 @@ func (d *deployment) checkRecord(h *host, x catalog.Node, before *catalog.Node) 
 
 // checkHandOver is called when a node ends its wait to leave. waiting is what it still waits for.
 func (d *deployment) checkHandOver(h *host, waiting error) {
-	d.tracef("%v has left after %v; waiting for: %v", h, d.now+leaveBound-h.leaveBy, waiting)
+	d.tracef("%v has left after %v; waiting for: %v", h, d.now-h.stopAt, waiting)
 	if waiting != nil {
 		d.reached[leaveTimedOut]++
 	}
 	if !d.clean || d.incident {
 		return
 	}
-	if waiting != nil {
+	if waiting != nil && !d.copiesAreSlow {
 		violate("%v waits its full bound to leave, without a fault: %w", h, waiting)
 	}
 	manual := slices.ContainsFunc(d.hosts, func(x *host) bool { return x.settings.Voters == 0 })

@@ -63,6 +63,7 @@ const (
 	FillDisk       Step = "groups placed while a disk is full"
 	Overflow       Step = "a copy fills its target"
 	MoveByHand     Step = "operator moves a placed replica"
+	SlowBlueGreen  Step = "blue switched to green while copies take minutes"
 )
 
 // rollouts are the sequences of which the plans with a service are made.
@@ -112,6 +113,11 @@ func DrawDeployment(seed uint64) Plan {
 		case 8:
 			p.Steps = append(p.Steps, StallLeader)
 		}
+		return p
+	}
+	if seed%16 == 9 {
+		p.Service.InPlace = r.IntN(2) == 0
+		p.Steps = append(p.Steps, SlowBlueGreen)
 		return p
 	}
 	if seed%8 == 3 {

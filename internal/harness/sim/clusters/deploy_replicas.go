@@ -12,7 +12,8 @@ import (
 // This file starts and stops the replicas of a service, as a container platform and package kv do.
 
 const (
-	// leaveBound is how long package kv waits for a node to hand over its votes: 5 s with the default timers.
+	// leaveBound is how long package kv waits for a node to hand over its votes, unless a group depends on the node:
+	// 5 s with the default timers.
 	leaveBound = 10 * electionTimeout
 	// handOverBound is how long it then waits for other nodes to lead.
 	handOverBound = 3 * tick
@@ -156,8 +157,16 @@ func (h *host) probe() error {
 	return need(r != nil && r.Role().Leader != "", "it knows no leader")
 }
 
-// stop sends the hosts the signal to stop, at about the same time, and waits until they have exited.
+// stop sends the hosts the signal to stop, and waits until they have exited.
 func (d *deployment) stop(hosts ...*host) {
+	d.signal(hosts...)
+	d.await("a replica does not exit", func() error {
+		return need(!slices.ContainsFunc(hosts, (*host).up), "one of %v runs", hosts)
+	})
+}
+
+// signal tells the hosts to stop, at about the same time.
+func (d *deployment) signal(hosts ...*host) {
 	d.tracef("the deployer stops %v", hosts)
 	spread := pick(d.random, []time.Duration{1, 1, 3 * tick})
 	for _, h := range hosts {
@@ -167,9 +176,6 @@ func (d *deployment) stop(hosts ...*host) {
 			h.stopAt = d.now + d.upTo(spread)
 		}
 	}
-	d.await("a replica does not exit", func() error {
-		return need(!slices.ContainsFunc(hosts, (*host).up), "one of %v runs", hosts)
-	})
 }
 
 // kill ends the hosts without a warning.
@@ -196,6 +202,9 @@ func (d *deployment) supervise(h *host) {
 	}
 	if h.closeBy == 0 {
 		waiting := catalog.Submit(h.node).Leaving()
+		if d.now >= h.leaveBy && awaitsCopies(waiting) && (d.copiesAreSlow || !d.clean || d.incident) {
+			h.leaveBy += leaveBound // In any other case, checkHandOver reports the wait.
+		}
 		if waiting != nil && d.now < h.leaveBy {
 			return
 		}

@@ -54,3 +54,13 @@ func TestPlacementMeetsShortDisksAndAnOperatorsMoves(t *testing.T) {
 		require.NoError(t, Run(p, RunOptions{}).Violation, "%s, seed %d", step, p.Seed)
 	}
 }
+
+func TestOldReplicasStayForCopiesThatTakeMinutes(t *testing.T) {
+	for _, inPlace := range []bool{false, true} {
+		p := Plan{Seed: *firstSeed, Founding: ByName, Service: Service{Voters: 3, Replicas: 3, InPlace: inPlace}}
+		p.Steps = []Step{SlowBlueGreen}
+		result := Run(p, RunOptions{})
+		require.NoError(t, result.Violation, "in place: %t", inPlace)
+		require.Positive(t, result.Reached[waitedForCopies])
+	}
+}

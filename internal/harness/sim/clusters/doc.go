@@ -34,6 +34,7 @@
 //   - in a clean step, a node leaves within its bound, and without a vote if enough others stay;
 //   - in a clean step, no healthy node becomes absent, even if the catalog's leader is paused or cut off;
 //   - in a clean step, no stop costs a placed group its majority if enough others stay, even with RestartsInPlace;
+//   - that also holds if the group takes minutes to copy, and only then may a node exceed its bound;
 //   - the leaders of created groups become about even within 240 election timeouts, and stop moving;
 //   - a spare takes a silent voter's vote within 30 s;
 //   - once a new replica is ready, every group can do without any one node;

@@ -255,7 +255,7 @@ func (h *host) followCluster() {
 func (h *host) open(g node.HeldGroup) error {
 	opts := node.GroupOptions{ID: g.ID, Name: g.Name, SegmentSize: g.SegmentSize, NewestFormat: true}
 	if g.Machine {
-		opts.Factory = machines{}
+		opts.Factory = machines{h.cluster.group(g.ID)}
 		opts.ImageEveryEntries = 6
 		opts.KeepImages = 1
 		opts.KeepBytes = 1

@@ -45,6 +45,8 @@ type group struct {
 	declared bool
 	// replicas is 0 for a group on all nodes. It may be exceeded once a learner of the group was promoted.
 	replicas int
+	// padding is the number of chunks that its new snapshots have besides their data.
+	padding int
 	// arranged are the voters after the last move by an operator of a service.
 	arranged  []node.NodeID
 	mayExceed bool

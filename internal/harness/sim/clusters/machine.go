@@ -9,14 +9,18 @@ import (
 )
 
 // machines is the statemachine.Factory of machine.
-type machines struct{}
+type machines struct{ group *group }
 
-func (machines) Open(statemachine.Place) (statemachine.Machine, error) { return &machine{}, nil }
-func (machines) Drop(statemachine.Place) error                         { return nil }
-func (machines) Epochs(uint64, string) ([]uint64, error)               { return nil, nil }
+func (f machines) Open(statemachine.Place) (statemachine.Machine, error) {
+	return &machine{group: f.group}, nil
+}
+
+func (machines) Drop(statemachine.Place) error           { return nil }
+func (machines) Epochs(uint64, string) ([]uint64, error) { return nil, nil }
 
 // machine is a state machine that lists its writes in memory.
 type machine struct {
+	group   *group
 	applied statemachine.Index
 	entries []entry
 }
@@ -40,7 +44,11 @@ func (m *machine) Apply(entries []statemachine.Entry, applied statemachine.Index
 
 func (m *machine) Image() (statemachine.Image, error) {
 	chunk, err := binary.Append(nil, binary.LittleEndian, m.entries)
-	return &snapshot{m.applied, chunk}, err
+	s := &snapshot{applied: m.applied, chunk: chunk}
+	if m.group != nil {
+		s.padding = m.group.padding
+	}
+	return s, err
 }
 
 func (m *machine) Restore(chunks statemachine.ChunkSource) error {
@@ -52,6 +60,9 @@ func (m *machine) Restore(chunks statemachine.ChunkSource) error {
 		if err != nil {
 			return err
 		}
+		if len(chunk) == paddingBytes {
+			continue
+		}
 		m.entries = make([]entry, len(chunk)/binary.Size(entry{}))
 		if _, err := binary.Decode(chunk, binary.LittleEndian, m.entries); err != nil {
 			return err
@@ -59,16 +70,24 @@ func (m *machine) Restore(chunks statemachine.ChunkSource) error {
 	}
 }
 
-// snapshot has at most one chunk.
+// paddingBytes is the size of a chunk that only makes a snapshot larger. No list of entries has an odd size.
+const paddingBytes = slowRate - 1
+
+// snapshot has at most one chunk, after its chunks of padding.
 type snapshot struct {
 	applied statemachine.Index
 	chunk   []byte
+	padding int
 }
 
 func (s *snapshot) Applied() statemachine.Index { return s.applied }
 func (*snapshot) Close() error                  { return nil }
 
 func (s *snapshot) Next() ([]byte, error) {
+	if s.padding > 0 {
+		s.padding--
+		return make([]byte, paddingBytes), nil
+	}
 	chunk := s.chunk
 	s.chunk = nil
 	if len(chunk) == 0 {

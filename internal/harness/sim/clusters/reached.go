@@ -49,6 +49,7 @@ const (
 	nodeForgotten     = "node forgotten"
 	forgottenReturns  = "forgotten node returns"
 	replicaWaits      = "clean stop with a placed replica"
+	waitedForCopies   = "stop that waits for over a minute"
 	leaderMoved       = "leader moved in a settled cluster"
 )
 
@@ -81,9 +82,9 @@ func (r Reached) MissingInDeployments() []string {
 		string(ByName), string(BySeeds), string(ByPeers), killed, powerCut, diskFull, partitioned, framesHeld,
 		framesLost, loopDelayed, addressReused, snapshotInstalled, staleAnswer, partialAnswer, longOutage, longPause,
 		longPartition, addressChanged, addressesSwapped, voteHandedOver, leaveTimedOut, votersBroughtBack, nodeAbsent,
-		nodeForgotten, forgottenReturns, replicaWaits, leaderMoved,
+		nodeForgotten, forgottenReturns, replicaWaits, leaderMoved, waitedForCopies,
 	}
-	others := [][]Step{placements, {Adopt, Place, ChooseLeader, StallLeader, MoveByHand}}
+	others := [][]Step{placements, {Adopt, Place, ChooseLeader, StallLeader, MoveByHand, SlowBlueGreen}}
 	for _, rollout := range slices.Concat(rollouts, longRollouts, tenantRollouts, others) {
 		for _, step := range rollout {
 			all = append(all, string(step))
