@@ -23,6 +23,9 @@ import (
 // A cluster that was restored by hand or recovered takes the archive over with a full backup, once the old one is
 // gone. If the old one has another secret, or has made a backup since, that needs archive.BackupOptions.TakeOver.
 //
+// Empty nodes form no new cluster while the archive holds one, or can't be read. They wait, or with RestoreIfEmpty
+// restore it. On a node without peers or seeds, Open fails instead of waiting. To begin anew, use an empty archive.
+//
 // The cluster keeps accepting writes if archiving fails. The failure is logged, counted in the
 // metrics and shown as a warning in the node's status. So that archiving can catch up later, each
 // replica delays trimming up to 1 GiB of log entries that are not archived yet.

@@ -27,7 +27,8 @@ import (
 // A new cluster forms once all its initial members are running: the nodes that [Options.Seeds] leads to,
 // or those in [Options.Peers]. Nodes that share a DNS name in Seeds first wait for [Options.BootstrapWait],
 // 35 s by default, because a DNS cache may hide them from a cluster that already runs. That wait does not
-// apply to a restart, to joining a cluster, or to restoring an archive.
+// apply to a restart, to joining a cluster, or to restoring an archive. Empty nodes also wait beside an archive
+// that holds a cluster; see [ArchiveOptions].
 //
 // Open fails if the directory is in use or belongs to another node or cluster, or if a port can't be
 // bound. It also fails if the store "kv" is damaged and can't be repaired from the peers; see Host.Open.
