@@ -24,6 +24,10 @@ type joinQuery struct {
 	Origin origin `json:"origin,omitzero"`
 	// Moves asks these members whether they agree to a new address.
 	Moves map[NodeID]proposedMove `json:"moves,omitempty"`
+	// Recorded is set if the caller has written its record to an archive. Missed are the members whose records that
+	// archive lacks.
+	Recorded bool     `json:"recorded,omitempty"`
+	Missed   []NodeID `json:"missed,omitempty"`
 }
 
 // joinGroup is one group of the joining node.
@@ -67,6 +71,8 @@ type joinAnswer struct {
 	Catalog bool     `json:"catalog,omitempty"`
 	// Stranded is set if the node has no leader, and is prepared to start over as an empty one.
 	Stranded bool `json:"stranded,omitempty"`
+	// Recorded is set if the node has written its record to an archive.
+	Recorded bool `json:"recorded,omitempty"`
 	// Restored is set if that cluster comes from a restore or recovery that is no rehearsal.
 	Restored *restoredState `json:"restored,omitempty"`
 	// Origin describes that cluster. Seeds are those of the answering node, if the query has any.

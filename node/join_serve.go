@@ -37,6 +37,9 @@ func (v receiver) Respond(h transport.Hello, mayJoin bool, query []byte) []byte 
 		if mine.IsZero() && !theirs.ID.IsZero() {
 			n.join.noteCaller(h, q.Seeds)
 		}
+		if !mine.IsZero() && mine == theirs.ID {
+			n.witness.noteQuery(h.Node, &q)
+		}
 		a = n.join.answerProbe(h)
 	default:
 		n.peers.hintCaller(h)
@@ -54,6 +57,7 @@ func (v receiver) Respond(h transport.Hello, mayJoin bool, query []byte) []byte 
 	a.Self = UUID(h.Directory) == n.directory
 	a.Cluster = n.Lineage()
 	a.Stranded = n.witness.stranded.Load()
+	a.Recorded = n.witness.records.written.Load()
 	a.Restored = n.join.restoredState()
 	return mustJSON(a)
 }

@@ -54,7 +54,7 @@ func (r *run) checkOwner(ctx context.Context, m *manifest, c Cluster) error {
 		return fmt.Errorf("archive: this cluster is a rehearsal; if the empty archive is meant for it, %s",
 			takeOverAdvice)
 	case owner == nil:
-		return nil
+		return r.checkEmpty(ctx)
 	case m.Cluster != c.Name:
 		return fmt.Errorf("%w: its name is %q, not %q; choose another destination", ErrOtherCluster, m.Cluster, c.Name)
 	case owner.Timeline != c.Timeline:
@@ -77,6 +77,17 @@ func (r *run) checkOwner(ctx context.Context, m *manifest, c Cluster) error {
 			"no longer overlap; if it is this cluster's archive, %s", ErrOtherCluster, takeOverAdvice)
 	}
 	return err
+}
+
+// guardedStorage is the storage of continuous archiving, which knows whether it has had backups before.
+type guardedStorage interface{ CheckEmpty(context.Context) error }
+
+// checkEmpty returns nil if the run may take an archive's first backup.
+func (r *run) checkEmpty(ctx context.Context) error {
+	if s, ok := r.storage.(guardedStorage); ok {
+		return s.CheckEmpty(ctx)
+	}
+	return nil
 }
 
 // checkTakeover checks a cluster whose timeline is not the owner's.

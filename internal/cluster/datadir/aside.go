@@ -56,7 +56,7 @@ func FinishSetAside(fsys fs.FS, dir string) (found bool, _ error) {
 func nodeEntries(names []string) []string {
 	own := []string{
 		NodeFile, identity.FileName, JoinedFile, PromiseFile, RunsFile, SecondRunsFile, journal.Name,
-		StagingDir, ReplacedDir, CatalogDir, EnginesDir,
+		ArchivedFile, StagingDir, ReplacedDir, CatalogDir, EnginesDir,
 	}
 	for _, name := range names {
 		if strings.HasPrefix(name, EnginesDir+".damaged-") {

@@ -21,6 +21,8 @@ const (
 	EnginesDir  = "engines"
 	// SecondRunsFile is a copy of RunsFile. It is ignored if that is missing.
 	SecondRunsFile = "RUNS2"
+	// ArchivedFile names the cluster and the archive of the last backup that the node has seen.
+	ArchivedFile = "ARCHIVED"
 	// StagingDir holds replicas that a recovery is building, and ReplacedDir those that it has replaced.
 	StagingDir  = "recovering"
 	ReplacedDir = "replaced"

@@ -69,6 +69,10 @@ type Archiver struct {
 	copiedAll bool
 	// tidied is set once removeReplaced has run to its end.
 	tidied atomic.Bool
+	// vanished is set while the archive has lost all backups. recheck makes the next step look for that.
+	vanished, recheck atomic.Bool
+	// marked is set once the node's directory shows that the archive has had a backup.
+	marked bool
 
 	presence  presence
 	activity  activity
@@ -91,15 +95,15 @@ func New(host Host, opts Options) *Archiver {
 	opts.Interval = cmp.Or(opts.Interval, defaultInterval)
 	opts.SnapshotEvery = cmp.Or(opts.SnapshotEvery, defaultSnapshotEvery)
 	storage := &timedStorage{storage: opts.Storage, givesUp: func() bool { return giveUpForSpace(host.Node) }}
-	polling := polled{withoutInterim{storage}, host.Closing}
-	return &Archiver{
+	a := &Archiver{
 		host: host, opts: opts, storage: storage, log: host.Log, state: host.State,
-		archive: archive.New(polling, archive.Options{Encrypt: opts.Encrypt, KeyID: opts.KeyID}),
 		inquiry: &Inquiry{Archive: opts, Owner: Owner{Cluster: host.Cluster, TLS: host.Settings.TLS}},
 		holds:   map[node.GroupID]*heldLog{}, pending: map[node.GroupID]*pendingSnapshot{},
 		drained: make(chan *departure, 1), done: make(chan struct{}),
 		createdAt: time.Now(), started: make(chan struct{}), salvage: make(chan struct{}, 1),
 	}
+	a.archive = archive.New(polled{withoutInterim{storage}, a}, archive.Options{Encrypt: opts.Encrypt, KeyID: opts.KeyID})
+	return a
 }
 
 // Hold keeps the log of an open group until the archive is known to have it. A group that had to be
@@ -200,6 +204,7 @@ func (a *Archiver) runInRole(ctx context.Context) {
 			// Each attempt at a first backup writes new snapshots, which must not keep the disk busy.
 			pause = max(pause, min(10*time.Since(began), maxFirstBackupPause))
 		}
+		a.markArchived()
 		a.moveHolds()
 		a.backUpDropped(ctx)
 		a.pause(ctx, pause-time.Since(began))
@@ -232,8 +237,9 @@ func (a *Archiver) step(ctx context.Context) error {
 	source := &runSource{heirSource: a.inheriting(a.host.source())}
 	defer source.Close()
 	a.copiedAll = false
-	// After a problem, the archive may have been emptied, and then this is a first backup.
-	if !a.leads || !a.holdsAll() || a.state.Problem.Load() != nil || len(a.pending) > 0 {
+	recheck := a.recheck.Swap(false)
+	// After a problem, an operator may have begun the archive anew.
+	if recheck || !a.leads || !a.holdsAll() || a.state.Problem.Load() != nil || len(a.pending) > 0 {
 		// A backup repairs a damaged manifest.
 		err := a.follow(ctx)
 		if err != nil && !a.state.Active.Load() {
@@ -261,7 +267,7 @@ func (a *Archiver) step(ctx context.Context) error {
 	if handingOver && a.state.Last.Load() != 0 && a.wasOverlooked(ctx) {
 		return nil
 	}
-	if !a.isIdle(ctx, source) {
+	if a.vanished.Load() || !a.isIdle(ctx, source) {
 		err = a.announceAndBackUp(ctx, source)
 	}
 	a.startUpkeep(ctx, source.assigned, err)
@@ -303,6 +309,9 @@ func (a *Archiver) backup(ctx context.Context, source *runSource) error {
 		}
 	}
 	a.reportDamage(result)
+	if len(result.Groups) > 0 {
+		a.vanished.Store(false) // Only the manifest was lost, and the backup has put it back.
+	}
 	if len(result.Groups) > 0 && ctx.Err() == nil {
 		a.warn(&a.state.DeleteProblem, "replaced files can't be removed from the archive", result.Undeleted)
 	}
@@ -332,11 +341,14 @@ func (a *Archiver) discardPending() {
 // polled makes Archive.Open download only a manifest that is new to the node. Backups and checks find damaged ones.
 type polled struct {
 	withoutInterim
-	closing context.Context
+	archiver *Archiver
 }
 
 // Polled returns false once the node closes, because it then relies on the stored manifest to be intact.
-func (s polled) Polled() bool { return s.closing.Err() == nil }
+func (s polled) Polled() bool { return s.archiver.host.Closing.Err() == nil }
+
+// CheckEmpty keeps a backup from beginning a new archive in the place of one that has vanished.
+func (s polled) CheckEmpty(ctx context.Context) error { return s.archiver.checkEmpty(ctx) }
 
 // uncached returns the archive as a restore would find it. A node reads that before it removes files or gives way,
 // because the manifest in its memory does not prove that the stored one is intact.
@@ -349,11 +361,12 @@ func (a *Archiver) follow(ctx context.Context) error {
 	a.followedAt = time.Now()
 	catalog, err := a.archive.Open(ctx)
 	if errors.Is(err, archive.ErrEmpty) {
-		catalog, err = &archive.Catalog{}, nil
+		catalog, err = &archive.Catalog{}, a.checkEmpty(ctx)
 	}
 	if err != nil {
 		return err
 	}
+	a.vanished.Store(false)
 	var last int64
 	a.resetProgress()
 	lineage := a.host.Node.Lineage()

@@ -65,6 +65,8 @@ func (a *Archiver) checkOut(job context.Context) {
 	defer a.tasks.Wait()
 	p := &a.presence
 	<-p.done
+	defer a.markArchived()
+	recorded := p.askPeers(job, p.node.View()) // Peers that close together with this node may soon be gone.
 	doubtful := map[node.GroupID]node.Index{}
 	for id, h := range a.holds {
 		doubtful[id] = p.mayHaveAcknowledged(h.group)
@@ -89,7 +91,12 @@ func (a *Archiver) checkOut(job context.Context) {
 		}
 	}
 	if err := a.retryLastBackup(ctx, d); err != nil {
-		d.err = a.reportLastBackup(job, d, err)
+		d.err = cmp.Or(a.reportLastBackup(job, d, err), a.reportUnshared(job, d))
+		return
+	}
+	p.findRecords(ctx, recorded, rolloutLimit)
+	d.err = a.reportUnshared(job, d)
+	if d.err != nil {
 		return
 	}
 	var groups map[node.GroupID]node.Index
@@ -173,7 +180,7 @@ func (a *Archiver) noteUnarchived(d *departure) {
 		if a.presence.replaced.Load() {
 			archived = max(archived, a.presence.inherited[id])
 		}
-		lacks := a.presence.hasData(h.group, archived, d.writes[id]) ||
+		lacks := a.vanished.Load() || a.presence.hasData(h.group, archived, d.writes[id]) ||
 			(a.lacksRestore() && !a.progress[id].isRestorable())
 		// A trial's writes are not meant to last, and a group that has removed this node has continued without it.
 		if !a.host.Node.Rehearsal() && !h.group.Removed() && lacks {
@@ -296,7 +303,7 @@ func (a *Archiver) committed(g *node.Group) node.Index {
 
 // hasArchived reports whether the archive is known to have each group up to an index, and each drop.
 func (a *Archiver) hasArchived(indexes map[node.GroupID]node.Index) bool {
-	if a.lacksDrop() {
+	if a.vanished.Load() || a.lacksDrop() {
 		return false
 	}
 	for id, index := range indexes {

@@ -57,6 +57,7 @@ type presence struct {
 	// settledAt is when the node last had all its leaders, or else when it started.
 	settledAt time.Time
 	rivalry   rivalry
+	sharing   sharing
 }
 
 // consulted is the witness.Archive of one node.
@@ -78,6 +79,7 @@ func (a *Archiver) CheckIn() {
 	p.node = witness.Of(a.host.Node)
 	p.done = make(chan struct{})
 	p.returning = keyOf(a.host.Node).id != "" && !a.host.Node.Rehearsal()
+	a.recallArchived()
 	checked := make(chan struct{})
 	if a.opts.RestoreIfEmpty {
 		a.host.Inquiry.knowsSpread.Store(!p.returning)
@@ -144,6 +146,7 @@ func (p *presence) turn(ctx context.Context) {
 	if bound && !p.returning {
 		p.pollQuestion(ctx, v)
 		p.keepRecord(ctx, v)
+		p.checkSharing(ctx, v)
 		p.followRivalry(ctx)
 		p.updateFence()
 	}
@@ -238,6 +241,9 @@ func (p *presence) pollQuestion(ctx context.Context, v witness.View) {
 	if err != nil {
 		return // The backups report an archive that can't be used.
 	}
+	if q.Version == 0 { // The backups may be gone too, which an idle cluster would not notice for minutes.
+		a.recheck.Store(true)
+	}
 	// NFS would report a missing question as missing for another minute, so the file is created. That may overwrite
 	// a real question, and so is answered like one.
 	if q.Version == 0 && a.state.RecordProblem.Load() == nil {
@@ -270,6 +276,9 @@ func (p *presence) keepRecord(ctx context.Context, v witness.View) {
 	if p.own.Unarchived && p.archived.Load() {
 		p.stale = true
 	}
+	if p.node.RecordWasMissed() && !v.Leaderless { // Without a leader, a new record could be a false sign of life.
+		p.stale = true
+	}
 	if !changed && !old && !p.stale && slices.Equal(p.own.Secrets, secretsOf(a.host.Settings.TLS)) {
 		return
 	}
@@ -293,6 +302,7 @@ func (p *presence) write(ctx context.Context, v witness.View, closed bool) error
 	next.Unarchived = !p.archived.Load()
 	err := putJSON(ctx, a.storage, keyOf(n).recordName(n.ID()), next)
 	if err == nil {
+		p.node.NoteRecord()
 		p.own = next
 		p.stale = false
 	}

@@ -27,6 +27,8 @@ type Archive struct {
 	DeleteProblem, SettingsProblem atomic.Pointer[string]
 	// RecordProblem is why the node can't write its record to the archive.
 	RecordProblem atomic.Pointer[string]
+	// SharingProblem names the peers that write to another archive.
+	SharingProblem atomic.Pointer[string]
 	// Refused is true while backups fail because the archive has another owner.
 	Refused atomic.Bool
 	// AwaitsFirst, if set, reports whether the node waits for a restored cluster's first backup. It must not block.
@@ -81,6 +83,7 @@ func (a *Archive) Enable(maxAge time.Duration) {
 	a.maxAge.Store(int64(maxAge))
 	a.Problem.Store(nil)
 	a.RecordProblem.Store(nil)
+	a.SharingProblem.Store(nil)
 	a.Refused.Store(false)
 }
 
@@ -136,7 +139,7 @@ func archiveFailing(m *Monitor) string {
 }
 
 func archiveMisconfigured(m *Monitor) string {
-	if problem := m.Archive.SettingsProblem.Load(); problem != nil {
+	if problem := cmp.Or(m.Archive.SharingProblem.Load(), m.Archive.SettingsProblem.Load()); problem != nil {
 		return "a restore from the archive may fail: " + *problem
 	}
 	return ""

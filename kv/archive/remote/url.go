@@ -65,6 +65,9 @@ type s3Location struct {
 	addressing   minio.BucketLookupType
 }
 
+// Location names the archive, whatever the credentials and the way to reach it; see [archive.Storage].
+func (l s3Location) Location() string { return "s3://" + l.host + "/" + l.bucket + "/" + l.prefix }
+
 var addressings = map[string]minio.BucketLookupType{"virtual": minio.BucketLookupDNS, "path": minio.BucketLookupPath}
 
 // parseS3 parses an s3:// URL. Its errors don't quote the URL, which may contain a secret by mistake.

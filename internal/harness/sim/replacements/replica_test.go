@@ -1,6 +1,7 @@
 package replacements
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -52,6 +53,8 @@ type replica struct {
 	disk          *disk.Disk
 	dns           *dnsCache
 	lookups       lookupCache
+	// bucket, if set, replaces the run's archive.
+	bucket *bucket
 	// archiveResolvedAt is when the lookup of the archive's host ends. Requests wait for that.
 	archiveResolvedAt time.Time
 	// firstStart is when the first process started on its disk, or the time to which an operator has restored the disk.
@@ -168,7 +171,7 @@ func (r *run) options(p *replica) kv.Options {
 	}
 	if r.archives {
 		opts.Archive = r.backups
-		opts.Archive.Storage = storage{r.bucket, p}
+		opts.Archive.Storage = storage{cmp.Or(p.bucket, r.bucket), p}
 		opts.Archive.RestoreIfEmpty = !p.side.neverRestores
 	}
 	if *nodeLogs {

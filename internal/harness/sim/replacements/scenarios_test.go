@@ -41,6 +41,9 @@ var scenarios = []struct {
 	{"late-calls", withAnySize((*run).completeAnyCallsLate), true},
 	{"by-hand", withAnySize((*run).goBackInAnyWay), true},
 	{"drop", (*run).dropInAnyWay, true},
+	{"unshared", (*run).splitArchiveInAnyWay, true},
+	{"vanished", withAnySize((*run).unmountInAnyWay), true},
+	{"moved", (*run).moveArchive, true},
 }
 
 // startFirst starts the service for the first time.

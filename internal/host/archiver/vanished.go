@@ -1,0 +1,76 @@
+package archiver
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	iofs "io/fs"
+	"path"
+
+	"github.com/ledgerkv/ledgerkv/internal/base/fs"
+	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
+)
+
+// This file keeps a node from beginning a new archive in the place of one that has vanished. That place is usually
+// the bare mount point of a volume, where no restore would look.
+
+var errVanished = errors.New("the archive has vanished: it had backups of this cluster, and now has none; mount its " +
+	"volume or put its files back, or, to begin anew, " + takeOverCommand)
+
+// checkEmpty is called for an archive without backups. It returns nil if the node may take the first one.
+func (a *Archiver) checkEmpty(ctx context.Context) error {
+	if !a.presence.archived.Load() {
+		return nil
+	}
+	// A writer creates this file just before its first manifest, so somebody has begun anew.
+	_, err := a.storage.Get(ctx, "latest")
+	if errors.Is(err, iofs.ErrNotExist) {
+		a.vanished.Store(true)
+		return errVanished
+	}
+	return err
+}
+
+// archivedMark returns the content of datadir.ArchivedFile for this cluster and destination. It returns "" if the
+// storage has no location, because a restart with an empty archive may then be a move.
+func (a *Archiver) archivedMark() string {
+	storage, ok := a.opts.Storage.(interface{ Location() string })
+	id := keyOf(a.host.Node).id
+	if !ok || id == "" {
+		return ""
+	}
+	return fmt.Sprintf("%s %x\n", id, sha256.Sum256([]byte(storage.Location())))
+}
+
+func (a *Archiver) archivedFile() (fsys fs.FS, name string) {
+	return cmp.Or(a.host.Settings.FS, fs.OS), path.Join(a.host.Settings.Dir, datadir.ArchivedFile)
+}
+
+// recallArchived finds out whether an earlier run has seen a backup at this destination. A file that can't be read
+// must not stop a restart, and is replaced after the next backup.
+func (a *Archiver) recallArchived() {
+	stored, err := fs.ReadFile(a.archivedFile())
+	if mark := a.archivedMark(); err == nil && mark != "" && string(stored) == mark {
+		a.presence.archived.Store(true)
+		a.marked = true
+	}
+}
+
+// markArchived lets the next run know that there has been a backup. After a failure, the next call tries again.
+func (a *Archiver) markArchived() {
+	if a.marked || !a.presence.archived.Load() {
+		return
+	}
+	mark := a.archivedMark()
+	if mark == "" {
+		return
+	}
+	fsys, name := a.archivedFile()
+	err := fs.WriteFileAtomic(fsys, a.host.Settings.Dir, name, []byte(mark))
+	if err != nil {
+		a.log.Debug("the node's directory does not show yet that the archive has a backup", "err", err)
+	}
+	a.marked = err == nil
+}

@@ -1,0 +1,70 @@
+package node
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/ledgerkv/ledgerkv/internal/cluster/witness"
+)
+
+// This file lets the members tell each other that they keep a record in an archive (docs/internals/adr/0019).
+
+// queryRoundTrips covers a query's connection, its handshakes and its answer.
+const queryRoundTrips = 5
+
+// recordState is what the members have said of their records.
+type recordState struct {
+	// written is set by NoteRecord, and missed is the next result of RecordWasMissed.
+	written, missed atomic.Bool
+	// callers has the next result of RecordedCallers as its keys.
+	callers sync.Map
+}
+
+func (w *witnessState) NoteRecord() { w.records.written.Store(true) }
+
+func (w *witnessState) RecordWasMissed() bool { return w.records.missed.Swap(false) }
+
+func (w *witnessState) RecordedCallers() (ids []NodeID) {
+	for id := range w.records.callers.Range {
+		w.records.callers.Delete(id)
+		ids = append(ids, id.(NodeID))
+	}
+	return ids
+}
+
+func (w *witnessState) AskForRecords(ctx context.Context, peers []witness.Member, missed []NodeID) map[NodeID]bool {
+	n := w.node
+	var addresses []string
+	for _, m := range peers {
+		if n.catalog.isConnected(m.ID) {
+			addresses = append(addresses, m.Address)
+		}
+	}
+	addresses = distinctAddresses(addresses)
+	if len(addresses) == 0 || !n.locator.canAsk() {
+		return nil
+	}
+	addresses = addresses[:min(len(addresses), maxSeedAddresses)]
+	ctx, cancel := context.WithTimeout(ctx, keeperWait+queryRoundTrips*n.longestRoundTrip())
+	defer cancel()
+	answers := map[NodeID]bool{}
+	query := joinQuery{Probe: true, Recorded: w.records.written.Load(), Missed: missed}
+	for _, a := range n.join.askAll(ctx, addresses, query, patience{}) {
+		if n.join.isFromCluster(a) { // The address may have passed to any other node.
+			answers[a.Node] = a.Recorded
+		}
+	}
+	return answers
+}
+
+// noteQuery takes what another member says of the records.
+func (w *witnessState) noteQuery(caller NodeID, q *joinQuery) {
+	if slices.Contains(q.Missed, w.node.ID()) {
+		w.records.missed.Store(true)
+	}
+	if q.Recorded && w.archiveExpected.Load() { // Otherwise nothing would empty the set.
+		w.records.callers.Store(caller, true)
+	}
+}
