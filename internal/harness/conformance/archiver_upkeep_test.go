@@ -41,7 +41,7 @@ func (s *memoryStorage) count() int {
 	return len(s.files)
 }
 
-var archiveFiles = []string{".log", ".snapshot", ".index", "latest", ""}
+var archiveFiles = []string{".log", ".snapshot", ".index", "latest"}
 
 func TestTheArchiverReplacesLostFilesAndWarns(t *testing.T) {
 	for _, suffix := range archiveFiles {
@@ -127,11 +127,20 @@ func TestCloseArchivesTheLastWrites(t *testing.T) {
 	}
 }
 
+// restartWithoutBackup gives a single node an empty archive, and lets its first attempt at a backup fail.
+func (b *backupTest) restartWithoutBackup() {
+	b.Crash(0)
+	b.storage.lose("")
+	b.storage.onPut(func(context.Context, string) error { return errors.New("an outage") })
+	b.Restart(0)
+	time.Sleep(5 * time.Second)
+	b.storage.onPut(func(context.Context, string) error { return nil })
+}
+
 func TestCloseCanTakeAnArchivesFirstBackup(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBackupTest(t, 1, fewTicks, &kv.ArchiveOptions{Interval: time.Hour})
-		time.Sleep(time.Second)
-		b.storage.lose("")
+		b.restartWithoutBackup()
 		last := b.write(0, "key", 1, 10)
 		b.Stop(0)
 		b.requireRestored(1, last)
@@ -141,8 +150,7 @@ func TestCloseCanTakeAnArchivesFirstBackup(t *testing.T) {
 func TestCloseFinishesASlowLastBackup(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBackupTest(t, 1, fewTicks, &kv.ArchiveOptions{Interval: time.Hour})
-		time.Sleep(time.Second)
-		b.storage.lose("")
+		b.restartWithoutBackup()
 		last := b.write(0, "key", 1, 10)
 		b.storage.onPut(func(ctx context.Context, _ string) error {
 			time.Sleep(4 * time.Second)
