@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/fs"
+	"github.com/ledgerkv/ledgerkv/internal/base/text"
 )
 
 // Options name the secret or the PEM files of an [Identity], and select which connections the identity's
@@ -202,16 +203,16 @@ func (o *Options) readFiles() (*material, error) {
 	if o.CA == "" {
 		return m, nil
 	}
-	text, err := fs.ReadText(o.CA)
+	authorities, err := text.ReadFile(o.CA)
 	if err != nil {
 		return nil, fmt.Errorf("secure: reading the authorities: %w", hideKey("Options.CA", o.CA, err))
 	}
 	m.pool = x509.NewCertPool()
-	if !m.pool.AppendCertsFromPEM(text) {
+	if !m.pool.AppendCertsFromPEM(authorities) {
 		return nil, fmt.Errorf("secure: %s: expected certificates in PEM, found none", o.CA)
 	}
-	whole, begun := 0, bytes.Count(text, []byte("-----BEGIN "))
-	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
+	whole, begun := 0, bytes.Count(authorities, []byte("-----BEGIN "))
+	for block, rest := pem.Decode(authorities); block != nil; block, rest = pem.Decode(rest) {
 		whole++
 		if a, err := x509.ParseCertificate(block.Bytes); err == nil { // the pool also skips invalid ones
 			m.authorities = append(m.authorities, a)
@@ -225,11 +226,11 @@ func (o *Options) readFiles() (*material, error) {
 }
 
 func (m *material) readChain(o *Options) error {
-	cert, err := fs.ReadText(o.Cert)
+	cert, err := text.ReadFile(o.Cert)
 	if err != nil {
 		return fmt.Errorf("secure: reading the certificate: %w", hideKey("Options.Cert", o.Cert, err))
 	}
-	key, err := fs.ReadText(o.Key)
+	key, err := text.ReadFile(o.Key)
 	if err != nil {
 		return fmt.Errorf("secure: %w", fs.SecretFileError("Options.Key", err))
 	}

@@ -14,7 +14,7 @@ import (
 	"net"
 	"time"
 
-	"github.com/ledgerkv/ledgerkv/internal/base/fs"
+	"github.com/ledgerkv/ledgerkv/internal/base/text"
 )
 
 // Authority is a minimal certificate authority for a cluster. Use it if you have no CA of your own.
@@ -48,7 +48,15 @@ func NewAuthority(cluster string, validFor time.Duration) (*Authority, Pair, err
 
 // OpenAuthority loads an authority that NewAuthority created.
 func OpenAuthority(p Pair) (*Authority, error) {
-	pair, err := tls.X509KeyPair(fs.NormalizeText(p.Cert), fs.NormalizeText(p.Key))
+	certPEM, err := text.Normalize(p.Cert)
+	if err != nil {
+		return nil, fmt.Errorf("secure: reading the authority's certificate: %w", err)
+	}
+	keyPEM, err := text.Normalize(p.Key)
+	if err != nil {
+		return nil, fmt.Errorf("secure: reading the authority's key: %w", err)
+	}
+	pair, err := tls.X509KeyPair(certPEM, keyPEM)
 	if err != nil {
 		return nil, fmt.Errorf("secure: reading the authority: %w", err)
 	}

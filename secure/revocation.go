@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/fs"
+	"github.com/ledgerkv/ledgerkv/internal/base/text"
 )
 
 const (
@@ -86,16 +87,19 @@ func readLists(path string) ([]*x509.RevocationList, error) {
 
 // parseLists parses one list in DER, or any number of them in PEM.
 func parseLists(data []byte) (lists []*x509.RevocationList, err error) {
-	text := fs.NormalizeText(data)
-	begun := bytes.Count(text, []byte("-----BEGIN "))
+	normal, notText := text.Normalize(data)
+	begun := bytes.Count(normal, []byte("-----BEGIN "))
 	if begun == 0 {
 		list, err := x509.ParseRevocationList(data)
+		if err != nil && notText != nil {
+			return nil, fmt.Errorf("expected an X.509 version 2 CRL in PEM or DER: as DER: %w; as PEM: %w", err, notText)
+		}
 		if err != nil {
 			return nil, fmt.Errorf("expected an X.509 version 2 CRL in PEM or DER: %w", err)
 		}
 		return append(lists, list), nil
 	}
-	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
+	for block, rest := pem.Decode(normal); block != nil; block, rest = pem.Decode(rest) {
 		if block.Type != crlBlock {
 			return nil, fmt.Errorf("expected PEM blocks of the type %q, found %q", crlBlock, block.Type)
 		}
@@ -216,7 +220,11 @@ func (i *Identity) closeRevoked(r *revocations) {
 // ParseIssued returns the first certificate of a PEM file, whose SerialNumber you can pass to [Authority.Revoke]. It
 // fails if revoking that number would have no effect: for a certificate of another authority, or the authority's own.
 func (a *Authority) ParseIssued(file []byte) (*x509.Certificate, error) {
-	for block, rest := pem.Decode(fs.NormalizeText(file)); block != nil; block, rest = pem.Decode(rest) {
+	file, err := text.Normalize(file)
+	if err != nil {
+		return nil, fmt.Errorf("secure: %w", err)
+	}
+	for block, rest := pem.Decode(file); block != nil; block, rest = pem.Decode(rest) {
 		if block.Type != "CERTIFICATE" {
 			continue
 		}

@@ -11,6 +11,7 @@ import (
 	"unicode"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/fs"
+	"github.com/ledgerkv/ledgerkv/internal/base/text"
 )
 
 // The limits of Options.Secret. The shortest secret has 128 bits if it is hexadecimal.
@@ -37,14 +38,17 @@ func (o *Options) readSecrets() ([]string, error) {
 		return nil, fmt.Errorf("secure: %w", fs.SecretFileError("Options.SecretFile", err))
 	}
 	defer f.Close()
-	text, err := io.ReadAll(io.LimitReader(f, maxSecretsBytes+1))
+	content, err := io.ReadAll(io.LimitReader(f, maxSecretsBytes+1))
 	if err != nil {
 		return nil, fmt.Errorf("secure: %w", fs.SecretFileError("Options.SecretFile", err))
 	}
-	if len(text) <= maxSecretsBytes { // Normalizing could hide that a longer file was cut off.
-		text = fs.NormalizeText(text)
+	if len(content) <= maxSecretsBytes { // Normalizing could hide that a longer file was cut off.
+		content, err = text.Normalize(content)
+		if err != nil {
+			return nil, fmt.Errorf("secure: the secret in %s: %w, or %s", o.SecretFile, err, secretRemedy)
+		}
 	}
-	return parseSecrets(string(text), "the secret in "+o.SecretFile)
+	return parseSecrets(string(content), "the secret in "+o.SecretFile)
 }
 
 // parseSecrets splits text at commas and white space, and checks each secret. source names it in errors.

@@ -154,7 +154,7 @@ func TestNamesForGood(t *testing.T) {
 }
 
 // TestNamesInAnotherEncoding: a node whose configuration was saved in Latin-1 has a name with
-// U+FFFD, and goes on with the file as it is.
+// U+FFFD, and goes on once the file spells that out.
 func TestNamesInAnotherEncoding(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -164,6 +164,9 @@ func TestNamesInAnotherEncoding(t *testing.T) {
 	n, err := node.Open(node.Options{Dir: dir, Cluster: "M\ufffdller", Manual: true})
 	require.NoError(t, err)
 	require.NoError(t, n.Close())
+	require.Regexp(t, "line 1: .* is not UTF-8", run("server", "--check", "--dir", dir).err)
+	require.NoError(t, os.WriteFile(config.Path(dir),
+		[]byte(`{"cluster": "M\ufffdller", "groups": [{"id": 1, "name": "log", "kind": "log"}]}`), 0o644))
 	r := run("server", "--check", "--dir", dir)
 	require.Zero(t, r.status, r.err)
 	require.Contains(t, run("server", "--check", "--dir", dir, "--groups", "1:gr\ufffdn:log").err,

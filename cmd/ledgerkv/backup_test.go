@@ -152,6 +152,20 @@ func TestRestoreInAnyEncoding(t *testing.T) {
 	}
 }
 
+// Windows PowerShell decodes what it redirects with a code page.
+func TestExportsSurviveARedirectionInACodePage(t *testing.T) {
+	t.Parallel()
+	s := oneNode(t)
+	s.good("put", "zürich", "☃ 𝄞")
+	for _, export := range [][]string{{"backup"}, {"range", "-o", "json"}} {
+		redirected, err := charmap.CodePage437.NewDecoder().String(s.good(export...))
+		require.NoError(t, err)
+		s.good("del", "--all")
+		require.Zero(t, s.runIn("\ufeff"+redirected, "restore").status)
+		require.Equal(t, "☃ 𝄞", s.good("get", "zürich"))
+	}
+}
+
 // TestRestoreChecksFirst: a backup with a fault anywhere, which is named with its line, changes
 // nothing.
 func TestRestoreChecksFirst(t *testing.T) {
@@ -167,8 +181,6 @@ func TestRestoreChecksFirst(t *testing.T) {
 		return fmt.Sprintf("%s%s\n], \"count\": %d}", b.String(), last, items+1)
 	}
 	const line = "line 2050: "
-	misread, err := charmap.CodePage437.NewDecoder().String("zürich")
-	require.NoError(t, err)
 	for name, test := range map[string]struct{ backup, want string }{
 		"Windows-1252":               {many("{\"key\":\"a\",\"value\":\"M\xfcller\"}"), line + "value: the byte 0xfc is not valid UTF-8"},
 		"half a character":           {many(`{"key":"a","value":"\ud834"}`), line + `value: \ud834 is half a character`},
@@ -184,7 +196,6 @@ func TestRestoreChecksFirst(t *testing.T) {
 		"zeros at its end":           {many("{\"key\":\"a\",\"val\x00\x00\x00"), "a file that was cut off by a crash or a full disk"},
 		"cut off":                    {many(`{"key":"a","value":"v"}`)[:50000], "the backup is not complete: it ends in the middle"},
 		"two backups":                {many(`{"key":"a","value":"v"}`) + many(""), "expected nothing after the closing brace, found {"},
-		"read in a code page":        {"\ufeff" + many(`{"key":"`+misread+`","value":"v"}`), "it was read as IBM Code Page 437 on its way, as Windows PowerShell does"},
 		"a count as text":            {`{"items": [], "count": "0"}`, "line 1: count: expected a number, found text"},
 		"compressed":                 {"\x1f\x8b\x08\x00\x00\x00\x00\x00", "compressed with gzip"},
 	} {

@@ -34,7 +34,11 @@ func takePermission(f *file, v string) error {
 // clearOverride=KEY means KEY=, which mqadmin refuses to send for brokerPermission.
 func ParseChanges(text string) (map[string]string, error) {
 	changes, scratch := map[string]string{}, file{config: &Config{}}
-	for _, p := range parse(text) {
+	properties, err := parse(text)
+	if err != nil {
+		return nil, err
+	}
+	for _, p := range properties {
 		if p.key == "clearOverride" {
 			p.key = p.value
 			p.value = ""

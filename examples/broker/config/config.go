@@ -128,7 +128,11 @@ func Parse(text string) (Config, error) {
 	c.Pending = defaultPending()
 	c.Root = filepath.Join(home, "store")
 	f := file{config: &c, lines: map[string]int{}, values: map[string]string{}, fixed: fixedKeys()}
-	for _, p := range parse(text) {
+	properties, err := parse(text)
+	if err != nil {
+		return c, err
+	}
+	for _, p := range properties {
 		f.take(p)
 	}
 	f.checkFixed()

@@ -107,7 +107,7 @@ func TestNamesOfClustersAndBrokersAreKeptAsWritten(t *testing.T) {
 func TestAmbiguousNamesOfClustersAndBrokersAreRefused(t *testing.T) {
 	t.Parallel()
 	for _, name := range []string{
-		"a/b", "a:8", "a;b", "a,{b", `a"b`, `a\\b`, `a\u0001b`, `a\ud800`, "a\xff", "a\u200bb", strings.Repeat("é", 128),
+		"a/b", "a:8", "a;b", "a,{b", `a"b`, `a\\b`, `a\u0001b`, `a\ud800`, "a\u200bb", strings.Repeat("é", 128),
 	} {
 		for _, key := range []string{"brokerClusterName", "brokerName"} {
 			_, err := config.Parse(key + "=" + name)

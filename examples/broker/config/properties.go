@@ -1,8 +1,13 @@
 package config
 
 import (
+	"fmt"
+	"regexp"
 	"strconv"
 	"strings"
+	"unicode/utf8"
+
+	"github.com/ledgerkv/ledgerkv/examples/broker/internal/textfile"
 )
 
 // property is a line of a file.
@@ -11,12 +16,16 @@ type property struct {
 	line       int
 }
 
+var comment = regexp.MustCompile(`^\s*[#!]`)
+
 // parse reads Java's properties format: "key = value" or "key: value", comments after # or !, and a
 // trailing backslash to continue a line. It ignores a byte-order mark, Windows line endings, and
 // spaces around keys and values.
-func parse(text string) []property {
-	text = strings.TrimPrefix(text, "\ufeff")
-	text = strings.ReplaceAll(strings.ReplaceAll(text, "\r\n", "\n"), "\r", "\n")
+func parse(file string) ([]property, error) {
+	text, err := textfile.Decode(file, comment)
+	if err != nil {
+		return nil, err
+	}
 	var all []property
 	lines := strings.Split(text, "\n")
 	for i := 0; i < len(lines); i++ {
@@ -28,6 +37,9 @@ func parse(text string) []property {
 			i++
 			line = line[:len(line)-1] + strings.TrimSpace(lines[i])
 		}
+		if strings.ContainsRune(line, utf8.RuneError) {
+			return nil, fmt.Errorf("line %d: %w", first, textfile.ErrNotUTF8)
+		}
 		key, value := line, ""
 		if at := strings.IndexAny(line, "=: \t"); at >= 0 {
 			key, value = line[:at], strings.TrimSpace(line[at:])
@@ -37,7 +49,7 @@ func parse(text string) []property {
 		}
 		all = append(all, property{key, unescape(value), first})
 	}
-	return all
+	return all, nil
 }
 
 // endsWithEscape reports whether a line ends with a backslash that is not itself escaped.

@@ -140,7 +140,14 @@ func (s *securitySettings) set(key, value, place string) {
 
 func (s *securitySettings) include(path string) error {
 	text, err := os.ReadFile(path)
-	for _, p := range parse(string(text)) {
+	if err != nil {
+		return err
+	}
+	properties, err := parse(string(text))
+	if err != nil {
+		return fmt.Errorf("%s, %w", path, err)
+	}
+	for _, p := range properties {
 		place := fmt.Sprintf("%s, line %d", path, p.line)
 		if !strings.HasPrefix(p.key, "tls.") || p.key == "tls.config.file" {
 			// The line is not quoted, because this could be the file of a private key.
@@ -148,7 +155,7 @@ func (s *securitySettings) include(path string) error {
 		}
 		s.set(p.key, strings.TrimSpace(p.value), place)
 	}
-	return err
+	return nil
 }
 
 func (s *securitySettings) fault(key, format string, args ...any) {

@@ -105,7 +105,7 @@ func writeAccess(w *bufio.Writer, state *access.State) error {
 	if state == nil || len(state.Records()) == 0 {
 		return nil
 	}
-	records := json.NewEncoder(w)
+	records := json.NewEncoder(text.ASCIIWriter{To: w})
 	next := `"access": {`
 	for _, s := range sectionsOf(state) {
 		if len(s.records) == 0 {

@@ -38,7 +38,7 @@ func writeLeases(w *bufio.Writer, used leaseTTLs, live []model.LeaseStatus) {
 		fmt.Fprintf(w, "%s{\"id\":\"%d\",\"ttl_ms\":%d", before, id, max(used[id], model.MinLeaseTTL).Milliseconds())
 		if owners[id] != "" {
 			quoted, _ := json.Marshal(owners[id]) // A string can't fail.
-			fmt.Fprintf(w, `,"owner":%s`, quoted)
+			fmt.Fprintf(text.ASCIIWriter{To: w}, `,"owner":%s`, quoted)
 		}
 		fmt.Fprintln(w, "}")
 		before = ","

@@ -60,7 +60,7 @@ type parsedExtras struct {
 
 // read reads what Write or range -o json wrote, one item at a time. It fails unless the file is
 // complete. It fills in extras, whose checksums the caller has to check.
-func read(in io.Reader, visit func(readItem) error, extras *parsedExtras) (*text.Reader, error) {
+func read(in io.Reader, visit func(readItem) error, extras *parsedExtras) error {
 	whole, sum := newSealed(in), newTextSum()
 	r := text.NewReader(whole)
 	r.Tee(sum)
@@ -70,7 +70,7 @@ func read(in io.Reader, visit func(readItem) error, extras *parsedExtras) (*text
 		err = j.Fault("found %s", kind)
 	}
 	if err != nil && !errors.Is(err, text.ErrEnd) {
-		return r, fmt.Errorf("expected what ledgerkv backup or ledgerkv range -o json prints: %w", err)
+		return fmt.Errorf("expected what ledgerkv backup or ledgerkv range -o json prints: %w", err)
 	}
 	found := uint64(0)
 	if err == nil {
@@ -96,17 +96,17 @@ func read(in io.Reader, visit func(readItem) error, extras *parsedExtras) (*text
 	}
 	switch {
 	case errors.Is(err, text.ErrEnd):
-		return r, fmt.Errorf("%w: it ends in the middle: %w", errTruncated, err)
+		return fmt.Errorf("%w: it ends in the middle: %w", errTruncated, err)
 	case err != nil:
-		return r, err
+		return err
 	case extras.count == "":
-		return r, fmt.Errorf("%w: it has no count of its keys", errTruncated)
+		return fmt.Errorf("%w: it has no count of its keys", errTruncated)
 	case extras.count != strconv.FormatUint(found, 10):
-		return r, fmt.Errorf("%w: expected %s keys, found %d", errTruncated, extras.count, found)
+		return fmt.Errorf("%w: expected %s keys, found %d", errTruncated, extras.count, found)
 	case extras.more == "true":
-		return r, fmt.Errorf("%w: it has only the first keys of a range", errTruncated)
+		return fmt.Errorf("%w: it has only the first keys of a range", errTruncated)
 	}
-	return r, nil
+	return nil
 }
 
 // take reads the value of a member. It skips unknown ones.

@@ -300,7 +300,7 @@ func (r *restore) step(ctx context.Context, do func(context.Context) error) erro
 func (r *restore) putOthers(ctx context.Context, s *source, all *survey) error {
 	var held waiters
 	var again parsedExtras
-	_, err := s.read(func(item readItem) error {
+	err := s.read(func(item readItem) error {
 		if item.number == r.first || consumerkeys.IsRecord(item.key) || held.take(&item) {
 			return nil
 		}

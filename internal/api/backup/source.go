@@ -10,7 +10,6 @@ import (
 	"os"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/consumerkeys"
-	"github.com/ledgerkv/ledgerkv/internal/base/text"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -78,19 +77,18 @@ func (s *source) Write(p []byte) (int, error) {
 }
 
 // read reads the backup, from its beginning each time.
-func (s *source) read(visit func(readItem) error, extras *parsedExtras) (*text.Reader, error) {
+func (s *source) read(visit func(readItem) error, extras *parsedExtras) error {
 	in := io.Reader(s.file)
 	if s.pipe != nil {
 		in = io.TeeReader(s.pipe, s)
 		s.pipe = nil
 	} else if _, err := s.file.Seek(s.begin, io.SeekStart); err != nil {
-		return nil, fmt.Errorf("%s: %w", s.name, err)
+		return fmt.Errorf("%s: %w", s.name, err)
 	}
-	r, err := read(in, visit, extras)
-	if err != nil {
-		err = fmt.Errorf("%s: %w", s.name, err)
+	if err := read(in, visit, extras); err != nil {
+		return fmt.Errorf("%s: %w", s.name, err)
 	}
-	return r, err
+	return nil
 }
 
 // survey is what is known of a backup that was read to its end.
@@ -115,16 +113,13 @@ func (s *source) check(ctx context.Context, opts *Options) (survey, error) {
 	all := survey{parked: consumerkeys.Parked{}, parsedExtras: parsedExtras{withAccess: opts.Access != nil}}
 	used := map[model.LeaseID]bool{}
 	var last []byte
-	var misread text.Misread
 	rising, falling := true, true
-	r, err := s.read(func(item readItem) error {
+	err := s.read(func(item readItem) error {
 		if order := bytes.Compare(last, item.key); item.number > 1 {
 			rising, falling = rising && order < 0, falling && order > 0
 		}
 		last = item.key
 		s.onChecked(model.Item{Key: item.key, Value: item.value, Lease: item.lease})
-		misread.Examine(item.key)
-		misread.Examine(item.value)
 		waiter := false
 		all.items = item.number
 		if item.lease != 0 {
@@ -143,12 +138,6 @@ func (s *source) check(ctx context.Context, opts *Options) (survey, error) {
 		}
 		return ctx.Err()
 	}, &all.parsedExtras)
-	if page := misread.Page(); err == nil && r.Marked() && page != "" {
-		err = fmt.Errorf("%s: text like ü has become text like ├╝: "+
-			"it was read as %s on its way, as Windows PowerShell does with what is redirected to a file. "+
-			"Let ledgerkv backup FILE write the file. "+
-			"If the store did hold such text, save the file as UTF-8 without a byte-order mark", s.name, page)
-	}
 	if damage := all.checksums.check(); err == nil && damage != nil && !opts.SkipChecksum {
 		err = fmt.Errorf("%s: %w", s.name, damage)
 	}
@@ -172,7 +161,7 @@ func (s *source) checkDuplicates(ctx context.Context, items uint64) error {
 	parts := items/keysAtATime + 1
 	for part := range parts {
 		seen := map[[sha256.Size]byte]int{}
-		if _, err := s.read(func(item readItem) error {
+		if err := s.read(func(item readItem) error {
 			sum := sha256.Sum256(item.key)
 			if binary.LittleEndian.Uint64(sum[:])%parts != part {
 				return ctx.Err()

@@ -105,8 +105,8 @@ type leasedItem struct {
 	Lease model.LeaseID `json:"lease,omitempty,string"`
 }
 
-// Write writes a store's keys and the extras. The file ends with the checksum and a brace, and not
-// with a line end, so that every truncation is detected.
+// Write writes a store's keys and the extras, in ASCII. The file ends with the checksum and a brace, and
+// not with a line end, so that every truncation is detected.
 func Write(
 	ctx context.Context, store paging.Store, level model.ReadLevel, extras Extras, out io.Writer,
 ) (Found, error) {
@@ -116,7 +116,7 @@ func Write(
 	sum := newTextSum()
 	w := bufio.NewWriterSize(io.MultiWriter(out, sum), 64<<10)
 	fmt.Fprintf(w, `{%q: %s, "items": [`, versionMember, version)
-	items, before, used := json.NewEncoder(w), "\n", leaseTTLs{}
+	items, before, used := json.NewEncoder(text.ASCIIWriter{To: w}), "\n", leaseTTLs{}
 	all, err := Pages(ctx, store, model.RangeOptions{Level: level}, 0, func(item model.Item) error {
 		if _, err := w.WriteString(before); err != nil {
 			return err

@@ -1,9 +1,11 @@
 // Package text reads and validates human input: text files as editors and shells save them, and
 // permanent names.
 //
-// Reader returns the characters of a file in UTF-8 or UTF-16, with or without a byte-order mark and
-// with any line endings, and tracks the position of each. It never guesses: any other encoding is
-// an error. JSON reads JSON from a Reader, strictly and in bounded memory. Every error is an
+// A text file is UTF-8, or has a byte-order mark, and may have any line endings. Any other encoding
+// is an error that names the line. ReadFile and Normalize return the text of a small file.
+//
+// Reader returns the characters of a file, and tracks the position of each. JSON reads JSON from a
+// Reader, strictly and in bounded memory. Every error of theirs is an
 // *Error, which has the position, names the character and says what to write instead.
 //
 // CheckName rejects names with invisible or easily confused characters. Hidden finds such

@@ -96,9 +96,6 @@ func (j *JSON) peekToken() (rune, error) {
 // unexpected returns the error for an unexpected character, worded for the file's author.
 func (j *JSON) unexpected(c rune, expected string) error {
 	switch {
-	case c == 0:
-		return j.Fault("expected JSON: found %s: "+
-			"a file that was cut off by a crash or a full disk may end with such bytes", Named(c))
 	case c == '/' || c == '#':
 		return j.Fault("expected JSON: found %c: JSON has no comments; remove it", c)
 	case c == '\'':

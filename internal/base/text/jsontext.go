@@ -35,9 +35,6 @@ func (j *JSON) Text() ([]byte, error) {
 			return j.text, nil
 		case c == '\\':
 			c, err = j.escape(at)
-		case c == 0:
-			err = &Error{at, fmt.Errorf("found %s within text: "+
-				"a file that was cut off by a crash or a full disk may end with such bytes", Named(c))}
 		case c < ' ':
 			err = &Error{at, fmt.Errorf("expected JSON: found %s within the text that begins in line %d: "+
 				"write %s, or end the text with \"", Named(c), j.start.Line, escaped(c))}

@@ -3,19 +3,17 @@ package text
 import (
 	"bufio"
 	"bytes"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
 	"strings"
-	"unicode/utf16"
 	"unicode/utf8"
 )
 
 const byteOrderMark = '\ufeff'
 
 // Place is a character's position in a file. All fields count from 1, and Column counts
-// characters. A line ends with LF, CR LF or CR.
+// characters. Byte counts in UTF-8, after a byte-order mark. A line ends with LF, CR LF or CR.
 type Place struct {
 	Line, Column int
 	Byte         int64
@@ -41,8 +39,6 @@ var ErrEnd = errors.New("found an unexpected end of input")
 // Reader reads the characters of a text file. It is not safe for concurrent use.
 type Reader struct {
 	in *bufio.Reader
-	// order is the byte order of UTF-16, or nil for UTF-8.
-	order binary.ByteOrder
 	// place is where the next character is.
 	place Place
 	// next is that character if peeked, of size bytes.
@@ -51,11 +47,7 @@ type Reader struct {
 	peeked bool
 	// wasCR is true after a carriage return, so that a following line feed does not start another line.
 	wasCR bool
-	// Lax accepts invalid UTF-8, and reads each such byte as U+FFFD. Set it for text that is ignored.
-	Lax bool
-	// marked: the file begins with a byte-order mark, or is in UTF-16.
-	marked bool
-	err    error
+	err   error
 	// copyTo receives the consumed characters. pending buffers those not yet written to it.
 	copyTo  io.Writer
 	pending []byte
@@ -63,39 +55,31 @@ type Reader struct {
 
 // NewReader returns a Reader for the text of in. It skips a byte-order mark.
 func NewReader(in io.Reader) *Reader {
-	r := &Reader{in: bufio.NewReaderSize(in, 64<<10), place: Place{Line: 1, Column: 1, Byte: 1}}
-	r.err = r.detect()
+	r := &Reader{in: bufio.NewReaderSize(decoded(in), 64<<10), place: Place{Line: 1, Column: 1, Byte: 1}}
+	r.err = r.refuseOtherFiles()
 	for r.err == nil {
 		if c, err := r.Peek(); err != nil || c != byteOrderMark {
 			break
 		}
 		_, _ = r.Rune()
 		r.place.Column = 1
-		r.marked = true
 	}
 	return r
 }
 
-// Marked reports whether the file begins with a byte-order mark or is in UTF-16. If so, an editor
-// or a shell has saved it, because this program never writes such files.
-func (r *Reader) Marked() bool { return r.marked || r.order != nil }
-
 // otherFiles are the magic numbers of non-text files, with advice for each.
 var otherFiles = []struct{ magic, what string }{
-	{"\x1f\x8b", "this is a file compressed with gzip: unpack it with gunzip first"},
-	{"\x28\xb5\x2f\xfd", "this is a file compressed with zstd: unpack it first"},
-	{"\xfd7zXZ\x00", "this is a file compressed with xz: unpack it first"},
-	{"PK\x03\x04", "this is a zip archive, or a document of an office program: unpack it, or save it as plain text"},
-	{"\xd0\xcf\x11\xe0", "this is a document of an office program: save it as plain text"},
+	{"\x1f\x8b", "this is not UTF-8, but a file compressed with gzip: unpack it with gunzip first"},
+	{"\x28\xb5\x2f\xfd", "this is not UTF-8, but a file compressed with zstd: unpack it first"},
+	{"\xfd7zXZ\x00", "this is not UTF-8, but a file compressed with xz: unpack it first"},
+	{"PK\x03\x04", "this is not UTF-8, but a zip archive, or a document of an office program: " +
+		"unpack it, or save it as plain text"},
+	{"\xd0\xcf\x11\xe0", "this is not UTF-8, but a document of an office program: save it as plain text"},
 	{`{\rtf1`, "this is a document in rich text, as TextEdit saves it: save it as plain text"},
 	{"<html", "this is a web page"}, {"<!DOCT", "this is a web page"}, {"<!doct", "this is a web page"},
-	{"\xff\xfe\x00\x00", "this file is in UTF-32: save it as UTF-8"},
-	{"\x00\x00\xfe\xff", "this file is in UTF-32: save it as UTF-8"},
 }
 
-// detect finds the encoding from the first bytes. All supported files begin with an ASCII
-// character, so without a byte-order mark, a zero byte next to it indicates UTF-16.
-func (r *Reader) detect() error {
+func (r *Reader) refuseOtherFiles() error {
 	head, err := r.in.Peek(6)
 	if err != nil && err != io.EOF {
 		return err
@@ -104,15 +88,6 @@ func (r *Reader) detect() error {
 		if bytes.HasPrefix(head, []byte(f.magic)) {
 			return &Error{r.place, errors.New(f.what)}
 		}
-	}
-	if len(head) < 2 {
-		return nil
-	}
-	switch mark := [2]byte(head); {
-	case mark == [2]byte{0xff, 0xfe}, mark[0] != 0 && mark[1] == 0:
-		r.order = binary.LittleEndian
-	case mark == [2]byte{0xfe, 0xff}, mark[0] == 0 && mark[1] != 0:
-		r.order = binary.BigEndian
 	}
 	return nil
 }
@@ -174,7 +149,7 @@ func (r *Reader) Rune() (rune, error) {
 // AppendPlain is the fast path for long strings. It appends the buffered ASCII characters, up to a
 // control character or one of stops. If there are none, continue with Rune.
 func (r *Reader) AppendPlain(to []byte, stops string) []byte {
-	if r.order != nil || r.peeked || r.err != nil {
+	if r.peeked || r.err != nil {
 		return to
 	}
 	b, _ := r.in.Peek(r.in.Buffered())
@@ -192,45 +167,23 @@ func (r *Reader) AppendPlain(to []byte, stops string) []byte {
 }
 
 func (r *Reader) decode() (rune, int, error) {
-	if r.order != nil {
-		return r.decode16()
-	}
 	c, size, err := r.in.ReadRune()
-	if c != utf8.RuneError || size != 1 || err != nil || r.Lax {
-		return c, size, err
+	switch {
+	case err != nil:
+		return 0, 0, err
+	case c == 0: // ASCII in UTF-16 or UTF-32 would pass for UTF-8 otherwise.
+		return 0, 0, &Error{r.place, fmt.Errorf("found %s: the text is not UTF-8, but perhaps UTF-32, or UTF-16 without "+
+			"a byte-order mark; save it as UTF-8. Or it is a file that was cut off by a crash or a full disk", Named(c))}
+	case c != utf8.RuneError || size != 1:
+		return c, size, nil
 	}
 	if err := r.in.UnreadRune(); err != nil {
 		return 0, 0, err
 	}
 	b, _ := r.in.Peek(utf8.UTFMax)
 	if !utf8.FullRune(b) {
-		return 0, 0, &Error{r.place, fmt.Errorf("%w, within a character", ErrEnd)}
+		return 0, 0, &Error{r.place, fmt.Errorf("%w, within a character: the text is cut off, or is not UTF-8", ErrEnd)}
 	}
-	return 0, 0, &Error{r.place, fmt.Errorf("the byte %#02x is not valid UTF-8: the file is in another encoding, "+
-		"such as Windows-1252 (\"ANSI\"), or damaged; save it as UTF-8", b[0])}
-}
-
-func (r *Reader) decode16() (rune, int, error) {
-	unit := func() (rune, error) {
-		var b [2]byte
-		_, err := io.ReadFull(r.in, b[:])
-		if err == io.ErrUnexpectedEOF {
-			err = &Error{r.place, fmt.Errorf("%w, within a character", ErrEnd)}
-		}
-		return rune(r.order.Uint16(b[:])), err
-	}
-	c, err := unit()
-	if err != nil || !utf16.IsSurrogate(c) {
-		return c, 2, err
-	}
-	second, err := unit()
-	if err == io.EOF {
-		err = &Error{r.place, fmt.Errorf("%w, within a character", ErrEnd)}
-	}
-	whole := utf16.DecodeRune(c, second)
-	if err == nil && whole == utf8.RuneError {
-		err = &Error{r.place, fmt.Errorf("%#04x is half a character in UTF-16, and the other half is missing: "+
-			"the file is damaged; save it as UTF-8", c)}
-	}
-	return whole, 4, err
+	return 0, 0, &Error{r.place, fmt.Errorf("the byte %#02x is not valid UTF-8: the file is not UTF-8, but perhaps "+
+		"Windows-1252 (\"ANSI\"), or it is damaged; save it as UTF-8", b[0])}
 }

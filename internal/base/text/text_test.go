@@ -48,21 +48,20 @@ func TestReaderKnowsEncodings(t *testing.T) {
 	for name, file := range map[string]string{
 		"UTF-8": s, "with a mark": "\ufeff" + s, "with two marks": "\ufeff\ufeff" + s,
 		"UTF-16, as PowerShell writes it": in16(binary.LittleEndian, "\ufeff"+s), "the other order": in16(binary.BigEndian, "\ufeff"+s),
-		"UTF-16 without a mark": in16(binary.LittleEndian, s), "the other order without a mark": in16(binary.BigEndian, s),
 	} {
 		for _, in := range []io.Reader{strings.NewReader(file), iotest.OneByteReader(strings.NewReader(file))} {
 			got, end, err := all(in)
 			require.NoError(t, err, name)
 			require.Equal(t, s, got, name)
-			require.Equal(t, text.Place{Line: 1, Column: 13, Byte: int64(len(file)) + 1}, end, name)
+			require.Equal(t, []int{1, 13}, []int{end.Line, end.Column}, name)
 		}
 	}
 	for file, want := range map[string]string{
-		"ab\nM\xfcller":                         "line 2: the byte 0xfc is not valid UTF-8: the file is in another encoding, such as Windows-1252",
-		"a\xe2\x98":                             "line 1: found an unexpected end of input, within a character (column 2, byte 2)",
-		in16(binary.LittleEndian, "ab") + "c":   "found an unexpected end of input, within a character (column 3, byte 5)",
-		"a\x00\x00\xd8":                         "found an unexpected end of input, within a character (column 2, byte 3)",
-		"a\x00\x00\xd8b\x00":                    "0xd800 is half a character in UTF-16",
+		"ab\nM\xfcller":                         "line 2: the byte 0xfc is not valid UTF-8: the file is not UTF-8, but perhaps Windows-1252",
+		"a\xe2\x98":                             "within a character: the text is cut off, or is not UTF-8 (column 2, byte 2)",
+		in16(binary.LittleEndian, "ab"):         "line 1: found NUL (U+0000): the text is not UTF-8",
+		in16(binary.BigEndian, "ab"):            "line 1: found NUL (U+0000): the text is not UTF-8",
+		"\ufeffa\n\xfc!":                        "line 2: the byte 0xfc is not valid UTF-8",
 		"\x1f\x8b\x08\x00\x00\x00\x00":          "compressed with gzip",
 		"PK\x03\x04\x14\x00":                    "zip archive, or a document of an office program",
 		"\xff\xfe\x00\x00{\x00\x00\x00":         "UTF-32",
@@ -164,7 +163,7 @@ func TestJSON(t *testing.T) {
 		"[\"" + strings.Repeat("x", 101): "expected text of at most 100 bytes",
 		strings.Repeat("[", 101):         "more than 100 deep",
 		"[] []":                          "expected nothing after the closing brace, found [",
-		"[]\x00":                         "expected nothing after the closing brace, found NUL",
+		"[]\x00":                         "found NUL",
 	} {
 		_, err := readJSON(in)
 		require.ErrorContains(t, err, want, in)
@@ -186,7 +185,7 @@ func FuzzJSON(f *testing.F) {
 	}
 	f.Fuzz(fuzz.Deep(func(t *testing.T, in string) {
 		got, err := readJSON(in)
-		if err != nil || !utf8.ValidString(in) || strings.HasPrefix(in, "\ufeff") || len(in) > 1 && (in[0] == 0 || in[1] == 0) {
+		if err != nil || !utf8.ValidString(in) || strings.HasPrefix(in, "\ufeff") {
 			return
 		}
 		d := json.NewDecoder(strings.NewReader(in))

@@ -12,6 +12,7 @@ import (
 	"filippo.io/age"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/fs"
+	"github.com/ledgerkv/ledgerkv/internal/base/text"
 )
 
 // maxRecipients limits the keys to which each file is encrypted.
@@ -24,8 +25,12 @@ func Encrypt(recipients ...string) (encrypt func(plain []byte) ([]byte, error), 
 		return nil, "", nil
 	}
 	var cleaned []string
-	for _, recipient := range recipients { // each may be the content of a file
-		cleaned = append(cleaned, string(fs.NormalizeText([]byte(recipient))))
+	for i, recipient := range recipients { // each may be the content of a file
+		normal, err := text.Normalize([]byte(recipient))
+		if err != nil {
+			return nil, "", fmt.Errorf("recipient %d: %w", i+1, err)
+		}
+		cleaned = append(cleaned, string(normal))
 	}
 	encrypt, err = encryptTo(cleaned)
 	if err != nil {
@@ -82,11 +87,11 @@ func Decrypt(identityFile string) (func([]byte) ([]byte, error), error) {
 	if isPrivateKey(identityFile) {
 		return nil, errors.New("expected the name of an identity file, found a private key")
 	}
-	text, err := fs.ReadText(identityFile)
+	content, err := text.ReadFile(identityFile)
 	if err != nil {
 		return nil, fs.SecretFileError("the identity file", err)
 	}
-	keys, err := age.ParseIdentities(bytes.NewReader(text))
+	keys, err := age.ParseIdentities(bytes.NewReader(content))
 	if err != nil {
 		return nil, fmt.Errorf("%s is not an identity file: expected private keys, one per line, "+
 			"as age-keygen writes them", identityFile)

@@ -10,18 +10,19 @@ import (
 	"gopkg.in/ini.v1"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/fs"
+	"github.com/ledgerkv/ledgerkv/internal/base/text"
 )
 
 // readSection returns the settings in a section of an AWS file, by their names in lower case. A missing file has none.
 func readSection(file, section string) (map[string]string, error) {
-	text, err := fs.ReadText(file)
+	content, err := text.ReadFile(file)
 	if errors.Is(err, os.ErrNotExist) {
 		return nil, nil
 	}
 	if err != nil {
 		return nil, fmt.Errorf("reading the AWS profile: %w", fs.SecretFileError(profileVariables, err))
 	}
-	parsed, err := ini.LoadSources(ini.LoadOptions{InsensitiveKeys: true}, quoteKeys(string(text)))
+	parsed, err := ini.LoadSources(ini.LoadOptions{InsensitiveKeys: true}, quoteKeys(string(content)))
 	if err != nil { // it quotes the line, which may hold a key
 		return nil, fmt.Errorf("%s has a line that is neither [PROFILE] nor NAME = VALUE; %w", file, errNoCredentials)
 	}

@@ -11,7 +11,7 @@ import (
 	"strings"
 
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
-	"github.com/ledgerkv/ledgerkv/internal/base/fs"
+	"github.com/ledgerkv/ledgerkv/internal/base/text"
 	"github.com/ledgerkv/ledgerkv/secure"
 )
 
@@ -87,11 +87,11 @@ func (c *Certificates) revoke(serialList string, call *cli.Call) error {
 
 // readIssued reads a certificate, which the authority must have issued.
 func readIssued(authority *secure.Authority, file string) (*x509.Certificate, error) {
-	text, err := fs.ReadText(file)
+	content, err := text.ReadFile(file)
 	if err != nil {
 		return nil, err
 	}
-	cert, err := authority.ParseIssued(text)
+	cert, err := authority.ParseIssued(content)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", file, err)
 	}

@@ -12,7 +12,6 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/base/fs"
 	"github.com/ledgerkv/ledgerkv/internal/base/text"
-	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
 )
 
 // Source is the location of a node's configuration.
@@ -68,12 +67,7 @@ func (s Source) Load() (Config, error) {
 	if isYAML(head) {
 		return c, fmt.Errorf("%s: %w", path, errYAML)
 	}
-	in := text.NewReader(buffered)
-	// An existing node whose names were once read from a file in another encoding has U+FFFD in
-	// them permanently, and must still start. CheckNames refuses such names for a new node.
-	_, err = os.Stat(filepath.Join(s.Dir, datadir.NodeFile))
-	in.Lax = err == nil
-	if err := decodeStrict(in, &c); err != nil {
+	if err := decodeStrict(text.NewReader(buffered), &c); err != nil {
 		return c, fmt.Errorf("%s: %w", path, err)
 	}
 	return c, nil

@@ -21,7 +21,6 @@ var yamlStart = regexp.MustCompile(`^(\s|#[^\r\n]*[\r\n])*(---|%YAML|['"]?[\w.-]
 // isYAML reports whether the start of a file, in any encoding that Load accepts, is YAML and can't be JSON.
 func isYAML(head []byte) bool {
 	in := text.NewReader(bytes.NewReader(head))
-	in.Lax = true // A comment may be in another encoding.
 	var decoded strings.Builder
 	for {
 		c, err := in.Rune()

@@ -182,12 +182,15 @@ func (c *Flags) UserToken() (string, error) {
 		return "", fs.SecretFileError("--token-file", err)
 	}
 	defer f.Close()
-	text, err := io.ReadAll(io.LimitReader(f, maxTokenBytes))
+	content, err := io.ReadAll(io.LimitReader(f, maxTokenBytes))
 	if err != nil {
 		return "", fs.SecretFileError("--token-file", err)
 	}
-	text = fs.NormalizeText(text)
-	if token := strings.TrimSpace(string(text)); token != "" && !strings.ContainsAny(token, " \t\r\n") {
+	content, err = text.Normalize(content)
+	if err != nil {
+		return "", fmt.Errorf("%s: %w", c.TokenFile, err)
+	}
+	if token := strings.TrimSpace(string(content)); token != "" && !strings.ContainsAny(token, " \t\r\n") {
 		return token, nil
 	}
 	return "", fmt.Errorf("%s: expected a token and nothing else", c.TokenFile)

@@ -36,23 +36,23 @@ func (f *Format) Define(flags *flag.FlagSet) {
 	flags.Var(f, "o", "output `format`: text or json")
 }
 
-// WriteJSON prints one JSON value on lines of its own.
+// WriteJSON prints one JSON value in ASCII, on lines of its own.
 func WriteJSON(w io.Writer, v any) error {
 	b, err := json.MarshalIndent(v, "", "  ")
 	if err != nil {
 		return err
 	}
-	_, err = w.Write(append(b, '\n'))
+	_, err = text.ASCIIWriter{To: w}.Write(append(b, '\n'))
 	return err
 }
 
-// WriteJSONLine prints one JSON value on one line, for streams.
+// WriteJSONLine prints one JSON value in ASCII, on one line, for streams.
 func WriteJSONLine(w io.Writer, v any) error {
 	b, err := json.Marshal(v)
 	if err != nil {
 		return err
 	}
-	_, err = w.Write(append(b, '\n'))
+	_, err = text.ASCIIWriter{To: w}.Write(append(b, '\n'))
 	return err
 }
 

@@ -114,7 +114,7 @@ func TestParseSaysWhatIsWrong(t *testing.T) {
 		"then put a “b c”":                                           "found “ LEFT DOUBLE QUOTATION MARK (U+201C) at the beginning: write \"",
 		"then del –prefix tmp/":                                      "found – EN DASH (U+2013) at the beginning: write -",
 		"then put M\xfcller x":                                       "line 1: the byte 0xfc is not valid UTF-8",
-		"then put a b\x00\x00":                                       "found NUL (U+0000) after \"b\"",
+		"then put a b\x00\x00":                                       "line 1: found NUL (U+0000)",
 		"then del --prefix \"\"":                                     "would remove every key: if that is meant, write del --all",
 		"then del --prefix":                                          "would remove every key: if that is meant, write del --all",
 		"then del --all x":                                           "expected KEY or --prefix PREFIX after del, found 2 words",
@@ -128,7 +128,7 @@ func TestParseSaysWhatIsWrong(t *testing.T) {
 		require.ErrorContains(t, err, want, text[:min(len(text), 100)])
 	}
 	_, err := script.Parse(strings.NewReader(strings.Repeat("\x00", script.MaxLineBytes+2)))
-	require.ErrorContains(t, err, "line 1: found NUL (U+0000) at the beginning")
+	require.ErrorContains(t, err, "line 1: found NUL (U+0000)")
 	broken := errors.New("broken")
 	_, err = script.Parse(io.MultiReader(strings.NewReader("then put a b\n"), iotest.ErrReader(broken)))
 	require.ErrorIs(t, err, broken)
@@ -154,13 +154,14 @@ func TestParseAnyText(t *testing.T) {
 		"byte-order mark": "\ufeff" + text, "CR LF": strings.ReplaceAll(text, "\n", "\r\n"),
 		"CR": strings.ReplaceAll(text, "\n", "\r"), "CR CR LF": strings.ReplaceAll(text, "\n", "\r\r\n"),
 		"no last line end": strings.TrimSpace(text), "blanks behind lines": strings.ReplaceAll(text, "\n", " \t\n"),
-		"UTF-16":               string(wide),
-		"a comment in Latin-1": strings.Replace(text, "ü", "\xfc", 1),
+		"UTF-16": string(wide),
 	} {
 		got, err := script.Parse(strings.NewReader(file))
 		require.NoError(t, err, name)
 		require.Equal(t, want, got, name)
 	}
+	_, err = script.Parse(strings.NewReader("then get a\n# M\xfcller\n"))
+	require.Regexp(t, "line 2: .* is not UTF-8", err)
 }
 
 // FuzzParse: whatever is read either is an error or a transaction that a store would take.

@@ -73,10 +73,8 @@ func (l *lines) endLine() error {
 	return nil
 }
 
-// comment skips a comment, in whatever encoding it is.
+// comment skips a comment.
 func (l *lines) comment() error {
-	l.in.Lax = true
-	defer func() { l.in.Lax = false }()
 	for {
 		switch c, err := l.in.Peek(); {
 		case err == io.EOF:

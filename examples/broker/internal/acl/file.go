@@ -1,21 +1,23 @@
 package acl
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"unicode"
+	"unicode/utf8"
 
 	"go.yaml.in/yaml/v3"
 
 	"github.com/ledgerkv/ledgerkv/examples/broker/internal/names"
 	"github.com/ledgerkv/ledgerkv/examples/broker/internal/reload"
+	"github.com/ledgerkv/ledgerkv/examples/broker/internal/textfile"
 )
 
 // minKeyLength is RocketMQ's minimum for access keys and secret keys.
@@ -74,8 +76,15 @@ func (p *parser) fault(n *yaml.Node, format string, args ...any) {
 	p.faults = append(p.faults, fmt.Errorf("%s, line %d: %s", p.path, n.Line, fmt.Sprintf(format, args...)))
 }
 
+var comment = regexp.MustCompile(`(^|[ \t])#`)
+
 func (p *parser) file(content []byte) {
-	for decoder := yaml.NewDecoder(bytes.NewReader(content)); ; {
+	text, err := textfile.Decode(string(content), comment)
+	if err != nil {
+		p.faults = append(p.faults, fmt.Errorf("%s, %w", p.path, err))
+		return
+	}
+	for decoder := yaml.NewDecoder(strings.NewReader(text)); ; {
 		var document yaml.Node
 		if err := decoder.Decode(&document); errors.Is(err, io.EOF) {
 			return
@@ -198,7 +207,11 @@ func (p *parser) expect(n *yaml.Node, kind yaml.Kind, what string) *yaml.Node {
 }
 
 func (p *parser) text(n *yaml.Node) string {
-	return p.expect(n, yaml.ScalarNode, "a single value").Value
+	value := p.expect(n, yaml.ScalarNode, "a single value").Value
+	if strings.ContainsRune(value, utf8.RuneError) {
+		p.fault(n, "%v", textfile.ErrNotUTF8)
+	}
+	return value
 }
 
 func (p *parser) list(n *yaml.Node) []*yaml.Node {

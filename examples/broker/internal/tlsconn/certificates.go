@@ -11,10 +11,12 @@ import (
 	"crypto/x509/pkix"
 	"encoding/pem"
 	"fmt"
+	"regexp"
 	"sync"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/examples/broker/internal/reload"
+	"github.com/ledgerkv/ledgerkv/examples/broker/internal/textfile"
 )
 
 // identity is what one side presents and trusts. Both parts may be missing.
@@ -37,7 +39,16 @@ func parseCertificates(files []reload.File) (*certificates, error) {
 	return &certificates{server, client}, err
 }
 
+var comment = regexp.MustCompile(`^\s*#`)
+
 func parseIdentity(cert, key, authorities reload.File) (id identity, err error) {
+	for _, f := range []*reload.File{&cert, &key, &authorities} {
+		text, err := textfile.Decode(string(f.Content), comment)
+		if err != nil {
+			return id, fmt.Errorf("expected PEM in %s, %w", f.Path, err)
+		}
+		f.Content = []byte(text)
+	}
 	if cert.Path != "" {
 		pair, err := tls.X509KeyPair(cert.Content, key.Content)
 		if err != nil {
