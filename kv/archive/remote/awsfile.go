@@ -45,15 +45,21 @@ var (
 	quotedValue = regexp.MustCompile(`^(?:"""(.*)"""|\x60(.*)\x60|"([^"]*)"|'([^']*)')\s*(?:[#;].*)?$`)
 	// comment is set off by a space. Elsewhere, # and ; are part of a key.
 	comment = regexp.MustCompile(`(\s+[#;]|^[#;](\s|$)).*`)
+	// processLine has the command as its group, without a comment. A comment can't begin within quotes.
+	processLine = regexp.MustCompile(`(?i)^credential_process\s*[=:]((?:"[^"]*"|'[^']*'|.)*?)(?:\s[#;].*)?$`)
 	// restOfKey is a line that continues one with a final backslash.
 	restOfKey = regexp.MustCompile(`^[\w/+-]+=*\\?$`)
 )
 
-// quoteKeys puts the keys in a file into backquotes, which package ini reads literally. It would otherwise give a
-// meaning to characters that a chosen password may have, and that AWS's tools keep.
+// quoteKeys puts the keys and commands in a file into backquotes, which package ini reads literally. It would
+// otherwise give a meaning to characters that a password or a path may have, and that AWS's tools keep.
 func quoteKeys(text string) []byte {
 	lines := strings.Split(text, "\n")
 	for i, line := range lines {
+		if process := processLine.FindStringSubmatch(line); process != nil {
+			lines[i] = "credential_process = `" + strings.TrimSpace(process[1]) + "`"
+			continue
+		}
 		setting := keyLine.FindStringSubmatch(line)
 		continues := strings.HasSuffix(line, `\`) && i+1 < len(lines) && restOfKey.MatchString(lines[i+1])
 		if setting == nil || continues {
