@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/fs"
-	"github.com/ledgerkv/ledgerkv/internal/base/text"
+	"github.com/ledgerkv/ledgerkv/internal/base/textfile"
 )
 
 // Options name the secret or the PEM files of an [Identity], and select which connections the identity's
@@ -203,7 +203,7 @@ func (o *Options) readFiles() (*material, error) {
 	if o.CA == "" {
 		return m, nil
 	}
-	authorities, err := text.ReadFile(o.CA)
+	authorities, err := textfile.Read(o.CA)
 	if err != nil {
 		return nil, fmt.Errorf("secure: reading the authorities: %w", hideKey("Options.CA", o.CA, err))
 	}
@@ -226,11 +226,11 @@ func (o *Options) readFiles() (*material, error) {
 }
 
 func (m *material) readChain(o *Options) error {
-	cert, err := text.ReadFile(o.Cert)
+	cert, err := textfile.Read(o.Cert)
 	if err != nil {
 		return fmt.Errorf("secure: reading the certificate: %w", hideKey("Options.Cert", o.Cert, err))
 	}
-	key, err := text.ReadFile(o.Key)
+	key, err := textfile.Read(o.Key)
 	if err != nil {
 		return fmt.Errorf("secure: %w", fs.SecretFileError("Options.Key", err))
 	}

@@ -14,7 +14,7 @@ import (
 	"net"
 	"time"
 
-	"github.com/ledgerkv/ledgerkv/internal/base/text"
+	"github.com/ledgerkv/ledgerkv/internal/base/textfile"
 )
 
 // Authority is a minimal certificate authority for a cluster. Use it if you have no CA of your own.
@@ -48,11 +48,11 @@ func NewAuthority(cluster string, validFor time.Duration) (*Authority, Pair, err
 
 // OpenAuthority loads an authority that NewAuthority created.
 func OpenAuthority(p Pair) (*Authority, error) {
-	certPEM, err := text.Normalize(p.Cert)
+	certPEM, err := textfile.Normalize(p.Cert)
 	if err != nil {
 		return nil, fmt.Errorf("secure: reading the authority's certificate: %w", err)
 	}
-	keyPEM, err := text.Normalize(p.Key)
+	keyPEM, err := textfile.Normalize(p.Key)
 	if err != nil {
 		return nil, fmt.Errorf("secure: reading the authority's key: %w", err)
 	}

@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/fs"
-	"github.com/ledgerkv/ledgerkv/internal/base/text"
+	"github.com/ledgerkv/ledgerkv/internal/base/textfile"
 )
 
 const (
@@ -87,7 +87,7 @@ func readLists(path string) ([]*x509.RevocationList, error) {
 
 // parseLists parses one list in DER, or any number of them in PEM.
 func parseLists(data []byte) (lists []*x509.RevocationList, err error) {
-	normal, notText := text.Normalize(data)
+	normal, notText := textfile.Normalize(data)
 	begun := bytes.Count(normal, []byte("-----BEGIN "))
 	if begun == 0 {
 		list, err := x509.ParseRevocationList(data)
@@ -220,7 +220,7 @@ func (i *Identity) closeRevoked(r *revocations) {
 // ParseIssued returns the first certificate of a PEM file, whose SerialNumber you can pass to [Authority.Revoke]. It
 // fails if revoking that number would have no effect: for a certificate of another authority, or the authority's own.
 func (a *Authority) ParseIssued(file []byte) (*x509.Certificate, error) {
-	file, err := text.Normalize(file)
+	file, err := textfile.Normalize(file)
 	if err != nil {
 		return nil, fmt.Errorf("secure: %w", err)
 	}

@@ -11,7 +11,7 @@ import (
 	"unicode"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/fs"
-	"github.com/ledgerkv/ledgerkv/internal/base/text"
+	"github.com/ledgerkv/ledgerkv/internal/base/textfile"
 )
 
 // The limits of Options.Secret. The shortest secret has 128 bits if it is hexadecimal.
@@ -43,7 +43,7 @@ func (o *Options) readSecrets() ([]string, error) {
 		return nil, fmt.Errorf("secure: %w", fs.SecretFileError("Options.SecretFile", err))
 	}
 	if len(content) <= maxSecretsBytes { // Normalizing could hide that a longer file was cut off.
-		content, err = text.Normalize(content)
+		content, err = textfile.Normalize(content)
 		if err != nil {
 			return nil, fmt.Errorf("secure: the secret in %s: %w, or %s", o.SecretFile, err, secretRemedy)
 		}

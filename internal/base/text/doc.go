@@ -2,7 +2,7 @@
 // permanent names.
 //
 // A text file is UTF-8, or has a byte-order mark, and may have any line endings. Any other encoding
-// is an error that names the line. ReadFile and Normalize return the text of a small file.
+// is an error that names the line.
 //
 // Reader returns the characters of a file, and tracks the position of each. JSON reads JSON from a
 // Reader, strictly and in bounded memory. Every error of theirs is an

@@ -8,6 +8,8 @@ import (
 	"io"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/ledgerkv/ledgerkv/internal/base/textfile"
 )
 
 const byteOrderMark = '\ufeff'
@@ -55,7 +57,7 @@ type Reader struct {
 
 // NewReader returns a Reader for the text of in. It skips a byte-order mark.
 func NewReader(in io.Reader) *Reader {
-	r := &Reader{in: bufio.NewReaderSize(decoded(in), 64<<10), place: Place{Line: 1, Column: 1, Byte: 1}}
+	r := &Reader{in: bufio.NewReaderSize(textfile.Decode(in), 64<<10), place: Place{Line: 1, Column: 1, Byte: 1}}
 	r.err = r.refuseOtherFiles()
 	for r.err == nil {
 		if c, err := r.Peek(); err != nil || c != byteOrderMark {

@@ -12,6 +12,8 @@ var (
 	engines = []string{"statemachine/btree", "statemachine/pebble"}
 	remote  = []string{"internal/api", "internal/table", "client", "kv/model", "kv/coord", "kv/mirror", "kv/stream",
 		"kv/table", "kv/txn"}
+	// decoding is the one library that the core links: package secure reads text files.
+	decoding = []string{"golang.org/x/text/encoding/unicode", "golang.org/x/text/transform"}
 	programs = []string{"cmd", "examples", "bench", "internal/benchclient"}
 	testOnly = []string{"internal/harness", "github.com/stretchr/testify", "github.com/anishathalye/porcupine"}
 )
@@ -24,6 +26,8 @@ func linkRule(from, to string) string {
 		return "only tests, test kits and benchmarks use the harness, the kits and test libraries"
 	case !within(from, programs...) && within(to, programs...):
 		return "the library does not depend on programs"
+	case within(to, decoding...) && within(from, "secure", "node", "kv/fsm"):
+		return ""
 	case (isCore(from) || within(from, "kv/model", "kv/fsm")) && isThirdParty(to):
 		return "the core is free of third-party code"
 	case within(from, "raft") && !within(to, "raft"):

@@ -12,7 +12,7 @@ import (
 	"filippo.io/age"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/fs"
-	"github.com/ledgerkv/ledgerkv/internal/base/text"
+	"github.com/ledgerkv/ledgerkv/internal/base/textfile"
 )
 
 // maxRecipients limits the keys to which each file is encrypted.
@@ -26,7 +26,7 @@ func Encrypt(recipients ...string) (encrypt func(plain []byte) ([]byte, error), 
 	}
 	var cleaned []string
 	for i, recipient := range recipients { // each may be the content of a file
-		normal, err := text.Normalize([]byte(recipient))
+		normal, err := textfile.Normalize([]byte(recipient))
 		if err != nil {
 			return nil, "", fmt.Errorf("recipient %d: %w", i+1, err)
 		}
@@ -87,7 +87,7 @@ func Decrypt(identityFile string) (func([]byte) ([]byte, error), error) {
 	if isPrivateKey(identityFile) {
 		return nil, errors.New("expected the name of an identity file, found a private key")
 	}
-	content, err := text.ReadFile(identityFile)
+	content, err := textfile.Read(identityFile)
 	if err != nil {
 		return nil, fs.SecretFileError("the identity file", err)
 	}

@@ -10,12 +10,12 @@ import (
 	"gopkg.in/ini.v1"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/fs"
-	"github.com/ledgerkv/ledgerkv/internal/base/text"
+	"github.com/ledgerkv/ledgerkv/internal/base/textfile"
 )
 
 // readSection returns the settings in a section of an AWS file, by their names in lower case. A missing file has none.
 func readSection(file, section string) (map[string]string, error) {
-	content, err := text.ReadFile(file)
+	content, err := textfile.Read(file)
 	if errors.Is(err, os.ErrNotExist) {
 		return nil, nil
 	}

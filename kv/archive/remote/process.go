@@ -14,7 +14,7 @@ import (
 	"github.com/kballard/go-shellquote"
 	"github.com/minio/minio-go/v7/pkg/credentials"
 
-	"github.com/ledgerkv/ledgerkv/internal/base/text"
+	"github.com/ledgerkv/ledgerkv/internal/base/textfile"
 )
 
 const (
@@ -48,7 +48,7 @@ func runCredentialProcess(ctx context.Context, command string) (credentials.Valu
 }
 
 func parseProcessOutput(out []byte) (credentials.Value, error) {
-	out, err := text.Normalize(out)
+	out, err := textfile.Normalize(out)
 	if err != nil {
 		return credentials.Value{}, fmt.Errorf("its output: %w", err)
 	}

@@ -11,7 +11,7 @@ import (
 	"strings"
 
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
-	"github.com/ledgerkv/ledgerkv/internal/base/text"
+	"github.com/ledgerkv/ledgerkv/internal/base/textfile"
 	"github.com/ledgerkv/ledgerkv/secure"
 )
 
@@ -87,7 +87,7 @@ func (c *Certificates) revoke(serialList string, call *cli.Call) error {
 
 // readIssued reads a certificate, which the authority must have issued.
 func readIssued(authority *secure.Authority, file string) (*x509.Certificate, error) {
-	content, err := text.ReadFile(file)
+	content, err := textfile.Read(file)
 	if err != nil {
 		return nil, err
 	}

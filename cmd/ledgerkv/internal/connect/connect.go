@@ -18,6 +18,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 	"github.com/ledgerkv/ledgerkv/internal/base/fs"
 	"github.com/ledgerkv/ledgerkv/internal/base/text"
+	"github.com/ledgerkv/ledgerkv/internal/base/textfile"
 	"github.com/ledgerkv/ledgerkv/kv/stream"
 	"github.com/ledgerkv/ledgerkv/secure"
 )
@@ -186,7 +187,7 @@ func (c *Flags) UserToken() (string, error) {
 	if err != nil {
 		return "", fs.SecretFileError("--token-file", err)
 	}
-	content, err = text.Normalize(content)
+	content, err = textfile.Normalize(content)
 	if err != nil {
 		return "", fmt.Errorf("%s: %w", c.TokenFile, err)
 	}

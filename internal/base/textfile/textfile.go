@@ -1,4 +1,4 @@
-package text
+package textfile
 
 import (
 	"bytes"
@@ -14,17 +14,17 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/base/fs"
 )
 
-// maxFileBytes limits the size of a file for ReadFile.
+// maxFileBytes limits the size of a file for Read.
 const maxFileBytes = 16 << 20
 
-// decoded converts what has a byte-order mark to UTF-8. It passes anything else on, for the caller to validate.
-func decoded(in io.Reader) io.Reader {
+// Decode converts what has a byte-order mark to UTF-8. It passes anything else on, for the caller to validate.
+func Decode(in io.Reader) io.Reader {
 	return transform.NewReader(in, encoding.BOMOverride(transform.Nop))
 }
 
-// ReadFile returns the normalized text of a file of at most 16 MiB, such as a key, a certificate or
+// Read returns the normalized text of a file of at most 16 MiB, such as a key, a certificate or
 // a token. Its errors never quote the content, which may be secret.
-func ReadFile(name string) ([]byte, error) {
+func Read(name string) ([]byte, error) {
 	f, err := fs.OpenFile(name, os.O_RDONLY)
 	if err != nil {
 		return nil, err
@@ -45,10 +45,10 @@ func ReadFile(name string) ([]byte, error) {
 }
 
 // Normalize returns the text of a file in UTF-8, with LF as the line ending. It removes blanks and byte-order marks
-// from both ends of every line, because files are indented and concatenated. It fails for the encodings that Reader
-// refuses, but quotes nothing.
+// from both ends of every line, because files are indented and concatenated. If the text is not UTF-8, the error names
+// the line, and quotes nothing.
 func Normalize(file []byte) ([]byte, error) {
-	data, err := io.ReadAll(decoded(bytes.NewReader(file)))
+	data, err := io.ReadAll(Decode(bytes.NewReader(file)))
 	if err != nil {
 		return nil, err
 	}
@@ -58,6 +58,7 @@ func Normalize(file []byte) ([]byte, error) {
 	number := 0
 	for line := range bytes.Lines(data) {
 		number++
+		// Zeros are a sign of UTF-16 or UTF-32, in which ASCII would pass for UTF-8.
 		if !utf8.Valid(line) || bytes.IndexByte(line, 0) >= 0 {
 			return nil, fmt.Errorf("line %d: the text is not UTF-8; save the file as UTF-8", number)
 		}
@@ -69,5 +70,5 @@ func Normalize(file []byte) ([]byte, error) {
 
 // isBlank includes the byte-order mark, the zero-width space, and the Ctrl-Z that Windows' copy appends.
 func isBlank(c rune) bool {
-	return unicode.IsSpace(c) || c == byteOrderMark || c == '\u200b' || c == 0x1a
+	return unicode.IsSpace(c) || c == '\ufeff' || c == '\u200b' || c == 0x1a
 }

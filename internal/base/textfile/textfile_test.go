@@ -1,4 +1,4 @@
-package text
+package textfile
 
 import (
 	"os"
@@ -26,7 +26,7 @@ func TestAFileThatIsNotUTF8IsRefusedWithItsLine(t *testing.T) {
 		"\xff\xfe\x00\x00a\x00\x00\x00": "1",
 	} {
 		require.NoError(t, os.WriteFile(name, []byte(saved), 0o600))
-		_, err := ReadFile(name)
+		_, err := Read(name)
 		require.ErrorContains(t, err, name+": line "+line+": the text is not UTF-8", "%q", saved)
 	}
 }
@@ -35,6 +35,6 @@ func TestALargeFileIsRefused(t *testing.T) {
 	name := filepath.Join(t.TempDir(), "file")
 	require.NoError(t, os.WriteFile(name, nil, 0o600))
 	require.NoError(t, os.Truncate(name, maxFileBytes+1))
-	_, err := ReadFile(name)
+	_, err := Read(name)
 	require.ErrorContains(t, err, "at most 16 MiB")
 }
