@@ -19,6 +19,8 @@ import (
 // archived as long as it has a quorum and one of its nodes has these options.
 //
 // The writers look for lost files, and copy the affected groups again. [Host.Close] takes a last backup.
+// If the nodes don't share the archive, or it has vanished, they report that, and Close fails unless a running
+// replica has the writes. A backup by hand begins a vanished archive anew.
 //
 // A cluster that was restored by hand or recovered takes the archive over with a full backup, once the old one is
 // gone. If the old one has another secret, or has made a backup since, that needs archive.BackupOptions.TakeOver.

@@ -53,7 +53,7 @@ type RestoreArchiveOptions struct {
 	FS vfs.FS
 	// Rehearsal makes the new cluster an unrelated one, for a trial. It has no effect on the old cluster's
 	// nodes and clients, and can't write to its archive. Otherwise the new cluster is the old one's successor,
-	// which continues the archive after one backup with archive.BackupOptions.TakeOver.
+	// which continues the archive; see [ArchiveOptions].
 	Rehearsal bool
 }
 

@@ -34,7 +34,8 @@ incremental in these cases:
   - Files of the archive are missing or truncated.
 
 An archive belongs to one cluster. After "backup restore" or "recover", run the command once with
---take-over. Continuous archiving then resumes, and the old cluster's backups are refused.
+--take-over, unless continuous archiving has taken the archive over. The old cluster's backups are
+then refused.
 
 Interrupting the command does not damage earlier backups. --timeout limits how long a failed request
 to the cluster is retried.

@@ -47,10 +47,11 @@ updates the configuration file, unless a restored group runs your own state mach
 node's entry if the peer address changes. It keeps "seeds" if the node is one of several seeds, or
 has no "peers" and keeps its ID and address.
 
-The new cluster is the archived one's successor, which its clients follow. It writes to the archive
-only after "backup create --take-over". With another name (--cluster), it needs a new archive. For a
-trial, pass --rehearsal. The settings are then saved in --dir, without the archive and the other
-nodes, and a file named with --config stays unchanged.
+The new cluster is the archived one's successor, which its clients follow. With the setting
+"archive", it takes the archive over once the old cluster is gone, and otherwise after "backup create
+--take-over". With another name (--cluster), it needs a new archive. For a trial, pass --rehearsal.
+The settings are then saved in --dir, without the archive and the other nodes, and a file named with
+--config stays unchanged.
 
 The command refuses a directory that already holds a node's groups. If the command is interrupted,
 run it again with a new directory.`

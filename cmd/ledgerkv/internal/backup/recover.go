@@ -104,7 +104,8 @@ Start it on other addresses, and add:
   --cluster-id %s
 `
 
-const takeOverText = `To continue the old cluster's archive, run this once the node is up:
+const takeOverText = `With the setting "archive", the node continues the old cluster's archive once that
+cluster is gone. Otherwise, run this once the node is up:
   ledgerkv backup create --take-over ARCHIVE
 If the archive is encrypted, add your --recipient.
 `
