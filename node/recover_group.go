@@ -284,6 +284,7 @@ func (c *catalogLoop) adoptRecovered(g HeldGroup) error {
 	if err != nil {
 		return err
 	}
+	n.groupLoader.begun.Delete(g.ID)
 	return rebuild.Move(n.opts.FS, c.stagingDir(stagedName(old, g.ID)), n.groupDir(g.ID))
 }
 

@@ -25,6 +25,7 @@ const (
 	loading      step = "the loading"
 	claim        step = "a claim"
 	start        step = "the start"
+	adoption     step = "the record of a new replica"
 	opening      step = "the opening"
 	success      step = "the call's success"
 	founding     step = "the founder's download"
@@ -36,9 +37,9 @@ const (
 )
 
 var (
-	groupSteps   = []step{verification, recording, download, loading, claim, start, opening, success}
+	groupSteps   = []step{verification, recording, download, loading, claim, start, adoption, opening, success}
 	clusterSteps = []step{
-		founding, commitPoint, catalogStart, listing, download, loading, claim, start, opening, firstBackup, anyWrite,
+		founding, commitPoint, catalogStart, listing, download, loading, claim, start, adoption, opening, firstBackup, anyWrite,
 	}
 )
 
@@ -100,8 +101,8 @@ type round struct {
 	traps []trap
 	// seen has the steps that any node has reached.
 	seen map[step]bool
-	// loaded has the nodes that have loaded a group.
-	loaded map[*machine]bool
+	// loaded has the nodes that have loaded a group, and begun those that have yet to record one in their node file.
+	loaded, begun map[*machine]bool
 	// founder is the first node that has reached the commit point.
 	founder *machine
 }
@@ -109,7 +110,7 @@ type round struct {
 func newRound(g *group, traps []trap) *round {
 	return &round{
 		group: g, traps: slices.Clone(traps), strikes: make(chan strike, len(traps)),
-		seen: map[step]bool{}, loaded: map[*machine]bool{},
+		seen: map[step]bool{}, loaded: map[*machine]bool{}, begun: map[*machine]bool{},
 	}
 }
 
@@ -118,6 +119,7 @@ func (d *round) forgetProgress() {
 	defer d.mu.Unlock()
 	clear(d.seen)
 	clear(d.loaded)
+	clear(d.begun)
 	d.founder = nil
 }
 
@@ -208,9 +210,13 @@ func (d *round) stepOf(m *machine, op disk.Op) step {
 	case staged(op.To, "loaded-"):
 		d.loaded[m] = true
 		return claim
+	case d.begun[m] && strings.HasPrefix(name, datadir.NodeFile):
+		d.begun[m] = false
+		return adoption
 	case staged(op.Path, "loading-"):
 		return loading
 	case staged(op.Path, "loaded-"):
+		d.begun[m] = d.begun[m] || staged(op.To, "group-")
 		return start
 	case staged(op.Path, "group-"), d.seen[start] && (isIdentity || op.Kind == disk.OpMkdir):
 		return opening

@@ -89,3 +89,7 @@ func TestARestoreResumesOnceAFullDiskHasSpace(t *testing.T) {
 		})
 	}
 }
+
+func TestAGroupThatLeavesAFullNodeBeforeItOpensLeavesNoFiles(t *testing.T) {
+	playCluster(t, fourNodes, trap{step: adoption, fault: fullDisk, lasts: 30 * time.Second})
+}
