@@ -44,6 +44,7 @@ var scenarios = []struct {
 	{"unshared", (*run).splitArchiveInAnyWay, true},
 	{"vanished", withAnySize((*run).unmountInAnyWay), true},
 	{"moved", (*run).moveArchive, true},
+	{"no-restore", withAnySize((*run).startEmptyInAnyWay), true},
 }
 
 // startFirst starts the service for the first time.
