@@ -23,8 +23,8 @@ type GroupRestore = model.GroupRestore
 // same majority and right as [Client.CreateGroup], and fails with ErrUnsupported at a node of an older release.
 //
 // After ErrUncertain, the group may exist or still appear, which [Client.Cluster] shows. After any other error,
-// nothing was done. That includes ErrGroupExists, and an *InvalidError for a missing archive or key, or for a time
-// that no backup covers.
+// nothing was done. That includes ErrGroupExists, and an *InvalidError for a missing archive or key, for a time
+// that no backup covers, or for an archive that can't prove that it has all of the group; see r.AcceptLoss.
 func (c *Client) RestoreGroup(ctx context.Context, r GroupRestore) (GroupInfo, error) {
 	var info rpc.GroupInfo
 	if err := c.callCluster(ctx, rpc.VerbRestoreGroup, (*rpc.RestoreGroupArgs)(&r), &info); err != nil {

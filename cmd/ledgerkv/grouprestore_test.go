@@ -40,6 +40,11 @@ func TestGroupRestore(t *testing.T) {
 	o.refused(cli.ExitFailed, then[:len("2006")], "group", "restore", "early", "--from", "acme", "--time", "900d ago")
 	require.NotContains(t, o.groupList(), "early")
 
+	future := []string{"group", "restore", "late", "--from", "acme", "--time", "2200-01-01T00:00:00Z"}
+	o.refused(cli.ExitFailed, "the archive has", future...)
+	o.good(append(future, "--accept-loss")...)
+	require.Equal(t, "new", o.good("get", "--group", "late", "k"))
+
 	o.good("group", "drop", "acme")
 	require.Equal(t, "restored the store acme on n1\n", o.good("group", "restore", "acme"))
 	require.Equal(t, "new", o.good("get", "--group", "acme", "k"))

@@ -90,7 +90,7 @@ const maxRun = 24 * time.Hour
 // BackupOptions.AllowUnconfirmed) also includes all groups or none. No group is backed up if ctx
 // ends before the logs are copied, or if the archive holds the backups of another cluster
 // ([ErrOtherCluster]). A group that fails with [ErrNotHeld] never keeps the others from being recorded.
-// Without a quorum, neither does an unreadable group that was created at run time.
+// Without a quorum, or if Cluster.Writer is set, neither does an unreadable group that was created at run time.
 //
 // Backup stores the files of several groups at a time. If the source sets Cluster.AsOf, Backup stops copying
 // logs shortly before ctx's deadline, and records the groups that it has finished.
@@ -126,6 +126,8 @@ type backup struct {
 	timeline  uint64
 	described bool
 	checked   checker
+	// continuous is set if the source has a Cluster.Writer.
+	continuous bool
 	// copies are those that no update has added to the manifest yet.
 	copies map[Group]*copiedSnapshot
 	// began is when the current update began, and goals are the groups as it has first seen them.
@@ -222,6 +224,7 @@ func (r *run) attempt(ctx context.Context, l *loaded) (Result, error) {
 	}
 	r.timeline = cluster.Timeline
 	r.described = true
+	r.continuous = cluster.Writer != ""
 	if len(cluster.Groups) == 0 {
 		return Result{}, errors.New("archive: the cluster has no groups")
 	}
@@ -351,6 +354,7 @@ func (r *run) copyGroups(ctx context.Context, s *series, c Cluster) (results []G
 	}
 	s.noteDropped(r.droppedGroups(), c, r.writer.started.UnixNano())
 	s.noteGroups(c, r.writer.started.UnixNano())
+	r.noteNames(s)
 	if s.Unconfirmed { // No later run completes it.
 		s.Until = r.writer.started.UnixNano()
 	}
@@ -361,6 +365,8 @@ func (r *run) copyGroups(ctx context.Context, s *series, c Cluster) (results []G
 func (r *run) endsRun(ctx context.Context, c Cluster, o outcome) bool {
 	// The survivors of a cluster may have no replica of a placed group.
 	absent := errors.Is(o.err, ErrNotHeld) || (c.Unconfirmed && o.state.Placement != nil && o.state.Err != nil)
+	// Otherwise one store that is down, or regular drops, would keep all groups from their first backup.
+	absent = absent || (c.Writer != "" && o.state.Placement != nil && !r.writer.uploader.failed)
 	return o.err != nil && ((r.first && !absent) || ctx.Err() != nil || errors.Is(o.err, ErrOtherCluster))
 }
 

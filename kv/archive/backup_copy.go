@@ -16,6 +16,9 @@ import (
 // batchCopiesFor is how long copies are collected for one update, so that many small groups don't need one each.
 const batchCopiesFor = time.Second
 
+// maxInterruptions limits the copies that wait for one another, each with its uploads in memory.
+const maxInterruptions = 3
+
 // dueCopy is a group that needs a new snapshot or, if withLog is set, a new chain.
 type dueCopy struct {
 	GroupState
@@ -44,38 +47,15 @@ type copier struct {
 	// failed has the errors of the groups in uncopied.
 	failed   error
 	uncopied map[string]bool
+	// begun has the groups whose copy the call has started, and interrupted counts the copiers that wait for this one.
+	begun       map[Group]bool
+	interrupted int
 }
 
 func (b *backup) copyDue(ctx context.Context, due []dueCopy, result *Result) error {
 	b.Full = false
-	c := &copier{backup: b, result: result, updatedAt: b.began, uploader: b.newUploader(), uncopied: map[string]bool{}}
-	c.uploader.beside = c
-	batchBegan := time.Now()
-	for rest := due; len(rest) > 0; {
-		before := c.updatedAt
-		// After an update, only the open snapshot holds the log that a copy has yet to catch up with.
-		updateDue := func() bool { return c.updatedAt.After(before) || time.Since(batchBegan) >= batchCopiesFor }
-		var releases []func()
-		for len(rest) > 0 {
-			releases = append(releases, c.start(ctx, rest[0]))
-			rest = rest[1:]
-			if len(releases) >= b.uploadFiles || updateDue() {
-				break
-			}
-		}
-		c.uploader.awaitAll(ctx)
-		c.collect(ctx)
-		if updateDue() {
-			c.advance(ctx)
-			batchBegan = time.Now()
-		}
-		for _, release := range releases {
-			release()
-		}
-	}
-	if len(b.copies) > 0 {
-		c.advance(ctx)
-	}
+	c := &copier{backup: b, result: result, uncopied: map[string]bool{}, begun: map[Group]bool{}}
+	c.copyAll(ctx, due)
 	for _, g := range due {
 		if g.required && (c.uncopied[g.Name] || b.copies[g.Group] != nil) {
 			result.Groups = slices.DeleteFunc(result.Groups, resultOf(g.Name))
@@ -85,6 +65,62 @@ func (b *backup) copyDue(ctx context.Context, due []dueCopy, result *Result) err
 		c.updateErr = withoutNotHeld(c.updateErr)
 	}
 	return errors.Join(c.failed, c.updateErr)
+}
+
+func (c *copier) copyAll(ctx context.Context, due []dueCopy) {
+	c.updatedAt = c.began
+	c.uploader = c.newUploader()
+	c.uploader.beside = c
+	batchBegan := time.Now()
+	for rest := due; len(rest) > 0; {
+		before := c.updatedAt
+		// After an update, only the open snapshot holds the log that a copy has yet to catch up with.
+		updateDue := func() bool { return c.updatedAt.After(before) || time.Since(batchBegan) >= batchCopiesFor }
+		var releases []func()
+		for len(rest) > 0 {
+			if g := rest[0]; !c.begun[g.Group] {
+				c.begun[g.Group] = true
+				releases = append(releases, c.start(ctx, g))
+			}
+			rest = rest[1:]
+			if len(releases) >= c.uploadFiles || updateDue() {
+				break
+			}
+		}
+		c.uploader.awaitAll(ctx)
+		c.collect(ctx)
+		var stillDue []dueCopy
+		if updateDue() {
+			stillDue = c.advance(ctx)
+			batchBegan = time.Now()
+		}
+		for _, release := range releases {
+			release()
+		}
+		if len(rest) > 0 && !rest[0].required {
+			c.interrupt(ctx, stillDue)
+		}
+	}
+	if len(c.copies) > 0 {
+		c.advance(ctx)
+	}
+}
+
+// interrupt makes the copies without which a group has no backup. In a continuous archive, such a group must not wait
+// for hours until the others are copied, and no other node steps in meanwhile.
+func (c *copier) interrupt(ctx context.Context, due []dueCopy) {
+	due = slices.DeleteFunc(due, func(g dueCopy) bool { return !g.required || c.begun[g.Group] })
+	if len(due) == 0 || !c.continuous || c.interrupted == maxInterruptions {
+		return
+	}
+	copying := c.meter.Group
+	urgent := &copier{
+		backup: c.backup, result: c.result, uncopied: c.uncopied, begun: c.begun, interrupted: c.interrupted + 1,
+	}
+	urgent.copyAll(ctx, due)
+	c.failed = errors.Join(c.failed, urgent.failed)
+	c.meter.Group = copying
+	c.updatedAt = urgent.updatedAt
 }
 
 // start reads a copy, and begins its uploads. The caller must call release once those have ended.
@@ -127,13 +163,13 @@ func resultOf(group string) func(GroupResult) bool {
 	return func(g GroupResult) bool { return g.Name == group }
 }
 
-// advance runs an update, and adds its outcome to the result.
-func (c *copier) advance(ctx context.Context) {
+// advance runs an update, and adds its outcome to the result. It returns the copies that are due.
+func (c *copier) advance(ctx context.Context) []dueCopy {
 	copying := c.meter.Group
 	defer func() { c.meter.Group = copying }()
 	c.collect(ctx)
 	c.updatedAt = time.Now()
-	next, _, err := c.update(ctx)
+	next, due, err := c.update(ctx)
 	c.updateErr = err
 	complete := true
 	for i, before := range c.result.Groups {
@@ -151,6 +187,7 @@ func (c *copier) advance(ctx context.Context) {
 	if complete {
 		c.result.Time = next.Time
 	}
+	return due
 }
 
 // newRun returns a run with a writer of its own. If u is not nil, that stores the files.

@@ -12,7 +12,7 @@ import (
 
 // A dropped group has no leader to say what is committed. But every acknowledged entry is in the log that would win an
 // election. So each node adds its closed replica's log if that is ahead of the archive's, and the group's history is
-// complete once a majority has compared theirs. It may then also have writes whose outcome was uncertain.
+// complete once a quorum has compared theirs. It may then also have writes whose outcome was uncertain.
 
 // droppingSource is a Source that knows of dropped groups without a quorum, and keeps their replicas for a while.
 type droppingSource interface {
@@ -91,9 +91,13 @@ func (r *run) copyClosed(ctx context.Context, s *series, replica Cluster, log *l
 			Group: state.Group, Placement: state.Placement, AbsentAt: s.absentAt(state, r.writer.started),
 			DroppedAt: min(now, replica.AsOf.UnixNano()), Key: r.opts.key(), Chains: []*chain{c},
 		}
+		g.Confirmed = g.AbsentAt
 		s.add(g)
-	} else if err := r.extendClosed(ctx, g, state, log); err != nil {
-		return err
+	} else {
+		g.Confirmed = g.confirmed()
+		if err := r.extendClosed(ctx, g, state, log); err != nil {
+			return err
+		}
 	}
 	c := last(g.Chains)
 	c.Revision = max(c.Revision, state.Revision)
@@ -102,8 +106,25 @@ func (r *run) copyClosed(ctx context.Context, s *series, replica Cluster, log *l
 	if len(g.ClosedBy) == 0 {
 		g.Writer = replica.Writer
 	}
-	g.ClosedBy = union(g.ClosedBy, []string{replica.Writer})
+	// As in an election, a replica that may have lost entries does not vouch for a log that could lack them.
+	if hard := log.Restart().State; !hard.VotesLost && !c.End.id().Less(hard.VoteFloor) {
+		g.ClosedBy = union(g.ClosedBy, []string{replica.Writer})
+	}
 	return nil
+}
+
+// confirmed returns GroupRanges.Confirmed. A closed replica moves Until to the end of its log, which may be that of a
+// deposed leader.
+func (g *groupHistory) confirmed() int64 {
+	if g.Confirmed != 0 || len(g.ClosedBy) > 0 {
+		return g.Confirmed
+	}
+	return g.until()
+}
+
+func (g *groupHistory) forgetClosed() {
+	g.ClosedBy = nil
+	g.Confirmed = 0
 }
 
 // extendClosed makes a history end with a closed replica's log, if that would win an election against it.
@@ -153,6 +174,7 @@ func (r *run) releaseClosed() {
 }
 
 // completeWith records that a history needs no more writer, if a quorum of the group's members has compared its logs.
+// That is no proof, because the members are those of one replica, which a move may have left behind.
 func (g *groupHistory) completeWith(members raft.Configuration) {
 	hasMajority := func(voters []raft.NodeID) bool {
 		compared := 0
@@ -176,6 +198,7 @@ func (g *groupHistory) addClosed(other *groupHistory) {
 	if len(g.ClosedBy) == 0 || other.Writer == "" {
 		g.Writer = other.Writer
 	}
+	g.Confirmed = max(g.Confirmed, other.Confirmed)
 	g.ClosedBy = union(g.ClosedBy, other.ClosedBy)
 	g.DroppedAt = cmp.Or(g.DroppedAt, other.DroppedAt)
 }

@@ -93,6 +93,9 @@ func (r *run) succeed(ctx context.Context, m *manifest, timeline uint64, heir he
 		m.Series = slices.DeleteFunc(m.Series, func(x *series) bool { return x == from })
 	}
 	for _, g := range s.Groups {
+		if _, restored := ends[g.ID]; restored { // It takes writes again.
+			g.forgetClosed()
+		}
 		if slices.Contains(damaged, g.ID) { // Otherwise Prune would remove the intact, older snapshot.
 			last(g.Chains).Damaged = true
 		}
@@ -113,7 +116,7 @@ func (a *Archive) branch(
 		g.Writer = ""
 		if timeOf(g.DroppedAt).After(time.UnixMicro(int64(split))) {
 			g.DroppedAt = 0
-			g.ClosedBy = nil
+			g.forgetClosed()
 		}
 		for _, c := range whole.Chains {
 			c, err := a.cutChain(ctx, c, func(t tip) bool { return shared(whole, t) })
@@ -124,9 +127,13 @@ func (a *Archive) branch(
 				g.Chains = append(g.Chains, c)
 			}
 		}
-		if g.Chains != nil {
-			s.Groups = append(s.Groups, &g)
+		if g.Chains == nil {
+			continue
 		}
+		if last(g.Chains).End != last(whole.Chains).End { // The replicas were compared with a longer log.
+			g.forgetClosed()
+		}
+		s.Groups = append(s.Groups, &g)
 	}
 	s.settle(from.Until)
 	return s, nil

@@ -53,9 +53,12 @@ type groupHistory struct {
 	DroppedAt int64 `json:"dropped_at,omitempty"`
 	// Writer is the last Cluster.Writer that has copied the group.
 	Writer string `json:"writer,omitempty"`
-	// ClosedBy are the nodes that have compared their replica of the dropped group with Chains. Writer is empty once
-	// they are a majority.
+	// ClosedBy is as in GroupRanges. Release 0.11 also expects Writer to be empty once they seem to be a majority.
 	ClosedBy []string `json:"closed_by,omitempty"`
+	// Confirmed is the last chain's Until before the first closed replica was compared, or 0.
+	Confirmed int64 `json:"confirmed,omitempty"`
+	// LatestThrough is as in GroupRanges.
+	LatestThrough raft.GroupID `json:"latest_through,omitempty"`
 	// AbsentAt is the latest time at which the group is known not to have existed yet, or 0.
 	AbsentAt int64 `json:"absent_at,omitempty"`
 	// Omitted means that the source no longer listed this group in the last run.

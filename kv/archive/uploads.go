@@ -80,7 +80,7 @@ func (u *uploader) awaitNext(ctx context.Context) {
 			u.finish(f)
 			return
 		case <-due:
-			u.beside.advance(ctx)
+			u.beside.interrupt(ctx, u.beside.advance(ctx))
 		}
 	}
 }

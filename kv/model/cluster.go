@@ -49,6 +49,9 @@ type GroupRestore struct {
 	// Time selects the group that had that name then, and its state. Default: the latest state of the latest such
 	// group, even if that was dropped.
 	Time time.Time
+	// AcceptLoss restores what the archive has now, without proof that nothing is missing. The result may lack the
+	// last writes before the drop or Time, or be an earlier group of the name.
+	AcceptLoss bool
 }
 
 var groupName = regexp.MustCompile(`^[A-Za-z0-9][\w.-]{0,63}$`)

@@ -71,6 +71,9 @@ func describeRestore(args *rpc.RestoreGroupArgs) string {
 	if !args.Time.IsZero() {
 		when = args.Time.UTC().Format(time.RFC3339Nano)
 	}
+	if args.AcceptLoss {
+		when += ", accepting loss"
+	}
 	return fmt.Sprintf("%.80q from %.80q at %s", args.Name, cmp.Or(args.From, args.Name), when)
 }
 

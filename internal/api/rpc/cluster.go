@@ -34,6 +34,7 @@ func (a *RestoreGroupArgs) fields(c *codec) {
 	c.string(&a.Name)
 	c.string(&a.From)
 	c.time(&a.Time)
+	c.bool(&a.AcceptLoss)
 }
 
 // RestorePart answers RestoreGroupArgs. The last part has the group, and the others report progress.

@@ -152,10 +152,12 @@ func (s *State) prune() {
 			!slices.ContainsFunc(g.Claims, func(c Claim) bool { return s.role(c.Node) != Removed })
 		if gone {
 			s.Dropped = append(s.Dropped, g.ID)
+			s.buried = append(s.buried, buriedGroup{name: g.Name, started: g.Active})
 		}
 		return gone
 	})
 	s.Dropped = s.Dropped[max(0, len(s.Dropped)-maxDroppedGroups):]
+	s.buried = s.buried[max(0, len(s.buried)-maxDroppedGroups):]
 	departed := s.pruneDeparted()
 	if len(s.Nodes)-departed <= MaxNodes+maxRemovedNodes {
 		return

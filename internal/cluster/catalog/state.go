@@ -50,6 +50,10 @@ type State struct {
 	Extended bool
 	// Restored is set from the first Restore on. The state then needs catalog format 3.
 	Restored bool
+
+	// buried describes the last elements of Dropped. No format has room for it, so it is lost in a snapshot, and
+	// replicas may differ in it. Only Namesakes may read it.
+	buried []buriedGroup
 }
 
 // Node is a node with one data directory.
@@ -148,6 +152,7 @@ func (s *State) clone() *State {
 	clone.Nodes = slices.Clone(s.Nodes)
 	clone.Groups = slices.Clone(s.Groups)
 	clone.Dropped = slices.Clip(s.Dropped)
+	clone.buried = slices.Clip(s.buried)
 	for i := range clone.Groups {
 		g := &clone.Groups[i]
 		g.Goals = slices.Clone(g.Goals)

@@ -76,6 +76,7 @@ func (s *runSource) Describe(ctx context.Context) (archive.Cluster, error) {
 	if s.described {
 		_ = s.archiver.follow(ctx) // the run reports an archive that can't be read
 		s.archiver.moveHolds()
+		s.AddOpened(s.archiver.host.Groups())
 		if err := s.assign(ctx); err != nil {
 			return archive.Cluster{}, err
 		}

@@ -24,6 +24,9 @@ archive covers.
 
 The command never replaces a group. To go back in place, run "group drop" first.
 
+If the archive may lack the group or its last writes, the command waits for the next backups, and
+then fails and says what is missing. --accept-loss restores what the archive has.
+
 The nodes read the archive, so they need its private key in "archive.identity_file" if it is
 encrypted. Without --timeout, the command waits until the group serves, as long as the node
 answers.` + needsAdmin,
@@ -37,12 +40,15 @@ answers.` + needsAdmin,
 			flags.Var(&at, "time",
 				"use the state at this `time`, such as 2026-03-01T09:30:00Z or \"10m ago\" (default the latest)")
 			from := flags.String("from", "", "`name` of the group in the archive (default NAME)")
+			acceptLoss := flags.Bool("accept-loss", false,
+				"restore what the archive has, even if it lacks the last writes or is an earlier group of the name")
 			var unlimited context.Context
 			run := func(ctx context.Context, call *cli.Call, c *client.Client, out output.Format) error {
 				if !call.AnyGiven("timeout") {
 					ctx = unlimited // The default then only limits the search for a node.
 				}
-				return restoreGroup(ctx, call, c, client.GroupRestore{Name: call.Args[0], From: *from, Time: at.Time}, out)
+				request := client.GroupRestore{Name: call.Args[0], From: *from, Time: at.Time, AcceptLoss: *acceptLoss}
+				return restoreGroup(ctx, call, c, request, out)
 			}
 			command := groupCommand(flags, run)
 			return func(ctx context.Context, call *cli.Call) error {

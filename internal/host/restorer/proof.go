@@ -1,0 +1,155 @@
+package restorer
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
+	"github.com/ledgerkv/ledgerkv/kv/archive"
+	"github.com/ledgerkv/ledgerkv/kv/model"
+	"github.com/ledgerkv/ledgerkv/raft"
+)
+
+// This file decides whether the archive has all that RestoreGroup is asked for (docs/internals/adr/0023). It does if
+// no later group can have had the name, and the chosen group's log is confirmed up to the time or complete up to the
+// drop. The decision reads no clock.
+
+// groupFacts is what the cluster and the archive have recorded about a request.
+type groupFacts struct {
+	model.GroupRestore
+	// archived is the chosen group. Its ID is 0 if the archive has none.
+	archived archive.GroupRanges
+	// holder is the running group that has the name now, or 0.
+	holder raft.GroupID
+	// dropped is set if the cluster or the archive knows that the chosen group was dropped.
+	dropped bool
+	// others are the cluster's groups, including the dropped ones.
+	others catalog.Namesakes
+	// members are the last ones in the archived log. They are read only if the proof depends on them.
+	members raft.Configuration
+}
+
+// missing returns what the archive may lack, or "".
+func (f groupFacts) missing() string {
+	if f.reachesTime() {
+		return "" // The group had the name then, and a quorum has confirmed its log.
+	}
+	if later := f.laterGroup(); later != "" {
+		return later
+	}
+	if !f.dropped {
+		return "" // The request is for the last backup of a group that has not ended.
+	}
+	// A log that would win an election has every acknowledged entry, and a closed replica takes no more.
+	for _, voters := range [][]raft.NodeID{f.members.Voters(), f.members.Outgoing()} {
+		silent := slices.DeleteFunc(slices.Clone(voters), func(id raft.NodeID) bool {
+			return slices.Contains(f.archived.ClosedBy, string(id))
+		})
+		if len(silent) > 0 && 2*len(silent) >= len(voters) {
+			return fmt.Sprintf("the archive may lack the last writes of the dropped group, since %v have not added "+
+				"theirs", silent)
+		}
+	}
+	if len(f.members.Voters()) == 0 {
+		return "the archive may lack the last writes of the dropped group, since none of its nodes has added them"
+	}
+	return ""
+}
+
+func (f groupFacts) reachesTime() bool {
+	return !f.Time.IsZero() && !f.Time.After(f.archived.Confirmed)
+}
+
+// laterGroup describes a group that the request may mean instead of the chosen one, or returns "".
+func (f groupFacts) laterGroup() string {
+	createdInTime := func(id raft.GroupID) bool { return f.Time.IsZero() || !catalog.CreatedAt(id).After(f.Time) }
+	switch {
+	case f.holder != 0 && f.holder == f.archived.ID:
+		return ""
+	case f.holder != 0 && createdInTime(f.holder):
+		return "the group has no backup yet"
+	}
+	for _, g := range f.others.After(max(f.archived.ID, f.archived.LatestThrough)) {
+		created := catalog.CreatedAt(g.ID).UTC().Format(time.RFC3339Nano)
+		switch {
+		case !g.Started, !createdInTime(g.ID):
+		case g.Name == f.From:
+			return fmt.Sprintf("the archive lacks the dropped group that was created under this name at %s", created)
+		case g.Name == "":
+			return fmt.Sprintf("the archive lacks a dropped group that was created at %s, and may have had this name",
+				created)
+		}
+	}
+	return ""
+}
+
+// gatherFacts requires that the node has read the catalog since the request arrived.
+func (l *Loader) gatherFacts(
+	ctx context.Context, c *archive.Catalog, chosen choice, r model.GroupRestore, last *lastMembers,
+) (f groupFacts, err error) {
+	f.GroupRestore = r
+	s := catalog.LoaderOf(l.Node).State()
+	names := map[raft.GroupID]string{}
+	for _, series := range c.Series {
+		for _, g := range series.Groups {
+			names[g.ID] = g.Name
+			if series == chosen.series && g.ID == chosen.reader.ID {
+				f.archived = g
+			}
+		}
+	}
+	f.others = s.Namesakes(names)
+	if g := s.Named(r.From); g != nil && g.Active && !g.Dropped {
+		f.holder = g.ID
+	}
+	if chosen.reader == nil { // Only a group that the archive lacks is worth waiting for.
+		f.others = slices.DeleteFunc(f.others, func(g catalog.Namesake) bool { return names[g.ID] != "" })
+		if names[f.holder] != "" {
+			f.holder = 0
+		}
+		return f, nil
+	}
+	g := chosen.reader.Group
+	f.archived.Group = g // A survivor's series does not list the groups that it takes from other series.
+	definition := catalog.Definition{ID: g.ID, Name: g.Name, Machine: g.Kind != archive.Log, SegmentSize: g.SegmentSize}
+	f.dropped = f.holder != g.ID && (s.IsDropped(definition) || !f.archived.Dropped.IsZero())
+	if s.IsDropped(definition) && chosen.series.Timeline != uint64(l.Node.Timeline()) {
+		f.archived.ClosedBy = nil // Those were another cluster's replicas, and the group has lived on in this one.
+	}
+	if len(f.archived.ClosedBy) > 0 && !f.reachesTime() {
+		f.members, err = last.read(ctx, chosen)
+	}
+	return f, err
+}
+
+// lastMembers remembers the configuration with which an archived log ends. That of a single replica would not do,
+// because a move may have left the replica behind.
+type lastMembers struct {
+	group   raft.GroupID
+	end     raft.EntryID
+	members raft.Configuration
+}
+
+func (l *lastMembers) read(ctx context.Context, chosen choice) (raft.Configuration, error) {
+	g := chosen.reader
+	if l.group == g.ID && l.end == g.Last.ID {
+		return l.members, nil
+	}
+	readers, err := chosen.series.Read(ctx, archive.Target{Group: g.Name, GroupID: g.ID})
+	if err != nil {
+		return raft.Configuration{}, err
+	}
+	members := readers[0].LogBase.Configuration
+	for record, err := range readers[0].Records(ctx) {
+		if err == nil && record.Kind == raft.KindConfig {
+			members, err = raft.DecodeConfiguration(record.Body)
+		}
+		if err != nil {
+			return raft.Configuration{}, err
+		}
+	}
+	*l = lastMembers{group: g.ID, end: g.Last.ID, members: members}
+	return members, nil
+}

@@ -1,0 +1,42 @@
+package archive
+
+import (
+	"slices"
+
+	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
+	"github.com/ledgerkv/ledgerkv/raft"
+)
+
+// The cluster forgets the names of dropped groups, and the archive lacks those that were pruned or had no backup. So
+// each backup records that they are no successors of the archived groups, while it still knows.
+
+// catalogSource is a Source that has a copy of the cluster's catalog, which may be out of date.
+type catalogSource interface {
+	Catalog() *catalog.State
+}
+
+// noteNames raises the LatestThrough of a series' groups.
+func (r *run) noteNames(s *series) {
+	source, ok := r.source.(catalogSource)
+	if !ok {
+		return
+	}
+	state := source.Catalog()
+	names := map[raft.GroupID]string{}
+	for _, g := range s.Groups {
+		names[g.ID] = g.Name
+	}
+	all := state.Namesakes(names)
+	for _, g := range s.Groups {
+		through := state.LastID
+		definition := catalog.Definition{ID: g.ID, Name: g.Name, Machine: g.Kind != Log, SegmentSize: g.SegmentSize}
+		if current := state.Group(definition); current == nil || current.Dropped { // Otherwise it still has the name.
+			later := all.After(max(g.ID, g.LatestThrough))
+			i := slices.IndexFunc(later, func(x catalog.Namesake) bool { return x.Name == g.Name || x.Name == "" })
+			if i >= 0 {
+				through = later[i].ID - 1
+			}
+		}
+		g.LatestThrough = max(g.LatestThrough, through)
+	}
+}
