@@ -96,10 +96,20 @@ func TestAPauseThatBeginsAfterAStepOfTheClockIsNotShortened(t *testing.T) {
 
 func TestWorkersWriteNothingWhileNoJobLooksDue(t *testing.T) {
 	withStoreBehind(t, 8*time.Hour, func(f fixture, _ *clockError) {
-		f.work(stream.WorkOptions{}, commitJob)
+		f.work(stream.WorkOptions{SleepAfter: -1}, commitJob)
 		time.Sleep(2 * time.Second)
 		f.enqueue(0, 1, stream.After(9*time.Hour))
 		time.Sleep(10 * time.Second)
+		f.requireNoWritesFor(3 * time.Minute)
+	})
+}
+
+func TestSleepingWorkersWriteNothingWhileNoJobLooksDue(t *testing.T) {
+	withStoreBehind(t, 8*time.Hour, func(f fixture, _ *clockError) {
+		f.work(stream.WorkOptions{}, commitJob)
+		time.Sleep(2 * time.Second)
+		f.enqueue(0, 1, stream.After(9*time.Hour))
+		time.Sleep(70 * time.Second)
 		f.requireNoWritesFor(3 * time.Minute)
 	})
 }

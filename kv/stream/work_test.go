@@ -538,8 +538,8 @@ func TestWorkDoesNotPoll(t *testing.T) {
 		db := &workCountingDB{DB: f.db}
 		f.db = db
 		f.enqueue(0, 1, stream.After(time.Hour))
-		f.work(stream.WorkOptions{}, commitJob)
-		f.work(stream.WorkOptions{}, commitJob)
+		f.work(stream.WorkOptions{SleepAfter: -1}, commitJob)
+		f.work(stream.WorkOptions{SleepAfter: -1}, commitJob)
 		time.Sleep(time.Second)
 		db.calls.Store(0)
 		time.Sleep(2 * time.Minute)
