@@ -40,6 +40,8 @@ func TestSurvivorSavesASnapshotOfItsWholeLog(t *testing.T) {
 		require.NoError(t, err)
 		_, err = c.Store(0).PutWith(ctx, []byte("last"), []byte("1"), kv.PutOptions{Lease: lease})
 		require.NoError(t, err)
+		_, err = c.Store(0).Stream("jobs").Append(ctx, []byte("left out, which fails no snapshot"))
+		require.NoError(t, err)
 		time.Sleep(time.Second)
 		for i := range 3 {
 			c.Crash(i)
@@ -64,5 +66,6 @@ func TestSurvivorSavesASnapshotOfItsWholeLog(t *testing.T) {
 		file, err = saveSnapshot(ctx, conn)
 		require.NoError(t, err)
 		require.NotContains(t, string(file), "without_majority")
+		require.Contains(t, string(file), `"streams_omitted": true`)
 	})
 }
