@@ -150,8 +150,12 @@ func TestADirectoryInUseNeedsTheLiveFlag(t *testing.T) {
 	require.NoError(t, err)
 	defer n.Close()
 	for verb, want := range map[string]string{"verify": "kv: good", "digest": "kv", "backup": "key-149"} {
-		require.Contains(t, run("ledger", verb, dir, "--group", "kv").err, "in use by a running node")
-		require.Contains(t, succeed(t, "ledger", verb, dir, "--group", "kv", "--live"), want)
+		args := []string{"ledger", verb, dir, "--group", "kv"}
+		if verb == "backup" {
+			args = append(args, "--keys-only")
+		}
+		require.Contains(t, run(args...).err, "in use by a running node")
+		require.Contains(t, succeed(t, append(args, "--live")...), want)
 	}
 }
 
