@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/consumerkeys"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
@@ -59,15 +60,17 @@ func (s *search) observe(events []model.Event, at time.Time) {
 		revision := events[0].Item.ModRevision
 		step := &burst{LargeDelete: LargeDelete{Revision: revision, LastRevision: revision, Time: at}, lastTime: at}
 		var firstKey []byte
+		routine := true // Workers delete their own keys whenever they stop or fall asleep, which nobody should undo.
 		for ; len(events) > 0 && events[0].Item.ModRevision == revision; events = events[1:] {
 			if key := events[0].Item.Key; events[0].Deleted {
 				if step.Keys++; step.Keys == 1 {
 					firstKey, step.Prefix = key, bytes.Clone(key)
 				}
 				step.Prefix, step.lastKey = commonPrefix(step.Prefix, key), key
+				routine = routine && consumerkeys.IsTransient(key)
 			}
 		}
-		if step.Keys > 0 {
+		if step.Keys > 0 && !routine {
 			step.lastKey = bytes.Clone(step.lastKey)
 			s.add(step, firstKey)
 		}

@@ -148,3 +148,11 @@ func DeleteOthers(ctx context.Context, db model.DB) (all model.DeleteResult, _ e
 	}
 	return all, nil
 }
+
+// transient matches what follows a consumer's prefix in the keys that its instances keep only while they run.
+var transient = regexp.MustCompile(`^(~running$|instances/|work/live/|work/claims/)`)
+
+// IsTransient reports whether a key belongs to a running instance of a consumer, and holds no job or offset.
+func IsTransient(key []byte) bool {
+	return Has(key) && transient.Match(key[len(consumerPrefix.Find(key)):])
+}
