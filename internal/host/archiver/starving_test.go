@@ -75,25 +75,23 @@ func TestALongCopyDelaysNoFirstBackup(t *testing.T) {
 
 func TestAStoreWithoutAQuorumDelaysNoFirstBackup(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		bucket := &sharedBucket{files: new(sync.Map)}
-		archives := false
-		c := kvtest.NewWith(t, 3, kvtest.Options{Configure: func(_ int, o *kv.HostOptions) {
-			if archives {
-				o.Archive.Storage = bucket
-			}
+		files := new(sync.Map)
+		buckets := []*sharedBucket{{files: files}, {files: files}, {files: files}}
+		c := kvtest.NewWith(t, 3, kvtest.Options{Configure: func(i int, o *kv.HostOptions) {
+			o.Archive.Storage = buckets[i]
 		}})
-		for name, nodes := range map[string][]string{"stuck": {"n1", "n3"}, "stuck2": {"n2", "n3"}} {
-			_, err := c.Host(0).CreateGroup(t.Context(), kv.NewGroup{Name: name, Nodes: nodes})
-			require.NoError(t, err)
+		for _, b := range buckets {
+			b.full.Store(true)
 		}
-		time.Sleep(5 * time.Second)
-		archives = true
-		for i := range 3 {
-			c.Crash(i)
-		}
-		c.Restart(0)
-		c.Restart(1)
+		time.Sleep(time.Second)
+		files.Clear()
+		c.SetLeader(0)
+		_, err := c.Host(0).CreateGroup(t.Context(), kv.NewGroup{Name: "stuck", Nodes: []string{"n1", "n3"}, Replicas: 2})
+		require.NoError(t, err)
+		c.Crash(2)
+		time.Sleep(10 * time.Second)
+		buckets[0].full.Store(false) // No other node can step in.
 		time.Sleep(time.Minute)
-		require.True(t, hasBackup(t, bucket, "kv"))
+		require.True(t, hasBackup(t, buckets[0], "kv"))
 	})
 }
