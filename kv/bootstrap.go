@@ -23,15 +23,15 @@ func (h *Host) guardBootstrap(opts *node.Options) error {
 	}
 	owner := archiver.Owner{Cluster: h.clusterName(), TLS: opts.TLS}
 	inquiry := &archiver.Inquiry{Archive: archiver.Options(h.opts.Archive), Owner: owner}
-	if len(opts.Seeds) > 0 || len(opts.Peers) > 1 {
+	_, err := cmp.Or(opts.FS, fs.OS).List(path.Join(opts.Dir, datadir.GroupsDir))
+	// Only the node can tell whether a used directory has a cluster. That of a peer which has waited has none.
+	used := !errors.Is(err, fs.ErrNotExist)
+	if used || len(opts.Seeds) > 0 || len(opts.Peers) > 1 {
 		opts.MayBootstrap = inquiry.CheckVacant
 		return nil
 	}
 	// A node without peers forms its cluster in Open. Its directory stays untouched, so that a restore can use it.
-	if _, err := cmp.Or(opts.FS, fs.OS).List(path.Join(opts.Dir, datadir.GroupsDir)); !errors.Is(err, fs.ErrNotExist) {
-		return nil // The directory may have data. node.Open reports an error.
-	}
-	err := inquiry.AwaitVacant(h.closing.ctx, h.log)
+	err = inquiry.AwaitVacant(h.closing.ctx, h.log)
 	switch {
 	case h.closing.ctx.Err() != nil:
 		return errors.Join(ErrClosed, err)

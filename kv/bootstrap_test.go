@@ -187,6 +187,53 @@ func TestALateFounderJoinsTheClusterThatHasBackedUp(t *testing.T) {
 	})
 }
 
+// The directory of a peer that has waited is no longer empty, but it has no cluster either.
+func TestAPeerThatHasWaitedFormsNoClusterAlone(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := newArchivedPeers(t, archive.Dir(t.TempDir()))
+		c.Restart(0)
+		time.Sleep(5 * time.Second)
+		alone := c.Host(0).Options()
+		c.Stop(0)
+		alone.Node.Peers = alone.Node.Peers[:1]
+		alone.Node.Transport = nil
+		alone.Frontends = nil
+		_, err := kv.OpenHost(t.Context(), alone)
+		require.ErrorContains(t, err, "restore the original list")
+
+		for i := range c.archives {
+			c.archives[i].RestoreIfEmpty = true
+		}
+		c.restartAll()
+		require.NoError(t, c.getOrder(t, 0))
+	})
+}
+
+func TestANodeWithoutTheKeyFindsTheClusterInAnEncryptedArchive(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		storage := archive.Dir(t.TempDir())
+		opts := asOpen(disk.New(1))
+		opts.Archive.Storage = storage
+		opts.Archive.Encrypt = func(plain []byte) ([]byte, error) { return append([]byte("key"), plain...), nil }
+		store, err := kv.Open(opts)
+		require.NoError(t, err)
+		putRevision(t, store, "order")
+		require.NoError(t, store.Close())
+		_, err = kv.RestoreArchive(t.Context(), archive.New(storage, archive.Options{}),
+			kv.RestoreArchiveOptions{Dir: "data", FS: disk.New(2)})
+		require.ErrorIs(t, err, archive.ErrEncrypted)
+
+		opts.NodeOptions.FS = disk.New(3)
+		_, err = kv.Open(opts)
+		require.ErrorContains(t, err, "the archive holds a cluster")
+		opts.Archive.Encrypt = nil
+		_, err = kv.Open(opts)
+		require.ErrorContains(t, err, "the archive holds a cluster")
+	})
+}
+
 func TestANodeWithoutPeersChecksItsArchiveInOpen(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
