@@ -2,6 +2,7 @@ package archiver_test
 
 import (
 	"context"
+	"errors"
 	"os"
 	"path/filepath"
 	"testing"
@@ -75,4 +76,26 @@ func TestRemovedRecordsAreWrittenAgain(t *testing.T) {
 			require.Empty(t, archiveProblem(c.Host(2)))
 		}
 	})
+}
+
+func TestTheLastNodeLearnsOfRecordsFromPeersThatClose(t *testing.T) {
+	// With one of these delays, the peers write their records and close between two checks of the last node.
+	for _, delay := range []time.Duration{0, 2 * time.Second, 4 * time.Second} {
+		synctest.Test(t, func(t *testing.T) {
+			peers := &share{Storage: archive.Dir(t.TempDir())}
+			peers.denied.Store(true)
+			storages := []archive.Storage{peers, peers, archive.Dir(t.TempDir())}
+			c := kvtest.NewWith(t, 3, kvtest.Options{Configure: func(i int, opts *kv.HostOptions) {
+				opts.Archive.Storage = storages[i]
+			}})
+			time.Sleep(10*time.Second + delay)
+			peers.denied.Store(false)
+			time.Sleep(1200 * time.Millisecond)
+			closed := make(chan error, 1)
+			go func() { closed <- c.Host(0).Close() }()
+			require.NoError(t, errors.Join(c.Host(1).Close(), <-closed))
+			require.ErrorContains(t, c.Host(2).Close(), "don't share one archive")
+			c.Crash(2)
+		})
+	}
 }
