@@ -18,8 +18,9 @@ const vacancyTimeout = time.Minute
 
 var errOccupied = errors.New("the archive holds a cluster, so empty nodes form no new one; check that the right " +
 	"disks are mounted, and that the seeds are right; to restore the cluster, set RestoreIfEmpty " +
-	`(archive.restore_if_empty in config.json) on all nodes, or run "ledgerkv backup restore" into an empty ` +
-	"directory; to begin anew, give the nodes an empty archive")
+	`(archive.restore_if_empty in config.json) on all nodes, or run "ledgerkv backup restore ARCHIVE --dir DIR" ` +
+	"with an empty directory; to begin anew, give the nodes an empty archive (--archive, or archive.to), or move " +
+	"this one's files away")
 
 // CheckVacant returns nil if the archive holds no cluster, and otherwise why empty nodes wait. Calls must not overlap.
 func (q *Inquiry) CheckVacant(ctx context.Context) error {

@@ -120,3 +120,20 @@ func TestAClusterWithoutABackupCountsOnlyWhileItIsAlive(t *testing.T) {
 		r.expectService(fresh, bootstrapTime+crashTime)
 	})
 }
+
+// The first start has crashed before its first backup, and its disks and its secret are lost.
+func TestReplicasSayHowToGetPastAFirstStartWithALostSecret(t *testing.T) {
+	playOnce(t, func(r *run) {
+		old := r.newSide("old", stagingName, firstSecret, r.size)
+		old[0].side.refusedFiles.Store(new("data/"))
+		r.deploy(old)
+		r.expectService(old, bootstrapTime)
+		time.Sleep(2 * time.Second) // The replicas write their records.
+		r.kill(old)
+		r.discardOrdersAfter(time.Time{})
+		fresh := r.newSideWithoutRestore(secondSecret)
+		r.expectNoCluster(fresh, "remove the archive's directory")
+		r.loseFiles(r.bucket.find("members/", 0))
+		r.expectService(fresh, bootstrapTime)
+	})
+}
