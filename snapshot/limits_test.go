@@ -49,6 +49,27 @@ func TestSlowTransfersShareTheLimit(t *testing.T) {
 	})
 }
 
+func TestATransferThatKeepsFailingStarvesNoOther(t *testing.T) {
+	t.Parallel()
+	n := newNetwork(t, "a", "b", "c")
+	n.start("a", snapshot.OffersOptions{BytesPerSecond: 50_000}, snapshot.FetchesOptions{})
+	m := mustWrite(t, n.stores["a"], 9, chunks(9, 10, 20_000))
+	n.offer("a", "b", 5, m)
+	n.offer("a", "c", 5, m)
+	n.lose = func(l letter) bool {
+		fails := l.frame.To == "c" && l.frame.Body != nil
+		if fails {
+			n.offers["a"].Unreachable("c")
+			n.offer("a", "c", 5, m)
+		}
+		return fails
+	}
+	for range 20_000 {
+		n.step(ms) // The new offer is ready before the next chunk is due.
+	}
+	require.Equal(t, 10, n.chunks["b"])
+}
+
 // With a limit of next to nothing the next chunk is due some day, and time does not overflow.
 func TestATinyLimitDoesNotOverflow(t *testing.T) {
 	t.Parallel()
