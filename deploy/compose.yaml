@@ -19,7 +19,7 @@ x-node: &node
     - --peer=0.0.0.0:7412
     - --admin=0.0.0.0:7413
   restart: unless-stopped
-  stop_grace_period: 15m  # to copy 8 GiB of stores, and for a last backup
+  stop_grace_period: 15m  # to copy 4 GiB of stores, and for a last backup
   read_only: true
   cap_drop: [ALL]
 

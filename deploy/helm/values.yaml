@@ -16,7 +16,7 @@ adopted: false
 zoneLabel: topology.kubernetes.io/zone
 # With voters, a restart copies no placed replicas.
 restartsInPlace: false
-# Pods that stop together wait until their stores are copied. This allows for 8 GiB on each pod; add 100 for each
+# Pods that stop together wait until their stores are copied. This allows for 4 GiB on each pod; add 200 for each
 # further GiB. A pod that no store depends on stops within seconds.
 terminationGracePeriodSeconds: 900
 

@@ -50,7 +50,7 @@ spec:
     metadata:
       labels: {app: ledgerkv}
     spec:
-      terminationGracePeriodSeconds: 900  # to copy 8 GiB of stores, and for a last backup
+      terminationGracePeriodSeconds: 900  # to copy 4 GiB of stores, and for a last backup
       securityContext:
         runAsNonRoot: true
         runAsUser: 10001

@@ -1,8 +1,7 @@
 // Command tenants is an order service with a store for each tenant. Each store is on three of the nodes, and every
 // node serves every tenant. docs/guides/tenants.md explains it, and shows how to run it.
 //
-// With TENANTS_RESTARTS_IN_PLACE=true, a restart copies no stores. A second node that leaves within five minutes can
-// then stop a store for good, so set it only if the nodes keep their disks, and never with an autoscaler.
+// With TENANTS_RESTARTS_IN_PLACE=true, a restart copies no stores. Set it if the nodes keep their disks.
 //
 // TENANTS_ENGINE=pebble keeps the keys on disk. TENANTS_ARCHIVE_KEY, 32 bytes in base64, encrypts the archive.
 package main

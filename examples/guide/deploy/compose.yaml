@@ -11,6 +11,6 @@ services:
     volumes: [/data, orders-archive:/archive]
     ports: ["127.0.0.1::8080"]
     restart: unless-stopped
-    stop_grace_period: 15m  # to copy 8 GiB of stores, and for a last backup
+    stop_grace_period: 15m  # to copy 4 GiB of stores, and for a last backup
 volumes:
   orders-archive: {external: true}  # so that "down --volumes" keeps it

@@ -8,7 +8,7 @@ spec:
   template:
     metadata: {labels: {app: orders}}
     spec:
-      terminationGracePeriodSeconds: 900  # to copy 8 GiB of stores, and for a last backup
+      terminationGracePeriodSeconds: 900  # to copy 4 GiB of stores, and for a last backup
       securityContext:
         runAsNonRoot: true
         runAsUser: 65532
