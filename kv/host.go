@@ -144,6 +144,7 @@ func NewHost(opts HostOptions) (*Host, error) {
 		closing: newPhase(), graceful: newPhase(), running: newPhase(), callerReturned: make(chan struct{}, 1),
 		opening: make(chan struct{}, 1),
 	}
+	h.opts.Archive.Storage = archiver.Throttled(opts.Archive.Storage)
 	h.stores = newHostStores(h)
 	h.beginRun()
 	h.log, h.flushLog = logqueue.Wrap(opts.Node.Logger) // a single queue keeps messages in order
@@ -170,6 +171,7 @@ func NewHost(opts HostOptions) (*Host, error) {
 func (h *Host) Options() HostOptions {
 	opts := *cmp.Or(h.reloaded.Load(), &h.opts)
 	opts.Groups, opts.Frontends = slices.Clone(opts.Groups), slices.Clone(opts.Frontends)
+	opts.Archive.Storage = archiver.Unthrottled(opts.Archive.Storage)
 	// Package kvtest wraps a test's own file system. The ports start before Open, and need to see that it is simulated.
 	if wrapper, ok := opts.Node.FS.(interface{ ConfiguredByTest() vfs.FS }); ok && h.openCalled.Load() {
 		opts.Node.FS = wrapper.ConfiguredByTest()

@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/fs"
+	"github.com/ledgerkv/ledgerkv/internal/base/throttle"
 )
 
 // Dir returns a Storage that keeps its files in the directory dir. The first Put creates the
@@ -216,6 +217,7 @@ func (d directory) list(ctx context.Context, dir, top string) (names []string, e
 		case !entry.IsDir() && !fs.IsDesktopFile(entry.Name()):
 			names = append(names, name)
 		}
+		throttle.Progress(ctx)
 		return ctx.Err()
 	})
 	return names, err
@@ -236,6 +238,7 @@ func (d directory) sizes(ctx context.Context, dir, top string) (map[string]int64
 		if err != nil {
 			return nil, err
 		}
+		throttle.Progress(ctx)
 		if info, err := os.Stat(file); err == nil {
 			sizes[name] = info.Size()
 		} else if !errors.Is(err, iofs.ErrNotExist) {

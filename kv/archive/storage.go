@@ -9,6 +9,9 @@ const MaxFileBytes = 128 << 20
 // Storage holds the files of one archive. File names are relative and slash-separated. The methods
 // must be safe for concurrent use, and a call must see the effect of every call that returned
 // before it began. Package archivetest has conformance tests for implementations.
+//
+// A node makes many calls at a time. It takes an error that wraps neither fs.ErrNotExist nor fs.ErrPermission for
+// possible throttling: it then makes fewer calls, and may repeat the one that has failed.
 type Storage interface {
 	// Put creates or replaces a file, atomically and durably. It must not retain the data slice.
 	// If the caller may only read the archive, the error should wrap fs.ErrPermission.

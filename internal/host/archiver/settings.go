@@ -55,7 +55,7 @@ func (a *Archiver) startSettingsCheck() {
 }
 
 func (a *Archiver) checkLocation() error {
-	dir, ok := a.storage.storage.(interface{ CheckLocation(nodeDir string) error })
+	dir, ok := Unthrottled(a.opts.Storage).(interface{ CheckLocation(nodeDir string) error })
 	if !ok {
 		return nil
 	}

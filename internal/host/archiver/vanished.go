@@ -36,7 +36,7 @@ func (a *Archiver) checkEmpty(ctx context.Context) error {
 // archivedMark returns the content of datadir.ArchivedFile for this cluster and destination. It returns "" if the
 // storage has no location, because a restart with an empty archive may then be a move.
 func (a *Archiver) archivedMark() string {
-	storage, ok := a.opts.Storage.(interface{ Location() string })
+	storage, ok := Unthrottled(a.opts.Storage).(interface{ Location() string })
 	id := keyOf(a.host.Node).id
 	if !ok || id == "" {
 		return ""

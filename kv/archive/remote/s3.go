@@ -22,6 +22,7 @@ import (
 
 	"github.com/minio/minio-go/v7"
 
+	"github.com/ledgerkv/ledgerkv/internal/base/throttle"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
 )
 
@@ -71,7 +72,7 @@ func newS3(at s3Location) (archive.Storage, error) {
 func (s *s3) useRegion(region string) error {
 	core, err := minio.NewCore(s.host, &minio.Options{
 		Creds: newCredentials(s.role), Secure: !s.plainHTTP, Region: region, BucketLookup: s.addressing,
-		Transport: s.transport, MaxRetries: requestAttempts,
+		Transport: reportingRefusals{s.transport}, MaxRetries: requestAttempts,
 	})
 	if err != nil {
 		return fmt.Errorf("the S3 endpoint: %w", err)
@@ -145,6 +146,7 @@ func (s *s3) Sizes(ctx context.Context, dir string) (sizes map[string]int64, err
 				return markBroken(object.Err)
 			}
 			progress()
+			throttle.Progress(ctx)
 			// Some tools create empty objects for directories.
 			if strings.HasPrefix(object.Key, opts.Prefix) && !strings.HasSuffix(object.Key, "/") {
 				sizes[object.Key[len(s.prefix):]] = object.Size
