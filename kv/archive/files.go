@@ -281,12 +281,9 @@ func (w *writer) takePending() uploads {
 // discard removes the files of the run, so that failed attempts don't fill the storage.
 // No manifest may list them.
 func (w *writer) discard(ctx context.Context) {
-	_ = w.flush(ctx) // A file that has failed needs no removal.
-	for _, name := range w.stored {
-		if w.storage.Delete(ctx, name) != nil {
-			break // Prune removes the rest.
-		}
-	}
+	// A file that has failed needs no removal, and Prune removes those that stay.
+	_ = w.flush(ctx)
+	_, _ = w.removeAll(ctx, w.stored)
 	w.stored = nil
 }
 

@@ -22,7 +22,7 @@ func TestPruneNeverRemovesTheLastBackup(t *testing.T) {
 
 		dropped := copiedTo(5)
 		dropped.Series[0].Groups[0].DroppedAt = 6
-		require.NoError(t, f.expire(t.Context(), dropped, 7))
+		require.NoError(t, f.newPruner(0).expire(t.Context(), dropped, 7))
 		require.NoError(t, dropped.check())
 	})
 }
@@ -102,7 +102,7 @@ func TestAPruneThatMeetsARivalReplacesOrRemovesItsFirstManifest(t *testing.T) {
 			f.history(2)
 			rival, err := f.load(t.Context())
 			require.NoError(t, err)
-			require.NoError(t, f.expire(t.Context(), rival.manifest, time.Now().UnixNano()))
+			require.NoError(t, f.newPruner(0).expire(t.Context(), rival.manifest, time.Now().UnixNano()))
 			rival.Sequence++
 			rival.Cluster = "rival"
 			rival.Series[0].Lineage = []string{owner}

@@ -37,7 +37,7 @@ func TestPruneKeepsEveryTimeInTheWindow(t *testing.T) {
 			}
 			l, err := f.load(t.Context())
 			require.NoError(t, err)
-			names, _, err := f.referenced(t.Context(), l.manifest, nil)
+			names, _, err := f.collect(t.Context(), l.branches(), func(branch) bool { return true })
 			require.NoError(t, err)
 			require.Len(t, f.disk.files, len(names)+2)
 

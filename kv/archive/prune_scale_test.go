@@ -1,0 +1,87 @@
+package archive
+
+import (
+	"context"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/ledgerkv/ledgerkv/raft"
+)
+
+// meteredData takes a second for each delete, and counts the reads and listings of data files.
+type meteredData struct {
+	Storage
+	reads, listings atomic.Int64
+}
+
+func (s *meteredData) Get(ctx context.Context, name string) ([]byte, error) {
+	if strings.HasPrefix(name, dataDir) {
+		s.reads.Add(1)
+	}
+	return s.Storage.Get(ctx, name)
+}
+
+func (s *meteredData) List(ctx context.Context, dir string) ([]string, error) {
+	if strings.HasPrefix(dir, dataDir) {
+		s.listings.Add(1)
+	}
+	return s.Storage.List(ctx, dir)
+}
+
+func (s *meteredData) Delete(ctx context.Context, name string) error {
+	time.Sleep(time.Second)
+	return s.Storage.Delete(ctx, name)
+}
+
+func TestAPrunesWorkFollowsWhatHasExpired(t *testing.T) {
+	withFixture(t, func(t *testing.T, f *fixture) {
+		f.groups = f.groups[:1]
+		f.increments(100)
+		f.history(1)
+		cutoff := time.Now()
+		f.increments(1000)
+		storage := &meteredData{Storage: f.disk}
+		f.storage = storage
+		f.uploadFiles = maxUploads
+		f.nextSweep.Store(time.Now().Add(time.Hour).UnixNano())
+
+		began, files := time.Now(), len(f.disk.files)
+		pruned, err := f.Prune(t.Context(), time.Since(cutoff))
+		require.NoError(t, err)
+		require.Greater(t, pruned.Files, 150)
+		require.Equal(t, files-len(f.disk.files), pruned.Files)
+		require.Less(t, time.Since(began), 15*time.Second)
+		require.Less(t, storage.reads.Load(), int64(70), "the archive has 550 index files")
+		require.Zero(t, storage.listings.Load())
+		f.verify()
+	})
+}
+
+// The successor lists the shared files in other index files than the former owner does.
+func TestAnExpiredSeriesLeavesTheFilesThatAnotherShares(t *testing.T) {
+	for shared := range 10 {
+		withFixture(t, func(t *testing.T, f *fixture) {
+			f.backup(BackupOptions{})
+			f.increments(shared)
+			restored := len(f.store.records)
+			f.increments(9)
+			f.cluster = Cluster{Name: "orders", Timeline: uint64(time.Now().UnixMicro()), Lineage: []string{"b", "a"}}
+			for _, g := range f.groups {
+				g.records = g.records[:restored]
+				g.add(1, "successor")
+			}
+			_, err := f.Backup(t.Context(), restoredSource{f, raft.Index(restored)}, BackupOptions{})
+			require.NoError(t, err)
+			f.increments(9)
+
+			_, err = f.Prune(t.Context(), 0)
+			require.NoError(t, err)
+			require.Len(t, f.catalog().Series, 1)
+			f.requireLatest(restored + 10)
+		})
+	}
+}
