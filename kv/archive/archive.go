@@ -19,6 +19,9 @@ type Archive struct {
 	uploadFiles int
 	// seen is the manifest that was last read or written.
 	seen atomic.Pointer[seenManifest]
+	// won is the name of the manifest that this Archive has committed last, until the next commit uses it. reserved is
+	// the highest name that was reserved in the last listing.
+	won, reserved atomic.Pointer[string]
 	// nextSweep is when Prune looks for abandoned files again, in Unix nanoseconds.
 	nextSweep atomic.Int64
 }

@@ -24,6 +24,7 @@ type racer struct {
 	turn, paused chan struct{}
 	// dies makes all changes fail once the writer has stored a manifest.
 	dies, dead bool
+	archive    *Archive
 	result     Result
 	err        error
 }
@@ -37,7 +38,7 @@ func (r *racer) Put(ctx context.Context, name string, data []byte) error {
 	if r.dead {
 		return errKilled
 	}
-	if strings.HasPrefix(name, manifestDir) {
+	if manifestName.MatchString(name) {
 		r.pause()
 		defer r.pause()
 		r.dead = r.dies
@@ -59,10 +60,11 @@ func (r *racer) step() bool {
 	return running
 }
 
-// startRacer starts a prune if group is 0, and otherwise a backup of that group.
+// startRacer starts a prune if group is 0, and otherwise a backup of that group. It commits as release 0.11 does.
 func (f *fixture) startRacer(group raft.GroupID, dies bool, opts BackupOptions) *racer {
 	r := &racer{memory: f.disk, dies: dies, turn: make(chan struct{}), paused: make(chan struct{})}
-	a := &Archive{storage: r, partBytes: f.partBytes, pageParts: f.pageParts}
+	a := &Archive{storage: unreserved{r}, partBytes: f.partBytes, pageParts: f.pageParts}
+	r.archive = a
 	go func() {
 		defer close(r.paused)
 		<-r.turn
@@ -76,16 +78,20 @@ func (f *fixture) startRacer(group raft.GroupID, dies bool, opts BackupOptions) 
 }
 
 // race runs a prune (p) and backups of the groups "kv" (k) and "log" (l). They take the given turns, and then finish
-// one after the other. The archive must be intact, and have every backup that has reported success.
-func (f *fixture) race(turns, dying string, opts BackupOptions) {
+// one after the other. The archive must be intact, and have every backup that has reported success. The upgraded
+// ones use reservations.
+func (f *fixture) race(turns, dying, upgraded string, opts BackupOptions) {
 	const writers = "pkl"
-	f.t.Logf("turns %q, dying %q", turns, dying)
+	f.t.Logf("turns %q, dying %q, upgraded %q", turns, dying, upgraded)
 	f.backup(BackupOptions{})
 	f.write(1)
 	f.backup(BackupOptions{Full: true})
 	racers := map[rune]*racer{}
 	for group, letter := range writers {
 		racers[letter] = f.startRacer(raft.GroupID(group), strings.ContainsRune(dying, letter), opts)
+		if strings.ContainsRune(upgraded, letter) {
+			racers[letter].archive.storage = racers[letter]
+		}
 	}
 	running := maps.Clone(racers)
 	for i, letter := range turns + writers {
@@ -118,18 +124,19 @@ func TestRacingWritersKeepEverySuccessfulBackup(t *testing.T) {
 		for i := range 12 {
 			turns.WriteString(strings.Repeat(letters[random.IntN(3)], 1+random.IntN(1+i/4)))
 		}
-		f.race(turns.String(), letters[random.IntN(len(letters))], BackupOptions{SkipCheck: seed%2 == 0})
+		upgraded := []string{"", "p", "k", "pk", "kl", "pkl"}[seed/2%6]
+		f.race(turns.String(), letters[random.IntN(len(letters))], upgraded, BackupOptions{SkipCheck: seed%2 == 0})
 	})
 }
 
 func TestABackupDoesNotStartOverFromAPruneThatMissedAnother(t *testing.T) {
-	withFixture(t, func(_ *testing.T, f *fixture) { f.race("klpllpkkkk", "", BackupOptions{}) })
+	withFixture(t, func(_ *testing.T, f *fixture) { f.race("klpllpkkkk", "", "", BackupOptions{}) })
 }
 
 func TestABackupDoesNotRelyOnEntriesInAManifestThatHasLost(t *testing.T) {
-	withFixture(t, func(_ *testing.T, f *fixture) { f.race("klkpllppkklpllpk", "", BackupOptions{SkipCheck: true}) })
+	withFixture(t, func(_ *testing.T, f *fixture) { f.race("klkpllppkklpllpk", "", "", BackupOptions{SkipCheck: true}) })
 }
 
 func TestABackupDoesNotTakeOverPrunedFilesFromARival(t *testing.T) {
-	withFixture(t, func(_ *testing.T, f *fixture) { f.race("klppplkkkk", "l", BackupOptions{SkipCheck: true}) })
+	withFixture(t, func(_ *testing.T, f *fixture) { f.race("klppplkkkk", "l", "", BackupOptions{SkipCheck: true}) })
 }

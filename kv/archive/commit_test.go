@@ -2,7 +2,7 @@ package archive
 
 import (
 	"context"
-	"strings"
+	"slices"
 	"testing"
 	"time"
 
@@ -16,7 +16,8 @@ func TestARefusedWriterDoesNotHideTheWinnersBackup(t *testing.T) {
 			successor := *f
 			successor.cluster = Cluster{Name: "orders", Timeline: 5, Lineage: []string{"b", "a"}}
 			// The successor begins first, so its manifest has the lower name. It also commits first.
-			successor.Archive = &Archive{storage: slowManifests{f.disk, 2 * time.Second}, partBytes: 300, pageParts: 3}
+			storage := unreserved{slowManifests{f.disk, 2 * time.Second}}
+			successor.Archive = &Archive{storage: storage, partBytes: 300, pageParts: 3}
 			go successor.backup(BackupOptions{TakeOver: true})
 			time.Sleep(time.Second)
 			f.storage = slowManifests{f.disk, 2 * time.Second}
@@ -32,13 +33,28 @@ func TestARefusedWriterDoesNotHideTheWinnersBackup(t *testing.T) {
 	}
 }
 
+// unreserved makes a writer commit as release 0.11 does, which neither stores nor sees reservations.
+type unreserved struct{ Storage }
+
+func (s unreserved) Put(ctx context.Context, name string, data []byte) error {
+	if isReservation(name) {
+		return nil
+	}
+	return s.Storage.Put(ctx, name, data)
+}
+
+func (s unreserved) List(ctx context.Context, dir string) ([]string, error) {
+	names, err := s.Storage.List(ctx, dir)
+	return slices.DeleteFunc(names, isReservation), err
+}
+
 type slowManifests struct {
 	*memory
 	delay time.Duration
 }
 
 func (s slowManifests) Put(ctx context.Context, name string, data []byte) error {
-	if strings.HasPrefix(name, manifestDir) {
+	if manifestName.MatchString(name) {
 		time.Sleep(s.delay)
 	}
 	return s.memory.Put(ctx, name, data)

@@ -93,7 +93,12 @@ func TestAPruneThatFindsNoSpaceCanBeRepeated(t *testing.T) {
 
 type undeletable struct{ Storage }
 
-func (undeletable) Delete(context.Context, string) error { return fs.ErrPermission }
+func (s undeletable) Delete(ctx context.Context, name string) error {
+	if strings.HasPrefix(name, manifestDir) {
+		return fs.ErrPermission
+	}
+	return s.Storage.Delete(ctx, name)
+}
 
 // The prune's first manifest lacks the rival's backup, and would hide it.
 func TestAPruneThatMeetsARivalReplacesOrRemovesItsFirstManifest(t *testing.T) {
@@ -109,8 +114,8 @@ func TestAPruneThatMeetsARivalReplacesOrRemovesItsFirstManifest(t *testing.T) {
 			if want == nil {
 				f.storage = undeletable{f.disk}
 			}
-			// The first call is the listing with which the prune loads the manifest.
-			f.disk.at(2, func() error { return f.putManifest(t.Context(), rival.name(), rival.manifest) })
+			// The first calls are the prune's first listing, its reservation, and the listing after that.
+			f.disk.at(4, func() error { return f.putManifest(t.Context(), rival.name(), rival.manifest) })
 			_, err = f.PruneAs(t.Context(), "a", 0)
 			require.ErrorIs(t, err, want)
 			require.Equal(t, "rival", f.catalog().Cluster)

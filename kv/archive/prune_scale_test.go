@@ -61,6 +61,22 @@ func TestAPrunesWorkFollowsWhatHasExpired(t *testing.T) {
 	})
 }
 
+// hangingDeletes never completes a delete.
+type hangingDeletes struct{ Storage }
+
+func (hangingDeletes) Delete(ctx context.Context, _ string) error {
+	<-ctx.Done()
+	return ctx.Err()
+}
+
+func TestABackupDoesNotWaitForDeletesThatHang(t *testing.T) {
+	withFixture(t, func(t *testing.T, f *fixture) {
+		f.increments(1)
+		f.storage = hangingDeletes{f.disk}
+		require.NotEmpty(t, f.backup(BackupOptions{}).Undeleted)
+	})
+}
+
 // The successor lists the shared files in other index files than the former owner does.
 func TestAnExpiredSeriesLeavesTheFilesThatAnotherShares(t *testing.T) {
 	for shared := range 10 {
