@@ -22,6 +22,8 @@ type Archive struct {
 	// won is the name of the manifest that this Archive has committed last, until the next commit uses it. reserved is
 	// the highest name that was reserved in the last listing.
 	won, reserved atomic.Pointer[string]
+	// found is the result of the last Check.
+	found atomic.Pointer[checker]
 	// nextSweep is when Prune looks for abandoned files again, in Unix nanoseconds.
 	nextSweep atomic.Int64
 }

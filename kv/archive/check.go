@@ -18,7 +18,10 @@ import (
 // [Archive.Backup] begins with the same check, and copies those groups again. Check does not report damage
 // that a backup has already recorded.
 func (a *Archive) Check(ctx context.Context) (files int, err error) {
-	c, err := a.check(ctx)
+	c, err := a.search(ctx)
+	if ctx.Err() == nil {
+		a.found.Store(&c)
+	}
 	return c.files, errors.Join(err, c.manifestDamage, errors.Join(c.findings()...))
 }
 
@@ -47,8 +50,17 @@ type neededFile struct {
 	decode func(data []byte) ([]part, error)
 }
 
-// check returns no findings together with an error.
+// check returns the findings that a backup has to deal with. Continuous archiving calls Check beside its backups, so
+// that none of them waits for a search.
 func (a *Archive) check(ctx context.Context) (checker, error) {
+	if _, continuous := a.storage.(polledStorage); continuous {
+		return *cmp.Or(a.found.Load(), new(checker)), nil
+	}
+	return a.search(ctx)
+}
+
+// search returns no findings together with an error.
+func (a *Archive) search(ctx context.Context) (checker, error) {
 	l, err := a.loadOrRecall(ctx)
 	for attempt := 0; err == nil && attempt < maxAttempts; attempt++ {
 		if l.owner() == nil {
@@ -62,13 +74,26 @@ func (a *Archive) check(ctx context.Context) (checker, error) {
 		if len(c.damaged) == 0 {
 			return c, nil
 		}
-		generation := l.Generation
+		searched := l.manifest
 		l, err = a.loadOrRecall(ctx)
-		if err == nil && l.Generation == generation { // Otherwise Prune may have removed the files.
+		if err == nil && !c.mayBePruned(searched, l.manifest) {
 			return c, nil
 		}
 	}
 	return checker{}, cmp.Or(err, ErrConflict)
+}
+
+// mayBePruned reports whether a prune since the searched manifest could explain a finding. A new generation alone does
+// not show that: writers that outbid each other raise it too, and may do so during every long search.
+func (c *checker) mayBePruned(searched, current *manifest) bool {
+	if current.Generation == searched.Generation {
+		return false
+	}
+	// A prune removes files only from the start of a chain, and first takes that start out of the manifest.
+	return slices.ContainsFunc(current.removedFrom(searched), func(b branch) bool {
+		start := b.File == b.chain.Checkpoints[0].File || (!b.snapshot && b.File == b.chain.Log[0].File)
+		return start && c.damaged[b.chain.Checkpoints[0].File.Name]
+	})
 }
 
 func (c *checker) checkSeries(ctx context.Context, s *series) error {

@@ -94,6 +94,36 @@ func TestAConcurrentPruneIsNotDamage(t *testing.T) {
 	})
 }
 
+// outbidding lets a backup outbid another writer during each listing of data files.
+type outbidding struct {
+	Storage
+	other *fixture
+}
+
+func (s outbidding) List(ctx context.Context, dir string) ([]string, error) {
+	if strings.HasPrefix(dir, dataDir) {
+		rival, err := s.other.load(ctx)
+		require.NoError(s.other.t, err)
+		rival.Sequence += 2
+		s.other.disk.files[rival.name()+reservedSuffix] = nil
+		s.other.write(1)
+		s.other.backup(BackupOptions{SkipCheck: true})
+	}
+	return s.Storage.List(ctx, dir)
+}
+
+func TestACheckFindsALostFileWhileWritersOutbidEachOther(t *testing.T) {
+	withFixture(t, func(t *testing.T, f *fixture) {
+		f.history(1)
+		l, err := f.load(t.Context())
+		require.NoError(t, err)
+		lost := l.branches()[0].File.Name
+		delete(f.disk.files, lost)
+		_, err = New(outbidding{f.disk, f}, Options{}).Check(t.Context())
+		require.ErrorContains(t, err, lost)
+	})
+}
+
 func TestNoNeededFileIsMuchOlderThanKeep(t *testing.T) {
 	const keep = 8 * time.Hour
 	for _, load := range []string{"idle", "keys", "streams"} {

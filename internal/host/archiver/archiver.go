@@ -167,6 +167,7 @@ func (a *Archiver) runInRole(ctx context.Context) {
 	a.leads = leads
 	a.followedAt = time.Time{}
 	a.idle = idleState{began: time.Now()}
+	a.upkeep.failed.Store(nil)
 	var failures int
 	for ctx.Err() == nil && a.firstGroup() == g {
 		began, pause := time.Now(), a.opts.Interval
@@ -183,7 +184,7 @@ func (a *Archiver) runInRole(ctx context.Context) {
 				if standingErr == nil && (refused || err == nil) { // An outage does not resolve a refusal.
 					a.state.Refused.Store(refused)
 				}
-				problem := cmp.Or(standingErr, a.explainRefusal(err), a.awaitedOwner(), a.overdue())
+				problem := cmp.Or(standingErr, a.explainRefusal(err), a.awaitedOwner(), a.overdue(), a.upkeep.failure())
 				a.report(&a.state.Problem, "archiving", problem)
 			}
 		}
@@ -255,6 +256,7 @@ func (a *Archiver) step(ctx context.Context) error {
 	a.state.Active.Store(len(source.assigned) > 0)
 	if len(source.assigned) == 0 {
 		a.state.DeleteProblem.Store(nil)
+		a.upkeep.failed.Store(nil)
 		a.discardPending()
 		if a.foreign && a.takeover == nil {
 			return archive.ErrOtherCluster
@@ -284,7 +286,8 @@ func (a *Archiver) announceAndBackUp(ctx context.Context, source *runSource) err
 }
 
 func (a *Archiver) backup(ctx context.Context, source *runSource) error {
-	suspect := a.upkeep.suspect.Load()
+	suspect := a.upkeep.suspect.Swap(false) // A search that ends during this backup sets it again.
+	defer func() { a.upkeep.suspect.CompareAndSwap(false, suspect) }()
 	result, err := a.archive.Backup(ctx, source, archive.BackupOptions{
 		SnapshotEvery: a.opts.SnapshotEvery, Interval: a.opts.Interval,
 		RenewAfter: a.host.Keep() / 2, SkipCheck: !suspect,
@@ -326,7 +329,7 @@ func (a *Archiver) backup(ctx context.Context, source *runSource) error {
 	if len(result.Groups) > 0 {
 		a.idle.backedUp = result.Time
 		a.idle.cluster = source.cluster
-		a.upkeep.suspect.CompareAndSwap(suspect, false)
+		suspect = false
 	}
 	return nil
 }

@@ -319,9 +319,8 @@ func (a *Archiver) backUpCommitted(ctx context.Context, asOf time.Time, committe
 	defer source.Close()
 	source.AsOf = asOf
 	source.Skip = func(id node.GroupID) bool { return a.holds[id] == nil || a.committed(a.holds[id].group) == 0 }
-	files := a.upkeep.files.Load()
-	small := files > 0 && files < smallArchive // The check of a large archive could use up the time.
-	result, err := a.archive.Backup(ctx, a.inheriting(source), archive.BackupOptions{SkipCheck: !small})
+	a.checkIfQuick(ctx)
+	result, err := a.archive.Backup(ctx, a.inheriting(source), archive.BackupOptions{SkipCheck: !a.upkeep.suspect.Load()})
 	a.reportDamage(result)
 	a.presence.archived.CompareAndSwap(false, len(result.Groups) > 0)
 	err = withoutPostponed(err)

@@ -1,8 +1,10 @@
 package archiver
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"sync"
@@ -24,6 +26,8 @@ const (
 	checkInterval       = time.Minute
 	smallArchive        = 500
 	maxCheckInterval    = 6 * time.Hour
+	// quickCheck is how long a last backup may wait for a check.
+	quickCheck = 5 * time.Second
 	// upkeepAttempts is how often a closing node tries the overdue upkeep.
 	upkeepAttempts = 3
 )
@@ -37,9 +41,13 @@ type upkeep struct {
 	running atomic.Bool
 	// files is the size of the archive at the last check.
 	files atomic.Int64
-	// suspect is set from a failed check until a backup has repeated the check and succeeded.
+	// suspect is set from a failed check until a backup has dealt with its findings.
 	suspect atomic.Bool
+	// failed is why the last check could not be completed, or nil.
+	failed atomic.Pointer[error]
 }
+
+func (u *upkeep) failure() error { return *cmp.Or(u.failed.Load(), new(error)) }
 
 // withinKeep shortens an interval so that it adds little to the age of the archive's files.
 func (a *Archiver) withinKeep(interval time.Duration) time.Duration {
@@ -53,6 +61,10 @@ func (a *Archiver) withinKeep(interval time.Duration) time.Duration {
 func (a *Archiver) startUpkeep(ctx context.Context, assigned []node.GroupID, failure error) {
 	u := &a.upkeep
 	id := a.host.Node.Cluster().ID
+	if failure != nil && u.failure() != nil { // The backup's error is reported instead, and may have the same cause.
+		u.failed.Store(nil)
+		u.checkedAt = time.Time{}
+	}
 	switch {
 	case u.running.Load():
 		return
@@ -76,7 +88,7 @@ func (a *Archiver) startUpkeep(ctx context.Context, assigned []node.GroupID, fai
 	if a.rests() && time.Since(a.createdAt) >= 2*checkInterval {
 		pause = max(pause, restingInterval)
 	}
-	check := time.Since(u.checkedAt) >= min(pause, maxCheckInterval)
+	check := u.failure() != nil || time.Since(u.checkedAt) >= min(pause, maxCheckInterval)
 	if check {
 		u.checkedAt = time.Now()
 	}
@@ -108,6 +120,21 @@ func (a *Archiver) check(ctx context.Context) {
 	a.upkeep.files.Store(int64(files))
 	if err != nil {
 		a.upkeep.suspect.Store(true)
+	}
+	_, damage := errors.AsType[*archive.DamageError](err)
+	if err == nil || damage || errors.Is(err, archive.ErrEmpty) {
+		a.upkeep.failed.Store(nil)
+	} else {
+		a.upkeep.failed.Store(new(fmt.Errorf("looking for lost files: %w", err)))
+	}
+}
+
+// checkIfQuick lets a last backup replace the lost files of a small archive.
+func (a *Archiver) checkIfQuick(ctx context.Context) {
+	if files := a.upkeep.files.Load(); files > 0 && files < smallArchive {
+		ctx, cancel := context.WithTimeout(ctx, quickCheck)
+		defer cancel()
+		a.check(ctx)
 	}
 }
 
@@ -209,8 +236,14 @@ func (a *Archiver) renewAndPrune(ctx context.Context, asOf time.Time, groups map
 	if keep > 0 {
 		opts.RenewAfter = keep/2 + uptime
 	}
+	if short {
+		a.check(ctx)
+	}
 	result, err := a.archive.Backup(ctx, source, opts)
 	a.reportDamage(result)
+	if short {
+		err = errors.Join(err, a.upkeep.failure())
+	}
 	if keep > 0 && short { // It follows a failed backup too, because the storage may be full.
 		_, pruneErr := a.archive.PruneAs(ctx, keyOf(a.host.Node).id, keep)
 		err = errors.Join(err, pruneErr)
