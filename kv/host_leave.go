@@ -16,8 +16,13 @@ const leaveTimeout = 5 * time.Second
 // leave comes first, so that the votes have moved before a deployer loses patience with a later step. It fails if it
 // leaves a group without a majority that other nodes were to take over.
 func (h *Host) leave(n *node.Node) error {
+	leaving, stop := context.WithCancel(h.graceful.ctx)
+	defer stop()
+	if h.archiver != nil {
+		h.archiver.ContinueWhileLeaving(leaving)
+	}
 	for {
-		ctx, cancel := context.WithTimeout(h.graceful.ctx, leaveTimeout)
+		ctx, cancel := context.WithTimeout(leaving, leaveTimeout)
 		err := n.Leave(ctx)
 		cancel()
 		wait, needed := errors.AsType[*catalog.CopyWait](err)

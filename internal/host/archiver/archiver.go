@@ -56,7 +56,10 @@ type Archiver struct {
 	idle   idleState
 	upkeep upkeep
 	drops  dropState
-	// drained asks for the last backup. done is closed when the job ends.
+	// open ends when the job is to stop its regular backups.
+	open context.Context
+	// waiting resumes them after Host.Closing, and drained asks for the last backup. done is closed when the job ends.
+	waiting chan context.Context
 	drained chan *departure
 	done    chan struct{}
 	// tasks are the goroutines of the current role.
@@ -99,7 +102,7 @@ func New(host Host, opts Options) *Archiver {
 		host: host, opts: opts, storage: storage, log: host.Log, state: host.State,
 		inquiry: &Inquiry{Archive: opts, Owner: Owner{Cluster: host.Cluster, TLS: host.Settings.TLS}},
 		holds:   map[node.GroupID]*heldLog{}, pending: map[node.GroupID]*pendingSnapshot{},
-		drained: make(chan *departure, 1), done: make(chan struct{}),
+		waiting: make(chan context.Context, 1), drained: make(chan *departure, 1), done: make(chan struct{}),
 		createdAt: time.Now(), started: make(chan struct{}), salvage: make(chan struct{}, 1),
 	}
 	a.archive = archive.New(polled{withoutInterim{storage}, a}, archive.Options{Encrypt: opts.Encrypt, KeyID: opts.KeyID})
@@ -132,13 +135,19 @@ func (a *Archiver) Start() bool {
 		defer close(a.done)
 		defer a.state.Active.Store(false)
 		a.startSettingsCheck()
-		for open := a.host.Closing; open.Err() == nil; {
-			a.runInRole(open)
-		}
+		a.run(a.host.Closing)
 		a.checkOut(ctx)
 		return nil
 	})
 	return a.host.Closing.Err() == nil // Otherwise the job may not have started.
+}
+
+// run takes the regular backups until ctx ends.
+func (a *Archiver) run(ctx context.Context) {
+	a.open = ctx
+	for ctx.Err() == nil {
+		a.runInRole(ctx)
+	}
 }
 
 // runInRole works as the writer or as a standby, until this node gains or loses the leadership of the
@@ -278,7 +287,7 @@ func (a *Archiver) step(ctx context.Context) error {
 
 func (a *Archiver) announceAndBackUp(ctx context.Context, source *runSource) error {
 	if ends, _ := source.Restored(); ends == nil && a.standing.load() == inherits {
-		ctx = a.host.Closing // On a slow machine, leaders may change more often than a full backup takes.
+		ctx = a.open // On a slow machine, leaders may change more often than a full backup takes.
 	}
 	stop := a.announce(ctx, &source.copying)
 	defer stop()

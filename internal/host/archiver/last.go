@@ -30,6 +30,8 @@ const (
 	idleLimit       = 10 * time.Second
 	// lastBackupPause keeps nodes that close together from writing at once.
 	lastBackupPause = 300 * time.Millisecond
+	// shortWait is how long a closing node waits for other nodes before it resumes its regular backups.
+	shortWait = time.Second
 )
 
 var (
@@ -48,6 +50,27 @@ type departure struct {
 	// failed is set once an attempt at the last backup has failed.
 	failed atomic.Bool
 	err    error
+}
+
+// ContinueWhileLeaving resumes the regular backups until ctx ends, beginning with one after shortWait. A node may wait
+// minutes for its groups to be copied. It takes writes meanwhile, and a deployer may kill it before its last backup.
+// The call does not block. Make it at most once, after Host.Closing has ended, and end ctx before Finish.
+func (a *Archiver) ContinueWhileLeaving(ctx context.Context) { a.waiting <- ctx }
+
+// awaitDeparture serves ContinueWhileLeaving until Finish is called. It returns nil if ctx ends first.
+func (a *Archiver) awaitDeparture(ctx context.Context) *departure {
+	for {
+		select {
+		case waiting := <-a.waiting:
+			if clock.Sleep(waiting, shortWait) == nil {
+				a.run(waiting)
+			}
+		case d := <-a.drained:
+			return d
+		case <-ctx.Done():
+			return nil
+		}
+	}
 }
 
 // Finish takes the last backup, until ctx ends or its time is up. It fails if acknowledged writes are left with
@@ -75,10 +98,8 @@ func (a *Archiver) checkOut(job context.Context) {
 	stopRenewing := p.renewWhileClosing(ctx)
 	defer stopRenewing()
 	defer cancel()
-	var d *departure
-	select {
-	case d = <-a.drained:
-	case <-ctx.Done():
+	d := a.awaitDeparture(ctx)
+	if d == nil {
 		return
 	}
 	defer context.AfterFunc(d.ctx, cancel)()
