@@ -34,8 +34,9 @@ const (
 // reads and writes fail with ErrClosed.
 //
 // While a group would have no majority without the nodes that are closing, and a node that stays is copying it, Close
-// waits as long as the copies make progress, and keeps taking backups. After a minute without progress, or if
-// [Host.Stop] cuts the wait short, it returns an error that names the groups. Keep the node's directory then.
+// waits as long as the copies make progress, and keeps taking backups. It returns an error that names the groups
+// after a minute without progress, if the nodes that got the copies are too few, or if [Host.Stop] cuts the wait short.
+// Keep the node's directory then.
 //
 // With an archive, Close returns an error if it leaves acknowledged writes with neither the archive nor a running
 // replica. It first retries the last backup for a minute. The writes are still in the node's directory. If no other

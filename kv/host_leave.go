@@ -25,6 +25,10 @@ func (h *Host) leave(n *node.Node) error {
 		ctx, cancel := context.WithTimeout(leaving, leaveTimeout)
 		err := n.Leave(ctx)
 		cancel()
+		if errors.Is(err, context.DeadlineExceeded) {
+			// The node still has votes, and a replica that seems to stay may have failed.
+			err = catalog.Submit(n).ConfirmLeaving(h.graceful.ctx)
+		}
 		wait, needed := errors.AsType[*catalog.CopyWait](err)
 		switch {
 		case err == nil:
@@ -33,6 +37,8 @@ func (h *Host) leave(n *node.Node) error {
 			h.log.Warn("this node stops before its votes have moved; the others continue if they are a majority",
 				"err", err)
 			return nil
+		case wait.Stalled() && wait.TooFew:
+			return h.abandonCopies(wait, "too few nodes stay to take them over")
 		case wait.Stalled():
 			return h.abandonCopies(wait, fmt.Sprintf("no copy has made progress for %v", wait.Idle.Round(time.Second)))
 		case h.graceful.ctx.Err() != nil, errors.Is(err, node.ErrClosed):

@@ -166,6 +166,12 @@ func (w catalogWrites) StartLeave() { w.n.catalog.startLeave() }
 // Leaving returns nil once [Node.Leave] would return.
 func (w catalogWrites) Leaving() error { return w.n.catalog.delaysStop() }
 
+// ConfirmLeaving is like Leaving, but first asks the leaders whether they can do without this node. It blocks.
+func (w catalogWrites) ConfirmLeaving(ctx context.Context) error {
+	w.n.catalog.confirmMajorities(ctx)
+	return w.Leaving()
+}
+
 func (c *catalogLoop) submitCommand(command catalog.Command, invalid error) (*Pending, error) {
 	c.demand()
 	if err := cmp.Or(c.catalogProblem(), invalid); err != nil {

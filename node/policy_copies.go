@@ -19,6 +19,8 @@ const reliesAfterTimeouts = 2
 // copyWatch is what a leaving node remembers of the copies that it waits for. Any goroutine.
 type copyWatch struct {
 	mu sync.Mutex
+	// began is the catalog when the node began to leave.
+	began *catalog.State
 	// needy are the placed groups whose leaders have not confirmed that they can do without this node.
 	needy []GroupID
 	// awaited has the groups that have had takers ever since they became dependent.
@@ -37,10 +39,25 @@ type awaitedCopy struct {
 	takers []NodeID
 }
 
-func (w *copyWatch) addNeedy(id GroupID) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.needy = append(w.needy, id)
+// withLostTakers adds the earlier takers that have crashed or are cut off. Such a taker ends no wait, or the node
+// would report success without a copy.
+func (x awaitedCopy) withLostTakers(s *catalog.State, d catalog.Dependent) []NodeID {
+	takers := d.Takers
+	for _, id := range x.takers {
+		if s.Remains(id) && !slices.Contains(d.Voters, id) && !slices.Contains(takers, id) {
+			takers = append(takers, id)
+		}
+	}
+	return takers
+}
+
+// isPartlyTakenOver reports whether a node that stays has got a vote in a placed group since this one began to leave.
+// That tells a replacement by too few nodes from a cluster that stops node by node.
+func (w *copyWatch) isPartlyTakenOver(s *catalog.State, d catalog.Dependent, reaches func(NodeID) bool) bool {
+	before := w.began.Placed(d.ID)
+	return before != nil && slices.ContainsFunc(d.Voters, func(id NodeID) bool {
+		return !before.Members.IsVoter(id) && s.Remains(id) && reaches(id)
+	})
 }
 
 // awaitedCopies returns the copies that a leaving node must wait for, or nil. Any goroutine.
@@ -50,6 +67,7 @@ func (c *catalogLoop) awaitedCopies(own *replica) *catalog.CopyWait {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	s := c.localState()
+	w.began = cmp.Or(w.began, s)
 	now := n.opts.Clock.Monotonic()
 	self := s.Node(n.ID())
 	announced := !self.Stays() || self.Leaving
@@ -60,27 +78,23 @@ func (c *catalogLoop) awaitedCopies(own *replica) *catalog.CopyWait {
 		if !known {
 			x.since = now
 		}
-		takers := d.Takers
 		if !followsHandover(own) {
-			takers = nil
+			d.Takers = nil
 		}
 		if now.Sub(x.since) >= reliesAfterTimeouts*n.opts.ElectionTimeout {
-			// A taker that crashes or is cut off ends no wait, or the node would report success without a copy.
-			for _, id := range x.takers {
-				if s.Remains(id) && !slices.Contains(d.Voters, id) && !slices.Contains(takers, id) {
-					takers = append(takers, id)
-				}
-			}
+			d.Takers = x.withLostTakers(s, d)
 		}
-		if len(takers) == 0 {
-			continue
-		}
-		names = append(names, d.Name)
-		if announced {
-			awaited[d.ID] = awaitedCopy{since: x.since, takers: takers}
+		switch {
+		case len(d.Takers) > 0:
+			names = append(names, d.Name)
+			awaited[d.ID] = awaitedCopy{since: x.since, takers: d.Takers}
+		case announced && w.isPartlyTakenOver(s, d, c.reaches):
+			names = append(names, d.Name)
 		}
 	}
-	w.awaited = awaited
+	if announced {
+		w.awaited = awaited
+	}
 	votes := s.VotesToMove()
 	if names == nil || w.progressAt == 0 {
 		w.progressAt = now
@@ -92,7 +106,9 @@ func (c *catalogLoop) awaitedCopies(own *replica) *catalog.CopyWait {
 	if names == nil {
 		return nil
 	}
-	return &catalog.CopyWait{Groups: names, Progress: cmp.Or(w.progress, "none yet"), Idle: now.Sub(w.progressAt)}
+	return &catalog.CopyWait{
+		Groups: names, Progress: cmp.Or(w.progress, "none yet"), Idle: now.Sub(w.progressAt), TooFew: len(awaited) == 0,
+	}
 }
 
 // noteCopy takes in a leader's report. Every copy in the cluster counts, because they queue for the same nodes.

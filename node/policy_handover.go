@@ -5,8 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"sync"
-	"sync/atomic"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/fs"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
@@ -18,8 +16,9 @@ import (
 // Leave tells a cluster with [Options.Voters] that this node is about to stop, and blocks until spares have taken
 // its votes. It returns nil at once in any other cluster. It also returns nil as soon as no running node can take
 // the votes; the node then keeps them until it is back or a spare appears. But if a group has no majority without the
-// leaving nodes, and a node that was copying it fails, Leave waits for that node. The node keeps serving, but gets no
-// new vote until it is opened again. Leave fails if ctx is done first, and says what it was waiting for.
+// leaving nodes, and the nodes that were taking it over fail or are too few, Leave keeps waiting. The node keeps
+// serving, but gets no new vote until it is opened again. Leave fails if ctx is done first, and says what it was
+// waiting for.
 //
 // kv.Host.Close calls Leave.
 func (n *Node) Leave(ctx context.Context) error {
@@ -28,9 +27,7 @@ func (n *Node) Leave(ctx context.Context) error {
 	if err := n.awaitHandover(ctx); err != nil {
 		return err
 	}
-	if c.restartsAlone() && !c.othersKeepMajorities(ctx) {
-		c.policy.needed.Store(true)
-		c.loop.notify()
+	if c.restartsAlone() && !c.confirmMajorities(ctx) {
 		return n.awaitHandover(ctx)
 	}
 	return nil
@@ -96,39 +93,6 @@ func (c *catalogLoop) restartsAlone() bool {
 	s := c.state()
 	self := s.Node(c.node.ID())
 	return c.node.opts.RestartsInPlace && self.Stays() && s.RestartsAlone(self, c.isConnected)
-}
-
-// maxMajorityChecks is how many groups a leaving node asks at a time.
-const maxMajorityChecks = 32
-
-// othersKeepMajorities reports whether the leaders of this node's placed groups confirm that they can do without it.
-// The catalog can't tell, because a node stays able when one of its placed replicas fails. Any goroutine.
-func (c *catalogLoop) othersKeepMajorities(ctx context.Context) bool {
-	n := c.node
-	var refused atomic.Bool
-	var checks sync.WaitGroup
-	slots := make(chan struct{}, maxMajorityChecks)
-	for _, r := range n.dataReplicas() {
-		g := c.state().Placed(r.opts.ID)
-		if g == nil || r.failed() || !g.Members.IsVoter(n.ID()) {
-			continue
-		}
-		slots <- struct{}{}
-		checks.Go(func() {
-			defer func() { <-slots }()
-			brief, cancel := context.WithTimeout(ctx, 3*n.opts.ElectionTimeout) // It may need an election.
-			defer cancel()
-			stop := changeRequest{changes: []MemberChange{{Kind: raft.StopMember, ID: n.ID()}}, checkOnly: true}
-			if _, err := (&Group{r}).requestChange(brief, stop); err != nil && !errors.Is(err, ErrGroupDropped) {
-				refused.Store(true)
-				if ctx.Err() == nil {
-					c.policy.copies.addNeedy(r.opts.ID)
-				}
-			}
-		})
-	}
-	checks.Wait()
-	return !refused.Load()
 }
 
 // hasLostQuorum reports whether a leaving node can give up on the catalog. The old voters stop as soon as the new

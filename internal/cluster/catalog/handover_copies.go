@@ -78,6 +78,10 @@ func (s *State) VotesToMove() (count int) {
 // times out and begins again, and a restart of the target.
 const CopyPatience = time.Minute
 
+// lastSignalPatience is how long it waits once nothing is left to copy. If a whole cluster is stopping, the nodes that
+// seem to stay get their signals in that time.
+const lastSignalPatience = 3 * time.Second
+
 // CopyWait is the error of a leaving node without which some groups would lose their majority, although other nodes
 // are to take over.
 type CopyWait struct {
@@ -86,10 +90,14 @@ type CopyWait struct {
 	// Progress describes the latest progress of any copy, and Idle is the time since.
 	Progress string
 	Idle     time.Duration
+	// TooFew is set if the nodes that stay have their copies, and are no majority.
+	TooFew bool
 }
 
 // Stalled reports whether the node should give up.
-func (w *CopyWait) Stalled() bool { return w.Idle >= CopyPatience }
+func (w *CopyWait) Stalled() bool {
+	return w.Idle >= CopyPatience || (w.TooFew && w.Idle >= lastSignalPatience)
+}
 
 func (w *CopyWait) Error() string {
 	return fmt.Sprintf("node: leaving: waiting for the groups %q to be copied to the nodes that stay", w.Groups)
