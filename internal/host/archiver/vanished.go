@@ -26,11 +26,14 @@ func (a *Archiver) checkEmpty(ctx context.Context) error {
 	}
 	// A writer creates this file just before its first manifest, so somebody has begun anew.
 	_, err := a.storage.Get(ctx, "latest")
-	if errors.Is(err, iofs.ErrNotExist) {
-		a.vanished.Store(true)
-		return errVanished
+	if !errors.Is(err, iofs.ErrNotExist) {
+		return err
 	}
-	return err
+	a.vanished.Store(true)
+	if a.opts.Encrypt != nil { // No manifest is left that would refuse a backup without the key.
+		return fmt.Errorf("%w, with the public key as --recipient (in Go, archive.Options.Encrypt)", errVanished)
+	}
+	return errVanished
 }
 
 // archivedMark returns the content of datadir.ArchivedFile for this cluster and destination. It returns "" if the

@@ -8,6 +8,10 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/ledgerkv/ledgerkv/kv"
+	"github.com/ledgerkv/ledgerkv/kv/archive"
+	"github.com/ledgerkv/ledgerkv/kv/kvtest"
 )
 
 func TestAnIdleNodeMissesItsArchiveUntilItIsMoved(t *testing.T) {
@@ -48,5 +52,21 @@ func TestALostManifestIsNoVanishedArchive(t *testing.T) {
 		time.Sleep(15 * time.Second)
 		require.NotContains(t, archiveProblem(c.Host(0)), "vanished")
 		requireBackup(t, dir)
+	})
+}
+
+// An empty destination does not refuse a backup without a key, so the bare command would store plain data.
+func TestTheAdviceForAVanishedArchiveKeepsItEncrypted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		dir := filepath.Join(t.TempDir(), "backups")
+		c := kvtest.NewWith(t, 1, kvtest.Options{Configure: func(_ int, opts *kv.HostOptions) {
+			opts.Archive.Storage = archive.Dir(dir)
+			opts.Archive.Encrypt = func(plain []byte) ([]byte, error) { return append([]byte("key"), plain...), nil }
+		}})
+		time.Sleep(12 * time.Second)
+		require.NoError(t, os.RemoveAll(dir))
+		time.Sleep(15 * time.Second)
+		require.Regexp(t, "has vanished.*--take-over.*--recipient", archiveProblem(c.Host(0)))
+		c.Crash(0)
 	})
 }
