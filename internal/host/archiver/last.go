@@ -37,6 +37,7 @@ const (
 var (
 	errReplaced = errors.New("a backup would make the successor of this cluster give way")
 	errInDoubt  = errors.New("no quorum has confirmed the end of the log since this node started")
+	errSkipped  = errors.New("a group is not open, or has had no leader since the restore")
 )
 
 // departure is a request for a last backup, usually a call of Finish.
@@ -157,7 +158,7 @@ func (a *Archiver) retryLastBackup(ctx context.Context, d *departure) (failure e
 		err := a.lastBackup(ctx, d)
 		a.noteUnarchived(d) // The attempt may have found damage, or a successor that has all writes.
 		if err == nil && a.lacksRestore() && len(*d.unarchived.Load()) > 0 {
-			err = errInDoubt // The backup has skipped the groups that have yet to commit the restore.
+			err = errSkipped
 		}
 		switch {
 		case err == nil:
@@ -208,10 +209,14 @@ func (a *Archiver) noteUnarchived(d *departure) {
 			names[id] = fmt.Sprintf("group %q", h.group.Name())
 		}
 	}
-	// A dropped group has no running replica. A node that continues with the first group records the drop instead.
-	if len(d.writes) > 0 && a.lacksDrop() && !a.host.Node.Rehearsal() && !a.presence.replaced.Load() {
+	lacking := a.restoredWithoutReplica()
+	if a.lacksDrop() && !a.host.Node.Rehearsal() && !a.presence.replaced.Load() {
+		lacking = "a dropped group"
+	}
+	// Such a group has no replica here. A node that continues with the first group answers for it instead.
+	if len(d.writes) > 0 && lacking != "" {
 		first := slices.Min(slices.Collect(maps.Keys(d.writes)))
-		names[first] = cmp.Or(names[first], "a dropped group")
+		names[first] = cmp.Or(names[first], lacking)
 	}
 	d.unarchived.Store(&names)
 }
@@ -343,7 +348,7 @@ func (a *Archiver) backUpCommitted(ctx context.Context, asOf time.Time, committe
 	a.checkIfQuick(ctx)
 	result, err := a.archive.Backup(ctx, a.inheriting(source), archive.BackupOptions{SkipCheck: !a.upkeep.suspect.Load()})
 	a.reportDamage(result)
-	a.presence.archived.CompareAndSwap(false, len(result.Groups) > 0)
+	a.presence.archived.CompareAndSwap(false, len(result.Groups) > 0 && !a.leavesRestore(result))
 	err = withoutPostponed(err)
 	if err == nil || result.Time.IsZero() {
 		return err

@@ -206,6 +206,24 @@ func (a *Archiver) lacksRestore() bool {
 	return e.claims[timeline].Version == 0 // After an automatic restore, the next one has the same result.
 }
 
+// leavesRestore reports whether a backup has left out a group of such a restore, which then still counts as a write.
+func (a *Archiver) leavesRestore(result archive.Result) bool {
+	return a.lacksRestore() && slices.ContainsFunc(a.clusterGroups(), func(g node.ClusterGroup) bool {
+		return !slices.ContainsFunc(result.Groups, func(r archive.GroupResult) bool { return r.Name == g.Name })
+	})
+}
+
+// restoredWithoutReplica names a group of such a restore that has neither a backup nor an open replica on this node.
+// It returns "" if there is none.
+func (a *Archiver) restoredWithoutReplica() string {
+	for _, g := range a.clusterGroups() {
+		if a.lacksRestore() && a.holds[g.ID] == nil && !a.progress[g.ID].isRestorable() {
+			return fmt.Sprintf("group %q", g.Name)
+		}
+	}
+	return ""
+}
+
 func (a *Archiver) ownerIsSilent(e *evidence) bool {
 	return time.Since(e.wrote) > ownerSilence+2*a.opts.Interval
 }

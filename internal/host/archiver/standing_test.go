@@ -4,16 +4,21 @@ import (
 	"context"
 	"fmt"
 	"io/fs"
+	"strings"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
+	basefs "github.com/ledgerkv/ledgerkv/internal/base/fs"
+	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
 	"github.com/ledgerkv/ledgerkv/kv/kvtest"
+	"github.com/ledgerkv/ledgerkv/node"
 )
 
 // share is a storage whose writes take some time, and can fail.
@@ -93,6 +98,54 @@ func TestARestoreByHandTakesTheArchiveOrSaysWhyNot(t *testing.T) {
 				require.NoError(t, err)
 				require.Equal(t, id, catalog.Lineage[0])
 			})
+		})
+	}
+}
+
+// unreadable is a disk on which the files of one directory can't be opened.
+type unreadable struct {
+	basefs.FS
+	dir string
+}
+
+func (u unreadable) Open(name string) (basefs.File, error) {
+	if strings.HasPrefix(name, u.dir) {
+		return nil, syscall.EIO
+	}
+	return u.FS.Open(name)
+}
+
+func TestCloseFailsUntilEveryGroupOfARestoreByHandHasABackup(t *testing.T) {
+	for _, run := range []time.Duration{0, 10 * time.Second} {
+		synctest.Test(t, func(t *testing.T) {
+			storage := archive.Dir(t.TempDir())
+			owner := startService(t, 1, storage)
+			tenant, err := owner.Host(0).CreateGroup(t.Context(), kv.NewGroup{Name: "acme", Replicas: 1})
+			require.NoError(t, err)
+			time.Sleep(12 * time.Second)
+			owner.Stop(0)
+			time.Sleep(time.Second)
+
+			var starts int
+			job := kvtest.NewWith(t, 1, kvtest.Options{Configure: func(_ int, opts *kv.HostOptions) {
+				opts.Archive.Storage = storage
+				starts++
+				if starts == 1 {
+					_, err := kv.RestoreArchive(t.Context(), archive.New(storage, archive.Options{}),
+						kv.RestoreArchiveOptions{Dir: opts.Node.Dir, FS: opts.Node.FS, Node: opts.Node.ID})
+					require.NoError(t, err)
+				}
+				if starts <= 2 {
+					opts.Node.FS = unreadable{opts.Node.FS, datadir.Replica(opts.Node.Dir, node.GroupID(tenant.ID))}
+				}
+			}})
+			for range 2 { // The second run must not take the first one's backup for a complete one.
+				time.Sleep(run)
+				require.ErrorContains(t, job.Host(0).Close(), `the latest writes of group "acme"`)
+				job.Crash(0)
+				job.Restart(0)
+			}
+			require.NoError(t, job.Host(0).Close())
 		})
 	}
 }
