@@ -104,7 +104,7 @@ func (s outbidding) List(ctx context.Context, dir string) ([]string, error) {
 	if strings.HasPrefix(dir, dataDir) {
 		rival, err := s.other.load(ctx)
 		require.NoError(s.other.t, err)
-		rival.Sequence += 2
+		rival.Generation++
 		s.other.disk.files[rival.name()+reservedSuffix] = nil
 		s.other.write(1)
 		s.other.backup(BackupOptions{SkipCheck: true})

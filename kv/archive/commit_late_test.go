@@ -51,6 +51,10 @@ func TestLateChangesDamageNothing(t *testing.T) {
 		"prune":    func(f *fixture) { _, _ = f.Prune(f.t.Context(), 0) },
 		"snapshot": func(f *fixture) { _, _ = f.Backup(f.t.Context(), f, BackupOptions{SnapshotEvery: time.Second}) },
 		"full":     func(f *fixture) { _, _ = f.Backup(f.t.Context(), f, BackupOptions{Full: true}) },
+		"unreserved prune": func(f *fixture) {
+			f.storage = unreserved{f.storage}
+			_, _ = f.Prune(f.t.Context(), 0)
+		},
 	}
 	for name, operation := range interrupted {
 		for backups := range 3 {

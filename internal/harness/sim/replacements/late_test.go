@@ -17,7 +17,12 @@ func (r *run) delayCalls(word string, n int) (stop func()) {
 	random := rand.New(rand.NewPCG(r.random.Uint64(), 0))
 	r.bucket.mu.Lock()
 	defer r.bucket.mu.Unlock()
-	r.bucket.isLate = func(name string) bool { return strings.Contains(name, word) && random.IntN(n) == 0 }
+	r.bucket.isLate = func(name string) bool {
+		if word == "manifests/" && strings.HasSuffix(name, ".reserved") {
+			return false // A writer whose reservation fails stores no manifest that could be late.
+		}
+		return strings.Contains(name, word) && random.IntN(n) == 0
+	}
 	return func() {
 		r.bucket.mu.Lock()
 		defer r.bucket.mu.Unlock()
