@@ -192,7 +192,7 @@ func TestAFullArchiveIsPrunedWhileBackupsFail(t *testing.T) {
 			return nil
 		})
 		last := b.write(0, "last", 1, 10)
-		time.Sleep(6 * time.Second)
+		time.Sleep(11 * time.Second) // The backup begins within five seconds, and repeats a refused request for a few.
 		require.Contains(t, b.warning(0), "no space left")
 		b.settings.Keep = 30 * time.Second
 		b.Stop(0)
@@ -235,9 +235,12 @@ func TestContinuousArchivingSurvivesRandomEvents(t *testing.T) {
 			},
 			func() {
 				foreign := &backupTest{t: t}
+				var settings kv.ArchiveOptions // The cluster is formed first, because an empty node would wait.
 				foreign.Cluster = kvtest.NewWith(t, 1, kvtest.Options{Configure: func(_ int, opts *kv.HostOptions) {
-					opts.Archive = kv.ArchiveOptions{Storage: b.storage, Keep: time.Second}
+					opts.Archive = settings
 				}})
+				settings = kv.ArchiveOptions{Storage: b.storage, Keep: time.Second}
+				foreign.Restart(0)
 				time.Sleep(6 * time.Second)
 				require.Equal(t, 1.0, foreign.metric(0, "refused"))
 				foreign.Stop(0)
