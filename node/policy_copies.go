@@ -44,7 +44,10 @@ type awaitedCopy struct {
 func (x awaitedCopy) withLostTakers(s *catalog.State, d catalog.Dependent) []NodeID {
 	takers := d.Takers
 	for _, id := range x.takers {
-		if s.Remains(id) && !slices.Contains(d.Voters, id) && !slices.Contains(takers, id) {
+		if !s.Remains(id) || !s.Node(id).Announced {
+			continue // A node that closes before its first announcement can't say that it leaves.
+		}
+		if !slices.Contains(d.Voters, id) && !slices.Contains(takers, id) {
 			takers = append(takers, id)
 		}
 	}
