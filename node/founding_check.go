@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"errors"
+	"fmt"
 	"sync/atomic"
 	"time"
 
@@ -102,4 +103,12 @@ func (c *bootstrapCheck) objection() error {
 		return errNotChecked
 	}
 	return last.err
+}
+
+// explain adds the objection, if there is one, to the error of a call that has waited in vain.
+func (c *bootstrapCheck) explain(cause error) error {
+	if objection := c.objection(); objection != nil {
+		return fmt.Errorf("%w: %v", cause, objection)
+	}
+	return cause
 }

@@ -176,9 +176,7 @@ func (g *Group) awaitLeader(ctx context.Context, after uint64) (RoleState, error
 			if !g.r.node.Admitted() {
 				cause = ErrNotAdmitted
 			}
-			if objection := g.r.node.identity.check.objection(); objection != nil {
-				cause = fmt.Errorf("%w: %v", cause, objection)
-			}
+			cause = g.r.node.identity.check.explain(cause)
 			return s, fmt.Errorf("%w (gave up waiting: %w)", cause, ctx.Err())
 		case s.Leader != raft.None && s.Seq > after:
 			return s, nil

@@ -77,7 +77,7 @@ var nextSteps = map[string]string{
 	RolledBack:      "keep all other members running; see " + recoveryPage + `, "A node was reset to an older copy"`,
 	NodeStalled:     "check the node's disk, and restart the node if it does not resume",
 	Starting:        "wait until the node has finished starting",
-	Joining:         "wait, unless it names a node that is down; see docs/operations/membership.md",
+	Joining:         "wait, unless it names a step or a node that is down; see docs/operations/membership.md",
 	Stopping:        "wait until the node has exited, and start it again",
 	Drained:         "finish the maintenance, and restart or undrain the node",
 	Cloned:          "stop the process that runs on a copy of the node's directory",

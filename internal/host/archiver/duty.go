@@ -90,9 +90,28 @@ func (a *Archiver) holdsAll() bool {
 	})
 }
 
+// hasCluster reports whether the node has formed or found a cluster.
+func (a *Archiver) hasCluster() bool {
+	if len(a.host.Node.Lineage()) > 0 {
+		return true
+	}
+	// A cluster of release 0.3 or earlier has no ID. Empty peers know their members too, but are not admitted.
+	for _, h := range a.holds {
+		if len(h.group.Members().Configuration.Members) > 0 {
+			return a.host.Node.Admitted()
+		}
+	}
+	return false
+}
+
 // isDue reports whether to take a step now. A standby reads the archive less often than a writer, except
 // while one of its groups waits for a first backup.
 func (a *Archiver) isDue() bool {
+	if !a.hasCluster() {
+		// The node has nothing to back up. If it read the archive now and then formed a new cluster, it would take
+		// the backups of the old one for its own.
+		return false
+	}
 	pause := standbyInterval
 	if a.idle.allQuiet && a.holdsAll() && a.state.Problem.Load() == nil {
 		pause = idleStandbyInterval
