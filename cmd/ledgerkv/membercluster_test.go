@@ -69,6 +69,29 @@ func TestARemovalWithFewerRightsNeverShrinksAPlacedGroup(t *testing.T) {
 	require.Contains(t, s.run("member", "remove", "n2").err, "lacks the right")
 }
 
+func TestAForcedRemovalReachesTheClusterForANodeThatNoListHas(t *testing.T) {
+	t.Parallel()
+	cluster := new(slowMove)
+	s := sessionWith(t, promptChange{cluster})
+	r := s.run("member", "remove", "n7")
+	require.Equal(t, cli.ExitNotFound, r.status)
+	require.Contains(t, r.err, "add --force")
+	require.False(t, cluster.recorded.Load())
+	s.good("member", "remove", "n7", "--force")
+	require.True(t, cluster.recorded.Load())
+}
+
+// promptChange is a cluster that accepts a change at once.
+type promptChange struct{ *slowMove }
+
+func (n promptChange) Handle(ctx context.Context, call *rpc.Call) (rpc.Message, error) {
+	if call.Verb == rpc.VerbChangeCluster {
+		n.recorded.Store(true)
+		return &rpc.Empty{}, nil
+	}
+	return n.slowMove.Handle(ctx, call)
+}
+
 // stalledChange is a cluster that takes one change of its members, and never commits it.
 type stalledChange struct {
 	before, after []model.Member

@@ -169,7 +169,7 @@ func (s *State) create(c *Create, source *Source, now uint64) error {
 	case g != nil && g.Request == c.Request:
 		return nil
 	case g != nil && g.Dropped:
-		return errors.New("a group with this name is still being dropped; start or remove its nodes")
+		return fmt.Errorf("a group with this name is still being dropped; %s", g.DropAdvice())
 	case g != nil:
 		return ErrExists
 	case len(s.Groups) >= MaxGroups:
@@ -206,6 +206,15 @@ func (s *State) drop(g *Group) {
 	}
 	g.Dropped = true
 	g.Goals = nil
+}
+
+// DropAdvice says how to end a drop that waits for the group's nodes. Only a removal after the drop ends that wait.
+func (g *Group) DropAdvice() string {
+	var nodes []raft.NodeID
+	for _, c := range g.Claims {
+		nodes = append(nodes, c.Node)
+	}
+	return fmt.Sprintf(`start %q or, if they are lost, remove them now with "ledgerkv member remove"`, nodes)
 }
 
 func (s *State) insert(g Group) *Group {

@@ -55,6 +55,10 @@ func (c *MemberCommand) inCluster(
 			stays := func(c client.MemberChange) bool { return c.Kind != client.RemoveMember }
 			changes = slices.DeleteFunc(changes, stays)
 		}
+		if len(changes) == 0 && c.force && w.forced != nil {
+			changes = w.forced
+			w.finalError = nil
+		}
 	}
 	if len(changes) > 0 && !asked.recorded {
 		for i := range changes {

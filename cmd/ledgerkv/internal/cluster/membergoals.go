@@ -26,6 +26,8 @@ type goal struct {
 	// finalError, if not nil, is called after all groups. It can report that the goal applied to
 	// none of them.
 	finalError func() error
+	// forced is what --force requests of the cluster if no group and no list of nodes needs a change.
+	forced []client.MemberChange
 	// replaces is set if the second node takes the place of the first.
 	replaces bool
 	// only, if not nil, returns the goal for some of the nodes.
@@ -201,12 +203,14 @@ func removeNode(id string) goal {
 			return nil, nil
 		},
 		remaining: uncommittedChange,
+		// A drop waits for a node that was removed before it, until that node is removed again. No list shows it.
+		forced: []client.MemberChange{{Kind: client.RemoveMember, ID: id}},
 		finalError: func() error {
 			if found {
 				return nil
 			}
-			return cli.Exit(cli.ExitNotFound,
-				fmt.Errorf("%s is not a member of any group; ledgerkv member list shows the members", output.OrDash(id)))
+			return cli.Exit(cli.ExitNotFound, fmt.Errorf("%s is not a member of any group; ledgerkv member list "+
+				"shows the members; if the drop of a group still waits for it, add --force", output.OrDash(id)))
 		},
 	}
 }
