@@ -15,7 +15,7 @@ type catalogSource interface {
 	Catalog() *catalog.State
 }
 
-// noteNames raises the LatestThrough of a series' groups.
+// noteNames raises the LatestThrough of a series' groups, and sets their Predecessors.
 func (r *run) noteNames(s *series) {
 	source, ok := r.source.(catalogSource)
 	if !ok {
@@ -27,10 +27,13 @@ func (r *run) noteNames(s *series) {
 		names[g.ID] = g.Name
 	}
 	all := state.Namesakes(names)
+	declared := state.DroppedDeclared()
 	for _, g := range s.Groups {
 		through := state.LastID
 		definition := catalog.Definition{ID: g.ID, Name: g.Name, Machine: g.Kind != Log, SegmentSize: g.SegmentSize}
-		if current := state.Group(definition); current == nil || current.Dropped { // Otherwise it still has the name.
+		if current := state.Group(definition); current != nil && !current.Dropped { // It still has the name.
+			g.Predecessors = declared[g.Name]
+		} else {
 			later := all.After(max(g.ID, g.LatestThrough))
 			i := slices.IndexFunc(later, func(x catalog.Namesake) bool { return x.Name == g.Name || x.Name == "" })
 			if i >= 0 {

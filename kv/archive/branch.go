@@ -114,6 +114,7 @@ func (a *Archive) branch(
 		g := *whole
 		g.Chains = nil
 		g.Writer = ""
+		g.Predecessors = nil // The other cluster may declare those IDs again.
 		if timeOf(g.DroppedAt).After(time.UnixMicro(int64(split))) {
 			g.DroppedAt = 0
 			g.forgetClosed()

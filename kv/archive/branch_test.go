@@ -39,3 +39,36 @@ func TestASuccessorInheritsOnlyWhatItHasRestored(t *testing.T) {
 		require.Len(t, f.catalog().Series, 2, "the former owner's later entries are kept")
 	})
 }
+
+func TestAGroupThatASuccessorRestoresIsNotClosed(t *testing.T) {
+	withFixture(t, func(t *testing.T, f *fixture) {
+		f.backup(BackupOptions{})
+		f.dropLog(raft.HardState{Term: 1})
+		time.Sleep(time.Second)
+		f.cluster = Cluster{Name: "orders", Timeline: uint64(time.Now().UnixMicro()), Lineage: []string{"b", "a"}}
+		_, err := f.Backup(t.Context(), restoredSource{f, raft.Index(len(f.log.records))}, BackupOptions{})
+		require.NoError(t, err)
+		series := last(f.catalog().Series)
+		require.Equal(t, f.cluster.Timeline, series.Timeline)
+		require.Empty(t, series.Groups[1].ClosedBy, "the successor's replicas may have later writes")
+	})
+}
+
+func TestADropByASuccessorIsForgottenWhenTheArchiveIsTakenBack(t *testing.T) {
+	withFixture(t, func(t *testing.T, f *fixture) {
+		f.backup(BackupOptions{})
+		former := f.cluster
+		f.cluster = Cluster{Name: "orders", Timeline: uint64(time.Now().UnixMicro()), Lineage: []string{"b", "a"}}
+		_, err := f.Backup(t.Context(), restoredSource{f, raft.Index(len(f.log.records))}, BackupOptions{})
+		require.NoError(t, err)
+		time.Sleep(time.Second)
+		f.dropLog(raft.HardState{Term: 1})
+		require.NotEmpty(t, last(f.catalog().Series).Groups[1].ClosedBy)
+
+		f.cluster = former
+		f.backup(BackupOptions{TakeOver: true})
+		series := last(f.catalog().Series)
+		require.Equal(t, former.Timeline, series.Timeline)
+		require.Empty(t, series.Groups[1].ClosedBy, "those were the successor's replicas")
+	})
+}

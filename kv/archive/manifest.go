@@ -57,8 +57,9 @@ type groupHistory struct {
 	ClosedBy []string `json:"closed_by,omitempty"`
 	// Confirmed is the last chain's Until before the first closed replica was compared, or 0.
 	Confirmed int64 `json:"confirmed,omitempty"`
-	// LatestThrough is as in GroupRanges.
-	LatestThrough raft.GroupID `json:"latest_through,omitempty"`
+	// LatestThrough and Predecessors are as in GroupRanges.
+	LatestThrough raft.GroupID   `json:"latest_through,omitempty"`
+	Predecessors  []raft.GroupID `json:"predecessors,omitempty"`
 	// AbsentAt is the latest time at which the group is known not to have existed yet, or 0.
 	AbsentAt int64 `json:"absent_at,omitempty"`
 	// Omitted means that the source no longer listed this group in the last run.

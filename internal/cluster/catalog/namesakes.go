@@ -47,6 +47,18 @@ func (s *State) Namesakes(archived map[raft.GroupID]string) (all Namesakes) {
 	return all
 }
 
+// DroppedDeclared returns the IDs of the declared groups that have started and were dropped, by name. The catalog
+// keeps those for ever, but their IDs have no order.
+func (s *State) DroppedDeclared() map[string][]raft.GroupID {
+	ids := map[string][]raft.GroupID{}
+	for i := range s.Groups {
+		if g := &s.Groups[i]; !g.CreatedAtRunTime() && g.Active && g.Dropped {
+			ids[g.Name] = append(ids[g.Name], g.ID)
+		}
+	}
+	return ids
+}
+
 // After returns the groups with a higher ID.
 func (all Namesakes) After(id raft.GroupID) Namesakes {
 	return all[sort.Search(len(all), func(i int) bool { return all[i].ID > id }):]

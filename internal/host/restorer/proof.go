@@ -25,8 +25,12 @@ type groupFacts struct {
 	holder raft.GroupID
 	// dropped is set if the cluster or the archive knows that the chosen group was dropped.
 	dropped bool
-	// others are the cluster's groups, including the dropped ones.
+	// foreign is set if the chosen backups are those of another timeline, and unconfirmed if they had no quorum.
+	foreign, unconfirmed bool
+	// others are the groups that the cluster has created at run time, including the dropped ones.
 	others catalog.Namesakes
+	// declared are the dropped, declared groups of the name whose order the chosen series does not show.
+	declared []raft.GroupID
 	// members are the last ones in the archived log. They are read only if the proof depends on them.
 	members raft.Configuration
 }
@@ -38,6 +42,9 @@ func (f groupFacts) missing() string {
 	}
 	if later := f.laterGroup(); later != "" {
 		return later
+	}
+	if f.unconfirmed && !f.Time.IsZero() {
+		return "the only backup that reaches the time was taken without a quorum"
 	}
 	if !f.dropped {
 		return "" // The request is for the last backup of a group that has not ended.
@@ -70,19 +77,35 @@ func (f groupFacts) laterGroup() string {
 		return ""
 	case f.holder != 0 && createdInTime(f.holder):
 		return "the group has no backup yet"
+	case len(f.declared) > 0:
+		return fmt.Sprintf("the archive may lack the dropped group %d, which was declared under this name", f.declared[0])
 	}
-	for _, g := range f.others.After(max(f.archived.ID, f.archived.LatestThrough)) {
-		created := catalog.CreatedAt(g.ID).UTC().Format(time.RFC3339Nano)
+	for _, g := range f.others {
+		created := catalog.CreatedAt(g.ID).UTC()
 		switch {
-		case !g.Started, !createdInTime(g.ID):
+		case !g.Started, !createdInTime(g.ID), f.supersedes(g):
+		case g.ID == f.archived.ID:
+			return "the archive lacks the last writes of the dropped group, since it has no backup of it by this cluster"
 		case g.Name == f.From:
-			return fmt.Sprintf("the archive lacks the dropped group that was created under this name at %s", created)
+			return "the archive lacks the dropped group that was created under this name at " +
+				created.Format(time.RFC3339Nano)
 		case g.Name == "":
 			return fmt.Sprintf("the archive lacks a dropped group that was created at %s, and may have had this name",
-				created)
+				created.Format(time.RFC3339Nano))
 		}
 	}
 	return ""
+}
+
+// supersedes reports whether the chosen backups are known to rule out that the request means a group.
+func (f groupFacts) supersedes(g catalog.Namesake) bool {
+	switch {
+	case f.foreign:
+		return false // Each group of this cluster has lived on after the restore, even the chosen one.
+	case g.Name == f.From && f.archived.Placement != nil:
+		return g.ID <= f.archived.ID // A recovery chooses its ID early, so that may be below LatestThrough.
+	}
+	return g.ID <= max(f.archived.ID, f.archived.LatestThrough)
 }
 
 // gatherFacts requires that the node has read the catalog since the request arrived.
@@ -115,9 +138,12 @@ func (l *Loader) gatherFacts(
 	f.archived.Group = g // A survivor's series does not list the groups that it takes from other series.
 	definition := catalog.Definition{ID: g.ID, Name: g.Name, Machine: g.Kind != archive.Log, SegmentSize: g.SegmentSize}
 	f.dropped = f.holder != g.ID && (s.IsDropped(definition) || !f.archived.Dropped.IsZero())
-	if s.IsDropped(definition) && chosen.series.Timeline != uint64(l.Node.Timeline()) {
-		f.archived.ClosedBy = nil // Those were another cluster's replicas, and the group has lived on in this one.
-	}
+	f.foreign = chosen.series.Timeline != uint64(l.Node.Timeline())
+	f.unconfirmed = chosen.series.Unconfirmed
+	f.declared = slices.DeleteFunc(s.DroppedDeclared()[r.From], func(id raft.GroupID) bool {
+		listed := slices.ContainsFunc(chosen.series.Groups, func(x archive.GroupRanges) bool { return x.ID == id })
+		return !f.foreign && (listed || slices.Contains(f.archived.Predecessors, id))
+	})
 	if len(f.archived.ClosedBy) > 0 && !f.reachesTime() {
 		f.members, err = last.read(ctx, chosen)
 	}

@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
+	"github.com/ledgerkv/ledgerkv/kv/archive"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
@@ -43,6 +44,11 @@ func TestWhatTheArchiveMayLack(t *testing.T) {
 			f.others = later("")
 			f.archived.LatestThrough = id + 9
 		}, ""},
+		"a recovery has given the name to an ID that seemed ruled out": {func(f *groupFacts) {
+			f.others = later("acme")
+			f.archived.Placement = &archive.Placement{}
+			f.archived.LatestThrough = id + 10
+		}, "under this name"},
 		"the later group came after the time": {func(f *groupFacts) {
 			f.others = later("acme")
 			f.Time = catalog.CreatedAt(id + 8)
