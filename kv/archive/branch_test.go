@@ -72,3 +72,18 @@ func TestADropByASuccessorIsForgottenWhenTheArchiveIsTakenBack(t *testing.T) {
 		require.Empty(t, series.Groups[1].ClosedBy, "those were the successor's replicas")
 	})
 }
+
+func TestABranchThatCutsALogIsNotClosedWhateverTheClocksSay(t *testing.T) {
+	withFixture(t, func(t *testing.T, f *fixture) {
+		f.backup(BackupOptions{})
+		shared := raft.Index(len(f.log.records))
+		f.increments(2)
+		f.dropLog(raft.HardState{Term: 1})
+		afterTheDrop := uint64(time.Now().Add(time.Hour).UnixMicro())
+		s, err := f.branch(t.Context(), f.catalog().Series[0].stored, afterTheDrop, func(_ *groupHistory, end tip) bool {
+			return end.Index <= shared
+		})
+		require.NoError(t, err)
+		require.Empty(t, s.group(f.log.ID).ClosedBy)
+	})
+}
