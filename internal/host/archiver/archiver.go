@@ -148,6 +148,7 @@ func (a *Archiver) run(ctx context.Context) {
 	for ctx.Err() == nil {
 		a.runInRole(ctx)
 	}
+	a.drops.task.Wait()
 }
 
 // runInRole works as the writer or as a standby, until this node gains or loses the leadership of the
@@ -285,13 +286,31 @@ func (a *Archiver) step(ctx context.Context) error {
 	return err
 }
 
-func (a *Archiver) announceAndBackUp(ctx context.Context, source *runSource) error {
-	if ends, _ := source.Restored(); ends == nil && a.standing.load() == inherits {
-		ctx = a.open // On a slow machine, leaders may change more often than a full backup takes.
+// announceAndBackUp outlasts the node's role, because leaders may change more often than a copy takes.
+func (a *Archiver) announceAndBackUp(role context.Context, source *runSource) error {
+	ctx, cancel := context.WithCancel(a.open)
+	defer cancel()
+	if a.state.Last.Load() != 0 { // Otherwise a salvage would have no backup to extend.
+		a.tasks.Go(func() { a.yieldToSalvage(ctx, role, cancel) })
 	}
 	stop := a.announce(ctx, &source.copying)
 	defer stop()
 	return a.backup(ctx, source)
+}
+
+// yieldToSalvage cancels a backup that has outlasted its role if the node is stranded. Without a quorum, that backup
+// can't add the last writes. The node repeats its request.
+func (a *Archiver) yieldToSalvage(backup, role context.Context, cancel context.CancelFunc) {
+	select {
+	case <-role.Done():
+	case <-backup.Done():
+		return
+	}
+	select {
+	case <-a.salvage:
+		cancel()
+	case <-backup.Done():
+	}
 }
 
 func (a *Archiver) backup(ctx context.Context, source *runSource) error {

@@ -40,9 +40,11 @@ type pendingSnapshot struct {
 	done     chan struct{}
 	snapshot *archive.Snapshot
 	err      error
+	cancel   context.CancelFunc
 }
 
 func (p *pendingSnapshot) discard() {
+	p.cancel()
 	<-p.done
 	if p.err == nil {
 		p.snapshot.Close()
@@ -134,7 +136,8 @@ func (s *runSource) Snapshot(ctx context.Context, group string) (*archive.Snapsh
 	}
 	p := a.pending[replica.ID()]
 	if p == nil {
-		p = &pendingSnapshot{done: make(chan struct{})}
+		ctx, cancel := context.WithCancel(a.open) // A later run collects it.
+		p = &pendingSnapshot{done: make(chan struct{}), cancel: cancel}
 		a.pending[replica.ID()] = p
 		source, _ := export.OfReplica(replica)
 		a.tasks.Go(func() { p.prepare(ctx, source, group) })
@@ -151,6 +154,7 @@ func (s *runSource) Snapshot(ctx context.Context, group string) (*archive.Snapsh
 // prepare takes ownership of the source.
 func (p *pendingSnapshot) prepare(ctx context.Context, source *export.Source, group string) {
 	defer close(p.done)
+	defer p.cancel()
 	if p.snapshot, p.err = source.Snapshot(ctx, group); p.err != nil {
 		source.Close()
 		return
