@@ -245,7 +245,7 @@ func (a *Archiver) pause(ctx context.Context, length time.Duration) {
 
 // step backs up the groups that fall to this node, if any.
 func (a *Archiver) step(ctx context.Context) error {
-	source := &runSource{heirSource: a.inheriting(a.host.source())}
+	source := &runSource{heirSource: a.inheriting(a.host.source()), dropsDue: time.Now().Add(a.opts.Interval)}
 	defer source.Close()
 	a.copiedAll = false
 	recheck := a.recheck.Swap(false)
@@ -316,6 +316,10 @@ func (a *Archiver) yieldToSalvage(backup, role context.Context, cancel context.C
 func (a *Archiver) backup(ctx context.Context, source *runSource) error {
 	suspect := a.upkeep.suspect.Swap(false) // A search that ends during this backup sets it again.
 	defer func() { a.upkeep.suspect.CompareAndSwap(false, suspect) }()
+	ids := map[string]node.GroupID{}
+	for _, g := range source.Groups {
+		ids[g.Name] = g.ID
+	}
 	result, err := a.archive.Backup(ctx, source, archive.BackupOptions{
 		SnapshotEvery: a.opts.SnapshotEvery, Interval: a.opts.Interval,
 		RenewAfter: a.host.Keep() / 2, SkipCheck: !suspect,
@@ -324,7 +328,7 @@ func (a *Archiver) backup(ctx context.Context, source *runSource) error {
 	a.state.Bytes.Add(uint64(result.Bytes))
 	for _, g := range result.Groups {
 		replica := source.replica(g.Name)
-		if replica == nil {
+		if replica == nil || replica.ID() != ids[g.Name] { // The result may be that of the name's former holder.
 			continue
 		}
 		a.Hold(replica)

@@ -55,6 +55,8 @@ func (p *pendingSnapshot) discard() {
 type runSource struct {
 	heirSource
 	described bool
+	// dropsDue is when a run that is still under way next lets backUpDropped work, or zero for never.
+	dropsDue time.Time
 	// assigned are the groups that fall to this node, and copying those of them that it can read.
 	assigned []node.GroupID
 	copying  atomic.Pointer[[]node.GroupID]
@@ -76,6 +78,10 @@ func (s *runSource) replica(name string) *node.Group {
 // metrics and the holds should reflect.
 func (s *runSource) Describe(ctx context.Context) (archive.Cluster, error) {
 	if s.described {
+		if a := s.archiver; !s.dropsDue.IsZero() && time.Now().After(s.dropsDue) && a.isOwnerSettled() {
+			a.backUpDropped(ctx) // The copy may take hours.
+			s.dropsDue = time.Now().Add(a.opts.Interval)
+		}
 		_ = s.archiver.follow(ctx) // the run reports an archive that can't be read
 		s.archiver.moveHolds()
 		s.AddOpened(s.archiver.host.Groups())

@@ -95,3 +95,39 @@ func TestAStoreWithoutAQuorumDelaysNoFirstBackup(t *testing.T) {
 		require.True(t, hasBackup(t, buckets[0], "kv"))
 	})
 }
+
+func TestALongCopyDelaysNoStoreThatReusesAName(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h, bucket := startWithLargeStore(t)
+		bucket.down.Store(false)
+		for range 2 {
+			time.Sleep(20 * time.Second)
+			info, err := h.CreateGroup(t.Context(), kv.NewGroup{Name: "small"})
+			require.NoError(t, err)
+			time.Sleep(20 * time.Second)
+			c, err := archive.New(bucket, archive.Options{}).Open(t.Context())
+			require.NoError(t, err)
+			isNew := func(g archive.GroupRanges) bool { return uint64(g.ID) == info.ID }
+			require.True(t, slices.ContainsFunc(c.Series[0].Groups, isNew))
+			require.NoError(t, h.DropGroup(t.Context(), "small"))
+		}
+		require.False(t, hasBackup(t, bucket, "large"))
+		time.Sleep(3 * time.Minute)
+		_, err := archive.New(bucket, archive.Options{}).Verify(t.Context())
+		require.NoError(t, err)
+	})
+}
+
+func TestALongCopyDelaysNoRestoreOfADroppedStore(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h, bucket := startWithLargeStore(t)
+		bucket.down.Store(false)
+		_, err := h.CreateGroup(t.Context(), kv.NewGroup{Name: "small"})
+		require.NoError(t, err)
+		time.Sleep(30 * time.Second)
+		require.NoError(t, h.DropGroup(t.Context(), "small"))
+		_, err = h.RestoreGroup(t.Context(), kv.GroupRestore{Name: "small"})
+		require.NoError(t, err)
+		require.False(t, hasBackup(t, bucket, "large"))
+	})
+}
