@@ -211,8 +211,8 @@ func (g *Group) NoSpace() (full, behind bool) {
 }
 
 // reportDisk tells the core whether another node should lead instead: this replica's disk stalls or
-// is full, its state machine can't apply entries, or its node has to refuse a member or declines to
-// lead.
+// is full, its state machine can't apply entries, it can't make a peer's snapshot, or its node has to
+// refuse a member or declines to lead.
 func (d *driver) reportDisk() {
 	d.core.DiskStalled(d.shouldNotLead())
 	d.core.DiskFull(d.r.space.lacking.Load())
@@ -225,5 +225,5 @@ func (d *driver) shouldNotLead() bool {
 		d.r.lag.stall.stuck.Load()
 	refusesMember := d.r.node.pins.blocked.Load()
 	declines := d.r.proposals.draining.Load() || d.r.node.declines.Load()
-	return stalled || cannotApply || refusesMember || declines
+	return stalled || cannotApply || refusesMember || declines || d.r.snapshots.yields.Load()
 }

@@ -46,6 +46,8 @@ type snapshotState struct {
 	failed, hadCheckpoint atomic.Bool
 	// peerWaitsUntil is when a peer's last request for a full snapshot expires, a raft.Monotonic, or 0.
 	peerWaitsUntil atomic.Int64
+	// yields is set for a while after a snapshot has failed for which a peer was waiting. Any goroutine.
+	yields atomic.Bool
 	// exports counts the calls of Export.NewSnapshot that are waiting.
 	exports atomic.Int32
 	// notBefore is when the next snapshot may begin after one has failed, a raft.Monotonic, or 0.
@@ -420,6 +422,9 @@ func (m *snapshots) writeNext(k *snapshotInProgress) (more bool) {
 // endWriting releases the source of a snapshot, and lets the next one begin.
 func (m *snapshots) endWriting(k *snapshotInProgress) {
 	k.release()
+	if k.made == nil && !m.closing {
+		m.yieldForPeer(k.replica)
+	}
 	k.replica.snapshots.inProgress.Store(false)
 	k.replica.snapshots.progress.written.Store(0)
 	k.replica.snapshots.progress.waiting.Store(nil) // A peer that still waits asks again.

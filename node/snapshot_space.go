@@ -52,8 +52,8 @@ func (s *snapshotSpace) admit(r *replica, triedCheckpoint bool) bool {
 	}
 	if newest.Checkpoint && (s.quietUntil == 0 || now >= s.quietUntil) {
 		s.quietUntil = now.Add(time.Minute)
-		r.log.Error("no space for a full snapshot, which a peer that is far behind needs; free disk space, "+
-			"or transfer leadership to a node that has more", "estimated_bytes", newest.Bytes, "free_bytes", free)
+		r.log.Error("no space for a full snapshot, which a peer that is far behind needs; free disk space",
+			"estimated_bytes", newest.Bytes, "free_bytes", free)
 	}
 	return false
 }
@@ -64,4 +64,23 @@ func (s *snapshotSpace) noteFailure(err error, now raft.Monotonic) {
 		s.pause = min(max(2*s.pause, failurePause), maxSpacePause)
 		s.retryAt = now.Add(s.pause)
 	}
+}
+
+// yieldLasts is how long a replica declines to lead after it has failed a peer. It limits the transfers if no voter
+// has space.
+const yieldLasts = time.Minute
+
+// yieldForPeer is called after a snapshot has failed. If a peer waits for it, another voter should lead, because the
+// peer stays behind until a leader can make one.
+func (m *snapshots) yieldForPeer(r *replica) {
+	if !r.snapshots.peerWaits() || r.snapshots.yields.Swap(true) {
+		return
+	}
+	r.runOnOwner((*driver).reportDisk)
+	end := func(d *driver) {
+		r.snapshots.yields.Store(false)
+		d.reportDisk()
+	}
+	until := m.node.opts.Clock.Monotonic().Add(yieldLasts)
+	m.delayedReports = append(m.delayedReports, delayedReport{replica: r, until: until, tell: end})
 }
