@@ -157,6 +157,8 @@ type joiner struct {
 	restoreAt  raft.Monotonic
 	// restoreBegan is when the last attempt began.
 	restoreBegan raft.Monotonic
+	// restorePause is the number of ElectionTimeouts after it. It doubles with each failure.
+	restorePause int
 	// abandoned is set once the node is about to be replaced by an empty one.
 	abandoned bool
 

@@ -8,6 +8,7 @@ import (
 	"path"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/clock"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
@@ -115,20 +116,22 @@ func (j *joiner) loadLatestBackup(ctx context.Context) (restores bool, err error
 	case err == nil:
 		err = fmt.Errorf("there is no backup of the expected cluster %s", j.founding.expected)
 	}
-	j.delayRestore()
+	// A brief outage of the archive must not keep the whole cluster down for much longer.
+	j.restorePause = min(max(2*j.restorePause, 2), restoreTimeouts)
+	j.delayRestore(j.restorePause)
 	j.restoreErr = fmt.Errorf("the cluster can't be restored: %w", err)
 	n.opts.Logger.Error("all nodes are empty, and the cluster can't be restored; trying again", "err", err)
 	return true, j.restoreErr
 }
 
-// restoreTimeouts is the least number of ElectionTimeouts between two attempts to read a backup.
+// restoreTimeouts is the number of ElectionTimeouts between two attempts to read a backup that keep failing.
 const restoreTimeouts = 20
 
 // delayRestore sets the time of the next attempt, after one has failed. Each downloads the backup again.
-func (j *joiner) delayRestore() {
+func (j *joiner) delayRestore(timeouts int) {
 	o := &j.node.opts
 	now := o.Clock.Monotonic()
-	j.restoreAt = now.Add(max(now.Sub(j.restoreBegan), restoreTimeouts*o.ElectionTimeout))
+	j.restoreAt = now.Add(max(now.Sub(j.restoreBegan), time.Duration(timeouts)*o.ElectionTimeout))
 }
 
 // retryRestore has the host open the node again, if a restore has failed after it changed the logs. As after a crash,
@@ -140,7 +143,7 @@ func (j *joiner) retryRestore(ctx context.Context, cause error) error {
 	}
 	n.opts.Logger.Error("the restore has failed; trying again", "err", cause)
 	j.report(false, fmt.Sprintf("the restore has failed, and is tried again; if the disk is full, free space: %v", cause))
-	j.delayRestore()
+	j.delayRestore(restoreTimeouts)
 	left, _, _ := n.Space() // Without a size, only the time ends the wait.
 	for n.opts.Clock.Monotonic() < j.restoreAt {
 		if clock.Sleep(ctx, n.opts.ElectionTimeout) != nil {

@@ -29,7 +29,7 @@ var (
 		{"a renewal", (*run).awaitRenewal, true},
 		{"a daily snapshot", (*run).resumeNextDay, true},
 		lostFile,
-		{"an emptied archive", (*run).emptyArchive, false},
+		{"the loss of all manifests and data", (*run).loseBackups, false},
 		{"a gap", (*run).trimUnarchived, false},
 		manualRestore,
 	}
@@ -149,8 +149,9 @@ func (r *run) loseDataFile(replicas []*replica) []*replica {
 	return replicas
 }
 
-func (r *run) emptyArchive(replicas []*replica) []*replica {
-	r.loseFiles(r.bucket.find("", 0))
+// loseBackups leaves one file, because an archive without any counts as down (unmountInAnyWay).
+func (r *run) loseBackups(replicas []*replica) []*replica {
+	r.loseFiles(slices.DeleteFunc(r.bucket.find("", 0), func(name string) bool { return name == "latest" }))
 	return replicas
 }
 
