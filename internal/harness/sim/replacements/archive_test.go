@@ -23,6 +23,8 @@ type bucket struct {
 	overNFS bool
 	// snapshotTime is how long the upload of a snapshot takes, in nanoseconds. copies counts those that have begun.
 	snapshotTime, copies atomic.Int64
+	// claimStands is set if the outage has kept a restore from withdrawing the claim that it had written.
+	claimStands atomic.Bool
 
 	mu    sync.Mutex
 	files map[string]file
@@ -105,6 +107,9 @@ func (s storage) Put(ctx context.Context, name string, data []byte) error {
 		if err := clock.Sleep(ctx, time.Duration(s.snapshotTime.Load())); err != nil {
 			return err
 		}
+	}
+	if fails, _ := s.outage(); fails && strings.Contains(name, "claim-") && len(s.find(name, 0)) > 0 {
+		s.claimStands.Store(true)
 	}
 	data = bytes.Clone(data)
 	return s.change(ctx, name, func() {

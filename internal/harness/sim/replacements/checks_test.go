@@ -174,6 +174,9 @@ func (r *run) checkOrders(p *replica) {
 func (r *run) undisturbedSince(began time.Time) time.Duration {
 	if r.bucket.failedSince(began) && !r.ignoresOutage {
 		began = r.bucket.outageEnds
+		if r.bucket.claimStands.Load() {
+			began = began.Add(crashTime) // To the others, that looks like a restored cluster that has crashed.
+		}
 	}
 	r.network.mu.Lock()
 	defer r.network.mu.Unlock()
