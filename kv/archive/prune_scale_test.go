@@ -2,6 +2,7 @@ package archive
 
 import (
 	"context"
+	"maps"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -77,27 +78,55 @@ func TestABackupDoesNotWaitForDeletesThatHang(t *testing.T) {
 	})
 }
 
-// The successor lists the shared files in other index files than the former owner does.
+// shareWithSuccessor makes two series that list some of the same files in different index files. It returns the
+// successor's last index.
+func (f *fixture) shareWithSuccessor(shared int) (end int) {
+	f.backup(BackupOptions{})
+	f.increments(shared)
+	restored := len(f.store.records)
+	f.increments(9)
+	f.cluster = Cluster{Name: "orders", Timeline: uint64(time.Now().UnixMicro()), Lineage: []string{"b", "a"}}
+	for _, g := range f.groups {
+		g.records = g.records[:restored]
+		g.add(1, "successor")
+	}
+	_, err := f.Backup(f.t.Context(), restoredSource{f, raft.Index(restored)}, BackupOptions{})
+	require.NoError(f.t, err)
+	f.increments(9)
+	return restored + 10
+}
+
 func TestAnExpiredSeriesLeavesTheFilesThatAnotherShares(t *testing.T) {
 	for shared := range 10 {
 		withFixture(t, func(t *testing.T, f *fixture) {
-			f.backup(BackupOptions{})
-			f.increments(shared)
-			restored := len(f.store.records)
-			f.increments(9)
-			f.cluster = Cluster{Name: "orders", Timeline: uint64(time.Now().UnixMicro()), Lineage: []string{"b", "a"}}
-			for _, g := range f.groups {
-				g.records = g.records[:restored]
-				g.add(1, "successor")
-			}
-			_, err := f.Backup(t.Context(), restoredSource{f, raft.Index(restored)}, BackupOptions{})
-			require.NoError(t, err)
-			f.increments(9)
-
-			_, err = f.Prune(t.Context(), 0)
+			end := f.shareWithSuccessor(shared)
+			_, err := f.Prune(t.Context(), 0)
 			require.NoError(t, err)
 			require.Len(t, f.catalog().Series, 1)
-			f.requireLatest(restored + 10)
+			f.requireLatest(end)
 		})
 	}
+}
+
+func TestAnExpiredSeriesLeavesTheFilesThatAnUnreadableIndexMayList(t *testing.T) {
+	withFixture(t, func(t *testing.T, f *fixture) {
+		end := f.shareWithSuccessor(4)
+		intact := f.disk.files
+		indexes := 0
+		for name := range intact {
+			if !strings.HasSuffix(name, ".index") {
+				continue
+			}
+			indexes++
+			f.disk.files = maps.Clone(intact)
+			f.Archive = &Archive{storage: f.disk}
+			delete(f.disk.files, name)
+			pruned, _ := f.Prune(t.Context(), 0) // It reports the index if the successor needs that.
+			require.Positive(t, pruned.Files)
+
+			f.disk.files[name] = intact[name]
+			f.requireLatest(end)
+		}
+		require.Positive(t, indexes)
+	})
 }
