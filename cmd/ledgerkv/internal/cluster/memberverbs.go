@@ -152,7 +152,7 @@ working. If the node leads a group, it steps down once its removal is committed.
 left all groups, stop its process. Do not reuse the node's ID with another data directory.
 
 The drop of a group waits for the group's lost nodes until you remove them. If you have removed such a
-node before the drop, remove it again with --force.`,
+node before the drop, remove it again with --force. That succeeds for any NODE, even an unknown one.`,
 		Examples: [][2]string{{"@ member remove n3", "remove n3 from all groups"}},
 		Exits:    map[int]string{cli.ExitNotFound: "NODE is not a member of any selected group"},
 	}, func(args []string) (goal, error) { return removeNode(args[0]), nil })
