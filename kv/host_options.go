@@ -27,6 +27,9 @@ type HostOptions struct {
 	// Secret secures all ports, and lets the nodes that have it join; see [Options.Secret]. The host turns it
 	// into Node.TLS, so [Host.Options] does not return it.
 	Secret string `json:"-"`
+	// Insecure allows ports without TLS on addresses other than loopback; see [Options.Insecure]. It sets
+	// Node.Insecure.
+	Insecure bool
 	// Groups lists the host's stores, logs and state machines, in the order in which they are
 	// opened. At least one is required. All nodes of a cluster must list groups with the same IDs,
 	// names and kinds.
@@ -95,6 +98,7 @@ func (o *HostOptions) setDefaults() {
 		o.Node.ID = datadir.NodeName(cmp.Or(o.Node.FS, fs.OS), o.Node.Dir, rand.Uint64())
 	}
 	o.Node.ID = cmp.Or(o.Node.ID, defaultNode)
+	o.Node.Insecure = o.Node.Insecure || o.Insecure
 	o.Node.Logger = cmp.Or(o.Node.Logger, slog.Default())
 	o.Engine = cmp.Or(o.Engine, BTree)
 	o.Groups, o.Frontends = slices.Clone(o.Groups), slices.Clone(o.Frontends)

@@ -47,6 +47,10 @@ type Options struct {
 	// any node. To rotate it, deploy "OLD,NEW" and then "NEW". For further settings, put it into
 	// secure.Options for NodeOptions.TLS instead. Default: no TLS.
 	Secret string `json:"-"`
+	// Insecure lets a node with neither Secret nor NodeOptions.TLS open ports on addresses other than loopback,
+	// and open a directory that has run with TLS. Anyone who reaches its ports can then read and change all data.
+	// It does not turn TLS off.
+	Insecure bool
 	// Archive configures continuous backups of all groups, and their automatic restore. Default: off.
 	Archive ArchiveOptions
 
@@ -202,6 +206,7 @@ func (o *Options) validateUnset() error {
 		{n.Replace != "", "NodeOptions.Replace", "set Options.Replace"},
 		{n.Rejoin, "NodeOptions.Rejoin", "set Options.Rejoin"},
 		{n.AllowJoin, "NodeOptions.AllowJoin", "set Options.AllowJoin"},
+		{n.Insecure, "NodeOptions.Insecure", "set Options.Insecure"},
 		{n.Listen != "", "NodeOptions.Listen", "set Options.Listen"},
 		{n.Logger != nil, "NodeOptions.Logger", "set Options.Logger"},
 		{g.ID != 0, "GroupOptions.ID", "it is always 1"},
@@ -229,6 +234,7 @@ func (o *Options) host() HostOptions {
 	h := HostOptions{Node: n, Engine: o.Engine, CacheBytes: o.CacheBytes, Frontends: o.Frontends, lenient: true}
 	h.Archive, h.Observe = o.Archive, o.Observe
 	h.Secret = o.Secret
+	h.Insecure = o.Insecure
 	h.MemoryLimit = o.MemoryLimit
 	own := o.GroupOptions
 	own.ID, own.Name, own.Lease = groupID, groupName, o.Lease

@@ -117,8 +117,11 @@ type Options struct {
 	// Optional.
 	Client string
 	// TLS secures the default Transport's connections. If TLS is nil, anyone who can reach the peer
-	// port can connect.
+	// port can connect, so that port must be on a loopback address.
 	TLS *secure.Identity
+	// Insecure lets a node without TLS listen on other addresses than loopback, and open a directory that has
+	// run with TLS.
+	Insecure bool
 	// Transport connects the node to its peers. Default: TCP on Listen, or none if the node has no
 	// peer port. The node resolves seeds in DNS only for the default. Another Transport can resolve them with a
 	// method Resolve(ctx context.Context, address string) ([]string, error).

@@ -236,6 +236,9 @@ func (r *configReference) writeTable(object *ast.StructType, prefix string) {
 	var sections []func()
 	for _, field := range object.Fields.List {
 		key, _, _ := strings.Cut(reflect.StructTag(strings.Trim(field.Tag.Value, "`")).Get("json"), ",")
+		if key == "-" {
+			continue
+		}
 		comment := strings.Join(strings.Fields(field.Doc.Text()), " ")
 		require.NotEmpty(r.t, comment, "the field of %s%s needs a comment", prefix, key)
 		meaning, defaultValue, _ := strings.Cut(strings.TrimSuffix(comment, "."), ". Default: ")

@@ -37,6 +37,8 @@ type TCPOptions struct {
 	// The transport then also verifies the peers' certificates. If secure.Options.AcceptPlain is set,
 	// peers without TLS are allowed too.
 	TLS *secure.Identity
+	// Insecure lets the default Listen bind an address other than loopback without TLS.
+	Insecure bool
 	// Limits are the maximum sizes of a frame's head and body. They must be the same on all nodes.
 	//
 	// Deprecated: Leave it zero. The defaults fit every frame that a node sends.

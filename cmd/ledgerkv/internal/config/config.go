@@ -136,6 +136,10 @@ type Config struct {
 	// The [audit log](../operations/logging.md#audit-log) file. A relative path in the configuration file is resolved
 	// from the data directory. Default: off.
 	AuditLog string `json:"audit_log,omitempty"`
+
+	// Insecure comes only from the flag or its variable. In the file, it would outlive the move to a secret, and
+	// release 0.11 would refuse it.
+	Insecure bool `json:"-"`
 }
 
 // Archive holds the settings of kv.ArchiveOptions.

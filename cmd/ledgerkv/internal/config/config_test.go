@@ -261,8 +261,9 @@ func TestFlagsTakeThePlaceOfTheFile(t *testing.T) {
 	flags := flag.NewFlagSet("server", flag.ContinueOnError)
 	f.Define(flags)
 	count := 0
-	flags.VisitAll(func(fl *flag.Flag) { require.Contains(t, config.Names, fl.Name); count++ })
-	require.Len(t, config.Names, count)
+	names := append([]string{"insecure"}, config.Names...)
+	flags.VisitAll(func(fl *flag.Flag) { require.Contains(t, names, fl.Name); count++ })
+	require.Len(t, names, count)
 
 	before, err := load(t, whole)
 	require.NoError(t, err)

@@ -28,9 +28,10 @@ type Flags struct {
 	log                                                                     logFlags
 	etcdPort                                                                etcdFlags
 
-	voters int
-	zone   string
-	secret SecretFlag
+	voters   int
+	zone     string
+	secret   SecretFlag
+	insecure boolValue
 }
 
 // zoneVariable is for platforms that give each replica the same command line.
@@ -41,6 +42,9 @@ const bootstrapWaitVariable = "LEDGERKV_SERVER_BOOTSTRAP_WAIT"
 
 // restartsInPlaceVariable is for a chart that also runs release 0.9, which refuses the flag and the setting.
 const restartsInPlaceVariable = "LEDGERKV_SERVER_RESTARTS_IN_PLACE"
+
+// InsecureVariable is for a deployment that also runs release 0.11, which refuses the flag.
+const InsecureVariable = "LEDGERKV_INSECURE"
 
 // boolValue is a flag that is true, false or unset. If it is unset, the file's setting applies.
 type boolValue struct{ given *bool }
@@ -104,6 +108,9 @@ func (f *Flags) Define(flags *flag.FlagSet) {
 	flags.Var(&f.restartsInPlace, "restarts-in-place",
 		"the node returns with its disk, so its placed replicas wait for it if it stops alone")
 	f.secret.Define(flags, "enables TLS on all ports, and admits new nodes")
+	flags.Var(&f.insecure, "insecure",
+		"run without a secret or certificates, even off loopback: anyone who reaches a port has full access\n"+
+			"(never saved; or set $"+InsecureVariable+" to true)")
 	flags.StringVar(&f.replace, "replace", "", "`ID` of a lost member that this node replaces; needs --seeds")
 	flags.Var(&f.rejoin, "rejoin", "if the data directory was lost, rejoin the cluster under the same ID")
 	flags.Var(&f.requireAuth, "require-auth", "serve no data until authentication is enabled")
@@ -145,7 +152,7 @@ func (f *Flags) Define(flags *flag.FlagSet) {
 		"deprecated: use --snapshot-bytes-per-second `bytes`")
 }
 
-// Names are the flags' names.
+// Names are the names of the flags that have a key in the file, which are all but --insecure.
 var Names = []string{
 	"id", "cluster", "client", "peer", "admin", "etcd", "peers", "join", "clients", "engine", "groups",
 	"log-level", "tick", "heartbeat", "election", "lease", "cache-bytes", "memory-budget",
@@ -217,13 +224,32 @@ func (f *Flags) Apply(c *Config) error {
 	if err := cmp.Or(f.applyTLS(c), f.archive.apply(&c.Archive), f.applySnapshotRate(&c.Limits)); err != nil {
 		return err
 	}
-	return cmp.Or(f.secret.apply(c), f.log.apply(c), f.applyLists(c), f.applyRestartsInPlace(c))
+	return cmp.Or(f.secret.apply(c), f.log.apply(c), f.applyLists(c), f.applyRestartsInPlace(c), f.applyInsecure(c))
+}
+
+// boolVariable returns the value of an environment variable, which is unset if the variable is empty.
+func boolVariable(name string) (boolValue, error) {
+	var variable boolValue
+	if text := os.Getenv(name); text != "" && variable.Set(text) != nil {
+		return boolValue{}, fmt.Errorf("$%s: expected true or false, found %q", name, text)
+	}
+	return variable, nil
+}
+
+func (f *Flags) applyInsecure(c *Config) error {
+	variable, err := boolVariable(InsecureVariable)
+	if err != nil {
+		return err
+	}
+	variable.apply(&c.Insecure)
+	f.insecure.apply(&c.Insecure)
+	return nil
 }
 
 func (f *Flags) applyRestartsInPlace(c *Config) error {
-	var variable boolValue
-	if text := os.Getenv(restartsInPlaceVariable); text != "" && variable.Set(text) != nil {
-		return fmt.Errorf("$%s: expected true or false, found %q", restartsInPlaceVariable, text)
+	variable, err := boolVariable(restartsInPlaceVariable)
+	if err != nil {
+		return err
 	}
 	c.RestartsInPlace = cmp.Or(f.restartsInPlace.given, c.RestartsInPlace, variable.given)
 	return nil

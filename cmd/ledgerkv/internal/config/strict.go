@@ -78,6 +78,9 @@ func decodeMember(j *text.JSON, v reflect.Value, key, place string) error {
 	var names []string
 	for i := range v.NumField() {
 		name, _, _ := strings.Cut(v.Type().Field(i).Tag.Get("json"), ",")
+		if name == "-" {
+			continue
+		}
 		if name == key {
 			place = strings.TrimPrefix(place+"."+key, ".")
 			if v.Type().Field(i).Tag.Get("unit") == "bytes" {

@@ -41,6 +41,7 @@ func hostOptionsWith(
 		ImageBytesPerSecond: c.Limits.SnapshotRate(), ScrubBytesPerSecond: c.Limits.Scrub(),
 	}}
 	opts.Node.RestartsInPlace = c.RestartsInPlace != nil && *c.RestartsInPlace
+	opts.Insecure = c.Insecure
 	opts.MemoryLimit = c.Limits.Memory()
 	opts.Observe = c.Observe()
 	if opts.Archive, err = c.Archive.Load(dir); err != nil {
