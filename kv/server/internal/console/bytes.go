@@ -107,12 +107,15 @@ func typedText(b []byte) string {
 	return string(b)
 }
 
+// decodedMark precedes a MessagePack value that is shown as JSON, which would otherwise look like stored text.
+const decodedMark template.HTML = `<span class="decoded" title="Decoded and shown as JSON">MessagePack</span> `
+
 // previewHTML returns the beginning of a value on one line.
 func previewHTML(value []byte) template.HTML {
 	const maxMsgpackBytes = 4 << 10
 	if len(value) <= maxMsgpackBytes && !isText(value) && isMsgpack(value) {
 		if converted, err := msgpackscan.JSONWithin(value, 4*maxMsgpackBytes); err == nil {
-			value = converted
+			return decodedMark + beginningHTML(converted, shortBytes)
 		}
 	}
 	return beginningHTML(value, shortBytes)

@@ -37,7 +37,10 @@ func (v *visit) changes() (any, error) {
 		l := &changeList{feed: window, Prefix: prefix, Path: pathOf(prefix), Narrowed: narrowed,
 			v: v, spans: spans, skip: skip}
 		compacted, newest := kvmachine.Revisions(g.Replica)
-		l.open(v, uint64(compacted)+1, uint64(newest)+1)
+		l.open(v, g, uint64(compacted)+1, uint64(newest)+1)
+		if l.Replaced {
+			l.skip = 0
+		}
 		return l, l.search(ctx, g)
 	})
 }
@@ -52,7 +55,11 @@ func (l *changeList) search(ctx context.Context, g service.Group) error {
 	for size, start := uint64(1), time.Now(); rest > l.from && len(l.Rows) <= feedRows; size *= 4 {
 		from := rest - min(size, rest-l.from)
 		rows, err := l.readInterval(ctx, g, from, rest, deadline)
-		if errors.Is(err, errOutOfTime) || removed(err) { // the next page continues from here
+		if removed(err) { // meanwhile
+			compacted, _ := kvmachine.Revisions(g.Replica)
+			l.First = max(l.First, uint64(compacted)+1)
+			break
+		} else if errors.Is(err, errOutOfTime) { // the next page continues from here
 			break
 		} else if err != nil {
 			return err
@@ -122,6 +129,29 @@ func (l *changeList) lastRows(events []model.Event, to uint64) (rows []feedRow) 
 		}
 	}
 	return rows
+}
+
+// lastDelete searches the revisions below before for the last delete of a key, for at most scanTime. It returns 0
+// if it finds none. complete then reports whether it has searched all stored revisions.
+func lastDelete(ctx context.Context, g service.Group, key []byte, before uint64) (_ uint64, complete bool, _ error) {
+	l := changeList{spans: service.Spans{{From: key, To: append(slices.Clip(key), 0)}}}
+	compacted, _ := kvmachine.Revisions(g.Replica)
+	first := uint64(compacted) + 1
+	var deadline time.Time // none for the first interval, so that a recent delete is found however busy the node is
+	for size, start := uint64(16), time.Now(); before > first; size *= 4 {
+		from := before - min(size, before-first)
+		rows, err := l.readInterval(ctx, g, from, before, deadline)
+		if errors.Is(err, errOutOfTime) || removed(err) {
+			return 0, false, nil
+		} else if err != nil {
+			return 0, false, err
+		}
+		if i := slices.IndexFunc(rows, func(row feedRow) bool { return row.Kind == "delete" }); i >= 0 {
+			return rows[i].Position, true, nil
+		}
+		before, deadline = from, start.Add(scanTime)
+	}
+	return 0, true, nil
 }
 
 // LinkOf returns the address of the value that a change has written or deleted.

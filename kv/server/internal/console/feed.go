@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
+	"github.com/ledgerkv/ledgerkv/internal/serve/service"
 	"github.com/ledgerkv/ledgerkv/internal/store/errcode"
 )
 
@@ -14,7 +15,8 @@ const feedRows = 50
 // feed is the newest rows of a window of revisions, offsets or indexes, newest first.
 //
 // The parameter "before" ends the window, for older pages. Without it the page is live, and its
-// script polls with "from" for the rows to put on top.
+// script polls with "from" for the rows to put on top. Its links have "group-id", because a
+// position means nothing in a later group of the same name.
 type feed struct {
 	Rows []feedRow
 	// The stored positions are [First, End).
@@ -24,10 +26,20 @@ type feed struct {
 	// Continues reports that the rows go on top of those that the viewer has. With Gap, some are left
 	// out between them.
 	Continues, Gap bool
+	// Lost are the positions that the viewer was to get next, and that are no longer stored. It may be nil.
+	Lost *lostRows
+	// Replaced reports that the viewer's rows are of a group that has been dropped.
+	Replaced bool
 
 	// from and before bound the window: [from, before).
 	from, before uint64
+	// next is the position after the viewer's rows, if Continues is set.
+	next    uint64
+	groupID uint64
 }
+
+// lostRows are the positions from First up to and including Last.
+type lostRows struct{ First, Last uint64 }
 
 type feedRow struct {
 	// Position is a revision, an offset or an index.
@@ -41,14 +53,24 @@ type feedRow struct {
 	Link    string
 }
 
-func (v *visit) newFeed() feed { return feed{from: v.number("from"), before: v.number("before")} }
+func (v *visit) newFeed() feed {
+	return feed{from: v.number("from"), before: v.number("before"), groupID: v.number("group-id")}
+}
 
 // open clamps the window to the stored positions. If those have restarted, so does the viewer's page.
-func (f *feed) open(v *visit, first, end uint64) {
+func (f *feed) open(v *visit, g service.Group, first, end uint64) {
+	id := uint64(g.Replica.ID())
+	f.Replaced = f.groupID != 0 && f.groupID != id
+	if f.Replaced {
+		f.from, f.before = 0, 0
+	}
+	f.groupID = id
 	f.First, f.End, v.Live = first, end, f.before == 0
-	if f.Continues = f.from > 0 && f.from <= end; !f.Continues {
+	f.Continues = f.from > 0 && f.from <= end
+	if !f.Continues {
 		f.from = 0
 	}
+	f.next = f.from
 	f.from = max(f.from, first)
 	if v.Live {
 		f.before = end
@@ -58,7 +80,11 @@ func (f *feed) open(v *visit, first, end uint64) {
 
 // close sets the links. The rows that were not read are those below rest. params name the feed.
 func (f *feed) close(v *visit, rest uint64, skip int, params ...any) {
-	f.Gap = f.Continues && rest > f.from
+	f.Gap = f.Continues && rest > max(f.from, f.First)
+	if kept := min(rest, f.First); f.Continues && f.next < kept {
+		f.Lost = &lostRows{f.next, kept - 1}
+	}
+	params = append(params, "group-id", f.groupID)
 	if rest > f.First {
 		f.Older = v.Link(v.name, append([]any{"before", rest, "skip", skip}, params...)...)
 	}

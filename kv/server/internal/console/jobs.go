@@ -1,6 +1,7 @@
 package console
 
 import (
+	"bytes"
 	"context"
 	"html/template"
 	"time"
@@ -32,7 +33,8 @@ type jobRow struct {
 	Attempts        int
 	Due             time.Time
 	Instance, Error string
-	Key, Preview    template.HTML
+	Key             []byte
+	Preview         template.HTML
 }
 
 // States returns the filters to choose from.
@@ -82,7 +84,7 @@ func (l *jobList) fill(ctx context.Context, db model.DB) error {
 		size += len(j.Message.Body)
 		l.Rows = append(l.Rows, jobRow{
 			Offset: j.Message.Offset, State: j.State, Attempts: j.Attempts, Due: j.Due, Instance: j.Instance,
-			Error: j.Error, Key: shortHTML(j.Message.Key), Preview: previewHTML(j.Message.Body),
+			Error: j.Error, Key: bytes.Clone(j.Message.Key), Preview: previewHTML(j.Message.Body),
 		})
 	}
 	return nil

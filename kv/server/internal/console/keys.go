@@ -222,6 +222,20 @@ type keyPage struct {
 	// Older is the address of further versions. Compacted reports that those have been removed.
 	Older     string
 	Compacted bool
+	// DeletedSince reports that the key was deleted after Revision.
+	DeletedSince bool
+	// Origin is nil unless the history has reached a revision at which the key did not exist.
+	Origin *keyOrigin
+}
+
+// keyOrigin is what precedes a key's history.
+type keyOrigin struct {
+	// Deleted is the revision of the key's last delete, or 0 if none was found. Compacted then reports that old
+	// revisions are gone, and Unsearched that the search has run out of time.
+	Deleted               uint64
+	Compacted, Unsearched bool
+	// Link is the address of the deleted value, or of the changes that were not searched.
+	Link string
 }
 
 type keyVersion struct {
@@ -237,7 +251,7 @@ func (v *visit) key() (any, error) {
 	r := service.Request{Op: service.OpGet, Key: key, Invalid: model.ValidateKey(key)}
 	return read(v, r, func(ctx context.Context, _ *service.Request, g service.Group) (*keyPage, error) {
 		p := &keyPage{value: x, Path: pathOf(key), Past: at != kv.Latest}
-		if err := p.readHistory(ctx, g.Store, key, cmp.Or(top, at)); err != nil {
+		if err := p.readHistory(ctx, g, key, cmp.Or(top, at)); err != nil {
 			return nil, err
 		}
 		found, err := g.Store.GetWith(ctx, key, kv.GetOptions{Level: kv.Local, Revision: at})
@@ -251,28 +265,60 @@ func (v *visit) key() (any, error) {
 		if !p.Found && err == nil && v.query.Has("download") {
 			err = errNotFound("the key does not exist")
 		}
+		if p.Found && p.Past {
+			p.DeletedSince, err = deletedSince(ctx, g.Store, p.Item)
+		}
 		return p, err
 	})
 }
 
+// deletedSince reports whether a version of a key was followed by a delete.
+func deletedSince(ctx context.Context, store *kv.Store, old kv.Item) (bool, error) {
+	now, err := store.GetWith(ctx, old.Key, kv.GetOptions{Level: kv.Local})
+	if errors.Is(err, kv.ErrNotFound) {
+		return true, nil
+	}
+	return now.Item.CreateRevision != old.CreateRevision, err
+}
+
 // readHistory reads the versions of a key from a revision back to the key's creation.
-func (p *keyPage) readHistory(ctx context.Context, store *kv.Store, key []byte, at kv.Revision) error {
+func (p *keyPage) readHistory(ctx context.Context, g service.Group, key []byte, at kv.Revision) error {
 	top := at
 	for size := 0; len(p.History) < historyRows && size < readBytes; {
-		found, err := store.GetWith(ctx, key, kv.GetOptions{Level: kv.Local, Revision: at})
-		if p.Compacted = errors.Is(err, kv.ErrCompacted); p.Compacted || errors.Is(err, kv.ErrNotFound) {
+		found, err := g.Store.GetWith(ctx, key, kv.GetOptions{Level: kv.Local, Revision: at})
+		switch {
+		case errors.Is(err, kv.ErrCompacted):
+			p.Compacted = true
 			return nil
-		} else if err != nil {
+		case errors.Is(err, kv.ErrNotFound):
+			return p.findOrigin(ctx, g, key, found.Revision+1)
+		case err != nil:
 			return err
 		}
 		row := keyRow{Item: found.Item, Preview: previewHTML(found.Item.Value), Size: len(found.Item.Value)}
 		row.Key, row.Value, top = nil, nil, cmp.Or(top, found.Revision)
 		p.History = append(p.History, keyVersion{row, p.v.Link("key", "key", key, "at", found.Revision, "top", top)})
 		if row.Version <= 1 || row.ModRevision <= 1 {
-			return nil
+			return p.findOrigin(ctx, g, key, row.ModRevision)
 		}
 		at, size = row.ModRevision-1, size+row.Size
 	}
 	p.Older = p.v.Link("key", "key", key, "at", at)
 	return nil
+}
+
+// findOrigin sets Origin. REQUIRES: the key does not exist at the revision below before.
+func (p *keyPage) findOrigin(ctx context.Context, g service.Group, key []byte, before kv.Revision) error {
+	if p.v.query.Has("download") {
+		return nil
+	}
+	deleted, complete, err := lastDelete(ctx, g, key, uint64(before))
+	compacted, _ := kvmachine.Revisions(g.Replica)
+	p.Origin = &keyOrigin{Deleted: deleted, Compacted: compacted > 0, Unsearched: !complete}
+	if deleted > 0 {
+		p.Origin.Link = p.v.Link("key", "key", key, "at", deleted-1)
+	} else if !complete {
+		p.Origin.Link = p.v.Link("changes", "prefix", key, "before", before)
+	}
+	return err
 }

@@ -86,7 +86,7 @@ func (v *visit) log() (any, error) {
 		}
 		f := window
 		first, end := boundsOf(g.Replica)
-		f.open(v, first, end)
+		f.open(v, g, first, end)
 		rest, err := f.readEach(func(index uint64) (feedRow, error) {
 			record, err := readEntry(ctx, g, index)
 			row := feedRow{Position: index, Time: record.Time, Size: len(record.Body),

@@ -156,7 +156,7 @@ func (v *visit) stream() (any, error) {
 		if generation != end.Info.Generation {
 			t.from = 0
 		}
-		t.open(v, end.Info.First, end.Info.Next)
+		t.open(v, g, end.Info.First, end.Info.Next)
 		rest, err := t.readEach(func(offset uint64) (feedRow, error) {
 			m, err := readMessage(ctx, g.Store, name, end.Info.Generation, offset)
 			link := v.Link("message", "name", name, "generation", end.Info.Generation, "offset", offset)

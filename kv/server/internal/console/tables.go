@@ -198,5 +198,8 @@ func (p *tablePage) describe(v *visit, row tableview.Row) tableRow {
 	}
 	r.Link = v.Link("key", "key", row.Item.Key, "as", format)
 	r.Preview = beginningHTML(value, rowBytes)
+	if format == "msgpack" {
+		r.Preview = decodedMark + r.Preview
+	}
 	return r
 }
