@@ -1,5 +1,6 @@
-# Three nodes on one machine, without TLS. See docs/operations/deploy.md.
+# Three nodes on one machine. See docs/operations/deploy.md.
 #
+#   export LEDGERKV_SECRET=$(ledgerkv secret)
 #   docker compose --file deploy/compose.yaml up --detach
 #   ledgerkv status --endpoints 127.0.0.1:7411,127.0.0.1:7421,127.0.0.1:7431
 name: ledgerkv
@@ -18,6 +19,9 @@ x-node: &node
     - --client=0.0.0.0:7411
     - --peer=0.0.0.0:7412
     - --admin=0.0.0.0:7413
+  environment:
+    LEDGERKV_SECRET: ${LEDGERKV_SECRET:?set it to the output of "ledgerkv secret"}
+    LEDGERKV_METRICS_TOKEN:  # for Prometheus; passed on if it is set
   restart: unless-stopped
   stop_grace_period: 15m  # to copy 4 GiB of stores, and for a last backup
   read_only: true

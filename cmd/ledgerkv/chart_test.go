@@ -4,6 +4,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -33,7 +34,14 @@ func tool(t *testing.T, name string, args ...string) ([]byte, error) {
 	return output, err
 }
 
-const chartDir = "../../deploy/helm"
+const (
+	chartDir = "../../deploy/helm"
+	// requiredValues precede the values of each test.
+	requiredValues = "image.tag=test,clusterSecretName=secret,"
+	// withoutTLS and withCertificates take the place of the secret.
+	withoutTLS       = "clusterSecretName=,insecure=true"
+	withCertificates = "clusterSecretName=,tls.secretName=certs"
+)
 
 // object has the fields of Kubernetes objects that the tests read.
 type object struct {
@@ -44,8 +52,9 @@ type object struct {
 	}
 	Data map[string]string
 	Spec struct {
-		Replicas int
-		Template struct {
+		Endpoints []scrape
+		Replicas  int
+		Template  struct {
 			Metadata struct{ Annotations map[string]string }
 			Spec     struct {
 				Containers []container
@@ -57,13 +66,26 @@ type object struct {
 }
 
 type container struct {
-	Args      []string
-	Env       []struct{ Name, Value string }
+	Args []string
+	Env  []struct {
+		Name, Value string
+		From        struct {
+			Secret secretKey `yaml:"secretKeyRef"`
+		} `yaml:"valueFrom"`
+	}
 	Readiness probe `yaml:"readinessProbe"`
 	Liveness  probe `yaml:"livenessProbe"`
 	Mounts    []struct {
 		Path string `yaml:"mountPath"`
 	} `yaml:"volumeMounts"`
+}
+
+type secretKey struct{ Name, Key string }
+
+// scrape is an endpoint of a ServiceMonitor.
+type scrape struct {
+	Path, Scheme  string
+	Authorization struct{ Credentials secretKey }
 }
 
 type probe struct {
@@ -78,10 +100,28 @@ type release struct {
 	bases   [2]int
 	objects map[string]object // by kind
 	pods    map[int]*proc
+	// image is the program of the pods that start next.
+	image string
+	// secrets has the keys of the Secrets that no pod mounts.
+	secrets map[secretKey]string
 }
 
 func newRelease(t *testing.T) *release {
-	return &release{t: t, dir: t.TempDir(), bases: [2]int{freeBase(t), freeBase(t)}, pods: map[int]*proc{}}
+	r := &release{
+		t: t, dir: t.TempDir(), bases: [2]int{freeBase(t), freeBase(t)}, pods: map[int]*proc{}, image: os.Args[0],
+		secrets: map[secretKey]string{{"metrics", "token"}: strings.TrimSpace(succeed(t, "secret"))},
+	}
+	require.NoError(t, os.MkdirAll(filepath.Dir(r.secretFile()), 0o700))
+	writeSecret(t, r.secretFile(), succeed(t, "secret"))
+	return r
+}
+
+func (r *release) secretFile() string { return filepath.Join(r.volume("/cluster-secret", 0), "secret") }
+
+// withSecret returns a session that has the cluster's secret, and the first three pods as its endpoints.
+func (r *release) withSecret() session {
+	endpoints := r.address(0, 0) + "," + r.address(1, 0) + "," + r.address(2, 0)
+	return session{t: r.t, endpoints: endpoints, flags: []string{"--secret-file", r.secretFile()}}
 }
 
 // upgrade lints and renders the chart, and starts the pods that are not running.
@@ -92,7 +132,7 @@ func (r *release) upgrade(values string) {
 
 // apply changes the objects, but no pod.
 func (r *release) apply(values string) {
-	_, err := tool(r.t, "helm", "lint", "--strict", chartDir, "--set=image.tag=test,"+values)
+	_, err := tool(r.t, "helm", "lint", "--strict", chartDir, "--set="+requiredValues+values)
 	require.NoError(r.t, err)
 	rendered, err := r.render(values)
 	require.NoError(r.t, err)
@@ -138,14 +178,14 @@ func (r *release) reconcile() {
 func (r *release) awaitProbes(pod int, c container) {
 	r.pods[pod].line(r.t, fmt.Sprintf("ledgerkv-%d pid=", pod))
 	for _, p := range []probe{c.Liveness, c.Readiness} {
-		eventually(r.t, fmt.Sprintf("%s of pod %d", p.Get.Path, pod), func() bool {
-			if p.Get.Scheme == "HTTPS" {
-				return securePage(r.address(pod, 2), p.Get.Path) == "ok\n"
-			}
-			code, _ := page(r.t, r.address(pod, 2), p.Get.Path)
-			return code == http.StatusOK
-		})
+		eventually(r.t, fmt.Sprintf("%s of pod %d", p.Get.Path, pod), func() bool { return r.probe(pod, p) == http.StatusOK })
 	}
+}
+
+// probe returns the status that a kubelet gets.
+func (r *release) probe(pod int, p probe) int {
+	code, _ := adminPage(r.t, p.Get.Scheme, r.address(pod, 2), p.Get.Path, "")
+	return code
 }
 
 func (r *release) start(pod int, c container) *proc {
@@ -154,13 +194,18 @@ func (r *release) start(pod int, c container) *proc {
 	for _, a := range c.Args {
 		args = append(args, local.Replace(a))
 	}
-	return start(r.t, args...)
+	var env []string
+	for _, variable := range c.Env {
+		value := cmp.Or(r.secrets[variable.From.Secret], local.Replace(variable.Value))
+		env = append(env, variable.Name+"="+value)
+	}
+	return startWith(r.t, env, r.image, args...)
 }
 
 // mount prepares a pod's volumes, and returns what translates its paths and addresses.
 func (r *release) mount(pod int, c container) *strings.Replacer {
 	name := fmt.Sprintf("ledgerkv-%d", pod)
-	places := []string{"$(POD)", name}
+	places := []string{"$(POD)", name, "127.0.0.1:7411", r.address(pod, 0)}
 	for _, m := range c.Mounts {
 		require.NoError(r.t, os.MkdirAll(r.volume(m.Path, pod), 0o700))
 		places = append(places, m.Path, r.volume(m.Path, pod))
@@ -208,7 +253,7 @@ func awaitVoters(s session, n int) {
 func TestChartScalesAndRejoins(t *testing.T) {
 	t.Parallel()
 	r := newRelease(t)
-	s := session{t: t, endpoints: r.address(0, 0) + "," + r.address(1, 0) + "," + r.address(2, 0)}
+	s := r.withSecret()
 	r.upgrade("replicas=3")
 	s.good("put", "order", "paid")
 	before := r.objects["StatefulSet"].Spec.Template
@@ -233,7 +278,7 @@ func TestChartWithAClusterIDFoundsNoSecondCluster(t *testing.T) {
 	t.Parallel()
 	r := newRelease(t)
 	r.upgrade("replicas=3")
-	id := session{t: t, endpoints: r.address(0, 0)}.awaitCatalog(3)
+	id := r.withSecret().awaitCatalog(3)
 	r.upgrade("replicas=3,clusterID=" + id)
 	r.kill(0, 1, 2)
 	for pod := range 3 {
@@ -242,7 +287,7 @@ func TestChartWithAClusterIDFoundsNoSecondCluster(t *testing.T) {
 	}
 	for pod := range 3 {
 		eventually(t, "the pod has reached the others, and founds no cluster", func() bool {
-			code, text := page(t, r.address(pod, 2), "/readyz")
+			code, text := adminPage(t, "https", r.address(pod, 2), "/readyz", "")
 			require.Equal(t, http.StatusServiceUnavailable, code)
 			return strings.Contains(text, "expects cluster "+id) && !strings.Contains(text, "connection refused")
 		})
@@ -252,7 +297,8 @@ func TestChartWithAClusterIDFoundsNoSecondCluster(t *testing.T) {
 func TestChartGrowsFromOneNode(t *testing.T) {
 	t.Parallel()
 	r := newRelease(t)
-	s := session{t: t, endpoints: r.address(0, 0) + "," + r.address(1, 0)}
+	s := r.withSecret()
+	s.endpoints = r.address(0, 0) + "," + r.address(1, 0)
 	r.upgrade("replicas=1,initialReplicas=1")
 	s.good("put", "order", "paid")
 	r.upgrade("replicas=3,initialReplicas=1")
@@ -275,14 +321,13 @@ func TestChartWithAllFeatures(t *testing.T) {
 		made := run(append(append([]string{"cert"}, args...), "--dir", certs)...)
 		require.Zero(t, made.status, made.err)
 	}
-	r.upgrade("replicas=5,tls.secretName=certs,etcd.enabled=true,serviceMonitor.enabled=true,backup.claimName=backups," +
+	r.upgrade(withCertificates + ",replicas=5,etcd.enabled=true," + withMonitoring + ",backup.claimName=backups," +
 		"backup.interval=200ms,config.limits.cache_bytes=16Mi,separateMachines=false")
-	require.Contains(t, r.objects, "ServiceMonitor")
 	s := session{t: t, endpoints: r.address(4, 0), flags: []string{"--tls-ca", filepath.Join(certs, "ca.crt"),
 		"--tls-cert", filepath.Join(certs, "root.crt"), "--tls-key", filepath.Join(certs, "root.key")}}
 	awaitVoters(s, 5)
 	s.good("put", "order", "paid")
-	require.Contains(t, securePage(r.address(4, 2), "/metrics"), "ledgerkv_certificate_expiry_time_seconds")
+	require.Contains(t, r.scrape(4), "ledgerkv_certificate_expiry_time_seconds")
 	require.Contains(t, securePage(r.address(4, 3), "/health"), "certificate required", "the etcd port has TLS")
 	eventually(t, "a backup", func() bool { return run("backup", "verify", r.volume("/backup", 0)).status == 0 })
 }
@@ -301,19 +346,19 @@ func TestChartRefusesWrongValues(t *testing.T) {
 		"backup.to=/backups":      "must be a URL",
 		"config.cluster=mine":     "config.cluster is set by the chart",
 
-		"voters=3":                                      "voters needs clusterSecretName",
+		withoutTLS + ",voters=3":                        "voters needs clusterSecretName",
 		"voters=2,clusterSecretName=s":                  "voters",
 		"voters=5,clusterSecretName=s":                  "cannot be less than voters",
 		"voters=3,clusterSecretName=s,tls.secretName=c": "set tls.onlyCA",
-		"tls.secretName=c,tls.onlyCA=true":              "tls.onlyCA needs",
+		withCertificates + ",tls.onlyCA=true":           "tls.onlyCA needs",
 	} {
-		_, err := tool(t, "helm", "template", "ledgerkv", chartDir, "--set=image.tag=test", "--set="+values)
+		_, err := tool(t, "helm", "template", "ledgerkv", chartDir, "--set="+requiredValues+values)
 		require.ErrorContains(t, err, reason, values)
 	}
 }
 
 func TestChartKeepsTheInstanceOfARecreatedPod(t *testing.T) {
-	rendered, err := newRelease(t).render("serviceMonitor.enabled=true")
+	rendered, err := newRelease(t).render(withMonitoring)
 	require.NoError(t, err)
 	require.Regexp(t, `\[__meta_kubernetes_namespace, __meta_kubernetes_pod_name\]\s+separator: /\s+targetLabel: instance`,
 		string(rendered))

@@ -16,6 +16,7 @@ import (
 	"filippo.io/age"
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/config"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/connect"
 )
 
@@ -73,7 +74,7 @@ func (r *release) render(values string) ([]byte, error) {
 		_ = json.NewEncoder(w).Encode(answer)
 	}))
 	defer server.Close()
-	return tool(r.t, "helm", "template", "ledgerkv", chartDir, "--namespace=shop", "--set=image.tag=test,"+values,
+	return tool(r.t, "helm", "template", "ledgerkv", chartDir, "--namespace=shop", "--set="+requiredValues+values,
 		"--dry-run=server", "--take-ownership", "--disable-openapi-validation",
 		"--kubeconfig="+os.DevNull, "--kube-apiserver="+server.URL)
 }
@@ -99,13 +100,16 @@ func (r *release) runJob(pod, status int) {
 	require.Equal(r.t, status, job.end(r.t), job.errs.String())
 }
 
-// exec returns a session with the endpoints that "kubectl exec" has in a pod.
+// exec returns a session with the endpoints and the secret that "kubectl exec" has in a pod.
 func (r *release) exec(pod int) session {
 	c := r.objects["StatefulSet"].Spec.Template.Spec.Containers[0]
 	s := session{t: r.t}
 	for _, variable := range c.Env {
-		if variable.Name == connect.EndpointsVariable {
+		switch variable.Name {
+		case connect.EndpointsVariable:
 			s.endpoints = strings.Replace(variable.Value, "127.0.0.1:7411", r.address(pod, 0), 1)
+		case config.SecretFileVariable:
+			s.flags = []string{"--secret-file", filepath.Join(r.dir, variable.Value)}
 		}
 	}
 	require.Equal(r.t, r.address(pod, 0), s.endpoints)
@@ -164,7 +168,7 @@ func TestChartRestoresToATime(t *testing.T) {
 	require.Equal(t, "paid", s.good("get", "order"))
 
 	taken := run("backup", "create", "--take-over", r.volume("/backup", 0), "--recipient", recipient,
-		"--endpoints", s.endpoints, "--timeout", patience.String())
+		"--endpoints", s.endpoints, "--secret-file", r.secretFile(), "--timeout", patience.String())
 	require.Zero(t, taken.status, taken.err)
 	r.awaitArchived(s.good("put", "order", "shipped"))
 	r.loseVolume(0)
@@ -205,7 +209,7 @@ func TestChartRestoresWhenAllVolumesAreLost(t *testing.T) {
 
 func TestChartRecoversFromOnePod(t *testing.T) {
 	t.Parallel()
-	for _, values := range []string{"initialReplicas=3", "initialReplicas=1"} {
+	for _, values := range []string{"initialReplicas=3", "initialReplicas=1," + withoutTLS} {
 		t.Run(values, func(t *testing.T) {
 			r := newRelease(t)
 			r.upgrade(values)
@@ -215,10 +219,8 @@ func TestChartRecoversFromOnePod(t *testing.T) {
 			r.loseVolume(2) // Once it is ready again, it has the write.
 			awaitVoters(s, 3)
 			r.kill(0, 1)
-			eventually(t, "no pod is ready", func() bool {
-				code, _ := page(t, r.address(2, 2), "/readyz")
-				return code == http.StatusServiceUnavailable
-			})
+			readiness := r.objects["StatefulSet"].Spec.Template.Spec.Containers[0].Readiness
+			eventually(t, "no pod is ready", func() bool { return r.probe(2, readiness) == http.StatusServiceUnavailable })
 			require.Contains(t, s.good("status"), "ledgerkv-2")
 
 			r.upgrade(values + ",recovery.action=stop")

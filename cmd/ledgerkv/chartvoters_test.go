@@ -4,23 +4,12 @@ package main
 
 import (
 	"fmt"
-	"os"
-	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 )
-
-// withSecret creates the cluster's Secret, and returns a session that uses it.
-func (r *release) withSecret() session {
-	dir := r.volume("/cluster-secret", 0)
-	require.NoError(r.t, os.MkdirAll(dir, 0o700))
-	file := writeSecret(r.t, filepath.Join(dir, "secret"), run("secret").out)
-	endpoints := r.address(0, 0) + "," + r.address(1, 0) + "," + r.address(2, 0)
-	return session{t: r.t, endpoints: endpoints, flags: []string{"--secret-file", file}}
-}
 
 // stop ends pods at the same time, as a StatefulSet does when it shrinks.
 func (r *release) stop(pods ...int) {
@@ -34,12 +23,16 @@ func (r *release) stop(pods ...int) {
 }
 
 // roll upgrades the release, and replaces one pod after another.
-func (r *release) roll(values string) {
+func (r *release) roll(values string) { r.rollWhile(values, func() {}) }
+
+// rollWhile is like roll, and calls work whenever a pod is down.
+func (r *release) rollWhile(values string, work func()) {
 	r.apply(values)
 	set := r.objects["StatefulSet"].Spec
 	c := set.Template.Spec.Containers[0]
 	for pod := set.Replicas - 1; pod >= 0; pod-- {
 		r.stop(pod)
+		work()
 		r.pods[pod] = r.start(pod, c)
 		r.awaitProbes(pod, c)
 	}
@@ -49,7 +42,7 @@ func TestChartScalesWithoutMembershipCommands(t *testing.T) {
 	t.Parallel()
 	r := newRelease(t)
 	s := r.withSecret()
-	const values = "voters=3,clusterSecretName=secret,serviceMonitor.enabled=true"
+	const values = "voters=3,clusterSecretName=secret," + withMonitoring
 	r.upgrade(values)
 	require.Contains(t, fmt.Sprint(r.objects["StatefulSet"]), "LEDGERKV_SERVER_ZONE")
 	require.NotContains(t, r.objects["ConfigMap"].Data["node.json"], "allow_join")
@@ -105,7 +98,7 @@ func TestChartMovesFromCertificatesToAutomaticMembership(t *testing.T) {
 	for pod := range 3 {
 		runCert(t, certs, "node", fmt.Sprintf("ledgerkv-%d", pod), "127.0.0.1")
 	}
-	r.upgrade("tls.secretName=certs")
+	r.upgrade(withCertificates)
 	r.roll("tls.secretName=certs,clusterSecretName=secret")
 	r.roll("tls.secretName=certs,clusterSecretName=secret,tls.onlyCA=true")
 	s.good("put", "order", "paid")

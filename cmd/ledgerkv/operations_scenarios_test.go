@@ -61,8 +61,8 @@ var scenarios = map[string]scenario{
 				o.startCluster(3, "--voters", "3", "--secret-file", o.path("orders.secret"))
 			},
 			"ledgerkv status --endpoints": func(o *operator) {
-				o.prelude += "unset LEDGERKV_SECRET_FILE\n" // as the page does
-				o.startCluster(3)
+				// The page begins a new shell here. Its export would make a new secret for each command.
+				o.prelude += "unset LEDGERKV_SECRET_FILE; LEDGERKV_SECRET=$(<orders.secret)\n"
 			},
 		},
 	},

@@ -6,8 +6,14 @@ image:
   pullPolicy: IfNotPresent
   pullSecrets: []
 
+# One of clusterSecretName, tls.secretName and insecure is required.
 # A Secret whose key "secret" holds the output of "ledgerkv secret". It enables TLS, and admits new nodes.
 clusterSecretName: ""
+# Run without TLS. Every pod that reaches the nodes can then read and change all data.
+insecure: false
+# A Secret whose key "token" holds a bearer token that reads only /metrics. With TLS, the ServiceMonitor needs it.
+metricsSecretName: ""
+
 # With 1, 3, 5, 7 or 9, that many nodes vote, and the cluster manages its members. Needs clusterSecretName.
 voters: 0
 # Set this with voters, and leave it set, if the cluster was installed without voters.

@@ -1,5 +1,6 @@
 # Three nodes of LedgerKV. docs/operations/kubernetes.md explains the settings, and the Helm chart that offers more.
 #
+#   ledgerkv secret | kubectl create secret generic ledgerkv-secret --namespace NAMESPACE --from-file secret=/dev/stdin
 #   kubectl apply --namespace NAMESPACE --filename ledgerkv.yaml
 apiVersion: v1
 kind: Service
@@ -85,17 +86,21 @@ spec:
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
             - name: NAMESPACE
               valueFrom: {fieldRef: {fieldPath: metadata.namespace}}
+            - name: LEDGERKV_SECRET_FILE     # for the node, and for commands in kubectl exec
+              value: /cluster-secret/secret
+            - name: LEDGERKV_METRICS_TOKEN   # for Prometheus
+              valueFrom: {secretKeyRef: {name: ledgerkv-metrics, key: token, optional: true}}
           ports:
             - {name: client, containerPort: 7411}
             - {name: peer, containerPort: 7412}
             - {name: admin, containerPort: 7413}
           livenessProbe:
-            httpGet: {path: /livez, port: admin}
+            httpGet: {path: /livez, port: admin, scheme: HTTPS}
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
           readinessProbe:
-            httpGet: {path: /readyz, port: admin}
+            httpGet: {path: /readyz, port: admin, scheme: HTTPS}
             periodSeconds: 2
             timeoutSeconds: 2
           resources:
@@ -105,9 +110,11 @@ spec:
             - {name: data, mountPath: /data}
             - {name: tmp, mountPath: /tmp}
             - {name: config, mountPath: /etc/ledgerkv, readOnly: true}
+            - {name: cluster-secret, mountPath: /cluster-secret, readOnly: true}
       volumes:
         - {name: tmp, emptyDir: {}}
         - {name: config, configMap: {name: ledgerkv}}
+        - {name: cluster-secret, secret: {secretName: ledgerkv-secret, defaultMode: 288}}   # 0440
   volumeClaimTemplates:
     - metadata:
         name: data

@@ -4,6 +4,7 @@
 {{- $replicas := int .Values.replicas -}}
 {{- $initial := int .Values.initialReplicas -}}
 {{- $previous := lookup "v1" "ConfigMap" .Release.Namespace $name -}}
+{{- include "ledgerkv.checkSecurity" (list . $previous) -}}
 {{- if not .Values.voters -}}
 {{- if dig "data" "node.json" "" $previous }}{{ fail "voters cannot return to 0, because any pod may vote by now" }}{{ end -}}
 {{- if eq (mod $replicas 2) 0 -}}

@@ -1,4 +1,8 @@
 {{- if .Values.serviceMonitor.enabled }}
+{{- $open := eq ((.Values.config.admin_access).metrics | default "") "open" }}
+{{- if and (include "ledgerkv.usesTLS" .) (not .Values.metricsSecretName) (not $open) }}
+{{- fail "with TLS, the ServiceMonitor needs a token: run 'kubectl create secret generic ledgerkv-metrics --from-literal token=\"$(ledgerkv secret)\"', and set metricsSecretName=ledgerkv-metrics" }}
+{{- end }}
 apiVersion: monitoring.coreos.com/v1
 kind: ServiceMonitor
 metadata:
@@ -16,6 +20,10 @@ spec:
           sourceLabels: [__meta_kubernetes_namespace, __meta_kubernetes_pod_name]
           separator: /
           targetLabel: instance
+      {{- with .Values.metricsSecretName }}
+      authorization:
+        credentials: {name: {{ . | quote }}, key: token}
+      {{- end }}
       {{- if include "ledgerkv.certificates" . }}
       scheme: https
       tlsConfig:
@@ -24,6 +32,6 @@ spec:
           secret: {name: {{ .Values.tls.secretName | quote }}, key: ca.crt}
       {{- else if .Values.clusterSecretName }}
       scheme: https
-      tlsConfig: {insecureSkipVerify: true}   # no Secret has the CA, and Prometheus sends no credentials
+      tlsConfig: {insecureSkipVerify: true}   # no Secret has the CA, and the token reads only metrics
       {{- end }}
 {{- end }}

@@ -1,5 +1,5 @@
 {{- $name := include "ledgerkv.name" . -}}
-{{- $scheme := or .Values.tls.secretName .Values.clusterSecretName | empty | ternary "HTTP" "HTTPS" -}}
+{{- $scheme := include "ledgerkv.usesTLS" . | empty | ternary "HTTP" "HTTPS" -}}
 {{- /* A cached answer of DNS may be the pod's previous address. Certificates name the Service, but not 127.0.0.1. */ -}}
 {{- $certificates := include "ledgerkv.certificates" . -}}
 {{- $self := empty $certificates | ternary "127.0.0.1" (printf "%s.%s.svc" $name .Release.Namespace) -}}
@@ -53,6 +53,14 @@ spec:
             {{- if .Values.clusterSecretName }}
             - name: LEDGERKV_SECRET_FILE   # for the same commands
               value: /cluster-secret/secret
+            {{- end }}
+            {{- if .Values.insecure }}
+            - name: LEDGERKV_INSECURE   # --insecure, in a form that older images ignore
+              value: "true"
+            {{- end }}
+            {{- with .Values.metricsSecretName }}
+            - name: LEDGERKV_METRICS_TOKEN
+              valueFrom: {secretKeyRef: {name: {{ . | quote }}, key: token}}
             {{- end }}
             {{- $zone := hasKey .Values "zoneLabel" | ternary .Values.zoneLabel "topology.kubernetes.io/zone" }}
             {{- if .Values.restartsInPlace }}

@@ -145,7 +145,7 @@ func TestKubernetesWithHelm(t *testing.T) {
 		"--controllers=statefulset,serviceaccount,garbagecollector", "--leader-elect=false", "--secure-port=0")
 	for name, test := range map[string]func(*testing.T, *release){
 		"storage": growsVolumes, "rollback": guardsRollbacks, "voters": guardsRollbacksWithVoters,
-		"manifest": admitsThePlainManifest,
+		"manifest": admitsThePlainManifest, "secret": movesToASecret,
 	} {
 		t.Run(name, func(t *testing.T) { test(t, newRelease(t, api, name)) })
 	}
@@ -154,7 +154,8 @@ func TestKubernetesWithHelm(t *testing.T) {
 func growsVolumes(t *testing.T, r *release) {
 	r.api.must(t, http.MethodPost, "/apis/storage.k8s.io/v1/storageclasses",
 		`{"metadata": {"name": "grows"}, "provisioner": "example.com/none", "allowVolumeExpansion": true}`)
-	notes := r.helm("install", chart, "--set=image.tag=20260301,replicas=1,initialReplicas=1,storage.className=grows")
+	notes := r.helm("install", chart, "--set=image.tag=20260301,replicas=1,initialReplicas=1,clusterSecretName=s",
+		"--set=storage.className=grows")
 	require.NotContains(t, notes, "--cascade=orphan")
 	first := r.pod(0)
 	require.Equal(t, "ledgerkv:20260301", first.Spec.Containers[0].Image)
@@ -179,7 +180,7 @@ func growsVolumes(t *testing.T, r *release) {
 }
 
 func guardsRollbacks(t *testing.T, r *release) {
-	r.helm("install", chart, "--set=image.tag=a,replicas=1,initialReplicas=1")
+	r.helm("install", chart, "--set=image.tag=a,replicas=1,initialReplicas=1,clusterSecretName=s")
 	r.upgrade("replicas=3")
 	r.refusesRollback("1")
 	r.refusesRollback("1")
@@ -206,6 +207,25 @@ func guardsRollbacksWithVoters(t *testing.T, r *release) {
 	r.refusesRollback("2")
 	r.helm("rollback", "3")
 	require.Equal(t, 3, r.get(r.statefulSet()).Spec.Replicas)
+}
+
+func movesToASecret(t *testing.T, r *release) {
+	const values = "--set=image.tag=a,replicas=1,initialReplicas=1"
+	out, err := r.try("install", chart, values)
+	require.Error(t, err, out)
+	require.Contains(t, out, "the nodes need a secret")
+	require.Contains(t, r.helm("install", chart, values+",insecure=true"), "TLS is not required")
+	for change, advice := range map[string]string{
+		"insecure=false":      "upgrade with insecure=true",
+		"clusterSecretName=s": "first upgrade with config.tls.accept_plain=true",
+	} {
+		out, err := r.try("upgrade", chart, "--reuse-values", "--set="+change)
+		require.Error(t, err, out)
+		require.Contains(t, out, advice)
+	}
+	require.Contains(t, r.upgrade("clusterSecretName=s,config.tls.accept_plain=true"), "TLS is not required")
+	require.NotContains(t, r.upgrade("insecure=false,config.tls.accept_plain=false"), "TLS is not required")
+	require.NotContains(t, string(r.api.must(t, http.MethodGet, r.statefulSet(), "")), "LEDGERKV_INSECURE")
 }
 
 func admitsThePlainManifest(t *testing.T, r *release) {

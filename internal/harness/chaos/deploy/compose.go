@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"net/http"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -29,7 +30,7 @@ func guideCompose() recipe {
 			return err
 		}
 		return awaitReplicas(ctx, func(ctx context.Context) error {
-			addresses, err := readyContainers(ctx, "orders", 8080, count)
+			addresses, err := readyContainers(ctx, "orders", 8080, count, writeClient)
 			if err == nil && count > 0 {
 				t.entries.Store(&addresses)
 			}
@@ -79,18 +80,21 @@ func serverCompose() recipe {
 	t := &traffic{shop: servers}
 	nodes := []string{"n1", "n2", "n3"}
 	endpoints := []string{"127.0.0.1:7411", "127.0.0.1:7421", "127.0.0.1:7431"}
+	secret := newSecret()
+	token := newSecret()
+	variables := filepath.Join(os.Getenv("SANDBOX"), "ledgerkv.env")
 	changes := "services:\n"
 	for _, node := range nodes {
 		changes += fmt.Sprintf("  %s: {image: 'localhost/ledgerkv:1', pull_policy: never, ", node)
 		changes += fmt.Sprintf("mem_limit: %d, memswap_limit: %d}\n", serverMemory, serverMemory)
 	}
 	compose := func(ctx context.Context, count int, args ...string) error {
-		program := []string{"docker-compose", "--file", "deploy/compose.yaml", "--file", "-"}
+		program := []string{"docker-compose", "--env-file", variables, "--file", "deploy/compose.yaml", "--file", "-"}
 		if _, err := command(ctx, changes, append(program, args...)...); err != nil {
 			return err
 		}
 		return awaitReplicas(ctx, func(ctx context.Context) error {
-			_, err := readyContainers(ctx, "ledgerkv", 7413, count)
+			_, err := readyContainers(ctx, "ledgerkv", 7413, count, adminClient(""))
 			return err
 		})
 	}
@@ -99,7 +103,11 @@ func serverCompose() recipe {
 	}
 	steps := []recipeStep{
 		{name: "start", run: func(ctx context.Context) (err error) {
-			servers.client, err = client.Open(client.Options{Endpoints: endpoints})
+			text := fmt.Sprintf("LEDGERKV_SECRET=%s\nLEDGERKV_METRICS_TOKEN=%s\n", secret, token)
+			if err := os.WriteFile(variables, []byte(text), 0o600); err != nil {
+				return err
+			}
+			servers.client, err = client.Open(client.Options{Endpoints: endpoints, Secret: secret})
 			if err != nil {
 				return err
 			}
@@ -127,7 +135,7 @@ func serverCompose() recipe {
 		}},
 	}
 	check := func(ctx context.Context) ([]string, error) {
-		if err := checkMemoryLimit(ctx, "127.0.0.1:7413"); err != nil {
+		if err := checkMemoryLimit(ctx, "127.0.0.1:7413", token); err != nil {
 			return nil, err
 		}
 		return endpoints[:1], checkContainers(ctx, "ledgerkv")
@@ -142,13 +150,14 @@ func listContainers(ctx context.Context, project, format string) (string, error)
 }
 
 // readyContainers returns where a port of each container is published, if there are count and all are ready there.
-func readyContainers(ctx context.Context, project string, port, count int) (addresses []string, err error) {
+func readyContainers(ctx context.Context, project string, port, count int, c *http.Client) ([]string, error) {
 	list, err := listContainers(ctx, project, "{{.Ports}}")
 	if err != nil {
 		return nil, err
 	}
+	var addresses []string
 	for _, match := range regexp.MustCompile(fmt.Sprintf(`([\d.:]+)->%d/`, port)).FindAllStringSubmatch(list, -1) {
-		if _, err := fetch(ctx, writeClient, "GET", match[1]+"/readyz", nil); err != nil {
+		if _, err := fetch(ctx, c, "GET", match[1]+"/readyz", nil); err != nil {
 			return nil, err
 		}
 		addresses = append(addresses, match[1])
@@ -174,8 +183,8 @@ func checkContainers(ctx context.Context, project string) error {
 }
 
 // checkMemoryLimit returns an error unless the server at the admin port has found its container's limit.
-func checkMemoryLimit(ctx context.Context, admin string) error {
-	metrics, err := fetch(ctx, writeClient, "GET", admin+"/metrics", nil)
+func checkMemoryLimit(ctx context.Context, admin, token string) error {
+	metrics, err := fetch(ctx, adminClient(token), "GET", admin+"/metrics", nil)
 	if err != nil {
 		return err
 	}

@@ -28,7 +28,7 @@ spec: {limits: [{type: Container, defaultRequest: {cpu: 50m}, default: {%s}}]}
 apiVersion: v1
 kind: Secret
 metadata: {name: orders}
-stringData: {secret: %q}
+stringData: {secret: %q, token: %q}
 ---
 apiVersion: v1
 kind: PersistentVolumeClaim
@@ -39,6 +39,8 @@ spec: {accessModes: [ReadWriteMany], resources: {requests: {storage: 1Gi}}}
 // namespace has one recipe's pods.
 type namespace struct {
 	name, secret string
+	// token reads the chart's metrics.
+	token string
 	// workload is the object that owns the pods, such as deployment/orders.
 	workload string
 	// limits are those of each container, such as "cpu: 200m".
@@ -82,7 +84,7 @@ func guideRecipe(name, kind, limits string, deletions int) recipe {
 
 // chartRecipe deploys the chart as docs/operations/kubernetes.md does, but on one small machine.
 func chartRecipe() recipe {
-	n := &namespace{name: "chart", secret: newSecret(), workload: "statefulset/ledgerkv"}
+	n := &namespace{name: "chart", secret: newSecret(), token: newSecret(), workload: "statefulset/ledgerkv"}
 	n.service = "ledgerkv"
 	n.port = "7411"
 	servers := &serverShop{}
@@ -90,6 +92,7 @@ func chartRecipe() recipe {
 	apply := func(ctx context.Context, tag string) error {
 		err := n.run(ctx, "", "helm", "upgrade", "--install", "ledgerkv", "deploy/helm",
 			"--set", "image.repository=localhost/ledgerkv,voters=3,clusterSecretName=orders,image.tag="+tag,
+			"--set", "metricsSecretName=orders",
 			"--set", "separateMachines=false,zoneLabel=,resources.requests.cpu=50m,resources.requests.memory=128Mi")
 		if err != nil || servers.client != nil {
 			return err
@@ -105,6 +108,8 @@ func chartRecipe() recipe {
 		pods, err := n.pods(ctx)
 		for _, p := range pods {
 			err = errors.Join(err, n.run(ctx, "", "kubectl", "exec", p.Metadata.Name, "--", "/ledgerkv", "status"))
+			_, scrapeErr := fetch(ctx, adminClient(n.token), "GET", p.Status.PodIP+":7413/metrics", nil)
+			err = errors.Join(err, scrapeErr)
 		}
 		return *n.traffic.entries.Load(), err
 	}
@@ -135,7 +140,7 @@ func (n *namespace) run(ctx context.Context, input, program string, args ...stri
 }
 
 func (n *namespace) start(ctx context.Context, apply func(context.Context, string) error) error {
-	objects := fmt.Sprintf(namespaceObjects, n.name, n.limits, n.secret)
+	objects := fmt.Sprintf(namespaceObjects, n.name, n.limits, n.secret, n.token)
 	if err := n.run(ctx, objects, "kubectl", "create", "--filename", "-"); err != nil {
 		return err
 	}

@@ -1,0 +1,84 @@
+//go:build deploy
+
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"net/http"
+	"os"
+	"strconv"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+const withMonitoring = "serviceMonitor.enabled=true,metricsSecretName=metrics"
+
+// scrape returns the metrics that Prometheus gets from a pod with the ServiceMonitor.
+func (r *release) scrape(pod int) string {
+	e := r.objects["ServiceMonitor"].Spec.Endpoints[0]
+	token := r.secrets[e.Authorization.Credentials]
+	code, text := adminPage(r.t, cmp.Or(e.Scheme, "http"), r.address(pod, 2), e.Path, token)
+	require.Equal(r.t, http.StatusOK, code, text)
+	return text
+}
+
+func TestChartRunsWithoutTLSOnlyOnRequest(t *testing.T) {
+	t.Parallel()
+	r := newRelease(t)
+	r.refuses("clusterSecretName=", "the nodes need a secret")
+	r.refuses("clusterSecretName=,insecure=null", "the nodes need a secret") // as with --reuse-values
+	r.refuses("clusterSecretName=,insecure=no", "insecure")
+	r.refuses("insecure=true", "set insecure=false")
+	r.apply("replicas=3")
+	require.NotContains(t, r.objects, "Secret")
+	require.NotContains(t, fmt.Sprint(r.objects), "LEDGERKV_INSECURE")
+	r.refuses("clusterSecretName=", "the nodes need a secret")
+	r.apply(withoutTLS)
+	require.Contains(t, fmt.Sprint(r.objects["StatefulSet"]), "LEDGERKV_INSECURE true")
+	require.NotContains(t, fmt.Sprint(r.objects), "insecure", "release 0.11 refuses the flag and the setting")
+}
+
+func TestChartIsMonitoredWithATokenThatReadsOnlyMetrics(t *testing.T) {
+	t.Parallel()
+	r := newRelease(t)
+	const one = "replicas=1,initialReplicas=1,"
+	r.refuses(one+"serviceMonitor.enabled=true", "set metricsSecretName")
+	r.refuses(one+"serviceMonitor.enabled=true,"+withCertificates, "set metricsSecretName")
+	r.upgrade(one + withMonitoring)
+	require.Contains(t, r.scrape(0), "ledgerkv_")
+
+	r.roll(one + "serviceMonitor.enabled=true,config.admin_access.metrics=open")
+	require.Contains(t, r.scrape(0), "ledgerkv_")
+}
+
+// With -released, the cluster starts with that program.
+func TestChartMovesToASecretWithoutDowntime(t *testing.T) {
+	t.Parallel()
+	r := newRelease(t)
+	secured := r.withSecret()
+	plain := session{t: t, endpoints: secured.endpoints}
+	writes := 0
+	write := func(s session) func() {
+		return func() {
+			writes++
+			s.good("put", "order", strconv.Itoa(writes))
+		}
+	}
+	r.image = cmp.Or(*released, os.Args[0])
+	r.upgrade(withoutTLS + ",serviceMonitor.enabled=true")
+	r.refuses("clusterSecretName=,insecure=null", "upgrade with insecure=true") // the values of an earlier chart
+	r.refuses("clusterSecretName=secret", "first upgrade with config.tls.accept_plain=true")
+	r.refuses(withCertificates, "first upgrade with config.tls.accept_plain=true")
+	r.image = os.Args[0]
+	r.rollWhile(withoutTLS+",serviceMonitor.enabled=true", write(plain))
+	require.Contains(t, r.scrape(0), "ledgerkv_")
+
+	r.rollWhile(withMonitoring+",insecure=true,config.tls.accept_plain=true", write(plain))
+	require.Contains(t, r.scrape(0), "ledgerkv_")
+	r.rollWhile(withMonitoring+",insecure=false,config.tls.accept_plain=false", write(secured))
+	require.Contains(t, r.scrape(0), "ledgerkv_")
+	require.Equal(t, strconv.Itoa(writes), secured.good("get", "order"))
+	require.Contains(t, plain.run("get", "order").err, "accepts only TLS")
+}
