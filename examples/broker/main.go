@@ -4,6 +4,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"flag"
@@ -12,6 +13,7 @@ import (
 	"os"
 	"os/signal"
 	"runtime/debug"
+	"strconv"
 	"strings"
 	"syscall"
 
@@ -20,7 +22,7 @@ import (
 
 const usage = `usage:
   broker dev                              run a name server and three brokers on loopback
-  broker namesrv [-listen :9876]          run a name server
+  broker namesrv [-listen HOST:PORT]      run a name server, by default on port 9876
   broker -c FILE [-page 127.0.0.1:8080]   run a broker from a RocketMQ configuration file, with a status page
   broker promote -c FILE                  promote a slave whose master is lost, and run it
   broker send TOPIC TEXT                  send a message
@@ -32,6 +34,9 @@ to 127.0.0.1:9876.
 
 namesrv, send and receive take -tls FILE, a file of RocketMQ's tls.* settings. send and receive sign
 their requests with $ROCKETMQ_ACCESS_KEY and $ROCKETMQ_SECRET_KEY.
+
+Off loopback, a broker's client port needs accounts or required certificates. Replication and the name
+server need required certificates. -insecure, or LEDGERKV_INSECURE=true, opens them to anyone instead.
 `
 
 func main() {
@@ -63,9 +68,14 @@ func run(ctx context.Context, args []string) error {
 	var file, page, listen, servers, tlsFile string
 	flags := flag.NewFlagSet("broker", flag.ContinueOnError)
 	flags.Usage = func() {}
+	insecure, err := strconv.ParseBool(cmp.Or(os.Getenv(insecureVariable), "false"))
+	if err != nil {
+		return fmt.Errorf("%s: expected true or false, found %q", insecureVariable, os.Getenv(insecureVariable))
+	}
+	flags.BoolVar(&insecure, "insecure", insecure, "")
 	switch command {
 	case "namesrv":
-		flags.StringVar(&listen, "listen", ":9876", "")
+		flags.StringVar(&listen, "listen", "", "")
 	case "", "promote":
 		flags.StringVar(&file, "c", "", "")
 		flags.StringVar(&page, "page", "", "")
@@ -85,9 +95,9 @@ func run(ctx context.Context, args []string) error {
 	args = flags.Args()
 	switch {
 	case file != "" && len(args) == 0:
-		return runBroker(ctx, file, page, servers, command == "promote")
+		return runBroker(ctx, file, page, servers, command == "promote", insecure)
 	case command == "namesrv" && len(args) == 0:
-		return runNameServer(ctx, listen, tlsFile)
+		return runNameServer(ctx, listen, tlsFile, insecure)
 	case command == "dev" && len(args) == 0:
 		return runDev(ctx, os.Stdout)
 	case command == "send" && len(args) == 2:
@@ -127,7 +137,10 @@ func nameServers(flag string, file []string, environment string) ([]string, erro
 	return servers, nil
 }
 
-const nameServerVariable = "NAMESRV_ADDR"
+const (
+	nameServerVariable = "NAMESRV_ADDR"
+	insecureVariable   = "LEDGERKV_INSECURE"
+)
 
 // loadTLSFile reads the file of the flag -tls, or returns the defaults if the path is empty.
 func loadTLSFile(path string) (config.TLS, error) {

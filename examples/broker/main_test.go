@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"os"
 	"path/filepath"
 	"testing"
 	"time"
@@ -16,6 +17,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/examples/broker/message"
 	"github.com/ledgerkv/ledgerkv/examples/broker/namesrv"
 	"github.com/ledgerkv/ledgerkv/internal/harness/testproc"
+	"github.com/ledgerkv/ledgerkv/secure"
 )
 
 func TestTheFlagBeatsTheFileAndTheFileTheEnvironment(t *testing.T) {
@@ -71,4 +73,30 @@ func TestFlagsOfOtherCommandsAreIgnored(t *testing.T) {
 		cancel()
 	})
 	require.Equal(t, "x", body, "Consume returned %v", err)
+}
+
+func TestANameServerOffLoopbackNeedsCertificatesOrInsecure(t *testing.T) {
+	stopped, stop := context.WithCancel(t.Context())
+	stop() // A name server that starts returns at once.
+	start := func(args ...string) error { return run(stopped, append([]string{"namesrv"}, args...)) }
+	_, root, err := secure.NewAuthority("c", time.Hour)
+	require.NoError(t, err)
+	ca, file := filepath.Join(t.TempDir(), "ca"), filepath.Join(t.TempDir(), "tls")
+	require.NoError(t, os.WriteFile(ca, root.Cert, 0o600))
+	text := "tls.server.need.client.auth=require\ntls.server.trustCertPath=" + filepath.ToSlash(ca)
+
+	t.Setenv(insecureVariable, "")
+	require.NoError(t, start("-listen", "127.0.0.1:0"))
+	require.ErrorContains(t, start("-listen", ":0"), "the name server's port :0")
+	require.NoError(t, start("-listen", ":0", "-insecure"))
+	require.NoError(t, os.WriteFile(file, []byte(text), 0o600))
+	require.ErrorContains(t, start("-listen", ":0", "-tls", file), "tls.server.mode=enforcing")
+	require.NoError(t, os.WriteFile(file, []byte(text+"\ntls.server.mode=enforcing"), 0o600))
+	require.NoError(t, start("-listen", ":0", "-tls", file))
+
+	t.Setenv(insecureVariable, "1")
+	require.NoError(t, start("-listen", ":0"))
+	require.ErrorContains(t, start("-listen", ":0", "-insecure=false"), "-insecure")
+	t.Setenv(insecureVariable, "perhaps")
+	require.ErrorContains(t, start("-listen", ":0"), "expected true or false")
 }

@@ -7,14 +7,27 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/examples/broker/config"
 	"github.com/ledgerkv/ledgerkv/examples/broker/internal/datadir"
+	"github.com/ledgerkv/ledgerkv/examples/broker/internal/exposure"
 	"github.com/ledgerkv/ledgerkv/examples/broker/internal/server"
 	"github.com/ledgerkv/ledgerkv/examples/broker/internal/tlsconn"
 	"github.com/ledgerkv/ledgerkv/examples/broker/namesrv"
 )
 
-func runNameServer(ctx context.Context, listen, tlsFile string) error {
+func runNameServer(ctx context.Context, listen, tlsFile string, insecure bool) error {
 	settings, err := loadTLSFile(tlsFile)
 	if err != nil {
+		return err
+	}
+	switch {
+	case listen != "":
+	case insecure || settings.RequiresCertificates():
+		listen = ":9876"
+	default:
+		listen = "127.0.0.1:9876"
+		slog.Warn("the name server listens only on loopback: to serve other machines, " +
+			"require certificates with -tls, or pass -insecure")
+	}
+	if err := exposure.CheckNameServer(listen, settings, insecure); err != nil {
 		return err
 	}
 	settings.Client = config.TLSFiles{} // a name server opens no connections
@@ -33,7 +46,7 @@ func runNameServer(ctx context.Context, listen, tlsFile string) error {
 	return nil
 }
 
-func runBroker(ctx context.Context, file, page, servers string, promoteFirst bool) error {
+func runBroker(ctx context.Context, file, page, servers string, promoteFirst, insecure bool) error {
 	c, err := loadConfig(file)
 	if err != nil {
 		return err
@@ -48,7 +61,12 @@ func runBroker(ctx context.Context, file, page, servers string, promoteFirst boo
 		slog.Warn("this broker has no name server, so clients can't find it and a slave can't find its master: " +
 			"set -n, namesrvAddr in the file, or " + nameServerVariable)
 	}
+	c.Insecure = insecure
 	if promoteFirst {
+		c, err = server.Place(c, slog.Default()) // A promotion can't be undone, so a refusal must come first.
+		if err != nil {
+			return err
+		}
 		if err := datadir.Promote(ctx, c, slog.Default()); err != nil {
 			return err
 		}

@@ -92,6 +92,9 @@ type Config struct {
 
 	ACL ACL
 	TLS TLS
+	// Insecure lets other machines use ports without an account or a certificate. It comes from the flag
+	// -insecure, and never from the file.
+	Insecure bool
 
 	// Pending is for timer messages and transactions.
 	Pending Pending

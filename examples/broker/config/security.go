@@ -72,6 +72,11 @@ type TLS struct {
 	PlainReplication bool
 }
 
+// RequiresCertificates reports whether the ports for clients admit only those with a trusted certificate.
+func (t TLS) RequiresCertificates() bool {
+	return t.Mode == TLSEnforcing && t.ClientAuth == tls.RequireAndVerifyClientCert
+}
+
 // securityKeys are read by completeSecurity.
 var securityKeys = []string{
 	"aclEnable", "rocketmqHome", "rocketmq.acl.plain.file",

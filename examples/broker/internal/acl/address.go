@@ -18,6 +18,20 @@ func (set addresses) contain(a netip.Addr) bool {
 	return slices.ContainsFunc(set, func(r addressRange) bool { return !a.Less(r.first) && !r.last.Less(a) })
 }
 
+// beyondLoopback describes a range that has addresses of other machines, or returns "".
+func (set addresses) beyondLoopback() string {
+	for _, r := range set {
+		switch {
+		case r.first.IsLoopback() && r.last.IsLoopback() && r.first.Is4() == r.last.Is4():
+		case r.first == r.last:
+			return r.first.String()
+		default:
+			return fmt.Sprintf("%v to %v", r.first, r.last)
+		}
+	}
+	return ""
+}
+
 // parseAddresses reads one of RocketMQ's patterns. An empty one matches nothing.
 func parseAddresses(pattern string) (addresses, error) {
 	switch pattern = strings.TrimSpace(pattern); pattern {

@@ -1,9 +1,13 @@
 package acl
 
 import (
+	"crypto/hmac"
+	"crypto/sha256"
 	"errors"
 	"fmt"
+	"maps"
 	"net/netip"
+	"slices"
 	"strings"
 
 	"github.com/ledgerkv/ledgerkv/examples/broker/internal/names"
@@ -61,6 +65,26 @@ func (r *Rules) Authenticate(request *remoting.Command, from netip.Addr) (*Accou
 	}
 	// The key is not quoted: a client that has swapped its two keys would put its secret in the log.
 	return nil, errors.New("the access key is unknown, or the signature is wrong")
+}
+
+// IsAdmin reports whether two keys are those of an admin account. White lists do not count.
+func (r *Rules) IsAdmin(accessKey, secretKey string) bool {
+	account, known := r.accounts[accessKey]
+	if !known {
+		account = &Account{} // an unknown key takes as long as a wrong secret
+	}
+	given, expected := sha256.Sum256([]byte(secretKey)), sha256.Sum256(account.credentials.secret)
+	return hmac.Equal(given[:], expected[:]) && account.admin
+}
+
+// ListedBeyondLoopback describes addresses of other machines that a white list admits without a signature. It
+// returns "" if there are none.
+func (r *Rules) ListedBeyondLoopback() string {
+	all := slices.Clone(r.white)
+	for _, key := range slices.Sorted(maps.Keys(r.accounts)) {
+		all = append(all, r.accounts[key].white...)
+	}
+	return all.beyondLoopback()
 }
 
 // Account returns the account of a client that has been authenticated before, or nil if it is gone.

@@ -23,13 +23,22 @@ const (
 )
 
 // Frontend returns the port at an address. It must follow a server.Frontend without an admin port.
+// If identify is not nil, only the health checks answer a request that it refuses.
 // collect is called for each scrape, one at a time, possibly before the host is open.
-func Frontend(address string, collect func(context.Context, *Metrics), log *slog.Logger) kv.Frontend {
+func Frontend(
+	address string, identify func(*http.Request) (user string, err error),
+	collect func(context.Context, *Metrics), log *slog.Logger,
+) kv.Frontend {
 	return kv.Frontend{
 		Endpoints: []kv.Endpoint{{Name: "admin", Address: address}},
 		Start: func(h *kv.Host) (kv.FrontendServer, error) {
 			p := newPort(server.Of(h).Admin(), collect, log)
 			p.identity = h.Options().Node.TLS
+			p.clients = secure.ForAnybodyKnown // Without accounts, a certificate identifies the viewer.
+			if identify != nil {
+				p.clients = secure.ForAnybody
+				p.web.Handler = requirePassword(p.web.Handler, identify)
+			}
 			return p, nil
 		},
 	}
@@ -39,6 +48,7 @@ func Frontend(address string, collect func(context.Context, *Metrics), log *slog
 type port struct {
 	// identity is the node's. The port uses TLS unless it is nil.
 	identity *secure.Identity
+	clients  secure.Port
 	web      *http.Server
 	pages    http.Handler
 	collect  func(context.Context, *Metrics)
@@ -90,6 +100,15 @@ func (p *port) count(conn net.Conn, state http.ConnState) {
 
 // metrics serves LedgerKV's metrics followed by the program's.
 func (p *port) metrics(w http.ResponseWriter, r *http.Request) {
+	// Metrics can be appended only to the uncompressed text format.
+	plain := r.Clone(r.Context())
+	plain.Header.Del("Accept")
+	plain.Header.Del("Accept-Encoding")
+	first := &statusWriter{ResponseWriter: w, status: http.StatusOK}
+	p.pages.ServeHTTP(first, plain)
+	if first.status != http.StatusOK {
+		return // The caller was refused, and the program's metrics name topics and groups.
+	}
 	var own Metrics
 	select {
 	case p.collecting <- struct{}{}:
@@ -100,16 +119,22 @@ func (p *port) metrics(w http.ResponseWriter, r *http.Request) {
 		defer func() { <-p.collecting }()
 		p.collect(r.Context(), &own)
 	}()
-	// Metrics can be appended only to the uncompressed text format.
-	plain := r.Clone(r.Context())
-	plain.Header.Del("Accept")
-	plain.Header.Del("Accept-Encoding")
-	p.pages.ServeHTTP(w, plain)
 	_, _ = w.Write(own.text) // fails only if the client is gone
 }
 
+// statusWriter records the status of a response.
+type statusWriter struct {
+	http.ResponseWriter
+	status int
+}
+
+func (w *statusWriter) WriteHeader(status int) {
+	w.status = status
+	w.ResponseWriter.WriteHeader(status)
+}
+
 func (p *port) Serve(_ string, l net.Listener) error {
-	l = p.identity.Listener(l, secure.ForAnybody, nil)
+	l = p.identity.Listener(l, p.clients, nil)
 	if err := p.web.Serve(l); !errors.Is(err, http.ErrServerClosed) {
 		return err
 	}

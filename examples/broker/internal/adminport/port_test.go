@@ -58,3 +58,11 @@ func TestAHostHasALimitedNumberOfConnections(t *testing.T) {
 	require.NoError(t, <-served)
 	require.Empty(t, p.byHost)
 }
+
+func TestARefusedScrapeGetsNoOwnMetrics(t *testing.T) {
+	t.Parallel()
+	p, w := testPort(), httptest.NewRecorder()
+	p.pages = http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { http.Error(w, "no", http.StatusUnauthorized) })
+	p.web.Handler.ServeHTTP(w, httptest.NewRequest("GET", "/metrics", nil))
+	require.Equal(t, "no\n", w.Body.String())
+}

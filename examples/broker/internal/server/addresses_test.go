@@ -39,6 +39,7 @@ func TestWhereTheReplicationPortListens(t *testing.T) {
 			c, err := config.Parse(test.file + port + "\nbrokerName=a\nlistenPort=0\nstorePathRootDir=" +
 				filepath.ToSlash(dir))
 			require.NoError(t, err)
+			c.Insecure = c.Bind == "" // Its client port is on every interface.
 			log, err := os.Create(filepath.Join(dir, "log"))
 			require.NoError(t, err)
 			defer log.Close()

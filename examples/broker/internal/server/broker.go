@@ -96,6 +96,10 @@ const minRetention = 3 * time.Hour
 // Open starts a broker. The port for clients is open when it returns. The broker serves a status page
 // at the address page unless it is empty. starting ends the wait of an empty master for its name servers.
 func Open(starting context.Context, c config.Config, page string, log *slog.Logger) (_ *Broker, err error) {
+	c, err = Place(c, log)
+	if err != nil {
+		return nil, err
+	}
 	b := &Broker{config: c, log: log, started: time.Now(), stats: stats.New(), opened: make(chan struct{})}
 	b.open, b.leave = context.WithCancel(context.Background())
 	ctx, stop := context.WithCancel(context.Background())
@@ -117,12 +121,8 @@ func Open(starting context.Context, c config.Config, page string, log *slog.Logg
 	if err := datadir.Check(starting, c, log, b.registrar.Clients...); err != nil {
 		return nil, err
 	}
-	host, err := hostOf(c)
-	if err != nil {
-		return nil, err
-	}
 	stopped := b.copyStoreOfSlave(starting)
-	if err := b.openReplicas(host, page); err != nil {
+	if err := b.openReplicas(page); err != nil {
 		return nil, err // The copy holds only memory.
 	}
 	b.openLocal(ctx, stopped)
@@ -140,7 +140,7 @@ func Open(starting context.Context, c config.Config, page string, log *slog.Logg
 	if err := b.openPorts(); err != nil {
 		return nil, err
 	}
-	b.setAddress(host)
+	b.setAddress(c.Host)
 	close(b.opened)
 	b.loops.Go(func() { b.registerWhenJoined(ctx) })
 	b.loops.Go(func() { b.registrar.Run(ctx) })
@@ -157,8 +157,8 @@ func Open(starting context.Context, c config.Config, page string, log *slog.Logg
 }
 
 // openReplicas opens the store and the log, with the ports for replication and the status page.
-func (b *Broker) openReplicas(host, page string) (err error) {
-	options := storeOptions(b.config, host, b.log)
+func (b *Broker) openReplicas(page string) (err error) {
+	options := storeOptions(b.config, b.config.Host, b.log)
 	options.NodeOptions.TLS = b.security.replication
 	b.self = options.Node
 	b.replication = options.Listen
@@ -168,7 +168,7 @@ func (b *Broker) openReplicas(host, page string) (err error) {
 		}
 	}
 	if page != "" {
-		options.Frontends = b.pageFrontends(b.localHost(host), page)
+		options.Frontends = b.pageFrontends(page)
 	}
 	if options.NodeOptions.Transport, err = b.forwardedTransport(options.NodeOptions); err != nil {
 		return err
@@ -267,22 +267,19 @@ func storeOptions(c config.Config, host string, log *slog.Logger) kv.Options {
 		}
 	}
 	o := kv.Options{
-		Dir: c.Dir, Cluster: datadir.ClusterName(c), Node: kv.NodeID(c.Self), Logger: log,
+		Dir: c.Dir, Cluster: datadir.ClusterName(c), Node: kv.NodeID(c.Self), Insecure: c.Insecure, Logger: log,
 		Groups: []kv.GroupOptions{{GroupOptions: node.GroupOptions{
 			ID: datadir.LogGroup, Name: commitLog, KeepFor: max(c.Keep, minRetention),
 			TrimHours: c.DeleteHours, TrimAnyHourFrom: c.AnyHourFrom, TrimAnyAgeFrom: c.AnyAgeFrom,
 		}}},
 	}
-	o.Listen = net.JoinHostPort(host, strconv.Itoa(c.HAPort))
+	o.Listen = replicationAddress(c, host)
 	switch c.Role {
 	case config.Elected:
 		o.Rejoin = c.Rejoin
 		o.NodeOptions.LeaderTimeout = c.ElectionTimeout
 		for _, p := range c.Peers {
 			o.Peers = append(o.Peers, kv.Peer{ID: kv.NodeID(p.ID), Address: p.Address})
-			if p.ID == c.Self {
-				o.Listen = p.Address
-			}
 		}
 	case config.Master:
 		o.Node = cmp.Or(datadir.PromotedID(c.Dir), datadir.MasterID)

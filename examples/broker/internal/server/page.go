@@ -3,14 +3,17 @@ package server
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"net"
+	"net/http"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/examples/broker/internal/adminport"
+	"github.com/ledgerkv/ledgerkv/examples/broker/internal/exposure"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/server"
 	"github.com/ledgerkv/ledgerkv/kv/server/overview"
@@ -24,14 +27,29 @@ const (
 	nameServerTime = 250 * time.Millisecond
 )
 
-// pageFrontends returns the frontends for a status page at an address. The pages of other brokers
-// fetch this broker's status from a free port on host.
-func (b *Broker) pageFrontends(host, page string) []kv.Frontend {
+// pageFrontends returns the frontends for a status page at an address. The pages of other brokers fetch this
+// broker's status from a LedgerKV client port.
+func (b *Broker) pageFrontends(page string) []kv.Frontend {
+	// That port can serve all data, so it is exposed no further than the replication port, with the same certificates.
+	host, _, _ := net.SplitHostPort(replicationBinding(b.config))
 	options := server.PortOptions{Client: net.JoinHostPort(host, "0"), Tables: b.tables}
-	if b.config.ACL.Enabled { // the page has no accounts, and profiles show the process's internals
+	if b.config.ACL.Enabled || !exposure.IsLoopback(page) { // Profiles show the process's internals.
 		options.AdminAccess.Profiles = server.AccessOff
 	}
-	return []kv.Frontend{server.Frontend(options), adminport.Frontend(page, b.metrics, b.log)}
+	if b.config.ACL.Enabled {
+		options.RequireAuth = true // The store has no users, so the client port serves no data to anyone.
+		options.Identify = b.identifyViewer
+	}
+	return []kv.Frontend{server.Frontend(options), adminport.Frontend(page, options.Identify, b.metrics, b.log)}
+}
+
+// identifyViewer admits only admins, because the page and the metrics name all topics and groups.
+func (b *Broker) identifyViewer(r *http.Request) (accessKey string, err error) {
+	accessKey, secretKey, _ := r.BasicAuth()
+	if !b.security.rules.Get().IsAdmin(accessKey, secretKey) {
+		return "", errors.New("this broker has aclEnable=true: sign in with the accessKey and secretKey of an admin")
+	}
+	return accessKey, nil
 }
 
 // isOpened reports whether the broker's fields are set. The page is served before that.

@@ -11,8 +11,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/examples/broker/config"
 	"github.com/ledgerkv/ledgerkv/examples/broker/message"
 	"github.com/ledgerkv/ledgerkv/kv/server/overview"
 )
@@ -76,4 +78,33 @@ func TestPage(t *testing.T) {
 		`broker_topic_stored_messages_total{topic="orders"} 6`,
 		`broker_group_lag_messages{group="billing",topic="orders"} 3`,
 	})
+}
+
+// The client ports that serve no data with accounts must still tell the brokers' pages their status.
+func TestThePagesOfBrokersWithAccountsShowEachOther(t *testing.T) {
+	t.Parallel()
+	c := three(t)
+	c.stop(0, 3)
+	lines, _ := aclSettings(t)
+	accounts, err := config.Parse(lines)
+	require.NoError(t, err)
+	for i, settings := range c.configs {
+		settings.ACL = accounts.ACL
+		c.brokers[i], err = Open(t.Context(), settings, "127.0.0.1:0", logger())
+		require.NoError(t, err)
+	}
+	require.EventuallyWithT(t, func(t *assert.CollectT) {
+		answer, err := http.Get("http://operator:operator-secret@" + c.brokers[0].store.Host().Addr("admin") + "/cluster")
+		require.NoError(t, err)
+		defer answer.Body.Close()
+		var found overview.Cluster
+		require.NoError(t, json.NewDecoder(answer.Body).Decode(&found))
+		require.Len(t, found.Nodes, 3)
+		for _, n := range found.Nodes {
+			require.NotZero(t, n.Answered, "%s: %s", n.ID, n.Error)
+		}
+		for _, p := range found.Problems {
+			require.NotEqual(t, overview.SeverityProblem, p.Severity, "%+v", p)
+		}
+	}, patience, 20*time.Millisecond)
 }

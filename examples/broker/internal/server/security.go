@@ -10,6 +10,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/examples/broker/internal/acl"
 	"github.com/ledgerkv/ledgerkv/examples/broker/internal/caller"
+	"github.com/ledgerkv/ledgerkv/examples/broker/internal/exposure"
 	"github.com/ledgerkv/ledgerkv/examples/broker/internal/reload"
 	"github.com/ledgerkv/ledgerkv/examples/broker/internal/tlsconn"
 	"github.com/ledgerkv/ledgerkv/examples/broker/remoting"
@@ -53,13 +54,19 @@ func (b *Broker) openSecurity(ctx context.Context) (err error) {
 			}
 			return files, err
 		}
-		if s.rules, err = reload.Load(read, acl.Parse); err != nil {
+		parse := func(files []reload.File) (*acl.Rules, error) { // also for each change of the files
+			rules, err := acl.Parse(files)
+			if err != nil {
+				return nil, err
+			}
+			return rules, exposure.CheckWhiteList(c, rules.ListedBeyondLoopback())
+		}
+		if s.rules, err = reload.Load(read, parse); err != nil {
 			return fmt.Errorf("aclEnable=true, but the accounts can't be loaded:\n%w", err)
 		}
 		b.loops.Go(func() { s.rules.Watch(ctx, "ACL rules", b.log) })
 		if s.replication == nil || c.TLS.PlainReplication {
-			b.log.Warn("the ACL does not protect the replication port, or the ports that -page opens; " +
-				"see docs/security.md of the broker")
+			b.log.Warn("the ACL does not protect the replication port; see docs/security.md of the broker")
 		}
 	}
 	for _, c := range b.registrar.Clients {

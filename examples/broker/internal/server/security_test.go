@@ -3,7 +3,6 @@ package server
 import (
 	"context"
 	"fmt"
-	"net/http"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -210,22 +209,6 @@ func TestAnAbandonedTransactionIsOnlyForAdmins(t *testing.T) {
 	}
 	billing.refused(remoting.NoPermission, "admin account", remoting.ViewMessageByID, "", "offset", stored(abandonedTopic))
 	billing.must(remoting.ViewMessageByID, "", "offset", stored(delayTopic))
-}
-
-func TestThePageOfABrokerWithAccountsHasNoProfiles(t *testing.T) {
-	t.Parallel()
-	c, _ := startWithAccounts(t)
-	c.stop(0, 1)
-	page := fmt.Sprintf("127.0.0.1:%d", freePorts(t, 1))
-	b, err := Open(t.Context(), c.configs[0], page, logger())
-	require.NoError(t, err)
-	c.brokers[0] = b
-	for path, served := range map[string]bool{"/metrics": true, "/debug/pprof/heap": false} {
-		answer, err := http.Get("http://" + page + path)
-		require.NoError(t, err)
-		require.NoError(t, answer.Body.Close())
-		require.Equal(t, served, answer.StatusCode == http.StatusOK, path)
-	}
 }
 
 func TestAccountsAreReloaded(t *testing.T) {
