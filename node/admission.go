@@ -49,6 +49,8 @@ type knownNode struct {
 	address string
 	// client is the client address in its last hello; it may be empty.
 	client string
+	// pass is the last one that it has given to this node (peers_passes.go).
+	pass string
 	// hosts is the last Hello.Hosts of its process.
 	hosts string
 	// answered is set if our control link to the node is up, or was a moment ago. format and
@@ -364,6 +366,7 @@ func (v receiver) Connected(peer raft.NodeID, c transport.Class) {
 	if p := n.peers.find(peer); p != nil && c == transport.Control {
 		p.announce()
 		n.peers.greetWithSpace(p)
+		n.passHolder().greet(p)
 	}
 	for _, r := range n.replicas() {
 		r.mismatchedPeers.Delete(peer) // it may have been restarted with other groups

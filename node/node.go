@@ -38,6 +38,7 @@ type Node struct {
 	catalogSubmitter
 	witnessHolder
 	finders
+	passHolder
 	loaders
 	successions
 	groupLoader *groupLoader

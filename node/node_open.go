@@ -110,6 +110,8 @@ func open(opts Options, s *succession, foundsWithSeeds bool, lock io.Closer, flu
 		pendings: new(sync.Pool), ticker: newTicker(&opts), succession: s, startedOver: startedOver}
 	finder := &groupFinder{node: n}
 	n.finders = func() *groupFinder { return finder }
+	passes := &peerPasses{node: n}
+	n.passHolder = func() *peerPasses { return passes }
 	n.groupLoader = &groupLoader{node: n}
 	n.loaders = func() *groupLoader { return n.groupLoader }
 	n.successions = func() *succession { return s }

@@ -38,6 +38,7 @@ type link struct {
 	reach   linkReach
 	clock   linkClock
 	space   linkSpace
+	pass    linkPass
 
 	mu         sync.Mutex
 	queue      []outbound
@@ -146,6 +147,7 @@ func (l *link) turn() (more bool) {
 	l.sendMark()
 	l.sendReach()
 	l.sendSpace()
+	l.sendPass()
 	l.sendClusterMessages()
 	l.sendAges()
 	sentClock := l.sendClock()

@@ -43,6 +43,10 @@ func (v receiver) Disconnected(peer raft.NodeID, c transport.Class, dialed bool,
 // malformed, the rest of it is ignored and the peer is disconnected.
 func (v receiver) Receive(from raft.NodeID, c transport.Class, kind uint8, head, body []byte) {
 	n := v.node
+	if kind == kindPass { // It is not repeated once this node is admitted.
+		n.passHolder().receive(from, head)
+		return
+	}
 	if !n.identity.admitted() {
 		return
 	}

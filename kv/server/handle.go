@@ -37,6 +37,7 @@ func (h handler) Handle(ctx context.Context, call *rpc.Call) (rpc.Message, error
 	}
 	args := newArgs(r, call.Verb)
 	r.Who.Embedded = h.isFromMember(call, r.Op)
+	r.Who.Node = r.Who.Node || h.hasPass(call, r.Op)
 	if args != nil {
 		r.Invalid = call.Decode(args)
 	}

@@ -133,6 +133,8 @@ func (s *Server) askHolders(
 	ctx context.Context, m overview.Member, group string, question *rpc.HoldersArgs,
 ) (answer rpc.HoldersResult) {
 	opts := rpc.ConnOptions{Cluster: s.opts.Cluster, Agent: "console of " + string(s.opts.ID)}
+	opts.Token = s.passFor(m.ID)
+	opts.PlainToken = true // The pass has arrived over the same network.
 	if identity := s.opts.TLS; identity != nil {
 		opts.Dial = func(ctx context.Context, address string) (net.Conn, error) {
 			conn, err := identity.DialPeer(ctx, address)

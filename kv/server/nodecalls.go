@@ -6,11 +6,12 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/api/rights"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
+	"github.com/ledgerkv/ledgerkv/internal/cluster/identity"
 	"github.com/ledgerkv/ledgerkv/internal/serve/service"
 	"github.com/ledgerkv/ledgerkv/kv/access"
 )
 
-// This file recognizes the calls that another node makes for kv.Host.DB.
+// This file recognizes the calls that another node makes for kv.Host.DB, or for its admin pages.
 
 // memberNames are the cluster's nodes, while node.Node.ClusterChanged returns asOf.
 type memberNames struct {
@@ -40,6 +41,20 @@ func (s *Server) isMember(name string) bool {
 		s.memberNames.Store(members)
 	}
 	return members.names[name]
+}
+
+// hasPass reports whether a member asks for its admin pages, with a pass in place of a node's certificate.
+func (s *Server) hasPass(call *rpc.Call, op service.Op) bool {
+	n := s.node.Load()
+	return op.ForNodes() && n != nil && identity.PassesOf(n).IsMembers(call.Credentials().Token)
+}
+
+// passFor returns the token with which this node's admin pages ask another node, or "".
+func (s *Server) passFor(name string) string {
+	if n := s.node.Load(); n != nil {
+		return identity.PassesOf(n).For(name)
+	}
+	return ""
 }
 
 // checkNotRemoved sends a node's call on if the replica was removed, since its Local reads would never advance.

@@ -156,5 +156,8 @@ func (op Op) OnCluster() bool { return op.has(onCluster) }
 // String returns the operation's label in metrics.
 func (op Op) String() string { return monitor.VerbName(operations[op].label) }
 
+// ForNodes reports whether another node may call the operation without a user, for its admin pages.
+func (op Op) ForNodes() bool { return op.has(diagnostic | forNodes) }
+
 // OfDB reports whether a handle of kv.Host.DB sends the operation.
 func (op Op) OfDB() bool { return op.has(ofDB) }
