@@ -19,6 +19,8 @@ type Answer struct {
 	Down bool
 	// NoPort is set if the node could not be asked, because it has no known client address.
 	NoPort bool
+	// Denied is set if the asker is a member, and the node has answered that it needs a user.
+	Denied bool
 }
 
 // settleSeconds is how long after its start a node may be unheard by its peers although the network works.
@@ -162,6 +164,11 @@ func (m *merger) addSilent(a *Answer) {
 		p.Cause = "is connected to its peers, but its status is unavailable: it has no client port, " +
 			"or has not announced its address"
 		p.Next = "give it a client port, or read its problems in its log"
+	case a.Denied:
+		p.Severity = model.SeverityWarning
+		p.Cause = "is running, but shows its status only to users: it runs an older release, " +
+			"or has yet to connect to this node"
+		p.Next = "upgrade it, or run ledgerkv status"
 	case m.running[name] != nil && a.Status.ID == "":
 		return // This is an outdated address.
 	}

@@ -26,6 +26,8 @@ type nodeConn struct {
 	// pause is the backoff after a poll that timed out. It lasts until resume.
 	pause  time.Duration
 	resume time.Time
+	// silent is set if the node sent no peer messages in the previous round.
+	silent bool
 }
 
 func (l *nodeConn) close() {
@@ -37,9 +39,12 @@ func (l *nodeConn) close() {
 
 // poll requests a node's status.
 func (l *nodeConn) poll(ctx context.Context, m *Member, opts *Options) (model.NodeStatus, error) {
-	if time.Now().Before(l.resume) {
+	cameBack := l.silent && m.heard() // A pause would keep it listed as a problem.
+	l.silent = !m.heard()
+	if time.Now().Before(l.resume) && !cameBack {
 		return model.NodeStatus{}, errPaused
 	}
+	l.resume = time.Time{}
 	s, err := l.request(ctx, m, opts)
 	if err == nil {
 		l.pause = 0
@@ -64,6 +69,10 @@ func (l *nodeConn) request(ctx context.Context, m *Member, opts *Options) (model
 	if l.conn == nil {
 		connect := rpc.ConnOptions{Cluster: opts.Cluster, Agent: "cluster page of " + opts.Node, Dial: opts.Dial}
 		connect.OnlyStatus = true
+		if opts.Pass != nil {
+			connect.Token = opts.Pass(m.ID)
+			connect.PlainToken = true // The pass has arrived over the same network.
+		}
 		if opts.TLS != nil {
 			connect.Dial = func(ctx context.Context, address string) (net.Conn, error) {
 				return dialNode(ctx, address, m.ID, opts)

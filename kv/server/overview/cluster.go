@@ -40,8 +40,8 @@ const (
 	// StateAway means that the node is unreachable.
 	StateAway = "away"
 	// StateUnknown means that the node's status is not available. Either the node has not been
-	// polled yet, or polling fails although the node still sends Raft messages. Node.Error says why
-	// polling fails.
+	// polled yet, or polling fails although the node is running, or the reporting node has stopped polling.
+	// Node.Error says why polling fails.
 	StateUnknown = "unknown"
 )
 
@@ -67,6 +67,7 @@ type Node struct {
 	// groups indexes the groups of Status by ID.
 	groups   map[uint64]*model.GroupStatus
 	late     bool
+	denied   bool
 	requests series
 }
 
@@ -76,7 +77,8 @@ type Group struct {
 	Name string `json:"name"`
 	// Engine is the storage engine of a store. It is empty if the group is not a store.
 	Engine string `json:"engine,omitempty"`
-	// Leader is the leader's node ID, or empty if no responding node is the current leader.
+	// Leader is the leader's node ID, or empty if the responding nodes know no current leader. Term, Commit
+	// and LogBytes are 0 if no node with a replica responds.
 	Leader           string    `json:"leader"`
 	Term             uint64    `json:"term"`
 	Commit           uint64    `json:"commit"`
@@ -97,7 +99,7 @@ type Replica struct {
 	Up   bool   `json:"up"`
 	// Behind is the number of entries in the leader's log that this replica has not flushed to
 	// disk. If the group has no leader, the replica is compared with the longest log among the
-	// group's replicas.
+	// group's replicas. Behind is 0 if the lag is unknown, which it can be unless Up is true.
 	Behind uint64 `json:"behind"`
 
 	late bool

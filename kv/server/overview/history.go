@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -58,6 +59,8 @@ func (h *history) expire() {
 	for _, n := range h.nodes {
 		n.asked = false
 		n.err = nil
+		n.status.Groups = []model.GroupStatus{} // They would pass for the node's last state if it has stopped since.
+		n.unreachableSince = time.Time{}
 	}
 }
 
@@ -90,7 +93,7 @@ func (h *history) noteAnswer(id string, s model.NodeStatus, err error, now time.
 		n.asked, n.err = true, err
 	}
 	switch {
-	case n.up(now) || n.connected() || !n.asked:
+	case n.up(now) || n.running() || !n.asked:
 		n.unreachableSince = time.Time{}
 	case n.unreachableSince.IsZero():
 		n.unreachableSince = n.answered
@@ -105,9 +108,13 @@ func (n *nodeHistory) up(now time.Time) bool {
 	return n.asked && (n.err == nil || (n.err == errNoResponse && now.Sub(n.answered) < silentAfter))
 }
 
-// connected reports whether peer messages arrive from the node, whether or not it can be polled.
-func (n *nodeHistory) connected() bool {
-	return n.member.Linked && n.member.Connected && n.member.Silent < silentAfter
+// running reports whether the node shows signs of life, even if its status is unavailable.
+func (n *nodeHistory) running() bool { return n.member.heard() || n.denied() }
+
+// denied reports whether the node has answered the last poll by asking for a user.
+func (n *nodeHistory) denied() bool {
+	e, ok := errors.AsType[*rpc.Error](n.err)
+	return ok && e.Code == rpc.CodeDenied
 }
 
 func (n *nodeHistory) state(now time.Time) string {
@@ -116,7 +123,7 @@ func (n *nodeHistory) state(now time.Time) string {
 		return StateReady
 	case n.up(now):
 		return StateUnready
-	case !n.asked || n.connected():
+	case !n.asked || n.running():
 		return StateUnknown
 	}
 	return StateAway
@@ -175,12 +182,21 @@ func (h *history) cluster(opts *Options, now time.Time) *Cluster {
 	if c.Time.IsZero() {
 		c.Time = now
 	}
+	stale := now.Sub(c.Time) > maxGap // This node is shutting down or has stalled.
+	if stale {
+		c.Tables = nil
+	}
 	for _, id := range slices.Sorted(maps.Keys(h.nodes)) {
 		n := h.nodes[id]
 		out := Node{ID: id, State: n.state(now), AwaySince: n.unreachableSince, Answered: n.answered, Status: n.status,
 			RequestsPerSecond: n.requests.now(now), requests: slices.Clone(n.requests.series)}
 		if n.err != nil && !n.up(now) {
 			out.Error = reasonFor(n.err)
+			out.denied = n.denied()
+		}
+		if stale {
+			out.State = StateUnknown
+			out.Error = ""
 		}
 		if n.answered.IsZero() {
 			out.Status = model.NodeStatus{

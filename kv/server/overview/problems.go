@@ -35,7 +35,7 @@ func (c *Cluster) addProblems() {
 			continue // It has not been polled yet.
 		}
 		a := diagnosis.Answer{Status: n.Status, Failure: n.Error, Down: n.State == StateAway,
-			NoPort: n.Error == errNoAddress.Error()}
+			NoPort: n.Error == errNoAddress.Error(), Denied: n.denied}
 		if n.ID != c.Node {
 			answers = append(answers, a)
 			continue

@@ -56,6 +56,8 @@ type nodeView struct {
 
 type groupView struct {
 	Group
+	// Known is set if a node with a replica responds.
+	Known    bool
 	Entries  plot
 	Replicas []replicaView
 }
@@ -91,6 +93,7 @@ func newView(c *Cluster, all bool) *view {
 	v.State, v.Headline = c.headline()
 	if old := now.Sub(c.Time); old > maxGap {
 		v.Stale = web.Duration(old)
+		v.State, v.Headline = SeverityWarning, "the cluster's state is unknown"
 	}
 	entries, size, requests := plotOf(c.entries, now, 2*time.Second),
 		plotOf(c.bytes, now, 2*time.Second),
@@ -122,6 +125,7 @@ func newView(c *Cluster, all bool) *view {
 		}
 		x := groupView{Group: g, Entries: plotOf(g.entries, now, 4*time.Second)}
 		for _, r := range g.Replicas {
+			x.Known = x.Known || r.Up
 			x.Replicas = append(x.Replicas, replicaView{r, r.Node == g.Leader, r.late, states[r.Node]})
 		}
 		v.Groups = append(v.Groups, x)
@@ -155,7 +159,7 @@ func (n *Node) view(self string, now time.Time) nodeView {
 	if host, _, err := net.SplitHostPort(s.Admin); err == nil && host != "" && !net.ParseIP(host).IsUnspecified() {
 		v.Page = "//" + s.Admin + "/" // the same scheme as this page
 	}
-	if s.DiskTotal > 0 {
+	if v.Up && s.DiskTotal > 0 {
 		v.Used, v.Low = int(100*(s.DiskTotal-min(s.DiskFree, s.DiskTotal))/s.DiskTotal), lowOnSpace(s)
 	}
 	return v

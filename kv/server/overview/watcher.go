@@ -35,6 +35,9 @@ type Member struct {
 	Problem           string
 }
 
+// heard reports whether peer messages arrive from the member, whether or not it can be polled.
+func (m *Member) heard() bool { return m.Linked && m.Connected && m.Silent < silentAfter }
+
 // Options are the settings of a Watcher. Cluster, Node, Members and Status are required.
 //
 // Deprecated: It is exported only for package kv/server. Use its Server.Look.
@@ -54,6 +57,8 @@ type Options struct {
 	Tables func(ctx context.Context) []Table
 	// TLS secures the connections to the other nodes. If TLS is nil, the connections are unencrypted.
 	TLS *secure.Identity
+	// Pass returns the token that another node has given to this one, or "". It must not block, and may be nil.
+	Pass func(node string) string
 	// Dial connects to the other nodes if TLS is nil. The default is TCP.
 	Dial func(ctx context.Context, address string) (net.Conn, error)
 }
