@@ -17,7 +17,8 @@ type backupList struct {
 	Writer bool
 	// Problems are why backups, pruning or reading the archive fail.
 	Problems []string
-	// Catalog is nil if the archive is empty or can't be read. Last is when the newest backup began.
+	// Catalog is nil if the archive is empty or can't be read. Last is when the newest backup of all groups began,
+	// or zero if there is none.
 	Catalog *archive.Catalog
 	Last    time.Time
 	Rows    []backupRow

@@ -1,11 +1,17 @@
 "use strict";
 // Polls for the rows that are newer than those of the page, and puts them on top.
 const maxRows = 300, state = document.getElementById("state"), pause = document.getElementById("pause");
-let paused = false, busy = false, ended = false, timer;
+let paused = false, busy = false, ended = false, updatedAt = new Date(), timer;
 
 function show(text, style) {
 	state.textContent = text;
 	state.className = style;
+}
+
+// The rows stay true without an answer, but the summary's figures don't.
+function showOutdated(reason) {
+	show(`${reason}. Last updated at ${updatedAt.toISOString().slice(11, 19)}`, "bad");
+	document.getElementById("summary").replaceChildren();
 }
 
 function merge(page) {
@@ -30,6 +36,7 @@ async function poll() {
 	clearTimeout(timer);
 	if (busy || paused || ended || document.hidden) return;
 	busy = true;
+	const slow = setTimeout(() => paused || showOutdated("Waiting for this node"), 3000);
 	try {
 		const answer = await fetch(document.getElementById("feed").dataset.poll, {signal: AbortSignal.timeout(15000)});
 		const html = await answer.text(); // its head has a style that this page's policy does not allow
@@ -38,14 +45,16 @@ async function poll() {
 			ended = true;
 			document.body.replaceChildren(...page.querySelectorAll("#top, main"));
 		} else if (!answer.ok) {
-			show("Temporarily unavailable, retrying", "bad");
+			showOutdated("Temporarily unavailable, retrying");
 		} else if (!paused) {
 			merge(page);
+			updatedAt = new Date();
 			show("● Live", "following");
 		}
 	} catch {
-		show("This node is unreachable, retrying", "bad");
+		showOutdated("This node is unreachable, retrying");
 	}
+	clearTimeout(slow);
 	busy = false;
 	timer = setTimeout(poll, 1000);
 }
@@ -54,7 +63,7 @@ pause.hidden = false;
 pause.addEventListener("click", () => {
 	paused = !paused;
 	pause.textContent = paused ? "Resume" : "Pause";
-	show(paused ? "Paused" : "● Live", paused ? "quiet" : "following");
+	show(paused ? "Paused" : "Resuming", "quiet");
 	poll();
 });
 document.addEventListener("visibilitychange", poll);

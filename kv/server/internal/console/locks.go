@@ -32,7 +32,8 @@ type lockRow struct {
 
 type waiterRow struct {
 	rpc.Waiter
-	// For is how long it has held the lock or waited for it, 0 if that is unknown.
+	// For is how long it has held the lock or waited for it, 0 if that is unknown. As in "ledgerkv locks", a holder
+	// counts from its request until it has reported when it acquired the lock.
 	For time.Duration
 }
 
@@ -61,7 +62,7 @@ func lockRowOf(lock rpc.Lock) lockRow {
 	row := lockRow{Name: lock.Name}
 	for i, w := range lock.Waiters[:min(len(lock.Waiters), 1+lockWaiters)] {
 		waiter, since := waiterRow{Waiter: w}, w.Requested
-		if i == 0 {
+		if i == 0 && !w.Acquired.IsZero() {
 			since = w.Acquired
 		}
 		if !since.IsZero() {
