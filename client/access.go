@@ -46,7 +46,8 @@ func (c *Client) Access(ctx context.Context) (*access.State, []access.Use, error
 // tokens of the whole cluster are kept in one store, normally "kv". Most programs should use [Client.UpdateAccess].
 //
 // If the client logs in with a token and has no certificate, a change that leaves no administrator with a valid
-// token or password fails with an *InvalidError. Removing all users disables authentication.
+// token or password fails with an *InvalidError. So does removing the last user, unless the changes include
+// [access.DisableAuth], and enabling authentication while a member can't be reached, unless they include [access.Force].
 func (c *Client) ChangeAccess(ctx context.Context, seen uint64, changes ...access.Change) (version uint64, err error) {
 	if err := c.checkAdminRemains(ctx, seen, changes); err != nil {
 		return 0, err

@@ -1,10 +1,14 @@
 package kv
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
+	"github.com/ledgerkv/ledgerkv/internal/api/session"
 	"github.com/ledgerkv/ledgerkv/internal/serve/observe"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv/access"
@@ -27,6 +31,11 @@ func (s *Store) Access(ctx context.Context) (*access.State, error) {
 // rights apply only to clients that connect over the network, not to the program that embeds the
 // store.
 //
+// Two changes fail with an *InvalidError unless you ask for them. Removing the last user while authentication is
+// enabled needs [access.DisableAuth] among the changes. Enabling authentication, as the first user does, needs
+// [access.Force] if a member of the cluster does not answer within 5 s. Without Force, ChangeAccess then waits up to
+// 5 s more for the change to reach the members.
+//
 // ChangeAccess raises the store's entry format (docs/operations/upgrading.md) if necessary. If a member
 // prevents that, the error is a *node.FormatRefusedError. Every change needs at least format 4.
 // User quotas need format 5, and so do passwords with a random salt. [access.DisableAuth] and
@@ -38,11 +47,67 @@ func (s *Store) ChangeAccess(ctx context.Context, seen uint64, changes ...access
 			Problem: fmt.Sprintf("expected 1 to %d changes, found %d", access.MaxChanges, len(changes)),
 		}
 	}
-	var format uint32
 	for _, c := range changes {
 		if err := c.Validate(); err != nil {
 			return 0, err
 		}
+	}
+	if !slices.ContainsFunc(changes, maySwitchAuth) {
+		return s.proposeAccess(ctx, seen, changes)
+	}
+	for {
+		version, err = s.changeUsers(ctx, seen, changes)
+		overtaken := errors.Is(err, ErrAccessChanged) && !errors.Is(err, ErrUncertain)
+		// A port repeats its request itself, because it has to check the caller's rights again.
+		if !overtaken || seen != 0 || session.Of(ctx).Allowed != 0 {
+			return version, err
+		}
+	}
+}
+
+// changeUsers checks changes against the newest state, and proposes them. It returns ErrAccessChanged if another
+// change comes between.
+func (s *Store) changeUsers(ctx context.Context, seen uint64, changes []access.Change) (uint64, error) {
+	if err := s.waitForReadLevel(ctx, Linearizable); err != nil {
+		return 0, err
+	}
+	state := s.replica.Current().Access()
+	if seen != 0 && seen != state.Version {
+		// It is refused, or is a retry that gets its first result.
+		return s.proposeAccess(onlyAt(ctx, state), seen, changes)
+	}
+	changes, enables, err := s.checkAuthSwitch(ctx, state, changes)
+	if err != nil {
+		return 0, err
+	}
+	// The entry must apply only to the state that was checked: two removals could each leave the other's user.
+	switch {
+	case session.Of(ctx) != (session.Write{}):
+		ctx = onlyAt(ctx, state) // The session would remember a refusal by seen, and so refuse each repetition.
+	case state.Version > 0:
+		seen = state.Version // Unlike onlyAt, this lets a forwarded write learn its outcome after a failover.
+	case !enables: // Changes that add users, and have reached all members, are safe in any state.
+		ctx = onlyAt(ctx, state)
+	}
+	version, err := s.proposeAccess(ctx, seen, changes)
+	if err == nil && enables {
+		// A member that fails only now can't undo the change, and the caller must learn that it was made.
+		s.awaitMembers(ctx)
+	}
+	return version, err
+}
+
+// onlyAt returns a context for a write that is refused unless it applies to state, which may have version 0.
+func onlyAt(ctx context.Context, state *access.State) context.Context {
+	write := session.Of(ctx)
+	write.Allowed = cmp.Or(write.Allowed, state.Version+1) // A port has named this state or an older one.
+	return session.With(ctx, write)
+}
+
+// proposeAccess raises the entry format as far as changes need it, and proposes them.
+func (s *Store) proposeAccess(ctx context.Context, seen uint64, changes []access.Change) (_ uint64, err error) {
+	var format uint32
+	for _, c := range changes {
 		format = max(format, c.Format())
 	}
 	body := kvmachine.AppendAccess(nil, seen, changes...)

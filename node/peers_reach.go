@@ -11,7 +11,7 @@ import (
 )
 
 // By itself, a node can't tell a peer that is down from one that only fails to reach it. So while any node misses
-// a peer, the nodes tell each other whom they hear. The reports serve only to explain: no decision depends on them.
+// a peer, the nodes tell each other whom they hear. The reports serve to explain, and for AwaitMembers.
 
 const (
 	// reachLifetime is for how many election timeouts a report counts. It is repeated after one.

@@ -45,6 +45,17 @@ func (s session) refused(status int, says string, args ...string) {
 	require.True(s.t, rest == "" || strings.HasSuffix(rest, "--help\n"), "one line: %s", r.err)
 }
 
+func TestTheFirstUserNeedsEveryMemberOrForce(t *testing.T) {
+	t.Parallel()
+	o := newOperator(t)
+	o.startCluster(3)
+	o.stopNode(3)
+	o.refused(cli.ExitFailed, "[n3] can't be reached", "user", "add", "root=admin")
+	r := o.run("user", "add", "root=admin", "--force")
+	require.Zero(t, r.status, r.err)
+	require.Contains(t, r.err, "but perhaps not on n3")
+}
+
 func TestUserVerbs(t *testing.T) {
 	t.Parallel()
 	s := oneNode(t)

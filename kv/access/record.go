@@ -108,6 +108,9 @@ func (c Change) String() string {
 		r, _ := c.role()
 		content = fmt.Sprintf("rules %q", r.Rules)
 	case KindToken:
+		if c.Name == forceName {
+			return forceName
+		}
 		t, _ := c.token()
 		name, content = t.ID(), "user "+t.User
 	case KindUserQuota:
@@ -182,7 +185,17 @@ func DisableAuth() Change { return Change{Kind: KindAuthDisabled, Record: []byte
 // none of them has AdminRole.
 func EnableAuth() Change { return Change{Kind: KindAuthDisabled} }
 
-// RemoveUser returns a change that removes a user, and also the user's tokens, password and quota.
+// Force returns a change that lets the other changes of the same call enable authentication although a member of the
+// cluster can't be reached. That member may serve anyone until it has caught up. Force itself changes nothing.
+func Force() Change {
+	// No token has this name, so every release accepts the change, and applies it alike.
+	return Change{Kind: KindToken, Name: forceName}
+}
+
+const forceName = "force"
+
+// RemoveUser returns a change that removes a user, and also the user's tokens, password and quota. While
+// authentication is enabled, removing the last user is refused unless the same call has [DisableAuth].
 func RemoveUser(name string) Change { return Change{Kind: KindUser, Name: name} }
 
 // RemoveRole returns a change that removes a role.

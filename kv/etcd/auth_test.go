@@ -39,6 +39,23 @@ func requireOpen(t *testing.T, c *kvtest.Cluster, open bool) {
 	}
 }
 
+func TestAuthenticationIsNotEnabledWhileAMemberIsCutOff(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := clusterWithPorts(t, func(i int, port *PortOptions, _ *kv.HostOptions) { port.ExplicitAuth = i == 1 })
+		ctx, implicit, explicit := t.Context(), &auth{Server: serverOf(c, 0)}, &auth{Server: serverOf(c, 1)}
+		addRoot := &pb.AuthUserAddRequest{Name: root, Password: "p"}
+		require.NoError(t, errOf(explicit.RoleAdd(ctx, &pb.AuthRoleAddRequest{Name: "other"})))
+		c.Isolate(2)
+		require.ErrorContains(t, errOf(implicit.UserAdd(ctx, addRoot)), "[n3] can't be reached")
+		require.NoError(t, errOf(explicit.UserAdd(ctx, addRoot)), "that leaves authentication disabled")
+		require.NoError(t, errOf(explicit.UserGrantRole(ctx, &pb.AuthUserGrantRoleRequest{User: root, Role: root})))
+		require.ErrorContains(t, errOf(explicit.AuthEnable(ctx, &pb.AuthEnableRequest{})), "[n3] can't be reached")
+		c.Heal()
+		require.NoError(t, errOf(explicit.AuthEnable(ctx, &pb.AuthEnableRequest{})))
+		requireOpen(t, c, false)
+	})
+}
+
 func TestExplicitAuthFollowsEtcdsTutorial(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := clusterWithPorts(t, func(i int, port *PortOptions, _ *kv.HostOptions) { port.ExplicitAuth = i == 1 })

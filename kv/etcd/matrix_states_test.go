@@ -18,6 +18,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/internal/serve/service"
 	"github.com/ledgerkv/ledgerkv/kv"
+	"github.com/ledgerkv/ledgerkv/kv/access"
 	"github.com/ledgerkv/ledgerkv/kv/kvtest"
 	"github.com/ledgerkv/ledgerkv/kv/server"
 	"github.com/ledgerkv/ledgerkv/node"
@@ -36,7 +37,7 @@ func newPlainCluster(t *testing.T, nodes int, configure func(int, *kv.HostOption
 }
 
 func (c plainCluster) addUsers() {
-	(&ports{t: c.t, store: c.Store(0)}).addUsers()
+	(&ports{t: c.t, store: c.Store(0)}).addUsers(access.Force()) // Most callers have stopped or isolated a node.
 	time.Sleep(time.Second)
 }
 

@@ -106,7 +106,7 @@ func openPorts(t *testing.T, format uint32, log io.Writer) *ports {
 	return p
 }
 
-func (p *ports) addUsers() {
+func (p *ports) addUsers(more ...access.Change) {
 	changes := []access.Change{
 		access.SetUser(access.User{Name: "root", Roles: []string{access.AdminRole}}),
 		access.SetToken(access.Token{Hash: access.HashToken("expired"), User: "root", Expires: time.Unix(1, 0)}),
@@ -121,7 +121,7 @@ func (p *ports) addUsers() {
 		changes = append(changes, access.SetRole(role), access.SetUser(access.User{Name: name, Roles: []string{name}}),
 			access.SetToken(access.Token{Hash: access.HashToken(name), User: name}))
 	}
-	_, err := p.store.ChangeAccess(p.t.Context(), 0, changes...)
+	_, err := p.store.ChangeAccess(p.t.Context(), 0, append(changes, more...)...)
 	require.NoError(p.t, err)
 }
 

@@ -104,7 +104,7 @@ func TestAnAbsentSpareDoesNotDelayAwaitAuth(t *testing.T) {
 		require.NoError(t, err)
 		admin := access.User{Name: "root", Roles: []string{access.AdminRole}}
 		token := access.Token{Hash: access.HashToken("secret"), User: "root"}
-		_, err = c.Store(0).ChangeAccess(bounded(t), 0, access.SetUser(admin), access.SetToken(token))
+		_, err = c.Store(0).ChangeAccess(bounded(t), 0, access.SetUser(admin), access.SetToken(token), access.Force())
 		require.NoError(t, err)
 		began := time.Now()
 		require.Equal(t, []string{"n4"}, remote.AwaitAuth(bounded(t), before))

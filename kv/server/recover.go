@@ -217,6 +217,10 @@ func (s *Server) recoverAdmin() error {
 		}
 		changes := []access.Change{access.SetUser(user),
 			access.SetToken(access.Token{Hash: hash, User: r.User, Created: time.Now()})}
+		if !state.AuthEnabled() {
+			// With RequireAuth, nobody can remove a lost member before there is an administrator.
+			changes = append(changes, access.Force())
+		}
 		if state.HasUsers() && !state.AuthEnabled() {
 			changes = append(changes, access.EnableAuth())
 		}

@@ -363,6 +363,7 @@ func (t *importTest) requireProtectedCopy() {
 	alice, group := state.User("alice"), t.store.Group().Name()
 	require.True(t, alice.AllowsKey(access.Read, group, []byte("lock/a")))
 	require.False(t, alice.AllowsKey(access.Read, group, []byte("last")))
-	t.ok(t.store.ChangeAccess(t.ctx, 0, access.RemoveUser("root"), access.RemoveUser("alice"), access.RemoveRole("locks")))
+	t.ok(t.store.ChangeAccess(t.ctx, 0, access.RemoveUser("root"), access.RemoveUser("alice"), access.RemoveRole("locks"),
+		access.DisableAuth()))
 	require.Equal(t, t.state(t.from), t.state(t.to))
 }

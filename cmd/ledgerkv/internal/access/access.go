@@ -19,6 +19,8 @@ import (
 type Command struct {
 	conn connect.Flags
 	out  output.Format
+	// force is the value of --force; see defineForce.
+	force bool
 }
 
 // Define declares the flags.

@@ -31,26 +31,42 @@ that had authentication disabled. Authentication also stays disabled when the fi
 through the etcd port of a node that sets etcd_explicit_auth.
 
 To prevent a lockout, at least one administrator must have a password or an unexpired token. This is
-not required if you connect with an administrator's certificate.`,
+not required if you connect with an administrator's certificate. The command fails while a member
+can't be reached, unless you pass --force.`,
 		Examples: [][2]string{{"@ auth enable", "enable authentication"}},
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
 			var cmd Command
 			cmd.Define(flags)
+			cmd.defineForce(flags)
 			return func(ctx context.Context, call *cli.Call) error {
-				return cmd.change(ctx, call, "authentication is enabled", enableAuth)
+				return cmd.change(ctx, call, "authentication is enabled", cmd.enableAuth)
 			}
 		},
 	}
 }
 
-func enableAuth(state *access.State) ([]access.Change, error) {
+// defineForce declares --force for a verb that can enable authentication.
+func (a *Command) defineForce(flags *flag.FlagSet) {
+	flags.BoolVar(&a.force, "force", false,
+		"enable authentication although a member can't be reached, and may serve anyone until it has caught up")
+}
+
+// forced returns changes that enable authentication, with the effect of --force.
+func (a *Command) forced(changes ...access.Change) []access.Change {
+	if a.force {
+		return append(changes, access.Force())
+	}
+	return changes
+}
+
+func (a *Command) enableAuth(state *access.State) ([]access.Change, error) {
 	switch {
 	case !state.HasUsers():
 		return nil, errors.New("there are no users; adding the first one enables authentication")
 	case state.AuthEnabled():
 		return nil, nil
 	}
-	return []access.Change{access.EnableAuth()}, nil
+	return a.forced(access.EnableAuth()), nil
 }
 
 // confirmTimeout is how long a command that enables authentication waits for all nodes.
@@ -67,8 +83,8 @@ func (a *Command) nodesOf(ctx context.Context, c *client.Client) []client.NodeSt
 	return nodes
 }
 
-// awaitAuth warns of the nodes that may not know that authentication is enabled. It returns the words that
-// restrict the report of success.
+// awaitAuth warns of the nodes that may not know that authentication is enabled, because the change was forced or they
+// have failed during it. It returns the words that restrict the report of success.
 func awaitAuth(ctx context.Context, call *cli.Call, c *client.Client, nodes []client.NodeStatus) (where string) {
 	ctx, cancel := context.WithTimeout(ctx, confirmTimeout)
 	defer cancel()

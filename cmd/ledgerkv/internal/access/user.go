@@ -71,7 +71,9 @@ Adding the first user enables authentication. In that same command, add a user f
 client, so that none is locked out. One of the first users must have the role admin. The command
 prints a token for one of the new administrators. It prints no token if your client certificate
 already authenticates you as one of them. If you pass no certificate, the token is for the first
-administrator that you list.`,
+administrator that you list.
+
+Adding the first user fails while a member can't be reached, unless you pass --force.`,
 		Examples: [][2]string{
 			{"(umask 077; @ user add root=admin > root.token)",
 				"add the first user; then pass --token-file root.token"},
@@ -82,6 +84,7 @@ administrator that you list.`,
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
 			var cmd Command
 			cmd.Define(flags)
+			cmd.defineForce(flags)
 			return func(ctx context.Context, call *cli.Call) error {
 				var users []access.User
 				for _, arg := range call.Args {
@@ -144,11 +147,12 @@ func addUsers(ctx context.Context, c *client.Client, cmd *Command, users []acces
 			token.make(admin)
 			changes = append(changes, access.SetToken(token.Token))
 		}
-		return changes, nil
+		return cmd.forced(changes...), nil
 	}
 	err := c.UpdateAccess(ctx, add)
 	var refused *client.InvalidError
-	if admin != "" && token.text == "" && errors.As(err, &refused) && !errors.Is(err, client.ErrUncertain) {
+	if admin != "" && token.text == "" && errors.As(err, &refused) && refused.Field == "user" &&
+		!errors.Is(err, client.ErrUncertain) {
 		// The cluster does not ask for the certificate.
 		token.make(admin)
 		err = c.UpdateAccess(ctx, add)
@@ -249,6 +253,9 @@ remove all users. Removing all users disables authentication and requires --open
 					if len(gone) == len(state.Users()) && !*open {
 						return nil, errors.New("removing the last user disables authentication; " +
 							"pass --open to confirm that")
+					}
+					if len(gone) == len(state.Users()) && state.AuthEnabled() {
+						changes = append(changes, access.DisableAuth())
 					}
 					return changes, nil
 				})

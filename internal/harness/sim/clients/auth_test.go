@@ -73,8 +73,17 @@ func (s *authSwitch) advance(a *actor) {
 		a.progressed()
 		return
 	}
+	if state.AuthEnabled() {
+		if _, err := a.cluster.Store(i).ChangeAccess(ctx, state.Version, access.RemoveUser("root")); err == nil {
+			a.t.Errorf("seed %d: the last user was removed without DisableAuth", a.seed)
+		}
+	}
+	changes := []access.Change{authAt(state.Version + 1).change}
+	if a.random.IntN(2) == 0 { // Otherwise authentication is enabled only while all nodes can be reached.
+		changes = append(changes, access.Force())
+	}
 	s.requested.Store(state.Version + 1)
-	if version, err := a.cluster.Store(i).ChangeAccess(ctx, state.Version, authAt(state.Version+1).change); err == nil {
+	if version, err := a.cluster.Store(i).ChangeAccess(ctx, state.Version, changes...); err == nil {
 		s.committed.Store(version)
 	}
 }
