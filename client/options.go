@@ -9,6 +9,7 @@ import (
 	"net"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/base/redact"
 	"github.com/ledgerkv/ledgerkv/secure"
 )
 
@@ -66,6 +67,12 @@ type Options struct {
 	TLS *secure.Identity
 	// Dial opens connections. By default the client uses TCP, unencrypted unless Secret or TLS is set.
 	Dial func(ctx context.Context, address string) (net.Conn, error)
+}
+
+// Format implements [fmt.Formatter]. It hides Token and Secret.
+func (o Options) Format(state fmt.State, _ rune) {
+	type fields Options
+	redact.Print(state, (*fields)(&o), &o.Token, &o.Secret)
 }
 
 // ReadFrom selects the replica that serves a client's reads. The choice does not weaken the

@@ -103,7 +103,7 @@ func endCall(c *observe.Call, group string, key []byte, err *error) {
 	default:
 		code = errcode.Of(*err)
 	}
-	c.End(code, func() *observe.Report { return &observe.Report{Group: group, Key: observe.ShortKey(key)} })
+	c.End(code, func() *observe.Report { return &observe.Report{Group: group, Key: string(key)} })
 }
 
 // waitForReadLevelTimed calls waitForReadLevel, and records the wait as a phase of the read.

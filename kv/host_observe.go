@@ -22,6 +22,9 @@ type ObserveOptions struct {
 	// data directory. While 4 MiB of lines are waiting to be written, further audited changes fail
 	// with ErrBusy; deletes, trims and compactions do from 8 MiB on. Default: no audit log.
 	AuditLog string
+	// FullKeys shows whole keys in the log and in the audit log. By default they show a key only up to the first
+	// '/' or ':' after its first byte, and nothing of a key without one, because a key can be a credential.
+	FullKeys bool
 	// Tracer, if set, traces requests, except for streaming ones such as watches.
 	Tracer Tracer
 }
@@ -76,6 +79,7 @@ func (h *Host) newObserver() {
 		h.audit = observe.NewAuditLog(fs.Resolve(nil, path), string(h.opts.Node.ID), h.log)
 	}
 	opts := observe.Options{Slow: max(0, cmp.Or(o.SlowRequest, defaultSlowRequest)), Audit: h.audit, Logger: h.log}
+	opts.FullKeys = o.FullKeys
 	if o.Tracer != nil {
 		opts.Trace = o.Tracer.begin
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/base/fs"
 	"github.com/ledgerkv/ledgerkv/internal/base/lookup"
+	"github.com/ledgerkv/ledgerkv/internal/base/redact"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/raft"
@@ -60,6 +61,12 @@ type HostOptions struct {
 	secretSum [sha256.Size]byte
 	// Package kvtest sets this, so that Host.DB reaches the other nodes over its simulated network.
 	dialClientPort
+}
+
+// Format implements [fmt.Formatter]. It hides Secret.
+func (o HostOptions) Format(state fmt.State, _ rune) {
+	type fields HostOptions
+	redact.Print(state, (*fields)(&o), &o.Secret)
 }
 
 type dialClientPort = lookup.Dialer

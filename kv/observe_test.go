@@ -140,7 +140,7 @@ func TestSlowRequestsAreLoggedAndNormalWaitsAreNot(t *testing.T) {
 		put := func(timeout time.Duration) error {
 			ctx, cancel := context.WithTimeout(ctx, timeout)
 			defer cancel()
-			_, err := c.Store(0).Put(ctx, []byte("a\x1b[2J"), []byte("secret"))
+			_, err := c.Store(0).Put(ctx, []byte("a\x1b[2J/token"), []byte("secret"))
 			return err
 		}
 		require.NoError(t, put(time.Second))
@@ -160,7 +160,7 @@ func TestSlowRequestsAreLoggedAndNormalWaitsAreNot(t *testing.T) {
 		require.ErrorIs(t, put(300*time.Millisecond), kv.ErrUncertain)
 		slow := o.takeSlow(t)
 		require.Len(t, slow, 1)
-		require.Subset(t, slow[0], jsonLine{"op": "put", "port": "embedded", "key": `a\x1b[2J`, "outcome": "uncertain"})
+		require.Subset(t, slow[0], jsonLine{"op": "put", "port": "embedded", "key": `a\x1b[2J/...`, "outcome": "uncertain"})
 		require.InDelta(t, 300, slow[0]["quorum_ms"], 11)
 
 		time.Sleep(time.Minute) // The node has resigned.
@@ -183,7 +183,7 @@ func TestAuditLogRecordsChangesAndSurvivesRotation(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := kvtest.NewWith(t, 3, kvtest.Options{Configure: func(i int, opts *kv.HostOptions) {
 			if i == 0 {
-				opts.Observe.AuditLog = path
+				opts.Observe = kv.ObserveOptions{AuditLog: path, FullKeys: true}
 			}
 		}})
 		ctx, store, remote, secret := t.Context(), c.Store(0), c.Client(), []byte("secret")
@@ -235,6 +235,53 @@ func TestAuditLogRecordsChangesAndSurvivesRotation(t *testing.T) {
 		`[request,embedded,uncertain,[{key:maybe,op:put}]]`,
 		`[stop]`,
 	}, got)
+}
+
+func TestLogsShowOnlyThePrefixOfAKey(t *testing.T) {
+	for _, full := range []bool{false, true} {
+		path := filepath.Join(t.TempDir(), "audit.log")
+		o := &observed{}
+		synctest.Test(t, func(t *testing.T) {
+			c := kvtest.NewWith(t, 3, kvtest.Options{Latency: time.Millisecond, Configure: func(i int, opts *kv.HostOptions) {
+				if i == 0 {
+					opts.Node.Logger = slog.New(slog.NewJSONHandler(o, nil))
+					opts.Observe = kv.ObserveOptions{AuditLog: path, SlowRequest: 1, FullKeys: full}
+				}
+			}})
+			ctx := t.Context()
+			keys := []string{"TOKEN", "/TOKEN", "sessions/TOKEN/a", "session:TOKEN/a", "/registry/TOKEN"}
+			for _, db := range []model.DB{c.Store(0), c.Client()} {
+				for _, key := range keys {
+					time.Sleep(time.Minute) // The logs have rate limits.
+					_, err := db.Txn(ctx, model.If().Then(model.Put([]byte(key), nil)))
+					require.NoError(t, err)
+					_, err = db.DeletePrefix(ctx, []byte(key))
+					require.NoError(t, err)
+				}
+			}
+			_, err := c.Store(0).ChangeAccess(ctx, 0, setAdmin("root"), access.SetUser(access.User{Name: "app"}), setToken("app"))
+			require.NoError(t, err)
+			app := clientOf(c, "app")
+			for _, key := range keys {
+				time.Sleep(time.Minute)
+				_, err = app.Put(ctx, []byte(key), nil)
+				require.ErrorContains(t, err, key, "the caller is told its key")
+				time.Sleep(time.Minute)
+				_, err = app.DeletePrefix(ctx, []byte(key))
+				require.ErrorIs(t, err, client.ErrDenied)
+			}
+		})
+		audit, err := os.ReadFile(path)
+		require.NoError(t, err)
+		require.Contains(t, string(o.log), "may not write")
+		for _, log := range []string{string(o.log), string(audit)} {
+			require.Equal(t, full, strings.Contains(log, "TOKE"), log)
+			require.Equal(t, full, strings.Contains(log, `"key":"sessions/TOKEN/a"`))
+			for _, shown := range []string{"...", "sessions/...", "session:...", "/registry/..."} {
+				require.Equal(t, !full, strings.Contains(log, `"key":"`+shown+`"`), shown)
+			}
+		}
+	}
 }
 
 func TestAnAuditLogThatCannotBeOpenedFailsTheStart(t *testing.T) {

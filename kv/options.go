@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/base/redact"
 	"github.com/ledgerkv/ledgerkv/node"
 )
 
@@ -168,6 +169,12 @@ type Options struct {
 	//
 	// Deprecated: Use Frontends, with server.Frontend.
 	Serve func(node.Options) (Port, error)
+}
+
+// Format implements [fmt.Formatter]. It hides Secret.
+func (o Options) Format(state fmt.State, _ rune) {
+	type fields Options
+	redact.Print(state, (*fields)(&o), &o.Secret)
 }
 
 // Validate checks the options, and returns one error that lists the problems.

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/fs"
+	"github.com/ledgerkv/ledgerkv/internal/base/redact"
 	"github.com/ledgerkv/ledgerkv/internal/base/textfile"
 )
 
@@ -64,6 +65,12 @@ type Options struct {
 	OpenToClients bool
 }
 
+// Format implements [fmt.Formatter]. It hides Secret.
+func (o Options) Format(state fmt.State, _ rune) {
+	type fields Options
+	redact.Print(state, (*fields)(&o), &o.Secret)
+}
+
 // Identity holds this process's certificate and the authorities that it trusts. It is safe for
 // concurrent use.
 type Identity struct {
@@ -96,6 +103,11 @@ type Identity struct {
 	// while there are any. Guarded by mu.
 	watched *connections // a pointer, because Identity has to stay comparable
 	poll    *time.Timer
+}
+
+// Format implements [fmt.Formatter]. It prints only the type's name, because the fields hold its secret and keys.
+func (i *Identity) Format(state fmt.State, _ rune) {
+	fmt.Fprint(state, "secure.Identity")
 }
 
 // material is the content of the files. It is immutable.

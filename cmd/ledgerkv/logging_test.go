@@ -29,7 +29,7 @@ func TestAServerLogsJSONAndRotatesItsAuditLog(t *testing.T) {
 	base, dir := freeBase(t), t.TempDir()
 	audit, etcd := filepath.Join(dir, "audit.log"), fmt.Sprintf("127.0.0.1:%d", base+4)
 	args := alone(filepath.Join(dir, "n1"), base, "--log-format", "json", "--log-level", "debug",
-		"--slow-request", "1ns", "--audit-log", audit, "--etcd", etcd)
+		"--slow-request", "1ns", "--audit-log", audit, "--log-full-keys", "--etcd", etcd)
 	p := start(t, args...)
 	require.Equal(t, etcd, jsonRecords(t, "{"+p.line(t, "{"))[0]["etcd"])
 	s := newSession(t, base, 1)

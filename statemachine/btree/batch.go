@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/ledgerkv/ledgerkv/internal/base/redact"
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )
 
@@ -101,7 +102,8 @@ func (b *batch) Delete(key []byte) (bool, error) {
 // newest version in the table.
 func (b *batch) change(at *slot, was *version, to *statemachine.Item) (*version, error) {
 	if was != nil && was.mod == b.revision {
-		return nil, fmt.Errorf("btree: key %q is changed twice in revision %d, expected once", was.key(), b.revision)
+		return nil, fmt.Errorf("btree: key %q is changed twice in revision %d, expected once",
+			redact.Key(was.key()), b.revision)
 	}
 	to.Mod = b.revision
 	v := newVersion(to, b.sub)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"github.com/ledgerkv/ledgerkv/internal/base/redact"
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )
 
@@ -145,7 +146,7 @@ func split(k []byte) int {
 	return len(k)
 }
 
-// formattedKey prints a key for Pebble's log and errors: group/epoch/table and the rest.
+// formattedKey prints a key for Pebble's log and errors: group/epoch/table and the prefix of the rest.
 type formattedKey []byte
 
 func (k formattedKey) Format(s fmt.State, _ rune) {
@@ -155,13 +156,13 @@ func (k formattedKey) Format(s fmt.State, _ rune) {
 		epoch, rest, ok = takeNumber(rest)
 	}
 	if !ok || len(rest) == 0 {
-		fmt.Fprintf(s, "%x", []byte(k))
+		fmt.Fprintf(s, "%q", redact.Key(k))
 		return
 	}
 	if n := len(rest) - suffixBytes; rest[0] == tableVersions && split(k) < len(k) && n > 1 {
 		_, rev := splitVersionKey(k)
-		fmt.Fprintf(s, "%d/%d/%c/%q@%d", group, epoch, rest[0], rest[1:n-1], uint64(rev))
+		fmt.Fprintf(s, "%d/%d/%c/%q@%d", group, epoch, rest[0], redact.Key(rest[1:n-1]), uint64(rev))
 		return
 	}
-	fmt.Fprintf(s, "%d/%d/%c/%x", group, epoch, rest[0], rest[1:])
+	fmt.Fprintf(s, "%d/%d/%c/%q", group, epoch, rest[0], redact.Key(rest[1:]))
 }

@@ -3,9 +3,11 @@ package rights
 import (
 	"bytes"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
+	"github.com/ledgerkv/ledgerkv/internal/base/redact"
 	"github.com/ledgerkv/ledgerkv/kv/access"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
@@ -101,7 +103,7 @@ var actions = map[access.Right]string{
 }
 
 // describe completes the sentence "the user may not". It shortens keys, which may not be validated
-// yet and go into the log.
+// yet. RedactKeys relies on their form.
 func (n *Need) describe(group string) string {
 	text := actions[n.Right]
 	switch {
@@ -120,6 +122,18 @@ func (n *Need) describe(group string) string {
 		text += " in the group " + group
 	}
 	return text
+}
+
+// RedactKeys returns the message of a denial of needs with only the prefixes of its keys.
+func RedactKeys(message string, needs []Need) string {
+	for i := range needs {
+		for _, key := range [...][]byte{needs[i].from, needs[i].to} {
+			if !needs[i].stream && len(key) > 0 {
+				message = strings.ReplaceAll(message, fmt.Sprintf("%.256q", key), fmt.Sprintf("%.256q", redact.Key(key)))
+			}
+		}
+	}
+	return message
 }
 
 // Written returns the bytes that a write names: its key and value, or the bounds of its range.

@@ -12,6 +12,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/api/session"
 	"github.com/ledgerkv/ledgerkv/internal/base/lookup"
+	"github.com/ledgerkv/ledgerkv/internal/base/redact"
 	"github.com/ledgerkv/ledgerkv/internal/base/wire"
 )
 
@@ -28,7 +29,7 @@ type ConnOptions struct {
 	// OnlyStatus promises to send only VerbStatus. A node that has too many connections then accepts this one briefly.
 	OnlyStatus bool
 	// Token authenticates the client. It is not sent to another machine without TLS, unless PlainToken is set.
-	Token      string
+	Token      string `json:"-"`
 	PlainToken bool
 	// Dial opens the connection, including any TLS. The default is plain TCP.
 	Dial func(ctx context.Context, address string) (net.Conn, error)
@@ -40,6 +41,12 @@ type ConnOptions struct {
 	MaxQueueBytes int
 	// MaxFrame bounds the answers, and the requests, in bytes. Default DefaultMaxFrame.
 	MaxFrame int
+}
+
+// Format implements [fmt.Formatter]. It hides Token.
+func (o ConnOptions) Format(state fmt.State, _ rune) {
+	type fields ConnOptions
+	redact.Print(state, (*fields)(&o), &o.Token)
 }
 
 func (o ConnOptions) withDefaults() ConnOptions {

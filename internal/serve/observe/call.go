@@ -218,7 +218,7 @@ func (c *Call) slow() bool {
 
 // Report describes a request that has ended.
 type Report struct {
-	// The caller of Call.End sets these. Key is the first key of the request, from ShortKey.
+	// The caller of Call.End sets these. Key is the first key of the request, as it is.
 	Group, User, Address, Key string
 
 	Code              rpc.Code
@@ -243,6 +243,7 @@ func (c *Call) report(code rpc.Code, r *Report) {
 	// A refused request may name any group, and invalid UTF-8 fails the export of a whole batch of spans.
 	r.Group = printable(truncate(r.Group))
 	if c.effects != nil {
+		o.showKeys(c.effects)
 		o.opts.Audit.record(r, c.effects, c.admitted)
 	}
 	slow := c.slow()

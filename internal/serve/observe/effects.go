@@ -3,10 +3,12 @@ package observe
 import (
 	"errors"
 	"fmt"
+	"math"
 	"strconv"
 	"strings"
 	"unicode/utf8"
 
+	"github.com/ledgerkv/ledgerkv/internal/base/redact"
 	"github.com/ledgerkv/ledgerkv/kv/access"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/node"
@@ -24,7 +26,7 @@ type Effects struct {
 	done, uncertain bool
 }
 
-// Change is one operation in a line of the audit log.
+// Change is one operation in a line of the audit log. Its keys are raw until the call ends.
 type Change struct {
 	Op      string        `json:"op"`
 	Key     string        `json:"key,omitempty"`
@@ -53,7 +55,7 @@ func (e *Effects) Note(revision model.Revision, err error) bool {
 
 // AddPut adds the put of a key.
 func (e *Effects) AddPut(key []byte, lease model.LeaseID) {
-	e.Changes = append(e.Changes, Change{Op: "put", Key: Escape(key), Lease: lease})
+	e.Changes = append(e.Changes, Change{Op: "put", Key: string(key), Lease: lease})
 }
 
 // AddTxn adds the writes of the branch that was taken, or of both if result is nil.
@@ -77,22 +79,22 @@ func (e *Effects) AddOp(op *model.Op, result *model.OpResult) {
 	var c Change
 	switch op.Kind {
 	case model.OpPut:
-		c = Change{Op: "put", Key: Escape(op.Key), Lease: op.Lease}
+		c = Change{Op: "put", Key: string(op.Key), Lease: op.Lease}
 	case model.OpAdd:
-		c = Change{Op: "add", Key: Escape(op.Key)}
+		c = Change{Op: "add", Key: string(op.Key)}
 	case model.OpDelete:
-		c = Change{Op: "delete", Key: Escape(op.Key)}
+		c = Change{Op: "delete", Key: string(op.Key)}
 	case model.OpDeleteRange:
 		from, to := op.Range.Bounds()
-		c = Change{Op: "delete_range", From: Escape(from), To: Escape(to)}
+		c = Change{Op: "delete_range", From: string(from), To: string(to)}
 	case model.OpAppend:
-		c = Change{Op: "append", Stream: Escape([]byte(op.Stream))}
+		c = Change{Op: "append", Stream: strings.Clone(op.Stream)}
 	case model.OpSetRetention:
-		c = Change{Op: "set_retention", Stream: Escape([]byte(op.Stream))}
+		c = Change{Op: "set_retention", Stream: strings.Clone(op.Stream)}
 	case model.OpDeleteStream:
-		c = Change{Op: "delete_stream", Stream: Escape([]byte(op.Stream))}
+		c = Change{Op: "delete_stream", Stream: strings.Clone(op.Stream)}
 	case model.OpTrimStream:
-		c = Change{Op: "trim_stream", Stream: Escape([]byte(op.Stream))}
+		c = Change{Op: "trim_stream", Stream: strings.Clone(op.Stream)}
 	case model.OpSetDefaultRetention:
 		c = Change{Op: "set_default_retention"}
 	case model.OpTxn:
@@ -128,22 +130,40 @@ func DescribeAccess(state *access.State, changes []access.Change) string {
 	return strings.Join(texts, "; ")
 }
 
-// Escape returns a key as text that is safe to print, and from which the key can be recovered.
+// showKeys replaces the keys and names of e by their text for the audit log.
+func (o *Observer) showKeys(e *Effects) {
+	limit := math.MaxInt
+	if !e.done && !e.uncertain {
+		limit = maxShort // Any client can cause a denial.
+	}
+	for i := range e.Changes {
+		c := &e.Changes[i]
+		c.Key = o.show(c.Key, limit)
+		c.From = o.show(c.From, limit)
+		c.To = o.show(c.To, limit)
+		c.Stream = escape(c.Stream, limit)
+	}
+}
+
+// show returns a key as the logs show it.
+func (o *Observer) show(key string, limit int) string {
+	if !o.FullKeys() {
+		key = redact.Key(key)
+	}
+	return escape(key, limit)
+}
+
+// escape returns up to limit bytes of a key as text that is safe to print, and from which they can be recovered.
 // Backslashes, invalid UTF-8 and characters that are not printable are escaped as in Go.
-func Escape(key []byte) string {
-	return printable(strings.ReplaceAll(string(append([]byte(nil), key...)), `\`, `\\`))
+func escape(key string, limit int) string {
+	if len(key) > limit {
+		key = key[:limit] + "..."
+	}
+	return printable(strings.ReplaceAll(key, `\`, `\\`))
 }
 
 // maxShort bounds, in bytes, a name that was not validated or is only a hint.
 const maxShort = 256
-
-// ShortKey is Escape for the beginning of a key.
-func ShortKey(key []byte) string {
-	if len(key) > maxShort {
-		return Escape(key[:maxShort]) + "..."
-	}
-	return Escape(key)
-}
 
 func truncate(name string) string { return name[:min(len(name), maxShort)] }
 

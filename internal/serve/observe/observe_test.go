@@ -82,7 +82,7 @@ func auditTo(t *testing.T, file auditFile) (*AuditLog, *Observer) {
 	a := NewAuditLog("", "n1", discard)
 	a.open = func() (auditFile, error) { return file, nil }
 	require.NoError(t, a.Start())
-	return a, New(Options{Audit: a, Logger: discard})
+	return a, New(Options{Audit: a, Logger: discard, FullKeys: true})
 }
 
 func emptyReport() *Report { return new(Report) }
@@ -215,7 +215,7 @@ func TestATraceHasAShortAndValidGroup(t *testing.T) {
 }
 
 func TestEscapedKeysAreInert(t *testing.T) {
-	require.Equal(t, `é"\\x\xff\n\u202e\u009b`, Escape([]byte("é\"\\x\xff\n\u202e\u009b")))
+	require.Equal(t, `é"\\x\xff\n\u202e\u009b`, escape("é\"\\x\xff\n\u202e\u009b", maxShort))
 }
 
 func TestAFullDiskStillAdmitsTheDeletesThatFreeIt(t *testing.T) {

@@ -17,6 +17,8 @@ type Options struct {
 	// Audit is nil without an audit log.
 	Audit  *AuditLog
 	Logger *slog.Logger
+	// FullKeys shows whole keys in the logs, instead of their prefixes.
+	FullKeys bool
 }
 
 // Observer is shared by the requests of a host. It is safe for concurrent use. A nil Observer
@@ -38,6 +40,9 @@ func New(opts Options) *Observer {
 	o.clock.origin = time.Now().Add(-1) // so that no reading is 0
 	return o
 }
+
+// FullKeys reports whether logs may show whole keys.
+func (o *Observer) FullKeys() bool { return o != nil && o.opts.FullKeys }
 
 // Holder is embedded in kv.Host, under an unexported name, for Of.
 type Holder struct{ o *Observer }
@@ -129,7 +134,7 @@ func (o *Observer) logSlow(r *Report) {
 		return
 	}
 	attrs := []any{"op", r.Op, "port", r.Port, "group", r.Group}
-	for _, a := range [...][2]string{{"user", printable(r.User)}, {"address", r.Address}, {"key", r.Key}} {
+	for _, a := range [...][2]string{{"user", printable(r.User)}, {"address", r.Address}, {"key", o.show(r.Key, maxShort)}} {
 		if a[1] != "" {
 			attrs = append(attrs, a[0], a[1])
 		}

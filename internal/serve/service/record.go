@@ -79,7 +79,7 @@ func (s *Service) record(r *Request, start time.Time, err error) {
 		if r.user == nil {
 			m.Refused(r.Port)
 		}
-		s.Warn(r.Caller, Denied, r.Op.String(), errcode.Wire(err).Message)
+		s.Warn(r.Caller, Denied, r.Op.String(), s.loggedDenial(r, err))
 	case code == rpc.CodeQuota, code == rpc.CodeBusy:
 		s.Warn(r.Caller, "a request was refused", r.Op.String(), errcode.Wire(err).Message)
 	case r.Op.has(audited) && code == rpc.CodeOK:
@@ -87,6 +87,15 @@ func (s *Service) record(r *Request, start time.Time, err error) {
 	case r.Op.has(audited) && code == rpc.CodeUncertain:
 		s.audit(r, "unknown")
 	}
+}
+
+// loggedDenial returns the message of a denial for the log. The client gets it with whole keys.
+func (s *Service) loggedDenial(r *Request, err error) string {
+	message := errcode.Wire(err).Message
+	if s.observer.FullKeys() {
+		return message
+	}
+	return rights.RedactKeys(message, r.Needs())
 }
 
 // Denied is the log message for a request that is not allowed.
@@ -113,7 +122,7 @@ func (r *Request) report(code rpc.Code, err error) *observe.Report {
 	report := &observe.Report{Group: r.Group, User: r.User(), Address: r.Address}
 	for _, need := range r.Needs() {
 		if from, _, _ := need.Extent(); len(from) > 0 {
-			report.Key = observe.ShortKey(from)
+			report.Key = string(from)
 			break
 		}
 	}
@@ -134,11 +143,11 @@ func deniedChanges(needs []rights.Need) (changes []observe.Change) {
 		case n.Right != access.Write || kind == rights.OfGroup:
 			continue
 		case kind == rights.OfStream:
-			c.Stream = observe.ShortKey(from)
+			c.Stream = string(from)
 		case kind == rights.OfKey:
-			c.Key = observe.ShortKey(from)
+			c.Key = string(from)
 		default:
-			c.From, c.To = observe.ShortKey(from), observe.ShortKey(to)
+			c.From, c.To = string(from), string(to)
 		}
 		changes = append(changes, c)
 	}

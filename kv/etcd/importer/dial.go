@@ -22,6 +22,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/clock"
+	"github.com/ledgerkv/ledgerkv/internal/base/redact"
 )
 
 // DialOptions configure the connection to an etcd cluster.
@@ -33,10 +34,17 @@ type DialOptions struct {
 	TLS *tls.Config
 	// User and Password are the credentials of a user who can read all keys. Leave them empty if
 	// authentication is disabled in etcd. To copy all users and roles, log in as root.
-	User, Password string
+	User     string
+	Password string `json:"-"`
 	// Timeout limits each attempt at a request. After a temporary failure, the request is retried
 	// until Timeout has passed and every endpoint has been tried. Default 10 s.
 	Timeout time.Duration
+}
+
+// Format implements [fmt.Formatter]. It hides Password.
+func (o DialOptions) Format(state fmt.State, _ rune) {
+	type fields DialOptions
+	redact.Print(state, (*fields)(&o), &o.Password)
 }
 
 // Etcd is a read-only connection to a running etcd cluster. It is safe for concurrent use.

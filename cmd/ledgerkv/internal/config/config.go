@@ -136,6 +136,8 @@ type Config struct {
 	// The [audit log](../operations/logging.md#audit-log) file. A relative path in the configuration file is resolved
 	// from the data directory. Default: off.
 	AuditLog string `json:"audit_log,omitempty"`
+	// Shows [whole keys](../operations/logging.md#keys) in the log and the audit log. Default: only their prefixes.
+	LogFullKeys bool `json:"log_full_keys,omitempty"`
 
 	// Insecure comes only from the flag or its variable. In the file, it would outlive the move to a secret, and
 	// release 0.11 would refuse it.

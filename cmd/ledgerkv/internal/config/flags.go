@@ -161,7 +161,7 @@ var Names = []string{
 	"etcd-max-request-bytes", "seeds", "replace", "rejoin", "allow-join", "snapshot-bytes-per-second",
 	"log-format", "slow-request", "audit-log", "archive", "archive-interval", "archive-snapshot-every",
 	"archive-keep", "archive-recipients", "cluster-id", "keep-dropped", "require-auth",
-	"voters", "zone", "secret-file", "bootstrap-wait", "restarts-in-place",
+	"voters", "zone", "secret-file", "bootstrap-wait", "restarts-in-place", "log-full-keys",
 }
 
 // Apply overrides a configuration with the flags that were set.

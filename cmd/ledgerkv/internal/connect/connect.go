@@ -17,6 +17,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 	"github.com/ledgerkv/ledgerkv/internal/base/fs"
+	"github.com/ledgerkv/ledgerkv/internal/base/redact"
 	"github.com/ledgerkv/ledgerkv/internal/base/text"
 	"github.com/ledgerkv/ledgerkv/internal/base/textfile"
 	"github.com/ledgerkv/ledgerkv/kv/stream"
@@ -64,6 +65,12 @@ type Flags struct {
 	nearest bool
 	// dir is the value of --dir; see DefineDir.
 	dir string
+}
+
+// Format implements [fmt.Formatter]. It hides the token.
+func (c Flags) Format(state fmt.State, _ rune) {
+	type fields Flags
+	redact.Print(state, (*fields)(&c), &c.token)
 }
 
 // Define declares the flags. group is the default of --group, or "" for all groups.

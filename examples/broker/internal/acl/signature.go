@@ -31,6 +31,9 @@ func NewCredentials(accessKey, secretKey string) *Credentials {
 // String returns only the access key.
 func (c Credentials) String() string { return c.accessKey }
 
+// GoString keeps the secret key out of %#v.
+func (c Credentials) GoString() string { return c.accessKey }
+
 // Sign adds the access key and the signature to a request that is otherwise complete.
 func (c *Credentials) Sign(request *remoting.Command) {
 	request.Set(accessKeyField, c.accessKey)
