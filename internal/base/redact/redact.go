@@ -1,4 +1,3 @@
-// Package redact keeps secrets, and keys that may be secrets, out of logs.
 package redact
 
 import (

@@ -1,0 +1,2 @@
+// Package redact keeps secrets, and keys that may be secrets, out of logs.
+package redact
