@@ -116,6 +116,9 @@ func (g Group) serving() bool {
 // Identify returns the user who asks for an admin page. It never waits, as the pages are needed
 // most without a majority. While there are no users, any certificate identifies its holder.
 func (s *Service) Identify(who rpc.Credentials) (name string, err error) {
+	if s.replaysBackup() {
+		return "", errors.New("this node can't authenticate users, as it has yet to load the restored ones")
+	}
 	state := s.AccessState()
 	enabled, hasToken := state != nil && state.AuthEnabled(), who.Token != (access.TokenHash{})
 	switch {

@@ -43,6 +43,9 @@ func HadNoUsers(dir string) bool { return readUsersFile(dir) == usersNone }
 
 // HadUsers reports whether callers must authenticate, according to the node's last knowledge.
 func (s *Service) HadUsers() bool {
+	if s.replaysBackup() {
+		return true
+	}
 	k, _ := s.known()
 	return k.HadUsers
 }
