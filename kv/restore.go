@@ -40,14 +40,19 @@ type RestoreArchiveOptions struct {
 	// UsersStore is empty, Groups must include all stores that were not created at run time.
 	Groups     []string
 	UsersStore string
+	// OldUsers restores the users, roles, tokens and passwords of Time or Revision, including those that were revoked
+	// later. By default they come from the latest backup, with the users' quotas. To read them, RestoreArchive replays
+	// UsersStore in a temporary directory below os.TempDir. If UsersStore is empty, it does so for all stores that were
+	// not created at run time.
+	OldUsers bool
 	// MinRevision is a lower bound for the revisions of the new cluster. By default, the starting
 	// revision is derived from the system clock, so that it exceeds the archived cluster's revisions.
 	// RestoreArchive fails if that clock is more than a minute behind the latest time that the
 	// archive covers. Setting MinRevision skips that check.
 	MinRevision Revision
 	// Step, if set, is called with the name of each step as that step begins. The steps are
-	// "locating" (only if Revision is set), "verifying" and "restoring". For progress in bytes, use
-	// archive.Options.Progress.
+	// "locating" (only if Revision is set), "verifying", "reading users" (only for an earlier point, without
+	// OldUsers) and "restoring". For progress in bytes, use archive.Options.Progress.
 	Step func(name string)
 	// FS is the file system that holds Dir. Default: the operating system's.
 	FS vfs.FS
@@ -68,6 +73,9 @@ func (o RestoreArchiveOptions) Validate() error {
 	}
 	if o.Store != "" && o.Revision == 0 {
 		p.addf("RestoreArchiveOptions.Store is set without Revision; to choose groups, set Groups")
+	}
+	if o.OldUsers && o.Revision == 0 && o.Time.IsZero() {
+		p.addf("RestoreArchiveOptions.OldUsers is set without Time or Revision")
 	}
 	if o.MinRevision != 0 {
 		p = append(p, revisions.ValidateFloor(o.MinRevision))
@@ -94,6 +102,11 @@ type RestoredNode struct {
 	Stale []string `json:"stale,omitempty"`
 	// Damaged names the damaged files that an older snapshot and the log have made up for.
 	Damaged []string `json:"damaged,omitempty"`
+	// OldUsers is false if the users, roles and tokens are those of the latest backup. It is true if they are those of
+	// the earlier point: on request, or because that point has no users and the latest backup can't be read.
+	OldUsers bool `json:"old_users"`
+	// UsersTime is the time of the backup from which a restore to an earlier point has taken the users, or else zero.
+	UsersTime time.Time `json:"users_time,omitzero"`
 }
 
 // RestoredGroup describes one group of a RestoredNode.
@@ -114,6 +127,9 @@ type RestoredGroup struct {
 // is higher than every revision of the archived cluster. A watch that resumes from an old revision
 // fails with ErrCompacted. Each lease restarts with its full TTL.
 //
+// A restore to an earlier point takes the users, roles and tokens from the latest backup, unless opts.OldUsers is
+// set. It fails if that point has users, and the latest backup can't be read, has none, or would let anyone in.
+//
 // RestoreArchive downloads the files into Dir, and verifies them all before it builds the node there.
 // In place of a damaged snapshot it uses an older one and the log. After other damage, the error wraps an
 // *archive.DamageError, and names the last time that can be restored. If opts requests a
@@ -132,7 +148,7 @@ func RestoreArchive(ctx context.Context, from *archive.Archive, opts RestoreArch
 	}
 	restored := RestoredNode{
 		Node: r.Node, Cluster: r.Cluster, Unconfirmed: r.Unconfirmed, RevisionFloor: r.RevisionFloor,
-		Missing: r.Missing, Stale: r.Stale, Damaged: r.Damaged,
+		Missing: r.Missing, Stale: r.Stale, Damaged: r.Damaged, OldUsers: r.OldUsers, UsersTime: r.UsersTime,
 	}
 	for _, g := range r.Groups {
 		restored.Groups = append(restored.Groups, RestoredGroup(g))

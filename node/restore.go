@@ -54,6 +54,8 @@ type FirstCommand struct {
 	// Body is the command, which becomes the body of a log entry. If Body is nil, no first command
 	// is appended.
 	Body []byte
+	// Before are further commands, which are appended in order ahead of Body. Format covers them too.
+	Before [][]byte
 }
 
 // BeginFunc is a callback of [Restore] and [Recover]. It returns a command to append to the log of

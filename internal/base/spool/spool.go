@@ -16,6 +16,7 @@ import (
 type Spool struct {
 	fs       fs.FS
 	dir      string
+	sealed   atomic.Bool
 	lastPass atomic.Bool
 }
 
@@ -47,6 +48,13 @@ func From(ctx context.Context) *Spool {
 	return s
 }
 
+// Seal makes Put keep no more files.
+func (s *Spool) Seal() {
+	if s != nil {
+		s.sealed.Store(true)
+	}
+}
+
 // BeginLastPass makes Get remove each file, so that the operation's output can use the space.
 func (s *Spool) BeginLastPass() {
 	if s != nil {
@@ -60,7 +68,7 @@ func (s *Spool) path(name string) string {
 
 // Put keeps a file if it can.
 func (s *Spool) Put(name string, data []byte) {
-	if s == nil || s.lastPass.Load() {
+	if s == nil || s.sealed.Load() || s.lastPass.Load() {
 		return
 	}
 	f, err := s.fs.Create(s.path(name))

@@ -32,6 +32,7 @@ type Options struct {
 	Store       string
 	Groups      []string
 	UsersStore  string
+	OldUsers    bool
 	MinRevision model.Revision
 	Step        func(name string)
 	FS          vfs.FS
@@ -46,6 +47,8 @@ type Result struct {
 	RevisionFloor           model.Revision
 	Groups                  []Group
 	Missing, Stale, Damaged []string
+	OldUsers                bool
+	UsersTime               time.Time
 }
 
 // Group is kv.RestoredGroup, which documents it. The two types convert to each other.
@@ -75,6 +78,12 @@ func FromArchive(ctx context.Context, from *archive.Archive, opts Options) (Resu
 	plan, err := planRestore(ctx, catalog, opts, nil)
 	if err != nil {
 		return Result{}, err
+	}
+	plan.result.OldUsers = opts.OldUsers
+	if isEarlier := !opts.Time.IsZero() || opts.Revision != 0; isEarlier && !opts.OldUsers {
+		if err := plan.takeLatestUsers(ctx, catalog); err != nil {
+			return Result{}, err
+		}
 	}
 	err = plan.write(ctx, func(backup node.RestoreOptions) error {
 		_, err := node.Restore(ctx, backup)
@@ -107,7 +116,9 @@ type restorePlan struct {
 	groups  []archivedGroup
 	// stores are the groups whose revision is raised.
 	stores []node.GroupID
-	result Result
+	// userCommands replace the users of a store.
+	userCommands map[node.GroupID][][]byte
+	result       Result
 	// trustClock lets entries be dated in the future.
 	trustClock bool
 }
@@ -220,10 +231,9 @@ func (p *restorePlan) write(ctx context.Context, load func(node.RestoreOptions) 
 	as := &p.result
 	opts.Step("restoring")
 	spool.From(ctx).BeginLastPass()
-	isStore := func(held node.HeldGroup) bool { return slices.Contains(p.stores, held.ID) }
 	restore := node.RestoreOptions{
 		Dir: opts.Dir, FS: opts.FS, ID: as.Node, Cluster: as.Cluster, Lineage: p.lineage, Rehearsal: opts.Rehearsal,
-		Begin: beginStores(isStore, as.RevisionFloor), TrustClock: p.trustClock,
+		Begin: p.begin, TrustClock: p.trustClock,
 	}
 	for _, g := range p.groups {
 		next, stop := iter.Pull2(g.records(ctx))
@@ -247,6 +257,17 @@ func (p *restorePlan) write(ctx context.Context, load func(node.RestoreOptions) 
 		restore.Replicas = append(restore.Replicas, replica)
 	}
 	return load(restore)
+}
+
+// begin is the plan's node.BeginFunc. The users are replaced in the log, before the directory can be opened, so that
+// every replica and every later backup has the change.
+func (p *restorePlan) begin(g node.HeldGroup, now, written time.Time) (node.FirstCommand, error) {
+	if !slices.Contains(p.stores, g.ID) {
+		return node.FirstCommand{}, nil
+	}
+	first, err := RaiseRevision(now, written, 0, p.result.RevisionFloor)
+	first.Before = p.userCommands[g.ID]
+	return first, err
 }
 
 // archivedGroup is the part of a group's backups that is to be restored.

@@ -3,7 +3,7 @@
 //
 // [FromArchive] restores an archive to a time or a revision, and [Automatic] does so when an empty cluster starts.
 // [Recover] continues from the directories of surviving nodes. A [Loader] restores single groups on a running cluster.
-// In each case a store's first new command comes from [RaiseRevision], so that no client sees a revision twice.
+// In each case a store's timeline begins with [RaiseRevision], so that no client sees a revision twice.
 //
 // Package kv has the public types, and validates the options. The tests need whole hosts, and most are there too.
 package restorer

@@ -11,11 +11,8 @@ import (
 
 // beginStores makes each store begin a new timeline by raising its revision. The node compares the
 // clock with the log, and the machine never lowers a revision, so the state need not be loaded.
-func beginStores(isStore func(node.HeldGroup) bool, minimum model.Revision) node.BeginFunc {
-	return func(g node.HeldGroup, now, written time.Time) (node.FirstCommand, error) {
-		if !isStore(g) {
-			return node.FirstCommand{}, nil
-		}
+func beginStores(minimum model.Revision) node.BeginFunc {
+	return func(_ node.HeldGroup, now, written time.Time) (node.FirstCommand, error) {
 		return RaiseRevision(now, written, 0, minimum)
 	}
 }

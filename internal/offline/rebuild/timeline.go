@@ -22,6 +22,7 @@ const maxClockLag = time.Minute
 type FirstCommand struct {
 	Format uint32
 	Body   []byte
+	Before [][]byte
 }
 
 // BeginFunc returns a group's first command, as node.BeginFunc does.
@@ -118,6 +119,9 @@ func (d *Dir) AppendFirst(l Log, s Timeline, at Cut) error {
 	if at.First.Format > l.Format() {
 		entries = append(entries,
 			raft.Entry{Kind: raft.KindFormat, Body: binary.LittleEndian.AppendUint32(nil, at.First.Format)})
+	}
+	for _, body := range at.First.Before {
+		entries = append(entries, raft.Entry{Kind: raft.KindData, Body: body})
 	}
 	if at.First.Body != nil {
 		entries = append(entries, raft.Entry{Kind: raft.KindData, Body: at.First.Body})

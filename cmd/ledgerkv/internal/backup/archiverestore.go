@@ -30,6 +30,11 @@ to about that time. The new node forms a cluster by itself. Nodes with empty dat
 then join it. The archive's data is verified before it is written to --dir. Restore on one machine
 only: a restored node does not start if one of its peers or seeds was restored separately.
 
+With --time or --revision, the users, roles, tokens and passwords still come from the latest backup,
+so that nothing revoked works again. If the earlier point has users, the command fails if that backup
+can't be read, has no users, or has disabled authentication. --old-users restores those of the
+earlier point instead. Reading the users needs space for their store in $TMPDIR.
+
 A damaged snapshot is replaced by an older one and the log. After other damage, the error names the
 last time that can be restored. Pass that as --time, or restore the intact groups with --only.
 
@@ -84,6 +89,8 @@ func backupRestoreVerb() cli.Verb {
 			flags.Uint64Var(&r.minRevision, "min-revision", 0,
 				"raise each store to at least this `revision`, and proceed even if this machine's clock is "+
 					"behind the timestamps in the archive")
+			flags.BoolVar(&r.oldUsers, "old-users", false, "restore the users, roles, tokens and passwords of --time or "+
+				"--revision, even revoked ones (default those of the latest backup)")
 			flags.BoolVar(&r.rehearsal, "rehearsal", false, rehearsalUsage)
 			return r.run
 		},
@@ -100,6 +107,7 @@ type archiveRestore struct {
 	store       string
 	only        listValue
 	minRevision uint64
+	oldUsers    bool
 	rehearsal   bool
 }
 
@@ -129,6 +137,9 @@ func (r *archiveRestore) run(ctx context.Context, call *cli.Call) error {
 		return cli.Misuse("expected --only to include %q, the store that --revision refers to, found %q",
 			r.store, r.only.String())
 	}
+	if r.oldUsers && !call.AnyGiven("time", "revision") {
+		return cli.Misuse("--old-users needs --time or --revision")
+	}
 	if err := r.point.check(call); err != nil {
 		return err
 	}
@@ -148,7 +159,7 @@ func (r *archiveRestore) run(ctx context.Context, call *cli.Call) error {
 	}
 	restored, err := kv.RestoreArchive(ctx, a, kv.RestoreArchiveOptions{
 		Dir: r.source.Dir, Node: kv.NodeID(c.ID), Cluster: c.Cluster, Step: progress.SetStep,
-		Time: r.point.time.Time, Revision: kv.Revision(r.point.revision), Store: r.store,
+		Time: r.point.time.Time, Revision: kv.Revision(r.point.revision), Store: r.store, OldUsers: r.oldUsers,
 		MinRevision: kv.Revision(r.minRevision), Rehearsal: r.rehearsal, Groups: r.only, UsersStore: c.UsersGroup(),
 	})
 	progress.Clear()
@@ -169,6 +180,10 @@ func (r *archiveRestore) run(ctx context.Context, call *cli.Call) error {
 	if len(restored.Damaged) > 0 {
 		fmt.Fprintf(call.Err, "warning: the files %q are damaged; an older snapshot and the log were used instead\n",
 			restored.Damaged)
+	}
+	if restored.OldUsers && !r.oldUsers {
+		fmt.Fprintln(call.Err, "warning: the restored point has no users, and the latest backup can't be read; "+
+			"if the cluster had users by then, add them again before clients can reach it")
 	}
 	report := RestoreJSON{RestoredNode: restored, Dir: r.source.Dir, rehearsal: r.rehearsal}
 	report.renamed = restored.Cluster != catalog.Cluster
@@ -371,6 +386,16 @@ type RestoreJSON struct {
 	renamed bool
 }
 
+func (r *RestoreJSON) usersSource() string {
+	switch {
+	case r.OldUsers:
+		return "the restored point. Repeat later revocations"
+	case r.UsersTime.IsZero():
+		return "the latest backup"
+	}
+	return "the latest backup, of " + describeInstant(r.UsersTime, true)
+}
+
 func (r *RestoreJSON) print(w io.Writer, c *config.Config, file string) error {
 	var text strings.Builder
 	fmt.Fprintf(&text, "restored node %s of cluster %s in %s\n", r.Node, r.Cluster, r.Dir)
@@ -384,7 +409,7 @@ func (r *RestoreJSON) print(w io.Writer, c *config.Config, file string) error {
 		}
 		text.WriteString("\n")
 	}
-	text.WriteString("\nAny users, tokens and passwords are those of the backup. Repeat later revocations.\n")
+	fmt.Fprintf(&text, "\nAny users, roles, tokens and passwords are those of %s.\n", r.usersSource())
 	if r.Start == "" {
 		text.WriteString("\nThe archive has an application's own state machine. " +
 			"Open the directory with that application.\n")
