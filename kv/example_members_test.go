@@ -3,6 +3,7 @@ package kv_test
 import (
 	"context"
 	"log"
+	"os"
 
 	"github.com/ledgerkv/ledgerkv/kv"
 )
@@ -24,9 +25,9 @@ func ExampleHost_WaitJoined() {
 
 	store, err := kv.Open(kv.Options{
 		Dir: dir, Node: name, Listen: address,
-		Peers:     []kv.Peer{{ID: "n1", Address: "host-a:7412"}}, // n1 starts the cluster
-		Seeds:     []string{"host-a:7412", "host-b:7412", "host-c:7412"},
-		AllowJoin: true,
+		Peers:  []kv.Peer{{ID: "n1", Address: "host-a:7412"}}, // n1 starts the cluster
+		Seeds:  []string{"host-a:7412", "host-b:7412", "host-c:7412"},
+		Secret: os.Getenv("SECRET"), // admits the nodes that have it
 	})
 	if err != nil {
 		log.Fatal(err)

@@ -14,7 +14,8 @@ import (
 // Frontend serves a Host's groups to other processes. Packages kv/server and kv/etcd each provide a
 // Frontend to list in HostOptions.Frontends.
 type Frontend struct {
-	// Endpoints are the ports that the host binds for the frontend.
+	// Endpoints are the ports that the host binds for the frontend. Without TLS, all but the one named "admin" must
+	// be on loopback, unless HostOptions.Insecure is set.
 	Endpoints []Endpoint
 	// Validate, if set, reports every problem with the frontend's settings. It receives the host's
 	// options.
@@ -99,7 +100,7 @@ func (h *Host) startFrontends() error {
 		l := e.Listener
 		if l == nil {
 			var err error
-			if l, err = listen.Open(e.Name, e.Address, h.opts.Node.TLS.TakesPlain(), h.log); err != nil {
+			if l, err = listen.Open(e.Name, e.Address, h.opts.security(), h.log); err != nil {
 				closeListeners(h.opts.Frontends)
 				return &ListenError{Name: e.Name, Address: e.Address, Err: err}
 			}

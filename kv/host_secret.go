@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/ledgerkv/ledgerkv/internal/base/listen"
 	"github.com/ledgerkv/ledgerkv/secure"
 )
 
@@ -47,6 +48,30 @@ func (o *HostOptions) reuseIdentity(running *HostOptions) (changed []string) {
 	return changed
 }
 
+// security returns what protects the host's ports. REQUIRES: loadSecret.
+func (o *HostOptions) security() listen.Security {
+	return listen.SecurityOf(o.Node.TLS, o.Insecure || o.Node.Insecure)
+}
+
+// validateExposure refuses the ports that anyone on the network could use.
+func (o *HostOptions) validateExposure() error {
+	if o.Secret != "" {
+		return nil
+	}
+	ports := []listen.Port{{Name: "peer", Address: o.peerAddress()}}
+	for _, e := range endpoints(o.Frontends) {
+		port := listen.Port{Name: e.Name, Address: e.Address}
+		if e.Listener != nil {
+			port.Bound = e.Listener.Addr()
+		}
+		ports = append(ports, port)
+	}
+	if err := o.security().Check(ports...); err != nil {
+		return fmt.Errorf("kv: %w", err)
+	}
+	return nil
+}
+
 // isUnsecured reports whether the node manages its members over a peer port without TLS.
 func (o *HostOptions) isUnsecured() bool {
 	return o.Node.Voters > 0 && o.peerAddress() != "" && o.Secret == "" && o.Node.TLS == nil
@@ -59,7 +84,7 @@ func (o *HostOptions) validateAdmission() error {
 			`"ledgerkv secret" or "openssl rand -base64 32"; ` +
 			"or set AllowJoin to admit anyone who reaches the peer port")
 	}
-	return nil
+	return o.validateExposure()
 }
 
 func (h *Host) warnUnsecured() {

@@ -134,6 +134,6 @@ func TestSeedsAloneNameWhatIsMissing(t *testing.T) {
 	opts.Listen = "b:1"
 	require.ErrorContains(t, opts.Validate(), "or set Options.Voters")
 	opts.Voters = 3
-	opts.AllowJoin = true
+	opts.Secret = oldSecret
 	require.NoError(t, opts.Validate())
 }

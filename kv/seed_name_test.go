@@ -28,7 +28,7 @@ func openBehindOneName(t *testing.T, storage archive.Storage) (stores []*kv.Stor
 	var transports []*transport.TCP
 	var addresses []string
 	for range 3 {
-		tcp, err := transport.NewTCP(transport.TCPOptions{Address: ":0"})
+		tcp, err := transport.NewTCP(transport.TCPOptions{Address: ":0", Insecure: true})
 		require.NoError(t, err)
 		_, port, _ := net.SplitHostPort(tcp.Addr())
 		transports = append(transports, tcp)

@@ -162,7 +162,7 @@ func (n *Node) connect() error {
 		// A connection that timed out would start an election before LeaderTimeout has passed.
 		timeout := max(5*time.Second, n.opts.LeaderTimeout)
 		t, err := transport.NewTCP(transport.TCPOptions{Address: n.opts.Listen, Logger: n.opts.Logger, Timeout: timeout,
-			Dial: n.dial, TLS: n.opts.TLS, MaxHandshakes: fs.MaxHandshakes(fs.MaxFiles())})
+			Dial: n.dial, TLS: n.opts.TLS, Insecure: n.opts.Insecure, MaxHandshakes: fs.MaxHandshakes(fs.MaxFiles())})
 		if err != nil {
 			return err
 		}

@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/fs"
+	"github.com/ledgerkv/ledgerkv/internal/base/listen"
 	"github.com/ledgerkv/ledgerkv/internal/base/logqueue"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/witness"
@@ -19,7 +20,8 @@ import (
 // file").
 //
 // Open fails without changing any data if the directory is in use, belongs to another node or
-// cluster, or has a format that this version does not support.
+// cluster, or has a format that this version does not support. Without Options.TLS, it needs Options.Insecure
+// for a peer port off loopback, and for a directory that has run with TLS.
 func Open(opts Options) (*Node, error) {
 	return (&succession{handovers: map[GroupID]*handover{}}).open(opts)
 }
@@ -34,6 +36,9 @@ func (s *succession) open(opts Options) (*Node, error) {
 		opts.Restore = nil
 	}
 	opts.setDefaults()
+	if err := opts.checkPeerPort(); err != nil {
+		return nil, err
+	}
 	if opts.Restore != nil { // Peers would found the cluster in their handshakes.
 		opts.Seeds = opts.founderAddresses()
 		opts.Join = true
@@ -92,6 +97,9 @@ func open(opts Options, s *succession, foundsWithSeeds bool, lock io.Closer, flu
 	}
 	id, err := loadIdentity(opts.FS, opts.Dir, ClusterID(opts.Cluster), opts.ID, joins, newUUID)
 	if err != nil {
+		return nil, err
+	}
+	if err := opts.markTLS(); err != nil {
 		return nil, err
 	}
 	var n *Node // set below, before anything is flushed together
@@ -167,8 +175,35 @@ func open(opts Options, s *succession, foundsWithSeeds bool, lock io.Closer, flu
 	return n, nil
 }
 
+// checkPeerPort refuses what the default transport would, before the directory is created.
+func (o *Options) checkPeerPort() error {
+	if o.Transport != nil {
+		return nil
+	}
+	if err := listen.SecurityOf(o.TLS, o.Insecure).Check(listen.Port{Name: "peer", Address: o.Listen}); err != nil {
+		return fmt.Errorf("node: %w", err)
+	}
+	return nil
+}
+
+// markTLS keeps a later start that has lost its secret from serving in plain text. The directory must be this node's.
+func (o *Options) markTLS() error {
+	if o.TLS == nil {
+		return nil
+	}
+	err := datadir.MarkTLS(o.FS, o.Dir)
+	if errors.Is(err, fs.ErrNoSpace) { // A node must start on a full disk, to free space.
+		o.Logger.Warn("the disk is full; the next start tries again", "err", err)
+		return nil
+	}
+	return err
+}
+
 // prepareTLS binds the TLS settings to the node's name and directory. The directory must be locked.
 func (o *Options) prepareTLS() (err error) {
+	if o.TLS == nil && !o.Insecure {
+		return datadir.CheckNeverTLS(o.FS, o.Dir)
+	}
 	if o.TLS, err = o.TLS.ForNode(string(o.ID.Name())); err != nil {
 		return err
 	}

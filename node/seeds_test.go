@@ -464,7 +464,7 @@ func TestHostNamesStayTheMembersAddresses(t *testing.T) {
 	for i, listen := range listens {
 		n, err := node.Open(node.Options{
 			Dir: "data", FS: disk.New(1), ID: node.NodeID(fmt.Sprint("n", i)), Listen: listen, Seeds: seeds,
-			Logger: slog.New(slog.DiscardHandler),
+			Insecure: true, Logger: slog.New(slog.DiscardHandler),
 		})
 		require.NoError(t, err)
 		defer n.Close()

@@ -150,7 +150,7 @@ step_upgrade() {
 				tests+='|TestRollback$'
 			fi
 		fi
-		[ "$release" != "$last_release" ] || tests+='|TestCommandsMatchTheRelease'
+		[ "$release" != "$last_release" ] || tests+='|TestCommandsMatchTheRelease|TestAnOpenCluster'
 		# These have undo, but no compact tables. The short form tries the last of them.
 		case $minor in
 		3 | 4) [ -z "$long" ] || tests+='|TestReleasedTools' ;;

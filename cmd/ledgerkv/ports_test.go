@@ -17,7 +17,7 @@ func TestANameThatLeadsNowhere(t *testing.T) {
 	t.Parallel()
 	base := freeBase(t)
 	p := start(t, alone(t.TempDir(), base, "--client", fmt.Sprintf("host-a:%d", base+11),
-		"--peer", fmt.Sprintf("host-a:%d", base+12))...)
+		"--peer", fmt.Sprintf("host-a:%d", base+12), "--insecure")...)
 	p.line(t, "n1 pid=")
 	newSession(t, base, 1).good("put", "k", "v")
 	peer, err := net.Dial("tcp", fmt.Sprintf("127.0.0.1:%d", base+12))
@@ -25,7 +25,7 @@ func TestANameThatLeadsNowhere(t *testing.T) {
 	require.NoError(t, peer.Close())
 	for _, port := range []string{"client", "peer"} {
 		p.logged(t, `msg="listening on every interface" node=n1 port=`+port)
-		p.logged(t, `until then keep it on a private network" node=n1 port=`+port)
+		p.logged(t, `until TLS is enforced (docs/operations/security.md)" node=n1 port=`+port)
 	}
 	require.Equal(t, 2, strings.Count(p.errs.String(), "without TLS"), "the admin port is on the loopback interface")
 }
@@ -33,7 +33,7 @@ func TestANameThatLeadsNowhere(t *testing.T) {
 func TestAnAddressToListenOnNeedsNoHost(t *testing.T) {
 	t.Parallel()
 	check := func(dir string, flags ...string) result {
-		return run(append([]string{"server", "--check", "--dir", dir}, flags...)...)
+		return run(append([]string{"server", "--check", "--insecure", "--dir", dir}, flags...)...)
 	}
 	for _, more := range [][]string{
 		{"--id", "n1"},

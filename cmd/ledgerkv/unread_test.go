@@ -39,7 +39,7 @@ func fullPipe(t *testing.T) *os.File {
 func TestServerWhoseOutputIsNotRead(t *testing.T) {
 	t.Parallel()
 	base := freeBase(t)
-	args := alone(filepath.Join(t.TempDir(), "n1"), base, "--engine", "btree", "--log-level", "debug")
+	args := alone(filepath.Join(t.TempDir(), "n1"), base, "--engine", "btree", "--log-level", "debug", "--insecure")
 	cmd := command(t, append(args, "--client", fmt.Sprintf("host-a:%d", base+11))...) // which is logged before it listens
 	full := fullPipe(t)
 	cmd.Stdout, cmd.Stderr = full, full

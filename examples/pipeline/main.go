@@ -3,12 +3,14 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"flag"
 	"log"
 	"os"
 	"os/signal"
+	"strconv"
 	"strings"
 	"syscall"
 	"time"
@@ -23,12 +25,17 @@ func main() {
 	peers := flag.String("peers", "n1=127.0.0.1:7412", "all replicas as NAME=ADDRESS, separated by spaces")
 	port := flag.String("client", "127.0.0.1:7411", "the address for the ledgerkv command and other clients")
 	every := flag.Duration("order-every", time.Second, "how often this replica places an order; 0 for never")
+	insecure, err := strconv.ParseBool(cmp.Or(os.Getenv("LEDGERKV_INSECURE"), "false"))
+	if err != nil {
+		log.Fatalf("$LEDGERKV_INSECURE: expected true or false: %v", err)
+	}
+	flag.BoolVar(&insecure, "insecure", insecure, "allow addresses other than loopback without $LEDGERKV_SECRET")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 
 	options := kv.Options{
-		Dir: *name, Node: kv.NodeID(*name),
+		Dir: *name, Node: kv.NodeID(*name), Secret: os.Getenv("LEDGERKV_SECRET"), Insecure: insecure,
 		Frontends: []kv.Frontend{server.Frontend(server.PortOptions{Client: *port})},
 	}
 	for _, peer := range strings.Fields(*peers) {

@@ -1,7 +1,7 @@
 // Package etcd serves a store to etcd's clients. It provides etcd's v3 API on one port, both over
 // gRPC and as JSON over HTTP.
 //
-//	store, err := kv.Open(kv.Options{Dir: dir, Frontends: []kv.Frontend{
+//	store, err := kv.Open(kv.Options{Dir: dir, Secret: secret, Frontends: []kv.Frontend{
 //		etcd.Frontend(etcd.PortOptions{Address: ":2379"}),
 //	}})
 //

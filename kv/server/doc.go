@@ -1,7 +1,7 @@
 // Package server makes a node's groups available over the network, to package client and the
 // ledgerkv command. It also serves the node's admin pages: health, metrics, status and profiles.
 //
-//	store, err := kv.Open(kv.Options{Dir: dir, Frontends: []kv.Frontend{
+//	store, err := kv.Open(kv.Options{Dir: dir, Secret: secret, Frontends: []kv.Frontend{
 //		server.Frontend(server.PortOptions{Client: ":7411", Admin: "127.0.0.1:7413"}),
 //	}})
 //

@@ -56,6 +56,7 @@ func Example_replica() {
 		Node: node.Options{Dir: "data", ID: "n1", Peers: []node.Peer{
 			{ID: "n1", Address: "host-a:7412"}, {ID: "n2", Address: "host-b:7412"}, {ID: "n3", Address: "host-c:7412"},
 		}},
+		Secret:    os.Getenv("SECRET"),
 		Groups:    groups,
 		Frontends: []kv.Frontend{server.Frontend(server.PortOptions{Client: "host-a:7411", Admin: "127.0.0.1:7413"})},
 	})

@@ -39,7 +39,7 @@ func Ports(ports PortOptions) func(node.Options) (kv.Port, error) {
 			if e.Address == "" { // Frontend refuses it, but released programs may depend on it
 				opts.Logger.Warn("the client port has no address, so it listens on every interface: set one")
 			}
-			l, err := listen.Open(e.Name, e.Address, opts.TLS.TakesPlain(), opts.Logger)
+			l, err := listen.Open(e.Name, e.Address, listen.SecurityOf(opts.TLS, opts.Insecure), opts.Logger)
 			if err != nil {
 				return nil, errors.Join(&kv.ListenError{Name: e.Name, Address: e.Address, Err: err}, p.Close())
 			}

@@ -71,7 +71,9 @@ func TestTablesAreNotRequestedWhileTheGroupsLoad(t *testing.T) {
 func TestOnlyAFrontendRefusesAnEmptyClientAddress(t *testing.T) {
 	t.Parallel()
 	var log strings.Builder
-	port, err := server.ClientPort("")(node.Options{Logger: slog.New(slog.NewTextHandler(&log, nil))})
+	_, err := server.ClientPort("")(node.Options{Logger: silent})
+	require.ErrorContains(t, err, "no secret")
+	port, err := server.ClientPort("")(node.Options{Insecure: true, Logger: slog.New(slog.NewTextHandler(&log, nil))})
 	require.NoError(t, err)
 	require.NoError(t, port.Close())
 	require.Contains(t, log.String(), "the client port has no address")

@@ -106,7 +106,7 @@ func (o TCPOptions) withDefaults() TCPOptions {
 
 // listen is the default of Listen.
 func (o TCPOptions) listen(address string) (net.Listener, error) {
-	l, err := listen.Open("peer", address, o.TLS.TakesPlain(), o.Logger)
+	l, err := listen.Open("peer", address, listen.SecurityOf(o.TLS, o.Insecure), o.Logger)
 	if err != nil {
 		return nil, err
 	}

@@ -1,34 +1,31 @@
 package listen
 
 import (
+	"errors"
 	"log/slog"
 	"net"
 )
 
-// Open listens at the address of a node's port as TCP does. It logs what may surprise the operator:
-// where it listens, and that other machines can reach it without TLS. name is the port's name, and
-// plain is true if it accepts plaintext connections.
-func Open(name, address string, plain bool, log *slog.Logger) (net.Listener, error) {
+// Open listens at the address of a node's port as TCP does, unless Security.Check refuses that. It logs what may
+// surprise the operator: where it listens, and that other machines can reach it without TLS.
+func Open(name, address string, s Security, log *slog.Logger) (net.Listener, error) {
+	if err := s.Check(Port{Name: name, Address: address}); err != nil {
+		return nil, err
+	}
 	l, note, err := TCP(address)
 	if err != nil {
 		return nil, err
 	}
+	if err := s.Check(Port{Name: name, Bound: l.Addr()}); err != nil {
+		return nil, errors.Join(err, l.Close())
+	}
 	if note != "" {
 		log.Warn("listening on every interface", "port", name, "address", address, "why", note)
 	}
-	if plain && Reachable(l) {
+	if s.takesPlain && Reachable(l) {
 		log.Warn("other machines can reach this port, and it accepts connections without TLS: "+
-			"set up TLS (docs/operations/security.md), or listen on 127.0.0.1; until then keep it on a private network",
+			"keep it on a private network until TLS is enforced (docs/operations/security.md)",
 			"port", name, "address", address)
 	}
 	return l, nil
-}
-
-// Reachable reports whether other machines may reach a listener.
-func Reachable(l net.Listener) bool {
-	if own, ok := l.(*listener); ok {
-		l = own.TCPListener
-	}
-	tcp, ok := l.Addr().(*net.TCPAddr)
-	return ok && !tcp.IP.IsLoopback()
 }

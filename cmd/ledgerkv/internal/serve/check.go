@@ -9,6 +9,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/config"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/output"
 	"github.com/ledgerkv/ledgerkv/internal/base/fs"
+	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/identity"
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/secure"
@@ -27,6 +28,11 @@ func checkConfig(dir string, c *config.Config, call *cli.Call) error {
 	}
 	if err := checkClusterID(dir, c); err != nil {
 		return err
+	}
+	if identity == nil && !c.Insecure {
+		if err := datadir.CheckNeverTLS(fs.OS, dir); err != nil {
+			return err
+		}
 	}
 	warnings := identity.Warnings()
 	if err := checkCertificate(identity, c); err != nil && hasPeers(dir, c) {

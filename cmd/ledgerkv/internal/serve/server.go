@@ -13,6 +13,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/config"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/output"
 	"github.com/ledgerkv/ledgerkv/internal/base/fs"
+	"github.com/ledgerkv/ledgerkv/internal/base/listen"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
 	"github.com/ledgerkv/ledgerkv/node"
 )
@@ -34,6 +35,9 @@ a majority of its voting members to run. With the same --seeds, a node that has 
 rejoins, and a new node joins if it has the secret or the members have --allow-join. With --voters,
 the cluster also hands on the votes of nodes that stop, and forgets those that stay away.
 
+Without a secret or certificates, the node listens only on loopback, except for its admin port. It also
+refuses a directory that has run with TLS. --insecure allows both; see docs/operations/security.md.
+
 The default client and admin ports can depend on the peer port; see "Default addresses" in
 docs/reference/configuration.md.
 
@@ -50,17 +54,22 @@ func serverVerb(version string) cli.Verb {
 			{"@ server --dir data --peer 0.0.0.0:7412 --seeds orders.internal:7412 " +
 				"--voters 3 --secret-file orders.secret",
 				"run one of any number of replicas, all with this command line"},
-			{"@ server --dir data --id n1 --peer host-a:7412 --seeds host-a:7412,host-b:7412,host-c:7412 --allow-join",
+			{"@ server --dir data --id n1 --peer host-a:7412 --seeds host-a:7412,host-b:7412,host-c:7412 " +
+				"--secret-file orders.secret",
 				"found, join or rejoin a cluster; only --id and --peer differ between the nodes"},
-			{"@ server --dir data/n1 --id n1 --peers n1=host-a:7412,n2=host-b:7412,n3=host-c:7412",
+			{"@ server --dir data/n1 --id n1 --peers n1=host-a:7412,n2=host-b:7412,n3=host-c:7412 " +
+				"--secret-file orders.secret",
 				"run one of three nodes; clients connect to host-a:17412"},
 			{"@ server --dir data --id n0 --peers 'n0-127.0.0.1:40911;n1-127.0.0.1:40912;n2-127.0.0.1:40913'",
 				"list the peers in DLedger's syntax"},
-			{"@ server --join --dir data/n4 --id n4 --peer host-d:7412 --client host-d:7411",
+			{"@ server --join --dir data/n4 --id n4 --peer host-d:7412 --client host-d:7411 " +
+				"--secret-file orders.secret",
 				"start a node for an existing cluster; the node prints the command to add it"},
-			{"@ server --rejoin --dir data/n2 --id n2 --peers n1=host-a:7412,n2=host-b:7412,n3=host-c:7412",
+			{"@ server --rejoin --dir data/n2 --id n2 --peers n1=host-a:7412,n2=host-b:7412,n3=host-c:7412 " +
+				"--secret-file orders.secret",
 				"start a node that may have lost its disk; if its data is gone, the node rejoins the cluster"},
-			{"@ server --init --dir data/n1 --id n1 --peers ... --client host-a:7411 --admin 127.0.0.1:7413",
+			{"@ server --init --dir data/n1 --id n1 --peers ... --client host-a:7411 --admin 127.0.0.1:7413 " +
+				"--secret-file orders.secret",
 				"write config.json, so that later starts need only --dir"},
 			{"@ server --check --dir data/n1",
 				"validate config.json and the certificates; this also works while the node is running"},
@@ -164,8 +173,26 @@ func writeConfig(source config.Source, c *config.Config, call *cli.Call) error {
 	if c.SecretIsInVariable() {
 		fmt.Fprintf(call.Err, "note: the secret is not saved, so set $%s at every start\n", config.SecretVariable)
 	}
-	_, err := fmt.Fprintf(call.Out, "wrote %s; start the node with: %s\n", source.Path(), output.ServerCommand(source))
+	start := output.ServerCommand(source)
+	if c.Insecure {
+		fmt.Fprintf(call.Err, "note: --insecure is not saved, so pass it or set $%s at every start\n",
+			config.InsecureVariable)
+		start += " --insecure"
+	}
+	warnIfUnprotected(source.Dir, *c, call)
+	_, err := fmt.Fprintf(call.Out, "wrote %s; start the node with: %s\n", source.Path(), start)
 	return err
+}
+
+// warnIfUnprotected warns if the node would refuse to start. That is no error, because the secret may be set only in the
+// service's environment.
+func warnIfUnprotected(dir string, c config.Config, call *cli.Call) {
+	if c.UsesTLS() {
+		return
+	}
+	if err := checkLimits(dir, c); errors.Is(err, listen.ErrUnprotected) {
+		fmt.Fprintf(call.Err, "warning: the node will not start with these settings alone: %v\n", err)
+	}
 }
 
 // warnOfMissingSecrets warns if the saved name of the secret's or the key's file may be its content. That is no error,

@@ -28,6 +28,8 @@ type Node struct {
 // Start starts the node's process. REQUIRES: it does not run.
 func (n *Node) Start() error {
 	command := exec.Command(n.program, "server", "--dir", n.Dir)
+	// The peer port is on all interfaces. The program may be an older release, which has no flag for that.
+	command.Env = append(os.Environ(), "LEDGERKV_INSECURE=true")
 	command.SysProcAttr = childAttributes()
 	r, err := testproc.Launch(command, n.Log)
 	if err != nil {
