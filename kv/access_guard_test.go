@@ -1,6 +1,7 @@
 package kv_test
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"testing"
@@ -136,6 +137,25 @@ func TestEnablingAuthenticationNeedsEveryMemberOrForce(t *testing.T) {
 			require.NoError(t, err, "later users need only a majority")
 		})
 	}
+}
+
+func TestARestoreWritesNoKeyWhileAMemberWouldMissItsUsers(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		from, to, ctx := kvtest.New(t, 1).Store(0), kvtest.New(t, 3), t.Context()
+		putRevision(t, from, "k")
+		_, err := from.ChangeAccess(ctx, 0, setAdmin("root"))
+		require.NoError(t, err)
+		var file bytes.Buffer
+		require.NoError(t, from.Backup(ctx, &file))
+		to.Isolate(2)
+		err = kv.Restore(ctx, to.Store(0), bytes.NewReader(file.Bytes()), kv.RestoreOptions{})
+		require.ErrorContains(t, err, "[n3] can't be reached")
+		_, err = to.Store(0).Get(ctx, []byte("k"))
+		require.ErrorIs(t, err, kv.ErrNotFound)
+		to.Heal()
+		require.NoError(t, kv.Restore(ctx, to.Store(0), &file, kv.RestoreOptions{}))
+	})
 }
 
 func TestTheFirstUserHasReachedAllMembersWhenItsCallReturns(t *testing.T) {

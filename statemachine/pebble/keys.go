@@ -164,5 +164,9 @@ func (k formattedKey) Format(s fmt.State, _ rune) {
 		fmt.Fprintf(s, "%d/%d/%c/%q@%d", group, epoch, rest[0], redact.Key(rest[1:n-1]), uint64(rev))
 		return
 	}
+	if rest[0] == tableMeta || rest[0] == tableBlocks { // These hold no user's key.
+		fmt.Fprintf(s, "%d/%d/%c/%x", group, epoch, rest[0], rest[1:])
+		return
+	}
 	fmt.Fprintf(s, "%d/%d/%c/%q", group, epoch, rest[0], redact.Key(rest[1:]))
 }

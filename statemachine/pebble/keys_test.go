@@ -119,10 +119,10 @@ func TestKeysArePrintedForPeople(t *testing.T) {
 	t.Parallel()
 	ns := makeNamespace(300, 2)
 	for want, key := range map[string][]byte{
-		`300/2/v/"a\x00"@9`: ns.appendVersionKey(nil, []byte("a\x00"), 9),
-		"300/2/m/":          ns.table(tableMeta),
+		`300/2/v/"a\x00/..."@9`: ns.appendVersionKey(nil, []byte("a\x00/token"), 9),
+		"300/2/m/":              ns.table(tableMeta),
 		"300/2/r/0000000000000001" + "0000000200": ns.blockKey(1, 2),
-		"09": {9},
+		`"..."`: {9},
 	} {
 		require.Equal(t, want, fmt.Sprint(comparer.FormatKey(key)))
 	}
