@@ -27,6 +27,7 @@ type Security struct{ tls, takesPlain, insecure bool }
 // Identity is a *secure.Identity, which is nil without TLS.
 type Identity interface {
 	comparable
+	// TakesPlain reports whether the ports accept connections without TLS.
 	TakesPlain() bool
 }
 
