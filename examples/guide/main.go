@@ -95,7 +95,8 @@ func routes(store *kv.Store, prepared *atomic.Bool) http.Handler {
 		_ = json.NewEncoder(w).Encode(order)
 	})
 	mux.Handle("GET /readyz", readiness(store.Host(), prepared))
-	mux.Handle("/", store.Host().Handler()) // /livez, /healthz and /metrics
+	mux.Handle("GET /livez", store.Host().Handler())
+	mux.Handle("GET /healthz", store.Host().Handler())
 	return http.TimeoutHandler(mux, 3*time.Second, "timeout; repeat the request\n")
 }
 
@@ -136,7 +137,7 @@ func open() (*kv.Store, error) {
 	if backups == "" {
 		return nil, errors.New("set ORDERS_ARCHIVE to a directory that all replicas share")
 	}
-	port := server.PortOptions{Client: cmp.Or(os.Getenv("ORDERS_CLIENT"), ":7411")}
+	ports := server.PortOptions{Client: cmp.Or(os.Getenv("ORDERS_CLIENT"), ":7411"), Admin: os.Getenv("ORDERS_ADMIN")}
 	return kv.Open(kv.Options{
 		Dir:       cmp.Or(os.Getenv("ORDERS_DIR"), "data"),
 		Engine:    kv.Pebble,
@@ -147,7 +148,7 @@ func open() (*kv.Store, error) {
 		Zone:      os.Getenv("ORDERS_ZONE"),
 		ClusterID: os.Getenv("ORDERS_CLUSTER_ID"),
 		Archive:   kv.ArchiveOptions{Storage: archive.Dir(backups), Keep: 7 * 24 * time.Hour, RestoreIfEmpty: true},
-		Frontends: []kv.Frontend{server.Frontend(port)}, // for the ledgerkv command
+		Frontends: []kv.Frontend{server.Frontend(ports)}, // for the ledgerkv command, and /metrics
 	})
 }
 

@@ -60,7 +60,9 @@ func TestTheHTTPAPI(t *testing.T) {
 		time.Sleep(5 * time.Second)
 		expect("GET", "/readyz", http.StatusOK, "")
 		expect("GET", "/orders/17", http.StatusOK, `{"Item":"apples","Confirmed":true}`)
-		expect("GET", "/metrics", http.StatusOK, "ledgerkv_")
+		expect("GET", "/livez", http.StatusOK, "ok")
+		expect("GET", "/healthz", http.StatusOK, "ok")
+		expect("GET", "/metrics", http.StatusNotFound, "")
 		stop()
 		require.ErrorIs(t, <-ended, context.Canceled)
 

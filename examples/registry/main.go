@@ -44,6 +44,7 @@ func main() {
 func run() error {
 	name := flag.String("node", "n1", "the name of this replica, and of its directory")
 	web := flag.String("http", "127.0.0.1:8081", "the address for HTTP")
+	metrics := flag.String("metrics", "", "a private address for /metrics (default: none)")
 	listen := flag.String("listen", "127.0.0.1:9081", "the address for other replicas")
 	seeds := flag.String("seeds", "", "the first replicas' -listen addresses, separated by spaces; the same on all")
 	flag.Parse()
@@ -66,8 +67,13 @@ func run() error {
 	serving, stopServing := context.WithCancel(context.Background()) // The last requests still need the mirror.
 	defer stopServing()
 	server := &http.Server{Addr: *web, Handler: start(serving, store), ReadTimeout: 10 * time.Second}
-	failed := make(chan error, 1)
+	failed := make(chan error, 2)
 	go func() { failed <- server.ListenAndServe() }()
+	if *metrics != "" {
+		private := &http.Server{Addr: *metrics, Handler: store.Host().Handler(), ReadTimeout: 10 * time.Second}
+		defer private.Close()
+		go func() { failed <- private.ListenAndServe() }()
+	}
 	select {
 	case err := <-failed:
 		return err
@@ -95,7 +101,9 @@ func start(ctx context.Context, store *kv.Store) http.Handler {
 	})
 
 	mux := http.NewServeMux()
-	mux.Handle("/", store.Host().Handler()) // /metrics, /healthz, /livez and /readyz
+	for _, path := range []string{"/healthz", "/livez", "/readyz"} {
+		mux.Handle("GET "+path, store.Host().Handler())
+	}
 	mux.HandleFunc("GET /jobs/{id}", func(w http.ResponseWriter, r *http.Request) {
 		job, err := cache.Get(r.Context(), r.PathValue("id"))
 		respond(w, job, err)

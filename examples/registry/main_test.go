@@ -41,7 +41,7 @@ func TestTheHTTPAPI(t *testing.T) {
 			{"PUT", "/jobs/" + strings.Repeat("x", 5000), `{}`, 400, "key"},
 			{"PUT", "/jobs/" + strings.Repeat("x", 257), `{}`, 400, "at most 256 bytes"},
 			{"GET", "/jobs/b", "", 404, "does not exist"},
-			{"GET", "/metrics", "", 200, "ledgerkv_"},
+			{"GET", "/metrics", "", 404, ""},
 			{"GET", "/readyz", "", 200, ""},
 		} {
 			status, response := request(one, step.method, step.path, step.body)

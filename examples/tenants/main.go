@@ -4,6 +4,8 @@
 // With TENANTS_RESTARTS_IN_PLACE=true, a restart copies no stores. Set it if the nodes keep their disks.
 //
 // TENANTS_ENGINE=pebble keeps the keys on disk. TENANTS_ARCHIVE_KEY, 32 bytes in base64, encrypts the archive.
+//
+// TENANTS_ADMIN is the address of a private port for /metrics, which needs $LEDGERKV_METRICS_TOKEN.
 package main
 
 import (
@@ -154,9 +156,17 @@ func (s *service) routes() http.Handler {
 		})
 		respond(w, order, err)
 	})
-	mux.Handle("/", s.host.Handler()) // /readyz, /livez, /healthz and /metrics
+	probes := s.host.Handler()
+	for _, path := range []string{"/readyz", "/livez", "/healthz"} {
+		mux.HandleFunc("GET "+path, func(w http.ResponseWriter, r *http.Request) { probes.ServeHTTP(statusOnly{w}, r) })
+	}
 	return http.TimeoutHandler(mux, 30*time.Second, "timeout; repeat the request\n")
 }
+
+// statusOnly drops the text of a health check, which can name tenants.
+type statusOnly struct{ http.ResponseWriter }
+
+func (statusOnly) Write(text []byte) (int, error) { return len(text), nil }
 
 func respond(w http.ResponseWriter, result any, err error) {
 	switch {
@@ -210,7 +220,7 @@ func open(ctx context.Context) (*kv.Host, error) {
 	if err != nil {
 		return nil, err
 	}
-	port := server.PortOptions{Client: cmp.Or(os.Getenv("TENANTS_CLIENT"), ":7411")}
+	port := server.PortOptions{Client: cmp.Or(os.Getenv("TENANTS_CLIENT"), ":7411"), Admin: os.Getenv("TENANTS_ADMIN")}
 	return kv.OpenHost(ctx, kv.HostOptions{
 		Node: node.Options{
 			Dir:             cmp.Or(os.Getenv("TENANTS_DIR"), "data"),

@@ -95,8 +95,11 @@ func (d *deployment) do(ctx context.Context, actions ...action) error {
 func (d *deployment) archive() string { return filepath.Join(d.dir, "archive") }
 
 func (d *deployment) guideSettings(seed string) map[string]string {
-	return map[string]string{"ORDERS_SEEDS": seed + ":7412", "ORDERS_ARCHIVE": d.archive()}
+	return map[string]string{"ORDERS_SEEDS": seed + ":7412", "ORDERS_ARCHIVE": d.archive(),
+		"ORDERS_ADMIN": ":7413", "LEDGERKV_METRICS_TOKEN": guideMetricsToken}
 }
+
+const guideMetricsToken = "the-token-of-the-drill"
 
 var (
 	clusterIDMetric = regexp.MustCompile(`(?m)^ledgerkv_cluster_info\{.*cluster_id="([^"]+)"`)
@@ -111,8 +114,8 @@ func configure(ctx context.Context, d *deployment) error {
 	}
 	return await(ctx, readyLimit, "there is no backup", func(ctx context.Context) error {
 		for _, r := range d.running {
-			var metrics []byte
-			if err := r.call(ctx, "GET", "/metrics", &metrics); err != nil {
+			metrics, err := fetch(ctx, adminClient(guideMetricsToken), "GET", r.host.address()+":7413/metrics", nil)
+			if err != nil {
 				return err
 			}
 			if id := clusterIDMetric.FindSubmatch(metrics); id != nil && backupMetric.Match(metrics) {

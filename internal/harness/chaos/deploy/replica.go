@@ -58,7 +58,7 @@ func hasStatus(err error, code int) bool {
 	return errors.As(err, &response) && response.code == code
 }
 
-// call sends a request, and decodes the response into result unless that is nil. A *[]byte gets the body as it is.
+// call sends a request, and decodes the response into result unless that is nil.
 func (r *replica) call(ctx context.Context, method, path string, result any) error {
 	request, err := http.NewRequestWithContext(ctx, method, "http://"+r.host.address()+":8080"+path, nil)
 	if err != nil {
@@ -76,10 +76,6 @@ func (r *replica) call(ctx context.Context, method, path string, result any) err
 	case response.StatusCode != http.StatusOK:
 		return fmt.Errorf("%v: %s %s: %w", r, method, path, statusError{response.StatusCode, string(body)})
 	case result == nil:
-		return nil
-	}
-	if raw, ok := result.(*[]byte); ok {
-		*raw = body
 		return nil
 	}
 	return json.Unmarshal(body, result)
