@@ -1,4 +1,5 @@
 # Prometheus alerts for the metrics of the admin port; see docs/operations/monitoring.md.
+# With TLS or users, Prometheus needs the token in the nodes' $LEDGERKV_METRICS_TOKEN.
 # Targets may have any other labels. If a metric has a label of the same name, Prometheus renames that to exported_NAME.
 groups:
   - name: ledgerkv

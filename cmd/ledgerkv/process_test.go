@@ -47,6 +47,7 @@ func TestMain(m *testing.M) {
 	if err != nil {
 		panic(err)
 	}
+	os.Setenv("LEDGERKV_METRICS_TOKEN", metricsToken)
 	os.Setenv(connect.EndpointsVariable, nobody.Addr().String())
 	os.Setenv("AWS_ENDPOINT_URL_S3", "http://"+nobody.Addr().String())
 	os.Setenv("OTEL_SDK_DISABLED", "true") // nor must a node find a collector

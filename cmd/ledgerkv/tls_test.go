@@ -18,10 +18,18 @@ import (
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/config"
 )
 
-// securePage gets a page of an admin port that has TLS.
+// metricsToken is in the environment of all nodes that the tests start.
+const metricsToken = "the-token-of-the-tests"
+
+// securePage gets a page of an admin port that has TLS, as Prometheus does.
 func securePage(address, path string) string {
 	browser := http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}, DisableKeepAlives: true}}
-	r, err := browser.Get("https://" + address + path)
+	request, err := http.NewRequest(http.MethodGet, "https://"+address+path, nil)
+	if err != nil {
+		return err.Error()
+	}
+	request.Header.Set("Authorization", "Bearer "+metricsToken)
+	r, err := browser.Do(request)
 	if err != nil {
 		return err.Error()
 	}

@@ -25,9 +25,8 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv"
 )
 
-// gateway serves the same methods as JSON over HTTP/1, under /v3/, and etcd's other pages:
-// /version, /health and /metrics.
-func (s *Server) gateway() (http.Handler, error) {
+// gateway serves the same methods as JSON over HTTP/1, under /v3/.
+func (s *Server) gateway() (*runtime.ServeMux, error) {
 	marshaler := &runtime.HTTPBodyMarshaler{Marshaler: &runtime.JSONPb{
 		MarshalOptions:   protojson.MarshalOptions{UseProtoNames: true},
 		UnmarshalOptions: protojson.UnmarshalOptions{DiscardUnknown: true},
@@ -45,12 +44,18 @@ func (s *Server) gateway() (http.Handler, error) {
 	if err != nil {
 		return nil, fmt.Errorf("etcd: making the JSON gateway: %w", err)
 	}
+	return api, nil
+}
+
+// routes returns the port's HTTP routes: the gateway, the health checks, /version and /metrics.
+func (s *Server) routes(api http.Handler) *http.ServeMux {
 	mux := http.NewServeMux()
 	mux.Handle("/v3/", s.svc.Budget.HTTP(jsonCopies, s.boundedBodies(api)))
 	mux.HandleFunc("/v3beta/", func(w http.ResponseWriter, r *http.Request) { // for older clients
 		r.URL.Path = "/v3" + strings.TrimPrefix(r.URL.Path, "/v3beta")
 		mux.ServeHTTP(w, r)
 	})
+	// Clients such as Patroni read it to learn where to log in. It is the same on every node.
 	mux.HandleFunc("GET /version", func(w http.ResponseWriter, _ *http.Request) {
 		writeJSON(w, http.StatusOK, map[string]string{
 			"etcdserver":  version.Version,
@@ -60,7 +65,7 @@ func (s *Server) gateway() (http.Handler, error) {
 	})
 	s.serveHealth(mux)
 	s.serveMetrics(mux)
-	return acceptOptions(mux), nil
+	return mux
 }
 
 // acceptOptions answers OPTIONS, the default method of HAProxy's checks. Like etcd, it answers 200

@@ -58,7 +58,7 @@ func TestStatusNamesTheMemberOfAnAlarmByItsID(t *testing.T) {
 // statusOf returns the HTTP status of a request without a body.
 func statusOf(s *Server, method, path string) int {
 	page := httptest.NewRecorder()
-	s.web.Handler.ServeHTTP(page, httptest.NewRequest(method, path, nil))
+	s.web.Handler.ServeHTTP(page, httptest.NewRequest(method, "http://localhost"+path, nil))
 	return page.Code
 }
 

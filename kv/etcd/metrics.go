@@ -1,6 +1,7 @@
 package etcd
 
 import (
+	"errors"
 	"net/http"
 	"time"
 
@@ -11,24 +12,17 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/internal/serve/monitor"
 	"github.com/ledgerkv/ledgerkv/internal/serve/service"
-	"github.com/ledgerkv/ledgerkv/secure"
+	"github.com/ledgerkv/ledgerkv/kv/server"
 )
 
-// connKey is the context key of an HTTP request's connection. It crosses from net/http's ConnContext to a handler.
-type connKey struct{}
-
-// serveMetrics adds /metrics. As in etcd it needs no user, only the certificate that the port may
-// require. But a node that restricts the admin port's /metrics restricts this one, too.
+// serveMetrics adds /metrics, for the callers who may see that page of the admin port.
 func (s *Server) serveMetrics(mux *http.ServeMux) {
 	s.methods.metrics.Store, s.methods.metrics.MemberID = s.group, idOf
 	page := s.monitor.EtcdHandler(&s.methods.metrics)
 	mux.HandleFunc("GET /metrics", func(w http.ResponseWriter, r *http.Request) {
 		// If this fails, so does the write.
 		_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(transferTimeout))
-		if secured, ok := r.Context().Value(connKey{}).(*secure.Conn); ok {
-			r.TLS = secured.State()
-		}
-		code, refusal := s.monitor.MetricsAccess(r)
+		code, refusal := s.checkMetrics(r)
 		if refusal == nil {
 			s.monitor.Request(monitor.Etcd, monitor.VerbMetrics, rpc.CodeOK)
 			page.ServeHTTP(w, r)
@@ -42,6 +36,20 @@ func (s *Server) serveMetrics(mux *http.ServeMux) {
 		}
 		http.Error(w, refusal.Error(), code)
 	})
+}
+
+// checkMetrics is a monitor.PageCheck.
+func (s *Server) checkMetrics(r *http.Request) (status int, refusal error) {
+	if check := s.monitor.MetricsAccess(); check != nil {
+		return check(r)
+	}
+	if s.svc.HadUsers() {
+		return http.StatusUnauthorized, errors.New("the cluster has users, and this port needs server.Frontend to identify them")
+	}
+	if _, err := server.CertifiedUser(r); err != nil && !s.opts.TLS.TakesPlain() {
+		return http.StatusUnauthorized, err
+	}
+	return http.StatusOK, nil
 }
 
 // streamKind returns a stream's label grpc_type.

@@ -155,8 +155,9 @@ func TestWhoMaySeeTheMetrics(t *testing.T) {
 		openToClients bool
 		codes         map[string]int // by key of callers
 	}{
-		{"default", "", true, map[string]int{"anonymous": 200, "stranger": 200}},
-		{"certificates", "", false, map[string]int{"anonymous": noHandshake, "stranger": 200}},
+		{"default", "", true, map[string]int{"anonymous": 401, "stranger": 401, "bob": 200}},
+		{"open", server.AccessOpen, true, map[string]int{"anonymous": 200, "stranger": 200}},
+		{"certificates", "", false, map[string]int{"anonymous": noHandshake, "stranger": 401, "alice": 200}},
 		{"identity", server.AccessIdentity, true,
 			map[string]int{"anonymous": 401, "stranger": 401, "expired token": 401, "alice": 200, "bob": 200}},
 		{"off", server.AccessOff, true, map[string]int{"root": 403}},

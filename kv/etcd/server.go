@@ -104,6 +104,8 @@ type Server struct {
 	logins  extendedLogins
 	// boundID is the result of clusterID once that is final, or 0.
 	boundID atomic.Uint64
+	// reachable is set once the server has a listener that other machines can reach.
+	reachable atomic.Bool
 	// background are the goroutines that Close waits for.
 	background sync.WaitGroup
 
@@ -146,11 +148,12 @@ func New(opts Options) (*Server, error) {
 	pb.RegisterAuthServer(s.methods, &auth{Server: s})
 	s.registerQueues()
 	grpc_health_v1.RegisterHealthServer(s.methods, s.health)
-	handler, err := s.gateway()
+	api, err := s.gateway()
 	if err != nil {
 		s.stop()
 		return nil, err
 	}
+	handler := acceptOptions(s.refuseOtherSites(s.routes(api)))
 	s.web = &http.Server{Handler: handler, ConnContext: withIdentity,
 		ReadHeaderTimeout: prefaceTimeout, IdleTimeout: time.Minute, MaxHeaderBytes: maxHeaderBytes,
 		ErrorLog: slog.NewLogLogger(opts.Logger.Handler(), slog.LevelDebug)}
@@ -180,6 +183,9 @@ func (s *Server) Serve(l net.Listener) error {
 		s.address = cmp.Or(s.opts.Address, l.Addr().String())
 	}
 	s.mu.Unlock()
+	if listen.Reachable(l) {
+		s.reachable.Store(true)
+	}
 	kind := secure.ForHTTP2
 	if s.opts.TLS12 {
 		kind = secure.ForHTTP2WithTLS12

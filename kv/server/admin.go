@@ -3,6 +3,7 @@ package server
 import (
 	"encoding/json"
 	"fmt"
+	"net"
 	"net/http"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
@@ -11,7 +12,7 @@ import (
 )
 
 // Admin returns the HTTP handler of the admin port. [Options.AdminAccess] restricts the port's
-// pages. If you don't set AdminAccess, bind the port to an address that only operators can reach.
+// pages. On a node without TLS and users, bind the port to an address that only operators can reach.
 // The handler can be used while the node is still being opened. It serves these paths:
 //
 //	/          a view of the whole cluster
@@ -24,21 +25,44 @@ import (
 //	/metrics   Prometheus metrics
 //	/status    the result of Server.Report as JSON
 //	/debug/pprof/
+//
+// Certificates identify callers only if the request's TLS field is set. By default, profiles are served
+// only on connections to a loopback address.
 func (s *Server) Admin() http.Handler {
-	mux, access, monitored := http.NewServeMux(), &s.opts.AdminAccess, s.monitor.Handler()
+	return s.adminPages(func(r *http.Request) bool {
+		local, ok := r.Context().Value(http.LocalAddrContextKey).(*net.TCPAddr)
+		return ok && local.IP.IsLoopback()
+	})
+}
+
+// adminPages returns the routes of Admin. onLoopback reports whether a request has arrived at a loopback address.
+func (s *Server) adminPages(onLoopback func(*http.Request) bool) *http.ServeMux {
+	mux, access, monitored := http.NewServeMux(), &s.opts.AdminAccess, s.monitor.HandlerFor(s.seesReasons)
 	for path := range monitor.Probes {
 		mux.Handle("GET "+path, monitored)
 	}
-	mux.Handle("GET /metrics", s.guard("metrics", access.Metrics, monitor.VerbMetrics, monitored.ServeHTTP))
-	mux.Handle(profiles.Path, s.guard("profiles", access.Profiles, monitor.VerbProfile, s.profilePages))
-	mux.Handle("/console/", s.console)
+	mux.Handle("GET /metrics", s.guard("metrics", s.checkMetrics, monitor.VerbMetrics, monitored.ServeHTTP))
+	checkProfiles := func(r *http.Request) (int, error) { return s.checkProfiles(r, onLoopback(r)) }
+	mux.Handle(profiles.Path, s.guard("profiles", checkProfiles, monitor.VerbProfile, s.profilePages))
 	for path, page := range map[string]http.HandlerFunc{
 		"/{$}": s.overview.ServeHTTP, "/cluster": s.overview.ServeJSON, "/status": s.statusPage,
 	} {
-		mux.Handle("GET "+path, s.guard("status", access.Status, rpc.VerbStatus, func(w http.ResponseWriter, r *http.Request) {
+		mux.Handle("GET "+path, s.guard("status", s.checkStatus, rpc.VerbStatus, func(w http.ResponseWriter, r *http.Request) {
 			s.monitor.Request(monitor.Admin, rpc.VerbStatus, rpc.CodeOK)
 			page(w, r)
 		}))
+	}
+	if access.showsData() {
+		mux.Handle("/console/", s.console)
+		return mux
+	}
+	mux.HandleFunc("/console/", func(w http.ResponseWriter, _ *http.Request) {
+		s.refusePage(w, monitor.VerbOther, http.StatusForbidden,
+			"the data pages are disabled (admin_access.data in the node's settings)")
+	})
+	if s.hasClusterSignIn() {
+		mux.Handle("POST /console/signin", s.console)
+		mux.Handle("POST /console/signout", s.console)
 	}
 	return mux
 }
@@ -69,8 +93,12 @@ func (s *Server) refusePage(w http.ResponseWriter, verb rpc.Verb, status int, re
 	if status == http.StatusServiceUnavailable {
 		code = rpc.CodeBusy
 	}
-	s.monitor.Refused(monitor.Admin)
-	s.monitor.Request(monitor.Admin, verb, code)
+	s.countRefusal(verb, code)
 	w.Header().Set("Cache-Control", "no-store")
 	http.Error(w, reason, status)
+}
+
+func (s *Server) countRefusal(verb rpc.Verb, code rpc.Code) {
+	s.monitor.Refused(monitor.Admin)
+	s.monitor.Request(monitor.Admin, verb, code)
 }

@@ -29,7 +29,8 @@ import (
 func fetch(t *testing.T, n *testNode, path string) (int, http.Header, string) {
 	t.Helper()
 	w := httptest.NewRecorder()
-	n.server.Admin().ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), http.MethodGet, path, nil))
+	ctx := context.WithValue(t.Context(), http.LocalAddrContextKey, &net.TCPAddr{IP: net.IPv6loopback})
+	n.server.Admin().ServeHTTP(w, httptest.NewRequestWithContext(ctx, http.MethodGet, path, nil))
 	return w.Code, w.Result().Header, w.Body.String()
 }
 

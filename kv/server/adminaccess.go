@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net/http"
@@ -13,13 +14,14 @@ import (
 	"github.com/ledgerkv/ledgerkv/secure"
 )
 
-// Access selects who may view a page of the admin port.
+// Access selects who may view a page of the admin port. The zero value means AccessIdentity while
+// the node requires TLS or the cluster has users, and AccessOpen otherwise. Profiles and the data
+// pages have stricter defaults; see [AdminAccess].
 type Access string
 
 const (
-	// AccessOpen allows anyone who can reach the port. It is the default, except for the pages
-	// under /console/. Those pages can require a login even with AccessOpen; see
-	// [AdminAccess.Data].
+	// AccessOpen allows anyone who can reach the port. The pages under /console/ can require a login
+	// even with AccessOpen; see [AdminAccess.Data].
 	AccessOpen Access = "open"
 	// AccessIdentity allows callers that Options.Identify authenticates.
 	AccessIdentity Access = "identity"
@@ -28,16 +30,18 @@ const (
 )
 
 // AdminAccess restricts the pages of the admin port. /healthz, /livez and /readyz are always open,
-// because health probes do not authenticate.
+// because health probes do not authenticate. With TLS or users, they tell a caller who may not see
+// the status only the codes of the problems.
 type AdminAccess struct {
-	// Profiles applies to /debug/pprof/.
+	// Profiles applies to /debug/pprof/. It defaults to AccessOff, unless the port listens on loopback.
 	Profiles Access `json:"profiles,omitempty"`
-	// Metrics applies to /metrics.
+	// Metrics applies to /metrics. Where that needs an identity, the bearer token in
+	// $LEDGERKV_METRICS_TOKEN opens it too.
 	Metrics Access `json:"metrics,omitempty"`
 	// Status applies to three pages: / (the cluster page), /cluster and /status.
 	Status Access `json:"status,omitempty"`
 	// Data applies to the console's pages under /console/, which show keys, values and messages.
-	// Unlike the other fields, Data defaults to AccessOff. While the cluster has authentication
+	// Data defaults to AccessOff. While the cluster has authentication
 	// enabled, a viewer must log in as a user, even with AccessOpen. The viewer sees only what that
 	// user may read. See docs/operations/console.md.
 	Data Access `json:"data,omitempty"`
@@ -71,9 +75,12 @@ func (a AdminAccess) Validate(canIdentify bool) error {
 // showsData reports whether the data pages are enabled.
 func (a AdminAccess) showsData() bool { return a.Data == AccessOpen || a.Data == AccessIdentity }
 
-// identifies reports whether any page needs the caller's identity.
+// mayIdentify reports whether the pages can need the caller's identity.
+func (a Access) mayIdentify() bool { return a == "" || a == AccessIdentity }
+
+// identifies reports whether any page can need the caller's identity.
 func (a AdminAccess) identifies() bool {
-	return a.Profiles == AccessIdentity || a.Metrics == AccessIdentity || a.Status == AccessIdentity || a.showsData()
+	return a.Profiles.mayIdentify() || a.Metrics.mayIdentify() || a.Status.mayIdentify() || a.showsData()
 }
 
 // port returns the admin port's TLS requirements for clients. It requests a client certificate only
@@ -85,25 +92,79 @@ func (a AdminAccess) port() secure.Port {
 	return secure.ForAnybody
 }
 
-// guard serves page only to the callers that access allows. key is the setting's name in the
+// secured reports whether the node keeps out unknown callers. Users can appear at any time. A node
+// that is moving to TLS still serves anyone at its client port, and its monitoring has yet to move.
+func (s *Server) secured() bool { return !s.opts.TLS.TakesPlain() || s.svc.HadUsers() }
+
+// check is a monitor.PageCheck for the pages of one setting. key is the setting's name in the
 // configuration.
-func (s *Server) guard(key string, access Access, verb rpc.Verb, page http.HandlerFunc) http.HandlerFunc {
+func (s *Server) check(r *http.Request, key string, access Access) (status int, refusal error) {
 	setting := " (admin_access." + key + " in the node's settings)"
+	switch {
+	case access == AccessOff:
+		return http.StatusForbidden, errors.New("this page is disabled" + setting)
+	case access == AccessOpen, access == "" && !s.secured():
+		return http.StatusOK, nil
+	}
+	if _, err := s.identifyCaller(r); err != nil {
+		reason := strings.ReplaceAll(err.Error(), "\n", "; ")
+		return http.StatusUnauthorized, errors.New("this page requires authentication: " + reason + setting)
+	}
+	return http.StatusOK, nil
+}
+
+// checkStatus admits any user, as the client port does for the same report.
+func (s *Server) checkStatus(r *http.Request) (status int, refusal error) {
+	return s.check(r, "status", s.opts.AdminAccess.Status)
+}
+
+func (s *Server) checkMetrics(r *http.Request) (status int, refusal error) {
+	access := s.opts.AdminAccess.Metrics
+	if access != AccessOff && s.metricsToken.matches(r) {
+		return http.StatusOK, nil
+	}
+	return s.check(r, "metrics", access)
+}
+
+func (s *Server) checkProfiles(r *http.Request, onLoopback bool) (status int, refusal error) {
+	access := s.opts.AdminAccess.Profiles
+	if access == "" && !onLoopback {
+		access = AccessOff
+	}
+	return s.check(r, "profiles", access)
+}
+
+// seesReasons reports whether a health check may explain itself to a caller. The reasons name stores.
+func (s *Server) seesReasons(r *http.Request) bool {
+	if !s.secured() {
+		return true
+	}
+	_, refusal := s.checkStatus(r)
+	return refusal == nil
+}
+
+// hasClusterSignIn reports whether viewers of the cluster page sign in as those of the console do.
+func (s *Server) hasClusterSignIn() bool {
+	return s.opts.Identify == nil && s.opts.AdminAccess.Status.mayIdentify()
+}
+
+// guard serves page only to the callers that check allows. key names the pages in the log.
+func (s *Server) guard(key string, check monitor.PageCheck, verb rpc.Verb, page http.HandlerFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		if access == AccessOff {
-			s.refusePage(w, verb, http.StatusForbidden, "this page is disabled"+setting)
+		status, refusal := check(r)
+		if refusal == nil {
+			page(w, r)
 			return
 		}
-		if access == AccessIdentity {
-			if _, err := s.identifyCaller(r); err != nil {
-				s.svc.Warn(service.Caller{Port: monitor.Admin, Address: r.RemoteAddr}, service.Denied, key, err.Error())
-				w.Header().Set("WWW-Authenticate", "Bearer")
-				reason := "this page requires authentication: " + strings.ReplaceAll(err.Error(), "\n", "; ")
-				s.refusePage(w, verb, http.StatusUnauthorized, reason+setting)
+		if status == http.StatusUnauthorized {
+			s.svc.Warn(service.Caller{Port: monitor.Admin, Address: r.RemoteAddr}, service.Denied, key, refusal.Error())
+			if s.hasClusterSignIn() && s.console.OfferSignIn(w, r) {
+				s.countRefusal(verb, rpc.CodeDenied)
 				return
 			}
+			w.Header().Set("WWW-Authenticate", "Bearer")
 		}
-		page(w, r)
+		s.refusePage(w, verb, status, refusal.Error())
 	}
 }
 
@@ -113,18 +174,28 @@ func (s *Server) identifyCaller(r *http.Request) (user string, err error) {
 	if s.opts.Identify != nil {
 		return s.opts.Identify(r.WithContext(budget.Without(r.Context())))
 	}
-	var who rpc.Credentials
-	if given := r.Header.Get("Authorization"); given == "" {
-		if who.Name, err = CertifiedUser(r); err != nil {
-			return "", err
-		}
-	} else if scheme, token, _ := strings.Cut(given, " "); strings.EqualFold(scheme, "Bearer") &&
-		strings.TrimSpace(token) != "" {
-		who = who.WithToken(strings.TrimSpace(token))
-	} else {
-		return "", fmt.Errorf("expected Authorization: Bearer TOKEN, found another kind: %.20q", scheme)
+	if token := bearerToken(r); token != "" {
+		return s.svc.Identify(rpc.Credentials{}.WithToken(token))
 	}
-	return s.svc.Identify(who)
+	if given := r.Header.Get("Authorization"); given != "" {
+		// The value is not shown: without a scheme, it is a credential.
+		return "", errors.New("expected Authorization: Bearer TOKEN, found another kind")
+	}
+	if who, found := s.console.Session(r); found {
+		return s.svc.Identify(who)
+	}
+	name, uncertified := CertifiedUser(r)
+	user, err = s.svc.Identify(rpc.Credentials{Name: name})
+	return user, cmp.Or(err, uncertified)
+}
+
+// bearerToken returns the token in a request's header, or "".
+func bearerToken(r *http.Request) string {
+	scheme, token, _ := strings.Cut(r.Header.Get("Authorization"), " ")
+	if !strings.EqualFold(scheme, "Bearer") {
+		return ""
+	}
+	return strings.TrimSpace(token)
 }
 
 // CertifiedUser returns the common name of the client's certificate. It fails if the client

@@ -76,7 +76,7 @@ func TestWhoGetsThePagesOfTheAdminPort(t *testing.T) {
 	at := "https://" + adminPort(t, server.Options{TLS: a.node("n1"),
 		AdminAccess: server.AdminAccess{Profiles: server.AccessOff, Metrics: server.AccessIdentity}})
 	probe, prometheus := a.visitor(""), a.visitor("prometheus")
-	for _, path := range []string{"/healthz", "/livez", "/"} {
+	for _, path := range []string{"/healthz", "/livez"} {
 		code, body := get(t, probe, at+path, "")
 		require.Equal(t, http.StatusOK, code, body)
 	}

@@ -52,12 +52,14 @@ var defaultAdminTimeouts = adminTimeouts{
 // disconnects slow clients. It blocks until Close is called, and then returns nil. If the listener
 // fails first, ServeAdmin returns that error.
 func (s *Server) ServeAdmin(l net.Listener) error {
+	loopback := !listen.Reachable(l)
+	pages := s.adminPages(func(*http.Request) bool { return loopback })
 	refused := func() { s.monitor.Refused(monitor.Admin) }
 	l = s.opts.TLS.Listener(l, s.opts.AdminAccess.port(), refused)
 	web := &http.Server{
 		ReadHeaderTimeout: s.adminTimeouts.header, WriteTimeout: s.adminTimeouts.answer,
 		IdleTimeout: s.adminTimeouts.idle, MaxHeaderBytes: maxHeaderBytes,
-		ErrorLog: slog.NewLogLogger(s.opts.Logger.Handler(), slog.LevelWarn), Handler: s.adminRequests(),
+		ErrorLog: slog.NewLogLogger(s.opts.Logger.Handler(), slog.LevelWarn), Handler: s.adminRequests(pages),
 		ConnContext: func(ctx context.Context, conn net.Conn) context.Context {
 			return context.WithValue(ctx, connKey{}, conn)
 		}}
@@ -84,8 +86,7 @@ func (s *Server) ServeAdmin(l net.Listener) error {
 }
 
 // adminRequests serves the pages of Admin to connections of a limitedListener.
-func (s *Server) adminRequests() http.Handler {
-	pages := s.Admin()
+func (s *Server) adminRequests(pages http.Handler) http.Handler {
 	return s.svc.Budget.HTTP(1, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		v := r.Context().Value(connKey{}).(*limitedConn)
 		// Probes are served over the limit, too: a supervisor restarts a process that fails them.

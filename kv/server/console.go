@@ -1,23 +1,14 @@
 package server
 
 import (
-	"net"
-	"net/http"
-
-	"github.com/ledgerkv/ledgerkv/internal/serve/monitor"
+	"github.com/ledgerkv/ledgerkv/internal/serve/site"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
 	"github.com/ledgerkv/ledgerkv/kv/server/internal/console"
 )
 
-// newConsole returns the handler of the data pages.
-func (s *Server) newConsole() http.Handler {
+// newConsole returns the handler of the data pages and the sign-in.
+func (s *Server) newConsole() console.Handler {
 	access := s.opts.AdminAccess
-	if !access.showsData() {
-		return http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-			s.refusePage(w, monitor.VerbOther, http.StatusForbidden,
-				"the data pages are disabled (admin_access.data in the node's settings)")
-		})
-	}
 	opts := console.Options{
 		Service: s.svc, Lookup: s.lookup, Locks: s.locks, Cluster: s.opts.Cluster, Node: string(s.opts.ID),
 		// Where the client port needs a certificate, the console must not be a way around it.
@@ -30,11 +21,8 @@ func (s *Server) newConsole() http.Handler {
 	opts.Groups = s.groupNames
 	opts.NodesOf = s.otherNodesOf
 	self := s.opts.member(s.opts.ID)
-	for _, address := range []string{self.Admin, self.Client, self.Peer} {
-		if host, _, err := net.SplitHostPort(address); err == nil && host != "" {
-			opts.Hosts = append(opts.Hosts, host)
-		}
-	}
+	opts.Hosts = site.HostsOf(self.Admin, self.Client, self.Peer)
+	opts.Data = access.showsData()
 	if s.opts.host != nil {
 		if a := s.opts.host.Options().Archive; a.Storage != nil {
 			opts.Archive = archive.New(a.Storage, archive.Options{Encrypt: a.Encrypt, KeyID: a.KeyID})

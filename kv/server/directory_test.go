@@ -137,7 +137,7 @@ func TestUsersAtTheAdminPort(t *testing.T) {
 	visitor := a.visitor("")
 	code, body := get(t, visitor, at, "root")
 	require.Equal(t, http.StatusOK, code, body)
-	for token, says := range map[string]string{"": "found none", "wrong": "the token is not known here", "old": "has expired on"} {
+	for token, says := range map[string]string{"": "or a token", "wrong": "the token is not known here", "old": "has expired on"} {
 		code, body = get(t, visitor, at, token)
 		require.Equal(t, http.StatusUnauthorized, code, body)
 		require.Contains(t, body, says)

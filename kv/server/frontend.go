@@ -127,6 +127,9 @@ func (p PortOptions) validate(host kv.HostOptions) error {
 	if err := budget.Validate(p.MemoryBudget); err != nil {
 		problems = append(problems, fmt.Errorf("server: PortOptions.MemoryBudget: %w", err))
 	}
+	if _, err := readMetricsToken(); err != nil {
+		problems = append(problems, fmt.Errorf("server: %w", err))
+	}
 	holdsUsers := func(g kv.GroupOptions) bool { return g.Store && g.Name == p.Users }
 	if p.Users != "" && !slices.ContainsFunc(host.Groups, holdsUsers) {
 		problems = append(problems,

@@ -1,9 +1,6 @@
 package server
 
 import (
-	"errors"
-	"fmt"
-	"net/http"
 	"slices"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -25,7 +22,6 @@ func (m *Metrics) Hooks() node.Hooks { return m.counters.Hooks(node.Hooks{}) }
 
 // startMonitor adopts the monitor of the host that runs the groups. Without a host it starts one.
 func (s *Server) startMonitor() {
-	defer s.restrictMetrics()
 	opts, host := &s.opts, s.opts.host
 	for _, g := range opts.Groups {
 		if host == nil && g.Store != nil {
@@ -49,24 +45,6 @@ func (s *Server) startMonitor() {
 	s.monitor, s.ownsMonitor = monitor.New(settings), true
 	s.monitor.Start()
 	s.monitor.Expose()
-}
-
-// restrictMetrics applies AdminAccess.Metrics to the etcd port, which serves metrics too.
-func (s *Server) restrictMetrics() {
-	const setting = " (admin_access.metrics in the node's settings)"
-	switch s.opts.AdminAccess.Metrics {
-	case AccessOff:
-		s.monitor.RestrictMetrics(func(*http.Request) (int, error) {
-			return http.StatusForbidden, errors.New("this page is disabled" + setting)
-		})
-	case AccessIdentity:
-		s.monitor.RestrictMetrics(func(r *http.Request) (int, error) {
-			if _, err := s.identifyCaller(r); err != nil {
-				return http.StatusUnauthorized, fmt.Errorf("this page requires authentication: %w%s", err, setting)
-			}
-			return http.StatusOK, nil
-		})
-	}
 }
 
 // Describe and Collect make a Server a prometheus.Collector of the node's ledgerkv_* metrics. To

@@ -64,13 +64,13 @@ type Options struct {
 	ClientOf func(peer string) string
 	// TLS secures the ports. If TLS is nil, the ports accept unencrypted connections from anyone.
 	TLS *secure.Identity
-	// AdminAccess restricts the pages of [Server.Admin]. By default all pages are open, except the
-	// console's pages under /console/.
+	// AdminAccess restricts the pages of [Server.Admin]. With TLS or users, they need an identity by
+	// default.
 	AdminAccess AdminAccess
-	// Identify authenticates a request for a page that is restricted to AccessIdentity. It returns
-	// the user's name, or an error that says why authentication failed. It must be safe for
-	// concurrent use. By default, the user is the owner of the request's token ("Authorization:
-	// Bearer TOKEN"). If the request has no token, the user is the result of CertifiedUser.
+	// Identify authenticates a request for a page that needs an identity. It returns the user's name,
+	// or an error that says why authentication failed. It must be safe for concurrent use. By default,
+	// the user is the owner of the request's token ("Authorization: Bearer TOKEN"), or else the user
+	// who has signed in, or else the result of CertifiedUser.
 	Identify func(r *http.Request) (user string, err error)
 	// Users names the store that holds the user accounts, which apply to all groups; see package
 	// kv/access. The default is the first element of Groups whose Store field is set when New is

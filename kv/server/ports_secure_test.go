@@ -72,7 +72,8 @@ func TestCertificatesOfAStore(t *testing.T) {
 	address, peer := "", ""
 	store, err := kv.Open(kv.Options{Dir: t.TempDir(), Cluster: "test", Logger: silent, Listen: "127.0.0.1:0",
 		NodeOptions: node.Options{TLS: id, Hooks: metrics.Hooks()}, Serve: func(opts node.Options) (kv.Port, error) {
-			p, err := server.Ports(server.PortOptions{Client: "127.0.0.1:0", Admin: "127.0.0.1:0", Metrics: metrics})(opts)
+			p, err := server.Ports(server.PortOptions{Client: "127.0.0.1:0", Admin: "127.0.0.1:0", Metrics: metrics,
+				AdminAccess: server.AdminAccess{Metrics: server.AccessOpen}})(opts)
 			if err == nil {
 				address = p.Address()
 			}
@@ -143,7 +144,7 @@ func TestTheClusterPageAsksOnlyTheNodeThatItMeans(t *testing.T) {
 	}
 	for id, state := range map[string]string{"n2": overview.StateReady, "n3": overview.StateAway} {
 		s, err := server.New(server.Options{ID: "n1", Cluster: "test", Members: []server.Member{{ID: "n1"}, serve(id)},
-			TLS: a.node("n1"), Logger: silent})
+			TLS: a.node("n1"), Logger: silent, AdminAccess: server.AdminAccess{Status: server.AccessOpen}})
 		require.NoError(t, err)
 		t.Cleanup(func() { s.Close() })
 		n2 := clusterOf(t, &testNode{id: "n1", server: s}, allAnswered).Nodes[1]

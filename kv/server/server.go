@@ -5,6 +5,7 @@ package server
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net"
 	"net/http"
 	"slices"
@@ -17,6 +18,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/base/logqueue"
 	"github.com/ledgerkv/ledgerkv/internal/serve/monitor"
 	"github.com/ledgerkv/ledgerkv/internal/serve/service"
+	"github.com/ledgerkv/ledgerkv/kv/server/internal/console"
 	"github.com/ledgerkv/ledgerkv/kv/server/overview"
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/secure"
@@ -58,8 +60,10 @@ type Server struct {
 	serviceHolder
 	// overview watches the cluster for the admin port.
 	overview *overview.Watcher
-	// console serves the data pages.
-	console http.Handler
+	// console serves the data pages and the sign-in.
+	console console.Handler
+	// metricsToken never changes.
+	metricsToken metricsToken
 	// limits are the connection limits, and adminTimeouts the admin port's timeouts. They never change.
 	limits        connLimits
 	adminTimeouts adminTimeouts
@@ -78,11 +82,15 @@ func New(opts Options) (*Server, error) {
 	if err := opts.Validate(); err != nil {
 		return nil, err
 	}
+	token, err := readMetricsToken()
+	if err != nil {
+		return nil, fmt.Errorf("server: %w", err)
+	}
 	opts.setDefaults()
 	opts.Groups, opts.Members = slices.Clone(opts.Groups), slices.Clone(opts.Members)
 	var flushLog func()
 	opts.Logger, flushLog = logqueue.Wrap(opts.Logger)
-	s := &Server{opts: opts, flushLog: flushLog,
+	s := &Server{opts: opts, flushLog: flushLog, metricsToken: token,
 		profiles: make(chan struct{}, maxProfiles), adminTimeouts: defaultAdminTimeouts}
 	s.ctx, s.stop = context.WithCancel(budget.Unlimited(context.Background()))
 	s.accepting, s.stopAccepting = context.WithCancel(s.ctx)
@@ -112,6 +120,7 @@ func New(opts Options) (*Server, error) {
 	s.monitor.SetClientPort(opts.Version, s.rpc.Conns, s.limits.clients)
 	s.overview = overview.New(s.overviewOptions())
 	s.console = s.newConsole()
+	s.monitor.RestrictMetrics(s.checkMetrics) // The etcd port serves metrics too.
 	s.loops.Go(s.watchDisk)
 	s.loops.Go(s.monitorWatches)
 	s.loops.Go(s.noteAges)

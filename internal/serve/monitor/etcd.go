@@ -231,16 +231,16 @@ func (m *Monitor) EtcdHandler(port *EtcdPort) http.Handler {
 	})
 }
 
-// MetricsCheck returns the HTTP status and the reason if a request may not see the metrics.
-type MetricsCheck func(*http.Request) (status int, refusal error)
+// PageCheck returns the HTTP status and the reason if a request may not see a page.
+type PageCheck func(*http.Request) (status int, refusal error)
 
 // RestrictMetrics makes the admin port's restriction of /metrics known to other ports.
-func (m *Monitor) RestrictMetrics(check MetricsCheck) { m.metricsCheck.Store(&check) }
+func (m *Monitor) RestrictMetrics(check PageCheck) { m.metricsCheck.Store(&check) }
 
-// MetricsAccess applies the check of RestrictMetrics, if there is one.
-func (m *Monitor) MetricsAccess(r *http.Request) (status int, refusal error) {
+// MetricsAccess returns the check of RestrictMetrics, or nil if the node has no server that set one.
+func (m *Monitor) MetricsAccess() PageCheck {
 	if check := m.metricsCheck.Load(); check != nil {
-		return (*check)(r)
+		return *check
 	}
-	return http.StatusOK, nil
+	return nil
 }

@@ -70,8 +70,8 @@ type Monitor struct {
 	noDirSync atomic.Pointer[string]
 	// budget is nil on a node without ports.
 	budget atomic.Pointer[budget.Budget]
-	// metricsCheck is nil if anyone may see the metrics.
-	metricsCheck atomic.Pointer[MetricsCheck]
+	// metricsCheck is nil on a node without a client port.
+	metricsCheck atomic.Pointer[PageCheck]
 	space        sharedCall[space]
 	counting     sync.Once
 	// summarize is summarizeConsumers. Tests replace it.

@@ -8,6 +8,7 @@ import (
 	"runtime/debug"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
@@ -22,14 +23,24 @@ var Probes = map[string]Level{"/readyz": Unready, "/healthz": Unhealthy, "/livez
 
 // Handler serves the probes and /metrics. Its requests count as those of the admin port.
 func (m *Monitor) Handler() http.Handler {
+	return m.HandlerFor(func(*http.Request) bool { return true })
+}
+
+// HandlerFor is like Handler, but its probes give their reasons, which name groups, only to the
+// requests that seesReasons accepts. Others get the problems' codes. It is not called while all is well.
+func (m *Monitor) HandlerFor(seesReasons func(*http.Request) bool) http.Handler {
 	m.Expose()
 	mux := http.NewServeMux()
 	for path, level := range Probes {
 		mux.HandleFunc("GET "+path, func(w http.ResponseWriter, r *http.Request) {
 			if level == Unready && ExcludesLeader(r) {
-				m.answerProbe(w, m.Unreadable(), nil)
+				problems := m.Unreadable()
+				if len(problems) > 0 && !seesReasons(r) {
+					problems = []string{"the node serves no local reads"}
+				}
+				m.answerProbe(w, problems, nil)
 			} else {
-				m.probe(w, level)
+				m.probe(w, level, sync.OnceValue(func() bool { return seesReasons(r) }))
 			}
 		})
 	}
@@ -48,13 +59,22 @@ func (m *Monitor) Handler() http.Handler {
 }
 
 // probe answers 503 with the findings that fail the level, or else 200. /readyz adds the warnings.
-func (m *Monitor) probe(w http.ResponseWriter, level Level) {
+func (m *Monitor) probe(w http.ResponseWriter, level Level, withReasons func() bool) {
+	add := func(lines []string, f *Finding) []string {
+		if withReasons() {
+			return append(lines, f.String())
+		}
+		if code := cmp.Or(f.detail.Code, f.code); !slices.Contains(lines, code) {
+			return append(lines, code)
+		}
+		return lines
+	}
 	var problems, warnings []string
 	for _, f := range m.Findings() {
 		if f.fails(level) {
-			problems = append(problems, f.String())
+			problems = add(problems, &f)
 		} else if level == Unready && !f.advice {
-			warnings = append(warnings, f.String())
+			warnings = add(warnings, &f)
 		}
 	}
 	m.answerProbe(w, problems, warnings)

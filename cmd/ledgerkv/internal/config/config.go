@@ -123,7 +123,7 @@ type Config struct {
 	// Who can see [the admin pages](../operations/security/ports.md#the-admin-port): an object with the keys
 	// `profiles`, `metrics`, `status` and `data` (the [console](../operations/console.md)). Each value is `open`,
 	// `identity` (authenticated clients only; needs a secret or `tls`) or `off`. Default: `off` for `data`, and
-	// `open` for the other keys.
+	// for `profiles` off loopback; otherwise `identity` with TLS or users, and `open` without.
 	AdminAccess server.AdminAccess `json:"admin_access,omitzero"`
 	// The log level: `debug`, `info`, `warn` or `error`. Default: `info`.
 	LogLevel string `json:"log_level,omitempty"`

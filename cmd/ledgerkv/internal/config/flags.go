@@ -143,7 +143,9 @@ func (f *Flags) Define(flags *flag.FlagSet) {
 		"also accept connections without TLS; use it while a running cluster migrates to TLS")
 	flags.StringVar(&f.adminAccess, "admin-access", "",
 		"who may view the pages of the admin port, as `profiles=...,metrics=...,status=...,data=...`:\n"+
-			"each value is open, identity (authenticated clients only) or off (default open, but off for data)")
+			"each value is open, identity (authenticated clients only) or off\n"+
+			"(default identity with TLS or users, else open; off for data, and for profiles off loopback).\n"+
+			"The bearer token in $LEDGERKV_METRICS_TOKEN is an identity for /metrics alone")
 	f.archive.define(flags)
 	f.log.define(flags)
 	flags.Int64Var(&f.snapshotBytesPerSecond, "snapshot-bytes-per-second", 0,

@@ -223,8 +223,8 @@ func (c *cluster) advice(leader client.NodeStatus, goos string) string {
 	if c.files == (secure.Options{}) {
 		fmt.Fprintf(&b, "In a browser http://%s/ shows the cluster and its data.\n", page.config.Admin)
 	} else {
-		fmt.Fprintf(&b, "In a browser https://%s/ shows the cluster; "+
-			"the browser does not trust the CA, so accept its warning.\n", page.config.Admin)
+		fmt.Fprintf(&b, "https://%s/ shows the cluster to a browser or curl with the client certificate above "+
+			"(docs/operations/security/ports.md).\n", page.config.Admin)
 	}
 	if etcd := c.etcdEndpoints(); etcd != "" {
 		fmt.Fprintf(&b, "etcd clients can connect to %s; for etcdctl:%s", etcd, inlineExports(goos, c.etcdVariables()))

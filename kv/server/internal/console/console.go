@@ -19,6 +19,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/api/budget"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/internal/serve/service"
+	"github.com/ledgerkv/ledgerkv/internal/serve/site"
 	"github.com/ledgerkv/ledgerkv/internal/store/errcode"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
@@ -47,7 +48,9 @@ type Options struct {
 	// Cluster and Node are the names to show.
 	Cluster, Node string
 	// Hosts are the node's own host names.
-	Hosts []string
+	Hosts site.Hosts
+	// Data is false if the caller passes on only the sign-in and the sign-out, for the cluster page.
+	Data bool
 	// NeedsIdentity refuses anonymous viewers even while there are no users.
 	NeedsIdentity bool
 	// NeedsCertificate refuses viewers without a client certificate, unless Identify is set.
@@ -63,22 +66,14 @@ type Options struct {
 type console struct {
 	Options
 	sessions *sessions
-	origins  http.CrossOriginProtection
 	// archiveTurn lets one page at a time load the archive's manifest.
 	archiveTurn chan struct{}
 }
 
 // New returns the handler of all paths under /console/.
-func New(opts Options) http.Handler {
+func New(opts Options) Handler {
 	c := &console{Options: opts, sessions: newSessions(opts.Cluster, opts.Node), archiveTurn: make(chan struct{}, 1)}
-	budgeted := opts.Service.Budget.HTTP(1, http.HandlerFunc(c.serve))
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if budget.From(r.Context()) == nil { // a program serves the pages on a port of its own
-			budgeted.ServeHTTP(w, r)
-		} else {
-			c.serve(w, r)
-		}
-	})
+	return Handler{Handler: c.budgeted(c.serve), c: c}
 }
 
 // pages has each page by the name of its path and template. load returns the template's Body.
@@ -132,13 +127,13 @@ func (c *console) serve(w http.ResponseWriter, r *http.Request) {
 	defer cancel()
 	v := &visit{c: c, ctx: ctx, name: strings.TrimPrefix(r.URL.Path, "/console/")}
 	page, exists := pages[v.name]
-	v.Frame = web.NewFrame(page.section, true)
+	v.Frame = web.NewFrame(page.section, c.Data)
 	v.SetHeaders(w.Header())
 	v.query, v.invalid = url.ParseQuery(r.URL.RawQuery)
 	if v.invalid != nil {
 		v.invalid = rpc.BadRequest("query", "%v", v.invalid)
 	}
-	err := cmp.Or(budget.From(ctx).Reserve(ctx, len(r.URL.RawQuery), budget.Overhead), c.checkSite(r))
+	err := cmp.Or(budget.From(ctx).Reserve(ctx, len(r.URL.RawQuery), budget.Overhead), checkSite(r))
 	switch {
 	case err != nil:
 		v.fail(w, err)
@@ -146,7 +141,7 @@ func (c *console) serve(w http.ResponseWriter, r *http.Request) {
 		v.signIn(w, r)
 	case r.Method == http.MethodPost && v.name == "signout":
 		c.sessions.end(w, r)
-		http.Redirect(w, r, firstPage, http.StatusSeeOther)
+		http.Redirect(w, r, c.home(), http.StatusSeeOther)
 	case r.Method != http.MethodGet && r.Method != http.MethodHead:
 		w.Header().Set("Allow", "GET, HEAD")
 		v.problem(w, http.StatusMethodNotAllowed, "Not allowed", "The console is read-only.")

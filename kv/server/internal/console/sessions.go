@@ -37,7 +37,7 @@ type session struct {
 
 func newSessions(cluster, node string) *sessions {
 	hash := sha256.Sum256([]byte(cluster + "/" + node))
-	return &sessions{cookie: fmt.Sprintf("ledgerkv-%x", hash[:4]), byID: map[[sha256.Size]byte]session{}}
+	return &sessions{cookie: fmt.Sprintf("ledgerkv-admin-%x", hash[:4]), byID: map[[sha256.Size]byte]session{}}
 }
 
 // idOf returns the hash of a request's cookie.
@@ -95,6 +95,6 @@ func (s *sessions) end(w http.ResponseWriter, r *http.Request) {
 }
 
 func (s *sessions) setCookie(w http.ResponseWriter, r *http.Request, value string, maxAge int) {
-	http.SetCookie(w, &http.Cookie{Name: s.cookie, Value: value, Path: "/console/", MaxAge: maxAge,
+	http.SetCookie(w, &http.Cookie{Name: s.cookie, Value: value, Path: "/", MaxAge: maxAge,
 		HttpOnly: true, Secure: r.TLS != nil, SameSite: http.SameSiteLaxMode})
 }

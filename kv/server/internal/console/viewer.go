@@ -3,10 +3,7 @@ package console
 import (
 	"context"
 	"errors"
-	"net"
 	"net/http"
-	"net/netip"
-	"slices"
 	"strings"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/budget"
@@ -14,6 +11,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/internal/serve/monitor"
 	"github.com/ledgerkv/ledgerkv/internal/serve/service"
+	"github.com/ledgerkv/ledgerkv/internal/serve/site"
 	"github.com/ledgerkv/ledgerkv/internal/store/errcode"
 )
 
@@ -21,25 +19,11 @@ import (
 const maxFormBytes = 128 << 10
 
 // checkSite refuses cross-site requests, except for following a link.
-func (c *console) checkSite(r *http.Request) error {
-	site := r.Header.Get("Sec-Fetch-Site")
-	foreign := site == "cross-site" || site == "same-site" // another port is the same site
-	if c.origins.Check(r) != nil || (foreign && r.Header.Get("Sec-Fetch-Dest") != "document") {
+func checkSite(r *http.Request) error {
+	if site.Foreign(r) {
 		return rights.Denied("the console does not serve requests from other sites")
 	}
 	return nil
-}
-
-// ownHost reports whether a request names this node. Under any other name it may come from a site
-// that has pointed its DNS record at the node. With TLS the browser has checked the name.
-func (c *console) ownHost(r *http.Request) bool {
-	host, _, err := net.SplitHostPort(r.Host)
-	if err != nil {
-		host = strings.Trim(r.Host, "[]")
-	}
-	_, err = netip.ParseAddr(host)
-	matches := func(own string) bool { return strings.EqualFold(own, host) }
-	return r.TLS != nil || err == nil || matches("localhost") || slices.ContainsFunc(c.Hosts, matches)
 }
 
 func (c *console) authEnabled() bool {
@@ -95,7 +79,7 @@ func (v *visit) admit(w http.ResponseWriter, r *http.Request) bool {
 		return false
 	case v.c.NeedsIdentity && who.Name == "":
 		return refuse(http.StatusUnauthorized, "this cluster has no users, so the console needs a client certificate")
-	case !v.c.ownHost(r):
+	case !v.c.Hosts.Match(r):
 		return refuse(http.StatusForbidden, "this cluster has no users, so the console is served only under an "+
 			"IP address, localhost or the host name in the node's settings")
 	default:
@@ -141,7 +125,7 @@ func (v *visit) signIn(w http.ResponseWriter, r *http.Request) {
 	}
 	form := signInForm{Next: r.PostFormValue("next"), User: r.PostFormValue("user")}
 	if page, _, _ := strings.Cut(form.Next, "?"); !isPage(page) {
-		form.Next = firstPage
+		form.Next = v.c.home()
 	}
 	if !v.c.authEnabled() || v.c.Identify != nil {
 		http.Redirect(w, r, form.Next, http.StatusSeeOther)
@@ -152,8 +136,10 @@ func (v *visit) signIn(w http.ResponseWriter, r *http.Request) {
 	case errcode.Of(err) == rpc.CodeDenied:
 		form.Problem = "The user, password or token is not valid." // the log has the exact reason
 		v.askToSignIn(w, form)
-	case err != nil:
-		v.fail(w, err)
+	case err != nil: // Its text may name a store, and the viewer is still unknown.
+		v.c.Service.Warn(v.caller, "a sign-in failed", "console", err.Error())
+		status, title := statusOf(errcode.Of(err))
+		v.problem(w, status, title, "This node can't sign you in now. Its log has the reason.")
 	default:
 		v.c.sessions.start(w, r, user, who)
 		w.Header().Set("Location", form.Next)
@@ -164,7 +150,7 @@ func (v *visit) signIn(w http.ResponseWriter, r *http.Request) {
 func isPage(path string) bool {
 	name, ok := strings.CutPrefix(path, "/console/")
 	_, exists := pages[name]
-	return ok && exists
+	return path == clusterPage || (ok && exists)
 }
 
 // login checks a user's password or token. Without a name, secret must be a token.
