@@ -142,7 +142,7 @@ func TestRefusalsAreCountedByPortAndLoggedAtABoundedRate(t *testing.T) {
 	p := openPorts(t, node.HighestFormat, log)
 	bob := p.as("bob")
 	for i := range 30 {
-		key := fmt.Append(nil, "a/", i)
+		key := fmt.Append(nil, "a", i, "/key") // The log shows only the prefix, and no line twice.
 		require.True(t, denied(viaEtcd("KV/Put", &pb.PutRequest{Key: key}).send(bob)))
 		require.True(t, denied(bob.call("kv", rpc.VerbPut, &rpc.PutArgs{Key: key})))
 	}
