@@ -69,7 +69,8 @@ func newPort(pages http.Handler, collect func(context.Context, *Metrics), log *s
 	mux.Handle("/", pages)
 	mux.HandleFunc("GET /metrics", p.metrics)
 	p.web = &http.Server{
-		Handler: http.MaxBytesHandler(mux, maxBodyBytes), MaxHeaderBytes: maxHeaderBytes, ConnState: p.count,
+		Handler: http.MaxBytesHandler(withTLSState(mux), maxBodyBytes), MaxHeaderBytes: maxHeaderBytes,
+		ConnState: p.count, ConnContext: withConn,
 		ReadHeaderTimeout: 5 * time.Second, ReadTimeout: 15 * time.Second,
 		WriteTimeout: time.Minute, IdleTimeout: time.Minute,
 		ErrorLog: slog.NewLogLogger(log.Handler(), slog.LevelWarn),

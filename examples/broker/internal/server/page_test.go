@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"crypto/tls"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -17,6 +18,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/examples/broker/config"
 	"github.com/ledgerkv/ledgerkv/examples/broker/message"
 	"github.com/ledgerkv/ledgerkv/kv/server/overview"
+	"github.com/ledgerkv/ledgerkv/secure"
 )
 
 // TestPage: the page of a broker has its topics, and how far consumers are.
@@ -107,4 +109,34 @@ func TestThePagesOfBrokersWithAccountsShowEachOther(t *testing.T) {
 			require.NotEqual(t, overview.SeverityProblem, p.Severity, "%+v", p)
 		}
 	}, patience, 20*time.Millisecond)
+}
+
+func TestWithTLSAndNoAccountsThePageNeedsACertificate(t *testing.T) {
+	t.Parallel()
+	ca, root, err := secure.NewAuthority("DefaultCluster/a", 24*time.Hour)
+	require.NoError(t, err)
+	c := parseAlone(t, tlsSettings(t, ca, root, "master", "tls.replication."))
+	b, err := Open(t.Context(), c, "127.0.0.1:0", logger())
+	require.NoError(t, err)
+	defer func() { require.NoError(t, b.Close()) }()
+	b.waitMaster(t)
+	scrape := func(certificates ...tls.Certificate) (int, string) {
+		settings := &tls.Config{InsecureSkipVerify: true, Certificates: certificates}
+		client := http.Client{Transport: &http.Transport{TLSClientConfig: settings, DisableKeepAlives: true}}
+		answer, err := client.Get("https://" + b.store.Host().Addr("admin") + "/metrics")
+		require.NoError(t, err)
+		defer answer.Body.Close()
+		text, err := io.ReadAll(answer.Body)
+		require.NoError(t, err)
+		return answer.StatusCode, string(text)
+	}
+	status, text := scrape()
+	require.Equal(t, http.StatusUnauthorized, status)
+	require.NotContains(t, text, "broker_master")
+
+	certificate, err := tls.LoadX509KeyPair(c.TLS.Replication.Cert, c.TLS.Replication.Key)
+	require.NoError(t, err)
+	status, text = scrape(certificate)
+	require.Equal(t, http.StatusOK, status, text)
+	require.Contains(t, text, "broker_master 1")
 }
