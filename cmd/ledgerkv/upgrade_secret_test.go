@@ -19,7 +19,7 @@ import (
 )
 
 // TestAnOpenClusterIsUpgradedAndMovesToASecret follows the changelog's steps under writes that see nothing of them.
-// It can go back to the release both before and after the move.
+// It can go back to the release before, during and after the move, and a start without the variable does no harm.
 func TestAnOpenClusterIsUpgradedAndMovesToASecret(t *testing.T) {
 	m := &members{session: session{t: t}, dir: t.TempDir(), base: freeBase(t), election: longElection}
 	m.endpoints = strings.Join([]string{m.port(1, 1), m.port(2, 1), m.port(3, 1)}, ",")
@@ -29,11 +29,17 @@ func TestAnOpenClusterIsUpgradedAndMovesToASecret(t *testing.T) {
 		ports := []string{"--client", everywhere(m.port(i, 1)), "--peer", everywhere(m.port(i, 2))}
 		return m.server(i, m.name(i), slices.Concat(m.initial(), ports, more)...)
 	}
+	stop := func(i int) {
+		if p := nodes[i]; p != nil {
+			p.signal(t, syscall.SIGTERM)
+			require.Zero(t, p.end(t))
+			delete(nodes, i)
+		}
+	}
 	restart := func(program string, more ...string) {
 		m.program = program
 		for i := 1; i <= 3; i++ {
-			nodes[i].signal(t, syscall.SIGTERM)
-			require.Zero(t, nodes[i].end(t))
+			stop(i)
 			nodes[i] = launch(i, more...)
 			nodes[i].line(t, m.name(i)+" pid=")
 			eventually(t, m.name(i)+" is ready", func() bool {
@@ -45,19 +51,26 @@ func TestAnOpenClusterIsUpgradedAndMovesToASecret(t *testing.T) {
 			})
 		}
 	}
+	refuses := func(reason string, start func() *proc) {
+		m.program = ""
+		stop(1)
+		p := start()
+		require.Equal(t, cli.ExitFailed, p.end(t))
+		require.Contains(t, p.errs.String(), reason)
+	}
 	under := func(secret string, change func()) {
 		c, err := client.Open(client.Options{Endpoints: strings.Split(m.endpoints, ","), Secret: secret})
 		require.NoError(t, err)
 		defer c.Close()
-		ctx, stop := context.WithCancel(t.Context())
-		defer stop()
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
 		failed := m.writer(ctx, c, writePause())
 		change()
-		stop()
+		cancel()
 		require.NoError(t, <-failed, "the writer has seen nothing")
 	}
 
-	t.Setenv(config.InsecureVariable, "true") // The release ignores it.
+	t.Setenv(config.InsecureVariable, "")
 	m.program = *released
 	for i := 1; i <= 3; i++ {
 		nodes[i] = launch(i)
@@ -65,12 +78,19 @@ func TestAnOpenClusterIsUpgradedAndMovesToASecret(t *testing.T) {
 	m.good("put", "k", "v")
 	secret := succeed(t, "secret")
 	withSecret := []string{"--secret-file", writeSecret(t, filepath.Join(m.dir, "secret"), secret)}
+	moving := slices.Concat(withSecret, []string{"--tls-accept-plain"})
 	under("", func() {
+		refuses("$"+config.InsecureVariable, func() *proc { return launch(1) })
+		t.Setenv(config.InsecureVariable, "true") // The release ignores it.
+		restart(*released)
 		restart("")
 		restart(*released)
 		restart("")
+		restart("", moving...)
+		restart(*released) // The directories have run with TLS by now.
+		restart("")
 		t.Setenv(config.InsecureVariable, "")
-		restart("", append(withSecret, "--tls-accept-plain")...)
+		restart("", moving...)
 	})
 	under(secret, func() {
 		restart("", withSecret...)
@@ -80,10 +100,5 @@ func TestAnOpenClusterIsUpgradedAndMovesToASecret(t *testing.T) {
 	m.flags = withSecret
 	require.Equal(t, "v", m.good("get", "k"))
 
-	m.program = ""
-	nodes[1].signal(t, syscall.SIGTERM)
-	nodes[1].end(t)
-	onLoopback := m.server(1, m.name(1), m.initial()...)
-	require.Equal(t, cli.ExitFailed, onLoopback.end(t))
-	require.Contains(t, onLoopback.errs.String(), "has run with TLS")
+	refuses("has run with TLS", func() *proc { return m.server(1, m.name(1), m.initial()...) }) // on loopback
 }
