@@ -279,7 +279,9 @@ func TestARestoreKeepsTheAddressesOfTheNamedMember(t *testing.T) {
 	} {
 		source := config.Source{Dir: t.TempDir()}
 		require.NoError(t, os.WriteFile(source.Path(), []byte("{"+c.own+","+peers+"}"), 0o600))
-		require.Contains(t, succeed(t, "backup", "restore", backups, "--dir", source.Dir, c.flag), "--seeds "+c.seed)
+		steps := succeed(t, "backup", "restore", backups, "--dir", source.Dir, c.flag)
+		require.Contains(t, steps, "--seeds "+c.seed)
+		require.Contains(t, steps, "every node needs a secret")
 		saved, err := source.Load()
 		require.NoError(t, err)
 		require.LessOrEqual(t, len(saved.Peers), 1)

@@ -424,6 +424,9 @@ func (r *RestoreJSON) print(w io.Writer, c *config.Config, file string) error {
 		if c.SecretFile != "" {
 			text.WriteString("It also needs the secret, with --secret-file.\n")
 		}
+		if !c.UsesTLS() {
+			text.WriteString("Off loopback, every node needs a secret (--secret-file), certificates or --insecure.\n")
+		}
 		if r.renamed {
 			text.WriteString("A cluster with a new name can't continue the old archive. Back it up to a new one.\n")
 		} else {
