@@ -71,6 +71,17 @@ func TestANodeThatStoppedWhileNobodyLookedHasNoLag(t *testing.T) {
 	require.Zero(t, h.cluster(&Options{Node: "n2"}, noon).Nodes[0].Behind)
 }
 
+func TestANodeThatHangsIsNotTakenForAPartition(t *testing.T) {
+	h := polled(noon)
+	now := noon.Add(2 * time.Second)
+	h.setMembers([]Member{{ID: "n1", Linked: true, Connected: true, Silent: 2 * time.Second}, {ID: "n2"}}, now)
+	h.noteAnswer("n1", model.NodeStatus{}, errNoResponse, now)
+	require.Equal(t, StateUnknown, h.cluster(&Options{Node: "n2"}, now).Nodes[0].State)
+
+	h.noteAnswer("n1", replicaOf("n1", "leader", "n1", 3, 5000), nil, now)
+	require.Equal(t, StateReady, h.cluster(&Options{Node: "n2"}, now.Add(2*time.Second)).Nodes[0].State)
+}
+
 func TestANodeThatHasStoppedPollingShowsNoState(t *testing.T) {
 	c := polled(time.Now().Add(-time.Minute)).cluster(&Options{Node: "n2"}, time.Now())
 	require.Empty(t, c.Groups[0].Leader)

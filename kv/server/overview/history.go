@@ -105,7 +105,21 @@ func (h *history) noteAnswer(id string, s model.NodeStatus, err error, now time.
 
 // up reports whether the node's status is current.
 func (n *nodeHistory) up(now time.Time) bool {
-	return n.asked && (n.err == nil || (n.err == errNoResponse && now.Sub(n.answered) < silentAfter))
+	switch {
+	case !n.asked, n.fellSilent(now):
+		return false
+	case n.err == errNoResponse:
+		return now.Sub(n.answered) < silentAfter
+	}
+	return n.err == nil
+}
+
+// fellSilent reports whether the node's peer messages and its answers have stopped together. Its last answer would
+// make it look like a running node behind a partition.
+func (n *nodeHistory) fellSilent(now time.Time) bool {
+	const slack = interval / 4
+	overdue := now.Sub(n.answered) > interval+slack
+	return overdue && n.member.Linked && n.member.Silent > slack && n.answered.Sub(n.heard) < slack
 }
 
 // running reports whether the node shows signs of life, even if its status is unavailable.
