@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"sync/atomic"
 
+	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/identity"
 	"github.com/ledgerkv/ledgerkv/node/transport"
 	"github.com/ledgerkv/ledgerkv/raft"
@@ -88,12 +89,19 @@ func (p *peerPasses) For(name string) (pass string) {
 
 // IsMembers reports whether hash is the SHA-256 of a pass that this node has given to a current member.
 func (p *peerPasses) IsMembers(hash [sha256.Size]byte) bool {
-	n := p.node
-	for _, x := range n.peers.table.Load().order {
+	for _, x := range p.node.peers.table.Load().order {
 		if pass := x.control.pass.issued.Load(); pass != nil && sha256.Sum256([]byte(*pass)) == hash {
-			// Peers also include removed nodes, and strangers that have called.
-			return n.identity.isMember(x.id) || n.catalog.state().Node(x.id) != nil
+			return p.isMember(x.id) // Peers also include removed nodes, and strangers that have called.
 		}
 	}
 	return false
+}
+
+// isMember asks the catalog if there is one, because an initial member stays in Options.Peers after its removal.
+func (p *peerPasses) isMember(id raft.NodeID) bool {
+	if s := p.node.catalog.state(); len(s.Nodes) > 0 {
+		x := s.Node(id)
+		return x != nil && x.Role != catalog.Removed
+	}
+	return p.node.identity.isMember(id)
 }
