@@ -16,6 +16,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/internal/base/listen"
 	"github.com/ledgerkv/ledgerkv/internal/base/logqueue"
+	"github.com/ledgerkv/ledgerkv/internal/cluster/identity"
 	"github.com/ledgerkv/ledgerkv/internal/serve/monitor"
 	"github.com/ledgerkv/ledgerkv/internal/serve/service"
 	"github.com/ledgerkv/ledgerkv/kv/server/internal/console"
@@ -132,13 +133,16 @@ func (s *Server) overviewOptions() overview.Options {
 	return overview.Options{
 		Cluster: s.opts.Cluster, Node: string(s.opts.ID), Members: s.overviewMembers, Status: s.Report,
 		Tables: s.opts.Tables, TLS: s.opts.TLS, Console: s.opts.AdminAccess.showsData(),
-		Allowance: s.distanceAllowance,
+		Allowance: s.distanceAllowance, Pass: s.passFor,
 	}
 }
 
 // SetNode sets the server's node. If Options.Node was nil, call SetNode once the node is open.
 func (s *Server) SetNode(n *node.Node) {
 	s.node.Store(n)
+	if n != nil && s.opts.TLS.TakesPlain() { // Otherwise the members present their certificates.
+		identity.PassesOf(n).Issue()
+	}
 	if s.ownsMonitor {
 		s.monitor.SetNode(n)
 	}
