@@ -1,6 +1,8 @@
 package server
 
 import (
+	"context"
+
 	"github.com/ledgerkv/ledgerkv/internal/serve/site"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
 	"github.com/ledgerkv/ledgerkv/kv/server/internal/console"
@@ -20,6 +22,7 @@ func (s *Server) newConsole() console.Handler {
 	}
 	opts.Groups = s.groupNames
 	opts.NodesOf = s.otherNodesOf
+	opts.Locate = func(ctx context.Context, group string) error { return s.locate(ctx, group, 0) }
 	self := s.opts.member(s.opts.ID)
 	opts.Hosts = site.HostsOf(self.Admin, self.Client, self.Peer)
 	opts.Data = access.showsData()

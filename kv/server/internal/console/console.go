@@ -45,6 +45,8 @@ type Options struct {
 	Lookup func(name string) service.Group
 	// NodesOf returns the nodes on which the cluster has placed a group, or nil.
 	NodesOf func(group string) []string
+	// Locate returns the error of a client that asks for a group which is not on this node.
+	Locate func(ctx context.Context, group string) error
 	// Cluster and Node are the names to show.
 	Cluster, Node string
 	// Hosts are the node's own host names.
@@ -254,8 +256,14 @@ func link(page string, query url.Values, pairs []any) string {
 	return "/console/" + page + "?" + query.Encode()
 }
 
-// Where names the cluster and the node that serves the page.
-func (v *visit) Where() string { return v.c.Cluster + " · " + v.c.Node }
+// Where names the cluster and the node that serves the page. A page that is never updated also says how old it is.
+func (v *visit) Where() string {
+	where := v.c.Cluster + " · " + v.c.Node
+	if v.Live {
+		return where
+	}
+	return where + " · as of " + time.Now().UTC().Format(time.DateTime)
+}
 
 //go:embed *.html
 var files embed.FS
@@ -275,7 +283,12 @@ var templates = sync.OnceValue(func() *template.Template {
 // unsigned converts an integer of any type.
 func unsigned(n any) uint64 { return reflect.ValueOf(n).Convert(reflect.TypeFor[uint64]()).Uint() }
 
-func timeText(t time.Time) string { return t.UTC().Format("2006-01-02 15:04:05.000") }
+func timeText(t time.Time) string {
+	if t.Unix() <= 0 { // A missing time is the zero Time, or is stored as 0.
+		return "unknown"
+	}
+	return t.UTC().Format("2006-01-02 15:04:05.000")
+}
 
 // render sends a page. In the memory budget, its HTML replaces the data that was read.
 func (v *visit) render(w http.ResponseWriter, status int, name string) {
@@ -308,11 +321,8 @@ func download(w http.ResponseWriter, value []byte) {
 // fail sends the page for an error.
 func (v *visit) fail(w http.ResponseWriter, err error) {
 	if errors.Is(err, service.ErrAbsent) {
-		if nodes := v.c.NodesOf(v.Group); len(nodes) > 0 {
-			v.problem(w, http.StatusMisdirectedRequest, "On other nodes", fmt.Sprintf(
-				"The group %q is on %s. Open the console of one of those nodes.", v.Group, strings.Join(nodes, ", ")))
-			return
-		}
+		v.explainAbsence(w)
+		return
 	}
 	e := errcode.Wire(err)
 	status, title := statusOf(e.Code)
