@@ -2,7 +2,6 @@ package monitor
 
 import (
 	"context"
-	"log/slog"
 	"net/http"
 	"strconv"
 	"sync/atomic"
@@ -227,7 +226,7 @@ func (m *Monitor) EtcdHandler(port *EtcdPort) http.Handler {
 	registry.MustRegister(etcdCollector{m, port}, collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	return promhttp.HandlerFor(registry, promhttp.HandlerOpts{
 		ErrorHandling: promhttp.ContinueOnError, MaxRequestsInFlight: maxEtcdScrapes,
-		ErrorLog: slog.NewLogLogger(m.opts.Logger.Handler(), slog.LevelError),
+		ErrorLog: scrapeLog{m.opts.Logger},
 	})
 }
 

@@ -3,7 +3,6 @@ package monitor
 import (
 	"cmp"
 	"fmt"
-	"log/slog"
 	"net/http"
 	"runtime/debug"
 	"slices"
@@ -49,7 +48,7 @@ func (m *Monitor) HandlerFor(seesReasons func(*http.Request) bool) http.Handler 
 	registry.MustRegister(m, collectors.NewGoCollector(), process, gcCycles, gcPauses)
 	metrics := promhttp.HandlerFor(sortLabels(registry), promhttp.HandlerOpts{
 		ErrorHandling: promhttp.ContinueOnError,
-		ErrorLog:      slog.NewLogLogger(m.opts.Logger.Handler(), slog.LevelError),
+		ErrorLog:      scrapeLog{m.opts.Logger},
 	})
 	mux.HandleFunc("GET /metrics", func(w http.ResponseWriter, r *http.Request) {
 		m.Request(Admin, VerbMetrics, rpc.CodeOK)
