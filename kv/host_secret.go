@@ -82,7 +82,7 @@ func (o *HostOptions) validateAdmission() error {
 	if o.isUnsecured() && !o.Node.AllowJoin {
 		return errors.New(`kv: Voters is set, but Secret is empty: give every node the same Secret, made with ` +
 			`"ledgerkv secret" or "openssl rand -base64 32"; ` +
-			"or set AllowJoin to admit anyone who reaches the peer port")
+			"or, to admit anyone who reaches the peer port, set AllowJoin, and off loopback also Insecure")
 	}
 	return o.validateExposure()
 }

@@ -22,6 +22,15 @@ const (
 	newSecret = "9f2c41d7e08b63a5c1fe7402b9d8365ae4710cfb82d5963e0a7c4f1b58e2d693"
 )
 
+func TestTheErrorForAnEmptySecretNamesAllThatAnOpenClusterNeeds(t *testing.T) {
+	opts := kv.Options{Dir: t.TempDir(), Node: "n1", Listen: "host-a:7412", Voters: 3}
+	require.ErrorContains(t, opts.Validate(), "set AllowJoin, and off loopback also Insecure")
+	opts.AllowJoin = true
+	require.ErrorContains(t, opts.Validate(), "Insecure in Go (for ledgerkv server, --insecure")
+	opts.Insecure = true
+	require.NoError(t, opts.Validate())
+}
+
 func TestAnEmptySecretOpensNoClusterSilently(t *testing.T) {
 	opts := kv.Options{Dir: t.TempDir(), Node: "n1", Listen: "127.0.0.1:0", Voters: 3}
 	require.ErrorContains(t, opts.Validate(), "Secret is empty")

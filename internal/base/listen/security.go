@@ -11,11 +11,11 @@ import (
 // ErrUnprotected means that a port was refused, because anyone on the network could have used it.
 var ErrUnprotected = errors.New("the node has no secret and no certificates")
 
-// InsecureSettings names the ways to let a node run without TLS.
-const InsecureSettings = "--insecure, $LEDGERKV_INSECURE=true, or Insecure in Go"
+// InsecureSettings names the ways to let a node run without TLS. The library does not read the variable.
+const InsecureSettings = "Insecure in Go (for ledgerkv server, --insecure or $LEDGERKV_INSECURE=true)"
 
 // SecretSettings names the ways to give a node its secret.
-const SecretSettings = "--secret-file, $LEDGERKV_SECRET, or Secret in Go"
+const SecretSettings = "Secret in Go; for ledgerkv server, --secret-file or $LEDGERKV_SECRET"
 
 // adminPort is the name of the only port that serves no data. If it has the console's data pages, those are checked
 // as a port of their own.

@@ -117,7 +117,7 @@ func (c *Config) checkSecurity() error {
 	case c.Voters > 0 && !c.AllowJoin:
 		return errors.New(`voters: the node has no secret: make one with "ledgerkv secret", ` +
 			"and give it to every node with --secret-file or $" + SecretVariable +
-			"; or set --allow-join to admit anyone who reaches the peer port")
+			"; or, to admit anyone who reaches the peer port, set --allow-join, and off loopback also --insecure")
 	}
 	return nil
 }
