@@ -277,9 +277,10 @@ func TestChartScalesAndRejoins(t *testing.T) {
 func TestChartWithAClusterIDFoundsNoSecondCluster(t *testing.T) {
 	t.Parallel()
 	r := newRelease(t)
-	r.upgrade("replicas=3")
+	const values = "config.admin_access.status=open" // so that /readyz gives its reasons without an identity
+	r.upgrade(values)
 	id := r.withSecret().awaitCatalog(3)
-	r.upgrade("replicas=3,clusterID=" + id)
+	r.upgrade(values + ",clusterID=" + id)
 	r.kill(0, 1, 2)
 	for pod := range 3 {
 		require.NoError(t, os.RemoveAll(r.volume("/data", pod)))

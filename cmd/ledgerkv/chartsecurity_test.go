@@ -7,7 +7,9 @@ import (
 	"fmt"
 	"net/http"
 	"os"
+	"path/filepath"
 	"strconv"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -40,6 +42,30 @@ func TestChartRunsWithoutTLSOnlyOnRequest(t *testing.T) {
 	require.NotContains(t, fmt.Sprint(r.objects), "insecure", "release 0.11 refuses the flag and the setting")
 }
 
+// The other tests move the ports to loopback, where a node needs no secret.
+func TestChartMayListenOnAllInterfaces(t *testing.T) {
+	t.Parallel()
+	for _, values := range []string{"replicas=3", withoutTLS} {
+		r := newRelease(t)
+		r.apply(values + ",etcd.enabled=true")
+		settings := r.objects["ConfigMap"].Data["ledgerkv-0.json"]
+		require.Contains(t, settings, "0.0.0.0:7411")
+		settings = strings.ReplaceAll(settings, "/cluster-secret/secret", r.secretFile())
+		file := filepath.Join(r.dir, "config.json")
+		require.NoError(t, os.WriteFile(file, []byte(settings), 0o600))
+		c := r.objects["StatefulSet"].Spec.Template.Spec.Containers[0]
+		c.Args = []string{"server", "--check", "--dir=/data/node", "--config=" + file}
+		check := r.start(0, c)
+		require.Zero(t, check.end(t), check.errs.String())
+		if values == withoutTLS {
+			c.Env = nil
+			check = r.start(0, c)
+			require.NotZero(t, check.end(t))
+			require.Contains(t, check.errs.String(), "LEDGERKV_INSECURE")
+		}
+	}
+}
+
 func TestChartIsMonitoredWithATokenThatReadsOnlyMetrics(t *testing.T) {
 	t.Parallel()
 	r := newRelease(t)
@@ -48,6 +74,10 @@ func TestChartIsMonitoredWithATokenThatReadsOnlyMetrics(t *testing.T) {
 	r.refuses(one+"serviceMonitor.enabled=true,"+withCertificates, "set metricsSecretName")
 	r.upgrade(one + withMonitoring)
 	require.Contains(t, r.scrape(0), "ledgerkv_")
+	for path, token := range map[string]string{"/metrics": "", "/status": r.secrets[secretKey{"metrics", "token"}]} {
+		code, _ := adminPage(t, "https", r.address(0, 2), path, token)
+		require.Equal(t, http.StatusUnauthorized, code, path)
+	}
 
 	r.roll(one + "serviceMonitor.enabled=true,config.admin_access.metrics=open")
 	require.Contains(t, r.scrape(0), "ledgerkv_")
