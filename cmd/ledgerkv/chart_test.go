@@ -12,6 +12,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -26,7 +27,9 @@ func tool(t *testing.T, name string, args ...string) ([]byte, error) {
 	path, err := exec.Command("../../.ci/tool", name).Output()
 	require.NoError(t, err, name)
 	cmd := exec.Command(strings.TrimSpace(string(path)), args...)
-	cmd.Env = append(os.Environ(), "KUBECACHEDIR="+t.TempDir())
+	// Compose would prefer these variables to those of a test's file.
+	cmd.Env = slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "LEDGERKV_") })
+	cmd.Env = append(cmd.Env, "KUBECACHEDIR="+t.TempDir())
 	output, err := cmd.Output()
 	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
 		err = fmt.Errorf("%w: %s%s", err, output, exit.Stderr)
