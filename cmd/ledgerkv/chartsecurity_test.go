@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"net/http"
 	"os"
-	"path/filepath"
 	"strconv"
 	"strings"
 	"testing"
@@ -33,10 +32,13 @@ func TestChartRunsWithoutTLSOnlyOnRequest(t *testing.T) {
 	r.refuses("clusterSecretName=,insecure=null", "the nodes need a secret") // as with --reuse-values
 	r.refuses("clusterSecretName=,insecure=no", "insecure")
 	r.refuses("insecure=true", "set insecure=false")
+	r.refuses("insecure=true,config.tls.accept_plain=true", "set insecure=false")
 	r.apply("replicas=3")
 	require.NotContains(t, r.objects, "Secret")
 	require.NotContains(t, fmt.Sprint(r.objects), "LEDGERKV_INSECURE")
-	r.refuses("clusterSecretName=", "the nodes need a secret")
+	r.refuses("clusterSecretName=", "this release requires TLS")
+	r.refuses(withoutTLS, "this release requires TLS")
+	r.apply("config.tls.accept_plain=true")
 	r.apply(withoutTLS)
 	require.Contains(t, fmt.Sprint(r.objects["StatefulSet"]), "LEDGERKV_INSECURE true")
 	require.NotContains(t, fmt.Sprint(r.objects), "insecure", "release 0.11 refuses the flag and the setting")
@@ -51,10 +53,10 @@ func TestChartMayListenOnAllInterfaces(t *testing.T) {
 		settings := r.objects["ConfigMap"].Data["ledgerkv-0.json"]
 		require.Contains(t, settings, "0.0.0.0:7411")
 		settings = strings.ReplaceAll(settings, "/cluster-secret/secret", r.secretFile())
-		file := filepath.Join(r.dir, "config.json")
-		require.NoError(t, os.WriteFile(file, []byte(settings), 0o600))
+		require.NoError(t, os.MkdirAll(r.volume("/tmp", 0), 0o700))
+		require.NoError(t, os.WriteFile(r.volume("/tmp/config.json", 0), []byte(settings), 0o600))
 		c := r.objects["StatefulSet"].Spec.Template.Spec.Containers[0]
-		c.Args = []string{"server", "--check", "--dir=/data/node", "--config=" + file}
+		c.Args = []string{"server", "--check", "--dir=/data/node", "--config=/tmp/config.json"}
 		check := r.start(0, c)
 		require.Zero(t, check.end(t), check.errs.String())
 		if values == withoutTLS {
@@ -83,8 +85,8 @@ func TestChartIsMonitoredWithATokenThatReadsOnlyMetrics(t *testing.T) {
 	require.Contains(t, r.scrape(0), "ledgerkv_")
 }
 
-// With -released, the cluster starts with that program.
-func TestChartMovesToASecretWithoutDowntime(t *testing.T) {
+// With -released, the cluster starts and ends with that program.
+func TestChartMovesToASecretAndBackWithoutDowntime(t *testing.T) {
 	t.Parallel()
 	r := newRelease(t)
 	secured := r.withSecret()
@@ -105,10 +107,35 @@ func TestChartMovesToASecretWithoutDowntime(t *testing.T) {
 	r.rollWhile(withoutTLS+",serviceMonitor.enabled=true", write(plain))
 	require.Contains(t, r.scrape(0), "ledgerkv_")
 
-	r.rollWhile(withMonitoring+",insecure=true,config.tls.accept_plain=true", write(plain))
+	r.rollWhile(withMonitoring+",config.tls.accept_plain=true", write(plain))
 	require.Contains(t, r.scrape(0), "ledgerkv_")
-	r.rollWhile(withMonitoring+",insecure=false,config.tls.accept_plain=false", write(secured))
+	r.rollWhile(withMonitoring+",config.tls.accept_plain=false", write(secured))
 	require.Contains(t, r.scrape(0), "ledgerkv_")
 	require.Equal(t, strconv.Itoa(writes), secured.good("get", "order"))
 	require.Contains(t, plain.run("get", "order").err, "accepts only TLS")
+
+	r.rollWhile("config.tls.accept_plain=true", write(secured))
+	r.rollWhile(withoutTLS+",config.tls.accept_plain=true", write(plain)) // as with --reuse-values
+	r.image = cmp.Or(*released, os.Args[0])
+	r.rollWhile(withoutTLS, write(plain))
+	require.Equal(t, strconv.Itoa(writes), plain.good("get", "order"))
+}
+
+func TestChartKeepsItsDataAndBackupsWithANewSecret(t *testing.T) {
+	t.Parallel()
+	r := newRelease(t)
+	values, _ := r.encryptedBackups()
+	r.upgrade(values + ",voters=3,backup.restoreIfEmpty=true")
+	s := r.withSecret()
+	r.awaitArchived(s.good("put", "order", "paid"))
+	writeSecret(t, r.secretFile(), succeed(t, "secret"))
+	r.stop(0, 1, 2)
+	r.reconcile()
+	require.Equal(t, "paid", s.good("get", "order"))
+
+	r.awaitArchived(s.good("put", "order", "shipped"))
+	r.stop(0, 1, 2)
+	r.deleteClaims(0, 1, 2)
+	r.reconcile()
+	require.Equal(t, "shipped", s.good("get", "order"))
 }

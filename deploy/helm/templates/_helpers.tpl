@@ -63,5 +63,8 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{- range list "id" "cluster" "cluster_id" "groups" "peers" "seeds" "join" "rejoin" "client" "peer" "admin" "etcd" "voters" "secret_file" -}}
 {{- if hasKey $.Values.config . }}{{ fail (printf "config.%s is set by the chart" .) }}{{ end -}}
 {{- end -}}
-{{- mergeOverwrite $c (deepCopy .Values.config) | toJson -}}
+{{- $c = mergeOverwrite $c (deepCopy .Values.config) -}}
+{{- /* A node without TLS refuses any setting of it, and "helm upgrade --reuse-values" can't remove one. */ -}}
+{{- if .Values.insecure }}{{ $_ := unset $c "tls" }}{{ end -}}
+{{- toJson $c -}}
 {{- end }}

@@ -211,10 +211,11 @@ func guardsRollbacksWithVoters(t *testing.T, r *release) {
 
 func movesToASecret(t *testing.T, r *release) {
 	const values = "--set=image.tag=a,replicas=1,initialReplicas=1"
+	const open = "TLS is not required"
 	out, err := r.try("install", chart, values)
 	require.Error(t, err, out)
 	require.Contains(t, out, "the nodes need a secret")
-	require.Contains(t, r.helm("install", chart, values+",insecure=true"), "TLS is not required")
+	require.Contains(t, r.helm("install", chart, values+",insecure=true"), open)
 	for change, advice := range map[string]string{
 		"insecure=false":      "upgrade with insecure=true",
 		"clusterSecretName=s": "first upgrade with config.tls.accept_plain=true",
@@ -223,9 +224,16 @@ func movesToASecret(t *testing.T, r *release) {
 		require.Error(t, err, out)
 		require.Contains(t, out, advice)
 	}
-	require.Contains(t, r.upgrade("clusterSecretName=s,config.tls.accept_plain=true"), "TLS is not required")
-	require.NotContains(t, r.upgrade("insecure=false,config.tls.accept_plain=false"), "TLS is not required")
+	require.Contains(t, r.upgrade("insecure=false,clusterSecretName=s,config.tls.accept_plain=true"), open)
 	require.NotContains(t, string(r.api.must(t, http.MethodGet, r.statefulSet(), "")), "LEDGERKV_INSECURE")
+	require.NotContains(t, r.upgrade("config.tls.accept_plain=false"), open)
+
+	out, err = r.try("upgrade", chart, values) // without --reuse-values
+	require.Error(t, err, out)
+	require.Contains(t, out, "this release requires TLS")
+	require.Contains(t, r.upgrade("config.tls.accept_plain=true"), open)
+	require.Contains(t, r.upgrade("insecure=true,clusterSecretName="), open)
+	require.NotContains(t, r.get(r.core("configmaps/ledgerkv")).Data["ledgerkv-0.json"], "accept_plain")
 }
 
 func admitsThePlainManifest(t *testing.T, r *release) {
