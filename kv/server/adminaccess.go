@@ -115,7 +115,14 @@ func (s *Server) check(r *http.Request, key string, access Access) (status int, 
 
 // checkStatus admits any user, as the client port does for the same report.
 func (s *Server) checkStatus(r *http.Request) (status int, refusal error) {
-	return s.check(r, "status", s.opts.AdminAccess.Status)
+	access := s.opts.AdminAccess.Status
+	if access == "" && s.opts.Identify == nil && s.svc.MissesUsers() {
+		// The report says how to end that state, so a certificate is enough, here as at the client port.
+		if _, err := CertifiedUser(r); err == nil {
+			return http.StatusOK, nil
+		}
+	}
+	return s.check(r, "status", access)
 }
 
 func (s *Server) checkMetrics(r *http.Request) (status int, refusal error) {

@@ -87,7 +87,7 @@ func (s *Service) unsure(r *Request, k Known, users Group) bool {
 // It updates k while it waits for an answer. reach is as for Decide.
 func (s *Service) checkEvidence(ctx context.Context, r *Request, g, users Group, k *Known) (reach bool, _ *rpc.Error) {
 	if r.Op.has(diagnostic) {
-		return false, nil
+		return false, s.checkReport(r, *k)
 	}
 	for waited := time.Duration(0); !k.exist && s.unsure(r, *k, users); waited += retryInterval {
 		if waited >= s.opts.LeaderWait || ctx.Err() != nil || !g.isMember() {
@@ -109,6 +109,25 @@ func (s *Service) checkEvidence(ctx context.Context, r *Request, g, users Group,
 	}
 	return false, unknownBecause("it needs a working replica of the store that holds the users")
 }
+
+// checkReport keeps a node's status, which names all stores, from strangers while the node can't check its users.
+// Without TLS nobody could identify themselves then, and the peer port tells anyone more.
+func (s *Service) checkReport(r *Request, k Known) *rpc.Error {
+	certified := r.Who.Name != "" || r.Who.Node
+	if r.Op != OpStatus || !s.opts.TLS || certified || !k.missesUsers() {
+		return nil
+	}
+	return unknownBecause("it can't check tokens now, so its status needs the secret or a client certificate")
+}
+
+// MissesUsers reports whether there are users that the node can't check. That lasts for as long as their store is
+// damaged, and from a restart until the store has a leader.
+func (s *Service) MissesUsers() bool {
+	k, _ := s.known()
+	return k.missesUsers() || s.replaysBackup()
+}
+
+func (k Known) missesUsers() bool { return k.HadUsers && (k.State == nil || !k.State.AuthEnabled()) }
 
 // locked reports whether callers must authenticate although the access state does not say so.
 func (s *Service) locked(k Known) bool {
