@@ -7,15 +7,15 @@ import (
 	"maps"
 	"net/http"
 	"os"
-	"os/exec"
 	"reflect"
+	"runtime"
 	"slices"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
-	"github.com/grpc-ecosystem/grpc-gateway/v2/runtime"
+	gateway "github.com/grpc-ecosystem/grpc-gateway/v2/runtime"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"google.golang.org/grpc"
@@ -75,36 +75,96 @@ var (
 	}
 )
 
+// lastVerb is the highest verb of the client port. All verbs need a user.
+const lastVerb = rpc.VerbRestoreGroup
+
 const (
 	routesSecret = "Zk3vQ8mN1xTr7LpB0aYd5HsWc9EuJ2gRiO6fVtXn4Kq="
 	tenantStore  = "tenant-acme"
 )
 
-// TestAStrangerFindsOnlyTheHealthChecks tries every port and route of nodes with default settings.
-// It reads the routes from the product's own muxes, so a new one fails it until it is listed above.
+// TestAStrangerFindsOnlyTheHealthChecks tries every port and route of the server, an embedded host and the broker,
+// with default settings. It asks the kernel for their ports and the product for its routes, so a new one fails it
+// until it is listed. It is not parallel, because it lists the ports of its own process.
 func TestAStrangerFindsOnlyTheHealthChecks(t *testing.T) {
-	t.Parallel()
-	host, ports := openWithDefaults(t, routesSecret)
-	requireAllListed(t, host)
-	t.Run("an embedded host with a secret", func(t *testing.T) { requireClosed(t, ports) })
-	t.Run("the server with a secret", func(t *testing.T) { requireClosed(t, startWithSecret(t)) })
-	t.Run("an embedded host with users", func(t *testing.T) {
-		host, ports := openWithDefaults(t, "")
-		_, err := host.Store("kv").ChangeAccess(t.Context(), 0,
-			access.SetUser(access.User{Name: "root", Roles: []string{access.AdminRole}}))
-		require.NoError(t, err)
-		requireStatuses(t, "http://"+ports["admin"], adminRoutes)
-		requireStatuses(t, "http://"+ports["etcd"], etcdRoutes)
-		for _, path := range gatewayRoutes {
-			if path == "watch" { // The stream stays open; matrix_test.go has its refusals.
-				continue
-			}
-			code, body := send(t, stranger, "POST", "http://"+ports["etcd"]+"/v3/"+path)
-			// Clients call these two before they log in. With users, neither changes anything.
-			assert.Equal(t, path == "auth/status" || path == "auth/enable", code == http.StatusOK, "%s: %s", path, body)
-			assert.NotZero(t, code, "%s: %s", path, body)
-		}
+	t.Run("an embedded host with a secret", func(t *testing.T) {
+		host, ports := openWithDefaults(t, routesSecret)
+		requireAllListed(t, host)
+		requireClosed(t, ports)
 	})
+	t.Run("an embedded host with users", func(t *testing.T) {
+		_, ports := openWithDefaults(t, "")
+		requireClosedByAUser(t, ports)
+	})
+
+	program, err := testproc.LedgerKV.Build(t.Context(), t.TempDir())
+	require.NoError(t, err)
+	t.Run("the server with a secret", func(t *testing.T) { requireClosed(t, runWithDefaults(t, program, routesSecret)) })
+	t.Run("the server with users", func(t *testing.T) { requireClosedByAUser(t, runWithDefaults(t, program, "")) })
+
+	broker, err := testproc.Broker.Build(t.Context(), t.TempDir())
+	require.NoError(t, err)
+	t.Run("the broker without settings", func(t *testing.T) { requireAllCodesListed(t, broker) })
+	t.Run("the broker with accounts", func(t *testing.T) { requireBrokerClosed(t, broker) })
+	t.Run("the name server with certificates", func(t *testing.T) { requireNameServerClosed(t, broker) })
+}
+
+const listsPorts = runtime.GOOS == "linux"
+
+// otherPorts returns the addresses on which a process listens, apart from the listed ones.
+func otherPorts(t *testing.T, pid int, listed ...string) []string {
+	if !listsPorts {
+		return nil
+	}
+	return slices.DeleteFunc(testproc.Listening(t, pid), func(a string) bool { return slices.Contains(listed, a) })
+}
+
+// requireClosedByAUser adds the first user to a node without TLS, and tries its ports. The peer port stays open, which
+// is why such a node runs only on loopback.
+func requireClosedByAUser(t *testing.T, ports map[string]string) {
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	conn, err := rpc.Dial(ctx, ports["client"], rpc.ConnOptions{})
+	require.NoError(t, err)
+	defer conn.Close()
+	first, err := client.Open(client.Options{Endpoints: []string{ports["client"]}})
+	require.NoError(t, err)
+	defer first.Close()
+	_, err = first.ChangeAccess(ctx, 0,
+		access.SetUser(access.User{Name: "root", Roles: []string{access.AdminRole}}),
+		access.SetToken(access.Token{User: "root", Hash: access.HashToken("root-token")}))
+	require.NoError(t, err)
+
+	for verb := rpc.Verb(1); int(verb) < rpc.Verbs; verb++ {
+		for _, group := range []string{"", "kv", tenantStore} {
+			var refused *rpc.Error
+			require.ErrorAs(t, callVerb(ctx, conn, group, verb), &refused, "%v on %q", verb, group)
+			assert.Equal(t, rpc.CodeDenied, refused.Code, "%v on %q: %v", verb, group, refused)
+		}
+	}
+	requireStatuses(t, "http://"+ports["admin"], adminRoutes)
+	requireStatuses(t, "http://"+ports["etcd"], etcdRoutes)
+	for _, path := range gatewayRoutes {
+		if path == "watch" { // The stream stays open; matrix_test.go has its refusals.
+			continue
+		}
+		code, body := send(t, stranger, "POST", "http://"+ports["etcd"]+"/v3/"+path)
+		// Clients call these two before they log in. With users, neither changes anything.
+		assert.Equal(t, path == "auth/status" || path == "auth/enable", code == http.StatusOK, "%s: %s", path, body)
+		assert.NotZero(t, code, "%s: %s", path, body)
+	}
+}
+
+func callVerb(ctx context.Context, conn *rpc.Conn, group string, verb rpc.Verb) error {
+	if !verb.Streams() {
+		return conn.Call(ctx, group, verb, &rpc.Empty{}, &rpc.Empty{})
+	}
+	stream, err := conn.Stream(ctx, group, verb, &rpc.Empty{})
+	if err != nil {
+		return err
+	}
+	defer stream.Close()
+	return stream.Next(ctx, &rpc.Empty{})
 }
 
 // stranger has no credentials, like curl -k.
@@ -116,6 +176,7 @@ var stranger = &http.Client{
 
 // openWithDefaults returns a host that has all ports, and their addresses by name.
 func openWithDefaults(t *testing.T, secret string) (*kv.Host, map[string]string) {
+	before := otherPorts(t, os.Getpid())
 	ports := map[string]string{"peer": testproc.Address(t)}
 	host, err := kv.OpenHost(t.Context(), kv.HostOptions{
 		Node:   node.Options{Dir: t.TempDir(), Listen: ports["peer"], Logger: slog.New(slog.DiscardHandler)},
@@ -133,32 +194,39 @@ func openWithDefaults(t *testing.T, secret string) (*kv.Host, map[string]string)
 			ports[e.Name] = host.Addr(e.Name)
 		}
 	}
+	require.Empty(t, otherPorts(t, os.Getpid(), slices.AppendSeq(before, maps.Values(ports))...))
 	return host, ports
 }
 
-// startWithSecret runs ledgerkv server until it is ready, and returns the addresses of its ports.
-func startWithSecret(t *testing.T) map[string]string {
-	binary, err := testproc.LedgerKV.Build(t.Context(), t.TempDir())
-	require.NoError(t, err)
-	command := exec.Command(binary, "server", "--dir", t.TempDir(), "--groups", "1:kv:kv,2:"+tenantStore+":kv")
-	command.Env = append(os.Environ(), "LEDGERKV_SECRET="+routesSecret)
+// runWithDefaults runs ledgerkv server until it is ready, and returns the addresses of its ports by name.
+func runWithDefaults(t *testing.T, program, secret string) map[string]string {
+	command := withoutSettings(program, "server", "--dir", t.TempDir(), "--groups", "1:kv:kv,2:"+tenantStore+":kv")
+	scheme := "http://"
+	if secret != "" {
+		command.Env = append(command.Env, "LEDGERKV_SECRET="+secret)
+		scheme = "https://"
+	}
 	ports := map[string]string{}
 	for _, name := range []string{"peer", "client", "etcd", "admin"} {
 		ports[name] = testproc.Address(t)
 		command.Args = append(command.Args, "--"+name, ports[name])
 	}
 	process := testproc.Start(t, command)
-	ready := func() bool {
-		code, _ := send(t, stranger, "GET", "https://"+ports["admin"]+"/readyz")
-		return code == http.StatusOK
-	}
-	if !assert.Eventually(t, ready, time.Minute, 50*time.Millisecond) {
-		t.Fatal(process.Output())
-	}
+	awaitReady(t, scheme+ports["admin"])
+	require.Empty(t, otherPorts(t, process.Cmd.Process.Pid, slices.Collect(maps.Values(ports))...))
 	return ports
 }
 
+func awaitReady(t *testing.T, url string) {
+	require.Eventually(t, func() bool {
+		code, _ := send(t, stranger, "GET", url+"/readyz")
+		return code == http.StatusOK
+	}, time.Minute, 50*time.Millisecond)
+}
+
 func requireAllListed(t *testing.T, host *kv.Host) {
+	require.Equal(t, lastVerb, rpc.Verb(rpc.Verbs-1))
+
 	admin := server.Of(host).Admin().(*http.ServeMux)
 	require.ElementsMatch(t, slices.Collect(maps.Keys(adminRoutes)), patternsOf(admin))
 
@@ -170,7 +238,7 @@ func requireAllListed(t *testing.T, host *kv.Host) {
 	for method, handlers := range reflect.ValueOf(api).Elem().FieldByName("handlers").Seq2() {
 		require.Equal(t, "POST", method.String(), "siteProblem relies on it")
 		for _, h := range handlers.Seq2() {
-			pattern := (*runtime.Pattern)(h.FieldByName("pat").Addr().UnsafePointer())
+			pattern := (*gateway.Pattern)(h.FieldByName("pat").Addr().UnsafePointer())
 			paths = append(paths, strings.TrimPrefix(pattern.String(), "/v3/"))
 		}
 	}
@@ -231,6 +299,16 @@ func requireStatuses(t *testing.T, url string, routes map[string]int) {
 	}
 }
 
+// requireCertificate checks that a port ends a TLS connection before it can carry a request.
+func requireCertificate(t *testing.T, address string) {
+	conn, err := tls.Dial("tcp", address, &tls.Config{InsecureSkipVerify: true})
+	require.NoError(t, err, address) // In TLS 1.3, the refusal follows the client's part of the handshake.
+	defer conn.Close()
+	require.NoError(t, conn.SetDeadline(time.Now().Add(time.Minute)))
+	_, err = conn.Read(make([]byte, 1))
+	require.ErrorContains(t, err, "certificate required", address)
+}
+
 // requireClosed tries the ports of a node with a secret, with TLS and without.
 func requireClosed(t *testing.T, ports map[string]string) {
 	require.ElementsMatch(t, []string{"peer", "client", "etcd", "admin"}, slices.Collect(maps.Keys(ports)))
@@ -244,14 +322,8 @@ func requireClosed(t *testing.T, ports map[string]string) {
 	_, err = member.DB(tenantStore).Put(ctx, []byte("a"), nil)
 	require.NoError(t, err, "the secret opens the node")
 
-	// These ports end a connection before it can carry a request.
 	for _, name := range []string{"peer", "client", "etcd"} {
-		conn, err := (&tls.Dialer{Config: noCertificate}).DialContext(ctx, "tcp", ports[name])
-		require.NoError(t, err, name)
-		require.NoError(t, conn.SetDeadline(time.Now().Add(time.Minute)))
-		_, err = conn.Read(make([]byte, 1))
-		require.ErrorContains(t, err, "certificate required", name)
-		_ = conn.Close() // The node has closed it.
+		requireCertificate(t, ports[name])
 	}
 	_, err = rpc.Dial(ctx, ports["client"], rpc.ConnOptions{})
 	require.ErrorContains(t, err, "only TLS")

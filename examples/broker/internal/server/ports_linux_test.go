@@ -12,7 +12,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
-	"syscall"
 	"testing"
 	"time"
 
@@ -22,16 +21,12 @@ import (
 	"github.com/ledgerkv/ledgerkv/examples/broker/internal/adminport"
 	"github.com/ledgerkv/ledgerkv/examples/broker/remoting"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
+	"github.com/ledgerkv/ledgerkv/internal/harness/testproc"
 	"github.com/ledgerkv/ledgerkv/secure"
 )
 
-// The routes of a broker with accounts. Before you list a new one, decide who may use it.
+// The routes of a broker with accounts. TestAStrangerFindsOnlyTheHealthChecks in kv/etcd lists its requests.
 var (
-	guardedCodes = []remoting.Code{
-		10, 11, 12, 14, 15, 17, 18, 21, 25, 26, 28, 29, 30, 31, 32, 33, 34, 35, 36, 37, 38, 41, 42, 46, 200, 201,
-		202, 203, 204, 207, 208, 215, 222, 223, 225, 300, 303, 305, 307, 309, 310, 314, 315, 317, 320, 324, 325,
-		328, 343, 351, 352, 361, 30001, 50000, 50001, 50002,
-	}
 	// openCodes get an empty answer without an account: they only introduce one broker to another.
 	openCodes = []remoting.Code{checkReplyAccounts, relayFor}
 
@@ -46,9 +41,6 @@ var (
 
 // It is not parallel, because it lists the ports of the process.
 func TestWithoutCredentialsOnlyHealthChecksAnswer(t *testing.T) {
-	handled := slices.AppendSeq(slices.Collect(maps.Keys(brokerHandlers)), maps.Keys(masterHandlers))
-	slices.Sort(handled)
-	require.Equal(t, guardedCodes, handled)
 	require.Equal(t, openPaths, adminport.HealthChecks)
 
 	for name, certified := range map[string]bool{"plain replication": false, "replication with TLS": true} {
@@ -113,20 +105,9 @@ func tcpAddress(t *testing.T, address string) *net.TCPAddr {
 
 // listeningPorts returns the TCP ports that this process has open.
 func listeningPorts(t *testing.T) map[int]bool {
-	files, err := os.ReadDir("/proc/self/fd")
-	require.NoError(t, err)
 	ports := map[int]bool{}
-	for _, f := range files {
-		fd, _ := strconv.Atoi(f.Name())
-		if listens, _ := syscall.GetsockoptInt(fd, syscall.SOL_SOCKET, syscall.SO_ACCEPTCONN); listens != 1 {
-			continue
-		}
-		switch address, _ := syscall.Getsockname(fd); address := address.(type) {
-		case *syscall.SockaddrInet4:
-			ports[address.Port] = true
-		case *syscall.SockaddrInet6:
-			ports[address.Port] = true
-		}
+	for _, address := range testproc.Listening(t, os.Getpid()) {
+		ports[tcpAddress(t, address).Port] = true
 	}
 	return ports
 }
@@ -134,6 +115,7 @@ func listeningPorts(t *testing.T) map[int]bool {
 func checkClientPort(t *testing.T, stranger *one, address string) {
 	conn, err := stranger.client.Connect(patient(t), address)
 	require.NoError(t, err)
+	guardedCodes := slices.AppendSeq(slices.Collect(maps.Keys(brokerHandlers)), maps.Keys(masterHandlers))
 	for _, code := range slices.Concat(openCodes, guardedCodes) { // The later ones come as if they were forwarded.
 		if code == remoting.ConsumerSendMessageBack {
 			continue // It gets no answer; see checkUnlistedCodes.
