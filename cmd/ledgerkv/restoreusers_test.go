@@ -28,7 +28,9 @@ func TestARestoreToAnEarlierTimeRevivesNoToken(t *testing.T) {
 	m.good("user", "add", "app=admin")
 	leaked := signedIn(m.good("token", "create", "app"))
 	at := t.TempDir()
-	backUp := func() { succeed(t, append([]string{"backup", "create", at, "--endpoints", m.endpoints}, m.flags...)...) }
+	backUp := func() {
+		succeed(t, append([]string{"backup", "create", at, "--endpoints", m.endpoints}, m.flags...)...)
+	}
 	backUp()
 	then := time.Now().Format(time.RFC3339Nano)
 	m.good("user", "remove", "app")
