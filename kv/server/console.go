@@ -20,8 +20,8 @@ func (s *Server) newConsole() console.Handler {
 	if access.Data == AccessIdentity {
 		opts.Identify = s.opts.Identify
 	}
-	opts.Groups = s.groupNames
-	opts.NodesOf = s.otherNodesOf
+	opts.Groups = s.consoleGroups
+	opts.Admins = s.adminAddresses
 	opts.Locate = func(ctx context.Context, group string) error { return s.locate(ctx, group, 0) }
 	self := s.opts.member(s.opts.ID)
 	opts.Hosts = site.HostsOf(self.Admin, self.Client, self.Peer)
@@ -32,20 +32,4 @@ func (s *Server) newConsole() console.Handler {
 		}
 	}
 	return console.New(opts)
-}
-
-// otherNodesOf returns the names of a group's members, apart from this node.
-func (s *Server) otherNodesOf(group string) (names []string) {
-	n := s.node.Load()
-	if n == nil {
-		return nil
-	}
-	for _, g := range n.Cluster().Groups {
-		for _, m := range g.Members.Members {
-			if g.Name == group && m.ID != n.ID() {
-				names = append(names, string(g.Members.Label(m.ID)))
-			}
-		}
-	}
-	return names
 }

@@ -95,14 +95,6 @@ func (s *Server) group(name string) *served { return s.groups.Load().byName[name
 // all returns the current state of all groups. The slice must not be modified.
 func (s *Server) all() []*served { return s.groups.Load().all }
 
-// groupNames returns the names of all groups.
-func (s *Server) groupNames() (names []string) {
-	for _, g := range s.all() {
-		names = append(names, g.Name)
-	}
-	return names
-}
-
 // stateOf returns the state of the very replica for which a request was allowed.
 func (s *Server) stateOf(allowed service.Group) (*served, error) {
 	if g := s.group(allowed.Name); g != nil && g.Group.Group == allowed.Replica {

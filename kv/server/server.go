@@ -133,7 +133,7 @@ func (s *Server) overviewOptions() overview.Options {
 	return overview.Options{
 		Cluster: s.opts.Cluster, Node: string(s.opts.ID), Members: s.overviewMembers, Status: s.Report,
 		Tables: s.opts.Tables, TLS: s.opts.TLS, Console: s.opts.AdminAccess.showsData(),
-		Allowance: s.distanceAllowance, Pass: s.passFor,
+		Allowance: s.distanceAllowance, Pass: s.passFor, Sees: s.viewerSees,
 	}
 }
 

@@ -85,6 +85,22 @@ func (s *Service) Readable(who rpc.Credentials, group string, prefix []byte) (_ 
 	return merged, true
 }
 
+// Has returns a function that reports whether a caller has one of some rights on any part of a group. For the group
+// "", the right must apply to all groups. It uses the rights that this node has applied, and authorizes no request.
+func (s *Service) Has(who rpc.Credentials, right access.Right) func(group string) bool {
+	if user := s.userOf(who); user != nil {
+		return func(group string) bool { return user.Has(right, group) }
+	}
+	state := s.AccessState()
+	open := (state == nil || !state.AuthEnabled()) && !s.HadUsers()
+	return func(string) bool { return open }
+}
+
+// Sees is Has for any right. The console names a group only to those who see it.
+func (s *Service) Sees(who rpc.Credentials) func(group string) bool {
+	return s.Has(who, ^access.Right(0))
+}
+
 // leaseCandidates is how many leases a tenant's listing selects in one pass over all leases.
 const leaseCandidates = 4096
 

@@ -22,7 +22,11 @@ var page = template.Must(web.Templates().New("page").Funcs(template.FuncMap{
 // replicas and does not shorten long lists. With "part=main", the response has only the page's main
 // content.
 func (w *Watcher) ServeHTTP(out http.ResponseWriter, r *http.Request) {
-	v := newView(w.Look(r.Context()), r.URL.Query().Has("all"))
+	c := w.Look(r.Context())
+	if w.opts.Sees != nil {
+		c.limitTo(w.opts.Sees(r))
+	}
+	v := newView(c, r.URL.Query().Has("all"))
 	v.Frame = web.NewFrame("cluster", w.opts.Console)
 	var b bytes.Buffer
 	name := "page"

@@ -3,6 +3,7 @@ package console
 import (
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
@@ -16,10 +17,14 @@ func (v *visit) explainAbsence(w http.ResponseWriter) {
 		kind = "log"
 	}
 	err := v.c.Locate(v.ctx, v.Group) // It may be too new for this node to know.
-	switch nodes := v.c.NodesOf(v.Group); {
-	case len(nodes) > 0:
+	groups := v.c.Groups()
+	i := slices.IndexFunc(groups, func(g Group) bool { return g.Name == v.Group && g.Elsewhere != nil })
+	switch {
+	case i >= 0:
+		v.Consoles = v.consolesOf(groups[i])
+		nodes := strings.Join(slices.Sorted(slices.Values(groups[i].Elsewhere)), ", ")
 		v.problem(w, http.StatusMisdirectedRequest, "On other nodes", fmt.Sprintf(
-			"The group %q is on %s. Open the console of one of those nodes.", v.Group, strings.Join(nodes, ", ")))
+			"The group %q is on %s. Open the console of one of those nodes.", v.Group, nodes))
 	case errcode.Of(err) == rpc.CodeNotFound:
 		v.problem(w, http.StatusNotFound, "Not found", fmt.Sprintf(
 			"The cluster has no %s named %.256q. It was dropped, or never existed.", kind, v.Group))

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/budget"
+	"github.com/ledgerkv/ledgerkv/internal/api/rights"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/internal/serve/service"
 	"github.com/ledgerkv/ledgerkv/internal/serve/site"
@@ -40,11 +41,11 @@ const (
 // Options are the settings of the console.
 type Options struct {
 	Service *service.Service
-	// Groups returns the names of the node's current groups, and Lookup is service.Options.Lookup.
-	Groups func() []string
+	// Groups returns the cluster's current groups in a new slice, and Lookup is service.Options.Lookup.
+	Groups func() []Group
 	Lookup func(name string) service.Group
-	// NodesOf returns the nodes on which the cluster has placed a group, or nil.
-	NodesOf func(group string) []string
+	// Admins returns the known addresses of the admin ports, by node.
+	Admins func(context.Context) map[string]string
 	// Locate returns the error of a client that asks for a group which is not on this node.
 	Locate func(ctx context.Context, group string) error
 	// Cluster and Node are the names to show.
@@ -105,10 +106,15 @@ var pages = map[string]struct {
 // visit is one request for a page. Its exported fields and methods are for the templates.
 type visit struct {
 	web.Frame
-	// Title names the page. Group is the store or log that it shows, and Stores are the others to
+	// Title names the page. Group is the store or log that it shows, and Stores are those to
 	// choose from.
 	Title, Group string
-	Stores       []string
+	Stores       []Group
+	// Elsewhere links to the Stores on other nodes, except for MoreElsewhere of them.
+	Elsewhere     []namedLink
+	MoreElsewhere int
+	// Consoles links to the nodes of Group, if it is not on this node.
+	Consoles []namedLink
 	// Stale reports that the node could not confirm with a majority that its data is current.
 	Stale bool
 	// Live reports that the page follows new data.
@@ -120,6 +126,8 @@ type visit struct {
 	name   string
 	query  url.Values
 	caller service.Caller
+	// admins is the result of Options.Admins, once it was needed.
+	admins map[string]string
 	// invalid is the first problem with the query.
 	invalid error
 }
@@ -187,22 +195,6 @@ func read[T any](
 		v.Stale = err == nil
 	}
 	return result, err
-}
-
-// chooseStore sets the group of a page about a store: the one in the query, or else the default.
-func (v *visit) chooseStore() {
-	for _, name := range v.c.Groups() {
-		if v.c.Lookup(name).Store != nil {
-			v.Stores = append(v.Stores, name)
-		}
-	}
-	v.Store = v.query.Get("group")
-	if v.Group = cmp.Or(v.Store, v.c.Service.Users().Name); v.Group == "" && len(v.Stores) > 0 {
-		v.Group = v.Stores[0]
-	}
-	if v.Group == "" {
-		v.invalid = errNotFound("this node has no key-value store")
-	}
 }
 
 // number returns a parameter of the query, 0 if it is missing.
@@ -325,6 +317,10 @@ func (v *visit) fail(w http.ResponseWriter, err error) {
 		return
 	}
 	e := errcode.Wire(err)
+	if e.Code == rpc.CodeDenied && v.Group != "" && !v.c.Service.Sees(v.caller.Who)(v.Group) {
+		// The service names the missing right, which would tell whether there is such a store.
+		e = rights.Denied("you have no right on %.256q", v.Group)
+	}
 	status, title := statusOf(e.Code)
 	v.problem(w, status, title, cmp.Or(e.Message, e.Field+": "+e.Problem))
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
-// logList is a page of the node's logs. It shows only what the status shows to every user.
+// logList is a page of the node's logs on which the viewer has a right.
 type logList struct {
 	Rows []logRow
 	Next string
@@ -31,12 +31,9 @@ func (v *visit) logs() (any, error) {
 	from, r := v.number("from"), service.Request{Op: service.OpStatus}
 	return read(v, r, func(context.Context, *service.Request, service.Group) (*logList, error) {
 		l := &logList{}
-		names := v.c.Groups()
-		for i := from; i < uint64(len(names)); i++ {
-			g := v.c.Lookup(names[i])
-			if !g.Log {
-				continue
-			}
+		logs := slices.DeleteFunc(v.groups(true), func(g Group) bool { return g.Elsewhere != nil })
+		for i := from; i < uint64(len(logs)); i++ {
+			g := v.c.Lookup(logs[i].Name)
 			if len(l.Rows) == pageRows {
 				l.Next = v.Link("logs", "from", i)
 				break
