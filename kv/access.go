@@ -33,8 +33,8 @@ func (s *Store) Access(ctx context.Context) (*access.State, error) {
 //
 // Two changes fail with an *InvalidError unless you ask for them. Removing the last user while authentication is
 // enabled needs [access.DisableAuth] among the changes. Enabling authentication, as the first user does, needs
-// [access.Force] if a member of the cluster does not answer within 5 s. Without Force, ChangeAccess then waits up to
-// 5 s more for the change to reach the members.
+// [access.Force] if a member of the cluster does not answer within 5 s, or an election timeout if that is longer.
+// Without Force, ChangeAccess then waits up to as long again for the change to reach the members.
 //
 // ChangeAccess raises the store's entry format (docs/operations/upgrading.md) if necessary. If a member
 // prevents that, the error is a *node.FormatRefusedError. Every change needs at least format 4.
@@ -92,7 +92,7 @@ func (s *Store) changeUsers(ctx context.Context, seen uint64, changes []access.C
 	version, err := s.proposeAccess(ctx, seen, changes)
 	if err == nil && enables {
 		// A member that fails only now can't undo the change, and the caller must learn that it was made.
-		s.awaitMembers(ctx)
+		s.group.AwaitMembers(ctx)
 	}
 	return version, err
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/ledgerkv/ledgerkv/kv/access"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -45,22 +44,11 @@ func (s *Store) checkAuthSwitch(
 	case slices.ContainsFunc(changes, isForce):
 		return changes, false, nil
 	}
-	if missing := s.awaitMembers(ctx); len(missing) > 0 {
+	if missing := s.group.AwaitMembers(ctx); len(missing) > 0 {
 		return nil, false, &model.InvalidError{Field: "access", Problem: fmt.Sprintf(
 			"authentication was not enabled, because the members %v can't be reached or are behind, and would still "+
 				`serve anyone; start or remove them, or force it with --force of "ledgerkv user add" or "auth enable", `+
 				"or with access.Force", missing)}
 	}
 	return changes, true, nil
-}
-
-// awaitMembers returns the members that don't answer in time. It leaves the caller time to learn the result.
-func (s *Store) awaitMembers(ctx context.Context) []NodeID {
-	timeout := connectTimeout
-	if deadline, ok := ctx.Deadline(); ok {
-		timeout = min(timeout, time.Until(deadline)/2)
-	}
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
-	return s.group.AwaitMembers(ctx)
 }

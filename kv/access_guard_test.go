@@ -15,6 +15,8 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/access"
 	"github.com/ledgerkv/ledgerkv/kv/kvtest"
+	"github.com/ledgerkv/ledgerkv/kv/model"
+	"github.com/ledgerkv/ledgerkv/node"
 )
 
 type accessChanger interface {
@@ -168,6 +170,61 @@ func TestTheFirstUserHasReachedAllMembersWhenItsCallReturns(t *testing.T) {
 			for i := range c.Size() {
 				require.True(t, authEnabledOn(c, i), "node %d", i)
 			}
+		})
+	}
+}
+
+func TestEveryNodeOfAHealthyClusterAddsTheFirstUserPromptly(t *testing.T) {
+	t.Parallel()
+	timers := func(election, heartbeat, quietAfter time.Duration) kvtest.Options {
+		return kvtest.Options{Configure: func(_ int, opts *kv.HostOptions) {
+			opts.Node.ElectionTimeout = election
+			opts.Node.HeartbeatInterval = heartbeat
+			opts.Node.TickInterval = heartbeat / 5
+			opts.Node.QuietAfter = quietAfter
+		}}
+	}
+	for name, shape := range map[string]struct {
+		nodes   int
+		opts    kvtest.Options
+		prepare func(*testing.T, *kvtest.Cluster)
+		within  time.Duration
+	}{
+		"one node": {nodes: 1, within: time.Second},
+		"quiet":    {nodes: 3, within: time.Second},
+		"spares":   {nodes: 5, opts: kvtest.Options{Voters: 3}, within: time.Second},
+		"a learner": {nodes: 3, within: time.Second, prepare: func(t *testing.T, c *kvtest.Cluster) {
+			demote := []node.MemberChange{{Kind: node.DemoteMember, ID: c.ID(2)}}
+			require.NoError(t, c.Host(0).ChangeMembers(t.Context(), demote))
+		}},
+		"a placed group": {nodes: 3, within: time.Second, prepare: func(t *testing.T, c *kvtest.Cluster) {
+			_, err := c.Host(0).CreateGroup(t.Context(), model.NewGroup{Name: "own", Nodes: []string{"n3"}})
+			require.NoError(t, err)
+		}},
+		"a node that has rejoined": {nodes: 3, within: time.Second, prepare: func(_ *testing.T, c *kvtest.Cluster) {
+			c.Wipe(2)
+			c.Restart(2)
+		}},
+		"never quiet":          {nodes: 3, opts: timers(0, 0, -1), within: 2 * time.Second},
+		"slow timers":          {nodes: 3, opts: timers(15*time.Second, 5*time.Second, 0), within: 30 * time.Second},
+		"slow and never quiet": {nodes: 3, opts: timers(15*time.Second, time.Second, -1), within: 35 * time.Second},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c, ctx := kvtest.NewWith(t, shape.nodes, shape.opts), t.Context()
+				if shape.prepare != nil {
+					shape.prepare(t, c)
+				}
+				for i := range c.Size() {
+					time.Sleep(21 * time.Second) // The groups go quiet.
+					began := time.Now()
+					_, err := c.Store(i).ChangeAccess(ctx, 0, setAdmin("root"))
+					require.NoError(t, err, "node %d", i)
+					require.Less(t, time.Since(began), shape.within, "node %d", i)
+					_, err = c.Store(i).ChangeAccess(ctx, 0, access.RemoveUser("root"), access.DisableAuth())
+					require.NoError(t, err)
+				}
+			})
 		})
 	}
 }

@@ -90,13 +90,17 @@ func (r *replica) wakeIfQuiet() {
 func (p *peers) heartbeat(now uint64) {
 	o := &p.node.opts
 	every := max(1, uint64(o.HeartbeatInterval/o.TickInterval))
-	needed := o.QuietAfter >= 0 || p.node.catalog.policy.active.Load()
-	if !needed || now%every != 0 {
+	if now%every != 0 {
 		return
+	}
+	for _, x := range p.table.Load().order {
+		x.control.heartbeat() // Even if no group goes quiet: AwaitMembers needs followers to hear each other.
+	}
+	if o.QuietAfter < 0 && !p.node.catalog.policy.active.Load() {
+		return // Releases up to 0.11 send none with these settings, so their silence says nothing.
 	}
 	timeout := uint64(o.LeaderTimeout / o.TickInterval)
 	for _, x := range p.table.Load().order {
-		x.control.heartbeat()
 		dead := x.lastContact.Load()+timeout < now
 		if was := x.dead.Swap(dead); dead && !was {
 			for _, r := range p.node.replicas() {
