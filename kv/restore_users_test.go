@@ -194,3 +194,51 @@ func TestARestoreTakesNoUsersFromASurvivorThatMissedARevocation(t *testing.T) {
 		require.Equal(t, []access.Change{archivedRoot}, state.Records())
 	})
 }
+
+func TestARestoreThatIsCutShortNeverOpensWithTheOldUsers(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		a := newArchived(t)
+		a.changeAccess(archivedRoot, access.SetToken(archivedLeaked))
+		a.write()
+		a.backup()
+		latest := a.changeAccess(access.RemoveToken(archivedLeaked.Hash))
+		a.backup()
+		require.NoError(t, a.host.Close())
+		restore := func(d *disk.Disk) (kv.RestoredNode, error) {
+			return kv.RestoreArchive(t.Context(), a.archive,
+				kv.RestoreArchiveOptions{Dir: "data", FS: d, Node: "new", Time: a.moments[0].time})
+		}
+		whole := disk.New(1)
+		restored, err := restore(whole)
+		require.NoError(t, err)
+
+		opened, refused := 0, 0
+		for op := range whole.Ops() + 1 {
+			d := disk.New(1)
+			d.CrashAt(op + 1)
+			_, restoreErr := restore(d)
+			after := d.Crash(disk.Cut{Seed: uint64(op)})
+			opts := inMemory(after)
+			opts.Node.ID, opts.Node.Cluster = restored.Node, restored.Cluster
+			opts.Node.Clock = bubbleClock{time.Now()}
+			h, err := kv.OpenHost(t.Context(), opts)
+			if err != nil {
+				require.Error(t, restoreErr, "operation %d: %v", op, err)
+				refused++
+				continue
+			}
+			if h.Node().Timeline() == 0 { // The restore has left nothing, so this is a new store.
+				require.Error(t, restoreErr, "operation %d", op)
+				_, err := h.Store("kv").Get(t.Context(), []byte("round"))
+				require.ErrorIs(t, err, kv.ErrNotFound, "operation %d", op)
+			} else {
+				require.Equal(t, latest, a.accessOf(h), "operation %d", op)
+				opened++
+			}
+			require.NoError(t, h.Close())
+		}
+		require.NotZero(t, opened)
+		require.NotZero(t, refused)
+	})
+}
