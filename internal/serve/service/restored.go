@@ -1,6 +1,13 @@
 package service
 
-import "errors"
+import (
+	"errors"
+	"sort"
+
+	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
+	"github.com/ledgerkv/ledgerkv/ledger"
+	"github.com/ledgerkv/ledgerkv/raft"
+)
 
 // replaysBackup reports whether the users' store of a restored cluster has yet to apply the restore's own entries.
 // Those may replace the users, so until then its state says nothing about who may get in. Requests wait for the store
@@ -17,6 +24,41 @@ func (s *Service) replaysBackup() bool {
 		return !errors.Is(users.Err, ErrAbsent)
 	}
 	// The restore's entries have the timeline's term, and every leader has a higher one.
-	term, err := users.Replica.Ledger().TermAt(users.Replica.Applied())
-	return err != nil || term <= s.opts.Node().Timeline()
+	log, timeline := users.Replica.Ledger(), s.opts.Node().Timeline()
+	term, err := log.TermAt(users.Replica.Applied())
+	switch {
+	case err == nil && term > timeline:
+		return false
+	case s.connected(users), !kvmachine.AccessOf(users.Replica).AuthEnabled():
+		return true
+	}
+	// After a crash, a node stays at the backup's snapshot until it has a leader, and its operator needs the pages most
+	// then. If the restore has kept the users, that snapshot is as good as any other.
+	return !restoreKeptUsers(log, timeline)
+}
+
+// restoreKeptUsers reports whether a store's log has all entries of a restore, and their only command is the one that
+// raises the revision.
+func restoreKeptUsers(log *ledger.Ledger, timeline raft.Term) bool {
+	first, last := log.BaseID(), log.Last()
+	if first.Term >= timeline || last.Term <= timeline {
+		return false
+	}
+	begin := sort.Search(int(last.Index-first.Index), func(i int) bool {
+		term, err := log.TermAt(first.Index + raft.Index(i))
+		return err == nil && term >= timeline
+	})
+	commands := 0
+	for i := first.Index + raft.Index(begin); commands <= 1; i++ {
+		record, err := log.Record(i)
+		switch {
+		case err != nil:
+			return false
+		case record.ID.Term > timeline:
+			return commands == 1
+		case record.Kind == raft.KindData:
+			commands++
+		}
+	}
+	return false
 }

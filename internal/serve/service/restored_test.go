@@ -52,3 +52,41 @@ func TestARestoredNodeIdentifiesNobodyByTheBackupsUsers(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, "root", name)
 }
+
+func TestTheLogShowsWhetherARestoreHasReplacedTheUsers(t *testing.T) {
+	t.Parallel()
+	ctx := t.Context()
+	open := func(dir string) *kv.Store {
+		store, err := kv.Open(kv.Options{Dir: dir, Logger: slog.New(slog.DiscardHandler)})
+		require.NoError(t, err)
+		t.Cleanup(func() { require.NoError(t, store.Close()) })
+		return store
+	}
+	original, backups := open(t.TempDir()), archive.New(archive.Dir(t.TempDir()), archive.Options{})
+	_, err := original.Host().Backup(ctx, backups, archive.BackupOptions{})
+	require.NoError(t, err)
+	var points []kv.Revision
+	for _, name := range []string{"root", "second"} {
+		user := access.User{Name: name, Roles: []string{access.AdminRole}}
+		_, err := original.ChangeAccess(ctx, 0, access.SetUser(user))
+		require.NoError(t, err)
+		revision, err := original.Put(ctx, []byte("k"), nil)
+		require.NoError(t, err)
+		_, err = original.Put(ctx, []byte("k"), nil) // A restore of the revision ends before this write.
+		require.NoError(t, err)
+		points = append(points, revision)
+	}
+	_, err = original.Host().Backup(ctx, backups, archive.BackupOptions{})
+	require.NoError(t, err)
+	for revision, kept := range map[kv.Revision]bool{0: true, points[0]: false, points[1]: true} {
+		dir := t.TempDir()
+		_, err := kv.RestoreArchive(ctx, backups, kv.RestoreArchiveOptions{Dir: dir, Revision: revision})
+		require.NoError(t, err)
+		restored := open(dir)
+		_, err = restored.Put(ctx, []byte("k"), nil)
+		require.NoError(t, err)
+		timeline := restored.Host().Node().Timeline()
+		require.Equal(t, kept, restoreKeptUsers(restored.Group().Ledger(), timeline), "revision %d", revision)
+		require.False(t, restoreKeptUsers(original.Group().Ledger(), timeline), "a log without the restore's entries")
+	}
+}
