@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/keylog"
 	"github.com/ledgerkv/ledgerkv/internal/api/once"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
@@ -139,7 +140,7 @@ func publicError(e *rpc.Error) error {
 			return fmt.Errorf("%w: %w", ErrNotFound, e)
 		} // Other fields name a lease, such as "then operation 3: lease".
 	case rpc.CodeDenied:
-		return fmt.Errorf("%w: %s", ErrDenied, e.Message)
+		return keylog.Errorf("%w: %s", ErrDenied, e.Message)
 	case rpc.CodeBadRequest:
 		if e.Field == rpc.FieldGroupName {
 			return &refusal{e.Message, ErrGroupExists}

@@ -7,6 +7,7 @@ import (
 	"iter"
 	"sync"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/keylog"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -65,7 +66,7 @@ func (e *Election) awaitCallback(ctx context.Context, p place) error {
 	}
 	r, err := e.queue.session.Txn(ctx, model.If(p.held()).Then(model.Delete(marker.Key)))
 	if err == nil && !r.Succeeded {
-		err = fmt.Errorf("coord: %w: key %q was deleted", model.ErrSessionEnded, p.key)
+		err = keylog.Errorf("coord: %w: key %q was deleted", model.ErrSessionEnded, p.key)
 	}
 	return err
 }

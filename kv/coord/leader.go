@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/keylog"
 	"github.com/ledgerkv/ledgerkv/internal/api/lockqueue"
 	"github.com/ledgerkv/ledgerkv/internal/api/once"
 	"github.com/ledgerkv/ledgerkv/internal/api/session"
@@ -83,7 +84,7 @@ func WhileLeaderWith(
 		err = c.run(ctx)
 	}
 	if ctx.Err() == nil && !errors.Is(err, once.ErrClosed) {
-		c.log.Error("stopped campaigning", "err", err) // A go statement discards the result.
+		c.log.Error("stopped campaigning", keylog.Err(err)) // A go statement discards the result.
 	}
 	return err
 }
@@ -147,7 +148,7 @@ func (c *candidate) run(ctx context.Context) error {
 		case fault.IsPermanent(err), errors.Is(err, model.ErrTooLarge):
 			return err
 		case err != nil:
-			c.log.Warn("campaigning again", "err", err)
+			c.log.Warn("campaigning again", keylog.Err(err))
 		}
 		if clock.System().Now()-began > c.ttl {
 			attempt = 0

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/keylog"
 	"github.com/ledgerkv/ledgerkv/internal/api/once"
 	"github.com/ledgerkv/ledgerkv/internal/api/paging"
 	"github.com/ledgerkv/ledgerkv/internal/api/txscope"
@@ -66,7 +67,7 @@ func (in *instance) handleBatch(ctx context.Context, generation uint64, batch []
 		return in.giveUp(ctx, generation, batch, errProcessEnded)
 	case in.exhausted():
 		cause, _, _ := strings.Cut(in.record.Error, "; OnFailure: ")
-		return in.giveUp(ctx, generation, batch, errors.New(cause))
+		return in.giveUp(ctx, generation, batch, keylog.Errorf("%s", cause)) // Only its text is stored.
 	case in.suspected():
 		n, err = in.trial(ctx, generation, batch[:1])
 	case alone:

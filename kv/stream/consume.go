@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/keylog"
 	"github.com/ledgerkv/ledgerkv/internal/api/once"
 	"github.com/ledgerkv/ledgerkv/internal/api/txscope"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -107,7 +108,7 @@ func consume(ctx context.Context, db model.DB, id consumerID, opts Options, hand
 		err = c.campaign(ctx)
 	}
 	if ctx.Err() == nil && !errors.Is(err, once.ErrClosed) {
-		log.Error("the consumer has stopped", "err", err)
+		log.Error("the consumer has stopped", keylog.Err(err))
 	}
 	return err
 }

@@ -8,6 +8,7 @@ import (
 	"strconv"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/consumerkeys"
+	"github.com/ledgerkv/ledgerkv/internal/api/keylog"
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/kv/txn"
@@ -123,6 +124,6 @@ func (in *instance) giveUp(ctx context.Context, generation uint64, batch []Messa
 	} else if err != nil {
 		return 0, err
 	}
-	in.log.Warn("the consumer has given up on a message", "offset", offset, "err", fault.LogValue(cause))
+	in.log.Warn("the consumer has given up on a message", "offset", offset, keylog.Err(cause))
 	return 1, nil
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/keylog"
 	"github.com/ledgerkv/ledgerkv/internal/api/openbatch"
 	"github.com/ledgerkv/ledgerkv/internal/base/clock"
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
@@ -73,7 +74,7 @@ func (in *instance) run(ctx context.Context) error {
 		}
 		earlier := min(max(in.record.Failures-1, 0), maxDoublings) // Other instances may have failed too.
 		in.pause = clock.Backoff{First: firstPause << earlier, Max: maxPause}.After(in.pause)
-		in.log.Warn("the consumer will retry", "offset", in.record.Offset, "in", in.pause, "err", err)
+		in.log.Warn("the consumer will retry", "offset", in.record.Offset, "in", in.pause, keylog.Err(err))
 		if clock.Sleep(ctx, in.pause) != nil {
 			return nil
 		}

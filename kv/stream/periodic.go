@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/consumerkeys"
+	"github.com/ledgerkv/ledgerkv/internal/api/keylog"
 	"github.com/ledgerkv/ledgerkv/internal/api/once"
 	"github.com/ledgerkv/ledgerkv/internal/base/clock"
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
@@ -87,7 +88,7 @@ func (s *Typed[T]) Periodic(
 		err = p.run(ctx)
 	}
 	if err != nil && ctx.Err() == nil && !errors.Is(err, once.ErrClosed) {
-		log.Error("the periodic job has stopped", "err", err)
+		log.Error("the periodic job has stopped", keylog.Err(err))
 	}
 	return err
 }
@@ -135,7 +136,7 @@ func (p *periodic) run(ctx context.Context) error {
 			return err
 		case err != nil:
 			pause = clock.Backoff{First: firstPause, Max: maxPause}.After(pause)
-			p.log.Warn("the periodic job will retry", "in", pause, "err", err)
+			p.log.Warn("the periodic job will retry", "in", pause, keylog.Err(err))
 			err = clock.Sleep(ctx, pause)
 		case wake.IsZero():
 			p.log.Info("the periodic job's schedule has no further tick")

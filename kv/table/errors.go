@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"reflect"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/keylog"
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 )
 
@@ -25,6 +26,8 @@ var (
 	ErrEncodingMismatch = fault.Permanent("the encoding does not match this program")
 )
 
+type quotesKeys = keylog.Mark
+
 // DuplicateError identifies the rows that conflict in a unique index. It wraps ErrDuplicate.
 type DuplicateError struct {
 	Table, Index string
@@ -33,6 +36,7 @@ type DuplicateError struct {
 	// Key is the key of the row that was being written or indexed. Other is the key of the row that
 	// already has the value. Both are of the table's key type.
 	Key, Other any
+	quotesKeys
 }
 
 func (e *DuplicateError) Error() string {
@@ -73,6 +77,7 @@ type DecodeError struct {
 	Key any
 	// Err is the cause.
 	Err error
+	quotesKeys
 }
 
 func (e *DecodeError) Error() string {
@@ -83,6 +88,7 @@ func (e *DecodeError) Unwrap() error { return e.Err }
 
 // rowError adds a row's key to an error. It formats lazily, because a missing row is common.
 type rowError struct {
+	quotesKeys
 	// table is nil if the row is to be named by its key in the store.
 	table    *core
 	storeKey []byte
@@ -90,7 +96,9 @@ type rowError struct {
 }
 
 // errorOfRow adds the table and the key of a row to an error.
-func (t *core) errorOfRow(storeKey []byte, err error) error { return &rowError{t, storeKey, err} }
+func (t *core) errorOfRow(storeKey []byte, err error) error {
+	return &rowError{table: t, storeKey: storeKey, err: err}
+}
 
 func (e *rowError) Error() string {
 	var key any

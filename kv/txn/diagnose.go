@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/keylog"
 	"github.com/ledgerkv/ledgerkv/internal/api/once"
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -105,7 +106,7 @@ func (tx *Tx) gaveUp(conflicted *Tx, cause error) error {
 	if fault.Is(cause, once.ErrUncertain) {
 		outcome = ""
 	}
-	return fmt.Errorf("txn: gave up after %d conflicts%s%s: %w", tx.contention.conflicts, where, outcome, cause)
+	return keylog.Errorf("txn: gave up after %d conflicts%s%s: %w", tx.contention.conflicts, where, outcome, cause)
 }
 
 // contended returns a phrase that names the keys on which an attempt has conflicted. The result of a

@@ -4,13 +4,13 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"fmt"
 	"hash/crc32"
 	"reflect"
 	"slices"
 	"sync"
 	"sync/atomic"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/keylog"
 	"github.com/ledgerkv/ledgerkv/internal/api/openbatch"
 	"github.com/ledgerkv/ledgerkv/internal/api/txscope"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -141,7 +141,7 @@ func (tx *Tx) refuseNested() error {
 			continue
 		}
 		if e.stored.ModRevision != 0 || !tx.buffer.deletes(e.key) {
-			return fmt.Errorf("txn: a nested Update was refused, because it writes key %.200q, "+
+			return keylog.Errorf("txn: a nested Update was refused, because it writes key %.200q, "+
 				"which the enclosing Update has read; %s", e.key, nestingAdvice)
 		}
 	}
@@ -179,7 +179,7 @@ func (tx *Tx) nestedConflict() (model.Revision, error) {
 			var err error
 			tx.unlocked(func() { changed, err = tx.changedBy(w, r) })
 			if changed || (err != nil && sameDB(tx.db, w.db)) {
-				return w.revision, fmt.Errorf("txn: the transaction conflicts with its own nested Update on %v; "+
+				return w.revision, keylog.Errorf("txn: the transaction conflicts with its own nested Update on %v; "+
 					"the nested Update was committed, and the enclosing one was not; %s", keys, nestingAdvice)
 			}
 		}

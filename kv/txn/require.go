@@ -3,9 +3,9 @@ package txn
 import (
 	"bytes"
 	"errors"
-	"fmt"
 	"slices"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/keylog"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -56,7 +56,7 @@ func (tx *Tx) checkRequired() error {
 }
 
 func conditionFailed(first model.Compare) error {
-	return fmt.Errorf("%w (the first is on %.200q)", ErrConditionFailed, first.Key)
+	return keylog.Errorf("%w (the first is on %.200q)", ErrConditionFailed, first.Key)
 }
 
 // checkRequiredInRead checks the conditions at the revision of the reads, and also now, so that a

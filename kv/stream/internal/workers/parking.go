@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/keylog"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -129,7 +130,8 @@ func (s *scheduler) putDead(j *job) {
 	j.Due = s.clock.now()
 	s.round.setStatus(&j.ticket, dead)
 	s.round.write(model.Put(s.Keys.numbered(deadDir, j.ID), encode(&j.ticket)))
-	s.Log.Warn("a message is becoming a dead letter", "offset", j.Offset, "attempts", j.Attempts, "err", j.Error)
+	s.Log.Warn("a message is becoming a dead letter", "offset", j.Offset, "attempts", j.Attempts,
+		"err", keylog.Cut(j.Error))
 }
 
 // loadDue loads parked messages whose time has come. REQUIRES: the round has changed no ticket.
