@@ -27,6 +27,7 @@ func clientWithRules(t *testing.T, cluster *kvtest.Cluster, rules ...string) kv.
 		access.SetUser(access.User{Name: "root", Roles: []string{"admin"}}),
 		access.SetToken(access.Token{User: "root", Hash: access.HashToken(rand.Text())}),
 		access.SetRole(role),
+		access.Force(), // A test may have cut a node off.
 		access.SetUser(access.User{Name: "login", Roles: []string{"login"}}),
 		access.SetToken(access.Token{User: "login", Hash: access.HashToken(token)}))
 	require.NoError(t, err)
