@@ -1,4 +1,4 @@
-package service_test
+package kv_test
 
 import (
 	"log/slog"
@@ -27,7 +27,7 @@ func TestARestoredNodeWithoutAMajorityIdentifiesItsOperator(t *testing.T) {
 			opts.Archive = restore
 		}})
 		_, err := c.Store(0).ChangeAccess(ctx, 0,
-			root, access.SetToken(access.Token{Hash: access.HashToken("token"), User: "root"}))
+			archivedRoot, access.SetToken(access.Token{Hash: access.HashToken("token"), User: "root"}))
 		require.NoError(t, err)
 		restore = kv.ArchiveOptions{Storage: archive.Dir(t.TempDir()), RestoreIfEmpty: true}
 		_, err = c.Host(0).Backup(ctx, archive.New(restore.Storage, archive.Options{}), archive.BackupOptions{})
