@@ -115,14 +115,20 @@ func (s *Server) check(r *http.Request, key string, access Access) (status int, 
 
 // checkStatus admits any user, as the client port does for the same report.
 func (s *Server) checkStatus(r *http.Request) (status int, refusal error) {
-	access := s.opts.AdminAccess.Status
-	if access == "" && s.opts.Identify == nil && s.svc.MissesUsers() {
-		// The report says how to end that state, so a certificate is enough, here as at the client port.
-		if _, err := CertifiedUser(r); err == nil {
-			return http.StatusOK, nil
-		}
+	if s.certificateSuffices(r) {
+		return http.StatusOK, nil
 	}
-	return s.check(r, "status", access)
+	return s.check(r, "status", s.opts.AdminAccess.Status)
+}
+
+// certificateSuffices reports whether a request's certificate opens the status because the node can't check users.
+// The report says how to end that state, so a certificate is enough, here as at the client port.
+func (s *Server) certificateSuffices(r *http.Request) bool {
+	if s.opts.AdminAccess.Status != "" || s.opts.Identify != nil || !s.svc.MissesUsers() {
+		return false
+	}
+	_, err := CertifiedUser(r)
+	return err == nil
 }
 
 func (s *Server) checkMetrics(r *http.Request) (status int, refusal error) {

@@ -53,8 +53,8 @@ func (s *Server) consoleGroups() (groups []console.Group) {
 
 // viewerSees returns a function that reports whether the cluster page shows a group to a request's viewer.
 func (s *Server) viewerSees(r *http.Request) func(group string) bool {
-	// These settings admit viewers who need not be users of the cluster, and so have no rights to go by.
-	if s.opts.AdminAccess.Status == AccessOpen || s.opts.Identify != nil {
+	// These viewers need not be known users of the cluster, and so have no rights to go by.
+	if s.opts.AdminAccess.Status == AccessOpen || s.opts.Identify != nil || s.certificateSuffices(r) {
 		return func(string) bool { return true }
 	}
 	user, _ := s.identifyCaller(r) // Without a name, the viewer sees groups only while there are no users.
