@@ -44,8 +44,9 @@ type PortOptions struct {
 //
 //	Frontends: []kv.Frontend{etcd.Frontend(etcd.PortOptions{Address: ":2379"})}
 //
-// The port uses the node's TLS certificate, if the node has one. If the host also has a port for
-// LedgerKV's own clients (see [server.Frontend]), the two ports share users, quotas and metrics.
+// The port uses the node's TLS certificate, if the node has one. Otherwise it must be on loopback,
+// unless the host has Insecure. If the host also has a port for LedgerKV's own clients (see
+// [server.Frontend]), the two ports share users, quotas and metrics.
 // Until the host has opened the store, the port closes each connection at once, so that clients try
 // another member. To get the port's advertised address, pass "etcd" to [kv.Host.Addr].
 func Frontend(port PortOptions) kv.Frontend {
@@ -100,6 +101,7 @@ func (o *Options) inheritFromHost() {
 	}
 	n := h.Options().Node
 	o.Node, o.Cluster = cmp.Or(o.Node, string(n.ID)), cmp.Or(o.Cluster, n.Cluster)
+	o.Insecure = o.Insecure || n.Insecure
 	if o.TLS == nil && n.TLS != nil {
 		n.Logger.Warn("the node requires TLS, but its etcd port does not: set etcd.Options.TLS, or use etcd.Frontend")
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"hash/fnv"
 	"log/slog"
 	"net"
@@ -42,6 +43,9 @@ type Options struct {
 	Address string
 	// TLS secures the connections. If TLS is nil, the connections are not encrypted.
 	TLS *secure.Identity
+	// Insecure lets a port without TLS serve on addresses other than loopback; see kv.Options.Insecure. It is also
+	// set if the store's kv.Host has it.
+	Insecure bool
 	// TLS12 makes the port accept TLS 1.2 in addition to TLS 1.3.
 	TLS12 bool
 	// ExplicitAuth keeps authentication disabled when the first user is added through this port, as
@@ -176,8 +180,11 @@ func (s *Server) useService() {
 
 // Serve accepts connections on l. It blocks until Close is called, and then returns nil. If l fails
 // permanently before Close is called, Serve returns the listener's error. In both cases Serve
-// closes l.
+// closes l. Without Options.TLS or Options.Insecure, it refuses a listener off loopback.
 func (s *Server) Serve(l net.Listener) error {
+	if err := s.svc.AdmitPort("etcd", l, s.opts.TLS, s.opts.Insecure); err != nil {
+		return fmt.Errorf("etcd: %w", err)
+	}
 	s.mu.Lock()
 	if s.address == "" {
 		s.address = cmp.Or(s.opts.Address, l.Addr().String())

@@ -63,8 +63,5 @@ func (s *Server) ownHosts() site.Hosts {
 // hasUnknownNames reports whether the port is meant for other machines, which may know it under any
 // name, such as that of a Kubernetes service.
 func (s *Server) hasUnknownNames() bool {
-	if h := s.store.Host(); h != nil && h.Options().Node.Insecure {
-		return true
-	}
-	return s.reachable.Load() || s.svc.HadUsers()
+	return s.opts.Insecure || s.reachable.Load() || s.svc.HadUsers()
 }

@@ -53,7 +53,7 @@ func (s *Server) adminPages(onLoopback func(*http.Request) bool) *http.ServeMux 
 		}))
 	}
 	if access.showsData() {
-		mux.Handle("/console/", s.console)
+		mux.HandleFunc("/console/", s.dataPages)
 		return mux
 	}
 	mux.HandleFunc("/console/", func(w http.ResponseWriter, _ *http.Request) {
@@ -65,6 +65,19 @@ func (s *Server) adminPages(onLoopback func(*http.Request) bool) *http.ServeMux 
 		mux.Handle("POST /console/signout", s.console)
 	}
 	return mux
+}
+
+// consolePort names the admin port where it has the data pages.
+const consolePort = "console"
+
+// dataPages checks each connection, because a program may serve Admin on a listener that this package never sees.
+func (s *Server) dataPages(w http.ResponseWriter, r *http.Request) {
+	local, _ := r.Context().Value(http.LocalAddrContextKey).(net.Addr)
+	if err := s.svc.AdmitAddress(consolePort, local, s.opts.TLS, s.opts.Insecure); err != nil {
+		s.refusePage(w, monitor.VerbOther, http.StatusForbidden, err.Error())
+		return
+	}
+	s.console.ServeHTTP(w, r)
 }
 
 func (s *Server) statusPage(w http.ResponseWriter, r *http.Request) {

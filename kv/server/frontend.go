@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/budget"
+	"github.com/ledgerkv/ledgerkv/internal/base/listen"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/server/overview"
 	"github.com/ledgerkv/ledgerkv/node"
@@ -58,8 +59,8 @@ type PortOptions struct {
 //
 //	Frontends: []kv.Frontend{server.Frontend(server.PortOptions{Client: ":7411", Admin: ":7413"})}
 //
-// The two ports are named "client" and "admin". Pass a name to [kv.Host.Addr] to get that port's
-// address.
+// Those addresses need kv.Options.Secret or certificates. The two ports are named "client" and "admin".
+// Pass a name to [kv.Host.Addr] to get that port's address.
 func Frontend(ports PortOptions) kv.Frontend {
 	return kv.Frontend{
 		Endpoints: ports.endpoints(),
@@ -130,6 +131,15 @@ func (p PortOptions) validate(host kv.HostOptions) error {
 	if _, err := readMetricsToken(); err != nil {
 		problems = append(problems, fmt.Errorf("server: %w", err))
 	}
+	if p.AdminAccess.showsData() { // The host checks the other ports.
+		port := listen.Port{Name: consolePort, Address: p.Admin}
+		if p.AdminListener != nil {
+			port.Bound = p.AdminListener.Addr()
+		}
+		if err := listen.SecurityOf(host.Node.TLS, host.Insecure || host.Node.Insecure).Check(port); err != nil {
+			problems = append(problems, fmt.Errorf("server: the admin port has the data pages, but %w", err))
+		}
+	}
 	holdsUsers := func(g kv.GroupOptions) bool { return g.Store && g.Name == p.Users }
 	if p.Users != "" && !slices.ContainsFunc(host.Groups, holdsUsers) {
 		problems = append(problems,
@@ -145,7 +155,7 @@ func (p PortOptions) newFrontend(h *kv.Host, n node.Options, groups []kv.HostedG
 		return nil, err
 	}
 	opts := Options{
-		ID: n.ID, Cluster: n.Cluster, Dir: dir, TLS: n.TLS, Logger: n.Logger, host: h,
+		ID: n.ID, Cluster: n.Cluster, Dir: dir, TLS: n.TLS, Insecure: n.Insecure, Logger: n.Logger, host: h,
 		Users: p.Users, Members: slices.Clone(p.Members), Etcd: p.Etcd, AdminAccess: p.AdminAccess,
 		Identify: p.Identify, Metrics: p.Metrics, ClientOf: p.ClientOf, Version: p.Version,
 		MemoryBudget: p.MemoryBudget, RequireAuth: p.RequireAuth,

@@ -1,15 +1,16 @@
 package server_test
 
 import (
-	"log/slog"
+	"context"
 	"net"
-	"strings"
+	"net/http"
+	"net/http/httptest"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/base/listen"
 	"github.com/ledgerkv/ledgerkv/kv/server"
-	"github.com/ledgerkv/ledgerkv/secure"
 )
 
 // everywhere is a closed listener that says it is on every interface.
@@ -19,19 +20,45 @@ func (everywhere) Accept() (net.Conn, error) { return nil, net.ErrClosed }
 func (everywhere) Close() error              { return nil }
 func (everywhere) Addr() net.Addr            { return &net.TCPAddr{IP: net.IPv4zero} }
 
-// TestAPortWithTLSThatLetsEverybodyIn is warned of.
-func TestAPortWithTLSThatLetsEverybodyIn(t *testing.T) {
-	t.Parallel()
-	id, err := secure.Load(secure.Options{Config: newAuthority(t).node("n1").ClientConfig(), OpenToClients: true})
+func newServerWithoutNode(t *testing.T, opts server.Options) *server.Server {
+	opts.ID = "n1"
+	opts.Logger = silent
+	s, err := server.New(opts)
 	require.NoError(t, err)
-	for note, warned := range map[string]bool{"no": true, "yes": false} {
-		var log strings.Builder
-		s, err := server.New(server.Options{ID: "n1", TLS: id, Dir: noted(t, note), Users: "kv",
-			Groups: []server.Group{{ID: 1, Name: "kv"}},
-			Logger: slog.New(slog.NewTextHandler(&log, nil))})
-		require.NoError(t, err)
+	t.Cleanup(func() { require.NoError(t, s.Close()) })
+	return s
+}
+
+func TestAServerWithoutTLSRefusesAListenerOffLoopback(t *testing.T) {
+	t.Parallel()
+	data := server.AdminAccess{Data: server.AccessOpen}
+	s := newServerWithoutNode(t, server.Options{AdminAccess: data})
+	require.ErrorIs(t, s.Serve(everywhere{}), listen.ErrUnprotected)
+	require.ErrorIs(t, s.ServeAdmin(everywhere{}), listen.ErrUnprotected)
+	require.ErrorIs(t, newServerWithoutNode(t, server.Options{}).ServeAdmin(everywhere{}), net.ErrClosed)
+	for _, opts := range []server.Options{
+		{AdminAccess: data, Insecure: true}, {AdminAccess: data, TLS: newAuthority(t).node("n1")},
+	} {
+		s := newServerWithoutNode(t, opts)
 		require.ErrorIs(t, s.Serve(everywhere{}), net.ErrClosed)
-		require.NoError(t, s.Close())
-		require.Equal(t, warned, strings.Contains(log.String(), "knows of no users"))
+		require.ErrorIs(t, s.ServeAdmin(everywhere{}), net.ErrClosed)
 	}
+}
+
+func TestAProgramsOwnWebServerShowsNoDataOffLoopback(t *testing.T) {
+	t.Parallel()
+	get := func(insecure bool, local net.IP) *httptest.ResponseRecorder {
+		data := server.AdminAccess{Data: server.AccessOpen}
+		s := newServerWithoutNode(t, server.Options{AdminAccess: data, Insecure: insecure})
+		ctx := context.WithValue(t.Context(), http.LocalAddrContextKey, &net.TCPAddr{IP: local})
+		w := httptest.NewRecorder()
+		s.Admin().ServeHTTP(w, httptest.NewRequestWithContext(ctx, "GET", "http://localhost/console/", nil))
+		return w
+	}
+	public := net.IP{192, 0, 2, 1}
+	refused := get(false, public)
+	require.Equal(t, http.StatusForbidden, refused.Code)
+	require.Contains(t, refused.Body.String(), "no secret")
+	require.NotEqual(t, http.StatusForbidden, get(true, public).Code)
+	require.NotEqual(t, http.StatusForbidden, get(false, net.IPv6loopback).Code)
 }

@@ -64,6 +64,9 @@ type Options struct {
 	ClientOf func(peer string) string
 	// TLS secures the ports. If TLS is nil, the ports accept unencrypted connections from anyone.
 	TLS *secure.Identity
+	// Insecure lets a server without TLS serve clients and the data pages on addresses other than loopback; see
+	// kv.Options.Insecure.
+	Insecure bool
 	// AdminAccess restricts the pages of [Server.Admin]. With TLS or users, they need an identity by
 	// default.
 	AdminAccess AdminAccess

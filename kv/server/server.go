@@ -14,7 +14,6 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/api/budget"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
-	"github.com/ledgerkv/ledgerkv/internal/base/listen"
 	"github.com/ledgerkv/ledgerkv/internal/base/logqueue"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/identity"
 	"github.com/ledgerkv/ledgerkv/internal/serve/monitor"
@@ -150,12 +149,10 @@ func (s *Server) SetNode(n *node.Node) {
 
 // Serve serves the client port on l, and closes l before returning. It blocks until Shutdown or
 // Close is called, and then returns nil. If other code closes the listener first, Serve returns an
-// error.
+// error. Without Options.TLS or Options.Insecure, it refuses a listener off loopback.
 func (s *Server) Serve(l net.Listener) error {
-	if s.opts.TLS.OpenToClients() && !s.svc.HadUsers() && listen.Reachable(l) {
-		s.opts.Logger.Warn("other machines can reach this port, it needs no certificate (open_to_clients), "+
-			"and this node knows of no users: add some (docs/operations/security.md)",
-			"port", "client", "address", l.Addr())
+	if err := s.svc.AdmitPort("client", l, s.opts.TLS, s.opts.Insecure); err != nil {
+		return fmt.Errorf("server: %w", err)
 	}
 	l = s.opts.TLS.Listener(l, secure.ForClients, func() { s.monitor.Refused(monitor.Client) })
 	if err := s.rpc.Serve(l); err != rpc.ErrClosed {

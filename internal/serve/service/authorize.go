@@ -35,6 +35,9 @@ func (s *Service) authorize(ctx context.Context, r *Request, g Group) error {
 		if !reach && denied == nil {
 			reach, denied = r.Decide(known)
 		}
+		if !reach && denied == nil {
+			reach, denied = s.checkStranger(r, known)
+		}
 		if denied != nil {
 			if problem := s.opts.Monitor.GroupProblem(users.Name); denied.Code == rpc.CodeUnavailable && problem != nil {
 				denied.Message += ": " + problem.String()

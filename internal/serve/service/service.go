@@ -76,6 +76,8 @@ type Service struct {
 	// recording is held while the file is updated. hurried is set once a request has tried to record users.
 	recording sync.Mutex
 	hurried   atomic.Bool
+	// reachedByStrangers is set once other machines can connect without a certificate, although the node has TLS.
+	reachedByStrangers atomic.Bool
 
 	rates    rates
 	watches  openCounts
