@@ -13,10 +13,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/client"
-	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/kv/stream"
 	"github.com/ledgerkv/ledgerkv/kv/table"
+	"github.com/ledgerkv/ledgerkv/kv/txn"
 )
 
 // TestViews runs its parts in order on one node and in one browser, which are slow to start.
@@ -127,7 +127,7 @@ func tablesOnAPhone(c *console) {
 	customers := table.New[int, customer]("customers")
 	table.Index(customers, "city", func(x customer) string { return x.City })
 	require.NoError(c.t, table.Prepare(c.t.Context(), c.db, customers))
-	require.NoError(c.t, kv.Update(c.t.Context(), c.db, func(tx *kv.Tx) error {
+	require.NoError(c.t, txn.Update(c.t.Context(), c.db, func(tx *txn.Tx) error {
 		customers.Put(tx, 1, customer{"Oslo", "<img src=x> pays late"})
 		customers.Put(tx, 2, customer{"Lima", "new"})
 		return nil
