@@ -136,7 +136,11 @@ func (s *Server) checkMetrics(r *http.Request) (status int, refusal error) {
 	if access != AccessOff && s.metricsToken.matches(r) {
 		return http.StatusOK, nil
 	}
-	return s.check(r, "metrics", access)
+	status, refusal = s.check(r, "metrics", access)
+	if status == http.StatusUnauthorized {
+		refusal = fmt.Errorf("%w; a scraper can send the bearer token in the node's $%s", refusal, metricsTokenVariable)
+	}
+	return status, refusal
 }
 
 func (s *Server) checkProfiles(r *http.Request, onLoopback bool) (status int, refusal error) {

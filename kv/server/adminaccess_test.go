@@ -87,7 +87,8 @@ func TestWhoGetsThePagesOfTheAdminPort(t *testing.T) {
 	code, body = get(t, probe, at+"/metrics", "")
 	require.Equal(t, http.StatusUnauthorized, code)
 	require.Equal(t,
-		"this page requires authentication: expected a client certificate of the cluster's authority, found none (admin_access.metrics in the node's settings)\n", body)
+		"this page requires authentication: expected a client certificate of the cluster's authority, found none (admin_access.metrics in the node's settings)"+
+			"; a scraper can send the bearer token in the node's $LEDGERKV_METRICS_TOKEN\n", body)
 	code, body = get(t, prometheus, at+"/metrics", "")
 	require.Equal(t, http.StatusOK, code, body)
 	require.Contains(t, body, "ledgerkv_node_info")
