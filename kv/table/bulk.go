@@ -10,7 +10,6 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/api/once"
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
-	"github.com/ledgerkv/ledgerkv/internal/table/rowcodec"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/kv/txn"
 )
@@ -70,9 +69,6 @@ func load[K any](ctx context.Context, db model.DB, t *core, rows iter.Seq2[K, an
 			if err == nil {
 				row.data, err = t.encode(row.storeKey, value)
 			}
-			if err == nil {
-				row.respelled = t.respell(value)
-			}
 			if !yield(row, err) {
 				return
 			}
@@ -92,8 +88,6 @@ func (b *bulk) result(err error) (int, error) {
 // encodedRow is a row as the store holds it.
 type encodedRow struct {
 	storeKey, data []byte
-	// respelled is the result of core.respell for the row.
-	respelled *rowcodec.Spelling
 }
 
 type loader struct {

@@ -188,28 +188,14 @@ func (t *core) migrateRow(tx *txn.Tx, m migration, item model.Item, limit *batch
 
 // planMigrated is planIndexes for a migration that replaces a stored row with data. It writes nothing.
 func (t *core) planMigrated(tx *txn.Tx, c catalog, item model.Item, data []byte) ([]entryChange, error) {
-	// The builds that follow the migrations check the rows that have no entries.
-	checkEntries := func(tx *txn.Tx, x *index, change *entryChange) error {
-		_, err := t.checkEntries(tx, x, change)
-		return err
-	}
 	return t.planIndexes(tx, c, item.Key, data, func(tx *txn.Tx, x *index, change *entryChange) error {
 		expired, err := t.isExpired(inTx{tx}, change.rowKey, item.Lease)
 		if err != nil || expired || !change.record.Maintained() {
 			return err
 		}
-		adds, err := t.addsValue(tx, x, change)
-		if err != nil {
-			return err
-		}
-		if !adds { // This saves decoding and respelling the row.
-			return checkEntries(tx, x, change)
-		}
-		value, _, err := t.decodeValue(item.Key, data)
-		if err != nil {
-			return err
-		}
-		return t.checkBothSpellings(tx, x, change, t.respell(value), checkEntries)
+		// The builds that follow the migrations check the rows that have no entries.
+		_, err = t.checkEntries(tx, x, change)
+		return err
 	})
 }
 

@@ -53,11 +53,8 @@ func (t *core) putAll(tx *txn.Tx, storeKeys [][]byte, values []any) error {
 	if prefetches(tx) {
 		rows := make([]encodedRow, len(storeKeys))
 		for i, storeKey := range storeKeys {
-			data, err := t.encode(storeKey, values[i]) // The put reports an error.
+			data, _ := t.encode(storeKey, values[i]) // The put reports an error.
 			rows[i] = encodedRow{storeKey: storeKey, data: data}
-			if err == nil {
-				rows[i].respelled = t.respell(values[i])
-			}
 		}
 		if err := t.prefetchPuts(tx, rows); err != nil {
 			return err
@@ -86,33 +83,8 @@ func (t *core) prefetchPuts(tx *txn.Tx, rows []encodedRow) error {
 			t.planWrite(&plan, c, row.storeKey, row.data)
 		}
 		plan.fetch(tx)
-		t.prefetchSpellings(tx, c, rows)
 		return nil
 	})
-}
-
-// prefetchSpellings reads ahead for the second spellings of rows that get a new value. The puts report any errors.
-func (t *core) prefetchSpellings(tx *txn.Tx, c catalog, rows []encodedRow) {
-	var plan readPlan
-	for _, x := range t.declaredIndexes() {
-		r := c.Indexes[x.name]
-		for _, row := range rows {
-			if row.respelled == nil || !x.Unique || !r.Maintained() {
-				continue
-			}
-			values, _ := t.valuesOfRow(x, model.Item{Key: row.storeKey, Value: row.data})
-			change, err := t.planEntries(tx, x.name, r, t.rowKey(row.storeKey), values)
-			if err != nil {
-				continue
-			}
-			if adds, _ := t.addsValue(tx, x, &change); adds {
-				plan.addLookups(change.keys, t.secondSpellings(x, &change, row.respelled))
-			}
-		}
-	}
-	if len(plan.keys)+len(plan.prefixes) > 0 { // Even an empty fetch may discard what was prefetched.
-		plan.fetch(tx)
-	}
 }
 
 // prefetches reports whether the reads of tx may cost round trips.

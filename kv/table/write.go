@@ -4,10 +4,8 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"slices"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/txscope"
-	"github.com/ledgerkv/ledgerkv/internal/table/rowcodec"
 	"github.com/ledgerkv/ledgerkv/internal/table/tablecatalog"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/kv/txn"
@@ -26,8 +24,6 @@ func (o PutOptions) validate(t *core) error {
 type putOptions struct {
 	PutOptions
 	create bool
-	// respelled is the result of core.respell for the row.
-	respelled *rowcodec.Spelling
 }
 
 // put writes a row. It makes all checks first, so that an error leaves the row and its entries as
@@ -45,7 +41,7 @@ func (t *core) put(tx *txn.Tx, storeKey []byte, value any, opts PutOptions) erro
 	if err != nil {
 		return err
 	}
-	options := putOptions{PutOptions: opts, respelled: t.respell(value)}
+	options := putOptions{PutOptions: opts}
 	return txscope.Of(tx).Write(t.name, func() error {
 		return t.putKeepingUnknown(tx, storeKey, data, options)
 	})
@@ -98,9 +94,7 @@ func (t *core) putEncoded(tx *txn.Tx, storeKey, data []byte, opts putOptions) er
 
 // putAdmitted is putEncoded for a program that may write the row.
 func (t *core) putAdmitted(tx *txn.Tx, c catalog, storeKey, data []byte, opts putOptions) error {
-	changes, err := t.planIndexes(tx, c, storeKey, data, func(tx *txn.Tx, x *index, change *entryChange) error {
-		return t.checkBothSpellings(tx, x, change, opts.respelled, t.enforceUnique)
-	})
+	changes, err := t.planIndexes(tx, c, storeKey, data, t.enforceUnique)
 	if err == nil {
 		err = t.replan(tx, storeKey, changes, opts.create)
 	}
@@ -147,7 +141,7 @@ func (t *core) putRows(tx *txn.Tx, rows []encodedRow) (int, error) {
 		if err := model.ValidateKey(row.storeKey); err != nil {
 			return i, t.errorOfRow(row.storeKey, err)
 		}
-		if err := t.putEncoded(tx, row.storeKey, row.data, putOptions{respelled: row.respelled}); err != nil {
+		if err := t.putEncoded(tx, row.storeKey, row.data, putOptions{}); err != nil {
 			return i, err
 		}
 	}
@@ -156,7 +150,7 @@ func (t *core) putRows(tx *txn.Tx, rows []encodedRow) (int, error) {
 
 // encode returns the bytes of a row.
 func (t *core) encode(storeKey []byte, value any) ([]byte, error) {
-	data, err := t.marshal(storeKey, value)
+	data, err := t.codec.Marshal(value)
 	if err != nil {
 		return nil, t.errorOfRow(storeKey, t.invalid("value", err))
 	}
@@ -173,27 +167,6 @@ func (t *core) keepUnknown(c catalog, stored model.Item, data []byte) ([]byte, e
 		return nil, t.errorOfRow(stored.Key, t.invalid("value", err))
 	}
 	return data, nil
-}
-
-// marshal encodes a value. It refuses an untagged string that an index would have as another value.
-func (t *core) marshal(storeKey []byte, value any) ([]byte, error) {
-	builtin, ok := t.codec.(*rowcodec.Codec)
-	indexes := t.declaredIndexes()
-	if !ok || len(indexes) == 0 {
-		return t.codec.Marshal(value)
-	}
-	return builtin.MarshalIndexed(value, func(a, b []byte) bool {
-		first, _, errA := t.decodeValue(storeKey, a)
-		second, _, errB := t.decodeValue(storeKey, b)
-		if errA != nil || errB != nil {
-			return false
-		}
-		return !slices.ContainsFunc(indexes, func(x *index) bool {
-			valuesA, errA := x.values(first)
-			valuesB, errB := x.values(second)
-			return errA != nil || errB != nil || !slices.Equal(valuesA, valuesB)
-		})
-	})
 }
 
 // planIndexes returns what writing a row changes in each maintained index. It calls enforce for each
@@ -317,9 +290,6 @@ func (t *core) writeRow(
 func (t *core) create(tx *txn.Tx, storeKey []byte, value any, opts PutOptions) error {
 	data, invalid := t.encodePut(storeKey, value, opts)
 	options := putOptions{PutOptions: opts, create: true}
-	if invalid == nil {
-		options.respelled = t.respell(value)
-	}
 	return txscope.Of(tx).Write(t.name, func() error {
 		if err := cmp.Or(t.checkAbsent(tx, storeKey), invalid); err != nil {
 			return err
