@@ -1,0 +1,63 @@
+package table
+
+import (
+	"context"
+	"fmt"
+	"runtime/debug"
+	"sync"
+
+	"github.com/ledgerkv/ledgerkv/internal/api/txscope"
+	"github.com/ledgerkv/ledgerkv/internal/base/fault"
+	"github.com/ledgerkv/ledgerkv/kv/model"
+)
+
+// task is work on a store that outlasts the call which begins it. It has one run at a time.
+type task struct {
+	mu sync.Mutex
+	// running is nil between runs.
+	running *taskRun
+}
+
+type taskRun struct {
+	// done is closed once err is set.
+	done chan struct{}
+	err  error
+}
+
+// start begins a run unless one is in progress, and returns the run. That keeps the values of ctx, which a wrapper of
+// the store may need, but ends only with the work or the store. A host waits for it when it closes.
+func (t *task) start(ctx context.Context, db model.DB, work func(context.Context) error) *taskRun {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.running != nil {
+		return t.running
+	}
+	run := &taskRun{done: make(chan struct{})}
+	t.running = run
+	go func() {
+		defer t.end(run)
+		run.err = txscope.WhileOpen(context.WithoutCancel(ctx), db, work)
+	}()
+	return run
+}
+
+// end turns a panic of a migration or an index function into an error, because no caller could recover it.
+func (t *task) end(run *taskRun) {
+	if cause := recover(); cause != nil {
+		run.err = fmt.Errorf("panic: %s\n%s", fault.Text(cause), debug.Stack())
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.running = nil
+	close(run.done)
+}
+
+// wait returns the result of the run, or the error of ctx. The run continues in that case.
+func (r *taskRun) wait(ctx context.Context) error {
+	select {
+	case <-r.done:
+		return r.err
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}

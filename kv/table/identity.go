@@ -1,0 +1,43 @@
+package table
+
+import (
+	"crypto/rand"
+	"crypto/sha256"
+	"fmt"
+	"io"
+	"os"
+	"sync"
+)
+
+// buildID identifies the code of this program, because Go functions can't be compared. It is a hash of the executable.
+// If that can't be read, each process counts as a build of its own.
+var buildID = sync.OnceValue(func() string {
+	sum, err := hashExecutable()
+	if err != nil {
+		return rand.Text()
+	}
+	return fmt.Sprintf("%x", sum[:12])
+})
+
+func hashExecutable() ([]byte, error) {
+	file, err := openExecutable()
+	if err != nil {
+		return nil, err
+	}
+	defer file.Close()
+	hash := sha256.New()
+	_, err = io.Copy(hash, file)
+	return hash.Sum(nil), err
+}
+
+func openExecutable() (*os.File, error) {
+	// This is the running file even if a deployment has put another at its path.
+	if file, err := os.Open("/proc/self/exe"); err == nil {
+		return file, nil
+	}
+	path, err := os.Executable()
+	if err != nil {
+		return nil, err
+	}
+	return os.Open(path)
+}
