@@ -28,7 +28,7 @@ func TestAnOlderVersionKeepsTheFieldsThatItLacks(t *testing.T) {
 		onStore(t, func(t *testing.T, ctx context.Context, store *kv.Store) {
 			v1 := table.NewWith[string, older]("users", table.Options{Codec: codec})
 			v2 := table.NewWith[string, user]("users", table.Options{Codec: codec}).On(store)
-			emails := map[string]string{"get": "e", "loop": "e", "migrated": "e", "replaced": "", "deleted": ""}
+			emails := map[string]string{"get": "e", "loop": "e", "migrated": "e", "replaced": "e", "deleted": ""}
 			for key := range emails {
 				require.NoError(t, v2.Put(ctx, key, user{Email: "e"}))
 			}

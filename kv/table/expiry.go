@@ -1,6 +1,7 @@
 package table
 
 import (
+	"errors"
 	"slices"
 	"strconv"
 	"time"
@@ -12,6 +13,30 @@ import (
 // A row with a TTL has a deadline and a lease. The deadline is a wall-clock time, and only hides the
 // row. The lease counts the time that the store has been running, and deletes the row. So downtime
 // does not prolong a TTL, and a wrong clock deletes nothing, although it lets Create replace the row.
+
+// choices returns the number of options that are set.
+func (o PutOptions) choices() (n int) {
+	for _, set := range [...]bool{o.TTL != 0, o.Lease != 0, o.KeepTTL, o.RemoveTTL} {
+		if set {
+			n++
+		}
+	}
+	return n
+}
+
+// checkTTLChosen refuses a put without options if the transaction has read the row with a TTL or lease, and the row
+// still has one. A value doesn't show its TTL, so a row that is read and put back would never expire.
+func (t *core) checkTTLChosen(tx *txn.Tx, storeKey []byte, opts PutOptions) error {
+	if opts.choices() > 0 || !noteOf(tx, storeKey).leased {
+		return nil
+	}
+	row, _, err := t.getRow(inTx{tx}, storeKey)
+	if err != nil || row.Lease == 0 {
+		return err
+	}
+	return t.errorOfRow(storeKey, t.invalid("options", errors.New("the transaction has read this row, which has a "+
+		"TTL or lease; call PutWith, and set KeepTTL, RemoveTTL, or a new TTL or Lease")))
+}
 
 func (t *core) putDeadline(tx *txn.Tx, rowKey []byte, ttl time.Duration, lease model.LeaseID) {
 	deadline := strconv.AppendInt(nil, time.Now().Add(ttl).UnixMicro(), 10)

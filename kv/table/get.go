@@ -18,9 +18,7 @@ func (t *core) get(tx *txn.Tx, storeKey []byte) (any, error) {
 		return nil, t.errorOfRow(storeKey, cmp.Or(err, model.ErrNotFound))
 	}
 	value, unknown, err := t.decodeValue(storeKey, item.Value)
-	if unknown {
-		noteUnknown(tx, storeKey)
-	}
+	noteRead(tx, item, unknown)
 	return t.localize(value), err
 }
 

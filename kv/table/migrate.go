@@ -129,6 +129,11 @@ func (t *core) migrate(ctx context.Context, db model.DB, m migration, report fun
 		if err != nil || at.Done {
 			return false, err
 		}
+		if m.convert != nil && at.Rows == 0 {
+			if err := t.forgetErased(tx); err != nil {
+				return false, err
+			}
+		}
 		at.Checked = nil
 		earlier := at.Rows
 		for item, err := range tx.Range(startingAt(t.rows, at.Next, limit.size)) {

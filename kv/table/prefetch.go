@@ -129,8 +129,12 @@ func (t *core) planWrite(plan *readPlan, c catalog, storeKey, data []byte) {
 			plan.addLookups(keys, values)
 		}
 	}
-	if unique {
+	keeps := data != nil && t.lacksFields(c)
+	if unique || keeps {
 		plan.keys = append(plan.keys, storeKey)
+	}
+	if keeps && c.TTL {
+		plan.keys = append(plan.keys, join(t.deadlines, rowKey))
 	}
 }
 

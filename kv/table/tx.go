@@ -15,8 +15,8 @@ import (
 type txState struct {
 	// now decides which rows have expired. It is zero until it is needed.
 	now time.Time
-	// unknown has the keys of the rows that were read and may have fields that the reader lacks.
-	unknown map[string]bool
+	// notes has the rows that were read and that a put must treat with care, by their keys in the store.
+	notes map[string]readNote
 	// shared has the shared leases that the attempt uses.
 	shared []sharedLease
 	// written has the tables for which skipMigrationsIfEmpty has run.
@@ -33,25 +33,36 @@ func lockState(tx *txn.Tx) (*txscope.Attempt, *txState) {
 	return attempt, attempt.Tables.(*txState)
 }
 
-// noteUnknown makes a later put of the row keep the fields that the reader lacks.
-func noteUnknown(tx *txn.Tx, storeKey []byte) {
-	if txscope.Of(tx).ReadOnly {
+// readNote is what a put needs to know about an earlier read of its row.
+type readNote struct {
+	// unknown is set if the row may have fields that the reader lacks, and leased if it has a TTL or a lease.
+	unknown, leased bool
+}
+
+// noteRead records that the caller of the transaction has read a row.
+func noteRead(tx *txn.Tx, row model.Item, unknown bool) {
+	note := readNote{unknown: unknown, leased: row.Lease != 0}
+	if note == (readNote{}) || txscope.Of(tx).ReadOnly {
 		return
 	}
 	attempt, state := lockState(tx)
 	defer attempt.Mu.Unlock()
-	if state.unknown == nil {
-		state.unknown = map[string]bool{}
+	if state.notes == nil {
+		state.notes = map[string]readNote{}
 	}
-	state.unknown[string(storeKey)] = true
+	// A reader with other fields may have read the row before.
+	note.unknown = note.unknown || state.notes[string(row.Key)].unknown
+	state.notes[string(row.Key)] = note
 }
 
-func hasUnknown(tx *txn.Tx, storeKey []byte) bool {
+func noteOf(tx *txn.Tx, storeKey []byte) readNote {
 	attempt := txscope.Of(tx)
 	attempt.Mu.Lock()
 	defer attempt.Mu.Unlock()
-	state, ok := attempt.Tables.(*txState)
-	return ok && state.unknown[string(storeKey)]
+	if state, ok := attempt.Tables.(*txState); ok {
+		return state.notes[string(storeKey)]
+	}
+	return readNote{}
 }
 
 // noteWritten adds a table to txState.written.

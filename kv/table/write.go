@@ -12,8 +12,8 @@ import (
 )
 
 func (o PutOptions) validate(t *core) error {
-	if (o.TTL != 0 && o.Lease != 0) || (o.KeepTTL && (o.TTL != 0 || o.Lease != 0)) {
-		return t.invalid("options", errors.New("expected at most one of TTL, Lease and KeepTTL"))
+	if o.choices() > 1 {
+		return t.invalid("options", errors.New("expected at most one of TTL, Lease, KeepTTL and RemoveTTL"))
 	}
 	if o.TTL != 0 {
 		return model.ValidateTTL(o.TTL)
@@ -31,9 +31,9 @@ type putOptions struct {
 //
 //  1. encodePut validates the key and the options, and encodes the value. The put then waits until no other
 //     goroutine of the transaction writes the table.
-//  2. putKeepingUnknown adds the stored fields that this program doesn't know, if the transaction has read the row.
+//  2. putChecked refuses a put in a transaction that can't write, and one that would remove a TTL unnoticed.
 //  3. putEncoded registers the program's encoding in the table's catalog, or finds that it may not write the table.
-//     Bulk writes begin here.
+//     It then adds the stored fields that this program lacks. Bulk writes begin here.
 //  4. putAdmitted computes the changes of the index entries, checks the unique ones, and chooses the row's lease.
 //  5. writeRow adds the row and its entries to the transaction.
 func (t *core) put(tx *txn.Tx, storeKey []byte, value any, opts PutOptions) error {
@@ -43,7 +43,7 @@ func (t *core) put(tx *txn.Tx, storeKey []byte, value any, opts PutOptions) erro
 	}
 	options := putOptions{PutOptions: opts}
 	return txscope.Of(tx).Write(t.name, func() error {
-		return t.putKeepingUnknown(tx, storeKey, data, options)
+		return t.putChecked(tx, storeKey, data, options)
 	})
 }
 
@@ -56,23 +56,13 @@ func (t *core) encodePut(storeKey []byte, value any, opts PutOptions) ([]byte, e
 	return t.encode(storeKey, value)
 }
 
-// putKeepingUnknown is putEncoded for a row that the transaction may have read.
-func (t *core) putKeepingUnknown(tx *txn.Tx, storeKey, data []byte, opts putOptions) error {
+// putChecked is putEncoded in a caller's transaction, which may have read the row.
+func (t *core) putChecked(tx *txn.Tx, storeKey, data []byte, opts putOptions) error {
 	if txscope.Of(tx).ReadOnly {
 		return inTx{tx}.fail(txn.ErrReadOnly)
 	}
-	if hasUnknown(tx, storeKey) {
-		stored, _, err := inTx{tx}.get(storeKey)
-		if err != nil {
-			return err
-		}
-		c, err := t.readCatalog(inTx{tx})
-		if err != nil {
-			return err
-		}
-		if data, err = t.keepUnknown(c, stored, data); err != nil {
-			return err
-		}
+	if err := t.checkTTLChosen(tx, storeKey, opts.PutOptions); err != nil {
+		return err
 	}
 	return t.putEncoded(tx, storeKey, data, opts)
 }
@@ -86,6 +76,10 @@ func (t *core) putEncoded(tx *txn.Tx, storeKey, data []byte, opts putOptions) er
 	if errors.Is(err, errUnconverted) {
 		return t.replaceUnconvertible(tx, c, encodedRow{storeKey: storeKey, data: data}, opts, err)
 	}
+	if err != nil {
+		return err
+	}
+	data, err = t.withStoredFields(tx, c, storeKey, data)
 	if err != nil {
 		return err
 	}
@@ -153,18 +147,6 @@ func (t *core) encode(storeKey []byte, value any) ([]byte, error) {
 	data, err := t.codec.Marshal(value)
 	if err != nil {
 		return nil, t.errorOfRow(storeKey, t.invalid("value", err))
-	}
-	return data, nil
-}
-
-// keepUnknown returns an encoded row with the fields of the stored one that V lacks.
-func (t *core) keepUnknown(c catalog, stored model.Item, data []byte) ([]byte, error) {
-	if stored.Value == nil {
-		return data, nil
-	}
-	data, err := t.codec.KeepUnknown(stored.Value, data, c.Fields)
-	if err != nil {
-		return nil, t.errorOfRow(stored.Key, t.invalid("value", err))
 	}
 	return data, nil
 }
@@ -294,7 +276,7 @@ func (t *core) create(tx *txn.Tx, storeKey []byte, value any, opts PutOptions) e
 		if err := cmp.Or(t.checkAbsent(tx, storeKey), invalid); err != nil {
 			return err
 		}
-		return t.putKeepingUnknown(tx, storeKey, data, options)
+		return t.putChecked(tx, storeKey, data, options)
 	})
 }
 

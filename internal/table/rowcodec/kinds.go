@@ -14,6 +14,9 @@ const (
 	maxKinds = 256
 	// restPath stands for all the other fields.
 	restPath = "..."
+	// digestKind begins the kind of restPath, and repetitionKind that of a type within itself.
+	digestKind     = "type with the digest "
+	repetitionKind = "repetition of ."
 )
 
 // FieldKind describes a field, or a part of its type, at any depth.
@@ -53,7 +56,7 @@ func (c *Codec) Kinds() []FieldKind {
 		places = append(places, o.describe(places[i])...)
 	}
 	if len(places) > maxKinds+1 {
-		kind := "type with the digest " + digestOf(places[maxKinds+1:])
+		kind := digestKind + digestOf(places[maxKinds+1:])
 		o.kinds = append(o.kinds, FieldKind{
 			Stored: restPath, Go: restPath, Kind: kind, Detail: true, failsAt: restPath, outline: o,
 		})
@@ -81,7 +84,7 @@ func (o *outline) describe(at *place) []*place {
 	if first == at {
 		parts = at.parts()
 	} else {
-		variant.Kind = "repetition of ." + first.Stored
+		variant.Kind = repetitionKind + first.Stored
 	}
 	if variant.Kind != at.Kind {
 		o.kinds = append(o.kinds, variant)

@@ -9,30 +9,27 @@ import (
 	"slices"
 
 	"github.com/vmihailenco/msgpack/v5/msgpcode"
+
+	"github.com/ledgerkv/ledgerkv/internal/base/msgpackscan"
 )
 
 var errInterned = errors.New("the row has fields that this program lacks, with interned strings that it can't " +
 	"resolve; declare those fields, or rewrite the row without the intern option")
 
 // KeepUnknown returns updated, a result of Marshal, plus the fields of stored that T lacks. The result decodes as
-// updated does. It is updated itself if there are no such fields, or if stored can't be decoded.
+// updated does. It is updated itself if there are no such fields, or if stored is malformed.
 func (c *Codec) KeepUnknown(stored, updated []byte, recorded Recorded) ([]byte, error) {
 	p := c.plan()
 	if c.format == jsonFormat && (!json.Valid(stored) || findUnknownJSON(p, bytes.TrimSpace(stored)) == nil) {
 		return updated, nil
 	}
-	value := p.zero()
-	storedTree, err := p.tree(stored, value)
-	if err != nil {
+	storedTree, knownTree := p.storedTrees(stored)
+	if storedTree == nil {
 		return updated, nil
 	}
 	result, err := p.tree(updated, p.zero())
 	if err != nil {
 		return nil, err
-	}
-	knownTree, err := p.tree(storedForm(p, value), p.zero())
-	if err != nil {
-		knownTree = storedTree
 	}
 	m := merger{recorded: recorded}
 	kept := m.merge(p, storedTree, knownTree, result)
@@ -49,6 +46,26 @@ func (c *Codec) KeepUnknown(stored, updated []byte, recorded Recorded) ([]byte, 
 		}
 	}
 	return merged, nil
+}
+
+// storedTrees parses a stored row, and what this program would write for it. Both are nil if the row is malformed.
+// REQUIRES: JSON is valid.
+func (p *plan) storedTrees(data []byte) (stored, known *node) {
+	value := p.zero()
+	stored, err := p.tree(data, value)
+	if err != nil {
+		if p.format == msgpackFormat && msgpackscan.Check(data) != nil {
+			return nil, nil
+		}
+		// A value that T can't hold, such as a number of a wider type, must not cost the row its other fields.
+		stored = p.format.parse(data)
+		return stored, stored
+	}
+	known, err = p.tree(storedForm(p, value), p.zero())
+	if err != nil {
+		return stored, stored
+	}
+	return stored, known
 }
 
 // storedForm returns what Marshal writes for v. If it refuses v, that is any encoding of v, or nil.

@@ -112,10 +112,23 @@ func TestUnknownFieldsWithInternedStrings(t *testing.T) {
 	require.ErrorIs(t, err, errInterned)
 }
 
+func TestUndecodableRowKeepsItsUnknownFields(t *testing.T) {
+	type newer struct {
+		ID  int
+		New string
+	}
+	for _, f := range formats {
+		stored := mustMarshal(t, f, map[string]string{"ID": "text", "New": "kept"})
+		merged, err := newCodec(reflect.TypeFor[Base](), f).KeepUnknown(stored, mustMarshal(t, f, Base{1}), nil)
+		require.NoError(t, err)
+		requireReads(t, f, merged, newer{1, "kept"})
+	}
+}
+
 func TestUndecodableRowIsReplaced(t *testing.T) {
 	for _, f := range formats {
 		updated := mustMarshal(t, f, Base{1})
-		for _, stored := range [][]byte{nil, []byte(`{"`), mustMarshal(t, f, map[string]string{"ID": "", "New": ""})} {
+		for _, stored := range [][]byte{nil, []byte(`{"`), {0x81, 0xa1}, mustMarshal(t, f, map[string]string{"ID": ""})} {
 			merged, err := newCodec(reflect.TypeFor[Base](), f).KeepUnknown(stored, updated, nil)
 			require.NoError(t, err)
 			require.Equal(t, updated, merged)

@@ -1,0 +1,76 @@
+package table
+
+import (
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/ledgerkv/ledgerkv/kv/model"
+	"github.com/ledgerkv/ledgerkv/kv/txn"
+)
+
+// A put keeps the fields that V lacks, because another version of the program relies on them. Reading the stored row
+// for that costs a round trip and can conflict, so a put does it only if there may be such fields.
+
+// lacksFields reports whether the catalog records a field that V lacks. Every put reads the catalog, and a program
+// records its fields no later than it writes them, so a put can't miss one.
+func (t *core) lacksFields(c catalog) bool {
+	own := t.fields()
+	for path, kinds := range c.Fields {
+		if isFieldPath(path) && own.Lacks(path, kinds) {
+			return true
+		}
+	}
+	return false
+}
+
+// isFieldPath reports whether a key of the catalog's Fields describes the rows. The others begin with "#".
+func isFieldPath(key string) bool { return !strings.HasPrefix(key, "#") }
+
+// withStoredFields returns the bytes that a put stores: data, and the fields of the live row that V lacks.
+func (t *core) withStoredFields(tx *txn.Tx, c catalog, storeKey, data []byte) ([]byte, error) {
+	if !t.lacksFields(c) && !noteOf(tx, storeKey).unknown {
+		return data, nil
+	}
+	// An expired row is absent, so its successor inherits nothing.
+	stored, _, err := t.getRow(inTx{tx}, storeKey)
+	if err != nil {
+		return nil, err
+	}
+	return t.keepUnknown(c, stored, data)
+}
+
+// keepUnknown returns an encoded row with the fields of the stored one that V lacks.
+func (t *core) keepUnknown(c catalog, stored model.Item, data []byte) ([]byte, error) {
+	if stored.Value == nil {
+		return data, nil
+	}
+	data, err := t.codec.KeepUnknown(stored.Value, data, c.Fields)
+	if err != nil {
+		return nil, t.errorOfRow(stored.Key, t.invalid("value", err))
+	}
+	return data, nil
+}
+
+// forgetErased empties the record of the fields that V lacks, so that puts no longer look for them. Call it in the
+// transaction that begins a conversion, not in the last: a program that writes such a field into a row which the
+// conversion has passed then records the field again.
+func (t *core) forgetErased(tx *txn.Tx) error {
+	c, err := t.readAnyCatalog(inTx{tx})
+	if err != nil {
+		return err
+	}
+	own := t.fields()
+	fields := maps.Clone(c.Fields)
+	for path, kinds := range c.Fields {
+		erased := own[path] == nil || own.Lacks(path, kinds)
+		if isFieldPath(path) && erased {
+			fields[path] = append([]string{}, own[path]...) // The path stays, to show that a version has had it.
+		}
+	}
+	if !maps.EqualFunc(fields, c.Fields, slices.Equal) {
+		c.Fields = fields
+		t.writeCatalog(tx, c)
+	}
+	return nil
+}
