@@ -54,6 +54,8 @@ type cell struct {
 	BulkFill bool `json:"bulk_fill,omitempty"`
 	// Dir is an existing directory for the cell's exclusive use.
 	Dir string `json:"dir"`
+	// Reopens is set if Dir has the data of another process's cluster, which is to be opened and kept.
+	Reopens bool `json:"reopens,omitempty"`
 	// Profiles is Settings.Profiles.
 	Profiles string `json:"profiles,omitempty"`
 
@@ -191,6 +193,9 @@ func (c *cell) start(ctx context.Context, groups int) (load.Cluster, error) {
 // stop closes a cluster and removes its data.
 func (c *cell) stop(cluster load.Cluster) error {
 	err := cluster.Close()
+	if c.Reopens {
+		return err
+	}
 	return errors.Join(err, os.RemoveAll(filepath.Join(c.Dir, fmt.Sprint(c.starts))))
 }
 

@@ -125,7 +125,7 @@ func workloads() []workload {
 	all = append(all, transfers()...)
 	all = append(all, reads()...)
 	all = append(all, tables()...)
-	all = append(all, tableBulk(), indexedTable(), bankWorkload())
+	all = append(all, tableBulk(), indexedTable(), firstUseOfTable(), bankWorkload())
 	all = append(all, tableReads()...)
 	all = append(all, logs()...)
 	all = append(all, streams()...)

@@ -13,6 +13,9 @@ const (
 	Query  load.Kind = "indexed-query"
 )
 
+// FirstUse is a capability. A system lists it if its Start opens a Table that another process has left in Setup.Dir.
+const FirstUse load.Kind = "indexed-first-use"
+
 // RowsPerOrg is the number of rows that a query returns.
 const RowsPerOrg = 20
 
