@@ -12,8 +12,9 @@ import (
 // A put keeps the fields that V lacks, because another version of the program relies on them. Reading the stored row
 // for that costs a round trip and can conflict, so a put does it only if there may be such fields.
 
-// lacksFields reports whether the catalog records a field that V lacks. Every put reads the catalog, and a program
-// records its fields no later than it writes them, so a put can't miss one.
+// lacksFields reports whether the catalog records a field that V lacks. Every put reads the catalog, so it conflicts
+// with the admission of a version that adds one. A field that V declares as removed counts too, because an earlier
+// version still uses it during a rollout and after a rollback.
 func (t *core) lacksFields(c catalog) bool {
 	own := t.fields()
 	for path, kinds := range c.Fields {
