@@ -134,6 +134,24 @@ shop/orders  3     string,int  json                   -
 	}
 }
 
+func TestTableRowsTakesOnlyTheCursorOfItsQuery(t *testing.T) {
+	t.Parallel()
+	s := oneNode(t)
+	c := clientOfTables(t, s.endpoints)
+	writeShop(t, c)
+	items := table.New[int, article]("items")
+	byPrice := table.Index(items, "price", func(a article) float64 { return a.Price })
+	_, cursor, err := byPrice.Query().From(0).Page(t.Context(), c, 1)
+	require.NoError(t, err)
+	for query, want := range map[string]int{
+		"--index price --from 0": 0, "--index price --from 0 --reverse": cli.ExitMisuse,
+		"--index price": cli.ExitMisuse, "--index name": cli.ExitMisuse, "": cli.ExitMisuse,
+	} {
+		r := s.run(strings.Fields("table rows items --after " + string(cursor) + " " + query)...)
+		require.Equal(t, want, r.status, "%s: %s", query, r.err)
+	}
+}
+
 func TestTableCommandsReportUnusualRows(t *testing.T) {
 	t.Parallel()
 	s := oneNode(t)

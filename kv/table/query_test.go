@@ -89,8 +89,8 @@ func TestQueriesSelectRowsInOrder(t *testing.T) {
 
 		_, cursor, err := cells.Query().Page(ctx, db, 1)
 		require.NoError(t, err)
-		require.Equal(t, all[6:], keysOf(t, cells.Query().Prefix("b").After(cursor).Rows(ctx, db)),
-			"a cursor of another query does not widen this one")
+		_, _, err = cells.Query().Prefix("b").After(cursor).Page(ctx, db, 1)
+		require.ErrorAs(t, err, new(*kv.InvalidError))
 	})
 }
 
@@ -102,7 +102,7 @@ func TestInvalidQueries(t *testing.T) {
 		"as separate arguments":                  q.Prefix(cell{}),
 		"found nil":                              q.Prefix(nil),
 		"as the last argument":                   q.StartsWith("a", 1),
-		"one that Page returned":                 q.After("not a cursor"),
+		"the cursor of an earlier page":          q.After("not a cursor"),
 	} {
 		_, err := q.Count(t.Context(), nil)
 		require.ErrorAs(t, err, new(*kv.InvalidError))
@@ -167,8 +167,7 @@ func TestALookupInAUniqueIndexKeepsTheBoundsOfItsQuery(t *testing.T) {
 		for key, address := range map[string]string{"ann": "a", "bob": "ab", "cyd": ""} {
 			require.NoError(t, users.On(db).Put(ctx, key, user{Email: address}))
 		}
-		_, afterAnn, err := byEmail.Query().From("a").Page(ctx, db, 1)
-		require.NoError(t, err)
+		const afterAnn = "L2EgYW5u" // Release 0.11 wrote only the position, "/a ann", which any query accepts.
 		for i, c := range []struct {
 			query table.Query[string, string, user]
 			want  []string

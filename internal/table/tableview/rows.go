@@ -3,13 +3,11 @@ package tableview
 import (
 	"bytes"
 	"context"
-	"encoding/base64"
 	"errors"
 	"fmt"
 	"iter"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/paging"
@@ -37,10 +35,11 @@ type Row struct {
 
 	// position is the part of the selected key from the last slash of its prefix on.
 	position []byte
+	scope    *tablekey.Scope
 }
 
 // Cursor returns the Query.After that continues after the row.
-func (r Row) Cursor() string { return base64.RawURLEncoding.EncodeToString(r.position) }
+func (r Row) Cursor() string { return r.scope.Cursor(r.position) }
 
 // Query selects rows. Fields are written as for tablekey.Type.Encode. They refer to the index value if the
 // query reads an index, and otherwise to the key.
@@ -74,6 +73,7 @@ type Selection struct {
 	prefix string
 	order  tablekey.Type
 	keys   model.RangeOptions
+	scope  tablekey.Scope
 }
 
 // Select checks a query. It fails with a *model.InvalidError, with model.ErrNotFound for an unknown index, or
@@ -152,20 +152,36 @@ func (s *Selection) setBounds() error {
 		upper = min(upper, string(to))
 	}
 
+	base := s.prefix[:len(s.prefix)-1] // Positions begin with the prefix's last slash.
+	s.scope = tablekey.Scope{
+		Table: s.t.Name, Index: s.indexOfScope(), From: lower[len(base):], To: upper[len(base):], Reverse: q.Reverse,
+	}
 	if q.After != "" {
-		position, err := base64.RawURLEncoding.DecodeString(q.After)
-		rest, ok := strings.CutPrefix(string(position), "/")
+		position, err := s.scope.Position(q.After)
 		switch {
-		case err != nil || !ok:
-			return invalid("after", "expected the cursor of an earlier page, found %.40q", q.After)
+		case err != nil:
+			return invalid("after", "%v", err)
 		case q.Reverse:
-			upper = min(upper, s.prefix+rest)
+			upper = min(upper, base+position)
 		default:
-			lower = max(lower, s.prefix+rest+"\x00")
+			lower = max(lower, base+position+"\x00")
 		}
 	}
 	s.keys = model.RangeOptions{From: []byte(lower), To: []byte(upper), Reverse: q.Reverse}
 	return nil
+}
+
+// indexOfScope names the index as package table does, so that its cursors and these are interchangeable.
+func (s *Selection) indexOfScope() string {
+	switch {
+	case s.Index == nil:
+		return ""
+	case s.query.Pending:
+		return s.prefix // Marks have another order than entries.
+	case s.Index.Version == 1:
+		return s.Index.Name
+	}
+	return s.Index.ID()
 }
 
 // Rows yields the selected rows in order, in bounded memory. An error is the last element.
@@ -255,7 +271,7 @@ func (s *Selection) row(
 ) (row Row, err error) {
 	t := s.t
 	value, rowKey := s.split(selected.Key)
-	row = Row{Item: selected, position: selected.Key[len(s.prefix)-1:]}
+	row = Row{Item: selected, position: selected.Key[len(s.prefix)-1:], scope: &s.scope}
 	if row.Key, err = t.key.Decode(rowKey); err != nil {
 		row.Problem = "the key is " + err.Error()
 	}

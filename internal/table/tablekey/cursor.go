@@ -1,0 +1,57 @@
+package tablekey
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"encoding/base64"
+	"errors"
+	"fmt"
+
+	"github.com/ledgerkv/ledgerkv/kv/model"
+)
+
+// A position is the part of a row's or an entry's key from the last slash of its prefix on. A cursor is, in base64, the
+// byte cursorFormat, a digest of its Scope and position, and the position. Release 0.11 wrote the position alone.
+const (
+	cursorFormat = 1
+	digestBytes  = 8
+)
+
+var errOtherScope = errors.New("it belongs to a query with another table, index, range or direction, or is damaged; " +
+	"repeat the query that returned it, or begin without a cursor")
+
+// Scope is the query to which a cursor belongs.
+type Scope struct {
+	// Index includes the version. It is empty for a query by key.
+	Table, Index string
+	// From and To bound the selected positions.
+	From, To string
+	Reverse  bool
+}
+
+// Cursor returns the cursor that continues after a position.
+func (s Scope) Cursor(position []byte) string {
+	return base64.RawURLEncoding.EncodeToString(append(s.header(position), position...))
+}
+
+func (s Scope) header(position []byte) []byte {
+	digest := sha256.Sum256(fmt.Appendf(nil, "%x %x %x %x %t %x", s.Table, s.Index, s.From, s.To, s.Reverse, position))
+	return append([]byte{cursorFormat}, digest[:digestBytes]...)
+}
+
+// Position returns the position of a cursor, and fails if the cursor has another scope. Anyone can compute the digest,
+// so the caller must still keep to its own bounds.
+func (s Scope) Position(cursor string) (string, error) {
+	position, err := base64.RawURLEncoding.DecodeString(cursor)
+	var header []byte
+	if len(position) > 1+digestBytes && position[0] == cursorFormat {
+		header, position = position[:1+digestBytes], position[1+digestBytes:]
+	}
+	switch {
+	case err != nil, len(position) > model.MaxKeyBytes, !bytes.HasPrefix(position, []byte("/")):
+		return "", fmt.Errorf("expected the cursor of an earlier page, found %.40q", cursor)
+	case header != nil && !bytes.Equal(header, s.header(position)):
+		return "", errOtherScope
+	}
+	return string(position), nil
+}
