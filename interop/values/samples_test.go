@@ -35,15 +35,23 @@ import (
 type sample struct {
 	values reflect.Value
 	equal  func(a, b any) bool
+	// tag is that of the field which holds a value.
+	tag reflect.StructTag
 }
 
 // of returns a sample of the zero value and the given ones.
 func of[T any](equal func(a, b T) bool, values ...T) sample {
-	return sample{reflect.ValueOf(append(make([]T, 1), values...)), func(a, b any) bool {
+	return sample{values: reflect.ValueOf(append(make([]T, 1), values...)), equal: func(a, b any) bool {
 		x, _ := a.(T) // A nil interface is the zero T.
 		y, _ := b.(T)
 		return equal(x, y)
 	}}
+}
+
+// tagged is for strings that their methods change, which are refused without a tag.
+func (s sample) tagged(tag reflect.StructTag) sample {
+	s.tag = tag
+	return s
 }
 
 func identical[T comparable](a, b T) bool { return a == b }
@@ -125,8 +133,8 @@ var (
 
 var samples = []sample{
 	of(time.Time.Equal, noon, east, time.Unix(0, 0), noon.AddDate(10_000, 0, 0), noon.In(time.FixedZone("", 3601))),
-	of[token](identical, "secret", "[hidden]"),
-	of(sameEmail, "Ann@Example.com", "ann@example.com"),
+	of[token](identical, "secret", "[hidden]").tagged(`table:"store=value"`),
+	of(sameEmail, "Ann@Example.com", "ann@example.com").tagged(`table:"store=methods"`),
 	of(identical, time.Second, math.MinInt64),
 	of(identical, slog.LevelWarn, slog.Level(-1000)),
 	of(printAlike, 0.1, math.MaxFloat64, math.Inf(-1), math.NaN()),

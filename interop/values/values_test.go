@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/ledgerkv/ledgerkv/internal/table/rowcodec"
 )
 
@@ -43,10 +45,10 @@ type row struct {
 }
 
 // rowsOf puts v in a field, behind a pointer, in a slice and in a map.
-func rowsOf(v reflect.Value, equal func(a, b any) bool) (rows []row) {
+func rowsOf(v reflect.Value, equal func(a, b any) bool, tag reflect.StructTag) (rows []row) {
 	same := func(read reflect.Value) bool { return read.IsValid() && equal(v.Interface(), read.Interface()) }
 	add := func(field reflect.Value, holds func(reflect.Value) bool) {
-		pointer := reflect.New(reflect.StructOf([]reflect.StructField{{Name: "V", Type: field.Type()}}))
+		pointer := reflect.New(reflect.StructOf([]reflect.StructField{{Name: "V", Type: field.Type(), Tag: tag}}))
 		pointer.Elem().Field(0).Set(field)
 		rows = append(rows, row{pointer, holds})
 	}
@@ -113,7 +115,7 @@ func TestValuesAgreeWithTheReleases(t *testing.T) {
 	for _, s := range samples {
 		compared := 0
 		for i, value := range s.values.Seq2() {
-			for _, r := range rowsOf(value, s.equal) {
+			for _, r := range rowsOf(value, s.equal, s.tag) {
 				for format := range current {
 					ok, stored, err := r.check(format)
 					if err != nil {
@@ -129,4 +131,28 @@ func TestValuesAgreeWithTheReleases(t *testing.T) {
 		}
 	}
 	t.Logf("%d types: %d rows accepted, %d refused", len(samples), accepted[true], accepted[false])
+}
+
+func TestUntaggedStringsOfTheReleasesReadAsBefore(t *testing.T) {
+	if releases == nil {
+		rerunWithReleases(t)
+		return
+	}
+	for _, value := range []any{new(token("")), new(token("secret")), new(email("Ann@Example.com"))} {
+		for _, r := range rowsOf(reflect.ValueOf(value).Elem(), nil, "") {
+			for name, release := range releases {
+				for format, writer := range release {
+					data, err := writer.Marshal(r.pointer.Interface())
+					if err != nil {
+						continue // Release 0.5 refuses some.
+					}
+					before := reflect.New(r.pointer.Type().Elem()).Interface()
+					now := reflect.New(r.pointer.Type().Elem()).Interface()
+					require.NoError(t, releases["b0cc290"][format].Unmarshal(data, before))
+					require.NoError(t, current[format].Unmarshal(data, now))
+					require.Equal(t, before, now, "%s of %s", format, name)
+				}
+			}
+		}
+	}
 }

@@ -4,12 +4,14 @@ import (
 	"bytes"
 	"context"
 	"log/slog"
+	"maps"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/kv"
+	"github.com/ledgerkv/ledgerkv/kv/stream"
 	"github.com/ledgerkv/ledgerkv/kv/table"
 )
 
@@ -94,9 +96,9 @@ func (s *secret) UnmarshalText(text []byte) error { return (*lowered)(s).Unmarsh
 
 func TestIndexesKeepNormalFormsButNotHiddenOnes(t *testing.T) {
 	type user struct {
-		Email, Name lowered
-		Login       folded
-		Token       secret
+		Email, Name lowered `table:"store=methods"`
+		Login       folded  `table:"store=methods"`
+		Token       secret  `table:"store=value"`
 	}
 	for _, codec := range []table.Codec{nil, table.JSON{}} {
 		onStore(t, func(t *testing.T, ctx context.Context, store *kv.Store) {
@@ -120,6 +122,49 @@ func TestIndexesKeepNormalFormsButNotHiddenOnes(t *testing.T) {
 			require.NoError(t, byEmail.Verify(ctx, store))
 			require.NoError(t, byLogin.Verify(ctx, store))
 			require.NoError(t, byToken.Verify(ctx, store))
+		})
+	}
+}
+
+func TestEveryWriteRefusesAnUntaggedStringThatItsMethodsChange(t *testing.T) {
+	type login struct{ Token secret }
+	type tagged struct {
+		Token secret `table:"store=value"`
+	}
+	row := login{"hunter2"}
+	for _, codec := range []table.Codec{nil, table.JSON{}} {
+		onStore(t, func(t *testing.T, ctx context.Context, store *kv.Store) {
+			options := table.Options{Codec: codec}
+			earlier := table.NewWith[int, tagged]("logins", options)
+			require.NoError(t, earlier.On(store).Put(ctx, 1, tagged{"stored"}))
+			logins := table.NewWith[int, login]("logins", options)
+			stored, err := logins.On(store).Get(ctx, 1)
+			require.NoError(t, err)
+			require.Equal(t, login{"stored"}, stored)
+
+			rows := maps.All(map[int]login{2: row})
+			update := func(write func(*kv.Tx)) error {
+				return kv.Update(ctx, store, func(tx *kv.Tx) error {
+					write(tx)
+					return nil
+				})
+			}
+			_, loaded := logins.On(store).Load(ctx, rows, table.BulkOptions{})
+			refusals := []error{
+				loaded, logins.On(store).Put(ctx, 2, row), logins.On(store).Create(ctx, 2, row),
+				update(func(tx *kv.Tx) { logins.PutAll(tx, rows) }),
+				update(func(tx *kv.Tx) { stream.NewWith[login]("jobs", codec).Append(tx, row) }),
+			}
+			logins.Migrate("reset", func(_ int, l *login) error {
+				*l = row
+				return nil
+			})
+			for _, err := range append(refusals, table.Prepare(ctx, store, logins)) {
+				require.ErrorContains(t, err, "field Token")
+				require.ErrorContains(t, err, "store=methods")
+				require.NotContains(t, err.Error(), "hunter2")
+			}
+			require.Len(t, dump(t, store, "logins/row/"), 1)
 		})
 	}
 }

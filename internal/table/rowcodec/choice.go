@@ -41,7 +41,7 @@ type warning struct {
 
 var warned sync.Map // a set of warnings
 
-// warnOfUntagged logs each untagged field of the row v whose methods would lose its value, once in a process.
+// warnOfUntagged logs each untagged number or bool in the row v that its methods would lose, once in a process.
 // The value may be a secret, and so may a map's key, so neither is logged.
 func (p *plan) warnOfUntagged(v reflect.Value) {
 	visitScalars(p, v, func(scalar *plan, v reflect.Value, path []string) {
@@ -49,21 +49,13 @@ func (p *plan) warnOfUntagged(v reflect.Value) {
 			path = []string{"(the whole value)"}
 		}
 		w := warning{row: p.typ, scalar: scalar.typ, field: path[len(path)-1]}
-		if _, done := warned.Load(w); done || scalar.choice != untagged {
-			return
-		}
-		var problem string
-		switch {
-		case scalar.loses(v):
-			problem = "change, hide, mask or round its value, but the whole value is stored where possible"
-		case scalar.onlyMarshals() && scalar.changes(v):
-			problem = "change its value, and what they write is stored"
-		default:
+		if _, done := warned.Load(w); done || scalar.choice != untagged || !scalar.prefersBare(v) {
 			return
 		}
 		if _, done := warned.LoadOrStore(w, true); !done {
-			slog.Warn("a field's marshaling methods "+problem+
-				"; choose with the tag `table:\"store=value\"` or `table:\"store=methods\"`",
+			slog.Warn("a field's marshaling methods change, hide, mask or round its value, "+
+				"but the whole value is stored where possible; "+
+				"choose with the tag `table:\"store=value\"` or `table:\"store=methods\"`",
 				"type", p.typ.String(), "field", strings.Join(path, "."))
 		}
 	})

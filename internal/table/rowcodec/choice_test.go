@@ -22,9 +22,19 @@ type (
 	}
 	besideToken[T any] struct {
 		V     T
-		Token token
+		Token token `table:"store=value"`
 	}
 )
+
+func itself[T any](v T) byValue[T] { return byValue[T]{v} }
+
+// storedText is what an interface gets for the result of a MarshalText method.
+func storedText(f format, text string) any {
+	if f == jsonFormat {
+		return text
+	}
+	return []byte(text)
+}
 
 // lowerOut has only a marshaling method, with a pointer receiver. lowerIn has only an unmarshaling method.
 type (
@@ -57,12 +67,18 @@ func requireBecomes[T any](t *testing.T, f format, written, read T) {
 	requireReads(t, f, mustMarshal(t, f, besideToken[T]{written, "a"}), besideToken[T]{read, "a"})
 }
 
-func TestAStringAlwaysGetsItsNormalForm(t *testing.T) {
+// requireTaggedBecomes is requireBecomes for a field that is tagged store=methods.
+func requireTaggedBecomes[T any](t *testing.T, f format, written, read T) {
+	t.Helper()
+	requireBecomes(t, f, byItsMethods[T]{written}, byItsMethods[T]{read})
+}
+
+func TestATaggedStringAlwaysGetsItsNormalForm(t *testing.T) {
 	for _, f := range formats {
-		requireBecomes(t, f, inPlaces(lower("A")), inPlaces(lower("a")))
-		requireBecomes(t, f, inPlaces(email(" A")), inPlaces(email("a")))
-		requireBecomes(t, f, map[int]lowerOut{1: " A"}, map[int]lowerOut{1: "a"})
-		requireBecomes(t, f, map[lowerIn]lowerIn{"A": "B"}, map[lowerIn]lowerIn{"a": "b"})
+		requireTaggedBecomes(t, f, inPlaces(lower("A")), inPlaces(lower("a")))
+		requireTaggedBecomes(t, f, inPlaces(email(" A")), inPlaces(email("a")))
+		requireTaggedBecomes(t, f, map[int]lowerOut{1: " A"}, map[int]lowerOut{1: "a"})
+		requireTaggedBecomes(t, f, map[lowerIn]lowerIn{"A": "B"}, map[lowerIn]lowerIn{"a": "b"})
 	}
 }
 
@@ -79,32 +95,35 @@ func (l labeled) MarshalText() ([]byte, error) {
 	return []byte("#" + strings.TrimPrefix(string(l), "#")), nil
 }
 
-func TestADisplayFormIsNotStored(t *testing.T) {
+func TestATagChoosesBetweenAValueAndItsDisplayForm(t *testing.T) {
 	for _, f := range formats {
 		for _, value := range []any{
-			shouted("é"), inPlaces(shouted("due")), inPlaces(labeled("7")), inPlaces(labeled("")),
-			map[shouted]lowerOut{"a": "B"},
+			itself(shouted("é")), itself(inPlaces(shouted("due"))), itself(inPlaces(labeled("7"))),
+			itself(inPlaces(labeled(""))), itself(map[shouted]lowerOut{"a": "B"}),
 		} {
 			requireReads(t, f, mustMarshal(t, f, value), value)
 		}
-		requireBecomes[any](t, f, shouted("due"), "due")
+		requireBecomes(t, f, itself[any](shouted("due")), itself[any]("due"))
 		requireBecomes(t, f, byItsMethods[shouted]{"due"}, byItsMethods[shouted]{"DUE"})
-		// Only the outer methods can store this one, and it must not be refused.
-		requireBecomes(t, f, viaJSON[shouted]{"due"}, viaJSON[shouted]{"DUE"})
+		requireTaggedBecomes[any](t, f, shouted("due"), storedText(f, "DUE"))
+		requireTaggedBecomes(t, f, viaJSON[shouted]{"due"}, viaJSON[shouted]{"DUE"})
 	}
 }
 
-func TestAHashWithoutAnUnmarshalingMethodIsStoredAndReported(t *testing.T) {
-	var out bytes.Buffer
-	defer log.SetOutput(log.Writer())
-	log.SetOutput(&out)
-	warned.Clear()
+func TestATaggedHashWithoutAnUnmarshalingMethodIsStored(t *testing.T) {
 	for _, f := range formats {
-		for _, value := range []digested{"hunter2", "7", ""} { // The last two occur in their hashes.
-			requireLibraryBytes(t, f, boxed(value))
+		for _, value := range []digested{"hunter2", "7", ""} {
+			requireLibraryBytes(t, f, byItsMethods[digested]{value})
 		}
 	}
-	require.Equal(t, 1, strings.Count(out.String(), "what they write is stored"))
+}
+
+func TestJSONDoesNotSkipTheMethodsThatATagAsksFor(t *testing.T) {
+	requireTaggedBecomes[any](t, jsonFormat, lowerOut("A"), "a")
+	requireTaggedBecomes(t, jsonFormat, map[card]int{"*2": 1}, map[card]int{"*2": 1})
+	_, err := marshal(jsonFormat, byItsMethods[map[card]int]{map[card]int{"4111": 1}})
+	require.ErrorContains(t, err, "field V: JSON writes a map's string keys without their methods")
+	require.NotContains(t, err.Error(), "4111")
 }
 
 func TestAFloatIsRoundedOnlyIfItCannotBeStoredItself(t *testing.T) {
@@ -175,9 +194,9 @@ func TestATagEndsTheProbing(t *testing.T) {
 	require.Equal(t, map[watchedCard]bool{"12": true, "*2": true}, watched)
 }
 
-func TestAnUntaggedFieldIsReportedOnceWithoutItsValue(t *testing.T) {
+func TestAnUntaggedNumberOrBoolIsReportedOnceWithoutItsValue(t *testing.T) {
 	type payment struct {
-		Wallet map[string]struct{ Card card }
+		Wallet map[string]struct{ Open hiddenFlag }
 		Price  rounded
 		Email  email
 		Whole  card `table:"store=value"`
@@ -188,24 +207,15 @@ func TestAnUntaggedFieldIsReportedOnceWithoutItsValue(t *testing.T) {
 	log.SetOutput(&out)
 	warned.Clear()
 	for _, f := range formats {
-		mustMarshal(t, f, payment{Email: "Ann", Whole: "secret", Masked: "secret"})
+		mustMarshal(t, f, payment{Email: "ann", Whole: "secret", Masked: "secret"})
 	}
 	require.Empty(t, out.String())
 	for _, f := range formats {
 		mustMarshal(t, f, payment{Price: 0.26})
-		mustMarshal(t, f, payment{Wallet: map[string]struct{ Card card }{"secret": {"secret"}}})
+		mustMarshal(t, f, payment{Wallet: map[string]struct{ Open hiddenFlag }{"secret": {true}}})
 	}
 	require.Equal(t, 2, strings.Count(out.String(), "WARN"))
 	require.Contains(t, out.String(), "type=rowcodec.payment field=Price")
-	require.Contains(t, out.String(), "field=Wallet.Card")
+	require.Contains(t, out.String(), "field=Wallet.Open")
 	require.NotContains(t, out.String(), "secret")
-}
-
-func TestAStringThatAnIndexWouldMissIsRefused(t *testing.T) {
-	c := Msgpack(reflect.TypeFor[besideToken[state]]())
-	row := &besideToken[state]{V: "refunded"}
-	_, err := c.MarshalIndexed(row, bytes.Equal)
-	require.ErrorContains(t, err, "field V")
-	_, err = c.MarshalIndexed(row, func(_, _ []byte) bool { return true })
-	require.NoError(t, err)
 }

@@ -158,6 +158,10 @@ func compareMaps(p *plan, written, read reflect.Value) error {
 	if written.Len() != read.Len() {
 		return differs(p, written)
 	}
+	if p.skipsChosenMethods(written) {
+		return fmt.Errorf("JSON writes a map's string keys without their methods, so it can't apply store=methods to "+
+			"this %v; use keys that their methods don't change, or the tag `table:\"store=value\"`", p.key.typ)
+	}
 	// Keys such as times read back equal but not ==, so they are found by their encoding.
 	identity := func(key reflect.Value) any {
 		if p.key.exact() {

@@ -165,7 +165,7 @@ func TestInterfacesReadBackAsTheLibrariesReturnThem(t *testing.T) {
 	for f, encode := range map[format]func(any) ([]byte, error){msgpackFormat: msgpack.Marshal, jsonFormat: json.Marshal} {
 		for _, held := range []any{
 			int64(300), int32(1), int8(1), uint8(1), uint64(1), 300, time.Second, []int16{1}, boxed(int64(300)),
-			&Base{1}, Tuple{A: 1}, Sparse{A: 1}, UUID{1}, map[UUID]Base{{1}: {2}}, lower("A"), big.NewInt(1),
+			&Base{1}, Tuple{A: 1}, Sparse{A: 1}, UUID{1}, map[UUID]Base{{1}: {2}}, lower("a"), big.NewInt(1),
 			[]byte{1}, json.RawMessage(`{"a": 1}`), json.RawMessage("null"), Secret{}, Mapped{1}, grade(1),
 			new([]int), new(map[string]int), new(*Base),
 		} {

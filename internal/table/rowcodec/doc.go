@@ -17,12 +17,12 @@
 //     lose an exported field.
 //
 // If its methods would change a bool, number or string, the tag `table:"store=methods"` lets them, and
-// `table:"store=value"` stores it without them or refuses it. Without a tag, a string that they only normalize gets
-// its normal form. Other values are stored without them if they can be read that way, and Marshal logs a warning.
-// If they can't, a float is rounded, and the rest are refused.
+// `table:"store=value"` stores it without them or refuses it. Without a tag, a string is refused. A number or bool
+// is stored without them if it can be read that way, and Marshal logs a warning. If it can't, a float is rounded, and
+// the rest are refused.
 //
-// A zero value that its own methods can't store is written as null, or left out. Data that was written before
-// its type had marshaling methods is decoded without them.
+// Any other zero value that its own methods can't store is written as null, or left out. Data that was written
+// before its type had marshaling methods is decoded without them.
 //
 // Unmarshaling methods do their own range checks. Unknown fields are kept for them only if they write a struct
 // as a map, or the elements of a slice or map in the default way.

@@ -213,16 +213,12 @@ func (e *encoder) pairs(p *plan, v reflect.Value) error {
 	if err := e.lib.EncodeMapLen(v.Len()); err != nil {
 		return err
 	}
-	keys := p.key
-	if e.attempt != byMethods && keys.choice == untagged && keys.mergesKeys(v) {
-		keys = planWith(keys.typ, msgpackFormat, storeValue) // Their normal forms would lose an element.
-	}
 	key := p.key.zero()
 	elem := p.elem.zero()
 	for iter := v.MapRange(); iter.Next(); {
 		key.SetIterKey(iter)
 		elem.SetIterValue(iter)
-		if err := e.value(keys, key); err != nil {
+		if err := e.value(p.key, key); err != nil {
 			return err
 		}
 		if err := e.value(p.elem, elem); err != nil {

@@ -33,10 +33,14 @@ func prependPath(path, step string, err error) error {
 		steps = inner.steps
 		err = inner.err
 	}
+	return &fieldError{path: shortPath(path), steps: append(steps, step), err: err}
+}
+
+func shortPath(path string) string {
 	if len(path) > maxPathBytes {
-		path = strings.ToValidUTF8(path[:maxPathBytes], "") + "..."
+		return strings.ToValidUTF8(path[:maxPathBytes], "") + "..."
 	}
-	return &fieldError{path: path, steps: append(steps, step), err: err}
+	return path
 }
 
 // remedy is the advice for a field that can't be stored, when no more is known about the cause.

@@ -16,10 +16,6 @@ const (
 	// exact writes null where needsNull says so, which every release decodes as the zero value, and writes a scalar
 	// bare if its methods would lose it.
 	exact
-	// indexed is like exact, but writes a verbatim string only if a tag asks for the value.
-	indexed
-	// respelled is like exact, but writes the marshaled form of a string that has a second spelling.
-	respelled
 )
 
 // null returns the encoding of nil.
@@ -89,7 +85,7 @@ func (j *jsonEncoder) value(p *plan, v reflect.Value, depth int) (_ json.RawMess
 	case j.needsNull(p, v):
 		return json.Marshal(nil)
 	case p.traits&(hasDoubt|hasInterface) == 0, nilable(p.typ) && v.IsNil():
-	case p.form == formInterface && p.holdsScalar(v, (*plan).loses):
+	case p.form == formInterface && p.holdsScalar(v, (*plan).changes):
 		outer := j.inInterface
 		j.inInterface = true
 		defer func() { j.inInterface = outer }()

@@ -201,7 +201,7 @@ func byCurrentKey(p *plan, stored, updated *node) map[string]*node {
 			continue
 		}
 		key, ok := p.decodeKey(child)
-		if !ok || p.loses(copyOf(key)) {
+		if !ok || p.prefersBare(copyOf(key)) {
 			continue // The name that its methods write belongs to another key.
 		}
 		if name := p.nameOf(key); children[name] == nil {

@@ -6,22 +6,17 @@ import (
 	"fmt"
 	"math"
 	"reflect"
-	"slices"
-	"strings"
-	"unicode"
 
 	"github.com/vmihailenco/msgpack/v5/msgpcode"
 )
 
 // A scalar is a bool, number or string. If its marshaling methods would lose it, it is stored bare, as if it had
-// none. If that is not possible, it is refused, unless it is an untagged float that they round.
+// none. If that is not possible, it is refused, unless it is an untagged float that they round. An untagged string is
+// never stored bare; see checkStrings.
 
 // verbatimMark begins a bare string that is also read without its method. It is a str 32 header with a length that
 // fits in 16 bits, which encoders don't write. Release 0.5 reads it as any other string.
 var verbatimMark = []byte{msgpcode.Str32, 0, 0}
-
-// maxProbes limits the characters that normalizes tries, since each takes a pass over the string.
-const maxProbes = 64
 
 func isScalar(kind reflect.Kind) bool {
 	return kind == reflect.String || (reflect.Bool <= kind && kind <= reflect.Complex128)
@@ -56,19 +51,17 @@ func (p *plan) changes(v reflect.Value) bool {
 	}
 	// An interface needs no unmarshaling method, so there only the encoding can show a loss.
 	data := encodingOf(p, v)
-	if p.choice != untagged {
+	if p.choice != untagged || v.Kind() == reflect.String {
 		return data != nil
 	}
 	other := otherScalar(v)
 	return data != nil && !p.equalScalars(v, other) && bytes.Equal(data, encodingOf(p, other))
 }
 
-// otherScalar returns a value of v's type that is close to v.
+// otherScalar returns a number or bool of v's type that is close to v.
 func otherScalar(v reflect.Value) reflect.Value {
 	other := reflect.New(v.Type()).Elem()
 	switch {
-	case v.Kind() == reflect.String:
-		other.SetString(probes(v.String(), "")[0])
 	case v.Kind() == reflect.Bool:
 		other.SetBool(!v.Bool())
 	case v.CanInt():
@@ -81,44 +74,18 @@ func otherScalar(v reflect.Value) reflect.Value {
 	return other
 }
 
-// loses reports whether the methods of v change it, and v should be stored itself. A tag decides that. Without one,
-// only a normal form is no loss.
-func (p *plan) loses(v reflect.Value) bool {
-	if p.choice == storeMethods || !p.changes(v) {
-		return false
-	}
-	return p.choice == storeValue || p.displays(v) || !p.normalizes(v)
-}
+// loses reports whether the methods of v change it, and no tag allows that.
+func (p *plan) loses(v reflect.Value) bool { return p.choice != storeMethods && p.changes(v) }
 
-// onlyMarshals reports whether p is a string with a marshaling method and no unmarshaling method.
-func (p *plan) onlyMarshals() bool {
-	return p.isCustomScalar() && p.typ.Kind() == reflect.String && !p.selfCoded && p.format.unmarshaler(p.typ) == nil
-}
-
-// displays reports whether v only marshals, to a form that contains it in any case. Storing v then reveals nothing.
-func (p *plan) displays(v reflect.Value) bool {
-	if !p.onlyMarshals() {
-		return false
-	}
-	fold := func(text reflect.Value) string { return strings.ToLower(strings.ToUpper(text.String())) }
-	form, ok := p.throughMethods(v)
-	if !ok || !strings.Contains(fold(form), fold(v)) {
-		return false
-	}
-	// A hash can contain a short input by chance, but not a long one too.
-	long := p.zero()
-	long.SetString("918273645")
-	longForm, ok := p.throughMethods(long)
-	mayBeHash := ok && longForm.Len() == form.Len() && !strings.Contains(longForm.String(), long.String())
-	return !mayBeHash || fold(form) == fold(v)
-}
+// prefersBare reports whether v is stored without its methods, if that is possible.
+func (p *plan) prefersBare(v reflect.Value) bool { return !p.isUntaggedString() && p.loses(v) }
 
 // mayChange reports whether v is accepted if it reads back as its methods have changed it.
 func (p *plan) mayChange(v reflect.Value) bool {
 	if p.choice != untagged {
 		return p.choice == storeMethods
 	}
-	return (p.equal == nil && p.rounds(v)) || p.normalizes(v)
+	return p.equal == nil && p.rounds(v)
 }
 
 // rounds reports whether v, which its methods change, is a finite float that they don't hide.
@@ -133,104 +100,10 @@ func (p *plan) rounds(v reflect.Value) bool {
 	return !bytes.Equal(data, encodingOf(p, p.zero())) || !bytes.Equal(data, encodingOf(p, large))
 }
 
-// normalizes reports whether v is a string whose methods return a stable form that differs only in case and outer
-// spaces, or on which each of its characters has an effect. Hiding, masking and truncating don't pass.
-func (p *plan) normalizes(v reflect.Value) bool {
-	if v.Kind() != reflect.String {
-		return false
-	}
-	normal, ok := p.throughMethods(v)
-	yieldsNormal := func(text string) bool {
-		other := p.zero()
-		other.SetString(text)
-		read, ok := p.throughMethods(other)
-		return ok && read.Equal(normal)
-	}
-	if !ok || !yieldsNormal(normal.String()) {
-		return false
-	}
-	if strings.EqualFold(strings.TrimSpace(v.String()), normal.String()) {
-		return true // Probes would fail the default of an enum, because other names yield it too.
-	}
-	if !yieldsNormal(v.String()) {
-		return true // It is a salted hash, which is slow to compute and which no probe would yield.
-	}
-	return !slices.ContainsFunc(probes(v.String(), normal.String()), yieldsNormal)
-}
-
-// mergesKeys reports whether p is a string whose methods normalize two keys of the map m to the same one.
-func (p *plan) mergesKeys(m reflect.Value) bool {
-	if !p.isCustomScalar() || p.typ.Kind() != reflect.String {
-		return false
-	}
-	forms := map[string]bool{}
-	for key := range m.Seq() {
-		key = copyOf(key)
-		normal, _ := p.throughMethods(key)
-		// Any other form may be a hash, whose input must not be stored.
-		if alphanumerics(key.String()) != alphanumerics(normal.String()) {
-			return false
-		}
-		forms[normal.String()] = true
-	}
-	return len(forms) < m.Len()
-}
-
-// alphanumerics returns the letters and digits of a text, in lower case.
-func alphanumerics(text string) string {
-	return strings.Map(func(c rune) rune {
-		if unicode.IsLetter(c) || unicode.IsDigit(c) {
-			return unicode.ToLower(c)
-		}
-		return -1
-	}, text)
-}
-
-// probes returns copies of text with one character replaced: the last, or one of the first that normal doesn't keep.
-func probes(text, normal string) (found []string) {
-	if text == "" {
-		return []string{"1"}
-	}
-	chars := []rune(text)
-	start := 0
-	for _, c := range normal {
-		if start == len(chars) || chars[start] != c {
-			break
-		}
-		start++
-	}
-	for i := range chars {
-		if i == len(chars)-1 || (start <= i && i < start+maxProbes) {
-			found = append(found, string(chars[:i])+otherCharacter(chars[i])+string(chars[i+1:]))
-		}
-	}
-	return found
-}
-
-// otherCharacter keeps a letter a letter and a digit a digit, because a mask may apply to only one of them.
-func otherCharacter(c rune) string {
-	switch {
-	case c == '1':
-		return "2"
-	case c == 'a':
-		return "b"
-	case c == 'A':
-		return "B"
-	case unicode.IsUpper(c):
-		return "A"
-	case unicode.IsLetter(c):
-		return "a"
-	}
-	return "1"
-}
-
 // bareEncoding returns the encoding of v without its methods, or nil if the attempt leaves v to them.
 func (p *plan) bareEncoding(v reflect.Value, a attempt, inInterface bool) []byte {
 	t := scalarTypes[v.Kind()]
-	if a == byMethods || t == nil || !p.loses(v) {
-		return nil
-	}
-	if a == respelled && p.hasSecondSpelling(v) {
+	if a == byMethods || t == nil || !p.prefersBare(v) {
 		return nil
 	}
 	encoded := encodingOf(p, v)
@@ -247,9 +120,6 @@ func (p *plan) bareEncoding(v reflect.Value, a attempt, inInterface bool) []byte
 	}
 	if p.equalScalars(v, read) {
 		return data
-	}
-	if a == indexed && p.choice == untagged {
-		return nil
 	}
 	// Release 0.5 passes a verbatim string to its method, and must get what it would have stored itself.
 	before, ok := p.throughMethods(v)
@@ -306,6 +176,9 @@ func visitScalars(p *plan, v reflect.Value, visit func(p *plan, v reflect.Value,
 type scalarWalk struct {
 	seen  visited
 	visit func(*plan, reflect.Value, []string)
+	// onlyWritten skips what the codec does not write itself: empty fields that are omitted or shadowed, and the
+	// content of a type that has its own pair of methods.
+	onlyWritten bool
 }
 
 func (w scalarWalk) walk(p *plan, v reflect.Value, path []string) {
@@ -314,6 +187,7 @@ func (w scalarWalk) walk(p *plan, v reflect.Value, path []string) {
 	case p.isCustomScalar():
 		w.visit(p, v, path)
 	case p.traits&(hasCustomScalar|hasInterface) == 0, nilable(p.typ) && v.IsNil():
+	case w.onlyWritten && p.selfCoded:
 	case nilable(p.typ) && !w.seen.enter(v, v): // An interface in a cycle is met again at the same address.
 	case kind == reflect.Pointer:
 		w.walk(p.elem, v.Elem(), path)
@@ -327,6 +201,17 @@ func (w scalarWalk) walk(p *plan, v reflect.Value, path []string) {
 	case kind == reflect.Slice, kind == reflect.Array:
 		for i := range v.Len() {
 			w.walk(p.elem, v.Index(i), path)
+		}
+	case w.onlyWritten && p.form == formStruct:
+		for _, f := range p.fields {
+			value := f.of(v)
+			shadowed := p.byName[f.name] != f
+			switch {
+			case !value.IsValid():
+			case value.IsZero() && (f.omitEmpty || shadowed):
+			default:
+				w.walk(f.plan, value, append(path, f.goName))
+			}
 		}
 	case kind == reflect.Struct:
 		for _, f := range p.members {

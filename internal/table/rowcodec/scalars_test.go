@@ -83,8 +83,9 @@ func (v *viaJSON[T]) UnmarshalText(b []byte) error { return json.Unmarshal(b, &v
 func TestAScalarThatItsMethodsWouldChangeIsStoredItself(t *testing.T) {
 	for _, f := range formats {
 		for _, value := range []any{
-			token("a"), inPlaces(token("a")), inPlaces(token("")), map[token]int{"a": 1, "b": 2}, boxed(Redacted("a")),
-			map[token]token{"a": "b"}, inPlaces(card("1234")), map[lower]int{"A": 1, "a": 2},
+			itself(inPlaces(token("a"))), itself(inPlaces(token(""))), itself(map[token]int{"a": 1, "b": 2}),
+			itself(Redacted("a")), itself(map[token]token{"a": "b"}), itself(inPlaces(card("1234"))),
+			itself(map[lower]int{"A": 1, "a": 2}),
 			inPlaces(level(1)), inPlaces(level(7)), inPlaces(rounded(0.25)), inPlaces(hiddenFlag(true)),
 		} {
 			requireReads(t, f, mustMarshal(t, f, value), value)
@@ -92,10 +93,10 @@ func TestAScalarThatItsMethodsWouldChangeIsStoredItself(t *testing.T) {
 		held := []any{token("a"), new(token("b")), Redacted("c"), boxed([]token{"d"}), map[token]token{"e": "f"}}
 		want := []any{"a", "b", "c", map[string]any{"V": []any{"d"}}, map[string]any{"e": "f"}}
 		for i := range held {
-			requireReads(t, f, mustMarshal(t, f, held[i:i+1]), want[i:i+1])
+			requireReads(t, f, mustMarshal(t, f, itself(held[i])), boxed(want[i]))
 		}
 		require.Equal(t, mustMarshal(t, f, []any{int8(7)}), mustMarshal(t, f, []any{pin(7)}))
-		for _, unchanged := range []any{email("a"), level(1), rounded(0.5), viaJSON[lower]{"A"}} {
+		for _, unchanged := range []any{email("a"), level(1), rounded(0.5), viaJSON[lower]{"a"}} {
 			requireLibraryBytes(t, f, unchanged)
 		}
 	}
@@ -104,21 +105,21 @@ func TestAScalarThatItsMethodsWouldChangeIsStoredItself(t *testing.T) {
 func TestAScalarThatCannotBeStoredItselfIsRefused(t *testing.T) {
 	for _, f := range formats {
 		for _, value := range []any{
-			boxed(salted("a b")), boxed(viaJSON[token]{"a"}), boxed(viaJSON[[]*card]{[]*card{new(card("12"))}}),
-			boxed[any](viaJSON[token]{"a"}), boxed(bearer{"a"}),
+			itself(viaJSON[token]{"a"}), itself(viaJSON[[]*card]{[]*card{new(card("12"))}}),
+			itself[any](viaJSON[token]{"a"}), itself(bearer{"a"}),
 		} {
 			_, err := marshal(f, value)
 			require.ErrorContains(t, err, "another value", "%s %#v", f, value)
 		}
 	}
-	for _, value := range []any{boxed(state("refunded")), boxed(map[level]int{7: 1})} {
+	for _, value := range []any{itself(state("refunded")), boxed(map[level]int{7: 1})} {
 		_, err := marshal(jsonFormat, value)
 		require.ErrorContains(t, err, "field V")
 	}
 }
 
-func TestAStringThatIsNormalizedWhenReadIsAccepted(t *testing.T) {
-	for _, value := range []any{map[email]int{"A": 1, "a": 2}, boxed(state("refunded"))} {
+func TestATaggedStringThatIsNormalizedWhenReadIsAccepted(t *testing.T) {
+	for _, value := range []any{itself(map[email]int{"A": 1, "a": 2}), itself(state("refunded"))} {
 		requireReads(t, msgpackFormat, mustMarshal(t, msgpackFormat, value), value)
 	}
 	var older byValue[email]
@@ -127,25 +128,26 @@ func TestAStringThatIsNormalizedWhenReadIsAccepted(t *testing.T) {
 	requireReads(t, msgpackFormat, mustMarshal(t, msgpackFormat, "A"), email("a"))
 
 	for _, value := range []email{" Ann@Example.com", " ", "É"} {
-		requireLibraryBytes(t, jsonFormat, boxed(value))
+		requireLibraryBytes(t, jsonFormat, byItsMethods[email]{value})
 	}
-	requireLibraryBytes(t, msgpackFormat, email(strings.Repeat("A", 1<<16)))
+	requireLibraryBytes(t, msgpackFormat, byItsMethods[email]{email(strings.Repeat("A", 1<<16))})
 }
 
 func TestHiddenValuesTellElementsApart(t *testing.T) {
 	type older struct {
-		ID    token
+		ID    token `table:"store=value"`
 		Count int
 	}
 	type newer struct {
-		ID         token
+		ID         token `table:"store=value"`
 		Count, New int
 	}
 	for _, f := range formats {
 		row := rewrite(t, f, mustMarshal(t, f, []newer{{"a", 0, 1}, {"b", 0, 2}}), []older{{"b", 1}, {"c", 0}})
 		requireReads(t, f, row, []newer{{"b", 1, 2}, {"c", 0, 0}})
-		row = rewrite(t, f, mustMarshal(t, f, map[token]item2{"a": {New: 1}}), map[token]item1{"a": {}, "[hidden]": {}})
-		requireReads(t, f, row, map[token]item2{"a": {New: 1}, "[hidden]": {}})
+		stored := mustMarshal(t, f, itself(map[token]item2{"a": {New: 1}}))
+		row = rewrite(t, f, stored, itself(map[token]item1{"a": {}, "[hidden]": {}}))
+		requireReads(t, f, row, boxed(map[token]item2{"a": {New: 1}, "[hidden]": {}}))
 	}
 }
 
@@ -172,11 +174,10 @@ func (e *encrypted) UnmarshalText(b []byte) error {
 	return err
 }
 
-func TestAStringThatIsHashedOrEncryptedIsNotStoredItself(t *testing.T) {
+func TestATaggedStringThatIsHashedOrEncryptedIsNotStoredItself(t *testing.T) {
 	for _, f := range formats {
 		for _, value := range []any{
-			boxed(password("hunter2")), boxed(password("1234")), boxed(password("!?#%")), boxed(password("7")),
-			boxed(encrypted("Ann")),
+			byItsMethods[[]password]{[]password{"hunter2", "1234", "!?#%", "7"}}, byItsMethods[encrypted]{"Ann"},
 		} {
 			requireLibraryBytes(t, f, value)
 		}
@@ -195,9 +196,9 @@ func (s *severity) UnmarshalText(b []byte) error {
 	return nil
 }
 
-func TestAnotherSpellingOfADefaultIsAccepted(t *testing.T) {
+func TestATagAllowsAnotherSpellingOfADefault(t *testing.T) {
 	for _, value := range []severity{"INFO", " info", "WARN"} {
-		requireLibraryBytes(t, jsonFormat, boxed(value))
+		requireLibraryBytes(t, jsonFormat, byItsMethods[severity]{value})
 	}
 }
 
@@ -219,13 +220,15 @@ func TestASaltedHashIsNotComputedForEachCharacter(t *testing.T) {
 	value := slowHash(strings.Repeat("x", 40))
 	for _, f := range formats {
 		hashed = nil
-		require.NotContains(t, string(mustMarshal(t, f, boxed(value))), "xxx")
+		require.NotContains(t, string(mustMarshal(t, f, byItsMethods[slowHash]{value})), "xxx")
 		require.Less(t, len(hashed), 10)
 	}
 }
 
 func TestUnknownFieldsFollowANormalizedIDOrKey(t *testing.T) {
-	type older struct{ ID lower }
+	type older struct {
+		ID lower `table:"store=methods"`
+	}
 	type newer struct {
 		ID  lower
 		New int
@@ -241,8 +244,9 @@ func TestUnknownFieldsFollowANormalizedIDOrKey(t *testing.T) {
 		if f == msgpackFormat { // JSON writes a string key without its methods.
 			requireReads(t, f, rewrite(t, f, stored, map[lower]item1{"a": {}}), map[lower]item2{"a": {New: 1}})
 		}
-		row = rewrite(t, f, stored, map[lower]item1{"A": {}, "a": {}})
-		requireReads(t, f, row, map[lower]item2{"A": {New: 1}, "a": {}})
+		stored = mustMarshal(t, f, boxed(map[string]item2{"A": {New: 1}}))
+		row = rewrite(t, f, stored, itself(map[lower]item1{"A": {}, "a": {}}))
+		requireReads(t, f, row, boxed(map[lower]item2{"A": {New: 1}, "a": {}}))
 	}
 }
 
@@ -257,7 +261,7 @@ func (d *dashless) UnmarshalText(b []byte) error {
 	return nil
 }
 
-func TestKeysThatDifferOnlyInPunctuationKeepTheirSpelling(t *testing.T) {
-	value := map[dashless]int{"1-2": 1, "12": 2}
+func TestTaggedKeysThatDifferOnlyInPunctuationStayApart(t *testing.T) {
+	value := itself(map[dashless]int{"1-2": 1, "12": 2})
 	requireReads(t, msgpackFormat, mustMarshal(t, msgpackFormat, value), value)
 }

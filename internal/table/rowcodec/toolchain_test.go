@@ -199,9 +199,10 @@ func TestInvalidUTF8IsAcceptedWhereRelease07AcceptsIt(t *testing.T) {
 	const s = "caf\xc3"
 	for _, f := range formats {
 		for _, value := range []any{
-			boxed(cleaned{s}), boxed(cleaned{`a "` + s + `"`}), boxed[any](cleaned{s}), boxed(lower(s)),
+			boxed(cleaned{s}), boxed(cleaned{`a "` + s + `"`}), boxed[any](cleaned{s}), byItsMethods[lower]{s},
 			boxed[any](signedBody{[]byte{0xff}, []byte(`"\ufffd"`)}),
-			boxed(email(s)), boxed[any](email(s)), boxed[any](label{[]byte(s)}), boxed[any](quotedBox[string]{s}),
+			byItsMethods[email]{s}, byItsMethods[any]{email(s)},
+			boxed[any](label{[]byte(s)}), boxed[any](quotedBox[string]{s}),
 		} {
 			mustMarshal(t, f, value)
 		}
