@@ -109,8 +109,9 @@ func TestAnExpiredRowPassesNoFieldsOn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, c := t.Context(), kvtest.New(t, 1)
 		older, newer := table.New[string, visitor]("users"), table.New[string, bannedVisitor]("users")
+		expiring := table.PutOptions{TTL: time.Hour}
 		for _, key := range []string{"put", "created"} {
-			require.NoError(t, newer.On(c.Store(0)).PutWith(ctx, key, bannedVisitor{1, true}, table.PutOptions{TTL: time.Hour}))
+			require.NoError(t, newer.On(c.Store(0)).PutWith(ctx, key, bannedVisitor{1, true}, expiring))
 		}
 		c.Stop(0) // The leases don't count the downtime, so the rows remain in the store.
 		time.Sleep(2 * time.Hour)

@@ -36,6 +36,7 @@ func TestAPutSaysWhetherARowThatWasReadKeepsItsTTL(t *testing.T) {
 				return nil
 			},
 		}
+		erase := func(tx *kv.Tx) { users.Delete(tx, "ann") }
 		remove := putWith(table.PutOptions{RemoveTTL: true})
 		keep := putWith(table.PutOptions{KeepTTL: true})
 		both := putWith(table.PutOptions{KeepTTL: true, RemoveTTL: true})
@@ -55,7 +56,7 @@ func TestAPutSaysWhetherARowThatWasReadKeepsItsTTL(t *testing.T) {
 			"Lease":               {reads, []func(*kv.Tx){putWith(table.PutOptions{Lease: lease})}, false, true},
 			"RemoveTTL":           {reads, []func(*kv.Tx){remove}, false, false},
 			"Put after RemoveTTL": {reads, []func(*kv.Tx){remove, put}, false, false},
-			"Put after Delete":    {reads, []func(*kv.Tx){func(tx *kv.Tx) { users.Delete(tx, "ann") }, put}, false, false},
+			"Put after Delete":    {reads, []func(*kv.Tx){erase, put}, false, false},
 			"Put without a read":  {noReads, []func(*kv.Tx){put}, false, false},
 			"two options":         {noReads, []func(*kv.Tx){both}, true, true},
 		} {
