@@ -79,10 +79,18 @@ func (s *Typed[T]) encode(value T) ([]byte, error) {
 }
 
 // Decode returns the value of a message that came from Consume, DeadLetters or a read of the stream.
+//
+// Decode fails if a field may have been renamed: a struct in the message has a value in a field that T lacks, and lacks
+// a field of T that has no omitempty or omitzero option. Keep the stored name in the field's tag, or declare that the
+// struct no longer has it with a field such as
+//
+//	_ struct{} `table:"removed=Owner"`
+//
+// The check doesn't apply to a custom Codec.
 func (s *Typed[T]) Decode(msg Message) (value T, err error) {
 	switch {
 	case s.builtin != nil:
-		_, err = s.builtin.Unmarshal(msg.Body, &value)
+		err = s.builtin.UnmarshalUnrenamed(msg.Body, &value)
 	case s.custom != nil:
 		err = s.custom.Unmarshal(msg.Body, &value)
 	default:

@@ -31,11 +31,14 @@ type parsedCatalog struct {
 var errBadCatalog = errors.New("not a catalog that this program can use")
 
 // readCatalog fails if the table has rows in another encoding than the declared one. If it has none,
-// the result has no encoding, so that the next put records the declared one.
+// the result has no encoding, so that the next put records the declared one. It also makes the check of checkVersion.
 func (t *core) readCatalog(from source) (catalog, error) {
 	c, err := t.readAnyCatalog(from)
-	if err != nil || compatible(c.Encoding, t.encoding()) {
+	if err != nil {
 		return c, err
+	}
+	if compatible(c.Encoding, t.encoding()) {
+		return c, t.checkVersion(from, c)
 	}
 	empty, err := isEmpty(from, t.rows)
 	if err == nil && !empty {
@@ -44,6 +47,7 @@ func (t *core) readCatalog(from source) (catalog, error) {
 			t.name, ErrEncodingMismatch, t.encoding(), c.Encoding)
 	}
 	c.Encoding = encoding{}
+	c, _ = c.WithVersion(t.version().Version) // The last version's names belong to its encoding.
 	return c, err
 }
 

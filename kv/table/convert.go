@@ -30,7 +30,7 @@ func Convert[Old, K, V any](t *Table[K, V], name string, convert func(key K, old
 	if err := errors.Join(codecErr, zoneErr); err != nil {
 		panic(fmt.Sprintf("table %s: migration %q: %v", t.core.name, name, err))
 	}
-	t.core.addMigration(migration{name: name, convert: func(key any, row model.Item) (any, error) {
+	t.core.addMigration(migration{name: name, old: codec, convert: func(key any, row model.Item) (any, error) {
 		old := new(Old)
 		if _, err := codec.Unmarshal(row.Value, old); err != nil {
 			return nil, errNotOld{&DecodeError{StoreKey: row.Key, Key: key, Err: err}}
@@ -112,9 +112,10 @@ func (t *core) registerConverted(tx *txn.Tx) (catalog, error) {
 	if err != nil {
 		return c, err
 	}
+	c, differs := c.WithVersion(t.version().Version)
 	fields := withKinds(c.Fields, nil)
 	maps.Copy(fields, withKinds(nil, t.kinds()))
-	if !maps.EqualFunc(fields, c.Fields, slices.Equal) {
+	if differs || !maps.EqualFunc(fields, c.Fields, slices.Equal) {
 		c.Fields = fields
 		t.writeCatalog(tx, c)
 	}

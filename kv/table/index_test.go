@@ -213,7 +213,10 @@ func TestDropDuringABuildAndInterruptedDrop(t *testing.T) {
 }
 
 func TestChangedIndexIsDetectedAndRebuilt(t *testing.T) {
-	type moved struct{ Town string } // City is gone
+	type moved struct {
+		_    struct{} `table:"removed=Email,removed=City,removed=Tags"`
+		Town string
+	}
 	onStore(t, func(t *testing.T, ctx context.Context, store *kv.Store) {
 		fill(t, store, 3)
 		require.NoError(t, table.Index(newUsers(), "city", city).Build(ctx, store))
@@ -229,7 +232,7 @@ func TestChangedIndexIsDetectedAndRebuilt(t *testing.T) {
 		_, err = byCity.Where("Oslo").First(ctx, store)
 		require.ErrorIs(t, err, table.ErrIndexMismatch)
 		require.ErrorIs(t, byCity.Verify(ctx, store), table.ErrIndexMismatch)
-		require.NoError(t, users.On(store).Put(ctx, "u00", moved{"Rome"}))
+		require.NoError(t, users.On(store).Put(ctx, "u00", moved{Town: "Rome"}))
 		require.NoError(t, users.On(store).Delete(ctx, "u01"))
 		const entries = "users/index/city/1/value/"
 		require.Equal(t, map[string]string{entries + "Oslo u02": "", entries + "Rome u00": ""},

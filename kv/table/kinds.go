@@ -11,7 +11,7 @@ import (
 )
 
 // The catalog lists, for each field, the kinds with which programs have been admitted. A program whose kinds
-// are all listed is never refused, so a rollback always starts. For any other program the rows decide, because
+// are all listed passes this check, so a rollback always starts. For any other program the rows decide, because
 // many changes of kind are harmless: the field may be unset everywhere, or the new type may read the old values.
 
 // unknownKind is listed for a field if rows had a kind that the first recorded program can't read. The program that
@@ -28,7 +28,7 @@ func (t *core) needsAdmission(c catalog) bool {
 	})
 }
 
-// admitKinds records this program's kinds in the catalog, or fails if it can't read the stored rows.
+// admitKinds records this program's kinds, and its version as the last one, or fails if it can't read the stored rows.
 func (t *core) admitKinds(tx *txn.Tx, c catalog) (catalog, error) {
 	var changed, unrecorded []rowcodec.FieldKind
 	for _, f := range t.kinds() {
@@ -41,6 +41,10 @@ func (t *core) admitKinds(tx *txn.Tx, c catalog) (catalog, error) {
 		}
 	}
 	if len(changed)+len(unrecorded) == 0 {
+		c, differs := c.WithVersion(t.version().Version)
+		if differs {
+			t.writeCatalog(tx, c)
+		}
 		return c, nil
 	}
 	// Tracking the rows would gain nothing, because programs with the recorded kinds may go on writing afterwards.
@@ -55,7 +59,7 @@ func (t *core) admitKinds(tx *txn.Tx, c catalog) (catalog, error) {
 	if err != nil {
 		return c, err
 	}
-	c = t.latestCatalog(tx, c)
+	c, _ = t.latestCatalog(tx, c).WithVersion(t.version().Version)
 	c.Fields = withKinds(c.Fields, slices.Concat(t.kinds(), unknown))
 	t.writeCatalog(tx, c)
 	return c, nil

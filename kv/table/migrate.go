@@ -20,6 +20,8 @@ type migration struct {
 	change func(key, value any) error
 	// convert, if set, takes the place of change. It returns the new value of a stored row.
 	convert func(key any, row model.Item) (any, error)
+	// old is the codec with which convert reads a row.
+	old rowCodec
 }
 
 // ErrDeleteRow is returned by the function of a migration to delete the row. The migration continues.

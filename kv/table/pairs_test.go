@@ -44,6 +44,11 @@ type (
 		Email, City string
 		Count       int32
 	}
+	withRemoval struct {
+		Email, City string
+		Count       int32
+		_           struct{} `table:"removed=Qty,removed=Note"`
+	}
 	// All members have the same Kind. A ranked one has its number in Rank too.
 	member       struct{ Kind, Name string }
 	rankedMember struct {
@@ -79,6 +84,7 @@ var rowTypes = []rowType{
 	{"lists by name", declareProgram[withQty[map[string][]int32]]},
 	{"", declareProgram[withoutQty]},
 	{"", declareProgram[renamedWithoutTag]},
+	{"", declareProgram[withRemoval]},
 }
 
 // indexDeclaration describes an index on one field. Version 0 means that the program lacks the index.
@@ -135,6 +141,8 @@ type fields map[string]int
 
 // program is one run of one version of a service.
 type program struct {
+	// removes is set if the row type declares every field that it lacks as removed.
+	removes bool
 	indexes indexSet
 	table   table.Any
 	// names lists the stored names of the program's fields.
@@ -207,7 +215,11 @@ func declareProgram[V any](codec table.Codec, indexes indexSet) *program {
 	items := table.NewWith[int, V]("items", table.Options{Codec: codec})
 	p := &program{indexes: indexes, table: items, delete: items.Delete}
 	for f := range reflect.TypeFor[V]().Fields() {
-		p.names = append(p.names, storedName(f))
+		if f.Name == "_" {
+			p.removes = true
+		} else {
+			p.names = append(p.names, storedName(f))
+		}
 	}
 	p.ranks = strings.Contains(reflect.TypeFor[V]().Name(), "rankedMember")
 	valueOf := func(row fields) (value V) {
@@ -395,6 +407,14 @@ func TestPairsOfSchemas(t *testing.T) {
 	}
 }
 
+// renamesField reports whether a row type both adds a field, and drops one without declaring that.
+func renamesField(from, to *program) bool {
+	lacksField := func(p, of *program) bool {
+		return slices.ContainsFunc(of.names, func(name string) bool { return !slices.Contains(p.names, name) })
+	}
+	return lacksField(from, to) && lacksField(to, from) && !to.removes
+}
+
 func deployPair(t *testing.T, db kv.DB, seed uint64) {
 	ctx := t.Context()
 	random := rand.New(rand.NewPCG(seed, 0))
@@ -434,7 +454,7 @@ func deployPair(t *testing.T, db kv.DB, seed uint64) {
 	}
 	before := dump(t, db, "items/")
 	err := table.Prepare(ctx, db, running[1].table)
-	if retyped || unversioned {
+	if retyped || unversioned || renamesField(running[0], running[1]) {
 		require.Error(t, err)
 		require.True(t, errors.Is(err, table.ErrEncodingMismatch) || errors.Is(err, table.ErrIndexMismatch), err)
 		require.Equal(t, before, dump(t, db, "items/"), "a refused version changes nothing")

@@ -112,7 +112,7 @@ func TestTableFormat(t *testing.T) {
 				`"indexes":{` +
 				`"email":{"state":"ready","generation":1,"type":"string","unique":true,"marks":true},` +
 				`"tag":{"state":"ready","generation":1,"type":"string","marks":true}},` +
-				`"fields":{"()":["struct"],"City":["string"],"Email":["string"],` +
+				`"fields":{"# versions":["f249719eaa356de1"],"()":["struct"],"City":["string"],"Email":["string"],` +
 				`"Tags":["list"],"Tags()":["slice"],"Tags[]":["string"]}}`,
 			"users/due/ann":                        deadline,
 			"users/index/email/1/row/ann":          "a@x ",
@@ -163,6 +163,7 @@ func TestValuesAreReadBackAsTheyWerePut(t *testing.T) {
 
 func TestStructsGainAndLoseFields(t *testing.T) {
 	type later struct {
+		_    struct{} `table:"removed=Email,removed=Tags"`
 		City string
 		Age  int
 	}

@@ -50,11 +50,7 @@ type place struct {
 
 // Kinds describes T, the outer fields first. Like Class, it counts as a use of the codec.
 func (c *Codec) Kinds() []FieldKind {
-	o := &outline{describedAt: map[string]string{}}
-	places := []*place{{FieldKind: FieldKind{outline: o}, plan: c.plan().indirect()}}
-	for i := 0; i < len(places) && i <= maxKinds; i++ {
-		places = append(places, o.describe(places[i])...)
-	}
+	o, places := c.outline()
 	if len(places) > maxKinds+1 {
 		kind := digestKind + digestOf(places[maxKinds+1:])
 		o.kinds = append(o.kinds, FieldKind{
@@ -62,6 +58,16 @@ func (c *Codec) Kinds() []FieldKind {
 		})
 	}
 	return o.kinds
+}
+
+// outline describes the row and the first maxKinds places in it. It returns those, followed by their other parts.
+func (c *Codec) outline() (*outline, []*place) {
+	o := &outline{describedAt: map[string]string{}}
+	places := []*place{{FieldKind: FieldKind{outline: o}, plan: c.plan().indirect()}}
+	for i := 0; i < len(places) && i <= maxKinds; i++ {
+		places = append(places, o.describe(places[i])...)
+	}
+	return o, places
 }
 
 // describe adds the kinds of a place, and returns the parts that remain to be described.

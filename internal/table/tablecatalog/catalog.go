@@ -29,6 +29,7 @@ type Catalog struct {
 	// Indexes is shared between goroutines, so don't modify it; see With.
 	Indexes map[string]Index `json:"indexes,omitempty"`
 	// Fields has the kinds with which programs have written each field, by its path. It is shared like Indexes.
+	// It also has records; see IsRecord.
 	Fields map[string][]string `json:"fields,omitempty"`
 	// Drops identifies the programs that have dropped their undeclared indexes, oldest first.
 	Drops []string `json:"drops,omitempty"`

@@ -1,0 +1,105 @@
+package rowcodec
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"slices"
+)
+
+// UnmarshalUnrenamed is Unmarshal for a value whose type nothing records, such as a job. It also fails if a struct has
+// a value in a field that T neither has nor declares as removed, and lacks a field that T always writes.
+func (c *Codec) UnmarshalUnrenamed(data []byte, pointer any) error {
+	unknown, err := c.Unmarshal(data, pointer)
+	if err != nil || !unknown {
+		return err
+	}
+	p := c.plan()
+	if c.format == jsonFormat && (!json.Valid(data) || findUnknownJSON(p, bytes.TrimSpace(data)) == nil) {
+		return nil
+	}
+	stored, err := p.tree(data, p.zero())
+	if err != nil {
+		return err
+	}
+	return p.checkRenamed(stored)
+}
+
+// checkRenamed is the check of UnmarshalUnrenamed, at any depth.
+func (p *plan) checkRenamed(stored *node) error {
+	p = p.indirect()
+	switch {
+	case stored.shape == shapeScalar:
+		return nil
+	case p.form == formCustom:
+		return p.checkRenamedCustom(stored)
+	case p.form == formStruct && stored.shape == shapeMap:
+		return p.withInlined(stored).checkRenamedStruct(p.nest(stored))
+	}
+	for i, child := range stored.children {
+		part := p.elem
+		if p.form == formStruct && i < len(p.fields) {
+			part = p.fields[i].plan
+		}
+		if part == nil {
+			return nil
+		}
+		if err := part.checkRenamed(child); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (p *plan) checkRenamedStruct(stored *node) error {
+	for _, child := range stored.children {
+		if f := p.lookup(child.name); f != nil {
+			if err := f.plan.checkRenamed(child); err != nil {
+				return err
+			}
+		}
+	}
+	for _, dropped := range p.dropped(stored) {
+		// An empty field reads the same under any name.
+		if !p.format.holdsValue(dropped, nil) || (p.format == msgpackFormat && p.repeatsKnown(stored, dropped)) {
+			continue
+		}
+		for _, f := range p.missing(stored) {
+			if !f.omitEmpty && !f.behindPointer {
+				return errors.New(Rename{in: p, fromName: dropped.name, toField: f.goName}.String())
+			}
+		}
+	}
+	return nil
+}
+
+// checkRenamedCustom compares a stored struct with what its methods write for it, because only they know its names.
+func (p *plan) checkRenamedCustom(stored *node) error {
+	if !p.isCustomStruct() || stored.shape != shapeMap {
+		return nil
+	}
+	value := p.zero()
+	if _, err := p.decode(p.format.write(stored), value); err != nil {
+		return nil // It is a former encoding, which only the decoder of the whole value reads.
+	}
+	data := encodingOf(p, value)
+	if data == nil {
+		return nil
+	}
+	written := p.format.parse(data)
+	storedKeys := byKey(stored)
+	// A field that has a value is not missing: the methods have read it under a former name.
+	missing := slices.IndexFunc(written.children, func(n *node) bool {
+		return written.shape == shapeMap && storedKeys[n.name] == nil && !p.format.holdsValue(n, nil)
+	})
+	if missing < 0 {
+		return nil
+	}
+	writtenKeys := byKey(written)
+	for _, dropped := range p.withInlined(stored).dropped(stored) {
+		if writtenKeys[dropped.name] == nil && p.format.holdsValue(dropped, nil) {
+			return errors.New(Rename{in: p, fromName: dropped.name, toField: written.children[missing].name}.String())
+		}
+	}
+	return nil
+}

@@ -1,0 +1,105 @@
+package stream_test
+
+import (
+	"context"
+	"encoding/json"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+	"github.com/vmihailenco/msgpack/v5"
+
+	"github.com/ledgerkv/ledgerkv/kv"
+	"github.com/ledgerkv/ledgerkv/kv/stream"
+	"github.com/ledgerkv/ledgerkv/kv/table"
+)
+
+// These are versions of one job.
+type (
+	payout        struct{ ID, Amount int }
+	renamedPayout struct{ ID, Cents int }
+	taggedPayout  struct {
+		ID    int
+		Cents int `msgpack:"Amount" json:"Amount"`
+	}
+	replacedPayout struct {
+		_         struct{} `table:"removed=Amount"`
+		ID, Cents int
+	}
+	// plainPayout's method leaves the names to the codec, and legacyPayout's reads the former name.
+	plainPayout  renamedPayout
+	legacyPayout renamedPayout
+)
+
+func (p *plainPayout) UnmarshalJSON(data []byte) error {
+	return json.Unmarshal(data, (*renamedPayout)(p))
+}
+
+func (p *legacyPayout) UnmarshalJSON(data []byte) error {
+	var both struct{ ID, Amount, Cents int }
+	err := json.Unmarshal(data, &both)
+	*p = legacyPayout{both.ID, both.Amount + both.Cents}
+	return err
+}
+
+// decodeAs decodes a value as a T.
+func decodeAs[T any](t *testing.T, codec table.Codec, value any) error {
+	marshal := msgpack.Marshal
+	if codec != nil {
+		marshal = codec.Marshal
+	}
+	body, err := marshal(value)
+	require.NoError(t, err)
+	_, err = stream.NewWith[T]("in", codec).Decode(stream.Message{Body: body})
+	return err
+}
+
+func TestDecodeFailsOnlyForARenamedField(t *testing.T) {
+	type (
+		in[T any] struct{ Part T }
+		optional  struct {
+			ID   int
+			Note string `msgpack:",omitempty" json:",omitempty"`
+		}
+	)
+	const problem = `lacks the stored field "Amount" and has the new field Cents`
+	old := payout{1, 500}
+	for _, codec := range []table.Codec{nil, table.JSON{}} {
+		require.ErrorContains(t, decodeAs[renamedPayout](t, codec, old), problem)
+		require.ErrorContains(t, decodeAs[in[*renamedPayout]](t, codec, in[payout]{old}), problem)
+		require.ErrorContains(t, decodeAs[[]renamedPayout](t, codec, []payout{{}, old}), problem)
+		require.ErrorContains(t, decodeAs[map[string]renamedPayout](t, codec, map[string]payout{"a": old}), problem)
+
+		require.NoError(t, decodeAs[taggedPayout](t, codec, old))
+		require.NoError(t, decodeAs[replacedPayout](t, codec, old))
+		require.NoError(t, decodeAs[renamedPayout](t, codec, payout{ID: 1}), "zero under either name")
+		require.NoError(t, decodeAs[struct{ ID int }](t, codec, old), "only dropped")
+		require.NoError(t, decodeAs[struct{ ID, Amount, Cents int }](t, codec, old), "only added")
+		require.NoError(t, decodeAs[optional](t, codec, old), "the writer may have omitted Note")
+		require.NoError(t, decodeAs[in[any]](t, codec, in[payout]{old}))
+	}
+	require.ErrorContains(t, decodeAs[plainPayout](t, table.JSON{}, old), problem)
+	require.NoError(t, decodeAs[legacyPayout](t, table.JSON{}, old))
+}
+
+func TestAJobWithARenamedFieldIsKept(t *testing.T) {
+	embedded(t, func(f fixture) {
+		old := stream.New[payout]("in")
+		require.NoError(f, kv.Update(f.ctx, f.db, func(tx *kv.Tx) error {
+			old.Append(tx, payout{1, 500})
+			return nil
+		}))
+		stop := f.background(func(ctx context.Context) error {
+			opts := stream.WorkOptions{Logger: quiet, MaxAttempts: 2}
+			return stream.New[renamedPayout]("in").Work(ctx, f.db, "c", opts,
+				func(_ context.Context, job stream.Job[renamedPayout]) error {
+					f.Errorf("the handler got %+v", job.Value)
+					return nil
+				})
+		})
+		defer stop()
+		f.await(func(c stream.ConsumerInfo) bool { return c.Dead == 1 })
+		kept, err := old.Decode(f.deadJobs()[0].Message)
+		require.NoError(f, err)
+		require.Equal(f, payout{1, 500}, kept)
+	})
+}
