@@ -219,3 +219,16 @@ func TestAnUntaggedNumberOrBoolIsReportedOnceWithoutItsValue(t *testing.T) {
 	require.Contains(t, out.String(), "field=Wallet.Open")
 	require.NotContains(t, out.String(), "secret")
 }
+
+// rehashed is hashed again by each put.
+type rehashed string
+
+func (r rehashed) MarshalText() ([]byte, error) { return password("x" + r).MarshalText() }
+
+func TestATaggedStringThatEachPutWouldChangeAgainIsRefused(t *testing.T) {
+	for _, f := range formats {
+		_, err := marshal(f, byItsMethods[rehashed]{"hunter2"})
+		require.ErrorContains(t, err, "change what they have written")
+		require.NotContains(t, err.Error(), "hunter2")
+	}
+}

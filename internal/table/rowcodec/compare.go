@@ -225,10 +225,15 @@ func compareChanged(p *plan, written, read reflect.Value) error {
 		return err
 	}
 	// The encodings differ if the unmarshaling method makes the change.
-	if changed, ok := p.throughMethods(written); ok && changed.Equal(read) && !p.changes(read) {
-		return nil
+	changed, ok := p.throughMethods(written)
+	switch {
+	case !ok, !changed.Equal(read):
+		return err
+	case p.changes(read):
+		return fmt.Errorf("the methods of %v change what they have written, so each put of a row that was read would "+
+			"change it again; make them keep their own result, or hash or mask the value before the put", p.typ)
 	}
-	return err
+	return nil
 }
 
 // compareEncodings fails unless read is encoded as written is.
