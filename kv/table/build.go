@@ -28,7 +28,7 @@ type BuildOptions struct {
 // the store, so a later call resumes an interrupted build.
 // All instances of your program may call Build at the same time.
 //
-// Most programs call [Prepare] instead, which builds all declared indexes.
+// Most programs don't need Build: the table's first use builds all declared indexes, and so does [Prepare].
 //
 // Build stops at a row that it cannot index, for example with a *DuplicateError or a *DecodeError.
 // The index then keeps its entries, and shows as failed in "ledgerkv table list".
@@ -47,6 +47,7 @@ func (t *core) build(ctx context.Context, db model.DB, x *index, opts BuildOptio
 	if err := t.checkBatchRows(opts.BatchRows); err != nil {
 		return err
 	}
+	t.stores.of(db).attempted.Store(true)
 	b := builder{table: t, index: x, db: db, batchRows: opts.BatchRows, progress: opts.Progress}
 	err := b.build(ctx)
 	if errors.Is(err, model.ErrQuota) {
@@ -67,6 +68,8 @@ type builder struct {
 	// keepsPending makes a row that can't be indexed stay pending without an error. In the index's first build,
 	// such a row is an error all the same, because that program has yet to start and may be the wrong one.
 	keepsPending bool
+	// firstUse keeps the builder from beginning a build of an index that was dropped, alone or with its table.
+	firstUse bool
 	// scanned is the number of rows that the build has passed.
 	scanned int
 	// lastRow is the latest row of indexRow. largeRow has exceeded a transaction's limits, with the error tooLarge.
@@ -137,9 +140,12 @@ func (b *builder) begin(tx *txn.Tx) (indexRecord, error) {
 	if err != nil {
 		return indexRecord{}, err
 	}
-	r := c.Indexes[b.index.name]
+	r, recorded := c.Indexes[b.index.name]
 	if r.Maintained() {
 		return r, b.table.checkDefinition(b.index, r)
+	}
+	if b.firstUse && (!recorded || isUnwanted(r)) {
+		return r, nil
 	}
 	next := newRecord(c, b.index, tablecatalog.Building)
 	if r.Abandoned() {

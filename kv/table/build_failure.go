@@ -40,8 +40,11 @@ func (b *builder) recordFailure(ctx context.Context, cause error) error {
 			return err
 		}
 		at, err := readProgress(inTx{tx}, b.keys().Progress())
-		at.Failure = fmt.Sprintf("%.1000s", fault.Reason(cause))
-		writeProgress(tx, b.keys().Progress(), at)
+		failure := fmt.Sprintf("%.1000s", fault.Reason(cause))
+		if at.Failure != failure { // Each query of the index tries the build again.
+			at.Failure = failure
+			writeProgress(tx, b.keys().Progress(), at)
+		}
 		return err
 	})
 	if !errors.As(cause, new(*model.InvalidError)) {
@@ -56,7 +59,7 @@ func (t *core) unfinishedError(from source, x *index, r indexRecord) error {
 	at, _ := readProgress(bypass(from), t.indexKeys(x.name, r).Progress())
 	if at.Failure != "" {
 		return t.indexError(x.name, ErrNotBuilt,
-			"its build has not completed, because it failed on a row: %s; change the row and call Prepare", at.Failure)
+			"its build has not completed, because it failed on a row: %s; change the row", at.Failure)
 	}
-	return t.indexError(x.name, ErrNotBuilt, "its build has not completed; call Prepare, which resumes it")
+	return t.indexError(x.name, ErrNotBuilt, "its build has not completed on this replica, and kv.Local does not wait")
 }

@@ -155,7 +155,11 @@ func (t *core) register(tx *txn.Tx) (catalog, error) {
 	if err != nil {
 		return c, err
 	}
-	return t.recordDeclarations(tx, c)
+	c, err = t.recordDeclarations(tx, c)
+	if err == nil {
+		t.prepareAfter(tx, c)
+	}
+	return c, err
 }
 
 // recordDeclarations records the encoding and the declared indexes if the store has not seen them. Such an index
@@ -234,6 +238,9 @@ func (t *core) readEncoding(from *snapshot, written model.Revision) (below model
 		return 0, err
 	}
 	t.stateAt(from).rowsOnly.Store(false)
+	if !mayBeStale(from) {
+		t.prepareSoon(from.ctx, from.db, c)
+	}
 	if c.Encoding.Codec == "" {
 		return from.revision + 1, nil
 	}

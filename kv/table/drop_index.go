@@ -17,7 +17,7 @@ const purgeKeys = 4096
 
 // DropIndex removes an index from the store, in all its versions, whether or not this program
 // declares it. Programs that still declare the index stop maintaining it, and their queries of it fail
-// with ErrNotBuilt. If it is unique, they enforce that by reading the table.
+// with ErrNotBuilt until one of them calls Prepare or Build. If it is unique, they enforce that by reading the table.
 //
 // If DropIndex is interrupted, call it again. DropIndex fails with kv.ErrNotFound if
 // the store has no record of the index. That record is created the first time a program that declares
@@ -45,8 +45,8 @@ func (t *core) drop(ctx context.Context, db model.DB, selected func(string, inde
 				continue
 			}
 			generations[name] = r.Generation
-			if !isDropped(r) {
-				c = c.With(name, indexRecord{State: tablecatalog.Unbuilt, Generation: r.Generation})
+			if !isUnwanted(r) {
+				c = c.With(name, unwanted(r))
 				t.writeCatalog(tx, c)
 			}
 		}

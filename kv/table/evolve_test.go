@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/stretchr/testify/require"
 
@@ -139,6 +140,8 @@ func TestAUniqueIndexIsEnforcedBeforeItIsBuilt(t *testing.T) {
 		byEmail := table.UniqueIndex(users, "email", email)
 		on := users.On(store)
 		require.NoError(t, on.Put(ctx, "ann", user{Email: "a"}))
+		synctest.Wait()
+		require.NoError(t, users.DropIndex(ctx, store, "email")) // The put has led to a build.
 		requireDuplicate(t, on.Put(ctx, "bob", user{Email: "4@x"}), "bob", "u04")
 		racing := &interposed{store, "users/row/", func() error { return on.Put(ctx, "eve", user{Email: "e"}) }}
 		requireDuplicate(t, users.On(racing).Put(ctx, "fay", user{Email: "e"}), "eve", "fay")
@@ -246,7 +249,9 @@ func TestAMigrationResumesAndChangesEachRowOnce(t *testing.T) {
 		require.NoError(t, table.PrepareWith(ctx, store, opts, users))
 		require.NoError(t, users.On(store).Put(ctx, "z", user{City: "Oslo!"}))
 		require.NoError(t, table.PrepareWith(ctx, store, opts, users))
-		require.Equal(t, []string{"users: migration exclaim 256", "users: migration exclaim 300"}, steps)
+		require.Equal(t, []string{
+			"users: comparison of index city 300", "users: migration exclaim 256", "users: migration exclaim 300",
+		}, steps)
 		require.Len(t, keysOf(t, byCity.Where("Oslo!").Rows(ctx, store)), 301)
 	})
 }

@@ -91,7 +91,8 @@ func TestRollingDeploymentOfAnIndex(t *testing.T) {
 		old, updated := newUsers(), newUsers()
 		byCity := table.Index(updated, "city", city)
 		count := func() error { _, err := byCity.Query().Count(ctx, db); return err }
-		require.ErrorIs(t, count(), table.ErrNotBuilt)
+		require.NoError(t, count())
+		require.NoError(t, old.DropIndex(ctx, db, "city"))
 		require.NoError(t, updated.On(db).Put(ctx, "new", user{}))
 		require.NoError(t, old.On(db).Put(ctx, "old", user{}))
 		require.ErrorIs(t, count(), table.ErrNotBuilt)
@@ -125,7 +126,7 @@ func TestBuildResumes(t *testing.T) {
 			crash()
 		}}
 		require.ErrorIs(t, byCity.BuildWith(first, store, opts), context.Canceled)
-		_, err := byCity.Query().First(ctx, store)
+		_, err := byCity.Query().First(ctx, refuseWrite(store, "users/index/", errors.ErrUnsupported))
 		require.ErrorIs(t, err, table.ErrNotBuilt)
 
 		// Rows change in the part that the build has passed, and in the batch that it is about to

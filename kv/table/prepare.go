@@ -21,7 +21,7 @@ func (t *Table[K, V]) untyped() *core { return t.core }
 // PrepareOptions configure PrepareWith.
 type PrepareOptions struct {
 	// Progress, if set, is called after each batch with the number of rows that a step has passed. The
-	// step is a text such as "jobs: index owner".
+	// step is a text such as "jobs: index owner" or "jobs: comparison of index owner".
 	Progress func(step string, rows int)
 	// DropUndeclared removes the indexes and index versions that this program does not declare. Set it once
 	// no running program queries them. A program that declares them builds them again in its Prepare.
@@ -30,8 +30,11 @@ type PrepareOptions struct {
 	DropUndeclared bool
 }
 
-// Prepare runs the tables' pending migrations, and then builds their indexes. Call it when your program
-// starts. All replicas may call it at the same time, while others read and write. It blocks until the
+// Prepare runs the tables' pending migrations, builds their indexes, and compares those with all rows unless this build
+// of the program has done so before. A table does that itself at its first use of a store, so call Prepare to have it
+// done early, or to build an index again that was dropped.
+//
+// All replicas may call it at the same time, while others read and write. It blocks until the
 // work is done, which takes a few reads if nothing is pending. A later call resumes interrupted work.
 // If the replica is catching up, as after a restore, Prepare waits for it until ctx is done.
 //
@@ -54,8 +57,17 @@ func Prepare(ctx context.Context, db model.DB, tables ...Any) error {
 // PrepareWith is Prepare with options.
 func PrepareWith(ctx context.Context, db model.DB, opts PrepareOptions, tables ...Any) error {
 	p := preparation{db: db, opts: opts}
+	cores := make([]*core, len(tables))
+	for i, table := range tables {
+		cores[i] = table.untyped()
+		cores[i].stores.of(db).attempted.Store(true)
+	}
+	return p.run(ctx, cores)
+}
+
+func (p *preparation) run(ctx context.Context, tables []*core) error {
 	for i := 0; i < len(tables) && !mustAbandon(p.err()); i++ {
-		err := whenServing(ctx, func() error { return p.prepare(ctx, tables[i].untyped()) })
+		err := whenServing(ctx, func() error { return p.prepare(ctx, tables[i]) })
 		p.errs = append(p.errs, err)
 	}
 	if !mustAbandon(p.err()) {
@@ -63,7 +75,7 @@ func PrepareWith(ctx context.Context, db model.DB, opts PrepareOptions, tables .
 	}
 	if mustAbandon(p.err()) {
 		for _, table := range tables {
-			p.errs = append(p.errs, table.untyped().abandon(ctx, db, p.abandons))
+			p.errs = append(p.errs, table.abandon(ctx, p.db, p.abandons))
 		}
 	}
 	return p.err()
@@ -88,10 +100,13 @@ func whenServing(ctx context.Context, step func() error) error {
 	}
 }
 
-// preparation is one call of Prepare.
+// preparation is one call of Prepare, or a first use.
 type preparation struct {
 	db   model.DB
 	opts PrepareOptions
+	// firstUse is set if the program has not asked for the work. It then creates no table and no index that was
+	// dropped, and compares only the first rows.
+	firstUse bool
 	// staged has the new indexes that have all rows, but that no query can use yet.
 	staged []*builder
 	// errs has the results of the tables so far.
@@ -119,7 +134,9 @@ func (p *preparation) reporter(t *core, step string) func(int) {
 func (p *preparation) prepare(ctx context.Context, t *core) error {
 	// A program without the right to write must start all the same, and admit reports other causes.
 	_ = t.purgeDropped(ctx, p.db)
-	if err := t.admit(ctx, p.db); err != nil {
+	if err := p.admit(ctx, t); err == errNoTable {
+		return nil
+	} else if err != nil {
 		return err
 	}
 	if err := p.migrate(ctx, t); err != nil {
@@ -180,19 +197,22 @@ func (p *preparation) migrate(ctx context.Context, t *core) error {
 // build stages a new index, or brings another up to date.
 func (p *preparation) build(ctx context.Context, t *core, x *index) error {
 	b := &builder{table: t, index: x, db: p.db, progress: p.reporter(t, "index "+x.name), keepsPending: true}
+	b.firstUse = p.firstUse
 	r, err := b.start(ctx)
-	if err != nil {
+	if err != nil || !r.Maintained() {
 		return err
 	}
-	if isUnfinished(r) {
-		if err := b.stage(ctx); err != nil {
+	if !isUnfinished(r) {
+		if err := b.resume(ctx, r); err != nil {
 			return err
 		}
-		p.staged = append(p.staged, b)
-	} else if err := b.resume(ctx, r); err != nil {
+		return p.compareBuilt(ctx, b)
+	}
+	if err := b.stage(ctx); err != nil {
 		return err
 	}
-	return txn.Read(ctx, p.db, func(tx *txn.Tx) error { return t.checkSample(inTx{tx}, x, b.keys()) })
+	p.staged = append(p.staged, b)
+	return nil
 }
 
 // publish lets queries use the staged indexes.
@@ -209,15 +229,24 @@ func (p *preparation) publish(ctx context.Context) error {
 			return err
 		}
 	}
+	published := p.staged
 	p.staged = nil
+	for _, b := range published {
+		if err := p.compareBuilt(ctx, b); err != nil {
+			return err
+		}
+	}
 	return nil
 }
 
-// admit registers the table for Prepare.
-func (t *core) admit(ctx context.Context, db model.DB) error {
+// register records a table's kinds and declarations, or fails if the program can't read its rows.
+func (p *preparation) register(ctx context.Context, t *core) error {
 	var checked bool
-	err := maintain(ctx, db, func(tx *txn.Tx) error {
+	err := maintain(ctx, p.db, func(tx *txn.Tx) error {
 		checked = false
+		if err := p.checkExists(tx, t); err != nil {
+			return err
+		}
 		c, err := t.openCatalog(tx)
 		if err != nil {
 			return err
@@ -225,9 +254,6 @@ func (t *core) admit(ctx context.Context, db model.DB) error {
 		converts, err := t.mustConvert(inTx{tx})
 		if err == nil && !converts {
 			_, err = t.admitKinds(tx, c)
-		}
-		if err == nil {
-			err = t.checkIndexes(tx)
 		}
 		if err != nil {
 			return err
@@ -237,35 +263,9 @@ func (t *core) admit(ctx context.Context, db model.DB) error {
 	})
 	if err != nil && checked {
 		// A program without the right or the space to write must start all the same. Its first put records its kinds.
-		return maintain(ctx, db, t.allowMarks)
+		return maintain(ctx, p.db, t.allowMarks)
 	}
 	return err
-}
-
-// checkIndexes fails if a declaration contradicts an index that writers maintain. It comes before all work, because a
-// version that is refused must not leave a migration, another index or its own entries behind.
-func (t *core) checkIndexes(tx *txn.Tx) error {
-	c, err := t.readCatalog(inTx{tx})
-	if err != nil {
-		return err
-	}
-	pending, err := t.pendingMigrations(inTx{tx})
-	if err != nil {
-		return err
-	}
-	for _, x := range t.declaredIndexes() {
-		r := c.Indexes[x.name]
-		if !r.Maintained() {
-			continue
-		}
-		if err := t.checkDefinition(x, r); err != nil {
-			return err
-		}
-		if err := t.checkSample(inTx{tx}.untracked(), x, t.indexKeys(x.name, r), pending...); err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 // allowMarks records the table's declarations, and lets programs write that lack an index which release 0.3 has

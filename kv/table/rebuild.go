@@ -43,12 +43,25 @@ func (b *builder) rebuild(ctx context.Context) error {
 	if r.Built() && r.Definition == b.index.Definition {
 		err = b.markWrongRows(ctx)
 	} else {
-		_, err = t.drop(ctx, b.db, func(index string, _ indexRecord) bool { return index == b.index.name })
+		_, err = t.drop(ctx, b.db, func(index string, r indexRecord) bool {
+			return index == b.index.name && !isDropped(r)
+		})
 	}
 	if err != nil {
 		return err
 	}
 	return b.build(ctx)
+}
+
+// forgetComparisons makes every build compare the index again, because its entries now follow this one's function.
+func (b *builder) forgetComparisons(ctx context.Context) error {
+	return maintain(ctx, b.db, func(tx *txn.Tx) error {
+		_, found, err := inTx{tx}.get(b.keys().Compared())
+		if found {
+			tx.Delete(b.keys().Compared())
+		}
+		return err
+	})
 }
 
 // forEach calls visit with each key under prefix, without the prefix, in batches that may be repeated.
@@ -111,6 +124,9 @@ func (b *builder) rehearse(ctx context.Context, r indexRecord) error {
 // markWrongRows makes the rows pending whose entries are wrong, and deletes the keys that belong to no row.
 func (b *builder) markWrongRows(ctx context.Context) error {
 	if err := b.forEach(ctx, b.table.rows, b.markIfWrong); err != nil {
+		return err
+	}
+	if err := b.forgetComparisons(ctx); err != nil {
 		return err
 	}
 	if err := b.forEach(ctx, b.keys().References(), b.unlistIfMissing); err != nil {

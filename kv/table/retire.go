@@ -23,8 +23,9 @@ type retirement struct {
 }
 
 // RetireIndex declares that no running program queries an index any more, in any version up to the given
-// one, and returns t. An index without a [Secondary.Version] has version 1. [Prepare] then deletes those
-// versions, unless this program declares them. To use the name again, declare a higher version.
+// one, and returns t. An index without a [Secondary.Version] has version 1. The table's first use or
+// [Prepare] then deletes those versions, unless this program declares them. To use the name again, declare a higher
+// version.
 //
 // RetireIndex panics if the name is invalid, or version is below 1.
 func (t *Table[K, V]) RetireIndex(name string, version int) *Table[K, V] {
@@ -60,11 +61,20 @@ func (t *core) isRetired(index string) bool {
 	return covered && findIndex(t.indexes, index) == nil
 }
 
+// retiresAny reports whether this program retires an index.
+func (t *core) retiresAny() bool {
+	t.mu.RLock()
+	defer t.mu.RUnlock()
+	return len(t.retired) > 0
+}
+
 // mayDrop reports whether dropRetired may drop one of a catalog's indexes.
 func (t *core) mayDrop(c catalog, undeclared bool) bool {
 	for name, r := range c.Indexes {
-		unwanted := t.isRetired(name) || (undeclared && findIndex(t.declaredIndexes(), name) == nil)
-		if unwanted && !isDropped(r) {
+		if t.isRetired(name) && !isUnwanted(r) {
+			return true
+		}
+		if undeclared && findIndex(t.declaredIndexes(), name) == nil && !isDropped(r) {
 			return true
 		}
 	}
@@ -83,10 +93,11 @@ func (t *core) dropRetired(ctx context.Context, db model.DB, undeclared bool) er
 			return err
 		}
 	}
-	_, err := t.drop(ctx, db, func(index string, r indexRecord) bool {
-		return t.isRetired(index) || (undeclared && isDropped(r)) // The keys of a dropped one may remain.
-	})
-	return err
+	_, err := t.drop(ctx, db, func(index string, _ indexRecord) bool { return t.isRetired(index) })
+	if err != nil || !undeclared {
+		return err
+	}
+	return t.purgeDropped(ctx, db)
 }
 
 // dropUndeclared drops the indexes that this program lacks, but only once for each set of declared indexes.
@@ -109,7 +120,7 @@ func (t *core) dropUndeclared(tx *txn.Tx) (dropped bool, _ error) {
 	for name, r := range c.Indexes {
 		if findIndex(declared, name) == nil && !isDropped(r) {
 			dropped = true
-			c = c.With(name, indexRecord{State: tablecatalog.Unbuilt, Generation: r.Generation})
+			c = c.With(name, unwanted(r))
 		}
 	}
 	t.writeCatalog(tx, c)

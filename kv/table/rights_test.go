@@ -43,7 +43,7 @@ func TestRightsOnOneIndexSufficeToQueryIt(t *testing.T) {
 		require.NoError(t, users.On(cluster.Store(0)).Put(ctx, "ann", user{Email: "Ann@x", City: "Oslo"}))
 		db := clientWithRules(t, cluster, "read kv:users/catalog", "read kv:users/row/*", "read kv:users/index/email/*")
 
-		// Each query has its own declaration, because only the first one compares a sample.
+		// Each query has its own declaration, because only the first one compares the index.
 		query := func() table.Query[string, string, user] {
 			return table.UniqueIndex(newUsers(), "email", email).Where("Ann@x")
 		}

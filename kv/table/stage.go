@@ -22,6 +22,15 @@ func isUnfinished(r indexRecord) bool { return r.Maintained() && !r.Built() && !
 // isDropped reports whether nothing needs an index's entries. With Rebuild, it waits for its program after a restore.
 func isDropped(r indexRecord) bool { return r.State == tablecatalog.Unbuilt && !r.Rebuild }
 
+// isUnwanted reports whether a program has dropped or retired an index. One that has generation 0 was never built, and
+// an abandoned one only lacked space.
+func isUnwanted(r indexRecord) bool { return isDropped(r) && r.Generation > 0 && !r.Abandoned() }
+
+// unwanted returns the record of an index that a program drops or retires.
+func unwanted(r indexRecord) indexRecord {
+	return indexRecord{State: tablecatalog.Unbuilt, Generation: max(r.Generation, 1)}
+}
+
 // isFirstBuild reports whether no build of an index has completed before the one with this record and progress.
 func isFirstBuild(r indexRecord, at progress) bool { return r.Generation == 1 || at.First }
 
@@ -98,6 +107,11 @@ func (t *core) abandon(ctx context.Context, db model.DB, selected func(*index, i
 
 // purgeDropped deletes the remaining keys of the indexes that any program has dropped.
 func (t *core) purgeDropped(ctx context.Context, db model.DB) error {
-	_, err := t.drop(ctx, db, func(_ string, r indexRecord) bool { return isDropped(r) && r.Generation > 0 })
+	c, err := t.readAnyCatalog(&snapshot{ctx: ctx, db: db})
+	for name, r := range c.Indexes {
+		if err == nil && isDropped(r) && r.Generation > 0 {
+			err = t.purge(ctx, db, name, r.Generation)
+		}
+	}
 	return err
 }

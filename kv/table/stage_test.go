@@ -37,7 +37,7 @@ func (u upgrade) requireUnchanged(t *testing.T, db kv.DB) {
 	t.Helper()
 	require.Equal(t, u.indexKeys, dump(t, db, "users/index/"))
 	require.NoError(t, u.byCity.Verify(t.Context(), db))
-	require.ErrorIs(t, u.byEmail.Verify(t.Context(), db), table.ErrNotBuilt)
+	require.Contains(t, dump(t, db, "users/catalog")["users/catalog"], `"email":{"state":"unbuilt"`)
 }
 
 // refuseWrite returns a store that refuses the first write under a prefix.
@@ -139,7 +139,8 @@ func TestAPausedBuilderCompletesNoLaterBuild(t *testing.T) {
 		}}
 		require.ErrorIs(t, table.Prepare(ctx, paused, u.next), table.ErrNotBuilt)
 		require.ErrorIs(t, unique.Verify(ctx, store), table.ErrNotBuilt)
-		require.ErrorContains(t, unique.Verify(ctx, store), "its build has not completed", "it is not removed either")
+		require.Contains(t, dump(t, store, "users/catalog")["users/catalog"], `"all":{"state":"building"`,
+			"it is not removed either")
 	})
 }
 

@@ -30,7 +30,7 @@ func (t *core) enforceUnique(tx *txn.Tx, x *index, change *entryChange) error {
 		}
 	}
 	if r.Built() {
-		if drift := t.checkSample(from, x, change.keys); drift != nil {
+		if drift := t.checkCompared(from, x, r); drift != nil {
 			return errors.Join(from.confirm(), t.checkRows(from, x, change.rowKey, added, nil))
 		}
 	}

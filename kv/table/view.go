@@ -33,9 +33,7 @@ func (t *core) openIndex(from source, x *index) (indexRecord, error) {
 	case restarted:
 		return t.openIndex(from, x)
 	case r.Built():
-		return r, t.checkSample(from.untracked(), x, t.indexKeys(x.name, r))
-	case r.State == tablecatalog.Building:
-		return r, t.unfinishedError(from, x, r)
+		return r, t.checkCompared(from.untracked(), x, r)
 	case !recorded:
 		// The first write of a new table records its indexes. Until then, generation 0 has no entries.
 		if empty, err := isEmpty(from, t.rows); empty || err != nil {
@@ -46,7 +44,10 @@ func (t *core) openIndex(from source, x *index) (indexRecord, error) {
 			return t.openIndex(from, x)
 		}
 	}
-	return r, t.indexError(x.name, ErrNotBuilt, "it was dropped, or the table had rows before it; call Prepare")
+	if err := t.awaitIndex(from, x, r); err != nil {
+		return r, err
+	}
+	return t.openIndex(from, x)
 }
 
 // view is a range of rows or of index entries, as a query sees it.

@@ -56,6 +56,9 @@ func (l Layout) Progress() []byte { return []byte(l.Prefix + "scan") }
 // ReleasedProgress holds the position of a build by release 0.3.
 func (l Layout) ReleasedProgress() []byte { return []byte(l.Prefix + "build") }
 
+// Compared lists the builds of programs that have compared the index with the rows.
+func (l Layout) Compared() []byte { return []byte(l.Prefix + "compared") }
+
 // Guard makes the writers conflict that enforce an unbuilt unique index. Each write puts it while the index is Invalid.
 func (l Layout) Guard() []byte { return []byte(l.Prefix + "guard") }
 

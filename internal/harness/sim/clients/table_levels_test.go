@@ -136,7 +136,7 @@ func (w *levels) read(a *actor, p people, db model.DB) {
 	lost := levelName == "AtLeastRevision" && w.history.isLost(read.oldest)
 	// Tables take other paths for a wrapper, so only some reads have one.
 	if read.level.OfReplica() && a.random.IntN(2) == 0 {
-		db = weakReader{DB: db, actor: a, slow: a.random.IntN(2) == 0}
+		db = weakReader{DB: db, ctx: ctx, actor: a, slow: a.random.IntN(2) == 0}
 	}
 	_, servedBefore := localRevision(store)
 	f, err := w.ask(ctx, a, db, p, &read)
@@ -257,6 +257,8 @@ func localRevision(store *kv.Store) (_ model.Revision, serves bool) {
 // Grant. If it is slow, the store changes between the requests of one read.
 type weakReader struct {
 	model.DB
+	// ctx is that of the read.
+	ctx   context.Context
 	actor *actor
 	slow  bool
 }
@@ -279,15 +281,24 @@ func (db weakReader) Range(ctx context.Context, opts model.RangeOptions) (model.
 
 func (db weakReader) Txn(ctx context.Context, txn model.Txn) (model.TxnResult, error) {
 	defer db.delay()
-	if !txn.ReadOnly() {
+	if !txn.ReadOnly() && db.isOwn(ctx) {
 		db.actor.failf("a weak read of %s has tried to write", db.actor.name)
 	}
 	return db.DB.Txn(ctx, txn)
 }
 
 func (db weakReader) Grant(ctx context.Context, ttl time.Duration) (model.LeaseID, error) {
-	db.actor.failf("a weak read of %s has asked for a lease", db.actor.name)
+	if db.isOwn(ctx) {
+		db.actor.failf("a weak read of %s has asked for a lease", db.actor.name)
+	}
 	return db.DB.Grant(ctx, ttl)
+}
+
+// isOwn reports whether a request is the read's. Those of a table that prepares itself don't have its deadline.
+func (db weakReader) isOwn(ctx context.Context) bool {
+	own, _ := db.ctx.Deadline()
+	deadline, _ := ctx.Deadline()
+	return deadline.Equal(own)
 }
 
 // loadAndRead replaces all rows as a program without indexes, and reads while they are pending. That lasts only until

@@ -1,0 +1,307 @@
+package table
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync/atomic"
+
+	"github.com/ledgerkv/ledgerkv/kv/model"
+)
+
+// A changed index function would go unnoticed by counts, by uniqueness checks and by queries that find nothing. So each
+// build of a program compares the values that an index lists for each row with those that it computes. Duplicates,
+// pending rows and rows without values are no mismatch, because another version may have left them before a rollback.
+
+const (
+	// smallTableRows is the size up to which each process compares a table. A record would cost more than it saves.
+	smallTableRows = 256
+	// comparedPerBatch is the most rows that are compared at one revision.
+	comparedPerBatch = 1000
+	// awaitedRows is how many rows are compared before a call may use the index.
+	awaitedRows = 10_000
+	// comparedPerRecord is the most rows whose comparison a crash can waste.
+	comparedPerRecord = 100_000
+	// maxComparing limits the comparisons of a table that run in the background, in all stores together.
+	maxComparing = 4
+)
+
+// errNotComparable ends a comparison whose index the store no longer has, or has only in an uncommitted transaction.
+var errNotComparable = errors.New("table: the index has changed during its comparison")
+
+// comparison is what a process knows about one generation of an index in one store.
+type comparison struct {
+	// at is nil until the stored record has been read. It never passes a row that differs.
+	at atomic.Pointer[progress]
+	// differs is set while the rows that follow at have a mismatch.
+	differs atomic.Bool
+	// turn has an element while a batch is compared, so that concurrent callers share the work.
+	turn       chan struct{}
+	background task
+}
+
+// comparer advances a comparison.
+type comparer struct {
+	*comparison
+	table  *core
+	index  *index
+	record indexRecord
+	db     model.DB
+	level  model.ReadLevel
+	// records is false for a read at a weak level, which must not wait for a write.
+	records  bool
+	progress func(rows int)
+}
+
+// checkCompared fails if an index that is built differs from the table's rows. It waits for awaitedRows, and leaves
+// the others to the background.
+func (t *core) checkCompared(from source, x *index, r indexRecord) error {
+	c, err := t.beginComparison(from, x, r)
+	if c == nil {
+		return err
+	}
+	ctx, _ := from.store()
+	if err := c.advance(ctx, false); err != nil {
+		return err
+	}
+	c.continueInBackground(ctx)
+	return nil
+}
+
+// beginComparison returns nil if no rows remain to be compared, which it does itself in a small table.
+func (t *core) beginComparison(from source, x *index, r indexRecord) (*comparer, error) {
+	keys := t.indexKeys(x.name, r)
+	known := t.stateAt(from).comparisonOf(keys)
+	at := known.at.Load()
+	if at != nil && t.hasCompared(*at) {
+		return nil, nil
+	}
+	if at == nil {
+		done, err := t.compareAtOnce(from, x, keys, known)
+		if done || err != nil {
+			return nil, err
+		}
+	}
+	c := &comparer{comparison: known, table: t, index: x, record: r, records: !from.level().OfReplica()}
+	_, c.db = from.store()
+	if mayBeStale(from) {
+		revision, err := from.at()
+		if err != nil {
+			return nil, err
+		}
+		c.level = model.AtLeastRevision(revision) // A client's next read could reach a replica without the index.
+	}
+	return c, nil
+}
+
+// hasCompared reports whether a comparison has reached its end.
+func (t *core) hasCompared(at progress) bool {
+	return at.Done || (t.options.SkipFullComparison && at.Rows >= awaitedRows)
+}
+
+// compareAtOnce makes the comparisons that have no record, and reports whether this is one.
+func (t *core) compareAtOnce(from source, x *index, keys indexKeys, known *comparison) (done bool, _ error) {
+	denied, err := t.referencesDenied(from, keys)
+	if err != nil {
+		return false, err
+	}
+	var at progress
+	if denied {
+		err = compareEntries(from, x, keys)
+	} else {
+		var rows int
+		rows, err = from.count(startingAt(t.rows, nil, smallTableRows+1))
+		if err != nil || rows == 0 || rows > smallTableRows {
+			return rows == 0, err // An empty table proves nothing, so the next call looks again.
+		}
+		for !at.Done && err == nil {
+			at, err = t.compareBatch(from, x, keys, at, smallTableRows)
+		}
+	}
+	if err == nil {
+		known.at.Store(&progress{Done: true})
+	}
+	return true, err
+}
+
+// advance compares all rows, or only awaitedRows and a mismatch that is known beyond those.
+func (c *comparer) advance(ctx context.Context, all bool) error {
+	for c.mustAdvance(all) {
+		select {
+		case c.turn <- struct{}{}:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+		before, after, err := c.step(ctx, all)
+		switch {
+		case err == errNotComparable:
+			return nil
+		case errors.Is(err, model.ErrCompacted): // The next step has a newer revision.
+			continue
+		case err != nil:
+			return err
+		}
+		if c.progress != nil && after.Rows > before.Rows {
+			c.progress(after.Rows)
+		}
+		if c.records && isWorthRecording(before, after) {
+			// A program without the right or the space to write compares the rows again at its next start.
+			_ = c.writeRecord(ctx, after)
+		}
+	}
+	return nil
+}
+
+func (c *comparer) mustAdvance(all bool) bool {
+	switch at := c.at.Load(); {
+	case at == nil:
+		return true
+	case c.table.hasCompared(*at):
+		return false
+	default:
+		return all || at.Rows < awaitedRows || c.differs.Load()
+	}
+}
+
+func isWorthRecording(before, after progress) bool {
+	switch {
+	case before.Done != after.Done, before.Rows < awaitedRows && after.Rows >= awaitedRows:
+		return true
+	default:
+		return before.Rows/comparedPerRecord != after.Rows/comparedPerRecord
+	}
+}
+
+// step reads the stored record, or compares the next batch. It gives up the turn, which the caller must hold.
+func (c *comparer) step(ctx context.Context, all bool) (before, after progress, err error) {
+	defer func() { <-c.turn }()
+	if !c.mustAdvance(all) { // Another caller has done the work.
+		return before, before, nil
+	}
+	// A caller's transaction would not do, because its own writes hide rows, and it may never commit.
+	from := &snapshot{ctx: ctx, db: c.db, asked: c.level}
+	if err := c.checkIndex(from); err != nil {
+		return before, before, err
+	}
+	if c.at.Load() == nil {
+		stored, err := c.readRecord(from)
+		if err == nil {
+			c.at.Store(&stored)
+		}
+		return stored, stored, err
+	}
+	before = *c.at.Load()
+	size := comparedPerBatch
+	if before.Rows < awaitedRows {
+		size = min(size, awaitedRows-before.Rows)
+	}
+	after, err = c.table.compareBatch(from, c.index, c.keys(), before, size)
+	if errors.Is(err, ErrIndexMismatch) {
+		c.differs.Store(true)
+	}
+	if err != nil {
+		return before, before, err
+	}
+	c.at.Store(&after)
+	c.differs.Store(false)
+	return before, after, nil
+}
+
+func (c *comparer) keys() indexKeys { return c.table.indexKeys(c.index.name, c.record) }
+
+// checkIndex fails unless the source has the generation that is being compared.
+func (c *comparer) checkIndex(from source) error {
+	stored, err := c.table.readAnyCatalog(from)
+	if err != nil {
+		return err
+	}
+	r := stored.Indexes[c.index.name]
+	if !r.Built() || r.Generation != c.record.Generation || r.Compact != c.record.Compact {
+		return errNotComparable
+	}
+	return nil
+}
+
+// continueInBackground compares the remaining rows, unless the table has too many such runs. A later call begins
+// the run then, or after a failure. It also meets the mismatch that a run has found.
+func (c *comparer) continueInBackground(ctx context.Context) {
+	running := &c.table.comparing
+	if c.at.Load() == nil || !c.mustAdvance(true) || running.Load() >= maxComparing {
+		return
+	}
+	c.background.start(ctx, c.db, func(ctx context.Context) error {
+		defer running.Add(-1)
+		if running.Add(1) > maxComparing {
+			return nil
+		}
+		return c.advance(ctx, true)
+	})
+}
+
+// compareBatch compares up to size rows that follow a position with their references, and returns the next position.
+func (t *core) compareBatch(from source, x *index, keys indexKeys, at progress, size int) (progress, error) {
+	rows := map[string]model.Item{}
+	limit := batchLimit{size: size}
+	var references model.RangeOptions
+	at.Done = true
+	for row, err := range each(from, startingAt(t.rows, at.Next, size+1)) {
+		if err != nil {
+			return at, err
+		}
+		if limit.reached() {
+			at.Done = false
+			break
+		}
+		limit.add(len(row.Value))
+		rowKey := t.rowKey(row.Key)
+		if len(rows) == 0 {
+			references.From = bound(keys.ReferenceKey(rowKey))
+		}
+		rows[string(rowKey)] = row
+		at.pass(rowKey)
+	}
+	if len(rows) == 0 {
+		return at, nil
+	}
+	lastKey := at.Next[:len(at.Next)-1]
+	references.To = bound(successor(keys.ReferenceKey(lastKey)))
+	var differing []model.Item
+	for reference, err := range each(from, references) {
+		if err != nil {
+			return at, err
+		}
+		row, found := rows[string(keys.RowOfReference(reference.Key))]
+		// Another goroutine of the transaction may have written the row since it was read.
+		if found && t.differs(x, keys, row, reference) && !wrote(from, row.Key) {
+			differing = append(differing, row)
+		}
+	}
+	return at, t.checkRewritten(from, x, differing)
+}
+
+// differs reports whether a reference lists other values than its row has.
+func (t *core) differs(x *index, keys indexKeys, row, reference model.Item) bool {
+	listed, indexed := keys.Listed(reference)
+	if !indexed {
+		return false
+	}
+	values, err := t.valuesOfRow(x, row)
+	return err == nil && !slices.Equal(values, listed.Values)
+}
+
+// checkRewritten fails unless a pending migration rewrites each of the rows, which replaces its entries too.
+func (t *core) checkRewritten(from source, x *index, differing []model.Item) error {
+	if len(differing) == 0 {
+		return nil
+	}
+	pending, err := t.pendingMigrations(from)
+	if err != nil {
+		return err
+	}
+	for _, row := range differing {
+		if !t.mayRewrite(pending, row) {
+			return t.mismatchError(x, row.Key)
+		}
+	}
+	return nil
+}
