@@ -3,8 +3,8 @@ package table
 import (
 	"maps"
 	"slices"
-	"strings"
 
+	"github.com/ledgerkv/ledgerkv/internal/table/tablecatalog"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/kv/txn"
 )
@@ -18,15 +18,12 @@ import (
 func (t *core) lacksFields(c catalog) bool {
 	own := t.fields()
 	for path, kinds := range c.Fields {
-		if isFieldPath(path) && own.Lacks(path, kinds) {
+		if !tablecatalog.IsRecord(path) && own.Lacks(path, kinds) {
 			return true
 		}
 	}
 	return false
 }
-
-// isFieldPath reports whether a key of the catalog's Fields describes the rows. The others begin with "#".
-func isFieldPath(key string) bool { return !strings.HasPrefix(key, "#") }
 
 // withStoredFields returns the bytes that a put stores: data, and the fields of the live row that V lacks.
 func (t *core) withStoredFields(tx *txn.Tx, c catalog, storeKey, data []byte) ([]byte, error) {
@@ -65,7 +62,7 @@ func (t *core) forgetErased(tx *txn.Tx) error {
 	fields := maps.Clone(c.Fields)
 	for path, kinds := range c.Fields {
 		erased := own[path] == nil || own.Lacks(path, kinds)
-		if isFieldPath(path) && erased {
+		if !tablecatalog.IsRecord(path) && erased {
 			fields[path] = append([]string{}, own[path]...) // The path stays, to show that a version has had it.
 		}
 	}

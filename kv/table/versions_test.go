@@ -313,3 +313,17 @@ func TestFieldsOfAKeyCannotChangePlaces(t *testing.T) {
 		})
 	}
 }
+
+func TestAPutKeepsAFieldWhoseNameLooksLikeARecord(t *testing.T) {
+	type withText struct {
+		ID   int
+		Text string `json:"#text" msgpack:"#text"`
+	}
+	onEachCodec(t, func(t *testing.T, ctx context.Context, store *kv.Store, codec table.Codec) {
+		require.NoError(t, purses[withText](codec).On(store).Put(ctx, 1, withText{1, "kept"}))
+		require.NoError(t, purses[barePurse](codec).On(store).Put(ctx, 1, barePurse{2}))
+		got, err := purses[withText](codec).On(store).Get(ctx, 1)
+		require.NoError(t, err)
+		require.Equal(t, withText{2, "kept"}, got)
+	})
+}
