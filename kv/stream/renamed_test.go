@@ -68,6 +68,7 @@ func TestDecodeFailsOnlyForARenamedField(t *testing.T) {
 		require.ErrorContains(t, decodeAs[in[*renamedPayout]](t, codec, in[payout]{old}), problem)
 		require.ErrorContains(t, decodeAs[[]renamedPayout](t, codec, []payout{{}, old}), problem)
 		require.ErrorContains(t, decodeAs[map[string]renamedPayout](t, codec, map[string]payout{"a": old}), problem)
+		require.ErrorContains(t, decodeAs[struct{ Cents *int }](t, codec, struct{ Amount *int }{new(0)}), problem)
 
 		require.NoError(t, decodeAs[taggedPayout](t, codec, old))
 		require.NoError(t, decodeAs[replacedPayout](t, codec, old))

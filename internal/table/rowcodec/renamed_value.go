@@ -60,17 +60,28 @@ func (p *plan) checkRenamedStruct(stored *node) error {
 		}
 	}
 	for _, dropped := range p.dropped(stored) {
-		// An empty field reads the same under any name.
-		if !p.format.holdsValue(dropped, nil) || (p.format == msgpackFormat && p.repeatsKnown(stored, dropped)) {
+		if p.format == msgpackFormat && p.repeatsKnown(stored, dropped) {
 			continue
 		}
 		for _, f := range p.missing(stored) {
-			if !f.omitEmpty && !f.behindPointer {
+			if !f.omitEmpty && !f.behindPointer && !f.plan.readsAsZero(dropped) {
 				return errors.New(Rename{in: p, fromName: dropped.name, toField: f.goName}.String())
 			}
 		}
 	}
 	return nil
+}
+
+// readsAsZero reports whether a stored value is empty, so that a field of this type loses nothing by missing it.
+func (p *plan) readsAsZero(stored *node) bool {
+	if p.format.holdsValue(stored, nil) {
+		return false
+	}
+	// A pointer to zero differs from nil, and so does a map whose values are zero.
+	value := p.zero()
+	_, err := p.decode(p.format.write(stored), value)
+	isCollection := p.form == formList || p.form == formMap || p.form == formBytes
+	return err != nil || value.IsZero() || (isCollection && value.Len() == 0) || p.form == formTime
 }
 
 // checkRenamedCustom compares a stored struct with what its methods write for it, because only they know its names.
