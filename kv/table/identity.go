@@ -7,6 +7,8 @@ import (
 	"io"
 	"os"
 	"sync"
+
+	"github.com/ledgerkv/ledgerkv/internal/base/fs"
 )
 
 // buildID identifies the code of this program, because Go functions can't be compared. It is a hash of the executable.
@@ -32,12 +34,12 @@ func hashExecutable() ([]byte, error) {
 
 func openExecutable() (*os.File, error) {
 	// This is the running file even if a deployment has put another at its path.
-	if file, err := os.Open("/proc/self/exe"); err == nil {
+	if file, err := fs.OpenFile("/proc/self/exe", os.O_RDONLY); err == nil {
 		return file, nil
 	}
 	path, err := os.Executable()
 	if err != nil {
 		return nil, err
 	}
-	return os.Open(path)
+	return fs.OpenFile(path, os.O_RDONLY)
 }
