@@ -29,9 +29,9 @@
 //
 // # Indexes and migrations
 //
-// A write updates the row and its index entries in one transaction. Call [Prepare] when your program
-// starts: it builds new indexes and runs the migrations of [Table.Migrate]. Programs with different
-// fields and indexes can use a table at the same time.
+// A write updates the row and its index entries in one transaction. At its first use of a store, a table
+// runs the migrations of [Table.Migrate] and builds new indexes. [Prepare] does that early. Programs
+// with different fields and indexes can use a table at the same time.
 //
 // A table's keys in the store start with its name and a slash. Write them only through the table.
 //
