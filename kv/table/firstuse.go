@@ -64,11 +64,23 @@ func (t *core) prepareSoon(ctx context.Context, db model.DB, c catalog) {
 }
 
 // prepareAfter is prepareSoon for a write. It waits for the commit, with which the work would conflict.
+//
+// The work also records the writer's version, with which the next one is compared. A put that adds no field doesn't do
+// that itself, because it must be able to replace a row in a full store.
 func (t *core) prepareAfter(tx *txn.Tx, c catalog) {
-	if t.hasIndexWork(c) && !t.stateAt(inTx{tx}).attempted.Load() {
-		ctx, db := inTx{tx}.store()
-		tx.OnCommit(func(model.Revision) { t.prepareSoon(ctx, db, c) })
+	if c.IsLast(t.version().Version) && !t.hasIndexWork(c) {
+		return
 	}
+	state := t.stateAt(inTx{tx})
+	if state.attempted.Load() {
+		return
+	}
+	ctx, db := inTx{tx}.store()
+	tx.OnCommit(func(model.Revision) {
+		if !state.attempted.Load() {
+			t.startPreparing(ctx, db)
+		}
+	})
 }
 
 // hasIndexWork reports whether a table that exists lacks a declared index, or still has a retired one.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -325,5 +326,25 @@ func TestAPutKeepsAFieldWhoseNameLooksLikeARecord(t *testing.T) {
 		got, err := purses[withText](codec).On(store).Get(ctx, 1)
 		require.NoError(t, err)
 		require.Equal(t, withText{2, "kept"}, got)
+	})
+}
+
+func TestAWriterThatNeverCallsPrepareBecomesTheLastVersion(t *testing.T) {
+	type (
+		debt     struct{ Debtor, Creditor string }
+		permuted struct{ Creditor, Debtor string }
+	)
+	onStore(t, func(t *testing.T, ctx context.Context, store *kv.Store) {
+		starts[purse](t, store, nil)
+		starts[barePurse](t, store, nil)
+		require.NoError(t, purses[purse](nil).On(store).Put(ctx, 1, purse{1, 500}))
+		time.Sleep(time.Second)
+		isRefused[renamedPurse](t, store, nil)
+
+		require.NoError(t, table.New[debt, int]("debts").On(store).Put(ctx, debt{"a", "b"}, 1))
+		forgetVersions(t, store, "debts")
+		require.NoError(t, table.New[debt, int]("debts").On(store).Put(ctx, debt{"a", "b"}, 2))
+		time.Sleep(time.Second)
+		require.ErrorIs(t, table.Prepare(ctx, store, table.New[permuted, int]("debts")), table.ErrEncodingMismatch)
 	})
 }
