@@ -115,6 +115,13 @@ type progress struct {
 	Failure string `msgpack:"failure,omitempty"`
 	// Checked is like Next, for the rehearsal of a conversion.
 	Checked []byte `msgpack:"checked,omitempty"`
+	// Begun is set once other programs have been told of a migration. Added has the fields that came with it.
+	Begun bool     `msgpack:"begun,omitempty"`
+	Added []string `msgpack:"added,omitempty"`
+	// Earlier identifies the other builds, and versions of the row's type, that the table had had by then.
+	Earlier []string `msgpack:"earlier,omitempty"`
+	// Finished is the revision after the one that a migration's last batch has read.
+	Finished model.Revision `msgpack:"finished,omitempty"`
 }
 
 var progressCodec = rowcodec.Msgpack(reflect.TypeFor[progress]())
@@ -122,6 +129,12 @@ var progressCodec = rowcodec.Msgpack(reflect.TypeFor[progress]())
 func (p *progress) pass(rowKey []byte) {
 	p.Next = successor(rowKey)
 	p.Rows++
+}
+
+// finish ends a migration.
+func (p *progress) finish(tx *txn.Tx) {
+	p.Done = true
+	p.Finished = tx.Revision() + 1
 }
 
 func readProgress(from source, key []byte) (at progress, err error) {

@@ -282,7 +282,10 @@ func (b *builder) prefetch(tx *txn.Tx, c catalog, rowKeys [][]byte) {
 func (b *builder) indexOrMark(tx *txn.Tx, r indexRecord, at progress, rowKey []byte) error {
 	change := entryChange{index: b.index.name, record: r, keys: b.table.indexKeys(b.index.name, r), rowKey: rowKey}
 	err := b.indexRow(tx, r, change)
-	if err == nil || tx.Err() != nil || !b.keepsPending || isFirstBuild(r, at) {
+	if err == nil || tx.Err() != nil || !b.keepsPending {
+		return err
+	}
+	if isFirstBuild(r, at) && !b.table.isLate(tx, join(b.table.rows, rowKey)) {
 		return err
 	}
 	if b.table.checkSize(b.index.name, change.keys, rowKey, nil) != nil { // Even its mark would be too long.

@@ -149,6 +149,7 @@ func newRecord(c catalog, x *index, state tablecatalog.State) indexRecord {
 // register returns the catalog for a write. It fails if this program can't read the stored rows.
 func (t *core) register(tx *txn.Tx) (catalog, error) {
 	c, err := t.openCatalog(tx)
+	before := c
 	if err == nil && t.needsAdmission(c) {
 		c, err = t.admitKinds(tx, c)
 	}
@@ -156,6 +157,9 @@ func (t *core) register(tx *txn.Tx) (catalog, error) {
 		return c, err
 	}
 	c, err = t.recordDeclarations(tx, c)
+	if err == nil {
+		c, err = t.announceMigrations(tx, before, c)
+	}
 	if err == nil {
 		t.prepareAfter(tx, c)
 	}
@@ -238,6 +242,7 @@ func (t *core) readEncoding(from *snapshot, written model.Revision) (below model
 		return 0, err
 	}
 	t.stateAt(from).rowsOnly.Store(false)
+	t.stateAt(from).noteUse(from.revision)
 	if !mayBeStale(from) {
 		t.prepareSoon(from.ctx, from.db, c)
 	}

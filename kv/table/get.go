@@ -13,7 +13,7 @@ import (
 
 // get returns the value of a row in a transaction.
 func (t *core) get(tx *txn.Tx, storeKey []byte) (any, error) {
-	item, found, err := t.getRow(inTx{tx}, storeKey)
+	item, found, err := t.getMigrated(inTx{tx}, storeKey)
 	if err != nil || !found {
 		return nil, t.errorOfRow(storeKey, cmp.Or(err, model.ErrNotFound))
 	}
@@ -47,15 +47,18 @@ func (t *core) getRow(from source, storeKey []byte) (model.Item, bool, error) {
 	return item, true, nil
 }
 
-// getAt is getRow outside a transaction.
+// getAt is getMigrated outside a transaction.
 func (t *core) getAt(ctx context.Context, db model.DB, level model.ReadLevel, key []byte) (model.Item, bool, error) {
-	if level == model.Linearizable {
+	if level == model.Linearizable && len(t.declaredMigrations()) == 0 {
 		return t.getLatest(ctx, db, key)
 	}
 	from := &snapshot{ctx: ctx, db: db, asked: level}
-	item, found, err := t.getRow(from, key)
+	item, found, err := t.getMigrated(from, key)
 	if restartAfter(from, err) {
-		return t.getRow(from, key)
+		return t.getMigrated(from, key)
+	}
+	for errors.Is(err, model.ErrCompacted) && from.restarts() < maxRestarts && from.restart() == nil {
+		item, found, err = t.getMigrated(from, key)
 	}
 	return item, found, err
 }

@@ -279,11 +279,15 @@ func TestAStaleReadNeverUpdatesAnIndex(t *testing.T) {
 		}))
 		before := currentRevision(t, store)
 		requireInOslo(t, ctx, store, kv.Local, 1, false)
-		requireInOslo(t, ctx, store, kv.Local, 1, true)
 		count, err := table.Index(newUsers(), "city", city).Where("Bern").At(kv.Local).Count(ctx, store)
 		require.NoError(t, err)
 		require.Equal(t, pending, count)
 		require.Equal(t, before, currentRevision(t, store))
+
+		migrated := table.Index(newUsers().Migrate("move", moveToOslo), "city", city)
+		count, err = migrated.Where("Oslo").At(kv.Local).Count(ctx, store)
+		require.NoError(t, err)
+		require.Equal(t, 1+pending, count, "it waits for the migration, which runs in the background")
 
 		restored, byCity := parcels[int](nil, 1)
 		require.NoError(t, restored.On(store).Put(ctx, 1, parcel[int]{City: "Bern"}))
@@ -333,18 +337,21 @@ func TestAStaleReadStartsAgainIfItsRevisionIsCompacted(t *testing.T) {
 	})
 }
 
-func TestRightsOnRowsSufficeForStaleReads(t *testing.T) {
+func TestRightsOnRowsSufficeForStaleReadsWithoutAMigration(t *testing.T) {
 	onThreeNodes(t, func(t *testing.T, ctx context.Context, cluster *kvtest.Cluster) {
 		putAnn(t, cluster.Store(0), "Bern")
 		leaveBehind(t, cluster)
 		require.NoError(t, table.Prepare(ctx, cluster.Store(0), newUsers().Migrate("move", moveToOslo)))
 		db := &lagging{DB: clientWithRules(t, cluster, "read kv:users/row/*"), old: cluster.Store(2)}
 		for _, name := range []string{"transaction get", "get", "first"} {
-			for want, users := range []*table.Table[string, user]{newUsers(), newUsers().Migrate("move", moveToOslo)} {
-				n, err := userReads(ctx, db, kv.Local, table.Index(users, "city", city), users)[name]()
-				require.NoError(t, err, name)
-				require.Equal(t, want, n, name)
-			}
+			users := newUsers()
+			n, err := userReads(ctx, db, kv.Local, table.Index(users, "city", city), users)[name]()
+			require.NoError(t, err, name)
+			require.Zero(t, n, name)
+
+			users = newUsers().Migrate("move", moveToOslo)
+			_, err = userReads(ctx, db, kv.Local, table.Index(users, "city", city), users)[name]()
+			require.ErrorContains(t, err, "reading users/migration/* to tell whether rows are migrated", name)
 		}
 	})
 }

@@ -2,9 +2,11 @@ package table
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/txscope"
@@ -13,7 +15,12 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv/txn"
 )
 
-const maxMigrations = 1024
+const (
+	maxMigrations = 1024
+	// maxMigrating limits the calls of a table's migrations that are in progress. A function that gets a row of its own
+	// table migrates that row too, which would never end if rows refer to each other.
+	maxMigrating = 4096
+)
 
 type migration struct {
 	name   string
@@ -30,12 +37,17 @@ var ErrDeleteRow = errors.New("table: delete this row")
 // Migrate declares a migration, and returns t. [Prepare] runs each migration once per store, in the
 // order of the declarations.
 //
-// A migration passes over the table in key order, and calls change to modify each row. The rows keep
-// their TTLs, and the fields that V lacks. One call's result is stored for each row, even across crashes,
-// but change may be called again after a conflict, so it must have no side effects. An error stops the
-// migration, and the next Prepare resumes it. Rows that are written after the migration has passed
-// their key are not migrated. If the first write of a program finds the table empty, its migrations count
-// as done. To delete a row, return [ErrDeleteRow].
+// A migration passes over the table in key order, and calls change to modify each row. The rows keep their TTLs, and
+// the fields that V lacks. To delete a row, return [ErrDeleteRow]. An error stops the migration, and the next Prepare
+// resumes it. In an empty table, a migration counts as done.
+//
+// This program never returns a row that lacks the migration, and its own puts are never migrated. The rows that an old
+// program creates later are migrated too. A program without the migration is old if it has used the table before the
+// migration finished, or if it lacks a field that came with the migration.
+//
+// One call's result is stored for each row, even across crashes. But change may be called again after a conflict, or
+// for a reader that can't write, so it must have no side effects. It must not query t, because a query waits for the
+// pass.
 //
 // The name identifies the migration in the store, and follows the rules for index names. Migrate panics
 // if the name is invalid or taken, or if t already has 1,024 migrations.
@@ -53,7 +65,7 @@ func (t *core) addMigration(m migration) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	err := tablecatalog.CheckName(m.name)
-	if slices.ContainsFunc(t.migrations, func(other migration) bool { return other.name == m.name }) {
+	if declares(t.migrations, m.name) {
 		err = errors.New("it is declared twice")
 	} else if len(t.migrations) == maxMigrations {
 		err = fmt.Errorf("a table can have at most %d migrations", maxMigrations)
@@ -70,44 +82,7 @@ func (t *core) declaredMigrations() []migration {
 	return t.migrations
 }
 
-func (t *core) migrationKey(m migration) []byte { return []byte(t.name + "/migration/" + m.name) }
-
-// skipMigrationsIfEmpty completes the migrations of an empty table before a program's first put, as Prepare would.
-// The row already has the new form, and a later Prepare would migrate it again.
-func (t *core) skipMigrationsIfEmpty(tx *txn.Tx) error {
-	migrations := t.declaredMigrations()
-	if len(migrations) == 0 {
-		return nil
-	}
-	store := t.stateAt(inTx{tx})
-	// A put that writes the catalog may be the first since another program has dropped the table.
-	checked := store.hasWritten.Load() && !txscope.Of(tx).Buffer.Wrote(t.catalogKey)
-	if checked || hasWritten(tx, t) {
-		return nil
-	}
-	if converts, err := t.mustConvert(inTx{tx}); err != nil {
-		return err
-	} else if converts { // The conversion would take the new row for an old one.
-		return fmt.Errorf("table %s: %w: %w", t.name, ErrEncodingMismatch, errUnconverted)
-	}
-	noteWritten(tx, t)
-	tx.OnCommit(func(model.Revision) { store.hasWritten.Store(true) })
-	for _, m := range migrations {
-		at, err := readProgress(inTx{tx}.untracked(), t.migrationKey(m))
-		if err != nil {
-			return err
-		}
-		if at.Done {
-			continue
-		}
-		if empty, err := isEmpty(inTx{tx}, t.rows); !empty || err != nil {
-			return err
-		}
-		at.Done = true
-		writeProgress(tx, t.migrationKey(m), at)
-	}
-	return nil
-}
+func (t *core) migrationKey(m migration) []byte { return []byte(t.migrationsPrefix() + m.name) }
 
 // pendingMigrations returns the declared migrations that have not finished.
 func (t *core) pendingMigrations(from source) (pending []migration, _ error) {
@@ -127,74 +102,144 @@ func (t *core) pendingMigrations(from source) (pending []migration, _ error) {
 func (t *core) migrate(ctx context.Context, db model.DB, m migration, report func(rows int)) error {
 	key := t.migrationKey(m)
 	return inBatches(ctx, db, 0, func(tx *txn.Tx, limit *batchLimit) (more bool, err error) {
-		at, err := readProgress(inTx{tx}, key)
-		if err != nil || at.Done {
+		at, err := t.resumePass(tx, m)
+		if err != nil {
 			return false, err
 		}
-		if m.convert != nil && at.Rows == 0 {
-			if err := t.forgetErased(tx); err != nil {
-				return false, err
-			}
+		if at.Done {
+			return false, nil
 		}
 		at.Checked = nil
-		earlier := at.Rows
-		for item, err := range tx.Range(startingAt(t.rows, at.Next, limit.size)) {
-			if err == nil {
-				err = t.migrateRow(tx, m, item, limit)
-			}
-			// A conversion that has begun goes right up to a bad row, so that a put can replace that one.
-			stopsShort := m.convert != nil && 0 < earlier && earlier < at.Rows
-			if err != nil && stopsShort && tx.Err() == nil {
-				more = true
-				break
-			}
-			if err != nil {
-				return false, err
-			}
-			at.pass(t.rowKey(item.Key))
-			if limit.reached() {
-				more = true
-				break
-			}
+		if more, err = t.migrateBatch(tx, m, &at, limit); err != nil {
+			return false, err
 		}
-		at.Done = !more
+		if !more {
+			at.finish(tx)
+		}
 		writeProgress(tx, key, at)
 		tx.OnCommit(func(model.Revision) { report(at.Rows) })
 		return more, nil
 	})
 }
 
+// resumePass returns the position of a migration, which it begins if necessary.
+func (t *core) resumePass(tx *txn.Tx, m migration) (progress, error) {
+	at, err := readProgress(inTx{tx}, t.migrationKey(m))
+	if err != nil || at.Done {
+		return at, err
+	}
+	if !at.Begun {
+		before, err := t.openCatalog(tx)
+		if err != nil {
+			return at, err
+		}
+		if _, err := t.recordDeclarations(tx, before); err != nil {
+			return at, err
+		}
+		if err := t.beginMigrations(tx, before, t.declaredMigrations()); err != nil {
+			return at, err
+		}
+	}
+	if m.convert != nil && at.Rows == 0 {
+		if err := t.forgetErased(tx); err != nil {
+			return at, err
+		}
+	}
+	return readProgress(inTx{tx}, t.migrationKey(m))
+}
+
+// migrateBatch passes the next rows. A row that an old program has created may owe earlier migrations too.
+func (t *core) migrateBatch(tx *txn.Tx, m migration, at *progress, limit *batchLimit) (more bool, _ error) {
+	s, err := t.readMigrations(inTx{tx}.untracked())
+	if err != nil {
+		return false, err
+	}
+	declared := t.declaredMigrations()
+	due := declared[:1+slices.IndexFunc(declared, func(other migration) bool { return other.name == m.name })]
+	behind := migrationState{records: maps.Clone(s.records)}
+	behind.records[m.name] = migrationRecord{progress: progress{Done: true}}
+	var markOf relatedKeys
+	if s.marked {
+		markOf = func(row model.Item) [][]byte { return t.markKeys(row.Key) }
+	}
+	earlier := at.Rows
+	for item, err := range txscope.Of(tx).Reader.Range(startingAt(t.rows, at.Next, limit.size), markOf) {
+		var mark rowMark
+		if err == nil && s.marked {
+			mark, err = t.readMark(inTx{tx}, item)
+		}
+		if err == nil {
+			step := rowMigration{row: item, owed: s.owed(due, t.rowKey(item.Key), mark), converts: m.convert != nil}
+			step.mark = behind.paid(step.owed, t.rowKey(item.Key), mark)
+			step.late = len(mark.Owes) > 0
+			err = t.migrateRow(tx, step, limit)
+		}
+		// A conversion that has begun goes right up to a bad row, so that a put can replace that one.
+		stopsShort := m.convert != nil && 0 < earlier && earlier < at.Rows
+		if err != nil && stopsShort && tx.Err() == nil {
+			return true, nil
+		}
+		if err != nil {
+			return false, err
+		}
+		at.pass(t.rowKey(item.Key))
+		if limit.reached() {
+			return true, nil
+		}
+	}
+	return false, nil
+}
+
+// rowMigration is the work on one stored row.
+type rowMigration struct {
+	row  model.Item
+	owed []migration
+	// mark is the row's mark afterwards.
+	mark rowMark
+	// converts is set in the pass of a conversion.
+	converts bool
+	// late is set if an old program has created the row after a migration began.
+	late bool
+}
+
 // migrateRow also migrates a row that has expired, because the clock may be wrong.
-func (t *core) migrateRow(tx *txn.Tx, m migration, item model.Item, limit *batchLimit) error {
+func (t *core) migrateRow(tx *txn.Tx, step rowMigration, limit *batchLimit) error {
 	register := t.register
-	if m.convert != nil {
+	if step.converts {
 		register = t.registerConverted
 	}
 	c, err := t.readAnyCatalog(inTx{tx})
 	if err != nil {
 		return err
 	}
-	data, err := t.migrated(c, m, item)
-	limit.add(max(len(item.Value), len(data))) // A migration may make small rows large.
+	row := step.row
+	row.Value, err = t.migratedBy(c, step.owed, step.row)
+	limit.add(max(len(step.row.Value), len(row.Value))) // A migration may make small rows large.
 	if errors.Is(err, ErrDeleteRow) {
-		return t.delete(tx, item.Key)
+		return t.delete(tx, row.Key)
 	}
-	if err != nil || bytes.Equal(data, item.Value) {
+	if err := cmp.Or(err, t.checkMark(row.Key, step.mark)); err != nil {
 		return err
+	}
+	if bytes.Equal(row.Value, step.row.Value) {
+		return t.writeMark(tx, row, step.mark)
 	}
 	c, err = register(tx)
 	if err != nil {
 		return err
 	}
-	changes, err := t.planMigrated(tx, c, item, data)
+	changes, err := t.planMigrated(tx, c, step.row, row.Value, step.late)
 	if err != nil {
 		return err
 	}
-	return t.writeRow(tx, c, item.Key, data, item.Lease, changes)
+	if err := t.writeRow(tx, c, row.Key, row.Value, row.Lease, changes); err != nil {
+		return err
+	}
+	return t.writeMark(tx, row, step.mark)
 }
 
 // planMigrated is planIndexes for a migration that replaces a stored row with data. It writes nothing.
-func (t *core) planMigrated(tx *txn.Tx, c catalog, item model.Item, data []byte) ([]entryChange, error) {
+func (t *core) planMigrated(tx *txn.Tx, c catalog, item model.Item, data []byte, late bool) ([]entryChange, error) {
 	return t.planIndexes(tx, c, item.Key, data, func(tx *txn.Tx, x *index, change *entryChange) error {
 		expired, err := t.isExpired(inTx{tx}, change.rowKey, item.Lease)
 		if err != nil || expired || !change.record.Maintained() {
@@ -202,6 +247,10 @@ func (t *core) planMigrated(tx *txn.Tx, c catalog, item model.Item, data []byte)
 		}
 		// The builds that follow the migrations check the rows that have no entries.
 		_, err = t.checkEntries(tx, x, change)
+		if late && errors.Is(err, ErrDuplicate) { // Like any duplicate from an old version, it must not stop a rollout.
+			change.pending = true
+			return nil
+		}
 		return err
 	})
 }
@@ -212,6 +261,19 @@ func (t *core) mayRewrite(migrations []migration, item model.Item) bool {
 		data, err := t.migrated(catalog{}, m, item) // The catalog can only turn a change into an error.
 		return err != nil || !bytes.Equal(data, item.Value)
 	})
+}
+
+// migratedBy returns a row as several migrations leave it.
+func (t *core) migratedBy(c catalog, migrations []migration, item model.Item) (_ []byte, err error) {
+	defer t.migrating.Add(-1)
+	if t.migrating.Add(1) > maxMigrating {
+		return nil, t.errorOfRow(item.Key, fmt.Errorf("expected at most %d calls of migrations at a time; "+
+			"a migration may be getting the row that it migrates", maxMigrating))
+	}
+	for i := 0; i < len(migrations) && err == nil; i++ {
+		item.Value, err = t.migrated(c, migrations[i], item)
+	}
+	return item.Value, err
 }
 
 // migrated returns a row as a migration leaves it.

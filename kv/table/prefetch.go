@@ -116,6 +116,9 @@ func (t *core) planWrite(plan *readPlan, c catalog, storeKey, data []byte) {
 	if c.TTL {
 		plan.keys = append(plan.keys, join(t.ttls, rowKey))
 	}
+	if isMarked(c) {
+		plan.keys = append(append(plan.keys, storeKey), t.markKeys(storeKey)...)
+	}
 	unique := false
 	for name, r := range c.Indexes {
 		if !r.Maintained() {

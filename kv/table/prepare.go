@@ -165,13 +165,17 @@ func (p *preparation) prepare(ctx context.Context, t *core) error {
 }
 
 func (p *preparation) migrate(ctx context.Context, t *core) error {
+	t.stores.of(p.db).triedMigrations.Store(true)
 	var pending []migration
 	err := txn.Read(ctx, p.db, func(tx *txn.Tx) (err error) {
 		pending, err = t.pendingMigrations(inTx{tx})
 		return err
 	})
-	if err != nil || len(pending) == 0 {
+	if err != nil {
 		return err
+	}
+	if len(pending) == 0 {
+		return t.settleForPrepare(ctx, p.db)
 	}
 	if err := p.publish(ctx); err != nil { // A migration may query the indexes of the earlier tables.
 		return err
@@ -191,7 +195,7 @@ func (p *preparation) migrate(ctx context.Context, t *core) error {
 			return fmt.Errorf("table %s: migration %s: %w", t.name, m.name, fault.Reason(err))
 		}
 	}
-	return nil
+	return t.settleForPrepare(ctx, p.db)
 }
 
 // build stages a new index, or brings another up to date.
@@ -259,7 +263,10 @@ func (p *preparation) register(ctx context.Context, t *core) error {
 			return err
 		}
 		checked = true
-		return t.allowMarks(tx)
+		if err := t.allowMarks(tx); err != nil {
+			return err
+		}
+		return t.recordProgram(tx, c)
 	})
 	if err != nil && checked {
 		// A program without the right or the space to write must start all the same. Its first put records its kinds.

@@ -3,7 +3,6 @@ package table
 import (
 	"context"
 	"iter"
-	"slices"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/txscope"
@@ -19,8 +18,8 @@ type txState struct {
 	notes map[string]readNote
 	// shared has the shared leases that the attempt uses.
 	shared []sharedLease
-	// written has the tables for which skipMigrationsIfEmpty has run.
-	written []*core
+	// views has what the attempt has read about the migrations of tables.
+	views map[*core]*writerView
 }
 
 // lockState returns the attempt and its state, for use until the caller unlocks the attempt's Mu.
@@ -63,19 +62,6 @@ func noteOf(tx *txn.Tx, storeKey []byte) readNote {
 		return state.notes[string(storeKey)]
 	}
 	return readNote{}
-}
-
-// noteWritten adds a table to txState.written.
-func noteWritten(tx *txn.Tx, t *core) {
-	attempt, state := lockState(tx)
-	defer attempt.Mu.Unlock()
-	state.written = append(state.written, t)
-}
-
-func hasWritten(tx *txn.Tx, t *core) bool {
-	attempt, state := lockState(tx)
-	defer attempt.Mu.Unlock()
-	return slices.Contains(state.written, t)
 }
 
 // putMetadata writes a key that belongs to no single row.

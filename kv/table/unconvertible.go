@@ -131,7 +131,7 @@ func (t *core) replaceUnconvertible(tx *txn.Tx, c catalog, row encodedRow, opts 
 func (t *core) canConvert(tx *txn.Tx, c catalog, m migration, item model.Item) bool {
 	data, err := t.converted(m, item)
 	if err == nil && !bytes.Equal(data, item.Value) {
-		_, err = t.planMigrated(tx, c, item, data)
+		_, err = t.planMigrated(tx, c, item, data, false)
 	}
 	return err == nil || errors.Is(err, ErrDeleteRow)
 }

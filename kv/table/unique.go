@@ -20,6 +20,9 @@ func (t *core) enforceUnique(tx *txn.Tx, x *index, change *entryChange) error {
 	if len(added) == 0 {
 		return err
 	}
+	if err := t.checkLateRows(tx, x, change.rowKey, added); err != nil {
+		return err
+	}
 	// Writers that declare the index conflict on its entries, or on the guard. The others enforce nothing,
 	// so there is no point in conflicting with them.
 	from := inTx{tx}.untracked()

@@ -65,6 +65,9 @@ type view struct {
 	duplicates map[string]error
 	// unreadable are the pending rows whose index values can't be computed.
 	unreadable []decoded
+	// late has the rows that come from memory. isLateEntry, if set, recognizes their stored entries.
+	late        lateRows
+	isLateEntry func(model.Item) bool
 }
 
 // firstUnreadable returns the error of the first unreadable row, or nil.
@@ -88,7 +91,7 @@ func (v *view) compare(a, b model.Item) int {
 
 // addPending computes the entries of the pending rows.
 func (t *core) addPending(from source, x *index, r indexRecord, v *view) error {
-	if r.State != tablecatalog.Building {
+	if r.State != tablecatalog.Building && len(v.late) == 0 {
 		return nil
 	}
 	return t.computePending(from, x, r, v)
@@ -97,7 +100,7 @@ func (t *core) addPending(from source, x *index, r indexRecord, v *view) error {
 func (t *core) computePending(from source, x *index, r indexRecord, v *view) error {
 	keys := t.indexKeys(x.name, r)
 	holders := map[string][]byte{}
-	for row, err := range t.pendingRows(from, r, keys) {
+	for row, err := range t.unindexedRows(from, r, keys, v) {
 		if err != nil {
 			return err
 		}
@@ -201,6 +204,10 @@ func (v *view) scan(from source, expected int, related relatedKeys) iter.Seq2[[]
 			if err != nil {
 				yield(nil, err)
 				return
+			}
+			items = v.withoutLate(items)
+			if len(items) == 0 {
+				continue
 			}
 			n, found := slices.BinarySearchFunc(pending, items[len(items)-1], v.compare)
 			if found {

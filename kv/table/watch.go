@@ -39,7 +39,7 @@ type Event[K, V any] struct {
 	// Previous is the value before the change, if WatchOptions.Previous is set. It is nil if the row
 	// did not exist or could not be decoded.
 	Previous *V
-	// Err is a *DecodeError if Row could not be decoded. Such an error does not end the watch.
+	// Err is a *DecodeError if Row could not be decoded, or the error of a migration. It does not end the watch.
 	Err error
 }
 
@@ -51,13 +51,13 @@ type Event[K, V any] struct {
 func (t *Table[K, V]) Watch(ctx context.Context, db model.DB, opts WatchOptions) iter.Seq2[Batch[K, V], error] {
 	changes := t.core.watch(ctx, db, opts)
 	return func(yield func(Batch[K, V], error) bool) {
-		changes(func(raw model.WatchBatch, err error) bool {
-			batch := Batch[K, V]{Revision: raw.Revision, Events: make([]Event[K, V], len(raw.Events))}
-			for i := range raw.Events {
-				row, previous := t.core.decodeEvent(&raw.Events[i])
+		changes(func(raw watchedBatch, err error) bool {
+			batch := Batch[K, V]{Revision: raw.revision, Events: make([]Event[K, V], len(raw.events))}
+			for i := range raw.events {
+				row, previous := t.core.decodeEvent(&raw.events[i])
 				e := &batch.Events[i]
 				e.Row, e.Err = typedRow[K, V](t.core, row)
-				e.Deleted = raw.Events[i].Deleted
+				e.Deleted = raw.events[i].row.deleted
 				e.Previous, _ = previous.(*V)
 			}
 			return yield(batch, err)
@@ -65,18 +65,28 @@ func (t *Table[K, V]) Watch(ctx context.Context, db model.DB, opts WatchOptions)
 	}
 }
 
-func (t *core) watch(ctx context.Context, db model.DB, opts WatchOptions) iter.Seq2[model.WatchBatch, error] {
+// watchedBatch is a Batch that has not been decoded.
+type watchedBatch struct {
+	revision model.Revision
+	events   []watchedEvent
+}
+
+func (t *core) watch(ctx context.Context, db model.DB, opts WatchOptions) iter.Seq2[watchedBatch, error] {
 	changes := db.Watch(ctx, model.WatchOptions{
 		Prefix: []byte(t.rows), Initial: opts.Initial, Revision: opts.Revision, Previous: opts.Previous,
 	})
-	return func(yield func(model.WatchBatch, error) bool) {
+	return func(yield func(watchedBatch, error) bool) {
 		initial := opts.Initial
 		for raw, err := range changes {
 			if err == nil {
 				raw.Events, err = t.checkEvents(ctx, db, raw.Events, initial)
 			}
+			batch := watchedBatch{revision: raw.Revision}
+			if err == nil {
+				batch.events, err = t.history(ctx, db).watched(raw, initial)
+			}
 			initial = false
-			if !yield(raw, err) || err != nil {
+			if !yield(batch, err) || err != nil {
 				return
 			}
 		}
@@ -125,15 +135,15 @@ func (t *core) watchedDeadlines(ctx context.Context, db model.DB, rows []model.I
 }
 
 // decodeEvent returns the row after a change, and its previous value or nil.
-func (t *core) decodeEvent(raw *model.Event) (row decoded, previous any) {
-	if raw.Deleted {
-		row.revision = raw.Item.ModRevision
-		row.key, row.err = t.decodeKey(raw.Item.Key)
+func (t *core) decodeEvent(e *watchedEvent) (row decoded, previous any) {
+	if e.row.deleted {
+		row.revision = e.row.ModRevision
+		row.key, row.err = t.decodeKey(e.row.Key)
 	} else {
-		row = t.decode(raw.Item)
+		row = t.decodeLate(e.row)
 	}
-	if raw.Previous != nil {
-		previous, _, _ = t.decodeValue(raw.Item.Key, raw.Previous.Value) // An error leaves it nil.
+	if e.previous != nil {
+		previous, _, _ = t.decodeValue(e.row.Key, e.previous.Value) // An error leaves it nil.
 	}
 	return row, t.localize(previous)
 }
@@ -142,14 +152,45 @@ func (t *core) decodeEvent(raw *model.Event) (row decoded, previous any) {
 // the mirror is closed, or a permanent error occurs. Mirror does not block: the first read of the
 // copy waits until the rows are loaded.
 func (t *Table[K, V]) Mirror(ctx context.Context, db model.DB) *mirror.Mirror[K, V] {
+	rows := &mirroredRows{table: t.core, db: db}
 	return mirror.NewTyped(ctx, db, mirror.Options{Prefix: []byte(t.core.rows)}, mirror.Codec[K, V]{
 		EncodeKey: func(key K) ([]byte, error) { return storeKeyOf(t.core, key) },
 		Decode: func(item model.Item) (K, V, error) {
-			row, err := typedRow[K, V](t.core, t.core.decode(item))
+			row, err := typedRow[K, V](t.core, rows.decode(item))
 			return row.Key, row.Value, err
 		},
-		Deadlines: func(ctx context.Context, rows []model.Item) ([]time.Time, error) {
-			return t.core.watchedDeadlines(ctx, db, rows)
-		},
+		Deadlines: rows.deadlines,
 	})
+}
+
+// mirroredRows belongs to a mirror's goroutine, which calls deadlines for some rows, and then decode for each.
+type mirroredRows struct {
+	table *core
+	db    model.DB
+	// migrated has the rows of the last call of deadlines, or nothing if they need no migration.
+	migrated map[rowVersion]lateRow
+}
+
+// deadlines also migrates the rows. One that a migration deletes gets a deadline in the past.
+func (m *mirroredRows) deadlines(ctx context.Context, rows []model.Item) ([]time.Time, error) {
+	deadlines, err := m.table.watchedDeadlines(ctx, m.db, rows)
+	if err != nil {
+		return nil, err
+	}
+	migrated, err := m.table.history(ctx, m.db).mirrored(rows)
+	m.migrated = make(map[rowVersion]lateRow, len(migrated))
+	for i, row := range migrated {
+		m.migrated[rowVersion{string(row.Key), row.ModRevision}] = row
+		if row.deleted {
+			deadlines[i] = time.Unix(1, 0)
+		}
+	}
+	return deadlines, err
+}
+
+func (m *mirroredRows) decode(item model.Item) decoded {
+	if row, found := m.migrated[rowVersion{string(item.Key), item.ModRevision}]; found {
+		return m.table.decodeLate(row)
+	}
+	return m.table.decode(item)
 }

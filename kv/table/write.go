@@ -71,7 +71,7 @@ func (t *core) putChecked(tx *txn.Tx, storeKey, data []byte, opts putOptions) er
 func (t *core) putEncoded(tx *txn.Tx, storeKey, data []byte, opts putOptions) error {
 	c, err := t.register(tx)
 	if err == nil {
-		err = t.skipMigrationsIfEmpty(tx)
+		err = t.checkConverted(tx, c)
 	}
 	if errors.Is(err, errUnconverted) {
 		return t.replaceUnconvertible(tx, c, encodedRow{storeKey: storeKey, data: data}, opts, err)
@@ -95,6 +95,10 @@ func (t *core) putAdmitted(tx *txn.Tx, c catalog, storeKey, data []byte, opts pu
 	if err != nil {
 		return err
 	}
+	mark, err := t.planMark(tx, t.latestCatalog(tx, c), storeKey)
+	if err != nil {
+		return err
+	}
 	lease, err := t.leaseFor(tx, t.latestCatalog(tx, c), storeKey, opts.PutOptions, changes)
 	if err == nil {
 		// A grant passes through wrappers too. The old lease is released by now, so a refusal fails the transaction.
@@ -103,7 +107,10 @@ func (t *core) putAdmitted(tx *txn.Tx, c catalog, storeKey, data []byte, opts pu
 	if err != nil {
 		return err
 	}
-	return t.writeRow(tx, c, storeKey, data, lease, changes)
+	if err := t.writeRow(tx, c, storeKey, data, lease, changes); err != nil {
+		return err
+	}
+	return t.writeMark(tx, model.Item{Key: storeKey, Value: data, Lease: lease}, mark)
 }
 
 // replan repeats the checks of a write if its callbacks may have written the row or taken a unique value.
@@ -281,7 +288,10 @@ func (t *core) create(tx *txn.Tx, storeKey []byte, value any, opts PutOptions) e
 }
 
 func (t *core) checkAbsent(tx *txn.Tx, storeKey []byte) error {
-	_, exists, err := t.getRow(inTx{tx}, storeKey)
+	row, exists, err := t.getRow(inTx{tx}, storeKey)
+	if err == nil && exists {
+		exists, err = t.survives(tx, row)
+	}
 	if err == nil && exists {
 		return t.errorOfRow(storeKey, ErrExists)
 	}
@@ -332,6 +342,7 @@ func (t *core) deleteRow(tx *txn.Tx, c catalog, storeKey []byte) error {
 	}
 	t.touchInvalid(tx, c)
 	tx.Delete(storeKey)
+	t.deleteMark(tx, c, storeKey)
 	if !c.TTL {
 		return nil
 	}

@@ -119,3 +119,11 @@ func (c Catalog) admittedWith(v Version) []string {
 	}
 	return digests
 }
+
+// Digest identifies the version.
+func (v Version) Digest() string { return v.digest }
+
+// VersionDigests returns the Digest of each version that is known to have been admitted.
+func (c Catalog) VersionDigests() []string {
+	return slices.DeleteFunc(slices.Clone(c.Fields[admittedRecord]), func(digest string) bool { return digest == unlisted })
+}

@@ -131,7 +131,8 @@ func (w *levels) read(a *actor, p people, db model.DB) {
 	}
 	if isNew && a.random.IntN(2) == 0 {
 		read.migration = fmt.Sprint("m", w.migrations.Load()+pick[int64](a.random, 0, 0, 1))
-		p.Migrate(read.migration, moveToOtherCity)
+		// A reader migrates rows in memory too, and the history has only the stored ones.
+		p.Migrate(read.migration, func(string, *person) error { return nil })
 	}
 	lost := levelName == "AtLeastRevision" && w.history.isLost(read.oldest)
 	// Tables take other paths for a wrapper, so only some reads have one.

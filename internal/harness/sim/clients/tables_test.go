@@ -251,6 +251,8 @@ func (s *tableState) apply(events []model.Event, reached *counters) (err error) 
 			}
 		case strings.Contains(key, "/new/"):
 			reached.add("row marked as pending")
+		case strings.HasPrefix(key, "people/migration/~/"):
+			reached.add("row marked for a migration")
 		case strings.HasPrefix(key, "people/migration/"):
 			var progress struct {
 				Done bool `msgpack:"done"`

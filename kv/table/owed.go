@@ -1,0 +1,209 @@
+package table
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"reflect"
+	"slices"
+
+	"github.com/ledgerkv/ledgerkv/internal/base/fault"
+	"github.com/ledgerkv/ledgerkv/internal/table/rowcodec"
+	"github.com/ledgerkv/ledgerkv/kv/model"
+	"github.com/ledgerkv/ledgerkv/kv/txn"
+)
+
+// A row owes a migration if the pass has not reached its key. A mark records the exceptions: a row that an old program
+// has created behind the pass, and one that was written in the new form ahead of it.
+
+// marksDir follows the prefix of the migrations' records, and sorts after all their names.
+const marksDir = "~/"
+
+// rowMark is the value of a mark.
+type rowMark struct {
+	// Owes and Has name the migrations that the row lacks or has had, wherever their passes are.
+	Owes []string `msgpack:"owes,omitempty"`
+	Has  []string `msgpack:"has,omitempty"`
+	// Digest identifies the value that owes. A restore, or a program of release 0.11, replaces a row and leaves its
+	// mark, and the new value must not be migrated twice.
+	Digest []byte `msgpack:"digest,omitempty"`
+	// stored is set if the store has the mark's key.
+	stored bool `msgpack:"-"`
+}
+
+var markCodec = rowcodec.Msgpack(reflect.TypeFor[rowMark]())
+
+func (m rowMark) isEmpty() bool { return len(m.Owes)+len(m.Has) == 0 }
+
+func digestOfRow(data []byte) []byte {
+	sum := sha256.Sum256(data)
+	return sum[:16]
+}
+
+func (t *core) migrationsPrefix() string { return t.name + "/migration/" }
+
+func (t *core) marksPrefix() string { return t.migrationsPrefix() + marksDir }
+
+func (t *core) markKey(storeKey []byte) []byte { return join(t.marksPrefix(), t.rowKey(storeKey)) }
+
+// markKeys returns the key of a row's mark, or none if that would be too long.
+func (t *core) markKeys(storeKey []byte) [][]byte {
+	if key := t.markKey(storeKey); len(key) <= model.MaxKeyBytes {
+		return [][]byte{key}
+	}
+	return nil
+}
+
+// parseMark decodes the mark of a row. A missing one has a nil Key.
+func parseMark(item, row model.Item) (mark rowMark, _ error) {
+	if item.Key == nil {
+		return mark, nil
+	}
+	if _, err := markCodec.Unmarshal(item.Value, &mark); err != nil {
+		return mark, &DecodeError{StoreKey: item.Key, Err: err}
+	}
+	if len(mark.Owes) > 0 && !bytes.Equal(mark.Digest, digestOfRow(row.Value)) {
+		mark.Owes = nil
+	}
+	mark.stored = true
+	return mark, nil
+}
+
+func (t *core) readMark(from source, row model.Item) (rowMark, error) {
+	key := t.markKey(row.Key)
+	if len(key) > model.MaxKeyBytes {
+		return rowMark{}, nil
+	}
+	item, _, err := from.get(key)
+	if err != nil {
+		return rowMark{}, err
+	}
+	return parseMark(item, row)
+}
+
+// checkMark fails if a row needs a mark, and its key is too long for one.
+func (t *core) checkMark(storeKey []byte, mark rowMark) error {
+	if size := len(t.markKey(storeKey)); size > model.MaxKeyBytes && !mark.isEmpty() {
+		return t.errorOfRow(storeKey, &model.InvalidError{
+			Field: "key", Err: model.ErrTooLarge,
+			Problem: fmt.Sprintf("expected at most %d bytes with the mark of a migration, found %d", model.MaxKeyBytes, size),
+		})
+	}
+	return nil
+}
+
+// writeMark stores or removes the mark of a row. It has the row's lease, so that they expire together.
+func (t *core) writeMark(tx *txn.Tx, row model.Item, mark rowMark) error {
+	if mark.isEmpty() {
+		if mark.stored {
+			tx.Delete(t.markKey(row.Key))
+		}
+		return nil
+	}
+	mark.Digest = nil
+	if len(mark.Owes) > 0 {
+		mark.Digest = digestOfRow(row.Value)
+	}
+	data, err := markCodec.Marshal(&mark)
+	if err != nil {
+		return inTx{tx}.fail(err)
+	}
+	tx.PutWith(t.markKey(row.Key), data, model.PutOptions{Lease: row.Lease})
+	return t.setMarked(tx, true)
+}
+
+// migrationState is the state of a table's migrations at one revision.
+type migrationState struct {
+	records map[string]migrationRecord
+	// marked is set if any row has a mark.
+	marked bool
+}
+
+type migrationRecord struct {
+	progress
+	revision model.Revision
+}
+
+// readMigrations usually takes one request.
+func (t *core) readMigrations(from source) (migrationState, error) {
+	const undeclared = 16 // The limit keeps the marks, which follow the records, from filling the response.
+	s := migrationState{records: map[string]migrationRecord{}}
+	prefix := t.migrationsPrefix()
+	limit := len(t.declaredMigrations()) + undeclared
+	for next, count := []byte(nil), limit; count == limit; {
+		count = 0
+		for item, err := range each(from, startingAt(prefix, next, limit)) {
+			if err != nil {
+				return s, err
+			}
+			name := item.Key[len(prefix):]
+			if bytes.HasPrefix(name, []byte(marksDir)) {
+				s.marked = true
+				return s, nil
+			}
+			r := migrationRecord{revision: item.ModRevision}
+			if _, err := progressCodec.Unmarshal(item.Value, &r.progress); err != nil {
+				return s, &DecodeError{StoreKey: item.Key, Err: err}
+			}
+			s.records[string(name)] = r
+			next = successor(name)
+			count++
+		}
+	}
+	return s, nil
+}
+
+// explainDenial adds the right that a reader needs to the error of reading the migrations' keys.
+func (t *core) explainDenial(err error) error {
+	if errors.Is(err, fault.ErrPermanent) {
+		return fmt.Errorf("table %s: reading %s* to tell whether rows are migrated: %w", t.name, t.migrationsPrefix(), err)
+	}
+	return err
+}
+
+// unfinished returns those of the migrations whose pass has not ended.
+func (s migrationState) unfinished(migrations []migration) (pending []migration) {
+	for _, m := range migrations {
+		if !s.records[m.name].Done {
+			pending = append(pending, m)
+		}
+	}
+	return pending
+}
+
+// isAhead reports whether the pass of a migration has yet to reach a row.
+func (s migrationState) isAhead(name string, rowKey []byte) bool {
+	r := s.records[name]
+	return !r.Done && bytes.Compare(rowKey, r.Next) >= 0
+}
+
+// owed returns those of the migrations that a row owes.
+func (s migrationState) owed(migrations []migration, rowKey []byte, mark rowMark) (owed []migration) {
+	for _, m := range migrations {
+		if slices.Contains(mark.Owes, m.name) || (s.isAhead(m.name, rowKey) && !slices.Contains(mark.Has, m.name)) {
+			owed = append(owed, m)
+		}
+	}
+	return owed
+}
+
+// paid returns the mark of a row that is now in the form of these migrations.
+func (s migrationState) paid(migrations []migration, rowKey []byte, mark rowMark) rowMark {
+	mark.Owes = slices.DeleteFunc(slices.Clone(mark.Owes), func(name string) bool { return declares(migrations, name) })
+	mark.Has = slices.DeleteFunc(slices.Clone(mark.Has), func(name string) bool { return !s.isAhead(name, rowKey) })
+	for _, m := range migrations {
+		if s.isAhead(m.name, rowKey) && !slices.Contains(mark.Has, m.name) {
+			mark.Has = append(mark.Has, m.name)
+		}
+	}
+	return mark
+}
+
+func declares(migrations []migration, name string) bool {
+	return slices.ContainsFunc(migrations, func(m migration) bool { return m.name == name })
+}
+
+func hasConversion(migrations []migration) bool {
+	return slices.ContainsFunc(migrations, func(m migration) bool { return m.convert != nil })
+}
