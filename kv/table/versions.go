@@ -76,8 +76,9 @@ func (t *core) checkVersion(from source, c catalog) error {
 		converts := func(old version) bool { return slices.Equal(old.Orders[record], c.Fields[record]) }
 		if !slices.ContainsFunc(sources, converts) {
 			return fmt.Errorf("table %s: %w: the fields of %v are stored by position, and are in the order (%s) here "+
-				"and (%s) in the store; restore their order, or copy the rows to a new table", t.name, ErrEncodingMismatch,
-				own.tuples[record], strings.Join(own.Orders[record], ", "), strings.Join(c.Fields[record], ", "))
+				"and (%s) in the store; restore their order, or copy the rows to a new table",
+				t.name, ErrEncodingMismatch, own.tuples[record],
+				strings.Join(own.Orders[record], ", "), strings.Join(c.Fields[record], ", "))
 		}
 	}
 	for _, r := range renames {

@@ -187,7 +187,9 @@ func TestSequencesOfVersions(t *testing.T) {
 		"embedded":          {starts[purse], starts[embedding], starts[embeddingRemoval]},
 		"recursive":         {starts[tree], isRefused[renamedTree]},
 		"dots in names":     {starts[dotted], isRefused[renamedDotted]},
-		"after 0.11":        {starts[purse], byRelease011, isRefused[renamedPurse], starts[replacedPurse], starts[purse]},
+		"after 0.11": {
+			starts[purse], byRelease011, isRefused[renamedPurse], starts[replacedPurse], starts[purse],
+		},
 		"admitted by 0.11": {
 			starts[purse], starts[replacedPurse], byRelease011,
 			starts[renamedPurse], starts[purse], starts[renamedPurse], isRefused[other],
@@ -264,7 +266,8 @@ func TestAConversionMayRenameOnlyTheFieldsThatItReads(t *testing.T) {
 		require.Equal(t, renamedPurse{1, 500}, got)
 
 		type later struct{ Number, Cents int }
-		finished := table.Convert(purses[later](codec), "cents", func(int, purse) (later, error) { return later{}, nil })
+		finished := table.Convert(purses[later](codec), "cents",
+			func(int, purse) (later, error) { return later{}, nil })
 		require.ErrorIs(t, table.Prepare(ctx, store, finished), table.ErrEncodingMismatch)
 	})
 }

@@ -14,7 +14,7 @@ const (
 	recordPrefix = "# "
 	// admittedRecord has the digests of the admitted versions, oldest first.
 	admittedRecord = recordPrefix + "versions"
-	// absentRecord has the paths that the last version lacks. So a path that release 0.11 adds counts as that version's.
+	// absentRecord has the paths that the last version lacks. So it has any path that release 0.11 adds.
 	absentRecord = recordPrefix + "absent"
 	// KeyOrder is the record of the names of the key's fields.
 	KeyOrder = recordPrefix + "key"
