@@ -118,11 +118,11 @@ step_race() {
 	go_test "${race_flags[@]}" -exec "$tmp/racesplit" -short -skip "$skip" -shuffle "$shuffle" $packages
 }
 
-# build_released COMMIT NAME SOURCE builds a program with the library of a release, as $tmp/NAME-COMMIT.
+# build_released COMMIT NAME SOURCE... builds a program with the library of a release, as $tmp/NAME-COMMIT.
 build_released() {
 	local tree
 	tree=$(released_tree "$1")
-	go build -C "$tree" "$other_tree_flag" -ldflags=-s -o "$tmp/$2-$1" "$3"
+	go build -C "$tree" "$other_tree_flag" -ldflags=-s -o "$tmp/$2-$1" "${@:3}"
 }
 
 # upgrade_test TESTS FLAG... runs tests of cmd/ledgerkv, which it links only once.
@@ -138,15 +138,18 @@ step_upgrade() {
 	say "released data opens, clusters are upgraded and rolled back, and commands behave as in $last_release"
 	upgrade_test TestDataOfReleasedCommitsOpens
 	need_history || return 0
-	local release tests minor=0 orders=$PWD/cmd/ledgerkv/testdata/orders/main.go
-	go build -ldflags=-s -o "$tmp/orders" "$orders"
+	local release tests minor=0 orders=$PWD/cmd/ledgerkv/testdata/orders
+	go build -ldflags=-s -o "$tmp/orders" "$orders"/*.go
 	for release in "${releases[@]}"; do
 		minor=$((minor + 1))
 		tests=
 		if [[ -n $long || $release = "$last_release" ]]; then
 			tests='|TestAClusterIsClosed|TestRollingUpgrade'
-			if ((minor >= 3)); then # They have tables.
-				build_released "$release" orders "$orders"
+			if [ "$release" = "$last_release" ]; then
+				build_released "$release" orders "$orders"/*.go
+				tests+='|TestRollback$|TestProgramsShareATable'
+			elif ((minor >= 3)); then # They have tables.
+				build_released "$release" orders "$orders/main.go"
 				tests+='|TestRollback$'
 			fi
 		fi

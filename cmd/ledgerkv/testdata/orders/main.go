@@ -1,5 +1,5 @@
 // Orders is the service of TestRollback, which is built once with a released library and once with this one.
-// It checks the orders below -from, and then places those up to -to.
+// It checks the orders below -from, and then places those up to -to. This file alone builds with release 0.3.
 package main
 
 import (
@@ -25,6 +25,14 @@ var (
 	byOwner = table.Index(orders, "owner", func(o order) string { return o.Owner })
 )
 
+// run is the program's work. A flag of customers.go replaces it.
+var run = placeOrders
+
+var (
+	from = flag.Int("from", 0, "the number of existing orders")
+	to   = flag.Int("to", 0, "the number of orders afterwards")
+)
+
 // newOrder returns a row that is much larger than its message, so that the messages hold back the log.
 func newOrder(id int) order {
 	return order{ID: id, Owner: "ann", Note: strings.Repeat("n", 8<<10), Placed: time.Unix(int64(id), 1).UTC()}
@@ -32,13 +40,14 @@ func newOrder(id int) order {
 
 func main() {
 	endpoints := flag.String("endpoints", "", "the nodes' client addresses")
-	from := flag.Int("from", 0, "the number of existing orders")
-	to := flag.Int("to", 0, "the number of orders afterwards")
 	flag.Parse()
-	ctx := context.Background()
 	c, err := client.Open(client.Options{Endpoints: strings.Split(*endpoints, ",")})
 	check(err)
 	defer c.Close()
+	run(context.Background(), c)
+}
+
+func placeOrders(ctx context.Context, c *client.Client) {
 	if *from > 0 {
 		verify(ctx, c, *from)
 	}
