@@ -398,3 +398,37 @@ func TestABuildThatPreparedTheTableBeforeAMigrationStaysOld(t *testing.T) {
 		}
 	})
 }
+
+// A new tenant's store has no record of the earlier versions.
+func TestAVersionThatTheTableHasNotHadIsOldIfItLacksAFilledField(t *testing.T) {
+	type (
+		line     struct{ Price, Total int }
+		Embedded struct{ Lines map[string]*line }
+		current  struct {
+			*Embedded
+			Note string
+		}
+		earlier struct {
+			Lines map[string]*saleV1
+			Note  string
+		}
+		withoutNote struct{ Lines map[string]*line }
+	)
+	onEachCodec(t, func(t *testing.T, ctx context.Context, store *kv.Store, codec table.Codec) {
+		opts := table.Options{Codec: codec}
+		orders := table.NewWith[string, current]("orders", opts).Migrate("total", func(_ string, o *current) error {
+			return addTotal(o.Lines["x"].Price, &o.Lines["x"].Total)
+		})
+		require.NoError(t, table.Prepare(ctx, store, orders))
+		old := table.NewWith[string, earlier]("orders", opts).On(store)
+		require.NoError(t, old.Put(ctx, "old", earlier{Lines: map[string]*saleV1{"x": {2}}}))
+		later := table.NewWith[string, withoutNote]("orders", opts).On(store)
+		require.NoError(t, later.Put(ctx, "later", withoutNote{map[string]*line{"x": {2, 20}}}))
+		require.NoError(t, later.Put(ctx, "free", withoutNote{map[string]*line{"x": {0, 20}}}))
+		for _, key := range []string{"old", "later", "free"} {
+			o, err := orders.On(store).Get(ctx, key)
+			require.NoError(t, err)
+			require.Equal(t, 20, o.Lines["x"].Total, key)
+		}
+	})
+}

@@ -27,6 +27,8 @@ type migration struct {
 	change func(key, value any) error
 	// convert, if set, takes the place of change. It returns the new value of a stored row.
 	convert func(key any, row model.Item) (any, error)
+	// ifFills is set if one row owes the migration only if that fills a field with one of these paths.
+	ifFills []string
 	// old is the codec with which convert reads a row.
 	old rowCodec
 }
@@ -43,7 +45,7 @@ var ErrDeleteRow = errors.New("table: delete this row")
 //
 // This program never returns a row that lacks the migration, and its own puts are never migrated. The rows that an old
 // program creates later are migrated too. A program without the migration is old if it has used the table before the
-// migration finished, or if it lacks a field that came with the migration.
+// migration finished, or if it lacks a field that the migration fills.
 //
 // One call's result is stored for each row, even across crashes. But change may be called again after a conflict, or
 // for a reader that can't write, so it must have no side effects. It must not query t, because a query waits for the
@@ -271,7 +273,11 @@ func (t *core) migratedBy(c catalog, migrations []migration, item model.Item) (_
 			"a migration may be getting the row that it migrates", maxMigrating))
 	}
 	for i := 0; i < len(migrations) && err == nil; i++ {
-		item.Value, err = t.migrated(c, migrations[i], item)
+		if m := migrations[i]; m.ifFills != nil {
+			item.Value, err = t.migratedIfFilling(c, m, item)
+		} else {
+			item.Value, err = t.migrated(c, m, item)
+		}
 	}
 	return item.Value, err
 }

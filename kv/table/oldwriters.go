@@ -12,7 +12,7 @@ import (
 )
 
 // A program that lacks a migration is old if it has used the table before the migration finished, or if it lacks a
-// field that came with the migration. The rows that it creates owe the migration. Any other program that lacks the
+// field that the migration fills. The rows that it creates owe the migration. Any other program that lacks the
 // migration has dropped its declaration, and writes the new form.
 
 // These are records of the catalog's Fields, which every write reads anyway.
@@ -69,6 +69,8 @@ type writerView struct {
 	declared int
 	// oldFor names the migrations for which the program is old, and newerThan the others that it lacks.
 	oldFor, newerThan []string
+	// lacks has the fields that the program lacks, for those of oldFor that have no other reason.
+	lacks map[string][]string
 	// unfinished has the declared migrations that have not finished.
 	unfinished []migration
 }
@@ -109,13 +111,21 @@ func (t *core) viewMigrations(tx *txn.Tx, c catalog) (*writerView, error) {
 		return nil, t.explainDenial(err)
 	}
 	v := &writerView{migrationState: s, stamp: stamp, declared: len(declared), unfinished: s.unfinished(declared)}
+	v.lacks = map[string][]string{}
 	for _, name := range slices.Sorted(maps.Keys(s.records)) {
-		switch r := s.records[name]; {
+		r := s.records[name]
+		lacks := slices.DeleteFunc(slices.Clone(r.Added), t.knowsField)
+		switch {
 		case declares(declared, name), !r.Begun: // Release 0.11 records nothing about its program.
-		case last != nil && slices.Contains(last.newerThan, name), !t.isOld(store, r):
+		case r.Done && last != nil && slices.Contains(last.newerThan, name): // The table may have been created again.
 			v.newerThan = append(v.newerThan, name)
-		default:
+		case t.precedes(store, r):
 			v.oldFor = append(v.oldFor, name)
+		case len(lacks) > 0:
+			v.oldFor = append(v.oldFor, name)
+			v.lacks[name] = lacks
+		default:
+			v.newerThan = append(v.newerThan, name)
 		}
 	}
 	keepViewOfAttempt(tx, t, v)
@@ -126,8 +136,8 @@ func (t *core) viewMigrations(tx *txn.Tx, c catalog) (*writerView, error) {
 	return v, nil
 }
 
-// isOld reports whether this program is older than a migration that it lacks.
-func (t *core) isOld(store *storeState, r migrationRecord) bool {
+// precedes reports whether this program has used the table before a migration finished.
+func (t *core) precedes(store *storeState, r migrationRecord) bool {
 	usedBelow := model.Revision(store.usedBelow.Load())
 	switch {
 	case !r.Done: // Only a finished migration may be dropped.
@@ -136,7 +146,7 @@ func (t *core) isOld(store *storeState, r migrationRecord) bool {
 		return true
 	default:
 		wasThere := func(id string) bool { return slices.Contains(r.Earlier, id) }
-		return slices.ContainsFunc(r.Added, t.lacksField) || slices.ContainsFunc(t.identities(), wasThere)
+		return slices.ContainsFunc(t.identities(), wasThere)
 	}
 }
 
@@ -147,6 +157,9 @@ func (t *core) identities() []string { return []string{t.version().Digest(), t.b
 // declaration of a migration shares its version.
 func (t *core) earlierPrograms(c catalog) []string {
 	all := slices.Concat(c.VersionDigests(), c.Fields[buildsRecord])
+	if last := c.LastVersion(); len(last.Paths) > 0 && !c.Admitted(last) { // Release 0.11 has admitted it.
+		all = append(all, last.Digest())
+	}
 	return slices.DeleteFunc(all, func(id string) bool { return slices.Contains(t.identities(), id) })
 }
 
@@ -166,10 +179,8 @@ func (t *core) recordProgram(tx *txn.Tx, before catalog) error {
 	return err
 }
 
-// lacksField reports whether V neither has a field nor declares it as removed.
-func (t *core) lacksField(path string) bool {
-	return !t.version().Has(path) && !t.removes(path)
-}
+// knowsField reports whether V has a field, or declares it as removed.
+func (t *core) knowsField(path string) bool { return t.version().Has(path) || t.removes(path) }
 
 // announceMigrations is beginMigrations for a write that is no part of a conversion. While one is due, the table
 // belongs to the earlier version. It returns c, or the catalog with which it has replaced it.
@@ -275,7 +286,7 @@ func (t *core) planMark(tx *txn.Tx, c catalog, storeKey []byte) (mark rowMark, _
 		// An update keeps what a migration has added, so a migrated row must not owe it again.
 		mark.Owes = slices.DeleteFunc(mark.Owes, func(name string) bool { return !slices.Contains(v.oldFor, name) })
 	} else {
-		mark = rowMark{Owes: v.oldFor, stored: mark.stored}
+		mark = rowMark{Owes: v.oldFor, Lacks: v.lacks, stored: mark.stored}
 	}
 	mark = v.paid(t.declaredMigrations(), t.rowKey(storeKey), mark)
 	if len(v.unfinished) > 0 {

@@ -25,6 +25,8 @@ type rowMark struct {
 	// Owes and Has name the migrations that the row lacks or has had, wherever their passes are.
 	Owes []string `msgpack:"owes,omitempty"`
 	Has  []string `msgpack:"has,omitempty"`
+	// Lacks has, for some of Owes, the paths that the row's creator lacked; see migratedIfFilling.
+	Lacks map[string][]string `msgpack:"lacks,omitempty"`
 	// Digest identifies the value that owes. A restore, or a program of release 0.11, replaces a row and leaves its
 	// mark, and the new value must not be migrated twice.
 	Digest []byte `msgpack:"digest,omitempty"`
@@ -181,7 +183,11 @@ func (s migrationState) isAhead(name string, rowKey []byte) bool {
 // owed returns those of the migrations that a row owes.
 func (s migrationState) owed(migrations []migration, rowKey []byte, mark rowMark) (owed []migration) {
 	for _, m := range migrations {
-		if slices.Contains(mark.Owes, m.name) || (s.isAhead(m.name, rowKey) && !slices.Contains(mark.Has, m.name)) {
+		switch {
+		case slices.Contains(mark.Owes, m.name):
+			m.ifFills = mark.Lacks[m.name]
+			owed = append(owed, m)
+		case s.isAhead(m.name, rowKey) && !slices.Contains(mark.Has, m.name):
 			owed = append(owed, m)
 		}
 	}
