@@ -81,6 +81,37 @@ func TestATransactionCanBeTheFirstUseOfManyTables(t *testing.T) {
 	})
 }
 
+func TestContendingUpdatesDoNotBlockTheBuildThatTheyWaitFor(t *testing.T) {
+	onEachDB(t, func(t *testing.T, ctx context.Context, db kv.DB) {
+		const writers = 12
+		fill(t, db, 600)
+		users := newUsers()
+		byEmail := table.UniqueIndex(users, "email", email)
+		ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+		defer cancel()
+		var callers sync.WaitGroup
+		for range writers {
+			callers.Go(func() {
+				assert.NoError(t, kv.Update(ctx, db, func(tx *kv.Tx) error {
+					row, err := users.Get(tx, "u00")
+					if err != nil {
+						return err
+					}
+					row.Tags = append(row.Tags, "visited")
+					users.Put(tx, "u00", row)
+					// This read is outside the transaction, but has its context.
+					_, err = byEmail.Where("1@x").First(tx.Context(), db)
+					return err
+				}))
+			})
+		}
+		callers.Wait()
+		row, err := byEmail.Where("0@x").First(ctx, db)
+		require.NoError(t, err)
+		require.Len(t, row.Value.Tags, writers)
+	})
+}
+
 func TestAGetOrAPutBeginsTheBuildAndDoesNotWait(t *testing.T) {
 	onStore(t, func(t *testing.T, ctx context.Context, store *kv.Store) {
 		fill(t, store, 2000)
