@@ -100,7 +100,7 @@ func TestLoadSplitsBatchesThatAreTooLarge(t *testing.T) {
 		deleted, err := p.byTag.Query().Delete(ctx, store, opts)
 		require.NoError(t, err)
 		require.Equal(t, 2200, deleted, "a row with two values counts once")
-		require.Len(t, dump(t, store, "people/"), 3, "the catalog, the ID counter and the record of a comparison")
+		require.Len(t, dump(t, store, "people/"), 2, "the catalog and the ID counter")
 	})
 }
 

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 
 	"github.com/ledgerkv/ledgerkv/kv/model"
+	"github.com/ledgerkv/ledgerkv/kv/txn"
 )
 
 // A changed index function would go unnoticed by counts, by uniqueness checks and by queries that find nothing. So each
@@ -68,16 +69,28 @@ func (t *core) checkCompared(from source, x *index, r indexRecord) error {
 	return nil
 }
 
+// mustMark reports whether a write has to leave its row pending, as if it lacked the index. The entries of a changed
+// function would hide the row from the programs that have the right one.
+func (t *core) mustMark(tx *txn.Tx, x *index, r indexRecord) (bool, error) {
+	if !r.Built() {
+		return false, nil
+	}
+	err := t.checkCompared(inTx{tx}.untracked(), x, r)
+	if errors.Is(err, ErrIndexMismatch) && r.Marks {
+		return true, nil
+	}
+	return false, err
+}
+
 // beginComparison returns nil if no rows remain to be compared, which it does itself in a small table.
 func (t *core) beginComparison(from source, x *index, r indexRecord) (*comparer, error) {
-	keys := t.indexKeys(x.name, r)
-	known := t.stateAt(from).comparisonOf(keys)
+	known := t.stateAt(from).comparisonOf(x, r)
 	at := known.at.Load()
 	if at != nil && t.hasCompared(*at) {
 		return nil, nil
 	}
 	if at == nil {
-		done, err := t.compareAtOnce(from, x, keys, known)
+		done, err := t.compareAtOnce(from, x, t.indexKeys(x.name, r), known)
 		if done || err != nil {
 			return nil, err
 		}

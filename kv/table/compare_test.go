@@ -101,6 +101,25 @@ func TestEachBuildComparesAnIndexOnce(t *testing.T) {
 	})
 }
 
+func TestTheWritesOfAChangedFunctionHideNoRowFromTheRightOne(t *testing.T) {
+	onEachDB(t, func(t *testing.T, ctx context.Context, db kv.DB) {
+		fill(t, db, 3)
+		right := table.Index(newUsers(), "city", city)
+		requireCount(t, db, 3, right.Where("Oslo"))
+
+		users := newUsers()
+		changed := table.Index(users, "city", lowerCity)
+		const written = 20 // A query tries to index so many pending rows.
+		for i := range written {
+			require.NoError(t, users.On(db).Put(ctx, fmt.Sprint("new", i), user{City: "Oslo"}))
+		}
+		_, err := changed.Query().Count(ctx, db)
+		require.ErrorIs(t, err, table.ErrIndexMismatch)
+		requireCount(t, db, 3+written, right.Where("Oslo"))
+		require.NoError(t, right.Verify(ctx, db))
+	})
+}
+
 func TestARebuildMakesEveryBuildCompareAgain(t *testing.T) {
 	onStore(t, func(t *testing.T, ctx context.Context, store *kv.Store) {
 		loadWithCapital(t, store, table.Options{}, 300, 150)

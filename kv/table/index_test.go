@@ -236,8 +236,8 @@ func TestChangedIndexIsDetectedAndRebuilt(t *testing.T) {
 		require.NoError(t, users.On(store).Put(ctx, "u00", moved{Town: "Rome"}))
 		require.NoError(t, users.On(store).Delete(ctx, "u01"))
 		const entries = "users/index/city/1/value/"
-		require.Equal(t, map[string]string{entries + "Oslo u02": "", entries + "Rome u00": ""},
-			dump(t, store, entries), "writes remove the entries of the old function")
+		require.Equal(t, map[string]string{entries + "Oslo u02": ""},
+			dump(t, store, entries), "writes remove the entries of the old function, and add none")
 		require.NoError(t, byCity.Rebuild(ctx, store))
 		require.NoError(t, byCity.Verify(ctx, store))
 

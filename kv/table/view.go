@@ -26,6 +26,11 @@ func (t *core) openIndex(from source, x *index) (indexRecord, error) {
 	if err := t.checkDefinition(x, r); err != nil {
 		return r, err
 	}
+	if r.Built() { // This comes first, because a changed function must not index the pending rows.
+		if err := t.checkCompared(from.untracked(), x, r); err != nil {
+			return r, err
+		}
+	}
 	restarted, err := t.refresh(from, x, r)
 	switch {
 	case err != nil:
@@ -33,7 +38,7 @@ func (t *core) openIndex(from source, x *index) (indexRecord, error) {
 	case restarted:
 		return t.openIndex(from, x)
 	case r.Built():
-		return r, t.checkCompared(from.untracked(), x, r)
+		return r, nil
 	case !recorded:
 		// The first write of a new table records its indexes. Until then, generation 0 has no entries.
 		if empty, err := isEmpty(from, t.rows); empty || err != nil {

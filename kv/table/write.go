@@ -201,7 +201,12 @@ func (t *core) planIndexes(
 		if err != nil {
 			return nil, t.errorOfRow(storeKey, err)
 		}
+		marks, err := t.mustMark(tx, x, r)
+		if err != nil {
+			return nil, err
+		}
 		change, err := t.planEntries(tx, x.name, r, t.rowKey(storeKey), values)
+		change.pending = marks
 		changes = append(changes, change)
 		if err == nil && x.Unique {
 			err = enforce(tx, x, &changes[len(changes)-1])
