@@ -21,7 +21,6 @@ func ExamplePrepare() {
 	jobs := table.New[string, Job]("jobs")
 	byUser := table.Index(jobs, "user", func(j Job) string { return j.User })
 	byState := table.Index(jobs, "state", func(j Job) string { return strings.ToLower(j.State) }).Version(2)
-	// Add this in a later deployment, once every node sets Priority.
 	jobs.Migrate("set-priority", func(id string, j *Job) error {
 		j.Priority = 10 * j.Cost
 		return nil
