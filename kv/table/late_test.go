@@ -7,9 +7,11 @@ import (
 	"iter"
 	"maps"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/kv"
@@ -430,5 +432,53 @@ func TestAVersionThatTheTableHasNotHadIsOldIfItLacksAFilledField(t *testing.T) {
 			require.NoError(t, err)
 			require.Equal(t, 20, o.Lines["x"].Total, key)
 		}
+	})
+}
+
+func TestBusyVersionsSeeEachRowMigratedOnce(t *testing.T) {
+	onEachDB(t, func(t *testing.T, ctx context.Context, db kv.DB) {
+		const stored, each = 600, 40
+		rows := map[string]saleV1{}
+		for price := 1; price <= stored; price++ {
+			rows[fmt.Sprint(price)] = saleV1{price}
+		}
+		old := oldSales().On(db)
+		_, err := old.Load(ctx, maps.All(rows), table.BulkOptions{})
+		require.NoError(t, err)
+		s := newSales()
+		checkAll := func(rows iter.Seq2[table.Row[string, saleV2], error]) (count int) {
+			for row, err := range rows {
+				assert.NoError(t, err)
+				assert.Equal(t, 10*row.Value.Price, row.Value.Total, row.Key)
+				count++
+			}
+			return count
+		}
+		var group sync.WaitGroup
+		repeat := func(step func(i int)) {
+			group.Go(func() {
+				for i := range each {
+					step(i)
+				}
+			})
+		}
+		repeat(func(i int) {
+			key := fmt.Sprint(i*7%10, "-old-", i)
+			assert.NoError(t, old.Create(ctx, key, saleV1{1000 + i}))
+			assert.NoError(t, old.Put(ctx, key, saleV1{1000 + i}))
+		})
+		repeat(func(i int) {
+			assert.NoError(t, s.On(db).Put(ctx, fmt.Sprint(i*3%10, "-new-", i), saleV2{2000 + i, 10 * (2000 + i)}))
+		})
+		repeat(func(i int) {
+			row, err := s.On(db).Get(ctx, fmt.Sprint(stored-i))
+			assert.NoError(t, err)
+			assert.Equal(t, 10*(stored-i), row.Total)
+		})
+		repeat(func(int) { checkAll(s.byTotal.Query().From(10*stored).Rows(ctx, db)) })
+		group.Wait()
+		require.Equal(t, stored+2*each, checkAll(s.Query().Rows(ctx, db)))
+		require.Equal(t, stored+2*each, checkAll(s.byTotal.Query().Rows(ctx, db)))
+		require.NoError(t, s.byTotal.Verify(ctx, db))
 	})
 }
