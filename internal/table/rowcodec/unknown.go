@@ -45,10 +45,17 @@ func (c *Codec) KeepUnknown(stored, updated []byte, recorded Recorded) ([]byte, 
 			return nil, errInterned
 		}
 	}
+	if knownTree == storedTree {
+		// T may be unable to read the stored row. If that is due to what was kept, the row is damaged.
+		if _, err := p.decode(merged, p.zero()); err != nil {
+			return updated, nil
+		}
+	}
 	return merged, nil
 }
 
 // storedTrees parses a stored row, and what this program would write for it. Both are nil if the row is malformed.
+// They are one tree if this program can't read the row, or can't write it back.
 // REQUIRES: JSON is valid.
 func (p *plan) storedTrees(data []byte) (stored, known *node) {
 	value := p.zero()
