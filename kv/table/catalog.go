@@ -63,6 +63,15 @@ func (t *core) readAnyCatalog(from source) (catalog, error) {
 	if c, ok := t.cachedCatalog(from); ok {
 		return c, nil
 	}
+	c, err := t.fetchCatalog(from)
+	if s, ok := from.(*snapshot); ok && err == nil {
+		s.catalog = c
+		s.catalogOf = t
+	}
+	return c, err
+}
+
+func (t *core) fetchCatalog(from source) (catalog, error) {
 	item, found, err := from.get(t.catalogKey)
 	if err != nil || !found {
 		return catalog{}, err
@@ -79,8 +88,12 @@ func (t *core) readAnyCatalog(from source) (catalog, error) {
 	return c, nil
 }
 
-// cachedCatalog returns the catalog if a transaction has read it before. A get would copy it for each written row.
+// cachedCatalog returns the catalog if the source has read it before. A get would cost a client's query a round trip,
+// and a transaction a copy for each written row.
 func (t *core) cachedCatalog(from source) (catalog, bool) {
+	if s, ok := from.(*snapshot); ok {
+		return s.catalog, s.catalogOf == t
+	}
 	s, ok := from.(inTx)
 	last := t.statesAt(from).parsed.Load()
 	if !ok || last == nil || s.tx.Err() != nil {

@@ -119,6 +119,9 @@ type snapshot struct {
 	// time is zero until it is needed.
 	time      time.Time
 	restarted int
+	// catalog is the one that the table catalogOf has read at the revision.
+	catalog   catalog
+	catalogOf *core
 }
 
 func (s *snapshot) untracked() source                  { return s }
@@ -149,6 +152,7 @@ func (s *snapshot) readPoint() model.GetOptions {
 
 func (s *snapshot) restart() error {
 	s.pinned = false
+	s.catalogOf = nil
 	s.restarted++
 	return nil
 }
