@@ -23,7 +23,6 @@ import (
 	"os"
 	"os/signal"
 	"strings"
-	"sync"
 	"syscall"
 	"time"
 
@@ -53,32 +52,14 @@ type service struct {
 	host   *kv.Host
 	orders *table.Table[string, Order]
 	placed *stream.Typed[string] // the IDs of the orders to confirm
-	// prepared has, by name, the kv.DB of each store that this node has prepared for requests.
-	prepared sync.Map
 }
 
 func newService(host *kv.Host) *service {
 	return &service{host: host, orders: table.New[string, Order]("orders"), placed: stream.New[string]("placed")}
 }
 
-// withStore calls do with a tenant's store, once its migrations have run and its indexes are built.
-func (s *service) withStore(r *http.Request, do func(db kv.DB) error) error {
-	name := prefix + r.PathValue("tenant")
-	if db, ok := s.prepared.Load(name); ok {
-		err := do(db.(kv.DB))
-		if !errors.Is(err, kv.ErrNoGroup) || errors.Is(err, kv.ErrUncertain) {
-			return err
-		}
-		// The store was dropped, and nothing was done. A new or restored one may have its name.
-		s.prepared.CompareAndDelete(name, db)
-	}
-	db := s.host.DB(name) // A handle stays with the store that it first reaches.
-	if err := table.Prepare(r.Context(), db, s.orders); err != nil {
-		return fmt.Errorf("preparing the store: %w", err)
-	}
-	s.prepared.Store(name, db)
-	return do(db)
-}
+// store returns the store of a request's tenant, wherever that is. It does not block.
+func (s *service) store(r *http.Request) kv.DB { return s.host.DB(prefix + r.PathValue("tenant")) }
 
 // work sets up a tenant's store, and confirms its orders while this node holds it.
 func (s *service) work(ctx context.Context, name string, db kv.DB) error {
@@ -140,20 +121,14 @@ func (s *service) routes() http.Handler {
 		respond(w, "restored", err)
 	})
 	mux.HandleFunc("PUT /tenants/{tenant}/orders/{id}", func(w http.ResponseWriter, r *http.Request) {
-		err := s.withStore(r, func(db kv.DB) error {
-			return kv.Update(r.Context(), db, func(tx *kv.Tx) error {
-				s.placed.Append(tx, r.PathValue("id"))
-				return s.orders.Create(tx, r.PathValue("id"), Order{Item: r.FormValue("item")})
-			})
+		err := kv.Update(r.Context(), s.store(r), func(tx *kv.Tx) error {
+			s.placed.Append(tx, r.PathValue("id"))
+			return s.orders.Create(tx, r.PathValue("id"), Order{Item: r.FormValue("item")})
 		})
 		respond(w, "placed", err)
 	})
 	mux.HandleFunc("GET /tenants/{tenant}/orders/{id}", func(w http.ResponseWriter, r *http.Request) {
-		var order Order
-		err := s.withStore(r, func(db kv.DB) (err error) {
-			order, err = s.orders.On(db).Get(r.Context(), r.PathValue("id"))
-			return err
-		})
+		order, err := s.orders.On(s.store(r)).Get(r.Context(), r.PathValue("id"))
 		respond(w, order, err)
 	})
 	probes := s.host.Handler()

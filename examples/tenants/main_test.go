@@ -118,9 +118,6 @@ func TestEveryReplicaServesEveryTenant(t *testing.T) {
 		time.Sleep(time.Second)
 		for i := range replicaCount {
 			d.expect(i, "GET", "acme/orders/17", http.StatusNotFound, "")
-			for name := range d.replicas[i].Load().prepared.Range {
-				require.Equal(t, "tenant-globex", name, "a name without a store takes memory")
-			}
 		}
 	})
 }

@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net/http"
 	"strconv"
@@ -33,11 +32,7 @@ func nextVersion(s *service) http.Handler {
 	byItem := table.Index(s.orders, "item", func(order Order) string { return order.Item })
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /tenants/{tenant}/items/{item}", func(w http.ResponseWriter, r *http.Request) {
-		var count int
-		err := s.withStore(r, func(db kv.DB) (err error) {
-			count, err = byItem.Where(r.PathValue("item")).Count(r.Context(), db)
-			return err
-		})
+		count, err := byItem.Where(r.PathValue("item")).Count(r.Context(), s.store(r))
 		respond(w, count, err)
 	})
 	mux.Handle("/", s.routes())
@@ -120,7 +115,8 @@ func (c *customer) visit(at *instance, upgraded bool) {
 	} else {
 		assert.Regexp(c.t, `"apples?"`, old, c.tenant)
 	}
-	// The old version writes the new form too, as it must before a migration ships. It lacks the index.
+	// The old version writes the new form too: here both have one struct and one executable, so a table can't always
+	// tell them apart. It lacks the index.
 	call("PUT", fmt.Sprintf("/orders/new%d?item=apples", c.placed))
 	c.placed++
 }
@@ -166,7 +162,8 @@ func TestAPreparationWaitsAndFailsAloneAndIsTriedAgain(t *testing.T) {
 			answer <- status
 		}()
 		synctest.Wait()
-		d.expect(0, "GET", "full/orders/old99", http.StatusInsufficientStorage, "preparing")
+		d.expect(0, "GET", "full/items/apples", http.StatusInsufficientStorage, "preparing")
+		d.expect(0, "GET", "full/orders/old99", http.StatusOK, `"apples"`)
 		d.expect(0, "GET", "acme/items/apples", http.StatusOK, strconv.Itoa(oldOrders))
 		require.Empty(t, answer)
 		cancel()
@@ -185,6 +182,11 @@ func TestOnlyTheFirstRequestsPrepareAStore(t *testing.T) {
 		d.createOld("acme", 0)
 		d.upgrade(0, nextVersion)
 		at := d.replicas[0].Load()
+		var migrated atomic.Int64
+		at.orders.Migrate("count", func(string, *Order) error {
+			migrated.Add(1)
+			return nil
+		})
 		var callers sync.WaitGroup
 		for range 50 {
 			callers.Go(func() {
@@ -193,8 +195,10 @@ func TestOnlyTheFirstRequestsPrepareAStore(t *testing.T) {
 			})
 		}
 		callers.Wait()
+		require.EqualValues(t, oldOrders, migrated.Load())
 
-		at.orders.Migrate("fail", func(string, *Order) error { return errors.New("the store was prepared again") })
 		d.expect(0, "GET", "acme/orders/old99", http.StatusOK, `"apples"`)
+		d.expect(0, "GET", "acme/items/apples", http.StatusOK, strconv.Itoa(oldOrders))
+		require.EqualValues(t, oldOrders, migrated.Load())
 	})
 }
