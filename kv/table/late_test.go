@@ -112,8 +112,10 @@ func saleReads(t *testing.T, db kv.DB, level kv.ReadLevel) map[string]func(sales
 			}))
 			return totals
 		},
-		"query":       func(s sales) map[string]int { return totalsOf(t, s.Query().At(level).Rows(ctx, db)) },
-		"index":       func(s sales) map[string]int { return totalsOf(t, s.byTotal.Query().From(1).At(level).Rows(ctx, db)) },
+		"query": func(s sales) map[string]int { return totalsOf(t, s.Query().At(level).Rows(ctx, db)) },
+		"index": func(s sales) map[string]int {
+			return totalsOf(t, s.byTotal.Query().From(1).At(level).Rows(ctx, db))
+		},
 		"count":       func(s sales) map[string]int { return counted(s.Query().At(level).Count, s) },
 		"index count": func(s sales) map[string]int { return counted(s.byTotal.Query().From(1).At(level).Count, s) },
 		"watch": func(s sales) map[string]int {
@@ -221,7 +223,8 @@ func TestAMarkExpiresWithItsRow(t *testing.T) {
 	onStore(t, func(t *testing.T, ctx context.Context, store *kv.Store) {
 		beginRollout(t, store)
 		for key, price := range map[string]int{"read": 2, "unread": 3} {
-			require.NoError(t, oldSales().On(store).PutWith(ctx, key, saleV1{price}, table.PutOptions{TTL: time.Minute}))
+			opts := table.PutOptions{TTL: time.Minute}
+			require.NoError(t, oldSales().On(store).PutWith(ctx, key, saleV1{price}, opts))
 		}
 		row, err := newSales().On(store).Get(ctx, "read")
 		require.NoError(t, err)

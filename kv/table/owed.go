@@ -89,7 +89,7 @@ func (t *core) checkMark(storeKey []byte, mark rowMark) error {
 	if size := len(t.markKey(storeKey)); size > model.MaxKeyBytes && !mark.isEmpty() {
 		return t.errorOfRow(storeKey, &model.InvalidError{
 			Field: "key", Err: model.ErrTooLarge,
-			Problem: fmt.Sprintf("expected at most %d bytes with the mark of a migration, found %d", model.MaxKeyBytes, size),
+			Problem: fmt.Sprintf("expected at most %d bytes in a migration's mark, found %d", model.MaxKeyBytes, size),
 		})
 	}
 	return nil
@@ -159,7 +159,7 @@ func (t *core) readMigrations(from source) (migrationState, error) {
 // explainDenial adds the right that a reader needs to the error of reading the migrations' keys.
 func (t *core) explainDenial(err error) error {
 	if errors.Is(err, fault.ErrPermanent) {
-		return fmt.Errorf("table %s: reading %s* to tell whether rows are migrated: %w", t.name, t.migrationsPrefix(), err)
+		return fmt.Errorf("reading %s* to tell whether rows are migrated: %w", t.migrationsPrefix(), err)
 	}
 	return err
 }
