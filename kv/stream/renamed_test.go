@@ -3,12 +3,15 @@ package stream_test
 import (
 	"context"
 	"encoding/json"
+	"slices"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 	"github.com/vmihailenco/msgpack/v5"
 
 	"github.com/ledgerkv/ledgerkv/kv"
+	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/kv/stream"
 	"github.com/ledgerkv/ledgerkv/kv/table"
 )
@@ -80,6 +83,55 @@ func TestDecodeFailsOnlyForARenamedField(t *testing.T) {
 	}
 	require.ErrorContains(t, decodeAs[plainPayout](t, table.JSON{}, old), problem)
 	require.NoError(t, decodeAs[legacyPayout](t, table.JSON{}, old))
+}
+
+// sendAs appends a value, and decodes its message as a T.
+func sendAs[T, From any](f fixture, codec table.Codec, value From, opts ...stream.AppendOption) error {
+	require.NoError(f, kv.Update(f.ctx, f.db, func(tx *kv.Tx) error {
+		stream.NewWith[From]("in", codec).Append(tx, value, opts...)
+		return nil
+	}))
+	all := f.messages("in")
+	_, err := stream.NewWith[T]("in", codec).Decode(all[len(all)-1])
+	return err
+}
+
+func TestDecodeTellsARenamedOptionalFieldFromAnOmittedOne(t *testing.T) {
+	type (
+		in[T any] struct{ Parts []T }
+		noted     struct {
+			Note string `msgpack:",omitempty" json:",omitempty"`
+		}
+		tip struct {
+			Note   string `msgpack:",omitempty" json:",omitempty"`
+			Amount int    `msgpack:",omitempty" json:",omitempty"`
+		}
+		renamedTip struct {
+			Note  string `msgpack:",omitempty" json:",omitempty"`
+			Cents int    `msgpack:",omitempty" json:",omitzero"`
+		}
+		replacedTip struct {
+			_     struct{} `table:"removed=Amount"`
+			Cents int      `msgpack:",omitempty" json:",omitempty"`
+		}
+	)
+	const problem = `lacks the stored field "Amount" and has the new field Cents`
+	both(t, func(f fixture) {
+		old := tip{Amount: 500}
+		for _, codec := range []table.Codec{nil, table.JSON{}} {
+			require.ErrorContains(f, sendAs[renamedTip](f, codec, old), problem)
+			require.ErrorContains(f, sendAs[in[renamedTip]](f, codec, in[*tip]{[]*tip{&old}}), problem)
+
+			require.NoError(f, sendAs[noted](f, codec, old), "an older worker, or one that has only dropped a field")
+			require.NoError(f, sendAs[tip](f, codec, noted{"a"}), "only added")
+			require.NoError(f, sendAs[replacedTip](f, codec, old))
+			require.NoError(f, sendAs[renamedTip](f, codec, tip{Note: "a"}), "zero under either name")
+		}
+		full := slices.Repeat([]stream.AppendOption{stream.Header("a", "b")}, model.MaxHeaders)
+		require.NoError(f, sendAs[tip](f, nil, old, full...), "the caller's headers have the whole limit")
+		large := stream.Header("a", strings.Repeat("b", model.MaxHeaderBytes-1))
+		require.NoError(f, sendAs[tip](f, nil, old, large))
+	})
 }
 
 func TestAJobWithARenamedFieldIsKept(t *testing.T) {

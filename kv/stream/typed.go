@@ -3,6 +3,8 @@ package stream
 import (
 	"fmt"
 	"reflect"
+	"strings"
+	"sync"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/consumerkeys"
@@ -19,7 +21,12 @@ type Typed[T any] struct {
 	// At most one codec is set. Without one, T is []byte.
 	builtin *rowcodec.Codec
 	custom  table.Codec
+	// optional returns the value of consumerkeys.OptionalHeader for the builtin codec.
+	optional func() string
 }
+
+// maxOptionalBytes limits the value of consumerkeys.OptionalHeader, because every message has a copy.
+const maxOptionalBytes = 1 << 10
 
 // New declares a stream whose values are encoded like the rows of a table, as MessagePack. If T is
 // []byte, a value is the message's body as it is. Append and Work report an invalid name.
@@ -39,10 +46,12 @@ func NewWith[T any](name string, codec table.Codec) *Typed[T] {
 	default:
 		s.custom = codec
 	}
+	s.optional = sync.OnceValue(func() string { return strings.Join(s.builtin.OptionalNames(), ",") })
 	return s
 }
 
 // Append appends a value when tx commits. A value that could not be decoded again makes tx fail.
+// If T has fields with omitempty or omitzero, the header "@ledgerkv/optional" lists their names for [Typed.Decode].
 func (s *Typed[T]) Append(tx *txn.Tx, value T, opts ...AppendOption) {
 	body, err := s.encode(value)
 	if err != nil {
@@ -58,7 +67,30 @@ func (s *Typed[T]) Append(tx *txn.Tx, value T, opts ...AppendOption) {
 			msg.Headers = append(msg.Headers, *o.header)
 		}
 	}
-	tx.AppendMessage(s.name, msg)
+	tx.AppendMessage(s.name, s.withOptional(msg))
+}
+
+// withOptional adds the header with which Decode tells a renamed field from an omitted one, if there is room for it.
+func (s *Typed[T]) withOptional(msg Message) Message {
+	if s.builtin == nil || s.optional() == "" || len(s.optional()) > maxOptionalBytes {
+		return msg
+	}
+	listed := msg
+	listed.Headers = append(listed.Headers, model.Header{Name: consumerkeys.OptionalHeader, Value: s.optional()})
+	if op := model.AppendMessage(s.name, listed); op.Validate() != nil {
+		return msg
+	}
+	return listed
+}
+
+// optionalNames returns the names that withOptional has added to a message.
+func optionalNames(msg Message) (names []string) {
+	for _, h := range msg.Headers {
+		if h.Name == consumerkeys.OptionalHeader {
+			names = strings.Split(h.Value, ",")
+		}
+	}
+	return names
 }
 
 func (s *Typed[T]) encode(value T) ([]byte, error) {
@@ -80,17 +112,22 @@ func (s *Typed[T]) encode(value T) ([]byte, error) {
 
 // Decode returns the value of a message that came from Consume, DeadLetters or a read of the stream.
 //
-// Decode fails if a field may have been renamed: a struct in the message has a value in a field that T lacks, and lacks
-// a field of T that has no omitempty or omitzero option. Keep the stored name in the field's tag, or declare that the
-// struct no longer has it with a field such as
+// Decode fails if a field may have been renamed: a struct in the message has a value in a field that T lacks, and its
+// writer lacked a field of T. Keep the stored name in the field's tag, or declare that the struct no longer has it with
+// a field such as
 //
 //	_ struct{} `table:"removed=Owner"`
 //
-// The check doesn't apply to a custom Codec.
+// The check doesn't apply to a custom Codec. It notices a new name with omitempty or omitzero only if Append has listed
+// the former name as optional.
 func (s *Typed[T]) Decode(msg Message) (value T, err error) {
 	switch {
 	case s.builtin != nil:
-		err = s.builtin.UnmarshalUnrenamed(msg.Body, &value)
+		var unknown bool
+		unknown, err = s.builtin.Unmarshal(msg.Body, &value)
+		if err == nil && unknown {
+			err = s.builtin.CheckRenamed(msg.Body, optionalNames(msg))
+		}
 	case s.custom != nil:
 		err = s.custom.Unmarshal(msg.Body, &value)
 	default:

@@ -23,6 +23,9 @@ const (
 	AtHeader    = "@ledgerkv/due"
 )
 
+// OptionalHeader lists the fields that the type of a typed message omits when they are empty, with commas between them.
+const OptionalHeader = "@ledgerkv/optional"
+
 // recordName follows a consumer's prefix in the key whose presence means that the consumer exists.
 const recordName = "offset"
 

@@ -7,13 +7,36 @@ import (
 	"slices"
 )
 
-// UnmarshalUnrenamed is Unmarshal for a value whose type nothing records, such as a job. It also fails if a struct has
-// a value in a field that T neither has nor declares as removed, and lacks a field that T always writes.
-func (c *Codec) UnmarshalUnrenamed(data []byte, pointer any) error {
-	unknown, err := c.Unmarshal(data, pointer)
-	if err != nil || !unknown {
-		return err
+// OptionalNames returns the sorted names of the fields, at any depth of T, that Marshal may omit.
+// Like Class, it counts as a use of the codec.
+func (c *Codec) OptionalNames() (names []string) {
+	seen := map[*plan]bool{}
+	var visit func(*plan)
+	visit = func(p *plan) {
+		if p == nil || seen[p] {
+			return
+		}
+		seen[p] = true
+		visit(p.elem)
+		for _, f := range p.fields {
+			if f.isOptional() {
+				names = append(names, f.name)
+			}
+			visit(f.plan)
+		}
 	}
+	visit(c.plan())
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+func (f *field) isOptional() bool { return f.omitEmpty || f.behindPointer }
+
+// CheckRenamed is the check for a renamed field where no catalog is at hand, as for a job. It fails if a struct in data
+// has a value in a field that T neither has nor declares as removed, and its writer lacked a field of T.
+// optional has the writer's OptionalNames. Without them, an optional field of T counts as omitted.
+// REQUIRES: Unmarshal has accepted data.
+func (c *Codec) CheckRenamed(data []byte, optional []string) error {
 	p := c.plan()
 	if c.format == jsonFormat && (!json.Valid(data) || findUnknownJSON(p, bytes.TrimSpace(data)) == nil) {
 		return nil
@@ -22,11 +45,11 @@ func (c *Codec) UnmarshalUnrenamed(data []byte, pointer any) error {
 	if err != nil {
 		return err
 	}
-	return p.checkRenamed(stored)
+	return p.checkRenamed(stored, optional)
 }
 
-// checkRenamed is the check of UnmarshalUnrenamed, at any depth.
-func (p *plan) checkRenamed(stored *node) error {
+// checkRenamed is the check of CheckRenamed, at any depth.
+func (p *plan) checkRenamed(stored *node, optional []string) error {
 	p = p.indirect()
 	switch {
 	case stored.shape == shapeScalar:
@@ -34,7 +57,7 @@ func (p *plan) checkRenamed(stored *node) error {
 	case p.form == formCustom:
 		return p.checkRenamedCustom(stored)
 	case p.form == formStruct && stored.shape == shapeMap:
-		return p.withInlined(stored).checkRenamedStruct(p.nest(stored))
+		return p.withInlined(stored).checkRenamedStruct(p.nest(stored), optional)
 	}
 	for i, child := range stored.children {
 		part := p.elem
@@ -44,17 +67,17 @@ func (p *plan) checkRenamed(stored *node) error {
 		if part == nil {
 			return nil
 		}
-		if err := part.checkRenamed(child); err != nil {
+		if err := part.checkRenamed(child, optional); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (p *plan) checkRenamedStruct(stored *node) error {
+func (p *plan) checkRenamedStruct(stored *node, optional []string) error {
 	for _, child := range stored.children {
 		if f := p.lookup(child.name); f != nil {
-			if err := f.plan.checkRenamed(child); err != nil {
+			if err := f.plan.checkRenamed(child, optional); err != nil {
 				return err
 			}
 		}
@@ -64,12 +87,23 @@ func (p *plan) checkRenamedStruct(stored *node) error {
 			continue
 		}
 		for _, f := range p.missing(stored) {
-			if !f.omitEmpty && !f.behindPointer && !f.plan.readsAsZero(dropped) {
+			if !p.mayHaveOmitted(f, dropped, optional) && !f.plan.readsAsZero(dropped) {
 				return errors.New(Rename{in: p, fromName: dropped.name, toField: f.goName}.String())
 			}
 		}
 	}
 	return nil
+}
+
+// mayHaveOmitted reports whether the writer of the field dropped may also have f, although it has not written that.
+func (p *plan) mayHaveOmitted(f *field, dropped *node, optional []string) bool {
+	switch {
+	case !f.isOptional():
+		return false
+	case !slices.Contains(optional, dropped.name):
+		return true // The names may not cover this struct, as inside an interface.
+	}
+	return slices.ContainsFunc(optional, func(name string) bool { return p.lookup(name) == f })
 }
 
 // readsAsZero reports whether a stored value is empty, so that a field of this type loses nothing by missing it.

@@ -31,7 +31,11 @@ const (
 
 // reserved reports whether a header is not metadata.
 func reserved(name string) bool {
-	return name == uuidHeader || name == consumerkeys.AtHeader || name == consumerkeys.AfterHeader
+	switch name {
+	case uuidHeader, consumerkeys.AtHeader, consumerkeys.AfterHeader, consumerkeys.OptionalHeader:
+		return true
+	}
+	return false
 }
 
 // appendOptions returns the key, the headers and the delay of a message.
