@@ -17,9 +17,13 @@ func (t *core) get(tx *txn.Tx, storeKey []byte) (any, error) {
 	if err != nil || !found {
 		return nil, t.errorOfRow(storeKey, cmp.Or(err, model.ErrNotFound))
 	}
-	value, unknown, err := t.decodeValue(storeKey, item.Value)
-	noteRead(tx, item, unknown)
-	return t.localize(value), err
+	var row decoded
+	row.value, row.unknown, row.err = t.decodeValue(storeKey, item.Value)
+	if row.unknown {
+		row = t.checkRenamed(t.stateAt(inTx{tx}), item, row)
+	}
+	noteRead(tx, item, row.unknown)
+	return t.localize(row.value), row.err
 }
 
 // getOn returns the value of a row in a store.
@@ -28,8 +32,12 @@ func (t *core) getOn(ctx context.Context, db model.DB, level model.ReadLevel, st
 	if err != nil || !found {
 		return nil, t.errorOfRow(storeKey, cmp.Or(err, model.ErrNotFound))
 	}
-	value, _, err := t.decodeValue(storeKey, item.Value)
-	return t.localize(value), err
+	var row decoded
+	row.value, row.unknown, row.err = t.decodeValue(storeKey, item.Value)
+	if row.unknown {
+		row = t.checkRenamed(t.stateAt(&snapshot{db: db, asked: level}), item, row)
+	}
+	return t.localize(row.value), row.err
 }
 
 // getRow reads a row. One that has expired is not found.

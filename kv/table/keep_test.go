@@ -182,3 +182,14 @@ func TestAPutReadsItsRowOnlyWhileItLacksAField(t *testing.T) {
 		require.Equal(t, 1, readsOfLoad(t, db, without), "after a rollback")
 	})
 }
+
+func TestAConversionOfAnEmptyTableEndsTheReadsOfPuts(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, db := t.Context(), kvtest.New(t, 1).Client()
+		require.NoError(t, table.Prepare(ctx, db, table.New[string, bannedVisitor]("users")))
+		erasing := table.New[string, visitor]("users")
+		table.Convert(erasing, "erase", func(_ string, v visitor) (visitor, error) { return v, nil })
+		require.NoError(t, table.Prepare(ctx, db, erasing))
+		require.Zero(t, readsOfLoad(t, db, erasing))
+	})
+}

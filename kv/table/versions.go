@@ -8,6 +8,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/table/rowcodec"
 	"github.com/ledgerkv/ledgerkv/internal/table/tablecatalog"
+	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
 // A renamed field would read as zero, and fields that are stored by position and change places would read as each
@@ -18,21 +19,20 @@ type version struct {
 	tablecatalog.Version
 	// tuples has the type of each of Orders.
 	tuples map[string]reflect.Type
-	// removed has the paths of the fields that are declared as removed.
-	removed []string
 }
 
 // versionOf describes a declaration. A custom codec has no names.
 func versionOf(keys *keyFormat, codec rowCodec) version {
 	v := version{tuples: map[string]reflect.Type{}}
 	orders := map[string][]string{}
+	var removed []string
 	if len(keys.fields) > 1 {
 		orders[tablecatalog.KeyOrder] = keys.names()
 		v.tuples[tablecatalog.KeyOrder] = keys.typ
 	}
 	if builtin, ok := codec.(*rowcodec.Codec); ok {
 		for _, s := range builtin.Structs() {
-			v.removed = append(v.removed, s.Removed...)
+			removed = append(removed, s.Removed...)
 			if len(s.Order) > 1 {
 				orders[tablecatalog.OrderOf(s.Stored)] = s.Order
 				v.tuples[tablecatalog.OrderOf(s.Stored)] = s.Type
@@ -44,12 +44,13 @@ func versionOf(keys *keyFormat, codec rowCodec) version {
 		paths = append(paths, f.Stored)
 	}
 	v.Version = tablecatalog.NewVersion(paths, orders)
+	v.Removed = removed
 	return v
 }
 
 // removes reports whether this program declares the field at a path as removed, or one that contains it.
 func (t *core) removes(path string) bool {
-	return slices.ContainsFunc(t.version().removed, func(removed string) bool {
+	return slices.ContainsFunc(t.version().Removed, func(removed string) bool {
 		rest, ok := strings.CutPrefix(path, removed)
 		return ok && (rest == "" || strings.ContainsAny(rest[:1], ".[("))
 	})
@@ -101,10 +102,26 @@ func (t *core) renames(c catalog) []rowcodec.Rename {
 		if !own.Has(r.To) {
 			return true // It is beyond the limit of recorded fields, so the last version may have it too.
 		}
+		if c.LastRemoved(r.To) {
+			return true // This version precedes the last one, which may have created the table in this store.
+		}
 		// Of a version that release 0.11 has admitted, the catalog has only the paths. This may be that version.
 		_, recorded := c.Fields[r.To]
 		return recorded && hasUnlisted
 	})
+}
+
+// checkRenamed takes the place of checkVersion for a user who may not read the catalog. It judges a decoded row by its
+// content, as a stream does a job.
+func (t *core) checkRenamed(state *storeState, item model.Item, row decoded) decoded {
+	builtin, ok := t.codec.(*rowcodec.Codec)
+	if !ok || !row.unknown || !state.rowsOnly.Load() {
+		return row
+	}
+	if err := builtin.CheckRenamed(item.Value, nil); err != nil {
+		return decoded{key: row.key, revision: row.revision, err: t.decodeError(item.Key, err)}
+	}
+	return row
 }
 
 // permuted returns the records of the tuples in which a name has another position than in the last version.

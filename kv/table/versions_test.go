@@ -115,6 +115,48 @@ func TestAUserWhoMayOnlyReadGetsNoRenamedField(t *testing.T) {
 	})
 }
 
+func TestAUserWhoMayReadOnlyRowsGetsNoRenamedField(t *testing.T) {
+	onThreeNodes(t, func(t *testing.T, ctx context.Context, cluster *kvtest.Cluster) {
+		require.NoError(t, purses[purse](nil).On(cluster.Store(0)).Put(ctx, 1, purse{1, 500}))
+		reader := clientWithRules(t, cluster, "read kv:purses/row/*")
+		for name, err := range readsOfPurse[renamedPurse](ctx, reader) {
+			require.ErrorContains(t, err, "tag Cents with `msgpack:\"Balance\"`", name)
+		}
+		for _, reads := range []map[string]error{
+			readsOfPurse[taggedPurse](ctx, reader), readsOfPurse[replacedPurse](ctx, reader),
+			readsOfPurse[barePurse](ctx, reader), readsOfPurse[widePurse](ctx, reader),
+		} {
+			for name, err := range reads {
+				require.NoError(t, err, name)
+			}
+		}
+	})
+}
+
+// readsOfPurse returns the error of each way to read the row 1 as a program's first call.
+func readsOfPurse[V any](ctx context.Context, db kv.DB) map[string]error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	errs := map[string]error{}
+	for _, level := range []kv.ReadLevel{kv.Linearizable, kv.AtLeastRevision(1)} {
+		_, errs[fmt.Sprint("Get at ", level)] = purses[V](nil).On(db).At(level).Get(ctx, 1)
+		errs[fmt.Sprint("Rows at ", level)] = firstError(purses[V](nil).Query().At(level).Rows(ctx, db))
+	}
+	errs["Get in a transaction"] = kv.Read(ctx, db, func(tx *kv.Tx) error {
+		_, err := purses[V](nil).Get(tx, 1)
+		return err
+	})
+	_, errs["Mirror"] = purses[V](nil).Mirror(ctx, db).Get(ctx, 1)
+	for batch, err := range purses[V](nil).Watch(ctx, db, table.WatchOptions{Initial: true}) {
+		if err == nil {
+			err = batch.Events[0].Err
+		}
+		errs["Watch"] = err
+		break
+	}
+	return errs
+}
+
 // step prepares a version.
 type step func(t *testing.T, db kv.DB, codec table.Codec)
 
@@ -174,6 +216,8 @@ func TestSequencesOfVersions(t *testing.T) {
 	for name, steps := range map[string][]step{
 		"tag":               {starts[purse], starts[taggedPurse], starts[purse]},
 		"declared removal":  {starts[purse], starts[replacedPurse], starts[purse], starts[renamedPurse]},
+		"new store":         {starts[replacedPurse], starts[purse], starts[replacedPurse], isRefused[other]},
+		"skipped version":   {starts[barePurse], starts[replacedPurse], starts[purse]},
 		"other removal":     {starts[other], isRefused[replacedPurse]},
 		"drop, then add":    {starts[purse], starts[barePurse], starts[renamedPurse], starts[purse]},
 		"add, then drop":    {starts[purse], starts[widePurse], starts[renamedPurse], starts[purse]},

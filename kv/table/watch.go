@@ -54,7 +54,7 @@ func (t *Table[K, V]) Watch(ctx context.Context, db model.DB, opts WatchOptions)
 		changes(func(raw watchedBatch, err error) bool {
 			batch := Batch[K, V]{Revision: raw.revision, Events: make([]Event[K, V], len(raw.events))}
 			for i := range raw.events {
-				row, previous := t.core.decodeEvent(&raw.events[i])
+				row, previous := t.core.decodeEvent(db, &raw.events[i])
 				e := &batch.Events[i]
 				e.Row, e.Err = typedRow[K, V](t.core, row)
 				e.Deleted = raw.events[i].row.deleted
@@ -135,15 +135,16 @@ func (t *core) watchedDeadlines(ctx context.Context, db model.DB, rows []model.I
 }
 
 // decodeEvent returns the row after a change, and its previous value or nil.
-func (t *core) decodeEvent(e *watchedEvent) (row decoded, previous any) {
+func (t *core) decodeEvent(db model.DB, e *watchedEvent) (row decoded, previous any) {
+	state := t.stores.of(db)
 	if e.row.deleted {
 		row.revision = e.row.ModRevision
 		row.key, row.err = t.decodeKey(e.row.Key)
 	} else {
-		row = t.decodeLate(e.row)
+		row = t.checkRenamed(state, e.row.Item, t.decodeLate(e.row))
 	}
 	if e.previous != nil {
-		previous, _, _ = t.decodeValue(e.row.Key, e.previous.Value) // An error leaves it nil.
+		previous = t.checkRenamed(state, *e.previous, t.decode(*e.previous)).value // An error leaves it nil.
 	}
 	return row, t.localize(previous)
 }
@@ -192,5 +193,5 @@ func (m *mirroredRows) decode(item model.Item) decoded {
 	if row, found := m.migrated[rowVersion{string(item.Key), item.ModRevision}]; found {
 		return m.table.decodeLate(row)
 	}
-	return m.table.decode(item)
+	return m.table.checkRenamed(m.table.stores.of(m.db), item, m.table.decode(item))
 }

@@ -16,6 +16,8 @@ const (
 	admittedRecord = recordPrefix + "versions"
 	// absentRecord has the paths that the last version lacks. So it has any path that release 0.11 adds.
 	absentRecord = recordPrefix + "absent"
+	// removedRecord has the paths that the last version declares as removed.
+	removedRecord = recordPrefix + "removed"
 	// KeyOrder is the record of the names of the key's fields.
 	KeyOrder = recordPrefix + "key"
 	// orderPrefix and a path are the record of the fields of a struct that is stored as an array.
@@ -39,7 +41,9 @@ type Version struct {
 	Paths []string
 	// Orders has the names of the fields that are stored by position, by KeyOrder or OrderOf.
 	Orders map[string][]string
-	digest string
+	// Removed has the paths of the fields that are declared as removed. They are no part of the version's identity.
+	Removed []string
+	digest  string
 }
 
 // NewVersion returns a Version. It keeps orders.
@@ -76,6 +80,9 @@ func (c Catalog) LastHas(path string) bool {
 	return !absent && len(c.Fields[path]) > 0
 }
 
+// LastRemoved reports whether the version that was prepared last declares the field at a path as removed.
+func (c Catalog) LastRemoved(path string) bool { return slices.Contains(c.Fields[removedRecord], path) }
+
 // Admitted reports whether v is known to have been admitted.
 func (c Catalog) Admitted(v Version) bool { return slices.Contains(c.Fields[admittedRecord], v.digest) }
 
@@ -93,7 +100,7 @@ func (c Catalog) WithVersion(v Version) (_ Catalog, changed bool) {
 	}
 	fields := map[string][]string{}
 	for key, values := range c.Fields {
-		if key == absentRecord || key == KeyOrder || strings.HasPrefix(key, orderPrefix) {
+		if key == absentRecord || key == removedRecord || key == KeyOrder || strings.HasPrefix(key, orderPrefix) {
 			continue
 		}
 		fields[key] = values
@@ -103,6 +110,9 @@ func (c Catalog) WithVersion(v Version) (_ Catalog, changed bool) {
 	}
 	slices.Sort(fields[absentRecord])
 	maps.Copy(fields, v.Orders)
+	if len(v.Removed) > 0 {
+		fields[removedRecord] = v.Removed
+	}
 	fields[admittedRecord] = c.admittedWith(v)
 	c.Fields = fields
 	return c, true
