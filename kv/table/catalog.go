@@ -72,6 +72,7 @@ func (t *core) readAnyCatalog(from source) (catalog, error) {
 }
 
 func (t *core) fetchCatalog(from source) (catalog, error) {
+	t.prefetchLastRecord(from)
 	item, found, err := from.get(t.catalogKey)
 	if err != nil || !found {
 		return catalog{}, err

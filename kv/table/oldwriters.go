@@ -7,6 +7,7 @@ import (
 	"strconv"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/txscope"
+	"github.com/ledgerkv/ledgerkv/internal/table/tablecatalog"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/kv/txn"
 )
@@ -17,10 +18,8 @@ import (
 
 // These are records of the catalog's Fields, which every write reads anyway.
 const (
-	// migrationsRecord changes whenever a migration begins.
-	migrationsRecord = "# migrations"
-	// markedRecord is present while rows may have marks.
-	markedRecord = "# marked"
+	migrationsRecord = tablecatalog.MigrationsRecord
+	markedRecord     = tablecatalog.MarkedRecord
 	// buildsRecord has the last maxBuilds builds that have prepared the table, oldest first.
 	buildsRecord = "# builds"
 	maxBuilds    = 8
@@ -73,6 +72,9 @@ type writerView struct {
 	lacks map[string][]string
 	// unfinished has the declared migrations that have not finished.
 	unfinished []migration
+	// lastKey and lastRevision identify the record of a declared migration that was written last.
+	lastKey      []byte
+	lastRevision model.Revision
 }
 
 // noMigrations is the view of a table that has none.
@@ -96,11 +98,13 @@ func (t *core) viewMigrations(tx *txn.Tx, c catalog) (*writerView, error) {
 	// A put that writes the catalog may be the first since another program has dropped the table.
 	committed := !txscope.Of(tx).Buffer.Wrote(t.catalogKey)
 	last := store.writerView.Load()
-	if isCurrent(last) && committed && !store.reverted.Load() {
-		return last, nil
-	}
 	if v := viewOfAttempt(tx, t); isCurrent(v) {
 		return v, nil
+	}
+	if isCurrent(last) && committed {
+		if holds, err := last.holds(tx); holds || err != nil {
+			return last, t.explainDenial(err)
+		}
 	}
 	// An outdated state would make a program that has dropped a declaration look old.
 	if err := (inTx{tx}).confirm(); err != nil {
@@ -111,6 +115,12 @@ func (t *core) viewMigrations(tx *txn.Tx, c catalog) (*writerView, error) {
 		return nil, t.explainDenial(err)
 	}
 	v := &writerView{migrationState: s, stamp: stamp, declared: len(declared), unfinished: s.unfinished(declared)}
+	for _, m := range declared {
+		if r := s.records[m.name]; r.revision > v.lastRevision {
+			v.lastKey = t.migrationKey(m)
+			v.lastRevision = r.revision
+		}
+	}
 	v.lacks = map[string][]string{}
 	for _, name := range slices.Sorted(maps.Keys(s.records)) {
 		r := s.records[name]
@@ -131,9 +141,33 @@ func (t *core) viewMigrations(tx *txn.Tx, c catalog) (*writerView, error) {
 	keepViewOfAttempt(tx, t, v)
 	if committed && len(v.unfinished) == 0 {
 		store.writerView.Store(v)
-		store.reverted.Store(false)
 	}
 	return v, nil
+}
+
+// holds reports whether the declared migrations are still finished. An undo or a restore can revert them and leave the
+// catalog as it is.
+func (v *writerView) holds(tx *txn.Tx) (bool, error) {
+	if v.lastKey == nil {
+		return true, nil
+	}
+	record, _, err := inTx{tx}.untracked().get(v.lastKey)
+	if err != nil || record.ModRevision != v.lastRevision {
+		return false, err
+	}
+	_, _, err = inTx{tx}.get(v.lastKey) // Only now, because an unfinished record would conflict with each batch.
+	return true, err
+}
+
+// prefetchLastRecord fetches the catalog along with the record that holds reads, which saves a round trip.
+func (t *core) prefetchLastRecord(from source) {
+	s, isUpdate := asUpdate(from)
+	if !isUpdate || !prefetches(s.tx) {
+		return
+	}
+	if v := t.stateAt(from).writerView.Load(); v != nil && v.lastKey != nil {
+		s.reader().Prefetch([][]byte{t.catalogKey, v.lastKey}, nil)
+	}
 }
 
 // precedes reports whether this program has used the table before a migration finished.

@@ -50,6 +50,7 @@ func marked(current, source *stored) Catalog {
 		earlier := merged
 		merged = c.Catalog
 		merged.TTL = c.TTL || earlier.TTL
+		merged.Fields = withMigrationRecords(c.Fields, earlier.Fields)
 		merged.Format = min(c.Format, earlier.Format) // Programs with an older library may use either table.
 		for name, x := range c.Indexes {
 			other := indexes[name]

@@ -10,6 +10,28 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
+// These are records of Catalog.Fields.
+const (
+	// MigrationsRecord changes whenever a migration begins.
+	MigrationsRecord = recordPrefix + "migrations"
+	// MarkedRecord is present while rows may have the marks of migrations.
+	MarkedRecord = recordPrefix + "marked"
+)
+
+// withMigrationRecords adds the records of migrations that only replaced has. The keys that they announce may outlast
+// a restore, and writers would no longer look for them. It does not modify its arguments.
+func withMigrationRecords(fields, replaced map[string][]string) map[string][]string {
+	for _, name := range []string{MigrationsRecord, MarkedRecord} {
+		if len(fields[name]) == 0 && len(replaced[name]) > 0 {
+			extended := map[string][]string{}
+			maps.Copy(extended, fields)
+			extended[name] = replaced[name]
+			fields = extended
+		}
+	}
+	return fields
+}
+
 // RevertMigrations deletes the migration records that the source lacks, in each table whose rows
 // came back. If the source is only a range of keys, that applies to the tables whose catalog it has:
 // the records sort between the catalog and the rows.
