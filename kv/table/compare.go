@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync/atomic"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/txscope"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/kv/txn"
 )
@@ -114,6 +115,9 @@ func (t *core) hasCompared(at progress) bool {
 
 // compareAtOnce makes the comparisons that have no record, and reports whether this is one.
 func (t *core) compareAtOnce(from source, x *index, keys indexKeys, known *comparison) (done bool, _ error) {
+	if isComparedIn(from, known) {
+		return true, nil
+	}
 	denied, err := t.referencesDenied(from, keys)
 	if err != nil {
 		return false, err
@@ -132,9 +136,35 @@ func (t *core) compareAtOnce(from source, x *index, keys indexKeys, known *compa
 		}
 	}
 	if err == nil {
-		known.at.Store(&progress{Done: true})
+		known.finishIn(from)
 	}
 	return true, err
+}
+
+// finishIn ends a comparison that has read all its rows from a source. The writes of a transaction may have hidden a
+// mismatch, so the result holds for others only once it commits.
+func (c *comparison) finishIn(from source) {
+	finish := func(model.Revision) { c.at.Store(&progress{Done: true}) }
+	s, isTx := from.untracked().(untracked)
+	if !isTx || txscope.Of(s.tx).ReadOnly {
+		finish(0)
+		return
+	}
+	s.tx.OnCommit(finish)
+	attempt, state := lockState(s.tx)
+	defer attempt.Mu.Unlock()
+	state.compared = append(state.compared, c)
+}
+
+// isComparedIn reports whether a source is a transaction that has finished a comparison.
+func isComparedIn(from source, c *comparison) bool {
+	s, isTx := from.untracked().(untracked)
+	if !isTx {
+		return false
+	}
+	attempt, state := lockState(s.tx)
+	defer attempt.Mu.Unlock()
+	return slices.Contains(state.compared, c)
 }
 
 // advance compares all rows, or only awaitedRows and a mismatch that is known beyond those.

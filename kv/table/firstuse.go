@@ -14,7 +14,7 @@ import (
 // awaitMigrations runs the pending migrations, or joins the run in progress, and waits until ctx is done. That run may
 // have begun before the caller's read, so the caller has to restart its source and check again.
 func (t *core) awaitMigrations(ctx context.Context, db model.DB) error {
-	return t.awaitRun(ctx, t.startMigrations(ctx, db))
+	return t.preparationError(t.stores.of(db).stalls.wait(ctx, t.startMigrations(ctx, db)))
 }
 
 // startMigrations begins the run of awaitMigrations, or returns the one in progress.
@@ -32,9 +32,9 @@ func (t *core) startMigrations(ctx context.Context, db model.DB) *taskRun {
 	})
 }
 
-// awaitRun waits for a part of the table's preparation.
-func (t *core) awaitRun(ctx context.Context, run *taskRun) error {
-	if err := run.wait(ctx); err != nil {
+// preparationError names the table in the error of a wait, which may be nil.
+func (t *core) preparationError(err error) error {
+	if err != nil {
 		return fmt.Errorf("preparing table %s: %w", t.name, err)
 	}
 	return nil
@@ -112,7 +112,7 @@ func (t *core) awaitIndex(from source, x *index, r indexRecord) error {
 	built, err := t.isBuilt(ctx, db, x) // The source may be outdated.
 	if err == nil && !built {
 		// The failure may concern another index, so only the store can tell.
-		failure := t.awaitRun(ctx, t.startPreparing(ctx, db))
+		failure := t.preparationError(t.startPreparing(ctx, db).wait(ctx))
 		built, err = t.isBuilt(ctx, db, x)
 		if !built && failure != nil {
 			return t.indexError(x.name, ErrNotBuilt, "%w", failure)

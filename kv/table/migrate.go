@@ -48,8 +48,8 @@ var ErrDeleteRow = errors.New("table: delete this row")
 // migration finished, or if it lacks a field that the migration fills.
 //
 // One call's result is stored for each row, even across crashes. But change may be called again after a conflict, or
-// for a reader that can't write, so it must have no side effects. It must not query t, because a query waits for the
-// pass.
+// for a reader that can't write, so it must have no side effects. It must not query t: a query waits for the pass, and
+// fails once change has spent 30 s on one row.
 //
 // The name identifies the migration in the store, and follows the rules for index names. Migrate panics
 // if the name is invalid or taken, or if t already has 1,024 migrations.
@@ -131,6 +131,9 @@ func (t *core) resumePass(tx *txn.Tx, m migration) (progress, error) {
 		return at, err
 	}
 	if !at.Begun {
+		if missing, err := t.isMissing(tx); missing || err != nil { // It was dropped, and must not come back.
+			return progress{Done: true}, err
+		}
 		before, err := t.openCatalog(tx)
 		if err != nil {
 			return at, err
@@ -215,7 +218,7 @@ func (t *core) migrateRow(tx *txn.Tx, step rowMigration, limit *batchLimit) erro
 		return err
 	}
 	row := step.row
-	row.Value, err = t.migratedBy(c, step.owed, step.row)
+	t.stateAt(inTx{tx}).stalls.during(func() { row.Value, err = t.migratedBy(c, step.owed, step.row) })
 	limit.add(max(len(step.row.Value), len(row.Value))) // A migration may make small rows large.
 	if errors.Is(err, ErrDeleteRow) {
 		return t.delete(tx, row.Key)

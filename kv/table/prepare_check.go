@@ -44,15 +44,21 @@ func (p *preparation) checkExists(tx *txn.Tx, t *core) error {
 	if !p.firstUse {
 		return nil
 	}
-	c, err := t.readAnyCatalog(inTx{tx})
-	if err != nil || c.Format != 0 {
-		return err
-	}
-	empty, err := isEmpty(inTx{tx}, t.rows)
-	if err == nil && empty {
+	missing, err := t.isMissing(tx)
+	if missing {
 		return errNoTable
 	}
 	return err
+}
+
+// isMissing reports whether the store has no such table. Release 0.3 writes no catalog for a table without indexes.
+func (t *core) isMissing(tx *txn.Tx) (bool, error) {
+	c, err := t.readAnyCatalog(inTx{tx})
+	if err != nil || c.Format != 0 {
+		return false, err
+	}
+	empty, err := isEmpty(inTx{tx}, t.rows)
+	return empty && err == nil, err
 }
 
 // compare fails if an index that is built differs from the table's rows.

@@ -20,6 +20,8 @@ type txState struct {
 	shared []sharedLease
 	// views has what the attempt has read about the migrations of tables.
 	views map[*core]*writerView
+	// compared has the comparisons of indexes that the attempt has finished.
+	compared []*comparison
 }
 
 // lockState returns the attempt and its state, for use until the caller unlocks the attempt's Mu.

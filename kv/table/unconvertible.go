@@ -52,7 +52,8 @@ func (t *core) rehearseBatch(tx *txn.Tx, m migration, limit *batchLimit) (more b
 		if err != nil {
 			return false, err
 		}
-		if err := t.rehearseRow(c, m, item); err != nil {
+		t.stateAt(from).stalls.during(func() { err = t.rehearseRow(c, m, item) })
+		if err != nil {
 			return false, fmt.Errorf("%w; no row was converted, so the earlier version can replace it", err)
 		}
 		limit.add(len(item.Value))

@@ -3,6 +3,7 @@ package table
 import (
 	"bytes"
 	"errors"
+	"iter"
 	"slices"
 
 	"github.com/ledgerkv/ledgerkv/internal/table/tablecatalog"
@@ -154,9 +155,10 @@ func (t *core) checkEntriesUnder(from source, x *index, keys indexKeys, rowKey [
 	return nil
 }
 
-// checkRows reads the table from the row key first on, and fails if another row has one of the values.
+// checkRows reads the table from the row key first on, and fails if another row has one of the values once it is
+// migrated.
 func (t *core) checkRows(from source, x *index, rowKey []byte, values []string, first []byte) error {
-	for row, err := range each(from, startingAt(t.rows, first, 0)) {
+	for row, err := range t.migratedRows(from, first) {
 		if err == nil {
 			err = t.checkRow(from, x, rowKey, values, row)
 		}
@@ -165,6 +167,42 @@ func (t *core) checkRows(from source, x *index, rowKey []byte, values []string, 
 		}
 	}
 	return nil
+}
+
+// migratedRows yields the rows from the row key first on, as their migrations leave them. It writes nothing.
+func (t *core) migratedRows(from source, first []byte) iter.Seq2[model.Item, error] {
+	rows := startingAt(t.rows, first, 0)
+	declared := t.declaredMigrations()
+	if len(declared) == 0 {
+		return each(from, rows)
+	}
+	return func(yield func(model.Item, error) bool) {
+		s, err := t.readMigrations(from)
+		if err != nil {
+			yield(model.Item{}, err)
+			return
+		}
+		var markOf relatedKeys
+		if s.marked {
+			markOf = func(row model.Item) [][]byte { return t.markKeys(row.Key) }
+		}
+		for chunk, err := range scanAhead(from, rows, markOf) {
+			if err != nil {
+				yield(model.Item{}, err)
+				return
+			}
+			for _, row := range chunk {
+				var mark rowMark
+				if s.marked {
+					mark, err = t.readMark(from, row)
+				}
+				late := t.migrateInMemory(s.owed(declared, t.rowKey(row.Key), mark), row)
+				if (err != nil || !late.deleted) && !yield(late.Item, err) {
+					return
+				}
+			}
+		}
+	}
 }
 
 // checkRow fails if other is another row that has one of the values.
