@@ -2,6 +2,7 @@ package table_test
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"maps"
 	"strings"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/table/tablecatalog"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/kvtest"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -88,6 +90,39 @@ func TestEveryPutKeepsTheFieldsOfAnotherVersion(t *testing.T) {
 		requireKept(t, db, "nested", visitorsOf(stored), visitorsOf(visitor{2}), visitorsOf(want))
 		requireKept(t, db, "recursive",
 			chain{"a", &chain{Name: "b"}}, shallow{"c", &leaf{}}, chain{"c", &chain{Name: "b"}})
+	})
+}
+
+// These leave their names to the codec, although they have marshaling methods.
+type (
+	selfCodedVisitor       visitor
+	selfCodedBannedVisitor bannedVisitor
+)
+
+func (v selfCodedVisitor) MarshalJSON() ([]byte, error)       { return json.Marshal(visitor(v)) }
+func (v selfCodedBannedVisitor) MarshalJSON() ([]byte, error) { return json.Marshal(bannedVisitor(v)) }
+
+func TestAPutRecordsTheNewFieldsOfATypeWithMethods(t *testing.T) {
+	onStore(t, func(t *testing.T, ctx context.Context, store *kv.Store) {
+		opts := table.Options{Codec: table.JSON{}}
+		older := table.NewWith[string, selfCodedVisitor]("users", opts)
+		newer := table.NewWith[string, selfCodedBannedVisitor]("users", opts)
+		// In a real program, both versions of the type have one name. So the catalog lacks only the field.
+		require.NoError(t, table.Prepare(ctx, store, older))
+		c, err := tablecatalog.Parse([]byte(dump(t, store, "users/catalog")["users/catalog"]))
+		require.NoError(t, err)
+		c.Fields["()"] = append(c.Fields["()"], "table_test.selfCodedBannedVisitor (struct)")
+		putRaw(t, store, "users/catalog", string(c.Marshal()))
+
+		// One transaction leaves a first use no time to record the field in the background.
+		require.NoError(t, kv.Update(ctx, store, func(tx *kv.Tx) error {
+			newer.Put(tx, "ann", selfCodedBannedVisitor{1, true})
+			older.Put(tx, "ann", selfCodedVisitor{2})
+			return nil
+		}))
+		got, err := newer.On(store).Get(ctx, "ann")
+		require.NoError(t, err)
+		require.Equal(t, selfCodedBannedVisitor{2, true}, got)
 	})
 }
 

@@ -18,13 +18,15 @@ import (
 // wrote them may still come, so the field goes on being checked as if it were unrecorded.
 const unknownKind = "unknown"
 
-// needsAdmission reports whether a put has to call admitKinds. It leaves the details that release 0.5 has not recorded
-// to Prepare, because a put that replaces a row must work in a full store.
+// needsAdmission reports whether a put has to call admitKinds. In a catalog of release 0.5, it leaves the missing
+// details to Prepare, because a put that replaces a row must work in a full store. In any other, they may be new fields
+// of a type with marshaling methods, which the puts of other versions have to keep.
 func (t *core) needsAdmission(c catalog) bool {
 	isNew := c.Encoding.Codec == "" && len(c.Indexes) == 0
+	hasDetails := len(c.Fields["()"]) > 0 // Every release since 0.6 records this detail of the whole row.
 	return isNew || slices.ContainsFunc(t.kinds(), func(f rowcodec.FieldKind) bool {
 		recorded := c.Fields[f.Stored]
-		return !slices.Contains(recorded, f.Kind) && (len(recorded) > 0 || !f.Detail)
+		return !slices.Contains(recorded, f.Kind) && (len(recorded) > 0 || !f.Detail || hasDetails)
 	})
 }
 
