@@ -40,6 +40,7 @@ type DuplicateError struct {
 	// Key is the key of the row that was being written or indexed. Other is the key of the row that
 	// already has the value. Both are of the table's key type.
 	Key, Other any
+	//lint:ignore U1000 keylog finds the mark by its method.
 	quotesKeys
 }
 
@@ -81,6 +82,7 @@ type DecodeError struct {
 	Key any
 	// Err is the cause.
 	Err error
+	//lint:ignore U1000 keylog finds the mark by its method.
 	quotesKeys
 }
 
@@ -92,6 +94,7 @@ func (e *DecodeError) Unwrap() error { return e.Err }
 
 // rowError adds a row's key to an error. It formats lazily, because a missing row is common.
 type rowError struct {
+	//lint:ignore U1000 keylog finds the mark by its method.
 	quotesKeys
 	// table is nil if the row is to be named by its key in the store.
 	table    *core
