@@ -407,12 +407,13 @@ func TestPairsOfSchemas(t *testing.T) {
 	}
 }
 
-// renamesField reports whether a row type both adds a field, and drops one without declaring that.
+// renamesField reports whether a row type both adds a field, and drops one without declaring that. A field that the
+// earlier type declares as removed is not new.
 func renamesField(from, to *program) bool {
 	lacksField := func(p, of *program) bool {
 		return slices.ContainsFunc(of.names, func(name string) bool { return !slices.Contains(p.names, name) })
 	}
-	return lacksField(from, to) && lacksField(to, from) && !to.removes
+	return lacksField(from, to) && lacksField(to, from) && !to.removes && !from.removes
 }
 
 func deployPair(t *testing.T, db kv.DB, seed uint64) {
