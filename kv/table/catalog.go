@@ -166,6 +166,9 @@ func (t *core) register(tx *txn.Tx) (catalog, error) {
 	before := c
 	if err == nil && t.needsAdmission(c) {
 		c, err = t.admitKinds(tx, c)
+		if err == nil { // This write changes the catalog anyway, which saves prepareAfter one of its own.
+			c = t.recordBuild(tx, c)
+		}
 	}
 	if err != nil {
 		return c, err

@@ -65,14 +65,14 @@ func (t *core) prepareSoon(ctx context.Context, db model.DB, c catalog) {
 
 // prepareAfter is prepareSoon for a write. It waits for the commit, with which the work would conflict.
 //
-// The work also records the writer's version, with which the next one is compared. A put that adds no field doesn't do
-// that itself, because it must be able to replace a row in a full store.
+// The work also records the writer's build and version, with which the next one is compared. A put that adds no field
+// doesn't do that itself, because it must be able to replace a row in a full store.
 func (t *core) prepareAfter(tx *txn.Tx, c catalog) {
-	if c.IsLast(t.version().Version) && !t.hasIndexWork(c) {
-		return
-	}
 	state := t.stateAt(inTx{tx})
 	if state.attempted.Load() {
+		return
+	}
+	if c.IsLast(t.version().Version) && t.hasRecordedBuild(c) && !t.hasIndexWork(c) {
 		return
 	}
 	ctx, db := inTx{tx}.store()

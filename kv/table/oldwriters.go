@@ -20,7 +20,7 @@ import (
 const (
 	migrationsRecord = tablecatalog.MigrationsRecord
 	markedRecord     = tablecatalog.MarkedRecord
-	// buildsRecord has the last maxBuilds builds that have prepared the table, oldest first.
+	// buildsRecord has the last maxBuilds builds that have prepared or written the table, oldest first.
 	buildsRecord = "# builds"
 	maxBuilds    = 8
 )
@@ -203,14 +203,27 @@ func (t *core) recordProgram(tx *txn.Tx, before catalog) error {
 	if err != nil {
 		return err
 	}
-	if builds := c.Fields[buildsRecord]; !slices.Contains(builds, t.buildID()) {
-		kept := builds[max(0, len(builds)+1-maxBuilds):]
-		if err := t.setRecord(tx, buildsRecord, slices.Concat(kept, []string{t.buildID()})...); err != nil {
-			return err
-		}
-	}
+	c = t.recordBuild(tx, c)
 	_, err = t.announceMigrations(tx, before, c)
 	return err
+}
+
+// recordBuild adds this build to the catalog, and returns that. Only its build shows that a restarted program is older
+// than a migration that adds no field.
+func (t *core) recordBuild(tx *txn.Tx, c catalog) catalog {
+	c = t.latestCatalog(tx, c)
+	if t.hasRecordedBuild(c) {
+		return c
+	}
+	builds := c.Fields[buildsRecord]
+	c.Fields = withKinds(c.Fields, nil) // a copy, because parsed catalogs are shared
+	c.Fields[buildsRecord] = slices.Concat(builds[max(0, len(builds)+1-maxBuilds):], []string{t.buildID()})
+	t.writeCatalog(tx, c)
+	return c
+}
+
+func (t *core) hasRecordedBuild(c catalog) bool {
+	return slices.Contains(c.Fields[buildsRecord], t.buildID())
 }
 
 // knowsField reports whether V has a field, or declares it as removed.

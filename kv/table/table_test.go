@@ -103,6 +103,7 @@ func TestRowOperations(t *testing.T) {
 func TestTableFormat(t *testing.T) {
 	onStore(t, func(t *testing.T, ctx context.Context, store *kv.Store) {
 		users := newDirectory(true, false).users
+		table.SetBuild(users, "b1")
 		ann := user{Email: "a@x", Tags: []string{"on call", "dev", "dev"}}
 		deadline := fmt.Sprint(time.Now().Add(time.Hour).UnixMicro())
 		require.NoError(t, users.On(store).PutWith(ctx, "ann", ann, table.PutOptions{TTL: time.Hour}))
@@ -112,8 +113,8 @@ func TestTableFormat(t *testing.T) {
 				`"indexes":{` +
 				`"email":{"state":"ready","generation":1,"type":"string","unique":true,"marks":true},` +
 				`"tag":{"state":"ready","generation":1,"type":"string","marks":true}},` +
-				`"fields":{"# versions":["f249719eaa356de1"],"()":["struct"],"City":["string"],"Email":["string"],` +
-				`"Tags":["list"],"Tags()":["slice"],"Tags[]":["string"]}}`,
+				`"fields":{"# builds":["b1"],"# versions":["f249719eaa356de1"],"()":["struct"],"City":["string"],` +
+				`"Email":["string"],"Tags":["list"],"Tags()":["slice"],"Tags[]":["string"]}}`,
 			"users/due/ann":                        deadline,
 			"users/index/email/1/row/ann":          "a@x ",
 			"users/index/email/1/value/a@x ann":    "",
