@@ -21,8 +21,8 @@ import (
 //
 // From the first converted row on, the table refuses the writes of programs that can't read it. Stop those first.
 //
-// A row must not be converted twice. So this program's other puts fail with ErrEncodingMismatch until the conversion
-// has finished, and Prepare fails with it if a migration that is declared earlier has not finished either.
+// A row must not be converted twice. So this program's other puts wait for the conversion, and fail with
+// ErrEncodingMismatch if it stops. Prepare fails with that if a migration that is declared earlier has not finished.
 // It can't refuse them if it has a custom Codec, or if they were built with release 0.4 or earlier.
 func Convert[Old, K, V any](t *Table[K, V], name string, convert func(key K, old Old) (V, error)) *Table[K, V] {
 	codec, _, codecErr := newRowCodec(t.core.options.Codec, reflect.TypeFor[Old]())

@@ -2,6 +2,7 @@ package table
 
 import (
 	"bytes"
+	"errors"
 	"iter"
 	"slices"
 
@@ -74,8 +75,8 @@ func (t *core) prefetchPuts(tx *txn.Tx, rows []encodedRow) error {
 		return nil
 	}
 	return txscope.Of(tx).Write(t.name, func() error {
-		c, err := t.register(tx)
-		if err != nil {
+		c, err := t.registerPut(tx)
+		if err != nil && !errors.Is(err, errUnconverted) { // A put may replace the row that stops a conversion.
 			return err
 		}
 		var plan readPlan

@@ -228,7 +228,9 @@ func TestConvertChangesATypeDeletesRowsAndErasesFields(t *testing.T) {
 			}
 			return parcel[string]{City: p.City, Zip: fmt.Sprint(p.Zip)}, nil
 		})
+		failAt = 280
 		require.ErrorIs(t, next.On(store).Put(ctx, 1, parcel[string]{}), table.ErrEncodingMismatch)
+		failAt = -1
 		afterFirstBatch := table.PrepareOptions{Progress: func(string, int) { failAt = 280 }}
 		require.ErrorIs(t, table.PrepareWith(ctx, store, afterFirstBatch, next), context.Canceled)
 		require.ErrorIs(t, old.On(store).Put(ctx, 1, withPassword{}), table.ErrEncodingMismatch)

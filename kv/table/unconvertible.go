@@ -14,7 +14,31 @@ import (
 // In a half-converted table, neither version can start. So a conversion is rehearsed before it changes a row. If it
 // stops at a row all the same, the new version may replace that row.
 
-var errUnconverted = errors.New("its rows are not converted yet; call Prepare")
+var errUnconverted = errors.New("its rows are not converted yet")
+
+// registerPut is register for a put. While a conversion is due, it waits for that and restarts the transaction.
+func (t *core) registerPut(tx *txn.Tx) (catalog, error) {
+	c, refusal := t.register(tx)
+	if refusal == nil {
+		refusal = t.checkConverted(tx, c)
+	}
+	if !errors.Is(refusal, ErrEncodingMismatch) {
+		return c, refusal
+	}
+	from := inTx{tx}
+	if converts, _ := t.mustConvert(from); !converts { // The refusal says more than its error.
+		return c, refusal
+	}
+	// If only this transaction has the old rows, no pass can convert them.
+	if empty, err := isEmpty(bypass(from), t.rows); empty || err != nil {
+		return c, cmp.Or(from.fail(err), refusal)
+	}
+	ctx, db := from.store()
+	if failure := t.awaitMigrations(ctx, db); failure != nil {
+		return c, fmt.Errorf("%w: %w", refusal, failure)
+	}
+	return c, from.restart()
+}
 
 // convert runs what remains of a conversion and of its rehearsal.
 func (t *core) convert(ctx context.Context, db model.DB, m migration, report func(rows int)) error {

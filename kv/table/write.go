@@ -69,10 +69,7 @@ func (t *core) putChecked(tx *txn.Tx, storeKey, data []byte, opts putOptions) er
 
 // putEncoded is put for a row whose key and options are valid.
 func (t *core) putEncoded(tx *txn.Tx, storeKey, data []byte, opts putOptions) error {
-	c, err := t.register(tx)
-	if err == nil {
-		err = t.checkConverted(tx, c)
-	}
+	c, err := t.registerPut(tx)
 	if errors.Is(err, errUnconverted) {
 		return t.replaceUnconvertible(tx, c, encodedRow{storeKey: storeKey, data: data}, opts, err)
 	}
