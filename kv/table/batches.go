@@ -120,6 +120,8 @@ type progress struct {
 	Added []string `msgpack:"added,omitempty"`
 	// Earlier identifies the other builds, and versions of the row's type, that the table had had by then.
 	Earlier []string `msgpack:"earlier,omitempty"`
+	// Began is the revision after the one at which a migration was announced.
+	Began model.Revision `msgpack:"began,omitempty"`
 	// Finished is the revision after the one that a migration's last batch has read.
 	Finished model.Revision `msgpack:"finished,omitempty"`
 }

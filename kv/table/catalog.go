@@ -260,8 +260,14 @@ func (t *core) readEncoding(from *snapshot, written model.Revision) (below model
 	}
 	t.stateAt(from).rowsOnly.Store(false)
 	t.stateAt(from).noteUse(from.revision)
+	if migrationStamp(c) != "" {
+		t.stateAt(from).seeksDropped.Store(true)
+	}
 	if !mayBeStale(from) {
 		t.prepareSoon(from.ctx, from.db, c)
+		if isMarked(c) && len(t.declaredMigrations()) > 0 { // Rows that nobody reads must not owe it for ever.
+			t.migrateSoon(from.ctx, from.db)
+		}
 	}
 	if c.Encoding.Codec == "" {
 		return from.revision + 1, nil

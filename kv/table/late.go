@@ -94,7 +94,6 @@ func (t *core) migrationsAt(from source) (migrationState, error) {
 	switch {
 	case len(s.unfinished(declared)) > 0: // An undo may have reverted a migration that this program has seen finished.
 		store.settled.Store(nil)
-		store.reverted.Store(true)
 	case !s.marked && !isUpdate: // An Update sees its own writes, which may never commit.
 		at, err := from.at()
 		if err != nil {
@@ -356,6 +355,9 @@ func (t *core) settleAll(ctx context.Context, db model.DB) (stored int, _ error)
 // number of rows that it has migrated. A row on which a migration fails stays as it is, and its readers get the error.
 func (t *core) settle(ctx context.Context, db model.DB, storeKeys [][]byte) (stored int, _ error) {
 	err := inBatches(ctx, db, len(storeKeys), func(tx *txn.Tx, limit *batchLimit) (more bool, _ error) {
+		if missing, err := t.isMissing(tx); missing || err != nil { // It was dropped, and must not come back.
+			return false, err
+		}
 		if _, err := t.register(tx); err != nil {
 			return false, err
 		}

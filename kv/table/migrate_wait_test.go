@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"slices"
 	"sync"
 	"testing"
 	"time"
@@ -71,6 +72,33 @@ func TestAPutReplacesTheRowAtWhichAMigrationHasStopped(t *testing.T) {
 	})
 }
 
+func TestAPutWaitsForAConversion(t *testing.T) {
+	onEachDB(t, func(t *testing.T, ctx context.Context, db kv.DB) {
+		old, _ := parcels[string](nil, 1)
+		require.NoError(t, old.On(db).Put(ctx, 1, parcel[string]{Zip: "abc"}))
+		retyped, _ := parcels[int](nil, 1)
+		table.Convert(retyped, "zip", func(_ int, p parcel[string]) (parcel[int], error) {
+			return parcel[int]{Zip: len(p.Zip)}, nil
+		})
+		_, err := retyped.On(db).Load(ctx, slices.All([]parcel[int]{{Zip: 7}}), table.BulkOptions{})
+		require.NoError(t, err)
+		converted, err := retyped.On(db).Get(ctx, 1)
+		require.NoError(t, err)
+		require.Equal(t, 3, converted.Zip)
+
+		createOld(t, db, map[string]int{"old": 1})
+		scaled := table.Convert(oldSales(), "cents", func(_ string, row saleV1) (saleV1, error) {
+			return saleV1{100 * row.Price}, nil
+		}).On(db)
+		require.NoError(t, scaled.Put(ctx, "new", saleV1{100}))
+		for _, key := range []string{"old", "new"} {
+			row, err := scaled.Get(ctx, key)
+			require.NoError(t, err)
+			require.Equal(t, 100, row.Price, key)
+		}
+	})
+}
+
 func TestAMigrationThatQueriesItsOwnTableFails(t *testing.T) {
 	onStore(t, func(t *testing.T, ctx context.Context, store *kv.Store) {
 		createOld(t, store, map[string]int{"a": 1})
@@ -96,6 +124,13 @@ func TestAMigrationBringsBackNoTableThatWasDropped(t *testing.T) {
 		require.Zero(t, count)
 		time.Sleep(time.Second)
 		require.Empty(t, dump(t, store, "sales/"), "during the pass")
+
+		beginRollout(t, store)
+		createOld(t, store, map[string]int{"late": 2})
+		_, err = newSales().On(&interposed{store, "sales/row/", drop}).Get(ctx, "late")
+		require.NoError(t, err)
+		time.Sleep(time.Second)
+		require.Empty(t, dump(t, store, "sales/"), "during the migration of a late row")
 	})
 }
 

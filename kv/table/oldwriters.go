@@ -72,6 +72,8 @@ type writerView struct {
 	lacks map[string][]string
 	// unfinished has the declared migrations that have not finished.
 	unfinished []migration
+	// skipped has the dropped migrations that have not finished. Their passes must skip the program's rows.
+	skipped []migration
 	// lastKey and lastRevision identify the record of a declared migration that was written last.
 	lastKey      []byte
 	lastRevision model.Revision
@@ -121,6 +123,7 @@ func (t *core) viewMigrations(tx *txn.Tx, c catalog) (*writerView, error) {
 			v.lastRevision = r.revision
 		}
 	}
+	v.skipped = s.unfinished(t.droppedMigrations(store, s))
 	v.lacks = map[string][]string{}
 	for _, name := range slices.Sorted(maps.Keys(s.records)) {
 		r := s.records[name]
@@ -139,7 +142,7 @@ func (t *core) viewMigrations(tx *txn.Tx, c catalog) (*writerView, error) {
 		}
 	}
 	keepViewOfAttempt(tx, t, v)
-	if committed && len(v.unfinished) == 0 {
+	if committed && len(v.unfinished)+len(v.skipped) == 0 {
 		store.writerView.Store(v)
 	}
 	return v, nil
@@ -170,18 +173,27 @@ func (t *core) prefetchLastRecord(from source) {
 	}
 }
 
-// precedes reports whether this program has used the table before a migration finished.
+// precedes reports whether this program has used the table before a migration finished. If it has the fields that came
+// with the migration, only a use before that began counts.
 func (t *core) precedes(store *storeState, r migrationRecord) bool {
 	usedBelow := model.Revision(store.usedBelow.Load())
+	isLater := t.hasAddedFields(r) && (usedBelow == 0 || usedBelow > r.Began)
 	switch {
-	case !r.Done: // Only a finished migration may be dropped.
+	case !isLater && !r.Done: // Only a finished migration should be dropped.
 		return true
-	case usedBelow != 0 && usedBelow <= min(r.Finished, r.revision): // A copy of the store may have lower revisions.
+	case !isLater && usedBelow != 0 && usedBelow <= min(r.Finished, r.revision): // A copy may have lower revisions.
 		return true
 	default:
 		wasThere := func(id string) bool { return slices.Contains(r.Earlier, id) }
 		return slices.ContainsFunc(t.identities(), wasThere)
 	}
+}
+
+// hasAddedFields reports whether fields were added to the table along with a migration, and V has them all.
+func (t *core) hasAddedFields(r migrationRecord) bool {
+	hadFields := len(r.Earlier) > 0 // Otherwise every field counts as added.
+	lacks := func(path string) bool { return !t.version().Has(path) }
+	return hadFields && len(r.Added) > 0 && !slices.ContainsFunc(r.Added, lacks)
 }
 
 // identities returns what recognizes this program after a restart: the version of its row's type, and its build.
@@ -267,6 +279,7 @@ func (t *core) beginMigrations(tx *txn.Tx, before catalog, migrations []migratio
 		}
 		if !at.Begun {
 			at.Begun = true
+			at.Began = tx.Revision() + 1
 			at.Added = t.addedFields(before)
 			at.Earlier = t.earlierPrograms(before)
 		}
@@ -314,7 +327,7 @@ func (t *core) checkConverted(tx *txn.Tx, c catalog) error {
 // planMark returns the mark that a put leaves on a row. It writes nothing.
 func (t *core) planMark(tx *txn.Tx, c catalog, storeKey []byte) (mark rowMark, _ error) {
 	v, err := t.viewMigrations(tx, c)
-	if err != nil || (!isMarked(c) && len(v.oldFor)+len(v.unfinished) == 0) {
+	if err != nil || (!isMarked(c) && len(v.oldFor)+len(v.unfinished)+len(v.skipped) == 0) {
 		return mark, err
 	}
 	row, live := model.Item{}, false
@@ -335,7 +348,7 @@ func (t *core) planMark(tx *txn.Tx, c catalog, storeKey []byte) (mark rowMark, _
 	} else {
 		mark = rowMark{Owes: v.oldFor, Lacks: v.lacks, stored: mark.stored}
 	}
-	mark = v.paid(t.declaredMigrations(), t.rowKey(storeKey), mark)
+	mark = v.paid(slices.Concat(t.declaredMigrations(), v.skipped), t.rowKey(storeKey), mark)
 	if len(v.unfinished) > 0 {
 		ctx, db := inTx{tx}.store()
 		tx.OnCommit(func(model.Revision) { t.migrateSoon(ctx, db) })
