@@ -78,7 +78,8 @@ func (t *core) checkRowOwesNone(from source, s migrationState, migrations []migr
 }
 
 func droppedError(m migration) error {
-	return fmt.Errorf("%w: migration %s has not finished; declare it again, and call Prepare", ErrEncodingMismatch, m.name)
+	return fmt.Errorf("%w: migration %s has not finished; declare it again, and call Prepare",
+		ErrEncodingMismatch, m.name)
 }
 
 // getChecked is getMigrated with the check for dropped migrations.
