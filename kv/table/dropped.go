@@ -12,7 +12,7 @@ import (
 
 // A program may have dropped the declaration of a migration too early, as for a tenant's store whose pass was
 // interrupted. It can't migrate the rows that owe it, so its gets and queries of those fail. It looks for them from its
-// first use of a store until none is left, so a table without such rows pays no further read.
+// first use of a store until none is left, and after that only in an Update, whose puts read the catalog anyway.
 
 // droppedMigrations returns the migrations of a store that this program lacks although it is not old.
 func (t *core) droppedMigrations(store *storeState, s migrationState) (dropped []migration) {
@@ -29,7 +29,16 @@ func (t *core) droppedMigrations(store *storeState, s migrationState) (dropped [
 // checkDropped fails if a row owes a dropped migration. If storeKey is nil, it checks all rows.
 func (t *core) checkDropped(from source, storeKey []byte) error {
 	state := t.stateAt(from)
-	if !state.seeksDropped.Load() || (storeKey != nil && wrote(from, storeKey)) {
+	seeks := state.seeksDropped.Load()
+	if _, isUpdate := asUpdate(from); isUpdate && !seeks && state.hasDropped.Load() {
+		// An old program may have marked a row since, and putting that back would end its debt.
+		c, err := t.readAnyCatalog(from)
+		if err != nil {
+			return err
+		}
+		seeks = isMarked(c)
+	}
+	if !seeks || (storeKey != nil && wrote(from, storeKey)) {
 		return nil
 	}
 	revision, err := from.at()
@@ -43,6 +52,7 @@ func (t *core) checkDropped(from source, storeKey []byte) error {
 		return from.fail(err)
 	}
 	dropped := t.droppedMigrations(t.stores.of(db), s)
+	state.hasDropped.Store(len(dropped) > 0)
 	unfinished := s.unfinished(dropped)
 	switch {
 	case len(dropped) == 0, len(unfinished) == 0 && !s.marked:

@@ -36,6 +36,12 @@ func TestAProgramCannotReadARowThatOwesAMigrationWhichItHasDropped(t *testing.T)
 		require.NoError(t, err)
 		time.Sleep(time.Second)
 		require.Equal(t, map[string]int{"a": 10, "late": 20}, totalsOf(t, later.Query().Rows(ctx, db)))
+
+		createOld(t, db, map[string]int{"latest": 3})
+		require.ErrorIs(t, kv.Update(ctx, db, func(tx *kv.Tx) error {
+			_, err := later.Get(tx, "latest")
+			return err
+		}), table.ErrEncodingMismatch)
 	})
 }
 
