@@ -193,7 +193,7 @@ func TestNobodySeesAGroupHalfLoaded(t *testing.T) {
 		}
 		_, err := c.Host(0).RestoreGroup(c.ctx, kv.GroupRestore{Name: "copy", From: "acme"})
 		assert.NoError(t, err)
-		time.Sleep(2 * time.Second)
+		time.Sleep(5 * time.Second) // For three seconds, the load takes its failures for throttling and repeats them.
 		stop()
 		readers.Wait()
 		require.Len(t, c.keys(c.Host(2).Store("copy"), kv.Local), keys)
