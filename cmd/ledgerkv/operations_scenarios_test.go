@@ -187,6 +187,8 @@ var scenarios = map[string]scenario{
 		},
 	},
 	"security/quotas.md": {setup: (*operator).startWithUsers},
+	"monitoring.md":      {files: preparations{"ledgerkv cert ca": (*operator).createSecret}},
+	"security/ports.md":  {files: preparations{"ledgerkv cert ca": (*operator).createSecret}},
 	"security/tls.md": {setup: func(o *operator) {
 		o.createSecret()
 		o.values["DIR"] = o.path("n1")
