@@ -242,7 +242,11 @@ func TestTheArchiveFollowsReplacedNodes(t *testing.T) {
 			time.Sleep(12 * time.Second)
 			b.requireRestored(40*(generation+1), last)
 		}
-		require.Len(t, b.ranges(0), 1, "the archive has no gap")
+		// Two founders may both make a first backup, which leaves an earlier range that the last one overlaps.
+		ranges := b.ranges(0)
+		whole := ranges[len(ranges)-1]
+		require.Zero(t, whole.FirstRevision, "one range has all writes")
+		require.LessOrEqual(t, whole.FirstIndex, ranges[0].LastIndex, "the archive has no gap")
 		time.Sleep(20 * time.Second)
 		active := 0.0
 		for _, i := range b.Replicas() {
