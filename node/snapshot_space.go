@@ -2,6 +2,7 @@ package node
 
 import (
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/raft"
@@ -73,7 +74,9 @@ const yieldLasts = time.Minute
 // yieldForPeer is called after a snapshot has failed. If a peer waits for it, another voter should lead, because the
 // peer stays behind until a leader can make one.
 func (m *snapshots) yieldForPeer(r *replica) {
-	if !r.snapshots.peerWaits() || r.snapshots.yields.Swap(true) {
+	// A future only voter waits for its own snapshot, and has to keep leading for that.
+	isPeer := func(id raft.NodeID) bool { return id != m.node.ID() }
+	if !slices.ContainsFunc(r.snapshots.progress.waitingPeers(), isPeer) || r.snapshots.yields.Swap(true) {
 		return
 	}
 	r.runOnOwner((*driver).reportDisk)
