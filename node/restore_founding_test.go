@@ -97,7 +97,8 @@ func TestEmptySeedsWaitForAUsableBackup(t *testing.T) {
 	} {
 		offlinetest.Run(t, func(t *testing.T, lost *offlinetest.Lost) {
 			c := startRestoring(t, lost, spoil)
-			time.Sleep(3 * time.Second)
+			require.Eventually(t, func() bool { return c.attempts.Load() > 0 }, 3*time.Second, 10*time.Millisecond)
+			time.Sleep(700 * time.Millisecond) // The first pause is two election timeouts.
 			require.ErrorContains(t, c.nodes["n1"].Joining(), because)
 			require.EqualValues(t, 1, c.attempts.Load(), "attempts are spaced out")
 			c.requireRestored()
