@@ -198,6 +198,7 @@ func TestAPeerThatHasWaitedFormsNoClusterAlone(t *testing.T) {
 		c.Stop(0)
 		alone.Node.Peers = alone.Node.Peers[:1]
 		alone.Node.Transport = nil
+		alone.Node.Listen = "127.0.0.1:0"
 		alone.Frontends = nil
 		_, err := kv.OpenHost(t.Context(), alone)
 		require.ErrorContains(t, err, "restore the original list")
