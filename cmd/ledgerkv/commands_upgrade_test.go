@@ -37,6 +37,7 @@ func TestCommandsMatchTheRelease(t *testing.T) {
 	runScript := func(program string, results *[]result) func(*testing.T) {
 		return func(t *testing.T) {
 			s := newScriptRun(t, program)
+			s.isRelease = program == *released
 			for _, line := range script {
 				*results = append(*results, s.run(line))
 			}
@@ -104,6 +105,7 @@ func readCommandScript(t *testing.T) (script []scriptLine) {
 type scriptRun struct {
 	t            *testing.T
 	program, dir string
+	isRelease    bool
 	variables    map[string]string
 	background   []*proc
 }
@@ -135,6 +137,12 @@ func (s *scriptRun) run(line scriptLine) result {
 	cmd := exec.CommandContext(ctx, s.program)
 	cmd.Dir = s.dir
 	for _, arg := range line.args {
+		if strings.HasPrefix(arg, "+--") {
+			if s.isRelease {
+				continue
+			}
+			arg = arg[1:]
+		}
 		cmd.Args = append(cmd.Args, os.Expand(arg, func(name string) string {
 			require.Contains(s.t, s.variables, name, line.place)
 			return s.variables[name]
