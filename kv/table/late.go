@@ -75,10 +75,11 @@ func (t *core) decodeLate(row lateRow) decoded {
 	return decoded{key: key, revision: row.ModRevision, err: row.err}
 }
 
-// settled says that at a revision, no row owed the first declared migrations.
+// settled says that the first declared migrations have finished, for as long as their last record keeps its revision.
 type settled struct {
-	at         model.Revision
-	migrations int
+	migrations   int
+	lastKey      []byte
+	lastRevision model.Revision
 }
 
 // migrationsAt is readMigrations for a reader.
@@ -88,24 +89,30 @@ func (t *core) migrationsAt(from source) (migrationState, error) {
 	if err != nil {
 		return s, t.explainDenial(err)
 	}
-	store := t.stateAt(from)
 	inside, isTx := from.untracked().(untracked)
-	isUpdate := isTx && !txscope.Of(inside.tx).ReadOnly
-	switch {
-	case len(s.unfinished(declared)) > 0: // An undo may have reverted a migration that this program has seen finished.
-		store.settled.Store(nil)
-	case !s.marked && !isUpdate: // An Update sees its own writes, which may never commit.
-		at, err := from.at()
-		if err != nil {
-			return s, err
-		}
-		store.settled.Store(&settled{at, len(declared)})
+	isUpdate := isTx && !txscope.Of(inside.tx).ReadOnly // It sees its own writes, which may never commit.
+	if !isUpdate && len(s.unfinished(declared)) == 0 {
+		known := &settled{migrations: len(declared)}
+		known.lastKey, known.lastRevision = t.lastRecord(s, declared)
+		t.stateAt(from).settled.Store(known)
 	}
 	return s, nil
 }
 
-// isSettled reports whether a row is known to owe nothing. A mark is written only along with its row, so that holds if
-// the row has not changed since a revision at which none owed anything.
+// settledKeys returns the keys that isSettled reads outside an Update, if any.
+func (t *core) settledKeys(from source, storeKey []byte) [][]byte {
+	if len(t.declaredMigrations()) == 0 {
+		return nil
+	}
+	known := t.stateAt(from).settled.Load()
+	if _, isUpdate := asUpdate(from); isUpdate || known == nil {
+		return nil
+	}
+	return append(t.markKeys(storeKey), known.lastKey)
+}
+
+// isSettled reports whether a row is known to owe nothing. It has to ask the store even if the row has not changed,
+// because a restore or an undo reverts the rows first, and their migrations afterwards.
 func (t *core) isSettled(from source, row model.Item) bool {
 	declared := len(t.declaredMigrations())
 	if declared == 0 {
@@ -120,11 +127,15 @@ func (t *core) isSettled(from source, row model.Item) bool {
 		return err == nil && len(v.unfinished) == 0
 	}
 	known := t.stateAt(from).settled.Load()
-	if known == nil || known.migrations != declared || row.ModRevision > known.at {
+	if known == nil || known.migrations != declared {
 		return false
 	}
-	at, err := from.at()
-	return err == nil && at >= known.at
+	record, _, err := from.get(known.lastKey)
+	if err != nil || record.ModRevision != known.lastRevision {
+		return false
+	}
+	mark, err := t.readMark(from, row)
+	return err == nil && len(mark.Owes) == 0
 }
 
 // owedBy returns the declared migrations that a row owes, and those that have not finished.
@@ -149,6 +160,11 @@ func maySettle(from source) bool { return !from.level().OfReplica() && from.rest
 
 // getMigrated is getRow for a row that the caller is to see.
 func (t *core) getMigrated(from source, storeKey []byte) (model.Item, bool, error) {
+	if keys := t.settledKeys(from, storeKey); keys != nil {
+		if err := prefetch(from, append(keys, storeKey)); err != nil {
+			return model.Item{}, false, err
+		}
+	}
 	item, found, err := t.getRow(from, storeKey)
 	if err != nil || !found {
 		return item, false, err

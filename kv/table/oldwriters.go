@@ -117,12 +117,7 @@ func (t *core) viewMigrations(tx *txn.Tx, c catalog) (*writerView, error) {
 		return nil, t.explainDenial(err)
 	}
 	v := &writerView{migrationState: s, stamp: stamp, declared: len(declared), unfinished: s.unfinished(declared)}
-	for _, m := range declared {
-		if r := s.records[m.name]; r.revision > v.lastRevision {
-			v.lastKey = t.migrationKey(m)
-			v.lastRevision = r.revision
-		}
-	}
+	v.lastKey, v.lastRevision = t.lastRecord(s, declared)
 	v.skipped = s.unfinished(t.droppedMigrations(store, s))
 	v.lacks = map[string][]string{}
 	for _, name := range slices.Sorted(maps.Keys(s.records)) {
@@ -146,6 +141,17 @@ func (t *core) viewMigrations(tx *txn.Tx, c catalog) (*writerView, error) {
 		store.writerView.Store(v)
 	}
 	return v, nil
+}
+
+// lastRecord returns the key and the revision of the record that was written last among those of the migrations.
+func (t *core) lastRecord(s migrationState, migrations []migration) (key []byte, revision model.Revision) {
+	for _, m := range migrations {
+		if r := s.records[m.name]; r.revision > revision {
+			key = t.migrationKey(m)
+			revision = r.revision
+		}
+	}
+	return key, revision
 }
 
 // holds reports whether the declared migrations are still finished. An undo or a restore can revert them and leave the

@@ -91,6 +91,19 @@ func (t *core) prefetchPuts(tx *txn.Tx, rows []encodedRow) error {
 // prefetches reports whether the reads of tx may cost round trips.
 func prefetches(tx *txn.Tx) bool { return tx.Err() == nil && !txscope.IsEmbedded(txscope.Of(tx).DB) }
 
+// prefetch reads keys in one request, so that from.get needs no round trip for them.
+func prefetch(from source, keys [][]byte) error {
+	switch s := from.(type) {
+	case *snapshot:
+		return s.prefetch(keys)
+	case inTx:
+		if prefetches(s.tx) {
+			s.reader().Prefetch(keys, nil)
+		}
+	}
+	return nil
+}
+
 // readPlan has the keys that a transaction is about to read, and the prefixes that it expects to be empty.
 type readPlan struct{ keys, prefixes [][]byte }
 
@@ -165,6 +178,7 @@ func (t *core) prefetchRows(tx *txn.Tx, storeKeys [][]byte) {
 	var plan readPlan
 	for _, storeKey := range storeKeys {
 		plan.keys = append(plan.keys, storeKey)
+		plan.keys = append(plan.keys, t.settledKeys(inTx{tx}, storeKey)...)
 		if c.TTL {
 			plan.keys = append(plan.keys, join(t.deadlines, t.rowKey(storeKey)))
 		}

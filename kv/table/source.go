@@ -122,6 +122,8 @@ type snapshot struct {
 	// catalog is the one that the table catalogOf has read at the revision.
 	catalog   catalog
 	catalogOf *core
+	// prefetched has items of the revision, by key. That of a missing key is zero.
+	prefetched map[string]model.Item
 }
 
 func (s *snapshot) untracked() source                  { return s }
@@ -153,6 +155,7 @@ func (s *snapshot) readPoint() model.GetOptions {
 func (s *snapshot) restart() error {
 	s.pinned = false
 	s.catalogOf = nil
+	s.prefetched = nil
 	s.restarted++
 	return nil
 }
@@ -188,7 +191,29 @@ func (s *snapshot) pin(revision model.Revision) {
 // isEmpty reports whether the snapshot is of revision 0. The store can't be asked for that, since 0 means the latest.
 func (s *snapshot) isEmpty() bool { return s.pinned && s.revision == 0 }
 
+// prefetch makes the first read, unless there has been one or reads cost no round trip.
+func (s *snapshot) prefetch(keys [][]byte) error {
+	if s.pinned || txscope.IsEmbedded(s.db) {
+		return nil
+	}
+	result, err := s.db.Txn(s.ctx, getsOf(keys).At(s.readPoint().Level))
+	if errors.Is(err, model.ErrTooLarge) {
+		return nil // They are read one by one.
+	} else if err != nil {
+		return err
+	}
+	s.pin(result.Revision)
+	s.prefetched = make(map[string]model.Item, len(keys))
+	for i, r := range result.Results {
+		s.prefetched[string(keys[i])] = r.Item
+	}
+	return nil
+}
+
 func (s *snapshot) get(key []byte) (model.Item, bool, error) {
+	if item, ok := s.prefetched[string(key)]; ok {
+		return item, item.ModRevision != 0, nil
+	}
 	// Only an embedded store's get is much cheaper than a range.
 	if s.isEmpty() || !txscope.IsEmbedded(s.db) {
 		result, err := s.Range(s.ctx, model.RangeOptions{From: key, To: successor(key)})
