@@ -56,6 +56,7 @@ func (p *process) requireMismatch(t *testing.T, db kv.DB) {
 	t.Helper()
 	_, err := p.byEmail.Where("ann@x").First(t.Context(), db)
 	require.ErrorIs(t, err, table.ErrIndexMismatch)
+	require.ErrorContains(t, err, "Rebuild would break")
 	_, err = p.byEmail.Where("ann@x").At(kv.Local).First(t.Context(), db)
 	require.ErrorIs(t, err, table.ErrIndexMismatch)
 	require.ErrorIs(t, p.On(db).Create(t.Context(), -1, user{Email: "ann@x"}), table.ErrDuplicate)

@@ -223,9 +223,11 @@ func TestChangedIndexIsDetectedAndRebuilt(t *testing.T) {
 		require.NoError(t, table.Index(newUsers(), "city", city).Build(ctx, store))
 
 		unique := newUsers()
-		require.ErrorIs(t, table.UniqueIndex(unique, "city", city).Build(ctx, store), table.ErrIndexMismatch)
+		err := table.UniqueIndex(unique, "city", city).Build(ctx, store)
+		require.ErrorIs(t, err, table.ErrIndexMismatch)
+		require.ErrorContains(t, err, "Rebuild would break")
 		require.ErrorIs(t, unique.On(store).Put(ctx, "a", user{}), table.ErrIndexMismatch)
-		_, err := table.Index(newUsers(), "city", func(user) int { return 0 }).Query().Count(ctx, store)
+		_, err = table.Index(newUsers(), "city", func(user) int { return 0 }).Query().Count(ctx, store)
 		require.ErrorContains(t, err, "(int) here and (string) in the store")
 
 		users := table.New[string, moved]("users")
