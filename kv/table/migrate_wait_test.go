@@ -126,8 +126,12 @@ func TestAMigrationBringsBackNoTableThatWasDropped(t *testing.T) {
 		require.Empty(t, dump(t, store, "sales/"), "during the pass")
 
 		beginRollout(t, store)
+		s := newSales()
+		dropping := &interposed{DB: store, prefix: "sales/row/"}
+		require.NoError(t, table.Prepare(ctx, dropping, s)) // A first use would also migrate in the background.
 		createOld(t, store, map[string]int{"late": 2})
-		_, err = newSales().On(&interposed{store, "sales/row/", drop}).Get(ctx, "late")
+		dropping.before = drop
+		_, err = s.On(dropping).Get(ctx, "late")
 		require.NoError(t, err)
 		time.Sleep(time.Second)
 		require.Empty(t, dump(t, store, "sales/"), "during the migration of a late row")
@@ -149,5 +153,48 @@ func TestATransactionThatFailsLeavesNoComparison(t *testing.T) {
 		}), assert.AnError)
 		_, err := changed.Where("a@x").Count(ctx, store)
 		require.ErrorIs(t, err, table.ErrIndexMismatch)
+	})
+}
+
+func TestACallThatTimesOutSaysThatTheMigrationContinues(t *testing.T) {
+	onStore(t, func(t *testing.T, ctx context.Context, store *kv.Store) {
+		createOld(t, store, map[string]int{"a": 1})
+		release := make(chan struct{})
+		s := table.New[string, saleV2]("sales").Migrate("slow", func(string, *saleV2) error {
+			<-release
+			return nil
+		})
+		short, cancel := context.WithTimeout(ctx, time.Second)
+		defer cancel()
+		_, err := s.Query().Count(short, store)
+		close(release)
+		require.ErrorIs(t, err, context.DeadlineExceeded)
+		require.ErrorContains(t, err, "continues in the background")
+		time.Sleep(time.Second)
+		migrated := currentRevision(t, store)
+		_, err = s.Query().Count(ctx, store)
+		require.NoError(t, err)
+		require.Equal(t, migrated, currentRevision(t, store), "the migration had finished")
+	})
+}
+
+func TestAPutThatTimesOutOnAConversionMayBeRetried(t *testing.T) {
+	onStore(t, func(t *testing.T, ctx context.Context, store *kv.Store) {
+		old, _ := parcels[string](nil, 1)
+		require.NoError(t, old.On(store).Put(ctx, 1, parcel[string]{Zip: "abc"}))
+		release := make(chan struct{})
+		retyped, _ := parcels[int](nil, 1)
+		table.Convert(retyped, "zip", func(_ int, p parcel[string]) (parcel[int], error) {
+			<-release
+			return parcel[int]{Zip: len(p.Zip)}, nil
+		})
+		short, cancel := context.WithTimeout(ctx, time.Second)
+		defer cancel()
+		err := retyped.On(store).Put(short, 2, parcel[int]{Zip: 7})
+		close(release)
+		require.ErrorIs(t, err, context.DeadlineExceeded)
+		require.NotErrorIs(t, err, table.ErrEncodingMismatch, "that is a permanent error")
+		require.ErrorContains(t, err, "continues in the background")
+		require.NoError(t, retyped.On(store).Put(ctx, 2, parcel[int]{Zip: 7}))
 	})
 }

@@ -42,7 +42,7 @@ func (s *stalls) wait(ctx context.Context, run *taskRun) error {
 		case <-run.done:
 			return run.err
 		case <-ctx.Done():
-			return ctx.Err()
+			return fmt.Errorf("gave up waiting for a migration, which continues in the background: %w", ctx.Err())
 		case <-ticker.C:
 			if s.count.Load() > 0 {
 				return errStalled

@@ -34,10 +34,14 @@ func (t *core) registerPut(tx *txn.Tx) (catalog, error) {
 		return c, cmp.Or(from.fail(err), refusal)
 	}
 	ctx, db := from.store()
-	if failure := t.awaitMigrations(ctx, db); failure != nil {
+	switch failure := t.awaitMigrations(ctx, db); {
+	case failure == nil:
+		return c, from.restart()
+	case ctx.Err() != nil: // The refusal is permanent, so the caller would not try again.
+		return c, from.fail(failure)
+	default:
 		return c, fmt.Errorf("%w: %w", refusal, failure)
 	}
-	return c, from.restart()
 }
 
 // convert runs what remains of a conversion and of its rehearsal.
