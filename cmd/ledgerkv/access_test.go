@@ -12,8 +12,10 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/client"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/access"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
+	kvaccess "github.com/ledgerkv/ledgerkv/kv/access"
 )
 
 // closed starts a single-node cluster with authentication, and returns a session of the user root.
@@ -54,6 +56,16 @@ func TestTheFirstUserNeedsEveryMemberOrForce(t *testing.T) {
 	r := o.run("user", "add", "root=admin", "--force")
 	require.Zero(t, r.status, r.err)
 	require.Contains(t, r.err, "but perhaps not on n3")
+
+	root, err := client.Open(client.Options{Endpoints: []string{o.port(1, 1)}, Token: strings.TrimSpace(r.out)})
+	require.NoError(t, err)
+	defer root.Close()
+	_, err = root.ChangeAccess(patient(t), 0, kvaccess.DisableAuth()) // The user stays, as after etcd's "auth disable".
+	require.NoError(t, err)
+	o.refused(cli.ExitFailed, "[n3] can't be reached", "auth", "enable")
+	r = o.run("auth", "enable", "--force")
+	require.Zero(t, r.status, r.err)
+	require.Contains(t, r.out+r.err, "but perhaps not on n3")
 }
 
 func TestUserVerbs(t *testing.T) {
