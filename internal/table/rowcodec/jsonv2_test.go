@@ -29,11 +29,12 @@ type streamedSecret string
 func (streamedSecret) MarshalJSONTo(e *jsontext.Encoder) error { return json.MarshalEncode(e, "***") }
 
 func TestStreamingMethodsAreCheckedLikeOthers(t *testing.T) {
-	for _, value := range []any{inPlaces(streamed{Kept: 1}), boxed(streamedSecret("a"))} {
-		requireReads(t, jsonFormat, mustMarshal(t, jsonFormat, value), value)
-	}
+	value := inPlaces(streamed{Kept: 1})
+	requireReads(t, jsonFormat, mustMarshal(t, jsonFormat, value), value)
 	requireLibraryBytes(t, jsonFormat, boxed[any](streamed{Kept: 1}))
 	requireUpdate(t, mustMarshal(t, jsonFormat, streamed{Kept: 1}), streamed{})
 	_, err := marshal(jsonFormat, boxed(streamed{1, 2}))
 	require.ErrorContains(t, err, "field V.Lost")
+	_, err = marshal(jsonFormat, boxed(streamedSecret("a")))
+	require.ErrorContains(t, err, "does not come back equal")
 }
