@@ -19,7 +19,8 @@ func (t *core) droppedMigrations(store *storeState, s migrationState) (dropped [
 	for _, name := range slices.Sorted(maps.Keys(s.records)) {
 		r := s.records[name]
 		lacksField := slices.ContainsFunc(r.Added, func(path string) bool { return !t.knowsField(path) })
-		if r.Begun && !declares(t.declaredMigrations(), name) && !t.precedes(store, r) && !lacksField {
+		mayBeLater := t.hasAddedFields(r) || (r.Done && !lacksField)
+		if r.Begun && !declares(t.declaredMigrations(), name) && mayBeLater && !t.precedes(store, r) {
 			dropped = append(dropped, migration{name: name})
 		}
 	}
@@ -45,13 +46,13 @@ func (t *core) checkDropped(from source, storeKey []byte) error {
 	if err != nil {
 		return err
 	}
-	ctx, db := from.store()
-	stored := &snapshot{ctx: ctx, db: db, pinned: true, revision: revision} // A denied read would fail a transaction.
+	stored := bypass(from) // It keeps a weak level, at which no read may need a majority.
+	stored.pin(revision)
 	s, err := t.readMigrations(stored)
 	if err != nil && !errors.Is(err, fault.ErrPermanent) {
 		return from.fail(err)
 	}
-	dropped := t.droppedMigrations(t.stores.of(db), s)
+	dropped := t.droppedMigrations(t.stores.of(stored.db), s)
 	state.hasDropped.Store(len(dropped) > 0)
 	unfinished := s.unfinished(dropped)
 	switch {
@@ -81,10 +82,16 @@ func (t *core) checkRowOwesNone(from source, s migrationState, migrations []migr
 		return err
 	}
 	mark, err := t.readMark(from, row)
-	if owed := s.owed(migrations, t.rowKey(storeKey), mark); err == nil && len(owed) > 0 {
-		return droppedError(owed[0])
+	if err != nil {
+		return err
 	}
-	return err
+	for _, m := range s.owed(migrations, t.rowKey(storeKey), mark) {
+		// Unless it has a field that the row lacks, the program may be a rebuilt old one, whose rollback has to work.
+		if len(m.ifFills) > 0 || t.hasAddedFields(s.records[m.name]) {
+			return droppedError(m)
+		}
+	}
+	return nil
 }
 
 func droppedError(m migration) error {
