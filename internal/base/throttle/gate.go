@@ -60,11 +60,16 @@ type queue struct {
 
 // Do calls request when its turn has come, and repeats it if it seems to have been throttled.
 func (g *Gate) Do(ctx context.Context, lane Lane, request func(context.Context) error) error {
+	var refusal error
 	for attempt := 1; ; attempt++ {
 		again, err := g.try(ctx, lane, request)
+		if refusal != nil && err != nil && ctx.Err() != nil {
+			return errors.Join(refusal, err) // The deadline alone would not name the cause.
+		}
 		if !again || attempt == maxAttempts {
 			return err
 		}
+		refusal = err
 		if clock.Sleep(ctx, min(minPause<<(attempt-1), maxPause)) != nil {
 			return errors.Join(err, ctx.Err())
 		}

@@ -169,3 +169,22 @@ func TestOnlyWhatMayBeThrottlingIsRepeated(t *testing.T) {
 		require.Greater(t, attempts(Prompt, errSlowDown), int64(1), "the deletes may have used up the storage's rate")
 	})
 }
+
+func TestADeadlineDuringARepeatStillNamesTheRefusal(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		var g Gate
+		var attempts int
+		err := g.Do(ctx, Transfer, func(ctx context.Context) error {
+			attempts++
+			if attempts == 1 {
+				return errSlowDown
+			}
+			<-ctx.Done()
+			return ctx.Err()
+		})
+		require.ErrorIs(t, err, errSlowDown)
+		require.ErrorIs(t, err, context.DeadlineExceeded)
+	})
+}
