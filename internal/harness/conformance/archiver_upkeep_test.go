@@ -192,12 +192,13 @@ func TestAFullArchiveIsPrunedWhileBackupsFail(t *testing.T) {
 			return nil
 		})
 		last := b.write(0, "last", 1, 10)
-		time.Sleep(11 * time.Second) // The backup begins within five seconds, and repeats a refused request for a few.
-		require.Contains(t, b.warning(0), "no space left")
+		// A backup repeats a refused request after random pauses, so its length varies.
+		require.Eventually(t, func() bool { return strings.Contains(b.warning(0), "no space left") },
+			30*time.Second, time.Second)
 		b.settings.Keep = 30 * time.Second
 		b.Stop(0)
 		b.Restart(0)
-		time.Sleep(11 * time.Second)
+		time.Sleep(30 * time.Second) // One backup fails, the prune follows it, and the next backup fits.
 		require.Empty(t, b.warning(0))
 		b.requireRestored(21, last)
 	})
