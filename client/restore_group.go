@@ -14,6 +14,9 @@ import (
 // GroupRestore is the request of [Client.RestoreGroup].
 type GroupRestore = model.GroupRestore
 
+// RestoredState is part of the result of [Client.RestoreGroup].
+type RestoredState = model.RestoredState
+
 // RestoreGroup creates a store or a log from the cluster's own archive, while the cluster runs. The new group has
 // the keys, leases, quotas, streams, consumers and jobs that the group r.From had at r.Time, and its settings and
 // number of replicas. It never replaces a group, so to go back in place, call [Client.DropGroup] first.
@@ -27,10 +30,13 @@ type GroupRestore = model.GroupRestore
 // that no backup covers, or for an archive that can't prove that it has all of the group; see r.AcceptLoss.
 func (c *Client) RestoreGroup(ctx context.Context, r GroupRestore) (GroupInfo, error) {
 	var info rpc.GroupInfo
-	if err := c.callCluster(ctx, rpc.VerbRestoreGroup, (*rpc.RestoreGroupArgs)(&r), &info); err != nil {
+	args := (*rpc.RestoreGroupArgs)(&r)
+	if err := c.callCluster(ctx, args.Verb(), args, &info); err != nil {
 		return GroupInfo{}, err
 	}
-	c.noteCreated(GroupInfo(info))
+	if !r.DryRun {
+		c.noteCreated(GroupInfo(info))
+	}
 	return GroupInfo(info), nil
 }
 
@@ -48,7 +54,7 @@ func (c *Client) awaitRestore(ctx context.Context, conn *rpc.Conn, r request) er
 			return &rpc.CallError{Sent: true, Err: fmt.Errorf("%w: the answer has no group", rpc.ErrMalformed)}
 		case err != nil:
 			return err
-		case part.Group.ID != 0:
+		case part.Group.Name != "":
 			*r.result.(*rpc.GroupInfo) = part.Group
 			_ = stream.Next(ctx, &part) // The node has recorded the request once it ends the answer.
 			return nil

@@ -60,7 +60,7 @@ func (c *Client) try(s *span, call *retry.Call, e *endpoint, r request) error {
 	if left <= 0 { // A request sent now could only end with an unknown outcome.
 		return &rpc.CallError{Err: errRetryTimeout}
 	}
-	if r.verb == rpc.VerbRestoreGroup {
+	if r.verb.Restores() {
 		return c.awaitRestore(s.caller, conn, r)
 	}
 	if _, limited := s.caller.Deadline(); limited && c.extendRetries {

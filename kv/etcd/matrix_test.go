@@ -216,6 +216,10 @@ func otherRows(unique uint64) []row {
 		{service.OpDropGroup, admins, []request{native("", rpc.VerbDropGroup, &rpc.DropGroupArgs{Name: "kv"})}},
 		{service.OpRecoverGroup, admins, []request{native("", rpc.VerbRecoverGroup, &rpc.RecoverGroupArgs{Name: "kv"})}},
 		{service.OpRestoreGroup, admins, []request{native("", rpc.VerbRestoreGroup, &rpc.RestoreGroupArgs{Name: "kv"})}},
+		{service.OpReplaceGroup, admins, []request{
+			native("", rpc.VerbReplaceGroup, &rpc.RestoreGroupArgs{Name: "kv", Replace: true})}},
+		{service.OpCheckRestore, admins, []request{
+			native("", rpc.VerbCheckRestore, &rpc.RestoreGroupArgs{Name: "kv", DryRun: true})}},
 		{service.OpChangeCluster, operators, []request{native("", rpc.VerbChangeCluster, members)}},
 		{service.OpCompact, admins, []request{native("kv", rpc.VerbCompact, &rpc.CompactArgs{Revision: 1 << 40}),
 			viaEtcd("KV/Compact", &pb.CompactionRequest{Revision: 1 << 40})}},
@@ -246,7 +250,7 @@ func otherRows(unique uint64) []row {
 var rejected = []service.Op{service.OpAppendBatch, service.OpTransfer, service.OpCheckMembers,
 	service.OpChangeMembers, service.OpCompact, service.OpRaiseRevision, service.OpRaiseFormat,
 	service.OpCreateGroup, service.OpDropGroup, service.OpChangeCluster, service.OpRecoverGroup,
-	service.OpRestoreGroup}
+	service.OpRestoreGroup, service.OpReplaceGroup, service.OpCheckRestore}
 
 // Leases have no owner in format 4.
 func TestEveryPortHasTheSameVerdict(t *testing.T) {

@@ -42,9 +42,10 @@ type GroupRecovery struct {
 
 // GroupRestore is a request to create a store or a log from the cluster's archive.
 type GroupRestore struct {
-	// Name is that of the new group, as in [NewGroup]. No group may have it.
+	// Name is that of the new group, as in [NewGroup]. No group may have it, unless Replace is set.
 	Name string
-	// From is the name of the archived group. Default: Name.
+	// From is the name of the archived group. Default: Name. The form NAME@ID, as in [RestoredState], selects one
+	// of the groups that have had the name.
 	From string
 	// Time selects the group that had that name then, and its state. Default: the latest state of the latest such
 	// group, even if that was dropped.
@@ -52,6 +53,28 @@ type GroupRestore struct {
 	// AcceptLoss restores what the archive has now, without proof that nothing is missing. The result may lack the
 	// last writes before the drop or Time, or be an earlier group of the name.
 	AcceptLoss bool
+	// Replace puts the new group in the place of the one that has the name, which serves until then. The new group
+	// keeps that one's nodes and settings, and the rights of roles. The replaced group stays in the archive.
+	Replace bool
+	// DryRun makes the checks and describes the state that would be restored. It changes nothing.
+	DryRun bool
+	// Resume lets the workers, consumers and periodic jobs of a copy under another name run at once, as a rename
+	// needs. Otherwise they are paused, so that the copy does not repeat the work of its source.
+	Resume bool
+}
+
+// RestoredState describes the archived state with which a group begins.
+type RestoredState struct {
+	// From is the archived group, as NAME@ID.
+	From string `json:"from"`
+	// Index is that of the last restored entry of its log, and Written is that entry's time.
+	Index   uint64    `json:"index"`
+	Written time.Time `json:"written,omitzero"`
+	// Bytes is the size of the data that each replica loads.
+	Bytes uint64 `json:"bytes"`
+	// Replaced is the group that had the name before, as NAME@ID, if [GroupRestore].Replace was set. A request with
+	// Replace, and with this as From, returns to that group's last state.
+	Replaced string `json:"replaced,omitempty"`
 }
 
 var groupName = regexp.MustCompile(`^[A-Za-z0-9][\w.-]{0,63}$`)
@@ -145,4 +168,6 @@ type GroupInfo struct {
 	KeepFor      time.Duration `json:"keep_for_ns,omitempty"`
 	KeepHistory  time.Duration `json:"keep_history_ns,omitempty"`
 	HistoryBytes uint64        `json:"history_bytes,omitempty"`
+	// Restored is set only in the result of RestoreGroup. After a dry run, ID is 0 and Voters may be unknown.
+	Restored RestoredState `json:"restored,omitzero"`
 }

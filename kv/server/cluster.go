@@ -79,6 +79,9 @@ func describeRestore(args *rpc.RestoreGroupArgs) string {
 
 // restoreGroup sends the progress of a restore, and then its group.
 func restoreGroup(ctx context.Context, host *kv.Host, call *rpc.Call, args *rpc.RestoreGroupArgs) error {
+	if args.Verb() != call.Verb { // Otherwise the audit log would name another operation, or none.
+		return rpc.BadRequest("verb", "expected %q for these arguments, found %q", args.Verb(), call.Verb)
+	}
 	reporting := fault.WithProgress(ctx, func(p *fault.Progress) {
 		// A slow client misses a report, and does not hold up the restore.
 		_, _ = call.Offer(&rpc.RestorePart{Step: p.Step, Done: p.Done, Total: p.Total})
@@ -87,12 +90,13 @@ func restoreGroup(ctx context.Context, host *kv.Host, call *rpc.Call, args *rpc.
 	if err != nil {
 		return err
 	}
-	if err := call.Send(ctx, &rpc.RestorePart{Group: rpc.GroupInfo(info)}); err != nil {
+	err = call.Send(ctx, &rpc.RestorePart{Group: rpc.GroupInfo(info)})
+	if err != nil && !args.DryRun {
 		// Any other code would tell the client that nothing was done.
 		return &rpc.Error{Code: rpc.CodeUncertain,
 			Message: "the group was restored, but the answer could not be sent: " + err.Error()}
 	}
-	return nil
+	return err
 }
 
 func changeCluster(ctx context.Context, host *kv.Host, args *rpc.ChangeArgs) error {

@@ -127,6 +127,8 @@ var verbs = [rpc.Verbs]struct {
 	rpc.VerbDropGroup:     {service.OpDropGroup, empty[rpc.DropGroupArgs]},
 	rpc.VerbRecoverGroup:  {service.OpRecoverGroup, empty[rpc.RecoverGroupArgs]},
 	rpc.VerbRestoreGroup:  {service.OpRestoreGroup, empty[rpc.RestoreGroupArgs]},
+	rpc.VerbReplaceGroup:  {service.OpReplaceGroup, empty[rpc.RestoreGroupArgs]},
+	rpc.VerbCheckRestore:  {service.OpCheckRestore, empty[rpc.RestoreGroupArgs]},
 	rpc.VerbChangeCluster: {service.OpChangeCluster, empty[rpc.ChangeArgs]},
 }
 

@@ -11,7 +11,8 @@ type (
 	// ClusterInfo answers VerbCluster.
 	ClusterInfo model.ClusterInfo
 
-	nodeInfo model.NodeInfo
+	nodeInfo      model.NodeInfo
+	restoredState model.RestoredState
 )
 
 // DropGroupArgs drops a group.
@@ -35,6 +36,29 @@ func (a *RestoreGroupArgs) fields(c *codec) {
 	c.string(&a.From)
 	c.time(&a.Time)
 	c.bool(&a.AcceptLoss)
+	c.bool(&a.Replace)
+	c.bool(&a.DryRun)
+	c.bool(&a.Resume)
+}
+
+// Verb returns the verb that carries the request. A node skips the fields that it doesn't know, so those that it must
+// not ignore have verbs of their own.
+func (a *RestoreGroupArgs) Verb() Verb {
+	switch {
+	case a.DryRun:
+		return VerbCheckRestore
+	case a.Replace:
+		return VerbReplaceGroup
+	}
+	return VerbRestoreGroup
+}
+
+func (s *restoredState) fields(c *codec) {
+	c.string(&s.From)
+	number(c, &s.Index)
+	c.time(&s.Written)
+	number(c, &s.Bytes)
+	c.string(&s.Replaced)
 }
 
 // RestorePart answers RestoreGroupArgs. The last part has the group, and the others report progress.
@@ -42,7 +66,7 @@ type RestorePart struct {
 	// Step, Done and Total are as in fault.Progress.
 	Step        string
 	Done, Total uint64
-	// Group has an ID of 0 until the restore is complete.
+	// Group has no name until the restore is complete.
 	Group GroupInfo
 }
 
@@ -78,6 +102,7 @@ func (g *GroupInfo) fields(c *codec) {
 	c.signedDuration(&g.KeepFor)
 	c.signedDuration(&g.KeepHistory)
 	number(c, &g.HistoryBytes)
+	c.message((*restoredState)(&g.Restored))
 }
 
 func (i *ClusterInfo) fields(c *codec) {

@@ -142,6 +142,16 @@ func init() {
 	}, nil)
 }
 
+// The protocol sends a time as Unix nanoseconds, and the zero time as nil.
+func init() {
+	msgpack.Register(time.Time{}, func(e *msgpack.Encoder, v reflect.Value) error {
+		if at := v.Interface().(time.Time); !at.IsZero() {
+			return e.EncodeInt(at.UnixNano())
+		}
+		return e.EncodeNil()
+	}, nil)
+}
+
 // byReflection returns the library's own encoding of a struct's fields.
 func byReflection(t *testing.T, m Message) []byte {
 	var b bytes.Buffer
@@ -157,8 +167,7 @@ func asDeclared(m Message) bool {
 	switch m.(type) {
 	case *GetArgs, *GetResult, *DeleteArgs, *RangeArgs, *RangeResult, *rangeOptions, *compare, *op, *txn,
 		*TxnArgs, *opResult, *TxnResult, *SwapResult, *WaitStreamsArgs, *WaitStreamsResult,
-		*ReadStreamArgs, *StreamPage, *StreamsArgs, *StreamList, *LocksResult, *Lock, *Waiter, *HoldersResult,
-		*RestoreGroupArgs:
+		*ReadStreamArgs, *StreamPage, *StreamsArgs, *StreamList, *LocksResult, *Lock, *Waiter, *HoldersResult:
 		return false
 	}
 	return true

@@ -66,8 +66,11 @@ const (
 
 	// VerbWaitStreams: WaitStreamsArgs → WaitStreamsResult.
 	VerbWaitStreams Verb = 42
-	// VerbRestoreGroup: RestoreGroupArgs → RestorePart, many; without a group.
+
+	// RestoreGroupArgs → RestorePart, many; without a group. RestoreGroupArgs.Verb chooses among them.
 	VerbRestoreGroup Verb = 43
+	VerbReplaceGroup Verb = 44
+	VerbCheckRestore Verb = 45
 )
 
 var verbNames = [...]string{
@@ -76,7 +79,7 @@ var verbNames = [...]string{
 	"revoke", "leases", "append batch", "access", "change access", "check members", "trim", "read stream",
 	"streams", "raise revision", "export", "usage", "busiest", "locks", "holders", "drain", "revision at",
 	"cluster", "create group", "drop group", "change cluster", "recover group", "wait streams",
-	"restore group",
+	"restore group", "replace group", "check restore",
 }
 
 // Verbs is one more than the highest verb, Codes one more than the highest code: the sizes of
@@ -100,7 +103,7 @@ func (v Verb) Writes() bool {
 	switch v {
 	case VerbPut, VerbDelete, VerbTxn, VerbCompact, VerbSwap, VerbAppend, VerbTransfer, VerbChange, VerbFormat,
 		VerbGrant, VerbRenew, VerbRevoke, VerbAppendBatch, VerbChangeAccess, VerbTrim, VerbRaiseRevision, VerbDrain,
-		VerbCreateGroup, VerbDropGroup, VerbChangeCluster, VerbRecoverGroup, VerbRestoreGroup:
+		VerbCreateGroup, VerbDropGroup, VerbChangeCluster, VerbRecoverGroup, VerbRestoreGroup, VerbReplaceGroup:
 		return true
 	}
 	return false
@@ -114,13 +117,18 @@ func (v Verb) hasLists() bool {
 
 // Streams reports whether the answer to a request with this verb comes in parts.
 func (v Verb) Streams() bool {
-	return v == VerbLogFollow || v == VerbWatch || v == VerbExport || v == VerbRestoreGroup
+	return v == VerbLogFollow || v == VerbWatch || v == VerbExport || v.Restores()
+}
+
+// Restores reports whether the verb's arguments are RestoreGroupArgs.
+func (v Verb) Restores() bool {
+	return v == VerbRestoreGroup || v == VerbReplaceGroup || v == VerbCheckRestore
 }
 
 // Lasts reports whether the verb is that of a stream, of a long poll or of a keep-alive. These go on
 // until the client has had enough, so a cancellation is their normal end.
 func (v Verb) Lasts() bool {
-	if v == VerbRestoreGroup { // It has an end of its own.
+	if v.Restores() { // It has an end of its own.
 		return false
 	}
 	return v.Streams() || v == VerbReadStream || v == VerbWaitStreams || v == VerbBusiest || v == VerbRenew

@@ -60,6 +60,8 @@ const (
 	OpChangeCluster
 	OpRecoverGroup
 	OpRestoreGroup
+	OpReplaceGroup
+	OpCheckRestore
 
 	// Ops is the number of operations.
 	Ops
@@ -144,8 +146,10 @@ var operations = [Ops]struct {
 	OpDropGroup:     {rpc.VerbDropGroup, access.Admin, write | onCluster | audited | lengthy},
 	OpChangeCluster: {rpc.VerbChangeCluster, access.Members, write | onCluster | audited | lengthy},
 	OpRecoverGroup:  {rpc.VerbRecoverGroup, access.Admin, write | onCluster | audited | lengthy},
-	// Its parts have no data, so it lacks the trait streams, which would keep it out of the audit log.
+	// Their parts have no data, so they lack the trait streams, which would keep them out of the audit log.
 	OpRestoreGroup: {rpc.VerbRestoreGroup, access.Admin, write | onCluster | audited | lengthy},
+	OpReplaceGroup: {rpc.VerbReplaceGroup, access.Admin, write | onCluster | audited | lengthy},
+	OpCheckRestore: {rpc.VerbCheckRestore, access.Admin, onCluster | lengthy},
 }
 
 func (op Op) has(t trait) bool { return operations[op].traits&t != 0 }
