@@ -46,8 +46,8 @@ var (
 //
 // A tick is due when both the local clock and that of the store's leader have reached it. Periodic reads
 // the leader's clock through a temporary stream. If a quota or the length of the name rules that out, it
-// logs a warning and uses the local clock. Between ticks it sends no requests. While a tick is overdue by the
-// local clock alone, it reads the leader's clock once a minute.
+// logs a warning and uses the local clock. Between ticks it only keeps one watch open. While a tick is overdue by
+// the local clock alone, it reads the leader's clock once a minute.
 //
 // If both clocks are set back to over a minute before the last tick, the job continues from the new time.
 // It appends only ticks that it has passed over, as it does when clocks jump ahead, so none is repeated.
@@ -55,9 +55,9 @@ var (
 // The job's keys have the prefix "@consumers/STREAM%periodic@NAME/". To remove a periodic job, stop its
 // calls and delete those keys.
 //
-// Periodic blocks until ctx ends or a permanent error occurs, as [Consume] does. A value that can't be
-// encoded, and a tick that is not after the argument of Next, are permanent errors. It logs other errors
-// to slog.Default, and retries. It returns nil if the schedule has no further tick.
+// Periodic blocks until ctx ends or a permanent error occurs, as [Consume] does. The drop of the store, a
+// value that can't be encoded, and a tick that is not after the argument of Next, are permanent errors. It logs
+// other errors to slog.Default, and retries. It returns nil if the schedule has no further tick.
 func (s *Typed[T]) Periodic(
 	ctx context.Context, db model.DB, name string, schedule Schedule,
 	value func(tick time.Time) T, opts ...AppendOption,
@@ -83,9 +83,9 @@ func (s *Typed[T]) Periodic(
 	p := &periodic{db: db, prefix: consumerkeys.OfPeriodic(s.name, name), schedule: schedule, log: log}
 	p.enqueue = func(tx *txn.Tx, tick time.Time) { s.Append(tx, value(tick), opts...) }
 	if embedded, ok := db.(closingDB); ok {
-		err = embedded.WhileOpen(ctx, p.run)
+		err = embedded.WhileOpen(ctx, p.runWhileStoreLasts)
 	} else {
-		err = p.run(ctx)
+		err = p.runWhileStoreLasts(ctx)
 	}
 	if err != nil && ctx.Err() == nil && !errors.Is(err, once.ErrClosed) {
 		log.Error("the periodic job has stopped", keylog.Err(err))
