@@ -226,6 +226,7 @@ func (c *catalogLoop) register(s *catalog.State) {
 		}
 	}
 	c.claimLoaded(s)
+	c.abandonHidden(s, n.groupLoader.hasEndedHere)
 	recorded, other := c.recordPostponed(s)
 	rival = cmp.Or(rival, other)
 	n.groupLoader.noteRival(rival)

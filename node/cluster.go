@@ -167,7 +167,7 @@ func (c *catalogLoop) clusterGroup(
 	if g := s.Group(catalog.Definition(d)); g != nil {
 		_, nameTaken := held[d.Name]
 		createdAtRunTime := placement != nil
-		mayOpen := createdAtRunTime && !nameTaken && !g.Waits()
+		mayOpen := createdAtRunTime && !nameTaken && !g.Waits() && s.Predecessor(g) == nil
 		isToOpen := mayOpen && s.Places(g, n.ID())
 		x.Local = x.Local || isToOpen
 		x.Starting = !g.Active && !g.Resumes() // The archive must not take a group that waits there for a dropped one.
@@ -188,7 +188,9 @@ func (c *catalogLoop) clusterGroup(
 func knownGroups(s *catalog.State, file *identity.File, held []HeldGroup) []HeldGroup {
 	known := make([]HeldGroup, 0, len(s.Groups))
 	for i := range s.Groups {
-		known = append(known, HeldGroup(s.Groups[i].Definition))
+		if g := &s.Groups[i]; !g.Hidden() {
+			known = append(known, HeldGroup(g.Definition))
+		}
 	}
 	for _, g := range file.Groups {
 		if !g.Dropped && s.Group(g.Definition) == nil {

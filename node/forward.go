@@ -47,8 +47,10 @@ const (
 	hostsProtocol = policyProtocol + 1
 	// restoreProtocol is the first one whose nodes read catalog format 3.
 	restoreProtocol = hostsProtocol + 1
+	// replaceProtocol is the first one whose nodes read catalog format 4.
+	replaceProtocol = restoreProtocol + 1
 	// highestProtocol is the newest version of the peer protocol that this program speaks.
-	highestProtocol = restoreProtocol
+	highestProtocol = replaceProtocol
 )
 
 // errCallLost is the reason why a call's outcome is unknown.

@@ -108,6 +108,7 @@ func (c *catalogLoop) decide(own *replica, s *catalog.State) {
 		return
 	}
 	c.answerForLostNodes(s)
+	c.abandonHidden(s, c.node.groupLoader.hasLostCaller)
 	if !s.Automatic() {
 		return
 	}

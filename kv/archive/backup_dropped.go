@@ -52,7 +52,7 @@ func (r *run) copyDropped(ctx context.Context, s *series, c Cluster) (failed err
 		}
 		reader := &run{backup: &backup{Archive: r.Archive, source: replica}, writer: r.writer}
 		outcomes = append(outcomes, r.startGroup(s, state, func() (GroupResult, error) {
-			return GroupResult{}, reader.copyClosed(ctx, s, described, log)
+			return GroupResult{}, reader.copyClosed(ctx, s, described, log, r.absentAt(s, state))
 		}))
 		members := last(log.Configurations()).Configuration
 		if !members.IsVoter(raft.NodeID(described.Writer)) {
@@ -74,7 +74,7 @@ func (r *run) copyDropped(ctx context.Context, s *series, c Cluster) (failed err
 }
 
 // copyClosed compares a closed replica's log with the group's history, and adds what that lacks.
-func (r *run) copyClosed(ctx context.Context, s *series, replica Cluster, log *ledger.Ledger) error {
+func (r *run) copyClosed(ctx context.Context, s *series, replica Cluster, log *ledger.Ledger, absentAt int64) error {
 	state, now := replica.Groups[0], r.writer.started.UnixNano()
 	g := s.group(state.ID)
 	if g == nil {
@@ -88,7 +88,7 @@ func (r *run) copyClosed(ctx context.Context, s *series, replica Cluster, log *l
 			return err
 		}
 		g = &groupHistory{
-			Group: state.Group, Placement: state.Placement, AbsentAt: s.absentAt(state, r.writer.started),
+			Group: state.Group, Placement: state.Placement, AbsentAt: absentAt,
 			DroppedAt: min(now, replica.AsOf.UnixNano()), Key: r.opts.key(), Chains: []*chain{c},
 		}
 		g.Confirmed = g.AbsentAt

@@ -124,7 +124,7 @@ func (r *run) addGroup(ctx context.Context, s *series, state GroupState) (GroupR
 		return GroupResult{}, err
 	}
 	g := &groupHistory{
-		Group: state.Group, Placement: state.Placement, AbsentAt: s.absentAt(state, r.writer.started),
+		Group: state.Group, Placement: state.Placement, AbsentAt: r.absentAt(s, state),
 		Key: r.opts.key(), Chains: []*chain{c},
 	}
 	s.add(g)

@@ -15,6 +15,14 @@ type catalogSource interface {
 	Catalog() *catalog.State
 }
 
+// catalog returns the source's copy of the catalog, or an empty one.
+func (r *run) catalog() *catalog.State {
+	if source, ok := r.source.(catalogSource); ok {
+		return source.Catalog()
+	}
+	return new(catalog.State)
+}
+
 // noteNames raises the LatestThrough of a series' groups, and sets their Predecessors.
 func (r *run) noteNames(s *series) {
 	source, ok := r.source.(catalogSource)
@@ -28,11 +36,20 @@ func (r *run) noteNames(s *series) {
 	}
 	all := state.Namesakes(names)
 	declared := state.DroppedDeclared()
+	replacements := map[raft.GroupID]raft.GroupID{}
+	for i := range state.Groups {
+		if g := &state.Groups[i]; g.Hidden() {
+			replacements[g.Replaces()] = g.ID
+		}
+	}
 	for _, g := range s.Groups {
 		through := state.LastID
 		definition := catalog.Definition{ID: g.ID, Name: g.Name, Machine: g.Kind != Log, SegmentSize: g.SegmentSize}
 		if current := state.Group(definition); current != nil && !current.Dropped { // It still has the name.
 			g.Predecessors = declared[g.Name]
+			if next, replaced := replacements[g.ID]; replaced { // It has its ID already, and may yet get the name.
+				through = next - 1
+			}
 		} else {
 			later := all.After(max(g.ID, g.LatestThrough))
 			i := slices.IndexFunc(later, func(x catalog.Namesake) bool { return x.Name == g.Name || x.Name == "" })

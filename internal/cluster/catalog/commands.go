@@ -28,6 +28,8 @@ type Command struct {
 	Restore *Restore
 	Reply   *Reply
 	Abandon raft.GroupID
+	// Swap, and a Restore that replaces a group, need catalog format 4.
+	Swap *Swap
 }
 
 // Founding is the record with which a catalog begins. It is immutable.
@@ -141,6 +143,8 @@ func (s *State) apply(c *Command, now uint64) error {
 		s.reply(c.Reply)
 	case c.Abandon != 0:
 		s.abandon(c.Abandon)
+	case c.Swap != nil:
+		s.swap(c.Swap)
 	case c.Auth != nil && s.LacksAuth(c.Auth):
 		s.Group(c.Auth.Definition).Auth = c.Auth.Auth
 	case s.Node(c.Listed) != nil:
@@ -163,7 +167,7 @@ func (s *State) found(f *Founding) {
 
 var errTooManyGroups = fmt.Errorf("the cluster has reached its limit of %d groups", MaxGroups)
 
-// create adds a group. source may be nil.
+// create adds a group if its name is free. source may be nil.
 func (s *State) create(c *Create, source *Source, now uint64) error {
 	switch g := s.Named(c.Name); {
 	case g != nil && g.Request == c.Request:
@@ -172,7 +176,12 @@ func (s *State) create(c *Create, source *Source, now uint64) error {
 		return fmt.Errorf("a group with this name is still being dropped; %s", g.DropAdvice())
 	case g != nil:
 		return ErrExists
-	case len(s.Groups) >= MaxGroups:
+	}
+	return s.add(c, source, now)
+}
+
+func (s *State) add(c *Create, source *Source, now uint64) error {
+	if len(s.Groups) >= MaxGroups {
 		return errTooManyGroups
 	}
 	g := Group{Definition: c.Definition, Placement: &c.Placement, Request: c.Request, Source: source}
@@ -203,6 +212,9 @@ func (s *State) drop(g *Group) {
 		if mayRunUnclaimed && hasReplica && g.Claim(n.ID) == 0 {
 			g.Claims = append(g.Claims, Claim{Node: n.ID, Number: 1})
 		}
+	}
+	if g.Hidden() { // It has never run, so no node has to confirm its end.
+		g.Claims = nil
 	}
 	g.Dropped = true
 	g.Goals = nil

@@ -13,10 +13,13 @@ const (
 	basicFormat    = 1
 	extendedFormat = 2
 	restoreFormat  = 3
+	replaceFormat  = 4
 )
 
 func (x *Command) format() uint8 {
 	switch {
+	case x.Swap != nil, x.Restore != nil && x.Restore.Source.Replaces != 0:
+		return replaceFormat
 	case x.Restore != nil, x.Reply != nil, x.Abandon != 0:
 		return restoreFormat
 	case x.Announce != nil, x.Assign != nil, x.Recover != nil: // The basic format lacks these commands.
@@ -29,6 +32,9 @@ func (x *Command) format() uint8 {
 }
 
 func (s *State) format() uint8 {
+	if s.Replaced {
+		return replaceFormat
+	}
 	if s.Restored {
 		return restoreFormat
 	}
@@ -59,7 +65,7 @@ func encode(format uint8, code func(*codec.Coder)) []byte {
 }
 
 func decode(b []byte, code func(*codec.Coder)) error {
-	if len(b) == 0 || b[0] < basicFormat || b[0] > restoreFormat {
+	if len(b) == 0 || b[0] < basicFormat || b[0] > replaceFormat {
 		return codec.ErrMalformed
 	}
 	return codec.Decode(b[1:], inFormat(b[0], code))
@@ -103,6 +109,9 @@ func (x *Command) Code(c *codec.Coder) {
 		codec.Optional(c, &x.Reply)
 		codec.Uint(c, &x.Abandon)
 	}
+	if c.Format >= replaceFormat {
+		codec.Optional(c, &x.Swap)
+	}
 }
 
 // EncodeRestores returns a format byte, followed by the list.
@@ -140,6 +149,21 @@ func (s *Source) Code(c *codec.Coder) {
 	codec.String(c, &s.Command)
 	codec.Configuration(c, &s.Members)
 	codec.Records(c, &s.Answers)
+	if c.Format >= replaceFormat {
+		codec.Uint(c, &s.Replaces)
+		codec.String(c, &s.Caller)
+		codec.List(c, &s.Before, codec.String)
+	}
+}
+
+// Code codes the fields.
+func (x *Swap) Code(c *codec.Coder) {
+	codec.Uint(c, &x.Group)
+	codec.Uint(c, &x.Term)
+	codec.Uint(c, &x.Now)
+	codec.Uint(c, &x.Format)
+	codec.String(c, &x.Command)
+	codec.List(c, &x.Before, codec.String)
 }
 
 // Code codes the fields.
@@ -278,6 +302,9 @@ func (s *State) Code(c *codec.Coder) {
 	}
 	if c.Format >= restoreFormat {
 		codec.Flags(c, &s.Restored)
+	}
+	if c.Format >= replaceFormat {
+		codec.Flags(c, &s.Replaced)
 	}
 }
 

@@ -14,6 +14,8 @@ import (
 type buriedGroup struct {
 	name    string
 	started bool
+	// swappedAt is Group.swappedAt.
+	swappedAt uint64
 }
 
 // Namesake is a group that was created at run time, and has started or may yet start.

@@ -152,7 +152,7 @@ func (s *State) prune() {
 			!slices.ContainsFunc(g.Claims, func(c Claim) bool { return s.role(c.Node) != Removed })
 		if gone {
 			s.Dropped = append(s.Dropped, g.ID)
-			s.buried = append(s.buried, buriedGroup{name: g.Name, started: g.Active})
+			s.buried = append(s.buried, buriedGroup{name: g.Name, started: g.Active, swappedAt: g.swappedAt()})
 		}
 		return gone
 	})

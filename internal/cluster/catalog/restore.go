@@ -50,6 +50,13 @@ type Source struct {
 	Members raft.Configuration
 	// Answers has at most one element for each node, until the group is active.
 	Answers []Answer
+
+	// Replaces is the running group whose name this one is to take, or 0. Caller is the node whose call swaps the two.
+	// Both need catalog format 4.
+	Replaces raft.GroupID
+	Caller   raft.NodeID
+	// Before are further commands of the machine, which precede Command. They need catalog format 4.
+	Before []string
 }
 
 // Obstacle says why a node does not load a group.
@@ -129,6 +136,9 @@ func (s *State) Created(id raft.GroupID) *Group {
 
 func (s *State) restore(r *Restore, now uint64) error {
 	s.markRestored()
+	if r.Source.Replaces != 0 {
+		return s.stage(r, now)
+	}
 	if r.Source.Resumes && s.IsTaken(r.Source.Group) { // The command is repeated, perhaps after a drop.
 		return nil
 	}
@@ -166,15 +176,27 @@ func (s *State) abandon(id raft.GroupID) {
 	}
 }
 
-// settleWaiting chooses the members of a waiting group, and starts it once a majority of them has loaded it.
+// settleWaiting chooses the members of a waiting group, and starts it once a majority of them has loaded it. A hidden
+// group waits for its Swap instead.
 func (s *State) settleWaiting(g *Group, load *load) {
+	if g.Hidden() && s.isOrphaned(g) {
+		s.drop(g)
+		return
+	}
 	if g.Everywhere() {
 		g.Members = s.firstMembers(g, load)
 	} else {
 		g.Members = s.membersOf(g, load.improve(g, s.firstVoters(g, load)))
 	}
+	if !g.Hidden() && s.MayStart(g) {
+		g.start()
+	}
+}
+
+// MayStart reports whether a majority of a waiting group's voters has loaded it, and no member keeps it waiting.
+func (s *State) MayStart(g *Group) bool {
 	if !g.majorityClaimed(g.Members.Voters()) || g.Blocked() != nil {
-		return
+		return false
 	}
 	// A member that has yet to answer may lack the room, and the leader would fill its disk.
 	// The catalog's leader answers for one that is down.
@@ -182,9 +204,11 @@ func (s *State) settleWaiting(g *Group, load *load) {
 		stopped := s.Automatic() && s.Node(m.ID).isAway() // Unreachable would also skip a node that is short of space.
 		return g.Claim(m.ID) == 0 && g.Answer(m.ID) == nil && !stopped
 	}
-	if slices.ContainsFunc(g.Members.Members, silent) {
-		return
-	}
+	return !slices.ContainsFunc(g.Members.Members, silent)
+}
+
+// start fixes the first members of a waiting group.
+func (g *Group) start() {
 	source := *g.Source
 	source.Members = g.Members
 	source.Answers = nil

@@ -50,9 +50,11 @@ type State struct {
 	Extended bool
 	// Restored is set from the first Restore on. The state then needs catalog format 3.
 	Restored bool
+	// Replaced is set from the first Restore on that is to replace a group. The state then needs catalog format 4.
+	Replaced bool
 
 	// buried describes the last elements of Dropped. No format has room for it, so it is lost in a snapshot, and
-	// replicas may differ in it. Only Namesakes may read it.
+	// replicas may differ in it. Only Namesakes and NamedAt may read it.
 	buried []buriedGroup
 }
 
@@ -238,15 +240,18 @@ func (s *State) Group(d Definition) *Group {
 	return nil
 }
 
-// Named returns the group that has a name, or nil. A dropped group keeps its name until it has stopped.
-// Of several groups, an active one is returned, or else the one with the most claims.
+// Named returns the group that has a name, or nil. A dropped group keeps its name until it has stopped, or was
+// replaced. Of several groups, an active one is returned, or else the one with the most claims.
 func (s *State) Named(name string) (found *Group) {
 	for i := range s.Groups {
 		g := &s.Groups[i]
-		if g.Name != name || s.Stopped(g) {
+		if g.Name != name || g.Hidden() || s.Stopped(g) {
 			continue
 		}
-		if found == nil || (!found.Active && (g.Active || len(g.Claims) > len(found.Claims))) {
+		switch {
+		case found == nil, g.Replaces() == found.ID:
+			found = g
+		case !found.Active && (g.Active || len(g.Claims) > len(found.Claims)):
 			found = g
 		}
 	}

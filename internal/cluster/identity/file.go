@@ -144,7 +144,7 @@ func (f *File) Edit(d catalog.Definition, edit func(*Group)) {
 // directory has no files of it.
 func (f *File) CopyGroups(s *catalog.State, held func(catalog.Definition) bool) {
 	for _, g := range s.Groups {
-		if g.Placement != nil && !g.Dropped {
+		if g.Placement != nil && !g.Dropped && !g.Hidden() {
 			f.Edit(g.Definition, func(x *Group) { x.Placement = g.Placement })
 		}
 	}

@@ -122,6 +122,9 @@ func (r *recovery) knownGroups() (all []*knownGroup) {
 		return known[d]
 	}
 	for _, g := range r.catalog.Groups {
+		if g.Hidden() { // It has a higher ID than the group that still has its name, and would push that out.
+			continue
+		}
 		note(g.Definition, g.Placement).started = g.Active && len(g.Members.Members) > 0
 	}
 	for _, s := range r.survivors {
