@@ -1,5 +1,7 @@
 package node
 
+import "github.com/ledgerkv/ledgerkv/internal/cluster/witness"
+
 // The messages of a node that joins by itself (docs/internals/format/peer-protocol.md, "Join queries"). They are JSON.
 
 // maxJoinBytes bounds a joinQuery and a joinAnswer.
@@ -28,6 +30,9 @@ type joinQuery struct {
 	// archive lacks.
 	Recorded bool     `json:"recorded,omitempty"`
 	Missed   []NodeID `json:"missed,omitempty"`
+	// Backup is a group whose next backup the caller waits for. Disk asks for the node's free space.
+	Backup GroupID `json:"backup,omitempty"`
+	Disk   bool    `json:"disk,omitempty"`
 }
 
 // joinGroup is one group of the joining node.
@@ -73,6 +78,8 @@ type joinAnswer struct {
 	Stranded bool `json:"stranded,omitempty"`
 	// Recorded is set if the node has written its record to an archive.
 	Recorded bool `json:"recorded,omitempty"`
+	// Disk is set if a member of the cluster has asked for it.
+	Disk witness.Disk `json:"disk,omitzero"`
 	// Restored is set if that cluster comes from a restore or recovery that is no rehearsal.
 	Restored *restoredState `json:"restored,omitempty"`
 	// Origin describes that cluster. Seeds are those of the answering node, if the query has any.

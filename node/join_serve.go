@@ -37,10 +37,11 @@ func (v receiver) Respond(h transport.Hello, mayJoin bool, query []byte) []byte 
 		if mine.IsZero() && !theirs.ID.IsZero() {
 			n.join.noteCaller(h, q.Seeds)
 		}
+		a = n.join.answerProbe(h)
 		if !mine.IsZero() && mine == theirs.ID {
 			n.witness.noteQuery(h.Node, &q)
+			n.witness.answerRestorer(&q, &a)
 		}
-		a = n.join.answerProbe(h)
 	default:
 		n.peers.hintCaller(h)
 		a = n.join.answerJoin(h, mayJoin || n.opts.AllowJoin, &q)

@@ -127,6 +127,7 @@ func open(opts Options, s *succession, foundsWithSeeds bool, lock io.Closer, flu
 	n.join.init(n)
 	n.split = splitWatch{node: n, wake: make(chan struct{}, 1)}
 	n.witness.node = n
+	n.witness.wanted = make(chan GroupID, maxWantedBackups)
 	n.witnessHolder = func() witness.Node { return &n.witness }
 	n.locator = newLocator(n)
 	// The state is set before connect, or the first handshake would take a member for an empty node.

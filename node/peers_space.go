@@ -28,6 +28,8 @@ type ownSpace struct {
 	due atomic.Bool
 	// last is a catalog.Space. Written by the provisioner; any goroutine may read it.
 	last atomic.Uint32
+	// free and total are the bytes of that measurement, or 0 if they are unknown.
+	free, total atomic.Uint64
 }
 
 // linkSpace holds the reports of a control link.
@@ -87,9 +89,13 @@ func (x *peer) reportSpace() {
 // measureSpace takes a disk of unknown size to have room, until a write fails.
 func (n *Node) measureSpace() catalog.Space {
 	if slices.ContainsFunc(n.replicas(), (*replica).noSpace) {
+		n.peers.space.free.Store(0)
 		return catalog.OutOfSpace
 	}
-	switch free, total, err := n.Space(); {
+	free, total, err := n.Space()
+	n.peers.space.free.Store(free)
+	n.peers.space.total.Store(total)
+	switch {
 	case err != nil:
 	case float64(free) < outOfSpace*float64(total):
 		return catalog.OutOfSpace

@@ -35,6 +35,16 @@ func (w *witnessState) RecordedCallers() (ids []NodeID) {
 }
 
 func (w *witnessState) AskForRecords(ctx context.Context, peers []witness.Member, missed []NodeID) map[NodeID]bool {
+	answers := map[NodeID]bool{}
+	query := joinQuery{Probe: true, Recorded: w.records.written.Load(), Missed: missed}
+	for _, a := range w.askMembers(ctx, peers, query) {
+		answers[a.Node] = a.Recorded
+	}
+	return answers
+}
+
+// askMembers returns the answers of those of some peers that are connected, and answer in time.
+func (w *witnessState) askMembers(ctx context.Context, peers []witness.Member, query joinQuery) (answers []joinAnswer) {
 	n := w.node
 	var addresses []string
 	for _, m := range peers {
@@ -49,11 +59,9 @@ func (w *witnessState) AskForRecords(ctx context.Context, peers []witness.Member
 	addresses = addresses[:min(len(addresses), maxSeedAddresses)]
 	ctx, cancel := context.WithTimeout(ctx, keeperWait+queryRoundTrips*n.longestRoundTrip())
 	defer cancel()
-	answers := map[NodeID]bool{}
-	query := joinQuery{Probe: true, Recorded: w.records.written.Load(), Missed: missed}
 	for _, a := range n.join.askAll(ctx, addresses, query, patience{}) {
 		if n.join.isFromCluster(a) { // The address may have passed to any other node.
-			answers[a.Node] = a.Recorded
+			answers = append(answers, a)
 		}
 	}
 	return answers

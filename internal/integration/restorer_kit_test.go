@@ -73,6 +73,15 @@ type nodeBucket struct {
 	*bucket
 	// lacksLogs fails the node's reads of archived logs.
 	lacksLogs atomic.Bool
+	// refusesWrites fails the node's writes.
+	refusesWrites atomic.Bool
+}
+
+func (b *nodeBucket) Put(ctx context.Context, name string, data []byte) error {
+	if b.refusesWrites.Load() {
+		return errUnavailable
+	}
+	return b.bucket.Put(ctx, name, data)
 }
 
 func (b *nodeBucket) Get(ctx context.Context, name string) ([]byte, error) {

@@ -74,7 +74,7 @@ func describeRestore(args *rpc.RestoreGroupArgs) string {
 	if args.AcceptLoss {
 		when += ", accepting loss"
 	}
-	return fmt.Sprintf("%.80q from %.80q at %s", args.Name, cmp.Or(args.From, args.Name), when)
+	return fmt.Sprintf("%.80q from %.100q at %s", args.Name, cmp.Or(args.From, args.Name), when)
 }
 
 // restoreGroup sends the progress of a restore, and then its group.

@@ -51,6 +51,8 @@ type Archiver struct {
 	// progress has the cluster's groups, as of followedAt.
 	progress   map[node.GroupID]groupProgress
 	followedAt time.Time
+	// wanted has the groups whose next backup a restore waits for, and since when.
+	wanted map[node.GroupID]time.Time
 	// leads is set while this node leads the first group.
 	leads  bool
 	idle   idleState
@@ -102,6 +104,7 @@ func New(host Host, opts Options) *Archiver {
 		host: host, opts: opts, storage: storage, log: host.Log, state: host.State,
 		inquiry: &Inquiry{Archive: opts, Owner: Owner{Cluster: host.Cluster, TLS: host.Settings.TLS}},
 		holds:   map[node.GroupID]*heldLog{}, pending: map[node.GroupID]*pendingSnapshot{},
+		wanted:  map[node.GroupID]time.Time{},
 		waiting: make(chan context.Context, 1), drained: make(chan *departure, 1), done: make(chan struct{}),
 		createdAt: time.Now(), started: make(chan struct{}), salvage: make(chan struct{}, 1),
 	}
@@ -182,6 +185,7 @@ func (a *Archiver) runInRole(ctx context.Context) {
 	for ctx.Err() == nil && a.firstGroup() == g {
 		began, pause := time.Now(), a.opts.Interval
 		var err error
+		a.forgetServed()
 		a.noteQuiet()
 		// A backup of a replaced cluster would make its successor give way.
 		if a.isDue() && !a.presence.replaced.Load() {
@@ -233,6 +237,10 @@ func (a *Archiver) pause(ctx context.Context, length time.Duration) {
 		select {
 		case <-changed:
 			continue
+		case id := <-a.presence.node.WantedBackups():
+			if !a.noteWanted(id) {
+				continue
+			}
 		case <-over:
 		case <-a.salvage:
 			// The node asks again until the archive has its data.

@@ -119,7 +119,7 @@ func (a *Archiver) isDue() bool {
 			pause = restingInterval
 		}
 	}
-	if a.leads || a.state.Active.Load() || time.Since(a.followedAt) >= pause {
+	if a.leads || a.state.Active.Load() || len(a.wanted) > 0 || time.Since(a.followedAt) >= pause {
 		return true
 	}
 	return slices.ContainsFunc(a.clusterGroups(), func(g node.ClusterGroup) bool {
@@ -169,7 +169,8 @@ func (a *Archiver) stepsIn(g *node.Group, p groupProgress) bool {
 	}
 	for rank, m := range members.Members {
 		if m.ID == a.host.Node.ID() {
-			return p.lag() > a.opts.Interval+time.Duration(rank+1)*(a.opts.Interval+stepInAfter)
+			turn := time.Duration(rank + 1)
+			return a.isWanted(g.ID(), turn*stepInAfter) || p.lag() > a.opts.Interval+turn*(a.opts.Interval+stepInAfter)
 		}
 	}
 	return false

@@ -119,7 +119,7 @@ func (a *Archiver) isQuiet(id node.GroupID) bool {
 	if !a.state.Active.Load() { // A standby knows the backups only as of its last look.
 		age = a.followedAt.Sub(until)
 	}
-	if until.IsZero() || age >= idleBackupInterval || until.Before(a.idle.changed) {
+	if until.IsZero() || age >= idleBackupInterval || until.Before(a.idle.changed) || a.isWanted(id, 0) {
 		return false
 	}
 	h := a.holds[id]

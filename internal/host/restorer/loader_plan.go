@@ -41,6 +41,14 @@ func (d disk) engineBytes(g *catalog.Group) uint64 {
 	return 0
 }
 
+// room returns what the node can spare for groups.
+func (d disk) room() uint64 {
+	if d.total == 0 {
+		return math.MaxInt64
+	}
+	return d.free - min(d.free, d.total/reserveShare, maxReserve)
+}
+
 func (d disk) needs(g *catalog.Group) uint64 {
 	preallocated := min(g.SegmentSize, ledger.DefaultChunkBytes)
 	return g.Source.Bytes + d.engineBytes(g) + preallocated + smallFiles
@@ -105,10 +113,7 @@ func mayReturn(g *catalog.Group, self node.NodeID) bool {
 }
 
 func planLoads(s *catalog.State, self node.NodeID, d disk, isLoaded func(node.GroupID) bool) (p loadPlan) {
-	b := budget{disk: d, room: math.MaxInt64}
-	if d.total > 0 {
-		b.room = d.free - min(d.free, d.total/reserveShare, maxReserve)
-	}
+	b := budget{disk: d, room: d.room()}
 	var planned, returning []*catalog.Group
 	for i := range s.Groups {
 		switch g := &s.Groups[i]; {

@@ -46,6 +46,9 @@ func (f groupFacts) missing() string {
 	if f.unconfirmed && !f.Time.IsZero() {
 		return "the only backup that reaches the time was taken without a quorum"
 	}
+	if f.awaitsTime() {
+		return "the group's backups end before the time"
+	}
 	if !f.dropped {
 		return "" // The request is for the last backup of a group that has not ended.
 	}
@@ -63,6 +66,11 @@ func (f groupFacts) missing() string {
 		return "the archive may lack the last writes of the dropped group, since none of its nodes has added them"
 	}
 	return ""
+}
+
+// awaitsTime reports whether the chosen group still runs, and only its next backup can reach the time.
+func (f groupFacts) awaitsTime() bool {
+	return f.holder != 0 && f.holder == f.archived.ID && !f.Time.IsZero() && !f.reachesTime()
 }
 
 func (f groupFacts) reachesTime() bool {
@@ -110,9 +118,9 @@ func (f groupFacts) supersedes(g catalog.Namesake) bool {
 
 // gatherFacts requires that the node has read the catalog since the request arrived.
 func (l *Loader) gatherFacts(
-	ctx context.Context, c *archive.Catalog, chosen choice, r model.GroupRestore, last *lastMembers,
+	ctx context.Context, c *archive.Catalog, chosen choice, r request, last *lastMembers,
 ) (f groupFacts, err error) {
-	f.GroupRestore = r
+	f.GroupRestore = r.GroupRestore
 	s := catalog.LoaderOf(l.Node).State()
 	names := map[raft.GroupID]string{}
 	for _, series := range c.Series {
@@ -126,6 +134,12 @@ func (l *Loader) gatherFacts(
 	f.others = s.Namesakes(names)
 	if g := s.Named(r.From); g != nil && g.Active && !g.Dropped {
 		f.holder = g.ID
+	}
+	if r.fromID != 0 { // No other group can be meant.
+		f.others = slices.DeleteFunc(f.others, func(g catalog.Namesake) bool { return g.ID != r.fromID })
+		if f.holder != r.fromID {
+			f.holder = 0
+		}
 	}
 	if chosen.reader == nil { // Only a group that the archive lacks is worth waiting for.
 		f.others = slices.DeleteFunc(f.others, func(g catalog.Namesake) bool { return names[g.ID] != "" })
@@ -142,7 +156,7 @@ func (l *Loader) gatherFacts(
 	f.unconfirmed = chosen.series.Unconfirmed
 	f.declared = slices.DeleteFunc(s.DroppedDeclared()[r.From], func(id raft.GroupID) bool {
 		listed := slices.ContainsFunc(chosen.series.Groups, func(x archive.GroupRanges) bool { return x.ID == id })
-		return !f.foreign && (listed || slices.Contains(f.archived.Predecessors, id))
+		return r.fromID != 0 || (!f.foreign && (listed || slices.Contains(f.archived.Predecessors, id)))
 	})
 	if len(f.archived.ClosedBy) > 0 && !f.reachesTime() {
 		f.members, err = last.read(ctx, chosen)

@@ -1,0 +1,64 @@
+package node
+
+import (
+	"cmp"
+	"context"
+
+	"github.com/ledgerkv/ledgerkv/internal/cluster/witness"
+)
+
+// This file has what the node that restores a group asks the other members (docs/internals/adr/0023).
+
+// maxWantedBackups limits the requests that wait for the archiver. A caller repeats one that was dropped.
+const maxWantedBackups = 64
+
+func (w *witnessState) WantedBackups() <-chan GroupID { return w.wanted }
+
+func (w *witnessState) AskForBackup(ctx context.Context, id GroupID) {
+	w.noteWanted(id)
+	w.askMembers(ctx, w.otherMembers(), joinQuery{Probe: true, Backup: id})
+}
+
+func (w *witnessState) noteWanted(id GroupID) {
+	select {
+	case w.wanted <- id:
+	default:
+	}
+}
+
+func (w *witnessState) AskForDisks(ctx context.Context) map[NodeID]witness.Disk {
+	var own witness.Disk
+	own.Free, own.Total, _ = w.node.Space()
+	disks := map[NodeID]witness.Disk{w.node.ID(): own}
+	for _, a := range w.askMembers(ctx, w.otherMembers(), joinQuery{Probe: true, Disk: true}) {
+		disks[a.Node] = a.Disk
+	}
+	return disks
+}
+
+// answerRestorer serves AskForBackup and AskForDisks. It does not block.
+func (w *witnessState) answerRestorer(q *joinQuery, a *joinAnswer) {
+	if q.Backup != 0 {
+		w.noteWanted(q.Backup)
+	}
+	if q.Disk {
+		space := &w.node.peers.space
+		a.Disk = witness.Disk{Free: space.free.Load(), Total: space.total.Load()}
+	}
+}
+
+func (w *witnessState) otherMembers() (others []witness.Member) {
+	for _, m := range w.members() {
+		if m.ID != w.node.ID() {
+			others = append(others, m)
+		}
+	}
+	return others
+}
+
+// CheckCreate returns why a group could not be placed now, or nil. It changes nothing.
+func (l *groupLoader) CheckCreate(g NewGroup) error {
+	c := l.node.catalog
+	_, _, err := c.state().Place(g.Nodes, cmp.Or(g.Replicas, len(g.Nodes)), c.proposer())
+	return err
+}
