@@ -30,7 +30,7 @@ func TestACheckpointServesEveryLocalReader(t *testing.T) {
 		before := time.Now()
 		time.Sleep(time.Second)
 		putRevision(t, c.stores[0], "k000")
-		undone, err := undo.Prefix(ctx, c.stores[0], undo.Options{Prefix: []byte("k"), Time: before})
+		undone, err := undo.Prefix(ctx, c.stores[0], undo.Options{Prefix: []byte("k"), Time: before, Overwrite: true})
 		require.NoError(t, err)
 		require.EqualValues(t, "log", undone.Origin)
 		time.Sleep(time.Second) // The undo makes a snapshot due, which is a checkpoint only on Pebble.

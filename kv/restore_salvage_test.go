@@ -51,7 +51,8 @@ func TestRestoreAndUndoFallBackToAnOlderSnapshot(t *testing.T) {
 			store := a.host.Store("kv")
 			a.write()
 			require.NoError(t, store.Compact(t.Context(), a.moments[3].revision))
-			_, err := undo.Prefix(t.Context(), store, undo.Options{All: true, Revision: a.moments[2].revision, Archive: a.archive})
+			past := undo.Options{All: true, Revision: a.moments[2].revision, Archive: a.archive, Overwrite: true}
+			_, err := undo.Prefix(t.Context(), store, past)
 			require.NoError(t, err)
 			item, err := store.Get(t.Context(), []byte("round"))
 			require.NoError(t, err)

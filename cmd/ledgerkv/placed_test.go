@@ -193,11 +193,13 @@ func (p *placedTour) backups() {
 
 	p.good("group", "drop", "acme")
 	p.good("group", "create", "acme", "--nodes", "n2")
-	listed := strings.Fields(p.prints("deletes --min-keys 3 --archive "+archive+" --since "+then, `\n- .*Z +items/\n$`))
+	listed := strings.Fields(p.prints("deletes --min-keys 3 --archive "+archive+" --since "+then,
+		`\n- .*Z +items/ \(\d+ rows\)\n$`))
 	require.NotContains(p.t, p.prints("deletes -o json --min-keys 3 --archive "+archive+" --since "+then, "items/"),
 		`"revision"`)
 	require.NotEmpty(p.t, listed)
-	p.prints("undo --all --archive "+archive+" --time "+listed[len(listed)-2], "from the archive")
+	undo := "undo --all --archive " + archive + " --time " + listed[len(listed)-4]
+	p.prints(undo+" --former-store", "from the archive")
 	p.prints("table rows items --index name pencil", "0.5")
 	p.prints("restore --overwrite "+file, "")
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"encoding/json"
 	"os"
 	"path/filepath"
 	"strings"
@@ -44,14 +45,81 @@ dry run, nothing was changed; would restore revision 2 from the history: `+
 		"undo", "a/", "--time", "24h ago", "--archive", backups)
 
 	for want, args := range map[string][]string{
-		"either a PREFIX or --all": {"undo", "--revision", "1"},
-		"--revision or --time":     {"undo", "a/"},
-		"a time in the past":       {"undo", "a/", "--time", "2999-01-01T00:00:00Z"},
-		"need --archive":           {"undo", "a/", "--revision", "1", "--identity", "key"},
-		"at least 1":               {"deletes", "--limit", "0"},
+		"either a PREFIX or --all":      {"undo", "--revision", "1"},
+		"--revision or --time":          {"undo", "a/"},
+		"a time in the past":            {"undo", "a/", "--time", "2999-01-01T00:00:00Z"},
+		"need --archive":                {"undo", "a/", "--revision", "1", "--identity", "key"},
+		"PREFIX is empty":               {"undo", "a/", "", "--revision", "1"},
+		"--only-missing or --overwrite": {"undo", "a/", "--revision", "1", "--only-missing", "--overwrite"},
+		"needs --time and --archive":    {"undo", "a/", "--revision", "1", "--former-store"},
+		"at least 1":                    {"deletes", "--limit", "0"},
 	} {
 		s.refused(cli.ExitMisuse, want, args...)
 	}
+}
+
+func TestUndoAsksBeforeItDiscardsLaterWritesInSeveralTables(t *testing.T) {
+	t.Parallel()
+	s := oneNode(t)
+	for _, key := range []string{"orders/row/1", "orders/row/2", "users/row/1"} {
+		s.good("put", key, "old")
+	}
+	s.good("put", "orders/catalog", `{"format":1,"indexes":{}}`)
+	s.good("put", "users/catalog", `{"format":1,"indexes":{}}`)
+	script := filepath.Join(t.TempDir(), "mistake.txn")
+	const mistake = "then del orders/row/1\nthen del orders/row/2\nthen del users/row/1\n"
+	require.NoError(t, os.WriteFile(script, []byte(mistake), 0o600))
+	s.good("txn", script)
+	require.Regexp(t, `Z +3 +5 +orders/ \(2 rows\), users/ \(1 row\)\n$`, s.good("deletes", "--min-keys", "3"))
+	listed := decode[struct {
+		Deletes []struct{ Parts json.RawMessage }
+	}](t,
+		s.good("deletes", "--min-keys", "3", "-o", "json"))
+	require.JSONEq(t, `[{"prefix":"orders/","keys":2,"table":"orders","rows":2},
+		{"prefix":"users/","keys":1,"table":"users","rows":1}]`, string(listed.Deletes[0].Parts))
+
+	s.good("put", "orders/row/2", "new")
+	s.good("put", "users/row/2", "new")
+	want := s.good("range")
+	undo := func(flags ...string) []string {
+		return append([]string{"undo", "orders/", "users/", "--revision", "5"}, flags...)
+	}
+	const advice = "overwrite 1 and delete 1 keys that were written after revision 5; pass --only-missing"
+	r := s.run(undo()...)
+	require.Equal(t, cli.ExitUnequal, r.status)
+	require.Contains(t, r.err, advice)
+	require.Equal(t, "refused, nothing was changed; would restore revision 5 from the history: "+
+		"2 created, 1 updated, 1 deleted, 0 skipped, 2 unchanged\n", r.out)
+	r = s.run(undo("-o", "json")...)
+	require.Equal(t, cli.ExitUnequal, r.status)
+	require.JSONEq(t, `{"revision":5,"origin":"history","before":8,"keys":{"create":2,"update":1,"delete":1},
+		"unchanged":2,"dry_run":false,"refused":true}`, r.out)
+	r = s.run(undo("--dry-run")...)
+	require.Zero(t, r.status)
+	require.Contains(t, r.err, advice)
+	require.Equal(t, want, s.good("range"))
+
+	require.Contains(t, s.good(undo("--overwrite")...), "undo to --revision 8\n")
+	require.Equal(t, 3, strings.Count(s.good("range"), "\told\n"))
+	s.good("undo", "--all", "--revision", "8", "--overwrite")
+	require.Equal(t, want, s.good("range"))
+}
+
+func TestUndoReadsAFormerStoreOnlyOnRequest(t *testing.T) {
+	t.Parallel()
+	s, backups := oneNode(t), t.TempDir()
+	s.good("group", "create", "acme")
+	s.good("put", "--group", "acme", "plan", "gold")
+	then := time.Now().Format(time.RFC3339Nano)
+	require.Zero(t, s.createBackup(backups).status)
+	s.good("group", "drop", "acme")
+	s.good("group", "create", "acme")
+
+	undo := []string{"undo", "--all", "--group", "acme", "--time", then, "--archive", backups}
+	s.refused(cli.ExitFailed, "pass --former-store", undo...)
+	require.Empty(t, s.good("range", "--group", "acme"))
+	s.good(append(undo, "--former-store")...)
+	require.Equal(t, "plan\tgold\n", s.good("range", "--group", "acme"))
 }
 
 func TestUndoAndDeletesReadADamagedEncryptedArchiveOfAnotherCluster(t *testing.T) {

@@ -46,15 +46,15 @@ func publishAndConsume(t *testing.T, s *kv.Store, body string) (handled []string
 func TestConsumersStayWithTheirStreams(t *testing.T) {
 	t.Parallel()
 	for steps, want := range map[string]string{
-		"replace restore":               "new",
-		"replace append restore":        "appended new",
-		"consume overwrite":             "new",
-		"consume undo":                  "new",
-		"consume undo-consumers":        "consumed new",
-		"delete-others":                 "new",
-		"consume delete-others restore": "new",
-		"delete-everything restore":     "new",
-		"delete-everything undo":        "new",
+		"replace restore":                       "new",
+		"replace append restore":                "appended new",
+		"consume overwrite":                     "new",
+		"consume undo":                          "new",
+		"consume undo-consumers":                "consumed new",
+		"delete-others":                         "new",
+		"consume delete-others restore":         "new",
+		"delete-everything restore":             "new",
+		"delete-everything undo undo-consumers": "new",
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			ctx := t.Context()
@@ -75,9 +75,10 @@ func TestConsumersStayWithTheirStreams(t *testing.T) {
 				case "restore", "overwrite":
 					err = kv.Restore(ctx, s, strings.NewReader(file), kv.RestoreOptions{Overwrite: step == "overwrite"})
 				case "undo":
-					_, err = undo.Prefix(ctx, s, undo.Options{All: true, Revision: past})
+					_, err = undo.Prefix(ctx, s, undo.Options{All: true, Revision: past, Overwrite: true})
 				case "undo-consumers":
-					_, err = undo.Prefix(ctx, s, undo.Options{Prefix: []byte(consumerkeys.Prefix), Revision: past})
+					opts := undo.Options{Prefix: []byte(consumerkeys.Prefix), Revision: past, Overwrite: true}
+					_, err = undo.Prefix(ctx, s, opts)
 				case "delete-others":
 					_, err = consumerkeys.DeleteOthers(ctx, s)
 				case "delete-everything":

@@ -63,7 +63,7 @@ func TestAPutAfterTheUndoOfAMigrationIsNotMigrated(t *testing.T) {
 		s := salesWithoutIndex()
 		require.NoError(t, table.Prepare(ctx, store, s))
 		require.Equal(t, 10, totalInUpdate(t, store, s, "a"))
-		_, err := undo.Prefix(ctx, store, undo.Options{Prefix: []byte("sales/row/"), Revision: before})
+		_, err := undo.Prefix(ctx, store, undo.Options{Prefix: []byte("sales/row/"), Revision: before, Overwrite: true})
 		require.NoError(t, err)
 		require.NoError(t, s.On(store).Put(ctx, "b", saleV2{2, 21}))
 		requireTotals(t, store, map[string]int{"a": 10, "b": 21})
@@ -152,7 +152,7 @@ func TestAGetDuringARestoreLeavesNoRowUnmigrated(t *testing.T) {
 func TestAGetDuringAnUndoLeavesNoRowUnmigrated(t *testing.T) {
 	onStore(t, func(t *testing.T, ctx context.Context, store *kv.Store) {
 		createOld(t, store, map[string]int{"a": 1})
-		opts := undo.Options{Prefix: []byte("sales/row/"), Revision: currentRevision(t, store)}
+		opts := undo.Options{Prefix: []byte("sales/row/"), Revision: currentRevision(t, store), Overwrite: true}
 		s := salesWithoutIndex()
 		require.NoError(t, table.Prepare(ctx, store, s))
 		opts.OnChange = func(c undo.Change) (err error) {

@@ -3,7 +3,10 @@
 //
 //	found, err := undo.Deletes(ctx, store, undo.DeletesOptions{})
 //	last := found.Deletes[len(found.Deletes)-1]
-//	result, err := undo.Prefix(ctx, store, undo.Options{Prefix: last.Prefix, Revision: last.Revision - 1})
+//	result, err := undo.Prefix(ctx, store, undo.Options{Prefixes: last.Prefixes(), Revision: last.Revision - 1})
+//
+// Prefix deletes or overwrites no key unless Options.Overwrite is set. If keys were written since that revision, it
+// fails with [ErrOverwrite]. Set Options.OnlyMissing to keep those, and get the deleted ones back.
 //
 // The past state comes from the store's history, from a backup archive, or from the part of the
 // store's Raft log that has not been trimmed. An archive or a log is replayed in a temporary

@@ -2,6 +2,7 @@ package undo
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	clustercatalog "github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
@@ -15,6 +16,16 @@ import (
 // isPresent reports whether an archived store is the one that has its name now.
 func isPresent(g archive.GroupRanges, present archive.Target) bool {
 	return g.Dropped.IsZero() && (present.GroupID == 0 || g.ID == present.GroupID)
+}
+
+// isFormer reports whether the archived store with an ID is another than the one that has its name now.
+func isFormer(catalog *archive.Catalog, present archive.Target, id raft.GroupID) bool {
+	if present.GroupID != 0 {
+		return id != present.GroupID
+	}
+	// The cluster is unrelated, or does not tell the ID. So the archive has to know.
+	isLive := func(g archive.GroupRanges) bool { return g.ID == id && g.Dropped.IsZero() }
+	return !slices.ContainsFunc(catalog.Series[len(catalog.Series)-1].Groups, isLive)
 }
 
 // storeAt returns the GroupID that selects the store which had the present one's name at the target's time.

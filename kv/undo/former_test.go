@@ -83,7 +83,13 @@ func checkFormerStore(t *testing.T, f *fixture, renew func(*fixture)) {
 
 	for _, archived := range [][]string{{"a/"}, {"a/", "b/"}} { // before and after the archive has the new store
 		require.Equal(t, archived, deletesSince(early))
-		f.undo(undo.Options{Time: early, Archive: backups})
+		for _, dryRun := range []bool{false, true} {
+			opts := undo.Options{All: true, Time: early, Archive: backups, Overwrite: true, DryRun: dryRun}
+			_, err := undo.Prefix(f.ctx, f.ClientWith(client.Options{Group: "acme"}), opts)
+			require.ErrorIs(t, err, undo.ErrFormerStore)
+			require.Equal(t, "a/1=new", f.content("a/"))
+		}
+		f.undo(undo.Options{Time: early, Archive: backups, FormerStore: true})
 		require.Equal(t, "a/1=old a/2=old", f.content("a/"))
 		time.Sleep(2 * time.Second)
 		f.undo(undo.Options{Time: late, Archive: backups})

@@ -60,12 +60,21 @@ func (p *plan) fromArchive(ctx context.Context) error {
 	}
 	target.Time = p.opts.Time
 	target.Revision = int64(p.opts.Revision)
+	present := target
 	target.GroupID = storeAt(ctx, catalog, target)
 	series, err := catalog.Find(target)
 	if err != nil {
 		return err
 	}
-	past, reader, err := openArchived(ctx, series, target)
+	reader, err := findArchived(ctx, series, target)
+	if err != nil {
+		return err
+	}
+	if !p.opts.Time.IsZero() && !p.opts.FormerStore && isFormer(catalog, present, reader.ID) {
+		return fmt.Errorf("%w: the store that was named %q at %s has since been dropped, replaced or recovered",
+			ErrFormerStore, target.Group, formatTime(p.opts.Time))
+	}
+	past, err := replay.FromArchive(ctx, reader)
 	if err != nil {
 		return err
 	}
@@ -79,19 +88,16 @@ func (p *plan) fromArchive(ctx context.Context) error {
 	return p.compareReplayed(ctx, past)
 }
 
-// openArchived loads the snapshot from which a store reaches a target.
-func openArchived(
-	ctx context.Context, series *archive.Series, target archive.Target,
-) (*replay.Store, *archive.Reader, error) {
+// findArchived returns the reader with which a store reaches a target.
+func findArchived(ctx context.Context, series *archive.Series, target archive.Target) (*archive.Reader, error) {
 	readers, err := series.Read(ctx, target)
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	if readers[0].Kind != archive.Store {
-		return nil, nil, fmt.Errorf("%w: the archive's group %q is not a store", model.ErrNoGroup, target.Group)
+		return nil, fmt.Errorf("%w: the archive's group %q is not a store", model.ErrNoGroup, target.Group)
 	}
-	past, err := replay.FromArchive(ctx, readers[0])
-	return past, readers[0], err
+	return readers[0], nil
 }
 
 func (p *plan) fromLog(ctx context.Context) error {

@@ -207,6 +207,7 @@ func (d *drill) round() {
 		Prefix: d.key(d.random.IntN(2)), Revision: d.change(), DryRun: true,
 		OnlyMissing: d.random.IntN(4) == 0, DetachEnded: d.random.IntN(2) == 0,
 	}
+	opts.Overwrite = !opts.OnlyMissing
 	past, _ := d.read()
 	d.change()
 	current, seen := d.read()

@@ -6,8 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ledgerkv/ledgerkv/internal/api/consumerkeys"
-	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -16,6 +14,8 @@ const (
 	burstGap = time.Second
 	// maxBursts limits the bursts that are followed at a time.
 	maxBursts = 4096
+	// minBatchRows tells a batch of a bulk delete from a program's routine, which could prolong a series for ever.
+	minBatchRows = 32
 )
 
 // search groups the deletes of consecutive revisions, and keeps the newest large groups.
@@ -26,6 +26,10 @@ type search struct {
 	// read reads the replayed store. entry is the body of the last log entry that was applied to it.
 	read  func(model.RangeOptions) (model.RangeResult, error)
 	entry []byte
+	// hasLease reports whether the replayed store has a lease.
+	hasLease func(model.LeaseID) bool
+	// dropped has the tables whose catalog was deleted. A range delete reaches their rows after that.
+	dropped map[string]bool
 	// open are the range deletes that may continue, in the order of their last steps.
 	open []*rangeDelete
 	// bursts are the groups of small deletes that may continue, by the first segment of their keys.
@@ -38,11 +42,13 @@ type burst struct {
 	LargeDelete
 	lastTime time.Time
 	lastKey  []byte
+	parts    parts
 }
 
 func (b *burst) extend(next *burst) {
 	b.Prefix = commonPrefix(b.Prefix, next.Prefix)
 	b.Keys += next.Keys
+	b.parts.merge(next.parts)
 	b.LastRevision, b.lastTime, b.lastKey = next.LastRevision, next.lastTime, next.lastKey
 }
 
@@ -58,39 +64,32 @@ func commonPrefix(a, b []byte) []byte {
 func (s *search) observe(events []model.Event, at time.Time) {
 	for len(events) > 0 {
 		revision := events[0].Item.ModRevision
-		step := &burst{LargeDelete: LargeDelete{Revision: revision, LastRevision: revision, Time: at}, lastTime: at}
-		var firstKey []byte
-		routine := true // Workers delete their own keys whenever they stop or fall asleep, which nobody should undo.
+		d := &deletion{search: s, revision: revision, at: at}
 		for ; len(events) > 0 && events[0].Item.ModRevision == revision; events = events[1:] {
-			if key := events[0].Item.Key; events[0].Deleted {
-				if step.Keys++; step.Keys == 1 {
-					firstKey, step.Prefix = key, bytes.Clone(key)
-				}
-				step.Prefix, step.lastKey = commonPrefix(step.Prefix, key), key
-				routine = routine && consumerkeys.IsTransient(key)
+			if events[0].Deleted {
+				d.keys = append(d.keys, events[0].Item.Key)
 			}
 		}
-		if step.Keys > 0 && !routine {
-			step.lastKey = bytes.Clone(step.lastKey)
-			s.add(step, firstKey)
+		if keys := d.usersKeys(); len(keys) > 0 {
+			step := d.step(keys)
+			for _, key := range keys {
+				step.parts.add(d.partOf(key))
+			}
+			s.add(step, d.span(keys))
 		}
 	}
 }
 
-// add processes the deletes of one revision.
-func (s *search) add(step *burst, firstKey []byte) {
-	// A snapshot has no times and no commands. Its history shows only which keys were deleted.
-	span := &model.Span{From: firstKey, To: keyAfter(step.lastKey)}
-	if !step.Time.IsZero() {
-		span = kvmachine.DeletedRange(s.entry)
-	}
+// add processes the deletes of one revision. span is nil unless they may be a step of a range delete.
+func (s *search) add(step *burst, span *model.Span) {
 	switch {
 	case span != nil && s.follow(step, *span):
 	case s.isTooEarly(step):
+	case span == nil && s.addBatch(step):
 	case step.Keys >= s.opts.MinKeys || step.Time.IsZero():
 		s.keep(step)
 	default:
-		s.addSmall(step)
+		s.addToSeries(segment(step.Prefix), step)
 	}
 }
 
@@ -106,8 +105,29 @@ func segment(key []byte) string {
 	return ""
 }
 
-func (s *search) addSmall(step *burst) {
-	name := segment(step.Prefix)
+// addBatch joins the large transactions that delete one table's rows, and the small one that ends them. An undo to
+// the revision before the last would otherwise miss most rows. It returns false for any other step.
+func (s *search) addBatch(step *burst) bool {
+	part := step.parts.only()
+	if part.Table == "" {
+		return false
+	}
+	name := part.Table + "/row" // No segment ends like that.
+	if step.Keys >= s.opts.MinKeys && part.Rows >= minBatchRows {
+		s.addToSeries(name, step)
+		return true
+	}
+	b := s.bursts[name]
+	if b == nil || step.Time.Sub(b.lastTime) > burstGap {
+		return false
+	}
+	b.extend(step)
+	s.keep(b)
+	delete(s.bursts, name)
+	return true
+}
+
+func (s *search) addToSeries(name string, step *burst) {
 	if b := s.bursts[name]; b != nil && step.Time.Sub(b.lastTime) <= burstGap {
 		b.extend(step)
 		return
@@ -135,6 +155,7 @@ func (s *search) keep(b *burst) {
 	if b == nil || b.Keys < s.opts.MinKeys || s.isTooEarly(b) {
 		return
 	}
+	b.Parts = b.parts.list(b.Prefix)
 	if s.found.Deletes = append(s.found.Deletes, b.LargeDelete); len(s.found.Deletes)/2 >= s.opts.Limit {
 		s.trim()
 	}

@@ -39,6 +39,7 @@ func TestUndoLeavesIndexesConsistentOrMarked(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			run(t, 1, nil, func(t *testing.T, f *fixture) {
 				opts := undo.Options{Prefix: []byte(c.prefix), Revision: f.write(pastTable), OnlyMissing: c.onlyMissing}
+				opts.Overwrite = !c.onlyMissing
 				opts.OnChange = func(undo.Change) error {
 					f.write("other=1 " + c.during)
 					return nil
@@ -56,7 +57,7 @@ func TestUndoLeavesIndexesConsistentOrMarked(t *testing.T) {
 
 func TestAnInterruptedUndoLeavesMarksThatARepetitionRemoves(t *testing.T) {
 	run(t, 1, nil, func(t *testing.T, f *fixture) {
-		opts := undo.Options{All: true, Revision: f.write(pastTable)}
+		opts := undo.Options{All: true, Revision: f.write(pastTable), Overwrite: true}
 		opts.OnChange = func(undo.Change) error { return errors.New("interrupted") }
 		f.write(tableChanges)
 		_, err := undo.Prefix(f.ctx, f.store, opts)
@@ -87,10 +88,11 @@ func TestMigrationRecordsStayUnlessAllRowsGoBack(t *testing.T) {
 		require.Empty(t, f.content("a/t/migration/"))
 
 		f.write("a/t/migration/m=done " + marker)
-		_, err = undo.Prefix(f.ctx, f.store, undo.Options{All: true, Revision: good, OnChange: func(undo.Change) error {
+		opts := undo.Options{All: true, Revision: good, Overwrite: true, OnChange: func(undo.Change) error {
 			f.write("a/t/row/1=concurrent")
 			return nil
-		}})
+		}}
+		_, err = undo.Prefix(f.ctx, f.store, opts)
 		require.NoError(t, err)
 		require.Equal(t, "a/t/migration/m=done", f.content("a/t/migration/"))
 	})

@@ -15,18 +15,34 @@ import (
 // archive or the store's Raft log. Nothing was written.
 var ErrUnavailable = errors.New("undo: that state is not available")
 
+// ErrOverwrite means that the undo would delete or overwrite keys, and that neither Options.Overwrite nor
+// Options.OnlyMissing is set. Nothing was written.
+var ErrOverwrite = errors.New("undo: refusing to discard later writes")
+
+// ErrFormerStore means that another store had the name at Options.Time, and that Options.FormerStore is not set.
+// Nothing was written.
+var ErrFormerStore = errors.New("undo: that time selects a former store")
+
+// maxPrefixes limits Options.Prefixes, and so LargeDelete.Parts.
+const maxPrefixes = 256
+
 // Options are the settings of the function Prefix. Select the keys by setting exactly one of the
-// fields Prefix and All. Select the past state by setting exactly one of Revision and Time.
+// fields Prefix, Prefixes and All. Select the past state by setting exactly one of Revision and Time.
 type Options struct {
 	// Prefix selects the keys to restore, and All selects every key.
 	Prefix []byte
 	All    bool
+	// Prefixes selects the keys under any of up to 256 prefixes, which may overlap. That of a table is its name
+	// and a slash.
+	Prefixes [][]byte
 	// Revision is the revision to return to: the last revision before the mistake.
 	Revision model.Revision
 	// Time is the time to return to. It selects the last revision that the leader had appended to
-	// its Raft log by then, according to the leader's clock. In Archive, it selects the store that had
-	// the name then, even if that was since dropped or recovered. A Revision is always one of the present store.
+	// its Raft log by then, according to the leader's clock.
 	Time time.Time
+	// FormerStore lets Time select, in Archive, a store that had the name then, and was since dropped, replaced
+	// or recovered. That store may have been somebody else's. A Revision is always one of the present store.
+	FormerStore bool
 	// Archive, if set, is a backup archive in which to look for the past state. The store's Raft
 	// log is then tried only if the archive lacks that state. The archive is not used if Revision
 	// is still in the store's history.
@@ -34,12 +50,12 @@ type Options struct {
 	// ArchiveClusterID is the ID of the cluster that owns Archive. Set it to read the archive of an unrelated
 	// cluster, as after a restore from a file. An archive without an ID matches any value.
 	ArchiveClusterID string
-	// DryRun reports the changes without making them.
+	// DryRun reports the changes without making them. It also reports those that need Overwrite.
 	DryRun bool
-	// OnlyMissing limits the undo to recreating the keys that no longer exist. By default, the undo
-	// also reverts changed keys, and deletes keys that did not exist at the selected revision or
-	// time.
-	OnlyMissing bool
+	// OnlyMissing limits the undo to recreating the keys that no longer exist. Overwrite lets it also revert
+	// changed keys, and delete keys that did not exist at the selected revision or time. With neither, an undo
+	// that finds such keys fails with ErrOverwrite.
+	OnlyMissing, Overwrite bool
 	// DetachEnded restores a key even if its former lease has expired or been revoked. Such a key
 	// is restored without a lease. By default it is skipped.
 	DetachEnded bool
@@ -54,8 +70,25 @@ type Options struct {
 func (o Options) Validate() error {
 	all := []error{model.RangeOptions{Prefix: o.Prefix}.Validate()}
 	invalid := func(field, problem string) { all = append(all, &model.InvalidError{Field: field, Problem: problem}) }
-	if o.All == (len(o.Prefix) > 0) {
+	switch {
+	case o.All == (len(o.Prefix) > 0 || len(o.Prefixes) > 0):
 		invalid("prefix", "expected either a prefix or all keys")
+	case len(o.Prefix) > 0 && len(o.Prefixes) > 0:
+		invalid("prefixes", "expected either Prefix or Prefixes, found both")
+	case len(o.Prefixes) > maxPrefixes:
+		invalid("prefixes", fmt.Sprintf("expected at most %d, found %d", maxPrefixes, len(o.Prefixes)))
+	}
+	for _, prefix := range o.Prefixes {
+		if len(prefix) == 0 {
+			invalid("prefixes", "found an empty prefix, which would select all keys")
+		}
+		all = append(all, model.RangeOptions{Prefix: prefix}.Validate())
+	}
+	if o.OnlyMissing && o.Overwrite {
+		invalid("overwrite", "expected either to overwrite or to restore only missing keys, found both")
+	}
+	if o.FormerStore && (o.Time.IsZero() || o.Archive == nil) {
+		invalid("former store", "expected a time and an archive to find it in")
 	}
 	if (o.Revision == 0) == o.Time.IsZero() {
 		invalid("revision", "expected either a revision or a time to return to")
@@ -88,6 +121,8 @@ const (
 	// SkipLock means that the key represents a holder or waiter of a lock or election. Restoring or
 	// deleting the key could block the lock, or give the lock two holders.
 	SkipLock Action = "lock"
+	// SkipConsumer means that the key is missing from a consumer that the undo leaves alone; see [Prefix].
+	SkipConsumer Action = "consumer"
 )
 
 // Change is a key that differs from its past state.
@@ -118,7 +153,7 @@ type Result struct {
 	Revision model.Revision `json:"revision"`
 	Origin   Origin         `json:"origin"`
 	// Before is the store's revision when Prefix finished reading the current keys, before it wrote
-	// anything. To revert the undo, call Prefix again with this revision and without OnlyMissing.
+	// anything. To revert the undo, call Prefix again with this revision and Overwrite.
 	Before model.Revision `json:"before"`
 	// Keys counts the keys for each action. Unchanged counts the keys that already match their past
 	// state. With OnlyMissing, Unchanged counts every selected key that exists, whatever its value.
@@ -130,7 +165,11 @@ type Result struct {
 // at a past revision or time.
 //
 // Prefix first determines all the changes that are needed, and keeps them in a temporary file. It
-// then writes them. An undo is atomic only if it fits into one transaction of 4,096 keys and 1 MiB.
+// then writes them. If any would delete or overwrite a key, it needs Options.Overwrite. Otherwise it writes
+// nothing, and returns ErrOverwrite with the counts of the changes. A table's catalog and indexes are no reason
+// for that: without Overwrite they keep their values, and the indexes are marked for rebuilding.
+//
+// An undo is atomic only if it fits into one transaction of 4,096 keys and 1 MiB.
 // A larger one takes smaller steps, so that it does not hold up other clients. An item above 1 MiB
 // is written on its own. Changes that need no additional space in the store are written first.
 //
@@ -139,9 +178,9 @@ type Result struct {
 // by default takes more than model.MaxValueBytes, the check does not fit. Prefix then makes the other
 // changes, and fails with model.ErrTooLarge.
 //
-// Streams are not reverted, so their consumers (package kv/stream) are not either. A consumer that was
-// deleted comes back if its stream still exists. To revert consumers, use a prefix that begins with
-// "@consumers/".
+// Streams are not reverted, so their consumers (package kv/stream) are not either, unless a prefix begins with
+// "@consumers/". Without such a prefix, one key of each deleted consumer is reported as SkipConsumer. With
+// OnlyMissing, a consumer that exists gets no keys back, because those would be jobs that it has finished.
 //
 // Prefix marks the indexes of a table (package kv/table) for rebuilding, unless the whole table
 // returns to its past state. The table's catalog is merged with its past value rather than replaced
@@ -152,8 +191,8 @@ type Result struct {
 //
 // A client needs the right to read and write the keys. If the keys had leases, the client also
 // needs the "lease" right. Reading the past state from the store's Raft log needs the admin right.
-// Prefix can fail with ErrUnavailable or an *archive.DamageError. It also passes on errors from
-// opts.OnChange and from the store's Range and Txn methods.
+// Prefix can fail with ErrOverwrite, ErrFormerStore, ErrUnavailable or an *archive.DamageError. It also passes on
+// errors from opts.OnChange and from the store's Range and Txn methods.
 func Prefix[S Store](ctx context.Context, store S, opts Options) (Result, error) {
 	if err := opts.Validate(); err != nil {
 		return Result{}, err
@@ -170,6 +209,10 @@ func restore(ctx context.Context, c cluster, opts Options) (Result, error) {
 	defer p.close()
 	if err := p.fill(ctx); err != nil {
 		return Result{}, err
+	}
+	if err := p.refusal(); err != nil {
+		p.result.Keys = p.planned
+		return p.result, err
 	}
 	w := writer{db: c, tables: p.tables, opts: &opts, result: p.result}
 	if opts.DryRun {

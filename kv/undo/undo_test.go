@@ -90,11 +90,12 @@ func (f *fixture) trimLog() {
 	}
 }
 
-// undo runs Prefix on "a/", and returns the changes that it reported.
+// undo runs Prefix on "a/", with Overwrite unless OnlyMissing is set, and returns the changes that it reported.
 func (f *fixture) undo(opts undo.Options) (undo.Result, string) {
 	f.t.Helper()
 	var changes []string
 	opts.Prefix = []byte("a/")
+	opts.Overwrite = !opts.OnlyMissing
 	opts.OnChange = func(c undo.Change) error {
 		changes = append(changes, fmt.Sprintf("%s:%s", c.Action, c.Key))
 		return nil
@@ -257,7 +258,8 @@ func TestPrefixYieldsToWhatHappensDuringTheUndo(t *testing.T) {
 			require.NoError(t, f.store.Compact(f.ctx, f.write("a/1=new a/2=old a/3=new a/5=new")))
 			return f.store.Revoke(f.ctx, 2)
 		}
-		result, err := undo.Prefix(f.ctx, f.store, undo.Options{All: true, Revision: good, OnChange: interfere})
+		opts := undo.Options{All: true, Revision: good, Overwrite: true, OnChange: interfere}
+		result, err := undo.Prefix(f.ctx, f.store, opts)
 		require.NoError(t, err)
 		require.Equal(t, "a/1=new a/2=old a/3=new a/4=old a/5=new", f.content(""))
 		require.Equal(t, map[undo.Action]uint64{
@@ -277,7 +279,7 @@ func TestLargeUndoStaysWithinAQuotaAndSurvivesAFailover(t *testing.T) {
 		f.fill("a/b", keys)
 		isolated := false
 		result, err := undo.Prefix(f.ctx, f.Client(),
-			undo.Options{All: true, Revision: good, OnChange: func(undo.Change) error {
+			undo.Options{All: true, Revision: good, Overwrite: true, OnChange: func(undo.Change) error {
 				if !isolated {
 					isolated = true
 					f.Isolate(0) // The leader takes the next transaction, and can't commit it.
@@ -310,6 +312,11 @@ func TestOptionsNeedKeysAndAPointInThePast(t *testing.T) {
 		"prefix or all keys":          {Revision: 1, All: true, Prefix: []byte("a")},
 		"either a revision or a time": {All: true},
 		"a time to return to":         {All: true, Revision: 1, Time: time.Unix(1, 0)},
+		"Prefix or Prefixes":          {Revision: 1, Prefix: []byte("a"), Prefixes: [][]byte{[]byte("b")}},
+		"an empty prefix":             {Revision: 1, Prefixes: [][]byte{nil}},
+		"at most 256":                 {Revision: 1, Prefixes: make([][]byte, 257)},
+		"only missing keys":           {Revision: 1, All: true, OnlyMissing: true, Overwrite: true},
+		"a time and an archive":       {Revision: 1, All: true, FormerStore: true},
 		"a time in the past":          {All: true, Time: time.Now().Add(time.Hour)},
 	} {
 		require.ErrorContains(t, opts.Validate(), want)

@@ -77,7 +77,12 @@ func (w *writer) apply(ctx context.Context, p *plan) error {
 	if err := w.revertMigrations(ctx, migrations); err != nil {
 		return err
 	}
-	return errors.Join(w.tooLarge, w.tables.Unmark(ctx, w.opts.Prefix))
+	for _, prefix := range w.opts.disjointPrefixes() {
+		if err := w.tables.Unmark(ctx, prefix); err != nil {
+			return errors.Join(w.tooLarge, err)
+		}
+	}
+	return w.tooLarge
 }
 
 // revertMigrations changes the records of migrations. It runs last, and skips tables whose rows have not

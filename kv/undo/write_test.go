@@ -81,28 +81,33 @@ func TestAnItemThatFillsAnEntryIsNotWrittenUnchecked(t *testing.T) {
 	})
 }
 
-func TestOnlyLostConsumersComeBackUnlessThePrefixNamesThem(t *testing.T) {
+func TestConsumersChangeOnlyIfAPrefixNamesThem(t *testing.T) {
 	run(t, 1, nil, func(t *testing.T, f *fixture) {
-		const lost, running = "@consumers/s@lost/", "@consumers/s@running/"
-		_, err := f.store.Stream("s").Append(f.ctx, nil)
-		require.NoError(t, err)
-		info, err := f.store.Stream("s").Info(f.ctx)
-		require.NoError(t, err)
-		record := fmt.Sprintf(`offset={"generation":%d}`, info.Generation)
-		good := f.write(lost + record + " " + lost + "work/1=job " + running + record)
-		want := f.content("")
-		f.write(lost + " " + running + "offset=later")
+		const lost, running, paused = "@consumers/s@lost/", "@consumers/s@running/", "@consumers/%paused="
+		good := f.write(fmt.Sprintf("%[1]soffset=1 %[1]swork/1=job %[2]soffset=1 %[2]swork/1=job", lost, running))
+		want := paused + " " + f.content("")
+		f.write(lost + " " + running + "work/ " + running + "offset=2 " + paused)
+		changes := func(opts undo.Options) (all []string) {
+			opts.Revision = good
+			opts.OnChange = func(c undo.Change) error {
+				all = append(all, fmt.Sprintf("%s:%s", c.Action, c.Key))
+				return nil
+			}
+			_, err := undo.Prefix(f.ctx, f.store, opts)
+			require.NoError(t, err)
+			return all
+		}
+		for _, opts := range []undo.Options{{All: true}, {All: true, Overwrite: true}, {Prefix: []byte("@")}} {
+			require.Equal(t, []string{"consumer:" + lost + "offset"}, changes(opts))
+		}
+		require.Equal(t,
+			[]string{"consumer:" + running + "work/1", "create:" + lost + "work/1", "create:" + lost + "offset"},
+			changes(undo.Options{Prefixes: prefixes("@ @consumers/"), OnlyMissing: true}),
+			"the record makes a consumer exist")
 
-		var written []string
-		_, err = undo.Prefix(f.ctx, f.store, undo.Options{All: true, Revision: good, OnChange: func(c undo.Change) error {
-			written = append(written, string(c.Key))
-			return nil
-		}})
-		require.NoError(t, err)
-		require.Equal(t, []string{lost + "work/1", lost + "offset"}, written, "the record makes a consumer exist")
-
-		_, err = undo.Prefix(f.ctx, f.store, undo.Options{Prefix: []byte(running), Revision: good})
-		require.NoError(t, err)
+		_, err := undo.Prefix(f.ctx, f.store, undo.Options{Prefix: []byte(running), Revision: good})
+		require.ErrorIs(t, err, undo.ErrOverwrite)
+		changes(undo.Options{Prefix: []byte("@consumers/"), Overwrite: true})
 		require.Equal(t, want, f.content(""))
 	})
 }

@@ -11,6 +11,17 @@ func IsCommand(body []byte) bool {
 	return c.decode(body, node.HighestFormat) == nil
 }
 
+// IsClock reports whether an entry advances the lease clock. The keys that it deletes have expired.
+func IsClock(body []byte) bool { return hasKind(body, commandClock) }
+
+// IsTxn reports whether an entry is a transaction.
+func IsTxn(body []byte) bool { return hasKind(body, commandTxn) }
+
+func hasKind(body []byte, kind uint8) bool {
+	var c command
+	return c.decode(body, node.HighestFormat) == nil && c.kind == kind
+}
+
 // RaisesTo returns the floor to which an entry raises the revision, or 0 if it is another command.
 func RaisesTo(body []byte) model.Revision {
 	_, rest, err := openEnvelope(body, node.HighestFormat)

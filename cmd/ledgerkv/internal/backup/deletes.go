@@ -5,6 +5,7 @@ import (
 	"flag"
 	"fmt"
 	"slices"
+	"strings"
 	"text/tabwriter"
 	"time"
 
@@ -23,9 +24,13 @@ func deletesVerb() cli.Verb {
 		Short: "list recent large deletes, and the revisions to pass to undo",
 		Long: `Lists recent deletes of at least --min-keys keys, oldest first. Each line shows the revision and
 time of the delete, the number of keys, the revision to pass to "undo", and the keys' common prefix.
-Keys removed because their lease ended count as deleted. The command can also combine a series of
-smaller deletes into one line, if each follows the previous one within a second. Deletes are grouped
-into series by the first path segment of their keys, such as topics/.
+A delete in several tables shows the prefix of each, with its number of rows; "undo" takes them all.
+The command can combine a series of smaller deletes, or the batches of a table's bulk delete, into one
+line, if each follows the previous one within a second. Deletes are grouped into series by the first
+path segment of their keys, such as topics/.
+
+Only what users deleted is listed, which includes the keys of a revoked lease. Expired keys are not, nor
+those that locks, elections, workers and a table's indexes remove as they run.
 
 To find the deletes, the command replays the part of the store's Raft log that the cluster retains.
 With authentication, reading the log requires a role with the rule "admin *". With --archive, the
@@ -68,7 +73,7 @@ can be older than --since, and are not combined into a series.`,
 					}
 					if slices.ContainsFunc(found.Deletes, inFormerStore) {
 						fmt.Fprintln(call.Err, "a delete without a revision was in an earlier store of this name; "+
-							"undo it with --time, and use --dry-run if its time is unknown")
+							"undo it with --time and --former-store, and use --dry-run if its time is unknown")
 					}
 					if past.out == output.JSON {
 						return output.WriteJSON(call.Out, newDeletesJSON(&found))
@@ -86,12 +91,9 @@ func printDeletes(call *cli.Call, found *undo.Found) error {
 	w := tabwriter.NewWriter(call.Out, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(w, "REVISION\tTIME\tKEYS\tUNDO TO\tPREFIX")
 	for _, d := range found.Deletes {
-		at, prefix := "unknown", "(none in common)"
+		at := "unknown"
 		if !d.Time.IsZero() {
 			at = d.Time.Format("2006-01-02T15:04:05.000Z07:00")
-		}
-		if len(d.Prefix) > 0 {
-			prefix = text.OnLine(d.Prefix)
 		}
 		revision, undoTo := "-", "-"
 		switch {
@@ -100,7 +102,7 @@ func printDeletes(call *cli.Call, found *undo.Found) error {
 		case !d.Time.IsZero():
 			undoTo = d.Time.Add(-time.Nanosecond).Format(time.RFC3339Nano)
 		}
-		fmt.Fprintf(w, "%s\t%s\t%d\t%s\t%s\n", revision, at, d.Keys, undoTo, prefix)
+		fmt.Fprintf(w, "%s\t%s\t%d\t%s\t%s\n", revision, at, d.Keys, undoTo, describeKeys(&d))
 	}
 	err := w.Flush()
 	switch {
@@ -115,6 +117,25 @@ func printDeletes(call *cli.Call, found *undo.Found) error {
 		fmt.Fprintf(call.Err, "searched the revisions %d to %d\n", found.From, found.To)
 	}
 	return err
+}
+
+// describeKeys returns the prefixes to pass to undo, with the numbers of rows in tables.
+func describeKeys(d *undo.LargeDelete) string {
+	var all []string
+	for i, prefix := range d.Prefixes() {
+		one := text.OnLine(prefix)
+		switch {
+		case len(prefix) == 0:
+			one = "(none in common)"
+		case len(d.Parts) == 0 || d.Parts[i].Table == "":
+		case d.Parts[i].Rows == 1:
+			one += " (1 row)"
+		default:
+			one += fmt.Sprintf(" (%d rows)", d.Parts[i].Rows)
+		}
+		all = append(all, one)
+	}
+	return strings.Join(all, ", ")
 }
 
 // deletesJSON is undo.Found as it is printed.
@@ -132,6 +153,15 @@ type deleteJSON struct {
 	Keys         uint64          `json:"keys"`
 	Prefix       *string         `json:"prefix,omitempty"`
 	PrefixBase64 *string         `json:"prefix_base64,omitempty"`
+	Parts        []partJSON      `json:"parts,omitempty"`
+}
+
+type partJSON struct {
+	Prefix       *string `json:"prefix,omitempty"`
+	PrefixBase64 *string `json:"prefix_base64,omitempty"`
+	Keys         uint64  `json:"keys"`
+	Table        string  `json:"table,omitempty"`
+	Rows         uint64  `json:"rows,omitzero"`
 }
 
 func newDeletesJSON(found *undo.Found) deletesJSON {
@@ -139,6 +169,11 @@ func newDeletesJSON(found *undo.Found) deletesJSON {
 	for _, d := range found.Deletes {
 		line := deleteJSON{Revision: d.Revision, LastRevision: d.LastRevision, Time: d.Time, Keys: d.Keys}
 		line.Prefix, line.PrefixBase64 = text.OrBase64(d.Prefix)
+		for _, p := range d.Parts {
+			part := partJSON{Keys: p.Keys, Table: p.Table, Rows: p.Rows}
+			part.Prefix, part.PrefixBase64 = text.OrBase64(p.Prefix)
+			line.Parts = append(line.Parts, part)
+		}
 		out.Deletes = append(out.Deletes, line)
 	}
 	return out

@@ -20,17 +20,20 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv/undo"
 )
 
-const undoHelp = `In a running store, restores the keys that start with PREFIX to their state at --revision or --time.
-The command recreates deleted keys, reverts changed keys, and deletes keys that were created since
-then. The "deletes" command lists large deletes, each with the revision to pass to --revision.
-Streams are not reverted. Existing consumers are reverted only if PREFIX begins with @consumers/.
+const undoHelp = `In a running store, restores the keys that start with a PREFIX to their state at --revision or --time.
+A table's prefix is its name and a slash. The "deletes" command lists large deletes, each with its
+prefixes and the revision to pass to --revision.
+
+The command recreates deleted keys. If other keys were changed or created since then, it prints their
+numbers and writes nothing. Pass --only-missing to keep those keys, or --overwrite to revert and
+delete them. Streams are not reverted, and consumers only if a PREFIX begins with @consumers/.
 
 The command looks for the past state first in the store's history, then in the backup archive given
 by --archive, and then in the retained part of the store's Raft log. With authentication, reading
 the log requires a role with the rule "admin *". When using an archive or the log, the command
 rebuilds the past state in $TMPDIR, which needs space for the whole store. The history has no
-timestamps, so --time always uses an archive or the log. In an archive, --time selects the store that
-had the name then, even if that was since dropped. --revision always refers to the present store.
+timestamps, so --time always uses an archive or the log. If another store had the name at that time,
+the command needs --former-store. --revision always refers to the present store.
 
 The command restores keys with ordinary writes, which get new revisions. A large undo takes several
 transactions, so it is not atomic. You can repeat an interrupted undo while the past state is still
@@ -40,23 +43,25 @@ reasons:
   conflict     the key changed after the command had read it
   lease-ended  the key had a lease that has ended; --detach-ended restores the key without a lease
   lock         the key belongs to a lock or an election
+  consumer     the key's consumer was deleted and no PREFIX names it, or it exists and --only-missing is set
 
 With -o json, the command prints one line for each change or skipped key, and then the totals.
 --timeout does not limit the total duration of the undo.`
 
 func undoVerb() cli.Verb {
 	return cli.Verb{
-		Name: "undo", Args: "[PREFIX]", Max: 1,
+		Name: "undo", Args: "[PREFIX...]", Max: -1,
 		Short: "revert the keys under a prefix to an earlier revision or time",
 		Long:  undoHelp,
 		Examples: [][2]string{
 			{"@ undo topics/ --revision 41 --dry-run", "show how topics/ differs from revision 41"},
 			{"@ undo topics/ --revision 41 --only-missing", "bring back deleted keys, and keep newer writes"},
+			{"@ undo orders/ customers/ --revision 41 --overwrite", "take two tables back, and discard newer writes"},
 			{`@ undo topics/ --time "3h ago" --archive /backups/prod`, "read the past state from an archive"},
 		},
 		Exits: map[int]string{
 			cli.ExitNotFound: "the past state is not available, or the command reads an archive that holds no backup",
-			cli.ExitUnequal:  "keys were skipped because of conflicts",
+			cli.ExitUnequal:  "the undo needs --only-missing or --overwrite, or keys were skipped because of conflicts",
 		},
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
 			var u undoCommand
@@ -65,6 +70,10 @@ func undoVerb() cli.Verb {
 			flags.BoolVar(&u.opts.All, "all", false, "restore all keys instead of a prefix")
 			flags.BoolVar(&u.opts.DryRun, "dry-run", false, "print the differences, and change nothing")
 			flags.BoolVar(&u.opts.OnlyMissing, "only-missing", false, "only create the keys that are missing now")
+			flags.BoolVar(&u.opts.Overwrite, "overwrite", false,
+				"also revert the keys that were changed, and delete those that were created")
+			flags.BoolVar(&u.formerStore, "former-store", false,
+				"let --time select a store in --archive that had the name then, and was dropped, replaced or recovered")
 			flags.BoolVar(&u.opts.DetachEnded, "detach-ended", false,
 				"if a key's lease has ended, restore the key without a lease")
 			return u.run
@@ -120,27 +129,34 @@ type undoCommand struct {
 	past  pastFlags
 	point pointFlags
 	opts  undo.Options
+	// formerStore joins opts with the archive, without which it is invalid.
+	formerStore bool
 }
 
 func (u *undoCommand) run(ctx context.Context, call *cli.Call) error {
 	if err := u.point.check(call); err != nil {
 		return err
 	}
-	if len(call.Args) > 0 {
-		u.opts.Prefix = []byte(call.Args[0])
+	for _, prefix := range call.Args {
+		u.opts.Prefixes = append(u.opts.Prefixes, []byte(prefix))
 	}
 	u.opts.Revision, u.opts.Time = client.Revision(u.point.revision), u.point.time.Time
 	switch err := u.opts.Validate(); {
-	case u.opts.All == (len(u.opts.Prefix) > 0):
+	case u.opts.All == (len(call.Args) > 0):
 		return cli.Misuse("expected either a PREFIX or --all")
 	case !call.AnyGiven("revision", "time"):
 		return cli.Misuse(`expected --revision or --time; "deletes" lists the revisions of large deletes`)
+	case u.opts.OnlyMissing && u.opts.Overwrite:
+		return cli.Misuse("expected either --only-missing or --overwrite")
+	case u.formerStore && (!call.AnyGiven("time") || !call.AnyGiven("archive")):
+		return cli.Misuse("--former-store needs --time and --archive")
 	case err != nil:
 		return cli.Misuse("%v", err)
 	}
 	return u.past.with(ctx, call, func(c *client.Client, from *archive.Archive, progress *output.ProgressLine) error {
 		w := bufio.NewWriter(call.Out)
 		u.opts.Archive = from
+		u.opts.FormerStore = u.formerStore
 		u.opts.ArchiveClusterID = u.past.owner
 		u.opts.OnChange = func(change undo.Change) error {
 			progress.Clear()
@@ -148,8 +164,9 @@ func (u *undoCommand) run(ctx context.Context, call *cli.Call) error {
 		}
 		result, err := undo.Prefix(ctx, c, u.opts)
 		progress.Clear()
-		if err == nil {
-			err = u.printResult(w, &result)
+		refused := errors.Is(err, undo.ErrOverwrite)
+		if err == nil || refused {
+			err = u.printResult(w, &result, refused)
 		}
 		err = errors.Join(err, w.Flush())
 		if err == nil && result.Origin == undo.FromArchive && !u.opts.Time.IsZero() {
@@ -160,12 +177,27 @@ func (u *undoCommand) run(ctx context.Context, call *cli.Call) error {
 		switch conflicts := result.Keys[undo.SkipConflict]; {
 		case errors.Is(err, undo.ErrUnavailable):
 			return cli.Exit(cli.ExitNotFound, err)
-		case err == nil && conflicts > 0:
+		case errors.Is(err, undo.ErrFormerStore):
+			return fmt.Errorf("%w; to copy its keys into the present store, pass --former-store", err)
+		case err != nil:
+			return err
+		case refused:
+			return cli.Exit(cli.ExitUnequal, errors.New(askForChoice(&result)))
+		case conflicts > 0:
 			return cli.Exit(cli.ExitUnequal, fmt.Errorf(
-				"other clients wrote %d keys during the undo; repeat it to overwrite them", conflicts))
+				"other clients wrote %d keys during the undo, and those were kept; --overwrite reverts them", conflicts))
+		case !u.opts.Overwrite && result.Keys[undo.Update]+result.Keys[undo.Delete] > 0: // in a dry run
+			fmt.Fprintln(call.Err, askForChoice(&result))
 		}
-		return err
+		return nil
 	})
+}
+
+// askForChoice describes an undo that would discard later writes.
+func askForChoice(r *undo.Result) string {
+	return fmt.Sprintf("this undo would overwrite %d and delete %d keys that were written after revision %d; "+
+		"pass --only-missing to keep them, or --overwrite to discard them",
+		r.Keys[undo.Update], r.Keys[undo.Delete], r.Revision)
 }
 
 // warnIfUnarchived says so if a time is between a store's last backup and its drop.
@@ -222,22 +254,26 @@ func briefValue(item *client.Item) string {
 	return strconv.Quote(string(item.Value))
 }
 
-func (u *undoCommand) printResult(w io.Writer, r *undo.Result) error {
+func (u *undoCommand) printResult(w io.Writer, r *undo.Result, refused bool) error {
 	if u.past.out == output.JSON {
 		return output.WriteJSONLine(w, struct {
 			*undo.Result
-			DryRun bool `json:"dry_run"`
-		}{r, u.opts.DryRun})
+			DryRun  bool `json:"dry_run"`
+			Refused bool `json:"refused,omitempty"`
+		}{r, u.opts.DryRun, refused})
 	}
 	created, updated, deleted := r.Keys[undo.Create], r.Keys[undo.Update], r.Keys[undo.Delete]
 	outcome := "restored"
 	if u.opts.DryRun {
 		outcome = "dry run, nothing was changed; would restore"
+	} else if refused {
+		outcome = "refused, nothing was changed; would restore"
 	}
+	skipped := r.Keys[undo.SkipConflict] + r.Keys[undo.SkipLeaseEnded] + r.Keys[undo.SkipLock] +
+		r.Keys[undo.SkipConsumer]
 	_, err := fmt.Fprintf(w, "%s revision %d from the %s: %d created, %d updated, %d deleted, %d skipped, %d unchanged\n",
-		outcome, r.Revision, r.Origin, created, updated, deleted,
-		r.Keys[undo.SkipConflict]+r.Keys[undo.SkipLeaseEnded]+r.Keys[undo.SkipLock], r.Unchanged)
-	if err == nil && !u.opts.DryRun && created+updated+deleted > 0 {
+		outcome, r.Revision, r.Origin, created, updated, deleted, skipped, r.Unchanged)
+	if err == nil && !u.opts.DryRun && !refused && created+updated+deleted > 0 {
 		_, err = fmt.Fprintf(w, "to revert this, undo to --revision %d\n", r.Before)
 	}
 	return err
