@@ -19,15 +19,17 @@ type RestoredState = model.RestoredState
 
 // RestoreGroup creates a store or a log from the cluster's own archive, while the cluster runs. The new group has
 // the keys, leases, quotas, streams, consumers and jobs that the group r.From had at r.Time, and its settings and
-// number of replicas. It never replaces a group, so to go back in place, call [Client.DropGroup] first.
+// number of replicas. With r.Replace, it takes the place of the group r.Name, which serves until then. The result's
+// Restored.Replaced names that group in the archive, which keeps all its writes.
 //
 // RestoreGroup blocks until the group serves, which can take hours. Options.RetryTimeout only limits the search for
 // a node that accepts the request. The call then waits until ctx ends, as long as that node answers. It needs the
 // same majority and right as [Client.CreateGroup], and fails with ErrUnsupported at a node of an older release.
 //
-// After ErrUncertain, the group may exist or still appear, which [Client.Cluster] shows. After any other error,
-// nothing was done. That includes ErrGroupExists, and an *InvalidError for a missing archive or key, for a time
-// that no backup covers, or for an archive that can't prove that it has all of the group; see r.AcceptLoss.
+// After ErrUncertain, the group may exist or still appear, which [Client.Cluster] shows. A replacement can be
+// repeated, which loses no write. After any other error, nothing was done. That includes ErrGroupExists, and an
+// *InvalidError for a missing archive or key, for a time that no backup covers, or for an archive that can't prove
+// that it has all of the group; see r.AcceptLoss.
 func (c *Client) RestoreGroup(ctx context.Context, r GroupRestore) (GroupInfo, error) {
 	var info rpc.GroupInfo
 	args := (*rpc.RestoreGroupArgs)(&r)

@@ -36,7 +36,7 @@ func TestGroupRestore(t *testing.T) {
 	require.Equal(t, o.groupList()["copy"].ID, restored.ID)
 	require.Equal(t, "old", o.good("get", "--group", "copy", "k"))
 
-	o.refused(cli.ExitUnequal, "drop that group first", "group", "restore", "acme")
+	o.refused(cli.ExitUnequal, "pass --replace", "group", "restore", "acme")
 	o.refused(cli.ExitFailed, then[:len("2006")], "group", "restore", "early", "--from", "acme", "--time", "900d ago")
 	require.NotContains(t, o.groupList(), "early")
 
@@ -116,4 +116,62 @@ func TestGroupRestoreShowsItsProgressInertly(t *testing.T) {
 	require.Regexp(t, `^.*loading.*, 1.0 of 3.0 MiB\n$`, errs.String())
 	require.Regexp(t, `^restored the store .*\n$`, out.String())
 	require.NotContains(t, out.String()+errs.String(), "\x1b")
+}
+
+func TestGroupRestoreReplacesAndPrintsTheWayBack(t *testing.T) {
+	t.Parallel()
+	o := newOperator(t)
+	o.startCluster(1, "--archive", o.path("archive"), "--archive-interval", "100ms", "--audit-log", o.path("audit"))
+	o.good("group", "create", "acme")
+	o.good("put", "--group", "acme", "k", "old")
+	replace := []string{"group", "restore", "acme", "--time", time.Now().Format(time.RFC3339Nano), "--replace"}
+	o.good("put", "--group", "acme", "k", "new")
+	original := fmt.Sprintf("acme@%d", o.groupList()["acme"].ID)
+
+	require.Regexp(t, `(?s)^would restore the store acme\n.*replacing `+original+`\nnothing was changed\n$`,
+		o.good(append(replace, "--dry-run")...))
+	require.Equal(t, "new", o.good("get", "--group", "acme", "k"))
+
+	lines := strings.Split(strings.TrimSpace(o.good(replace...)), "\n")
+	require.Equal(t, "old", o.good("get", "--group", "acme", "k"))
+	goBack := strings.Fields(lines[len(lines)-1])
+	require.Equal(t, []string{"ledgerkv", "group", "restore", "acme", "--from", original, "--replace"}, goBack[:7])
+
+	result := decode[struct {
+		GoBack string `json:"go_back"`
+	}](t, o.good(append(goBack[1:], "-o", "json")...))
+	require.Equal(t, "new", o.good("get", "--group", "acme", "k"))
+	o.good(strings.Fields(result.GoBack)[1:]...)
+	require.Equal(t, "old", o.good("get", "--group", "acme", "k"))
+
+	o.good("group", "restore", "renamed", "--from", original, "--resume")
+	require.Equal(t, "new", o.good("get", "--group", "renamed", "k"))
+	o.refused(cli.ExitNotFound, "", "get", "--group", "renamed", "@consumers/%paused")
+	eventually(t, "the audit log has the replacement", func() bool {
+		audit, _ := os.ReadFile(o.path("audit"))
+		return regexp.MustCompile(`replace group.*acme.* from .*` + original).Match(audit)
+	})
+}
+
+// uncertainReplacement is a node that can't tell whether it has replaced the group "a".
+type uncertainReplacement struct{}
+
+func (uncertainReplacement) Handle(ctx context.Context, call *rpc.Call) (rpc.Message, error) {
+	switch call.Verb {
+	case rpc.VerbCluster:
+		return &rpc.ClusterInfo{Groups: []model.GroupInfo{{ID: 7, Name: "a"}}}, nil
+	case rpc.VerbReplaceGroup:
+		return nil, &rpc.Error{Code: rpc.CodeUncertain}
+	}
+	return new(scriptedNode).Handle(ctx, call)
+}
+
+func TestAnUncertainReplacementPrintsTheWayBack(t *testing.T) {
+	t.Parallel()
+	s := sessionWith(t, uncertainReplacement{})
+	var errs strings.Builder
+	args := []string{"group", "restore", "a", "--time", "1m ago", "--replace", "--endpoints", s.endpoints}
+	require.NotZero(t, program().Run(t.Context(), args, cli.Streams{Out: io.Discard, Err: &errs}))
+	require.Contains(t, errs.String(), "repeat the command with --time 2")
+	require.Contains(t, errs.String(), "ledgerkv group restore a --from a@7 --replace --endpoints "+s.endpoints)
 }

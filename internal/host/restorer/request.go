@@ -15,8 +15,6 @@ type request struct {
 	model.GroupRestore
 	// fromID is the archived group, or 0 if the name and the time are to select it.
 	fromID node.GroupID
-	// present is the group to replace, or 0.
-	present node.GroupID
 }
 
 func parseRequest(asked model.GroupRestore) (request, error) {

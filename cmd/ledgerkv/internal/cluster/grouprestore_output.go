@@ -1,0 +1,72 @@
+package cluster
+
+import (
+	"flag"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/ledgerkv/ledgerkv/client"
+	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
+	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/output"
+)
+
+// This file has what "group restore" prints.
+
+// restoreResult is the output of "group restore".
+type restoreResult struct {
+	client.GroupInfo
+	DryRun bool `json:"dry_run,omitempty"`
+	// Time is the requested one, after an age or a time of today was resolved.
+	Time time.Time `json:"time,omitzero"`
+	// GoBack is the command that returns to the replaced state.
+	GoBack string `json:"go_back,omitempty"`
+}
+
+// shownTime is a layout that --time takes.
+const shownTime = "2006-01-02 15:04:05.999999999 -07:00"
+
+func (r restoreResult) text() string {
+	var b strings.Builder
+	if r.DryRun {
+		fmt.Fprintf(&b, "would restore the %s %s\n", groupKind(&r.GroupInfo), output.OrDash(r.Name))
+	} else {
+		fmt.Fprintln(&b, "restored", groupText(&r.GroupInfo))
+	}
+	state := r.Restored
+	if !r.Time.IsZero() {
+		fmt.Fprintf(&b, "  as of     %s\n", r.Time.Format(shownTime))
+	}
+	if r.DryRun || state.Replaced != "" {
+		fmt.Fprintf(&b, "  from      %s, %.1f MiB\n", output.OrDash(state.From), float64(state.Bytes)/(1<<20))
+		fmt.Fprintf(&b, "  up to     entry %d, written at %s\n", state.Index, state.Written.Local().Format(shownTime))
+	}
+	if state.Replaced != "" {
+		fmt.Fprintf(&b, "  replacing %s\n", output.OrDash(state.Replaced))
+	}
+	switch {
+	case r.DryRun:
+		fmt.Fprintln(&b, "nothing was changed")
+	case r.GoBack != "":
+		fmt.Fprintf(&b, "The replaced state stays in the archive. To return to it, run:\n  %s\n", r.GoBack)
+	}
+	return b.String()
+}
+
+// connectionFlags returns the flags with which another command reaches the same cluster. It leaves out --token,
+// because the output may be kept in a log.
+func connectionFlags(call *cli.Call, flags *flag.FlagSet) (words []string) {
+	for _, name := range []string{"endpoints", "cluster", "tls-ca", "tls-cert", "tls-key", "token-file"} {
+		if call.AnyGiven(name) {
+			words = append(words, "--"+name, output.ShellQuoted(flags.Lookup(name).Value.String()))
+		}
+	}
+	return words
+}
+
+// goBackCommand returns the command that puts an archived group, given as NAME@ID, in the place of a name's group.
+func goBackCommand(name, replaced string, connection []string) string {
+	from := output.ShellQuoted(output.OrDash(replaced))
+	words := []string{"ledgerkv group restore", output.ShellQuoted(name), "--from", from, "--replace"}
+	return strings.Join(append(words, connection...), " ")
+}
