@@ -49,6 +49,7 @@ func (c *Client) ReadStream(ctx context.Context, name string, opts StreamReadOpt
 			}
 		}
 		if len(page.Messages) > 0 || opts.Wait == 0 {
+			c.nameStore(page.Messages)
 			return StreamPage(page), nil
 		}
 		if err := steps.Err(); err != nil {
@@ -61,6 +62,13 @@ func (c *Client) ReadStream(ctx context.Context, name string, opts StreamReadOpt
 		// new.
 		args.Generation, args.Level = page.Info.Generation, AtLeastIndex(page.Applied)
 		args.Seen = max(args.Seen, page.Revision)
+	}
+}
+
+// nameStore sets Message.Store, which is not sent.
+func (c *Client) nameStore(messages []Message) {
+	for i := range messages {
+		messages[i].Store = c.opts.Group
 	}
 }
 

@@ -77,6 +77,7 @@ func (c *Client) completeWait(
 	for i := range result.Fetched {
 		f := &result.Fetched[i]
 		addCursor(f, opts.Cursors[f.Cursor])
+		c.nameStore(f.Messages)
 	}
 	if len(result.Fetched) > 0 {
 		return result, nil

@@ -76,6 +76,7 @@ func (s *Store) ReadStreamInto(
 		}
 		left := opts.Wait - time.Since(began)
 		if len(page.Messages) > 0 || opts.Wait == 0 {
+			s.nameStore(page.Messages)
 			return page, nil
 		}
 		if err := steps.Err(); err != nil {
@@ -88,6 +89,14 @@ func (s *Store) ReadStreamInto(
 			return StreamPage{}, err
 		}
 		opts.Generation = page.Info.Generation
+	}
+}
+
+// nameStore sets Message.Store.
+func (s *Store) nameStore(messages []Message) {
+	name := s.identify().Group
+	for i := range messages {
+		messages[i].Store = name
 	}
 }
 

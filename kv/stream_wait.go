@@ -52,6 +52,9 @@ func (s *Store) WaitStreams(ctx context.Context, opts StreamWaitOptions) (_ Stre
 			if err != nil {
 				return StreamWaitResult{}, err
 			}
+			for _, f := range result.Fetched {
+				s.nameStore(f.Messages)
+			}
 			return result, nil
 		}
 		err = cmp.Or(ctx.Err(), steps.Err(), s.awaitPollLevel(ctx, &c, AtLeastIndex(1), began, opts.Wait))

@@ -30,9 +30,11 @@ var (
 	ErrStreamDeleted = errors.New("the stream was deleted")
 )
 
-// Message is a message of a stream. The store sets Stream, Offset, Revision and Time; an append
-// ignores any values that you put in those fields.
+// Message is a message of a stream. The store sets Store, Stream, Offset, Revision and Time; an
+// append ignores any values that you put in those fields.
 type Message struct {
+	// Store is the name of the store from which the message was read.
+	Store  string
 	Stream string
 	// Offset is the message's position in its stream. Offsets start at 0 and have no gaps.
 	Offset uint64

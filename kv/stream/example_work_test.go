@@ -22,19 +22,19 @@ func sendEmails(ctx context.Context, db kv.DB) error {
 	}
 	opts := stream.WorkOptions{MaxAttempts: 300, StopTimeout: 20 * time.Second}
 	return emails.Work(ctx, db, "sender", opts, func(ctx context.Context, job stream.Job[Email]) error {
-		return send(ctx, job.Value)
+		return send(ctx, job.IdempotencyKey(), job.Value)
 	})
 }
 
 // send stands for a call of a mail server.
-var send func(context.Context, Email) error
+var send func(ctx context.Context, idempotencyKey string, e Email) error
 
 func ExampleTyped_Work() {
 	ctx, db, done := exampleStore()
 	defer done()
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
-	send = func(_ context.Context, email Email) error {
+	send = func(_ context.Context, _ string, email Email) error {
 		fmt.Println(email.To, email.Text)
 		stop()
 		return nil

@@ -15,8 +15,7 @@ import (
 // Job is one attempt to handle a message. The handler may keep or modify its slices.
 type Job[T any] struct {
 	Value T
-	// Message has the key and the headers, except for those of [After] and [At]. Its Stream, Revision and Offset are
-	// the same in every attempt, and together make an idempotency key.
+	// Message has the key and the headers, except for those of [After] and [At].
 	Message Message
 	// Attempt is 1 for the first attempt. A crash also counts for the messages that the instance was
 	// about to start. A snooze or a clean stop does not count.
@@ -28,6 +27,10 @@ type Job[T any] struct {
 type committer interface {
 	Commit(context.Context, func(*txn.Tx) error) error
 }
+
+// IdempotencyKey returns a key that is unique among stores, and the same in every attempt at the job; see
+// [model.Message.IdempotencyKey].
+func (j Job[T]) IdempotencyKey() string { return j.Message.IdempotencyKey() }
 
 // Commit is like txn.Update, but its transaction also acknowledges the message. Of all attempts at a
 // message, at most one commits. Commit fails once the attempt has timed out or returned, or the message

@@ -104,6 +104,9 @@ func possible(v reflect.Value) {
 		keep.SetZero()
 		v.FieldByName("KeepLease").SetZero()
 	}
+	if m, ok := v.Addr().Interface().(*model.Message); ok { // The client knows its store.
+		m.Store = ""
+	}
 	if page, ok := v.Addr().Interface().(*StreamPage); ok {
 		for i := range page.Messages {
 			page.Messages[i].Stream = page.Info.Name

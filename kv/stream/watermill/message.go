@@ -1,7 +1,6 @@
 package watermill
 
 import (
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -85,15 +84,20 @@ func fittingReason(msg *message.Message) string {
 	return strings.ToValidUTF8(reason[:max(keep, 0)], "")
 }
 
-// fromStream converts a message. One that was appended without Watermill gets its position as UUID.
+// fromStream converts a message. One that was appended without Watermill gets its idempotency key as UUID.
 func fromStream(m stream.Message) *message.Message {
-	msg := message.NewMessage(fmt.Sprintf("%s/%d/%d", m.Stream, m.Revision, m.Offset), m.Body)
+	msg := message.NewMessage("", m.Body)
+	hasUUID := false
 	for _, h := range m.Headers {
 		if h.Name == uuidHeader {
 			msg.UUID = h.Value
+			hasUUID = true
 		} else if !reserved(h.Name) {
 			msg.Metadata.Set(h.Name, h.Value)
 		}
+	}
+	if !hasUUID {
+		msg.UUID = m.IdempotencyKey()
 	}
 	return msg
 }

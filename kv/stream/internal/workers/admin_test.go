@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/openbatch"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -39,7 +40,7 @@ func (s *deadStore) Txn(_ context.Context, gets model.Txn) (result model.TxnResu
 func TestLargeDeadLettersAreReadFewAtATime(t *testing.T) {
 	const letters, size = 7, 600 << 10
 	store := &deadStore{parts: map[string][]byte{}}
-	c := Consumer{DB: store, Keys: "c/"}
+	c := Consumer{DB: store, Keys: "c/", Origin: new(openbatch.Origin)}
 	data := encodeCompact(&body{Body: make([]byte, size)})
 	for id := uint64(1); id <= letters; id++ {
 		letter := ticket{ID: id, Size: len(data), Status: dead}
@@ -57,4 +58,8 @@ func TestLargeDeadLettersAreReadFewAtATime(t *testing.T) {
 		require.LessOrEqual(t, store.read, (yielded+1)*len(data))
 	}
 	require.Equal(t, letters, yielded)
+}
+
+func (*deadStore) ReadStream(context.Context, string, model.StreamReadOptions) (model.StreamPage, error) {
+	return model.StreamPage{}, nil
 }

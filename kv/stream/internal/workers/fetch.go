@@ -28,6 +28,8 @@ type Consumer struct {
 	DB     model.DB
 	Stream string
 	Keys   Keys
+	// Origin remembers the store behind DB; see storeName.
+	Origin *openbatch.Origin
 }
 
 // getAll reads keys at revision seen or later. The item of a missing key is zero.
@@ -91,6 +93,13 @@ func detach(m model.Message) *model.Message {
 func (c Consumer) readParked(
 	ctx context.Context, seen model.Revision, tickets []ticket,
 ) (map[uint64]*model.Message, error) {
+	if len(tickets) == 0 {
+		return nil, nil
+	}
+	store, err := c.storeName(ctx)
+	if err != nil {
+		return nil, err
+	}
 	var keys [][]byte
 	for _, t := range tickets {
 		for n := range parts(t.Size) {
@@ -110,7 +119,7 @@ func (c Consumer) readParked(
 		}
 		var b body
 		if len(data) == t.Size && decode(nil, data, &b) == nil {
-			found[t.ID] = &model.Message{Stream: c.Stream, Offset: t.Offset, Revision: b.Revision,
+			found[t.ID] = &model.Message{Store: store, Stream: c.Stream, Offset: t.Offset, Revision: b.Revision,
 				Time: time.Unix(0, b.Time), Key: b.Key, Headers: b.Headers, Body: b.Body}
 		}
 	}

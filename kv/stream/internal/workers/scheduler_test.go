@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/consumerkeys"
+	"github.com/ledgerkv/ledgerkv/internal/api/openbatch"
 	"github.com/ledgerkv/ledgerkv/internal/base/disk"
 	"github.com/ledgerkv/ledgerkv/internal/harness/tier"
 	"github.com/ledgerkv/ledgerkv/kv"
@@ -124,7 +125,7 @@ func inWorld(t *testing.T, seed uint64, events func(*world)) {
 	synctest.Test(t, func(t *testing.T) {
 		w := &world{t: t, random: rand.New(rand.NewPCG(seed, 0)), stop: func() {}, busyUntil: map[string]time.Time{}}
 		w.Config = &Config{
-			Consumer:    Consumer{DB: openStore(t, seed), Stream: "in", Keys: "c/"},
+			Consumer:    Consumer{DB: openStore(t, seed), Stream: "in", Keys: "c/", Origin: new(openbatch.Origin)},
 			Log:         slog.New(slog.DiscardHandler),
 			MaxAttempts: 2 + w.random.IntN(2),
 			Backoff:     func(int) time.Duration { return modelPause },

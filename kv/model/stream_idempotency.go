@@ -1,0 +1,22 @@
+package model
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
+)
+
+// IdempotencyKey returns 32 hexadecimal digits that identify a message that was read from a store. Send them with a
+// request to another system, so that it can recognize a repetition. Add a suffix if a message causes several requests.
+//
+// The key is the same for every reader and in every attempt, also after a failover, a resend of a dead letter, or a
+// restore under the store's own name. It differs between stores, and so in a copy under another name. It also differs
+// for a new message at an offset that a restore has freed. Stores of the same name in different clusters get the same
+// key only for the same stream, revision and offset, appended in the same nanosecond.
+func (m Message) IdempotencyKey() string {
+	// Other systems remember these keys, so no release may change the formula. It has the store's name because a
+	// restore changes the IDs of the store and the cluster. The time tells apart the stores that have the same name.
+	sum := sha256.Sum256(fmt.Appendf(nil, "%s\x00%s\x00%d\x00%d\x00%d",
+		m.Store, m.Stream, uint64(m.Revision), m.Offset, m.Time.UnixNano()))
+	return hex.EncodeToString(sum[:16])
+}
