@@ -55,7 +55,7 @@ var (
 	ErrNoEntry = model.ErrNoEntry
 	// ErrDenied means that authentication failed, that the user lacks a right, or that a
 	// certificate was rejected. See Options.TLS and Options.Token.
-	ErrDenied = fault.Permanent("client: denied")
+	ErrDenied = once.ErrDenied
 	// ErrWrongCluster means that an endpoint belongs to a cluster other than Options.Cluster, that
 	// a new client's endpoints are of two unrelated clusters, or that only other clusters than the client's
 	// respond; see Options.ClusterID.

@@ -84,6 +84,7 @@ func TestOperatorsSeeAndSteerJobs(t *testing.T) {
 	require.Equal(t, s.good(args("jobs")...), s.onTerminal(args("jobs", "-o", "text")...))
 	require.Regexp(t, `^ID +OFFSET .* KEY +BODY\n$`, s.onTerminal(args("dead")...))
 	s.checkPeriodicJobsAreListed(c)
+	s.checkAPausedStoreIsShownAndResumed()
 
 	for _, wrong := range [][]string{args("jobs", "--state", "dead"), args("retry"), args("cancel", "x")} {
 		require.Equal(t, cli.ExitMisuse, s.run(wrong...).status, wrong)
@@ -94,6 +95,22 @@ func TestOperatorsSeeAndSteerJobs(t *testing.T) {
 		require.Equal(t, cli.ExitNotFound, s.run(on("typo")...).status, verb)
 		require.Contains(t, s.run(on("plain")...).err, "only the workers", verb)
 	}
+}
+
+// checkAPausedStoreIsShownAndResumed needs the workers "w" of the stream "q".
+func (s session) checkAPausedStoreIsShownAndResumed() {
+	const hint = "paused until: ledgerkv stream resume --all --group kv\n"
+	s.good("put", "@consumers/%paused", "")
+	require.Contains(s.t, s.good("stream", "consumers"), hint)
+	require.Contains(s.t, s.good("stream", "consumers", "-o", "json"), `"paused": true`)
+	require.Contains(s.t, s.good("stream", "periodic"), hint)
+	require.Contains(s.t, s.good("stream", "resume", "q", "w"), hint)
+	for _, wrong := range [][]string{{}, {"q"}, {"q", "w", "--all"}} {
+		require.Equal(s.t, cli.ExitMisuse, s.run(append([]string{"stream", "resume"}, wrong...)...).status, wrong)
+	}
+	require.Equal(s.t, "resumed\n", s.good("stream", "resume", "--all"))
+	require.Equal(s.t, "the store kv was not paused\n", s.good("stream", "resume", "--all"))
+	require.NotContains(s.t, s.good("stream", "consumers"), "paused")
 }
 
 // onTerminal is like good, with a terminal as the output.

@@ -19,7 +19,7 @@ type Message = model.Message
 // consumer, a reader whose offset in the stream is kept in the store. The handler's writes and
 // appends commit together with the consumer's offset, exactly once. The consumer is created if
 // necessary, and the stream need not exist yet. A consumer's name has 1 to 128 ASCII letters,
-// digits, '_', '-' or '.'.
+// digits, '_', '-' or '.'. In a copy of a store, Consume waits for [ResumeAll].
 //
 // Several consecutive messages can be handled in one transaction. If the transaction does not
 // commit, handle is called for those messages again. As with txn.Update, handle should therefore
@@ -102,10 +102,17 @@ func consume(ctx context.Context, db model.DB, id consumerID, opts Options, hand
 		return err
 	}
 	c := &candidate{id: id, db: db, opts: opts, log: log, handle: handle}
+	run := func(ctx context.Context) error {
+		pause := &storePause{db: db, log: log, consumer: id, startAtEnd: opts.StartAtEnd}
+		if err := pause.await(ctx); err != nil {
+			return err
+		}
+		return c.campaign(ctx)
+	}
 	if embedded, ok := db.(closingDB); ok {
-		err = embedded.WhileOpen(ctx, c.campaign)
+		err = embedded.WhileOpen(ctx, run)
 	} else {
-		err = c.campaign(ctx)
+		err = run(ctx)
 	}
 	if ctx.Err() == nil && !errors.Is(err, once.ErrClosed) {
 		log.Error("the consumer has stopped", keylog.Err(err))

@@ -60,7 +60,7 @@ type ConsumerInfo struct {
 	// Delayed, Retrying and Dead count the messages that workers have set aside: until their time, for
 	// another attempt, and as dead letters.
 	Delayed, Retrying, Dead uint64
-	// Paused reports that the workers get no jobs; see [Pause].
+	// Paused reports that the consumer gets no messages, because of [Pause] or until [ResumeAll].
 	Paused bool
 }
 
@@ -75,6 +75,11 @@ func Consumers(ctx context.Context, db model.DB, stream string) iter.Seq2[Consum
 				return
 			}
 			prefix = consumerkeys.OfStream(stream)
+		}
+		storePaused, _, err := consumerkeys.StorePaused(ctx, db)
+		if err != nil {
+			yield(ConsumerInfo{}, err)
+			return
 		}
 		var info model.StreamInfo // It is newer than the keys, which are read at one revision.
 		var running instances
@@ -98,7 +103,9 @@ func Consumers(ctx context.Context, db model.DB, stream string) iter.Seq2[Consum
 					return
 				}
 			}
-			if !yield(describe(item, running, info), nil) {
+			c := describe(item, running, info)
+			c.Paused = c.Paused || storePaused
+			if !yield(c, nil) {
 				return
 			}
 		}

@@ -112,7 +112,7 @@ func Pause(ctx context.Context, db model.DB, stream, name string) error {
 	return consumerID{stream, name}.setPaused(ctx, db, true)
 }
 
-// Resume undoes [Pause]. It does nothing if the workers are not paused.
+// Resume undoes [Pause]. It does nothing if the workers are not paused. A paused store also needs [ResumeAll].
 func Resume(ctx context.Context, db model.DB, stream, name string) error {
 	return consumerID{stream, name}.setPaused(ctx, db, false)
 }

@@ -55,6 +55,8 @@ var (
 // The job's keys have the prefix "@consumers/STREAM%periodic@NAME/". To remove a periodic job, stop its
 // calls and delete those keys.
 //
+// In a copy of a store, Periodic waits for [ResumeAll].
+//
 // Periodic blocks until ctx ends or a permanent error occurs, as [Consume] does. The drop of the store, a
 // value that can't be encoded, and a tick that is not after the argument of Next, are permanent errors. It logs
 // other errors to slog.Default, and retries. It returns nil if the schedule has no further tick.
@@ -115,6 +117,9 @@ type periodic struct {
 }
 
 func (p *periodic) run(ctx context.Context) error {
+	if err := (&storePause{db: p.db, log: p.log}).await(ctx); err != nil {
+		return err
+	}
 	p.began = time.Now()
 	var pause time.Duration
 	for {

@@ -19,6 +19,9 @@ var (
 	ErrClosed    = fault.New(fault.Closed, "the store or client is closed; nothing was done")
 )
 
+// ErrDenied is client.ErrDenied.
+var ErrDenied = fault.Permanent("client: denied")
+
 // The bounds of the pause between two attempts.
 const (
 	firstPause = 10 * time.Millisecond

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/consumerkeys"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/internal/base/redact"
 	"github.com/ledgerkv/ledgerkv/kv/access"
@@ -44,6 +45,11 @@ func OnKey(right access.Right, key []byte) Need { return Need{Right: right, scop
 // nil. An empty range needs the right on any key, because clients read one to learn the revision.
 func OnRange(right access.Right, from, to []byte) Need {
 	if to != nil && bytes.Compare(from, to) >= 0 {
+		return Need{Right: right}
+	}
+	// Every consumer must see that its store is paused, and its role may cover only its own keys.
+	onlyPause := string(from) == consumerkeys.StorePausedKey && string(to) == consumerkeys.AfterStorePausedKey
+	if onlyPause && right == access.Read {
 		return Need{Right: right}
 	}
 	return Need{Right: right, scope: keyRange, from: from, to: to}

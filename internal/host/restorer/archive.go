@@ -267,6 +267,9 @@ func (p *restorePlan) begin(g node.HeldGroup, now, written time.Time) (node.Firs
 	}
 	first, err := RaiseRevision(now, written, 0, p.result.RevisionFloor)
 	first.Before = p.userCommands[g.ID]
+	if p.opts.Rehearsal {
+		first = then(first, pauseStore())
+	}
 	return first, err
 }
 

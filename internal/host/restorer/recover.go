@@ -49,7 +49,11 @@ func Recover(ctx context.Context, opts RecoverOptions, checkpoints statemachine.
 			if err := found.check(isStore); err != nil || !isStore {
 				return node.FirstCommand{}, err
 			}
-			return RaiseRevision(now, written, found.revision, opts.MinRevision)
+			first, err := RaiseRevision(now, written, found.revision, opts.MinRevision)
+			if opts.Rehearsal {
+				first = then(first, pauseStore())
+			}
+			return first, err
 		},
 	})
 }

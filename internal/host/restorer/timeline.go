@@ -1,8 +1,10 @@
 package restorer
 
 import (
+	"slices"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/consumerkeys"
 	"github.com/ledgerkv/ledgerkv/internal/api/revisions"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -16,6 +18,20 @@ func beginStores(minimum model.Revision) node.BeginFunc {
 		return RaiseRevision(now, written, 0, minimum)
 	}
 }
+
+// then appends commands to a store's first ones. A write must follow the raise, or it would take a revision that the
+// lost history may have had.
+func then(first node.FirstCommand, commands ...[]byte) node.FirstCommand {
+	for _, command := range commands {
+		first.Before = append(slices.Clip(first.Before), first.Body)
+		first.Body = command
+	}
+	return first
+}
+
+// pauseStore returns the command with which a copy or a rehearsal begins, so that it does not repeat the jobs of its
+// source. It must be among the first entries: a worker could otherwise see the store without it.
+func pauseStore() []byte { return kvmachine.AppendPut(nil, []byte(consumerkeys.StorePausedKey), nil) }
 
 // RaiseRevision returns a store's first command in a new timeline; see revisions.Floor.
 func RaiseRevision(now, written time.Time, known, minimum model.Revision) (node.FirstCommand, error) {

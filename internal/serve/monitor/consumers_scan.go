@@ -22,6 +22,10 @@ var consumerRecordKey = regexp.MustCompile(`^` + consumerkeys.Prefix + `([^@]+)@
 
 // summarizeConsumers reads a bounded part of what a machine has applied. It may wait for the disk.
 func summarizeConsumers(m *kvmachine.Machine) (ConsumerSummary, error) {
+	storePaused, _, err := consumerkeys.StorePaused(context.Background(), m)
+	if err != nil {
+		return ConsumerSummary{}, err
+	}
 	var summary ConsumerSummary
 	var parked consumerkeys.Counts
 	var keys, size int
@@ -50,7 +54,7 @@ func summarizeConsumers(m *kvmachine.Machine) (ConsumerSummary, error) {
 		}
 		lag, failing := consumerState(item.Value, &parked, stream.Info)
 		messages := ConsumerMessages{Lag: lag, Retrying: parked.Retrying, Delayed: parked.Delayed, Dead: parked.Dead}
-		if parked.Paused {
+		if parked.Paused || storePaused {
 			messages.Paused = lag
 		}
 		summary.Add(string(match[2]), messages)

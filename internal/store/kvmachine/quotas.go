@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"sync"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/consumerkeys"
 	"github.com/ledgerkv/ledgerkv/kv/access"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/statemachine"
@@ -222,7 +223,7 @@ func (s *applier) size(key []byte) (int, error) {
 // transaction are not credited. Puts that are no larger than the values they replace are never
 // refused.
 func (s *applier) refuseQuota(ops ...model.Op) (refusal, err error) {
-	if len(s.quotas.uses) == 0 {
+	if len(s.quotas.uses) == 0 || pausesStore(ops) {
 		return nil, nil
 	}
 	created := s.streams.created(ops)
@@ -265,6 +266,15 @@ func (s *applier) refuseQuota(ops ...model.Op) (refusal, err error) {
 		}
 	}
 	return nil, nil
+}
+
+// pausesStore reports whether ops are the put with which a copy begins. A full quota must not let the copy run the
+// jobs of its source. No earlier release writes that key, so their logs are applied as before.
+func pausesStore(ops []model.Op) bool {
+	if len(ops) != 1 || ops[0].Kind != model.OpPut {
+		return false
+	}
+	return string(ops[0].Key) == consumerkeys.StorePausedKey && len(ops[0].Value) == 0
 }
 
 func overQuota(u *quotaUse, what string, would, most uint64) error {

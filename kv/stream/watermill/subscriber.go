@@ -34,7 +34,8 @@ var errClosed = errors.New("watermill: the subscriber is closed")
 // two seconds after Timeout.
 //
 // Subscribe reports invalid names and options, and blocks until the group exists in the store. If Work
-// later ends with an error, that is logged and the channel is closed.
+// later ends with an error, that is logged and the channel is closed. In a copy of a store, Subscribe
+// returns, and messages arrive after [stream.ResumeAll].
 //
 // Close, like the end of a subscription's context, cancels the contexts of delivered messages. It waits for
 // their Ack or Nack for up to StopTimeout and two more seconds, and records the acknowledgements. The other
@@ -109,6 +110,11 @@ func (s *subscriber) awaitGroup(ctx context.Context, topic string) error {
 	for tries := 0; ; tries++ {
 		if _, err := s.db.Get(ctx, record); !errors.Is(err, model.ErrNotFound) {
 			return err
+		}
+		if !s.opts.StartAtEnd { // In a paused store, such a group is created only after the pause.
+			if paused, _, err := consumerkeys.StorePaused(ctx, s.db); paused || err != nil {
+				return err
+			}
 		}
 		if err := once.Pause(ctx, tries); err != nil {
 			return err

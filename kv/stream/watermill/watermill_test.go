@@ -192,6 +192,25 @@ func TestAnAppendedMessageHasAStableUUID(t *testing.T) {
 	})
 }
 
+func TestANewGroupInAPausedStoreSubscribesAndWaits(t *testing.T) {
+	for _, atEnd := range []bool{false, true} {
+		run(t, func(f *fixture) {
+			_, err := f.db.Put(f.Context(), []byte("@consumers/%paused"), nil)
+			require.NoError(f, err)
+			f.subscribe(stream.WorkOptions{StartAtEnd: atEnd})
+			f.publish(plain("1"))
+			select {
+			case <-f.messages:
+				f.Fatal("a paused store has delivered a message")
+			case <-time.After(time.Minute):
+			}
+			_, err = stream.ResumeAll(f.Context(), f.db)
+			require.NoError(f, err)
+			f.expect("1").Ack()
+		})
+	}
+}
+
 func TestSubscribeReportsInvalidArguments(t *testing.T) {
 	run(t, func(f *fixture) {
 		f.subscribe(stream.WorkOptions{})

@@ -44,8 +44,9 @@ func streamConsumersVerb() cli.Verb {
 column OFFSET is the saved offset of the next message that the consumer expects, and LAG is how many
 messages the consumer is behind. ERROR shows any known error that blocks the consumer. If there are
 workers, RETRYING, DELAYED and DEAD count the messages that they have set aside. The column
-PAUSED appears if any workers are paused. INSTANCES omits workers that sleep until their next job
-(see stream.WorkOptions.SleepAfter in the Go API), so 0 is normal while no job is ready to run.` + connect.WorkHelp,
+PAUSED appears if any consumer is paused, and a last line says so if the whole store is. INSTANCES
+omits workers that sleep until their next job (see stream.WorkOptions.SleepAfter in the Go API), so
+0 is normal while no job is ready to run.` + connect.WorkHelp,
 		Examples: [][2]string{
 			{"@ stream consumers orders", "print the consumers of a stream"},
 			{"@ stream consumers -o json", "print all consumers as JSON"},
@@ -65,7 +66,10 @@ PAUSED appears if any workers are paused. INSTANCES omits workers that sleep unt
 			if out == output.JSON {
 				return output.WriteJSON(call.Out, map[string]any{"consumers": all})
 			}
-			return printConsumers(call.Out, all)
+			if err := printConsumers(call.Out, all); err != nil {
+				return err
+			}
+			return printStorePause(ctx, call.Out, c)
 		}),
 	}
 }

@@ -48,7 +48,10 @@ replica is appending the job. Programs built with release 0.5 don't record NEXT.
 			if out == output.JSON {
 				return output.WriteJSON(call.Out, map[string]any{"periodic": all})
 			}
-			return printPeriodic(call.Out, all)
+			if err := printPeriodic(call.Out, all); err != nil {
+				return err
+			}
+			return printStorePause(ctx, call.Out, c)
 		}),
 	}
 }
