@@ -10,6 +10,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/api/once"
 	"github.com/ledgerkv/ledgerkv/internal/api/revisions"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
+	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
 	"github.com/ledgerkv/ledgerkv/internal/serve/monitor"
 	"github.com/ledgerkv/ledgerkv/internal/serve/observe"
 	"github.com/ledgerkv/ledgerkv/internal/store/commitlog"
@@ -69,9 +70,12 @@ var _ model.Log = (*Log)(nil)
 // Log returns the named log. It never returns nil: if the host has no group of that name, the log's
 // methods fail with ErrNoGroup. If the group is not a log, they fail with an *InvalidError. If the
 // replica is damaged, they fail with the error that describes the damage. Call Log after
-// [Host.Open] has returned. After a damaged replica has been repaired, call Log again.
+// [Host.Open] has returned. After a damaged replica has been repaired, call Log again. While a restore replaces the
+// log, its methods fail with ErrGroupDropped or ErrNotReady until Log is called for the new one.
 func (h *Host) Log(name string) *Log {
 	switch g := h.hosted(name); {
+	case g.Group == nil && g.Err == nil && h.isReplacing(name):
+		return &Log{err: fmt.Errorf("kv: group %q is being replaced; call Host.Log again: %w", name, ErrNotReady)}
 	case g.Name == "":
 		return &Log{err: fmt.Errorf("kv: %w: %q; add kv.LogGroup to the groups in the options, or call "+
 			"Host.CreateGroup", ErrNoGroup, name)}
@@ -85,6 +89,17 @@ func (h *Host) Log(name string) *Log {
 	default:
 		return &Log{host: h, group: g.Group}
 	}
+}
+
+// isReplacing reports whether a name has passed to a restored group that belongs on this node.
+func (h *Host) isReplacing(name string) bool {
+	n := h.Node()
+	if n == nil {
+		return false
+	}
+	s := catalog.LoaderOf(n).State()
+	g := s.Named(name)
+	return g != nil && !g.Dropped && g.Replaces() != 0 && s.Places(g, n.ID())
 }
 
 // CommitLog returns the named log on the node that runs this store. Declare the log in

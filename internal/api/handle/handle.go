@@ -3,6 +3,7 @@ package handle
 import (
 	"context"
 	"errors"
+	"fmt"
 	"sync/atomic"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/once"
@@ -101,7 +102,7 @@ func firstCall[T any](ctx context.Context, h *Handle, do func(*route) (T, error)
 		}
 		err = h.registry.dropIfGone(r, err)
 		if reached || r.dropped.Load() == nil || h.bound.Load() == r {
-			return result, err
+			return result, forNewHandle(err)
 		}
 		// The route was that of an earlier store, and the name may have a new one.
 		gone = max(gone, r.id.Load())
@@ -109,6 +110,15 @@ func firstCall[T any](ctx context.Context, h *Handle, do func(*route) (T, error)
 			return none, stopped
 		}
 	}
+}
+
+// forNewHandle returns the error of a handle's first call. A write that a drop has interrupted can't be sent to the
+// next store of the name, which may be a copy that has it. But that store may exist, so the error must not deny it.
+func forNewHandle(err error) error {
+	if fault.Is(err, once.ErrUncertain) && fault.Is(err, model.ErrNoGroup) {
+		return fmt.Errorf("%w: its store was dropped or replaced meanwhile", once.ErrUncertain)
+	}
+	return err
 }
 
 // refusedByState reports whether an error tells the caller about a store's history or leases.
@@ -138,7 +148,7 @@ func (h *Handle) OnPresentStore(do func(model.DB) error) error {
 		wasGone := r != nil && r.dropped.Load() != nil && fault.Is(err, model.ErrNoGroup)
 		if !wasGone || fault.Is(err, once.ErrUncertain) {
 			h.bound.CompareAndSwap(nil, r)
-			return err
+			return forNewHandle(err)
 		}
 	}
 	return do(h)

@@ -1,6 +1,8 @@
 package handle
 
 import (
+	"context"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 
@@ -32,8 +34,36 @@ func TestAnUpdateMovesToTheNextStoreOnlyIfItHasWrittenNothing(t *testing.T) {
 					return err
 				})
 				require.ErrorIs(t, err, test.want)
+				require.NotErrorIs(t, err, model.ErrNoGroup)
 				require.Equal(t, test.runs, runs)
 			})
 		})
 	}
+}
+
+// replacedStore is a Remotes whose first store is replaced just after a route has been bound to it.
+type replacedStore struct {
+	failingStore
+	opened uint64
+}
+
+func (s *replacedStore) Open(_ string, id *atomic.Uint64) Store {
+	s.opened++
+	id.Store(s.opened)
+	return s
+}
+
+func (s *replacedStore) Range(context.Context, model.RangeOptions) (model.RangeResult, error) {
+	if s.opened == 1 {
+		return model.RangeResult{}, model.ErrNoGroup
+	}
+	return model.RangeResult{}, nil
+}
+
+func TestANewHandleMovesOnFromAStoreThatItsRouteWasBoundToDuringTheCall(t *testing.T) {
+	registry := NewRegistry(new(replacedStore), nil)
+	defer registry.Close(t.Context())
+	id, err := registry.Handle("store", nil).Bind(t.Context(), model.Local)
+	require.NoError(t, err)
+	require.EqualValues(t, 2, id)
 }
