@@ -354,6 +354,7 @@ func (r *run) copyGroups(ctx context.Context, s *series, c Cluster) (results []G
 	}
 	s.noteDropped(r.droppedGroups(), c, r.writer.started.UnixNano())
 	s.noteGroups(c, r.writer.started.UnixNano())
+	r.keepReplaced(s)
 	r.noteNames(s)
 	if s.Unconfirmed { // No later run completes it.
 		s.Until = r.writer.started.UnixNano()

@@ -23,6 +23,24 @@ func (r *run) catalog() *catalog.State {
 	return new(catalog.State)
 }
 
+// keepReplaced leaves the drop of a replaced group undated until its replacement has a backup, which then dates it. A
+// cluster that is restored meanwhile would otherwise lack the name.
+func (r *run) keepReplaced(s *series) {
+	if s.Unconfirmed { // A restore takes the groups that it lacks from another series.
+		return
+	}
+	state := r.catalog()
+	for i := range state.Groups {
+		next := &state.Groups[i]
+		if next.Replaces() == 0 || !next.Active || next.Dropped || s.group(next.ID) != nil {
+			continue
+		}
+		if old := s.group(next.Replaces()); old != nil {
+			old.DroppedAt = 0
+		}
+	}
+}
+
 // noteNames raises the LatestThrough of a series' groups, and sets their Predecessors.
 func (r *run) noteNames(s *series) {
 	source, ok := r.source.(catalogSource)

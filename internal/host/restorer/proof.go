@@ -29,6 +29,8 @@ type groupFacts struct {
 	foreign, unconfirmed bool
 	// others are the groups that the cluster has created at run time, including the dropped ones.
 	others catalog.Namesakes
+	// namedLater are those of them that have got the name after the time, although they may have had their ID before.
+	namedLater []raft.GroupID
 	// declared are the dropped, declared groups of the name whose order the chosen series does not show.
 	declared []raft.GroupID
 	// members are the last ones in the archived log. They are read only if the proof depends on them.
@@ -79,7 +81,9 @@ func (f groupFacts) reachesTime() bool {
 
 // laterGroup describes a group that the request may mean instead of the chosen one, or returns "".
 func (f groupFacts) laterGroup() string {
-	createdInTime := func(id raft.GroupID) bool { return f.Time.IsZero() || !catalog.CreatedAt(id).After(f.Time) }
+	createdInTime := func(id raft.GroupID) bool {
+		return f.Time.IsZero() || !(catalog.CreatedAt(id).After(f.Time) || slices.Contains(f.namedLater, id))
+	}
 	switch {
 	case f.holder != 0 && f.holder == f.archived.ID:
 		return ""
@@ -132,6 +136,11 @@ func (l *Loader) gatherFacts(
 		}
 	}
 	f.others = s.Namesakes(names)
+	for _, g := range f.others {
+		if g.Name == r.From && s.NamedAt(g.ID).After(r.Time) {
+			f.namedLater = append(f.namedLater, g.ID)
+		}
+	}
 	if g := s.Named(r.From); g != nil && g.Active && !g.Dropped {
 		f.holder = g.ID
 	}
