@@ -109,3 +109,7 @@ func TestGoldenReplacement(t *testing.T) {
 		"000000000000000000000000000000000001471480e497d012070164010162"
 	require.Equal(t, golden, hex.EncodeToString(body))
 }
+
+func TestADeclaredGroupIsNotReplaced(t *testing.T) {
+	require.ErrorContains(t, new(State).CheckReplace(&Group{Active: true}), "restore it under another name")
+}
