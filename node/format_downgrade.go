@@ -77,7 +77,7 @@ func (n *Node) downgradeObstacle(to release) string {
 	}
 	switch {
 	case n.catalog.localState().Replaced: // No earlier release reads catalog format 4.
-		return "a restore has replaced a group, or has begun to"
+		return "a restore has replaced a group or made a paused copy, or has begun to"
 	case !to.restores && n.catalog.localState().Restored:
 		return "a group was restored from the archive on the running cluster"
 	case !to.fences && n.split.fencedBy.Load() != nil:

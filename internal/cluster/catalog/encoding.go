@@ -18,7 +18,7 @@ const (
 
 func (x *Command) format() uint8 {
 	switch {
-	case x.Swap != nil, x.Restore != nil && x.Restore.Source.Replaces != 0:
+	case x.Swap != nil, x.Restore != nil && x.Restore.Source.needsReplaceFormat():
 		return replaceFormat
 	case x.Restore != nil, x.Reply != nil, x.Abandon != 0:
 		return restoreFormat
@@ -30,6 +30,9 @@ func (x *Command) format() uint8 {
 		return basicFormat
 	}
 }
+
+// needsReplaceFormat reports whether a source has a field that earlier formats would lose.
+func (s *Source) needsReplaceFormat() bool { return s.Replaces != 0 || len(s.Before) > 0 }
 
 func (s *State) format() uint8 {
 	if s.Replaced {

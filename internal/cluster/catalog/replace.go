@@ -105,7 +105,6 @@ func (s *State) CheckReplace(present *Group) error {
 
 // stage adds a hidden group.
 func (s *State) stage(r *Restore, now uint64) error {
-	s.Replaced = true // Every replica has had to read this entry's format.
 	if g := s.Replacement(r.Source.Replaces); g != nil && g.Request == r.Request {
 		return nil
 	}

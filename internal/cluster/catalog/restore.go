@@ -136,6 +136,9 @@ func (s *State) Created(id raft.GroupID) *Group {
 
 func (s *State) restore(r *Restore, now uint64) error {
 	s.markRestored()
+	if r.Source.needsReplaceFormat() {
+		s.Replaced = true // Every replica has had to read this entry's format.
+	}
 	if r.Source.Replaces != 0 {
 		return s.stage(r, now)
 	}

@@ -50,7 +50,8 @@ type State struct {
 	Extended bool
 	// Restored is set from the first Restore on. The state then needs catalog format 3.
 	Restored bool
-	// Replaced is set from the first Restore on that is to replace a group. The state then needs catalog format 4.
+	// Replaced is set from the first Restore on that is to replace a group, or has several commands, as a paused copy
+	// has. The state then needs catalog format 4.
 	Replaced bool
 
 	// buried describes the last elements of Dropped. No format has room for it, so it is lost in a snapshot, and
