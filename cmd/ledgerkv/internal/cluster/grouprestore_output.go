@@ -9,6 +9,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/client"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/output"
+	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/units"
 )
 
 // This file has what "group restore" prints.
@@ -38,7 +39,7 @@ func (r restoreResult) text() string {
 		fmt.Fprintf(&b, "  as of     %s\n", r.Time.Format(shownTime))
 	}
 	if r.DryRun || state.Replaced != "" {
-		fmt.Fprintf(&b, "  from      %s, %.1f MiB\n", output.OrDash(state.From), float64(state.Bytes)/(1<<20))
+		fmt.Fprintf(&b, "  from      %s, %s\n", output.OrDash(state.From), units.DescribeSize(state.Bytes))
 		fmt.Fprintf(&b, "  up to     entry %d, written at %s\n", state.Index, state.Written.Local().Format(shownTime))
 	}
 	if state.Replaced != "" {
