@@ -22,6 +22,8 @@ type call struct {
 	// own records the call, unless it is part of a port's request. port is that request, if it writes.
 	own  observe.Call
 	port *observe.Call
+	// reading counts an embedded call for its store. The service does that for a port's request.
+	reading monitor.Reading
 }
 
 // record returns the observe.Call that collects the call's phases and effects.
@@ -35,20 +37,21 @@ func (c *call) record() *observe.Call {
 // embedded reports whether the call comes from the program that embeds a host, and not from a port.
 func (c *call) embedded() bool { return c.own.Counters != nil }
 
-// begin begins a call that is counted, but not timed. It reads no clock.
-func (s *Store) begin(ctx context.Context, c *call, verb rpc.Verb) {
+// begin begins a call that is counted, but not timed for the slow log. In a busy store it rarely reads the clock.
+func (s *Store) begin(ctx context.Context, c *call, verb rpc.Verb, access monitor.Access) {
 	hold, fromPort := budget.Lookup(ctx)
 	c.hold = hold
 	c.own.Verb = verb
 	c.own.Port = monitor.Embedded
 	if !fromPort && s.host != nil {
 		c.own.Counters = s.host.monitor.Counters
+		s.meter.Begin(&c.reading, access)
 	}
 }
 
 // beginRead begins a call that changes nothing.
 func (s *Store) beginRead(ctx context.Context, c *call, verb rpc.Verb) {
-	s.begin(ctx, c, verb)
+	s.begin(ctx, c, verb, monitor.Reads)
 	if c.embedded() {
 		c.own.Begin(ctx, s.host.observer, 0)
 	}
@@ -57,7 +60,7 @@ func (s *Store) beginRead(ctx context.Context, c *call, verb rpc.Verb) {
 // beginWrite begins a call that proposes entries. A write that a port makes on its own, as when it
 // recovers an administrator, has no request to belong to, and so is traced and audited by itself.
 func (s *Store) beginWrite(ctx context.Context, c *call, verb rpc.Verb) {
-	s.begin(ctx, c, verb)
+	s.begin(ctx, c, verb, monitor.Writes)
 	c.session = session.Of(ctx)
 	if s.host == nil {
 		return
@@ -81,20 +84,26 @@ func (s *Store) beginChange(ctx context.Context, c *call, verb rpc.Verb) *observ
 // end ends a call. key is its first key, or nil.
 func (s *Store) end(c *call, key []byte, err *error) {
 	if c.own.Recording() {
-		endCall(&c.own, s.group.Name(), key, err)
+		code := endCall(&c.own, s.group.Name(), key, err)
+		s.meter.End(&c.reading, code, c.own.Waits)
 	}
 }
 
 // count begins and ends a call that is not timed.
 func (s *Store) count(ctx context.Context, verb rpc.Verb, err error) {
 	var c call
-	s.begin(ctx, &c, verb)
+	access := monitor.Reads
+	if verb.Writes() {
+		access = monitor.Writes
+	}
+	s.begin(ctx, &c, verb, access)
+	c.own.Waits = true
 	c.own.Begin(ctx, nil, 0)
 	s.end(&c, nil, &err)
 }
 
-// endCall records a call of a store, a log or a host.
-func endCall(c *observe.Call, group string, key []byte, err *error) {
+// endCall records a call of a store, a log or a host. It returns the code that it has recorded.
+func endCall(c *observe.Call, group string, key []byte, err *error) rpc.Code {
 	code := rpc.CodeOK
 	switch {
 	case *err == nil:
@@ -103,7 +112,7 @@ func endCall(c *observe.Call, group string, key []byte, err *error) {
 	default:
 		code = errcode.Of(*err)
 	}
-	c.End(code, func() *observe.Report { return &observe.Report{Group: group, Key: string(key)} })
+	return c.End(code, func() *observe.Report { return &observe.Report{Group: group, Key: string(key)} })
 }
 
 // waitForReadLevelTimed calls waitForReadLevel, and records the wait as a phase of the read.

@@ -171,6 +171,7 @@ func (h *Host) openGroup(n *node.Node, opts GroupOptions) (group *node.Group, st
 			return nil, nil, err
 		}
 		store.host = h
+		store.meter = h.monitor.NewMeter(group.ID())
 		h.goWithNode("record the settings", store.recordSettings)
 		if kept := h.hosted(opts.Name); kept.ID == opts.ID && kept.Store != nil {
 			// The host has started over, and the program still has this store. Its group leads to the new replica.

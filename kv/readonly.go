@@ -235,5 +235,8 @@ func (s *ReadOnlyStore) Grant(context.Context, time.Duration) (LeaseID, error) {
 // KeepAlive fails with ErrReadOnly.
 func (s *ReadOnlyStore) KeepAlive(context.Context, LeaseID) error { return readOnlyError{} }
 
+// ReportJobs fails with ErrReadOnly.
+func (s *ReadOnlyStore) ReportJobs(context.Context, model.JobReport) error { return readOnlyError{} }
+
 // Revoke fails with ErrReadOnly.
 func (s *ReadOnlyStore) Revoke(context.Context, LeaseID) error { return readOnlyError{} }

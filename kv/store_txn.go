@@ -8,6 +8,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/api/inspect"
 	"github.com/ledgerkv/ledgerkv/internal/api/once"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
+	"github.com/ledgerkv/ledgerkv/internal/serve/monitor"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/internal/store/turns"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -75,6 +76,7 @@ func (s *Store) writeInTurn(ctx context.Context, txn Txn) (result TxnResult, err
 	}
 	hasTurn := s.turns.Begin(turns.Caller(ctx), ticket, &txn, func(key []byte) bool { return s.hasLocally(ctx, key) })
 	if !hasTurn {
+		s.meter.Transaction(monitor.Conflict) // The Update calls its function again.
 		return turns.Deferral(Index(s.group.Applied())), nil
 	}
 	defer func() { s.turns.End(ticket, err == nil && !result.Succeeded) }()
@@ -131,6 +133,7 @@ func (s *Store) txn(ctx context.Context, c *call, txn Txn) (TxnResult, error) {
 // validTxn executes a transaction, and notes its effects for the audit log.
 func (s *Store) validTxn(ctx context.Context, c *call, txn Txn) (TxnResult, error) {
 	result, err := s.executeTxn(ctx, c, txn)
+	s.countCommit(c, &txn, result.Succeeded, err)
 	if effects := c.record().Effects(); effects.Note(result.Revision, err) {
 		known := &result
 		if err != nil {

@@ -159,3 +159,11 @@ func (s *Session) begin(ctx context.Context) (session.Write, error) {
 	}
 	return session.Write{}, fmt.Errorf("%w: %w", model.ErrSessionEnded, ended)
 }
+
+// ReportJobs passes a report on to the session's store, if that is a model.DB.
+func (s *Session) ReportJobs(ctx context.Context, report model.JobReport) error {
+	if db, ok := s.Store.(model.DB); ok {
+		return db.ReportJobs(ctx, report)
+	}
+	return report.Validate()
+}

@@ -153,6 +153,8 @@ func streamRows() []row {
 		{service.OpReadStream, readers, []request{native("kv", rpc.VerbReadStream, &rpc.ReadStreamArgs{Stream: name})}},
 		{service.OpWaitStreams, readers, []request{native("kv", rpc.VerbWaitStreams, &rpc.WaitStreamsArgs{
 			StreamWaitOptions: model.StreamWaitOptions{Cursors: []model.StreamCursor{{Stream: name}}}})}},
+		{service.OpReportJobs, []string{"root", "writer"}, []request{
+			native("kv", rpc.VerbReportJobs, &rpc.ReportJobsArgs{Stream: name, Consumer: "c"})}},
 		{service.OpListStreams, readers, []request{
 			native("kv", rpc.VerbStreams, &rpc.StreamsArgs{StreamListOptions: model.StreamListOptions{Prefix: "a/"}})}},
 		{service.OpListStreams, []string{"root", "writer"}, []request{

@@ -67,6 +67,9 @@ type DB interface {
 	ReadStream(ctx context.Context, name string, opts StreamReadOptions) (StreamPage, error)
 	// Streams returns a page of the store's streams, sorted by name.
 	Streams(ctx context.Context, opts StreamListOptions) (StreamList, error)
+	// ReportJobs adds jobs that have ended to the metrics of a node that has the store, at most once. It
+	// stores nothing. Workers, consumers and periodic jobs call it, so a program doesn't have to.
+	ReportJobs(ctx context.Context, report JobReport) error
 
 	// Grant creates a lease that expires ttl after its last renewal. ttl must be at least MinLeaseTTL.
 	Grant(ctx context.Context, ttl time.Duration) (LeaseID, error)

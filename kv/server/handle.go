@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"sync"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/consumerkeys"
 	"github.com/ledgerkv/ledgerkv/internal/api/inspect"
 	"github.com/ledgerkv/ledgerkv/internal/api/once"
 	"github.com/ledgerkv/ledgerkv/internal/api/rights"
@@ -111,6 +112,7 @@ var verbs = [rpc.Verbs]struct {
 	rpc.VerbReadStream:   {service.OpReadStream, empty[rpc.ReadStreamArgs]},
 	rpc.VerbWaitStreams:  {service.OpWaitStreams, empty[rpc.WaitStreamsArgs]},
 	rpc.VerbStreams:      {service.OpListStreams, empty[rpc.StreamsArgs]},
+	rpc.VerbReportJobs:   {service.OpReportJobs, empty[rpc.ReportJobsArgs]},
 	rpc.VerbExport:       {service.OpExport, empty[rpc.ExportArgs]},
 
 	rpc.VerbRaiseRevision: {service.OpRaiseRevision, empty[rpc.RaiseRevisionArgs]},
@@ -189,6 +191,12 @@ func describe(r *service.Request, args rpc.Message) error {
 	case *rpc.StreamsArgs:
 		r.Stream, r.Level, r.AnyReplica = a.Prefix, &a.Level, a.AnyReplica
 		return a.Validate()
+	case *rpc.ReportJobsArgs:
+		r.Key = []byte(consumerkeys.OfStream(a.Stream) + a.Consumer + "/")
+		if a.Periodic {
+			r.Key = []byte(consumerkeys.OfPeriodic(a.Stream, a.Consumer))
+		}
+		return model.JobReport(*a).Validate()
 	case *rpc.AppendArgs:
 		r.Entries, r.EntryBytes = 1, len(a.Body)
 	case *rpc.AppendBatchArgs:
@@ -248,6 +256,8 @@ func (h handler) call(
 		return h.waitStreams(ctx, r, g, call, a)
 	case *rpc.StreamsArgs:
 		return listStreams(ctx, g.Store, a)
+	case *rpc.ReportJobsArgs:
+		return &rpc.Empty{}, g.Store.ReportJobs(ctx, model.JobReport(*a))
 	case *rpc.CompactArgs:
 		return &rpc.Empty{}, g.Store.Compact(ctx, kv.Revision(a.Revision))
 	case *rpc.RaiseRevisionArgs:

@@ -11,6 +11,8 @@ import (
 	"testing/synctest"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
 var (
@@ -40,6 +42,8 @@ func scrapeLeader(t *testing.T) scraped {
 		n, _ := newCluster(t, 3).leader("kv")
 		_, err := n.host.Store("kv").Put(t.Context(), b("@consumers/s@c/offset"), b(`{"offset":0}`))
 		require.NoError(t, err)
+		require.NoError(t, n.host.Store("kv").ReportJobs(t.Context(),
+			model.JobReport{Stream: "s", Consumer: "c", Runs: []model.JobRun{{Outcome: "ok", Jobs: 1}}}))
 		_, _, text := fetch(t, n, "/metrics")
 		for _, line := range regexp.MustCompile(`(?m)^(\w+)(.*)$`).FindAllStringSubmatch(text, -1) {
 			labels := map[string]string{}

@@ -11,6 +11,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/stretchr/testify/require"
+
+	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
 var update = flag.Bool("update", false, "rewrite the generated part of docs/reference/metrics.md")
@@ -28,6 +30,8 @@ func TestMetricsReferenceIsCurrent(t *testing.T) {
 		n, _ := newCluster(t, 3).leader("kv")
 		_, putErr := n.host.Store("kv").Put(t.Context(), b("@consumers/s@c/offset"), b(`{"offset":0}`))
 		require.NoError(t, putErr)
+		require.NoError(t, n.host.Store("kv").ReportJobs(t.Context(),
+			model.JobReport{Stream: "s", Consumer: "c", Runs: []model.JobRun{{Outcome: "ok", Jobs: 1}}}))
 		_, _, scrape := fetch(t, n, "/metrics")
 		// Each match is a name, its help, its type and its first series.
 		metrics := regexp.MustCompile(`(?m)^# HELP (ledgerkv_\w+) (.*)\n# TYPE \w+ (\w+)\n(.*)`).FindAllStringSubmatch(scrape, -1)

@@ -16,6 +16,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/api/txscope"
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 	"github.com/ledgerkv/ledgerkv/kv/model"
+	"github.com/ledgerkv/ledgerkv/kv/stream/internal/tally"
 	"github.com/ledgerkv/ledgerkv/kv/txn"
 )
 
@@ -118,6 +119,7 @@ func (in *instance) commit(ctx context.Context, generation uint64, batch []Messa
 		})
 	}
 	attempts := 0
+	began := time.Now()
 	err = in.transact(in.finishing, func(tx *txn.Tx, r *record) (err error) {
 		if err := ctx.Err(); err != nil {
 			return err // A conflict after a stop does not call the handler again.
@@ -142,9 +144,25 @@ func (in *instance) commit(ctx context.Context, generation uint64, batch []Messa
 		return err
 	})
 	if err != nil && early > 0 {
-		return early, nil // The remaining message begins the next batch.
+		handled, err = early, nil // The remaining message begins the next batch.
+	}
+	if handled > 0 {
+		in.count(batch[:min(handled, len(batch))], began, err)
 	}
 	return handled, err
+}
+
+// count adds the messages of a transaction that has ended with err to the metrics.
+func (in *instance) count(batch []Message, began time.Time, err error) {
+	outcome := tally.Interrupted
+	_, fromHandler := errors.AsType[*handlerError](err)
+	switch {
+	case err == nil:
+		outcome = tally.OK
+	case fromHandler && len(batch) == 1: // A larger batch is repeated in parts, to find the message that fails.
+		outcome = tally.Failed
+	}
+	in.tally.Add(outcome, len(batch), batch[len(batch)/2].Time, began)
 }
 
 // handleEach is a handler that calls handle for one message after the other. It stops before a

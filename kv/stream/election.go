@@ -20,6 +20,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/base/outcome"
 	"github.com/ledgerkv/ledgerkv/kv/coord"
 	"github.com/ledgerkv/ledgerkv/kv/model"
+	"github.com/ledgerkv/ledgerkv/kv/stream/internal/tally"
 )
 
 // stopGrace is how long a canceled handler and the last commit may delay the next instance.
@@ -41,6 +42,7 @@ type candidate struct {
 	handle handler
 
 	lease *sharedLease
+	tally *tally.Tally
 	// marker is the value of the consumer's marker key while this candidate is active.
 	marker []byte
 	// slowest is the longest time that an attempt of the handler has taken to commit.
@@ -50,6 +52,8 @@ type candidate struct {
 // campaign takes turns as the active instance until ctx ends or an error is permanent.
 func (c *candidate) campaign(ctx context.Context) error {
 	c.marker = []byte(rand.Text())
+	c.tally = tally.New(ctx, c.db, model.JobReport{Stream: c.id.stream, Consumer: c.id.name})
+	defer c.tally.Close()
 	c.lease = shareLease(ctx, c.db, c.opts.TTL, 0)
 	defer c.lease.release(ctx)
 	for attempt := 0; ; attempt++ {

@@ -16,6 +16,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/base/clock"
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 	"github.com/ledgerkv/ledgerkv/kv/model"
+	"github.com/ledgerkv/ledgerkv/kv/stream/internal/tally"
 	"github.com/ledgerkv/ledgerkv/kv/txn"
 )
 
@@ -84,6 +85,8 @@ func (s *Typed[T]) Periodic(
 	}
 	p := &periodic{db: db, prefix: consumerkeys.OfPeriodic(s.name, name), schedule: schedule, log: log}
 	p.enqueue = func(tx *txn.Tx, tick time.Time) { s.Append(tx, value(tick), opts...) }
+	p.tally = tally.New(ctx, db, model.JobReport{Stream: s.name, Consumer: name, Periodic: true})
+	defer p.tally.Close()
 	if embedded, ok := db.(closingDB); ok {
 		err = embedded.WhileOpen(ctx, p.runWhileStoreLasts)
 	} else {
@@ -105,7 +108,10 @@ type periodic struct {
 	schedule Schedule
 	enqueue  func(tx *txn.Tx, tick time.Time)
 	log      *slog.Logger
+	tally    *tally.Tally
 
+	// tried is the tick that the last attempt of update has tried to append, or zero.
+	tried time.Time
 	// began is the local time of the call, and awaited is the tick for which it last slept.
 	began, awaited time.Time
 	// The store's clock had reached stamp at the local time readAt. stamp is zero if it could not be read.
@@ -123,7 +129,9 @@ func (p *periodic) run(ctx context.Context) error {
 	p.began = time.Now()
 	var pause time.Duration
 	for {
+		began := time.Now()
 		last, now, err := p.advance(ctx)
+		p.count(ctx, began, err)
 		if errors.Is(err, errClockUnknown) {
 			err = p.learnClock(ctx, last)
 			if err == nil {
@@ -157,6 +165,20 @@ func (p *periodic) run(ctx context.Context) error {
 	}
 }
 
+// count adds the tick of an advance that has ended with err to the metrics, if it had one.
+func (p *periodic) count(ctx context.Context, began time.Time, err error) {
+	switch {
+	case p.tried.IsZero():
+	case err == nil:
+		p.tally.Add(tally.OK, 1, p.tried, began)
+	case ctx.Err() != nil, errors.Is(err, once.ErrUncertain):
+		p.tally.Add(tally.Interrupted, 1, p.tried, began)
+	default:
+		p.tally.Add(tally.Failed, 1, p.tried, began)
+	}
+	p.tried = time.Time{}
+}
+
 // advance appends the latest tick that is due, if any. It returns the stored tick, and the time up to
 // which no other is due.
 func (p *periodic) advance(ctx context.Context) (last, now time.Time, err error) {
@@ -186,6 +208,7 @@ func (p *periodic) update(ctx context.Context, withPlan bool) (last, now time.Ti
 	key := []byte(p.prefix + consumerkeys.TickName)
 	planKey := []byte(p.prefix + consumerkeys.PlanName)
 	err = txn.Update(ctx, p.db, func(tx *txn.Tx) error {
+		p.tried = time.Time{}
 		var stored model.Item
 		if withPlan {
 			tx.Prefetch(key, planKey)
@@ -229,6 +252,7 @@ func (p *periodic) update(ctx context.Context, withPlan bool) (last, now time.Ti
 		if tick.IsZero() {
 			return nil
 		}
+		p.tried = tick
 		p.enqueue(tx, tick)
 		if err := tx.Err(); err != nil {
 			return fmt.Errorf("%w: %w", errBadJob, err)

@@ -36,7 +36,7 @@ func types() []Message {
 		&LocksResult{}, &Lock{}, &Waiter{}, &HoldersArgs{}, &HoldersResult{}, &Place{}, &DrainArgs{},
 		&RevisionAtArgs{}, &RevisionAtResult{}, &NewGroup{}, &GroupInfo{}, &ClusterInfo{}, &DropGroupArgs{},
 		&WaitStreamsArgs{}, &WaitStreamsResult{},
-		&RecoverGroupArgs{}, &RestoreGroupArgs{}, &RestorePart{},
+		&RecoverGroupArgs{}, &RestoreGroupArgs{}, &RestorePart{}, &ReportJobsArgs{}, &jobRun{},
 	}
 }
 
@@ -169,7 +169,7 @@ func byReflection(t *testing.T, m Message) []byte {
 func asDeclared(m Message) bool {
 	switch m.(type) {
 	case *GetArgs, *GetResult, *DeleteArgs, *RangeArgs, *RangeResult, *rangeOptions, *compare, *op, *txn,
-		*TxnArgs, *opResult, *TxnResult, *SwapResult, *WaitStreamsArgs, *WaitStreamsResult,
+		*TxnArgs, *opResult, *TxnResult, *SwapResult, *WaitStreamsArgs, *WaitStreamsResult, *ReportJobsArgs, *jobRun,
 		*ReadStreamArgs, *StreamPage, *StreamsArgs, *StreamList, *LocksResult, *Lock, *Waiter, *HoldersResult:
 		return false
 	}

@@ -71,6 +71,9 @@ const (
 	VerbRestoreGroup Verb = 43
 	VerbReplaceGroup Verb = 44
 	VerbCheckRestore Verb = 45
+
+	// VerbReportJobs: ReportJobsArgs → Empty.
+	VerbReportJobs Verb = 46
 )
 
 var verbNames = [...]string{
@@ -79,7 +82,7 @@ var verbNames = [...]string{
 	"revoke", "leases", "append batch", "access", "change access", "check members", "trim", "read stream",
 	"streams", "raise revision", "export", "usage", "busiest", "locks", "holders", "drain", "revision at",
 	"cluster", "create group", "drop group", "change cluster", "recover group", "wait streams",
-	"restore group", "replace group", "check restore",
+	"restore group", "replace group", "check restore", "report jobs",
 }
 
 // Verbs is one more than the highest verb, Codes one more than the highest code: the sizes of
@@ -103,7 +106,8 @@ func (v Verb) Writes() bool {
 	switch v {
 	case VerbPut, VerbDelete, VerbTxn, VerbCompact, VerbSwap, VerbAppend, VerbTransfer, VerbChange, VerbFormat,
 		VerbGrant, VerbRenew, VerbRevoke, VerbAppendBatch, VerbChangeAccess, VerbTrim, VerbRaiseRevision, VerbDrain,
-		VerbCreateGroup, VerbDropGroup, VerbChangeCluster, VerbRecoverGroup, VerbRestoreGroup, VerbReplaceGroup:
+		VerbCreateGroup, VerbDropGroup, VerbChangeCluster, VerbRecoverGroup, VerbRestoreGroup, VerbReplaceGroup,
+		VerbReportJobs:
 		return true
 	}
 	return false
@@ -112,7 +116,8 @@ func (v Verb) Writes() bool {
 // hasLists reports whether the arguments have lists that take much more memory once decoded.
 func (v Verb) hasLists() bool {
 	return v == VerbTxn || v == VerbChange || v == VerbCheckChange || v == VerbAppendBatch || v == VerbChangeAccess ||
-		v == VerbHolders || v == VerbCreateGroup || v == VerbChangeCluster || v == VerbWaitStreams
+		v == VerbHolders || v == VerbCreateGroup || v == VerbChangeCluster || v == VerbWaitStreams ||
+		v == VerbReportJobs
 }
 
 // Streams reports whether the answer to a request with this verb comes in parts.

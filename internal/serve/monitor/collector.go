@@ -43,6 +43,7 @@ func (m *Monitor) Collect(out chan<- prometheus.Metric) {
 		at.consumers = append(at.consumers, scan.await(ctx))
 		at.stores = append(at.stores, storeStats(&at.statuses[i].Group))
 	}
+	at.usage = m.replicas.usage()
 	at.collect(families)
 }
 
@@ -118,6 +119,8 @@ type scrape struct {
 	consumers []*ConsumerSummary
 	// stores are in the order of statuses, with nil for a group that is not a serving store.
 	stores []*kvmachine.Stats
+	// usage has the stores that are in use.
+	usage []*storeUsage
 	// disk is nil if the space is unknown.
 	disk *space
 	// etcd is set in a scrape of an etcd port.
@@ -145,7 +148,7 @@ func (at *scrape) addBuckets(h *histogram, bounds []time.Duration, labels ...str
 		buckets[bound.Seconds()] = count
 	}
 	count += h.buckets[len(bounds)].Load()
-	sum := time.Duration(h.nanos.Load()).Seconds()
+	sum := float64(h.seconds.Load()) + float64(h.nanos.Load())/float64(time.Second)
 	at.out <- prometheus.MustNewConstHistogram(at.family.desc, count, sum, buckets, validUTF8(labels)...)
 }
 

@@ -169,15 +169,32 @@ var bounds = [...]time.Duration{
 // histogram counts durations. Its buckets are not cumulative.
 type histogram struct {
 	buckets [len(bounds) + 1]atomic.Uint64
-	nanos   atomic.Uint64
+	// The sum is that of both. The waits of a large backlog would overflow nanos alone.
+	seconds, nanos atomic.Uint64
 }
 
 // observe counts d. bounds are the same in every call, and at most as many as the default ones.
-func (h *histogram) observe(bounds []time.Duration, d time.Duration) {
+func (h *histogram) observe(bounds []time.Duration, d time.Duration) { h.observeMany(bounds, d, 1) }
+
+// observeMany counts d n times.
+func (h *histogram) observeMany(bounds []time.Duration, d time.Duration, n uint64) {
 	i := 0
 	for i < len(bounds) && d > bounds[i] {
 		i++
 	}
-	h.buckets[i].Add(1)
-	h.nanos.Add(uint64(max(d, 0)))
+	h.buckets[i].Add(n)
+	if d > time.Minute {
+		h.seconds.Add(uint64(d/time.Second) * n)
+		d %= time.Second
+	}
+	h.nanos.Add(uint64(max(d, 0)) * n)
+}
+
+// merge adds the counts of a histogram with the same bounds.
+func (h *histogram) merge(from *histogram) {
+	for i := range h.buckets {
+		h.buckets[i].Add(from.buckets[i].Load())
+	}
+	h.seconds.Add(from.seconds.Load())
+	h.nanos.Add(from.nanos.Load())
 }

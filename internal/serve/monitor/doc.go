@@ -7,5 +7,8 @@
 // ledgerkv_problems all report the results of one table of checks. Package diagnosis turns those
 // results, and the state of the node's connections, into the list of problems.
 //
+// A Meter counts the requests, transactions and jobs of one store. It has memory and series only while the store is
+// in use, and only for a limited number of stores and consumers.
+//
 // The package registers nothing globally, and it must not import package kv.
 package monitor

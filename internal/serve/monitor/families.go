@@ -275,6 +275,26 @@ var families = []family{
 	metric("etcd_request_seconds", "verb",
 		"Latency of operations on the etcd port, excluding watches and waits for a lock or an election.",
 		etcdSeconds),
+
+	ofUsage("store_requests_total", "access outcome",
+		"Requests that this replica served, from any port or embedded. The access is read or write. The outcome is "+
+			"ok (also for a missing key), refused (invalid, denied or over a quota) or failed.", storeRequests),
+	ofUsage("store_request_seconds", "access",
+		"Latency of those requests, without watches and reads that wait for messages. Frequent embedded calls are "+
+			"sampled.", storeLatencies),
+	ofUsage("store_transactions_total", "outcome",
+		"Attempts to commit an Update, a Txn that writes, or a CompareAndSwap. The outcome is committed, conflict "+
+			"(a comparison did not hold, or an Update has to wait for its turn), uncertain or failed.",
+		storeTransactions),
+	ofUsage("jobs_total", "consumer outcome",
+		"Attempts at the jobs of workers, the messages of consumers, and the ticks of periodic jobs (periodic/NAME). "+
+			"The outcome is ok, failed, snoozed, or interrupted for an attempt that doesn't count against its job.",
+		jobCounts),
+	ofUsage("job_run_seconds", "consumer",
+		"Run time of those attempts. The messages of a consumer's batch share its time, including the commit.",
+		jobRunTimes),
+	ofUsage("job_wait_seconds", "consumer",
+		"Time from when a job was appended or became due to the start of an attempt.", jobWaits),
 }
 
 // ofStreams returns a family with a series for each store. The names of streams are not labels, because
@@ -407,7 +427,7 @@ func clientSeconds(at *scrape) {
 // etcdSeconds leaves out unused verbs other than range, as most nodes have no etcd port.
 func etcdSeconds(at *scrape) {
 	for verb := range verbs {
-		if h := &at.seconds[Etcd][verb]; h.nanos.Load() > 0 || verb == rpc.VerbRange {
+		if h := &at.seconds[Etcd][verb]; h.nanos.Load()+h.seconds.Load() > 0 || verb == rpc.VerbRange {
 			at.addHistogram(h, VerbName(verb))
 		}
 	}

@@ -43,6 +43,12 @@ type replica struct {
 	consumers sharedCall[ConsumerSummary]
 	// movingSince is since when the replica has failed its checks because it moves, or nil.
 	movingSince atomic.Pointer[time.Time]
+
+	// shared is the result of MeterOf.
+	shared *Meter
+	// account is nil while the store is idle, and meters are those that count in it. replicaSet.mu guards both.
+	account *account
+	meters  []*Meter
 }
 
 // replicaSet holds the node's replicas. Requests look them up without a lock.
@@ -51,6 +57,8 @@ type replicaSet struct {
 	// mu orders the changes. ordered is only appended to or replaced, so readers can keep it.
 	mu      sync.Mutex
 	ordered []*replica
+
+	accounts accounts
 }
 
 // all returns the replicas in the order in which they were added.
@@ -69,6 +77,7 @@ func (s *replicaSet) named(group string) *replica {
 
 // remove forgets a replica. mu is held.
 func (s *replicaSet) remove(r *replica) {
+	s.closeAccount(r)
 	s.byName.Delete(r.group.Load().Name)
 	s.ordered = slices.DeleteFunc(slices.Clone(s.ordered), func(x *replica) bool { return x == r })
 }
@@ -88,6 +97,7 @@ func (m *Monitor) SetGroup(g Group) {
 	}
 	if r == nil {
 		r = &replica{late: m.node.Load() != nil && !slices.ContainsFunc(s.ordered, (*replica).delaysStart)}
+		r.shared = m.NewMeter(g.ID)
 		s.ordered = append(s.ordered, r)
 	}
 	r.empty.Store(g.Group != nil && len(g.Group.Members().Configuration.Members) == 0)
@@ -117,12 +127,13 @@ func (m *Monitor) ResetGroups() {
 	before := s.ordered
 	s.ordered = nil
 	for _, g := range m.opts.Groups {
-		r := new(replica)
+		r := &replica{shared: m.NewMeter(g.ID)}
 		r.group.Store(&Group{ID: g.ID, Name: g.Name})
 		s.ordered = append(s.ordered, r)
 		s.byName.Store(g.Name, r)
 	}
 	for _, r := range before {
+		s.closeAccount(r)
 		if g := r.group.Load(); s.byName.CompareAndDelete(g.Name, r) {
 			m.groups.Delete(g.ID)
 		}

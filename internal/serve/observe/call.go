@@ -176,8 +176,8 @@ func addsData(ops []model.Op) bool {
 func (c *Call) Recording() bool { return c.Counters != nil || c.observer != nil }
 
 // End counts a request, and passes it to the audit log, the slow log and the tracer. It calls describe
-// only if one of these three wants the request.
-func (c *Call) End(code rpc.Code, describe func() *Report) {
+// only if one of these three wants the request. It returns the code that it has recorded.
+func (c *Call) End(code rpc.Code, describe func() *Report) rpc.Code {
 	code = c.outcome(code)
 	if c.Counters != nil {
 		c.Counters.Request(c.Port, c.Verb, code)
@@ -185,6 +185,7 @@ func (c *Call) End(code rpc.Code, describe func() *Report) {
 	if c.observer != nil && (c.endTrace != nil || c.effects != nil || c.slow()) {
 		c.report(code, describe())
 	}
+	return code
 }
 
 // outcome returns the code to record. The normal end of a long request is no error.

@@ -27,6 +27,7 @@ const (
 	OpReadStream
 	OpWaitStreams
 	OpListStreams
+	OpReportJobs
 	OpGrant
 	OpRenew
 	OpRevoke
@@ -114,6 +115,7 @@ var operations = [Ops]struct {
 	OpReadStream:    {rpc.VerbReadStream, access.Read, onStore | ofDB},
 	OpWaitStreams:   {rpc.VerbWaitStreams, access.Read, onStore | ofDB},
 	OpListStreams:   {rpc.VerbStreams, access.Read, onStore | ofDB},
+	OpReportJobs:    {rpc.VerbReportJobs, access.Write, onStore | ofDB},
 	OpGrant:         {rpc.VerbGrant, access.Lease, storeWrite | ofDB},
 	OpRenew:         {rpc.VerbRenew, access.Lease, storeWrite | ofDB},
 	OpRevoke:        {rpc.VerbRevoke, access.Lease, storeWrite | changesKeys | ofDB},

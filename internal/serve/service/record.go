@@ -66,14 +66,16 @@ func (c *writeContext) Value(key any) any {
 }
 
 // record records a request that has ended, and logs refusals and administrative changes.
-func (s *Service) record(r *Request, start time.Time, err error) {
+func (s *Service) record(r *Request, g Group, start time.Time, err error) {
 	m, label, code := s.opts.Monitor, operations[r.Op].label, errcode.Of(err)
 	s.noteActivity(r, err)
+	took := time.Since(start)
 	if !r.Op.has(streams) && !r.Waited {
-		m.Latency(r.Port, label, time.Since(start))
+		m.Latency(r.Port, label, took)
 	}
 	r.call.Waits = r.call.Waits || r.Waited
-	r.call.End(code, func() *observe.Report { return r.report(code, err) })
+	recorded := r.call.End(code, func() *observe.Report { return r.report(code, err) })
+	s.meter(r, g, recorded, took)
 	switch {
 	case code == rpc.CodeDenied:
 		if r.user == nil {
@@ -87,6 +89,19 @@ func (s *Service) record(r *Request, start time.Time, err error) {
 	case r.Op.has(audited) && code == rpc.CodeUncertain:
 		s.audit(r, "unknown")
 	}
+}
+
+// meter counts a request for its store.
+func (s *Service) meter(r *Request, g Group, code rpc.Code, took time.Duration) {
+	redirected := r.Port == monitor.Client && code == rpc.CodeNotLeader // The next node counts it.
+	if g.Store == nil || !r.Op.has(onStore) || r.Op == OpReportJobs || redirected {
+		return
+	}
+	access := monitor.Reads
+	if r.Writes() {
+		access = monitor.Writes
+	}
+	s.opts.Monitor.MeterOf(g.Name).Request(access, code, took, r.Op.has(streams) || r.call.Waits)
 }
 
 // loggedDenial returns the message of a denial for the log. The client gets it with whole keys.

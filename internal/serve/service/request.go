@@ -43,7 +43,7 @@ type Request struct {
 	// PredatesCompactTables is set if the client is of a release that takes a compact table for plain keys.
 	PredatesCompactTables bool
 
-	// Key and Value are those of a get, put, delete or swap.
+	// Key and Value are those of a get, put, delete or swap. For OpReportJobs, Key is the consumer's prefix.
 	Key, Value []byte
 	// From and To bound the keys [From, To) of a range or a watch. A nil To means no upper bound.
 	From, To []byte
@@ -118,7 +118,7 @@ func (r *Request) Needs() []rights.Need {
 		return nil
 	case r.Txn != nil:
 		r.needs = r.Txn.AppendNeeds(nil)
-	case op == OpGet, op == OpDelete:
+	case op == OpGet, op == OpDelete, op == OpReportJobs:
 		r.needs = append(r.needs, rights.OnKey(right, r.Key))
 	case op == OpPut:
 		r.needs = append(r.needs, rights.ToPut(r.Key, r.Value, r.Lease))

@@ -127,7 +127,7 @@ func Do[T any](ctx context.Context, s *Service, r *Request, call func(context.Co
 			g = s.groupOf(r)
 		}
 	}
-	s.record(r, start, err)
+	s.record(r, g, start, err)
 	if err != nil {
 		return none, err
 	}
@@ -191,7 +191,8 @@ func (s *Service) attempt(ctx context.Context, r *Request, g Group, call func(co
 	if err := s.checkLeases(ctx, r, g); err != nil {
 		return err
 	}
-	if !r.charged && !r.Who.Embedded { // after the rights check, so that a denied caller consumes no rate
+	exempt := r.Who.Embedded || r.Op == OpReportJobs // Metrics must not use up the rate of a program's own requests.
+	if !r.charged && !exempt {                       // after the rights check, so that a denied caller consumes no rate
 		if err := s.throttle(r, g); err != nil {
 			return err
 		}

@@ -141,6 +141,7 @@ func (e *executor) prepare(ctx context.Context, seen model.Revision, list claimL
 			a.outcome = outcome{Claim: c.Number, Result: policy.Failed, Error: lostCopyText}
 		}
 		if a.Message != nil {
+			a.due = time.UnixMicro(max(c.Due, a.Message.Time.UnixMicro()))
 			removeDelay(a.Message)
 		}
 		attempts[i] = a
