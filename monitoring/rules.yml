@@ -294,6 +294,16 @@ groups:
           summary: "Delayed messages suspend the retention of a stream in {{ $labels.group }}, as {{ $labels.instance }} sees it."
           runbook_url: https://github.com/ledgerkv/ledgerkv/blob/main/docs/operations/troubleshooting.md#alerts
 
+      # Retries absorb a few failures: three, and one for each ten jobs that succeed.
+      - alert: LedgerKVJobsFail
+        expr: increase(ledgerkv_jobs_total{outcome="failed"}[15m])
+          > ignoring (outcome) 3 + increase(ledgerkv_jobs_total{outcome="ok"}[15m]) / 10
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Jobs of {{ $labels.consumer }} in {{ $labels.group }} keep failing, as {{ $labels.instance }} sees it."
+          runbook_url: https://github.com/ledgerkv/ledgerkv/blob/main/docs/operations/troubleshooting.md#alerts
+
       - alert: LedgerKVDeadLetters
         expr: ledgerkv_stream_consumer_messages{state="dead"} > 0
         for: 5m

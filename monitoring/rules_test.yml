@@ -410,6 +410,22 @@ tests:
         eval_time: 15m
         exp_samples: [{labels: '{instance="bad"}', value: 1}]
 
+  - name: LedgerKVJobsFail
+    interval: 1m
+    input_series:
+      - {series: 'ledgerkv_jobs_total{instance="bad", group="kv", consumer="all", outcome="failed"}', values: '1+1x20'}
+      - {series: 'ledgerkv_jobs_total{instance="bad", group="kv", consumer="all", outcome="ok"}', values: '0x20'}
+      - {series: 'ledgerkv_jobs_total{instance="bad", group="kv", consumer="many", outcome="failed"}', values: '0+20x20'}
+      - {series: 'ledgerkv_jobs_total{instance="bad", group="kv", consumer="many", outcome="ok"}', values: '0+100x20'}
+      - {series: 'ledgerkv_jobs_total{instance="good", group="kv", consumer="few", outcome="failed"}', values: '0+5x20'}
+      - {series: 'ledgerkv_jobs_total{instance="good", group="kv", consumer="few", outcome="ok"}', values: '0+100x20'}
+      - {series: 'ledgerkv_jobs_total{instance="good", group="kv", consumer="once", outcome="failed"}', values: '0x5 2x15'}
+      - {series: 'ledgerkv_jobs_total{instance="good", group="kv", consumer="once", outcome="ok"}', values: '0x20'}
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="LedgerKVJobsFail", alertstate="firing"})
+        eval_time: 15m
+        exp_samples: [{labels: '{instance="bad"}', value: 2}]
+
   - name: LedgerKVDeadLetters
     interval: 1m
     input_series:
