@@ -19,6 +19,9 @@ type WatchOptions struct {
 	Revision model.Revision
 	// Previous makes the watch fill in Event.Previous.
 	Previous bool
+	// FailIfBehind makes a watch on an embedded store fail with kv.ErrBehind if the local replica stops keeping up,
+	// as on a node that is cut off. By default the watch waits. A remote watch continues at another node instead.
+	FailIfBehind bool
 }
 
 // Batch holds changes to a table's rows. The changes of one revision are never split across
@@ -74,6 +77,7 @@ type watchedBatch struct {
 func (t *core) watch(ctx context.Context, db model.DB, opts WatchOptions) iter.Seq2[watchedBatch, error] {
 	changes := db.Watch(ctx, model.WatchOptions{
 		Prefix: []byte(t.rows), Initial: opts.Initial, Revision: opts.Revision, Previous: opts.Previous,
+		FailIfBehind: opts.FailIfBehind,
 	})
 	return func(yield func(watchedBatch, error) bool) {
 		initial := opts.Initial

@@ -8,6 +8,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/harness/behind"
 	"github.com/ledgerkv/ledgerkv/kv"
+	"github.com/ledgerkv/ledgerkv/kv/table"
 )
 
 // inBackground returns a channel that receives the result of wait.
@@ -26,6 +27,25 @@ func requireBehind(t *testing.T, f behind.Fault, ended <-chan error, what string
 	} else {
 		require.ErrorContains(t, err, "this replica is behind", what)
 	}
+}
+
+func TestATablesWatchFailsIfBehindOnRequest(t *testing.T) {
+	behind.Each(t, func(t *testing.T, c *behind.Cluster, f behind.Fault) {
+		rows := table.New[int, string]("rows")
+		failing := inBackground(func() error {
+			for _, err := range rows.Watch(t.Context(), c.Store(0), table.WatchOptions{FailIfBehind: true}) {
+				return err
+			}
+			return nil
+		})
+		time.Sleep(5 * time.Second)
+		require.Empty(t, failing)
+		f.Begin(c)
+		c.Write("first")
+		c.Write("missed")
+		time.Sleep(5 * time.Second)
+		requireBehind(t, f, failing, "the watch")
+	})
 }
 
 // A watch that asks for it fails. Others wait, and get every change when the replica has caught up.
