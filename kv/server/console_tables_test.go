@@ -2,7 +2,10 @@ package server_test
 
 import (
 	"fmt"
+	"html"
 	"net/http"
+	"regexp"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -53,6 +56,39 @@ func TestEveryTableAndRowIsReachable(t *testing.T) {
 	require.NotContains(t, s.get(http.StatusBadRequest, "/console/table?name=users&q=<i>"), "<i>")
 }
 
+func TestTableRowsAreFilteredAndCounted(t *testing.T) {
+	s := newSite(t)
+	keys := s.addTable("users", 130)
+	const users = "/console/table?name=users"
+	require.Equal(t, keys[:120], s.all(users+"&where=Tag=<i>0", "key"))
+	require.Equal(t, keys[120:], s.all(users+`&where=Tag="<i>1"+Tag=<i>1`, "key"))
+	require.Empty(t, s.all(users+`&where=Tag="a+b"`, "key"))
+	require.Contains(t, s.get(http.StatusOK, users+"&count=true"), "<b>130 rows</b>")
+	page := s.get(http.StatusOK, users+"&count=true&where=Tag=<i>1")
+	require.Contains(t, page, "<b>10 rows</b>")
+	require.NotContains(t, page, "<i>")
+	page = s.get(http.StatusBadRequest, users+"&where=<i>=1")
+	require.Contains(t, page, "has no field")
+	require.NotContains(t, page, "<i>")
+
+	// A page stops after its share of bytes, and the next one continues its count.
+	large := []byte(`{"Tag":"x","Text":"` + strings.Repeat("x", 300<<10) + `"}`)
+	for _, key := range numbered("large/row/%02d", 40) {
+		s.apply(model.Put([]byte(key), large))
+	}
+	s.apply(model.Put([]byte("large/row/damaged"), []byte{0xc1}))
+	page = s.get(http.StatusOK, "/console/table?name=large&count=true&where=Tag=x")
+	require.Contains(t, page, "<b>At least 28 rows</b>")
+	next := regexp.MustCompile(`rel="next" href="([^"]+)"`).FindStringSubmatch(page)[1]
+	page = s.get(http.StatusOK, html.UnescapeString(next))
+	require.Contains(t, page, "<b>40 rows</b>")
+	require.Contains(t, page, "can't be decoded: 1.")
+	page = s.get(http.StatusOK, "/console/table?name=large&where=<i>=x")
+	require.Contains(t, page, "none of the rows that were read has the field")
+	require.Contains(t, page, "The later rows have not been searched yet")
+	require.NotContains(t, page, "<i>")
+}
+
 func TestTablePagesObeyRights(t *testing.T) {
 	s := newSite(t)
 	keys := map[string][]string{}
@@ -69,5 +105,6 @@ func TestTablePagesObeyRights(t *testing.T) {
 	require.Equal(t, keys["one"][1:2], s.all("/console/table?name=one&q=1", "key"))
 	for _, query := range []string{"secret", "entries", "entries&index=tag", "one", "one&q=2", "one&index=tag"} {
 		s.get(http.StatusForbidden, "/console/table?name="+query)
+		s.get(http.StatusForbidden, "/console/table?count=true&where=Tag=x&name="+query)
 	}
 }

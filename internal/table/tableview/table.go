@@ -37,8 +37,9 @@ type Table struct {
 	// Indexes are sorted by name and version.
 	Indexes []Index
 
-	r   *Reader
-	key tablekey.Type
+	r      *Reader
+	key    tablekey.Type
+	fields recordedFields
 	// rowsOnly is set if the user may not read the catalog. As in package table, deadlines are then ignored.
 	rowsOnly bool
 }
@@ -156,6 +157,7 @@ func (t *Table) readCatalog(data []byte) {
 	t.KeyType = c.Encoding.Key
 	t.Codec = c.Encoding.Codec
 	t.Recorded = t.Codec != ""
+	t.fields = fieldsOf(c)
 	for id, record := range c.Indexes {
 		x := Index{State: string(record.State), Definition: record.Definition}
 		x.Name, x.Version = splitVersion(id)

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"flag"
 	"fmt"
 	"io"
@@ -152,6 +153,8 @@ type rowQuery struct {
 	query    tableview.Query
 	from, to string
 	limit    uint64
+	where    conditions
+	count    bool
 }
 
 func tableRowsVerb() cli.Verb {
@@ -164,6 +167,10 @@ the index value, which then comes first on each line.
 
 ` + fieldsHelp + `
 
+--where keeps the rows in which a field has a value. It reads all selected rows, so narrow them by
+key or index in a large table. Name a field as the JSON does, and a nested one as address.city. In a
+list, any element may match. A value in double quotes is a Go string, and matches only strings.
+
 A row that is not decoded is printed as a quoted Go string. That is normal for a custom codec. A
 damaged row is also reported, and the command fails after it has printed the other rows.
 --timeout applies to each request.`,
@@ -172,6 +179,7 @@ damaged row is also reported, and the command fails after it has printed the oth
 			{"@ table rows users --index email ann@example.com", "look up rows by an index"},
 			{"@ table rows orders acme", "print the rows whose key has the first field acme"},
 			{"@ table rows items --index price --from 5 --to 9.5 -o json", "print a range of an index"},
+			{"@ table rows items --where Name=pen --count", "count the rows whose field Name is pen"},
 		},
 		Exits: map[int]string{cli.ExitNotFound: "the table or the index does not exist"},
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
@@ -188,7 +196,12 @@ damaged row is also reported, and the command fails after it has printed the oth
 			flags.BoolVar(&q.query.Reverse, "reverse", false, "print in descending order")
 			flags.BoolVar(&q.query.Pending, "pending", false,
 				"print, by key, the rows that --index lacks because a program without the index wrote them")
+			flags.Var(&q.where, "where", "keep the rows that meet this `FIELD=VALUE`; repeat it to require several")
+			flags.BoolVar(&q.count, "count", false, "print only the number of rows")
 			return func(ctx context.Context, call *cli.Call) error {
+				if q.count && q.limit > 0 {
+					return cli.Exit(cli.ExitMisuse, errors.New("expected either --count or --limit, found both"))
+				}
 				q.query.Equal = call.Args[1:]
 				q.query.From = tableview.SplitWords(q.from)
 				q.query.To = tableview.SplitWords(q.to)
@@ -203,6 +216,10 @@ damaged row is also reported, and the command fails after it has printed the oth
 
 // print writes each row as it arrives, so that its memory does not depend on the size of the table.
 func (q *rowQuery) print(ctx context.Context, call *cli.Call, t *tableview.Table, activity *output.Activity) error {
+	filter, err := t.Filter(q.where, msgpackscan.MaxJSONBytes)
+	if err != nil {
+		return err
+	}
 	s, err := t.Select(ctx, q.query)
 	if err != nil {
 		return err
@@ -210,6 +227,10 @@ func (q *rowQuery) print(ctx context.Context, call *cli.Call, t *tableview.Table
 	if s.Pending.N > 0 {
 		warnOfTable(call.Err, t.Name, fmt.Sprintf("index %s lacks %v rows, which may match too; --pending lists them",
 			s.Index.Name, &s.Pending))
+	}
+	search := rowSearch{table: t, selection: s, filter: filter, activity: activity, warnings: call.Err}
+	if q.count {
+		return search.printCount(ctx, call.Out, q.out)
 	}
 	w := bufio.NewWriter(call.Out)
 	defer w.Flush() // The rows before an error are printed too.
@@ -219,7 +240,7 @@ func (q *rowQuery) print(ctx context.Context, call *cli.Call, t *tableview.Table
 	var printed, damaged uint64
 	var last tableview.Row
 	var next string
-	for row, err := range s.Rows(ctx) {
+	for row, err := range search.matches(ctx) {
 		if err != nil {
 			return err
 		}
@@ -236,7 +257,6 @@ func (q *rowQuery) print(ctx context.Context, call *cli.Call, t *tableview.Table
 			return err
 		}
 		printed++
-		activity.Set(fmt.Sprintf("read %d rows", printed))
 		last = row
 	}
 	switch {
@@ -254,7 +274,7 @@ func (q *rowQuery) print(ctx context.Context, call *cli.Call, t *tableview.Table
 	if damaged > 0 {
 		return fmt.Errorf("%d of the %d rows could not be decoded", damaged, printed)
 	}
-	return nil
+	return search.doubt()
 }
 
 func (q *rowQuery) printLine(w io.Writer, r rowJSON, first, byValue bool) error {

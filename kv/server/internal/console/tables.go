@@ -120,6 +120,7 @@ func (l *tableList) add(ctx context.Context, r *tableview.Reader, name string) e
 // tablePage is a table's indexes, and a page of the rows that a query selects.
 type tablePage struct {
 	*tableview.Table
+	rowSearch
 	Selection *tableview.Selection
 	// Typed and Declared are the query as the form shows it.
 	Typed    string
@@ -144,10 +145,12 @@ func (v *visit) table() (any, error) {
 	name := v.query.Get("name")
 	q := tableview.Query{Index: v.query.Get("index"), Equal: tableview.SplitWords(v.query.Get("q")),
 		After: v.query.Get("after"), Pending: v.query.Has("pending")}
+	q.Expired = true // The page hides them itself, so that they count as its work.
 	return readTables(v, []byte(name+"/"), func(
 		ctx context.Context, r *tableview.Reader, _ service.Spans, _ bool,
 	) (_ *tablePage, err error) {
 		p := &tablePage{Typed: v.query.Get("q"), Declared: tableview.Declared{KeyType: v.query.Get("key-type")}}
+		p.rowSearch = v.rowSearch()
 		if p.Table, err = r.Open(ctx, name, p.Declared); err != nil {
 			return nil, err
 		}
@@ -159,24 +162,6 @@ func (v *visit) table() (any, error) {
 		}
 		return p, p.readRows(ctx, v)
 	})
-}
-
-func (p *tablePage) readRows(ctx context.Context, v *visit) error {
-	var cursor string
-	size := 0
-	for row, err := range p.Selection.Rows(ctx) {
-		if err != nil {
-			return err
-		}
-		if len(p.Rows) == pageRows || size > readBytes {
-			p.Next = v.With("after", cursor)
-			break
-		}
-		p.Rows = append(p.Rows, p.describe(v, row))
-		size += len(row.Item.Value)
-		cursor = row.Cursor()
-	}
-	return nil
 }
 
 func (p *tablePage) describe(v *visit, row tableview.Row) tableRow {
