@@ -1,17 +1,20 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"flag"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"text/tabwriter"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/output"
+	clustercatalog "github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
 )
 
@@ -27,8 +30,9 @@ func backupListVerb() cli.Verb {
 		Short: "show the times and revisions that a backup archive covers",
 		Long: `Prints the time ranges that the archive covers for each group, and the revisions that it covers
 for each store. Log entries between two ranges may be missing from the archive. The ranges
-are listed by timeline: each "backup restore" or "recover" starts a new timeline. The command needs
-neither a cluster nor a decryption key.`,
+are listed by timeline: each "backup restore" or "recover" starts a new timeline. Groups are sorted
+by name, and those of one name from oldest to newest. The command needs neither a cluster nor a
+decryption key.`,
 		Examples: [][2]string{{"@ backup list s3://backups/orders", "list an archive in S3"}},
 		Exits:    map[int]string{cli.ExitNotFound: exitNoBackup},
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
@@ -45,6 +49,7 @@ neither a cluster nor a decryption key.`,
 				if err != nil {
 					return explainArchive(call.Args[0], err)
 				}
+				sortGroups(catalog)
 				if out == output.JSON {
 					return output.WriteJSON(call.Out, catalog)
 				}
@@ -52,6 +57,30 @@ neither a cluster nor a decryption key.`,
 			}
 		},
 	}
+}
+
+// sortGroups orders each timeline's groups by name, and then by the end of their backups.
+func sortGroups(catalog *archive.Catalog) {
+	for _, s := range catalog.Series {
+		slices.Sort(s.Missing)
+		slices.SortStableFunc(s.Groups, func(a, b archive.GroupRanges) int {
+			untilA, untilB := a.Ranges[len(a.Ranges)-1].Until, b.Ranges[len(b.Ranges)-1].Until
+			return cmp.Or(cmp.Compare(a.Name, b.Name), untilA.Compare(untilB))
+		})
+	}
+}
+
+// describeStart returns the first time of a range to which a group can be restored.
+func describeStart(g archive.GroupRanges, r archive.Range) string {
+	from := r.From
+	// The log of a restored group begins before the group had its name.
+	if created := clustercatalog.CreatedAt(g.ID); g.Placement != nil && created.After(from) && !created.After(r.Until) {
+		from = created
+	}
+	if from.IsZero() {
+		return "the start"
+	}
+	return describeInstant(from, true)
 }
 
 func printCatalog(w io.Writer, catalog *archive.Catalog) error {
@@ -66,6 +95,9 @@ func printCatalog(w io.Writer, catalog *archive.Catalog) error {
 	}
 	for _, s := range catalog.Series {
 		fmt.Fprintf(t, "\ntimeline %d", s.Timeline)
+		if s.Timeline != 0 { // It is the time of the restore or recovery, in microseconds.
+			fmt.Fprintf(t, ", begun at %s", describeInstant(time.UnixMicro(int64(s.Timeline)), false))
+		}
 		if !s.Until.IsZero() {
 			fmt.Fprintf(t, ", last backup at %s", describeInstant(s.Until, false))
 		}
@@ -81,10 +113,7 @@ func printCatalog(w io.Writer, catalog *archive.Catalog) error {
 				g.Name += " (dropped)"
 			}
 			for _, r := range g.Ranges {
-				from, revisions, entries := "the start", "-", "-"
-				if !r.From.IsZero() {
-					from = describeInstant(r.From, true)
-				}
+				from, revisions, entries := describeStart(g, r), "-", "-"
 				if g.Kind == archive.Store {
 					revisions = fmt.Sprintf("%d-%d", r.FirstRevision, r.LastRevision)
 				}
