@@ -99,6 +99,8 @@ type RestoreOptions struct {
 	Lineage []string
 	// Rehearsal makes the new cluster an unrelated one, which has no effect on old members and their clients.
 	Rehearsal bool
+	// BackupTime is when the backup was taken. It only appears in the warning that follows [Options.Restore].
+	BackupTime time.Time
 }
 
 // Validate checks the options. It returns the problems that it finds as one error, or nil if it

@@ -27,6 +27,7 @@ type loadedBackup struct {
 	start  rebuild.Timeline
 	parent *identity.File
 	groups []loadedGroup
+	taken  time.Time
 }
 
 type loadedGroup struct {
@@ -190,6 +191,7 @@ func (j *joiner) loadBackup(ctx context.Context, backup *RestoreOptions) (*loade
 		return nil, err
 	}
 	b := &loadedBackup{parent: backup.parent(), start: newTimeline(n.opts.Clock, backup.TrustClock, backup.Begin)}
+	b.taken = backup.BackupTime
 	if err := b.checkCluster(j.founding.expected); err != nil {
 		return nil, err
 	}
@@ -294,7 +296,8 @@ func (j *joiner) beginRestored(ctx context.Context, b *loadedBackup, founders ra
 		n.catalog.demand()
 	}
 	n.catalog.announce()
-	n.opts.Logger.Warn("all nodes were empty, so the cluster was restored from its backup", "lineage", n.Lineage())
+	n.opts.Logger.Warn("all nodes were empty, so the cluster was restored from its backup",
+		"backup_time", b.taken, "lineage", n.Lineage())
 	return nil
 }
 

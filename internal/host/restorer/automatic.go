@@ -72,8 +72,11 @@ func (a *Automatic) Prepare(ctx context.Context, opts *node.Options) error {
 			return err
 		}
 		backup.Clock = stoppedClock(now.UnixNano())
-		_, err := node.Restore(ctx, backup)
-		return err
+		if _, err := node.Restore(ctx, backup); err != nil {
+			return err
+		}
+		a.Log.Warn("the node was empty, so the cluster was restored from its backup", "backup_time", backup.BackupTime)
+		return nil
 	})
 }
 
@@ -135,7 +138,21 @@ func (a *Automatic) restoreLatest(ctx context.Context, founder *node.Node, load 
 		postpone(founder, catalog, plan.groups, postpones, nodes)
 		plan.groups = slices.DeleteFunc(plan.groups, postpones)
 	}
-	return plan.write(ctx, load)
+	return plan.write(ctx, func(backup node.RestoreOptions) error {
+		backup.BackupTime = lastBackup(catalog.Series[len(catalog.Series)-1])
+		return load(backup)
+	})
+}
+
+// lastBackup returns the time of the newest backup of any group. Groups that lag behind it are reported as stale.
+func lastBackup(s *archive.Series) time.Time {
+	last := s.Until
+	for _, g := range s.Groups {
+		if until := g.Ranges[len(g.Ranges)-1].Until; until.After(last) {
+			last = until
+		}
+	}
+	return last.UTC()
 }
 
 // postpone hands a founder the list of the groups that were spread over a number of nodes.
