@@ -2,11 +2,15 @@ package table
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math"
 	"strconv"
+	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/once"
+	"github.com/ledgerkv/ledgerkv/internal/base/clock"
+	"github.com/ledgerkv/ledgerkv/internal/table/tablecatalog"
 	"github.com/ledgerkv/ledgerkv/internal/table/tablekey"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/kv/txn"
@@ -19,6 +23,9 @@ type integer interface {
 
 // NextID returns a key for a new row. It is at least 1, and greater than the table's keys and than the IDs that any
 // program got before the call. Concurrent calls get different IDs, and never conflict.
+//
+// An undo or a restore to an earlier point does not take IDs back: NextID repeats none that the store or its archive
+// has recorded. It waits while a replacement swaps the store, or up to 15 seconds if that is interrupted.
 //
 // NextID is one read and one write of its own, also when a transaction calls it. An ID that is not used leaves a gap.
 // NextID fails once the IDs exceed the range of K or of an int64.
@@ -34,8 +41,10 @@ func NextID[K integer, V any](ctx context.Context, db model.DB, t *Table[K, V]) 
 	return K(id), nil
 }
 
-// counterKey holds the last ID. It has no slash after the word, so it is no key of a table named like it.
-func (t *core) counterKey() []byte { return []byte(t.name + "/last-id") }
+func (t *core) counterKey() []byte { return tablecatalog.CounterKey(t.name) }
+
+// holdPause paces the attempts of NextID while its store is being replaced.
+var holdPause = clock.Backoff{First: 20 * time.Millisecond, Max: 500 * time.Millisecond}
 
 func (t *core) nextID(ctx context.Context, db model.DB) (int64, error) {
 	// Inside the write, a descending range would visit every row, and fail on a large table.
@@ -47,17 +56,42 @@ func (t *core) nextID(ctx context.Context, db model.DB) (int64, error) {
 	if err != nil {
 		return 0, err
 	}
+	// A replacement holds the counter, because its new store can't learn of IDs that are handed out after that.
+	draw := model.If(model.CreateRevision(tablecatalog.HoldKey(t.name)).Equals(0)).Then(model.Add(t.counterKey(), 1))
 	for {
 		// Like a commit of Update, the write is repeated until its outcome is known.
-		result, err := db.Txn(once.Request(ctx), model.Do(model.Add(t.counterKey(), 1)))
+		result, err := db.Txn(once.Request(ctx), draw)
 		if err != nil {
 			return 0, err
+		}
+		if !result.Succeeded {
+			if err := t.awaitRelease(ctx, db); err != nil {
+				return 0, err
+			}
+			continue
 		}
 		if id := result.Results[0].Sum; id > highest {
 			return id, nil
 		}
 		if err := maintain(ctx, db, func(tx *txn.Tx) error { return t.raiseCounter(tx, highest) }); err != nil {
 			return 0, err
+		}
+	}
+}
+
+// awaitRelease waits until the counter is no longer held. It only reads, because a restore counts each attempt to
+// draw an ID as a used one.
+func (t *core) awaitRelease(ctx context.Context, db model.DB) error {
+	for pause := holdPause.After(0); ; pause = holdPause.After(pause) {
+		if err := clock.Sleep(ctx, pause); err != nil {
+			return fmt.Errorf("the store is being replaced: %w", err)
+		}
+		_, err := db.Get(ctx, tablecatalog.HoldKey(t.name))
+		if errors.Is(err, model.ErrNotFound) {
+			return nil
+		}
+		if err != nil {
+			return err
 		}
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
+	"github.com/ledgerkv/ledgerkv/internal/table/tablecatalog"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
@@ -186,6 +187,9 @@ type Result struct {
 // returns to its past state. The table's catalog is merged with its past value rather than replaced
 // or deleted. If the prefix selects all rows of a table, its migration records are restored too.
 //
+// The counter of table.NextID never goes back. If it was deleted, it returns with the highest ID in the store's log
+// and in opts.Archive. Without the admin right for the log, that may be only its past value.
+//
 // After an error, the result counts the changes that are known to have been made. Call Prefix again
 // to finish the undo.
 //
@@ -217,7 +221,13 @@ func restore(ctx context.Context, c cluster, opts Options) (Result, error) {
 	w := writer{db: c, tables: p.tables, opts: &opts, result: p.result}
 	if opts.DryRun {
 		err = p.each(func(change *Change) error { return w.report(change) })
-	} else if err = w.apply(ctx, p); err != nil {
+		return w.result, err
+	}
+	err = w.apply(ctx, p)
+	if err == nil {
+		err = tablecatalog.RaiseCounters(ctx, c, p.counters.needed)
+	}
+	if err != nil {
 		done := w.result.Keys[Create] + w.result.Keys[Update] + w.result.Keys[Delete]
 		err = fmt.Errorf("undo: stopped after changing %d keys; repeat it to continue: %w", done, fault.Reason(err))
 	}

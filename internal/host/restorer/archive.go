@@ -80,8 +80,14 @@ func FromArchive(ctx context.Context, from *archive.Archive, opts Options) (Resu
 		return Result{}, err
 	}
 	plan.result.OldUsers = opts.OldUsers
-	if isEarlier := !opts.Time.IsZero() || opts.Revision != 0; isEarlier && !opts.OldUsers {
+	isEarlier := !opts.Time.IsZero() || opts.Revision != 0
+	if isEarlier && !opts.OldUsers {
 		if err := plan.takeLatestUsers(ctx, catalog); err != nil {
+			return Result{}, err
+		}
+	}
+	if isEarlier {
+		if err := plan.takeLaterIDs(ctx, catalog); err != nil {
 			return Result{}, err
 		}
 	}
@@ -118,7 +124,9 @@ type restorePlan struct {
 	stores []node.GroupID
 	// userCommands replace the users of a store.
 	userCommands map[node.GroupID][][]byte
-	result       Result
+	// ids has the counters of each store's tables.
+	ids    map[node.GroupID]map[string]int64
+	result Result
 	// trustClock lets entries be dated in the future.
 	trustClock bool
 }
@@ -267,6 +275,7 @@ func (p *restorePlan) begin(g node.HeldGroup, now, written time.Time) (node.Firs
 	}
 	first, err := RaiseRevision(now, written, 0, p.result.RevisionFloor)
 	first.Before = p.userCommands[g.ID]
+	first = then(first, counterCommands(p.ids[g.ID])...)
 	if p.opts.Rehearsal {
 		first = then(first, pauseStore())
 	}

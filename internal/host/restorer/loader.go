@@ -14,6 +14,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/base/fs"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
 	"github.com/ledgerkv/ledgerkv/internal/host/archiver"
+	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/node"
 )
 
@@ -37,6 +38,8 @@ type Loader struct {
 	// OnDisk is set if a store's engine keeps its keys on disk.
 	OnDisk bool
 	Log    *slog.Logger
+	// Store returns a handle for a store, or nil if this node has no way to reach it.
+	Store func(name string) model.DB
 	// Problem receives why a group is not being loaded, or nil.
 	Problem func(*string)
 	// Finished is signaled, without blocking, when a load has ended.

@@ -18,16 +18,22 @@ import (
 // no more writes. After any error but ErrUncertain, this call has not touched the present group, and never will.
 func (l *Loader) replace(
 	ctx context.Context, present node.GroupID, g node.NewGroup, source catalog.Source, trustClock bool,
-	begin node.BeginFunc,
+	begin node.BeginFunc, hold *counterHold,
 ) (node.GroupID, error) {
 	groups := catalog.LoaderOf(l.Node)
-	call := groups.Replace(present, trustClock, begin)
+	call := groups.Replace(present, trustClock, withCounters(begin, hold.ids))
 	defer call.End(ctx)
 	id, err := call.Stage(ctx, g, source)
 	if err != nil {
 		return 0, notReplaced(err)
 	}
-	for sent := false; ; {
+	sent := false
+	defer func() {
+		if !sent {
+			hold.release(ctx)
+		}
+	}()
+	for {
 		s := groups.State()
 		next := s.Created(id)
 		switch {
@@ -38,6 +44,9 @@ func (l *Loader) replace(
 		case next.Blocked() != nil:
 			err = refusal("group", nil, "%s can't load it: %s", next.Blocked().Node, next.Blocked().Reason)
 		case call.IsReady(s):
+			if err = hold.take(ctx); err != nil {
+				break
+			}
 			err = call.Swap(ctx)
 			sent = sent || err == nil || errors.Is(err, node.ErrUncertain)
 		default:

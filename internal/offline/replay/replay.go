@@ -73,9 +73,15 @@ func FromSource(
 	if snapshot.Close != nil {
 		defer snapshot.Close()
 	}
+	return open(ctx, snapshot.Base, snapshot.Chunks, sourceRecords(ctx, source, group, snapshot.Base))
+}
+
+// sourceRecords yields the records of a running store from base up to the group's Commit.
+func sourceRecords(
+	ctx context.Context, source archive.Source, group archive.GroupState, base raft.Base,
+) iter.Seq2[ledger.Record, error] {
 	const batchBytes = 1 << 20
-	base := snapshot.Base
-	return open(ctx, base, snapshot.Chunks, func(yield func(ledger.Record, error) bool) {
+	return func(yield func(ledger.Record, error) bool) {
 		tip := ledger.Tip{ID: base.ID, End: base.Position, Checksum: base.Checksum, Time: base.LogTime}
 		for tip.ID.Index < group.Commit {
 			var records []ledger.Record
@@ -96,7 +102,7 @@ func FromSource(
 				}
 			}
 		}
-	})
+	}
 }
 
 // Records yields the records after Base, and stops after an error. The caller passes them to Step in

@@ -1,0 +1,22 @@
+package kvmachine
+
+import (
+	"github.com/ledgerkv/ledgerkv/kv/model"
+	"github.com/ledgerkv/ledgerkv/node"
+)
+
+// AsTxn returns the transaction in an entry, or one with its single operation on keys. It returns nil for any other
+// command. The result refers to body.
+func AsTxn(body []byte) *model.Txn {
+	var c command
+	if c.decode(body, node.HighestFormat) != nil {
+		return nil
+	}
+	switch c.kind {
+	case commandTxn:
+		return &c.txn
+	case commandPut, commandDelete, commandDeleteRange:
+		return new(model.Do(c.op))
+	}
+	return nil
+}
