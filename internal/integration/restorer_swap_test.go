@@ -176,6 +176,12 @@ func TestThePresentStoreServesWhileItsReplacementLoads(t *testing.T) {
 		time.Sleep(time.Second)
 		whileLoading := time.Now()
 		c.awaitBackup()
+		backups, err := archive.New(c.bucket, archive.Options{}).Open(c.ctx)
+		require.NoError(t, err)
+		i := slices.IndexFunc(backups.Series[0].Groups, func(g archive.GroupRanges) bool { return g.Name == "acme" })
+		present := backups.Series[0].Groups[i]
+		hidden := catalog.LoaderOf(c.Host(0).Node()).State().Replacement(present.ID)
+		require.Less(t, present.LatestThrough, hidden.ID, "no backup may rule it out as a successor")
 
 		c.stallLoads(false)
 		require.NoError(t, <-result)
