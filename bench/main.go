@@ -5,8 +5,8 @@ package main
 import (
 	"os"
 
-	"github.com/ledgerkv/ledgerkv/bench/ours"
-	"github.com/ledgerkv/ledgerkv/bench/suite"
+	"github.com/ledgerkv/ledgerkv/internal/bench/ours"
+	"github.com/ledgerkv/ledgerkv/internal/bench/suite"
 )
 
 func main() { os.Exit(suite.Main(ours.Systems(), os.Args[1:])) }

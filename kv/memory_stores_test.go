@@ -99,7 +99,7 @@ func profileAllAllocations(t *testing.T) {
 
 func TestStoresWithStuckWatchesShareTheMemoryForChanges(t *testing.T) {
 	profileAllAllocations(t)
-	const windows = "kv/watch.(*window).add"
+	const windows = "internal/store/watch.(*window).add"
 	before := heapFrom(windows)
 	stores := openStores(t, 8, 128<<20)
 	quiet := pauseWatch(t, stores[0])

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/ledgerkv/ledgerkv/raft/quorum"
+	"github.com/ledgerkv/ledgerkv/raft/internal/quorum"
 )
 
 // A configuration takes effect when it is appended. If no majority of its voters can store it, the

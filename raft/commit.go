@@ -1,6 +1,6 @@
 package raft
 
-import "github.com/ledgerkv/ledgerkv/raft/quorum"
+import "github.com/ledgerkv/ledgerkv/raft/internal/quorum"
 
 // quorumValue is the largest value that a quorum has reached. self is this node's value, if it
 // votes.

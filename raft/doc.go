@@ -19,6 +19,6 @@
 // docs/internals/safety.md by number, as in "Law 7".
 //
 // The package also defines the project's basic types, such as [Index], [Term], [EntryID], [Entry],
-// [Configuration] and [Base]. Package raft/rafttest runs several cores on one goroutine, driven by
+// [Configuration] and [Base]. The test kit rafttest runs several cores on one goroutine, driven by
 // text scripts or random schedules.
 package raft

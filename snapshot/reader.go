@@ -115,8 +115,8 @@ func (r *Reader) read(number uint32, buf []byte) (Chunk, []byte, error) {
 }
 
 // SkipDigest makes Next faster: Next then verifies each chunk's checksum, but not the snapshot's
-// digest. Use SkipDigest only if you verify your own hash of all chunks, as the Reader of package
-// statemachine/image does. SkipDigest has no effect once Next has returned a chunk.
+// digest. Use SkipDigest only if you verify your own hash of all chunks, as the engines
+// do. SkipDigest has no effect once Next has returned a chunk.
 func (r *Reader) SkipDigest() {
 	if r.next == 0 {
 		r.skipDigest = true

@@ -80,8 +80,8 @@ type Engine interface {
 	// Flush makes all batches that were committed before the call durable. It does nothing in an
 	// in-memory engine.
 	Flush() error
-	// Image returns a consistent snapshot as of the last committed batch, in the encoding of
-	// package statemachine/image. Call Image on the goroutine that writes to the engine. Another
+	// Image returns a consistent snapshot as of the last committed batch, in the encoding that
+	// all engines share. Call Image on the goroutine that writes to the engine. Another
 	// goroutine can read the snapshot while writes continue.
 	Image() (Image, error)
 	// Restore loads a snapshot into an empty engine, and fails if the engine is not empty. It

@@ -139,8 +139,8 @@ type Image interface {
 	Close() error
 }
 
-// ImageChunkBytes is the target size of a snapshot's chunks. A chunk can be larger: package
-// statemachine/image, for example, does not split a value across chunks.
+// ImageChunkBytes is the target size of a snapshot's chunks. A chunk can be larger: the engines,
+// for example, do not split a value across chunks.
 const ImageChunkBytes = 256 << 10
 
 // ChunkSource provides the chunks of a snapshot in order.

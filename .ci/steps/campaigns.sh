@@ -15,7 +15,7 @@ step_long() {
 	go test ./internal/harness/sim/restores -seeds 60
 	go test ./ledger -run 'PowerCut|TestFlipEveryByte' -crash.seeds 8 -flip.every 1
 	go test ./ledger/topics -run 'TestModel' -model.seeds 60
-	go test ./raft/rafttest -run 'TestSimulate' -seeds 600
+	go test ./internal/harness/rafttest -run 'TestSimulate' -seeds 600
 	go test ./internal/base/fs/journal -run 'TestPowerCuts' -power.seeds 400
 	go test ./statemachine/pebble -run 'TestConformance|TestPowerCuts|TestNoFailedIO' -count 2
 	go test ./internal/harness/chaos/campaign -run 'TestImageReturn|TestShort' -chaos.engines btree,pebble -chaos.rounds 1 -chaos.for 20s

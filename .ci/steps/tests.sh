@@ -94,7 +94,8 @@ step_race() {
 	say "the short tests under the race detector"
 	need_c_compiler || return 0
 	local packages=${concurrent[*]} shuffle=on skip='^TestEveryOrder$'
-	local omitted='raft|internal/base/disk|kv/model|statemachine/image|internal/harness/(sim|lint|fuzz|chaos)|bench'
+	local omitted='raft|internal/base/disk|kv/model|internal/store/image|bench|internal/bench'
+	omitted+='|internal/harness/(sim|lint|fuzz|chaos|rafttest)'
 	omitted+='|cmd/ledgerkv/internal/(cli|config|script|tracing|units)'
 	if [ -n "$long" ]; then
 		packages=$(go list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' work |
@@ -185,7 +186,7 @@ step_baseline() {
 	go test -C bench/embedded .
 	say "PostgreSQL and LedgerKV keep the balances and the jobs of their comparison"
 	need postgresql compgen -G '/usr/lib/postgresql/*/bin/initdb' || return 0
-	go test -C bench/embedded ./postgres
+	go test -C bench/embedded ./internal/postgres
 }
 
 step_installation() {

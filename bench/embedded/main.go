@@ -9,11 +9,11 @@ import (
 	"os"
 	"slices"
 
-	"github.com/ledgerkv/ledgerkv/bench/embedded/postgres"
-	"github.com/ledgerkv/ledgerkv/bench/internal/indexed"
-	"github.com/ledgerkv/ledgerkv/bench/load"
-	"github.com/ledgerkv/ledgerkv/bench/ours"
-	"github.com/ledgerkv/ledgerkv/bench/suite"
+	"github.com/ledgerkv/ledgerkv/bench/embedded/internal/postgres"
+	"github.com/ledgerkv/ledgerkv/internal/bench/indexed"
+	"github.com/ledgerkv/ledgerkv/internal/bench/load"
+	"github.com/ledgerkv/ledgerkv/internal/bench/ours"
+	"github.com/ledgerkv/ledgerkv/internal/bench/suite"
 )
 
 // cacheBytes is about what LedgerKV's caches take by default on Pebble, before they grow.

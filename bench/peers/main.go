@@ -16,13 +16,13 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/ledgerkv/ledgerkv/bench/internal/partitions"
-	"github.com/ledgerkv/ledgerkv/bench/limits"
-	"github.com/ledgerkv/ledgerkv/bench/load"
-	"github.com/ledgerkv/ledgerkv/bench/ours"
-	"github.com/ledgerkv/ledgerkv/bench/peers/etcd"
-	"github.com/ledgerkv/ledgerkv/bench/peers/flushes"
-	"github.com/ledgerkv/ledgerkv/bench/suite"
+	"github.com/ledgerkv/ledgerkv/bench/peers/internal/etcd"
+	"github.com/ledgerkv/ledgerkv/bench/peers/internal/flushes"
+	"github.com/ledgerkv/ledgerkv/internal/bench/limits"
+	"github.com/ledgerkv/ledgerkv/internal/bench/load"
+	"github.com/ledgerkv/ledgerkv/internal/bench/ours"
+	"github.com/ledgerkv/ledgerkv/internal/bench/partitions"
+	"github.com/ledgerkv/ledgerkv/internal/bench/suite"
 	"github.com/ledgerkv/ledgerkv/kv"
 )
 

@@ -1,14 +1,14 @@
 package main
 
 import (
-	"github.com/ledgerkv/ledgerkv/bench/load"
-	"github.com/ledgerkv/ledgerkv/bench/peers/broker"
-	"github.com/ledgerkv/ledgerkv/bench/peers/dledger"
-	"github.com/ledgerkv/ledgerkv/bench/peers/dragonboat"
-	"github.com/ledgerkv/ledgerkv/bench/peers/etcd"
-	"github.com/ledgerkv/ledgerkv/bench/peers/hashiraft"
-	"github.com/ledgerkv/ledgerkv/bench/peers/jetstream"
-	"github.com/ledgerkv/ledgerkv/bench/peers/lone"
+	"github.com/ledgerkv/ledgerkv/bench/peers/internal/broker"
+	"github.com/ledgerkv/ledgerkv/bench/peers/internal/dledger"
+	"github.com/ledgerkv/ledgerkv/bench/peers/internal/dragonboat"
+	"github.com/ledgerkv/ledgerkv/bench/peers/internal/etcd"
+	"github.com/ledgerkv/ledgerkv/bench/peers/internal/hashiraft"
+	"github.com/ledgerkv/ledgerkv/bench/peers/internal/jetstream"
+	"github.com/ledgerkv/ledgerkv/bench/peers/internal/lone"
+	"github.com/ledgerkv/ledgerkv/internal/bench/load"
 )
 
 // peers are the stores that are compared, as far as this machine has what they need.

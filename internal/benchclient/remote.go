@@ -5,8 +5,8 @@ import (
 	"errors"
 	"sync"
 
-	"github.com/ledgerkv/ledgerkv/bench/load"
 	"github.com/ledgerkv/ledgerkv/client"
+	"github.com/ledgerkv/ledgerkv/internal/bench/load"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 

@@ -17,7 +17,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/client"
 	"github.com/ledgerkv/ledgerkv/internal/harness/testproc"
-	"github.com/ledgerkv/ledgerkv/kv/server/overview"
+	"github.com/ledgerkv/ledgerkv/internal/serve/overview"
 )
 
 // program is the server, built once for all tests.

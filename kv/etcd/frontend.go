@@ -148,10 +148,9 @@ func (f *frontend) members(ctx context.Context) []Member {
 	awaitReplay(ctx, store.Group())
 	members = recordedMembers(store)
 	if s := server.Of(f.host); s != nil && slices.ContainsFunc(members, unknown) {
-		for _, n := range s.Look(ctx).Nodes {
-			if i := slices.IndexFunc(members, func(m Member) bool { return m.Name == n.ID }); i >= 0 {
-				members[i].Address = cmp.Or(members[i].Address, n.Status.Etcd)
-			}
+		reports := s.Reports(ctx)
+		for i, m := range members {
+			members[i].Address = cmp.Or(m.Address, reports[m.Name].Etcd)
 		}
 	}
 	return members

@@ -17,7 +17,7 @@ import (
 //
 //	/          a view of the whole cluster
 //	/console/  keys, changes, streams, logs, leases, locks and backups; see AdminAccess.Data
-//	/cluster   the view of the cluster as JSON: overview.Cluster
+//	/cluster   the view of the cluster as JSON
 //	/healthz   503 with the problems that Server.Unhealthy returns, or 200 if there are none
 //	/livez     503 with the problems that Server.NeedsRestart returns, or 200 if there are none
 //	/readyz    503 with the problems that Server.Unready returns, or 200 if there are none

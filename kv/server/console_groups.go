@@ -64,7 +64,7 @@ func (s *Server) viewerSees(r *http.Request) func(group string) bool {
 // adminAddresses returns the addresses of the nodes' admin ports, as far as they are configured or reported.
 func (s *Server) adminAddresses(ctx context.Context) map[string]string {
 	addresses := map[string]string{}
-	for _, n := range s.Look(ctx).Nodes {
+	for _, n := range s.overview.Look(ctx).Nodes {
 		host, _, err := net.SplitHostPort(n.Status.Admin)
 		if err == nil && host != "" && !net.ParseIP(host).IsUnspecified() {
 			addresses[n.ID] = n.Status.Admin

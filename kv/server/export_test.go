@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
-	"github.com/ledgerkv/ledgerkv/kv/server/overview"
+	"github.com/ledgerkv/ledgerkv/internal/serve/overview"
 )
 
 // HurryAdmin shortens the timeouts of the admin port. REQUIRES: it is not served yet.
@@ -23,3 +23,6 @@ func DialWith(s *Server, dial func(context.Context, string) (net.Conn, error)) {
 
 // Translate is what the server makes of an error.
 func Translate(s *Server, err error) *rpc.Error { return s.translate(err) }
+
+// Overview returns what the cluster page shows.
+func (s *Server) Overview(ctx context.Context) *overview.Cluster { return s.overview.Look(ctx) }

@@ -14,7 +14,6 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/api/budget"
 	"github.com/ledgerkv/ledgerkv/internal/base/listen"
 	"github.com/ledgerkv/ledgerkv/kv"
-	"github.com/ledgerkv/ledgerkv/kv/server/overview"
 	"github.com/ledgerkv/ledgerkv/node"
 )
 
@@ -46,7 +45,7 @@ type PortOptions struct {
 	Etcd         string
 	AdminAccess  AdminAccess
 	Identify     func(r *http.Request) (user string, err error)
-	Tables       func(ctx context.Context) []overview.Table
+	Tables       func(ctx context.Context) []Table
 	Metrics      *Metrics
 	ClientOf     func(peer string) string
 	Version      string
@@ -162,7 +161,7 @@ func (p PortOptions) newFrontend(h *kv.Host, n node.Options, groups []kv.HostedG
 	}
 	_, opts.inMemory = n.FS.(interface{ InMemory() })
 	f := &frontend{host: h, serving: p.Serving}
-	opts.Tables = func(ctx context.Context) []overview.Table {
+	opts.Tables = func(ctx context.Context) []Table {
 		if p.Tables == nil || !f.opened.Load() {
 			return nil // the program's function would find no store yet
 		}

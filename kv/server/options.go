@@ -12,7 +12,6 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/api/budget"
 	"github.com/ledgerkv/ledgerkv/internal/base/fs"
 	"github.com/ledgerkv/ledgerkv/kv"
-	"github.com/ledgerkv/ledgerkv/kv/server/overview"
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/secure"
 )
@@ -104,7 +103,7 @@ type Options struct {
 	// Tables returns additional tables for the cluster page, which is "/" on the admin port. It is
 	// called every second while the page is being viewed, and must return soon after ctx is done.
 	// Default: none.
-	Tables func(ctx context.Context) []overview.Table
+	Tables func(ctx context.Context) []Table
 	// Metrics holds the node's event counters. Pass the value whose [Metrics.Hooks] you assigned to
 	// node.Options.Hooks. The field is ignored if the stores of Groups belong to a kv.Host, which
 	// collects its own metrics.

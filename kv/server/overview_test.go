@@ -17,11 +17,11 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
+	"github.com/ledgerkv/ledgerkv/internal/serve/overview"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/kvtest"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/kv/server"
-	"github.com/ledgerkv/ledgerkv/kv/server/overview"
 	"github.com/ledgerkv/ledgerkv/node"
 )
 
@@ -244,8 +244,8 @@ func TestManyGroups(t *testing.T) {
 // TestTablesOfAProgram: the program that runs the node adds to the page and to the JSON.
 func TestTablesOfAProgram(t *testing.T) {
 	t.Parallel()
-	s, err := server.New(server.Options{ID: "n1", Logger: silent, Tables: func(context.Context) []overview.Table {
-		return []overview.Table{{Title: "Topics", Columns: []string{"Topic", "Messages"},
+	s, err := server.New(server.Options{ID: "n1", Logger: silent, Tables: func(context.Context) []server.Table {
+		return []server.Table{{Title: "Topics", Columns: []string{"Topic", "Messages"},
 			Rows: [][]any{{"orders <b>", 12345}}}, {Title: "Consumers", Empty: "none yet"}}
 	}})
 	require.NoError(t, err)

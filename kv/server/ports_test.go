@@ -15,7 +15,6 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/server"
-	"github.com/ledgerkv/ledgerkv/kv/server/overview"
 	"github.com/ledgerkv/ledgerkv/node"
 )
 
@@ -54,7 +53,7 @@ func TestPortsOfAStore(t *testing.T) {
 // The admin port serves while the groups load. A program's Tables can't use its store by then.
 func TestTablesAreNotRequestedWhileTheGroupsLoad(t *testing.T) {
 	t.Parallel()
-	tables := func(context.Context) []overview.Table { return []overview.Table{{Title: "Orders"}} }
+	tables := func(context.Context) []server.Table { return []server.Table{{Title: "Orders"}} }
 	host, err := kv.NewHost(kv.HostOptions{
 		Node:      node.Options{Dir: t.TempDir(), Logger: silent},
 		Groups:    []kv.GroupOptions{kv.StoreGroup(1, "kv")},
@@ -62,7 +61,7 @@ func TestTablesAreNotRequestedWhileTheGroupsLoad(t *testing.T) {
 	})
 	require.NoError(t, err)
 	defer host.Close()
-	hasTables := func() bool { return len(server.Of(host).Look(t.Context()).Tables) > 0 }
+	hasTables := func() bool { return len(server.Of(host).Overview(t.Context()).Tables) > 0 }
 	require.False(t, hasTables())
 	require.NoError(t, host.Open(t.Context()))
 	require.Eventually(t, hasTables, time.Minute, 10*time.Millisecond)

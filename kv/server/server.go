@@ -1,7 +1,5 @@
 package server
 
-//lint:file-ignore SA1019 overview.Watcher is exported for this file.
-
 import (
 	"context"
 	"errors"
@@ -17,9 +15,9 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/base/logqueue"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/identity"
 	"github.com/ledgerkv/ledgerkv/internal/serve/monitor"
+	"github.com/ledgerkv/ledgerkv/internal/serve/overview"
 	"github.com/ledgerkv/ledgerkv/internal/serve/service"
 	"github.com/ledgerkv/ledgerkv/kv/server/internal/console"
-	"github.com/ledgerkv/ledgerkv/kv/server/overview"
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/secure"
 )
@@ -131,7 +129,7 @@ func New(opts Options) (*Server, error) {
 func (s *Server) overviewOptions() overview.Options {
 	return overview.Options{
 		Cluster: s.opts.Cluster, Node: string(s.opts.ID), Members: s.overviewMembers, Status: s.Report,
-		Tables: s.opts.Tables, TLS: s.opts.TLS, Console: s.opts.AdminAccess.showsData(),
+		Tables: s.tables, TLS: s.opts.TLS, Console: s.opts.AdminAccess.showsData(),
 		Allowance: s.distanceAllowance, Pass: s.passFor, Sees: s.viewerSees,
 	}
 }

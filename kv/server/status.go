@@ -12,7 +12,6 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/store/clusterinfo"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv/model"
-	"github.com/ledgerkv/ledgerkv/kv/server/overview"
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
@@ -109,6 +108,12 @@ func (s *Server) groupStatus(r *monitor.Status) model.GroupStatus {
 	return out
 }
 
-// Look returns the state of the whole cluster, as shown on the admin port's page "/". It may block
-// briefly; see [overview.Watcher.Look].
-func (s *Server) Look(ctx context.Context) *overview.Cluster { return s.overview.Look(ctx) }
+// Reports returns the last status that each node of the cluster has reported, by node ID. It may wait briefly for
+// the first answers. The status of a node that has not answered is empty.
+func (s *Server) Reports(ctx context.Context) map[string]model.NodeStatus {
+	reports := map[string]model.NodeStatus{}
+	for _, n := range s.overview.Look(ctx).Nodes {
+		reports[n.ID] = n.Status
+	}
+	return reports
+}

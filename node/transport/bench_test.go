@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/ledgerkv/ledgerkv/internal/harness/transporttest"
 	"github.com/ledgerkv/ledgerkv/node/transport"
-	"github.com/ledgerkv/ledgerkv/node/transport/transporttest"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 

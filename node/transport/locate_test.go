@@ -11,8 +11,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/harness/transporttest"
 	"github.com/ledgerkv/ledgerkv/node/transport"
-	"github.com/ledgerkv/ledgerkv/node/transport/transporttest"
 )
 
 // machine is a transport on pipes. It tells a caller the addresses that it has taken from its hello.

@@ -9,8 +9,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/harness/transporttest"
 	"github.com/ledgerkv/ledgerkv/node/transport"
-	"github.com/ledgerkv/ledgerkv/node/transport/transporttest"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 

@@ -6,8 +6,8 @@ import (
 
 	"github.com/google/btree"
 
+	"github.com/ledgerkv/ledgerkv/internal/store/image"
 	"github.com/ledgerkv/ledgerkv/statemachine"
-	"github.com/ledgerkv/ledgerkv/statemachine/image"
 )
 
 // Image returns a snapshot of the last committed state. That state stays in memory until the

@@ -3,11 +3,14 @@
 package pebble
 
 import (
+	"bytes"
+	"io"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/internal/harness/interleave"
+	"github.com/ledgerkv/ledgerkv/internal/store/image"
 	"github.com/ledgerkv/ledgerkv/statemachine"
 	"github.com/ledgerkv/ledgerkv/statemachine/smtest"
 )
@@ -56,7 +59,7 @@ func (o *orders) imageWhileHistoryGoes(t *testing.T, together func(...func())) {
 	together(func() {
 		img, err := e.Image()
 		require.NoError(t, err)
-		head, last := smtest.Last(t, img)
+		head, last := lastChange(t, img)
 		require.Equal(t, head.Revision, last.Item.Mod)
 		require.Equal(t, []byte{byte(last.Item.Mod)}, last.Item.Value)
 	}, func() {
@@ -187,4 +190,20 @@ func dropDuringSweep(t *testing.T, together func(...func())) {
 	epochs, err := e.store.Epochs(e.at.group)
 	require.NoError(t, err)
 	require.Empty(t, epochs)
+}
+
+// lastChange reads a snapshot to its end and closes it. It returns the snapshot's header and the newest
+// change (a put or delete) to the key that sorts last in the snapshot.
+func lastChange(tb testing.TB, img statemachine.Image) (head image.Header, last statemachine.Event) {
+	r, err := image.NewReader(smtest.Source(smtest.Chunks(tb, img)))
+	require.NoError(tb, err)
+	for {
+		ev, err := r.Next()
+		if err == io.EOF {
+			return r.Header(), last
+		}
+		require.NoError(tb, err)
+		last = ev
+		last.Item.Key, last.Item.Value = bytes.Clone(ev.Item.Key), bytes.Clone(ev.Item.Value)
+	}
 }

@@ -13,7 +13,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/statemachine"
-	"github.com/ledgerkv/ledgerkv/statemachine/image"
 )
 
 // Opener opens instances of the engine implementation under test.
@@ -198,22 +197,6 @@ func Chunks(tb testing.TB, img statemachine.Image) [][]byte {
 	}
 	require.NoError(tb, img.Close())
 	return chunks
-}
-
-// Last reads a snapshot to its end and closes it. It returns the snapshot's header and the newest
-// change (a put or delete) to the key that sorts last in the snapshot.
-func Last(tb testing.TB, img statemachine.Image) (head image.Header, last statemachine.Event) {
-	r, err := image.NewReader(Source(Chunks(tb, img)))
-	require.NoError(tb, err)
-	for {
-		ev, err := r.Next()
-		if err == io.EOF {
-			return r.Header(), last
-		}
-		require.NoError(tb, err)
-		last = ev
-		last.Item.Key, last.Item.Value = bytes.Clone(ev.Item.Key), bytes.Clone(ev.Item.Value)
-	}
 }
 
 // Source returns a [statemachine.ChunkSource] that yields the chunks in order. Each call of its

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/ledgerkv/ledgerkv/internal/store/image"
 	"github.com/ledgerkv/ledgerkv/statemachine"
-	"github.com/ledgerkv/ledgerkv/statemachine/image"
 )
 
 // Model is the in-memory reference engine, which is simple rather than fast. A Model keeps its data

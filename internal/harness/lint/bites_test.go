@@ -98,16 +98,16 @@ func Old(fs.FS) {}
 		"internal/x/a.go": "package x\nimport \"m.org/m/internal/base/fs\"\nfunc Open(fs.FS) {}\n",
 	}, []string{"kv/a.go:3: the public API has the internal type fs.FS", "a.go:5:", "a.go:10:", "a.go:11:", "a.go:12:", "a.go:13:"}},
 	{"ForbiddenImports", "arrows that are drawn", map[string]string{
-		"raft/a.go":   imports("raft", "raft/quorum", "std:/fmt"),
+		"raft/a.go":   imports("raft", "raft/internal/quorum", "std:/fmt"),
 		"ledger/a.go": imports("ledger", "raft", "internal/base/fs"),
 		"ledger/b_test.go": imports("ledger_test", "internal/base/disk", "internal/base/fs/fstest",
 			"github.com/stretchr/testify/require"),
 		"kv/store/a.go":                 imports("store", "kv", "node", "github.com/vmihailenco/msgpack/v5"),
 		"kv/store/b_test.go":            imports("store", "ledger", "statemachine/smtest", "github.com/cockroachdb/pebble/v2/vfs"),
-		"node/transport/memtest/kit.go": imports("memtest", "internal/harness/sim", "github.com/stretchr/testify/require", "raft/rafttest"),
+		"node/transport/memtest/kit.go": imports("memtest", "internal/harness/sim", "github.com/stretchr/testify/require", "internal/harness/rafttest"),
 		"internal/harness/sim/a.go":     imports("sim", "node", "kv", "statemachine/smtest", "internal/harness/chaos"),
-		"cmd/ledgerkv/main.go":          imports("main", "client", "ledger", "raft", "bench/load"),
-		"raft/raft_test.go":             imports("raft_test", "raft", "raft/rafttest"),
+		"cmd/ledgerkv/main.go":          imports("main", "client", "ledger", "raft", "internal/bench/load"),
+		"raft/raft_test.go":             imports("raft_test", "raft", "internal/harness/rafttest"),
 	}, nil},
 	{"ForbiddenImports", "new packages and ordinary imports", map[string]string{
 		"examples/new/a.go": imports("main", "kv/new", "examples/new/internal/x"),
@@ -121,7 +121,7 @@ func Old(fs.FS) {}
 	{"ForbiddenImports", "imports against the layers", map[string]string{
 		"client/a.go":   imports("client", "node", "statemachine/pebble"),
 		"cmd/x/a.go":    imports("main", "internal/harness/tier", "kv/kvtest", "github.com/stretchr/testify/require"),
-		"examples/a.go": imports("main", "bench/load", "internal/base/fs"),
+		"examples/a.go": imports("main", "internal/bench/load", "internal/base/fs"),
 		"kv/a.go":       imports("kv", "bench", "github.com/cockroachdb/pebble/v2"),
 		"kv/model/a.go": imports("model", "x.org/x"),
 		"ledger/a.go":   imports("ledger", "x.org/x", "node"),
@@ -133,7 +133,7 @@ func Old(fs.FS) {}
 		"cmd/x/a.go:2: imports internal/harness/tier, but only tests",
 		"cmd/x/a.go:3: imports kv/kvtest, but only tests",
 		"cmd/x/a.go:4: imports github.com/stretchr/testify/require, but only tests",
-		"examples/a.go:2: imports bench/load, but examples use only the public packages",
+		"examples/a.go:2: imports internal/bench/load, but examples use only the public packages",
 		"examples/a.go:3: imports internal/base/fs, but examples",
 		"kv/a.go:2: imports bench, but the library does not depend on programs",
 		"kv/a.go:3: imports github.com/cockroachdb/pebble/v2, but only its engine",
@@ -173,7 +173,7 @@ func Old(fs.FS) {}
 	{"Purity", "an impure core", map[string]string{
 		"raft/a.go": "package raft\n\nimport (\n\t\"fmt\"\n\tr \"math/rand/v2\"\n\t\"sync\"\n\t\"time\"\n)\n\nvar M sync.Mutex\n\nvar T = time.Now()\n\nvar N = r.IntN(3)\n\n" +
 			"func F(c chan int) {\n\tgo F(c)\n\tfmt.Println()\n}\n",
-		"raft/quorum/a.go": "package quorum\n\nimport \"os\"\n\nvar P = os.Getpid()\n",
+		"raft/internal/quorum/a.go": "package quorum\n\nimport \"os\"\n\nvar P = os.Getpid()\n",
 	}, []string{
 		"raft/a.go:6: the core is pure and may not import sync",
 		"raft/a.go:12: uses time.Now; the core is told the time by Tick",
@@ -181,7 +181,7 @@ func Old(fs.FS) {}
 		"raft/a.go:18: uses fmt.Println",
 		"raft/a.go:16: the core is pure and has no goroutines or channels",
 		"raft/a.go:17: the core is pure and has no goroutines or channels",
-		"raft/quorum/a.go:3: the core is pure and may not import os",
+		"raft/internal/quorum/a.go:3: the core is pure and may not import os",
 	}},
 	{"Lengths", "only files have a limit", map[string]string{
 		"raft/a.go":      "package raft\n\nfunc F() {\n" + strings.Repeat("\n", 596) + "}\n",
@@ -282,16 +282,16 @@ func Old(fs.FS) {}
 		"docs/b.md": "<!-- snippets: a.yaml -->\n```yaml\na:\nb: 1\n```\n<!-- snippets: a.yaml -->\n```yaml\na:\n```\n",
 	}, []string{"docs/b.md:1: the next code block differs from a.yaml", "docs/b.md:6: the next code block"}},
 	{"Linked", "lean", map[string]string{
-		"raft/a.go":        "package raft\n\nimport _ \"m.org/m/raft/quorum\"\n",
-		"raft/quorum/a.go": "package quorum\n\nimport _ \"fmt\"\n",
-		"ledger/a.go":      "package ledger\n\nimport _ \"m.org/m/raft\"\n",
+		"raft/a.go":                 "package raft\n\nimport _ \"m.org/m/raft/internal/quorum\"\n",
+		"raft/internal/quorum/a.go": "package quorum\n\nimport _ \"fmt\"\n",
+		"ledger/a.go":               "package ledger\n\nimport _ \"m.org/m/raft\"\n",
 	}, nil},
 	{"Linked", "not lean", map[string]string{
-		"raft/a.go":        "package raft\n\nimport _ \"m.org/m/raft/quorum\"\n",
-		"raft/quorum/a.go": "package quorum\n\nimport _ \"m.org/m/kv\"\n",
-		"kv/a.go":          "package kv\n",
-		"ledger/a.go":      "package ledger\n\nimport _ \"m.org/m/raft\"\nimport _ \"x.org/x\"\n",
-	}, []string{"ledger: links x.org/x", "ledger: links kv", "raft: links kv", "raft/quorum: links kv"}},
+		"raft/a.go":                 "package raft\n\nimport _ \"m.org/m/raft/internal/quorum\"\n",
+		"raft/internal/quorum/a.go": "package quorum\n\nimport _ \"m.org/m/kv\"\n",
+		"kv/a.go":                   "package kv\n",
+		"ledger/a.go":               "package ledger\n\nimport _ \"m.org/m/raft\"\nimport _ \"x.org/x\"\n",
+	}, []string{"ledger: links x.org/x", "ledger: links kv", "raft: links kv", "raft/internal/quorum: links kv"}},
 	{"Linked", "through packages in no layer", map[string]string{
 		"bench/a.go":                imports("bench", "internal/harness/testproc"),
 		"client/a.go":               imports("client", "kv"),

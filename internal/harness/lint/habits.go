@@ -19,7 +19,7 @@ var badTypes = regexp.MustCompile(`(Manager|Impl|Helper|Util|Utils)$|^I[A-Z][a-z
 
 // plainFileCalls matches the files that may open and rename with package os: the file system layer, what is not
 // the product, and code whose files are terminals or are not replaced while they are open.
-var plainFileCalls = regexp.MustCompile(`^(internal/(base/fs|harness)|bench|examples|interop|packaging)/` +
+var plainFileCalls = regexp.MustCompile(`^(internal/(base/fs|bench|harness)|bench|examples|interop|packaging)/` +
 	`|^cmd/ledgerkv/internal/(backup/backup|config/source|data/(lock_unix|txn)|serve/(child|hangup))\.go$` +
 	`|^kv/etcd/importer/snapshot\.go$`)
 
@@ -113,12 +113,12 @@ var pureImports = []string{
 	"math/bits", "math/rand/v2", "slices", "sort", "strconv", "strings", "time", "unicode/utf8",
 }
 
-// Purity finds what the consensus core, raft and raft/quorum, must not have: goroutines, channels,
+// Purity finds what the consensus core, raft and its quorum, must not have: goroutines, channels,
 // clocks, files, locks, loggers, and random numbers that do not come from its seed.
 func (t *Tree) Purity() []Finding {
 	var found []Finding
 	for _, p := range t.Packages {
-		if p.Dir != "raft" && p.Dir != "raft/quorum" {
+		if p.Dir != "raft" && p.Dir != "raft/internal/quorum" {
 			continue
 		}
 		for _, f := range p.code() {

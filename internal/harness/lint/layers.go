@@ -14,7 +14,7 @@ var (
 		"kv/table", "kv/txn"}
 	// decoding is the one library that the core links: package secure reads text files.
 	decoding = []string{"golang.org/x/text/encoding/unicode", "golang.org/x/text/transform"}
-	programs = []string{"cmd", "examples", "bench", "internal/benchclient"}
+	programs = []string{"cmd", "examples", "bench", "internal/bench", "internal/benchclient"}
 	testOnly = []string{"internal/harness", "github.com/stretchr/testify", "github.com/anishathalye/porcupine"}
 )
 
@@ -22,7 +22,7 @@ var (
 // does. Our packages are named by directory, and third-party packages by import path.
 func linkRule(from, to string) string {
 	switch {
-	case !within(from, "bench") && (within(to, testOnly...) || isKit(to)):
+	case !within(from, "bench", "internal/bench") && (within(to, testOnly...) || isKit(to)):
 		return "only tests, test kits and benchmarks use the harness, the kits and test libraries"
 	case !within(from, programs...) && within(to, programs...):
 		return "the library does not depend on programs"

@@ -4,7 +4,7 @@ import (
 	crand "crypto/rand"
 	"math/rand/v2"
 
-	"github.com/ledgerkv/ledgerkv/raft/rafttest"
+	"github.com/ledgerkv/ledgerkv/internal/harness/rafttest"
 )
 
 // Kind is the Raft implementation that a member runs.

@@ -1,6 +1,6 @@
 // Package interop tests that the core implements standard Raft. Members that run raft.Core ("ours")
 // and members that run go.etcd.io/raft/v3 (v3.7, in production use for ten years) form one group
-// under the random schedules of raft/rafttest. The same checker verifies the same laws for both:
+// under the random schedules of package rafttest. The same checker verifies the same laws for both:
 //
 //   - one leader per term, and one vote per term and voter;
 //   - leaders have every committed entry;

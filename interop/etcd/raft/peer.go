@@ -10,8 +10,8 @@ import (
 	"go.etcd.io/raft/v3"
 	etcd "go.etcd.io/raft/v3/raftpb"
 
+	"github.com/ledgerkv/ledgerkv/internal/harness/rafttest"
 	ours "github.com/ledgerkv/ledgerkv/raft"
-	"github.com/ledgerkv/ledgerkv/raft/rafttest"
 )
 
 // peer adapts an etcd/raft node to rafttest.Core. It uses asynchronous storage writes: messages

@@ -6,8 +6,8 @@ import (
 	"hash/fnv"
 	"math/bits"
 
+	"github.com/ledgerkv/ledgerkv/internal/harness/rafttest"
 	"github.com/ledgerkv/ledgerkv/raft"
-	"github.com/ledgerkv/ledgerkv/raft/rafttest"
 )
 
 // watch assigns each member its kind, and counts the events of a run.

@@ -16,7 +16,6 @@ import (
 	"github.com/ledgerkv/ledgerkv/examples/broker/internal/exposure"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/server"
-	"github.com/ledgerkv/ledgerkv/kv/server/overview"
 	"github.com/ledgerkv/ledgerkv/ledger/topics"
 )
 
@@ -64,18 +63,18 @@ func (b *Broker) isOpened() bool {
 
 // tables returns what the broker adds to the cluster's page: brokers, topics, consumer groups and
 // queues.
-func (b *Broker) tables(ctx context.Context) []overview.Table {
+func (b *Broker) tables(ctx context.Context) []server.Table {
 	if !b.isOpened() {
 		return nil
 	}
-	queues := overview.Table{
+	queues := server.Table{
 		Title: "Queues", Columns: []string{"Topic", "Queue", "Messages", "First offset", "Next offset"},
 		Empty: "No messages yet.",
 	}
 	held := map[string]int64{}
 	all, err := b.index.Queues("")
 	if err != nil {
-		return []overview.Table{{Title: "Topics", Empty: "The index can't be read: " + err.Error()}}
+		return []server.Table{{Title: "Topics", Empty: "The index can't be read: " + err.Error()}}
 	}
 	slices.SortFunc(all, compareQueues)
 	for _, q := range all {
@@ -88,7 +87,7 @@ func (b *Broker) tables(ctx context.Context) []overview.Table {
 		queues.Rows = append(queues.Rows, []any{q.Topic, q.ID, count, first, next})
 	}
 	consumers := b.consumerTable(ctx) // first, as silent name servers can use up ctx
-	return []overview.Table{b.brokerTable(ctx), b.topicTable(held), consumers, queues}
+	return []server.Table{b.brokerTable(ctx), b.topicTable(held), consumers, queues}
 }
 
 func compareQueues(a, b topics.Queue) int {
@@ -98,8 +97,8 @@ func compareQueues(a, b topics.Queue) int {
 	return int(a.ID) - int(b.ID)
 }
 
-func (b *Broker) topicTable(held map[string]int64) overview.Table {
-	t := overview.Table{
+func (b *Broker) topicTable(held map[string]int64) server.Table {
+	t := server.Table{
 		Title: "Topics", Columns: []string{"Topic", "Queues", "Messages"},
 		Empty: "No topics yet: the first message creates one.",
 	}
@@ -111,8 +110,8 @@ func (b *Broker) topicTable(held map[string]int64) overview.Table {
 }
 
 // consumerTable shows the lag of each consumer group.
-func (b *Broker) consumerTable(ctx context.Context) overview.Table {
-	t := overview.Table{
+func (b *Broker) consumerTable(ctx context.Context) server.Table {
+	t := server.Table{
 		Title: "Consumer groups", Columns: []string{"Group", "Topic", "Clients", "Lag in messages"},
 		Empty: "No consumer has committed an offset yet.",
 	}
@@ -132,8 +131,8 @@ func (b *Broker) consumerTable(ctx context.Context) overview.Table {
 
 // brokerTable shows the brokers of this group as clients find them at a name server. This broker is
 // always shown, with its own address.
-func (b *Broker) brokerTable(ctx context.Context) overview.Table {
-	t := overview.Table{Title: "Brokers", Columns: []string{"Address", "Role", "Broker ID", "Node"}}
+func (b *Broker) brokerTable(ctx context.Context) server.Table {
+	t := server.Table{Title: "Brokers", Columns: []string{"Address", "Role", "Broker ID", "Node"}}
 	isMaster, id := b.master.Load() != nil, b.slaveNumber()
 	if isMaster {
 		id = 0

@@ -17,7 +17,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/examples/broker/config"
 	"github.com/ledgerkv/ledgerkv/examples/broker/message"
-	"github.com/ledgerkv/ledgerkv/kv/server/overview"
+	"github.com/ledgerkv/ledgerkv/internal/serve/overview"
 	"github.com/ledgerkv/ledgerkv/secure"
 )
 

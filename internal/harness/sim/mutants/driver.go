@@ -89,7 +89,7 @@ var drivers = []driver{
 		args: func(int) []string { return []string{"-test.skip", "Golden"} },
 	},
 	{
-		name: "raft", dir: "raft/rafttest", module: ".", first: from(90),
+		name: "raft", dir: "internal/harness/rafttest", module: ".", first: from(90),
 		args: func(n int) []string { return seeds("^TestSimulate$", "seed", "seeds", n, 90) },
 	},
 	{
@@ -129,7 +129,7 @@ var drivers = []driver{
 		},
 	},
 	{
-		name: "scripts", dir: "raft/rafttest", module: ".", first: from(1), last: 1,
+		name: "scripts", dir: "internal/harness/rafttest", module: ".", first: from(1), last: 1,
 		args: func(int) []string { return []string{"-test.run", "^TestScripts$"} },
 	},
 	{

@@ -5,7 +5,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/api/budget"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
-	"github.com/ledgerkv/ledgerkv/kv/server/internal/web"
+	"github.com/ledgerkv/ledgerkv/internal/serve/web"
 )
 
 // clusterPage is the one page outside /console/ that has the console's sign-in.

@@ -1,0 +1,56 @@
+package indexed
+
+import (
+	"context"
+	"time"
+
+	"github.com/ledgerkv/ledgerkv/internal/bench/load"
+)
+
+// The kinds of reads. A system lists Read if its Table is a Reader, and FollowerRead if it is Replicated.
+const (
+	Read         load.Kind = "indexed-read"
+	FollowerRead load.Kind = "indexed-follower-read"
+)
+
+// RowsPerPage is the number of rows in a full page.
+const RowsPerPage = 100
+
+// Replica has the reads that are measured at each Level.
+type Replica interface {
+	// GetUser reads a row by its key. A missing row is an error.
+	GetUser(ctx context.Context, id int64) (User, error)
+	// QueryUsers is that of Table.
+	QueryUsers(ctx context.Context, org int64) (int, error)
+}
+
+// Reader is a Table with all kinds of reads.
+type Reader interface {
+	Replica
+	// FindUser reads a row through the unique index. A missing row is an error.
+	FindUser(ctx context.Context, email string) (User, error)
+	// PageUsers decodes up to RowsPerPage rows from an ID on, and counts them.
+	PageUsers(ctx context.Context, from int64) (int, error)
+	// CountUsers counts all rows, without decoding them.
+	CountUsers(ctx context.Context) (int, error)
+}
+
+// Level says how old the result of a read may be.
+type Level string
+
+// The levels.
+const (
+	Linearizable Level = "linearizable"
+	// Recent is at most MaxStaleness old.
+	Recent Level = "100ms"
+	Local  Level = "local"
+)
+
+// MaxStaleness is the bound of Recent.
+const MaxStaleness = 100 * time.Millisecond
+
+// Replicated is a Table on several nodes.
+type Replicated interface {
+	// Follower returns a follower that reads at a level. The follower has all rows that were loaded before the call.
+	Follower(ctx context.Context, level Level) (Replica, error)
+}
