@@ -19,6 +19,8 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
 	"github.com/ledgerkv/ledgerkv/kv/kvtest"
+	"github.com/ledgerkv/ledgerkv/node"
+	"github.com/ledgerkv/ledgerkv/vfs"
 )
 
 // stallReplacement has node 0 of three begin a replacement that only it can load. The channel yields the result.
@@ -254,6 +256,33 @@ func TestAClusterThatIsLostWhileAReplacementLoadsKeepsThePresentStore(t *testing
 		c.startAndAwait(0, 1, 2)
 		c.requireAcme(1, "0", "mistake", "while loading")
 		c.awaitNothingHidden(0, 1, 2)
+	})
+}
+
+func TestARecoveryKeepsAStoreWhoseReplacementWasLoading(t *testing.T) {
+	var files vfs.FS
+	configure := func(i int, o *kv.HostOptions) {
+		if i == 1 {
+			files = o.Node.FS
+		}
+	}
+	withCluster(t, 3, configure, func(c *cluster) {
+		present, back := c.makeMistake()
+		result := c.stallReplacement(c.ctx, back)
+		c.awaitBackup()
+		c.Isolate(1) // It must not learn that the call ends.
+		c.Stop(1)
+		c.Crash(0)
+		require.Error(t, <-result)
+		report, err := node.Recover(c.ctx, node.RecoverOptions{Dir: "data", FS: files, DryRun: true})
+		require.NoError(t, err)
+		var ids []uint64
+		for _, g := range report.Groups {
+			if g.Name == "acme" {
+				ids = append(ids, uint64(g.ID))
+			}
+		}
+		require.Equal(t, []uint64{present.ID}, ids)
 	})
 }
 
