@@ -83,7 +83,10 @@ func (s *Store) beginChange(ctx context.Context, c *call, verb rpc.Verb) *observ
 
 // end ends a call. key is its first key, or nil.
 func (s *Store) end(c *call, key []byte, err *error) {
-	if c.own.Recording() {
+	switch {
+	case c.reading.Untimed() && *err == nil && !c.own.Waits && !c.own.Reports(): // Most calls of a busy store.
+		c.own.Counters.Served(c.own.Verb, &c.reading)
+	case c.own.Recording():
 		code := endCall(&c.own, s.group.Name(), key, err)
 		s.meter.End(&c.reading, code, c.own.Waits)
 	}

@@ -69,19 +69,25 @@ func (l *lane) count(outcome int) uint64 {
 
 // Reading is an embedded call that a Meter counts. The zero value counts nothing.
 type Reading struct {
-	lane *lane
+	lane  *lane
+	shard uint8
 	// weight is the number of calls that this one's latency stands for, or 0 if it is not timed.
 	weight uint64
 	began  time.Duration
 }
 
-// Begin starts to count an embedded call in r. Unless the store was idle, it neither blocks nor allocates.
+// Begin starts to count an embedded call in r. Unless the store was idle, it neither blocks nor allocates. t must not
+// be nil.
 func (t *Meter) Begin(r *Reading, access Access) {
-	a := t.open()
+	a := t.account.Load() // This saves a get the call of open.
+	if a == nil {
+		a = t.open()
+	}
 	if a == nil {
 		return
 	}
-	l := &a.shards[shard()].lanes[access]
+	r.shard = uint8(shard())
+	l := &a.shards[r.shard].lanes[access]
 	r.lane = l
 	if untimed := l.untimed.Load(); untimed >= l.due.Load() {
 		r.startTiming(untimed, t.monitor.Uptime())
@@ -100,6 +106,16 @@ func (r *Reading) startTiming(untimed uint64, now time.Duration) {
 	if since := now - time.Duration(l.timedAt.Swap(int64(now))); since < time.Duration(r.weight)*busyInterval {
 		l.due.Store(untimed + min(r.weight, maxUntimed))
 	}
+}
+
+// Untimed reports whether a Meter counts the call, but does not time it.
+func (r *Reading) Untimed() bool { return r.lane != nil && r.weight == 0 }
+
+// Served replaces both Request and Meter.End for an untimed call that has succeeded without waiting for messages.
+// Their branches would be a noticeable part of a local get.
+func (c *Counters) Served(verb rpc.Verb, r *Reading) {
+	c.calls[r.shard].ok[verb].Add(1)
+	r.lane.untimed.Add(1)
 }
 
 // End counts a call that Begin has started. The duration of one that waits for messages is no latency.

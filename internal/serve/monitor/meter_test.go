@@ -159,3 +159,23 @@ func TestTheWaitsOfALargeBacklogDoNotOverflow(t *testing.T) {
 	require.Greater(t, 10_000*float64(wait), float64(math.MaxUint64))
 	require.Equal(t, 10_000*wait.Seconds(), total(metered(t, m), `^job_wait_seconds_sum`))
 }
+
+func TestAnUntimedCallCountsForItsStoreAndItsNode(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m, meters := withStores(t, 1)
+		var untimed uint64
+		for range 1000 {
+			var r Reading
+			meters[0].Begin(&r, Reads)
+			if r.Untimed() {
+				untimed++
+				m.Served(rpc.VerbGet, &r)
+			} else {
+				meters[0].End(&r, rpc.CodeOK, false)
+			}
+		}
+		require.Greater(t, untimed, uint64(900))
+		require.Equal(t, untimed, m.Answered())
+		require.EqualValues(t, 1000, total(metered(t, m), `^store_requests_total`))
+	})
+}

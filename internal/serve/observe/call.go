@@ -175,6 +175,11 @@ func addsData(ops []model.Op) bool {
 // Recording reports whether End has anything to do.
 func (c *Call) Recording() bool { return c.Counters != nil || c.observer != nil }
 
+// Reports reports whether the audit log, the slow log or the tracer wants the request.
+func (c *Call) Reports() bool { return c.observer != nil && c.wanted() }
+
+func (c *Call) wanted() bool { return c.endTrace != nil || c.effects != nil || c.slow() }
+
 // End counts a request, and passes it to the audit log, the slow log and the tracer. It calls describe
 // only if one of these three wants the request. It returns the code that it has recorded.
 func (c *Call) End(code rpc.Code, describe func() *Report) rpc.Code {
@@ -182,7 +187,7 @@ func (c *Call) End(code rpc.Code, describe func() *Report) rpc.Code {
 	if c.Counters != nil {
 		c.Counters.Request(c.Port, c.Verb, code)
 	}
-	if c.observer != nil && (c.endTrace != nil || c.effects != nil || c.slow()) {
+	if c.Reports() {
 		c.report(code, describe())
 	}
 	return code
