@@ -183,7 +183,7 @@ func TestNobodySeesAGroupHalfLoaded(t *testing.T) {
 					if store == nil {
 						continue
 					}
-					found, err := store.Range(reading, kv.RangeOptions{CountOnly: true, Level: kv.Local})
+					found, err := store.Range(reading, kv.RangeOptions{To: []byte("@"), CountOnly: true, Level: kv.Local})
 					if !errors.Is(err, context.Canceled) && !errors.Is(err, kv.ErrNotReady) {
 						assert.EqualValues(t, keys, found.Count, "node %d: %v", i, err)
 						return

@@ -18,6 +18,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/consumerkeys"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/kvtest"
 )
@@ -174,7 +175,9 @@ func (c *cluster) keys(db kv.DB, level kv.ReadLevel) (keys []string) {
 	found, err := db.Range(c.within(time.Minute), kv.RangeOptions{KeysOnly: true, Level: level})
 	require.NoError(c.t, err)
 	for _, item := range found.Items {
-		keys = append(keys, string(item.Key))
+		if key := string(item.Key); key != consumerkeys.StorePausedKey { // A copy adds that one.
+			keys = append(keys, key)
+		}
 	}
 	return keys
 }

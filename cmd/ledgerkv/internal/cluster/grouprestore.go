@@ -5,6 +5,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/client"
@@ -106,6 +107,8 @@ func restoreGroup(
 	if restored.Restored.Replaced != "" && !r.DryRun {
 		result.GoBack = goBackCommand(r.Name, restored.Restored.Replaced, connection)
 	}
+	source, _, _ := strings.Cut(restored.Restored.From, "@")
+	result.Paused = source != "" && source != r.Name && !r.Resume && !restored.Log
 	if out == output.JSON {
 		return output.WriteJSON(call.Out, result)
 	}

@@ -20,6 +20,8 @@ type restoreResult struct {
 	DryRun bool `json:"dry_run,omitempty"`
 	// Time is the requested one, after an age or a time of today was resolved.
 	Time time.Time `json:"time,omitzero"`
+	// Paused is set for a copy whose jobs wait.
+	Paused bool `json:"paused,omitempty"`
 	// GoBack is the command that returns to the replaced state.
 	GoBack string `json:"go_back,omitempty"`
 }
@@ -44,6 +46,9 @@ func (r restoreResult) text() string {
 	}
 	if state.Replaced != "" {
 		fmt.Fprintf(&b, "  replacing %s\n", output.OrDash(state.Replaced))
+	}
+	if r.Paused {
+		fmt.Fprintf(&b, "  jobs      paused until \"stream resume --all --group %s\"\n", output.OrDash(r.Name))
 	}
 	switch {
 	case r.DryRun:

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/consumerkeys"
 	"github.com/ledgerkv/ledgerkv/kv"
 )
 
@@ -208,6 +209,9 @@ func (r *run) readStore(ctx context.Context, db kv.DB, opts kv.RangeOptions) (it
 	}
 	found := items{}
 	for _, item := range result.Items {
+		if string(item.Key) == consumerkeys.StorePausedKey { // A copy begins with it.
+			continue
+		}
 		found[string(item.Key)] = true
 		if !opts.KeysOnly && r.itemOf(item.Value) != string(item.Key) {
 			r.failf(wrongState, "%s has the value of another key", item.Key)
