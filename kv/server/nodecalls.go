@@ -57,10 +57,13 @@ func (s *Server) passFor(name string) string {
 	return ""
 }
 
-// checkNotRemoved sends a node's call on if the replica was removed, since its Local reads would never advance.
-// The caller may be this node itself.
+// checkNotRemoved sends a call of a DB or of a node on if the replica was removed. Its Local reads would never advance,
+// and it would not learn that its name has passed to another store. The caller may be this node itself.
 func checkNotRemoved(call *rpc.Call, g service.Group) error {
-	if name, _ := call.Node(); name == "" || g.Replica == nil || !g.Replica.Removed() {
+	if g.Replica == nil || !g.Replica.Removed() {
+		return nil
+	}
+	if name, _ := call.Node(); name == "" && !verbs[call.Verb].op.OfDB() {
 		return nil
 	}
 	return &rpc.Error{Code: rpc.CodeUnavailable, Message: "this node is no longer a member of the group"}

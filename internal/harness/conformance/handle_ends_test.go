@@ -116,7 +116,7 @@ func TestEachStoreEndsItsRunsWhenItsNodeIsRemoved(t *testing.T) {
 				c.Isolate(removed)
 				time.Sleep(5 * time.Second)
 			}
-			require.NoError(t, c.Host(3).ChangeMembers(ctx, []kv.MemberChange{{Kind: kv.RemoveMember, ID: c.ID(removed)}}))
+			removeNode(ctx, t, c, removed)
 			c.Heal()
 			time.Sleep(30 * time.Second)
 			require.Zero(t, running.Load(), "node %d, cut off: %v", removed, cutOff)
