@@ -36,6 +36,9 @@ func (c *Client) Cluster(ctx context.Context) (ClusterInfo, error) {
 // CreateGroup creates a store or a log, and blocks until a majority of its nodes has opened it. Use a store through
 // a client with that Options.Group, and a log through [Client.Log].
 //
+// If a dropped group had the name, CreateGroup first waits until that group's nodes have confirmed the drop or were
+// removed. If it times out, the error names those nodes.
+//
 // After ErrUncertain the group may exist. After any other error, such as ErrGroupExists or an *InvalidError,
 // nothing was done.
 func (c *Client) CreateGroup(ctx context.Context, g NewGroup) (GroupInfo, error) {

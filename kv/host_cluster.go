@@ -75,6 +75,9 @@ func (h *Host) runningNode() (*node.Node, error) {
 //
 // The group gets the SegmentSize of the first group of its kind in HostOptions.Groups.
 //
+// If a dropped group had the name, CreateGroup first waits until that group's nodes have confirmed the drop or were
+// removed. It gives up when ctx ends, or after 10 minutes if ctx has no deadline, and names those nodes.
+//
 // After ErrUncertain the group may exist. After any other error, such as ErrGroupExists, ErrNoCatalog or an
 // *InvalidError, nothing was done.
 func (h *Host) CreateGroup(ctx context.Context, g NewGroup) (GroupInfo, error) {

@@ -15,8 +15,12 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/client"
+	"github.com/ledgerkv/ledgerkv/internal/base/clock"
+	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
+	"github.com/ledgerkv/ledgerkv/internal/store/clusterinfo"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/kvtest"
+	"github.com/ledgerkv/ledgerkv/node"
 )
 
 // This file tests names that pass from one store to the next, while a node doesn't hear of it.
@@ -29,6 +33,30 @@ var generationKey = []byte("generation")
 type groupOwner interface {
 	CreateGroup(context.Context, kv.NewGroup) (kv.GroupInfo, error)
 	DropGroup(ctx context.Context, name string) error
+}
+
+// hastyOwner creates a group without waiting for the former one's nodes, as a store's own restore and release 0.11 do.
+type hastyOwner struct{ *kv.Host }
+
+func (o hastyOwner) CreateGroup(ctx context.Context, g kv.NewGroup) (kv.GroupInfo, error) {
+	definition := node.NewGroup{Name: g.Name, Machine: true, Placement: clusterinfo.Placement(g)}
+	for _, id := range g.Nodes {
+		definition.Nodes = append(definition.Nodes, kv.NodeID(id))
+	}
+	pending, err := catalog.Submit(o.Node()).CreateGroup(definition)
+	if err != nil {
+		return kv.GroupInfo{}, err
+	}
+	out, err := pending.Wait(ctx)
+	if err == nil {
+		err = catalog.FinderOf(o.Node()).CatchUp(ctx)
+	}
+	isStarting := func(g node.ClusterGroup) bool { return g.Starting }
+	for err == nil && slices.ContainsFunc(catalog.FinderOf(o.Node()).Named(g.Name), isStarting) {
+		err = clock.Sleep(ctx, 10*time.Millisecond)
+	}
+	refusal, _ := out.Result.Data.(error)
+	return kv.GroupInfo{}, errors.Join(err, refusal)
 }
 
 // passName gives the name to its next store, on some nodes. It marks that store without a handle.
@@ -93,7 +121,7 @@ func TestTheUpdateOfANewHandleReachesThePresentStore(t *testing.T) {
 		require.NoError(t, err)
 		c.Isolate(2)
 		time.Sleep(10 * time.Second)
-		passName(ctx, t, c, c.Host(0), 2, 0, 1, 3)
+		passName(ctx, t, c, hastyOwner{c.Host(0)}, 2, 0, 1, 3)
 		c.Heal()
 		fresh := c.Host(2).DB(reused)
 		generation, err := updateGeneration(ctx, fresh)
@@ -118,9 +146,10 @@ func TestNewHandlesAvoidAStoreThatIsKnownToBeReplaced(t *testing.T) {
 			cutFromPeers(c, 2)
 			time.Sleep(5 * time.Second)
 			if createsIt {
+				removeNode(ctx, t, c, 2) // It doesn't hear of that either.
 				passName(ctx, t, c, remote, 2, 0, 1, 3)
 			} else {
-				passName(ctx, t, c, c.Host(0), 2, 0, 1, 3)
+				passName(ctx, t, c, hastyOwner{c.Host(0)}, 2, 0, 1, 3)
 				_, err := remote.Cluster(ctx)
 				require.NoError(t, err)
 			}
@@ -149,7 +178,7 @@ func TestEachStoreRunsForAStoreWhoseNameItsNodeHasUsedBefore(t *testing.T) {
 		each.Go(func() { trackEachStore(running, t, c.Host(3), &working) })
 		c.Isolate(2)
 		time.Sleep(3 * time.Second)
-		passName(ctx, t, c, c.Host(0), 2, 0, 1, 3)
+		passName(ctx, t, c, hastyOwner{c.Host(0)}, 2, 0, 1, 3)
 		c.Heal()
 		time.Sleep(5 * time.Second)
 		require.EqualValues(t, 2, working.Load())
@@ -220,7 +249,7 @@ func (r *nameReuse) round(ctx context.Context) {
 	time.Sleep(time.Duration(r.random.Int64N(int64(4 * time.Second))))
 	r.nodes = slices.DeleteFunc(r.random.Perm(c.Size()), func(i int) bool { return i == victim })[:3]
 	r.passing.Store(true)
-	passName(ctx, r.T, c, c.Host(0), byte(r.present.Load()+1), r.nodes...)
+	passName(ctx, r.T, c, hastyOwner{c.Host(0)}, byte(r.present.Load()+1), r.nodes...)
 	r.present.Add(1)
 	r.passing.Store(false)
 	time.Sleep(time.Duration(r.random.Int64N(int64(2 * time.Second))))
