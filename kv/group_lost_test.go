@@ -26,7 +26,10 @@ func TestTheDropOfALostGroupNamesTheNodesToRemove(t *testing.T) {
 		err = c.Host(0).DropGroup(ctx, "acme")
 		require.ErrorIs(t, err, kv.ErrUncertain)
 		require.ErrorContains(t, err, wayOut)
-		_, err = c.Host(0).CreateGroup(t.Context(), kv.NewGroup{Name: "acme", Replicas: 1})
-		require.ErrorContains(t, err, wayOut)
+		ctx, cancel = context.WithTimeout(t.Context(), 10*time.Second)
+		defer cancel()
+		_, err = c.Host(0).CreateGroup(ctx, kv.NewGroup{Name: "acme", Replicas: 1})
+		require.ErrorContains(t, err, `the nodes ["n3"] may still serve`)
+		require.ErrorContains(t, err, `if they are lost, remove them now with "ledgerkv member remove"`)
 	})
 }

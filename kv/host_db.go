@@ -78,9 +78,9 @@ func (r *yieldingReplica) check() error {
 	return err
 }
 
-// Serving also refuses the Local reads of a removed replica, if other nodes can serve them.
+// Serving also refuses the Local reads of a removed replica, which would not learn that its name has passed on.
 func (r *yieldingReplica) Serving() error {
-	if r.Removed() && r.stores.ensureClient() == nil {
+	if r.Removed() {
 		return errRemoved
 	}
 	return r.groupReplica.Serving()
@@ -118,6 +118,9 @@ func (r *yieldingReplica) propose(
 func (r *yieldingReplica) waitForReadLevel(ctx context.Context, level ReadLevel) error {
 	if r.needsNoGuard(level) && kvmachine.WaitForReadLevel(ctx, r.Group.Group, level) == nil {
 		return nil
+	}
+	if r.Removed() { // as in Serving, even if no other node can be asked
+		return errRemoved
 	}
 	if err := r.check(); err != nil {
 		return err

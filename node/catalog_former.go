@@ -43,7 +43,7 @@ func (c *catalogLoop) nodesToAwait(s *catalog.State, name string, replace bool) 
 
 func formerNodesAdvice(ids []NodeID) string {
 	return fmt.Sprintf(`the nodes %q may still serve the former data of this name; start or reconnect them or, `+
-		`if they are lost, remove them with "ledgerkv member remove"`, ids)
+		`if they are lost, remove them now with "ledgerkv member remove"`, ids)
 }
 
 func reportFormerNodes(ctx context.Context, ids []NodeID) {

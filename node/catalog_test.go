@@ -190,8 +190,7 @@ func TestAPlacedGroupMovesAndIsDropped(t *testing.T) {
 		require.ErrorIs(t, old.Role().Err, node.ErrGroupDropped)
 		require.ErrorIs(t, c.nodes["n2"].DropGroup(ctx, "jobs"), node.ErrNoGroup)
 		spec.Nodes = nil
-		again, err := c.nodes["n1"].CreateGroup(ctx, spec)
-		require.NoError(t, err)
+		again := c.createAgain("n1", spec)
 		require.Greater(t, again.ID, g.ID)
 		c.run("n4")
 		time.Sleep(10 * time.Second)

@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/disk"
+	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
 	"github.com/ledgerkv/ledgerkv/internal/offline/offlinetest"
 	"github.com/ledgerkv/ledgerkv/node"
 )
@@ -32,6 +33,22 @@ func (c *seeded) createOn(name string, nodes ...node.NodeID) node.ClusterGroup {
 	return g
 }
 
+// createAgain creates a group without waiting for the former one's nodes, as a group's own restore and release 0.11 do.
+func (c *seeded) createAgain(by node.NodeID, spec node.NewGroup) node.ClusterGroup {
+	pending, err := catalog.Submit(c.nodes[by]).CreateGroup(spec)
+	require.NoError(c.t, err)
+	out, err := pending.Wait(testContext(c.t))
+	require.NoError(c.t, err)
+	require.Nil(c.t, out.Result.Data)
+	time.Sleep(2 * time.Second)
+	named := catalog.FinderOf(c.nodes[by]).Named(spec.Name)
+	require.Len(c.t, named, 1)
+	require.False(c.t, named[0].Starting)
+	return named[0]
+}
+
+var jobsOnN2 = node.NewGroup{Name: "jobs", SegmentSize: 1 << 16, Nodes: []node.NodeID{"n2"}}
+
 func TestARecoveryMergesPlacementsAndTombstones(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newSeeded(t, "n1", "n2", "n3")
@@ -43,7 +60,7 @@ func TestARecoveryMergesPlacementsAndTombstones(t *testing.T) {
 		for _, name := range []string{"gone", "jobs"} {
 			require.NoError(t, c.nodes["n2"].DropGroup(testContext(t), name))
 		}
-		jobs := c.createOn("jobs", "n2")
+		jobs := c.createAgain("n2", jobsOnN2)
 		c.createOn("far", "n3")
 		index := c.appendTo("n2", "jobs", "new")
 		time.Sleep(10 * time.Second) // The cluster files forget the dropped groups.
@@ -115,7 +132,7 @@ func TestARecoveryIgnoresWhatAnAncestorHasDropped(t *testing.T) {
 		c.createOn("jobs", "n1", "n2", "n3")
 		c.stop("n1")
 		require.NoError(t, c.nodes["n2"].DropGroup(testContext(t), "jobs"))
-		c.createOn("jobs", "n2")
+		c.createAgain("n2", jobsOnN2)
 		_, err := c.lose("n2").recover(node.RecoverOptions{})
 		require.NoError(t, err)
 		c.run("n1")
