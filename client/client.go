@@ -33,8 +33,6 @@ type Client struct {
 	implicit *once.Implicit
 	// storeID is the rpc.Target.ID of Options.Group.
 	storeID atomic.Pointer[atomic.Uint64]
-	inspectCaller
-	nodeAdopter
 }
 
 // connections is the part of a Client that all stores share.
@@ -111,8 +109,6 @@ func Open(opts Options) (*Client, error) {
 	}
 	c.storeID.Store(new(atomic.Uint64))
 	c.implicit = once.NewImplicit(c)
-	c.inspectCaller = c.inspect
-	c.nodeAdopter = c.workFor
 	c.handles = handle.NewRegistry(remotes{c}, nil)
 	return c, nil
 }

@@ -74,15 +74,6 @@ func (k *knownStores) remove(name string, id uint64) {
 	}
 }
 
-type nodeAdopter = handle.Adopter
-
-// workFor implements handle.Adopt.
-func (c *Client) workFor(n handle.Node) handle.Remotes {
-	c.node = n
-	c.followNode()
-	return remotes{c}
-}
-
 // followNode takes the cluster and its members from the client's node, if it has one. The node still knows them after
 // all members that the client knew have been replaced, or after it has started over in another cluster.
 func (c *Client) followNode() {

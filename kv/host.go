@@ -32,7 +32,6 @@ type Host struct {
 	userHooks node.Hooks
 	observer  *observe.Observer
 	audit     *observe.AuditLog // nil without one
-	observerHolder
 
 	// listeners are the bound endpoints, and addrs their advertised addresses, by name. Both are
 	// fixed once NewHost returns, and so is servers.

@@ -12,7 +12,6 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 	"github.com/ledgerkv/ledgerkv/internal/base/memlimit"
-	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
@@ -108,7 +107,7 @@ func (h *Host) close() error {
 	h.running.end() // not earlier, because the archiver is one of the jobs
 	errs := []error{uncopied, unarchived, h.closeFrontends()}
 	if n != nil {
-		errs = append(errs, n.Close(), datadir.SuccessionOf(n).Close())
+		errs = append(errs, n.Close(), n.Internal().Succession.Close())
 	}
 	// These waits follow the node's Close, which ends the calls that callers and jobs may be blocked in.
 	if !h.awaitCallers(context.Background(), callersDue) {

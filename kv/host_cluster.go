@@ -10,7 +10,6 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
-	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
 	"github.com/ledgerkv/ledgerkv/internal/store/clusterinfo"
 	"github.com/ledgerkv/ledgerkv/internal/store/errcode"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
@@ -199,7 +198,7 @@ func (h *Host) dropGroup(ctx context.Context, n *node.Node, name string) error {
 	if why != "" {
 		return &InvalidError{Field: "group", Problem: fmt.Sprintf("%q can't be dropped, because %s", name, why)}
 	}
-	err := catalog.FinderOf(n).AwaitDroppable(ctx, name)
+	err := n.Internal().Finder.AwaitDroppable(ctx, name)
 	c := n.Cluster()
 	if err = cmp.Or(err, c.Unavailable); err != nil {
 		return err

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/clock"
-	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
 	"github.com/ledgerkv/ledgerkv/internal/host/restorer"
 	"github.com/ledgerkv/ledgerkv/internal/store/clusterinfo"
 	"github.com/ledgerkv/ledgerkv/node"
@@ -79,7 +78,7 @@ func (f *catalogFollower) run(context.Context) error {
 func (f *catalogFollower) mayHaveWork() bool {
 	isStopped := func(g HostedGroup) bool { return g.Group == nil || isDropped(g.Group) }
 	return len(f.failed) > 0 || slices.ContainsFunc(f.host.Groups(), isStopped) ||
-		catalog.FinderOf(f.node).MayLackReplica()
+		f.node.Internal().Finder.MayLackReplica()
 }
 
 func (f *catalogFollower) update() {

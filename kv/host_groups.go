@@ -4,7 +4,6 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
 	"github.com/ledgerkv/ledgerkv/internal/serve/monitor"
 	"github.com/ledgerkv/ledgerkv/node"
 )
@@ -66,7 +65,7 @@ func (h *Host) publishDeclared(i int, group *node.Group, store *Store, err error
 func (h *Host) removeGroup(g HostedGroup) error {
 	if h.declares(g.ID) {
 		h.log.Warn("a group in the settings was dropped and is skipped; remove it from them", "group", g.Name)
-		datadir.SuccessionOf(h.Node()).Abandon(g.ID)
+		h.Node().Internal().Succession.Abandon(g.ID)
 	}
 	if g.Store != nil {
 		g.Store.implicit.Close(h.nodeClosing())

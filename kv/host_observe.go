@@ -68,7 +68,11 @@ func (h *Host) ReopenAuditLog() error {
 	return h.audit.Reopen()
 }
 
-type observerHolder = observe.Holder
+// hostInternals are the parts of a host that its ports use.
+type hostInternals struct{ Observer *observe.Observer }
+
+// Internal is for LedgerKV's own packages. Its result may change in any release.
+func (h *Host) Internal() hostInternals { return hostInternals{Observer: h.observer} }
 
 func (h *Host) newObserver() {
 	o := h.opts.Observe
@@ -84,7 +88,6 @@ func (h *Host) newObserver() {
 		opts.Trace = o.Tracer.begin
 	}
 	h.observer = observe.New(opts)
-	h.observerHolder = observe.Hold(h.observer)
 }
 
 func (t Tracer) begin(ctx context.Context, op string, start time.Time) func(*observe.Report) {

@@ -2,6 +2,7 @@ package kv
 
 import (
 	"cmp"
+	"context"
 	"crypto/sha256"
 	"errors"
 	"fmt"
@@ -11,7 +12,6 @@ import (
 	"slices"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/fs"
-	"github.com/ledgerkv/ledgerkv/internal/base/lookup"
 	"github.com/ledgerkv/ledgerkv/internal/base/redact"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
 	"github.com/ledgerkv/ledgerkv/node"
@@ -51,6 +51,9 @@ type HostOptions struct {
 	// Observe configures the log of slow requests, the audit log and traces. By default only slow
 	// requests are logged.
 	Observe ObserveOptions
+	// Dial connects [Host.DB] to the client ports of the other nodes, for example over a simulated network. It
+	// replaces TLS too, so it must secure its connections itself. Default: TCP, with Node.TLS if that is set.
+	Dial func(ctx context.Context, address string) (net.Conn, error)
 
 	// The function Open sets these. lenient tolerates the mistakes that released versions of Open
 	// accept: an omitted group, and the problems that validateMembers finds. flushLog flushes
@@ -59,8 +62,6 @@ type HostOptions struct {
 	flushLog func()
 	// secretSum is the SHA-256 of the Secret that Node.TLS was made from, or zero.
 	secretSum [sha256.Size]byte
-	// Package kvtest sets this, so that Host.DB reaches the other nodes over its simulated network.
-	dialClientPort
 }
 
 // Format implements [fmt.Formatter]. It hides Secret.
@@ -68,8 +69,6 @@ func (o HostOptions) Format(state fmt.State, _ rune) {
 	type fields HostOptions
 	redact.Print(state, (*fields)(&o), &o.Secret)
 }
-
-type dialClientPort = lookup.Dialer
 
 // GroupOptions configure one group of a Host. Start from StoreGroup, LogGroup or MachineGroup.
 type GroupOptions struct {

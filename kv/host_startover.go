@@ -69,14 +69,14 @@ func (h *Host) startOver(reason string) {
 		}
 		h.graceful.end() // No node is left to shut down.
 		h.beginClosingNode()
-		return errors.Join(err, h.closeNode(), datadir.SuccessionOf(h.Node()).Close())
+		return errors.Join(err, h.closeNode(), h.Node().Internal().Succession.Close())
 	})
 }
 
 // replaceNode does the work of startOver. REQUIRES: opening.
 func (h *Host) replaceNode(reason string) error {
 	old := h.Node()
-	succession := datadir.SuccessionOf(old)
+	succession := old.Internal().Succession
 	setsAside := !catalog.LoaderOf(old).WasInterrupted()
 	h.beginClosingNode()
 	succession.Retire(old, h.declares)
@@ -119,7 +119,7 @@ func (h *Host) closeRetired() {
 }
 
 func (h *Host) setAside(old *node.Node) error {
-	if err := datadir.SuccessionOf(old).SetAside(old); err != nil || h.opts.Node.FS == nil {
+	if err := old.Internal().Succession.SetAside(old); err != nil || h.opts.Node.FS == nil {
 		return err
 	}
 	err := h.factory.Discard() // Pebble's files may be on another file system, where they have not moved.

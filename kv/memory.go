@@ -218,7 +218,7 @@ func (m *hostMemory) sizeTails() {
 
 // shareTail has a group's log take its default cache from the host's pool, unless it does so already.
 func (m *hostMemory) shareTail(group *node.Group) {
-	memlimit.CacheOf(group.Ledger()).Share(int(m.tailBytes), m.tails)
+	group.Ledger().ShareTail(int(m.tailBytes), m.tails.Join)
 }
 
 // report describes the memory for the metrics and health checks.

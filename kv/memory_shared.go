@@ -6,7 +6,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
 	"github.com/ledgerkv/ledgerkv/internal/store/history"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/node"
@@ -133,7 +132,7 @@ func (s *Store) hasDeparted(id NodeID) bool {
 	if member.Voter || member.WasVoter || member.Promote {
 		return false // A majority may need it, so it must be able to catch up.
 	}
-	return slices.ContainsFunc(catalog.FinderOf(s.host.Node()).Nodes(), func(n node.ClusterNode) bool {
+	return slices.ContainsFunc(s.host.Node().Internal().Finder.Nodes(), func(n node.ClusterNode) bool {
 		return n.ID == id && n.Leaving && n.Absent // One that is only absent has failed, and is expected back.
 	})
 }

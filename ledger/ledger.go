@@ -15,8 +15,6 @@ import (
 // provisioner preallocates space and removes old files. The package comment lists the methods that
 // each goroutine may call.
 type Ledger struct {
-	caches
-
 	// Set by Open and never changed.
 	opts        Options
 	names       layout

@@ -56,7 +56,6 @@ func Open(o Options) (*Ledger, error) {
 			fs: o.FS, names: names, keep: idleReadFiles(o.SegmentSize), fileBytes: pageSize + int64(o.SegmentSize),
 		},
 	}
-	l.caches = func() sharedTail { return sharedTail{l} }
 	if err := l.makeDurable(r); err != nil {
 		return nil, errors.Join(err, l.Close())
 	}

@@ -1,7 +1,5 @@
 package ledger
 
-import "github.com/ledgerkv/ledgerkv/internal/base/memlimit"
-
 // tailShare is the size of the tail's cache, and its part of an allowance that many ledgers share. It is guarded by
 // the ledger's mutex.
 type tailShare struct {
@@ -13,21 +11,15 @@ type tailShare struct {
 	reported int
 }
 
-type caches = memlimit.Caches[sharedTail]
-
-// sharedTail has the method of a ledger that only LedgerKV's own packages need.
-type sharedTail struct{ ledger *Ledger }
-
-// Share limits the cache of the newest records to the given number of bytes, and makes it a part of a pool. The ledger
-// reports the cache's size after each flush, and empties it when the pool asks for memory. Share does nothing if
-// Options.TailBytes was set, or if it was called before. It is safe for concurrent use.
-func (t sharedTail) Share(bytes int, pool *memlimit.Pool) {
-	l := t.ledger
+// ShareTail limits the cache of the newest records to the given number of bytes, and makes it a part of a pool. It
+// gives join a function that empties the cache, and reports each change of the cache's size to the function that join
+// returns. It does nothing if Options.TailBytes was set, or if it was called before. It is safe for concurrent use.
+func (l *Ledger) ShareTail(bytes int, join func(release func(keep int64)) (add func(bytes int64))) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if s := &l.tailShare; s.isDefault && s.add == nil {
 		s.limit = bytes
-		s.add = pool.Join(l.releaseTail)
+		s.add = join(l.releaseTail)
 	}
 }
 

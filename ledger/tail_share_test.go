@@ -16,7 +16,7 @@ func TestLedgersThatEmptyEachOthersTailsLoseNoEntry(t *testing.T) {
 	var writers sync.WaitGroup
 	for range 3 {
 		r := newRig(t, func(o *Options) { o.TailBytes = 0 })
-		memlimit.CacheOf(r.l).Share(DefaultTailBytes, pool)
+		r.l.ShareTail(DefaultTailBytes, pool.Join)
 		writers.Go(func() {
 			rd := r.l.Reader(1)
 			defer rd.Close()

@@ -366,7 +366,7 @@ func (v receiver) Connected(peer raft.NodeID, c transport.Class) {
 	if p := n.peers.find(peer); p != nil && c == transport.Control {
 		p.announce()
 		n.peers.greetWithSpace(p)
-		n.passHolder().greet(p)
+		n.internals.Passes.greet(p)
 	}
 	for _, r := range n.replicas() {
 		r.mismatchedPeers.Delete(peer) // it may have been restarted with other groups

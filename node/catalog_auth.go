@@ -7,8 +7,6 @@ import (
 
 // This file passes whether authentication is enabled from a store to the catalog, and from there to the ports.
 
-type authViewer = catalog.AuthViewer
-
 func (c *catalogLoop) authView() (v catalog.AuthView) {
 	n := c.node
 	if recorded := c.auth.Load(); recorded != nil {

@@ -98,7 +98,7 @@ func (n *Node) Cluster() Cluster {
 	if reason := n.Fenced(); reason != nil {
 		c.Conflicts = append([]string{reason.Error()}, c.Conflicts...)
 	}
-	c.Waiting = n.finders().Waiting()
+	c.Waiting = n.internals.Finder.Waiting()
 	if r := n.catalog.replica(); r != nil {
 		c.Catalog = r.configuration.Load().Configuration.Clone()
 		if r.failed() {
@@ -129,7 +129,7 @@ func clusterNodes(s *catalog.State) (nodes []ClusterNode) {
 // ReadCluster is like [Node.Cluster], but its result includes all changes that were committed before the
 // call. It fails with ErrNoCatalog if ctx is done before the catalog has a quorum.
 func (n *Node) ReadCluster(ctx context.Context) (Cluster, error) {
-	err := n.finders().CatchUp(ctx)
+	err := n.internals.Finder.CatchUp(ctx)
 	return n.Cluster(), err
 }
 

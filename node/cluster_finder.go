@@ -9,8 +9,6 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/cluster/identity"
 )
 
-type finders = catalog.Finders[*groupFinder]
-
 // groupFinder returns parts of Node.Cluster without listing the groups, so that requests may call it. Any goroutine.
 type groupFinder struct {
 	node  *Node

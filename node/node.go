@@ -34,15 +34,11 @@ const ProtocolVersion = transport.ProtocolVersion
 // Node is one instance of LedgerKV in a cluster. It hosts groups, and runs the event loops that do
 // their work (see Loop).
 type Node struct {
-	authViewer
 	catalogSubmitter
 	witnessHolder
-	finders
-	passHolder
 	loaders
-	successions
 	groupLoader *groupLoader
-	succession  *succession
+	internals   internals
 	// retired: another node will follow this one. startedOver: the directory has data that was set aside.
 	retired     atomic.Bool
 	startedOver bool
@@ -445,7 +441,7 @@ func (n *Node) close() error {
 	}
 	errs = append(errs, n.files.Close())
 	if retired {
-		n.succession.keep(n)
+		n.internals.Succession.keep(n)
 	} else {
 		errs = append(errs, n.lock.Close())
 	}

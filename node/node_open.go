@@ -115,14 +115,10 @@ func open(opts Options, s *succession, foundsWithSeeds bool, lock io.Closer, flu
 	n = &Node{files: files, opts: opts, boot: rng.Uint64(), rng: rng, lock: lock,
 		cluster: id.Cluster, directory: id.Directory, transport: opts.Transport,
 		stop: make(chan struct{}), knownNodes: newKnownNodes(id), flushLog: flushLog,
-		pendings: new(sync.Pool), ticker: newTicker(&opts), succession: s, startedOver: startedOver}
-	finder := &groupFinder{node: n}
-	n.finders = func() *groupFinder { return finder }
-	passes := &peerPasses{node: n}
-	n.passHolder = func() *peerPasses { return passes }
+		pendings: new(sync.Pool), ticker: newTicker(&opts), startedOver: startedOver}
+	n.internals = internals{Finder: &groupFinder{node: n}, Passes: &peerPasses{node: n}, Succession: s}
 	n.groupLoader = &groupLoader{node: n}
 	n.loaders = func() *groupLoader { return n.groupLoader }
-	n.successions = func() *succession { return s }
 	n.catalogSubmitter = func() catalogWrites { return catalogWrites{n} }
 	n.join.init(n)
 	n.split = splitWatch{node: n, wake: make(chan struct{}, 1)}
@@ -149,7 +145,7 @@ func open(opts Options, s *succession, foundsWithSeeds bool, lock io.Closer, flu
 	}
 	n.directoryWatch.begin(&n.opts)
 	n.makeLoops()
-	n.authViewer = n.catalog.authView
+	n.internals.Auth = n.catalog.authView
 	if err := n.groupLoader.open(); err != nil {
 		return nil, fmt.Errorf("node: reading what a restore has left: %w", err)
 	}

@@ -82,7 +82,7 @@ func (n *Node) openReplica(opts GroupOptions) (*replica, error) {
 	dir := n.groupDir(opts.ID)
 	r := &replica{node: n, opts: opts, log: n.opts.Logger.With("group", opts.Name), roles: newRoles()}
 	r.handle = Group{r}
-	n.succession.inherit(r)
+	n.internals.Succession.inherit(r)
 	r.liveOpts.Store(&r.opts)
 	r.owner = n.owners[uint64(opts.ID)%uint64(len(n.owners))]
 	r.ownApplier = n.newOwnApplier(&opts)

@@ -6,7 +6,6 @@ import (
 	"sync/atomic"
 
 	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
-	"github.com/ledgerkv/ledgerkv/internal/cluster/identity"
 	"github.com/ledgerkv/ledgerkv/node/transport"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
@@ -20,8 +19,6 @@ const (
 	// maxPassBytes bounds a pass that a peer sends.
 	maxPassBytes = 64
 )
-
-type passHolder = identity.PassHolder[*peerPasses]
 
 // peerPasses issues and checks a node's passes. Any goroutine.
 type peerPasses struct {

@@ -44,7 +44,7 @@ func (v receiver) Disconnected(peer raft.NodeID, c transport.Class, dialed bool,
 func (v receiver) Receive(from raft.NodeID, c transport.Class, kind uint8, head, body []byte) {
 	n := v.node
 	if kind == kindPass { // It is not repeated once this node is admitted.
-		n.passHolder().receive(from, head)
+		n.internals.Passes.receive(from, head)
 		return
 	}
 	if !n.identity.admitted() {

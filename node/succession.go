@@ -11,8 +11,6 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
 )
 
-type successions = datadir.Successions[*succession]
-
 // succession is what the nodes share that follow each other in one process and directory, as a host starts over.
 // The host calls Retire, Node.Close, SetAside and Open for each new node, and Close after the last one's Close.
 type succession struct {

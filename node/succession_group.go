@@ -60,7 +60,7 @@ func (h *handover) ended() bool {
 
 // confirm records that a linearizable read has succeeded, and takes the predecessor's handles over.
 func (r *replica) confirm() {
-	s := r.node.succession
+	s := r.node.internals.Succession
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if h := r.inherits.Swap(nil); h != nil {

@@ -34,7 +34,7 @@ var errDetached = errors.New("the node is starting over")
 
 // startTransport starts the transport, or takes it over from the node's predecessor.
 func (n *Node) startTransport(hello transport.Hello) error {
-	s := n.succession
+	s := n.internals.Succession
 	switch {
 	case n.opts.Transport == nil, n.opts.Manual:
 		return n.transport.Start(hello, receiver{n})
@@ -51,8 +51,8 @@ func (n *Node) stopTransport(retired bool) error {
 	switch {
 	case n.transport == nil:
 		return nil
-	case retired && n.succession.relay != nil:
-		n.succession.relay.detach()
+	case retired && n.internals.Succession.relay != nil:
+		n.internals.Succession.relay.detach()
 		return nil
 	}
 	return n.transport.Close()

@@ -10,7 +10,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ledgerkv/ledgerkv/internal/base/spool"
 	"github.com/ledgerkv/ledgerkv/ledger"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
@@ -28,6 +27,8 @@ type Reader struct {
 	// HasSnapshot is false for a group of kind Log. It is also false if the backup has the group's
 	// log from index 1 instead of a snapshot.
 	HasSnapshot bool
+	// SnapshotBytes is the size of the snapshot's files.
+	SnapshotBytes int64
 	// Last identifies the group's last archived entry in the [Series] that is being read. It does
 	// not depend on the [Target]. LastRevision is a lower bound for the store's revision at that
 	// entry.
@@ -54,10 +55,7 @@ type Reader struct {
 	log      []part
 	logBytes int64
 	until    time.Time
-	snapshotSize
 }
-
-type snapshotSize = spool.Sized
 
 // Read returns a reader for each group that a target selects. Unless the target names a group, Read
 // skips groups known to have been created after the target's time, or dropped before it. The error wraps
@@ -108,7 +106,7 @@ func (r *Reader) startAt(ctx context.Context, point checkpoint) error {
 	r.Revision = point.Revision
 	r.HasSnapshot = len(index.Chunks) > 0
 	r.chunks = index.Chunks
-	r.snapshotSize = snapshotSize(point.Bytes)
+	r.SnapshotBytes = int64(point.Bytes)
 	r.logBytes = int64(r.end - logBase.Position)
 	return nil
 }

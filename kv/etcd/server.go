@@ -172,7 +172,7 @@ func New(opts Options) (*Server, error) {
 func (s *Server) useService() {
 	s.served = service.Group{Name: s.group.Name(), Replica: s.group, Store: s.store}
 	if s.opts.Server != nil {
-		s.svc = service.Of(s.opts.Server)
+		s.svc = s.opts.Server.Internal().Service
 		return
 	}
 	s.startOwnService()

@@ -7,7 +7,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/ledgerkv/ledgerkv/internal/base/lookup"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/server"
 	"github.com/ledgerkv/ledgerkv/node"
@@ -115,7 +114,9 @@ func (c *Cluster) hostOptions(m *member) (kv.HostOptions, error) {
 		c.opts.Configure(m.index, &opts)
 	}
 	opts.Node.FS = m.disk.behind(opts.Node.FS)
-	lookup.SetDialer(&opts, m.link.Dial)
+	if opts.Dial == nil {
+		opts.Dial = m.link.Dial
+	}
 	if m.index >= len(c.peers) && len(opts.Node.Seeds) == 0 {
 		c.prepareRejoin(m, &opts.Node)
 	}

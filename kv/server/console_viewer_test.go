@@ -14,7 +14,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/session"
-	"github.com/ledgerkv/ledgerkv/internal/serve/service"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/access"
 	"github.com/ledgerkv/ledgerkv/kv/coord"
@@ -164,7 +163,7 @@ func TestATenantSeesOnlyItsData(t *testing.T) {
 func TestSessions(t *testing.T) {
 	s := newSite(t)
 	s.addUsers("a/")
-	password, err := service.Of(server.Of(s.host)).HashPassword(t.Context(), "alice", "correct horse")
+	password, err := server.Of(s.host).Internal().Service.HashPassword(t.Context(), "alice", "correct horse")
 	require.NoError(t, err)
 	s.changeAccess(access.SetToken(password))
 	for _, wrong := range [][2]string{{"", ""}, {"", "unknown"}, {"root", "alice-token"}} {

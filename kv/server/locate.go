@@ -12,7 +12,6 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/api/budget"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
-	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
 	"github.com/ledgerkv/ledgerkv/node"
 )
 
@@ -47,7 +46,7 @@ func (s *Server) redirect(name string, id node.GroupID) error {
 	if n == nil {
 		return nil
 	}
-	groups := catalog.FinderOf(n).Named(name)
+	groups := n.Internal().Finder.Named(name)
 	i := slices.IndexFunc(groups, func(g node.ClusterGroup) bool {
 		// A declared group that this node holds and does not serve is not meant for clients.
 		declaredElsewhere := !g.Local && len(g.Members.Members) > 0
@@ -95,7 +94,7 @@ func (s *Server) catchUpWithCatalog(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, s.opts.LeaderWait)
 	defer cancel()
-	finder := catalog.FinderOf(n)
+	finder := n.Internal().Finder
 	if err := finder.CatchUp(ctx); err != nil && !lacksCatalog(ctx, err) {
 		return err
 	}

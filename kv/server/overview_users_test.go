@@ -16,7 +16,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
-	"github.com/ledgerkv/ledgerkv/internal/cluster/identity"
 	"github.com/ledgerkv/ledgerkv/internal/serve/overview"
 	"github.com/ledgerkv/ledgerkv/internal/store/errcode"
 	"github.com/ledgerkv/ledgerkv/kv"
@@ -80,7 +79,7 @@ func TestPagesWithUsersAndNoTLS(t *testing.T) {
 		return errcode.Of(conn.Call(t.Context(), group, verb, args, result))
 	}
 	status := func(token string) rpc.Code { return call(token, "", rpc.VerbStatus, &rpc.Empty{}, &rpc.NodeStatus{}) }
-	passes := identity.PassesOf(c.Host(follower).Node())
+	passes := c.Host(follower).Node().Internal().Passes
 	pass := passes.For(string(c.ID(leader)))
 	require.Equal(t, rpc.CodeOK, status(pass))
 	require.Equal(t, rpc.CodeDenied, status(""))
@@ -94,9 +93,9 @@ func TestAPassEndsWithTheMembership(t *testing.T) {
 		c := kvtest.New(t, 3)
 		counts := func() bool {
 			time.Sleep(100 * time.Millisecond)
-			pass := identity.PassesOf(c.Host(2).Node()).For(string(c.ID(0)))
+			pass := c.Host(2).Node().Internal().Passes.For(string(c.ID(0)))
 			require.NotEmpty(t, pass)
-			return identity.PassesOf(c.Host(0).Node()).IsMembers(access.HashToken(pass))
+			return c.Host(0).Node().Internal().Passes.IsMembers(access.HashToken(pass))
 		}
 		require.True(t, counts())
 		removal := []kv.MemberChange{{Kind: kv.RemoveMember, ID: c.ID(2)}}

@@ -13,7 +13,6 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/api/budget"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/internal/base/logqueue"
-	"github.com/ledgerkv/ledgerkv/internal/cluster/identity"
 	"github.com/ledgerkv/ledgerkv/internal/serve/monitor"
 	"github.com/ledgerkv/ledgerkv/internal/serve/overview"
 	"github.com/ledgerkv/ledgerkv/internal/serve/service"
@@ -53,9 +52,8 @@ type Server struct {
 	stopAccepting context.CancelFunc
 	// diskFree and diskTotal are the bytes of the node's device, as watchDisk has last seen them.
 	diskFree, diskTotal atomic.Uint64
-	// All requests pass through svc. serviceHolder lets package kv/etcd reach it.
+	// All requests pass through svc.
 	svc *service.Service
-	serviceHolder
 	// overview watches the cluster for the admin port.
 	overview *overview.Watcher
 	// console serves the data pages and the sign-in.
@@ -72,8 +70,6 @@ type Server struct {
 	// hashedKeys maps each runningHash to an *atomic.Uint64 with the number of keys that it has read.
 	hashedKeys sync.Map
 }
-
-type serviceHolder = service.Holder
 
 // New returns a server that is not listening yet; see Serve.
 func New(opts Options) (*Server, error) {
@@ -105,7 +101,6 @@ func New(opts Options) (*Server, error) {
 	s.svc = service.New(service.Options{Lookup: s.lookup, Users: opts.Users, Dir: opts.realDir(), TLS: opts.TLS != nil,
 		LeaderWait: opts.LeaderWait, MemoryBudget: opts.MemoryBudget, Monitor: s.monitor, Logger: opts.Logger,
 		Host: opts.host, Node: s.node.Load, RequireAuth: opts.RequireAuth})
-	s.serviceHolder = service.Hold(s.svc)
 	port := s.clientPort()
 	port.Cluster, port.Node, port.Handler, port.Log = opts.Cluster, string(opts.ID), handler{s}, opts.Logger
 	port.Answered = func(verb rpc.Verb, code rpc.Code) { s.monitor.Request(monitor.Client, verb, code) }
@@ -138,7 +133,7 @@ func (s *Server) overviewOptions() overview.Options {
 func (s *Server) SetNode(n *node.Node) {
 	s.node.Store(n)
 	if n != nil && s.opts.TLS.TakesPlain() { // Otherwise the members present their certificates.
-		identity.PassesOf(n).Issue()
+		n.Internal().Passes.Issue()
 	}
 	if s.ownsMonitor {
 		s.monitor.SetNode(n)
@@ -201,3 +196,9 @@ func (s *Server) end() {
 	}
 	s.flushLog()
 }
+
+// internals are the parts of a server that package kv/etcd uses.
+type internals struct{ Service *service.Service }
+
+// Internal is for LedgerKV's own packages. Its result may change in any release.
+func (s *Server) Internal() internals { return internals{Service: s.svc} }

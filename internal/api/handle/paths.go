@@ -71,11 +71,3 @@ type Node interface {
 	// Endpoints returns the client ports of the other members.
 	Endpoints() []string
 }
-
-// Adopter is embedded in client.Client under an unexported name, so that users see nothing of [Adopt].
-type Adopter func(Node) Remotes
-
-func (a Adopter) adopt(n Node) Remotes { return a(n) }
-
-// Adopt makes a client that has not been used yet work for a node.
-func Adopt(client interface{ adopt(Node) Remotes }, n Node) Remotes { return client.adopt(n) }

@@ -21,15 +21,6 @@ func Dial(ctx context.Context, address string) (net.Conn, error) {
 	})
 }
 
-// Dialer replaces Dial, if it is not nil. It is embedded in kv.HostOptions under an unexported name, so that package
-// kvtest can set it and users see nothing of it.
-type Dialer func(ctx context.Context, address string) (net.Conn, error)
-
-func (d *Dialer) set(dial Dialer) { *d = dial }
-
-// SetDialer sets the Dialer that opts embeds.
-func SetDialer(opts interface{ set(Dialer) }, dial Dialer) { opts.set(dial) }
-
 // IsName reports whether an address has a host that is no IP address.
 func IsName(address string) bool {
 	host, _, _ := net.SplitHostPort(address)

@@ -139,11 +139,3 @@ func equalShare(shares []share, total int64) int64 {
 	}
 	return math.MaxInt64
 }
-
-// Caches is embedded in watch.Hub and ledger.Ledger, under an unexported name, for CacheOf.
-type Caches[C any] func() C
-
-func (c Caches[C]) cache() C { return c() }
-
-// CacheOf returns the methods with which the cache of a *watch.Hub or a *ledger.Ledger becomes part of a Pool.
-func CacheOf[C any](owner interface{ cache() C }) C { return owner.cache() }

@@ -92,11 +92,3 @@ func (s *Spool) Get(name string) (data []byte, ok bool) {
 	}
 	return data, err == nil
 }
-
-// Sized is embedded in archive.Reader, under an unexported name, for SnapshotBytes.
-type Sized int64
-
-func (s Sized) snapshotBytes() int64 { return int64(s) }
-
-// SnapshotBytes returns the size of the files of an archive.Reader's snapshot.
-func SnapshotBytes(reader interface{ snapshotBytes() int64 }) int64 { return reader.snapshotBytes() }

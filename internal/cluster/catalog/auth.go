@@ -45,14 +45,6 @@ type AuthView struct {
 	Joined, Restored bool
 }
 
-// AuthViewer is embedded in node.Node, under an unexported name, for AuthViewOf.
-type AuthViewer func() AuthView
-
-func (v AuthViewer) view() AuthView { return v() }
-
-// AuthViewOf returns the view of a *node.Node. It does not block.
-func AuthViewOf(node interface{ view() AuthView }) AuthView { return node.view() }
-
 // AuthView returns the catalog's part of the view. A leader reports its Auth before its members.
 func (s *State) AuthView() AuthView {
 	v := AuthView{Known: len(s.Nodes) > 0 && s.Unlisted() == raft.None}

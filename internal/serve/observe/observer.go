@@ -44,17 +44,6 @@ func New(opts Options) *Observer {
 // FullKeys reports whether logs may show whole keys.
 func (o *Observer) FullKeys() bool { return o != nil && o.opts.FullKeys }
 
-// Holder is embedded in kv.Host, under an unexported name, for Of.
-type Holder struct{ o *Observer }
-
-// Hold returns a Holder of o.
-func Hold(o *Observer) Holder { return Holder{o} }
-
-func (h Holder) held() *Observer { return h.o }
-
-// Of returns the Observer of a *kv.Host.
-func Of(host interface{ held() *Observer }) *Observer { return host.held() }
-
 // resolution is how far the coarse clock lags, unless the process is starved.
 const resolution = 10 * time.Millisecond
 

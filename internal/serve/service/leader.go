@@ -10,7 +10,6 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/internal/base/clock"
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
-	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
 	"github.com/ledgerkv/ledgerkv/internal/serve/observe"
 	"github.com/ledgerkv/ledgerkv/internal/store/errcode"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
@@ -96,7 +95,7 @@ func (s *Service) explainEmpty(refusal error) error {
 	if n == nil || len(n.Lineage()) > 0 {
 		return refusal
 	}
-	if waiting := catalog.FinderOf(n).Waiting(); waiting != nil {
+	if waiting := n.Internal().Finder.Waiting(); waiting != nil {
 		return fmt.Errorf("%w; %v", refusal, waiting)
 	}
 	return refusal

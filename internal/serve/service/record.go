@@ -20,7 +20,7 @@ func observerOf(h *kv.Host) *observe.Observer {
 	if h == nil {
 		return nil
 	}
-	return observe.Of(h)
+	return h.Internal().Observer
 }
 
 // beginCall begins to record a request.

@@ -258,17 +258,5 @@ func (op Op) logAction() string {
 	return "append to"
 }
 
-// Holder is embedded in a public type, under an unexported name, so that other packages of the
-// repository reach its Service with Of while users see nothing of it.
-type Holder struct{ s *Service }
-
-// Hold returns a Holder of s.
-func Hold(s *Service) Holder { return Holder{s} }
-
-func (h Holder) held() *Service { return h.s }
-
 // Monitor returns Options.Monitor.
 func (s *Service) Monitor() *monitor.Monitor { return s.opts.Monitor }
-
-// Of returns the Service of a value that embeds a Holder.
-func Of(holder interface{ held() *Service }) *Service { return holder.held() }

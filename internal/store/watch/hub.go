@@ -29,7 +29,6 @@ type History interface {
 
 // Hub delivers the changes of a state machine to its watchers.
 type Hub struct {
-	caches
 	history History
 	// watched is set while there are watchers. The machine then collects its changes.
 	watched atomic.Bool
@@ -50,9 +49,7 @@ type Hub struct {
 // NewHub returns a [Hub] to which one state machine publishes its changes. The hub's watchers read
 // older changes from history, which must belong to the same state machine.
 func NewHub(history History) *Hub {
-	h := &Hub{history: history, window: window{maxBytes: windowBytes}}
-	h.caches = func() sharedWindow { return sharedWindow{h} }
-	return h
+	return &Hub{history: history, window: window{maxBytes: windowBytes}}
 }
 
 // LimitWindow lowers the memory for the newest changes, by default 16 MiB, to the given number of

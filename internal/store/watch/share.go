@@ -1,19 +1,10 @@
 package watch
 
-import (
-	"github.com/ledgerkv/ledgerkv/internal/base/memlimit"
-	"github.com/ledgerkv/ledgerkv/kv/model"
-)
-
-type caches = memlimit.Caches[sharedWindow]
-
-// sharedWindow has the methods of a hub that only LedgerKV's own packages need.
-type sharedWindow struct{ hub *Hub }
+import "github.com/ledgerkv/ledgerkv/kv/model"
 
 // Share makes the window a part of a pool, given its method Join. When the pool asks for memory, the hub drops the
 // changes that all its watchers have read, and then the oldest ones. Call Share at most once, before [Hub.Watch].
-func (s sharedWindow) Share(join func(release func(keep int64)) (add func(bytes int64))) {
-	h := s.hub
+func (h *Hub) Share(join func(release func(keep int64)) (add func(bytes int64))) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.addToPool = join(h.release)
@@ -22,8 +13,7 @@ func (s sharedWindow) Share(join func(release func(keep int64)) (add func(bytes 
 // OldestCursor returns the lowest [Watcher.Cursor] of the watchers that have changes to read, or 0 if there is none.
 // The [History] should keep that revision, in case the pool takes those changes away. OldestCursor leaves out the
 // watchers that are further behind than the window's own limit, and those whose next changes the History has lost.
-func (s sharedWindow) OldestCursor() model.Revision {
-	h := s.hub
+func (h *Hub) OldestCursor() model.Revision {
 	compacted := h.history.Oldest() - 1
 	h.mu.Lock()
 	defer h.mu.Unlock()

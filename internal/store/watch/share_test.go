@@ -7,7 +7,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/ledgerkv/ledgerkv/internal/base/memlimit"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -19,7 +18,7 @@ type sharing struct {
 
 func (m *applying) share() *sharing {
 	s := new(sharing)
-	memlimit.CacheOf(m.hub).Share(func(release func(int64)) func(int64) {
+	m.hub.Share(func(release func(int64)) func(int64) {
 		s.release = release
 		return func(bytes int64) { s.bytes += bytes }
 	})
@@ -37,10 +36,10 @@ func TestASharedWindowFirstGivesUpWhatAllWatchersHaveRead(t *testing.T) {
 	both := pool.bytes
 	pool.release(both)
 	require.Equal(t, both/2, pool.bytes)
-	require.EqualValues(t, 2, memlimit.CacheOf(m.hub).OldestCursor())
+	require.EqualValues(t, 2, m.hub.OldestCursor())
 	slow.read()
 	require.Zero(t, m.reads)
-	require.Zero(t, memlimit.CacheOf(m.hub).OldestCursor())
+	require.Zero(t, m.hub.OldestCursor())
 
 	slow.Close()
 	fast.Close()
@@ -57,10 +56,10 @@ func TestOnlyAWatcherThatTheWindowWouldServeAloneAsksForTheHistory(t *testing.T)
 		m.apply("a")
 		pool.release(0)
 		require.Zero(t, pool.bytes)
-		require.EqualValues(t, 1, memlimit.CacheOf(m.hub).OldestCursor())
+		require.EqualValues(t, 1, m.hub.OldestCursor())
 	}
 	m.apply("a", "a", "a")
-	require.Zero(t, memlimit.CacheOf(m.hub).OldestCursor())
+	require.Zero(t, m.hub.OldestCursor())
 	m.hub.Close()
 	require.Zero(t, pool.bytes)
 }

@@ -21,7 +21,7 @@ func serviceOf(store Store) *service.Service {
 	if !ok || s.Host() == nil || server.Of(s.Host()) == nil {
 		return nil
 	}
-	return service.Of(server.Of(s.Host()))
+	return server.Of(s.Host()).Internal().Service
 }
 
 // checkHoldsUsers refuses a store in which users would have no effect. It must precede the temporary login, which

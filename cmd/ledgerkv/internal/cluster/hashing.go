@@ -9,7 +9,6 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/client"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/connect"
-	"github.com/ledgerkv/ledgerkv/internal/api/inspect"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 )
 
@@ -40,7 +39,7 @@ func (h *watchedHasher) HashAt(ctx context.Context, endpoint string, rev client.
 	stop := h.work.Poll(ctx, func(ctx context.Context) {
 		var now rpc.HashResult
 		args := &rpc.HashArgs{Revision: uint64(rev), MetadataOnly: true, ProgressOnly: true}
-		if inspect.Call(ctx, h.Client, endpoint, h.Group(), rpc.VerbHash, args, &now) != nil {
+		if h.Client.Internal().Call(ctx, endpoint, h.Group(), rpc.VerbHash, args, &now) != nil {
 			return
 		}
 		h.update(func() {

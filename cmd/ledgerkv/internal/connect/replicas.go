@@ -9,7 +9,6 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/client"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/output"
-	"github.com/ledgerkv/ledgerkv/internal/api/inspect"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
@@ -85,7 +84,7 @@ func AskReplicas[T any, P interface {
 	results, errs := make([]T, len(r.Nodes)), make([]error, len(r.Nodes))
 	var all sync.WaitGroup
 	for i, n := range r.Nodes {
-		all.Go(func() { errs[i] = inspect.Call(ctx, r.c, n.Endpoint, r.group, verb, args, P(&results[i])) })
+		all.Go(func() { errs[i] = r.c.Internal().Call(ctx, n.Endpoint, r.group, verb, args, P(&results[i])) })
 	}
 	all.Wait()
 	for i, err := range errs {

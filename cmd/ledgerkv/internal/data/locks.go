@@ -78,7 +78,7 @@ func listLocks(
 	readPage := func() (page rpc.LocksResult, err error) {
 		limited, cancel := context.WithTimeout(ctx, conn.Timeout)
 		defer cancel()
-		err = inspect.Call(limited, c, "", conn.Group, rpc.VerbLocks, &args, &page)
+		err = c.Internal().Call(limited, "", conn.Group, rpc.VerbLocks, &args, &page)
 		if err == nil && len(page.Locks) > 0 && nodes == nil {
 			nodes, err = connect.FindReplicas(ctx, c, conn.Group)
 		}

@@ -80,7 +80,7 @@ func readUsage(
 		ctx, cancel := context.WithTimeout(ctx, conn.Timeout)
 		defer cancel()
 		page := new(rpc.UsageResult)
-		err := inspect.Call(ctx, c, "", conn.Group, rpc.VerbUsage, a, page)
+		err := c.Internal().Call(ctx, "", conn.Group, rpc.VerbUsage, a, page)
 		if errors.Is(err, client.ErrCompacted) && len(a.From) > 0 {
 			err = fmt.Errorf("the store was compacted while it was read; try a longer PREFIX: %w", err)
 		}

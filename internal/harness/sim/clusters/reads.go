@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/ledgerkv/ledgerkv/internal/cluster/apply"
 	"github.com/ledgerkv/ledgerkv/node"
 )
 
@@ -102,7 +101,7 @@ func (h *host) checkRead(g *group, r *node.Group) {
 	}
 	// A read of a group that has not begun also asks the catalog's quorum, and so may block. The node has already done
 	// that since its start, which covers all that was written before.
-	if apply.StateOf(r).Err == nil && r.WaitReplayed(ended) != nil {
+	if r.ReplayState().Err == nil && r.WaitReplayed(ended) != nil {
 		h.world.reached[notBegunAnswers]++
 		if had := max(h.lost[g], x.shown); had > 0 {
 			violate("early read: %v takes group %q for one that has not begun, but it had entry %d", h, g.Name, had)
