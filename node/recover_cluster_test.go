@@ -41,7 +41,7 @@ func (c *seeded) createAgain(by node.NodeID, spec node.NewGroup) node.ClusterGro
 	require.NoError(c.t, err)
 	require.Nil(c.t, out.Result.Data)
 	time.Sleep(2 * time.Second)
-	named := catalog.FinderOf(c.nodes[by]).Named(spec.Name)
+	named := c.nodes[by].Internal().Finder.Named(spec.Name)
 	require.Len(c.t, named, 1)
 	require.False(c.t, named[0].Starting)
 	return named[0]

@@ -49,10 +49,10 @@ func (o hastyOwner) CreateGroup(ctx context.Context, g kv.NewGroup) (kv.GroupInf
 	}
 	out, err := pending.Wait(ctx)
 	if err == nil {
-		err = catalog.FinderOf(o.Node()).CatchUp(ctx)
+		err = o.Node().Internal().Finder.CatchUp(ctx)
 	}
 	isStarting := func(g node.ClusterGroup) bool { return g.Starting }
-	for err == nil && slices.ContainsFunc(catalog.FinderOf(o.Node()).Named(g.Name), isStarting) {
+	for err == nil && slices.ContainsFunc(o.Node().Internal().Finder.Named(g.Name), isStarting) {
 		err = clock.Sleep(ctx, 10*time.Millisecond)
 	}
 	refusal, _ := out.Result.Data.(error)
