@@ -53,10 +53,15 @@ func mustReach() []string {
 		prunedMeanwhile, writtenMeanwhile, newReplicaWaits, nameRefused, lostWhileWaiting, staggeredStart,
 		earlyCreate, string(create), string(secondLoss), string(founderLoss), string(founderIsolation),
 	}
-	for _, s := range slices.Concat(groupSteps, clusterSteps) {
+	return append(names, trapNames(slices.Concat(groupSteps, clusterSteps), anyFaults)...)
+}
+
+// trapNames returns what a run reaches when its traps strike.
+func trapNames(steps []step, faults []fault) (names []string) {
+	for _, s := range steps {
 		names = append(names, "a fault at "+string(s))
 	}
-	for _, f := range anyFaults {
+	for _, f := range faults {
 		names = append(names, string(f))
 	}
 	return names
@@ -168,6 +173,11 @@ func (r *run) checkRecovery() {
 	for _, g := range r.allGroups() {
 		r.checkGroup(g)
 	}
+	r.checkStaging()
+	r.logf("the cluster has recovered")
+}
+
+func (r *run) checkStaging() {
 	r.await(leftFiles, "listing the staging directories", func(context.Context) error {
 		for _, m := range r.running() {
 			names, err := m.disk.List(path.Join("data", datadir.StagingDir))
@@ -177,7 +187,6 @@ func (r *run) checkRecovery() {
 		}
 		return nil
 	})
-	r.logf("the cluster has recovered")
 }
 
 func (r *run) checkGroup(g *group) {

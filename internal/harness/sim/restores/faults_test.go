@@ -94,6 +94,8 @@ type round struct {
 	// group is the one that RestoreGroup creates, or nil if the cluster is restored.
 	group   *group
 	strikes chan strike
+	// swapping is nil unless the group replaces another.
+	swapping *swapping
 	// calls counts the operator's calls that have yet to return.
 	calls atomic.Int32
 
@@ -123,15 +125,16 @@ func (d *round) forgetProgress() {
 	d.founder = nil
 }
 
-func (r *run) drawTraps(steps []step, more ...fault) (traps []trap) {
+func (r *run) drawTraps(steps []step, faults []fault) (traps []trap) {
 	for range 1 + r.random.IntN(4) {
-		t := trap{step: pick(r, steps...), fault: pick(r, slices.Concat(anyFaults, more)...)}
+		t := trap{step: pick(r, steps...), fault: pick(r, faults...)}
 		t.lasts = r.upTo(pick(r, time.Second, 5*time.Second, 15*time.Second))
 		switch t.step {
 		case success:
 			t.fault = pick(r, t.fault, nodeLoss, diskLoss)
-		case verification, founding, firstBackup:
+		case verification, founding, firstBackup, catchUp, lastBackup, removal:
 			t.skip = r.random.IntN(2)
+		case swapped: // It comes only once.
 		case anyWrite:
 			t.fault = fullDisk
 			t.skip = r.random.IntN(pick(r, 100, 400, 1200))
@@ -145,6 +148,9 @@ func (r *run) drawTraps(steps []step, more ...fault) (traps []trap) {
 
 // arrive notes a step, and returns the faults that strike. REQUIRES: mu.
 func (d *round) arrive(m *machine, s step) (struck []fault) {
+	if d.swapping != nil && !d.seen[s] {
+		d.swapping.tenant.stir()
+	}
 	d.seen[s] = true
 	if m.host.Load() == nil { // kvtest requires that a node opens.
 		return nil
@@ -183,6 +189,9 @@ func (r *run) observeDisk(m *machine, files *disk.Disk, op disk.Op) {
 		var struck []fault
 		if s := d.stepOf(m, op); s != "" {
 			struck = d.arrive(m, s)
+		}
+		if s := d.swapStepOf(m, op); s != "" {
+			struck = append(struck, d.arrive(m, s)...)
 		}
 		struck = append(struck, d.arrive(m, anyWrite)...)
 		if slices.Contains(struck, powerCut) || slices.Contains(struck, blackout) {
@@ -259,6 +268,9 @@ func (r *run) observeUpload(m *machine, name string) {
 		if d.seen[commitPoint] && strings.HasPrefix(name, "manifests/") {
 			d.arrive(m, firstBackup)
 		}
+		if s := d.uploadStep(m); s != "" {
+			d.arrive(m, s)
+		}
 	})
 }
 
@@ -316,6 +328,11 @@ func (r *run) inject(d *round, s strike) {
 		r.observe(func(d *round) { m = cmp.Or(d.founder, m) })
 		s.fault = meant
 	}
+	if meant, ok := map[fault]fault{callerCrash: powerCut, callerIsolation: isolation}[s.fault]; ok {
+		r.reach(string(s.fault))
+		m = d.swapping.caller
+		s.fault = meant
+	}
 	if (s.fault == nodeLoss || s.fault == diskLoss) && r.hasLostNode {
 		s.fault = powerCut // A group of three survives only one.
 	}
@@ -344,6 +361,11 @@ func (r *run) inject(d *round, s strike) {
 	case oneWayCut:
 		r.cluster.Cut(m.index, (m.index+1+r.random.IntN(len(r.nodes)-1))%len(r.nodes))
 		r.after(s.lasts, r.cluster.Heal)
+	case storeCutOff:
+		r.cutOffStore(d.swapping)
+		r.after(s.lasts, r.cluster.Heal)
+	case rival:
+		r.startRival(d)
 	case fullDisk:
 		r.cluster.FillDisk(m.index)
 		r.after(s.lasts, func() { r.free(m) })
@@ -374,7 +396,7 @@ func (r *run) cutPower(lasts time.Duration, nodes ...*machine) {
 func (r *run) impairArchive(s strike) {
 	state := map[fault]int32{
 		outage: unreachable, readsFail: failingReads, othersCantRead: failingReads, noneCanRead: failingReads,
-		readsAreSlow: slowReads, readsAreWrong: damagedReads, allReadWrong: damagedReads,
+		readsAreSlow: slowReads, readsAreWrong: damagedReads, allReadWrong: damagedReads, ownOutage: unreachable,
 	}[s.fault]
 	for _, m := range r.nodes {
 		affected := m == s.victim

@@ -31,13 +31,19 @@ var (
 const seedsForAll = 300
 
 func TestSeedsRestoreEveryGroupWhole(t *testing.T) {
+	runSeeds(t, mustReach(), func(t *testing.T, r *run) { r.simulate(t, r.drawCluster(), r.playAnything) })
+}
+
+// runSeeds plays the seeds that the flags select. Many seeds must reach all that is wanted.
+func runSeeds(t *testing.T, wanted []string, play func(*testing.T, *run)) {
 	first := cmp.Or(*firstSeed, tier.Seed())
 	seeds := cmp.Or(*seedCount, tier.Pick[uint64](4, 20))
 	counts := map[string]int{}
 	for seed := first; seed < first+seeds; seed++ {
 		r := newRun(seed)
-		if !t.Run(fmt.Sprint(seed), func(t *testing.T) { r.simulate(t, r.drawCluster(), r.playAnything) }) {
-			t.Logf("replay: go test ./internal/harness/sim/restores -run Seeds -seed %d -seeds 1 -count 20 -failfast", seed)
+		if !t.Run(fmt.Sprint(seed), func(t *testing.T) { play(t, r) }) {
+			t.Logf("replay: go test ./internal/harness/sim/restores -run %s -seed %d -seeds 1 -count 20 -failfast",
+				t.Name(), seed)
 		}
 		for name := range r.reached.Range {
 			counts[name.(string)]++
@@ -46,7 +52,7 @@ func TestSeedsRestoreEveryGroupWhole(t *testing.T) {
 	for _, name := range slices.Sorted(maps.Keys(counts)) {
 		t.Logf("%7d %s", counts[name], name)
 	}
-	for _, name := range mustReach() {
+	for _, name := range wanted {
 		if seeds >= seedsForAll && counts[name] == 0 {
 			t.Errorf("no seed has reached: %s", name)
 		}
@@ -109,7 +115,19 @@ func (r *run) drawCluster() shape {
 	}
 }
 
+// simulate plays on a cluster with some groups and their users.
 func (r *run) simulate(t *testing.T, s shape, play func()) {
+	r.simulateEmpty(t, s, func() {
+		r.createTenants()
+		for _, m := range r.nodes {
+			r.users.Go(func() { r.use(m) })
+			r.users.Go(func() { r.readLocally(m) })
+		}
+		play()
+	})
+}
+
+func (r *run) simulateEmpty(t *testing.T, s shape, play func()) {
 	defer debug.SetGCPercent(debug.SetGCPercent(400)) // Each connection allocates large buffers.
 	synctest.Test(t, func(t *testing.T) {
 		ctx, stop := context.WithCancel(t.Context())
@@ -122,11 +140,6 @@ func (r *run) simulate(t *testing.T, s shape, play func()) {
 		r.began = time.Now()
 		r.logf("%+v", s)
 		r.bootstrap()
-		r.createTenants()
-		for _, m := range r.nodes {
-			r.users.Go(func() { r.use(m) })
-			r.users.Go(func() { r.readLocally(m) })
-		}
 		play()
 	})
 }

@@ -21,10 +21,11 @@ func (r *run) playAnything() {
 		case r.oneIn(2):
 			gap := pick(r, 0, 0, r.upTo(time.Second), r.upTo(15*time.Second))
 			more := []fault{secondLoss, secondLoss, secondLoss, founderLoss, founderIsolation}
-			r.restoreCluster(gap, r.drawTraps(clusterSteps, more...))
+			r.restoreCluster(gap, r.drawTraps(clusterSteps, slices.Concat(anyFaults, more)))
 		default:
 			how := pick(r, atATime, atATime, latest, afterDrop)
-			r.restoreGroup(pick(r, groups...), how, r.drawTraps(groupSteps, create, create))
+			faults := slices.Concat(anyFaults, []fault{create, create})
+			r.restoreGroup(pick(r, groups...), how, r.drawTraps(groupSteps, faults))
 		}
 	}
 }
@@ -188,13 +189,17 @@ func (r *run) operate(d *round, limit time.Duration, call func(context.Context))
 	})
 }
 
-// noteSuccess aims the traps of that step at a node that has loaded the group.
 func (r *run) noteSuccess(g *group, info kv.GroupInfo, choice int) {
 	r.reach(callSucceeded)
 	r.update(func() {
 		g.id = info.ID
 		g.exists = true
 	})
+	r.aimAtLoader(choice)
+}
+
+// aimAtLoader aims the traps of the call's success at a node that has loaded the group.
+func (r *run) aimAtLoader(choice int) {
 	r.observe(func(d *round) {
 		loaders := slices.DeleteFunc(r.running(), func(m *machine) bool { return !d.loaded[m] })
 		if len(loaders) > 0 {
@@ -284,9 +289,7 @@ func (r *run) retry(request kv.GroupRestore, from, failed *group) {
 		k.possible = k.possible.with(r.know(from).possible.sorted()...)
 	}
 	time.Sleep(2 * time.Second) // The users' calls end.
-	if r.hasLostNode {
-		time.Sleep(10 * time.Second) // RestoreGroup asks for this while it does not know the node's release.
-	}
+	r.outwaitLostNode()
 	g := &group{name: failed.name, log: failed.log, replicas: failed.replicas}
 	g.knowledge = knowledge{base: k.base, possible: k.possible, watched: true, restored: true}
 	r.update(func() { r.groups = append(r.groups, g) })
@@ -298,6 +301,12 @@ func (r *run) retry(request kv.GroupRestore, from, failed *group) {
 		r.forget(g)
 	case err != nil:
 		r.fatalf(noService, "restoring %s again: %v%s", g.name, err, r.describe())
+	}
+}
+
+func (r *run) outwaitLostNode() {
+	if r.hasLostNode {
+		time.Sleep(10 * time.Second) // RestoreGroup asks for this while it does not know the node's release.
 	}
 }
 
