@@ -109,6 +109,7 @@ type drill struct {
 
 type replica struct {
 	name, dir, address string
+	clientPort         string
 	env                []string
 	process            *testproc.Process
 	// ready is set from the first success of /readyz until just before the replica gets a signal.
@@ -136,6 +137,7 @@ func newDrill(t *testing.T) *drill {
 	backups := t.TempDir()
 	for i := range replicas {
 		r := &replica{name: fmt.Sprint("r", i+1), dir: t.TempDir(), address: testproc.Address(t)}
+		r.clientPort = clients[i]
 		r.env = append(os.Environ(), asReplica+"=1", "TENANTS_SECRET="+secret, "TENANTS_ARCHIVE="+backups,
 			"TENANTS_SEEDS="+strings.Join(peers[:3], ","), "TENANTS_DIR="+r.dir, "TENANTS_HTTP="+r.address,
 			"TENANTS_LISTEN="+peers[i], "TENANTS_CLIENT="+clients[i], "TENANTS_RESTARTS_IN_PLACE=true")

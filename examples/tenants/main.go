@@ -61,6 +61,16 @@ func newService(host *kv.Host) *service {
 // store returns the store of a request's tenant, wherever that is. It does not block.
 func (s *service) store(r *http.Request) kv.DB { return s.host.DB(prefix + r.PathValue("tenant")) }
 
+// withStore runs a request on its tenant's store. A handle stays with the store that it has reached first. If that one
+// is replaced during the request, the request starts again on the new one, unless it may have taken effect.
+func (s *service) withStore(r *http.Request, request func(kv.DB) error) error {
+	err := request(s.store(r))
+	if errors.Is(err, kv.ErrNoGroup) && !errors.Is(err, kv.ErrUncertain) {
+		return request(s.store(r))
+	}
+	return err
+}
+
 // work sets up a tenant's store, and confirms its orders while this node holds it.
 func (s *service) work(ctx context.Context, name string, db kv.DB) error {
 	if !strings.HasPrefix(name, prefix) {
@@ -128,7 +138,11 @@ func (s *service) routes() http.Handler {
 		respond(w, "placed", err)
 	})
 	mux.HandleFunc("GET /tenants/{tenant}/orders/{id}", func(w http.ResponseWriter, r *http.Request) {
-		order, err := s.orders.On(s.store(r)).Get(r.Context(), r.PathValue("id"))
+		var order Order
+		err := s.withStore(r, func(db kv.DB) (err error) {
+			order, err = s.orders.On(db).Get(r.Context(), r.PathValue("id"))
+			return err
+		})
 		respond(w, order, err)
 	})
 	probes := s.host.Handler()

@@ -179,3 +179,29 @@ func (d *deployment) setQuota(node int, tenant string, bytes uint64) {
 	_, err := d.Host(node).Store(prefix+tenant).ChangeAccess(d.t.Context(), 0, change)
 	require.NoError(d.t, err)
 }
+
+func TestARequestStartsAgainIfItsStoreIsReplaced(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := deploy(t)
+		d.expect(0, "PUT", "acme", http.StatusOK, "created")
+		d.expect(0, "PUT", "acme/orders/17?item=apples", http.StatusOK, "placed")
+		time.Sleep(time.Second)
+		back := kv.GroupRestore{Name: prefix + "acme", Time: time.Now(), Replace: true}
+		r := httptest.NewRequest("GET", "/", nil)
+		r.SetPathValue("tenant", "acme")
+		s, runs := d.replicas[0].Load(), 0
+		err := s.withStore(r, func(db kv.DB) error {
+			runs++
+			_, err := s.orders.On(db).Get(t.Context(), "17")
+			require.NoError(t, err)
+			if runs == 1 {
+				_, err = s.host.RestoreGroup(t.Context(), back)
+				require.NoError(t, err)
+			}
+			_, err = s.orders.On(db).Get(t.Context(), "17")
+			return err
+		})
+		require.NoError(t, err)
+		require.Equal(t, 2, runs)
+	})
+}
