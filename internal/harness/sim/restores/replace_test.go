@@ -50,7 +50,7 @@ func TestSeedsReplaceAStoreWithoutLoss(t *testing.T) {
 	}
 	runSeeds(t, append(wanted, trapNames(replacementSteps, replacementFaults)...), func(t *testing.T, r *run) {
 		s := shape{
-			size: pick(r, 3, 4, 4, 5), voters: pick(r, 0, 3, 3), snapshotEvery: pick(r, 0, 4*time.Second),
+			size: pick(r, 3, 4, 4, 5, 5), voters: pick(r, 0, 3, 3), snapshotEvery: pick(r, 0, 4*time.Second),
 			engine: pick(r, kv.BTree, kv.BTree, kv.BTree, kv.BTree, kv.BTree, kv.Pebble),
 		}
 		r.simulateTenant(t, s, func(x *tenant) {

@@ -28,7 +28,13 @@ type tenant struct {
 }
 
 func (r *run) startTenant() *tenant {
-	info, err := r.anyHost().CreateGroup(r.ctx, kv.NewGroup{Name: tenantName, Replicas: pick(r, 0, 3, 3, 3)})
+	store := kv.NewGroup{Name: tenantName}
+	if !r.oneIn(5) { // The cluster would choose the first nodes, which also have the catalog's votes.
+		for _, i := range r.random.Perm(len(r.nodes))[:3] {
+			store.Nodes = append(store.Nodes, r.nodes[i].name)
+		}
+	}
+	info, err := r.anyHost().CreateGroup(r.ctx, store)
 	if err != nil {
 		r.fatalf(noService, "creating %s: %v", tenantName, err)
 	}
