@@ -51,8 +51,9 @@ func (s *swapping) hasSwapped(m *machine) bool {
 	if h == nil {
 		return false
 	}
-	g := catalog.LoaderOf(h.Node()).State().Named(tenantName)
-	return g != nil && uint64(g.ID) > s.first.from
+	return slices.ContainsFunc(catalog.LoaderOf(h.Node()).State().Groups, func(g catalog.Group) bool {
+		return g.Name == tenantName && g.Active && uint64(g.ID) > s.first.from
+	})
 }
 
 // swapStepOf is stepOf for the steps that follow the start of the new store. REQUIRES: mu.

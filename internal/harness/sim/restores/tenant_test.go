@@ -90,7 +90,7 @@ func (x *tenant) serve(m *machine, stir <-chan struct{}) {
 	}
 }
 
-// request makes the first call of a new handle, or tries to take the name.
+// request makes the first call of a new handle, lists the groups, or tries to take the name.
 func (x *tenant) request(ctx context.Context, m *machine, h *kv.Host, random *rand.Rand) {
 	var err error
 	var what string
@@ -99,11 +99,14 @@ func (x *tenant) request(ctx context.Context, m *machine, h *kv.Host, random *ra
 		if info, err := h.CreateGroup(ctx, kv.NewGroup{Name: tenantName}); err == nil {
 			x.failf(createdAnew, "%s has created the store %d", m.name, info.ID)
 		}
-	case 1, 2:
+	case 1:
+		what = "a listing"
+		_, err = x.list(ctx, h)
+	case 2, 3:
 		levels := []kv.ReadLevel{kv.Linearizable, kv.Linearizable, kv.Lease, kv.Local, kv.MaxStaleness(time.Minute)}
 		what = "a read"
 		_, err = x.read(ctx, m, db, levels[random.IntN(len(levels))])
-	case 3, 4, 5:
+	case 4, 5, 6:
 		what = "an Update"
 		err = x.transact(ctx, db)
 	default:
@@ -111,7 +114,7 @@ func (x *tenant) request(ctx context.Context, m *machine, h *kv.Host, random *ra
 		_, err = x.put(ctx, db)
 	}
 	if errors.Is(err, kv.ErrNoGroup) && !errors.Is(err, kv.ErrUncertain) {
-		x.failf(denied, "%s through a new handle on %s: %v", what, m.name, err)
+		x.failf(denied, "%s on %s: %v", what, m.name, err)
 	}
 }
 
@@ -189,17 +192,26 @@ func (x *tenant) checkState(what string, found items, earliest, latest point) {
 
 // present returns the store that has the name.
 func (x *tenant) present() (id uint64) {
-	x.await(noService, "listing the groups", func(ctx context.Context) error {
-		info, err := x.anyHost().Cluster(ctx)
-		if err != nil {
-			return err
-		}
-		named := slices.DeleteFunc(info.Groups, func(g kv.GroupInfo) bool { return g.Name != tenantName })
-		if len(named) != 1 {
-			x.fatalf(denied, "expected one group with the name, found %+v", named)
-		}
-		id = named[0].ID
-		return nil
+	x.await(noService, "listing the groups", func(ctx context.Context) (err error) {
+		id, err = x.list(ctx, x.anyHost())
+		return err
 	})
 	return id
+}
+
+// list checks that the cluster lists one store with the name, and returns that.
+func (x *tenant) list(ctx context.Context, h *kv.Host) (id uint64, _ error) {
+	info, err := h.Cluster(ctx)
+	if err != nil {
+		return 0, err
+	}
+	if info.ID == "" {
+		return 0, fmt.Errorf("the node has lost its disk, and says that it has no cluster yet: %s", info.Waiting)
+	}
+	named := slices.DeleteFunc(info.Groups, func(g kv.GroupInfo) bool { return g.Name != tenantName })
+	if len(named) != 1 {
+		x.failf(denied, "expected one group with the name, found %+v", named)
+		return 0, kv.ErrNoGroup
+	}
+	return named[0].ID, nil
 }
