@@ -15,12 +15,16 @@ type groupFinder struct {
 	index atomic.Pointer[groupIndex]
 }
 
+// groupSources identifies what a groupIndex is made from. The two files are immutable, and a change replaces them.
+type groupSources struct {
+	catalogVersion uint64
+	clusterFile    *identity.File
+	nodeFile       *Identity
+}
+
 // groupIndex has the groups that a node knows. It is never modified.
 type groupIndex struct {
-	// These are its sources. A change replaces them, so their addresses show whether the index is current.
-	recorded []catalog.Group
-	file     *identity.File
-	held     []HeldGroup
+	groupSources
 
 	known      []HeldGroup
 	byName     map[string][]HeldGroup
@@ -29,13 +33,14 @@ type groupIndex struct {
 
 // indexOf returns the index for a state of the catalog, and for the node's current files.
 func (f *groupFinder) indexOf(s *catalog.State) *groupIndex {
-	file := f.node.identity.clusterFile()
-	held := f.node.identity.heldGroups()
+	ni := &f.node.identity
+	sources := groupSources{catalogVersion: s.Version, clusterFile: ni.clusterFile(), nodeFile: ni.nodeFile()}
 	x := f.index.Load()
-	if x != nil && x.file == file && sameSlice(x.recorded, s.Groups) && sameSlice(x.held, held) {
+	if x != nil && x.groupSources == sources {
 		return x
 	}
-	x = &groupIndex{recorded: s.Groups, file: file, held: held, known: knownGroups(s, file, held)}
+	held := sources.nodeFile.Groups
+	x = &groupIndex{groupSources: sources, known: knownGroups(s, sources.clusterFile, held)}
 	x.byName = make(map[string][]HeldGroup, len(x.known))
 	for _, g := range x.known {
 		x.byName[g.Name] = append(x.byName[g.Name], g)
@@ -47,8 +52,6 @@ func (f *groupFinder) indexOf(s *catalog.State) *groupIndex {
 	f.index.Store(x)
 	return x
 }
-
-func sameSlice[T any](a, b []T) bool { return len(a) == len(b) && (len(a) == 0 || &a[0] == &b[0]) }
 
 // CatchUp waits as Node.ReadCluster does.
 func (f *groupFinder) CatchUp(ctx context.Context) error {
@@ -74,7 +77,7 @@ func (f *groupFinder) Named(name string) (found []ClusterGroup) {
 	s := c.state()
 	x := f.indexOf(s)
 	for _, d := range x.byName[name] {
-		if g, listed := c.clusterGroup(s, x.file, x.heldByName, d); listed {
+		if g, listed := c.clusterGroup(s, x.clusterFile, x.heldByName, d); listed {
 			found = append(found, g)
 		}
 	}
@@ -87,7 +90,7 @@ func (f *groupFinder) KnowsMembers() bool {
 	s := c.state()
 	x := f.indexOf(s)
 	return slices.ContainsFunc(x.known, func(d HeldGroup) bool {
-		g, listed := c.clusterGroup(s, x.file, x.heldByName, d)
+		g, listed := c.clusterGroup(s, x.clusterFile, x.heldByName, d)
 		return listed && len(g.Members.Members) > 0
 	})
 }
