@@ -111,7 +111,7 @@ func (in *instance) commit(ctx context.Context, generation uint64, batch []Messa
 	early := 0 // This many messages have committed while the next one was being handled.
 	commitEarly := func(n int, adopt func(txscope.Stepper) error) error {
 		return in.update(in.finishing, in.db, func(tx *txn.Tx, r *record) error {
-			stepper := txscope.Of(tx).Stepper
+			stepper := tx.Internal().Stepper
 			stepper.SetContext(ctx)
 			r.moveTo(position{generation, batch[n-1].Offset + 1})
 			tx.OnCommit(func(model.Revision) { early = n })
@@ -127,7 +127,7 @@ func (in *instance) commit(ctx context.Context, generation uint64, batch []Messa
 		if early > 0 {
 			return errCommittedEarly // Another attempt would handle those messages twice.
 		}
-		txscope.Of(tx).Stepper.SetContext(ctx)
+		tx.Internal().Stepper.SetContext(ctx)
 		attempts++
 		if attempts%conflictsPerSplit == 0 && handled > 1 {
 			in.batchSize = handled / 2
@@ -171,7 +171,7 @@ func (in *instance) handleEach(
 	tx *txn.Tx, batch []Message, early txscope.CommitEarly, handle func(*txn.Tx, Message) error,
 ) (int, error) {
 	began := time.Now()
-	steps := txscope.Of(tx).Stepper.Steps(in.origin.Store(), early)
+	steps := tx.Internal().Stepper.Steps(in.origin.Store(), early)
 	for i := range batch {
 		steps.Begin()
 		err := in.protect(func() error { return handle(tx, batch[i]) })

@@ -9,7 +9,6 @@ import (
 	"math"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/paging"
-	"github.com/ledgerkv/ledgerkv/internal/api/txscope"
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 	"github.com/ledgerkv/ledgerkv/internal/table/tablecatalog"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -100,13 +99,13 @@ func (t *core) cachedCatalog(from source) (catalog, bool) {
 	if !ok || last == nil || s.tx.Err() != nil {
 		return catalog{}, false
 	}
-	data, cached := txscope.Of(s.tx).Buffer.Cached(t.catalogKey)
+	data, cached := s.tx.Internal().Buffer.Cached(t.catalogKey)
 	return last.catalog, cached && bytes.Equal(last.data, data)
 }
 
 // latestCatalog returns c, or the catalog with which a callback's write has replaced it.
 func (t *core) latestCatalog(tx *txn.Tx, c catalog) catalog {
-	if attempt := txscope.Of(tx); attempt.Reentered.Load() && attempt.Buffer.Wrote(t.catalogKey) {
+	if attempt := tx.Internal(); attempt.Reentered.Load() && attempt.Buffer.Wrote(t.catalogKey) {
 		c, _ = t.readAnyCatalog(inTx{tx}) // Only a failed transaction can't read its own write.
 	}
 	return c

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"sync/atomic"
 
-	"github.com/ledgerkv/ledgerkv/internal/api/txscope"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/kv/txn"
 )
@@ -146,7 +145,7 @@ func (t *core) compareAtOnce(from source, x *index, keys indexKeys, known *compa
 func (c *comparison) finishIn(from source) {
 	finish := func(model.Revision) { c.at.Store(&progress{Done: true}) }
 	s, isTx := from.untracked().(untracked)
-	if !isTx || txscope.Of(s.tx).ReadOnly {
+	if !isTx || s.tx.Internal().ReadOnly {
 		finish(0)
 		return
 	}

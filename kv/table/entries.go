@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/ledgerkv/ledgerkv/internal/api/txscope"
 	"github.com/ledgerkv/ledgerkv/internal/table/tablecatalog"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/kv/txn"
@@ -201,7 +200,7 @@ func (t *core) readOthers(tx *txn.Tx, c entryChange) (key, others []byte, _ erro
 // replaceEntries gives the row the listed entries instead of its old ones. It does so at once, or a query on another
 // goroutine of the transaction could miss the row.
 func (c entryChange) replaceEntries(tx *txn.Tx, listing tablecatalog.Listing, lease model.LeaseID) {
-	buffer := txscope.Of(tx).Buffer
+	buffer := tx.Internal().Buffer
 	tx = buffer.Lock().(*txn.Tx)
 	defer buffer.Unlock()
 	for _, value := range c.old.Values {

@@ -9,7 +9,6 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/ledgerkv/ledgerkv/internal/api/txscope"
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/kv/txn"
@@ -90,7 +89,7 @@ func (t *core) migrationsAt(from source) (migrationState, error) {
 		return s, t.explainDenial(err)
 	}
 	inside, isTx := from.untracked().(untracked)
-	isUpdate := isTx && !txscope.Of(inside.tx).ReadOnly // It sees its own writes, which may never commit.
+	isUpdate := isTx && !inside.tx.Internal().ReadOnly // It sees its own writes, which may never commit.
 	if !isUpdate && len(s.unfinished(declared)) == 0 {
 		known := &settled{migrations: len(declared)}
 		known.lastKey, known.lastRevision = t.lastRecord(s, declared)

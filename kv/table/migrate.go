@@ -9,7 +9,6 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/ledgerkv/ledgerkv/internal/api/txscope"
 	"github.com/ledgerkv/ledgerkv/internal/table/tablecatalog"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/kv/txn"
@@ -168,7 +167,7 @@ func (t *core) migrateBatch(tx *txn.Tx, m migration, at *progress, limit *batchL
 		markOf = func(row model.Item) [][]byte { return t.markKeys(row.Key) }
 	}
 	earlier := at.Rows
-	for item, err := range txscope.Of(tx).Reader.Range(startingAt(t.rows, at.Next, limit.size), markOf) {
+	for item, err := range tx.Internal().Reader.Range(startingAt(t.rows, at.Next, limit.size), markOf) {
 		var mark rowMark
 		if err == nil && s.marked {
 			mark, err = t.readMark(inTx{tx}, item)

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/ledgerkv/ledgerkv/internal/api/txscope"
 	"github.com/ledgerkv/ledgerkv/internal/table/tablecatalog"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/kv/txn"
@@ -98,7 +97,7 @@ func (t *core) viewMigrations(tx *txn.Tx, c catalog) (*writerView, error) {
 	}
 	isCurrent := func(v *writerView) bool { return v != nil && v.stamp == stamp && v.declared == len(declared) }
 	// A put that writes the catalog may be the first since another program has dropped the table.
-	committed := !txscope.Of(tx).Buffer.Wrote(t.catalogKey)
+	committed := !tx.Internal().Buffer.Wrote(t.catalogKey)
 	last := store.writerView.Load()
 	if v := viewOfAttempt(tx, t); isCurrent(v) {
 		return v, nil

@@ -74,7 +74,7 @@ func (t *core) prefetchPuts(tx *txn.Tx, rows []encodedRow) error {
 	if !prefetches(tx) || len(rows) == 0 {
 		return nil
 	}
-	return txscope.Of(tx).Write(t.name, func() error {
+	return tx.Internal().Write(t.name, func() error {
 		c, err := t.registerPut(tx)
 		if err != nil && !errors.Is(err, errUnconverted) { // A put may replace the row that stops a conversion.
 			return err
@@ -89,7 +89,7 @@ func (t *core) prefetchPuts(tx *txn.Tx, rows []encodedRow) error {
 }
 
 // prefetches reports whether the reads of tx may cost round trips.
-func prefetches(tx *txn.Tx) bool { return tx.Err() == nil && !txscope.IsEmbedded(txscope.Of(tx).DB) }
+func prefetches(tx *txn.Tx) bool { return tx.Err() == nil && !txscope.IsEmbedded(tx.Internal().DB) }
 
 // prefetch reads keys in one request, so that from.get needs no round trip for them.
 func prefetch(from source, keys [][]byte) error {
@@ -109,7 +109,7 @@ type readPlan struct{ keys, prefixes [][]byte }
 
 func (p *readPlan) fetch(tx *txn.Tx) {
 	slices.SortFunc(p.keys, bytes.Compare) // Indexes may share a reference.
-	txscope.Of(tx).Reader.Prefetch(slices.CompactFunc(p.keys, bytes.Equal), p.prefixes)
+	tx.Internal().Reader.Prefetch(slices.CompactFunc(p.keys, bytes.Equal), p.prefixes)
 }
 
 // addLookups adds the reads that find the holders of values in a unique index.
@@ -182,7 +182,7 @@ func (t *core) prefetchRows(tx *txn.Tx, storeKeys [][]byte) {
 		if c.TTL {
 			plan.keys = append(plan.keys, join(t.deadlines, t.rowKey(storeKey)))
 		}
-		if !txscope.Of(tx).ReadOnly {
+		if !tx.Internal().ReadOnly {
 			t.planWrite(&plan, c, storeKey, nil)
 		}
 	}

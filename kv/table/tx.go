@@ -26,7 +26,7 @@ type txState struct {
 
 // lockState returns the attempt and its state, for use until the caller unlocks the attempt's Mu.
 func lockState(tx *txn.Tx) (*txscope.Attempt, *txState) {
-	attempt := txscope.Of(tx)
+	attempt := tx.Internal().Attempt
 	attempt.Mu.Lock()
 	if attempt.Tables == nil {
 		attempt.Tables = new(txState)
@@ -43,7 +43,7 @@ type readNote struct {
 // noteRead records that the caller of the transaction has read a row.
 func noteRead(tx *txn.Tx, row model.Item, unknown bool) {
 	note := readNote{unknown: unknown, leased: row.Lease != 0}
-	if note == (readNote{}) || txscope.Of(tx).ReadOnly {
+	if note == (readNote{}) || tx.Internal().ReadOnly {
 		return
 	}
 	attempt, state := lockState(tx)
@@ -57,7 +57,7 @@ func noteRead(tx *txn.Tx, row model.Item, unknown bool) {
 }
 
 func noteOf(tx *txn.Tx, storeKey []byte) readNote {
-	attempt := txscope.Of(tx)
+	attempt := tx.Internal()
 	attempt.Mu.Lock()
 	defer attempt.Mu.Unlock()
 	if state, ok := attempt.Tables.(*txState); ok {
@@ -68,7 +68,7 @@ func noteOf(tx *txn.Tx, storeKey []byte) readNote {
 
 // putMetadata writes a key that belongs to no single row.
 func putMetadata(tx *txn.Tx, key, value []byte) {
-	if attempt := txscope.Of(tx); !attempt.Buffer.Wrote(key) {
+	if attempt := tx.Internal(); !attempt.Buffer.Wrote(key) {
 		attempt.Mu.Lock()
 		attempt.Metadata = append(attempt.Metadata, key)
 		attempt.Mu.Unlock()
@@ -82,16 +82,16 @@ type inTx struct{ tx *txn.Tx }
 // asUpdate returns the source if it is a transaction that can write.
 func asUpdate(from source) (inTx, bool) {
 	s, ok := from.(inTx)
-	return s, ok && !txscope.Of(s.tx).ReadOnly
+	return s, ok && !s.tx.Internal().ReadOnly
 }
 
 // wrote reports whether a source is a transaction that has written a key.
 func wrote(from source, key []byte) bool {
 	s, ok := from.untracked().(untracked)
-	return ok && txscope.Of(s.tx).Buffer.Wrote(key)
+	return ok && s.tx.Internal().Buffer.Wrote(key)
 }
 
-func (s inTx) reader() txscope.Reader { return txscope.Of(s.tx).Reader }
+func (s inTx) reader() txscope.Reader { return s.tx.Internal().Reader }
 
 func (s inTx) confirm() error { return s.reader().Confirm() }
 
@@ -127,7 +127,7 @@ func (s inTx) count(opts model.RangeOptions) (int, error) { return s.tx.Count(op
 func (s inTx) untracked() source { return untracked{s} }
 
 func (s inTx) store() (context.Context, model.DB) {
-	attempt := txscope.Of(s.tx)
+	attempt := s.tx.Internal()
 	return attempt.Context, attempt.DB
 }
 
@@ -140,11 +140,11 @@ func (s inTx) now() time.Time {
 	return state.now
 }
 
-func (s inTx) level() model.ReadLevel { return txscope.Of(s.tx).Level }
+func (s inTx) level() model.ReadLevel { return s.tx.Internal().Level }
 
 func (s inTx) at() (model.Revision, error) { return s.tx.Revision(), s.tx.Err() }
 
-func (s inTx) restarts() int { return txscope.Of(s.tx).Restarts }
+func (s inTx) restarts() int { return s.tx.Internal().Restarts }
 
 func (s inTx) restart() error { return s.fail(txscope.ErrRestart) }
 
@@ -158,7 +158,7 @@ func (s inTx) fail(err error) error {
 // untracked reads in a transaction, but the commit does not check these reads.
 type untracked struct{ inTx }
 
-func (s untracked) reader() txscope.Reader { return txscope.Of(s.tx).Untracked }
+func (s untracked) reader() txscope.Reader { return s.tx.Internal().Untracked }
 
 func (s untracked) get(key []byte) (model.Item, bool, error) { return optional(s.reader().Get(key)) }
 

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/ledgerkv/ledgerkv/internal/api/txscope"
 	"github.com/ledgerkv/ledgerkv/internal/table/tablecatalog"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/kv/txn"
@@ -42,7 +41,7 @@ func (t *core) put(tx *txn.Tx, storeKey []byte, value any, opts PutOptions) erro
 		return err
 	}
 	options := putOptions{PutOptions: opts}
-	return txscope.Of(tx).Write(t.name, func() error {
+	return tx.Internal().Write(t.name, func() error {
 		return t.putChecked(tx, storeKey, data, options)
 	})
 }
@@ -58,7 +57,7 @@ func (t *core) encodePut(storeKey []byte, value any, opts PutOptions) ([]byte, e
 
 // putChecked is putEncoded in a caller's transaction, which may have read the row.
 func (t *core) putChecked(tx *txn.Tx, storeKey, data []byte, opts putOptions) error {
-	if txscope.Of(tx).ReadOnly {
+	if tx.Internal().ReadOnly {
 		return inTx{tx}.fail(txn.ErrReadOnly)
 	}
 	if err := t.checkTTLChosen(tx, storeKey, opts.PutOptions); err != nil {
@@ -113,10 +112,10 @@ func (t *core) putAdmitted(tx *txn.Tx, c catalog, storeKey, data []byte, opts pu
 // replan repeats the checks of a write if its callbacks may have written the row or taken a unique value.
 // It keeps the index values, since computing them would make the callbacks write again.
 func (t *core) replan(tx *txn.Tx, storeKey []byte, changes []entryChange, create bool) (err error) {
-	if !txscope.Of(tx).Reentered.Load() {
+	if !tx.Internal().Reentered.Load() {
 		return nil
 	}
-	if create && txscope.Of(tx).Buffer.Wrote(storeKey) { // An expired row may have lost its deadline to this put.
+	if create && tx.Internal().Buffer.Wrote(storeKey) { // An expired row may have lost its deadline to this put.
 		err = t.checkAbsent(tx, storeKey)
 	}
 	for i := 0; i < len(changes) && err == nil; i++ {
@@ -281,7 +280,7 @@ func (t *core) writeRow(
 func (t *core) create(tx *txn.Tx, storeKey []byte, value any, opts PutOptions) error {
 	data, invalid := t.encodePut(storeKey, value, opts)
 	options := putOptions{PutOptions: opts, create: true}
-	return txscope.Of(tx).Write(t.name, func() error {
+	return tx.Internal().Write(t.name, func() error {
 		if err := cmp.Or(t.checkAbsent(tx, storeKey), invalid); err != nil {
 			return err
 		}
@@ -302,7 +301,7 @@ func (t *core) checkAbsent(tx *txn.Tx, storeKey []byte) error {
 
 // delete removes a row. It works from the catalog alone, so it needs no declared index.
 func (t *core) delete(tx *txn.Tx, storeKey []byte) error {
-	return txscope.Of(tx).Write(t.name, func() error {
+	return tx.Internal().Write(t.name, func() error {
 		c, err := t.readCatalog(inTx{tx})
 		if err != nil {
 			return err

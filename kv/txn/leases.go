@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/once"
-	"github.com/ledgerkv/ledgerkv/internal/api/txscope"
 	"github.com/ledgerkv/ledgerkv/internal/base/outcome"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
@@ -73,7 +72,7 @@ func (tx *Tx) Revoke(id model.LeaseID) {
 
 // lostLease reports whether another attempt can replace the lease that the commit did not find.
 func (tx *Tx) lostLease() bool {
-	lost := txscope.Of(tx).LeaseLost
+	lost := tx.scope.LeaseLost
 	return (lost != nil && lost()) || tx.lostGrant()
 }
 

@@ -142,7 +142,7 @@ func (r *reader) awaitTable(table string) error {
 	// Only a new wait can close a cycle, so this check need not be repeated, and the chain always ends.
 	for i := r.newestWrite(table); i >= 0 && r.ctx.Err() == nil; i = r.newestWrite(r.writing[i].awaits) {
 		if slices.Contains(callers, r.writing[i].number) {
-			txscope.Of(r).Reentered.Store(true)
+			r.scope.Reentered.Store(true)
 			return nil // The table's write can't continue before the caller returns.
 		}
 	}

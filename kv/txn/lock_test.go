@@ -7,7 +7,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/ledgerkv/ledgerkv/internal/api/txscope"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/kv/txn"
 )
@@ -114,7 +113,7 @@ func TestAFailureDuringValidationIsKept(t *testing.T) {
 func TestAWriteWaitsForItsTableUntilTheContextEnds(t *testing.T) {
 	withStore(t, nil, func(f fixture) {
 		_, err := f.update(func(tx *txn.Tx, _ int) error {
-			buffer := txscope.Of(tx).Buffer
+			buffer := tx.Internal().Buffer
 			for _, table := range []string{"users", "audit"} {
 				require.NoError(f, buffer.BeginWrite(table))
 				defer buffer.EndWrite(table)

@@ -43,7 +43,7 @@ type parents struct{ onStack, inContext *Tx }
 // parents finds the parents of an attempt whose function has returned.
 func (tx *Tx) parents() parents {
 	var p parents
-	if outer := txscope.Of(tx).Enclosing(); outer != nil {
+	if outer := tx.scope.Enclosing(); outer != nil {
 		p.onStack = (*Tx)(outer.Stepper.(*stepper))
 	}
 	p.inContext, _ = tx.ctx.Value(attemptKey{}).(*Tx)
@@ -127,7 +127,7 @@ func (tx *Tx) reportNested() {
 }
 
 func (tx *Tx) isMetadata(key []byte) bool {
-	return slices.ContainsFunc(txscope.Of(&tx.scope).Metadata, func(k []byte) bool { return bytes.Equal(k, key) })
+	return slices.ContainsFunc(tx.scope.Metadata, func(k []byte) bool { return bytes.Equal(k, key) })
 }
 
 // refuseNested fails if the commit of tx is certain to make its parent conflict.

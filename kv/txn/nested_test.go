@@ -83,7 +83,7 @@ func TestHarmlessNestingSurvivesAnUnrelatedConflict(t *testing.T) {
 			"maintenance": func(tx *txn.Tx) error { return addOne(txscope.Maintenance(tx.Context()), f.db, "a") },
 			"metadata and a missing key": func(tx *txn.Tx) error {
 				return txn.Update(tx.Context(), f.db, func(tx *txn.Tx) error {
-					txscope.Of(tx).Metadata = [][]byte{b("a")}
+					tx.Internal().Metadata = [][]byte{b("a")}
 					tx.Add(b("a"), 1)
 					tx.Delete(b("r9"))
 					return nil

@@ -14,7 +14,7 @@ import (
 func TestUntrackedReadsHaveNoConflictsAndNoLimit(t *testing.T) {
 	withStore(t, []string{"a", "r1"}, func(f fixture) {
 		attempts, err := f.update(func(tx *txn.Tx, _ int) error {
-			scope := txscope.Of(tx)
+			scope := tx.Internal()
 			require.NoError(f, errorOf(scope.Untracked.Get(b("a"))))
 			require.NoError(f, errorOf(scope.Untracked.Count(model.RangeOptions{Prefix: b("r")})))
 			for _, err := range scope.Untracked.Range(model.RangeOptions{Prefix: b("r")}, nil) {
@@ -38,14 +38,14 @@ func TestUntrackedReadsHaveNoConflictsAndNoLimit(t *testing.T) {
 func TestARestartOrALostLeaseRepeatsTheTransaction(t *testing.T) {
 	withStore(t, nil, func(f fixture) {
 		require.NoError(f, txn.Read(f.ctx, f.db, func(tx *txn.Tx) error {
-			if txscope.Of(tx).Restarts == 2 {
+			if tx.Internal().Restarts == 2 {
 				return nil
 			}
 			tx.Fail(txscope.ErrRestart)
 			return errRefused
 		}))
 		attempts, err := f.update(func(tx *txn.Tx, attempt int) error {
-			txscope.Of(tx).LeaseLost = func() bool { return attempt == 1 }
+			tx.Internal().LeaseLost = func() bool { return attempt == 1 }
 			tx.PutWith(b("k"), nil, model.PutOptions{Lease: 1})
 			return nil
 		})

@@ -64,7 +64,7 @@ func (s *stepper) Steps(store openbatch.Store, commit txscope.CommitEarly) txsco
 	s.steps = &steps{tx: (*Tx)(s), swings: map[*entry]swing{}, seen: map[string]bool{}}
 	s.steps.batch.Store = store
 	s.steps.batch.CommitFinished = func() bool { return s.steps.commitFinished(commit) }
-	s.steps.batch.InStep = txscope.Of((*Tx)(s)).IsCaller
+	s.steps.batch.InStep = s.scope.IsCaller
 	s.batch.Store(&s.steps.batch)
 	return s.steps
 }

@@ -79,10 +79,7 @@ type Buffer interface {
 	Unlock()
 }
 
-// Scope belongs to one attempt of a transaction. A txn.Tx embeds it.
-type Scope struct{ attempt Attempt }
-
-// Attempt is the content of a Scope.
+// Attempt is what one attempt of a transaction shares with tables and consumers.
 type Attempt struct {
 	// Context is the one that was passed to Update or Read. Unlike Tx.Context, it does not carry the attempt.
 	Context context.Context
@@ -117,11 +114,6 @@ type Attempt struct {
 	// ticket orders the attempts of all Updates by their start.
 	ticket uint64
 }
-
-func (s *Scope) scopeAttempt() *Attempt { return &s.attempt }
-
-// Of returns the Attempt of a *txn.Tx.
-func Of(tx interface{ scopeAttempt() *Attempt }) *Attempt { return tx.scopeAttempt() }
 
 type maintenanceKey struct{}
 
