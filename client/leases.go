@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/inspect"
+	"github.com/ledgerkv/ledgerkv/internal/api/leaseargs"
 	"github.com/ledgerkv/ledgerkv/internal/api/once"
 	"github.com/ledgerkv/ledgerkv/internal/api/revisions"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
@@ -51,7 +52,7 @@ func (c *Client) GrantID(ctx context.Context, id LeaseID, ttl time.Duration) err
 }
 
 func (c *Client) grant(ctx context.Context, id LeaseID, ttl time.Duration, repeatable bool) error {
-	if err := errors.Join(model.ValidateLease(id), model.ValidateTTL(ttl)); err != nil {
+	if err := errors.Join(leaseargs.Validate(id), model.ValidateTTL(ttl)); err != nil {
 		return err
 	}
 	g := session.GrantOf(ctx)
@@ -75,7 +76,7 @@ func (c *Client) grant(ctx context.Context, id LeaseID, ttl time.Duration, repea
 func (c *Client) KeepAlive(ctx context.Context, id LeaseID) error {
 	missing, err := c.KeepAliveAll(ctx, id)
 	if err == nil && len(missing) > 0 {
-		err = model.NoLease(id)
+		err = leaseargs.NotFound(id)
 	}
 	return err
 }
@@ -83,7 +84,7 @@ func (c *Client) KeepAlive(ctx context.Context, id LeaseID) error {
 // KeepAliveAll renews up to model.MaxRenewals leases in one request, and returns the IDs of those
 // that do not exist.
 func (c *Client) KeepAliveAll(ctx context.Context, ids ...LeaseID) (missing []LeaseID, err error) {
-	if err := model.ValidateLeases(ids); err != nil {
+	if err := leaseargs.ValidateAll(ids); err != nil {
 		return nil, err
 	}
 	args, result := &rpc.RenewArgs{Leases: make([]rpc.LeaseID, len(ids))}, rpc.RenewResult{}
@@ -108,7 +109,7 @@ func (c *Client) KeepAliveAll(ctx context.Context, ids ...LeaseID) (missing []Le
 // Revoke ends a lease and deletes its keys, at one revision. If the lease does not exist, Revoke
 // fails with an *InvalidError that wraps ErrLeaseNotFound.
 func (c *Client) Revoke(ctx context.Context, id LeaseID) error {
-	if err := model.ValidateLease(id); err != nil {
+	if err := leaseargs.Validate(id); err != nil {
 		return err
 	}
 	return c.do(ctx, newRequest(c.opts.Group, rpc.VerbRevoke, &rpc.RevokeArgs{Lease: uint64(id)}, &rpc.Empty{}))
@@ -118,7 +119,7 @@ func (c *Client) Revoke(ctx context.Context, id LeaseID) error {
 // LeaseStatus fails with an *InvalidError that wraps ErrLeaseNotFound. More than 32,768 keys or 8 MiB
 // are read in pages, so keys that are attached or deleted during the call may or may not be listed.
 func (c *Client) LeaseStatus(ctx context.Context, id LeaseID) (LeaseStatus, error) {
-	if err := model.ValidateLease(id); err != nil {
+	if err := leaseargs.Validate(id); err != nil {
 		return LeaseStatus{}, err
 	}
 	list, err := c.leases(ctx, id, Linearizable)

@@ -55,7 +55,6 @@
 //
 // # What to ignore
 //
-//   - [AppendPut], [AppendTxn], [Machine] and the other deprecated names remain for older programs.
 //   - [NewFactory] and [Attach] run a store on a node that was opened with package node.
 //   - [Endpoint] and [FrontendServer] are for serving a protocol of your own.
 //

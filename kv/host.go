@@ -147,9 +147,6 @@ func NewHost(opts HostOptions) (*Host, error) {
 	h.stores = newHostStores(h)
 	h.beginRun()
 	h.log, h.flushLog = logqueue.Wrap(opts.Node.Logger) // a single queue keeps messages in order
-	if opts.flushLog != nil {
-		h.flushLog = opts.flushLog
-	}
 	defer h.flushLog()
 	h.opts.Node.Logger = h.log
 	for _, g := range opts.Groups {

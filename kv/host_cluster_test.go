@@ -47,5 +47,5 @@ func TestAConditionalChangeCoversCreatedGroups(t *testing.T) {
 	require.NoError(t, err)
 	_, err = store.ChangeMembers(ctx, []kv.MemberChange{{Kind: kv.SetPriority, ID: "n1", Priority: 2}}, &seen)
 	require.ErrorAs(t, err, new(*raft.ConfigurationChangedError))
-	require.EqualValues(t, 1, store.Other("acme").Members().Configuration.Members[0].Priority)
+	require.EqualValues(t, 1, store.Host().Store("acme").Members().Configuration.Members[0].Priority)
 }

@@ -65,7 +65,6 @@ func (h *Host) open() error {
 
 // openWith opens a node and its groups. REQUIRES: opening.
 func (h *Host) openWith(open func(node.Options) (*node.Node, error)) error {
-	first := h.Node() == nil
 	n, err := h.openNode(open)
 	if err != nil {
 		return err
@@ -73,9 +72,6 @@ func (h *Host) openWith(open func(node.Options) (*node.Node, error)) error {
 	// Closing the node interrupts the recovery of a log. Host.close reports the error.
 	stop := context.AfterFunc(h.closing.ctx, func() { _ = n.Close() })
 	err = h.openGroups(n)
-	if err == nil && first {
-		err = h.servePorts()
-	}
 	if !stop() {
 		return ErrClosed
 	}
@@ -206,15 +202,11 @@ func (h *Host) checkOmittedGroups(n *node.Node) error {
 				"every node, remove %s; its id and name can't be used again", opts.Dir, held, ErrGroupOmitted, dir))
 		}
 	}
-	if err = errors.Join(omitted...); err != nil && h.opts.lenient {
-		h.log.Warn("a replica in the directory stays closed, so its group tolerates one fewer failure", "err", err)
-		return nil
-	}
-	return err
+	return errors.Join(omitted...)
 }
 
-// ErrGroupOmitted means that the data directory holds a replica of a group that HostOptions.Groups
-// does not list. [Host.Open] then returns an error that wraps ErrGroupOmitted.
+// ErrGroupOmitted means that the data directory holds a replica of a group that the options
+// do not list. [Open] and [Host.Open] then return an error that wraps ErrGroupOmitted.
 var ErrGroupOmitted = errors.New("which the configuration does not name")
 
 // logLeaders logs each change of a group's leader.

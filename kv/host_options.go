@@ -55,11 +55,6 @@ type HostOptions struct {
 	// replaces TLS too, so it must secure its connections itself. Default: TCP, with Node.TLS if that is set.
 	Dial func(ctx context.Context, address string) (net.Conn, error)
 
-	// The function Open sets these. lenient tolerates the mistakes that released versions of Open
-	// accept: an omitted group, and the problems that validateMembers finds. flushLog flushes
-	// Node.Logger, which is already queued.
-	lenient  bool
-	flushLog func()
 	// secretSum is the SHA-256 of the Secret that Node.TLS was made from, or zero.
 	secretSum [sha256.Size]byte
 }
@@ -128,10 +123,7 @@ func (p *problems) addf(format string, args ...any) {
 // Validate checks the options, and returns the problems that it finds as one error.
 func (o HostOptions) Validate() error {
 	p := problems{o.validateAdmission(), o.loadSecret()} // The other checks need Node.TLS.
-	p = append(p, o.Node.Validate(), cmp.Or(o.Engine, BTree).Validate())
-	if !o.lenient {
-		p = append(p, o.validateMembers())
-	}
+	p = append(p, o.Node.Validate(), cmp.Or(o.Engine, BTree).Validate(), o.validateMembers())
 	//lint:ignore SA1019 A Host refuses this option.
 	if o.Node.Manual {
 		p.addf("Options.NodeOptions.Manual or HostOptions.Node.Manual is set: use node.Open and AttachWith")

@@ -31,7 +31,6 @@ func (h *Host) Reload(opts HostOptions) (restart []string, err error) {
 	if h.closing.ctx.Err() != nil {
 		return nil, ErrClosed
 	}
-	opts.lenient = h.opts.lenient
 	if err := opts.Validate(); err != nil {
 		return nil, err
 	}

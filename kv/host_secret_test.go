@@ -57,12 +57,13 @@ func TestAnEmptySecretOpensNoClusterSilently(t *testing.T) {
 	require.Contains(t, log.String(), "the cluster has no secret")
 }
 
-func TestTheSecretReachesADeprecatedPort(t *testing.T) {
+func TestTheSecretReachesAFrontend(t *testing.T) {
 	var name string
-	_, err := kv.Open(kv.Options{Dir: t.TempDir(), Secret: oldSecret, Serve: func(o node.Options) (kv.Port, error) {
-		name = o.TLS.Name()
+	start := func(h *kv.Host) (kv.FrontendServer, error) {
+		name = h.Options().Node.TLS.Name()
 		return nil, errBroken
-	}})
+	}
+	_, err := kv.Open(kv.Options{Dir: t.TempDir(), Secret: oldSecret, Frontends: []kv.Frontend{{Start: start}}})
 	require.ErrorIs(t, err, errBroken)
 	require.Equal(t, "n1", name)
 }

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -38,7 +37,7 @@ func asOpen(d *disk.Disk) kv.Options {
 	h := inMemory(d)
 	return kv.Options{
 		Dir: "data", Logger: h.Node.Logger, NodeOptions: node.Options{FS: d, Owners: 1},
-		GroupOptions: node.GroupOptions{SegmentSize: 1 << 16}, Logs: []node.GroupOptions{h.Groups[1].GroupOptions},
+		GroupOptions: node.GroupOptions{SegmentSize: 1 << 16}, Groups: h.Groups[1:],
 	}
 }
 
@@ -184,13 +183,12 @@ func TestOmittedAndDamagedGroups(t *testing.T) {
 		require.NoError(t, store.Close())
 
 		host, open := inMemory(d), asOpen(d)
-		host.Groups, open.Logs = host.Groups[:1], nil
+		host.Groups, open.Groups = host.Groups[:1], nil
 		_, err = kv.OpenHost(t.Context(), host)
 		require.ErrorIs(t, err, kv.ErrGroupOmitted)
 		require.ErrorContains(t, err, `group 2 "events"`)
-		store, err = kv.Open(open)
-		require.NoError(t, err, "Open only warns")
-		require.NoError(t, store.Close())
+		_, err = kv.Open(open)
+		require.ErrorIs(t, err, kv.ErrGroupOmitted)
 
 		var corrupt *ledger.CorruptionError
 		lostStore := d.Clone()
@@ -236,9 +234,7 @@ func TestHostOptionsReportEveryProblem(t *testing.T) {
 	require.True(t, l.closed.Load())
 }
 
-// Open warns about the names and addresses that its released versions accept. It refuses them only
-// together with an option that those versions don't have.
-func TestOpenOnlyWarnsAboutReleasedOptions(t *testing.T) {
+func TestOpenRefusesANamelessMemberAndBadPeerAddresses(t *testing.T) {
 	t.Parallel()
 	for name, set := range map[string]func(*kv.Options){
 		"peers": func(o *kv.Options) {
@@ -246,25 +242,15 @@ func TestOpenOnlyWarnsAboutReleasedOptions(t *testing.T) {
 		},
 		"join": func(o *kv.Options) { o.Join = true },
 	} {
-		synctest.Test(t, func(t *testing.T) {
-			var log strings.Builder
-			opts := asOpen(disk.New(1))
-			opts.Logger = slog.New(slog.NewTextHandler(&log, nil))
-			opts.NodeOptions.Transport = transport.NewNetwork().Transport("n1")
-			set(&opts)
-			store, err := kv.Open(opts)
-			require.NoError(t, err, name)
-			require.EqualValues(t, "n1", store.Host().Node().ID(), name)
-			require.NoError(t, store.Close())
-			require.Contains(t, log.String(), "the node has no name", name)
-			opts.AllowJoin = true
-			require.ErrorContains(t, opts.Validate(), "the node has no name", name)
-		})
+		opts := asOpen(disk.New(1))
+		opts.NodeOptions.Transport = transport.NewNetwork().Transport("n1")
+		set(&opts)
+		_, err := kv.Open(opts)
+		require.ErrorContains(t, err, "the node has no name", name)
 	}
 	opts := kv.Options{Dir: "data", Node: "n1", Listen: "127.0.0.1:0", Peers: []kv.Peer{
 		{ID: "n1", Address: "127.0.0.1:1"}, {ID: "n2", Address: "127.0.0.1:1"}, {ID: "n3", Address: "localhost"},
 	}}
-	require.NoError(t, opts.Validate())
-	opts.AllowJoin = true
+	require.ErrorContains(t, opts.Validate(), `n3 has the address "localhost"`)
 	require.ErrorContains(t, opts.Validate(), "n1 and n2 have the same address")
 }

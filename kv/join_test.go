@@ -16,12 +16,14 @@ import (
 func TestAServiceGrowsFromOneSetOfOptions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		network, ctx := transport.NewNetwork(), testContext(t)
+		log := kv.LogGroup(2, "log")
+		log.SegmentSize = 1 << 16
 		var stores []*kv.Store
 		for _, id := range []kv.NodeID{"n1", "n2", "n3"} {
 			s, err := kv.Open(kv.Options{
 				Dir: "data", Node: id, Logger: quiet, AllowJoin: true,
 				Peers: []kv.Peer{{ID: "n1", Address: "memory:n1"}}, Seeds: []string{"memory:n1", "memory:n2"},
-				Logs:        []node.GroupOptions{{ID: 2, Name: "log", SegmentSize: 1 << 16}},
+				Groups:      []kv.GroupOptions{log},
 				NodeOptions: node.Options{Transport: network.Transport(id), FS: disk.New(1)},
 			})
 			require.NoError(t, err)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/budget"
+	"github.com/ledgerkv/ledgerkv/internal/api/leaseargs"
 	"github.com/ledgerkv/ledgerkv/internal/api/once"
 	"github.com/ledgerkv/ledgerkv/internal/api/revisions"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
@@ -48,7 +49,7 @@ func (s *Store) PutWith(ctx context.Context, key, value []byte, opts PutOptions)
 		effects.AddPut(key, opts.Lease)
 	}
 	if errors.Is(err, ErrUnsupported) { // format 1 has no leases
-		err = model.NoLease(opts.Lease)
+		err = leaseargs.NotFound(opts.Lease)
 	}
 	return Revision(result.Value), err
 }
@@ -91,7 +92,7 @@ func (s *Store) GrantID(ctx context.Context, id LeaseID, ttl time.Duration) (err
 			s.noteGranted(&c, id)
 		}
 	}()
-	if err := errors.Join(model.ValidateLease(id), model.ValidateTTL(ttl)); err != nil {
+	if err := errors.Join(leaseargs.Validate(id), model.ValidateTTL(ttl)); err != nil {
 		return err
 	}
 	// Recording an owner raises the format only if the owner has a lease limit, so that a cluster
@@ -124,7 +125,7 @@ func (s *Store) GrantID(ctx context.Context, id LeaseID, ttl time.Duration) (err
 func (s *Store) KeepAlive(ctx context.Context, id LeaseID) error {
 	missing, err := s.KeepAliveAll(ctx, id)
 	if err == nil && len(missing) > 0 {
-		err = model.NoLease(id)
+		err = leaseargs.NotFound(id)
 	}
 	return err
 }
@@ -135,7 +136,7 @@ func (s *Store) KeepAliveAll(ctx context.Context, ids ...LeaseID) (missing []Lea
 	var c call
 	s.beginWrite(ctx, &c, rpc.VerbRenew)
 	defer s.end(&c, nil, &err)
-	if err := model.ValidateLeases(ids); err != nil {
+	if err := leaseargs.ValidateAll(ids); err != nil {
 		return nil, err
 	}
 	var result statemachine.Result
@@ -161,7 +162,7 @@ func (s *Store) Revoke(ctx context.Context, id LeaseID) (err error) {
 	var c call
 	effects := s.beginChange(ctx, &c, rpc.VerbRevoke)
 	defer s.end(&c, nil, &err)
-	if err := model.ValidateLease(id); err != nil {
+	if err := leaseargs.Validate(id); err != nil {
 		return err
 	}
 	result, err := s.propose(ctx, &c, kvmachine.AppendRevoke(nil, id))
@@ -169,7 +170,7 @@ func (s *Store) Revoke(ctx context.Context, id LeaseID) (err error) {
 		effects.Changes = append(effects.Changes, observe.Change{Op: "revoke", Lease: id})
 	}
 	if errors.Is(err, ErrUnsupported) {
-		err = model.NoLease(id)
+		err = leaseargs.NotFound(id)
 	}
 	return err
 }
@@ -181,7 +182,7 @@ func (s *Store) LeaseStatus(ctx context.Context, id LeaseID) (_ LeaseStatus, err
 	var c call
 	s.beginRead(ctx, &c, rpc.VerbLeases)
 	defer s.end(&c, nil, &err)
-	if err := errors.Join(model.ValidateLease(id), s.waitForReadLevelTimed(ctx, &c, Linearizable)); err != nil {
+	if err := errors.Join(leaseargs.Validate(id), s.waitForReadLevelTimed(ctx, &c, Linearizable)); err != nil {
 		return LeaseStatus{}, err
 	}
 	return read(ctx, c.hold, s.replica, func(m *kvmachine.Machine) (LeaseStatus, error) {

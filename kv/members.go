@@ -228,34 +228,3 @@ func (h *Host) isCatchingUp(hosted HostedGroup) bool {
 	_, member := g.Self()
 	return member && g.Role().Leader != "" && !h.monitor.CaughtUp(hosted.Name)
 }
-
-// Invite contacts the nodes that the given changes would add, and learns the UUIDs of their data
-// directories. You need not call Invite before ChangeMembers, which contacts the new nodes itself.
-// Invite fails with *NotLeaderError if the node n is not the group's leader. For other errors, see
-// [node.Node.Invite].
-//
-// Deprecated: It is exported only for package kv/server. Use [Host.ChangeMembers].
-func Invite(ctx context.Context, n *node.Node, group *node.Group, changes []MemberChange) error {
-	if role := group.Role(); role.Leader != n.ID() {
-		return &NotLeaderError{Leader: role.Leader}
-	}
-	members := group.Members().Configuration
-	for _, c := range changes {
-		if c.Kind != AddLearner && c.Kind != AddVoter {
-			continue
-		}
-		if _, member := members.Find(c.ID); member {
-			continue
-		}
-		id := c.ID
-		for _, known := range n.Cluster().Nodes {
-			if known.ID.Name() == c.ID { // It has another ID if it has rejoined.
-				id = known.ID
-			}
-		}
-		if _, err := n.Invite(ctx, id, c.Address); err != nil {
-			return err
-		}
-	}
-	return nil
-}

@@ -77,7 +77,7 @@ func TestAStoreThatFillsItsMemoryRefusesOnlyGrowth(t *testing.T) {
 	require.Greater(t, keys, 100)
 	require.True(t, reportsProblem(db.Host(), "memory_full"))
 	require.NoError(t, db.Host().Ready())
-	_, err := db.Other("other").Put(ctx, memoryKey(0), nil)
+	_, err := db.Host().Store("other").Put(ctx, memoryKey(0), nil)
 	require.ErrorIs(t, err, kv.ErrQuota, "the stores share the limit")
 
 	for i := range 200 { // more than the whole capacity in history

@@ -12,7 +12,6 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/api/once"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
-	"github.com/ledgerkv/ledgerkv/internal/base/logqueue"
 	"github.com/ledgerkv/ledgerkv/internal/store/history"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/internal/store/turns"
@@ -32,43 +31,15 @@ import (
 //
 // Open fails if the directory is in use or belongs to another node or cluster, or if a port can't be
 // bound. It also fails if the store "kv" is damaged and can't be repaired from the peers; see Host.Open.
-// Any other damaged group stays closed until it is repaired; Host.Groups reports its error. A group that
-// is in the directory but not in opts stays closed, and Open logs a warning.
+// Any other damaged group stays closed until it is repaired; Host.Groups reports its error. If the directory
+// has a declared group that opts omits, Open fails with [ErrGroupOmitted].
 func Open(opts Options) (*Store, error) {
 	if err := opts.Validate(); err != nil {
 		closeListeners(opts.Frontends)
 		return nil, err
 	}
-	settings := opts.host()
-	tolerated := settings.validateMembers() // before the node gets its default name
-	settings.setDefaults()
-	if err := settings.loadIdentity(); err != nil { // before Serve, whose port needs it too
-		closeListeners(opts.Frontends)
-		return nil, err
-	}
-	log, flushLog := logqueue.Wrap(settings.Node.Logger) // before Serve, whose port logs too
-	defer flushLog()
-	if tolerated != nil {
-		log.Warn("the node's name or its peers' addresses look wrong", "err", tolerated)
-	}
-	settings.Node.Logger, settings.flushLog = log, flushLog
-	abandonPort := func() error { return nil }
-	if opts.Serve != nil {
-		port, err := opts.Serve(settings.Node)
-		if err != nil {
-			closeListeners(opts.Frontends)
-			return nil, err
-		}
-		var f Frontend
-		f, abandonPort = frontendOf(port)
-		settings.Node.Client = cmp.Or(settings.Node.Client, port.Address())
-		settings.Frontends = append([]Frontend{f}, settings.Frontends...)
-	}
-	h, err := NewHost(settings)
+	h, err := OpenHost(context.Background(), opts.host())
 	if err != nil {
-		return nil, errors.Join(err, abandonPort())
-	}
-	if err := h.Open(context.Background()); err != nil {
 		return nil, err
 	}
 	s := h.Store(groupName)
@@ -78,29 +49,6 @@ func Open(opts Options) (*Store, error) {
 
 // Host returns the host that runs the store, or nil for a store from Attach.
 func (s *Store) Host() *Host { return s.host }
-
-// Other returns another store of the same node, by name; see Options.Groups. It returns nil if
-// there is no such store or that store is damaged. Call Other on the store that Open returned.
-// Closing the result of Other does nothing: that store closes when s closes.
-func (s *Store) Other(name string) *Store {
-	if !s.ownsHost || name == groupName {
-		return nil
-	}
-	return s.host.Store(name)
-}
-
-// Log returns this node's replica of the log with the given name (see Options.Logs). It returns nil
-// if there is no such log or the replica is damaged. Call Log on the store that Open returned. Use
-// the result to inspect the replica's Raft role or its on-disk log (package ledger). The replica is
-// closed when s is closed.
-//
-// Deprecated: Use [Store.CommitLog] to append and read, or [Host.Group] for the replica.
-func (s *Store) Log(name string) *node.Group {
-	if !s.ownsHost || s.host.Store(name) != nil {
-		return nil
-	}
-	return s.host.Group(name)
-}
 
 // AttachOptions configure a store on an existing node. Zero values mean the defaults.
 type AttachOptions struct {

@@ -105,8 +105,7 @@ type Options struct {
 	BootstrapWait time.Duration
 	// Node names this node in its cluster. With Voters and without Peers, the default is a generated name,
 	// which the node keeps in its directory. Otherwise the default is "n1", which is meant for a single node.
-	// Leaving Node empty in a cluster of several nodes is then an error if Seeds, AllowJoin, Rejoin or
-	// Frontends is set. If none of them is set, Open only logs a warning.
+	// Leaving Node empty in a cluster of several nodes is then an error.
 	Node NodeID
 	// Cluster names the cluster; nodes of different clusters refuse each other. Default "ledgerkv".
 	Cluster string
@@ -153,22 +152,6 @@ type Options struct {
 	// GroupOptions are further settings of the store's log and snapshots, such as KeepBytes,
 	// ImageEveryBytes and ImageEveryEntries. Leave ID, Name, Factory and Lease zero.
 	GroupOptions node.GroupOptions
-
-	// Settings for older programs.
-
-	// Stores and Logs list additional key-value stores and logs on the same node; see Store.Other
-	// and Store.Log. Each needs a name, and an ID of at least 2. The name and ID must be the same
-	// on every node. Engine, KeepHistory, HistoryBytes and LeaderOnly apply to these stores too.
-	//
-	// Deprecated: Use Groups, with StoreGroup or LogGroup. A store in Groups has its own KeepHistory,
-	// HistoryBytes and LeaderOnly.
-	Stores, Logs []node.GroupOptions
-	// Serve opens a port that serves all groups to other processes. server.ClientPort(":7411")
-	// returns a function to use as Serve. Open calls Serve with the node's settings before it opens
-	// the node. Default: no port.
-	//
-	// Deprecated: Use Frontends, with server.Frontend.
-	Serve func(node.Options) (Port, error)
 }
 
 // Format implements [fmt.Formatter]. It hides Secret.
@@ -179,17 +162,7 @@ func (o Options) Format(state fmt.State, _ rune) {
 
 // Validate checks the options, and returns one error that lists the problems.
 func (o Options) Validate() error {
-	host := o.host()
-	// No released program sets these.
-	host.lenient = len(o.Seeds) == 0 && o.Voters == 0 && o.Secret == "" &&
-		!o.AllowJoin && !o.Rejoin && len(o.Frontends) == 0
-	p := problems{host.Validate(), o.validateUnset()}
-	for _, g := range o.Logs {
-		if g.Factory != nil {
-			p.addf("log %q has a Factory, expected none: put your own state machine into Options.Groups", g.Name)
-		}
-	}
-	return errors.Join(p...)
+	return errors.Join(o.host().Validate(), o.validateUnset())
 }
 
 // validateUnset reports settings that belong in a field of Options but were set elsewhere.
@@ -228,7 +201,7 @@ func (o *Options) validateUnset() error {
 	return errors.Join(faults...)
 }
 
-// host returns the options of the host, without the port of o.Serve.
+// host returns the options of the host.
 func (o *Options) host() HostOptions {
 	n := o.NodeOptions
 	n.Dir, n.ID, n.Cluster, n.Peers = o.Dir, o.Node, o.Cluster, o.Peers
@@ -238,7 +211,7 @@ func (o *Options) host() HostOptions {
 	n.Voters = o.Voters
 	n.Zone = o.Zone
 	n.BootstrapWait = o.BootstrapWait
-	h := HostOptions{Node: n, Engine: o.Engine, CacheBytes: o.CacheBytes, Frontends: o.Frontends, lenient: true}
+	h := HostOptions{Node: n, Engine: o.Engine, CacheBytes: o.CacheBytes, Frontends: o.Frontends}
 	h.Archive, h.Observe = o.Archive, o.Observe
 	h.Secret = o.Secret
 	h.Insecure = o.Insecure
@@ -247,12 +220,6 @@ func (o *Options) host() HostOptions {
 	own.ID, own.Name, own.Lease = groupID, groupName, o.Lease
 	attach := AttachOptions{KeepHistory: o.KeepHistory, HistoryBytes: o.HistoryBytes, LeaderOnly: o.LeaderOnly}
 	h.Groups = []GroupOptions{{GroupOptions: own, Store: true, AttachOptions: attach, Required: true}}
-	for _, g := range o.Stores {
-		h.Groups = append(h.Groups, GroupOptions{GroupOptions: g, Store: true, AttachOptions: attach})
-	}
-	for _, g := range o.Logs {
-		h.Groups = append(h.Groups, GroupOptions{GroupOptions: g})
-	}
 	h.Groups = append(h.Groups, o.Groups...)
 	return h
 }

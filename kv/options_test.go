@@ -3,7 +3,9 @@ package kv_test
 //lint:file-ignore SA1019 This file tests with the deprecated node.Options.Manual.
 
 import (
+	"context"
 	"errors"
+	"net"
 	"testing"
 	"time"
 
@@ -37,8 +39,10 @@ func TestANodeWithEverythingByOptions(t *testing.T) {
 						},
 					}},
 				GroupOptions: node.GroupOptions{ImageEveryEntries: 10},
-				Stores:       []node.GroupOptions{{ID: 2, Name: "offsets"}},
-				Logs:         []node.GroupOptions{{ID: 3, Name: "commitlog", KeepBytes: 1 << 20}},
+				Groups: []kv.GroupOptions{
+					kv.StoreGroup(2, "offsets"),
+					{GroupOptions: node.GroupOptions{ID: 3, Name: "commitlog", KeepBytes: 1 << 20}},
+				},
 			}
 			s, err := kv.Open(opts)
 			require.NoError(t, err)
@@ -47,29 +51,27 @@ func TestANodeWithEverythingByOptions(t *testing.T) {
 				require.NoError(t, err)
 			}
 			require.Equal(t, node.GroupID(1), <-snapshots)
-			_, err = s.Other("offsets").Put(ctx, b("a"), b("of the second"))
+			_, err = s.Host().Store("offsets").Put(ctx, b("a"), b("of the second"))
 			require.NoError(t, err)
-			log := s.Log("commitlog")
+			log := s.Host().Group("commitlog")
 			for role := (node.RoleState{}); !role.Ready; {
 				role, err = log.AwaitRole(ctx, role.Seq)
 				require.NoError(t, err)
 			}
 			_, err = log.Append(ctx, node.AppendOptions{}, b("message"))
 			require.NoError(t, err)
-			for _, other := range []string{"kv", "commitlog", "none"} {
-				require.Nil(t, s.Other(other), other)
+			for _, other := range []string{"commitlog", "none"} {
+				require.Nil(t, s.Host().Store(other), other)
 			}
-			for _, other := range []string{"kv", "offsets", "none"} {
-				require.Nil(t, s.Log(other), other)
-			}
-			require.NoError(t, s.Other("offsets").Close())
+			require.Nil(t, s.Host().Group("none"))
+			require.NoError(t, s.Host().Store("offsets").Close())
 			require.NoError(t, s.Close())
 
 			s, err = kv.Open(opts)
 			require.NoError(t, err)
 			defer func() { require.NoError(t, s.Close()) }()
-			item, err := s.Other("offsets").Get(ctx, b("a"))
-			require.NoError(t, err, "closing a store of Options.Stores does nothing, and its data is there again")
+			item, err := s.Host().Store("offsets").Get(ctx, b("a"))
+			require.NoError(t, err, "closing a store of Options.Groups does nothing, and its data is there again")
 			require.Equal(t, "of the second", string(item.Value))
 			item, err = s.Get(ctx, b("a"))
 			require.NoError(t, err)
@@ -88,8 +90,10 @@ func TestOptionsAreGivenInOnePlace(t *testing.T) {
 		Dir:          "somewhere",
 		NodeOptions:  node.Options{ID: "n2", TLS: client, Manual: true, ElectionTimeout: time.Second, HeartbeatInterval: time.Second},
 		GroupOptions: node.GroupOptions{Name: "mine", Lease: time.Second, SegmentSize: 5},
-		Stores:       []node.GroupOptions{{ID: 1, Name: "offsets"}, {Name: "without an id"}},
-		Logs:         []node.GroupOptions{{ID: 3, Name: "offsets", Factory: factory}},
+		Groups: []kv.GroupOptions{
+			kv.StoreGroup(1, "offsets"), kv.StoreGroup(0, "without an id"),
+			{GroupOptions: node.GroupOptions{ID: 3, Name: "offsets", Factory: factory}, Store: true},
+		},
 	}.Validate()
 	for _, fault := range []string{
 		"Options.NodeOptions.ID is set, expected its zero value: set Options.Node", "Options.NodeOptions.Manual",
@@ -97,29 +101,37 @@ func TestOptionsAreGivenInOnePlace(t *testing.T) {
 		`Options.GroupOptions.Name is set, expected its zero value: it is always "kv"`,
 		"Options.GroupOptions.Lease is set", `group "kv": node: GroupOptions.SegmentSize is 5`,
 		`found 1 twice: for "kv" and "offsets"`, `found "offsets" twice`,
-		`group "without an id": node: GroupOptions.ID is 0`, `log "offsets" has a Factory`,
+		`group "without an id": node: GroupOptions.ID is 0`, `store "offsets" has a Factory`,
 	} {
 		require.ErrorContains(t, err, fault)
 	}
 }
 
-// brokenPort can be opened, but not serve.
-type brokenPort struct{ closed bool }
-
 var errBroken = errors.New("broken")
 
-func (p *brokenPort) Address() string                     { return "127.0.0.1:7411" }
-func (p *brokenPort) Serve(*node.Node, []kv.Served) error { return errBroken }
-func (p *brokenPort) Close() error                        { p.closed = true; return nil }
+// updatedServer is a frontend without endpoints, which only follows the host's groups.
+type updatedServer struct {
+	update func() error
+	closed bool
+}
+
+func (s *updatedServer) Update() error                  { return s.update() }
+func (*updatedServer) Serve(string, net.Listener) error { return nil }
+func (*updatedServer) Shutdown(context.Context) error   { return nil }
+
+func (s *updatedServer) Close() error {
+	s.closed = true
+	return nil
+}
 
 func TestAPortThatFailsFailsOpen(t *testing.T) {
 	t.Parallel()
-	dir, port := t.TempDir(), &brokenPort{}
-	for _, serve := range []func(node.Options) (kv.Port, error){
-		func(node.Options) (kv.Port, error) { return nil, errBroken },
-		func(node.Options) (kv.Port, error) { return port, nil },
+	dir, port := t.TempDir(), &updatedServer{update: func() error { return errBroken }}
+	for _, start := range []func(*kv.Host) (kv.FrontendServer, error){
+		func(*kv.Host) (kv.FrontendServer, error) { return nil, errBroken },
+		func(*kv.Host) (kv.FrontendServer, error) { return port, nil },
 	} {
-		_, err := kv.Open(kv.Options{Dir: dir, Logger: quiet, Serve: serve})
+		_, err := kv.Open(kv.Options{Dir: dir, Logger: quiet, Frontends: []kv.Frontend{{Start: start}}})
 		require.ErrorIs(t, err, errBroken)
 	}
 	require.True(t, port.closed)

@@ -57,8 +57,10 @@ func smallService(dir string, engine kv.EngineKind) kv.Options {
 	return kv.Options{
 		Dir: dir, Engine: engine, Logger: slog.New(slog.DiscardHandler),
 		GroupOptions: node.GroupOptions{SegmentSize: 1 << 16},
-		Stores:       []node.GroupOptions{{ID: 2, Name: "other", SegmentSize: 1 << 16}},
-		Logs:         []node.GroupOptions{{ID: 3, Name: "events", SegmentSize: 1 << 16}},
+		Groups: []kv.GroupOptions{
+			{GroupOptions: node.GroupOptions{ID: 2, Name: "other", SegmentSize: 1 << 16}, Store: true},
+			{GroupOptions: node.GroupOptions{ID: 3, Name: "events", SegmentSize: 1 << 16}},
+		},
 	}
 }
 
@@ -77,7 +79,7 @@ func TestReadOnlyStoreReadsAndRefusesWrites(t *testing.T) {
 			require.NoError(t, err)
 			last, err := service.Put(ctx, key, []byte("new"))
 			require.NoError(t, err)
-			_, err = service.Other("other").Put(ctx, key, []byte("other"))
+			_, err = service.Host().Store("other").Put(ctx, key, []byte("other"))
 			require.NoError(t, err)
 			_, err = kv.OpenReadOnly(ctx, dir, kv.ReadOnlyOptions{})
 			require.ErrorContains(t, err, "in use by a running node")

@@ -64,34 +64,29 @@ func TestAHostOpensAGroupOnceItIsRepaired(t *testing.T) {
 	})
 }
 
-// recordingPort records the groups of each call of Serve.
-type recordingPort struct{ calls [][]kv.Served }
-
-func (*recordingPort) Address() string { return "memory:client" }
-func (*recordingPort) Close() error    { return nil }
-
-func (p *recordingPort) Serve(_ *node.Node, groups []kv.Served) error {
-	p.calls = append(p.calls, groups)
-	return nil
-}
-
-func TestAPortIsServedOnceWithTheRepairedStore(t *testing.T) {
+func TestAFrontendGetsTheRepairedStoreBeforeOpenReturns(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		network, disks := transport.NewNetwork(), []*disk.Disk{disk.New(1), disk.New(2)}
 		peers := []node.Peer{{ID: "n1", Address: "memory:n1"}, {ID: "n2", Address: "memory:n2"}}
-		open := func(i int) (*kv.Store, *recordingPort) {
-			port := new(recordingPort)
+		open := func(i int) (*kv.Store, *atomic.Pointer[kv.Store]) {
+			served := new(atomic.Pointer[kv.Store])
+			start := func(h *kv.Host) (kv.FrontendServer, error) {
+				return &updatedServer{update: func() error {
+					served.Store(h.Store("kv"))
+					return nil
+				}}, nil
+			}
 			store, err := kv.Open(kv.Options{
 				Dir: "data", Node: peers[i].ID, Peers: peers, Logger: quiet,
 				GroupOptions: node.GroupOptions{SegmentSize: 1 << 16},
 				NodeOptions: node.Options{
 					FS: disks[i], Transport: network.Transport(peers[i].ID), Clock: bubbleClock{start: time.Now()},
 				},
-				Serve: func(node.Options) (kv.Port, error) { return port, nil },
+				Frontends: []kv.Frontend{{Start: start}},
 			})
 			require.NoError(t, err)
-			return store, port
+			return store, served
 		}
 		first, _ := open(0)
 		second, _ := open(1)
@@ -103,10 +98,9 @@ func TestAPortIsServedOnceWithTheRepairedStore(t *testing.T) {
 		const segment = "data/groups/0000000000000001/ledger-00000001/0000000000000000.seg"
 		require.NoError(t, disks[0].Flip(segment, 4096+9, 1))
 
-		first, port := open(0)
+		first, served := open(0)
 		defer first.Close()
-		require.Len(t, port.calls, 1)
-		require.Same(t, first, port.calls[0][0].Store)
+		require.Same(t, first, served.Load())
 	})
 }
 

@@ -12,6 +12,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/kvtest"
 	"github.com/ledgerkv/ledgerkv/node"
@@ -187,7 +188,7 @@ func TestExpiringHistoryCausesNoSnapshot(t *testing.T) {
 			require.NoError(t, err)
 		}
 		c.wait()
-		require.Greater(t, c.Host(0).Group("kv").Machine().(*kv.Machine).Compacted(), kv.Revision(1))
+		require.Greater(t, c.Host(0).Group("kv").Machine().(*kvmachine.Machine).Compacted(), kv.Revision(1))
 		require.Zero(t, c.snapshots.Load())
 		require.EqualValues(t, 1, c.Host(0).Group("kv").First())
 	})
@@ -261,7 +262,7 @@ func TestABackupDelaysTheReturnOfSpace(t *testing.T) {
 func TestSpaceIsReturnedAfterACrashAndAFullDisk(t *testing.T) {
 	onFilledNode(t, nil, func(t *testing.T, c *shrinkCluster) {
 		c.deleteKeys(shrinkKeys)
-		for group := c.Host(0).Group("kv"); group.Machine().(*kv.Machine).Compacted() <= shrinkKeys+1; {
+		for group := c.Host(0).Group("kv"); group.Machine().(*kvmachine.Machine).Compacted() <= shrinkKeys+1; {
 			time.Sleep(100 * time.Millisecond)
 		}
 		c.Crash(0)

@@ -145,11 +145,6 @@ func (s *State) AuthEnabled() bool { return len(s.users) > 0 && !s.disabled }
 // HasUsers reports whether there are users, whether or not authentication is enabled.
 func (s *State) HasUsers() bool { return len(s.users) > 0 }
 
-// Closed reports whether every client must authenticate.
-//
-// Deprecated: use AuthEnabled.
-func (s *State) Closed() bool { return s.AuthEnabled() }
-
 // User returns the user with this name, or nil. The result is shared and must not be modified.
 func (s *State) User(name string) *Subject { return s.users[name] }
 

@@ -128,16 +128,11 @@ func New(opts Options) (*Server, error) {
 	opts.inheritFromHost()
 	opts.Node, opts.Cluster = cmp.Or(opts.Node, "n1"), cmp.Or(opts.Cluster, "ledgerkv")
 	opts.Logger = cmp.Or(opts.Logger, slog.Default())
-	spare, _ := fs.SpareFiles(len(opts.Store.Members().Configuration.Members), 1)
-	share := 0
-	if opts.Server != nil {
-		//lint:ignore SA1019 It is exported for this call.
-		share, _ = opts.Server.EtcdLimits()
-	}
-	opts.MaxConns = cmp.Or(opts.MaxConns, min(cmp.Or(share, max(spare/2, 4)), maxConns))
 	s := &Server{opts: opts, store: opts.Store, group: opts.Store.Group(), health: health.NewServer()}
 	s.ctx, s.stop = context.WithCancel(budget.Unlimited(context.Background()))
 	s.useService()
+	spare, _ := fs.SpareFiles(len(opts.Store.Members().Configuration.Members), 1)
+	s.opts.MaxConns = cmp.Or(opts.MaxConns, min(cmp.Or(s.svc.EtcdConns, max(spare/2, 4)), maxConns))
 	s.monitor = s.svc.Monitor()
 	s.refused = func() { s.monitor.Refused(monitor.Etcd) }
 	s.grpc = grpc.NewServer(grpcOptions(opts.Limits)...)

@@ -73,39 +73,3 @@ func ValidateTTL(ttl time.Duration) error {
 	}
 	return nil
 }
-
-// NoLease returns the error for a request that names a missing lease.
-//
-// Deprecated: It is exported only for the store and its client. Match [ErrLeaseNotFound] with errors.Is.
-func NoLease(id LeaseID) *InvalidError {
-	return &InvalidError{
-		Field:   "lease",
-		Problem: fmt.Sprintf("%d does not exist: it has expired, was revoked or was never granted", id),
-		Err:     ErrLeaseNotFound,
-	}
-}
-
-// ValidateLease returns an *InvalidError if id is 0.
-//
-// Deprecated: It is exported only for the store and its client, whose methods validate their arguments.
-func ValidateLease(id LeaseID) error {
-	if id == 0 {
-		return &InvalidError{Field: "lease", Problem: "expected an id, found 0"}
-	}
-	return nil
-}
-
-// ValidateLeases returns an *InvalidError unless ids has 1 to MaxRenewals nonzero IDs.
-//
-// Deprecated: It is exported only for the store and its client, whose methods validate their arguments.
-func ValidateLeases(ids []LeaseID) error {
-	if len(ids) == 0 || len(ids) > MaxRenewals {
-		return &InvalidError{Field: "leases", Problem: fmt.Sprintf("expected 1 to %d, found %d", MaxRenewals, len(ids))}
-	}
-	for _, id := range ids {
-		if err := ValidateLease(id); err != nil {
-			return err
-		}
-	}
-	return nil
-}

@@ -1,7 +1,5 @@
 package server_test
 
-//lint:file-ignore SA1019 This file tests the deprecated kv.Options.Serve.
-
 import (
 	"errors"
 	"net/http"
@@ -43,7 +41,7 @@ func TestEveryFamilyMovesHoweverTheNodeIsAssembled(t *testing.T) {
 	t.Parallel()
 	idle := idleFamilies()
 	ports := server.PortOptions{Client: "127.0.0.1:0"}
-	for _, assembly := range []string{"no port", "Frontend", "Ports", "New"} {
+	for _, assembly := range []string{"no port", "Frontend", "New"} {
 		t.Run(assembly, func(t *testing.T) {
 			t.Parallel()
 			var flushes atomic.Int64
@@ -53,11 +51,8 @@ func TestEveryFamilyMovesHoweverTheNodeIsAssembled(t *testing.T) {
 			opts.NodeOptions.Hooks.Flushed = func(node.GroupID, int, time.Duration) { flushes.Add(1) }
 			ports := ports
 			ports.Serving = func(s *server.Server) { collector = s }
-			switch assembly {
-			case "Frontend":
+			if assembly == "Frontend" {
 				opts.Frontends = []kv.Frontend{server.Frontend(ports)}
-			case "Ports":
-				opts.Serve = server.Ports(ports)
 			}
 			store, err := kv.Open(opts)
 			require.NoError(t, err)

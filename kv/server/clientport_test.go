@@ -1,7 +1,5 @@
 package server_test
 
-//lint:file-ignore SA1019 This file tests the deprecated kv.Options.Serve.
-
 import (
 	"fmt"
 	"net"
@@ -14,32 +12,25 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/kvtest"
 	"github.com/ledgerkv/ledgerkv/kv/server"
-	"github.com/ledgerkv/ledgerkv/node"
 )
 
-// anyPort is a ClientPort at a port that the system chooses, which is written to address.
-func anyPort(address *string) func(node.Options) (kv.Port, error) {
-	return func(opts node.Options) (kv.Port, error) {
-		p, err := server.ClientPort("127.0.0.1:0")(opts)
-		if err == nil {
-			*address = p.Address()
-		}
-		return p, err
-	}
+// portsAt returns the frontends of a node with a client port, and with an admin port unless that is "".
+func portsAt(client, admin string) []kv.Frontend {
+	return []kv.Frontend{server.Frontend(server.PortOptions{Client: client, Admin: admin})}
 }
 
 // TestClientPort: other processes reach all groups of an embedded node, until its store is closed.
 func TestClientPort(t *testing.T) {
 	t.Parallel()
 	c := &testCluster{t: t}
-	var address string
 	opts := kv.Options{
-		Dir: t.TempDir(), Cluster: "test", Logger: silent, Serve: anyPort(&address),
-		Stores: []node.GroupOptions{{ID: 2, Name: "offsets"}}, Logs: []node.GroupOptions{{ID: 3, Name: "commitlog"}},
+		Dir: t.TempDir(), Cluster: "test", Logger: silent, Frontends: portsAt("127.0.0.1:0", ""),
+		Groups: []kv.GroupOptions{kv.StoreGroup(2, "offsets"), kv.LogGroup(3, "commitlog")},
 	}
 	for revision := range uint64(2) { // the same options open it again
 		store, err := kv.Open(opts)
 		require.NoError(t, err)
+		address := store.Host().Addr("client")
 		require.Equal(t, address, store.Host().Options().Node.Client, "the node announces its port")
 		conn, err := rpc.Dial(c.context(), address, rpc.ConnOptions{Cluster: "test"})
 		require.NoError(t, err)
@@ -49,11 +40,11 @@ func TestClientPort(t *testing.T) {
 			require.Equal(t, revision+1, put.Revision, group)
 		}
 		call[rpc.AppendResult](c, n, "commitlog", rpc.VerbAppend, &rpc.AppendArgs{Body: b("message")})
-		item, err := store.Other("offsets").Get(c.context(), b("a"))
+		item, err := store.Host().Store("offsets").Get(c.context(), b("a"))
 		require.NoError(t, err)
 		require.Equal(t, "offsets", string(item.Value))
 
-		_, err = kv.Open(kv.Options{Dir: t.TempDir(), Logger: silent, Serve: server.ClientPort(address)})
+		_, err = kv.Open(kv.Options{Dir: t.TempDir(), Logger: silent, Frontends: portsAt(address, "")})
 		require.ErrorContains(t, err, "opening the client port at "+fmt.Sprintf("%q", address))
 		require.NoError(t, store.Close())
 		require.NoError(t, conn.Close())

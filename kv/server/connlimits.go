@@ -5,7 +5,6 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/internal/base/fs"
-	"github.com/ledgerkv/ledgerkv/internal/serve/monitor"
 )
 
 const (
@@ -47,6 +46,7 @@ func divideFiles(spare, limit int, etcd bool) connLimits {
 func (s *Server) clientPort() rpc.ServerOptions {
 	spare, limit := fs.SpareFiles(max(0, len(s.opts.Members)-1), len(s.opts.Groups))
 	s.limits = divideFiles(spare, limit, s.opts.Etcd != "")
+	s.svc.EtcdConns = s.limits.etcd
 	if a := &s.limits; a.reason != "" {
 		s.opts.Logger.Warn("the open file limit is low, and each connection needs a file: "+
 			"excess clients are refused; raise the limit (ulimit -n, LimitNOFILE=)",
@@ -54,12 +54,4 @@ func (s *Server) clientPort() rpc.ServerOptions {
 	}
 	return rpc.ServerOptions{MaxConns: s.limits.clients, MaxSurplus: s.limits.refusals, ConnsReason: s.limits.reason,
 		Surplus: s.monitor.RefusedClient}
-}
-
-// EtcdLimits returns the connection limit of the etcd port. The limit is 0 unless Options.Etcd is
-// set. Call the returned function to count a refused etcd connection in the node's metrics.
-//
-// Deprecated: It is exported only for package kv/etcd, which applies the limit by itself.
-func (s *Server) EtcdLimits() (conns int, refused func()) {
-	return s.limits.etcd, func() { s.monitor.Refused(monitor.Etcd) }
 }

@@ -187,8 +187,7 @@ func (h handler) change(
 	if err := clusterinfo.CheckAddresses(h.membersOf(g.Replica.Members().Configuration), changes); err != nil {
 		return nil, err
 	}
-	//lint:ignore SA1019 It is exported for this call.
-	err := invite(ctx, func(ctx context.Context) error { return kv.Invite(ctx, h.node.Load(), g.Replica, changes) })
+	err := invite(ctx, func(ctx context.Context) error { return inviteNew(ctx, h.node.Load(), g.Replica, changes) })
 	if err != nil {
 		return nil, err
 	}
@@ -210,6 +209,33 @@ func changesOf(args *rpc.ChangeArgs) (changes []kv.MemberChange) {
 			Promote: c.Promote, Replaces: node.NodeID(c.Replaces), Force: c.Force})
 	}
 	return changes
+}
+
+// inviteNew contacts the nodes that the changes would add, and learns the UUIDs of their data directories.
+// It fails with *kv.NotLeaderError unless n leads the group.
+func inviteNew(ctx context.Context, n *node.Node, group *node.Group, changes []kv.MemberChange) error {
+	if role := group.Role(); role.Leader != n.ID() {
+		return &kv.NotLeaderError{Leader: role.Leader}
+	}
+	members := group.Members().Configuration
+	for _, c := range changes {
+		if c.Kind != kv.AddLearner && c.Kind != kv.AddVoter {
+			continue
+		}
+		if _, member := members.Find(c.ID); member {
+			continue
+		}
+		id := c.ID
+		for _, known := range n.Cluster().Nodes {
+			if known.ID.Name() == c.ID { // It has another ID if it has rejoined.
+				id = known.ID
+			}
+		}
+		if _, err := n.Invite(ctx, id, c.Address); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // invite limits the time in which contact has to reach the new nodes.

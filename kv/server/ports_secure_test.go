@@ -1,7 +1,5 @@
 package server_test
 
-//lint:file-ignore SA1019 This file tests the deprecated kv.Options.Serve.
-
 import (
 	"crypto/tls"
 	"fmt"
@@ -53,34 +51,18 @@ func (a *authority) node(id string) *secure.Identity {
 	return identity
 }
 
-// listening tells the address of the peer port.
-type listening struct {
-	kv.Port
-	peer *string
-}
-
-func (l listening) Serve(n *node.Node, groups []kv.Served) error {
-	*l.peer = n.Addr()
-	return l.Port.Serve(n, groups)
-}
-
 // TestCertificatesOfAStore: what secures an embedded store's node secures its ports, too.
 func TestCertificatesOfAStore(t *testing.T) {
 	t.Parallel()
 	c, metrics := &testCluster{t: t}, server.NewMetrics()
 	id := newAuthority(t).node("n1")
-	address, peer := "", ""
+	ports := server.PortOptions{Client: "127.0.0.1:0", Admin: "127.0.0.1:0", Metrics: metrics,
+		AdminAccess: server.AdminAccess{Metrics: server.AccessOpen}}
 	store, err := kv.Open(kv.Options{Dir: t.TempDir(), Cluster: "test", Logger: silent, Listen: "127.0.0.1:0",
-		NodeOptions: node.Options{TLS: id, Hooks: metrics.Hooks()}, Serve: func(opts node.Options) (kv.Port, error) {
-			p, err := server.Ports(server.PortOptions{Client: "127.0.0.1:0", Admin: "127.0.0.1:0", Metrics: metrics,
-				AdminAccess: server.AdminAccess{Metrics: server.AccessOpen}})(opts)
-			if err == nil {
-				address = p.Address()
-			}
-			return listening{p, &peer}, err
-		}})
+		NodeOptions: node.Options{TLS: id, Hooks: metrics.Hooks()}, Frontends: []kv.Frontend{server.Frontend(ports)}})
 	require.NoError(t, err)
 	defer store.Close()
+	address, peer := store.Host().Addr("client"), store.Host().Node().Addr()
 	_, err = rpc.Dial(c.context(), address, rpc.ConnOptions{})
 	require.ErrorContains(t, err, "this port accepts only TLS connections")
 	conn, err := rpc.Dial(c.context(), address, rpc.ConnOptions{Cluster: "test", Dial: id.Dial})

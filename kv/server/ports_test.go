@@ -1,12 +1,8 @@
 package server_test
 
-//lint:file-ignore SA1019 This file tests the deprecated kv.Options.Serve.
-
 import (
 	"context"
-	"log/slog"
 	"net/http"
-	"strings"
 	"testing"
 	"time"
 
@@ -22,18 +18,11 @@ import (
 func TestPortsOfAStore(t *testing.T) {
 	t.Parallel()
 	c := &testCluster{t: t}
-	client := ""
 	store, err := kv.Open(kv.Options{Dir: t.TempDir(), Cluster: "test", Logger: silent,
-		Serve: func(opts node.Options) (kv.Port, error) {
-			p, err := server.Ports(server.PortOptions{Client: "127.0.0.1:0", Admin: "127.0.0.1:0"})(opts)
-			if err == nil {
-				client = p.Address()
-			}
-			return p, err
-		}})
+		Frontends: portsAt("127.0.0.1:0", "127.0.0.1:0")})
 	require.NoError(t, err)
 	defer store.Close()
-	conn, err := rpc.Dial(c.context(), client, rpc.ConnOptions{Cluster: "test"})
+	conn, err := rpc.Dial(c.context(), store.Host().Addr("client"), rpc.ConnOptions{Cluster: "test"})
 	require.NoError(t, err)
 	defer conn.Close()
 	admin := call[rpc.NodeStatus](c, &testNode{conn: conn}, "", rpc.VerbStatus, &rpc.Empty{}).Admin
@@ -42,8 +31,7 @@ func TestPortsOfAStore(t *testing.T) {
 	require.NoError(t, answer.Body.Close())
 	require.Equal(t, http.StatusOK, answer.StatusCode)
 
-	_, err = kv.Open(kv.Options{Dir: t.TempDir(), Logger: silent,
-		Serve: server.Ports(server.PortOptions{Client: "127.0.0.1:0", Admin: admin})})
+	_, err = kv.Open(kv.Options{Dir: t.TempDir(), Logger: silent, Frontends: portsAt("127.0.0.1:0", admin)})
 	require.ErrorContains(t, err, "opening the admin port at")
 	require.NoError(t, store.Close())
 	_, err = http.Get("http://" + admin + "/cluster")
@@ -67,15 +55,8 @@ func TestTablesAreNotRequestedWhileTheGroupsLoad(t *testing.T) {
 	require.Eventually(t, hasTables, time.Minute, 10*time.Millisecond)
 }
 
-func TestOnlyAFrontendRefusesAnEmptyClientAddress(t *testing.T) {
+func TestAFrontendRefusesAnEmptyClientAddress(t *testing.T) {
 	t.Parallel()
-	var log strings.Builder
-	_, err := server.ClientPort("")(node.Options{Logger: silent})
-	require.ErrorContains(t, err, "no secret")
-	port, err := server.ClientPort("")(node.Options{Insecure: true, Logger: slog.New(slog.NewTextHandler(&log, nil))})
-	require.NoError(t, err)
-	require.NoError(t, port.Close())
-	require.Contains(t, log.String(), "the client port has no address")
 	opts := kv.Options{Dir: "data", Frontends: []kv.Frontend{server.Frontend(server.PortOptions{})}}
 	require.ErrorContains(t, opts.Validate(), "expected host:port")
 }

@@ -19,6 +19,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/internal/api/session"
+	"github.com/ledgerkv/ledgerkv/internal/serve/service"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/access"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -262,8 +263,11 @@ func TestTheLogSaysWhoChangedWhat(t *testing.T) {
 		defer log.Close()
 		n, s := c.again(c.nodes[0], func(o *server.Options) { o.Logger = slog.New(slog.NewTextHandler(log, nil)) })
 		for _, user := range []string{"root", "alice", "nobody"} {
-			f := server.Foreign{Who: rpc.Credentials{Name: user}, Verb: rpc.VerbCompact, Group: "kv"}
-			require.Error(t, s.Allow(c.context(), f, func(context.Context) error { return kv.ErrUncertain }))
+			r := service.Request{Op: service.OpCompact, Group: "kv", Forward: true}
+			r.Who = rpc.Credentials{Name: user}
+			uncertain := func(context.Context, service.Group) (any, error) { return nil, kv.ErrUncertain }
+			_, err := service.Do(c.context(), s.Internal().Service, &r, uncertain)
+			require.Error(t, err)
 		}
 		call[rpc.ChangeAccessResult](c, c.as(n, "root"), "kv", rpc.VerbChangeAccess,
 			toAccess(access.SetUser(access.User{Name: "alice", Roles: []string{access.AdminRole}}), access.RemoveUser("root")))

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/leaseargs"
 	"github.com/ledgerkv/ledgerkv/internal/api/once"
 	"github.com/ledgerkv/ledgerkv/internal/base/outcome"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -65,7 +66,7 @@ func (tx *Tx) Revoke(id model.LeaseID) {
 	tx, guard := tx.lock()
 	defer guard.Unlock()
 	//lint:ignore SA1019 It is exported for this call.
-	if tx.writable(model.ValidateLease(id)) {
+	if tx.writable(leaseargs.Validate(id)) {
 		tx.revokes = append(tx.revokes, id)
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/leaseargs"
 	"github.com/ledgerkv/ledgerkv/internal/base/clock"
 	"github.com/ledgerkv/ledgerkv/internal/base/outcome"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -87,7 +88,7 @@ func (k *LeaseKeeper) Grant(ctx context.Context, id model.LeaseID, ttl time.Dura
 					return fmt.Errorf("lease %d may belong to another user: %w", id, model.ErrLeaseExists)
 				}
 				//lint:ignore SA1019 It is exported for this call.
-				err = model.NoLease(id)
+				err = leaseargs.NotFound(id)
 			}
 		}
 		if err == nil {

@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/leaseargs"
 	"github.com/ledgerkv/ledgerkv/internal/api/lockqueue"
 	"github.com/ledgerkv/ledgerkv/internal/api/once"
 	"github.com/ledgerkv/ledgerkv/internal/api/session"
@@ -58,7 +59,7 @@ func (e *parsedExtras) readLeases(j *text.JSON) error {
 		id := model.LeaseID(f.number("id", 64))
 		ttl := time.Duration(min(f.number("ttl_ms", 64), uint64(model.MaxLeaseTTL.Milliseconds())+1)) * time.Millisecond
 		//lint:ignore SA1019 It is exported for this call.
-		if err := cmp.Or(f.err, model.ValidateLease(id), model.ValidateTTL(ttl)); err != nil {
+		if err := cmp.Or(f.err, leaseargs.Validate(id), model.ValidateTTL(ttl)); err != nil {
 			return j.Fault("leases: %w", err)
 		}
 		owner := f.texts["owner"]
@@ -223,7 +224,7 @@ func (v reviver) endWrites(ctx context.Context, id model.LeaseID) error {
 	})
 	if errors.Is(err, model.ErrSessionEnded) {
 		//lint:ignore SA1019 It is exported for this call.
-		return model.NoLease(id) // The keeper grants it again.
+		return leaseargs.NotFound(id) // The keeper grants it again.
 	}
 	return err
 }

@@ -187,8 +187,3 @@ func (p nodeProcess) Ask(question string) string {
 
 // Close closes the member.
 func (p nodeProcess) Close() error { return p.close() }
-
-// Running is a cluster that is already running, as a load.System.
-//
-// Deprecated: Use the command "ledgerkv bench".
-type Running = benchclient.Running

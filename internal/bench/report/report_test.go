@@ -269,9 +269,9 @@ func TestTerminalShowsResultsWithoutATerminal(t *testing.T) {
 func TestTargetsCompareResultsRoundByRound(t *testing.T) {
 	of, against := report.Subject{System: "a", Workload: "x"}, report.Subject{System: "b", Workload: "y"}
 	r := &report.Report{Targets: []report.Target{
-		{Title: "fast", Of: of, Against: against, Figure: report.Rate, AtLeast: 0.8},
-		{Title: "small", Of: of, Against: against, Figure: report.Peak, AtMost: 3},
-		{Title: "not measured", Of: of, Figure: report.Rate, AtLeast: 1},
+		{Title: "fast", Of: of, Against: against, Figure: report.Rate},
+		{Title: "small", Of: of, Against: against, Figure: report.Peak},
+		{Title: "not measured", Of: of, Figure: report.Rate},
 	}}
 	for round, rates := range [][2]float64{{50, 100}, {700, 1000}, {180, 200}} {
 		r.Add("a", "x", load.OneNode, report.Point{}, sample(round, rates[0], 1))
@@ -279,8 +279,8 @@ func TestTargetsCompareResultsRoundByRound(t *testing.T) {
 	}
 	var text bytes.Buffer
 	require.NoError(t, report.Table(&text, r))
-	require.Regexp(t, `fast .* 0.70× +0.50× to 0.90× +at least 0.80×: tie\n`, text.String())
-	require.Regexp(t, `small .* at most 3.00×: met\n`, text.String())
+	require.Regexp(t, `fast .* 0.70× +0.50× to 0.90× +tie\n`, text.String())
+	require.Regexp(t, `small .* 1.00× +1.00× to 1.00× *\n`, text.String())
 	require.NotContains(t, text.String(), "not measured")
 }
 
@@ -292,9 +292,9 @@ func TestHeadlineHoldsTargetsAgainstTheBestPeer(t *testing.T) {
 	put := report.Subject{System: "ours", Workload: "put", Point: p}
 	peers := []string{"theirs", "absent", "close"}
 	r.Targets = []report.Target{
-		{Title: "level", Of: put, Against: put, BestOf: peers, Figure: report.Rate, AtLeast: 1},
-		{Title: "double", Of: put, Against: put, BestOf: peers, Figure: report.Rate, AtLeast: 2},
-		{Title: "latency", Of: put, Against: put, BestOf: peers, Figure: report.P99, AtMost: 2},
+		{Title: "level", Of: put, Against: put, BestOf: peers, Figure: report.Rate},
+		{Title: "ahead", Of: put, Against: put, BestOf: peers[:2], Figure: report.Rate},
+		{Title: "latency", Of: put, Against: put, BestOf: peers, Figure: report.P99},
 	}
 	h := report.Headline{
 		Rows: []report.HeadlineRow{
@@ -305,7 +305,7 @@ func TestHeadlineHoldsTargetsAgainstTheBestPeer(t *testing.T) {
 	}
 	text := h.Markdown(r)
 	require.Contains(t, text, "| workload | A & B |\n|---|---|\n| put | 110,000/s ±9% |\n| none | – |\n")
-	require.Regexp(t, `level .*\(close\) .* tie \|\n. double .* MISSED \|\n. latency .*\(close\) .* met \|`, text)
+	require.Regexp(t, `level .*\(close\) .* tie \|\n. ahead .*\(theirs\) .*× \| +\|\n. latency .*\(close\) `, text)
 	require.Contains(t, text, "it <broke>")
 	svg := h.SVG(r)
 	checkXML(t, svg)

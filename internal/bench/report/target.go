@@ -19,14 +19,6 @@ type Target struct {
 	AgainstShape load.Shape `json:"against_shape,omitempty"`
 	// Constant, if not 0, replaces the figure of Against.
 	Constant float64 `json:"constant,omitempty"`
-	// AtLeast, if not 0, is a goal for the ratio. The report then says whether it was met.
-	//
-	// Deprecated: The benchmark sets no goals. Read the ratio.
-	AtLeast float64 `json:"at_least,omitempty"`
-	// AtMost is like AtLeast, and excludes it.
-	//
-	// Deprecated: The benchmark sets no goals. Read the ratio.
-	AtMost float64 `json:"at_most,omitempty"`
 }
 
 // Subject names a result, except for its shape.
@@ -100,32 +92,17 @@ func (r *Report) targetLines() (lines []string) {
 			if s, against, other := r.compare(t, of); s.Runs > 0 {
 				lines = append(lines, fmt.Sprintf("%s\t%s\t%s\t%s\t%s\t%s\t%s to %s\t%s",
 					t.Title, label(of.System), shape, t.Figure.text(of.Spread(t.Figure).Median), other,
-					times(s.Median), times(s.Min), times(s.Max), t.verdict(s, of.Spread(t.Figure), against)))
+					times(s.Median), times(s.Min), times(s.Max), tieNote(of.Spread(t.Figure), against)))
 			}
 		}
 	}
 	return lines
 }
 
-// verdict returns the goal, and whether a result meets it. It is a tie if the result's rounds overlap those of
-// the other one, multiplied by the goal. Without a goal, it only notes a tie.
-func (t Target) verdict(ratio, of, against Spread) string {
-	if t.AtLeast == 0 && t.AtMost == 0 {
-		if of.overlaps(against) {
-			return "tie"
-		}
-		return ""
+// tieNote returns "tie" if the rounds of two results overlap.
+func tieNote(of, against Spread) string {
+	if of.overlaps(against) {
+		return "tie"
 	}
-	goal, bound, met := "at least ", t.AtLeast, ratio.Min >= t.AtLeast
-	if t.AtMost > 0 {
-		goal, bound, met = "at most ", t.AtMost, ratio.Max <= t.AtMost
-	}
-	goal += times(bound)
-	switch {
-	case of.overlaps(against.times(bound)):
-		return goal + ": tie"
-	case met:
-		return goal + ": met"
-	}
-	return goal + ": MISSED"
+	return ""
 }

@@ -10,14 +10,14 @@ import (
 )
 
 func TestATargetCanCompareWithAConstant(t *testing.T) {
-	for ended, verdict := range map[uint64]string{1800: ": met", 1700: ": MISSED"} {
-		target := Target{Of: Subject{System: "s", Workload: "w"}, Figure: Rate, Constant: 1920, AtLeast: 0.9}
+	for ended, ratio := range map[uint64]string{1800: "0.94×", 1700: "0.89×"} {
+		target := Target{Of: Subject{System: "s", Workload: "w"}, Figure: Rate, Constant: 1920}
 		r := &Report{Targets: []Target{target}}
 		r.Add("s", "w", load.ThreeNodes, Point{}, load.Measure{Window: time.Second, Ended: ended})
 		lines := r.targetLines()
 		require.Len(t, lines, 1)
 		require.Contains(t, lines[0], "1,920")
-		require.Contains(t, lines[0], verdict)
+		require.Contains(t, lines[0], ratio)
 	}
 }
 

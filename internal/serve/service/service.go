@@ -66,6 +66,8 @@ type Service struct {
 	// Budget is the memory for the requests and answers of all ports. A port reserves a request before
 	// it reads it, and the store charges the hold in the request's context for what it returns.
 	Budget *budget.Budget
+	// EtcdConns is the etcd port's share of the node's connections, or 0. It is set before the first request.
+	EtcdConns int
 
 	opts     Options
 	observer *observe.Observer

@@ -5,7 +5,4 @@
 // it to a statemachine.Engine and returns the result. The state is a function of the entries alone:
 // every replica refuses the same entries. Reads run on the caller's goroutine: WaitForReadLevel waits until the
 // machine is new enough, and Read or a Watcher reads it.
-//
-// Package kv has deprecated aliases for Machine, Watcher, Demand and the result types, so their
-// exported methods and fields are public API. Add a function here instead of a method.
 package kvmachine

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/leaseargs"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )
@@ -285,7 +286,7 @@ func (m *Machine) LeaseStatus(id model.LeaseID) (model.LeaseStatus, error) {
 	defer t.mu.RUnlock()
 	if l == nil || l.ended { // If it has ended meanwhile, the keys may be those of a new lease with its ID.
 		//lint:ignore SA1019 It is exported for this call.
-		return model.LeaseStatus{}, model.NoLease(id)
+		return model.LeaseStatus{}, leaseargs.NotFound(id)
 	}
 	status := t.status(l)
 	status.Keys = keys
@@ -302,7 +303,7 @@ func LeaseSummary(m *Machine, id model.LeaseID) (status model.LeaseStatus, keys,
 	l := m.leases.byID[id]
 	if l == nil {
 		//lint:ignore SA1019 It is exported for this call.
-		return status, 0, 0, model.NoLease(id)
+		return status, 0, 0, leaseargs.NotFound(id)
 	}
 	return m.leases.status(l), l.keys, l.keyBytes, nil
 }

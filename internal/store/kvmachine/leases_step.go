@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/leaseargs"
 	"github.com/ledgerkv/ledgerkv/internal/api/session"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/statemachine"
@@ -66,7 +67,7 @@ func (s *applier) leaseCommand(c *command) (data any, err error) {
 		l := t.byID[c.lease]
 		if l == nil {
 			//lint:ignore SA1019 It is exported for this call.
-			return model.NoLease(c.lease), nil
+			return leaseargs.NotFound(c.lease), nil
 		}
 		return nil, s.end(l)
 	case commandClock:
@@ -127,7 +128,7 @@ func (s *applier) refuseLeases(ops ...model.Op) (refusal, err error) {
 		l := s.leases.byID[ops[i].Lease]
 		if l == nil {
 			//lint:ignore SA1019 It is exported for this call.
-			return model.NoLease(ops[i].Lease), nil
+			return leaseargs.NotFound(ops[i].Lease), nil
 		}
 		more := len(ops)
 		if l.keys+more > model.MaxLeaseKeys && s.format >= FormatExactLeases {

@@ -59,7 +59,7 @@ type Machine struct {
 	access       atomic.Pointer[access.State]
 	accessMemory int64 // the heap of access
 	quotas       *quotaTable
-	reservations *reservationQueue // a pointer, because the released kv.Machine is comparable
+	reservations *reservationQueue
 	streams      *streamTable
 	// oldest is the lowest readable revision, if that is higher than the engine's.
 	oldest atomic.Uint64

@@ -3,10 +3,10 @@ package console
 import (
 	"context"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/leaseargs"
 	"github.com/ledgerkv/ledgerkv/internal/serve/service"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv"
-	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
 type leaseList struct {
@@ -40,7 +40,7 @@ func (v *visit) lease() (any, error) {
 	v.chooseStore()
 	id := kv.LeaseID(v.number("id"))
 	//lint:ignore SA1019 It is exported for this call.
-	r := service.Request{Op: service.OpInspectLease, Lease: id, Invalid: model.ValidateLease(id)}
+	r := service.Request{Op: service.OpInspectLease, Lease: id, Invalid: leaseargs.Validate(id)}
 	return read(v, r, func(ctx context.Context, r *service.Request, g service.Group) (*leasePage, error) {
 		// The store would wait for a leader.
 		if err := v.c.Service.WaitForReadLevel(ctx, r, g, kv.Linearizable); err != nil {

@@ -1,0 +1,2 @@
+// Package leaseargs checks the lease IDs of requests, so that a store and its client refuse them with the same errors.
+package leaseargs
