@@ -41,15 +41,15 @@ func TestHistoryIsCompactedWhileClockEntriesAreInFlight(t *testing.T) {
 		run := func(d time.Duration) {
 			for range d / tick {
 				clock.now += tick
-				n.Tick()
+				n.Internal().Tick()
 				for range 4 {
-					for _, l := range n.Loops() {
+					for _, l := range n.Internal().Loops() {
 						if l.Name() != "syncer" && l.Ready() {
 							l.Turn()
 						}
 					}
 				}
-				for _, l := range n.Loops() {
+				for _, l := range n.Internal().Loops() {
 					if l.Name() == "syncer" && l.Ready() {
 						if waited++; waited%flushTicks == 0 {
 							l.Turn()
@@ -64,7 +64,7 @@ func TestHistoryIsCompactedWhileClockEntriesAreInFlight(t *testing.T) {
 			run(time.Second)
 		}
 		run(3 * time.Second)
-		_, err = g.SubmitFormat(2)
+		_, err = g.Internal().SubmitFormat(2)
 		require.NoError(t, err)
 		run(time.Second)
 		submit(kvmachine.AppendGrant(nil, 1, time.Hour))

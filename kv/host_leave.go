@@ -27,7 +27,7 @@ func (h *Host) leave(n *node.Node) error {
 		cancel()
 		if errors.Is(err, context.DeadlineExceeded) {
 			// The node still has votes, and a replica that seems to stay may have failed.
-			err = catalog.Submit(n).ConfirmLeaving(h.graceful.ctx)
+			err = n.Internal().ConfirmLeaving(h.graceful.ctx)
 		}
 		wait, needed := errors.AsType[*catalog.CopyWait](err)
 		switch {

@@ -23,15 +23,16 @@ func TestAppendsByEveryLevel(t *testing.T) {
 			g := n.Group("log")
 			require.NoError(t, n.WaitAdmitted(ctx))
 			for _, ack := range []node.Ack{node.AckQuorum, node.AckLeader, node.AckAll} {
-				o := node.ProposeOptions{Ack: ack, Anywhere: true}
-				at, err := g.ProposeWith(ctx, []byte("x"), o)
+				o := node.AppendOptions{Ack: ack, Forward: true}
+				at, err := g.Append(ctx, o, []byte("x"))
 				require.NoError(t, err)
-				all, err := g.ProposeBatch(ctx, bodies, o)
+				batch, err := g.Append(ctx, o, bodies...)
 				require.NoError(t, err)
+				all := []node.Proposed{batch.Entry(0), batch.Entry(1), batch.Entry(2)}
 				require.Equal(t, []node.Ack{ack, ack}, []node.Ack{at.Ack, all[2].Ack}, "through %s", id)
 				require.NoError(t, g.WaitApplied(ctx, all[2].Index))
 				for i, want := range append([][]byte{[]byte("x")}, bodies...) {
-					said := append([]node.Proposed{at}, all...)[i]
+					said := append([]node.Proposed{at.Proposed}, all...)[i]
 					record, err := g.Record(at.Index + node.Index(i))
 					require.NoError(t, err)
 					require.Equal(t, fmt.Sprint(said.Index, said.Position, string(want)),

@@ -14,7 +14,7 @@ import (
 // append submits an entry by a level.
 func (h *handNode) append(body string, ack Ack) *Pending {
 	h.t.Helper()
-	p, err := (&Group{h.r}).SubmitWith([]byte(body), Checksum([]byte(body)), ProposeOptions{Ack: ack})
+	p, err := StartAppend(&Group{h.r}, AppendOptions{Ack: ack}, []byte(body))
 	require.NoError(h.t, err)
 	return p
 }
@@ -208,13 +208,13 @@ func TestAMachineNeedsAQuorum(t *testing.T) {
 	h.lead()
 	g := &Group{h.r}
 	for _, ack := range []Ack{AckLeader, AckAll} {
-		_, err := g.ProposeWith(t.Context(), []byte("a"), ProposeOptions{Ack: ack})
+		_, err := g.Append(t.Context(), AppendOptions{Ack: ack}, []byte("a"))
 		require.ErrorIs(t, err, ErrLogOnly)
 		require.ErrorContains(t, err, ack.String())
 	}
-	_, err := g.ProposeWith(t.Context(), []byte("a"), ProposeOptions{Ack: 3})
+	_, err := g.Append(t.Context(), AppendOptions{Ack: 3}, []byte("a"))
 	require.ErrorContains(t, err, "found 3")
-	_, err = g.SubmitBatch([][]byte{[]byte("a")}, ProposeOptions{})
+	_, err = startBatch(g, AppendOptions{}, [][]byte{[]byte("a"), []byte("b")})
 	require.ErrorIs(t, err, ErrLogOnly)
 }
 
@@ -224,12 +224,12 @@ func TestABatchSaysWhereEachEntryIs(t *testing.T) {
 	bodies := [][]byte{[]byte("a"), make([]byte, 15000), make([]byte, 15000), make([]byte, 15000),
 		make([]byte, 15000), make([]byte, 15000), {}}
 	before := h.append("before", AckQuorum)
-	p, err := (&Group{h.r}).SubmitBatch(bodies, ProposeOptions{Ack: AckLeader})
+	p, err := startBatch(&Group{h.r}, AppendOptions{Ack: AckLeader}, bodies)
 	require.NoError(t, err)
 	after := h.append("after", AckLeader)
 	h.settle()
 	require.Equal(t, AckLeader, h.reached(after))
-	all, known, err := p.Poll()
+	all, known, err := pollBatch(p)
 	require.True(t, known && err == nil)
 	require.Len(t, all, len(bodies))
 	h.ackedBy("n2")
@@ -250,13 +250,13 @@ func TestABatchThatWasReplaced(t *testing.T) {
 	for kept, want := range []error{ErrNotLeader, ErrUncertain, ErrUncertain} {
 		h := newHandNode(t, 3, handLog())
 		h.lead()
-		p, err := (&Group{h.r}).SubmitBatch([][]byte{[]byte("a"), []byte("b"), []byte("c")}, ProposeOptions{})
+		p, err := startBatch(&Group{h.r}, AppendOptions{}, [][]byte{[]byte("a"), []byte("b"), []byte("c")})
 		require.NoError(t, err)
 		h.settle()
 		m, records := h.appended(2, Index(1+kept), Index(2+kept), raft.KindEmpty)
 		h.say(m, records...)
 		h.settle()
-		_, known, err := p.Poll()
+		_, known, err := pollBatch(p)
 		require.True(t, known)
 		require.ErrorIs(t, err, want)
 	}
@@ -267,20 +267,20 @@ func TestBatchesThatAreRefused(t *testing.T) {
 	g := handLog()
 	g.SegmentSize = 1 << 26
 	h.open(1, g, false)
-	_, err := (&Group{h.r}).SubmitBatch([][]byte{[]byte("a")}, ProposeOptions{})
+	_, err := startBatch(&Group{h.r}, AppendOptions{}, [][]byte{[]byte("a")})
 	require.ErrorIs(t, err, ErrNotLeader)
 	h.lead()
-	_, err = (&Group{h.r}).SubmitBatch(nil, ProposeOptions{})
+	_, err = startBatch(&Group{h.r}, AppendOptions{}, nil)
 	require.ErrorContains(t, err, "found none")
-	_, err = (&Group{h.r}).SubmitBatch([][]byte{make([]byte, maxEntryBytes)}, ProposeOptions{})
+	_, err = startBatch(&Group{h.r}, AppendOptions{}, [][]byte{nil, make([]byte, maxEntryBytes)})
 	require.ErrorIs(t, err, ErrTooLarge)
 	half := make([]byte, MaxBatchBytes/2)
-	_, err = (&Group{h.r}).SubmitBatch([][]byte{half, half}, ProposeOptions{})
+	_, err = startBatch(&Group{h.r}, AppendOptions{}, [][]byte{half, half})
 	require.ErrorIs(t, err, ErrTooLarge)
-	p, err := (&Group{h.r}).SubmitBatch([][]byte{half, half[:MaxBatchBytes/2-2*raft.RecordHeaderSize]}, ProposeOptions{})
+	p, err := startBatch(&Group{h.r}, AppendOptions{}, [][]byte{half, half[:MaxBatchBytes/2-2*raft.RecordHeaderSize]})
 	require.NoError(t, err)
 	h.settle()
-	all, err := p.Wait(t.Context())
+	all, _, err := pollBatch(p)
 	require.NoError(t, err)
 	require.Len(t, all, 2)
 }

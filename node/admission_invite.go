@@ -23,7 +23,7 @@ import (
 // not be invited. Invite can also return ErrClosed. A node is refused if the cluster has recorded a
 // different data directory for the node's ID. Give such a node a new ID.
 func (n *Node) Invite(ctx context.Context, id NodeID, address string) (UUID, error) {
-	if err := n.StartInvite(id, address); err != nil {
+	if err := n.startInvite(id, address); err != nil {
 		return UUID{}, err
 	}
 	for {
@@ -91,12 +91,10 @@ func (m *knownNodes) needsRedial(id raft.NodeID) bool {
 	return true
 }
 
-// StartInvite starts connecting to a node that you intend to add to groups. Unlike [Node.Invite],
-// it does not wait for a response. Call [Node.Met] with the same id to learn whether the invited
+// startInvite starts connecting to a node that you intend to add to groups. Unlike [Node.Invite],
+// it does not wait for a response. Call met with the same id to learn whether the invited
 // node has responded.
-//
-// Deprecated: It is exported only for LedgerKV's simulator. Use [Node.Invite].
-func (n *Node) StartInvite(id NodeID, address string) error {
+func (n *Node) startInvite(id NodeID, address string) error {
 	if err := id.Validate(); err != nil {
 		return err
 	}
@@ -118,4 +116,14 @@ func (n *Node) StartInvite(id NodeID, address string) error {
 	m.invited[id] = invitation{address: address, until: n.ticks.Load() + inviteTicks}
 	n.peers.loop.notify()
 	return nil
+}
+
+// met returns the UUID of the given peer's data directory, or the zero UUID if this node does not
+// know it. The second result reports whether this node has an open connection to that peer, for
+// example after startInvite.
+func (n *Node) met(id NodeID) (UUID, bool) {
+	n.knownNodes.mu.Lock()
+	defer n.knownNodes.mu.Unlock()
+	x, ok := n.knownNodes.nodes[id]
+	return x.directory, ok && (x.answered || id == n.ID())
 }

@@ -25,7 +25,7 @@ func TestANodeWithoutSpaceForAPinAcceptsOnlyMembersThatItHasMet(t *testing.T) {
 
 		c.network.Break("n1", "n4")
 		time.Sleep(5 * time.Second)
-		_, connected := c.nodes["n1"].Met("n4")
+		_, connected := c.nodes["n1"].Internal().Met("n4")
 		require.True(t, connected)
 		require.EqualValues(t, "n1", c.leader("kv").Role().Leader)
 
@@ -36,7 +36,7 @@ func TestANodeWithoutSpaceForAPinAcceptsOnlyMembersThatItHasMet(t *testing.T) {
 		require.NoError(t, c.leader("kv").Transfer(ctx, "n1"))
 		c.rejoin("n4", c.addedByHand)
 		time.Sleep(10 * time.Second)
-		_, connected = c.nodes["n1"].Met("n4")
+		_, connected = c.nodes["n1"].Internal().Met("n4")
 		require.False(t, connected)
 		require.NotEqualValues(t, "n1", c.leader("kv").Role().Leader)
 	})

@@ -27,12 +27,12 @@ func TestAdmissionIsRecordedWhenThereIsSpace(t *testing.T) {
 		receiver{n}.Connected(peer, transport.Control)
 	}
 	for range 2 * admissionTicks {
-		n.Tick()
+		n.Internal().Tick()
 	}
 	require.False(t, n.Admitted())
 	remove()
 	for range admissionTicks {
-		n.Tick()
+		n.Internal().Tick()
 	}
 	require.True(t, n.Admitted())
 	id, err := ReadIdentity(d, "data")

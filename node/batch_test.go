@@ -24,7 +24,7 @@ func TestBatchOutcomeAfterASnapshot(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			h := newHandNode(t, 3, handLog())
 			h.lead()
-			p, err := (&Group{h.r}).SubmitBatch([][]byte{{'a'}, {'b'}, {'c'}, {'d'}}, ProposeOptions{})
+			p, err := startBatch(&Group{h.r}, AppendOptions{}, [][]byte{{'a'}, {'b'}, {'c'}, {'d'}})
 			require.NoError(t, err)
 			h.settle()
 			base := h.r.ledger.Base()
@@ -32,7 +32,7 @@ func TestBatchOutcomeAfterASnapshot(t *testing.T) {
 			h.say(raft.Message{Type: raft.MsgSnapshot, From: "n3", Term: 2, Image: &raft.SnapshotMeta{Base: base}})
 			h.settle()
 			require.Equal(t, base.ID, h.r.ledger.BaseID())
-			_, known, err := p.Poll()
+			_, known, err := pollBatch(p)
 			require.True(t, known)
 			require.ErrorIs(t, err, c.want)
 		})

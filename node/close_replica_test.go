@@ -73,7 +73,7 @@ func TestCloseReplicaLeavesNothingInTheJournal(t *testing.T) {
 	h.lead()
 	for range 3 {
 		h.submit("x")
-		_, err = (&Group{closed}).Submit([]byte("x"), Checksum([]byte("x")))
+		_, err = StartAppend(&Group{closed}, AppendOptions{}, []byte("x"))
 		require.NoError(t, err)
 		h.settle()
 	}
@@ -117,7 +117,7 @@ func TestCloseReplicaUnderLoadKeepsAcknowledgedWrites(t *testing.T) {
 		for range 4 {
 			users.Go(func() {
 				for {
-					p, err := g.Submit([]byte("x"), Checksum([]byte("x")))
+					p, err := StartAppend(g, AppendOptions{}, []byte("x"))
 					if err == nil {
 						_, err = p.Wait(t.Context())
 					}

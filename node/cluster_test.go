@@ -138,7 +138,7 @@ func (c *testCluster) propose(group, body string) node.Proposed {
 	c.t.Helper()
 	ctx := testContext(c.t)
 	for {
-		out, err := c.leader(group).Propose(ctx, []byte(body))
+		out, err := c.leader(group).Append(ctx, node.AppendOptions{}, []byte(body))
 		if err == nil {
 			return out
 		}

@@ -86,7 +86,7 @@ func TestOnlyCommittedEntriesAreCopied(t *testing.T) {
 		}
 		g := c.nodes["n2"].Group("log")
 		tip := g.Ledger().Tip()
-		_, err := c.nodes["n1"].Group("log").Submit([]byte("open"), node.Checksum([]byte("open")))
+		_, err := node.StartAppend(c.nodes["n1"].Group("log"), node.AppendOptions{}, []byte("open"))
 		require.NoError(t, err)
 		synctest.Wait()
 		require.Greater(t, c.nodes["n1"].Group("log").Ledger().Last().Index, tip.ID.Index)

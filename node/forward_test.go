@@ -56,7 +56,7 @@ func (w *callWire) answer(t *testing.T, h *handNode, change func(*callHead), bod
 
 func TestAWriteReturnsWhereItWasMadeOnceItIsAppliedThere(t *testing.T) {
 	h, w, g := follows(t, forwardingFormat)
-	p, err := g.SubmitAnywhere([]byte("x"), Checksum([]byte("x")))
+	p, err := StartAppend(g, AppendOptions{Forward: true}, []byte("x"))
 	require.NoError(t, err)
 	h.settle()
 	require.Len(t, w.sent, 1)
@@ -101,7 +101,7 @@ func TestWhatBecameOfAHandedOnWrite(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			h, w, g := follows(t, forwardingFormat)
 			w.err = c.sendErr
-			p, err := g.SubmitAnywhere([]byte("x"), Checksum([]byte("x")))
+			p, err := StartAppend(g, AppendOptions{Forward: true}, []byte("x"))
 			require.NoError(t, err)
 			h.settle()
 			if c.then != nil {
@@ -121,10 +121,10 @@ func TestWhatBecameOfAHandedOnWrite(t *testing.T) {
 
 func TestAWriteThatIsGivenUpBeforeItLeavesIsNotSent(t *testing.T) {
 	h, w, g := follows(t, forwardingFormat)
-	early, err := g.SubmitAnywhere([]byte("early"), 0)
+	early, err := StartAppend(g, AppendOptions{Forward: true}, []byte("early"))
 	require.NoError(t, err)
 	require.True(t, early.GiveUp(), "nothing was done")
-	late, err := g.SubmitAnywhere([]byte("late"), 0)
+	late, err := StartAppend(g, AppendOptions{Forward: true}, []byte("late"))
 	require.NoError(t, err)
 	h.settle()
 	require.Len(t, w.sent, 1)
@@ -135,7 +135,7 @@ func TestAWriteThatIsGivenUpBeforeItLeavesIsNotSent(t *testing.T) {
 
 func TestALeaderOfAnOlderProgramIsNotCalled(t *testing.T) {
 	h, w, g := follows(t, forwardingFormat-1)
-	_, err := g.ProposeAnywhere(t.Context(), []byte("x"))
+	_, err := g.Append(t.Context(), AppendOptions{Forward: true}, []byte("x"))
 	require.Equal(t, &NotLeaderError{Leader: "n3"}, err)
 	h.settle()
 	require.Empty(t, w.sent)
@@ -145,10 +145,10 @@ func TestCallsAreBounded(t *testing.T) {
 	_, _, g := follows(t, forwardingFormat)
 	g.r.calls.limit = 2*pendingCost + 2
 	for range 2 {
-		_, err := g.SubmitAnywhere([]byte("x"), 0)
+		_, err := StartAppend(g, AppendOptions{Forward: true}, []byte("x"))
 		require.NoError(t, err)
 	}
-	_, err := g.SubmitAnywhere([]byte("x"), 0)
+	_, err := StartAppend(g, AppendOptions{Forward: true}, []byte("x"))
 	require.Equal(t, ErrBusy, err)
 }
 
@@ -217,16 +217,16 @@ func TestALeadersDoubtIsToldAsSuch(t *testing.T) {
 func TestABatchIsHandedOn(t *testing.T) {
 	h, w, g := follows(t, forwardingFormat)
 	bodies := [][]byte{[]byte("x"), {}, []byte("yz")}
-	_, err := g.SubmitBatch(bodies, ProposeOptions{})
+	_, err := startBatch(g, AppendOptions{}, bodies)
 	require.ErrorIs(t, err, ErrNotLeader)
-	_, err = g.ProposeBatch(t.Context(), bodies, ProposeOptions{Anywhere: true})
+	_, err = g.Append(t.Context(), AppendOptions{Forward: true}, bodies...)
 	require.ErrorIs(t, err, ErrNotLeader, "the leader is too old")
 	require.Empty(t, w.sent)
 
 	leader := h.knownNodes.nodes["n3"]
 	leader.protocol = batchProtocol
 	h.knownNodes.nodes["n3"] = leader
-	p, err := g.SubmitBatch(bodies, ProposeOptions{Ack: AckLeader, Anywhere: true})
+	p, err := startBatch(g, AppendOptions{Ack: AckLeader, Forward: true}, bodies)
 	require.NoError(t, err)
 	h.settle()
 	require.Len(t, w.sent, 1)
@@ -242,18 +242,18 @@ func TestABatchIsHandedOn(t *testing.T) {
 		require.Equal(t, AckLeader, a.ack)
 		a.kind, a.done = callDone, last
 	}, string(places))
-	all, known, err := p.Poll()
+	all, known, err := pollBatch(p)
 	require.True(t, known && err == nil, "it does not wait until the entries are committed")
 	require.Equal(t, []Proposed{
 		{Index: 7, Term: 1, Position: 100, Length: 72, Ack: AckLeader},
 		{Index: 8, Term: 1, Position: 172, Length: 64, Ack: AckLeader},
 		{Index: 9, Term: 1, Position: 300, Length: 72, Ack: AckLeader}}, all)
 
-	p, err = g.SubmitBatch(bodies, ProposeOptions{Anywhere: true})
+	p, err = startBatch(g, AppendOptions{Forward: true}, bodies)
 	require.NoError(t, err)
 	h.settle()
 	w.answer(t, h, func(a *callHead) { a.kind, a.done = callDone, last }, "too little")
-	_, known, err = p.Poll()
+	_, known, err = pollBatch(p)
 	require.True(t, known)
 	require.ErrorIs(t, err, ErrUncertain)
 }

@@ -82,7 +82,7 @@ func TestALargeEntryIsTaken(t *testing.T) {
 	small := h.submit("small")
 	body := bytes.Repeat([]byte("x"), turnBytes)
 	require.Less(t, len(body), g.MaxBody())
-	large, err := g.Submit(body, Checksum(body))
+	large, err := StartAppend(g, AppendOptions{}, body)
 	require.NoError(t, err)
 	h.settle()
 	for _, p := range []*Pending{small, large} {

@@ -94,7 +94,7 @@ func (r *replica) advanceJoin(h transport.Hello, g joinGroup, replace NodeID, ma
 	}
 	old, replaces := active.Configuration.Find(replace)
 	var changes []MemberChange
-	switch _, connected := n.Met(h.Node); {
+	switch _, connected := n.met(h.Node); {
 	case member && m.Address != h.Address && !connected && !m.Voter && !h.Unconfirmed:
 		changes = []MemberChange{{Kind: raft.SetAddress, ID: h.Node, Address: h.Address}}
 	case len(predecessors(active.Configuration, h)) > 0:

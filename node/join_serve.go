@@ -289,7 +289,7 @@ func (js *joinState) checkReplacedAreLost(h transport.Hello, replace NodeID) err
 // start, every member counts as just heard.
 func (js *joinState) isAlive(id NodeID) bool {
 	n := js.node
-	if _, connected := n.Met(id); connected {
+	if _, connected := n.met(id); connected {
 		return true
 	}
 	var heard uint64

@@ -48,7 +48,7 @@ func TestAClusterGrowsAndMovesOn(t *testing.T) {
 		s, err = g.AwaitRole(ctx, s.Seq)
 		require.NoError(t, err)
 	}
-	_, err := g.Propose(ctx, []byte("x"))
+	_, err := g.Append(ctx, node.AppendOptions{}, []byte("x"))
 	require.NoError(t, err)
 	_, err = g.ChangeMembers(ctx, []node.MemberChange{{Kind: raft.AddLearner, ID: "n2"}}, nil)
 	require.ErrorContains(t, err, "invite it")
@@ -69,7 +69,7 @@ func TestAClusterGrowsAndMovesOn(t *testing.T) {
 		require.Equal(t, node.NodeID("n1"), (<-led).Leader)
 		others = append(others, n.Group("kv"))
 	}
-	index, err := g.Propose(ctx, []byte("y"))
+	index, err := g.Append(ctx, node.AppendOptions{}, []byte("y"))
 	require.NoError(t, err)
 	for _, o := range others {
 		require.NoError(t, o.WaitApplied(ctx, index.Index))
@@ -79,7 +79,7 @@ func TestAClusterGrowsAndMovesOn(t *testing.T) {
 	}
 	for len(g.Members().Configuration.Voters()) < 3 { // each is promoted once it has caught up
 		require.NoError(t, ctx.Err())
-		_, err := g.Propose(ctx, []byte("z"))
+		_, err := g.Append(ctx, node.AppendOptions{}, []byte("z"))
 		require.NoError(t, err)
 	}
 	changeMember(ctx, t, g, node.MemberChange{Kind: raft.RemoveMember, ID: "n1"})
@@ -108,7 +108,7 @@ func TestAClusterOfOneIsNotTakenOver(t *testing.T) {
 			s, err = g.AwaitRole(ctx, s.Seq)
 			require.NoError(t, err)
 		}
-		_, err := g.Propose(ctx, []byte("its own"))
+		_, err := g.Append(ctx, node.AppendOptions{}, []byte("its own"))
 		require.NoError(t, err)
 		nodes, groups, addresses = append(nodes, n), append(groups, g), append(addresses, address)
 	}
@@ -126,7 +126,7 @@ func TestAClusterOfOneIsNotTakenOver(t *testing.T) {
 	_, err = groups[0].ChangeMembers(ctx, []node.MemberChange{
 		{Kind: raft.AddLearner, ID: "n4", Address: addresses[1], Directory: nodes[1].Directory()}}, nil)
 	require.NoError(t, err)
-	_, err = groups[1].Propose(ctx, []byte("goes on"))
+	_, err = groups[1].Append(ctx, node.AppendOptions{}, []byte("goes on"))
 	require.NoError(t, err)
 	require.Len(t, groups[1].Members().Configuration.Members, 1)
 }

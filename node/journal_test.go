@@ -31,7 +31,7 @@ func twoGroups(t *testing.T) (*handNode, []*Group) {
 // submitAll proposes the same to groups, before any loop turns.
 func submitAll(t *testing.T, groups []*Group, body string) (all []*Pending) {
 	for _, g := range groups {
-		p, err := g.Submit([]byte(body), Checksum([]byte(body)))
+		p, err := StartAppend(g, AppendOptions{}, []byte(body))
 		require.NoError(t, err)
 		all = append(all, p)
 	}

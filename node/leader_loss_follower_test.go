@@ -20,7 +20,7 @@ func (h *handNode) tickFor(timeouts time.Duration, each func()) {
 
 func TestACutOffFollowerStopsWaitingForCommittedEntries(t *testing.T) {
 	h, w, g := follows(t, forwardingFormat)
-	write, err := g.SubmitAnywhere([]byte("x"), Checksum([]byte("x")))
+	write, err := StartAppend(g, AppendOptions{Forward: true}, []byte("x"))
 	require.NoError(t, err)
 	h.settle()
 	w.answer(t, h, func(a *callHead) { a.kind, a.done = callDone, Proposed{Index: 3, Term: 1} }, "")
@@ -36,7 +36,7 @@ func TestACutOffFollowerStopsWaitingForCommittedEntries(t *testing.T) {
 
 func TestACallOutlastsABriefSilenceOfItsLeader(t *testing.T) {
 	h, w, g := follows(t, forwardingFormat)
-	write, err := g.SubmitAnywhere([]byte("x"), Checksum([]byte("x")))
+	write, err := StartAppend(g, AppendOptions{Forward: true}, []byte("x"))
 	require.NoError(t, err)
 	h.tickFor(3, func() {})
 	require.Equal(t, raft.None, g.Role().Leader)
@@ -52,7 +52,7 @@ func TestACallOutlastsABriefSilenceOfItsLeader(t *testing.T) {
 
 func TestACallThatNeverLeftForALostLeaderDidNothing(t *testing.T) {
 	h, w, g := follows(t, forwardingFormat)
-	write, err := g.SubmitAnywhere([]byte("x"), Checksum([]byte("x")))
+	write, err := StartAppend(g, AppendOptions{Forward: true}, []byte("x"))
 	require.NoError(t, err)
 	h.r.calls.abandon("n3", 1)
 	h.settle()

@@ -96,7 +96,7 @@ func startBlocking(t *testing.T, size int) (*testCluster, map[raft.NodeID]*block
 func proposeWithin(g *node.Group, d time.Duration, body string) error {
 	ctx, cancel := context.WithTimeout(context.Background(), d)
 	defer cancel()
-	_, err := g.ProposeAnywhere(ctx, []byte(body))
+	_, err := g.Append(ctx, node.AppendOptions{Forward: true}, []byte(body))
 	return err
 }
 

@@ -38,7 +38,7 @@ func TestReplicasStopWhenTheirDirectoryIsGone(t *testing.T) {
 				g, err := n.OpenGroup(logGroup())
 				require.NoError(t, err)
 				time.Sleep(3 * time.Second)
-				_, err = g.Propose(testContext(t), []byte("kept"))
+				_, err = g.Append(testContext(t), node.AppendOptions{}, []byte("kept"))
 				require.NoError(t, err)
 				time.Sleep(3 * time.Second)
 
@@ -48,7 +48,7 @@ func TestReplicasStopWhenTheirDirectoryIsGone(t *testing.T) {
 				require.NoError(t, err)
 				time.Sleep(1500 * time.Millisecond)
 				require.Equal(t, tc.wholeNode, n.DirectoryLost() != nil)
-				_, err = g.Propose(testContext(t), []byte("would be lost"))
+				_, err = g.Append(testContext(t), node.AppendOptions{}, []byte("would be lost"))
 				require.ErrorContains(t, err, "while the node was running")
 			})
 		})

@@ -88,7 +88,7 @@ func TestALeaderWhoseFlushHangsIsSucceeded(t *testing.T) {
 		c.caughtUp("log")
 		release := disks[id].hang()
 		defer release()
-		p, err := leader.Submit([]byte("second"), node.Checksum([]byte("second")))
+		p, err := node.StartAppend(leader, node.AppendOptions{}, []byte("second"))
 		require.NoError(t, err)
 		for _, group := range []string{"kv", "log"} {
 			g := c.nodes[id].Group(group)
@@ -119,7 +119,7 @@ func TestALeaderWhoseDiskIsFullIsSucceeded(t *testing.T) {
 		id := full.Role().Leader
 		c.disks[id].SetCapacity(c.disks[id].Used())
 		for err := error(nil); err == nil; {
-			_, err = full.Propose(ctx, make([]byte, 8000))
+			_, err = full.Append(ctx, node.AppendOptions{}, make([]byte, 8000))
 		}
 		for s := full.Role(); s.Role == raft.Leader; {
 			var err error

@@ -46,7 +46,7 @@ func (h *handNode) campaigns() bool {
 func TestAWriteWakesAFollowerThatSleeps(t *testing.T) {
 	for name, write := range map[string]func(*Group) error{
 		"proposal": func(g *Group) error {
-			_, err := g.Submit(nil, Checksum(nil))
+			_, err := StartAppend(g, AppendOptions{}, nil)
 			return err
 		},
 		"change": func(g *Group) error {
@@ -74,7 +74,7 @@ func TestAWriteWakesAFollowerThatSleeps(t *testing.T) {
 func TestRefusedWritesQueueOneWakeWhileTheOwnerIsBusy(t *testing.T) {
 	h, _ := newQuietFollower(t)
 	for range 100 {
-		_, err := (&Group{h.r}).Submit(nil, Checksum(nil))
+		_, err := StartAppend(&Group{h.r}, AppendOptions{}, nil)
 		require.ErrorAs(t, err, new(*NotLeaderError))
 	}
 	require.Len(t, h.r.control.items, 1)

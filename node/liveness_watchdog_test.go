@@ -143,7 +143,7 @@ func TestAMachineThatWaits(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		proposed := make(chan error, 1)
 		go func() {
-			_, err := g.Propose(ctx, []byte("x"))
+			_, err := g.Append(ctx, AppendOptions{}, []byte("x"))
 			proposed <- err
 		}()
 		require.Eventually(t, func() bool { return g.r.ownApplier.work.loop.task.Working() }, time.Minute, time.Millisecond)

@@ -14,7 +14,7 @@ import (
 
 // locator finds the cluster again after nodes have moved, or after the cluster has forgotten this node, and has
 // changed addresses recorded (docs/internals/adr/0018). The ticker decides when a round is due. The rounds send
-// queries, so they have their own goroutine; under Options.Manual, Node.JoinRound runs them.
+// queries, so they have their own goroutine; under Options.Manual, JoinRound runs them.
 type locator struct {
 	node *Node
 	wake chan struct{}

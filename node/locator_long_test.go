@@ -31,7 +31,7 @@ func TestReplacementsLeaveASoleVoterBounded(t *testing.T) {
 		require.NoError(t, err)
 		require.Less(t, len(stored.Pins), replacements-10)
 		require.False(t, slices.ContainsFunc(stored.Pins, func(p node.Pin) bool { return p.Node == first.ID() }))
-		directory, _ := voter.Met(first.ID())
+		directory, _ := voter.Internal().Met(first.ID())
 		require.Zero(t, directory)
 
 		s.start("first", 2)

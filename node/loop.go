@@ -8,8 +8,6 @@ import (
 
 // Loop is one of a node's event loops. By default, each loop has its own goroutine. With
 // Options.Manual, a test harness calls each loop's Turn method instead, in any order.
-//
-// Deprecated: It is exported only for LedgerKV's simulator. Test with package kv/kvtest.
 type Loop struct {
 	// task is the loop's watchdog task in a running node.
 	task watchedTask

@@ -104,7 +104,7 @@ func TestAStoreWithALeaseIsQuietSoonAfterAnIsolatedWrite(t *testing.T) {
 		return h.r.status.quiet.Load()
 	}
 	write := func() {
-		_, err := g.Submit(nil, Checksum(nil))
+		_, err := StartAppend(g, AppendOptions{}, nil)
 		require.NoError(t, err)
 		h.settle()
 		m.work = h.r.ledger.Last().Index

@@ -155,6 +155,22 @@ func (p *PendingChange) Wait(ctx context.Context) (raft.ConfigurationEntry, erro
 	}
 }
 
+// Poll returns the outcome of the membership change. The second result, known, is false while the
+// change is in progress. Do not call Poll again once it has returned the outcome. It never blocks.
+func (p *PendingChange) Poll() (entry raft.ConfigurationEntry, known bool, err error) {
+	if p.forwarded != nil {
+		out, known, err := p.forwarded.Poll()
+		entry, _ = out.Result.Data.(raft.ConfigurationEntry)
+		return entry, known, err
+	}
+	select {
+	case out := <-p.done:
+		return cloneEntry(out.entry), true, out.err
+	default:
+		return raft.ConfigurationEntry{}, false, nil
+	}
+}
+
 // changeOutcome is the result of a membership change.
 type changeOutcome struct {
 	entry raft.ConfigurationEntry
@@ -270,7 +286,7 @@ func (mc *memberChanges) currentID(name NodeID) NodeID {
 func (mc *memberChanges) dialNewVoters(changes []MemberChange) {
 	for _, c := range changes {
 		if c.Kind == raft.AddVoter && c.Address != "" && mc.node.peers.find(c.ID) == nil {
-			_ = mc.node.StartInvite(c.ID, c.Address) // if it fails, the check reports the node as silent
+			_ = mc.node.startInvite(c.ID, c.Address) // if it fails, the check reports the node as silent
 		}
 	}
 }

@@ -224,7 +224,7 @@ func (mc *memberChanges) inviteAdded(changes []MemberChange) (waiting error) {
 		if (c.Kind != raft.AddLearner && c.Kind != raft.AddVoter) || member || described || c.Address == "" {
 			continue
 		}
-		if err := mc.node.StartInvite(c.ID, c.Address); err != nil {
+		if err := mc.node.startInvite(c.ID, c.Address); err != nil {
 			return err
 		}
 		if _, _, refusal := mc.node.join.invited(c.ID, c.Address); refusal != "" && waiting == nil {

@@ -47,7 +47,7 @@ func requireRefused(t *testing.T, g *node.Group, reason string, changes ...node.
 	require.ErrorContains(t, err, "Force")
 	require.NotErrorIs(t, err, node.ErrUncertain)
 	require.Equal(t, before, g.Members())
-	_, err = g.Propose(testContext(t), []byte("still writable"))
+	_, err = g.Append(testContext(t), node.AppendOptions{}, []byte("still writable"))
 	require.NoError(t, err)
 }
 
@@ -132,7 +132,7 @@ func TestAMemberWithAFullDiskDoesNotCountForAChange(t *testing.T) {
 		c, g := ledByFirst(t, 3)
 		c.disks["n3"].SetCapacity(1)
 		for full := false; !full; full, _ = c.nodes["n3"].Group("log").NoSpace() {
-			_, err := g.Propose(testContext(t), make([]byte, 8000))
+			_, err := g.Append(testContext(t), node.AppendOptions{}, make([]byte, 8000))
 			require.NoError(t, err)
 			time.Sleep(20 * time.Millisecond)
 		}

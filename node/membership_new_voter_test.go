@@ -73,7 +73,7 @@ func TestForceDoesNotMakeAGroupDependOnAMissingReplica(t *testing.T) {
 		require.ErrorAs(t, err, new(*raft.ChangeError))
 		require.Len(t, g.Members().Configuration.Members, 1)
 
-		known, _ := c.nodes["n1"].Met("n2")
+		known, _ := c.nodes["n1"].Internal().Met("n2")
 		add.Directory = known
 		c.stop("n2")
 		brief, cancel := context.WithTimeout(ctx, 3*time.Second)
@@ -92,7 +92,7 @@ func TestAConditionalSwapYieldsToAChangeBetweenItsSteps(t *testing.T) {
 		withThree(t, bySeeds, func(t *testing.T, c *seeded) {
 			g, ctx := c.placeJobs(), testContext(t)
 			add := node.MemberChange{Kind: node.AddVoter, ID: "n2", Address: "memory:n2", Force: true}
-			add.Directory, _ = c.nodes["n1"].Met("n2")
+			add.Directory, _ = c.nodes["n1"].Internal().Met("n2")
 			c.stop("n2")
 			swapped := make(chan error, 1)
 			go func() {

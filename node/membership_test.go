@@ -274,7 +274,7 @@ func TestWhoComesBackIsThere(t *testing.T) {
 		Directory: [16]byte{4}, Format: transport.Range{Min: 1, Max: 1}}
 	check := func(there bool, format uint32) {
 		t.Helper()
-		_, met := h.Met("n4")
+		_, met := h.Internal().Met("n4")
 		require.Equal(t, there, met)
 		require.Equal(t, format, h.announcedFormat("n4"))
 	}
@@ -322,10 +322,10 @@ func TestAMemberIsLookedForWhereverItMayBe(t *testing.T) {
 	h.r.configuration.Store(&raft.ConfigurationEntry{Configuration: config})
 	h.peers.loop.Turn()
 	require.Equal(t, []string{"before", "memory:n2"}, h.peers.find("n2").addresses)
-	woken := h.Woken()
+	woken := h.Internal().Woken()
 	hello := transport.Hello{Node: "n2", Directory: [16]byte{2}, Format: transport.Range{Min: 1, Max: 1}, Address: "now"}
 	require.NoError(t, receiver{h.Node}.Admit(hello, false))
-	require.Equal(t, woken+1, h.Woken(), "the loop of the peers is to look again")
+	require.Equal(t, woken+1, h.Internal().Woken(), "the loop of the peers is to look again")
 	h.peers.loop.Turn()
 	require.Equal(t, []string{"before", "memory:n2", "now"}, h.peers.find("n2").addresses)
 }

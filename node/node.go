@@ -34,7 +34,6 @@ const ProtocolVersion = transport.ProtocolVersion
 // Node is one instance of LedgerKV in a cluster. It hosts groups, and runs the event loops that do
 // their work (see Loop).
 type Node struct {
-	catalogSubmitter
 	witnessHolder
 	loaders
 	groupLoader *groupLoader
@@ -144,7 +143,7 @@ func (n *Node) makeLoops() {
 // wakeLoops makes every loop take a turn. It must follow a change to stateFounder or stateJoiner, because the loops
 // put off their work in the other states.
 func (n *Node) wakeLoops() {
-	for _, l := range n.Loops() {
+	for _, l := range n.allLoops() {
 		l.notify()
 	}
 }
@@ -217,7 +216,7 @@ func (n *Node) start() {
 	n.started = true
 	n.join.endLookups = lookup.System.Hold()
 	n.watchdog.Start()
-	for _, l := range n.Loops() {
+	for _, l := range n.allLoops() {
 		n.run(l, nil)
 	}
 	n.locator.start()
@@ -251,12 +250,6 @@ const admissionTicks = 100
 
 // retryTicks is the interval at which loops retry work that ran out of space.
 const retryTicks = 16
-
-// Tick wakes each of the node's event loops (see [Loop]) whose timer is due. Call Tick only with
-// Options.Manual. Without that option, the node wakes its loops itself.
-//
-// Deprecated: It is exported only for LedgerKV's simulator. Test with package kv/kvtest.
-func (n *Node) Tick() { n.runTicks(1) }
 
 // runTicks does the work of the ticks that have passed since the last call. Ticker.
 func (n *Node) runTicks(ticks int) {
@@ -303,11 +296,8 @@ func (n *Node) runPeriodic(t uint64) {
 	}
 }
 
-// Loops returns the node's current event loops, for use with Options.Manual. The set changes when
-// peers are added or removed.
-//
-// Deprecated: It is exported only for LedgerKV's simulator. Test with package kv/kvtest.
-func (n *Node) Loops() []*Loop {
+// allLoops returns the node's current event loops. The set changes when peers are added or removed.
+func (n *Node) allLoops() []*Loop {
 	return append(slices.Clone(n.loops), n.peers.table.Load().loops...)
 }
 

@@ -4,6 +4,7 @@ import "github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
 
 // internals are the parts of a node that LedgerKV's other packages use. They are set when the node opens.
 type internals struct {
+	harness
 	// Finder answers questions about one group. Unlike Node.Cluster, it costs the same with any number of groups.
 	Finder *groupFinder
 	// Passes lets the members of a cluster recognize each other without TLS.

@@ -119,7 +119,7 @@ func open(opts Options, s *succession, foundsWithSeeds bool, lock io.Closer, flu
 	n.internals = internals{Finder: &groupFinder{node: n}, Passes: &peerPasses{node: n}, Succession: s}
 	n.groupLoader = &groupLoader{node: n}
 	n.loaders = func() *groupLoader { return n.groupLoader }
-	n.catalogSubmitter = func() catalogWrites { return catalogWrites{n} }
+	n.internals.harness = harness{n}
 	n.join.init(n)
 	n.split = splitWatch{node: n, wake: make(chan struct{}, 1)}
 	n.witness.node = n

@@ -105,7 +105,7 @@ func TestFollowersReadAndDoNotWrite(t *testing.T) {
 				continue
 			}
 			var notLeader *node.NotLeaderError
-			_, err := n.Group("kv").Propose(testContext(t), []byte("y"))
+			_, err := n.Group("kv").Append(testContext(t), node.AppendOptions{}, []byte("y"))
 			require.ErrorAs(t, err, &notLeader, "%s", id)
 			require.Equal(t, leader.Role().Leader, notLeader.Leader)
 			index, err := n.Group("kv").Read(testContext(t))
@@ -139,9 +139,9 @@ func TestBodyOverTheLimitIsRefused(t *testing.T) {
 	c := newTestCluster(t, 1, logGroup())
 	c.startAll()
 	g := c.leader("log")
-	_, err := g.Propose(testContext(t), make([]byte, g.MaxBody()+1))
+	_, err := g.Append(testContext(t), node.AppendOptions{}, make([]byte, g.MaxBody()+1))
 	require.ErrorIs(t, err, node.ErrTooLarge)
-	_, err = g.Propose(testContext(t), make([]byte, g.MaxBody()))
+	_, err = g.Append(testContext(t), node.AppendOptions{}, make([]byte, g.MaxBody()))
 	require.NoError(t, err)
 }
 
@@ -160,7 +160,7 @@ func TestAFailedMachineStopsTheReplica(t *testing.T) {
 		require.ErrorAs(t, leader.Fail(cause), &failed)
 		require.ErrorIs(t, failed, cause)
 		require.Same(t, failed, leader.Fail(errors.New("another cause")), "the first cause stays")
-		_, err := leader.Propose(testContext(t), []byte("after"))
+		_, err := leader.Append(testContext(t), node.AppendOptions{}, []byte("after"))
 		require.ErrorIs(t, err, cause)
 		stopped := c.nodes[id]
 		delete(c.nodes, id)
@@ -186,7 +186,7 @@ func TestFailedFlushStopsTheReplica(t *testing.T) {
 		id := leader.Role().Leader
 		c.disks[id].Inject(disk.Fault{Ops: []disk.OpKind{disk.OpDatasync},
 			Path: "data/groups/0000000000000001/ledger-*/*.seg", Count: 1})
-		_, err := leader.Propose(testContext(t), []byte("during"))
+		_, err := leader.Append(testContext(t), node.AppendOptions{}, []byte("during"))
 		if err != nil { // the others may have committed it before the flush failed
 			require.ErrorIs(t, err, node.ErrUncertain)
 		}
@@ -198,7 +198,7 @@ func TestFailedFlushStopsTheReplica(t *testing.T) {
 		var failed *node.FailedError
 		require.ErrorAs(t, s.Err, &failed)
 		require.ErrorIs(t, s.Err, disk.ErrIO)
-		_, err = leader.Propose(testContext(t), []byte("after"))
+		_, err = leader.Append(testContext(t), node.AppendOptions{}, []byte("after"))
 		require.ErrorAs(t, err, &failed)
 
 		// The others go on without it, and the other group on the same node is not touched.
@@ -228,7 +228,7 @@ func TestFullDiskRefusesWritesAndRecovers(t *testing.T) {
 		attempt := func() error {
 			ctx, cancel := context.WithTimeout(testContext(t), 500*time.Millisecond)
 			defer cancel()
-			_, err := g.Propose(ctx, body)
+			_, err := g.Append(ctx, node.AppendOptions{}, body)
 			return err
 		}
 		err := attempt()
@@ -305,7 +305,7 @@ func TestWipedNodeStaysOut(t *testing.T) {
 		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 		defer cancel()
 		require.ErrorIs(t, wiped.WaitAdmitted(ctx), node.ErrNotAdmitted)
-		_, err := wiped.Group("kv").Propose(testContext(t), []byte("y"))
+		_, err := wiped.Group("kv").Append(testContext(t), node.AppendOptions{}, []byte("y"))
 		require.ErrorIs(t, err, node.ErrNotAdmitted)
 		require.Equal(t, raft.None, wiped.Group("kv").Role().Leader)
 		c.stop("n1")
@@ -340,7 +340,7 @@ func TestQueueIsBounded(t *testing.T) {
 	var waits []*node.Pending
 	busy := 0
 	for range 10_000 {
-		p, err := group.Submit(body, node.Checksum(body))
+		p, err := node.StartAppend(group, node.AppendOptions{}, body)
 		if errors.Is(err, node.ErrBusy) {
 			busy++
 			continue
@@ -368,12 +368,12 @@ func TestCloseAnswersWhoWaits(t *testing.T) {
 				c.network.Cut(p.ID, id)
 			}
 		}
-		p, err := leader.Submit([]byte("x"), node.Checksum([]byte("x")))
+		p, err := node.StartAppend(leader, node.AppendOptions{}, []byte("x"))
 		require.NoError(t, err)
 		c.stop(id)
 		_, err = p.Wait(testContext(t))
 		require.True(t, errors.Is(err, node.ErrUncertain) || errors.Is(err, node.ErrClosed), "%v", err)
-		_, err = leader.Propose(testContext(t), []byte("y"))
+		_, err = leader.Append(testContext(t), node.AppendOptions{}, []byte("y"))
 		require.Error(t, err)
 	})
 }

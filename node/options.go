@@ -181,9 +181,7 @@ type Options struct {
 	// tests, to simulate another release of LedgerKV.
 	Format uint32
 	// Manual makes the node start no goroutines for its background loops (see [Loop]). A test
-	// harness then calls Node.Tick and each Loop's Turn method itself.
-	//
-	// Deprecated: It is exported only for LedgerKV's simulator. Test with package kv/kvtest.
+	// harness then turns each loop itself. Only LedgerKV's simulator can; test with package kv/kvtest.
 	Manual bool
 	// Logger receives messages for operators. Default: slog.Default(). Lines are queued and passed to
 	// the logger's handler in order, so a slow handler never blocks the node. As the 4 MiB queue

@@ -218,7 +218,7 @@ func giveUpWhileCommitted(t *testing.T, together func(...func())) {
 	h.lead()
 	g := &Group{h.r}
 	propose := func(ctx context.Context, body string) {
-		out, err := g.Propose(ctx, []byte(body))
+		out, err := g.Append(ctx, AppendOptions{}, []byte(body))
 		if ctx.Err() != nil && err != nil {
 			return
 		}
@@ -236,7 +236,7 @@ func giveUpWhileCommitted(t *testing.T, together func(...func())) {
 // changes nothing about that.
 func giveUpWhileSent(t *testing.T, together func(...func())) {
 	h, w, g := follows(t, forwardingFormat)
-	p, err := g.SubmitAnywhere([]byte("a"), 0)
+	p, err := StartAppend(g, AppendOptions{Forward: true}, []byte("a"))
 	require.NoError(t, err)
 	undone := false
 	together(func() { undone = p.GiveUp() }, func() { h.peers.find("n3").bulk.loop.Turn() }, func() { h.failSentCalls("n3") })
@@ -264,7 +264,7 @@ func loseWhileSent(t *testing.T, together func(...func())) {
 	h, _, g := follows(t, forwardingFormat)
 	w := &breakingWire{}
 	h.transport = w
-	p, err := g.SubmitAnywhere([]byte("a"), 0)
+	p, err := StartAppend(g, AppendOptions{Forward: true}, []byte("a"))
 	require.NoError(t, err)
 	together(func() { h.peers.find("n3").bulk.loop.Turn() }, func() {
 		w.broken.Store(true)
@@ -400,7 +400,7 @@ func failWhileAsked(t *testing.T, together func(...func())) {
 		require.True(t, err == nil || errors.Is(err, broken) || errors.As(err, new(*raft.NotLeaderError)), "%v", err)
 	}
 	together(h.served(func() {
-		_, err := g.Propose(t.Context(), []byte("a"))
+		_, err := g.Append(t.Context(), AppendOptions{}, []byte("a"))
 		told(err)
 		_, err = g.Read(t.Context())
 		told(err)
@@ -476,7 +476,7 @@ func everybodyIsWoken(t *testing.T, together func(...func())) {
 	ask := func(who string) func() {
 		return func() {
 			for i := range 3 {
-				out, err := group.Propose(t.Context(), fmt.Append(nil, who, i))
+				out, err := group.Append(t.Context(), AppendOptions{}, fmt.Append(nil, who, i))
 				require.NoError(t, err)
 				index, err := group.Read(t.Context())
 				require.NoError(t, err)
@@ -494,7 +494,7 @@ func closeWhileAsked(t *testing.T, together func(...func())) {
 	n, group := liveNode(t, handStore())
 	together(func() {
 		for err := error(nil); err == nil; {
-			_, err = group.Propose(t.Context(), []byte("a"))
+			_, err = group.Append(t.Context(), AppendOptions{}, []byte("a"))
 		}
 	}, func() {
 		for err := error(nil); err == nil; {

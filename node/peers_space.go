@@ -52,10 +52,6 @@ func (p *peers) requestSpace(now uint64) {
 		return
 	}
 	p.space.due.Store(true)
-	if p.node.opts.Manual { // A simulated disk answers at once, and more turns would change the recorded schedules.
-		p.shareSpaceIfDue()
-		return
-	}
 	p.node.provisioner.loop.notify()
 }
 

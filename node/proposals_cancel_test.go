@@ -9,35 +9,31 @@ import (
 
 // A call that ends with its context leaves its entry in the queue. The caller reuses its buffer.
 func TestACancelledProposalDoesNotReadItsBodyAgain(t *testing.T) {
-	ctx, cancel := context.WithCancel(t.Context())
-	cancel()
-	for name, propose := range map[string]func(*Group, [][]byte) error{
-		"Propose": func(g *Group, bodies [][]byte) error {
-			_, err := g.Propose(ctx, bodies[0])
-			return err
-		},
-		"ProposeWith": func(g *Group, bodies [][]byte) error {
-			_, err := g.ProposeWith(ctx, bodies[0], ProposeOptions{Ack: AckLeader})
-			return err
-		},
-		"ProposeBatch": func(g *Group, bodies [][]byte) error {
-			_, err := g.ProposeBatch(ctx, bodies, ProposeOptions{})
-			return err
-		},
+	for name, c := range map[string]struct {
+		ack    Ack
+		bodies [][]byte
+	}{
+		"one entry":      {AckQuorum, [][]byte{[]byte("first")}},
+		"with AckLeader": {AckLeader, [][]byte{[]byte("first")}},
+		"a batch":        {AckQuorum, [][]byte{[]byte("first"), []byte("second")}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			h := newHandNode(t, 1, handLog())
 			h.lead()
-			bodies := [][]byte{[]byte("first")}
+			bodies := c.bodies
 			body := bodies[0]
-			require.ErrorIs(t, propose(&Group{h.r}, bodies), ErrUncertain)
+			first := h.r.ledger.Last().Index + 1
+			ctx, cancel := context.WithCancel(t.Context())
+			cancel() // Append would not queue the entries now, so the test enters after that check.
+			_, err := (&Group{h.r}).tryAppend(ctx, AppendOptions{Ack: c.ack}, nil, bodies)
+			require.ErrorIs(t, err, ErrUncertain)
 			require.Same(t, &body[0], &bodies[0][0], "the caller's list is as it was")
 			copy(body, "later")
 			bodies[0] = nil
 			h.settle()
-			reader := h.r.ledger.Reader(h.r.ledger.Last().Index)
+			reader := h.r.ledger.Reader(first)
 			defer reader.Close()
-			records, err := reader.Batch(h.r.ledger.Last().Index, 1<<20, nil)
+			records, err := reader.Batch(first, 1<<20, nil)
 			require.NoError(t, err)
 			require.Equal(t, "first", string(records[0].Body))
 		})

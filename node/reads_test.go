@@ -130,7 +130,7 @@ func TestALeaseEndsBeforeATransferBegins(t *testing.T) {
 		require.False(t, ok)
 	}
 	h.transport = w
-	require.NoError(t, g.StartTransfer("n2"))
+	require.NoError(t, g.Internal().StartTransfer("n2"))
 	h.settle()
 	require.Equal(t, []raft.NodeID{"n2"}, w.transfers())
 	_, ok = g.LeaseRead()

@@ -9,7 +9,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/disk"
-	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
 	"github.com/ledgerkv/ledgerkv/internal/offline/offlinetest"
 	"github.com/ledgerkv/ledgerkv/node"
 )
@@ -35,7 +34,7 @@ func (c *seeded) createOn(name string, nodes ...node.NodeID) node.ClusterGroup {
 
 // createAgain creates a group without waiting for the former one's nodes, as a group's own restore and release 0.11 do.
 func (c *seeded) createAgain(by node.NodeID, spec node.NewGroup) node.ClusterGroup {
-	pending, err := catalog.Submit(c.nodes[by]).CreateGroup(spec)
+	pending, err := c.nodes[by].Internal().CreateGroup(spec)
 	require.NoError(c.t, err)
 	out, err := pending.Wait(testContext(c.t))
 	require.NoError(c.t, err)

@@ -310,7 +310,7 @@ func (c *repairCluster) strand(entries, size int) raft.Position {
 	g, body := c.nodes["n1"].Group("log"), bytes.Repeat([]byte("u"), size)
 	end := g.Ledger().End()
 	for range entries {
-		_, err := g.Submit(body, node.Checksum(body))
+		_, err := node.StartAppend(g, node.AppendOptions{}, body)
 		require.NoError(c.t, err)
 	}
 	synctest.Wait()

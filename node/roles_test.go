@@ -53,7 +53,7 @@ func TestAClosedReplicaSaysSo(t *testing.T) {
 	h := newHandNode(t, 3, handLog())
 	require.NoError(t, h.Close())
 	g := &Group{h.r}
-	_, err := g.Submit(nil, Checksum(nil))
+	_, err := StartAppend(g, AppendOptions{}, nil)
 	require.ErrorIs(t, err, ErrClosed)
 	_, err = g.SubmitRead()
 	require.ErrorIs(t, err, ErrClosed)

@@ -94,13 +94,13 @@ func TestAFullMajorityAcceptsTheEntryThatReleasesTheLog(t *testing.T) {
 		var err error
 		for err == nil {
 			synctest.Wait()
-			_, err = c.leader("kv").Propose(testContext(t), make([]byte, 1000))
+			_, err = c.leader("kv").Append(testContext(t), node.AppendOptions{}, make([]byte, 1000))
 		}
 		require.ErrorIs(t, err, node.ErrDiskFull)
 		time.Sleep(2 * time.Second)
 		require.LessOrEqual(t, g.First(), raft.Index(60))
 		// The entry is too large for the space that the followers have left outside their reserve.
-		_, err = c.leader("kv").Propose(testContext(t), []byte("release"+strings.Repeat(".", 2000)))
+		_, err = c.leader("kv").Append(testContext(t), node.AppendOptions{}, []byte("release"+strings.Repeat(".", 2000)))
 		require.NoError(t, err)
 		time.Sleep(10 * time.Second)
 		c.propose("kv", strings.Repeat("x", 4000))

@@ -79,7 +79,7 @@ func TestAnImageThatCannotLeaveIsTriedAgain(t *testing.T) {
 		require.Empty(t, h.snapshots.sentSnapshots, to)
 		require.Len(t, h.snapshots.delayedReports, 1, to)
 		h.clock.now += failurePause
-		h.Tick()
+		h.Internal().Tick()
 		h.settle()
 		require.Empty(t, h.snapshots.delayedReports, to)
 	}

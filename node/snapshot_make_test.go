@@ -262,11 +262,11 @@ func TestAnImageLeavesTimeForTheLog(t *testing.T) {
 	require.Equal(t, 2, written)
 	for n := range 3 {
 		h.clock.now += pauseFactor*takes - 1
-		h.Tick()
+		h.Internal().Tick()
 		h.settle()
 		require.Equal(t, 2+n, written, "it rests")
 		h.clock.now++
-		h.Tick()
+		h.Internal().Tick()
 		h.settle()
 		require.Equal(t, 3+n, written)
 	}
@@ -277,7 +277,7 @@ func TestAnImageLeavesTimeForTheLog(t *testing.T) {
 	h.acked()
 	require.Equal(t, 5, written)
 	h.clock.now += pauseFactor * takes
-	h.Tick()
+	h.Internal().Tick()
 	h.settle()
 	require.Equal(t, 7, written, "the log has grown by more than the image, so there was no rest")
 	_, made := h.r.snapshots.store.Newest()
@@ -313,7 +313,7 @@ func TestAnExportWaitsForOneSnapshotThatPausesOnlyForWrites(t *testing.T) {
 	needed := h.snapshots.inProgress[0].index
 
 	h.clock.now += pauseFactor * time.Millisecond
-	h.Tick()
+	h.Internal().Tick()
 	h.settle()
 	require.Equal(t, needed, h.r.snapshots.store.List()[0].Base.ID.Index, "the write does not make it outdated")
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/disk"
+	"github.com/ledgerkv/ledgerkv/ledger"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
@@ -24,7 +25,7 @@ func TestOwnerTurnsWhenSomethingIsDue(t *testing.T) {
 			h.say(raft.Message{Type: raft.MsgHeartbeat, From: "n2", Term: 1, Round: 1})
 			h.settle()
 		}
-		h.Tick()
+		h.Internal().Tick()
 		if h.owners[0].loop.Ready() {
 			woken++
 		}
@@ -62,7 +63,7 @@ func TestLinkThatSpokeSendsNoBeat(t *testing.T) {
 				link.push(outbound{h.r, raft.Message{Type: raft.MsgHeartbeatResp, From: "n1", To: "n2", Term: 1}})
 				link.loop.Turn()
 			}
-			h.Tick()
+			h.Internal().Tick()
 			if link.heartbeatDue.Load() {
 				n++
 				link.loop.Turn()
@@ -86,7 +87,7 @@ func TestADueReplicaLeavesNothingBehind(t *testing.T) {
 	}
 	body := make([]byte, turnBytes/4)
 	for range 6 {
-		_, err := h.r.proposals.push(h.r.node.newPending(raft.KindData, body, Checksum(body)))
+		_, err := h.r.proposals.push(h.r.node.newPending(raft.KindData, body, ledger.BodyChecksum(body)))
 		require.NoError(t, err)
 	}
 	h.r.driver.nextTimerAt = h.clock.Monotonic()

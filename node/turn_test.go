@@ -96,7 +96,7 @@ func (h *handNode) open(size int, g GroupOptions, join bool) {
 // tick lets a tick pass and the owner see it.
 func (h *handNode) tick() {
 	h.clock.now += h.opts.TickInterval
-	h.Tick()
+	h.Internal().Tick()
 	h.owners[0].loop.Turn()
 }
 
@@ -105,7 +105,7 @@ func (h *handNode) tick() {
 func (h *handNode) settle() {
 	for busy := true; busy; {
 		busy = false
-		for _, l := range h.Loops() {
+		for _, l := range h.Internal().Loops() {
 			if l.Ready() && !slices.Contains(h.turning, l) {
 				h.turning = append(h.turning, l)
 				l.Turn()
@@ -162,7 +162,7 @@ func (h *handNode) lead() {
 
 func (h *handNode) submit(body string) *Pending {
 	h.t.Helper()
-	p, err := (&Group{h.r}).Submit([]byte(body), Checksum([]byte(body)))
+	p, err := StartAppend(&Group{h.r}, AppendOptions{}, []byte(body))
 	require.NoError(h.t, err)
 	return p
 }

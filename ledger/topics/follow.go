@@ -99,8 +99,6 @@ func (x *Index) report(problem *error, err error, what string) {
 
 // Turn does one piece of indexing or file maintenance, and reports whether more work may be
 // pending. Call it only if Options.Manual is set, and from one goroutine at a time.
-//
-// Deprecated: It is exported only for LedgerKV's simulator. By default, the index runs by itself.
 func (x *Index) Turn() (more bool, err error) {
 	if more, err = x.follow(); err != nil || more {
 		return more, err

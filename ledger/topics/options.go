@@ -66,8 +66,6 @@ type Options struct {
 	Logger *slog.Logger
 	// Manual prevents the index from starting goroutines. A test harness then drives the index by
 	// calling Index.Turn.
-	//
-	// Deprecated: It is exported only for LedgerKV's simulator. By default, the index runs by itself.
 	Manual bool
 }
 

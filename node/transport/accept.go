@@ -93,7 +93,7 @@ func (t *TCP) serve(conn net.Conn, identified func()) {
 	}
 	timedConn.timeout = t.opts.Timeout + t.opts.PingInterval
 	timedConn.progress.start(hello.Node, hello.Class, t.handler)
-	reader.SetLimits(t.opts.Limits)
+	reader.SetLimits(t.opts.limits)
 	in := &inbound{key: linkKey{hello.Node, hello.Class}, conn: conn, ended: make(chan struct{})}
 	defer close(in.ended)
 	if previous := t.register(in); previous != nil {

@@ -13,9 +13,7 @@
 // itself.
 //
 // [TCP] is the production transport. For tests, [Network] connects the nodes of one process in
-// memory. [ManualNetwork] connects them without goroutines, and delivers one frame at a time in an
-// order that a seed determines. All three transports pass the tests in
-// internal/harness/transporttest.
+// memory. Both pass the tests in internal/harness/transporttest.
 //
 // [AppendMessage] and [MessageReader] encode and decode Raft messages. A [Frame] can carry messages
 // of many groups. The frame's Head holds the messages, and its Body holds the encoded log entries

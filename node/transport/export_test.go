@@ -1,6 +1,10 @@
 package transport
 
-import "net"
+import (
+	"net"
+
+	"github.com/ledgerkv/ledgerkv/internal/base/wire"
+)
 
 // What tests need to play a peer by hand.
 const (
@@ -20,4 +24,9 @@ var (
 func ReadHello(head []byte, conn net.Conn) (Hello, error) {
 	h, err := decodeHello(head)
 	return new(TCP).locate(h, conn), err
+}
+
+// LimitFrames bounds the head and the body of a frame.
+func (o *TCPOptions) LimitFrames(bytes uint32) {
+	o.limits = wire.Limits{MaxHead: bytes, MaxBody: bytes}
 }

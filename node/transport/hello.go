@@ -73,8 +73,7 @@ type Hello struct {
 	// ID, or zeros. The transport does not interpret the rest. Identity is not sent if Protocol.Max is below 8.
 	Identity string
 	// At is the address that was dialed. At is not sent to the peer. For an outgoing connection, the
-	// transports of [NewTCP] and [Network] set At in the hello that Handler.Admit receives. The
-	// transports of a [ManualNetwork] leave At empty.
+	// transports of [NewTCP] and [Network] set At in the hello that Handler.Admit receives.
 	At string
 	// Hosts are IP addresses of the node's machine, separated by spaces. The first is the one from which the node
 	// has dialed. The transport of [NewTCP] sets Hosts on the connections that it dials. Hosts is not sent if
@@ -289,8 +288,8 @@ func checkWelcome(mine, theirs Hello) error {
 	return checkHello(mine, theirs)
 }
 
-// prepareHello fills in and checks the hello that Start was given.
-func prepareHello(h Hello, handler Handler) (Hello, error) {
+// PrepareHello fills in and checks the hello that Transport.Start was given. Each Transport calls it.
+func PrepareHello(h Hello, handler Handler) (Hello, error) {
 	if h.Protocol == (Range{}) {
 		h.Protocol = Range{ProtocolVersion, ProtocolVersion}
 	}

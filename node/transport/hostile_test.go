@@ -110,7 +110,7 @@ func TestRubbishInsteadOfAHello(t *testing.T) {
 
 func TestRubbishFromAnAdmittedPeer(t *testing.T) {
 	t.Parallel()
-	b := transporttest.NewBench(t, tcpFabric(func(o *transport.TCPOptions) { o.Limits = wire.Limits{MaxHead: 100, MaxBody: 100} })(t))
+	b := transporttest.NewBench(t, tcpFabric(func(o *transport.TCPOptions) { o.LimitFrames(100) })(t))
 	n1 := b.Start("n1")
 	cases := []struct {
 		part    wire.Part

@@ -83,18 +83,3 @@ func TestNetworkConforms(t *testing.T) {
 		}
 	})
 }
-
-func TestManualNetworkConforms(t *testing.T) {
-	t.Parallel()
-	transporttest.Run(t, func(testing.TB) transporttest.Fabric {
-		n := transport.NewManualNetwork(1)
-		return transporttest.Fabric{
-			New:     func(_ testing.TB, id raft.NodeID) transport.Transport { return n.Transport(id) },
-			Address: func(id raft.NodeID) string { return n.Transport(id).Addr() },
-			Pump: func() {
-				n.Dial()
-				n.Step()
-			},
-		}
-	})
-}

@@ -262,7 +262,7 @@ type outbound struct {
 }
 
 func newOutbound(conn net.Conn, opts TCPOptions) *outbound {
-	return &outbound{conn: conn, timeout: opts.Timeout, began: time.Now(), writer: wire.NewWriter(conn, opts.Limits)}
+	return &outbound{conn: conn, timeout: opts.Timeout, began: time.Now(), writer: wire.NewWriter(conn, opts.limits)}
 }
 
 // fail closes the connection. Only the first cause is kept; it is returned.

@@ -4,12 +4,10 @@ import (
 	"errors"
 	"strings"
 
-	"github.com/ledgerkv/ledgerkv/internal/base/wire"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
-// memoryScheme is the prefix of the addresses of nodes on a Network or a ManualNetwork; the node's
-// id follows.
+// memoryScheme is the prefix of the addresses of nodes on a Network; the node's id follows.
 const memoryScheme = "memory:"
 
 // memoryAddress returns the address of a node on an in-memory network.
@@ -29,89 +27,53 @@ type direction struct {
 	from, to raft.NodeID
 }
 
-// endpoint is one side of a handshake in memory.
-type endpoint struct {
-	hello   Hello
-	handler Handler
-}
-
-// handshakeInMemory is the handshake for a link from dialer to acceptor. It makes the same checks
-// in the same order as one over TCP, and tells both sides of a refusal.
-func handshakeInMemory(dialer, acceptor endpoint, key linkKey) bool {
-	call, answer := dialer.hello, acceptor.hello
-	call.To, call.Class = key.peer, key.class
-	call = greeting(call, dialer.handler)
+// Handshake is the handshake of a Transport that connects the nodes of one process without sockets. It makes the same
+// checks in the same order as one over TCP, and tells both handlers of a refusal. call is the dialer's hello, with To
+// and Class. Handshake returns the ID under which the acceptor has admitted the dialer, and false after a refusal.
+func Handshake(call Hello, dialing Handler, answer Hello, accepting Handler) (caller raft.NodeID, ok bool) {
+	key := linkKey{call.To, call.Class}
+	call = greeting(call, dialing)
 	answer.To, answer.Class = call.Node, key.class
-	answer = greeting(answer, acceptor.handler).withCalledID(call)
+	answer = greeting(answer, accepting).withCalledID(call)
 	err := checkHello(answer, call)
 	if err == nil {
-		err = acceptor.handler.Admit(call, false)
+		err = accepting.Admit(call, false)
 	}
 	if errors.Is(err, ErrOldTimeline) && checkWelcome(call, answer) == nil &&
-		dialer.handler.Admit(answer, true) == nil {
-		dialer.handler.Connected(key.peer, key.class) // a blank node has adopted the timeline meanwhile
-		dialer.handler.Disconnected(key.peer, key.class, true, err)
+		dialing.Admit(answer, true) == nil {
+		dialing.Connected(key.peer, key.class) // a blank node has adopted the timeline meanwhile
+		dialing.Disconnected(key.peer, key.class, true, err)
 	}
 	if err != nil {
-		reportBoth(acceptor, dialer, call.Node, key.peer, err)
-		return false
+		reportBoth(accepting, dialing, call.Node, key.peer, err)
+		return raft.None, false
 	}
 	if err = checkWelcome(call, answer); err == nil {
-		err = dialer.handler.Admit(answer, true)
+		err = dialing.Admit(answer, true)
 	}
 	if err != nil {
-		reportBoth(dialer, acceptor, key.peer, call.Node, err)
-		return false
+		reportBoth(dialing, accepting, key.peer, call.Node, err)
+		return raft.None, false
 	}
-	return true
+	return greeting(call, dialing).Node, true
 }
 
 // reportBoth tells both sides that refuser has refused the other. refusedID is the id by which
 // refuser knows the other side, and refuserID the one by which it is known there: an address may
 // lead to another node than expected.
-func reportBoth(refuser, refused endpoint, refusedID, refuserID raft.NodeID, reason error) {
-	refuser.handler.Refused(refusedID, (&refusal{peer: refusedID, reason: reason.Error()}).Error())
-	refused.handler.Refused(refuserID, (&refusal{byPeer: true, peer: refuserID, reason: reason.Error()}).Error())
+func reportBoth(refuser, refused Handler, refusedID, refuserID raft.NodeID, reason error) {
+	refuser.Refused(refusedID, (&refusal{peer: refusedID, reason: reason.Error()}).Error())
+	refused.Refused(refuserID, (&refusal{byPeer: true, peer: refuserID, reason: reason.Error()}).Error())
 }
 
-// frameCopy is a frame on its way from one node to another in memory.
-type frameCopy struct {
-	kind       uint8
-	head, body []byte
-}
-
-// copyFrame copies a frame, as sender and receiver may both change their slices.
-func copyFrame(f *Frame) frameCopy {
-	p := frameCopy{kind: f.Kind}
-	if len(f.Head) > 0 {
-		p.head = append(make([]byte, 0, len(f.Head)), f.Head...)
+// Respond answers a query for such a Transport, after the same checks as over TCP.
+func Respond(call Hello, asking Handler, answer Hello, responding Handler, query []byte) ([]byte, error) {
+	responder, ok := responding.(Responder)
+	if !ok {
+		return nil, errNoQueries
 	}
-	for _, piece := range f.Body {
-		p.body = append(p.body, piece...)
+	if err := checkCluster(answer, call); err != nil {
+		return nil, err
 	}
-	return p
-}
-
-// duplicateFrame copies a frame that is delivered twice.
-func duplicateFrame(p frameCopy) frameCopy {
-	return frameCopy{kind: p.kind, head: append([]byte(nil), p.head...), body: append([]byte(nil), p.body...)}
-}
-
-func (p frameCopy) bytes() int { return len(p.head) + len(p.body) }
-
-// copyFrames checks and copies a batch.
-func copyFrames(frames []Frame) ([]frameCopy, int, error) {
-	copies, bytes := make([]frameCopy, 0, len(frames)), 0
-	for i := range frames {
-		if err := checkKind(frames[i].Kind); err != nil {
-			return nil, 0, err
-		}
-		p := copyFrame(&frames[i])
-		if err := (wire.Limits{}).Check(uint64(len(p.head)), uint64(len(p.body))); err != nil {
-			return nil, 0, err
-		}
-		copies = append(copies, p)
-		bytes += p.bytes()
-	}
-	return copies, bytes, nil
+	return responder.Respond(greeting(call, asking), false, query), nil
 }

@@ -119,7 +119,7 @@ type memoryTransport struct {
 
 // Start puts the node on the network.
 func (m *memoryTransport) Start(hello Hello, handler Handler) error {
-	if _, err := prepareHello(hello, handler); err != nil {
+	if _, err := PrepareHello(hello, handler); err != nil {
 		return err
 	}
 	if hello.Node.Name() != m.id.Name() {

@@ -146,20 +146,3 @@ func (h lossyHandler) Respond(from Hello, mayJoin bool, query []byte) []byte {
 	}
 	return nil
 }
-
-// Query implements Querier. The other node answers at once.
-func (m *manualTransport) Query(_ context.Context, address string, query []byte) ([]byte, error) {
-	n := m.network
-	to := n.nodes[memoryTarget(address)]
-	if m.closed || to == nil || n.isCut(direction{m.id, to.id}) || n.isCut(direction{to.id, m.id}) {
-		return nil, fmt.Errorf("transport: no node is reachable at %s", address)
-	}
-	responder, ok := to.handler.(Responder)
-	if !ok {
-		return nil, errNoQueries
-	}
-	if err := checkCluster(to.hello, m.hello); err != nil {
-		return nil, err
-	}
-	return responder.Respond(greeting(m.hello, m.handler), false, query), nil
-}

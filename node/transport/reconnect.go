@@ -38,9 +38,3 @@ func (t *TCP) Reconnect() {
 	t.links.Store(&map[linkKey]*link{})
 	t.dialPeers()
 }
-
-// Reconnect implements Reconnector.
-func (m *manualTransport) Reconnect() {
-	m.network.nothingToDial = false
-	m.network.breakLinks(errReconnecting, func(l *manualLink) bool { return l.from == m || l.to == m })
-}

@@ -39,10 +39,8 @@ type TCPOptions struct {
 	TLS *secure.Identity
 	// Insecure lets the default Listen bind an address other than loopback without TLS.
 	Insecure bool
-	// Limits are the maximum sizes of a frame's head and body. They must be the same on all nodes.
-	//
-	// Deprecated: Leave it zero. The defaults fit every frame that a node sends.
-	Limits wire.Limits
+	// limits bound a frame. The defaults fit every frame that a node sends, and only tests set others.
+	limits wire.Limits
 	// HandshakeTimeout limits the wait for a peer's side of a handshake, including the peer's call
 	// of Handler.Admit. If a peer has n addresses, dialing one of them times out after
 	// HandshakeTimeout/n. Default 10 s.
@@ -218,7 +216,7 @@ func (t *TCP) Addr() string { return t.listener.Addr().String() }
 
 // Start implements Transport.
 func (t *TCP) Start(hello Hello, handler Handler) error {
-	hello, err := prepareHello(hello, handler)
+	hello, err := PrepareHello(hello, handler)
 	if err != nil {
 		return err
 	}

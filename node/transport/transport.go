@@ -115,7 +115,7 @@ type Handler interface {
 }
 
 // Transport sends frames to peers and receives frames from them. An implementation must be safe for
-// concurrent use; only the transports of a [ManualNetwork] are exempt.
+// concurrent use.
 type Transport interface {
 	// Start starts accepting connections and dialing peers. hello identifies this node in the
 	// handshakes. hello.To and hello.Class are ignored. Call Start only once. Start fails if hello is

@@ -16,7 +16,6 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/client"
 	"github.com/ledgerkv/ledgerkv/internal/base/clock"
-	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
 	"github.com/ledgerkv/ledgerkv/internal/store/clusterinfo"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/kvtest"
@@ -43,7 +42,7 @@ func (o hastyOwner) CreateGroup(ctx context.Context, g kv.NewGroup) (kv.GroupInf
 	for _, id := range g.Nodes {
 		definition.Nodes = append(definition.Nodes, kv.NodeID(id))
 	}
-	pending, err := catalog.Submit(o.Node()).CreateGroup(definition)
+	pending, err := o.Node().Internal().CreateGroup(definition)
 	if err != nil {
 		return kv.GroupInfo{}, err
 	}

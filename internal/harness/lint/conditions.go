@@ -13,7 +13,7 @@ var uncheckedConditions = []string{
 	"internal/store/kvmachine/step_txn.go",
 	"kv/model/compare.go", "kv/model/overlap.go", "kv/model/txn.go",
 	"ledger/sidecar.go",
-	"node/transport/manual.go", "node/transport/message.go", "node/transport/network.go",
+	"internal/harness/manualnet/network.go", "node/transport/message.go", "node/transport/network.go",
 	"raft/config.go", "raft/configuration.go", "raft/core.go", "raft/election.go", "raft/follower.go",
 	"raft/membership.go", "raft/replication.go", "raft/synced.go",
 	"statemachine/pebble/disk.go", "statemachine/pebble/errors.go", "statemachine/pebble/overlay.go",

@@ -150,7 +150,7 @@ func (c *cluster) remove(i int) packet {
 func (c *cluster) arrive(p packet, lost bool) error {
 	lost = lost || c.lost(&p)
 	if from := c.replica(p.From); p.Type == raft.MsgSnapshot && from.core != nil {
-		defer from.core.ImageSent(p.To, p.image.base.ID, !lost)
+		defer from.core.SnapshotSent(p.To, p.image.base.ID, !lost)
 	}
 	if lost {
 		return nil

@@ -89,7 +89,7 @@ func (p *pipelines) fault(mixed bool) {
 	case n < 5 && !mixed: // An older leader may reorder uncertain appends.
 		p.network.Reset(other.id, leader.id, transport.Bulk)
 	case n < 9:
-		require.NoError(p.t, leader.node.Group("log").StartTransfer(other.id))
+		require.NoError(p.t, leader.node.Group("log").Internal().StartTransfer(other.id))
 	default:
 		p.reelect(leader, other)
 	}
@@ -105,7 +105,7 @@ func (p *pipelines) reelect(leader, follower *Server) {
 		p.appendEverywhere()
 		p.pass(20 * time.Millisecond)
 		if current := p.Leader("log"); current != nil {
-			require.NoError(p.t, current.node.Group("log").StartTransfer(next.id))
+			require.NoError(p.t, current.node.Group("log").Internal().StartTransfer(next.id))
 		}
 		p.pass(100 * time.Millisecond)
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/base/disk"
 	"github.com/ledgerkv/ledgerkv/internal/base/fs"
+	"github.com/ledgerkv/ledgerkv/internal/harness/manualnet"
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/node/transport"
 	"github.com/ledgerkv/ledgerkv/raft"
@@ -55,7 +56,7 @@ type Cluster struct {
 	random   *rand.Rand
 	clock    virtualClock
 	nextTick time.Duration
-	network  *transport.ManualNetwork
+	network  *manualnet.Network
 	servers  []*Server
 	// votes holds every vote that a node has sent, and violation the first violation of a law.
 	votes     map[ballot]vote
@@ -134,7 +135,7 @@ func NewCluster(opts Options) *Cluster {
 	c := &Cluster{
 		opts:    opts,
 		random:  rand.New(rand.NewPCG(opts.Seed, 1)),
-		network: transport.NewManualNetwork(opts.Seed),
+		network: manualnet.New(opts.Seed),
 		votes:   map[ballot]vote{},
 		leaders: map[ballot]raft.NodeID{},
 	}
@@ -188,7 +189,7 @@ func (s *Server) Wipe() {
 func (c *Cluster) Servers() []*Server { return c.servers }
 
 // Network returns the network that connects the servers.
-func (c *Cluster) Network() *transport.ManualNetwork { return c.network }
+func (c *Cluster) Network() *manualnet.Network { return c.network }
 
 // Now is the virtual time since the run began.
 func (c *Cluster) Now() time.Duration { return c.clock.now }
@@ -350,7 +351,7 @@ func (c *Cluster) ready() []*node.Loop {
 		if s.node == nil {
 			continue
 		}
-		for _, l := range s.node.Loops() {
+		for _, l := range s.node.Internal().Loops() {
 			if l.Ready() && !(s == c.stalled && l.Name() == "syncer") && !(s == c.stuck && l.Name() == "applier") {
 				ready = append(ready, l)
 			}
@@ -366,9 +367,9 @@ func (c *Cluster) advanceToTick() {
 	c.network.Dial()
 	for _, s := range c.servers {
 		if s.node != nil {
-			s.node.Tick()
+			s.node.Internal().Tick()
 			if c.clock.now/tick%joinTicks == 0 {
-				s.node.JoinRound()
+				s.node.Internal().JoinRound()
 			}
 		}
 	}

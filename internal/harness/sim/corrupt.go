@@ -339,9 +339,9 @@ func (l *host) checkCommittedRestored() {
 // only nodes with both groups, so just the loops of the repair run, and the node is restarted then.
 func (l *host) continueRepair() {
 	w, n := l.world, l.repairing
-	n.Tick()
+	n.Internal().Tick()
 	for range 8 {
-		for _, x := range n.Loops() {
+		for _, x := range n.Internal().Loops() {
 			if kind := kindOf(x); x.Ready() && x.Name() != "scrubber" && kind >= snapshotsLoop && !l.disk.Crashed() {
 				x.Turn()
 			}

@@ -111,7 +111,7 @@ func (w *World) pollFormatRequest(i int) {
 }
 
 func (x *formatRequest) submit(leader *host) {
-	if p, err := leader.groups[x.at].SubmitFormat(x.format); err == nil {
+	if p, err := leader.groups[x.at].Internal().SubmitFormat(x.format); err == nil {
 		x.pending, x.of, x.life = p, leader, leader.life
 	}
 }

@@ -206,7 +206,7 @@ func (l *host) attach() {
 // relist updates the list of loops, because those of links come and go.
 func (l *host) relist() {
 	var next []*hostLoop
-	for _, x := range l.node.Loops() {
+	for _, x := range l.node.Internal().Loops() {
 		at := slices.IndexFunc(l.loops, func(y *hostLoop) bool { return y.Loop == x })
 		if at >= 0 {
 			next = append(next, l.loops[at])
@@ -440,7 +440,7 @@ func (l *host) before(op disk.Op) error {
 }
 
 // woken reports whether a loop of the host may have been woken.
-func (l *host) woken() bool { return l.up() && l.node.Woken() > 0 }
+func (l *host) woken() bool { return l.up() && l.node.Internal().Woken() > 0 }
 
 // letIn reports whether a node that must be kept out was accepted as a member: as a founder, or by
 // a leader that sent it entries.

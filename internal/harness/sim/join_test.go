@@ -136,7 +136,7 @@ func (r *joinRun) forward(s *Server) {
 	change := raft.MemberChange{Kind: raft.SetPriority, ID: "n1", Priority: r.priority}
 	g := s.node.Group(logGroup)
 	seen := g.Members().ID // so that a late request can't lower the priority
-	if p, err := g.SubmitChangeAnywhere([]raft.MemberChange{change}, &seen); err == nil {
+	if p, err := g.Internal().SubmitChangeAnywhere([]raft.MemberChange{change}, &seen); err == nil {
 		r.pending[r.priority] = p
 	}
 }

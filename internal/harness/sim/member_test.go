@@ -88,12 +88,12 @@ func (m *members) join() *Server {
 func (m *members) meet(s *Server) {
 	m.t.Helper()
 	leader := m.leader()
-	require.NoError(m.t, leader.node.StartInvite(s.ID(), s.Address()))
+	require.NoError(m.t, leader.node.Internal().StartInvite(s.ID(), s.Address()))
 	m.until("an answer to the invitation", func() bool {
 		if leader.node == nil {
 			return true
 		}
-		_, met := leader.node.Met(s.ID())
+		_, met := leader.node.Internal().Met(s.ID())
 		return met
 	})
 }
@@ -225,7 +225,7 @@ func TestTheLeaderIsRemoved(t *testing.T) {
 			m.until("the leader of both groups", func() bool {
 				leader := m.Leader(group)
 				if leader != nil && leader != old {
-					require.NoError(t, leader.node.Group(group).StartTransfer(old.ID()))
+					require.NoError(t, leader.node.Group(group).Internal().StartTransfer(old.ID()))
 					end := m.Now() + time.Second
 					m.until("a transfer", func() bool { return m.Leader(group) == old || m.Now() > end })
 				}
@@ -248,8 +248,8 @@ func TestTheLeaderIsRemoved(t *testing.T) {
 		m.until("another leader", func() bool { return m.Leader(kvGroup) != nil && m.Leader(kvGroup) != old })
 		m.write(5)
 		m.settled(rest...)
-		fixed := len(rest[0].node.Loops())
-		m.until("the end of the links", func() bool { return len(rest[0].node.Loops()) < fixed || !linked(rest[0], old) })
+		fixed := len(rest[0].node.Internal().Loops())
+		m.until("the end of the links", func() bool { return len(rest[0].node.Internal().Loops()) < fixed || !linked(rest[0], old) })
 		require.True(t, linked(rest[0], rest[1]))
 		m.until("the end of its own links", func() bool { return !linked(old, rest[0]) && !linked(old, rest[1]) })
 	})
@@ -257,7 +257,7 @@ func TestTheLeaderIsRemoved(t *testing.T) {
 
 // linked reports whether a node has links to another.
 func linked(from, to *Server) bool {
-	for _, l := range from.node.Loops() {
+	for _, l := range from.node.Internal().Loops() {
 		if l.Name() == "control-"+string(to.ID()) {
 			return true
 		}
@@ -405,7 +405,7 @@ func TestAFormatIsUndoneAndCaughtUpWith(t *testing.T) {
 			if l == nil {
 				return false
 			}
-			_, _ = l.node.Group(kvGroup).SubmitFormat(2)
+			_, _ = l.node.Group(kvGroup).Internal().SubmitFormat(2)
 			return l.node.Group(kvGroup).Format() == 2
 		})
 		m.write(60)
@@ -429,7 +429,7 @@ func (m *members) appendFormatAlone(format uint32) (*Server, *node.Pending) {
 		alone := m.leader()
 		m.silence(alone)
 		g := alone.node.Group(kvGroup)
-		p, err := g.SubmitFormat(format)
+		p, err := g.Internal().SubmitFormat(format)
 		require.NoError(m.t, err)
 		known := false
 		m.until("a Format entry, or a refusal", func() bool {
@@ -547,7 +547,7 @@ func TestALeaderThatAloneKnowsOfItsRemovalFinishesIt(t *testing.T) {
 func (m *members) lead(s *Server) {
 	m.t.Helper()
 	for m.leader() != s {
-		require.NoError(m.t, m.leader().node.Group(kvGroup).StartTransfer(s.ID()))
+		require.NoError(m.t, m.leader().node.Group(kvGroup).Internal().StartTransfer(s.ID()))
 		end := m.Now() + time.Second
 		m.until("a transfer", func() bool { return m.Leader(kvGroup) == s || m.Now() > end })
 	}

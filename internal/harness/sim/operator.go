@@ -282,8 +282,8 @@ func (w *World) invited(l *host, x *memberRequest) bool {
 		if n.boots == 0 {
 			w.join(n)
 		}
-		if _, met := l.node.Met(n.id); !met && n != l {
-			_ = l.node.StartInvite(n.id, n.Address()) // it is tried again
+		if _, met := l.node.Internal().Met(n.id); !met && n != l {
+			_ = l.node.Internal().StartInvite(n.id, n.Address()) // it is tried again
 			all = false
 		}
 	}

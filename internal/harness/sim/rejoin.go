@@ -113,7 +113,7 @@ func (w *World) rejoinRounds() {
 			continue
 		}
 		l.rejoin.next = w.Now() + joinEvery
-		l.node.JoinRound()
+		l.node.Internal().JoinRound()
 		if l.node.Admitted() && l.node.ID() != l.id {
 			w.violate(fmt.Errorf("law 7: %s has lost its disk, and takes part as %s", l.id.Name(), l.node.ID()))
 		}

@@ -13,11 +13,11 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/harness/manualnet"
 	"github.com/ledgerkv/ledgerkv/internal/harness/sim/check"
 	"github.com/ledgerkv/ledgerkv/internal/store/image"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/ledger"
-	"github.com/ledgerkv/ledgerkv/node/transport"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
@@ -203,7 +203,7 @@ func (w *World) healQuorum() []*host {
 	}
 	w.calm, w.healed = true, true
 	w.network.HealAll()
-	w.network.SetFaults(transport.ManualFaults{})
+	w.network.SetFaults(manualnet.Faults{})
 	for _, c := range w.clients {
 		c.stopped = true
 	}

@@ -311,7 +311,7 @@ func (s *Scenario) transfer() error {
 	}
 	from := s.Leader(kvGroup)
 	to := s.servers[(from.number+1)%len(s.servers)]
-	if err := from.node.Group(kvGroup).StartTransfer(to.ID()); err != nil {
+	if err := from.node.Group(kvGroup).Internal().StartTransfer(to.ID()); err != nil {
 		return err
 	}
 	if err := s.write(kvGroup, 4); err != nil {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/base/disk"
 	"github.com/ledgerkv/ledgerkv/internal/base/fs"
+	"github.com/ledgerkv/ledgerkv/internal/harness/manualnet"
 	"github.com/ledgerkv/ledgerkv/internal/harness/sim/check"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/node"
@@ -236,10 +237,10 @@ func (w *World) formCluster() error {
 			l.old = l.disk.KillProcess()
 		}
 	}
-	w.network.SetClassFaults(transport.Control, transport.ManualFaults{
+	w.network.SetClassFaults(transport.Control, manualnet.Faults{
 		Drop: w.Plan.Profile.Drop, Duplicate: w.Plan.Profile.Duplicate,
 	})
-	w.network.SetClassFaults(transport.Bulk, transport.ManualFaults{Duplicate: w.Plan.Profile.Duplicate})
+	w.network.SetClassFaults(transport.Bulk, manualnet.Faults{Duplicate: w.Plan.Profile.Duplicate})
 	for i, f := range w.Plan.Faults {
 		w.schedule.add(w.Now()+f.At, faultEvent, 0, i)
 	}
@@ -309,7 +310,7 @@ func (w *World) collect() (wait time.Duration) {
 		if !l.woken() {
 			continue
 		}
-		left := l.node.Woken()
+		left := l.node.Internal().Woken()
 		for i, x := range l.loops {
 			if left == 0 {
 				break
@@ -506,7 +507,7 @@ func (w *World) runEvent(a scheduledEvent) {
 			w.checkLeaders(l)
 			l.watchSpace()
 			l.followsTrims()
-			l.node.Tick()
+			l.node.Internal().Tick()
 		}
 	case dialEvent:
 		w.dial()

@@ -132,7 +132,7 @@ func (d *deployment) createOnAll() {
 		spec.Replicas = placedReplicas
 		spec.Settings = fmt.Sprint(len(d.main.groups))
 		d.main.addGroup(0, name, false).replicas = placedReplicas
-		if _, err := catalog.Submit(h.node).CreateGroup(spec); err != nil {
+		if _, err := h.node.Internal().CreateGroup(spec); err != nil {
 			violate("%v can't create group %q: %w", h, name, err)
 		}
 		names = append(names, name)
@@ -166,7 +166,7 @@ func (d *deployment) moveByHand() bool {
 	seen := d.committed[g.ID].ID
 	d.await("an operator's move does not end", func() error {
 		if r := d.leading(g.ID); r != nil && r.Members().ID == seen {
-			_, _ = r.SubmitChangeAnywhere([]node.MemberChange{change}, &seen) // The members show the outcome.
+			_, _ = r.Internal().SubmitChangeAnywhere([]node.MemberChange{change}, &seen) // The members show the outcome.
 		}
 		c := d.committed[g.ID].Configuration
 		return need(!c.Joint && c.IsVoter(to.id) && !c.IsVoter(from.id), "%q has %v", g.Name, c)

@@ -5,7 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
 	"github.com/ledgerkv/ledgerkv/node"
 )
 
@@ -198,10 +197,10 @@ func (d *deployment) supervise(h *host) {
 	}
 	if h.leaveBy == 0 {
 		h.leaveBy = d.now + leaveBound
-		catalog.Submit(h.node).StartLeave()
+		h.node.Internal().StartLeave()
 	}
 	if h.closeBy == 0 {
-		waiting := catalog.Submit(h.node).Leaving()
+		waiting := h.node.Internal().Leaving()
 		if d.now >= h.leaveBy && awaitsCopies(waiting) && (d.copiesAreSlow || !d.clean || d.incident) {
 			h.leaveBy += leaveBound // In any other case, checkHandOver reports the wait.
 		}
@@ -221,7 +220,7 @@ func (d *deployment) supervise(h *host) {
 // allReplicas returns a running host's replicas, including that of the catalog.
 func (h *host) allReplicas() []*node.Group {
 	all := h.node.Groups()
-	if r := catalog.Submit(h.node).Replica(); r != nil {
+	if r := h.node.Internal().CatalogReplica(); r != nil {
 		all = append(all, r)
 	}
 	return all

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/harness/manualnet"
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/node/transport"
 )
@@ -61,8 +62,8 @@ func (w *world) beginFault(h *host) {
 	case 6:
 		w.separate(h, framesHeld, w.network.Hold, w.network.Release)
 	case 7:
-		w.network.SetClassFaults(transport.Control, transport.ManualFaults{Drop: 0.1, Duplicate: 0.05})
-		w.endLater(h, framesLost, func() { w.network.SetFaults(transport.ManualFaults{}) })
+		w.network.SetClassFaults(transport.Control, manualnet.Faults{Drop: 0.1, Duplicate: 0.05})
+		w.endLater(h, framesLost, func() { w.network.SetFaults(manualnet.Faults{}) })
 	default:
 		name := pick(w.random, []string{"catalog", "catalog", "syncer", "applier", "images", "provisioner"})
 		h.delayed = h.loops[slices.IndexFunc(h.loops, func(l *node.Loop) bool { return l.Name() == name })]

@@ -133,7 +133,7 @@ func (h *host) start() {
 	if err == nil {
 		w.tracef("%v starts", h)
 		h.node = n
-		h.loops = n.Loops()
+		h.loops = n.Internal().Loops()
 		if w.deployment != nil {
 			w.deployment.byDirectory[n.Directory()] = h
 		}
@@ -195,8 +195,8 @@ func (h *host) tick() {
 	if h.paused {
 		return
 	}
-	h.node.Tick()
-	h.node.JoinRound()
+	h.node.Internal().Tick()
+	h.node.Internal().JoinRound()
 	if h.restoreLackedSpace() {
 		h.stop(false) // as the error says
 		return
@@ -279,7 +279,7 @@ func (h *host) turnLoops() (busy bool) {
 	}
 	w := h.world
 	for i, l := range h.loops {
-		if h.node.Woken() == 0 {
+		if h.node.Internal().Woken() == 0 {
 			break
 		}
 		if !l.Ready() || l == h.delayed {
@@ -293,7 +293,7 @@ func (h *host) turnLoops() (busy bool) {
 		l.Turn()
 		switch l.Name() {
 		case "peers":
-			h.loops = h.node.Loops()
+			h.loops = h.node.Internal().Loops()
 		case "catalog":
 			h.catalogTurnAt = w.now
 		}

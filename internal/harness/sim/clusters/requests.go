@@ -5,7 +5,6 @@ package clusters
 import (
 	"errors"
 
-	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
 	"github.com/ledgerkv/ledgerkv/node"
 )
 
@@ -45,10 +44,10 @@ func (w *world) writeCatalog(submit func(*node.Node) (*node.Pending, error)) (as
 func (w *world) changeCluster(change node.MemberChange) {
 	w.tracef("the operator asks for %v of %s", change.Kind, change.ID)
 	_, refusal := w.writeCatalog(func(n *node.Node) (*node.Pending, error) {
-		if _, met := n.Met(change.ID); !met && change.Address != "" {
-			return nil, errors.Join(errNoAnswer, n.StartInvite(change.ID, change.Address))
+		if _, met := n.Internal().Met(change.ID); !met && change.Address != "" {
+			return nil, errors.Join(errNoAnswer, n.Internal().StartInvite(change.ID, change.Address))
 		}
-		return catalog.Submit(n).ChangeMembers([]node.MemberChange{change})
+		return n.Internal().ChangeMembers([]node.MemberChange{change})
 	})
 	if refusal != nil {
 		violate("the catalog refuses %+v: %w", change, refusal)
@@ -62,7 +61,7 @@ func (w *world) changeOneGroup(g *group, change node.MemberChange, want role) {
 	w.await("a group makes no change", func() error {
 		if h := w.main.leader(g); h != nil {
 			if now := h.replica(g).Members(); now.Configuration.Equal(seen) {
-				_, _ = h.replica(g).SubmitChangeAnywhere([]node.MemberChange{change}, &now.ID) // The members show the outcome.
+				_, _ = h.replica(g).Internal().SubmitChangeAnywhere([]node.MemberChange{change}, &now.ID) // The members show the outcome.
 			}
 		}
 		return need(roleIn(g.committed.Configuration, change.ID) == want, "%q has %v", g.Name, g.committed.Configuration)

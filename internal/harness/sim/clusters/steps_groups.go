@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
 	"github.com/ledgerkv/ledgerkv/node"
 )
 
@@ -41,7 +40,7 @@ func (w *world) createWithOneOf(replicas []int) bool {
 	}
 	c.addGroup(0, spec.Name, spec.Machine).replicas = spec.Replicas
 	w.tracef("the operator creates %+v", spec)
-	_, refusal := w.writeCatalog(func(n *node.Node) (*node.Pending, error) { return catalog.Submit(n).CreateGroup(spec) })
+	_, refusal := w.writeCatalog(func(n *node.Node) (*node.Pending, error) { return n.Internal().CreateGroup(spec) })
 	if refusal != nil && !errors.Is(refusal, node.ErrGroupExists) { // An earlier attempt may have succeeded.
 		violate("the catalog refuses group %q: %w", spec.Name, refusal)
 	}
@@ -62,8 +61,8 @@ func (w *world) drop() bool {
 	recorded := !g.declared
 	w.await("a drop does not complete", func() error {
 		// An empty change brings the node's catalog up to date.
-		n, _ := w.writeCatalog(func(n *node.Node) (*node.Pending, error) { return catalog.Submit(n).ChangeMembers(nil) })
-		_, err := catalog.Submit(n).DropGroup(g.Name)
+		n, _ := w.writeCatalog(func(n *node.Node) (*node.Pending, error) { return n.Internal().ChangeMembers(nil) })
+		_, err := n.Internal().DropGroup(g.Name)
 		recorded = recorded || err == nil
 		return need(recorded && errors.Is(err, node.ErrNoGroup), "%q has not stopped", g.Name)
 	})

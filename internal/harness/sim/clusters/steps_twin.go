@@ -25,7 +25,7 @@ func (w *world) inviteForeign() bool {
 	add := []node.MemberChange{{Kind: node.AddLearner, ID: foreign.id, Address: foreign.address()}}
 	for range 2 * electionTimeout / tick {
 		if h := w.main.leader(g); h != nil {
-			_, _ = h.replica(g).SubmitChangeAnywhere(add, nil) // The checks notice a success.
+			_, _ = h.replica(g).Internal().SubmitChangeAnywhere(add, nil) // The checks notice a success.
 		}
 		w.advance()
 	}

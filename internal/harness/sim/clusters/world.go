@@ -10,6 +10,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/harness/manualnet"
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/node/transport"
 )
@@ -34,7 +35,7 @@ type world struct {
 	plan    Plan
 	random  *rand.Rand
 	now     time.Duration
-	network *transport.ManualNetwork
+	network *manualnet.Network
 	hosts   []*host
 	// main is the cluster that the operator works on. twin has the same name, and is nil until it is needed.
 	main, twin *cluster
@@ -64,7 +65,7 @@ type world struct {
 
 func newWorld(p Plan, trace io.Writer) *world {
 	w := &world{
-		plan: p, random: rand.New(rand.NewPCG(p.Seed, 0xc2)), network: transport.NewManualNetwork(p.Seed),
+		plan: p, random: rand.New(rand.NewPCG(p.Seed, 0xc2)), network: manualnet.New(p.Seed),
 		format: node.HighestFormat, reached: Reached{}, trace: trace, logger: slog.New(slog.DiscardHandler),
 		faultRate: p.FaultRate,
 	}

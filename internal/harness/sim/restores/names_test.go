@@ -27,7 +27,7 @@ func (r *run) restoreUntilCatalog() *kv.Host {
 	for _, m := range r.nodes {
 		r.start(m)
 	}
-	hasCatalog := func(i int) bool { return catalog.Submit(r.cluster.Host(i).Node()).Replica() != nil }
+	hasCatalog := func(i int) bool { return r.cluster.Host(i).Node().Internal().CatalogReplica() != nil }
 	for began := time.Now(); !hasCatalog(1) || !hasCatalog(2); time.Sleep(time.Millisecond) {
 		require.Less(r.t, time.Since(began), patience)
 	}
@@ -77,7 +77,7 @@ func TestATakenNameIsReportedUntilItIsDropped(t *testing.T) {
 			r.simulate(t, fourNodes, func() {
 				r.createTenant(kv.NewGroup{Name: "everywhere"}, 3, 16)
 				h := r.restoreUntilCatalog()
-				_, err := catalog.Submit(h.Node()).CreateGroup(node.NewGroup{Name: name, SegmentSize: segmentSize})
+				_, err := h.Node().Internal().CreateGroup(node.NewGroup{Name: name, SegmentSize: segmentSize})
 				require.NoError(r.t, err)
 				time.Sleep(time.Second)
 				r.cluster.Heal()

@@ -1,4 +1,4 @@
-package transport_test
+package manualnet_test
 
 import (
 	"testing"
@@ -6,11 +6,12 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/harness/manualnet"
 	"github.com/ledgerkv/ledgerkv/node/transport"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
-// inbox is a node on a ManualNetwork that keeps the heads of what arrives.
+// inbox is a node on a Network that keeps the heads of what arrives.
 type inbox struct {
 	transport.Transport
 	heads []string
@@ -33,8 +34,8 @@ func (x *inbox) send(t *testing.T, to raft.NodeID, head string) {
 	require.NoError(t, x.Send(to, transport.Control, []transport.Frame{{Kind: transport.KindMessages, Head: []byte(head)}}))
 }
 
-func manualPair(t *testing.T) (n *transport.ManualNetwork, a, b *inbox) {
-	n = transport.NewManualNetwork(1)
+func manualPair(t *testing.T) (n *manualnet.Network, a, b *inbox) {
+	n = manualnet.New(1)
 	var both []*inbox
 	for _, id := range []raft.NodeID{"a", "b"} {
 		x := &inbox{Transport: n.Transport(id)}
@@ -131,7 +132,7 @@ func TestManualNetworkDeliversForTheDying(t *testing.T) {
 func TestManualNetworkFaultsOfOneClass(t *testing.T) {
 	t.Parallel()
 	n, a, b := manualPair(t)
-	n.SetClassFaults(transport.Control, transport.ManualFaults{Drop: 1})
+	n.SetClassFaults(transport.Control, manualnet.Faults{Drop: 1})
 	a.send(t, "b", "dropped")
 	require.NoError(t, a.Send("b", transport.Bulk, []transport.Frame{{Kind: transport.KindMessages, Head: []byte("kept")}}))
 	for n.Step() {

@@ -1,9 +1,10 @@
-package transport
+package manualnet
 
 import (
 	"slices"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/node/transport"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
@@ -22,15 +23,15 @@ type manualPath struct {
 // SetPath gives the direction from one node to another a one-way delay and a bandwidth, which must
 // be positive. The links of that direction share the bandwidth equally while they have data to
 // transmit. A frame becomes due one delay after its last byte was transmitted; the function of
-// [ManualNetwork.SetDelay] does not apply. Call SetPath before the nodes connect.
+// [Network.SetDelay] does not apply. Call SetPath before the nodes connect.
 //
 // SetPath is exported for LedgerKV's own packages. Applications don't need it.
-func (n *ManualNetwork) SetPath(from, to raft.NodeID, delay time.Duration, bytesPerSecond int64) {
+func (n *Network) SetPath(from, to raft.NodeID, delay time.Duration, bytesPerSecond int64) {
 	n.paths[direction{from, to}] = &manualPath{delay: delay, bytesPerSecond: bytesPerSecond}
 }
 
 // transmit queues frames on a link that has a path.
-func (n *ManualNetwork) transmit(l *manualLink, frames []frameCopy) {
+func (n *Network) transmit(l *manualLink, frames []frameCopy) {
 	p := l.path
 	n.advance(p)
 	for _, f := range frames {
@@ -44,7 +45,7 @@ func (n *ManualNetwork) transmit(l *manualLink, frames []frameCopy) {
 }
 
 // leavePath gives the bandwidth of a broken link to the others.
-func (n *ManualNetwork) leavePath(l *manualLink) {
+func (n *Network) leavePath(l *manualLink) {
 	if p := l.path; p != nil {
 		n.advance(p)
 		p.busy = slices.DeleteFunc(p.busy, func(x *manualLink) bool { return x == l })
@@ -56,7 +57,7 @@ func (n *ManualNetwork) leavePath(l *manualLink) {
 func (l *manualLink) backlog() time.Duration { return l.queued - l.transmitted }
 
 // advance accounts for what a path has transmitted since it was last updated.
-func (n *ManualNetwork) advance(p *manualPath) {
+func (n *Network) advance(p *manualPath) {
 	for len(p.busy) > 0 {
 		share := (n.now - p.updatedAt) / time.Duration(len(p.busy))
 		if share == 0 {
@@ -68,7 +69,7 @@ func (n *ManualNetwork) advance(p *manualPath) {
 		for _, l := range p.busy {
 			l.transmitted += share
 			p.updatedAt += share
-			if l.class != Control && !l.held && !n.cuts[direction{l.from.id, l.to.id}] {
+			if l.class != transport.Control && !l.held && !n.cuts[direction{l.from.id, l.to.id}] {
 				p.delivered += share
 			}
 		}

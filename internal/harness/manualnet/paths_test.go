@@ -1,4 +1,4 @@
-package transport_test
+package manualnet_test
 
 import (
 	"testing"
