@@ -6,7 +6,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/ledgerkv/ledgerkv/internal/cluster/witness"
 	"github.com/ledgerkv/ledgerkv/internal/host/archiver"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
 	"github.com/ledgerkv/ledgerkv/node"
@@ -101,7 +100,7 @@ func (h *Host) newArchiver(n *node.Node) *archiver.Archiver {
 		Inquiry: h.inquiry, StartOver: h.startOver,
 	}
 	if h.opts.Archive.Storage != nil {
-		witness.Of(n).ExpectArchive()
+		n.Internal().Witness.ExpectArchive()
 	}
 	a := archiver.New(host, archiver.Options(h.opts.Archive))
 	a.CheckIn()

@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/clock"
-	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
 	"github.com/ledgerkv/ledgerkv/ledger"
 	"github.com/ledgerkv/ledgerkv/node"
@@ -77,7 +76,7 @@ func (h *Host) startOver(reason string) {
 func (h *Host) replaceNode(reason string) error {
 	old := h.Node()
 	succession := old.Internal().Succession
-	setsAside := !catalog.LoaderOf(old).WasInterrupted()
+	setsAside := !old.Internal().Loader.WasInterrupted()
 	h.beginClosingNode()
 	succession.Retire(old, h.declares)
 	if setsAside {

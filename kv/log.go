@@ -10,7 +10,6 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/api/once"
 	"github.com/ledgerkv/ledgerkv/internal/api/revisions"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
-	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
 	"github.com/ledgerkv/ledgerkv/internal/serve/monitor"
 	"github.com/ledgerkv/ledgerkv/internal/serve/observe"
 	"github.com/ledgerkv/ledgerkv/internal/store/commitlog"
@@ -97,7 +96,7 @@ func (h *Host) isReplacing(name string) bool {
 	if n == nil {
 		return false
 	}
-	s := catalog.LoaderOf(n).State()
+	s := n.Internal().Loader.State()
 	g := s.Named(name)
 	return g != nil && !g.Dropped && g.Replaces() != 0 && s.Places(g, n.ID())
 }

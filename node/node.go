@@ -34,8 +34,6 @@ const ProtocolVersion = transport.ProtocolVersion
 // Node is one instance of LedgerKV in a cluster. It hosts groups, and runs the event loops that do
 // their work (see Loop).
 type Node struct {
-	witnessHolder
-	loaders
 	groupLoader *groupLoader
 	internals   internals
 	// retired: another node will follow this one. startedOver: the directory has data that was set aside.

@@ -1,12 +1,19 @@
 package node
 
-import "github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
+import (
+	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
+	"github.com/ledgerkv/ledgerkv/internal/cluster/witness"
+)
 
 // internals are the parts of a node that LedgerKV's other packages use. They are set when the node opens.
 type internals struct {
 	harness
 	// Finder answers questions about one group. Unlike Node.Cluster, it costs the same with any number of groups.
 	Finder *groupFinder
+	// Loader restores groups for a host.
+	Loader *groupLoader
+	// Witness answers the archive's side.
+	Witness witness.Node
 	// Passes lets the members of a cluster recognize each other without TLS.
 	Passes *peerPasses
 	// Succession replaces the node by an empty one in the same directory.

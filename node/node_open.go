@@ -11,7 +11,6 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/base/listen"
 	"github.com/ledgerkv/ledgerkv/internal/base/logqueue"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
-	"github.com/ledgerkv/ledgerkv/internal/cluster/witness"
 )
 
 // Open opens a node's directory and peer port, and starts the node's event loops. Use OpenGroup to
@@ -118,13 +117,13 @@ func open(opts Options, s *succession, foundsWithSeeds bool, lock io.Closer, flu
 		pendings: new(sync.Pool), ticker: newTicker(&opts), startedOver: startedOver}
 	n.internals = internals{Finder: &groupFinder{node: n}, Passes: &peerPasses{node: n}, Succession: s}
 	n.groupLoader = &groupLoader{node: n}
-	n.loaders = func() *groupLoader { return n.groupLoader }
 	n.internals.harness = harness{n}
+	n.internals.Loader = n.groupLoader
 	n.join.init(n)
 	n.split = splitWatch{node: n, wake: make(chan struct{}, 1)}
 	n.witness.node = n
 	n.witness.wanted = make(chan GroupID, maxWantedBackups)
-	n.witnessHolder = func() witness.Node { return &n.witness }
+	n.internals.Witness = &n.witness
 	n.locator = newLocator(n)
 	// The state is set before connect, or the first handshake would take a member for an empty node.
 	state := openingState(id, opts.Join)

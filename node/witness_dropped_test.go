@@ -7,7 +7,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/ledgerkv/ledgerkv/internal/cluster/witness"
 	"github.com/ledgerkv/ledgerkv/node"
 )
 
@@ -24,7 +23,7 @@ func TestANodeWithoutAnOpenGroupKeepsADroppedOneForTheArchive(t *testing.T) {
 
 		c.groups = nil // This is also what a node has when its only declared group is damaged.
 		c.run("n1")
-		archive := witness.Of(c.nodes["n1"])
+		archive := c.nodes["n1"].Internal().Witness
 		archive.NoteArchive(0)
 		directories := func() []string {
 			time.Sleep(5 * time.Minute)

@@ -11,7 +11,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
 	"github.com/ledgerkv/ledgerkv/kv/kvtest"
@@ -151,7 +150,7 @@ func TestAWaitingStoreReturnsToNodesThatHaveGainedRoom(t *testing.T) {
 		c.wipeAll()
 		c.startAndAwait(0, 1, 2, 3, 4, 5)
 		time.Sleep(30 * time.Second)
-		waiting := catalog.LoaderOf(c.Host(0).Node()).State().Named("large")
+		waiting := c.Host(0).Node().Internal().Loader.State().Named("large")
 		require.True(t, waiting.Waits())
 		for i := range 6 {
 			if _, planned := waiting.Members.Member(c.ID(i)); !planned {
@@ -211,7 +210,7 @@ func TestAStoreDoesNotStartOnAFullNodeThatIsDown(t *testing.T) {
 		time.Sleep(70 * time.Second)
 		c.Crash(2)
 		time.Sleep(20 * time.Second)
-		require.True(t, catalog.LoaderOf(c.Host(0).Node()).State().Named("large").Waits())
+		require.True(t, c.Host(0).Node().Internal().Loader.State().Named("large").Waits())
 		c.capacity = 64 << 20
 		c.Restart(2)
 		require.Len(t, c.keys(c.Host(0).DB("large"), kv.Linearizable), 128)

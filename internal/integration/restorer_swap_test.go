@@ -48,7 +48,7 @@ func (c *cluster) isStaged(i int) bool {
 
 func (c *cluster) awaitNothingHidden(nodes ...int) {
 	isLeft := func(i int) bool {
-		groups := catalog.LoaderOf(c.Host(i).Node()).State().Groups
+		groups := c.Host(i).Node().Internal().Loader.State().Groups
 		isHidden := func(g catalog.Group) bool { return g.Hidden() }
 		return len(groups) == 0 || slices.ContainsFunc(groups, isHidden) || c.isStaged(i)
 	}
@@ -182,7 +182,7 @@ func TestThePresentStoreServesWhileItsReplacementLoads(t *testing.T) {
 		require.NoError(t, err)
 		i := slices.IndexFunc(backups.Series[0].Groups, func(g archive.GroupRanges) bool { return g.Name == "acme" })
 		present := backups.Series[0].Groups[i]
-		hidden := catalog.LoaderOf(c.Host(0).Node()).State().Replacement(present.ID)
+		hidden := c.Host(0).Node().Internal().Loader.State().Replacement(present.ID)
 		require.Less(t, present.LatestThrough, hidden.ID, "no backup may rule it out as a successor")
 
 		c.stallLoads(false)

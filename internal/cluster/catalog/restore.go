@@ -261,11 +261,3 @@ func (l *load) isAboveOthers(id raft.NodeID) bool {
 	}
 	return false
 }
-
-// Loaders is embedded in node.Node, under an unexported name, for LoaderOf.
-type Loaders[L any] func() L
-
-func (l Loaders[L]) loader() L { return l() }
-
-// LoaderOf returns the methods with which a host restores groups of a *node.Node.
-func LoaderOf[L any](node interface{ loader() L }) L { return node.loader() }

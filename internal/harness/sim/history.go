@@ -8,7 +8,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ledgerkv/ledgerkv/internal/cluster/witness"
 	"github.com/ledgerkv/ledgerkv/internal/harness/sim/check"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv"
@@ -27,7 +26,7 @@ func (p *Plan) drawHistory(r *rand.Rand) {
 // boundHistory attaches the store, so that it compacts its history as the plan says, runs the lease
 // clock and maintains its streams.
 func (l *host) boundHistory() {
-	witness.Of(l.node).NoteArchive(l.world.Plan.CleanupAge)
+	l.node.Internal().Witness.NoteArchive(l.world.Plan.CleanupAge)
 	keep := l.world.Plan.History
 	if keep == 0 {
 		if !l.world.Plan.Leases && l.world.streams == nil {

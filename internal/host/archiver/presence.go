@@ -76,7 +76,7 @@ func (a *Archiver) CheckIn() {
 	}
 	p := &a.presence
 	p.archiver = a
-	p.node = witness.Of(a.host.Node)
+	p.node = a.host.Node.Internal().Witness
 	p.done = make(chan struct{})
 	p.returning = keyOf(a.host.Node).id != "" && !a.host.Node.Rehearsal()
 	a.recallArchived()

@@ -90,7 +90,7 @@ func (stoppedClock) Monotonic() node.Monotonic { return 0 }
 // founder is nil for a node without peers. Otherwise it is left to record the groups that other nodes will load.
 func (a *Automatic) restoreLatest(ctx context.Context, founder *node.Node, load func(node.RestoreOptions) error) error {
 	var nodes int
-	if founder != nil && catalog.LoaderOf(founder).MayPostpone() {
+	if founder != nil && founder.Internal().Loader.MayPostpone() {
 		nodes = a.Inquiry.SpreadOver()
 	}
 	postpones := func(g archivedGroup) bool {
@@ -177,5 +177,5 @@ func postpone(
 	for i := range list {
 		list[i].Source.Share = total / uint64(nodes)
 	}
-	catalog.LoaderOf(founder).Postpone(list)
+	founder.Internal().Loader.Postpone(list)
 }

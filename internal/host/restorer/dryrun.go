@@ -6,20 +6,19 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
-	"github.com/ledgerkv/ledgerkv/internal/cluster/witness"
 	"github.com/ledgerkv/ledgerkv/node"
 )
 
 // checkNodes makes the checks for a dry run that the catalog and the group's nodes make once a group is recorded.
 func (l *Loader) checkNodes(ctx context.Context, definition node.NewGroup, source catalog.Source) error {
-	groups := catalog.LoaderOf(l.Node)
+	groups := l.Node.Internal().Loader
 	if err := groups.CheckCreate(definition); err != nil {
 		return err
 	}
 	g := &catalog.Group{Source: &source}
 	g.Machine = definition.Machine
 	g.SegmentSize = definition.SegmentSize
-	disks := witness.Of(l.Node).AskForDisks(ctx)
+	disks := l.Node.Internal().Witness.AskForDisks(ctx)
 	var withRoom int
 	var full error
 	for _, n := range groups.State().Nodes {

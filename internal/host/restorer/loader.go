@@ -114,7 +114,7 @@ func (l *Loader) Run(ctx context.Context) {
 
 // update starts and cancels loads. It returns the node's answers, and whether any group waits.
 func (l *Loader) update(ctx context.Context, ended chan struct{}) (answers map[node.GroupID]answer, waiting bool) {
-	groups, self := catalog.LoaderOf(l.Node), l.Node.ID()
+	groups, self := l.Node.Internal().Loader, l.Node.ID()
 	var d disk
 	if s := groups.State(); slices.ContainsFunc(s.Groups, func(g catalog.Group) bool { return g.Waits() }) {
 		d = l.measure(s) // before the lock, since a file system can hang
@@ -216,7 +216,7 @@ func (l *Loader) noteFailure(g *catalog.Group, err error) {
 
 // report tells the catalog the node's new answers, and the monitor its refusals.
 func (l *Loader) report(ctx context.Context, answers map[node.GroupID]answer) {
-	groups := catalog.LoaderOf(l.Node)
+	groups := l.Node.Internal().Loader
 	s := groups.State()
 	var refused []*catalog.Group
 	var news []answer

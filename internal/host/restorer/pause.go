@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/consumerkeys"
-	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
 	"github.com/ledgerkv/ledgerkv/node"
@@ -16,7 +15,7 @@ import (
 // pausing returns the commands that pause or resume a group which is restored from an archive. It fails if the group
 // has to be paused, and the cluster can't do that.
 func (l *Loader) pausing(r request, from *archive.Catalog, isStore bool) ([][]byte, error) {
-	groups := catalog.LoaderOf(l.Node)
+	groups := l.Node.Internal().Loader
 	switch {
 	case !isStore:
 		return nil, nil

@@ -22,7 +22,7 @@ type presentGroup struct {
 
 // checkName returns the group that a request replaces, or nil if the name is free.
 func (l *Loader) checkName(ctx context.Context, r request) (*presentGroup, error) {
-	groups := catalog.LoaderOf(l.Node)
+	groups := l.Node.Internal().Loader
 	if !r.Replace {
 		return nil, groups.Check(ctx, r.Name)
 	}

@@ -20,7 +20,7 @@ func (l *Loader) replace(
 	ctx context.Context, present node.GroupID, g node.NewGroup, source catalog.Source, trustClock bool,
 	begin node.BeginFunc, hold *counterHold,
 ) (node.GroupID, error) {
-	groups := catalog.LoaderOf(l.Node)
+	groups := l.Node.Internal().Loader
 	call := groups.Replace(present, trustClock, withCounters(begin, hold.ids))
 	defer call.End(ctx)
 	id, err := call.Stage(ctx, g, source)
@@ -102,7 +102,7 @@ func reportLoading(ctx context.Context, g *catalog.Group) (step string) {
 // awaitStop waits until a replaced group can commit no more writes.
 func (l *Loader) awaitStop(ctx context.Context, id node.GroupID) error {
 	for {
-		s := catalog.LoaderOf(l.Node).State()
+		s := l.Node.Internal().Loader.State()
 		old := s.Created(id)
 		if s.Stopped(old) {
 			return nil

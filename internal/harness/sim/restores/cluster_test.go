@@ -144,7 +144,7 @@ func (r *run) needsFounder(m *machine) bool {
 		})
 	}
 	return !slices.ContainsFunc(others, func(other *machine) bool {
-		s := catalog.LoaderOf(other.host.Load().Node()).State()
+		s := other.host.Load().Node().Internal().Loader.State()
 		listed := len(s.Nodes) > 0 && s.Unlisted() == "" && (r.voters == 0 || s.Automatic())
 		return listed && !slices.ContainsFunc(s.Groups, isOnlyThere)
 	})

@@ -9,7 +9,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/node"
 )
@@ -34,7 +33,7 @@ func (r *run) restoreUntilCatalog() *kv.Host {
 	r.cluster.Isolate(0)
 	time.Sleep(10 * time.Second)
 	h := r.cluster.Host(1)
-	require.EqualValues(r.t, "n1", catalog.LoaderOf(h.Node()).State().Unlisted())
+	require.EqualValues(r.t, "n1", h.Node().Internal().Loader.State().Unlisted())
 	return h
 }
 
@@ -44,7 +43,7 @@ func TestANodeThatJoinsARestoreTakesNoName(t *testing.T) {
 		r.reconfigure = func(i int, opts *kv.HostOptions) { opts.Archive.RestoreIfEmpty = i < founders }
 		r.restoreUntilCatalog()
 		h := r.cluster.Host(founders)
-		require.NotEmpty(r.t, catalog.LoaderOf(h.Node()).State().Nodes, "the node has joined")
+		require.NotEmpty(r.t, h.Node().Internal().Loader.State().Nodes, "the node has joined")
 		ctx, cancel := context.WithTimeout(r.ctx, 10*time.Second)
 		defer cancel()
 		_, err := h.CreateGroup(ctx, kv.NewGroup{Name: "acme"})

@@ -9,7 +9,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
@@ -216,7 +215,7 @@ func (x *tenant) checkNothingIsLeft() {
 		present := raft.GroupID(x.present())
 		for _, m := range x.running() {
 			kept := []string{datadir.ReplicaName(present)}
-			for _, g := range catalog.LoaderOf(m.host.Load().Node()).State().Groups {
+			for _, g := range m.host.Load().Node().Internal().Loader.State().Groups {
 				switch {
 				case !g.CreatedAtRunTime():
 					kept = append(kept, datadir.ReplicaName(g.ID))

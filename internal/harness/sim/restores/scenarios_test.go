@@ -266,7 +266,7 @@ func (r *run) isEmpty(g *group) (empty bool) {
 // hasExpired reports whether a group waits for data that a prune has removed, which only a drop ends.
 func (r *run) hasExpired(g *group) (expired bool) {
 	r.await(noService, "waiting for "+g.name, func(context.Context) error {
-		x := catalog.LoaderOf(r.anyHost().Node()).State().Named(g.name)
+		x := r.anyHost().Node().Internal().Loader.State().Named(g.name)
 		if x != nil && !x.Waits() {
 			return nil
 		}

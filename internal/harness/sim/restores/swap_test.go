@@ -51,7 +51,7 @@ func (s *swapping) hasSwapped(m *machine) bool {
 	if h == nil {
 		return false
 	}
-	return slices.ContainsFunc(catalog.LoaderOf(h.Node()).State().Groups, func(g catalog.Group) bool {
+	return slices.ContainsFunc(h.Node().Internal().Loader.State().Groups, func(g catalog.Group) bool {
 		return g.Name == tenantName && g.Active && uint64(g.ID) > s.first.from
 	})
 }
