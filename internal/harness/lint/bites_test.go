@@ -75,6 +75,16 @@ again:
 		"raft/core.go":   "package raft\nvar _ = a && b || c\n",
 		"raft/new.go":    "package raft\nvar _ = a && b || c\n",
 	}, []string{"raft/new.go:2:"}},
+	{"Families", "files without a family, and prefixes without a file", map[string]string{
+		"node/doc.go":         "package node\n\n//\towner: owner reads gone\n//\t  State: stray\n//\tjoin: join\n",
+		"node/owner.go":       "package node\n",
+		"node/reads_queue.go": "package node\n",
+		"node/join.go":        "package node\n",
+		"node/joiner.go":      "package node\n",
+		"node/stray.go":       "package node\n",
+		"node/other_test.go":  "package node\n",
+		"node/transport/a.go": "package transport\n",
+	}, []string{"node/joiner.go: belongs to no family", "node/stray.go: belongs", "node/doc.go: lists gone"}},
 	{"Exposed", "internal types in the API", map[string]string{
 		"kv/a.go": `package kv
 import "m.org/m/internal/base/fs"
