@@ -9,7 +9,6 @@ import (
 	"net/http"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"sync"
@@ -79,9 +78,8 @@ func TestATenantGoesBackAndForwardUnderRequests(t *testing.T) {
 
 // shell runs a line as an operator would, and returns its output.
 func (d *drill) shell(command, line string) string {
-	cmd := exec.CommandContext(d.t.Context(), "sh", "-c", line)
-	cmd.Env = append(os.Environ(), "PATH="+filepath.Dir(command)+":"+os.Getenv("PATH"),
-		"LEDGERKV_ENDPOINTS="+d.replicas[0].clientPort, "LEDGERKV_SECRET="+secret)
+	cmd := exec.CommandContext(d.t.Context(), "sh", "-c", `ledgerkv() { "$0" "$@"; }; `+line, command)
+	cmd.Env = append(os.Environ(), "LEDGERKV_ENDPOINTS="+d.replicas[0].clientPort, "LEDGERKV_SECRET="+secret)
 	began := time.Now()
 	out, err := cmd.CombinedOutput()
 	d.t.Logf("$ %s\n%s(%v)", line, out, time.Since(began).Round(time.Millisecond))
