@@ -140,7 +140,7 @@ func (c *testCluster) propose(group, body string) node.Proposed {
 	for {
 		out, err := c.leader(group).Append(ctx, node.AppendOptions{}, []byte(body))
 		if err == nil {
-			return out
+			return out.Proposed
 		}
 		require.NoError(c.t, ctx.Err(), "last error: %v", err)
 		time.Sleep(time.Millisecond) // Virtual time advances only while everything waits.
