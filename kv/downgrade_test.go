@@ -1,7 +1,6 @@
 package kv_test
 
 import (
-	"fmt"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -76,7 +75,6 @@ func (c *heldBackCluster) requireRaised(want bool) {
 	c.t.Helper()
 	require.Equal(c.t, want, c.Store(0).Group().Format() == 8, "the format is raised")
 	require.Equal(c.t, want, c.Store(0).Group().First() > 1, "the log is trimmed")
-	require.Equal(c.t, map[bool]string{false: "0.3", true: "0.4"}[want], c.Host(0).Node().Downgrade().To)
 	require.Len(c.t, readAll(c.t, c.Store(0), "s"), 1)
 }
 
@@ -92,9 +90,6 @@ func TestOldMessagesRaiseTheFormatAfterSevenDays(t *testing.T) {
 		c.requireRaised(false)
 
 		c.deploy(node.HighestFormat, 0, 1, 2) // They continue.
-		status, err := c.Client().Status(t.Context())
-		require.NoError(t, err)
-		require.Contains(t, fmt.Sprint(status[0].Report.Downgrade.EndedBy), "23 h left")
 		c.passDays(1)
 		c.requireRaised(true)
 	})
@@ -116,19 +111,4 @@ func TestOldMessagesRaiseTheFormatBeforeAnyDiskFills(t *testing.T) {
 			c.requireRaised(true)
 		})
 	}
-}
-
-func TestDroppingAGroupLimitsADowngrade(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		c := kvtest.NewWith(t, 1, kvtest.Options{Configure: func(_ int, opts *kv.HostOptions) {
-			opts.Groups[0] = kv.LogGroup(1, "first") // A log stays at the first format.
-		}})
-		require.Equal(t, "0.1", c.Host(0).Node().Downgrade().To)
-		require.NoError(t, c.Host(0).DropGroup(t.Context(), "log"))
-		time.Sleep(time.Second)
-		d := c.Host(0).Node().Downgrade()
-		require.Equal(t, "0.4", d.To)
-		require.Contains(t, d.Reason, "dropped")
-	})
 }

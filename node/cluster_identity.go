@@ -102,7 +102,6 @@ func (ni *nodeIdentity) editIdentity(edit func(*Identity)) error {
 		return fmt.Errorf("node %s could not write its node file: %w", n.ID(), err)
 	}
 	ni.stored = &next
-	ni.needsCatalog.Store(next.needsCatalog)
 	return nil
 }
 

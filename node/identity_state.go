@@ -71,8 +71,6 @@ type nodeIdentity struct {
 	// id is the node's ID as a member. It is fixed once a cluster has accepted the node. Options.ID is only
 	// the name.
 	id atomic.Pointer[NodeID]
-	// needsCatalog is that field of stored.
-	needsCatalog atomic.Bool
 	// foundingFormat is the newest format that all initial members knew when this process started the
 	// cluster with them; 0 if the cluster is older.
 	foundingFormat atomic.Uint32
@@ -90,7 +88,6 @@ func (ni *nodeIdentity) init(n *Node, stored *Identity, state memberState) {
 	ni.recognisedBy = map[raft.NodeID]bool{}
 	ni.processes = map[raft.NodeID]uint64{}
 	ni.id.Store(new(stored.MemberID()))
-	ni.needsCatalog.Store(stored.needsCatalog)
 	ni.setState(state)
 }
 

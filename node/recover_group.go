@@ -68,13 +68,9 @@ func (c *catalogLoop) recoverGroup(ctx context.Context, opts RecoverGroupOptions
 	}
 	tip := r.ledger.Tip()
 	if !opts.AcceptLoss {
-		downgrades := ""
-		if !s.Extended && n.canDowngradeTo("0.4") {
-			downgrades = ", and the cluster could no longer be downgraded to release 0.4"
-		}
 		return 0, fmt.Errorf("the replica on %s ends with entry %v of %s, and later writes that only %q have "+
-			"would be lost%s; if those nodes can't return, confirm with --accept-loss (AcceptLoss)",
-			n.ID(), tip.ID, time.Unix(0, tip.Time).UTC().Format(time.RFC3339), missing, downgrades)
+			"would be lost; if those nodes can't return, confirm with --accept-loss (AcceptLoss)",
+			n.ID(), tip.ID, time.Unix(0, tip.Time).UTC().Format(time.RFC3339), missing)
 	}
 	command := &catalog.Recover{
 		Group: r.opts.ID, Since: s.Placed(r.opts.ID).At, Node: n.ID(), Request: rand.Uint64() | 1,

@@ -91,28 +91,20 @@ func TestALongRunsFileIsSavedInPlaceAndSurvivesAPowerCut(t *testing.T) {
 		require.NoError(t, err)
 		return copies, f.latest().step
 	}
-	for _, bothAreRead := range []bool{false, true} {
-		for op, saved := 1, false; !saved; op++ {
-			require.Less(t, op, 30, "the save needs a new file")
-			d := disk.New(1)
-			copies, _ := load(d)
-			copies.bothAreRead = bothAreRead
-			require.NoError(t, copies.save(atStep(1)))
-			if bothAreRead {
-				d.Inject(disk.Fault{Ops: []disk.OpKind{disk.OpCreate}})
-			}
-			d.CrashAt(d.Ops() + op)
-			saved = copies.save(atStep(2)) == nil
-			for seed := range uint64(20) {
-				crashed := d.Crash(disk.Cut{Seed: seed})
-				if !bothAreRead {
-					require.NoError(t, crashed.Remove("/RUNS2"))
-				}
-				_, step := load(crashed)
-				require.NotZero(t, step, "the marks are lost")
-				if saved {
-					require.EqualValues(t, 2, step)
-				}
+	for op, saved := 1, false; !saved; op++ {
+		require.Less(t, op, 30, "the save needs a new file")
+		d := disk.New(1)
+		copies, _ := load(d)
+		require.NoError(t, copies.save(atStep(1)))
+		d.Inject(disk.Fault{Ops: []disk.OpKind{disk.OpCreate}})
+		d.CrashAt(d.Ops() + op)
+		saved = copies.save(atStep(2)) == nil
+		for seed := range uint64(20) {
+			crashed := d.Crash(disk.Cut{Seed: seed})
+			_, step := load(crashed)
+			require.NotZero(t, step, "the marks are lost")
+			if saved {
+				require.EqualValues(t, 2, step)
 			}
 		}
 	}

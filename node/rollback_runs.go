@@ -295,7 +295,6 @@ func (l *runLog) saveIfDue() {
 	raw, mark := l.file.encode(), l.file.latest()
 	l.mu.Unlock()
 
-	l.copies.bothAreRead = !n.canDowngradeTo("0.4") // Releases up to 0.4 read only the first copy.
 	err := l.copies.save(raw)
 	if err != nil && !l.failing && !errors.Is(err, fs.ErrNoSpace) { // a full disk is reported elsewhere
 		n.opts.Logger.Warn("the runs file can't be written; until it can, peers may not detect a rollback", "err", err)

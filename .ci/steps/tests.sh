@@ -139,33 +139,14 @@ step_upgrade() {
 	say "released data opens, clusters are upgraded and rolled back, and commands behave as in $last_release"
 	upgrade_test TestDataOfReleasedCommitsOpens
 	need_history || return 0
-	local release tests minor=0 orders=$PWD/cmd/ledgerkv/testdata/orders
+	local orders=$PWD/cmd/ledgerkv/testdata/orders
+	local tests='TestAClusterIsClosed|TestAnOpenCluster|TestRollingUpgrade|TestRollback$'
+	tests+='|TestProgramsShareATable|TestCommandsMatchTheRelease'
 	go build -ldflags=-s -o "$tmp/orders" "$orders"/*.go
-	for release in "${releases[@]}"; do
-		minor=$((minor + 1))
-		tests=
-		if [[ -n $long || $release = "$last_release" ]]; then
-			tests='|TestAClusterIsClosed|TestRollingUpgrade'
-			if [ "$release" = "$last_release" ]; then
-				build_released "$release" orders "$orders"/*.go
-				tests+='|TestRollback$|TestProgramsShareATable'
-			elif ((minor >= 3)); then # They have tables.
-				build_released "$release" orders "$orders/main.go"
-				tests+='|TestRollback$'
-			fi
-		fi
-		[ "$release" != "$last_release" ] || tests+='|TestCommandsMatchTheRelease|TestAnOpenCluster'
-		# These have undo, but no compact tables. The short form tries the last of them.
-		case $minor in
-		3 | 4) [ -z "$long" ] || tests+='|TestReleasedTools' ;;
-		5) tests+='|TestReleasedTools' ;;
-		esac
-		[ -n "$tests" ] || continue
-		say "release 0.$minor"
-		build_released "$release" ledgerkv ./cmd/ledgerkv
-		upgrade_test "${tests#|}" -released "$tmp/ledgerkv-$release" \
-			-released-number "0.$minor" -released-orders "$tmp/orders-$release" -orders "$tmp/orders"
-	done
+	build_released "$last_release" orders "$orders"/*.go
+	build_released "$last_release" ledgerkv ./cmd/ledgerkv
+	upgrade_test "$tests" -released "$tmp/ledgerkv-$last_release" \
+		-released-orders "$tmp/orders-$last_release" -orders "$tmp/orders"
 	local worker=$PWD/cmd/ledgerkv/testdata/worker
 	build_released "$last_release" worker "$worker/main.go"
 	go build -ldflags=-s -o "$tmp/worker" "$worker"/*.go

@@ -19,7 +19,6 @@ import (
 )
 
 var (
-	releaseNumber  = flag.String("released-number", "", "the number of the release given by -released, such as 0.4")
 	releasedOrders = flag.String("released-orders", "", "testdata/orders, built with the library of that release")
 	currentOrders  = flag.String("orders", "", "testdata/orders, built with this library")
 )
@@ -36,7 +35,7 @@ const (
 // Each version reads the tables, streams and snapshots that the other has written.
 func TestRollback(t *testing.T) {
 	t.Parallel()
-	require.NotContains(t, []string{*released, *releaseNumber, *releasedOrders, *currentOrders}, "",
+	require.NotContains(t, []string{*released, *releasedOrders, *currentOrders}, "",
 		"run this test with .ci/check upgrade")
 	for _, engine := range []string{"btree", "pebble"} {
 		t.Run(engine, func(t *testing.T) {
@@ -47,7 +46,6 @@ func TestRollback(t *testing.T) {
 			d.upgrade()
 			d.awaitCatalog(3)
 			d.placeOrders(*currentOrders)
-			d.checkDowngradeIsPossible()
 
 			d.rollBackAfterCrashes()
 			d.placeOrders(*releasedOrders)
@@ -106,16 +104,6 @@ func (d *deployment) rollBackAfterCrashes() {
 	d.restartNode(3)
 	d.stopNode(1, syscall.SIGTERM)
 	d.restartNode(1)
-}
-
-// checkDowngradeIsPossible checks that status names the release, or an older one.
-func (d *deployment) checkDowngradeIsPossible() {
-	status := d.good("status", "-o", "json")
-	_, offer, _ := strings.Cut(status, `"to": "`)
-	var release, oldest int
-	_, err := fmt.Sscanf(*releaseNumber+" "+offer, "0.%d 0.%d", &release, &oldest)
-	require.NoError(d.t, err, status)
-	require.LessOrEqual(d.t, oldest, release, status)
 }
 
 func (d *deployment) stopNode(node int, signal syscall.Signal) {

@@ -342,7 +342,7 @@ func TestALogIsReplacedWithoutEverMissing(t *testing.T) {
 	})
 }
 
-func TestASingleNodeReplacesAStoreAndCanThenNotBeDowngraded(t *testing.T) {
+func TestASingleNodeReplacesAStoreWhileItIsRead(t *testing.T) {
 	withOptions(t, 1, kvtest.Options{}, nil, func(c *cluster) {
 		_, err := c.Host(0).CreateGroup(c.ctx, kv.NewGroup{Name: "acme"})
 		require.NoError(t, err)
@@ -359,12 +359,8 @@ func TestASingleNodeReplacesAStoreAndCanThenNotBeDowngraded(t *testing.T) {
 				assert.NoError(t, err)
 			}
 		})
-		require.NotEmpty(t, c.Host(0).Node().Downgrade().To)
 		_, err = c.Host(0).RestoreGroup(c.ctx, back)
 		require.NoError(t, err)
-		downgrade := c.Host(0).Node().Downgrade()
-		require.Empty(t, downgrade.To)
-		require.Contains(t, downgrade.Reason, "replaced")
 	})
 }
 

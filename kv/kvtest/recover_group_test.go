@@ -51,10 +51,7 @@ var confirmed = kv.GroupRecovery{Name: "acme", AcceptLoss: true}
 func TestAPlacedStoreIsRecoveredAlone(t *testing.T) {
 	for _, opts := range []kvtest.Options{{Engine: kv.BTree}, {Engine: kv.Pebble, Voters: 3}} {
 		synctest.Test(t, func(t *testing.T) {
-			opts.Configure = func(i int, o *kv.HostOptions) {
-				fewerTicks(i, o)
-				o.Node.Format = 8 // A higher one would rule out every downgrade from the start.
-			}
+			opts.Configure = fewerTicks
 			c := kvtest.NewWith(t, 5, opts)
 			var last kv.Revision
 			loseMajority(t, c, false, func() {
@@ -84,18 +81,9 @@ func TestAPlacedStoreIsRecoveredAlone(t *testing.T) {
 			_, err = remote.RecoverGroup(bounded(t), kv.GroupRecovery{Name: "acme"})
 			require.ErrorAs(t, err, new(*client.InvalidError))
 			require.ErrorContains(t, err, `only ["n4" "n5"] have would be lost`)
-			reason := "has adopted Voters"
-			if opts.Voters == 0 {
-				reason = "a placed group was recovered"
-				require.ErrorContains(t, err, "no longer be downgraded to release 0.4")
-				require.Contains(t, c.Host(survivor).Node().Downgrade().EndedBy, `"ledgerkv group recover"`)
-			}
 			info, err := remote.RecoverGroup(bounded(t), confirmed)
 			require.NoError(t, err)
 			require.Greater(t, info.ID, before.Groups[2].ID)
-			downgrade := c.Host(survivor).Node().Downgrade()
-			require.Equal(t, "0.5", downgrade.To)
-			require.Contains(t, downgrade.Reason, reason)
 			require.ErrorIs(t, errorOf(old.Get(bounded(t), groupKey)), kv.ErrGroupDropped)
 			revision, err := c.Host(survivor).Store("acme").Put(bounded(t), []byte("new"), nil)
 			require.NoError(t, err)

@@ -37,23 +37,9 @@ type NodeStatus struct {
 	Cluster *ClusterInfo `json:"cluster,omitempty"`
 	// Auth is true if the node serves no data to unauthenticated clients.
 	Auth bool `json:"auth,omitempty"`
-	// Downgrade says whether the node can return to an earlier release. It is nil unless all of the node's
-	// groups are open.
-	Downgrade *Downgrade `json:"downgrade,omitempty"`
 	// Problems are those that this node sees in itself and in its cluster, the most severe first. They include
 	// the reasons in Unready and Warning.
 	Problems []Problem `json:"problems,omitempty"`
-}
-
-// Downgrade says how far back a node can be downgraded. Its texts are for people, and may change.
-type Downgrade struct {
-	// To is the oldest release that can open the node's directory, such as "0.3". It is empty if no earlier
-	// release can.
-	To string `json:"to"`
-	// Reason says what rules out older releases, if there are any.
-	Reason string `json:"reason,omitempty"`
-	// EndedBy lists the events that would rule out To.
-	EndedBy []string `json:"ended_by,omitempty"`
 }
 
 // GroupStatus is a replica's state.

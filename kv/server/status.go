@@ -49,9 +49,7 @@ func (s *Server) Report(ctx context.Context) model.NodeStatus {
 		to[f.Group] = strings.TrimPrefix(to[f.Group]+"\n"+f.Text, "\n")
 	}
 	out.Unready, out.Warning = reasons[""], warnings[""]
-	allOpen := true
 	for _, r := range s.monitor.Statuses(ctx) {
-		allOpen = allOpen && r.Group.Group != nil
 		g := s.group(r.Group.Name)
 		if g == nil {
 			continue // a host's group that this server doesn't serve
@@ -67,9 +65,6 @@ func (s *Server) Report(ctx context.Context) model.NodeStatus {
 			out.Problems = slices.Insert(out.Problems, 0, stalled)
 		}
 		out.Groups = append(out.Groups, st)
-	}
-	if n := s.node.Load(); n != nil && allOpen { // The format of any other group is unknown.
-		out.Downgrade = new(model.Downgrade(n.Downgrade()))
 	}
 	return out
 }

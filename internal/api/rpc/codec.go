@@ -154,6 +154,16 @@ func (c *codec) skip() {
 	}
 }
 
+// unused keeps the place of a field that has no meaning. It writes nil, and reads any value.
+func (c *codec) unused() {
+	switch {
+	case c.out != nil:
+		c.null()
+	case c.count > 0 && c.err == nil:
+		c.skip()
+	}
+}
+
 func (c *codec) null() {
 	c.count++
 	c.out.encoder.EncodeNil()

@@ -348,7 +348,7 @@ func (n *NodeStatus) fields(c *codec) {
 	c.string(&n.Etcd)
 	optionalAs(c, &n.Cluster, func(i *model.ClusterInfo) Message { return (*ClusterInfo)(i) })
 	c.bool(&n.Auth)
-	optionalAs(c, &n.Downgrade, func(d *model.Downgrade) Message { return (*downgrade)(d) })
+	c.unused() // Release 0.11 sends a structure here.
 	listAs(c, &n.Problems, func(p *model.Problem) Message { return (*problem)(p) })
 }
 
@@ -361,14 +361,6 @@ func (p *problem) fields(c *codec) {
 	c.strings(&p.Groups)
 	c.string(&p.Cause)
 	c.string(&p.Next)
-}
-
-type downgrade model.Downgrade
-
-func (d *downgrade) fields(c *codec) {
-	c.string(&d.To)
-	c.string(&d.Reason)
-	c.strings(&d.EndedBy)
 }
 
 func (g *groupStatus) fields(c *codec) {

@@ -45,7 +45,7 @@ log may contain.
 Upgrading LedgerKV does not change the active format. You can downgrade only to a version that
 supports the active format. "format raise" activates a newer format. A store also tries to raise its
 format when a request needs a higher one, and in two cases to free its log; see
-docs/operations/upgrading.md. "status" says whether a downgrade is still possible.`,
+docs/operations/upgrading.md.`,
 		Examples: [][2]string{
 			{"@ format", "print a table of nodes and a table of groups"},
 			{"@ format -o json",

@@ -238,8 +238,7 @@ it only if most of the group's nodes can't return. Writes that only they held ar
 The surviving node copies its replica, so it needs the space. Without --timeout, the command waits
 up to an hour for the copy, as long as that node answers.
 
-The group gets a new ID, and regains its replicas by itself. Restart its clients.
-Afterwards the cluster can't be downgraded to release 0.4.` + needsAdmin,
+The group gets a new ID, and regains its replicas by itself. Restart its clients.` + needsAdmin,
 		Examples: [][2]string{{"@ group recover orders --accept-loss", "give up the writes of the lost nodes"}},
 		Exits:    map[int]string{cli.ExitNotFound: "there is no such group"},
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {

@@ -43,10 +43,8 @@ POSITION and CHECKSUM. A member that is contacted but does not respond is listed
 With more than 20 groups, a terminal shows one line for each node, and only the replicas of groups
 that have a problem or no leader. JSON and output to a pipe or a file are always complete.
 
-The table is followed by the cluster's ID, the oldest release to which the nodes can be downgraded,
-what would end that possibility, and any problems. Each problem has a severity, a code that never
-changes, its cause and the next step. In JSON, each node has the field
-"downgrade":{"to","reason","ended_by"}, and the cluster's list is in
+The table is followed by the cluster's ID and any problems. Each problem has a severity, a code that
+never changes, its cause and the next step. In JSON, the list is in
 "problems":[{"code","severity","nodes","groups","cause","next"}].
 
 Problems change the exit status only with --check.`,
@@ -186,7 +184,7 @@ func printNodes(w io.Writer, nodes []NodeJSON, problems []model.Problem) (err er
 	if err != nil {
 		return err
 	}
-	lines := slices.Concat(clusterLines(nodes), membershipLines(nodes), downgradeLines(nodes), problemLines(problems))
+	lines := slices.Concat(clusterLines(nodes), membershipLines(nodes), problemLines(problems))
 	for _, line := range lines {
 		if _, err := fmt.Fprintln(w, line); err != nil {
 			return err

@@ -25,27 +25,6 @@ func TestStatusNamesTheCause(t *testing.T) {
 	}
 }
 
-func TestTheMostRestrictedNodeLimitsADowngrade(t *testing.T) {
-	t.Parallel()
-	nodes := []NodeJSON{{NodeStatus: model.NodeStatus{ID: "n1"}}}
-	add := func(to, reason string, endedBy ...string) {
-		d := &model.Downgrade{To: to, Reason: reason, EndedBy: endedBy}
-		nodes = append(nodes, NodeJSON{NodeStatus: model.NodeStatus{Downgrade: d}})
-	}
-	require.Empty(t, downgradeLines(nodes))
-	add("0.2", "of format 4", "a rejoin")
-	add("0.3", "of format 7", "a raise")
-	add("0.3", "of format 7", "a raise", "old messages")
-	require.Equal(t, []string{
-		"downgrade: possible to release 0.3, and no further, because of format 7",
-		"  ended by a raise", "  ended by old messages", "  not reported by n1",
-	}, downgradeLines(nodes))
-	add("", "of format 9")
-	require.Empty(t, downgradeLines(nodes))
-	nodes[len(nodes)-1].Downgrade.To = "0.6"
-	require.Empty(t, downgradeLines(nodes[len(nodes)-1:]), "a new cluster")
-}
-
 func TestStatusListsVotersAndSpares(t *testing.T) {
 	t.Parallel()
 	cluster := &model.ClusterInfo{Nodes: []model.NodeInfo{
