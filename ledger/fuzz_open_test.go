@@ -7,7 +7,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/disk"
-	"github.com/ledgerkv/ledgerkv/internal/harness/fuzz"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
@@ -25,7 +24,7 @@ func FuzzOpen(f *testing.F) {
 	f.Add(uint8(4), uint32(end), []byte("LK\x01\x02 an entry that was never there"))
 	f.Add(uint8(4), uint32(end-200), make([]byte, 200))
 	opts, good := r.opts, r.disk
-	f.Fuzz(fuzz.Deep(func(t *testing.T, which uint8, off uint32, patch []byte) {
+	f.Fuzz(func(t *testing.T, which uint8, off uint32, patch []byte) {
 		name := files[int(which)%len(files)]
 		d := good.Clone()
 		overwrite(t, d, name, int64(off), patch[:min(len(patch), pageSize)])
@@ -42,7 +41,7 @@ func FuzzOpen(f *testing.F) {
 		again, err := openAndRead(o, hs)
 		require.NoError(t, err)
 		require.Equal(t, tip, again)
-	}))
+	})
 }
 
 // overwrite changes a file without making it longer.

@@ -9,7 +9,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/ledgerkv/ledgerkv/internal/harness/fuzz"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
@@ -30,7 +29,7 @@ func FuzzDecodeRecord(f *testing.F) {
 	}
 	f.Add([]byte("LK"))
 	f.Add(make([]byte, 200))
-	f.Fuzz(fuzz.Deep(func(t *testing.T, b []byte) {
+	f.Fuzz(func(t *testing.T, b []byte) {
 		requireCanonicalRecord(t, b)
 		if len(b) < headerSize {
 			return
@@ -42,7 +41,7 @@ func FuzzDecodeRecord(f *testing.F) {
 			binary.LittleEndian.PutUint32(sealed[56:], uint32(sum>>32))
 		}
 		requireCanonicalRecord(t, seal(sealed))
-	}))
+	})
 }
 
 func requireCanonicalRecord(t *testing.T, b []byte) {
@@ -70,7 +69,7 @@ func FuzzScanSegment(f *testing.F) {
 	f.Add(log)
 	f.Add(log[:100])
 	f.Add(bytes.Repeat([]byte{'L'}, 300))
-	f.Fuzz(fuzz.Deep(func(t *testing.T, b []byte) {
+	f.Fuzz(func(t *testing.T, b []byte) {
 		s := scanner{segmentSize: minSegmentSize, block: 512}
 		s.seek(bytes.NewReader(append(make([]byte, pageSize), b...)), 0)
 		tip := base
@@ -85,7 +84,7 @@ func FuzzScanSegment(f *testing.F) {
 			require.NoError(t, r.Follows(tip, minSegmentSize))
 			tip = r.tip()
 		}
-	}))
+	})
 }
 
 // sampleLog returns the bytes of a segment with a few records and a filler, and the tip they follow.
@@ -116,7 +115,7 @@ func FuzzGroupSlot(f *testing.F) {
 	g.hard, g.generation = raft.HardState{}, 1
 	f.Add(g.encode()[:groupCRCAt+4])
 	f.Add([]byte(groupMagic))
-	f.Fuzz(fuzz.Deep(func(t *testing.T, b []byte) {
+	f.Fuzz(func(t *testing.T, b []byte) {
 		for _, b := range [][]byte{b, sealedCopy(b, groupCRCAt+4)} {
 			if g, err := decodeGroupSlot(b); err == nil {
 				again, err := decodeGroupSlot(g.encode())
@@ -124,31 +123,31 @@ func FuzzGroupSlot(f *testing.F) {
 				require.Equal(t, g, again)
 			}
 		}
-	}))
+	})
 }
 
 func FuzzBase(f *testing.F) {
 	f.Add(encodeBase(sampleBase()))
 	f.Add([]byte(baseMagic))
-	f.Fuzz(fuzz.Deep(func(t *testing.T, b []byte) {
+	f.Fuzz(func(t *testing.T, b []byte) {
 		for _, b := range [][]byte{b, sealedCopy(b, len(b))} {
 			if base, err := decodeBase(b); err == nil {
 				require.Equal(t, b, encodeBase(base))
 			}
 		}
-	}))
+	})
 }
 
 func FuzzSidecar(f *testing.F) {
 	f.Add(sampleSegment().encodeSidecar())
 	f.Add([]byte(sidecarMagic))
-	f.Fuzz(fuzz.Deep(func(t *testing.T, b []byte) {
+	f.Fuzz(func(t *testing.T, b []byte) {
 		for _, b := range [][]byte{b, sealedCopy(b, len(b))} {
 			if s, err := decodeSidecar(b); err == nil {
 				require.Equal(t, b, s.encodeSidecar())
 			}
 		}
-	}))
+	})
 }
 
 func FuzzLocalPage(f *testing.F) {
@@ -160,7 +159,7 @@ func FuzzLocalPage(f *testing.F) {
 	mark{truncations: 1, id: raft.EntryID{Index: 9, Term: 2}, end: 900, checksum: 4}.put(&sector)
 	copy(page[firstMarkSlot:], sector[:])
 	f.Add(page)
-	f.Fuzz(fuzz.Deep(func(t *testing.T, b []byte) {
+	f.Fuzz(func(t *testing.T, b []byte) {
 		for _, b := range [][]byte{b, sealedCopy(b, segmentCRCAt+4)} {
 			if h, err := decodeSegmentHeader(b); err == nil {
 				again, err := decodeSegmentHeader(h.encode())
@@ -183,5 +182,5 @@ func FuzzLocalPage(f *testing.F) {
 			require.False(t, best.below(m), "the mark in force is the highest")
 			require.True(t, next == 1 || best != m, "the mark in force is not the one to be overwritten")
 		}
-	}))
+	})
 }

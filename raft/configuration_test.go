@@ -8,7 +8,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/ledgerkv/ledgerkv/internal/harness/fuzz"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
@@ -103,28 +102,28 @@ func TestDecodeConfigurationRefusesEverythingElse(t *testing.T) {
 func FuzzDecodeConfiguration(f *testing.F) {
 	f.Add(raft.AppendConfiguration(nil, members(voter("n1"), raft.Member{ID: "n2", Address: "host:1"})))
 	f.Add([]byte{1, 1, 0, 0})
-	f.Fuzz(fuzz.Deep(func(t *testing.T, src []byte) {
+	f.Fuzz(func(t *testing.T, src []byte) {
 		c, err := raft.DecodeConfiguration(src)
 		if err != nil {
 			require.ErrorIs(t, err, raft.ErrMalformed)
 			return
 		}
 		require.Equal(t, src, raft.AppendConfiguration(nil, c), "a configuration has one encoding")
-	}))
+	})
 }
 
 func FuzzDecodeTrim(f *testing.F) {
 	f.Add(raft.AppendTrim(nil, 1))
 	f.Add(raft.AppendTrim(nil, 1<<40))
 	f.Add([]byte{1, 2, 3})
-	f.Fuzz(fuzz.Deep(func(t *testing.T, src []byte) {
+	f.Fuzz(func(t *testing.T, src []byte) {
 		keep, err := raft.DecodeTrim(src)
 		if err != nil {
 			require.ErrorIs(t, err, raft.ErrMalformed)
 			return
 		}
 		require.Equal(t, src, raft.AppendTrim(nil, keep), "a trim has one encoding")
-	}))
+	})
 }
 
 func TestConfigurationValidateReportsEveryFault(t *testing.T) {

@@ -8,7 +8,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/ledgerkv/ledgerkv/internal/harness/fuzz"
 	"github.com/ledgerkv/ledgerkv/internal/harness/tier"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
@@ -268,5 +267,5 @@ func TestNoMessageMakesACorePanic(t *testing.T) {
 func FuzzStep(f *testing.F) {
 	f.Add(uint64(1), uint16(100))
 	f.Add(uint64(42), uint16(250))
-	f.Fuzz(fuzz.Deep(func(_ *testing.T, seed uint64, steps uint16) { attack(seed, int(steps%256)) }))
+	f.Fuzz(func(_ *testing.T, seed uint64, steps uint16) { attack(seed, int(steps%256)) })
 }

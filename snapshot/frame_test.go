@@ -8,7 +8,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/disk"
-	"github.com/ledgerkv/ledgerkv/internal/harness/fuzz"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
@@ -180,14 +179,14 @@ func FuzzDecodeFrame(f *testing.F) {
 	for _, m := range samples() {
 		f.Add(appendFrame(nil, m))
 	}
-	f.Fuzz(fuzz.Deep(func(t *testing.T, b []byte) {
+	f.Fuzz(func(t *testing.T, b []byte) {
 		m, err := decodeFrame(b)
 		if err != nil {
 			require.ErrorIs(t, err, ErrFrame)
 			return
 		}
 		require.Equal(t, b, appendFrame(nil, m), "an encoding is the only one of its frame")
-	}))
+	})
 }
 
 // Whatever is fed to both sides, neither panics, and nothing that was not sent in full arrives.
@@ -195,7 +194,7 @@ func FuzzTransfer(f *testing.F) {
 	for _, m := range samples() {
 		f.Add(appendFrame(nil, m), []byte("body"))
 	}
-	f.Fuzz(fuzz.Deep(func(t *testing.T, head, body []byte) {
+	f.Fuzz(func(t *testing.T, head, body []byte) {
 		id := sampleMeta().Identity
 		s, err := Open(disk.New(1), "d", id)
 		require.NoError(t, err)
@@ -216,7 +215,7 @@ func FuzzTransfer(f *testing.F) {
 			}
 			offers.Turn(now)
 		}
-	}))
+	})
 }
 
 // Any content of a snapshot file is either read as a snapshot or refused. It never causes a panic,
@@ -241,7 +240,7 @@ func FuzzImageFile(f *testing.F) {
 	require.NoError(f, err)
 	f.Add(whole)
 	f.Add(whole[:len(whole)/2])
-	f.Fuzz(fuzz.Deep(func(t *testing.T, b []byte) {
+	f.Fuzz(func(t *testing.T, b []byte) {
 		k := disk.New(2)
 		require.NoError(t, k.MkdirAll("d"))
 		file, err := k.Create(name)
@@ -259,5 +258,5 @@ func FuzzImageFile(f *testing.F) {
 		r, err := s.Receive(m)
 		require.NoError(t, err)
 		require.NoError(t, r.Close())
-	}))
+	})
 }

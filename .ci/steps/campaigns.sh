@@ -88,7 +88,8 @@ step_broker() {
 }
 
 step_fuzz() {
-	say "mutated inputs for each fuzz target"
-	.ci/fuzz 2000
-	[ -z "$long" ] || .ci/fuzz 2m
+	say "new inputs for each fuzz target"
+	local amount=2000x
+	[ -z "$long" ] || amount=2m
+	.ci/fuzz "$amount"
 }

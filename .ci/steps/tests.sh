@@ -95,7 +95,7 @@ step_race() {
 	need_c_compiler || return 0
 	local packages=${concurrent[*]} shuffle=on skip='^TestEveryOrder$'
 	local omitted='raft|internal/base/disk|kv/model|internal/store/image|bench|internal/bench'
-	omitted+='|internal/harness/(sim|lint|fuzz|chaos|rafttest)'
+	omitted+='|internal/harness/(sim|lint|chaos|rafttest)'
 	omitted+='|cmd/ledgerkv/internal/(cli|config|script|tracing|units)'
 	if [ -n "$long" ]; then
 		packages=$(go list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' work |

@@ -10,7 +10,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/ledgerkv/ledgerkv/internal/harness/fuzz"
 	"github.com/ledgerkv/ledgerkv/kv/access"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
@@ -160,7 +159,7 @@ func FuzzRecord(f *testing.F) {
 		access.SetRole(access.Role{Name: "orders", Rules: []access.Rule{prefix(access.Read, "kv", "orders/")}})).Records() {
 		f.Add(uint8(c.Kind), c.Name, c.Record)
 	}
-	f.Fuzz(fuzz.Deep(func(t *testing.T, kind uint8, name string, record []byte) {
+	f.Fuzz(func(t *testing.T, kind uint8, name string, record []byte) {
 		change := access.Change{Kind: access.Kind(kind), Name: name, Record: bytes.Clone(record)}
 		s, _, err := start.Apply([]access.Change{change})
 		if err != nil || record == nil {
@@ -173,7 +172,7 @@ func FuzzRecord(f *testing.F) {
 		if !slices.ContainsFunc(s.Records(), func(c access.Change) bool { return reflect.DeepEqual(c, change) }) {
 			t.Fatalf("%+v was accepted, and is written as one of %+v", change, s.Records())
 		}
-	}))
+	})
 }
 
 func TestPasswordsAndQuotasOfUsers(t *testing.T) {

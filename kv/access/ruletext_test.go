@@ -5,7 +5,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/ledgerkv/ledgerkv/internal/harness/fuzz"
 	"github.com/ledgerkv/ledgerkv/kv/access"
 )
 
@@ -61,7 +60,7 @@ func TestRulesAsText(t *testing.T) {
 }
 
 func FuzzParseRule(f *testing.F) {
-	f.Fuzz(fuzz.Deep(func(t *testing.T, text string) {
+	f.Fuzz(func(t *testing.T, text string) {
 		rule, err := access.ParseRule(text)
 		if err != nil {
 			return
@@ -71,5 +70,5 @@ func FuzzParseRule(f *testing.F) {
 		require.Equal(t, rule.String(), again.String())
 		require.Equal(t, access.SetRole(access.Role{Rules: []access.Rule{rule}}),
 			access.SetRole(access.Role{Rules: []access.Rule{again}}))
-	}))
+	})
 }

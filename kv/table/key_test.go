@@ -10,7 +10,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/ledgerkv/ledgerkv/internal/harness/fuzz"
 	"github.com/ledgerkv/ledgerkv/internal/harness/tier"
 )
 
@@ -123,13 +122,13 @@ func FuzzKeyOrder(f *testing.F) {
 	const middle = " -9999999999999999999 00000000000000000007 2026-01-02T03:04:05.000000060Z true 0a "
 	f.Add([]byte("a!`b"+middle+"x"), []byte("a"+middle+"y z"))
 	codec, _ := newKeyCodec[wide](true)
-	f.Fuzz(fuzz.Deep(func(t *testing.T, x, y []byte) {
+	f.Fuzz(func(t *testing.T, x, y []byte) {
 		a, errA := codec.decode(x)
 		b, errB := codec.decode(y)
 		if errA == nil && errB == nil {
 			require.Equal(t, bytes.Compare(x, y), a.compare(b))
 		}
-	}))
+	})
 }
 
 func TestForeignKeysDoNotDecode(t *testing.T) {

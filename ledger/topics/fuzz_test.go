@@ -10,7 +10,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/disk"
-	"github.com/ledgerkv/ledgerkv/internal/harness/fuzz"
 	"github.com/ledgerkv/ledgerkv/ledger"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
@@ -43,13 +42,13 @@ func FuzzFile(f *testing.F) {
 	f.Add(sampleFile(0, 0))
 	f.Add(sampleFile(1, 1))
 	f.Add(sampleFile(3, 60))
-	f.Fuzz(fuzz.Deep(func(t *testing.T, b []byte) {
+	f.Fuzz(func(t *testing.T, b []byte) {
 		readFile(t, b)
 		b = soundCopy(b)
 		if h, c, ok := readFile(t, b); ok {
 			require.True(t, bytes.Equal(b, new(part).encode(h, c.held, c.keys)), "a file of %d bytes is encoded to others", len(b))
 		}
-	}))
+	})
 }
 
 // contents are the rows of a file.

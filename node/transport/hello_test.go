@@ -7,7 +7,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/ledgerkv/ledgerkv/internal/harness/fuzz"
 	"github.com/ledgerkv/ledgerkv/node/transport"
 )
 
@@ -59,14 +58,14 @@ func FuzzHello(f *testing.F) {
 	f.Add(transport.AppendHello(nil, transport.Hello{}))
 	f.Add(bytes.TrimSuffix(transport.AppendHello(nil, sampleHello()), []byte("\x03c:2")))
 	f.Add(bytes.Repeat([]byte{0xff}, 100))
-	f.Fuzz(fuzz.Deep(func(t *testing.T, b []byte) {
+	f.Fuzz(func(t *testing.T, b []byte) {
 		h, err := transport.DecodeHello(b)
 		if err != nil {
 			require.ErrorIs(t, err, transport.ErrHello)
 			return
 		}
 		require.True(t, bytes.HasPrefix(b, transport.AppendHello(nil, h)))
-	}))
+	})
 }
 
 // ends is a connection of which only the ends are asked for.

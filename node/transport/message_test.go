@@ -9,7 +9,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/ledgerkv/ledgerkv/internal/harness/fuzz"
 	"github.com/ledgerkv/ledgerkv/node/transport"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
@@ -172,7 +171,7 @@ func FuzzMessages(f *testing.F) {
 		f.Add(head, body)
 	}
 	f.Add([]byte{}, []byte("x"))
-	f.Fuzz(fuzz.Deep(func(t *testing.T, head, body []byte) {
+	f.Fuzz(func(t *testing.T, head, body []byte) {
 		messages, err := decode(head, body)
 		if err != nil {
 			require.ErrorIs(t, err, transport.ErrMessage)
@@ -185,7 +184,7 @@ func FuzzMessages(f *testing.F) {
 			require.Len(t, headAgain, len(head))
 			require.Len(t, bodyAgain, len(body))
 		}
-	}))
+	})
 }
 
 func TestMessagesCostNoAllocation(t *testing.T) {

@@ -8,7 +8,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/ledgerkv/ledgerkv/internal/harness/fuzz"
 	"github.com/ledgerkv/ledgerkv/statemachine"
 	"github.com/ledgerkv/ledgerkv/statemachine/smtest"
 )
@@ -64,13 +63,13 @@ func FuzzRestore(f *testing.F) {
 	require.NoError(f, b.Compact(3))
 	require.NoError(f, b.Commit(9))
 	f.Add(imageOf(f, e), 33)
-	f.Fuzz(fuzz.Deep(func(t *testing.T, data []byte, cut int) {
+	f.Fuzz(func(t *testing.T, data []byte, cut int) {
 		restores(t, data, cut)
 		if body := len(data) - sha256.Size; body > 0 {
 			sum := sha256.Sum256(data[:body])
 			restores(t, append(data[:body:body], sum[:]...), cut)
 		}
-	}))
+	})
 }
 
 func restores(t *testing.T, data []byte, cut int) {

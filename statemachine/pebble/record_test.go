@@ -6,7 +6,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/ledgerkv/ledgerkv/internal/harness/fuzz"
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )
 
@@ -87,7 +86,7 @@ func FuzzVersion(f *testing.F) {
 	} {
 		f.Add(uint64(ev.Item.Mod), append(appendVersionHead(nil, ev), ev.Item.Value...))
 	}
-	f.Fuzz(fuzz.Deep(func(t *testing.T, mod uint64, record []byte) {
+	f.Fuzz(func(t *testing.T, mod uint64, record []byte) {
 		ev, err := decodeVersion([]byte("k"), statemachine.Revision(mod), record)
 		if err != nil {
 			require.ErrorIs(t, err, errRecord)
@@ -97,7 +96,7 @@ func FuzzVersion(f *testing.F) {
 		again, err := decodeVersion([]byte("k"), statemachine.Revision(mod), append(appendVersionHead(nil, ev), ev.Item.Value...))
 		require.NoError(t, err)
 		require.Equal(t, ev, again)
-	}))
+	})
 }
 
 // FuzzBlock: what is read of a block is written and read again as the same.
@@ -108,7 +107,7 @@ func FuzzBlock(f *testing.F) {
 	f.Add(b.appendTo(nil, nil))
 	f.Add(b.appendTo(nil, &state{applied: 9, revision: 4, compacted: 2}))
 	f.Add([]byte{blockStated, 1, 1})
-	f.Fuzz(fuzz.Deep(func(t *testing.T, record []byte) {
+	f.Fuzz(func(t *testing.T, record []byte) {
 		changes, err := decodeAll(record)
 		if err != nil {
 			require.ErrorIs(t, err, errRecord)
@@ -127,5 +126,5 @@ func FuzzBlock(f *testing.F) {
 		said, err := readBlock(written)
 		require.NoError(t, err)
 		require.Equal(t, head.blockState, said.blockState)
-	}))
+	})
 }

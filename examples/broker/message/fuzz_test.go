@@ -10,7 +10,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/examples/broker/message"
-	"github.com/ledgerkv/ledgerkv/internal/harness/fuzz"
 )
 
 // requireAllocatesAtMost measures the whole process, so it repeats a measurement that is too high.
@@ -33,7 +32,7 @@ func FuzzBatch(f *testing.F) {
 	empty := new(message.Message).AppendToBatch(nil)
 	f.Add(bytes.Repeat(empty, 40))
 	f.Add(slices.Concat(empty[:16], []byte{0x80, 0, 0, 0, 0, 0})) // a negative length as a 32-bit int
-	f.Fuzz(fuzz.Deep(func(t *testing.T, batch []byte) {
+	f.Fuzz(func(t *testing.T, batch []byte) {
 		var messages []message.Message
 		var err error
 		requireAllocatesAtMost(t, 4096+64*len(batch), func() { messages, err = message.SplitBatch(batch) })
@@ -49,7 +48,7 @@ func FuzzBatch(f *testing.F) {
 			copy(again[at+4:at+12], batch[at+4:])
 		}
 		require.Equal(t, batch, again)
-	}))
+	})
 }
 
 // FuzzRecord checks that an accepted record decodes to the same message after it was encoded again.
@@ -60,7 +59,7 @@ func FuzzRecord(f *testing.F) {
 	require.NoError(f, err)
 	f.Add(record)
 	f.Add(slices.Concat(record[:84], []byte{0x80}, record[85:])) // a negative length as a 32-bit int
-	f.Fuzz(fuzz.Deep(func(t *testing.T, b []byte) {
+	f.Fuzz(func(t *testing.T, b []byte) {
 		var m message.Message
 		var size int
 		var err error
@@ -82,14 +81,14 @@ func FuzzRecord(f *testing.F) {
 		got, _, err := message.Decode(written)
 		require.NoError(t, err)
 		require.Equal(t, want, got)
-	}))
+	})
 }
 
 // FuzzProperties checks that whatever a producer sends, the broker can set or remove a property
 // without changing another. A delayed message's destination depends on that.
 func FuzzProperties(f *testing.F) {
 	f.Add("REAL_TOPIC\x01a\x02\x02REAL_TOPIC\x02KEYS\x01b\x01c")
-	f.Fuzz(fuzz.Deep(func(t *testing.T, text string) {
+	f.Fuzz(func(t *testing.T, text string) {
 		others := func(p message.Properties) (all []string) {
 			for name, value := range p.All() {
 				if name != message.RealTopic {
@@ -105,5 +104,5 @@ func FuzzProperties(f *testing.F) {
 			require.Equal(t, others(p), others(changed))
 			require.True(t, changed == "" || strings.HasSuffix(string(changed), message.ValueEnd))
 		}
-	}))
+	})
 }

@@ -12,8 +12,6 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
-
-	"github.com/ledgerkv/ledgerkv/internal/harness/fuzz"
 )
 
 // frameOf returns a frame with a header and no body.
@@ -85,13 +83,13 @@ func checkFrame(t *testing.T, input []byte) {
 // FuzzFrame reads the start of a connection's stream.
 func FuzzFrame(f *testing.F) {
 	f.Add([]byte("\x01\x00\x00\x00\x00\x00\x00\x02{}")) // announces 16 MiB
-	f.Fuzz(fuzz.Deep(checkFrame))
+	f.Fuzz(checkFrame)
 }
 
 // FuzzBinaryHeader reads a binary header in a valid frame.
 func FuzzBinaryHeader(f *testing.F) {
 	f.Add(make([]byte, 21))
-	f.Fuzz(fuzz.Deep(func(t *testing.T, header []byte) { checkFrame(t, frameOf(1, header)) }))
+	f.Fuzz(func(t *testing.T, header []byte) { checkFrame(t, frameOf(1, header)) })
 }
 
 // FuzzJSONHeader reads a JSON header in a valid frame. It also checks that readHeader agrees with
@@ -99,14 +97,14 @@ func FuzzBinaryHeader(f *testing.F) {
 func FuzzJSONHeader(f *testing.F) {
 	f.Add([]byte(`{"code":10,"extFields":{"queueId":3,"batch":false,"a":null,"b":[1, "é"]}}`))
 	f.Add([]byte(`{"remark":"` + strings.Repeat("\xff", 40) + `"}`))
-	f.Fuzz(fuzz.Deep(func(t *testing.T, header []byte) {
+	f.Fuzz(func(t *testing.T, header []byte) {
 		checkFrame(t, frameOf(0, header))
 		if fast, ok := readHeader(string(header)); ok {
 			var slow jsonHeader
 			require.NoError(t, json.Unmarshal(header, &slow))
 			require.Equal(t, plain(slow), plain(fast))
 		}
-	}))
+	})
 }
 
 // Not parallel, because it measures the heap of the process.

@@ -9,7 +9,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/text"
-	"github.com/ledgerkv/ledgerkv/internal/harness/fuzz"
 	"github.com/ledgerkv/ledgerkv/kv/access"
 )
 
@@ -24,7 +23,7 @@ func FuzzAccess(f *testing.F) {
 		}
 		return access.Load(1, changes)
 	}
-	f.Fuzz(fuzz.Deep(func(t *testing.T, b []byte) {
+	f.Fuzz(func(t *testing.T, b []byte) {
 		state, err := load(b)
 		if err != nil || len(state.Records()) == 0 {
 			return
@@ -38,7 +37,7 @@ func FuzzAccess(f *testing.F) {
 		if err != nil || !reflect.DeepEqual(state.Records(), again.Records()) {
 			t.Fatalf("%q is written as %q, which is read as something else (%v)", b, &out, err)
 		}
-	}))
+	})
 }
 
 func TestBackupsKeepPasswordsAndQuotasOfUsers(t *testing.T) {

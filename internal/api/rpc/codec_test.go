@@ -12,7 +12,6 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/vmihailenco/msgpack/v5"
 
-	"github.com/ledgerkv/ledgerkv/internal/harness/fuzz"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -308,7 +307,7 @@ func FuzzDecode(f *testing.F) {
 		f.Add(uint8(i), encoded(sample))
 	}
 	all := types()
-	f.Fuzz(fuzz.Deep(func(t *testing.T, which uint8, b []byte) {
+	f.Fuzz(func(t *testing.T, which uint8, b []byte) {
 		got := empty(all[int(which)%len(all)])
 		if err := decode(b, got, requestShape); err != nil {
 			require.ErrorIs(t, err, ErrMalformed)
@@ -321,7 +320,7 @@ func FuzzDecode(f *testing.F) {
 		second := empty(got)
 		require.NoError(t, decode(again, second, requestShape))
 		require.Equal(t, got, second)
-	}))
+	})
 }
 
 func TestGroupsTakeTurnsInAFullQueue(t *testing.T) {

@@ -9,7 +9,6 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/internal/base/wire"
-	"github.com/ledgerkv/ledgerkv/internal/harness/fuzz"
 )
 
 // FuzzConn lets a node answer a client's call with any frame, and then hang up: the call ends, with
@@ -25,12 +24,12 @@ func FuzzConn(f *testing.F) {
 	f.Add(msgpackOf(f, []any{1, "c", "n1"}), uint8(7), []byte{}, []byte{})
 	f.Add(msgpackOf(f, []any{1, "other", "n1", "no"}), uint8(4), []byte{}, []byte{})
 	f.Add([]byte{0xdd, 0xff, 0xff, 0xff, 0xff}, uint8(4), []byte{0x93}, []byte{0xc1})
-	f.Fuzz(fuzz.Deep(func(t *testing.T, welcome []byte, kind uint8, head, body []byte) {
+	f.Fuzz(func(t *testing.T, welcome []byte, kind uint8, head, body []byte) {
 		if len(welcome) > 2<<10 || len(head) > 4<<10 || len(body) > 64<<10 {
 			return
 		}
 		callHostile(t, welcome, wire.Frame{Kind: kind &^ stream, Head: head, Body: body}, kind&stream != 0)
-	}))
+	})
 }
 
 // callHostile calls a node that says welcome, takes one request, answers it with a frame and hangs

@@ -12,7 +12,6 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/internal/base/wire"
-	"github.com/ledgerkv/ledgerkv/internal/harness/fuzz"
 )
 
 func msgpackOf(t testing.TB, v any) []byte {
@@ -215,7 +214,7 @@ func FuzzServer(f *testing.F) {
 	f.Add(uint8(3), []byte{0x95, 1, 10, 0, 0xa1, 'g', 0}, []byte{0xdd, 0xff, 0xff, 0xff, 0xff})
 	f.Add(uint8(5), []byte{0x92, 1, 1}, []byte(nil))
 	f.Add(uint8(6), []byte{0x91, 1}, []byte(nil))
-	f.Fuzz(fuzz.Deep(func(t *testing.T, kind uint8, head, body []byte) {
+	f.Fuzz(func(t *testing.T, kind uint8, head, body []byte) {
 		if len(head) > 4<<10 || len(body) > 1<<20 {
 			return
 		}
@@ -230,5 +229,5 @@ func FuzzServer(f *testing.F) {
 		require.EqualValues(t, 2, welcome.Kind)
 		require.NoError(t, w.Append(kind, true, head, body))
 		w.Flush() // The node may hang up before all is written.
-	}))
+	})
 }

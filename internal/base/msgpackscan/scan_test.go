@@ -11,8 +11,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"github.com/vmihailenco/msgpack/v5"
-
-	"github.com/ledgerkv/ledgerkv/internal/harness/fuzz"
 )
 
 func TestJSONOfEveryKind(t *testing.T) {
@@ -69,10 +67,10 @@ func TestJSONIsLimitedInSize(t *testing.T) {
 
 func FuzzJSON(f *testing.F) {
 	f.Add([]byte("\x82\xa1a\x92\xc3\xcb12345678\x91\x01\xd6\xff1234"))
-	f.Fuzz(fuzz.Deep(func(t *testing.T, data []byte) {
+	f.Fuzz(func(t *testing.T, data []byte) {
 		if out, err := JSON(data); err == nil {
 			require.True(t, json.Valid(out), "%s", out)
 			require.False(t, bytes.ContainsFunc(out, func(r rune) bool { return !strconv.IsPrint(r) }), "%q", out)
 		}
-	}))
+	})
 }

@@ -14,7 +14,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/text"
-	"github.com/ledgerkv/ledgerkv/internal/harness/fuzz"
 )
 
 // in16 encodes text in UTF-16.
@@ -183,7 +182,7 @@ func FuzzJSON(f *testing.F) {
 	} {
 		f.Add(seed)
 	}
-	f.Fuzz(fuzz.Deep(func(t *testing.T, in string) {
+	f.Fuzz(func(t *testing.T, in string) {
 		got, err := readJSON(in)
 		if err != nil || !utf8.ValidString(in) || strings.HasPrefix(in, "\ufeff") {
 			return
@@ -193,7 +192,7 @@ func FuzzJSON(f *testing.F) {
 		var want any
 		require.NoError(t, d.Decode(&want))
 		require.Equal(t, want, got)
-	}))
+	})
 }
 
 func TestNames(t *testing.T) {

@@ -13,7 +13,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/wire"
-	"github.com/ledgerkv/ledgerkv/internal/harness/fuzz"
 )
 
 // stream writes frames with heads and bodies of many lengths, and returns the bytes and the frames
@@ -343,7 +342,7 @@ func FuzzReader(f *testing.F) {
 	f.Add([]byte("GET / HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n"))
 	f.Add([]byte{'L', 'W', 1, 1, 0, 0, 0, 0, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0, 0, 0, 0, 0, 0, 0, 0})
 	limits := wire.Limits{MaxHead: 1 << 16, MaxBody: 1 << 16}
-	f.Fuzz(fuzz.Deep(func(t *testing.T, b []byte) {
+	f.Fuzz(func(t *testing.T, b []byte) {
 		r := wire.NewReader(bytes.NewReader(b), limits)
 		var again bytes.Buffer
 		w := wire.NewWriter(&again, limits)
@@ -359,7 +358,7 @@ func FuzzReader(f *testing.F) {
 		require.NoError(t, w.Flush())
 		// There is one way to write a frame: what was accepted is what would have been written.
 		require.True(t, bytes.HasPrefix(b, again.Bytes()))
-	}))
+	})
 }
 
 func BenchmarkWriterAndReader(b *testing.B) {

@@ -7,8 +7,6 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
-
-	"github.com/ledgerkv/ledgerkv/internal/harness/fuzz"
 )
 
 // FuzzIdentity reads bytes as a node file, as they are and with a right checksum: what is accepted
@@ -24,13 +22,13 @@ func FuzzIdentity(f *testing.F) {
 	}
 	f.Add(id.encode())
 	f.Add([]byte(identityMagic))
-	f.Fuzz(fuzz.Deep(func(t *testing.T, b []byte) {
+	f.Fuzz(func(t *testing.T, b []byte) {
 		requireOneEncoding(t, b)
 		if body := len(b) - 4; body > 0 {
 			sealed := binary.LittleEndian.AppendUint32(bytes.Clone(b[:body]), crc32.Checksum(b[:body], castagnoli))
 			requireOneEncoding(t, sealed)
 		}
-	}))
+	})
 }
 
 func requireOneEncoding(t *testing.T, b []byte) {

@@ -14,7 +14,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/ledgerkv/ledgerkv/internal/harness/fuzz"
 	"github.com/ledgerkv/ledgerkv/internal/store/image"
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )
@@ -365,13 +364,13 @@ func FuzzReader(f *testing.F) {
 	f.Add(whole, 40)
 	f.Add(forged(head, key("a"), deletion(4)), 0)
 	f.Add(whole[:50], 10)
-	f.Fuzz(fuzz.Deep(func(t *testing.T, data []byte, cut int) {
+	f.Fuzz(func(t *testing.T, data []byte, cut int) {
 		readsWhatIsWritten(t, data, cut)
 		if body := len(data) - sha256.Size; body > 0 {
 			sum := sha256.Sum256(data[:body])
 			readsWhatIsWritten(t, append(data[:body:body], sum[:]...), cut)
 		}
-	}))
+	})
 }
 
 // readsWhatIsWritten reads a snapshot in two chunks, split at an offset. Any accepted input must

@@ -11,7 +11,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/session"
-	"github.com/ledgerkv/ledgerkv/internal/harness/fuzz"
 	"github.com/ledgerkv/ledgerkv/kv/access"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
@@ -331,7 +330,7 @@ func FuzzDecode(f *testing.F) {
 		f.Add(append([]byte{2}, e.body[1:]...))
 	}
 	f.Add(fromHex(f, "01 18 0100 00000000 010000000000000002000000000000000300000000000000 01000000 70"))
-	f.Fuzz(fuzz.Deep(func(t *testing.T, body []byte) {
+	f.Fuzz(func(t *testing.T, body []byte) {
 		original := string(body)
 		var c command
 		if err := c.decode(body, FormatCounts); err != nil {
@@ -344,7 +343,7 @@ func FuzzDecode(f *testing.F) {
 		if again := encode(&c); string(again) != original {
 			t.Fatalf("%x was accepted, but is written as %x", original, again)
 		}
-	}))
+	})
 }
 
 // TestFormatOneHasNoLeases: whatever a later format has brought is refused below it.

@@ -6,7 +6,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ledgerkv/ledgerkv/internal/harness/fuzz"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/node"
@@ -33,7 +32,7 @@ func FuzzApply(f *testing.F) {
 		f.Add(wrong)
 	}
 	f.Add(streams)
-	f.Fuzz(fuzz.Deep(func(t *testing.T, body []byte) {
+	f.Fuzz(func(t *testing.T, body []byte) {
 		before := bytes.Clone(body)
 		last := model.Do(model.Put(b("a"), b("3"))) // It yields if the entry has reserved its key.
 		last.Reservation.ID = 1
@@ -67,5 +66,5 @@ func FuzzApply(f *testing.F) {
 		if !bytes.Equal(before, body) {
 			t.Fatal("the entry was changed")
 		}
-	}))
+	})
 }

@@ -9,7 +9,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/ledgerkv/ledgerkv/internal/harness/fuzz"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/node"
@@ -127,7 +126,7 @@ func FuzzDecodeResult(f *testing.F) {
 	for _, r := range results {
 		f.Add(kvmachine.AppendResult(nil, r.data))
 	}
-	f.Fuzz(fuzz.Deep(func(t *testing.T, b []byte) {
+	f.Fuzz(func(t *testing.T, b []byte) {
 		original := string(b)
 		data, err := kvmachine.DecodeResult(b)
 		if err != nil {
@@ -136,5 +135,5 @@ func FuzzDecodeResult(f *testing.F) {
 		if again := kvmachine.AppendResult(nil, data); string(again) != original {
 			t.Fatalf("%x was accepted, but is written as %x", original, again)
 		}
-	}))
+	})
 }

@@ -10,7 +10,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/ledgerkv/ledgerkv/internal/harness/fuzz"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
@@ -146,7 +145,7 @@ func FuzzDecode(f *testing.F) {
 		f.Add(l.stream.AppendBlock(nil, l.stream.Pending))
 		l.index(2)
 	}
-	f.Fuzz(fuzz.Deep(func(t *testing.T, b []byte) {
+	f.Fuzz(func(t *testing.T, b []byte) {
 		tree, rest, err := DecodeTree(b)
 		var rows []Row
 		if err == nil {
@@ -164,5 +163,5 @@ func FuzzDecode(f *testing.F) {
 		require.NoError(t, err)
 		require.Equal(t, tree, sameTree)
 		require.Equal(t, rows, sameRows)
-	}))
+	})
 }

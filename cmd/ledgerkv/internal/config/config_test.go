@@ -14,7 +14,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/config"
-	"github.com/ledgerkv/ledgerkv/internal/harness/fuzz"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/server"
 )
@@ -362,7 +361,7 @@ func FuzzDecode(f *testing.F) {
 	} {
 		f.Add(seed)
 	}
-	f.Fuzz(fuzz.Deep(func(t *testing.T, text string) {
+	f.Fuzz(func(t *testing.T, text string) {
 		c, err := config.DecodeStrict([]byte(text))
 		if err != nil {
 			return
@@ -372,7 +371,7 @@ func FuzzDecode(f *testing.F) {
 		again, err := config.DecodeStrict(b)
 		require.NoError(t, err)
 		require.Equal(t, c.ID, again.ID)
-	}))
+	})
 }
 
 func TestYAMLIsCalledYAML(t *testing.T) {

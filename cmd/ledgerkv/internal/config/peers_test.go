@@ -9,7 +9,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/config"
-	"github.com/ledgerkv/ledgerkv/internal/harness/fuzz"
 )
 
 func TestParsePeers(t *testing.T) {
@@ -71,7 +70,7 @@ func FuzzParsePeers(f *testing.F) {
 	} {
 		f.Add(seed)
 	}
-	f.Fuzz(fuzz.Deep(func(t *testing.T, text string) {
+	f.Fuzz(func(t *testing.T, text string) {
 		peers, err := config.ParsePeers(text)
 		if err != nil {
 			return
@@ -91,7 +90,7 @@ func FuzzParsePeers(f *testing.F) {
 			require.NoError(t, err)
 			require.Equal(t, peers, again)
 		}
-	}))
+	})
 }
 
 func TestParseGroups(t *testing.T) {
@@ -113,7 +112,7 @@ func FuzzParseGroups(f *testing.F) {
 	} {
 		f.Add(seed)
 	}
-	f.Fuzz(fuzz.Deep(func(t *testing.T, text string) {
+	f.Fuzz(func(t *testing.T, text string) {
 		groups, err := config.ParseGroups(text)
 		if err != nil {
 			require.Empty(t, groups)
@@ -126,5 +125,5 @@ func FuzzParseGroups(f *testing.F) {
 		again, err := config.ParseGroups(strings.Join(parts, ","))
 		require.NoError(t, err)
 		require.Equal(t, groups, again)
-	}))
+	})
 }

@@ -12,7 +12,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/script"
-	"github.com/ledgerkv/ledgerkv/internal/harness/fuzz"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -173,7 +172,7 @@ func FuzzParse(f *testing.F) {
 	} {
 		f.Add(seed)
 	}
-	f.Fuzz(fuzz.Deep(func(t *testing.T, text string) {
+	f.Fuzz(func(t *testing.T, text string) {
 		txn, err := script.Parse(strings.NewReader(text))
 		if err != nil {
 			require.NotEmpty(t, err.Error())
@@ -182,5 +181,5 @@ func FuzzParse(f *testing.F) {
 		}
 		require.NoError(t, txn.Validate())
 		require.Positive(t, len(txn.Compares)+len(txn.Success)+len(txn.Failure))
-	}))
+	})
 }

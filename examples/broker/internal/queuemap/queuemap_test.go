@@ -4,8 +4,6 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
-
-	"github.com/ledgerkv/ledgerkv/internal/harness/fuzz"
 )
 
 func TestOffsetsReadsWhatAppendWrites(t *testing.T) {
@@ -24,7 +22,7 @@ func TestOffsetsReadsWhatAppendWrites(t *testing.T) {
 // FuzzOffsets checks that a consumer's accepted response reads the same after it was written again.
 func FuzzOffsets(f *testing.F) {
 	f.Add([]byte(`{"table" : { {} : 1 , null:null } }`))
-	f.Fuzz(fuzz.Deep(func(t *testing.T, body []byte) {
+	f.Fuzz(func(t *testing.T, body []byte) {
 		entries, err := Offsets(body, "table")
 		if err != nil {
 			return
@@ -33,5 +31,5 @@ func FuzzOffsets(f *testing.F) {
 		again, err := Offsets(Append([]byte(`{"table":`), entries), "table")
 		require.NoError(t, err)
 		require.Equal(t, entries, again)
-	}))
+	})
 }

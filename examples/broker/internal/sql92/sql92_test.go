@@ -5,8 +5,6 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
-
-	"github.com/ledgerkv/ledgerkv/internal/harness/fuzz"
 )
 
 var separators = strings.NewReplacer("=", "\x01", ";", "\x02")
@@ -94,7 +92,7 @@ func TestWorkIsLinearAndCounted(t *testing.T) {
 // depend on earlier messages. The input is an expression, a NUL byte and properties.
 func FuzzFilter(f *testing.F) {
 	f.Add("a NOT BETWEEN -1 AND 2.5e3 OR TAGS IN ('x', 'y''') /* */\x00a\x017\x02TAGS\x01x")
-	f.Fuzz(fuzz.Deep(func(t *testing.T, input string) {
+	f.Fuzz(func(t *testing.T, input string) {
 		expression, properties, _ := strings.Cut(input, "\x00")
 		filter, err := Parse(expression)
 		if err != nil {
@@ -107,5 +105,5 @@ func FuzzFilter(f *testing.F) {
 		if negation, err := Parse("NOT (" + expression + ")"); err == nil && matches {
 			require.False(t, negation.matches(properties))
 		}
-	}))
+	})
 }

@@ -8,7 +8,6 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/base/disk"
 	"github.com/ledgerkv/ledgerkv/internal/base/fs"
-	"github.com/ledgerkv/ledgerkv/internal/harness/fuzz"
 )
 
 // FuzzRead overwrites a part of one page of a journal and reads it: it holds what it held, but for
@@ -49,7 +48,7 @@ func FuzzRead(f *testing.F) {
 	f.Add(uint32(2*pageSize+30), make([]byte, 64))
 	f.Add(uint32(records*pageSize), []byte{0})
 	f.Add(uint32((records+1)*pageSize), []byte("\x01\x00\x11\x00\x00\x00a\x00\x00\x00\x00\x00\x00\x00\x00\x01\x00\x00\x00\x00\x00\x00\x00x"))
-	f.Fuzz(fuzz.Deep(func(t *testing.T, off uint32, patch []byte) {
+	f.Fuzz(func(t *testing.T, off uint32, patch []byte) {
 		off %= (records + 2) * pageSize
 		patch = patch[:min(len(patch), int(pageSize-off%pageSize))]
 		damaged := d.Clone()
@@ -70,5 +69,5 @@ func FuzzRead(f *testing.F) {
 				require.True(t, local(w.Path))
 			}
 		}
-	}))
+	})
 }
