@@ -183,12 +183,13 @@ func TestCheckSettings(t *testing.T) {
 	require.Zero(t, r.status, r.err)
 	require.JSONEq(t, `{"id": "n7", "cluster": "ledgerkv", "client": "127.0.0.1:7411", "peer": "127.0.0.1:7412", "admin": "127.0.0.1:7413", "engine": "pebble", "log_level": "info",
 		"groups": [{"id": 1, "name": "kv", "kind": "kv"}, {"id": 2, "name": "log", "kind": "log"}], "timings": {"tick": "5ms"}}`, r.out)
-	write(`{"timings": {"heartbeat": "1s"}, "limits": {"image_bytes_per_second": 1}, "groups": [{"id": 1, "name": "kv", "kind": "kv", "segment_size": 70000}]}`)
+	write(`{"timings": {"heartbeat": "1s"}, "limits": {"snapshot_bytes_per_second": 1},
+		"groups": [{"id": 1, "name": "kv", "kind": "kv", "segment_size": 70000}]}`)
 	r = run("server", "--check", "--dir", dir)
 	require.Equal(t, cli.ExitFailed, r.status)
 	for _, want := range []string{
 		"timings.heartbeat is 1s, expected at most a third of timings.election",
-		"limits.image_bytes_per_second is 1",
+		"limits.snapshot_bytes_per_second is 1",
 		"groups[0]: segment_size: expected a power of two",
 	} {
 		require.Contains(t, r.err, want)

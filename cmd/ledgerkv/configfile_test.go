@@ -60,7 +60,6 @@ func TestServerFlagsAreSavedAsSettings(t *testing.T) {
 		"--etcd-max-txn-ops=77":             `"etcd_max_txn_ops": 77`,
 		"--etcd-tls12":                      `"etcd_tls12": true`,
 		"--heartbeat=200ms":                 `"heartbeat": "200ms"`,
-		"--image-bytes-per-second=3MB":      `_bytes_per_second": 3000000`,
 		"--lease=1s":                        `"lease": "1s"`,
 		"--memory-budget=300MB":             `"memory_budget": 300000000`,
 		"--require-auth":                    `"require_auth": true`,

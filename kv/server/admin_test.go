@@ -207,18 +207,12 @@ func TestImagesAndLinksAreCounted(t *testing.T) {
 		time.Sleep(time.Second) // until the sender has the answer
 		sent := 0.0
 		for _, n := range c.nodes {
-			sent += metric(t, n, `ledgerkv_images_sent_total{group="kv"}`)
+			sent += metric(t, n, `ledgerkv_snapshots_sent_total{group="kv"}`)
 		}
 		require.Positive(t, sent)
-		require.Positive(t, metric(t, leads, `ledgerkv_images_made_total{group="kv"}`))
-		require.Positive(t, metric(t, away, `ledgerkv_images_installed_total{group="kv"}`))
+		require.Positive(t, metric(t, leads, `ledgerkv_snapshots_made_total{group="kv"}`))
+		require.Positive(t, metric(t, away, `ledgerkv_snapshots_installed_total{group="kv"}`))
 		require.Zero(t, metric(t, away, `ledgerkv_snapshots_installed_total{group="log"}`))
-		for _, n := range c.nodes {
-			for _, event := range []string{"made", "sent", "installed"} {
-				series := event + `_total{group="kv"}`
-				require.Equal(t, metric(t, n, "ledgerkv_images_"+series), metric(t, n, "ledgerkv_snapshots_"+series))
-			}
-		}
 		peer := `{peer="` + string(away.id) + `"}`
 		require.GreaterOrEqual(t, metric(t, leads, "ledgerkv_peer_connections_total"+peer), 3.0)
 		require.Positive(t, metric(t, leads, "ledgerkv_peer_disconnections_total"+peer))

@@ -84,7 +84,7 @@ func TestEveryLabelHasASeriesFromTheStart(t *testing.T) {
 			_, _, before := fetch(t, n, "/metrics")
 			n.host.Options().Node.Hooks.Image(2, node.SnapshotEvent(event), 1)
 			_, _, after := fetch(t, n, "/metrics")
-			counts := regexp.MustCompile(`(?m)^ledgerkv_images_\w+_total\{group="log"\} .*$`)
+			counts := regexp.MustCompile(`(?m)^ledgerkv_snapshots_\w+_total\{group="log"\} .*$`)
 			require.NotEqual(t, counts.FindAllString(before, -1), counts.FindAllString(after, -1),
 				"event %d is counted nowhere", event)
 		}

@@ -223,12 +223,6 @@ var families = []family{
 		"Snapshots installed on the replica. The count can also increase when the replica repairs its "+
 			"state from one of its own snapshots.",
 		func(g *groupCounters) *atomic.Uint64 { return &g.snapshots[node.SnapshotInstalled] }),
-	ofGroups("images_made_total", "Deprecated name of ledgerkv_snapshots_made_total.",
-		func(g *groupCounters) *atomic.Uint64 { return &g.snapshots[node.SnapshotMade] }),
-	ofGroups("images_sent_total", "Deprecated name of ledgerkv_snapshots_sent_total.",
-		func(g *groupCounters) *atomic.Uint64 { return &g.snapshots[node.SnapshotSent] }),
-	ofGroups("images_installed_total", "Deprecated name of ledgerkv_snapshots_installed_total.",
-		func(g *groupCounters) *atomic.Uint64 { return &g.snapshots[node.SnapshotInstalled] }),
 
 	ofPeers("peer_connections_total", "Raft and snapshot connections that this node established to the peer.",
 		func(p *peerCounters) *atomic.Uint64 { return &p.connected }),

@@ -259,14 +259,10 @@ type Group struct {
 	// last snapshot. If the last snapshot is larger than this value, the log must grow by that
 	// snapshot's size. A checkpoint counts with at most `keep_bytes`. Default: 256 MiB, or less
 	// [in a small store](../operations/disk-space.md#small-stores).
-	SnapshotBytes uint64 `json:"snapshot_every_bytes,omitempty" unit:"bytes"`
+	SnapshotBytes uint64 `json:"snapshot_every_bytes,omitempty" unit:"bytes" saved:"image_every_bytes"`
 	// Stores only. Also takes a snapshot when this many entries have been applied since the last
 	// snapshot. Default: off.
-	SnapshotCount uint64 `json:"snapshot_every_entries,omitempty"`
-	// Deprecated name of `snapshot_every_bytes`.
-	ImageBytes uint64 `json:"image_every_bytes,omitempty" unit:"bytes"`
-	// Deprecated name of `snapshot_every_entries`.
-	ImageCount uint64 `json:"image_every_entries,omitempty"`
+	SnapshotCount uint64 `json:"snapshot_every_entries,omitempty" saved:"image_every_entries"`
 	// Stores only. The [age limit](#retention) of the history. A revision's age counts from when the
 	// next revision is written. Default: `"10m"`, or `"1h"` on a node with `etcd` set.
 	KeepHistory Duration `json:"keep_history,omitempty"`
@@ -305,9 +301,7 @@ type Limits struct {
 	MemoryBudget int64 `json:"memory_budget,omitempty" unit:"bytes"`
 	// The limit on the total rate at which the node sends snapshots to its peers, at least 64 KiB per
 	// second. Default: 64 MiB per second.
-	SnapshotBytesPerSecond int64 `json:"snapshot_bytes_per_second,omitempty" unit:"bytes"`
-	// Deprecated name of `snapshot_bytes_per_second`.
-	ImageBytesPerSecond int64 `json:"image_bytes_per_second,omitempty" unit:"bytes"`
+	SnapshotBytesPerSecond int64 `json:"snapshot_bytes_per_second,omitempty" unit:"bytes" saved:"image_bytes_per_second"`
 	// The limit on the average rate at which the node rereads its files to detect damage. 0 disables
 	// this check. Default: 1 MiB per second.
 	ScrubBytesPerSecond *int64 `json:"scrub_bytes_per_second,omitempty" unit:"bytes"`

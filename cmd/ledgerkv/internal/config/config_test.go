@@ -45,7 +45,7 @@ func TestLoadAndSave(t *testing.T) {
 	require.Equal(t, config.Config{ID: "n1", Cluster: "c", Client: "a:1", Peer: "a:2", Admin: "a:3",
 		Peers:  []config.Peer{{ID: "n1", Peer: "a:2", Client: "a:1", Admin: "a:3"}, {ID: "n2", Peer: "b:2"}},
 		Engine: kv.BTree,
-		Groups: []config.Group{{ID: 1, Name: "kv", Kind: "kv", SegmentSize: 1 << 20, ImageBytes: 7, ImageCount: 8},
+		Groups: []config.Group{{ID: 1, Name: "kv", Kind: "kv", SegmentSize: 1 << 20, SnapshotBytes: 7, SnapshotCount: 8},
 			{ID: 2, Name: "log", Kind: "log", KeepBytes: 9, KeepFor: config.Duration(24 * time.Hour)}},
 		Timings: config.Timings{
 			Tick:      config.Duration(5 * time.Millisecond),
@@ -54,7 +54,8 @@ func TestLoadAndSave(t *testing.T) {
 			Commit:    config.Duration(4 * time.Second),
 			Lease:     config.Duration(300 * time.Millisecond),
 		},
-		Limits: config.Limits{CacheBytes: 1 << 20, ImageBytesPerSecond: 1 << 16, ScrubBytesPerSecond: new(int64)}, LogLevel: "debug",
+		Limits:      config.Limits{CacheBytes: 1 << 20, SnapshotBytesPerSecond: 1 << 16, ScrubBytesPerSecond: new(int64)},
+		LogLevel:    "debug",
 		AdminAccess: server.AdminAccess{Profiles: server.AccessOff, Metrics: server.AccessOpen}}, c)
 	dir := filepath.Join(t.TempDir(), "new", "n1")
 	require.NoError(t, c.Save(dir))
@@ -221,7 +222,7 @@ func TestValidateReportsEveryFault(t *testing.T) {
 		Groups: []config.Group{
 			{ID: 1, Name: "a", Kind: "kv", KeepFor: 1, TrimHours: []int{4}},
 			{ID: 1, Name: "a", Kind: "heap"},
-			{Kind: "log", ImageBytes: 1, KeepHistory: 1, TrimHours: []int{24}, TrimAnyAgeFrom: 85},
+			{Kind: "log", SnapshotBytes: 1, KeepHistory: 1, TrimHours: []int{24}, TrimAnyAgeFrom: 85},
 		}}
 	c.SetDefaults()
 	err := c.Validate()
@@ -232,7 +233,7 @@ func TestValidateReportsEveryFault(t *testing.T) {
 		"peer of n1: a:1 is the peer of n1 already",
 		"client of n2: expected a port", "groups[0]: expected no keep_for", "groups[2]: expected no keep_history",
 		"groups[1]: expected an id", "groups[1]: expected a name", `found "heap"`,
-		"groups[2]: expected an id", "groups[2]: expected a name", "groups[2]: expected no image settings",
+		"groups[2]: expected an id", "groups[2]: expected a name", "groups[2]: expected no snapshot settings",
 		"groups[0]: expected no trim settings", "groups[2]: trim_hours: expected hours from 0 to 23, found 24",
 		"groups[2]: trim_any_age_from: expected a fraction of the disk from 0 to 1, such as 0.85, found 85"} {
 		require.ErrorContains(t, err, want)
@@ -274,7 +275,7 @@ func TestFlagsTakeThePlaceOfTheFile(t *testing.T) {
 		"--admin", "x:3", "--engine", "pebble", "--log-level", "warn",
 		"--peers", "n3=x:2,n4=y:2", "--clients", "n4=y:9", "--groups", "3:g:log",
 		"--tick", "1ms", "--heartbeat", "2ms", "--election", "9ms", "--lease", "8ms",
-		"--cache-bytes", "5", "--image-bytes-per-second", "6", "--admin-access", "metrics=off,status=open"}))
+		"--cache-bytes", "5", "--snapshot-bytes-per-second", "6", "--admin-access", "metrics=off,status=open"}))
 	require.NoError(t, f.Apply(&c))
 	require.Equal(t, config.Config{ID: "n3", Cluster: "d", Client: "x:1", Peer: "x:2", Admin: "x:3",
 		Peers:  []config.Peer{{ID: "n3", Peer: "x:2"}, {ID: "n4", Peer: "y:2", Client: "y:9"}},
@@ -286,7 +287,7 @@ func TestFlagsTakeThePlaceOfTheFile(t *testing.T) {
 			Commit:    config.Duration(4 * time.Second),
 			Lease:     config.Duration(8 * time.Millisecond),
 		},
-		Limits:      config.Limits{CacheBytes: 5, ImageBytesPerSecond: 6, ScrubBytesPerSecond: new(int64)},
+		Limits:      config.Limits{CacheBytes: 5, SnapshotBytesPerSecond: 6, ScrubBytesPerSecond: new(int64)},
 		AdminAccess: server.AdminAccess{Profiles: server.AccessOff, Metrics: server.AccessOff, Status: server.AccessOpen}}, c)
 	for _, bad := range [][]string{
 		{"--peers", "x"}, {"--clients", "y"}, {"--clients", "n1=x:1"},
@@ -340,17 +341,11 @@ func TestCertificatesFromTheEnvironment(t *testing.T) {
 	require.Equal(t, &config.TLS{Cert: variable, Key: given, CA: "file"}, c.TLS)
 }
 
-func TestBootstrapWaitFromTheEnvironmentIsOnlyADefault(t *testing.T) {
+func TestAVariableForTheBootstrapWaitIsRefused(t *testing.T) {
 	var f config.Flags
 	f.Define(flag.NewFlagSet("server", flag.ContinueOnError))
 	t.Setenv("LEDGERKV_SERVER_BOOTSTRAP_WAIT", "20s")
-	for inFile, want := range map[time.Duration]time.Duration{0: 20 * time.Second, time.Minute: time.Minute} {
-		c := config.Config{BootstrapWait: config.Duration(inFile)}
-		require.NoError(t, f.Apply(&c))
-		require.EqualValues(t, want, c.BootstrapWait)
-	}
-	t.Setenv("LEDGERKV_SERVER_BOOTSTRAP_WAIT", "20")
-	require.ErrorContains(t, f.Apply(new(config.Config)), "expected a duration")
+	require.ErrorContains(t, f.Apply(new(config.Config)), "pass --bootstrap-wait")
 }
 
 // FuzzDecode: reading never panics, and what it takes can be written and read again.

@@ -2,6 +2,7 @@ package config
 
 import (
 	"cmp"
+	"errors"
 	"flag"
 	"fmt"
 	"os"
@@ -20,7 +21,7 @@ type Flags struct {
 	join, rejoin, allowJoin, acceptPlain, requireAuth, restartsInPlace      boolValue
 	id, cluster, client, peer, admin, peers, clients, engine, groups, level string
 	tick, heartbeat, election, lease, keepDropped, bootstrapWait            time.Duration
-	cacheBytes, memoryBudget, snapshotBytesPerSecond, imageBytesPerSecond   int64
+	cacheBytes, memoryBudget, snapshotBytesPerSecond                        int64
 	tls                                                                     TLS
 	etcd                                                                    string
 	adminAccess                                                             string
@@ -37,10 +38,7 @@ type Flags struct {
 // zoneVariable is for platforms that give each replica the same command line.
 const zoneVariable = "LEDGERKV_SERVER_ZONE"
 
-// bootstrapWaitVariable is for a chart that also runs release 0.5, which refuses the flag and the setting.
-const bootstrapWaitVariable = "LEDGERKV_SERVER_BOOTSTRAP_WAIT"
-
-// restartsInPlaceVariable is for a chart that also runs release 0.9, which refuses the flag and the setting.
+// restartsInPlaceVariable is how the chart passes --restarts-in-place.
 const restartsInPlaceVariable = "LEDGERKV_SERVER_RESTARTS_IN_PLACE"
 
 // InsecureVariable is for a deployment that also runs release 0.11, which refuses the flag.
@@ -150,15 +148,13 @@ func (f *Flags) Define(flags *flag.FlagSet) {
 	f.log.define(flags)
 	flags.Int64Var(&f.snapshotBytesPerSecond, "snapshot-bytes-per-second", 0,
 		"rate limit for sending snapshots, in `bytes` per second (default 64 MiB)")
-	flags.Int64Var(&f.imageBytesPerSecond, "image-bytes-per-second", 0,
-		"deprecated: use --snapshot-bytes-per-second `bytes`")
 }
 
 // Names are the names of the flags that have a key in the file, which are all but --insecure.
 var Names = []string{
 	"id", "cluster", "client", "peer", "admin", "etcd", "peers", "join", "clients", "engine", "groups",
 	"log-level", "tick", "heartbeat", "election", "lease", "cache-bytes", "memory-budget",
-	"image-bytes-per-second", "tls-cert", "tls-key", "tls-ca", "tls-accept-plain", "admin-access",
+	"tls-cert", "tls-key", "tls-ca", "tls-accept-plain", "admin-access",
 	"etcd-advertise", "etcd-explicit-auth", "etcd-tls12", "tls-crl", "etcd-max-txn-ops",
 	"etcd-max-request-bytes", "seeds", "replace", "rejoin", "allow-join", "snapshot-bytes-per-second",
 	"log-format", "slow-request", "audit-log", "archive", "archive-interval", "archive-snapshot-every",
@@ -190,12 +186,9 @@ func (f *Flags) Apply(c *Config) error {
 	if f.engine != "" {
 		c.Engine = kv.EngineKind(f.engine)
 	}
-	if text := os.Getenv(bootstrapWaitVariable); text != "" && c.BootstrapWait == 0 {
-		wait, err := time.ParseDuration(text)
-		if err != nil {
-			return fmt.Errorf("$%s: expected a duration such as 35s, found %q", bootstrapWaitVariable, text)
-		}
-		c.BootstrapWait = Duration(wait)
+	// A node that ignored the variable could form a cluster before its peers are up.
+	if os.Getenv("LEDGERKV_SERVER_BOOTSTRAP_WAIT") != "" {
+		return errors.New("$LEDGERKV_SERVER_BOOTSTRAP_WAIT is not supported: unset it, and pass --bootstrap-wait")
 	}
 	for _, d := range []struct {
 		from time.Duration
@@ -213,6 +206,7 @@ func (f *Flags) Apply(c *Config) error {
 		to   *int64
 	}{
 		{f.cacheBytes, &c.Limits.CacheBytes}, {f.memoryBudget, &c.Limits.MemoryBudget},
+		{f.snapshotBytesPerSecond, &c.Limits.SnapshotBytesPerSecond},
 	} {
 		if n.from != 0 {
 			*n.to = n.from
@@ -223,7 +217,7 @@ func (f *Flags) Apply(c *Config) error {
 			return err
 		}
 	}
-	if err := cmp.Or(f.applyTLS(c), f.archive.apply(&c.Archive), f.applySnapshotRate(&c.Limits)); err != nil {
+	if err := cmp.Or(f.applyTLS(c), f.archive.apply(&c.Archive)); err != nil {
 		return err
 	}
 	return cmp.Or(f.secret.apply(c), f.log.apply(c), f.applyLists(c), f.applyRestartsInPlace(c), f.applyInsecure(c))

@@ -9,7 +9,6 @@ func (c *Config) Reloaded(file *Config) Config {
 	next.LogLevel = file.LogLevel
 	next.Limits.MemoryBudget, next.Limits.ScrubBytesPerSecond = file.Limits.MemoryBudget, file.Limits.ScrubBytesPerSecond
 	next.Limits.SnapshotBytesPerSecond = file.Limits.SnapshotBytesPerSecond
-	next.Limits.ImageBytesPerSecond = file.Limits.ImageBytesPerSecond
 	if c.Archive.To != "" && c.Archive.To == file.Archive.To { // Never prune by the rule for another archive.
 		next.Archive.Keep = file.Archive.Keep
 	}
@@ -21,7 +20,6 @@ func (c *Config) Reloaded(file *Config) Config {
 				g.KeepBytes, g.KeepFor = f.KeepBytes, f.KeepFor
 				g.TrimHours, g.TrimAnyHourFrom, g.TrimAnyAgeFrom = f.TrimHours, f.TrimAnyHourFrom, f.TrimAnyAgeFrom
 				g.SnapshotBytes, g.SnapshotCount = f.SnapshotBytes, f.SnapshotCount
-				g.ImageBytes, g.ImageCount = f.ImageBytes, f.ImageCount
 				g.KeepHistory, g.HistoryBytes = f.KeepHistory, f.HistoryBytes
 			}
 		}

@@ -49,10 +49,9 @@ func TestEveryKeyIsReloadedOrNeedsARestart(t *testing.T) {
 	// docs/operations/reload.md lists these, and kv.Host.Reload has to apply them.
 	require.ElementsMatch(t, []string{
 		"log_level", "archive.keep", "limits.memory_budget", "limits.scrub_bytes_per_second",
-		"limits.snapshot_bytes_per_second", "limits.image_bytes_per_second",
+		"limits.snapshot_bytes_per_second",
 		"groups[0].keep_bytes", "groups[0].keep_for", "groups[0].trim_hours", "groups[0].trim_any_hour_from",
 		"groups[0].trim_any_age_from", "groups[0].keep_history", "groups[0].keep_history_bytes",
 		"groups[0].snapshot_every_bytes", "groups[0].snapshot_every_entries",
-		"groups[0].image_every_bytes", "groups[0].image_every_entries",
 	}, reloaded)
 }

@@ -73,7 +73,8 @@ func decode(j *text.JSON, v reflect.Value, place string) error {
 	return setWord(j, v, word, place)
 }
 
-// decodeMember fills the field of v, a struct, to which a key belongs.
+// decodeMember fills the field of v, a struct, to which a key belongs. The tag "saved" is a second key of a number,
+// under which --init has saved it in data directories.
 func decodeMember(j *text.JSON, v reflect.Value, key, place string) error {
 	var names []string
 	for i := range v.NumField() {
@@ -81,12 +82,20 @@ func decodeMember(j *text.JSON, v reflect.Value, key, place string) error {
 		if name == "-" {
 			continue
 		}
-		if name == key {
-			place = strings.TrimPrefix(place+"."+key, ".")
-			if v.Type().Field(i).Tag.Get("unit") == "bytes" {
-				return decodeSize(j, v.Field(i), place)
+		saved, hasSaved := v.Type().Field(i).Tag.Lookup("saved")
+		if key == name || (hasSaved && key == saved) {
+			field, before := v.Field(i), v.Field(i).Interface()
+			wasSet := !field.IsZero()
+			err := decodeField(j, field, v.Type().Field(i).Tag, strings.TrimPrefix(place+"."+key, "."))
+			switch {
+			case err != nil, !hasSaved, !wasSet:
+				return err
+			case field.IsZero(): // 0 means that a key is not given.
+				field.Set(reflect.ValueOf(before))
+			case field.Interface() != before:
+				return j.Fault("%s and %s in %s are one setting, but differ: remove %[2]s", name, saved, place)
 			}
-			return decode(j, v.Field(i), place)
+			return nil
 		}
 		names = append(names, name)
 	}
@@ -99,6 +108,14 @@ func decodeMember(j *text.JSON, v reflect.Value, key, place string) error {
 		return j.Fault("unknown key %q%s; did you mean %q?", key, in, near)
 	}
 	return j.Fault("unknown key %q%s; expected one of %s", key, in, strings.Join(names, ", "))
+}
+
+// decodeField fills a field of a struct as its tag says.
+func decodeField(j *text.JSON, field reflect.Value, tag reflect.StructTag, place string) error {
+	if tag.Get("unit") == "bytes" {
+		return decodeSize(j, field, place)
+	}
+	return decode(j, field, place)
 }
 
 // decodeSize fills v, an integer or a pointer to one, from a number or from text such as "512MiB".

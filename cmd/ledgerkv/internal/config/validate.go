@@ -84,7 +84,7 @@ func (c *Config) Validate() error {
 		fault("limits.scrub_bytes_per_second: expected 0 (never) or more, found %d", *n)
 	}
 	_, archiveErr := c.Archive.Options()
-	faults = append(faults, c.AdminAccess.Validate(c.UsesTLS()), c.checkTimings(), c.checkDeprecated(), archiveErr)
+	faults = append(faults, c.AdminAccess.Validate(c.UsesTLS()), c.checkTimings(), archiveErr)
 	faults = append(faults, c.checkEtcdPort()...)
 	faults = append(faults, c.checkPeers()...)
 	faults = append(faults, c.checkSeeds()...)
@@ -101,6 +101,7 @@ func (c *Config) Level() (slog.Level, error) {
 
 // settingNames translate the names of node.Options to those of this configuration.
 var settingNames = strings.NewReplacer(
+	"node: Options.ImageBytesPerSecond", "limits.snapshot_bytes_per_second",
 	"node: Options.CommitTimeout", "timings.commit",
 	"node: Options.TickInterval", "timings.tick",
 	"node: Options.HeartbeatInterval", "timings.heartbeat",
@@ -115,11 +116,10 @@ func (c *Config) checkTimings() error {
 		HeartbeatInterval:   time.Duration(c.Timings.Heartbeat),
 		ElectionTimeout:     time.Duration(c.Timings.Election),
 		CommitTimeout:       time.Duration(c.Timings.Commit),
-		ImageBytesPerSecond: c.Limits.SnapshotRate(),
+		ImageBytesPerSecond: c.Limits.SnapshotBytesPerSecond,
 	}
 	if err := opts.Validate(); err != nil {
-		message := strings.ReplaceAll(err.Error(), "node: Options.ImageBytesPerSecond", c.Limits.snapshotRateKey())
-		return errors.New(settingNames.Replace(message))
+		return errors.New(settingNames.Replace(err.Error()))
 	}
 	return nil
 }
@@ -215,9 +215,6 @@ func (c *Config) checkGroups() []error {
 		}
 		if g.Kind != KindKV && g.Kind != KindLog {
 			fault("expected the kind %q or %q, found %s", KindKV, KindLog, text.Found(g.Kind))
-		}
-		if g.Kind == KindLog && (g.ImageBytes != 0 || g.ImageCount != 0) {
-			fault("expected no image settings for a log, which has no images")
 		}
 		if g.Kind == KindLog && (g.SnapshotBytes != 0 || g.SnapshotCount != 0) {
 			fault("expected no snapshot settings for a log, which has no snapshots")

@@ -38,7 +38,7 @@ func hostOptionsWith(
 		BootstrapWait: time.Duration(c.BootstrapWait),
 		TickInterval:  time.Duration(c.Timings.Tick), HeartbeatInterval: time.Duration(c.Timings.Heartbeat),
 		ElectionTimeout: time.Duration(c.Timings.Election), CommitTimeout: time.Duration(c.Timings.Commit),
-		ImageBytesPerSecond: c.Limits.SnapshotRate(), ScrubBytesPerSecond: c.Limits.Scrub(),
+		ImageBytesPerSecond: c.Limits.SnapshotBytesPerSecond, ScrubBytesPerSecond: c.Limits.Scrub(),
 	}}
 	opts.Node.RestartsInPlace = c.RestartsInPlace != nil && *c.RestartsInPlace
 	opts.Insecure = c.Insecure
@@ -78,7 +78,7 @@ func groupOptions(c *config.Config, g config.Group) kv.GroupOptions {
 	opts := kv.GroupOptions{Store: g.Kind == config.KindKV, GroupOptions: node.GroupOptions{
 		ID: node.GroupID(g.ID), Name: g.Name, SegmentSize: g.SegmentSize, Lease: time.Duration(c.Timings.Lease),
 		KeepBytes: g.KeepBytes, KeepFor: time.Duration(g.KeepFor),
-		ImageEveryBytes: g.SnapshotEveryBytes(), ImageEveryEntries: g.SnapshotEveryEntries(),
+		ImageEveryBytes: g.SnapshotBytes, ImageEveryEntries: g.SnapshotCount,
 		TrimAnyHourFrom: g.TrimAnyHourFrom, TrimAnyAgeFrom: g.TrimAnyAgeFrom,
 	}}
 	for _, hour := range g.TrimHours {

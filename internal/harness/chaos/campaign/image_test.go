@@ -205,7 +205,7 @@ func installed(t *testing.T, ctx context.Context, p *process.Node, group string)
 	response, err := http.DefaultClient.Do(request)
 	require.NoError(t, err)
 	defer response.Body.Close()
-	prefix := fmt.Sprintf("ledgerkv_images_installed_total{group=%q} ", group)
+	prefix := fmt.Sprintf("ledgerkv_snapshots_installed_total{group=%q} ", group)
 	for lines := bufio.NewScanner(response.Body); lines.Scan(); {
 		if value, ok := strings.CutPrefix(lines.Text(), prefix); ok {
 			_, err := fmt.Sscan(value, &n)

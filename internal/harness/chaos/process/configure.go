@@ -44,11 +44,11 @@ func (n *Node) configure(limits Limits) error {
 		set(g, "segment_size", limits.SegmentSize)
 		set(g, "keep_bytes", limits.KeepBytes)
 		if g["name"] == StoreGroup {
-			set(g, "image_every_entries", limits.ImageEveryEntries)
+			set(g, "snapshot_every_entries", limits.ImageEveryEntries)
 		}
 	}
 	if limits.ImageBytesPerSecond != 0 {
-		config["limits"] = map[string]any{"image_bytes_per_second": limits.ImageBytesPerSecond}
+		config["limits"] = map[string]any{"snapshot_bytes_per_second": limits.ImageBytesPerSecond}
 	}
 	if data, err = json.MarshalIndent(config, "", "  "); err != nil {
 		return err

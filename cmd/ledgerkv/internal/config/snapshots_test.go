@@ -14,7 +14,9 @@ import (
 func configure(t *testing.T, group, limits, args string) (config.Config, error) {
 	t.Helper()
 	c, err := load(t, `{"groups": [{"id": 1, "name": "g", `+group+`}], "limits": {`+limits+`}}`)
-	require.NoError(t, err)
+	if err != nil {
+		return c, err
+	}
 	var f config.Flags
 	flags := flag.NewFlagSet("server", flag.ContinueOnError)
 	f.Define(flags)
@@ -26,7 +28,7 @@ func configure(t *testing.T, group, limits, args string) (config.Config, error) 
 	return c, c.Validate()
 }
 
-func TestSnapshotSettingsWorkUnderEitherName(t *testing.T) {
+func TestSnapshotSettingsAreAlsoReadUnderTheirSavedKeys(t *testing.T) {
 	t.Parallel()
 	for _, names := range [][]string{{"snapshot"}, {"image"}, {"snapshot", "image"}} {
 		group, limits := `"kind": "kv"`, `"cache_bytes": 0`
@@ -36,34 +38,33 @@ func TestSnapshotSettingsWorkUnderEitherName(t *testing.T) {
 		}
 		c, err := configure(t, group, limits, "")
 		require.NoError(t, err, names)
-		require.EqualValues(t, 7, c.Groups[0].SnapshotEveryBytes(), names)
-		require.EqualValues(t, 8, c.Groups[0].SnapshotEveryEntries(), names)
-		require.EqualValues(t, 1000000, c.Limits.SnapshotRate(), names)
+		require.EqualValues(t, 7, c.Groups[0].SnapshotBytes, names)
+		require.EqualValues(t, 8, c.Groups[0].SnapshotCount, names)
+		require.EqualValues(t, 1000000, c.Limits.SnapshotBytesPerSecond, names)
 
-		for _, args := range []string{"--snapshot-bytes-per-second 2000000", "--image-bytes-per-second 2000000"} {
-			c, err := configure(t, group, limits, args)
-			require.NoError(t, err, "%s over %s", args, names)
-			require.EqualValues(t, 2000000, c.Limits.SnapshotRate(), "%s over %s", args, names)
-		}
+		c, err = configure(t, group, limits, "--snapshot-bytes-per-second 2000000")
+		require.NoError(t, err, names)
+		require.EqualValues(t, 2000000, c.Limits.SnapshotBytesPerSecond, names)
 	}
+	c, err := configure(t, `"kind": "kv", "snapshot_every_bytes": 7, "image_every_bytes": 0`, "", "")
+	require.NoError(t, err)
+	require.EqualValues(t, 7, c.Groups[0].SnapshotBytes)
 }
 
 func TestInvalidSnapshotSettingsAreNamed(t *testing.T) {
 	t.Parallel()
 	const store = `"kind": "kv"`
-	for _, test := range []struct{ group, limits, args, want string }{
+	for _, test := range []struct{ group, limits, want string }{
 		{group: store + `, "snapshot_every_bytes": 1, "image_every_bytes": 2`,
-			want: "groups[0].snapshot_every_bytes is 1, but its deprecated name image_every_bytes is 2"},
+			want: "snapshot_every_bytes and image_every_bytes in groups[0] are one setting, but differ"},
 		{group: store + `, "snapshot_every_entries": 1, "image_every_entries": 2`, want: "remove image_every_entries"},
 		{group: store, limits: `"snapshot_bytes_per_second": 1000000, "image_bytes_per_second": 2000000`,
 			want: "remove image_bytes_per_second"},
-		{group: store, args: "--snapshot-bytes-per-second 1000000 --image-bytes-per-second 2000000",
-			want: "remove --image-bytes-per-second"},
 		{group: store, limits: `"snapshot_bytes_per_second": 1`, want: "limits.snapshot_bytes_per_second is 1"},
-		{group: store, limits: `"image_bytes_per_second": 1`, want: "limits.image_bytes_per_second is 1"},
+		{group: store, limits: `"image_bytes_per_second": 1`, want: "limits.snapshot_bytes_per_second is 1"},
 		{group: `"kind": "log", "snapshot_every_entries": 1`, want: "expected no snapshot settings"},
 	} {
-		_, err := configure(t, test.group, test.limits, test.args)
+		_, err := configure(t, test.group, test.limits, "")
 		require.ErrorContains(t, err, test.want)
 	}
 }
