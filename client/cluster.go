@@ -2,7 +2,6 @@ package client
 
 import (
 	"context"
-	"errors"
 	"sync/atomic"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
@@ -86,10 +85,5 @@ func (c *Client) ChangeCluster(ctx context.Context, changes []MemberChange) erro
 func (c *Client) callCluster(ctx context.Context, verb rpc.Verb, args, result rpc.Message) error {
 	r := newRequest("", verb, args, result)
 	r.AnyReplica = true
-	err := c.do(ctx, r)
-	// The first releases look for the group before they look at the verb.
-	if e, ok := errors.AsType[*rpc.Error](err); ok && e.Code == rpc.CodeNotFound && e.Field == rpc.FieldGroup {
-		return &InvalidError{Field: "verb", Err: ErrUnsupported, Problem: olderNode}
-	}
-	return err
+	return c.do(ctx, r)
 }

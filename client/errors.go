@@ -3,7 +3,6 @@ package client
 import (
 	"errors"
 	"fmt"
-	"strings"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/keylog"
 	"github.com/ledgerkv/ledgerkv/internal/api/once"
@@ -113,8 +112,6 @@ func (e *refusal) Error() string { return e.message }
 // Unwrap returns the sentinel error.
 func (e *refusal) Unwrap() error { return e.cause }
 
-const olderNode = "the node runs an older version that does not support this request; upgrade all nodes"
-
 // publicError converts a node's error to this package's public error. REQUIRES: the error is final.
 func publicError(e *rpc.Error) error {
 	switch e.Code {
@@ -147,10 +144,6 @@ func publicError(e *rpc.Error) error {
 		}
 		if e.Field == rpc.FieldMajority {
 			return &InvalidError{Field: e.Field, Problem: e.Problem, Err: ErrNoMajority}
-		}
-		// The first release treats an unknown verb as a store verb, and refuses it on a log.
-		if e.Field == rpc.FieldGroup && strings.HasPrefix(e.Problem, "expected a key-value group for verb(") {
-			return &InvalidError{Field: e.Field, Err: ErrUnsupported, Problem: olderNode}
 		}
 		return &InvalidError{Field: e.Field, Problem: e.Problem}
 	case rpc.CodeConfigurationChanged:

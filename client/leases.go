@@ -137,8 +137,7 @@ func (c *Client) Leases(ctx context.Context) ([]LeaseStatus, error) {
 	return c.leases(ctx, 0, Linearizable)
 }
 
-// LeasesAt is like Leases, but reads at the given [ReadLevel]. Nodes of older releases ignore the
-// level, and answer only while the group has a leader.
+// LeasesAt is like Leases, but reads at the given [ReadLevel].
 func (c *Client) LeasesAt(ctx context.Context, level ReadLevel) ([]LeaseStatus, error) {
 	if err := level.Validate(); err != nil {
 		return nil, err
@@ -159,7 +158,7 @@ func (c *Client) leases(ctx context.Context, id LeaseID, level ReadLevel) ([]Lea
 			list[0].Keys = appendKeysFrom(list[0].Keys, page.Leases[0].Keys, args.From)
 		}
 		for _, l := range page.Leases {
-			if l.ID > args.After { // A node of an older release starts at the beginning.
+			if l.ID > args.After { // A further page of keys repeats its lease.
 				status := LeaseStatus{ID: LeaseID(l.ID), TTL: l.TTL, Left: l.Left, Owner: l.Owner}
 				status.Keys = appendKeysFrom(nil, l.Keys, nil)
 				list = append(list, status)

@@ -114,18 +114,6 @@ func TestAClientMovesToASuccessorOnceItsClusterHasNoLeader(t *testing.T) {
 	})
 }
 
-func TestOlderNodesDoNotSupportClusterRequests(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		for _, answer := range []rpc.Error{
-			{Code: rpc.CodeUnsupported, Field: "verb"}, {Code: rpc.CodeNotFound, Field: rpc.FieldGroup},
-		} {
-			c := newClient(t, nil, newPipeNode(t, "n1", fail(answer)))
-			require.ErrorIs(t, c.ChangeCluster(t.Context(), nil), client.ErrUnsupported)
-			require.ErrorIs(t, c.DropGroup(t.Context(), "a"), client.ErrUnsupported)
-		}
-	})
-}
-
 func TestAWatchReportsItsNewClusterWhenItResumes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newPipeNode(t, "n1", changesUpTo(1, hang)).of("a")

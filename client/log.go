@@ -2,7 +2,6 @@ package client
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"sync/atomic"
 	"time"
@@ -108,9 +107,6 @@ func (l *Log) AppendBatch(ctx context.Context, bodies [][]byte, opts AppendOptio
 	}
 	var result rpc.AppendBatchResult
 	err := l.client.do(ctx, l.newRequest(rpc.VerbAppendBatch, &args, &result))
-	if invalid := new(InvalidError); errors.As(err, &invalid) && invalid.Field == "group" {
-		return l.appendEach(ctx, bodies, opts) // an older node treats the verb as a store verb
-	}
 	if err != nil {
 		return nil, err
 	}
@@ -123,22 +119,6 @@ func (l *Log) AppendBatch(ctx context.Context, bodies [][]byte, opts AppendOptio
 			Length:   at.Length,
 			Ack:      Ack(result.Ack),
 		}
-	}
-	return all, nil
-}
-
-// appendEach appends the entries of a batch one after the other.
-func (l *Log) appendEach(ctx context.Context, bodies [][]byte, opts AppendOptions) ([]Appended, error) {
-	all := make([]Appended, 0, len(bodies))
-	for i, body := range bodies {
-		at, err := l.AppendWith(ctx, body, opts)
-		if err != nil {
-			if i > 0 && !errors.Is(err, ErrUncertain) {
-				err = &uncertainError{earlier: fmt.Sprintf("%d of %d entries were appended", i, len(bodies)), last: err}
-			}
-			return nil, err
-		}
-		all = append(all, at)
 	}
 	return all, nil
 }

@@ -82,14 +82,11 @@ func TestAnUnansweredRestoreIsNotRepeated(t *testing.T) {
 	}
 }
 
-func TestAnOlderNodeCannotRestoreAGroup(t *testing.T) {
+func TestAnUnknownVerbIsUnsupported(t *testing.T) {
 	t.Parallel()
-	for _, answer := range []rpc.Error{
-		{Code: rpc.CodeUnsupported, Field: "verb", Problem: "this node does not know verb(43); upgrade it"},
-		{Code: rpc.CodeNotFound, Field: rpc.FieldGroup},
-	} {
-		c := newClient(t, nil, newNode(t, "a", fail(answer)))
-		_, err := c.RestoreGroup(t.Context(), client.GroupRestore{Name: "acme"})
-		require.ErrorIs(t, err, client.ErrUnsupported)
-	}
+	answer := rpc.Error{Code: rpc.CodeUnsupported, Field: "verb", Problem: "this node does not know verb(43); upgrade it"}
+	c := newClient(t, nil, newNode(t, "a", fail(answer)))
+	_, err := c.RestoreGroup(t.Context(), client.GroupRestore{Name: "acme"})
+	require.ErrorIs(t, err, client.ErrUnsupported)
+	require.ErrorContains(t, err, "upgrade it")
 }

@@ -217,7 +217,7 @@ func (s *Source) choose(groups map[string]uint64) (complete bool) {
 			complete = false
 			s.cluster.Groups = append(s.cluster.Groups, archive.GroupState{
 				Group: archive.Group{ID: raft.GroupID(id), Name: name},
-				Err:   fmt.Errorf("%w: the nodes that have it can't be read, or run an older version", ErrUnavailable),
+				Err:   fmt.Errorf("%w: the nodes that have it can't be read", ErrUnavailable),
 			})
 		}
 	}

@@ -174,9 +174,6 @@ func exportError(err error) error {
 			FirstIndex:    raft.Index(answer.First),
 			FirstPosition: raft.Position(answer.Position),
 		}
-	case answer.Code == rpc.CodeUnsupported, answer.Code == rpc.CodeNotFound && answer.Field == rpc.FieldGroup:
-		// Older nodes look up a group for any unknown verb.
-		return fmt.Errorf("%w: the node runs an older version without archives; upgrade it", ErrUnsupported)
 	}
 	return publicError(answer)
 }

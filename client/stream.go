@@ -45,7 +45,7 @@ func (c *Client) ReadStream(ctx context.Context, name string, opts StreamReadOpt
 			page = rpc.StreamPage{}
 			limitWait(c.briefWait())
 			if err := c.do(ctx, c.newRead(args.Level, rpc.VerbReadStream, &args, &page)); err != nil {
-				return StreamPage{}, streamsUnknownToNode(err)
+				return StreamPage{}, err
 			}
 		}
 		if len(page.Messages) > 0 || opts.Wait == 0 {
@@ -123,16 +123,7 @@ func (c *Client) Streams(ctx context.Context, opts StreamListOptions) (StreamLis
 	var list rpc.StreamList
 	args := rpc.StreamsArgs{StreamListOptions: opts, AnyReplica: c.opts.ReadFrom == Any}
 	if err := c.do(ctx, c.newRead(opts.Level, rpc.VerbStreams, &args, &list)); err != nil {
-		return StreamList{}, streamsUnknownToNode(err)
+		return StreamList{}, err
 	}
 	return StreamList(list), nil
-}
-
-// streamsUnknownToNode rewords the refusal of an older node, which knows only the verb's number.
-func streamsUnknownToNode(err error) error {
-	if invalid, ok := errors.AsType[*InvalidError](err); ok && invalid.Field == "verb" {
-		return &InvalidError{Field: "stream", Err: ErrUnsupported,
-			Problem: "a node runs an older version without streams; upgrade all nodes"}
-	}
-	return err
 }

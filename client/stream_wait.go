@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/openbatch"
-	"github.com/ledgerkv/ledgerkv/internal/api/paging"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 )
 
@@ -16,8 +15,7 @@ import (
 // A deleted stream does not fail the call; see [StreamCursor]. The wait moves to another node as that of ReadStream
 // does. The client's user needs the right to read every stream.
 //
-// WaitStreams fails with ErrRestored if opts.Seen was lost, and with ErrUnsupported at a node of
-// release 0.5 or older.
+// WaitStreams fails with ErrRestored if opts.Seen was lost.
 func (c *Client) WaitStreams(ctx context.Context, opts StreamWaitOptions) (StreamWaitResult, error) {
 	if err := opts.Validate(); err != nil {
 		return StreamWaitResult{}, err
@@ -44,11 +42,11 @@ func (c *Client) WaitStreams(ctx context.Context, opts StreamWaitOptions) (Strea
 			answer = rpc.WaitStreamsResult{}
 			limitWait(c.briefWait())
 			if err := c.do(ctx, c.newRead(args.Level, rpc.VerbWaitStreams, &args, &answer)); err != nil {
-				return StreamWaitResult{}, waitUnknownToNode(err)
+				return StreamWaitResult{}, err
 			}
 		}
 		if len(answer.Ready) > 0 || opts.Wait == 0 {
-			return c.completeWait(ctx, opts, StreamWaitResult(answer))
+			return c.completeWait(opts, StreamWaitResult(answer))
 		}
 		if err := steps.Err(); err != nil {
 			return StreamWaitResult{}, err
@@ -68,9 +66,7 @@ func (c *Client) awaitCursors(ctx context.Context, args rpc.WaitStreamsArgs, ans
 }
 
 // completeWait checks a node's answer, and adds what the node has left out.
-func (c *Client) completeWait(
-	ctx context.Context, opts StreamWaitOptions, result StreamWaitResult,
-) (_ StreamWaitResult, err error) {
+func (c *Client) completeWait(opts StreamWaitOptions, result StreamWaitResult) (StreamWaitResult, error) {
 	if err := checkIndexes(result, len(opts.Cursors)); err != nil {
 		return StreamWaitResult{}, err
 	}
@@ -78,18 +74,6 @@ func (c *Client) completeWait(
 		f := &result.Fetched[i]
 		addCursor(f, opts.Cursors[f.Cursor])
 		c.nameStore(f.Messages)
-	}
-	if len(result.Fetched) > 0 {
-		return result, nil
-	}
-	// A node of release 0.6 ignores MaxBytes.
-	read := func(name string, opts StreamReadOptions, _ bool) (StreamPage, error) {
-		opts.Level = AtLeastIndex(result.Applied)
-		return c.ReadStream(openbatch.Unrelated(ctx), name, opts)
-	}
-	result.Fetched, err = paging.Fetch(opts, result.Ready, read)
-	if err != nil {
-		return StreamWaitResult{}, err
 	}
 	return result, nil
 }
@@ -119,13 +103,4 @@ func addCursor(f *StreamFetch, cursor StreamCursor) {
 	} else if f.Err != nil {
 		f.Err = fmt.Errorf("stream %q, generation %d: %w", cursor.Stream, cursor.Generation, f.Err)
 	}
-}
-
-// waitUnknownToNode rewords the refusal of an older node, which knows only the verb's number.
-func waitUnknownToNode(err error) error {
-	if invalid, ok := errors.AsType[*InvalidError](err); ok && invalid.Field == "verb" {
-		return &InvalidError{Field: "cursors", Err: ErrUnsupported,
-			Problem: "a node runs an older version without WaitStreams; upgrade all nodes, or wait with ReadStream"}
-	}
-	return err
 }

@@ -253,27 +253,6 @@ func TestAppendsByLevelTravel(t *testing.T) {
 	require.Equal(t, rpc.AppendBatchArgs{Bodies: []rpc.EntryBody{{Body: value}, {Body: []byte{}}}, Ack: 1}, many)
 }
 
-// TestAnOlderNodeGetsABatchOneByOne: it takes the verb for one of a store.
-func TestAnOlderNodeGetsABatchOneByOne(t *testing.T) {
-	t.Parallel()
-	older := func(at uint64) reply {
-		return func(_ context.Context, call *rpc.Call) (rpc.Message, error) {
-			if call.Verb != rpc.VerbAppend {
-				return nil, rpc.BadRequest("group", "expected a key-value group for verb(22), found \"log\", which is a log")
-			}
-			return &rpc.AppendResult{Index: at, Term: 2}, nil
-		}
-	}
-	n := newNode(t, "a", older(0), older(7), older(9), older(0), older(10), fail(rpc.Error{Code: rpc.CodeDiskFull}))
-	log := newClient(t, nil, n).Log("log")
-	got, err := log.AppendBatch(ctx, [][]byte{value, value}, client.AppendOptions{Ack: client.AckAll})
-	require.NoError(t, err)
-	require.Equal(t, []client.Appended{{Index: 7, Term: 2}, {Index: 9, Term: 2}}, got)
-	_, err = log.AppendBatch(ctx, [][]byte{value, value}, client.AppendOptions{})
-	require.ErrorIs(t, err, client.ErrUncertain, "the first one is there")
-	require.ErrorIs(t, err, client.ErrDiskFull)
-}
-
 func TestBatchesThatAreNotSent(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, "a", code(rpc.CodeFailed))

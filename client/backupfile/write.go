@@ -77,9 +77,6 @@ func (s *source) hasStreams(ctx context.Context, revision model.Revision) (bool,
 		at = client.AtLeastRevision(revision)
 	}
 	list, err := s.client.Streams(ctx, model.StreamListOptions{Limit: 1, Level: at})
-	if errors.Is(err, client.ErrUnsupported) { // An older node has no streams.
-		return false, nil
-	}
 	s.streams = len(list.Streams) > 0
 	return s.streams, err
 }
@@ -91,8 +88,7 @@ func (s *source) leases(ctx context.Context, revision model.Revision) ([]model.L
 		at = client.AtLeastRevision(revision)
 	}
 	list, err := s.client.LeasesAt(ctx, at)
-	needsLeader := s.opts.Level.OfReplica() && errors.Is(err, client.ErrUnavailable) // an older release
-	if !needsLeader && !errors.Is(err, client.ErrDenied) && !errors.Is(err, client.ErrTooLarge) {
+	if !errors.Is(err, client.ErrDenied) && !errors.Is(err, client.ErrTooLarge) {
 		return list, true, err
 	}
 	if !s.opts.AllowMissingLeases {
@@ -106,11 +102,8 @@ func (s *source) leases(ctx context.Context, revision model.Revision) ([]model.L
 // access returns the users, roles, tokens and quotas, or nil if the client can't read any.
 func (s *source) access(ctx context.Context) (*access.State, error) {
 	state, _, err := s.client.Access(ctx)
-	switch {
-	case errors.Is(err, client.ErrDenied):
+	if errors.Is(err, client.ErrDenied) {
 		s.warn("the backup has no users, roles, tokens and quotas, as these need admin rights")
-		return nil, nil
-	case errors.Is(err, client.ErrUnsupported): // nodes of an older version have none
 		return nil, nil
 	}
 	return state, err

@@ -52,7 +52,7 @@ type LeaseStatus struct {
 	Keys [][]byte
 	// Owner is the user who granted the lease. It is empty if the lease was granted through an
 	// embedded store, before authentication was enabled, or while the entry format
-	// (docs/operations/upgrading.md) was below 5. Nodes of older releases do not report it to clients.
+	// (docs/operations/upgrading.md) was below 5.
 	Owner string
 }
 

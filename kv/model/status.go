@@ -83,7 +83,7 @@ type GroupStatus struct {
 	Warning string `json:"warning,omitempty"`
 	// LogBytes is the size of the replica's retained log.
 	LogBytes uint64 `json:"log_bytes,omitempty"`
-	// LastTerm is the term of the entry at Last. It is 0 for a node of release 0.4 or earlier.
+	// LastTerm is the term of the entry at Last.
 	LastTerm uint64 `json:"-"`
 }
 

@@ -34,7 +34,6 @@ func (h handler) Handle(ctx context.Context, call *rpc.Call) (rpc.Message, error
 		Caller: service.Caller{Port: monitor.Client, Who: call.Credentials(), Address: call.Remote(),
 			Process: call.Process()},
 		Group: call.Group, GroupID: node.GroupID(call.GroupID), Session: call.Session, Forward: call.Forward,
-		PredatesCompactTables: !call.KnowsCompactTables(),
 	}
 	args := newArgs(r, call.Verb)
 	r.Who.Embedded = h.isFromMember(call, r.Op)
@@ -309,7 +308,7 @@ func (s *Server) translate(err error) *rpc.Error {
 		answer.Address = s.clientOf(node.NodeID(answer.Leader))
 	}
 	if answer.Code == rpc.CodeQuota && answer.Field == once.MemoryField {
-		// Clients of release 0.4 take CodeQuota as proof that no earlier attempt of a write has taken effect.
+		// This limit is one node's. CodeQuota would say that no earlier attempt of a write has taken effect.
 		answer = &rpc.Error{Code: rpc.CodeDiskFull, Message: answer.Message,
 			Field: answer.Field, Problem: answer.Problem}
 	}

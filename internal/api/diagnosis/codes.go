@@ -49,8 +49,6 @@ const (
 	NoCatalog       = "no_catalog"
 	ClockSkew       = "clock_skew"
 	LogTimeAhead    = "log_time_ahead"
-	// Unclassified is a reason that a node of an older release reports.
-	Unclassified = "unclassified"
 )
 
 // LowSpace is the fraction of free disk space below which a node reports DiskLow.
@@ -96,7 +94,6 @@ var nextSteps = map[string]string{
 	NoCatalog:       "start the members that are down, and reconnect those that are cut off",
 	ClockSkew:       "compare the nodes' clocks, and synchronize the one that is wrong",
 	LogTimeAhead:    `correct the clocks; see docs/reference/guarantees.md, "Wrong clocks"`,
-	Unclassified:    "see docs/operations/troubleshooting.md",
 }
 
 // NextStep returns the next step for a problem that a node finds in itself.

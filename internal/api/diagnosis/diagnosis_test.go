@@ -181,10 +181,6 @@ func TestMerge(t *testing.T) {
 			[]string{"[member_down] n3"}},
 		"two clusters": {[]Answer{up("n1"), with(up("n2"), func(s *model.NodeStatus) { s.Cluster.ID = "b" })},
 			[]string{"[cluster_split] n2: is in cluster b, but n1 is in cluster a"}},
-		"an older release": {[]Answer{with(up("n1"), func(s *model.NodeStatus) {
-			s.Warning = "one\ntwo"
-			s.Groups[0].Unready = "three"
-		})}, []string{"problem [unclassified] n1, group kv: three", "warning…one", "warning…two"}},
 	} {
 		t.Run(name, func(t *testing.T) { requireProblems(t, x.want, Merge(x.answers)) })
 	}

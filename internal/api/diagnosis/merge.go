@@ -38,7 +38,7 @@ func Merge(answers []Answer) []model.Problem {
 	}
 	for i := range answers {
 		if a := &answers[i]; a.Failure == "" {
-			for _, p := range problemsOf(&a.Status) {
+			for _, p := range a.Status.Problems {
 				m.add(m.corrected(p, &a.Status))
 			}
 			m.addSplit(&a.Status)
@@ -201,31 +201,4 @@ func (m *merger) recordOf(name string) (info model.NodeInfo, voters int) {
 		info = c.Nodes[i]
 	}
 	return info, c.Voters
-}
-
-// problemsOf returns a node's own list. An older release has none, so its reasons are converted.
-func problemsOf(s *model.NodeStatus) (found []model.Problem) {
-	if len(s.Problems) > 0 {
-		return s.Problems
-	}
-	add := func(code string, severity model.Severity, group, lines string) {
-		for line := range strings.Lines(lines) {
-			found = append(found, Found(code, severity, s.ID, group, strings.TrimSpace(line)))
-		}
-	}
-	add(Unclassified, model.SeverityProblem, "", s.Unready)
-	add(Unclassified, model.SeverityWarning, "", s.Warning)
-	for _, g := range s.Groups {
-		switch reason := cmp.Or(g.Unready, g.Problem); {
-		case reason != "":
-			add(Unclassified, model.SeverityProblem, g.Name, reason)
-		case g.Warning != "":
-			add(Unclassified, model.SeverityWarning, g.Name, g.Warning)
-		case g.DiskFull:
-			add(ReplicaFull, model.SeverityWarning, g.Name, "takes no writes for now: the disk is full")
-		case g.Leader == "" && s.Cluster == nil: // A later release gives a reason, except during a handover.
-			add(NoLeader, model.SeverityProblem, g.Name, "knows no leader")
-		}
-	}
-	return joinGroups(found)
 }

@@ -100,9 +100,6 @@ func (c *Call) ContextErr() error { return c.requestCtx.Err() }
 // Remote is the client's address.
 func (c *Call) Remote() string { return c.conn.remote }
 
-// KnowsCompactTables reports whether the client's library recognizes the catalog of a compact table.
-func (c *Call) KnowsCompactTables() bool { return c.conn.knowsCompactTables }
-
 // Decode fills args with the verb's arguments, which the caller owns. It fails with an *Error of
 // CodeBadRequest, which the handler should return.
 func (c *Call) Decode(args Message) error {

@@ -44,12 +44,27 @@ type hello struct {
 	Process Process
 	// ChecksLineage is ConnOptions.ChecksLineage.
 	ChecksLineage bool
-	// KnowsCompactTables is false in release 0.5 and earlier.
+	// KnowsCompactTables is always set. Without it, a node of release 0.11 refuses writes to compact tables.
 	KnowsCompactTables bool
 	// Node is ConnOptions.Node.
 	Node string
 	// OnlyStatus is ConnOptions.OnlyStatus.
 	OnlyStatus bool
+}
+
+// minHelloFields is the length of a hello of release 0.11, which added OnlyStatus. Earlier clients have the same
+// protocol version, but they send fewer fields.
+const minHelloFields = 10
+
+// receivedHello is a hello, and the number of fields that the client has sent.
+type receivedHello struct {
+	hello
+	length int
+}
+
+func (h *receivedHello) fields(c *codec) {
+	h.length = c.count
+	h.hello.fields(c)
 }
 
 // Welcome introduces a node.
@@ -101,7 +116,7 @@ type cancelHead struct {
 }
 
 // answerHello accepts or refuses a client.
-func answerHello(h hello, cluster, node string) Welcome {
+func answerHello(h receivedHello, cluster, node string) Welcome {
 	w := Welcome{Protocol: Protocol, Cluster: cluster, Node: node}
 	switch {
 	case h.MinProtocol > Protocol || h.MaxProtocol < Protocol:
@@ -110,6 +125,10 @@ func answerHello(h hello, cluster, node string) Welcome {
 	case h.Cluster != "" && h.Cluster != cluster:
 		w.Refused = fmt.Sprintf("this is a node of cluster %q, found a client of cluster %q: check the endpoints",
 			cluster, h.Cluster)
+	case h.length < minHelloFields:
+		// Its tables, workers, undo and restore could damage what later releases write.
+		w.Refused = "this client is older than release 0.11: upgrade the ledgerkv command, " +
+			"or rebuild the program with release 0.11 or later; see docs/operations/upgrading.md"
 	}
 	return w
 }

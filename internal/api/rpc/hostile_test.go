@@ -222,7 +222,7 @@ func FuzzServer(f *testing.F) {
 		require.NoError(t, err)
 		defer conn.Close()
 		w := wire.NewWriter(conn, wire.Limits{})
-		require.NoError(t, w.Append(1, true, []byte{0x92, 1, 1}))
+		require.NoError(t, w.Append(1, true, plainHello(t)))
 		require.NoError(t, w.Flush())
 		welcome, err := wire.NewReader(conn, wire.Limits{}).Next()
 		require.NoError(t, err)

@@ -115,7 +115,7 @@ func TestTheNodeWatchesTheTime(t *testing.T) {
 	p := listen(t, rpc.ServerOptions{Handler: newGate()})
 	conn := dialRaw(t, p.address)
 	w := wire.NewWriter(conn, wire.Limits{})
-	require.NoError(t, w.Append(1, true, msgpackOf(t, []any{1, 1})))
+	require.NoError(t, w.Append(1, true, plainHello(t)))
 	for id, millis := range []int{1 << 30, 30, 1, 20, 10} {
 		require.NoError(t, w.Append(3, true, msgpackOf(t, []any{id, uint8(rpc.VerbPut), millis, "g", 0}), msgpackOf(t, []any{})))
 	}

@@ -8,7 +8,7 @@ import (
 )
 
 // MaxStreamWait is the longest that a node lets one VerbReadStream or VerbWaitStreams wait. A client
-// that wants to wait longer asks again. Older nodes answer after 2 s.
+// that wants to wait longer asks again.
 const MaxStreamWait = time.Hour
 
 // ReadStreamArgs reads a page of a store's stream. AnyReplica is as in GetArgs.

@@ -336,7 +336,7 @@ func TestAClientThatDoesNotReadIsDisconnected(t *testing.T) {
 	require.NoError(t, err)
 	defer conn.Close()
 	w := wire.NewWriter(conn, wire.Limits{})
-	require.NoError(t, w.Append(1, true, msgpackOf(t, []any{1, 1, "", ""})))
+	require.NoError(t, w.Append(1, true, plainHello(t)))
 	for id := range 100 {
 		require.NoError(t, w.Append(3, true, msgpackOf(t, []any{id, uint8(rpc.VerbGet), 0, "g", 0}), msgpackOf(t, []any{})))
 	}

@@ -41,8 +41,6 @@ type serverConn struct {
 	nodeProven bool
 	// owesLineage is true if the client checks the lineage, and the welcome had none.
 	owesLineage bool
-	// knowsCompactTables is from the hello.
-	knowsCompactTables bool
 	// mayListMembers is true if the client's last request for the members was served, and so was permitted.
 	mayListMembers atomic.Bool
 	// members, if set, is the body of the go-away frame.
@@ -122,7 +120,7 @@ func (c *serverConn) greet() bool {
 
 // handshake answers the client's hello.
 func (c *serverConn) handshake() error {
-	var h hello
+	var h receivedHello
 	if err := readFirst(c.reader, kindHello, &h); err != nil {
 		c.explainTLS(err)
 		return err
@@ -130,11 +128,10 @@ func (c *serverConn) handshake() error {
 	if !c.greet() {
 		return ErrClosed
 	}
-	c.credentials, c.remote = credentialsOf(c.conn, &h), c.conn.RemoteAddr().String()
+	c.credentials, c.remote = credentialsOf(c.conn, &h.hello), c.conn.RemoteAddr().String()
 	c.node = h.Node
-	c.nodeProven = c.proves(&h)
+	c.nodeProven = c.proves(&h.hello)
 	c.process = h.Process.clipped()
-	c.knowsCompactTables = h.KnowsCompactTables
 	c.onlyStatus = h.OnlyStatus
 	w := answerHello(h, c.server.opts.Cluster, c.server.opts.Node)
 	if lineage := c.server.opts.Lineage; lineage != nil {

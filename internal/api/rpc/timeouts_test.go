@@ -41,7 +41,7 @@ func TestABusyNodeShowsLife(t *testing.T) {
 	p := listen(t, rpc.ServerOptions{Handler: g, Budget: budget.New(128 << 10)})
 	conn := dialRaw(t, p.address)
 	w := wire.NewWriter(conn, wire.Limits{MaxBody: 1 << 20})
-	require.NoError(t, w.Append(1, true, msgpackOf(t, []any{1, 1})))
+	require.NoError(t, w.Append(1, true, plainHello(t)))
 	for id := range 5 { // of which three fit
 		require.NoError(t, w.Append(3, true, msgpackOf(t, []any{id + 1, 1, 0, "g", 0}), msgpackOf(t, []any{nil, []byte("x")})))
 	}

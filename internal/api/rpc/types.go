@@ -207,7 +207,7 @@ type MemberChange struct {
 	Priority uint16
 	Promote  bool
 	Replaces string
-	// Force skips the check for a reachable majority. Older nodes ignore it, and have no such check.
+	// Force skips the check for a reachable majority.
 	Force bool
 }
 
@@ -231,7 +231,7 @@ type FormatResult struct {
 }
 
 // HashArgs asks for the hash of the keys at a revision, 0 for the newest, and for that of the
-// present metadata. Older nodes ignore MetadataOnly and ProgressOnly.
+// present metadata.
 type HashArgs struct {
 	Revision     uint64
 	MetadataOnly bool
@@ -239,7 +239,7 @@ type HashArgs struct {
 	ProgressOnly bool
 }
 
-// HashResult has the hashes of the state that was read. Older nodes leave Metadata empty.
+// HashResult has the hashes of the state that was read.
 type HashResult struct {
 	Hash            []byte
 	Revision        uint64

@@ -40,8 +40,6 @@ type Request struct {
 	Served *Group
 	// Invalid is why the port could not decode or validate the request. Do returns it to any user.
 	Invalid error
-	// PredatesCompactTables is set if the client is of a release that takes a compact table for plain keys.
-	PredatesCompactTables bool
 
 	// Key and Value are those of a get, put, delete or swap. For OpReportJobs, Key is the consumer's prefix.
 	Key, Value []byte

@@ -109,9 +109,6 @@ func Do[T any](ctx context.Context, s *Service, r *Request, call func(context.Co
 	s.beginCall(ctx, r, g)
 	for again := true; again; {
 		err = s.attempt(ctx, r, g, func(ctx context.Context) (err error) {
-			if err := s.protectCompactTables(ctx, r, g); err != nil {
-				return err
-			}
 			result, err = call(ctx, g)
 			return err
 		})

@@ -2,7 +2,6 @@ package tablecatalog
 
 import (
 	"context"
-	"regexp"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/txscope"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -27,10 +26,3 @@ func HighestFormat(ctx context.Context, db model.DB, table string) (int, error) 
 	}
 	return CompactFormat, nil
 }
-
-// compactStart matches the start of what Catalog.Marshal returns for a compact table. It requires an encoding or an
-// index, because an application's own key could hold {"format":2}.
-var compactStart = regexp.MustCompile(`^{"format":2,("ttl":true,)?("encoding":{"codec":|"indexes":{"[^"]+":{"state":)`)
-
-// IsCompact reports whether a value is the catalog of a compact table. It takes no longer for a large value.
-func IsCompact(value []byte) bool { return compactStart.Match(value[:min(len(value), 2*MaxNameBytes)]) }

@@ -39,15 +39,6 @@ func (k tableKey) isMigration() bool {
 	return k.section == "migration" && CheckName(string(k.rest)) == nil
 }
 
-// CatalogOf returns the key of the catalog of the table to which a key would belong, or nil.
-func CatalogOf(key []byte) []byte {
-	k := splitKey(key)
-	if k.table == "" {
-		return nil
-	}
-	return catalogKey(k.table)
-}
-
 func catalogKey(table string) []byte { return []byte(table + "/catalog") }
 
 func migrationPrefix(table string) []byte { return []byte(table + "/migration/") }

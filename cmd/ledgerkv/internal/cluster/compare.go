@@ -25,11 +25,7 @@ func compareVerb() cli.Verb {
 		Short: "check a store's replicas for differences",
 		Long: `Compares the replicas of a running store. The comparison covers the keys as of one revision, and the
 leases, sessions, users, quotas and stream metadata. Stream messages are not read. The command
-requires admin rights. Each node reads all its keys. A node of release 0.8 or older does not report
-its progress, and gets up to 10 minutes while it responds.
-
-The command fails if it can't reach a member. Some older versions of LedgerKV support only the
-comparison of keys. If the command succeeds, it lists any nodes that run such a version.` + connect.WorkHelp,
+requires admin rights. Each node reads all its keys. The command fails if it can't reach a member.` + connect.WorkHelp,
 		Examples: [][2]string{{"@ compare", "compare the replicas of the store kv"}},
 		Exits: map[int]string{
 			cli.ExitUnequal: "two replicas differ",
@@ -74,16 +70,11 @@ type hasher interface {
 type agreementJSON struct {
 	Nodes    []string `json:"nodes"`
 	Revision uint64   `json:"revision"`
-	// KeysOnly are the nodes that can't hash their metadata.
-	KeysOnly []string `json:"keys_only,omitempty"`
 }
 
 func (a agreementJSON) print(w io.Writer) error {
-	text := fmt.Sprintf("no differences between %d replicas; keys compared at revision %d\n", len(a.Nodes), a.Revision)
-	for _, id := range a.KeysOnly {
-		text += fmt.Sprintf("%s runs an older version: only its keys were compared\n", output.OrDash(id))
-	}
-	_, err := io.WriteString(w, text)
+	_, err := fmt.Fprintf(w, "no differences between %d replicas; keys compared at revision %d\n",
+		len(a.Nodes), a.Revision)
 	return err
 }
 
@@ -108,7 +99,7 @@ func compareReplicas(ctx context.Context, c hasher, nodes []NodeJSON) (agreement
 	}
 	err := compareKeys(ctx, c, replicas, client.Revision(result.Revision))
 	if err == nil {
-		result.KeysOnly, err = compareMetadata(ctx, c, replicas)
+		err = compareMetadata(ctx, c, replicas)
 	}
 	if err == nil {
 		err = cmp.Or(unreachable, checkAllCompared(replicas, result.Nodes))
@@ -168,8 +159,8 @@ const comparePause = 20 * time.Millisecond
 
 // compareMetadata samples the nodes until each has reported a hash that the first node has also
 // reported, or until two report different hashes at the same index. Different hashes at different
-// indexes prove nothing. It returns the nodes whose version is too old to be compared.
-func compareMetadata(ctx context.Context, c hasher, nodes []NodeJSON) (keysOnly []string, err error) {
+// indexes prove nothing.
+func compareMetadata(ctx context.Context, c hasher, nodes []NodeJSON) error {
 	ctx, cancel := connect.Brief(ctx)
 	defer cancel()
 	type sample struct{ node, hash string }
@@ -179,38 +170,37 @@ func compareMetadata(ctx context.Context, c hasher, nodes []NodeJSON) (keysOnly 
 			return c.MetadataHashAt(ctx, endpoint)
 		})
 		if err != nil {
-			return nil, err
+			return err
 		}
-		var current []NodeJSON
 		for i, h := range hashes {
 			s := sample{nodes[i].ID, string(h.Metadata)}
 			if s.hash == "" {
-				keysOnly = append(keysOnly, s.node)
-				continue
+				// Such nodes would agree, whatever they store.
+				return fmt.Errorf("%s sent no hash of its leases, sessions, users, quotas and streams: upgrade it", s.node)
 			}
 			if other, ok := atIndex[h.MetadataApplied]; ok && other.hash != s.hash {
-				return nil, cli.Exit(cli.ExitUnequal, fmt.Errorf(
+				return cli.Exit(cli.ExitUnequal, fmt.Errorf(
 					"the leases, sessions, users, quotas or streams of %s and %s differ at index %d",
 					other.node, s.node, h.MetadataApplied))
 			}
-			current, atIndex[h.MetadataApplied], seen[s] = append(current, nodes[i]), s, true
+			atIndex[h.MetadataApplied] = s
+			seen[s] = true
 			for _, n := range nodes {
-				agreed[n.ID] = agreed[n.ID] || (seen[sample{current[0].ID, s.hash}] && seen[sample{n.ID, s.hash}])
+				agreed[n.ID] = agreed[n.ID] || (seen[sample{nodes[0].ID, s.hash}] && seen[sample{n.ID, s.hash}])
 			}
 		}
-		nodes = current
 		open := slices.IndexFunc(nodes, func(n NodeJSON) bool { return !agreed[n.ID] })
 		if open < 0 {
-			return keysOnly, nil
+			return nil
 		}
 		if deadline, ok := ctx.Deadline(); ok && time.Until(deadline) < 10*comparePause {
-			return nil, fmt.Errorf("the keys are equal, but %s and %s were never at the same index, so their leases, "+
+			return fmt.Errorf("the keys are equal, but %s and %s were never at the same index, so their leases, "+
 				"sessions, users, quotas and streams were not compared; try a longer --timeout", nodes[0].ID, nodes[open].ID)
 		}
 		select {
 		case <-time.After(comparePause):
 		case <-ctx.Done():
-			return nil, ctx.Err()
+			return ctx.Err()
 		}
 	}
 }

@@ -49,14 +49,13 @@ func TestCompareReportsOnlyRealDifferences(t *testing.T) {
 		return &scriptedReplica{keys, metadata}
 	}
 	for name, c := range map[string]struct {
-		n1, n2   *scriptedReplica
-		keysOnly []string
-		err      string
+		n1, n2 *scriptedReplica
+		err    string
 	}{
 		"equal":          {n1: replica("k", at(5, "a")), n2: replica("k", at(6, "a"))},
 		"one lags":       {n1: replica("k", at(5, "a"), at(6, "b")), n2: replica("k", at(4, "z"), at(5, "a"))},
 		"one is ahead":   {n1: replica("k", at(4, "z"), at(5, "a")), n2: replica("k", at(5, "a"), at(6, "b"))},
-		"older version":  {n1: replica("k", at(0, "")), n2: replica("k", at(5, "a")), keysOnly: []string{"n1"}},
+		"no metadata":    {n1: replica("k", at(0, "")), n2: replica("k", at(5, "a")), err: "n1 sent no hash"},
 		"other keys":     {n1: replica("k"), n2: replica("x"), err: "keys of n1 and n2 differ at revision 3"},
 		"other metadata": {n1: replica("k", at(5, "a")), n2: replica("k", at(4, "z"), at(5, "b")), err: "differ at index 5"},
 		"never level":    {n1: replica("k", at(5, "a")), n2: replica("k", at(4, "z")), err: "never at the same index"},
@@ -70,13 +69,12 @@ func TestCompareReportsOnlyRealDifferences(t *testing.T) {
 				nodes = append(nodes, NodeJSON{Reachable: true, NodeStatus: status})
 			}
 			replicas := &scriptedReplicas{of: map[string]*scriptedReplica{"n1": c.n1, "n2": c.n2}}
-			result, err := compareReplicas(ctx, replicas, nodes)
+			_, err := compareReplicas(ctx, replicas, nodes)
 			if c.err != "" {
 				require.ErrorContains(t, err, c.err, name)
 				return
 			}
 			require.NoError(t, err, name)
-			require.Equal(t, c.keysOnly, result.KeysOnly, name)
 			_, err = compareReplicas(ctx, replicas, []NodeJSON{nodes[0], {Error: "connection refused"}})
 			require.ErrorContains(t, err, "was not compared", name)
 		})

@@ -65,7 +65,7 @@ func (c *MemberCommand) run(ctx context.Context, call *cli.Call, w goal) error {
 	if err != nil {
 		return c.conn.Explain(err)
 	}
-	if predatesCatalog(nodes) {
+	if reportedCluster(nodes).ID == "" { // The cluster has no catalog yet.
 		return c.fanOut(ctx, call, cl, groupsOn(nodes), w)
 	}
 	return c.inCluster(ctx, call, cl, nodes, w)
@@ -169,14 +169,23 @@ func (c *MemberCommand) firstRefusal(ctx context.Context, cl *client.Client, gro
 		if err != nil || len(changes) == 0 {
 			continue // the goal does not apply to this group, which inGroup reports
 		}
-		// An older node can't check, and denies the unknown request to all but admins. The change
-		// itself reports a real lack of rights.
+		// The change itself reports a lack of rights.
 		err = cl.CheckMemberChanges(ctx, group, changes)
-		if err != nil && !errors.Is(err, client.ErrUnsupported) && !errors.Is(err, client.ErrDenied) {
+		if err != nil && !errors.Is(err, client.ErrDenied) {
 			return fmt.Errorf("group %s: %w", group, err)
 		}
 	}
 	return nil
+}
+
+// fanOut checks all groups, and then changes them one at a time, without the catalog.
+func (c *MemberCommand) fanOut(ctx context.Context, call *cli.Call, cl *client.Client, groups []string, w goal) error {
+	if len(groups) > 1 {
+		if err := c.firstRefusal(ctx, cl, groups, w); err != nil {
+			return c.refuseAll(call, groups, err)
+		}
+	}
+	return c.inGroups(ctx, call, cl, groups, w, clusterChange{})
 }
 
 // refuseAll reports that no group was changed.

@@ -48,7 +48,7 @@ func reportedCluster(nodes []client.NodeStatus) (cluster model.ClusterInfo) {
 
 // currentCluster reads the catalog. Without a quorum or the right to do so, it returns what a node last knew.
 func currentCluster(ctx context.Context, c *client.Client, nodes []client.NodeStatus) (model.ClusterInfo, error) {
-	if cluster := reportedCluster(nodes); predatesCatalog(nodes) || cluster.Unavailable != "" {
+	if cluster := reportedCluster(nodes); cluster.ID == "" || cluster.Unavailable != "" {
 		return cluster, nil
 	}
 	cluster, err := c.Cluster(ctx)

@@ -15,7 +15,6 @@ import (
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/config"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/connect"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/output"
-	"github.com/ledgerkv/ledgerkv/internal/base/listen"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -127,9 +126,6 @@ func describeNodes(nodes []client.NodeStatus, group string) []NodeJSON {
 	var out []NodeJSON
 	for _, n := range nodes {
 		j := NodeJSON{Reachable: n.Reachable, NodeStatus: n.Report, endpoint: n.Endpoint}
-		for _, address := range []*string{&j.Client, &j.Peer, &j.Admin, &j.Etcd} {
-			*address = listen.WithHostOf(*address, n.Endpoint) // An older release reports where it listens.
-		}
 		if !n.Reachable {
 			m := known[n.Endpoint]
 			j.ID, j.Client, j.Peer, j.Error = m.ID, n.Endpoint, m.Peer, n.Err.Error()

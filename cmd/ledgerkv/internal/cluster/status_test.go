@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -9,21 +8,6 @@ import (
 	"github.com/ledgerkv/ledgerkv/client"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
-
-// TestStatusNamesTheCause: a replica that takes no writes need not lack space.
-func TestStatusNamesTheCause(t *testing.T) {
-	t.Parallel()
-	for warning, want := range map[string]string{
-		"takes no writes for now: no more files": "n1, group log: takes no writes for now: no more files\n",
-		"":                                       "n1, group log: takes no writes for now: the disk is full\n", // an old node
-	} {
-		var out strings.Builder
-		group := model.GroupStatus{Name: "log", DiskFull: true, Warning: warning}
-		nodes := []NodeJSON{{Reachable: true, NodeStatus: model.NodeStatus{ID: "n1", Groups: []model.GroupStatus{group}}}}
-		require.NoError(t, printNodes(&out, nodes, problemsOf(nodes, "")))
-		require.Contains(t, out.String(), "] "+want+"  next: ")
-	}
-}
 
 func TestStatusListsVotersAndSpares(t *testing.T) {
 	t.Parallel()

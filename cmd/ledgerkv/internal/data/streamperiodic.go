@@ -29,7 +29,7 @@ func streamPeriodicVerb() cli.Verb {
 		Short: "list periodic jobs and their ticks",
 		Long: `Prints the periodic jobs of the stream NAME, or of all streams. LAST is the last tick that was
 appended, and NEXT is the tick that the job waits for, both in UTC. If NEXT stays in the past, no
-replica is appending the job. Programs built with release 0.5 don't record NEXT.` + connect.WorkHelp,
+replica is appending the job.` + connect.WorkHelp,
 		Examples: [][2]string{{"@ stream periodic", "print all periodic jobs"}},
 		Define: workCommand(func(
 			ctx context.Context, call *cli.Call, c *client.Client, w *connect.Work, out output.Format,
