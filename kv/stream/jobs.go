@@ -79,8 +79,8 @@ func stateNames(states []JobState) (names []string, _ error) {
 // waiting for a busy instance that it has not tried.
 //
 // If an offset has no unfinished job, RetryNow acts on the others and fails with model.ErrNotFound. It fails for a
-// delayed job that the workers have not read yet, and while an instance of release 0.4 is running. One call reads
-// through the jobs that the workers have set aside, so pass many offsets at once.
+// delayed job that the workers have not read yet. One call reads through the jobs that the workers have set aside,
+// so pass many offsets at once.
 func RetryNow(ctx context.Context, db model.DB, stream, name string, offsets ...uint64) error {
 	id := consumerID{stream, name}
 	if err := id.mustExist(ctx, db); err != nil {
@@ -107,7 +107,7 @@ func Cancel(ctx context.Context, db model.DB, stream, name string, offsets ...ui
 
 // Pause keeps a consumer's workers from getting further jobs, also after a restart, until [Resume] is called. Running
 // handlers finish, and jobs that an instance has prefetched can start for one more second. Pause fails until Work has
-// created the consumer, for a consumer of Consume, and while an instance of release 0.4 is running.
+// created the consumer, and for a consumer of Consume.
 func Pause(ctx context.Context, db model.DB, stream, name string) error {
 	return consumerID{stream, name}.setPaused(ctx, db, true)
 }

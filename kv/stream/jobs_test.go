@@ -178,18 +178,10 @@ func TestPauseOutlastsARestart(t *testing.T) {
 	})
 }
 
-func TestOrdersAreRefusedForThoseWhoWouldIgnoreThem(t *testing.T) {
+func TestPauseIsRefusedForAConsumerOfConsume(t *testing.T) {
 	embedded(t, func(f fixture) {
 		require.NoError(f, stream.ResetConsumer(f.ctx, f.db, "in", "c", 0))
 		require.ErrorContains(f, stream.Pause(f.ctx, f.db, "in", "c"), "belongs to Consume")
-		f.stuck(new(atomic.Bool))()
-		const live = "@consumers/in@c/work/live/"
-		_, err := f.db.Txn(f.ctx, kv.Do(kv.Put([]byte(live+"member/0000000000000001"), nil),
-			kv.Put([]byte(live+"report/0000000000000001"), []byte("\x94\x01\x01\xc2\xc0"))))
-		require.NoError(f, err)
-		require.ErrorContains(f, stream.Pause(f.ctx, f.db, "in", "c"), "release 0.4")
-		require.ErrorContains(f, stream.Cancel(f.ctx, f.db, "in", "c", 0), "release 0.4")
-		require.ErrorContains(f, stream.RetryNow(f.ctx, f.db, "in", "c", 0), "release 0.4")
 	})
 }
 

@@ -300,11 +300,12 @@ func TestARestoreDoesNotMakeANewerRowMigrateTwice(t *testing.T) {
 	})
 }
 
-func TestQueriesContinueWhenAReleasedProgramRewritesTheCatalog(t *testing.T) {
+func TestQueriesWorkOnACatalogThatRelease03HasRewritten(t *testing.T) {
 	onStore(t, func(t *testing.T, ctx context.Context, store *kv.Store) {
 		byCity := table.Index(newUsers(), "city", city)
 		require.NoError(t, byCity.Build(ctx, store))
 		fill(t, store, 2)
+		putRaw(t, store, "users/index/city/1/build", "\x80")
 		putRaw(t, store, "users/catalog",
 			`{"format":1,"indexes":{"city":{"state":"building","generation":1,"type":"string"}}}`)
 		require.Equal(t, []string{"u00", "u01"}, keysOf(t, byCity.Query().Rows(ctx, store)))

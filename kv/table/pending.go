@@ -26,9 +26,6 @@ const (
 var emptyProgress = []byte{0x80}
 
 // markPending replaces a row's entries with a mark.
-//
-// Release 0.3 knows no marks. To its programs the index looks like one whose build has just begun,
-// so they maintain it but don't query it.
 func (t *core) markPending(tx *txn.Tx, change entryChange, lease model.LeaseID) error {
 	if change.indexed {
 		if err := t.unindex(tx, change, lease); err != nil {
@@ -36,7 +33,6 @@ func (t *core) markPending(tx *txn.Tx, change entryChange, lease model.LeaseID) 
 		}
 	}
 	tx.PutWith(change.markKey(), nil, model.PutOptions{Lease: lease})
-	putMetadata(tx, change.keys.ReleasedProgress(), emptyProgress)
 	if change.record.State != tablecatalog.Ready {
 		return nil
 	}
@@ -91,7 +87,7 @@ func replacePrefix(items []model.Item, old, new string) [][]byte {
 func (t *core) refresh(from source, x *index, r indexRecord) (restarted bool, err error) {
 	ctx, db := from.store()
 	b := builder{table: t, index: x, db: db, record: r}
-	// Release 0.3 drops Marks and Lagging when it rewrites the catalog.
+	// A stored catalog lacks Marks and Lagging if release 0.3 was the last to rewrite it.
 	if r.State == tablecatalog.Building && !r.Marks && !r.Lagging && !r.Rebuild {
 		reset, _, err := from.untracked().get(b.keys().ReleasedProgress())
 		if err != nil {

@@ -9,8 +9,8 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv/stream/internal/workers/policy"
 )
 
-// The scheduler and an executor exchange a claimList and a report. Each is an array, which release 0.4 accepts only
-// with exactly these fields. Further fields are in a map that follows the array, and which that release ignores.
+// The scheduler and an executor exchange a claimList and a report. Each is an array, which a reader accepts only with
+// exactly these fields. Further fields are in a map that follows the array. Release 0.4 stored no map.
 
 // claim permits one executor to make one attempt. ID, Size and Due locate a parked message.
 type claim struct {
@@ -37,7 +37,7 @@ type moreClaims struct {
 func (l *claimList) encode() []byte { return append(encodeCompact(l), encode(&l.More)...) }
 
 func decodeClaims(key, value []byte) (l claimList, err error) {
-	_, err = decodeBoth(key, value, &l, &l.More)
+	err = decodeBoth(key, value, &l, &l.More)
 	return l, err
 }
 
@@ -57,14 +57,12 @@ type report struct {
 	Left     bool
 	Outcomes []outcome
 	More     moreReport `msgpack:"-"`
-	// outdated is set if release 0.4 has written the report.
-	outdated bool
 }
 
 type moreReport struct {
 	// Grace is how long the executor's handlers may outlast its lease.
 	Grace time.Duration `msgpack:",omitempty"`
-	// Exact has the results that release 0.4 doesn't know. Outcomes has the nearest one that it does know.
+	// Exact replaces the results of outcomes, and has the durations of the snoozed ones.
 	Exact []exactResult `msgpack:",omitempty"`
 }
 
@@ -76,14 +74,9 @@ type exactResult struct {
 	Snooze time.Duration
 }
 
-// nearestResult maps the results in moreReport.Exact. Neither loses a job: a snoozed one is retried after its backoff,
-// and a rejected one until it has used its attempts.
-var nearestResult = map[policy.Result]policy.Result{policy.Snoozed: policy.Excused, policy.Rejected: policy.Failed}
-
 func (r *report) add(o outcome) {
-	if nearest, ok := nearestResult[o.Result]; ok {
+	if o.Result == policy.Snoozed {
 		r.More.Exact = append(r.More.Exact, exactResult{Index: len(r.Outcomes), Result: o.Result, Snooze: o.Snooze})
-		o.Result = nearest
 	}
 	r.Outcomes = append(r.Outcomes, o)
 }
@@ -91,8 +84,7 @@ func (r *report) add(o outcome) {
 func (r *report) encode() []byte { return append(encodeCompact(r), encode(&r.More)...) }
 
 func decodeReport(key, value []byte) (r report, err error) {
-	more, err := decodeBoth(key, value, &r, &r.More)
-	r.outdated = !more
+	err = decodeBoth(key, value, &r, &r.More)
 	for _, exact := range r.More.Exact {
 		if 0 <= exact.Index && exact.Index < len(r.Outcomes) {
 			r.Outcomes[exact.Index].Result = exact.Result
@@ -102,16 +94,15 @@ func decodeReport(key, value []byte) (r report, err error) {
 	return r, err
 }
 
-// decodeBoth decodes a value and the one that follows it, and reports whether there is a second one.
-func decodeBoth(key, value []byte, first, second any) (both bool, _ error) {
+// decodeBoth decodes a value and the one that follows it, if there is one.
+func decodeBoth(key, value []byte, first, second any) error {
 	reader := bytes.NewReader(value)
 	decoder := msgpack.GetDecoder()
 	defer msgpack.PutDecoder(decoder)
 	decoder.Reset(reader)
 	err := decoder.Decode(first)
-	both = reader.Len() > 0
-	if err == nil && both {
+	if err == nil && reader.Len() > 0 {
 		err = decoder.Decode(second)
 	}
-	return both, damaged(key, err)
+	return damaged(key, err)
 }

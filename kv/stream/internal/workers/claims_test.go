@@ -1,6 +1,7 @@
 package workers
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -10,20 +11,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv/stream/internal/workers/policy"
 )
 
-// releasedReport is a report as release 0.4 declares it.
-type releasedReport struct {
-	Concurrency, Limit int
-	Left               bool
-	Outcomes           []releasedOutcome
-}
-
-type releasedOutcome struct {
-	Claim  uint64
-	Result uint8
-	Error  string
-}
-
-func TestReportsPassBetweenReleases(t *testing.T) {
+func TestReportsOfEveryReleaseAreRead(t *testing.T) {
 	outcomes := []outcome{
 		{Claim: 1, Result: policy.Succeeded},
 		{Claim: 2, Result: policy.Snoozed, Snooze: time.Minute},
@@ -37,15 +25,17 @@ func TestReportsPassBetweenReleases(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, outcomes, read.Outcomes)
 	require.Equal(t, time.Second, read.More.Grace)
-	require.False(t, read.outdated)
 
-	var released releasedReport
-	require.NoError(t, msgpack.Unmarshal(r.encode(), &released))
-	require.Equal(t, releasedReport{4, 9, false, []releasedOutcome{{1, 1, ""}, {2, 3, ""}, {3, 2, "no"}}}, released)
-	read, err = decodeReport(nil, encodeCompact(&released))
+	// Release 0.11 stores the last two results only in the map.
+	array := encodeCompact([]any{4, 9, false, [][]any{{1, 1, ""}, {2, 3, ""}, {3, 2, "no"}}})
+	more := encode(map[string]any{"Exact": [][]any{{1, 7, int64(time.Minute)}, {2, 8, 0}}})
+	read, err = decodeReport(nil, slices.Concat(array, more))
 	require.NoError(t, err)
-	require.Equal(t, r.Outcomes[2], read.Outcomes[2])
-	require.True(t, read.outdated)
+	require.Equal(t, outcomes, read.Outcomes)
+
+	read, err = decodeReport(nil, array) // Release 0.4 stored no map.
+	require.NoError(t, err)
+	require.Equal(t, outcome{Claim: 3, Result: policy.Failed, Error: "no"}, read.Outcomes[2])
 }
 
 func TestClaimsPassBetweenReleases(t *testing.T) {
@@ -72,6 +62,12 @@ func TestTicketsKeepTheFieldNamesOfTheRelease(t *testing.T) {
 	require.Len(t, stored, 7)
 	require.EqualValues(t, 2, stored["Attempts"])
 	require.EqualValues(t, 1, stored["Crashes"])
+}
+
+func TestAStoredStateMayHaveAFieldThatIsNotUsed(t *testing.T) {
+	var s state
+	require.NoError(t, decode(nil, encode(map[string]any{"Format": 1, "Lanes": 2, "Queued": 128}), &s))
+	require.Equal(t, state{Format: 1, Lanes: 2}, s)
 }
 
 func TestInStreamAgreesWithTheWindow(t *testing.T) {

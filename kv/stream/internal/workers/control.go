@@ -21,27 +21,10 @@ const (
 	ordersPerWrite = reserveKeys - schedulerReserve - 1
 )
 
-var errOutdated = errors.New("stream: an instance of release 0.4 is running, which would ignore this; " +
-	"upgrade or stop it first")
-
-// checkInstances fails if an instance would ignore orders, and reports whether any instance is running.
-func (c Consumer) checkInstances(ctx context.Context) (running bool, _ error) {
+// hasInstances reports whether any instance is running.
+func (c Consumer) hasInstances(ctx context.Context) (bool, error) {
 	members, err := c.DB.Range(ctx, model.RangeOptions{Prefix: c.Keys.key(memberDir), KeysOnly: true})
-	if err != nil {
-		return false, err
-	}
-	var keys [][]byte
-	for _, item := range members.Items {
-		_, id := c.Keys.parse(item.Key)
-		keys = append(keys, c.Keys.numbered(reportDir, id))
-	}
-	reports, err := c.getAll(ctx, members.Revision, keys)
-	for _, item := range reports {
-		if r, err := decodeReport(item.Key, item.Value); err == nil && r.outdated {
-			return true, errOutdated
-		}
-	}
-	return len(keys) > 0, err
+	return len(members.Items) > 0, err
 }
 
 // SetPaused keeps the scheduler from assigning jobs, or lets it go on. The scheduler's commits compare the key, so no
@@ -49,11 +32,6 @@ func (c Consumer) checkInstances(ctx context.Context) (running bool, _ error) {
 func (c Consumer) SetPaused(ctx context.Context, paused bool) error {
 	if _, err := c.view(ctx); err != nil {
 		return err
-	}
-	if paused {
-		if _, err := c.checkInstances(ctx); err != nil {
-			return err
-		}
 	}
 	key := c.Keys.key(pausedName)
 	return txn.Update(ctx, c.DB, func(tx *txn.Tx) error {
@@ -145,7 +123,7 @@ func (c Consumer) RetryNow(ctx context.Context, offsets []uint64) error {
 		return err
 	}
 	maps.DeleteFunc(found, func(_ uint64, o order) bool { return !o.isInDueDir() })
-	running, err := c.checkInstances(ctx)
+	running, err := c.hasInstances(ctx)
 	if err != nil {
 		return err
 	}
@@ -201,7 +179,7 @@ func (c Consumer) Cancel(ctx context.Context, offsets []uint64) error {
 			return missing
 		}
 		offsets = slices.Sorted(maps.Keys(found))
-		running, err := c.checkInstances(ctx)
+		running, err := c.hasInstances(ctx)
 		if err != nil {
 			return err
 		}
@@ -239,7 +217,7 @@ func omitCanceled(found, stored map[uint64]order) error {
 // isDormant reports whether no instance is running, and no scheduler has committed since a view was read. The next
 // scheduler then loads the orders that were written before the call, and finds their jobs where the view has them.
 func (c Consumer) isDormant(ctx context.Context, v view) bool {
-	if running, err := c.checkInstances(ctx); running || err != nil {
+	if running, err := c.hasInstances(ctx); running || err != nil {
 		return false
 	}
 	item, err := c.DB.Get(ctx, c.Keys.key(recordName))
@@ -260,7 +238,7 @@ func (c Consumer) awaitScheduler(ctx context.Context, offsets []uint64, pauses i
 		if err := once.Pause(ctx, pauses); err != nil {
 			return fmt.Errorf("%w: the workers have not confirmed the cancellation: %w", once.ErrUncertain, err)
 		}
-		running, err := c.checkInstances(ctx)
+		running, err := c.hasInstances(ctx)
 		if err != nil {
 			return err
 		}
@@ -272,7 +250,7 @@ func (c Consumer) awaitScheduler(ctx context.Context, offsets []uint64, pauses i
 }
 
 // writeOrders writes orders from the lowest offset on, and returns how many it has written. running is the result of
-// checkInstances.
+// hasInstances.
 //
 // A batch leaves space in a quota for one more order, which only the first job of a key may use. The canceled jobs
 // behind that job keep their orders until it is gone, so they could otherwise fill the quota for good.

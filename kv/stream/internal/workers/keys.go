@@ -114,8 +114,6 @@ type state struct {
 	LastID, LastClaim uint64
 	// Lanes counts the stored lanes.
 	Lanes int
-	// Queued is the sum of queuedSize over the tickets in the queues of the lanes. Only release 0.4 acts on it.
-	Queued int64
 }
 
 // status names the counter that includes a parked message.

@@ -8,9 +8,6 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
-// queuedSize is what a ticket adds to state.Queued.
-func (t *ticket) queuedSize() int64 { return int64(max(t.Size, 64)) }
-
 // lane orders the messages of one key. Only the first may run. Parked messages come first: one with
 // its ticket in dueDir, and then a queue. The messages in the window follow.
 type lane struct {
@@ -70,7 +67,6 @@ func (s *scheduler) enqueue(l *lane, j *job) (first bool) {
 	} else {
 		s.round.write(model.Put(s.Keys.queued(l.name, l.queue.Tail), encode(&j.ticket)))
 		l.queue.Tail++
-		s.state.Queued += j.queuedSize()
 		s.unload(j)
 	}
 	s.saveLane(l)
@@ -115,7 +111,6 @@ func (s *scheduler) advanceLanes(ctx context.Context) error {
 		l.queue.Head++
 		s.saveLane(l)
 		j := &job{ticket: tickets[i]}
-		s.state.Queued -= j.queuedSize()
 		j.Due = now
 		if !othersDue && !s.loadedFull() {
 			s.keepLoaded(j)

@@ -467,5 +467,4 @@ func (w *world) checkNothingIsLeft() {
 		require.Empty(w.t, w.read(w.Keys.key(dir)), dir)
 	}
 	require.Zero(w.t, w.scheduler.state.Lanes)
-	require.Zero(w.t, w.scheduler.state.Queued)
 }
