@@ -21,8 +21,7 @@ var ErrGroupExists = model.ErrGroupExists
 // Cluster returns the cluster's ID, nodes and groups, with all changes that were completed before the call.
 //
 // Like CreateGroup and DropGroup, it needs a majority of the cluster's voters and the admin right
-// on all groups, and fails with ErrUnsupported at nodes of an older release. [Client.Status] returns each node's
-// own view without a majority.
+// on all groups. [Client.Status] returns each node's own view without a majority.
 func (c *Client) Cluster(ctx context.Context) (ClusterInfo, error) {
 	var info rpc.ClusterInfo
 	err := c.callCluster(ctx, rpc.VerbCluster, &rpc.Empty{}, &info)

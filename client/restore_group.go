@@ -24,7 +24,7 @@ type RestoredState = model.RestoredState
 //
 // RestoreGroup blocks until the group serves, which can take hours. Options.RetryTimeout only limits the search for
 // a node that accepts the request. The call then waits until ctx ends, as long as that node answers. It needs the
-// same majority and right as [Client.CreateGroup], and fails with ErrUnsupported at a node of an older release.
+// same majority and right as [Client.CreateGroup].
 //
 // After ErrUncertain, the group may exist or still appear, which [Client.Cluster] shows. A replacement can be
 // repeated, which loses no write. After any other error, nothing was done. That includes ErrGroupExists, and an
