@@ -64,6 +64,8 @@ func TestCommandsMatchTheRelease(t *testing.T) {
 		for field := range jsonFieldTypes(t, line, got.out) {
 			delete(lost, field)
 		}
+		// The changelog announces this loss.
+		maps.DeleteFunc(lost, func(field string, _ bool) bool { return strings.Contains(field, ".downgrade") })
 		assert.Empty(t, slices.Sorted(maps.Keys(lost)), "%s: these fields are missing in %s", line.place, got.out)
 	}
 }

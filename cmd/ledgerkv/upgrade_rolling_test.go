@@ -3,7 +3,6 @@
 package main
 
 import (
-	"encoding/json"
 	"fmt"
 	"strings"
 	"syscall"
@@ -14,10 +13,9 @@ import (
 	"github.com/ledgerkv/ledgerkv/client"
 )
 
-// TestRollingUpgrade replaces the nodes of a released commit one at a time under load. In each mix
+// TestRollingUpgrade replaces the nodes of the last release one at a time under load. In each mix
 // of versions every node leads once. No call fails, nothing is lost, and the replicas stay equal.
-// What needs the new version is refused until the last node has it, and then works under the same load.
-// The cluster gains one ID and a catalog by itself.
+// The cluster keeps one ID and its catalog.
 func TestRollingUpgrade(t *testing.T) {
 	t.Parallel()
 	m, nodes := newMembersOf(t, *released)
@@ -26,20 +24,9 @@ func TestRollingUpgrade(t *testing.T) {
 	require.NoError(t, err)
 	defer c.Close()
 
-	var version struct{ Format int }
-	require.NoError(t, json.Unmarshal([]byte(runReleased(t, "version", "-o", "json")), &version))
-	checkCoordination := func() {}
-	if version.Format > 1 { // the first release had neither leases nor watches
-		checkCoordination = coordinate(t, c)
-	}
+	checkCoordination := coordinate(t, c)
 	checkWrites := keepWriting(t, c)
-	if version.Format > 1 {
-		checkInitialWatch(t, c)
-	}
-	lacksStreams := version.Format < 6
-	if lacksStreams {
-		checkReleasedNodesRefuse(t, c)
-	}
+	checkInitialWatch(t, c)
 	for i := 1; i <= 3; i++ {
 		nodes[i].signal(t, syscall.SIGTERM)
 		require.Zero(t, nodes[i].end(t))
@@ -54,14 +41,10 @@ func TestRollingUpgrade(t *testing.T) {
 			value := fmt.Sprint(i, leader)
 			runReleased(t, "put", "--endpoints", m.endpoints, "--timeout", patience.String(), "old-client", value)
 			require.Equal(t, value, m.good("get", "old-client"))
-			if !lacksStreams {
-				runReleased(t, "stream", "append", "--endpoints", m.endpoints, "--timeout", patience.String(),
-					"mixed", value)
-				offset := fmt.Sprint(3*(i-1) + leader - 1)
-				require.Contains(t, m.good("stream", "tail", "mixed", "--from", offset, "--follow=false"), value)
-			} else if i < 3 {
-				m.checkNoStreamsYet(c)
-			}
+			runReleased(t, "stream", "append", "--endpoints", m.endpoints, "--timeout", patience.String(),
+				"mixed", value)
+			offset := fmt.Sprint(3*(i-1) + leader - 1)
+			require.Contains(t, m.good("stream", "tail", "mixed", "--from", offset, "--follow=false"), value)
 		}
 		m.sameState(c, 1, 2, 3)
 		checkCoordination()

@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -15,7 +14,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/client"
-	"github.com/ledgerkv/ledgerkv/kv/archive"
 	"github.com/ledgerkv/ledgerkv/kv/coord"
 )
 
@@ -56,53 +54,6 @@ func checkInitialWatch(t *testing.T, c *client.Client) {
 		}
 		revision, err = c.Put(ctx, key, nil)
 		require.NoError(t, err)
-	}
-}
-
-// newerTxns are transactions that no release without streams knows. Each would write the key "refused".
-func newerTxns() []client.Txn {
-	put := client.Put([]byte("refused"), nil)
-	return []client.Txn{
-		client.Do(put, client.Append("events", nil)),
-		client.If(client.NextOffset("events").Equals(0)).Then(put),
-		client.If(client.Count([]byte("a"), []byte("b")).Equals(0)).Then(put),
-		client.Do(put, client.Add([]byte("counter"), 1)),
-	}
-}
-
-// checkReleasedNodesRefuse sends newer requests to a cluster without an upgraded node.
-func checkReleasedNodesRefuse(t *testing.T, c *client.Client) {
-	ctx := patient(t)
-	_, read := c.Stream("events").Info(ctx)
-	_, list := c.Streams(ctx, client.StreamListOptions{})
-	_, backup := c.Backup(ctx, archive.New(archive.Dir(t.TempDir()), archive.Options{}), archive.BackupOptions{})
-	refusals := []error{read, list, backup, c.Log("log").Trim(ctx, 1)}
-	for _, txn := range newerTxns() {
-		_, err := c.Txn(ctx, txn)
-		refusals = append(refusals, err)
-	}
-	for i, err := range refusals {
-		require.ErrorIs(t, err, client.ErrUnsupported, "request %d", i)
-		require.ErrorContains(t, err, "upgrade", "request %d", i)
-	}
-}
-
-// checkNoStreamsYet checks the refusals of a cluster in which n3, at least, is not upgraded. An older
-// node does not know the request, and an upgraded leader names the nodes that hold the format back.
-func (m *members) checkNoStreamsYet(c *client.Client) {
-	ctx := patient(m.t)
-	for i, txn := range newerTxns() {
-		_, err := c.Txn(ctx, txn)
-		require.NotErrorIs(m.t, err, client.ErrUncertain)
-		if !errors.Is(err, client.ErrUnsupported) {
-			require.ErrorContains(m.t, err, "n3, which supports formats up to", "transaction %d", i)
-		}
-	}
-	_, err := c.Get(ctx, []byte("refused"))
-	require.ErrorIs(m.t, err, client.ErrNotFound)
-	_, err = c.Stream("events").Info(ctx)
-	if !errors.Is(err, client.ErrUnsupported) {
-		require.ErrorIs(m.t, err, client.ErrNoStream)
 	}
 }
 

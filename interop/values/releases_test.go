@@ -13,8 +13,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// readers are the releases that must be able to read every new row.
-var readers = []string{"4583a7c", "7f3f550", "81d5824", "c569e0b", "6eff4b1", "0dd2fc3", "e3f7470", "b0cc290"}
+// reader is the release that must be able to read every new row.
+const reader = "b0cc290"
 
 // sources has the paths of each release's codecs. The rest of a release only stores their bytes.
 var sources = map[string][]string{

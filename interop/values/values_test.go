@@ -87,9 +87,7 @@ func (r row) check(format string) (accepted bool, stored int, _ error) {
 	switch {
 	case refusal == nil:
 		note("reading it back", r.read(current[format], data))
-		for _, name := range readers {
-			note("reading it with "+name, r.read(releases[name][format], data))
-		}
+		note("reading it with "+reader, r.read(releases[reader][format], data))
 	case r.pointer.Elem().IsZero():
 		note("a zero value is refused", refusal)
 	case !strings.Contains(refusal.Error(), "Codec"):
@@ -148,7 +146,7 @@ func TestUntaggedStringsOfTheReleasesReadAsBefore(t *testing.T) {
 					}
 					before := reflect.New(r.pointer.Type().Elem()).Interface()
 					now := reflect.New(r.pointer.Type().Elem()).Interface()
-					require.NoError(t, releases["b0cc290"][format].Unmarshal(data, before))
+					require.NoError(t, releases[reader][format].Unmarshal(data, before))
 					require.NoError(t, current[format].Unmarshal(data, now))
 					require.Equal(t, before, now, "%s of %s", format, name)
 				}

@@ -1,5 +1,5 @@
 // Orders is the service of TestRollback, which is built once with a released library and once with this one.
-// It checks the orders below -from, and then places those up to -to. This file alone builds with release 0.3.
+// It checks the orders below -from, and then places those up to -to.
 package main
 
 import (
