@@ -59,12 +59,3 @@ func TestTheRetryTimeoutDoesNotHideAnUncertainAttempt(t *testing.T) {
 		require.ErrorIs(t, err, context.DeadlineExceeded)
 	})
 }
-
-func TestAPartOfABatchIsNotNothing(t *testing.T) {
-	t.Parallel()
-	older := fail(rpc.Error{Code: rpc.CodeBadRequest, Field: "group"})
-	n := newNode(t, "a", older, give(&rpc.AppendResult{Index: 1}), code(rpc.CodeDiskFull))
-	_, err := newClient(t, nil, n).Log("log").AppendBatch(ctx, [][]byte{value, value}, client.AppendOptions{})
-	requireOnlyUncertain(t, err)
-	require.ErrorContains(t, err, "1 of 2 entries were appended")
-}

@@ -423,7 +423,7 @@ func TestAFrameWithoutABodyToReadIsPassedOver(t *testing.T) {
 	conn := dialRaw(t, p.address)
 	w := wire.NewWriter(conn, wire.Limits{})
 	for _, f := range []wire.Frame{
-		{Kind: 1, Head: msgpackOf(t, []any{1, 1})},
+		{Kind: 1, Head: plainHello(t)},
 		{Kind: 6, Head: msgpackOf(t, []any{9}), Body: binary.BigEndian.AppendUint64(nil, 1)},
 		{Kind: 3, Head: msgpackOf(t, []any{1, 6, 0, "g", 0}), Body: msgpackOf(t, []any{5})},
 	} {

@@ -169,10 +169,27 @@ func asDeclared(m Message) bool {
 	switch m.(type) {
 	case *GetArgs, *GetResult, *DeleteArgs, *RangeArgs, *RangeResult, *rangeOptions, *compare, *op, *txn,
 		*TxnArgs, *opResult, *TxnResult, *SwapResult, *WaitStreamsArgs, *WaitStreamsResult, *ReportJobsArgs, *jobRun,
-		*ReadStreamArgs, *StreamPage, *StreamsArgs, *StreamList, *LocksResult, *Lock, *Waiter, *HoldersResult:
+		*ReadStreamArgs, *StreamPage, *StreamsArgs, *StreamList, *LocksResult, *Lock, *Waiter, *HoldersResult,
+		*NodeStatus:
 		return false
 	}
 	return true
+}
+
+func TestAStatusKeepsAPlaceThatRelease011Fills(t *testing.T) {
+	const place = 18
+	status := &NodeStatus{ID: "n1", Auth: true, Problems: []model.Problem{{Code: "disk_low"}}}
+	var fields []any
+	require.NoError(t, msgpack.Unmarshal(encoded(status), &fields))
+	require.Len(t, fields, place+2)
+	require.Nil(t, fields[place])
+
+	fields[place] = []any{"0.6", "a reason", []string{"an event"}}
+	released, err := msgpack.Marshal(fields)
+	require.NoError(t, err)
+	got := new(NodeStatus)
+	require.NoError(t, decode(released, got, answerShape))
+	require.Equal(t, status, got)
 }
 
 func TestEverythingComesBackAsItWas(t *testing.T) {

@@ -53,7 +53,7 @@ func send(t testing.TB, address string, frames ...wire.Frame) []wire.Frame {
 
 func TestHostileClientsAreDisconnected(t *testing.T) {
 	p := listen(t, rpc.ServerOptions{})
-	hello := wire.Frame{Kind: 1, Head: msgpackOf(t, []any{1, 1, "c", "hostile"})}
+	hello := wire.Frame{Kind: 1, Head: plainHello(t)}
 	head := func(v ...any) []byte { return msgpackOf(t, v) }
 	for name, frames := range map[string][]wire.Frame{
 		"a request before the hello":   {{Kind: 3, Head: head(1, 1, 0, "g", 0)}},
@@ -84,7 +84,7 @@ func TestHostileClientsAreDisconnected(t *testing.T) {
 func TestARequestUnderWayMayNotBeRepeated(t *testing.T) {
 	p := listen(t, rpc.ServerOptions{Handler: newGate()})
 	request := wire.Frame{Kind: 3, Head: msgpackOf(t, []any{7, 1, 0, "g", 0}), Body: msgpackOf(t, []any{nil, []byte("x")})}
-	said := send(t, p.address, wire.Frame{Kind: 1, Head: msgpackOf(t, []any{1, 1})}, request, request)
+	said := send(t, p.address, wire.Frame{Kind: 1, Head: plainHello(t)}, request, request)
 	require.Len(t, said, 1)
 }
 
@@ -108,7 +108,7 @@ func TestCreditAndCancelOfNothingAreIgnored(t *testing.T) {
 	conn := dialRaw(t, p.address)
 	w := wire.NewWriter(conn, wire.Limits{})
 	for _, f := range []wire.Frame{
-		{Kind: 1, Head: msgpackOf(t, []any{1, 1})},
+		{Kind: 1, Head: plainHello(t)},
 		{Kind: 5, Head: msgpackOf(t, []any{9, 9})},
 		{Kind: 6, Head: msgpackOf(t, []any{9})},
 		{Kind: 3, Head: msgpackOf(t, []any{1, 6, 0, "g", 0, nil, false, 0, "a field of a later version"}), Body: msgpackOf(t, []any{5})},

@@ -83,7 +83,7 @@ func TestCompareReportsOnlyRealDifferences(t *testing.T) {
 
 func TestCompareFailsIfAMemberWasNotAsked(t *testing.T) {
 	t.Parallel()
-	replicas := &scriptedReplicas{of: map[string]*scriptedReplica{"n1": {"k", []client.StateHash{{}}}}}
+	replicas := &scriptedReplicas{of: map[string]*scriptedReplica{"n1": {"k", []client.StateHash{{Metadata: []byte("a")}}}}}
 	status := model.NodeStatus{ID: "n1", Client: "n1", Groups: []model.GroupStatus{
 		{Revision: 3, Members: []model.Member{{ID: "n1~5f0c91ab"}, {ID: "n2"}}}, // n1 has rejoined
 	}}
