@@ -6,7 +6,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/ledgerkv/ledgerkv/internal/harness/manualnet"
 	"github.com/ledgerkv/ledgerkv/internal/harness/transporttest"
 	"github.com/ledgerkv/ledgerkv/node/transport"
 	"github.com/ledgerkv/ledgerkv/raft"
@@ -90,17 +89,14 @@ func TestNetworksAreBounded(t *testing.T) {
 
 func TestNodesOfANetworkHaveOneName(t *testing.T) {
 	t.Parallel()
-	for _, network := range []interface {
-		Transport(raft.NodeID) transport.Transport
-	}{transport.NewNetwork(), manualnet.New(1)} {
-		b := transporttest.NewBench(t, transporttest.Fabric{})
-		first := network.Transport("n1")
-		require.ErrorIs(t, first.Start(b.Hello("n2"), b.Recorder()), transport.ErrHello)
-		require.NoError(t, first.Start(b.Hello("n1"), b.Recorder()))
-		require.Error(t, network.Transport("n1").Start(b.Hello("n1"), b.Recorder()))
-		require.NoError(t, first.Close())
-		second := network.Transport("n1")
-		require.NoError(t, second.Start(b.Hello("n1"), b.Recorder()))
-		require.NoError(t, second.Close())
-	}
+	network := transport.NewNetwork()
+	b := transporttest.NewBench(t, transporttest.Fabric{})
+	first := network.Transport("n1")
+	require.ErrorIs(t, first.Start(b.Hello("n2"), b.Recorder()), transport.ErrHello)
+	require.NoError(t, first.Start(b.Hello("n1"), b.Recorder()))
+	require.Error(t, network.Transport("n1").Start(b.Hello("n1"), b.Recorder()))
+	require.NoError(t, first.Close())
+	second := network.Transport("n1")
+	require.NoError(t, second.Start(b.Hello("n1"), b.Recorder()))
+	require.NoError(t, second.Close())
 }

@@ -184,3 +184,17 @@ func TestManualNetworkConforms(t *testing.T) {
 		}
 	})
 }
+
+func TestNodesOfANetworkHaveOneName(t *testing.T) {
+	t.Parallel()
+	network := manualnet.New(1)
+	b := transporttest.NewBench(t, transporttest.Fabric{})
+	first := network.Transport("n1")
+	require.ErrorIs(t, first.Start(b.Hello("n2"), b.Recorder()), transport.ErrHello)
+	require.NoError(t, first.Start(b.Hello("n1"), b.Recorder()))
+	require.Error(t, network.Transport("n1").Start(b.Hello("n1"), b.Recorder()))
+	require.NoError(t, first.Close())
+	second := network.Transport("n1")
+	require.NoError(t, second.Start(b.Hello("n1"), b.Recorder()))
+	require.NoError(t, second.Close())
+}
