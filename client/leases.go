@@ -1,7 +1,5 @@
 package client
 
-//lint:file-ignore SA1019 The lease helpers of package model are exported for this file.
-
 import (
 	"bytes"
 	"context"

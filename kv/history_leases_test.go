@@ -1,7 +1,5 @@
 package kv
 
-//lint:file-ignore SA1019 This file tests with the deprecated node.Options.Manual.
-
 import (
 	"log/slog"
 	"testing"

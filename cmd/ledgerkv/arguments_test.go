@@ -1,7 +1,5 @@
 package main
 
-//lint:file-ignore SA1019 This file tests with the deprecated node.Options.Manual.
-
 import (
 	"bytes"
 	"io"

@@ -92,8 +92,6 @@ func Open(fs.FS) {}
 type T struct {
 	Field func(name string) []fs.File
 	hidden fs.FS
-	// Deprecated: Use Field.
-	Old fs.FS
 }
 func (*T) Method() fs.FS { return fs.OS }
 type Alias = fs.FS
@@ -102,11 +100,9 @@ var V fs.FS
 var Err = fs.ErrNoSpace
 type t struct{ Field fs.FS }
 func (*t) Method(fs.FS) {}
-// Deprecated: Use Open.
-func Old(fs.FS) {}
 `,
 		"internal/x/a.go": "package x\nimport \"m.org/m/internal/base/fs\"\nfunc Open(fs.FS) {}\n",
-	}, []string{"kv/a.go:3: the public API has the internal type fs.FS", "a.go:5:", "a.go:10:", "a.go:11:", "a.go:12:", "a.go:13:"}},
+	}, []string{"kv/a.go:3: the public API has the internal type fs.FS", "a.go:5:", "a.go:8:", "a.go:9:", "a.go:10:", "a.go:11:"}},
 	{"ForbiddenImports", "arrows that are drawn", map[string]string{
 		"raft/a.go":   imports("raft", "raft/internal/quorum", "std:/fmt"),
 		"ledger/a.go": imports("ledger", "raft", "internal/base/fs"),

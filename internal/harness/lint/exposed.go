@@ -8,7 +8,7 @@ import (
 )
 
 // Exposed finds internal types in the exported API of public packages: users can't name or
-// construct them, and they could never change again. Deprecated declarations are exempt.
+// construct them, and they could never change again.
 func (t *Tree) Exposed() []Finding {
 	var found []Finding
 	for _, p := range t.Packages {
@@ -47,7 +47,7 @@ func internalImports(f *ast.File) map[string]bool {
 	return names
 }
 
-// inspectAPI calls visit for each qualified name in the exported, current part of a declaration.
+// inspectAPI calls visit for each qualified name in the exported part of a declaration.
 // It skips function bodies and the values of constants and variables.
 func inspectAPI(root ast.Node, visit func(*ast.SelectorExpr)) {
 	ast.Inspect(root, func(n ast.Node) bool {
@@ -55,16 +55,14 @@ func inspectAPI(root ast.Node, visit func(*ast.SelectorExpr)) {
 		case *ast.SelectorExpr:
 			visit(n)
 		case *ast.FuncDecl:
-			if n.Name.IsExported() && !isDeprecated(n.Doc) && (n.Recv == nil || isExportedType(n.Recv.List[0].Type)) {
+			if n.Name.IsExported() && (n.Recv == nil || isExportedType(n.Recv.List[0].Type)) {
 				inspectAPI(n.Type, visit)
 			}
 			return false
-		case *ast.GenDecl:
-			return !isDeprecated(n.Doc)
 		case *ast.TypeSpec:
-			return n.Name.IsExported() && !isDeprecated(n.Doc)
+			return n.Name.IsExported()
 		case *ast.ValueSpec:
-			if n.Type != nil && anyExported(n.Names) && !isDeprecated(n.Doc) {
+			if n.Type != nil && anyExported(n.Names) {
 				inspectAPI(n.Type, visit)
 			}
 			return false
@@ -82,14 +80,10 @@ func inspectAPI(root ast.Node, visit func(*ast.SelectorExpr)) {
 // inspectMembers inspects the exported and the embedded members of a struct or an interface.
 func inspectMembers(members *ast.FieldList, visit func(*ast.SelectorExpr)) {
 	for _, m := range members.List {
-		if (m.Names == nil || anyExported(m.Names)) && !isDeprecated(m.Doc) {
+		if m.Names == nil || anyExported(m.Names) {
 			inspectAPI(m.Type, visit)
 		}
 	}
-}
-
-func isDeprecated(doc *ast.CommentGroup) bool {
-	return strings.Contains("\n"+doc.Text(), "\nDeprecated: ")
 }
 
 func anyExported(names []*ast.Ident) bool {

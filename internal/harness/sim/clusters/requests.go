@@ -1,7 +1,5 @@
 package clusters
 
-//lint:file-ignore SA1019 The calls that drive a node by hand are exported for the simulator.
-
 import (
 	"errors"
 
