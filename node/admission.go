@@ -63,8 +63,6 @@ type knownNode struct {
 	lastFormat uint32
 	// process is the process ID in that hello, and metAt its tick.
 	process, metAt uint64
-	// older is set if that hello came from a release without the catalog.
-	older bool
 	// at is the address that the link connected to; empty if the transport doesn't report it.
 	at string
 	// recognised is set if the node has accepted a connection from this process.
@@ -280,7 +278,6 @@ func (ni *nodeIdentity) checkDirectory(h transport.Hello, remember bool) error {
 		known.directory, known.lastFormat = directory, h.Format.Max
 		known.process = h.Process
 		known.metAt = n.ticks.Load()
-		known.older = h.Identity == ""
 		n.knownNodes.nodes[h.Node] = known
 	}
 	return nil

@@ -21,15 +21,13 @@ type AppendOptions struct {
 	// While no leader can be reached, a synchronous Append waits. If ctx is done during the wait
 	// for a leader, Append fails with *NotLeaderError.
 	//
-	// Append also fails with *NotLeaderError if forwarding is not supported. That happens if the
-	// leader's release is too old, or if the group's state machine does not implement
-	// statemachine.ResultCodec.
+	// Append also fails with *NotLeaderError if it would have to forward, and the group's state
+	// machine does not implement statemachine.ResultCodec.
 	Forward bool
 	// Async makes Append return as soon as the entries are queued; Receipt.Wait returns the
 	// outcome. The entries of one goroutine are in the log in the order of its calls, also with
 	// Forward and across a change of leader. To that end, only the currently known leader may append
-	// them: they fail with *NotLeaderError if it is replaced first. (A leader of an older release
-	// can append a forwarded entry late, but only one that has ended with ErrUncertain.)
+	// them: they fail with *NotLeaderError if it is replaced first.
 	//
 	// A queued entry can still be refused while later ones are committed; a [Sequence] prevents
 	// that. Do not modify the bodies that you passed to Append until the outcome is known or Wait
@@ -104,7 +102,7 @@ func (g *Group) Append(ctx context.Context, o AppendOptions, bodies ...[]byte) (
 		receipt, err := g.tryAppend(ctx, o, nil, bodies)
 		err = g.unlessRetiring(err)
 		receipt.Timing.leaderAt = leaderAt
-		if o.Async || !g.mayRetry(err, protocolFor(len(bodies) > 1)) {
+		if o.Async || !g.mayRetry(err) {
 			return receipt, err
 		}
 		if !o.Forward && (namesLeader(err) || !outcome.AwaitsElection(ctx)) {
@@ -149,14 +147,6 @@ func (g *Group) tryAppend(ctx context.Context, o AppendOptions, s *Sequence, bod
 	return r, err
 }
 
-// protocolFor returns the peer protocol that a leader needs for a forwarded write.
-func protocolFor(isBatch bool) uint32 {
-	if isBatch {
-		return batchProtocol
-	}
-	return 0
-}
-
 // start queues one entry or a batch, for the owner or for the leader's link. s may be nil.
 func (g *Group) start(o AppendOptions, s *Sequence, body []byte, crc uint64, b *batch) (*Pending, error) {
 	if err := cmp.Or(g.checkAck(o.Ack), g.checkSize(len(body)), g.r.checkFence()); err != nil {
@@ -165,25 +155,20 @@ func (g *Group) start(o AppendOptions, s *Sequence, body []byte, crc uint64, b *
 	term := g.Role().Term // before the leader is chosen, which may then be newer but not older
 	r, leader, err := g.r, raft.None, g.mayPropose()
 	if err != nil && o.Forward {
-		leader, err = g.leaderFor(err, protocolFor(b != nil))
+		leader, err = g.leaderFor(err)
 	}
 	if err != nil {
 		return nil, err
 	}
-	if r.calls.mayOvertake(leader) {
-		return nil, errAwaitsFormerLeader
-	}
-	checked := o.Async && (leader == raft.None || r.node.checksOrder(leader))
 	order := appendOrder{term: term}
 	if s != nil {
-		if order, err = s.next(term, checked); err != nil {
+		if order, err = s.next(term); err != nil {
 			return nil, err
 		}
 	}
 	p := r.node.newPending(raft.KindData, body, crc)
 	if o.Async {
 		p.order = order
-		p.unordered = !checked
 		p.sequence = s
 	}
 	p.ack, p.batch = o.Ack, b

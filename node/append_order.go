@@ -14,9 +14,6 @@ import (
 // An append of a Sequence also names its predecessor, unless that is known to have succeeded. The
 // leader refuses it unless it has appended the predecessor in the same term. A log that has an entry
 // has all earlier entries of that term, so no later leader can open a hole.
-//
-// Leaders before orderProtocol check neither. A follower then has to wait for their answers: see
-// calls.mayOvertake and Sequence.awaitPrevious.
 
 // appendOrder holds the conditions under which a leader may append a proposal. The zero value has none.
 type appendOrder struct {
@@ -81,30 +78,4 @@ func (pr *proposer) refuseOutOfOrder(batch []*Pending) []*Pending {
 		kept = append(kept, p)
 	}
 	return kept
-}
-
-var errAwaitsFormerLeader = fmt.Errorf("%w; the former leader runs an older release, and has yet to answer "+
-	"earlier asynchronous appends; try again", &raft.NotLeaderError{})
-
-// mayOvertake reports whether an append to leader (raft.None for this replica) could overtake an
-// unanswered call to a node that ignores its term, and may be elected again. Any goroutine.
-func (s *calls) mayOvertake(leader raft.NodeID) bool {
-	if !s.anyUnordered.Load() {
-		return false
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return len(s.unordered) > 1 || (len(s.unordered) == 1 && s.unordered[leader] == 0)
-}
-
-// countUnordered adds delta to the count of calls.unordered, if c is such a call. REQUIRES: mu.
-func (s *calls) countUnordered(c *call, delta int) {
-	if !c.unordered {
-		return
-	}
-	s.unordered[c.to] += delta
-	if s.unordered[c.to] == 0 {
-		delete(s.unordered, c.to)
-	}
-	s.anyUnordered.Store(len(s.unordered) > 0)
 }

@@ -2,7 +2,6 @@ package node
 
 import (
 	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
-	"github.com/ledgerkv/ledgerkv/raft"
 )
 
 // This file passes whether authentication is enabled from a store to the catalog, and from there to the ports.
@@ -21,11 +20,7 @@ func (c *catalogLoop) authView() (v catalog.AuthView) {
 // isExpected reports whether the node has a catalog, or can count on getting one from the cluster that it joined.
 func (c *catalogLoop) isExpected(joined bool) bool {
 	n := c.node
-	if !n.identity.hasCatalog() && !joined {
-		return false
-	}
-	// A release without a catalog can keep it from starting for any length of time.
-	return !n.actsAsOlderRelease() && c.olderMember() == raft.None
+	return n.identity.hasCatalog() || joined
 }
 
 // auth returns the state that the replica has applied. Any goroutine.

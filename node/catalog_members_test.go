@@ -103,33 +103,35 @@ func TestNodesJoinAfterAnOlderReleaseHasReplacedTheCatalogsVoters(t *testing.T) 
 	synctest.Test(t, func(t *testing.T) {
 		c := newSeeded(t)
 		c.groups = []node.GroupOptions{storeGroup()}
-		restartAs := func(format uint32) {
-			c.close()
-			c.edit = func(o *node.Options) {
-				byPeers(o)
-				o.Format = format
-			}
+		c.edit = byPeers
+		start := func() {
 			c.run("n1", "n2", "n3")
 			time.Sleep(4 * time.Second)
 		}
-		restartAs(node.HighestFormat)
-		restartAs(6)
+		moveFiles := func(from, to string) {
+			for _, name := range catalogFiles {
+				require.NoError(t, c.disks["n1"].Rename(from+name, to+name))
+			}
+		}
+		start()
+		c.close()
+		moveFiles("data/", "ignored-") // A release without a catalog leaves them as they are.
+		c.removeCatalogs()
+		start()
 		for _, name := range []node.NodeID{"n2", "n3"} {
 			c.wipe(name)
 			c.run(name)
 			time.Sleep(time.Second)
 			c.waitJoined()
 		}
-		restartAs(node.HighestFormat)
+		c.removeCatalogs()
+		moveFiles("ignored-", "data/")
+		start()
 		c.run("n4")
 		c.waitJoined()
 		require.ErrorContains(t, c.nodes["n1"].Cluster().Unavailable, "remove CLUSTER and catalog")
 
-		c.close()
-		for _, d := range c.disks {
-			require.NoError(t, d.RemoveAll("data/CLUSTER"))
-			require.NoError(t, d.RemoveAll("data/catalog"))
-		}
+		c.removeCatalogs()
 		c.run("n1", "n2", "n3", "n4")
 		c.declareLog()
 	})

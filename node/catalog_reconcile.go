@@ -104,7 +104,7 @@ func (c *catalogLoop) addReport(report *catalog.Report, s *catalog.State) {
 func (c *catalogLoop) hopefulPeers() catalog.Peers {
 	n := c.node
 	return catalog.Peers{
-		CaughtUp: func(id NodeID) bool { return n.announcedProtocol(id) >= catalogProtocol },
+		CaughtUp: func(id NodeID) bool { return n.hasLink(id) },
 		Lost: func(id NodeID) bool {
 			c.wakeBy(c.after(n.opts.ElectionTimeout / 2))
 			return !n.join.isAlive(id)

@@ -100,8 +100,6 @@ func (ni *nodeIdentity) needsClaims() bool {
 	switch {
 	case ni.hasCatalog():
 		return !ni.isFreshJoiner()
-	case n.actsAsOlderRelease():
-		return false // No catalog would ever wake the replica.
 	case len(ni.stored.Groups) == 0:
 		return false // A catalog is built from running groups, so the first one can't wait for it.
 	case !ni.joined() && ni.peersAreOutdated():

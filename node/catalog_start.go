@@ -78,7 +78,7 @@ func (c *catalogLoop) receive(from NodeID, head []byte) error {
 
 func (c *catalogLoop) send(to NodeID, m clusterMessage) {
 	n := c.node
-	if p := n.peers.find(to); p != nil && n.announcedProtocol(to) >= catalogProtocol {
+	if p := n.peers.find(to); p != nil && n.hasLink(to) {
 		m.lineage = n.identity.clusterFile().Lineage
 		m.founding = n.identity.clusterFile().Catalog
 		p.control.cluster.pushBelow(maxClusterMessages, transport.Frame{Kind: kindCluster, Head: codec.Encode(m.code)})

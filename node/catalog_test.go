@@ -241,24 +241,33 @@ func TestALoneFounderStopsWhenItsClusterCalls(t *testing.T) {
 	}
 }
 
+// catalogFiles are what a directory from before release 0.4 lacks.
+var catalogFiles = []string{"CLUSTER", "catalog"}
+
+// removeCatalogs stops all nodes, and leaves their disks as a release without a catalog would have.
+func (c *testCluster) removeCatalogs() {
+	c.close()
+	for _, d := range c.disks {
+		for _, name := range catalogFiles {
+			require.NoError(c.t, d.RemoveAll("data/"+name))
+		}
+	}
+}
+
 func TestAnUpgradedClusterGainsItsIDAndCatalog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newSeeded(t)
-		format := uint32(6)
 		c.edit = func(o *node.Options) {
 			o.Peers = []node.Peer{{ID: "n1", Address: "memory:n1"}}
-			o.Format = format
 		}
 		c.run("n1", "n2", "n3")
 		c.waitJoined()
 		c.wipe("n3")
 		c.run("n3")
 		c.waitJoined()
-		format = 0
+		c.removeCatalogs()
+		c.groups = []node.GroupOptions{newestStore(), logGroup()}
 		for _, name := range []node.NodeID{"n1", "n2", "n3"} {
-			require.Nil(t, c.nodes["n1"].Lineage())
-			c.stop(name)
-			c.groups = []node.GroupOptions{newestStore(), logGroup()}
 			c.run(name)
 			time.Sleep(3 * time.Second)
 		}
@@ -272,14 +281,10 @@ func TestAnUpgradedClusterGainsItsIDAndCatalog(t *testing.T) {
 	})
 }
 
-func TestTheLastUpgradedNodeIsNotReadyWhileAMemberIsDown(t *testing.T) {
+func TestNoNodeWithNewVotersIsReadyWhileAMemberIsDown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newTestCluster(t, 3, storeGroup())
-		for _, p := range c.peers {
-			opts := c.options(p.ID)
-			opts.Format = 6
-			c.startWith(opts)
-		}
+		c.startAll()
 		c.propose("kv", "first")
 		startUpgraded := func(id node.NodeID) {
 			opts := c.options(id)
@@ -287,14 +292,8 @@ func TestTheLastUpgradedNodeIsNotReadyWhileAMemberIsDown(t *testing.T) {
 			c.startWith(opts)
 			c.nodes[id].StartJoin()
 		}
-		for _, id := range []node.NodeID{"n1", "n2"} {
-			c.stop(id)
-			startUpgraded(id)
-			time.Sleep(3 * time.Second)
-			require.NoError(t, c.nodes[id].Joining(), "the upgrade must get past %s", id)
-		}
-		c.stop("n2")
-		c.stop("n3")
+		c.removeCatalogs()
+		startUpgraded("n1")
 		startUpgraded("n3")
 		for range 300 { // A deployer acts on the first probe that succeeds.
 			require.Error(t, c.nodes["n3"].Joining())
@@ -303,29 +302,5 @@ func TestTheLastUpgradedNodeIsNotReadyWhileAMemberIsDown(t *testing.T) {
 		startUpgraded("n2")
 		time.Sleep(5 * time.Second)
 		require.NoError(t, c.nodes["n3"].Joining())
-	})
-}
-
-func TestAGroupCanBeAddedWhileAMemberRunsAnOlderRelease(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := newTestCluster(t, 3, storeGroup())
-		start := func(id node.NodeID) {
-			opts := c.options(id)
-			if id == "n3" {
-				opts.Format = 6
-			}
-			c.startWith(opts)
-		}
-		for _, p := range c.peers {
-			start(p.ID)
-		}
-		c.propose("kv", "first")
-		c.groups = append(c.groups, logGroup())
-		for _, p := range c.peers {
-			c.stop(p.ID)
-			start(p.ID)
-		}
-		c.propose("log", "second")
-		c.caughtUp("log")
 	})
 }

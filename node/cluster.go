@@ -14,8 +14,8 @@ import (
 
 // Cluster is what a node knows about its cluster.
 type Cluster struct {
-	// ID is the cluster's random ID. It is empty until the node has formed or joined a cluster, and while
-	// a cluster that an older release has formed still has a member that runs such a release.
+	// ID is the cluster's random ID. It is empty until the node has formed or joined a cluster. A cluster
+	// from before release 0.4 gets one when its catalog begins.
 	ID string
 	// Nodes are the members. Groups are the groups, including those that have no replica on this node.
 	// While Unavailable is set, they may be outdated or incomplete.
@@ -226,8 +226,6 @@ func (c *catalogLoop) catalogProblem() error {
 	r := c.replica()
 	self := c.state().Node(n.ID())
 	switch problem := c.problem.Load(); {
-	case n.actsAsOlderRelease() || c.olderMember() != raft.None:
-		why = fmt.Sprintf("%s runs an older release; upgrade it", cmp.Or(c.olderMember(), n.ID()))
 	case r == nil && problem != nil:
 		why = (*problem).Error()
 	case r == nil:

@@ -16,8 +16,7 @@ import (
 
 // This file binds a directory to its cluster, and keeps other clusters out (docs/internals/adr/0015).
 
-// catalogFormat is the entry format that every release with a catalog supports. With a lower
-// Options.Format, a node acts as a release without one.
+// catalogFormat is the entry format that every release with a catalog supports.
 const catalogFormat = 8
 
 // clusterState is what a node knows about its cluster. Any goroutine may read it.
@@ -32,8 +31,6 @@ type clusterState struct {
 	conflicts conflicts
 }
 
-func (n *Node) actsAsOlderRelease() bool { return n.opts.Format < catalogFormat }
-
 func (ni *nodeIdentity) clusterFile() *identity.File { return ni.home.file.Load() }
 
 func (ni *nodeIdentity) isBound() bool { return !ni.clusterFile().ID.IsZero() }
@@ -44,9 +41,6 @@ func (ni *nodeIdentity) hasCatalog() bool { return ni.clusterFile().Catalog != n
 func (ni *nodeIdentity) loadCluster() error {
 	n := ni.node
 	ni.home.file.Store(&identity.File{Directory: n.directory})
-	if n.actsAsOlderRelease() {
-		return nil
-	}
 	if err := ni.discardLoaded(); err != nil {
 		return err
 	}
@@ -185,25 +179,17 @@ func (ni *nodeIdentity) recordedDirectory(id NodeID) (directory [16]byte, member
 // greetCluster adds the cluster's identity to a hello. ni.mu is held.
 func (ni *nodeIdentity) greetCluster(h *transport.Hello) {
 	n := ni.node
-	if h.Protocol.Max < catalogProtocol {
-		return
-	}
 	g := identity.Greeting{Lineage: ni.clusterFile().Lineage, Invites: n.knownNodes.isInvited(h.To)}
 	g.Expects, g.Member = ni.recordedDirectory(h.To)
 	if !ni.admitted() && !ni.joined() {
 		g.Founders = identity.Of(n.opts.members(), 0)
 	}
 	h.Identity = string(codec.Encode(g.Code))
-	h.Adopted = h.Adopted || g.Rehearsal // which keeps older releases from stopping, too
+	h.Adopted = h.Adopted || g.Rehearsal // A rehearsal's timeline must stop no node.
 }
 
 // greetingOf returns what a hello says about its sender's cluster.
 func (ni *nodeIdentity) greetingOf(h transport.Hello) (g identity.Greeting, err error) {
-	if h.Identity == "" || ni.node.actsAsOlderRelease() {
-		g.Expects = decodeRunMark(h.PeerMark).directory
-		g.Member = g.Expects != [16]byte{}
-		return g, nil
-	}
 	err = codec.Decode([]byte(h.Identity), g.Code)
 	if err != nil || len(g.Ancestors) > identity.MaxAncestors {
 		return g, fmt.Errorf("the identity of node %s can't be read", h.Node)
@@ -313,14 +299,13 @@ const joinAdvice = "to add a node to a cluster, start it with an empty directory
 func (ni *nodeIdentity) checkUnboundPeer(h transport.Hello, theirs identity.Greeting) error {
 	n := ni.node
 	directory, _ := ni.recordedDirectory(h.Node)
-	mayBeEmpty := h.Blank || (h.Protocol.Max < recoveryProtocol && !h.Newcomer)
 	founding := !ni.admitted() && ni.isInitialMember(h.Node)
 	switch {
 	case directory == h.Directory || theirs.Expects == n.directory:
 		return nil // One of the two has recorded the other's directory, so they have run together.
 	case founding:
 		return nil // The initial members take the cluster's ID at different times.
-	case mayBeEmpty && n.knownNodes.isInvited(h.Node):
+	case h.Blank && n.knownNodes.isInvited(h.Node):
 		return nil // It brings no data of another cluster.
 	}
 	if met, _ := n.knownNodes.directory(h.Node); met == h.Directory {

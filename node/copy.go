@@ -56,7 +56,7 @@ func (g *Group) requestCopy(ctx context.Context, peer NodeID, after EntryID, max
 	if err := errors.Join(ctx.Err(), g.usable()); err != nil {
 		return nil, err
 	}
-	if g.r.node.announcedProtocol(peer) < copyProtocol {
+	if !g.r.node.hasLink(peer) {
 		return nil, errCopyUnreachable
 	}
 	le := binary.LittleEndian

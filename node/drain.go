@@ -118,7 +118,7 @@ func (r *replica) flushCalls(ctx context.Context) {
 	members := r.configuration.Load().Configuration
 	links := slices.DeleteFunc(r.node.Peers(), func(p PeerState) bool {
 		_, member := members.Member(p.ID)
-		return !member || !p.Connected || !p.Heard || r.node.announcedFormat(p.ID) < forwardingFormat
+		return !member || !p.Connected || !p.Heard || !r.node.hasLink(p.ID)
 	})
 	hasSuccessor := slices.ContainsFunc(links, func(p PeerState) bool { return members.IsVoter(p.ID) })
 	var trips sync.WaitGroup

@@ -76,9 +76,6 @@ func (g *Group) RaiseFormat(ctx context.Context, to uint32) (uint32, error) {
 	g = g.current()
 	if role := g.Role(); to != 0 && g.forwardsTo(role) {
 		err := g.raiseOnLeader(ctx, role, to)
-		if refused, ok := errors.AsType[*FormatRefusedError](err); ok && refused.InForce >= to {
-			return refused.InForce, nil // a leader of an older release refuses a lower format
-		}
 		return max(to, g.Format()), err
 	}
 	if to == 0 {
@@ -110,7 +107,7 @@ func (g *Group) raiseOnLeader(ctx context.Context, role RoleState, to uint32) er
 		if err == nil {
 			_, err = p.Wait(ctx)
 		}
-		if !g.mayRetry(err, 0) {
+		if !g.mayRetry(err) {
 			return err
 		}
 		if role, err = g.AwaitLeader(ctx, role.Seq); err != nil {
@@ -255,3 +252,6 @@ func (n *Node) announcedFormat(id raft.NodeID) uint32 {
 func (n *Node) announcedProtocol(id raft.NodeID) uint32 {
 	return n.knownNodes.get(id).protocol
 }
+
+// hasLink reports whether our control link to a peer is up. Any goroutine.
+func (n *Node) hasLink(id raft.NodeID) bool { return n.knownNodes.get(id).answered }

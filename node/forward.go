@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"sync"
-	"sync/atomic"
 
 	"github.com/ledgerkv/ledgerkv/node/transport"
 	"github.com/ledgerkv/ledgerkv/raft"
@@ -24,57 +23,27 @@ import (
 // asked. If the connection breaks after it was sent, or the leader is lost and does not answer
 // (leader_loss.go), the outcome is unknown.
 
-// forwardingFormat is the lowest entry format of the versions that support these calls. Older
-// versions would ignore them.
-const forwardingFormat = 2
-
-const (
-	// batchProtocol is the first version of the peer protocol in which a call can carry a batch.
-	batchProtocol = ProtocolVersion + 1
-	// changeProtocol is the first one in which a call can carry a membership change or a trim.
-	changeProtocol = batchProtocol + 1
-	// copyProtocol is the first one in which a call can copy a range of the log.
-	copyProtocol = changeProtocol + 1
-	// recoveryProtocol is the first one in which nodes help a peer that has lost data.
-	recoveryProtocol = copyProtocol + 1
-	// catalogProtocol is the first one with the cluster's ID and catalog.
-	catalogProtocol = recoveryProtocol + 1
-	// orderProtocol is the first one in which a call can carry an appendOrder.
-	orderProtocol = catalogProtocol + 1
-	// policyProtocol is the first one whose nodes read catalog format 2.
-	policyProtocol = orderProtocol + 1
-	// hostsProtocol is the first version in which a caller lists its IP addresses (transport.Hello.Hosts).
-	hostsProtocol = policyProtocol + 1
-	// restoreProtocol is the first one whose nodes read catalog format 3.
-	restoreProtocol = hostsProtocol + 1
-	// replaceProtocol is the first one whose nodes read catalog format 4.
-	replaceProtocol = restoreProtocol + 1
-	// highestProtocol is the newest version of the peer protocol that this program speaks.
-	highestProtocol = replaceProtocol
-)
-
 // errCallLost is the reason why a call's outcome is unknown.
 var errCallLost = errors.New("the connection with the leader broke before it answered")
 
 // mayRetry reports whether nothing was done because no leader took the write, and another attempt
 // may find one.
-func (g *Group) mayRetry(err error, protocol uint32) bool {
+func (g *Group) mayRetry(err error) bool {
 	if err == nil || errors.Is(err, ErrUncertain) {
 		return false
 	}
 	var elsewhere *raft.NotLeaderError
 	if errors.As(err, &elsewhere) {
 		leader := elsewhere.Leader
-		return leader == raft.None || leader == g.r.node.ID() || g.r.node.announcedFormat(leader) == 0 ||
-			g.r.calls.canForwardTo(leader, protocol)
+		return leader == raft.None || leader == g.r.node.ID() || !g.r.node.hasLink(leader) ||
+			g.r.calls.canForwardTo(leader)
 	}
 	return errors.Is(err, ErrNotAdmitted)
 }
 
 // leaderFor returns the leader to which to forward a write that this replica has refused, or an
-// error if there is none. protocol is the peer protocol that the leader must support, or 0 for a
-// single entry.
-func (g *Group) leaderFor(refusal error, protocol uint32) (raft.NodeID, error) {
+// error if there is none.
+func (g *Group) leaderFor(refusal error) (raft.NodeID, error) {
 	var elsewhere *raft.NotLeaderError
 	if !errors.As(refusal, &elsewhere) || elsewhere.Leader == g.r.node.ID() {
 		return raft.None, refusal
@@ -83,7 +52,7 @@ func (g *Group) leaderFor(refusal error, protocol uint32) (raft.NodeID, error) {
 		return raft.None, fmt.Errorf("%w; a write can't be forwarded, as the machine (%T) does not implement "+
 			"statemachine.ResultCodec: add that, or use package kv/fsm", refusal, g.Machine())
 	}
-	if !g.r.calls.canForwardTo(elsewhere.Leader, protocol) {
+	if !g.r.calls.canForwardTo(elsewhere.Leader) {
 		return raft.None, refusal
 	}
 	if g.r.lag.reason.Load() == &errApplyStalls { // The write would be committed, and never answered.
@@ -103,18 +72,14 @@ func (g *Group) forward(p *Pending, leader raft.NodeID) (*Pending, error) {
 
 // forwardsTo reports whether this replica hands writes to the leader.
 func (g *Group) forwardsTo(role RoleState) bool {
-	return role.Leader != g.r.node.ID() && g.r.calls.canForwardTo(role.Leader, 0)
+	return role.Leader != g.r.node.ID() && g.r.calls.canForwardTo(role.Leader)
 }
 
-// canForwardTo reports whether a leader accepts writes from this replica: its version supports
-// calls and the protocol, and the machine's results can be sent. Any goroutine.
-func (s *calls) canForwardTo(leader raft.NodeID, protocol uint32) bool {
-	return s.canSendResults() && leader != raft.None && s.r.node.announcedFormat(leader) >= forwardingFormat &&
-		s.r.node.announcedProtocol(leader) >= protocol
+// canForwardTo reports whether a leader accepts writes from this replica: it is connected, and the
+// machine's results can be sent. Any goroutine.
+func (s *calls) canForwardTo(leader raft.NodeID) bool {
+	return s.canSendResults() && leader != raft.None && s.r.node.hasLink(leader)
 }
-
-// checksOrder reports whether a peer's release understands an appendOrder. Any goroutine.
-func (n *Node) checksOrder(peer raft.NodeID) bool { return n.announcedProtocol(peer) >= orderProtocol }
 
 // canSendResults reports whether the result of a write can travel between nodes. Any goroutine.
 func (s *calls) canSendResults() bool {
@@ -132,19 +97,15 @@ type calls struct {
 	lastNumber uint64
 	bytes      int
 	open       map[uint64]*call
-	// unordered counts the open calls with Pending.unordered, by node. anyUnordered needs no lock.
-	unordered    map[raft.NodeID]int
-	anyUnordered atomic.Bool
 }
 
 // call is a write that was forwarded to the leader, or a request for a copy of the log.
 type call struct {
-	replica   *replica
-	to        raft.NodeID
-	number    uint64
-	pending   *Pending
-	cost      int
-	unordered bool
+	replica *replica
+	to      raft.NodeID
+	number  uint64
+	pending *Pending
+	cost    int
 	// term is the one in which the node led when the call was made, or 0 if it no longer did.
 	term raft.Term
 	// sent is set if the call may have arrived. Guarded by calls.mu.
@@ -172,14 +133,12 @@ func (s *calls) send(r *replica, leader raft.NodeID, p *Pending) error {
 	}
 	if s.open == nil {
 		s.open = map[uint64]*call{}
-		s.unordered = map[raft.NodeID]int{}
 	}
 	s.lastNumber++
-	c := &call{replica: r, to: leader, number: s.lastNumber, pending: p, cost: cost, unordered: p.unordered}
+	c := &call{replica: r, to: leader, number: s.lastNumber, pending: p, cost: cost}
 	if role := r.roles.state.Load(); role.Leader == leader {
 		c.term = role.Term
 	}
-	s.countUnordered(c, 1)
 	p.call = c
 	s.open[c.number] = c
 	s.bytes += cost
@@ -198,10 +157,7 @@ func (s *calls) send(r *replica, leader raft.NodeID, p *Pending) error {
 		kind, body = callBatch, p.batch.appendBodies(nil)
 	}
 	head := callHead{kind: kind, ack: p.ack, group: r.opts.ID, fingerprint: r.fingerprint,
-		boot: r.node.boot, number: c.number}
-	if !c.unordered {
-		head.order = p.order
-	}
+		boot: r.node.boot, number: c.number, order: p.order}
 	peer.bulk.pushCall(callFrame{
 		call:  c,
 		frame: transport.Frame{Kind: transport.KindCall, Head: head.append(nil), Body: [][]byte{body}},
@@ -235,7 +191,6 @@ func (s *calls) remove(c *call) bool {
 	}
 	delete(s.open, c.number)
 	s.bytes -= c.cost
-	s.countUnordered(c, -1)
 	return true
 }
 

@@ -41,8 +41,7 @@ const (
 // callHead is the head of a call's frame, or of an answer's.
 type callHead struct {
 	kind uint8
-	// ack is the level that the caller asks for, or the one that was reached. Older programs write 0,
-	// which is AckQuorum, the only level that they have.
+	// ack is the level that the caller asks for, or the one that was reached.
 	ack         Ack
 	fingerprint uint16 // of the group (replica.fingerprint)
 	group       raft.GroupID

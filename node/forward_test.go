@@ -31,17 +31,15 @@ func (w *callWire) Send(_ raft.NodeID, _ transport.Class, frames []transport.Fra
 
 func (w *callWire) Disconnect(raft.NodeID, transport.Class, error) {}
 
-// follows makes a node of a log group that follows n3, which knows an entry format.
-func follows(t *testing.T, format uint32) (*handNode, *callWire, *Group) {
+// follows makes a node of a log group that follows n3.
+func follows(t *testing.T) (*handNode, *callWire, *Group) {
 	h := newHandNode(t, 3, handLog())
 	w := &callWire{}
 	h.transport = w
 	m, records := h.appended(1, 0, 0, raft.KindEmpty, raft.KindData)
 	h.say(m, records...)
 	h.settle()
-	leader := h.knownNodes.nodes["n3"]
-	leader.format = format
-	h.knownNodes.nodes["n3"] = leader
+	h.link("n3")
 	return h, w, &Group{h.r}
 }
 
@@ -55,7 +53,7 @@ func (w *callWire) answer(t *testing.T, h *handNode, change func(*callHead), bod
 }
 
 func TestAWriteReturnsWhereItWasMadeOnceItIsAppliedThere(t *testing.T) {
-	h, w, g := follows(t, forwardingFormat)
+	h, w, g := follows(t)
 	p, err := StartAppend(g, AppendOptions{Forward: true}, []byte("x"))
 	require.NoError(t, err)
 	h.settle()
@@ -99,7 +97,7 @@ func TestWhatBecameOfAHandedOnWrite(t *testing.T) {
 		"an answer of the later": {want: ErrUncertain, then: answered(77, "")},
 	} {
 		t.Run(name, func(t *testing.T) {
-			h, w, g := follows(t, forwardingFormat)
+			h, w, g := follows(t)
 			w.err = c.sendErr
 			p, err := StartAppend(g, AppendOptions{Forward: true}, []byte("x"))
 			require.NoError(t, err)
@@ -120,7 +118,7 @@ func TestWhatBecameOfAHandedOnWrite(t *testing.T) {
 }
 
 func TestAWriteThatIsGivenUpBeforeItLeavesIsNotSent(t *testing.T) {
-	h, w, g := follows(t, forwardingFormat)
+	h, w, g := follows(t)
 	early, err := StartAppend(g, AppendOptions{Forward: true}, []byte("early"))
 	require.NoError(t, err)
 	require.True(t, early.GiveUp(), "nothing was done")
@@ -133,16 +131,17 @@ func TestAWriteThatIsGivenUpBeforeItLeavesIsNotSent(t *testing.T) {
 	w.answer(t, h, func(a *callHead) { a.kind = callBusy }, "") // no caller waits for it
 }
 
-func TestALeaderOfAnOlderProgramIsNotCalled(t *testing.T) {
-	h, w, g := follows(t, forwardingFormat-1)
-	_, err := g.Append(t.Context(), AppendOptions{Forward: true}, []byte("x"))
+func TestALeaderWithoutALinkIsNotCalled(t *testing.T) {
+	h, w, g := follows(t)
+	h.knownNodes.linkLost("n3")
+	_, err := g.Append(t.Context(), AppendOptions{Forward: true, Async: true}, []byte("x"))
 	require.Equal(t, &NotLeaderError{Leader: "n3"}, err)
 	h.settle()
 	require.Empty(t, w.sent)
 }
 
 func TestCallsAreBounded(t *testing.T) {
-	_, _, g := follows(t, forwardingFormat)
+	_, _, g := follows(t)
 	g.r.calls.limit = 2*pendingCost + 2
 	for range 2 {
 		_, err := StartAppend(g, AppendOptions{Forward: true}, []byte("x"))
@@ -212,20 +211,14 @@ func TestALeadersDoubtIsToldAsSuch(t *testing.T) {
 	}
 }
 
-// A batch goes to the leader as one call, and comes back with the place of each entry. A leader
-// whose program does not know that is not asked.
+// A batch goes to the leader as one call, and comes back with the place of each entry.
 func TestABatchIsHandedOn(t *testing.T) {
-	h, w, g := follows(t, forwardingFormat)
+	h, w, g := follows(t)
 	bodies := [][]byte{[]byte("x"), {}, []byte("yz")}
 	_, err := startBatch(g, AppendOptions{}, bodies)
 	require.ErrorIs(t, err, ErrNotLeader)
-	_, err = g.Append(t.Context(), AppendOptions{Forward: true}, bodies...)
-	require.ErrorIs(t, err, ErrNotLeader, "the leader is too old")
 	require.Empty(t, w.sent)
 
-	leader := h.knownNodes.nodes["n3"]
-	leader.protocol = batchProtocol
-	h.knownNodes.nodes["n3"] = leader
 	p, err := startBatch(g, AppendOptions{Ack: AckLeader, Forward: true}, bodies)
 	require.NoError(t, err)
 	h.settle()

@@ -65,7 +65,6 @@ func (ni *nodeIdentity) tryFounding() {
 		return // A seed outside Peers may belong to a running cluster, and this one would be a second.
 	}
 	founders := n.opts.members()
-	binds := !n.actsAsOlderRelease() && !ni.isBound()
 	wasAdmitted := ni.isBound() && n.Rollbacks() > 0 // It is a copy from before then, and a founder may be gone.
 	for i, m := range founders.Members {
 		known := n.knownNodes.get(m.ID)
@@ -73,14 +72,13 @@ func (ni *nodeIdentity) tryFounding() {
 			return
 		}
 		founders.Members[i].Directory = known.directory
-		binds = binds && !known.older
 	}
 	ni.noteFounding()
 	var err error
-	if binds {
-		err = ni.bind(identity.Lineage{ID: identity.Of(founders, 0)}, 0)
-	} else if ni.isBound() {
+	if ni.isBound() {
 		err = ni.editCluster(func(f *identity.File) { f.Format = ni.foundingFormat.Load() })
+	} else {
+		err = ni.bind(identity.Lineage{ID: identity.Of(founders, 0)}, 0)
 	}
 	if err == nil {
 		err = ni.editIdentity(func(id *Identity) { id.Admitted = true })
@@ -292,8 +290,8 @@ func (j *joiner) ask(ctx context.Context, addresses []string, q joinQuery) (answ
 	n := j.node
 	answers = n.join.askAll(ctx, addresses, q, patience{j.mayBeDead, n.opts.HeartbeatInterval})
 	j.noteSilence(addresses, answers)
-	if ctx.Err() != nil || n.actsAsOlderRelease() {
-		return answers, ctx.Err() == nil
+	if ctx.Err() != nil {
+		return answers, false
 	}
 	var replaced []string
 	for _, a := range answers {

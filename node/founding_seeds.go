@@ -30,7 +30,7 @@ type emptySeed struct {
 	// Restores is the cluster that the node would restore from a backup: an ID, "any", or empty for none.
 	Restores string `json:"restores,omitempty"`
 	Voters   int    `json:"voters,omitempty"`
-	// Format is the node's highest entry format. Releases up to 0.5 omit it.
+	// Format is the node's highest entry format.
 	Format uint32 `json:"format,omitempty"`
 	// Loaded is set once the node has loaded that backup.
 	Loaded bool `json:"loaded,omitempty"`

@@ -43,17 +43,14 @@ func TestMembersReportAStoppedFounder(t *testing.T) {
 func TestAFounderFromBeforeTheUpgradeStops(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newSeeded(t)
-		c.edit = func(o *node.Options) {
-			n1Alone(o)
-			o.Format = 6
-		}
+		c.edit = n1Alone
 		c.run("n1")
 		c.propose("kv", "alone")
+		c.removeCatalogs()
 		old := c.disks["n1"].Clone()
-		c.run("n2", "n3")
+		c.run("n1", "n2", "n3")
 		c.waitJoined()
-		c.close()
-		c.edit = n1Alone
+		c.removeCatalogs()
 		c.run("n1", "n2", "n3")
 		time.Sleep(4 * time.Second)
 		c.close()
@@ -113,8 +110,8 @@ func TestASeedWithAMembersNameDoesNotRejoin(t *testing.T) {
 func TestAnExpectedIDKeepsOutTheDiskOfAnOlderRelease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newTestCluster(t, 1, storeGroup())
-		c.startAs("n1", 6)
-		c.stop("n1")
+		c.start("n1")
+		c.removeCatalogs()
 		opts := c.options("n1")
 		opts.ClusterID = strings.Repeat("1", 32)
 		_, err := node.Open(opts)

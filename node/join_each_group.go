@@ -11,7 +11,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
-// While a member or the joining node runs a release without the catalog, the node joins group by group. In
+// While the cluster has no catalog that it can use, the node joins group by group. In
 // each round, a member answers for the groups that it leads, and starts the next change there. The only
 // state is in the groups' configurations, so a crash of any node just repeats a step.
 

@@ -100,7 +100,7 @@ type joinAnswer struct {
 	Seed        *emptySeed `json:"seed,omitempty"`
 }
 
-// isNotFrom reports whether the node with a name is known not to have answered. An older release sends no ID.
+// isNotFrom reports whether the node with a name is known not to have answered. Some refusals have no ID.
 func (a *joinAnswer) isNotFrom(name NodeID) bool {
 	return a.silent || (a.Node != "" && a.Node.Name() != name)
 }

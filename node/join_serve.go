@@ -47,7 +47,6 @@ func (v receiver) Respond(h transport.Hello, mayJoin bool, query []byte) []byte 
 		a = n.join.answerJoin(h, mayJoin || n.opts.AllowJoin, &q)
 	}
 	if err == nil && q.Locate {
-		q.Origin.Rehearsal = theirs.Rehearsal // An older release says so only in its hello.
 		n.split.meet(h.Node, h.Address, theirs.Strings(), q.Seeds, q.Origin)
 	}
 	if len(q.Seeds) > 0 {
@@ -67,7 +66,7 @@ func (js *joinState) answerJoin(h transport.Hello, mayJoin bool, q *joinQuery) j
 	n := js.node
 	a := joinAnswer{
 		Members: map[NodeID]string{}, Leads: map[GroupID]joinProgress{},
-		Catalog: h.Identity != "" && n.catalog.usesCatalog(),
+		Catalog: n.catalog.usesCatalog(),
 	}
 	refusal, err := js.checkJoin(h, mayJoin, a.Catalog, q)
 	if err == nil && a.Catalog {

@@ -19,7 +19,7 @@ func (h *handNode) tickFor(timeouts time.Duration, each func()) {
 }
 
 func TestACutOffFollowerStopsWaitingForCommittedEntries(t *testing.T) {
-	h, w, g := follows(t, forwardingFormat)
+	h, w, g := follows(t)
 	write, err := StartAppend(g, AppendOptions{Forward: true}, []byte("x"))
 	require.NoError(t, err)
 	h.settle()
@@ -35,7 +35,7 @@ func TestACutOffFollowerStopsWaitingForCommittedEntries(t *testing.T) {
 }
 
 func TestACallOutlastsABriefSilenceOfItsLeader(t *testing.T) {
-	h, w, g := follows(t, forwardingFormat)
+	h, w, g := follows(t)
 	write, err := StartAppend(g, AppendOptions{Forward: true}, []byte("x"))
 	require.NoError(t, err)
 	h.tickFor(3, func() {})
@@ -51,7 +51,7 @@ func TestACallOutlastsABriefSilenceOfItsLeader(t *testing.T) {
 }
 
 func TestACallThatNeverLeftForALostLeaderDidNothing(t *testing.T) {
-	h, w, g := follows(t, forwardingFormat)
+	h, w, g := follows(t)
 	write, err := StartAppend(g, AppendOptions{Forward: true}, []byte("x"))
 	require.NoError(t, err)
 	h.r.calls.abandon("n3", 1)

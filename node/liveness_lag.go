@@ -136,8 +136,8 @@ func (w *lagWatch) sample(elapsed time.Duration) {
 	}
 }
 
-// obstacle returns why new entries can't reach the log at the moment, or nil. Leaders of older
-// releases don't tell a follower what it is missing, so local causes are checked as well.
+// obstacle returns why new entries can't reach the log at the moment, or nil. Only a heartbeat
+// tells a follower what it is missing, so local causes are checked as well.
 func (w *lagWatch) obstacle() *error {
 	role := w.r.roles.load()
 	_, member := w.r.configuration.Load().Configuration.Member(w.r.node.ID())
@@ -190,7 +190,7 @@ func (w *lagWatch) copying() *fault.Progress {
 	if r.roles.load().Leader == raft.None || last >= committed {
 		return nil
 	}
-	if last == 0 { // A leader of an older release doesn't say that it is writing a snapshot.
+	if last == 0 { // The leader has not said yet which of the two it sends.
 		return &fault.Progress{Step: "waiting for the leader's log or snapshot"}
 	}
 	// Heartbeats don't tell the size of the leader's log.

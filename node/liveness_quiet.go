@@ -1,7 +1,6 @@
 package node
 
 import (
-	"github.com/ledgerkv/ledgerkv/node/transport"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
@@ -132,6 +131,6 @@ func (l *link) heartbeat() {
 // is down needs none.
 func (l *link) sendHeartbeat(busy bool) {
 	if l.heartbeatDue.Swap(false) && !busy {
-		_ = l.node.transport.Send(l.peer, l.class, []transport.Frame{{Kind: transport.KindBeat}})
+		l.sendBeat(beatEmpty, nil)
 	}
 }

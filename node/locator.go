@@ -67,7 +67,7 @@ func newLocator(n *Node) *locator {
 
 func (l *locator) canAsk() bool {
 	_, queries := l.node.transport.(transport.Querier)
-	return queries && !l.node.actsAsOlderRelease()
+	return queries
 }
 
 // start runs the rounds until the node is closed.

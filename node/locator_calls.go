@@ -100,8 +100,8 @@ func (c *seedCalls) isRunning(m memberProcess) bool {
 	return m.id == n.ID() || (n.catalog.isConnected(m.id) && n.knownNodes.get(m.id).process == m.process)
 }
 
-// locateQuery returns the query with which a member looks for other nodes. An older release takes it for a probe,
-// which changes nothing.
+// locateQuery returns the query with which a member looks for other nodes. A node outside the cluster takes it for a
+// probe, which changes nothing.
 func (js *joinState) locateQuery() joinQuery {
 	q := joinQuery{Probe: true, Locate: true, Origin: js.node.split.origin()}
 	if o := &js.node.opts; o.Voters > 0 {

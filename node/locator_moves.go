@@ -106,8 +106,7 @@ func (l *locator) findMoves() {
 			continue
 		}
 		known := n.knownNodes.get(x.ID)
-		// An older release can't agree. Without a connection, the protocol is 0.
-		if known.protocol < policyProtocol || known.directory != x.Directory {
+		if !known.answered || known.directory != x.Directory {
 			continue
 		}
 		if known.address == "" || known.address == x.Address || (known.at != "" && known.at == x.Address) {

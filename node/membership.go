@@ -58,8 +58,8 @@ func cloneEntry(e raft.ConfigurationEntry) raft.ConfigurationEntry {
 // After any other error nothing was done. Those errors include *raft.ChangeError,
 // *raft.ConfigurationChangedError, raft.ErrNoVoterLeft, ErrNoMajority, ErrBusy, ErrClosed and
 // *FailedError. If ctx is done while the call waits, the error wraps both ctx's error and the
-// reason for the wait. If the call returns a *NotLeaderError before ctx is done, either this node
-// was removed, or the leader's release is too old to accept forwarded changes.
+// reason for the wait. If the call returns a *NotLeaderError before ctx is done, this node was
+// removed.
 func (g *Group) ChangeMembers(
 	ctx context.Context, changes []MemberChange, seen *raft.EntryID,
 ) (raft.ConfigurationEntry, error) {

@@ -34,11 +34,8 @@ func ChangeMembers(
 		return groups[0].ChangeMembers(ctx, changes, seen)
 	}
 	var todo []*Group
-	for i, g := range groups {
+	for _, g := range groups {
 		active, err := g.requestChange(ctx, changeRequest{changes: changes, checkOnly: true})
-		if _, old := errors.AsType[*oldLeaderError](err); old && i > 0 {
-			err = errors.New(err.Error()) // its leader may not lead groups[0], so don't send the caller there
-		}
 		if err != nil {
 			return ConfigurationEntry{}, fmt.Errorf("group %q: %w", g.Name(), err)
 		}
@@ -117,9 +114,8 @@ func (g *Group) requestChange(ctx context.Context, request changeRequest) (Confi
 
 // mayRepeatChange reports whether a change was refused for a temporary reason.
 func mayRepeatChange(err error) bool {
-	_, old := errors.AsType[*oldLeaderError](err)
 	_, waiting := errors.AsType[waitingError](err)
-	if old || errors.Is(err, ErrUncertain) || errors.Is(err, errOutsider) {
+	if errors.Is(err, ErrUncertain) || errors.Is(err, errOutsider) {
 		return false
 	}
 	return waiting || errors.Is(err, ErrNotLeader) || errors.Is(err, raft.ErrConfigurationPending) ||
@@ -169,16 +165,6 @@ func (r *replica) isRemovalDone(changes []MemberChange) bool {
 // errOutsider refuses a membership change that comes from outside the cluster.
 var errOutsider = errors.New("only a member of the cluster can change its members")
 
-// oldLeaderError reports that the leader's release is too old to accept forwarded membership changes.
-type oldLeaderError struct{ leader NodeID }
-
-func (e *oldLeaderError) Error() string {
-	return fmt.Sprintf("node: the leader %s runs an older release that takes no membership changes from other nodes; "+
-		"nothing was done, make the change on %[1]s, transfer leadership or finish the upgrade", e.leader)
-}
-
-func (e *oldLeaderError) Unwrap() error { return &raft.NotLeaderError{Leader: e.leader} }
-
 // submitChangeAnywhere hands a request to the leader, which may be this replica. A replica that is
 // not a member hears from no leader, so it asks the peers in turn, chosen by attempt.
 func (g *Group) submitChangeAnywhere(request changeRequest, attempt int) (*PendingChange, error) {
@@ -198,13 +184,11 @@ func (g *Group) submitChangeAnywhere(request changeRequest, attempt int) (*Pendi
 			leader = peers[attempt%len(peers)].id
 		}
 	}
-	switch protocol := n.announcedProtocol(leader); {
+	switch {
 	case leader == n.ID() || leader == raft.None:
 		return g.submitChange(request)
-	case protocol >= changeProtocol:
+	case n.hasLink(leader):
 		return r.calls.forwardChange(leader, &request)
-	case protocol > 0 && leader == g.Role().Leader:
-		return nil, &oldLeaderError{leader}
 	}
 	r.wakeIfQuiet()
 	return nil, &raft.NotLeaderError{Leader: g.Role().Leader}

@@ -11,7 +11,6 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/base/disk"
 	"github.com/ledgerkv/ledgerkv/node"
-	"github.com/ledgerkv/ledgerkv/node/transport"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
@@ -130,30 +129,6 @@ func TestANodeThatIsCatchingUpCanRemoveItself(t *testing.T) {
 
 		changeMember(testContext(t), t, g, remove("n4"))
 		require.Len(t, leader.Members().Configuration.Members, 3)
-	})
-}
-
-// oldProtocol is the transport of a release that knows no membership calls.
-type oldProtocol struct{ transport.Transport }
-
-func (o oldProtocol) Start(h transport.Hello, handler transport.Handler) error {
-	h.Protocol.Max = node.ProtocolVersion + 1
-	return o.Transport.Start(h, handler)
-}
-
-func TestALeaderOfAnOlderReleaseIsNamed(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := newTestCluster(t, 3, storeGroup(), logGroup())
-		opts := c.options("n2")
-		opts.Transport = oldProtocol{opts.Transport}
-		c.startWith(opts)
-		twoLeaders(t, c)
-		require.ErrorContains(t, c.changeAll("n1", nil, demote("n3")), `group "log": node: the leader n2 runs an older release`)
-		c.requireVoters("n1", "n1", "n2", "n3")
-		_, err := c.nodes["n1"].Group("log").ChangeMembers(testContext(t), []node.MemberChange{demote("n3")}, nil)
-		var elsewhere *node.NotLeaderError
-		require.ErrorAs(t, err, &elsewhere)
-		require.Equal(t, node.NodeID("n2"), elsewhere.Leader)
 	})
 }
 

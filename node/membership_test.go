@@ -195,7 +195,7 @@ func TestProposalsOfARemovedNodeAreUncertain(t *testing.T) {
 func TestAnotherDirectoryIsNotBelieved(t *testing.T) {
 	h := newHandNode(t, 3, handLog())
 	v := receiver{h.Node}
-	require.NoError(t, v.Admit(transport.Hello{Node: "n4", Directory: [16]byte{4}, Format: transport.Range{Min: 1, Max: 1}}, false),
+	require.NoError(t, v.Admit(handHello("n4", 4), false),
 		"a node that may know more than this one")
 	h.lead()
 	p := h.change(MemberChange{Kind: raft.AddLearner, ID: "n4", Directory: [16]byte{5}})
@@ -213,22 +213,23 @@ func TestAnotherDirectoryIsNotBelieved(t *testing.T) {
 	h.r.driver.trust.checkDirectories()
 	require.False(t, h.r.driver.trust.isTrusted(&raft.Message{From: "n4"}))
 	require.True(t, h.r.driver.trust.isTrusted(&raft.Message{From: "n2"}))
-	require.ErrorContains(t, v.Admit(transport.Hello{Node: "n4", Directory: [16]byte{4}}, false), "choose a new id")
-	require.ErrorContains(t, v.Admit(transport.Hello{Node: "n4", Directory: [16]byte{5}}, false), "choose a new id")
+	require.ErrorContains(t, v.Admit(handHello("n4", 4), false), "choose a new id")
+	require.ErrorContains(t, v.Admit(handHello("n4", 5), false), "choose a new id")
 }
 
 // A node that wrongly considers itself an initial member of the cluster is refused, whatever its name.
 func TestANewcomerIsRefused(t *testing.T) {
 	h := newHandNode(t, 3, handLog())
-	err := receiver{h.Node}.Admit(transport.Hello{Node: "n9", Directory: [16]byte{9}, Newcomer: true}, false)
-	require.ErrorContains(t, err, "Join (--join)")
-	require.ErrorContains(t, receiver{h.Node}.Admit(transport.Hello{Node: "n2", Directory: [16]byte{9}, Newcomer: true}, false),
-		"choose a new id")
+	admitNewcomer := func(id NodeID, directory byte) error {
+		hello := handHello(id, directory)
+		hello.Newcomer = true
+		return receiver{h.Node}.Admit(hello, false)
+	}
+	require.ErrorContains(t, admitNewcomer("n9", 9), "Join (--join)")
+	require.ErrorContains(t, admitNewcomer("n2", 9), "choose a new id")
 
 	h.opts.Peers = h.opts.Peers[:1] // a node not started since claims to be new, and is known by the configuration
-	format := transport.Range{Min: 1, Max: 1}
-	require.NoError(t, receiver{h.Node}.Admit(
-		transport.Hello{Node: "n2", Directory: [16]byte{2}, Newcomer: true, Format: format}, false))
+	require.NoError(t, admitNewcomer("n2", 2))
 }
 
 // TestRefusalsDontFillTheLog: a caller may use a different name each time. The hook counts all
@@ -258,7 +259,7 @@ func TestAStrangerWaitsUntilTheGroupsAreOpen(t *testing.T) {
 		Clock: h.clock, Seed: 1, Manual: true, Logger: slog.New(slog.DiscardHandler)})
 	require.NoError(t, err)
 	defer n.Close()
-	stranger := transport.Hello{Node: "n9", Directory: [16]byte{9}, Format: transport.Range{Min: 1, Max: 1}}
+	stranger := handHello("n9", 9)
 	require.ErrorContains(t, receiver{n}.Admit(stranger, false), "opening its groups")
 	n.opts.Peers = peers[:1]
 	_, err = n.OpenGroup(handLog())
@@ -270,8 +271,9 @@ func TestAStrangerWaitsUntilTheGroupsAreOpen(t *testing.T) {
 // connection that it opened may be noticed late.
 func TestWhoComesBackIsThere(t *testing.T) {
 	h := newHandNode(t, 3, handLog())
-	v, hello := receiver{h.Node}, transport.Hello{Node: "n4", Class: transport.Control,
-		Directory: [16]byte{4}, Format: transport.Range{Min: 1, Max: 1}}
+	v, hello := receiver{h.Node}, handHello("n4", 4)
+	hello.Class = transport.Control
+	hello.Format.Max = 1
 	check := func(there bool, format uint32) {
 		t.Helper()
 		_, met := h.Internal().Met("n4")
@@ -323,7 +325,8 @@ func TestAMemberIsLookedForWhereverItMayBe(t *testing.T) {
 	h.peers.loop.Turn()
 	require.Equal(t, []string{"before", "memory:n2"}, h.peers.find("n2").addresses)
 	woken := h.Internal().Woken()
-	hello := transport.Hello{Node: "n2", Directory: [16]byte{2}, Format: transport.Range{Min: 1, Max: 1}, Address: "now"}
+	hello := handHello("n2", 2)
+	hello.Address = "now"
 	require.NoError(t, receiver{h.Node}.Admit(hello, false))
 	require.Equal(t, woken+1, h.Internal().Woken(), "the loop of the peers is to look again")
 	h.peers.loop.Turn()
@@ -334,7 +337,7 @@ func TestAMemberIsLookedForWhereverItMayBe(t *testing.T) {
 func TestAPeerSaysWhereClientsReachIt(t *testing.T) {
 	h := newHandNode(t, 3, handLog())
 	require.Empty(t, h.ClientOf("n2"))
-	hello := transport.Hello{Node: "n2", Directory: [16]byte{2}, Format: transport.Range{Min: 1, Max: 1}}
+	hello := handHello("n2", 2)
 	for _, hello.Client = range []string{"before", "now", ""} {
 		require.NoError(t, receiver{h.Node}.Admit(hello, false))
 		require.Equal(t, hello.Client, h.ClientOf("n2"))

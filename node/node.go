@@ -28,8 +28,17 @@ import (
 const HighestFormat = datadir.HighestFormat
 
 // ProtocolVersion is the lowest version of the node-to-node protocol that this release supports.
-// Nodes can only connect if they have a version in common.
+// It is that of the previous release. Nodes can only connect if they have a version in common.
 const ProtocolVersion = transport.ProtocolVersion
+
+const (
+	// highestProtocol is the newest version of the peer protocol that this program speaks.
+	highestProtocol = 13
+	// replaceProtocol is the first one whose nodes read catalog format 4.
+	replaceProtocol = 13
+	// taggedBeatProtocol is the first one whose nodes read kindTaggedBeat.
+	taggedBeatProtocol = 13
+)
 
 // Node is one instance of LedgerKV in a cluster. It hosts groups, and runs the event loops that do
 // their work (see Loop).
@@ -169,9 +178,6 @@ func (n *Node) connect() error {
 		Cluster:  n.cluster, ClusterName: n.opts.Cluster, Node: n.ID(), Directory: n.directory,
 		Address: n.address(), Client: n.opts.Client,
 		Newcomer: !n.identity.nodeFile().Admitted && !n.identity.joined() && len(n.opts.Peers) > 1,
-	}
-	if n.actsAsOlderRelease() {
-		hello.Protocol.Max = recoveryProtocol
 	}
 	if err := n.startTransport(hello); err != nil {
 		return errors.Join(err, n.transport.Close())

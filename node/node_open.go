@@ -132,7 +132,7 @@ func open(opts Options, s *succession, foundsWithSeeds bool, lock io.Closer, flu
 		return nil, err
 	}
 	n.identity.loadTimeline(n.identity.nodeFile())
-	n.join.foundsWithSeeds = foundsWithSeeds && !n.actsAsOlderRelease()
+	n.join.foundsWithSeeds = foundsWithSeeds
 	n.watchdog = watchdog{Log: opts.Logger, Excused: n.waitsForSpace}
 	if !opts.Manual {
 		n.opts.Hooks = watchHooks(&n.watchdog, opts.Hooks)

@@ -235,7 +235,7 @@ func giveUpWhileCommitted(t *testing.T, together func(...func())) {
 // giveUpWhileSent: what the caller is told was not done did not leave, and the connection's end
 // changes nothing about that.
 func giveUpWhileSent(t *testing.T, together func(...func())) {
-	h, w, g := follows(t, forwardingFormat)
+	h, w, g := follows(t)
 	p, err := StartAppend(g, AppendOptions{Forward: true}, []byte("a"))
 	require.NoError(t, err)
 	undone := false
@@ -261,7 +261,7 @@ func (w *breakingWire) Send(to raft.NodeID, class transport.Class, frames []tran
 // loseWhileSent: no caller waits for an answer that can no longer arrive, and a call that was sent
 // is not reported as having had no effect.
 func loseWhileSent(t *testing.T, together func(...func())) {
-	h, _, g := follows(t, forwardingFormat)
+	h, _, g := follows(t)
 	w := &breakingWire{}
 	h.transport = w
 	p, err := StartAppend(g, AppendOptions{Forward: true}, []byte("a"))
@@ -317,7 +317,8 @@ func transferWhileObeyed(t *testing.T, together func(...func())) {
 // inviteWhileMet: Invite sees that the node has answered.
 func inviteWhileMet(t *testing.T, together func(...func())) {
 	h := newHandNode(t, 3, handLog())
-	hello := transport.Hello{Node: "n9", Directory: [16]byte{9}, Class: transport.Control}
+	hello := handHello("n9", 9)
+	hello.Class = transport.Control
 	together(func() {
 		directory, err := h.Invite(t.Context(), "n9", "memory:n9")
 		require.NoError(t, err)

@@ -6,7 +6,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/ledgerkv/ledgerkv/node/transport"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
@@ -14,8 +13,8 @@ import (
 // each other the time of day, and a leader whose clock is far from the median uses the median. See ADR 20.
 
 const (
-	// clockHeadBytes is shorter than a transport.Mark, so older releases ignore the head.
-	clockHeadBytes = 8
+	// clockBytes is the size of a reading.
+	clockBytes = 8
 	// clockLifetime is for how many election timeouts a reading counts. It is repeated after one.
 	clockLifetime = 120
 	// maxWall bounds a reading, so that sums can't overflow. It is in the year 2116.
@@ -58,20 +57,19 @@ func (l *link) sendClock() bool {
 	if !l.clock.due.Swap(false) {
 		return false
 	}
-	head := binary.LittleEndian.AppendUint64(nil, uint64(l.node.opts.Clock.Wall()))
-	_ = l.node.transport.Send(l.peer, l.class, []transport.Frame{{Kind: transport.KindBeat, Head: head}})
+	l.sendBeat(beatClock, binary.LittleEndian.AppendUint64(nil, uint64(l.node.opts.Clock.Wall())))
 	return true
 }
 
-// receiveClock keeps the reading in the head of a node heartbeat, if it has one. Receiver.
-func (p *peers) receiveClock(from raft.NodeID, head []byte) {
+// receiveClock keeps the reading that a node heartbeat has carried. Receiver.
+func (p *peers) receiveClock(from raft.NodeID, reading []byte) {
 	x := p.find(from)
-	if x == nil || len(head) != clockHeadBytes {
+	if x == nil || len(reading) != clockBytes {
 		return
 	}
 	n := p.node
 	now := n.opts.Clock.Monotonic()
-	wall := min(max(int64(binary.LittleEndian.Uint64(head)), 0), maxWall)
+	wall := min(max(int64(binary.LittleEndian.Uint64(reading)), 0), maxWall)
 	offset := wall - int64(now)
 	c := &peerClock{wall: wall, tick: n.ticks.Load(), offset: offset, previous: offset, since: now}
 	switch old := x.control.clock.received.Load(); {

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/cluster/codec"
-	"github.com/ledgerkv/ledgerkv/node/transport"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
@@ -34,7 +33,7 @@ func (r *reach) code(c *codec.Coder) {
 
 // linkReach holds the reports of a control link.
 type linkReach struct {
-	// due is the head of the frame to send. Ticker to the link's loop.
+	// due is the encoded report to send. Ticker to the link's loop.
 	due atomic.Pointer[[]byte]
 	// received is the peer's last report. Written by the receiver; any goroutine may read it.
 	received atomic.Pointer[reach]
@@ -86,29 +85,28 @@ func (p *peers) shareReach(now uint64) {
 		return
 	}
 	p.shared = r
-	// Older releases read only the mark, and ignore an empty one.
-	head := append(make([]byte, len(transport.Mark{})), codec.Encode(r.code)...)
+	report := codec.Encode(r.code)
 	for _, x := range all {
-		x.control.reach.due.Store(&head)
+		x.control.reach.due.Store(&report)
 		x.control.loop.notify()
 	}
 }
 
 // sendReach sends the report that is due. A link that is down drops it.
 func (l *link) sendReach() {
-	if head := l.reach.due.Swap(nil); head != nil {
-		_ = l.node.transport.Send(l.peer, l.class, []transport.Frame{{Kind: transport.KindBeat, Head: *head}})
+	if report := l.reach.due.Swap(nil); report != nil {
+		l.sendBeat(beatReach, *report)
 	}
 }
 
-// receiveReach keeps the report in the head of a node heartbeat. It ignores one that it can't decode, which a
+// receiveReach keeps the report that a node heartbeat has carried. It ignores one that it can't decode, which a
 // later release may have sent. Receiver.
-func (p *peers) receiveReach(from raft.NodeID, head []byte) {
-	if len(head) <= len(transport.Mark{}) || len(head) > maxReachBytes {
+func (p *peers) receiveReach(from raft.NodeID, report []byte) {
+	if len(report) > maxReachBytes {
 		return
 	}
 	r := &reach{at: p.node.ticks.Load()}
-	if x := p.find(from); x != nil && codec.Decode(head[len(transport.Mark{}):], r.code) == nil {
+	if x := p.find(from); x != nil && codec.Decode(report, r.code) == nil {
 		x.control.reach.received.Store(r)
 	}
 }

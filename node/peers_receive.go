@@ -50,7 +50,8 @@ func (v receiver) Receive(from raft.NodeID, c transport.Class, kind uint8, head,
 	if !n.identity.admitted() {
 		return
 	}
-	if kind != transport.KindBeat && kind != kindCluster { // Neither node may have met the cluster yet.
+	isBeat := kind == kindTaggedBeat || kind == transport.KindBeat
+	if !isBeat && kind != kindCluster { // Neither node may have met the cluster yet.
 		n.identity.settleTimeline()
 	}
 	n.peers.noteContact(from)
@@ -58,11 +59,8 @@ func (v receiver) Receive(from raft.NodeID, c transport.Class, kind uint8, head,
 	switch kind {
 	case transport.KindMessages:
 		err = v.messages(from, head, body)
-	case transport.KindBeat:
-		n.runs.receive(from, head)
-		n.peers.receiveReach(from, head)
-		n.peers.receiveClock(from, head)
-		n.peers.receiveSpace(from, head)
+	case kindTaggedBeat, transport.KindBeat:
+		n.peers.receiveBeat(from, kind, head)
 	case transport.KindCall:
 		err = v.call(from, head, body)
 	case kindCluster:

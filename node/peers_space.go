@@ -6,16 +6,15 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/base/fs"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
-	"github.com/ledgerkv/ledgerkv/node/transport"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
 // A node that is short of space tells its peers, which then place new replicas elsewhere. The catalog does not record
-// that: a full node may be unable to write to it, and older releases could not read the record. See ADR 18.
+// that: a full node may be unable to write to it. See ADR 18.
 
 const (
-	// spaceHeadBytes is shorter than a transport.Mark and than a clock reading, so older releases ignore the head.
-	spaceHeadBytes = 1
+	// spaceBytes is the size of a report.
+	spaceBytes = 1
 	// spaceLifetime is for how many election timeouts a report counts. It is repeated after one.
 	spaceLifetime = 4
 	// outOfSpace is the fraction of free space below which a disk counts as full, even if no write has failed yet.
@@ -104,15 +103,14 @@ func (n *Node) measureSpace() catalog.Space {
 // sendSpace sends the report that is due. A link that is down drops it.
 func (l *link) sendSpace() {
 	if l.space.due.Swap(false) {
-		head := []byte{byte(l.node.peers.space.last.Load())}
-		_ = l.node.transport.Send(l.peer, l.class, []transport.Frame{{Kind: transport.KindBeat, Head: head}})
+		l.sendBeat(beatSpace, []byte{byte(l.node.peers.space.last.Load())})
 	}
 }
 
-// receiveSpace keeps the report in the head of a node heartbeat, if it has one. Receiver.
-func (p *peers) receiveSpace(from raft.NodeID, head []byte) {
-	if x := p.find(from); x != nil && len(head) == spaceHeadBytes {
-		space := min(catalog.Space(head[0]), catalog.OutOfSpace)
+// receiveSpace keeps the report that a node heartbeat has carried. Receiver.
+func (p *peers) receiveSpace(from raft.NodeID, report []byte) {
+	if x := p.find(from); x != nil && len(report) == spaceBytes {
+		space := min(catalog.Space(report[0]), catalog.OutOfSpace)
 		x.control.space.received.Store(&peerSpace{space: space, tick: p.node.ticks.Load()})
 	}
 }

@@ -143,9 +143,6 @@ func (c *catalogLoop) delaysReadiness() error {
 func (c *catalogLoop) awaitedVotes() string {
 	n := c.node
 	s := c.state()
-	if n.actsAsOlderRelease() || c.olderMember() != raft.None {
-		return "" // A rolling upgrade must get past the first node, although the policy begins only after the last.
-	}
 	if problem := c.problem.Load(); problem != nil && errors.Is(*problem, fs.ErrNoSpace) && !n.identity.hasCatalog() {
 		return "" // The catalog can't be created, and a rolling restart may be the cure.
 	}
@@ -169,8 +166,7 @@ func (c *catalogLoop) awaitedVotes() string {
 	return c.awaitedLeader(s)
 }
 
-// delaysAdoption returns a member that is down, if only such members keep automatic membership from beginning.
-// Any goroutine.
+// delaysAdoption returns a member that is down, if that keeps automatic membership from beginning. Any goroutine.
 func (c *catalogLoop) delaysAdoption(s *catalog.State) (down NodeID) {
 	n := c.node
 	for _, x := range s.Nodes {
@@ -178,8 +174,6 @@ func (c *catalogLoop) delaysAdoption(s *catalog.State) (down NodeID) {
 		case s.Extended, x.Role == catalog.Removed, x.ID == n.ID():
 		case !c.isConnected(x.ID):
 			down = x.ID
-		case n.announcedProtocol(x.ID) < policyProtocol:
-			return raft.None // A rolling upgrade has yet to reach it.
 		}
 	}
 	return down
@@ -207,7 +201,7 @@ func (c *catalogLoop) awaitedLeader(s *catalog.State) string {
 	return ""
 }
 
-// becomesAutomatic reports whether this node's announcement of Voters can take effect without an upgrade.
+// becomesAutomatic reports whether this node's announcement of Voters can take effect.
 func (c *catalogLoop) becomesAutomatic(s *catalog.State) bool {
 	if s.Extended || c.mayExtend(s) {
 		return true

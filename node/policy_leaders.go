@@ -29,8 +29,7 @@ type leaderPlan struct {
 	roundAt uint64
 }
 
-// automaticTransfer is the Commit of a MsgTransfer that no operator has asked for. Releases up to 0.9 ignore the
-// field and send 0, so all of their transfers count as an operator's.
+// automaticTransfer is the Commit of a MsgTransfer that no operator has asked for.
 const automaticTransfer = 1
 
 // plannedLeader is a replica's part of the leaderPlan.

@@ -5,16 +5,13 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/ledgerkv/ledgerkv/node/transport"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
 func TestAPlannedLeaderThatLagsGetsNoTransfer(t *testing.T) {
 	h := newHandNode(t, 3, handLog())
 	h.lead()
-	hello := transport.Hello{Node: "n3", Directory: [16]byte{3}, Class: transport.Control}
-	hello.Format = transport.Range{Min: 1, Max: 1}
-	require.NoError(t, receiver{h.Node}.Admit(hello, true))
+	h.link("n3")
 	attempt := func() (to NodeID) {
 		h.r.runOnOwner(func(d *driver) {
 			d.transferIfCaughtUp("n3", h.r.roles.load().Term, h.r.ledger.Last().Index)

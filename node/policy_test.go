@@ -8,7 +8,6 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/base/disk"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/identity"
-	"github.com/ledgerkv/ledgerkv/node/transport"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
@@ -35,9 +34,7 @@ func TestSilenceCountsOnlyWhileTheLeaderHearsAMajority(t *testing.T) {
 	}
 	require.False(t, decidesLater(), "the leader hears no other node")
 
-	hello := transport.Hello{Node: "n2", Directory: [16]byte{2}, Class: transport.Control}
-	hello.Format = transport.Range{Min: 1, Max: 1}
-	require.NoError(t, receiver{h.Node}.Admit(hello, true))
+	h.link("n2")
 	c.decide(h.r, s)
 	require.Equal(t, catalog.Silent, c.contact("n3"))
 

@@ -31,9 +31,8 @@ func (c *catalogLoop) pendingSettings(s *catalog.State) string {
 	o := &c.node.opts
 	switch {
 	case !s.Node(c.node.ID()).Stays():
-	case o.announces() && !s.Extended && c.mayBeOlder(s) != "":
-		return fmt.Sprintf("Voters and Zone take effect once all members run a release that has them; "+
-			"upgrade, start or remove %s", c.mayBeOlder(s))
+	case o.announces() && !s.Extended && c.unlinkedMember(s) != "":
+		return fmt.Sprintf("Voters and Zone take effect once all members run; start or remove %s", c.unlinkedMember(s))
 	case s.Automatic() && int(s.Target) != o.Voters:
 		return fmt.Sprintf(
 			"this node has Voters %d, and the cluster keeps %d until all its nodes have the same setting",

@@ -40,9 +40,8 @@ type Pending struct {
 	crc  uint64
 	// batch has the bodies and checksums of a proposal with several entries; nil for one.
 	batch *batch
-	// order is set for an asynchronous append. unordered says that its leader can't check it.
-	order     appendOrder
-	unordered bool
+	// order is set for an asynchronous append.
+	order appendOrder
 	// sequence is the local Sequence that the proposal belongs to, or nil.
 	sequence *Sequence
 	// queue is the queue that a proposal was pushed to; nil if it was forwarded. queued, which

@@ -132,7 +132,7 @@ func (c *catalogLoop) survivor(s *catalog.State, name string) (r *replica, missi
 		return nil, nil, fmt.Errorf("a majority of %q is running, or has been silent for less than %v",
 			g.Members.Voters(), lostAfterTimeouts*n.opts.ElectionTimeout)
 	}
-	if err := c.checkProtocols(s, policyProtocol); err != nil {
+	if err := c.checkProtocols(s, ProtocolVersion); err != nil { // A member that has just stopped may be back soon.
 		return nil, nil, err
 	}
 	return r, slices.DeleteFunc(g.Members.Voters(), alive), nil

@@ -185,7 +185,7 @@ func (x *repairer) beginRound(p *logRepair, now raft.Monotonic) {
 	h := callHead{kind: callRepair, group: p.group.ID, fingerprint: p.group.fingerprint(),
 		boot: n.boot, number: p.number}
 	for _, peer := range n.peers.table.Load().order {
-		if n.announcedProtocol(peer.id) >= recoveryProtocol && (p.source == raft.None || p.source == peer.id) {
+		if n.hasLink(peer.id) && (p.source == raft.None || p.source == peer.id) {
 			p.awaited = append(p.awaited, peer.id)
 			peer.bulk.pushCall(callFrame{frame: transport.Frame{
 				Kind: transport.KindCall, Head: h.append(nil), Body: [][]byte{p.request}}})

@@ -21,20 +21,6 @@ import (
 // postponedFile is in the staging directory.
 const postponedFile = "postponed"
 
-// MayPostpone reports whether the other founders can take part in loading a group. One of an older release would keep
-// the postponed groups out of the catalog.
-func (l *groupLoader) MayPostpone() bool {
-	known := l.node.knownNodes
-	known.mu.Lock()
-	defer known.mu.Unlock()
-	for _, x := range known.nodes { // All founders have answered before a restore begins.
-		if x.protocol != 0 && x.protocol < restoreProtocol {
-			return false
-		}
-	}
-	return true
-}
-
 // Postpone sets the groups that the next restore of the cluster records without loading them.
 func (l *groupLoader) Postpone(groups []catalog.Restore) { l.postponed.Store(&groups) }
 
@@ -117,7 +103,7 @@ func (c *catalogLoop) recordPostponed(s *catalog.State) (recorded bool, rival *c
 		})
 		return true, nil
 	}
-	if err := c.checkProtocols(s, restoreProtocol); err != nil {
+	if err := c.checkProtocols(s, ProtocolVersion); err != nil {
 		c.withFiles(func() error { return fmt.Errorf("the placed groups can't be restored yet: %w", err) })
 		return false, nil
 	}

@@ -39,11 +39,7 @@ func (g *Group) Recovering() error {
 func (n *Node) describeAwaited(awaited []raft.NodeID) string {
 	var names []string
 	for _, id := range awaited {
-		name := string(id)
-		if protocol := n.announcedProtocol(id); protocol != 0 && protocol < recoveryProtocol {
-			name += " (upgrade it: its release can't answer)"
-		}
-		names = append(names, name)
+		names = append(names, string(id))
 	}
 	if names == nil {
 		return "it waits for a leader or a candidate to name them"
@@ -129,7 +125,7 @@ func (w *lossWatch) queryOthers() {
 	}
 	ids := []raft.NodeID{n.runs.lastWitness()}
 	for _, p := range n.peers.table.Load().order {
-		if n.announcedProtocol(p.id) >= recoveryProtocol {
+		if n.hasLink(p.id) {
 			ids = append(ids, p.id)
 		}
 	}
@@ -272,14 +268,13 @@ func (w *lossWatch) noteRefused(m *raft.Message) {
 	}
 }
 
-// canQueryState reports whether a node can be sent a raft.MsgStateQuery; an older release would close
-// the connection. The node may be a voter that only newer configurations name, so it is dialed if
-// it has called this one. Any goroutine.
+// canQueryState reports whether a node can be sent a raft.MsgStateQuery. The node may be a voter that
+// only newer configurations name, so it is dialed if it has called this one. Any goroutine.
 func (n *Node) canQueryState(id raft.NodeID) bool {
 	if n.peers.find(id) == nil && n.knownNodes.get(id).address != "" {
 		n.peers.noteContact(id)
 	}
-	return n.announcedProtocol(id) >= recoveryProtocol
+	return n.hasLink(id)
 }
 
 // addAwaitedVoters adds the nodes whose answers the replica needs to recover. Any goroutine.

@@ -182,12 +182,12 @@ func (l *runLog) markOf(peer raft.NodeID) transport.Mark {
 	return l.file.peerMark(directory).encode()
 }
 
-// receive records the mark in the head of a peer's heartbeat, if it has one. Receiver.
-func (l *runLog) receive(from raft.NodeID, head []byte) {
-	if len(head) < len(transport.Mark{}) {
+// receive records the mark that a peer's heartbeat has carried. Receiver.
+func (l *runLog) receive(from raft.NodeID, mark []byte) {
+	if len(mark) != len(transport.Mark{}) {
 		return
 	}
-	m := decodeRunMark(transport.Mark(head))
+	m := decodeRunMark(transport.Mark(mark))
 	if directory, _ := l.node.knownNodes.directory(from); directory != m.directory {
 		return
 	}
@@ -236,8 +236,9 @@ func (l *link) sendMark() {
 	runs.mu.Lock()
 	m := runs.durable
 	runs.mu.Unlock()
-	if head := m.encode(); m.run != 0 {
-		_ = l.node.transport.Send(l.peer, l.class, []transport.Frame{{Kind: transport.KindBeat, Head: head[:]}})
+	if m.run != 0 {
+		mark := m.encode()
+		l.sendBeat(beatMark, mark[:])
 	}
 }
 

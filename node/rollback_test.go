@@ -12,7 +12,6 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/base/disk"
 	"github.com/ledgerkv/ledgerkv/internal/base/fs"
 	"github.com/ledgerkv/ledgerkv/node"
-	"github.com/ledgerkv/ledgerkv/node/transport"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
@@ -263,32 +262,6 @@ func TestSameCopyIsDetectedEachTimeAndRestartsAreNot(t *testing.T) {
 		require.NoError(t, c.disks["n2"].Flip("data/RUNS", 20, 1))
 		require.NoError(t, c.disks["n2"].Flip("data/RUNS2", 20, 1))
 		c.start("n2")
-		c.requireRecovered("n2", 1)
-	})
-}
-
-// releasedPeer speaks the peer protocol of the last release.
-type releasedPeer struct{ transport.Transport }
-
-func (p releasedPeer) Start(h transport.Hello, handler transport.Handler) error {
-	h.Protocol.Max = node.ProtocolVersion + 1
-	return p.Transport.Start(h, handler)
-}
-
-func TestRolledBackNodeNamesAVoterThatIsTooOldToAnswer(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := ledByN1(t)
-		copied := c.coldCopy("n2")
-		c.stop("n3")
-		opts := c.options("n3")
-		opts.Transport = releasedPeer{opts.Transport}
-		c.startWith(opts)
-		c.stop("n2")
-		c.disks["n2"] = copied
-		c.start("n2")
-		time.Sleep(2 * time.Second)
-		require.ErrorContains(t, c.nodes["n2"].Group("kv").Recovering(), "n3 (upgrade it")
-		c.coldCopy("n3")
 		c.requireRecovered("n2", 1)
 	})
 }

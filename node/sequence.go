@@ -38,8 +38,6 @@ type Sequence struct {
 
 	mu    sync.Mutex
 	state sequenceState
-	// changed holds a token if state may have changed.
-	changed chan struct{}
 }
 
 // sequenceState is what the outcomes of a sequence's appends have shown.
@@ -54,14 +52,11 @@ func (g *Group) NewSequence(o AppendOptions) *Sequence {
 	g = g.current()
 	o.Async = true
 	last := appendOrder{sequence: g.r.node.sequences.Add(1)}
-	return &Sequence{group: g, opts: o, last: last, changed: make(chan struct{}, 1)}
+	return &Sequence{group: g, opts: o, last: last}
 }
 
 // Append is an asynchronous [Group.Append] that continues the sequence. It has the same errors, and
 // ErrSequenceBroken. In a group with a state machine, it fails with ErrLogOnly.
-//
-// Append blocks only on a follower whose leader's release has no sequences. It then waits until the
-// previous append has an outcome or ctx is done, and uses AckQuorum instead of AckLeader.
 func (s *Sequence) Append(ctx context.Context, bodies ...[]byte) (Receipt, error) {
 	s.appending.Lock()
 	defer s.appending.Unlock()
@@ -84,41 +79,13 @@ func (s *Sequence) append(ctx context.Context, bodies [][]byte) (Receipt, error)
 	if err := ctx.Err(); err != nil {
 		return Receipt{}, err
 	}
-	o := s.opts
-	leader := g.Role().Leader
-	if o.Forward && leader != raft.None && leader != g.r.node.ID() && !g.r.node.checksOrder(leader) {
-		if err := s.awaitPrevious(ctx); err != nil {
-			return Receipt{}, err
-		}
-		if o.Ack == AckLeader {
-			o.Ack = AckQuorum
-		}
-	}
-	return g.tryAppend(ctx, o, s, bodies)
+	return g.tryAppend(ctx, s.opts, s, bodies)
 }
 
-// awaitPrevious waits until the latest append has succeeded. REQUIRES: appending.
-func (s *Sequence) awaitPrevious(ctx context.Context) error {
-	for {
-		if state := s.load(); state.broken != nil || state.acked == s.last.number {
-			return state.broken
-		}
-		if s.group.r.node.opts.Manual { // A harness must not block.
-			return ErrBusy
-		}
-		select {
-		case <-s.changed:
-		case <-ctx.Done():
-			return ctx.Err()
-		}
-	}
-}
-
-// next returns the order of the next append, for a leader of term that checks it or not. REQUIRES:
-// appending.
-func (s *Sequence) next(term raft.Term, checked bool) (appendOrder, error) {
+// next returns the order of the next append, for the leader of term. REQUIRES: appending.
+func (s *Sequence) next(term raft.Term) (appendOrder, error) {
 	state := s.load()
-	if state.committed < s.last.number && (term != s.last.term || !checked) {
+	if state.committed < s.last.number && term != s.last.term {
 		return appendOrder{}, errLeaderChanged
 	}
 	order := appendOrder{term: term, sequence: s.last.sequence, number: s.last.number + 1}
@@ -153,9 +120,5 @@ func (s *Sequence) noteOutcome(number uint64, ack Ack, err error) {
 		s.state.broken = err
 	default: // The cause is not wrapped, as a later append is neither uncertain nor worth retrying.
 		s.state.broken = fmt.Errorf("%w: %s", ErrSequenceBroken, err.Error())
-	}
-	select {
-	case s.changed <- struct{}{}:
-	default:
 	}
 }

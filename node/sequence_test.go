@@ -1,10 +1,7 @@
 package node
 
 import (
-	"context"
 	"testing"
-	"testing/synctest"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -12,12 +9,9 @@ import (
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
-// followsProtocol is follows for a leader that speaks a peer protocol.
-func followsProtocol(t *testing.T, protocol uint32) (*handNode, *callWire, *Group) {
-	h, w, g := follows(t, forwardingFormat)
-	leader := h.knownNodes.nodes["n3"]
-	leader.protocol = protocol
-	h.knownNodes.nodes["n3"] = leader
+// followsCommitted is follows for a leader that has committed its log.
+func followsCommitted(t *testing.T) (*handNode, *callWire, *Group) {
+	h, w, g := follows(t)
 	h.say(raft.Message{Type: raft.MsgHeartbeat, From: "n3", Term: 1, Commit: 2})
 	h.settle()
 	return h, w, g
@@ -36,7 +30,7 @@ func answerDone(a *callHead) {
 }
 
 func TestASequenceIsPipelinedAndLeavesNoHole(t *testing.T) {
-	follower, calls, g := followsProtocol(t, orderProtocol)
+	follower, calls, g := followsCommitted(t)
 	s := g.NewSequence(AppendOptions{Forward: true})
 	var last *Receipt
 	for range 5 {
@@ -62,7 +56,7 @@ func TestASequenceIsPipelinedAndLeavesNoHole(t *testing.T) {
 }
 
 func TestAnyFailureEndsASequence(t *testing.T) {
-	h, w, g := followsProtocol(t, orderProtocol)
+	h, w, g := followsCommitted(t)
 	for name, fail := range map[string]func(*Sequence){
 		"too large": func(s *Sequence) {
 			_, err := s.Append(t.Context(), make([]byte, g.MaxBody()+1))
@@ -85,7 +79,7 @@ func TestAnyFailureEndsASequence(t *testing.T) {
 
 func TestASequenceOutlivesItsLeaderOnlyIfItIsCommitted(t *testing.T) {
 	for ack, want := range map[Ack]error{AckQuorum: nil, AckLeader: ErrSequenceBroken} {
-		h, w, g := followsProtocol(t, orderProtocol)
+		h, w, g := followsCommitted(t)
 		s := g.NewSequence(AppendOptions{Ack: ack, Forward: true})
 		appendNext(t, s)
 		h.settle()
@@ -97,32 +91,6 @@ func TestASequenceOutlivesItsLeaderOnlyIfItIsCommitted(t *testing.T) {
 		h.acked()
 		require.NoError(t, receipt.Wait(t.Context()))
 	}
-}
-
-func TestASequenceWaitsForEachAnswerOfAnOlderLeader(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		h, w, g := followsProtocol(t, recoveryProtocol)
-		s := g.NewSequence(AppendOptions{Ack: AckLeader, Forward: true})
-		appendNext(t, s)
-		h.opts.Manual = false // Append may block.
-		defer func() { h.opts.Manual = true }()
-		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-		defer cancel()
-		errs := make(chan error, 2)
-		go func() {
-			for range 2 {
-				_, err := s.Append(ctx, nil)
-				errs <- err
-			}
-		}()
-		synctest.Wait()
-		h.settle()
-		require.Len(t, w.sent, 1)
-		require.Len(t, w.sent[0].Head, callHeadSize, "the older release accepts no other size")
-		w.answer(t, h, answerDone, "")
-		require.NoError(t, <-errs)
-		require.ErrorIs(t, <-errs, context.DeadlineExceeded)
-	})
 }
 
 func TestALeaderRemembersALimitedNumberOfSequences(t *testing.T) {

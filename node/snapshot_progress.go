@@ -16,7 +16,7 @@ import (
 // that node tells the other one, and both log it. The leader passes it on (copy_progress.go).
 
 const (
-	// kindProgress is the kind of frame that carries a snapshotReport. Releases up to 0.8 ignore it.
+	// kindProgress is the kind of frame that carries a snapshotReport.
 	kindProgress  uint8 = 7
 	progressBytes       = 8 + 1 + 4 + 8 + 8
 	// progressInterval is the time between two reports. Every logEveryReports-th one is logged.

@@ -157,11 +157,8 @@ func (ni *nodeIdentity) admitTimeline(h transport.Hello, dialed bool) error {
 			"if it replaces this cluster, stop %[3]s, then %[4]s",
 			h.Node, describeTimeline(h.Timeline), ni.node.ID(), rejoinAdvice)
 	}
-	reason := transport.ErrOldTimeline
-	if h.Protocol.Max < recoveryProtocol { // it would mistake this node's hello for a welcome
-		reason = errors.New(reason.Error())
-	}
-	return fmt.Errorf("node %s is not in %s: %w; %s", h.Node, describeTimeline(mine), reason, rejoinAdvice)
+	return fmt.Errorf("node %s is not in %s: %w; %s",
+		h.Node, describeTimeline(mine), transport.ErrOldTimeline, rejoinAdvice)
 }
 
 // isMemberDirectory reports whether a hello comes from the directory that a current member is known by.

@@ -11,7 +11,6 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/base/disk"
 	"github.com/ledgerkv/ledgerkv/internal/offline/offlinetest"
 	"github.com/ledgerkv/ledgerkv/node"
-	"github.com/ledgerkv/ledgerkv/node/transport"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
@@ -64,20 +63,10 @@ func TestARestoreMayRenameTheCluster(t *testing.T) {
 	})
 }
 
-// releasedHello makes a node's hello that of a release without timelines.
-type releasedHello struct{ transport.Transport }
-
-func (r releasedHello) Start(h transport.Hello, handler transport.Handler) error {
-	h.Protocol.Max = transport.ProtocolVersion
-	return r.Transport.Start(h, handler)
-}
-
 func TestOldMembersAreRefusedAndStop(t *testing.T) {
 	withLostCluster(t, func(t *testing.T, c *lostCluster) {
 		c.recoverAndStart()
-		released := c.options("n3")
-		released.Transport = releasedHello{released.Transport}
-		n2, n3 := c.start("n2"), c.startWith(released)
+		n2, n3 := c.start("n2"), c.start("n3")
 		time.Sleep(3 * time.Second)
 		_, err := n2.Group("log").Append(testContext(t), node.AppendOptions{}, []byte("split"))
 		require.ErrorIs(t, err, node.ErrSuperseded)

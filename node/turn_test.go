@@ -12,6 +12,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/disk"
+	"github.com/ledgerkv/ledgerkv/internal/cluster/codec"
+	"github.com/ledgerkv/ledgerkv/internal/cluster/identity"
 	"github.com/ledgerkv/ledgerkv/ledger"
 	"github.com/ledgerkv/ledgerkv/node/transport"
 	"github.com/ledgerkv/ledgerkv/raft"
@@ -58,6 +60,22 @@ func (silentTransport) Addr() string                                            
 func (silentTransport) Send(raft.NodeID, transport.Class, []transport.Frame) error { return nil }
 func (silentTransport) Close() error                                               { return nil }
 
+// handHello returns the hello of a peer that has no cluster ID yet.
+func handHello(id NodeID, directory byte) transport.Hello {
+	return transport.Hello{
+		Node: id, Directory: [16]byte{directory}, Identity: string(codec.Encode(new(identity.Greeting).Code)),
+		Protocol: transport.Range{Min: ProtocolVersion, Max: highestProtocol},
+		Format:   transport.Range{Min: ledger.FormatInitial, Max: HighestFormat},
+	}
+}
+
+// link has the node's control link reach a peer.
+func (h *handNode) link(id NodeID) {
+	hello := handHello(id, h.knownNodes.get(id).directory[0])
+	hello.Class = transport.Control
+	require.NoError(h.t, receiver{h.Node}.Admit(hello, true))
+}
+
 func newHandNode(t *testing.T, size int, g GroupOptions) *handNode {
 	return openHandNode(t, size, g, false)
 }
@@ -82,7 +100,9 @@ func (h *handNode) open(size int, g GroupOptions, join bool) {
 	require.NoError(t, err)
 	t.Cleanup(func() { n.Close() })
 	for i, p := range peers[1:] {
-		require.NoError(t, receiver{n}.Admit(transport.Hello{Node: p.ID, Directory: [16]byte{byte(i + 2)}, Newcomer: !join}, false))
+		hello := handHello(p.ID, byte(i+2))
+		hello.Newcomer = !join
+		require.NoError(t, receiver{n}.Admit(hello, false))
 	}
 	group, err := n.OpenGroup(g)
 	require.NoError(t, err)

@@ -56,7 +56,7 @@ func (r *replica) keepers(ctx context.Context, index Index) (k witness.Keepers) 
 	calls.Wait()
 	keeps := map[NodeID]bool{}
 	for i, m := range c.Members {
-		// Release 0.6 answers while it closes, so only the catalog can show that it does.
+		// A peer may have begun to close since it answered.
 		if x := r.node.catalog.state().Node(m.ID); m.ID != self && answers[i] == nil && (x == nil || !x.Leaving) {
 			keeps[m.ID] = true
 		}

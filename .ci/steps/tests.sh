@@ -151,6 +151,13 @@ step_upgrade() {
 	build_released "$last_release" worker "$worker/main.go"
 	go build -ldflags=-s -o "$tmp/worker" "$worker"/*.go
 	upgrade_test TestWorkersShareAConsumer -released-worker "$tmp/worker-$last_release" -worker "$tmp/worker"
+	local release older=("${releases[@]:0:${#releases[@]}-1}")
+	[ -n "$long" ] || older=("${older[${#older[@]} - 1]}")
+	for release in "${older[@]}"; do
+		say "a cluster of $release is upgraded with all its nodes stopped"
+		build_released "$release" ledgerkv ./cmd/ledgerkv
+		upgrade_test TestAnOlderClusterIsUpgradedByStoppingAllNodes -released "$tmp/ledgerkv-$release"
+	done
 }
 
 step_examples() {

@@ -9,8 +9,12 @@ import (
 )
 
 // ProtocolVersion is the lowest supported version of the peer protocol, which covers the handshake
-// and the frames after it. A node can announce higher versions in Hello.Protocol.
-const ProtocolVersion = 3
+// and the frames after it. It is that of the previous release. A node can announce higher versions in
+// Hello.Protocol.
+const ProtocolVersion = 12
+
+// upgradeStep ends the refusal of a node that has no protocol version in common with this one.
+const upgradeStep = "a node runs beside the previous release only; stop all nodes, then upgrade them"
 
 // Range is a range of protocol or entry format versions, from Min to Max, inclusive.
 type Range struct {
@@ -65,19 +69,17 @@ type Hello struct {
 	// itself.
 	Adopted bool
 	// Process is a random number that identifies the node's process. PeerMark is the latest [Mark]
-	// that the node has received from the recipient of this hello. Neither field is sent if
-	// Protocol.Max is below 7.
+	// that the node has received from the recipient of this hello.
 	Process  uint64
 	PeerMark Mark
 	// Identity describes the node's cluster, in at most 1,024 bytes. The first 16 are the cluster's random
-	// ID, or zeros. The transport does not interpret the rest. Identity is not sent if Protocol.Max is below 8.
+	// ID, or zeros. The transport does not interpret the rest.
 	Identity string
 	// At is the address that was dialed. At is not sent to the peer. For an outgoing connection, the
 	// transports of [NewTCP] and [Network] set At in the hello that Handler.Admit receives.
 	At string
 	// Hosts are IP addresses of the node's machine, separated by spaces. The first is the one from which the node
-	// has dialed. The transport of [NewTCP] sets Hosts on the connections that it dials. Hosts is not sent if
-	// Protocol.Max is below 11.
+	// has dialed. The transport of [NewTCP] sets Hosts on the connections that it dials.
 	Hosts string
 	// Unconfirmed is true if Address is only a guess: the node has a wildcard host, its connection came through
 	// a proxy or NAT, and none of its addresses has led back to it yet. The receiving transport sets Unconfirmed.
@@ -152,18 +154,11 @@ func appendHello(dst []byte, h Hello) []byte {
 		flags = helloNewcomer
 	}
 	dst = append(dst, flags)
-	hasTimeline := h.Protocol.Max >= timelineProtocol
-	if h.Client == "" && !hasTimeline { // nothing follows, as from an older node
-		return dst
-	}
 	dst = append(dst, byte(len(h.Client)))
 	dst = append(dst, h.Client...)
-	if !hasTimeline {
-		return dst
-	}
 	dst = append(binary.LittleEndian.AppendUint64(appendTimeline(dst, h), h.Process), h.PeerMark[:]...)
-	hasHosts := h.Protocol.Max >= hostsProtocol && h.Hosts != ""
-	hasIdentity := hasHosts || (h.Protocol.Max >= identityProtocol && h.Identity != "")
+	hasHosts := h.Hosts != ""
+	hasIdentity := hasHosts || h.Identity != ""
 	if h.Adopted {
 		dst = append(dst, 1)
 	} else if hasIdentity {
@@ -205,34 +200,33 @@ func decodeHello(b []byte) (h Hello, err error) {
 			return h, err
 		}
 	}
+	if h.Protocol.Max < ProtocolVersion {
+		return h, h.validate() // The rest has another layout. This much is enough to tell the node why it is refused.
+	}
 	if len(b) == 0 || b[0]&^helloNewcomer != 0 {
 		return h, fmt.Errorf("%w: the flags are missing, or of a later version", ErrHello)
 	}
 	h.Newcomer = b[0]&helloNewcomer != 0
-	if b = b[1:]; len(b) > 0 { // an older node's hello ends here
-		if h.Client, b, err = cutText(b); err != nil {
-			return h, err
-		}
+	if h.Client, b, err = cutText(b[1:]); err != nil {
+		return h, err
 	}
-	if h.Protocol.Max >= timelineProtocol {
-		if b, err = h.cutTimeline(b); err != nil {
-			return h, err
-		}
-		if len(b) < 8+len(h.PeerMark) {
-			return h, fmt.Errorf("%w: the process and the mark are missing", ErrHello)
-		}
-		h.Process, h.PeerMark = binary.LittleEndian.Uint64(b), Mark(b[8:])
-		b = b[8+len(h.PeerMark):]
-		h.Adopted = len(b) > 0 && b[0] == 1
+	if b, err = h.cutTimeline(b); err != nil {
+		return h, err
 	}
-	if h.Protocol.Max >= identityProtocol && len(b) >= 3 {
+	if len(b) < 8+len(h.PeerMark) {
+		return h, fmt.Errorf("%w: the process and the mark are missing", ErrHello)
+	}
+	h.Process, h.PeerMark = binary.LittleEndian.Uint64(b), Mark(b[8:])
+	b = b[8+len(h.PeerMark):]
+	h.Adopted = len(b) > 0 && b[0] == 1
+	if len(b) >= 3 {
 		size := int(binary.LittleEndian.Uint16(b[1:]))
 		if size > min(len(b)-3, maxIdentityBytes) {
 			return h, fmt.Errorf("%w: the identity runs past the end", ErrHello)
 		}
 		h.Identity = string(b[3 : 3+size])
 		b = b[3+size:]
-		if h.Protocol.Max >= hostsProtocol && len(b) > 0 {
+		if len(b) > 0 {
 			if h.Hosts, _, err = cutText(b); err != nil {
 				return h, err
 			}
@@ -244,9 +238,8 @@ func decodeHello(b []byte) (h Hello, err error) {
 // checkCluster returns an error if two nodes can't talk to each other at all.
 func checkCluster(mine, theirs Hello) error {
 	switch {
-	case !mine.Protocol.Overlaps(theirs.Protocol):
-		return fmt.Errorf("expected protocol version %s, found %s: upgrade the older node",
-			mine.Protocol, theirs.Protocol)
+	case theirs.Protocol.Max < ProtocolVersion, !mine.Protocol.Overlaps(theirs.Protocol):
+		return fmt.Errorf("expected protocol version %s, found %s: %s", mine.Protocol, theirs.Protocol, upgradeStep)
 	case mine.Cluster != theirs.Cluster:
 		return fmt.Errorf("expected a node of cluster %q (%x), found %s of cluster %q (%x)",
 			mine.ClusterName, mine.Cluster, theirs.Node, theirs.ClusterName, theirs.Cluster)

@@ -12,7 +12,7 @@ import (
 
 func sampleHello() transport.Hello {
 	return transport.Hello{
-		Protocol:    transport.Range{Min: 1, Max: 2},
+		Protocol:    transport.Range{Min: 12, Max: 13},
 		Format:      transport.Range{Min: 3, Max: 4},
 		Cluster:     [16]byte{5, 6},
 		ClusterName: "cluster",
@@ -26,29 +26,22 @@ func sampleHello() transport.Hello {
 	}
 }
 
-// TestHelloBytes pins the encoding that docs/internals/format.md draws. Older nodes end with the flags.
+// TestHelloBytes pins the encoding that docs/internals/format.md draws.
 func TestHelloBytes(t *testing.T) {
-	want := []byte{1, 0, 0, 0, 2, 0, 0, 0, 3, 0, 0, 0, 4, 0, 0, 0}
+	want := []byte{12, 0, 0, 0, 13, 0, 0, 0, 3, 0, 0, 0, 4, 0, 0, 0}
 	want = append(want, 5, 6, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0)
 	want = append(want, 7, 8, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0)
 	want = append(want, 3)
 	want = append(want, "\x04node\x02to\x07cluster\x03h:1\x01"...)
-	older, silent := len(want), sampleHello()
-	silent.Client = ""
-	require.Equal(t, want, transport.AppendHello(nil, silent))
 	want = append(want, "\x03c:2"...)
+	want = append(want, make([]byte, 9+48)...)
 	b := transport.AppendHello(nil, sampleHello())
 	require.Equal(t, want, b)
-	got, err := transport.DecodeHello(append(b, "what a later version adds"...))
+	got, err := transport.DecodeHello(append(b, "\x00\x00\x00\x00what a later version adds"...))
 	require.NoError(t, err)
 	require.Equal(t, sampleHello(), got)
 	for n := range want {
-		got, err := transport.DecodeHello(want[:n])
-		if n == older {
-			require.NoError(t, err)
-			require.Equal(t, silent, got)
-			continue
-		}
+		_, err := transport.DecodeHello(want[:n])
 		require.ErrorIs(t, err, transport.ErrHello, "%d bytes", n)
 	}
 }
@@ -56,7 +49,6 @@ func TestHelloBytes(t *testing.T) {
 func FuzzHello(f *testing.F) {
 	f.Add(transport.AppendHello(nil, sampleHello()))
 	f.Add(transport.AppendHello(nil, transport.Hello{}))
-	f.Add(bytes.TrimSuffix(transport.AppendHello(nil, sampleHello()), []byte("\x03c:2")))
 	f.Add(bytes.Repeat([]byte{0xff}, 100))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		h, err := transport.DecodeHello(b)
@@ -64,7 +56,9 @@ func FuzzHello(f *testing.F) {
 			require.ErrorIs(t, err, transport.ErrHello)
 			return
 		}
-		require.True(t, bytes.HasPrefix(b, transport.AppendHello(nil, h)))
+		again, err := transport.DecodeHello(transport.AppendHello(nil, h))
+		require.NoError(t, err)
+		require.Equal(t, h, again)
 	})
 }
 

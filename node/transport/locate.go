@@ -20,8 +20,6 @@ import (
 // its addresses, and if the source is not the one that it called from, this node calls back to see which leads there.
 
 const (
-	// hostsProtocol is the first version of the peer protocol whose hello has Hosts.
-	hostsProtocol = 11
 	// maxHostsBytes bounds Hello.Hosts, and maxHosts its addresses.
 	maxHostsBytes = 255
 	maxHosts      = 16

@@ -84,7 +84,8 @@ func newMachine(t *testing.T, h transport.Hello, host, source string) *machine {
 
 func wildcardHello(process uint64) transport.Hello {
 	return transport.Hello{
-		Protocol: transport.Range{Min: 3, Max: 11}, Format: transport.Range{Min: 1, Max: 1}, ClusterName: "c",
+		Protocol: transport.Range{Min: transport.ProtocolVersion, Max: transport.ProtocolVersion},
+		Format:   transport.Range{Min: 1, Max: 1}, ClusterName: "c",
 		Node: "caller", Directory: [16]byte{1}, Process: process, Address: "0.0.0.0:7412", Client: ":7411",
 	}
 }
@@ -136,7 +137,6 @@ func TestACallerIsWhereACallBackFindsIt(t *testing.T) {
 			source: sidecar, leadsBack: ownHost, want: ownHost + ":7412 ",
 			edit: func(h *transport.Hello) { h.Client = "127.0.0.1:7411" },
 		},
-		"an older release": {source: gateway, want: at(gateway), edit: func(h *transport.Hello) { h.Protocol.Max = 10 }},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

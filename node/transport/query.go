@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"strings"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/wire"
@@ -41,7 +40,7 @@ const maxQueryBytes = 1 << 20
 // queryLimits bound the frames of a query's connection, once the hellos are checked.
 var queryLimits = wire.Limits{MaxHead: maxQueryBytes, MaxBody: 1}
 
-var errNoQueries = errors.New("it runs an older release, which takes no requests to join")
+var errNoQueries = errors.New("this node takes no requests to join")
 
 func (h *Hello) isQuery() bool { return h.To == raft.None && h.Class == classQuery }
 
@@ -95,8 +94,6 @@ func readFrame(reader *wire.Reader, kind uint8) ([]byte, error) {
 	switch {
 	case err != nil:
 		return nil, fmt.Errorf("transport: the connection broke: %w", err)
-	case f.Kind == kindRefuse && strings.HasPrefix(string(f.Head), "expected to be called"):
-		return nil, errNoQueries // releases without queries have no other way to say so
 	case f.Kind == kindRefuse:
 		return nil, fmt.Errorf("transport: it refused us: %s", readReason(f.Head))
 	case f.Kind != kind:
@@ -119,7 +116,7 @@ func (t *TCP) respond(conn net.Conn, reader *wire.Reader, mine, theirs Hello) er
 	responder, ok := t.handler.(Responder)
 	err := t.checkQuery(conn, theirs)
 	if err == nil && !ok {
-		err = errors.New("this node takes no requests to join")
+		err = errNoQueries
 	}
 	if err != nil {
 		return refuse(conn, theirs.Node, err, t.opts.HandshakeTimeout)

@@ -9,10 +9,6 @@ import (
 )
 
 const (
-	// timelineProtocol is the first version of the peer protocol whose hello has a timeline.
-	timelineProtocol = 7
-	// identityProtocol is the first one whose hello has an identity.
-	identityProtocol = 8
 	maxIdentityBytes = 1 << 10
 	// maxTimeline leaves headroom for the terms that follow.
 	maxTimeline = 1 << 61

@@ -6,8 +6,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestAHelloHasATimelineFromProtocol7On(t *testing.T) {
-	h := Hello{Protocol: Range{3, 7}, Format: Range{1, 7}, ClusterName: "c", Node: "n1",
+func TestAHelloHasATimeline(t *testing.T) {
+	h := Hello{Protocol: Range{ProtocolVersion, ProtocolVersion}, Format: Range{1, 7}, ClusterName: "c", Node: "n1",
 		Directory: [16]byte{1}, Timeline: 9}
 	got, err := decodeHello(appendHello(nil, h))
 	require.NoError(t, err)
@@ -18,12 +18,7 @@ func TestAHelloHasATimelineFromProtocol7On(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, h, got)
 
-	h.Protocol.Max = 6
-	got, err = decodeHello(appendHello(nil, h))
-	require.NoError(t, err)
-	require.Zero(t, got.Timeline)
-
-	h.Protocol.Max, h.Timeline = 7, 1<<63
+	h.Timeline = 1 << 63
 	_, err = decodeHello(appendHello(nil, h))
 	require.ErrorIs(t, err, ErrHello)
 }

@@ -47,8 +47,8 @@ const (
 	KindMessages uint8 = 1
 	// KindImage carries the snapshot protocol (package snapshot).
 	KindImage uint8 = 2
-	// KindBeat is a heartbeat of a whole node rather than of one group. It has no body, and its head
-	// is empty, or holds a [Mark] or the time of day.
+	// KindBeat is a heartbeat of a whole node rather than of one group. It has no body. The
+	// transport does not interpret its head.
 	KindBeat uint8 = 3
 	// KindCall is a request from one replica to another, or the response to that request. An example
 	// is a write that is forwarded to the leader.

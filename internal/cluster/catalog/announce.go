@@ -32,8 +32,7 @@ type Announcement struct {
 // isStarting reports whether the node has started, and is not ready yet.
 func (a *Announcement) isStarting() bool { return a.Starting && !a.Leaving }
 
-// restartsInPlace reports whether the node stops, and expects to start again with its disk. Releases up to 0.9 ignore
-// Starting in a leaving node.
+// restartsInPlace reports whether the node stops, and expects to start again with its disk.
 func (a *Announcement) restartsInPlace() bool { return a.Starting && a.Leaving }
 
 // Announce replaces a node's Announcement.

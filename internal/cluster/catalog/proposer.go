@@ -30,7 +30,7 @@ const (
 	lowOnSpace
 	// overflowed is a node that a copy has filled, and that has room again. Only the policy knows of that.
 	overflowed
-	// unable is a node that runs, and says that it can't take a vote. Release 0.10 reports a full disk only this way.
+	// unable is a node that runs, and says that it can't take a vote.
 	unable
 	outOfSpace
 	away

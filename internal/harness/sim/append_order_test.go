@@ -31,17 +31,13 @@ func TestAppendsKeepTheirOrderUnderFaults(t *testing.T) {
 			groups := []node.GroupOptions{{ID: 1, Name: "log", SegmentSize: 1 << 18}}
 			p := &pipelines{Cluster: NewCluster(Options{Seed: seed, Groups: groups}), t: t,
 				random: rand.New(rand.NewPCG(seed, 2)), pending: map[uint64]*node.Pending{}}
-			mixed := seed%2 == 0
-			if mixed {
-				p.servers[0].format = 7
-			}
 			for i, s := range p.servers {
 				require.NoError(t, s.Start())
 				p.plain[i] = p.newRun(s, nil)
 			}
 			p.pass(2 * time.Second)
 			for range 150 {
-				p.fault(mixed)
+				p.fault()
 				for range 3 {
 					p.appendEverywhere()
 					p.pass(time.Duration(p.random.IntN(300)) * time.Microsecond)
@@ -74,7 +70,7 @@ func (p *pipelines) heal() {
 }
 
 // fault delays or loses forwarded appends, or changes the leader.
-func (p *pipelines) fault(mixed bool) {
+func (p *pipelines) fault() {
 	leader := p.Leader("log")
 	other := p.servers[p.random.IntN(3)]
 	switch n := p.random.IntN(10); {
@@ -84,7 +80,7 @@ func (p *pipelines) fault(mixed bool) {
 	case leader == other:
 	case n < 4:
 		p.network.HoldClass(other.id, leader.id, transport.Bulk)
-	case n < 5 && !mixed: // An older leader may reorder uncertain appends.
+	case n < 5:
 		p.network.Reset(other.id, leader.id, transport.Bulk)
 	case n < 9:
 		require.NoError(p.t, leader.node.Group("log").Internal().StartTransfer(other.id))

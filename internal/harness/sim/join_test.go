@@ -31,6 +31,21 @@ func openCluster(t *testing.T, seed uint64, oldest uint32) *members {
 	return m
 }
 
+// restartWithoutCatalog leaves the disks as a release without a catalog would have, and starts all nodes but one. The
+// catalog can't begin without that member, so nodes join group by group.
+func (m *members) restartWithoutCatalog(down *Server) {
+	for _, s := range m.servers {
+		s.Kill()
+		require.NoError(m.t, errors.Join(
+			s.disk.RemoveAll("data/CLUSTER"), s.disk.RemoveAll("data/catalog"), s.disk.SyncDir("data")))
+	}
+	for _, s := range m.servers {
+		if s != down {
+			require.NoError(m.t, s.Start())
+		}
+	}
+}
+
 // seeded starts a node that joins by itself.
 func (m *members) seeded(replace raft.NodeID) *Server {
 	s := m.Add()
@@ -182,10 +197,15 @@ func TestNodesJoinUnderFaults(t *testing.T) {
 			appended: map[uint16]bool{}}
 		r.old = r.servers[1]
 		r.write(r.random.IntN(80)) // with many, the new nodes need a snapshot
+		var down *Server
+		if seed%2 == 0 {
+			down = r.old
+			r.restartWithoutCatalog(down)
+		}
 		r.upSince, r.lastWell = r.Now(), r.Now()
 		joiners := []*Server{r.seeded(raft.None), r.seeded(r.old.id)}
 		for range 8 {
-			r.fault(nil)
+			r.fault(down)
 		}
 		if r.old.node != nil {
 			r.old.PowerCut()
@@ -234,7 +254,9 @@ func TestAMemberThatComesBackIsNotReplaced(t *testing.T) {
 
 func TestANodeRemovedWhileJoiningDoesNotAddItselfBack(t *testing.T) {
 	for reason, writes := range map[string]int{"does not add itself back": 0, "may have been removed": 600} {
-		m := openCluster(t, 2, 6) // With an older member, nodes join group by group.
+		m := openCluster(t, 2, 0)
+		m.change(raft.MemberChange{Kind: raft.DemoteMember, ID: "n1"}) // The store must do without it and the new node.
+		m.restartWithoutCatalog(m.servers[0])
 		s := m.removeWhileJoining(writes)
 		m.until("the refusal", func() bool {
 			_, added := m.inStore(s.id)

@@ -34,7 +34,8 @@ func admission(b *Bench) {
 		seen := make(map[transport.Class]map[bool]int)
 		for _, a := range n.Admissions() {
 			require.True(b, a.Dialed || a.Hello.At == "", "only who was dialed was reached at an address")
-			want.Class, want.At = a.Hello.Class, a.Hello.At
+			require.True(b, !a.Dialed || a.Hello.Hosts == "", "only a caller lists its hosts")
+			want.Class, want.At, want.Hosts = a.Hello.Class, a.Hello.At, a.Hello.Hosts
 			require.Equal(b, want, a.Hello)
 			if seen[a.Hello.Class] == nil {
 				seen[a.Hello.Class] = make(map[bool]int)
@@ -95,7 +96,8 @@ func strangers(b *Bench) {
 		reason string
 	}{
 		{"cluster", func(h *transport.Hello) { h.Cluster[0]++; h.ClusterName = "other" }, "cluster"},
-		{"protocol", func(h *transport.Hello) { h.Protocol = transport.Range{Min: 2, Max: 3} }, "protocol version"},
+		{"protocol", func(h *transport.Hello) { h.Protocol = transport.Range{Min: 98, Max: 99} }, "protocol version"},
+		{"release 0.10", func(h *transport.Hello) { h.Protocol = transport.Range{Min: 3, Max: 11} }, "stop all nodes"},
 		{"format", func(h *transport.Hello) { h.Format = transport.Range{Min: 7, Max: 9} }, "entry format"},
 	}
 	n1 := b.Start("n1", "cluster", "protocol", "format")

@@ -91,7 +91,7 @@ func (b *Bench) Hello(id raft.NodeID) transport.Hello {
 	name := "kit"
 	sum := sha256.Sum256([]byte(name))
 	h := transport.Hello{
-		Protocol:    transport.Range{Min: 1, Max: 1},
+		Protocol:    transport.Range{Min: transport.ProtocolVersion, Max: transport.ProtocolVersion},
 		Format:      transport.Range{Min: 1, Max: 1},
 		Cluster:     [16]byte(sum[:16]),
 		ClusterName: name,

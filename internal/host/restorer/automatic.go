@@ -90,7 +90,7 @@ func (stoppedClock) Monotonic() node.Monotonic { return 0 }
 // founder is nil for a node without peers. Otherwise it is left to record the groups that other nodes will load.
 func (a *Automatic) restoreLatest(ctx context.Context, founder *node.Node, load func(node.RestoreOptions) error) error {
 	var nodes int
-	if founder != nil && founder.Internal().Loader.MayPostpone() {
+	if founder != nil {
 		nodes = a.Inquiry.SpreadOver()
 	}
 	postpones := func(g archivedGroup) bool {

@@ -54,9 +54,6 @@ func (c *cluster) divergence() error {
 			return fmt.Errorf("group %q: %w", g.Name, err)
 		}
 	}
-	if slices.ContainsFunc(members, func(h *host) bool { return h.settings.Format == olderFormat }) {
-		return nil
-	}
 	for _, h := range members {
 		if err := c.catalogDivergence(h, members); err != nil {
 			return fmt.Errorf("the catalog on %v: %w", h, err)

@@ -82,7 +82,7 @@ func (w *world) newHost(c *cluster, name node.NodeID, r role) *host {
 		readers: map[*group]*reader{}, lost: map[*group]node.Index{},
 	}
 	h.settings = node.Options{
-		Dir: "data", ID: name, AllowJoin: true, Format: w.format, Manual: true, Owners: 1, Clock: w,
+		Dir: "data", ID: name, AllowJoin: true, Manual: true, Owners: 1, Clock: w,
 		TickInterval: tick, HeartbeatInterval: tick, ElectionTimeout: electionTimeout, QuietAfter: 2 * tick,
 		ScrubBytesPerSecond: -1, KeepDropped: time.Second, Logger: w.logger.With("node", name, "at", h.endpoint),
 		Hooks: node.Hooks{Image: func(_ node.GroupID, event node.SnapshotEvent, _ node.Index) {

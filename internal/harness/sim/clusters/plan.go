@@ -14,8 +14,6 @@ type Plan struct {
 	Steps []Step
 	// FaultRate is the number of faults per second of virtual time.
 	FaultRate float64
-	// Older makes all nodes act as the last release without a cluster ID and a catalog, for the whole run.
-	Older bool
 	// Reads gives every group a state machine, and restarts nodes while their new replicas catch up.
 	Reads bool
 	// Trickle keeps whole logs and sends them entry by entry, so that a new replica passes through every old state.
@@ -37,7 +35,7 @@ const (
 // Step is something that the operator does.
 type Step string
 
-// The steps. A plan with Upgrade begins with the older release.
+// The steps. Until its Upgrade, a plan takes no step that needs a catalog.
 const (
 	Grow          Step = "node joins"
 	AddLearner    Step = "learner added"

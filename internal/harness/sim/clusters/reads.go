@@ -82,7 +82,7 @@ func (h *host) noteNoFiles(g *group) { h.readers[g] = &reader{id: h.id, since: g
 
 // checkReads tries a local read on each of a host's replicas.
 func (h *host) checkReads() {
-	if h.world.plan.Older || h.disk.Crashed() {
+	if h.disk.Crashed() {
 		return
 	}
 	for _, g := range h.cluster.groups {

@@ -81,7 +81,7 @@ func (w *world) play() {
 	}
 	w.found()
 	for _, step := range w.plan.Steps {
-		if w.format == olderFormat && slices.Contains(catalogSteps, step) {
+		if w.awaitsUpgrade && slices.Contains(catalogSteps, step) {
 			continue
 		}
 		w.tracef("next step: %s", step)

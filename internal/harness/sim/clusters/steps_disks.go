@@ -3,6 +3,7 @@ package clusters
 import (
 	"bytes"
 	"encoding/binary"
+	"errors"
 	"hash/crc32"
 	"maps"
 	"slices"
@@ -51,7 +52,7 @@ func (w *world) wipe(h *host) bool {
 		w.awaitStop(h)
 		return true
 	}
-	h.settings.Rejoin = w.format == olderFormat || w.oneIn(2)
+	h.settings.Rejoin = w.awaitsUpgrade || w.oneIn(2)
 	if len(w.main.hosts) > 3 || h.settings.Peers == nil {
 		h.setSeeds()
 	}
@@ -62,6 +63,14 @@ func (h *host) emptyDisk() {
 	h.replaceDisk(disk.New(h.world.random.Uint64()))
 	for _, g := range h.cluster.groups {
 		h.lost[g] = g.last
+	}
+}
+
+// removeCatalog durably removes the cluster's ID and catalog from a disk that no node uses.
+func removeCatalog(d *disk.Disk) {
+	d.SetCapacity(0)
+	if err := errors.Join(d.RemoveAll("data/CLUSTER"), d.RemoveAll("data/catalog"), d.SyncDir("data")); err != nil {
+		violate("removing the catalog: %v", err)
 	}
 }
 
@@ -103,7 +112,7 @@ func (w *world) copyDisks() bool {
 			durable, err := r.Ledger().BaseAt(r.Synced())
 			return err != nil || g.replicas == 1 || slices.Equal(durable.Configuration.Voters(), []node.NodeID{h.id})
 		})
-		decidesCatalog := h.startsAlone() && w.format != olderFormat && len(h.node.Cluster().Catalog.Voters()) < 3
+		decidesCatalog := h.startsAlone() && len(h.node.Cluster().Catalog.Voters()) < 3
 		if !h.rolledBack && (alone || (!decides && !decidesCatalog)) {
 			h.copied = &diskCopy{h.disk.Crash(disk.Cut{Seed: w.random.Uint64()}), h.node.Directory(), alone}
 		}

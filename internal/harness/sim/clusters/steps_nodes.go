@@ -2,8 +2,10 @@ package clusters
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 
+	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
 	"github.com/ledgerkv/ledgerkv/node"
 )
 
@@ -141,7 +143,7 @@ func (w *world) replace() bool {
 	old.established = false
 	w.fragile = true
 	h := w.addHost(voter)
-	if w.format == olderFormat || w.oneIn(2) {
+	if w.awaitsUpgrade || w.oneIn(2) {
 		h.setSeeds()
 		h.settings.Replace = old.settings.ID
 		return true
@@ -153,19 +155,20 @@ func (w *world) replace() bool {
 	return true
 }
 
-// upgrade restarts the nodes with the current release, one after the other.
+// upgrade stops all nodes, and leaves their disks and the copies as a release without a catalog would have.
 func (w *world) upgrade() bool {
-	if w.plan.Older {
-		return false
-	}
-	if w.oneIn(2) {
-		w.settle()
-	}
-	w.format = node.HighestFormat
-	for _, i := range w.random.Perm(len(w.hosts)) {
-		w.hosts[i].settings.Format = w.format
-		w.hosts[i].stop(false)
-		w.sleep(w.upTo(3 * electionTimeout))
+	w.settle()
+	w.awaitsUpgrade = false
+	w.main.id = ""
+	maps.DeleteFunc(w.main.votes, func(b ballot, _ node.NodeID) bool { return b.group == catalog.GroupID })
+	for _, h := range w.hosts {
+		h.stop(false)
+		h.boundTo = ""
+		h.settings.ClusterID = ""
+		removeCatalog(h.disk)
+		if h.copied != nil {
+			removeCatalog(h.copied.disk)
+		}
 	}
 	return w.settle()
 }

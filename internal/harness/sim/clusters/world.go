@@ -24,8 +24,7 @@ const (
 	// maxRounds bounds the rounds of turns and frames in one moment.
 	maxRounds = 32
 
-	olderFormat = 6
-	epoch       = int64(1_700_000_000 * time.Second)
+	epoch = int64(1_700_000_000 * time.Second)
 )
 
 // world is the state of a run.
@@ -37,8 +36,8 @@ type world struct {
 	hosts   []*host
 	// main is the cluster that the operator works on. twin has the same name, and is nil until it is needed.
 	main, twin *cluster
-	// format is the Options.Format of new hosts.
-	format uint32
+	// awaitsUpgrade: the plan's step Upgrade is yet to come.
+	awaitsUpgrade bool
 	// fragile: a disk was lost since the cluster last converged.
 	fragile bool
 
@@ -64,11 +63,8 @@ type world struct {
 func newWorld(p Plan, trace io.Writer) *world {
 	w := &world{
 		plan: p, random: rand.New(rand.NewPCG(p.Seed, 0xc2)), network: manualnet.New(p.Seed),
-		format: node.HighestFormat, reached: Reached{}, trace: trace, logger: slog.New(slog.DiscardHandler),
-		faultRate: p.FaultRate,
-	}
-	if p.Older || slices.Contains(p.Steps, Upgrade) {
-		w.format = olderFormat
+		reached: Reached{}, trace: trace, logger: slog.New(slog.DiscardHandler),
+		faultRate: p.FaultRate, awaitsUpgrade: slices.Contains(p.Steps, Upgrade),
 	}
 	w.network.SetDelay(func(node.NodeID, node.NodeID, transport.Class) time.Duration {
 		if w.calm || !w.oneIn(8) {

@@ -14,9 +14,7 @@ func (o *options) clusterPlanOf(seed uint64) clusters.Plan {
 	if o.deploy {
 		return clusters.DrawDeployment(seed)
 	}
-	p := clusters.Draw(seed)
-	p.Older = o.older
-	return p
+	return clusters.Draw(seed)
 }
 
 // replayCluster runs one seed, shows what happened, and returns the exit status.
@@ -47,12 +45,12 @@ func (t *tally) summarizeClusters(o *options, out io.Writer) (status int) {
 	}
 	fmt.Fprintf(out, "%d writes; all traces %016x\n", t.operations, t.hash)
 	missing := t.clusterReached.Missing()
-	mode := fmt.Sprintf("-cluster -older=%t", o.older)
+	mode := "-cluster"
 	if o.deploy {
 		missing = t.clusterReached.MissingInDeployments()
 		mode = "-deploy"
 	}
-	if t.runs >= clusters.EnoughRuns && !o.older && len(missing) > 0 {
+	if t.runs >= clusters.EnoughRuns && len(missing) > 0 {
 		fmt.Fprintf(out, "never came about in %d runs: %q\n", t.runs, missing)
 		status = 1
 	}

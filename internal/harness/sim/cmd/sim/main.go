@@ -48,7 +48,6 @@ type options struct {
 	clocks    bool
 	cluster   bool
 	deploy    bool
-	older     bool
 	stopAfter int
 	rate      float64
 	profile   string
@@ -81,7 +80,6 @@ func run(args []string, out, errs io.Writer) int {
 		"with -seed, -seeds or -for: run plans that found clusters, and change their nodes and groups")
 	flags.BoolVar(&o.deploy, "deploy", false,
 		"like -cluster, with plans in which a deployer and an autoscaler run replicas that have identical options")
-	flags.BoolVar(&o.older, "older", false, "with -cluster: all nodes act as a release without a catalog")
 	flags.IntVar(&o.stopAfter, "failures", 1, "stop after so many failing seeds")
 	flags.Float64Var(&o.rate, "rate", 0,
 		"with -seed, -seeds or -for: about how many operations the clients begin in a second of virtual time; "+
@@ -97,8 +95,6 @@ func run(args []string, out, errs io.Writer) int {
 	o.cluster = o.cluster || o.deploy
 	var err error
 	switch {
-	case o.older && (o.deploy || !o.cluster):
-		err = errors.New("sim: -older needs -cluster, and excludes -deploy")
 	case o.cluster && (o.streams || o.damage || o.rate != 0 || o.plan+o.stories+o.picture != ""):
 		err = errors.New("sim: -cluster and -deploy exclude -streams, -damage, -rate, -plan, -stories and -picture")
 	case o.network && (o.cluster || o.streams || o.damage || o.rate != 0):
