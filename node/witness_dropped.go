@@ -89,10 +89,11 @@ func (c *catalogLoop) takeFromArchive(g identity.Group, outOfSpace bool) bool {
 	if !g.Dropped {
 		return true
 	}
+	overdue := c.unixSeconds() >= g.Retired+uint64((n.opts.KeepDropped+maxArchiveWait)/time.Second)
+	inTheWay := outOfSpace && n.witness.closed.get(g.ID).attempted // The groups that remain come first.
 	var waits bool
 	switch {
-	case c.unixSeconds() >= g.Retired+uint64((n.opts.KeepDropped+maxArchiveWait)/time.Second):
-	case outOfSpace && n.witness.closed.get(g.ID).attempted: // The groups that remain come first.
+	case (overdue || inTheWay) && !c.mayBeReplaced(g):
 	case !n.witness.closed.get(g.ID).noted && !c.reached(c.openingEnds()):
 		waits = true // After a restart, the program has yet to say whether it archives.
 	default:
@@ -104,6 +105,17 @@ func (c *catalogLoop) takeFromArchive(g identity.Group, outOfSpace bool) bool {
 		c.wakeBy(c.after(time.Second)) // The archive does not wake the loop.
 	}
 	return state.released && !state.reading
+}
+
+// mayBeReplaced reports whether a restore may have replaced a dropped group. Nobody has asked to delete that group's
+// data, so its files wait for the archive without a limit. Any goroutine.
+func (c *catalogLoop) mayBeReplaced(g identity.Group) bool {
+	if !c.current.Load() { // The local replica may not have applied the swap again yet.
+		return g.Placement != nil
+	}
+	// The group's replacement may have been replaced in turn.
+	holder := c.state().Named(g.Name)
+	return holder != nil && !holder.Dropped && holder.Replaces() >= g.ID
 }
 
 func (w *witnessState) DroppedGroups() []GroupID {
@@ -142,7 +154,8 @@ func (w *witnessState) NeededReplicas() (ids []GroupID) {
 		return nil
 	}
 	for _, g := range c.retiredReplicas() {
-		if r := w.closed.get(g.ID); g.Dropped && c.isDue(g, true) && (r.reading || !r.released) {
+		r := w.closed.get(g.ID)
+		if g.Dropped && c.isDue(g, true) && (r.reading || !r.released) && !c.mayBeReplaced(g) {
 			ids = append(ids, g.ID)
 		}
 	}
