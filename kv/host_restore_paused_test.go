@@ -9,13 +9,16 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/access"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
+	"github.com/ledgerkv/ledgerkv/kv/coord"
 	"github.com/ledgerkv/ledgerkv/kv/kvtest"
 	"github.com/ledgerkv/ledgerkv/kv/stream"
+	"github.com/ledgerkv/ledgerkv/node/transport"
 )
 
 var charges = stream.New[string]("charges")
@@ -129,6 +132,90 @@ func TestACopyOfAStoreWithAFullQuotaIsPaused(t *testing.T) {
 		time.Sleep(time.Second)
 		b.restore(b.Host(0), kv.GroupRestore{Name: "copy", From: "acme", Time: time.Now()})
 		b.resume(b.Host(0).DB("copy"))
+		for _, name := range []string{"acme", "copy"} {
+			_, err = b.Host(0).DB(name).Put(t.Context(), []byte("@consumers/%paused"), nil)
+			require.ErrorIs(t, err, kv.ErrQuota, "a replica of release 0.11 refuses a user's put")
+		}
+	})
+}
+
+// release011 announces the peer protocol of that release.
+type release011 struct {
+	transport.Transport
+	transport.Querier
+}
+
+func (r release011) Start(h transport.Hello, handler transport.Handler) error {
+	h.Protocol.Max = 12
+	return r.Transport.Start(h, handler)
+}
+
+func TestAMixedClusterRefusesOnlyTheRestoresThatItsOlderNodeCannotFollow(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, storage := t.Context(), archive.Dir(t.TempDir())
+		h := kvtest.NewWith(t, 3, kvtest.Options{Voters: 3, Configure: func(i int, o *kv.HostOptions) {
+			o.Archive.Storage = storage
+			if i == 2 {
+				o.Node.Transport = release011{o.Node.Transport, o.Node.Transport.(transport.Querier)}
+			}
+		}}).Host(0)
+		_, err := h.CreateGroup(ctx, kv.NewGroup{Name: "acme"})
+		require.NoError(t, err)
+		_, err = h.DB("acme").Put(ctx, []byte("a"), nil)
+		require.NoError(t, err)
+		time.Sleep(10 * time.Second)
+		then := time.Now()
+		for _, r := range []kv.GroupRestore{
+			{Name: "copy", From: "acme", Time: then},
+			{Name: "copy", From: "acme", Time: then, DryRun: true},
+			{Name: "acme", Time: then, Replace: true},
+		} {
+			_, err = h.RestoreGroup(ctx, r)
+			require.ErrorContains(t, err, "n3 runs an older release")
+		}
+		_, err = h.RestoreGroup(ctx, kv.GroupRestore{Name: "copy", From: "acme", Time: then, Resume: true})
+		require.NoError(t, err)
+		require.NotEmpty(t, h.Node().Downgrade().To)
+	})
+}
+
+func TestAReplacementKeepsRightsAndEndsLocksAndWorkers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b, ctx := newBilling(t, 3), t.Context()
+		role := access.Role{Name: "tenant", Rules: []access.Rule{{Group: "acme", Rights: access.Read}}}
+		_, err := b.Store(b.Leader()).ChangeAccess(ctx, 0, access.SetRole(role))
+		require.NoError(t, err)
+		var users sync.WaitGroup
+		defer users.Wait()
+		for _, db := range []kv.DB{b.Host(0).DB("acme"), b.Client().DB("acme")} {
+			session, err := coord.NewSession(ctx, db, coord.SessionOptions{})
+			require.NoError(t, err)
+			users.Go(func() { // One holds the lock, and the other waits for it.
+				defer session.Close(ctx)
+				m := coord.NewMutex(session, "lock")
+				_, err := m.Lock(ctx)
+				if err == nil {
+					err = m.AwaitLoss(ctx)
+				}
+				assert.ErrorIs(t, err, kv.ErrNoGroup)
+			})
+			users.Go(func() {
+				opts := stream.WorkOptions{Logger: slog.New(slog.DiscardHandler)}
+				err := stream.New[string]("mail").Work(ctx, db, "mailer", opts,
+					func(context.Context, stream.Job[string]) error { return nil })
+				assert.ErrorIs(t, err, kv.ErrNoGroup)
+			})
+		}
+		time.Sleep(time.Second)
+		b.restore(b.Host(2), kv.GroupRestore{Name: "acme", Time: b.then, Replace: true})
+		swapped := time.Now()
+		users.Wait()
+		require.Less(t, time.Since(swapped), 5*time.Second)
+		b.expect("acme", "acme")
+		state, err := b.Store(0).Access(ctx)
+		require.NoError(t, err)
+		kept, _ := state.Role("tenant")
+		require.Len(t, kept.Rules, 1)
 	})
 }
 

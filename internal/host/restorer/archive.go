@@ -275,11 +275,10 @@ func (p *restorePlan) begin(g node.HeldGroup, now, written time.Time) (node.Firs
 	}
 	first, err := RaiseRevision(now, written, 0, p.result.RevisionFloor)
 	first.Before = p.userCommands[g.ID]
-	first = then(first, counterCommands(p.ids[g.ID])...)
 	if p.opts.Rehearsal {
 		first = then(first, pauseStore())
 	}
-	return first, err
+	return then(first, counterCommands(p.ids[g.ID])...), err
 }
 
 // archivedGroup is the part of a group's backups that is to be restored.

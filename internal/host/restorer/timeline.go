@@ -30,7 +30,7 @@ func then(first node.FirstCommand, commands ...[]byte) node.FirstCommand {
 }
 
 // pauseStore returns the command with which a copy or a rehearsal begins, so that it does not repeat the jobs of its
-// source. It must be among the first entries: a worker could otherwise see the store without it.
+// source. It must directly follow the raise: a worker could otherwise see the store without it, or a quota refuse it.
 func pauseStore() []byte { return kvmachine.AppendPut(nil, []byte(consumerkeys.StorePausedKey), nil) }
 
 // RaiseRevision returns a store's first command in a new timeline; see revisions.Floor.

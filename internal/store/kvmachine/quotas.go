@@ -223,7 +223,7 @@ func (s *applier) size(key []byte) (int, error) {
 // transaction are not credited. Puts that are no larger than the values they replace are never
 // refused.
 func (s *applier) refuseQuota(ops ...model.Op) (refusal, err error) {
-	if len(s.quotas.uses) == 0 || pausesStore(ops) {
+	if len(s.quotas.uses) == 0 || s.pausesStore(ops) {
 		return nil, nil
 	}
 	created := s.streams.created(ops)
@@ -269,9 +269,14 @@ func (s *applier) refuseQuota(ops ...model.Op) (refusal, err error) {
 }
 
 // pausesStore reports whether ops are the put with which a copy begins. A full quota must not let the copy run the
-// jobs of its source. No earlier release writes that key, so their logs are applied as before.
-func pausesStore(ops []model.Op) bool {
-	if len(ops) != 1 || ops[0].Kind != model.OpPut {
+// jobs of its source. Only the first write after a raise counts: release 0.11 refuses a user's put of that key, and
+// all replicas must decide alike.
+func (s *applier) pausesStore(ops []model.Op) bool {
+	gaps := Gaps(s.machine)
+	switch {
+	case len(gaps) == 0, gaps[len(gaps)-1].Floor != model.Revision(s.revision):
+		return false
+	case len(ops) != 1, ops[0].Kind != model.OpPut:
 		return false
 	}
 	return string(ops[0].Key) == consumerkeys.StorePausedKey && len(ops[0].Value) == 0
