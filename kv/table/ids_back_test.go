@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/kv"
+	"github.com/ledgerkv/ledgerkv/kv/access"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
 	"github.com/ledgerkv/ledgerkv/kv/kvtest"
 	"github.com/ledgerkv/ledgerkv/kv/table"
@@ -189,5 +190,27 @@ func TestAReplacementRepeatsNoIDThatIsDrawnUpToItsSwap(t *testing.T) {
 		began := time.Now()
 		b.draw(b.host.DB("acme"), b.invoices, b.dropped, b.late, b.tickets)
 		require.Less(t, time.Since(began), 5*time.Second, "the replaced state's holds are gone")
+	})
+}
+
+func TestAQuotaThatRefusesOneCounterLowersNoOther(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		b, ctx := newBilling(t, "acme"), t.Context()
+		setQuota := func(keys uint64) {
+			_, err := b.host.Store("acme").ChangeAccess(ctx, 0, access.SetQuota(access.Quota{MaxKeys: keys}))
+			require.NoError(t, err)
+			time.Sleep(time.Second)
+		}
+		setQuota(1)
+		whileFull := time.Now()
+		time.Sleep(time.Second)
+		setQuota(1000)
+		b.draw(b.host.DB("acme"), b.invoices, table.New[int16, string]("new")) // The full store has no room for its counter.
+
+		_, err := b.host.RestoreGroup(ctx, kv.GroupRestore{Name: "acme", Time: whileFull, Replace: true})
+		require.NoError(t, err)
+		setQuota(1000)
+		b.draw(b.host.DB("acme"), b.invoices)
 	})
 }

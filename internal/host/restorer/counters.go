@@ -20,9 +20,6 @@ import (
 
 // This file keeps a restore from lowering the ID counters of tables, so that table.NextID repeats no ID.
 
-// tablesPerTxn keeps a transaction on counters within the entries of the smallest segment.
-const tablesPerTxn = 32
-
 // laterIDs returns, by table, the highest ID in a verified group and in all that the archive has after its end. That
 // is its own later history, and that of the later stores with its name or with newName, which may descend from it.
 // The result is empty if the archive has nothing later, unless always is set.
@@ -99,15 +96,13 @@ func (p *restorePlan) takeLaterIDs(ctx context.Context, c *archive.Catalog) (err
 	return nil
 }
 
-// counterCommands sets the counters of tables. It removes the holds that the state of a replaced store has.
+// counterCommands sets the counters of tables. It removes the holds that the state of a replaced store has. Each table
+// has its own command, because a quota that refuses one put refuses the whole transaction.
 func counterCommands(ids map[string]int64) (commands [][]byte) {
-	for tables := range slices.Chunk(slices.Sorted(maps.Keys(ids)), tablesPerTxn) {
-		var ops []model.Op
-		for _, table := range tables {
-			ops = append(ops, model.Delete(tablecatalog.HoldKey(table)))
-			if ids[table] > 0 {
-				ops = append(ops, model.Put(tablecatalog.CounterKey(table), strconv.AppendInt(nil, ids[table], 10)))
-			}
+	for _, table := range slices.Sorted(maps.Keys(ids)) {
+		ops := []model.Op{model.Delete(tablecatalog.HoldKey(table))}
+		if ids[table] > 0 {
+			ops = append(ops, model.Put(tablecatalog.CounterKey(table), strconv.AppendInt(nil, ids[table], 10)))
 		}
 		commands = append(commands, kvmachine.AppendTxn(nil, model.Do(ops...)))
 	}

@@ -19,6 +19,9 @@ import (
 // the swap later than that hands out IDs again.
 const holdTTL = 15 * time.Second
 
+// tablesPerTxn keeps a transaction on counters within the entries of the smallest segment.
+const tablesPerTxn = 32
+
 // counterHold stops NextID in a store that is about to be replaced, so that the counters which it reads are final.
 type counterHold struct {
 	group *catalog.Group
