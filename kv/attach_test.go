@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/store/history"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/raft"
@@ -98,18 +99,18 @@ func TestKeepHistoryTakesTheDefaultsPlace(t *testing.T) {
 	require.ErrorIs(t, <-ended, context.Canceled)
 }
 
-// What one part of a program has said holds for a store that another part attaches without a word.
+// Attach keeps the limits that a group already has, as from its host.
 func TestAStoreIsAttachedSeveralTimes(t *testing.T) {
 	t.Parallel()
 	_, g, clock := besideLogs(t)
-	_, err := kv.AttachWith(g, kv.AttachOptions{KeepHistory: -1})
+	_, err := history.MaintainerOf(g, -1, 0, nil)
 	require.NoError(t, err)
 	s, err := kv.Attach(g)
 	require.NoError(t, err)
 	_, forgotten := overwrite(t, s, clock, 100)
 	require.Zero(t, forgotten)
 
-	_, err = kv.AttachWith(g, kv.AttachOptions{KeepHistory: 24 * time.Hour})
+	_, err = history.MaintainerOf(g, 24*time.Hour, 0, nil)
 	require.NoError(t, err)
 	written, forgotten := overwrite(t, s, clock, manyHours)
 	require.GreaterOrEqual(t, len(written), 24)

@@ -32,7 +32,7 @@ func TestHistoryIsCompactedWhileClockEntriesAreInFlight(t *testing.T) {
 		require.NoError(t, err)
 		g, err := n.OpenGroup(node.GroupOptions{ID: 1, Name: "kv", Factory: factory, SegmentSize: 1 << 16})
 		require.NoError(t, err)
-		_, err = AttachWith(g, AttachOptions{KeepHistory: keep})
+		_, err = attach(g, AttachOptions{KeepHistory: keep}, nil)
 		require.NoError(t, err)
 
 		waited := 0 // ticks for which the syncer has had work

@@ -57,7 +57,7 @@ func TestALargeStoreKeepsMore(t *testing.T) {
 	require.NoError(t, err)
 	g, err := n.OpenGroup(node.GroupOptions{ID: 1, Name: "kv", Factory: f, ImageEveryBytes: 4 * history.SampleBytes})
 	require.NoError(t, err)
-	s, err := AttachWith(g, AttachOptions{KeepHistory: -1})
+	s, err := attach(g, AttachOptions{KeepHistory: -1}, nil)
 	require.NoError(t, err)
 	const stretch = 16 // values
 	value := make([]byte, history.SampleBytes/stretch)

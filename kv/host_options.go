@@ -126,7 +126,7 @@ func (o HostOptions) Validate() error {
 	p = append(p, o.Node.Validate(), cmp.Or(o.Engine, BTree).Validate(), o.validateMembers())
 	//lint:ignore SA1019 A Host refuses this option.
 	if o.Node.Manual {
-		p.addf("Options.NodeOptions.Manual or HostOptions.Node.Manual is set: use node.Open and AttachWith")
+		p.addf("Options.NodeOptions.Manual or HostOptions.Node.Manual is set: use node.Open and Attach")
 	}
 	if o.CacheBytes != 0 && o.CacheBytes < 1<<20 {
 		p.addf("Options.CacheBytes is %d, expected at least %d", o.CacheBytes, 1<<20)

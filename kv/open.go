@@ -50,28 +50,20 @@ func Open(opts Options) (*Store, error) {
 // Host returns the host that runs the store, or nil for a store from Attach.
 func (s *Store) Host() *Host { return s.host }
 
-// AttachOptions configure a store on an existing node. Zero values mean the defaults.
+// AttachOptions are the settings of a store in a [GroupOptions]. Zero values mean the defaults.
 type AttachOptions struct {
-	// KeepHistory and HistoryBytes limit how long old revisions stay readable; see
-	// [Options.KeepHistory]. The limits are shared by every [Store] attached to the group on this
-	// node. If either field is nonzero, AttachWith replaces both of the group's earlier limits.
+	// KeepHistory and HistoryBytes limit how long old revisions stay readable; see [Options.KeepHistory].
 	KeepHistory  time.Duration
 	HistoryBytes uint64
-	// LeaderOnly makes writes fail with *NotLeaderError while another node leads, instead of being
-	// forwarded. It applies only to the Store being attached.
+	// LeaderOnly makes writes fail with *NotLeaderError while another node leads, instead of being forwarded.
 	LeaderOnly bool
 }
 
 // Attach returns the store of a group that was opened with this package's [Factory]. Closing the
-// store does not close the node. Old revisions are compacted automatically; see AttachOptions.
-func Attach(group *node.Group) (*Store, error) { return AttachWith(group, AttachOptions{}) }
+// store does not close the node. Old revisions are compacted automatically; see [Store.KeepHistory].
+func Attach(group *node.Group) (*Store, error) { return attach(group, AttachOptions{}, nil) }
 
-// AttachWith is Attach with settings.
-func AttachWith(group *node.Group, opts AttachOptions) (*Store, error) {
-	return attach(group, opts, nil)
-}
-
-// attach is AttachWith with the logger of the group's host, or nil.
+// attach returns the store of a group. log is the logger of the group's host, or nil.
 func attach(group *node.Group, opts AttachOptions, log *slog.Logger) (*Store, error) {
 	if !kvmachine.Runs(group) {
 		return nil, fmt.Errorf(

@@ -30,9 +30,8 @@ const (
 // ignores the limits in Options or AttachOptions, and the limits that other members have set. If
 // several calls run at once, the strictest limits apply.
 //
-// A store from [Attach] uses the default limits until the first call of KeepHistory. So does a
-// store from [AttachWith] that was given no limits. On such a store, the default limits stay off
-// after KeepHistory returns.
+// A store from [Attach] uses the default limits until the first call of KeepHistory. They stay off
+// after that call returns.
 //
 // Call KeepHistory on every replica, because only the current leader proposes compactions.
 // KeepHistory blocks until ctx is done or the replica closes or fails, and returns the

@@ -290,12 +290,6 @@ func TestStoreOnThreeNodes(t *testing.T) {
 		require.Equal(t, 20, last.Count)
 
 		for _, s := range c.others {
-			var elsewhere *kv.NotLeaderError
-			alone, err := kv.AttachWith(s.Group(), kv.AttachOptions{LeaderOnly: true})
-			require.NoError(t, err)
-			_, err = alone.Put(ctx, b("a"), nil)
-			require.ErrorAs(t, err, &elsewhere)
-			require.Equal(t, c.ID(0), elsewhere.Leader)
 			require.NoError(t, s.Group().WaitApplied(ctx, node.Index(last.Applied)))
 			local, err := s.Range(ctx, kv.RangeOptions{Level: kv.Local})
 			require.NoError(t, err)
@@ -313,6 +307,21 @@ func TestStoreOnThreeNodes(t *testing.T) {
 		rev, err := to.Put(ctx, b("after"), nil)
 		require.NoError(t, err, "it waits until it leads")
 		require.Equal(t, kv.Revision(21), rev)
+	})
+}
+
+func TestALeaderOnlyStoreNamesTheLeader(t *testing.T) {
+	t.Parallel()
+	leaderOnly := func(opts *kv.HostOptions) { opts.Groups[0].LeaderOnly = true }
+	onThreeNodes(t, leaderOnly, func(ctx context.Context, t *testing.T, c threeNodes) {
+		_, err := c.leader.Put(ctx, b("a"), nil)
+		require.NoError(t, err)
+		for _, s := range c.others {
+			var elsewhere *kv.NotLeaderError
+			_, err = s.Put(ctx, b("a"), nil)
+			require.ErrorAs(t, err, &elsewhere)
+			require.Equal(t, c.ID(0), elsewhere.Leader)
+		}
 	})
 }
 

@@ -53,11 +53,9 @@ func (s *Server) clusterID() uint64 {
 	if id := s.boundID.Load(); id != 0 {
 		return id
 	}
-	if host := s.store.Host(); host != nil {
-		if lineage := host.Node().Lineage(); lineage != nil {
-			s.boundID.Store(idOf(lineage[0]))
-			return idOf(lineage[0])
-		}
+	if lineage := s.store.Host().Node().Lineage(); lineage != nil {
+		s.boundID.Store(idOf(lineage[0]))
+		return idOf(lineage[0])
 	}
 	return idOf(s.opts.Cluster)
 }

@@ -95,12 +95,8 @@ func (p PortOptions) store(host kv.HostOptions) (string, error) {
 // inheritFromHost names the server after the node that runs its store. Otherwise every member of a
 // cluster would call itself "n1". It warns if this would be the node's only port without TLS.
 func (o *Options) inheritFromHost() {
-	h := o.Store.Host()
-	if h == nil {
-		return
-	}
-	n := h.Options().Node
-	o.Node, o.Cluster = cmp.Or(o.Node, string(n.ID)), cmp.Or(o.Cluster, n.Cluster)
+	n := o.Store.Host().Options().Node
+	o.Node, o.Cluster = cmp.Or(o.Node, string(n.ID)), cmp.Or(o.Cluster, n.Cluster, "ledgerkv")
 	o.Insecure = o.Insecure || n.Insecure
 	if o.TLS == nil && n.TLS != nil {
 		n.Logger.Warn("the node requires TLS, but its etcd port does not: set etcd.Options.TLS, or use etcd.Frontend")

@@ -6,12 +6,15 @@ import (
 	"net/http/httptest"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
+	"google.golang.org/grpc/health"
 	"google.golang.org/grpc/health/grpc_health_v1"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/disk"
+	"github.com/ledgerkv/ledgerkv/internal/serve/monitor"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/node"
@@ -43,34 +46,44 @@ func (m heldMachine) Apply(entries []statemachine.Entry, to statemachine.Index, 
 }
 
 func TestProbesFailUntilTheLogIsReplayed(t *testing.T) {
+	synctest.Test(t, probesFailUntilTheLogIsReplayed)
+}
+
+func probesFailUntilTheLogIsReplayed(t *testing.T) {
 	files := disk.New(1)
-	open := func(wrap func(statemachine.Factory) statemachine.Factory) (*node.Node, *kv.Store) {
-		n, err := node.Open(node.Options{Dir: "data", ID: "n1", FS: files, Logger: slog.New(slog.DiscardHandler)})
-		require.NoError(t, err)
+	open := func(wrap func(statemachine.Factory) statemachine.Factory) *kv.Host {
 		engines, err := kv.NewFactory(kv.BTree, kv.EngineOptions{})
 		require.NoError(t, err)
-		group, err := n.OpenGroup(node.GroupOptions{ID: 1, Name: "kv", Factory: wrap(engines), SegmentSize: 1 << 16})
+		group := kv.MachineGroup(1, "kv", wrap(engines))
+		group.SegmentSize = 1 << 16
+		host, err := kv.OpenHost(t.Context(), kv.HostOptions{
+			Node:   node.Options{Dir: "data", FS: files, Logger: slog.New(slog.DiscardHandler)},
+			Groups: []kv.GroupOptions{group},
+		})
 		require.NoError(t, err)
-		store, err := kv.Attach(group)
-		require.NoError(t, err)
-		return n, store
+		return host
 	}
-	n, store := open(func(f statemachine.Factory) statemachine.Factory { return f })
-	_, err := store.Put(t.Context(), []byte("key"), nil)
+	host := open(func(f statemachine.Factory) statemachine.Factory { return f })
+	store, err := kv.Attach(host.Group("kv"))
 	require.NoError(t, err)
-	require.NoError(t, n.Close())
+	_, err = store.Put(t.Context(), []byte("key"), nil)
+	require.NoError(t, err)
+	_, err = New(Options{Store: store})
+	require.ErrorContains(t, err, "Options.Store has no host")
+	require.NoError(t, store.Close())
+	require.NoError(t, host.Close())
 
 	released := make(chan struct{})
 	release := sync.OnceFunc(func() { close(released) })
-	n, store = open(func(f statemachine.Factory) statemachine.Factory { return heldFactory{f, released} })
-	defer n.Close()
+	host = open(func(f statemachine.Factory) statemachine.Factory { return heldFactory{f, released} })
+	defer host.Close()
 	defer release()
-	s, err := New(Options{Store: store})
+	// A host's own stores take no factory that could hold them, so this server has only what the probes need.
+	s := &Server{group: host.Group("kv"), monitor: host.Collector().(*monitor.Monitor), health: health.NewServer()}
+	s.updateHealth()
+	state, err := s.health.Check(t.Context(), &grpc_health_v1.HealthCheckRequest{})
 	require.NoError(t, err)
-	defer s.Close()
-	health, err := s.health.Check(t.Context(), &grpc_health_v1.HealthCheckRequest{})
-	require.NoError(t, err)
-	require.Equal(t, grpc_health_v1.HealthCheckResponse_NOT_SERVING, health.Status)
+	require.Equal(t, grpc_health_v1.HealthCheckResponse_NOT_SERVING, state.Status)
 	probe := func(path string) int {
 		mux, page := http.NewServeMux(), httptest.NewRecorder()
 		s.serveHealth(mux)

@@ -8,11 +8,27 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+	"google.golang.org/grpc/health/grpc_health_v1"
 
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/kvtest"
 	"github.com/ledgerkv/ledgerkv/node"
 )
+
+func TestANewServerWithoutALeaderIsNotServing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := kvtest.New(t, 3)
+		c.Crash(1)
+		c.Crash(2)
+		time.Sleep(time.Minute)
+		s, err := New(Options{Store: c.Store(0)})
+		require.NoError(t, err)
+		defer s.Close()
+		state, err := s.health.Check(t.Context(), &grpc_health_v1.HealthCheckRequest{})
+		require.NoError(t, err)
+		require.Equal(t, grpc_health_v1.HealthCheckResponse_NOT_SERVING, state.Status)
+	})
+}
 
 func TestProbesFailWhileALoopOfTheNodeHangs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

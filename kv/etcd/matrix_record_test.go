@@ -208,7 +208,7 @@ func TestCallsFromAPortsCallbacksAreEmbedded(t *testing.T) {
 			_, err := store.Get(r.Context(), key)
 			return "", err
 		}
-		admin, err := server.New(server.Options{ID: "n1", Identify: identify,
+		admin, err := server.New(server.Options{Node: store.Host().Node(), Identify: identify,
 			Groups:      []server.Group{{Name: "kv", Group: store.Group(), Store: store}},
 			AdminAccess: server.AdminAccess{Data: server.AccessIdentity}})
 		require.NoError(t, err)

@@ -32,12 +32,11 @@ import (
 
 // Options are the settings of a Server. Zero values mean the defaults.
 type Options struct {
-	// Store is the store to serve. Required.
+	// Store is the store to serve, from kv.Open or a kv.Host. Required.
 	Store *kv.Store
 	// Node is the name of this node, and Cluster is the name of the cluster. etcd's clients see
 	// a hash of Node as the member ID. Their cluster ID is a hash of the cluster's random ID, or of
-	// Cluster if the store has no host or the cluster no ID yet. By default the names come from the
-	// store's kv.Host. Without a host, the defaults are "n1" and "ledgerkv".
+	// Cluster if the cluster has no ID yet. By default the names come from the store's kv.Host.
 	Node, Cluster string
 	// Address is the address advertised to clients, host:port. Default: the listener's address.
 	Address string
@@ -122,11 +121,13 @@ func New(opts Options) (*Server, error) {
 	if opts.Store == nil {
 		return nil, errors.New("etcd: Options.Store is required")
 	}
+	if opts.Store.Host() == nil {
+		return nil, errors.New("etcd: Options.Store has no host: expected a store from kv.Open or a kv.Host")
+	}
 	if err := opts.Limits.validate(opts.Store.Group().MaxBody()); err != nil {
 		return nil, err
 	}
 	opts.inheritFromHost()
-	opts.Node, opts.Cluster = cmp.Or(opts.Node, "n1"), cmp.Or(opts.Cluster, "ledgerkv")
 	opts.Logger = cmp.Or(opts.Logger, slog.Default())
 	s := &Server{opts: opts, store: opts.Store, group: opts.Store.Group(), health: health.NewServer()}
 	s.ctx, s.stop = context.WithCancel(budget.Unlimited(context.Background()))

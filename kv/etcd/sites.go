@@ -51,13 +51,10 @@ func (s *Server) siteProblem(r *http.Request) string {
 // ownHosts returns the names that the node advertises.
 func (s *Server) ownHosts() site.Hosts {
 	s.mu.Lock()
-	addresses := []string{s.address}
+	address := s.address
 	s.mu.Unlock()
-	if h := s.store.Host(); h != nil {
-		n := h.Options().Node
-		addresses = append(addresses, n.Client, n.Listen)
-	}
-	return site.HostsOf(addresses...)
+	n := s.store.Host().Options().Node
+	return site.HostsOf(address, n.Client, n.Listen)
 }
 
 // hasUnknownNames reports whether the port is meant for other machines, which may know it under any

@@ -8,7 +8,6 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/serve/service"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/server"
-	"github.com/ledgerkv/ledgerkv/node"
 )
 
 // startOwnService gives a port without Options.Server its service. Nothing says which store holds the users then,
@@ -16,16 +15,6 @@ import (
 func (s *Server) startOwnService() {
 	opts := service.Options{Lookup: s.lookup, Users: s.served.Name, LeaderWait: time.Second, Logger: s.opts.Logger}
 	host := s.store.Host()
-	if host == nil {
-		groups := []monitor.Group{{Name: s.served.Name, Group: s.group}}
-		opts.Monitor = monitor.New(monitor.Options{ID: node.NodeID(s.opts.Node), Groups: groups})
-		s.background.Go(func() {
-			<-s.ctx.Done()
-			opts.Monitor.Close()
-		})
-		s.svc = service.New(opts)
-		return
-	}
 	opts.Monitor = host.Collector().(*monitor.Monitor)
 	opts.Node = host.Node
 	if n := host.Options().Node; n.FS == nil {
@@ -43,7 +32,7 @@ func (s *Server) startOwnService() {
 
 // lookup is service.Options.Lookup.
 func (s *Server) lookup(name string) service.Group {
-	if name == s.served.Name || s.store.Host() == nil {
+	if name == s.served.Name {
 		return s.served
 	}
 	for _, g := range s.store.Host().Groups() {

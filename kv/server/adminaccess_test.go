@@ -18,8 +18,8 @@ import (
 // adminPort serves the admin port of a node that is being opened, and returns its address.
 func adminPort(t *testing.T, opts server.Options, change ...func(*server.Server)) string {
 	t.Helper()
-	opts.ID, opts.Logger = "n1", silent
-	s, err := server.New(opts)
+	opts.Logger = silent
+	s, err := server.New(server.Opening(opts))
 	require.NoError(t, err)
 	for _, c := range change {
 		c(s)
@@ -129,7 +129,8 @@ func TestTokensForTheAdminPort(t *testing.T) {
 // callers.
 func TestAdminAccessThatCantBe(t *testing.T) {
 	t.Parallel()
-	_, err := server.New(server.Options{ID: "n1", AdminAccess: server.AdminAccess{Profiles: "none", Metrics: server.AccessIdentity}})
+	bad := server.AdminAccess{Profiles: "none", Metrics: server.AccessIdentity}
+	_, err := server.New(server.Opening(server.Options{AdminAccess: bad}))
 	require.ErrorContains(t, err, `admin_access.profiles: expected open, identity or off, found "none"`)
 	require.ErrorContains(t, err,
 		"admin_access.metrics: identity needs certificates to authenticate callers, but TLS is not configured: set tls, or choose open or off")

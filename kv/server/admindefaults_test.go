@@ -92,7 +92,8 @@ func TestProfilesAreOffExceptOnLoopback(t *testing.T) {
 		access server.Access
 		want   int
 	}{{"127.0.0.1", "", 200}, {"0.0.0.0", "", 403}, {"0.0.0.0", server.AccessOpen, 200}} {
-		s, err := server.New(server.Options{ID: "n1", Logger: silent, AdminAccess: server.AdminAccess{Profiles: test.access}})
+		opts := server.Options{Logger: silent, AdminAccess: server.AdminAccess{Profiles: test.access}}
+		s, err := server.New(server.Opening(opts))
 		require.NoError(t, err)
 		l, err := net.Listen("tcp", test.host+":0")
 		require.NoError(t, err)
@@ -125,7 +126,7 @@ func TestTheMetricsTokenOpensOnlyTheMetrics(t *testing.T) {
 
 	for _, unfit := range []string{"s3cret", "two words that are long enough", strings.Repeat("x", 1025)} {
 		t.Setenv("LEDGERKV_METRICS_TOKEN", unfit)
-		_, err := server.New(server.Options{ID: "n1"})
+		_, err := server.New(server.Opening(server.Options{}))
 		require.ErrorContains(t, err, "$LEDGERKV_METRICS_TOKEN: expected 16 to 1024")
 		require.NotContains(t, err.Error(), unfit)
 	}

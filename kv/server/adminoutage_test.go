@@ -16,8 +16,8 @@ import (
 
 // withoutItsUsers returns the options of a node that must check users, and can't.
 func withoutItsUsers(id *secure.Identity) server.Options {
-	return server.Options{ID: "n1", Logger: silent, TLS: id, RequireAuth: true,
-		Groups: []server.Group{{ID: 1, Name: "tenant-acme", Err: errors.New("damaged")}}}
+	return server.Opening(server.Options{Logger: silent, TLS: id, RequireAuth: true,
+		Groups: []server.Group{{ID: 1, Name: "tenant-acme", Err: errors.New("damaged")}}})
 }
 
 func TestACertificateOpensTheStatusWhileUsersCannotBeChecked(t *testing.T) {

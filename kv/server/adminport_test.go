@@ -62,7 +62,7 @@ func TestSlowClientsOfTheAdminPortAreLetGo(t *testing.T) {
 // TestAProfileTakesItsTime, however long that is.
 func TestAProfileTakesItsTime(t *testing.T) {
 	withPeers(t, func(t *testing.T, p *fakePeers) {
-		s := newServer(t, server.Options{ID: "n1", Logger: silent})
+		s := newServer(t, server.Opening(server.Options{Logger: silent}))
 		at := "http://" + p.listen(func(l net.Listener) { _ = s.ServeAdmin(l) })
 		dial := func(ctx context.Context, _, address string) (net.Conn, error) {
 			return p.network.Link().Dial(ctx, address)

@@ -12,7 +12,7 @@ import (
 func TestNewCopiesMembers(t *testing.T) {
 	t.Parallel()
 	members := []Member{{ID: "n1", Client: "127.0.0.1:1"}}
-	s, err := New(Options{ID: "n1", Members: members, Metrics: NewMetrics(), Logger: slog.New(slog.DiscardHandler)})
+	s, err := New(Options{id: "n1", Members: members, Metrics: NewMetrics(), Logger: slog.New(slog.DiscardHandler)})
 	require.NoError(t, err)
 	defer s.Close()
 	members[0].ID = "changed"

@@ -12,7 +12,7 @@ import (
 func (s *Server) newConsole() console.Handler {
 	access := s.opts.AdminAccess
 	opts := console.Options{
-		Service: s.svc, Lookup: s.lookup, Locks: s.locks, Cluster: s.opts.Cluster, Node: string(s.opts.ID),
+		Service: s.svc, Lookup: s.lookup, Locks: s.locks, Cluster: s.opts.Cluster, Node: string(s.opts.id),
 		// Where the client port needs a certificate, the console must not be a way around it.
 		NeedsIdentity:    access.Data == AccessIdentity || (s.opts.TLS != nil && !s.opts.TLS.OpenToClients()),
 		NeedsCertificate: !s.opts.TLS.TakesPlain() && !s.opts.TLS.OpenToClients(),
@@ -23,7 +23,7 @@ func (s *Server) newConsole() console.Handler {
 	opts.Groups = s.consoleGroups
 	opts.Admins = s.adminAddresses
 	opts.Locate = func(ctx context.Context, group string) error { return s.locate(ctx, group, 0) }
-	self := s.opts.member(s.opts.ID)
+	self := s.opts.member(s.opts.id)
 	opts.Hosts = site.HostsOf(self.Admin, self.Client, self.Peer)
 	opts.Data = access.showsData()
 	if s.opts.host != nil {

@@ -9,6 +9,12 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/serve/overview"
 )
 
+// Opening returns opts for the server of a node n1 that is still being opened, as a Frontend's server is at first.
+func Opening(opts Options) Options {
+	opts.id = "n1"
+	return opts
+}
+
 // HurryAdmin shortens the timeouts of the admin port. REQUIRES: it is not served yet.
 func HurryAdmin(s *Server, d time.Duration) { s.adminTimeouts = adminTimeouts{d, d, d, d} }
 

@@ -46,7 +46,6 @@ type PortOptions struct {
 	AdminAccess  AdminAccess
 	Identify     func(r *http.Request) (user string, err error)
 	Tables       func(ctx context.Context) []Table
-	Metrics      *Metrics
 	ClientOf     func(peer string) string
 	Version      string
 	MemoryBudget int64
@@ -66,12 +65,7 @@ func Frontend(ports PortOptions) kv.Frontend {
 		Validate:  ports.validate,
 		Settings:  ports.fixed(),
 		Groups:    func(host kv.HostOptions) []string { return []string{ports.usersStore(host)} },
-		Start: func(h *kv.Host) (kv.FrontendServer, error) {
-			ports := ports
-			ports.Users = ports.usersStore(h.Options())
-			ports.Etcd = cmp.Or(ports.Etcd, h.Addr("etcd"))
-			return ports.newFrontend(h, h.Options().Node, h.Groups(), h.Addr("admin"))
-		},
+		Start:     ports.newFrontend,
 		Reload: func(h *kv.Host) {
 			if s := Of(h); s != nil {
 				s.svc.Budget.Resize(int(ports.MemoryBudget))
@@ -148,15 +142,16 @@ func (p PortOptions) validate(host kv.HostOptions) error {
 }
 
 // newFrontend creates the server of a node whose groups are not open yet.
-func (p PortOptions) newFrontend(h *kv.Host, n node.Options, groups []kv.HostedGroup, admin string) (*frontend, error) {
+func (p PortOptions) newFrontend(h *kv.Host) (kv.FrontendServer, error) {
+	n := h.Options().Node
 	dir, err := filepath.Abs(n.Dir)
 	if err != nil {
 		return nil, err
 	}
 	opts := Options{
-		ID: n.ID, Cluster: n.Cluster, Dir: dir, TLS: n.TLS, Insecure: n.Insecure, Logger: n.Logger, host: h,
-		Users: p.Users, Members: slices.Clone(p.Members), Etcd: p.Etcd, AdminAccess: p.AdminAccess,
-		Identify: p.Identify, Metrics: p.Metrics, ClientOf: p.ClientOf, Version: p.Version,
+		id: n.ID, Cluster: n.Cluster, Dir: dir, TLS: n.TLS, Insecure: n.Insecure, Logger: n.Logger, host: h,
+		Users: p.usersStore(h.Options()), Members: slices.Clone(p.Members), Etcd: cmp.Or(p.Etcd, h.Addr("etcd")),
+		AdminAccess: p.AdminAccess, Identify: p.Identify, ClientOf: p.ClientOf, Version: p.Version,
 		MemoryBudget: p.MemoryBudget, RequireAuth: p.RequireAuth,
 	}
 	_, opts.inMemory = n.FS.(interface{ InMemory() })
@@ -167,7 +162,7 @@ func (p PortOptions) newFrontend(h *kv.Host, n node.Options, groups []kv.HostedG
 		}
 		return p.Tables(ctx)
 	}
-	for _, g := range groups {
+	for _, g := range h.Groups() {
 		opts.Groups = append(opts.Groups, Group{ID: g.ID, Name: g.Name})
 	}
 	for _, peer := range slices.Concat(n.Peers, []node.Peer{{ID: n.ID, Address: n.Listen}}) {
@@ -176,12 +171,14 @@ func (p PortOptions) newFrontend(h *kv.Host, n node.Options, groups []kv.HostedG
 		}
 		m := Member{ID: peer.ID, Peer: peer.Address}
 		if m.ID == n.ID {
-			m.Client, m.Admin = n.Client, admin
+			m.Client, m.Admin = n.Client, h.Addr("admin")
 		}
 		opts.Members = append(opts.Members, m)
 	}
-	f.Server, err = New(opts)
-	return f, err
+	if f.Server, err = New(opts); err != nil {
+		return nil, err
+	}
+	return f, nil
 }
 
 // frontend is a Server as its host sees it.
@@ -201,12 +198,8 @@ func (f *frontend) Serve(endpoint string, l net.Listener) error {
 }
 
 func (f *frontend) Update() error {
-	f.update(f.host.Node(), f.host.Groups())
-	return nil
-}
-
-func (f *frontend) update(n *node.Node, groups []kv.HostedGroup) {
-	f.SetNode(n)
+	f.setNode(f.host.Node())
+	groups := f.host.Groups()
 	all := make([]Group, len(groups))
 	opening := false
 	for i, g := range groups {
@@ -215,18 +208,19 @@ func (f *frontend) update(n *node.Node, groups []kv.HostedGroup) {
 	}
 	f.setGroups(all)
 	if opening || f.opened.Load() || f.awaitsRequiredGroup() {
-		return
+		return nil
 	}
 	if f.serving != nil {
 		f.serving(f.Server)
 	}
 	f.opened.Store(true)
+	return nil
 }
 
 // awaitsRequiredGroup reports whether a group that the host can't run without is not open. It is
 // either being repaired, or has failed to open after its repair, so that Host.Open is about to fail.
 func (f *frontend) awaitsRequiredGroup() bool {
-	return f.host != nil && slices.ContainsFunc(f.host.Options().Groups, func(o kv.GroupOptions) bool {
+	return slices.ContainsFunc(f.host.Options().Groups, func(o kv.GroupOptions) bool {
 		g := f.group(o.Name)
 		return o.Required && g != nil && g.Group.Group == nil
 	})

@@ -1,8 +1,6 @@
 package server
 
 import (
-	"errors"
-	"fmt"
 	"slices"
 	"sync"
 
@@ -28,32 +26,8 @@ type served struct {
 	ages     inspect.Ages
 }
 
-// SetGroup tells the server that a group has opened (g.Group is set) or has failed to open (g.Err
-// is set). Options.Groups must have listed the group with Group and Err both nil. The group is
-// served immediately, even if other groups are still being opened. If g.Err is a
-// *node.RepairingError, open the group again after the repair, and call SetGroup again with the
-// outcome. Call SetNode before the first SetGroup.
-func (s *Server) SetGroup(g Group) error {
-	s.changing.Lock()
-	defer s.changing.Unlock()
-	old := s.group(g.Name)
-	switch {
-	case old == nil:
-		return fmt.Errorf("server: Options.Groups does not name the group %q", g.Name)
-	case g.opening() || !old.pending():
-		return fmt.Errorf("server: SetGroup must be called once for group %q, with either Group or Err", g.Name)
-	}
-	all := slices.Clone(s.all())
-	all[slices.Index(all, old)] = s.newServed(g)
-	s.groups.Store(newGroupTable(all))
-	return nil
-}
-
 // opening reports whether the group is still being opened.
 func (g *Group) opening() bool { return g.Group == nil && g.Err == nil }
-
-// pending reports whether the group is being opened, or will be opened again after its repair.
-func (g *Group) pending() bool { return g.opening() || errors.As(g.Err, new(*node.RepairingError)) }
 
 // setGroups replaces the list of groups. Open replicas keep their state.
 func (s *Server) setGroups(groups []Group) {

@@ -132,7 +132,7 @@ func (s *Server) distanceAllowance() (longest time.Duration) {
 func (s *Server) askHolders(
 	ctx context.Context, m overview.Member, group string, question *rpc.HoldersArgs,
 ) (answer rpc.HoldersResult) {
-	opts := rpc.ConnOptions{Cluster: s.opts.Cluster, Agent: "console of " + string(s.opts.ID)}
+	opts := rpc.ConnOptions{Cluster: s.opts.Cluster, Agent: "console of " + string(s.opts.id)}
 	opts.Token = s.passFor(m.ID)
 	opts.PlainToken = true // The pass has arrived over the same network.
 	if identity := s.opts.TLS; identity != nil {

@@ -66,7 +66,7 @@ func (s *Server) member(m raft.Member) Member {
 
 // self returns this node's addresses, with a host in place of each wildcard.
 func (s *Server) self() Member {
-	self := s.opts.member(s.opts.ID)
+	self := s.opts.member(s.opts.id)
 	recorded := ""
 	if n := s.node.Load(); n != nil {
 		for _, x := range n.Cluster().Nodes {
@@ -260,7 +260,7 @@ func (s *Server) overviewMembers() []overview.Member {
 			}
 		}
 	}
-	self, known := string(s.opts.ID), false
+	self, known := string(s.opts.id), false
 	var out []overview.Member
 	for _, m := range s.nodes().Members {
 		p, linked := peers[m.ID]

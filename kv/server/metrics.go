@@ -34,7 +34,7 @@ func (s *Server) startMonitor() {
 			return
 		}
 	}
-	settings := monitor.Options{ID: opts.ID, Cluster: opts.Cluster, Peer: opts.member(opts.ID).Peer,
+	settings := monitor.Options{ID: opts.id, Cluster: opts.Cluster, Peer: opts.member(opts.id).Peer,
 		Dir: opts.Dir, TLS: opts.TLS, Logger: opts.Logger, Counters: &opts.Metrics.counters}
 	if host != nil { // the program has opened further groups on the host's node
 		settings.Counters = s.monitor.Counters

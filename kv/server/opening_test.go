@@ -2,12 +2,14 @@ package server_test
 
 import (
 	"net/http"
+	"sync"
 	"testing"
-	"testing/synctest"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
+	"github.com/ledgerkv/ledgerkv/internal/base/disk"
+	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/server"
 	"github.com/ledgerkv/ledgerkv/node"
 )
@@ -16,52 +18,69 @@ import (
 // it is open, while others are not.
 func TestAServerBeforeItsNode(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		c, n := single(t)
-		log := server.Group{ID: 2, Name: "log", Group: n.node.Group("log")}
-		early := newServer(t, server.Options{
-			ID: n.id, Cluster: "test", Members: c.members, Logger: silent,
-			Groups: []server.Group{{ID: 1, Name: "kv"}, {ID: 2, Name: "log"}},
-		})
-		x := c.listen(n, early)
-
-		pages := func() {
-			t.Helper()
-			for _, path := range []string{"/", "/healthz", "/metrics", "/status"} {
-				code, _, body := fetch(t, x, path)
-				require.Equal(t, http.StatusOK, code, "%s: %s", path, body)
-			}
-		}
-		pages()
-		_, _, body := fetch(t, x, "/readyz")
-		require.Contains(t, body, "the node is starting: its directory is being opened")
-		answer := refused(c, x, "log", rpc.VerbAppend, &rpc.AppendArgs{Body: b("x")})
-		require.Equal(t, rpc.CodeUnavailable, answer.Code)
-		require.Contains(t, answer.Message, "group log waits to be opened")
-
-		early.SetNode(n.node)
-		require.NoError(t, early.SetGroup(log))
-		call[rpc.AppendResult](c, x, "log", rpc.VerbAppend, &rpc.AppendArgs{Body: b("served while kv is being opened")})
-		pages()
-		_, _, body = fetch(t, x, "/readyz")
-		require.Contains(t, body, "the node is starting: 1 of 2 groups are open")
-		require.NotContains(t, body, "group log")
-
-		require.Error(t, early.SetGroup(log), "twice")
-		require.Error(t, early.SetGroup(server.Group{ID: 1, Name: "kv"}), "nothing new")
-		require.Error(t, early.SetGroup(server.Group{ID: 9, Name: "other", Err: node.ErrClosed}))
-		require.NoError(t, early.SetGroup(server.Group{ID: 1, Name: "kv", Err: node.ErrClosed}))
-		code, _, body := fetch(t, x, "/healthz")
-		require.Equal(t, http.StatusServiceUnavailable, code)
-		require.Contains(t, body, "group kv could not be opened")
+	c := &testCluster{t: t}
+	reached, resume := make(chan struct{}), make(chan struct{})
+	release := sync.OnceFunc(func() { close(resume) })
+	hold := sync.OnceFunc(func() {
+		close(reached)
+		<-resume
 	})
+	opts := kv.HostOptions{
+		Node:      node.Options{Dir: "data", FS: disk.New(1), Cluster: "test", Logger: silent},
+		Groups:    []kv.GroupOptions{kv.LogGroup(2, "log"), brokenGroup()},
+		Frontends: portsAt("127.0.0.1:0", ""),
+	}
+	opts.Node.Hooks.Opening = func(_ node.GroupID, name string, _ node.Opening) {
+		if name == "broken" {
+			hold()
+		}
+	}
+	host, err := kv.NewHost(opts)
+	require.NoError(t, err)
+	defer host.Close()
+	defer release()
+	x := &testNode{server: server.Of(host)}
+	x.conn, err = rpc.Dial(c.context(), host.Addr("client"), rpc.ConnOptions{Cluster: "test"})
+	require.NoError(t, err)
+	defer x.conn.Close()
+
+	pages := func() {
+		t.Helper()
+		for _, path := range []string{"/", "/healthz", "/metrics", "/status"} {
+			code, _, body := fetch(t, x, path)
+			require.Equal(t, http.StatusOK, code, "%s: %s", path, body)
+		}
+	}
+	pages()
+	_, _, body := fetch(t, x, "/readyz")
+	require.Contains(t, body, "the node is starting: its directory is being opened")
+	answer := refused(c, x, "log", rpc.VerbAppend, &rpc.AppendArgs{Body: b("x")})
+	require.Equal(t, rpc.CodeUnavailable, answer.Code)
+	require.Contains(t, answer.Message, "group log waits to be opened")
+
+	opened := make(chan error, 1)
+	go func() { opened <- host.Open(t.Context()) }()
+	<-reached
+	_, err = host.Log("log").Append(c.context(), b("waits for the election"))
+	require.NoError(t, err)
+	call[rpc.AppendResult](c, x, "log", rpc.VerbAppend, &rpc.AppendArgs{Body: b("served while a group is being opened")})
+	pages()
+	_, _, body = fetch(t, x, "/readyz")
+	require.Contains(t, body, "the node is starting: 1 of 2 groups are open")
+
+	release()
+	require.NoError(t, <-opened)
+	code, _, body := fetch(t, x, "/healthz")
+	require.Equal(t, http.StatusServiceUnavailable, code)
+	require.Contains(t, body, "group broken could not be opened")
 }
 
 // TestProgressIsShown: of the group that is being opened, in bytes where they are known.
 func TestProgressIsShown(t *testing.T) {
 	t.Parallel()
 	metrics := server.NewMetrics()
-	s, err := server.New(server.Options{ID: "n1", Metrics: metrics, Logger: silent, Groups: []server.Group{{ID: 1, Name: "kv"}}})
+	opts := server.Options{Metrics: metrics, Logger: silent, Groups: []server.Group{{ID: 1, Name: "kv"}}}
+	s, err := server.New(server.Opening(opts))
 	require.NoError(t, err)
 	defer s.Close()
 	opening := metrics.Hooks().Opening

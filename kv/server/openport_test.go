@@ -21,9 +21,8 @@ func (everywhere) Close() error              { return nil }
 func (everywhere) Addr() net.Addr            { return &net.TCPAddr{IP: net.IPv4zero} }
 
 func newServerWithoutNode(t *testing.T, opts server.Options) *server.Server {
-	opts.ID = "n1"
 	opts.Logger = silent
-	s, err := server.New(opts)
+	s, err := server.New(server.Opening(opts))
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, s.Close()) })
 	return s

@@ -32,8 +32,7 @@ type Group struct {
 	ID   node.GroupID
 	Name string
 	// Group is this node's replica. If the group could not be opened, Group is nil and Err holds
-	// the reason. The server still serves the other groups. Group and Err are both nil while the
-	// group is being opened; see Options.Node.
+	// the reason. The server still serves the other groups.
 	Group *node.Group
 	Err   error
 	// Store is the group's key-value store, or nil for another kind of group.
@@ -45,12 +44,8 @@ type Group struct {
 
 // Options are the settings of a Server. Zero values mean the defaults.
 type Options struct {
-	// Node is the node whose groups are served. To start the server before the node is open, set ID
-	// instead, and call SetNode and SetGroup later. Until those calls, the admin pages show the
-	// progress of the startup, and clients are told to try another node.
+	// Node is the node whose groups are served. Required.
 	Node *node.Node
-	// ID is the node's ID. It is ignored if Node is set.
-	ID node.NodeID
 	// Groups are the groups to serve. Their names must be unique.
 	Groups []Group
 	// Cluster is the cluster's name. Clients that expect another name are refused. Default
@@ -112,6 +107,9 @@ type Options struct {
 	// blocks the server; see node.Options.Logger.
 	Logger *slog.Logger
 
+	// id is the node's name. A Frontend sets it instead of Node, because its server starts before the node is open.
+	// Its Groups then have neither Group nor Err.
+	id node.NodeID
 	// host is set for the server of a Frontend.
 	host *kv.Host
 	// inMemory is set if Dir is on a simulated disk.
@@ -122,7 +120,7 @@ type Options struct {
 func (o Options) Validate() error {
 	var faults []error
 	fault := func(format string, args ...any) { faults = append(faults, fmt.Errorf("server: "+format, args...)) }
-	opening := o.Node == nil && o.ID != ""
+	opening := o.Node == nil && o.id != ""
 	if o.Node == nil && !opening {
 		fault("Options.Node is required")
 	}
@@ -158,7 +156,7 @@ func (o Options) Validate() error {
 
 func (o *Options) setDefaults() {
 	if o.Node != nil {
-		o.ID = o.Node.ID().Name()
+		o.id = o.Node.ID().Name()
 	}
 	o.Cluster = cmp.Or(o.Cluster, "ledgerkv")
 	o.Dir = fs.Resolve(nil, o.Dir)

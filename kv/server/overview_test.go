@@ -71,7 +71,7 @@ func (p *fakePeers) answering(s model.NodeStatus) server.Member {
 // watcher returns a node n1 that is still being opened, in a cluster with the others.
 func (p *fakePeers) watcher(others ...server.Member) *testNode {
 	members := append(others, server.Member{ID: "n1"})
-	s := newServer(p.t, server.Options{ID: "n1", Cluster: "test", Members: members, Logger: silent})
+	s := newServer(p.t, server.Opening(server.Options{Cluster: "test", Members: members, Logger: silent}))
 	server.DialWith(s, p.network.Link().Dial)
 	return &testNode{id: "n1", server: s}
 }
@@ -244,10 +244,10 @@ func TestManyGroups(t *testing.T) {
 // TestTablesOfAProgram: the program that runs the node adds to the page and to the JSON.
 func TestTablesOfAProgram(t *testing.T) {
 	t.Parallel()
-	s, err := server.New(server.Options{ID: "n1", Logger: silent, Tables: func(context.Context) []server.Table {
+	s, err := server.New(server.Opening(server.Options{Logger: silent, Tables: func(context.Context) []server.Table {
 		return []server.Table{{Title: "Topics", Columns: []string{"Topic", "Messages"},
 			Rows: [][]any{{"orders <b>", 12345}}}, {Title: "Consumers", Empty: "none yet"}}
-	}})
+	}}))
 	require.NoError(t, err)
 	defer s.Close()
 	n := &testNode{id: "n1", server: s}

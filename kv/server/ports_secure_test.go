@@ -54,12 +54,12 @@ func (a *authority) node(id string) *secure.Identity {
 // TestCertificatesOfAStore: what secures an embedded store's node secures its ports, too.
 func TestCertificatesOfAStore(t *testing.T) {
 	t.Parallel()
-	c, metrics := &testCluster{t: t}, server.NewMetrics()
+	c := &testCluster{t: t}
 	id := newAuthority(t).node("n1")
-	ports := server.PortOptions{Client: "127.0.0.1:0", Admin: "127.0.0.1:0", Metrics: metrics,
+	ports := server.PortOptions{Client: "127.0.0.1:0", Admin: "127.0.0.1:0",
 		AdminAccess: server.AdminAccess{Metrics: server.AccessOpen}}
 	store, err := kv.Open(kv.Options{Dir: t.TempDir(), Cluster: "test", Logger: silent, Listen: "127.0.0.1:0",
-		NodeOptions: node.Options{TLS: id, Hooks: metrics.Hooks()}, Frontends: []kv.Frontend{server.Frontend(ports)}})
+		NodeOptions: node.Options{TLS: id}, Frontends: []kv.Frontend{server.Frontend(ports)}})
 	require.NoError(t, err)
 	defer store.Close()
 	address, peer := store.Host().Addr("client"), store.Host().Node().Addr()
@@ -125,8 +125,9 @@ func TestTheClusterPageAsksOnlyTheNodeThatItMeans(t *testing.T) {
 		return server.Member{ID: "n2", Client: l.Addr().String()}
 	}
 	for id, state := range map[string]string{"n2": overview.StateReady, "n3": overview.StateAway} {
-		s, err := server.New(server.Options{ID: "n1", Cluster: "test", Members: []server.Member{{ID: "n1"}, serve(id)},
-			TLS: a.node("n1"), Logger: silent, AdminAccess: server.AdminAccess{Status: server.AccessOpen}})
+		s, err := server.New(server.Opening(server.Options{Cluster: "test",
+			Members: []server.Member{{ID: "n1"}, serve(id)},
+			TLS:     a.node("n1"), Logger: silent, AdminAccess: server.AdminAccess{Status: server.AccessOpen}}))
 		require.NoError(t, err)
 		t.Cleanup(func() { s.Close() })
 		n2 := clusterOf(t, &testNode{id: "n1", server: s}, allAnswered).Nodes[1]

@@ -90,7 +90,7 @@ func New(opts Options) (*Server, error) {
 	s.accepting, s.stopAccepting = context.WithCancel(s.ctx)
 	s.watches.translate = s.translate
 	s.startMonitor()
-	s.SetNode(opts.Node)
+	s.setNode(opts.Node)
 	s.groups.Store(new(groupTable))
 	s.setGroups(opts.Groups)
 	for _, g := range opts.Groups {
@@ -102,7 +102,7 @@ func New(opts Options) (*Server, error) {
 		LeaderWait: opts.LeaderWait, MemoryBudget: opts.MemoryBudget, Monitor: s.monitor, Logger: opts.Logger,
 		Host: opts.host, Node: s.node.Load, RequireAuth: opts.RequireAuth})
 	port := s.clientPort()
-	port.Cluster, port.Node, port.Handler, port.Log = opts.Cluster, string(opts.ID), handler{s}, opts.Logger
+	port.Cluster, port.Node, port.Handler, port.Log = opts.Cluster, string(opts.id), handler{s}, opts.Logger
 	port.Answered = func(verb rpc.Verb, code rpc.Code) { s.monitor.Request(monitor.Client, verb, code) }
 	port.TLS = opts.TLS
 	port.Lineage = s.lineage
@@ -123,14 +123,14 @@ func New(opts Options) (*Server, error) {
 
 func (s *Server) overviewOptions() overview.Options {
 	return overview.Options{
-		Cluster: s.opts.Cluster, Node: string(s.opts.ID), Members: s.overviewMembers, Status: s.Report,
+		Cluster: s.opts.Cluster, Node: string(s.opts.id), Members: s.overviewMembers, Status: s.Report,
 		Tables: s.tables, TLS: s.opts.TLS, Console: s.opts.AdminAccess.showsData(),
 		Allowance: s.distanceAllowance, Pass: s.passFor, Sees: s.viewerSees,
 	}
 }
 
-// SetNode sets the server's node. If Options.Node was nil, call SetNode once the node is open.
-func (s *Server) SetNode(n *node.Node) {
+// setNode sets the server's node, which is nil while a host opens it.
+func (s *Server) setNode(n *node.Node) {
 	s.node.Store(n)
 	if n != nil && s.opts.TLS.TakesPlain() { // Otherwise the members present their certificates.
 		n.Internal().Passes.Issue()

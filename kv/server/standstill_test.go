@@ -79,7 +79,7 @@ func TestALogThatNobodyTakes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := stuck{silent.Handler(), make(chan struct{})}
 		defer close(log.open)
-		s, err := server.New(server.Options{ID: "n1", Logger: slog.New(log)})
+		s, err := server.New(server.Opening(server.Options{Logger: slog.New(log)}))
 		require.NoError(t, err)
 		time.Sleep(5 * time.Second)   // it logs that the node is still starting
 		require.NoError(t, s.Close()) // synctest reports a deadlock if this waits for the log

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/harness/sim/check"
+	"github.com/ledgerkv/ledgerkv/internal/store/history"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
-	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/ledger"
 )
@@ -23,7 +23,7 @@ func (p *Plan) drawHistory(r *rand.Rand) {
 	}
 }
 
-// boundHistory attaches the store, so that it compacts its history as the plan says, runs the lease
+// boundHistory gives the store its maintainer, which compacts its history as the plan says, runs the lease
 // clock and maintains its streams.
 func (l *host) boundHistory() {
 	l.node.Internal().Witness.NoteArchive(l.world.Plan.CleanupAge)
@@ -34,8 +34,8 @@ func (l *host) boundHistory() {
 		}
 		keep = -1
 	}
-	if _, err := kv.AttachWith(l.groups[kvAt], kv.AttachOptions{KeepHistory: keep}); err != nil {
-		panic("sim: attaching a store: " + err.Error())
+	if _, err := history.MaintainerOf(l.groups[kvAt], keep, 0, nil); err != nil {
+		panic("sim: maintaining a store: " + err.Error())
 	}
 }
 
