@@ -175,7 +175,7 @@ func TestAMixedClusterRefusesOnlyTheRestoresThatItsOlderNodeCannotFollow(t *test
 		}
 		_, err = h.RestoreGroup(ctx, kv.GroupRestore{Name: "copy", From: "acme", Time: then, Resume: true})
 		require.NoError(t, err)
-		require.NotEmpty(t, h.Node().Downgrade().To)
+		require.False(t, h.Node().Internal().Loader.State().Replaced, "release 0.11 could not read the catalog")
 	})
 }
 
