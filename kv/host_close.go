@@ -253,7 +253,7 @@ func (h *Host) snapshotForRestart() {
 }
 
 func takeSnapshot(ctx context.Context, g *node.Group) error {
-	export, err := g.Export(ctx)
+	export, err := g.Internal().Export(ctx)
 	if err != nil {
 		return err
 	}

@@ -100,7 +100,7 @@ func newCrowdedFollower(t *testing.T, withStream bool) crowdedFollower {
 	if withStream { // The follower fetches the log from this message on, before it loads the snapshot.
 		_, err = leader.Stream("events").Append(ctx, nil)
 		require.NoError(t, err)
-		export, err := leader.Group().Export(ctx)
+		export, err := leader.Group().Internal().Export(ctx)
 		require.NoError(t, err)
 		reader, err := export.NewSnapshot(ctx)
 		require.NoError(t, err)

@@ -400,7 +400,7 @@ func TestOpenSaysHowMuchMemoryAStoreNeeds(t *testing.T) {
 	require.NotNil(t, run(smallMemory, func(db *kv.Store) {
 		_, err := db.Get(t.Context(), memoryKey(keys-1))
 		require.NoError(t, err, "a store that is too large can still be read")
-		export, err := db.Group().Export(t.Context())
+		export, err := db.Group().Internal().Export(t.Context())
 		require.NoError(t, err)
 		defer export.Close()
 		reader, err := export.NewSnapshot(t.Context())

@@ -242,7 +242,7 @@ func TestAnEmptiedStoreKeepsItsMessages(t *testing.T) {
 
 func TestABackupDelaysTheReturnOfSpace(t *testing.T) {
 	onFilledNode(t, nil, func(t *testing.T, c *shrinkCluster) {
-		export, err := c.Host(0).Group("kv").Export(c.ctx)
+		export, err := c.Host(0).Group("kv").Internal().Export(c.ctx)
 		require.NoError(t, err)
 		reader, err := export.OldestSnapshot(0)
 		require.NoError(t, err)
@@ -280,7 +280,7 @@ func TestSpaceIsReturnedAfterACrashAndAFullDisk(t *testing.T) {
 
 func TestADelayedTrimHappensAfterARestart(t *testing.T) {
 	onFilledNode(t, nil, func(t *testing.T, c *shrinkCluster) {
-		export, err := c.Host(0).Group("kv").Export(c.ctx)
+		export, err := c.Host(0).Group("kv").Internal().Export(c.ctx)
 		require.NoError(t, err)
 		defer export.Close()
 		c.deleteKeys(shrinkKeys)

@@ -7,25 +7,26 @@ import (
 	"errors"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
+	"github.com/ledgerkv/ledgerkv/internal/cluster/snapshot"
 	"github.com/ledgerkv/ledgerkv/ledger"
-	"github.com/ledgerkv/ledgerkv/snapshot"
 )
 
-// Export reads a replica's snapshots and log records for a backup. An Export delays the trimming of
-// the entries that it has not read yet (see [LogHold]). It needs neither a leader nor a quorum. An
-// Export is not safe for concurrent use.
-type Export struct {
+// replicaExport implements snapshot.Export.
+type replicaExport struct {
 	g    *Group
 	hold *LogHold
 	ages string
 }
 
-// Export returns an [Export], which reads this replica's snapshots and log records for a backup.
-// The caller must close the result. If the log is being trimmed, Export blocks until the trim has
-// ended or ctx is done. Export also works on a replica that has stopped with a [FailedError].
-func (g *Group) Export(ctx context.Context) (*Export, error) {
+// Export begins a backup of this replica; see Group.export.
+func (w groupHarness) Export(ctx context.Context) (snapshot.Export, error) { return w.g.export(ctx) }
+
+// export returns an export, which reads this replica's snapshots and log records for a backup.
+// The caller must close the result. If the log is being trimmed, export blocks until the trim has
+// ended or ctx is done. It also works on a replica that has stopped with a [FailedError].
+func (g *Group) export(ctx context.Context) (snapshot.Export, error) {
 	g = g.current()
-	e := &Export{g: g, hold: g.HoldLog(g.r.ledger.BaseID().Index)}
+	e := &replicaExport{g: g, hold: g.HoldLog(g.r.ledger.BaseID().Index)}
 	if g.RetainedFrom() != 0 { // A move can release all of the log at once.
 		base := g.r.ledger.Base()
 		e.hold.move(base.ID.Index, maxHeldBytes+uint64(g.r.ledger.End()-base.Position))
@@ -48,16 +49,9 @@ func (g *Group) Export(ctx context.Context) (*Export, error) {
 	}
 }
 
-// Ages returns how old a log's entries were when the export began, in an opaque form for ReplicaData.Ages. The
-// result is empty if the group has never had GroupOptions.KeepFor.
-func (e *Export) Ages() string { return e.ages }
+func (e *replicaExport) Ages() string { return e.ages }
 
-// Records returns consecutive records of the log, starting at index after.Index+1 and ending at or
-// before last.Index. Decode them with [ledger.VerifyCopy]. The records total at most maxBytes,
-// except that a larger first record is returned alone. The caller owns the result. Records does not
-// check that the entries are committed. Each call allows the replica to trim the entries that
-// precede the requested records. The errors are those of ledger.Ledger.Records.
-func (e *Export) Records(after, last EntryID, maxBytes int) ([]byte, error) {
+func (e *replicaExport) Records(after, last EntryID, maxBytes int) ([]byte, error) {
 	e.hold.after.Store(uint64(after.Index))
 	return e.g.r.copyRecords(after, last, maxBytes)
 }
@@ -70,15 +64,11 @@ func (r *replica) copyRecords(after, last EntryID, maxBytes int) ([]byte, error)
 	return bytes.Join(runs, nil), err
 }
 
-// OldestSnapshot opens the oldest stored snapshot that covers the log at least up to the given
-// index. It skips a snapshot if this replica's log does not continue from it, for example because
-// the next entry has been trimmed. OldestSnapshot returns nil if no snapshot qualifies. The caller
-// must close the reader.
-func (e *Export) OldestSnapshot(from Index) (*snapshot.Reader, error) {
+func (e *replicaExport) OldestSnapshot(from Index) (*snapshot.Reader, error) {
 	return e.oldestSnapshot(from, true)
 }
 
-func (e *Export) oldestSnapshot(from Index, orCheckpoint bool) (*snapshot.Reader, error) {
+func (e *replicaExport) oldestSnapshot(from Index, orCheckpoint bool) (*snapshot.Reader, error) {
 	r := e.g.r
 	if err := r.closedError(); err != nil {
 		return nil, err
@@ -100,11 +90,7 @@ func (e *Export) oldestSnapshot(from Index, orCheckpoint bool) (*snapshot.Reader
 	return nil, nil
 }
 
-// NewSnapshot opens a snapshot that includes every entry that the replica has applied, and creates
-// such a snapshot if necessary. It blocks until the snapshot is written or ctx is done. It returns
-// a nil reader and no error if the replica can't create a snapshot, for example because the disk is
-// full or the group is a log. The caller must close the reader.
-func (e *Export) NewSnapshot(ctx context.Context) (*snapshot.Reader, error) {
+func (e *replicaExport) NewSnapshot(ctx context.Context) (*snapshot.Reader, error) {
 	r, s, applied := e.g.r, &e.g.r.snapshots, e.g.Applied()
 	if s.store == nil || applied == 0 {
 		return nil, nil
@@ -154,5 +140,4 @@ func (n *Node) appliedBytes() (sum uint64) {
 	return sum
 }
 
-// Close ends the export, so that it no longer delays the trimming of the replica's log.
-func (e *Export) Close() { e.hold.Release() }
+func (e *replicaExport) Close() { e.hold.Release() }

@@ -16,7 +16,7 @@ func TestAnExportDelaysTheTrimsOfItsReplicaOnly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, entries := longLog(t)
 		g, ctx := c.nodes["n2"].Group("log"), testContext(t)
-		export, err := g.Export(ctx)
+		export, err := g.Internal().Export(ctx)
 		require.NoError(t, err)
 		require.NoError(t, g.Trim(ctx, entries[50].Index))
 		time.Sleep(time.Second)
@@ -66,7 +66,7 @@ func TestAnExportMakesASnapshotOnlyWhenNeeded(t *testing.T) {
 		c := newTestCluster(t, 1, storeGroup())
 		c.startAll()
 		g, ctx := c.leader("kv"), testContext(t)
-		export, err := g.Export(ctx)
+		export, err := g.Internal().Export(ctx)
 		require.NoError(t, err)
 		defer export.Close()
 		newSnapshot := func() node.Index {
@@ -104,7 +104,7 @@ func TestAnExportMakesASnapshotWithTheDefaultClock(t *testing.T) {
 		opts.Clock = nil
 		c.startWith(opts)
 		c.propose("kv", "a")
-		export, err := c.leader("kv").Export(testContext(t))
+		export, err := c.leader("kv").Internal().Export(testContext(t))
 		require.NoError(t, err)
 		defer export.Close()
 		reader, err := export.NewSnapshot(testContext(t))

@@ -17,7 +17,7 @@ type harness struct{ n *Node }
 // groupHarness has the methods for a group.
 type groupHarness struct{ g *Group }
 
-// Internal is for LedgerKV's simulator. Its result may change in any release.
+// Internal is for LedgerKV's own packages. Its result may change in any release.
 func (g *Group) Internal() groupHarness { return groupHarness{g} }
 
 // Tick wakes each of the node's event loops whose timer is due.

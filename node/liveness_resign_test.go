@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/cluster/raftwire"
 	"github.com/ledgerkv/ledgerkv/node/transport"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
@@ -23,7 +24,7 @@ func (s *recorder) Send(to raft.NodeID, _ transport.Class, frames []transport.Fr
 		if f.Kind != transport.KindMessages {
 			continue
 		}
-		for r := transport.NewMessageReader("n1", to, f.Head, bytes.Join(f.Body, nil)); r.Next(); {
+		for r := raftwire.NewMessageReader("n1", to, f.Head, bytes.Join(f.Body, nil)); r.Next(); {
 			s.sent = append(s.sent, *r.Message())
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/ledgerkv/ledgerkv/internal/cluster/raftwire"
 	"github.com/ledgerkv/ledgerkv/ledger"
 	"github.com/ledgerkv/ledgerkv/node/transport"
 	"github.com/ledgerkv/ledgerkv/raft"
@@ -221,7 +222,7 @@ func (l *link) fill(batch []outbound) (used int) {
 		if !ok {
 			continue
 		}
-		head = transport.AppendMessage(head, o.replica.opts.ID, o.replica.fingerprint, &o.message, uint32(size))
+		head = raftwire.AppendMessage(head, o.replica.opts.ID, o.replica.fingerprint, &o.message, uint32(size))
 		bytes, count = bytes+size, count+1
 		if bytes >= frameBytes || count >= frameMessages {
 			seal()

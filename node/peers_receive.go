@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/ledgerkv/ledgerkv/internal/cluster/raftwire"
 	"github.com/ledgerkv/ledgerkv/ledger"
 	"github.com/ledgerkv/ledgerkv/node/transport"
 	"github.com/ledgerkv/ledgerkv/raft"
@@ -81,7 +82,7 @@ func (v receiver) Receive(from raft.NodeID, c transport.Class, kind uint8, head,
 }
 
 func (v receiver) messages(from raft.NodeID, head, body []byte) error {
-	reader := transport.NewMessageReader(from, v.node.ID(), head, body)
+	reader := raftwire.NewMessageReader(from, v.node.ID(), head, body)
 	frame := newReceivedFrame(body)
 	defer v.node.releaseFrame(frame)
 	for reader.Next() {

@@ -13,6 +13,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/base/fs"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
+	"github.com/ledgerkv/ledgerkv/internal/cluster/snapshot"
 	"github.com/ledgerkv/ledgerkv/internal/offline/rebuild"
 	"github.com/ledgerkv/ledgerkv/ledger"
 	"github.com/ledgerkv/ledgerkv/raft"
@@ -162,7 +163,7 @@ func (c *catalogLoop) stage(
 	if err != nil {
 		return err
 	}
-	export, err := (&Group{r}).Export(ctx)
+	export, err := (&Group{r}).export(ctx)
 	if err != nil {
 		return err
 	}
@@ -205,7 +206,7 @@ func (c *catalogLoop) stage(
 
 // exportedRecords yields the records of a log after tip, up to last.
 type exportedRecords struct {
-	export      *Export
+	export      snapshot.Export
 	segmentSize uint64
 	tip         ledger.Tip
 	last        EntryID

@@ -34,7 +34,8 @@ type ReplicaData struct {
 	// Snapshot. Stores and your own state machines need a snapshot, unless the log begins at entry 1.
 	Snapshot   statemachine.ChunkSource
 	SnapshotAt EntryID
-	// Ages is the result of [Export.Ages]. Without it, GroupOptions.KeepFor counts from the restore.
+	// Ages is a backup's opaque record of the entries' ages.
+	// Without it, GroupOptions.KeepFor counts from the restore.
 	Ages string
 }
 

@@ -64,7 +64,7 @@ func TestManyStreams(t *testing.T) {
 	})
 	require.NoError(t, err)
 
-	export, err := store.Group().Export(t.Context())
+	export, err := store.Group().Internal().Export(t.Context())
 	require.NoError(t, err)
 	defer export.Close()
 	snapshot, err := export.NewSnapshot(t.Context())

@@ -33,7 +33,7 @@ func loseMajority(t *testing.T, c *kvtest.Cluster, log bool, write func()) {
 
 // takeSnapshot gives a store's replica a snapshot, which a recovery then copies.
 func takeSnapshot(t *testing.T, s *kv.Store) {
-	export, err := s.Group().Export(bounded(t))
+	export, err := s.Group().Internal().Export(bounded(t))
 	require.NoError(t, err)
 	defer export.Close()
 	snapshot, err := export.NewSnapshot(bounded(t))

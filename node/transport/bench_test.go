@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/ledgerkv/ledgerkv/internal/cluster/raftwire"
 	"github.com/ledgerkv/ledgerkv/internal/harness/transporttest"
 	"github.com/ledgerkv/ledgerkv/node/transport"
 	"github.com/ledgerkv/ledgerkv/raft"
@@ -47,7 +48,7 @@ func benchPair(b *testing.B) (t1, t2 transport.Transport, h1, h2 *counting) {
 func BenchmarkRoundTrip(b *testing.B) {
 	t1, t2, h1, h2 := benchPair(b)
 	back := make(chan struct{}, 1)
-	answer := transport.AppendMessage(nil, 1, 0, &raft.Message{Type: raft.MsgAppendResp}, 0)
+	answer := raftwire.AppendMessage(nil, 1, 0, &raft.Message{Type: raft.MsgAppendResp}, 0)
 	h2.receive = func(transport.Class, []byte, []byte) {
 		if err := t2.Send("n1", transport.Control, []transport.Frame{{Kind: transport.KindMessages, Head: answer}}); err != nil {
 			b.Error(err)
@@ -57,7 +58,7 @@ func BenchmarkRoundTrip(b *testing.B) {
 	records := make([]byte, 216)
 	frames := []transport.Frame{{
 		Kind: transport.KindMessages,
-		Head: transport.AppendMessage(nil, 1, 0, &raft.Message{Type: raft.MsgAppend}, uint32(len(records))),
+		Head: raftwire.AppendMessage(nil, 1, 0, &raft.Message{Type: raft.MsgAppend}, uint32(len(records))),
 		Body: [][]byte{records},
 	}}
 	b.ReportAllocs()
@@ -88,7 +89,7 @@ func benchCoalesced(b *testing.B, perFrame, recordBytes int) {
 	}
 	received, done := 0, make(chan struct{})
 	h2.receive = func(_ transport.Class, head, body []byte) {
-		r := transport.NewMessageReader("n1", "n2", head, body)
+		r := raftwire.NewMessageReader("n1", "n2", head, body)
 		for r.Next() {
 			if received++; received == b.N*perFrame {
 				close(done)
@@ -106,7 +107,7 @@ func benchCoalesced(b *testing.B, perFrame, recordBytes int) {
 	for range b.N {
 		head := frames[0].Head[:0]
 		for g := range perFrame {
-			head = transport.AppendMessage(head, raft.GroupID(g+1), 0, &m, uint32(recordBytes))
+			head = raftwire.AppendMessage(head, raft.GroupID(g+1), 0, &m, uint32(recordBytes))
 		}
 		frames[0].Head = head
 		if err := t1.Send("n2", transport.Bulk, frames); err != nil {

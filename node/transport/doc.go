@@ -14,8 +14,4 @@
 //
 // [TCP] is the production transport. For tests, [Network] connects the nodes of one process in
 // memory. Both pass the tests in internal/harness/transporttest.
-//
-// [AppendMessage] and [MessageReader] encode and decode Raft messages. A [Frame] can carry messages
-// of many groups. The frame's Head holds the messages, and its Body holds the encoded log entries
-// that the messages carry.
 package transport

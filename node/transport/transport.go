@@ -41,11 +41,11 @@ func (c Class) valid() bool { return c >= Control && c <= Image }
 
 // Kinds of frames. Kinds above MaxKind are reserved for the transport.
 const (
-	// KindMessages is a frame whose head holds Raft messages, encoded by [AppendMessage]. Its body
+	// KindMessages is a frame whose head holds encoded Raft messages. Its body
 	// holds the records (encoded log entries) that those messages carry. Records have their own
 	// checksums, so the body has no checksum.
 	KindMessages uint8 = 1
-	// KindImage carries the snapshot protocol (package snapshot).
+	// KindImage carries the snapshot protocol.
 	KindImage uint8 = 2
 	// KindBeat is a heartbeat of a whole node rather than of one group. It has no body. The
 	// transport does not interpret its head.

@@ -8,12 +8,12 @@ import (
 	"runtime/debug"
 	"testing"
 
+	"github.com/ledgerkv/ledgerkv/internal/harness/enginetest"
 	"github.com/ledgerkv/ledgerkv/statemachine"
 	"github.com/ledgerkv/ledgerkv/statemachine/btree"
-	"github.com/ledgerkv/ledgerkv/statemachine/smtest"
 )
 
-func BenchmarkEngine(b *testing.B) { smtest.BenchmarkEngine(b, opener{}) }
+func BenchmarkEngine(b *testing.B) { enginetest.BenchmarkEngine(b, opener{}) }
 
 // heap returns the bytes in use after a garbage collection.
 func heap() int64 {

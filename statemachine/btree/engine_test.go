@@ -3,9 +3,9 @@ package btree_test
 import (
 	"testing"
 
+	"github.com/ledgerkv/ledgerkv/internal/harness/enginetest"
 	"github.com/ledgerkv/ledgerkv/statemachine"
 	"github.com/ledgerkv/ledgerkv/statemachine/btree"
-	"github.com/ledgerkv/ledgerkv/statemachine/smtest"
 )
 
 type opener struct{}
@@ -19,5 +19,5 @@ func reusing() *btree.Engine {
 }
 
 func TestConformance(t *testing.T) {
-	smtest.RunEngine(t, func(*testing.T) smtest.Opener { return opener{} })
+	enginetest.RunEngine(t, func(*testing.T) enginetest.Opener { return opener{} })
 }

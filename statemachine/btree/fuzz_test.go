@@ -8,8 +8,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/harness/enginetest"
 	"github.com/ledgerkv/ledgerkv/statemachine"
-	"github.com/ledgerkv/ledgerkv/statemachine/smtest"
 )
 
 // chunks is a snapshot that is fed to an engine.
@@ -78,7 +78,7 @@ func restores(t *testing.T, data []byte, cut int) {
 		source = chunks{data[:cut], data[cut:]}
 	}
 	forModel := append(chunks(nil), source...)
-	e, m := reusing(), smtest.NewModel()
+	e, m := reusing(), enginetest.NewModel()
 	err, merr := e.Restore(&source), m.Restore(&forModel)
 	require.Equal(t, merr == nil, err == nil, "the engine says %v, the model %v", err, merr)
 	if err != nil {

@@ -9,10 +9,10 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/harness/enginetest"
 	"github.com/ledgerkv/ledgerkv/internal/harness/tier"
 	"github.com/ledgerkv/ledgerkv/statemachine"
 	"github.com/ledgerkv/ledgerkv/statemachine/pebble"
-	"github.com/ledgerkv/ledgerkv/statemachine/smtest"
 )
 
 const testDir = "store"
@@ -83,7 +83,7 @@ func TestConformance(t *testing.T) {
 	}
 	for name, opts := range settings {
 		t.Run(name, func(t *testing.T) {
-			smtest.RunEngine(t, func(*testing.T) smtest.Opener {
+			enginetest.RunEngine(t, func(*testing.T) enginetest.Opener {
 				return &opener{opts: opts, stores: map[statemachine.Engine]opened{}}
 			})
 		})

@@ -9,10 +9,10 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/harness/enginetest"
 	"github.com/ledgerkv/ledgerkv/internal/harness/interleave"
 	"github.com/ledgerkv/ledgerkv/internal/store/image"
 	"github.com/ledgerkv/ledgerkv/statemachine"
-	"github.com/ledgerkv/ledgerkv/statemachine/smtest"
 )
 
 func TestEveryOrder(t *testing.T) {
@@ -195,7 +195,7 @@ func dropDuringSweep(t *testing.T, together func(...func())) {
 // lastChange reads a snapshot to its end and closes it. It returns the snapshot's header and the newest
 // change (a put or delete) to the key that sorts last in the snapshot.
 func lastChange(tb testing.TB, img statemachine.Image) (head image.Header, last statemachine.Event) {
-	r, err := image.NewReader(smtest.Source(smtest.Chunks(tb, img)))
+	r, err := image.NewReader(enginetest.Source(enginetest.Chunks(tb, img)))
 	require.NoError(tb, err)
 	for {
 		ev, err := r.Next()

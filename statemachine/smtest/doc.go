@@ -1,12 +1,5 @@
-// Package smtest provides conformance tests for engines and state machines, and a reference engine.
-//
-// Call [RunEngine] from the tests of every statemachine.Engine, and [RunMachine] from the tests of
-// every statemachine.Machine.
-//
-// [Model] is the reference engine that other engines are compared with. Model also simulates a
-// disk. Your test makes committed batches durable by calling [Model.Flush] or [Model.Settle].
-// [Model.Crash] can lose the batches that are not yet durable. [Models] holds all the Model engines
-// of one simulated node. LedgerKV's test simulator uses Models instead of Pebble.
+// Package smtest provides conformance tests for state machines. Call [RunMachine] from the tests of every
+// statemachine.Machine.
 //
 // Randomized tests log their seed. To repeat a run, set the environment variable LEDGERKV_SEED to
 // that seed.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/harness/enginetest"
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )
 
@@ -96,7 +97,7 @@ func imageOf(t testing.TB, m statemachine.Machine) [][]byte {
 	img, err := m.Image()
 	require.NoError(t, err)
 	require.Equal(t, m.Applied(), img.Applied())
-	return Chunks(t, img)
+	return enginetest.Chunks(t, img)
 }
 
 func requireSameImage(t testing.TB, want, got [][]byte, why string) {
@@ -111,7 +112,7 @@ func testIndexes(t testing.TB, kit MachineKit) {
 	require.NoError(t, m.Apply(nil, 5, nil))
 	require.EqualValues(t, 5, m.Applied(), "no entries move the applied index too")
 	require.False(t, slices.EqualFunc(empty, imageOf(t, m), bytes.Equal), "the image tells the applied index")
-	body := kit.Command(seeded(t))
+	body := kit.Command(enginetest.Seeded(t))
 	results := make([]statemachine.Result, 1)
 	require.NoError(t, m.Apply([]statemachine.Entry{{Index: 8, Term: 2, Time: 1, Body: body}}, 9, results))
 	require.EqualValues(t, 9, m.Applied(), "entries that are not for the machine may follow")
@@ -124,14 +125,14 @@ func testIndexes(t testing.TB, kit MachineKit) {
 		require.Zero(t, durable)
 	}
 	restored := kit.Open(t)
-	require.NoError(t, restored.Restore(Source(empty)))
+	require.NoError(t, restored.Restore(enginetest.Source(empty)))
 	require.Zero(t, restored.Applied())
 	require.NoError(t, restored.Close())
 	require.NoError(t, m.Close())
 }
 
 func testBatchesDoNotMatter(t testing.TB, kit MachineKit) {
-	rng := seeded(t)
+	rng := enginetest.Seeded(t)
 	entries := kit.entries(rng, machineEntries)
 	first := kit.Open(t)
 	want := feed(t, first, entries, rng, 1)
@@ -148,7 +149,7 @@ func testBatchesDoNotMatter(t testing.TB, kit MachineKit) {
 // testNobodyWaits checks that entries have the same effect whether or not a caller waits for their
 // results.
 func testNobodyWaits(t testing.TB, kit MachineKit) {
-	rng := seeded(t)
+	rng := enginetest.Seeded(t)
 	entries := kit.entries(rng, machineEntries)
 	heard, mixed := kit.Open(t), kit.Open(t)
 	want := feed(t, heard, entries, rng, 20)
@@ -168,7 +169,7 @@ func testNobodyWaits(t testing.TB, kit MachineKit) {
 // testRubbish applies bodies that no client would send. They must produce the same results on every
 // replica, and no error.
 func testRubbish(t testing.TB, kit MachineKit) {
-	rng := seeded(t)
+	rng := enginetest.Seeded(t)
 	entries := kit.entries(rng, machineEntries)
 	for i := range entries {
 		body := bytes.Clone(entries[i].Body)
@@ -197,7 +198,7 @@ func testRubbish(t testing.TB, kit MachineKit) {
 }
 
 func testBodiesAreNotKept(t testing.TB, kit MachineKit) {
-	rng := seeded(t)
+	rng := enginetest.Seeded(t)
 	entries := kit.entries(rng, machineEntries)
 	a, b := kit.Open(t), kit.Open(t)
 	want := feed(t, a, entries, rng, 10)
@@ -214,8 +215,8 @@ func testBodiesAreNotKept(t testing.TB, kit MachineKit) {
 		}
 		results := make([]statemachine.Result, n)
 		require.NoError(t, b.Apply(batch, batch[n-1].Index, results))
-		spoil(buf)
-		spoil(buf[:cap(buf)])
+		enginetest.Spoil(buf)
+		enginetest.Spoil(buf[:cap(buf)])
 		got = append(got, results...)
 		i += n
 	}
@@ -226,7 +227,7 @@ func testBodiesAreNotKept(t testing.TB, kit MachineKit) {
 }
 
 func testImageWhileApplying(t testing.TB, kit MachineKit) {
-	rng := seeded(t)
+	rng := enginetest.Seeded(t)
 	entries := kit.entries(rng, 2*machineEntries)
 	m := kit.Open(t)
 	feed(t, m, entries[:machineEntries], rng, 50)
@@ -238,7 +239,7 @@ func testImageWhileApplying(t testing.TB, kit MachineKit) {
 	got := [][]byte{bytes.Clone(first)}
 	done := make(chan error)
 	go func() {
-		rest, err := readAll(img)
+		rest, err := enginetest.ReadAll(img)
 		got = append(got, rest...)
 		done <- err
 	}()
@@ -252,13 +253,13 @@ func testImageWhileApplying(t testing.TB, kit MachineKit) {
 }
 
 func testRestoreGoesOn(t testing.TB, kit MachineKit) {
-	rng := seeded(t)
+	rng := enginetest.Seeded(t)
 	entries := kit.entries(rng, 2*machineEntries)
 	whole := kit.Open(t)
 	feed(t, whole, entries[:machineEntries], rng, 50)
 	chunks := imageOf(t, whole)
 	m := kit.Open(t)
-	require.NoError(t, m.Restore(Source(chunks)))
+	require.NoError(t, m.Restore(enginetest.Source(chunks)))
 	require.Equal(t, whole.Applied(), m.Applied())
 	if kit.Crash != nil {
 		require.Equal(t, whole.Applied(), m.Durable())
@@ -272,13 +273,13 @@ func testRestoreGoesOn(t testing.TB, kit MachineKit) {
 }
 
 func testMachineRefusesDamage(t testing.TB, kit MachineKit) {
-	rng := seeded(t)
+	rng := enginetest.Seeded(t)
 	m := kit.Open(t)
 	feed(t, m, kit.entries(rng, machineEntries), rng, 50)
 	chunks := imageOf(t, m)
 	refuse := func(name string, chunks [][]byte) {
 		m := kit.Open(t)
-		require.Error(t, m.Restore(Source(chunks)), name)
+		require.Error(t, m.Restore(enginetest.Source(chunks)), name)
 		require.NoError(t, m.Close())
 	}
 	last := len(chunks) - 1
@@ -298,7 +299,7 @@ func testMachineRefusesDamage(t testing.TB, kit MachineKit) {
 // testMachineCrash crashes a machine repeatedly, replays the entries that it lost, and compares it
 // with one that never crashed.
 func testMachineCrash(t testing.TB, kit MachineKit) {
-	rng := seeded(t)
+	rng := enginetest.Seeded(t)
 	entries := kit.entries(rng, machineEntries)
 	whole, m := kit.Open(t), kit.Open(t)
 	feed(t, whole, entries, rng, 50)

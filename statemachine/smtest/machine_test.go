@@ -6,6 +6,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/ledgerkv/ledgerkv/internal/harness/enginetest"
 	"github.com/ledgerkv/ledgerkv/statemachine"
 	"github.com/ledgerkv/ledgerkv/statemachine/btree"
 )
@@ -62,10 +63,10 @@ func command(rng *rand.Rand) []byte {
 func TestMachineOverModel(t *testing.T) {
 	t.Parallel()
 	RunMachine(t, MachineKit{
-		Open:    func(testing.TB) statemachine.Machine { return registers{Engine: NewModel()} },
+		Open:    func(testing.TB) statemachine.Machine { return registers{Engine: enginetest.NewModel()} },
 		Command: command,
 		Crash: func(_ testing.TB, m statemachine.Machine, rng *rand.Rand) statemachine.Machine {
-			model := m.(registers).Engine.(*Model)
+			model := m.(registers).Engine.(*enginetest.Model)
 			model.Settle(rng)
 			return registers{Engine: model.Crash(rng)}
 		},
@@ -153,7 +154,7 @@ func TestMachineKitBites(t *testing.T) {
 				Command: command,
 			}
 			for _, test := range machineTests {
-				if fails(t, func(tb testing.TB) { test.run(tb, kit) }) {
+				if enginetest.Fails(t, func(tb testing.TB) { test.run(tb, kit) }) {
 					return
 				}
 			}
@@ -166,13 +167,13 @@ func TestMachineKitBites(t *testing.T) {
 func TestMachineKitWantsDurability(t *testing.T) {
 	t.Parallel()
 	kit := MachineKit{
-		Open:    func(testing.TB) statemachine.Machine { return registers{Engine: NewModel()} },
+		Open:    func(testing.TB) statemachine.Machine { return registers{Engine: enginetest.NewModel()} },
 		Command: command,
 		Crash: func(tb testing.TB, m statemachine.Machine, rng *rand.Rand) statemachine.Machine {
-			return registers{Engine: NewModel()}
+			return registers{Engine: enginetest.NewModel()}
 		},
 	}
-	if !fails(t, func(tb testing.TB) { testMachineCrash(tb, kit) }) {
+	if !enginetest.Fails(t, func(tb testing.TB) { testMachineCrash(tb, kit) }) {
 		t.Error("the kit does not notice that a machine comes back empty")
 	}
 }

@@ -9,11 +9,12 @@ import (
 
 // uncheckedConditions are the files that Conditions skips because they predate the linters. Don't add to them.
 var uncheckedConditions = []string{
+	"internal/cluster/raftwire/message.go",
 	"internal/harness/sim/cluster.go", "internal/store/kvmachine/decode.go", "internal/store/kvmachine/envelope.go",
 	"internal/store/kvmachine/step_txn.go",
 	"kv/model/compare.go", "kv/model/overlap.go", "kv/model/txn.go",
 	"ledger/sidecar.go",
-	"internal/harness/manualnet/network.go", "node/transport/message.go", "node/transport/network.go",
+	"internal/harness/manualnet/network.go", "node/transport/network.go",
 	"raft/config.go", "raft/configuration.go", "raft/core.go", "raft/election.go", "raft/follower.go",
 	"raft/membership.go", "raft/replication.go", "raft/synced.go",
 	"statemachine/pebble/disk.go", "statemachine/pebble/errors.go", "statemachine/pebble/overlay.go",

@@ -3,11 +3,11 @@ package sim
 import (
 	"math/rand/v2"
 
+	"github.com/ledgerkv/ledgerkv/internal/harness/enginetest"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/raft"
 	"github.com/ledgerkv/ledgerkv/statemachine"
 	"github.com/ledgerkv/ledgerkv/statemachine/btree"
-	"github.com/ledgerkv/ledgerkv/statemachine/smtest"
 )
 
 // memoryMachines opens the store over B-trees, which keep nothing over a crash.
@@ -21,14 +21,14 @@ func (memoryMachines) Epochs(uint64, string) ([]uint64, error) { return nil, nil
 
 // modelMachines opens the store over model engines. A crash rolls them back to any batch at or
 // after the one that they reported as durable.
-type modelMachines struct{ models *smtest.Models }
+type modelMachines struct{ models *enginetest.Models }
 
 func (m modelMachines) Open(p statemachine.Place) (statemachine.Machine, error) {
 	return kvmachine.NewMachine(indexedModel{m.models.Open(p)}), nil
 }
 
 // indexedModel lists the keys of leases as Pebble does, so that the store does not hold them.
-type indexedModel struct{ *smtest.Model }
+type indexedModel struct{ *enginetest.Model }
 
 func (m indexedModel) View(revision statemachine.Revision) (statemachine.View, error) {
 	view, err := m.Model.View(revision)
@@ -77,6 +77,6 @@ func ModelMachines(_ int, group raft.GroupID) (statemachine.Factory, func(*rand.
 	if group != 1 {
 		return nil, nil
 	}
-	models := &smtest.Models{}
+	models := &enginetest.Models{}
 	return modelMachines{models}, models.Crash
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/cluster/raftwire"
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/node/transport"
 	"github.com/ledgerkv/ledgerkv/raft"
@@ -63,7 +64,7 @@ func (o *observer) Send(to raft.NodeID, c transport.Class, frames []transport.Fr
 		if f.Kind != transport.KindMessages || c != transport.Control {
 			continue
 		}
-		r := transport.NewMessageReader(o.server.ID(), to, f.Head, nil)
+		r := raftwire.NewMessageReader(o.server.ID(), to, f.Head, nil)
 		for r.Next() {
 			o.look(r.Group(), r.Message())
 			o.server.cluster.opts.Sent(o.server, to, r.Group(), r.Message())

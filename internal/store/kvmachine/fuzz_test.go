@@ -6,12 +6,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/harness/enginetest"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/statemachine"
 	"github.com/ledgerkv/ledgerkv/statemachine/btree"
-	"github.com/ledgerkv/ledgerkv/statemachine/smtest"
 )
 
 // FuzzApply applies any bytes as an entry between two that are in order: no panic, no failure, and
@@ -46,7 +46,7 @@ func FuzzApply(f *testing.F) {
 		if len(body) == len(streams) {
 			entries[3].Format = kvmachine.FormatStreams
 		}
-		together, apart := kvmachine.NewMachine(btree.New()), kvmachine.NewMachine(smtest.NewModel())
+		together, apart := kvmachine.NewMachine(btree.New()), kvmachine.NewMachine(enginetest.NewModel())
 		results := make([]statemachine.Result, len(entries))
 		if err := together.Apply(entries, 5, results); err != nil {
 			t.Fatal(err)

@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/session"
+	"github.com/ledgerkv/ledgerkv/internal/harness/enginetest"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/statemachine"
@@ -257,12 +258,12 @@ func TestLeasesAreStateOfTheMachine(t *testing.T) {
 	t.Parallel()
 	type machine struct {
 		*Machine
-		engine *smtest.Model
+		engine *enginetest.Model
 	}
-	open := func(engine *smtest.Model) statemachine.Machine { return machine{NewMachine(engine), engine} }
+	open := func(engine *enginetest.Model) statemachine.Machine { return machine{NewMachine(engine), engine} }
 	smtest.RunMachine(t, smtest.MachineKit{
 		Format:  FormatLeases,
-		Open:    func(testing.TB) statemachine.Machine { return open(smtest.NewModel()) },
+		Open:    func(testing.TB) statemachine.Machine { return open(enginetest.NewModel()) },
 		Command: leaseCommands,
 		Crash: func(_ testing.TB, m statemachine.Machine, rng *rand.Rand) statemachine.Machine {
 			engine := m.(machine).engine

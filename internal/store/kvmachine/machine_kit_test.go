@@ -4,6 +4,7 @@ import (
 	"math/rand/v2"
 	"testing"
 
+	"github.com/ledgerkv/ledgerkv/internal/harness/enginetest"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/statemachine"
@@ -31,11 +32,13 @@ func TestMachineIsAMachineOnDisk(t *testing.T) {
 	t.Parallel()
 	type machine struct {
 		*kvmachine.Machine
-		engine *smtest.Model
+		engine *enginetest.Model
 	}
-	open := func(engine *smtest.Model) statemachine.Machine { return machine{kvmachine.NewMachine(engine), engine} }
+	open := func(engine *enginetest.Model) statemachine.Machine {
+		return machine{kvmachine.NewMachine(engine), engine}
+	}
 	smtest.RunMachine(t, smtest.MachineKit{
-		Open:    func(testing.TB) statemachine.Machine { return open(smtest.NewModel()) },
+		Open:    func(testing.TB) statemachine.Machine { return open(enginetest.NewModel()) },
 		Command: kitCommand,
 		Crash: func(_ testing.TB, m statemachine.Machine, rng *rand.Rand) statemachine.Machine {
 			engine := m.(machine).engine

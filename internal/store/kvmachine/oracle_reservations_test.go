@@ -7,11 +7,11 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/harness/enginetest"
 	"github.com/ledgerkv/ledgerkv/internal/harness/sim/check"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/statemachine"
-	"github.com/ledgerkv/ledgerkv/statemachine/smtest"
 )
 
 // reserving returns a transaction with a reservation. Its spans may be empty, unbounded or overlap.
@@ -41,7 +41,7 @@ func TestReservationsDoWhatTheModelSays(t *testing.T) {
 			snapshot, err := m.Image()
 			require.NoError(t, err)
 			m = engines[step/450%2].open(t)
-			require.NoError(t, m.Restore(smtest.Source(smtest.Chunks(t, snapshot))))
+			require.NoError(t, m.Restore(enginetest.Source(enginetest.Chunks(t, snapshot))))
 		}
 		x, session := g.reserving(o.revision()), model.LeaseID(g.rng.IntN(3))
 		if x.Validate() != nil {

@@ -6,10 +6,10 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/harness/enginetest"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/statemachine"
-	"github.com/ledgerkv/ledgerkv/statemachine/smtest"
 )
 
 // refused returns a writing transaction that is refused, because its gets would return too much or
@@ -69,7 +69,7 @@ func TestReplicasAgreeWhoeverWaits(t *testing.T) {
 			snapshot, err := replicas[g.rng.IntN(len(replicas))].Image()
 			require.NoError(t, err)
 			m := longEngines()[round%len(longEngines())].open(t)
-			require.NoError(t, m.Restore(smtest.Source(smtest.Chunks(t, snapshot))))
+			require.NoError(t, m.Restore(enginetest.Source(enginetest.Chunks(t, snapshot))))
 			replicas = append(replicas, waitedReplica{m, never})
 		}
 	}

@@ -9,10 +9,10 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/harness/enginetest"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/statemachine"
 	"github.com/ledgerkv/ledgerkv/statemachine/btree"
-	"github.com/ledgerkv/ledgerkv/statemachine/smtest"
 )
 
 func newMovable(t testing.TB) *logged {
@@ -52,7 +52,7 @@ func restored(t *testing.T, m *Machine) *Machine {
 	snapshot, err := m.Image()
 	require.NoError(t, err)
 	next := NewMachine(btree.New())
-	require.NoError(t, next.Restore(smtest.Source(smtest.Chunks(t, snapshot))))
+	require.NoError(t, next.Restore(enginetest.Source(enginetest.Chunks(t, snapshot))))
 	return next
 }
 

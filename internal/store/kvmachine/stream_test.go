@@ -11,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/harness/enginetest"
 	"github.com/ledgerkv/ledgerkv/internal/store/image"
 	"github.com/ledgerkv/ledgerkv/internal/store/streamindex"
 	"github.com/ledgerkv/ledgerkv/kv/access"
@@ -20,7 +21,6 @@ import (
 	"github.com/ledgerkv/ledgerkv/statemachine"
 	"github.com/ledgerkv/ledgerkv/statemachine/btree"
 	"github.com/ledgerkv/ledgerkv/statemachine/pebble"
-	"github.com/ledgerkv/ledgerkv/statemachine/smtest"
 )
 
 // logged is a machine with its log. Reading the log below what the machine retains fails the test.
@@ -342,7 +342,7 @@ func TestAWaitEndsWithAChangeOfItsStream(t *testing.T) {
 
 // pausedEngine stops after each commit, when the keys are visible and the streams are not yet.
 type pausedEngine struct {
-	*smtest.Model
+	*enginetest.Model
 	resume chan struct{}
 }
 
@@ -363,7 +363,7 @@ func (b pausedBatch) Commit(applied statemachine.Index) error {
 func TestAReaderThatSawTheKeysSeesTheMessages(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		engine := pausedEngine{smtest.NewModel(), make(chan struct{})}
+		engine := pausedEngine{enginetest.NewModel(), make(chan struct{})}
 		l := &logged{Machine: NewMachine(engine), t: t, format: FormatStreams}
 		go l.ops(model.Put([]byte("k"), nil), appendTo("s", ""))
 		synctest.Wait()
@@ -440,7 +440,7 @@ func TestReplicasOfStreamsAgree(t *testing.T) {
 		snapshot, err := replica.Image()
 		require.NoError(t, err)
 		restored := NewMachine(engine)
-		require.NoError(t, restored.Restore(smtest.Source(smtest.Chunks(t, snapshot))))
+		require.NoError(t, restored.Restore(enginetest.Source(enginetest.Chunks(t, snapshot))))
 		require.NoError(t, replica.Close())
 		replica = restored
 		require.Equal(t, describeStreams(t, l.Machine), describeStreams(t, replica))
@@ -467,7 +467,7 @@ func TestTheStateDoesNotGrowWithTheMessages(t *testing.T) {
 	size := func() (n int) {
 		snapshot, err := l.Image()
 		require.NoError(t, err)
-		for _, chunk := range smtest.Chunks(t, snapshot) {
+		for _, chunk := range enginetest.Chunks(t, snapshot) {
 			n += len(chunk)
 		}
 		return n

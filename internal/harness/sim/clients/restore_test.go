@@ -15,6 +15,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/client"
 	"github.com/ledgerkv/ledgerkv/internal/api/revisions"
+	"github.com/ledgerkv/ledgerkv/internal/harness/enginetest"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/coord"
@@ -24,7 +25,6 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv/stream"
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/raft"
-	"github.com/ledgerkv/ledgerkv/statemachine/smtest"
 )
 
 // restorable is a cluster of one node that can be restored at the same address, under a remote client.
@@ -99,7 +99,7 @@ func (c *restorable) configure(_ int, opts *kv.HostOptions) {
 			return node.FirstCommand{Format: kvmachine.FormatRaise, Body: kvmachine.AppendRaise(nil, floor)}, err
 		}}
 	for group, records := range c.logs {
-		data := node.ReplicaData{Group: group, Base: c.bases[group], Records: smtest.Source(records)}
+		data := node.ReplicaData{Group: group, Base: c.bases[group], Records: enginetest.Source(records)}
 		restore.Replicas = append(restore.Replicas, data)
 	}
 	_, err := node.Restore(c.t.Context(), restore)

@@ -2,6 +2,7 @@ package clusters
 
 import (
 	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
+	"github.com/ledgerkv/ledgerkv/internal/cluster/raftwire"
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/node/transport"
 	"github.com/ledgerkv/ledgerkv/raft"
@@ -36,7 +37,7 @@ func (o *observer) Start(hello transport.Hello, handler transport.Handler) error
 func (o *observer) Send(to node.NodeID, class transport.Class, frames []transport.Frame) error {
 	for _, f := range frames {
 		if f.Kind == transport.KindMessages && class == transport.Control && !o.host.stray {
-			for r := transport.NewMessageReader(o.host.node.ID(), to, f.Head, nil); r.Next(); {
+			for r := raftwire.NewMessageReader(o.host.node.ID(), to, f.Head, nil); r.Next(); {
 				o.check(r.Group(), r.Message())
 			}
 		}
