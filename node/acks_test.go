@@ -154,7 +154,8 @@ func TestAQuorumHasToDoWhileAVoterLags(t *testing.T) {
 // A voter that is removed is not waited for any more.
 func TestAllAreThoseOfTheConfigurationInForce(t *testing.T) {
 	h, p := waitingForN3(t)
-	change, err := (&Group{h.r}).SubmitChange([]MemberChange{{Kind: raft.RemoveMember, ID: "n3", Force: true}}, nil)
+	change, err := (&Group{h.r}).Internal().SubmitChange(
+		[]MemberChange{{Kind: raft.RemoveMember, ID: "n3", Force: true}}, nil)
 	require.NoError(t, err)
 	h.settle()
 	require.Equal(t, AckAll, h.reached(p))

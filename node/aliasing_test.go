@@ -18,7 +18,7 @@ func TestMembersAndPeersAreCopies(t *testing.T) {
 	g.Members().Configuration.Members[0].ID = "changed"
 	require.Equal(t, want, g.Members().Configuration)
 
-	change, err := g.SubmitChange([]MemberChange{{Kind: raft.PromoteMember, ID: want.Members[0].ID}}, nil)
+	change, err := g.Internal().SubmitChange([]MemberChange{{Kind: raft.PromoteMember, ID: want.Members[0].ID}}, nil)
 	require.NoError(t, err)
 	h.settle()
 	unchanged, known, err := change.Poll()

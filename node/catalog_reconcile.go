@@ -55,14 +55,14 @@ func (c *catalogLoop) reconcile(r *replica, s *catalog.State) {
 	}
 	if x.state == nil {
 		x.target = cmp.Or(x.target, Index(r.progress.commit.load()))
-		if !c.advance(&x.call, (&Group{c.replica()}).SubmitRead) {
+		if !c.advance(&x.call, (&Group{c.replica()}).submitRead) {
 			return
 		}
 		x.state = c.state()
 	}
 	// A deposed leader must not end a goal with outdated members.
 	if !x.confirmed {
-		x.confirmed = c.advance(&x.call, (&Group{r}).SubmitRead)
+		x.confirmed = c.advance(&x.call, (&Group{r}).submitRead)
 	}
 	if !x.confirmed {
 		return

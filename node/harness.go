@@ -3,6 +3,7 @@ package node
 import (
 	"cmp"
 	"context"
+	"slices"
 
 	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
 	"github.com/ledgerkv/ledgerkv/raft"
@@ -88,8 +89,21 @@ func (w harness) JoinRound() {
 	}
 }
 
+// SubmitRead starts a linearizable read without waiting.
+func (w groupHarness) SubmitRead() (*Pending, error) { return w.g.submitRead() }
+
+// SubmitChange starts a change of the group's membership. Unlike [Group.ChangeMembers], it works
+// only on the leader and does not wait. It copies its arguments. To add a node, first call
+// Node.Invite or set MemberChange.Directory, so that this node knows the new node's directory UUID.
+// Besides the errors of ChangeMembers, [PendingChange.Wait] can return *NotLeaderError or
+// raft.ErrConfigurationPending. After either error nothing was done, and you can retry.
+func (w groupHarness) SubmitChange(changes []MemberChange, seen *raft.EntryID) (*PendingChange, error) {
+	g := w.g.current()
+	return g.submitChange(changeRequest{changes: slices.Clone(changes), seen: cloneID(seen)})
+}
+
 // SubmitChangeAnywhere starts a change of the group's membership without waiting. Unlike
-// [Group.SubmitChange], it works on any member. It sends the change to the currently known leader,
+// SubmitChange, it works on any member. It sends the change to the currently known leader,
 // and does not retry.
 func (w groupHarness) SubmitChangeAnywhere(changes []MemberChange, seen *raft.EntryID) (*PendingChange, error) {
 	g := w.g.current()

@@ -64,7 +64,7 @@ func TestALeaseComesAfterTheCommitIndex(t *testing.T) {
 	group := &Group{h.r}
 	_, ok := group.LeaseRead()
 	require.False(t, ok, "nothing of this term is committed")
-	_, err := group.SubmitRead() // its round begins with the commit
+	_, err := group.Internal().SubmitRead() // its round begins with the commit
 	require.NoError(t, err)
 	h.say(raft.Message{Type: raft.MsgAppendResp, From: "n2", Term: 2, Last: h.r.ledger.Last()})
 

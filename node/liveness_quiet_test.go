@@ -50,7 +50,7 @@ func TestAWriteWakesAFollowerThatSleeps(t *testing.T) {
 			return err
 		},
 		"change": func(g *Group) error {
-			p, err := g.SubmitChange([]MemberChange{{Kind: raft.RemoveMember, ID: "n3"}}, nil)
+			p, err := g.Internal().SubmitChange([]MemberChange{{Kind: raft.RemoveMember, ID: "n3"}}, nil)
 			if err != nil {
 				return err
 			}
@@ -195,7 +195,7 @@ func newQuietLeader(t *testing.T, opts GroupOptions) (*handNode, func(time.Durat
 }
 
 func (h *handNode) startRead() {
-	_, err := (&Group{h.r}).SubmitRead()
+	_, err := (&Group{h.r}).Internal().SubmitRead()
 	require.NoError(h.t, err)
 	h.settle()
 }

@@ -262,7 +262,7 @@ func TestReadsOfWhatThereIsNoSpaceForGoElsewhere(t *testing.T) {
 		return m.Last.Index
 	}
 	read := func(at raft.Index) *Pending {
-		p, err := (&Group{h.r}).SubmitRead()
+		p, err := (&Group{h.r}).Internal().SubmitRead()
 		require.NoError(t, err)
 		s := &recorder{}
 		h.transport = s

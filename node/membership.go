@@ -97,16 +97,6 @@ type PendingChange struct {
 	forwarded *Pending
 }
 
-// SubmitChange starts a change of the group's membership. Unlike [Group.ChangeMembers], it works
-// only on the leader and does not wait. It copies its arguments. To add a node, first call
-// Node.Invite or set MemberChange.Directory, so that this node knows the new node's directory UUID.
-// Besides the errors of ChangeMembers, [PendingChange.Wait] can return *NotLeaderError or
-// raft.ErrConfigurationPending. After either error nothing was done, and you can retry.
-func (g *Group) SubmitChange(changes []MemberChange, seen *raft.EntryID) (*PendingChange, error) {
-	g = g.current()
-	return g.submitChange(changeRequest{changes: slices.Clone(changes), seen: cloneID(seen)})
-}
-
 func cloneID(id *raft.EntryID) *raft.EntryID {
 	if id == nil {
 		return nil

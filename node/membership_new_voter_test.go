@@ -65,7 +65,7 @@ func TestForceDoesNotMakeAGroupDependOnAMissingReplica(t *testing.T) {
 	withThree(t, bySeeds, func(t *testing.T, c *seeded) {
 		g, ctx := c.placeJobs(), testContext(t)
 		add := node.MemberChange{Kind: node.AddVoter, ID: "n2", Address: "memory:n2", Force: true}
-		pending, err := g.SubmitChange([]node.MemberChange{add}, nil)
+		pending, err := g.Internal().SubmitChange([]node.MemberChange{add}, nil)
 		require.NoError(t, err)
 		_, err = pending.Wait(ctx)
 		require.ErrorAs(t, err, new(*raft.ChangeError))

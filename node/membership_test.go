@@ -21,7 +21,7 @@ import (
 // in.
 func (h *handNode) change(changes ...MemberChange) *PendingChange {
 	changes[0].Force = true
-	p, err := (&Group{h.r}).SubmitChange(changes, nil)
+	p, err := (&Group{h.r}).Internal().SubmitChange(changes, nil)
 	require.NoError(h.t, err)
 	h.owners[0].loop.Turn()
 	return p
@@ -102,7 +102,7 @@ func TestReadsOfARemovedNodeGoElsewhere(t *testing.T) {
 		h.settle()
 		s := &recorder{}
 		h.transport = s
-		p, err := (&Group{h.r}).SubmitRead()
+		p, err := (&Group{h.r}).Internal().SubmitRead()
 		require.NoError(t, err)
 		h.settle()
 		asked := s.sent[len(s.sent)-1]
@@ -142,7 +142,7 @@ func TestAnOpenMembershipChangeIsUncertain(t *testing.T) {
 
 // checked asks for a membership change that the leader has to check.
 func (h *handNode) checked(changes ...MemberChange) *PendingChange {
-	p, err := (&Group{h.r}).SubmitChange(changes, nil)
+	p, err := (&Group{h.r}).Internal().SubmitChange(changes, nil)
 	require.NoError(h.t, err)
 	clear(changes) // the caller may reuse its slice
 	h.settle()

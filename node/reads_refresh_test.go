@@ -26,7 +26,7 @@ func newBoundedReader(t *testing.T) boundedReader {
 	b.settle()
 	b.say(raft.Message{Type: raft.MsgHeartbeat, From: "n3", Term: 1, Commit: 1})
 	b.settle()
-	_, err := (&Group{b.r}).SubmitRead()
+	_, err := (&Group{b.r}).Internal().SubmitRead()
 	require.NoError(t, err)
 	b.confirmRound(1)
 	return b

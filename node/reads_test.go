@@ -18,14 +18,14 @@ func TestAFollowerReads(t *testing.T) {
 	h := newHandNode(t, 3, handStore())
 	s := &recorder{}
 	h.transport = s
-	_, err := (&Group{h.r}).SubmitRead()
+	_, err := (&Group{h.r}).Internal().SubmitRead()
 	require.Equal(t, &NotLeaderError{}, err, "nobody leads")
 	m, records := h.appended(1, 0, 0, raft.KindEmpty, raft.KindData)
 	h.say(m, records...)
 	h.settle()
-	first, err := (&Group{h.r}).SubmitRead()
+	first, err := (&Group{h.r}).Internal().SubmitRead()
 	require.NoError(t, err)
-	second, err := (&Group{h.r}).SubmitRead()
+	second, err := (&Group{h.r}).Internal().SubmitRead()
 	require.NoError(t, err)
 	h.settle()
 	asked := s.sent[len(s.sent)-1]
@@ -42,7 +42,7 @@ func TestAFollowerReads(t *testing.T) {
 		require.Equal(t, Index(2), out.Index)
 	}
 
-	third, err := (&Group{h.r}).SubmitRead()
+	third, err := (&Group{h.r}).Internal().SubmitRead()
 	require.NoError(t, err)
 	h.settle()
 	h.say(raft.Message{Type: raft.MsgHeartbeat, From: "n2", Term: 2})
@@ -146,7 +146,7 @@ func TestFresh(t *testing.T) {
 	h.lead()
 	g := &Group{h.r}
 	began := h.clock.now
-	p, err := g.SubmitRead()
+	p, err := g.Internal().SubmitRead()
 	require.NoError(t, err)
 	h.settle()
 	h.clock.now += 20 * time.Millisecond
@@ -171,7 +171,7 @@ func TestFresh(t *testing.T) {
 
 // servedAtOnce submits a read and reports whether it is over before any loop has turned.
 func (h *handNode) servedAtOnce() bool {
-	p, err := (&Group{h.r}).SubmitRead()
+	p, err := (&Group{h.r}).Internal().SubmitRead()
 	require.NoError(h.t, err)
 	out, known, err := p.Poll()
 	require.NoError(h.t, err)
@@ -228,7 +228,7 @@ func TestTheOnlyVoterReadsWhatItHasAcknowledgedAlone(t *testing.T) {
 	h.r.runOnOwner(func(*driver) { // runs between the two
 		_, known, err := p.Poll()
 		require.True(t, known && err == nil)
-		read, err = (&Group{h.r}).SubmitRead()
+		read, err = (&Group{h.r}).Internal().SubmitRead()
 		require.NoError(t, err)
 	})
 	h.settle()

@@ -66,7 +66,7 @@ func TestReplayAfterACrashNeedsALeader(t *testing.T) {
 			h.imageHere(raft.EntryID{Index: 4, Term: 2}, 2)
 		},
 		"it confirms a read": func(h *handNode) {
-			_, err := (&Group{h.r}).SubmitRead()
+			_, err := (&Group{h.r}).Internal().SubmitRead()
 			require.NoError(h.t, err)
 			h.settle()
 			h.say(raft.Message{Type: raft.MsgReadIndexResp, From: "n3", Term: 1, Commit: 3,

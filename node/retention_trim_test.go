@@ -92,7 +92,7 @@ func TestUnansweredReadsAreBounded(t *testing.T) {
 	var reads []*Pending
 	refused := 0
 	for range 3 * maxReads {
-		p, err := (&Group{h.r}).SubmitRead()
+		p, err := (&Group{h.r}).Internal().SubmitRead()
 		require.NoError(t, err)
 		if reads = append(reads, p); len(reads)%1000 == 0 {
 			h.owners[0].loop.Turn()

@@ -55,7 +55,7 @@ func TestAClosedReplicaSaysSo(t *testing.T) {
 	g := &Group{h.r}
 	_, err := StartAppend(g, AppendOptions{}, nil)
 	require.ErrorIs(t, err, ErrClosed)
-	_, err = g.SubmitRead()
+	_, err = g.Internal().SubmitRead()
 	require.ErrorIs(t, err, ErrClosed)
 	require.ErrorIs(t, g.WaitApplied(context.Background(), 1), ErrClosed)
 }

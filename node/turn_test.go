@@ -443,7 +443,7 @@ func TestReadsGatherDuringARound(t *testing.T) {
 	owner := h.owners[0].loop
 	submitted := func(n int) (reading int) {
 		for range n {
-			_, err := (&Group{h.r}).SubmitRead()
+			_, err := (&Group{h.r}).Internal().SubmitRead()
 			require.NoError(t, err)
 		}
 		for owner.Ready() {

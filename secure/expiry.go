@@ -30,14 +30,6 @@ func (i *Identity) Expires() time.Time {
 	return m.expires
 }
 
-// Ending returns warnings about certificates that have expired or expire within the given duration.
-// It checks this identity's own certificates and the authorities in Options.CA. An authority that
-// has already expired is reported only if it issued this identity's certificate. Other expired
-// authorities are ignored, because they may no longer be in use.
-func (i *Identity) Ending(within time.Duration) (warnings []string) {
-	return i.ending(func(*x509.Certificate) time.Duration { return within })
-}
-
 // maxWarningPeriod is the longest time before its expiry for which Warnings reports a certificate.
 const maxWarningPeriod = 30 * 24 * time.Hour
 
@@ -49,8 +41,9 @@ func warningPeriod(c *x509.Certificate) time.Duration {
 
 // Warnings describes what an operator has to fix: files that could not be reloaded, an expired
 // revocation list, the revocation of this identity's own certificate, and certificates that expire
-// soon. The expiry check covers this identity's own certificates and the authorities in Options.CA;
-// see [Identity.Ending] for details. A certificate expires soon if it is in the last fifth of its
+// soon. The expiry check covers this identity's own certificates and the authorities in Options.CA.
+// An authority that has already expired is reported only if it issued this identity's certificate,
+// because others may no longer be in use. A certificate expires soon if it is in the last fifth of its
 // lifetime and has at most 30 days left. A nil Identity has no warnings.
 func (i *Identity) Warnings() []string {
 	if i == nil {
@@ -82,7 +75,7 @@ func (i *Identity) Warnings() []string {
 	return warnings
 }
 
-// ending is Ending with a period for each certificate.
+// ending returns warnings about the certificates that have expired, or expire within their period.
 func (i *Identity) ending(period func(*x509.Certificate) time.Duration) (warnings []string) {
 	m := i.current()
 	now := time.Now()

@@ -15,7 +15,7 @@ import (
 // TestAuthoritiesThatEndAreWarnedOf covers the node's own authority, which may expire before or
 // with its certificates, and other trusted ones. One that expired long ago is no longer needed.
 func TestAuthoritiesThatEndAreWarnedOf(t *testing.T) {
-	const soon = 14 * day
+	soon := func(*x509.Certificate) time.Duration { return 14 * day }
 	f := newFiles(t, "prod")
 	pair, err := f.authority.Node("n1", nil, 29*day)
 	require.NoError(t, err)
@@ -42,20 +42,20 @@ func TestAuthoritiesThatEndAreWarnedOf(t *testing.T) {
 	}
 
 	n1 := trust(ours, made("old", -time.Minute))
-	require.Empty(t, n1.Ending(soon))
+	require.Empty(t, n1.ending(soon))
 	require.Greater(t, time.Until(n1.Expires()), 28*day)
 
 	n1 = trust(ours, made("partners", 3*day+time.Hour))
-	require.Len(t, n1.Ending(soon), 1)
-	require.Contains(t, n1.Ending(soon)[0],
+	require.Len(t, n1.ending(soon), 1)
+	require.Contains(t, n1.ending(soon)[0],
 		`the authority "authority of partners" in `+f.path("ca.crt")+" expires in 3 days, and its certificates will then be rejected")
 	require.Greater(t, time.Until(n1.Expires()), 28*day)
 
 	n1 = trust(ending(5*day + time.Hour))
-	require.Len(t, n1.Ending(soon), 1)
-	require.Contains(t, n1.Ending(soon)[0], "expires in 5 days")
+	require.Len(t, n1.ending(soon), 1)
+	require.Contains(t, n1.ending(soon)[0], "expires in 5 days")
 	require.Less(t, time.Until(n1.Expires()), 6*day, "nobody accepts the certificate from then on")
-	require.Contains(t, trust(ending(-time.Minute)).Ending(soon)[0],
+	require.Contains(t, trust(ending(-time.Minute)).ending(soon)[0],
 		`the authority "authority of prod" in `+f.path("ca.crt")+" has expired")
 	require.Greater(t, time.Until(trust(ending(-time.Minute), ours).Expires()), 28*day, "it was renewed")
 }

@@ -40,8 +40,8 @@ func (r Right) String() string {
 	return strings.Join(names, ",")
 }
 
-// ParseRight parses a comma-separated list of rights.
-func ParseRight(text string) (Right, error) {
+// parseRight parses a comma-separated list of rights.
+func parseRight(text string) (Right, error) {
 	var all Right
 	for name := range strings.SplitSeq(text, ",") {
 		i := slices.Index(rightNames[:], strings.TrimSpace(name))

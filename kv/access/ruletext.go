@@ -79,7 +79,7 @@ func parseRule(text string) (r Rule, err error) {
 		more, behind := cutSpace(rest)
 		rights, rest = rights+more, behind
 	}
-	if r.Rights, err = ParseRight(rights); err != nil {
+	if r.Rights, err = parseRight(rights); err != nil {
 		return r, err
 	}
 	group, rest, err := word(rest, ":")

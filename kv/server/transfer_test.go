@@ -33,7 +33,8 @@ func TestATransferWhoseNodeClosesIsUncertain(t *testing.T) {
 			answered <- leads.conn.Call(c.context(), "kv", rpc.VerbTransfer, &rpc.TransferArgs{To: string(follows.id)}, &rpc.Empty{})
 		}()
 		require.Eventually(t, func() bool { // a leader that hands over refuses changes
-			change, err := leads.node.Group("kv").SubmitChange(nil, &node.EntryID{Index: 1 << 40}) // never made
+			change, err := leads.node.Group("kv").Internal().SubmitChange(
+				nil, &node.EntryID{Index: 1 << 40}) // never made
 			if err == nil {
 				_, err = change.Wait(t.Context())
 			}

@@ -99,7 +99,7 @@ func (m *members) meet(s *Server) {
 // begin asks the leader for changes.
 func (m *members) begin(changes ...raft.MemberChange) *node.PendingChange {
 	m.t.Helper()
-	p, err := m.leader().node.Group(kvGroup).SubmitChange(changes, nil)
+	p, err := m.leader().node.Group(kvGroup).Internal().SubmitChange(changes, nil)
 	require.NoError(m.t, err)
 	return p
 }
@@ -176,7 +176,7 @@ func TestALearnerCatchesUpAndVotes(t *testing.T) {
 		}
 		m.write(5)
 		m.settled(m.servers...)
-		p, err := n4.node.Group(kvGroup).SubmitRead()
+		p, err := n4.node.Group(kvGroup).Internal().SubmitRead()
 		require.NoError(t, err)
 		m.until("a read", func() bool {
 			_, known, err := p.Poll()
@@ -229,7 +229,8 @@ func TestTheLeaderIsRemoved(t *testing.T) {
 				}
 				return m.Leader(group) == old
 			})
-			p, err := old.node.Group(group).SubmitChange([]raft.MemberChange{{Kind: raft.RemoveMember, ID: old.ID()}}, nil)
+			p, err := old.node.Group(group).Internal().SubmitChange(
+				[]raft.MemberChange{{Kind: raft.RemoveMember, ID: old.ID()}}, nil)
 			require.NoError(t, err)
 			m.until("the removal", func() bool {
 				_, known, err := p.Poll()
@@ -528,7 +529,8 @@ func TestALeaderThatAloneKnowsOfItsRemovalFinishesIt(t *testing.T) {
 			m.network.Cut(n4.ID(), x.ID())
 		}
 		group := n4.node.Group(kvGroup)
-		_, err := group.SubmitChange([]raft.MemberChange{{Kind: raft.RemoveMember, ID: "n4", Force: true}}, nil)
+		_, err := group.Internal().SubmitChange(
+			[]raft.MemberChange{{Kind: raft.RemoveMember, ID: "n4", Force: true}}, nil)
 		require.NoError(t, err)
 		m.until("its removal on its own disk", func() bool {
 			return !group.Members().Configuration.IsVoter("n4") && group.Synced() >= group.Members().ID.Index

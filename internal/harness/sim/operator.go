@@ -257,7 +257,7 @@ func (w *World) submitMemberRequest(x *memberRequest) {
 		seen = &inForce.ID
 	}
 	x.changes[0].Force = x.force
-	if p, err := g.SubmitChange(x.changes, seen); err == nil {
+	if p, err := g.Internal().SubmitChange(x.changes, seen); err == nil {
 		x.pending, x.of, x.life, x.absent = p, l, l.life, w.absentNow(x.at)
 		l.asked = true
 		for _, c := range x.changes {

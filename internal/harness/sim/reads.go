@@ -195,7 +195,7 @@ func (o *operation) startExecution(l *host, w *wait) {
 		o.waitForReadLevel(l, w)
 	case o.entry > g.Committed():
 		if w.err = l.leading(g); w.err == nil {
-			w.pending, w.err = g.SubmitRead()
+			w.pending, w.err = g.Internal().SubmitRead()
 		}
 	}
 }
@@ -222,7 +222,7 @@ func (o *operation) waitForReadLevel(l *host, w *wait) {
 	d := kvmachine.DemandOf(g, o.level)
 	switch {
 	case d.Round:
-		if w.pending, w.err = g.SubmitRead(); w.err == nil && g.Role().Role != raft.Leader {
+		if w.pending, w.err = g.Internal().SubmitRead(); w.err == nil && g.Role().Role != raft.Leader {
 			reach.add(followerAsked)
 		}
 		return
