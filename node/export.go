@@ -7,8 +7,8 @@ import (
 	"errors"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
-	"github.com/ledgerkv/ledgerkv/internal/cluster/snapshot"
 	"github.com/ledgerkv/ledgerkv/ledger"
+	"github.com/ledgerkv/ledgerkv/snapshot"
 )
 
 // replicaExport implements snapshot.Export.

@@ -6,9 +6,9 @@ import (
 	"slices"
 
 	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
-	"github.com/ledgerkv/ledgerkv/internal/cluster/snapshot"
 	"github.com/ledgerkv/ledgerkv/ledger"
 	"github.com/ledgerkv/ledgerkv/raft"
+	"github.com/ledgerkv/ledgerkv/snapshot"
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )
 

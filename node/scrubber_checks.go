@@ -7,8 +7,8 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/base/fs/journal"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
-	"github.com/ledgerkv/ledgerkv/internal/cluster/snapshot"
 	"github.com/ledgerkv/ledgerkv/ledger"
+	"github.com/ledgerkv/ledgerkv/snapshot"
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )
 

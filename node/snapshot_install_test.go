@@ -11,8 +11,8 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/base/disk"
 	"github.com/ledgerkv/ledgerkv/internal/base/fs"
-	"github.com/ledgerkv/ledgerkv/internal/cluster/snapshot"
 	"github.com/ledgerkv/ledgerkv/raft"
+	"github.com/ledgerkv/ledgerkv/snapshot"
 )
 
 // imageHere stores a snapshot of n entries, with filler chunks, that ends with an entry, as if a

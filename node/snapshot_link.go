@@ -5,9 +5,9 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/ledgerkv/ledgerkv/internal/cluster/snapshot"
 	"github.com/ledgerkv/ledgerkv/node/transport"
 	"github.com/ledgerkv/ledgerkv/raft"
+	"github.com/ledgerkv/ledgerkv/snapshot"
 )
 
 // snapshotLink is the loop that sends one peer the frames of snapshots, in order. A slow peer must

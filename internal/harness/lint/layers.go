@@ -8,7 +8,7 @@ import (
 
 // The layers of docs/architecture.md. A path includes the packages below it.
 var (
-	storage = []string{"ledger", "internal/cluster/snapshot", "statemachine", "vfs", "secure"}
+	storage = []string{"ledger", "snapshot", "statemachine", "vfs", "secure"}
 	engines = []string{"statemachine/btree", "statemachine/pebble"}
 	remote  = []string{"internal/api", "internal/table", "client", "kv/model", "kv/coord", "kv/mirror", "kv/stream",
 		"kv/table", "kv/txn"}

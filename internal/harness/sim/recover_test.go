@@ -18,13 +18,13 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/api/revisions"
 	"github.com/ledgerkv/ledgerkv/internal/base/disk"
 	"github.com/ledgerkv/ledgerkv/internal/base/fs"
-	"github.com/ledgerkv/ledgerkv/internal/cluster/snapshot"
 	"github.com/ledgerkv/ledgerkv/internal/harness/tier"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/ledger"
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/raft"
+	"github.com/ledgerkv/ledgerkv/snapshot"
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )
 

@@ -9,9 +9,9 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/base/fs"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/apply"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
-	"github.com/ledgerkv/ledgerkv/internal/cluster/snapshot"
 	"github.com/ledgerkv/ledgerkv/ledger"
 	"github.com/ledgerkv/ledgerkv/raft"
+	"github.com/ledgerkv/ledgerkv/snapshot"
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )
 

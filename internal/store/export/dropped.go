@@ -5,12 +5,12 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/ledgerkv/ledgerkv/internal/cluster/snapshot"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/witness"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
 	"github.com/ledgerkv/ledgerkv/ledger"
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/raft"
+	"github.com/ledgerkv/ledgerkv/snapshot"
 )
 
 // Dropped is an archive.Source of the whole log that a node has kept of a dropped group, committed or not.

@@ -143,7 +143,7 @@ var drivers = []driver{
 		args: func(int) []string { return []string{"-test.run", "HidesAnUncertainAttempt|HideAnUncertainAttempt"} },
 	},
 	{
-		name: "image", dir: "internal/cluster/snapshot", module: ".", first: from(1), last: 1,
+		name: "image", dir: "snapshot", module: ".", first: from(1), last: 1,
 		args: func(int) []string {
 			return []string{"-test.run", "^(TestPowerCutAtEveryOperation|TestAPowerCutAfterAKill|TestHeavyLossDuplicationAndDisorder)$"}
 		},
@@ -258,7 +258,7 @@ var drivers = []driver{
 	everyOrder("kv", "kv"),
 	everyOrder("server", "kv/server"),
 	everyOrder("ledger", "ledger"),
-	everyOrder("snapshot", "internal/cluster/snapshot"),
+	everyOrder("snapshot", "snapshot"),
 	{
 		name: "interop", dir: "interop/etcd/raft", module: "interop/etcd/raft", first: from(49),
 		args: func(n int) []string { return seeds("^TestInterop$", "seed", "seeds", n, 49) },

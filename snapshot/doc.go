@@ -1,4 +1,6 @@
 // Package snapshot stores snapshots of a state machine on disk and transfers them between nodes.
+// Most programs don't need it. It is for package node, and for tools that read snapshot files. For
+// backups, see kv.ArchiveOptions.
 //
 // A snapshot is a group's state as of one log entry, stored as a stream of numbered chunks
 // (statemachine.Image). [Meta] describes a snapshot, and Meta.Digest identifies its contents. A

@@ -9,8 +9,8 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/base/disk"
 	"github.com/ledgerkv/ledgerkv/internal/base/fs"
-	"github.com/ledgerkv/ledgerkv/internal/cluster/snapshot"
 	"github.com/ledgerkv/ledgerkv/raft"
+	"github.com/ledgerkv/ledgerkv/snapshot"
 )
 
 // history is what a workload was told, so what a power cut may not take.

@@ -6,7 +6,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/disk"
-	"github.com/ledgerkv/ledgerkv/internal/cluster/snapshot"
+	"github.com/ledgerkv/ledgerkv/snapshot"
 )
 
 func TestAStoreSharesNoMembersWithItsCallers(t *testing.T) {

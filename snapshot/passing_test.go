@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/disk"
-	"github.com/ledgerkv/ledgerkv/internal/cluster/snapshot"
+	"github.com/ledgerkv/ledgerkv/snapshot"
 )
 
 // A snapshot that temporarily can't be opened or read is not marked as damaged, and the received
