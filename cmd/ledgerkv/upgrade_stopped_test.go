@@ -26,14 +26,20 @@ func TestAnOlderClusterIsUpgradedByStoppingAllNodes(t *testing.T) {
 	put := func(key string) {
 		runReleased(t, "put", "--endpoints", m.endpoints, "--timeout", patience.String(), key, "v")
 	}
-	for i := 1; i <= 3; i++ {
-		start(i)
+	startAll := func() {
+		for i := 1; i <= 3; i++ {
+			start(i)
+		}
+		for i := 1; i <= 3; i++ {
+			nodes[i].line(t, m.name(i)+" pid=")
+			eventually(t, m.name(i)+" is ready", func() bool {
+				_, text := page(t, m.port(i, 3), "/readyz")
+				return text == "ok\n"
+			})
+		}
 	}
+	startAll()
 	put("before")
-	eventually(t, "n1 is ready", func() bool {
-		_, text := page(t, m.port(1, 3), "/readyz")
-		return text == "ok\n"
-	})
 
 	stop(1)
 	m.program = ""
@@ -50,9 +56,7 @@ func TestAnOlderClusterIsUpgradedByStoppingAllNodes(t *testing.T) {
 	for i := 1; i <= 3; i++ {
 		stop(i)
 	}
-	for i := 1; i <= 3; i++ {
-		start(i)
-	}
+	startAll()
 	m.awaitCatalog(3)
 	require.Equal(t, "v", m.good("get", "before"))
 	require.Equal(t, "v", m.good("get", "beside the refused node"))
