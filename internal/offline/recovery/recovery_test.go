@@ -130,9 +130,6 @@ func TestARecoveryRefusesWrongInput(t *testing.T) {
 	offlinetest.Run(t, func(t *testing.T, c *offlinetest.Lost) {
 		for dir, cluster := range map[string]string{"unrelated": "", "older": "", "renamed": "other"} {
 			opts := node.Options{Dir: dir, Cluster: cluster, FS: c.Disk, Logger: c.NodeOptions().Logger}
-			if dir == "older" {
-				opts.Format = 6
-			}
 			n, err := node.Open(opts)
 			require.NoError(t, err)
 			g, err := n.OpenGroup(node.GroupOptions{ID: 2, Name: "log", SegmentSize: 1 << 16})
@@ -142,6 +139,8 @@ func TestARecoveryRefusesWrongInput(t *testing.T) {
 			require.NoError(t, err)
 			require.NoError(t, n.Close())
 		}
+		require.NoError(t, c.Disk.RemoveAll("older/CLUSTER")) // Releases before 0.4 have no cluster ID.
+		require.NoError(t, c.Disk.RemoveAll("older/catalog"))
 		refuses(t, c, node.RecoverOptions{Others: []string{"unrelated"}}, "belong to different clusters")
 		refuses(t, c, node.RecoverOptions{Others: []string{"older"}}, "no member in common")
 		refuses(t, c, node.RecoverOptions{Others: []string{"renamed"}}, "clusters with different names")
