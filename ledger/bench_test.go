@@ -71,7 +71,7 @@ func BenchmarkAppendFlush(b *testing.B) {
 					wake()
 				}
 				b.ReportMetric(float64(b.N*batch)/b.Elapsed().Seconds(), "entries/s")
-				b.ReportMetric(float64(l.InlineProvisions()), "inline-provisions")
+				b.ReportMetric(float64(l.inlineProvisions()), "inline-provisions")
 				stop()
 			})
 		}

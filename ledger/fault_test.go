@@ -195,7 +195,7 @@ func TestDiskFullInline(t *testing.T) {
 	r.check()
 	r.disk.SetCapacity(0)
 	require.NoError(t, r.l.Write(w))
-	require.NotZero(t, r.l.InlineProvisions())
+	require.NotZero(t, r.l.inlineProvisions())
 	require.Equal(t, r.l.Tip(), r.flush().Tip)
 	r.reopen()
 	require.Equal(t, raft.Index(65), r.l.Last().Index)

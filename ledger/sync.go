@@ -288,9 +288,9 @@ func (l *Ledger) Idle() error {
 	return nil
 }
 
-// InlineProvisions returns how many times Write had to preallocate space itself, because the calls
+// inlineProvisions returns how many times Write had to preallocate space itself, because the calls
 // of [Ledger.Provision] had not kept up. It is safe for concurrent use.
-func (l *Ledger) InlineProvisions() uint64 { return l.sync.inline.Load() }
+func (l *Ledger) inlineProvisions() uint64 { return l.sync.inline.Load() }
 
 func (s *syncerState) close() error {
 	var errs []error

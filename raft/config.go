@@ -12,11 +12,11 @@ const (
 	DefaultHeartbeatInterval   = 75 * time.Millisecond
 	DefaultMaxAppendBytes      = 1 << 20
 	DefaultMaxInflightBytes    = 16 << 20
-	DefaultMaxInflightMessages = 256
-	DefaultMaxUncommittedBytes = 64 << 20
+	defaultMaxInflightMessages = 256
+	defaultMaxUncommittedBytes = 64 << 20
 	DefaultStallTimeout        = 500 * time.Millisecond
 	DefaultCommitTimeout       = time.Second
-	DefaultPreferenceDelay     = 5 * time.Second
+	defaultPreferenceDelay     = 5 * time.Second
 )
 
 // Config holds the settings of a [Core]. Zero values mean the defaults.
@@ -103,11 +103,11 @@ func (c Config) withDefaults() Config {
 	orDefault(&c.HeartbeatInterval, DefaultHeartbeatInterval)
 	orDefault(&c.MaxAppendBytes, DefaultMaxAppendBytes)
 	orDefault(&c.MaxInflightBytes, DefaultMaxInflightBytes)
-	orDefault(&c.MaxInflightMessages, DefaultMaxInflightMessages)
-	orDefault(&c.MaxUncommittedBytes, DefaultMaxUncommittedBytes)
+	orDefault(&c.MaxInflightMessages, defaultMaxInflightMessages)
+	orDefault(&c.MaxUncommittedBytes, defaultMaxUncommittedBytes)
 	orDefault(&c.StallTimeout, DefaultStallTimeout)
 	orDefault(&c.CommitTimeout, max(DefaultCommitTimeout, c.ElectionTimeout+c.LeaderTimeout))
-	orDefault(&c.PreferenceDelay, DefaultPreferenceDelay)
+	orDefault(&c.PreferenceDelay, defaultPreferenceDelay)
 	orDefault(&c.ClockDrift, c.LeaseDuration/10)
 	return c
 }

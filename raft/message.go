@@ -72,9 +72,6 @@ const (
 	// sender's active configuration. If that configuration is not committed yet, the voters of the
 	// previous configuration are listed too.
 	MsgStateResp MessageType = 16
-	// LastMessageType is the highest-numbered message type that all versions of the protocol
-	// between nodes support. Newer types, such as MsgStateQuery, have higher numbers.
-	LastMessageType = MsgRemoved
 )
 
 // Valid reports whether t is a known message type.
