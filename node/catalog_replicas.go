@@ -225,7 +225,7 @@ func (c *catalogLoop) register(s *catalog.State) {
 	}
 	c.claimLoaded(s)
 	c.abandonHidden(s, n.groupLoader.hasEndedHere)
-	recorded, other := c.recordPostponed(s)
+	recorded, other := c.recordArchived(s)
 	rival = cmp.Or(rival, other)
 	n.groupLoader.noteRival(rival)
 	if recorded && rival == nil && self.Unlisted {

@@ -241,7 +241,7 @@ func (c *catalogLoop) catalogProblem() error {
 		why = fmt.Sprintf("waiting for a leader, which needs a majority of %q; %s",
 			r.configuration.Load().Configuration.Voters(), noQuorumManual)
 	case self.Unlisted:
-		why = *cmp.Or(n.groupLoader.obstacle.Load(), new("it is recording the groups"))
+		why = *cmp.Or(n.groupLoader.obstacle.Load(), new("it is recording the groups; after a restore it reads the archive"))
 	default:
 		return nil
 	}

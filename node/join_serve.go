@@ -262,7 +262,7 @@ func (n *Node) hasMember(id NodeID) bool {
 }
 
 // checkReplacedAreLost returns an error while a member that a joining node would replace may be
-// running, or is still needed for a restore. Those members are its predecessors, and the one that it names.
+// running. Those members are its predecessors, and the one that it names.
 func (js *joinState) checkReplacedAreLost(h transport.Hello, replace NodeID) error {
 	n := js.node
 	for _, r := range n.replicas() {
@@ -275,9 +275,6 @@ func (js *joinState) checkReplacedAreLost(h transport.Hello, replace NodeID) err
 			if js.isAlive(m.ID) {
 				return fmt.Errorf("%s is replaced only once it is lost, and %s has been in contact with it in the last %s",
 					m.ID, n.ID(), lostAfterTimeouts*n.opts.ElectionTimeout)
-			}
-			if err := n.groupLoader.checkRemovals([]MemberChange{{Kind: RemoveMember, ID: m.ID}}); err != nil {
-				return err
 			}
 		}
 	}

@@ -64,9 +64,6 @@ func (g *Group) ChangeMembers(
 	ctx context.Context, changes []MemberChange, seen *raft.EntryID,
 ) (raft.ConfigurationEntry, error) {
 	g = g.current()
-	if err := g.r.node.groupLoader.checkRemovals(changes); err != nil {
-		return raft.ConfigurationEntry{}, err
-	}
 	entry, err := g.changeInSteps(ctx, changes, cloneID(seen))
 	takesVote := func(c MemberChange) bool { return c.Kind == RemoveMember || c.Kind == DemoteMember }
 	if err == nil && slices.ContainsFunc(changes, takesVote) {
@@ -81,9 +78,6 @@ func (g *Group) ChangeMembers(
 // would be voters.
 func (g *Group) CheckMemberChanges(ctx context.Context, changes []MemberChange) error {
 	g = g.current()
-	if err := g.r.node.groupLoader.checkRemovals(changes); err != nil {
-		return err
-	}
 	_, err := g.requestChange(ctx, changeRequest{changes: changes, checkOnly: true})
 	return err
 }

@@ -279,7 +279,7 @@ func (j *joiner) beginRestored(ctx context.Context, b *loadedBackup, founders ra
 			return fmt.Errorf("group %q: %w", g.Group.Name, err)
 		}
 	}
-	if err := n.groupLoader.savePostponed(b.start); err != nil {
+	if err := n.groupLoader.markPostponed(b.start); err != nil {
 		return err
 	}
 	if err := n.identity.publishLoaded(b); err != nil {
@@ -292,7 +292,7 @@ func (j *joiner) beginRestored(ctx context.Context, b *loadedBackup, founders ra
 		}
 	}
 	n.join.loading.Store(false)
-	if len(n.groupLoader.postponedGroups()) > 0 {
+	if n.groupLoader.marked.Load() {
 		n.catalog.demand()
 	}
 	n.catalog.announce()

@@ -1,20 +1,22 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
-	"github.com/ledgerkv/ledgerkv/raft"
 )
 
 // This file keeps the names of a restored cluster's groups for them (docs/internals/adr/0023). The catalog begins
 // empty, and has all those groups only once every founder is listed. Until then no name counts as free.
 
 // holdsNames reports whether a name that a state of the catalog lacks may belong to a restored group. Once that is
-// false it stays so, and a command that was made for the state is safe whenever it is applied.
+// false it stays so, and a command that was made for the state is safe whenever it is applied. A founder that has left
+// counts too, until another node has listed it; see catalogLoop.recordArchived.
 func (l *groupLoader) holdsNames(s *catalog.State) bool {
-	return l.node.Timeline() != 0 && s.Unlisted() != raft.None
+	return l.node.Timeline() != 0 && slices.ContainsFunc(s.Nodes, func(x catalog.Node) bool { return x.Unlisted })
 }
 
 // readGroups is readCatalog for a caller that depends on which groups exist. It judges the state that it has read,
@@ -39,7 +41,7 @@ func (c *catalogLoop) readUntil(ctx context.Context, suffices func(*catalog.Stat
 		}
 		if stopped := c.pause(ctx); stopped != nil {
 			return nil, fmt.Errorf("%w: the cluster was restored, and %s has yet to record its groups (gave up waiting: %w)",
-				ErrNoCatalog, s.Unlisted(), stopped)
+				ErrNoCatalog, cmp.Or(s.Unlisted(), "it"), stopped)
 		}
 	}
 }
@@ -69,7 +71,7 @@ func (l *groupLoader) noteRival(rival *catalog.Group) {
 	}
 	advice := "drop that group through another node, and the restore continues"
 	if !rival.CreatedAtRunTime() {
-		advice = "remove it from the settings, and empty all nodes so that they restore again"
+		advice = "remove it from the settings and drop it, and the restore continues"
 	}
 	why := fmt.Sprintf("an archived group can't be restored, because the new group %d %q has taken its place; %s",
 		rival.ID, rival.Name, advice)

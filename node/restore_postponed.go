@@ -1,10 +1,8 @@
 package node
 
 import (
-	"encoding/binary"
+	"cmp"
 	"errors"
-	"fmt"
-	"hash/crc32"
 	"slices"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/fs"
@@ -15,169 +13,179 @@ import (
 )
 
 // A founder that restores a cluster may postpone its placed groups, which other nodes then load
-// (docs/internals/adr/0023). The catalog begins only later, so the founder keeps their list in a file until the catalog
-// has it. It records them as it does the groups that it holds: before it counts as listed.
+// (docs/internals/adr/0023). Any node can derive their list from the archive, and the founders count as listed only
+// once the catalog has those groups. So the list depends on no disk.
 
-// postponedFile is in the staging directory.
+// postponedFile is in the staging directory of the founder that has postponed groups, until it is listed. It tells a
+// founder that is alone, or has other settings after a restart, to ask the archive. Its content is not read.
 const postponedFile = "postponed"
 
-// Postpone sets the groups that the next restore of the cluster records without loading them.
-func (l *groupLoader) Postpone(groups []catalog.Restore) { l.postponed.Store(&groups) }
-
-func (l *groupLoader) postponedGroups() []catalog.Restore {
-	if groups := l.postponed.Load(); groups != nil {
-		return *groups
-	}
-	return nil
+// archivedGroups are the groups of a restored cluster that were created at run time. They are immutable.
+type archivedGroups struct {
+	postponed []catalog.Restore
+	// loaded are those that one founder has loaded, and records itself unless it is lost.
+	loaded []catalog.Restore
 }
+
+// Postpone sets the groups that the next restore of the cluster does not load. Options.Restore calls it.
+func (l *groupLoader) Postpone(groups []catalog.Restore) { l.planned = groups }
 
 // followPostponed makes a timeline begin after the postponed groups.
 func (l *groupLoader) followPostponed(start *rebuild.Timeline) error {
-	groups := l.postponedGroups()
-	for i := range groups {
-		if err := followSource(start, &groups[i].Source, datadir.Group(groups[i].Definition)); err != nil {
+	for i := range l.planned {
+		if err := followSource(start, &l.planned[i].Source, datadir.Group(l.planned[i].Definition)); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// savePostponed writes the list. It comes before the restore's commit point, or a crash could lose those groups.
-func (l *groupLoader) savePostponed(start rebuild.Timeline) error {
+// markPostponed comes before the restore's commit point, or a crash could lose the postponed groups.
+func (l *groupLoader) markPostponed(start rebuild.Timeline) error {
 	n := l.node
-	groups := l.postponedGroups()
-	if len(groups) == 0 {
+	for i := range l.planned {
+		l.planned[i].Request = uint64(start.Term)
+		beginSource(start, &l.planned[i].Source)
+	}
+	l.archived.Store(&archivedGroups{postponed: l.planned})
+	if len(l.planned) == 0 {
 		return nil
 	}
-	for i := range groups {
-		groups[i].Request = uint64(start.Term)
-		beginSource(start, &groups[i].Source)
-	}
-	list := catalog.EncodeRestores(groups)
-	list = binary.LittleEndian.AppendUint32(list, crc32.ChecksumIEEE(list))
+	l.marked.Store(true)
 	dir := n.catalog.stagingDir("")
 	if err := errors.Join(n.opts.FS.MkdirAll(dir), n.opts.FS.SyncDir(n.opts.Dir)); err != nil {
 		return err
 	}
-	return fs.WriteFileAtomic(n.opts.FS, dir, n.catalog.stagingDir(postponedFile), list)
+	return fs.WriteFileAtomic(n.opts.FS, dir, n.catalog.stagingDir(postponedFile), nil)
 }
 
-func (l *groupLoader) readPostponed() error {
-	n := l.node
-	name := n.catalog.stagingDir(postponedFile)
-	list, err := fs.ReadFile(n.opts.FS, name)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
+// NeedsArchived reports whether the host is to read the restore's groups from the archive, and call SetArchived.
+func (l *groupLoader) NeedsArchived() bool {
+	// Otherwise every restart of a cluster that was once restored would read them.
+	unread := l.node.identity.hasCatalog() && len(l.State().Nodes) == 0
+	return l.archived.Load() == nil && !unread && l.MayLackGroups()
+}
+
+// SetArchived takes the restore's groups, and chooses their first entries.
+func (l *groupLoader) SetArchived(postponed, loaded []catalog.Restore, trustClock bool, begin BeginFunc) error {
+	for _, groups := range [][]catalog.Restore{postponed, loaded} {
+		for i := range groups {
+			g := &groups[i]
+			g.Request = uint64(l.node.Timeline())
+			if err := l.chooseFirst(&g.Source, datadir.Group(g.Definition), trustClock, begin); err != nil {
+				return err
+			}
+		}
 	}
-	if err != nil {
-		return err
-	}
-	end := max(len(list)-crc32.Size, 0)
-	groups, err := catalog.DecodeRestores(list[:end])
-	if err != nil || len(groups) == 0 || binary.LittleEndian.Uint32(list[end:]) != crc32.ChecksumIEEE(list[:end]) {
-		return fmt.Errorf("%s is damaged; empty the directories of all nodes, so that they restore again", name)
-	}
-	if groups[0].Source.Term != n.Timeline() { // The restore was interrupted before its commit point.
-		return n.opts.FS.Remove(name)
-	}
-	l.Postpone(groups)
-	n.catalog.demand()
+	l.archived.Store(&archivedGroups{postponed, loaded})
+	l.node.catalog.announce()
 	return nil
 }
 
-// recordPostponed adds the commands for the postponed groups that the catalog lacks, and reports whether it has all.
-// rival is set if another group is in the way of one.
-func (c *catalogLoop) recordPostponed(s *catalog.State) (recorded bool, rival *catalog.Group) {
+// mayHavePostponed reports whether only the archive can rule out that the cluster's restore has postponed groups. A
+// restore by hand begins its catalog with one node, which must not depend on the archive.
+func (l *groupLoader) mayHavePostponed() bool {
+	return l.marked.Load() || (l.node.opts.Restore != nil && l.node.hasOtherMembers())
+}
+
+// MayLackGroups reports whether the cluster has restored itself, and its catalog may not have all groups yet.
+func (l *groupLoader) MayLackGroups() bool {
+	if s := l.State(); len(s.Nodes) > 0 {
+		return l.holdsNames(s)
+	}
+	return l.node.Timeline() != 0 && l.mayHavePostponed() // The node has yet to read the catalog.
+}
+
+// AwaitsPostponed reports whether the catalog may lack groups that the node must open before it is ready.
+func (l *groupLoader) AwaitsPostponed() bool {
+	switch archived := l.archived.Load(); {
+	case !l.MayLackGroups():
+		return false
+	case archived != nil:
+		return len(archived.postponed) > 0
+	default: // An outage of the archive must not stop a restart.
+		return l.marked.Load() || (l.node.identity.home.startedEmpty && l.mayHavePostponed())
+	}
+}
+
+// recordArchived adds the commands for the restore's groups that the catalog lacks, and lists the founders that have
+// left. It reports whether this node may count as listed. rival is set if another group is in the way of one.
+func (c *catalogLoop) recordArchived(s *catalog.State) (recorded bool, rival *catalog.Group) {
 	n := c.node
-	groups := n.groupLoader.postponedGroups()
-	switch {
-	case len(groups) == 0, groups[0].Source.Term != n.Timeline():
-		return true, nil
-	case !s.Node(n.ID()).Unlisted:
-		c.withFiles(func() error {
-			if err := n.opts.FS.Remove(c.stagingDir(postponedFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-				return err
-			}
-			n.groupLoader.Postpone(nil)
-			return nil
-		})
+	l := n.groupLoader
+	if l.marked.Load() && !s.Node(n.ID()).Unlisted {
+		c.withFiles(l.removeMark)
+	}
+	if !l.holdsNames(s) {
 		return true, nil
 	}
-	if err := c.checkProtocols(s, ProtocolVersion); err != nil {
-		c.withFiles(func() error { return fmt.Errorf("the placed groups can't be restored yet: %w", err) })
-		return false, nil
+	archived := l.archived.Load()
+	if archived == nil {
+		if !l.mayHavePostponed() && !n.witness.archiveExpected.Load() {
+			c.listDeparted(s)
+		}
+		return !l.mayHavePostponed(), nil
 	}
+	recorded, rival = c.recordMissing(s, archived.postponed)
+	// A founder that stays may still record the loaded groups. The last unlisted one waits for the others to do so.
+	switch others := unlistedBeside(s, n.ID()); {
+	case len(others) == 0:
+		loaded, other := c.recordMissing(s, archived.loaded)
+		if recorded && loaded {
+			c.listDeparted(s)
+		}
+		return recorded && loaded, cmp.Or(rival, other)
+	case slices.Max(others) < n.ID():
+		lacks := func(g catalog.Restore) bool { return !s.IsTaken(g.ID) }
+		return recorded && !slices.ContainsFunc(archived.loaded, lacks), rival
+	}
+	return recorded, rival
+}
+
+// recordMissing adds the commands for the groups that the catalog lacks, and reports whether it has all.
+func (c *catalogLoop) recordMissing(s *catalog.State, groups []catalog.Restore) (recorded bool, rival *catalog.Group) {
+	held := c.node.identity.heldGroups()
 	recorded = true
 	for i := range groups {
-		if other := rivalOf(s, groups[i].Definition); other != nil {
-			rival = other
+		switch g := &groups[i]; {
+		case rivalOf(s, g.Definition) != nil:
+			rival = rivalOf(s, g.Definition)
 			recorded = false
-		} else if !s.IsTaken(groups[i].ID) {
-			c.commands = append(c.commands, catalog.Command{Restore: &groups[i]})
+		case s.IsTaken(g.ID):
+		case slices.Contains(held, HeldGroup(g.Definition)): // This node has loaded it, and registers its replica.
+			recorded = false
+		default:
+			c.commands = append(c.commands, catalog.Command{Restore: g})
 			recorded = false
 		}
 	}
 	return recorded, rival
 }
 
-// MayLackGroups reports whether the cluster has restored itself, and its catalog may not have all groups yet.
-func (l *groupLoader) MayLackGroups() bool {
-	n := l.node
-	switch s := n.catalog.state(); {
-	case n.Timeline() == 0:
-		return false
-	case len(s.Nodes) > 0:
-		return l.holdsNames(s)
-	default: // The node has yet to read the catalog.
-		return len(l.postponedGroups()) > 0 || (n.opts.Restore != nil && n.hasOtherMembers())
-	}
-}
-
-// NoteSpread sets how the node learns whether the archived cluster had groups that a restore postpones.
-func (l *groupLoader) NoteSpread(isSpread func() (spread, known bool)) { l.isSpread.Store(&isSpread) }
-
-func (l *groupLoader) wasSpread() (spread, known bool) {
-	if isSpread := l.isSpread.Load(); isSpread != nil {
-		return (*isSpread)()
-	}
-	return false, true // Only package kv postpones groups.
-}
-
-// AwaitsPostponed reports whether the groups that the catalog may lack are known to include postponed ones.
-func (l *groupLoader) AwaitsPostponed() bool {
-	if !l.MayLackGroups() {
-		return false
-	}
-	spread, _ := l.wasSpread()
-	return spread
-}
-
-// checkRemovals refuses to give up on a founder that may have the only list of the postponed groups. The archive would
-// count those as dropped. A node that can't read the archive must assume that there is such a list.
-func (l *groupLoader) checkRemovals(changes []MemberChange) error {
-	if !l.MayLackGroups() || slices.ContainsFunc(changes, func(c MemberChange) bool { return c.Force }) {
-		return nil
-	}
-	if spread, known := l.wasSpread(); known && !spread {
-		return nil
-	}
-	s := l.State()
-	for i, change := range changes {
-		removed := change.Replaces
-		if change.Kind == RemoveMember {
-			removed = change.ID
+// unlistedBeside returns the other founders that stay, and have yet to record their groups.
+func unlistedBeside(s *catalog.State, self NodeID) (ids []raft.NodeID) {
+	for _, x := range s.Nodes {
+		if x.Unlisted && x.Stays() && x.ID != self {
+			ids = append(ids, x.ID)
 		}
-		var reason string
-		switch x := s.Node(s.Resolve(removed)); {
-		case removed != raft.None && len(s.Nodes) == 0:
-			reason = "the cluster was restored, and this node has yet to read its catalog; try again, or force the change"
-		case x != nil && x.Unlisted:
-			reason = fmt.Sprintf("%s has yet to record its groups in the restored cluster, which could lose them; "+
-				"start it, or empty all nodes so that they restore again, or force the change", x.ID)
-		default:
-			continue
-		}
-		return &raft.ChangeError{Position: i, Change: change, Reason: reason}
 	}
+	return ids
+}
+
+// listDeparted ends the wait for the founders that have left before they were listed.
+func (c *catalogLoop) listDeparted(s *catalog.State) {
+	for _, x := range s.Nodes {
+		if x.Unlisted && !x.Stays() {
+			c.commands = append(c.commands, catalog.Command{Listed: x.ID})
+		}
+	}
+}
+
+func (l *groupLoader) removeMark() error {
+	err := l.node.opts.FS.Remove(l.node.catalog.stagingDir(postponedFile))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	l.marked.Store(false)
 	return nil
 }

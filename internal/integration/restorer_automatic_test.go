@@ -217,23 +217,19 @@ func TestAStoreDoesNotStartOnAFullNodeThatIsDown(t *testing.T) {
 	})
 }
 
-func TestAFounderIsNotRemovedBeforeItHasRecordedItsStores(t *testing.T) {
+func TestAFounderCanBeRemovedBeforeItHasRecordedItsStores(t *testing.T) {
 	withCluster(t, 4, nil, func(c *cluster) {
 		c.create("acme", 1)
 		c.awaitBackup()
 		c.crashAsTheCatalogBegins(3, 0)
-		require.ErrorContains(t, c.Host(1).Ready(), "start n1")
-		remove := []node.MemberChange{{Kind: node.RemoveMember, ID: "n1"}}
-		err := c.Host(1).ChangeMembers(c.within(10*time.Second), remove)
-		require.ErrorContains(t, err, "n1 has yet to record its groups")
-		_, err = c.Host(1).Node().Group("kv").ChangeMembers(c.within(10*time.Second), remove, nil)
-		require.ErrorContains(t, err, "n1 has yet to record its groups")
-		c.startAndAwait(0)
+		require.ErrorContains(t, c.Host(1).Ready(), "start n1, or remove it")
+		require.NoError(t, c.Host(1).ChangeMembers(c.ctx, []node.MemberChange{{Kind: node.RemoveMember, ID: "n1"}}))
+		c.startAndAwait(3)
 		require.Len(t, c.keys(c.Host(1).DB("acme"), kv.Linearizable), 1)
 	})
 }
 
-func TestAnEmptyNodeDoesNotReplaceAFounderThatHasYetToRecordItsStores(t *testing.T) {
+func TestAnEmptyNodeReplacesAFounderThatHasYetToRecordItsStores(t *testing.T) {
 	for _, archiveDown := range []bool{false, true} {
 		withOptions(t, 4, kvtest.Options{}, func(_ int, o *kv.HostOptions) { o.Node.Seeds = nil }, func(c *cluster) {
 			c.create("acme", 1)
@@ -248,24 +244,9 @@ func TestAnEmptyNodeDoesNotReplaceAFounderThatHasYetToRecordItsStores(t *testing
 			c.Restart(0)
 			time.Sleep(time.Minute)
 			c.bucket.down.Store(false)
-			time.Sleep(20 * time.Second)
-			_, err := c.Host(1).DB("acme").Get(c.within(3*time.Second), []byte("0"))
-			require.NotErrorIs(t, err, kv.ErrNoGroup)
-			c.wipeAll()
-			c.startAndAwait(0, 1, 2, 3)
 			require.Len(t, c.keys(c.Host(1).DB("acme"), kv.Linearizable), 1)
 		})
 	}
-}
-
-func TestAFounderOfARestoreWithoutPlacedStoresCanBeRemoved(t *testing.T) {
-	withCluster(t, 3, nil, func(c *cluster) {
-		c.put("kv", "a")
-		c.awaitBackup()
-		c.crashAsTheCatalogBegins(3, 2)
-		remove := []node.MemberChange{{Kind: node.RemoveMember, ID: "n3"}}
-		require.NoError(t, c.Host(1).Node().Group("kv").CheckMemberChanges(c.within(10*time.Second), remove))
-	})
 }
 
 // crashAsTheCatalogBegins restores some founders, and crashes one of them.

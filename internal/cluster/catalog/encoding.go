@@ -117,17 +117,6 @@ func (x *Command) Code(c *codec.Coder) {
 	}
 }
 
-// EncodeRestores returns a format byte, followed by the list.
-func EncodeRestores(list []Restore) []byte {
-	return encode(restoreFormat, func(c *codec.Coder) { codec.Records(c, &list) })
-}
-
-// DecodeRestores reverses EncodeRestores.
-func DecodeRestores(b []byte) (list []Restore, err error) {
-	err = decode(b, func(c *codec.Coder) { codec.Records(c, &list) })
-	return list, err
-}
-
 // Code codes the fields.
 func (r *Restore) Code(c *codec.Coder) {
 	r.Create.Code(c)

@@ -19,10 +19,6 @@ type Inquiry struct {
 	Archive Options
 	Owner   Owner
 
-	// claimsSpread is set if this node has started with data, and its cluster's claim has a number of nodes.
-	// knowsSpread is set once the node has read that claim, or has no need to.
-	claimsSpread, knowsSpread atomic.Bool
-
 	// Only the goroutine that calls look uses these.
 	silence silence
 	// askedAt is when this node last wrote the question, or found that another had.

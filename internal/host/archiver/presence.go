@@ -82,7 +82,6 @@ func (a *Archiver) CheckIn() {
 	a.recallArchived()
 	checked := make(chan struct{})
 	if a.opts.RestoreIfEmpty {
-		a.host.Inquiry.knowsSpread.Store(!p.returning)
 		a.host.Inquiry.publish(facts{}, errors.New("reading the archive"))
 		a.state.AwaitsFirst.Store(new(a.awaitsFirstBackup))
 		p.node.Consult(consulted{a.host.Inquiry, a.host.StartOver})
@@ -196,8 +195,6 @@ func (p *presence) checkReturn(ctx context.Context) {
 		e, readErr := readEvidence(ctx, a.opts)
 		if readErr == nil {
 			p.holdIfReplaced(e, began)
-			a.host.Inquiry.claimsSpread.Store(e.claims[keyOf(n).timeline].Nodes > 0)
-			a.host.Inquiry.knowsSpread.Store(true)
 		}
 		err = cmp.Or(err, readErr)
 	}

@@ -2,6 +2,7 @@ package archiver
 
 import (
 	"cmp"
+	"context"
 	"slices"
 	"time"
 
@@ -30,11 +31,45 @@ func (q *Inquiry) SpreadOver() int {
 	return q.seen.spreadOver()
 }
 
-// WasSpread reports whether the restore of this node's cluster may have postponed groups. After a restart, that is
-// known only once the node has read the archive.
-func (q *Inquiry) WasSpread() (spread, known bool) {
-	known = q.knowsSpread.Load()
-	return q.claimsSpread.Load() || q.SpreadOver() > 0, known
+// Spread is a restore that has postponed groups, as the archive shows it now.
+type Spread struct {
+	Catalog *archive.Catalog
+	// Series has the backups of Groups, which are the restored groups that were created at run time and still exist.
+	Series *archive.Series
+	Groups []archive.GroupRanges
+	// Nodes is what Inquiry.SpreadOver has returned for the restore.
+	Nodes int
+}
+
+// ReadSpread returns the restore that has begun a timeline, or nil if that has postponed no group. Such a restore has
+// written its claim before its commit point.
+func ReadSpread(ctx context.Context, opts Options, timeline uint64) (*Spread, error) {
+	e, err := readEvidenceFrom(ctx, opts, timeline, nil)
+	if err != nil {
+		return nil, err
+	}
+	c := e.claims[timeline]
+	if c.Nodes == 0 {
+		return nil, nil
+	}
+	s := &Spread{Catalog: e.main, Nodes: c.Nodes}
+	if e.main == nil {
+		return nil, errNoManifest
+	}
+	for _, series := range e.main.Series {
+		if !series.Unconfirmed {
+			s.Series = series
+		}
+	}
+	if s.Series == nil {
+		return nil, errNoManifest
+	}
+	for _, g := range s.Series.Groups {
+		if _, restored := c.Ends[g.ID]; restored && g.Placement != nil && g.Dropped.IsZero() {
+			s.Groups = append(s.Groups, g)
+		}
+	}
+	return s, nil
 }
 
 func (f *facts) spreadOver() (nodes int) {

@@ -60,7 +60,7 @@ type claim struct {
 	// Ends has the last archived entry of each restored group. Damaged are those whose newest snapshot was unusable.
 	Ends    map[node.GroupID]node.Index `json:"ends,omitempty"`
 	Damaged []node.GroupID              `json:"damaged,omitempty"`
-	// Nodes is Inquiry.SpreadOver, for a restore that follows before all nodes have joined.
+	// Nodes is Inquiry.SpreadOver. With Ends, it tells any node which groups were postponed.
 	Nodes int `json:"nodes,omitempty"`
 	// Withdrawn means that no cluster has come of the claim, and Yielded that the owner has turned out to be alive.
 	Withdrawn bool `json:"withdrawn,omitempty"`

@@ -98,15 +98,15 @@ func (a *Automatic) restoreLatest(ctx context.Context, founder *node.Node, load 
 	}
 	var step string
 	defer a.Progress(nil)
-	catalog, err := archiver.Latest(ctx, a.Inquiry.Archive, a.Inquiry.Owner, func(at archive.Progress) {
+	c, err := archiver.Latest(ctx, a.Inquiry.Archive, a.Inquiry.Owner, func(at archive.Progress) {
 		a.Progress(&fault.Progress{Step: step + " group " + at.Group, Done: uint64(at.Done), Total: uint64(at.Total)})
 	})
-	if catalog == nil {
+	if c == nil {
 		return err
 	}
 	ctx, discard := keepDownloads(ctx, a.Settings.FS, a.Settings.Dir)
 	defer discard()
-	plan, err := planRestore(ctx, catalog, Options{
+	plan, err := planRestore(ctx, c, Options{
 		Dir: a.Settings.Dir, FS: a.Settings.FS, Node: a.Settings.ID,
 		Step: func(next string) {
 			step = next
@@ -134,12 +134,20 @@ func (a *Automatic) restoreLatest(ctx context.Context, founder *node.Node, load 
 		readers = append(readers, g.Reader)
 	}
 	a.Inquiry.Reads(readers)
+	series := c.Series[len(c.Series)-1]
 	if founder != nil {
-		postpone(founder, catalog, plan.groups, postpones, nodes)
+		var postponed []catalog.Restore
+		for _, g := range plan.groups {
+			if postpones(g) {
+				postponed = append(postponed, resumed(series, g))
+			}
+		}
+		setShare(postponed, shareOf(postponed, nodes))
+		founder.Internal().Loader.Postpone(postponed)
 		plan.groups = slices.DeleteFunc(plan.groups, postpones)
 	}
 	return plan.write(ctx, func(backup node.RestoreOptions) error {
-		backup.BackupTime = lastBackup(catalog.Series[len(catalog.Series)-1])
+		backup.BackupTime = lastBackup(series)
 		return load(backup)
 	})
 }
@@ -153,29 +161,4 @@ func lastBackup(s *archive.Series) time.Time {
 		}
 	}
 	return last.UTC()
-}
-
-// postpone hands a founder the list of the groups that were spread over a number of nodes.
-func postpone(
-	founder *node.Node, c *archive.Catalog, all []archivedGroup, postpones func(archivedGroup) bool, nodes int,
-) {
-	var list []catalog.Restore
-	var total uint64
-	for _, g := range all {
-		if !postpones(g) {
-			continue
-		}
-		r := catalog.Restore{Source: g.source(c.Series[len(c.Series)-1], g.Last)}
-		r.Definition = catalog.Definition{
-			ID: g.ID, Name: g.Name, Machine: g.Kind != archive.Log, SegmentSize: g.SegmentSize,
-		}
-		r.Placement = catalog.Placement{Replicas: uint16(g.Placement.Replicas), Settings: string(g.Placement.Settings)}
-		r.Source.Resumes = true
-		list = append(list, r)
-		total += uint64(g.Placement.Replicas) * weight(&r.Source)
-	}
-	for i := range list {
-		list[i].Source.Share = total / uint64(nodes)
-	}
-	founder.Internal().Loader.Postpone(list)
 }

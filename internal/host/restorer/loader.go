@@ -92,6 +92,9 @@ func (l *Loader) Run(ctx context.Context) {
 	l.archive.init(l.Archive.Reader(nil))
 	defer l.Problem(nil)
 	defer l.running.Wait()
+	if l.Archive.Storage != nil {
+		l.running.Go(func() { l.findPostponed(ctx) })
+	}
 	ended := make(chan struct{}, 1)
 	for ctx.Err() == nil {
 		changed := l.Node.ClusterChanged()

@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/node"
 )
@@ -16,7 +17,7 @@ import (
 // These runs take a restored group's name in other ways than with Host.CreateGroup on a founder.
 
 // restoreUntilCatalog loses all disks, and cuts the founder off before it has recorded a group in the new catalog.
-// It returns once the second node has recorded its own.
+// It returns the second node, once that has had the time to record its own.
 func (r *run) restoreUntilCatalog() *kv.Host {
 	r.awaitBackup(r.allGroups()...)
 	for _, m := range r.nodes {
@@ -61,24 +62,39 @@ func TestSettingsTakeNoNameFromARestore(t *testing.T) {
 				opts.Groups = append(opts.Groups, kv.StoreGroup(7, "acme"))
 			}
 		}
+		r.setOthersArchive(failingReads) // Otherwise they would record the postponed groups.
 		h := r.restoreUntilCatalog()
+		r.setOthersArchive(working)
 		r.cluster.Heal()
-		require.Equal(r.t, r.know(r.allGroups()[0]).id, r.lookUp("acme").ID)
+		r.await(noService, "waiting for the record", func(context.Context) error {
+			if h.Node().Internal().Loader.State().Named("acme") == nil {
+				return errors.New("the catalog lacks the store")
+			}
+			return nil
+		})
+		require.EqualValues(r.t, r.know(r.allGroups()[0]).id, h.Node().Internal().Loader.State().Named("acme").ID)
 		require.ErrorContains(r.t, h.Group("acme").Starting(), "remove it from the settings")
 	})
 }
 
-// Release 0.11 creates a group although a founder is unlisted.
+// A founder of release 0.11 is listed without reading the archive, and creates a group although another is unlisted.
 func TestATakenNameIsReportedUntilItIsDropped(t *testing.T) {
 	for _, name := range []string{"acme", "everywhere"} { // The founder loads only the second itself.
 		t.Run(name, func(t *testing.T) {
 			r := newRun(1)
 			r.simulate(t, fourNodes, func() {
 				r.createTenant(kv.NewGroup{Name: "everywhere"}, 3, 16)
+				r.setOthersArchive(failingReads) // Otherwise they would record the postponed groups.
 				h := r.restoreUntilCatalog()
-				_, err := h.Node().Internal().CreateGroup(node.NewGroup{Name: name, SegmentSize: segmentSize})
+				own := h.Node().Internal().CatalogReplica()
+				listed, _ := catalog.Entry([]catalog.Command{{Listed: "n2"}}, own.MaxBody())
+				_, err := own.Append(r.ctx, node.AppendOptions{Forward: true}, listed)
 				require.NoError(r.t, err)
 				time.Sleep(time.Second)
+				_, err = h.Node().Internal().CreateGroup(node.NewGroup{Name: name, SegmentSize: segmentSize})
+				require.NoError(r.t, err)
+				time.Sleep(time.Second)
+				r.setOthersArchive(working)
 				r.cluster.Heal()
 				r.await(noService, "waiting for the report", func(context.Context) error {
 					if !strings.Contains(r.describe(), `"`+name+`" has taken its place; drop that group`) {

@@ -58,7 +58,7 @@ func TestANodeThatHasLostItsDiskOpensWhatItLoads(t *testing.T) {
 	})
 }
 
-func TestTheFounderKeepsItsListAcrossAPowerCut(t *testing.T) {
+func TestThePostponedGroupsOutlastAPowerCut(t *testing.T) {
 	for _, voters := range []int{0, 3} {
 		t.Run(fmt.Sprint(voters), func(t *testing.T) {
 			playCluster(t, shape{size: 4, voters: voters}, trap{step: listing, fault: blackout, lasts: time.Second})
