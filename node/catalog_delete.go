@@ -12,6 +12,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/identity"
+	"github.com/ledgerkv/ledgerkv/ledger"
 )
 
 // This file deletes the files of retired replicas (docs/internals/adr/0015).
@@ -21,7 +22,7 @@ const defaultKeepDropped = time.Hour
 // retiredReplicas returns the replicas whose files are yet to be deleted. Any goroutine.
 //
 // A disk without a free block can't record that a replica is retired, so there a closed replica of a dropped group
-// counts too; see emptyUnrecorded.
+// counts too; see deleteReplica.
 func (c *catalogLoop) retiredReplicas() (retired []identity.Group) {
 	n := c.node
 	var unrecorded []HeldGroup
@@ -135,7 +136,8 @@ func (c *catalogLoop) deleteReplica(g identity.Group) error {
 	}
 	dir := n.groupDir(g.ID)
 	if unrecorded {
-		if err := emptyUnrecorded(n.opts.FS, dir); err != nil {
+		// The node file still lists the replica, so without a mark a restart would take the missing files for damage.
+		if err := ledger.Discard(n.opts.FS, dir, datadir.DroppedFile); err != nil {
 			return fmt.Errorf("emptying %s: %w", dir, err)
 		}
 		n.witness.closed.edit(g.ID, func(r *closedReplica) { r.deleted = true })
@@ -150,31 +152,7 @@ func (c *catalogLoop) deleteReplica(g identity.Group) error {
 	})
 }
 
-// emptyUnrecorded deletes the files of a dropped group's replica that the node file still lists. It first leaves a
-// mark, or a restart would take the missing files for damage. The mark is a renamed file, which needs no free block.
-func emptyUnrecorded(fsys fs.FS, dir string) error {
-	names, err := fsys.List(dir)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
-	if err == nil && slices.Contains(names, "GROUP") {
-		err = fsys.Rename(path.Join(dir, "GROUP"), path.Join(dir, datadir.DroppedFile))
-	}
-	if err != nil {
-		return err
-	}
-	if err := fsys.SyncDir(dir); err != nil {
-		return err
-	}
-	for _, name := range names {
-		if name != "GROUP" && name != datadir.DroppedFile {
-			err = errors.Join(err, fsys.RemoveAll(path.Join(dir, name)))
-		}
-	}
-	return err
-}
-
-// isMarkedDropped reports whether emptyUnrecorded has begun to delete the files of a replica that is being opened.
+// isMarkedDropped reports whether deleteReplica has begun to delete the files of a replica that is being opened.
 func (r *replica) isMarkedDropped() bool {
 	n := r.node
 	names, _ := n.opts.FS.List(n.groupDir(r.opts.ID)) // Opening the log reports any error.
