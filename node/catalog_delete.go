@@ -39,7 +39,7 @@ func (c *catalogLoop) retiredReplicas() (retired []identity.Group) {
 		}
 	}
 	for _, held := range unrecorded {
-		if closed := n.witness.closed.get(held.ID); !closed.deleted {
+		if closed := n.witness.closed.get(held.ID); closed.state != filesDeleted {
 			retired = append(retired, identity.Group{
 				Definition: catalog.Definition(held), Placement: file.Group(held.ID).Placement,
 				Dropped: true, Retired: cmp.Or(closed.at, c.unixSeconds()),
@@ -140,7 +140,7 @@ func (c *catalogLoop) deleteReplica(g identity.Group) error {
 		if err := ledger.Discard(n.opts.FS, dir, datadir.DroppedFile); err != nil {
 			return fmt.Errorf("emptying %s: %w", dir, err)
 		}
-		n.witness.closed.edit(g.ID, func(r *closedReplica) { r.deleted = true })
+		n.witness.closed.advance(g.ID, filesDeleted)
 		return nil
 	}
 	if err := errors.Join(n.opts.FS.RemoveAll(dir), n.opts.FS.SyncDir(path.Dir(dir))); err != nil {

@@ -27,21 +27,41 @@ type closedReplicas struct {
 	byID map[GroupID]closedReplica
 }
 
+// closedState says how far a closed replica is on its way to deletion. It only rises.
+type closedState int
+
+const (
+	awaitsBackup closedState = iota
+	// backupTried: a backup of the files has ended, whatever its result.
+	backupTried
+	// releasedByArchive: the archive won't open the files again.
+	releasedByArchive
+	// filesDeleted: the files are deleted, although the node file still lists the replica.
+	filesDeleted
+)
+
 type closedReplica struct {
-	// noted is set if this process has closed the replica, and has set at, revision and snapshots. Only that store
-	// can read checkpoints. at is in Unix seconds.
-	noted     bool
-	at        uint64
-	revision  statemachine.Revision
+	state closedState
+	// reading is set while the archive has the files open, which can outlast their release.
+	reading bool
+	// closingNote is zero unless this process has closed the replica.
+	closingNote
+}
+
+// closingNote has what the files of a replica don't show.
+type closingNote struct {
+	// at is in Unix seconds.
+	at       uint64
+	revision statemachine.Revision
+	// snapshots is the only store that can read checkpoints.
 	snapshots *snapshot.Store
 	// onFullDisk is set if the group was dropped while the node was out of space.
 	onFullDisk bool
-	// reading is set while the archive has the files open. released is set once it won't open them again.
-	reading, released bool
-	// attempted is set once a backup of the files has ended, whatever its result.
-	attempted bool
-	// deleted is set if the files are deleted, although the node file still lists the replica.
-	deleted bool
+}
+
+// advance raises a replica's state.
+func (c *closedReplicas) advance(id GroupID, to closedState) {
+	c.edit(id, func(r *closedReplica) { r.state = max(r.state, to) })
 }
 
 // edit changes a replica's state, and returns the result.
@@ -75,12 +95,10 @@ func (c *closedReplicas) note(r *replica, onFullDisk bool) {
 	if m, ok := (&Group{r}).Machine().(interface{ Revision() statemachine.Revision }); ok {
 		revision = m.Revision()
 	}
-	c.edit(r.opts.ID, func(x *closedReplica) {
-		*x = closedReplica{
-			noted: true, at: r.node.catalog.unixSeconds(), revision: revision, snapshots: r.snapshots.store,
-			onFullDisk: onFullDisk,
-		}
-	})
+	note := closingNote{
+		at: r.node.catalog.unixSeconds(), revision: revision, snapshots: r.snapshots.store, onFullDisk: onFullDisk,
+	}
+	c.edit(r.opts.ID, func(x *closedReplica) { *x = closedReplica{closingNote: note} })
 }
 
 // takeFromArchive reports whether the files of a retired replica may be deleted, and if so keeps the archive from them.
@@ -90,22 +108,27 @@ func (c *catalogLoop) takeFromArchive(g identity.Group, outOfSpace bool) bool {
 		return true
 	}
 	overdue := c.unixSeconds() >= g.Retired+uint64((n.opts.KeepDropped+maxArchiveWait)/time.Second)
-	inTheWay := outOfSpace && n.witness.closed.get(g.ID).attempted // The groups that remain come first.
+	inTheWay := outOfSpace && n.witness.closed.get(g.ID).state >= backupTried // The groups that remain come first.
 	var waits bool
 	switch {
 	case (overdue || inTheWay) && !c.mayBeReplaced(g):
-	case !n.witness.closed.get(g.ID).noted && !c.reached(c.openingEnds()):
+	case n.witness.closed.get(g.ID).closingNote == (closingNote{}) && !c.reached(c.openingEnds()):
 		waits = true // After a restart, the program has yet to say whether it archives.
 	default:
 		// The archiver starts only once the other groups are open, which can take minutes.
 		waits = n.witness.archiveExpected.Load() || n.witness.archived.Load()
 	}
-	state := n.witness.closed.edit(g.ID, func(r *closedReplica) { r.released = r.released || !waits })
+	if !waits {
+		n.witness.closed.advance(g.ID, releasedByArchive)
+	}
 	if outOfSpace {
 		c.wakeBy(c.after(time.Second)) // The archive does not wake the loop.
 	}
-	return state.released && !state.reading
+	return !n.witness.closed.get(g.ID).isHeld()
 }
+
+// isHeld reports whether the archive has the files open, or may still open them.
+func (r closedReplica) isHeld() bool { return r.reading || r.state < releasedByArchive }
 
 // mayBeReplaced reports whether a restore may have replaced a dropped group. Nobody has asked to delete that group's
 // data, so its files wait for the archive without a limit. Any goroutine.
@@ -131,20 +154,18 @@ func (w *witnessState) DroppedGroups() []GroupID {
 
 func (w *witnessState) DroppedReplicas() (ids []GroupID) {
 	for _, g := range w.node.catalog.retiredReplicas() {
-		if g.Dropped && !w.closed.get(g.ID).released {
+		if g.Dropped && w.closed.get(g.ID).state < releasedByArchive {
 			ids = append(ids, g.ID)
 		}
 	}
 	return ids
 }
 
-func (w *witnessState) ReleaseDropped(id GroupID) {
-	w.closed.edit(id, func(r *closedReplica) { r.released = true })
-}
+func (w *witnessState) ReleaseDropped(id GroupID) { w.closed.advance(id, releasedByArchive) }
 
 func (w *witnessState) NoteAttempt(ids []GroupID) {
 	for _, id := range ids {
-		w.closed.edit(id, func(r *closedReplica) { r.attempted = true })
+		w.closed.advance(id, backupTried)
 	}
 }
 
@@ -154,8 +175,7 @@ func (w *witnessState) NeededReplicas() (ids []GroupID) {
 		return nil
 	}
 	for _, g := range c.retiredReplicas() {
-		r := w.closed.get(g.ID)
-		if g.Dropped && c.isDue(g, true) && (r.reading || !r.released) && !c.mayBeReplaced(g) {
+		if g.Dropped && c.isDue(g, true) && w.closed.get(g.ID).isHeld() && !c.mayBeReplaced(g) {
 			ids = append(ids, g.ID)
 		}
 	}
@@ -166,9 +186,9 @@ func (w *witnessState) ReadDropped(id GroupID, read func(witness.DroppedReplica)
 	n := w.node
 	retired := n.catalog.retiredReplicas()
 	i := slices.IndexFunc(retired, func(g identity.Group) bool { return g.ID == id })
-	state := w.closed.edit(id, func(r *closedReplica) { r.reading = !r.released })
+	closed := w.closed.edit(id, func(r *closedReplica) { r.reading = r.state < releasedByArchive })
 	defer w.closed.edit(id, func(r *closedReplica) { r.reading = false })
-	if !state.reading || i < 0 {
+	if !closed.reading || i < 0 {
 		return fmt.Errorf("node: the files of the dropped group %d: %w", id, fs.ErrNotExist)
 	}
 	g := retired[i]
@@ -178,7 +198,7 @@ func (w *witnessState) ReadDropped(id GroupID, read func(witness.DroppedReplica)
 	if err != nil {
 		return fmt.Errorf("node: opening the log of the dropped group %q: %w", g.Name, err)
 	}
-	snapshots := state.snapshots
+	snapshots := closed.snapshots
 	if snapshots == nil {
 		owner := snapshot.Identity{Cluster: n.cluster, Group: id, Incarnation: datadir.Incarnation}
 		snapshots, err = snapshot.View(n.opts.FS, datadir.Snapshots(lo.Dir), owner)
@@ -186,7 +206,7 @@ func (w *witnessState) ReadDropped(id GroupID, read func(witness.DroppedReplica)
 	if err == nil {
 		read(witness.DroppedReplica{
 			Definition: g.Definition, Placement: g.Placement, Closed: time.Unix(int64(g.Retired)+1, 0),
-			Revision: int64(state.revision), Log: log, Snapshots: snapshots,
+			Revision: int64(closed.revision), Log: log, Snapshots: snapshots,
 		})
 	}
 	return errors.Join(err, log.Close())
