@@ -7,8 +7,10 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
+	"github.com/ledgerkv/ledgerkv/raft"
 )
 
 func TestARestoreRefusesATimeBeforeTheGroupExisted(t *testing.T) {
@@ -29,6 +31,26 @@ func TestARestoreRefusesATimeBeforeTheGroupExisted(t *testing.T) {
 		_, err = c.Host(0).RestoreGroup(c.ctx, kv.GroupRestore{Name: "early", From: "kv", Time: beforeCluster})
 		require.ErrorIs(c.t, err, archive.ErrOutOfRange)
 		require.NotContains(c.t, c.groupNames(), "early")
+	})
+}
+
+func TestANewStoreGoesBackToTheTimeOfItsCreation(t *testing.T) {
+	withCluster(t, 3, nil, func(c *cluster) {
+		g, err := c.Host(0).CreateGroup(c.ctx, kv.NewGroup{Name: "acme", Replicas: 3})
+		require.NoError(c.t, err)
+		c.put("acme", "later")
+		c.awaitBackup()
+		// This time is before the first election, and "backup list" shows it.
+		created := catalog.CreatedAt(raft.GroupID(g.ID))
+
+		back := kv.GroupRestore{Name: "acme", Time: created.Add(-time.Nanosecond), Replace: true}
+		_, err = c.Host(0).RestoreGroup(c.ctx, back)
+		require.ErrorIs(c.t, err, archive.ErrOutOfRange)
+		back.Time = created
+		_, err = c.Host(0).RestoreGroup(c.ctx, back)
+		require.NoError(c.t, err)
+		c.put("acme", "new")
+		require.Equal(c.t, []string{"new"}, c.keys(c.Host(0).DB("acme"), kv.Linearizable))
 	})
 }
 

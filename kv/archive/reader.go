@@ -198,10 +198,10 @@ func (c *content) cutChunk() (chunk []byte, err error) {
 
 // Records yields the log records after LogBase in order, and stops after an error. If the [Target]
 // is a time, Records stops after the last entry appended by that time. However, it always yields
-// the entries up to Base, the last entry that the snapshot includes. If the target is a revision,
-// Records does not stop at that revision. The caller must apply the records after Base, and stop
-// when the store reaches the revision. A yielded record stays valid after the iteration has moved
-// on.
+// the entries up to Base, the last entry that the snapshot includes, and a placed group's first
+// entry. If the target is a revision, Records does not stop at that revision. The caller must apply
+// the records after Base, and stop when the store reaches the revision. A yielded record stays valid
+// after the iteration has moved on.
 //
 // If the log's time leaps from before the target into the future, Records continues to the end of
 // the last backup that began by the target's time.
@@ -209,6 +209,10 @@ func (r *Reader) Records(ctx context.Context) iter.Seq2[ledger.Record, error] {
 	return func(yield func(ledger.Record, error) bool) {
 		end, meter := baseOf(r.LogBase).tip, r.newMeter(r.logBytes)
 		through := r.Base.ID.Index // The times of the entries up to it don't matter.
+		if r.Placement != nil {
+			// The group has existed since before its first leader wrote that entry, which has no user's data.
+			through = max(through, 1)
+		}
 		for c := range r.contents(ctx, end.Index) {
 			if c.After.Index >= through && r.beyond(c.After.Time) && !inFuture(c.After.Time) {
 				return
