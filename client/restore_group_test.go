@@ -90,3 +90,24 @@ func TestAnUnknownVerbIsUnsupported(t *testing.T) {
 	require.ErrorIs(t, err, client.ErrUnsupported)
 	require.ErrorContains(t, err, "upgrade it")
 }
+
+// Such a node would let the copy run its source's jobs.
+func TestANodeOfThePreviousReleaseMakesNoCopyThatShouldBePaused(t *testing.T) {
+	t.Parallel()
+	previous := func(ctx context.Context, call *rpc.Call) (rpc.Message, error) {
+		if call.Verb != rpc.VerbRestoreGroup {
+			return nil, &rpc.Error{Code: rpc.CodeUnsupported, Field: "verb", Problem: "upgrade it"}
+		}
+		return nil, call.Send(ctx, restored)
+	}
+	for request, want := range map[client.GroupRestore]error{
+		{Name: "kv", From: "acme"}:               client.ErrUnsupported,
+		{Name: "kv", From: "acme@7"}:             client.ErrUnsupported,
+		{Name: "kv", From: "acme", Resume: true}: nil,
+		{Name: "kv", From: "kv"}:                 nil,
+		{Name: "kv"}:                             nil,
+	} {
+		_, err := newClient(t, nil, newNode(t, "a", previous)).RestoreGroup(t.Context(), request)
+		require.ErrorIs(t, err, want, "%+v", request)
+	}
+}

@@ -52,7 +52,7 @@ func TestGroupRestore(t *testing.T) {
 	require.Contains(t, o.good("stream", "list", "--group", "acme"), "jobs")
 	eventually(t, "the audit log has the restore", func() bool {
 		audit, _ := os.ReadFile(o.path("audit"))
-		return regexp.MustCompile(`restore group.*copy.* from .*acme`).Match(audit)
+		return regexp.MustCompile(`copy group.*copy.* from .*acme`).Match(audit)
 	})
 }
 

@@ -220,6 +220,8 @@ func otherRows(unique uint64) []row {
 		{service.OpRestoreGroup, admins, []request{native("", rpc.VerbRestoreGroup, &rpc.RestoreGroupArgs{Name: "kv"})}},
 		{service.OpReplaceGroup, admins, []request{
 			native("", rpc.VerbReplaceGroup, &rpc.RestoreGroupArgs{Name: "kv", Replace: true})}},
+		{service.OpCopyGroup, admins, []request{
+			native("", rpc.VerbCopyGroup, &rpc.RestoreGroupArgs{Name: "kv", From: "acme"})}},
 		{service.OpCheckRestore, admins, []request{
 			native("", rpc.VerbCheckRestore, &rpc.RestoreGroupArgs{Name: "kv", DryRun: true})}},
 		{service.OpChangeCluster, operators, []request{native("", rpc.VerbChangeCluster, members)}},
@@ -252,7 +254,7 @@ func otherRows(unique uint64) []row {
 var rejected = []service.Op{service.OpAppendBatch, service.OpTransfer, service.OpCheckMembers,
 	service.OpChangeMembers, service.OpCompact, service.OpRaiseRevision, service.OpRaiseFormat,
 	service.OpCreateGroup, service.OpDropGroup, service.OpChangeCluster, service.OpRecoverGroup,
-	service.OpRestoreGroup, service.OpReplaceGroup, service.OpCheckRestore}
+	service.OpRestoreGroup, service.OpReplaceGroup, service.OpCopyGroup, service.OpCheckRestore}
 
 // Leases have no owner in format 4.
 func TestEveryPortHasTheSameVerdict(t *testing.T) {

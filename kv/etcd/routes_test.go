@@ -76,7 +76,7 @@ var (
 )
 
 // lastVerb is the highest verb of the client port. All verbs need a user.
-const lastVerb = rpc.VerbReportJobs
+const lastVerb = rpc.VerbCopyGroup
 
 const (
 	routesSecret = "Zk3vQ8mN1xTr7LpB0aYd5HsWc9EuJ2gRiO6fVtXn4Kq="

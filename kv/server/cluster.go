@@ -79,7 +79,9 @@ func describeRestore(args *rpc.RestoreGroupArgs) string {
 
 // restoreGroup sends the progress of a restore, and then its group.
 func restoreGroup(ctx context.Context, host *kv.Host, call *rpc.Call, args *rpc.RestoreGroupArgs) error {
-	if args.Verb() != call.Verb { // Otherwise the audit log would name another operation, or none.
+	oldCopy := args.Verb() == rpc.VerbCopyGroup && call.Verb == rpc.VerbRestoreGroup // from a client of release 0.11
+	if args.Verb() != call.Verb && !oldCopy {
+		// The audit log would name another operation, or none.
 		return rpc.BadRequest("verb", "expected %q for these arguments, found %q", args.Verb(), call.Verb)
 	}
 	reporting := fault.WithProgress(ctx, func(p *fault.Progress) {

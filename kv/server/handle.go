@@ -129,6 +129,7 @@ var verbs = [rpc.Verbs]struct {
 	rpc.VerbRecoverGroup:  {service.OpRecoverGroup, empty[rpc.RecoverGroupArgs]},
 	rpc.VerbRestoreGroup:  {service.OpRestoreGroup, empty[rpc.RestoreGroupArgs]},
 	rpc.VerbReplaceGroup:  {service.OpReplaceGroup, empty[rpc.RestoreGroupArgs]},
+	rpc.VerbCopyGroup:     {service.OpCopyGroup, empty[rpc.RestoreGroupArgs]},
 	rpc.VerbCheckRestore:  {service.OpCheckRestore, empty[rpc.RestoreGroupArgs]},
 	rpc.VerbChangeCluster: {service.OpChangeCluster, empty[rpc.ChangeArgs]},
 }

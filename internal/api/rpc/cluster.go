@@ -1,6 +1,10 @@
 package rpc
 
-import "github.com/ledgerkv/ledgerkv/kv/model"
+import (
+	"strings"
+
+	"github.com/ledgerkv/ledgerkv/kv/model"
+)
 
 // The types of package kv/model for clusters, as messages.
 type (
@@ -44,11 +48,14 @@ func (a *RestoreGroupArgs) fields(c *codec) {
 // Verb returns the verb that carries the request. A node skips the fields that it doesn't know, so those that it must
 // not ignore have verbs of their own.
 func (a *RestoreGroupArgs) Verb() Verb {
+	source, _, _ := strings.Cut(a.From, "@")
 	switch {
 	case a.DryRun:
 		return VerbCheckRestore
 	case a.Replace:
 		return VerbReplaceGroup
+	case source != "" && source != a.Name && !a.Resume:
+		return VerbCopyGroup // A node of release 0.11 would not pause the copy, which would repeat its source's jobs.
 	}
 	return VerbRestoreGroup
 }

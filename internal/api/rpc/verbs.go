@@ -71,6 +71,7 @@ const (
 	VerbRestoreGroup Verb = 43
 	VerbReplaceGroup Verb = 44
 	VerbCheckRestore Verb = 45
+	VerbCopyGroup    Verb = 47
 
 	// VerbReportJobs: ReportJobsArgs → Empty.
 	VerbReportJobs Verb = 46
@@ -82,7 +83,7 @@ var verbNames = [...]string{
 	"revoke", "leases", "append batch", "access", "change access", "check members", "trim", "read stream",
 	"streams", "raise revision", "export", "usage", "busiest", "locks", "holders", "drain", "revision at",
 	"cluster", "create group", "drop group", "change cluster", "recover group", "wait streams",
-	"restore group", "replace group", "check restore", "report jobs",
+	"restore group", "replace group", "check restore", "report jobs", "copy group",
 }
 
 // Verbs is one more than the highest verb, Codes one more than the highest code: the sizes of
@@ -107,7 +108,7 @@ func (v Verb) Writes() bool {
 	case VerbPut, VerbDelete, VerbTxn, VerbCompact, VerbSwap, VerbAppend, VerbTransfer, VerbChange, VerbFormat,
 		VerbGrant, VerbRenew, VerbRevoke, VerbAppendBatch, VerbChangeAccess, VerbTrim, VerbRaiseRevision, VerbDrain,
 		VerbCreateGroup, VerbDropGroup, VerbChangeCluster, VerbRecoverGroup, VerbRestoreGroup, VerbReplaceGroup,
-		VerbReportJobs:
+		VerbReportJobs, VerbCopyGroup:
 		return true
 	}
 	return false
@@ -127,7 +128,7 @@ func (v Verb) Streams() bool {
 
 // Restores reports whether the verb's arguments are RestoreGroupArgs.
 func (v Verb) Restores() bool {
-	return v == VerbRestoreGroup || v == VerbReplaceGroup || v == VerbCheckRestore
+	return v == VerbRestoreGroup || v == VerbReplaceGroup || v == VerbCheckRestore || v == VerbCopyGroup
 }
 
 // Lasts reports whether the verb is that of a stream, of a long poll or of a keep-alive. These go on

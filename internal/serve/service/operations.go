@@ -62,6 +62,7 @@ const (
 	OpRecoverGroup
 	OpRestoreGroup
 	OpReplaceGroup
+	OpCopyGroup
 	OpCheckRestore
 
 	// Ops is the number of operations.
@@ -151,6 +152,7 @@ var operations = [Ops]struct {
 	// Their parts have no data, so they lack the trait streams, which would keep them out of the audit log.
 	OpRestoreGroup: {rpc.VerbRestoreGroup, access.Admin, write | onCluster | audited | lengthy},
 	OpReplaceGroup: {rpc.VerbReplaceGroup, access.Admin, write | onCluster | audited | lengthy},
+	OpCopyGroup:    {rpc.VerbCopyGroup, access.Admin, write | onCluster | audited | lengthy},
 	OpCheckRestore: {rpc.VerbCheckRestore, access.Admin, onCluster | lengthy},
 }
 
