@@ -3,6 +3,7 @@ package server
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -13,6 +14,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/store/clusterinfo"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/model"
+	"github.com/ledgerkv/ledgerkv/node"
 )
 
 // lineage is rpc.ServerOptions.Lineage.
@@ -59,11 +61,17 @@ func (s *Server) serveCluster(
 	case *rpc.ChangeArgs:
 		r.Change = fmt.Sprintf("%+v", a.Changes)
 		err = changeCluster(ctx, host, a)
-	}
-	if lacksCatalog(ctx, err) {
-		err = &rpc.Error{Code: rpc.CodeUnsupported, Field: "cluster", Problem: err.Error()}
+		if lacksCatalog(ctx, err) {
+			err = &rpc.Error{Code: rpc.CodeUnsupported, Field: "cluster", Problem: err.Error()}
+		}
 	}
 	return result, err
+}
+
+// lacksCatalog reports whether a change of members has failed without waiting, because the catalog can't be used.
+func lacksCatalog(ctx context.Context, err error) bool {
+	return errors.Is(err, node.ErrNoCatalog) && ctx.Err() == nil &&
+		!errors.Is(err, node.ErrClosed) && !errors.Is(err, node.ErrUncertain)
 }
 
 func describeRestore(args *rpc.RestoreGroupArgs) string {

@@ -3,7 +3,6 @@ package server
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -95,7 +94,7 @@ func (s *Server) catchUpWithCatalog(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, s.opts.LeaderWait)
 	defer cancel()
 	finder := n.Internal().Finder
-	if err := finder.CatchUp(ctx); err != nil && !lacksCatalog(ctx, err) {
+	if err := finder.CatchUp(ctx); err != nil {
 		return err
 	}
 	if len(finder.Nodes()) == 0 {
@@ -107,11 +106,4 @@ func (s *Server) catchUpWithCatalog(ctx context.Context) error {
 		return &rpc.Error{Code: rpc.CodeUnavailable, Message: "the node is not a member of a cluster yet"}
 	}
 	return nil
-}
-
-// lacksCatalog reports whether a call has failed without waiting for the catalog, as it does if a member runs an
-// older release.
-func lacksCatalog(ctx context.Context, err error) bool {
-	return errors.Is(err, node.ErrNoCatalog) && ctx.Err() == nil &&
-		!errors.Is(err, node.ErrClosed) && !errors.Is(err, node.ErrUncertain)
 }
