@@ -115,7 +115,7 @@ func (c *Client) checkAdminRemains(ctx context.Context, seen uint64, changes []a
 		return nil
 	}
 	state, _, err := c.Access(ctx)
-	if errors.Is(err, ErrDenied) || errors.Is(err, ErrUnsupported) {
+	if errors.Is(err, ErrDenied) {
 		return nil // The node refuses the change too, and audits that.
 	}
 	if err != nil || !state.AuthEnabled() || (seen != 0 && seen != state.Version) {

@@ -6,7 +6,6 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/internal/serve/service"
-	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/access"
 )
@@ -23,11 +22,7 @@ func readAccess(ctx context.Context, store *kv.Store) (rpc.Message, error) {
 	}
 	out := &rpc.AccessResult{Version: state.Version}
 	for _, c := range state.Records() {
-		list := &out.Records
-		if c.Format() > kvmachine.FormatAccess {
-			list = &out.Newer
-		}
-		*list = append(*list, rpc.AccessRecord{Kind: uint8(c.Kind), Name: []byte(c.Name), Record: c.Record})
+		out.Records = append(out.Records, rpc.AccessRecord{Kind: uint8(c.Kind), Name: []byte(c.Name), Record: c.Record})
 	}
 	for _, u := range uses {
 		out.Uses = append(out.Uses, rpc.QuotaUse{Prefix: u.Prefix, Bytes: u.Bytes, Keys: u.Keys})

@@ -43,10 +43,7 @@ func (h handler) export(ctx context.Context, r *service.Request, call *rpc.Call,
 		h.opts.Logger.Info("a client is reading a backup", "user", r.User(), "address", r.Address)
 		return e.sendGroups(ctx)
 	case rpc.ExportNewSnapshot:
-		if args.Progress {
-			ctx = e.withProgress(ctx)
-		}
-		return e.sendSnapshot(ctx, source.Snapshot)
+		return e.sendSnapshot(e.withProgress(ctx), source.Snapshot)
 	case rpc.ExportOldestSnapshot:
 		return e.sendSnapshot(ctx, source.OldestSnapshot)
 	case rpc.ExportRecords:

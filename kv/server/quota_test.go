@@ -1,6 +1,7 @@
 package server_test
 
 import (
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -27,7 +28,8 @@ func TestQuotasAreChargedToTheCaller(t *testing.T) {
 			access.SetUserQuota(access.UserQuota{User: "alice", MaxLeases: 1, WriteRate: 10}),
 			access.SetQuota(access.Quota{Prefix: []byte("slow/"), Rate: 1})))
 		listed := call[rpc.AccessResult](c, root, "kv", rpc.VerbAccess, &rpc.AccessArgs{})
-		require.Len(t, listed.Newer, 1, "older clients can read the other records")
+		isUserQuota := func(r rpc.AccessRecord) bool { return access.Kind(r.Kind) == access.KindUserQuota }
+		require.True(t, slices.ContainsFunc(listed.Records, isUserQuota))
 
 		call[rpc.Empty](c, root, "kv", rpc.VerbGrant, grant(2))
 		call[rpc.Empty](c, alice, "kv", rpc.VerbGrant, grant(3))

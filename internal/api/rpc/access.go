@@ -104,8 +104,7 @@ type AccessResult struct {
 	Version uint64
 	Records []AccessRecord
 	Uses    []QuotaUse
-	// Newer are the records of entry format 5. Older clients skip this list; in Records they would
-	// reject them.
+	// Newer continues Records. Only a node of release 0.11 fills it.
 	Newer []AccessRecord
 }
 

@@ -23,7 +23,7 @@ type ExportArgs struct {
 	AfterIndex, AfterTerm uint64
 	MaxBytes              uint32
 	Unconfirmed           bool
-	// Progress allows parts with Waiting before a snapshot's header. Older clients would fail on them.
+	// Progress is set for a snapshot. Without it, a node of release 0.11 sends no parts with Waiting.
 	Progress bool
 }
 
