@@ -28,8 +28,7 @@ type Options struct {
 	// ClusterID is the ID of the cluster to use; see [Client.Cluster]. By default the client binds to the
 	// first cluster that it meets. It skips the nodes of other clusters; see ErrWrongCluster. Once its cluster
 	// no longer serves, the client moves for good to one that was restored or recovered from it, or more
-	// recently from one of its ancestors. Nodes without an ID, such as those of older releases,
-	// are always accepted.
+	// recently from one of its ancestors. Nodes that have no ID yet are always accepted.
 	ClusterID string
 	// Agent is the program name that a node logs if it refuses this client. Default
 	// "ledgerkv-client".

@@ -34,8 +34,7 @@ var (
 	// ErrGroupDropped is the permanent error of a Store or Log whose group was dropped, or has moved to other
 	// nodes. The handle does not continue with a new group of the same name.
 	ErrGroupDropped = node.ErrGroupDropped
-	// ErrNoCatalog means that the cluster's catalog has no quorum, or that a member runs an older release.
-	// Nothing was done.
+	// ErrNoCatalog means that the cluster's catalog has no quorum. Nothing was done.
 	ErrNoCatalog = node.ErrNoCatalog
 )
 

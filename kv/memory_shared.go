@@ -12,8 +12,7 @@ import (
 )
 
 // Every member has to apply what any member proposes. So a member that is short of memory records that among
-// the store's settings, where all members see it, even while it is down. Older releases store such a record
-// like any other, and ignore it. As leaders they take it for that of a former member, and remove it.
+// the store's settings, where all members see it, even while it is down.
 
 // memoryShortage says which writes a member has no memory for. Each value includes the lower ones. The values
 // are stored.

@@ -106,16 +106,16 @@ type Message struct {
 	// [Core.LeaderBase]).
 	Prev EntryID
 	// Last, in a MsgAppend, is the last entry sent. In MsgPreVote and MsgVote, it is the sender's
-	// last entry. In a MsgHeartbeat, Last is the entry at index Commit, or zero if the sender runs an
-	// older release. For other messages, see the MessageType constants.
+	// last entry. In a MsgHeartbeat, Last is the entry at index Commit. For other messages, see the
+	// MessageType constants.
 	Last EntryID
 	// Hint, in a MsgAppendResp that reports a log mismatch, is the last entry at which the
 	// follower's log may still match the leader's. That entry is in the follower's log, at or
 	// before Prev.
 	//
 	// In a MsgHeartbeat, Hint is set only if Commit is below the leader's commit index. Hint is
-	// then the leader's last committed entry. Older releases omit its term. The core ignores a
-	// heartbeat's Hint, but the caller can use it to detect that the follower lags.
+	// then the leader's last committed entry. The core ignores a heartbeat's Hint, but the caller can
+	// use it to detect that the follower lags.
 	Hint EntryID
 	// Commit is the leader's commit index. In a MsgAppend, Commit is capped at Last. In a
 	// MsgHeartbeat, Commit is capped at the last entry that the receiver is known to share with the

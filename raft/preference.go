@@ -6,8 +6,7 @@ import "time"
 // PreferenceDelay.
 const maxPreferenceBackoff = 64
 
-// declinesLeadership is the Commit of a MsgHeartbeatResp whose sender would refuse to lead. Older
-// releases ignore that field, whereas they reject a message with an unknown flag.
+// declinesLeadership is the Commit of a MsgHeartbeatResp whose sender would refuse to lead.
 const declinesLeadership Index = 1
 
 // preference delays transfers to a preferred voter that can't keep leadership. It lasts across this

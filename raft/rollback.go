@@ -207,8 +207,7 @@ func (c *Core) clearReachedFloor() {
 }
 
 // lacksAcknowledged reports whether a heartbeat names an entry that this replica has acknowledged and
-// does not hold. That entry is committed, so no truncation can have removed it. Leaders of older
-// releases send only its index.
+// does not hold. That entry is committed, so no truncation can have removed it.
 func (c *Core) lacksAcknowledged(m *Message) bool {
 	if c.installing != nil || m.Commit <= c.commit {
 		return false

@@ -48,7 +48,7 @@ func (c *cluster) MemberList(ctx context.Context, r *pb.MemberListRequest) (*pb.
 
 // clusterID returns the ID for response headers. Clients such as Patroni forget the highest term that they
 // have seen when it changes, so a rebuilt or restored cluster must have a new one. Until the cluster has a
-// random ID, its name stands in, as on older releases: nodes agree during a rolling upgrade.
+// random ID, its name stands in.
 func (s *Server) clusterID() uint64 {
 	if id := s.boundID.Load(); id != 0 {
 		return id

@@ -106,8 +106,8 @@ func (g NewGroup) Validate() error {
 
 // ClusterInfo is what a node knows about its cluster.
 type ClusterInfo struct {
-	// ID is the cluster's random ID. It is empty until the node has formed or joined a cluster, and while
-	// a cluster that an older release has formed still has a member that runs such a release.
+	// ID is the cluster's random ID. It is empty until the node has formed or joined a cluster. A cluster
+	// from before release 0.4 gets one when its catalog begins.
 	ID string `json:"id"`
 	// Lineage is ID, followed by the IDs of the clusters that this one was restored or recovered from, the
 	// latest first.

@@ -19,8 +19,7 @@ const (
 	// renewInterval is short, because a replica that takes over a client's reads learns of a hold only by its renewal.
 	renewInterval = time.Second
 	// A renewal reads the empty range from renewalFrom and the revision to renewalTo. So it passes through a program's
-	// wrappers of a DB, and needs no right on a key. It doesn't read at the revision, since release 0.6 would take that
-	// for the last page of a scan.
+	// wrappers of a DB, and needs no right on a key.
 	renewalFrom, renewalTo = "hold/", "\x00"
 )
 

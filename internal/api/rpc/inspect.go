@@ -45,8 +45,7 @@ func (p Process) clipped() Process {
 	return p
 }
 
-// Process returns what the client has said about itself, which is nothing for an older one. It must
-// not be modified.
+// Process returns what the client has said about itself. It must not be modified.
 func (c *Call) Process() *Process { return &c.conn.process }
 
 // Client identifies the sender of requests. Unknown fields are empty.

@@ -92,8 +92,7 @@ type SwapArgs struct {
 	Value    []byte
 }
 
-// AppendArgs appends an entry to a log. Ack's values are those of node.Ack. Older programs don't
-// know the field, so they use and return 0, which means a quorum.
+// AppendArgs appends an entry to a log. Ack's values are those of node.Ack.
 type AppendArgs struct {
 	Body []byte
 	Ack  uint8

@@ -11,7 +11,7 @@ import (
 
 func isReady(s *model.NodeStatus) bool {
 	return s.Unready == "" && !slices.ContainsFunc(s.Groups, func(g model.GroupStatus) bool {
-		// Older nodes give no reason for a missing leader. A replica that is starting only warns.
+		// A replica that is starting has no leader either, but only warns.
 		return g.Unready != "" || g.Problem != "" || (g.Leader == "" && g.Warning == "")
 	})
 }
