@@ -66,6 +66,9 @@ func (l *groupLoader) NeedsArchived() bool {
 	return l.archived.Load() == nil && !unread && l.MayLackGroups()
 }
 
+// HasPostponed reports whether this node knows that its restore has postponed groups, which the catalog may lack.
+func (l *groupLoader) HasPostponed() bool { return l.marked.Load() }
+
 // SetArchived takes the restore's groups, and chooses their first entries.
 func (l *groupLoader) SetArchived(postponed, loaded []catalog.Restore, trustClock bool, begin BeginFunc) error {
 	for _, groups := range [][]catalog.Restore{postponed, loaded} {

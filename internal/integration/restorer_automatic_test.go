@@ -249,8 +249,37 @@ func TestAnEmptyNodeReplacesAFounderThatHasYetToRecordItsStores(t *testing.T) {
 	}
 }
 
+func TestFoundersThatRestartWithAnEmptyArchiveForgetNoStore(t *testing.T) {
+	withCluster(t, 4, nil, func(c *cluster) {
+		c.create("acme", 1)
+		c.awaitBackup()
+		c.restoreUntilTheCatalogBegins(3)
+		restartWith := func(b *bucket) {
+			for i := range 3 {
+				c.Crash(i)
+			}
+			c.bucket = b
+			for i := range 3 {
+				c.Restart(i)
+			}
+		}
+		mounted := c.bucket
+		restartWith(&bucket{files: map[string][]byte{}})
+		time.Sleep(20 * time.Second)
+		restartWith(mounted)
+		c.startAndAwait(3)
+		require.Len(t, c.keys(c.Host(1).DB("acme"), kv.Linearizable), 1)
+	})
+}
+
 // crashAsTheCatalogBegins restores some founders, and crashes one of them.
 func (c *cluster) crashAsTheCatalogBegins(founders, victim int) {
+	c.restoreUntilTheCatalogBegins(founders)
+	c.Crash(victim)
+	time.Sleep(20 * time.Second)
+}
+
+func (c *cluster) restoreUntilTheCatalogBegins(founders int) {
 	c.wipeAll()
 	for i := range founders {
 		c.Restart(i)
@@ -262,8 +291,6 @@ func (c *cluster) crashAsTheCatalogBegins(founders, victim int) {
 			time.Sleep(100 * time.Microsecond)
 		}
 	}
-	c.Crash(victim)
-	time.Sleep(20 * time.Second)
 }
 
 func (c *cluster) hasCatalog(i int) bool {

@@ -3,6 +3,7 @@ package restorer
 import (
 	"cmp"
 	"context"
+	"errors"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/clock"
@@ -41,6 +42,10 @@ func (l *Loader) readPostponed(ctx context.Context) error {
 	restore, err := archiver.ReadSpread(ctx, l.Archive, uint64(l.Node.Timeline()))
 	if err != nil {
 		return err
+	}
+	if restore == nil && groups.HasPostponed() {
+		// Once this founder is listed, a backup would count the postponed groups as dropped.
+		return errors.New("the archive lacks the claim of this cluster's restore; use the one that it was restored from")
 	}
 	if restore == nil {
 		return groups.SetArchived(nil, nil, false, nil)
