@@ -32,8 +32,8 @@ func (c *Client) PutWith(ctx context.Context, key, value []byte, opts PutOptions
 
 // Grant creates a lease and returns its ID. The lease expires once ttl has passed without a renewal
 // ([Client.KeepAlive]). The keys attached to the lease are then deleted. ttl must be at least one
-// second. A lease never expires early from entry format 8 on. It normally expires less than a second
-// late. Expiry is delayed further while the store cannot commit writes.
+// second. A lease never expires early. It normally expires less than a second late. Expiry is
+// delayed further while the store cannot commit writes.
 func (c *Client) Grant(ctx context.Context, ttl time.Duration) (LeaseID, error) {
 	id := once.NewLeaseID()
 	// With ErrLeaseExists, only an earlier attempt of this call can have granted the lease.

@@ -149,22 +149,6 @@ func (c *Client) RaiseFormat(ctx context.Context, group string, to uint32) (uint
 	return result.Format, err
 }
 
-// entryFormat returns the active entry format of the client's store, or 0 if its node doesn't tell.
-func (c *Client) entryFormat(ctx context.Context) (uint32, error) {
-	var s rpc.NodeStatus
-	// With the group's name, the request goes to its last known leader.
-	err := c.do(ctx, newRequest(c.opts.Group, rpc.VerbStatus, &rpc.Empty{}, &s))
-	if err != nil && !errors.Is(err, ErrDenied) {
-		return 0, err
-	}
-	for _, g := range s.Groups {
-		if g.Name == c.opts.Group {
-			return g.Format, nil
-		}
-	}
-	return 0, nil
-}
-
 // Status returns the status of each node. It first queries all nodes that the client knows, in
 // parallel. It then queries any other members that those nodes report. The result includes the
 // endpoints that did not respond, except discovered ones whose nodes have left the cluster. Status

@@ -35,11 +35,6 @@ func (s *Store) Access(ctx context.Context) (*access.State, error) {
 // enabled needs [access.DisableAuth] among the changes. Enabling authentication, as the first user does, needs
 // [access.Force] if a member of the cluster does not answer within 5 s, or an election timeout if that is longer.
 // Without Force, ChangeAccess then waits up to as long again for the change to reach the members.
-//
-// ChangeAccess raises the store's entry format (docs/operations/upgrading.md) if necessary. If a member
-// prevents that, the error is a *node.FormatRefusedError. Every change needs at least format 4.
-// User quotas need format 5, and so do passwords with a random salt. [access.DisableAuth] and
-// [access.EnableAuth] need format 7.
 func (s *Store) ChangeAccess(ctx context.Context, seen uint64, changes ...access.Change) (version uint64, err error) {
 	if len(changes) == 0 || len(changes) > access.MaxChanges {
 		return 0, &model.InvalidError{
@@ -104,17 +99,10 @@ func onlyAt(ctx context.Context, state *access.State) context.Context {
 	return session.With(ctx, write)
 }
 
-// proposeAccess raises the entry format as far as changes need it, and proposes them.
+// proposeAccess proposes valid changes.
 func (s *Store) proposeAccess(ctx context.Context, seen uint64, changes []access.Change) (_ uint64, err error) {
-	var format uint32
-	for _, c := range changes {
-		format = max(format, c.Format())
-	}
 	body := kvmachine.AppendAccess(nil, seen, changes...)
 	if err := s.checkEntrySize("access", len(body)); err != nil {
-		return 0, err
-	}
-	if err := s.raiseFormat(ctx, format); err != nil {
 		return 0, err
 	}
 	var c call

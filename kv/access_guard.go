@@ -37,7 +37,7 @@ func (s *Store) checkAuthSwitch(
 			return nil, false, &model.InvalidError{Field: "access", Problem: "removing the last user would let anyone in; " +
 				`to confirm that, add access.DisableAuth to the changes, or run "ledgerkv user remove --open"`}
 		}
-		// A store without users doesn't keep that record, which would raise the entry format for nothing.
+		// A store without users is open without that record.
 		return slices.DeleteFunc(slices.Clone(changes), disablesAuth), false, nil
 	case state.AuthEnabled() || !next.AuthEnabled():
 		return changes, false, nil

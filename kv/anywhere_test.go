@@ -76,7 +76,6 @@ func TestAFollowersWriteWaitsForTheNextLeader(t *testing.T) {
 	})
 }
 
-// TestAnyReplicaGrantsLeases: the first lease needs the leader to activate an entry format.
 func TestAnyReplicaGrantsLeases(t *testing.T) {
 	t.Parallel()
 	onThreeNodes(t, nil, func(ctx context.Context, t *testing.T, c threeNodes) {

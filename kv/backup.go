@@ -11,7 +11,6 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/api/backup"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
-	"github.com/ledgerkv/ledgerkv/node"
 )
 
 // ErrNotEmpty means that Restore found keys in the store, and RestoreOptions.Overwrite is not set.
@@ -127,9 +126,7 @@ func Restore(ctx context.Context, store *Store, r io.Reader, opts RestoreOptions
 	settings := backup.Options{
 		Name: cmp.Or(opts.Name, "the backup"), Overwrite: opts.Overwrite, SkipChecksum: opts.SkipChecksum,
 		MinRevision: opts.MinRevision, AllowLowerRevision: opts.AllowLowerRevision,
-		Refused: func(err error) bool {
-			return errors.Is(err, ErrUnsupported) || errors.As(err, new(*node.FormatRefusedError))
-		},
+		Refused: func(err error) bool { return errors.Is(err, ErrUnsupported) },
 	}
 	if !opts.KeysOnly {
 		settings.Access = store

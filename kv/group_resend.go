@@ -15,8 +15,7 @@ import (
 // proposeInSession forwards an entry in an implicit session. The answer to a forwarded write is lost with its
 // connection or its leader, and only a session can ask again without applying the entry twice.
 func (r groupReplica) proposeInSession(ctx context.Context, entry []byte) (statemachine.Result, node.Timing, error) {
-	hasSessions := r.Format() >= kvmachine.FormatLeases // Raising the format would end downgrades.
-	if !hasSessions || len(entry)+kvmachine.MaxStampBytes > r.MaxBody() || !kvmachine.SameInSession(entry) {
+	if len(entry)+kvmachine.MaxStampBytes > r.MaxBody() || !kvmachine.SameInSession(entry) {
 		return r.proposeAnywhere(ctx, entry)
 	}
 	var timing node.Timing

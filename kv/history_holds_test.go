@@ -9,7 +9,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/paging"
-	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/kvtest"
 	"github.com/ledgerkv/ledgerkv/kv/undo"
@@ -23,7 +22,6 @@ func TestCompactionWaitsForAScanUntilItEndsOrIsAbandoned(t *testing.T) {
 			opts.Groups[0].KeepHistory = 3 * time.Second
 		}})
 		c.SetLeader(0)
-		require.NoError(t, c.Store(0).RaiseFormat(ctx, kvmachine.FormatSettings))
 		writeFor := func(seconds int) {
 			for i := range seconds {
 				_, err := c.Store(0).Put(ctx, []byte{byte(i % 2)}, nil)

@@ -62,9 +62,6 @@ func TestHistoryIsCompactedWhileClockEntriesAreInFlight(t *testing.T) {
 			run(time.Second)
 		}
 		run(3 * time.Second)
-		_, err = g.Internal().SubmitFormat(2)
-		require.NoError(t, err)
-		run(time.Second)
 		submit(kvmachine.AppendGrant(nil, 1, time.Hour))
 		some, _ := kvmachine.HasLeases(kvmachine.Of(g))
 		require.True(t, some)

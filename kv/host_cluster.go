@@ -115,7 +115,7 @@ func (h *Host) definitionOf(g NewGroup) node.NewGroup {
 	return d
 }
 
-// awaitServing waits until a new group is open here and has a leader, and a store has its entry format.
+// awaitServing waits until a new group is open here and has a leader.
 func (h *Host) awaitServing(ctx context.Context, created node.HeldGroup) error {
 	var g HostedGroup
 	var open bool
@@ -138,16 +138,7 @@ func (h *Host) awaitServing(ctx context.Context, created node.HeldGroup) error {
 	if !open {
 		return errors.Join(cmp.Or(err, ErrGroupDropped), g.Err)
 	}
-	err = groupReplica{Group: kvmachine.Group{Group: g.Group}}.waitForReadLevel(ctx, Linearizable)
-	if err != nil || g.Store == nil {
-		return err
-	}
-	// Every release that can create groups has this format. A newer one would end downgrades to them.
-	err = g.Store.raiseFormatWithin(ctx, min(h.Node().Format(), kvmachine.FormatMoves), connectTimeout)
-	if errors.As(err, new(*node.FormatRefusedError)) {
-		return nil // A member is down, so the store keeps the format of the cluster's other groups.
-	}
-	return err
+	return groupReplica{Group: kvmachine.Group{Group: g.Group}}.waitForReadLevel(ctx, Linearizable)
 }
 
 // awaitGroups waits until done returns true. The frontends then know the groups that it has seen.

@@ -155,7 +155,7 @@ func (h *Host) openGroups(n *node.Node) error {
 
 func (h *Host) openGroup(n *node.Node, opts GroupOptions) (group *node.Group, store *Store, err error) {
 	if opts.Store {
-		opts.Factory, opts.NewestFormat = h.factory, true
+		opts.Factory = h.factory
 	}
 	h.memory.sizeBuffers(&opts.GroupOptions)
 	if group, err = n.OpenGroup(opts.GroupOptions); err != nil {

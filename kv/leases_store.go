@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/budget"
@@ -13,15 +12,11 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/api/revisions"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/internal/api/session"
-	"github.com/ledgerkv/ledgerkv/internal/base/clock"
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 	"github.com/ledgerkv/ledgerkv/internal/base/outcome"
 	"github.com/ledgerkv/ledgerkv/internal/serve/observe"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
-	"github.com/ledgerkv/ledgerkv/internal/store/leaderwait"
 	"github.com/ledgerkv/ledgerkv/kv/model"
-	"github.com/ledgerkv/ledgerkv/node"
-	"github.com/ledgerkv/ledgerkv/raft"
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )
 
@@ -46,21 +41,13 @@ func (s *Store) PutWith(ctx context.Context, key, value []byte, opts PutOptions)
 	if effects.Note(Revision(result.Value), err) {
 		effects.AddPut(key, opts.Lease)
 	}
-	if errors.Is(err, ErrUnsupported) { // format 1 has no leases
-		err = leaseargs.NotFound(opts.Lease)
-	}
 	return Revision(result.Value), err
 }
 
 // Grant creates a lease and returns its ID. The lease expires if it is not renewed
 // ([Store.KeepAlive]) within ttl, and the keys attached to it are then deleted. ttl must be at
-// least one second. A lease never expires early from entry format 8 on. It normally expires less than
-// a second late. If the store can't commit writes for a while, expiry is postponed by about that
-// long.
-//
-// Leases need version 2 or later of the store's log entry format. Grant raises the format if
-// necessary; see [Store.RaiseFormat]. If raising the format fails because a member is unreachable
-// or runs too old a release, Grant returns a *node.FormatRefusedError that names the member.
+// least one second. A lease never expires early. It normally expires less than a second late. If the
+// store can't commit writes for a while, expiry is postponed by about that long.
 func (s *Store) Grant(ctx context.Context, ttl time.Duration) (LeaseID, error) {
 	id := once.NewLeaseID()
 	var earlier error // the error of the previous attempt, whose outcome is unknown
@@ -93,26 +80,15 @@ func (s *Store) GrantID(ctx context.Context, id LeaseID, ttl time.Duration) (err
 	if err := errors.Join(leaseargs.Validate(id), model.ValidateTTL(ttl)); err != nil {
 		return err
 	}
-	// Recording an owner raises the format only if the owner has a lease limit, so that a cluster
-	// that merely grants leases can still be downgraded.
 	grant := session.GrantOf(ctx)
 	owner := grant.Owner
-	format := uint32(kvmachine.FormatLeases)
-	if owner.MaxLeases > 0 {
-		format = kvmachine.FormatOwners
-	}
-	if err := s.raiseFormat(ctx, format); err != nil {
-		return err
-	}
-	if grant.Revival && s.group.Format() >= kvmachine.FormatExactLeases {
+	if grant.Revival {
 		_, err := s.propose(ctx, &c, kvmachine.AppendRevival(nil, id, ttl, owner))
 		return err
 	}
-	if owner.User != "" && (owner.MaxLeases > 0 || s.group.Format() >= kvmachine.FormatOwners) {
+	if owner.User != "" {
 		_, err := s.propose(ctx, &c, kvmachine.AppendOwnedGrant(nil, id, ttl, owner))
-		if owner.MaxLeases > 0 || !errors.Is(err, ErrUnsupported) { // else the raise was not committed
-			return err
-		}
+		return err
 	}
 	_, err = s.propose(ctx, &c, kvmachine.AppendGrant(nil, id, ttl))
 	return err
@@ -143,9 +119,6 @@ func (s *Store) KeepAliveAll(ctx context.Context, ids ...LeaseID) (missing []Lea
 		result, err = s.propose(ctx, &c, kvmachine.AppendRenew(nil, ids...))
 		return err
 	})
-	if errors.Is(err, ErrUnsupported) { // format 1 has no leases
-		return slices.Clone(ids), nil
-	}
 	missing, _ = result.Data.(kvmachine.MissingLeases)
 	if err == nil { // This replica has applied the renewal.
 		s.noteRenewed(&c, ids, missing, session.PlacesOf(ctx))
@@ -166,9 +139,6 @@ func (s *Store) Revoke(ctx context.Context, id LeaseID) (err error) {
 	result, err := s.propose(ctx, &c, kvmachine.AppendRevoke(nil, id))
 	if effects.Note(Revision(result.Value), err) {
 		effects.Changes = append(effects.Changes, observe.Change{Op: "revoke", Lease: id})
-	}
-	if errors.Is(err, ErrUnsupported) {
-		err = leaseargs.NotFound(id)
 	}
 	return err
 }
@@ -213,64 +183,3 @@ const (
 	// connectTimeout is how long to wait for nodes to connect, as they may just have started.
 	connectTimeout = 5 * time.Second
 )
-
-// RaiseFormat raises the store's entry format. The entry format is a version number that determines
-// which kinds of entries the store's Raft log may hold (docs/operations/upgrading.md). It does nothing if the
-// given format or a higher one is already active. It returns a *node.FormatRefusedError if it can't
-// activate the format because a member is unreachable or runs too old a release.
-func (s *Store) RaiseFormat(ctx context.Context, format uint32) error {
-	if s.group.Format() >= format {
-		return nil
-	}
-	return s.host.administer(ctx, rpc.VerbFormat, s.group.Name(), fmt.Sprintf("to %d", format), func() error {
-		return s.raiseFormat(ctx, format)
-	})
-}
-
-// raiseFormat activates an entry format, unless it is active.
-func (s *Store) raiseFormat(ctx context.Context, format uint32) error {
-	return s.raiseFormatWithin(ctx, format, connectTimeout)
-}
-
-// raiseFormatWithin waits for missing members no longer than timeout.
-func (s *Store) raiseFormatWithin(ctx context.Context, format uint32, timeout time.Duration) error {
-	if s.group.Format() >= format {
-		return nil
-	}
-	return once.Repeat(ctx, func(ctx context.Context) error { return s.tryRaiseFormat(ctx, format, timeout) })
-}
-
-// tryRaiseFormat asks for a format until a leader has taken the request or refused it.
-func (s *Store) tryRaiseFormat(ctx context.Context, format uint32, timeout time.Duration) error {
-	began := time.Now()
-	for role := (node.RoleState{}); s.group.Format() < format; {
-		_, err := s.group.RaiseFormat(ctx, format)
-		refused, _ := errors.AsType[*node.FormatRefusedError](err)
-		switch {
-		case err == nil, refused != nil && refused.InForce >= format: // the leader may know more than this replica
-			return nil
-		case isLeaderUnknown(err):
-			if role, err = leaderwait.Await(ctx, s.group, role.Seq); err != nil {
-				return err
-			}
-		case ctx.Err() == nil && (errors.Is(err, raft.ErrConfigurationPending) ||
-			(isNotConnected(err) && time.Since(began) < timeout)):
-			_ = clock.Sleep(ctx, formatRetry)
-		default:
-			return err
-		}
-	}
-	return nil
-}
-
-// isNotConnected reports whether a format was not raised because this node is not connected to
-// the leader, or the leader is not connected to a member.
-func isNotConnected(err error) bool {
-	var elsewhere *node.NotLeaderError
-	var refused *node.FormatRefusedError
-	if errors.As(err, &refused) {
-		tooOld := func(l node.Laggard) bool { return l.Knows > 0 }
-		return len(refused.Laggards) > 0 && !slices.ContainsFunc(refused.Laggards, tooOld)
-	}
-	return errors.As(err, &elsewhere) && !errors.Is(err, ErrUncertain)
-}

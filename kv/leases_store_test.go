@@ -56,31 +56,3 @@ func TestAKeyGoesWithItsLease(t *testing.T) {
 		})
 	}
 }
-
-// TestTheFirstLeaseWaitsForNodesThatStart: each has to say that it knows the entry format.
-func TestTheFirstLeaseWaitsForNodesThatStart(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		formats := []uint32{0, 0, 1}
-		c := kvtest.NewWith(t, 3, kvtest.Options{Configure: func(i int, opts *kv.HostOptions) {
-			opts.Node.Format = formats[i]
-		}})
-		ctx, first := testContext(t), c.Store(0)
-		_, err := first.Put(ctx, b("k"), nil)
-		require.NoError(t, err)
-		formats[2] = 0 // upgraded
-		stop(t, c, 2)
-		c.Restart(2)
-		require.NoError(t, c.Store(2).Group().WaitApplied(ctx, first.Group().Applied()))
-		stop(t, c, 2)
-		time.Sleep(100 * time.Millisecond) // until the leader has noticed
-		granted := make(chan error, 1)
-		go func() {
-			_, err := first.Grant(ctx, time.Minute)
-			granted <- err
-		}()
-		time.Sleep(100 * time.Millisecond)
-		c.Restart(2)
-		require.NoError(t, <-granted)
-	})
-}

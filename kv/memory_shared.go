@@ -61,7 +61,7 @@ func (m *hostMemory) shortage() (r shortageRecord) {
 	return r
 }
 
-// recordShortage corrects this node's record. Like recordSettings, it never raises the entry format.
+// recordShortage corrects this node's record.
 func (w *storeMemory) recordShortage(ctx context.Context) {
 	group, own := w.store.group, w.store.host.memory.shortage()
 	recorded := kvmachine.RecordedSettings(kvmachine.Of(group))
@@ -69,7 +69,7 @@ func (w *storeMemory) recordShortage(ctx context.Context) {
 		return
 	}
 	self, isMember := group.Self()
-	if !isMember || group.Format() < kvmachine.FormatSettings {
+	if !isMember {
 		return
 	}
 	if len(group.Members().Configuration.Members) == 1 {

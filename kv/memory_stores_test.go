@@ -11,7 +11,6 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/kvtest"
 	"github.com/ledgerkv/ledgerkv/node"
@@ -157,7 +156,6 @@ func TestCompactionWaitsForAWatchWhoseWindowOtherStoresTake(t *testing.T) {
 				}})
 				c.SetLeader(0)
 				store := c.Store(watching)
-				require.NoError(t, c.Store(0).RaiseFormat(t.Context(), kvmachine.FormatSettings))
 				w := pauseWatch(t, store)
 				putLarge(t, store, 24)
 				time.Sleep(time.Minute)
@@ -235,7 +233,6 @@ func TestCompactionDoesNotWaitForAWatchThatItHasOvertaken(t *testing.T) {
 				}})
 				c.SetLeader(0)
 				store := c.Store(watching)
-				require.NoError(t, c.Store(0).RaiseFormat(t.Context(), kvmachine.FormatSettings))
 				w := pauseWatch(t, store)
 				putLarge(t, store, 4)
 				require.NoError(t, store.Compact(t.Context(), w.first+1))

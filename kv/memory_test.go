@@ -222,8 +222,6 @@ func TestAMemberThatFailsBeforeItsHistoryIsCompactedDoesNotStopWrites(t *testing
 		db := c.Store(0)
 		_, err := db.Put(ctx, memoryKey(0), memoryValue)
 		require.NoError(t, err)
-		_, err = db.Group().RaiseFormat(ctx, kvmachine.FormatSettings)
-		require.NoError(t, err)
 		self, _ := c.Store(2).Group().Self()
 		c.Crash(2)
 		const noPutsThenNoGrowth = 3 | 2<<8 // its last record

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"fmt"
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
@@ -22,6 +23,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv/access"
 	"github.com/ledgerkv/ledgerkv/kv/kvtest"
 	"github.com/ledgerkv/ledgerkv/kv/model"
+	"github.com/ledgerkv/ledgerkv/node"
 )
 
 type jsonLine = map[string]any
@@ -294,22 +296,16 @@ func TestAnAuditLogThatCannotBeOpenedFailsTheStart(t *testing.T) {
 func TestAuditLogRecordsAProgramsOwnAdministration(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "audit.log")
 	synctest.Test(t, func(t *testing.T) {
-		upgraded := false
 		c := kvtest.NewWith(t, 3, kvtest.Options{Configure: func(i int, opts *kv.HostOptions) {
-			if !upgraded {
-				opts.Node.Format = 1
-			} else if i == 0 {
+			opts.Node.Format = node.HighestFormat + 1
+			if i == 0 {
 				opts.Observe.AuditLog = path
 			}
 		}})
-		upgraded = true
-		for i := range 3 {
-			c.Restart(i)
-		}
 		c.SetLeader(0)
 		ctx, host, store := t.Context(), c.Host(0), c.Store(0)
 		for range 2 { // The second calls change nothing.
-			require.NoError(t, store.RaiseFormat(ctx, 2))
+			require.NoError(t, store.RaiseFormat(ctx, node.HighestFormat+1))
 			host.Undrain()
 		}
 		require.Error(t, store.Transfer(ctx, "stranger"))
@@ -332,7 +328,7 @@ func TestAuditLogRecordsAProgramsOwnAdministration(t *testing.T) {
 		}
 	}
 	require.Equal(t, [][]any{
-		{"raise format", "kv", "to 2", "ok"},
+		{"raise format", "kv", fmt.Sprint("to ", node.HighestFormat+1), "ok"},
 		{"transfer", "kv", "to n2", "ok"},
 		{"drain", nil, "drain", "ok"},
 		{"drain", nil, "undrain", "ok"},

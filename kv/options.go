@@ -68,10 +68,9 @@ type Options struct {
 	// eighth of the memory limit if that is less. By default, they also grow with use; see docs/operations/memory.md.
 	CacheBytes int64
 	// KeepHistory and HistoryBytes limit how long old revisions stay readable; see
-	// Store.KeepHistory. A negative KeepHistory keeps old revisions until Compact is called. With
-	// entry format 7 or higher (docs/operations/upgrading.md), the members share these settings. For each
-	// setting, the largest value among the members applies. A running call of Store.KeepHistory on
-	// the leader overrides both settings.
+	// Store.KeepHistory. A negative KeepHistory keeps old revisions until Compact is called. The
+	// members share these settings. For each setting, the largest value among the members applies. A
+	// running call of Store.KeepHistory on the leader overrides both settings.
 	KeepHistory  time.Duration
 	HistoryBytes uint64
 

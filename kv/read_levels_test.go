@@ -77,8 +77,6 @@ func TestReadsAtEveryLevelOnEveryReplica(t *testing.T) {
 func TestReadsWaitForWhatTheyDemand(t *testing.T) {
 	t.Parallel()
 	onOneNode(t, func(ctx context.Context, t *testing.T, s *kv.Store) {
-		// A new store logs its format on its own, and that entry must not be one of the three below.
-		require.Eventually(t, func() bool { return s.Group().Format() > 1 }, time.Minute, time.Millisecond)
 		_, err := s.Put(ctx, b("a"), b("0"))
 		require.NoError(t, err)
 		next := s.Group().Applied() + 3

@@ -2,14 +2,12 @@ package kv
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/revisions"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
-	"github.com/ledgerkv/ledgerkv/node"
 )
 
 // RaiseRevision advances the store's revision and returns the new revision. The new revision is no
@@ -22,29 +20,12 @@ import (
 // The call changes no key. All earlier revisions are compacted, so running watches end with
 // ErrCompacted. Every lease is renewed. After ErrUncertain the call can be repeated.
 //
-// RaiseRevision needs entry format 7 or later. The entry format is the version of the store's Raft
-// log entries (docs/operations/upgrading.md). If the format is lower, RaiseRevision first upgrades it. If the
-// upgrade is refused because a member is unreachable or runs an older version, RaiseRevision
-// returns an *InvalidError that wraps ErrUnsupported. It also returns an *InvalidError if minimum
-// is above 8.9e15.
+// RaiseRevision returns an *InvalidError if minimum is above 8.9e15.
 func (s *Store) RaiseRevision(ctx context.Context, minimum Revision) (_ Revision, err error) {
 	var c call
 	effects := s.beginChange(ctx, &c, rpc.VerbRaiseRevision)
 	defer s.end(&c, nil, &err)
 	floor, err := revisions.Floor(time.Now(), time.Time{}, 0, minimum)
-	if err != nil {
-		return 0, err
-	}
-	// A restore continues if the raise is refused, so the refusal must arrive before the client's
-	// attempt times out.
-	timeout := connectTimeout
-	if deadline, ok := ctx.Deadline(); ok {
-		timeout = min(timeout, time.Until(deadline)/2)
-	}
-	err = s.raiseFormatWithin(ctx, kvmachine.FormatRaise, timeout)
-	if refused, ok := errors.AsType[*node.FormatRefusedError](err); ok {
-		return 0, &InvalidError{Field: "format", Problem: refused.Error(), Err: ErrUnsupported}
-	}
 	if err != nil {
 		return 0, err
 	}

@@ -19,16 +19,6 @@ import (
 // whether the comparisons held. A read-only transaction is served like any other read, at the
 // [ReadLevel] in txn.Level.
 //
-// The store's entry format is the version of its Raft log entries (docs/operations/upgrading.md). A
-// transaction that writes may need a newer format than the store uses. Txn then upgrades the format
-// first. If a member of the group does not support the new format, Txn returns a
-// *node.FormatRefusedError.
-//
-// Nested transactions need format 3, as do comparisons of a key's lease or of a range of keys.
-// [model.Count] and [model.Add] need format 5. Streams need format 6. model.StreamSeen,
-// model.NextRevision, Op.KeepValue and Op.KeepLease need format 7. model.TrimStream and
-// Retention.RemoveConsumed need format 8.
-//
 // A transaction that appends many messages to streams may have to wait, because the store limits
 // how many such transactions run at once. The store also indexes messages after they are appended.
 // If indexing falls behind, each appending transaction waits for up to a second. If indexing falls
@@ -145,10 +135,6 @@ func (s *Store) validTxn(ctx context.Context, c *call, txn Txn) (TxnResult, erro
 }
 
 func (s *Store) executeTxn(ctx context.Context, c *call, txn Txn) (TxnResult, error) {
-	// A transaction works without its reservation, so that is no reason to raise the format and end downgrades.
-	if txn.Reservation.ID != 0 && s.group.Format() < kvmachine.FormatCounts {
-		txn.Reservation = model.Reservation{}
-	}
 	if txn.ReadOnly() {
 		if err := s.waitForReadLevelTimed(ctx, c, txn.Level); err != nil {
 			return TxnResult{}, err
@@ -208,16 +194,12 @@ func (s *Store) proposeTxn(ctx context.Context, c *call, txn *Txn) (statemachine
 	if err := s.checkEntrySize("transaction", len(b.bytes)); err != nil {
 		return statemachine.Result{}, err
 	}
-	format := kvmachine.TxnFormat(txn)
-	if format >= kvmachine.FormatStreams && kvmachine.Delays(txn) {
-		format = max(format, kvmachine.FormatMoves)
-	}
-	if format > 1 {
-		if err := s.raiseFormat(ctx, format); err != nil {
+	if kvmachine.Delays(txn) { // A lower format would accept the delay, and ignore it.
+		if err := s.raiseFormat(ctx, kvmachine.FormatMoves); err != nil {
 			return statemachine.Result{}, err
 		}
 	}
-	if format >= kvmachine.FormatStreams {
+	if kvmachine.TxnFormat(txn) >= kvmachine.FormatStreams {
 		admission, err := kvmachine.AdmitAppends(ctx, s.replica.Current(), txn)
 		if err != nil {
 			return statemachine.Result{}, err

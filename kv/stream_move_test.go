@@ -66,7 +66,7 @@ func withShortLog(d *disk.Disk) kv.HostOptions {
 	return opts
 }
 
-func TestRaisingTheFormatFreesTheLogOfAnIdleStore(t *testing.T) {
+func TestAnUpgradeFreesTheLogOfAnIdleStore(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := disk.New(1)
 		old := withShortLog(d)
@@ -87,9 +87,6 @@ func TestRaisingTheFormatFreesTheLogOfAnIdleStore(t *testing.T) {
 
 		h = openArchivedHost(t, withShortLog(d))
 		time.Sleep(time.Minute)
-		require.Equal(t, old.Node.Format, h.Group("kv").Format())
-		require.NoError(t, h.Store("kv").RaiseFormat(t.Context(), kvmachine.FormatMoves))
-		time.Sleep(5 * time.Second)
 		require.Greater(t, h.Group("kv").First(), kv.Index(100))
 		require.Equal(t, want, readAll(t, h.Store("kv"), "499"))
 	})

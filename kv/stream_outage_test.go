@@ -15,7 +15,7 @@ import (
 func TestSetRetentionOutwaitsTheLossOfItsLeader(t *testing.T) {
 	t.Parallel()
 	for name, caller := range map[string]int{"leader": 0, "follower": 1} {
-		for _, first := range []bool{true, false} { // The first one also raises the entry format.
+		for _, first := range []bool{true, false} {
 			synctest.Test(t, func(t *testing.T) {
 				c := kvtest.New(t, 3)
 				c.SetLeader(0)

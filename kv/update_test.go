@@ -11,7 +11,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv/kvtest"
 )
 
-func TestUpdateWithPointReadsNeedsOnlyTheFormatOfLeases(t *testing.T) {
+func TestUpdateOnAnAttachedStore(t *testing.T) {
 	t.Parallel()
 	_, g, _ := besideLogs(t)
 	s, err := kv.Attach(g)
@@ -23,7 +23,6 @@ func TestUpdateWithPointReadsNeedsOnlyTheFormatOfLeases(t *testing.T) {
 		return nil
 	}
 	require.NoError(t, kv.Update(t.Context(), s, create))
-	require.EqualValues(t, kvmachine.FormatLeases, g.Format())
 
 	require.NoError(t, s.Close())
 	require.ErrorIs(t, kv.Update(t.Context(), s, create), kv.ErrClosed)

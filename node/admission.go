@@ -59,8 +59,6 @@ type knownNode struct {
 	// the next has begun.
 	answered         bool
 	format, protocol uint32
-	// lastFormat is the highest entry format in its last hello, whether or not it is still connected.
-	lastFormat uint32
 	// process is the process ID in that hello, and metAt its tick.
 	process, metAt uint64
 	// at is the address that the link connected to; empty if the transport doesn't report it.
@@ -275,7 +273,7 @@ func (ni *nodeIdentity) checkDirectory(h transport.Hello, remember bool) error {
 	}
 	if remember {
 		known.noteAddresses(h)
-		known.directory, known.lastFormat = directory, h.Format.Max
+		known.directory = directory
 		known.process = h.Process
 		known.metAt = n.ticks.Load()
 		n.knownNodes.nodes[h.Node] = known

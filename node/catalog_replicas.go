@@ -379,10 +379,7 @@ func (c *catalogLoop) setFirstMembers(r *replica, first Configuration) {
 			r.log.Warn("the group's first members can't be recorded; trying again", "err", err)
 			return nil
 		}
-		r.tellCore(func(core *raft.Core) {
-			core.SetFirstMembers(first)
-			r.driver.format.starting = (r.opts.NewestFormat && r.ledger.Last().Index == 0) || r.driver.format.starting
-		})
+		r.tellCore(func(core *raft.Core) { core.SetFirstMembers(first) })
 		return nil
 	}})
 	c.node.syncer.work.add(r)

@@ -298,12 +298,6 @@ func (ni *nodeIdentity) recordCatalog(l identity.Lineage, f *catalog.Founding) e
 		file.Lineage = l
 		file.Timeline = ni.timeline.current()
 		file.Catalog = f
-		if f.Empty {
-			file.Format = catalogFormat
-		}
-		if m, _ := f.Members.Member(ni.node.ID()); f.Empty && m.Directory == ni.node.directory {
-			file.Format = max(file.Format, ni.seedsFormat.Load())
-		}
 	})
 }
 

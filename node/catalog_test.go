@@ -21,7 +21,7 @@ type seeded struct {
 }
 
 func newSeeded(t *testing.T, names ...node.NodeID) *seeded {
-	c := &seeded{newTestCluster(t, 0, newestStore()), func(*node.Options) {}}
+	c := &seeded{newTestCluster(t, 0, storeGroup()), func(*node.Options) {}}
 	c.run(names...)
 	return c
 }
@@ -266,7 +266,7 @@ func TestAnUpgradedClusterGainsItsIDAndCatalog(t *testing.T) {
 		c.run("n3")
 		c.waitJoined()
 		c.removeCatalogs()
-		c.groups = []node.GroupOptions{newestStore(), logGroup()}
+		c.groups = []node.GroupOptions{storeGroup(), logGroup()}
 		for _, name := range []node.NodeID{"n1", "n2", "n3"} {
 			c.run(name)
 			time.Sleep(3 * time.Second)

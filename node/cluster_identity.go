@@ -16,9 +16,6 @@ import (
 
 // This file binds a directory to its cluster, and keeps other clusters out (docs/internals/adr/0015).
 
-// catalogFormat is the entry format that every release with a catalog supports.
-const catalogFormat = 8
-
 // clusterState is what a node knows about its cluster. Any goroutine may read it.
 type clusterState struct {
 	// file is the content of the cluster file. It is immutable, and replaced under nodeIdentity.mu.
@@ -146,7 +143,6 @@ func (ni *nodeIdentity) bind(l identity.Lineage, timeline Term) error {
 	err := ni.editCluster(func(f *identity.File) {
 		f.Lineage = l
 		f.Timeline = timeline
-		f.Format = ni.foundingFormat.Load()
 	})
 	if err == nil {
 		ni.node.opts.Logger.Debug("the directory belongs to a cluster now", "cluster_id", l.ID.String())

@@ -13,9 +13,9 @@ import (
 )
 
 // An entry's format is set by the last Format entry before it (docs/internals/format.md, "Format entries"). A
-// leader appends one on request, and only if every member has announced support for the format.
-// From then on only nodes that support it are added, so every member can read every entry. A new
-// group may start at a higher format (format_start.go).
+// leader appends one for the base format by itself (format_base.go). It appends one for a newer format on
+// request, and only if every member has announced support for it. From then on only nodes that support it
+// are added, so every member can read every entry.
 
 // Laggard is a member that prevents the group's entry format from being raised; see
 // Group.RaiseFormat.
@@ -37,10 +37,6 @@ type FormatRefusedError struct {
 
 // Error says why the entry format was not raised, and names any members that prevent raising it.
 func (e *FormatRefusedError) Error() string {
-	if len(e.Laggards) == 0 {
-		return fmt.Sprintf("node: entry format %d is active, and the lower format %d was requested; "+
-			"a format cannot be lowered", e.InForce, e.Asked)
-	}
 	var who []string
 	for _, l := range e.Laggards {
 		if l.Knows == 0 {
@@ -57,7 +53,8 @@ func (e *FormatRefusedError) Error() string {
 
 // Format returns the active entry format, as of the last entry that this replica knows to be
 // committed. The entry format is a version number that determines what the group's log may contain.
-// Format does not block.
+// The leader of a group with a state machine raises it to the highest format that the previous release
+// supports. Format does not block.
 func (g *Group) Format() uint32 { return g.current().r.committedFormat() }
 
 // RaiseFormat activates a higher entry format (see [Group.Format]), and blocks until the change is
@@ -155,10 +152,7 @@ func (s *formatState) raise(p *Pending, to uint32) error {
 	if err := s.core.MayReconfigure(); err != nil {
 		return err
 	}
-	if start := s.startFormat(); start >= to { // a new group: go there at once
-		binary.LittleEndian.PutUint32(p.body, start)
-		p.crc = ledger.BodyChecksum(p.body)
-	} else if behind := s.laggards(to); len(behind) > 0 {
+	if behind := s.laggards(to); to > s.r.node.baseFormat() && len(behind) > 0 {
 		return &FormatRefusedError{Asked: to, InForce: inForce, Laggards: behind}
 	}
 	s.proposer.propose([]*Pending{p})
@@ -185,7 +179,7 @@ func (s *formatState) laggards(format uint32) (behind []Laggard) {
 func (mc *memberChanges) tooOld(id raft.NodeID) string {
 	inForce := mc.ledger.Format()
 	switch knows := mc.node.announcedFormat(id); {
-	case inForce == ledger.FormatInitial || knows >= inForce: // every version supports the first format
+	case inForce <= mc.node.baseFormat() || knows >= inForce:
 		return ""
 	case knows == 0:
 		return fmt.Sprintf("entry format %d is active, and the node is not connected, so its formats are unknown; "+

@@ -3,6 +3,7 @@ package node_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -15,6 +16,12 @@ import (
 	"github.com/ledgerkv/ledgerkv/ledger"
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/raft"
+)
+
+// The formats of this release and of the next.
+const (
+	thisFormat uint32 = node.HighestFormat
+	nextFormat        = thisFormat + 1
 )
 
 // startAs starts a node whose program knows formats up to one.
@@ -62,40 +69,40 @@ func TestTheFormatIsRaised(t *testing.T) {
 func testRaisingTheFormat(t *testing.T, g node.GroupOptions) {
 	c := newTestCluster(t, 3, g)
 	for _, p := range c.peers {
-		c.startAs(p.ID, 1)
+		c.startAs(p.ID, thisFormat)
 	}
 	c.propose(g.Name, "in the first format")
 	got, err := c.raise(g.Name, 0, 0)
 	require.NoError(t, err, "what is in force already may be asked for")
-	require.Equal(t, uint32(ledger.FormatInitial), got)
+	require.Equal(t, thisFormat, got)
 
 	for i, p := range c.peers {
-		_, err := c.raise(g.Name, 2, 3-i)
+		_, err := c.raise(g.Name, nextFormat, 3-i)
 		var refused *node.FormatRefusedError
 		require.ErrorAs(t, err, &refused)
 		require.Len(t, refused.Laggards, 3-i)
-		require.Equal(t, uint32(1), refused.Laggards[0].Knows)
+		require.Equal(t, thisFormat, refused.Laggards[0].Knows)
 		c.stop(p.ID)
-		c.startAs(p.ID, 2)
+		c.startAs(p.ID, nextFormat)
 	}
-	require.Equal(t, uint32(ledger.FormatInitial), c.leader(g.Name).Format())
+	require.Equal(t, thisFormat, c.leader(g.Name).Format())
 	got, err = c.raise(g.Name, 0, 0)
 	require.NoError(t, err)
-	require.Equal(t, uint32(2), got)
-	require.Equal(t, uint32(2), c.leader(g.Name).Format())
+	require.Equal(t, nextFormat, got)
+	require.Equal(t, nextFormat, c.leader(g.Name).Format())
 	status, err := c.leader(g.Name).Status(testContext(t))
 	require.NoError(t, err)
-	require.Equal(t, []uint32{2, 2}, []uint32{status.Format, c.nodes["n1"].Format()})
+	require.Equal(t, []uint32{nextFormat, nextFormat}, []uint32{status.Format, c.nodes["n1"].Format()})
 
-	got, err = c.raise(g.Name, 1, 0)
+	got, err = c.raise(g.Name, thisFormat, 0)
 	require.NoError(t, err)
-	require.Equal(t, []uint32{2, 2}, []uint32{got, c.leader(g.Name).Format()}, "it is never taken back")
+	require.Equal(t, []uint32{nextFormat, nextFormat}, []uint32{got, c.leader(g.Name).Format()}, "it is never taken back")
 	c.propose(g.Name, "in the second")
 	c.caughtUp(g.Name)
 
 	c.stop("n3")
 	opts := c.options("n3")
-	opts.Format = 1
+	opts.Format = thisFormat
 	n, err := node.Open(opts)
 	require.NoError(t, err)
 	_, err = n.OpenGroup(g)
@@ -110,11 +117,11 @@ func testRaisingTheFormat(t *testing.T, g node.GroupOptions) {
 		}
 	}
 	require.NoError(t, n.Close())
-	c.startAs("n3", 2)
+	c.startAs("n3", nextFormat)
 	c.propose(g.Name, "and all go on")
 	c.caughtUp(g.Name)
 	for _, n := range c.nodes {
-		require.Equal(t, uint32(2), n.Group(g.Name).Format())
+		require.Equal(t, nextFormat, n.Group(g.Name).Format())
 	}
 }
 
@@ -122,8 +129,8 @@ func testRaisingTheFormat(t *testing.T, g node.GroupOptions) {
 func TestAnOlderProgramCannotJoin(t *testing.T) {
 	t.Parallel()
 	c := newTestCluster(t, 1, storeGroup())
-	c.startAs("n1", 2)
-	_, err := c.raise("kv", 2, 0)
+	c.startAs("n1", nextFormat)
+	_, err := c.raise("kv", nextFormat, 0)
 	require.NoError(t, err)
 
 	c.disks["n2"] = disk.New(2)
@@ -132,7 +139,7 @@ func TestAnOlderProgramCannotJoin(t *testing.T) {
 		opts.Join, opts.Format, opts.Peers = true, format, []node.Peer{{ID: "n2", Address: "memory:n2"}}
 		c.startWith(opts)
 	}
-	join(1)
+	join(thisFormat)
 	leader := c.nodes["n1"]
 	_, err = leader.Invite(testContext(t), "n2", "memory:n2")
 	require.NoError(t, err, "it may be a member of another group")
@@ -141,10 +148,10 @@ func TestAnOlderProgramCannotJoin(t *testing.T) {
 	_, err = leader.Group("kv").ChangeMembers(testContext(t), add, nil)
 	var change *raft.ChangeError
 	require.ErrorAs(t, err, &change)
-	require.Contains(t, change.Reason, "supports only up to format 1")
+	require.Contains(t, change.Reason, fmt.Sprint("supports only up to format ", thisFormat))
 
 	c.stop("n2")
-	join(2)
+	join(nextFormat)
 	ctx := testContext(t)
 	for err = change; errors.As(err, &change) && ctx.Err() == nil; { // until the leader has missed the old program and met the new one
 		_, err = leader.Invite(ctx, "n2", "memory:n2")

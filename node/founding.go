@@ -73,11 +73,8 @@ func (ni *nodeIdentity) tryFounding() {
 		}
 		founders.Members[i].Directory = known.directory
 	}
-	ni.noteFounding()
 	var err error
-	if ni.isBound() {
-		err = ni.editCluster(func(f *identity.File) { f.Format = ni.foundingFormat.Load() })
-	} else {
+	if !ni.isBound() {
 		err = ni.bind(identity.Lineage{ID: identity.Of(founders, 0)}, 0)
 	}
 	if err == nil {

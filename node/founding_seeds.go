@@ -293,9 +293,7 @@ func (j *joiner) foundWithSeeds(ctx context.Context, answers []probed) error {
 		}
 	}
 	var members raft.Configuration
-	format := n.opts.Format
 	for _, p := range founders {
-		format = min(format, p.Seed.Format)
 		members.Members = append(members.Members,
 			raft.Member{ID: p.Seed.Name, Directory: p.Seed.Directory, Address: p.address, Voter: true})
 	}
@@ -304,7 +302,6 @@ func (j *joiner) foundWithSeeds(ctx context.Context, answers []probed) error {
 	}
 	now := n.opts.Clock.Monotonic()
 	first := founders[0]
-	n.identity.seedsFormat.Store(format)
 	f.offer.Found = identity.Of(members, 0).String()
 	if n.opts.Voters > 0 || slices.ContainsFunc(founders, func(p probed) bool { return p.shared }) {
 		// A node with a lower name may appear while the backup is loaded.

@@ -129,15 +129,3 @@ func TestALostClusterFileIsNoticed(t *testing.T) {
 		require.ErrorContains(t, err, "has lost its file CLUSTER")
 	})
 }
-
-func TestAnInterruptedFirstStartStillRaisesTheFormat(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := newTestCluster(t, 3, storeGroup()) // which leaves a log with entries in format 1
-		c.startAll()
-		require.EqualValues(t, 1, c.settledFormat("kv"))
-		c.close()
-		c.groups = []node.GroupOptions{newestStore()}
-		c.startAll()
-		require.EqualValues(t, node.HighestFormat, c.settledFormat("kv"))
-	})
-}

@@ -70,15 +70,10 @@ type nodeIdentity struct {
 	current atomic.Uint32
 	// id is the node's ID as a member. It is fixed once a cluster has accepted the node. Options.ID is only
 	// the name.
-	id atomic.Pointer[NodeID]
-	// foundingFormat is the newest format that all initial members knew when this process started the
-	// cluster with them; 0 if the cluster is older.
-	foundingFormat atomic.Uint32
-	// seedsFormat is the same for the empty seeds with which this node has last agreed to form a cluster.
-	seedsFormat atomic.Uint32
-	home        clusterState
-	timeline    timelineState
-	check       bootstrapCheck
+	id       atomic.Pointer[NodeID]
+	home     clusterState
+	timeline timelineState
+	check    bootstrapCheck
 }
 
 // init begins with the node file that Open has read.

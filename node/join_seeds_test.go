@@ -18,7 +18,7 @@ import (
 
 // openToJoin starts three nodes with two groups that let others join.
 func openToJoin(t *testing.T) *testCluster {
-	c := newTestCluster(t, 3, newestStore(), logGroup())
+	c := newTestCluster(t, 3, storeGroup(), logGroup())
 	for _, p := range c.peers {
 		opts := c.options(p.ID)
 		opts.AllowJoin = true
@@ -134,7 +134,7 @@ func TestARefusedNodeIsToldWhy(t *testing.T) {
 
 func TestAllNodesStartFromTheSameOptions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newTestCluster(t, 3, newestStore())
+		c := newTestCluster(t, 3, storeGroup())
 		options := func(id node.NodeID) node.Options {
 			opts := c.options(id)
 			opts.Peers, opts.Seeds, opts.AllowJoin = c.peers[:1], []string{"memory:n1", "memory:n2", "memory:n3"}, true

@@ -81,5 +81,5 @@ func TestALeaseComesAfterTheCommitIndex(t *testing.T) {
 	}
 	link.mu.Unlock()
 	<-done
-	require.EqualValues(t, 4, index)
+	require.EqualValues(t, 5, index, "the term's first entry, and the format")
 }

@@ -55,9 +55,7 @@ type spaceState struct {
 	refusesAppends atomic.Bool
 	// useWanted: the owner wants to know how full the disk is. Owner to provisioner.
 	useWanted atomic.Bool
-	// roomWanted: the owner wants to know whether the log is about to fill the disk. Owner to provisioner.
-	roomWanted atomic.Bool
-	relief     relief
+	relief    relief
 }
 
 // spaceWatch distinguishes a lasting lack of space from a brief one. It is not safe for concurrent use.

@@ -137,8 +137,7 @@ func (r *replica) connectParts(dir string) {
 	r.replay = replay{ledger: l, progress: &r.progress, log: r.log, fs: n.opts.FS, dir: dir}
 	r.apply = applyState{r: r, ledger: l, progress: &r.progress, snapshots: &r.snapshots, waiting: &r.waiting}
 	r.provision = provisionState{r: r, ledger: l,
-		ages:     agesFile{fs: n.opts.FS, path: path.Join(dir, agesFileName), log: r.log},
-		upgraded: agesFile{fs: n.opts.FS, path: path.Join(dir, upgradedFileName), log: r.log}}
+		ages: agesFile{fs: n.opts.FS, path: path.Join(dir, agesFileName), log: r.log}}
 	r.machines = machineSet{r: r, factory: r.opts.Factory, ledger: l, snapshots: &r.snapshots, log: r.log}
 	r.lag = lagWatch{r: r, progress: &r.progress}
 }
@@ -183,7 +182,6 @@ func (r *replica) openCore(ages *ageTracker) error {
 	}
 	core.EnterTimeline(r.node.identity.timeline.current())
 	r.driver = newDriver(r, core, ages)
-	r.driver.formatWait.load()
 	core.DiskStalled(r.snapshots.lostState.Load() != nil || r.node.declines.Load()) // then others should lead
 	r.adoptLog(&at)
 	return nil
@@ -212,10 +210,6 @@ func (r *replica) close() error {
 		r.driver.retention.ages.adopt()
 		r.driver.retention.ages.queue(r.node.opts.Clock.Monotonic())
 		r.provision.ages.write()
-		if r.driver.formatWait.upgradedFor > 0 {
-			r.driver.formatWait.queueFile()
-		}
-		r.provision.upgraded.write()
 		if r.apply.machine != nil {
 			errs = append(errs, r.apply.machine.Flush())
 			r.replay.saveApplied(r.apply.machine)

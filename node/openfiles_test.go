@@ -146,7 +146,7 @@ func TestAStartWithoutFiles(t *testing.T) {
 		defer n.Close()
 		g, err := n.OpenGroup(handStore())
 		if err == nil {
-			require.Equal(t, raft.Index(2), g.Ledger().Last().Index)
+			require.Equal(t, raft.Index(3), g.Ledger().Last().Index)
 		}
 		return err
 	}

@@ -339,13 +339,6 @@ type GroupOptions struct {
 	// Lease must be the same on every node and at most ElectionTimeout. To allow for clock drift,
 	// 90% of Lease must exceed HeartbeatInterval. Default 0: off.
 	Lease time.Duration
-	// NewestFormat makes a new group upgrade its entry format (see Options.Format) as soon as the
-	// group has a leader. Without NewestFormat, a new group starts in format 1. In a new cluster, the
-	// group gets the highest format that all initial members support. In an existing cluster, the
-	// group gets the highest format that any other group on the leader's node uses. If a member of
-	// the new group does not support that format, the group gets the highest format that all its
-	// members support. NewestFormat has no effect if the group already has entries when it is opened.
-	NewestFormat bool
 
 	// These are set by setDefaults if the fields that they name were 0.
 	defaultKeepImages, defaultKeepBytes, defaultImageEveryBytes bool

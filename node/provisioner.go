@@ -55,7 +55,6 @@ type provisionState struct {
 
 	shortage spaceWatch
 	ages     agesFile
-	upgraded agesFile
 	// sparesUnused asks for the removal of the spare segments. Owner to provisioner.
 	sparesUnused atomic.Bool
 	// diskUseUnknown: the last attempt to measure the disk failed. cleanupFailed: files that the log no
@@ -93,10 +92,6 @@ func (p *provisionState) turn() (more, full bool) {
 		}
 	}
 	p.ages.write()
-	p.upgraded.write()
-	if r.space.roomWanted.Swap(false) {
-		p.measureRoom()
-	}
 	if r.reliefNeedsSnapshot() { // No further entry may come to wake the applier.
 		r.node.applier.work.add(r)
 	}

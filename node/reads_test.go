@@ -153,11 +153,11 @@ func TestFresh(t *testing.T) {
 	s.answer(h)
 	_, known, err := p.Poll()
 	require.True(t, known && err == nil)
-	require.Equal(t, &confirmedRound{raft.Monotonic(began), 1}, h.r.lease.lastRound.Load(),
+	require.Equal(t, &confirmedRound{raft.Monotonic(began), 2}, h.r.lease.lastRound.Load(),
 		"it counts from when it began")
 	index, err := g.Fresh(t.Context(), 20*time.Millisecond)
 	require.NoError(t, err)
-	require.Equal(t, Index(1), index)
+	require.Equal(t, Index(2), index)
 	require.Empty(t, s.sent)
 
 	h.clock.now++

@@ -101,7 +101,7 @@ func TestARecoveryReplacesACatalogWithoutAMajority(t *testing.T) {
 		c.createOn("more", "n1")
 		c.requireEntry("jobs", index, "served")
 		c.appendTo("n1", "log", "started")
-		_, err = c.nodes["n1"].OpenGroup(newestStore())
+		_, err = c.nodes["n1"].OpenGroup(storeGroup())
 		require.ErrorIs(t, err, node.ErrGroupDropped)
 	})
 }

@@ -150,7 +150,6 @@ func (ni *nodeIdentity) recordJoining(lost bool) error {
 func (d *driver) restart(core *raft.Core) {
 	*d.core = *core
 	d.reportDisk()
-	d.format.starting = false
 	d.r.configuration.Store(new(d.core.Configuration()))
 	d.r.node.peers.loop.notify()
 }

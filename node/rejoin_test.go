@@ -23,7 +23,7 @@ import (
 
 // runningCluster starts three nodes with two groups and the default settings.
 func runningCluster(t *testing.T) *testCluster {
-	c := newTestCluster(t, 3, newestStore(), logGroup())
+	c := newTestCluster(t, 3, storeGroup(), logGroup())
 	c.startAll()
 	twoLeaders(t, c)
 	return c
@@ -104,7 +104,7 @@ func TestEveryNodeRejoinsWithAnEmptyDisk(t *testing.T) {
 
 func TestRejoinDoesNotChangeTheFirstStart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newTestCluster(t, 3, newestStore(), logGroup())
+		c := newTestCluster(t, 3, storeGroup(), logGroup())
 		n1 := c.rejoin("n1")
 		time.Sleep(5 * time.Second)
 		require.ErrorContains(t, n1.Joining(), "memory:n3")
@@ -298,7 +298,7 @@ func TestARejoinedMemberIsChangedByItsName(t *testing.T) {
 
 func TestTheFirstNodeRejoinsInsteadOfStartingASecondCluster(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, ctx := newTestCluster(t, 3, newestStore(), logGroup()), testContext(t)
+		c, ctx := newTestCluster(t, 3, storeGroup(), logGroup()), testContext(t)
 		same := func(o *node.Options) {
 			o.Peers, o.Seeds, o.AllowJoin = c.peers[:1], []string{"memory:n1", "memory:n2", "memory:n3"}, true
 		}

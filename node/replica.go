@@ -108,8 +108,6 @@ type status struct {
 	removed, quiet atomic.Bool
 	// directoryNamed: a configuration in the log has named this node's directory.
 	directoryNamed atomic.Bool
-	// upgradedFor is a time.Duration; see formatWait.
-	upgradedFor atomic.Int64
 	// refusedBecause is why the leader's last entries were refused, nil when they were taken.
 	refusedBecause atomic.Pointer[error]
 	// loss is nil unless the replica holds less than it has promised.

@@ -23,7 +23,7 @@ type restoringSeeds struct {
 
 // startRestoring starts the seeds. spoil may change the backup of the first attempt, or fail to read it.
 func startRestoring(t *testing.T, lost *offlinetest.Lost, spoil func(*node.RestoreOptions) error) *restoringSeeds {
-	store := newestStore()
+	store := storeGroup()
 	store.Factory = offlinetest.Lists{}
 	unsaved := node.GroupOptions{ID: 3, Name: "unsaved", SegmentSize: 1 << 16}
 	c := &restoringSeeds{seeded: &seeded{testCluster: newTestCluster(t, 0, store, unsaved)}, lost: lost}

@@ -101,7 +101,6 @@ func (g *loadedGroup) resume(ctx context.Context) (err error) {
 	next.afterRestore = func(d *driver) {
 		d.restart(core)
 		d.writer.unsynced = nil
-		d.format.logged = r.ledger.Format()
 		r.life.loading.Store(false)
 		r.adoptLog(&at)
 		d.retention.ages.load()

@@ -36,7 +36,7 @@ const (
 	dataSearchStep = 64 << 10
 )
 
-// agesFile passes the content of the ages file, or of the upgraded file, from the owner to the provisioner,
+// agesFile passes the content of the ages file from the owner to the provisioner,
 // which writes it.
 type agesFile struct {
 	fs   fs.FS

@@ -58,7 +58,7 @@ func (f keepers) Open(statemachine.Place) (statemachine.Machine, error) {
 // RetainingStore is a group whose log is as short as it can be, but retained from an entry on.
 func RetainingStore(from Index) GroupOptions {
 	g := handStore()
-	g.Factory, g.ImageEveryEntries, g.KeepBytes, g.KeepImages, g.NewestFormat = keepers{from: from}, 20, 1, 1, true
+	g.Factory, g.ImageEveryEntries, g.KeepBytes, g.KeepImages = keepers{from: from}, 20, 1, 1
 	return g
 }
 

@@ -38,8 +38,6 @@ type moves struct {
 	applied   uint64
 	// preparing: the snapshots loop has not returned the next entry yet.
 	preparing bool
-	// raising: the mover's last entry was dropped, because the format had to be raised first.
-	raising bool
 	// proposed is the last entry, until its outcome is handed to the mover.
 	proposed *Pending
 	// notBefore is when the next entry may be prepared, and quietUntil when the next failure is logged.
@@ -73,15 +71,13 @@ func (m *moves) check(limit raft.Index) {
 	}
 	m.needed = false
 	source := r.mover()
-	if !m.heldBack || source == nil || r.node.opts.Format < moveFormat {
+	if !m.heldBack || source == nil || r.committedFormat() < moveFormat {
 		return
 	}
 	below := max(m.allowedFloor(source, limit), early)
 	full := r.space.lacking.Load() || r.relieving()
 	if full {
 		below = limit
-	} else if r.committedFormat() < moveFormat {
-		return // Raising the format ends downgrades, so formatWait decides when.
 	}
 	m.needed = floor < below
 	if m.needed && !m.preparing && m.checkedAt >= m.notBefore && r.roles.load().Ready {
@@ -125,11 +121,6 @@ func (m *moves) step(source mover, below raft.Index, full bool) {
 		}
 		previous = outcome
 	}
-	raise := r.committedFormat() < moveFormat // The disk is full, which is a reason only if a move would help.
-	if m.raising {
-		previous = Proposed{}
-	}
-	m.raising = raise
 	m.preparing = true
 	r.node.snapshots.runOnLoop(func() {
 		if r.failed() || r.closing.requested.Load() || r.node.snapshots.closing {
@@ -142,8 +133,6 @@ func (m *moves) step(source mover, below raft.Index, full bool) {
 			m.notBefore = r.node.opts.Clock.Monotonic().Add(wait)
 			if err != nil {
 				m.fail(err)
-			} else if entry != nil && raise {
-				m.proposed = r.submitFormat(moveFormat, nil)
 			} else if entry != nil {
 				m.proposed = m.d.proposeLast(entry, checksum)
 			}

@@ -63,8 +63,7 @@ type retention struct {
 	sweeps sweeps
 	spares spareWatch
 
-	cleanup    cleanup
-	formatWait *formatWait
+	cleanup cleanup
 }
 
 // due returns when the rules are to be applied next. A leader decides what is removed, and a
@@ -141,7 +140,6 @@ func (rt *retention) proposedTrims() raft.Index {
 // freeLog tries again to remove the head of the log once the reason to keep it is gone: a newer
 // snapshot exists, or a transfer to a peer has ended.
 func (rt *retention) freeLog() {
-	rt.formatWait.check()
 	rt.trimHead()
 	rt.proposeTrim(diskUse{})
 }
@@ -265,7 +263,6 @@ func (rt *retention) segmentAt(at uint64) raft.Index {
 
 // apply removes the head of the log as far as the retention rules allow.
 func (rt *retention) apply() {
-	rt.formatWait.check()
 	rt.proposeExpiry()
 	rt.proposeTrim(diskUse{})
 	rt.sweeps.check()

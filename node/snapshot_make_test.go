@@ -363,8 +363,8 @@ func TestNothingFollowsWhatAMachineRefused(t *testing.T) {
 	}
 	h.submit("b")
 	h.settle()
-	require.Equal(t, []statemachine.Index{2}, m.got)
-	require.EqualValues(t, 2, m.applied)
+	require.Equal(t, []statemachine.Index{3}, m.got)
+	require.EqualValues(t, 3, m.applied)
 	require.NoError(t, h.r.roles.load().Err)
 	h.stop = make(chan struct{}) // for Close
 }

@@ -113,7 +113,7 @@ func (o *owner) runDueReplicas() {
 }
 
 // checkIdleLogs checks retention on the leaders of quiet groups whose entries are removed by age,
-// or as the disk fills up. Every replica also saves the ages of its entries, and checks its formatWait, its spares
+// or as the disk fills up. Every replica also saves the ages of its entries, and checks its format, its spares
 // and its cleanup.
 func (o *owner) checkIdleLogs() {
 	for _, r := range o.node.ownedBy(o) {
@@ -121,9 +121,11 @@ func (o *owner) checkIdleLogs() {
 			continue
 		}
 		r.driver.retention.ages.update()
-		r.driver.formatWait.check()
 		r.driver.retention.spares.check(r, o.idleCheckedAt)
 		r.driver.retention.cleanup.check(o.idleCheckedAt)
+		if !r.driver.active && r.driver.format.belowBase() { // A quiet follower has no turn in which to ask again.
+			r.runOnOwner(func(d *driver) { d.format.reachBase() })
+		}
 		opts := r.driver.retention.opts
 		if d := r.driver; !d.active && d.leading && (opts.KeepFor > 0 || opts.watchesDisk()) && !r.failed() {
 			r.runOnOwner(func(d *driver) { d.retention.apply() })

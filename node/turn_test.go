@@ -363,19 +363,20 @@ func TestOvertakenProposalsAreAnswered(t *testing.T) {
 		t.Run(g.Name, func(t *testing.T) {
 			h := newHandNode(t, 3, g)
 			h.lead()
-			first, second, third := h.submit("2"), h.submit("3"), h.submit("4")
+			before := h.r.ledger.Last().Index
+			first, second, third := h.submit("a"), h.submit("b"), h.submit("c")
 			h.settle()
-			require.Equal(t, raft.Index(4), h.r.ledger.Last().Index)
-			m, records := h.appended(2, 2, 2, raft.KindEmpty)
+			require.Equal(t, before+3, h.r.ledger.Last().Index)
+			m, records := h.appended(2, before+1, before+1, raft.KindEmpty)
 			h.say(m, records...)
 			h.settle()
 			out, known, err := first.Poll()
 			require.True(t, known && err == nil, "the later leader has it")
-			require.Equal(t, Index(2), out.Index)
+			require.Equal(t, before+1, out.Index)
 			_, known, _ = second.Poll()
 			require.False(t, known, "the later leader's entry is not committed yet")
 
-			h.say(raft.Message{Type: raft.MsgHeartbeat, From: "n3", Term: 2, Commit: 3})
+			h.say(raft.Message{Type: raft.MsgHeartbeat, From: "n3", Term: 2, Commit: before + 2})
 			h.settle()
 			for _, p := range []*Pending{second, third} {
 				_, known, err = p.Poll()
@@ -394,9 +395,10 @@ func TestAReplacedProposalIsNotSentToItself(t *testing.T) {
 		t.Run(g.Name, func(t *testing.T) {
 			h := newHandNode(t, 3, g)
 			h.lead()
-			replaced, overtaken := h.submit("2"), h.submit("3")
+			before := h.r.ledger.Last().Index
+			replaced, overtaken := h.submit("a"), h.submit("b")
 			h.settle()
-			m, records := h.appended(2, 1, 0, raft.KindEmpty)
+			m, records := h.appended(2, before, 0, raft.KindEmpty)
 			h.say(m, records...)
 			h.settle()
 			require.Equal(t, NodeID("n3"), h.r.roles.load().Leader)

@@ -94,8 +94,8 @@ type ResultCodec interface {
 // Retainer is a Machine whose state refers to log entries, which the machine's users read directly
 // from the log. The node keeps those entries, regardless of the log's retention settings, until a
 // committed command removes the references to them. A replica that catches up by snapshot fetches
-// the retained entries before it restores the snapshot. Fetching them requires entry format 6 or
-// later, so a machine must not retain an entry whose Entry.Format is below 6.
+// the retained entries before it restores the snapshot. Only the entries of releases up to 0.11
+// can have an Entry.Format below 6. A machine must not retain those, because they can't be fetched.
 type Retainer interface {
 	// FirstRetained returns the lowest log index that the current state refers to, or 0 if there is
 	// none. That index must depend only on the entries that were applied. Returning an index

@@ -31,7 +31,6 @@ func secureEtcd(t *testing.T) (s session, address, certs string) {
 		"--tls-ca", file("ca.crt"), "--tls-cert", file("n1.crt"), "--tls-key", file("n1.key"))...).line(t, "n1 pid=")
 	s = newSession(t, base, 1)
 	s.flags = []string{"--tls-ca", file("ca.crt"), "--tls-cert", file("root.crt"), "--tls-key", file("root.key")}
-	s.good("format", "raise")
 	s.good("user", "add", "root=admin")
 
 	identity, err := secure.Load(secure.Options{CA: file("ca.crt"), Cert: file("root.crt"), Key: file("root.key")})

@@ -22,10 +22,9 @@ const (
 	KindRole  Kind = 2
 	KindToken Kind = 3
 	KindQuota Kind = 4
-	// KindUserQuota is the record of a UserQuota. It needs entry format 5 (docs/operations/upgrading.md, "Entry
-	// formats").
+	// KindUserQuota is the record of a UserQuota.
 	KindUserQuota Kind = 5
-	// KindAuthDisabled is the record that DisableAuth sets. It needs entry format 7.
+	// KindAuthDisabled is the record that DisableAuth sets.
 	KindAuthDisabled Kind = 6
 )
 
@@ -73,8 +72,7 @@ func (c Change) Validate() error {
 	return nil
 }
 
-// Format returns the lowest entry format that supports the change: 4, 5 or 7. See
-// docs/operations/upgrading.md, "Entry formats".
+// Format returns the lowest entry format that supports the change: 4, 5 or 7.
 func (c Change) Format() uint32 {
 	if c.Kind == KindAuthDisabled {
 		return 7

@@ -109,7 +109,7 @@ func TestExplicitAuthFollowsEtcdsTutorial(t *testing.T) {
 }
 
 func TestTLS12IsASettingOfTheEtcdPortAlone(t *testing.T) {
-	p := openPorts(t, 7, io.Discard)
+	p := openPorts(t, io.Discard)
 	handshake := func(address string, suites ...uint16) error {
 		config := p.tls("root")
 		config.MaxVersion, config.CipherSuites = tls.VersionTLS12, suites

@@ -132,8 +132,8 @@ func (f *frontend) Update() error {
 // replayWait is how long a member list waits for addresses that a restarted node has not replayed.
 const replayWait = 3 * time.Second
 
-// members returns the store's members, with the etcd addresses that they have recorded in it. Below
-// entry format 7 there are no records, and addresses are learned through the members' client ports.
+// members returns the store's members, with the etcd addresses that they have recorded in it. The address of
+// a member that has no record yet is learned through its client port.
 func (f *frontend) members(ctx context.Context) []Member {
 	store := f.host.Store(f.store)
 	members := recordedMembers(store)

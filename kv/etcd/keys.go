@@ -309,9 +309,5 @@ func (s *Server) compact(ctx context.Context, revision int64) error {
 	default:
 		return nil // there is nothing to compact before the first revision
 	}
-	// From this format on, a watch can begin at the compacted revision.
-	if err := s.store.RaiseFormat(ctx, kvmachine.FormatLeases); err != nil {
-		return err
-	}
 	return s.store.Compact(ctx, inRevision(revision))
 }

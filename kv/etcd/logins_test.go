@@ -24,7 +24,6 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv/access"
 	"github.com/ledgerkv/ledgerkv/kv/kvtest"
 	"github.com/ledgerkv/ledgerkv/kv/server"
-	"github.com/ledgerkv/ledgerkv/node"
 )
 
 // loginNode is a node with an etcd port that checks users.
@@ -35,21 +34,18 @@ type loginNode struct {
 	logFile string
 }
 
-// openLoginNode opens a node that supports the entry formats up to format, with that one active.
-func openLoginNode(t *testing.T, format uint32) *loginNode {
+func openLoginNode(t *testing.T) *loginNode {
 	n := &loginNode{t: t, logFile: filepath.Join(t.TempDir(), "log")}
 	log, err := os.Create(n.logFile)
 	require.NoError(t, err)
 	t.Cleanup(func() { log.Close() })
 	var users *server.Server
 	n.store, err = kv.Open(kv.Options{Dir: t.TempDir(), Logger: slog.New(slog.NewTextHandler(log, nil)),
-		NodeOptions: node.Options{Format: format},
 		Frontends: []kv.Frontend{server.Frontend(server.PortOptions{
 			Client: "127.0.0.1:0", Serving: func(s *server.Server) { users = s },
 		})}})
 	require.NoError(t, err)
 	t.Cleanup(func() { n.store.Close() })
-	require.NoError(t, n.store.RaiseFormat(t.Context(), format))
 	s, err := New(Options{Store: n.store, Server: users})
 	require.NoError(t, err)
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -94,14 +90,15 @@ const releasedToken = "9499bfb4c6c2582c864b7ccf02804012a036dcdf2a02791a32bb16646
 
 func TestPasswordsOfOlderVersionsKeepWorking(t *testing.T) {
 	t.Parallel()
-	n := openLoginNode(t, 5)
+	n := openLoginNode(t)
 	n.change(setRoot, access.SetToken(access.Token{Hash: access.HashToken(releasedToken), User: root, Created: time.Now()}),
 		access.SetUserQuota(access.UserQuota{User: root, MaxLeases: 5}))
 	token, err := n.login(root, "secret")
 	require.NoError(t, err)
 	require.NotContains(t, token, releasedToken)
 	require.NoError(t, n.get(token))
-	require.NoError(t, n.get(releasedToken), "clients that logged in before the upgrade go on")
+	require.ErrorIs(t, n.get(releasedToken), rpctypes.ErrGRPCInvalidAuthToken, "its holders log in again")
+	require.NotZero(t, n.root().Tokens[0].Salt)
 	require.Equal(t, "password:root", n.root().Tokens[0].ID())
 
 	_, err = pb.NewAuthClient(n.conn).UserChangePassword(n.with(token),
@@ -116,14 +113,13 @@ func TestPasswordsOfOlderVersionsKeepWorking(t *testing.T) {
 	require.NoError(t, n.get(token))
 }
 
-func TestLoginsBelowFormat5SuitOlderNodesAndStayOutOfTheLog(t *testing.T) {
+func TestLoginsStayOutOfTheLog(t *testing.T) {
 	t.Parallel()
-	n := openLoginNode(t, 4)
+	n := openLoginNode(t)
 	_, err := pb.NewAuthClient(n.conn).UserAdd(t.Context(), &pb.AuthUserAddRequest{Name: root, Password: "secret"})
 	require.NoError(t, err)
 	token, err := n.login(root, "secret")
 	require.NoError(t, err)
-	require.Equal(t, releasedToken, token)
 	for _, wrong := range [][2]string{{root, "a guess"}, {"secret", root}, {strings.Repeat("n", 1<<20), "p"}} {
 		_, err = n.login(wrong[0], wrong[1])
 		require.ErrorIs(t, err, rpctypes.ErrGRPCAuthFailed)
@@ -193,7 +189,7 @@ func TestUseExtendsALogin(t *testing.T) {
 
 func TestQuotasOfAUserAtTheEtcdPort(t *testing.T) {
 	t.Parallel()
-	n := openLoginNode(t, 5)
+	n := openLoginNode(t)
 	n.change(setRoot, access.SetToken(access.Token{Hash: access.HashToken("token"), User: root}),
 		access.SetUserQuota(access.UserQuota{User: root, MaxLeases: 1, MaxWatches: 1, WriteRate: 1000}))
 	ctx := n.with("token")
@@ -229,7 +225,7 @@ func TestARevokedPasswordStaysOutOfTheLog(t *testing.T) {
 	log, err := os.Create(filepath.Join(t.TempDir(), "log"))
 	require.NoError(t, err)
 	t.Cleanup(func() { log.Close() })
-	p, hash := openPorts(t, 4, log), access.HashToken(releasedToken)
+	p, hash := openPorts(t, log), access.HashToken(releasedToken)
 	_, err = p.store.ChangeAccess(t.Context(), 0, access.SetToken(access.Password(root, hash, [16]byte{})))
 	require.NoError(t, err)
 	revoke := &rpc.ChangeAccessArgs{Changes: []rpc.AccessRecord{{Kind: uint8(access.KindToken), Name: hash[:], Removed: true}}}
@@ -245,7 +241,7 @@ func TestARevokedPasswordStaysOutOfTheLog(t *testing.T) {
 
 func TestEmptyStreamsCountAgainstTheQuotaOfWatches(t *testing.T) {
 	t.Parallel()
-	n := openLoginNode(t, 5)
+	n := openLoginNode(t)
 	n.change(setRoot, access.SetUser(access.User{Name: "alice"}),
 		access.SetToken(access.Token{Hash: access.HashToken("root's"), User: root}),
 		access.SetToken(access.Token{Hash: access.HashToken("alice's"), User: "alice"}),
@@ -282,7 +278,7 @@ func TestEmptyStreamsCountAgainstTheQuotaOfWatches(t *testing.T) {
 
 func TestChangingAPasswordKeepsTheTokens(t *testing.T) {
 	t.Parallel()
-	n := openLoginNode(t, 5)
+	n := openLoginNode(t)
 	n.change(setRoot, access.SetToken(access.Password(root, access.HashToken(releasedToken), [16]byte{})),
 		access.SetToken(access.Token{Hash: access.HashToken("token"), User: root, Created: time.Now()}))
 	_, err := pb.NewAuthClient(n.conn).UserChangePassword(n.with("token"),

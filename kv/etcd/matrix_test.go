@@ -22,7 +22,6 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/internal/api/session"
 	"github.com/ledgerkv/ledgerkv/internal/serve/service"
-	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/access"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -256,39 +255,33 @@ var rejected = []service.Op{service.OpAppendBatch, service.OpTransfer, service.O
 	service.OpCreateGroup, service.OpDropGroup, service.OpChangeCluster, service.OpRecoverGroup,
 	service.OpRestoreGroup, service.OpReplaceGroup, service.OpCopyGroup, service.OpCheckRestore}
 
-// Leases have no owner in format 4.
 func TestEveryPortHasTheSameVerdict(t *testing.T) {
-	for _, format := range []uint32{kvmachine.FormatAccess, node.HighestFormat} {
-		t.Run(fmt.Sprint("format ", format), func(t *testing.T) {
-			t.Parallel()
-			p := openPorts(t, format, io.Discard)
-			alice := p.as("alice")
-			alice.grant("a/first") // so that watches have an event
-			for name := range callers {
-				c := p.as(name)
-				for _, row := range append(keyRows(), otherRows(alice.grant())...) {
-					for _, r := range row.requests {
-						requireVerdict(t, name, row, r, r.send(c))
-					}
-				}
-				for i, row := range leaseRows(0, 0, nil) {
-					for j := range row.requests {
-						lease := alice.grant("a/leased")
-						own := fmt.Appendf(nil, "%s/%d", cmp.Or(map[string]string{"bob": "b"}[name], "a"), lease)
-						r := leaseRows(lease, lease+1<<32, own)[i].requests[j]
-						requireVerdict(t, name, row, r, r.send(c))
-					}
-				}
+	t.Parallel()
+	p := openPorts(t, io.Discard)
+	alice := p.as("alice")
+	alice.grant("a/first") // so that watches have an event
+	for name := range callers {
+		c := p.as(name)
+		for _, row := range append(keyRows(), otherRows(alice.grant())...) {
+			for _, r := range row.requests {
+				requireVerdict(t, name, row, r, r.send(c))
 			}
-		})
+		}
+		for i, row := range leaseRows(0, 0, nil) {
+			for j := range row.requests {
+				lease := alice.grant("a/leased")
+				own := fmt.Appendf(nil, "%s/%d", cmp.Or(map[string]string{"bob": "b"}[name], "a"), lease)
+				r := leaseRows(lease, lease+1<<32, own)[i].requests[j]
+				requireVerdict(t, name, row, r, r.send(c))
+			}
+		}
 	}
 }
 
-// Streams have the rights of the keys of the same name. They are apart from the other rows because
-// they raise the format.
+// Streams have the rights of the keys of the same name.
 func TestRightsOnStreams(t *testing.T) {
 	t.Parallel()
-	p := openPorts(t, node.HighestFormat, io.Discard)
+	p := openPorts(t, io.Discard)
 	_, err := p.store.Stream("a/stream").Append(t.Context(), nil)
 	require.NoError(t, err)
 	for name := range callers {
@@ -330,7 +323,7 @@ func TestTheMatrixHasEveryOperationAndVerb(t *testing.T) {
 // A method that bypasses the service would answer, or fail with another error.
 func TestEveryEtcdMethodAsksWhoCalls(t *testing.T) {
 	t.Parallel()
-	p := openPorts(t, node.HighestFormat, io.Discard)
+	p := openPorts(t, io.Discard)
 	anonymous := p.as("anonymous")
 	exempt := strings.Fields(`AuthStatus Authenticate AuthEnable Check List Watch
 		MemberAdd MemberRemove MemberUpdate MemberPromote Hash Downgrade Proclaim Resign`) // open, or refused to all

@@ -71,7 +71,7 @@ type ports struct {
 	stop func()
 }
 
-func openPorts(t *testing.T, format uint32, log io.Writer) *ports {
+func openPorts(t *testing.T, log io.Writer) *ports {
 	p := &ports{t: t, roots: x509.NewCertPool()}
 	logger := slog.New(slog.NewTextHandler(log, nil))
 	authority, ca, err := secure.NewAuthority("ledgerkv", 1000*time.Hour)
@@ -81,11 +81,7 @@ func openPorts(t *testing.T, format uint32, log io.Writer) *ports {
 	identity, err := secure.Load(secure.Options{Config: p.tls("n1"), OpenToClients: true})
 	require.NoError(t, err)
 
-	// The first start creates the store at format. The second knows every format and opens the ports.
-	configure := func(opts *kv.HostOptions) { opts.Node.Format = format }
-	c := kvtest.NewWith(t, 1, kvtest.Options{Configure: func(_ int, opts *kv.HostOptions) { configure(opts) }})
-	require.NoError(t, c.Store(0).RaiseFormat(t.Context(), format))
-	configure = func(opts *kv.HostOptions) {
+	c := kvtest.NewWith(t, 1, kvtest.Options{Configure: func(_ int, opts *kv.HostOptions) {
 		opts.Node.TLS, opts.Node.Logger = identity, logger
 		opts.Frontends = []kv.Frontend{
 			server.Frontend(server.PortOptions{
@@ -94,14 +90,11 @@ func openPorts(t *testing.T, format uint32, log io.Writer) *ports {
 			}),
 			Frontend(PortOptions{Address: "127.0.0.1:0"}),
 		}
-	}
-	c.Restart(0)
-	c.SetLeader(0)
+	}})
 	host := c.Host(0)
 	p.stop = func() { c.Stop(0) }
 	p.store, p.etcd = c.Store(0), host.Servers()[1].(*frontend).server.Load()
 	p.addresses = [3]string{host.Addr("client"), host.Addr("etcd"), host.Addr("admin")}
-	require.Equal(t, format, p.store.Group().Format())
 	p.addUsers()
 	return p
 }

@@ -7,14 +7,12 @@ import (
 
 	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
-
-	"github.com/ledgerkv/ledgerkv/node"
 )
 
 // A client of the lost cluster reconnects to the new store before that is restored.
 func TestARaisedRevisionCancelsAWaitingWatchAsCompacted(t *testing.T) {
 	t.Parallel()
-	p := openPorts(t, node.HighestFormat, io.Discard)
+	p := openPorts(t, io.Discard)
 	c := p.as("root")
 	ctx, cancel := context.WithCancel(c.ctx)
 	defer cancel()

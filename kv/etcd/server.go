@@ -50,8 +50,7 @@ type Options struct {
 	// ExplicitAuth keeps authentication disabled when the first user is added through this port, as
 	// etcd does. A client then enables authentication with etcd's AuthEnable RPC, and an
 	// administrator can disable it with AuthDisable. Enabling or disabling authentication is a
-	// replicated change, and applies to all ports. ExplicitAuth needs version 7 or later of the
-	// store's log entry format; see docs/operations/upgrading.md.
+	// replicated change, and applies to all ports.
 	ExplicitAuth bool
 	// Server is the node's server for LedgerKV's own protocol. The etcd port uses it to
 	// authenticate clients and check their rights; see package kv/access.

@@ -80,7 +80,7 @@ func TestOtherSitesAreRefused(t *testing.T) {
 
 func TestWithTLSAnyHostNameWorks(t *testing.T) {
 	t.Parallel()
-	p := openPorts(t, node.HighestFormat, io.Discard)
+	p := openPorts(t, io.Discard)
 	url := "https://" + p.addresses[1] + "/v3/kv/range"
 	code, body := send(t, p.as("root").web, "POST", url, "Host", "etcd.default.svc:2379")
 	require.Equal(t, http.StatusOK, code, body)

@@ -9,14 +9,13 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"github.com/ledgerkv/ledgerkv/kv/model"
-	"github.com/ledgerkv/ledgerkv/node"
 )
 
 // An append takes a revision in which no key changes. To etcd's clients it must look like a write to
 // a key that they do not watch.
 func TestStreamsDoNotDisturbThePort(t *testing.T) {
 	t.Parallel()
-	p := openPorts(t, node.HighestFormat, io.Discard)
+	p := openPorts(t, io.Discard)
 	c := p.as("root")
 	ctx, cancel := context.WithCancel(c.ctx)
 	defer cancel()

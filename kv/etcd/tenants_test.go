@@ -16,10 +16,8 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/internal/serve/service"
-	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/server"
-	"github.com/ledgerkv/ledgerkv/node"
 )
 
 // listed returns the leases that a caller sees, which must be the same at both ports.
@@ -36,12 +34,23 @@ func (c *connections) listed() (ids []uint64) {
 	return ids
 }
 
+// grantWithoutOwner grants a lease as the embedding program does, and as users did below entry format 5.
+func (p *ports) grantWithoutOwner(keys ...string) uint64 {
+	p.lastLease++
+	id := kv.LeaseID(p.lastLease)
+	require.NoError(p.t, p.store.GrantID(p.t.Context(), id, time.Hour))
+	for _, key := range keys {
+		_, err := p.store.PutWith(p.t.Context(), []byte(key), nil, kv.PutOptions{Lease: id})
+		require.NoError(p.t, err)
+	}
+	return p.lastLease
+}
+
 func TestATenantListsOnlyItsOwnLeases(t *testing.T) {
 	t.Parallel()
-	p := openPorts(t, kvmachine.FormatAccess, io.Discard)
+	p := openPorts(t, io.Discard)
 	alice, bob := p.as("alice"), p.as("bob")
-	old, oldEmpty := alice.grant("a/old"), alice.grant()
-	require.NoError(t, p.store.RaiseFormat(t.Context(), node.HighestFormat))
+	old, oldEmpty := p.grantWithoutOwner("a/old"), p.grantWithoutOwner()
 	owned, bobs := alice.grant(), bob.grant("b/key")
 	require.Equal(t, []uint64{old, owned}, alice.listed())
 	require.Equal(t, []uint64{bobs}, bob.listed())
@@ -50,7 +59,7 @@ func TestATenantListsOnlyItsOwnLeases(t *testing.T) {
 
 func TestATenantCannotTakeOverAnEmptyLease(t *testing.T) {
 	t.Parallel()
-	p := openPorts(t, node.HighestFormat, io.Discard)
+	p := openPorts(t, io.Discard)
 	alice, bob := p.as("alice"), p.as("bob")
 	lease := alice.grant()
 	require.True(t, denied(bob.call("kv", rpc.VerbPut, &rpc.PutArgs{Key: []byte("b/key"), Lease: lease})))
@@ -60,7 +69,7 @@ func TestATenantCannotTakeOverAnEmptyLease(t *testing.T) {
 
 func TestATenantKeepsTheLeaseOfItsKey(t *testing.T) {
 	t.Parallel()
-	p := openPorts(t, node.HighestFormat, io.Discard)
+	p := openPorts(t, io.Discard)
 	alice := p.as("alice")
 	roots, own := p.as("root").grant("a/key"), alice.grant()
 	keep := &pb.RequestOp_RequestPut{RequestPut: &pb.PutRequest{Key: key, IgnoreLease: true}}
@@ -77,10 +86,9 @@ func TestATenantKeepsTheLeaseOfItsKey(t *testing.T) {
 // Each change comes after the service has allowed alice's request, and before its entry.
 func TestALeaseThatChangesAfterTheCheckIsDecidedAgain(t *testing.T) {
 	t.Parallel()
-	p := openPorts(t, kvmachine.FormatAccess, io.Discard)
+	p := openPorts(t, io.Discard)
 	alice, bob, bobsKey := p.as("alice"), p.as("bob"), []byte("b/key")
-	ownerless := alice.grant()
-	require.NoError(t, p.store.RaiseFormat(t.Context(), node.HighestFormat))
+	ownerless := p.grantWithoutOwner()
 	attach := func(c *connections) func(uint64) {
 		return func(id uint64) { require.NoError(t, c.call("kv", rpc.VerbPut, &rpc.PutArgs{Key: bobsKey, Lease: id})) }
 	}
@@ -139,7 +147,7 @@ func TestRefusalsAreCountedByPortAndLoggedAtABoundedRate(t *testing.T) {
 	log, err := os.Create(filepath.Join(t.TempDir(), "log"))
 	require.NoError(t, err)
 	t.Cleanup(func() { log.Close() })
-	p := openPorts(t, node.HighestFormat, log)
+	p := openPorts(t, log)
 	bob := p.as("bob")
 	for i := range 30 {
 		key := fmt.Append(nil, "a", i, "/key") // The log shows only the prefix, and no line twice.
@@ -165,7 +173,7 @@ func TestRefusalsAreCountedByPortAndLoggedAtABoundedRate(t *testing.T) {
 
 func TestADenialDoesNotRepeatALongKey(t *testing.T) {
 	t.Parallel()
-	bob := openPorts(t, node.HighestFormat, io.Discard).as("bob")
+	bob := openPorts(t, io.Discard).as("bob")
 	err := bob.call("kv", rpc.VerbPut, &rpc.PutArgs{Key: make([]byte, 1<<20)})
 	require.True(t, denied(err))
 	require.ErrorContains(t, err, "in the group kv")

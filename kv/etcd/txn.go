@@ -9,17 +9,11 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
 	"github.com/ledgerkv/ledgerkv/internal/serve/service"
-	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
 // transact executes a transaction of etcd's as one of the store's.
-//
-// From kvmachine.FormatKeep, the state machine fills in the values and leases that puts keep. Below
-// it, they are read here, and the transaction is repeated if one of those keys has changed since.
-// To detect such a change, the transaction is nested in another, so a lower format is raised to
-// kvmachine.FormatNested. It is not raised to FormatKeep, since that would rule out more downgrades.
 // REQUIRES: checkTxn(r) == nil.
 func (s *Server) transact(ctx context.Context, request *service.Request, r *pb.TxnRequest) (*pb.TxnResponse, error) {
 	response, err := s.execute(ctx, request, r, false)
@@ -41,7 +35,6 @@ func (s *Server) execute(
 	for {
 		request.Hold.Accumulate(true) // the answer has the results of all reads
 		t := translation{server: s, ctx: ctx, level: *levelOf(reads)}
-		t.machineKeeps = s.group.Format() >= kvmachine.FormatKeep
 		if decide {
 			if err := t.decideNested(r); err != nil {
 				return nil, err
@@ -109,10 +102,8 @@ func changed(r model.OpResult) bool {
 type translation struct {
 	server *Server
 	ctx    context.Context
-	// machineKeeps reports that the state machine can keep the value or the lease of a key. Otherwise
-	// seen has the revisions at which such keys were read.
-	machineKeeps bool
-	seen         []model.Compare
+	// seen has the revisions of the keys that decideNested has read.
+	seen []model.Compare
 	// keptBytes is the size of the values that are kept, and so written again.
 	keptBytes int
 	// level is that of the reads.
@@ -306,16 +297,10 @@ func (t *translation) rangeOp(r *pb.RangeRequest) ([]model.Op, reply, error) {
 
 func (t *translation) putOp(r *pb.PutRequest) ([]model.Op, reply, error) {
 	put := model.PutWith(r.Key, r.Value, kv.PutOptions{Lease: kv.LeaseID(r.Lease)})
-	var err error
-	switch {
-	case !r.IgnoreValue && !r.IgnoreLease:
-	case t.machineKeeps:
-		err = t.keepInMachine(&put, r)
-	default:
-		err = t.keepByReading(&put, r)
-	}
-	if err != nil {
-		return nil, reply{}, err
+	if r.IgnoreValue || r.IgnoreLease {
+		if err := t.keepInMachine(&put, r); err != nil {
+			return nil, reply{}, err
+		}
 	}
 	ops := []model.Op{put}
 	if r.PrevKv {
@@ -341,23 +326,6 @@ func (t *translation) keepInMachine(put *model.Op, r *pb.PutRequest) error {
 	t.keptBytes += len(found.Item.Value)
 	if errors.Is(err, kv.ErrNotFound) {
 		return nil // It may exist by the time the put is applied.
-	}
-	return err
-}
-
-// keepByReading fills in what a put keeps from the key's current state.
-func (t *translation) keepByReading(put *model.Op, r *pb.PutRequest) error {
-	found, err := t.server.store.GetWith(t.ctx, r.Key, kv.GetOptions{})
-	t.seen = append(t.seen, model.ModRevision(r.Key).Equals(found.Item.ModRevision)) // 0: it is missing
-	if errors.Is(err, kv.ErrNotFound) {
-		err = lateError{rpctypes.ErrGRPCKeyNotFound}
-	}
-	if r.IgnoreValue {
-		put.Value = found.Item.Value
-		t.keptBytes += len(put.Value)
-	}
-	if r.IgnoreLease {
-		put.Lease = found.Item.Lease
 	}
 	return err
 }

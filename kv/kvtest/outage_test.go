@@ -187,21 +187,6 @@ func TestAForwardedWriteDoesNotHaveTheLimitsOfASession(t *testing.T) {
 	})
 }
 
-func TestAForwardedWriteDoesNotRaiseTheEntryFormat(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := kvtest.NewWith(t, 3, kvtest.Options{Configure: func(i int, opts *kv.HostOptions) {
-			if i == 2 {
-				opts.Node.Format = 1
-			}
-		}})
-		s := c.Store(1)
-		began := time.Now()
-		require.NoError(t, errorOf(s.Put(within(t, time.Minute), []byte("key"), nil)))
-		require.Less(t, time.Since(began), time.Second)
-		require.EqualValues(t, 1, s.Group().Format())
-	})
-}
-
 func TestRenewalsAndCleanupsOpenNoSessionOnAFollower(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, ctx := kvtest.New(t, 3).Store(1), within(t, time.Minute)

@@ -40,7 +40,6 @@ const (
 // store ignores spans that the user has no right to write. It adds no reservation to the queue in
 // any of these cases:
 //
-//   - The entry format (docs/operations/upgrading.md) is below 5.
 //   - The queue is full.
 //   - The session or user has too many reservations.
 //   - The transaction's log entry would become too large.

@@ -12,8 +12,7 @@ import "fmt"
 // The quota check compares each put with the key's state before the transaction. For example, a new
 // key that is put twice counts as two new keys.
 //
-// NextRevision needs the admin right, and raises the entry format (docs/operations/upgrading.md) to 7 if
-// necessary.
+// NextRevision needs the admin right.
 func NextRevision() Op { return Op{Kind: OpNextRevision} }
 
 // checkRevisions is checkWrites for a branch with an OpNextRevision.

@@ -76,8 +76,7 @@ type Op struct {
 	// KeepValue makes an OpPut keep the key's current value, and Value must then be empty.
 	// KeepLease makes an OpPut keep the key's current lease, and Lease must then be 0. If either
 	// field is set and the key does not exist, the transaction fails with an *InvalidError that
-	// wraps ErrNotFound. Only an embedded store supports these two fields. Using either field
-	// raises the store's entry format (docs/operations/upgrading.md) to 7.
+	// wraps ErrNotFound. Only an embedded store supports these two fields.
 	KeepValue, KeepLease bool
 	// Key is the key of OpPut, OpDelete, OpGet and OpAdd. For OpAppend, it is the message's key.
 	Key []byte

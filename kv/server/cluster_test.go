@@ -126,15 +126,6 @@ func newPartialCluster(t *testing.T, started int) *testCluster {
 	})
 }
 
-// newUpgradedCluster starts a cluster whose groups are at entry format 1, although its nodes know all.
-func newUpgradedCluster(t *testing.T, size int) *testCluster {
-	t.Helper()
-	c := newRestartedCluster(t, size, func(opts *kv.HostOptions) { opts.Node.Format = 1 }, func(*kv.HostOptions) {})
-	c.SetLeader(0)
-	require.EqualValues(t, 1, c.Store(0).Group().Format())
-	return c
-}
-
 // newRestartedCluster starts a cluster with the first options, stops it, and starts it with the second.
 func newRestartedCluster(t *testing.T, size int, first, second func(*kv.HostOptions)) *testCluster {
 	t.Helper()

@@ -68,7 +68,7 @@ func TestMembersAreChanged(t *testing.T) {
 func TestTheFormatIsRaised(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		c := newUpgradedCluster(t, 3)
+		c := newCluster(t, 3)
 		leads, follows := c.leader("kv")
 		require.Equal(t, rpc.CodeNotLeader, refused(c, follows, "kv", rpc.VerbFormat, &rpc.FormatArgs{}).Code)
 		require.Equal(t, rpc.FormatResult{Format: node.HighestFormat},

@@ -15,14 +15,9 @@ import (
 func TestQuotasAreChargedToTheCaller(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		c := newUpgradedCluster(t, 1)
+		c := newCluster(t, 1)
 		root, alice := c.addUsers(c.nodes[0], "read,write,lease *")
 		grant := func(id uint64) *rpc.GrantArgs { return &rpc.GrantArgs{Lease: id, TTL: time.Hour} }
-		group := c.nodes[0].node.Group("kv")
-		format := group.Format()
-		call[rpc.Empty](c, alice, "kv", rpc.VerbGrant, grant(1))
-		require.Equal(t, format, group.Format(), "a lease does not raise the format")
-		call[rpc.Empty](c, alice, "kv", rpc.VerbRevoke, &rpc.RevokeArgs{Lease: 1})
 
 		call[rpc.ChangeAccessResult](c, root, "kv", rpc.VerbChangeAccess, toAccess(
 			access.SetUserQuota(access.UserQuota{User: "alice", MaxLeases: 1, WriteRate: 10}),

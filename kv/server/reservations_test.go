@@ -15,7 +15,7 @@ import (
 func TestAUserReservesOnlyWhatItMayWrite(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		c := newUpgradedCluster(t, 1)
+		c := newCluster(t, 1)
 		root, alice := c.addUsers(c.nodes[0], "read,lease *", "write kv:own/*")
 		call[rpc.Empty](c, alice, "kv", rpc.VerbGrant, &rpc.GrantArgs{Lease: 7, TTL: time.Hour})
 		ahead := func(key string) int {
@@ -23,18 +23,12 @@ func TestAUserReservesOnlyWhatItMayWrite(t *testing.T) {
 			txn.Reservation.ID = 1
 			return call[rpc.TxnResult](c, root, "kv", rpc.VerbTxn, &rpc.TxnArgs{Txn: txn}).Ahead
 		}
-		group := c.nodes[0].node.Group("kv")
 		require.Zero(t, ahead("own/a"))
-		require.EqualValues(t, 4, group.Format(), "a commit that reserves nothing does not raise the format")
 
 		txn := model.If(model.Version(b("absent")).Equals(1)).Then(model.Put(b("own/a"), nil))
 		txn.Reservation = model.Reservation{ID: 1, TTL: time.Second, Spans: []model.Span{
 			{From: b("own/a"), To: b("own/b")}, {From: b("config"), To: b("config\x00")}, {From: b("own/z")},
 		}}
-		call[rpc.TxnResult](c, root, "kv", rpc.VerbTxn, &rpc.TxnArgs{Txn: txn})
-		require.EqualValues(t, 4, group.Format(), "nor does a reservation, because a commit works without it")
-		_, err := group.RaiseFormat(c.context(), 5)
-		require.NoError(t, err)
 		ctx := session.With(c.context(), session.Write{ID: 7, Sequence: 1, Acknowledged: 1})
 		require.NoError(t, alice.conn.Call(ctx, "kv", rpc.VerbTxn, &rpc.TxnArgs{Txn: txn}, &rpc.TxnResult{}))
 		require.Equal(t, []int{1, 0, 0}, []int{ahead("own/a"), ahead("config"), ahead("zzz")})

@@ -300,9 +300,9 @@ func TestWhoIsOverItsRateLeavesTheRestToOthers(t *testing.T) {
 func TestASessionShowsNoKeysOfOthers(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		c := newUpgradedCluster(t, 1) // in format 5, alice could not use root's lease at all
+		c := newCluster(t, 1)
 		root, alice := c.addUsers(c.nodes[0], "read,write kv:a*")
-		call[rpc.Empty](c, root, "kv", rpc.VerbGrant, &rpc.GrantArgs{Lease: 7, TTL: time.Hour})
+		require.NoError(t, c.Store(0).GrantID(c.context(), 7, time.Hour)) // Alice could not use root's lease at all.
 		sequence := uint64(0)
 		next := func() context.Context {
 			sequence++

@@ -134,11 +134,6 @@ func (t *core) openCatalog(tx *txn.Tx) (catalog, error) {
 	if err != nil || c.Format != 0 || t.options.LegacyLayout {
 		return c, err
 	}
-	ctx, db := inTx{tx}.store()
-	format, err := tablecatalog.HighestFormat(ctx, db, t.name)
-	if err != nil || format != tablecatalog.CompactFormat {
-		return c, inTx{tx}.fail(err)
-	}
 	// Release 0.3 writes no catalog for a table without indexes. Any other creator conflicts on the catalog.
 	empty, err := isEmpty(inTx{tx}.untracked(), t.rows)
 	if empty {

@@ -231,45 +231,39 @@ func TestAnExpiredRowLeavesTheEntryOfItsSuccessor(t *testing.T) {
 	})
 }
 
-func TestATableIsCompactOnlyWhereNoOlderReleaseNeedsIt(t *testing.T) {
+func TestARestoredTableIsCompactOnlyIfBothSidesAre(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx := t.Context()
 		current := kvtest.New(t, 1).Store(0)
-		upgraded := kvtest.NewWith(t, 1, kvtest.Options{Configure: func(_ int, o *kv.HostOptions) {
-			o.Node.Format = 8
-		}}).Store(0)
 		d := newDirectory(false, true)
 		create := func(store *kv.Store, legacy bool, key string) {
 			require.NoError(t, d.users.Drop(ctx, store, table.BulkOptions{}))
 			if key != "" {
 				require.NoError(t, newDirectory(legacy, true).users.On(store).Put(ctx, key, user{Email: key}))
-				requireLayout(t, store, legacy || store == upgraded)
+				requireLayout(t, store, legacy)
 			}
 		}
 		for _, c := range []struct {
-			into                                    *kv.Store
 			row                                     string
 			legacyBackup, legacyTable, legacyResult bool
 		}{
-			{into: current},
-			{into: current, row: "bob"},
-			{into: current, row: "bob", legacyTable: true, legacyResult: true},
-			{into: current, row: "bob", legacyBackup: true, legacyResult: true},
-			{into: upgraded, legacyResult: true},
-			{into: upgraded, row: "bob", legacyResult: true},
+			{},
+			{row: "bob"},
+			{row: "bob", legacyTable: true, legacyResult: true},
+			{row: "bob", legacyBackup: true, legacyResult: true},
 		} {
 			create(current, c.legacyBackup, "ann")
 			var file bytes.Buffer
 			require.NoError(t, current.Backup(ctx, &file))
-			create(c.into, c.legacyTable, c.row)
+			create(current, c.legacyTable, c.row)
 			time.Sleep(time.Second) // A restore raises the revision to the time of day.
-			_, err := backup.Restore(ctx, c.into, &file, backup.Options{Overwrite: true})
+			_, err := backup.Restore(ctx, current, &file, backup.Options{Overwrite: true})
 			require.NoError(t, err)
 
-			require.Equal(t, strings.Fields("ann "+c.row), keysOf(t, d.byEmail.Query().Rows(ctx, c.into)))
-			require.NoError(t, d.byEmail.Verify(ctx, c.into))
-			require.NoError(t, d.byTag.Verify(ctx, c.into))
-			requireLayout(t, c.into, c.legacyResult)
+			require.Equal(t, strings.Fields("ann "+c.row), keysOf(t, d.byEmail.Query().Rows(ctx, current)))
+			require.NoError(t, d.byEmail.Verify(ctx, current))
+			require.NoError(t, d.byTag.Verify(ctx, current))
+			requireLayout(t, current, c.legacyResult)
 		}
 	})
 }

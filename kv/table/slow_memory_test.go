@@ -9,7 +9,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/memlimit"
-	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/kvtest"
 	"github.com/ledgerkv/ledgerkv/kv/table"
@@ -28,7 +27,6 @@ func TestASlowLoopGivesWayBeforeWritesAreRefused(t *testing.T) {
 				}})
 				c.SetLeader(0)
 				ctx, leader, key := t.Context(), c.Store(0), []byte("key")
-				require.NoError(t, leader.RaiseFormat(ctx, kvmachine.FormatSettings))
 				rows := table.New[int, int]("rows")
 				require.NoError(t, rows.On(leader).Put(ctx, 1, 1))
 				for _, err := range rows.All(ctx, c.Store(test.reader)) {

@@ -9,7 +9,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/coord"
 	"github.com/ledgerkv/ledgerkv/kv/kvtest"
@@ -52,7 +51,6 @@ func TestASlowLoopHoldsItsRevision(t *testing.T) {
 				c := kvtest.NewWith(t, 2, kvtest.Options{Configure: func(_ int, opts *kv.HostOptions) {
 					opts.Groups[0].KeepHistory = 15 * time.Second
 				}})
-				require.NoError(t, c.Store(c.Leader()).RaiseFormat(ctx, kvmachine.FormatSettings))
 				for i := range 2 {
 					require.NoError(t, pages.On(c.Store(0)).Put(ctx, i, make([]byte, 200_000)))
 				}

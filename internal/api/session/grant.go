@@ -19,7 +19,7 @@ type Grant struct {
 	// HasOwner asks a port to use Owner, even an empty one, instead of the caller.
 	HasOwner bool
 	// Revival is set if the lease may once have been a session. Its results are lost, so the grant
-	// acknowledges all writes below LastSequence. That needs entry format 8.
+	// acknowledges all writes below LastSequence.
 	Revival bool
 	// Essential is set for a lease that a full node must grant: its own session, which forwards deletes, and that of
 	// its consumers, which remove their backlog.

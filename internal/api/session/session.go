@@ -18,7 +18,7 @@ type Write struct {
 	Tenant Tenant
 }
 
-// Tenant is what a node relied on when it let a user use leases. It needs entry format 5.
+// Tenant is what a node relied on when it let a user use leases.
 type Tenant struct {
 	// User must be the owner of each lease that has one.
 	User string

@@ -42,6 +42,9 @@ const (
 	Incarnation = 1
 	// HighestFormat is the highest entry format that this release supports.
 	HighestFormat = 9
+	// BaseFormat is the highest entry format that the previous release supports. No older release can be a member, so
+	// a leader activates this format without asking, and that rules out no supported downgrade.
+	BaseFormat = 9
 	// RetainFormat is the first entry format in which a state machine may retain entries.
 	RetainFormat = 6
 )

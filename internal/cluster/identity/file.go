@@ -31,7 +31,7 @@ type File struct {
 	Directory [16]byte
 	Timeline  raft.Term
 	Lineage
-	// Format is the entry format with which the cluster was founded, or 0 if that is unknown.
+	// Format is the entry format with which a release up to 0.11 founded the cluster, or 0. Only those read it.
 	Format uint32
 	// Catalog is set once the directory holds a replica of the catalog.
 	Catalog *catalog.Founding

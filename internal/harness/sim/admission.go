@@ -99,7 +99,7 @@ func (l *host) accessState() *access.State {
 
 // users returns what the node knows about users.
 func (l *host) users() service.Known {
-	k := service.Known{State: l.accessState(), Replica: l.groups[kvAt], CaughtUp: l.caughtUp}
+	k := service.Known{State: l.accessState(), CaughtUp: l.caughtUp}
 	if k.State != nil && k.CaughtUp && l.world.random.IntN(4) == 0 { // the node updates its note now and then
 		l.hadUsers, l.hadNone = k.State.AuthEnabled(), !k.State.AuthEnabled()
 	}

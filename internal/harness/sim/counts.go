@@ -10,9 +10,6 @@ import (
 	"github.com/ledgerkv/ledgerkv/node"
 )
 
-// countsFormat is the entry format that count comparisons and adds need.
-const countsFormat = 5
-
 // drawCounts enables count comparisons and adds in half of the plans with nested transactions.
 func (p *Plan) drawCounts(r *rand.Rand) { p.Counts = p.Nested && !p.Users && r.IntN(2) == 0 }
 

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
+	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
 	"github.com/ledgerkv/ledgerkv/ledger"
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/raft"
@@ -250,14 +250,17 @@ func (k *laws) commitsFormat(l *host, at int, rec *ledger.Record) {
 	k.world.coverage.add(formatRaised)
 }
 
-// mayRaise reports whether a group has a reason to raise its format, which ends downgrades. No run lasts for
-// the seven days after which a store needs none.
+// mayRaise reports whether a group has a reason to raise its format. One above the base format ends downgrades.
 func (w *World) mayRaise(at int, to uint32) bool {
 	asked := func(x *formatRequest) bool { return x.at == at && x.format == to }
-	if slices.ContainsFunc(w.raises, asked) || worldGroups(w.Plan)[at].NewestFormat {
-		return true
+	return slices.ContainsFunc(w.raises, asked) || (at == kvAt && to == datadir.BaseFormat)
+}
+
+// checkBaseFormat checks that a committed command of the store is not in a format below the base format.
+func (k *laws) checkBaseFormat(rec *ledger.Record) {
+	if format := k.formatAt(kvAt, rec.ID.Index); format < datadir.BaseFormat {
+		k.world.violate(fmt.Errorf("format: the store's command %s is in format %d, below the base format", rec.ID, format))
 	}
-	return at == kvAt && to == kvmachine.FormatMoves && w.diskWasLimited
 }
 
 // formatAt returns the format that is active after a committed entry.

@@ -421,7 +421,6 @@ func (l *host) ops() int { return l.disk.Ops() }
 // middle of a write or flush.
 func (l *host) before(op disk.Op) error {
 	w := l.world
-	w.diskWasLimited = w.diskWasLimited || l.full || l.diskFaults > 0 || w.Plan.Disk > 0
 	if op.Kind == disk.OpStat && l.crowded() {
 		w.laws.crowdedAt = w.Now()
 	}

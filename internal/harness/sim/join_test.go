@@ -18,12 +18,11 @@ import (
 
 var joinSeeds = flag.Uint64("join-seeds", tier.Pick[uint64](1, 2), "how many seeds TestNodesJoinUnderFaults runs")
 
-// openCluster starts three nodes that let others join. n3 knows the formats up to oldest.
-func openCluster(t *testing.T, seed uint64, oldest uint32) *members {
+// openCluster starts three nodes that let others join.
+func openCluster(t *testing.T, seed uint64) *members {
 	opts := powerOptions(seed, false, nil)
-	opts.AllowJoin, opts.Groups[kvAt].NewestFormat = true, true
+	opts.AllowJoin = true
 	m := &members{Cluster: NewCluster(opts), t: t}
-	m.servers[2].format = oldest
 	for _, s := range m.servers {
 		require.NoError(t, s.Start())
 	}
@@ -74,7 +73,6 @@ func (m *members) inStore(id raft.NodeID) (raft.Member, bool) {
 type joinRun struct {
 	*members
 	random *rand.Rand
-	oldest uint32
 	// old is the member to replace. It has run without a partition since upSince, and had done so for
 	// some time at lastWell. replaced has the groups in which it has lost its vote.
 	old               *Server
@@ -127,9 +125,6 @@ func (r *joinRun) check() {
 }
 
 func (r *joinRun) checkReplica(g *node.Group) {
-	if g.Ledger().Format() > r.oldest {
-		r.t.Fatalf("seed %d: format %d is active, and n3 knows them up to %d", r.opts.Seed, g.Ledger().Format(), r.oldest)
-	}
 	active := g.Members()
 	if len(active.Configuration.Members) == 0 {
 		return
@@ -191,8 +186,7 @@ func (r *joinRun) restartAll(spared *Server) {
 
 func TestNodesJoinUnderFaults(t *testing.T) {
 	for seed := uint64(1); seed <= *joinSeeds; seed++ {
-		oldest := 1 + uint32(seed%node.HighestFormat)
-		r := &joinRun{members: openCluster(t, seed, oldest), random: rand.New(rand.NewPCG(seed, 7)), oldest: oldest,
+		r := &joinRun{members: openCluster(t, seed), random: rand.New(rand.NewPCG(seed, 7)),
 			replaced: map[string]bool{}, pending: map[uint16]*node.PendingChange{}, refused: map[uint16]error{},
 			appended: map[uint16]bool{}}
 		r.old = r.servers[1]
@@ -222,7 +216,7 @@ func TestNodesJoinUnderFaults(t *testing.T) {
 		for _, g := range joiners[1].node.Groups() {
 			require.Equal(t, []raft.NodeID{"n1", "n3", "n4", "n5"}, g.Members().Configuration.Voters(), "seed %d", seed)
 		}
-		require.Equal(t, oldest, joiners[1].node.Group(kvGroup).Format(), "seed %d", seed)
+		require.EqualValues(t, node.HighestFormat, joiners[1].node.Group(kvGroup).Format(), "seed %d", seed)
 		for priority, err := range r.refused {
 			require.False(t, r.appended[priority], "seed %d: priority %d was set, and its caller told: %v", seed, priority, err)
 		}
@@ -231,7 +225,7 @@ func TestNodesJoinUnderFaults(t *testing.T) {
 }
 
 func TestAMemberThatComesBackIsNotReplaced(t *testing.T) {
-	m := openCluster(t, 1, 0)
+	m := openCluster(t, 1)
 	old := m.servers[1]
 	old.PowerCut()
 	s := m.seeded(old.id)
@@ -254,7 +248,7 @@ func TestAMemberThatComesBackIsNotReplaced(t *testing.T) {
 
 func TestANodeRemovedWhileJoiningDoesNotAddItselfBack(t *testing.T) {
 	for reason, writes := range map[string]int{"does not add itself back": 0, "may have been removed": 600} {
-		m := openCluster(t, 2, 0)
+		m := openCluster(t, 2)
 		m.change(raft.MemberChange{Kind: raft.DemoteMember, ID: "n1"}) // The store must do without it and the new node.
 		m.restartWithoutCatalog(m.servers[0])
 		s := m.removeWhileJoining(writes)
@@ -271,7 +265,7 @@ func TestANodeRemovedWhileJoiningDoesNotAddItselfBack(t *testing.T) {
 
 func TestTheCatalogDoesNotAddBackANodeRemovedWhileJoining(t *testing.T) {
 	for _, writes := range []int{0, 600} {
-		m := openCluster(t, 2, 0)
+		m := openCluster(t, 2)
 		s := m.removeWhileJoining(writes)
 		m.until("the end of the join", func() bool { // It may remain a member of the other group.
 			return s.node.Joining() == nil || errors.Is(s.node.Joining(), node.ErrJoinRefused)

@@ -268,6 +268,7 @@ func (k *laws) checkNewCommit(l *host, at int, rec *ledger.Record) {
 		sum := ledger.BodyChecksum(rec.Body)
 		k.indexOf[at][sum] = rec.ID.Index
 		if at == kvAt {
+			k.checkBaseFormat(rec)
 			k.checkCompaction(l, rec)
 		} else {
 			k.checkAckedPosition(l, rec.ID.Index, sum)

@@ -27,9 +27,6 @@ import (
 //   - a write in a session is applied once, however often it was sent;
 //   - a lock stays with its holder while the holder's lease lives, and fencing tokens only increase.
 
-// leaseFormat is the entry format that leases need.
-const leaseFormat = 2
-
 // owner is a client's view of its lease.
 type owner struct {
 	lease model.LeaseID // 0: none
@@ -259,7 +256,7 @@ const (
 // checkLeaseFailover checks that a leader change neither shortens a lease nor restarts its TTL. All nodes
 // must be healthy.
 func (w *World) checkLeaseFailover(hosts []*host) error {
-	if !w.Plan.Leases || !w.supportsLeases(hosts) {
+	if !w.Plan.Leases {
 		return nil
 	}
 	const id = 7
@@ -346,12 +343,6 @@ func (w *World) leaseGone(hosts []*host, id model.LeaseID) bool {
 	m, _ := l.store()
 	_, err := m.LeaseStatus(id)
 	return err != nil
-}
-
-// supportsLeases reports whether the store's entry format supports leases.
-func (w *World) supportsLeases(hosts []*host) bool {
-	l := w.leader(hosts, kvAt)
-	return l != nil && l.groups[kvAt].Format() >= leaseFormat
 }
 
 // compareSessions checks the keys written in sessions against the acknowledgements.

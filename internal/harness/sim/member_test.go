@@ -379,20 +379,21 @@ func TestAnImageBringsTheConfiguration(t *testing.T) {
 // A node that was unreachable while a format was raised learns of it from a snapshot or from the
 // log. A raise that an isolated leader has begun is undone.
 func TestAFormatIsUndoneAndCaughtUpWith(t *testing.T) {
+	const next uint32 = node.HighestFormat + 1
 	changing(t, func(m *members) {
 		for _, s := range m.servers {
 			m.leader()
-			s.format = 2
+			s.format = next
 			s.Kill()
 			require.NoError(m.t, s.Start())
 		}
-		alone, p := m.appendFormatAlone(2)
+		alone, p := m.appendFormatAlone(next)
 		m.until("another leader", func() bool { return m.Leader(kvGroup) != nil && m.Leader(kvGroup) != alone })
 		m.write(5)
 		m.network.HealAll()
 		m.until("the end of an entry that nobody else has", func() bool {
 			g := alone.node.Group(kvGroup)
-			return g.Format() == 1 && g.Ledger().Format() == 1 && g.Applied() > 5
+			return g.Format() == next-1 && g.Ledger().Format() == next-1 && g.Applied() > 5
 		})
 		_, known, err := p.Poll()
 		require.True(m.t, !known || err != nil, "nothing was raised, and nobody is told that it was")
@@ -404,17 +405,17 @@ func TestAFormatIsUndoneAndCaughtUpWith(t *testing.T) {
 			if l == nil {
 				return false
 			}
-			_, _ = l.node.Group(kvGroup).Internal().SubmitFormat(2)
-			return l.node.Group(kvGroup).Format() == 2
+			_, _ = l.node.Group(kvGroup).Internal().SubmitFormat(next)
+			return l.node.Group(kvGroup).Format() == next
 		})
 		m.write(60)
 		m.network.HealAll()
 		m.settled(m.servers...)
 		for _, s := range m.servers {
-			require.Equal(m.t, uint32(2), s.node.Group(kvGroup).Format(), "%s", s.ID())
+			require.Equal(m.t, next, s.node.Group(kvGroup).Format(), "%s", s.ID())
 			s.Kill()
 			require.NoError(m.t, s.Start())
-			require.Equal(m.t, uint32(2), s.node.Group(kvGroup).Ledger().Format(), "%s", s.ID())
+			require.Equal(m.t, next, s.node.Group(kvGroup).Ledger().Format(), "%s", s.ID())
 		}
 		m.write(3)
 	})

@@ -16,32 +16,16 @@ import (
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )
 
-// In some plans with leases or users (Plan.Owners) the store is raised to entry format 5 while the
-// clients run. Leases then have owners with limits, and users have quotas and salted passwords. Every
-// replica is checked for these laws, after restarts and snapshots too:
+// In some plans with leases or users (Plan.Owners), leases have owners with limits, and users have quotas and
+// salted passwords. Every replica is checked for these laws, after restarts and snapshots too:
 //
 //   - a lease has the owner to whom it was granted;
-//   - a grant is refused for a quota if and only if its owner has that many leases;
-//   - nothing of format 5 is accepted before that format is active.
-
-// ownersFormat is the entry format that Plan.Owners needs.
-const ownersFormat = 5
+//   - a grant is refused for a quota if and only if its owner has that many leases.
 
 func (p *Plan) drawOwners(r *rand.Rand) { p.Owners = (p.Leases || p.Users) && r.IntN(2) == 0 }
 
-// raiseForOwners raises the format after a quarter of the plan, so that leases with and without an
-// owner exist together.
-func (w *World) raiseForOwners() {
-	w.raises = append(w.raises, &formatRequest{at: kvAt, format: ownersFormat, until: w.Now() + w.Plan.Length})
-	w.schedule.add(w.Now()+w.Plan.Length/4, raiseEvent, 0, len(w.raises)-1)
-}
-
-// usesOwners decides whether a client's next entry needs ownersFormat. A few do too early.
-func (c *client) usesOwners() bool {
-	laws := &c.world.laws
-	return c.world.Plan.Owners &&
-		(laws.formatAt(kvAt, node.Index(len(laws.committed[kvAt]))) >= ownersFormat || c.random.IntN(4) == 0)
-}
+// usesOwners decides whether a client's next entry is about owners. Leases with and without one exist together.
+func (c *client) usesOwners() bool { return c.world.Plan.Owners && c.random.IntN(4) > 0 }
 
 // ownedGrant is a grant that a client has sent.
 type ownedGrant struct {
@@ -118,14 +102,6 @@ func (w *World) checkOwners(
 	}
 	for i := range entries {
 		e := &entries[i]
-		if _, changed := results[i].Data.(kvmachine.AccessVersion); changed &&
-			entries[len(entries)-1].Format < ownersFormat {
-			for _, c := range m.Access().Records() {
-				if c.Kind == access.KindUserQuota || c.Record[0] > 1 {
-					violate("%q is accepted in format %d", c, e.Format)
-				}
-			}
-		}
 		g, owned := w.ownedGrants[commandOf(e.Body)]
 		if !owned {
 			continue
@@ -142,8 +118,6 @@ func (w *World) checkOwners(
 		}
 		refusal, _ := results[i].Data.(error)
 		switch {
-		case refusal == nil && e.Format < ownersFormat:
-			violate("entry %d grants a lease with an owner in format %d", e.Index, e.Format)
 		case refusal == nil && g.MaxLeases > 0 && least >= g.MaxLeases:
 			violate("entry %d grants %s a lease, who has %d and may have %d", e.Index, g.User, least, g.MaxLeases)
 		case refusal == nil:

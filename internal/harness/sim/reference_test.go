@@ -46,7 +46,6 @@ func newReferenceRun(
 	opts := powerOptions(seed, seed%2 == 0, nil)
 	machines := opts.Machines
 	opts.Groups = opts.Groups[kvAt : kvAt+1]
-	opts.Groups[0].NewestFormat = true
 	opts.Machines = func(server int, group raft.GroupID) (statemachine.Factory, func(*rand.Rand)) {
 		factory, crashed := machines(server, group)
 		return referenceFactory{factory, r}, crashed

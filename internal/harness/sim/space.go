@@ -95,7 +95,6 @@ func (l *host) watchSpace() {
 			l.fullSince[at] = 0
 		} else if l.fullSince[at] == 0 {
 			l.fullSince[at] = l.world.Now()
-			l.world.diskWasLimited = true
 		}
 	}
 }

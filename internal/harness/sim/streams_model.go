@@ -185,18 +185,16 @@ func (s *streamModel) judge(write *streamWrite, e *statemachine.Entry, got *stat
 	}
 	var taken []takenOp
 	want = s.choose(&write.txn, &taken)
-	supported := e.Format >= kvmachine.FormatMoves ||
-		(e.Format >= kvmachine.FormatStreams && !kvmachine.Trims(&write.txn))
-	if supported && !write.refused {
+	if !write.refused {
 		write.refused = slices.ContainsFunc(taken, func(t takenOp) bool { return t.op.Lease == missingLease })
 	}
-	if supported && !write.refused {
+	if !write.refused {
 		write.refused = errors.Is(refusal, model.ErrQuota)
 		if err := s.judgeHeld(taken, write.refused, pending); err != nil {
 			return err
 		}
 	}
-	if !supported || write.refused {
+	if write.refused {
 		if !refused {
 			return fmt.Errorf("expected a refusal, found %+v", got.Data)
 		}
@@ -305,7 +303,7 @@ func (s *streamModel) append(op *model.Op, e *statemachine.Entry, began time.Dur
 	now := s.create(op.Stream)
 	m := model.Message{Stream: op.Stream, Offset: now.Next, Revision: s.revision + 1, Time: time.Unix(0, e.Time),
 		Key: op.Key, Headers: op.Headers, Body: op.Value}
-	if e.Format >= kvmachine.FormatMoves && slices.Contains(op.Headers, delayHeader) {
+	if slices.Contains(op.Headers, delayHeader) {
 		now.delayed = append(now.delayed, m.Offset)
 	}
 	s.lastAppend = raft.Index(e.Index)

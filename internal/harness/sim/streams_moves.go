@@ -123,9 +123,6 @@ func (w *World) outgrowStreams() error {
 		kvmachine.StreamTotals(w.streams.machine).Bytes > sparseTotal {
 		return nil
 	}
-	if err := w.raiseForMoves(); err != nil {
-		return err
-	}
 	hosts := w.healthy()
 	if err := w.awaitTrim(hosts, w.streams.oldestRetained()); err != nil {
 		return err
@@ -134,49 +131,4 @@ func (w *World) outgrowStreams() error {
 		return err
 	}
 	return w.compareStreams(w.members(kvAt))
-}
-
-// raiseForMoves does what an operator must do if the store's format is too low for moves.
-func (w *World) raiseForMoves() error {
-	if w.laws.formatAt(kvAt, raft.Index(len(w.laws.committed[kvAt]))) >= kvmachine.FormatMoves {
-		return nil
-	}
-	if err := w.removeLostMembers(); err != nil {
-		return err
-	}
-	x := &formatRequest{at: kvAt, format: kvmachine.FormatMoves}
-	w.raises = append(w.raises, x)
-	next := w.Now()
-	return w.run("the format for moves", convergeWithin, func() bool {
-		x.done = x.done || w.raised(x)
-		if l := w.leader(w.healthy(), kvAt); l != nil && !x.done && x.pending == nil && w.Now() >= next {
-			next = w.Now() + pollEvery
-			x.submit(l)
-		}
-		return x.done
-	})
-}
-
-// removeLostMembers lets the store raise its format, which needs all members.
-func (w *World) removeLostMembers() error {
-	for _, l := range w.hosts {
-		if l.isHealthy() || !w.laws.members[kvAt].named(l.id) {
-			continue
-		}
-		x := &memberRequest{at: kvAt, changes: []raft.MemberChange{{Kind: raft.RemoveMember, ID: l.id}}, force: true}
-		w.memberRequests = append(w.memberRequests, x)
-		next := w.Now()
-		removed := func() bool {
-			_, member := w.laws.members[kvAt].last().Configuration.Member(l.id)
-			if member && w.Now() >= next && !w.changeSucceeded(x) {
-				next = w.Now() + pollEvery
-				w.submitMemberRequest(x)
-			}
-			return !member
-		}
-		if err := w.run(fmt.Sprintf("the removal of %s", l.id), convergeWithin, removed); err != nil {
-			return err
-		}
-	}
-	return nil
 }

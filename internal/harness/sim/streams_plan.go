@@ -18,8 +18,6 @@ type StreamPlan struct {
 	Tuning kvmachine.StreamTuning
 	// Retention: the clients set limits of size and age. Deletes: they delete streams.
 	Retention, Deletes bool
-	// RaiseLate: the store begins with the first entry format, and appends are refused until it is raised.
-	RaiseLate bool
 	// Turnover: every original member of the store is replaced by a new node.
 	Turnover bool
 	// Drain: at the end all messages expire or are deleted, and the logs have to be trimmed.
@@ -54,7 +52,7 @@ func DrawWithStreams(seed uint64) Plan {
 
 func (p *Plan) addStreams(r *rand.Rand) {
 	p.Streams = StreamPlan{Count: 1 + r.IntN(3), Retention: r.IntN(8) > 0, Deletes: r.IntN(3) == 0,
-		Turnover: r.IntN(3) == 0 && !p.MinorityFull, Drain: r.IntN(4) == 0, RaiseLate: r.IntN(8) == 0}
+		Turnover: r.IntN(3) == 0 && !p.MinorityFull, Drain: r.IntN(4) == 0}
 	p.Streams.Tuning = kvmachine.StreamTuning{
 		IndexRows: 1 + r.IntN(16), IndexDelay: between(r, 100*time.Millisecond, time.Second),
 		IndexBytes: [...]int{0, 0, 300}[r.IntN(3)], MaxPending: [...]int{0, 0, 8}[r.IntN(3)],

@@ -36,18 +36,6 @@ func TestStreamPlansReachTheirSituations(t *testing.T) {
 	}
 }
 
-// The store stays at a format without moves while its messages hold back the log; see World.mayRaise.
-func TestOldMessagesDoNotRaiseTheFormat(t *testing.T) {
-	t.Parallel()
-	p := DrawWithStreams(1)
-	p.Disk = 0
-	p.Streams = StreamPlan{Count: 1, Sparse: true, RaiseLate: true, Tuning: p.Streams.Tuning}
-	p.Faults = slices.DeleteFunc(p.Faults, func(f Fault) bool { return f.Kind != AppendBurst })
-	out := Run(p, RunOptions{})
-	require.NoError(t, out.Violation)
-	require.NotZero(t, out.Reached.count[streamMoved], "the messages are moved once the operator has asked")
-}
-
 func TestAGoodShareOfPlansHasStreams(t *testing.T) {
 	t.Parallel()
 	const seeds = 1000

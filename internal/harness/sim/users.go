@@ -16,36 +16,11 @@ import (
 // then a client acts as the administrator, and changes users, roles, tokens and quotas. The first
 // change creates the first users. The laws are in admission.go, and those of quotas in quotas.go.
 
-const (
-	// accessFormat is the entry format that users need.
-	accessFormat = 4
-	// rolesCount is how many roles there are.
-	rolesCount = 3
-)
+// rolesCount is how many roles there are.
+const rolesCount = 3
 
 // drawUsers enables users in a quarter of the plans.
 func (p *Plan) drawUsers(r *rand.Rand) { p.Users = !p.Rough && r.IntN(4) == 0 }
-
-// storeFormat is the entry format that the clients need in the store, 0 for any.
-func (p *Plan) storeFormat() uint32 {
-	switch {
-	case p.Streams.Sparse && !p.Streams.RaiseLate: // Otherwise raiseForMoves does.
-		return kvmachine.FormatMoves
-	case p.Keeps:
-		return kvmachine.FormatKeep
-	case p.Streams.Count > 0:
-		return kvmachine.FormatStreams
-	case p.Counts:
-		return countsFormat
-	case p.Users:
-		return accessFormat
-	case p.Nested:
-		return nestedFormat
-	case p.Leases:
-		return leaseFormat
-	}
-	return 0
-}
 
 func userName(client int) string { return fmt.Sprintf("c%d", client) }
 
@@ -67,8 +42,7 @@ var administrator = rpc.Credentials{Name: "root"}
 // asUser adds the client's credentials to an operation, or sometimes replaces the operation with
 // one of the administrator.
 func (c *client) asUser(op operation) operation {
-	if c.random.IntN(16) == 0 &&
-		c.world.laws.formatAt(kvAt, node.Index(len(c.world.laws.committed[kvAt]))) >= accessFormat {
+	if c.random.IntN(16) == 0 {
 		return c.administer()
 	}
 	op.who = credentialsOf(c.number)

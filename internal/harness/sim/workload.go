@@ -230,9 +230,6 @@ func (c *client) txn() operation {
 	}
 }
 
-// nestedFormat is the entry format that nested transactions need.
-const nestedFormat = 3
-
 // nested wraps a transaction that writes a and b in another one, which also writes or deletes one
 // more key. The inner comparisons still see the state before that write.
 func (c *client) nested(txn model.Txn, a, b []byte) model.Txn {

@@ -76,8 +76,6 @@ type World struct {
 	// requests to activate a format.
 	program uint32
 	raises  []*formatRequest
-	// diskWasLimited: a disk has had a capacity or a fault, or a node has lacked space.
-	diskWasLimited bool
 	// cuts, holds and appendHolds count the active faults in each direction.
 	cuts, holds, appendHolds map[way]int
 	events                   uint64
@@ -169,8 +167,7 @@ func worldGroups(p Plan) []node.GroupOptions {
 	}
 	return []node.GroupOptions{
 		{ID: 1, Name: kvGroup, SegmentSize: worldSegment, ImageEveryEntries: 40, KeepBytes: p.storeKeepBytes(),
-			TailBytes: p.Tail, AppendBytes: p.Append, InflightBytes: p.Inflight, Lease: p.Lease,
-			NewestFormat: p.Network != nil || (p.Streams.Count > 0 && !p.Streams.RaiseLate)},
+			TailBytes: p.Tail, AppendBytes: p.Append, InflightBytes: p.Inflight, Lease: p.Lease},
 		{ID: 2, Name: logGroup, SegmentSize: worldSegment, KeepBytes: p.logKeepBytes(), KeepFor: p.KeepFor,
 			TrimHours: hours, TrimAnyAgeFrom: full, TailBytes: p.Tail, AppendBytes: p.Append,
 			InflightBytes: p.Inflight, Lease: p.Lease},
@@ -241,13 +238,6 @@ func (w *World) formCluster() error {
 	w.network.SetClassFaults(transport.Bulk, manualnet.Faults{Duplicate: w.Plan.Profile.Duplicate})
 	for i, f := range w.Plan.Faults {
 		w.schedule.add(w.Now()+f.At, faultEvent, 0, i)
-	}
-	if format := w.Plan.storeFormat(); format > 0 {
-		w.raises = append(w.raises, &formatRequest{at: kvAt, format: format, until: w.Now() + w.Plan.Length})
-		w.schedule.add(w.Now(), raiseEvent, 0, len(w.raises)-1)
-	}
-	if w.Plan.Owners {
-		w.raiseForOwners()
 	}
 	return nil
 }

@@ -157,7 +157,6 @@ func (c *Lost) open(opts node.Options) *node.Node {
 	}
 	if c.opts.Checkpoints {
 		machine.Factory = Lists{FS: opts.FS}
-		machine.NewestFormat = true
 		machine.KeepBytes = 1
 	}
 	for _, g := range []node.GroupOptions{machine, {ID: groupIDs["log"], Name: "log", SegmentSize: 1 << 16}} {

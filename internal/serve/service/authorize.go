@@ -63,7 +63,7 @@ func (s *Service) authorize(ctx context.Context, r *Request, g Group) error {
 func (s *Service) known() (Known, Group) {
 	k := Known{CaughtUp: s.opts.Monitor.CaughtUp(s.opts.Users)} // read first, so the state is at least as new
 	users := s.opts.Lookup(s.opts.Users)
-	k.State, k.Replica = s.stateOf(users), users.Replica
+	k.State = s.stateOf(users)
 	k.evidence = s.evidenceBeyond(users, k.State)
 	k.HadUsers = s.locked(k) || s.sawUsers.Load() || usersRecord(s.recorded.Load()) == usersExist
 	k.HadNone = !k.HadUsers && usersRecord(s.recorded.Load()) == usersNone

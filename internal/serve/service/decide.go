@@ -6,12 +6,9 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/api/rights"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
-	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/access"
 	"github.com/ledgerkv/ledgerkv/kv/model"
-	"github.com/ledgerkv/ledgerkv/node"
-	"github.com/ledgerkv/ledgerkv/raft"
 )
 
 // decision is what Decide has found out about a request.
@@ -31,8 +28,6 @@ type Known struct {
 	// State is the access state that it has applied. It is nil if its replica of the store with the
 	// users is not open, or out of service.
 	State *access.State
-	// Replica is that replica, if there is a State.
-	Replica Replica
 	// CaughtUp is true if it has reached the newest state at some time since it started. Newest is
 	// true if it has done so since the request arrived.
 	CaughtUp, Newest bool
@@ -42,14 +37,6 @@ type Known struct {
 	// HadNone is true if it last knew that there were none.
 	HadUsers, HadNone bool
 	evidence
-}
-
-// Replica is a *node.Group.
-type Replica interface {
-	// Format returns the active entry format, as far as this replica knows.
-	Format() uint32
-	// Role returns the replica's role and the current leader.
-	Role() node.RoleState
 }
 
 // Decide returns the reason to deny the request, or nil if it is allowed. If reach is true, the
@@ -77,8 +64,7 @@ func (r *Request) Decide(k Known) (reach bool, denied *rpc.Error) {
 		}
 		return false, nil
 	}
-	// A change of the access state activates the format before it is proposed.
-	if r.Users && r.Op.has(write) && (r.Op == OpChangeAccess || k.Replica.Format() >= kvmachine.FormatAccess) {
+	if r.Users && r.Op.has(write) {
 		r.allowed = k.State.Version + 1
 	}
 	if !k.State.AuthEnabled() {
@@ -100,11 +86,7 @@ func (r *Request) Decide(k Known) (reach bool, denied *rpc.Error) {
 
 // trustsNoUsers reports whether a state without users is recent enough to allow the request.
 func (r *Request) trustsNoUsers(k Known) bool {
-	switch {
-	case k.CaughtUp && r.Users && r.Forward && r.allowed == 0 && r.Writes():
-		// Nothing refuses this write where it is applied, and a follower may be behind.
-		return k.Replica.Role().Role == raft.Leader
-	case k.CaughtUp, r.Op.has(diagnostic):
+	if k.CaughtUp || r.Op.has(diagnostic) {
 		return true
 	}
 	// Reads of a cluster without users need no majority; writes do anyway.

@@ -9,22 +9,10 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/api/rights"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/internal/serve/service"
-	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/access"
 	"github.com/ledgerkv/ledgerkv/kv/model"
-	"github.com/ledgerkv/ledgerkv/node"
-	"github.com/ledgerkv/ledgerkv/raft"
 )
-
-// replica is one of the store with the users.
-type replica struct {
-	format uint32
-	role   raft.Role
-}
-
-func (r replica) Format() uint32       { return r.format }
-func (r replica) Role() node.RoleState { return node.RoleState{Role: r.role} }
 
 // states returns the access state after each step.
 func states(t *testing.T, steps ...[]access.Change) []*access.State {
@@ -73,30 +61,25 @@ func TestNobodyIsDeniedByOldRights(t *testing.T) {
 	handed.Forward, other.Users = true, false
 	change := request(service.OpChangeAccess)
 	change.Forward = true
-	old, newer := replica{format: 1}, replica{format: kvmachine.FormatAccess}
 	for name, c := range map[string]struct {
 		request  service.Request
 		state    *access.State
-		replica  replica
 		caughtUp bool
 		reach    bool
 		allowed  uint64
 	}{
-		"with a right":                              {put, s[2], newer, true, false, 3},
-		"without one":                               {put, s[1], newer, true, true, 2},
-		"without users":                             {put, s[0], newer, true, false, 1},
-		"in an old format":                          {put, s[0], old, true, false, 0},
-		"not caught up":                             {put, s[0], newer, false, true, 1},
-		"a read, not caught up":                     {get, s[0], old, false, false, 0},
-		"a transaction that reads":                  {txn, s[0], old, false, false, 0},
-		"a read elsewhere, not caught up":           {other, s[0], old, false, true, 0},
-		"forwarded":                                 {handed, s[0], newer, true, false, 1},
-		"forwarded in an old format":                {handed, s[0], old, true, true, 0},
-		"not forwarded after all":                   {handed, s[0], replica{format: 1, role: raft.Leader}, true, false, 0},
-		"a change of rights that raises the format": {change, s[0], old, true, false, 1},
+		"with a right":                    {put, s[2], true, false, 3},
+		"without one":                     {put, s[1], true, true, 2},
+		"without users":                   {put, s[0], true, false, 1},
+		"not caught up":                   {put, s[0], false, true, 1},
+		"a read, not caught up":           {get, s[0], false, false, 0},
+		"a transaction that reads":        {txn, s[0], false, false, 1},
+		"a read elsewhere, not caught up": {other, s[0], false, true, 0},
+		"forwarded":                       {handed, s[0], true, false, 1},
+		"a change of rights":              {change, s[0], true, false, 1},
 	} {
 		a := c.request
-		known := service.Known{State: c.state, Replica: c.replica, CaughtUp: c.caughtUp}
+		known := service.Known{State: c.state, CaughtUp: c.caughtUp}
 		reach, denied := a.Decide(known)
 		require.Nil(t, denied, name)
 		require.Equal(t, c.reach, reach, name)
@@ -132,7 +115,7 @@ func TestWhatWasKnownBefore(t *testing.T) {
 		_, denied := a.Decide(service.Known{HadUsers: c.users, HadNone: c.none})
 		require.Equal(t, c.without, denied == nil, name)
 		reach, _ := a.Decide(service.Known{
-			State: new(access.State), Replica: replica{format: kvmachine.FormatAccess}, HadUsers: c.users,
+			State: new(access.State), HadUsers: c.users,
 			HadNone: c.none,
 		})
 		require.Equal(t, c.reaches, reach, name)
@@ -165,7 +148,7 @@ func TestWhatFollowsWhenRightsChange(t *testing.T) {
 		"one of another version":           {request(service.OpChangeAccess), s[1], changed, service.Finish},
 	} {
 		a := c.request
-		_, denied := a.Decide(service.Known{State: s[1], Replica: replica{format: kvmachine.FormatAccess}, CaughtUp: true})
+		_, denied := a.Decide(service.Known{State: s[1], CaughtUp: true})
 		require.Nil(t, denied, name)
 		require.Equal(t, c.next, a.After(c.now, c.err), name)
 	}
@@ -203,7 +186,7 @@ func TestNobodyIsAllowedByStaleRights(t *testing.T) {
 		"the status":           {request(service.OpStatus), false},
 	} {
 		for _, k := range []service.Known{{}, {CaughtUp: true, CutOff: true}, {CutOff: true, Newest: true}} {
-			k.State, k.Replica = s[1], replica{format: kvmachine.FormatAccess}
+			k.State = s[1]
 			a := c.request
 			reach, denied := a.Decide(k)
 			require.Nil(t, denied, name)

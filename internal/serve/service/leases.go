@@ -100,9 +100,7 @@ func (s *Service) checkLeases(ctx context.Context, r *Request, g Group) error {
 			return cmp.Or(err, r.notOwn(r.Lease))
 		}
 	}
-	if g.Replica.Format() >= kvmachine.FormatOwners {
-		r.Session.Tenant = tenant
-	}
+	r.Session.Tenant = tenant
 	return nil
 }
 

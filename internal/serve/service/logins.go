@@ -17,8 +17,6 @@ import (
 const (
 	// LoginLifetime is how long a login token is valid. Use at the etcd port extends it.
 	LoginLifetime = time.Hour
-	// markTimeout bounds each write with which a login marks a password of an older version.
-	markTimeout = time.Second
 )
 
 // Login is the call of OpLogin. It returns a token for a user's password, or for one of its tokens
@@ -35,11 +33,31 @@ func (s *Service) Login(ctx context.Context, r *Request, g Group, name, password
 			return password, nil
 		}
 	}
+	for repeats := 1; ; repeats++ {
+		key, err := s.checkPassword(ctx, r.Address, g, name, password)
+		if err == nil {
+			return key.LoginToken(name, time.Now().Add(LoginLifetime)), nil
+		}
+		if !errors.Is(err, kv.ErrAccessChanged) {
+			return "", err
+		}
+		if err := awaitRepeat(ctx, repeats); err != nil {
+			return "", err
+		}
+	}
+}
+
+// checkPassword returns the key of a correct password, which it salts if necessary. After kv.ErrAccessChanged, the
+// password has to be checked again.
+func (s *Service) checkPassword(
+	ctx context.Context, address string, g Group, name, password string,
+) (rights.PasswordKey, error) {
+	state := kvmachine.AccessOf(g.Replica)
 	recordOf := func(key rights.PasswordKey) (access.Token, bool) {
 		record, found := state.Token(key.Hash())
 		return record, found && record.User == name && !record.Expired(time.Now())
 	}
-	a := attempt{address: r.Address, password: password, salts: [][]byte{nil},
+	a := attempt{address: address, password: password, salts: [][]byte{nil},
 		correct: func(key rights.PasswordKey) bool { _, correct := recordOf(key); return correct }}
 	// An unknown name takes the time of a hash too. It is not logged, as it may be a password.
 	problem := "there is no such user"
@@ -49,18 +67,14 @@ func (s *Service) Login(ctx context.Context, r *Request, g Group, name, password
 	key, correct, err := s.hasher.check(ctx, a)
 	switch {
 	case err != nil:
-		return "", err
+		return rights.PasswordKey{}, err
 	case !correct:
-		return "", rights.Denied("a login failed: %s", problem)
+		return rights.PasswordKey{}, rights.Denied("a login failed: %s", problem)
 	}
-	record, _ := recordOf(key)
-	if err := markPassword(ctx, g, state, record); err != nil {
-		return "", err
+	if record, _ := recordOf(key); record.Salt == [len(record.Salt)]byte{} {
+		return s.addSalt(ctx, g, state, a, key)
 	}
-	if g.Replica.Format() < kvmachine.FormatOwners {
-		return key.Token(), nil // the only kind that older nodes accept
-	}
-	return key.LoginToken(name, time.Now().Add(LoginLifetime)), nil
+	return key, nil
 }
 
 // saltsOf returns the salts of a user's passwords. There are several only if an older version restored
@@ -77,47 +91,20 @@ func saltsOf(user *access.Subject) (salts [][]byte) {
 	return salts
 }
 
-// markPassword records that a token which an older version has stored is a password, so that
-// listings hide its hash. Clients that hold the token can go on
-// using it. state is the one in which t was found.
-//
-// If another change comes first, it tries again with the new state. It fails if that change has
-// revoked the token, or as awaitRepeat does. If the store takes no writes it returns nil, so that
-// the user can still log in; the next login tries again.
-func markPassword(ctx context.Context, g Group, state *access.State, t access.Token) error {
-	for repeats := 1; !t.IsPassword(); repeats++ {
-		password := access.Password(t.User, t.Hash, t.Salt)
-		password.Expires = t.Expires
-		write, cancel := context.WithTimeout(ctx, markTimeout)
-		_, err := g.Store.ChangeAccess(write, state.Version, access.SetToken(password))
-		cancel()
-		if !errors.Is(err, kv.ErrAccessChanged) {
-			return nil
-		}
-		if err := awaitRepeat(ctx, repeats); err != nil {
-			return err
-		}
-		state = kvmachine.AccessOf(g.Replica)
-		now, found := state.Token(t.Hash)
-		if !found || now.User != t.User {
-			return rights.Denied("a login failed: the password of the user %s has been revoked", t.User)
-		}
-		t = now
-	}
-	return nil
-}
-
-// HashPassword returns the record for a user's new password. It has a random salt unless older nodes
-// may be in the cluster. Call it only for a caller who may change passwords.
+// HashPassword returns the record for a user's new password. Call it only for a caller who may change passwords.
 func (s *Service) HashPassword(ctx context.Context, user, password string) (access.Token, error) {
 	if password == "" || len(password) > rights.MaxPasswordBytes {
 		return access.Token{}, rpc.BadRequest("password", "expected 1 to %d bytes, found %d",
 			rights.MaxPasswordBytes, len(password))
 	}
+	record, _, err := s.hashWithSalt(ctx, user, password)
+	return record, err
+}
+
+// hashWithSalt returns the record and the key of a password with a new random salt.
+func (s *Service) hashWithSalt(ctx context.Context, user, password string) (access.Token, rights.PasswordKey, error) {
 	record := access.Token{User: user}
-	if s.Users().Replica.Format() >= kvmachine.FormatOwners {
-		_, _ = rand.Read(record.Salt[:]) // never fails
-	}
+	_, _ = rand.Read(record.Salt[:]) // never fails
 	key, err := s.hasher.hash(ctx, password, rights.SaltOf(record))
-	return access.Password(user, key.Hash(), record.Salt), err
+	return access.Password(user, key.Hash(), record.Salt), key, err
 }

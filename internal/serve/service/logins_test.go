@@ -1,7 +1,10 @@
 package service
 
 import (
+	"bytes"
+	"errors"
 	"log/slog"
+	"sync"
 	"testing"
 	"time"
 
@@ -15,41 +18,104 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv/access"
 )
 
-func TestMarkingAPasswordAfterAnotherAccessChange(t *testing.T) {
-	t.Parallel()
-	store, err := kv.Open(kv.Options{Dir: t.TempDir(), Logger: slog.New(slog.DiscardHandler)})
-	require.NoError(t, err)
-	defer store.Close()
-	g := Group{Replica: store.Group(), Store: store}
-	change := func(changes ...access.Change) *access.State {
-		_, err := store.ChangeAccess(t.Context(), 0, changes...)
-		require.NoError(t, err)
-		return kvmachine.AccessOf(g.Replica)
-	}
-	old := access.Token{Hash: access.HashToken("old"), User: "root", Created: time.Now()}
-	root := access.SetUser(access.User{Name: "root", Roles: []string{access.AdminRole}})
-
-	seen := change(root, access.SetToken(old))
-	change(access.SetUser(access.User{Name: "alice"}))
-	require.NoError(t, markPassword(t.Context(), g, seen, old))
-	record, _ := kvmachine.AccessOf(g.Replica).Token(old.Hash)
-	require.True(t, record.IsPassword())
-
-	seen = change(access.SetToken(old))
-	change(access.RemoveToken(old.Hash))
-	err = markPassword(t.Context(), g, seen, old)
-	require.Equal(t, rpc.CodeDenied, errcode.Of(err))
-	_, found := kvmachine.AccessOf(g.Replica).Token(old.Hash)
-	require.False(t, found, "a revoked password stays revoked")
+// unsaltedUser is a store whose user root has the password "secret" without a random salt.
+type unsaltedUser struct {
+	*Service
+	t   *testing.T
+	g   Group
+	old access.Token
 }
 
-func TestALoginExpiresEvenIfItsPasswordCannotBeMarked(t *testing.T) {
+func newUnsaltedUser(t *testing.T, old access.Token) *unsaltedUser {
+	store, err := kv.Open(kv.Options{Dir: t.TempDir(), Logger: slog.New(slog.DiscardHandler)})
+	require.NoError(t, err)
+	t.Cleanup(func() { require.NoError(t, store.Close()) })
+	old.Hash = fastKey("secret", rights.SaltOf(old)).Hash()
+	u := &unsaltedUser{Service: &Service{hasher: newHasher()}, t: t, old: old}
+	u.g = Group{Replica: store.Group(), Store: store}
+	u.hasher.derive = fastKey
+	u.change(access.SetUser(access.User{Name: "root", Roles: []string{access.AdminRole}}), access.SetToken(old))
+	return u
+}
+
+func (u *unsaltedUser) change(changes ...access.Change) {
+	_, err := u.g.Store.ChangeAccess(u.t.Context(), 0, changes...)
+	require.NoError(u.t, err)
+}
+
+func (u *unsaltedUser) login(password string) (string, error) {
+	return u.Login(u.t.Context(), new(Request), u.g, "root", password)
+}
+
+func (u *unsaltedUser) records() []access.Token {
+	return kvmachine.AccessOf(u.g.Replica).User("root").Tokens
+}
+
+// duringSalting makes a change after a login has checked the password, and before it writes.
+func (u *unsaltedUser) duringSalting(change access.Change) {
+	var once sync.Once
+	u.hasher.derive = func(password string, salt []byte) rights.PasswordKey {
+		if !bytes.Equal(salt, rights.SaltOf(u.old)) {
+			once.Do(func() { u.change(change) })
+		}
+		return fastKey(password, salt)
+	}
+}
+
+func TestAPasswordIsSaltedAtItsNextUse(t *testing.T) {
+	t.Parallel()
+	expires := time.Now().Add(time.Hour).Truncate(time.Second)
+	for _, old := range []access.Token{
+		access.Password("root", access.TokenHash{}, [16]byte{}),
+		{User: "root", Created: time.Now(), Expires: expires}, // not marked as a password
+	} {
+		u := newUnsaltedUser(t, old)
+		_, err := u.login("wrong")
+		require.Equal(t, rpc.CodeDenied, errcode.Of(err))
+		require.Equal(t, u.old.Hash, u.records()[0].Hash)
+
+		var logins sync.WaitGroup
+		tokens, errs := make([]string, 20), make([]error, 20)
+		for i := range tokens {
+			logins.Go(func() { tokens[i], errs[i] = u.login("secret") })
+		}
+		logins.Wait()
+		require.NoError(t, errors.Join(errs...))
+		for _, token := range tokens {
+			_, problem := rights.Identify(kvmachine.AccessOf(u.g.Replica), rpc.Credentials{}.WithToken(token), time.Now())
+			require.Empty(t, problem, "no concurrent login gets a token of the old record")
+		}
+		require.Len(t, u.records(), 1)
+		record := u.records()[0]
+		require.True(t, record.IsPassword())
+		require.NotZero(t, record.Salt)
+		require.True(t, record.Expires.Equal(old.Expires))
+		require.Equal(t, fastKey("secret", record.Salt[:]).Hash(), record.Hash)
+	}
+}
+
+func TestSaltingAPasswordAfterAnotherAccessChange(t *testing.T) {
+	t.Parallel()
+	old := access.Password("root", access.TokenHash{}, [16]byte{})
+	u := newUnsaltedUser(t, old)
+	u.duringSalting(access.SetUser(access.User{Name: "alice"}))
+	_, err := u.login("secret")
+	require.NoError(t, err)
+	require.NotZero(t, u.records()[0].Salt)
+
+	u = newUnsaltedUser(t, old)
+	u.duringSalting(access.RemoveToken(u.old.Hash))
+	_, err = u.login("secret")
+	require.Equal(t, rpc.CodeDenied, errcode.Of(err))
+	require.Empty(t, u.records(), "a revoked password stays revoked")
+}
+
+func TestALoginExpiresEvenIfItsPasswordCannotBeSalted(t *testing.T) {
 	t.Parallel()
 	store, err := kv.Open(kv.Options{Dir: t.TempDir(), Logger: slog.New(slog.DiscardHandler)})
 	require.NoError(t, err)
 	old := access.Token{User: "root", Created: time.Now()}
 	old.Hash = fastKey("secret", rights.SaltOf(old)).Hash()
-	require.NoError(t, store.RaiseFormat(t.Context(), kvmachine.FormatOwners))
 	_, err = store.ChangeAccess(t.Context(), 0,
 		access.SetUser(access.User{Name: "root", Roles: []string{access.AdminRole}}), access.SetToken(old))
 	require.NoError(t, err)

@@ -86,6 +86,8 @@ type Service struct {
 	streams  openCounts
 	hasher   *hasher
 	warnings rpc.Warnings
+	// saltFailedAt is when a login last failed to salt a password. The gate in addSalt guards it.
+	saltFailedAt time.Time
 }
 
 // New returns a Service.

@@ -47,8 +47,6 @@ type table struct {
 	expected digest
 	// written and rowsWritten are set once a write of any key, or of a row, was attempted.
 	written, rowsWritten bool
-	// highestFormat is the format in which the store lets the table be created, or 0 if that has not been asked.
-	highestFormat int
 }
 
 // NewGuard returns a Guard for a store. Unless timeout is 0, it limits each request of Unmark and
@@ -150,9 +148,6 @@ func (g *Guard) commit(
 		if err := g.checkRights(writes); err != nil {
 			return false, err
 		}
-		if err := g.askFormats(ctx, writes); err != nil {
-			return false, err
-		}
 		txn, catalogs := g.withMarks(compares, ops, writes)
 		result, err := g.db.Txn(ctx, txn)
 		if err != nil && !g.isDenied(err) {
@@ -178,24 +173,6 @@ func (g *Guard) commit(
 			return false, err
 		}
 	}
-}
-
-// askFormats finds out whether the source's compact tables may be compact in the store.
-func (g *Guard) askFormats(ctx context.Context, writes map[string][]keyWrite) error {
-	for _, name := range slices.Sorted(maps.Keys(writes)) {
-		t := g.tables[name]
-		if t == nil || t.source == nil || t.source.Format != CompactFormat || t.highestFormat != 0 {
-			continue
-		}
-		limited, cancel := g.limit(ctx)
-		format, err := HighestFormat(limited, g.db, name)
-		cancel()
-		if err != nil && !g.isDenied(err) { // The write reports a missing right.
-			return err
-		}
-		t.highestFormat = format
-	}
-	return nil
 }
 
 // checkRights refuses writes that could invalidate the indexes of a catalog that the caller can't read.
@@ -258,9 +235,6 @@ func (t *table) prepare(writes []keyWrite) *stored {
 	}
 	t.written = true
 	next := marked(t.current, t.source)
-	if t.current == nil && t.highestFormat != CompactFormat {
-		next.Format = Format
-	}
 	for _, w := range writes {
 		switch {
 		case w.section == "row":

@@ -33,8 +33,8 @@ func (w *writer) add(ctx context.Context, ops []model.Op) error {
 	return nil
 }
 
-// flush writes the batch. Combining revisions needs the same right and entry format as raising the
-// revision. Without them, each revision is its own transaction.
+// flush writes the batch. Combining revisions needs the same right as raising the revision. Without it,
+// each revision is its own transaction.
 func (w *writer) flush(ctx context.Context) error {
 	if err := w.renewLogin(ctx); err != nil {
 		return err

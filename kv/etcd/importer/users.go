@@ -153,7 +153,7 @@ func (w *writer) applyPlan(ctx context.Context, store *accessStore, a accounts, 
 	if err != nil {
 		return err
 	}
-	p := planAccounts(a, state, store.name, w.raised)
+	p := planAccounts(a, state, store.name)
 	users, token := p.users, ""
 	enable := a.enabled && !state.AuthEnabled()
 	if enable {

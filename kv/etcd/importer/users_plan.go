@@ -28,7 +28,7 @@ type plan struct {
 }
 
 // planAccounts plans the changes for a store with this name and access state.
-func planAccounts(a accounts, state *access.State, store string, salted bool) *plan {
+func planAccounts(a accounts, state *access.State, store string) *plan {
 	p := &plan{}
 	if a.hidden != nil && a.enabled {
 		p.notes = append(p.notes, fmt.Errorf("etcd lists users and roles only for root, so all but your own "+
@@ -63,7 +63,7 @@ func planAccounts(a accounts, state *access.State, store string, salted bool) *p
 		p.added, p.users = append(p.added, user.Name), append(p.users, access.SetUser(user))
 		if user.Name == a.user && a.password != "" && len(a.password) <= rights.MaxPasswordBytes {
 			if !again {
-				p.users = append(p.users, setPassword(a.user, a.password, salted))
+				p.users = append(p.users, setPassword(a.user, a.password))
 			}
 		} else if !u.Options.GetNoPassword() {
 			noPassword = append(noPassword, user.Name)
@@ -116,12 +116,10 @@ func valid(changes ...access.Change) bool {
 	return err == nil && !slices.ContainsFunc(changes, func(c access.Change) bool { return c.Validate() != nil })
 }
 
-// setPassword returns the change that sets a password. A random salt needs entry format 5.
-func setPassword(user, password string, salted bool) access.Change {
+// setPassword returns the change that sets a password.
+func setPassword(user, password string) access.Change {
 	record := access.Token{User: user}
-	if salted {
-		_, _ = rand.Read(record.Salt[:]) // never fails
-	}
+	_, _ = rand.Read(record.Salt[:]) // never fails
 	return access.SetToken(access.Password(user, rights.DeriveKey(password, rights.SaltOf(record)).Hash(), record.Salt))
 }
 

@@ -226,8 +226,7 @@ separately; without authentication, all clients count as one user. Streams whose
 PREFIX count toward --bytes, --keys and --rate, and each stream counts as one key.
 
 For a user, you can set --leases, --watches and --write-rate. Set these limits in the store that
-holds the users. The limits apply while authentication is enabled. If the store's entry format is
-below 5, setting a user quota raises the format permanently; see "ledgerkv format".
+holds the users. The limits apply while authentication is enabled.
 
 A request that is refused because of --rate or --write-rate can be retried. See
 docs/operations/security/quotas.md for how each limit is counted.`,

@@ -41,9 +41,8 @@ role, or could not enable authentication.
 
 The keys get new create and mod revisions, in the same order as in etcd. The store's revision is
 raised above etcd's, so a client that resumes a watch from one of etcd's revisions is told that the
-revision is compacted. Raising the revision needs admin rights and entry format 7 or later (see
-"format raise"). The import tries to activate format 7 if necessary. If the store refuses to raise
-its revision, the import prints a warning and continues.
+revision is compacted. Raising the revision needs admin rights. If the store refuses to raise its
+revision, the import prints a warning and continues.
 
 With --follow, the command keeps running after the initial copy. It copies changes to keys and
 renews the copied leases until you interrupt it. To move etcd's clients to LedgerKV, wait until the

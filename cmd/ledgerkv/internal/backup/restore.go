@@ -29,9 +29,7 @@ buffered in $TMPDIR. The --timeout flag applies to each batch of writes.
 
 The command first raises the store's revision, so that revisions and the fencing tokens of locks do
 not go backwards. This step ends the store's watches, discards its history, and needs admin rights.
-If the store's entry format (see "ledgerkv format") is below 7, the step also activates format 7.
-For that, every member must be reachable and must support format 7. The command fails if the
-store's revision would stay below the backup's.
+The command fails if the store's revision would stay below the backup's.
 
 When you restore the output of "range" with --overwrite and without --min-revision, the command does
 not always raise the revision. It silently skips that step if the store has already reached the

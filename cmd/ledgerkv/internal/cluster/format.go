@@ -124,7 +124,7 @@ Start and upgrade all members first. If a group's leader refuses the change beca
 unreachable or outdated, the error names that member. The command stops at the first error.`,
 		Examples: [][2]string{
 			{"@ format raise", "finish a rolling upgrade"},
-			{"@ format raise --to 2 --group log", `activate format 2 in the group named "log"`},
+			{"@ format raise --to 9 --group log", `activate format 9 in the group named "log"`},
 		},
 		Define: func(flags *flag.FlagSet) func(context.Context, *cli.Call) error {
 			var conn connect.Flags

@@ -48,10 +48,7 @@ func leaseGrantVerb() cli.Verb {
 		Long: `Creates a lease and prints its ID. The lease expires when roughly its time to live (TTL) has passed
 since it was created or last renewed (see "lease keepalive"). Expiry is delayed while the store
 can't commit writes, and when many keys expire together. When the lease expires, the store deletes
-its keys (see "put --lease").
-
-Entry format 1 does not support leases. If the store uses that format, creating a lease permanently
-upgrades the store to a newer format; see "ledgerkv format".`,
+its keys (see "put --lease").`,
 		Examples: [][2]string{
 			{"@ lease grant 30s", "print the ID of a new lease"},
 			{"@ put workers/a up --lease $(@ lease grant 30s)", "attach a key to a new lease"},

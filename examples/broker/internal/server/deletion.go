@@ -3,28 +3,21 @@ package server
 import (
 	"cmp"
 	"context"
-	"errors"
-	"fmt"
 	"slices"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/examples/broker/internal/catalog"
 	"github.com/ledgerkv/ledgerkv/examples/broker/internal/names"
-	"github.com/ledgerkv/ledgerkv/examples/broker/internal/sleep"
 	"github.com/ledgerkv/ledgerkv/examples/broker/namesrv"
 	"github.com/ledgerkv/ledgerkv/examples/broker/remoting"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/ledger/topics"
 	"github.com/ledgerkv/ledgerkv/node"
-	"github.com/ledgerkv/ledgerkv/raft"
 )
 
 const deleteTopic remoting.Code = 215
 
 const (
-	// formatWithDeletions is the first entry format that older brokers do not support. They would
-	// show a deleted topic's messages, so a deletion raises the store to it, which keeps them out.
-	formatWithDeletions = 5
 	// purgedAtOnce is how many keys are read or deleted in one request to the store.
 	purgedAtOnce = 2048
 )
@@ -53,9 +46,6 @@ func (m *master) removeTopic(ctx context.Context, name string) error {
 		if _, ofGroup := names.GroupOf(name); !old.exists && !(ofGroup && unstored) {
 			return nil, nil
 		}
-		if err := m.excludeOlderBrokers(ctx); err != nil {
-			return nil, fmt.Errorf("the first deletion of a topic needs all brokers upgraded and running: %w", err)
-		}
 		tombstone := catalog.Record{Topic: namesrv.Topic{Name: name}, Deleted: true}
 		return &tombstone, m.hideMessages(ctx, &tombstone)
 	})
@@ -69,20 +59,6 @@ func (m *master) removeTopic(ctx context.Context, name string) error {
 	}
 	m.log.Info("a topic was deleted", "topic", name)
 	return m.pruneDeleted(ctx)
-}
-
-func (b *Broker) excludeOlderBrokers(ctx context.Context) error {
-	for group := b.store.Group(); group.Format() < formatWithDeletions; sleep.For(ctx, 20*time.Millisecond) {
-		_, err := group.RaiseFormat(ctx, formatWithDeletions)
-		// A new master raises the format for its locks at about the same time.
-		if group.Format() >= formatWithDeletions {
-			break
-		}
-		if !errors.Is(err, raft.ErrConfigurationPending) || ctx.Err() != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 // prepareReuse completes the record of a deleted topic that is created again. Sends can have been

@@ -142,9 +142,6 @@ func TestDeletionsAndSettingsSurviveAFailover(t *testing.T) {
 	c := three(t)
 	first := c.master()
 	o := &one{t, c.brokers[first], c.client()}
-	require.Eventually(t, func() bool { // all brokers are connected
-		return o.broker.excludeOlderBrokers(t.Context()) == nil
-	}, patience, 5*time.Millisecond)
 	o.sendKeyed("orders", "old")
 	o.sendKeyed("gone", "old")
 	o.must(deleteTopic, "", "topic", "orders")

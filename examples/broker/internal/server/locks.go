@@ -70,17 +70,6 @@ type lockLease struct {
 
 func newLocks(store *kv.Store) *locks { return &locks{store: store} }
 
-// prepare grants a first lease, which raises the store's entry format. That needs all brokers of
-// the group, and they are likely to be running now.
-func (l *locks) prepare(ctx context.Context) {
-	if l.store.Group().Format() < formatWithLeases {
-		_, _ = l.store.Grant(ctx, time.Second) // a later lock request reports any error
-	}
-}
-
-// formatWithLeases is the first entry format that has leases.
-const formatWithLeases = 2
-
 // lockBody is the body of a request to lock or unlock queues.
 type lockBody struct {
 	Group  string      `json:"consumerGroup"`

@@ -106,7 +106,6 @@ func (m *master) run(ctx context.Context) {
 	loops.Go(func() { m.write(ctx) })
 	m.Broker.master.Store(m)
 	loops.Go(func() { m.listen(ctx) })
-	loops.Go(func() { m.locks.prepare(ctx) })
 	loops.Go(func() { m.progress.run(ctx) })
 	loops.Go(func() { m.groupWriter.Run(ctx) })
 	loops.Go(func() { m.slaves.run(ctx) })

@@ -8,7 +8,6 @@ import (
 	"testing"
 
 	"github.com/ledgerkv/ledgerkv/internal/harness/tier"
-	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -19,10 +18,6 @@ var importSeeds = flag.Int("import-seeds", tier.Pick(1, 2),
 // from snapshots.
 func TestImportsAuthAndSettingsUnderFaults(t *testing.T) {
 	start := func(r *run) {
-		format := uint32(max(kvmachine.FormatRevisions, kvmachine.FormatSettings))
-		if err := r.cluster.Store(0).RaiseFormat(r.ctx, format); err != nil {
-			r.t.Fatalf("seed %d: raising the entry format: %v", r.seed, err)
-		}
 		r.startSettings()
 		r.startImports(r.startAuthSwitch())
 	}

@@ -420,35 +420,22 @@ func TestRaiseRevisionOfARunningCluster(t *testing.T) {
 	})
 }
 
-func TestRaiseRevisionIsUnsupportedWhileAMemberIsOlder(t *testing.T) {
+func TestRaiseRevisionWorksOnOldDataWhileAMemberIsDown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := kvtest.NewWith(t, 3, kvtest.Options{Configure: func(i int, opts *kv.HostOptions) {
-			if i == 2 {
-				opts.Node.Format = kvmachine.FormatAccess
-			}
-		}})
-		for _, raise := range []func(context.Context, model.Revision) (model.Revision, error){
-			c.Store(0).RaiseRevision, c.Client().RaiseRevision,
-		} {
-			_, err := raise(t.Context(), 0)
-			require.ErrorIs(t, err, model.ErrUnsupported)
-			require.ErrorContains(t, err, "n3")
-		}
-	})
-}
-
-func TestRaiseRevisionIsRefusedInTimeWhileAnOlderMemberIsDown(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := kvtest.NewWith(t, 3, kvtest.Options{Configure: func(i int, opts *kv.HostOptions) {
-			if i == 2 {
-				opts.Node.Format = kvmachine.FormatAccess
-			}
+		format := uint32(kvmachine.FormatAccess)
+		c := kvtest.NewWith(t, 3, kvtest.Options{Configure: func(_ int, opts *kv.HostOptions) {
+			opts.Node.Format = format
 		}})
 		c.Crash(2)
+		c.Stop(0)
+		c.Stop(1)
+		format = node.HighestFormat
+		c.Restart(0)
+		c.Restart(1)
 		time.Sleep(5 * time.Second)
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 		defer cancel()
 		_, err := c.Client().RaiseRevision(ctx, 0)
-		require.ErrorIs(t, err, model.ErrUnsupported)
+		require.NoError(t, err)
 	})
 }

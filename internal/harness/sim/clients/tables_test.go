@@ -15,7 +15,6 @@ import (
 	"github.com/vmihailenco/msgpack/v5"
 
 	"github.com/ledgerkv/ledgerkv/client"
-	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/kv/table"
 )
@@ -77,10 +76,6 @@ type tables struct {
 
 // startTables starts clients that write and query a table while its indexes are dropped and built.
 func (r *run) startTables(keys int) *tables {
-	// Range reads in transactions need format 5, and raising it needs all nodes.
-	if err := r.cluster.Store(0).RaiseFormat(r.ctx, kvmachine.FormatCounts); err != nil {
-		r.t.Fatalf("seed %d: %v", r.seed, err)
-	}
 	w := &tables{run: r, keys: keys}
 	for i := range 3 {
 		program := r.declarePeople("city", "email", "tag")

@@ -251,7 +251,7 @@ func (h *host) followCluster() {
 }
 
 func (h *host) open(g node.HeldGroup) error {
-	opts := node.GroupOptions{ID: g.ID, Name: g.Name, SegmentSize: g.SegmentSize, NewestFormat: true}
+	opts := node.GroupOptions{ID: g.ID, Name: g.Name, SegmentSize: g.SegmentSize}
 	if g.Machine {
 		opts.Factory = machines{h.cluster.group(g.ID)}
 		opts.ImageEveryEntries = 6

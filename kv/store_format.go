@@ -1,0 +1,88 @@
+package kv
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/ledgerkv/ledgerkv/internal/api/once"
+	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
+	"github.com/ledgerkv/ledgerkv/internal/base/clock"
+	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
+	"github.com/ledgerkv/ledgerkv/internal/store/leaderwait"
+	"github.com/ledgerkv/ledgerkv/node"
+	"github.com/ledgerkv/ledgerkv/raft"
+)
+
+// RaiseFormat raises the store's entry format. The entry format is a version number that determines
+// which kinds of entries the store's Raft log may hold (docs/operations/upgrading.md). It does nothing if the
+// given format or a higher one is already active. It returns a *node.FormatRefusedError if it can't
+// activate the format because a member is unreachable or runs too old a release.
+func (s *Store) RaiseFormat(ctx context.Context, format uint32) error {
+	if s.group.Format() >= format {
+		return nil
+	}
+	return s.host.administer(ctx, rpc.VerbFormat, s.group.Name(), fmt.Sprintf("to %d", format), func() error {
+		return s.raiseFormat(ctx, format)
+	})
+}
+
+// reachBaseFormat precedes each write, because a leader of the previous release raises the format only on request.
+// That leader refuses while a member is down. The write goes ahead after any error: the lower format may suffice,
+// and the state machine refuses the entry if it doesn't.
+func (s *Store) reachBaseFormat(ctx context.Context) error {
+	if s.group == nil || s.group.Format() >= datadir.BaseFormat || s.group.Role().Role == raft.Leader {
+		return nil
+	}
+	return s.raiseFormatWithin(ctx, datadir.BaseFormat, 0)
+}
+
+// raiseFormat activates an entry format, unless it is active. A write that needs more than datadir.BaseFormat calls
+// it first, and so does one that a lower format would accept with another meaning.
+func (s *Store) raiseFormat(ctx context.Context, format uint32) error {
+	return s.raiseFormatWithin(ctx, format, connectTimeout)
+}
+
+// raiseFormatWithin waits for missing members no longer than timeout.
+func (s *Store) raiseFormatWithin(ctx context.Context, format uint32, timeout time.Duration) error {
+	if s.group.Format() >= format {
+		return nil
+	}
+	return once.Repeat(ctx, func(ctx context.Context) error { return s.tryRaiseFormat(ctx, format, timeout) })
+}
+
+// tryRaiseFormat asks for a format until a leader has taken the request or refused it.
+func (s *Store) tryRaiseFormat(ctx context.Context, format uint32, timeout time.Duration) error {
+	began := time.Now()
+	for role := (node.RoleState{}); s.group.Format() < format; {
+		_, err := s.group.RaiseFormat(ctx, format)
+		switch {
+		case err == nil:
+			return nil
+		case isLeaderUnknown(err):
+			if role, err = leaderwait.Await(ctx, s.group, role.Seq); err != nil {
+				return err
+			}
+		case ctx.Err() == nil && (errors.Is(err, raft.ErrConfigurationPending) ||
+			(isNotConnected(err) && time.Since(began) < timeout)):
+			_ = clock.Sleep(ctx, formatRetry)
+		default:
+			return err
+		}
+	}
+	return nil
+}
+
+// isNotConnected reports whether a format was not raised because this node is not connected to
+// the leader, or the leader is not connected to a member.
+func isNotConnected(err error) bool {
+	var elsewhere *node.NotLeaderError
+	var refused *node.FormatRefusedError
+	if errors.As(err, &refused) {
+		tooOld := func(l node.Laggard) bool { return l.Knows > 0 }
+		return !slices.ContainsFunc(refused.Laggards, tooOld)
+	}
+	return errors.As(err, &elsewhere) && !errors.Is(err, ErrUncertain)
+}
