@@ -10,8 +10,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/secure"
 )
 
-// Kinds are the operations that are safe on a user's cluster. Those with leases are left out,
-// because a lease can raise the entry format.
+// Kinds are the operations that are safe on a user's cluster.
 var Kinds = []load.Kind{
 	load.Put, load.Get, load.GetLease, load.GetLocal, load.Range, load.Txn,
 	load.Append, load.AppendLeader, load.LogRead, load.LogGet, load.Tail,

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"strings"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc/codes"
@@ -43,8 +42,6 @@ func toEtcdError(err error) error {
 		return rpctypes.ErrGRPCCanceled
 	case e.Code == rpc.CodeTimeout:
 		return rpctypes.ErrGRPCDeadlineExceeded
-	case e.Code == rpc.CodeUnsupported && strings.HasSuffix(e.Field, "lease"): // no lease was ever granted
-		return rpctypes.ErrGRPCLeaseNotFound
 	}
 	code, text := e.Code.Etcd()
 	return status.Error(codes.Code(code), "etcdserver: "+cmp.Or(text, err.Error()))

@@ -42,9 +42,8 @@ func formatVerb() cli.Verb {
 group as those nodes report it. The entry format is a version number that determines what a group's
 log may contain.
 
-Upgrading LedgerKV does not change the active format. You can downgrade only to a version that
-supports the active format. "format raise" activates a newer format. A store also tries to raise its
-format when a request needs a higher one, and in two cases to free its log; see
+A store's leader activates the highest format that the previous release supports. "format raise"
+activates a newer one. You can downgrade only to a version that supports the active format; see
 docs/operations/upgrading.md.`,
 		Examples: [][2]string{
 			{"@ format", "print a table of nodes and a table of groups"},
