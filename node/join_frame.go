@@ -33,6 +33,8 @@ type joinQuery struct {
 	// Backup is a group whose next backup the caller waits for. Disk asks for the node's free space.
 	Backup GroupID `json:"backup,omitempty"`
 	Disk   bool    `json:"disk,omitempty"`
+	// Replica asks for the state of the node's replica of that group.
+	Replica GroupID `json:"replica,omitempty"`
 }
 
 // joinGroup is one group of the joining node.
@@ -78,8 +80,9 @@ type joinAnswer struct {
 	Stranded bool `json:"stranded,omitempty"`
 	// Recorded is set if the node has written its record to an archive.
 	Recorded bool `json:"recorded,omitempty"`
-	// Disk is set if a member of the cluster has asked for it.
-	Disk witness.Disk `json:"disk,omitzero"`
+	// Disk and Replica are set if a member of the cluster has asked for them.
+	Disk    witness.Disk     `json:"disk,omitzero"`
+	Replica *witness.Replica `json:"replica,omitempty"`
 	// Restored is set if that cluster comes from a restore or recovery that is no rehearsal.
 	Restored *restoredState `json:"restored,omitempty"`
 	// Origin describes that cluster. Seeds are those of the answering node, if the query has any.

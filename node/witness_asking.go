@@ -3,7 +3,9 @@ package node
 import (
 	"cmp"
 	"context"
+	"slices"
 
+	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/witness"
 )
 
@@ -36,8 +38,33 @@ func (w *witnessState) AskForDisks(ctx context.Context) map[NodeID]witness.Disk 
 	return disks
 }
 
-// answerRestorer serves AskForBackup and AskForDisks. It does not block.
+func (w *witnessState) DescribeReplicas(describe func(GroupID) witness.Replica) {
+	w.describe.Store(&describe)
+}
+
+func (w *witnessState) AskForReplicas(ctx context.Context, g *catalog.Group) map[NodeID]witness.Replica {
+	isMember := func(id NodeID) bool {
+		_, member := g.Members.Member(id)
+		return member
+	}
+	replicas := map[NodeID]witness.Replica{}
+	if describe := w.describe.Load(); describe != nil && isMember(w.node.ID()) {
+		replicas[w.node.ID()] = (*describe)(g.ID)
+	}
+	others := slices.DeleteFunc(w.otherMembers(), func(m witness.Member) bool { return !isMember(m.ID) })
+	for _, a := range w.askMembers(ctx, others, joinQuery{Probe: true, Replica: g.ID}) {
+		if a.Replica != nil {
+			replicas[a.Node] = *a.Replica
+		}
+	}
+	return replicas
+}
+
+// answerRestorer serves AskForBackup, AskForDisks and AskForReplicas. It does not block.
 func (w *witnessState) answerRestorer(q *joinQuery, a *joinAnswer) {
+	if describe := w.describe.Load(); describe != nil && q.Replica != 0 {
+		a.Replica = new((*describe)(q.Replica))
+	}
 	if q.Backup != 0 {
 		w.noteWanted(q.Backup)
 	}

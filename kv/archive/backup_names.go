@@ -35,10 +35,24 @@ func (r *run) keepReplaced(s *series) {
 		if next.Replaces() == 0 || !next.Active || next.Dropped || s.group(next.ID) != nil {
 			continue
 		}
-		if old := s.group(next.Replaces()); old != nil {
+		if old := s.predecessorOf(next); old != nil {
 			old.DroppedAt = 0
 		}
 	}
+}
+
+// predecessorOf returns the group that next has replaced, or nil. If that one never opened, and so has no backup, it
+// returns the group to which next goes back, provided that was the last one with the name.
+func (s *series) predecessorOf(next *catalog.Group) *groupHistory {
+	if old := s.group(next.Replaces()); old != nil || next.Source.Name != next.Name {
+		return old
+	}
+	for _, g := range s.Groups {
+		if g.Name == next.Name && g.ID > next.Source.Group {
+			return nil
+		}
+	}
+	return s.group(next.Source.Group)
 }
 
 // noteNames raises the LatestThrough of a series' groups, and sets their Predecessors.

@@ -13,6 +13,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/base/clock"
 	"github.com/ledgerkv/ledgerkv/internal/base/fs"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
+	"github.com/ledgerkv/ledgerkv/internal/cluster/witness"
 	"github.com/ledgerkv/ledgerkv/internal/host/archiver"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/node"
@@ -40,6 +41,8 @@ type Loader struct {
 	Log    *slog.Logger
 	// Store returns a handle for a store, or nil if this node has no way to reach it.
 	Store func(name string) model.DB
+	// Describe answers a node that replaces a group. It must not block.
+	Describe func(node.GroupID) witness.Replica
 	// Problem receives why a group is not being loaded, or nil.
 	Problem func(*string)
 	// Finished is signaled, without blocking, when a load has ended.
@@ -90,6 +93,7 @@ func (l *Loader) Run(ctx context.Context) {
 	l.failed = map[node.GroupID]failure{}
 	l.mu.Unlock()
 	l.archive.init(l.Archive.Reader(nil))
+	l.Node.Internal().Witness.DescribeReplicas(l.Describe)
 	defer l.Problem(nil)
 	defer l.running.Wait()
 	if l.Archive.Storage != nil {

@@ -14,10 +14,15 @@ import (
 
 // This file has the checks of the group that a restore is to replace (docs/internals/adr/0023).
 
-// presentGroup is the group to replace, with a backup that was taken during the call.
+// presentGroup is the group to replace.
 type presentGroup struct {
 	*catalog.Group
+	// backup was taken during the call. It is nil if the group is stalled.
 	backup *archive.Reader
+	// stalled is set if the request is the way back from a replacement that does not serve.
+	stalled bool
+	// own is set if this call has made that replacement.
+	own bool
 }
 
 // checkName returns the group that a request replaces, or nil if the name is free.
@@ -28,6 +33,12 @@ func (l *Loader) checkName(ctx context.Context, r request) (*presentGroup, error
 	}
 	g, err := groups.CheckReplace(ctx, r.Name)
 	switch {
+	case r.failed != 0 && err != nil:
+		return nil, err
+	case r.failed != 0 && g.ID != r.failed:
+		return nil, catalog.ErrOvertaken
+	case r.failed != 0:
+		return &presentGroup{Group: g, stalled: true, own: true}, nil
 	case errors.Is(err, node.ErrNoGroup):
 		return nil, groups.Check(ctx, r.Name)
 	case err != nil:
@@ -35,6 +46,12 @@ func (l *Loader) checkName(ctx context.Context, r request) (*presentGroup, error
 	case r.Time.IsZero() && r.From == r.Name && (r.fromID == 0 || r.fromID == g.ID):
 		// The group's own last backup would only take away its latest writes.
 		return nil, refusal("time", nil, "expected a time or another group to replace %q with, found neither", r.Name)
+	}
+	// A group that does not serve takes no backup. Whatever it has acknowledged is in its replicas' files, which wait
+	// for the archive without a limit once it is replaced.
+	mayGoBack := g.Replaces() != 0 && r.From == r.Name && r.fromID != 0 && r.fromID != g.ID
+	if mayGoBack && errors.As(l.awaitServing(ctx, g.ID, electionWait), new(stallError)) {
+		return &presentGroup{Group: g, stalled: true}, nil
 	}
 	backup, err := l.awaitOwnBackup(ctx, g)
 	if err != nil {
@@ -99,7 +116,10 @@ func (p *presentGroup) prepare(ctx context.Context, r request, next *Restored, s
 	}
 	next.Definition.Placement = node.Placement{Replicas: int(p.Placement.Replicas), Settings: p.Placement.Settings}
 	next.State.Replaced = nameWithID(p.Name, p.ID)
-	if r.Resume && r.From != r.Name {
+	switch {
+	case p.stalled:
+		return nil
+	case r.Resume && r.From != r.Name:
 		return nil // An earlier call may have left the copy paused.
 	}
 	done, err := p.isResultOf(ctx, source)
@@ -135,7 +155,7 @@ func (p *presentGroup) isResultOf(ctx context.Context, source catalog.Source) (b
 
 // withWayBack adds the replaced group to an error after which the call may have taken effect.
 func (p *presentGroup) withWayBack(err error) error {
-	if !errors.Is(err, node.ErrUncertain) {
+	if p.own || !errors.Is(err, node.ErrUncertain) {
 		return err
 	}
 	return fmt.Errorf("%w; if it was replaced, the archive has the former group as %s", err, nameWithID(p.Name, p.ID))

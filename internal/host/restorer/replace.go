@@ -12,16 +12,16 @@ import (
 )
 
 // This file is the caller's side of a replacement (docs/internals/adr/0023): it records the hidden group, waits while
-// its nodes load it, and swaps the two groups.
+// its nodes load it, and swaps the two groups. serving.go has what follows.
 
 // replace gives a restored group the name of the present one. It returns the new ID once the present group can commit
 // no more writes. After any error but ErrUncertain, this call has not touched the present group, and never will.
 func (l *Loader) replace(
-	ctx context.Context, present node.GroupID, g node.NewGroup, source catalog.Source, trustClock bool,
+	ctx context.Context, present *presentGroup, g node.NewGroup, source catalog.Source, trustClock bool,
 	begin node.BeginFunc, hold *counterHold,
 ) (node.GroupID, error) {
 	groups := l.Node.Internal().Loader
-	call := groups.Replace(present, trustClock, withCounters(begin, hold.ids))
+	call := groups.Replace(present.ID, trustClock, withCounters(begin, hold.ids))
 	defer call.End(ctx)
 	id, err := call.Stage(ctx, g, source)
 	if err != nil {
@@ -36,15 +36,21 @@ func (l *Loader) replace(
 	for {
 		s := groups.State()
 		next := s.Created(id)
+		stalled := present.stalled && next.Waits() && l.checkServing(ctx, present.Group) != nil
 		switch {
 		case next != nil && next.Active:
-			return id, l.awaitStop(ctx, present)
+			return id, l.awaitStop(ctx, present.ID)
 		case !next.Waits():
-			return 0, whyAbandoned(s.Created(present), sent)
+			return 0, whyAbandoned(s.Created(present.ID), sent)
+		case present.own && !stalled && !sent:
+			return 0, errServesAfterAll
 		case next.Blocked() != nil:
 			err = refusal("group", nil, "%s can't load it: %s", next.Blocked().Node, next.Blocked().Reason)
 		case call.IsReady(s):
-			if err = hold.take(ctx); err != nil {
+			if !stalled { // Otherwise it hands out no IDs, and could not be read.
+				err = hold.take(ctx)
+			}
+			if err != nil {
 				break
 			}
 			err = call.Swap(ctx)
@@ -52,8 +58,12 @@ func (l *Loader) replace(
 		default:
 			reportLoading(ctx, next)
 		}
+		pause := catalogPoll
+		if stalled {
+			pause = replicaPoll
+		}
 		if err == nil {
-			err = clock.Sleep(ctx, catalogPoll)
+			err = clock.Sleep(ctx, pause)
 		}
 		switch {
 		case err == nil:

@@ -15,6 +15,8 @@ type request struct {
 	model.GroupRestore
 	// fromID is the archived group, or 0 if the name and the time are to select it.
 	fromID node.GroupID
+	// failed is the group that this call has put in the place of fromID, and that does not serve, or 0.
+	failed node.GroupID
 }
 
 func parseRequest(asked model.GroupRestore) (request, error) {
