@@ -14,6 +14,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/store/leaderwait"
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/raft"
+	"github.com/ledgerkv/ledgerkv/statemachine"
 )
 
 // RaiseFormat raises the store's entry format. The entry format is a version number that determines
@@ -29,14 +30,18 @@ func (s *Store) RaiseFormat(ctx context.Context, format uint32) error {
 	})
 }
 
-// reachBaseFormat precedes each write, because a leader of the previous release raises the format only on request.
-// That leader refuses while a member is down. The write goes ahead after any error: the lower format may suffice,
-// and the state machine refuses the entry if it doesn't.
-func (s *Store) reachBaseFormat(ctx context.Context) error {
-	if s.group == nil || s.group.Format() >= datadir.BaseFormat || s.group.Role().Role == raft.Leader {
-		return nil
+// commitInBaseFormat repeats an entry that a lower format has refused. That happens only under a leader of the
+// previous release, which raises the format on request, and only while all members are connected. It doesn't wait for
+// a missing member, because the entry may open a session that its write can do without.
+func (s *Store) commitInBaseFormat(ctx context.Context, c *call, entry []byte) (statemachine.Result, error) {
+	err := s.raiseFormatWithin(ctx, datadir.BaseFormat, 0)
+	if refused, ok := errors.AsType[*node.FormatRefusedError](err); ok {
+		err = &InvalidError{Field: "format", Problem: refused.Error(), Err: ErrUnsupported}
 	}
-	return s.raiseFormatWithin(ctx, datadir.BaseFormat, 0)
+	if err != nil {
+		return statemachine.Result{}, err
+	}
+	return s.commit(ctx, c, entry)
 }
 
 // raiseFormat activates an entry format, unless it is active. A write that needs more than datadir.BaseFormat calls
