@@ -28,6 +28,8 @@ var omittedArguments = map[string]string{
 	"ledgerkv server":           "--dir new --id n1",
 	"ledgerkv stream":           "list",
 	"ledgerkv stream dead":      "jobs mailer",
+	"ledgerkv stream jobs":      "jobs mailer",
+	"ledgerkv stream pause":     "jobs mailer",
 	"ledgerkv stream resume":    "jobs mailer",
 	"ledgerkv undrain":          "n1",
 }

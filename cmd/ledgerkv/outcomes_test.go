@@ -84,7 +84,10 @@ func TestACommandThatMayHaveDoneSomethingSaysSo(t *testing.T) {
 			script{rpc.VerbMembers: {before}, rpc.VerbChange: {uncertain, changed, uncertain, changed, uncertain, changed, refused}}, "3 attempts"},
 		"member change, committed": {remove, script{rpc.VerbMembers: {before, refused}, rpc.VerbChange: {done}}, "the change was committed"},
 		"member change, one group": {remove[:3],
-			script{rpc.VerbMembers: {before, before, before, after, before}, rpc.VerbChange: {done, refused}}, "done in the other groups"},
+			script{
+				rpc.VerbMembers: {before, before, before, after, before}, rpc.VerbCheckChange: {done},
+				rpc.VerbChange: {done, refused},
+			}, "done in the other groups"},
 		"transfer": {[]string{"transfer", "--to", "n1"}, script{rpc.VerbTransfer: {done, refused}}, "done in group kv"},
 		"format":   {[]string{"format", "raise"}, script{rpc.VerbFormat: {&rpc.FormatResult{}, refused}}, "done in group kv"},
 		"first user": {[]string{"user", "add", "root=admin", "--group", "kv"},

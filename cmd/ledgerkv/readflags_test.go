@@ -31,6 +31,10 @@ func (n *readRelay) Handle(ctx context.Context, call *rpc.Call) (rpc.Message, er
 	switch call.Verb {
 	case rpc.VerbStatus:
 		return &rpc.NodeStatus{ID: "n1", Groups: []model.GroupStatus{{ID: 1, Name: "kv"}}}, nil
+	case rpc.VerbStreams:
+		return &rpc.StreamList{}, nil
+	case rpc.VerbAccess:
+		return &rpc.AccessResult{}, nil
 	case rpc.VerbRange:
 		var args rpc.RangeArgs
 		if err := call.Decode(&args); err != nil {

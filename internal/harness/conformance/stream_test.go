@@ -1,6 +1,7 @@
 package conformance
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"iter"
@@ -84,6 +85,7 @@ func TestAStreamReturnsWhatWasAppended(t *testing.T) {
 			got, want := page.Messages[0], sent
 			require.WithinRange(s, got.Time, began, time.Now())
 			want.Stream, want.Revision, want.Time = "s", page.Messages[1].Revision-1, got.Time
+			want.Store = cmp.Or(s.cluster.Host(0).Store("placed"), s.cluster.Store(0)).Group().Name()
 			require.Equal(s, want, got)
 			require.Empty(s, page.Messages[1].Body)
 			require.Equal(s, kv.StreamInfo{Name: "s", Generation: page.Info.Generation, Next: 2,

@@ -38,8 +38,8 @@ type Core interface {
 	Unreadable(to raft.NodeID, haveSnapshot bool)
 	// Unreachable tells the core that the connection to a peer broke.
 	Unreachable(id raft.NodeID)
-	// ImageSent tells the core whether a snapshot has reached a peer.
-	ImageSent(to raft.NodeID, id raft.EntryID, ok bool)
+	// SnapshotSent tells the core whether a snapshot has reached a peer.
+	SnapshotSent(to raft.NodeID, id raft.EntryID, ok bool)
 	// Installed tells the core whether the snapshot in raft.Output.Install was installed.
 	Installed(b raft.Base, ok bool)
 	// Compacted tells the core that the entries up to and including b.ID have been removed.
