@@ -86,9 +86,16 @@ func (l *groupLoader) SetArchived(postponed, loaded []catalog.Restore, trustCloc
 }
 
 // mayHavePostponed reports whether only the archive can rule out that the cluster's restore has postponed groups. A
-// restore by hand begins its catalog with one node, which must not depend on the archive.
+// program's own Options.Restore postpones none, and nothing would call SetArchived for it. A host calls ExpectArchive
+// before it opens a group, so that flag is read last.
 func (l *groupLoader) mayHavePostponed() bool {
-	return l.marked.Load() || (l.node.opts.Restore != nil && l.node.hasOtherMembers())
+	return l.marked.Load() || (l.restoresWithOthers() && l.node.witness.archiveExpected.Load())
+}
+
+// restoresWithOthers is false after a restore by hand. That begins its catalog with one node, which must not depend on
+// the archive.
+func (l *groupLoader) restoresWithOthers() bool {
+	return l.node.opts.Restore != nil && l.node.hasOtherMembers()
 }
 
 // MayLackGroups reports whether the cluster has restored itself, and its catalog may not have all groups yet.
@@ -96,7 +103,8 @@ func (l *groupLoader) MayLackGroups() bool {
 	if s := l.State(); len(s.Nodes) > 0 {
 		return l.holdsNames(s)
 	}
-	return l.node.Timeline() != 0 && l.mayHavePostponed() // The node has yet to read the catalog.
+	// The node has yet to read the catalog.
+	return l.node.Timeline() != 0 && (l.marked.Load() || l.restoresWithOthers())
 }
 
 // AwaitsPostponed reports whether the catalog may lack groups that the node must open before it is ready.
