@@ -99,6 +99,11 @@ func (r *run) restoreCluster(gap time.Duration, traps []trap) {
 	isReady := func() bool { return r.allReady() == nil }
 	r.endure(d, isReady)
 	if r.mayNeedOperator && !isReady() {
+		// Nodes that lose a founder before they have the catalog start over by themselves. That second restore gets as
+		// much time as the first.
+		r.endure(d, isReady)
+	}
+	if r.mayNeedOperator && !isReady() {
 		r.logf("the cluster waits for a lost founder:%s", r.describe())
 		r.reach(awaitsFounder)
 		d = newRound(nil, nil)
