@@ -30,5 +30,5 @@ func (i internals) Call(ctx context.Context, endpoint, group string, verb rpc.Ve
 func (i internals) WorkFor(n handle.Node) handle.Remotes {
 	i.client.node = n
 	i.client.followNode()
-	return remotes{i.client}
+	return remotes(i)
 }

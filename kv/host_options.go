@@ -124,7 +124,6 @@ func (p *problems) addf(format string, args ...any) {
 func (o HostOptions) Validate() error {
 	p := problems{o.validateAdmission(), o.loadSecret()} // The other checks need Node.TLS.
 	p = append(p, o.Node.Validate(), cmp.Or(o.Engine, BTree).Validate(), o.validateMembers())
-	//lint:ignore SA1019 A Host refuses this option.
 	if o.Node.Manual {
 		p.addf("Options.NodeOptions.Manual or HostOptions.Node.Manual is set: use node.Open and Attach")
 	}

@@ -27,13 +27,12 @@ type closedReplicas struct {
 	byID map[GroupID]closedReplica
 }
 
-// closedState says how far a closed replica is on its way to deletion. It only rises.
+// closedState says how far a closed replica is on its way to deletion. It only rises. At 0, no backup was tried yet.
 type closedState int
 
 const (
-	awaitsBackup closedState = iota
 	// backupTried: a backup of the files has ended, whatever its result.
-	backupTried
+	backupTried closedState = iota + 1
 	// releasedByArchive: the archive won't open the files again.
 	releasedByArchive
 	// filesDeleted: the files are deleted, although the node file still lists the replica.

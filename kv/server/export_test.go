@@ -23,7 +23,6 @@ func DialWith(s *Server, dial func(context.Context, string) (net.Conn, error)) {
 	opts := s.overviewOptions()
 	opts.Dial = dial
 	s.overview.Close()
-	//lint:ignore SA1019 It is exported for this call.
 	s.overview = overview.New(opts)
 }
 

@@ -65,7 +65,6 @@ func (tx *Tx) grant(ttl time.Duration) (id model.LeaseID, err error) {
 func (tx *Tx) Revoke(id model.LeaseID) {
 	tx, guard := tx.lock()
 	defer guard.Unlock()
-	//lint:ignore SA1019 It is exported for this call.
 	if tx.writable(leaseargs.Validate(id)) {
 		tx.revokes = append(tx.revokes, id)
 	}

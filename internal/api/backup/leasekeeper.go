@@ -87,7 +87,6 @@ func (k *LeaseKeeper) Grant(ctx context.Context, id model.LeaseID, ttl time.Dura
 				if takeovers++; takeovers == maxTakeovers {
 					return fmt.Errorf("lease %d may belong to another user: %w", id, model.ErrLeaseExists)
 				}
-				//lint:ignore SA1019 It is exported for this call.
 				err = leaseargs.NotFound(id)
 			}
 		}

@@ -58,7 +58,6 @@ func (e *parsedExtras) readLeases(j *text.JSON) error {
 		}
 		id := model.LeaseID(f.number("id", 64))
 		ttl := time.Duration(min(f.number("ttl_ms", 64), uint64(model.MaxLeaseTTL.Milliseconds())+1)) * time.Millisecond
-		//lint:ignore SA1019 It is exported for this call.
 		if err := cmp.Or(f.err, leaseargs.Validate(id), model.ValidateTTL(ttl)); err != nil {
 			return j.Fault("leases: %w", err)
 		}
@@ -223,7 +222,6 @@ func (v reviver) endWrites(ctx context.Context, id model.LeaseID) error {
 		return err
 	})
 	if errors.Is(err, model.ErrSessionEnded) {
-		//lint:ignore SA1019 It is exported for this call.
 		return leaseargs.NotFound(id) // The keeper grants it again.
 	}
 	return err

@@ -53,7 +53,7 @@ func (w *World) beginSlowTurn(l *host, x *hostLoop) {
 	l.busy, x.running = true, true
 	d.resume, _ = iter.Pull(func(yield func(time.Duration) bool) {
 		d.suspend = yield
-		x.Turn() //lint:ignore SA1019 It is exported for the simulator.
+		x.Turn()
 		d.suspend = nil
 		if l.life == life {
 			l.busy, x.running = false, false

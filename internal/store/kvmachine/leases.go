@@ -285,7 +285,6 @@ func (m *Machine) LeaseStatus(id model.LeaseID) (model.LeaseStatus, error) {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
 	if l == nil || l.ended { // If it has ended meanwhile, the keys may be those of a new lease with its ID.
-		//lint:ignore SA1019 It is exported for this call.
 		return model.LeaseStatus{}, leaseargs.NotFound(id)
 	}
 	status := t.status(l)
@@ -302,7 +301,6 @@ func LeaseSummary(m *Machine, id model.LeaseID) (status model.LeaseStatus, keys,
 	}
 	l := m.leases.byID[id]
 	if l == nil {
-		//lint:ignore SA1019 It is exported for this call.
 		return status, 0, 0, leaseargs.NotFound(id)
 	}
 	return m.leases.status(l), l.keys, l.keyBytes, nil

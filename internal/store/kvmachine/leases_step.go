@@ -66,7 +66,6 @@ func (s *applier) leaseCommand(c *command) (data any, err error) {
 	case commandRevoke:
 		l := t.byID[c.lease]
 		if l == nil {
-			//lint:ignore SA1019 It is exported for this call.
 			return leaseargs.NotFound(c.lease), nil
 		}
 		return nil, s.end(l)
@@ -127,7 +126,6 @@ func (s *applier) refuseLeases(ops ...model.Op) (refusal, err error) {
 		}
 		l := s.leases.byID[ops[i].Lease]
 		if l == nil {
-			//lint:ignore SA1019 It is exported for this call.
 			return leaseargs.NotFound(ops[i].Lease), nil
 		}
 		more := len(ops)

@@ -39,7 +39,6 @@ type leasePage struct {
 func (v *visit) lease() (any, error) {
 	v.chooseStore()
 	id := kv.LeaseID(v.number("id"))
-	//lint:ignore SA1019 It is exported for this call.
 	r := service.Request{Op: service.OpInspectLease, Lease: id, Invalid: leaseargs.Validate(id)}
 	return read(v, r, func(ctx context.Context, r *service.Request, g service.Group) (*leasePage, error) {
 		// The store would wait for a leader.
