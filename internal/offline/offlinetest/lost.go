@@ -46,6 +46,8 @@ func (c Clock) Wall() int64 { return time.Now().Add(-c.Behind).UnixNano() }
 type Options struct {
 	// Checkpoints makes the machine store checkpoints in place of full snapshots, and trim its log.
 	Checkpoints bool
+	// Format is node.Options.Format, for the data of an earlier release.
+	Format uint32
 	// Before is called before each operation on n1's disk, from any goroutine, until the cluster is lost. n1 has
 	// flushed at least that many entries of each group.
 	Before func(d *disk.Disk, op disk.Op, flushed int)
@@ -139,7 +141,7 @@ func (c *Lost) append(group, body string, nodes ...*node.Node) node.Proposed {
 func (c *Lost) options(name node.NodeID, d *disk.Disk) node.Options {
 	opts := node.Options{
 		Dir: "data", ID: name, FS: d, Transport: c.network.Transport(name), Clock: Clock{},
-		Logger: slog.New(slog.DiscardHandler),
+		Logger: slog.New(slog.DiscardHandler), Format: c.opts.Format,
 	}
 	for _, peer := range names {
 		opts.Peers = append(opts.Peers, node.Peer{ID: peer, Address: "memory:" + string(peer)})

@@ -9,6 +9,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/base/disk"
 	"github.com/ledgerkv/ledgerkv/internal/base/fs"
+	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
 	"github.com/ledgerkv/ledgerkv/internal/offline/offlinetest"
 	"github.com/ledgerkv/ledgerkv/ledger"
 	"github.com/ledgerkv/ledgerkv/node"
@@ -102,15 +103,21 @@ func TestARecoveryGivesUpDamagedDataOnlyWithConsent(t *testing.T) {
 }
 
 func TestARecoveryNeedsNoEntriesThatAnIntactSnapshotCovers(t *testing.T) {
-	offlinetest.Run(t, func(t *testing.T, c *offlinetest.Lost) {
-		c.Damage("data", "kv", 3)
-		snapshots := c.Snapshots("data")
-		require.Len(t, snapshots, 2)
-		require.NoError(t, c.Disk.Flip(snapshots[1], 20_000, 1))
-		_, err := recoverFrom(t, c, node.RecoverOptions{})
-		require.NoError(t, err)
-		c.Serves(40, 0, 40)
-	})
+	// From RetainFormat on, the state may refer to such entries, so the operator has to give them up.
+	for format, mayRefer := range map[uint32]bool{datadir.RetainFormat - 1: false, node.HighestFormat: true} {
+		offlinetest.RunWith(t, offlinetest.Options{Format: format}, func(t *testing.T, c *offlinetest.Lost) {
+			c.Damage("data", "kv", 3)
+			snapshots := c.Snapshots("data")
+			require.Len(t, snapshots, 2)
+			require.NoError(t, c.Disk.Flip(snapshots[1], 20_000, 1))
+			if mayRefer {
+				refuses(t, c, node.RecoverOptions{}, "the state has their effect")
+			}
+			_, err := recoverFrom(t, c, node.RecoverOptions{AcceptDamage: mayRefer})
+			require.NoError(t, err)
+			c.Serves(40, 0, 40)
+		})
+	}
 }
 
 func TestARecoveryTakesAGroupThatOnlyAnotherSurvivorHas(t *testing.T) {
