@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
+	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/raft"
@@ -144,6 +145,9 @@ func (p *presentGroup) isResultOf(ctx context.Context, source catalog.Source) (b
 	for record, err := range p.backup.Records(ctx) {
 		if err != nil {
 			return false, err
+		}
+		if p.Machine && kvmachine.IsSettings(record.Body) {
+			continue // Each replica writes one when it opens.
 		}
 		// Each leader has a later term than the restored entries and the first ones.
 		if record.ID.Term > own.Term && record.Kind == raft.KindData {

@@ -14,6 +14,9 @@ func IsCommand(body []byte) bool {
 // IsClock reports whether an entry advances the lease clock. The keys that it deletes have expired.
 func IsClock(body []byte) bool { return hasKind(body, commandClock) }
 
+// IsSettings reports whether a body is a node's report of its settings, which changes no data.
+func IsSettings(body []byte) bool { return hasKind(body, commandSettings) }
+
 // IsTxn reports whether an entry is a transaction.
 func IsTxn(body []byte) bool { return hasKind(body, commandTxn) }
 
