@@ -218,7 +218,10 @@ func TestAStoreDoesNotStartOnAFullNodeThatIsDown(t *testing.T) {
 }
 
 func TestAFounderCanBeRemovedBeforeItHasRecordedItsStores(t *testing.T) {
-	withCluster(t, 4, nil, func(c *cluster) {
+	// The founder must not have the only copy of a group that it has loaded (docs/internals/adr/0023). The catalog
+	// begins once the first group has a second copy. Another group may get one only after the stores are recorded.
+	oneDeclaredGroup := func(_ int, o *kv.HostOptions) { o.Groups = o.Groups[:1] }
+	withCluster(t, 4, oneDeclaredGroup, func(c *cluster) {
 		c.create("acme", 1)
 		c.awaitBackup()
 		c.crashAsTheCatalogBegins(3, 0)
