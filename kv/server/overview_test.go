@@ -141,7 +141,10 @@ func TestNamesStayText(t *testing.T) {
 			Engine: "engine" + hostile, Problem: "problem" + hostile}
 		n := p.watcher(p.answering(model.NodeStatus{ID: "id" + hostile, Dir: "dir" + hostile,
 			Version: "version" + hostile, Client: "client" + hostile,
-			Admin: `javascript:alert(3)//` + hostile + ":1", Unready: "unready" + hostile, Groups: []model.GroupStatus{group}}))
+			Admin: `javascript:alert(3)//` + hostile + ":1", Unready: "unready" + hostile, Groups: []model.GroupStatus{group},
+			Problems: []model.Problem{
+				{Code: "replica_failed", Severity: model.SeverityProblem, Cause: group.Problem, Next: "unready" + hostile},
+			}}))
 		clusterOf(t, n, allAsked)
 		for _, path := range []string{"/", "/?all", "/?part=main"} {
 			_, header, body := fetch(t, n, path)
