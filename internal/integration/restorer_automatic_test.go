@@ -119,7 +119,9 @@ func TestASecondLossRestoresTheStoresThatWereStillWaiting(t *testing.T) {
 		_, err := c.Host(0).DB(tenant(tenants-1)).Get(c.within(time.Second), []byte("0"))
 		require.ErrorContains(t, err, "deadline", "the last store waits")
 		c.wipeAll()
-		c.startAndAwait(0, 1, 2, 3, 4, 5)
+		// Each disk holds exactly its share. Four early nodes would leave the last stores only two with room.
+		c.startAndAwait(0, 1, 2)
+		c.startAndAwait(3, 4, 5)
 		c.requireTenants(ids, keys)
 	})
 }

@@ -297,7 +297,8 @@ func TestTheOldestSnapshotIsContinuedByTheRetainedLog(t *testing.T) {
 		source.Close()
 
 		b.write(0, "key", 30, 8000)
-		time.Sleep(time.Second)
+		trimmed := func() bool { return b.Host(0).Group("kv").Ledger().BaseID().Index > 0 }
+		require.Eventually(t, trimmed, time.Minute, time.Second)
 		_, err = source.Describe(ctx)
 		require.NoError(t, err)
 		s, err := source.OldestSnapshot(ctx, "kv")
