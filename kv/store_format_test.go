@@ -99,8 +99,10 @@ func TestOldDataIsRaisedOnAFullDisk(t *testing.T) {
 		require.NoError(t, err)
 		disk.SetCapacity(disk.Used())
 		for err == nil {
+			synctest.Wait() // A write that is accepted before the node has noticed the shortage waits for space.
 			_, err = c.Store(0).Put(ctx, b("filler"), make([]byte, 1000))
 		}
+		require.ErrorIs(t, err, node.ErrDiskFull)
 		require.NotEmpty(t, c.Store(0).Group().Shortage())
 
 		format = node.HighestFormat
