@@ -6,11 +6,11 @@ import (
 	"time"
 )
 
-// DB is a key-value store with streams. *kv.Store (embedded), *client.Client (remote) and
-// *coord.Session implement it, so code that takes a DB works with all three. All methods are safe
+// DB is a key-value store with streams. *kv.Store (embedded), *client.Client (remote), *coord.Session, and the
+// handles of Host.DB and Client.DB implement it, so code that takes a DB works with each. All methods are safe
 // for concurrent use, and block until they have a result or ctx ends.
 //
-// You can test a DB's errors in the same way for all three implementations. For example, errors.Is
+// You can test a DB's errors in the same way for all implementations. For example, errors.Is
 // accepts either kv.ErrUncertain or client.ErrUncertain. The same holds for other errors of DB
 // methods that both packages declare. ErrUncertain means that a write may or may not take effect.
 // After any other error, the write has not happened. An invalid request fails with an
