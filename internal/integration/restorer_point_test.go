@@ -10,6 +10,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
+	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
@@ -51,6 +52,48 @@ func TestANewStoreGoesBackToTheTimeOfItsCreation(t *testing.T) {
 		require.NoError(c.t, err)
 		c.put("acme", "new")
 		require.Equal(c.t, []string{"new"}, c.keys(c.Host(0).DB("acme"), kv.Linearizable))
+	})
+}
+
+// aheadClock has a wrong time of day.
+type aheadClock struct {
+	node.Clock
+	lead *atomic.Int64
+}
+
+func (c aheadClock) Wall() int64 { return c.Clock.Wall() + c.lead.Load() }
+
+func TestATimeSelectsItsStoreAfterAWrongClockHasRaisedTheIDs(t *testing.T) {
+	var lead atomic.Int64
+	configure := func(_ int, o *kv.HostOptions) { o.Node.Clock = aheadClock{o.Node.Clock, &lead} }
+	withCluster(t, 3, configure, func(c *cluster) {
+		c.awaitBackup()
+		lead.Store(int64(24 * time.Hour))
+		time.Sleep(5 * time.Second) // The nodes learn each other's clocks.
+		c.create("other", 0)
+		lead.Store(0)
+		time.Sleep(5 * time.Second)
+
+		times := map[string]time.Time{}
+		for _, key := range []string{"first", "second"} {
+			g := c.create("acme", 0)
+			require.True(c.t, catalog.CreatedAt(raft.GroupID(g.ID)).After(time.Now()))
+			c.put("acme", key)
+			c.awaitBackup()
+			times[key] = time.Now()
+			require.NoError(c.t, c.Host(0).DropGroup(c.ctx, "acme"))
+			c.awaitBackup()
+		}
+		for key, at := range times {
+			_, err := c.Host(0).RestoreGroup(c.ctx, kv.GroupRestore{Name: key, From: "acme", Time: at})
+			require.NoError(c.t, err)
+			require.Equal(c.t, []string{key}, c.keys(c.Host(0).DB(key), kv.Linearizable))
+		}
+
+		// A copy has the entries of that time, but did not exist then.
+		c.awaitBackup()
+		_, err := c.Host(0).RestoreGroup(c.ctx, kv.GroupRestore{Name: "early", From: "first", Time: times["first"]})
+		require.ErrorIs(c.t, err, archive.ErrOutOfRange)
 	})
 }
 

@@ -52,7 +52,7 @@ func (r *run) copyDropped(ctx context.Context, s *series, c Cluster) (failed err
 		}
 		reader := &run{backup: &backup{Archive: r.Archive, source: replica}, writer: r.writer}
 		outcomes = append(outcomes, r.startGroup(s, state, func() (GroupResult, error) {
-			return GroupResult{}, reader.copyClosed(ctx, s, described, log, r.absentAt(s, state))
+			return GroupResult{}, reader.copyClosed(ctx, s, described, log, r.catalog().SwappedAt(state.ID))
 		}))
 		members := last(log.Configurations()).Configuration
 		if !members.IsVoter(raft.NodeID(described.Writer)) {
@@ -74,7 +74,7 @@ func (r *run) copyDropped(ctx context.Context, s *series, c Cluster) (failed err
 }
 
 // copyClosed compares a closed replica's log with the group's history, and adds what that lacks.
-func (r *run) copyClosed(ctx context.Context, s *series, replica Cluster, log *ledger.Ledger, absentAt int64) error {
+func (r *run) copyClosed(ctx context.Context, s *series, replica Cluster, log *ledger.Ledger, swappedAt int64) error {
 	state, now := replica.Groups[0], r.writer.started.UnixNano()
 	g := s.group(state.ID)
 	if g == nil {
@@ -87,10 +87,8 @@ func (r *run) copyClosed(ctx context.Context, s *series, replica Cluster, log *l
 		if err != nil {
 			return err
 		}
-		g = &groupHistory{
-			Group: state.Group, Placement: state.Placement, AbsentAt: absentAt,
-			DroppedAt: min(now, replica.AsOf.UnixNano()), Key: r.opts.key(), Chains: []*chain{c},
-		}
+		g = r.newHistory(s, state, c, swappedAt)
+		g.DroppedAt = min(now, replica.AsOf.UnixNano())
 		g.Confirmed = g.AbsentAt
 		s.add(g)
 	} else {

@@ -123,10 +123,7 @@ func (r *run) addGroup(ctx context.Context, s *series, state GroupState) (GroupR
 	if err != nil {
 		return GroupResult{}, err
 	}
-	g := &groupHistory{
-		Group: state.Group, Placement: state.Placement, AbsentAt: r.absentAt(s, state),
-		Key: r.opts.key(), Chains: []*chain{c},
-	}
+	g := r.newHistory(s, state, c, r.catalog().SwappedAt(state.ID))
 	s.add(g)
 	return g.result(true, false), nil
 }

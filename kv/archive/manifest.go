@@ -62,6 +62,8 @@ type groupHistory struct {
 	Predecessors  []raft.GroupID `json:"predecessors,omitempty"`
 	// AbsentAt is the latest time at which the group is known not to have existed yet, or 0.
 	AbsentAt int64 `json:"absent_at,omitempty"`
+	// NamedBy is a time at which the group is known to have existed. It is 0 if it has from just after AbsentAt.
+	NamedBy int64 `json:"named_by,omitempty"`
 	// Omitted means that the source no longer listed this group in the last run.
 	Omitted bool `json:"omitted,omitempty"`
 	// Key names the encryption key with which the last chain was started; see Options.key.

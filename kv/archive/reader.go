@@ -38,6 +38,8 @@ type Reader struct {
 	Ages string
 	// Placement is nil unless the group was created at run time.
 	Placement *Placement
+	// Named is as in [GroupRanges].
+	Named time.Time
 	// Stale means that the group's backups end before the target's time or, for the latest state, well before
 	// those of other groups. Later writes are missing. [Reader.Records] also sets it if writes may be missing
 	// because a wrong clock has dated them after the target's time.
@@ -84,7 +86,7 @@ func (a *Archive) newReader(ctx context.Context, l location) (*Reader, error) {
 	newest := last(l.group.Chains)
 	at := slices.IndexFunc(l.chain.Checkpoints, func(c checkpoint) bool { return c.File.Name == l.point.File.Name })
 	r := &Reader{
-		Group: l.group.Group, Placement: l.group.Placement, Omitted: l.group.Omitted,
+		Group: l.group.Group, Placement: l.group.Placement, Named: l.group.named(), Omitted: l.group.Omitted,
 		Last: newest.End.ledger(), LastRevision: newest.Revision, Ages: string(l.group.Ages),
 		archive: a, log: l.chain.Log, end: l.chain.End.Position, older: l.chain.Checkpoints[:at],
 	}

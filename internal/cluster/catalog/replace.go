@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/ledgerkv/ledgerkv/raft"
 )
@@ -53,18 +52,16 @@ func (s *State) Predecessor(g *Group) *Group {
 	return nil
 }
 
-// NamedAt returns when a group that was created at run time has got its name. A replacement gets it later than its ID.
-func (s *State) NamedAt(id raft.GroupID) time.Time {
-	var swapped uint64
+// SwappedAt returns when a group has replaced another one, in Unix nanoseconds. That is later than its creation.
+// It returns 0 for any other group, and for a dropped one that this replica has forgotten.
+func (s *State) SwappedAt(id raft.GroupID) int64 {
 	if g := s.Created(id); g != nil {
-		swapped = g.swappedAt()
-	} else if i := slices.Index(s.Dropped[len(s.Dropped)-len(s.buried):], id); i >= 0 {
-		swapped = s.buried[i].swappedAt
+		return int64(g.swappedAt())
 	}
-	if at := time.Unix(0, int64(swapped)); at.After(CreatedAt(id)) {
-		return at
+	if i := slices.Index(s.Dropped[len(s.Dropped)-len(s.buried):], id); i >= 0 {
+		return int64(s.buried[i].swappedAt)
 	}
-	return CreatedAt(id)
+	return 0
 }
 
 // swappedAt returns when the group has replaced another one, in Unix nanoseconds, or 0.

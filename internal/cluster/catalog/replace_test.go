@@ -60,7 +60,7 @@ func TestOnlyASwapGivesALoadedGroupTheName(t *testing.T) {
 		require.EqualValues(t, hiddenID, next.ID)
 		require.Equal(t, raft.EntryID{Index: 10, Term: 20}, next.VoteFloor())
 		require.Equal(t, sampleSwap.Before, next.Source.Before)
-		require.Equal(t, time.Unix(5, 0), w.state.NamedAt(hiddenID))
+		require.Equal(t, time.Unix(5, 0).UnixNano(), w.state.SwappedAt(hiddenID))
 		require.True(t, w.group().Dropped)
 	}
 	require.ErrorIs(t, w.refusal(Command{Create: &Create{Definition: Definition{Name: "a"}, Request: 9}}), ErrExists)

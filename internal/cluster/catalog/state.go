@@ -55,7 +55,7 @@ type State struct {
 	Replaced bool
 
 	// buried describes the last elements of Dropped. No format has room for it, so it is lost in a snapshot, and
-	// replicas may differ in it. Only Namesakes and NamedAt may read it.
+	// replicas may differ in it. Only Namesakes and SwappedAt may read it.
 	buried []buriedGroup
 }
 

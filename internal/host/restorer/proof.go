@@ -29,7 +29,7 @@ type groupFacts struct {
 	foreign, unconfirmed bool
 	// others are the groups that the cluster has created at run time, including the dropped ones.
 	others catalog.Namesakes
-	// namedLater are those of them that have got the name after the time, although they may have had their ID before.
+	// namedLater are the groups that are recorded to have got their name after the time. IDs tell only their order.
 	namedLater []raft.GroupID
 	// declared are the dropped, declared groups of the name whose order the chosen series does not show.
 	declared []raft.GroupID
@@ -81,29 +81,23 @@ func (f groupFacts) reachesTime() bool {
 
 // laterGroup describes a group that the request may mean instead of the chosen one, or returns "".
 func (f groupFacts) laterGroup() string {
-	createdInTime := func(id raft.GroupID) bool {
-		return f.Time.IsZero() || !(catalog.CreatedAt(id).After(f.Time) || slices.Contains(f.namedLater, id))
-	}
 	switch {
 	case f.holder != 0 && f.holder == f.archived.ID:
 		return ""
-	case f.holder != 0 && createdInTime(f.holder):
+	case f.holder != 0 && !slices.Contains(f.namedLater, f.holder):
 		return "the group has no backup yet"
 	case len(f.declared) > 0:
 		return fmt.Sprintf("the archive may lack the dropped group %d, which was declared under this name", f.declared[0])
 	}
 	for _, g := range f.others {
-		created := catalog.CreatedAt(g.ID).UTC()
 		switch {
-		case !g.Started, !createdInTime(g.ID), f.supersedes(g):
+		case !g.Started, slices.Contains(f.namedLater, g.ID), f.supersedes(g):
 		case g.ID == f.archived.ID:
 			return "the archive lacks the last writes of the dropped group, since it has no backup of it by this cluster"
 		case g.Name == f.From:
-			return "the archive lacks the dropped group that was created under this name at " +
-				created.Format(time.RFC3339Nano)
+			return fmt.Sprintf("the archive lacks the dropped group %d, which was created under this name", g.ID)
 		case g.Name == "":
-			return fmt.Sprintf("the archive lacks a dropped group that was created at %s, and may have had this name",
-				created.Format(time.RFC3339Nano))
+			return fmt.Sprintf("the archive lacks the dropped group %d, which may have had this name", g.ID)
 		}
 	}
 	return ""
@@ -130,6 +124,9 @@ func (l *Loader) gatherFacts(
 	for _, series := range c.Series {
 		for _, g := range series.Groups {
 			names[g.ID] = g.Name
+			if !r.Time.IsZero() && g.Named.After(r.Time) {
+				f.namedLater = append(f.namedLater, g.ID)
+			}
 			if series == chosen.series && g.ID == chosen.reader.ID {
 				f.archived = g
 			}
@@ -137,7 +134,8 @@ func (l *Loader) gatherFacts(
 	}
 	f.others = s.Namesakes(names)
 	for _, g := range f.others {
-		if g.Name == r.From && s.NamedAt(g.ID).After(r.Time) {
+		// A replacement that never opened has no backup.
+		if g.Name == r.From && !r.Time.IsZero() && time.Unix(0, s.SwappedAt(g.ID)).After(r.Time) {
 			f.namedLater = append(f.namedLater, g.ID)
 		}
 	}

@@ -51,8 +51,13 @@ func TestWhatTheArchiveMayLack(t *testing.T) {
 		}, "under this name"},
 		"the later group came after the time": {func(f *groupFacts) {
 			f.others = later("acme")
-			f.Time = catalog.CreatedAt(id + 8)
+			f.Time = f.archived.Confirmed.Add(1)
+			f.namedLater = []raft.GroupID{id + 9}
 		}, ""},
+		"only the ID of the later group is after the time": {func(f *groupFacts) {
+			f.others = later("acme")
+			f.Time = catalog.CreatedAt(id + 8)
+		}, "under this name"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := groupFacts{dropped: true}

@@ -14,7 +14,6 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/output"
-	clustercatalog "github.com/ledgerkv/ledgerkv/internal/cluster/catalog"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
 )
 
@@ -74,8 +73,8 @@ func sortGroups(catalog *archive.Catalog) {
 func describeStart(g archive.GroupRanges, r archive.Range) string {
 	from := r.From
 	// The log of a restored group begins before the group had its name.
-	if created := clustercatalog.CreatedAt(g.ID); g.Placement != nil && created.After(from) && !created.After(r.Until) {
-		from = created
+	if g.Named.After(from) && !g.Named.After(r.Until) {
+		from = g.Named
 	}
 	if from.IsZero() {
 		return "the start"
