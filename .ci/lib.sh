@@ -9,7 +9,8 @@ last_release=${releases[${#releases[@]} - 1]}
 # The packages whose short tests run on other platforms. The other tests need Unix signals, or test
 # nothing that depends on the system.
 portable=(./raft ./ledger/... ./statemachine/... ./node/... ./kv/... ./client/... ./secure/...
-	./snapshot ./internal/cluster/raftwire ./internal/base/clock ./internal/base/fs/... ./internal/base/listen)
+	./snapshot ./internal/cluster/raftwire ./internal/cluster/transfer ./internal/base/clock ./internal/base/fs/...
+	./internal/base/listen)
 
 # These builds share nothing with the plain cache, so they can omit debug information, which saves compile time:
 # all packages under the race detector, and our own packages in another directory, such as the tree of a release.

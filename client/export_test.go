@@ -10,3 +10,6 @@ func SetQuiet(c *Client, d time.Duration) { c.streamTimeout = d }
 
 // SetRetryDefault sets the timeout that applies if Options.RetryTimeout is unset.
 func SetRetryDefault(c *Client, d time.Duration) { c.opts.RetryTimeout = d }
+
+// For the external tests.
+const MaxBatchEntries = maxBatchEntries

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/inspect"
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/api/leaseargs"
 	"github.com/ledgerkv/ledgerkv/internal/api/once"
 	"github.com/ledgerkv/ledgerkv/internal/api/revisions"
@@ -21,7 +22,7 @@ func (c *Client) PutWith(ctx context.Context, key, value []byte, opts PutOptions
 	if err := model.ValidateKey(key); err != nil {
 		return 0, err
 	}
-	if err := checkSize("value", model.MaxValueBytes, len(value)); err != nil {
+	if err := checkSize("value", kvlimit.MaxValueBytes, len(value)); err != nil {
 		return 0, err
 	}
 	var result rpc.PutResult
@@ -50,7 +51,7 @@ func (c *Client) GrantID(ctx context.Context, id LeaseID, ttl time.Duration) err
 }
 
 func (c *Client) grant(ctx context.Context, id LeaseID, ttl time.Duration, repeatable bool) error {
-	if err := errors.Join(leaseargs.Validate(id), model.ValidateTTL(ttl)); err != nil {
+	if err := errors.Join(leaseargs.Validate(id), leaseargs.ValidateTTL(ttl)); err != nil {
 		return err
 	}
 	g := session.GrantOf(ctx)
@@ -79,7 +80,7 @@ func (c *Client) KeepAlive(ctx context.Context, id LeaseID) error {
 	return err
 }
 
-// KeepAliveAll renews up to model.MaxRenewals leases in one request, and returns the IDs of those
+// KeepAliveAll renews up to 16,384 leases in one request, and returns the IDs of those
 // that do not exist.
 func (c *Client) KeepAliveAll(ctx context.Context, ids ...LeaseID) (missing []LeaseID, err error) {
 	if err := leaseargs.ValidateAll(ids); err != nil {

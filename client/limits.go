@@ -8,7 +8,7 @@ import (
 
 // MaxRequestBytes limits the total size of a request. A second limit applies to each log entry: it
 // must fit in a quarter of a segment (log file). For the resulting limit on values, see
-// [model.MaxValueBytes].
+// 4,088 KiB.
 const MaxRequestBytes = rpc.DefaultMaxFrame
 
 // maxGroupBytes is the maximum length of a group's name. maxClusterBytes is the longest cluster

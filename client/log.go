@@ -79,22 +79,22 @@ func (l *Log) AppendWith(ctx context.Context, body []byte, opts AppendOptions) (
 	}, nil
 }
 
-// MaxBatchEntries is the maximum number of entries in a call of [Log.AppendBatch].
-const MaxBatchEntries = rpc.MaxList
+// maxBatchEntries is the maximum number of entries in a call of [Log.AppendBatch].
+const maxBatchEntries = rpc.MaxList
 
 // entryOverhead is the size of a batch entry's header and padding.
 const entryOverhead = 72
 
 // AppendBatch appends consecutive entries in one request, and returns the index and position of
-// each entry. The entries' total size is limited to MaxRequestBytes, counting 72 bytes of overhead
-// per entry. The batch is not atomic: after ErrUncertain, the log may contain only the first
+// each entry. A batch has at most 32,768 entries. Their total size is limited to MaxRequestBytes, counting 72 bytes
+// of overhead per entry. The batch is not atomic: after ErrUncertain, the log may contain only the first
 // entries of the batch. If the node's release is too old for batches, the client sends the entries
 // one at a time, so other entries can appear between them.
 func (l *Log) AppendBatch(ctx context.Context, bodies [][]byte, opts AppendOptions) ([]Appended, error) {
-	if len(bodies) == 0 || len(bodies) > MaxBatchEntries {
+	if len(bodies) == 0 || len(bodies) > maxBatchEntries {
 		return nil, &InvalidError{
 			Field:   "entries",
-			Problem: fmt.Sprintf("expected 1 to %d, found %d", MaxBatchEntries, len(bodies)),
+			Problem: fmt.Sprintf("expected 1 to %d, found %d", maxBatchEntries, len(bodies)),
 		}
 	}
 	args, bytes := rpc.AppendBatchArgs{Bodies: make([]rpc.EntryBody, len(bodies)), Ack: uint8(opts.Ack)}, 0

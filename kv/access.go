@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/internal/api/session"
 	"github.com/ledgerkv/ledgerkv/internal/serve/observe"
@@ -36,10 +37,10 @@ func (s *Store) Access(ctx context.Context) (*access.State, error) {
 // [access.Force] if a member of the cluster does not answer within 5 s, or an election timeout if that is longer.
 // Without Force, ChangeAccess then waits up to as long again for the change to reach the members.
 func (s *Store) ChangeAccess(ctx context.Context, seen uint64, changes ...access.Change) (version uint64, err error) {
-	if len(changes) == 0 || len(changes) > access.MaxChanges {
+	if len(changes) == 0 || len(changes) > kvlimit.MaxAccessChanges {
 		return 0, &model.InvalidError{
 			Field:   "access",
-			Problem: fmt.Sprintf("expected 1 to %d changes, found %d", access.MaxChanges, len(changes)),
+			Problem: fmt.Sprintf("expected 1 to %d changes, found %d", kvlimit.MaxAccessChanges, len(changes)),
 		}
 	}
 	for _, c := range changes {

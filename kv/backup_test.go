@@ -16,9 +16,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/backup"
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/access"
-	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
 func TestBackupRefusesStreamsAndBackupKeysWarnsOfThem(t *testing.T) {
@@ -128,8 +128,8 @@ func (s *interfered) PutWith(ctx context.Context, key, value []byte, opts kv.Put
 func TestARestoreChangesNothingThatOthersWrote(t *testing.T) {
 	t.Parallel()
 	ctx := testContext(t)
-	largest := strings.Repeat("k", model.MaxKeyBytes) // no comparison fits beside it
-	for name, value := range map[string]string{"b": "2", largest: strings.Repeat("v", model.MaxValueBytes)} {
+	largest := strings.Repeat("k", kvlimit.MaxKeyBytes) // no comparison fits beside it
+	for name, value := range map[string]string{"b": "2", largest: strings.Repeat("v", kvlimit.MaxValueBytes)} {
 		file := fmt.Sprintf(`{"items": [{"key": "a", "value": "1"}, {"key": %q, "value": %q}], "count": 2}`, name, value)
 		for _, others := range []bool{false, true} {
 			s := &interfered{Store: open(t, t.TempDir(), kv.BTree)}
@@ -171,7 +171,7 @@ func TestBackupsHaveTheUsers(t *testing.T) {
 			access.SetToken(access.Token{Hash: access.HashToken(name), User: name, Created: made,
 				Expires: made.Add(time.Duration(i) * time.Hour)}))
 	}
-	for some := range slices.Chunk(changes, access.MaxChanges) {
+	for some := range slices.Chunk(changes, kvlimit.MaxAccessChanges) {
 		_, err := from.ChangeAccess(ctx, 0, some...)
 		require.NoError(t, err)
 	}

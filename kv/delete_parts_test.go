@@ -7,16 +7,16 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/api/paging"
 	"github.com/ledgerkv/ledgerkv/kv"
-	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
 // A store removes as many keys as there are, in steps.
 func TestAStoreDeletesManyKeysInSteps(t *testing.T) {
 	t.Parallel()
 	onOneNode(t, func(ctx context.Context, t *testing.T, s *kv.Store) {
-		const keys = 2*model.MaxDeleteKeys + 100
+		const keys = 2*kvlimit.MaxDeleteKeys + 100
 		for from := 0; from < keys; from += 8192 {
 			var txn kv.Txn
 			for i := from; i < min(keys, from+8192); i++ {

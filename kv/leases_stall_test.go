@@ -71,10 +71,17 @@ func openStallingVoter(t *testing.T) *stallingVoter {
 	return v
 }
 
+// leaseTTL returns the TTL with which a lease was granted, or 0 if this replica has no such lease. It blocks only
+// while the machine is unloaded.
+func leaseTTL(group *node.Group, id kv.LeaseID) time.Duration {
+	l, _ := kvmachine.CurrentLease(context.Background(), kvmachine.Group{Group: group}, id)
+	return l.TTL
+}
+
 // lifetime blocks until a lease has expired, and returns how long that took.
 func (v *stallingVoter) lifetime(t *testing.T, id kv.LeaseID) time.Duration {
 	began := time.Now()
-	for kvmachine.LeaseTTL(v.Group(), id) != 0 {
+	for leaseTTL(v.Group(), id) != 0 {
 		require.Less(t, time.Since(began), time.Minute, "the lease does not expire")
 		time.Sleep(10 * time.Millisecond)
 	}

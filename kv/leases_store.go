@@ -77,7 +77,7 @@ func (s *Store) GrantID(ctx context.Context, id LeaseID, ttl time.Duration) (err
 			s.noteGranted(&c, id)
 		}
 	}()
-	if err := errors.Join(leaseargs.Validate(id), model.ValidateTTL(ttl)); err != nil {
+	if err := errors.Join(leaseargs.Validate(id), leaseargs.ValidateTTL(ttl)); err != nil {
 		return err
 	}
 	grant := session.GrantOf(ctx)
@@ -104,7 +104,7 @@ func (s *Store) KeepAlive(ctx context.Context, id LeaseID) error {
 	return err
 }
 
-// KeepAliveAll renews up to model.MaxRenewals leases in a single write, and returns the IDs for
+// KeepAliveAll renews up to 16,384 leases in a single write, and returns the IDs for
 // which no lease exists.
 func (s *Store) KeepAliveAll(ctx context.Context, ids ...LeaseID) (missing []LeaseID, err error) {
 	var c call

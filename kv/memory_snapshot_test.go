@@ -149,7 +149,7 @@ func TestCallsWaitWhileASnapshotTakesTheMemoryOfTheOldState(t *testing.T) {
 		require.Empty(t, watch)
 		require.Empty(t, kvmachine.Of(db.Group()).Leases(), "the old leases are freed too")
 		ttl := make(chan time.Duration, 1)
-		go func() { ttl <- kvmachine.LeaseTTL(db.Group(), crowdedLease) }()
+		go func() { ttl <- leaseTTL(db.Group(), crowdedLease) }()
 		synctest.Wait()
 
 		c.resume <- false

@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/kvtest"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -23,7 +24,7 @@ func TestTransactionsThatReadAreBounded(t *testing.T) {
 	ctx := testContext(t)
 	value := bytes.Repeat(b("v"), 1<<20)
 	var gets []kv.Op
-	for i := range model.MaxTxnReadBytes>>20 + 1 {
+	for i := range kvlimit.MaxTxnReadBytes>>20 + 1 {
 		key := fmt.Appendf(nil, "k%03d", i)
 		_, err := s.Put(ctx, key, value)
 		require.NoError(t, err)

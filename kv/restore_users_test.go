@@ -11,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/base/disk"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/access"
@@ -64,7 +65,7 @@ func TestARestoreToAnEarlierPointTakesTheLatestUsers(t *testing.T) {
 			access.SetUser(access.User{Name: "next", Roles: []string{access.AdminRole}}), access.RemoveUser("root"),
 			access.SetToken(access.Password("next", access.HashToken("new"), [16]byte{2})),
 		}
-		for i := range access.MaxChanges { // more than one entry holds
+		for i := range kvlimit.MaxAccessChanges { // more than one entry holds
 			changes = append(changes, access.SetToken(access.Token{Hash: access.HashToken(fmt.Sprint(i)), User: "next"}))
 		}
 		latest := a.changeAccess(changes...)

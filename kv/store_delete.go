@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/inspect"
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/api/paging"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
@@ -23,7 +24,7 @@ func (s *Store) Delete(ctx context.Context, key []byte) (DeleteResult, error) {
 }
 
 // DeleteRange removes the keys in [from, to). If "to" is empty, the range has no upper bound. Up to
-// model.MaxDeleteKeys keys are deleted at one revision. A larger range is deleted in small steps,
+// 16,384 keys are deleted at one revision. A larger range is deleted in small steps,
 // in ascending key order. Each step has its own revision, and the result has the revision of the
 // last step. Other requests run between the steps. The delete removes every key that existed when it
 // began, and may remove keys that are written meanwhile. After ErrUncertain, the range may be partly
@@ -119,12 +120,12 @@ func (s *Store) deleteInSteps(ctx context.Context, c *call, op model.Op) (Delete
 	}
 }
 
-// confirmLarge returns a revision, no older than the call, at which [from, to) had more than model.MaxDeleteKeys
+// confirmLarge returns a revision, no older than the call, at which [from, to) had more than kvlimit.MaxDeleteKeys
 // keys. Otherwise it returns 0, also if a read fails: proposing the whole range is always correct, and reports what
 // is wrong with the replica.
 func (s *Store) confirmLarge(ctx context.Context, from, to []byte) Revision {
 	largeAt := func() Revision {
-		opts := RangeOptions{From: from, To: to, CountOnly: true, Limit: model.MaxDeleteKeys}
+		opts := RangeOptions{From: from, To: to, CountOnly: true, Limit: kvlimit.MaxDeleteKeys}
 		counted, err := readRange(ctx, nil, s.replica, opts)
 		if err != nil || !counted.More {
 			return 0

@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/api/paging"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -57,15 +58,15 @@ func stepsOfDelete(t *testing.T, s *Store, r *fakeReplica) (steps []int) {
 func TestADeleteIsAtomicUpToTheLimit(t *testing.T) {
 	t.Parallel()
 	s, r := fakeStore()
-	putNumbered(t, r, 0, model.MaxDeleteKeys, 0)
-	require.Equal(t, []int{model.MaxDeleteKeys}, stepsOfDelete(t, s, r))
+	putNumbered(t, r, 0, kvlimit.MaxDeleteKeys, 0)
+	require.Equal(t, []int{kvlimit.MaxDeleteKeys}, stepsOfDelete(t, s, r))
 	require.Empty(t, r.reads, "it needs no round trip of its own")
 }
 
 func TestALargerDeleteTakesSmallSteps(t *testing.T) {
 	t.Parallel()
 	s, r := fakeStore()
-	putNumbered(t, r, 0, model.MaxDeleteKeys+1, 0)
+	putNumbered(t, r, 0, kvlimit.MaxDeleteKeys+1, 0)
 	require.Equal(t, paging.DeleteStepKeys, slices.Max(stepsOfDelete(t, s, r)))
 }
 
@@ -74,7 +75,7 @@ func TestLargeValuesMakeADeleteTakeSmallerSteps(t *testing.T) {
 	s, r := fakeStore()
 	putNumbered(t, r, 0, 61, 80<<10)
 	putNumbered(t, r, 61, 61+600, 8<<10)
-	putNumbered(t, r, 61+600, model.MaxDeleteKeys+1, 0)
+	putNumbered(t, r, 61+600, kvlimit.MaxDeleteKeys+1, 0)
 	require.Equal(t, []int{61, 251, paging.DeleteStepKeys}, stepsOfDelete(t, s, r)[:3])
 }
 
@@ -89,7 +90,7 @@ func (r laggingReplica) waitForReadLevel(context.Context, ReadLevel) error { ret
 func TestAReplicaThatLagsDoesNotSplitAnAtomicDelete(t *testing.T) {
 	t.Parallel()
 	s, r := fakeStore()
-	putNumbered(t, r, 0, model.MaxDeleteKeys+1, 0)
+	putNumbered(t, r, 0, kvlimit.MaxDeleteKeys+1, 0)
 	var caughtUp Revision
 	s.replica = laggingReplica{r, func() error {
 		result, err := r.commit(t.Context(), kvmachine.AppendSingle(nil, model.Delete([]byte("k000000"))))
@@ -98,22 +99,22 @@ func TestAReplicaThatLagsDoesNotSplitAnAtomicDelete(t *testing.T) {
 	}}
 	deleted, err := s.DeletePrefix(t.Context(), []byte("k"))
 	require.NoError(t, err)
-	require.Equal(t, DeleteResult{Revision: caughtUp + 1, Deleted: model.MaxDeleteKeys}, deleted)
+	require.Equal(t, DeleteResult{Revision: caughtUp + 1, Deleted: kvlimit.MaxDeleteKeys}, deleted)
 }
 
 func TestADeleteGoesOnIfItsReadFails(t *testing.T) {
 	t.Parallel()
 	s, r := fakeStore()
-	putNumbered(t, r, 0, model.MaxDeleteKeys+2000, 0)
+	putNumbered(t, r, 0, kvlimit.MaxDeleteKeys+2000, 0)
 	s.replica = laggingReplica{r, func() error { return ErrBusy }}
-	want := []int{model.MaxDeleteKeys, paging.DeleteStepKeys, 2000 - paging.DeleteStepKeys}
+	want := []int{kvlimit.MaxDeleteKeys, paging.DeleteStepKeys, 2000 - paging.DeleteStepKeys}
 	require.Equal(t, want, stepsOfDelete(t, s, r))
 }
 
 func TestALargeDeleteOvertakesAWriter(t *testing.T) {
 	t.Parallel()
 	s, r := fakeStore()
-	keys := model.MaxDeleteKeys + 1
+	keys := kvlimit.MaxDeleteKeys + 1
 	putNumbered(t, r, 0, keys, 0)
 	r.onPropose = func() error {
 		require.Less(t, keys, 100_000, "the delete does not end")
@@ -129,7 +130,7 @@ func TestALargeDeleteOvertakesAWriter(t *testing.T) {
 func TestADeleteTakesFullStepsToMeetItsDeadline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, r := fakeStore()
-		putNumbered(t, r, 0, 2*model.MaxDeleteKeys, 0)
+		putNumbered(t, r, 0, 2*kvlimit.MaxDeleteKeys, 0)
 		r.onPropose = func() error {
 			time.Sleep(time.Second)
 			return nil
@@ -140,6 +141,6 @@ func TestADeleteTakesFullStepsToMeetItsDeadline(t *testing.T) {
 		deleted, err := s.DeletePrefix(ctx, []byte("k"))
 		require.NoError(t, err)
 		const small, full = 5, 2
-		require.Equal(t, DeleteResult{Revision: before + small + full, Deleted: 2 * model.MaxDeleteKeys}, deleted)
+		require.Equal(t, DeleteResult{Revision: before + small + full, Deleted: 2 * kvlimit.MaxDeleteKeys}, deleted)
 	})
 }

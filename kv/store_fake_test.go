@@ -11,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 	"github.com/ledgerkv/ledgerkv/internal/store/history"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
@@ -149,7 +150,7 @@ func TestFailuresOfTheGroupAreReturned(t *testing.T) {
 func TestInvalidRequestsAreNotProposed(t *testing.T) {
 	t.Parallel()
 	s, r := fakeStore()
-	long, twice := make([]byte, model.MaxKeyBytes+1), Do(Put(key, nil), Delete(key))
+	long, twice := make([]byte, kvlimit.MaxKeyBytes+1), Do(Put(key, nil), Delete(key))
 	for name, call := range map[string]func() error{
 		"put without a key":   func() error { _, err := s.Put(ctx, nil, nil); return err },
 		"put of a long key":   func() error { _, err := s.Put(ctx, long, nil); return err },
@@ -262,7 +263,7 @@ func TestADeleteInStepsThatFailsIsUncertain(t *testing.T) {
 	t.Parallel()
 	s, r := fakeStore()
 	var txn Txn
-	for i := range model.MaxDeleteKeys {
+	for i := range kvlimit.MaxDeleteKeys {
 		txn.Success = append(txn.Success, model.Put(binary.BigEndian.AppendUint32(nil, uint32(i)), nil))
 	}
 	r.limit = 1 << 20
@@ -309,7 +310,7 @@ func TestADeleteHasItsOwnRevision(t *testing.T) {
 	s := storeOn(r)
 	s.behind = fault.NewAlarm(keepUpInterval, func() error { return r.failure })
 	var txn Txn
-	for i := range model.MaxDeleteKeys {
+	for i := range kvlimit.MaxDeleteKeys {
 		txn.Success = append(txn.Success, Put(fmt.Appendf(nil, "k%06d", i), nil))
 	}
 	_, err := s.Txn(t.Context(), txn)
@@ -324,7 +325,7 @@ func TestADeleteHasItsOwnRevision(t *testing.T) {
 	}
 	deleted, err := s.DeletePrefix(t.Context(), []byte("k"))
 	require.NoError(t, err)
-	require.Equal(t, DeleteResult{Revision: 2, Deleted: model.MaxDeleteKeys}, deleted)
+	require.Equal(t, DeleteResult{Revision: 2, Deleted: kvlimit.MaxDeleteKeys}, deleted)
 }
 
 // storeOn returns a store without a group.

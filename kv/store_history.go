@@ -8,11 +8,8 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/store/history"
 )
 
-// The default limits on the age and size of a store's history: 10 minutes and 128 MiB. See [Store.KeepHistory].
-const (
-	DefaultKeepHistory  = history.DefaultKeep
-	DefaultHistoryBytes = history.DefaultBytes
-)
+// DefaultKeepHistory is the default limit on the age of a store's history: 10 minutes. See [Store.KeepHistory].
+const DefaultKeepHistory = history.DefaultKeep
 
 // KeepHistory compacts the store periodically. An overwritten or deleted value stays readable for
 // the duration keep, or up to about 10% longer. Heavy writing can shorten that time: an old value
@@ -22,7 +19,7 @@ const (
 //
 // With a zero bytes, a [BTree] store also keeps no more history than fits into [Options.MemoryLimit].
 //
-// A zero keep means DefaultKeepHistory, and a zero bytes means DefaultHistoryBytes. A negative keep
+// A zero keep means DefaultKeepHistory, and a zero bytes means 128 MiB. A negative keep
 // disables automatic compaction. The space of compacted values may not be freed until a snapshot in
 // progress is complete. A range that is being read in pages delays compaction (docs/reference/limits.md).
 //

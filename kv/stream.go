@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/budget"
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/api/openbatch"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
@@ -165,7 +166,7 @@ func (s *Store) Streams(ctx context.Context, opts StreamListOptions) (_ StreamLi
 }
 
 func listStreams(m *kvmachine.Machine, opts StreamListOptions) (list StreamList, err error) {
-	limit := min(cmp.Or(opts.Limit, model.MaxPageStreams), model.MaxPageStreams)
+	limit := min(cmp.Or(opts.Limit, kvlimit.MaxPageStreams), kvlimit.MaxPageStreams)
 	list.Streams, list.More, err = kvmachine.Streams(m, opts.Prefix, opts.After, limit)
 	list.DefaultRetention = kvmachine.StreamTotals(m).Default
 	return list, err

@@ -7,9 +7,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/kvtest"
-	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
 // Together the batches have more messages than may wait to be indexed.
@@ -20,7 +20,7 @@ func TestConcurrentBatchesOfAppendsAreNotRefused(t *testing.T) {
 		store, ctx := kvtest.NewWith(t, 1, kvtest.Options{Seed: 1}).Store(0), testContext(t)
 		_, err := store.Stream("other").Append(ctx, nil)
 		require.NoError(t, err)
-		batch := kv.Do(slices.Repeat([]kv.Op{kv.Append("b", nil)}, model.MaxOps)...)
+		batch := kv.Do(slices.Repeat([]kv.Op{kv.Append("b", nil)}, kvlimit.MaxOps)...)
 		done := make(chan error, writers)
 		for range writers {
 			go func() {
@@ -36,6 +36,6 @@ func TestConcurrentBatchesOfAppendsAreNotRefused(t *testing.T) {
 		}
 		info, err := store.Stream("b").Info(ctx)
 		require.NoError(t, err)
-		require.EqualValues(t, writers*model.MaxOps, info.Next)
+		require.EqualValues(t, writers*kvlimit.MaxOps, info.Next)
 	})
 }

@@ -26,7 +26,7 @@ const progressInterval = time.Second
 //
 // An error ends the sequence. Errors include ctx's error, *InvalidError, ErrStateLost, ErrClosed
 // and *FailedError. With opts.Previous, the watch fails with ErrTooLarge if the Event.Previous
-// items of one revision total more than model.MaxWatchPreviousBytes. If the next revision to
+// items of one revision total more than 64 MiB. If the next revision to
 // deliver has been compacted, the error is a *RevisionError that wraps ErrCompacted. A slow reader
 // can get that error; see Options.KeepHistory.
 //

@@ -28,7 +28,7 @@ type ownerState struct {
 	// During a shortage of space or another resource (refusal), data may be appended only up to the
 	// position limit. limit is 0 if there is no shortage.
 	limit   uint64
-	refusal *NoSpaceError
+	refusal *noSpaceError
 }
 
 // run is a piece of the log within one segment: contiguous bytes from pos on.
@@ -117,7 +117,7 @@ func (l *Ledger) reserve(r *Record, size uint32, tip Tip) (dst []byte, p special
 	}
 	if limit := l.owner.limit; r.Kind == raft.KindData && limit != 0 {
 		if need := uint64(r.Position) + uint64(size) + spareBytes; need > limit {
-			return nil, p, &NoSpaceError{
+			return nil, p, &noSpaceError{
 				Need: uint64(size), Room: freeDataBytes(tip, limit, size, l.segmentSize), Err: l.owner.refusal.Err,
 			}
 		}

@@ -17,15 +17,6 @@ type Write struct {
 	hard        *raft.HardState
 }
 
-// Bytes returns the number of log bytes in the write.
-func (w *Write) Bytes() int {
-	n := 0
-	for _, r := range w.runs {
-		n += int(r.end - r.pos)
-	}
-	return n
-}
-
 // Tip returns the end of the log after the write.
 func (w *Write) Tip() Tip { return w.tip }
 

@@ -120,9 +120,9 @@ func (e *FailedError) Error() string {
 // Unwrap returns the cause.
 func (e *FailedError) Unwrap() error { return e.Err }
 
-// NoSpaceError reports that an entry was refused, or that a write must be retried, because the disk
+// noSpaceError reports that an entry was refused, or that a write must be retried, because the disk
 // is full or another resource is exhausted. It wraps ErrNoSpace.
-type NoSpaceError struct {
+type noSpaceError struct {
 	// For a refused entry, Need is the size of its record and Room is the space that was left, in
 	// bytes. For a failed write, Need is the number of bytes that could not be allocated, or 0 if
 	// that number is unknown. Room is always 0 for a failed write.
@@ -131,13 +131,13 @@ type NoSpaceError struct {
 }
 
 // Error describes the cause, and includes Need and Room.
-func (e *NoSpaceError) Error() string {
+func (e *noSpaceError) Error() string {
 	return fmt.Sprintf("ledger: writes are paused: %s; they resume automatically: %d bytes needed, %d available: %v",
 		fs.Shortage(e.Err), e.Need, e.Room, e.Err)
 }
 
 // Unwrap returns the system's error, which wraps ErrNoSpace.
-func (e *NoSpaceError) Unwrap() error { return e.Err }
+func (e *noSpaceError) Unwrap() error { return e.Err }
 
 // mismatch wraps ErrMismatch with a description of what was expected and found.
 func mismatch(format string, args ...any) error {

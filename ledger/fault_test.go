@@ -118,7 +118,7 @@ func TestDiskFull(t *testing.T) {
 		e := r.entry(1, 500)
 		_, err := r.l.Append(e, BodyChecksum(e.Body), 0)
 		if err != nil {
-			var full *NoSpaceError
+			var full *noSpaceError
 			require.ErrorAs(t, err, &full)
 			require.ErrorIs(t, err, ErrNoSpace)
 			break
@@ -184,7 +184,7 @@ func TestDiskFullInline(t *testing.T) {
 	require.Equal(t, r.l.Tip(), w.Tip())
 	require.Greater(t, w.Bytes(), 60*3000)
 	err := r.l.Write(w)
-	var full *NoSpaceError
+	var full *noSpaceError
 	require.ErrorAs(t, err, &full)
 	require.Greater(t, full.Need, full.Room)
 	require.Zero(t, full.Room, "bytes, not positions in the log")
@@ -542,7 +542,7 @@ func TestErrorsSayWhatToDo(t *testing.T) {
 		{&IdentityError{Path: "p", Field: "node", Want: "a", Found: "b"}, []string{"p", "node", "a", "b", "check"}},
 		{&FormatError{Path: "p", Offset: 4, What: "version 9"}, []string{"p", "4", "version 9", "use the version"}},
 		{&FailedError{Op: "datasync", Path: "p", Err: disk.ErrIO}, []string{"datasync", "p", "stop"}},
-		{&NoSpaceError{Need: 10, Room: 5, Err: ErrNoSpace}, []string{"10", "5", "free"}},
+		{&noSpaceError{Need: 10, Room: 5, Err: ErrNoSpace}, []string{"10", "5", "free"}},
 		{&badRecord{pos: 8, err: disk.ErrIO}, []string{"8", "input/output"}},
 		{&unknownFormat{what: "kind 9"}, []string{"kind 9"}},
 	} {
@@ -550,4 +550,13 @@ func TestErrorsSayWhatToDo(t *testing.T) {
 			require.ErrorContains(t, c.err, w)
 		}
 	}
+}
+
+// Bytes returns the number of log bytes in the write.
+func (w *Write) Bytes() int {
+	n := 0
+	for _, r := range w.runs {
+		n += int(r.end - r.pos)
+	}
+	return n
 }

@@ -26,7 +26,7 @@ type headroom struct {
 // files, such as the snapshot that allows a trim. KeepHeadroom is safe for concurrent use.
 func (l *Ledger) KeepHeadroom() { l.headroom.kept.Store(true) }
 
-// checkHeadroom returns a *NoSpaceError if the log has reached the headroom. A disk that can't be
+// checkHeadroom returns a *noSpaceError if the log has reached the headroom. A disk that can't be
 // measured has none. REQUIRES: the space's lock.
 func (l *Ledger) checkHeadroom() error {
 	if !l.headroom.kept.Load() {
@@ -39,6 +39,6 @@ func (l *Ledger) checkHeadroom() error {
 		return nil
 	}
 	l.headroom.usable.Store(free - min(free, size/2))
-	return &NoSpaceError{Need: size, Room: free,
+	return &noSpaceError{Need: size, Room: free,
 		Err: fmt.Errorf("%w: the last %d bytes are kept for freeing space", fs.ErrNoSpace, size)}
 }

@@ -204,11 +204,11 @@ func (l *Ledger) fail(op, path string, err error) error {
 // failUnlessNoSpace is fail for operations that can be retried, which a flush cannot. A temporary
 // shortage of space or another resource does not stop the ledger.
 func (l *Ledger) failUnlessNoSpace(op, path string, err error) error {
-	if errors.As(err, new(*NoSpaceError)) {
+	if errors.As(err, new(*noSpaceError)) {
 		return err
 	}
 	if errors.Is(err, fs.ErrNoSpace) {
-		return &NoSpaceError{Err: err}
+		return &noSpaceError{Err: err}
 	}
 	return l.fail(op, path, err)
 }

@@ -157,7 +157,7 @@ func TestDataIsRefusedWhileNoFileOpens(t *testing.T) {
 	require.Zero(t, r.l.Room(100))
 	e := r.entry(1, 100)
 	_, err = r.l.Append(e, BodyChecksum(e.Body), 0)
-	var refused *NoSpaceError
+	var refused *noSpaceError
 	require.ErrorAs(t, err, &refused)
 	require.ErrorIs(t, err, syscall.EMFILE)
 	r.appendKind(1, raft.KindEmpty, nil)

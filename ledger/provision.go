@@ -146,9 +146,9 @@ func (l *Ledger) ensureSpace(end raft.Position) error {
 	for uint64(end) > p.end.Load() {
 		l.sync.inline.Add(1)
 		if err := l.grow(uint64(end)); err != nil {
-			var noSpace *NoSpaceError
+			var noSpace *noSpaceError
 			if errors.As(err, &noSpace) {
-				return &NoSpaceError{Need: uint64(end) - p.end.Load(), Err: noSpace.Err}
+				return &noSpaceError{Need: uint64(end) - p.end.Load(), Err: noSpace.Err}
 			}
 			return err
 		}

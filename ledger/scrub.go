@@ -26,10 +26,6 @@ type fullPass struct {
 	last  raft.Index
 }
 
-// Scrubber returns a scrubber that starts at the beginning of the log. It may be called from any
-// goroutine.
-func (l *Ledger) Scrubber() *Scrubber { return &Scrubber{l: l} }
-
 // FullScrubber returns a scrubber that checks all the data that [Open] needs. Each pass first
 // checks the ledger's metadata files, and each segment's header and index file. The pass then reads
 // all records that were durable when the pass began, even in the segment that is still being

@@ -169,3 +169,7 @@ func TestScrubMeetsChange(t *testing.T) {
 	n, _ = r.pass(s)
 	require.Equal(t, r.sealedBytes(), n)
 }
+
+// Scrubber returns a scrubber that starts at the beginning of the log. It may be called from any
+// goroutine.
+func (l *Ledger) Scrubber() *Scrubber { return &Scrubber{l: l} }

@@ -13,15 +13,15 @@ import (
 // flushes are retried, so the shortage ends with the first success. The syncer and the provisioner
 // store the errors, and the owner reads them.
 type shortage struct {
-	space, write, flush atomic.Pointer[NoSpaceError]
+	space, write, flush atomic.Pointer[noSpaceError]
 }
 
 // current returns one of the errors, or nil if there is no shortage.
-func (s *shortage) current() *NoSpaceError {
+func (s *shortage) current() *noSpaceError {
 	return cmp.Or(s.write.Load(), s.flush.Load(), s.space.Load())
 }
 
-// Shortage returns a *NoSpaceError while the ledger cannot preallocate space or write, for example
+// Shortage returns an ErrNoSpace while the ledger cannot preallocate space or write, for example
 // because the disk is full or file descriptors are exhausted. During a shortage, [Ledger.Room]
 // reports how many more bytes of data entries the ledger accepts. If there is no shortage, Shortage
 // returns nil. It is safe for concurrent use.
@@ -34,11 +34,11 @@ func (l *Ledger) Shortage() error {
 
 // noteShortage records whether an attempt failed for lack of a resource. It logs when the ledger
 // starts refusing data, and when it accepts data again.
-func (l *Ledger) noteShortage(of *atomic.Pointer[NoSpaceError], err error) {
+func (l *Ledger) noteShortage(of *atomic.Pointer[noSpaceError], err error) {
 	if err == nil && of.Load() == nil {
 		return
 	}
-	var noSpace *NoSpaceError
+	var noSpace *noSpaceError
 	errors.As(err, &noSpace)
 	before := l.shortage.current()
 	of.Store(noSpace)

@@ -14,8 +14,6 @@ type (
 	NodeID = raft.NodeID
 	// GroupID identifies a group within its cluster. 0 is not a valid ID.
 	GroupID = raft.GroupID
-	// Role is a replica's Raft role in its group, such as leader or follower.
-	Role = raft.Role
 	// Monotonic is a reading of a [Clock]'s monotonic time, in nanoseconds.
 	Monotonic = raft.Monotonic
 	// MemberChange is one requested change of a group's membership (Group.ChangeMembers);

@@ -90,7 +90,7 @@ func (r Receipt) Entry(i int) Proposed {
 //
 // ErrUncertain means that the outcome is unknown. Check for ErrUncertain first, because it can wrap
 // one of the other errors. After any other error nothing was done. Those errors include ErrBusy,
-// *NotLeaderError, ErrTooLarge (see [Group.MaxBody] and MaxBatchBytes), ErrLogOnly, ErrDiskFull,
+// *NotLeaderError, ErrTooLarge (above [Group.MaxBody], or 16 MiB for a batch), ErrLogOnly, ErrDiskFull,
 // ErrNotAdmitted, ErrStateLost, ErrBehind, ErrOtherCluster, ErrClosed, *FailedError and ctx's error.
 func (g *Group) Append(ctx context.Context, o AppendOptions, bodies ...[]byte) (Receipt, error) {
 	if err := ctx.Err(); err != nil {

@@ -10,9 +10,9 @@ import (
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
-// MaxBatchBytes limits the total size of the log records in a batch, including their headers. A
+// maxBatchBytes limits the total size of the log records in a batch, including their headers. A
 // batch is the entries of one [Group.Append] call with several bodies.
-const MaxBatchBytes = 16 << 20
+const maxBatchBytes = 16 << 20
 
 // batch is the part of a proposal that has several entries.
 type batch struct {
@@ -44,10 +44,10 @@ func (g *Group) newBatch(bodies [][]byte) (*batch, error) {
 			return nil, fmt.Errorf("entry %d of the batch: %w", i, err)
 		}
 		size := raft.RecordSize(len(body))
-		if b.bytes, b.largest = b.bytes+size, max(b.largest, size); b.bytes > MaxBatchBytes {
+		if b.bytes, b.largest = b.bytes+size, max(b.largest, size); b.bytes > maxBatchBytes {
 			return nil, fmt.Errorf("%w: the first %d of %d entries take %d bytes in the log, "+
 				"at most %d are possible in a batch",
-				ErrTooLarge, i+1, len(bodies), b.bytes, MaxBatchBytes)
+				ErrTooLarge, i+1, len(bodies), b.bytes, maxBatchBytes)
 		}
 		b.crcs[i] = ledger.BodyChecksum(body)
 	}

@@ -27,19 +27,19 @@ const (
 	copyTimeout = 5 * time.Second
 )
 
-// CopyLog fetches committed entries from a peer's replica, starting with the entry that follows
+// copyLog fetches committed entries from a peer's replica, starting with the entry that follows
 // after.ID. It also returns a ledger.Tip that marks the end of the fetched records. To fetch the
 // following entries, pass that tip to the next call. The records' total size is limited to maxBytes
-// or 1 MiB, whichever is less. A first record that exceeds the limit is returned alone. CopyLog
+// or 1 MiB, whichever is less. A first record that exceeds the limit is returned alone. copyLog
 // returns no records if the peer knows of no later committed entry. The records are verified with
-// ledger.VerifyCopy, and belong to the caller. CopyLog blocks until the peer has answered or ctx is
+// ledger.VerifyCopy, and belong to the caller. copyLog blocks until the peer has answered or ctx is
 // done, and changes neither replica.
 //
-// CopyLog returns a *ledger.CompactedError if the peer has trimmed the entries, and
+// copyLog returns a *ledger.CompactedError if the peer has trimmed the entries, and
 // ledger.ErrMismatch if the fetched records do not continue from the given tip. Other errors
 // include ErrBusy, ErrClosed and *FailedError. If one peer can't provide the entries, another may
 // be able to.
-func (g *Group) CopyLog(
+func (g *Group) copyLog(
 	ctx context.Context, peer NodeID, after ledger.Tip, maxBytes int,
 ) ([]ledger.Record, ledger.Tip, error) {
 	g = g.current()
@@ -180,7 +180,7 @@ func (g *Group) copyBytes(ctx context.Context, peer NodeID, pos Position, length
 	for err == nil && len(out) < length {
 		var records []ledger.Record
 		limited, cancel := g.r.node.awaitingAnswer(ctx, peer, copyTimeout)
-		records, tip, err = g.CopyLog(limited, peer, tip, int(end-min(tip.End, end)))
+		records, tip, err = g.copyLog(limited, peer, tip, int(end-min(tip.End, end)))
 		if err != nil && limited.Err() != nil && ctx.Err() == nil {
 			err = fmt.Errorf("node: %s has not sent the entries after %v: %w", peer, tip.ID, context.Cause(limited))
 		}

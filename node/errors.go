@@ -22,7 +22,7 @@ var (
 	// done.
 	ErrClosed = ledger.ErrClosed
 	// ErrTooLarge means that the request is too large: for example, a body exceeds the group's
-	// MaxBody, or a batch exceeds MaxBatchBytes. Nothing was done.
+	// MaxBody, or a batch exceeds 16 MiB. Nothing was done.
 	ErrTooLarge = errors.New("node: the body exceeds the maximum entry size of this group")
 	// ErrDiskFull means that a write was refused for lack of disk space or another resource, such
 	// as file descriptors. The error message names the resource. Nothing was done. Reads continue,

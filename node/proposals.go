@@ -26,7 +26,7 @@ type Proposed struct {
 	Result statemachine.Result
 }
 
-// kindNoEntry is the kind of a Pending that appends nothing: a read, WaitApplied or CopyLog. Of these, only CopyLog
+// kindNoEntry is the kind of a Pending that appends nothing: a read, WaitApplied or copyLog. Of these, only copyLog
 // is sent to another node as a call.
 const kindNoEntry raft.Kind = 0
 

@@ -6,8 +6,8 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 	"github.com/ledgerkv/ledgerkv/internal/cluster/datadir"
+	"github.com/ledgerkv/ledgerkv/internal/cluster/transfer"
 	"github.com/ledgerkv/ledgerkv/raft"
-	"github.com/ledgerkv/ledgerkv/snapshot"
 )
 
 // A snapshot of a machine that retains entries is incomplete without them. A replica that catches
@@ -51,7 +51,7 @@ func (r *replica) logStart(end raft.Index) raft.Index {
 
 // addLogBase names in an offer where the peer's log has to begin, if that is before the snapshot's
 // end. It returns the index of the peer's base.
-func (r *replica) addLogBase(o *snapshot.Offer) raft.Index {
+func (r *replica) addLogBase(o *transfer.Offer) raft.Index {
 	end := o.Meta.Base.ID.Index
 	start := r.logStart(end)
 	if start == end {

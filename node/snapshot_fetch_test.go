@@ -10,13 +10,14 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/disk"
+	"github.com/ledgerkv/ledgerkv/internal/cluster/transfer"
 	"github.com/ledgerkv/ledgerkv/ledger"
 	"github.com/ledgerkv/ledgerkv/raft"
 	"github.com/ledgerkv/ledgerkv/snapshot"
 )
 
 // receiveSnapshot stores what another replica would offer, and announces its arrival.
-func (h *handNode) receiveSnapshot(from *handNode) (snapshot.Offer, error) {
+func (h *handNode) receiveSnapshot(from *handNode) (transfer.Offer, error) {
 	o, err := from.r.snapshots.newOffer("n1", 1)
 	require.NoError(h.t, err)
 	from.r.addLogBase(&o)
@@ -36,7 +37,7 @@ func (h *handNode) receiveSnapshot(from *handNode) (snapshot.Offer, error) {
 		return o, err
 	}
 	h.snapshots.runOnLoop(func() {
-		h.snapshots.arrived(snapshot.Arrival{Group: 1, From: "n3", Term: 1, Meta: o.Meta, LogBase: o.LogBase})
+		h.snapshots.arrived(transfer.Arrival{Group: 1, From: "n3", Term: 1, Meta: o.Meta, LogBase: o.LogBase})
 	})
 	h.settle()
 	return o, nil

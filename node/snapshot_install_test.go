@@ -11,8 +11,8 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/base/disk"
 	"github.com/ledgerkv/ledgerkv/internal/base/fs"
+	"github.com/ledgerkv/ledgerkv/internal/cluster/transfer"
 	"github.com/ledgerkv/ledgerkv/raft"
-	"github.com/ledgerkv/ledgerkv/snapshot"
 )
 
 // imageHere stores a snapshot of n entries, with filler chunks, that ends with an entry, as if a
@@ -68,7 +68,7 @@ func TestTheLogIsKeptForWhoInstallsAnImage(t *testing.T) {
 	require.NotZero(t, at)
 	began := h.clock.Monotonic()
 	h.clock.now += time.Minute
-	h.snapshots.sent(snapshot.Sent{Peer: "n2", Group: 1, ID: raft.EntryID{Index: at, Term: 1}, Began: began})
+	h.snapshots.sent(transfer.Sent{Peer: "n2", Group: 1, ID: raft.EntryID{Index: at, Term: 1}, Began: began})
 	for _, kept := range []bool{true, false} {
 		h.clock.now += 2 * time.Minute
 		h.snapshots.releaseKeptLog(h.clock.Monotonic())
@@ -89,7 +89,7 @@ func TestAPeerIsProbedAgainBeforeItGetsASecondSnapshot(t *testing.T) {
 	}
 	require.Equal(t, 1, offer())
 	id := raft.EntryID{Index: raft.Index(h.r.snapshots.sending.Load()), Term: 1}
-	h.snapshots.sent(snapshot.Sent{Peer: "n2", Group: 1, ID: id, Began: h.clock.Monotonic()})
+	h.snapshots.sent(transfer.Sent{Peer: "n2", Group: 1, ID: id, Began: h.clock.Monotonic()})
 	for range maxProbesAfterSnapshot {
 		require.Equal(t, 1, offer())
 	}

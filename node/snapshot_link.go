@@ -5,9 +5,9 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/ledgerkv/ledgerkv/internal/cluster/transfer"
 	"github.com/ledgerkv/ledgerkv/node/transport"
 	"github.com/ledgerkv/ledgerkv/raft"
-	"github.com/ledgerkv/ledgerkv/snapshot"
 )
 
 // snapshotLink is the loop that sends one peer the frames of snapshots, in order. A slow peer must
@@ -83,7 +83,7 @@ func (m *snapshots) busy(peer raft.NodeID) bool {
 
 // send queues a frame of the snapshot connection. If the node is not a peer, its transfers are
 // cancelled as after a broken connection. Snapshots loop.
-func (m *snapshots) send(f snapshot.Frame) {
+func (m *snapshots) send(f transfer.Frame) {
 	if p := m.node.peers.find(f.To); p != nil {
 		p.snapshots.push(transport.Frame{Kind: transport.KindImage, Head: f.Head, Body: [][]byte{f.Body}})
 	} else {

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/cluster/transfer"
 	"github.com/ledgerkv/ledgerkv/ledger"
 	"github.com/ledgerkv/ledgerkv/raft"
 	"github.com/ledgerkv/ledgerkv/snapshot"
@@ -88,8 +89,8 @@ type currentMachine struct {
 type snapshots struct {
 	node    *Node
 	loop    *Loop
-	offers  *snapshot.Offers
-	fetches *snapshot.Fetches
+	offers  *transfer.Offers
+	fetches *transfer.Fetches
 	repairs repairer
 
 	// due is when the loop has a timer, a raft.Monotonic. Loop to ticker.
@@ -166,9 +167,9 @@ const (
 
 func newSnapshots(n *Node) *snapshots {
 	m := &snapshots{node: n, repairs: repairer{node: n}}
-	m.offers = snapshot.NewOffers(
-		snapshot.OffersOptions{Boot: n.boot, BytesPerSecond: uint64(n.opts.ImageBytesPerSecond), Busy: m.busy})
-	m.fetches = snapshot.NewFetches(snapshot.FetchesOptions{Links: m}, m.fetchTarget)
+	m.offers = transfer.NewOffers(
+		transfer.OffersOptions{Boot: n.boot, BytesPerSecond: uint64(n.opts.ImageBytesPerSecond), Busy: m.busy})
+	m.fetches = transfer.NewFetches(transfer.FetchesOptions{Links: m}, m.fetchTarget)
 	m.loop = n.newLoop("images", fillStep, m.turn)
 	return m
 }
@@ -281,24 +282,24 @@ func (m *snapshots) runTransfers(now raft.Monotonic) (more bool) {
 }
 
 // fetchTarget returns where a group's received snapshots are stored.
-func (m *snapshots) fetchTarget(group raft.GroupID) (snapshot.Target, bool) {
+func (m *snapshots) fetchTarget(group raft.GroupID) (transfer.Target, bool) {
 	r := m.node.replica(group)
 	if r == nil || r.failed() || r.life.dormant.Load() {
-		return snapshot.Target{}, false
+		return transfer.Target{}, false
 	}
-	return snapshot.Target{Identity: r.snapshots.identity, Store: r.snapshots.store}, true
+	return transfer.Target{Identity: r.snapshots.identity, Store: r.snapshots.store}, true
 }
 
 // receive hands a peer's frame to the sending or receiving side. Receiver.
 func (m *snapshots) receive(from raft.NodeID, head, body []byte) {
 	m.runOnLoop(func() {
 		now := m.node.opts.Clock.Monotonic()
-		group, minIndex, asked, err := snapshot.Asked(head)
+		group, minIndex, asked, err := transfer.Asked(head)
 		switch {
 		case asked && err == nil:
 			m.handleStateRequest(from, group, minIndex)
 		case asked:
-		case snapshot.ForOffers(head):
+		case transfer.ForOffers(head):
 			err = m.offers.Handle(now, from, head)
 		default:
 			err = m.fetches.Handle(now, from, head, body)
@@ -318,7 +319,7 @@ func (m *snapshots) disconnected(peer raft.NodeID) {
 }
 
 // arrived tells the core of a snapshot that is complete, or of a base.
-func (m *snapshots) arrived(a snapshot.Arrival) {
+func (m *snapshots) arrived(a transfer.Arrival) {
 	r := m.node.replica(a.Group)
 	if r == nil || r.closing.requested.Load() {
 		return

@@ -6,6 +6,7 @@ import (
 	"iter"
 	"slices"
 
+	"github.com/ledgerkv/ledgerkv/internal/cluster/transfer"
 	"github.com/ledgerkv/ledgerkv/ledger"
 	"github.com/ledgerkv/ledgerkv/raft"
 	"github.com/ledgerkv/ledgerkv/snapshot"
@@ -94,7 +95,7 @@ func (m *snapshots) requestLostStates(now raft.Monotonic) {
 			return false
 		}
 		n.askAgainAt = now.Add(failurePause)
-		m.send(snapshot.Ask(leader, r.opts.ID, l.minIndex))
+		m.send(transfer.Ask(leader, r.opts.ID, l.minIndex))
 		return false
 	})
 }

@@ -78,8 +78,8 @@ func DecodeConfiguration(src []byte) (Configuration, error) {
 		return Configuration{}, malformed("version %d, expected %d", version, configurationVersion)
 	case flags&^flagJoint != 0:
 		return Configuration{}, malformed("unknown flags %#x", flags)
-	case count > MaxMembers:
-		return Configuration{}, malformed("%d members, expected at most %d", count, MaxMembers)
+	case count > maxMembers:
+		return Configuration{}, malformed("%d members, expected at most %d", count, maxMembers)
 	}
 	c := Configuration{Joint: flags&flagJoint != 0}
 	for i := range count {

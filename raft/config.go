@@ -10,7 +10,7 @@ import (
 const (
 	DefaultElectionTimeout     = 500 * time.Millisecond
 	DefaultHeartbeatInterval   = 75 * time.Millisecond
-	DefaultMaxAppendBytes      = 1 << 20
+	defaultMaxAppendBytes      = 1 << 20
 	DefaultMaxInflightBytes    = 16 << 20
 	defaultMaxInflightMessages = 256
 	defaultMaxUncommittedBytes = 64 << 20
@@ -101,7 +101,7 @@ func (c Config) withDefaults() Config {
 	orDefault(&c.ElectionTimeout, DefaultElectionTimeout)
 	orDefault(&c.LeaderTimeout, c.ElectionTimeout)
 	orDefault(&c.HeartbeatInterval, DefaultHeartbeatInterval)
-	orDefault(&c.MaxAppendBytes, DefaultMaxAppendBytes)
+	orDefault(&c.MaxAppendBytes, defaultMaxAppendBytes)
 	orDefault(&c.MaxInflightBytes, DefaultMaxInflightBytes)
 	orDefault(&c.MaxInflightMessages, defaultMaxInflightMessages)
 	orDefault(&c.MaxUncommittedBytes, defaultMaxUncommittedBytes)

@@ -9,12 +9,12 @@ import (
 )
 
 const (
-	// MaxNodeIDBytes is the maximum length of a NodeID.
-	MaxNodeIDBytes = 64
+	// maxNodeIDBytes is the maximum length of a NodeID.
+	maxNodeIDBytes = 64
 	// MaxAddressBytes is the maximum length of Member.Address.
 	MaxAddressBytes = 255
-	// MaxMembers is the maximum number of members in a Configuration.
-	MaxMembers = 1024
+	// maxMembers is the maximum number of members in a Configuration.
+	maxMembers = 1024
 	// MaxPriority is the highest Member.Priority.
 	MaxPriority = 255
 )
@@ -69,7 +69,7 @@ type Configuration struct {
 
 // Validate reports every reason why the configuration is invalid. The possible reasons are:
 //
-//   - unsorted or duplicate members, or more than MaxMembers;
+//   - unsorted or duplicate members, or more than 1,024;
 //   - an invalid ID, Address, Priority or Replaces;
 //   - no incoming voters, or no outgoing voters in a joint configuration;
 //   - WasVoter outside a joint configuration;
@@ -100,8 +100,8 @@ func (c Configuration) Validate() error {
 // memberErrors lists members that the encoding can't hold, or whose fields contradict each other.
 func (c Configuration) memberErrors() []error {
 	var errs []error
-	if len(c.Members) > MaxMembers {
-		errs = append(errs, fmt.Errorf("%d members, at most %d are allowed", len(c.Members), MaxMembers))
+	if len(c.Members) > maxMembers {
+		errs = append(errs, fmt.Errorf("%d members, at most %d are allowed", len(c.Members), maxMembers))
 	}
 	for i, m := range c.Members {
 		if err := m.ID.Validate(); err != nil {
@@ -136,11 +136,11 @@ func (c Configuration) memberErrors() []error {
 	return errs
 }
 
-// Validate returns an error unless the ID is 1 to MaxNodeIDBytes bytes of UTF-8.
+// Validate returns an error unless the ID is 1 to 64 bytes of UTF-8.
 func (id NodeID) Validate() error {
-	if len(id) < 1 || len(id) > MaxNodeIDBytes || !utf8.ValidString(string(id)) {
+	if len(id) < 1 || len(id) > maxNodeIDBytes || !utf8.ValidString(string(id)) {
 		return fmt.Errorf("raft: node id %q has %d bytes; expected 1 to %d bytes of UTF-8",
-			string(id), len(id), MaxNodeIDBytes)
+			string(id), len(id), maxNodeIDBytes)
 	}
 	return nil
 }

@@ -339,16 +339,6 @@ func (i *Identity) reload(done chan struct{}) {
 	}
 }
 
-// Failure returns an error if the identity's files have changed but could not be reloaded.
-// Otherwise it returns nil. After a failed reload, the identity keeps using the previous
-// certificates or the previous revocation list.
-func (i *Identity) Failure() error {
-	i.current()
-	i.mu.Lock()
-	defer i.mu.Unlock()
-	return errors.Join(i.failure, i.crlFailure)
-}
-
 // TakesPlain reports whether this identity's listeners accept plaintext connections. It returns
 // true for a nil Identity.
 func (i *Identity) TakesPlain() bool { return i == nil || i.opts.AcceptPlain }

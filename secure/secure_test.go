@@ -384,3 +384,13 @@ func TestCertificatesNameClientsWhereNoneIsNeeded(t *testing.T) {
 		require.Equal(t, want, name)
 	}
 }
+
+// Failure returns an error if the identity's files have changed but could not be reloaded.
+// Otherwise it returns nil. After a failed reload, the identity keeps using the previous
+// certificates or the previous revocation list.
+func (i *Identity) Failure() error {
+	i.current()
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	return errors.Join(i.failure, i.crlFailure)
+}

@@ -1,4 +1,4 @@
-// Package snapshot stores snapshots of a state machine on disk and transfers them between nodes.
+// Package snapshot stores snapshots of a state machine on disk.
 // Most programs don't need it. It is for package node, and for tools that read snapshot files. For
 // backups, see kv.ArchiveOptions.
 //
@@ -17,19 +17,9 @@
 //   - [Reader] reads and verifies a snapshot.
 //   - [Store.CreateCheckpoint] stores a snapshot as links to an engine's files; see Meta.Checkpoint.
 //
-// Between nodes (docs/internals/format/snapshots.md, "Snapshot transfer"):
-//
-//   - [Offers] is a node's sending side, for all groups and peers. It enforces limits, bandwidth
-//     and timeouts.
-//   - [Fetches] is the receiving side, which requests the chunks that it lacks.
-//
-// The messages of the transfer protocol are called frames. The caller passes incoming frames and
-// the current time to Offers and Fetches, and sends the frames that they return. Neither type has a
-// goroutine, clock or socket of its own, but their methods can block on the disk.
-//
 // A stored snapshot is not removed when it is found to be damaged. Store.Problems reports the
 // damage, and Store.Newest falls back to an older snapshot. The node fetches a replacement if it
 // needs one.
 //
-// Store is safe for concurrent use. Writer, Reader, Receiver, Offers and Fetches are not.
+// Store is safe for concurrent use. Writer, Reader and Receiver are not.
 package snapshot

@@ -26,11 +26,11 @@ var (
 	// ErrChecksum means that a chunk was damaged in transit. Request it again.
 	ErrChecksum = errors.New("snapshot: chunk damaged in transit")
 	// ErrBusy means that the snapshot is already being received, or that the receiving node has
-	// reached its limit of concurrent transfers, [FetchesOptions.MaxTransfers].
+	// reached its limit of concurrent transfers.
 	ErrBusy = errors.New("snapshot: too many transfers in progress, try again later")
 	// ErrClosed means that the writer, reader or receiver was already committed, closed or aborted.
 	ErrClosed = os.ErrClosed
-	// ErrFrame means that a frame, or a Meta or chunk taken from a frame, is invalid.
+	// ErrFrame means that a frame from a peer, or a Meta or chunk taken from one, is invalid.
 	ErrFrame = errors.New("snapshot: malformed frame")
 )
 

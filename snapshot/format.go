@@ -9,6 +9,7 @@ import (
 	"io"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/fs"
+	"github.com/ledgerkv/ledgerkv/internal/cluster/raftwire"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
@@ -48,7 +49,7 @@ func encodeHeader(id Identity, base raft.Base) []byte {
 	buf = appendIdentity(buf, id)
 	buf = append(buf, 0, 0, 0, 0)
 	at := len(buf)
-	buf = appendBase(buf, base)
+	buf = raftwire.AppendBase(buf, base)
 	binary.LittleEndian.PutUint32(buf[at-4:], uint32(len(buf)-at))
 	return binary.LittleEndian.AppendUint32(buf, crcOf(buf))
 }
@@ -73,9 +74,9 @@ func readHeader(f io.ReaderAt, path string, size int64) (header, error) {
 		return header{}, corrupt(path, 0, "expected the header %q, found %q", headerMagic, fixed[:8])
 	}
 	n := binary.LittleEndian.Uint32(fixed[headerFixedBytes-4:])
-	if n > maxBaseBytes {
+	if n > raftwire.MaxBaseBytes {
 		return header{}, corrupt(path, headerFixedBytes-4,
-			"a base takes at most %d bytes, found a length of %d", maxBaseBytes, n)
+			"a base takes at most %d bytes, found a length of %d", raftwire.MaxBaseBytes, n)
 	}
 	raw := make([]byte, headerFixedBytes+int(n)+4)
 	if err := readFull(f, path, size, raw, 0); err != nil {
@@ -85,7 +86,7 @@ func readHeader(f io.ReaderAt, path string, size int64) (header, error) {
 	if got := crcOf(raw[:len(raw)-4]); got != want {
 		return header{}, corrupt(path, 0, "expected header CRC %08x, found %08x", want, got)
 	}
-	base, err := decodeBase(raw[headerFixedBytes : len(raw)-4])
+	base, err := raftwire.DecodeBase(raw[headerFixedBytes : len(raw)-4])
 	if err != nil {
 		return header{}, &CorruptionError{Path: path, Offset: headerFixedBytes, Err: err}
 	}
@@ -113,9 +114,9 @@ func readChunk(f io.ReaderAt, path string, size, off int64, seed, number uint32,
 		return Chunk{}, buf, corrupt(path, off, "expected the header of chunk %d, found %x", number, hdr)
 	}
 	n := le.Uint32(hdr[8:])
-	if got := le.Uint32(hdr[4:]); got != number || n > MaxChunkBytes {
+	if got := le.Uint32(hdr[4:]); got != number || n > maxChunkBytes {
 		return Chunk{}, buf, corrupt(path, off, "expected chunk %d of at most %d bytes, found chunk %d of %d",
-			number, MaxChunkBytes, got, n)
+			number, maxChunkBytes, got, n)
 	}
 	if left := size - off - chunkHeaderBytes; int64(n) > left {
 		return Chunk{}, buf, corrupt(path, off, "chunk %d takes %d bytes, the file ends after %d", number, n, left)

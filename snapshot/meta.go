@@ -6,16 +6,15 @@ import (
 	"encoding/hex"
 	"fmt"
 
+	"github.com/ledgerkv/ledgerkv/internal/cluster/raftwire"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
 // Limits of a snapshot, checked before anything is allocated.
 const (
-	// MaxChunkBytes is the maximum size of a chunk. It is larger than the target size,
+	// maxChunkBytes is the maximum size of a chunk. It is larger than the target size,
 	// statemachine.ImageChunkBytes, because a large key and its value must fit in one chunk.
-	MaxChunkBytes = 64 << 20
-	// maxBaseBytes bounds an encoded base, which holds a configuration.
-	maxBaseBytes = 1 << 20
+	maxChunkBytes = 64 << 20
 	// maxChunks bounds the chunks of a snapshot: 256 TiB at the usual chunk size.
 	maxChunks = 1 << 30
 )
@@ -97,7 +96,7 @@ func (m Meta) String() string {
 // same reports whether two metas name the same bytes.
 func (m Meta) same(o Meta) bool {
 	return m.Identity == o.Identity && m.Digest == o.Digest && m.Chunks == o.Chunks && m.Bytes == o.Bytes &&
-		bytes.Equal(appendBase(nil, m.Base), appendBase(nil, o.Base))
+		bytes.Equal(raftwire.AppendBase(nil, m.Base), raftwire.AppendBase(nil, o.Base))
 }
 
 // check rejects a Meta that no correct sender produces.
@@ -107,7 +106,7 @@ func (m Meta) check() error {
 		return fmt.Errorf("the base must be an entry, found %v", m.Base.ID)
 	case m.Chunks > maxChunks:
 		return fmt.Errorf("at most %d chunks are allowed, found %d", maxChunks, m.Chunks)
-	case m.Bytes > uint64(m.Chunks)*MaxChunkBytes:
+	case m.Bytes > uint64(m.Chunks)*maxChunkBytes:
 		return fmt.Errorf("%d chunks can't hold %d bytes", m.Chunks, m.Bytes)
 	case !m.HasImage() && m.Chunks != 0:
 		return fmt.Errorf("a base without a snapshot has no chunks, found %d", m.Chunks)
@@ -130,35 +129,32 @@ func decodeIdentity(src []byte) (id Identity) {
 	return id
 }
 
-const baseFixedBytes = 8 + 8 + 8 + 4 + 4 + 8
+// metaFixedBytes is the size of an encoded Meta without its base.
+const metaFixedBytes = identityBytes + 4 + 8 + 32
 
-// appendBase encodes a base. The configuration extends to the end of the encoding, so the caller
-// must store the length.
-func appendBase(dst []byte, b raft.Base) []byte {
-	dst = binary.LittleEndian.AppendUint64(dst, uint64(b.ID.Index))
-	dst = binary.LittleEndian.AppendUint64(dst, uint64(b.ID.Term))
-	dst = binary.LittleEndian.AppendUint64(dst, uint64(b.Position))
-	dst = binary.LittleEndian.AppendUint32(dst, b.Checksum)
-	dst = binary.LittleEndian.AppendUint32(dst, b.Format)
-	dst = binary.LittleEndian.AppendUint64(dst, uint64(b.LogTime))
-	return raft.AppendConfiguration(dst, b.Configuration)
+// AppendMeta appends to dst the encoding in which a Meta is sent to a peer. It omits Meta.Checkpoint. The base extends
+// to the end of the encoding, so the caller must store the length.
+func AppendMeta(dst []byte, m Meta) []byte {
+	dst = appendIdentity(dst, m.Identity)
+	dst = binary.LittleEndian.AppendUint32(dst, m.Chunks)
+	dst = binary.LittleEndian.AppendUint64(dst, m.Bytes)
+	dst = append(dst, m.Digest[:]...)
+	return raftwire.AppendBase(dst, m.Base)
 }
 
-func decodeBase(src []byte) (raft.Base, error) {
-	if len(src) < baseFixedBytes {
-		return raft.Base{}, fmt.Errorf("a base takes at least %d bytes, found %d", baseFixedBytes, len(src))
+// DecodeMeta decodes what [AppendMeta] wrote. It fails for a Meta that no correct sender produces.
+func DecodeMeta(src []byte) (Meta, error) {
+	if len(src) < metaFixedBytes || len(src) > metaFixedBytes+raftwire.MaxBaseBytes {
+		return Meta{}, fmt.Errorf("expected %d to %d bytes that describe a snapshot, found %d",
+			metaFixedBytes, metaFixedBytes+raftwire.MaxBaseBytes, len(src))
 	}
-	le := binary.LittleEndian
-	b := raft.Base{
-		ID:       raft.EntryID{Index: raft.Index(le.Uint64(src)), Term: raft.Term(le.Uint64(src[8:]))},
-		Position: raft.Position(le.Uint64(src[16:])),
-		Checksum: le.Uint32(src[24:]),
-		Format:   le.Uint32(src[28:]),
-		LogTime:  int64(le.Uint64(src[32:])),
-	}
+	m := Meta{Identity: decodeIdentity(src)}
+	src = src[identityBytes:]
+	m.Chunks, m.Bytes = binary.LittleEndian.Uint32(src), binary.LittleEndian.Uint64(src[4:])
+	copy(m.Digest[:], src[12:])
 	var err error
-	if b.Configuration, err = raft.DecodeConfiguration(src[baseFixedBytes:]); err != nil {
-		return raft.Base{}, fmt.Errorf("the base's configuration: %w", err)
+	if m.Base, err = raftwire.DecodeBase(src[44:]); err != nil {
+		return Meta{}, err
 	}
-	return b, nil
+	return m, m.check()
 }

@@ -30,17 +30,19 @@ type leftover struct {
 // Receive returns ErrBusy if another Receiver is receiving the same snapshot. It returns
 // ErrIdentity if the snapshot belongs to another group. Receive blocks on the disk.
 func (s *Store) Receive(m Meta) (*Receiver, error) {
-	r, err := s.receive(m.clone())
+	r, err := s.BeginReceive(m)
 	for more := err == nil; more; {
-		if more, err = r.check(); err != nil {
+		if more, err = r.Check(); err != nil {
 			return nil, errors.Join(err, r.Close())
 		}
 	}
 	return r, err
 }
 
-// receive is like Receive, but leaves the verification of existing chunks to check.
-func (s *Store) receive(m Meta) (*Receiver, error) {
+// BeginReceive is like Receive, but leaves the verification of existing chunks to [Receiver.Check], which must
+// finish before Put or Commit is called.
+func (s *Store) BeginReceive(m Meta) (*Receiver, error) {
+	m = m.clone()
 	if m.Identity != s.identity {
 		return nil, fmt.Errorf("%w: expected %v, found %v", ErrIdentity, s.identity, m.Identity)
 	}
@@ -59,15 +61,15 @@ func (s *Store) receive(m Meta) (*Receiver, error) {
 	return r, nil
 }
 
-// checkBytes is roughly how many bytes of existing chunks one call of check verifies.
+// checkBytes is roughly how many bytes of existing chunks one call of Check verifies.
 const checkBytes = 1 << 20
 
-// checking reports whether check has more to do. No chunk can be put until it is done.
-func (r *Receiver) checking() bool { return r.left != nil }
+// Checking reports whether Check has more to do. No chunk can be put until it is done.
+func (r *Receiver) Checking() bool { return r.left != nil }
 
-// check verifies a piece of the data that an earlier receiver left, and reports whether there is
+// Check verifies a piece of the data that an earlier receiver left, and reports whether there is
 // more. After an error, call Close and then Receive again. It blocks on the disk.
-func (r *Receiver) check() (more bool, err error) {
+func (r *Receiver) Check() (more bool, err error) {
 	if r.left == nil {
 		return false, nil
 	}
@@ -233,7 +235,7 @@ func (r *Receiver) Put(c Chunk) error {
 		return fmt.Errorf("snapshot: putting chunk %d: %w", c.Number, ErrClosed)
 	case c.Number != r.Have() || c.Number >= r.meta.Chunks:
 		return fmt.Errorf("%w: expected chunk %d of %d, found %d", ErrOrder, r.Have(), r.meta.Chunks, c.Number)
-	case len(c.Data) == 0 || len(c.Data) > MaxChunkBytes || r.sink.bytes+uint64(len(c.Data)) > r.meta.Bytes:
+	case len(c.Data) == 0 || len(c.Data) > maxChunkBytes || r.sink.bytes+uint64(len(c.Data)) > r.meta.Bytes:
 		return fmt.Errorf("%w: chunk %d has %d bytes, %d were left of the snapshot", ErrFrame, c.Number, len(c.Data),
 			r.meta.Bytes-r.sink.bytes)
 	case crcOf(c.Data) != c.CRC:

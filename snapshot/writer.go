@@ -38,14 +38,14 @@ func (s *Store) Create(base raft.Base) (*Writer, error) {
 	return &Writer{sink: k, meta: m}, nil
 }
 
-// Chunk writes the next chunk, which must have 1 to MaxChunkBytes bytes. It blocks on the disk, and
+// Chunk writes the next chunk, which must have 1 byte to 64 MiB. It blocks on the disk, and
 // does not retain data. It returns ErrNoSpace if the disk is full. After any error, call Abort.
 func (w *Writer) Chunk(data []byte) error {
 	if w.done {
 		return fmt.Errorf("snapshot: writing a chunk: %w", ErrClosed)
 	}
-	if len(data) == 0 || len(data) > MaxChunkBytes {
-		return fmt.Errorf("snapshot: a chunk takes 1 to %d bytes, found %d", MaxChunkBytes, len(data))
+	if len(data) == 0 || len(data) > maxChunkBytes {
+		return fmt.Errorf("snapshot: a chunk takes 1 to %d bytes, found %d", maxChunkBytes, len(data))
 	}
 	if err := w.sink.put(NewChunk(uint32(len(w.sink.table)), data)); err != nil {
 		w.sink.failed = err

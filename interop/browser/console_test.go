@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/client"
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/kv/access"
 	"github.com/ledgerkv/ledgerkv/kv/coord"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -120,9 +121,10 @@ const markup = `"'><img src=x onerror="window.injected=1"><script>window.injecte
 
 func hostileData(c *console) {
 	keys := []string{markup, "javascript:window.injected=1", "\xff\xfe\x80", "\x00\x1b[31m\r\n", "safe\u202etxt.exe",
-		" ", "%2e%2e&a=b#c+d", "{{.}}", "z" + strings.Repeat("\u0301", 60), strings.Repeat("\xff", model.MaxKeyBytes-8)}
+		" ", "%2e%2e&a=b#c+d", "{{.}}", "z" + strings.Repeat("\u0301", 60),
+		strings.Repeat("\xff", kvlimit.MaxKeyBytes-8)}
 	values := []string{markup, `{"` + "\u202e" + `</span><img src=x>":1}`, "\x81\xa3<b>\xa3<b>", "\xff\x00<script>",
-		strings.Repeat("\x91", 1<<20) + "\x01", strings.Repeat("<", model.MaxValueBytes)}
+		strings.Repeat("\x91", 1<<20) + "\x01", strings.Repeat("<", kvlimit.MaxValueBytes)}
 	for i, key := range keys {
 		c.apply(put("hostile/"+key, values[i%len(values)]))
 	}

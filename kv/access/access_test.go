@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/kv/access"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
@@ -78,7 +79,7 @@ func TestWhatCannotBe(t *testing.T) {
 	t.Parallel()
 	s := apply(t, new(access.State), root, access.SetRole(access.Role{Name: "orders", Rules: []access.Rule{{Rights: access.Read}}}),
 		access.SetUser(access.User{Name: "alice", Roles: []string{"orders"}}))
-	long := strings.Repeat("x", access.MaxNameBytes+1)
+	long := strings.Repeat("x", kvlimit.MaxAccessNameBytes+1)
 	for name, c := range map[string]struct {
 		change access.Change
 		says   string

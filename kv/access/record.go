@@ -8,8 +8,8 @@ import (
 	"math"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/base/byteread"
-	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
 // Kind is the type of an access record, such as a user or a role. The numeric values of the kinds
@@ -310,7 +310,7 @@ func (r *reader) check(fault error) error {
 
 func (c *Change) user() (User, error) {
 	r, u := c.read(), User{Name: c.Name}
-	for range r.elements("roles", MaxRoles) {
+	for range r.elements("roles", kvlimit.MaxRoles) {
 		u.Roles = append(u.Roles, r.text())
 	}
 	return u, r.check(checkName("user", u.Name))
@@ -322,7 +322,7 @@ func (c *Change) role() (Role, error) {
 	if c.Name == AdminRole {
 		fault = fmt.Errorf("%s is always there, and can't be changed", AdminRole)
 	}
-	for range r.elements("rules", MaxRules) {
+	for range r.elements("rules", kvlimit.MaxRules) {
 		rule := Rule{Rights: Right(r.Uint16()), Group: r.text(), From: []byte(r.text()), To: []byte(r.text())}
 		switch {
 		case fault != nil:
@@ -360,8 +360,8 @@ func (c *Change) quota() (Quota, error) {
 	q.Rate, q.MaxBytes, q.MaxKeys = r.Uint32(), r.Uint64(), r.Uint64()
 	var fault error
 	switch {
-	case len(q.Prefix) > model.MaxKeyBytes:
-		fault = fmt.Errorf("prefix: expected at most %d bytes, found %d", model.MaxKeyBytes, len(q.Prefix))
+	case len(q.Prefix) > kvlimit.MaxKeyBytes:
+		fault = fmt.Errorf("prefix: expected at most %d bytes, found %d", kvlimit.MaxKeyBytes, len(q.Prefix))
 	case q.MaxBytes == 0 && q.MaxKeys == 0 && q.Rate == 0:
 		fault = errNoLimit
 	}

@@ -12,20 +12,8 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/kv/model"
-)
-
-// The limits of a State.
-const (
-	// MaxRecords limits the total number of users, roles, tokens and quotas.
-	MaxRecords = 10_000
-	// MaxNameBytes limits the length of the name of a user, role or group.
-	MaxNameBytes = 128
-	// MaxRoles limits the number of roles of a user. MaxRules limits the number of rules of a role.
-	MaxRoles = 100
-	MaxRules = 1000
-	// MaxChanges limits the number of changes in one call of kv.Store.ChangeAccess.
-	MaxChanges = 1000
 )
 
 // AdminRole is the built-in role that has the right Admin in all groups.
@@ -323,11 +311,11 @@ func (s *State) dropRecordsOf(user string, all []Change) []Change {
 
 // complete validates the state as a whole, and attaches rules, tokens and quotas to the users.
 func (s *State) complete() error {
-	if n := len(s.users) + len(s.roles) + len(s.tokens) + len(s.limits) + len(s.quotas); n > MaxRecords {
+	if n := len(s.users) + len(s.roles) + len(s.tokens) + len(s.limits) + len(s.quotas); n > kvlimit.MaxAccessRecords {
 		return &model.InvalidError{
 			Field: "access", Err: model.ErrTooLarge,
 			Problem: fmt.Sprintf("expected at most %d users, roles, tokens and quotas together, found %d",
-				MaxRecords, n),
+				kvlimit.MaxAccessRecords, n),
 		}
 	}
 	tokens := map[string][]Token{}
@@ -367,8 +355,8 @@ func checkName(what, name string) error {
 	switch {
 	case name == "":
 		return fmt.Errorf("%s: expected a name, found none", what)
-	case len(name) > MaxNameBytes:
-		return fmt.Errorf("%s: expected at most %d bytes, found %d", what, MaxNameBytes, len(name))
+	case len(name) > kvlimit.MaxAccessNameBytes:
+		return fmt.Errorf("%s: expected at most %d bytes, found %d", what, kvlimit.MaxAccessNameBytes, len(name))
 	case !utf8.ValidString(name) || strings.ContainsFunc(name, unicode.IsControl) || strings.TrimSpace(name) != name:
 		return fmt.Errorf("%s: expected text without control characters, and no space at its ends, found %q",
 			what, name)

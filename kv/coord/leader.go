@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/keylog"
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/api/lockqueue"
 	"github.com/ledgerkv/ledgerkv/internal/api/once"
 	"github.com/ledgerkv/ledgerkv/internal/api/session"
@@ -125,11 +126,11 @@ func (c *candidate) validate() error {
 	invalid := func(field, format string, args ...any) {
 		problems = append(problems, &model.InvalidError{Field: field, Problem: fmt.Sprintf(format, args...)})
 	}
-	if longest := model.MaxKeyBytes - len(lockqueue.Named("").Key(1, 1)); c.name == "" || len(c.name) > longest {
+	if longest := kvlimit.MaxKeyBytes - len(lockqueue.Named("").Key(1, 1)); c.name == "" || len(c.name) > longest {
 		invalid("name", "expected 1 to %d bytes, found %d", longest, len(c.name))
 	}
-	if c.ttl < model.MinLeaseTTL || c.ttl > maxLeaderTTL {
-		invalid("ttl", "expected %v to %v, found %v", model.MinLeaseTTL, maxLeaderTTL, c.ttl)
+	if c.ttl < kvlimit.MinLeaseTTL || c.ttl > maxLeaderTTL {
+		invalid("ttl", "expected %v to %v, found %v", kvlimit.MinLeaseTTL, maxLeaderTTL, c.ttl)
 	}
 	if c.lead == nil {
 		invalid("lead", "expected a function, found nil")

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/client"
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/coord"
 	"github.com/ledgerkv/ledgerkv/kv/kvtest"
@@ -230,7 +231,7 @@ func TestWhileLeaderRetriesUntilAnErrorIsPermanent(t *testing.T) {
 func TestWhileLeaderRefusesInvalidArguments(t *testing.T) {
 	withStore(t, func(t *testing.T, f *fixture) {
 		lead := func(context.Context, coord.Token) { t.Error("it leads") }
-		for _, name := range []string{"", strings.Repeat("x", model.MaxKeyBytes)} {
+		for _, name := range []string{"", strings.Repeat("x", kvlimit.MaxKeyBytes)} {
 			err := coord.WhileLeaderWith(f.ctx, f.store, name, leaderOptions, lead)
 			require.ErrorContains(t, err, "name: expected 1 to 4077 bytes")
 		}

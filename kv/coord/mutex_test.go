@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/kv/coord"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
@@ -301,7 +302,7 @@ func TestASessionOutlastsItsWindowOfWrites(t *testing.T) {
 		defer cancel()
 		start(ctx, m.Lock).failed(t, context.DeadlineExceeded)
 		start(f.ctx, m.Lock).succeeded(t)
-		for range model.MaxSessionWrites {
+		for range kvlimit.MaxSessionWrites {
 			_, err := s.Put(f.ctx, []byte("k"), nil)
 			require.NoError(t, err, "the lock requests are no longer under way")
 		}

@@ -38,7 +38,7 @@ func (s *Session) GetWith(ctx context.Context, key []byte, opts model.GetOptions
 }
 
 // Txn executes a transaction, exactly once. A transaction that has a write operation may read at
-// most model.MaxSessionReadBytes.
+// most 64 KiB.
 //
 // Txn retries while the outcome is unknown. It fails with kv.ErrUncertain only if it has to stop
 // retrying. Txn stops when ctx ends, the session ends, the store is closed or has failed, or a node
@@ -59,7 +59,7 @@ func (s *Session) Delete(ctx context.Context, key []byte) (model.DeleteResult, e
 }
 
 // DeleteRange removes the keys in [from, to). If "to" is empty, the range has no upper bound. Up to
-// model.MaxTxnVisits keys are removed at one revision. A larger range is removed in small steps,
+// 131,072 keys are removed at one revision. A larger range is removed in small steps,
 // in ascending key order. Each step happens exactly once. Removing a range in steps requires the
 // right to read the keys, in addition to the right to write them. If a step fails after earlier
 // steps have removed keys, the error matches kv.ErrUncertain.

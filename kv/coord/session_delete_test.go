@@ -13,7 +13,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
-// tooManyKeys is a store that refuses the delete of a prefix, as if it had more than model.MaxTxnVisits keys.
+// tooManyKeys is a store that refuses the delete of a prefix, as if it had more than kvlimit.MaxTxnVisits keys.
 type tooManyKeys struct {
 	coord.Store
 	// afterStep is called with the number of keys that a step has removed.

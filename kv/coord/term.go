@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/api/once"
 	"github.com/ledgerkv/ledgerkv/internal/api/txscope"
 	"github.com/ledgerkv/ledgerkv/internal/base/clock"
@@ -123,7 +124,7 @@ func (q queue) awaitMarker(ctx context.Context, revision model.Revision, ttl tim
 func parseMarker(marker model.Item) (time.Duration, error) {
 	_, text, _ := bytes.Cut(marker.Value, []byte(" "))
 	ttl, err := time.ParseDuration(string(text))
-	if err != nil || ttl < model.MinLeaseTTL || ttl > maxLeaderTTL {
+	if err != nil || ttl < kvlimit.MinLeaseTTL || ttl > maxLeaderTTL {
 		return 0, fault.Permanent(fmt.Sprintf(
 			"coord: expected a leader's token and TTL in key %q, found %.40q; delete the key or use another name",
 			marker.Key, marker.Value))

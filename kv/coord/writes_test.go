@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 	"github.com/ledgerkv/ledgerkv/kv/coord"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -107,7 +108,7 @@ func TestASlowWriteKeepsItsResultAndLimitsLaterWrites(t *testing.T) {
 		}, pass)
 		slow := start(f.ctx, putK(s))
 		first := f.items("k")[0].ModRevision
-		for range model.MaxSessionWrites - 1 {
+		for range kvlimit.MaxSessionWrites - 1 {
 			_, err := putK(s)(f.ctx)
 			require.NoError(t, err)
 		}
@@ -119,7 +120,7 @@ func TestASlowWriteKeepsItsResultAndLimitsLaterWrites(t *testing.T) {
 		close(release)
 		require.Equal(t, first, slow.succeeded(t))
 		waiting.succeeded(t)
-		require.EqualValues(t, model.MaxSessionWrites+1, f.items("k")[0].Version)
+		require.EqualValues(t, kvlimit.MaxSessionWrites+1, f.items("k")[0].Version)
 	})
 }
 

@@ -7,12 +7,12 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/ledgerkv/ledgerkv/kv/model"
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 )
 
 // checkTxn refuses a transaction that etcd would refuse regardless of the store's contents.
 func (l Limits) checkTxn(r *pb.TxnRequest) error {
-	if countOps(r, 0) > model.MaxOps { // the checks below take quadratic time
+	if countOps(r, 0) > kvlimit.MaxOps { // the checks below take quadratic time
 		return rpctypes.ErrGRPCTooManyOps
 	}
 	if proto.Size(r) > l.requestBytes() {
@@ -31,8 +31,8 @@ func (l Limits) checkTxn(r *pb.TxnRequest) error {
 
 // countOps counts the operations at all levels. Nesting that is too deep counts as too many.
 func countOps(r *pb.TxnRequest, depth int) int {
-	if depth > model.MaxTxnDepth {
-		return model.MaxOps + 1
+	if depth > kvlimit.MaxTxnDepth {
+		return kvlimit.MaxOps + 1
 	}
 	n := len(r.Success) + len(r.Failure)
 	for _, branch := range [...][]*pb.RequestOp{r.Success, r.Failure} {

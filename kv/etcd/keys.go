@@ -12,10 +12,10 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/serve/service"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv"
-	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
 // keys implements the KV service.
@@ -150,7 +150,7 @@ func rangeOptions(r *pb.RangeRequest) kv.RangeOptions {
 		From: from, To: to,
 		KeysOnly: r.KeysOnly && r.SortTarget != pb.RangeRequest_VALUE, CountOnly: r.CountOnly,
 	}
-	limited := !r.CountOnly && r.Limit > 0 && r.Limit < model.MaxLimit && !isFiltered(r)
+	limited := !r.CountOnly && r.Limit > 0 && r.Limit < kvlimit.MaxLimit && !isFiltered(r)
 	switch {
 	case r.SortTarget == pb.RangeRequest_KEY && !r.CountOnly && !isFiltered(r):
 		opts.Reverse = r.SortOrder == pb.RangeRequest_DESCEND

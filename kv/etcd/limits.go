@@ -12,8 +12,8 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/keepalive"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/kv"
-	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/raft"
 )
 
@@ -56,15 +56,15 @@ type Limits struct {
 
 // validate reports every problem of the limits, for a store with entries of up to maxEntry bytes.
 func (l Limits) validate(maxEntry int) (err error) {
-	if l.MaxTxnOps < 0 || l.MaxTxnOps > model.MaxOps {
-		err = fmt.Errorf("etcd: Limits.MaxTxnOps is %d, expected 1 to %d", l.MaxTxnOps, model.MaxOps)
+	if l.MaxTxnOps < 0 || l.MaxTxnOps > kvlimit.MaxOps {
+		err = fmt.Errorf("etcd: Limits.MaxTxnOps is %d, expected 1 to %d", l.MaxTxnOps, kvlimit.MaxOps)
 	}
-	fitting := maxEntry - (model.MaxEntryBytes - model.MaxValueBytes)
+	fitting := maxEntry - (kvlimit.MaxEntryBytes - kvlimit.MaxValueBytes)
 	switch n := l.MaxRequestBytes; {
 	case n == 0:
-	case n < minRequestBytes || n > model.MaxValueBytes:
+	case n < minRequestBytes || n > kvlimit.MaxValueBytes:
 		err = errors.Join(err, fmt.Errorf("etcd: Limits.MaxRequestBytes is %d, expected %d to %d",
-			n, minRequestBytes, model.MaxValueBytes))
+			n, minRequestBytes, kvlimit.MaxValueBytes))
 	case n > fitting:
 		err = errors.Join(err, fmt.Errorf(
 			"etcd: the limit on requests is %d bytes, but the store's segment size allows at most %d", n, fitting))
@@ -79,7 +79,7 @@ func maxEntry(host kv.HostOptions, store string) int {
 			return int(min(g.SegmentSize, 1<<30)/4) - raft.RecordHeaderSize
 		}
 	}
-	return model.MaxEntryBytes
+	return kvlimit.MaxEntryBytes
 }
 
 func (l Limits) txnOps() int       { return cmp.Or(l.MaxTxnOps, defaultTxnOps) }

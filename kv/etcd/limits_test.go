@@ -16,9 +16,9 @@ import (
 	"google.golang.org/protobuf/encoding/protojson"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/budget"
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/kvtest"
-	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/kv/server"
 )
 
@@ -52,7 +52,7 @@ func TestRequestsUpToTheLimitsAreServed(t *testing.T) {
 	for _, test := range []struct{ set, want Limits }{
 		{Limits{}, Limits{128, 1536 << 10}},
 		{Limits{1, minRequestBytes}, Limits{1, minRequestBytes}},
-		{Limits{model.MaxOps, model.MaxValueBytes}, Limits{model.MaxOps, model.MaxValueBytes}},
+		{Limits{kvlimit.MaxOps, kvlimit.MaxValueBytes}, Limits{kvlimit.MaxOps, kvlimit.MaxValueBytes}},
 	} {
 		ctx, ops, size := t.Context(), test.want.MaxTxnOps, test.want.MaxRequestBytes
 		c, address := openLimited(t, test.set)
@@ -88,11 +88,11 @@ func TestLimitsOutOfRangeAreRefused(t *testing.T) {
 	host := store.Host().Options()
 	const fitting = 1<<20/4 - 8<<10 // The store has segments of 1 MiB.
 	for limits, want := range map[Limits]string{
-		{MaxTxnOps: -1}:                            "MaxTxnOps is -1, expected 1 to 16384",
-		{MaxTxnOps: model.MaxOps + 1}:              "MaxTxnOps is 16385",
-		{MaxRequestBytes: 1023}:                    "MaxRequestBytes is 1023, expected 1024 to 4186112",
-		{MaxRequestBytes: model.MaxValueBytes + 1}: "MaxRequestBytes is 4186113",
-		{MaxRequestBytes: fitting + 1}:             fmt.Sprint("segment size allows at most ", fitting),
+		{MaxTxnOps: -1}:                              "MaxTxnOps is -1, expected 1 to 16384",
+		{MaxTxnOps: kvlimit.MaxOps + 1}:              "MaxTxnOps is 16385",
+		{MaxRequestBytes: 1023}:                      "MaxRequestBytes is 1023, expected 1024 to 4186112",
+		{MaxRequestBytes: kvlimit.MaxValueBytes + 1}: "MaxRequestBytes is 4186113",
+		{MaxRequestBytes: fitting + 1}:               fmt.Sprint("segment size allows at most ", fitting),
 	} {
 		_, err := New(Options{Store: store, Limits: limits})
 		require.ErrorContains(t, err, want)

@@ -30,6 +30,7 @@ import (
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/internal/harness/testproc"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -107,7 +108,7 @@ var (
 
 	clientWrites = &rpc.TxnArgs{Txn: model.Do(model.Get(bigKey), model.Get(bigKey), model.Get(bigKey),
 		model.Range(model.RangeOptions{Prefix: []byte("big/")}), model.Put([]byte("x"), nil))}
-	clientWide = &rpc.TxnArgs{Txn: model.Do(slices.Repeat([]model.Op{model.Get([]byte("none"))}, model.MaxOps)...)}
+	clientWide = &rpc.TxnArgs{Txn: model.Do(slices.Repeat([]model.Op{model.Get([]byte("none"))}, kvlimit.MaxOps)...)}
 )
 
 var loads = []load{

@@ -8,15 +8,15 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/budget"
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/kv"
-	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
 // acceptsShortPage reports whether a range may return fewer keys than it asks for, with More.
 // Without a limit, most clients never look at More, and would take a part for the whole. In another
 // order than by key, a client could not continue after the last key.
 func acceptsShortPage(r *pb.RangeRequest) bool {
-	return r.Limit > 0 && r.Limit < model.MaxLimit && r.SortTarget == pb.RangeRequest_KEY
+	return r.Limit > 0 && r.Limit < kvlimit.MaxLimit && r.SortTarget == pb.RangeRequest_KEY
 }
 
 // readPage is read for a range outside a transaction, whose interval may exceed the memory budget.
@@ -69,7 +69,7 @@ func (s *Server) readSelected(ctx context.Context, r *pb.RangeRequest) (*pb.Rang
 			return nil, err
 		}
 		selected.Value = found.Item.Value
-		bytes += model.ItemOverheadBytes + len(selected.Key) + len(selected.Value)
+		bytes += kvlimit.ItemOverheadBytes + len(selected.Key) + len(selected.Value)
 	}
 	return response, nil
 }

@@ -19,8 +19,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/budget"
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
-	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
 // messageReader is the part of gRPC's transport stream that reads a message's length before its
@@ -150,7 +150,7 @@ func decodedCopies(request any) int {
 
 const (
 	// maxElements exceeds the number of comparisons and operations in any valid transaction.
-	maxElements = 3 * model.MaxOps
+	maxElements = 3 * kvlimit.MaxOps
 	// txnElementBytes is the memory of each one: decoded, translated for the store, and as its result.
 	txnElementBytes = 2 * rpc.ElementBytes
 )
@@ -159,7 +159,7 @@ const (
 // of times their size once decoded. Nesting that is too deep counts as too many.
 func countElements(txn []byte, depth int) (n int) {
 	const compareField, txnField = 1, 4 // of TxnRequest and of RequestOp
-	if depth > model.MaxTxnDepth {
+	if depth > kvlimit.MaxTxnDepth {
 		return maxElements + 1
 	}
 	for field, element := range messageFields(txn) {

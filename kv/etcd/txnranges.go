@@ -11,7 +11,7 @@ import (
 )
 
 // completeRanges rereads the ranges of a transaction that the store has truncated at
-// model.MaxTxnReadBytes, because etcd's clients expect complete results.
+// kvlimit.MaxTxnReadBytes, because etcd's clients expect complete results.
 func (s *Server) completeRanges(ctx context.Context, txn *model.Txn, result *model.TxnResult) error {
 	r := rereader{store: s.store, before: result.Revision, after: result.Revision}
 	if changes(result) {

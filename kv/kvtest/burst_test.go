@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/kvtest"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -19,7 +20,7 @@ const burstLatency = 20 * time.Millisecond
 
 // putBurst concurrently puts more keys than a session admits, and returns the errors.
 func putBurst(ctx context.Context, s *kv.Store) (failures []error) {
-	results := make([]error, model.MaxSessionWrites+100)
+	results := make([]error, kvlimit.MaxSessionWrites+100)
 	var writers sync.WaitGroup
 	for i := range results {
 		writers.Go(func() { _, results[i] = s.Put(ctx, fmt.Append(nil, "burst/", i), nil) })
@@ -60,7 +61,7 @@ func TestABurstThatLosesItsLeaderAppliesNoWriteTwice(t *testing.T) {
 		}
 		written, err := s.Range(t.Context(), model.RangeOptions{From: []byte("burst/"), To: []byte("burst0")})
 		require.NoError(t, err)
-		require.GreaterOrEqual(t, len(written.Items), model.MaxSessionWrites)
+		require.GreaterOrEqual(t, len(written.Items), kvlimit.MaxSessionWrites)
 		for _, item := range written.Items {
 			require.EqualValues(t, 1, item.Version, "%s", item.Key)
 		}

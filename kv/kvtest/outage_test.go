@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/api/session"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/coord"
@@ -167,7 +168,7 @@ func TestAForwardedWriteDoesNotHaveTheLimitsOfASession(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := kvtest.New(t, 3)
 		s, ctx := c.Store(1), within(t, time.Minute)
-		large := make([]byte, 2*model.MaxSessionReadBytes)
+		large := make([]byte, 2*kvlimit.MaxSessionReadBytes)
 		require.NoError(t, errorOf(s.Put(ctx, []byte("a1"), large)))
 		require.NoError(t, errorOf(s.Put(ctx, []byte("a2"), large)))
 

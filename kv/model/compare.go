@@ -132,7 +132,7 @@ func KeyLease(key []byte) LeaseOf { return LeaseOf{key} }
 //
 //	ModRevision(from).Less(r + 1).ForRange(to), Count(from, to).Equals(n)
 //
-// A transaction may examine at most [MaxTxnVisits] keys. Put a Count directly after a ForRange or
+// A transaction may examine at most 131,072 keys. Put a Count directly after a ForRange or
 // ForPrefix comparison of the same interval, as above, so that the keys are examined only once.
 func Count(from, to []byte) CountOf { return CountOf{from, to} }
 

@@ -6,6 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -57,14 +58,14 @@ func TestCompareHolds(t *testing.T) {
 func TestCompareRefusesWhatItCannotDo(t *testing.T) {
 	for name, c := range map[string]model.Compare{
 		"no key":          model.Version(nil).Equals(1),
-		"long key":        model.Version(make([]byte, model.MaxKeyBytes+1)).Equals(1),
+		"long key":        model.Version(make([]byte, kvlimit.MaxKeyBytes+1)).Equals(1),
 		"no target":       {Operator: model.Equal, Key: key},
 		"unknown target":  {Target: 10, Operator: model.Equal, Key: key},
 		"no operator":     {Target: model.TargetMod, Key: key},
 		"fifth operator":  {Target: model.TargetMod, Operator: 5, Key: key},
 		"number of value": {Target: model.TargetValue, Operator: model.Equal, Key: key, Number: 1},
 		"end of one key":  {Target: model.TargetMod, Operator: model.Equal, Key: key, To: key},
-		"long end":        model.Version(key).Equals(0).ForRange(make([]byte, model.MaxBoundBytes+1)),
+		"long end":        model.Version(key).Equals(0).ForRange(make([]byte, kvlimit.MaxBoundBytes+1)),
 		"value of number": {Target: model.TargetMod, Operator: model.Equal, Key: key, Value: []byte("v")},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -40,7 +40,7 @@ type DB interface {
 	// Delete removes key. Deleting a missing key is not an error.
 	Delete(ctx context.Context, key []byte) (DeleteResult, error)
 	// DeleteRange removes the keys in [from, to), without an upper bound if to is empty. It is
-	// atomic for up to MaxDeleteKeys keys. A larger range may be removed in several steps, in
+	// atomic for up to 16,384 keys. A larger range may be removed in several steps, in
 	// ascending key order.
 	DeleteRange(ctx context.Context, from, to []byte) (DeleteResult, error)
 	// DeletePrefix is DeleteRange for the keys that begin with prefix. An empty prefix selects all
@@ -71,7 +71,7 @@ type DB interface {
 	// stores nothing. Workers, consumers and periodic jobs call it, so a program doesn't have to.
 	ReportJobs(ctx context.Context, report JobReport) error
 
-	// Grant creates a lease that expires ttl after its last renewal. ttl must be at least MinLeaseTTL.
+	// Grant creates a lease that expires ttl after its last renewal. ttl must be at least 1 s.
 	Grant(ctx context.Context, ttl time.Duration) (LeaseID, error)
 	// KeepAlive renews a lease. It fails with ErrLeaseNotFound if the lease does not exist.
 	KeepAlive(ctx context.Context, id LeaseID) error

@@ -23,7 +23,7 @@ var (
 	// (docs/operations/upgrading.md). See InvalidError.
 	ErrUnsupported = errors.New("not supported in this format")
 	// ErrQuota means that the request would exceed a quota, or the limit on the number of streams
-	// ([MaxStreams]), or that a node has no memory for more data. See InvalidError.
+	// (1,048,576), or that a node has no memory for more data. See InvalidError.
 	ErrQuota = errors.New("over the quota")
 	// ErrAccessChanged means that users, roles, tokens or quotas have changed since the caller read
 	// them. See InvalidError.

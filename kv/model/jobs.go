@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 )
 
 // The limits of a JobReport.
@@ -26,7 +28,7 @@ type JobReport struct {
 type JobRun struct {
 	// Outcome is "ok", "failed", "snoozed" or "interrupted".
 	Outcome string
-	// Jobs is the size of the batch, 1 to MaxOps.
+	// Jobs is the size of the batch, 1 to 16,384.
 	Jobs int
 	// Ran is how long a job took, and Waited how long it had been due at its start. Neither is negative.
 	Ran, Waited time.Duration
@@ -49,8 +51,8 @@ func (r JobReport) Validate() error {
 		switch {
 		case !slices.Contains([]string{"ok", "failed", "snoozed", "interrupted"}, run.Outcome):
 			return malformed("outcome", "expected ok, failed, snoozed or interrupted, found %.40q", run.Outcome)
-		case run.Jobs < 1 || run.Jobs > MaxOps:
-			return malformed("jobs", "expected 1 to %d, found %d", MaxOps, run.Jobs)
+		case run.Jobs < 1 || run.Jobs > kvlimit.MaxOps:
+			return malformed("jobs", "expected 1 to %d, found %d", kvlimit.MaxOps, run.Jobs)
 		case run.Ran < 0 || run.Waited < 0:
 			return malformed("run", "expected times of 0 or more, found %v and %v", run.Ran, run.Waited)
 		}

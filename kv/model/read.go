@@ -3,6 +3,8 @@ package model
 import (
 	"bytes"
 	"fmt"
+
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 )
 
 // GetOptions are the options of a get. The zero value reads the latest revision linearizably.
@@ -32,11 +34,11 @@ type RangeOptions struct {
 	Prefix []byte
 	// From and To select the keys in [From, To), without an upper bound if To is empty.
 	From, To []byte
-	// Limit is the maximum number of items to return, from 1 to MaxLimit. 0 means no limit.
+	// Limit is the maximum number of items to return, from 1 to math.MaxInt32. 0 means no limit.
 	Limit int
-	// MaxBytes limits the total size of the returned items (see ItemOverheadBytes); 0 means no
+	// MaxBytes limits the total size of the returned items (key, value and 64 bytes each); 0 means no
 	// limit. The first item is returned whatever its size. MaxBytes must be 0 in a transaction,
-	// where MaxTxnReadBytes applies instead.
+	// where a limit of 4 MiB applies instead.
 	MaxBytes int
 	// Reverse returns the keys in descending order. If a limit applies, the read returns the
 	// highest keys of the range.
@@ -79,8 +81,9 @@ func (o RangeOptions) Validate() error {
 	if err := checkBound("to", o.To); err != nil {
 		return err
 	}
-	if o.Limit < 0 || o.Limit > MaxLimit {
-		return &InvalidError{Field: "limit", Problem: fmt.Sprintf("expected 0 to %d, found %d", MaxLimit, o.Limit)}
+	if o.Limit < 0 || o.Limit > kvlimit.MaxLimit {
+		return &InvalidError{Field: "limit",
+			Problem: fmt.Sprintf("expected 0 to %d, found %d", kvlimit.MaxLimit, o.Limit)}
 	}
 	if o.MaxBytes < 0 {
 		return &InvalidError{Field: "max bytes", Problem: fmt.Sprintf("expected 0 or more, found %d", o.MaxBytes)}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -40,10 +41,10 @@ func TestRangeBounds(t *testing.T) {
 }
 
 func TestRangeOptionsValidate(t *testing.T) {
-	long := bytes.Repeat([]byte("k"), model.MaxBoundBytes)
+	long := bytes.Repeat([]byte("k"), kvlimit.MaxBoundBytes)
 	for name, o := range map[string]model.RangeOptions{
 		"everything":     {},
-		"a prefix":       {Prefix: key, Limit: model.MaxLimit, Reverse: true, KeysOnly: true},
+		"a prefix":       {Prefix: key, Limit: kvlimit.MaxLimit, Reverse: true, KeysOnly: true},
 		"longest bounds": {From: long, To: long, CountOnly: true, MaxBytes: 1, Revision: 3, Level: model.Local},
 		"nothing":        {From: []byte("b"), To: []byte("a")},
 	} {
@@ -69,8 +70,8 @@ func TestRangeOptionsValidate(t *testing.T) {
 
 func TestKeyLimits(t *testing.T) {
 	require.NoError(t, model.ValidateKey([]byte{0}))
-	require.NoError(t, model.ValidateKey(make([]byte, model.MaxKeyBytes)))
-	require.ErrorIs(t, model.ValidateKey(make([]byte, model.MaxKeyBytes+1)), model.ErrTooLarge)
+	require.NoError(t, model.ValidateKey(make([]byte, kvlimit.MaxKeyBytes)))
+	require.ErrorIs(t, model.ValidateKey(make([]byte, kvlimit.MaxKeyBytes+1)), model.ErrTooLarge)
 	var invalid *model.InvalidError
 	require.ErrorAs(t, model.ValidateKey([]byte{}), &invalid)
 	require.Equal(t, "key", invalid.Field)

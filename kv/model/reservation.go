@@ -3,16 +3,8 @@ package model
 import (
 	"fmt"
 	"time"
-)
 
-// Limits of reservations. They are part of the format of log entries, so they cannot be configured.
-const (
-	// MaxReservationTTL is the longest Reservation.TTL.
-	MaxReservationTTL = 10 * time.Second
-	// MaxReservationSpans limits the number of key ranges in Reservation.Spans. MaxReservationBytes
-	// limits the total length of the From and To keys of those ranges.
-	MaxReservationSpans = 1 << 10
-	MaxReservationBytes = 64 << 10
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 )
 
 // Reservation reserves keys for a transaction that is retried after conflicts, so that faster
@@ -47,7 +39,7 @@ type Reservation struct {
 	// ID identifies a transaction within its session. Use the same ID for every attempt. 0 means no
 	// reservation.
 	ID uint64
-	// TTL is how long Spans stay reserved, at most MaxReservationTTL. 0 reserves nothing.
+	// TTL is how long Spans stay reserved, at most 10 s. 0 reserves nothing.
 	TTL time.Duration
 	// Spans are the keys that the next attempt will read. They may overlap.
 	Spans []Span
@@ -72,13 +64,13 @@ func (r *Reservation) validate() error {
 	switch {
 	case r.ID == 0:
 		return &InvalidError{Field: "reservation", Problem: "expected an ID, found 0"}
-	case r.TTL < 0 || r.TTL > MaxReservationTTL:
+	case r.TTL < 0 || r.TTL > kvlimit.MaxReservationTTL:
 		return &InvalidError{Field: "reservation",
-			Problem: fmt.Sprintf("expected a TTL of 0 to %v, found %v", MaxReservationTTL, r.TTL)}
-	case len(r.Spans) > MaxReservationSpans || size > MaxReservationBytes:
+			Problem: fmt.Sprintf("expected a TTL of 0 to %v, found %v", kvlimit.MaxReservationTTL, r.TTL)}
+	case len(r.Spans) > kvlimit.MaxReservationSpans || size > kvlimit.MaxReservationBytes:
 		return &InvalidError{Field: "reservation", Err: ErrTooLarge, Problem: fmt.Sprintf(
 			"expected at most %d spans with %d bytes, found %d with %d",
-			MaxReservationSpans, MaxReservationBytes, len(r.Spans), size)}
+			kvlimit.MaxReservationSpans, kvlimit.MaxReservationBytes, len(r.Spans), size)}
 	}
 	return nil
 }

@@ -6,18 +6,19 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
 func TestInvalidReservations(t *testing.T) {
-	long := []model.Span{{From: make([]byte, model.MaxKeyBytes)}}
+	long := []model.Span{{From: make([]byte, kvlimit.MaxKeyBytes)}}
 	for want, r := range map[string]model.Reservation{
 		"expected an ID":            {TTL: 1},
 		"0 to 10s, found -1ns":      {ID: 1, TTL: -1},
-		"0 to 10s, found 20s":       {ID: 1, TTL: 2 * model.MaxReservationTTL},
-		"found 1025 with 0":         {ID: 1, Spans: make([]model.Span, model.MaxReservationSpans+1)},
+		"0 to 10s, found 20s":       {ID: 1, TTL: 2 * kvlimit.MaxReservationTTL},
+		"found 1025 with 0":         {ID: 1, Spans: make([]model.Span, kvlimit.MaxReservationSpans+1)},
 		"found 17 with 69632":       {ID: 1, Spans: slices.Repeat(long, 17)},
-		"reservation: to: expected": {ID: 1, Spans: []model.Span{{To: make([]byte, model.MaxBoundBytes+1)}}},
+		"reservation: to: expected": {ID: 1, Spans: []model.Span{{To: make([]byte, kvlimit.MaxBoundBytes+1)}}},
 	} {
 		require.ErrorContains(t, model.Txn{Reservation: r}.Validate(), want)
 	}

@@ -7,19 +7,8 @@ import (
 	"time"
 	"unicode"
 	"unicode/utf8"
-)
 
-// Limits of streams. They are part of the format of log entries, so they cannot be configured. A
-// message's body is limited by the maximum size of a log entry.
-const (
-	// MaxStreams is how many streams a store can have.
-	MaxStreams = 1 << 20
-	// MaxStreamNameBytes is the maximum length of a stream's name.
-	MaxStreamNameBytes = 255
-	// MaxHeaders limits the number of a message's headers. MaxHeaderBytes limits the total size of
-	// the names and values of those headers.
-	MaxHeaders     = 255
-	MaxHeaderBytes = 32 << 10
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 )
 
 var (
@@ -43,7 +32,7 @@ type Message struct {
 	// Time is when the leader appended the transaction to its log, by the leader's clock. Within a
 	// stream, Time never decreases.
 	Time time.Time
-	// Key is optional, and has at most MaxKeyBytes bytes. The store does not interpret it.
+	// Key is optional, and has at most 4,096 bytes. The store does not interpret it.
 	Key     []byte
 	Headers []Header
 	Body    []byte
@@ -54,9 +43,9 @@ type Message struct {
 type Header struct{ Name, Value string }
 
 // Size returns the message's size for retention and quotas: the length of its key, headers and
-// body, plus ItemOverheadBytes, plus 4 for each header.
+// body, plus 64 bytes, plus 4 for each header.
 func (m Message) Size() int {
-	return ItemOverheadBytes + len(m.Key) + 4*len(m.Headers) + headerBytes(m.Headers) + len(m.Body)
+	return kvlimit.ItemOverheadBytes + len(m.Key) + 4*len(m.Headers) + headerBytes(m.Headers) + len(m.Body)
 }
 
 func headerBytes(headers []Header) (n int) {
@@ -190,15 +179,15 @@ func (v StreamOf) compare(op Operator, n uint64) Compare {
 	return Compare{Target: v.target, Operator: op, Key: []byte(v.stream), Number: n}
 }
 
-// ValidateStream fails with an *InvalidError unless name is 1 to MaxStreamNameBytes bytes of UTF-8
+// ValidateStream fails with an *InvalidError unless name is 1 to 255 bytes of UTF-8
 // without control characters.
 func ValidateStream(name string) error {
 	switch {
 	case name == "":
 		return &InvalidError{Field: "stream",
-			Problem: fmt.Sprintf("expected a name of 1 to %d bytes, found none", MaxStreamNameBytes)}
-	case len(name) > MaxStreamNameBytes:
-		return tooLarge("stream", "bytes", MaxStreamNameBytes, len(name))
+			Problem: fmt.Sprintf("expected a name of 1 to %d bytes, found none", kvlimit.MaxStreamNameBytes)}
+	case len(name) > kvlimit.MaxStreamNameBytes:
+		return tooLarge("stream", "bytes", kvlimit.MaxStreamNameBytes, len(name))
 	case isPrintableASCII(name): // It is much faster to check, and a wait has thousands of names.
 	case !utf8.ValidString(name) || strings.ContainsFunc(name, unicode.IsControl):
 		return &InvalidError{Field: "stream",
@@ -235,12 +224,12 @@ func (o *Op) validateOnStreams() error {
 	case o.Retention.KeepFor < 0:
 		return &InvalidError{Field: "retention",
 			Problem: fmt.Sprintf("expected a duration of at least 0, found %v", o.Retention.KeepFor)}
-	case len(o.Key) > MaxKeyBytes:
-		return tooLarge("message key", "bytes", MaxKeyBytes, len(o.Key))
-	case len(o.Headers) > MaxHeaders:
-		return tooLarge("headers", "headers", MaxHeaders, len(o.Headers))
-	case size > MaxHeaderBytes:
-		return tooLarge("headers", "bytes", MaxHeaderBytes, size)
+	case len(o.Key) > kvlimit.MaxKeyBytes:
+		return tooLarge("message key", "bytes", kvlimit.MaxKeyBytes, len(o.Key))
+	case len(o.Headers) > kvlimit.MaxHeaders:
+		return tooLarge("headers", "headers", kvlimit.MaxHeaders, len(o.Headers))
+	case size > kvlimit.MaxHeaderBytes:
+		return tooLarge("headers", "bytes", kvlimit.MaxHeaderBytes, size)
 	}
 	for i, h := range o.Headers {
 		if h.Name == "" {

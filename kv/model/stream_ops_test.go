@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -20,15 +21,15 @@ func TestInvalidOperationsOnStreamsNameTheirField(t *testing.T) {
 		txn   model.Txn
 	}{
 		{"stream", model.Do(model.Append("", nil))},
-		{"stream", model.Do(model.DeleteStream(strings.Repeat("n", model.MaxStreamNameBytes+1)))},
+		{"stream", model.Do(model.DeleteStream(strings.Repeat("n", kvlimit.MaxStreamNameBytes+1)))},
 		{"stream", model.Do(model.SetRetention("a\x00", model.Retention{}))},
 		{"stream", model.Do(model.Op{Kind: model.OpSetDefaultRetention, Stream: "s"})},
 		{"stream", model.If(model.NextOffset("\xff").Equals(0))},
 		{"to", model.If(model.StreamGeneration("s").Equals(0).ForPrefix())},
 		{"retention", model.Do(model.SetDefaultRetention(model.Retention{KeepFor: -1}))},
-		{"message key", model.Do(model.AppendMessage("s", model.Message{Key: make([]byte, model.MaxKeyBytes+1)}))},
-		{"headers", headers(slices.Repeat([]model.Header{{Name: "h"}}, model.MaxHeaders+1)...)},
-		{"headers", headers(model.Header{Name: "h", Value: strings.Repeat("v", model.MaxHeaderBytes)})},
+		{"message key", model.Do(model.AppendMessage("s", model.Message{Key: make([]byte, kvlimit.MaxKeyBytes+1)}))},
+		{"headers", headers(slices.Repeat([]model.Header{{Name: "h"}}, kvlimit.MaxHeaders+1)...)},
+		{"headers", headers(model.Header{Name: "h", Value: strings.Repeat("v", kvlimit.MaxHeaderBytes)})},
 		{"header 2", headers(model.Header{Name: "h"}, model.Header{Value: "v"})},
 	} {
 		var invalid *model.InvalidError

@@ -4,15 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"time"
-)
 
-// Default and maximum sizes of the pages that DB.ReadStream and DB.Streams return. A Limit or
-// MaxBytes option above its maximum is reduced to that maximum.
-const (
-	DefaultPageBytes = 1 << 20
-	MaxPageBytes     = 4 << 20
-	MaxPageMessages  = 1 << 14
-	MaxPageStreams   = 1000
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 )
 
 // StreamReadOptions select the messages that DB.ReadStream returns. The zero value reads one page from
@@ -36,10 +29,10 @@ type StreamReadOptions struct {
 	// with ErrRestored if that revision was lost when the cluster was restored or recovered.
 	// Without this check, Offset could refer to a different message than before the restore.
 	Seen Revision
-	// Limit is the maximum number of messages to return; 0 means MaxPageMessages.
+	// Limit is the maximum number of messages to return; 0 means 16,384.
 	Limit int
 	// MaxBytes limits the page's size, which is roughly the sum of Message.Size; 0 means
-	// DefaultPageBytes. The first message is returned whatever its size.
+	// 1 MiB. The first message is returned whatever its size.
 	MaxBytes int
 	// Wait is how long to wait for a message if there is none to return. The read also waits if the
 	// stream does not exist yet. The page is empty if no message arrives in that time.
@@ -86,7 +79,7 @@ type StreamListOptions struct {
 	// After selects only the streams whose names sort after this string. To get the next page, set
 	// After to the last name on the previous page.
 	After string
-	// Limit is the maximum number of streams to return; 0 means MaxPageStreams.
+	// Limit is the maximum number of streams to return; 0 means 1,000.
 	Limit int
 	Level ReadLevel
 }
@@ -94,11 +87,11 @@ type StreamListOptions struct {
 // Validate returns an error that joins one *InvalidError for each invalid field, or nil.
 func (o StreamListOptions) Validate() error {
 	var prefix, after error
-	if len(o.Prefix) > MaxStreamNameBytes {
-		prefix = tooLarge("prefix", "bytes", MaxStreamNameBytes, len(o.Prefix))
+	if len(o.Prefix) > kvlimit.MaxStreamNameBytes {
+		prefix = tooLarge("prefix", "bytes", kvlimit.MaxStreamNameBytes, len(o.Prefix))
 	}
-	if len(o.After) > MaxStreamNameBytes {
-		after = tooLarge("after", "bytes", MaxStreamNameBytes, len(o.After))
+	if len(o.After) > kvlimit.MaxStreamNameBytes {
+		after = tooLarge("after", "bytes", kvlimit.MaxStreamNameBytes, len(o.After))
 	}
 	return errors.Join(prefix, after, notNegative("limit", o.Limit), o.Level.Validate())
 }

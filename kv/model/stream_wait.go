@@ -33,7 +33,7 @@ type StreamWaitOptions struct {
 	// ErrRestored if that revision was lost when the cluster was restored or recovered.
 	Seen Revision
 	// MaxBytes, unless it is 0, makes the call also read at the ready cursors; see [StreamWaitResult.Fetched]. It
-	// limits the sum of Message.Size, which can exceed it by one message. A value above MaxPageBytes is reduced to that.
+	// limits the sum of Message.Size, which can exceed it by one message. A value above 4 MiB is reduced to that.
 	//
 	// The reads begin at a random ready cursor, so no stream starves. Each gets an equal share of the bytes that are
 	// left, but at least a sixteenth of MaxBytes. Cursors that get no turn stay ready for the next call.

@@ -3,6 +3,8 @@ package model
 import (
 	"fmt"
 	"slices"
+
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 )
 
 // OpKind is the kind of an operation. Its numeric values are stored in the log.
@@ -112,7 +114,7 @@ func PutWith(key, value []byte, opts PutOptions) Op {
 func Delete(key []byte) Op { return Op{Kind: OpDelete, Key: key} }
 
 // DeleteRange removes the keys in [from, to). An empty "to" means no upper bound. The keys in the
-// range count towards the transaction's scan limit, [MaxTxnVisits]. Each earlier Put or Add in the
+// range count towards the transaction's scan limit of 131,072 keys. Each earlier Put or Add in the
 // branch counts as one more key.
 func DeleteRange(from, to []byte) Op {
 	return Op{Kind: OpDeleteRange, Range: RangeOptions{From: from, To: to}}
@@ -130,7 +132,7 @@ func Get(key []byte) Op { return Op{Kind: OpGet, Key: key} }
 // Revision, Level and MaxBytes must be zero.
 //
 // With CountOnly or Reverse, the store may have to scan the whole range. In a transaction that
-// writes, such a Range counts towards the scan limit, [MaxTxnVisits]. Each key that was in the
+// writes, such a Range counts towards the scan limit of 131,072 keys. Each key that was in the
 // range before the transaction is counted. Each earlier Put or Add in the branch counts as one more
 // key. If both CountOnly and Limit are set, at most Limit keys are counted.
 func Range(opts RangeOptions) Op { return Op{Kind: OpRange, Range: opts} }
@@ -172,10 +174,10 @@ func (o Op) validate(depth int) error {
 		switch {
 		case o.Txn == nil:
 			return &InvalidError{Field: "transaction", Problem: "expected one, found none"}
-		case depth > MaxTxnDepth:
+		case depth > kvlimit.MaxTxnDepth:
 			return &InvalidError{
 				Field:   "transaction",
-				Problem: fmt.Sprintf("expected it to be nested at most %d deep, found more", MaxTxnDepth),
+				Problem: fmt.Sprintf("expected it to be nested at most %d deep, found more", kvlimit.MaxTxnDepth),
 			}
 		case o.Txn.Level != Linearizable:
 			return &InvalidError{
@@ -319,7 +321,7 @@ func validateBranch(name string, ops []Op, depth int) error {
 func countOps(ops []Op) int {
 	n := len(ops)
 	for i := range ops {
-		if t := ops[i].Txn; t != nil && n <= MaxOps {
+		if t := ops[i].Txn; t != nil && n <= kvlimit.MaxOps {
 			n += len(t.Compares) + countOps(t.Success) + countOps(t.Failure)
 		}
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/harness/tier"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
@@ -41,7 +42,7 @@ func TestTxnBuildersLeaveTheirReceiverAlone(t *testing.T) {
 }
 
 func TestTxnValidate(t *testing.T) {
-	long := make([]byte, model.MaxKeyBytes+1)
+	long := make([]byte, kvlimit.MaxKeyBytes+1)
 	for name, txn := range map[string]model.Txn{
 		"empty":                  {},
 		"a key in both branches": model.If().Then(model.Put(key, nil)).Else(model.Delete(key)),
@@ -96,13 +97,13 @@ func TestTxnValidate(t *testing.T) {
 }
 
 func TestTxnLimits(t *testing.T) {
-	full := model.Txn{Compares: make([]model.Compare, model.MaxOps), Success: make([]model.Op, model.MaxOps),
-		Failure: make([]model.Op, model.MaxOps)}
-	for i := range model.MaxOps {
+	full := model.Txn{Compares: make([]model.Compare, kvlimit.MaxOps), Success: make([]model.Op, kvlimit.MaxOps),
+		Failure: make([]model.Op, kvlimit.MaxOps)}
+	for i := range kvlimit.MaxOps {
 		k := fmt.Appendf(nil, "%06d", i)
 		full.Compares[i], full.Success[i], full.Failure[i] = model.Version(k).Equals(0), model.Put(k, nil), model.Get(k)
 	}
-	require.GreaterOrEqual(t, model.MaxOps, 10_000)
+	require.GreaterOrEqual(t, kvlimit.MaxOps, 10_000)
 	require.NoError(t, full.Validate())
 	for name, over := range map[string]model.Txn{
 		"comparisons":        full.If(model.Version(key).Equals(0)),
@@ -112,10 +113,10 @@ func TestTxnLimits(t *testing.T) {
 		require.ErrorIs(t, over.Validate(), model.ErrTooLarge, name)
 	}
 
-	require.NoError(t, model.Do(model.Nested(model.Do(full.Success[:model.MaxOps-1]...))).Validate())
+	require.NoError(t, model.Do(model.Nested(model.Do(full.Success[:kvlimit.MaxOps-1]...))).Validate())
 	require.ErrorIs(t, model.Do(model.Nested(model.Do(full.Success...))).Validate(), model.ErrTooLarge)
 	deep := model.Do(model.Get(key))
-	for range model.MaxTxnDepth {
+	for range kvlimit.MaxTxnDepth {
 		deep = model.Do(model.Nested(deep))
 	}
 	require.NoError(t, deep.Validate())

@@ -2,10 +2,6 @@ package model
 
 import "fmt"
 
-// MaxWatchPreviousBytes limits the total size of the Event.Previous items that a watch delivers for
-// one revision. An item's size is the length of its key and value, plus ItemOverheadBytes.
-const MaxWatchPreviousBytes = 64 << 20
-
 // WatchOptions select the keys to watch and the revision to start at. The zero value watches all
 // future changes of all keys. DB.Watch copies Prefix, From and To, so the caller may reuse them
 // once Watch has returned.
@@ -19,7 +15,7 @@ type WatchOptions struct {
 	// that a watch can start at.
 	Revision Revision
 	// Previous makes the watch set Event.Previous, the key's item before the change. If the
-	// previous items of one revision exceed MaxWatchPreviousBytes, the watch delivers all earlier
+	// previous items of one revision exceed 64 MiB, the watch delivers all earlier
 	// revisions and then fails with an *InvalidError that wraps ErrTooLarge. To get past that
 	// revision, start a watch at that revision without Previous.
 	Previous bool

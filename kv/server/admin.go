@@ -19,7 +19,8 @@ import (
 //	/console/  keys, changes, streams, logs, leases, locks and backups; see AdminAccess.Data
 //	/cluster   the view of the cluster as JSON
 //	/healthz   503 with the problems that Server.Unhealthy returns, or 200 if there are none
-//	/livez     503 with the problems that Server.NeedsRestart returns, or 200 if there are none
+//	/livez     503 with the problems that a restart may fix, or 200 if there are none: stalled event
+//	           loops and stopped replicas, but not a group that could not be opened
 //	/readyz    503 with the problems that Server.Unready returns, or 200 if there are none
 //	           (with ?exclude=linearizable_read, those of kv.Host.Readable)
 //	/metrics   Prometheus metrics

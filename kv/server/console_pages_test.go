@@ -16,6 +16,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
 	"github.com/ledgerkv/ledgerkv/kv/coord"
@@ -39,7 +40,7 @@ func TestEveryKeyIsReachable(t *testing.T) {
 			keys := slices.Concat(numbered("flat/%03d", 250), numbered("tree/%03d/leaf", 120), []string{
 				"/", "//", "flat", "flat/", "flat0", "\x00", " ", "a+b&c=d#e%41", "../..", `"x"`,
 				"\xff/\xff", "\xff\xff", "tree/100",
-				strings.Repeat("\xff", model.MaxKeyBytes), strings.Repeat("x", model.MaxKeyBytes-1) + "/"})
+				strings.Repeat("\xff", kvlimit.MaxKeyBytes), strings.Repeat("x", kvlimit.MaxKeyBytes-1) + "/"})
 			s.put(keys...)
 			slices.Sort(keys)
 
@@ -101,7 +102,7 @@ func TestValuesAreBoundedAndInert(t *testing.T) {
 		"deep":    {strings.Repeat("\x91", 100_000) + "\x01", "hex", "91 91"},
 		"nested":  {strings.Repeat("[", 9000) + strings.Repeat("]", 9000), "text", "[[["},
 		"bomb":    {string(keysInKeys), "hex", "81 81"},
-		"huge":    {strings.Repeat("\x01<", model.MaxValueBytes/2), "hex", "of 4,186,112"},
+		"huge":    {strings.Repeat("\x01<", kvlimit.MaxValueBytes/2), "hex", "of 4,186,112"},
 	} {
 		s.apply(model.Put([]byte(name), []byte(c.value)))
 		page := s.get(http.StatusOK, "/console/key?key="+name)

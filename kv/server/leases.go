@@ -3,12 +3,12 @@ package server
 import (
 	"context"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/api/revisions"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/internal/api/session"
 	"github.com/ledgerkv/ledgerkv/internal/serve/service"
 	"github.com/ledgerkv/ledgerkv/kv"
-	"github.com/ledgerkv/ledgerkv/kv/access"
 )
 
 func grantOf(args *rpc.GrantArgs) session.Grant {
@@ -20,8 +20,9 @@ func grantOf(args *rpc.GrantArgs) session.Grant {
 }
 
 func grant(ctx context.Context, r *service.Request, store *kv.Store, args *rpc.GrantArgs) error {
-	if len(args.Owner) > access.MaxNameBytes {
-		return rpc.BadRequest("owner", "expected at most %d bytes, found %d", access.MaxNameBytes, len(args.Owner))
+	if len(args.Owner) > kvlimit.MaxAccessNameBytes {
+		return rpc.BadRequest("owner", "expected at most %d bytes, found %d",
+			kvlimit.MaxAccessNameBytes, len(args.Owner))
 	}
 	r.Granted = kv.LeaseID(args.Lease)
 	return store.GrantID(ctx, r.Granted, args.TTL)

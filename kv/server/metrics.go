@@ -68,8 +68,3 @@ func (s *Server) Unready() []string { return s.monitor.Problems(monitor.Unready)
 //   - A replica's state is damaged or incomplete.
 //   - The archive refuses the cluster's backups. The node stays ready.
 func (s *Server) Unhealthy() []string { return s.monitor.Problems(monitor.Unhealthy) }
-
-// NeedsRestart returns the problems that a restart may fix, or nil: stalled internal event loops
-// and stopped replicas. A group that could not be opened is not reported, because a restart would
-// interrupt the node's working groups.
-func (s *Server) NeedsRestart() []string { return s.monitor.Problems(monitor.NeedsRestart) }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -104,7 +105,7 @@ func TestRequestsThatCannotBeCarriedOut(t *testing.T) {
 			{"kv", rpc.VerbAppend, &rpc.AppendArgs{Body: b("a")}, rpc.CodeBadRequest, "group"},
 			{"kv", rpc.VerbPut, &rpc.PutArgs{}, rpc.CodeBadRequest, "key"},
 			{"kv", rpc.VerbPut, &rpc.PutArgs{Key: b("a"), Lease: 3}, rpc.CodeNotFound, "lease"},
-			{"kv", rpc.VerbPut, &rpc.PutArgs{Key: make([]byte, model.MaxKeyBytes+1)}, rpc.CodeTooLarge, "key"},
+			{"kv", rpc.VerbPut, &rpc.PutArgs{Key: make([]byte, kvlimit.MaxKeyBytes+1)}, rpc.CodeTooLarge, "key"},
 			{"kv", rpc.VerbPut, &rpc.PutArgs{Key: b("a"), Value: make([]byte, 1<<18)}, rpc.CodeTooLarge, "value"},
 			{"kv", rpc.VerbTxn, &rpc.TxnArgs{Txn: model.Txn{Success: []model.Op{put("a"), put("a")}}}, rpc.CodeDuplicateWrite, "then operations"},
 			{"kv", rpc.VerbTxn, &rpc.TxnArgs{Txn: model.Txn{Success: []model.Op{{Kind: 77, Key: b("a")}}}}, rpc.CodeBadRequest, "then operation 1: operation"},

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/budget"
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/api/rights"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/internal/serve/service"
@@ -254,9 +255,9 @@ func (w *remoteWatch) next() (*rpc.WatchPart, error) {
 }
 
 func eventBytes(e *model.Event) int {
-	n := model.ItemOverheadBytes + len(e.Item.Key) + len(e.Item.Value)
+	n := kvlimit.ItemOverheadBytes + len(e.Item.Key) + len(e.Item.Value)
 	if e.Previous != nil {
-		n += model.ItemOverheadBytes + len(e.Previous.Key) + len(e.Previous.Value)
+		n += kvlimit.ItemOverheadBytes + len(e.Previous.Key) + len(e.Previous.Value)
 	}
 	return n
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
@@ -60,7 +61,7 @@ func TestEveryReplicaServesWatches(t *testing.T) {
 		}
 		require.Equal(t, rpc.CodeBadRequest, endOf(c, watch(c, leads, rpc.WatchArgs{})).Code)
 		require.Equal(t, rpc.CodeTooLarge,
-			endOf(c, watch(c, leads, rpc.WatchArgs{Revision: 1, From: make([]byte, model.MaxBoundBytes+1)})).Code)
+			endOf(c, watch(c, leads, rpc.WatchArgs{Revision: 1, From: make([]byte, kvlimit.MaxBoundBytes+1)})).Code)
 		call[rpc.Empty](c, leads, "kv", rpc.VerbCompact, &rpc.CompactArgs{Revision: 3})
 		e := endOf(c, watch(c, leads, rpc.WatchArgs{Revision: 1}))
 		require.Equal(t, rpc.CodeRevisionCompacted, e.Code)

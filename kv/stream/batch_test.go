@@ -14,6 +14,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/coord"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -251,7 +252,7 @@ func TestEndlessConflictsAreReportedButCostNoAttempt(t *testing.T) {
 
 func TestDeadLetterMovesMessagesAtTheLimits(t *testing.T) {
 	both(t, func(f fixture) {
-		body := bytes.Repeat([]byte("0123456"), model.MaxEntryBytes/7)
+		body := bytes.Repeat([]byte("0123456"), kvlimit.MaxEntryBytes/7)
 		size := 0
 		for step := 2 << 20; step >= 32; step /= 2 {
 			probe := kv.If(model.Version([]byte("k")).Equals(9)).Then(kv.Append("in", body[:min(size+step, len(body))]))
@@ -259,7 +260,7 @@ func TestDeadLetterMovesMessagesAtTheLimits(t *testing.T) {
 				size += step
 			}
 		}
-		headers := slices.Repeat([]model.Header{{Name: "h"}}, model.MaxHeaders)
+		headers := slices.Repeat([]model.Header{{Name: "h"}}, kvlimit.MaxHeaders)
 		for _, msg := range []stream.Message{{Body: body[:size]}, {Headers: headers}} {
 			_, err := f.db.Txn(f.ctx, kv.Do(model.AppendMessage("in", msg)))
 			require.NoError(f, err)

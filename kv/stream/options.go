@@ -8,6 +8,7 @@ import (
 	"os"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/kv/txn"
 )
@@ -25,7 +26,7 @@ const (
 // [ConsumeBatches]. Zero values mean the defaults.
 type Options struct {
 	// MaxBatch is the maximum number of messages that one transaction handles. The default is
-	// 1,024, and it can be set to at most model.MaxOps. The consumer does not wait for a batch to
+	// 1,024, and it can be set to at most 16,384. The consumer does not wait for a batch to
 	// fill. A batch holds at most 2 MiB, unless it consists of a single larger message.
 	MaxBatch int
 	// StartAtEnd makes a new consumer start after the stream's last message. By default a new
@@ -71,16 +72,16 @@ type Options struct {
 // validate reports every problem.
 func (o Options) validate() error {
 	var problems []error
-	if o.MaxBatch < 0 || o.MaxBatch > model.MaxOps {
-		problems = append(problems, invalid("MaxBatch", "expected 0 to %d, found %d", model.MaxOps, o.MaxBatch))
+	if o.MaxBatch < 0 || o.MaxBatch > kvlimit.MaxOps {
+		problems = append(problems, invalid("MaxBatch", "expected 0 to %d, found %d", kvlimit.MaxOps, o.MaxBatch))
 	}
 	if o.MaxAttempts < 0 {
 		problems = append(problems, invalid("MaxAttempts", "expected 0 or more, found %d", o.MaxAttempts))
 	} else if o.MaxAttempts > 0 && o.OnFailure == nil {
 		problems = append(problems, invalid("OnFailure", "expected a function, since MaxAttempts is set, found nil"))
 	}
-	if o.TTL != 0 && (o.TTL < model.MinLeaseTTL || o.TTL > maxTTL) {
-		problems = append(problems, invalid("ttl", "expected %v to %v, found %v", model.MinLeaseTTL, maxTTL, o.TTL))
+	if o.TTL != 0 && (o.TTL < kvlimit.MinLeaseTTL || o.TTL > maxTTL) {
+		problems = append(problems, invalid("ttl", "expected %v to %v, found %v", kvlimit.MinLeaseTTL, maxTTL, o.TTL))
 	}
 	if n := len(o.Instance); n > maxInstanceBytes {
 		problems = append(problems, invalid("Instance", "expected at most %d bytes, found %d", maxInstanceBytes, n))

@@ -10,8 +10,8 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/vmihailenco/msgpack/v5"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/kv"
-	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/kv/stream"
 	"github.com/ledgerkv/ledgerkv/kv/table"
 )
@@ -127,9 +127,9 @@ func TestDecodeTellsARenamedOptionalFieldFromAnOmittedOne(t *testing.T) {
 			require.NoError(f, sendAs[replacedTip](f, codec, old))
 			require.NoError(f, sendAs[renamedTip](f, codec, tip{Note: "a"}), "zero under either name")
 		}
-		full := slices.Repeat([]stream.AppendOption{stream.Header("a", "b")}, model.MaxHeaders)
+		full := slices.Repeat([]stream.AppendOption{stream.Header("a", "b")}, kvlimit.MaxHeaders)
 		require.NoError(f, sendAs[tip](f, nil, old, full...), "the caller's headers have the whole limit")
-		large := stream.Header("a", strings.Repeat("b", model.MaxHeaderBytes-1))
+		large := stream.Header("a", strings.Repeat("b", kvlimit.MaxHeaderBytes-1))
 		require.NoError(f, sendAs[tip](f, nil, old, large))
 	})
 }

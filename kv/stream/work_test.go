@@ -18,6 +18,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/client"
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/access"
 	"github.com/ledgerkv/ledgerkv/kv/kvtest"
@@ -298,9 +299,9 @@ func TestWorkParksAMessageNearTheLimits(t *testing.T) {
 	both(t, func(f fixture) {
 		raw := stream.New[[]byte]("in")
 		const entryBytes = 256<<10 - 64 // The limit of a test cluster.
-		body := bytes.Repeat([]byte("1234567"), (entryBytes-model.MaxKeyBytes-200)/7)
+		body := bytes.Repeat([]byte("1234567"), (entryBytes-kvlimit.MaxKeyBytes-200)/7)
 		require.NoError(f, kv.Update(f.ctx, f.db, func(tx *kv.Tx) error {
-			raw.Append(tx, body, stream.Key(strings.Repeat("k", model.MaxKeyBytes)))
+			raw.Append(tx, body, stream.Key(strings.Repeat("k", kvlimit.MaxKeyBytes)))
 			return nil
 		}))
 		f.background(func(ctx context.Context) error {

@@ -16,8 +16,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/client"
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/kv"
-	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/kv/table"
 )
 
@@ -269,7 +269,7 @@ func TestGeneratedIDsStayInTheRangeOfTheKey(t *testing.T) {
 func TestIDsAreGeneratedForMoreRowsThanATransactionMayVisit(t *testing.T) {
 	onStore(t, func(t *testing.T, ctx context.Context, store *kv.Store) {
 		flags := table.New[int, bool]("flags")
-		rows := make([]bool, model.MaxTxnVisits+1)
+		rows := make([]bool, kvlimit.MaxTxnVisits+1)
 		_, err := flags.On(store).Load(ctx, slices.All(rows), table.BulkOptions{BatchRows: 4096})
 		require.NoError(t, err)
 		id, err := table.NextID(ctx, store, flags)

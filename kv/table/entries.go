@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/table/tablecatalog"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/kv/txn"
@@ -45,16 +46,17 @@ func (t *core) valuesOfRow(x *index, item model.Item) ([]string, error) {
 
 // checkSize fails if a row's keys in an index would be too long, or too many for any transaction.
 func (t *core) checkSize(index string, keys indexKeys, rowKey []byte, values []string) error {
-	if len(values) > model.MaxOps {
+	if len(values) > kvlimit.MaxOps {
 		return t.errorOfRow(join(t.rows, rowKey), &model.InvalidError{
 			Field: "index " + index, Err: model.ErrTooLarge,
-			Problem: fmt.Sprintf("expected at most %d writes in a transaction, found %d values", model.MaxOps, len(values)),
+			Problem: fmt.Sprintf("expected at most %d writes in a transaction, found %d values",
+				kvlimit.MaxOps, len(values)),
 		})
 	}
-	if size := keys.LongestKey(values, rowKey); size > model.MaxKeyBytes {
+	if size := keys.LongestKey(values, rowKey); size > kvlimit.MaxKeyBytes {
 		return t.errorOfRow(join(t.rows, rowKey), &model.InvalidError{
 			Field: "index " + index, Err: model.ErrTooLarge,
-			Problem: fmt.Sprintf("expected an entry of at most %d bytes, found %d", model.MaxKeyBytes, size),
+			Problem: fmt.Sprintf("expected an entry of at most %d bytes, found %d", kvlimit.MaxKeyBytes, size),
 		})
 	}
 	return nil
@@ -76,8 +78,8 @@ func (t *core) checkDeletable(storeKey []byte, changes []entryChange) error {
 		return nil // Programs may rely on storing such a row.
 	}
 	spare := spareKeys * (1 + len(changes))
-	maxEntries := model.MaxOps - spare
-	maxSize := model.MaxEntryBytes - spare*model.MaxKeyBytes
+	maxEntries := kvlimit.MaxOps - spare
+	maxSize := kvlimit.MaxEntryBytes - spare*kvlimit.MaxKeyBytes
 	var entries, size int
 	for _, c := range changes {
 		entries += len(c.new)

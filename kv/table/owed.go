@@ -8,6 +8,7 @@ import (
 	"reflect"
 	"slices"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 	"github.com/ledgerkv/ledgerkv/internal/table/rowcodec"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -51,7 +52,7 @@ func (t *core) markKey(storeKey []byte) []byte { return join(t.marksPrefix(), t.
 
 // markKeys returns the key of a row's mark, or none if that would be too long.
 func (t *core) markKeys(storeKey []byte) [][]byte {
-	if key := t.markKey(storeKey); len(key) <= model.MaxKeyBytes {
+	if key := t.markKey(storeKey); len(key) <= kvlimit.MaxKeyBytes {
 		return [][]byte{key}
 	}
 	return nil
@@ -74,7 +75,7 @@ func parseMark(item, row model.Item) (mark rowMark, _ error) {
 
 func (t *core) readMark(from source, row model.Item) (rowMark, error) {
 	key := t.markKey(row.Key)
-	if len(key) > model.MaxKeyBytes {
+	if len(key) > kvlimit.MaxKeyBytes {
 		return rowMark{}, nil
 	}
 	item, _, err := from.get(key)
@@ -86,10 +87,11 @@ func (t *core) readMark(from source, row model.Item) (rowMark, error) {
 
 // checkMark fails if a row needs a mark, and its key is too long for one.
 func (t *core) checkMark(storeKey []byte, mark rowMark) error {
-	if size := len(t.markKey(storeKey)); size > model.MaxKeyBytes && !mark.isEmpty() {
+	if size := len(t.markKey(storeKey)); size > kvlimit.MaxKeyBytes && !mark.isEmpty() {
 		return t.errorOfRow(storeKey, &model.InvalidError{
 			Field: "key", Err: model.ErrTooLarge,
-			Problem: fmt.Sprintf("expected at most %d bytes in a migration's mark, found %d", model.MaxKeyBytes, size),
+			Problem: fmt.Sprintf("expected at most %d bytes in a migration's mark, found %d",
+				kvlimit.MaxKeyBytes, size),
 		})
 	}
 	return nil

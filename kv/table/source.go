@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/api/paging"
 	"github.com/ledgerkv/ledgerkv/internal/api/txscope"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -84,7 +85,7 @@ func listKeys(from source, prefix string, first []byte, limit int) (keys [][]byt
 // after about as many bytes as one request can return.
 func getLeading(from source, keys [][]byte) ([]model.Item, error) {
 	if s, ok := from.(*snapshot); ok {
-		return s.getUpTo(keys, model.MaxTxnReadBytes)
+		return s.getUpTo(keys, kvlimit.MaxTxnReadBytes)
 	}
 	return from.getAll(keys[:1]) // A transaction reads them one by one anyway.
 }
@@ -268,7 +269,7 @@ func (s *snapshot) getInto(b *rowBuffer, keys [][]byte) ([]model.Item, error) {
 	if errors.Is(err, model.ErrTooLarge) {
 		b.gets.Reset() // It holds the values up to the limit, which are about to be read again.
 	}
-	items, err := s.atRevision(b.items[:len(keys)], keys, model.MaxTxnReadBytes, latest, err)
+	items, err := s.atRevision(b.items[:len(keys)], keys, kvlimit.MaxTxnReadBytes, latest, err)
 	for i := range items {
 		if items[i].Key != nil {
 			items[i].Key = keys[i] // An error may keep the key.

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/kv/txn"
 )
@@ -103,10 +104,10 @@ func (t *core) rehearseRow(c catalog, m migration, item model.Item) error {
 	if err != nil || bytes.Equal(data, item.Value) {
 		return err
 	}
-	if len(data) > model.MaxValueBytes {
+	if len(data) > kvlimit.MaxValueBytes {
 		return t.errorOfRow(item.Key, &model.InvalidError{
 			Field: "value", Err: model.ErrTooLarge,
-			Problem: fmt.Sprintf("expected at most %d bytes, found %d", model.MaxValueBytes, len(data)),
+			Problem: fmt.Sprintf("expected at most %d bytes, found %d", kvlimit.MaxValueBytes, len(data)),
 		})
 	}
 	item.Value = data

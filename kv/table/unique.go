@@ -6,6 +6,7 @@ import (
 	"iter"
 	"slices"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/table/tablecatalog"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/kv/txn"
@@ -122,7 +123,7 @@ func (t *core) checkStored(from source, x *index, keys indexKeys, row model.Item
 // read conflicts with a concurrent insert.
 func (t *core) checkHolders(from source, x *index, keys indexKeys, rowKey []byte, value string) error {
 	prefix := keys.ValuePrefix(value)
-	if len(prefix) > model.MaxKeyBytes {
+	if len(prefix) > kvlimit.MaxKeyBytes {
 		return nil
 	}
 	if found, err := hasEntry(from, keys, prefix); !found || err != nil {

@@ -6,6 +6,7 @@ import (
 	"iter"
 	"slices"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/table/tablecatalog"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
@@ -155,14 +156,14 @@ func (t *core) computePending(from source, x *index, r indexRecord, v *view) err
 // stored yields the stored keys in chunks. If expected is not 0, it reads that many at first.
 func (v *view) stored(from source, expected int, related relatedKeys) iter.Seq2[[]model.Item, error] {
 	return func(yield func([]model.Item, error) bool) {
-		if v.only != nil && len(v.only) <= model.MaxKeyBytes { // A get would refuse a longer key.
+		if v.only != nil && len(v.only) <= kvlimit.MaxKeyBytes { // A get would refuse a longer key.
 			if entry, found, err := from.get(v.only); found || err != nil {
 				yield([]model.Item{entry}, err)
 			}
 			return
 		}
 		opts := v.layout.Stored(v.RangeOptions)
-		for opts.Limit = expected; ; opts.Limit = min(2*opts.Limit, model.MaxLimit) {
+		for opts.Limit = expected; ; opts.Limit = min(2*opts.Limit, kvlimit.MaxLimit) {
 			count := 0
 			var last []byte
 			for items, err := range scanAhead(from, opts, related) {

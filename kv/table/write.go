@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
+	"github.com/ledgerkv/ledgerkv/internal/api/leaseargs"
 	"github.com/ledgerkv/ledgerkv/internal/table/tablecatalog"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/kv/txn"
@@ -15,7 +17,7 @@ func (o PutOptions) validate(t *core) error {
 		return t.invalid("options", errors.New("expected at most one of TTL, Lease, KeepTTL and RemoveTTL"))
 	}
 	if o.TTL != 0 {
-		return model.ValidateTTL(o.TTL)
+		return leaseargs.ValidateTTL(o.TTL)
 	}
 	return nil
 }
@@ -337,7 +339,7 @@ func (t *core) deleteRow(tx *txn.Tx, c catalog, storeKey []byte) error {
 	}
 	if c.Format == tablecatalog.CompactFormat && len(c.Indexes) > 0 && len(changes) == 0 {
 		// An unfinished purge may have left the row's values there.
-		if key := t.indexKeys("", indexRecord{Compact: true}).ReferenceKey(rowKey); len(key) <= model.MaxKeyBytes {
+		if key := t.indexKeys("", indexRecord{Compact: true}).ReferenceKey(rowKey); len(key) <= kvlimit.MaxKeyBytes {
 			tx.Delete(key)
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/api/once"
 	"github.com/ledgerkv/ledgerkv/internal/api/session"
 	"github.com/ledgerkv/ledgerkv/internal/base/clock"
@@ -67,7 +68,7 @@ func (tx *Tx) reservation() model.Reservation {
 		c.reserved, c.stalls = true, 0
 	}
 	ttl := 2*max(c.longest, time.Since(c.attemptBegan)) + reserveMargin
-	return model.Reservation{ID: c.id, TTL: min(ttl, model.MaxReservationTTL), Spans: fitSpans(tx.readSpans())}
+	return model.Reservation{ID: c.id, TTL: min(ttl, kvlimit.MaxReservationTTL), Spans: fitSpans(tx.readSpans())}
 }
 
 // readSpans returns the keys and ranges that tx has read.
@@ -92,7 +93,7 @@ func fitSpans(spans []model.Span) []model.Span {
 		for _, s := range spans {
 			size += len(s.From) + len(s.To)
 		}
-		if len(spans) <= model.MaxReservationSpans && size <= model.MaxReservationBytes {
+		if len(spans) <= kvlimit.MaxReservationSpans && size <= kvlimit.MaxReservationBytes {
 			return spans
 		}
 		joined := spans[:0]

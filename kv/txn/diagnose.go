@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/keylog"
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/api/once"
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -61,7 +62,7 @@ func (tx *Tx) outdated(ctx context.Context, reads []checkedRead) ([]checkedRead,
 // evaluate reports for each group of one or two comparisons whether it holds now. It also returns the
 // store's revision.
 func (tx *Tx) evaluate(ctx context.Context, groups [][]model.Compare) (holds []bool, at model.Revision, _ error) {
-	for chunk := range slices.Chunk(groups, model.MaxOps/3) {
+	for chunk := range slices.Chunk(groups, kvlimit.MaxOps/3) {
 		ops := make([]model.Op, len(chunk))
 		for i, compares := range chunk {
 			ops[i] = model.Nested(model.If(compares...))

@@ -29,7 +29,7 @@ type grant struct {
 func (tx *Tx) Grant(ttl time.Duration) (model.LeaseID, error) {
 	tx, guard := tx.lock()
 	defer guard.Unlock()
-	if tx.Err() != nil || !tx.writable(model.ValidateTTL(ttl)) {
+	if tx.Err() != nil || !tx.writable(leaseargs.ValidateTTL(ttl)) {
 		return 0, tx.Err()
 	}
 	id, err := tx.grant(ttl)

@@ -6,6 +6,7 @@ import (
 	"iter"
 	"slices"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/api/openbatch"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
@@ -75,7 +76,7 @@ func (tx *Tx) scanStream(stream string, offset uint64, yield func(model.Message)
 		opts.Offset = page.Next
 		opts.SkipRemoved = page.Next < offset
 		opts.Generation = page.Info.Generation
-		opts.Limit = min(4*opts.Limit, model.MaxPageMessages)
+		opts.Limit = min(4*opts.Limit, kvlimit.MaxPageMessages)
 	}
 }
 

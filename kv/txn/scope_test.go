@@ -6,6 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/api/txscope"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/kv/txn"
@@ -21,7 +22,7 @@ func TestUntrackedReadsHaveNoConflictsAndNoLimit(t *testing.T) {
 				require.NoError(f, err)
 			}
 			tx.Put(b("out"), nil)
-			for i := range model.MaxOps + 1 {
+			for i := range kvlimit.MaxOps + 1 {
 				_, _ = scope.Untracked.Get(b(strconv.Itoa(i)))
 			}
 			tx.DeletePrefix(b("x"))

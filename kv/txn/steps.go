@@ -5,6 +5,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/api/openbatch"
 	"github.com/ledgerkv/ledgerkv/internal/api/txscope"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -12,8 +13,8 @@ import (
 
 const (
 	// No step begins once the transaction has written fullBytes, and only the first may exceed maxStepsBytes.
-	fullBytes     = model.MaxEntryBytes * 5 / 8
-	maxStepsBytes = model.MaxEntryBytes * 7 / 8
+	fullBytes     = kvlimit.MaxEntryBytes * 5 / 8
+	maxStepsBytes = kvlimit.MaxEntryBytes * 7 / 8
 )
 
 // steps implements txscope.Steps.
@@ -110,7 +111,7 @@ func (s *steps) End(failed bool) (kept, more bool) {
 	failed = failed || tx.err != nil
 	s.dependent = s.dependent || missedAppend || slices.ContainsFunc(s.replaced, s.hidesEffect)
 	dependent := s.dependent || slices.ContainsFunc(required, s.writtenEarlier)
-	discard := failed || dependent || s.bytes > maxStepsBytes || ops > model.MaxOps
+	discard := failed || dependent || s.bytes > maxStepsBytes || ops > kvlimit.MaxOps
 	s.keepEarlyGrants()
 	switch {
 	case s.early.revision != 0:
@@ -121,7 +122,7 @@ func (s *steps) End(failed bool) (kept, more bool) {
 		s.undo()
 		return false, false
 	}
-	full := s.bytes > fullBytes || max(ops, tx.checks) > model.MaxOps*3/4
+	full := s.bytes > fullBytes || max(ops, tx.checks) > kvlimit.MaxOps*3/4
 	if slices.ContainsFunc(tx.streamReads[s.before.streamReads:], s.onAppendedStream) {
 		return true, false // The next step is likely to read it too, and each such read goes through all appends.
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/store/turns"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
@@ -34,7 +35,7 @@ func (tx *Tx) awaitTurn(deferred *Tx) {
 	var ops []model.Op
 	size := 0
 	for _, e := range deferred.buffer.all() {
-		size += len(e.key) + len(e.stored.Value) + model.ItemOverheadBytes
+		size += len(e.key) + len(e.stored.Value) + kvlimit.ItemOverheadBytes
 		if e.cached && size <= maxTurnBytes {
 			ops = append(ops, model.Get(e.key))
 		}

@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/kv/kvtest"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/kv/txn"
@@ -186,16 +187,18 @@ func TestAFailureWritesNothing(t *testing.T) {
 	}{
 		"Fail":            {func(tx *txn.Tx) { tx.Fail(errRefused); tx.Fail(nil); tx.Put(nil, nil) }, errRefused},
 		"Fail, compacted": {func(tx *txn.Tx) { tx.Fail(model.ErrCompacted) }, model.ErrCompacted},
-		"long key":        {func(tx *txn.Tx) { tx.Delete(make([]byte, model.MaxKeyBytes+1)) }, model.ErrTooLarge},
-		"large value":     {func(tx *txn.Tx) { tx.Put(b("k"), make([]byte, model.MaxEntryBytes)) }, model.ErrTooLarge},
-		"many writes":     {func(tx *txn.Tx) { many(model.MaxOps, tx.Delete) }, model.ErrTooLarge},
-		"many reads":      {func(tx *txn.Tx) { many(model.MaxOps+1, func(k []byte) { _, _ = tx.Get(k) }) }, model.ErrTooLarge},
-		"other revision":  {func(tx *txn.Tx) { _, _ = tx.Count(model.RangeOptions{Revision: 1}) }, model.ErrUnsupported},
-		"missing lease":   {func(tx *txn.Tx) { tx.PutWith(b("k"), nil, model.PutOptions{Lease: 1}) }, model.ErrLeaseNotFound},
-		"stored text":     {func(tx *txn.Tx) { tx.Add(b("text"), 1) }, model.ErrBadCounter},
-		"own text":        {func(tx *txn.Tx) { tx.Put(b("k"), b("x")); tx.Add(b("k"), 1) }, model.ErrBadCounter},
-		"overflow":        {func(tx *txn.Tx) { tx.Add(b("k"), math.MaxInt64); tx.Add(b("k"), 1) }, model.ErrBadCounter},
-		"condition":       {func(tx *txn.Tx) { tx.Require(model.Version(b("text")).Equals(0)) }, txn.ErrConditionFailed},
+		"long key":        {func(tx *txn.Tx) { tx.Delete(make([]byte, kvlimit.MaxKeyBytes+1)) }, model.ErrTooLarge},
+		"large value": {func(tx *txn.Tx) { tx.Put(b("k"), make([]byte, kvlimit.MaxEntryBytes)) },
+			model.ErrTooLarge},
+		"many writes": {func(tx *txn.Tx) { many(kvlimit.MaxOps, tx.Delete) }, model.ErrTooLarge},
+		"many reads": {func(tx *txn.Tx) { many(kvlimit.MaxOps+1, func(k []byte) { _, _ = tx.Get(k) }) },
+			model.ErrTooLarge},
+		"other revision": {func(tx *txn.Tx) { _, _ = tx.Count(model.RangeOptions{Revision: 1}) }, model.ErrUnsupported},
+		"missing lease":  {func(tx *txn.Tx) { tx.PutWith(b("k"), nil, model.PutOptions{Lease: 1}) }, model.ErrLeaseNotFound},
+		"stored text":    {func(tx *txn.Tx) { tx.Add(b("text"), 1) }, model.ErrBadCounter},
+		"own text":       {func(tx *txn.Tx) { tx.Put(b("k"), b("x")); tx.Add(b("k"), 1) }, model.ErrBadCounter},
+		"overflow":       {func(tx *txn.Tx) { tx.Add(b("k"), math.MaxInt64); tx.Add(b("k"), 1) }, model.ErrBadCounter},
+		"condition":      {func(tx *txn.Tx) { tx.Require(model.Version(b("text")).Equals(0)) }, txn.ErrConditionFailed},
 	} {
 		t.Run(name, func(t *testing.T) {
 			withStore(t, nil, func(f fixture) {
@@ -239,7 +242,7 @@ func TestAnErrorOrPanicWritesNothingAndEndsTheTx(t *testing.T) {
 func TestReadRefusesWritesAndHasNoLimit(t *testing.T) {
 	withStore(t, []string{"a"}, func(f fixture) {
 		require.ErrorIs(f, txn.Read(f.ctx, f.db, func(tx *txn.Tx) error {
-			for i := range model.MaxOps + 1 {
+			for i := range kvlimit.MaxOps + 1 {
 				require.Equal(f, model.ErrNotFound, errorOf(tx.Get(fmt.Appendf(nil, "k%06d", i))))
 			}
 			tx.Delete(b("a"))

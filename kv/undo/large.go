@@ -9,7 +9,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
-// guardPrefixBytes is short enough that four bounds fit beside the longest key and model.MaxValueBytes.
+// guardPrefixBytes is short enough that four bounds fit beside the longest key and kvlimit.MaxValueBytes.
 const guardPrefixBytes = 768
 
 // putLarge writes an item that leaves no space to repeat its key in a guard. It guards all keys that

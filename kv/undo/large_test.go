@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/table/tablecatalog"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/kvtest"
@@ -27,7 +28,7 @@ func (s racingStore) Get(ctx context.Context, key []byte) (model.Item, error) {
 
 func TestALargeValueNeverOverwritesAConcurrentWrite(t *testing.T) {
 	t.Parallel()
-	key := bytes.Repeat([]byte("k"), model.MaxKeyBytes)
+	key := bytes.Repeat([]byte("k"), kvlimit.MaxKeyBytes)
 	for name, test := range map[string]struct {
 		concurrent model.Op
 		spare      int

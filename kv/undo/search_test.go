@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/api/paging"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
@@ -23,7 +24,7 @@ func TestStepsOfADeleteRangeAreOneDelete(t *testing.T) {
 		}
 		s.observe(events, time.Time{})
 	}
-	const full = model.MaxDeleteKeys
+	const full = kvlimit.MaxDeleteKeys
 	step(1, "a/", 0, full)
 	step(2, "b/", 0, 1) // by another client
 	step(3, "a/", full, full)

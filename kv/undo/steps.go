@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/api/paging"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
@@ -32,7 +33,7 @@ type rangeDelete struct {
 // still has to count the step.
 func (s *search) follow(step *burst, span model.Span) bool {
 	inSnapshot := step.Time.IsZero()
-	if step.Keys == model.MaxDeleteKeys && !inSnapshot && s.hasOldKey(keyAfter(step.lastKey), span.To, step, step) {
+	if step.Keys == kvlimit.MaxDeleteKeys && !inSnapshot && s.hasOldKey(keyAfter(step.lastKey), span.To, step, step) {
 		span.To = keyAfter(step.lastKey) // The store has cut the step short.
 	}
 	var d *rangeDelete
@@ -94,7 +95,7 @@ func (d *rangeDelete) mayPrecede(step *burst, span model.Span) bool {
 	case d.doubtful:
 		return isNearlyFull(step.Keys) && bytes.Equal(span.From, d.end)
 	default: // The bounds are unknown, or a step in between found that others had deleted all its keys.
-		return step.Keys == model.MaxDeleteKeys || segment(d.Prefix) == "" || segment(span.From) == segment(d.Prefix)
+		return step.Keys == kvlimit.MaxDeleteKeys || segment(d.Prefix) == "" || segment(span.From) == segment(d.Prefix)
 	}
 }
 
@@ -121,7 +122,7 @@ func (s *search) hasOldKey(from, to []byte, d, step *burst) bool {
 }
 
 // isFull reports whether a step that is not the last one is meant to have that many keys.
-func isFull(keys uint64) bool { return keys == model.MaxDeleteKeys || paging.IsDeleteStep(keys) }
+func isFull(keys uint64) bool { return keys == kvlimit.MaxDeleteKeys || paging.IsDeleteStep(keys) }
 
 // isNearlyFull is like isFull, but allows for keys that other clients changed after a small step was sized.
 func isNearlyFull(keys uint64) bool { return isFullWithin(keys, keys/16) }

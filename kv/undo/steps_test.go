@@ -9,11 +9,11 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/api/paging"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
 	"github.com/ledgerkv/ledgerkv/kv/coord"
-	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/kv/undo"
 )
 
@@ -40,7 +40,7 @@ func TestConcurrentLargeDeletesAreOneLineEach(t *testing.T) {
 		require.NoError(t, err)
 		defer session.Close(f.ctx)
 		dbs := []kv.DB{f.store, f.Client(), f.Host(1).DB("kv"), session}
-		want := []int{17 * stepKeys, 18_000, 19_000, model.MaxTxnVisits + 1}
+		want := []int{17 * stepKeys, 18_000, 19_000, kvlimit.MaxTxnVisits + 1}
 		for i, keys := range want {
 			f.fill(fmt.Sprintf("app/%d/", i), keys)
 		}
@@ -63,7 +63,7 @@ func TestConcurrentLargeDeletesAreOneLineEach(t *testing.T) {
 func TestAdjacentDeletesAreSeparateLines(t *testing.T) {
 	run(t, 1, nil, func(t *testing.T, f *fixture) {
 		f.fill("app/1", 17*stepKeys)
-		f.fill("app/2", model.MaxDeleteKeys)
+		f.fill("app/2", kvlimit.MaxDeleteKeys)
 		f.fill("app/3", 34_200)
 		for _, prefix := range []string{"app/1", "app/2"} {
 			_, err := f.store.DeletePrefix(f.ctx, []byte(prefix))
@@ -73,7 +73,7 @@ func TestAdjacentDeletesAreSeparateLines(t *testing.T) {
 		for i, to := range bounds[1:] {
 			f.deleteNumbers("app/3", bounds[i], to)
 		}
-		require.Equal(t, []int{17 * stepKeys, model.MaxDeleteKeys, 17_000, 17_000, 100, 100}, f.sizes(0))
+		require.Equal(t, []int{17 * stepKeys, kvlimit.MaxDeleteKeys, 17_000, 17_000, 100, 100}, f.sizes(0))
 	})
 }
 

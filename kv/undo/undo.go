@@ -176,7 +176,7 @@ type Result struct {
 //
 // If another client writes a key after Prefix has read it, that key is left alone (SkipConflict).
 // The check for such a conflict is atomic with the write. If a value nearly fills a log entry, which
-// by default takes more than model.MaxValueBytes, the check does not fit. Prefix then makes the other
+// by default takes more than 4,088 KiB, the check does not fit. Prefix then makes the other
 // changes, and fails with model.ErrTooLarge.
 //
 // Streams are not reverted, so their consumers (package kv/stream) are not either, unless a prefix begins with

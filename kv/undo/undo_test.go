@@ -11,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/api/lockqueue"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/access"
@@ -294,7 +295,7 @@ func TestLargeUndoStaysWithinAQuotaAndSurvivesAFailover(t *testing.T) {
 
 func TestPrefixRestoresTheLargestItem(t *testing.T) {
 	run(t, 1, func(g *kv.GroupOptions) { g.SegmentSize = 16 << 20 }, func(t *testing.T, f *fixture) {
-		key, value := []byte(strings.Repeat("k", model.MaxKeyBytes)), make([]byte, model.MaxValueBytes)
+		key, value := []byte(strings.Repeat("k", kvlimit.MaxKeyBytes)), make([]byte, kvlimit.MaxValueBytes)
 		good, err := f.store.Put(f.ctx, key, value)
 		require.NoError(t, err)
 		f.write("k")

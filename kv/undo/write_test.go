@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/access"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -55,7 +56,7 @@ func TestValuesShrinkBeforeOthersGrow(t *testing.T) {
 
 func TestAnItemThatFillsAnEntryIsNotWrittenUnchecked(t *testing.T) {
 	run(t, 1, largerWrites, func(t *testing.T, f *fixture) {
-		key := strings.Repeat("k", model.MaxKeyBytes)
+		key := strings.Repeat("k", kvlimit.MaxKeyBytes)
 		lose := func(spare int) undo.Options {
 			f.write("z=1")
 			good, err := f.store.Put(f.ctx, []byte(key), make([]byte, f.store.Group().MaxBody()-len(key)-spare))

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/api/once"
 	"github.com/ledgerkv/ledgerkv/kv/access"
 )
@@ -193,7 +194,7 @@ func (r *restore) putAccess(ctx context.Context, changes []access.Change) error 
 	}
 	// Write the users together if possible, because the first one may end this caller's access.
 	for _, part := range [][]access.Change{changes[:users], changes[users:]} {
-		for some := range slices.Chunk(part, access.MaxChanges) {
+		for some := range slices.Chunk(part, kvlimit.MaxAccessChanges) {
 			err := once.RetryUncertain(ctx, func() error {
 				_, err := r.opts.Access.ChangeAccess(ctx, 0, some...)
 				return err

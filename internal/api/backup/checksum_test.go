@@ -13,6 +13,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/kv/access"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
@@ -54,7 +55,7 @@ func checkText(t *testing.T, file string, opts Options) (survey, error) {
 func TestBackupHasTheLeasesOfItsKeys(t *testing.T) {
 	all, err := checkText(t, sample(t), Options{})
 	require.NoError(t, err)
-	require.Equal(t, leaseTTLs{8: model.MinLeaseTTL, 1<<63 + 1: 1500 * time.Millisecond}, all.leases)
+	require.Equal(t, leaseTTLs{8: kvlimit.MinLeaseTTL, 1<<63 + 1: 1500 * time.Millisecond}, all.leases)
 	require.True(t, all.withoutMajority)
 	require.True(t, json.Valid([]byte(sample(t))))
 

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/api/leaseargs"
 	"github.com/ledgerkv/ledgerkv/internal/base/clock"
 	"github.com/ledgerkv/ledgerkv/internal/base/outcome"
@@ -153,7 +154,7 @@ func (k *LeaseKeeper) due() (ids []model.LeaseID) {
 }
 
 func (k *LeaseKeeper) renew(ctx context.Context, ids []model.LeaseID) error {
-	for ids := range slices.Chunk(ids, model.MaxRenewals) {
+	for ids := range slices.Chunk(ids, kvlimit.MaxRenewals) {
 		began := time.Now()
 		missing, err := k.store.KeepAliveAll(ctx, ids...)
 		if err != nil {

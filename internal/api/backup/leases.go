@@ -12,12 +12,12 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/api/leaseargs"
 	"github.com/ledgerkv/ledgerkv/internal/api/lockqueue"
 	"github.com/ledgerkv/ledgerkv/internal/api/once"
 	"github.com/ledgerkv/ledgerkv/internal/api/session"
 	"github.com/ledgerkv/ledgerkv/internal/base/text"
-	"github.com/ledgerkv/ledgerkv/kv/access"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -36,7 +36,7 @@ func writeLeases(w *bufio.Writer, used leaseTTLs, live []model.LeaseStatus) {
 	}
 	before := "\"leases\": [\n"
 	for _, id := range slices.Sorted(maps.Keys(used)) {
-		fmt.Fprintf(w, "%s{\"id\":\"%d\",\"ttl_ms\":%d", before, id, max(used[id], model.MinLeaseTTL).Milliseconds())
+		fmt.Fprintf(w, "%s{\"id\":\"%d\",\"ttl_ms\":%d", before, id, max(used[id], kvlimit.MinLeaseTTL).Milliseconds())
 		if owners[id] != "" {
 			quoted, _ := json.Marshal(owners[id]) // A string can't fail.
 			fmt.Fprintf(text.ASCIIWriter{To: w}, `,"owner":%s`, quoted)
@@ -58,12 +58,12 @@ func (e *parsedExtras) readLeases(j *text.JSON) error {
 		}
 		id := model.LeaseID(f.number("id", 64))
 		ttl := time.Duration(min(f.number("ttl_ms", 64), uint64(model.MaxLeaseTTL.Milliseconds())+1)) * time.Millisecond
-		if err := cmp.Or(f.err, leaseargs.Validate(id), model.ValidateTTL(ttl)); err != nil {
+		if err := cmp.Or(f.err, leaseargs.Validate(id), leaseargs.ValidateTTL(ttl)); err != nil {
 			return j.Fault("leases: %w", err)
 		}
 		owner := f.texts["owner"]
-		if len(owner) > access.MaxNameBytes {
-			return j.Fault("leases: owner: expected at most %d bytes, found %d", access.MaxNameBytes, len(owner))
+		if len(owner) > kvlimit.MaxAccessNameBytes {
+			return j.Fault("leases: owner: expected at most %d bytes, found %d", kvlimit.MaxAccessNameBytes, len(owner))
 		}
 		e.leases[id] = ttl
 		e.owners[id] = owner
@@ -121,7 +121,7 @@ func (w *waiters) take(item *readItem) bool {
 			w.queues = map[lockqueue.Queue][]readItem{}
 		}
 		w.queues[queue] = append(w.queues[queue], *item)
-		w.bytes += item.size() + 4*model.ItemOverheadBytes
+		w.bytes += item.size() + 4*kvlimit.ItemOverheadBytes
 	}
 	return ok
 }

@@ -4,7 +4,7 @@ import (
 	"context"
 	"sync"
 
-	"github.com/ledgerkv/ledgerkv/kv/model"
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 )
 
 const (
@@ -143,7 +143,7 @@ func (h *Hold) Hopeless() bool {
 	r, b := &h.read, h.conn.budget
 	limit := &b.maxAnswer
 	// A client can't ask for less than one value or revision, so those take the whole pool if memory is short.
-	if r.indivisible || r.charged <= ItemBytes+(model.MaxKeyBytes+model.MaxValueBytes)*r.copies {
+	if r.indivisible || r.charged <= ItemBytes+(kvlimit.MaxKeyBytes+kvlimit.MaxValueBytes)*r.copies {
 		limit = &b.maxIndivisible
 	}
 	return int64(r.charged) > limit.Load()

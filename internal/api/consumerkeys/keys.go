@@ -126,7 +126,7 @@ func (l Lost) Needs(key []byte, lease model.LeaseID) bool {
 	return lease == 0 && l[string(consumerPrefix.Find(key))]
 }
 
-// DeleteOthers deletes all keys that are not under Prefix. It is atomic for up to model.MaxDeleteKeys keys.
+// DeleteOthers deletes all keys that are not under Prefix. It is atomic for up to kvlimit.MaxDeleteKeys keys.
 func DeleteOthers(ctx context.Context, db model.DB) (all model.DeleteResult, _ error) {
 	spans := Others()
 	both, err := db.Txn(ctx, model.Do(

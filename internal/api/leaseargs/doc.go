@@ -1,2 +1,3 @@
-// Package leaseargs checks the lease IDs of requests, so that a store and its client refuse them with the same errors.
+// Package leaseargs checks the lease IDs and TTLs of requests, so that a store and its client refuse them with the
+// same errors.
 package leaseargs

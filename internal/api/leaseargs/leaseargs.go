@@ -2,7 +2,9 @@ package leaseargs
 
 import (
 	"fmt"
+	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -23,15 +25,26 @@ func Validate(id model.LeaseID) error {
 	return nil
 }
 
-// ValidateAll returns a *model.InvalidError unless ids has 1 to model.MaxRenewals nonzero IDs.
+// ValidateAll returns a *model.InvalidError unless ids has 1 to kvlimit.MaxRenewals nonzero IDs.
 func ValidateAll(ids []model.LeaseID) error {
-	if len(ids) == 0 || len(ids) > model.MaxRenewals {
-		problem := fmt.Sprintf("expected 1 to %d, found %d", model.MaxRenewals, len(ids))
+	if len(ids) == 0 || len(ids) > kvlimit.MaxRenewals {
+		problem := fmt.Sprintf("expected 1 to %d, found %d", kvlimit.MaxRenewals, len(ids))
 		return &model.InvalidError{Field: "leases", Problem: problem}
 	}
 	for _, id := range ids {
 		if err := Validate(id); err != nil {
 			return err
+		}
+	}
+	return nil
+}
+
+// ValidateTTL returns a *model.InvalidError if ttl is below kvlimit.MinLeaseTTL or above model.MaxLeaseTTL.
+func ValidateTTL(ttl time.Duration) error {
+	if ttl < kvlimit.MinLeaseTTL || ttl > model.MaxLeaseTTL {
+		return &model.InvalidError{
+			Field:   "ttl",
+			Problem: fmt.Sprintf("expected %v to %v, found %v", kvlimit.MinLeaseTTL, model.MaxLeaseTTL, ttl),
 		}
 	}
 	return nil

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/api/once"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
@@ -91,7 +92,7 @@ func TestForwardedWritesAndACommitDoNotAffectEachOther(t *testing.T) {
 			assert.GreaterOrEqual(t, store.renewed.Load(), int32(5))
 		})
 		synctest.Wait()
-		for range 2 * model.MaxSessionWrites {
+		for range 2 * kvlimit.MaxSessionWrites {
 			forward(t, sessions, 12*time.Second)
 		}
 		forward(t, sessions, time.Hour)

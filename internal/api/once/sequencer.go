@@ -5,6 +5,7 @@ import (
 	"errors"
 	"sync"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/api/session"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
@@ -25,12 +26,12 @@ type Sequencer struct {
 // NewSequencer returns the sequencer of a new session.
 func NewSequencer(id model.LeaseID) *Sequencer {
 	return &Sequencer{
-		id: id, window: make(chan struct{}, model.MaxSessionWrites), lowest: 1, open: map[uint64]struct{}{},
+		id: id, window: make(chan struct{}, kvlimit.MaxSessionWrites), lowest: 1, open: map[uint64]struct{}{},
 	}
 }
 
 // Begin numbers a write, for which the caller must call End. It waits while the store could not
-// remember another result (model.MaxSessionWrites). That wait fails with ctx's error, or with
+// remember another result (kvlimit.MaxSessionWrites). That wait fails with ctx's error, or with
 // model.ErrSessionEnded when ended is closed.
 func (s *Sequencer) Begin(ctx context.Context, ended <-chan struct{}) (session.Write, error) {
 	if w, err := s.tryBegin(); err == nil {

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/api/once"
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -74,15 +75,15 @@ func DeleteInSteps(
 	for more := true; more; {
 		var step model.DeleteResult
 		page, err := read(ctx, model.RangeOptions{
-			From: from, To: to, KeysOnly: true, Limit: limit, MaxBytes: model.MaxTxnReadBytes,
+			From: from, To: to, KeysOnly: true, Limit: limit, MaxBytes: kvlimit.MaxTxnReadBytes,
 		})
 		began = cmp.Or(began, page.Revision)
 		limit = DeleteStepKeys
 		if !slices.ContainsFunc(page.Items, func(item model.Item) bool { return item.CreateRevision <= began }) {
-			limit = model.MaxDeleteKeys // Small steps might never catch up with the writer of these keys.
+			limit = kvlimit.MaxDeleteKeys // Small steps might never catch up with the writer of these keys.
 		}
 		if !pace.AllowsSmallSteps() {
-			limit = model.MaxDeleteKeys
+			limit = kvlimit.MaxDeleteKeys
 		}
 		end := to
 		if more = page.More; more {

@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"sync"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -25,7 +26,7 @@ func Fetch(opts model.StreamWaitOptions, ready []int, read ReadStream) ([]model.
 	if opts.MaxBytes == 0 || len(ready) == 0 {
 		return nil, nil
 	}
-	budget := min(opts.MaxBytes, model.MaxPageBytes)
+	budget := min(opts.MaxBytes, kvlimit.MaxPageBytes)
 	f := &fetch{opts: opts, ready: ready, read: read, left: budget, leastShare: max(budget/maxShares, 1)}
 	f.first = rand.IntN(len(ready)) // From a fixed start, a busy stream would starve those after it.
 	for f.left == budget && f.readNext(true) {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/api/paging"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
@@ -58,7 +59,7 @@ func TestOverlappingReadsExceedTheBudgetByOneMessage(t *testing.T) {
 func TestALatePageIsCutToWhatOthersHaveLeft(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		opts := model.StreamWaitOptions{Cursors: make([]model.StreamCursor, 3), MaxBytes: 3000}
-		ofSize := func(n int) model.Message { return model.Message{Body: make([]byte, n-model.ItemOverheadBytes)} }
+		ofSize := func(n int) model.Message { return model.Message{Body: make([]byte, n-kvlimit.ItemOverheadBytes)} }
 		var reads atomic.Int32
 		read := func(string, model.StreamReadOptions, bool) (model.StreamPage, error) {
 			n := reads.Add(1)

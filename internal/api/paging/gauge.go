@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"runtime/debug"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/base/memlimit"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
@@ -32,7 +33,7 @@ type Gauge struct {
 // model.ErrTooLarge if memory has run out.
 func (g *Gauge) Add(items, bytes int) error {
 	g.items += int64(items)
-	g.bytes += int64(bytes + items*model.ItemOverheadBytes)
+	g.bytes += int64(bytes + items*kvlimit.ItemOverheadBytes)
 	if g.bytes <= smallResult || g.bytes-g.checked < pageBytes {
 		return nil
 	}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"testing"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -13,7 +14,7 @@ func TestOnlyALargeResultThatFillsTheLimitIsRefused(t *testing.T) {
 		bytes int
 		want  error
 	}{
-		{limit: 1 << 20, bytes: model.MaxTxnReadBytes},
+		{limit: 1 << 20, bytes: kvlimit.MaxTxnReadBytes},
 		{limit: 1 << 20, bytes: 2 * smallResult, want: model.ErrTooLarge},
 		{limit: 1 << 40, bytes: 2 * smallResult},
 		{limit: 0, bytes: 1 << 30},

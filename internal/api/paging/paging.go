@@ -5,6 +5,7 @@ import (
 	"context"
 	"iter"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -34,7 +35,7 @@ func Read(ctx context.Context, store Store, opts model.RangeOptions, limit uint6
 			opts.MaxBytes = pageBytes
 		}
 		for left := limit; ; {
-			opts.Limit = int(min(left, model.MaxLimit))
+			opts.Limit = int(min(left, kvlimit.MaxLimit))
 			page, err := store.Range(ctx, opts)
 			var last []byte // a copy, as the caller may change the items
 			if len(page.Items) > 0 {

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -110,7 +111,7 @@ func (r *WaitStreamsResult) size() (bytes int) {
 func sizeOf(messages []model.Message) (bytes int) {
 	const leastOverhead = 16 // an empty message, most of which is its time
 	for i := range messages {
-		bytes += leastOverhead + messages[i].Size() - model.ItemOverheadBytes
+		bytes += leastOverhead + messages[i].Size() - kvlimit.ItemOverheadBytes
 	}
 	return bytes
 }

@@ -4,7 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 
-	"github.com/ledgerkv/ledgerkv/kv/model"
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 )
 
 // shape bounds what a msgpack message may look like, before it is decoded.
@@ -15,13 +15,13 @@ type shape struct {
 
 // maxDepth is the deepest nesting of arrays: the results of a range in a transaction take 6, and
 // each transaction around that one 3.
-const maxDepth = 6 + 3*model.MaxTxnDepth
+const maxDepth = 6 + 3*kvlimit.MaxTxnDepth
 
 // MaxList is how many elements a list in a request may have.
 const MaxList = 1 << 15
 
 var (
-	// requestShape holds a transaction of model.MaxOps (16,384) operations.
+	// requestShape holds a transaction of kvlimit.MaxOps (16,384) operations.
 	requestShape = shape{maxArray: MaxList}
 	// answerShape holds what a client asked for.
 	answerShape = shape{maxArray: 1 << 24}

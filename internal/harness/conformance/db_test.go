@@ -13,10 +13,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/client"
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/coord"
 	"github.com/ledgerkv/ledgerkv/kv/kvtest"
-	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
 // subject is a DB under test, on an empty store.
@@ -169,7 +169,7 @@ func TestRangesAndDeletes(t *testing.T) {
 
 func TestCompareAndSwapReturnsTheCurrentItem(t *testing.T) {
 	onEachSingle(t, func(s subject) {
-		large := bytes.Repeat(b("x"), 2*model.MaxSessionReadBytes)
+		large := bytes.Repeat(b("x"), 2*kvlimit.MaxSessionReadBytes)
 		swap := func(expected kv.Revision) kv.SwapResult {
 			r, err := s.db.CompareAndSwap(s.ctx, b("k"), expected, large)
 			require.NoError(s, err)
@@ -250,7 +250,7 @@ func callAll(ctx context.Context, db kv.DB, key []byte, ttl time.Duration, lease
 
 func TestInvalidRequestsAreRefused(t *testing.T) {
 	onEachSingle(t, func(s subject) {
-		for method, err := range callAll(s.ctx, s.db, make([]byte, 2*model.MaxKeyBytes), 0, 0) {
+		for method, err := range callAll(s.ctx, s.db, make([]byte, 2*kvlimit.MaxKeyBytes), 0, 0) {
 			require.ErrorAs(s, err, new(*kv.InvalidError), method)
 			require.NotErrorIs(s, err, kv.ErrUncertain, method)
 		}

@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/client"
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/api/session"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/access"
@@ -159,7 +160,7 @@ func TestHandlesResumeAQuietWatchAfterACompaction(t *testing.T) {
 func TestHandlesReadAndDeleteLargeRanges(t *testing.T) {
 	withTenant(t, kvtest.Options{}, func(ctx context.Context, t *testing.T, c *kvtest.Cluster) {
 		db := c.Host(0).DB(tenant)
-		const batch, keys = 128, model.MaxDeleteKeys + 128
+		const batch, keys = 128, kvlimit.MaxDeleteKeys + 128
 		for first := 0; first < keys; first += batch {
 			var puts []kv.Op
 			for i := range batch {
@@ -190,7 +191,7 @@ func TestHandlesReadAndDeleteLargeRanges(t *testing.T) {
 func TestALargeDeleteInTheCallersSessionIsOneWrite(t *testing.T) {
 	withTenant(t, kvtest.Options{}, func(ctx context.Context, t *testing.T, c *kvtest.Cluster) {
 		db := c.Host(0).DB(tenant)
-		const batch, keys = 128, model.MaxDeleteKeys + 128
+		const batch, keys = 128, kvlimit.MaxDeleteKeys + 128
 		for first := 0; first < keys; first += batch {
 			var puts []kv.Op
 			for i := range batch {

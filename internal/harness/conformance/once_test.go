@@ -12,12 +12,12 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/client"
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/api/once"
 	"github.com/ledgerkv/ledgerkv/internal/harness/tier"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/access"
 	"github.com/ledgerkv/ledgerkv/kv/kvtest"
-	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
 // increment has no read, so nothing but the session keeps it from being applied twice.
@@ -77,7 +77,7 @@ func TestEveryWriteOfASessionSurvivesALostAnswer(t *testing.T) {
 
 func TestASessionDeletesMoreKeysThanATransactionCan(t *testing.T) {
 	c := kvtest.New(t, 1)
-	const batch, keys = model.MaxOps / 4, model.MaxTxnVisits + model.MaxOps/4
+	const batch, keys = kvlimit.MaxOps / 4, kvlimit.MaxTxnVisits + kvlimit.MaxOps/4
 	for first := 0; first < keys; first += batch {
 		ops := make([]kv.Op, batch)
 		for i := range ops {
@@ -155,7 +155,7 @@ func TestAnImplicitSessionIsRenewedAndReplaced(t *testing.T) {
 
 func TestAllUpdatesShareOneLeaseWhichCloseRevokes(t *testing.T) {
 	withImplicitSession(t, func(s subject, close func()) {
-		const callers = model.MaxSessionWrites + 100
+		const callers = kvlimit.MaxSessionWrites + 100
 		var all sync.WaitGroup
 		for range callers {
 			all.Go(func() { assert.NoError(s, kv.Update(s.ctx, s.db, increment)) })

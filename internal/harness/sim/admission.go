@@ -237,14 +237,6 @@ type author struct {
 	open    bool
 }
 
-// stamp returns body stamped with the version of the access state that allowed it.
-func (a *admission) stamp(body []byte) []byte {
-	if a.Allowed() == 0 {
-		return body
-	}
-	return kvmachine.AllowedBy(body, a.Allowed()-1)
-}
-
 // countRefusal counts a refused write by its reason.
 func (w *World) countRefusal(refusal *model.InvalidError) {
 	switch {

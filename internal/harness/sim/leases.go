@@ -9,6 +9,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/api/retry"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
+	"github.com/ledgerkv/ledgerkv/internal/api/session"
 	"github.com/ledgerkv/ledgerkv/internal/harness/sim/check"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -169,8 +170,9 @@ func (c *client) promise() {
 func (c *client) once(txn model.Txn, done func(node.Proposed)) operation {
 	o := &c.owner
 	o.sequence++
-	return c.leaseOperation(kvmachine.InSession(kvmachine.AppendTxn(nil, txn), o.lease, o.sequence, o.sequence),
-		true, done).asksTxn(txn)
+	op := c.leaseOperation(kvmachine.AppendTxn(nil, txn), true, done).asksTxn(txn)
+	op.session = session.Write{ID: uint64(o.lease), Sequence: o.sequence, Acknowledged: o.sequence}
+	return op
 }
 
 // sessionWrite puts a key of its own, once.

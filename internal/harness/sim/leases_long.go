@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
@@ -61,7 +62,7 @@ func (w *World) checkPauses(hosts []*host, l *host, asked, granted time.Duration
 	if w.streams != nil { // A snapshot can start a move, which has nothing to do with the lease.
 		entries -= w.streams.log.countMoves(first, group.Applied())
 	}
-	if err := w.outliveTTL(hosts, longLease+1, model.MinLeaseTTL); err != nil {
+	if err := w.outliveTTL(hosts, longLease+1, kvlimit.MinLeaseTTL); err != nil {
 		return err
 	}
 	if w.leader(hosts, kvAt) != l || l.groups[kvAt].Role().Term != term {

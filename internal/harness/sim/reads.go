@@ -169,15 +169,25 @@ func (o *operation) submit(l *host) (w wait) {
 	return w
 }
 
+// stampedBody returns the entry of a write with its session, and with the version of the access state that
+// allowed it. a is nil if the write needed no admission.
+func (o *operation) stampedBody(a *admission) []byte {
+	w := o.session
+	if a != nil {
+		w.Allowed = a.Allowed()
+	}
+	if w.ID == 0 && w.Allowed == 0 {
+		return o.body
+	}
+	return kvmachine.Stamp(o.body, w)
+}
+
 // startExecution starts to execute an operation on a node.
 func (o *operation) startExecution(l *host, w *wait) {
 	g := l.groups[o.group]
 	switch {
 	case o.body != nil:
-		body := o.body
-		if w.admission != nil {
-			body = w.admission.stamp(body)
-		}
+		body := o.stampedBody(w.admission)
 		o.sum = ledger.BodyChecksum(body)
 		if w.admission != nil {
 			l.world.recordAuthor(o, w.admission)

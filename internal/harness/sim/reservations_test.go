@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	sessions "github.com/ledgerkv/ledgerkv/internal/api/session"
 	"github.com/ledgerkv/ledgerkv/internal/harness/sim/check"
 	"github.com/ledgerkv/ledgerkv/internal/harness/tier"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
@@ -72,7 +73,8 @@ func (r *reservationRun) drawTxn(session model.LeaseID) []byte {
 		txn.Reservation.Spans = []model.Span{{From: r.key(), To: r.key()}, {From: r.key(), To: r.key()}}
 	}
 	r.sequence++
-	body := kvmachine.InSession(kvmachine.AppendTxn(nil, txn), session, r.sequence, max(r.sequence, 33)-32)
+	write := sessions.Write{ID: uint64(session), Sequence: r.sequence, Acknowledged: max(r.sequence, 33) - 32}
+	body := kvmachine.Stamp(kvmachine.AppendTxn(nil, txn), write)
 	r.judges[string(body)] = func(data any) error {
 		result, executed := data.(*model.TxnResult)
 		if !executed { // Its session has ended, or has acknowledged it.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/budget"
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/internal/store/streamread"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -212,7 +213,7 @@ func sameKeys(m *kvmachine.Machine, messages []model.Message) error {
 }
 
 // pageLimit is a number of messages that always fit into a page.
-const pageLimit = model.DefaultPageBytes / largestMessage
+const pageLimit = kvlimit.DefaultPageBytes / largestMessage
 
 // compareStreams reads all retained messages from replicas that have converged.
 func (w *World) compareStreams(hosts []*host) error {

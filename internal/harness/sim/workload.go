@@ -7,7 +7,9 @@ import (
 	"io"
 	"slices"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/api/retry"
+	"github.com/ledgerkv/ledgerkv/internal/api/session"
 	"github.com/ledgerkv/ledgerkv/internal/harness/sim/check"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -23,6 +25,8 @@ type operation struct {
 	group   int
 	request check.Request
 	rules   retry.Request
+	// session is stamped on body when the write is submitted. It is zero for a write without a session.
+	session session.Write
 	// body is the entry of a write, nil for a read. sum is its checksum once it was submitted, and
 	// answer converts its receipt to a result.
 	body   []byte
@@ -175,7 +179,7 @@ func (c *client) remove() operation {
 		op, body = model.Delete(key), kvmachine.AppendDelete(nil, key)
 	} else {
 		to := []byte("key-9")
-		op, body = model.DeleteRange(key, to), kvmachine.AppendDeleteRange(nil, key, to)
+		op, body = model.DeleteRange(key, to), kvmachine.AppendSingle(nil, model.DeleteRange(key, to))
 	}
 	return operation{request: check.Delete{Op: op}, body: body, answer: func(out node.Proposed) check.Result {
 		deleted, _ := out.Result.Data.(kvmachine.Deleted)
@@ -251,7 +255,7 @@ func (c *client) oversized() operation {
 	c.serial++
 	key, value := []byte("big"), fmt.Appendf(bytes.Repeat([]byte{'.'}, 8000), "c%d-%d", c.number, c.serial)
 	txn := model.Do(model.Put(key, value)).
-		Then(slices.Repeat([]model.Op{model.Get(key)}, model.MaxTxnReadBytes/len(value)+1)...)
+		Then(slices.Repeat([]model.Op{model.Get(key)}, kvlimit.MaxTxnReadBytes/len(value)+1)...)
 	return operation{request: check.Txn{Txn: txn}, body: kvmachine.AppendTxn(nil, txn)}
 }
 

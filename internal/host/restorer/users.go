@@ -8,11 +8,11 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/base/spool"
 	"github.com/ledgerkv/ledgerkv/internal/offline/replay"
 	"github.com/ledgerkv/ledgerkv/kv/access"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
-	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/ledger"
 	"github.com/ledgerkv/ledgerkv/node"
 	"github.com/ledgerkv/ledgerkv/raft"
@@ -90,7 +90,7 @@ func (p *restorePlan) takeUsersOf(ctx context.Context, catalog *archive.Catalog,
 	if p.result.UsersTime.IsZero() || until.Before(p.result.UsersTime) {
 		p.result.UsersTime = until
 	}
-	maxBody := int(min(g.SegmentSize/4-raft.RecordHeaderSize, model.MaxEntryBytes)) // within node.Group.MaxBody
+	maxBody := int(min(g.SegmentSize/4-raft.RecordHeaderSize, kvlimit.MaxEntryBytes)) // within node.Group.MaxBody
 	p.userCommands[g.ID], err = accessCommands(old, userChanges(old, latest), maxBody)
 	return err
 }

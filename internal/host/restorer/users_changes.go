@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"slices"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv/access"
 )
@@ -67,7 +68,7 @@ func anchorOf(s *access.State) (access.User, []access.Change) {
 // replicas will, because they would pass over one that is refused, and keep the old users.
 func accessCommands(state *access.State, changes []access.Change, maxBody int) (commands [][]byte, err error) {
 	for len(changes) > 0 {
-		n := min(len(changes), access.MaxChanges)
+		n := min(len(changes), kvlimit.MaxAccessChanges)
 		command := kvmachine.AppendAccess(nil, 0, changes[:n]...)
 		for len(command) > maxBody && n > 1 {
 			n = (n + 1) / 2

@@ -6,6 +6,7 @@ import (
 	"regexp"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/consumerkeys"
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
@@ -34,7 +35,7 @@ func summarizeConsumers(m *kvmachine.Machine) (ConsumerSummary, error) {
 			return ConsumerSummary{}, err
 		}
 		keys++
-		size += len(item.Key) + len(item.Value) + model.ItemOverheadBytes
+		size += len(item.Key) + len(item.Value) + kvlimit.ItemOverheadBytes
 		if keys > maxConsumerKeys || size > maxConsumerBytes {
 			summary.Truncated = true
 			break

@@ -6,6 +6,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/api/budget"
 	"github.com/ledgerkv/ledgerkv/internal/api/inspect"
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/api/lockqueue"
 	"github.com/ledgerkv/ledgerkv/internal/api/rights"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
@@ -68,7 +69,7 @@ func (s *Service) ListLocks(ctx context.Context, r *Request, g Group, a *rpc.Loc
 		for _, l := range all {
 			for from := []byte{}; from != nil && unread == nil; {
 				var keys [][]byte
-				keys, from, unread = g.leaseKeyPage(l.ID, from, model.MaxLeaseKeys, leaseKeyBytes)
+				keys, from, unread = g.leaseKeyPage(l.ID, from, kvlimit.MaxLeaseKeys, leaseKeyBytes)
 				for _, key := range keys {
 					if !yield(l.ID, key) {
 						return

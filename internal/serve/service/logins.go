@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/api/rights"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
@@ -23,9 +24,9 @@ const (
 // in place of the password. It fails with rpc.CodeDenied if the name or the password is wrong, and
 // with rpc.CodeBusy if too many logins are waiting. REQUIRES: g is the store with the users.
 func (s *Service) Login(ctx context.Context, r *Request, g Group, name, password string) (token string, err error) {
-	if len(name) > access.MaxNameBytes || len(password) > rights.MaxPasswordBytes {
+	if len(name) > kvlimit.MaxAccessNameBytes || len(password) > rights.MaxPasswordBytes {
 		return "", rights.Denied("a login failed: expected a name of at most %d bytes and a password of at most %d",
-			access.MaxNameBytes, rights.MaxPasswordBytes)
+			kvlimit.MaxAccessNameBytes, rights.MaxPasswordBytes)
 	}
 	state := kvmachine.AccessOf(g.Replica)
 	if password != "" {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/budget"
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/api/rights"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/internal/api/session"
@@ -183,7 +184,7 @@ func (t *StoreTxn) AppendNeeds(needs []rights.Need) []rights.Need {
 			case model.OpAppend:
 				need := rights.OnStream(access.Write, op.Stream)
 				message := model.Message{Key: op.Key, Headers: op.Headers, Body: op.Value}
-				need.Bytes = len(op.Stream) + message.Size() - model.ItemOverheadBytes
+				need.Bytes = len(op.Stream) + message.Size() - kvlimit.ItemOverheadBytes
 				needs = append(needs, need)
 			case model.OpSetRetention, model.OpDeleteStream, model.OpTrimStream:
 				needs = append(needs, rights.OnStream(access.Write, op.Stream))

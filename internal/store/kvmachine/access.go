@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/kv/access"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/statemachine"
@@ -86,7 +87,7 @@ func (m *Machine) loadAccess(version uint64, records []access.Change, uses []sta
 
 // AppendAccess appends the log entry that changes the access state to dst. seen is the version that
 // the state must have, or 0 for any.
-// REQUIRES: at most access.MaxChanges changes, made by the functions of package access.
+// REQUIRES: at most kvlimit.MaxAccessChanges changes, made by the functions of package access.
 func AppendAccess(dst []byte, seen uint64, changes ...access.Change) []byte {
 	size := accessHeaderSize
 	for _, c := range changes {
@@ -115,8 +116,8 @@ func (r *cursor) accessCommand(c *command) {
 	r.zero("access", h[1:4])
 	c.number = binary.LittleEndian.Uint64(h[8:])
 	n := binary.LittleEndian.Uint32(h[4:])
-	if n == 0 || n > access.MaxChanges {
-		r.fail("access", "expected 1 to %d changes, found %d", access.MaxChanges, n)
+	if n == 0 || n > kvlimit.MaxAccessChanges {
+		r.fail("access", "expected 1 to %d changes, found %d", kvlimit.MaxAccessChanges, n)
 		return
 	}
 	for range n {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )
@@ -29,9 +30,9 @@ type branch struct {
 }
 
 // chooseBranch fails with *model.InvalidError if the comparisons of intervals visit more than
-// model.MaxTxnVisits keys. A transaction that yields takes its failure branch.
+// kvlimit.MaxTxnVisits keys. A transaction that yields takes its failure branch.
 func chooseBranch(s state, t *model.Txn, yields bool) (b branch, err error) {
-	visits := model.MaxTxnVisits
+	visits := kvlimit.MaxTxnVisits
 	if !yields {
 		b.succeeded, err = holds(s, t.Compares, &visits)
 	}
@@ -173,7 +174,7 @@ func holdsForInterval(s state, each, count *model.Compare, visits *int) (held bo
 	if *visits < 0 && err == nil {
 		err = &model.InvalidError{Field: "transaction", Err: model.ErrTooLarge, Problem: fmt.Sprintf(
 			"expected its comparisons of intervals to visit at most %d keys, found more in the one from %.256q: "+
-				"split it into transactions that read fewer keys", model.MaxTxnVisits, from)}
+				"split it into transactions that read fewer keys", kvlimit.MaxTxnVisits, from)}
 	}
 	if keys == 0 && each != nil {
 		held = each.Holds(model.Item{}, false)

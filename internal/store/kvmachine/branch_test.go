@@ -6,6 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )
@@ -80,15 +81,15 @@ func TestComparisonsOfLeasesAndIntervals(t *testing.T) {
 // TestComparisonsVisitBoundedly: an interval that is too large refuses the transaction.
 func TestComparisonsVisitBoundedly(t *testing.T) {
 	f := newFed(t)
-	for i := 0; i <= model.MaxTxnVisits; i += model.MaxOps {
+	for i := 0; i <= kvlimit.MaxTxnVisits; i += kvlimit.MaxOps {
 		var txn model.Txn
-		for j := range model.MaxOps {
+		for j := range kvlimit.MaxOps {
 			txn.Success = append(txn.Success, model.Put(fmt.Appendf(nil, "%07d", i+j), nil))
 		}
 		f.ok(AppendTxn(nil, txn))
 	}
 	all := model.Version(nil).Greater(0)
-	within := all.ForRange(fmt.Appendf(nil, "%07d", model.MaxTxnVisits/2))
+	within := all.ForRange(fmt.Appendf(nil, "%07d", kvlimit.MaxTxnVisits/2))
 	require.True(t, txnOf(t, f.ok(AppendTxn(nil, model.If(within, within).Then(model.Put([]byte("k"), nil))))).Succeeded)
 	for _, txn := range []model.Txn{model.If(all.ForPrefix()), model.If(within, within).Then(model.Nested(model.If(within)))} {
 		f.refused(AppendTxn(nil, txn.Then(model.Put([]byte("l"), nil))), model.ErrTooLarge)
@@ -97,8 +98,8 @@ func TestComparisonsVisitBoundedly(t *testing.T) {
 	}
 	require.False(t, f.has("l"))
 
-	to := fmt.Appendf(nil, "%07d", model.MaxTxnVisits)
-	each, count := all.ForRange(to), model.Count(nil, to).Equals(model.MaxTxnVisits)
+	to := fmt.Appendf(nil, "%07d", kvlimit.MaxTxnVisits)
+	each, count := all.ForRange(to), model.Count(nil, to).Equals(kvlimit.MaxTxnVisits)
 	require.True(t, txnOf(t, f.ok(AppendTxn(nil, model.If(each, count)))).Succeeded, "they share one scan")
 	require.True(t, txnOf(t, f.ok(AppendTxn(nil, model.If(model.Count(nil, nil).Greater(5))))).Succeeded, "it stops early")
 	f.refused(AppendTxn(nil, model.If(model.Count(nil, nil).Less(1<<20))), model.ErrTooLarge)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/api/session"
 	"github.com/ledgerkv/ledgerkv/kv/access"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -308,18 +309,18 @@ func TestEveryCutIsRefused(t *testing.T) {
 
 func TestLargestTransaction(t *testing.T) {
 	t.Parallel()
-	txn := model.Txn{Success: make([]model.Op, model.MaxOps)}
+	txn := model.Txn{Success: make([]model.Op, kvlimit.MaxOps)}
 	for i := range txn.Success {
 		txn.Success[i] = model.Put([]byte{byte(i >> 8), byte(i)}, []byte("value"))
 	}
 	body := AppendTxn(nil, txn)
-	require.LessOrEqual(t, len(body), model.MaxEntryBytes)
+	require.LessOrEqual(t, len(body), kvlimit.MaxEntryBytes)
 	var c command
 	require.NoError(t, c.decode(body, FormatLeases))
-	require.Len(t, c.txn.Success, model.MaxOps)
+	require.Len(t, c.txn.Success, kvlimit.MaxOps)
 
-	longest := AppendPut(nil, make([]byte, model.MaxKeyBytes), make([]byte, model.MaxValueBytes))
-	require.LessOrEqual(t, len(longest), model.MaxEntryBytes)
+	longest := AppendPut(nil, make([]byte, kvlimit.MaxKeyBytes), make([]byte, kvlimit.MaxValueBytes))
+	require.LessOrEqual(t, len(longest), kvlimit.MaxEntryBytes)
 	require.NoError(t, c.decode(longest, FormatLeases))
 }
 

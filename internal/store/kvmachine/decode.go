@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"slices"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/api/revisions"
 	"github.com/ledgerkv/ledgerkv/internal/api/session"
 	"github.com/ledgerkv/ledgerkv/internal/base/byteread"
@@ -192,8 +193,8 @@ func (r *cursor) revision(what string) model.Revision {
 
 // txn reads a transaction at the given nesting depth.
 func (r *cursor) txn(t *model.Txn, depth int) {
-	if depth > model.MaxTxnDepth {
-		r.fail("transaction", "expected it to be nested at most %d deep, found more", model.MaxTxnDepth)
+	if depth > kvlimit.MaxTxnDepth {
+		r.fail("transaction", "expected it to be nested at most %d deep, found more", kvlimit.MaxTxnDepth)
 		return
 	}
 	h := r.take("transaction", txnHeaderSize)
@@ -245,9 +246,9 @@ func cleared[T any](list []T, n int) []T {
 // left, so that a damaged entry can't cause a large allocation.
 func (r *cursor) count(what string, field []byte, size int) int {
 	n := binary.LittleEndian.Uint32(field)
-	if n > model.MaxOps || int(n)*size > len(r.Rest) {
+	if n > kvlimit.MaxOps || int(n)*size > len(r.Rest) {
 		r.fail(what, "expected at most %d, each of at least %d bytes, found %d in %d bytes",
-			model.MaxOps, size, n, len(r.Rest))
+			kvlimit.MaxOps, size, n, len(r.Rest))
 		return 0
 	}
 	return int(n)
@@ -318,8 +319,8 @@ func (r *cursor) interval(op *model.Op) {
 	op.Range.CountOnly = h[1]&rangeCountOnly != 0
 	if op.Kind == model.OpRange {
 		limit := binary.LittleEndian.Uint32(h[8:])
-		if limit > model.MaxLimit {
-			r.fail("limit", "expected at most %d, found %d", model.MaxLimit, limit)
+		if limit > kvlimit.MaxLimit {
+			r.fail("limit", "expected at most %d, found %d", kvlimit.MaxLimit, limit)
 			return
 		}
 		op.Range.Limit = int(limit)

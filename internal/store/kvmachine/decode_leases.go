@@ -4,8 +4,9 @@ import (
 	"encoding/binary"
 	"slices"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
+	"github.com/ledgerkv/ledgerkv/internal/api/leaseargs"
 	"github.com/ledgerkv/ledgerkv/internal/api/session"
-	"github.com/ledgerkv/ledgerkv/kv/access"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -32,8 +33,8 @@ func (r *cursor) leaseCommand(c *command) {
 	if owned {
 		r.zero("command", h[2:4])
 		c.owner = session.Owner{User: string(r.take("owner", int(h[1]))), MaxLeases: binary.LittleEndian.Uint32(h[4:])}
-		if (h[1] == 0 && !c.revival) || h[1] > access.MaxNameBytes {
-			r.fail("owner", "expected 1 to %d bytes, found %d", access.MaxNameBytes, h[1])
+		if (h[1] == 0 && !c.revival) || h[1] > kvlimit.MaxAccessNameBytes {
+			r.fail("owner", "expected 1 to %d bytes, found %d", kvlimit.MaxAccessNameBytes, h[1])
 		}
 	} else {
 		r.zero("command", h[1:8])
@@ -50,7 +51,7 @@ func (r *cursor) leaseCommand(c *command) {
 	if c.kind == commandGrant {
 		c.number = binary.LittleEndian.Uint64(h[16:])
 		ttl := milliseconds(min(c.number, uint64(model.MaxLeaseTTL/1e6)+1))
-		if err := model.ValidateTTL(ttl); err != nil && r.Err == nil {
+		if err := leaseargs.ValidateTTL(ttl); err != nil && r.Err == nil {
 			r.Err = err
 		}
 	}
@@ -63,8 +64,8 @@ func (r *cursor) renew(c *command) {
 	}
 	r.zero("command", h[1:4])
 	n := binary.LittleEndian.Uint32(h[4:])
-	if n == 0 || n > model.MaxRenewals {
-		r.fail("leases", "expected 1 to %d, found %d", model.MaxRenewals, n)
+	if n == 0 || n > kvlimit.MaxRenewals {
+		r.fail("leases", "expected 1 to %d, found %d", kvlimit.MaxRenewals, n)
 		return
 	}
 	ids := r.take("leases", 8*int(n))

@@ -70,12 +70,6 @@ func AppendDelete(dst, key []byte) []byte {
 	return AppendSingle(dst, model.Delete(key))
 }
 
-// AppendDeleteRange appends the log entry that deletes the keys in [from, to). An empty to means no
-// upper bound. REQUIRES: as for AppendTxn of model.Do(model.DeleteRange(from, to)).
-func AppendDeleteRange(dst, from, to []byte) []byte {
-	return AppendSingle(dst, model.DeleteRange(from, to))
-}
-
 // AppendCompact appends the log entry that makes everything below revision unreadable to dst.
 func AppendCompact(dst []byte, revision model.Revision) []byte {
 	dst = slices.Grow(dst, envelopeHeaderSize+compactSize)

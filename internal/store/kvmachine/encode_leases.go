@@ -19,13 +19,13 @@ func appendNumbers(dst []byte, kind uint8, numbers ...uint64) []byte {
 }
 
 // AppendGrant appends the log entry that grants a lease to dst.
-// REQUIRES: id is not 0, and model.ValidateTTL(ttl) returns nil.
+// REQUIRES: id is not 0, and leaseargs.ValidateTTL(ttl) returns nil.
 func AppendGrant(dst []byte, id model.LeaseID, ttl time.Duration) []byte {
 	return appendNumbers(dst, commandGrant, uint64(id), uint64(ttl/time.Millisecond))
 }
 
 // AppendOwnedGrant is AppendGrant for a lease that belongs to a user. It needs FormatOwners.
-// REQUIRES: owner.User has 1 to access.MaxNameBytes bytes.
+// REQUIRES: owner.User has 1 to kvlimit.MaxAccessNameBytes bytes.
 func AppendOwnedGrant(dst []byte, id model.LeaseID, ttl time.Duration, owner session.Owner) []byte {
 	dst = appendEnvelope(dst, grantSize+len(owner.User))
 	dst = append(dst, commandOwnedGrant, uint8(len(owner.User)), 0, 0)
@@ -44,7 +44,7 @@ func AppendRevival(dst []byte, id model.LeaseID, ttl time.Duration, owner sessio
 }
 
 // AppendRenew appends the log entry that renews leases for their full TTL to dst.
-// REQUIRES: 1 to model.MaxRenewals ids, none of them 0.
+// REQUIRES: 1 to kvlimit.MaxRenewals ids, none of them 0.
 func AppendRenew(dst []byte, ids ...model.LeaseID) []byte {
 	dst = appendEnvelope(dst, renewHeaderSize+8*len(ids))
 	dst = append(dst, commandRenew, 0, 0, 0)

@@ -52,24 +52,6 @@ func appendEnvelope(dst []byte, commandSize int) []byte {
 	return binary.LittleEndian.AppendUint32(dst, uint32(commandSize))
 }
 
-// InSession returns a copy of an entry with a session added. The entry must not have one yet.
-// sequence numbers the write. It is at least acknowledged, the lowest sequence for which the client
-// has no response.
-func InSession(body []byte, id model.LeaseID, sequence, acknowledged uint64) []byte {
-	return Stamp(body, session.Write{ID: uint64(id), Sequence: sequence, Acknowledged: acknowledged})
-}
-
-// AllowedBy returns a copy of an entry that records the version of the access state that authorized
-// it. The entry is refused if another version is active when it is applied. REQUIRES: the entry has
-// no such version yet, and its format is at least FormatAccess.
-func AllowedBy(body []byte, version uint64) []byte {
-	at := envelopeHeaderSize + int(body[1])
-	b := append(make([]byte, 0, len(body)+allowedSize), body[:at]...)
-	b = binary.LittleEndian.AppendUint64(b, version+1)
-	b[1] += allowedSize
-	return append(b, body[at:]...)
-}
-
 // MaxStampBytes is the most that Stamp adds to an entry. The envelope has one byte for that length.
 const MaxStampBytes = 255
 

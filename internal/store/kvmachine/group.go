@@ -135,13 +135,6 @@ func revisionOf(group *node.Group) model.Revision {
 // requests without a copy. The state is shared and must not be modified. It does not block.
 func AccessOf(group *node.Group) *access.State { return Of(group).Access() }
 
-// LeaseTTL returns the TTL with which a lease was granted, or 0 if this node's replica of a
-// key-value group has no such lease. It blocks only while the machine is unloaded.
-func LeaseTTL(group *node.Group, id model.LeaseID) time.Duration {
-	l, _ := CurrentLease(context.Background(), Group{group}, id)
-	return l.TTL
-}
-
 // Revisions returns the oldest readable and the newest revision of this node's replica of a
 // key-value group. compacted is 0 before the first compaction. REQUIRES: the group was opened with
 // a Factory.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -43,9 +44,10 @@ func (s *applier) resolveKept(ops []model.Op) (resolved []model.Op, refusal, err
 		if op.Kind == model.OpPut {
 			written += len(op.Key) + len(op.Value)
 		}
-		if written > model.MaxEntryBytes {
+		if written > kvlimit.MaxEntryBytes {
 			return nil, &model.InvalidError{Field: "transaction", Err: model.ErrTooLarge, Problem: fmt.Sprintf(
-				"expected its puts to write at most %d bytes, kept values included, found more", model.MaxEntryBytes)}, nil
+				"expected its puts to write at most %d bytes, kept values included, found more",
+				kvlimit.MaxEntryBytes)}, nil
 		}
 	}
 	return resolved, nil, nil

@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -59,7 +60,7 @@ func TestKeptValuesCountTowardsTheSizeOfAnEntry(t *testing.T) {
 	f := newFed(t)
 	var puts []model.Op
 	for _, key := range []string{"a", "b"} {
-		f.ok(AppendPut(nil, []byte(key), make([]byte, model.MaxValueBytes)))
+		f.ok(AppendPut(nil, []byte(key), make([]byte, kvlimit.MaxValueBytes)))
 		puts = append(puts, keepValue(key, 0))
 	}
 	f.ok(AppendTxn(nil, model.Do(puts[0])))

@@ -6,6 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
@@ -41,10 +42,10 @@ func TestASingleGetOfALargeValueIsRead(t *testing.T) {
 	for _, engine := range engines {
 		t.Run(engine.name, func(t *testing.T) {
 			m := engine.open(t)
-			txn(t, m, model.Do(model.Put(b("k"), make([]byte, model.MaxTxnReadBytes+1))))
+			txn(t, m, model.Do(model.Put(b("k"), make([]byte, kvlimit.MaxTxnReadBytes+1))))
 			result, err := m.ReadTxn(t.Context(), model.Do(model.Get(b("k"))))
 			require.NoError(t, err)
-			require.Len(t, result.Results[0].Item.Value, model.MaxTxnReadBytes+1)
+			require.Len(t, result.Results[0].Item.Value, kvlimit.MaxTxnReadBytes+1)
 			_, err = m.ReadTxn(t.Context(), model.Do(model.Get(b("k")), model.Get(b("l"))))
 			require.ErrorIs(t, err, model.ErrTooLarge)
 		})

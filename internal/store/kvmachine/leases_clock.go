@@ -3,7 +3,7 @@ package kvmachine
 import (
 	"time"
 
-	"github.com/ledgerkv/ledgerkv/kv/model"
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/node"
 )
 
@@ -13,7 +13,7 @@ const (
 	ClockInterval = 200 * time.Millisecond
 	// maxClockStep is the longest time without an applied entry that counts in full. The shortest
 	// lease survives it if it is renewed every third of its TTL.
-	maxClockStep = model.MinLeaseTTL / 2
+	maxClockStep = kvlimit.MinLeaseTTL / 2
 	// maxJoins is how many writes in a row take a clock entry along after a pause. A store with more
 	// writes is busy, and gets one entry every ClockInterval.
 	maxJoins = 4

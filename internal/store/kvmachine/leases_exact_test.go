@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/api/session"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
@@ -32,7 +33,7 @@ func TestAFullLeaseOverwritesItsOwnKeys(t *testing.T) {
 	m.ok(AppendGrant(nil, 1, time.Hour))
 	m.ok(AppendGrant(nil, 2, time.Hour))
 	m.put("0", 1)
-	for i := 1; i < model.MaxLeaseKeys-1; i++ {
+	for i := 1; i < kvlimit.MaxLeaseKeys-1; i++ {
 		m.leases.bind([]byte(strconv.Itoa(i)), 0, 1)
 	}
 	m.refused(AppendTxn(nil, model.Do(leased("a", 1), leased("b", 1))), model.ErrTooLarge)

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/api/leaseargs"
 	"github.com/ledgerkv/ledgerkv/internal/api/session"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -129,7 +130,7 @@ func (s *applier) refuseLeases(ops ...model.Op) (refusal, err error) {
 			return leaseargs.NotFound(ops[i].Lease), nil
 		}
 		more := len(ops)
-		if l.keys+more > model.MaxLeaseKeys && s.format >= FormatExactLeases {
+		if l.keys+more > kvlimit.MaxLeaseKeys && s.format >= FormatExactLeases {
 			if added == nil {
 				if added, err = s.addedKeys(ops); err != nil {
 					return nil, err
@@ -137,12 +138,12 @@ func (s *applier) refuseLeases(ops ...model.Op) (refusal, err error) {
 			}
 			more = added[l.id]
 		}
-		if l.keys+more > model.MaxLeaseKeys {
+		if l.keys+more > kvlimit.MaxLeaseKeys {
 			return &model.InvalidError{
 				Field: "lease",
 				Err:   model.ErrTooLarge,
 				Problem: fmt.Sprintf("expected at most %d keys of a lease, found %d of lease %d, and %d operations",
-					model.MaxLeaseKeys, l.keys, l.id, more),
+					kvlimit.MaxLeaseKeys, l.keys, l.id, more),
 			}, nil
 		}
 	}

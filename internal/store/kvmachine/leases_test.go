@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/api/session"
 	"github.com/ledgerkv/ledgerkv/internal/harness/enginetest"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -174,7 +175,7 @@ func TestAWriteOfASessionHappensOnce(t *testing.T) {
 	require.Equal(t, Deleted(1), m.ok(inOne(AppendDelete(nil, []byte("k")), 7, 3, 2)).Data)
 	require.Equal(t, Deleted(1), m.ok(inOne(AppendDelete(nil, []byte("k")), 7, 3, 2)).Data)
 	m.refused(inOne(put, 7, 1, 1), model.ErrMalformed) // it is acknowledged, so no client waits for it
-	m.refused(inOne(put, 7, 2+model.MaxSessionWrites, 2), model.ErrMalformed)
+	m.refused(inOne(put, 7, 2+kvlimit.MaxSessionWrites, 2), model.ErrMalformed)
 
 	require.Nil(t, m.ok(inOne(AppendDelete(nil, []byte("k")), 7, 4, 4)).Data)
 	m.ok(put)
@@ -193,7 +194,7 @@ func TestASessionKeepsNoLargeResults(t *testing.T) {
 	t.Parallel()
 	m := newFed(t)
 	m.ok(AppendGrant(nil, 7, time.Second))
-	m.ok(AppendPut(nil, []byte("large"), make([]byte, model.MaxSessionReadBytes)))
+	m.ok(AppendPut(nil, []byte("large"), make([]byte, kvlimit.MaxSessionReadBytes)))
 	read := model.Do(model.Get([]byte("large")))
 	m.ok(AppendTxn(nil, read))
 	m.refused(inOne(AppendTxn(nil, read), 7, 2, 1), model.ErrTooLarge)

@@ -81,7 +81,7 @@ type Machine struct {
 type Deleted uint64
 
 // DeletedPart, as Result.Data, is the result of a delete range that stopped after Keys keys, which
-// is model.MaxDeleteKeys. Another delete must continue from Next.
+// is kvlimit.MaxDeleteKeys. Another delete must continue from Next.
 type DeletedPart struct {
 	Keys uint64
 	Next []byte

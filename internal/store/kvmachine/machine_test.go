@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/node"
@@ -144,7 +145,7 @@ func TestRefusedEntriesChangeNothing(t *testing.T) {
 		"nothing":             {nil, model.ErrMalformed},
 		"a key written twice": {kvmachine.AppendTxn(nil, twice), model.ErrDuplicateWrite},
 		"a future revision":   {future, model.ErrFutureRevision},
-		"a long key":          {kvmachine.AppendPut(nil, make([]byte, model.MaxKeyBytes+1), nil), model.ErrTooLarge},
+		"a long key":          {kvmachine.AppendPut(nil, make([]byte, kvlimit.MaxKeyBytes+1), nil), model.ErrTooLarge},
 	} {
 		r := apply(t, m, c.body)
 		require.Equal(t, uint64(1), r.Value, name)
@@ -497,12 +498,12 @@ func TestManyDeletesAreSeveralBatches(t *testing.T) {
 	for _, engine := range engines {
 		t.Run(engine.name, func(t *testing.T) {
 			const deletes = 2
-			const keys = deletes * model.MaxDeleteKeys
+			const keys = deletes * kvlimit.MaxDeleteKeys
 			one, many := engine.open(t), engine.open(t)
 			var entries []statemachine.Entry
 			for i := range deletes {
 				entries = append(entries, statemachine.Entry{
-					Body: kvmachine.AppendDeleteRange(nil, fmt.Appendf(nil, "k%06d", i*model.MaxDeleteKeys), nil),
+					Body: kvmachine.AppendDeleteRange(nil, fmt.Appendf(nil, "k%06d", i*kvlimit.MaxDeleteKeys), nil),
 				})
 			}
 			for _, m := range []*kvmachine.Machine{one, many} {

@@ -12,6 +12,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/base/memlimit"
 	"github.com/ledgerkv/ledgerkv/internal/harness/tier"
 	"github.com/ledgerkv/ledgerkv/kv/access"
@@ -66,7 +67,7 @@ func indexMessages(m fed) {
 func storeAccess(change func(name string) access.Change) func(fed, int) {
 	return func(m fed, _ int) {
 		m.ok(AppendAccess(nil, 0, administrator, readerRole("reader")))
-		changes := make([]access.Change, access.MaxChanges)
+		changes := make([]access.Change, kvlimit.MaxAccessChanges)
 		for i := range changes {
 			changes[i] = change(fmt.Sprint("tenant-", i))
 		}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/statemachine"
@@ -129,7 +130,7 @@ func pick(all []model.Item, opts model.RangeOptions) []model.Item {
 		if string(item.Key) < string(from) || to != nil && string(item.Key) >= string(to) {
 			continue
 		}
-		total += len(item.Key) + len(item.Value) + model.ItemOverheadBytes
+		total += len(item.Key) + len(item.Value) + kvlimit.ItemOverheadBytes
 		if opts.Limit > 0 && len(picked) == opts.Limit || opts.MaxBytes > 0 && total > opts.MaxBytes {
 			break
 		}

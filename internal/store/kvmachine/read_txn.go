@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/budget"
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/api/txscope"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/statemachine"
@@ -15,11 +16,11 @@ import (
 
 // ReadTxn executes a read-only transaction on what the machine has applied; its Level is up to the
 // caller. Unlike in the log, counts and descending ranges may visit any number of keys. It fails
-// with *model.InvalidError if its gets return more than model.MaxTxnReadBytes, and otherwise as
+// with *model.InvalidError if its gets return more than kvlimit.MaxTxnReadBytes, and otherwise as
 // Range does. Safe from any goroutine.
 func (m *Machine) ReadTxn(ctx context.Context, t model.Txn) (result model.TxnResult, err error) {
 	r := &txnReader{machine: m, hold: budget.From(ctx),
-		rangeBytes: model.MaxTxnReadBytes, getBytes: model.MaxTxnReadBytes}
+		rangeBytes: kvlimit.MaxTxnReadBytes, getBytes: kvlimit.MaxTxnReadBytes}
 	if err := r.openView(&t); err != nil {
 		return model.TxnResult{}, err
 	}
@@ -103,7 +104,7 @@ func (r *txnReader) readOp(ctx context.Context, op *model.Op, result *model.OpRe
 			result.Item = copyItem(r.buffer.Bytes(len(item.Key)+len(item.Value)), item)
 		}
 		if r.getBytes -= itemBytes(len(item.Key), len(item.Value)); r.getBytes < 0 {
-			return errTxnReads(model.MaxTxnReadBytes)
+			return errTxnReads(kvlimit.MaxTxnReadBytes)
 		}
 		return nil
 	})
@@ -130,7 +131,7 @@ func ChargeResults(m *Machine, hold *budget.Hold, t *model.Txn) error {
 		return err
 	}
 	m.open.RUnlock()
-	r := resultMeter{view: view, hold: hold, left: 2 * model.MaxTxnReadBytes}
+	r := resultMeter{view: view, hold: hold, left: 2 * kvlimit.MaxTxnReadBytes}
 	return errors.Join(m.readStep(hold, func() error { return r.txn(t) }), view.Close())
 }
 
@@ -189,5 +190,5 @@ func (r *resultMeter) op(op *model.Op) error {
 
 func (r *resultMeter) charge(bytes int) {
 	r.left -= bytes
-	r.hold.Charge(1, bytes-model.ItemOverheadBytes)
+	r.hold.Charge(1, bytes-kvlimit.ItemOverheadBytes)
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/harness/enginetest"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -18,13 +19,15 @@ func (g generator) refused() []byte {
 	value := make([]byte, 8000)
 	txn := model.Do(model.Put(g.key(), value))
 	if g.rng.IntN(2) == 0 {
-		return kvmachine.AppendTxn(nil, txn.Then(repeated(model.Get(txn.Success[0].Key), model.MaxTxnReadBytes/len(value)+1)...))
+		return kvmachine.AppendTxn(nil,
+			txn.Then(repeated(model.Get(txn.Success[0].Key), kvlimit.MaxTxnReadBytes/len(value)+1)...))
 	}
 	const puts = 400
 	for i := range puts {
 		txn = txn.Then(model.Put([]byte{'p', byte(i), byte(i >> 8)}, nil))
 	}
-	return kvmachine.AppendTxn(nil, txn.Then(repeated(model.Range(model.RangeOptions{CountOnly: true}), model.MaxTxnVisits/puts+1)...))
+	return kvmachine.AppendTxn(nil,
+		txn.Then(repeated(model.Range(model.RangeOptions{CountOnly: true}), kvlimit.MaxTxnVisits/puts+1)...))
 }
 
 // waitedReplica is a machine whose results have a waiting caller always, never, or sometimes.

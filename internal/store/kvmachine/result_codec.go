@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -252,8 +253,8 @@ func (r *cursor) flag(what string, b byte) bool {
 }
 
 func (r *cursor) txnResult(depth int) *model.TxnResult {
-	if depth > model.MaxTxnDepth {
-		r.fail("transaction", "expected it to be nested at most %d deep, found more", model.MaxTxnDepth)
+	if depth > kvlimit.MaxTxnDepth {
+		r.fail("transaction", "expected it to be nested at most %d deep, found more", kvlimit.MaxTxnDepth)
 		return nil
 	}
 	h := r.take("transaction", txnResultHeaderSize)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/api/once"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/statemachine"
@@ -163,9 +164,9 @@ func (s *applier) once() (revision statemachine.Revision, data any, err error) {
 	}
 	w, session := c.session, &l.session
 	lowest := max(session.acknowledged, w.Acknowledged)
-	if w.Sequence < lowest || w.Sequence-lowest >= model.MaxSessionWrites {
+	if w.Sequence < lowest || w.Sequence-lowest >= kvlimit.MaxSessionWrites {
 		return s.revision, malformed("session", "expected a sequence of %d to %d, found %d",
-			lowest, lowest+model.MaxSessionWrites-1, w.Sequence), nil
+			lowest, lowest+kvlimit.MaxSessionWrites-1, w.Sequence), nil
 	}
 	subject := c.appendSubject(make([]byte, 0, subjectSize))
 	if kept := session.find(w.Sequence); kept != nil {

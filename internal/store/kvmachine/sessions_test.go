@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )
@@ -66,12 +67,12 @@ func TestASessionForgetsLargeResults(t *testing.T) {
 	t.Parallel()
 	m := newFed(t)
 	m.ok(AppendGrant(nil, 7, time.Second))
-	m.ok(AppendPut(nil, []byte("large"), make([]byte, model.MaxSessionReadBytes/2)))
+	m.ok(AppendPut(nil, []byte("large"), make([]byte, kvlimit.MaxSessionReadBytes/2)))
 	body := AppendTxn(nil, model.Do(model.Get([]byte("large")), model.Put([]byte("k"), nil)))
 	for sequence := uint64(1); sequence <= 50; sequence++ {
 		m.ok(inOne(body, 7, sequence, sequence))
 	}
-	require.Less(t, len(m.snapshot()), 2*model.MaxSessionReadBytes)
+	require.Less(t, len(m.snapshot()), 2*kvlimit.MaxSessionReadBytes)
 	require.NoError(t, m.load(false))
 	again := m.do(inOne(body, 7, 50, 50))
 	require.EqualValues(t, 51, again.Value)

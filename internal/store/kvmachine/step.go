@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"sync/atomic"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/store/watch"
 	"github.com/ledgerkv/ledgerkv/kv/access"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -139,7 +140,7 @@ func (s *applier) execute() (data any, err error) {
 	case commandGrant, commandRenew, commandRevoke, commandClock:
 		return s.leaseCommand(c)
 	}
-	deleted, next, err := s.delete(&c.op, model.MaxDeleteKeys)
+	deleted, next, err := s.delete(&c.op, kvlimit.MaxDeleteKeys)
 	switch {
 	case deleted == 0 || err != nil:
 		return nil, err

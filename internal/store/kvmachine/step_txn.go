@@ -6,6 +6,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )
@@ -58,9 +59,9 @@ func (s *applier) executeBranch(t *model.Txn, taken *branch) (data any, err erro
 	if refusal, err := s.refuseQuota(ops...); refusal != nil || err != nil {
 		return refusal, err
 	}
-	limit := model.MaxTxnReadBytes
+	limit := kvlimit.MaxTxnReadBytes
 	if s.command.session.ID != 0 { // the result is kept, by every replica
-		limit, s.noWaiter = model.MaxSessionReadBytes, false
+		limit, s.noWaiter = kvlimit.MaxSessionReadBytes, false
 	}
 	if refusal, err := s.refuseReads(ops, limit); refusal != nil || err != nil {
 		return refusal, err
@@ -140,7 +141,7 @@ func (s *applier) executeOp(op *model.Op, result *model.OpResult, rangeBytes *in
 // refuseReads refuses a branch whose gets would return more than limit, since every replica holds
 // the result in memory. A single get never exceeds MaxTxnReadBytes.
 func (s *applier) refuseReads(ops []model.Op, limit int) (refusal any, err error) {
-	if n := gets(ops); n == 0 || n == 1 && limit == model.MaxTxnReadBytes {
+	if n := gets(ops); n == 0 || n == 1 && limit == kvlimit.MaxTxnReadBytes {
 		return nil, nil
 	}
 	total := 0
@@ -191,7 +192,7 @@ func gets(ops []model.Op) (n int) {
 // Ascending ranges that return what they visit are limited by that. Only the state before the
 // transaction and the operations count, so that all replicas agree.
 func (s *applier) refuseVisits(ops []model.Op) (refusal any, err error) {
-	left, puts := model.MaxTxnVisits, 0
+	left, puts := kvlimit.MaxTxnVisits, 0
 	for i := range ops {
 		switch op := &ops[i]; {
 		case op.Kind == model.OpPut:
@@ -206,7 +207,7 @@ func (s *applier) refuseVisits(ops []model.Op) (refusal any, err error) {
 					Problem: fmt.Sprintf("expected its counts, descending ranges and deletes of ranges "+
 						"to visit at most %d keys, found more by operation %d: "+
 						"give counts a limit, read outside the transaction, or delete in parts",
-						model.MaxTxnVisits, i+1)}, nil
+						kvlimit.MaxTxnVisits, i+1)}, nil
 			}
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -13,7 +14,7 @@ const (
 	// A transaction holds a slot for every slotAppends of its appends while it is in flight, so a
 	// small one needs none. There are enough slots for one transaction of the maximum size.
 	slotAppends = 32
-	appendSlots = model.MaxOps / slotAppends
+	appendSlots = kvlimit.MaxOps / slotAppends
 )
 
 // appendSlotPool limits the appends that a node has in flight in large transactions. The number of

@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -46,12 +47,12 @@ func TestLargeTransactionsTakeTurns(t *testing.T) {
 			defer cancel()
 			return AdmitAppends(ctx, m, &txn)
 		}
-		half, err := admit(manyAppends(model.MaxOps / 2))
+		half, err := admit(manyAppends(kvlimit.MaxOps / 2))
 		require.NoError(t, err)
-		_, err = admit(model.Do().Else(model.Nested(manyAppends(model.MaxOps - 1))))
+		_, err = admit(model.Do().Else(model.Nested(manyAppends(kvlimit.MaxOps - 1))))
 		require.ErrorIs(t, err, context.DeadlineExceeded)
 		half.Release()
-		_, err = admit(manyAppends(model.MaxOps))
+		_, err = admit(manyAppends(kvlimit.MaxOps))
 		require.NoError(t, err, "the abandoned wait has returned its slots")
 		_, err = admit(manyAppends(slotAppends - 1))
 		require.NoError(t, err, "a small transaction does not wait")

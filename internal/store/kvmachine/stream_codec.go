@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -20,7 +21,7 @@ const (
 	removesConsumed = 1 << 63
 
 	// messageOverhead is how much model.Message.Size exceeds the length of the encoded message.
-	messageOverhead = model.ItemOverheadBytes - messageHeaderSize
+	messageOverhead = kvlimit.ItemOverheadBytes - messageHeaderSize
 )
 
 // argumentSize returns the length of what follows the name in an operation on streams.
@@ -122,8 +123,8 @@ func (r *cursor) message() (key []byte, headers []model.Header, body []byte) {
 	if h == nil {
 		return nil, nil, nil
 	}
-	if n := int(binary.LittleEndian.Uint16(h[2:])); n > model.MaxHeaders {
-		r.fail("headers", "expected at most %d, found %d", model.MaxHeaders, n)
+	if n := int(binary.LittleEndian.Uint16(h[2:])); n > kvlimit.MaxHeaders {
+		r.fail("headers", "expected at most %d, found %d", kvlimit.MaxHeaders, n)
 	} else if n > 0 {
 		headers = make([]model.Header, n)
 	}

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/consumerkeys"
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )
@@ -45,7 +46,7 @@ func consumedOffset(
 		}
 		name, _, ok := strings.Cut(string(item.Key[len(prefix):]), "/")
 		key := prefix + name + "/offset"
-		if !ok || len(key) > model.MaxKeyBytes {
+		if !ok || len(key) > kvlimit.MaxKeyBytes {
 			break
 		}
 		record, err := first([]byte(key), []byte(key+"\x00"))

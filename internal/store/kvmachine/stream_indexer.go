@@ -6,8 +6,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/store/streamindex"
-	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/node"
 )
 
@@ -31,7 +31,8 @@ type StreamTuning struct {
 const maxPending = 1 << 17
 
 var defaultTuning = StreamTuning{
-	IndexRows: 2048, IndexDelay: time.Second, IndexBytes: 1 << 20, MaxPending: maxPending, MaxStreams: model.MaxStreams,
+	IndexRows: 2048, IndexDelay: time.Second, IndexBytes: 1 << 20, MaxPending: maxPending,
+	MaxStreams:   kvlimit.MaxStreams,
 	MoveMessages: 4096, HeldAllowance: heldAllowance,
 }
 

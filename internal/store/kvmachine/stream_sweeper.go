@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"sync/atomic"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/store/streamindex"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
@@ -46,7 +47,7 @@ func (w *streamSweeper) swept(m *Machine) bool {
 }
 
 func (w *streamSweeper) step(m *Machine, log streamindex.Log, maxBody int) (entry []byte, failure error) {
-	const maxTrimBytes = streamOpHeaderSize + model.MaxStreamNameBytes + 8 + locationSize
+	const maxTrimBytes = streamOpHeaderSize + kvlimit.MaxStreamNameBytes + 8 + locationSize
 	if w.after == "" {
 		w.began = m.Revision()
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/harness/enginetest"
 	"github.com/ledgerkv/ledgerkv/internal/store/image"
 	"github.com/ledgerkv/ledgerkv/internal/store/streamindex"
@@ -229,7 +230,7 @@ func TestRetentionKeepsItsLimitAndLittleMore(t *testing.T) {
 	for range 1500 {
 		ops := []model.Op{appendTo("age", "")}
 		for range rng.IntN(10) {
-			ops = append(ops, model.Append("size", make([]byte, size-model.ItemOverheadBytes)))
+			ops = append(ops, model.Append("size", make([]byte, size-kvlimit.ItemOverheadBytes)))
 		}
 		l.ops(ops...)
 		clock += rng.Uint64N(500)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/harness/tier"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -39,7 +40,7 @@ func repeated(op model.Op, n int) []model.Op {
 func TestVisitsOfATransactionAreBounded(t *testing.T) {
 	t.Parallel()
 	const keys = 1024
-	const fits = model.MaxTxnVisits / keys
+	const fits = kvlimit.MaxTxnVisits / keys
 	all := model.RangeOptions{Prefix: b("k"), CountOnly: true}
 	descending := model.RangeOptions{Prefix: b("k"), Reverse: true, Limit: 1}
 	for _, engine := range longEngines() {
@@ -59,8 +60,8 @@ func TestVisitsOfATransactionAreBounded(t *testing.T) {
 				{"one count too many", repeated(model.Range(all), fits+1), true},
 				{"descending ranges that just fit", repeated(model.Range(descending), fits), false},
 				{"one descending range too many", repeated(model.Range(descending), fits+1), true},
-				{"counts up to a limit that just fit", repeated(model.Range(limited), model.MaxTxnVisits/8), false},
-				{"counts of nothing", repeated(model.Range(empty), model.MaxOps), false},
+				{"counts up to a limit that just fit", repeated(model.Range(limited), kvlimit.MaxTxnVisits/8), false},
+				{"counts of nothing", repeated(model.Range(empty), kvlimit.MaxOps), false},
 				{"ascending ranges end by themselves", repeated(model.Range(ascending), fits+1), false},
 				{"a put counts in what follows", append([]model.Op{model.Put(b("x"), nil)}, repeated(model.Range(all), fits)...), true},
 				{"a put counts in nothing before it", append(repeated(model.Range(all), fits), model.Put(b("x"), nil)), false},
@@ -144,8 +145,8 @@ func (g generator) greedy(o *oracle) commandOf {
 	}
 	t := model.Do(model.Put(b("a"), b("greedy")))
 	one := visits(o.states[len(o.states)-1], model.Range(opts), 1)
-	n := model.MaxTxnVisits/max(one, 1) + g.rng.IntN(3) - 1
-	t = t.Then(repeated(model.Range(opts), min(n, model.MaxOps-2))...)
+	n := kvlimit.MaxTxnVisits/max(one, 1) + g.rng.IntN(3) - 1
+	t = t.Then(repeated(model.Range(opts), min(n, kvlimit.MaxOps-2))...)
 	if g.rng.IntN(2) == 0 {
 		t = t.Then(model.DeleteRange(b("b"), b("c")))
 	}
@@ -157,7 +158,7 @@ func (g generator) greedy(o *oracle) commandOf {
 	}}
 }
 
-// fits reports whether the branch that a transaction would take stays within model.MaxTxnVisits.
+// fits reports whether the branch that a transaction would take stays within kvlimit.MaxTxnVisits.
 func (o *oracle) fits(t model.Txn) bool {
 	now := o.states[len(o.states)-1]
 	total, puts := 0, 0
@@ -169,10 +170,10 @@ func (o *oracle) fits(t model.Txn) bool {
 			total += visits(now, op, puts)
 		}
 	}
-	return total <= model.MaxTxnVisits
+	return total <= kvlimit.MaxTxnVisits
 }
 
-// visits is what an operation on an interval counts towards model.MaxTxnVisits, after so many puts.
+// visits is what an operation on an interval counts towards kvlimit.MaxTxnVisits, after so many puts.
 func visits(before map[string]model.Item, op model.Op, puts int) int {
 	opts := op.Range
 	if op.Kind == model.OpRange && !opts.CountOnly && !opts.Reverse {

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/api/revisions"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/internal/store/streamindex"
@@ -165,11 +166,11 @@ func nanoseconds(t time.Time) int64 {
 func (b *Buffer) locate(
 	index streamindex.Stream, log streamindex.Log, target streamindex.Target, opts model.StreamReadOptions,
 ) (first uint64, bytes int, err error) {
-	limit := min(cmp.Or(opts.Limit, model.MaxPageMessages), model.MaxPageMessages)
-	room := min(cmp.Or(opts.MaxBytes, model.DefaultPageBytes), model.MaxPageBytes)
+	limit := min(cmp.Or(opts.Limit, kvlimit.MaxPageMessages), kvlimit.MaxPageMessages)
+	room := min(cmp.Or(opts.MaxBytes, kvlimit.DefaultPageBytes), kvlimit.MaxPageBytes)
 	b.rows = b.rows[:0]
 	err = index.Walk(log, target, func(f streamindex.Found) bool {
-		size := int(f.Length) + model.ItemOverheadBytes
+		size := int(f.Length) + kvlimit.ItemOverheadBytes
 		if len(b.rows) == 0 {
 			first = f.Before.Offset
 			b.rows = slices.Grow(b.rows, int(min(uint64(min(limit, room/size+1)), index.Next()-first)))

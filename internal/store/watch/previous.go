@@ -3,6 +3,7 @@ package watch
 import (
 	"fmt"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -49,13 +50,13 @@ func readPrevious(history History, events []model.Event) (bytes int, err error) 
 			return 0, err
 		}
 		if item := events[i].Previous; item != nil {
-			bytes += model.ItemOverheadBytes + len(item.Key) + len(item.Value)
+			bytes += kvlimit.ItemOverheadBytes + len(item.Key) + len(item.Value)
 		}
-		if bytes > model.MaxWatchPreviousBytes {
+		if bytes > kvlimit.MaxWatchPreviousBytes {
 			return 0, &model.InvalidError{Field: "previous", Err: model.ErrTooLarge, Problem: fmt.Sprintf(
 				"expected at most %d bytes of previous items in one revision, found more in revision %d; "+
 					"watch that revision without previous values",
-				model.MaxWatchPreviousBytes, events[i].Item.ModRevision)}
+				kvlimit.MaxWatchPreviousBytes, events[i].Item.ModRevision)}
 		}
 	}
 	return bytes, nil

@@ -76,7 +76,7 @@ func (h *Hub) Watch(opts model.WatchOptions, wake func()) (*Watcher, error) {
 // Next returns statemachine.ErrClosed once the [Hub] that created the watcher is closed. It returns
 // a *model.RevisionError if the next revision to deliver has been compacted. It returns
 // model.ErrTooLarge if the Event.Previous items of one revision total more than
-// model.MaxWatchPreviousBytes. Other errors come from the History.
+// kvlimit.MaxWatchPreviousBytes. Other errors come from the History.
 func (w *Watcher) Next() (batch model.WatchBatch, ok bool, err error) {
 	for {
 		at, err := w.locateNext()

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/table/tablekey"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
@@ -102,7 +103,7 @@ func (l Layout) LongestKey(values []string, rowKey []byte) int {
 	for _, value := range values {
 		longest = max(longest, len(l.Prefix)+len(entriesDir)+len(value)+len(rowKey))
 	}
-	if longest < model.MaxKeyBytes/2 { // No short form has twice the size.
+	if longest < kvlimit.MaxKeyBytes/2 { // No short form has twice the size.
 		return longest
 	}
 	longest = max(longest, len(l.ReferenceKey(rowKey)))
@@ -151,7 +152,7 @@ func (l Layout) storedBound(long []byte, upper bool) []byte {
 		}
 	}
 	key = tablekey.AppendShort(key, fields)
-	return key[:min(len(key), model.MaxBoundBytes)]
+	return key[:min(len(key), kvlimit.MaxBoundBytes)]
 }
 
 // Split returns the index value and the row key of a stored entry.

@@ -7,7 +7,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/ledgerkv/ledgerkv/kv/model"
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 )
 
 // A position is the part of a row's or an entry's key from the last slash of its prefix on. A cursor is, in base64, the
@@ -48,7 +48,7 @@ func (s Scope) Position(cursor string) (string, error) {
 		header, position = position[:1+digestBytes], position[1+digestBytes:]
 	}
 	switch {
-	case err != nil, len(position) > model.MaxKeyBytes, !bytes.HasPrefix(position, []byte("/")):
+	case err != nil, len(position) > kvlimit.MaxKeyBytes, !bytes.HasPrefix(position, []byte("/")):
 		return "", fmt.Errorf("expected the cursor of an earlier page, found %.40q", cursor)
 	case header != nil && !bytes.Equal(header, s.header(position)):
 		return "", errOtherScope

@@ -7,6 +7,7 @@ import (
 	"iter"
 	"time"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/api/paging"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
@@ -50,8 +51,8 @@ func (r *Reader) denied(err error) bool {
 // Range implements paging.Store. It accepts bounds of any length and in any order.
 func (r *Reader) Range(ctx context.Context, opts model.RangeOptions) (model.RangeResult, error) {
 	// Keys are shorter than the limit, so the cut bounds select the same keys.
-	opts.From = opts.From[:min(len(opts.From), model.MaxBoundBytes)]
-	opts.To = opts.To[:min(len(opts.To), model.MaxBoundBytes)]
+	opts.From = opts.From[:min(len(opts.From), kvlimit.MaxBoundBytes)]
+	opts.To = opts.To[:min(len(opts.To), kvlimit.MaxBoundBytes)]
 	if len(opts.To) > 0 && bytes.Compare(opts.From, opts.To) >= 0 {
 		return model.RangeResult{}, nil
 	}

@@ -19,6 +19,7 @@ import (
 	"github.com/stretchr/testify/require"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/access"
 	"github.com/ledgerkv/ledgerkv/kv/etcd/importer"
@@ -230,7 +231,7 @@ func TestImportRefusesBeforeItWrites(tt *testing.T) {
 		sum := sha256.Sum256(data)
 		return slices.Concat(data, sum[:])
 	}
-	t.write(clientv3.OpPut(strings.Repeat("z", model.MaxKeyBytes+1), ""))
+	t.write(clientv3.OpPut(strings.Repeat("z", kvlimit.MaxKeyBytes+1), ""))
 	for name, c := range map[string]struct {
 		file []byte
 		want error
@@ -261,7 +262,7 @@ func TestImportFollowsLargeAndNestedChanges(tt *testing.T) {
 	f := t.follow(t.source(importer.DialOptions{}), t.store)
 	t.grant(t.from, 700)
 	t.write(clientv3.OpPut("leased", "", clientv3.WithLease(t.grant(t.from, 800))))
-	t.writeMany(model.MaxOps + 1)
+	t.writeMany(kvlimit.MaxOps + 1)
 	t.write(clientv3.OpDelete("many/", clientv3.WithPrefix()))
 	t.write(clientv3.OpTxn(nil, []clientv3.Op{clientv3.OpPut("twice", "")}, nil),
 		clientv3.OpTxn(nil, []clientv3.Op{clientv3.OpDelete("twice")}, nil))

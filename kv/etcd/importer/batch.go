@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -64,7 +65,7 @@ func (w *writer) flush(ctx context.Context) error {
 func (w *writer) write(ctx context.Context, ops []model.Op) error {
 	for len(ops) > 0 {
 		n := 0
-		for size := 0; n < min(len(ops), model.MaxOps); n++ {
+		for size := 0; n < min(len(ops), kvlimit.MaxOps); n++ {
 			if size += len(ops[n].Key) + len(ops[n].Value); size > txnBytes && n > 0 {
 				break
 			}

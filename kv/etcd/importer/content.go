@@ -7,6 +7,7 @@ import (
 
 	"go.etcd.io/etcd/api/v3/mvccpb"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -60,8 +61,8 @@ func (c *content) add(put change) error {
 		return err
 	}
 	if id := model.LeaseID(put.lease); id != 0 {
-		if c.leaseKeys[id]++; c.leaseKeys[id] > model.MaxLeaseKeys {
-			return fmt.Errorf("lease %x is %w of %d keys", put.lease, model.ErrTooLarge, model.MaxLeaseKeys)
+		if c.leaseKeys[id]++; c.leaseKeys[id] > kvlimit.MaxLeaseKeys {
+			return fmt.Errorf("lease %x is %w of %d keys", put.lease, model.ErrTooLarge, kvlimit.MaxLeaseKeys)
 		}
 	}
 	if created := put; put.create < put.revision {
@@ -86,7 +87,7 @@ func (c *content) revisions(do func([]model.Op) error) error {
 			return err
 		}
 		size := len(put.key) + int(put.size)
-		if len(ops) > 0 && (put.revision != revision || len(ops) == model.MaxOps || bytes+size > txnBytes) {
+		if len(ops) > 0 && (put.revision != revision || len(ops) == kvlimit.MaxOps || bytes+size > txnBytes) {
 			if err := do(ops); err != nil {
 				return err
 			}
@@ -109,9 +110,9 @@ func checkItem(key []byte, valueBytes int64) error {
 	if err := model.ValidateKey(key); err != nil {
 		return fmt.Errorf("the key that begins with %.60q: %w", key, err)
 	}
-	if valueBytes > model.MaxValueBytes {
+	if valueBytes > kvlimit.MaxValueBytes {
 		return fmt.Errorf("the value of %q has %d bytes, %w of %d",
-			key, valueBytes, model.ErrTooLarge, model.MaxValueBytes)
+			key, valueBytes, model.ErrTooLarge, kvlimit.MaxValueBytes)
 	}
 	return nil
 }

@@ -53,7 +53,7 @@ func sizeOf(events []*mvccpb.Event) (bytes int64) {
 }
 
 // Follow makes an initial copy, as FromEtcd does. It then copies each new etcd revision as one
-// revision of the store. An etcd revision that changes more than model.MaxOps keys, or more than 2
+// revision of the store. An etcd revision that changes more than 16,384 keys, or more than 2
 // MiB of keys and values, may become several revisions. If etcd becomes unreachable after the
 // initial copy, Follow waits until etcd is reachable again.
 //

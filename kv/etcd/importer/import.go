@@ -71,7 +71,7 @@ var (
 
 // FromSnapshot copies a file from "etcdctl snapshot save" into a store, and returns the snapshot's
 // revision. No key was written if the error is ErrNotSnapshot, ErrDamaged or ErrNotEmpty. A key or
-// value larger than [model.MaxKeyBytes] or [model.MaxValueBytes] causes [model.ErrTooLarge] before
+// value larger than 4 KiB or 4,088 KiB causes [model.ErrTooLarge] before
 // any key is written.
 func FromSnapshot(ctx context.Context, path string, to Store, opts Options) (revision int64, err error) {
 	c, err := newContent()
@@ -87,7 +87,7 @@ func FromSnapshot(ctx context.Context, path string, to Store, opts Options) (rev
 
 // FromEtcd copies the current contents of a running etcd into a store. It returns the etcd revision
 // at which it read the keys. No key was written if the error is ErrSameStore or ErrNotEmpty. A key
-// or value larger than [model.MaxKeyBytes] or [model.MaxValueBytes] causes [model.ErrTooLarge]
+// or value larger than 4 KiB or 4,088 KiB causes [model.ErrTooLarge]
 // before any key is written.
 func FromEtcd(ctx context.Context, from *Etcd, to Store, opts Options) (revision int64, err error) {
 	err = withWriter(ctx, to, opts, func(ctx context.Context, w *writer) error {

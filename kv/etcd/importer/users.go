@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/backup"
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/api/rights"
 	"github.com/ledgerkv/ledgerkv/internal/base/clock"
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
@@ -234,7 +235,7 @@ func (s *accessStore) step(ctx context.Context, seen uint64, changes []access.Ch
 func steps(changes []access.Change) (all [][]access.Change) {
 	for len(changes) > 0 {
 		n := 0
-		for size := 0; n < min(len(changes), access.MaxChanges); n++ {
+		for size := 0; n < min(len(changes), kvlimit.MaxAccessChanges); n++ {
 			if size += len(changes[n].Name) + len(changes[n].Record); size > accessBytes && n > 0 {
 				break
 			}

@@ -9,6 +9,7 @@ import (
 
 	"go.etcd.io/etcd/api/v3/authpb"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/api/rights"
 	"github.com/ledgerkv/ledgerkv/kv/access"
 	"github.com/ledgerkv/ledgerkv/kv/etcd/internal/roles"
@@ -45,7 +46,7 @@ func planAccounts(a accounts, state *access.State, store string) *plan {
 	for _, u := range users {
 		user := access.User{Name: string(u.Name)}
 		for _, role := range u.Roles {
-			if usable[role] && len(user.Roles) < access.MaxRoles {
+			if usable[role] && len(user.Roles) < kvlimit.MaxRoles {
 				user.Roles = append(user.Roles, roles.OtherName(role))
 			}
 		}
@@ -71,8 +72,8 @@ func planAccounts(a accounts, state *access.State, store string) *plan {
 	}
 	p.note("users that the store already has keep their roles and passwords", existing)
 	p.note(fmt.Sprintf("users were not copied, because a name must be text of at most %d bytes",
-		access.MaxNameBytes), invalid)
-	p.note(fmt.Sprintf("users lack roles that were not copied, or have more than %d", access.MaxRoles), fewerRoles)
+		kvlimit.MaxAccessNameBytes), invalid)
+	p.note(fmt.Sprintf("users lack roles that were not copied, or have more than %d", kvlimit.MaxRoles), fewerRoles)
 	p.note(`passwords can't be copied, because etcd has only their hashes; until you run "etcdctl user passwd NAME", `+
 		"these users can log in only with a certificate or a token", noPassword)
 	return p
@@ -106,7 +107,7 @@ func (p *plan) addRoles(all []*authpb.Role, state *access.State, store string) (
 	}
 	p.note("roles were not copied, because the store has other roles with these names", different)
 	p.note(fmt.Sprintf("roles were not copied, because a name must be text of at most %d bytes, and a role has at most "+
-		"%d permissions in %d bytes", access.MaxNameBytes, access.MaxRules, accessBytes), invalid)
+		"%d permissions in %d bytes", kvlimit.MaxAccessNameBytes, kvlimit.MaxRules, accessBytes), invalid)
 	return usable
 }
 

@@ -20,6 +20,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/ledgerkv/ledgerkv/client"
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/access"
 	"github.com/ledgerkv/ledgerkv/kv/etcd"
@@ -160,11 +161,11 @@ func TestAnImportDoesNotOpenProtectedKeysUnnoticed(t *testing.T) {
 
 func TestWhatBecomesOfUsers(t *testing.T) {
 	many := appAccounts(true)
-	for i := range access.MaxChanges + 1 {
+	for i := range kvlimit.MaxAccessChanges + 1 {
 		many.users = append(many.users, &authpb.User{Name: fmt.Append(nil, i)})
 	}
 	tooMany := appAccounts(true)
-	for i := range access.MaxRecords {
+	for i := range kvlimit.MaxAccessRecords {
 		tooMany.users = append(tooMany.users, &authpb.User{Name: fmt.Append(nil, i)})
 	}
 	own := []access.Change{

@@ -13,6 +13,7 @@ import (
 	"go.etcd.io/etcd/api/v3/mvccpb"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/backup"
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/api/paging"
 	"github.com/ledgerkv/ledgerkv/internal/base/clock"
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
@@ -151,7 +152,7 @@ func (w *writer) warnOfSize() {
 		w.warnedOf = w.largest
 		w.warn(fmt.Errorf("the largest key and value have %d bytes, which etcd's clients can write again only if all "+
 			"nodes have --etcd-max-request-bytes %d or more; the default limit is %d",
-			w.largest, min(needed, model.MaxValueBytes), defaultRequestBytes))
+			w.largest, min(needed, kvlimit.MaxValueBytes), defaultRequestBytes))
 	}
 }
 

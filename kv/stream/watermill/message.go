@@ -10,6 +10,7 @@ import (
 	"github.com/ThreeDotsLabs/watermill/message"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/consumerkeys"
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/kv/stream"
 )
@@ -77,10 +78,10 @@ func fittingReason(msg *message.Message) string {
 	for name, value := range msg.Metadata {
 		size += len(name) + len(value)
 	}
-	if size <= model.MaxHeaderBytes {
+	if size <= kvlimit.MaxHeaderBytes {
 		return reason
 	}
-	keep := len(reason) - (size - model.MaxHeaderBytes) - spareHeaderBytes
+	keep := len(reason) - (size - kvlimit.MaxHeaderBytes) - spareHeaderBytes
 	return strings.ToValidUTF8(reason[:max(keep, 0)], "")
 }
 

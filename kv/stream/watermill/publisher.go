@@ -18,7 +18,7 @@ const publishGrace = 10 * time.Second
 // NewPublisher returns a publisher that appends to the streams of db, and creates them if necessary.
 //
 // Each call of Publish is one txn.Update. It has the limits and errors of a transaction, and returns when
-// all messages are durable. Metadata is limited by model.MaxHeaders and model.MaxHeaderBytes; the reason
+// all messages are durable. Metadata is limited to 255 entries and 32 KiB; the reason
 // that the PoisonQueue middleware adds is cut to fit. Close does nothing.
 //
 // Publish uses the values of the first message's context, and its deadline if that context has not ended

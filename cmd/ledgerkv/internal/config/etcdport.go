@@ -7,8 +7,8 @@ import (
 	"fmt"
 	"net"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
-	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
 // etcdFlags are the flags for the etcd port's address, security and limits.
@@ -47,13 +47,13 @@ func (c *Config) checkEtcdPort() (faults []error) {
 	if c.EtcdTLS12 && !c.UsesTLS() {
 		faults = append(faults, errors.New("etcd_tls12: expected tls to be set, found a node without TLS"))
 	}
-	if n := c.EtcdMaxTxnOps; n < 0 || n > model.MaxOps {
-		faults = append(faults, fmt.Errorf("etcd_max_txn_ops: expected 1 to %d, found %d", model.MaxOps, n))
+	if n := c.EtcdMaxTxnOps; n < 0 || n > kvlimit.MaxOps {
+		faults = append(faults, fmt.Errorf("etcd_max_txn_ops: expected 1 to %d, found %d", kvlimit.MaxOps, n))
 	}
-	if n := c.EtcdMaxRequestBytes; n != 0 && (n < 1024 || n > model.MaxValueBytes) {
+	if n := c.EtcdMaxRequestBytes; n != 0 && (n < 1024 || n > kvlimit.MaxValueBytes) {
 		faults = append(faults, fmt.Errorf(
 			"etcd_max_request_bytes: expected 1024 to %d, the most that a log entry holds, found %d",
-			model.MaxValueBytes, n))
+			kvlimit.MaxValueBytes, n))
 	}
 	if c.EtcdAdvertise == "" {
 		return faults

@@ -13,9 +13,9 @@ import (
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/connect"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/output"
+	"github.com/ledgerkv/ledgerkv/internal/api/leaseargs"
 	"github.com/ledgerkv/ledgerkv/internal/base/text"
 	"github.com/ledgerkv/ledgerkv/kv/coord"
-	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
 // tokenVariable is the environment variable that passes the lock's token to the command.
@@ -59,7 +59,7 @@ has seen.`,
 				if err := text.Hidden(call.Args[0]); err != nil {
 					return cli.Misuse("NAME: %w", err)
 				}
-				if err := model.ValidateTTL(*ttl); err != nil {
+				if err := leaseargs.ValidateTTL(*ttl); err != nil {
 					return err
 				}
 				c, limited, cancel, err := conn.Open(ctx)

@@ -12,6 +12,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/connect"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/output"
 	"github.com/ledgerkv/ledgerkv/internal/api/backup"
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/base/text"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
@@ -151,7 +152,7 @@ type jsonRange struct {
 
 func (r *jsonRange) add(item client.Item, withValue bool) error {
 	r.held = append(r.held, r.values.item(item, withValue))
-	r.bytes += len(item.Key) + len(item.Value) + model.ItemOverheadBytes
+	r.bytes += len(item.Key) + len(item.Value) + kvlimit.ItemOverheadBytes
 	if r.bytes <= heldBytes {
 		return nil
 	}

@@ -8,8 +8,8 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/client"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/base/text"
-	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
 // Limit is the largest argument that a group with default settings stores.
@@ -20,8 +20,8 @@ type Limit struct {
 
 // The limits of values, stream messages and log entries.
 var (
-	ValueLimit = Limit{"value", model.MaxValueBytes}
-	BodyLimit  = Limit{"body", model.MaxValueBytes}
+	ValueLimit = Limit{"value", kvlimit.MaxValueBytes}
+	BodyLimit  = Limit{"body", kvlimit.MaxValueBytes}
 	EntryLimit = Limit{"entry", client.MaxRequestBytes}
 )
 

@@ -10,6 +10,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/client"
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/cli"
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/base/text"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
@@ -88,8 +89,8 @@ func (p *parser) add(w []word, line int) error {
 	in := &p.open[len(p.open)-1]
 	begins := len(w) == 2 && w[1].isOption("txn") && (w[0].text == "then" || w[0].text == "else")
 	switch {
-	case begins && len(p.open) > model.MaxTxnDepth:
-		return fmt.Errorf("expected transactions to be nested at most %d deep, found more", model.MaxTxnDepth)
+	case begins && len(p.open) > kvlimit.MaxTxnDepth:
+		return fmt.Errorf("expected transactions to be nested at most %d deep, found more", kvlimit.MaxTxnDepth)
 	case begins:
 		p.open = append(p.open, block{line: line, branch: w[0].text})
 		return nil
@@ -135,7 +136,7 @@ func add(txn *model.Txn, w []word) error {
 		err = fmt.Errorf("expected if, then, else or end, found %q%s",
 			w[0].text, suggestion(w[0].text, "if", "then", "else", "end"))
 	}
-	if err == nil && max(len(txn.Compares), len(txn.Success), len(txn.Failure)) > model.MaxOps {
+	if err == nil && max(len(txn.Compares), len(txn.Success), len(txn.Failure)) > kvlimit.MaxOps {
 		err = txn.Validate() // its error names the limit that is exceeded
 	}
 	return err

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/cmd/ledgerkv/internal/script"
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -101,7 +102,7 @@ func TestParseSaysWhatIsWrong(t *testing.T) {
 		`then put a "b"c`:                 `expected a space after "b", found "c"`,
 		`then put a b"c`:                  "a quote within the word b\"c",
 		"then put a b\nthen del a":        "expected each key to be written once",
-		"then put " + strings.Repeat("k", model.MaxKeyBytes+1) + " v": "line 1: kv: invalid request: key",
+		"then put " + strings.Repeat("k", kvlimit.MaxKeyBytes+1) + " v": "line 1: kv: invalid request: key",
 	} {
 		_, err := script.Parse(strings.NewReader(text))
 		require.ErrorContains(t, err, want, text)
@@ -118,7 +119,7 @@ func TestParseSaysWhatIsWrong(t *testing.T) {
 		"then del --prefix":                                          "would remove every key: if that is meant, write del --all",
 		"then del --all x":                                           "expected KEY or --prefix PREFIX after del, found 2 words",
 		"then put a \"C:\\data\"":                                    `\\ is a backslash`,
-		strings.Repeat("then get a\n", model.MaxOps+1):               "expected at most 16384, found 16385",
+		strings.Repeat("then get a\n", kvlimit.MaxOps+1):             "expected at most 16384, found 16385",
 		"then get " + strings.Repeat("k", script.MaxLineBytes+1):     "the key is too long: expected at most 4096 bytes",
 		"if value k = " + strings.Repeat("v", script.MaxLineBytes+1): "the value is too long: expected at most 4186112 bytes",
 		strings.Repeat("then put a "+strings.Repeat("v", script.MaxBytes/8)+"\n", 9): "line 8: the transaction is too large",

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/base/text"
-	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
 // word is a word of a line.
@@ -145,10 +145,10 @@ func tooLong(before []word) error {
 	if n := len(before); (n == 3 && before[1].text == "put") || (n == 4 && before[0].text == "if") {
 		return fmt.Errorf("the value is too long: expected at most %d bytes, "+
 			"unless the group's segments are larger than usual, found more than %d",
-			model.MaxValueBytes, MaxLineBytes)
+			kvlimit.MaxValueBytes, MaxLineBytes)
 	} else if n == 2 {
 		return fmt.Errorf("the key is too long: expected at most %d bytes, found more than %d",
-			model.MaxKeyBytes, MaxLineBytes)
+			kvlimit.MaxKeyBytes, MaxLineBytes)
 	}
 	return errLong
 }

@@ -7,8 +7,8 @@ import (
 	"slices"
 
 	"github.com/ledgerkv/ledgerkv/client"
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/kv"
-	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
 var fetchOperations = []operation{
@@ -62,7 +62,7 @@ func fetchBacklog(ctx context.Context, db fetcher) error {
 		cursors[p].Stream = partitionName(p)
 	}
 	for left := partitions * backlogMessages(); left > 0; {
-		result, err := db.WaitStreams(ctx, kv.StreamWaitOptions{Cursors: cursors, MaxBytes: model.MaxPageBytes})
+		result, err := db.WaitStreams(ctx, kv.StreamWaitOptions{Cursors: cursors, MaxBytes: kvlimit.MaxPageBytes})
 		if err != nil {
 			return err
 		}

@@ -21,7 +21,7 @@ type Swap struct {
 }
 
 // Txn is a transaction; answered by TxnDone. What it reads has to be less than
-// model.MaxTxnReadBytes together: that bound is not checked. Its adds must find numbers and must not
+// kvlimit.MaxTxnReadBytes together: that bound is not checked. Its adds must find numbers and must not
 // overflow, and it has no reservation; see Reservations for those. An operation on streams takes a
 // revision and is not checked otherwise; the caller leaves out those that change nothing.
 type Txn struct{ Txn model.Txn }

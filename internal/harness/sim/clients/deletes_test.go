@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/client"
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
@@ -69,14 +70,14 @@ func (r *run) simulateDelete() {
 	r.t.Logf("the follower knew %d of %d keys: %+v, %v", known, before.Count, result, err)
 
 	left := r.checkDelete(before, result, err)
-	switch large := before.Count > model.MaxDeleteKeys; {
+	switch large := before.Count > kvlimit.MaxDeleteKeys; {
 	case err != nil && left > 0 && left < before.Count:
 		r.reached.add("large delete stopped halfway")
 	case err != nil:
 		r.reached.add("delete failed")
-	case !large && known > model.MaxDeleteKeys:
+	case !large && known > kvlimit.MaxDeleteKeys:
 		r.reached.add("atomic delete ok, its replica had too many keys")
-	case large && known <= model.MaxDeleteKeys:
+	case large && known <= kvlimit.MaxDeleteKeys:
 		r.reached.add("large delete ok, its replica had too few keys")
 	case large && lastTerm > term:
 		r.reached.add("large delete ok, across a change of leader")
@@ -103,7 +104,7 @@ func (r *run) fillBehind(follower int) (known int) {
 	}
 	const first = 1000
 	excess := 1 + r.random.IntN(1500)
-	known = model.MaxDeleteKeys + excess
+	known = kvlimit.MaxDeleteKeys + excess
 	change := func() { put(pick(r.random, 1, 2*known)|1, 1000) }
 	switch r.seed % 4 {
 	case 0: // The delete must be atomic, although the follower has too many keys for that.
@@ -113,8 +114,8 @@ func (r *run) fillBehind(follower int) (known int) {
 			require.NoError(r.t, err)
 		}
 	case 1: // The follower takes the delete for a small one.
-		known = pick(r.random, 0, 2000, model.MaxDeleteKeys)
-		change = func() { put(1, model.MaxDeleteKeys+excess-known) }
+		known = pick(r.random, 0, 2000, kvlimit.MaxDeleteKeys)
+		change = func() { put(1, kvlimit.MaxDeleteKeys+excess-known) }
 	}
 	put(first, known)
 	require.Equal(r.t, known, r.countDoomed(r.cluster.Store(follower), model.Latest).Count)
@@ -162,7 +163,7 @@ func (r *run) checkDelete(before kv.RangeResult, result kv.DeleteResult, err err
 	case err != nil && !errors.Is(err, kv.ErrUncertain) && after.Count != before.Count:
 		r.failf("a delete removed %d keys, and failed with: %v", before.Count-after.Count, err)
 	}
-	if before.Count <= model.MaxDeleteKeys && after.Revision > before.Revision {
+	if before.Count <= kvlimit.MaxDeleteKeys && after.Revision > before.Revision {
 		if rest := r.countDoomed(store, before.Revision+1).Count; rest > 0 {
 			r.failf("a delete of %d keys was not atomic: its first step left %d", before.Count, rest)
 		}

@@ -53,7 +53,7 @@
 // and insert. The keys must be added and taken in order, each once. Before the faults, such a commit must
 // cost at most two log entries.
 //
-// A seventh deletes a prefix of about model.MaxDeleteKeys keys through a follower that lags, while the leader
+// A seventh deletes a prefix of about kvlimit.MaxDeleteKeys keys through a follower that lags, while the leader
 // changes. A delete that succeeds must have removed every key, and one within that limit must be atomic.
 //
 // The seed decides the faults and the clients' choices, but not the order in which goroutines run.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/consumerkeys"
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/serve/service"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -128,13 +129,13 @@ func (s localRanges) Range(ctx context.Context, opts model.RangeOptions) (model.
 
 // nameBelow returns a StreamListOptions.After that skips no name from the given one on.
 func nameBelow(from []byte) string {
-	b := bytes.Clone(from[:min(len(from), model.MaxStreamNameBytes)])
+	b := bytes.Clone(from[:min(len(from), kvlimit.MaxStreamNameBytes)])
 	last := len(b) - 1
 	if last < 0 || b[last] == 0 {
 		return string(b[:max(last, 0)])
 	}
 	b[last]--
-	return string(b) + string(bytes.Repeat([]byte{0xff}, model.MaxStreamNameBytes-len(b)))
+	return string(b) + string(bytes.Repeat([]byte{0xff}, kvlimit.MaxStreamNameBytes-len(b)))
 }
 
 // streamTail is a feed of a stream's messages.

@@ -15,7 +15,7 @@ const (
 	// partBytes is the size of the values into which a parked message is split. It fits into an entry
 	// at the smallest segment size.
 	partBytes = 8 << 10
-	// getsPerRead keeps a read of parts within model.MaxTxnReadBytes.
+	// getsPerRead keeps a read of parts within kvlimit.MaxTxnReadBytes.
 	getsPerRead = 400
 	// maxStride is the distance up to which two messages are fetched by one read.
 	maxStride = 1024

@@ -3,7 +3,7 @@ package workers
 import (
 	"sync/atomic"
 
-	"github.com/ledgerkv/ledgerkv/kv/model"
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 )
 
 // Under a memory limit, the schedulers of a process that hold messages share 1/heapShare of the live heap equally.
@@ -29,7 +29,7 @@ func (c *Config) memoryShare() int {
 	return int(min(max(share, minWindowBytes), maxWindowBytes))
 }
 
-func (c *Config) pageBytes() int { return min(c.memoryShare()/windowPages, model.DefaultPageBytes) }
+func (c *Config) pageBytes() int { return min(c.memoryShare()/windowPages, kvlimit.DefaultPageBytes) }
 
 // share is a scheduler's part of the memory.
 type share struct{ bytes, handlers int }

@@ -1,4 +1,4 @@
-package snapshot_test
+package transfer_test
 
 import (
 	"math/rand/v2"
@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/disk"
+	"github.com/ledgerkv/ledgerkv/internal/cluster/transfer"
 	"github.com/ledgerkv/ledgerkv/raft"
 	"github.com/ledgerkv/ledgerkv/snapshot"
 )
@@ -20,7 +21,7 @@ const (
 // letter is a frame on its way.
 type letter struct {
 	from  raft.NodeID
-	frame snapshot.Frame
+	frame transfer.Frame
 }
 
 // network is a leader's and some followers' sides of snapshot transfers, in virtual time. Frames
@@ -28,52 +29,52 @@ type letter struct {
 type network struct {
 	t       testing.TB
 	now     raft.Monotonic
-	offers  map[raft.NodeID]*snapshot.Offers
-	fetches map[raft.NodeID]*snapshot.Fetches
+	offers  map[raft.NodeID]*transfer.Offers
+	fetches map[raft.NodeID]*transfer.Fetches
 	disks   map[raft.NodeID]*disk.Disk
 	stores  map[raft.NodeID]*snapshot.Store
 	order   []raft.NodeID
 	mail    []letter
 	lose    func(letter) bool
-	sent    []snapshot.Sent
-	arrived []snapshot.Arrival
-	failed  []snapshot.Failure
+	sent    []transfer.Sent
+	arrived []transfer.Arrival
+	failed  []transfer.Failure
 	chunks  map[raft.NodeID]int // that reached a node
 	bytes   int
 	wake    raft.Monotonic
 }
 
 func newNetwork(t testing.TB, ids ...raft.NodeID) *network {
-	n := &network{t: t, now: second, offers: map[raft.NodeID]*snapshot.Offers{}, fetches: map[raft.NodeID]*snapshot.Fetches{},
+	n := &network{t: t, now: second, offers: map[raft.NodeID]*transfer.Offers{}, fetches: map[raft.NodeID]*transfer.Fetches{},
 		disks: map[raft.NodeID]*disk.Disk{}, stores: map[raft.NodeID]*snapshot.Store{}, chunks: map[raft.NodeID]int{}}
 	for i, id := range ids {
 		n.disks[id] = disk.New(uint64(i))
-		n.start(id, snapshot.OffersOptions{Boot: uint64(i) << 32}, snapshot.FetchesOptions{})
+		n.start(id, transfer.OffersOptions{Boot: uint64(i) << 32}, transfer.FetchesOptions{})
 		n.order = append(n.order, id)
 	}
 	return n
 }
 
 // start starts a node on its disk.
-func (n *network) start(id raft.NodeID, o snapshot.OffersOptions, f snapshot.FetchesOptions) {
+func (n *network) start(id raft.NodeID, o transfer.OffersOptions, f transfer.FetchesOptions) {
 	n.stores[id] = open(n.t, n.disks[id])
-	n.offers[id] = snapshot.NewOffers(o)
-	n.fetches[id] = snapshot.NewFetches(f, func(g raft.GroupID) (snapshot.Target, bool) {
-		return snapshot.Target{Identity: group, Store: n.stores[id]}, g == group.Group
+	n.offers[id] = transfer.NewOffers(o)
+	n.fetches[id] = transfer.NewFetches(f, func(g raft.GroupID) (transfer.Target, bool) {
+		return transfer.Target{Identity: group, Store: n.stores[id]}, g == group.Group
 	})
 }
 
 // restart kills a node and starts it again.
 func (n *network) restart(id raft.NodeID) {
 	n.disks[id] = n.disks[id].KillProcess()
-	n.start(id, snapshot.OffersOptions{Boot: uint64(n.now)}, snapshot.FetchesOptions{})
+	n.start(id, transfer.OffersOptions{Boot: uint64(n.now)}, transfer.FetchesOptions{})
 }
 
 // offer offers a snapshot that is in from's store.
 func (n *network) offer(from, to raft.NodeID, term raft.Term, m snapshot.Meta) {
 	r, err := n.stores[from].Open(m)
 	require.NoError(n.t, err)
-	n.offers[from].Offer(snapshot.Offer{Peer: to, Term: term, Meta: m, Source: r})
+	n.offers[from].Offer(transfer.Offer{Peer: to, Term: term, Meta: m, Source: r})
 }
 
 // step delivers the frames in flight, runs a turn on every node, and advances the time by d.
@@ -103,7 +104,7 @@ func (n *network) step(d raft.Monotonic) {
 	}
 }
 
-func (n *network) post(from raft.NodeID, frames []snapshot.Frame) {
+func (n *network) post(from raft.NodeID, frames []transfer.Frame) {
 	for _, f := range frames {
 		n.bytes += len(f.Body)
 		if l := (letter{from, f}); n.lose == nil || !n.lose(l) {
@@ -158,8 +159,8 @@ func TestAnImageIsTransferred(t *testing.T) {
 	m, data := n.bigImage("a")
 	n.offer("a", "b", 5, m)
 	n.run(n.results(1))
-	require.Equal(t, []snapshot.Sent{{Peer: "b", Group: 7, ID: m.Base.ID, Began: second + ms}}, n.sent)
-	require.Equal(t, []snapshot.Arrival{{Group: 7, From: "a", Term: 5, Meta: m}}, n.arrived)
+	require.Equal(t, []transfer.Sent{{Peer: "b", Group: 7, ID: m.Base.ID, Began: second + ms}}, n.sent)
+	require.Equal(t, []transfer.Arrival{{Group: 7, From: "a", Term: 5, Meta: m}}, n.arrived)
 	requireImage(t, n.stores["b"], m, data)
 	require.Equal(t, 40, n.chunks["b"], "each chunk is sent once")
 	require.Less(t, n.now, second+40*ms, "chunks are under way while more are asked for")
@@ -174,10 +175,10 @@ func TestABaseIsTransferredWithoutAnImage(t *testing.T) {
 	n := newNetwork(t, "a", "b")
 	n.stores["b"] = nil
 	m := snapshot.BaseOnly(group, base(9))
-	n.offers["a"].Offer(snapshot.Offer{Peer: "b", Term: 5, Meta: m})
+	n.offers["a"].Offer(transfer.Offer{Peer: "b", Term: 5, Meta: m})
 	n.run(n.results(1))
 	require.NoError(t, n.sent[0].Err)
-	require.Equal(t, []snapshot.Arrival{{Group: 7, From: "a", Term: 5, Meta: m}}, n.arrived)
+	require.Equal(t, []transfer.Arrival{{Group: 7, From: "a", Term: 5, Meta: m}}, n.arrived)
 }
 
 func TestAnEmptyImageIsTransferred(t *testing.T) {
@@ -268,7 +269,7 @@ func TestASlowLinkIsNotFilled(t *testing.T) {
 	t.Parallel()
 	n := newNetwork(t, "a", "b")
 	var link []letter
-	n.start("a", snapshot.OffersOptions{Busy: func(raft.NodeID) bool { return len(link) > 0 }}, snapshot.FetchesOptions{})
+	n.start("a", transfer.OffersOptions{Busy: func(raft.NodeID) bool { return len(link) > 0 }}, transfer.FetchesOptions{})
 	n.lose = func(l letter) bool {
 		if l.from == "a" {
 			link = append(link, l)
@@ -317,7 +318,7 @@ func TestATransferGoesOnAfterTheReceiversRestart(t *testing.T) {
 	n.offers["a"].Unreachable("b")
 	n.restart("b")
 	n.run(n.results(1))
-	require.ErrorIs(t, n.sent[0].Err, snapshot.ErrUnreachable)
+	require.ErrorIs(t, n.sent[0].Err, transfer.ErrUnreachable)
 	n.offer("a", "b", 5, m)
 	n.run(n.results(2))
 	require.NoError(t, n.sent[1].Err)
@@ -351,10 +352,10 @@ func TestATransferGoesOnFromAnotherSender(t *testing.T) {
 	n.run(n.results(2))
 	for _, s := range n.sent {
 		if s.Err != nil {
-			require.ErrorIs(t, s.Err, snapshot.ErrRefused)
+			require.ErrorIs(t, s.Err, transfer.ErrRefused)
 		}
 	}
-	require.Equal(t, []snapshot.Arrival{{Group: 7, From: "c", Term: 6, Meta: m}}, n.arrived)
+	require.Equal(t, []transfer.Arrival{{Group: 7, From: "c", Term: 6, Meta: m}}, n.arrived)
 	requireImage(t, n.stores["b"], m, data)
 	require.LessOrEqual(t, n.chunks["b"], 60)
 }
@@ -368,7 +369,7 @@ func TestAnOfferOfAPastTermIsRefused(t *testing.T) {
 	n.run(func() bool { return n.chunks["b"] >= 10 })
 	n.offer("c", "b", 4, m)
 	n.run(n.results(2))
-	require.ErrorIs(t, n.sent[0].Err, snapshot.ErrRefused)
+	require.ErrorIs(t, n.sent[0].Err, transfer.ErrRefused)
 	require.ErrorContains(t, n.sent[0].Err, "term 4 is over")
 	require.NoError(t, n.sent[1].Err)
 	require.Equal(t, raft.NodeID("a"), n.arrived[0].From)
@@ -385,12 +386,12 @@ func TestAnOfferOfAnotherTermTakesAnOldersPlace(t *testing.T) {
 	n.mail = nil // or the answer to a fetch under way may end the transfer before the offer does
 	n.offer("a", "b", 6, newer)
 	n.run(n.results(2))
-	require.ErrorIs(t, n.sent[0].Err, snapshot.ErrSuperseded)
+	require.ErrorIs(t, n.sent[0].Err, transfer.ErrSuperseded)
 	require.NoError(t, n.sent[1].Err)
 	require.Equal(t, newer.Base.ID, n.sent[1].ID)
 	requireImage(t, n.stores["b"], newer, data)
 	require.Len(t, n.failed, 1)
-	require.ErrorIs(t, n.failed[0].Err, snapshot.ErrSuperseded)
+	require.ErrorIs(t, n.failed[0].Err, transfer.ErrSuperseded)
 	require.Empty(t, files(t, n.disks["b"], ".part"))
 }
 
@@ -420,7 +421,7 @@ func TestASilentPeerIsGivenUp(t *testing.T) {
 	begin := n.now
 	n.offer("a", "b", 5, m)
 	n.run(n.results(1))
-	require.ErrorIs(t, n.sent[0].Err, snapshot.ErrQuiet)
+	require.ErrorIs(t, n.sent[0].Err, transfer.ErrQuiet)
 	require.Equal(t, 20*second, n.now-begin-ms, "after the default time-out")
 	require.NoError(t, n.stores["a"].Retain(1, ^raft.Index(0)))
 }
@@ -432,10 +433,10 @@ func TestASilentSenderIsGivenUp(t *testing.T) {
 	n.offer("a", "b", 5, m)
 	n.run(func() bool { return n.chunks["b"] >= 10 })
 	n.offers["a"].Close()
-	n.offers["a"] = snapshot.NewOffers(snapshot.OffersOptions{})
+	n.offers["a"] = transfer.NewOffers(transfer.OffersOptions{})
 	n.lose = func(l letter) bool { return l.from == "a" }
 	n.run(func() bool { return len(n.failed) > 0 })
-	require.ErrorIs(t, n.failed[0].Err, snapshot.ErrQuiet)
+	require.ErrorIs(t, n.failed[0].Err, transfer.ErrQuiet)
 	require.Len(t, files(t, n.disks["b"], ".part"), 1, "what is here stays")
 	n.step(ms)
 	require.Zero(t, n.wake)
@@ -448,7 +449,7 @@ func TestASenderThatForgotSaysSo(t *testing.T) {
 	n.run(func() bool { return n.chunks["b"] >= 10 })
 	n.restart("a")
 	n.run(func() bool { return len(n.failed) > 0 })
-	require.ErrorIs(t, n.failed[0].Err, snapshot.ErrPeerFailed)
+	require.ErrorIs(t, n.failed[0].Err, transfer.ErrPeerFailed)
 	require.ErrorContains(t, n.failed[0].Err, "no such transfer")
 	require.Less(t, n.now, 10*second)
 }
@@ -476,13 +477,13 @@ func TestTheReceiverStops(t *testing.T) {
 	n.fetches["b"].Stop(99)
 	n.fetches["b"].Stop(7)
 	n.run(n.results(1))
-	require.ErrorIs(t, n.sent[0].Err, snapshot.ErrRefused)
+	require.ErrorIs(t, n.sent[0].Err, transfer.ErrRefused)
 	n.offer("a", "b", 5, m)
 	n.run(func() bool { return n.chunks["b"] >= 30 })
 	n.fetches["b"].Unreachable("c")
 	n.fetches["b"].Unreachable("a")
 	n.step(ms)
-	require.ErrorIs(t, n.failed[0].Err, snapshot.ErrUnreachable)
+	require.ErrorIs(t, n.failed[0].Err, transfer.ErrUnreachable)
 	n.offer("a", "b", 6, m)
 	n.run(n.results(3))
 	require.NoError(t, n.sent[len(n.sent)-1].Err)
@@ -495,14 +496,14 @@ func TestWhatTheReceiverCannotTakeFails(t *testing.T) {
 		is      error
 		says    string
 	}{
-		"a full disk":     {func(n *network, _ *snapshot.Meta) { n.disks["b"].SetCapacity(n.disks["b"].Used() + 8192) }, snapshot.ErrPeerFailed, "no space"},
-		"no space at all": {func(n *network, _ *snapshot.Meta) { n.disks["b"].SetCapacity(1) }, snapshot.ErrPeerFailed, "no space"},
+		"a full disk":     {func(n *network, _ *snapshot.Meta) { n.disks["b"].SetCapacity(n.disks["b"].Used() + 8192) }, transfer.ErrPeerFailed, "no space"},
+		"no space at all": {func(n *network, _ *snapshot.Meta) { n.disks["b"].SetCapacity(1) }, transfer.ErrPeerFailed, "no space"},
 		"a failed flush": {func(n *network, _ *snapshot.Meta) {
 			n.disks["b"].Inject(disk.Fault{Ops: []disk.OpKind{disk.OpDatasync}})
-		}, snapshot.ErrPeerFailed, "flushing"},
-		"an unknown group":   {func(_ *network, m *snapshot.Meta) { m.Identity.Group++ }, snapshot.ErrRefused, "does not host"},
-		"a past incarnation": {func(_ *network, m *snapshot.Meta) { m.Identity.Incarnation++ }, snapshot.ErrRefused, "expected group"},
-		"no machine":         {func(n *network, _ *snapshot.Meta) { n.stores["b"] = nil }, snapshot.ErrRefused, "machine"},
+		}, transfer.ErrPeerFailed, "flushing"},
+		"an unknown group":   {func(_ *network, m *snapshot.Meta) { m.Identity.Group++ }, transfer.ErrRefused, "does not host"},
+		"a past incarnation": {func(_ *network, m *snapshot.Meta) { m.Identity.Incarnation++ }, transfer.ErrRefused, "expected group"},
+		"no machine":         {func(n *network, _ *snapshot.Meta) { n.stores["b"] = nil }, transfer.ErrRefused, "machine"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			n := newNetwork(t, "a", "b")
@@ -510,7 +511,7 @@ func TestWhatTheReceiverCannotTakeFails(t *testing.T) {
 			r, err := n.stores["a"].Open(m)
 			require.NoError(t, err)
 			c.prepare(n, &m)
-			n.offers["a"].Offer(snapshot.Offer{Peer: "b", Term: 5, Meta: m, Source: r})
+			n.offers["a"].Offer(transfer.Offer{Peer: "b", Term: 5, Meta: m, Source: r})
 			n.run(n.results(1))
 			require.ErrorIs(t, n.sent[0].Err, c.is)
 			require.ErrorContains(t, n.sent[0].Err, c.says)
@@ -529,14 +530,14 @@ func TestADamagedImageIsNotSent(t *testing.T) {
 	n.run(func() bool { return len(n.sent) > 0 && len(n.failed) > 0 })
 	var bad *snapshot.CorruptionError
 	require.ErrorAs(t, n.sent[0].Err, &bad)
-	require.ErrorIs(t, n.failed[0].Err, snapshot.ErrPeerFailed)
+	require.ErrorIs(t, n.failed[0].Err, transfer.ErrPeerFailed)
 	require.NotEmpty(t, n.stores["a"].Problems())
 }
 
 func TestAnOfferWithoutASourceFails(t *testing.T) {
 	n := newNetwork(t, "a", "b")
 	m, _ := n.bigImage("a")
-	n.offers["a"].Offer(snapshot.Offer{Peer: "b", Term: 5, Meta: m})
+	n.offers["a"].Offer(transfer.Offer{Peer: "b", Term: 5, Meta: m})
 	n.run(n.results(1))
 	require.ErrorIs(t, n.sent[0].Err, snapshot.ErrNotFound)
 }

@@ -1,4 +1,4 @@
-package snapshot
+package transfer
 
 import (
 	"errors"
@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/raft"
+	"github.com/ledgerkv/ledgerkv/snapshot"
 )
 
 // These errors appear in Sent.Err and Failure.Err, and say why a transfer failed. Those fields can
@@ -29,7 +30,7 @@ var (
 // ChunkReader provides random access to the chunks of a snapshot. *Reader implements it.
 type ChunkReader interface {
 	// Chunk returns one chunk. The caller owns the chunk's data.
-	Chunk(number uint32) (Chunk, error)
+	Chunk(number uint32) (snapshot.Chunk, error)
 	// Close releases the reader's resources.
 	Close() error
 }
@@ -91,14 +92,14 @@ type Offer struct {
 	Peer raft.NodeID
 	// Term is the leader's term, which is passed to the peer's Raft core with the snapshot.
 	Term raft.Term
-	Meta Meta
+	Meta snapshot.Meta
 	// LogBase, if not nil, describes the entry after which the peer's log must begin. The peer
 	// needs the log entries after LogBase because the snapshot's state refers to them (see
 	// statemachine.Retainer). LogBase must be before the snapshot's last entry, and must not be
 	// modified. Only peers that support entry format 6 accept an offer with a LogBase.
 	LogBase *raft.Base
 	// Source provides the chunks. [Offers] takes ownership of Source and closes it. Leave Source
-	// nil if there is no snapshot data (see [BaseOnly]).
+	// nil if there is no snapshot data (see [snapshot.BaseOnly]).
 	Source ChunkReader
 }
 
@@ -185,14 +186,14 @@ func (o *Offers) Offer(offer Offer) {
 		break
 	}
 	if offer.Source == nil && offer.Meta.Chunks > 0 {
-		err := fmt.Errorf("%w: %v was offered without a source", ErrNotFound, offer.Meta)
+		err := fmt.Errorf("%w: %v was offered without a source", snapshot.ErrNotFound, offer.Meta)
 		o.out.Sent = append(o.out.Sent, Sent{
 			Peer: offer.Peer, Group: offer.Meta.Identity.Group, ID: offer.Meta.Base.ID, Err: err,
 		})
 		return
 	}
 	o.last++
-	offer.Meta = offer.Meta.clone()
+	offer.Meta.Base.Configuration = offer.Meta.Base.Configuration.Clone()
 	o.queue = append(o.queue, &sending{Offer: offer, transfer: o.last})
 }
 
@@ -272,7 +273,7 @@ func (o *Offers) Handle(now raft.Monotonic, from raft.NodeID, head []byte) error
 		return err
 	}
 	if m.kind != frameFetch && m.kind != frameDone {
-		return fmt.Errorf("%w: expected a fetch or a done, found type %d", ErrFrame, m.kind)
+		return fmt.Errorf("%w: expected a fetch or a done, found type %d", snapshot.ErrFrame, m.kind)
 	}
 	for i, s := range o.queue {
 		if s.Peer == from && s.group() == m.group && s.transfer == m.transfer && s.started {
@@ -299,7 +300,7 @@ func (o *Offers) done(i int, m message) {
 	case outcomeRefused:
 		o.end(i, fmt.Errorf("%w: %s", ErrRefused, m.reason))
 	case outcomeBusy:
-		o.end(i, fmt.Errorf("%w: %w: %s", ErrRefused, ErrBusy, m.reason))
+		o.end(i, fmt.Errorf("%w: %w: %s", ErrRefused, snapshot.ErrBusy, m.reason))
 	default:
 		o.end(i, fmt.Errorf("%w: %s", ErrPeerFailed, m.reason))
 	}

@@ -1,4 +1,4 @@
-package snapshot
+package transfer
 
 // ForOffers reports whether a frame from a peer must be passed to [Offers.Handle]. The argument
 // head is the Head of the [Frame]. If ForOffers returns false, call [Asked] to check whether the

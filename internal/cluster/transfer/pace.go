@@ -1,4 +1,4 @@
-package snapshot
+package transfer
 
 import (
 	"math/bits"

@@ -1,4 +1,4 @@
-package snapshot
+package transfer
 
 import (
 	"encoding/binary"
@@ -8,15 +8,17 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/disk"
+	"github.com/ledgerkv/ledgerkv/internal/cluster/raftwire"
 	"github.com/ledgerkv/ledgerkv/raft"
+	"github.com/ledgerkv/ledgerkv/snapshot"
 )
 
-func sampleMeta() Meta {
-	return Meta{
-		Identity: Identity{Cluster: [16]byte{9, 8}, Group: 7, Incarnation: 2},
+func sampleMeta() snapshot.Meta {
+	return snapshot.Meta{
+		Identity: snapshot.Identity{Cluster: [16]byte{9, 8}, Group: 7, Incarnation: 2},
 		Base: raft.Base{ID: raft.EntryID{Index: 12, Term: 3}, Position: 4096, Checksum: 77, Format: 1, LogTime: -5,
 			Configuration: raft.Configuration{Members: []raft.Member{{ID: "n1", Address: "h:1", Voter: true, Priority: 2}}}},
-		Chunks: 3, Bytes: 700, Digest: Digest{1, 2, 3},
+		Chunks: 3, Bytes: 700, Digest: snapshot.Digest{1, 2, 3},
 	}
 }
 
@@ -26,7 +28,7 @@ func samples() []message {
 	logBase.ID.Index = 4
 	return []message{
 		{kind: frameOffer, group: 7, transfer: 5, term: 4, meta: sampleMeta()},
-		{kind: frameOffer, group: 7, transfer: 5, term: 4, meta: BaseOnly(sampleMeta().Identity, sampleMeta().Base)},
+		{kind: frameOffer, group: 7, transfer: 5, term: 4, meta: snapshot.BaseOnly(sampleMeta().Identity, sampleMeta().Base)},
 		{kind: frameFetch, group: 7, transfer: 5, from: 2, until: 10},
 		{kind: frameFetch, group: 7, transfer: 5, from: 2, until: 2, rewind: true, poll: true},
 		{kind: frameChunk, group: 7, transfer: 5, number: 2, crc: 0xdeadbeef},
@@ -61,12 +63,12 @@ func TestEveryCutOffFrameIsRefusedOrShorter(t *testing.T) {
 				require.NotEqual(t, m, got)
 				require.Contains(t, []frameType{frameDone, frameAbort}, got.kind, "only a reason may be cut short")
 			} else {
-				require.ErrorIs(t, err, ErrFrame)
+				require.ErrorIs(t, err, snapshot.ErrFrame)
 			}
 		}
 		if m.kind != frameDone && m.kind != frameAbort {
 			_, err := decodeFrame(append(whole, 0))
-			require.ErrorIs(t, err, ErrFrame, "trailing bytes")
+			require.ErrorIs(t, err, snapshot.ErrFrame, "trailing bytes")
 		}
 	}
 }
@@ -78,7 +80,7 @@ func TestFramesThatNobodySends(t *testing.T) {
 		f(b)
 		return b
 	}
-	offer := frameFixedBytes + 8 + identityBytes
+	offer := frameFixedBytes + termBytes + 32 // after the identity
 	for name, b := range map[string][]byte{
 		"empty":              nil,
 		"another version":    change(0, func(b []byte) { b[0] = 2 }),
@@ -94,10 +96,10 @@ func TestFramesThatNobodySends(t *testing.T) {
 		"unknown flags":      change(2, func(b []byte) { b[len(b)-1] = 4 }),
 		"an unknown outcome": change(6, func(b []byte) { b[frameFixedBytes] = 4 }),
 		"a long reason":      append(appendFrame(nil, samples()[8]), make([]byte, 300)...),
-		"a huge offer":       append(appendFrame(nil, samples()[0]), make([]byte, maxBaseBytes+1)...),
+		"a huge offer":       append(appendFrame(nil, samples()[0]), make([]byte, raftwire.MaxBaseBytes+1)...),
 	} {
 		_, err := decodeFrame(b)
-		require.ErrorIs(t, err, ErrFrame, name)
+		require.ErrorIs(t, err, snapshot.ErrFrame, name)
 	}
 }
 
@@ -108,21 +110,21 @@ func TestEachSideRefusesTheOthersFrames(t *testing.T) {
 		head := appendFrame(nil, m)
 		if _, _, asked, err := Asked(head); asked {
 			require.NoError(t, err)
-			require.ErrorIs(t, o.Handle(1, "x", head), ErrFrame)
-			require.ErrorIs(t, f.Handle(1, "x", head, nil), ErrFrame)
+			require.ErrorIs(t, o.Handle(1, "x", head), snapshot.ErrFrame)
+			require.ErrorIs(t, f.Handle(1, "x", head, nil), snapshot.ErrFrame)
 		} else if ForOffers(head) {
 			require.NoError(t, o.Handle(1, "x", head))
-			require.ErrorIs(t, f.Handle(1, "x", head, nil), ErrFrame)
+			require.ErrorIs(t, f.Handle(1, "x", head, nil), snapshot.ErrFrame)
 		} else {
-			require.ErrorIs(t, o.Handle(1, "x", head), ErrFrame)
+			require.ErrorIs(t, o.Handle(1, "x", head), snapshot.ErrFrame)
 			require.NoError(t, f.Handle(1, "x", head, nil))
 			if m.kind != frameChunk {
-				require.ErrorIs(t, f.Handle(1, "x", head, []byte("body")), ErrFrame)
+				require.ErrorIs(t, f.Handle(1, "x", head, []byte("body")), snapshot.ErrFrame)
 			}
 		}
 	}
-	require.ErrorIs(t, o.Handle(1, "x", nil), ErrFrame)
-	require.ErrorIs(t, f.Handle(1, "x", nil, nil), ErrFrame)
+	require.ErrorIs(t, o.Handle(1, "x", nil), snapshot.ErrFrame)
+	require.ErrorIs(t, f.Handle(1, "x", nil, nil), snapshot.ErrFrame)
 	require.False(t, ForOffers(nil))
 }
 
@@ -130,7 +132,7 @@ func TestEachSideRefusesTheOthersFrames(t *testing.T) {
 // it.
 func TestAGreedyPeerIsHeldToItsWindow(t *testing.T) {
 	t.Parallel()
-	s, err := Open(disk.New(1), "d", Identity{Group: 7})
+	s, err := snapshot.Open(disk.New(1), "d", snapshot.Identity{Group: 7})
 	require.NoError(t, err)
 	w, err := s.Create(sampleMeta().Base)
 	require.NoError(t, err)
@@ -182,7 +184,7 @@ func FuzzDecodeFrame(f *testing.F) {
 	f.Fuzz(func(t *testing.T, b []byte) {
 		m, err := decodeFrame(b)
 		if err != nil {
-			require.ErrorIs(t, err, ErrFrame)
+			require.ErrorIs(t, err, snapshot.ErrFrame)
 			return
 		}
 		require.Equal(t, b, appendFrame(nil, m), "an encoding is the only one of its frame")
@@ -196,12 +198,12 @@ func FuzzTransfer(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, head, body []byte) {
 		id := sampleMeta().Identity
-		s, err := Open(disk.New(1), "d", id)
+		s, err := snapshot.Open(disk.New(1), "d", id)
 		require.NoError(t, err)
 		fetches := NewFetches(FetchesOptions{}, func(raft.GroupID) (Target, bool) { return Target{Identity: id, Store: s}, true })
 		defer fetches.Close()
 		offers := NewOffers(OffersOptions{Boot: 4})
-		offers.Offer(Offer{Peer: "x", Term: 4, Meta: BaseOnly(id, sampleMeta().Base)})
+		offers.Offer(Offer{Peer: "x", Term: 4, Meta: snapshot.BaseOnly(id, sampleMeta().Base)})
 		offers.Turn(1)
 		require.NoError(t, fetches.Handle(1, "x", appendFrame(nil, samples()[0]), nil))
 		for now := raft.Monotonic(1); now < 4; now++ {
@@ -215,48 +217,5 @@ func FuzzTransfer(f *testing.F) {
 			}
 			offers.Turn(now)
 		}
-	})
-}
-
-// Any content of a snapshot file is either read as a snapshot or refused. It never causes a panic,
-// or an allocation for a false length.
-func FuzzImageFile(f *testing.F) {
-	d := disk.New(1)
-	id := sampleMeta().Identity
-	s, err := Open(d, "d", id)
-	require.NoError(f, err)
-	w, err := s.Create(sampleMeta().Base)
-	require.NoError(f, err)
-	require.NoError(f, w.Chunk([]byte("chunk")))
-	m, err := w.Commit()
-	require.NoError(f, err)
-	name := "d/" + fileName(12, m.Digest, imageSuffix)
-	file, err := d.Open(name)
-	require.NoError(f, err)
-	size, err := file.Size()
-	require.NoError(f, err)
-	whole := make([]byte, size)
-	_, err = file.ReadAt(whole, 0)
-	require.NoError(f, err)
-	f.Add(whole)
-	f.Add(whole[:len(whole)/2])
-	f.Fuzz(func(t *testing.T, b []byte) {
-		k := disk.New(2)
-		require.NoError(t, k.MkdirAll("d"))
-		file, err := k.Create(name)
-		require.NoError(t, err)
-		_, err = file.WriteAt(b, 0)
-		require.NoError(t, err)
-		s, err := Open(k, "d", id)
-		require.NoError(t, err)
-		if newest, ok := s.Newest(); ok && s.Verify(newest) == nil {
-			require.Equal(t, m, newest)
-		}
-		m := m
-		m.Chunks++
-		require.NoError(t, k.Rename(name, "d/"+fileName(12, m.Digest, partSuffix)))
-		r, err := s.Receive(m)
-		require.NoError(t, err)
-		require.NoError(t, r.Close())
 	})
 }

@@ -1,4 +1,4 @@
-package snapshot
+package transfer
 
 import (
 	"github.com/ledgerkv/ledgerkv/raft"

@@ -1,4 +1,4 @@
-package snapshot_test
+package transfer_test
 
 import (
 	"testing"
@@ -6,8 +6,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/cluster/transfer"
 	"github.com/ledgerkv/ledgerkv/raft"
-	"github.com/ledgerkv/ledgerkv/snapshot"
 )
 
 // The link buffers all chunks, as a socket does, so the sender is never busy. A chunk takes longer than RetryAfter,
@@ -17,7 +17,7 @@ func TestBufferedChunksAreSentOnce(t *testing.T) {
 	for _, chunkTime := range []time.Duration{2100 * time.Millisecond, 8 * time.Second, 45 * time.Second} {
 		n := newNetwork(t, "a", "b")
 		var link []letter
-		n.start("b", snapshot.OffersOptions{}, snapshot.FetchesOptions{
+		n.start("b", transfer.OffersOptions{}, transfer.FetchesOptions{
 			Links: arriving(func() bool { return chunkTime > 20*time.Second && len(link) > 0 }),
 		})
 		n.lose = func(l letter) bool {

@@ -1,10 +1,12 @@
-package snapshot
+package transfer
 
 import (
 	"encoding/binary"
 	"fmt"
 
+	"github.com/ledgerkv/ledgerkv/internal/cluster/raftwire"
 	"github.com/ledgerkv/ledgerkv/raft"
+	"github.com/ledgerkv/ledgerkv/snapshot"
 )
 
 // Frame is a message of the transfer protocol (docs/internals/format/snapshots.md, "Snapshot transfer"). The
@@ -33,7 +35,7 @@ const (
 const (
 	frameVersion    = 1
 	frameFixedBytes = 1 + 1 + 8 + 8
-	offerFixedBytes = 8 + identityBytes + 4 + 8 + 32
+	termBytes       = 8
 	fetchBytes      = 4 + 4 + 1
 	chunkFrameBytes = 4 + 4
 	sentBytes       = 4
@@ -60,18 +62,18 @@ type message struct {
 	group    raft.GroupID
 	transfer uint64
 
-	term    raft.Term  // offer
-	meta    Meta       // offer
-	logBase *raft.Base // offer: where the log begins, if before the snapshot's end
-	from    uint32     // fetch: the receiver has all chunks below
-	until   uint32     // fetch: send the chunks below
-	rewind  bool       // fetch: resend, starting at from
-	poll    bool       // fetch: reply with a sent frame
-	number  uint32     // chunk: its number; sent: all below were sent
-	crc     uint32     // chunk
-	result  outcome    // done
-	reason  string     // done, abort
-	least   raft.Index // ask: the lowest index at which the snapshot may end
+	term    raft.Term     // offer
+	meta    snapshot.Meta // offer
+	logBase *raft.Base    // offer: where the log begins, if before the snapshot's end
+	from    uint32        // fetch: the receiver has all chunks below
+	until   uint32        // fetch: send the chunks below
+	rewind  bool          // fetch: resend, starting at from
+	poll    bool          // fetch: reply with a sent frame
+	number  uint32        // chunk: its number; sent: all below were sent
+	crc     uint32        // chunk
+	result  outcome       // done
+	reason  string        // done, abort
+	least   raft.Index    // ask: the lowest index at which the snapshot may end
 }
 
 func appendFrame(dst []byte, m message) []byte {
@@ -86,15 +88,11 @@ func appendFrame(dst []byte, m message) []byte {
 	switch m.kind {
 	case frameOffer:
 		if m.logBase != nil {
-			base := appendBase(nil, *m.logBase)
+			base := raftwire.AppendBase(nil, *m.logBase)
 			dst = append(le.AppendUint32(dst, uint32(len(base))), base...)
 		}
 		dst = le.AppendUint64(dst, uint64(m.term))
-		dst = appendIdentity(dst, m.meta.Identity)
-		dst = le.AppendUint32(dst, m.meta.Chunks)
-		dst = le.AppendUint64(dst, m.meta.Bytes)
-		dst = append(dst, m.meta.Digest[:]...)
-		return appendBase(dst, m.meta.Base)
+		return snapshot.AppendMeta(dst, m.meta)
 	case frameFetch:
 		dst = le.AppendUint32(dst, m.from)
 		dst = le.AppendUint32(dst, m.until)
@@ -121,10 +119,11 @@ func appendFrame(dst []byte, m message) []byte {
 
 func decodeFrame(head []byte) (message, error) {
 	if len(head) < frameFixedBytes {
-		return message{}, fmt.Errorf("%w: expected at least %d bytes, found %d", ErrFrame, frameFixedBytes, len(head))
+		return message{}, fmt.Errorf("%w: expected at least %d bytes, found %d",
+			snapshot.ErrFrame, frameFixedBytes, len(head))
 	}
 	if head[0] != frameVersion {
-		return message{}, fmt.Errorf("%w: expected version %d, found %d", ErrFrame, frameVersion, head[0])
+		return message{}, fmt.Errorf("%w: expected version %d, found %d", snapshot.ErrFrame, frameVersion, head[0])
 	}
 	le := binary.LittleEndian
 	m := message{kind: frameType(head[1]), group: raft.GroupID(le.Uint64(head[2:])), transfer: le.Uint64(head[10:])}
@@ -151,7 +150,7 @@ func decodeFrame(head []byte) (message, error) {
 		return m, nil
 	case frameDone:
 		if len(rest) < 1 || rest[0] > byte(outcomeBusy) {
-			return m, fmt.Errorf("%w: expected an outcome of 0 to %d", ErrFrame, outcomeBusy)
+			return m, fmt.Errorf("%w: expected an outcome of 0 to %d", snapshot.ErrFrame, outcomeBusy)
 		}
 		m.result = outcome(rest[0])
 		return m, m.decodeReason(rest[1:])
@@ -164,52 +163,45 @@ func decodeFrame(head []byte) (message, error) {
 		m.least = raft.Index(le.Uint64(rest))
 		return m, nil
 	}
-	return m, fmt.Errorf("%w: unknown type %d", ErrFrame, head[1])
+	return m, fmt.Errorf("%w: unknown type %d", snapshot.ErrFrame, head[1])
 }
 
 func lengthError(what string, expected, found int) error {
-	return fmt.Errorf("%w: expected %d bytes of a %s frame, found %d", ErrFrame, expected, what, found)
+	return fmt.Errorf("%w: expected %d bytes of a %s frame, found %d", snapshot.ErrFrame, expected, what, found)
 }
 
 func (m *message) decodeOffer(rest []byte) error {
-	if len(rest) < offerFixedBytes || len(rest) > offerFixedBytes+maxBaseBytes {
-		return lengthError("offer", offerFixedBytes, len(rest))
+	if len(rest) < termBytes {
+		return lengthError("offer", termBytes, len(rest))
 	}
-	le := binary.LittleEndian
-	m.term = raft.Term(le.Uint64(rest))
-	m.meta.Identity = decodeIdentity(rest[8:])
-	rest = rest[8+identityBytes:]
-	m.meta.Chunks, m.meta.Bytes = le.Uint32(rest), le.Uint64(rest[4:])
-	copy(m.meta.Digest[:], rest[12:])
+	m.term = raft.Term(binary.LittleEndian.Uint64(rest))
 	var err error
-	if m.meta.Base, err = decodeBase(rest[44:]); err == nil {
-		err = m.meta.check()
-	}
+	m.meta, err = snapshot.DecodeMeta(rest[termBytes:])
 	if err == nil && m.meta.Identity.Group != m.group {
 		err = fmt.Errorf("the frame is about group %x, the snapshot about %x",
 			uint64(m.group), uint64(m.meta.Identity.Group))
 	}
 	if err != nil {
-		return fmt.Errorf("%w: an offer: %w", ErrFrame, err)
+		return fmt.Errorf("%w: an offer: %w", snapshot.ErrFrame, err)
 	}
 	return nil
 }
 
 func (m *message) decodeOfferWithLog(rest []byte) error {
-	if len(rest) < 4 || uint64(binary.LittleEndian.Uint32(rest)) > uint64(min(len(rest)-4, maxBaseBytes)) {
-		return fmt.Errorf("%w: the log's base does not fit an offer of %d bytes", ErrFrame, len(rest))
+	if len(rest) < 4 || uint64(binary.LittleEndian.Uint32(rest)) > uint64(min(len(rest)-4, raftwire.MaxBaseBytes)) {
+		return fmt.Errorf("%w: the log's base does not fit an offer of %d bytes", snapshot.ErrFrame, len(rest))
 	}
 	end := 4 + int(binary.LittleEndian.Uint32(rest))
-	base, err := decodeBase(rest[4:end])
+	base, err := raftwire.DecodeBase(rest[4:end])
 	if err != nil {
-		return fmt.Errorf("%w: an offer: %w", ErrFrame, err)
+		return fmt.Errorf("%w: an offer: %w", snapshot.ErrFrame, err)
 	}
 	if err := m.decodeOffer(rest[end:]); err != nil {
 		return err
 	}
 	if !m.meta.HasImage() || base.ID.Index >= m.meta.Base.ID.Index {
 		return fmt.Errorf("%w: expected a snapshot that ends after the log's base %v, found %v",
-			ErrFrame, base.ID, m.meta)
+			snapshot.ErrFrame, base.ID, m.meta)
 	}
 	m.logBase = &base
 	return nil
@@ -221,7 +213,7 @@ func (m *message) decodeFetch(rest []byte) error {
 	}
 	m.from, m.until = binary.LittleEndian.Uint32(rest), binary.LittleEndian.Uint32(rest[4:])
 	if rest[8] > fetchRewind|fetchPoll || m.until < m.from {
-		return fmt.Errorf("%w: a fetch of chunks %d to %d with flags %x", ErrFrame, m.from, m.until, rest[8])
+		return fmt.Errorf("%w: a fetch of chunks %d to %d with flags %x", snapshot.ErrFrame, m.from, m.until, rest[8])
 	}
 	m.rewind, m.poll = rest[8]&fetchRewind != 0, rest[8]&fetchPoll != 0
 	return nil
@@ -229,7 +221,7 @@ func (m *message) decodeFetch(rest []byte) error {
 
 func (m *message) decodeReason(rest []byte) error {
 	if len(rest) > maxReasonBytes {
-		return fmt.Errorf("%w: a reason takes at most %d bytes, found %d", ErrFrame, maxReasonBytes, len(rest))
+		return fmt.Errorf("%w: a reason takes at most %d bytes, found %d", snapshot.ErrFrame, maxReasonBytes, len(rest))
 	}
 	m.reason = string(rest)
 	return nil

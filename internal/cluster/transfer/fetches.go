@@ -1,12 +1,14 @@
-package snapshot
+package transfer
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"sort"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/raft"
+	"github.com/ledgerkv/ledgerkv/snapshot"
 )
 
 // FetchesOptions are the settings for receiving snapshots. Zero values mean the defaults.
@@ -39,22 +41,22 @@ func (o FetchesOptions) withDefaults() FetchesOptions {
 
 // Target tells [Fetches] where to store the snapshots that it receives for a group.
 type Target struct {
-	Identity Identity
+	Identity snapshot.Identity
 	// Store is the group's snapshot store. It is nil for a log group, which has no state machine. A
 	// log group receives no snapshot data, and is only told where its log must begin (see
-	// [BaseOnly]).
-	Store *Store
+	// [snapshot.BaseOnly]).
+	Store *snapshot.Store
 }
 
 // Arrival is a received snapshot that is complete and durable in the group's snapshot store. A log
 // group has no snapshots, so its Arrival carries only the point at which the group's log must begin
-// (see [BaseOnly]). The caller reports the Arrival to the group's [raft.Core] in a
+// (see [snapshot.BaseOnly]). The caller reports the Arrival to the group's [raft.Core] in a
 // [raft.MsgSnapshot] message.
 type Arrival struct {
 	Group raft.GroupID
 	From  raft.NodeID
 	Term  raft.Term
-	Meta  Meta
+	Meta  snapshot.Meta
 	// LogBase, if not nil, means that the log must begin before the snapshot's last entry (see
 	// [Offer.LogBase]). In that case, use LogBase instead of Meta.Base in the MsgSnapshot.
 	LogBase *raft.Base
@@ -65,7 +67,7 @@ type Arrival struct {
 type Failure struct {
 	Group raft.GroupID
 	From  raft.NodeID
-	Meta  Meta
+	Meta  snapshot.Meta
 	Err   error
 }
 
@@ -95,9 +97,9 @@ type fetch struct {
 	from     raft.NodeID
 	transfer uint64
 	term     raft.Term
-	meta     Meta
+	meta     snapshot.Meta
 	logBase  *raft.Base
-	recv     *Receiver
+	recv     *snapshot.Receiver
 	// until is the chunk before which the sender was told to stop.
 	until uint32
 	// rewound is one more than the chunk to which the sender was last rewound. Of many chunks that
@@ -140,9 +142,9 @@ func (f *Fetches) Handle(now raft.Monotonic, from raft.NodeID, head, body []byte
 	}
 	switch {
 	case m.kind == frameFetch || m.kind == frameDone || m.kind == frameAsk:
-		return fmt.Errorf("%w: expected an offer, chunk, sent or abort, found type %d", ErrFrame, m.kind)
+		return fmt.Errorf("%w: expected an offer, chunk, sent or abort, found type %d", snapshot.ErrFrame, m.kind)
 	case m.kind != frameChunk && len(body) > 0:
-		return fmt.Errorf("%w: a frame of type %d has no body, found %d bytes", ErrFrame, m.kind, len(body))
+		return fmt.Errorf("%w: a frame of type %d has no body, found %d bytes", snapshot.ErrFrame, m.kind, len(body))
 	case m.kind == frameOffer:
 		f.offered(now, from, m)
 		return nil
@@ -154,7 +156,7 @@ func (f *Fetches) Handle(now raft.Monotonic, from raft.NodeID, head, body []byte
 	t.heard = now
 	switch m.kind {
 	case frameChunk:
-		f.chunk(now, i, t, Chunk{Number: m.number, CRC: m.crc, Data: body})
+		f.chunk(now, i, t, snapshot.Chunk{Number: m.number, CRC: m.crc, Data: body})
 	case frameSent:
 		if m.number != t.recv.Have() { // Chunks were lost, or a rewind was.
 			f.rewind(now, t)
@@ -187,14 +189,14 @@ func (f *Fetches) offered(now raft.Monotonic, from raft.NodeID, m message) {
 		answer(outcomeRefused, fmt.Sprintf("term %d is over, a transfer of term %d is in progress", m.term, t.term))
 		return
 	}
-	if t != nil && t.meta.same(m.meta) && t.from == from && t.transfer == m.transfer && !t.recv.checking() {
+	if t != nil && sameBytes(t.meta, m.meta) && t.from == from && t.transfer == m.transfer && !t.recv.Checking() {
 		// The sender has heard nothing for a while. On a slow link, more chunks are on their way
 		// behind its offer, and a rewind would have them sent twice.
 		t.heard = now
 		f.ask(now, t, false, true)
 		return
 	}
-	if t != nil && t.meta.same(m.meta) {
+	if t != nil && sameBytes(t.meta, m.meta) {
 		if t.from != from {
 			f.supersede(t)
 		}
@@ -219,6 +221,11 @@ func (f *Fetches) offered(now raft.Monotonic, from raft.NodeID, m message) {
 	f.start(now, from, m, target.Store)
 }
 
+// sameBytes reports whether two metas describe the same bytes.
+func sameBytes(a, b snapshot.Meta) bool {
+	return bytes.Equal(snapshot.AppendMeta(nil, a), snapshot.AppendMeta(nil, b))
+}
+
 // supersede tells a sender that another sender has replaced it.
 func (f *Fetches) supersede(t *fetch) {
 	f.send(t.from, message{kind: frameDone, group: t.meta.Identity.Group, transfer: t.transfer, result: outcomeRefused,
@@ -232,10 +239,10 @@ func (f *Fetches) arrived(transfer uint64, a Arrival) {
 }
 
 // start opens the file and requests the missing chunks.
-func (f *Fetches) start(now raft.Monotonic, from raft.NodeID, m message, store *Store) {
+func (f *Fetches) start(now raft.Monotonic, from raft.NodeID, m message, store *snapshot.Store) {
 	t := &fetch{from: from, transfer: m.transfer, term: m.term, meta: m.meta, logBase: m.logBase, heard: now}
 	var err error
-	if t.recv, err = store.receive(m.meta); err != nil {
+	if t.recv, err = store.BeginReceive(m.meta); err != nil {
 		f.refuse(t, err)
 		return
 	}
@@ -248,7 +255,7 @@ func (f *Fetches) start(now raft.Monotonic, from raft.NodeID, m message, store *
 
 // requestOrComplete requests the missing chunks, or completes the transfer if none are missing.
 func (f *Fetches) requestOrComplete(now raft.Monotonic, i int, t *fetch) {
-	if !t.recv.checking() && t.recv.Have() == t.meta.Chunks {
+	if !t.recv.Checking() && t.recv.Have() == t.meta.Chunks {
 		f.complete(i, t)
 		return
 	}
@@ -259,7 +266,7 @@ func (f *Fetches) requestOrComplete(now raft.Monotonic, i int, t *fetch) {
 // meanwhile, so it is told periodically that this node is alive.
 func (f *Fetches) check(now raft.Monotonic, i int, t *fetch) {
 	t.heard = now
-	more, err := t.recv.check()
+	more, err := t.recv.Check()
 	switch {
 	case err != nil:
 		f.refuse(t, err)
@@ -276,7 +283,7 @@ func (f *Fetches) check(now raft.Monotonic, i int, t *fetch) {
 func (f *Fetches) ask(now raft.Monotonic, t *fetch, rewind, poll bool) {
 	have := t.recv.Have()
 	t.until = have
-	if !t.recv.checking() {
+	if !t.recv.Checking() {
 		t.until += min(uint32(f.opts.Window), t.meta.Chunks-have)
 	}
 	t.asked = now
@@ -290,15 +297,15 @@ func (f *Fetches) rewind(now raft.Monotonic, t *fetch) {
 	f.ask(now, t, true, false)
 }
 
-func (f *Fetches) chunk(now raft.Monotonic, i int, t *fetch, c Chunk) {
-	if t.recv.checking() {
+func (f *Fetches) chunk(now raft.Monotonic, i int, t *fetch, c snapshot.Chunk) {
+	if t.recv.Checking() {
 		return // Requested before the sender changed.
 	}
 	switch err := t.recv.Put(c); {
 	case err == nil:
-	case errors.Is(err, ErrOrder) && c.Number < t.recv.Have():
+	case errors.Is(err, snapshot.ErrOrder) && c.Number < t.recv.Have():
 		return // Sent twice, after a rewind.
-	case errors.Is(err, ErrOrder) || errors.Is(err, ErrChecksum):
+	case errors.Is(err, snapshot.ErrOrder) || errors.Is(err, snapshot.ErrChecksum):
 		if t.rewound != t.recv.Have()+1 {
 			f.rewind(now, t)
 		}
@@ -390,7 +397,7 @@ func (f *Fetches) Turn(now raft.Monotonic) FetchesOutput {
 	for i := len(f.active) - 1; i >= 0; i-- {
 		t := f.active[i]
 		switch {
-		case t.recv.checking():
+		case t.recv.Checking():
 			f.check(now, i, t)
 		case now >= f.deadline(t) && f.opts.Links != nil && f.opts.Links.Arriving(t.from):
 			t.heard = now
@@ -412,7 +419,7 @@ func (f *Fetches) Turn(now raft.Monotonic) FetchesOutput {
 // deadline returns when a silent sender next needs a retry or times out. It is due immediately if
 // there are more chunks to verify.
 func (f *Fetches) deadline(t *fetch) raft.Monotonic {
-	if t.recv.checking() {
+	if t.recv.Checking() {
 		return t.heard
 	}
 	again := max(t.heard, t.asked) + raft.Monotonic(f.opts.RetryAfter)

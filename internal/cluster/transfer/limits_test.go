@@ -1,4 +1,4 @@
-package snapshot_test
+package transfer_test
 
 import (
 	"fmt"
@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/internal/base/disk"
+	"github.com/ledgerkv/ledgerkv/internal/cluster/transfer"
 	"github.com/ledgerkv/ledgerkv/raft"
 	"github.com/ledgerkv/ledgerkv/snapshot"
 )
@@ -15,7 +16,7 @@ func TestTheBandwidthLimitHolds(t *testing.T) {
 	t.Parallel()
 	const limit = 100_000
 	n := newNetwork(t, "a", "b", "c")
-	n.start("a", snapshot.OffersOptions{BytesPerSecond: limit}, snapshot.FetchesOptions{})
+	n.start("a", transfer.OffersOptions{BytesPerSecond: limit}, transfer.FetchesOptions{})
 	data := chunks(9, 40, 20_000)
 	m := mustWrite(t, n.stores["a"], 9, data)
 	begin := n.now
@@ -39,7 +40,7 @@ func TestTheBandwidthLimitHolds(t *testing.T) {
 func TestSlowTransfersShareTheLimit(t *testing.T) {
 	t.Parallel()
 	n := newNetwork(t, "a", "b", "c")
-	n.start("a", snapshot.OffersOptions{BytesPerSecond: 50_000}, snapshot.FetchesOptions{})
+	n.start("a", transfer.OffersOptions{BytesPerSecond: 50_000}, transfer.FetchesOptions{})
 	m, _ := n.bigImage("a")
 	n.offer("a", "b", 5, m)
 	n.offer("a", "c", 5, m)
@@ -52,7 +53,7 @@ func TestSlowTransfersShareTheLimit(t *testing.T) {
 func TestATransferThatKeepsFailingStarvesNoOther(t *testing.T) {
 	t.Parallel()
 	n := newNetwork(t, "a", "b", "c")
-	n.start("a", snapshot.OffersOptions{BytesPerSecond: 50_000}, snapshot.FetchesOptions{})
+	n.start("a", transfer.OffersOptions{BytesPerSecond: 50_000}, transfer.FetchesOptions{})
 	m := mustWrite(t, n.stores["a"], 9, chunks(9, 10, 20_000))
 	n.offer("a", "b", 5, m)
 	n.offer("a", "c", 5, m)
@@ -74,7 +75,7 @@ func TestATransferThatKeepsFailingStarvesNoOther(t *testing.T) {
 func TestATinyLimitDoesNotOverflow(t *testing.T) {
 	t.Parallel()
 	n := newNetwork(t, "a", "b")
-	n.start("a", snapshot.OffersOptions{BytesPerSecond: 1}, snapshot.FetchesOptions{})
+	n.start("a", transfer.OffersOptions{BytesPerSecond: 1}, transfer.FetchesOptions{})
 	m, _ := n.bigImage("a")
 	n.offer("a", "b", 5, m)
 	for range 100 {
@@ -88,7 +89,7 @@ func TestTheCapsHold(t *testing.T) {
 	t.Parallel()
 	ids := []raft.NodeID{"a", "b", "c", "d", "e", "f"}
 	n := newNetwork(t, ids...)
-	n.start("a", snapshot.OffersOptions{MaxTransfers: 2}, snapshot.FetchesOptions{})
+	n.start("a", transfer.OffersOptions{MaxTransfers: 2}, transfer.FetchesOptions{})
 	m, _ := n.bigImage("a")
 	for _, id := range ids[1:] {
 		n.offer("a", id, 5, m)
@@ -114,10 +115,10 @@ func TestTheReceiversCapHolds(t *testing.T) {
 	d := disk.New(1)
 	groups := map[raft.GroupID]*snapshot.Store{}
 	identity := func(g raft.GroupID) snapshot.Identity { return snapshot.Identity{Group: g} }
-	fetches := snapshot.NewFetches(snapshot.FetchesOptions{MaxTransfers: 2}, func(g raft.GroupID) (snapshot.Target, bool) {
-		return snapshot.Target{Identity: identity(g), Store: groups[g]}, true
+	fetches := transfer.NewFetches(transfer.FetchesOptions{MaxTransfers: 2}, func(g raft.GroupID) (transfer.Target, bool) {
+		return transfer.Target{Identity: identity(g), Store: groups[g]}, true
 	})
-	offers := snapshot.NewOffers(snapshot.OffersOptions{MaxPerPeer: 9})
+	offers := transfer.NewOffers(transfer.OffersOptions{MaxPerPeer: 9})
 	for g := raft.GroupID(3); g > 0; g-- {
 		at, err := snapshot.Open(d, fmt.Sprintf("at/%d", g), identity(g))
 		require.NoError(t, err)
@@ -126,7 +127,7 @@ func TestTheReceiversCapHolds(t *testing.T) {
 		m := mustWrite(t, at, 9, chunks(9, 3, 10))
 		r, err := at.Open(m)
 		require.NoError(t, err)
-		offers.Offer(snapshot.Offer{Peer: "b", Term: 1, Meta: m, Source: r})
+		offers.Offer(transfer.Offer{Peer: "b", Term: 1, Meta: m, Source: r})
 	}
 	for _, f := range offers.Turn(1).Frames {
 		require.NoError(t, fetches.Handle(1, "a", f.Head, f.Body))
@@ -137,7 +138,7 @@ func TestTheReceiversCapHolds(t *testing.T) {
 	sent := offers.Turn(2).Sent
 	require.Len(t, sent, 1)
 	require.ErrorIs(t, sent[0].Err, snapshot.ErrBusy)
-	require.ErrorIs(t, sent[0].Err, snapshot.ErrRefused)
+	require.ErrorIs(t, sent[0].Err, transfer.ErrRefused)
 	require.Equal(t, raft.GroupID(1), sent[0].Group)
 	fetches.Close()
 	offers.Close()

@@ -1,0 +1,7 @@
+package raft
+
+// For the external tests.
+const (
+	DefaultMaxAppendBytes = defaultMaxAppendBytes
+	MaxMembers            = maxMembers
+)

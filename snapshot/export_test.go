@@ -1,0 +1,4 @@
+package snapshot
+
+// For the external tests.
+const MaxChunkBytes = maxChunkBytes
