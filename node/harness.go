@@ -84,9 +84,7 @@ func (w harness) JoinRound() {
 	if j := n.join.joiner; j != nil && (!j.begin() || j.round(context.Background())) {
 		n.join.joiner = nil
 	}
-	if n.opts.Manual {
-		n.locator.roundIfDue()
-	}
+	n.locator.roundIfDue()
 }
 
 // SubmitRead starts a linearizable read without waiting.

@@ -229,7 +229,7 @@ func (n *Node) StartJoin() {
 	n.groupsMu.Lock()
 	defer n.groupsMu.Unlock()
 	j := n.join.joiner
-	if j == nil || n.closed || n.opts.Manual || !j.begin() {
+	if j == nil || n.closed || !j.begin() {
 		return
 	}
 	n.join.joiner = nil

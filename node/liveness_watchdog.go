@@ -42,7 +42,7 @@ type LoopState struct {
 }
 
 // LoopStates returns the state of the node's event loops and hooks, except Hooks.Opening. It does
-// not wait for a stalled loop or hook. With Options.Manual, the result is empty. The groups'
+// not wait for a stalled loop or hook. With Options.Manual, it has only the hooks. The groups'
 // appliers count as one loop, which is stalled if any of them is.
 func (n *Node) LoopStates() []LoopState {
 	var all []LoopState

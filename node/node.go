@@ -81,7 +81,7 @@ type Node struct {
 	declines atomic.Bool
 	// disk detects a flush that hangs.
 	disk diskWatch
-	// watchdog watches the loops and the hooks; under Options.Manual it has none to watch.
+	// watchdog watches the loops and the hooks; under Options.Manual it is not started.
 	watchdog watchdog
 	// flushLog waits, for a limited time, until the handler of Options.Logger has every line.
 	flushLog func()

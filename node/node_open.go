@@ -75,15 +75,6 @@ func open(opts Options, s *succession, foundsWithSeeds bool, lock io.Closer, flu
 		return nil, err
 	}
 	rng := rand.New(rand.NewPCG(opts.Seed, 0))
-	newUUID := randomUUID
-	if opts.Manual { // the same seed gives a harness the same UUIDs
-		newUUID = func() (u UUID) {
-			for i := range u {
-				u[i] = byte(rng.Uint32())
-			}
-			return u
-		}
-	}
 	startedOver, err := datadir.FinishSetAside(opts.FS, opts.Dir)
 	if err != nil {
 		return nil, err
@@ -94,7 +85,7 @@ func open(opts Options, s *succession, foundsWithSeeds bool, lock io.Closer, flu
 		_, err := ReadIdentity(opts.FS, opts.Dir)
 		joins = err != nil
 	}
-	id, err := loadIdentity(opts.FS, opts.Dir, ClusterID(opts.Cluster), opts.ID, joins, newUUID)
+	id, err := loadIdentity(opts.FS, opts.Dir, ClusterID(opts.Cluster), opts.ID, joins, opts.uuidSource(rng))
 	if err != nil {
 		return nil, err
 	}
@@ -134,9 +125,7 @@ func open(opts Options, s *succession, foundsWithSeeds bool, lock io.Closer, flu
 	n.identity.loadTimeline(n.identity.nodeFile())
 	n.join.foundsWithSeeds = foundsWithSeeds
 	n.watchdog = watchdog{Log: opts.Logger, Excused: n.waitsForSpace}
-	if !opts.Manual {
-		n.opts.Hooks = watchHooks(&n.watchdog, opts.Hooks)
-	}
+	n.opts.Hooks = watchHooks(&n.watchdog, opts.Hooks)
 	n.groups.Store(&groupTable{owned: make([][]*replica, opts.Owners)})
 	n.clones = newCloneWatch()
 	if err := n.runs.load(n); err != nil {

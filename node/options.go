@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"log/slog"
 	"math"
-	"math/rand/v2"
 	"runtime"
 	"slices"
 	"time"
@@ -352,11 +351,7 @@ func (o *Options) setName() {
 	if o.ID != "" || o.Voters == 0 || len(o.Peers) > 0 || o.Dir == "" {
 		return
 	}
-	random := rand.Uint64()
-	if o.Manual { // A harness needs the same name for the same seed.
-		random = rand.NewPCG(o.Seed, 1).Uint64()
-	}
-	o.ID = datadir.NodeName(cmp.Or(o.FS, fs.OS), o.Dir, random)
+	o.ID = datadir.NodeName(cmp.Or(o.FS, fs.OS), o.Dir, o.randomForName())
 }
 
 // setDefaults replaces zero values with the defaults.
@@ -374,7 +369,7 @@ func (o *Options) setDefaults() {
 	o.ElectionTimeout = cmp.Or(o.ElectionTimeout, 500*time.Millisecond)
 	o.HeartbeatInterval = cmp.Or(o.HeartbeatInterval, 75*time.Millisecond)
 	// The core takes a gap of a quarter of ElectionTimeout for a pause, and would put off its election at every tick.
-	if 4*o.TickInterval >= o.ElectionTimeout && o.TickInterval <= o.HeartbeatInterval && !o.Manual {
+	if 4*o.TickInterval >= o.ElectionTimeout && o.TickInterval <= o.HeartbeatInterval {
 		o.TickInterval = min(o.TickInterval, max(time.Millisecond, o.ElectionTimeout/8))
 	}
 	o.BootstrapWait = cmp.Or(o.BootstrapWait, defaultBootstrapWait)

@@ -52,11 +52,7 @@ func (js *joinState) resolveWithin(ctx context.Context, seeds []string, wait tim
 	all := make([]resolvedSeed, len(seeds))
 	var lookups sync.WaitGroup
 	for i, seed := range seeds {
-		if n.opts.Manual {
-			all[i] = js.resolveSeed(ctx, seed, wait)
-		} else {
-			lookups.Go(func() { all[i] = js.resolveSeed(ctx, seed, wait) })
-		}
+		n.spawn(&lookups, func() { all[i] = js.resolveSeed(ctx, seed, wait) })
 	}
 	lookups.Wait()
 	left := maxSeedAddresses

@@ -179,8 +179,8 @@ func (m *snapshots) returnSpace(r *replica, index raft.Index) {
 	r.log.Info("the state has shrunk; returning its space", "bytes", shrinking.size, "freed", shrinking.freed)
 	m.removeLargeSnapshots(r)
 	m.node.provisioner.work.add(r)
-	if !m.node.opts.Manual && worthCollecting(shrinking.freed) {
-		m.node.stopped.Go(debug.FreeOSMemory)
+	if worthCollecting(shrinking.freed) {
+		m.node.spawn(&m.node.stopped, debug.FreeOSMemory)
 	}
 }
 

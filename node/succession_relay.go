@@ -36,7 +36,7 @@ var errDetached = errors.New("the node is starting over")
 func (n *Node) startTransport(hello transport.Hello) error {
 	s := n.internals.Succession
 	switch {
-	case n.opts.Transport == nil, n.opts.Manual:
+	case n.opts.Transport == nil:
 		return n.transport.Start(hello, receiver{n})
 	case s.relay == nil:
 		s.relay = &relay{transport: n.transport, node: n, admitted: map[relayedLink]bool{}}

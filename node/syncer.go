@@ -237,10 +237,8 @@ func (s *syncer) flushEach(work []syncWork) {
 		}
 	}
 	var others sync.WaitGroup
-	if !s.node.opts.Manual {
-		for range min(len(work), maxFlushes) - 1 {
-			others.Go(flush)
-		}
+	for range min(len(work), maxFlushes) - 1 {
+		s.node.spawn(&others, flush)
 	}
 	flush()
 	others.Wait()

@@ -30,9 +30,6 @@ type batchYield struct {
 // because other goroutines are computing, yielding is disabled for a hundred times as long, 10 s at
 // most.
 func (y *batchYield) yieldToCallers() {
-	if y.node.opts.Manual {
-		return
-	}
 	clock := y.node.opts.Clock
 	start := clock.Monotonic()
 	if int64(start) < y.notBefore.Load() {
