@@ -94,11 +94,18 @@ func routes(store *kv.Store, prepared *atomic.Bool) http.Handler {
 		}
 		_ = json.NewEncoder(w).Encode(order)
 	})
+	checks := store.Host().Handler()
+	check := func(w http.ResponseWriter, r *http.Request) { checks.ServeHTTP(statusOnly{w}, r) }
 	mux.Handle("GET /readyz", readiness(store.Host(), prepared))
-	mux.Handle("GET /livez", store.Host().Handler())
-	mux.Handle("GET /healthz", store.Host().Handler())
+	mux.HandleFunc("GET /livez", check)
+	mux.HandleFunc("GET /healthz", check)
 	return http.TimeoutHandler(mux, 3*time.Second, "timeout; repeat the request\n")
 }
+
+// statusOnly drops the text of a health check, which can name stores and addresses.
+type statusOnly struct{ http.ResponseWriter }
+
+func (statusOnly) Write(text []byte) (int, error) { return len(text), nil }
 
 func fail(w http.ResponseWriter, err error) {
 	switch {
@@ -121,9 +128,9 @@ func readiness(host *kv.Host, prepared *atomic.Bool) http.HandlerFunc {
 		if started.Load() {
 			check = host.Readable
 		}
-		switch err := check(); {
-		case err != nil:
-			http.Error(w, err.Error(), http.StatusServiceUnavailable)
+		switch {
+		case check() != nil:
+			http.Error(w, "not ready; the log says why", http.StatusServiceUnavailable)
 		case !prepared.Load():
 			http.Error(w, "preparing the store", http.StatusServiceUnavailable)
 		default:

@@ -60,8 +60,8 @@ func TestTheHTTPAPI(t *testing.T) {
 		time.Sleep(5 * time.Second)
 		expect("GET", "/readyz", http.StatusOK, "")
 		expect("GET", "/orders/17", http.StatusOK, `{"Item":"apples","Confirmed":true}`)
-		expect("GET", "/livez", http.StatusOK, "ok")
-		expect("GET", "/healthz", http.StatusOK, "ok")
+		expect("GET", "/livez", http.StatusOK, "")
+		expect("GET", "/healthz", http.StatusOK, "")
 		expect("GET", "/metrics", http.StatusNotFound, "")
 		stop()
 		require.ErrorIs(t, <-ended, context.Canceled)
@@ -74,7 +74,12 @@ func TestTheHTTPAPI(t *testing.T) {
 		expect("GET", "/orders/17", http.StatusOK, "apples")
 		expect("GET", "/orders/18", http.StatusServiceUnavailable, "")
 		require.NoError(t, store.Host().Close())
-		expect("GET", "/readyz", http.StatusServiceUnavailable, "")
+		expect("GET", "/readyz", http.StatusServiceUnavailable, "not ready; the log says why")
+		for _, path := range []string{"/livez", "/healthz"} {
+			w := httptest.NewRecorder()
+			handler.ServeHTTP(w, httptest.NewRequest("GET", path, nil))
+			require.Empty(t, w.Body.String(), "the public port shows no reasons")
+		}
 	})
 }
 

@@ -101,8 +101,9 @@ func start(ctx context.Context, store *kv.Store) http.Handler {
 	})
 
 	mux := http.NewServeMux()
+	checks := store.Host().Handler()
 	for _, path := range []string{"/healthz", "/livez", "/readyz"} {
-		mux.Handle("GET "+path, store.Host().Handler())
+		mux.HandleFunc("GET "+path, func(w http.ResponseWriter, r *http.Request) { checks.ServeHTTP(statusOnly{w}, r) })
 	}
 	mux.HandleFunc("GET /jobs/{id}", func(w http.ResponseWriter, r *http.Request) {
 		job, err := cache.Get(r.Context(), r.PathValue("id"))
@@ -180,3 +181,8 @@ func respond(w http.ResponseWriter, job Job, err error) {
 		http.Error(w, err.Error(), http.StatusServiceUnavailable)
 	}
 }
+
+// statusOnly drops the text of a health check, which can name stores and addresses.
+type statusOnly struct{ http.ResponseWriter }
+
+func (statusOnly) Write(text []byte) (int, error) { return len(text), nil }

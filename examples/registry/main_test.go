@@ -48,6 +48,8 @@ func TestTheHTTPAPI(t *testing.T) {
 			require.Equal(t, step.status, status, "%s %.20s: %s", step.method, step.path, response)
 			require.Contains(t, response, step.response)
 		}
+		_, reasons := request(one, "GET", "/readyz", "")
+		require.Empty(t, reasons, "the public port shows only the status")
 		time.Sleep(time.Second)
 		_, response := request(two, "GET", "/jobs/a", "")
 		require.JSONEq(t, `{"ID":"a","Owner":"ann","State":"scheduled","Cost":600000,"Turn":1}`, response)
