@@ -27,7 +27,7 @@ const maxPrefixBytes = 512
 //
 //   - endpoint defaults to $AWS_ENDPOINT_URL_S3, then $AWS_ENDPOINT_URL, then Amazon S3. Amazon's dual-stack
 //     names are used if the endpoint is one, if $AWS_USE_DUALSTACK_ENDPOINT is true, or if that is unset and the
-//     machine has only IPv6.
+//     machine has only IPv6. If the AWS profile has an endpoint_url, Open fails instead of defaulting to Amazon.
 //   - region defaults to $AWS_REGION, then $AWS_DEFAULT_REGION. If the server answers that the bucket is
 //     in another region, that one is used.
 //   - addressing is virtual (BUCKET.HOST) or path (HOST/BUCKET). The default is virtual for Amazon,
@@ -121,7 +121,7 @@ func (at *s3Location) setParameters(rawQuery string) error {
 	endpoint := cmp.Or(query.Get("endpoint"), os.Getenv("AWS_ENDPOINT_URL_S3"), os.Getenv("AWS_ENDPOINT_URL"))
 	if endpoint == "" {
 		at.host = "s3.amazonaws.com"
-		return nil
+		return checkProfileIsForAmazon()
 	}
 	u, err := url.Parse(endpoint)
 	if err != nil || (u.Scheme != "http" && u.Scheme != "https") || u.Host == "" || u.User != nil ||

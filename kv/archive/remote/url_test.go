@@ -98,3 +98,40 @@ func TestADirectoryIsCreatedByTheFirstWrite(t *testing.T) {
 	require.NoError(t, storage.Put(t.Context(), "data/file", nil))
 	require.FileExists(t, filepath.Join(dir, "data", "file"))
 }
+
+func TestAProfileForAnotherServerNeedsAnExplicitEndpoint(t *testing.T) {
+	isolate(t)
+	t.Setenv("AWS_ENDPOINT_URL", "") // this test only parses
+	const (
+		config, keys = "AWS_CONFIG_FILE", "AWS_SHARED_CREDENTIALS_FILE"
+		endpoint     = "endpoint_url = http://127.0.0.1:9000\n"
+		services     = "[default]\nservices = own\n[services own]\n"
+	)
+	for name, c := range map[string]struct {
+		profile, file, text string
+		refused             bool
+	}{
+		"the default profile": {"", config, "[default]\n" + endpoint, true},
+		"a named profile":     {"own", config, "[profile own]\n" + endpoint, true},
+		"beside the keys":     {"own", keys, "[own]\n" + endpoint, true},
+		"for the service S3":  {"", config, services + "s3 =\n  " + endpoint, true},
+		"for another service": {"", config, services + "dynamodb =\n  " + endpoint, false},
+		"another profile":     {"", config, "[profile own]\n" + endpoint, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			file := filepath.Join(t.TempDir(), "file")
+			require.NoError(t, os.WriteFile(file, []byte(c.text), 0o600))
+			t.Setenv(c.file, file)
+			t.Setenv("AWS_PROFILE", c.profile)
+			_, err := parseS3("s3://backups")
+			if c.refused {
+				require.ErrorContains(t, err, "has an endpoint_url")
+			} else {
+				require.NoError(t, err)
+			}
+			at, err := parseS3("s3://backups?endpoint=https://s3.amazonaws.com")
+			require.NoError(t, err)
+			require.Equal(t, "s3://s3.amazonaws.com/backups/", at.Location())
+		})
+	}
+}
