@@ -295,8 +295,9 @@ func (i *Identity) accept(c *Conn, p Port) error {
 			return nil
 		}
 	}
-	config := i.serverConfig(i.current(), p)
-	i.refuseRevoked(config, c)
+	m := i.current()
+	config := i.serverConfig(m, p)
+	i.refuseRevoked(m, config, c)
 	if p == ForPeers {
 		config.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 			c.offered = hello.SupportedProtos
@@ -349,14 +350,15 @@ func (i *Identity) Dial(ctx context.Context, address string) (net.Conn, error) {
 		c.InsecureSkipVerify = true // verifyServer does the verification instead
 		c.VerifyConnection = func(s tls.ConnectionState) error { return m.verifyServer(s, host) }
 	}
-	return i.dial(ctx, address, c)
+	return i.dial(ctx, address, m, c)
 }
 
 // ClientConfig returns a TLS configuration with the current certificates, for example for an HTTP
 // client.
 func (i *Identity) ClientConfig() *tls.Config {
-	c := detach(i.current().config())
-	i.refuseRevoked(c, nil)
+	m := i.current()
+	c := detach(m.config())
+	i.refuseRevoked(m, c, nil)
 	return c
 }
 
@@ -405,9 +407,10 @@ const wsaConnectionReset = syscall.Errno(10054)
 // DialPeer connects to another node. It does not check the certificate against the host in address.
 // Call [Identity.CheckNode] afterwards to verify that the certificate belongs to the expected node.
 func (i *Identity) DialPeer(ctx context.Context, address string) (net.Conn, error) {
-	config := i.current().peerConfig()
+	m := i.current()
+	config := m.peerConfig()
 	config.NextProtos = seedtag.FromContext(ctx)
-	conn, err := i.dial(ctx, address, config)
+	conn, err := i.dial(ctx, address, m, config)
 	var noTLS tls.RecordHeaderError
 	reset := errors.Is(err, syscall.ECONNRESET) || errors.Is(err, wsaConnectionReset)
 	hungUp := reset || errors.Is(err, io.EOF) // its response may be lost
@@ -419,13 +422,13 @@ func (i *Identity) DialPeer(ctx context.Context, address string) (net.Conn, erro
 	return conn, err
 }
 
-func (i *Identity) dial(ctx context.Context, address string, config *tls.Config) (net.Conn, error) {
+func (i *Identity) dial(ctx context.Context, address string, m *material, config *tls.Config) (net.Conn, error) {
 	conn, err := lookup.Dial(ctx, address)
 	if err != nil {
 		return nil, err
 	}
 	c := &Conn{raw: &rawConn{Conn: conn}, hasSecret: i.opts.hasSecret()}
-	i.refuseRevoked(config, c)
+	i.refuseRevoked(m, config, c)
 	secured := tls.Client(c.raw, config)
 	c.secured.Store(secured)
 	if err := secured.HandshakeContext(ctx); err != nil {

@@ -29,7 +29,8 @@ type Options struct {
 	// then works with everyone who has either one. With CA, it also trusts those authorities. With Cert and
 	// Key, it presents that certificate instead of its own.
 	Secret string `json:"-"`
-	// SecretFile is a file with the value of Secret. It is reloaded when it changes.
+	// SecretFile is a file with the value of Secret. It is reloaded when it changes. If a secret is removed
+	// from it, each Conn whose other side's certificate depends on that secret is closed within a few seconds.
 	SecretFile string `json:",omitempty"`
 	// Cert is the file with the certificate, followed by its intermediate certificates. Key is the
 	// file with the certificate's private key. A client can omit Cert and Key if the nodes do not
@@ -99,8 +100,8 @@ type Identity struct {
 	revoked    *revocations
 	crlVersion version
 	crlFailure error
-	// watched are the open connections with the other side's certificates, if there is a CRL. poll runs
-	// while there are any. Guarded by mu.
+	// watched are the open connections with the other side's certificates, if there is a CRL or a SecretFile.
+	// poll runs while there are any. Guarded by mu.
 	watched *connections // a pointer, because Identity has to stay comparable
 	poll    *time.Timer
 }
@@ -330,12 +331,13 @@ func (i *Identity) reload(done chan struct{}) {
 		}
 	}
 	i.mu.Lock()
+	earlier := i.now
 	i.now, i.versions, i.failure = m, versions, failure
 	i.revoked, i.crlVersion, i.crlFailure = revoked, crlVersion, crlFailure
 	i.reloading = nil
 	i.mu.Unlock()
-	if changed {
-		i.closeRevoked(revoked)
+	if changed || m.lacksSecretOf(earlier) {
+		i.closeRevoked(earlier)
 	}
 }
 

@@ -51,7 +51,7 @@ func (i *Identity) RememberRevocations(dir string) error {
 	i.revoked = &next
 	i.crlFailure = errors.Join(i.crlFailure, err)
 	i.mu.Unlock()
-	i.closeRevoked(&next)
+	i.closeRevoked(i.now) // Only the holder of updating changes now.
 	return nil
 }
 

@@ -142,10 +142,29 @@ func (r *revocations) check(m *material, chain []*x509.Certificate) error {
 	return nil
 }
 
-// refuseRevoked makes a handshake with config fail for a revoked certificate. If c is not nil, it is
-// the handshake's connection, which is then closed when its certificate is revoked later.
-func (i *Identity) refuseRevoked(config *tls.Config, c *Conn) {
-	if i.opts.CRL == "" {
+// lacksSecretOf reports whether a secret was removed since an earlier content of the files.
+func (m *material) lacksSecretOf(earlier *material) bool {
+	return slices.ContainsFunc(earlier.authorities, func(a *x509.Certificate) bool {
+		// Each derivation signs the authority anew, so only its key stays the same.
+		key := a.RawSubjectPublicKeyInfo
+		hasKey := func(b *x509.Certificate) bool { return bytes.Equal(b.RawSubjectPublicKeyInfo, key) }
+		return isFromSecret(a) && !slices.ContainsFunc(m.authorities, hasKey)
+	})
+}
+
+// recheck fails if a chain that an earlier content of the files has verified depends on a secret that m lacks.
+// That secret may have leaked, so its removal revokes its certificates.
+func (m *material) recheck(earlier *material, chain []*x509.Certificate) error {
+	if len(chain) == 0 || !m.lacksSecretOf(earlier) {
+		return nil
+	}
+	return m.verify(chain, x509.ExtKeyUsageAny)
+}
+
+// refuseRevoked makes a handshake with config, which comes from m, fail for a revoked certificate. If c is not nil,
+// it is the handshake's connection, which is then closed when its certificate is revoked later.
+func (i *Identity) refuseRevoked(m *material, config *tls.Config, c *Conn) {
+	if i.opts.CRL == "" && i.opts.SecretFile == "" {
 		return
 	}
 	if c != nil {
@@ -158,14 +177,17 @@ func (i *Identity) refuseRevoked(config *tls.Config, c *Conn) {
 				return err
 			}
 		}
-		return i.admit(c, s.PeerCertificates)
+		return i.admit(m, c, s.PeerCertificates)
 	}
 }
 
-// admit checks a chain and starts to watch c in one step, so that no new list is missed in between.
-func (i *Identity) admit(c *Conn, chain []*x509.Certificate) error {
+// admit checks a chain and starts to watch c in one step, so that no change of the files is missed in between.
+func (i *Identity) admit(m *material, c *Conn, chain []*x509.Certificate) error {
 	i.mu.Lock()
 	defer i.mu.Unlock()
+	if err := i.now.recheck(m, chain); err != nil { // The other side decides how long a handshake takes.
+		return err
+	}
 	if err := i.revoked.check(i.now, chain); err != nil || c == nil || len(chain) == 0 {
 		return err
 	}
@@ -193,7 +215,7 @@ func (i *Identity) forget(c *Conn) {
 // connections maps each connection to the certificates of its other side.
 type connections map[*Conn][]*x509.Certificate
 
-// pollFiles looks for a new list for as long as connections are watched, even if no new one arrives.
+// pollFiles looks for changed files for as long as connections are watched, even if no new one arrives.
 func (i *Identity) pollFiles() {
 	i.current()
 	i.mu.Lock()
@@ -203,15 +225,16 @@ func (i *Identity) pollFiles() {
 	}
 }
 
-// closeRevoked closes the connections whose certificates r revokes. It closes them below TLS, which
-// does not block. Their owners see an error, and call Close.
-func (i *Identity) closeRevoked(r *revocations) {
+// closeRevoked closes the connections whose certificates the list revokes, or whose secret was removed since an
+// earlier content of the files. It closes them below TLS, which does not block. Their owners see an error, and
+// call Close.
+func (i *Identity) closeRevoked(earlier *material) {
 	i.mu.Lock()
 	watched := maps.Clone(*i.watched)
-	m := i.now
+	m, r := i.now, i.revoked
 	i.mu.Unlock()
 	for c, chain := range watched {
-		if r.check(m, chain) != nil {
+		if r.check(m, chain) != nil || m.recheck(earlier, chain) != nil {
 			_ = c.raw.Close() // Its owner may have closed it meanwhile.
 		}
 	}

@@ -118,7 +118,7 @@ func TestUnusableRevocationLists(t *testing.T) {
 		require.ErrorContains(t, err, reason)
 		lookNow(n1)
 		require.Contains(t, strings.Join(n1.Warnings(), "\n"), reason)
-		require.Error(t, n1.admit(nil, alice.current().own), "the previous list stays")
+		require.Error(t, n1.admit(n1.current(), nil, alice.current().own), "the previous list stays")
 	}
 	_, err := foreign.authority.Revoke(good)
 	require.ErrorContains(t, err, "of this authority")
@@ -132,8 +132,8 @@ func TestUnusableRevocationLists(t *testing.T) {
 	f.writeList(expired) // in DER
 	require.NoError(t, os.WriteFile(f.path("n1.key"), nil, 0o600))
 	lookNow(n1)
-	require.Error(t, n1.admit(nil, bob.current().own), "it applies, and a damaged key does not block it")
-	require.Error(t, n1.admit(nil, alice.current().own), "an earlier revocation stays")
+	require.Error(t, n1.admit(n1.current(), nil, bob.current().own), "it applies, and a damaged key does not block it")
+	require.Error(t, n1.admit(n1.current(), nil, alice.current().own), "an earlier revocation stays")
 	require.Contains(t, strings.Join(n1.Warnings(), "\n"), "it still applies")
 }
 
@@ -148,8 +148,8 @@ func TestASerialNumberBelongsToItsAuthority(t *testing.T) {
 	require.NoError(t, os.WriteFile(old.path("ca.crt"), both, 0o600))
 	old.writeList(slices.Concat(old.list(alice), renewed.list(bob)))
 	n1 := old.node("n1", old.withList)
-	require.NoError(t, n1.admit(nil, alice.current().own))
-	require.Error(t, n1.admit(nil, bob.current().own))
+	require.NoError(t, n1.admit(n1.current(), nil, alice.current().own))
+	require.Error(t, n1.admit(n1.current(), nil, bob.current().own))
 }
 
 // reissue returns the node n1 with a changed certificate.
@@ -253,13 +253,13 @@ func TestARevokedIntermediateIsRefusedAlthoughItIsTrusted(t *testing.T) {
 	app := (&files{t, f.dir, line[2]}).client("app").current().own
 	f.writeList(f.list())
 	n1 := f.node("n1", f.withList)
-	require.NoError(t, n1.admit(nil, app))
+	require.NoError(t, n1.admit(n1.current(), nil, app))
 	list, err := f.authority.Revoke(nil, line[1].cert.SerialNumber)
 	require.NoError(t, err)
 	f.writeList(list)
 	lookNow(n1)
-	require.ErrorContains(t, n1.admit(nil, app), `"division"`)
-	require.NoError(t, n1.admit(nil, f.client("alice").current().own))
+	require.ErrorContains(t, n1.admit(n1.current(), nil, app), `"division"`)
+	require.NoError(t, n1.admit(n1.current(), nil, f.client("alice").current().own))
 }
 
 func TestAnOlderListUndoesNoRevocation(t *testing.T) {
@@ -273,11 +273,11 @@ func TestAnOlderListUndoesNoRevocation(t *testing.T) {
 	for _, list := range [][]byte{f.list(alice), old} {
 		f.writeList(list)
 		lookNow(n1)
-		require.Error(t, n1.admit(nil, alice.current().own))
+		require.Error(t, n1.admit(n1.current(), nil, alice.current().own))
 	}
 	restarted := f.load("n1", f.withList)
 	require.NoError(t, restarted.RememberRevocations(f.dir))
-	require.Error(t, restarted.admit(nil, alice.current().own))
+	require.Error(t, restarted.admit(restarted.current(), nil, alice.current().own))
 	require.NoError(t, restarted.Failure())
 	require.NoError(t, os.WriteFile(f.path(revokedFile), []byte("rubbish"), 0o600))
 	require.ErrorContains(t, restarted.RememberRevocations(f.dir), "copy it from another node")

@@ -5,7 +5,9 @@ import (
 	"crypto/x509"
 	"encoding/base64"
 	"encoding/hex"
+	"io"
 	"math/rand/v2"
+	"net"
 	"os"
 	"path/filepath"
 	"runtime"
@@ -263,4 +265,71 @@ func TestASecretInPlaceOfItsFileIsNotShown(t *testing.T) {
 	dir := t.TempDir()
 	_, err := Load(Options{SecretFile: dir})
 	require.ErrorContains(t, err, dir, "a name that exists is no secret")
+}
+
+// rotatingNode returns a node with both secrets in its file, and a function that removes the old one.
+func rotatingNode(t *testing.T) (node *Identity, removeOld func()) {
+	file := filepath.Join(t.TempDir(), "secret")
+	require.NoError(t, os.WriteFile(file, []byte(oldSecret+","+newSecret), 0o600))
+	return mustLoad(t, Options{SecretFile: file}, "n1"), func() {
+		require.NoError(t, os.WriteFile(file+".new", []byte(newSecret), 0o600))
+		require.NoError(t, os.Rename(file+".new", file))
+	}
+}
+
+func TestRemovingASecretClosesOnlyItsConnections(t *testing.T) {
+	t.Parallel()
+	node, removeOld := rotatingNode(t)
+	open := func(from, to *Identity, p Port) net.Conn {
+		e, dial := listen(t, to, p), from.Dial
+		if p == ForPeers {
+			dial = from.DialPeer
+		}
+		conn, err := dial(t.Context(), e.address)
+		require.NoError(t, err)
+		_, err = conn.Write([]byte("L"))
+		require.NoError(t, err)
+		_, err = io.ReadFull(conn, make([]byte, 1))
+		require.NoError(t, err)
+		accepted := <-e.conns
+		t.Cleanup(func() { _, _ = conn.Close(), accepted.Close() })
+		return conn
+	}
+	connect := func(secret string) (conns []net.Conn) {
+		other := mustLoad(t, Options{Secret: secret}, "n2")
+		for _, port := range []Port{ForPeers, ForClients} {
+			conns = append(conns, open(other, node, port), open(node, other, port))
+		}
+		return conns
+	}
+	closed, kept := connect(oldSecret), append(connect(newSecret), connect(oldSecret+","+newSecret)...)
+
+	removeOld()
+	for _, conn := range closed { // No new connection makes the node look at the file.
+		_ = conn.SetDeadline(time.Now().Add(time.Minute)) // It may be closed already.
+		_, err := conn.Read(make([]byte, 1))
+		require.Error(t, err)
+		require.NotErrorIs(t, err, os.ErrDeadlineExceeded)
+	}
+	for _, conn := range kept {
+		require.NoError(t, conn.SetDeadline(time.Now().Add(10*time.Millisecond)))
+		_, err := conn.Read(make([]byte, 1))
+		require.ErrorIs(t, err, os.ErrDeadlineExceeded)
+	}
+}
+
+func TestAHandshakeFailsIfItsSecretIsRemovedMeanwhile(t *testing.T) {
+	t.Parallel()
+	node, removeOld := rotatingNode(t)
+	e := listen(t, node, ForClients)
+	config := mustLoad(t, Options{Secret: oldSecret}, "").ClientConfig()
+	config.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
+		removeOld()
+		node.reload(make(chan struct{}))
+		return &config.Certificates[0], nil
+	}
+	conn, err := tls.Dial("tcp", e.address, config)
+	require.NoError(t, err)
+	require.Error(t, say(conn))
+	require.ErrorContains(t, <-e.ends, "a different secret")
 }

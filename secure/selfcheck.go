@@ -26,7 +26,7 @@ func (i *Identity) CheckSelf(node, cluster string, hosts ...string) error {
 	if m.self != nil {
 		return nil // The node issues a certificate for its name and for any host.
 	}
-	faults := []error{m.checkChain(), i.admit(nil, m.own), checkNodeNames(m.own[0], node, cluster)}
+	faults := []error{m.checkChain(), i.admit(m, nil, m.own), checkNodeNames(m.own[0], node, cluster)}
 	if errors.Join(faults...) == nil {
 		faults = append(faults, i.selfHandshake(m))
 	}
