@@ -99,3 +99,41 @@ func checkFormerStore(t *testing.T, f *fixture, renew func(*fixture)) {
 	}
 	require.Equal(t, []string{"b/"}, deletesSince(late))
 }
+
+func TestALimitKeepsTheLatestDeletesOfAllStoresOfAName(t *testing.T) {
+	run(t, 3, nil, func(t *testing.T, f *fixture) {
+		backups := archive.New(archive.Dir(t.TempDir()), archive.Options{})
+		fillAcme := func(prefixes ...string) {
+			f.createAcme("n1")
+			f.store = f.Host(0).Store("acme")
+			backUp := func() {
+				_, err := f.Client().Backup(f.ctx, backups, archive.BackupOptions{})
+				require.NoError(t, err)
+			}
+			backUp()
+			for _, prefix := range prefixes {
+				f.write(prefix + "1=x " + prefix + "2=x")
+				f.write(prefix)
+			}
+			backUp()
+		}
+		since := moment()
+		fillAcme("a/", "b/")
+		require.NoError(t, f.Host(0).DropGroup(f.ctx, "acme"))
+		time.Sleep(5 * time.Second)
+		fillAcme("c/")
+
+		acme := f.ClientWith(client.Options{Group: "acme"})
+		for _, want := range [][]string{{"c/"}, {"b/", "c/"}, {"a/", "b/", "c/"}} {
+			opts := undo.DeletesOptions{Since: since, MinKeys: 2, Limit: len(want), Archive: backups}
+			found, err := undo.Deletes(f.ctx, acme, opts)
+			require.NoError(t, err)
+			var prefixes []string
+			for _, d := range found.Deletes {
+				prefixes = append(prefixes, string(d.Prefix))
+			}
+			require.Equal(t, want, prefixes)
+			require.Equal(t, len(want) < 3, found.More)
+		}
+	})
+}
