@@ -94,6 +94,31 @@ func TestRolledBackNodeDoesNotElectALogWithoutItsWrites(t *testing.T) {
 	}
 }
 
+// A new founder waits for all the others to recognise it. This copy can't, because n3 has another ID by now.
+func TestACopyFromBeforeItsAdmissionRecoversWithoutAllFounders(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newTestCluster(t, 3, storeGroup())
+		c.start("n2")
+		copied := c.coldCopy("n2")
+		c.start("n1")
+		c.start("n3")
+		c.propose("kv", "first")
+		time.Sleep(5 * time.Second)
+		c.wipe("n3")
+		require.NoError(t, c.rejoin("n3").WaitJoined(testContext(t)))
+		c.propose("kv", "second")
+		time.Sleep(5 * time.Second)
+
+		c.stop("n2")
+		then, err := node.ReadIdentity(copied, "data")
+		require.NoError(t, err)
+		require.False(t, then.Admitted)
+		c.disks["n2"] = copied
+		require.NoError(t, c.start("n2").Group("kv").WaitReplayed(testContext(t)), "it waits for its admission")
+		c.requireRecovered("n2", 1)
+	})
+}
+
 // Releases up to 0.4 read only the first runs file, and may be started after any crash.
 func TestTheFirstRunsFileSufficesAfterAPowerCut(t *testing.T) {
 	for writes := range 3 {

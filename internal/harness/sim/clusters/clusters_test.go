@@ -49,14 +49,33 @@ func TestRareSchedules(t *testing.T) {
 	for name, seed := range map[string]uint64{
 		"a removed founder creates a group without the catalog":   2705,
 		"a dropped group has a running replica without a claim":   2873,
-		"a demoted node is reset to before it finished joining":   2947,
 		"a founder is reset before its peers have saved a mark":   3278,
 		"a crash interrupts the creation of a soon dropped group": 6838,
-		"a copy of a joiner lacks the catalog and a group":        5589,
-		"a copy of a founder lacks the catalog and a group":       8076,
-		"a copy is older than its admission":                      5944,
 	} {
 		require.NoError(t, Run(Draw(seed), RunOptions{}).Violation, name)
+	}
+}
+
+// Any change can move a seed's schedule, so each plan runs until enough seeds have reached its situation.
+func TestRareRollbacks(t *testing.T) {
+	const enough, maxSeeds = 3, 200
+	for situation, p := range map[string]Plan{
+		founderLacksBoth: {Founding: ByPeers, Steps: []Step{Copy, Wipe, Upgrade, Declare, RollBack}},
+		joinerLacksBoth:  {Founding: Alone, Steps: []Step{Grow, Grow, Settle, Copy, Upgrade, Declare, RollBack}},
+		demotedWasJoining: {
+			Founding: Alone, Steps: []Step{Grow, Grow, Copy, Upgrade, Declare, ChangeGroup, RollBack},
+		},
+	} {
+		t.Run(situation, func(t *testing.T) {
+			p.FaultRate = 1
+			reached := 0
+			for p.Seed = 1; reached < enough; p.Seed++ {
+				require.LessOrEqual(t, p.Seed, uint64(maxSeeds), "the plan seldom reaches its situation")
+				out := Run(p, RunOptions{})
+				require.NoError(t, out.Violation, "seed %d", p.Seed)
+				reached += out.Reached[situation]
+			}
+		})
 	}
 }
 

@@ -33,6 +33,13 @@ const (
 	catalogReelected  = "catalog changed its leader"
 )
 
+// The situations that are too rare for [EnoughRuns]. Tests have a plan for each.
+const (
+	founderLacksBoth  = "rollback of a founder to before the catalog and a group"
+	joinerLacksBoth   = "rollback of a joiner to before the catalog and a group"
+	demotedWasJoining = "rollback of a demoted node to before it had joined"
+)
+
 // The situations of a service.
 const (
 	staleAnswer       = "stale DNS answer"

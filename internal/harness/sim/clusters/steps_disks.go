@@ -19,6 +19,8 @@ type diskCopy struct {
 	directory node.UUID
 	// alone: the cluster had no other node yet.
 	alone bool
+	// joining: the node had yet to finish its join.
+	joining bool
 }
 
 // victim lets the cluster converge, and returns a suitable member without which all groups have a majority.
@@ -114,7 +116,8 @@ func (w *world) copyDisks() bool {
 		})
 		decidesCatalog := h.startsAlone() && len(h.node.Cluster().Catalog.Voters()) < 3
 		if !h.rolledBack && (alone || (!decides && !decidesCatalog)) {
-			h.copied = &diskCopy{h.disk.Crash(disk.Cut{Seed: w.random.Uint64()}), h.node.Directory(), alone}
+			copied := h.disk.Crash(disk.Cut{Seed: w.random.Uint64()})
+			h.copied = &diskCopy{copied, h.node.Directory(), alone, h.node.Joining() != nil}
 		}
 	}
 	return true
@@ -160,6 +163,7 @@ func (h *host) resetToCopy() {
 	}
 	later := filter(c.liveGroups(), func(g *group) bool { return lacks(g.directory()) })
 	w.reached[copyLacksGroup] += len(later)
+	h.noteRareRollback(lacks("data/catalog") && len(later) > 0)
 	w.tracef("%v is rolled back", h)
 	h.replaceDisk(old.disk)
 	h.rolledBack = true
@@ -172,6 +176,25 @@ func (h *host) resetToCopy() {
 		w.sleep(4 * electionTimeout)
 		h.omitted = nil
 		h.stop(false)
+	}
+}
+
+// noteRareRollback counts the rare situations that a reset to the host's copy is about to cause.
+func (h *host) noteRareRollback(lacksCatalogAndGroup bool) {
+	reached := h.world.reached
+	then, err := node.ReadIdentity(h.copied.disk, "data")
+	if err != nil {
+		violate("the copy of %v has no identity: %w", h, err)
+	}
+	switch {
+	case lacksCatalogAndGroup && then.Joined:
+		reached[joinerLacksBoth]++
+	case lacksCatalogAndGroup && !h.copied.alone:
+		reached[founderLacksBoth]++
+	}
+	demoted := slices.ContainsFunc(h.cluster.liveGroups(), func(g *group) bool { return g.exceptions[h] == learner })
+	if demoted && h.copied.joining {
+		reached[demotedWasJoining]++
 	}
 }
 
