@@ -122,3 +122,32 @@ func TestReplayIgnoresAnOutdatedAppliedFile(t *testing.T) {
 		}
 	})
 }
+
+func TestAFounderWithoutEntriesKeepsAnsweringWhileItInstallsASnapshot(t *testing.T) {
+	h := newHandNode(t, 3, handStore())
+	h.settle()
+	require.True(t, h.isReplayed())
+	h.installUntilTheLogIsReplaced()
+	require.True(t, h.isReplayed())
+	h.settle()
+	require.EqualValues(t, 4, h.r.progress.applied.load())
+	require.True(t, h.isReplayed())
+}
+
+func TestAJoinerDoesNotAnswerBeforeItsSnapshotIsInstalled(t *testing.T) {
+	h := openHandNode(t, 3, handStore(), true)
+	require.NoError(t, h.r.ledger.SetFirstMembers(h.opts.members())) // The snapshot takes its members from these.
+	h.settle()
+	h.installUntilTheLogIsReplaced()
+	require.False(t, h.isReplayed())
+}
+
+// installUntilTheLogIsReplaced installs a snapshot of entry 4 while the applier is busy, so the machine stays empty.
+func (h *handNode) installUntilTheLogIsReplaced() {
+	h.turning = []*Loop{h.applier.loop}
+	h.imageHere(raft.EntryID{Index: 4, Term: 2}, 2)
+	h.settle()
+	h.turning = nil
+	require.EqualValues(h.t, 4, h.r.ledger.BaseID().Index)
+	require.Zero(h.t, h.r.progress.applied.load())
+}

@@ -256,6 +256,7 @@ func (ms *machineSet) openFrom(
 
 // commitInstallation activates the new log and state. Syncer.
 func (r *replica) commitInstallation(reset *ledger.Reset, next *installedMachine) error {
+	r.keepCaughtUp()
 	if err := r.ledger.CommitReset(reset, next.place.Epoch); err != nil {
 		return err
 	}
