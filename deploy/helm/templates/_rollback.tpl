@@ -6,6 +6,8 @@ So each revision has a hook that creates a ConfigMap, named for the revision's s
 revision occupies the names of the sizes that are unsafe now, with immutable ConfigMaps. This needs
 no pod and no rights outside the namespace. Helm's error shows only the name, so that gives the reason.
 
+A revision without TLS has names of its own. A revision that requires TLS occupies them for up to 9 members.
+
 A revision has only one hook, because Helm would leave the earlier ones behind if a later one failed.
 */}}
 
@@ -15,7 +17,10 @@ A revision has only one hook, because Helm would leave the earlier ones behind i
 {{- $members := last . | int -}}
 {{- $replicas := int $root.Values.replicas -}}
 {{- $format := print (include "ledgerkv.name" $root) "-rollback-to-%d-%s-could-lose-the-majority" -}}
-{{- $own := printf $format $members "members" -}}
+{{- $ifPlain := "-or-open-the-cluster" -}}
+{{- $plain := print $format $ifPlain -}}
+{{- $usesTLS := include "ledgerkv.usesTLS" $root -}}
+{{- $own := printf (empty $usesTLS | ternary $plain $format) $members "members" -}}
 {{- $unsafe := list -}}
 {{- if $root.Values.voters -}}
   {{- $own = printf $format $replicas "replicas" -}}
@@ -28,7 +33,14 @@ A revision has only one hook, because Helm would leave the earlier ones behind i
   {{- /* Even where a majority would remain, the next upgrade would no longer know of the other members. */ -}}
   {{- range untilStep 1 $members 1 }}{{ $unsafe = append $unsafe (printf $format . "members") }}{{ end -}}
 {{- end -}}
-{{- range $unsafe }}
+{{- /* A revision without TLS has no voters, so it is too small under the same rules as one with fixed members. */ -}}
+{{- range $unsafe -}}
+  {{- if contains "-members-could-" . }}{{ $unsafe = append $unsafe (print . $ifPlain) }}{{ end -}}
+{{- end -}}
+{{- if and $usesTLS (not ($root.Values.config.tls).accept_plain) -}}
+  {{- range until 9 }}{{ $unsafe = append $unsafe (printf $plain (add1 .) "members") }}{{ end -}}
+{{- end -}}
+{{- range uniq $unsafe }}
 ---
 apiVersion: v1
 kind: ConfigMap
@@ -37,7 +49,7 @@ metadata:
   labels: {{- include "ledgerkv.labels" $root | nindent 4 }}
 immutable: true
 data:
-  rollback: Refused. Run "helm rollback" to the deployed revision, and then shrink the cluster with "helm upgrade".
+  rollback: Refused. Run "helm rollback" to the deployed revision, and then change the values with "helm upgrade".
 {{- end }}
 ---
 apiVersion: v1

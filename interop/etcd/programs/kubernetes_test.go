@@ -227,6 +227,11 @@ func movesToASecret(t *testing.T, r *release) {
 	require.Contains(t, r.upgrade("insecure=false,clusterSecretName=s,config.tls.accept_plain=true"), open)
 	require.NotContains(t, string(r.api.must(t, http.MethodGet, r.statefulSet(), "")), "LEDGERKV_INSECURE")
 	require.NotContains(t, r.upgrade("config.tls.accept_plain=false"), open)
+	r.refusesRollback("1")
+	r.helm("rollback", "3")
+	r.helm("rollback", "2") // It accepts both, so the way back is open.
+	r.helm("rollback", "1")
+	r.helm("rollback", "3")
 
 	out, err = r.try("upgrade", chart, values) // without --reuse-values
 	require.Error(t, err, out)
