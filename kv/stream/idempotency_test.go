@@ -13,6 +13,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
 	"github.com/ledgerkv/ledgerkv/kv/kvtest"
+	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/kv/stream"
 )
 
@@ -20,6 +21,8 @@ import (
 func TestTheIdempotencyKeyHasAFixedFormula(t *testing.T) {
 	m := stream.Message{Store: "acme", Stream: "in", Revision: 7, Offset: 3, Time: time.Unix(1, 5), Body: []byte("x")}
 	require.Equal(t, "14e2fc2ed00409cf003f6706367ad998", m.IdempotencyKey())
+	m.Headers = []model.Header{{Name: "@ledgerkv/tick", Value: "ID@2000-01-01T00:01:00Z f8a71270ca2b05db"}}
+	require.Equal(t, "8aa90842bf4d25be6b3ec9b41e483d75", m.IdempotencyKey())
 }
 
 func TestEveryReaderAndAttemptGetsTheSameIdempotencyKey(t *testing.T) {
@@ -84,5 +87,57 @@ func TestIdempotencyKeysDifferBetweenStoresAndSurviveARestore(t *testing.T) {
 		restored.enqueue(1, 2)
 		require.Equal(t, kept, keyAt(restored, 0))
 		require.NotEqual(t, lost, keyAt(restored, 1))
+	})
+}
+
+func TestATickThatARestoreAppendsAgainKeepsItsIdempotencyKey(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx := t.Context()
+		storage := archive.Dir(t.TempDir())
+		c := kvtest.NewWith(t, 1, kvtest.Options{Configure: func(_ int, o *kv.HostOptions) { o.Archive.Storage = storage }})
+		_, err := c.Host(0).CreateGroup(ctx, kv.NewGroup{Name: "acme"})
+		require.NoError(t, err)
+		keysAfter := func(d time.Duration) (keys []string) {
+			f := fixture{t, ctx, c.Host(0).DB("acme")}
+			stop := f.tick(stream.Every(time.Minute))
+			time.Sleep(d)
+			stop()
+			for _, m := range f.messages("in") {
+				keys = append(keys, m.IdempotencyKey())
+			}
+			return keys
+		}
+		require.Len(t, keysAfter(70*time.Second), 1)
+		then := time.Now()
+		before := keysAfter(time.Minute)
+		require.Len(t, before, 2)
+		require.NotEqual(t, before[0], before[1])
+
+		_, err = c.Host(0).RestoreGroup(ctx, kv.GroupRestore{Name: "acme", Time: then, Replace: true})
+		require.NoError(t, err)
+		require.Equal(t, before, keysAfter(5*time.Second))
+	})
+}
+
+func TestTicksShareNoIdempotencyKeyWithOtherClustersOrForwardedMessages(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var clusters []fixture
+		for range 2 {
+			clusters = append(clusters, fixture{t, t.Context(), kvtest.New(t, 1).Store(0)})
+		}
+		for _, f := range clusters {
+			defer f.tick(stream.Every(time.Minute))()
+		}
+		time.Sleep(90 * time.Second)
+		tick := clusters[0].messages("in")[0]
+		require.NotEqual(t, tick.IdempotencyKey(), clusters[1].messages("in")[0].IdempotencyKey())
+
+		forward := model.AppendMessage("out", tick)
+		child := model.AppendMessage("in", model.Message{Headers: tick.Headers, Body: []byte("child")})
+		_, err := clusters[0].db.Txn(t.Context(), kv.Do(forward, forward, child))
+		require.NoError(t, err)
+		out := clusters[0].messages("out")
+		require.NotEqual(t, out[0].IdempotencyKey(), out[1].IdempotencyKey())
+		require.NotEqual(t, tick.IdempotencyKey(), clusters[0].messages("in")[1].IdempotencyKey())
 	})
 }

@@ -3,6 +3,7 @@ package stream
 import (
 	"bytes"
 	"context"
+	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -13,6 +14,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/api/consumerkeys"
 	"github.com/ledgerkv/ledgerkv/internal/api/keylog"
 	"github.com/ledgerkv/ledgerkv/internal/api/once"
+	"github.com/ledgerkv/ledgerkv/internal/api/tickmark"
 	"github.com/ledgerkv/ledgerkv/internal/base/clock"
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -84,7 +86,13 @@ func (s *Typed[T]) Periodic(
 		return err
 	}
 	p := &periodic{db: db, prefix: consumerkeys.OfPeriodic(s.name, name), schedule: schedule, log: log}
-	p.enqueue = func(tx *txn.Tx, tick time.Time) { s.Append(tx, value(tick), opts...) }
+	p.enqueue = func(tx *txn.Tx, id string, tick time.Time) {
+		msg := s.withOptional(s.message(tx, value(tick), opts))
+		if id != "" {
+			msg = s.withHeader(msg, tickmark.Header, tickmark.Value(id, tick, s.name, msg.Body))
+		}
+		tx.AppendMessage(s.name, msg)
+	}
 	p.tally = tally.New(ctx, db, model.JobReport{Stream: s.name, Consumer: name, Periodic: true})
 	defer p.tally.Close()
 	if embedded, ok := db.(closingDB); ok {
@@ -106,7 +114,7 @@ type periodic struct {
 	db       model.DB
 	prefix   string
 	schedule Schedule
-	enqueue  func(tx *txn.Tx, tick time.Time)
+	enqueue  func(tx *txn.Tx, id string, tick time.Time)
 	log      *slog.Logger
 	tally    *tally.Tally
 
@@ -231,6 +239,9 @@ func (p *periodic) update(ctx context.Context, withPlan bool) (last, now time.Ti
 		if err != nil {
 			return err
 		}
+		if withPlan && plan.ID == "" {
+			plan.ID = rand.Text()
+		}
 		last = plan.After
 		moved := first || !last.Equal(old.After)
 		// The local clock alone could make a tick early, and can't tell whether the last one was.
@@ -253,7 +264,7 @@ func (p *periodic) update(ctx context.Context, withPlan bool) (last, now time.Ti
 			return nil
 		}
 		p.tried = tick
-		p.enqueue(tx, tick)
+		p.enqueue(tx, plan.ID, tick)
 		if err := tx.Err(); err != nil {
 			return fmt.Errorf("%w: %w", errBadJob, err)
 		}

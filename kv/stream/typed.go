@@ -53,6 +53,11 @@ func NewWith[T any](name string, codec table.Codec) *Typed[T] {
 // Append appends a value when tx commits. A value that could not be decoded again makes tx fail.
 // If T has fields with omitempty or omitzero, the header "@ledgerkv/optional" lists their names for [Typed.Decode].
 func (s *Typed[T]) Append(tx *txn.Tx, value T, opts ...AppendOption) {
+	tx.AppendMessage(s.name, s.withOptional(s.message(tx, value, opts)))
+}
+
+// message returns the message for a value, or makes tx fail.
+func (s *Typed[T]) message(tx *txn.Tx, value T, opts []AppendOption) Message {
 	body, err := s.encode(value)
 	if err != nil {
 		tx.Fail(fmt.Errorf("stream %q: encoding a %T: %w", s.name, value, err))
@@ -67,7 +72,7 @@ func (s *Typed[T]) Append(tx *txn.Tx, value T, opts ...AppendOption) {
 			msg.Headers = append(msg.Headers, *o.header)
 		}
 	}
-	tx.AppendMessage(s.name, s.withOptional(msg))
+	return msg
 }
 
 // withOptional adds the header with which Decode tells a renamed field from an omitted one, if there is room for it.
@@ -75,12 +80,17 @@ func (s *Typed[T]) withOptional(msg Message) Message {
 	if s.builtin == nil || s.optional() == "" || len(s.optional()) > maxOptionalBytes {
 		return msg
 	}
-	listed := msg
-	listed.Headers = append(listed.Headers, model.Header{Name: consumerkeys.OptionalHeader, Value: s.optional()})
-	if op := model.AppendMessage(s.name, listed); op.Validate() != nil {
+	return s.withHeader(msg, consumerkeys.OptionalHeader, s.optional())
+}
+
+// withHeader adds a header, unless that makes the message too large.
+func (s *Typed[T]) withHeader(msg Message, name, value string) Message {
+	larger := msg
+	larger.Headers = append(larger.Headers, model.Header{Name: name, Value: value})
+	if op := model.AppendMessage(s.name, larger); op.Validate() != nil {
 		return msg
 	}
-	return listed
+	return larger
 }
 
 // optionalNames returns the names that withOptional has added to a message.

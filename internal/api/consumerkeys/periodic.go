@@ -25,6 +25,9 @@ var periodicKey = regexp.MustCompile(`^` + Prefix + `([^@]+)%periodic@([^/]+)/(.
 
 // Plan is the stored state of a periodic job.
 type Plan struct {
+	// ID is random. It keeps the idempotency keys of the job's ticks apart from those of the same job in another
+	// cluster, and survives a restore. Release 0.11 drops it.
+	ID string `json:"id,omitempty"`
 	// Mark is the value of TickName. No later tick was appended. It never decreases, because release 0.5
 	// appends every tick after it.
 	Mark time.Time `json:"mark"`

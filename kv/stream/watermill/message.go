@@ -11,6 +11,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/api/consumerkeys"
 	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
+	"github.com/ledgerkv/ledgerkv/internal/api/tickmark"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/kv/stream"
 )
@@ -32,7 +33,7 @@ const (
 // reserved reports whether a header is not metadata.
 func reserved(name string) bool {
 	switch name {
-	case uuidHeader, consumerkeys.AtHeader, consumerkeys.AfterHeader, consumerkeys.OptionalHeader:
+	case uuidHeader, consumerkeys.AtHeader, consumerkeys.AfterHeader, consumerkeys.OptionalHeader, tickmark.Header:
 		return true
 	}
 	return false
