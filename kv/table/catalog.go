@@ -243,7 +243,7 @@ func (t *core) readEncoding(from *snapshot, written model.Revision) (below model
 		return 0, err
 	case fault.IsPermanent(err):
 		// The user may have the right to read only rows. Unlike such a user, a store that has closed or failed also
-		// refuses a read that needs no right. Its rows must not skip the checks of their encoding and deadline.
+		// refuses a read that needs no right. Its rows must not skip the check of their encoding.
 		if _, probe := from.db.Range(from.ctx, paging.NoKeys(model.Local)); probe != nil {
 			return 0, probe
 		}

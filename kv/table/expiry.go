@@ -54,9 +54,8 @@ func deadlineOf(row, stored model.Item) time.Time {
 }
 
 // deadlinesOf returns the deadline of each row, or zero. It needs only the rows' keys and leases.
-func (t *core) deadlinesOf(
-	state *storeState, rows []model.Item, getAll func(keys [][]byte) ([]model.Item, error),
-) ([]time.Time, error) {
+// If the user may not read the deadlines it fails, because any row with a lease may have expired.
+func (t *core) deadlinesOf(rows []model.Item, getAll func(keys [][]byte) ([]model.Item, error)) ([]time.Time, error) {
 	deadlines := make([]time.Time, len(rows))
 	var keys [][]byte
 	var leased []int
@@ -66,7 +65,7 @@ func (t *core) deadlinesOf(
 			leased = append(leased, i)
 		}
 	}
-	if len(keys) == 0 || state.rowsOnly.Load() {
+	if len(keys) == 0 {
 		return deadlines, nil
 	}
 	items, err := getAll(keys)
@@ -88,7 +87,7 @@ func (t *core) expiredAmong(from source, rows []model.Item) ([]bool, error) {
 		return expired, nil
 	}
 	// A deadline changes only with its row, so a transaction need not track it.
-	deadlines, err := t.deadlinesOf(t.stateAt(from), rows, from.untracked().getAll)
+	deadlines, err := t.deadlinesOf(rows, from.untracked().getAll)
 	for i, deadline := range deadlines {
 		expired[i] = hasPassed(deadline, from.now())
 	}

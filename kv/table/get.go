@@ -80,7 +80,7 @@ func (t *core) getLatest(ctx context.Context, db model.DB, storeKey []byte) (mod
 	if err == nil {
 		err = t.checkEncoding(ctx, db, item.ModRevision)
 	}
-	if err != nil || item.Lease == 0 || t.stores.of(db).rowsOnly.Load() {
+	if err != nil || item.Lease == 0 {
 		return item, found, err
 	}
 	// Read the row again, at the same revision as its deadline.

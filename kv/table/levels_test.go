@@ -339,7 +339,7 @@ func TestAStaleReadStartsAgainIfItsRevisionIsCompacted(t *testing.T) {
 
 func TestRightsOnRowsSufficeForStaleReadsWithoutAMigration(t *testing.T) {
 	onThreeNodes(t, func(t *testing.T, ctx context.Context, cluster *kvtest.Cluster) {
-		putAnn(t, cluster.Store(0), "Bern")
+		require.NoError(t, newUsers().On(cluster.Store(0)).Put(ctx, "ann", user{City: "Bern"}))
 		leaveBehind(t, cluster)
 		require.NoError(t, table.Prepare(ctx, cluster.Store(0), newUsers().Migrate("move", moveToOslo)))
 		db := &lagging{DB: clientWithRules(t, cluster, "read kv:users/row/*"), old: cluster.Store(2)}

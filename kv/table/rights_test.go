@@ -4,7 +4,9 @@ import (
 	"crypto/rand"
 	"testing"
 	"testing/synctest"
+	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/client"
@@ -64,3 +66,32 @@ func TestRightsOnOneIndexSufficeToQueryIt(t *testing.T) {
 		require.ErrorIs(t, err, client.ErrDenied)
 	})
 }
+
+func TestAReaderWithoutTheRightToDeadlinesGetsNoExpiredRow(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cluster, ctx := kvtest.New(t, 1), t.Context()
+		rows := newUsers().On(cluster.Store(0))
+		require.NoError(t, rows.PutWith(ctx, "ann", user{}, table.PutOptions{TTL: time.Minute}))
+		require.NoError(t, rows.Put(ctx, "bob", user{}))
+		db := clientWithRules(t, cluster, "read kv:users/row/*")
+		cluster.Stop(0)
+		time.Sleep(time.Minute) // The deadline passes, but the lease does not.
+		cluster.Restart(0)
+
+		users := newUsers()
+		for name, read := range map[string]func() error{
+			"get":   func() error { return errOf(users.On(db).Get(ctx, "ann")) },
+			"local": func() error { return errOf(users.On(db).At(kv.Local).Get(ctx, "ann")) },
+			"first": func() error { return errOf(users.Query().First(ctx, db)) },
+			"count": func() error { return errOf(users.Query().Count(ctx, db)) },
+			"transaction": func() error {
+				return txn.Read(ctx, db, func(tx *txn.Tx) error { return errOf(users.Get(tx, "ann")) })
+			},
+		} {
+			assert.NoError(t, errOf(users.On(db).Get(ctx, "bob")), name)
+			assert.ErrorIs(t, read(), client.ErrDenied, name)
+		}
+	})
+}
+
+func errOf[T any](_ T, err error) error { return err }

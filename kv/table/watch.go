@@ -135,7 +135,7 @@ func (t *core) watchedDeadlines(ctx context.Context, db model.DB, rows []model.I
 		return nil, err
 	}
 	getAll := func(keys [][]byte) ([]model.Item, error) { return getLatestKeys(ctx, db, keys) }
-	return t.deadlinesOf(t.stores.of(db), rows, getAll)
+	return t.deadlinesOf(rows, getAll)
 }
 
 // decodeEvent returns the row after a change, and its previous value or nil.
