@@ -41,7 +41,7 @@ type warning struct {
 
 var warned sync.Map // a set of warnings
 
-// warnOfUntagged logs each untagged number or bool in the row v that its methods would lose, once in a process.
+// warnOfUntagged logs each untagged float in the row v that its methods would round, once in a process.
 // The value may be a secret, and so may a map's key, so neither is logged.
 func (p *plan) warnOfUntagged(v reflect.Value) {
 	visitScalars(p, v, func(scalar *plan, v reflect.Value, path []string) {
@@ -53,7 +53,7 @@ func (p *plan) warnOfUntagged(v reflect.Value) {
 			return
 		}
 		if _, done := warned.LoadOrStore(w, true); !done {
-			slog.Warn("a field's marshaling methods change, hide, mask or round its value, "+
+			slog.Warn("a field's marshaling methods round its value, "+
 				"but the whole value is stored where possible; "+
 				"choose with the tag `table:\"store=value\"` or `table:\"store=methods\"`",
 				"type", p.typ.String(), "field", strings.Join(path, "."))

@@ -194,9 +194,9 @@ func TestATagEndsTheProbing(t *testing.T) {
 	require.Equal(t, map[watchedCard]bool{"12": true, "*2": true}, watched)
 }
 
-func TestAnUntaggedNumberOrBoolIsReportedOnceWithoutItsValue(t *testing.T) {
+func TestAnUntaggedRoundedFloatIsReportedOnceWithoutItsValue(t *testing.T) {
 	type payment struct {
-		Wallet map[string]struct{ Open hiddenFlag }
+		Wallet map[string]struct{ Open rounded }
 		Price  rounded
 		Email  email
 		Whole  card `table:"store=value"`
@@ -212,7 +212,7 @@ func TestAnUntaggedNumberOrBoolIsReportedOnceWithoutItsValue(t *testing.T) {
 	require.Empty(t, out.String())
 	for _, f := range formats {
 		mustMarshal(t, f, payment{Price: 0.26})
-		mustMarshal(t, f, payment{Wallet: map[string]struct{ Open hiddenFlag }{"secret": {true}}})
+		mustMarshal(t, f, payment{Wallet: map[string]struct{ Open rounded }{"secret": {0.26}}})
 	}
 	require.Equal(t, 2, strings.Count(out.String(), "WARN"))
 	require.Contains(t, out.String(), "type=rowcodec.payment field=Price")

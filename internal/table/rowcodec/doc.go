@@ -17,9 +17,8 @@
 //     lose an exported field.
 //
 // If its methods would change a bool, number or string, the tag `table:"store=methods"` lets them, and
-// `table:"store=value"` stores it without them or refuses it. Without a tag, a string is refused. A number or bool
-// is stored without them if it can be read that way, and Marshal logs a warning. If it can't, a float is rounded, and
-// the rest are refused.
+// `table:"store=value"` stores it without them or refuses it. Without a tag, it is refused, unless it is a float
+// that they round. That is stored without them if it can be read that way, and Marshal logs a warning.
 //
 // Any other zero value that its own methods can't store is written as null, or left out. Data that was written
 // before its type had marshaling methods is decoded without them.

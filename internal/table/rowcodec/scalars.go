@@ -11,8 +11,8 @@ import (
 )
 
 // A scalar is a bool, number or string. If its marshaling methods would lose it, it is stored bare, as if it had
-// none. If that is not possible, it is refused, unless it is an untagged float that they round. An untagged string is
-// never stored bare; see checkStrings.
+// none. If that is not possible, it is refused, unless it is an untagged float that they round. No other untagged
+// scalar is stored bare; see checkUntagged.
 
 // verbatimMark begins a bare string that is also read without its method. It is a str 32 header with a length that
 // fits in 16 bits, which encoders don't write. Release 0.5 reads it as any other string.
@@ -78,7 +78,7 @@ func otherScalar(v reflect.Value) reflect.Value {
 func (p *plan) loses(v reflect.Value) bool { return p.choice != storeMethods && p.changes(v) }
 
 // prefersBare reports whether v is stored without its methods, if that is possible.
-func (p *plan) prefersBare(v reflect.Value) bool { return !p.isUntaggedString() && p.loses(v) }
+func (p *plan) prefersBare(v reflect.Value) bool { return p.loses(v) && !p.mustComeBack(v) }
 
 // mayChange reports whether v is accepted if it reads back as its methods have changed it.
 func (p *plan) mayChange(v reflect.Value) bool {

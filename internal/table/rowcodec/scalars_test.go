@@ -86,7 +86,7 @@ func TestAScalarThatItsMethodsWouldChangeIsStoredItself(t *testing.T) {
 			itself(inPlaces(token("a"))), itself(inPlaces(token(""))), itself(map[token]int{"a": 1, "b": 2}),
 			itself(Redacted("a")), itself(map[token]token{"a": "b"}), itself(inPlaces(card("1234"))),
 			itself(map[lower]int{"A": 1, "a": 2}),
-			inPlaces(level(1)), inPlaces(level(7)), inPlaces(rounded(0.25)), inPlaces(hiddenFlag(true)),
+			inPlaces(level(1)), itself(inPlaces(level(7))), inPlaces(rounded(0.25)), itself(inPlaces(hiddenFlag(true))),
 		} {
 			requireReads(t, f, mustMarshal(t, f, value), value)
 		}
@@ -95,7 +95,7 @@ func TestAScalarThatItsMethodsWouldChangeIsStoredItself(t *testing.T) {
 		for i := range held {
 			requireReads(t, f, mustMarshal(t, f, itself(held[i])), boxed(want[i]))
 		}
-		require.Equal(t, mustMarshal(t, f, []any{int8(7)}), mustMarshal(t, f, []any{pin(7)}))
+		require.Equal(t, mustMarshal(t, f, boxed[any](int8(7))), mustMarshal(t, f, itself[any](pin(7))))
 		for _, unchanged := range []any{email("a"), level(1), rounded(0.5), viaJSON[lower]{"a"}} {
 			requireLibraryBytes(t, f, unchanged)
 		}

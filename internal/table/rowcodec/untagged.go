@@ -7,12 +7,12 @@ import (
 	"strings"
 )
 
-// Nothing tells a method that masks a secret from one that only displays or normalizes a value. So an untagged string
+// Nothing tells a method that masks a secret from one that only displays or normalizes a value. So an untagged scalar
 // must come back equal through its methods.
 
-func (p *plan) isUntaggedString() bool {
-	return p.choice == untagged && p.typ.Kind() == reflect.String
-}
+// mustComeBack reports whether the scalar v is refused if its methods change it. A float may be rounded, because
+// ordinary arithmetic yields more digits than a price's methods write.
+func (p *plan) mustComeBack(v reflect.Value) bool { return p.choice == untagged && !p.rounds(v) }
 
 // skipsChosenMethods reports whether the map m has a key that would be stored itself, although its tag asks for what
 // its method writes. That may be a masked secret.
@@ -26,16 +26,16 @@ func (p *plan) skipsChosenMethods(m reflect.Value) bool {
 	})
 }
 
-// stringError refuses an untagged string. Its text omits the value, and the method's error, which may quote the value.
-type stringError struct {
+// untaggedError refuses an untagged scalar. Its text omits the value, and the method's error, which may quote the value.
+type untaggedError struct {
 	typ reflect.Type
-	// fields lead to the string. The keys of maps are left out, since they may be secrets too.
+	// fields lead to the scalar. The keys of maps are left out, since they may be secrets too.
 	fields []string
 	// cause is the error of the unmarshaling method, or nil.
 	cause error
 }
 
-func (e *stringError) Error() string {
+func (e *untaggedError) Error() string {
 	const choices = "`table:\"store=methods\"` to store what they write, " +
 		"or `table:\"store=value\"` to store the value itself, secrets included"
 	problem := fmt.Sprintf("this %v does not come back equal through its marshaling methods", e.typ)
@@ -48,26 +48,30 @@ func (e *stringError) Error() string {
 	return fmt.Sprintf("field %s: %s; tag the field %s", shortPath(strings.Join(e.fields, ".")), problem, choices)
 }
 
-func (e *stringError) Unwrap() error { return e.cause }
+func (e *untaggedError) Unwrap() error { return e.cause }
 
-// checkStrings fails if the methods of an untagged string in the row v change it. refused says that the row could not
+// checkUntagged fails if the methods of an untagged scalar in the row v change it. refused says that the row could not
 // be stored.
-func (p *plan) checkStrings(v reflect.Value, refused bool) (err error) {
+func (p *plan) checkUntagged(v reflect.Value, refused bool) (err error) {
 	if p.traits&(hasCustomScalar|hasInterface) == 0 {
 		return nil
 	}
-	// A type with its own pair of methods need not call those of its strings. If it does, the row has been refused.
+	// A type with its own pair of methods need not call those of its scalars. If it does, the row has been refused.
 	w := scalarWalk{seen: visited{}, onlyWritten: !refused}
 	w.visit = func(p *plan, v reflect.Value, path []string) {
-		if err == nil && p.isUntaggedString() {
-			err = p.checkString(v, path)
+		if err == nil && p.choice == untagged {
+			err = p.checkScalar(v, path)
 		}
 	}
 	w.walk(p, v, make([]string, 0, 8))
 	return err
 }
 
-func (p *plan) checkString(v reflect.Value, path []string) error {
+func (p *plan) checkScalar(v reflect.Value, path []string) error {
+	// A number in an interface needs no unmarshaling method, so a failure to read it back shows no change.
+	if v.Kind() != reflect.String && (!p.changes(v) || !p.mustComeBack(v)) {
+		return nil
+	}
 	data := encodingOf(p, v)
 	if data == nil {
 		return nil // The marshaling method has failed, and encoding the row reports that.
@@ -80,5 +84,5 @@ func (p *plan) checkString(v reflect.Value, path []string) error {
 	case err != nil && v.IsZero():
 		return nil // It is stored as null; see needsNull.
 	}
-	return &stringError{typ: p.typ, fields: slices.Clone(path), cause: err}
+	return &untaggedError{typ: p.typ, fields: slices.Clone(path), cause: err}
 }

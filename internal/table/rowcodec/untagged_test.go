@@ -94,3 +94,26 @@ func TestUntaggedStringsOfRelease011ReadAsBefore(t *testing.T) {
 	indexed := Msgpack(reflect.TypeOf(row)).ForIndexes(verbatim, &row)
 	require.Equal(t, new(boxed(state("unknown"))), indexed)
 }
+
+func TestAnUntaggedNumberOrBoolThatItsMethodsHideIsRefused(t *testing.T) {
+	for _, f := range formats {
+		for _, value := range []any{
+			boxed(pin(4111)), boxed(level(4111)), boxed(hiddenFlag(true)), boxed([]*pin{new(pin(4111))}),
+			boxed(map[level]int{4111: 1}), boxed[any](pin(4111)), boxed(viaJSON[level]{4111}),
+			boxed(hiddenAmount(4111)), besideToken[pin]{4111, "a"},
+		} {
+			_, err := marshal(f, value)
+			for _, want := range []string{"field V", `table:"store=methods"`, `table:"store=value"`} {
+				require.ErrorContains(t, err, want, "%s %#v", f, value)
+			}
+			require.NotContains(t, err.Error(), "4111")
+		}
+		requireBecomes(t, f, pin(0), 0)
+		requireReads(t, f, mustMarshal(t, f, itself(level(7))), boxed(level(7))) // as release 0.11 stored it
+	}
+}
+
+type hiddenAmount float64
+
+func (hiddenAmount) MarshalText() ([]byte, error) { return []byte("?"), nil }
+func (*hiddenAmount) UnmarshalText([]byte) error  { return nil }
