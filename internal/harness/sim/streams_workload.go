@@ -84,17 +84,18 @@ func (c *client) writeStreams(txn model.Txn, session bool) operation {
 		}
 	}
 	op.request, op.stream = nothing, write
+	entry := op.stampedBody(nil) // The model finds a write by its entry, which includes the session.
 	op.answer = func(out node.Proposed) check.Result {
 		if write.result == nil {
 			c.world.violate(fmt.Errorf("streams: entry %d is acknowledged, and was not executed", out.Index))
 		}
 		if l := c.world.highestTermLeader(kvAt); session && l != nil && c.random.IntN(4) == 0 {
 			// As if an attempt arrived late.
-			_, _ = l.groups[kvAt].Append(context.Background(), node.AppendOptions{Async: true}, op.body)
+			_, _ = l.groups[kvAt].Append(context.Background(), node.AppendOptions{Async: true}, entry)
 		}
 		return check.Deleted{DeleteResult: model.DeleteResult{Revision: model.Revision(out.Result.Value)}}
 	}
-	c.world.streams.expect(op.body, write)
+	c.world.streams.expect(entry, write)
 	return op
 }
 
