@@ -13,6 +13,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/api/revisions"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/internal/api/session"
+	"github.com/ledgerkv/ledgerkv/internal/api/txscope"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -28,6 +29,9 @@ func (c *Client) PutWith(ctx context.Context, key, value []byte, opts PutOptions
 	var result rpc.PutResult
 	err := c.do(ctx, newRequest(c.opts.Group, rpc.VerbPut,
 		&rpc.PutArgs{Key: key, Value: value, Lease: uint64(opts.Lease)}, &result))
+	if err == nil {
+		txscope.NotePut(ctx, c, Revision(result.Revision), key, value)
+	}
 	return Revision(result.Revision), err
 }
 

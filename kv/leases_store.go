@@ -12,6 +12,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/api/revisions"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
 	"github.com/ledgerkv/ledgerkv/internal/api/session"
+	"github.com/ledgerkv/ledgerkv/internal/api/txscope"
 	"github.com/ledgerkv/ledgerkv/internal/base/fault"
 	"github.com/ledgerkv/ledgerkv/internal/base/outcome"
 	"github.com/ledgerkv/ledgerkv/internal/serve/observe"
@@ -40,6 +41,9 @@ func (s *Store) PutWith(ctx context.Context, key, value []byte, opts PutOptions)
 	result, err := s.propose(ctx, &c, body)
 	if effects.Note(Revision(result.Value), err) {
 		effects.AddPut(key, opts.Lease)
+	}
+	if err == nil {
+		txscope.NotePut(ctx, s, Revision(result.Value), key, value)
 	}
 	return Revision(result.Value), err
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/api/inspect"
 	"github.com/ledgerkv/ledgerkv/internal/api/once"
 	"github.com/ledgerkv/ledgerkv/internal/api/rpc"
+	"github.com/ledgerkv/ledgerkv/internal/api/txscope"
 	"github.com/ledgerkv/ledgerkv/internal/serve/monitor"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
 	"github.com/ledgerkv/ledgerkv/internal/store/turns"
@@ -130,6 +131,9 @@ func (s *Store) validTxn(ctx context.Context, c *call, txn Txn) (TxnResult, erro
 			known = nil
 		}
 		effects.AddTxn(&txn, known)
+	}
+	if err == nil {
+		txscope.NoteTxn(ctx, s, &txn, &result)
 	}
 	return result, err
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/once"
+	"github.com/ledgerkv/ledgerkv/internal/api/txscope"
 	"github.com/ledgerkv/ledgerkv/internal/base/clock"
 	"github.com/ledgerkv/ledgerkv/internal/table/tablecatalog"
 	"github.com/ledgerkv/ledgerkv/internal/table/tablekey"
@@ -60,7 +61,7 @@ func (t *core) nextID(ctx context.Context, db model.DB) (int64, error) {
 	draw := model.If(model.CreateRevision(tablecatalog.HoldKey(t.name)).Equals(0)).Then(model.Add(t.counterKey(), 1))
 	for {
 		// Like a commit of Update, the write is repeated until its outcome is known.
-		result, err := db.Txn(once.Request(ctx), draw)
+		result, err := db.Txn(once.Request(txscope.Maintenance(ctx)), draw)
 		if err != nil {
 			return 0, err
 		}

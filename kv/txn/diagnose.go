@@ -102,7 +102,7 @@ func (tx *Tx) gaveUp(conflicted *Tx, cause error) error {
 		where = conflicted.contended()
 	}
 	if tx.nesting.everCommitted() {
-		outcome = "; only its nested Updates were committed"
+		outcome = "; only its nested writes were committed"
 	}
 	if fault.Is(cause, once.ErrUncertain) {
 		outcome = ""

@@ -16,7 +16,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
-const nestingAdvice = "write through the enclosing Tx, or move the nested Update to Tx.OnCommit"
+const nestingAdvice = "write through the enclosing Tx, or move the nested write to Tx.OnCommit"
 
 // attemptContext is the result of Tx.Context in an Update.
 type attemptContext struct {
@@ -26,10 +26,14 @@ type attemptContext struct {
 
 type attemptKey struct{}
 
-// Value returns the attempt for attemptKey while its function runs, and its batch for openbatch.Key.
+// Value returns the attempt for attemptKey and txscope.EnclosingKey while its function runs, and its batch for
+// openbatch.Key.
 func (c *attemptContext) Value(key any) any {
 	if _, ok := key.(attemptKey); ok && !c.tx.done.Load() {
 		return c.tx
+	}
+	if _, ok := key.(txscope.EnclosingKey); ok && !c.tx.done.Load() {
+		return &c.tx.nesting
 	}
 	if _, ok := key.(openbatch.Key); ok && c.tx.batch.Load() != nil {
 		return c.tx.batch.Load()
@@ -65,7 +69,7 @@ type nesting struct {
 	writes []nestedWrite
 }
 
-// nestedWrite is an operation that a nested Update has committed.
+// nestedWrite is an operation that a nested Update, or a call with Tx.Context, has committed.
 type nestedWrite struct {
 	db       model.DB
 	revision model.Revision
@@ -79,6 +83,12 @@ func (n *nesting) add(writes []nestedWrite) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.writes = append(n.writes, writes...)
+}
+
+// NoteWrite implements txscope.Enclosing.
+func (n *nesting) NoteWrite(db model.DB, revision model.Revision, op model.Op) {
+	keys := interval{op.Key, successor(op.Key)}
+	n.add([]nestedWrite{{db, revision, op.Kind, keys, crc32.ChecksumIEEE(op.Value)}})
 }
 
 func (n *nesting) committed() []nestedWrite {
@@ -179,8 +189,8 @@ func (tx *Tx) nestedConflict() (model.Revision, error) {
 			var err error
 			tx.unlocked(func() { changed, err = tx.changedBy(w, r) })
 			if changed || (err != nil && sameDB(tx.db, w.db)) {
-				return w.revision, keylog.Errorf("txn: the transaction conflicts with its own nested Update on %v; "+
-					"the nested Update was committed, and the enclosing one was not; %s", keys, nestingAdvice)
+				return w.revision, keylog.Errorf("txn: the transaction conflicts with its own nested write on %v; "+
+					"the nested write was committed, and the enclosing Update was not; %s", keys, nestingAdvice)
 			}
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"strconv"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -51,7 +52,7 @@ func TestAConflictWithANestedUpdateIsNotRetried(t *testing.T) {
 			require.Equal(f, value, f.value(key))
 			require.Equal(f, "missing", f.value("out"))
 		}
-		const committed = "the nested Update was committed"
+		const committed = "the nested write was committed"
 		check("a", "0", "refused", func(tx *txn.Tx) error { return addOne(tx.Context(), f.db, "a") })
 		check("a", "1", committed, func(*txn.Tx) error { return addOne(f.ctx, f.db, "a") })
 		check("a", "2", committed, func(tx *txn.Tx) error {
@@ -140,5 +141,53 @@ func TestConcurrentUpdatesEachFindTheirOwnNestedOne(t *testing.T) {
 			})
 		}
 		callers.Wait()
+	})
+}
+
+func TestAConflictWithTheFunctionsOwnPlainWriteIsNotRetried(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cluster := kvtest.New(t, 1)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		f := fixture{t, ctx, cluster.Store(0)}
+		for _, db := range []model.DB{f.db, cluster.Host(0).DB("kv"), cluster.Client()} {
+			lease, err := db.Grant(ctx, time.Hour)
+			require.NoError(t, err)
+			for name, write := range map[string]func(ctx context.Context, key []byte) (any, error){
+				"put": func(ctx context.Context, key []byte) (any, error) { return db.Put(ctx, key, b("1")) },
+				"lease": func(ctx context.Context, key []byte) (any, error) {
+					return db.PutWith(ctx, key, b("1"), model.PutOptions{Lease: lease})
+				},
+				"swap": func(ctx context.Context, key []byte) (any, error) {
+					item, _ := db.Get(ctx, key)
+					return db.CompareAndSwap(ctx, key, item.ModRevision, b("1"))
+				},
+				"add": func(ctx context.Context, key []byte) (any, error) {
+					never := model.If(model.Version(key).Greater(1 << 30))
+					return db.Txn(ctx, model.Do(model.Nested(never.Else(model.Add(key, 1)))))
+				},
+			} {
+				f.do(model.Put(b("a"), b("0")))
+				attempts, err := f.update(func(tx *txn.Tx, _ int) error {
+					readAndWrite(tx)
+					_, err := write(tx.Context(), b("a"))
+					return err
+				})
+				require.ErrorContains(t, err, "write through the enclosing Tx", name)
+				require.Equal(t, 1, attempts, name)
+				require.Equal(t, "1", f.value("a"), name)
+
+				attempts, err = f.update(func(tx *txn.Tx, attempt int) error {
+					readAndWrite(tx)
+					if attempt == 1 {
+						defer f.do(model.Add(b("a"), 1))
+					}
+					_, err := write(tx.Context(), b("other"))
+					return err
+				})
+				require.NoError(t, err, "%s: a write to another key is harmless", name)
+				require.Equal(t, 2, attempts, name)
+			}
+		}
 	})
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
+	"github.com/ledgerkv/ledgerkv/internal/api/txscope"
 	"github.com/ledgerkv/ledgerkv/internal/store/turns"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
@@ -20,13 +21,17 @@ const maxTurnBytes = 256 << 10
 // with the same keys.
 const turnStalls = 5
 
-// commitContext returns the context of a commit. An attempt in which a nested Update has committed
+// commitContext returns the context of a commit. An attempt in which a nested write has committed
 // takes no turn, since it should be repeated only after an actual conflict.
 func (tx *Tx) commitContext() context.Context {
-	if !tx.contention.queued && len(tx.nesting.committed()) > 0 {
-		return tx.ctx
+	ctx := tx.ctx
+	if ctx.Value(txscope.EnclosingKey{}) != nil {
+		ctx = context.WithValue(ctx, txscope.EnclosingKey{}, nil) // reportCommit does that, and leaves out metadata.
 	}
-	return turns.With(tx.ctx, tx.contention.ticket)
+	if !tx.contention.queued && len(tx.nesting.committed()) > 0 {
+		return ctx
+	}
+	return turns.With(ctx, tx.contention.ticket)
 }
 
 // awaitTurn begins an attempt after a deferred one. The request that waits also prefetches the keys

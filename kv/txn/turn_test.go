@@ -119,7 +119,7 @@ func TestAnUpdatePassesOnItsTurnHoweverItEnds(t *testing.T) {
 				case "panic":
 					assert.PanicsWithValue(t, errRefused, func() { _ = txn.Update(ctx, db, fn) })
 				case "nested":
-					assert.ErrorContains(t, txn.Update(ctx, db, fn), "its own nested Update")
+					assert.ErrorContains(t, txn.Update(ctx, db, fn), "its own nested write")
 				default:
 					want := map[string]error{"error": errRefused, "cancel": context.Canceled}[end]
 					assert.ErrorIs(t, txn.Update(ctx, db, fn), want, end)
