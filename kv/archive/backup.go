@@ -176,7 +176,7 @@ func (b *backup) update(ctx context.Context) (Result, []dueCopy, error) {
 			err = ErrConflict
 			break
 		}
-		l, err = b.loadConcurrent(ctx, l.manifest, r.concurrent)
+		l, err = b.loadConcurrent(ctx, l.stored, r.concurrent)
 	}
 	b.withdraw(ctx, lost)
 	return Result{}, nil, err
@@ -262,6 +262,10 @@ func (r *run) attempt(ctx context.Context, l *loaded) (Result, error) {
 	}
 	if err != nil {
 		return Result{}, errors.Join(failed, err)
+	}
+	if time.Since(time.Unix(0, began)) > 2*maxRun { // The commit has stalled, and a sweep changes no manifest.
+		return Result{}, fmt.Errorf("archive: the backup took more than %v, so a prune may have removed its files; "+
+			"take another", 2*maxRun)
 	}
 	result := Result{Time: r.until(), Unconfirmed: cluster.Unconfirmed, Groups: groups}
 	if l.damage != nil {

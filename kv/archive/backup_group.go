@@ -1,6 +1,7 @@
 package archive
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -57,6 +58,12 @@ func (r *run) copyGroup(ctx context.Context, s *series, state GroupState) (resul
 	if g.Key != r.opts.key() {
 		g.Key = "" // The chain is about to need two keys, so a return to the old one needs a full copy too.
 	}
+	if copied := r.copies[state.Group]; copied != nil {
+		if copied.mayBePruned(g) {
+			return r.extendWithout(ctx, copied, g, state)
+		}
+		copied.follows = cmp.Or(copied.follows, new(last(c.Checkpoints).File))
+	}
 	// The copy goes first, because it is further behind, and a source may trim what precedes a read.
 	renewed, renewErr := r.copiedChain(ctx, state)
 	err = r.extendChain(ctx, c, state)
@@ -80,6 +87,21 @@ func (r *run) copyGroup(ctx context.Context, s *series, state GroupState) (resul
 		r.due = append(r.due, dueCopy{GroupState: state, withLog: r.renewalDue(c)})
 	}
 	return g.result(false, gap), nil
+}
+
+// extendWithout is copyGroup for a group whose copy may have been pruned. Another writer has then added a later one.
+func (r *run) extendWithout(
+	ctx context.Context, copied *copiedSnapshot, g *groupHistory, state GroupState,
+) (GroupResult, error) {
+	c := last(g.Chains)
+	err := r.extendChain(ctx, c, state)
+	// Any first copy of a group is as good as this one, but a later snapshot may be no full backup.
+	wasFirst := *copied.follows == file{}
+	insufficient := copied.required && !wasFirst
+	if insufficient || trimmed(err) || c.Damaged || g.Key != r.opts.key() {
+		return GroupResult{}, fmt.Errorf("%w, and may have pruned the new copy; take another backup", ErrConflict)
+	}
+	return g.result(wasFirst, false), err
 }
 
 func (g *groupHistory) result(full, gap bool) GroupResult {
@@ -123,6 +145,7 @@ func (r *run) addGroup(ctx context.Context, s *series, state GroupState) (GroupR
 	if err != nil {
 		return GroupResult{}, err
 	}
+	r.copies[state.Group].follows = new(file)
 	g := r.newHistory(s, state, c, r.catalog().SwappedAt(state.ID))
 	s.add(g)
 	return g.result(true, false), nil

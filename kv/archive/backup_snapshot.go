@@ -22,6 +22,25 @@ type copiedSnapshot struct {
 	chain *chain
 	// required is dueCopy.required.
 	required bool
+	// follows is the group's last checkpoint when a run first added the copy, and empty if the group had none. It is
+	// nil until then.
+	follows *file
+}
+
+// mayBePruned reports whether a prune can have removed the copy's files: other writers may build on the manifest of an
+// attempt that has failed. A prune removes checkpoints in order, so the copy is safe while the one before it is listed.
+func (s *copiedSnapshot) mayBePruned(g *groupHistory) bool {
+	if s.follows == nil {
+		return false
+	}
+	for _, c := range g.Chains {
+		for _, point := range c.Checkpoints {
+			if point.File == *s.follows || point.File == s.point.File {
+				return false
+			}
+		}
+	}
+	return true
 }
 
 // copySnapshot stores a snapshot's files.

@@ -52,7 +52,7 @@ func TestAWriterStartsOverFromAPruneWithALowerSequence(t *testing.T) {
 			f.storeManifests(prune, own, prune)
 			return nil
 		})
-		l, err := f.loadConcurrent(t.Context(), own, []string{prune.name()})
+		l, err := f.loadConcurrent(t.Context(), own.name(), []string{prune.name()})
 		require.NoError(t, err)
 		require.Equal(t, prune.name(), l.name())
 	})

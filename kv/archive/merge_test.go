@@ -36,7 +36,7 @@ func TestAWriterStartsOverWithTheFurthestCopyOfEachGroup(t *testing.T) {
 		higher.Sequence++
 		higher.Series[0].group(1).DroppedAt = 20
 		f.storeManifests(lower, lower, higher)
-		l, err := f.loadConcurrent(t.Context(), numbered(0, 0), []string{lower.name(), higher.name()})
+		l, err := f.loadConcurrent(t.Context(), numbered(0, 0).name(), []string{lower.name(), higher.name()})
 		require.NoError(t, err)
 
 		want := copiedTo(9, 5, 5, 7).Series[0]

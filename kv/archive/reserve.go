@@ -76,11 +76,14 @@ func (a *Archive) chooseName(l *loaded, run string) (reserve bool, err error) {
 		}
 	}
 	l.Generation = max(l.Generation, top.Generation)
+	if l.prunes {
+		l.Generation = max(l.Generation, top.Generation+1)
+	}
 	l.Sequence = max(l.Sequence, top.Sequence) + 1
 	l.Run = run
 	reserved := a.reserved.Load()
 	if reserved != nil && *reserved > l.highestName {
-		if *reserved > l.name() { // A skipped sequence would mislead lateManifests.
+		if l.conflictsWith(*reserved) { // A skipped sequence would mislead lateManifests.
 			generation, err := strconv.ParseInt(strings.TrimPrefix(generationOf(*reserved), manifestDir+"/"), 16, 64)
 			if err != nil {
 				return false, &DamageError{*reserved + reservedSuffix, err}
@@ -98,6 +101,16 @@ func (a *Archive) chooseName(l *loaded, run string) (reserve bool, err error) {
 	return false, nil
 }
 
+// conflictsWith reports whether a reservation, with or without its suffix, keeps l from being stored under its name.
+func (l *loaded) conflictsWith(reservation string) bool {
+	name := strings.TrimSuffix(reservation, reservedSuffix)
+	if name >= l.name() {
+		return name != l.name()
+	}
+	// That manifest would still list what l prunes, and absorb mixes the manifests of one generation.
+	return l.prunes && generationOf(name) == generationOf(l.name())
+}
+
 // reserve reports whether the manifest l may be stored.
 func (a *Archive) reserve(ctx context.Context, l *loaded) (granted bool, err error) {
 	began := time.Now()
@@ -108,7 +121,7 @@ func (a *Archive) reserve(ctx context.Context, l *loaded) (granted bool, err err
 	switch {
 	case err != nil:
 		return false, err
-	case found.highestReserved() > l.name():
+	case slices.ContainsFunc(found.reservations, l.conflictsWith):
 		return false, giveWay(ctx, began)
 	default:
 		return len(l.rivalsAmong(found.manifests)) == 0, nil
