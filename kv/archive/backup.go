@@ -251,9 +251,7 @@ func (r *run) attempt(ctx context.Context, l *loaded) (Result, error) {
 	for _, copied := range r.copies {
 		began = min(began, copied.point.Taken)
 	}
-	if time.Since(time.Unix(0, began)) > maxRun { // by the wall clock, as Prune judges it
-		return Result{}, fmt.Errorf("archive: the backup took more than %v, and is discarded", maxRun)
-	}
+	l.copiedAt = time.Unix(0, began) // by the wall clock, as Prune judges it
 	l.Cluster, l.Encrypted = cluster.Name, r.opts.Encrypt != nil
 	if failed != nil || cluster.Unconfirmed { // Other nodes may copy the other groups.
 		r.concurrent, err = r.commitShared(ctx, base, l)
@@ -263,7 +261,7 @@ func (r *run) attempt(ctx context.Context, l *loaded) (Result, error) {
 	if err != nil {
 		return Result{}, errors.Join(failed, err)
 	}
-	if time.Since(time.Unix(0, began)) > 2*maxRun { // The commit has stalled, and a sweep changes no manifest.
+	if time.Since(l.copiedAt) > 2*maxRun { // The commit has stalled, and a sweep changes no manifest.
 		return Result{}, fmt.Errorf("archive: the backup took more than %v, so a prune may have removed its files; "+
 			"take another", 2*maxRun)
 	}

@@ -210,3 +210,35 @@ func TestABackupFailsIfASweepCanHaveRemovedItsFiles(t *testing.T) {
 		f.requireCurrent()
 	})
 }
+
+// The limit holds for each manifest of a run, also for one that it stores after a merge.
+func TestABackupStoresNoManifestAfterItsTimeLimit(t *testing.T) {
+	for _, merges := range []bool{false, true} {
+		withFixture(t, func(t *testing.T, f *fixture) {
+			f.backup(BackupOptions{})
+			f.write(1)
+			slow := f.startStepper(f.store.ID, 1)
+			for !isReservation(slow.next) {
+				require.True(t, slow.step())
+			}
+			if merges {
+				f.startStepper(f.log.ID, 1).finish()
+			}
+			time.Sleep(3 * maxRun)
+			pruned, err := f.Prune(t.Context(), 4*maxRun)
+			require.NoError(t, err)
+			require.NotZero(t, pruned.Files)
+			slow.finish()
+			require.Empty(t, slow.reported)
+			f.verify()
+		})
+	}
+}
+
+func TestAWriterThatHasStalledGivesWayOnlyBriefly(t *testing.T) {
+	withFixture(t, func(t *testing.T, _ *fixture) {
+		resumed := time.Now()
+		require.NoError(t, giveWay(t.Context(), resumed.Add(-time.Hour)))
+		require.Less(t, time.Since(resumed), 2*time.Minute)
+	})
+}

@@ -131,6 +131,6 @@ func (a *Archive) reserve(ctx context.Context, l *loaded) (granted bool, err err
 // giveWay leaves the writer of a higher reservation the time for its commit. Otherwise two writers could outbid each
 // other for ever. Storing one file and listing has taken since began.
 func giveWay(ctx context.Context, began time.Time) error {
-	round := time.Since(began)
+	round := min(time.Since(began), maxMergePause) // A longer one is a stall, and says nothing about the rival.
 	return clock.Sleep(ctx, round+rand.N(2*round+minMergePause))
 }
