@@ -42,8 +42,10 @@ func CountersInSource(
 func CountersInArchive(
 	ctx context.Context, into *tablecatalog.Counters, series *archive.Series, g archive.GroupRanges, since time.Time,
 ) error {
-	for _, r := range g.Ranges {
-		if r.Until.Before(since) {
+	for i, r := range g.Ranges {
+		// No revision selects a range that ends before the first. The next range begins with the counters.
+		unwritten := r.LastRevision == 0 && i < len(g.Ranges)-1
+		if unwritten || r.Until.Before(since) {
 			continue
 		}
 		err := scanRange(ctx, into, series, g, r, since)
