@@ -273,3 +273,23 @@ func TestFlatDecoderAgreesWithTheGeneralOne(t *testing.T) {
 	t.Logf("rows of flat types: %d in one pass, %d in two, %d refused", inOnePass, inTwo, refused)
 	require.Greater(t, min(inOnePass, inTwo, refused), types*rowsPerType/100)
 }
+
+func TestTheShortStringsOfARowTakeOneAllocation(t *testing.T) {
+	type row struct {
+		Long  string
+		ID    int64
+		A, B  string
+		Named namedString
+	}
+	codec := Msgpack(reflect.TypeFor[row]())
+	// A long string stays apart, so that a program that keeps a short one doesn't keep it too.
+	for long, allocations := range map[int]float64{0: 1, 10: 1, maxSharedBytes: 2} {
+		want := row{Long: strings.Repeat("x", long), ID: -7, A: "first", B: "second", Named: "third"}
+		data, err := codec.Marshal(&want)
+		require.NoError(t, err)
+		got := new(row)
+		require.Equal(t, allocations, testing.AllocsPerRun(100, func() { _, err = codec.Unmarshal(data, got) }))
+		require.NoError(t, err)
+		require.Equal(t, want, *got)
+	}
+}
