@@ -44,6 +44,7 @@ func (s *hostStores) Replica(name string) *handle.Replica {
 	r := &yieldingReplica{groupReplica: store.replica.(groupReplica), stores: s}
 	view := *store
 	view.replica = r
+	view.serveLocalReads()
 	return &handle.Replica{
 		Store: &view, ID: uint64(store.group.ID()), Unable: r.unable, Guard: fault.NewAlarm(keepUpInterval, r.check).Guard,
 	}

@@ -75,6 +75,7 @@ func attach(group *node.Group, opts AttachOptions, log *slog.Logger) (*Store, er
 		return nil, err
 	}
 	s := &Store{group: group, maintainer: new(atomic.Pointer[history.Maintainer]), turns: turns.NewQueue()}
+	s.serveLocalReads()
 	s.maintainer.Store(maintainer)
 	s.behind = fault.NewAlarm(keepUpInterval, group.KeepingUp)
 	s.implicit = once.NewSet(sessionStore{s})

@@ -72,19 +72,22 @@ func (t *core) readAnyCatalog(from source) (catalog, error) {
 
 func (t *core) fetchCatalog(from source) (catalog, error) {
 	t.prefetchLastRecord(from)
-	item, found, err := from.get(t.catalogKey)
-	if err != nil || !found {
+	reads := openReads(from)
+	defer reads.release()
+	items, err := reads.get(from, t.catalogKey)
+	if len(items) == 0 {
 		return catalog{}, err
 	}
 	parsed := &t.statesAt(from).parsed
-	if last := parsed.Load(); last != nil && bytes.Equal(last.data, item.Value) {
+	if last := parsed.Load(); last != nil && bytes.Equal(last.data, items[0].Value) {
 		return last.catalog, nil
 	}
-	c, err := tablecatalog.Parse(item.Value)
+	data := bytes.Clone(items[0].Value)
+	c, err := tablecatalog.Parse(data)
 	if err != nil {
 		return c, fmt.Errorf("table %s: key %s is %w: %w", t.name, t.catalogKey, errBadCatalog, err)
 	}
-	parsed.Store(&parsedCatalog{bytes.Clone(item.Value), c})
+	parsed.Store(&parsedCatalog{data, c})
 	return c, nil
 }
 

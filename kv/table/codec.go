@@ -53,6 +53,7 @@ type rowCodec interface {
 	Unmarshal(data []byte, pointer any) (unknown bool, err error)
 	ForIndexes(data []byte, pointer any) any
 	KeepUnknown(stored, updated []byte, recorded rowcodec.Recorded) ([]byte, error)
+	KeepsNoAddress() bool
 	Class() string
 	Kinds() []rowcodec.FieldKind
 }
@@ -122,6 +123,8 @@ func (customCodec) ForIndexes(_ []byte, pointer any) any { return pointer }
 func (customCodec) KeepUnknown(_, updated []byte, _ rowcodec.Recorded) ([]byte, error) {
 	return updated, nil
 }
+
+func (customCodec) KeepsNoAddress() bool { return false }
 
 func (customCodec) Class() string { return "" }
 

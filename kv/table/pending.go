@@ -85,6 +85,9 @@ func replacePrefix(items []model.Item, old, new string) [][]byte {
 // It then restarts the source, which in a transaction is an error. It does neither for a read at a weak level,
 // which must not write or wait for a quorum.
 func (t *core) refresh(from source, x *index, r indexRecord) (restarted bool, err error) {
+	if r.State == tablecatalog.Ready && !r.Rebuild && !r.Lagging {
+		return false, nil
+	}
 	ctx, db := from.store()
 	b := builder{table: t, index: x, db: db, record: r}
 	// A stored catalog lacks Marks and Lagging if release 0.3 was the last to rewrite it.

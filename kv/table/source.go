@@ -6,7 +6,6 @@ import (
 	"iter"
 	"math"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
@@ -106,7 +105,7 @@ const (
 	// pageBytes is about how much a snapshot reads at a time.
 	pageBytes = 256 << 10
 	// chunkItems is how many rows an index query fetches at a time.
-	chunkItems = txscope.MaxBufferedGets
+	chunkItems = 64
 )
 
 // snapshot reads a store at the revision of its first read.
@@ -243,46 +242,10 @@ func getsOf(keys [][]byte) model.Txn {
 // latest revision. Keys that have changed since the snapshot's are read again one by one.
 func (s *snapshot) getAll(keys [][]byte) ([]model.Item, error) { return s.getUpTo(keys, math.MaxInt) }
 
+// getUpTo is getAll, but leaves out the items that follow maxBytes of values.
 func (s *snapshot) getUpTo(keys [][]byte, maxBytes int) ([]model.Item, error) {
+	items := make([]model.Item, len(keys))
 	latest, err := s.db.Txn(s.ctx, getsOf(keys).At(model.AtLeastRevision(s.revision)))
-	return s.atRevision(make([]model.Item, len(keys)), keys, maxBytes, latest, err)
-}
-
-// rowBuffer is the memory for a chunk of an index query. Collecting that as garbage would cost more than the reads.
-type rowBuffer struct {
-	gets  txscope.GetBuffer
-	items [chunkItems]model.Item
-}
-
-var rowBuffers = sync.Pool{New: func() any { return new(rowBuffer) }}
-
-func (b *rowBuffer) release() {
-	b.gets.Reset()
-	clear(b.items[:])
-	rowBuffers.Put(b)
-}
-
-// getInto is getLeading for up to chunkItems keys. The items and their values are valid until b is released.
-// REQUIRES: txscope.RetainsNoRequest(s.db).
-func (s *snapshot) getInto(b *rowBuffer, keys [][]byte) ([]model.Item, error) {
-	latest, err := b.gets.Get(s.ctx, s.db, keys, model.AtLeastRevision(s.revision))
-	if errors.Is(err, model.ErrTooLarge) {
-		b.gets.Reset() // It holds the values up to the limit, which are about to be read again.
-	}
-	items, err := s.atRevision(b.items[:len(keys)], keys, kvlimit.MaxTxnReadBytes, latest, err)
-	for i := range items {
-		if items[i].Key != nil {
-			items[i].Key = keys[i] // An error may keep the key.
-		}
-	}
-	return items, err
-}
-
-// atRevision fills items, which are zero, from the outcome of a transaction that has read keys. It leaves out
-// the items that follow maxBytes of values.
-func (s *snapshot) atRevision(
-	items []model.Item, keys [][]byte, maxBytes int, latest model.TxnResult, err error,
-) ([]model.Item, error) {
 	if errors.Is(err, model.ErrTooLarge) || errors.Is(err, model.ErrRestored) {
 		latest.Results = make([]model.OpResult, len(keys))
 	} else if err != nil {

@@ -85,6 +85,12 @@ func asUpdate(from source) (inTx, bool) {
 	return s, ok && !s.tx.Internal().ReadOnly
 }
 
+// mayWrite reports whether a source is a transaction that can write, or the untracked reads of one.
+func mayWrite(from source) bool {
+	s, ok := from.untracked().(untracked)
+	return ok && !s.tx.Internal().ReadOnly
+}
+
 // wrote reports whether a source is a transaction that has written a key.
 func wrote(from source, key []byte) bool {
 	s, ok := from.untracked().(untracked)

@@ -3,7 +3,6 @@ package table
 import (
 	"bytes"
 	"errors"
-	"iter"
 	"slices"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
@@ -65,6 +64,8 @@ type view struct {
 	offset int
 	// only, if set, is the one stored key that the range can have. A get is much cheaper than a scan.
 	only []byte
+	// reads may be nil. Otherwise the view's bounds, and each chunk until the next, are in its memory.
+	reads *localReads
 	// pending has the entries that pending rows would have in the range, in the order of the query.
 	pending []model.Item
 	// duplicates has an error for each value of a unique index that a pending row shares with another row.
@@ -82,6 +83,22 @@ func (v *view) firstUnreadable() error {
 		return nil
 	}
 	return v.unreadable[0].err
+}
+
+// setOnly limits the stored keys to the one for an index value. REQUIRES: v.layout.OneKeyPerValue.
+func (v *view) setOnly(value string) {
+	encoded := append(v.reads.boundMemory(len(value)), value...)
+	key := v.layout.AppendValuePrefix(v.reads.boundMemory(len(v.layout.Entries())+len(value)), encoded)
+	if len(key) <= kvlimit.MaxKeyBytes { // A get would refuse a longer key.
+		v.only = key
+	}
+}
+
+func (v *view) noteDuplicate(value string, err error) {
+	if v.duplicates == nil {
+		v.duplicates = map[string]error{}
+	}
+	v.duplicates[value] = err
 }
 
 func (v *view) contains(key []byte) bool {
@@ -140,7 +157,7 @@ func (t *core) computePending(from source, x *index, r indexRecord, v *view) err
 			}
 			holders[value] = rowKey
 			if errors.Is(err, ErrDuplicate) {
-				v.duplicates[value] = err
+				v.noteDuplicate(value, err)
 			} else if err != nil {
 				return err
 			}
@@ -151,85 +168,4 @@ func (t *core) computePending(from source, x *index, r indexRecord, v *view) err
 	}
 	slices.SortFunc(v.pending, v.compare)
 	return nil
-}
-
-// stored yields the stored keys in chunks. If expected is not 0, it reads that many at first.
-func (v *view) stored(from source, expected int, related relatedKeys) iter.Seq2[[]model.Item, error] {
-	return func(yield func([]model.Item, error) bool) {
-		if v.only != nil && len(v.only) <= kvlimit.MaxKeyBytes { // A get would refuse a longer key.
-			if entry, found, err := from.get(v.only); found || err != nil {
-				yield([]model.Item{entry}, err)
-			}
-			return
-		}
-		opts := v.layout.Stored(v.RangeOptions)
-		for opts.Limit = expected; ; opts.Limit = min(2*opts.Limit, kvlimit.MaxLimit) {
-			count := 0
-			var last []byte
-			for items, err := range scanAhead(from, opts, related) {
-				if err != nil {
-					yield(nil, err)
-					return
-				}
-				count += len(items)
-				last = items[len(items)-1].Key
-				if !yield(items, nil) {
-					return
-				}
-			}
-			switch {
-			case expected == 0 || count < opts.Limit:
-				return
-			case v.Reverse:
-				opts.To = last
-			default:
-				opts.From = successor(last)
-			}
-		}
-	}
-}
-
-// scan is like stored, but yields long keys, and includes the entries of pending rows.
-func (v *view) scan(from source, expected int, related relatedKeys) iter.Seq2[[]model.Item, error] {
-	// The body of a loop in a transaction may change the rows that follow.
-	size := chunkItems
-	if _, ok := from.(inTx); ok {
-		size = 1
-	}
-	return func(yield func([]model.Item, error) bool) {
-		yieldAll := func(items []model.Item) bool {
-			for chunk := range slices.Chunk(items, size) {
-				if !yield(chunk, nil) {
-					return false
-				}
-			}
-			return true
-		}
-		pending := v.pending
-		for items, err := range v.layout.Long(v.RangeOptions, v.stored(from, expected, related)) {
-			if err != nil {
-				yield(nil, err)
-				return
-			}
-			items = v.withoutLate(items)
-			if len(items) == 0 {
-				continue
-			}
-			n, found := slices.BinarySearchFunc(pending, items[len(items)-1], v.compare)
-			if found {
-				n++
-			}
-			if n > 0 {
-				items = slices.Concat(items, pending[:n])
-				slices.SortFunc(items, v.compare)
-				// Release 0.3 leaves the mark when it indexes a row.
-				items = slices.CompactFunc(items, func(a, b model.Item) bool { return bytes.Equal(a.Key, b.Key) })
-				pending = pending[n:]
-			}
-			if !yieldAll(items) {
-				return
-			}
-		}
-		yieldAll(pending)
-	}
 }

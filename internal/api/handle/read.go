@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/paging"
+	"github.com/ledgerkv/ledgerkv/internal/api/txscope"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 )
 
@@ -91,6 +92,26 @@ func (h *Handle) get(ctx context.Context, key []byte, opts model.GetOptions) (re
 		opts.Level = level
 		return s.GetWith(ctx, key, opts)
 	})
+}
+
+// ReadInto implements txscope.Local. It takes the same shortcut as a get.
+func (h *Handle) ReadInto(ctx context.Context, read *txscope.Read, at model.GetOptions) error {
+	r := h.bound.Load()
+	isNew := r == nil
+	if isNew {
+		r = h.registry.current(h.name)
+	}
+	if replica := r.shortcut(at.Level); replica != nil {
+		err := read.From(ctx, replica.Store, at)
+		switch {
+		case !isNew && (err == nil || !replica.Unable(err)):
+			return err
+		case err == nil:
+			h.bound.CompareAndSwap(nil, r)
+			return nil
+		}
+	}
+	return read.Request(ctx, h, at)
 }
 
 // Range implements model.DB.

@@ -8,7 +8,21 @@ import (
 )
 
 // Embedded marks kv.Store, which kv/txn can't import.
-type Embedded struct{}
+type Embedded struct {
+	store model.DB
+	local Local
+}
+
+// NewEmbedded returns the mark of a store, whose Reads local serves. So the store needs no exported method for them.
+func NewEmbedded(store model.DB, local Local) Embedded { return Embedded{store, local} }
+
+// localFor returns nil unless db is the store itself.
+func (e *Embedded) localFor(db any) Local {
+	if db != any(e.store) {
+		return nil
+	}
+	return e.local
+}
 
 // Remote marks client.Client.
 type Remote struct{}
@@ -19,6 +33,7 @@ type Routed struct{}
 // Router is a DB with the mark Routed.
 type Router interface {
 	isRouted()
+	Local
 	// Identity returns a pointer that the handles of a store share.
 	Identity() any
 	// IsEmbedded reports whether calls now go to a replica in this process.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/txscope"
 	"github.com/ledgerkv/ledgerkv/internal/harness/tier"
 	"github.com/ledgerkv/ledgerkv/internal/store/image"
 	"github.com/ledgerkv/ledgerkv/internal/store/kvmachine"
@@ -186,6 +187,7 @@ func TestMachineDoesWhatTheModelSays(t *testing.T) {
 			m := engine.open(t)
 			o := newOracle()
 			index := statemachine.Index(0)
+			var reused txscope.Read
 			for range 400 {
 				var entries []statemachine.Entry
 				var wants []statemachine.Result
@@ -207,6 +209,7 @@ func TestMachineDoesWhatTheModelSays(t *testing.T) {
 				require.Equal(t, o.compacted, m.Compacted())
 				compareAccess(t, o, m)
 				compareReads(t, g, o, m)
+				compareReusedReads(t, g, o, m, &reused)
 			}
 		})
 	}

@@ -8,7 +8,6 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/api/budget"
 	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
-	"github.com/ledgerkv/ledgerkv/internal/api/txscope"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/statemachine"
 	"github.com/ledgerkv/ledgerkv/statemachine/btree"
@@ -33,8 +32,7 @@ func (m *Machine) ReadTxn(ctx context.Context, t model.Txn) (result model.TxnRes
 	if gets(taken.ops) < 2 {
 		r.getBytes = math.MaxInt // a single get returns a value that fit in an entry
 	}
-	r.buffer = txscope.GetBufferOf(ctx, taken.ops)
-	results := r.buffer.Results(len(taken.ops))
+	results := make([]model.OpResult, len(taken.ops))
 	for i := range results {
 		if err == nil {
 			err = ctx.Err()
@@ -63,8 +61,6 @@ type txnReader struct {
 	// streams are those that the transaction compares.
 	streams map[string]model.StreamInfo
 	hold    *budget.Hold
-	// buffer is the caller's memory for the results, or nil.
-	buffer *txscope.GetBuffer
 	// rangeBytes and getBytes are how much ranges and gets may still return.
 	rangeBytes, getBytes int
 }
@@ -101,7 +97,7 @@ func (r *txnReader) readOp(ctx context.Context, op *model.Op, result *model.OpRe
 		}
 		if r.hold.Charge(1, len(item.Key)+len(item.Value)) {
 			result.Found = true
-			result.Item = copyItem(r.buffer.Bytes(len(item.Key)+len(item.Value)), item)
+			result.Item = copyItem(nil, item)
 		}
 		if r.getBytes -= itemBytes(len(item.Key), len(item.Value)); r.getBytes < 0 {
 			return errTxnReads(kvlimit.MaxTxnReadBytes)

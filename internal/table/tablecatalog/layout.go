@@ -25,6 +25,8 @@ const (
 type Layout struct {
 	// Prefix is that of the generation's own keys.
 	Prefix string
+	// entries is Prefix and entriesDir.
+	entries string
 	// tableBytes is the length of the part of Prefix that all indexes of the table share.
 	tableBytes int
 	// fields counts the fields of an index value.
@@ -35,8 +37,10 @@ type Layout struct {
 
 // LayoutOf returns the layout of an index with a record.
 func LayoutOf(table, index string, x Index) Layout {
+	entries := table + "/index/" + index + "/" + strconv.FormatUint(x.Generation, 10) + "/" + entriesDir
 	return Layout{
-		Prefix:     table + "/index/" + index + "/" + strconv.FormatUint(x.Generation, 10) + "/",
+		Prefix:     entries[:len(entries)-len(entriesDir)],
+		entries:    entries,
 		tableBytes: len(table) + len("/index/"),
 		fields:     1 + strings.Count(x.Type, ","),
 		compact:    x.Compact,
@@ -46,7 +50,7 @@ func LayoutOf(table, index string, x Index) Layout {
 }
 
 // Entries is the prefix of the entries.
-func (l Layout) Entries() string { return l.Prefix + entriesDir }
+func (l Layout) Entries() string { return l.entries }
 
 // Marks is the prefix of the keys that mark pending rows.
 func (l Layout) Marks() string { return l.Prefix + "new/" }
@@ -71,7 +75,12 @@ func (l Layout) OneKeyPerValue() bool { return l.byValue && !l.shared }
 
 // ValuePrefix returns the prefix of the stored entries of a value.
 func (l Layout) ValuePrefix(value string) []byte {
-	return l.appendFields(l.newKey(len(value)), []byte(value))
+	return l.AppendValuePrefix(make([]byte, 0, len(l.entries)+len(value)), []byte(value))
+}
+
+// AppendValuePrefix appends ValuePrefix.
+func (l Layout) AppendValuePrefix(out, value []byte) []byte {
+	return l.appendFields(append(out, l.entries...), value)
 }
 
 // LongKey returns the long key of an entry.
@@ -183,43 +192,61 @@ type Chunks = iter.Seq2[[]model.Item, error]
 
 // Long converts a scan of Stored(long) into one of long. It modifies the chunks.
 func (l Layout) Long(long model.RangeOptions, stored Chunks) Chunks {
-	if !l.compact {
-		return stored
-	}
-	outside := func(entry model.Item) bool {
-		return bytes.Compare(entry.Key, long.From) < 0 || bytes.Compare(entry.Key, long.To) >= 0
-	}
 	return func(yield func([]model.Item, error) bool) {
-		var held []model.Item
+		var c Converter
 		for entries, err := range stored {
 			if err != nil {
 				yield(nil, err)
 				return
 			}
-			l.lengthen(entries)
-			entries = slices.DeleteFunc(entries, outside)
-			if l.shared && len(entries) > 0 {
-				entries, held = l.order(slices.Concat(held, entries), long.Reverse)
-			}
+			entries = c.Convert(&l, &long, entries)
 			if len(entries) > 0 && !yield(entries, nil) {
 				return
 			}
 		}
-		if len(held) > 0 {
-			yield(held, nil)
+		if len(c.Held) > 0 {
+			yield(c.Held, nil)
 		}
 	}
 }
 
-// lengthen gives stored entries their long keys.
-func (l Layout) lengthen(entries []model.Item) {
+// Converter is Long for a caller that has the chunks. Its zero value is ready for one scan.
+type Converter struct {
+	// Memory, if not nil, is reused for the keys of each chunk.
+	Memory *[]byte
+	// Held has the entries that follow the last result.
+	Held []model.Item
+}
+
+// Convert returns the long entries for the next chunk, which it modifies. There may be none.
+func (c *Converter) Convert(l *Layout, long *model.RangeOptions, entries []model.Item) []model.Item {
+	if !l.compact {
+		return entries
+	}
+	if c.Memory == nil || l.shared { // Held entries outlast their chunk.
+		l.lengthen(nil, entries)
+	} else {
+		*c.Memory = l.lengthen((*c.Memory)[:0], entries)
+	}
+	entries = slices.DeleteFunc(entries, func(entry model.Item) bool {
+		return bytes.Compare(entry.Key, long.From) < 0 || bytes.Compare(entry.Key, long.To) >= 0
+	})
+	if l.shared && len(entries) > 0 {
+		entries, c.Held = l.order(slices.Concat(c.Held, entries), long.Reverse)
+	}
+	return entries
+}
+
+// lengthen gives stored entries their long keys, which it appends to keys.
+func (l Layout) lengthen(keys []byte, entries []model.Item) []byte {
 	const usualKeyBytes = 80
-	keys := make([]byte, 0, len(entries)*usualKeyBytes)
+	keys = slices.Grow(keys, len(entries)*usualKeyBytes)
 	for i := range entries {
 		start := len(keys)
 		keys = l.appendLong(keys, entries[i])
 		entries[i].Key = slices.Clip(keys[start:])
 	}
+	return keys
 }
 
 // order sorts long entries, since the first entry of a value is stored before the others whatever its row key.

@@ -1,0 +1,26 @@
+package pebble
+
+import "github.com/ledgerkv/ledgerkv/statemachine"
+
+// GetEach calls fn with the item of each key, until fn returns false. That of a missing key is zero. An item is valid
+// only during the call, which saves Get's copy.
+func (v *view) GetEach(keys [][]byte, fn func(statemachine.Item) bool) error {
+	if err := v.enter(); err != nil {
+		return err
+	}
+	defer v.leave()
+	for _, key := range keys {
+		ev, err := v.points.get(key, v.revision)
+		if err != nil {
+			return v.engine.store.health.check(err)
+		}
+		ev.Item.Key = key
+		if ev.Deleted {
+			ev.Item = statemachine.Item{}
+		}
+		if !fn(ev.Item) {
+			break
+		}
+	}
+	return nil
+}
