@@ -254,3 +254,47 @@ func TestUnmarshalersAndErrorsMayKeepWhatTheyGet(t *testing.T) {
 		})
 	}
 }
+
+func TestAHandlesQueryContinuesWhenItsNodeLosesTheReplica(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx := t.Context()
+		c := kvtest.New(t, 3)
+		c.SetLeader(0)
+		db := c.Host(2).DB("kv")
+		p := loadCrates(t, db, table.Options{})
+		all := crateIDs(func(int64) bool { return true })
+		removed := c.Store(2).Group()
+		requireCrates(t, all, func(yield func(table.Row[int64, crate], error) bool) {
+			for row, err := range p.byCode.Query().Rows(ctx, db) {
+				if err == nil && row.Key == 0 {
+					_, err = c.Store(0).ChangeMembers(ctx, []kv.MemberChange{{Kind: kv.RemoveMember, ID: c.ID(2)}}, nil)
+					require.Eventually(t, removed.Removed, time.Minute, 10*time.Millisecond)
+				}
+				yield(row, err)
+			}
+		})
+		requireEveryWay(t, db, p.Query(), all)
+	})
+}
+
+func TestAHandlesQueryDoesNotContinueInTheNextStoreOfItsName(t *testing.T) {
+	onEachEngine(t, func(t *testing.T, c *kvtest.Cluster) {
+		ctx := t.Context()
+		host := c.Host(0)
+		create := func() crates {
+			_, err := host.CreateGroup(ctx, kv.NewGroup{Name: "acme"})
+			require.NoError(t, err)
+			return loadCrates(t, host.DB("acme"), table.Options{})
+		}
+		p := create()
+		var last error
+		for row, err := range p.byCode.Query().Rows(ctx, host.DB("acme")) {
+			if err == nil && row.Key == 0 {
+				require.NoError(t, host.DropGroup(ctx, "acme"))
+				create()
+			}
+			last = err
+		}
+		require.ErrorIs(t, last, kv.ErrNoGroup)
+	})
+}
