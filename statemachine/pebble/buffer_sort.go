@@ -3,6 +3,8 @@ package pebble
 import (
 	"cmp"
 	"encoding/binary"
+	"math/bits"
+	"runtime"
 	"slices"
 
 	"github.com/cockroachdb/pebble/v2/batchrepr"
@@ -20,7 +22,7 @@ type recordSorter struct {
 	work    int
 }
 
-// stepWork is about a millisecond of work. Comparing two words counts 1, and reading a record recordWork.
+// stepWork is about a millisecond of work. Comparing or moving a word counts 1, and reading a record recordWork.
 const stepWork, recordWork = 1 << 16, 8
 
 func (s *recordSorter) count(work int) {
@@ -54,7 +56,10 @@ func (s *recordSorter) batch(records []byte) ([]byte, error) {
 	repr := make([]byte, batchrepr.HeaderLen, batchrepr.HeaderLen+len(records))
 	batchrepr.SetCount(repr, uint32(len(s.order)))
 	s.largest = 0
-	for _, r := range s.order {
+	for i, r := range s.order {
+		if i%fetchRecords == 0 {
+			s.fetch(s.order[i:], recordLines)
+		}
 		s.count(recordWork)
 		s.largest = max(s.largest, int(r.end-r.start))
 		repr = append(repr, records[r.start:r.end]...)
@@ -68,41 +73,131 @@ func (s *recordSorter) key(r sortedRecord) []byte {
 	return key
 }
 
-// maxSortDepth bounds the recursion of sort, in bytes of a common prefix.
-const maxSortDepth = 256
+const (
+	// fetchRecords is how many records are fetched from memory together.
+	fetchRecords = 32
+	// keyLines and recordLines are how many cache lines are fetched of a record, to read its key or to copy it.
+	keyLines, recordLines = 2, 4
+)
+
+// fetch loads the start of the first records into the CPU cache, so that the waits for memory overlap.
+func (s *recordSorter) fetch(order []sortedRecord, lines uint32) {
+	var sum byte
+	for _, r := range order[:min(len(order), fetchRecords)] {
+		for line := range lines {
+			sum += s.records[r.start+min(line*lineBytes, r.end-r.start-1)]
+		}
+	}
+	runtime.KeepAlive(sum) // or the compiler drops the loads
+}
+
+const (
+	// maxSortDepth bounds the recursion of sort, in bytes of a common prefix.
+	maxSortDepth = 256
+	// Up to fewRecords are sorted by comparing their keys, and up to fewWords by comparing their words.
+	fewRecords, fewWords = 4, 24
+)
 
 // sort sorts records whose keys agree in the first depth bytes, 8 bytes at a time.
 func (s *recordSorter) sort(order []sortedRecord, depth int) {
 	longer := false
-	for i := range order {
-		var word [8]byte
-		key := s.key(order[i])
-		if prefix := key[:split(key)]; len(prefix) > depth {
-			longer = copy(word[:], prefix[depth:]) > 0
-		}
-		order[i].word = binary.BigEndian.Uint64(word[:])
+	if len(order) > fewRecords && depth < maxSortDepth {
+		longer = s.loadWords(order, depth)
 	}
-	if !longer || depth >= maxSortDepth {
+	if !longer {
 		slices.SortFunc(order, func(a, b sortedRecord) int {
 			return cmp.Or(compare(s.key(a), s.key(b)), cmp.Compare(a.start, b.start))
 		})
 		return
 	}
-	slices.SortFunc(order, func(a, b sortedRecord) int {
-		s.count(1)
-		if a.word < b.word || (a.word == b.word && a.start < b.start) {
-			return -1
-		}
-		return 1
-	})
-	for len(order) > 0 {
+	s.sortByWord(order)
+	for fetched := 0; len(order) > 0; {
 		n := 1
 		for n < len(order) && order[n].word == order[0].word {
 			n++
 		}
 		if n > 1 {
+			if fetched < n {
+				s.fetch(order, keyLines)
+				fetched = fetchRecords
+			}
 			s.sort(order[:n], depth+8)
 		}
 		order = order[n:]
+		fetched -= n
+	}
+}
+
+// loadWords sets the records' words to the 8 bytes at depth, and reports whether any key is longer than depth.
+func (s *recordSorter) loadWords(order []sortedRecord, depth int) (longer bool) {
+	for i := range order {
+		if i%fetchRecords == 0 {
+			s.fetch(order[i:], keyLines)
+		}
+		var word [8]byte
+		key := s.key(order[i])
+		if prefix := key[:split(key)]; len(prefix) > depth {
+			copy(word[:], prefix[depth:])
+			longer = true
+		}
+		order[i].word = binary.BigEndian.Uint64(word[:])
+	}
+	return longer
+}
+
+// sortByWord is a radix sort in place, from the highest 8 bits in which the words differ. It need not be stable,
+// because sort orders equal keys by their position.
+func (s *recordSorter) sortByWord(order []sortedRecord) {
+	s.count(2 * len(order))
+	if len(order) <= fewWords {
+		insertByWord(order)
+		return
+	}
+	var differ uint64
+	for _, r := range order {
+		differ |= r.word ^ order[0].word
+	}
+	if differ == 0 {
+		return
+	}
+	start := uint32(0)
+	for _, end := range distribute(order, max(bits.Len64(differ)-8, 0)) {
+		if end-start > 1 {
+			s.sortByWord(order[start:end])
+		}
+		start = end
+	}
+}
+
+// distribute orders records by the digit byte(word>>shift), and returns where the records of each digit end.
+func distribute(order []sortedRecord, shift int) (ends [256]uint32) {
+	for _, r := range order {
+		ends[byte(r.word>>shift)]++
+	}
+	var next [256]uint32 // the first place of each digit that may still hold another digit
+	for digit := 1; digit < len(ends); digit++ {
+		next[digit] = ends[digit-1]
+		ends[digit] += next[digit]
+	}
+	for digit := range ends {
+		for next[digit] < ends[digit] {
+			// Each swap puts one record in its place. No swap depends on the one before, so they overlap.
+			for i := next[digit]; i < ends[digit]; i++ {
+				place := &next[byte(order[i].word>>shift)]
+				order[i], order[*place] = order[*place], order[i]
+				*place++
+			}
+		}
+	}
+	return ends
+}
+
+// insertByWord is an insertion sort.
+func insertByWord(order []sortedRecord) {
+	for i, r := range order {
+		for ; i > 0 && order[i-1].word > r.word; i-- {
+			order[i] = order[i-1]
+		}
+		order[i] = r
 	}
 }

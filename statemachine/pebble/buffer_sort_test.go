@@ -18,14 +18,22 @@ import (
 // after a long common prefix, and that are equal.
 func TestRecordsAreSortedStably(t *testing.T) {
 	t.Parallel()
+	for _, n := range []int{0, 1, fewRecords, fewRecords + 1, fewWords, fewWords + 1, 5000} {
+		requireSorted(t, n, []byte{0, 0, suffixEnd})
+		requireSorted(t, n, []byte{0, 1, 2, 0x0f, 0x10, 0x7f, 0x80, 0xfe, 0xff})
+	}
+}
+
+// requireSorted sorts n records whose keys end in random letters of an alphabet.
+func requireSorted(t *testing.T, n int, alphabet []byte) {
 	type record struct{ key, value []byte }
 	r, ns := rand.New(rand.NewPCG(1, 2)), makeNamespace(1, 1)
 	var b pebble.Batch
 	var want []record
-	for i := range 5000 {
+	for i := range n {
 		key := bytes.Repeat([]byte("p"), []int{0, 3, 2 * maxSortDepth}[r.IntN(3)])
 		for range r.IntN(12) {
-			key = append(key, []byte{0, 0, suffixEnd}[r.IntN(3)])
+			key = append(key, alphabet[r.IntN(len(alphabet))])
 		}
 		if r.IntN(4) == 0 {
 			key = ns.appendAttributeKey(nil, key)
