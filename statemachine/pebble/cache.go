@@ -23,6 +23,8 @@ type cache struct {
 	firstWords int
 	// mostWords is the size up to which a shard may grow, or 0.
 	mostWords int
+	// budget is the memory by which the shards and the heads may still grow.
+	budget growthBudget
 }
 
 // cacheShard is a table with its lock.

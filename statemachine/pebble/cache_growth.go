@@ -8,7 +8,8 @@ import (
 )
 
 // The cache grows for keys that are read from Pebble. Writes alone never make it grow, because they may not be read.
-// For the same reason, the load of a directory fills only the size that the cache starts with.
+// For the same reason, the load of a directory fills only the size that the cache starts with. Writes make the heads
+// grow instead, from the same budget.
 
 const (
 	// warmAfter is the first number of cold gets at which a directory is loaded. Each doubling loads another.
@@ -20,6 +21,27 @@ const (
 	// tableBlockBytes is the size of Pebble's blocks, and so the least that a search reads.
 	tableBlockBytes = 4 << 10
 )
+
+// growthBudget is a number of bytes that goes to whoever needs them first. It is safe for concurrent use.
+type growthBudget struct{ left atomic.Int64 }
+
+// take subtracts bytes, and reports whether that many were left.
+func (b *growthBudget) take(bytes int64) bool {
+	for left := b.left.Load(); left >= bytes; left = b.left.Load() {
+		if b.left.CompareAndSwap(left, left-bytes) {
+			return true
+		}
+	}
+	return false
+}
+
+// allowGrowth lets a new cache and its heads grow by bytes together, and the heads by at most ofHeads.
+func (c *cache) allowGrowth(bytes, ofHeads int64) {
+	c.budget.left.Store(bytes)
+	c.mostWords = int(min(int64(c.firstWords)+bytes/8/int64(len(c.shards)), maxShardWords))
+	c.heads.budget = &c.budget
+	c.heads.growthBytes = ofHeads
+}
 
 // blockReserve holds back the growth of Pebble's block cache until callers have read as much as its first size.
 // Snapshots and the engine's own scans can't bypass that cache, and would fill it with blocks that nobody needs.
@@ -58,14 +80,18 @@ func (t *cacheTable) isFull() bool {
 	return t.turned || t.hand > len(t.ring)-len(t.ring)/largestShare
 }
 
-// grow doubles a shard, up to most words. No record is evicted. REQUIRES: s.mu.
-func (s *cacheShard) grow(most int) {
+// grow doubles a shard, up to most words, if the budget allows. No record is evicted. REQUIRES: s.mu.
+func (s *cacheShard) grow(most int, budget *growthBudget) {
 	old := s.cacheTable
 	words := len(old.slots) + len(old.ring)
 	if most < words+words/8 {
 		return
 	}
-	t := allocateTable(min(2*words, most))
+	grown := min(2*words, most)
+	if !budget.take(8 * int64(grown-words)) {
+		return
+	}
+	t := allocateTable(grown)
 	for offset := 0; offset < len(old.ring); offset += int(old.at(offset).words) {
 		if r := old.at(offset); r.flags != 0 {
 			copy(t.ring[t.hand:], old.ring[offset:offset+int(r.words)])
@@ -86,7 +112,7 @@ func (c *cache) noteCold(k cacheKey, valueBytes int) {
 	defer s.mu.Unlock()
 	s.coldWords = min(s.coldWords+headerWords+(len(k.key)+valueBytes)/8, len(s.ring))
 	if s.isFull() && s.coldWords >= len(s.ring)/4 {
-		s.grow(c.mostWords)
+		s.grow(c.mostWords, &c.budget)
 	}
 }
 

@@ -3,8 +3,10 @@ package pebble
 import (
 	"fmt"
 	"math/rand/v2"
+	"sync/atomic"
 	"testing"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/internal/harness/tier"
@@ -17,6 +19,7 @@ func TestAGrowingCacheAgreesWithTheModel(t *testing.T) {
 	seed := tier.Seed()
 	r := rand.New(rand.NewPCG(seed, 2))
 	e, model := tinyCacheEngine(t, 16<<10), btree.New()
+	e.store.cache.allowGrowth(32<<10+2<<10, 2<<10)
 	e.store.cache.mostWords = 48 << 10 / 8
 	randomKey := func() []byte { return fmt.Append(nil, r.IntN(4), "/", r.IntN(300)) }
 	for step := range 600 {
@@ -37,12 +40,69 @@ func TestAGrowingCacheAgreesWithTheModel(t *testing.T) {
 		require.NoError(t, expected.Close())
 	}
 	require.Len(t, e.store.cache.shards[0].memory.words, e.store.cache.mostWords, "seed %d", seed)
+	require.Equal(t, 4<<10, sizeOfHeads(e.store.cache.heads), "seed %d", seed)
+}
+
+func TestValuesAndHeadsGrowWithinOneBudget(t *testing.T) {
+	t.Parallel()
+	const first = 4 << 10
+	for _, c := range []struct {
+		name                           string
+		budget, ofHeads, values, heads int
+		readFirst                      bool
+	}{
+		{name: "no growth", values: first, heads: first},
+		{name: "writes first", budget: 7 * first, ofHeads: 3 * first, values: 4 * first, heads: 4 * first},
+		{name: "reads first", budget: 7 * first, ofHeads: 3 * first, values: 8 * first, heads: first, readFirst: true},
+		{name: "plenty", budget: 30 * first, ofHeads: 30 * first, values: 16 * first, heads: maxHeadParts * first},
+	} {
+		cache := newCache(first, newHeads(first), new(atomic.Uint64))
+		cache.allowGrowth(int64(c.budget), int64(c.ofHeads))
+		cache.drained.Store(1)
+		for _, read := range []bool{c.readFirst, !c.readFirst} {
+			for n := range 5000 {
+				k := cache.keyOf(&cacheScope{number: 1}, fmt.Append(nil, read, n))
+				ev := statemachine.Event{Item: statemachine.Item{Create: 1, Mod: 1, Version: 1}}
+				if read {
+					cache.noteCold(k, 0)
+					cache.fill(k, &ev, cache.shards[0].evictions)
+				} else {
+					require.True(t, cache.write(k, &ev, 1))
+				}
+			}
+		}
+		require.Equal(t, c.values, 8*len(cache.shards[0].memory.words), c.name)
+		require.Equal(t, c.heads, sizeOfHeads(cache.heads), c.name)
+	}
+}
+
+func TestPutsBeyondTheFirstSizeOfTheCachesRarelySearchPebble(t *testing.T) {
+	t.Parallel()
+	const keys = 30_000 // The caches start with space for 18,000.
+	s, err := openStore("store", Options{FS: vfs.NewMem(), CacheBytes: 1 << 20, CacheGrowthBytes: 6 << 20})
+	require.NoError(t, err)
+	defer func() { require.NoError(t, s.Close()) }()
+	e, err := s.Engine(1, 1)
+	require.NoError(t, err)
+	for version := uint64(1); version <= 2; version++ {
+		e.scope.misses.Store(0)
+		for first := 0; first < keys; first += 1000 {
+			var part [][]byte
+			for n := range 1000 {
+				part = append(part, fmt.Append(nil, first+n))
+			}
+			b := e.Begin().(*batch)
+			requireVersions(t, b, part, version)
+			require.NoError(t, b.Commit(e.Applied()+1))
+		}
+	}
+	require.Less(t, e.scope.misses.Load(), uint64(keys/10))
 }
 
 // uncachedTable returns an engine whose cache may grow, and holds none of the rows or their index entries.
 func uncachedTable(t *testing.T, cacheBytes int64, rows int) *Engine {
 	e := tinyCacheEngine(t, 16<<10)
-	e.store.cache.mostWords = 1 << 20
+	e.store.cache.allowGrowth(8<<20, 0)
 	b := e.Begin()
 	b.Advance()
 	for _, directory := range []string{"t/index/", "t/row/"} {
@@ -55,7 +115,7 @@ func uncachedTable(t *testing.T, cacheBytes int64, rows int) *Engine {
 	require.Len(t, e.store.cache.shards[0].memory.words, 16<<10/8, "writes don't make it grow")
 	require.NoError(t, e.drain())
 	e.store.cache = newCache(cacheBytes, newHeads(cacheBytes/8), &e.store.buffer.drained)
-	e.store.cache.mostWords = 1 << 20
+	e.store.cache.allowGrowth(8<<20, 0)
 	return e
 }
 

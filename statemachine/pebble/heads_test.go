@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math"
 	"math/rand/v2"
+	"reflect"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -78,4 +79,68 @@ func TestHeadsReturnAKeyOnlyWithItsLease(t *testing.T) {
 		h.keep(1, []byte{byte(i)}, &kept[i], &scratch)
 	}
 	require.Greater(t, leased, 100)
+}
+
+// growingHeads returns heads of two shards that may grow by a number of bytes.
+func growingHeads(bytes int64) *heads {
+	h := newHeads(2 * shardBytes)
+	newCache(16<<10, h, nil).allowGrowth(bytes, bytes)
+	return h
+}
+
+func sizeOfHeads(h *heads) (bytes int) {
+	for _, s := range h.shards {
+		bytes += len(s.sets) * headWays * headBytes
+	}
+	return bytes
+}
+
+func TestGrowingHeadsKeepTheLatestVersions(t *testing.T) {
+	t.Parallel()
+	const keys = 3 * shardBytes / headBytes // Half of them have a lease, and so two heads.
+	h := growingHeads(64 * shardBytes)
+	var scratch []byte
+	version := func(n int, round uint64) statemachine.Event {
+		item := statemachine.Item{Create: 1, Mod: statemachine.Revision(round*keys) + statemachine.Revision(n)}
+		item.Version = round
+		item.Lease = uint64(n%2) * round
+		return statemachine.Event{Item: item}
+	}
+	for round := uint64(1); round <= 2; round++ {
+		for n := range keys {
+			h.keep(1, fmt.Append(nil, n), new(version(n, round)), &scratch)
+		}
+		found := 0
+		for n := range keys {
+			ev, ok := h.find(1, fmt.Append(nil, n), &scratch)
+			if !ok {
+				continue
+			}
+			found++
+			if !reflect.DeepEqual(ev, version(n, round)) {
+				t.Fatalf("key %d in round %d: found %+v", n, round, ev)
+			}
+		}
+		require.Greater(t, found, keys*9/10)
+	}
+	require.Equal(t, 8*shardBytes, sizeOfHeads(h))
+}
+
+func TestHeadsOfDeletedKeysMakeWay(t *testing.T) {
+	t.Parallel()
+	const live, passing = 1000, 4 * shardBytes / headBytes
+	h := growingHeads(64 * shardBytes)
+	var scratch []byte
+	for n := range live + passing {
+		ev := statemachine.Event{Item: statemachine.Item{Create: 1, Mod: 1, Version: 1}}
+		h.keep(1, fmt.Append(nil, n), &ev, &scratch)
+		if n >= live {
+			h.keep(1, fmt.Append(nil, n), &statemachine.Event{Deleted: true, Item: statemachine.Item{Mod: 2}}, &scratch)
+		}
+	}
+	require.Equal(t, 2*shardBytes, sizeOfHeads(h))
+	for n := range live {
+		_, ok := h.find(1, fmt.Append(nil, n), &scratch)
+		require.True(t, ok, "key %d", n)
+	}
 }

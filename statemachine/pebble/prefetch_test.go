@@ -105,3 +105,26 @@ func TestAFailedPrefetchDoesNotMakeKeysNew(t *testing.T) {
 		requireVersions(t, b, keys, 2)
 	})
 }
+
+func TestPrefetchNeitherWaitsForAShardNorKeepsOne(t *testing.T) {
+	t.Parallel()
+	e := tinyCacheEngine(t, 4*shardBytes)
+	keys := [][]byte{nil}
+	for i := range 3 * prefetchKeys {
+		keys = append(keys, fmt.Append(nil, i))
+	}
+	shards := e.store.cache.shards
+	for version := uint64(1); version <= 2; version++ {
+		b := e.Begin().(*batch)
+		b.cold = false // Reading from Pebble does wait.
+		shards[0].mu.Lock()
+		e.Prefetch(keys)
+		shards[0].mu.Unlock()
+		for i := range shards {
+			require.True(t, shards[i].mu.TryLock())
+			shards[i].mu.Unlock()
+		}
+		requireVersions(t, b, keys[1:], version)
+		require.NoError(t, b.Commit(e.Applied()+1))
+	}
+}
