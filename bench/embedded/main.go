@@ -26,6 +26,9 @@ func main() {
 	for _, p := range peers {
 		systems = append(systems, p)
 	}
+	for _, e := range engines {
+		systems = append(systems, e)
+	}
 	systems = append(systems, postgres.System{Root: postgres.Debian})
 	os.Exit(suite.Main(systems, os.Args[1:]))
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -37,7 +38,7 @@ func (c *cell) preload(ctx context.Context, cluster load.Cluster, t *traffic, p 
 		seed: c.Seed,
 	}
 	f.batch, f.kind, f.streams = 1, c.work.preloadKind, t.streams
-	bulk := t.keys >= manyToFill || c.BulkFill
+	bulk := t.keys >= manyToFill || c.BulkFill || slices.Contains(c.work.kinds, load.Apply)
 	if info := c.system.Info(); bulk && !f.log && f.kind == "" && info.Can(c.Shape, load.Txn) {
 		f.batch = fillBatch
 	}

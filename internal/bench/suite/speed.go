@@ -15,6 +15,8 @@ const (
 	// zoneDelay is a typical round trip between availability zones.
 	zoneDelay  = 2 * time.Millisecond
 	barePebble = "pebble"
+	// ourEngine and bareEngine are the storage engines of bench/embedded.
+	ourEngine, bareEngine = "ledgerkv-engine", "pebble-engine"
 )
 
 var (
@@ -39,6 +41,15 @@ func beyondCache() []workload {
 			keys: manyKeys, valueBytes: 4 << 10, mix: mix{{load.Put, 100}}, long: true},
 		store("store-10m", "10 million keys, filled in order", load.ThreeNodes),
 		store("store-10m-alone", "10 million keys, filled in order, on one node", load.OneNode),
+		{Workload: describe("put-3m", "Durable put among 3 million keys",
+			"Puts of 128-byte values, chosen evenly among 3,000,000 preloaded keys.", report.ByWorkers, report.Rate),
+			kinds: []load.Kind{load.Put}, shapes: embedded, points: workers(256),
+			keys: 3_000_000, preload: true, valueBytes: smallValue, mix: mix{{load.Put, 100}}, long: true},
+		{Workload: describe("engine-3m", "A storage engine's puts among 3 million keys",
+			"An engine without a log applies transactions of ten puts with 128-byte values, chosen evenly among "+
+				"3,000,000 preloaded keys. An operation is a transaction.", report.ByWorkers, report.Rate),
+			kinds: []load.Kind{load.Apply, load.Txn}, shapes: []load.Shape{load.OneNode}, points: workers(1),
+			keys: 3_000_000, preload: true, valueBytes: smallValue, mix: mix{{load.Txn, 100}}, long: true},
 	}
 }
 
@@ -88,7 +99,7 @@ func (c *cell) includeSweeping() {
 		c.History = cmp.Or(c.History, c.Window)
 		c.WarmUp = max(c.WarmUp, c.Window)
 		c.Window *= 2
-	case "store-10m": // Filling it has exceeded the history's size limit.
+	case "store-10m", "put-3m": // Filling it has exceeded the history's size limit.
 		c.Window *= 4
 	}
 }
@@ -117,6 +128,10 @@ func speedTargets() []report.Target {
 			Of: store, Against: on(old, "store-10m", busy)},
 		{Title: "disk for 10,000,000 keys against bare Pebble", Figure: report.NodeDisk,
 			Of: store, Against: on(barePebble, "store-10m-alone", busy), AgainstShape: load.OneNode},
+		rate("puts among 3,000,000 keys against the baseline", "put-3m", busy, old),
+		rate("puts among 3,000,000 keys against dragonboat on Pebble", "put-3m", busy, boatOnDisk),
+		{Title: "CPU of the engine's puts among 3,000,000 keys against bare Pebble", Figure: report.CPUPerOp,
+			Of: on(ourEngine, "engine-3m", oneCaller), Against: on(bareEngine, "engine-3m", oneCaller)},
 		rate("put of 4 KiB against the baseline", "put-4k", busy, old),
 		rate("Pebble txn-10 against the baseline", "txn-10", busy, old),
 		rate("Pebble txn-10 against etcd", "txn-10", busy, etcd),

@@ -25,7 +25,7 @@ func TestSpeedFillsTheLargeStoreOnceAndIncludesSweeping(t *testing.T) {
 		return cells
 	}
 	each := []string{"transfer-hot-2ms " + onDisk}
-	for _, w := range []string{"transfer-2ms ", "put-4k ", "txn-10 "} {
+	for _, w := range []string{"transfer-2ms ", "put-4k ", "put-3m ", "txn-10 "} {
 		each = append(each, w+onDisk, w+baselineOf(onDisk))
 	}
 	require.ElementsMatch(t, append(each, "store-10m "+onDisk, "store-10m "+baselineOf(onDisk)), planned(0))
