@@ -425,7 +425,8 @@ func (t *core) settleRow(tx *txn.Tx, s migrationState, storeKey []byte, limit *b
 		limit.add(len(row.Value))
 		return false, nil
 	}
-	return len(step.owed) > 0, t.migrateRow(tx, step, limit)
+	step.data, step.err = t.migrateRow(tx, step, limit)
+	return len(step.owed) > 0, t.writeMigrated(tx, step)
 }
 
 // settleForPrepare migrates the marked rows. If none remains, it lets the writers stop looking for marks.

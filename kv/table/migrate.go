@@ -152,32 +152,20 @@ func (t *core) resumePass(tx *txn.Tx, m migration) (progress, error) {
 	return readProgress(inTx{tx}, t.migrationKey(m))
 }
 
-// migrateBatch passes the next rows. A row that an old program has created may owe earlier migrations too.
+// migrateBatch passes the next rows. It computes all new values before it writes the first, so that a client can read
+// what their indexes need in one request.
 func (t *core) migrateBatch(tx *txn.Tx, m migration, at *progress, limit *batchLimit) (more bool, _ error) {
-	s, err := t.readMigrations(inTx{tx}.untracked())
+	steps, err := t.planBatch(tx, m, at.Next, limit)
+	if err == nil {
+		err = t.prefetchMigrated(tx, steps)
+	}
 	if err != nil {
 		return false, err
 	}
-	declared := t.declaredMigrations()
-	due := declared[:1+slices.IndexFunc(declared, func(other migration) bool { return other.name == m.name })]
-	behind := migrationState{records: maps.Clone(s.records)}
-	behind.records[m.name] = migrationRecord{progress: progress{Done: true}}
-	var markOf relatedKeys
-	if s.marked {
-		markOf = func(row model.Item) [][]byte { return t.markKeys(row.Key) }
-	}
 	earlier := at.Rows
-	for item, err := range tx.Internal().Reader.Range(startingAt(t.rows, at.Next, limit.size), markOf) {
-		var mark rowMark
-		if err == nil && s.marked {
-			mark, err = t.readMark(inTx{tx}, item)
-		}
-		if err == nil {
-			step := rowMigration{row: item, owed: s.owed(due, t.rowKey(item.Key), mark), converts: m.convert != nil}
-			step.mark = behind.paid(step.owed, t.rowKey(item.Key), mark)
-			step.late = len(mark.Owes) > 0
-			err = t.migrateRow(tx, step, limit)
-		}
+	for _, step := range steps {
+		item := step.row
+		err := t.writeMigrated(tx, step)
 		// A conversion that has begun goes right up to a bad row, so that a put can replace that one.
 		stopsShort := m.convert != nil && 0 < earlier && earlier < at.Rows
 		if err != nil && stopsShort && tx.Err() == nil {
@@ -187,11 +175,70 @@ func (t *core) migrateBatch(tx *txn.Tx, m migration, at *progress, limit *batchL
 			return false, err
 		}
 		at.pass(t.rowKey(item.Key))
-		if limit.reached() {
-			return true, nil
+	}
+	return limit.reached(), nil
+}
+
+// planBatch migrates rows in memory, from the row key first on, up to the limit or a row that fails. A row that an old
+// program has created may owe earlier migrations too.
+func (t *core) planBatch(tx *txn.Tx, m migration, first []byte, limit *batchLimit) (steps []rowMigration, _ error) {
+	s, err := t.readMigrations(inTx{tx}.untracked())
+	if err != nil {
+		return nil, err
+	}
+	declared := t.declaredMigrations()
+	due := declared[:1+slices.IndexFunc(declared, func(other migration) bool { return other.name == m.name })]
+	behind := migrationState{records: maps.Clone(s.records)}
+	behind.records[m.name] = migrationRecord{progress: progress{Done: true}}
+	var markOf relatedKeys
+	if s.marked {
+		markOf = func(row model.Item) [][]byte { return t.markKeys(row.Key) }
+	}
+	for item, err := range tx.Internal().Reader.Range(startingAt(t.rows, first, limit.size), markOf) {
+		if err != nil {
+			return nil, err
+		}
+		step := rowMigration{row: item, converts: m.convert != nil}
+		var mark rowMark
+		if s.marked {
+			mark, step.err = t.readMark(inTx{tx}, item)
+		}
+		if step.err == nil {
+			step.owed = s.owed(due, t.rowKey(item.Key), mark)
+			step.mark = behind.paid(step.owed, t.rowKey(item.Key), mark)
+			step.late = len(mark.Owes) > 0
+			step.data, step.err = t.migrateRow(tx, step, limit)
+		}
+		steps = append(steps, step)
+		failed := step.err != nil && !errors.Is(step.err, ErrDeleteRow)
+		if failed || limit.reached() {
+			break
 		}
 	}
-	return false, nil
+	return steps, tx.Err()
+}
+
+// prefetchMigrated reads ahead for writeMigrated.
+func (t *core) prefetchMigrated(tx *txn.Tx, steps []rowMigration) error {
+	if !prefetches(tx) {
+		return nil
+	}
+	c, err := t.readAnyCatalog(inTx{tx})
+	if err != nil {
+		return err
+	}
+	var plan readPlan
+	for _, step := range steps {
+		switch {
+		case errors.Is(step.err, ErrDeleteRow):
+			t.planWrite(&plan, c, step.row.Key, nil)
+		case step.err == nil && !bytes.Equal(step.data, step.row.Value):
+			t.planWrite(&plan, c, step.row.Key, step.data)
+			t.planExpiry(&plan, step.row)
+		}
+	}
+	plan.fetch(tx)
+	return nil
 }
 
 // rowMigration is the work on one stored row.
@@ -204,31 +251,41 @@ type rowMigration struct {
 	converts bool
 	// late is set if an old program has created the row after a migration began.
 	late bool
+	// data and err are the results of migrateRow.
+	data []byte
+	err  error
 }
 
-// migrateRow also migrates a row that has expired, because the clock may be wrong.
-func (t *core) migrateRow(tx *txn.Tx, step rowMigration, limit *batchLimit) error {
+// migrateRow returns the new value of a row, and counts it in the batch. It also migrates a row that has expired,
+// because the clock may be wrong.
+func (t *core) migrateRow(tx *txn.Tx, step rowMigration, limit *batchLimit) (data []byte, _ error) {
+	c, err := t.readAnyCatalog(inTx{tx})
+	if err != nil {
+		return nil, err
+	}
+	t.stateAt(inTx{tx}).stalls.during(func() { data, err = t.migratedBy(c, step.owed, step.row) })
+	limit.add(max(len(step.row.Value), len(data))) // A migration may make small rows large.
+	return data, err
+}
+
+// writeMigrated stores the outcome of migrateRow, or returns its error.
+func (t *core) writeMigrated(tx *txn.Tx, step rowMigration) error {
 	register := t.register
 	if step.converts {
 		register = t.registerConverted
 	}
-	c, err := t.readAnyCatalog(inTx{tx})
-	if err != nil {
-		return err
-	}
 	row := step.row
-	t.stateAt(inTx{tx}).stalls.during(func() { row.Value, err = t.migratedBy(c, step.owed, step.row) })
-	limit.add(max(len(step.row.Value), len(row.Value))) // A migration may make small rows large.
-	if errors.Is(err, ErrDeleteRow) {
+	row.Value = step.data
+	if errors.Is(step.err, ErrDeleteRow) {
 		return t.delete(tx, row.Key)
 	}
-	if err := cmp.Or(err, t.checkMark(row.Key, step.mark)); err != nil {
+	if err := cmp.Or(step.err, t.checkMark(row.Key, step.mark)); err != nil {
 		return err
 	}
 	if bytes.Equal(row.Value, step.row.Value) {
 		return t.writeMark(tx, row, step.mark)
 	}
-	c, err = register(tx)
+	c, err := register(tx)
 	if err != nil {
 		return err
 	}

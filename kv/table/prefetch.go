@@ -155,9 +155,16 @@ func (t *core) planWrite(plan *readPlan, c catalog, storeKey, data []byte) {
 	}
 }
 
+// planExpiry adds what a check of a stored row's deadline reads.
+func (t *core) planExpiry(plan *readPlan, row model.Item) {
+	if row.Lease != 0 {
+		plan.keys = append(plan.keys, join(t.deadlines, t.rowKey(row.Key)))
+	}
+}
+
 // prefetchWrite reads ahead for a put or delete of one row.
 func (t *core) prefetchWrite(tx *txn.Tx, c catalog, storeKey, data []byte) {
-	if prefetches(tx) {
+	if prefetches(tx) && !t.prefetchListed(tx, c, storeKey) {
 		var plan readPlan
 		t.planWrite(&plan, c, storeKey, data)
 		plan.fetch(tx)
@@ -212,11 +219,15 @@ func scanAhead(from source, opts model.RangeOptions, related relatedKeys) iter.S
 
 // related returns a function for scanAhead, which lists what a query reads for one of its stored items.
 func (q *selection) related(from source, v *view) relatedKeys {
+	list := listRows(from)
 	return func(item model.Item) (keys [][]byte) {
 		storeKey := item.Key
 		if q.index != nil {
 			_, rowKey := v.layout.Split(item)
 			storeKey = join(q.table.rows, rowKey)
+		}
+		if !v.KeysOnly {
+			list(model.Item{Key: storeKey, Value: item.Value, Lease: item.Lease})
 		}
 		if q.index != nil && !v.KeysOnly {
 			keys = append(keys, storeKey)

@@ -22,6 +22,7 @@ type txState struct {
 	views map[*core]*writerView
 	// compared has the comparisons of indexes that the attempt has finished.
 	compared []*comparison
+	listed   listedRows
 }
 
 // lockState returns the attempt and its state, for use until the caller unlocks the attempt's Mu.

@@ -126,21 +126,19 @@ func (t *core) checkHolders(from source, x *index, keys indexKeys, rowKey []byte
 	if len(prefix) > kvlimit.MaxKeyBytes {
 		return nil
 	}
-	if found, err := hasEntry(from, keys, prefix); !found || err != nil {
+	if keys.OneKeyPerValue() {
+		entry, found, err := from.get(prefix)
+		if !found || err != nil {
+			return err
+		}
+		_, holder := keys.Split(entry)
+		return t.checkHolder(from, x, rowKey, value, holder, entry.Lease)
+	}
+	// The value usually has no entry, and a count is cheaper than a scan, also for the commit.
+	if count, err := from.count(model.RangeOptions{Prefix: prefix}); count == 0 || err != nil {
 		return err
 	}
 	return t.checkEntriesUnder(from, x, keys, rowKey, value)
-}
-
-// hasEntry reports whether the value with this prefix has an entry. It usually has none, and this is cheaper than a
-// scan, also for the commit.
-func hasEntry(from source, keys indexKeys, prefix []byte) (bool, error) {
-	if keys.OneKeyPerValue() {
-		_, found, err := from.get(prefix)
-		return found, err
-	}
-	count, err := from.count(model.RangeOptions{Prefix: prefix})
-	return count > 0, err
 }
 
 func (t *core) checkEntriesUnder(from source, x *index, keys indexKeys, rowKey []byte, value string) error {
