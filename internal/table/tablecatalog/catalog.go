@@ -155,10 +155,11 @@ func Parse(data []byte) (Catalog, error) {
 	return c, nil
 }
 
+const nameBytes = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-."
+
 // CheckName checks the name of an index or a migration.
 func CheckName(name string) error {
-	const allowed = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-."
-	if name == "" || len(name) > MaxNameBytes || strings.Trim(name, allowed) != "" {
+	if name == "" || len(name) > MaxNameBytes || strings.Trim(name, nameBytes) != "" {
 		return fmt.Errorf("expected a name of 1 to %d letters, digits, '_', '-' or '.', found %q", MaxNameBytes, name)
 	}
 	return nil

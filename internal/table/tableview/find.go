@@ -15,7 +15,8 @@ const findKeys = 4096
 // or nil at the end. Each call does a bounded amount of work, so "" does not mean the end.
 //
 // Find recognizes a table by its catalog, or by its first row if it has none. Any folder may hold a table,
-// so Find has to examine the keys of other applications. It skips the contents of tables.
+// so Find has to examine the keys of other applications: k/1/row/a may lie between k/1 and k/2. It skips the
+// contents of tables, and the keys under a prefix that no table's name can begin with, such as user: or /.
 func (r *Reader) Find(ctx context.Context, from, to []byte) (name string, next []byte, err error) {
 	// A short page comes first, because after one table the next is usually near.
 	for _, limit := range []int{16, findKeys} {
@@ -28,7 +29,7 @@ func (r *Reader) Find(ctx context.Context, from, to []byte) (name string, next [
 			if bytes.Compare(item.Key, from) < 0 {
 				continue
 			}
-			if name, from, err = r.examine(ctx, item.Key); name != "" || err != nil {
+			if name, from, err = r.examine(ctx, item.Key); name != "" || from == nil || err != nil {
 				return name, from, err
 			}
 		}
@@ -39,11 +40,14 @@ func (r *Reader) Find(ctx context.Context, from, to []byte) (name string, next [
 	return "", from, nil
 }
 
-// examine returns the name of the table that is found at a key, if any, and the next key to examine.
+// examine returns the name of the table that is found at a key, if any, and the next key to examine, or nil.
 func (r *Reader) examine(ctx context.Context, key []byte) (name string, next []byte, err error) {
 	table, section := tablecatalog.SectionOf(key)
 	switch section {
 	case "":
+		if prefix := tablecatalog.ForeignPrefix(key); prefix != nil {
+			return "", model.PrefixEnd(prefix), nil
+		}
 		return "", successor(key), nil
 	case "catalog":
 		next = successor(key)
