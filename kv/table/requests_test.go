@@ -204,3 +204,23 @@ func TestAClientReadsAheadWithinTheLimitsOfARequest(t *testing.T) {
 		require.Equal(t, []int{8}, keysOf(t, byEmail.Where("8@X.ORG").Rows(ctx, db)))
 	})
 }
+
+func TestVerifyFindsTheDuplicateOfARowThatWasTakenForExpired(t *testing.T) {
+	onEachDB(t, func(t *testing.T, ctx context.Context, db kv.DB) {
+		c := newContacts()
+		require.NoError(t, c.On(db).PutWith(ctx, 1, person(1), table.PutOptions{TTL: time.Hour}))
+		deadlines, err := db.Range(ctx, kv.RangeOptions{Prefix: []byte("people/due/")})
+		require.NoError(t, err)
+		require.Len(t, deadlines.Items, 1)
+		deadline := deadlines.Items[0]
+		setDeadline := func(value []byte) {
+			_, err := db.PutWith(ctx, deadline.Key, value, kv.PutOptions{Lease: deadline.Lease})
+			require.NoError(t, err)
+		}
+		setDeadline([]byte("1"))
+		require.NoError(t, c.On(db).Put(ctx, 2, person(1)))
+		c.verify(t, db)
+		setDeadline(deadline.Value)
+		require.ErrorIs(t, c.byEmail.Verify(ctx, db), table.ErrDuplicate)
+	})
+}
