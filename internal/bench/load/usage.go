@@ -29,7 +29,7 @@ func readMeter(cluster Cluster, device string) meter {
 	if p, ok := cluster.(Processes); ok {
 		m.pids = p.PIDs()
 	}
-	m.cpu, m.cpuOK = ownCPU()
+	m.cpu, m.cpuOK = OwnCPU()
 	m.writtenOK, m.peakOK = true, true
 	for _, proc := range append([]string{"self"}, names(m.pids)...) {
 		m.addProcess(proc)

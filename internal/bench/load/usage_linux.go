@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// ownCPU returns the CPU time of this process.
-func ownCPU() (time.Duration, bool) {
+// OwnCPU returns the CPU time of this process.
+func OwnCPU() (time.Duration, bool) {
 	var u syscall.Rusage
 	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &u); err != nil {
 		return 0, false

@@ -147,7 +147,7 @@ func (f Figure) text(v float64) string {
 		DeviceWritePerDay:
 		return bytesOf(v)
 	case Duration, WatchLag, Slowest, RestoreTime, PageTime, ScanTime, CountTime, LoadTime, DeleteTime, SlowestPut,
-		"max_ms", "job-ms":
+		StoreCPU, HandleCPU, ClientCPU, CommandCPU, "max_ms", "job-ms":
 		return seconds(v / 1e3)
 	}
 	return threeDigits(v)
@@ -216,6 +216,10 @@ var figureTitles = map[Figure]string{
 	PutsInLoad:        "puts in load",
 	PutsInDelete:      "puts in delete",
 	SlowestPut:        "slowest put",
+	StoreCPU:          "CPU, store",
+	HandleCPU:         "CPU, handle",
+	ClientCPU:         "CPU, client",
+	CommandCPU:        "CPU, command",
 }
 
 // title returns the figure's display name.

@@ -129,6 +129,14 @@ const (
 	SlowestPut       Figure = "slowest-put-ms"  // milliseconds that its slowest put took during either
 )
 
+// The value figures of the survey: milliseconds of CPU time for one call, key or row, by the path of the calls.
+const (
+	StoreCPU   Figure = "store-cpu-ms"
+	HandleCPU  Figure = "handle-cpu-ms"
+	ClientCPU  Figure = "client-cpu-ms"
+	CommandCPU Figure = "command-cpu-ms"
+)
+
 // DeviceWritePerDay is the bytes that the device would receive for each node in a day. It is a value figure.
 const DeviceWritePerDay Figure = "device-write-day"
 

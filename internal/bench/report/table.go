@@ -21,7 +21,8 @@ var (
 		BackupMemory, BackupSize, IncrementalSize, RestoreTime, RestoreMemory,
 		PageTime, ScanTime, CountTime, DiskFull, DiskLeft, MemoryFull, MemoryLeft,
 		LoadTime, DeleteTime, CPUPerOp, AllocPerOp, Peak, PutsAlone, PutsInLoad, PutsInDelete, SlowestPut}
-	idleColumns = []Figure{CPUShare, FlushRate, WritePerOp, DeviceWritePerDay, Peak, "sockets", "job-ms"}
+	surveyColumns = []Figure{StoreCPU, HandleCPU, ClientCPU, CommandCPU}
+	idleColumns   = []Figure{CPUShare, FlushRate, WritePerOp, DeviceWritePerDay, Peak, "sockets", "job-ms"}
 )
 
 // section is a workload in a shape, as it is shown.
@@ -102,6 +103,8 @@ func columnsOf(w Workload, rows []row) []Figure {
 		all = episodeColumns
 	case CPUShare:
 		all = idleColumns
+	case StoreCPU:
+		all = surveyColumns
 	}
 	var out []Figure
 	for _, f := range all {

@@ -116,6 +116,9 @@ func TestEveryWorkload(t *testing.T) {
 		if w.long && !tier.Long {
 			continue
 		}
+		if w.Shows == report.StoreCPU { // The survey reports its steps instead of its point, and has its own test.
+			continue
+		}
 		t.Run(w.Name, func(t *testing.T) {
 			t.Parallel()
 			points := w.points[:1]

@@ -136,7 +136,7 @@ func workloads() []workload {
 	all = append(all, stores()...)
 	all = append(all, beyondCache()...)
 	all = append(all, deletions()...)
-	all = append(all, choresWorkload())
+	all = append(all, choresWorkload(), surveyWorkload())
 	all = append(all, backups()...)
 	all = append(all, episodes()...)
 	all = append(all, footprints()...)
