@@ -260,24 +260,6 @@ func (b *builder) listHandled(from source, batch [][]byte) ([][]byte, error) {
 	return handled, nil
 }
 
-// prefetch reads ahead for indexing rows.
-func (b *builder) prefetch(tx *txn.Tx, c catalog, rowKeys [][]byte) {
-	if !prefetches(tx) {
-		return
-	}
-	plan := readPlan{keys: b.table.storeKeys(rowKeys)}
-	for name, r := range c.Indexes {
-		if !r.Maintained() {
-			continue
-		}
-		keys := b.table.indexKeys(name, r)
-		for _, rowKey := range rowKeys {
-			plan.keys = append(plan.keys, keys.ReferenceKey(rowKey))
-		}
-	}
-	plan.fetch(tx)
-}
-
 // indexOrMark adds a row that has no entries and no mark to the index.
 func (b *builder) indexOrMark(tx *txn.Tx, r indexRecord, at progress, rowKey []byte) error {
 	change := entryChange{index: b.index.name, record: r, keys: b.table.indexKeys(b.index.name, r), rowKey: rowKey}

@@ -107,11 +107,10 @@ func (t *core) prefetchLeasedValues(tx *txn.Tx, c catalog, rows []model.Item) {
 		}
 		keys := t.indexKeys(x.name, r)
 		for _, row := range rows {
-			if row.Lease == 0 || !t.mayList(x.name, r, t.rowKey(row.Key)) {
+			if row.Lease == 0 {
 				continue
 			}
-			reference, _, _ := inTx{tx}.untracked().get(keys.ReferenceKey(t.rowKey(row.Key))) // An error is kept in tx.
-			listed, _ := keys.Listed(reference)
+			listed, _ := keys.Listed(peek(tx, keys.ReferenceKey(t.rowKey(row.Key))))
 			plan.addLookups(keys, listed.Values)
 		}
 	}

@@ -112,6 +112,15 @@ func (p *readPlan) fetch(tx *txn.Tx) {
 	tx.Internal().Reader.Prefetch(slices.CompactFunc(p.keys, bytes.Equal), p.prefixes)
 }
 
+// peek returns an item that was prefetched, or zero, in order to plan further reads. It causes no conflict.
+func peek(tx *txn.Tx, key []byte) model.Item {
+	if model.ValidateKey(key) != nil { // A get would fail the transaction.
+		return model.Item{}
+	}
+	item, _, _ := inTx{tx}.untracked().get(key) // An error is kept in tx.
+	return item
+}
+
 // addLookups adds the reads that find the holders of values in a unique index.
 func (p *readPlan) addLookups(keys indexKeys, values []string) {
 	for _, value := range values {

@@ -64,11 +64,18 @@ func (b *builder) forgetComparisons(ctx context.Context) error {
 	})
 }
 
-// forEach calls visit with each key under prefix, without the prefix, in batches that may be repeated.
-func (b *builder) forEach(ctx context.Context, prefix string, visit func(tx *txn.Tx, key []byte) error) error {
+// forEach calls visit with each key under prefix, without the prefix, in batches that may be repeated. On a
+// client, prefetch first reads ahead for the keys of a batch.
+func (b *builder) forEach(
+	ctx context.Context, prefix string,
+	prefetch func(tx *txn.Tx, keys [][]byte), visit func(tx *txn.Tx, key []byte) error,
+) error {
 	var next []byte
 	return inBatches(ctx, b.db, 0, func(tx *txn.Tx, limit *batchLimit) (bool, error) {
 		keys, more, err := limit.list(inTx{tx}.untracked(), prefix, next)
+		if err == nil && prefetches(tx) {
+			prefetch(tx, keys)
+		}
 		for i := 0; i < len(keys) && err == nil; i++ {
 			err = visit(tx, keys[i])
 		}
@@ -93,7 +100,7 @@ func (b *builder) rehearse(ctx context.Context, r indexRecord) error {
 	seed := maphash.MakeSeed()
 	for pass := range passes {
 		holders := map[uint64][]byte{}
-		err := b.forEach(ctx, t.rows, func(tx *txn.Tx, rowKey []byte) error {
+		err := b.forEach(ctx, t.rows, b.prefetchRows, func(tx *txn.Tx, rowKey []byte) error {
 			from := inTx{tx}.untracked()
 			row, found, err := t.getRow(from, join(t.rows, rowKey))
 			if !found {
@@ -123,16 +130,16 @@ func (b *builder) rehearse(ctx context.Context, r indexRecord) error {
 
 // markWrongRows makes the rows pending whose entries are wrong, and deletes the keys that belong to no row.
 func (b *builder) markWrongRows(ctx context.Context) error {
-	if err := b.forEach(ctx, b.table.rows, b.markIfWrong); err != nil {
+	if err := b.forEach(ctx, b.table.rows, b.prefetchEntriesOfRows, b.markIfWrong); err != nil {
 		return err
 	}
 	if err := b.forgetComparisons(ctx); err != nil {
 		return err
 	}
-	if err := b.forEach(ctx, b.keys().References(), b.unlistIfMissing); err != nil {
+	if err := b.forEach(ctx, b.keys().References(), b.prefetchRowsOfReferences, b.unlistIfMissing); err != nil {
 		return err
 	}
-	return b.forEach(ctx, b.keys().Entries(), b.deleteIfUnlisted)
+	return b.forEach(ctx, b.keys().Entries(), b.prefetchReferencesOfEntries, b.deleteIfUnlisted)
 }
 
 // unlistIfMissing removes the index from a reference that has no row.

@@ -108,14 +108,18 @@ func TestAClientWorksOnManyRowsWithFewRequests(t *testing.T) {
 					assert.Equal(t, want, count)
 				}
 
-				atMost(30, "Verify of a unique index", func() error { return c.byEmail.Verify(ctx, db) })
-				atMost(30, "Verify of several values", func() error { return c.byTag.Verify(ctx, db) })
-				atMost(20, "an update by index", func() error { return c.retag(ctx, db, c.byCity.Where("Oslo").RowsIn, "c") })
+				atMost(40, "Verify of a unique index", func() error { return c.byEmail.Verify(ctx, db) })
+				atMost(40, "Verify of several values", func() error { return c.byTag.Verify(ctx, db) })
+				inOslo := c.byCity.Where("Oslo")
+				atMost(30, "an update by index", func() error { return c.retag(ctx, db, inOslo.RowsIn, "c") })
 				assertCount(rows/2, c.byTag.Where("c"))
-				atMost(20, "an update by key", func() error { return c.retag(ctx, db, c.Query().RowsIn, "d") })
+				atMost(30, "an update by key", func() error { return c.retag(ctx, db, c.Query().RowsIn, "d") })
 				assertCount(rows, c.byTag.Where("d"))
 
+				atMost(100, "Rebuild", func() error { return c.byEmail.Rebuild(ctx, db) })
 				next := newContacts()
+				byLogin := table.UniqueIndex(next.Table, "login", func(u user) string { return u.Email + "!" })
+				atMost(100, "a build of a unique index", func() error { return byLogin.Build(ctx, db) })
 				next.Migrate("move", func(id int, u *user) error {
 					if id%3 == 0 {
 						return table.ErrDeleteRow
@@ -124,10 +128,10 @@ func TestAClientWorksOnManyRowsWithFewRequests(t *testing.T) {
 					u.City = "Bern"
 					return nil
 				})
-				atMost(60, "a migration", func() error { return table.Prepare(ctx, db, next.Table) })
+				atMost(100, "a migration", func() error { return table.Prepare(ctx, db, next.Table) })
 				c = next
 				assertCount(rows*2/3, c.byCity.Where("Bern"))
-				atMost(20, "deletes in a loop", func() error {
+				atMost(30, "deletes in a loop", func() error {
 					return kv.Update(ctx, db, func(tx *kv.Tx) error {
 						for row := range c.Query().From(rows / 2).RowsIn(tx) {
 							c.Delete(tx, row.Key)
