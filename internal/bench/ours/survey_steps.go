@@ -215,7 +215,8 @@ func (s surveyor) tableFeatures() []feature {
 	count := func(int) error { return errorOf(users.Query().Count(ctx, db)) }
 	return []feature{
 		{name: "table: Prepare", do: func(int) error { return table.Prepare(ctx, db, users) }},
-		{name: "table: Load", units: n, do: func(int) error { return errorOf(bound.Load(ctx, rows, table.BulkOptions{})) }},
+		{name: "table: Load", units: n,
+			do: func(int) error { return errorOf(bound.Load(ctx, rows, table.BulkOptions{})) }},
 		{name: "table: put", calls: calls, do: func(i int) error { return bound.Put(ctx, i, row(i)) }},
 		{name: "table: get", calls: calls, command: "table get users 7",
 			do: func(i int) error { return errorOf(bound.Get(ctx, scattered(i, n))) }},

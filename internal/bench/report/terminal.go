@@ -123,12 +123,12 @@ func (t *Terminal) Found(r *Result) {
 	m := &r.Runs[len(r.Runs)-1]
 	one := &Result{Runs: r.Runs[len(r.Runs)-1:]}
 	parts := []string{fmt.Sprintf("%-15s %-17s %-23s %-22s", r.Workload, label(r.System), r.Shape, r.Point)}
-	for _, f := range []Figure{Rate, P50, P99, CPUPerOp, Duration, CPUShare} {
+	for _, f := range []Figure{Rate, P50, P99, CPUPerOp, Duration, CPUShare, StoreCPU} {
 		s := one.Spread(f)
 		if s.Runs == 0 || (f == Rate && m.Ended == 0) || (f == CPUShare && m.Ended > 0) {
 			continue
 		}
-		name := map[Figure]string{P50: "p50 ", P99: "p99 ", CPUPerOp: "CPU ", CPUShare: "CPU "}[f]
+		name := map[Figure]string{P50: "p50 ", P99: "p99 ", CPUPerOp: "CPU ", CPUShare: "CPU ", StoreCPU: "CPU "}[f]
 		parts = append(parts, name+f.text(s.Median))
 	}
 	if m.Bytes > 0 && (r.Workload == "log-sequential" || strings.HasPrefix(r.Workload, "stream-")) {
