@@ -66,6 +66,13 @@ func TestThePostponedGroupsOutlastAPowerCut(t *testing.T) {
 	}
 }
 
+// After the power cut, only the archive has the list of the postponed groups.
+func TestNoFounderIsListedWhileTheArchiveCannotBeRead(t *testing.T) {
+	playCluster(t, fourNodes,
+		trap{step: listing, fault: blackout, lasts: time.Second},
+		trap{step: listing, fault: noneCanRead, lasts: 20 * time.Second})
+}
+
 func TestTheArchiveKeepsTheGroupsThatWait(t *testing.T) {
 	playCluster(t, fourNodes,
 		trap{step: listing, fault: noneCanRead, lasts: 10 * time.Second},
