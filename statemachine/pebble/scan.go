@@ -52,6 +52,8 @@ type scan struct {
 	ended     bool
 	// ready: in reverse, the iterator is already at the next key to look at.
 	ready bool
+	// manyVersions: in reverse, the last key was worth a jump, so the next one probably is.
+	manyVersions bool
 	// prefix, value and seek are the scan's buffers. In reverse, the first two hold the item that
 	// was returned last.
 	prefix, value, seek []byte
@@ -220,7 +222,7 @@ func (s *scan) stripValue(item statemachine.Item) statemachine.Item {
 }
 
 // backward iterates from the last key down. In that direction, a key's oldest version comes first.
-// Most keys have only one, so it is kept until the next step shows whether there are more.
+// Most keys have few, so each is kept until the next step shows whether there are more.
 func (s *scan) backward() (item statemachine.Item, ok bool, err error) {
 	if !s.started {
 		s.started = true
@@ -259,33 +261,55 @@ func (s *scan) movedBack(valid bool) bool {
 	return valid
 }
 
+// fewVersions is how many versions of a key a reverse scan steps over. A jump takes two seeks in every level.
+const fewVersions = 16
+
 // newestBackward reads the visible version of a key. The iterator must be at its oldest version. It
 // also moves to the previous key if that is cheap; see ready.
 func (s *scan) newestBackward() (ev statemachine.Event, live bool, err error) {
 	prefix, mod := splitVersionKey(s.iter.Key())
 	s.prefix = append(s.prefix[:0], prefix...)
 	s.ready = false
-	if mod > s.rev {
+	key := s.engine.ns.userKey(s.prefix)
+	steps := uint64(fewVersions)
+	if s.manyVersions {
+		steps = 1
+	}
+	var visible statemachine.Revision // of the record in s.value, or 0
+	for i := uint64(0); i < steps && !s.ready; i++ {
+		if mod <= s.rev {
+			record, err := s.iter.ValueAndErr()
+			if err != nil {
+				return ev, false, err
+			}
+			s.value = append(s.value[:0], record...)
+			visible = mod
+		}
+		valid := s.iter.Prev()
+		if valid {
+			prefix, mod = splitVersionKey(s.iter.Key())
+		} else if err := s.iter.Error(); err != nil {
+			return ev, false, err
+		}
+		s.ready = !valid || !bytes.Equal(prefix, s.prefix)
+	}
+	s.movedBack(s.iter.Valid())
+	s.manyVersions = false
+	if visible == 0 {
 		return ev, false, nil
 	}
-	key := s.engine.ns.userKey(s.prefix)
-	if ev, err = versionAt(s.iter, key); err != nil {
-		return ev, false, err
+	if ev, err = decodeVersion(key, visible, s.value); err != nil {
+		return ev, false, fmt.Errorf("key %s: %w", formattedKey(appendSuffix(s.prefix, visible)), err)
 	}
-	s.value = append(s.value[:0], ev.Item.Value...)
-	ev.Item.Value = s.value
-	if !s.movedBack(s.iter.Prev()) {
-		s.ready = true
-		return ev, !ev.Deleted, s.iter.Error()
-	}
-	if prefix, _ = splitVersionKey(s.iter.Key()); !bytes.Equal(prefix, s.prefix) {
-		s.ready = true
+	if s.ready || mod > s.rev { // Any versions that remain are too new.
 		return ev, !ev.Deleted, nil
 	}
+	passed := ev.Item.Version
 	s.seek = appendSuffix(append(s.seek[:0], s.prefix...), s.rev)
 	if !s.iter.SeekGE(s.seek) {
 		return ev, false, s.iter.Error()
 	}
 	ev, err = versionAt(s.iter, key)
+	s.manyVersions = steps+ev.Item.Version > passed+fewVersions
 	return ev, err == nil && !ev.Deleted, err
 }
