@@ -127,6 +127,17 @@ func (b *batch) Range(from, to []byte, fn func(statemachine.Item) bool) error {
 	return nil
 }
 
+// Descend is Range in descending order.
+func (b *batch) Descend(from, to []byte, fn func(statemachine.Item) bool) error {
+	if err := b.open(); err != nil {
+		return err
+	}
+	b.engine.order.live.descend(to, func(key []byte) bool {
+		return bytes.Compare(key, from) >= 0 && fn(b.engine.table.get(key).item())
+	})
+	return nil
+}
+
 func (b *batch) Compact(rev statemachine.Revision) error {
 	if err := b.open(); err != nil {
 		return err

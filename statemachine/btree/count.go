@@ -41,6 +41,18 @@ func (v *view) CountPart(from, to []byte) (count int, rest []byte, err error) {
 	return count, rest, err
 }
 
+// CountPart is like that of a view, and includes the writes of this batch, as the pages do.
+func (b *batch) CountPart(from, to []byte) (count int, rest []byte, err error) {
+	if err := b.open(); err != nil {
+		return 0, nil, err
+	}
+	if to != nil && bytes.Compare(from, to) >= 0 {
+		return 0, nil, nil
+	}
+	run := b.engine.order.firstRun(from, to, b.revision)
+	return run.keys, run.end, nil
+}
+
 // pageRun is the part of a range that lies in some neighboring pages. All have changed since a revision, or none has.
 type pageRun struct {
 	changed bool

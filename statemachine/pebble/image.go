@@ -195,6 +195,7 @@ func (e *Engine) Restore(chunks statemachine.ChunkSource) error {
 		return err
 	}
 	e.drained.Store(uint64(at.revision))
+	e.counts.reset(at.revision)
 	e.mu.Lock()
 	e.state, e.swept, e.scope = at, sweepPoint{revision: at.compacted}, e.store.newScope()
 	e.mu.Unlock()

@@ -100,7 +100,7 @@ func (l *versioned) put(key, value []byte) {
 		}
 	}
 	ev := statemachine.Event{Item: statemachine.Item{Key: l.seen.copy(key), Value: value, Mod: l.rev}}
-	l.seen.set(overlayKey(key), ev)
+	l.seen.set(overlayKey(key), ev, false)
 	writeVersion(l.batch, l.ns, &l.buf, ev)
 	l.block.add(c)
 	if !l.blocks {

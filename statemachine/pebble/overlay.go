@@ -22,6 +22,8 @@ type overlayTable struct {
 	index  []int32
 	events []statemachine.Event
 	hashes []uint64
+	// stored reports for each event whether its key existed before the batch.
+	stored []bool
 	sorted []int32 // events in order of key, made by merge
 	added  []int32 // reused by order
 }
@@ -51,6 +53,7 @@ func (o *overlay) reset() {
 	o.index = o.index[:minSlots]
 	clear(o.index)
 	o.events, o.hashes, o.sorted, o.arena = o.events[:0], o.hashes[:0], o.sorted[:0], o.arena[:0]
+	o.stored = o.stored[:0]
 }
 
 // release lets go of the batch's values, and of a large table. The slices that copy returned stay valid.
@@ -95,14 +98,16 @@ func (o *overlay) get(k cacheKey) (statemachine.Event, bool) {
 	return statemachine.Event{}, false
 }
 
-// set replaces the version of a key. The event's slices must come from the overlay's copy method.
-func (o *overlay) set(k cacheKey, ev statemachine.Event) {
+// set replaces the version of a key. The event's slices must come from the overlay's copy method. existed reports
+// whether the key existed before this version.
+func (o *overlay) set(k cacheKey, ev statemachine.Event, existed bool) {
 	s := o.slot(k.hash, k.key)
 	if *s != 0 {
 		o.events[*s-1] = ev
 		return
 	}
 	o.events, o.hashes = append(o.events, ev), append(o.hashes, k.hash)
+	o.stored = append(o.stored, existed)
 	if *s = int32(len(o.events)); 2*len(o.events) > len(o.index) {
 		slots := 4 * len(o.index)
 		o.index = slices.Grow(o.index[:0], slots)[:slots]
@@ -139,33 +144,54 @@ func (o *overlay) search(sorted []int32, key []byte) int {
 	return at
 }
 
-// merge calls fn for the live keys in [from, to). It merges the keys that stored returns with those
+// within returns the events of a range in order of key. The result is valid until the next write.
+func (o *overlay) within(r keyRange) []int32 {
+	o.order()
+	sorted := o.sorted[o.search(o.sorted, r.from):]
+	if r.to == nil {
+		return sorted
+	}
+	return sorted[:o.search(sorted, r.to)]
+}
+
+// gain returns what the batch's writes to the key of an event add to the number of keys: 1, 0 or -1.
+func (o *overlay) gain(event int) int {
+	switch exists := !o.events[event].Deleted; {
+	case exists == o.stored[event]:
+		return 0
+	case exists:
+		return 1
+	}
+	return -1
+}
+
+// merge calls fn for the live keys of a range, in its order. It merges the keys that stored returns with those
 // of the overlay, which take precedence.
 func (o *overlay) merge(
-	from, to []byte, stored func() (statemachine.Item, bool, error), fn func(statemachine.Item) bool,
+	opts statemachine.RangeOptions, stored func() (statemachine.Item, bool, error), fn func(statemachine.Item) bool,
 ) error {
-	o.order()
-	at := o.search(o.sorted, from)
+	written := o.within(keyRange{opts.From, opts.To})
+	at, direction := 0, 1
+	if opts.Reverse {
+		at, direction = len(written)-1, -1
+	}
 	item, more, err := stored()
 	for err == nil {
 		var own *statemachine.Event
-		if at < len(o.sorted) {
-			own = &o.events[o.sorted[at]]
-			if to != nil && bytes.Compare(own.Item.Key, to) >= 0 {
-				own = nil
-			}
+		if at >= 0 && at < len(written) {
+			own = &o.events[written[at]]
 		}
 		if own == nil && !more {
 			return nil
 		}
-		if own == nil || more && bytes.Compare(item.Key, own.Item.Key) < 0 {
+		if own == nil || (more && direction*bytes.Compare(item.Key, own.Item.Key) < 0) {
 			if !fn(item) {
 				return nil
 			}
 			item, more, err = stored()
 			continue
 		}
-		at++
+		at += direction
 		if more && bytes.Equal(item.Key, own.Item.Key) {
 			if item, more, err = stored(); err != nil {
 				return err

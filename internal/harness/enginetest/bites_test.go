@@ -274,7 +274,7 @@ func TestEngineKitBites(t *testing.T) {
 	var cheap, costly []func(testing.TB, Opener)
 	for _, test := range engineTests {
 		switch test.name {
-		case "Image", "ReadersWhileWriting", "Metamorphic":
+		case "Image", "ReadersWhileWriting", "Counts", "CountsWhileWriting", "Metamorphic":
 			costly = append(costly, test.run)
 		default:
 			cheap = append(cheap, test.run)

@@ -65,6 +65,8 @@ var engineTests = []struct {
 	{"ImageHidesLaziness", testImageHidesLaziness},
 	{"RestoreRefusesDamage", testRestoreRefusesDamage},
 	{"ReadersWhileWriting", testReadersWhileWriting},
+	{"Counts", testCounts},
+	{"CountsWhileWriting", testCountsWhileWriting},
 	{"Metamorphic", testMetamorphic},
 	{"Closed", testClosed},
 	{"Reopen", testReopen},

@@ -2,6 +2,7 @@ package enginetest
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -224,6 +225,9 @@ func (x *explorer) readBatch(b, m statemachine.Batch) error {
 		})
 		return all, err
 	}
+	if err := cmp.Or(compareCount(b, m, from, to), compareDescending(b, m, from, to, limit)); err != nil {
+		return fmt.Errorf("in the batch: %w", err)
+	}
 	got, gotErr := scan(b)
 	want, wantErr := scan(m)
 	return differLists(fmt.Sprintf("in the batch: range [%q, %q) limit %d", from, to, limit),
@@ -291,7 +295,7 @@ func (x *explorer) readView() error {
 	if err := differLists(name, got, want, gotErr, wantErr); err != nil {
 		return err
 	}
-	return x.compareEvents(v, limit)
+	return cmp.Or(compareCount(v.engine, v.model, opts.From, opts.To), x.compareEvents(v, limit))
 }
 
 func (x *explorer) compareEvents(v viewPair, limit int) error {

@@ -148,6 +148,21 @@ func (b *modelBatch) Range(from, to []byte, fn func(statemachine.Item) bool) err
 	return nil
 }
 
+// Descend is Range in descending order.
+func (b *modelBatch) Descend(from, to []byte, fn func(statemachine.Item) bool) error {
+	var items []statemachine.Item
+	err := b.Range(from, to, func(item statemachine.Item) bool {
+		items = append(items, item)
+		return true
+	})
+	for _, item := range slices.Backward(items) {
+		if !fn(item) {
+			break
+		}
+	}
+	return err
+}
+
 // collect returns the live items in [from, to), in order.
 func (b *modelBatch) collect(c *content, from, to []byte) []statemachine.Item {
 	keys := c.within(from, to)
