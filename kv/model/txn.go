@@ -131,8 +131,8 @@ func Get(key []byte) Op { return Op{Kind: OpGet, Key: key} }
 // Range reads the keys that opts select. It sees the transaction's earlier writes. In opts,
 // Revision, Level and MaxBytes must be zero.
 //
-// With CountOnly or Reverse, the store may have to scan the whole range. In a transaction that
-// writes, such a Range counts towards the scan limit of 131,072 keys. Each key that was in the
+// In a transaction that writes, a Range with CountOnly or Reverse counts towards the scan limit of
+// 131,072 keys, even if the store reads far fewer. Each key that was in the
 // range before the transaction is counted. Each earlier Put or Add in the branch counts as one more
 // key. If both CountOnly and Limit are set, at most Limit keys are counted.
 func Range(opts RangeOptions) Op { return Op{Kind: OpRange, Range: opts} }

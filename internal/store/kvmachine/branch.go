@@ -15,6 +15,7 @@ import (
 type state interface {
 	get(key []byte) (statemachine.Item, bool, error)
 	scan(from, to []byte, fn func(statemachine.Item) bool) error
+	counter() (partCounter, bool)
 	// streamNumber returns the property of a stream that c compares.
 	streamNumber(c *model.Compare) uint64
 }
@@ -160,12 +161,21 @@ func countsKeysOf(count, c *model.Compare) bool {
 func holdsForInterval(s state, each, count *model.Compare, visits *int) (held bool, err error) {
 	from, to := cmp.Or(each, count).Bounds()
 	keys, held := uint64(0), true
-	if !isEmpty(from, to) {
+	switch {
+	case isEmpty(from, to):
+	case each == nil:
+		// One key more than the operand decides the outcome. The keys up to there are charged as visits, also if the
+		// engine has not read them, because every replica and release must refuse the same transactions.
+		var n int
+		n, err = countUpTo(s, from, to, int(min(count.Number, uint64(*visits)))+1)
+		keys = uint64(n)
+		*visits -= n
+	default:
 		err = s.scan(from, to, func(item statemachine.Item) bool {
 			keys++
 			*visits--
-			held = each == nil || each.Holds(borrowItem(item), true)
-			if count != nil && keys > count.Number && (each == nil || !countHolds(count, keys)) {
+			held = each.Holds(borrowItem(item), true)
+			if count != nil && keys > count.Number && !countHolds(count, keys) {
 				return false // More keys would not change the count's outcome.
 			}
 			return held && *visits >= 0

@@ -107,7 +107,6 @@ func CountKeys(ctx context.Context, m *Machine) error {
 
 	var result model.RangeResult
 	scan := newScan(view, nil, model.RangeOptions{CountOnly: true}, &result)
-	scan.left.KeysOnly = false // Large values then end a step early.
 	for scan.more && err == nil {
 		start := time.Now()
 		if err = m.ifOpen(scan.step); err == nil && scan.more {

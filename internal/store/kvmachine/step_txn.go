@@ -1,10 +1,10 @@
 package kvmachine
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"math"
-	"slices"
 
 	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/kv/model"
@@ -224,12 +224,8 @@ func (s *applier) visits(opts *model.RangeOptions, puts, bound int) (int, error)
 	if puts >= bound || isEmpty(from, to) {
 		return min(puts, bound), nil
 	}
-	n := puts
-	err := s.batch.Range(from, to, func(statemachine.Item) bool {
-		n++
-		return n < bound
-	})
-	return n, err
+	n, err := countUpTo(s, from, to, bound-puts)
+	return puts + n, err
 }
 
 // readRange reads a range from the batch and subtracts what it returns from budget, in bytes. It
@@ -240,44 +236,28 @@ func (s *applier) readRange(opts model.RangeOptions, budget *int) (*model.RangeR
 	if isEmpty(from, to) {
 		return result, nil
 	}
-	skip := 0
-	if opts.Reverse && !opts.CountOnly {
-		// Batches iterate in ascending order only, so skip what a descending range leaves out.
-		var err error
-		if skip, err = s.beforeTail(from, to, opts, *budget); err != nil {
-			return nil, err
+	if opts.CountOnly {
+		limit := min(cmp.Or(opts.Limit, math.MaxInt), math.MaxInt-1)
+		n, err := countUpTo(s, from, to, limit+1)
+		result.Count = min(n, limit)
+		result.More = n > limit
+		return result, err
+	}
+	visit := s.batch.Range
+	if opts.Reverse {
+		batch, ok := s.batch.(descendingBatch)
+		if !ok {
+			return nil, fmt.Errorf("kvmachine: expected an engine whose batches read in descending order, found %T", s.batch)
 		}
-		result.More, opts.Limit = skip > 0, 0
+		visit = batch.Descend
 	}
 	sink := rangeSink{opts: opts, result: result, budget: *budget}
-	err := s.batch.Range(from, to, func(item statemachine.Item) bool {
-		if skip > 0 {
-			skip--
-			return true
-		}
-		return sink.add(item)
-	})
-	if opts.Reverse {
-		slices.Reverse(result.Items)
-	}
+	err := visit(from, to, sink.add)
 	*budget = sink.budget
 	return result, err
 }
 
-// beforeTail counts the items of [from, to) before the last ones that fit into limit and budget.
-func (s *applier) beforeTail(from, to []byte, opts model.RangeOptions, budget int) (int, error) {
-	var sizes []int // of the last items, the oldest first
-	skipped, total := 0, 0
-	err := s.batch.Range(from, to, func(item statemachine.Item) bool {
-		size := resultBytes(item, opts.KeysOnly)
-		sizes = append(sizes, size)
-		total += size
-		for len(sizes) > 0 && (total > budget || opts.Limit > 0 && len(sizes) > opts.Limit) {
-			total -= sizes[0]
-			sizes = sizes[1:]
-			skipped++
-		}
-		return true
-	})
-	return skipped, err
+// descendingBatch is a batch that can read a range backwards, as those of both engines can.
+type descendingBatch interface {
+	Descend(from, to []byte, fn func(statemachine.Item) bool) error
 }
