@@ -1,0 +1,90 @@
+package table_test
+
+import (
+	"context"
+	"fmt"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/ledgerkv/ledgerkv/kv"
+	"github.com/ledgerkv/ledgerkv/kv/kvtest"
+	"github.com/ledgerkv/ledgerkv/kv/table"
+	"github.com/ledgerkv/ledgerkv/kv/txn"
+)
+
+// rangedItems counts the items that the ranges of a store return.
+type rangedItems struct {
+	kv.DB
+	items int
+}
+
+func (r *rangedItems) Range(ctx context.Context, opts kv.RangeOptions) (kv.RangeResult, error) {
+	result, err := r.DB.Range(ctx, opts)
+	r.items += len(result.Items)
+	return result, err
+}
+
+func TestACountSubtractsTheExpiredRows(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cluster, ctx := kvtest.New(t, 1), t.Context()
+		users := newUsers()
+		byCity := table.Index(users, "city", city)
+		on := users.On(cluster.Store(0))
+		for i := range 100 {
+			var opts table.PutOptions
+			if i < 30 { // The later ones share a lease, so their deadlines stay when they are replaced or deleted.
+				opts.TTL = time.Minute
+			} else if i < 35 {
+				opts.TTL = time.Hour
+			}
+			require.NoError(t, on.PutWith(ctx, fmt.Sprintf("%02d", i), user{City: fmt.Sprint(i % 2)}, opts))
+		}
+		require.NoError(t, on.PutWith(ctx, "28", user{City: "0"}, table.PutOptions{RemoveTTL: true}))
+		require.NoError(t, on.Delete(ctx, "29"))
+
+		check := func(store kv.DB, all int) {
+			for i, query := range []table.Query[string, string, user]{
+				users.Query(), users.Query().From("10"), users.Query().From("05").To("29"), users.Query().To("00"),
+				users.Query().From("40"), byCity.Query(), byCity.Where("0"), byCity.Where("1"),
+			} {
+				want := len(keysOf(t, query.Rows(ctx, store)))
+				count, err := query.Count(ctx, store)
+				require.NoError(t, err)
+				require.Equal(t, want, count, "query %d", i)
+				require.NoError(t, txn.Read(ctx, store, func(tx *txn.Tx) (err error) {
+					count, err = query.CountIn(tx)
+					return err
+				}))
+				require.Equal(t, want, count, "query %d in a transaction", i)
+			}
+			watched := &rangedItems{DB: store}
+			count, err := users.Query().Count(ctx, watched)
+			require.NoError(t, err)
+			require.Equal(t, all, count)
+			require.Less(t, watched.items, 50, "the rows without a TTL are not read")
+		}
+		check(cluster.Store(0), 99)
+		cluster.Stop(0)
+		time.Sleep(time.Minute) // The deadlines pass, but the leases do not.
+		cluster.Restart(0)
+		check(cluster.Store(cluster.Leader()), 71)
+	})
+}
+
+func TestACountOfRowsWithoutTTLsNeedsNoRightToDeadlines(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cluster, ctx := kvtest.New(t, 1), t.Context()
+		users := newUsers()
+		require.NoError(t, users.On(cluster.Store(0)).PutWith(ctx, "ann", user{}, table.PutOptions{TTL: time.Hour}))
+		require.NoError(t, users.On(cluster.Store(0)).Put(ctx, "bob", user{}))
+		db := clientWithRules(t, cluster, "read kv:users/catalog", "read kv:users/row/*")
+		query := newUsers().Query().From("b")
+		count, err := query.Count(ctx, db)
+		require.NoError(t, err)
+		require.Equal(t, 1, count)
+		require.NoError(t, txn.Read(ctx, db, func(tx *txn.Tx) error { return errOf(query.CountIn(tx)) }))
+	})
+}
