@@ -9,7 +9,10 @@ func (v *view) GetEach(keys [][]byte, fn func(statemachine.Item) bool) error {
 		return err
 	}
 	defer v.leave()
-	for _, key := range keys {
+	for i, key := range keys {
+		if i%prefetchKeys == 0 {
+			v.engine.store.cache.prefetch(v.scope, keys[i:min(i+prefetchKeys, len(keys))], nil)
+		}
 		ev, err := v.points.get(key, v.revision)
 		if err != nil {
 			return v.engine.store.health.check(err)
