@@ -179,7 +179,7 @@ func TestAReadOfASpanThatWasSplitMeanwhileIsIgnored(t *testing.T) {
 	c := newChurn(t)
 	c.change(rowNames(0, 200), nil)
 	c.count(keyRange{to: []byte(rowName(100))}, statemachine.Latest)
-	c.e.counts.learn(keyRange{to: []byte(rowName(150))}, 150, 1)
+	require.Zero(t, c.e.counts.learn(keyRange{to: []byte(rowName(150))}, 150, 1), "it adds no span")
 	c.count(keyRange{}, statemachine.Latest)
 	c.count(keyRange{to: []byte(rowName(100))}, statemachine.Latest)
 }
@@ -188,6 +188,7 @@ func TestJoinedSpansKnowOnlyWhatBothKnew(t *testing.T) {
 	t.Parallel()
 	c := newChurn(t)
 	c.change(rowNames(0, 200), nil)
+	c.e.counts.reset(c.e.Revision()) // As after a restart, no commit has told the index of these keys.
 	lower := keyRange{to: []byte(rowName(100))}
 	c.count(lower, statemachine.Latest)
 	c.e.counts.halve()
