@@ -27,6 +27,9 @@ type racer struct {
 	archive    *Archive
 	result     Result
 	err        error
+	// stored is the writer's last manifest. outbid means that it has won although a higher name was reserved.
+	stored string
+	outbid bool
 }
 
 func (r *racer) pause() {
@@ -42,6 +45,14 @@ func (r *racer) Put(ctx context.Context, name string, data []byte) error {
 		r.pause()
 		defer r.pause()
 		r.dead = r.dies
+		r.stored = name
+	}
+	if name == latestFile {
+		found, err := New(r.memory, Options{}).listCommits(ctx)
+		if err != nil {
+			return err
+		}
+		r.outbid = found.highestReserved() > r.stored
 	}
 	return r.memory.Put(ctx, name, data)
 }
@@ -79,7 +90,7 @@ func (f *fixture) startRacer(group raft.GroupID, dies bool, opts BackupOptions) 
 
 // race runs a prune (p) and backups of the groups "kv" (k) and "log" (l). They take the given turns, and then finish
 // one after the other. The archive must be intact, and have every backup that has reported success. The upgraded
-// ones use reservations.
+// ones use reservations. If another one succeeds below a reservation, its backup may be hidden until the next one.
 func (f *fixture) race(turns, dying, upgraded string, opts BackupOptions) {
 	const writers = "pkl"
 	f.t.Logf("turns %q, dying %q, upgraded %q", turns, dying, upgraded)
@@ -106,14 +117,19 @@ func (f *fixture) race(turns, dying, upgraded string, opts BackupOptions) {
 	}
 	f.verify()
 	restored := f.restore(Target{})
-	for _, r := range racers {
+	for letter, r := range racers {
 		if !r.dead && !errors.Is(r.err, ErrConflict) {
 			require.NoError(f.t, withoutNotHeld(r.err))
+		}
+		if r.outbid && !strings.ContainsRune(upgraded, letter) {
+			continue
 		}
 		for _, g := range r.result.Groups {
 			require.GreaterOrEqual(f.t, restored[g.Name].to, int(g.Index), g.Name)
 		}
 	}
+	f.backup(BackupOptions{})
+	f.requireCurrent()
 }
 
 func TestRacingWritersKeepEverySuccessfulBackup(t *testing.T) {
@@ -139,4 +155,8 @@ func TestABackupDoesNotRelyOnEntriesInAManifestThatHasLost(t *testing.T) {
 
 func TestABackupDoesNotTakeOverPrunedFilesFromARival(t *testing.T) {
 	withFixture(t, func(_ *testing.T, f *fixture) { f.race("klppplkkkk", "l", "", BackupOptions{SkipCheck: true}) })
+}
+
+func TestTheNextBackupRepairsOneThatIgnoredAReservation(t *testing.T) {
+	withFixture(t, func(_ *testing.T, f *fixture) { f.race("pkplpllpkkllkklk", "", "pk", BackupOptions{}) })
 }
