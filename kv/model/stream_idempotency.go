@@ -17,6 +17,7 @@ import (
 // key only for the same stream, revision and offset, appended in the same nanosecond.
 //
 // A periodic job's tick also keeps its key if a restore under the store's own name makes the job append it again.
+// A cluster that was restored from another, as in a rehearsal, therefore has the same keys for the same later ticks.
 func (m Message) IdempotencyKey() string {
 	// Other systems remember these keys, so no release may change the formula. It has the store's name because a
 	// restore changes the IDs of the store and the cluster. The time tells apart the stores that have the same name.
