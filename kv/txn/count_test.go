@@ -1,11 +1,13 @@
 package txn_test
 
 import (
+	"errors"
 	"fmt"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/kv/model"
 	"github.com/ledgerkv/ledgerkv/kv/txn"
 )
@@ -55,5 +57,25 @@ func TestACountIncludesAnyNumberOfWrites(t *testing.T) {
 			})
 			require.NoError(f, err)
 		}
+	})
+}
+
+func TestCountsDoNotSpendTheLimitOfReadsOnWrittenKeys(t *testing.T) {
+	withStore(t, nil, func(f fixture) {
+		const perCount = 16
+		done := errors.New("done") // A test store's entries are too small for the commit.
+		_, err := f.update(func(tx *txn.Tx, _ int) error {
+			for parent := range kvlimit.MaxOps / perCount {
+				prefix := fmt.Sprintf("%04d/", parent)
+				for child := range perCount {
+					tx.Put(fmt.Append(nil, prefix, child), nil)
+				}
+				count, err := tx.Count(model.RangeOptions{Prefix: b(prefix)})
+				require.NoError(f, err)
+				require.Equal(f, perCount, count)
+			}
+			return done
+		})
+		require.ErrorIs(f, err, done)
 	})
 }
