@@ -47,12 +47,16 @@ func newShortRuns(t *testing.T, nodes int, b *agingBucket) *kvtest.Cluster {
 
 // endRun closes all nodes together, and starts them again when a renewal is due.
 func endRun(t *testing.T, c *kvtest.Cluster, wipe bool) {
+	endRunFor(t, c, wipe, shortRunsKeep/2+time.Minute)
+}
+
+func endRunFor(t *testing.T, c *kvtest.Cluster, wipe bool, pause time.Duration) {
 	var nodes sync.WaitGroup
 	for i := range c.Size() {
 		nodes.Go(func() { assert.NoError(t, c.Host(i).Close()) })
 	}
 	nodes.Wait()
-	time.Sleep(shortRunsKeep/2 + time.Minute)
+	time.Sleep(pause)
 	for i := range c.Size() {
 		if wipe {
 			c.Wipe(i)
@@ -73,12 +77,15 @@ func TestShortRunsRenewAndPruneTheirArchive(t *testing.T) {
 					c := newShortRuns(t, nodes, b)
 					for run := range runs {
 						putRevision(t, c.Store(0), fmt.Sprint("run/", run))
-						if run == 0 {
-							time.Sleep(11 * time.Second)
-							b.snapshots.Store(0)
-							b.delay.Store(int64(70 * time.Second))
+						if run > 0 {
+							endRun(t, c, wipe)
+							continue
 						}
-						endRun(t, c, wipe)
+						time.Sleep(11 * time.Second)
+						b.snapshots.Store(0)
+						b.delay.Store(int64(70 * time.Second))
+						// Two nodes may race for the first backup. The loser's copy is swept only after 48 hours.
+						endRunFor(t, c, wipe, 49*time.Hour)
 					}
 					require.EqualValues(t, runs-1, b.snapshots.Load(), "one node renews in each run")
 					found, err := c.Store(0).Range(t.Context(), kv.RangeOptions{Prefix: []byte("run/"), CountOnly: true})
