@@ -13,9 +13,11 @@ const (
 	slowestFlush = 2 * time.Second
 	// hungFlushes is how many flushes an entry may wait for on a working disk, behind a trim or a checkpoint.
 	hungFlushes = 8
+	// flushMargin lets the last of those flushes be reported.
+	flushMargin = 100 * time.Millisecond
 	// slowQuorumTimeout is how long a leader waits for a quorum of slow disks. After that they count as hung, and
-	// it steps down so that its callers stop waiting. The margin lets the last flush be acknowledged.
-	slowQuorumTimeout = hungFlushes*slowestFlush + 100*time.Millisecond
+	// it steps down so that its callers stop waiting.
+	slowQuorumTimeout = hungFlushes*slowestFlush + flushMargin
 )
 
 // flushingFor returns how long the peer has had the oldest append that it has not acknowledged.
@@ -45,7 +47,8 @@ func (c *Core) wouldDoBetter(p *peer) bool {
 		return true
 	}
 	flush := max(slices.Max(p.flushes[:]), p.flushingFor(c.now))
-	return flush <= c.cfg.StallTimeout/4 || c.now.Sub(c.disk.progressAt) >= hungFlushes*min(flush, slowestFlush)
+	hung := c.now.Sub(c.disk.progressAt) >= hungFlushes*min(flush, slowestFlush)+flushMargin
+	return flush <= c.cfg.StallTimeout/4 || hung
 }
 
 // awaitsSlowQuorum reports whether every quorum of the active voters has a slow one, for which any other leader

@@ -48,7 +48,7 @@ func TestALeaderWaitsOnlyForAQuorumOfSlowDisks(t *testing.T) {
 func TestAHungLeaderWaitsLongerForASlowSuccessor(t *testing.T) {
 	for flush, want := range map[time.Duration]time.Duration{
 		100 * time.Millisecond: raft.DefaultStallTimeout,
-		800 * time.Millisecond: 6400 * time.Millisecond,
+		800 * time.Millisecond: 6500 * time.Millisecond, // eight flushes and the margin
 	} {
 		core := newCore(t, three())
 		start := lead(t, core, 0)

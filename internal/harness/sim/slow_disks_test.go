@@ -11,7 +11,7 @@ import (
 func TestSlowDisksElectAndKeepLeaders(t *testing.T) {
 	t.Parallel()
 	// In these, slow voters elect leaders around a checkpoint of their journals.
-	seeds := []uint64{13, 114, 198, 680, 889, 976, 992}
+	seeds := []uint64{13, 114, 118, 198, 680, 889, 976, 992}
 	for seed := range tier.Pick[uint64](6, 40) {
 		seeds = append(seeds, seed+1)
 	}
