@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"context"
 	"errors"
 
@@ -47,6 +48,37 @@ func (db boltDB) PageUsers(_ context.Context, from int64) (found int, err error)
 		return nil
 	})
 	return found, err
+}
+
+func (db boltDB) PageByOrg(_ context.Context, from int64) (found int, err error) {
+	page := make([]indexed.User, indexed.RowsPerPage)
+	start := numberKey('o', from)
+	rowKey := numberKey('r', 0)
+	err = db.View(func(tx *bbolt.Tx) error {
+		b := tx.Bucket(bucket)
+		c := b.Cursor()
+		for key, _ := c.Seek(start); key != nil && key[0] == 'o' && found < len(page); key, _ = c.Next() {
+			copy(rowKey[1:], key[len(start):])
+			if err := db.row(b, rowKey, &page[found]); err != nil {
+				return err
+			}
+			found++
+		}
+		return nil
+	})
+	return found, err
+}
+
+func (db boltDB) CountByOrg(_ context.Context, from, to int64) (rows int, err error) {
+	end := numberKey('o', to)
+	err = db.View(func(tx *bbolt.Tx) error {
+		c := tx.Bucket(bucket).Cursor()
+		for key, _ := c.Seek(numberKey('o', from)); key != nil && bytes.Compare(key, end) < 0; key, _ = c.Next() {
+			rows++
+		}
+		return nil
+	})
+	return rows, err
 }
 
 func (db boltDB) CountUsers(context.Context) (rows int, err error) {

@@ -110,18 +110,4 @@ func (n *node) Do(context.Context, *load.Op) (load.Done, error) {
 // readingNode is a node whose database is an indexed.Reader.
 type readingNode struct{ *node }
 
-func (n readingNode) reader() indexed.Reader { return n.database.(indexed.Reader) }
-
-func (n readingNode) GetUser(ctx context.Context, id int64) (indexed.User, error) {
-	return n.reader().GetUser(ctx, id)
-}
-
-func (n readingNode) FindUser(ctx context.Context, email string) (indexed.User, error) {
-	return n.reader().FindUser(ctx, email)
-}
-
-func (n readingNode) PageUsers(ctx context.Context, from int64) (int, error) {
-	return n.reader().PageUsers(ctx, from)
-}
-
-func (n readingNode) CountUsers(ctx context.Context) (int, error) { return n.reader().CountUsers(ctx) }
+func (n readingNode) Reader() indexed.Reader { return n.database.(indexed.Reader) }

@@ -42,7 +42,7 @@ func TestEverySystemKeepsItsRowsAndRefusesDuplicates(t *testing.T) {
 				require.Equal(t, want, found, "organization %d", org)
 			}
 			if system.Info().Can(load.OneNode, indexed.Read) {
-				checkReads(t, cluster.(indexed.Reader), append(users, indexed.NewUser(rows, orgs)))
+				checkReads(t, cluster.(indexed.Readable).Reader(), append(users, indexed.NewUser(rows, orgs)))
 			}
 		})
 	}
@@ -65,6 +65,12 @@ func checkReads(t *testing.T, table indexed.Reader, users []indexed.User) {
 	count, err := table.CountUsers(ctx)
 	require.NoError(t, err)
 	require.Equal(t, len(users), count)
+	count, err = table.CountByOrg(ctx, 1, 3)
+	require.NoError(t, err)
+	require.Equal(t, 2*indexed.RowsPerOrg, count)
+	count, err = table.PageByOrg(ctx, 1)
+	require.NoError(t, err)
+	require.Equal(t, len(users)-indexed.RowsPerOrg, count)
 	_, err = table.GetUser(ctx, int64(len(users)))
 	require.Error(t, err)
 	_, err = table.FindUser(ctx, "nobody")

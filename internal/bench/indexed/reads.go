@@ -7,10 +7,12 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/bench/load"
 )
 
-// The kinds of reads. A system lists Read if its Table is a Reader, and FollowerRead if it is Replicated.
+// The kinds of reads. A system lists Read if its Table is Readable, and FollowerRead if it is Replicated.
+// It lists UncachedRead if it also applies load.Setup.CacheBytes.
 const (
 	Read         load.Kind = "indexed-read"
 	FollowerRead load.Kind = "indexed-follower-read"
+	UncachedRead load.Kind = "indexed-uncached-read"
 )
 
 // RowsPerPage is the number of rows in a full page.
@@ -24,15 +26,36 @@ type Replica interface {
 	QueryUsers(ctx context.Context, org int64) (int, error)
 }
 
-// Reader is a Table with all kinds of reads.
+// Readable is a Table with all kinds of reads.
+type Readable interface {
+	// Reader returns the reads, which are valid until the Table's files are closed.
+	Reader() Reader
+}
+
+// Reader has all kinds of reads.
 type Reader interface {
 	Replica
 	// FindUser reads a row through the unique index. A missing row is an error.
 	FindUser(ctx context.Context, email string) (User, error)
 	// PageUsers decodes up to RowsPerPage rows from an ID on, and counts them.
 	PageUsers(ctx context.Context, from int64) (int, error)
+	// PageByOrg is like PageUsers, in the order of the plain index from an organization on.
+	PageByOrg(ctx context.Context, from int64) (int, error)
 	// CountUsers counts all rows, without decoding them.
 	CountUsers(ctx context.Context) (int, error)
+	// CountByOrg counts the rows of the organizations in [from, to), through the plain index.
+	CountByOrg(ctx context.Context, from, to int64) (int, error)
+}
+
+// Routed is a Readable with the ways to read that only LedgerKV has.
+type Routed interface {
+	// Handle returns the reads through Host.DB, on a node with a replica.
+	Handle() Reader
+	// QueryInTx and CountInTx are QueryUsers and CountUsers, each in a read-only transaction.
+	QueryInTx(ctx context.Context, org int64) (int, error)
+	CountInTx(ctx context.Context) (int, error)
+	// PutWithTTL replaces rows in one transaction, and makes them expire.
+	PutWithTTL(ctx context.Context, users []User, ttl time.Duration) error
 }
 
 // Level says how old the result of a read may be.

@@ -102,6 +102,8 @@ type Setup struct {
 	Archive bool `json:"archive,omitempty"`
 	// History is how long old versions are kept; 0 selects the system's default.
 	History time.Duration `json:"history_ns,omitempty"`
+	// CacheBytes is the size of the storage engine's caches; 0 selects the system's default.
+	CacheBytes int64 `json:"cache_bytes,omitempty"`
 	// Delay is added to every round trip between two nodes. Clients are not delayed.
 	Delay time.Duration `json:"delay_ns,omitempty"`
 }

@@ -43,14 +43,8 @@ func (c *cluster) InsertUser(ctx context.Context, u indexed.User) error {
 }
 
 // QueryUsers implements indexed.Table.
-func (c *cluster) QueryUsers(ctx context.Context, org int64) (found int, _ error) {
-	for _, err := range usersByOrg.All(ctx, c.replica(0), org) {
-		if err != nil {
-			return found, err
-		}
-		found++
-	}
-	return found, nil
+func (c *cluster) QueryUsers(ctx context.Context, org int64) (int, error) {
+	return reader{c.replica(0)}.QueryUsers(ctx, org)
 }
 
 // CloseFiles implements indexed.Table. It closes the host as a program does, whereas Stop may skip work.

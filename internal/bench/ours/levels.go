@@ -43,12 +43,6 @@ func (r replicaAt) GetUser(ctx context.Context, id int64) (indexed.User, error) 
 	return users.On(r.store).At(r.level).Get(ctx, id)
 }
 
-func (r replicaAt) QueryUsers(ctx context.Context, org int64) (found int, _ error) {
-	for _, err := range usersByOrg.Where(org).At(r.level).Rows(ctx, r.store) {
-		if err != nil {
-			return found, err
-		}
-		found++
-	}
-	return found, nil
+func (r replicaAt) QueryUsers(ctx context.Context, org int64) (int, error) {
+	return countRows(usersByOrg.Where(org).At(r.level).Rows(ctx, r.store))
 }

@@ -37,6 +37,8 @@ type spec struct {
 	Archive string `json:"archive,omitempty"`
 	// History is how long a store keeps old versions; 0 selects the default.
 	History time.Duration `json:"history_ns,omitempty"`
+	// CacheBytes is the size of Pebble's caches; 0 selects the default.
+	CacheBytes int64 `json:"cache_bytes,omitempty"`
 	// Hidden is where the member listens if a delay.Relay has its peer address.
 	Hidden string `json:"hidden,omitempty"`
 	// Serve enables the client port.
@@ -85,7 +87,7 @@ func openMember(s spec) (m *member, err error) {
 	m = &member{spec: s, fs: &countingFS{FS: fs.OS}}
 	opts := kv.HostOptions{
 		Node:   node.Options{Dir: s.Dir, ID: node.NodeID(s.ID), FS: m.fs, Logger: slog.New(slog.DiscardHandler)},
-		Engine: kv.EngineKind(s.Engine),
+		Engine: kv.EngineKind(s.Engine), CacheBytes: s.CacheBytes,
 	}
 	if s.Archive != "" {
 		opts.Archive.Storage = archive.Dir(s.Archive)

@@ -40,6 +40,10 @@ func Systems() []load.System {
 
 // Info describes the system.
 func (s *System) Info() load.Info {
+	var ofEngine []load.Kind
+	if s.engine == kv.Pebble {
+		ofEngine = []load.Kind{indexed.UncachedRead}
+	}
 	return load.Info{
 		Name: s.name, Family: "ledgerkv", Version: Version(), Durable: true,
 		Flushes: "a quorum, fdatasync",
@@ -55,7 +59,7 @@ func (s *System) Info() load.Info {
 			load.ThreeNodes, load.ThreeNodesRemote, load.ThreeNodesRemoteTLS, load.ThreeProcesses,
 			load.ThreeProcessesRemote, load.ThreeProcessesRemoteTLS, load.OneNode, load.OneNodeRemote,
 		},
-		Kinds: slices.Concat(benchclient.Kinds, rowKinds, bulkKinds, streamKinds, coordinating,
+		Kinds: slices.Concat(benchclient.Kinds, rowKinds, bulkKinds, streamKinds, coordinating, ofEngine,
 			[]load.Kind{indexed.Insert, indexed.Query, indexed.Read, indexed.FollowerRead, load.StoreUpdate, bank.TPCB},
 			[]load.Kind{indexed.FirstUse, partitions.Produce, partitions.Fetch, partitions.Poll},
 			[]load.Kind{load.Backup, load.Count, load.DeletePrefix, workqueue.Work, workqueue.Wait, workqueue.Retry}),
@@ -100,6 +104,7 @@ func (s *System) Start(ctx context.Context, setup load.Setup) (load.Cluster, err
 	archive := filepath.Join(setup.Dir, "archive")
 	for i, seat := range c.seats {
 		seat.spec.History = setup.History
+		seat.spec.CacheBytes = setup.CacheBytes
 		if setup.Archive {
 			seat.spec.Archive = archive
 		}

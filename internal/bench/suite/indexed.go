@@ -44,7 +44,7 @@ func indexedTable() workload {
 // orgs returns the number of organizations among the loaded rows.
 func (c *cell) orgs() int64 {
 	rows := uint64(indexedRows)
-	if c.Workload == indexedReads || c.Workload == followerReads {
+	if slices.Contains(readWorkloads, c.Workload) {
 		rows = readRows
 	}
 	return int64(cmp.Or(c.Rows, scaled(rows, c.Scale)) / indexed.RowsPerOrg)

@@ -48,6 +48,8 @@ func TestTablesMeasureEveryStepOfEveryPeerInOneCell(t *testing.T) {
 			require.Equal(t, indexedTable().points, c.Points, c.System)
 		}
 	}
-	want := map[string]int{"indexed": 8, indexedReads: 8, followerReads: 4, "idle-worker": 2, "many-stores": 2}
+	want := map[string]int{
+		"indexed": 8, indexedReads: 8, uncachedReads: 2, followerReads: 4, "idle-worker": 2, "many-stores": 2,
+	}
 	require.Equal(t, want, cells)
 }

@@ -215,7 +215,7 @@ func estimate(cells []*cell) time.Duration {
 			switch {
 			case w.Name == "indexed":
 				sum += c.WarmUp + c.Window + time.Duration(c.orgs()*indexed.RowsPerOrg/fillRate/2)*time.Second
-			case w.Name == indexedReads, w.Name == followerReads, w.Name == firstUse:
+			case slices.Contains(readWorkloads, w.Name), w.Name == firstUse:
 				loading := time.Duration(c.orgs()*indexed.RowsPerOrg/fillRate) * time.Second
 				sum += c.WarmUp + c.Window + loading/time.Duration(len(c.Points))
 			case w.Name == "bank":

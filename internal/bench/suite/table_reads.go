@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 
 	"github.com/ledgerkv/ledgerkv/internal/bench/indexed"
 	"github.com/ledgerkv/ledgerkv/internal/bench/load"
@@ -13,11 +14,17 @@ import (
 // The workloads that only read the table of the workload "indexed".
 const (
 	indexedReads  = "indexed-reads"
+	uncachedReads = "uncached-reads"
 	followerReads = "follower-reads"
 )
 
+var readWorkloads = []string{indexedReads, uncachedReads, followerReads}
+
 // readRows is the default size of their table.
 const readRows = 200_000
+
+// smallCache is the size of the caches in uncachedReads. The rows alone are three times as large.
+const smallCache = 8 << 20
 
 // The steps of indexedReads, besides queryStep.
 var (
@@ -25,10 +32,13 @@ var (
 	lookupStep = report.Point{Label: "lookup"}
 	pageStep   = report.Point{Label: "page"}
 	countStep  = report.Point{Label: "count"}
+	// These two read a range of the plain index.
+	indexPageStep  = report.Point{Label: "index-page"}
+	indexCountStep = report.Point{Label: "index-count"}
 )
 
 var (
-	readSteps     = []report.Point{getStep, lookupStep, pageStep, countStep, queryStep}
+	readSteps     = []report.Point{getStep, lookupStep, pageStep, countStep, queryStep, indexPageStep, indexCountStep}
 	followerSteps = []report.Point{getStep, queryStep}
 	readLevels    = []indexed.Level{indexed.Linearizable, indexed.Recent, indexed.Local}
 )
@@ -42,8 +52,20 @@ func tableReads() []workload {
 	one := workload{
 		Workload: describe(indexedReads, "Reads of a table with two indexes",
 			"One caller reads a table of 200,000 rows: a row by its key, a row by the unique index, a page of 100 "+
-				"rows, the number of all rows, and 20 rows by the plain index.", report.ByLabel, report.Rate),
+				"rows, the number of all rows, 20 rows by the plain index, and a page and a count of a range of that "+
+				"index. LedgerKV also reads through Host.DB, in a transaction, and with a TTL on 1 row in 100.",
+			report.ByLabel, report.Rate),
 		kinds: []load.Kind{indexed.Read}, shapes: []load.Shape{load.OneNode},
+		points: slices.Clone(readSteps), long: true, steps: measureReads,
+	}
+	for _, r := range routedSteps() {
+		one.points = append(one.points, r.point())
+	}
+	uncached := workload{
+		Workload: describe(uncachedReads, "Reads of a table beyond the cache",
+			"One caller reads the table of indexed-reads, with caches of 8 MiB. The files are in the page cache.",
+			report.ByLabel, report.Rate),
+		kinds: []load.Kind{indexed.UncachedRead}, shapes: one.shapes, setup: load.Setup{CacheBytes: smallCache},
 		points: readSteps, long: true, steps: measureReads,
 	}
 	follower := workload{
@@ -57,24 +79,40 @@ func tableReads() []workload {
 			follower.points = append(follower.points, atLevel(step, level))
 		}
 	}
-	return []workload{one, follower}
+	return []workload{one, uncached, follower}
 }
 
 // readCall performs one read of random rows, and checks its result.
 type readCall = func(context.Context) error
 
 func measureReads(ctx context.Context, c *cell, cluster load.Cluster) error {
-	reader, ok := cluster.(indexed.Reader)
+	table, ok := cluster.(indexed.Readable)
 	if !ok {
 		return load.ErrUnsupported
 	}
+	reader := table.Reader()
 	if err := c.fillTable(ctx, cluster); err != nil {
 		return err
 	}
 	if err := c.warmTable(ctx, cluster, reader); err != nil {
 		return err
 	}
-	rows := c.orgs() * indexed.RowsPerOrg
+	reads := c.readerReads(reader)
+	for _, step := range readSteps {
+		if err := c.measureRead(ctx, step, calls{indexed.Read, reads[step]}); err != nil {
+			return err
+		}
+	}
+	if routed, ok := cluster.(indexed.Routed); ok && c.Workload == indexedReads {
+		return c.measureRoutes(ctx, cluster, routed, reads[countStep])
+	}
+	return nil
+}
+
+// readerReads returns the calls of readSteps.
+func (c *cell) readerReads(reader indexed.Reader) map[report.Point]readCall {
+	orgs := c.orgs()
+	rows := orgs * indexed.RowsPerOrg
 	perPage := min(rows, indexed.RowsPerPage)
 	reads := c.replicaReads(reader)
 	reads[lookupStep] = func(ctx context.Context) error {
@@ -90,12 +128,18 @@ func measureReads(ctx context.Context, c *cell, cluster load.Cluster) error {
 		found, err := reader.CountUsers(ctx)
 		return expect("a count of", rows, int64(found), err)
 	}
-	for _, step := range readSteps {
-		if err := c.measureRead(ctx, step, calls{indexed.Read, reads[step]}); err != nil {
-			return err
-		}
+	reads[indexPageStep] = func(ctx context.Context) error {
+		found, err := reader.PageByOrg(ctx, rand.Int64N(orgs-perPage/indexed.RowsPerOrg+1))
+		return expect("a page of", perPage, int64(found), err)
 	}
-	return nil
+	reads[indexCountStep] = func(ctx context.Context) error {
+		// The bounds vary, so that a store can't answer with its last result.
+		from := rand.Int64N(orgs/10 + 1)
+		to := orgs - rand.Int64N(orgs/10+1)
+		found, err := reader.CountByOrg(ctx, from, to)
+		return expect("a count of", (to-from)*indexed.RowsPerOrg, int64(found), err)
+	}
+	return reads
 }
 
 func measureFollowerReads(ctx context.Context, c *cell, cluster load.Cluster) error {

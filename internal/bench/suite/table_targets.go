@@ -49,20 +49,29 @@ func tableTargets() []report.Target {
 	return append(all, readTargets()...)
 }
 
-// readTargets are the ratios of a table's reads. Above 1, LedgerKV is ahead.
+// readTargets are the ratios of a table's reads. Against another system, LedgerKV is ahead above 1.
 func readTargets() (all []report.Target) {
 	onOneNode := func(system string, step report.Point) report.Subject {
 		return report.Subject{System: system, Workload: indexedReads, Point: step}
 	}
+	cpu := func(what, other, name string, of, against report.Subject) {
+		all = append(all, report.Target{
+			Title: fmt.Sprintf("CPU of %s, %s against %s", what, other, name), Figure: report.CPUPerOp,
+			Of: of, Against: against,
+		})
+	}
 	for _, e := range engines {
 		for _, other := range []string{bolt, boltMsgpack, baselineOf(e.system)} {
 			for _, step := range readSteps {
-				all = append(all, report.Target{
-					Title:  fmt.Sprintf("CPU of a %s, %s against %s", step.Label, other, e.name),
-					Figure: report.CPUPerOp, Of: onOneNode(other, step), Against: onOneNode(e.system, step),
-				})
+				cpu(step.Label, other, e.name, onOneNode(other, step), onOneNode(e.system, step))
 			}
 		}
+		for _, r := range routedSteps() {
+			p := r.point()
+			cpu(p.Label, boltMsgpack, e.name, onOneNode(boltMsgpack, r.plain), onOneNode(e.system, p))
+		}
+		cpu("a query on "+e.name, "in kv.Read", "outside",
+			onOneNode(e.system, queryInTx.point()), onOneNode(e.system, queryStep))
 		for _, step := range followerSteps {
 			for _, level := range readLevels {
 				p := atLevel(step, level)
@@ -74,6 +83,12 @@ func readTargets() (all []report.Target) {
 			}
 		}
 	}
+	for _, other := range []string{bolt, boltMsgpack} {
+		for _, step := range readSteps {
+			uncached := report.Subject{System: onDisk, Workload: uncachedReads, Point: step}
+			cpu(step.Label, other, "Pebble beyond its cache", onOneNode(other, step), uncached)
+		}
+	}
 	return all
 }
 
@@ -81,7 +96,7 @@ func readTargets() (all []report.Target) {
 // default engine, which their targets compare.
 func tableCells(cells []*cell) []*cell {
 	return slices.DeleteFunc(cells, func(c *cell) bool {
-		onAll := slices.Contains([]string{"indexed", indexedReads, followerReads}, c.Workload)
+		onAll := c.Workload == "indexed" || slices.Contains(readWorkloads, c.Workload)
 		return !onAll && c.System != inMemory && c.System != baselineOf(inMemory)
 	})
 }

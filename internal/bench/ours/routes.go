@@ -1,0 +1,47 @@
+package ours
+
+import (
+	"context"
+	"time"
+
+	"github.com/ledgerkv/ledgerkv/internal/bench/indexed"
+	"github.com/ledgerkv/ledgerkv/kv"
+	"github.com/ledgerkv/ledgerkv/kv/table"
+)
+
+// A baseline of release 0.9 or earlier is built without this file, because it has no Host.DB.
+
+var _ indexed.Routed = (*cluster)(nil)
+
+// Handle implements indexed.Routed.
+func (c *cluster) Handle() indexed.Reader {
+	return reader{c.seats[0].local.Load().host.DB(groupName(false, 0))}
+}
+
+// QueryInTx implements indexed.Routed.
+func (c *cluster) QueryInTx(ctx context.Context, org int64) (found int, err error) {
+	err = kv.Read(ctx, c.replica(0), func(tx *kv.Tx) (err error) {
+		found, err = countRows(usersByOrg.Where(org).RowsIn(tx))
+		return err
+	})
+	return found, err
+}
+
+// CountInTx implements indexed.Routed.
+func (c *cluster) CountInTx(ctx context.Context) (rows int, err error) {
+	err = kv.Read(ctx, c.replica(0), func(tx *kv.Tx) (err error) {
+		rows, err = users.Query().CountIn(tx)
+		return err
+	})
+	return rows, err
+}
+
+// PutWithTTL implements indexed.Routed.
+func (c *cluster) PutWithTTL(ctx context.Context, rows []indexed.User, ttl time.Duration) error {
+	return kv.Update(ctx, c.replica(0), func(tx *kv.Tx) error {
+		for _, u := range rows {
+			users.PutWith(tx, u.ID, u, table.PutOptions{TTL: ttl})
+		}
+		return nil
+	})
+}
