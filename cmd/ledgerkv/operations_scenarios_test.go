@@ -31,7 +31,6 @@ var omittedArguments = map[string]string{
 	"ledgerkv stream jobs":      "jobs mailer",
 	"ledgerkv stream pause":     "jobs mailer",
 	"ledgerkv stream resume":    "jobs mailer",
-	"ledgerkv undrain":          "n1",
 }
 
 // refusals has what the commands print that their page shows to be refused.
