@@ -13,16 +13,17 @@ const (
 	// A range is searched for gaps after a scan of it has passed slowScanSteps records, and
 	// minGapSteps for each key that it returned.
 	slowScanSteps = 2 * minGapSteps
-	// It is also searched after a commit has deleted largeDelete keys in it. Those can be far apart, so
-	// that search ends after maxSearchKeys consecutive live keys without a gap.
-	largeDelete, maxSearchKeys = 256, 4096
+	// That search passes at most maxSearchKeys more live keys than the scan has returned.
+	maxSearchKeys = 4096
+	// A range is also searched after a commit has deleted largeDelete keys in it.
+	largeDelete = 256
 	// maxSuspects limits the ranges that wait for a search. Further ones are dropped.
 	maxSuspects = 16
 	// maxSearchPuts limits the keys that a search lists in gapSearch.puts.
 	maxSearchPuts = 4096
 )
 
-// suspect is a range that may have gaps. Its search ends after liveKeys consecutive keys without one.
+// suspect is a range that may have gaps. Its search ends after it has passed liveKeys live keys.
 type suspect struct {
 	keyRange
 	liveKeys int
@@ -82,7 +83,9 @@ func (e *Engine) updateGaps(events []statemachine.Event, shortLived [][]byte) {
 		}
 	}
 	if deletes >= largeDelete {
-		e.queueGapSearch(suspect{keyRange{bytes.Clone(first), successor(last)}, maxSearchKeys})
+		// The keys can be far apart, like rows and their index entries. Without a limit in proportion to the
+		// commit, each batch of a bulk delete would read all that remains between them.
+		e.queueGapSearch(suspect{keyRange{bytes.Clone(first), successor(last)}, deletes})
 	}
 }
 
@@ -126,8 +129,8 @@ func (e *Engine) searchGaps() (searched bool, err error) {
 		return true, err
 	}
 	var found gaps
-	for i := 0; i < len(parts) && err == nil; i++ {
-		err = v.findGaps(&found, parts[i], r)
+	for i := 0; i < len(parts) && r.liveKeys > 0 && err == nil; i++ {
+		err = v.findGaps(&found, parts[i], &r)
 	}
 	err = cmp.Or(err, v.close())
 
@@ -144,8 +147,9 @@ func (e *Engine) searchGaps() (searched bool, err error) {
 	return true, err
 }
 
-// findGaps adds the gaps of a part of a suspect range. The part is between the known gaps.
-func (v *view) findGaps(found *gaps, part keyRange, whole suspect) error {
+// findGaps adds the gaps of a part of a suspect range. The part is between the known gaps. It subtracts
+// the live keys that it passes from whole.liveKeys.
+func (v *view) findGaps(found *gaps, part keyRange, whole *suspect) error {
 	if err := v.enter(); err != nil {
 		return err
 	}
@@ -160,7 +164,7 @@ func (v *view) findGaps(found *gaps, part keyRange, whole suspect) error {
 	// put into a gap and deleted again would cost all later scans a seek.
 	afterGap, beforeGap := !bytes.Equal(part.from, whole.from), !bytes.Equal(part.to, whole.to)
 	passed := 0
-	for more, keys := true, 0; more && keys < whole.liveKeys && v.usable() == nil; keys++ {
+	for more := true; more && whole.liveKeys > 0 && v.usable() == nil; {
 		var item statemachine.Item
 		if item, more, err = s.next(); err != nil {
 			break
@@ -170,12 +174,12 @@ func (v *view) findGaps(found *gaps, part keyRange, whole suspect) error {
 		if more {
 			live := only(item.Key)
 			x.to, from = live.from, live.to
+			whole.liveKeys--
 		}
 		extends := afterGap || (beforeGap && !more)
 		if (x.steps >= minGapSteps || extends) && !x.empty() {
 			found.push(x)
 			found.limit()
-			keys = 0
 		}
 		passed += x.steps
 		afterGap = false

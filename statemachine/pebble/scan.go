@@ -152,6 +152,9 @@ func (s *scan) close() error {
 			} else {
 				covered.to = s.engine.ns.userKey(prefix)
 			}
+		} else if s.reverse && len(s.parts) > 0 {
+			// It has stopped at the start of a part. The parts before that could use up the search's live keys.
+			covered.from = s.parts[len(s.parts)-1].to
 		}
 		own := keyRange{append([]byte{}, covered.from...), bytes.Clone(covered.to)}
 		s.engine.queueGapSearch(suspect{own, s.returned + maxSearchKeys})

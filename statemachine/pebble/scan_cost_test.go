@@ -251,3 +251,48 @@ func TestASearchSurvivesManyPuts(t *testing.T) {
 	}
 	require.True(t, found.has(numberedKey(99)))
 }
+
+// TestASearchCostsWhatWasDeleted: a commit deletes keys on both sides of many others, which have gaps between them.
+func TestASearchCostsWhatWasDeleted(t *testing.T) {
+	t.Parallel()
+	c := newChurn(t)
+	const runs, length = 20, largeDelete / 2
+	for n := range runs {
+		from := n * (length + largeDelete)
+		changeKeys(t, c.e, from, from+length+largeDelete, true)
+		changeKeys(t, c.e, from+length, from+length+largeDelete, false)
+		searchAll(t, c.e)
+	}
+	require.Len(t, c.e.gaps.layers[0].sorted, runs)
+	var ends []string
+	for n := range largeDelete / 2 {
+		ends = append(ends, fmt.Sprint("!", n), fmt.Sprint("~", n))
+	}
+	c.change(ends, nil)
+	c.change(nil, ends)
+
+	searches := &c.e.store.health.searches
+	before := searches.Load()
+	searchAll(t, c.e)
+	require.EqualValues(t, largeDelete/length, searches.Load()-before, "runs of live keys that were read")
+}
+
+// TestASlowReverseScanIsSearchedWhereItWas: it ends just after a gap, and more keys than a search passes precede that.
+func TestASlowReverseScanIsSearchedWhereItWas(t *testing.T) {
+	t.Parallel()
+	e := newChurn(t).e
+	const live = 2 * maxSearchKeys
+	const last = live + largeDelete
+	changeKeys(t, e, 0, last+1000, true)
+	changeKeys(t, e, live, last, false)
+	changeKeys(t, e, last+1, last+1000, false)
+	_, err := e.searchGaps()
+	require.NoError(t, err)
+	<-e.gaps.suspects // The second delete stays unknown.
+	firstKey(t, e, true)
+	searchAll(t, e)
+	require.True(t, e.gaps.layers[0].has(numberedKey(last+500)))
+	key, steps := firstKey(t, e, true)
+	require.EqualValues(t, numberedKey(last), key)
+	require.Less(t, steps, minGapSteps)
+}
