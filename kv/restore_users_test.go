@@ -1,6 +1,7 @@
 package kv_test
 
 import (
+	"context"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/internal/api/kvlimit"
 	"github.com/ledgerkv/ledgerkv/internal/base/disk"
+	"github.com/ledgerkv/ledgerkv/internal/store/export"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/access"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
@@ -193,6 +195,45 @@ func TestARestoreTakesNoUsersFromASurvivorThatMissedARevocation(t *testing.T) {
 		state, err := p.restore(kv.RestoreArchiveOptions{Time: then}).Store("kv").Access(ctx)
 		require.NoError(t, err)
 		require.Equal(t, []access.Change{archivedRoot}, state.Records())
+	})
+}
+
+// withoutQuorum is a source whose state no majority has confirmed.
+type withoutQuorum struct{ archive.Source }
+
+func (s withoutQuorum) Describe(ctx context.Context) (archive.Cluster, error) {
+	cluster, err := s.Source.Describe(ctx)
+	cluster.Unconfirmed = true
+	return cluster, err
+}
+
+func TestTheUsersOfASurvivorNeedNoFileOfAFormerTimeline(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		a := newArchived(t)
+		a.changeAccess(archivedRoot, access.SetToken(archivedLeaked))
+		a.backup()
+		former, err := filepath.Glob(filepath.Join(a.dir, "data", "*", "*"))
+		require.NoError(t, err)
+		require.NotEmpty(t, former)
+
+		a.host, _ = a.restore(kv.RestoreArchiveOptions{})
+		latest := a.changeAccess(access.RemoveToken(archivedLeaked.Hash))
+		a.write()
+		source := &export.Source{Node: a.host.Node(), Cluster: "ledgerkv"}
+		defer source.Close()
+		for _, g := range a.host.Groups() {
+			source.Groups = append(source.Groups, export.Group{ID: g.ID, Name: g.Name, Replica: g.Group})
+		}
+		opts := archive.BackupOptions{TakeOver: true, AllowUnconfirmed: true}
+		_, err = a.archive.Backup(t.Context(), withoutQuorum{source}, opts)
+		require.NoError(t, err)
+		for _, name := range former {
+			require.NoError(t, os.Truncate(name, 1))
+		}
+
+		h, _ := a.restore(kv.RestoreArchiveOptions{Revision: a.moments[0].revision, UsersStore: "kv"})
+		require.Equal(t, latest, a.accessOf(h))
 	})
 }
 

@@ -81,3 +81,14 @@ func TestRaisingANewClusterToALowerFormatDoesNothing(t *testing.T) {
 		require.Equal(t, committed, c.leader("kv").Committed())
 	})
 }
+
+func TestTheCatalogKeepsTheInitialFormat(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newSeeded(t, "n1", "n2", "n3")
+		c.waitJoined()
+		require.EqualValues(t, datadir.BaseFormat, c.settledFormat("kv"))
+		for _, n := range c.nodes {
+			require.EqualValues(t, ledger.FormatInitial, n.Internal().CatalogReplica().Format())
+		}
+	})
+}

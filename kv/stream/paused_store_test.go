@@ -2,6 +2,7 @@ package stream_test
 
 import (
 	"context"
+	"iter"
 	"log/slog"
 	"strings"
 	"sync"
@@ -164,5 +165,28 @@ func TestAPausedCallEndsWhenItsStoreCloses(t *testing.T) {
 		cluster.Stop(0)
 		require.ErrorIs(t, <-ended, kv.ErrClosed)
 		require.ErrorIs(t, <-ended, kv.ErrClosed)
+	})
+}
+
+// resumedBeforeWatch is a store whose pause ends just before a call begins to watch it.
+type resumedBeforeWatch struct {
+	kv.DB
+	resume func()
+}
+
+func (r resumedBeforeWatch) Watch(ctx context.Context, opts kv.WatchOptions) iter.Seq2[kv.WatchBatch, error] {
+	if string(opts.From) == consumerkeys.StorePausedKey {
+		r.resume()
+	}
+	return r.DB.Watch(ctx, opts)
+}
+
+func TestWorkersNoticeAResumeBetweenTheirReadAndTheirWatch(t *testing.T) {
+	embedded(t, func(f fixture) {
+		f.enqueue(0, 1)
+		f.pauseStore()
+		late := fixture{f.T, f.ctx, resumedBeforeWatch{f.db, func() { f.resumeAll() }}}
+		jobs, _ := late.countJobs("c", stream.WorkOptions{})
+		f.awaitCount(jobs, 1)
 	})
 }

@@ -88,3 +88,36 @@ func TestACountOfRowsWithoutTTLsNeedsNoRightToDeadlines(t *testing.T) {
 		require.NoError(t, txn.Read(ctx, db, func(tx *txn.Tx) error { return errOf(query.CountIn(tx)) }))
 	})
 }
+
+func TestACountInAnUpdateConflictsOnlyWithTheTTLsOfItsOwnRows(t *testing.T) {
+	onStore(t, func(t *testing.T, ctx context.Context, store *kv.Store) {
+		users := newUsers()
+		byCity := table.Index(users, "city", city)
+		putWithTTL := func(name, city string) error {
+			return users.On(store).PutWith(ctx, name, user{City: city}, table.PutOptions{TTL: time.Hour})
+		}
+		require.NoError(t, putWithTTL("ann", "Oslo"))
+		require.NoError(t, users.On(store).Put(ctx, "bob", user{City: "Oslo"}))
+		require.NoError(t, table.Prepare(ctx, store, users))
+
+		attemptsDuringPut := func(name, city string) (attempts int) {
+			require.NoError(t, kv.Update(ctx, store, func(tx *kv.Tx) error {
+				count, err := byCity.Where("Oslo").CountIn(tx)
+				if err != nil {
+					return err
+				}
+				tx.Put([]byte("count"), fmt.Append(nil, count))
+				attempts++
+				if attempts > 1 {
+					return nil
+				}
+				other := make(chan error)
+				go func() { other <- putWithTTL(name, city) }()
+				return <-other
+			}))
+			return attempts
+		}
+		require.Equal(t, 1, attemptsDuringPut("cy", "Rome"))
+		require.Equal(t, 2, attemptsDuringPut("bob", "Oslo"))
+	})
+}

@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/ledgerkv/ledgerkv/kv"
+	"github.com/ledgerkv/ledgerkv/kv/kvtest"
 	"github.com/ledgerkv/ledgerkv/kv/table"
 )
 
@@ -59,5 +60,23 @@ func TestAProgramThatHasDroppedAnUnfinishedMigrationIsNotOld(t *testing.T) {
 		require.NoError(t, table.Prepare(ctx, db, salesWithoutIndex()))
 		require.NoError(t, later.On(db).Put(ctx, "after", saleV2{3, 30}))
 		requireTotals(t, db, map[string]int{"a": 10, "during": 20, "after": 30})
+	})
+}
+
+// The migration adds no field, so only its end tells a program that has dropped it from an old one.
+func TestAnOutdatedReplicaMakesNoWriterLookOld(t *testing.T) {
+	onThreeNodes(t, func(t *testing.T, ctx context.Context, cluster *kvtest.Cluster) {
+		db := cluster.Store(0)
+		require.NoError(t, salesAfterDrop().On(db).Put(ctx, "a", saleV2{Price: -1}))
+		require.ErrorIs(t, table.Prepare(ctx, db, salesWithoutIndex()), errNegativePrice)
+		behind := leaveBehind(t, cluster)
+		mended := salesAfterDrop().Migrate("total", func(_ string, row *saleV2) error {
+			row.Total += 10
+			return nil
+		})
+		require.NoError(t, table.Prepare(ctx, db, mended))
+
+		require.NoError(t, salesAfterDrop().On(behind).Put(ctx, "new", saleV2{3, 30}))
+		require.Equal(t, map[string]int{"a": 10, "new": 30}, totalsOf(t, mended.Query().Rows(ctx, db)))
 	})
 }

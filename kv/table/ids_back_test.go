@@ -214,3 +214,18 @@ func TestAQuotaThatRefusesOneCounterLowersNoOther(t *testing.T) {
 		b.draw(b.host.DB("acme"), b.invoices)
 	})
 }
+
+func TestASecondCopyContinuesTheCountersOfTheFirstUnderItsName(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		b := newBilling(t, "acme")
+		for range 2 {
+			_, err := b.host.RestoreGroup(t.Context(), kv.GroupRestore{Name: "copy", From: "acme", Time: b.point})
+			require.NoError(t, err)
+			b.requireBack(b.host.DB("copy"))
+			time.Sleep(10 * time.Second)
+			require.NoError(t, b.host.DropGroup(t.Context(), "copy"))
+			time.Sleep(10 * time.Second)
+		}
+	})
+}

@@ -228,3 +228,32 @@ func TestAConversionOfAnEmptyTableEndsTheReadsOfPuts(t *testing.T) {
 		require.Zero(t, readsOfLoad(t, db, erasing))
 	})
 }
+
+// The oldest releases have recorded no fields, so only the row shows theirs.
+func TestARowThatWasReadKeepsAFieldWhichTheCatalogLacks(t *testing.T) {
+	onStore(t, func(t *testing.T, ctx context.Context, store *kv.Store) {
+		type older struct{ Logins int }
+		without := table.New[string, older]("users")
+		require.NoError(t, table.Prepare(ctx, store, without))
+		catalog, err := store.Get(ctx, []byte("users/catalog"))
+		require.NoError(t, err)
+		with := table.New[string, bannedVisitor]("users")
+		require.NoError(t, table.Prepare(ctx, store, with))
+		require.NoError(t, with.On(store).Put(ctx, "ann", bannedVisitor{1, true}))
+		_, err = store.Put(ctx, catalog.Key, catalog.Value)
+		require.NoError(t, err)
+
+		require.NoError(t, kv.Update(ctx, store, func(tx *kv.Tx) error {
+			row, err := without.Get(tx, "ann")
+			if err != nil {
+				return err
+			}
+			row.Logins++
+			without.Put(tx, "ann", row)
+			return nil
+		}))
+		got, err := with.On(store).Get(ctx, "ann")
+		require.NoError(t, err)
+		require.Equal(t, bannedVisitor{2, true}, got)
+	})
+}
