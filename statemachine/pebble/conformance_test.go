@@ -23,6 +23,8 @@ type opener struct {
 	opts   pebble.Options
 	mu     sync.Mutex
 	stores map[statemachine.Engine]opened
+	// prepare, unless nil, is called for each store before it has an engine.
+	prepare func(*pebble.Store)
 }
 
 type opened struct {
@@ -55,6 +57,9 @@ func (o *opener) open(tb testing.TB, fs *vfs.MemFS) statemachine.Engine {
 	store, err := pebble.Open(testDir, opts)
 	require.NoError(tb, err)
 	tb.Cleanup(func() { _ = store.Close() })
+	if o.prepare != nil {
+		o.prepare(store)
+	}
 	e, err := store.Engine(7, 256)
 	require.NoError(tb, err)
 	o.stores[e] = opened{store, fs}
@@ -88,4 +93,26 @@ func TestConformance(t *testing.T) {
 			})
 		})
 	}
+}
+
+// The smallest caches that Options allow hold all keys of the suite. These evict most, and grow meanwhile.
+func TestConformanceWithGrowingCaches(t *testing.T) {
+	t.Parallel()
+	enginetest.RunCounts(t, func(t *testing.T) enginetest.Opener {
+		o := &opener{
+			opts:    pebble.Options{MemTableBytes: 64 << 10, CacheBytes: 1 << 20, CacheGrowthBytes: 64 << 20},
+			stores:  map[statemachine.Engine]opened{},
+			prepare: pebble.ShrinkCaches,
+		}
+		t.Cleanup(func() {
+			var values, heads bool
+			for _, opened := range o.stores {
+				values = values || pebble.ValuesHaveGrown(opened.store)
+				heads = heads || pebble.HeadsHaveGrown(opened.store)
+			}
+			require.True(t, values, "the cache of values has grown")
+			require.True(t, heads, "the heads have grown")
+		})
+		return o
+	})
 }

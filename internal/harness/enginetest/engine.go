@@ -40,6 +40,13 @@ func RunEngine(t *testing.T, open func(t *testing.T) Opener) {
 	}
 }
 
+// RunCounts runs only those tests of [RunEngine] that write and read thousands of keys. It is for further settings of
+// an engine, such as small caches.
+func RunCounts(t *testing.T, open func(t *testing.T) Opener) {
+	t.Run("Counts", func(t *testing.T) { testCounts(t, open(t)) })
+	t.Run("CountsWhileWriting", func(t *testing.T) { testCountsWhileWriting(t, open(t)) })
+}
+
 // engineTests are the kit's tests of engines.
 var engineTests = []struct {
 	name string

@@ -1,7 +1,6 @@
 package enginetest
 
 import (
-	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
@@ -13,70 +12,6 @@ import (
 
 	"github.com/ledgerkv/ledgerkv/statemachine"
 )
-
-// partCounter is a view or batch that counts keys without reading each.
-type partCounter interface {
-	CountPart(from, to []byte) (count int, rest []byte, err error)
-}
-
-// descender is a batch that reads a range backwards.
-type descender interface {
-	Descend(from, to []byte, fn func(statemachine.Item) bool) error
-}
-
-// countOf counts the keys of a view or batch in [from, to), with CountPart if it has that.
-func countOf(source any, from, to []byte) (count int, err error) {
-	each := func(statemachine.Item) bool {
-		count++
-		return true
-	}
-	switch source := source.(type) {
-	case partCounter:
-		for {
-			part, rest, err := source.CountPart(from, to)
-			count += part
-			if err != nil || rest == nil {
-				return count, err
-			}
-			if bytes.Compare(rest, from) <= 0 {
-				return 0, fmt.Errorf("the part from %q ends at %q, expected a later key", from, rest)
-			}
-			from = rest
-		}
-	case statemachine.View:
-		err = source.Range(statemachine.RangeOptions{From: from, To: to, KeysOnly: true}, each)
-	case statemachine.Batch:
-		err = source.Range(from, to, each)
-	}
-	return count, err
-}
-
-// compareCount compares a count of two views, or of two batches. The engine must not keep the bounds.
-func compareCount(e, m any, from, to []byte) error {
-	ownFrom, ownTo := bytes.Clone(from), bytes.Clone(to)
-	got, gotErr := countOf(e, ownFrom, ownTo)
-	Spoil(ownFrom)
-	Spoil(ownTo)
-	want, wantErr := countOf(m, from, to)
-	return differ(fmt.Sprintf("count of [%q, %q)", from, to), got, want, gotErr, wantErr)
-}
-
-// compareDescending compares the last keys of a range in two batches, if the engine's can read backwards.
-func compareDescending(b, m statemachine.Batch, from, to []byte, limit int) error {
-	if _, ok := b.(descender); !ok {
-		return nil
-	}
-	scan := func(b statemachine.Batch) (all []string, err error) {
-		err = b.(descender).Descend(from, to, func(item statemachine.Item) bool {
-			all = append(all, itemText(item))
-			return len(all) < limit
-		})
-		return all, err
-	}
-	got, gotErr := scan(b)
-	want, wantErr := scan(m)
-	return differLists(fmt.Sprintf("descending [%q, %q) limit %d", from, to, limit), got, want, gotErr, wantErr)
-}
 
 // countedKeys is enough for an engine to count a range in many parts.
 const countedKeys = 3000
@@ -95,27 +30,34 @@ func countedRange(rng *rand.Rand) (from, to []byte) {
 	return countedKey(first), countedKey(first + rng.IntN(countedKeys))
 }
 
-// testCounts compares the counts and reverse ranges of many keys with a model: in batches, in views that stay open, at
-// past revisions, and after compactions, restores, restarts and batches that are never committed.
-func testCounts(t testing.TB, open Opener) {
-	rng := Seeded(t)
-	x := newExplorer(rng, open.Open(t))
+// newCountingExplorer returns an explorer whose restores follow reads, and whose restarts interrupt a batch.
+func newCountingExplorer(t testing.TB, open Opener) *explorer {
+	x := newExplorer(Seeded(t), open.Open(t))
 	x.fresh = func() statemachine.Engine {
 		e := open.Open(t)
-		v := driver{t, e}.view(statemachine.Latest)
-		_, err := countOf(v, nil, nil) // The restore must make the engine forget this count.
-		require.NoError(t, errors.Join(err, v.Close()))
+		v := viewPair{driver{t, e}.view(statemachine.Latest), driver{t, NewModel()}.view(statemachine.Latest)}
+		// The restore must make the engine forget these results.
+		require.NoError(t, compareCount(v.engine, v.model, nil, nil))
+		require.NoError(t, compareEach(v, countedRun(0, countedKeys/10), countedKeys))
+		require.NoError(t, v.engine.Close())
 		return e
 	}
 	if re, ok := open.(Reopener); ok {
 		x.reopen = func(e statemachine.Engine, crash bool) statemachine.Engine {
-			require.NoError(t, changeRun(rng, e.Begin(), NewModel().Begin()))
+			require.NoError(t, x.changeRun(e.Begin(), x.model.Begin()))
 			if crash {
-				return re.Crash(t, e, rng)
+				return re.Crash(t, e, x.rng)
 			}
 			return re.Reopen(t, e)
 		}
 	}
+	return x
+}
+
+// testCounts compares the counts, reverse ranges and gets of many keys with a model: in batches, in views that stay
+// open, at past revisions, and after compactions, restores, restarts and batches that are never committed.
+func testCounts(t testing.TB, open Opener) {
+	x := newCountingExplorer(t, open)
 	for round := range 24 {
 		require.NoError(t, x.commitRuns(), "round %d", round)
 		switch round % 12 {
@@ -126,7 +68,7 @@ func testCounts(t testing.TB, open Opener) {
 		}
 		require.NoError(t, errors.Join(x.openView(), x.openView()))
 		for _, v := range x.views {
-			require.NoError(t, compareCounted(rng, v), "round %d, revision %d", round, v.model.Revision())
+			require.NoError(t, compareCounted(x.rng, v), "round %d, revision %d", round, v.model.Revision())
 		}
 		for len(x.views) > 2 {
 			require.NoError(t, x.closeView())
@@ -135,28 +77,57 @@ func testCounts(t testing.TB, open Opener) {
 	require.NoError(t, x.forget())
 }
 
-// changeRun puts or deletes neighboring keys in a new revision of each batch.
-func changeRun(rng *rand.Rand, batches ...statemachine.Batch) (err error) {
-	first, length, deletes := rng.IntN(countedKeys), 1<<(3+rng.IntN(8)), rng.IntN(3) == 0
-	for _, b := range batches {
-		b.Advance()
-		for n := first; n < first+length && err == nil; n++ {
-			if deletes {
-				_, err = b.Delete(countedKey(n % countedKeys))
-			} else {
-				_, err = b.Put(countedKey(n%countedKeys), nil, 0)
-			}
-		}
+// countedRun returns neighboring keys.
+func countedRun(first, length int) [][]byte {
+	keys := make([][]byte, length)
+	for i := range keys {
+		keys[i] = countedKey((first + i) % countedKeys)
 	}
-	return err
+	return keys
 }
 
-// commitRuns commits a few revisions of changeRun, and reads the batch after each.
+// changeRun puts or deletes neighboring keys in a new revision.
+func (x *explorer) changeRun(b, m statemachine.Batch) error {
+	return x.changeAll(b, m, countedRun(x.rng.IntN(countedKeys), 1<<(3+x.rng.IntN(8))), x.rng.IntN(3) == 0)
+}
+
+// overwriteLast changes the last keys in many revisions, so that a reverse range meets keys with few and many versions.
+func (x *explorer) overwriteLast(b, m statemachine.Batch) error {
+	for range x.rng.IntN(20) {
+		length := 1 + x.rng.IntN(6)
+		if err := x.changeAll(b, m, countedRun(countedKeys-length, length), x.rng.IntN(10) == 0); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// changeAll puts or deletes keys in a new revision, and compares what the batches return.
+func (x *explorer) changeAll(b, m statemachine.Batch, keys [][]byte, deletes bool) (err error) {
+	b.Advance()
+	rev := m.Advance()
+	x.prefetch(keys)
+	lease := x.rng.Uint64N(3)
+	for i, key := range keys {
+		if deletes {
+			err = compareDelete(b, m, key)
+		} else {
+			err = comparePut(b, m, key, fmt.Append(nil, rev, i), lease)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// commitRuns commits a few runs of keys, and reads the batch after each.
 func (x *explorer) commitRuns() error {
 	b, m := x.engine.Begin(), x.model.Begin()
 	for range 1 + x.rng.IntN(3) {
 		from, to := countedRange(x.rng)
-		err := cmp.Or(changeRun(x.rng, b, m), compareCount(b, m, from, to), compareDescending(b, m, from, to, 50))
+		err := cmp.Or(x.changeRun(b, m), x.overwriteLast(b, m),
+			compareCount(b, m, from, to), compareDescending(b, m, from, to, 50))
 		if err != nil {
 			return fmt.Errorf("in the batch: %w", err)
 		}
@@ -170,7 +141,7 @@ func (x *explorer) commitRuns() error {
 	return errors.Join(b.Commit(applied), m.Commit(applied))
 }
 
-// compareCounted compares the count of a random range, and its last keys.
+// compareCounted compares the count of a random range, its last keys, and gets of random keys.
 func compareCounted(rng *rand.Rand, v viewPair) error {
 	from, to := countedRange(rng)
 	last := func(v statemachine.View) (all []string, err error) {
@@ -182,20 +153,33 @@ func compareCounted(rng *rand.Rand, v viewPair) error {
 	}
 	got, gotErr := last(v.engine)
 	want, wantErr := last(v.model)
-	return cmp.Or(compareCount(v.engine, v.model, from, to),
+	keys := make([][]byte, 1+rng.IntN(80))
+	for i := range keys {
+		keys[i] = countedKey(rng.IntN(countedKeys))
+	}
+	return cmp.Or(compareCount(v.engine, v.model, from, to), compareEach(v, keys, 1+rng.IntN(160)),
 		differLists(fmt.Sprintf("reverse [%q, %q)", from, to), got, want, gotErr, wantErr))
 }
 
-// testCountsWhileWriting has readers count each revision while the next ones are committed and compacted.
+// testCountsWhileWriting has readers compare revisions while the next ones are committed and compacted: in a new
+// engine, in a restored one, and after a restart. So readers and the writer also meet in what is not cached yet.
 func testCountsWhileWriting(t testing.TB, open Opener) {
-	rng := Seeded(t)
-	x := newExplorer(rng, open.Open(t))
+	x := newCountingExplorer(t, open)
+	x.readWhileWriting(t)
+	require.NoError(t, x.restore())
+	x.readWhileWriting(t)
+	require.NoError(t, x.end())
+	x.readWhileWriting(t)
+}
+
+// readWhileWriting commits batches, and passes a view to concurrent readers before each.
+func (x *explorer) readWhileWriting(t testing.TB) {
 	views := make(chan viewPair, 2)
 	var readers sync.WaitGroup
 	defer readers.Wait()
 	defer close(views)
 	for range 3 {
-		own := rand.New(rand.NewPCG(rng.Uint64(), 0))
+		own := rand.New(rand.NewPCG(x.rng.Uint64(), 0))
 		readers.Go(func() {
 			for v := range views {
 				err := cmp.Or(compareCounted(own, v), compareCounted(own, v))
@@ -205,12 +189,12 @@ func testCountsWhileWriting(t testing.TB, open Opener) {
 			}
 		})
 	}
-	for range 30 {
-		require.NoError(t, x.commitRuns())
+	for range 12 {
 		require.NoError(t, x.openView())
 		for _, v := range x.views {
 			views <- v
 		}
 		x.views = nil
+		require.NoError(t, x.commitRuns())
 	}
 }

@@ -169,8 +169,13 @@ func (x *explorer) batch() error {
 		if got, want := b.Advance(), m.Advance(); got != want {
 			return fmt.Errorf("advanced to %d, expected %d", got, want)
 		}
+		var keys [][]byte
 		for _, i := range x.rng.Perm(len(x.keys))[:x.rng.IntN(min(len(x.keys), 12))] {
-			if err := x.change(b, m, x.keys[i]); err != nil {
+			keys = append(keys, []byte(x.keys[i]))
+		}
+		x.prefetch(keys)
+		for _, key := range keys {
+			if err := x.change(b, m, key); err != nil {
 				return err
 			}
 		}
@@ -196,19 +201,26 @@ func (x *explorer) batch() error {
 }
 
 // change applies the same change to one key in both batches.
-func (x *explorer) change(b, m statemachine.Batch, key string) error {
+func (x *explorer) change(b, m statemachine.Batch, key []byte) error {
 	if x.rng.IntN(3) == 0 {
-		got, gotErr := b.Delete([]byte(key))
-		want, wantErr := m.Delete([]byte(key))
-		return differ(fmt.Sprintf("delete %q", key), got, want, gotErr, wantErr)
+		return compareDelete(b, m, key)
 	}
 	value := bytes.Repeat([]byte{byte(x.rng.IntN(256))}, x.rng.IntN(40))
 	if x.rng.IntN(50) == 0 {
 		value = bytes.Repeat(value, 1000)
 	}
-	lease := uint64(x.rng.IntN(3))
-	got, gotErr := b.Put([]byte(key), value, lease)
-	want, wantErr := m.Put([]byte(key), value, lease)
+	return comparePut(b, m, key, value, uint64(x.rng.IntN(3)))
+}
+
+func compareDelete(b, m statemachine.Batch, key []byte) error {
+	got, gotErr := b.Delete(key)
+	want, wantErr := m.Delete(key)
+	return differ(fmt.Sprintf("delete %q", key), got, want, gotErr, wantErr)
+}
+
+func comparePut(b, m statemachine.Batch, key, value []byte, lease uint64) error {
+	got, gotErr := b.Put(key, value, lease)
+	want, wantErr := m.Put(key, value, lease)
 	return differ(fmt.Sprintf("put %q", key), itemText(got), itemText(want), gotErr, wantErr)
 }
 
@@ -295,7 +307,12 @@ func (x *explorer) readView() error {
 	if err := differLists(name, got, want, gotErr, wantErr); err != nil {
 		return err
 	}
-	return cmp.Or(compareCount(v.engine, v.model, opts.From, opts.To), x.compareEvents(v, limit))
+	keys := make([][]byte, x.rng.IntN(40))
+	for i := range keys {
+		keys[i] = []byte(x.key())
+	}
+	return cmp.Or(compareCount(v.engine, v.model, opts.From, opts.To), compareEach(v, keys, limit),
+		x.compareEvents(v, limit))
 }
 
 func (x *explorer) compareEvents(v viewPair, limit int) error {
