@@ -1,6 +1,7 @@
 package kvmachine_test
 
 import (
+	"errors"
 	"flag"
 	"fmt"
 	"math/rand/v2"
@@ -177,18 +178,18 @@ func (g generator) plainCommand(now model.Revision) commandOf {
 }
 
 // TestMachineDoesWhatTheModelSays applies random commands in random batches and compares every
-// result and, after each batch, what is read at random revisions.
+// result and, after each batch, what is read at random revisions. Restores and restarts come in between.
 func TestMachineDoesWhatTheModelSays(t *testing.T) {
 	t.Parallel()
 	for _, engine := range engines {
 		t.Run(engine.name, func(t *testing.T) {
 			seed := newSeed(t)
 			g := generator{rand.New(rand.NewPCG(seed, 1))}
-			m := engine.open(t)
+			m, restart := openRestartable(t, engine)
 			o := newOracle()
 			index := statemachine.Index(0)
 			var reused txscope.Read
-			for range 400 {
+			for round := range 400 {
 				var entries []statemachine.Entry
 				var wants []statemachine.Result
 				for range g.rng.IntN(6) {
@@ -204,6 +205,16 @@ func TestMachineDoesWhatTheModelSays(t *testing.T) {
 				for i, want := range wants {
 					requireResult(t, want, results[i])
 				}
+				switch round % 80 {
+				case 30:
+					img, err := m.Image()
+					require.NoError(t, err)
+					m, restart = openRestartable(t, engine)
+					require.NoError(t, m.Restore(img))
+					require.NoError(t, img.Close())
+				case 60:
+					m = restart()
+				}
 				require.Equal(t, index, m.Applied())
 				require.Equal(t, o.revision(), m.Revision())
 				require.Equal(t, o.compacted, m.Compacted())
@@ -212,6 +223,21 @@ func TestMachineDoesWhatTheModelSays(t *testing.T) {
 				compareReusedReads(t, g, o, m, &reused)
 			}
 		})
+	}
+}
+
+// openRestartable returns an empty machine, and a function that restarts it once, unless it is in memory.
+func openRestartable(t *testing.T, engine engineKind) (_ *kvmachine.Machine, restart func() *kvmachine.Machine) {
+	if engine.name != "pebble" {
+		m := engine.open(t)
+		return m, func() *kvmachine.Machine { return m }
+	}
+	dir := t.TempDir()
+	m, closeStore := inDirectory(t, dir)
+	return m, func() *kvmachine.Machine {
+		require.NoError(t, errors.Join(m.Flush(), m.Close(), closeStore()))
+		restarted, _ := inDirectory(t, dir)
+		return restarted
 	}
 }
 

@@ -41,12 +41,19 @@ func longEngines() []engineKind {
 
 // onDisk makes a machine in a directory of its own.
 func onDisk(t testing.TB) *kvmachine.Machine {
-	store, err := pebble.Open(t.TempDir(), pebble.Options{})
+	m, _ := inDirectory(t, t.TempDir())
+	return m
+}
+
+// inDirectory opens the machine in a directory.
+func inDirectory(t testing.TB, dir string) (_ *kvmachine.Machine, closeStore func() error) {
+	store, err := pebble.Open(dir, pebble.Options{})
 	require.NoError(t, err)
-	t.Cleanup(func() { require.NoError(t, store.Close()) })
+	closeStore = sync.OnceValue(store.Close)
+	t.Cleanup(func() { require.NoError(t, closeStore()) })
 	engine, err := store.Engine(1, 1)
 	require.NoError(t, err)
-	return machine(t, engine)
+	return machine(t, engine), closeStore
 }
 
 // machine makes a machine that is closed at the end of the test.

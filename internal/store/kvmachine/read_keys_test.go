@@ -23,20 +23,32 @@ func compareReusedReads(t *testing.T, g generator, o *oracle, m *kvmachine.Machi
 	t.Helper()
 	opts := g.rangeOptions()
 	opts.Revision = model.Revision(g.rng.Uint64N(uint64(o.revision()) + 2))
+	if g.rng.IntN(2) == 0 { // Most of the other revisions are compacted.
+		opts.Revision = o.compacted + model.Revision(g.rng.Uint64N(uint64(o.revision()-o.compacted)+1))
+	}
 	want, wantErr := m.Range(t.Context(), opts)
 	got, err := kvmachine.RangeInto(t.Context(), m, r, opts)
 	require.Equal(t, wantErr, err)
 	require.Equal(t, fmt.Sprint(want), fmt.Sprint(got)) // A nil slice equals an empty one.
+	ranged := fmt.Sprint(got.Items)                     // The next read reuses their memory.
 	r.Keys = [][]byte{g.key(), g.key(), g.key()}
 	require.Equal(t, wantErr, kvmachine.GetLeading(m, r, opts.Revision))
 	if wantErr != nil {
 		return
 	}
+	require.Equal(t, fmt.Sprint(readRange(o.states[want.Revision], opts).Items), ranged)
+	require.Equal(t, readRange(o.states[want.Revision], opts).Count, got.Count)
 	require.Equal(t, want.Revision, r.Result.Revision)
 	require.Len(t, r.Result.Items, len(r.Keys))
 	for i, key := range r.Keys {
 		require.Equal(t, o.states[want.Revision][string(key)], r.Result.Items[i])
 	}
+	r.Reset()
+	var one model.GetResult
+	err = kvmachine.GetInto(m, nil, r.Spare(), r.Keys[0], opts.Revision, &one)
+	require.NoError(t, r.SetFirst(one, err))
+	require.Equal(t, want.Revision, r.Result.Revision)
+	require.Equal(t, fmt.Sprint(o.states[want.Revision][string(r.Keys[0])]), fmt.Sprint(r.Result.Items[0]))
 }
 
 // plainEngine has views with only the methods of statemachine.View.
@@ -66,7 +78,7 @@ func TestAReadOfKeysStopsAtItsSize(t *testing.T) {
 	}
 }
 
-func TestAReadOfKeysSeesOneRevisionDuringCommitsAndCompactions(t *testing.T) {
+func TestAReadSeesOneRevisionDuringCommitsAndCompactions(t *testing.T) {
 	t.Parallel()
 	for _, engine := range engines {
 		t.Run(engine.name, func(t *testing.T) {
@@ -85,11 +97,17 @@ func TestAReadOfKeysSeesOneRevisionDuringCommitsAndCompactions(t *testing.T) {
 				r := &txscope.Read{Keys: keys}
 				for i := model.Revision(0); i < 100 || !done.Load(); i++ {
 					revision := max(m.Revision(), 3) - i%3
-					err := kvmachine.GetLeading(m, r, revision)
+					var err error
+					if i%2 == 0 {
+						err = kvmachine.GetLeading(m, r, revision)
+					} else {
+						opts := model.RangeOptions{Revision: revision, Reverse: i%4 == 1}
+						r.Result, err = kvmachine.RangeInto(t.Context(), m, r, opts)
+					}
 					if errors.Is(err, model.ErrCompacted) || errors.Is(err, model.ErrFutureRevision) {
 						continue
 					}
-					if !assert.NoError(t, err) {
+					if !assert.NoError(t, err) || !assert.Len(t, r.Result.Items, len(keys)) {
 						return
 					}
 					for _, item := range r.Result.Items {
