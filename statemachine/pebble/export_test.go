@@ -1,9 +1,11 @@
 package pebble
 
-// ShrinkCaches gives a store without engines caches for about a hundred values and as many heads, which may grow.
+// ShrinkCaches gives a store without engines caches that may grow: the values to a small part of the suite's keys,
+// and the heads to most of them. So writes use heads that were moved by a growth.
 func ShrinkCaches(s *Store) {
-	s.cache = newCache(8<<10, newHeads(4<<10), &s.buffer.drained)
-	s.cache.allowGrowth(56<<10, 28<<10)
+	s.cache = newCache(8<<10, newHeads(16<<10), &s.buffer.drained)
+	s.cache.allowGrowth(24<<10+112<<10, 112<<10)
+	s.cache.mostWords = 32 << 10 / 8
 }
 
 // ValuesHaveGrown reports whether the values of ShrinkCaches have grown. The store must be closed.

@@ -109,6 +109,12 @@ func (x *explorer) changeAll(b, m statemachine.Batch, keys [][]byte, deletes boo
 	x.prefetch(keys)
 	lease := x.rng.Uint64N(3)
 	for i, key := range keys {
+		// Only some, because the read may fill a cache that the write would have missed.
+		if i%4 == 3 {
+			if err := compareLease(b, m, key); err != nil {
+				return err
+			}
+		}
 		if deletes {
 			err = compareDelete(b, m, key)
 		} else {

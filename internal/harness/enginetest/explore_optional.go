@@ -61,6 +61,22 @@ func compareEach(v viewPair, keys [][]byte, limit int) error {
 	return differLists(what, got, want, err, nil)
 }
 
+// leaseReader is a batch that knows the lease of a key without reading its value.
+type leaseReader interface {
+	LeaseOf(key []byte) (uint64, error)
+}
+
+// compareLease compares the engine's LeaseOf, if it has that, with a get of the model.
+func compareLease(b, m statemachine.Batch, key []byte) error {
+	batch, ok := b.(leaseReader)
+	if !ok {
+		return nil
+	}
+	got, gotErr := batch.LeaseOf(key)
+	want, _, wantErr := m.Get(key)
+	return differ(fmt.Sprintf("lease of %q", key), got, want.Lease, gotErr, wantErr)
+}
+
 // countOf counts the keys of a view or batch in [from, to), with CountPart if it has that.
 func countOf(source any, from, to []byte) (count int, err error) {
 	each := func(statemachine.Item) bool {
