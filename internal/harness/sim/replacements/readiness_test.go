@@ -19,6 +19,8 @@ func TestARestoreWaitsForASlowLastBackup(t *testing.T) {
 		if err := r.order(old[0]); err != nil {
 			t.Error(err)
 		}
+		// The upkeep after a last backup has no time limit, so closeTime holds only if its reads are quick.
+		defer time.AfterFunc(closeTime-leaveTime, func() { old[0].side.readTime.Store(0) }).Stop()
 		r.close(old)
 		r.alive.Store(nil)
 		r.expectService(fresh, startTime+crashTime)
