@@ -132,9 +132,10 @@ func (mc *memberChanges) prepareNewVoters(request *changeRequest) error {
 
 // hasReplica reports whether a learner has answered this leader, and will keep its replica.
 func (mc *memberChanges) hasReplica(id NodeID) bool {
-	// A node that was removed a moment ago may answer from a replica that it is about to close.
+	// A node that was removed a moment ago may answer from a replica that it is about to close. Until the
+	// removal is in the catalog, that still lists the node as a voter.
 	s := mc.node.catalog.state()
-	if g := s.Group(mc.r.definition()); g != nil && !s.Places(g, id) {
+	if g := s.Group(mc.r.definition()); g != nil && (!s.Places(g, id) || g.Members.IsVoter(id)) {
 		return false
 	}
 	return slices.ContainsFunc(mc.core.Status().Peers, func(p raft.PeerStatus) bool {
