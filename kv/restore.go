@@ -40,6 +40,9 @@ type RestoreArchiveOptions struct {
 	// UsersStore is empty, Groups must include all stores that were not created at run time.
 	Groups     []string
 	UsersStore string
+	// DeclaredStores are the stores in the new node's settings, with all fields set. Those that are not restored start
+	// empty, above the archived cluster's revisions. An empty store that is not listed starts at revision 1.
+	DeclaredStores []node.HeldGroup
 	// OldUsers restores the users, roles, tokens and passwords of Time or Revision, including those that were revoked
 	// later. By default they come from the latest backup, with the users' quotas. To read them, RestoreArchive replays
 	// UsersStore in a temporary directory below os.TempDir. If UsersStore is empty, it does so for all stores that were
@@ -76,6 +79,12 @@ func (o RestoreArchiveOptions) Validate() error {
 	}
 	if o.OldUsers && o.Revision == 0 && o.Time.IsZero() {
 		p.addf("RestoreArchiveOptions.OldUsers is set without Time or Revision")
+	}
+	for _, g := range o.DeclaredStores {
+		if !g.Machine || g.SegmentSize == 0 {
+			p.addf("RestoreArchiveOptions.DeclaredStores: store %q needs Machine and SegmentSize", g.Name)
+		}
+		p = append(p, node.GroupOptions{ID: g.ID, Name: g.Name, SegmentSize: g.SegmentSize}.Validate())
 	}
 	if o.MinRevision != 0 {
 		p = append(p, revisions.ValidateFloor(o.MinRevision))

@@ -10,6 +10,7 @@ import (
 	"github.com/ledgerkv/ledgerkv/internal/base/disk"
 	"github.com/ledgerkv/ledgerkv/kv"
 	"github.com/ledgerkv/ledgerkv/kv/archive"
+	"github.com/ledgerkv/ledgerkv/node"
 )
 
 func TestALeftOutPlacedGroupCanBeRestoredAfterAPrune(t *testing.T) {
@@ -38,6 +39,42 @@ func TestALeftOutPlacedGroupCanBeRestoredAfterAPrune(t *testing.T) {
 		_, err = a.host.RestoreGroup(ctx, kv.GroupRestore{Name: "acme"})
 		require.NoError(t, err)
 		_, err = a.host.Store("acme").Get(ctx, []byte("order"))
+		require.NoError(t, err)
+	})
+}
+
+func TestALeftOutStoreThatIsDeclaredBeginsAboveItsOldRevisions(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		open := func(d *disk.Disk) *kv.Host {
+			opts := inMemory(d)
+			opts.Groups = append(opts.Groups, kv.StoreGroup(3, "locks"))
+			return openArchivedHost(t, opts)
+		}
+		old := open(disk.New(1))
+		putRevision(t, old.Store("locks"), "lock")
+		token := putRevision(t, old.Store("locks"), "lock")
+		backups := archive.New(archive.Dir(t.TempDir()), archive.Options{})
+		_, err := old.Backup(t.Context(), backups, archive.BackupOptions{})
+		require.NoError(t, err)
+
+		time.Sleep(time.Second)
+		d := disk.New(1)
+		opts := kv.RestoreArchiveOptions{
+			Dir: "data", FS: d, Groups: []string{"kv"}, UsersStore: "kv", MinRevision: 1 << 52,
+			DeclaredStores: []node.HeldGroup{{ID: 3, Name: "locks"}},
+		}
+		require.ErrorContains(t, opts.Validate(), `store "locks" needs Machine and SegmentSize`)
+		opts.DeclaredStores = []node.HeldGroup{{ID: 3, Name: "locks", Machine: true, SegmentSize: 16 << 20}}
+		_, err = kv.RestoreArchive(t.Context(), backups, opts)
+		require.NoError(t, err)
+		h := open(d)
+		_, err = h.Store("locks").Get(t.Context(), []byte("lock"))
+		require.ErrorIs(t, err, kv.ErrNotFound)
+		require.Greater(t, putRevision(t, h.Store("locks"), "lock"), max(token, opts.MinRevision))
+		_, err = h.Backup(t.Context(), backups, archive.BackupOptions{TakeOver: true})
+		require.NoError(t, err)
+		_, err = backups.Verify(t.Context())
 		require.NoError(t, err)
 	})
 }

@@ -188,3 +188,24 @@ func TestARestoreUnderAnotherNameAdvisesNoTakeover(t *testing.T) {
 		require.Equal(t, advised, strings.Contains(out, "--take-over"), out)
 	}
 }
+
+func TestADeclaredStoreThatARestoreLeavesOutRepeatsNoRevision(t *testing.T) {
+	t.Parallel()
+	source, backups := config.Source{Dir: t.TempDir()}, t.TempDir()
+	open := func(dir string) (*kv.Host, kv.Revision) {
+		store, err := kv.Open(kv.Options{Dir: dir, Groups: []kv.GroupOptions{kv.StoreGroup(3, "locks")}})
+		require.NoError(t, err)
+		t.Cleanup(func() { require.NoError(t, store.Close()) })
+		token, err := store.Host().Store("locks").Put(t.Context(), []byte("lock"), nil)
+		require.NoError(t, err)
+		return store.Host(), token
+	}
+	h, old := open(t.TempDir())
+	_, err := h.Backup(t.Context(), archive.New(archive.Dir(backups), archive.Options{}), archive.BackupOptions{})
+	require.NoError(t, err)
+	settings := `{"groups": [{"id": 1, "name": "kv", "kind": "kv"}, {"id": 3, "name": "locks", "kind": "kv"}]}`
+	require.NoError(t, os.WriteFile(source.Path(), []byte(settings), 0o600))
+	succeed(t, "backup", "restore", backups, "--dir", source.Dir, "--only", "kv")
+	_, token := open(source.Dir)
+	require.Greater(t, token, old)
+}

@@ -24,19 +24,20 @@ import (
 
 // Options are kv.RestoreArchiveOptions, which documents and validates them. The two types convert to each other.
 type Options struct {
-	Dir         string
-	Node        node.NodeID // required
-	Cluster     string
-	Time        time.Time
-	Revision    model.Revision
-	Store       string
-	Groups      []string
-	UsersStore  string
-	OldUsers    bool
-	MinRevision model.Revision
-	Step        func(name string)
-	FS          vfs.FS
-	Rehearsal   bool
+	Dir            string
+	Node           node.NodeID // required
+	Cluster        string
+	Time           time.Time
+	Revision       model.Revision
+	Store          string
+	Groups         []string
+	UsersStore     string
+	DeclaredStores []node.HeldGroup
+	OldUsers       bool
+	MinRevision    model.Revision
+	Step           func(name string)
+	FS             vfs.FS
+	Rehearsal      bool
 }
 
 // Result describes a restored directory; see kv.RestoredNode.
@@ -263,6 +264,14 @@ func (p *restorePlan) write(ctx context.Context, load func(node.RestoreOptions) 
 			replica.Snapshot = chunks
 		}
 		restore.Replicas = append(restore.Replicas, replica)
+	}
+	// The node would create a missing store at revision 1, and so repeat the fencing tokens that clients have seen.
+	for _, store := range opts.DeclaredStores {
+		isRestored := func(r node.ReplicaData) bool { return r.Group.ID == store.ID || r.Group.Name == store.Name }
+		if !slices.ContainsFunc(restore.Replicas, isRestored) {
+			restore.Replicas = append(restore.Replicas, node.ReplicaData{Group: store})
+			p.stores = append(p.stores, store.ID)
+		}
 	}
 	return load(restore)
 }

@@ -157,10 +157,15 @@ func (r *archiveRestore) run(ctx context.Context, call *cli.Call) error {
 	if err != nil {
 		return err
 	}
+	declared, err := r.declaredStores(catalog)
+	if err != nil {
+		return err
+	}
 	restored, err := kv.RestoreArchive(ctx, a, kv.RestoreArchiveOptions{
 		Dir: r.source.Dir, Node: kv.NodeID(c.ID), Cluster: c.Cluster, Step: progress.SetStep,
 		Time: r.point.time.Time, Revision: kv.Revision(r.point.revision), Store: r.store, OldUsers: r.oldUsers,
 		MinRevision: kv.Revision(r.minRevision), Rehearsal: r.rehearsal, Groups: r.only, UsersStore: c.UsersGroup(),
+		DeclaredStores: declared,
 	})
 	progress.Clear()
 	if err != nil {
@@ -208,6 +213,24 @@ func currentGroups(catalog *archive.Catalog) (groups []kv.RestoredGroup) {
 		}
 	}
 	return groups
+}
+
+// declaredStores returns the stores that the saved settings will declare even if they are not restored.
+func (r *archiveRestore) declaredStores(catalog *archive.Catalog) (stores []node.HeldGroup, _ error) {
+	saved, err := r.source.Load()
+	if errors.Is(err, os.ErrNotExist) {
+		return nil, nil
+	}
+	if err == nil {
+		err = declareGroups(&saved, catalog, nil)
+	}
+	for _, g := range saved.Groups {
+		if g.Kind == config.KindKV {
+			size := cmp.Or(g.SegmentSize, defaultSegmentSizes[g.Kind])
+			stores = append(stores, node.HeldGroup{ID: node.GroupID(g.ID), Name: g.Name, Machine: true, SegmentSize: size})
+		}
+	}
+	return stores, err
 }
 
 // saveSettings writes the settings for the groups that were restored, and returns them.
