@@ -76,7 +76,7 @@ step_library() {
 }
 
 # The packages whose goroutines serve every write and read. The short form of the step race tests only these.
-concurrent=(./node/... ./ledger ./statemachine/pebble ./kv ./kv/{coord,stream,txn} ./kv/mirror/... ./client
+concurrent=(./node/... ./ledger ./statemachine/{btree,pebble} ./kv ./kv/{coord,stream,txn} ./kv/mirror/... ./client
 	./internal/api/{budget,once,rpc,txscope} ./internal/base/{fs/journal,logqueue} ./internal/store/{history,turns,watch})
 
 # This compiles for the step race while the tests before it wait. Without a C compiler, that step installs one.
