@@ -135,10 +135,16 @@ func (mc *memberChanges) hasReplica(id NodeID) bool {
 	// A node that was removed a moment ago may answer from a replica that it is about to close. Until the
 	// removal is in the catalog, that still lists the node as a voter.
 	s := mc.node.catalog.state()
-	if g := s.Group(mc.r.definition()); g != nil && (!s.Places(g, id) || g.Members.IsVoter(id)) {
+	g := s.Group(mc.r.definition())
+	if g != nil && (!s.Places(g, id) || g.Members.IsVoter(id)) {
 		return false
 	}
+	// While the catalog is behind, a removal may still reach it. Only a replica that knows of its return outlasts that.
+	var needed Index
+	if active := mc.core.Configuration().ID.Index; g != nil && g.At < active {
+		needed = active
+	}
 	return slices.ContainsFunc(mc.core.Status().Peers, func(p raft.PeerStatus) bool {
-		return p.ID == id && (p.Match > 0 || p.State != raft.Probe)
+		return p.ID == id && p.Match >= needed && (p.Match > 0 || p.State != raft.Probe)
 	})
 }
