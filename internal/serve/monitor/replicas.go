@@ -34,7 +34,7 @@ type replica struct {
 	group atomic.Pointer[Group]
 	// late is set if the replica was added after the node had started.
 	late bool
-	// empty is set if the replica knew no members when it was opened.
+	// empty is set if the replica is new on this node; see startsAnew.
 	empty atomic.Bool
 	// notBegun is set once the group was seen not to have begun; see beginsLater.
 	notBegun atomic.Bool
@@ -100,7 +100,7 @@ func (m *Monitor) SetGroup(g Group) {
 		r.shared = m.NewMeter(g.ID)
 		s.ordered = append(s.ordered, r)
 	}
-	r.empty.Store(g.Group != nil && len(g.Group.Members().Configuration.Members) == 0)
+	r.empty.Store(g.Group != nil && m.startsAnew(r, g.Group))
 	r.group.Store(&g)
 	s.byName.Store(g.Name, r)
 	if g.Group != nil {
