@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"sync"
@@ -67,6 +68,27 @@ func TestATimeSelectsTheGroupThatHadTheName(t *testing.T) {
 		_, err = c.Host(1).RestoreGroup(c.ctx, kv.GroupRestore{Name: "old", From: "acme", Time: times[0]})
 		require.NoError(t, err)
 		require.Equal(t, []string{"first"}, c.keys(c.Host(1).Store("old"), kv.Local))
+	})
+}
+
+func TestARefusedTimeNamesThePeriodsThatItDoesNotList(t *testing.T) {
+	withCluster(t, 3, nil, func(c *cluster) {
+		before := time.Now()
+		time.Sleep(time.Second)
+		for i := range 7 {
+			_, err := c.Host(0).CreateGroup(c.ctx, kv.NewGroup{Name: "acme"})
+			require.NoError(c.t, err)
+			c.put("acme", "key")
+			require.NoError(c.t, c.Host(0).DropGroup(c.ctx, "acme"))
+			c.awaitBackup()
+			_, err = c.Host(0).RestoreGroup(c.ctx, kv.GroupRestore{Name: "acme", Time: before})
+			require.ErrorIs(c.t, err, archive.ErrOutOfRange)
+			if i < 5 {
+				require.NotContains(c.t, err.Error(), "backup list")
+			} else {
+				require.ErrorContains(c.t, err, fmt.Sprintf(`the last 5 of %d periods; "ledgerkv backup list"`, i+1))
+			}
+		}
 	})
 }
 
